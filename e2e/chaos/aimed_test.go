@@ -13,8 +13,8 @@ import (
 )
 
 // aimed faults make a moment in which one guard alone protects a scope: README.md says which. They
-// come in turns.
-var aimed = []string{"write-after-release", "force-apart", "die-uploading", "promote-apart", "late-bytes"}
+// come in turns. Late bytes come twice: they show something only while no time pause is in force.
+var aimed = []string{"write-after-release", "late-bytes", "force-apart", "die-uploading", "late-bytes", "promote-apart"}
 
 // aim is the schedule of the aimed faults.
 func aim(seed uint64, length time.Duration, only string) []fault {
@@ -35,7 +35,7 @@ func (w *world) aimedFault(ctx context.Context, f fault, n *node) (made bool, er
 	case "force-apart":
 		err = w.turn(n, f, func() error { return w.duel(ctx, n, "acme/environment:free-0", w.forceApart) })
 	case "late-bytes":
-		err = w.turn(n, f, func() error { return w.duel(ctx, n, "acme/environment:free-0", w.lateBytes) })
+		err = w.turn(n, f, func() error { return w.duel(ctx, n, "acme/environment:free-late", w.lateBytes) })
 	case "die-uploading":
 		err = w.duel(ctx, n, "acme/environment:rec-0", w.dieUploading)
 	case "promote-apart":
@@ -61,7 +61,7 @@ func (h holder) upload(ctx context.Context, w *world, path string) (wait func())
 	return all.Wait
 }
 
-// duel gives a scope that nobody else uses to a holder on n, strikes, and lets another node ask
+// duel gives a scope that nobody else uses to a holder on n, strikes, and lets the other nodes ask
 // for the scope all the time.
 func (w *world) duel(ctx context.Context, n *node, scope string, strike func(context.Context, holder) error) error {
 	h := holder{node: n, local: cluster.NewLocal(n.Socket), controller: exec.Command("sleep", "3600")}
@@ -74,10 +74,16 @@ func (w *world) duel(ctx context.Context, n *node, scope string, strike func(con
 	if h.HoldEvent, err = w.take(ctx, h.local, n, scope, h.controller, 5*time.Second); err != nil {
 		return nil // another fault keeps it from the scope
 	}
+	contest, decided := context.WithTimeout(ctx, 3*ttl)
+	defer decided()
 	var all sync.WaitGroup
 	defer all.Wait()
 	all.Go(func() { w.writeOn(ctx, h) })
-	all.Go(func() { w.contend(ctx, n, scope) })
+	for _, other := range w.nodes {
+		if other != n {
+			all.Go(func() { w.contend(contest, other, scope); decided() })
+		}
+	}
 	return strike(ctx, h)
 }
 
@@ -90,28 +96,23 @@ func (w *world) writeOn(ctx context.Context, h holder) {
 	}
 }
 
-// contend asks for a scope on another node than n until it is granted.
+// contend asks for a scope until it is granted. It does not wait in the queue: a request ends an
+// expired lease at once, and a queue is served by the next sweep.
 func (w *world) contend(ctx context.Context, n *node, scope string) {
-	other := w.nodes[0]
-	if other == n {
-		other = w.nodes[1]
-	}
-	ctx, cancel := context.WithTimeout(ctx, 3*ttl)
-	defer cancel()
 	controller := exec.Command("sleep", "3600")
 	if controller.Start() != nil {
 		return
 	}
 	defer func() { controller.Process.Kill(); controller.Wait() }()
-	local := cluster.NewLocal(other.Socket)
+	local := cluster.NewLocal(n.Socket)
 	defer local.Close()
 	for ctx.Err() == nil {
-		if hold, err := w.take(ctx, local, other, scope, controller, 3*ttl); err == nil {
+		if hold, err := w.take(ctx, local, n, scope, controller, 0); err == nil {
 			pause(ctx, ttl/4) // late bytes of the other holder come now
 			_, _ = local.Release(ctx, hold.GetHoldKey())
 			return
 		}
-		pause(ctx, 20*time.Millisecond)
+		pause(ctx, 100*time.Millisecond)
 	}
 }
 
