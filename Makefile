@@ -118,7 +118,7 @@ chaos: build ## The torture suite: one seeded run (SEED=1 FOR=60s; FOR=10m is th
 .PHONY: bench
 bench: ## Gate admission, journal group commit, a sidecar after a million effects, engine at 1, 16 and 128 callers and long queues, on both stores
 	@deploy/deps install test
-	$(GO) test -run '^$$' -bench . -benchmem ./sidecar/gate ./sidecar/journal ./authority/engine
+	$(GO) test -run '^$$' -bench . -benchmem ./sidecar/gate ./sidecar/journal ./authority/internal/engine
 	$(GO) test -run '^$$' -bench . -timeout 30m ./e2e/scale
 
 .PHONY: packages

@@ -13,13 +13,13 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/forgeyard/concurrency/authority/access"
-	"github.com/forgeyard/concurrency/authority/coordinator"
-	"github.com/forgeyard/concurrency/authority/engine"
-	"github.com/forgeyard/concurrency/authority/feed"
-	"github.com/forgeyard/concurrency/authority/fold"
-	"github.com/forgeyard/concurrency/authority/reconciler"
-	"github.com/forgeyard/concurrency/authority/roster"
+	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/engine"
+	"github.com/forgeyard/concurrency/authority/internal/feed"
+	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/roster"
+	"github.com/forgeyard/concurrency/authority/internal/sweeper"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/buildinfo"
 	"github.com/forgeyard/concurrency/shared/clock"
@@ -116,7 +116,7 @@ type parts struct {
 	engine      *engine.Engine
 	coordinator *coordinator.Coordinator
 	feed        *feed.Feed
-	sweeper     *reconciler.Sweeper
+	sweeper     *sweeper.Sweeper
 	reloader    *reloader
 	doors       doors
 }
@@ -156,7 +156,7 @@ func (a *Authority) assemble(ctx context.Context, s store.Store, replica string)
 		return parts{}, err
 	}
 	reloads := &reloader{running: a.cfg, policies: policies, reloaded: c.Rouse, log: a.log.Named("policy"), metrics: newReloadMetrics(a.registry)}
-	return parts{engine: e, coordinator: c, doors: doors, feed: f, reloader: reloads, sweeper: reconciler.NewSweeper(reconciler.Config{
+	return parts{engine: e, coordinator: c, doors: doors, feed: f, reloader: reloads, sweeper: sweeper.New(sweeper.Config{
 		Tidier: c, Clock: a.clock, Every: t.Sweep, PruneEvery: pruneEvery, Timeout: sweepTimeout,
 		Log: a.log.Named("sweeper"), Metrics: a.registry,
 	})}, nil

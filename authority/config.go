@@ -3,7 +3,7 @@ package authority
 import (
 	"time"
 
-	"github.com/forgeyard/concurrency/authority/access"
+	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/policy"

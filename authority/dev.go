@@ -12,9 +12,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/forgeyard/concurrency/authority/access"
-	"github.com/forgeyard/concurrency/authority/coordinator"
-	"github.com/forgeyard/concurrency/authority/setup"
+	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/setup"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/atomicfile"
 	"github.com/forgeyard/concurrency/shared/clock"

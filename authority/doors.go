@@ -10,10 +10,10 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/forgeyard/concurrency/authority/coordinator"
-	"github.com/forgeyard/concurrency/authority/engine"
-	"github.com/forgeyard/concurrency/authority/roster"
-	"github.com/forgeyard/concurrency/authority/rpc"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/engine"
+	"github.com/forgeyard/concurrency/authority/internal/roster"
+	"github.com/forgeyard/concurrency/authority/internal/rpc"
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/telemetry"
 	"github.com/forgeyard/concurrency/shared/tunnel"

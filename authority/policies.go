@@ -3,7 +3,7 @@ package authority
 import (
 	"sync/atomic"
 
-	"github.com/forgeyard/concurrency/authority/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/policy"

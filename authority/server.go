@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/forgeyard/concurrency/authority/setup"
+	"github.com/forgeyard/concurrency/authority/internal/setup"
 	"github.com/forgeyard/concurrency/shared/identity"
 )
 

@@ -3,7 +3,7 @@ package authority
 import (
 	"os"
 
-	"github.com/forgeyard/concurrency/authority/rpc"
+	"github.com/forgeyard/concurrency/authority/internal/rpc"
 	"github.com/forgeyard/concurrency/shared/guard/signed"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/forgeyard/concurrency/authority/feed"
+	"github.com/forgeyard/concurrency/authority/internal/feed"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/postgres"
 	"github.com/forgeyard/concurrency/authority/store/sqlite"

@@ -13,11 +13,11 @@ import (
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/tunnel"
-	"github.com/forgeyard/concurrency/sidecar/cache"
+	"github.com/forgeyard/concurrency/sidecar/internal/cache"
+	"github.com/forgeyard/concurrency/sidecar/internal/proxy"
+	"github.com/forgeyard/concurrency/sidecar/internal/uplink"
 	"github.com/forgeyard/concurrency/sidecar/journal"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
-	"github.com/forgeyard/concurrency/sidecar/proxy"
-	"github.com/forgeyard/concurrency/sidecar/uplink"
 )
 
 // inspector answers the authority's questions from the published View.

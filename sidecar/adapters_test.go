@@ -12,9 +12,9 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/scope"
-	"github.com/forgeyard/concurrency/sidecar/cache"
+	"github.com/forgeyard/concurrency/sidecar/internal/cache"
+	"github.com/forgeyard/concurrency/sidecar/internal/uplink"
 	"github.com/forgeyard/concurrency/sidecar/journal"
-	"github.com/forgeyard/concurrency/sidecar/uplink"
 )
 
 func TestTheAuthorityFindsOldEffectsWithoutAnOutcome(t *testing.T) {

@@ -7,9 +7,9 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/scope"
-	"github.com/forgeyard/concurrency/sidecar/cleaner"
+	"github.com/forgeyard/concurrency/sidecar/internal/cleaner"
+	"github.com/forgeyard/concurrency/sidecar/internal/localapi"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
-	"github.com/forgeyard/concurrency/sidecar/localapi"
 )
 
 // CleaningConfig is a reset hook: what brings scopes back to the state in which

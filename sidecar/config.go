@@ -9,7 +9,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/sidecar/route"
+	"github.com/forgeyard/concurrency/sidecar/internal/route"
 )
 
 // EnvPrefix starts the environment variables of the configuration.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/effect"
-	"github.com/forgeyard/concurrency/sidecar/proxy"
-	"github.com/forgeyard/concurrency/sidecar/route"
+	"github.com/forgeyard/concurrency/sidecar/internal/proxy"
+	"github.com/forgeyard/concurrency/sidecar/internal/route"
 )
 
 // Explain tells people what the proxy makes of a request, written "METHOD

@@ -12,7 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/shared/atomicfile"
-	"github.com/forgeyard/concurrency/sidecar/localapi"
+	"github.com/forgeyard/concurrency/sidecar/internal/localapi"
 )
 
 // listeners are what callers connect to.

@@ -14,10 +14,10 @@ import (
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/places"
 	"github.com/forgeyard/concurrency/shared/scope"
-	"github.com/forgeyard/concurrency/sidecar/forward"
-	"github.com/forgeyard/concurrency/sidecar/profile"
-	"github.com/forgeyard/concurrency/sidecar/proxy"
-	"github.com/forgeyard/concurrency/sidecar/route"
+	"github.com/forgeyard/concurrency/sidecar/internal/forward"
+	"github.com/forgeyard/concurrency/sidecar/internal/profile"
+	"github.com/forgeyard/concurrency/sidecar/internal/proxy"
+	"github.com/forgeyard/concurrency/sidecar/internal/route"
 )
 
 // upstreams are the configured providers, by how they are reached.

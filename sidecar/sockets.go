@@ -11,7 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/forgeyard/concurrency/sidecar/handover"
+	"github.com/forgeyard/concurrency/sidecar/internal/handover"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
-	"github.com/forgeyard/concurrency/sidecar/standstill"
+	"github.com/forgeyard/concurrency/sidecar/internal/standstill"
 )
 
 // trialLimit is how long a busy machine may take to kill the process of a trial.

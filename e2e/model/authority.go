@@ -285,7 +285,7 @@ func (w World) blind(f lease.Facts, p lease.Policy, c lease.Case) lease.Case {
 	return c
 }
 
-// set answers a fetch, as authority/coordinator does.
+// set answers a fetch, as authority/internal/coordinator does.
 func (w World) set(m Message) Message {
 	s, ok := w.Auth.Case.Sessions[m.Session]
 	if !ok || s.End != lease.SessionOpen || s.Nonce != m.Nonce {

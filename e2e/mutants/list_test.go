@@ -18,7 +18,7 @@ const (
 	ownership = "./sidecar/ownership"
 	gate      = "./sidecar/gate"
 	keeper    = "./sidecar/keeper"
-	egress    = "./sidecar/egress"
+	egress    = "./sidecar/internal/egress"
 	model     = "./e2e/model -run=TestI1_ExhaustiveSearchFindsNoTwoOwners/"
 )
 
@@ -46,12 +46,12 @@ func all() []mutant {
 		{"I6: unknown effects make an end unclean", "shared/lease/release.go", "clean: r.Quiescence.Unknown == 0", "clean: true", rules},
 		{"I6: a blocked scope admits nobody who wants to work", "shared/lease/acquire.go", "case r.State == Blocked && !admitted:", "case !admitted && admitted:", rules},
 		{"I6: only the node itself accounts for its lease", "shared/lease/account.go", "if !ok || l.Node != s.Node {", "if !ok {", rules},
-		{"I10: a node is not taken for its namesake of another tenant", "authority/fold/revoke.go", "s.Node == node && lease.SameNode(tenants, s.Tenants) &&", "s.Node == node &&", "./authority/rpc -run=TestTwoTenantsHaveNodes"},
-		{"I10: a name is enrolled for its own tenants only", "authority/coordinator/certificate.go", "case n.State == store.NodeAdmitted && len(n.Tenants) > 0:", "case false:", "./authority/rpc -run=TestAnExistingName"},
-		{"I10: a person decides only about a node all of whose tenants he sees", "authority/coordinator/fleet.go", "all = all && !slices.ContainsFunc(", "all = all || !slices.ContainsFunc(", "./authority/rpc -run=TestI10_"},
+		{"I10: a node is not taken for its namesake of another tenant", "authority/internal/fold/revoke.go", "s.Node == node && lease.SameNode(tenants, s.Tenants) &&", "s.Node == node &&", "./authority/internal/rpc -run=TestTwoTenantsHaveNodes"},
+		{"I10: a name is enrolled for its own tenants only", "authority/internal/coordinator/certificate.go", "case n.State == store.NodeAdmitted && len(n.Tenants) > 0:", "case false:", "./authority/internal/rpc -run=TestAnExistingName"},
+		{"I10: a person decides only about a node all of whose tenants he sees", "authority/internal/coordinator/fleet.go", "all = all && !slices.ContainsFunc(", "all = all || !slices.ContainsFunc(", "./authority/internal/rpc -run=TestI10_"},
 		{"I6: after a cut a scope opens over no silent node", "shared/lease/resolve.go", "case c.Scope.Forgotten && len(r.missing()) > 0:", "case false:", rules},
 		{"I6: after a cut a lease that only its node knows keeps the scope closed", "shared/lease/aftercut.go", "left > 0 ||", "left < 0 ||", rules},
-		{"I6: a word from before the last lease was over does not count", "authority/coordinator/reports.go", "!w.reportedAt.Before(r.ForgottenAt.Add(longest))", "longest > 0", "./authority/coordinator -run=TestFC51"},
+		{"I6: a word from before the last lease was over does not count", "authority/internal/coordinator/reports.go", "!w.reportedAt.Before(r.ForgottenAt.Add(longest))", "longest > 0", "./authority/internal/coordinator -run=TestFC51"},
 		{"I6: reopening needs every effect resolved", "shared/lease/resolve.go", "case len(c.Evidence) > 0:", "case false:", rules},
 		{"a device that nobody gave back is reset first (FC-82)", "shared/lease/clean.go", "return p.OnUncleanEnd == CleanAfter && why != Released", "return false && why != Released", rules},
 		{"an account is no reset (FC-82)", "shared/lease/account.go", "if l.Unknown == 0 && !p.leavesDirty(l.EndReason) {", "if l.Unknown == 0 {", rules},
@@ -87,18 +87,18 @@ func all() []mutant {
 		{"Releasing admits nothing (FC-103)", "sidecar/gate/gate.go", "ownership.Reconciling, ownership.Releasing:\n\t\treturn notOwned(t)", "ownership.Reconciling:\n\t\treturn notOwned(t)\n\tcase ownership.Releasing:\n\t\treturn nil", gate},
 		{"a loss is not applied while a command works (FC-90)", "sidecar/keeper/standstill.go", "|| !h.retiring ||", "|| h.retiring ||", keeper + " -run=FC90"},
 		{"a killed run keeps its scope until its supervisors have ended (FC-104)", "sidecar/keeper/standstill.go", "return !h.silent || !h.released &&", "return !h.silent || false &&", keeper + " -run=FC104"},
-		{"I4: no effect begins without its intent", "sidecar/egress/life.go", "x.Intents.Begin(e, permit); refused != nil {", "x.Intents.Begin(e, permit); false {", egress},
-		{"I7: the outcome stands before the key is free", "sidecar/egress/life.go", "state, reason = x.Journal.Settle(e.ID, state, reason, status)\n\tl.free()", "l.free()\n\tstate, reason = x.Journal.Settle(e.ID, state, reason, status)", egress},
-		{"an effect that was not begun frees its key", "sidecar/egress/life.go", "free()\n\t\tpermit.Done()", "permit.Done()", egress},
-		{"an effect that was not begun lets its hold go", "sidecar/egress/life.go", "free()\n\t\tpermit.Done()", "free()", egress},
-		{"a refused repeat lets its hold go", "sidecar/egress/life.go", "if free == nil {\n\t\tpermit.Done()", "if free == nil {", egress},
+		{"I4: no effect begins without its intent", "sidecar/internal/egress/life.go", "x.Intents.Begin(e, permit); refused != nil {", "x.Intents.Begin(e, permit); false {", egress},
+		{"I7: the outcome stands before the key is free", "sidecar/internal/egress/life.go", "state, reason = x.Journal.Settle(e.ID, state, reason, status)\n\tl.free()", "l.free()\n\tstate, reason = x.Journal.Settle(e.ID, state, reason, status)", egress},
+		{"an effect that was not begun frees its key", "sidecar/internal/egress/life.go", "free()\n\t\tpermit.Done()", "permit.Done()", egress},
+		{"an effect that was not begun lets its hold go", "sidecar/internal/egress/life.go", "free()\n\t\tpermit.Done()", "free()", egress},
+		{"a refused repeat lets its hold go", "sidecar/internal/egress/life.go", "if free == nil {\n\t\tpermit.Done()", "if free == nil {", egress},
 		{"I8: no gate of a set opens before the others", "sidecar/keeper/confirm.go", "next.Term.State != ownership.Owned", "next.Term.State == ownership.Lost", keeper + " -run=I8"},
-		{"I7: a command id means one request", "sidecar/keeper/api.go", "} else if !known.repeats(r) {", "} else if !known.repeats(r) && false {", "./sidecar/localapi -run=I7"},
-		{"a request is understood in full", "authority/rpc/session.go", "if err := ability.Receive(ability.Authority, f); err != nil {", "if err := ability.Receive(ability.Authority, f); err != nil && false {", "./authority/rpc -run=TestACommandOfANewer"},
-		{"an older authority gets nothing that it would ignore", "sidecar/uplink/conn.go", "if err := c.understood(f); err != nil {", "if err := c.understood(f); err != nil && false {", "./sidecar/uplink -run=TestWhatAnOlder"},
+		{"I7: a command id means one request", "sidecar/keeper/api.go", "} else if !known.repeats(r) {", "} else if !known.repeats(r) && false {", "./sidecar/internal/localapi -run=I7"},
+		{"a request is understood in full", "authority/internal/rpc/session.go", "if err := ability.Receive(ability.Authority, f); err != nil {", "if err := ability.Receive(ability.Authority, f); err != nil && false {", "./authority/internal/rpc -run=TestACommandOfANewer"},
+		{"an older authority gets nothing that it would ignore", "sidecar/internal/uplink/conn.go", "if err := c.understood(f); err != nil {", "if err := c.understood(f); err != nil && false {", "./sidecar/internal/uplink -run=TestWhatAnOlder"},
 		{"I7: only the same process goes on with an attempt", "shared/idempotency/begin.go", "before.Nonce == now.Nonce &&", "", "./shared/idempotency"},
 		{"FC51: after a cut nobody begins what a node may execute", "shared/idempotency/begin.go", "!r.Running && f.Forgotten() > 0", "false", "./shared/idempotency"},
-		{"one grant is answered once (FC-90)", "authority/fold/submit.go", "if known.State == waitqueue.Granted {", "if known.State == \"\" {", "./authority/fold -run=FC90"},
+		{"one grant is answered once (FC-90)", "authority/internal/fold/submit.go", "if known.State == waitqueue.Granted {", "if known.State == \"\" {", "./authority/internal/fold -run=FC90"},
 		{"search: a heartbeat ahead of the applied set extends nothing (FC-91)", "sidecar/ownership/tracker.go", "return !t.Applied.Before(answer)", "return answer != lease.SetVersion{}", model + "FC91"},
 		{"only the next version is a delta (FC-91)", "sidecar/ownership/tracker.go", "case t.Applied.Next(v):", "case t.Applied != v:", ownership},
 		{"search: what left the set is lost (FC-90)", "sidecar/ownership/table.go", "m.Term.State, m.Term.Reason, m.Term.Detail, m.Term.Successor = Lost, e.Reason, e.Detail, e.Successor\n\treturn m, []Action{DoPublish, DoCut, DoRetire}", "return m, nil", model + "FC90"},

@@ -33,10 +33,10 @@ func TestTheTreeKeepsTheRules(t *testing.T) {
 // broken says for each rule what it must find in testdata/broken.
 func broken() map[string][]string {
 	return map[string][]string{
-		"layers":       {"shared/common imports authority/rpc", "authority/rpc imports sidecar/gate", "sidecar/gate imports authority/store"},
-		"drivers":      {"authority/rpc imports github.com/jackc/pgx/v5/pgxpool", "sidecar/gate imports modernc.org/sqlite", "sidecar/gate imports go.etcd.io/bbolt", "sidecar/gate imports github.com/hashicorp/yamux"},
+		"layers":       {"shared/common imports authority/internal/rpc", "authority/internal/rpc imports sidecar/gate", "sidecar/gate imports authority/store"},
+		"drivers":      {"authority/internal/rpc imports github.com/jackc/pgx/v5/pgxpool", "sidecar/gate imports modernc.org/sqlite", "sidecar/gate imports go.etcd.io/bbolt", "sidecar/gate imports github.com/hashicorp/yamux"},
 		"generated":    {"sidecar/gate imports proto/v1"},
-		"doors":        {"authority/rpc imports authority/store/postgres"},
+		"doors":        {"authority/internal/rpc imports authority/store/postgres"},
 		"harnesses":    {"sidecar/gate imports shared/clock/clocktest", "sidecar/gate imports testing"},
 		"pure-imports": {"shared/lease imports os", "shared/lease imports shared/common"},
 		"pure-calls":   {"shared/lease/lease.go:13: time.Now", "shared/lease/lease.go:14: starts a goroutine", "shared/lease/lease.go:17: time.Since"},

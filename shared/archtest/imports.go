@@ -36,7 +36,7 @@ func drivers(t *Tree) []string {
 	}{
 		{"github.com/jackc/pgx/v5", []string{"authority/store/postgres", "shared/pgtest", "e2e"}},
 		{"modernc.org/sqlite", []string{"authority/store/sqlite", "e2e"}},
-		{"go.etcd.io/bbolt", []string{"sidecar/cache", "sidecar/journal", "shared/guard", "e2e"}},
+		{"go.etcd.io/bbolt", []string{"sidecar/internal/cache", "sidecar/journal", "shared/guard", "e2e"}},
 		{"github.com/hashicorp/yamux", []string{"shared/tunnel"}},
 	}
 	var out []string
@@ -55,7 +55,7 @@ func drivers(t *Tree) []string {
 // doorPackages speak the wire. wire converts for them.
 func doorPackages() []string {
 	return []string{
-		"authority/rpc", "authority/rest", "authority/dashboard", "sidecar/localapi", "sidecar/uplink",
+		"authority/internal/rpc", "sidecar/internal/localapi", "sidecar/internal/uplink",
 		"sidecar/client", "sidecar/cmd/forgeyard", "shared/wire", "shared/ability", "proto", "e2e",
 	}
 }
@@ -74,7 +74,7 @@ func generated(t *Tree) []string {
 
 // doors may name the contract's records and errors, never an implementation.
 func doors(t *Tree) []string {
-	stores := []string{"authority/store/postgres", "authority/store/sqlite", "sidecar/cache"}
+	stores := []string{"authority/store/postgres", "authority/store/sqlite", "sidecar/internal/cache"}
 	var out []string
 	for _, p := range t.Packages {
 		if !underAny(p.Path, doorPackages()) || under(p.Path, "e2e") {
@@ -115,7 +115,7 @@ func harnesses(t *Tree) []string {
 func purePackages() []string {
 	return []string{
 		"shared/scope", "shared/epoch", "shared/lease", "shared/effect", "shared/boottime", "shared/policy", "shared/reservation",
-		"shared/command", "shared/waitqueue", "sidecar/ownership", "sidecar/route", "authority/fold", "authority/storeclock",
+		"shared/waitqueue", "sidecar/ownership", "sidecar/internal/route", "authority/internal/fold", "authority/internal/storeclock",
 		"shared/subject", "shared/idempotency",
 	}
 }

@@ -7,7 +7,7 @@
 //     Limits.Within fails (TestABodyThatDoesNotArriveFails).
 //   - The handler itself may take as long as it needs (TestAnAnswerMayTakeLongerThanABody).
 //   - A request that is refused whatever it says is answered before its body has arrived
-//     (authority/rpc: TestWithoutATokenNoBodyIsWaitedFor).
+//     (authority/internal/rpc: TestWithoutATokenNoBodyIsWaitedFor).
 //
 // # Not promised
 //

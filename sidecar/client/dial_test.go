@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/sidecar/client"
-	"github.com/forgeyard/concurrency/sidecar/sidecartest"
+	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
 // As for the forgeyard command, whose commands get the variable.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/sidecar/client"
-	"github.com/forgeyard/concurrency/sidecar/sidecartest"
+	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
 // A controller that pushes a tag declares the push, which no proxy sees.

@@ -10,8 +10,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
-	"github.com/forgeyard/concurrency/sidecar/sidecartest"
 )
 
 func mustParse(text string) scope.Scope {

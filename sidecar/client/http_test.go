@@ -13,8 +13,8 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
-	"github.com/forgeyard/concurrency/sidecar/sidecartest"
 )
 
 // proxied is a hold whose provider "tracker" lies behind handler.

@@ -11,7 +11,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/client"
-	"github.com/forgeyard/concurrency/sidecar/sidecartest"
+	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
 // lostCall is an effect that a dead node left.

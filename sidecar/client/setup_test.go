@@ -9,7 +9,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/client"
-	"github.com/forgeyard/concurrency/sidecar/sidecartest"
+	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
 // patience bounds every wait of these tests.

@@ -13,7 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/sidecar/cache"
+	"github.com/forgeyard/concurrency/sidecar/internal/cache"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 

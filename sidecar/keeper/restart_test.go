@@ -13,8 +13,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
-	"github.com/forgeyard/concurrency/sidecar/cache"
 	"github.com/forgeyard/concurrency/sidecar/gate"
+	"github.com/forgeyard/concurrency/sidecar/internal/cache"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )

@@ -7,7 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/shared/boottime"
-	"github.com/forgeyard/concurrency/sidecar/cache"
+	"github.com/forgeyard/concurrency/sidecar/internal/cache"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 

@@ -19,7 +19,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/places"
 	"github.com/forgeyard/concurrency/shared/telemetry"
 	"github.com/forgeyard/concurrency/sidecar"
-	"github.com/forgeyard/concurrency/sidecar/cleaner"
+	"github.com/forgeyard/concurrency/sidecar/internal/cleaner"
 )
 
 // run is the program without the process around it.

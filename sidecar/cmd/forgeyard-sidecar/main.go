@@ -7,9 +7,9 @@ import (
 	"os"
 	"slices"
 
-	"github.com/forgeyard/concurrency/sidecar/firstprocess"
-	"github.com/forgeyard/concurrency/sidecar/handover"
-	"github.com/forgeyard/concurrency/sidecar/standstill"
+	"github.com/forgeyard/concurrency/sidecar/internal/firstprocess"
+	"github.com/forgeyard/concurrency/sidecar/internal/handover"
+	"github.com/forgeyard/concurrency/sidecar/internal/standstill"
 )
 
 func main() {

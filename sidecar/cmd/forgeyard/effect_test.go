@@ -13,8 +13,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 	"github.com/forgeyard/concurrency/sidecar/journal"
-	"github.com/forgeyard/concurrency/sidecar/sidecartest"
 )
 
 // hold takes the scope for as long as the test lives.

@@ -18,7 +18,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/sidecar/client"
-	"github.com/forgeyard/concurrency/sidecar/supervise"
+	"github.com/forgeyard/concurrency/sidecar/internal/supervise"
 )
 
 // onceFlags holds the flags of `forgeyard once`.

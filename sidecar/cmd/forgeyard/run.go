@@ -15,8 +15,8 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/internal/supervise"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
-	"github.com/forgeyard/concurrency/sidecar/supervise"
 )
 
 func (a *app) runCommand() *cobra.Command {

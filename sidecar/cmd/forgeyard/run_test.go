@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/sidecar/forward"
-	"github.com/forgeyard/concurrency/sidecar/sidecartest"
+	"github.com/forgeyard/concurrency/sidecar/internal/forward"
+	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
 func TestRunEndsWithTheCommandsCode(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
-	"github.com/forgeyard/concurrency/sidecar/sidecartest"
 )
 
 const frozenLine = "forgeyard: acme/environment:prod cannot be confirmed (not confirmed by the authority in time): the command is paused until it is"

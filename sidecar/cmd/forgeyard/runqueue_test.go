@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
-	"github.com/forgeyard/concurrency/sidecar/sidecartest"
 )
 
 const fleet = "acme/runner-fleet:big"

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/forgeyard/concurrency/sidecar/client"
-	"github.com/forgeyard/concurrency/sidecar/supervise"
+	"github.com/forgeyard/concurrency/sidecar/internal/supervise"
 )
 
 // The other processes of a run are this program again. Their command lines are

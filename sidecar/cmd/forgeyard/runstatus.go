@@ -11,8 +11,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/atomicfile"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/internal/supervise"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
-	"github.com/forgeyard/concurrency/sidecar/supervise"
 )
 
 // runStatus is the content of --status-file. Without an exit code the run continues, or was

@@ -18,8 +18,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
-	"github.com/forgeyard/concurrency/sidecar/sidecartest"
 )
 
 // patience bounds every wait of these tests.

@@ -18,7 +18,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/client"
-	"github.com/forgeyard/concurrency/sidecar/supervise"
+	"github.com/forgeyard/concurrency/sidecar/internal/supervise"
 )
 
 // holding is the hold that a wrapped command works under.

@@ -1,3 +1,3 @@
 package common
 
-import _ "example.test/broken/authority/rpc"
+import _ "example.test/broken/authority/internal/rpc"

@@ -1,0 +1,41 @@
+package coordinator_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/shared/reservation"
+)
+
+// Which texts a filter may have does not depend on the store: what is refused never
+// gets there, and what is let through both take.
+func TestFiltersAreTheSameOverEveryStore(t *testing.T) {
+	t.Parallel()
+	p := access.Person{Name: "eve", Roles: access.Roles(), Tenants: []string{access.AllTenants}}
+	for name, open := range stores(t) {
+		t.Run(name, func(t *testing.T) {
+			s := open()
+			t.Cleanup(func() { s.Close() })
+			c := newBench(t, s).coordinator
+			ask := func(node, operation, kind string) []error {
+				_, leases := c.Leases(t.Context(), p, coordinator.LeaseQuery{Node: node})
+				_, waiters := c.Waiters(t.Context(), p, coordinator.WaiterQuery{Node: node})
+				_, _, effects := c.Effects(t.Context(), p, coordinator.EffectQuery{Node: node})
+				_, keys := c.Keys(t.Context(), p, coordinator.KeyQuery{Operation: operation})
+				_, promises := c.Promises(t.Context(), p, coordinator.PromiseQuery{Kind: reservation.Kind(kind)})
+				return []error{leases, waiters, effects, keys, promises}
+			}
+			for _, bad := range []string{"\x00", "a\x00b", "\xff", "a\nb"} {
+				for i, err := range ask(bad, bad, bad) {
+					require.True(t, coordinator.IsInput(err), "%d %q: %v", i, bad, err)
+				}
+			}
+			for i, err := range ask("node-a", "d\u00e9ploy 'x' %_\\", "freeze") {
+				require.NoError(t, err, i)
+			}
+		})
+	}
+}

@@ -1,0 +1,95 @@
+package engine_test
+
+import (
+	"math/rand/v2"
+	"os"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
+)
+
+// Releases, requests and cancellations race each other, in any order and in any
+// mixture of transactions. Nobody is notified, and two of three second looks get
+// lost. After one sweep nobody waits for what is free.
+func TestFC30_NobodyWaitsAtAFreeScopeForLongerThanOneSweep(t *testing.T) {
+	t.Parallel()
+	rounds := map[string]int{"sqlite": 50, "postgres": 25}
+	for name, open := range yardStores() {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			n := rounds[name]
+			if os.Getenv("LONG") != "" {
+				n = 10_000
+			}
+			y := newYard(t, open(t), func(fold.Outcome) {}, 1, 1, 2, 4)
+			over := make(chan struct{})
+			var beating sync.WaitGroup
+			beating.Go(func() { until(over, time.Second, y.beat) })
+			defer beating.Wait()
+			defer close(over)
+			for i := 0; i < n || i < 20*n && y.lost.Load() == 0; i++ { // by chance none may get lost
+				y.race()
+				y.sweep()
+				y.nobodyIsForgotten()
+			}
+			t.Logf("%d rounds, %d second looks got lost", n, y.lost.Load())
+			require.NotZero(t, y.lost.Load())
+		})
+	}
+}
+
+// race starts some things at once.
+func (y *yard) race() {
+	held, waiting := y.state()
+	y.losing.Store(true)
+	defer y.losing.Store(false)
+	var all sync.WaitGroup
+	for range 1 + rand.N(8) {
+		switch n := rand.N(10); {
+		case n < 4 && len(held) > 0:
+			i := rand.N(len(held))
+			l := held[i]
+			held = slices.Delete(held, i, i+1)
+			all.Go(func() { y.release(l) })
+		case n < 5 && len(waiting) > 0:
+			w := waiting[rand.N(len(waiting))]
+			all.Go(func() { y.cancel(w) })
+		case len(waiting) < 20:
+			all.Go(func() { y.do(fold.Submit(y.request(time.Hour))) })
+		}
+	}
+	all.Wait()
+	y.settle()
+}
+
+// nobodyIsForgotten: who goes first in all of its queues, and could have
+// everything that it asks for, has it.
+func (y *yard) nobodyIsForgotten() {
+	held, waiting := y.state()
+	used, first := map[scope.Scope]int{}, map[scope.Scope]string{}
+	for _, l := range held {
+		used[l.Scope] += l.Units()
+	}
+	for _, w := range waiting { // they come in order
+		for _, a := range w.Asks {
+			if first[a.Scope] == "" {
+				first[a.Scope] = w.ID
+			}
+		}
+	}
+	for _, w := range waiting {
+		stays := slices.ContainsFunc(w.Asks, func(a waitqueue.Ask) bool {
+			return first[a.Scope] != w.ID || used[a.Scope]+a.Units > y.units[a.Scope]
+		})
+		if !stays {
+			require.Fail(y.t, "forgotten", "request %s waits for %v, and all of it is free: %v", w.ID, w.Asks, used)
+		}
+	}
+}

@@ -1,0 +1,148 @@
+package engine_test
+
+import (
+	"os"
+	"testing"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/authority/internal/engine"
+	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/idempotency"
+	"github.com/forgeyard/concurrency/shared/lease"
+)
+
+func TestFC98_AnotherIdentityRaisesTheGenerationBeforeAnythingIsDecided(t *testing.T) {
+	t.Parallel()
+	s := &faulty{Store: newFiles(t).open(t, clock.System())}
+	o := options(clock.System())
+	o.Backoff = time.Millisecond
+	e := start(t, s, o)
+	n := register(t, e, "node-a")
+	before := e.History()
+	old := acquire(t, e, n, environment(t, "one"))
+
+	s.identity.Store(&store.Identity{System: "same", Timeline: "00000002"})
+	r, err := e.Do(t.Context(), fold.Command{Command: id("node-a"), Action: acquireAction(n, environment(t, "two"), ulid.Make().String())})
+	require.NoError(t, err)
+	require.Equal(t, lease.Busy, r.Answer.Code, "who held it in the lost history may still act")
+	require.Equal(t, lease.HistoryCut, r.Answer.Reason)
+	after := e.History()
+	require.Greater(t, after.Generation, before.Generation)
+	next, err := epoch.Next(old.Epoch, after.Generation)
+	require.NoError(t, err)
+	require.Greater(t, next, old.Epoch)
+	require.InDelta(t, (maxTTL + lockDelay).Seconds(), after.Pause.Seconds(), 5, "a whole pause")
+	require.Equal(t, int32(2), s.enlisted.Load(), "at the start and once for the cut")
+
+	key := idempotency.BeginRequest{Attempt: ulid.Make().String(), Caller: idempotency.Caller{
+		Session: n.session, Nonce: n.nonce, Name: idempotency.Name{Tenant: "acme", Operation: "release", Subject: "web", Key: "k"}, Digest: idempotency.Digest{1},
+	}}
+	r, err = e.Do(t.Context(), fold.Command{Action: fold.BeginKey(idempotency.DefaultPolicy(), key)})
+	require.NoError(t, err)
+	require.Equal(t, lease.HistoryCut, r.Key.Reason, "another node may execute it")
+}
+
+func TestFC98_HeartbeatOverAnotherIdentityIsNotAnswered(t *testing.T) {
+	t.Parallel()
+	s := &faulty{Store: newFiles(t).open(t, clock.System())}
+	e := start(t, s, options(clock.System()))
+	n := register(t, e, "node-a")
+	before := e.History().Generation
+	s.identity.Store(&store.Identity{System: "same", Timeline: "00000002"})
+	_, err := e.Beat(t.Context(), lease.Beat{Session: n.session, Nonce: n.nonce})
+	require.ErrorIs(t, err, engine.ErrCut)
+	a := beat(t, e, n)
+	require.Greater(t, a.Version.Generation, before, "after the raise the node must fetch its set")
+}
+
+func TestLostIncarnationRowRaisesTheGeneration(t *testing.T) {
+	t.Parallel()
+	s := &faulty{Store: newFiles(t).open(t, clock.System())}
+	o := options(clock.System())
+	e := start(t, s, o)
+	before := e.History().Generation
+	require.NoError(t, e.Renew(t.Context()))
+	require.Equal(t, before, e.History().Generation)
+
+	// Somebody put back a file of before: another process's row is in it.
+	_, err := s.Store.Enlist(t.Context(), store.Incarnation{ID: ulid.Make().String(), Live: time.Minute})
+	require.NoError(t, err)
+	require.NoError(t, e.Renew(t.Context()))
+	require.Greater(t, e.History().Generation, before)
+	require.NoError(t, e.Renew(t.Context()), "it is enlisted again")
+}
+
+func TestFileThatWasPutBackBeginsWithAWholePause(t *testing.T) {
+	t.Parallel()
+	where := newFiles(t)
+	s := where.open(t, clock.System())
+	e := start(t, s, options(clock.System()))
+	n := register(t, e, "node-a")
+	e.Close()
+	require.NoError(t, s.Close())
+	copied, err := os.ReadFile(where.db)
+	require.NoError(t, err)
+
+	s = where.open(t, clock.System())
+	e = start(t, s, options(clock.System()))
+	prod := environment(t, "prod")
+	require.Equal(t, lease.Acquired, acquire(t, e, n, prod).Code, "an ordinary restart pauses nothing that is free")
+	e.Close()
+	require.NoError(t, s.Close())
+
+	require.NoError(t, os.WriteFile(where.db, copied, 0o600)) // of before the grant
+	s = where.open(t, clock.System())
+	e = start(t, s, options(clock.System()))
+	got := acquire(t, e, n, prod)
+	require.Equal(t, lease.Busy, got.Code, "the lease that was lost may still be held")
+	require.Equal(t, lease.HistoryCut, got.Reason)
+
+	e.Close()
+	require.NoError(t, s.Close())
+	e = start(t, where.open(t, clock.System()), options(clock.System()))
+	got = acquire(t, e, n, prod)
+	require.Equal(t, lease.Busy, got.Code, "another start knows no more of it")
+	require.Equal(t, lease.HistoryCut, got.Reason)
+}
+
+// A session lives on with its ttl when max_ttl is lowered and the authority restarted. Then a
+// file of before its grant is put back: nobody is granted the scope before its time has passed.
+func TestFC98_AfterALoweredMaxTTLACutWaitsForTheOlderSessions(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	prod := environment(t, "prod")
+	a, b := register(t, w.eng, "node-a"), register(t, w.eng, "node-b")
+	w.pass(settled, a, b)
+	stops := func() {
+		w.eng.Close()
+		require.NoError(t, w.store.Close())
+	}
+	starts := func() {
+		w.store = w.files.open(t, w.clock)
+		lowered := options(w.clock)
+		lowered.MaxTTL = 3 * time.Second
+		w.eng = start(t, w.store, lowered)
+	}
+	stops()
+	copied, err := os.ReadFile(w.files.db)
+	require.NoError(t, err)
+	starts()
+	w.pass(settled, a, b)
+	require.Equal(t, lease.Acquired, acquire(t, w.eng, a, prod).Code)
+
+	stops()
+	require.NoError(t, os.WriteFile(w.files.db, copied, 0o600))
+	starts()
+	a.beating = false    // it cannot be reached, and trusts its lease
+	w.pass(maxTTL, a, b) // the process of the copy allowed so much
+	require.Equal(t, lease.HistoryCut, acquire(t, w.eng, b, prod).Reason)
+	require.NotZero(t, w.eng.History().Pause)
+	w.pass(lockDelay+time.Second, a, b)
+	require.Equal(t, lease.Acquired, acquire(t, w.eng, b, prod).Code)
+}

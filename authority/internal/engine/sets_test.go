@@ -1,0 +1,210 @@
+package engine_test
+
+import (
+	"cmp"
+	"context"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
+)
+
+// Many ask for random sets of scopes and units, wait for them, give up, run out
+// of patience, and give back in any order. Nobody is left waiting, a set is
+// had whole or not at all, and no scope is ever over its units.
+func TestFC35_I1_I8_RandomSetsAreNeverStuckNorHeldInPart(t *testing.T) {
+	t.Parallel()
+	steps := map[string]int64{"sqlite": 500, "postgres": 800}
+	for name, open := range yardStores() {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			m := &market{steps: steps[name], ends: map[string]int{}}
+			customers := 30
+			if os.Getenv("LONG") != "" {
+				m.steps, customers = 100_000, 100
+			}
+			m.yard = newYard(t, open(t), m.tell, slices.Repeat([]int{1, 1, 1, 2, 3, 5}, 8)...)
+			m.open(customers)
+			m.everythingIsBack()
+			t.Logf("%d steps, %d requests: %v", m.taken.Load(), len(m.requests), m.ends)
+		})
+	}
+}
+
+// market is a yard full of customers.
+type market struct {
+	*yard
+	steps int64
+	taken atomic.Int64
+	told  sync.Map // by request: a channel that hears how its waiting ended
+
+	mu       sync.Mutex
+	requests []waitqueue.Waiter
+	ends     map[string]int
+}
+
+// tell is what a replica does after each commit.
+func (m *market) tell(out fold.Outcome) {
+	for _, w := range out.Served {
+		if heard, ok := m.told.Load(w.ID); ok {
+			heard.(chan waitqueue.Waiter) <- w
+		}
+	}
+}
+
+func (m *market) open(customers int) {
+	var all sync.WaitGroup
+	for range customers {
+		all.Go(func() {
+			for m.taken.Load() < m.steps && !m.t.Failed() {
+				m.customer()
+			}
+		})
+	}
+	closed := make(chan struct{})
+	go func() { all.Wait(); close(closed) }()
+	var others sync.WaitGroup
+	others.Go(func() { until(closed, time.Second, m.beat) })
+	until(closed, 100*time.Millisecond, func() {
+		m.sweep()
+		m.withinUnits()
+	})
+	others.Wait()
+}
+
+// until does something again and again, as a replica and a sidecar do.
+func until(over <-chan struct{}, every time.Duration, do func()) {
+	tick := time.NewTicker(every)
+	defer tick.Stop()
+	for {
+		select {
+		case <-over:
+			return
+		case <-tick.C:
+			do()
+		}
+	}
+}
+
+// customer asks once, and gives back what it got.
+func (m *market) customer() {
+	r := m.request(5 * time.Minute)
+	hasty := rand.N(10) == 0
+	if hasty {
+		r.Wait = time.Duration(rand.N(50)) * time.Millisecond
+	}
+	heard := make(chan waitqueue.Waiter, 1)
+	m.told.Store(r.Waiter.ID, heard)
+	defer m.told.Delete(r.Waiter.ID)
+	end, a := "at once", m.step(fold.Submit(r))
+	if a.Code == lease.Queued {
+		if rand.N(10) == 0 {
+			m.step(fold.Cancel(r.Waiter.Scopes(), r.Waiter.Session, r.Nonce, r.Waiter.ID))
+		}
+		w := <-heard
+		end = string(w.State) + " " + string(w.Reason)
+		if w.Reason == lease.WaitOver && !hasty {
+			m.t.Errorf("request %s was forgotten: %s", w.ID, w.Detail)
+		}
+	} else if a.Code != lease.Acquired {
+		end = string(a.Code) + " " + string(a.Reason)
+	}
+	m.giveBack(r.Waiter)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.ends[end]++
+	m.requests = append(m.requests, r.Waiter)
+}
+
+func (m *market) step(a fold.Action) lease.Answer {
+	m.taken.Add(1)
+	return m.do(a)
+}
+
+// giveBack releases what a request got, as its session's set has it.
+func (m *market) giveBack(w waitqueue.Waiter) {
+	set, err := m.store.Set(context.Background(), w.Session, nil)
+	if err != nil {
+		m.t.Errorf("set: %v", err)
+	}
+	var all sync.WaitGroup
+	for _, l := range set.Leases {
+		if slices.ContainsFunc(w.Asks, func(a waitqueue.Ask) bool { return a.Lease == l.ID }) {
+			m.taken.Add(1)
+			all.Go(func() { m.release(l) })
+		}
+	}
+	all.Wait()
+}
+
+// neverOver goes through the history of each scope (I1).
+func (m *market) neverOver(all []lease.Lease) {
+	type change struct {
+		at    time.Time
+		units int
+	}
+	changes := map[scope.Scope][]change{}
+	for _, l := range all {
+		changes[l.Scope] = append(changes[l.Scope], change{l.AcquiredAt, l.Units()}, change{l.EndedAt, -l.Units()})
+	}
+	full := 0
+	for s, of := range changes {
+		slices.SortFunc(of, func(a, b change) int { return cmp.Or(a.at.Compare(b.at), cmp.Compare(a.units, b.units)) })
+		used := 0
+		for _, c := range of {
+			used += c.units
+			require.LessOrEqual(m.t, used, m.units[s], "%s at %s (I1)", s, c.at)
+			if used == m.units[s] {
+				full++
+			}
+		}
+	}
+	require.NotZero(m.t, full, "no scope was ever full: that proves nothing")
+}
+
+// withinUnits looks at one snapshot.
+func (m *market) withinUnits() {
+	held, err := m.store.Leases(context.Background(), store.LeaseFilter{})
+	require.NoError(m.t, err)
+	used := map[scope.Scope]int{}
+	for _, l := range held {
+		if used[l.Scope] += l.Units(); used[l.Scope] > m.units[l.Scope] {
+			require.Fail(m.t, "I1", "%s has %d units, and %d are held", l.Scope, m.units[l.Scope], used[l.Scope])
+		}
+	}
+}
+
+// everythingIsBack: nobody waits or holds, and whoever had anything had all that
+// he asked for, from the same moment on.
+func (m *market) everythingIsBack() {
+	held, waiting := m.state()
+	require.Empty(m.t, held)
+	require.Empty(m.t, waiting)
+	all, err := m.store.Leases(context.Background(), store.LeaseFilter{Ended: true})
+	require.NoError(m.t, err)
+	m.neverOver(all)
+	granted := map[string]lease.Lease{}
+	for _, l := range all {
+		granted[l.ID] = l
+	}
+	for _, w := range m.requests {
+		first, had := granted[w.Asks[0].Lease]
+		for _, a := range w.Asks {
+			l, ok := granted[a.Lease]
+			require.Equal(m.t, had, ok, "request %s had a part (I8)", w.ID)
+			require.Equal(m.t, first.AcquiredAt, l.AcquiredAt)
+			require.Equal(m.t, had, l.Units() == a.Units)
+		}
+	}
+}

@@ -1,0 +1,97 @@
+package engine_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
+)
+
+// sweep does what the sweeper does each second.
+func (w *world) sweep(nodes ...*node) {
+	w.t.Helper()
+	w.pass(time.Second, nodes...)
+	due, err := w.store.Due(w.t.Context(), 15*time.Second, 100)
+	require.NoError(w.t, err)
+	for _, sc := range due {
+		_, err := w.eng.Do(w.t.Context(), fold.Command{Action: fold.Serve([]scope.Scope{sc})})
+		require.NoError(w.t, err)
+	}
+}
+
+// asks submits a request of n that waits, and can be replaced.
+func (w *world) asks(n *node, sc scope.Scope, mode lease.Mode) lease.Answer {
+	w.t.Helper()
+	r, err := w.eng.Do(w.t.Context(), fold.Command{Command: id(n.name), Action: fold.Submit(fold.Submission{
+		Nonce: n.nonce, Wait: time.Hour, Patient: true, Waiter: waitqueue.Waiter{
+			ID: ulid.Make().String(), Session: n.session, Node: n.name, Holder: lease.Holder{Kind: lease.HolderRun, ID: n.name},
+			Purpose: lease.Work, Mode: mode, Supersedable: true, Asks: []waitqueue.Ask{{Scope: sc, Units: 1, Lease: ulid.Make().String()}},
+		}})})
+	require.NoError(w.t, err)
+	return r.Answer
+}
+
+// holder returns the node that holds a scope, without settling anything.
+func (w *world) holder(sc scope.Scope) string {
+	w.t.Helper()
+	v, err := w.store.Scope(w.t.Context(), sc)
+	require.NoError(w.t, err)
+	if len(v.Leases) == 0 {
+		return ""
+	}
+	return v.Leases[0].Node
+}
+
+// A queue that is due at a point in time is served although the store's clock is stepped
+// back before that point.
+func TestFC24_AClockSteppedBackDelaysNoQueue(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	prod := environment(t, "prod")
+	a := register(t, w.eng, "node-a")
+	w.pass(settled, a)
+	_, err := w.eng.Recover(t.Context(), "a dump was put back")
+	require.NoError(t, err)
+	require.NoError(t, w.eng.Renew(t.Context())) // it notices: a whole pause begins
+	require.Equal(t, lease.Queued, w.asks(a, prod, lease.ModeQueue).Code)
+	w.sweep(a)
+	w.clock.StepWall(-2 * time.Hour)
+	for n := 0; w.holder(prod) == ""; n++ {
+		require.Less(t, n, int((maxTTL+lockDelay)/time.Second*2), "the scope is free, and nobody gets it")
+		w.sweep(a)
+	}
+}
+
+// The same holds for the time that a superseded holder has to stop.
+func TestFC24_AClockSteppedBackGivesASupersededHolderNoMoreTime(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.eng.Close()
+	o := options(w.clock)
+	replaceable := policy
+	replaceable.Supersedable, replaceable.SupersedeTimeout = true, 20*time.Second
+	o.Policies = func(scope.Scope) lease.Policy { return replaceable }
+	w.eng = start(t, w.store, o)
+	prod := environment(t, "prod")
+	a, b := register(t, w.eng, "node-a"), register(t, w.eng, "node-b")
+	w.pass(settled, a, b)
+	got := w.asks(a, prod, lease.ModeQueue)
+	claimed, err := w.eng.Do(t.Context(), fold.Command{Command: id(a.name), Action: fold.Claim(prod, lease.Ref{
+		Session: a.session, Nonce: a.nonce, Lease: got.Lease.ID, Epoch: got.Epoch,
+	})})
+	require.NoError(t, err)
+	require.Equal(t, lease.Claimed, claimed.Answer.Code, claimed.Answer.Detail)
+	require.Equal(t, lease.Queued, w.asks(b, prod, lease.ModeCancelPrevious).Code)
+	w.sweep(a, b)
+	w.clock.StepWall(-2 * time.Hour)
+	for n := 0; w.holder(prod) == a.name; n++ {
+		require.Less(t, n, 120, "the holder was asked to stop")
+		w.sweep(a, b)
+	}
+}

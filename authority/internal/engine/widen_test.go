@@ -1,0 +1,48 @@
+package engine_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
+)
+
+// Whoever is replaced may wait for more scopes than the newer request names: the
+// transaction finds that out, and locks them too.
+func TestWhatIsReplacedIsLockedWhole(t *testing.T) {
+	t.Parallel()
+	for name, open := range yardStores() {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			y := newYard(t, open(t), func(fold.Outcome) {}, 1, 1, 1)
+			group, other := y.scopes[0], y.scopes[1]
+			asks := func(mode lease.Mode, scopes ...scope.Scope) (waitqueue.Waiter, lease.Answer) {
+				r := y.request(time.Minute)
+				r.Waiter.Asks, r.Waiter.Mode, r.Waiter.Supersedable = nil, mode, true
+				for _, s := range scopes {
+					r.Waiter.Asks = append(r.Waiter.Asks, waitqueue.Ask{Scope: s, Units: 1, Lease: id("").ID})
+				}
+				return r.Waiter, y.do(fold.Submit(r))
+			}
+			_, held := asks(lease.ModeQueue, other)
+			replaced, a := asks(lease.ModeQueue, group, other)
+			require.Equal(t, lease.Queued, a.Code)
+			_, a = asks(lease.ModeCancelPrevious, group)
+			require.Equal(t, lease.Acquired, a.Code, a.Detail)
+
+			all, err := y.store.Waiters(t.Context(), store.WaiterFilter{IDs: []string{replaced.ID}, Ended: true})
+			require.NoError(t, err)
+			require.Equal(t, lease.ReplacedByNewer, all[0].Reason)
+			v, err := y.store.Scope(t.Context(), other)
+			require.NoError(t, err)
+			require.Equal(t, held.Epoch, v.Record.Epoch)
+			require.Zero(t, v.Record.Queued)
+		})
+	}
+}

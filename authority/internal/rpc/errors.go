@@ -1,0 +1,81 @@
+package rpc
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/engine"
+	"github.com/forgeyard/concurrency/authority/store"
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/lease"
+)
+
+// toStatus translates the domain's errors, once.
+func toStatus(err error) error {
+	if err == nil {
+		return nil
+	}
+	return status.Error(codeOf(err), err.Error())
+}
+
+func codeOf(err error) codes.Code {
+	for _, known := range []struct {
+		err  error
+		code codes.Code
+	}{
+		{access.ErrUnauthenticated, codes.Unauthenticated},
+		{access.ErrDenied, codes.PermissionDenied},
+		{coordinator.ErrNotFound, codes.NotFound},
+		{coordinator.ErrNoIssuer, codes.Unimplemented},
+		{store.ErrTokenRefused, codes.PermissionDenied},
+		{coordinator.ErrNodeRevoked, codes.PermissionDenied},
+		{coordinator.ErrNameTaken, codes.AlreadyExists},
+		{coordinator.ErrCertificateExpired, codes.PermissionDenied},
+		{engine.ErrOverloaded, codes.ResourceExhausted},
+		{engine.ErrClosed, codes.Unavailable},
+		{store.ErrUnavailable, codes.Unavailable},
+		{store.ErrConflict, codes.Unavailable},
+		{engine.ErrCut, codes.Unavailable},
+		{store.ErrOutcomeUnknown, codes.Unknown},
+		{context.Canceled, codes.Canceled},
+		{context.DeadlineExceeded, codes.DeadlineExceeded},
+	} {
+		if errors.Is(err, known.err) {
+			return known.code
+		}
+	}
+	if coordinator.IsInput(err) {
+		return codes.InvalidArgument
+	}
+	return codes.Internal
+}
+
+// refused is the status of a person's command that a rule refused. The answer
+// travels in the details.
+func refused(scope string, a lease.Answer, answer *pb.Answer) error {
+	code := codes.FailedPrecondition
+	switch a.Reason {
+	case lease.WrongEpoch, lease.WrongOrdinal, lease.KeyConflict, lease.ReservationConflict:
+		code = codes.Aborted // 409 in JSON
+	case lease.InvalidRequest:
+		code = codes.InvalidArgument
+	default:
+	}
+	text := fmt.Sprintf("%s: %s: %s", scope, a.Reason, a.Detail)
+	if h := a.Holder; h != nil {
+		text += fmt.Sprintf("; held by %s on node %s with epoch %d since %s",
+			h.Holder, h.Node, h.Epoch, h.Since.UTC().Format(time.RFC3339))
+	}
+	st, err := status.New(code, text).WithDetails(answer)
+	if err != nil {
+		return status.Error(code, text)
+	}
+	return st.Err()
+}

@@ -1,0 +1,169 @@
+package rpc
+
+import (
+	"context"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/ability"
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/wire"
+)
+
+// People serves ConcurrencyService; the caller is in the context.
+type People struct {
+	pb.UnsafeConcurrencyServiceServer
+
+	Coordinator *coordinator.Coordinator
+}
+
+var _ pb.ConcurrencyServiceServer = (*People)(nil)
+
+// GetStatus implements the service.
+func (s *People) GetStatus(ctx context.Context, _ *pb.GetStatusRequest) (*pb.GetStatusResponse, error) {
+	p, err := access.PersonOf(ctx)
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	st, err := s.Coordinator.Status(ctx, p)
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	return &pb.GetStatusResponse{
+		AuthorityId: st.AuthorityID, Incarnation: st.Incarnation, Generation: uint32(st.Generation),
+		Store: st.Store, Software: st.Software, NodesConnected: int32(st.NodesConnected), SessionsAlive: int32(st.SessionsAlive),
+		LeasesLive: int32(st.LeasesLive), LeasesDraining: int32(st.LeasesDraining), ScopesBlocked: int32(st.ScopesBlocked),
+		TimePause: st.Pause > 0, TimePauseRemaining: durationpb.New(st.Pause), Abilities: ability.List(),
+	}, nil
+}
+
+// ListLeases implements the service.
+func (s *People) ListLeases(ctx context.Context, r *pb.ListLeasesRequest) (*pb.ListLeasesResponse, error) {
+	p, err := access.PersonOf(ctx)
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	rows, err := s.Coordinator.Leases(ctx, p, coordinator.LeaseQuery{
+		Scope: r.GetScope(), Node: r.GetNode(), Ended: r.GetEnded(), Limit: int(r.GetLimit()),
+	})
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	out := &pb.ListLeasesResponse{}
+	now := s.Coordinator.StoreNow()
+	for _, row := range rows {
+		out.Leases = append(out.Leases, &pb.LeaseRow{Lease: wire.ToLease(row.Lease, now), Alive: row.Alive, ExpiresIn: durationpb.New(row.ExpiresIn)})
+	}
+	return out, nil
+}
+
+// ListEffects implements the service.
+func (s *People) ListEffects(ctx context.Context, r *pb.ListEffectsRequest) (*pb.ListEffectsResponse, error) {
+	p, err := access.PersonOf(ctx)
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	rows, unreachable, err := s.Coordinator.Effects(ctx, p, coordinator.EffectQuery{
+		Node: r.GetNode(), Scope: r.GetScope(), State: r.GetState(), Limit: int(r.GetLimit()),
+	})
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	out := &pb.ListEffectsResponse{UnreachableNodes: unreachable}
+	for _, row := range rows {
+		out.Effects = append(out.Effects, wire.ToEffect(row.Effect, row.Node))
+	}
+	return out, nil
+}
+
+// ExplainScope implements the service.
+func (s *People) ExplainScope(ctx context.Context, r *pb.ExplainScopeRequest) (*pb.ExplainScopeResponse, error) {
+	p, err := access.PersonOf(ctx)
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	x, err := s.Coordinator.Explain(ctx, p, r.GetScope())
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	out := &pb.ExplainScopeResponse{
+		Scope: x.Scope.String(), State: x.State, Epoch: uint64(x.Epoch), Reason: x.Reason,
+		Holder: wire.ToSummary(x.Holder), Advice: x.Advice, Policy: toPolicy(x.Policy, x.PolicyFrom),
+	}
+	out.Queued, out.Queue = int32(x.Queued), s.toPlaces(x.Queue)
+	for _, r := range x.Promises {
+		out.Reservations = append(out.Reservations, wire.ToReservation(&r))
+	}
+	if x.Drain != nil {
+		out.DrainReason = string(x.Drain.Reason)
+	}
+	for _, h := range x.Holds {
+		out.Holds = append(out.Holds, &pb.Hold{
+			Lease: h.Lease, Scope: h.Scope, Epoch: uint64(h.Epoch), State: h.State, Reason: h.Reason,
+			InFlight: int32(h.InFlight), UnknownEffects: int32(h.Unknown), Holder: wire.ToHolder(h.Holder),
+		})
+	}
+	now := s.Coordinator.StoreNow()
+	for _, l := range x.Recent {
+		out.Recent = append(out.Recent, wire.ToLease(l, now))
+	}
+	for _, a := range x.Audit {
+		out.Audit = append(out.Audit, toAudit(a))
+	}
+	return out, nil
+}
+
+// ForceRelease implements the service. A wrong epoch is an error with the
+// answer, which shows the present holder, in its details (FC-84).
+func (s *People) ForceRelease(ctx context.Context, r *pb.ForceReleaseRequest) (*pb.ForceReleaseResponse, error) {
+	p, id, err := command(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	a, replayed, err := s.Coordinator.ForceRelease(ctx, p, coordinator.ForceRelease{
+		CommandID: id, Scope: r.GetScope(), Epoch: epoch.Epoch(r.GetEpoch()),
+		Reason: r.GetReason(), AcceptUnreconciled: r.GetAcceptUnreconciled(),
+	})
+	answer, err := s.decided(r.GetScope(), a, replayed, err)
+	if err != nil {
+		return nil, err
+	}
+	return &pb.ForceReleaseResponse{Answer: answer}, nil
+}
+
+// LowerOrdinal implements the service. Another ordinal than the present one is an error
+// that names that.
+func (s *People) LowerOrdinal(ctx context.Context, r *pb.LowerOrdinalRequest) (*pb.LowerOrdinalResponse, error) {
+	p, id, err := command(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	if r.To == nil { // an absent one must not let everybody in
+		return nil, toStatus(&coordinator.InputError{Field: "to", Problem: "must be the last correct ordinal, or 0 if no run has succeeded"})
+	}
+	a, replayed, err := s.Coordinator.LowerOrdinal(ctx, p, coordinator.LowerOrdinal{
+		CommandID: id, Scope: r.GetScope(), From: r.GetFrom(), To: r.GetTo(), Reason: r.GetReason(),
+	})
+	answer, err := s.decided(r.GetScope(), a, replayed, err)
+	if err != nil {
+		return nil, err
+	}
+	return &pb.LowerOrdinalResponse{Answer: answer}, nil
+}
+
+// decided is the answer to a person's decision, or its refusal as a status that has the
+// answer in its details.
+func (s *People) decided(scope string, a lease.Answer, replayed bool, err error) (*pb.Answer, error) {
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	answer := wire.ToAnswer(a, replayed, s.Coordinator.StoreNow())
+	if a.Code == lease.Rejected {
+		return nil, refused(scope, a, answer)
+	}
+	return answer, nil
+}

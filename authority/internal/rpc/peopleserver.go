@@ -1,0 +1,87 @@
+package rpc
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+	"net/http"
+	"time"
+
+	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
+	"go.uber.org/zap"
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/encoding/protojson"
+
+	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/ability"
+	"github.com/forgeyard/concurrency/shared/door"
+)
+
+// Limits of the people's port, in bytes.
+const (
+	maxHeader = 64 << 10
+	maxBody   = 1 << 20
+)
+
+// PeopleServer serves gRPC and JSON on one TLS port.
+type PeopleServer struct {
+	http *http.Server
+}
+
+// NewPeopleServer makes the server; cert is its certificate.
+func NewPeopleServer(cert tls.Certificate, people *access.People, c *coordinator.Coordinator, log *zap.Logger) (*PeopleServer, error) {
+	service := &People{Coordinator: c}
+	calls := grpc.NewServer(append(ability.ServerOptions(ability.Authority), grpc.MaxRecvMsgSize(maxBody))...)
+	pb.RegisterConcurrencyServiceServer(calls, service)
+	pb.RegisterEnrollmentServiceServer(calls, &Enrolment{Coordinator: c})
+	json := runtime.NewServeMux(runtime.WithMarshalerOption(runtime.MIMEWildcard, &door.JSON{JSONPb: runtime.JSONPb{
+		MarshalOptions: protojson.MarshalOptions{UseProtoNames: true, EmitUnpopulated: true},
+	}}), runtime.WithErrorHandler(httpErrors))
+	if err := pb.RegisterConcurrencyServiceHandlerServer(context.Background(), json, service); err != nil {
+		return nil, err
+	}
+	// Errors in the handshake of a client are for that client, and not for the operator.
+	errorLog, err := zap.NewStdLogAt(log.Named("people"), zap.DebugLevel)
+	if err != nil {
+		return nil, err
+	}
+	return &PeopleServer{http: &http.Server{
+		Handler:           authenticated(people, door.New(calls, newKeyed(json), door.Limits{Bytes: maxBody, Within: door.BodyTimeout})),
+		TLSConfig:         &tls.Config{Certificates: []tls.Certificate{cert}, MinVersion: tls.VersionTLS13},
+		MaxHeaderBytes:    maxHeader,
+		ReadHeaderTimeout: 10 * time.Second,
+		IdleTimeout:       2 * time.Minute,
+		ErrorLog:          errorLog,
+	}}, nil
+}
+
+// authenticated puts the person behind the bearer token into the context. The
+// services refuse a call without one, each in its own protocol.
+func authenticated(people *access.People, next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if p, err := people.Authenticate(r.Header.Get("Authorization")); err == nil {
+			r = r.WithContext(access.WithPerson(r.Context(), p))
+		} else if !door.IsCall(r) { // enrolment, which needs no person, is a call
+			r = door.WithoutBody(w, r)
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// Serve accepts until Close.
+func (s *PeopleServer) Serve(l net.Listener) error {
+	err := s.http.ServeTLS(l, "", "")
+	if err == http.ErrServerClosed {
+		return nil
+	}
+	return err
+}
+
+// Close lets running calls end within ctx.
+func (s *PeopleServer) Close(ctx context.Context) {
+	if s.http.Shutdown(ctx) != nil {
+		s.http.Close()
+	}
+}

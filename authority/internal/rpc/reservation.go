@@ -1,0 +1,95 @@
+package rpc
+
+import (
+	"context"
+
+	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/wire"
+)
+
+// ListReservations implements the service.
+func (s *People) ListReservations(ctx context.Context, r *pb.ListReservationsRequest) (*pb.ListReservationsResponse, error) {
+	p, err := access.PersonOf(ctx)
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	found, err := s.Coordinator.Promises(ctx, p, coordinator.PromiseQuery{
+		Scope: r.GetScope(), Kind: reservation.Kind(r.GetKind()), Ended: r.GetEnded(), Limit: int(r.GetLimit()),
+	})
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	out := &pb.ListReservationsResponse{}
+	for _, f := range found {
+		out.Reservations = append(out.Reservations, wire.ToReservation(&f))
+	}
+	return out, nil
+}
+
+// CreateReservation implements the service. A conflict is an error with the
+// answer, which names what is in the way, in its details.
+func (s *People) CreateReservation(ctx context.Context, r *pb.CreateReservationRequest) (*pb.CreateReservationResponse, error) {
+	p, id, err := command(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	a, replayed, err := s.Coordinator.Promise(ctx, p, coordinator.Promise{
+		CommandID: id, Kind: reservation.Kind(r.GetKind()), On: r.GetOn(), Units: int(r.GetUnits()), Owner: r.GetOwner(),
+		Why: r.GetWhy(), Cause: reservation.Cause(r.GetCause()),
+		StartsAt: wire.FromTime(r.GetStartsAt()), ExpiresAt: wire.FromTime(r.GetExpiresAt()), For: r.GetLast().AsDuration(),
+	})
+	made, err := s.promised(r.GetOn(), a, replayed, err)
+	if err != nil {
+		return nil, err
+	}
+	return &pb.CreateReservationResponse{Reservation: made}, nil
+}
+
+// RenewReservation implements the service.
+func (s *People) RenewReservation(ctx context.Context, r *pb.RenewReservationRequest) (*pb.RenewReservationResponse, error) {
+	p, id, err := command(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	a, replayed, err := s.Coordinator.Prolong(ctx, p, coordinator.Extension{
+		CommandID: id, ID: r.GetReservation(), ExpiresAt: wire.FromTime(r.GetExpiresAt()), By: r.GetExtend().AsDuration(),
+	})
+	now, err := s.promised(r.GetReservation(), a, replayed, err)
+	if err != nil {
+		return nil, err
+	}
+	return &pb.RenewReservationResponse{Reservation: now}, nil
+}
+
+// ReleaseReservation implements the service. One that has ended is answered as
+// it is.
+func (s *People) ReleaseReservation(ctx context.Context, r *pb.ReleaseReservationRequest) (*pb.ReleaseReservationResponse, error) {
+	p, id, err := command(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	a, replayed, err := s.Coordinator.Unpromise(ctx, p, id, r.GetReservation(), r.GetWhy())
+	if a.Code == lease.AlreadyEnded {
+		a.Code = lease.Done
+	}
+	over, err := s.promised(r.GetReservation(), a, replayed, err)
+	if err != nil {
+		return nil, err
+	}
+	return &pb.ReleaseReservationResponse{Reservation: over}, nil
+}
+
+// promised is the reservation of an answer, or the refusal as a status.
+func (s *People) promised(what string, a lease.Answer, replayed bool, err error) (*pb.Reservation, error) {
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	if a.Code != lease.Done {
+		return nil, refused(what, a, wire.ToAnswer(a, replayed, s.Coordinator.StoreNow()))
+	}
+	return wire.ToReservation(a.Reservation), nil
+}

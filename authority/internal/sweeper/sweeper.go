@@ -1,0 +1,80 @@
+package sweeper
+
+import (
+	"context"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/shared/clock"
+)
+
+// Tidier is what the sweeper calls.
+type Tidier interface {
+	Sweep(ctx context.Context) error
+	Prune(ctx context.Context) error
+	CollectReports(ctx context.Context) error
+}
+
+// collectEvery is the number of sweeps from one CollectReports to the next.
+const collectEvery = 5
+
+// Config of a Sweeper.
+type Config struct {
+	Tidier     Tidier
+	Clock      clock.Clock
+	Every      time.Duration
+	PruneEvery time.Duration
+	Timeout    time.Duration // of one round
+	Log        *zap.Logger
+	Metrics    prometheus.Registerer
+}
+
+// Sweeper runs rounds on a timer.
+type Sweeper struct {
+	cfg    Config
+	rounds *prometheus.CounterVec
+}
+
+// New makes a sweeper; Run works.
+func New(cfg Config) *Sweeper {
+	return &Sweeper{cfg: cfg, rounds: promauto.With(cfg.Metrics).NewCounterVec(prometheus.CounterOpts{
+		Name: "forgeyard_sweeps_total", Help: "Rounds of the sweeper, by result.",
+	}, []string{"result"})}
+}
+
+// Run sweeps until ctx is done.
+func (s *Sweeper) Run(ctx context.Context) {
+	pruned := s.cfg.Clock.Boot()
+	timer := s.cfg.Clock.NewTimer(s.cfg.Every)
+	defer timer.Stop()
+	for n := 1; ; n++ {
+		select {
+		case <-ctx.Done():
+			return
+		case <-timer.C():
+		}
+		s.round(ctx, "sweep", s.cfg.Tidier.Sweep)
+		if n%collectEvery == 0 {
+			s.round(ctx, "collect-reports", s.cfg.Tidier.CollectReports)
+		}
+		if at := s.cfg.Clock.Boot(); at.Sub(pruned) >= s.cfg.PruneEvery {
+			pruned = at
+			s.round(ctx, "prune", s.cfg.Tidier.Prune)
+		}
+		timer.Reset(s.cfg.Every)
+	}
+}
+
+func (s *Sweeper) round(ctx context.Context, what string, do func(context.Context) error) {
+	ctx, cancel := context.WithTimeout(ctx, s.cfg.Timeout)
+	defer cancel()
+	if err := do(ctx); err != nil {
+		s.rounds.WithLabelValues(what + "-failed").Inc()
+		s.cfg.Log.Warn(what, zap.Error(err))
+		return
+	}
+	s.rounds.WithLabelValues(what).Inc()
+}

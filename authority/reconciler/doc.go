@@ -1,8 +1,0 @@
-// Package reconciler runs the sweeper, which ends expired leases and deletes old records at
-// regular intervals.
-//
-// Guarantees: the loop never stops because of an error, and each round has its own deadline.
-//
-// Not promised: that anything depends on it. Without a sweeper the next request for an
-// expired scope ends the old lease itself (FC-08).
-package reconciler

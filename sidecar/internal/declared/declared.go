@@ -1,0 +1,204 @@
+package declared
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"unicode"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/idempotency"
+	"github.com/forgeyard/concurrency/sidecar/gate"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// Journal is the record that declared effects need.
+type Journal interface {
+	egress.Journal
+	egress.Past
+	Get(id string) (effect.Effect, bool)
+	Prove(e effect.Effect, outcome effect.State, seen string)
+}
+
+// Config is what Effects need.
+type Config struct {
+	Gate       *gate.Gate
+	Journal    Journal
+	Intents    egress.Intents
+	Clock      clock.Clock
+	Log        *zap.Logger
+	Registerer prometheus.Registerer
+}
+
+// Effects are those that are under way. Use New.
+type Effects struct {
+	cfg   Config
+	lives egress.Effects
+
+	mu      sync.Mutex
+	running map[string]*running // by id, until the outcome is reported
+}
+
+// running is an effect whose caller has not said how it ended.
+type running struct {
+	uid  uint32
+	once sync.Once
+	end  func(effect.State, string) // settles it and lets go of its hold
+}
+
+// New returns Effects before this gate.
+func New(cfg Config) *Effects {
+	return &Effects{cfg: cfg, running: map[string]*running{}, lives: egress.Effects{
+		Intents: cfg.Intents, Clock: cfg.Clock, Keys: egress.NewKeys(cfg.Journal, cfg.Clock), Metrics: egress.NewMetrics(cfg.Registerer),
+	}}
+}
+
+// Ask is the declaration of an effect by its caller.
+type Ask struct {
+	Hold      ownership.Key
+	UID       uint32 // of the caller
+	Provider  string
+	Operation string
+	Key       string        // idempotency key; empty: none
+	Safety    effect.Safety // empty: manual-only
+	Content   string        // what is compared when the key comes again
+}
+
+// InputError names what cannot be taken as it is.
+type InputError struct{ Field, Value, Allowed string }
+
+// Error implements error.
+func (e *InputError) Error() string { return fmt.Sprintf("%s %q: %s", e.Field, e.Value, e.Allowed) }
+
+const longestName = 200
+
+func (a Ask) validate() error {
+	for field, value := range map[string]string{"provider": a.Provider, "operation": a.Operation} {
+		if value == "" || len(value) > longestName || strings.ContainsFunc(value, unicode.IsControl) {
+			return &InputError{field, value, fmt.Sprintf("must have 1 to %d characters, none of them a control character", longestName)}
+		}
+	}
+	if a.Key != "" {
+		if err := idempotency.CheckKey("key", a.Key); err != nil {
+			return err
+		}
+	}
+	if !slices.Contains(effect.Declarable(), a.Safety) {
+		return &InputError{"retry_safety", string(a.Safety), "must be idempotent, inspect-before-retry or manual-only"}
+	}
+	return nil
+}
+
+// Begin makes the intent durable. An effect in another state than Started is the
+// stored outcome of its key, and is not to be done. Errors: *InputError,
+// *idempotency.InvalidError, *gate.Refusal.
+func (d *Effects) Begin(a Ask) (effect.Effect, error) {
+	if a.Safety == "" {
+		a.Safety = effect.ManualOnly
+	}
+	if err := a.validate(); err != nil {
+		return effect.Effect{}, err
+	}
+	permit, refused := d.cfg.Gate.Admit(a.Hold)
+	if refused != nil {
+		d.lives.Refuse(a.effect(), refused)
+		return effect.Effect{}, refused
+	}
+	life, stands, refused := d.lives.Begin(permit, a.effect(), egress.Repeat{Terms: effect.Terms{Safety: a.Safety}})
+	switch {
+	case refused != nil:
+		return effect.Effect{}, refused
+	case stands != nil:
+		return *stands, nil
+	}
+	d.keep(a, life)
+	return life.Effect, nil
+}
+
+func (a Ask) effect() effect.Effect {
+	return effect.Effect{
+		Provider: a.Provider, Operation: a.Operation, Safety: a.Safety, Key: a.Key, Declared: true,
+		Digest: sha256.Sum256(fmt.Appendf(nil, "%s\x00%s\x00%s", a.Provider, a.Operation, a.Content)),
+	}
+}
+
+// keep holds the permit until the effect has ended, or its hold was cut.
+func (d *Effects) keep(a Ask, life *egress.Life) {
+	ctx, ended := context.WithCancel(context.Background())
+	r := &running{uid: a.UID}
+	r.end = func(state effect.State, reason string) {
+		r.once.Do(func() {
+			ended()
+			life.End(state, reason, 0)
+			life.Done()
+		})
+	}
+	d.mu.Lock()
+	d.running[life.Effect.ID] = r
+	d.mu.Unlock()
+	cut := func() { r.end(effect.Unknown, "the hold ended while it ran") }
+	uncut := d.cfg.Gate.OnCut(a.Hold, cut)
+	context.AfterFunc(ctx, uncut)
+	go egress.CutAtDeadline(ctx, d.cfg.Clock, life.Permit, cut)
+}
+
+// ErrNoEffect says that no declared effect of the caller's has that id.
+var ErrNoEffect = errors.New("declared: you have no effect with this id")
+
+// Finding is how an effect ended, as its caller says.
+type Finding struct {
+	Effect  string
+	UID     uint32 // of the caller
+	Lease   string // of a hold of the caller; it identifies the caller after a restart
+	Outcome effect.State
+	Reason  string // for people
+}
+
+// Finish settles an effect. Errors: *InputError, ErrNoEffect.
+func (d *Effects) Finish(f Finding) (effect.Effect, error) {
+	if !slices.Contains([]effect.State{effect.Succeeded, effect.Failed, effect.Unknown}, f.Outcome) {
+		return effect.Effect{}, &InputError{"outcome", string(f.Outcome), "must be succeeded, failed (nothing was done) or unknown"}
+	}
+	e, known := d.cfg.Journal.Get(f.Effect)
+	d.mu.Lock()
+	r := d.running[f.Effect]
+	if !known || !e.Declared || !f.mayFinish(e, r) {
+		d.mu.Unlock()
+		return effect.Effect{}, ErrNoEffect
+	}
+	delete(d.running, f.Effect)
+	d.mu.Unlock()
+	if r != nil {
+		r.end(f.Outcome, f.Reason)
+	}
+	e, _ = d.cfg.Journal.Get(f.Effect)
+	if proven, _ := e.Outcome(f.Outcome, ""); e.State == effect.Unknown && proven != effect.Unknown {
+		d.cfg.Journal.Prove(e, proven, "its caller says: "+f.Reason)
+		e, _ = d.cfg.Journal.Get(f.Effect)
+	}
+	return e, nil
+}
+
+func (f Finding) mayFinish(e effect.Effect, r *running) bool {
+	return (r != nil && r.uid == f.UID) || (f.Lease != "" && f.Lease == e.Lease)
+}
+
+// Abandon ends an effect whose process ended without a word.
+func (d *Effects) Abandon(id string) {
+	d.mu.Lock()
+	r := d.running[id]
+	delete(d.running, id)
+	d.mu.Unlock()
+	if r != nil {
+		r.end(effect.Unknown, "its process ended and did not say how it went")
+	}
+}

@@ -1,0 +1,75 @@
+package localapi
+
+import (
+	"context"
+	"errors"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/wire"
+	"github.com/forgeyard/concurrency/sidecar/gate"
+	"github.com/forgeyard/concurrency/sidecar/internal/declared"
+	"github.com/forgeyard/concurrency/sidecar/keeper"
+)
+
+// Declared is what the door needs for effects that no proxy sees.
+type Declared interface {
+	Begin(a declared.Ask) (effect.Effect, error)
+	Finish(f declared.Finding) (effect.Effect, error)
+	Abandon(id string)
+}
+
+// BeginEffect implements pb.LocalServiceServer.
+func (v *service) BeginEffect(ctx context.Context, r *pb.BeginEffectRequest) (*pb.BeginEffectResponse, error) {
+	key, held, err := v.own(ctx, r.GetHoldKey())
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	peer, err := peerOf(ctx)
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	by, err := binding(peer, &pb.HoldRequest{Pid: r.GetPid()})
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	e, err := v.s.cfg.Declared.Begin(declared.Ask{
+		Hold: key, UID: held.UID, Provider: r.GetProvider(), Operation: r.GetOperation(), Key: r.GetKey(),
+		Safety: effect.Safety(r.GetRetrySafety()), Content: r.GetContent(),
+	})
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	if e.State == effect.Started {
+		v.s.whenEnded(by, func() { v.s.cfg.Declared.Abandon(e.ID) })
+	}
+	return &pb.BeginEffectResponse{Effect: wire.ToEffect(e, v.s.cfg.Node), Token: effect.Token(e.ID, effect.TokenLength)}, nil
+}
+
+// FinishEffect implements pb.LocalServiceServer. The hold may be over by now.
+func (v *service) FinishEffect(ctx context.Context, r *pb.FinishEffectRequest) (*pb.FinishEffectResponse, error) {
+	peer, err := peerOf(ctx)
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	_, held, err := v.own(ctx, r.GetHoldKey())
+	if err != nil && !errors.Is(err, keeper.ErrNoHold) {
+		return nil, toStatus(err)
+	}
+	e, err := v.s.cfg.Declared.Finish(declared.Finding{
+		Effect: r.GetEffect(), UID: peer.UID, Lease: held.Term.Lease, Outcome: effect.State(r.GetOutcome()), Reason: r.GetReason(),
+	})
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	return &pb.FinishEffectResponse{Effect: wire.ToEffect(e, v.s.cfg.Node)}, nil
+}
+
+// toRefusal is a refusal of the gate as the last event of a request tells it.
+func toRefusal(r *gate.Refusal) *pb.HoldEvent {
+	out := &pb.HoldEvent{Lease: r.Term.Lease, Epoch: uint64(r.Term.Epoch), State: string(r.Term.State), Reason: string(r.Code), Detail: r.Detail}
+	if !r.Term.Scope.IsZero() {
+		out.Scope = r.Term.Scope.String()
+	}
+	return out
+}

@@ -1,0 +1,111 @@
+package localapi
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/protoadapt"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/idempotency"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/sidecar/gate"
+	"github.com/forgeyard/concurrency/sidecar/internal/declared"
+	"github.com/forgeyard/concurrency/sidecar/internal/once"
+	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// inputError names the field, the value and what is allowed.
+type inputError struct{ field, value, allowed string }
+
+// Error implements error.
+func (e *inputError) Error() string { return fmt.Sprintf("%s %q: %s", e.field, e.value, e.allowed) }
+
+// refusedError carries the last event of a request that was not granted.
+type refusedError struct{ event *pb.HoldEvent }
+
+// Error implements error: a sentence with the holder and what to do.
+func (e *refusedError) Error() string {
+	ev := e.event
+	text := ev.GetScope() + " was not acquired: " + ev.GetDetail()
+	busy := ev.GetReason() == string(ownership.Refused) || ev.GetReason() == string(ownership.WaitTimeout)
+	if h := ev.GetHolder(); h != nil && busy {
+		text = fmt.Sprintf("%s is held by %s:%s on node %s with epoch %d since %s",
+			ev.GetScope(), h.GetHolder().GetKind(), h.GetHolder().GetId(), h.GetNode(), h.GetEpoch(), h.GetSince().AsTime().Format("15:04:05 MST"))
+		if h.GetAlive() {
+			text += "; its node is alive"
+		} else {
+			text += "; its node is silent, and the scope becomes free when the lease expires"
+		}
+		text += ". Wait for it (wait), or see `forgeyard concurrency explain " + ev.GetScope() + "`"
+	}
+	return text
+}
+
+// toStatus translates domain errors, once.
+func toStatus(err error) error {
+	if err == nil {
+		return nil
+	}
+	var refused *refusedError
+	var blocked *gate.Refusal
+	var malformed *keeper.MalformedError
+	switch {
+	case errors.As(err, &refused):
+		return withEvent(err.Error(), refused.event)
+	case errors.As(err, &blocked):
+		return withEvent(string(blocked.Code)+": "+blocked.Detail, toRefusal(blocked))
+	case errors.As(err, &malformed) && malformed.Reason != ownership.NoReason:
+		return withEvent(malformed.Detail, &pb.HoldEvent{Reason: string(malformed.Reason), Detail: malformed.Detail})
+	}
+	return status.Error(codeOf(err), err.Error())
+}
+
+// withEvent is a refusal that says more to programs.
+func withEvent(text string, event *pb.HoldEvent) error {
+	st, err := status.New(codes.FailedPrecondition, text).WithDetails(protoadapt.MessageV1Of(event))
+	if err != nil {
+		return status.Error(codes.FailedPrecondition, text)
+	}
+	return st.Err()
+}
+
+func codeOf(err error) codes.Code {
+	var malformedEffect *declared.InputError
+	var malformedKey *idempotency.InvalidError
+	var foreign *foreignError
+	var input *inputError
+	var badScope *scope.InvalidError
+	var unresolved *unresolvedError
+	var malformed *keeper.MalformedError
+	var conflict *keeper.CommandIDError
+	switch {
+	case errors.As(err, &conflict):
+		return codes.AlreadyExists
+	case errors.As(err, &input), errors.As(err, &badScope), errors.Is(err, ownership.ErrKey):
+		return codes.InvalidArgument
+	case errors.As(err, &malformedEffect), errors.As(err, &malformedKey):
+		return codes.InvalidArgument
+	case errors.As(err, &foreign):
+		return codes.PermissionDenied
+	case errors.Is(err, keeper.ErrNoHold), errors.Is(err, declared.ErrNoEffect), errors.Is(err, once.ErrNoAttempt):
+		return codes.NotFound
+	case errors.As(err, &unresolved):
+		return codes.FailedPrecondition
+	case errors.As(err, &malformed):
+		return codes.InvalidArgument
+	case errors.Is(err, keeper.ErrStopped), errors.Is(err, keeper.ErrUnreachable):
+		return codes.Unavailable
+	case errors.Is(err, errNoPeer):
+		return codes.Unauthenticated
+	case errors.Is(err, context.Canceled):
+		return codes.Canceled
+	case errors.Is(err, context.DeadlineExceeded):
+		return codes.DeadlineExceeded
+	}
+	return codes.Internal
+}

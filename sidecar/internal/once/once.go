@@ -1,0 +1,269 @@
+package once
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/idempotency"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/internal/cache"
+	"github.com/forgeyard/concurrency/sidecar/keeper"
+)
+
+// Authority has the records. Each question is asked again, on every new connection,
+// until it is answered or ctx ends; a *keeper.MalformedError is final.
+type Authority interface {
+	// Connected returns when there is a connection, or with ctx.
+	Connected(ctx context.Context) error
+	BeginKey(ctx context.Context, r idempotency.BeginRequest) (idempotency.Answer, error)
+	CompleteKey(ctx context.Context, r idempotency.CompleteRequest) (idempotency.Answer, error)
+	InspectKey(ctx context.Context, r idempotency.Caller) (idempotency.Answer, error)
+	// Raised returns the generation of the authority once it is above this one, or ctx's error.
+	// Each cut of the authority's history raises it.
+	Raised(ctx context.Context, above epoch.Generation) (epoch.Generation, error)
+}
+
+// Config is what Attempts need.
+type Config struct {
+	Node      string
+	BootID    string
+	Lock      lease.LockFile // that the process holds
+	Authority Authority
+	Cache     *cache.Cache
+	Clock     clock.Clock
+	Log       *zap.Logger
+	// Patience is how long a caller waits for the authority; 0: ten seconds.
+	Patience time.Duration
+}
+
+const defaultPatience = 10 * time.Second
+
+// Attempts are the executions of this node. Use New, then Run.
+type Attempts struct {
+	cfg     Config
+	due     chan *attempt // whose outcome the authority is to hear
+	former  []*attempt    // the same, of the process before this one
+	stopped chan struct{}
+
+	// mu is held while an attempt is written, because all its users need the disk too.
+	mu   sync.Mutex
+	open map[string]*attempt // by id
+
+	reported []cache.Reported // whose outcome the authority has, the oldest first
+}
+
+// attempt is one execution. Its outcome does not change once it has one.
+type attempt struct {
+	cache.Attempt
+	done   chan struct{} // closed when the authority has answered
+	answer idempotency.Answer
+}
+
+// Ask is a request that its caller wants to execute.
+type Ask struct {
+	Name    idempotency.Name
+	Digest  idempotency.Digest
+	Binding cache.Binding // to a process, unless HoldKey says to which hold
+	HoldKey string
+	Attempt string // a ULID of the caller's; empty: one is made
+}
+
+// New takes over the attempts of the process before this one.
+func New(cfg Config) (*Attempts, error) {
+	cfg.Patience = cmp.Or(cfg.Patience, defaultPatience)
+	a := &Attempts{cfg: cfg, due: make(chan *attempt), stopped: make(chan struct{}), open: map[string]*attempt{}}
+	former, err := cfg.Cache.Attempts()
+	if err != nil {
+		return nil, fmt.Errorf("restore attempts: %w", err)
+	}
+	if a.reported, err = cfg.Cache.Reported(); err != nil {
+		return nil, fmt.Errorf("restore attempts: %w", err)
+	}
+	for _, record := range former {
+		at := &attempt{Attempt: record, done: make(chan struct{})}
+		a.open[record.ID] = at
+		switch {
+		case at.ended():
+		case !record.Told:
+			at.Outcome, at.Rerun = neverTold()
+		case record.BootID != cfg.BootID:
+			at.Outcome = lost("the machine was restarted")
+		default:
+			continue
+		}
+		a.former = append(a.former, at)
+	}
+	return a, nil
+}
+
+func (at *attempt) ended() bool { return at.Outcome.State != "" }
+
+// neverTold returns the outcome of an attempt that no caller was told to execute.
+func neverTold() (o idempotency.Outcome, rerun bool) {
+	return idempotency.Outcome{State: idempotency.FailedTerminal, Ref: "it was never executed: its caller was gone before the answer"}, true
+}
+
+func lost(why string) idempotency.Outcome {
+	return idempotency.Outcome{State: idempotency.Unknown, Ref: why}
+}
+
+// Begin asks the authority whether the caller may execute its request. It may if the code is Begun.
+// The attempt is then on disk, and Complete or Abandon must follow. After an error nothing was begun.
+// Errors: *idempotency.InvalidError, *keeper.MalformedError, keeper.ErrUnreachable, ctx's.
+func (a *Attempts) Begin(ctx context.Context, ask Ask) (idempotency.Answer, error) {
+	if err := ask.Name.Check(); err != nil {
+		return idempotency.Answer{}, err
+	}
+	ctx, giveUp := context.WithTimeout(ctx, a.cfg.Patience)
+	defer giveUp()
+	if err := a.awaitEnded(ctx, ask.Name); err != nil {
+		return idempotency.Answer{}, err
+	}
+	if err := a.cfg.Authority.Connected(ctx); err != nil {
+		return idempotency.Answer{}, fmt.Errorf("nothing was begun: %w", err)
+	}
+	at, err := a.prepare(ask)
+	if err != nil {
+		return idempotency.Answer{}, err
+	}
+	answer, err := a.cfg.Authority.BeginKey(ctx, at.begin())
+	var malformed *keeper.MalformedError
+	switch {
+	case errors.As(err, &malformed), err == nil && answer.Code != idempotency.Begun:
+		a.forget(at)
+		return answer, err
+	case err == nil:
+		err = a.tell(at)
+	}
+	if err == nil && ctx.Err() != nil { // the caller has gone
+		err = fmt.Errorf("%w: %w", keeper.ErrUnreachable, ctx.Err())
+	}
+	if err != nil { // it may have been begun
+		o, rerun := neverTold()
+		a.end(at, o, rerun)
+		return idempotency.Answer{}, fmt.Errorf("nothing was begun: %w", err)
+	}
+	return answer, nil
+}
+
+// awaitEnded waits for attempts at the same request that are over, until the
+// authority has heard of that: else it would say that they run.
+func (a *Attempts) awaitEnded(ctx context.Context, n idempotency.Name) error {
+	a.mu.Lock()
+	var ended []*attempt
+	for _, at := range a.open {
+		if at.Name == n && at.ended() {
+			ended = append(ended, at)
+		}
+	}
+	a.mu.Unlock()
+	for _, at := range ended {
+		select {
+		case <-at.done:
+		case <-ctx.Done():
+			return fmt.Errorf("nothing was begun: %w: %w", keeper.ErrUnreachable, ctx.Err())
+		}
+	}
+	return nil
+}
+
+// prepare makes an attempt durable before the authority hears of it: whatever
+// happens then, this node knows what it has to take back.
+func (a *Attempts) prepare(ask Ask) (*attempt, error) {
+	if ask.Attempt == "" {
+		ask.Attempt = clock.ULID(a.cfg.Clock)
+	}
+	at := &attempt{done: make(chan struct{}), Attempt: cache.Attempt{
+		ID: ask.Attempt, Name: ask.Name, Digest: ask.Digest, BootID: a.cfg.BootID, Lock: a.cfg.Lock, Binding: ask.Binding, HoldKey: ask.HoldKey,
+	}}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.open[at.ID] != nil { // the authority would take the two for one
+		return nil, &idempotency.InvalidError{Field: "attempt", Value: at.ID, Allowed: "must be a new ULID"}
+	}
+	if err := a.cfg.Cache.PutAttempt(at.Attempt); err != nil {
+		return nil, fmt.Errorf("nothing was begun: %w", err)
+	}
+	a.open[at.ID] = at
+	return at, nil
+}
+
+// tell makes it durable that the caller is told to execute.
+func (a *Attempts) tell(at *attempt) error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	at.Told = true
+	err := a.cfg.Cache.PutAttempt(at.Attempt)
+	at.Told = err == nil
+	return err
+}
+
+func (at *attempt) caller() idempotency.Caller {
+	return idempotency.Caller{Name: at.Name, Digest: at.Digest}
+}
+
+func (at *attempt) begin() idempotency.BeginRequest {
+	return idempotency.BeginRequest{Caller: at.caller(), Attempt: at.ID}
+}
+
+// Inspect tells what has become of a request. Errors as of Begin.
+func (a *Attempts) Inspect(ctx context.Context, n idempotency.Name, d idempotency.Digest) (idempotency.Answer, error) {
+	if err := n.Check(); err != nil {
+		return idempotency.Answer{}, err
+	}
+	ctx, giveUp := context.WithTimeout(ctx, a.cfg.Patience)
+	defer giveUp()
+	return a.cfg.Authority.InspectKey(ctx, idempotency.Caller{Name: n, Digest: d})
+}
+
+// Bound is what an attempt is bound to.
+type Bound struct {
+	Attempt string
+	Binding cache.Binding // to a process, unless HoldKey says to which hold
+	HoldKey string
+}
+
+// Running returns the attempts that have no outcome yet.
+func (a *Attempts) Running() []Bound {
+	var out []Bound
+	for _, at := range a.running() {
+		out = append(out, Bound{Attempt: at.ID, Binding: at.Binding, HoldKey: at.HoldKey})
+	}
+	return out
+}
+
+// Find returns the process or hold that an attempt is bound to. It returns false if there is no such
+// attempt, or if the authority has its outcome.
+func (a *Attempts) Find(id string) (Bound, bool) {
+	at := a.told(id)
+	if at == nil {
+		return Bound{}, false
+	}
+	return Bound{Attempt: id, Binding: at.Binding, HoldKey: at.HoldKey}, true
+}
+
+// told finds an attempt whose caller was told to execute; nil: there is none.
+func (a *Attempts) told(id string) *attempt {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if at := a.open[id]; at != nil && at.Told {
+		return at
+	}
+	return nil
+}
+
+// Busy reports whether the authority has something to hear from this node: its
+// session must not be closed then.
+func (a *Attempts) Busy() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return len(a.open) > 0
+}

@@ -1,0 +1,117 @@
+package profile_test
+
+import (
+	"flag"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/profile"
+	"github.com/forgeyard/concurrency/sidecar/internal/route"
+)
+
+var update = flag.Bool("update", false, "write what is found behind the requests in testdata")
+
+// TestProvidersReadRequests holds what each request of testdata is found to be
+// against what stands behind it, and demands one for every route.
+func TestProvidersReadRequests(t *testing.T) {
+	t.Parallel()
+	for _, name := range profile.Names() {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			p, err := profile.Load(name)
+			require.NoError(t, err)
+			table, err := route.Compile(p.Routes)
+			require.NoError(t, err)
+			missed := map[string]bool{}
+			for _, r := range p.Routes {
+				missed[key(r)] = true
+			}
+			file := "testdata/" + name + ".txt"
+			text, err := os.ReadFile(file)
+			require.NoError(t, err)
+			var found strings.Builder
+			for line := range strings.Lines(string(text)) {
+				request, _, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " = ")
+				method, target, _ := strings.Cut(request, " ")
+				path, query, _ := strings.Cut(target, "?")
+				op, err := table.Match(method, path, query)
+				require.NoError(t, err, request)
+				delete(missed, key(op.Route))
+				found.WriteString(request + " = " + meaning(op) + "\n")
+			}
+			require.Empty(t, missed, "no request finds these routes")
+			if *update {
+				require.NoError(t, os.WriteFile(file, []byte(found.String()), 0o644))
+				return
+			}
+			require.Equal(t, string(text), found.String(), "run the test with -update and read the difference")
+		})
+	}
+}
+
+func key(r route.Route) string { return r.Name + " " + strings.Join(r.Methods, ",") + " " + r.Path }
+
+func meaning(op route.Operation) string {
+	name := op.Name
+	if op.Unrecognised {
+		name = "not named"
+	}
+	switch {
+	case op.Kind == route.Mutation:
+		return name + ", " + string(op.Safety)
+	case op.Fenced():
+		return name + ", read while owned"
+	}
+	return name + ", read"
+}
+
+func TestEveryFactHasASource(t *testing.T) {
+	t.Parallel()
+	require.Len(t, profile.Names(), 13)
+	for _, name := range profile.Names() {
+		p, err := profile.Load(name)
+		require.NoError(t, err)
+		require.Equal(t, name, p.Name)
+		require.NotEmpty(t, p.Title)
+		for _, s := range p.Signed {
+			require.Contains(t, s.Source, "https://", name)
+		}
+		for _, r := range p.Routes {
+			sources := []string{r.Source}
+			if r.Token.Header != "" {
+				sources = append(sources, r.Token.Source)
+			}
+			if len(r.Precondition.OneOf) > 0 {
+				sources = append(sources, r.Precondition.Source)
+			}
+			if len(r.Probe.Answers) > 0 {
+				sources = append(sources, r.Probe.Source)
+			}
+			for _, s := range sources {
+				require.Contains(t, s, "https://", "%s: %s", name, r.Name)
+			}
+		}
+	}
+}
+
+func TestAWrongFileIsRefusedByFieldAndValue(t *testing.T) {
+	t.Parallel()
+	const good = "{name: a, path: /a, kind: mutation, retry_safety: idempotent, source: doc}"
+	for change, want := range map[string]string{
+		"kind: mutation>kind: write":                                          `routes[0].kind "write": must be read or mutation`,
+		"source: doc>source: dog":                                             `routes[0].source: "dog": must be a name under sources`,
+		"source: doc>sauce: doc":                                              `sauce`,
+		"path: /a>path: /a, query: [x]":                                       `query`,
+		"path: /a>path: /a, precondition: {one_of: [etag]}":                   `place "etag:": must be header:NAME`,
+		"path: /a>path: /a, token: {header: K, max_length: 36, lifetime: 24}": `24: must be a duration with a unit, such as 15s`,
+	} {
+		from, to, _ := strings.Cut(change, ">")
+		_, err := profile.Parse([]byte("name: x\nsources: {doc: https://x}\nroutes: [" + strings.Replace(good, from, to, 1) + "]"))
+		require.ErrorContains(t, err, want)
+	}
+	_, err := profile.Load("kubernets")
+	require.EqualError(t, err, `profile "kubernets": must be one of gcs, git, github, gitlab, grpc, http, kubernetes, npm, oci, s3, stripe, terraform, vault`)
+}

@@ -1,0 +1,129 @@
+package proxy
+
+import (
+	"cmp"
+	"net/http"
+	"strings"
+
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/guard"
+	"github.com/forgeyard/concurrency/shared/idempotency"
+	"github.com/forgeyard/concurrency/sidecar/internal/route"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// The headers that a fenced call carries.
+const (
+	HeaderToken = guard.HeaderToken
+	HeaderScope = guard.HeaderScope
+	HeaderLease = guard.HeaderLease
+	HeaderSlot  = guard.HeaderSlot // where tokens order within a slot only
+
+	HeaderSignature = guard.HeaderSignature // for providers that ask for it
+
+	HeaderKey     = idempotency.Header
+	HeaderEffect  = "Forgeyard-Effect"  // on answers: the effect's id
+	HeaderRefusal = "Forgeyard-Refusal" // on our refusals: the code
+
+	// HeaderOwnership is on a provider's answer that came when the hold was not
+	// owned any more: the code that a new call would be refused with.
+	HeaderOwnership = "Forgeyard-Ownership"
+)
+
+// hopByHop tells the headers of RFC 9110 section 7.6.1 and its predecessors by
+// their canonical names.
+func hopByHop(name string) bool {
+	switch name {
+	case "Connection", "Proxy-Connection", "Keep-Alive", "Proxy-Authenticate", "Proxy-Authorization",
+		"Te", "Trailer", "Transfer-Encoding", "Upgrade":
+		return true
+	}
+	return false
+}
+
+// fold makes names equal that some server folds together.
+func fold(name string) string {
+	return strings.Map(func(r rune) rune {
+		switch {
+		case r == '-' || r == '_':
+			return -1
+		case 'A' <= r && r <= 'Z':
+			return r + 'a' - 'A'
+		}
+		return r
+	}, name)
+}
+
+// ours reports whether a header, however it is spelt, is one that only we set.
+func ours(name string) bool {
+	f := fold(name)
+	return strings.HasPrefix(f, "fencing") || strings.HasPrefix(f, "forgeyard") || (f == "idempotencykey" && name != HeaderKey)
+}
+
+// endToEnd copies the headers that are forwarded. It omits hop-by-hop headers, those that
+// Connection names, and those of the proxy.
+func endToEnd(in http.Header) http.Header {
+	out := make(http.Header, len(in)+4) // room for ours
+	for name, values := range in {
+		if !hopByHop(name) && !ours(name) {
+			out[name] = values
+		}
+	}
+	for _, v := range in.Values("Connection") {
+		for name := range strings.SplitSeq(v, ",") {
+			delete(out, http.CanonicalHeaderKey(strings.TrimSpace(name)))
+		}
+	}
+	return out
+}
+
+// unchanged is the header of a request to which nothing may be added.
+func unchanged(in http.Header) http.Header {
+	h := endToEnd(in)
+	h.Del("Expect") // the body was read already
+	if _, ok := h["User-Agent"]; !ok {
+		h["User-Agent"] = []string{""} // an empty one keeps net/http from adding its own
+	}
+	return h
+}
+
+// outgoing is the header of a fenced request. Ours come last, so that no
+// header of the caller can take them away.
+func outgoing(in http.Header, t ownership.Term, effectID string, known route.Token) http.Header {
+	h := unchanged(in)
+	h.Set(HeaderScope, t.Scope.String())
+	h.Set(HeaderLease, t.Lease)
+	if t.Grant.Fence != ownership.FenceNone { // else others write under the scope too, and no token orders them
+		h.Set(HeaderToken, t.Epoch.String())
+	}
+	if t.Grant.Fence == ownership.FenceSlot {
+		h.Set(HeaderSlot, string(t.Grant.Slots))
+	}
+	for _, name := range []string{HeaderKey, known.Header} {
+		name = http.CanonicalHeaderKey(name)
+		switch own := in[name]; {
+		case name == "":
+		case len(own) > 0 && strings.Trim(own[0], `" `) != "":
+			h[name] = own // the caller's, as it came, though Connection may have named it
+		default:
+			h.Set(name, effect.Token(effectID, cmp.Or(known.MaxLength, effect.TokenLength)))
+		}
+	}
+	return h
+}
+
+// incoming is the header of a provider's answer as the caller gets it.
+func incoming(in http.Header) http.Header {
+	h := endToEnd(in)
+	h.Del("Alt-Svc") // it would lead the client around the proxy
+	return h
+}
+
+// legible asks for an answer that can be read, where addresses in it have to be
+// found. A signature may cover what was asked for.
+func (c call) legible(header http.Header, rawQuery string) http.Header {
+	if len(c.op.Links) > 0 && !c.upstream.signs(header, rawQuery) {
+		header.Del("Accept-Encoding")
+	}
+	return header
+}

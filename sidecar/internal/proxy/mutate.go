@@ -1,0 +1,125 @@
+package proxy
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/sidecar/gate"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress"
+)
+
+// mutate carries one mutation: admission, body, intent, second look, send.
+func (p *Proxy) mutate(w http.ResponseWriter, r *http.Request, c call) {
+	permit, refused := p.cfg.Gate.Admit(c.key)
+	if refused != nil {
+		p.refuse(w, r, c, refused)
+		return
+	}
+	release := permit.Done // until the attempt has the permit
+	defer func() { release() }()
+	token, refused := p.vouch(c, permit)
+	if refused != nil {
+		p.refuse(w, r, c, refused)
+		return
+	}
+	content, refused := p.receive(w, r, c, permit)
+	if refused != nil {
+		p.refuse(w, r, c, refused)
+		return
+	}
+	if c.op.Safety, refused = c.demand(r, content); refused != nil {
+		content.close()
+		refused.Term = permit.Term()
+		p.refuse(w, r, c, refused)
+		return
+	}
+	release = func() {} // Begin has it now
+	e := c.effect(r)
+	e.Digest = content.digest
+	life, stands, refused := p.effects.Begin(permit, e, egress.Repeat{OwnKey: callerKey(r) != "", Terms: c.op.Terms()})
+	if life == nil {
+		content.close()
+		if stands != nil {
+			replay(w, r, *stands)
+			return
+		}
+		p.answer(w, r, refused)
+		return
+	}
+	s := &send{p: p, call: c, life: life, token: token, content: content, done: make(chan struct{}), over: make(chan struct{})}
+	if deliver := s.leave(w, r); deliver != nil {
+		deliver(w, r) // may panic, to abort the answer
+	}
+}
+
+// leave starts the attempt in its own goroutine, and returns a handler that delivers the answer. It
+// returns nil if the proxy is stopping; nothing was sent then.
+func (s *send) leave(w http.ResponseWriter, r *http.Request) http.HandlerFunc {
+	c, header := s.call, unchanged(r.Header)
+	if !c.upstream.signs(r.Header, r.URL.RawQuery) {
+		header = outgoing(r.Header, s.life.Permit.Term(), s.life.Effect.ID, c.op.Token)
+		if s.token != "" {
+			header.Set(HeaderSignature, s.token)
+		}
+	}
+	req, try, deliver := s.request(r.Method, c.target(r), c.legible(header, r.URL.RawQuery)), s.try, s.deliver
+	s.stream = isRPC(r) || upgrades(r)
+	switch {
+	case isRPC(r):
+		try, deliver = func(req *http.Request) effect.Attempt { return s.converse(w, req) }, s.conversed
+	case upgrades(r):
+		s.ask(req, r)
+		try, deliver = func(req *http.Request) effect.Attempt { return s.tunnel(w, req) }, s.tunnelled
+	}
+	if s.p.start(func() { s.run(req, try) }) {
+		return deliver
+	}
+	why := &gate.Refusal{Code: gate.CodeUncertain, Detail: "the sidecar is stopping; nothing was sent", Term: s.life.Permit.Term(), Effect: s.life.Effect.ID}
+	s.life.End(effect.Failed, "not-sent: the sidecar stops", 0)
+	s.life.Done()
+	s.content.close()
+	s.p.answer(w, r, why)
+	return nil
+}
+
+// wholeCall is how long the messages of a gRPC call with an idempotency key may take:
+// they are compared as a whole. A conversation has no whole before its end.
+const wholeCall = 5 * time.Second
+
+// receive reads the body. The hold's end ends it too: a caller that sends
+// slowly must not keep a hold that was cut.
+func (p *Proxy) receive(w http.ResponseWriter, r *http.Request, c call, permit gate.Permit) (*body, *gate.Refusal) {
+	if isRPC(r) && c.keyOf(r) == "" {
+		return c.streamed(r), c.firstAttempt(r)
+	}
+	conn := http.NewResponseController(w)
+	uncut := p.until(permit.Key(), func() {
+		_ = conn.SetReadDeadline(time.Unix(1, 0)) // long over; a closed connection needs none
+	})
+	if isRPC(r) {
+		_ = conn.SetReadDeadline(p.cfg.Clock.Now().Add(wholeCall))
+	}
+	content, err := p.readBody(r, c)
+	uncut()
+	if err == nil {
+		return content, nil
+	}
+	if refused := permit.Check(); refused != nil {
+		return nil, refused
+	}
+	if errors.Is(err, errSpool) {
+		p.cfg.Log.Error("spool body", zap.String("node", p.cfg.Node), zap.Error(err))
+		return nil, egress.Unwritten(err, permit.Term())
+	}
+	detail := err.Error()
+	if isRPC(r) && errors.Is(err, os.ErrDeadlineExceeded) {
+		detail = fmt.Sprintf("the messages of a call with an idempotency-key must end within %s: conversations cannot have one", wholeCall)
+	}
+	return nil, &gate.Refusal{Code: gate.CodeBadRequest, Detail: detail, Term: permit.Term()}
+}

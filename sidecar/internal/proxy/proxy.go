@@ -1,0 +1,268 @@
+package proxy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/url"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/forgeyard/concurrency/sidecar/gate"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress"
+	"github.com/forgeyard/concurrency/sidecar/internal/route"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// Limits of what comes in.
+const (
+	headerTimeout  = 10 * time.Second
+	idleTimeout    = 2 * time.Minute
+	stopGrace      = 2 * time.Second // for running calls, once the listener is closed; less where holds last shorter
+	maxHeaderBytes = 256 << 10       // beyond it: 431
+	maxStreams     = 1 << 20         // gRPC calls of one connection; one more would wait for another to end
+)
+
+// Proxy is the base-URL listener. Use New, then Serve.
+type Proxy struct {
+	cfg       Config
+	effects   egress.Effects
+	tokens    *tokens
+	providers map[string]*upstream
+	metrics   metrics
+	origins   *http.CrossOriginProtection
+	calls     sync.WaitGroup // started effects, also those without a caller
+	ending    context.Context
+	endCalls  context.CancelFunc // ends ending, and with it every call
+	inquiries sync.WaitGroup     // into the outcome of effects
+	asking    context.Context
+	endAsking context.CancelFunc // ends asking, and with it every inquiry
+	taken     *queue             // connections to addresses of a hold's own
+	lookers   chan struct{}      // one element for each look that is under way
+
+	mu       sync.Mutex
+	address  string
+	stopping bool // no call is started any more
+}
+
+// New checks the configuration.
+func New(cfg Config) (*Proxy, error) {
+	p := &Proxy{
+		cfg: cfg.withDefaults(), providers: map[string]*upstream{}, metrics: newMetrics(cfg.Registerer),
+		origins: http.NewCrossOriginProtection(), lookers: make(chan struct{}, atOnce), taken: newQueue(),
+		effects: egress.Effects{
+			Intents: egress.Intents{Node: cfg.Node, Journal: cfg.Journal, Confirmer: cfg.Confirmer, Log: cfg.Log, TTL: cfg.TTL},
+			Clock:   cfg.Clock, Keys: egress.NewKeys(cfg.Journal, cfg.Clock), Metrics: egress.NewMetrics(cfg.Registerer),
+		},
+	}
+	p.tokens = newTokens(p.cfg)
+	p.ending, p.endCalls = context.WithCancel(context.Background())
+	p.asking, p.endAsking = context.WithCancel(context.Background())
+	var errs []error
+	for i, provider := range cfg.Providers {
+		if err := provider.Validate(); err != nil {
+			errs = append(errs, fmt.Errorf("providers[%d].%w", i, err))
+			continue
+		}
+		if p.providers[provider.Name] != nil {
+			errs = append(errs, fmt.Errorf("providers[%d].name %q: is given twice", i, provider.Name))
+		}
+		p.providers[provider.Name] = newUpstream(provider, p.cfg)
+	}
+	return p, errors.Join(errs...)
+}
+
+// Serve answers until ctx ends; then it stops accepting, lets running requests
+// end for a while, cuts the rest, and returns when every effect has its outcome.
+func (p *Proxy) Serve(ctx context.Context, l net.Listener) error {
+	p.mu.Lock()
+	p.address = l.Addr().String()
+	p.mu.Unlock()
+	protocols := &http.Protocols{}
+	protocols.SetHTTP1(true)
+	protocols.SetUnencryptedHTTP2(true) // gRPC
+	srv := &http.Server{
+		Handler: p, ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes,
+		ErrorLog: stdLog(p.cfg.Log), ConnContext: withRoot, Protocols: protocols,
+		HTTP2: &http.HTTP2Config{MaxConcurrentStreams: maxStreams},
+	}
+	go func() { _ = srv.Serve(p.taken) }() // ends with srv
+	stopped := make(chan struct{})
+	cancelStop := context.AfterFunc(ctx, func() {
+		defer close(stopped)
+		p.stop(srv)
+	})
+	if err := srv.Serve(l); !errors.Is(err, http.ErrServerClosed) {
+		if cancelStop() {
+			p.stop(srv)
+		}
+		return fmt.Errorf("serve proxy: %w", err)
+	}
+	<-stopped
+	return nil
+}
+
+// stop ends the running requests. The journal has every outcome when it returns.
+func (p *Proxy) stop(srv *http.Server) {
+	defer p.inquiries.Wait()
+	p.endAsking()
+	grace, cancel := context.WithTimeout(context.Background(), min(stopGrace, p.cfg.TTL/5))
+	defer cancel()
+	if srv.Shutdown(grace) != nil {
+		srv.Close()
+	}
+	p.mu.Lock()
+	p.stopping = true
+	p.mu.Unlock()
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		p.calls.Wait()
+	}()
+	select {
+	case <-ended:
+		return
+	case <-grace.Done():
+	}
+	p.endCalls()
+	<-ended
+}
+
+// start runs f as one of the calls that stop waits for; false: it stops.
+func (p *Proxy) start(f func()) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.stopping {
+		return false
+	}
+	p.calls.Go(f)
+	return true
+}
+
+// BaseURLs names what a holder may call: provider to URL.
+func (p *Proxy) BaseURLs(key ownership.Key) map[string]string {
+	p.mu.Lock()
+	address := p.address
+	p.mu.Unlock()
+	of := p.cfg.Gate.View().Holds[key].Term.Scope
+	out := make(map[string]string, len(p.providers))
+	for name, u := range p.providers {
+		if !u.provider.Scopes.Admit(of) {
+			continue
+		}
+		out[name] = "http://" + address + basePath(key, name)
+	}
+	return out
+}
+
+// basePath is where the proxy has a provider for a hold.
+func basePath(key ownership.Key, provider string) string {
+	return "/h/" + key.Secret() + "/" + provider
+}
+
+// Address is where Serve listens; empty before.
+func (p *Proxy) Address() string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.address
+}
+
+// call is one request that came in, classified.
+type call struct {
+	key      ownership.Key
+	upstream *upstream
+	base     string // path at which the caller has the provider
+	path     string // escaped, below the provider
+	op       route.Operation
+}
+
+// ServeHTTP implements http.Handler.
+func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	c, refused := p.classify(r)
+	if refused != nil {
+		p.refuse(w, r, c, refused)
+		return
+	}
+	if c.op.Fenced() && c.op.Kind == route.Mutation {
+		p.mutate(w, r, c)
+		return
+	}
+	p.read(w, r, c)
+}
+
+// classify refuses what is not addressed to us in one unmistakable way, and
+// finds the operation.
+func (p *Proxy) classify(r *http.Request) (call, *gate.Refusal) {
+	var c call
+	if refused := p.addressed(r); refused != nil {
+		return c, refused
+	}
+	secret, name, base, path, ok := place(r)
+	if !ok {
+		return c, bad("the path must read /h/<hold key>/<provider>/...")
+	}
+	key, err := ownership.ParseKey(secret)
+	if err != nil {
+		return c, &gate.Refusal{Code: gate.CodeNoHold, Detail: "this sidecar has no hold with this key: acquire the scope first"}
+	}
+	if !p.belongs(r, key) {
+		key = ownership.Key{} // which no hold has: the answer is that to a wrong key
+	}
+	c.key, c.base, c.path = key, base, path
+	if c.upstream = p.providers[name]; c.upstream == nil {
+		return c, &gate.Refusal{Code: gate.CodeRouteDenied, Detail: fmt.Sprintf("provider %q: is not configured on this sidecar", name)}
+	}
+	if refused := p.meant(c); refused != nil {
+		return c, refused
+	}
+	if refused := keyless(r, path, secret); refused != nil { // before the path is in an operation's name
+		return c, refused
+	}
+	c.op, err = c.upstream.provider.Routes.Match(r.Method, path, r.URL.RawQuery)
+	if err != nil {
+		return c, bad(err.Error())
+	}
+	return c, wellFormed(r, c.op)
+}
+
+// meant refuses a provider that is for other scopes than the hold's.
+func (p *Proxy) meant(c call) *gate.Refusal {
+	t, provider := p.cfg.Gate.View().Holds[c.key].Term, c.upstream.provider
+	if t.Scope.IsZero() || provider.Scopes.Admit(t.Scope) {
+		return nil
+	}
+	return &gate.Refusal{Code: gate.CodeWrongScope, Term: t, Detail: fmt.Sprintf("provider %q: is not for %s", provider.Name, t.Scope)}
+}
+
+// split takes the key and the provider off the path.
+func split(path string) (key, provider, rest string, ok bool) {
+	below, ok := strings.CutPrefix(path, "/h/")
+	if !ok {
+		return "", "", "", false
+	}
+	key, below, ok = strings.Cut(below, "/")
+	if !ok {
+		return "", "", "", false
+	}
+	provider, rest, _ = strings.Cut(below, "/")
+	return key, provider, "/" + rest, provider != ""
+}
+
+// target is where a call goes.
+func (c call) target(r *http.Request) *url.URL {
+	return c.upstream.at(c.path, r.URL.RawQuery) // byte for byte: signatures cover it
+}
+
+// at is the address of an escaped path below the provider's own.
+func (u *upstream) at(path, rawQuery string) *url.URL {
+	out := *u.provider.URL
+	escaped := strings.TrimSuffix(out.EscapedPath(), "/") + path
+	if path, err := url.PathUnescape(escaped); err == nil {
+		out.Path, out.RawPath = path, escaped
+	}
+	out.RawQuery = rawQuery
+	return &out
+}

@@ -1,0 +1,121 @@
+package uplink
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/cenkalti/backoff/v4"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/idempotency"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/wire"
+	"github.com/forgeyard/concurrency/sidecar/internal/once"
+	"github.com/forgeyard/concurrency/sidecar/keeper"
+)
+
+var _ once.Authority = (*Uplink)(nil)
+
+// Connected implements once.Authority.
+func (u *Uplink) Connected(ctx context.Context) error {
+	_, err := u.connection(ctx, true)
+	return err
+}
+
+// Raised implements once.Authority.
+func (u *Uplink) Raised(ctx context.Context, above epoch.Generation) (epoch.Generation, error) {
+	for {
+		u.mu.Lock()
+		now, changed := u.generation, u.changed
+		u.mu.Unlock()
+		if now > above {
+			return now, nil
+		}
+		select {
+		case <-ctx.Done():
+			return 0, ctx.Err()
+		case <-changed:
+		}
+	}
+}
+
+// heard notes the generation that came with an answer.
+func (u *Uplink) heard(v *pb.SetVersion) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if g := epoch.Generation(v.GetGeneration()); g > u.generation {
+		u.generation = g
+		u.wakeLocked()
+	}
+}
+
+// BeginKey implements once.Authority.
+func (u *Uplink) BeginKey(ctx context.Context, r idempotency.BeginRequest) (idempotency.Answer, error) {
+	return u.onKey(ctx, r.Caller, func(m *pb.IdempotencyRequest) {
+		m.Action = &pb.IdempotencyRequest_Begin{Begin: &pb.BeginAttempt{Attempt: r.Attempt, Running: r.Running}}
+	})
+}
+
+// CompleteKey implements once.Authority.
+func (u *Uplink) CompleteKey(ctx context.Context, r idempotency.CompleteRequest) (idempotency.Answer, error) {
+	return u.onKey(ctx, r.Caller, func(m *pb.IdempotencyRequest) {
+		m.Action = &pb.IdempotencyRequest_Complete{Complete: &pb.CompleteAttempt{
+			Attempt: r.Attempt, State: string(r.Outcome.State), Ref: r.Outcome.Ref, Rerun: r.Rerun, ExitCode: int32(r.Outcome.ExitCode),
+		}}
+	})
+}
+
+// InspectKey implements once.Authority.
+func (u *Uplink) InspectKey(ctx context.Context, r idempotency.Caller) (idempotency.Answer, error) {
+	return u.onKey(ctx, r, func(m *pb.IdempotencyRequest) {
+		m.Action = &pb.IdempotencyRequest_Inspect{Inspect: &pb.InspectAttempt{}}
+	})
+}
+
+// onKey asks until there is an answer: who misses one asks the same again, and nothing
+// happens twice. The session is that of the connection which carries the question.
+func (u *Uplink) onKey(ctx context.Context, r idempotency.Caller, action func(*pb.IdempotencyRequest)) (idempotency.Answer, error) {
+	pause := backoff.NewExponentialBackOff(backoff.WithInitialInterval(firstPause), backoff.WithMaxInterval(u.cfg.MaxPause), backoff.WithMaxElapsedTime(0))
+	for {
+		c, err := u.connection(ctx, true)
+		if err != nil {
+			return idempotency.Answer{}, fmt.Errorf("ask about a key: %w", err)
+		}
+		m := &pb.IdempotencyRequest{Session: c.session, Nonce: c.nonce, Name: wire.ToKey(r.Name), Digest: r.Digest.String()}
+		action(m)
+		answer, err := askOnce(ctx, c, m)
+		var malformed *keeper.MalformedError
+		switch {
+		case err == nil, errors.As(err, &malformed):
+			return answer, err
+		case ctx.Err() != nil:
+			return answer, fmt.Errorf("ask about a key: %w: %w", keeper.ErrUnreachable, ctx.Err())
+		}
+		u.pause(ctx, afterOverload(err, pause.NextBackOff()))
+	}
+}
+
+// askOnce fails with anything that decides nothing about the key.
+func askOnce(ctx context.Context, c *conn, m *pb.IdempotencyRequest) (idempotency.Answer, error) {
+	down, err := c.ask(ctx, &pb.UpFrame{Body: &pb.UpFrame_Idempotency{Idempotency: m}})
+	if err != nil {
+		return idempotency.Answer{}, err
+	}
+	if down.GetIdempotency() == nil {
+		return idempotency.Answer{}, undecided(down)
+	}
+	a, err := wire.FromKeyAnswer(down.GetIdempotency())
+	if err == nil && a.Code == idempotency.Rejected && slices.Contains(ofSession(), a.Reason) {
+		err = fmt.Errorf("%w: %s: %s", keeper.ErrUnreachable, a.Reason, a.Detail)
+	}
+	return a, err
+}
+
+// ofSession are refusals of the session and not of the question: the keeper gets the
+// node another one, or its next heartbeat revives this one.
+func ofSession() []lease.Reason {
+	return []lease.Reason{lease.SessionUnknown, lease.SessionEnded, lease.SessionExpired, lease.WrongNonce}
+}

@@ -1,0 +1,99 @@
+package uplink_test
+
+import (
+	"context"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/encoding/protowire"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/ability"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/tunnel/tunneltest"
+	"github.com/forgeyard/concurrency/sidecar/internal/uplink"
+	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// later runs the uplink of a later version, in which priorities are new.
+func later(t *testing.T, pki tunneltest.PKI, address string) *fixture {
+	needed := ability.Fields{"forgeyard.concurrency.v1.Acquire.priority": "priorities"}
+	return runNew(t, pki, newRegistrar(), func(c uplink.Config) *uplink.Uplink { return uplink.NewWith(c, needed) },
+		func(c *uplink.Config) { c.Addresses = []string{address} })
+}
+
+func (f *fixture) acquire(ctx context.Context, priority int) <-chan outcome[lease.Answer] {
+	on, err := scope.Parse(target)
+	require.NoError(f.t, err)
+	return call(func() (lease.Answer, error) {
+		return f.Do(ctx, keeper.Command{ID: "command-1", Session: "s1", Nonce: "nonce-1", Acquire: &keeper.AcquireCommand{
+			Asks: []keeper.LeaseAsk{{Ask: keeper.Ask{Scope: on}, Lease: "lease-1"}}, Manner: keeper.Manner{Priority: priority},
+		}})
+	})
+}
+
+func requireUpgrade(t *testing.T, err error, want string) {
+	t.Helper()
+	var final *keeper.MalformedError
+	require.ErrorAs(t, err, &final)
+	require.Equal(t, ownership.UpgradeNeeded, final.Reason)
+	require.Equal(t, want, final.Detail)
+}
+
+// An older authority would drop the priority, and grant the scope in another order than was asked for.
+func TestWhatAnOlderAuthorityWouldIgnoreIsNotSent(t *testing.T) {
+	t.Parallel()
+	pki := tunneltest.NewPKI(t)
+	r := serveReplica(t, pki)
+	f := later(t, pki, r.addr)
+	s := r.register(t, "s1")
+	f.connected(s)
+	requireUpgrade(t, receive(t, f.acquire(t.Context(), 5)).err,
+		"this authority is too old: it does not know priority in Acquire (priorities); upgrade the authority")
+
+	done := f.acquire(t.Context(), 0)
+	sent := s.frame()
+	require.NotNil(t, sent.GetCommand().GetAcquire(), "everything else works on")
+	s.answer(released(sent.GetSeq()))
+	require.NoError(t, receive(t, done).err)
+}
+
+func TestWhatTheAuthorityCanDoIsSent(t *testing.T) {
+	t.Parallel()
+	pki := tunneltest.NewPKI(t)
+	r := serveReplica(t, pki)
+	f := later(t, pki, r.addr)
+	s := r.register(t, "s1", "priorities")
+	f.connected(s)
+	done := f.acquire(t.Context(), 5)
+	sent := s.frame()
+	require.EqualValues(t, 5, sent.GetCommand().GetAcquire().GetPriority())
+	s.answer(&pb.DownFrame{Seq: sent.GetSeq(), Body: &pb.DownFrame_Fault{Fault: &pb.Fault{
+		Message: "this authority is too old: it does not know field 77 of Acquire; upgrade the authority", Malformed: true, Reason: "upgrade-needed",
+	}}})
+	requireUpgrade(t, receive(t, done).err, "this authority is too old: it does not know field 77 of Acquire; upgrade the authority")
+}
+
+// It used to be "authority unreachable", or a wait without an end.
+func TestAnAnswerOfANewerAuthorityNamesTheSidecarAsTheOlderSide(t *testing.T) {
+	t.Parallel()
+	pki := tunneltest.NewPKI(t)
+	r := serveReplica(t, pki)
+	f := run(t, pki, newRegistrar(), r.addr)
+	s := r.register(t, "s1", append(ability.List(), "of-the-future")...)
+	f.connected(s)
+	unknown := func(seq uint64) *pb.DownFrame {
+		out := &pb.DownFrame{Seq: seq}
+		out.ProtoReflect().SetUnknown(protowire.AppendBytes(protowire.AppendTag(nil, 99, protowire.BytesType), []byte("x")))
+		return out
+	}
+	const want = "this sidecar is too old: it does not know the answer of the authority; upgrade the sidecar"
+	done := f.acquire(t.Context(), 0)
+	s.answer(unknown(s.frame().GetSeq()))
+	requireUpgrade(t, receive(t, done).err, want)
+	found := call(func() (keeper.Evidence, error) { return f.Evidence(t.Context(), target) })
+	s.answer(unknown(s.frame().GetSeq()))
+	requireUpgrade(t, receive(t, found).err, want)
+}
