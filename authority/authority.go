@@ -107,18 +107,18 @@ func (a *Authority) Run(ctx context.Context) error {
 	}
 	defer p.engine.Close()
 	a.state.engine.Store(p.engine)
-	p.coordinator.Rouse() // policies may have changed while nobody served
+	p.core.RecheckQueues() // policies may have changed while nobody served
 	return a.serve(ctx, p, listeners)
 }
 
 // parts are what Run serves.
 type parts struct {
-	engine      *engine.Engine
-	coordinator *coordinator.Coordinator
-	feed        *feed.Feed
-	sweeper     *sweeper.Sweeper
-	reloader    *reloader
-	doors       doors
+	engine   *engine.Engine
+	core     *coordinator.Core
+	feed     *feed.Feed
+	sweeper  *sweeper.Sweeper
+	reloader *reloader
+	doors    doors
 }
 
 func (a *Authority) assemble(ctx context.Context, s store.Store, replica string) (parts, error) {
@@ -130,7 +130,7 @@ func (a *Authority) assemble(ctx context.Context, s store.Store, replica string)
 	if err != nil {
 		return parts{}, err
 	}
-	var c *coordinator.Coordinator
+	var c *coordinator.Core
 	incarnation := ulid.Make().String()
 	t := a.cfg.Timing
 	policies := newPolicies(a.cfg.Policy, t)
@@ -155,9 +155,9 @@ func (a *Authority) assemble(ctx context.Context, s store.Store, replica string)
 	if err != nil {
 		return parts{}, err
 	}
-	reloads := &reloader{running: a.cfg, policies: policies, reloaded: c.Rouse, log: a.log.Named("policy"), metrics: newReloadMetrics(a.registry)}
-	return parts{engine: e, coordinator: c, doors: doors, feed: f, reloader: reloads, sweeper: sweeper.New(sweeper.Config{
-		Tidier: c, Clock: a.clock, Every: t.Sweep, PruneEvery: pruneEvery, Timeout: sweepTimeout,
+	reloads := &reloader{running: a.cfg, policies: policies, reloaded: c.RecheckQueues, log: a.log.Named("policy"), metrics: newReloadMetrics(a.registry)}
+	return parts{engine: e, core: c, doors: doors, feed: f, reloader: reloads, sweeper: sweeper.New(sweeper.Config{
+		Tidier: sweeper.NewChores(c), Clock: a.clock, Every: t.Sweep, PruneEvery: pruneEvery, Timeout: sweepTimeout,
 		Log: a.log.Named("sweeper"), Metrics: a.registry,
 	})}, nil
 }

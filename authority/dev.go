@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/setup"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/atomicfile"
@@ -61,7 +60,7 @@ func NewDev(dir string, tenants []string, cfg *Config) (*Dev, error) {
 	if err := d.keys(cfg); err != nil {
 		return nil, err
 	}
-	admin, err := d.secret(d.path("admin.token"), coordinator.NewSecret())
+	admin, err := d.secret(d.path("admin.token"), access.NewSecret())
 	if err != nil {
 		return nil, err
 	}
@@ -239,7 +238,7 @@ func (d *Dev) JoinToken(ctx context.Context, cfg Config) error {
 		return fmt.Errorf("open store: %w", err)
 	}
 	defer s.Close()
-	text := coordinator.NewSecret()
+	text := access.NewSecret()
 	err = s.PutJoinToken(ctx, store.JoinToken{
 		Hash: access.Hash(text), Tenants: d.tenants, UsesLeft: devUses, ExpiresAt: time.Now().Add(devValid), MadeBy: "dev",
 	})

@@ -11,6 +11,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/roster"
 	"github.com/forgeyard/concurrency/authority/internal/rpc"
@@ -25,7 +27,7 @@ type doors struct {
 	people *rpc.PeopleServer
 }
 
-func (a *Authority) newDoors(c *coordinator.Coordinator, nodes *roster.Roster, authorityID string) (doors, error) {
+func (a *Authority) newDoors(core *coordinator.Core, connected *roster.Roster, authorityID string) (doors, error) {
 	cert, err := identity.LoadPair(a.cfg.TLS.Certificate, a.cfg.TLS.Key)
 	if err != nil {
 		return doors{}, err
@@ -38,16 +40,16 @@ func (a *Authority) newDoors(c *coordinator.Coordinator, nodes *roster.Roster, a
 		return doors{}, err
 	}
 	sessions := &rpc.Sessions{
-		Coordinator: c, Roster: nodes, AuthorityID: authorityID, LockDelay: a.cfg.Timing.LockDelay, Clock: a.clock, Log: a.log.Named("sessions"),
+		Coordinator: nodes.New(core), Roster: connected, AuthorityID: authorityID, LockDelay: a.cfg.Timing.LockDelay, Clock: a.clock, Log: a.log.Named("sessions"),
 	}
-	people, err := rpc.NewPeopleServer(cert, a.people, c, a.log)
+	forPeople, err := rpc.NewPeopleServer(cert, a.people, people.New(core), sessions.Coordinator, a.log)
 	if err != nil {
 		return doors{}, err
 	}
-	if err := a.sign(sessions, people); err != nil {
+	if err := a.sign(sessions, forPeople); err != nil {
 		return doors{}, err
 	}
-	return doors{people: people, nodes: rpc.NewNodeServer(
+	return doors{people: forPeople, nodes: rpc.NewNodeServer(
 		identity.ServerTLS(cert, pool, true), a.cfg.TLS.TrustDomain, tunnel.Options{Logger: a.log}, sessions, a.registry, a.log.Named("nodes"))}, nil
 }
 

@@ -21,6 +21,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/fold"
 	"github.com/forgeyard/concurrency/authority/internal/roster"
+	"github.com/forgeyard/concurrency/authority/internal/sweeper"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/postgres"
 	"github.com/forgeyard/concurrency/authority/store/sqlite"
@@ -54,11 +55,12 @@ func (policies) Operation(string, string) idempotency.Policy { return idempotenc
 
 // bench is one replica without doors, on real time.
 type bench struct {
-	t           *testing.T
-	engine      *engine.Engine
-	coordinator *coordinator.Coordinator
-	store       store.Store
-	commits     atomic.Int64
+	t       *testing.T
+	engine  *engine.Engine
+	core    *coordinator.Core
+	chores  *sweeper.Chores
+	store   store.Store
+	commits atomic.Int64
 }
 
 func newBench(t *testing.T, s store.Store) *bench {
@@ -71,11 +73,12 @@ func newBench(t *testing.T, s store.Store) *bench {
 		Incarnation: ulid.Make().String(), Policies: policyOf,
 		Committed: func([]fold.Command, fold.Outcome) { b.commits.Add(1) },
 	})
-	b.coordinator = coordinator.New(coordinator.Config{
+	b.core = coordinator.New(coordinator.Config{
 		Store: s, Engine: b.engine, Roster: roster.New(time.Second, prometheus.NewRegistry()), Moved: func([]fold.Moved) {},
 		Policies: policies{}, Sealer: sealer, Clock: clock.System(), Log: zap.NewNop(), Metrics: prometheus.NewRegistry(),
 		MaxTTL: time.Minute, LockDelay: lockDelay,
 	})
+	b.chores = sweeper.NewChores(b.core)
 	require.NoError(t, b.engine.Start(t.Context()))
 	t.Cleanup(b.engine.Close)
 	return b
@@ -285,7 +288,7 @@ func (b *bench) swept(others []node, count int) {
 	began, rounds := time.Now(), 0
 	for b.unended() > 0 {
 		require.Less(t, time.Since(began), 2*time.Minute, "what nobody wants is not swept")
-		require.NoError(t, b.coordinator.Sweep(t.Context()))
+		require.NoError(t, b.chores.Sweep(t.Context()))
 		rounds++
 	}
 	took := time.Since(began)

@@ -6,7 +6,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
 	"github.com/forgeyard/concurrency/shared/reservation"
 )
 
@@ -19,18 +20,18 @@ func TestFiltersAreTheSameOverEveryStore(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := open()
 			t.Cleanup(func() { s.Close() })
-			c := newBench(t, s).coordinator
+			c := people.New(newBench(t, s).core)
 			ask := func(node, operation, kind string) []error {
-				_, leases := c.Leases(t.Context(), p, coordinator.LeaseQuery{Node: node})
-				_, waiters := c.Waiters(t.Context(), p, coordinator.WaiterQuery{Node: node})
-				_, _, effects := c.Effects(t.Context(), p, coordinator.EffectQuery{Node: node})
-				_, keys := c.Keys(t.Context(), p, coordinator.KeyQuery{Operation: operation})
-				_, promises := c.Promises(t.Context(), p, coordinator.PromiseQuery{Kind: reservation.Kind(kind)})
+				_, leases := c.Leases(t.Context(), p, people.LeaseQuery{Node: node})
+				_, waiters := c.Waiters(t.Context(), p, people.WaiterQuery{Node: node})
+				_, _, effects := c.Effects(t.Context(), p, people.EffectQuery{Node: node})
+				_, keys := c.Keys(t.Context(), p, people.KeyQuery{Operation: operation})
+				_, promises := c.Reservations(t.Context(), p, people.PromiseQuery{Kind: reservation.Kind(kind)})
 				return []error{leases, waiters, effects, keys, promises}
 			}
 			for _, bad := range []string{"\x00", "a\x00b", "\xff", "a\nb"} {
 				for i, err := range ask(bad, bad, bad) {
-					require.True(t, coordinator.IsInput(err), "%d %q: %v", i, bad, err)
+					require.True(t, input.IsError(err), "%d %q: %v", i, bad, err)
 				}
 			}
 			for i, err := range ask("node-a", "d\u00e9ploy 'x' %_\\", "freeze") {

@@ -23,16 +23,7 @@ type metrics struct {
 
 	wait *prometheus.HistogramVec
 
-	blocked     prometheus.Gauge
-	quarantined prometheus.Gauge
-
-	defects         prometheus.Counter
-	nodeConflicts   prometheus.Counter
-	invalidReceipts prometheus.Counter
-	ahead           prometheus.Counter
-	enrolRefused    prometheus.Counter
-	refusedNodes    prometheus.Counter
-	renewals        prometheus.Counter
+	defects prometheus.Counter
 }
 
 func newMetrics(r prometheus.Registerer) *metrics {
@@ -42,9 +33,6 @@ func newMetrics(r prometheus.Registerer) *metrics {
 	}
 	one := func(name, help string) prometheus.Counter {
 		return f.NewCounter(prometheus.CounterOpts{Name: name, Help: help})
-	}
-	gauge := func(name, help string) prometheus.Gauge {
-		return f.NewGauge(prometheus.GaugeOpts{Name: name, Help: help})
 	}
 	return &metrics{
 		acquire:    vec("concurrency_lease_acquire_total", "Requests for a scope, by outcome.", "scope_kind", "result", "holder_kind"),
@@ -62,15 +50,7 @@ func newMetrics(r prometheus.Registerer) *metrics {
 			Buckets: []float64{.01, .1, 1, 5, 15, 60, 300, 900, 3600},
 		}, []string{"scope_kind", "result", "holder_kind"}),
 
-		blocked:         gauge("concurrency_scopes_blocked", "Scopes that wait for reconciliation."),
-		quarantined:     gauge("concurrency_scopes_quarantined", "Scopes with contradicting records or a failed reset hook. Above 0 a person must check them."),
-		defects:         one("concurrency_rule_defects_total", "Changes refused by the consistency check of the authority. Above 0 is a defect."),
-		nodeConflicts:   one("concurrency_node_conflicts_total", "Registrations that met a session of another process of the node."),
-		invalidReceipts: one("concurrency_invalid_receipts_total", "Registrations refused for a receipt that this authority has not issued."),
-		enrolRefused:    one("forgeyard_enrolments_refused_total", "Join tokens that were unknown, spent or expired."),
-		refusedNodes:    one("forgeyard_nodes_refused_total", "Registrations of nodes that were revoked or removed."),
-		renewals:        one("forgeyard_node_certificates_renewed_total", "Certificates issued to nodes over their connections."),
-		ahead:           one("concurrency_node_ahead_total", "Heartbeats that reported a set ahead of the store."),
+		defects: one("concurrency_rule_defects_total", "Changes refused by the consistency check of the authority. Above 0 is a defect."),
 	}
 }
 

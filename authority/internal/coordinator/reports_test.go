@@ -17,8 +17,8 @@ func TestFC51_WhoseReportIsWaitedFor(t *testing.T) {
 	require.NoError(t, err)
 	cut := time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC)
 	r := lease.Record{Scope: prod, State: lease.Blocked, Forgotten: true, ForgottenAt: cut}
-	node := func(name string, expires, reported time.Duration) reporter {
-		w := reporter{Session: lease.Session{Node: name, Tenants: []string{"acme"}, ExpiresAt: cut.Add(expires)}}
+	node := func(name string, expires, reported time.Duration) Reporter {
+		w := Reporter{Session: lease.Session{Node: name, Tenants: []string{"acme"}, ExpiresAt: cut.Add(expires)}}
 		if reported != 0 {
 			w.reportedAt = cut.Add(reported)
 		}
@@ -30,25 +30,25 @@ func TestFC51_WhoseReportIsWaitedFor(t *testing.T) {
 	stopped.End, stopped.EndedAt = lease.SessionClosed, cut.Add(time.Second)
 	const month, day = 30 * 24 * time.Hour, 24 * time.Hour
 	for name, test := range map[string]struct {
-		all     []reporter
+		all     []Reporter
 		awaited []string
 		done    bool
 	}{
-		"nobody has reported":                        {all: []reporter{foreign, closed}},
-		"all have reported":                          {all: []reporter{foreign, closed, node("a", time.Hour, longest)}, done: true},
-		"while earlier leases could run":             {all: []reporter{node("a", time.Hour, longest-1)}, awaited: []string{"a"}},
-		"one stopped after the cut":                  {all: []reporter{stopped, node("a", time.Hour, longest)}, awaited: []string{"stopped"}},
-		"one vanished long before the cut":           {all: []reporter{node("old", -month, 0), node("b", -day, longest), node("a", time.Hour, longest)}, done: true},
-		"the backup was a month old, and one is new": {all: []reporter{node("old", -month, 0), node("older", -month-day, 0), node("a", time.Hour, longest)}, awaited: []string{"old", "older"}},
+		"nobody has reported":                        {all: []Reporter{foreign, closed}},
+		"all have reported":                          {all: []Reporter{foreign, closed, node("a", time.Hour, longest)}, done: true},
+		"while earlier leases could run":             {all: []Reporter{node("a", time.Hour, longest-1)}, awaited: []string{"a"}},
+		"one stopped after the cut":                  {all: []Reporter{stopped, node("a", time.Hour, longest)}, awaited: []string{"stopped"}},
+		"one vanished long before the cut":           {all: []Reporter{node("old", -month, 0), node("b", -day, longest), node("a", time.Hour, longest)}, done: true},
+		"the backup was a month old, and one is new": {all: []Reporter{node("old", -month, 0), node("older", -month-day, 0), node("a", time.Hour, longest)}, awaited: []string{"old", "older"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var names []string
-			for _, w := range awaited(test.all, r, longest) {
+			for _, w := range Awaited(test.all, r, longest) {
 				names = append(names, w.Node)
 			}
 			require.Equal(t, test.awaited, names)
-			require.Equal(t, test.done, allReported(test.all, r, longest))
+			require.Equal(t, test.done, AllReported(test.all, r, longest))
 		})
 	}
 }

@@ -1,8 +1,6 @@
 package coordinator
 
 import (
-	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -24,18 +22,18 @@ const interestLasts = 10 * time.Minute
 // they were woken for. Each replica has its own: nothing depends on a wake.
 type wakers struct {
 	mu       sync.Mutex
-	interest map[errand]interest
+	interest map[wakeKey]interest
 	told     map[scope.ID]bool
 }
 
-// errand is what a node asks for blocked scopes for.
-type errand struct {
+// wakeKey is a node, and the purpose for which it asks for blocked scopes.
+type wakeKey struct {
 	node    string
 	tenants string        // of the node, with commas
 	purpose lease.Purpose // reconcile or clean
 }
 
-func (e errand) who() roster.Node {
+func (e wakeKey) who() roster.Node {
 	return roster.Node{Name: e.node, Tenants: strings.Split(e.tenants, ",")}
 }
 
@@ -44,21 +42,21 @@ type interest struct {
 	until boottime.Instant
 }
 
-// interested notes that the caller looks after blocked scopes. What of them is
+// Interested notes that a node looks after blocked scopes. What of them is
 // its business is what it got as an answer too.
-func (c *Coordinator) interested(caller Caller, purpose lease.Purpose, wants func(scope.Scope) bool) {
+func (c *Core) Interested(n roster.Node, purpose lease.Purpose, wants func(scope.Scope) bool) {
 	w := &c.wakers
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.interest == nil {
-		w.interest = map[errand]interest{}
+		w.interest = map[wakeKey]interest{}
 	}
-	w.interest[errand{caller.Node, strings.Join(caller.Tenants, ","), purpose}] = interest{wants: wants, until: c.cfg.Clock.Boot().Add(interestLasts)}
+	w.interest[wakeKey{n.Name, strings.Join(n.Tenants, ","), purpose}] = interest{wants: wants, until: c.cfg.Clock.Boot().Add(interestLasts)}
 }
 
-// cleaners lists the nodes that have a reset hook for a scope and have asked
+// Cleaners lists the nodes that have a reset hook for a scope and have asked
 // this replica lately.
-func (c *Coordinator) cleaners(s scope.Scope) []string {
+func (c *Core) Cleaners(s scope.Scope) []string {
 	w := &c.wakers
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -72,32 +70,12 @@ func (c *Coordinator) cleaners(s scope.Scope) []string {
 	return out
 }
 
-// watchClosed counts the scopes that are closed, and wakes reconcilers for
-// those that have become blocked.
-func (c *Coordinator) watchClosed(ctx context.Context) error {
-	closed, err := c.cfg.Store.Closed(ctx, maxLeases)
-	if err != nil {
-		return fmt.Errorf("list closed scopes: %w", err)
-	}
-	count := map[lease.ScopeState]int{}
-	for _, r := range closed {
-		count[r.State]++
-	}
-	c.metrics.blocked.Set(float64(count[lease.Blocked]))
-	c.metrics.quarantined.Set(float64(count[lease.Quarantined]))
-	for e, scopes := range c.wakers.toWake(closed, c.cfg.Clock.Boot()) {
-		c.cfg.Log.Info("waking a reconciler", zap.String("node", e.node), zap.Strings("scopes", scopes))
-		c.cfg.Roster.Wake(e.who(), scopes)
-	}
-	return nil
-}
-
 // toWake lists, by who asked, the newly blocked scopes that it looks after.
-func (w *wakers) toWake(closed []lease.Record, now boottime.Instant) map[errand][]string {
+func (w *wakers) toWake(closed []lease.Record, now boottime.Instant) map[wakeKey][]string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	still := make(map[scope.ID]bool, len(closed))
-	out := map[errand][]string{}
+	out := map[wakeKey][]string{}
 	for _, r := range closed {
 		if r.State != lease.Blocked {
 			continue
@@ -109,11 +87,20 @@ func (w *wakers) toWake(closed []lease.Record, now boottime.Instant) map[errand]
 		}
 		for e, i := range w.interest {
 			if now.Before(i.until) && i.wants(r.Scope) {
-				who := errand{node: e.node, tenants: e.tenants}
+				who := wakeKey{node: e.node, tenants: e.tenants}
 				out[who] = append(out[who], r.Scope.String())
 			}
 		}
 	}
 	w.told = still
 	return out
+}
+
+// Wake wakes the nodes that look after those closed scopes that have become blocked since the
+// last call.
+func (c *Core) Wake(closed []lease.Record) {
+	for e, scopes := range c.wakers.toWake(closed, c.cfg.Clock.Boot()) {
+		c.cfg.Log.Info("waking a reconciler", zap.String("node", e.node), zap.Strings("scopes", scopes))
+		c.cfg.Roster.Wake(e.who(), scopes)
+	}
 }

@@ -6,7 +6,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 )
 
@@ -25,6 +25,6 @@ func (s *Sessions) RenewCertificate(ctx context.Context, r *pb.RenewCertificateR
 }
 
 // caller is the node as the use cases know it.
-func (p Peer) caller() coordinator.Caller {
-	return coordinator.Caller{Node: p.Node, Tenants: p.Tenants, Certificate: p.Certificate}
+func (p Peer) caller() nodes.Caller {
+	return nodes.Caller{Node: p.Node, Tenants: p.Tenants, Certificate: p.Certificate}
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/epoch"
@@ -26,9 +28,9 @@ func (s *stream) command(ctx context.Context, c *pb.Command) *pb.DownFrame {
 
 func (s *stream) act(ctx context.Context, c *pb.Command) (lease.Answer, bool, error) {
 	uses, caller := s.service.Coordinator, s.caller()
-	request := coordinator.Request{CommandID: c.GetCommandId(), Session: c.GetSession(), Nonce: c.GetNonce()}
-	ref := func(r *pb.LeaseRef) coordinator.Ref {
-		return coordinator.Ref{Request: request, Scope: r.GetScope(), Lease: r.GetLease(), Epoch: epoch.Epoch(r.GetEpoch())}
+	request := nodes.Request{CommandID: c.GetCommandId(), Session: c.GetSession(), Nonce: c.GetNonce()}
+	ref := func(r *pb.LeaseRef) nodes.Ref {
+		return nodes.Ref{Request: request, Scope: r.GetScope(), Lease: r.GetLease(), Epoch: epoch.Epoch(r.GetEpoch())}
 	}
 	switch a := c.GetAction().(type) {
 	case *pb.Command_Acquire:
@@ -38,7 +40,7 @@ func (s *stream) act(ctx context.Context, c *pb.Command) (lease.Answer, bool, er
 			if err != nil {
 				return lease.Answer{}, false, err
 			}
-			asked.GivesUp = append(asked.GivesUp, coordinator.GiveUp{Ref: ref(g.GetLease()), Ending: end})
+			asked.GivesUp = append(asked.GivesUp, nodes.GiveUp{Ref: ref(g.GetLease()), Ending: end})
 		}
 		return uses.Acquire(ctx, caller, asked)
 	case *pb.Command_Cancel:
@@ -72,31 +74,31 @@ func (s *stream) act(ctx context.Context, c *pb.Command) (lease.Answer, bool, er
 	case *pb.Command_Close:
 		return uses.Close(ctx, caller, request.CommandID, request.Session, request.Nonce)
 	}
-	return lease.Answer{}, false, &coordinator.InputError{Field: "action", Problem: "must be given"}
+	return lease.Answer{}, false, &input.Error{Field: "action", Problem: "must be given"}
 }
 
-func fromAcquire(r coordinator.Request, m *pb.Acquire) coordinator.Acquisition {
-	out := coordinator.Acquisition{
+func fromAcquire(r nodes.Request, m *pb.Acquire) nodes.Acquisition {
+	out := nodes.Acquisition{
 		Request: r, ID: cmp.Or(m.GetRequest(), m.GetLeaseId()), Holder: wire.FromHolder(m.GetHolder()), Purpose: lease.Purpose(m.GetPurpose()),
 		Wait: m.GetWait().AsDuration(), Patient: m.GetPatient(), Mode: lease.Mode(m.GetMode()), Priority: int(m.GetPriority()),
 		Ordinal: m.GetOrdinal(), Lineage: m.GetLineage(), Operation: lease.Operation(m.GetOperation()), Heir: m.GetHeir(),
 		Override: strings.TrimSpace(m.GetOverrideFreeze()),
-		Asks: []coordinator.Ask{{
+		Asks: []nodes.Ask{{
 			Scope: m.GetScope(), Units: int(m.GetUnits()), Lease: m.GetLeaseId(), Expected: (*epoch.Epoch)(m.ExpectedVersion), Reservation: m.GetReservation(),
 		}},
 	}
 	for _, a := range m.GetMore() {
-		out.Asks = append(out.Asks, coordinator.Ask{
+		out.Asks = append(out.Asks, nodes.Ask{
 			Scope: a.GetScope(), Units: int(a.GetUnits()), Lease: a.GetLeaseId(), Expected: (*epoch.Epoch)(a.ExpectedVersion), Reservation: a.GetReservation(),
 		})
 	}
 	return out
 }
 
-func fromRelease(m *pb.Release) (coordinator.Ending, error) {
+func fromRelease(m *pb.Release) (nodes.Ending, error) {
 	q, err := fromQuiescence(m.GetUnknownEffects(), m.GetLeft())
 	q.Partial = m.GetPartial()
-	return coordinator.Ending{Why: lease.EndReason(m.GetWhy()), Quiescence: q, Succeeded: m.GetSucceeded(), HandOnTo: m.GetHandOnTo()}, err
+	return nodes.Ending{Why: lease.EndReason(m.GetWhy()), Quiescence: q, Succeeded: m.GetSucceeded(), HandOnTo: m.GetHandOnTo()}, err
 }
 
 func fromQuiescence(unknown int32, left []*pb.Effect) (lease.Quiescence, error) {
@@ -108,7 +110,7 @@ func fromQuiescence(unknown int32, left []*pb.Effect) (lease.Quiescence, error) 
 func fromEffects(field string, m []*pb.Effect) ([]effect.Effect, error) {
 	effects, err := wire.FromEffects(m)
 	if err != nil {
-		return nil, &coordinator.InputError{Field: field, Problem: err.Error()}
+		return nil, &input.Error{Field: field, Problem: err.Error()}
 	}
 	return effects, nil
 }

@@ -6,7 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -59,8 +59,8 @@ func (s *stream) confirm(ctx context.Context, c *pb.Confirm) *pb.DownFrame {
 		return &pb.DownFrame{Body: fault(err)}
 	}
 	r := c.GetLease()
-	a, err := s.service.Coordinator.Confirm(ctx, s.caller(), coordinator.Ref{
-		Request: coordinator.Request{Session: c.GetSession(), Nonce: c.GetNonce()},
+	a, err := s.service.Coordinator.Confirm(ctx, s.caller(), nodes.Ref{
+		Request: nodes.Request{Session: c.GetSession(), Nonce: c.GetNonce()},
 		Scope:   r.GetScope(), Lease: r.GetLease(), Epoch: epoch.Epoch(r.GetEpoch()),
 	}, effects[0])
 	if err != nil {

@@ -11,6 +11,8 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/store"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
@@ -33,11 +35,11 @@ func codeOf(err error) codes.Code {
 		{access.ErrUnauthenticated, codes.Unauthenticated},
 		{access.ErrDenied, codes.PermissionDenied},
 		{coordinator.ErrNotFound, codes.NotFound},
-		{coordinator.ErrNoIssuer, codes.Unimplemented},
+		{nodes.ErrNoIssuer, codes.Unimplemented},
 		{store.ErrTokenRefused, codes.PermissionDenied},
-		{coordinator.ErrNodeRevoked, codes.PermissionDenied},
-		{coordinator.ErrNameTaken, codes.AlreadyExists},
-		{coordinator.ErrCertificateExpired, codes.PermissionDenied},
+		{nodes.ErrNodeRevoked, codes.PermissionDenied},
+		{nodes.ErrNameTaken, codes.AlreadyExists},
+		{nodes.ErrCertificateExpired, codes.PermissionDenied},
 		{engine.ErrOverloaded, codes.ResourceExhausted},
 		{engine.ErrClosed, codes.Unavailable},
 		{store.ErrUnavailable, codes.Unavailable},
@@ -51,7 +53,7 @@ func codeOf(err error) codes.Code {
 			return known.code
 		}
 	}
-	if coordinator.IsInput(err) {
+	if input.IsError(err) {
 		return codes.InvalidArgument
 	}
 	return codes.Internal

@@ -6,7 +6,8 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
 	"github.com/forgeyard/concurrency/authority/store"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/wire"
@@ -29,7 +30,7 @@ func (s *People) ListNodes(ctx context.Context, _ *pb.ListNodesRequest) (*pb.Lis
 	return out, nil
 }
 
-func toNode(n coordinator.NodeRow) *pb.Node {
+func toNode(n people.NodeRow) *pb.Node {
 	out := &pb.Node{
 		Name: n.Name, Tenants: n.Tenants, Session: n.Session.ID, Connected: n.Connected, Via: n.Via, Alive: n.Alive,
 		ExpiresIn: durationpb.New(n.ExpiresIn), Leases: int32(n.Leases), Version: wire.ToVersion(n.Version),
@@ -49,7 +50,7 @@ func (s *People) RevokeNode(ctx context.Context, r *pb.RevokeNodeRequest) (*pb.R
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	left, err := s.Coordinator.RevokeNode(ctx, p, coordinator.NodeDecision{Node: r.GetNode(), Tenants: r.GetTenants(), Reason: r.GetReason()})
+	left, err := s.Coordinator.RevokeNode(ctx, p, people.NodeDecision{Node: r.GetNode(), Tenants: r.GetTenants(), Reason: r.GetReason()})
 	if err != nil {
 		return nil, toStatus(err)
 	}
@@ -62,7 +63,7 @@ func (s *People) RestoreNode(ctx context.Context, r *pb.RestoreNodeRequest) (*pb
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	if err := s.Coordinator.RestoreNode(ctx, p, coordinator.NodeDecision{Node: r.GetNode(), Tenants: r.GetTenants(), Reason: r.GetReason()}); err != nil {
+	if err := s.Coordinator.RestoreNode(ctx, p, people.NodeDecision{Node: r.GetNode(), Tenants: r.GetTenants(), Reason: r.GetReason()}); err != nil {
 		return nil, toStatus(err)
 	}
 	return &pb.RestoreNodeResponse{}, nil
@@ -74,7 +75,7 @@ func (s *People) RemoveNode(ctx context.Context, r *pb.RemoveNodeRequest) (*pb.R
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	left, err := s.Coordinator.RemoveNode(ctx, p, coordinator.NodeDecision{Node: r.GetNode(), Tenants: r.GetTenants(), Reason: r.GetReason()})
+	left, err := s.Coordinator.RemoveNode(ctx, p, people.NodeDecision{Node: r.GetNode(), Tenants: r.GetTenants(), Reason: r.GetReason()})
 	if err != nil {
 		return nil, toStatus(err)
 	}
@@ -147,7 +148,7 @@ func (s *People) RevokeJoinToken(ctx context.Context, r *pb.RevokeJoinTokenReque
 type Enrolment struct {
 	pb.UnsafeEnrollmentServiceServer
 
-	Coordinator *coordinator.Coordinator
+	Coordinator *nodes.Coordinator
 }
 
 var _ pb.EnrollmentServiceServer = (*Enrolment)(nil)

@@ -38,7 +38,7 @@ func TestARevokedNodeIsRefusedEverywhereAndItsLeasesDrain(t *testing.T) {
 	require.Equal(t, got.GetSilentIn().AsDuration(), again.GetSilentIn().AsDuration())
 	<-a.nudged
 	require.Equal(t, "node-revoked", a.fetch().GetReason(), "it looks at once, and stops")
-	require.NoError(t, b.coordinator.Sweep(t.Context()))
+	require.NoError(t, b.chores.Sweep(t.Context()))
 	<-a.tunnel.Done() // whether or not it did
 
 	a.dial(b, []string{"acme"})
@@ -93,7 +93,7 @@ func TestAnotherReplicaRefusesARevokedNodeAndClosesItsConnection(t *testing.T) {
 	require.Equal(t, "node-revoked", a.fetch().GetReason())
 	require.Contains(t, a.fetch().GetDetail(), ": stolen")
 	require.Equal(t, "rejected", a.claim(held).GetCode())
-	require.NoError(t, b.coordinator.Sweep(t.Context()))
+	require.NoError(t, b.chores.Sweep(t.Context()))
 	<-a.tunnel.Done()
 }
 

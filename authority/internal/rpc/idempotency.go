@@ -8,7 +8,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/wire"
@@ -30,7 +31,7 @@ func (s *stream) onKey(ctx context.Context, r *pb.IdempotencyRequest) (idempoten
 	uses := s.service.Coordinator
 	digest, err := idempotency.ParseDigest(r.GetDigest())
 	if err != nil {
-		return idempotency.Answer{}, &coordinator.InputError{Field: "request", Problem: err.Error()}
+		return idempotency.Answer{}, &input.Error{Field: "request", Problem: err.Error()}
 	}
 	asks := idempotency.Caller{Session: r.GetSession(), Nonce: r.GetNonce(), Name: wire.FromKey(r.GetName()), Digest: digest}
 	switch a := r.GetAction().(type) {
@@ -44,7 +45,7 @@ func (s *stream) onKey(ctx context.Context, r *pb.IdempotencyRequest) (idempoten
 	case *pb.IdempotencyRequest_Inspect:
 		return uses.InspectKey(ctx, s.caller(), asks)
 	}
-	return idempotency.Answer{}, &coordinator.InputError{Field: "action", Problem: "must be given"}
+	return idempotency.Answer{}, &input.Error{Field: "action", Problem: "must be given"}
 }
 
 // ListIdempotency implements the service.
@@ -53,7 +54,7 @@ func (s *People) ListIdempotency(ctx context.Context, r *pb.ListIdempotencyReque
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	found, err := s.Coordinator.Keys(ctx, p, coordinator.KeyQuery{
+	found, err := s.Coordinator.Keys(ctx, p, people.KeyQuery{
 		State: idempotency.State(r.GetState()), Operation: r.GetOperation(), Limit: int(r.GetLimit()),
 	})
 	if err != nil {
@@ -72,7 +73,7 @@ func (s *People) ResolveIdempotency(ctx context.Context, r *pb.ResolveIdempotenc
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	a, err := s.Coordinator.ResolveKey(ctx, p, coordinator.KeyFinding{
+	a, err := s.Coordinator.ResolveKey(ctx, p, people.KeyFinding{
 		Attempt: r.GetAttempt(), Seen: r.GetSeen(), Rerun: r.GetRerun(),
 		Outcome: idempotency.Outcome{State: idempotency.State(r.GetState()), Ref: r.GetRef()},
 	})

@@ -12,6 +12,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/door"
 	"github.com/forgeyard/concurrency/shared/idempotency"
@@ -87,7 +88,7 @@ func commandID(ctx context.Context, given string) (string, error) {
 	key, _ := ctx.Value(keyInContext{}).(string)
 	switch {
 	case key != "" && given != "":
-		return "", toStatus(&coordinator.InputError{Field: "command_id", Value: given, Problem: "must be absent when the header " + idempotency.Header + " is given"})
+		return "", toStatus(&input.Error{Field: "command_id", Value: given, Problem: "must be absent when the header " + idempotency.Header + " is given"})
 	case key != "":
 		return coordinator.KeyCommand(key), nil
 	case given != "":

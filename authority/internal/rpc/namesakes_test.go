@@ -60,7 +60,7 @@ func TestI10_NoTenantDecidesAboutTheNodeOfAnother(t *testing.T) {
 	got, err := b.as("acme-admin").RevokeNode(t.Context(), &pb.RevokeNodeRequest{Node: "build-1", Reason: "stolen"})
 	require.NoError(t, err, "the other tenant's node is not theirs")
 	require.EqualValues(t, 1, got.GetLeases())
-	require.NoError(t, b.coordinator.Sweep(t.Context()))
+	require.NoError(t, b.chores.Sweep(t.Context()))
 	<-acmes.tunnel.Done()
 	require.Equal(t, "renewed", umbrellas.beat().GetCode())
 	require.Len(t, umbrellas.fetch().GetLeases(), 1)

@@ -6,7 +6,8 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/epoch"
@@ -18,7 +19,7 @@ import (
 type People struct {
 	pb.UnsafeConcurrencyServiceServer
 
-	Coordinator *coordinator.Coordinator
+	Coordinator *people.Coordinator
 }
 
 var _ pb.ConcurrencyServiceServer = (*People)(nil)
@@ -47,7 +48,7 @@ func (s *People) ListLeases(ctx context.Context, r *pb.ListLeasesRequest) (*pb.L
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	rows, err := s.Coordinator.Leases(ctx, p, coordinator.LeaseQuery{
+	rows, err := s.Coordinator.Leases(ctx, p, people.LeaseQuery{
 		Scope: r.GetScope(), Node: r.GetNode(), Ended: r.GetEnded(), Limit: int(r.GetLimit()),
 	})
 	if err != nil {
@@ -67,7 +68,7 @@ func (s *People) ListEffects(ctx context.Context, r *pb.ListEffectsRequest) (*pb
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	rows, unreachable, err := s.Coordinator.Effects(ctx, p, coordinator.EffectQuery{
+	rows, unreachable, err := s.Coordinator.Effects(ctx, p, people.EffectQuery{
 		Node: r.GetNode(), Scope: r.GetScope(), State: r.GetState(), Limit: int(r.GetLimit()),
 	})
 	if err != nil {
@@ -124,7 +125,7 @@ func (s *People) ForceRelease(ctx context.Context, r *pb.ForceReleaseRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	a, replayed, err := s.Coordinator.ForceRelease(ctx, p, coordinator.ForceRelease{
+	a, replayed, err := s.Coordinator.ForceRelease(ctx, p, people.ForceRelease{
 		CommandID: id, Scope: r.GetScope(), Epoch: epoch.Epoch(r.GetEpoch()),
 		Reason: r.GetReason(), AcceptUnreconciled: r.GetAcceptUnreconciled(),
 	})
@@ -143,9 +144,9 @@ func (s *People) LowerOrdinal(ctx context.Context, r *pb.LowerOrdinalRequest) (*
 		return nil, err
 	}
 	if r.To == nil { // an absent one must not let everybody in
-		return nil, toStatus(&coordinator.InputError{Field: "to", Problem: "must be the last correct ordinal, or 0 if no run has succeeded"})
+		return nil, toStatus(&input.Error{Field: "to", Problem: "must be the last correct ordinal, or 0 if no run has succeeded"})
 	}
-	a, replayed, err := s.Coordinator.LowerOrdinal(ctx, p, coordinator.LowerOrdinal{
+	a, replayed, err := s.Coordinator.LowerOrdinal(ctx, p, people.LowerOrdinal{
 		CommandID: id, Scope: r.GetScope(), From: r.GetFrom(), To: r.GetTo(), Reason: r.GetReason(),
 	})
 	answer, err := s.decided(r.GetScope(), a, replayed, err)

@@ -13,7 +13,8 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/door"
@@ -30,12 +31,12 @@ type PeopleServer struct {
 	http *http.Server
 }
 
-// NewPeopleServer makes the server; cert is its certificate.
-func NewPeopleServer(cert tls.Certificate, people *access.People, c *coordinator.Coordinator, log *zap.Logger) (*PeopleServer, error) {
+// NewPeopleServer makes the server; cert is its certificate. Nodes enrol here too.
+func NewPeopleServer(cert tls.Certificate, known *access.People, c *people.Coordinator, enrol *nodes.Coordinator, log *zap.Logger) (*PeopleServer, error) {
 	service := &People{Coordinator: c}
 	calls := grpc.NewServer(append(ability.ServerOptions(ability.Authority), grpc.MaxRecvMsgSize(maxBody))...)
 	pb.RegisterConcurrencyServiceServer(calls, service)
-	pb.RegisterEnrollmentServiceServer(calls, &Enrolment{Coordinator: c})
+	pb.RegisterEnrollmentServiceServer(calls, &Enrolment{Coordinator: enrol})
 	json := runtime.NewServeMux(runtime.WithMarshalerOption(runtime.MIMEWildcard, &door.JSON{JSONPb: runtime.JSONPb{
 		MarshalOptions: protojson.MarshalOptions{UseProtoNames: true, EmitUnpopulated: true},
 	}}), runtime.WithErrorHandler(httpErrors))
@@ -48,7 +49,7 @@ func NewPeopleServer(cert tls.Certificate, people *access.People, c *coordinator
 		return nil, err
 	}
 	return &PeopleServer{http: &http.Server{
-		Handler:           authenticated(people, door.New(calls, newKeyed(json), door.Limits{Bytes: maxBody, Within: door.BodyTimeout})),
+		Handler:           authenticated(known, door.New(calls, newKeyed(json), door.Limits{Bytes: maxBody, Within: door.BodyTimeout})),
 		TLSConfig:         &tls.Config{Certificates: []tls.Certificate{cert}, MinVersion: tls.VersionTLS13},
 		MaxHeaderBytes:    maxHeader,
 		ReadHeaderTimeout: 10 * time.Second,
@@ -59,9 +60,9 @@ func NewPeopleServer(cert tls.Certificate, people *access.People, c *coordinator
 
 // authenticated puts the person behind the bearer token into the context. The
 // services refuse a call without one, each in its own protocol.
-func authenticated(people *access.People, next http.Handler) http.Handler {
+func authenticated(known *access.People, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if p, err := people.Authenticate(r.Header.Get("Authorization")); err == nil {
+		if p, err := known.Authenticate(r.Header.Get("Authorization")); err == nil {
 			r = r.WithContext(access.WithPerson(r.Context(), p))
 		} else if !door.IsCall(r) { // enrolment, which needs no person, is a call
 			r = door.WithoutBody(w, r)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/wire"
@@ -34,7 +35,7 @@ func (s *People) GetEvidence(ctx context.Context, r *pb.GetEvidenceRequest) (*pb
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	left, err := s.Coordinator.EvidenceFor(ctx, p, r.GetScope())
+	left, err := s.Coordinator.Evidence(ctx, p, r.GetScope())
 	if err != nil {
 		return nil, toStatus(err)
 	}
@@ -47,7 +48,7 @@ func (s *People) ReconcileScope(ctx context.Context, r *pb.ReconcileScopeRequest
 	if err != nil {
 		return nil, err
 	}
-	a, replayed, err := s.Coordinator.Reconcile(ctx, p, coordinator.PersonClaim{
+	a, replayed, err := s.Coordinator.Reconcile(ctx, p, people.PersonClaim{
 		CommandID: id, Scope: r.GetScope(), Reason: r.GetReason(), For: r.GetKeepFor().AsDuration(),
 	})
 	if err != nil {
@@ -57,7 +58,7 @@ func (s *People) ReconcileScope(ctx context.Context, r *pb.ReconcileScopeRequest
 	if a.Code != lease.Acquired {
 		return nil, refused(r.GetScope(), a, answer)
 	}
-	left, err := s.Coordinator.EvidenceFor(ctx, p, r.GetScope())
+	left, err := s.Coordinator.Evidence(ctx, p, r.GetScope())
 	if err != nil {
 		return nil, toStatus(err)
 	}
@@ -70,7 +71,7 @@ func (s *People) ResolveScope(ctx context.Context, r *pb.ResolveScopeRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	a, replayed, err := s.Coordinator.ResolveFor(ctx, p, id, r.GetScope(), coordinator.Finding{
+	a, replayed, err := s.Coordinator.Resolve(ctx, p, id, r.GetScope(), coordinator.Finding{
 		Resolutions: wire.FromResolutions(r.GetResolutions()), Reopen: r.GetReopen(), Seen: r.GetSeen(),
 		Without: r.GetWithoutNodes(), Reason: r.GetWithoutReason(),
 	})

@@ -17,7 +17,7 @@ func (b *bench) restored(nodes ...*sidecar) {
 	b.t.Helper()
 	_, err := b.engine.Recover(b.t.Context(), "a dump was put back")
 	require.NoError(b.t, err)
-	require.NoError(b.t, b.coordinator.Sweep(b.t.Context()))
+	require.NoError(b.t, b.chores.Sweep(b.t.Context()))
 	for _, s := range nodes {
 		s.open()
 		require.Equal(b.t, "resumed", s.register().GetCode())
@@ -27,7 +27,7 @@ func (b *bench) restored(nodes ...*sidecar) {
 
 func (b *bench) collectReports() {
 	b.t.Helper()
-	require.NoError(b.t, b.coordinator.CollectReports(b.t.Context()))
+	require.NoError(b.t, b.chores.CollectReports(b.t.Context()))
 }
 
 func (b *bench) left(scope string) *pb.Evidence {

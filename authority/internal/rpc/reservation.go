@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/reservation"
@@ -17,7 +17,7 @@ func (s *People) ListReservations(ctx context.Context, r *pb.ListReservationsReq
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	found, err := s.Coordinator.Promises(ctx, p, coordinator.PromiseQuery{
+	found, err := s.Coordinator.Reservations(ctx, p, people.PromiseQuery{
 		Scope: r.GetScope(), Kind: reservation.Kind(r.GetKind()), Ended: r.GetEnded(), Limit: int(r.GetLimit()),
 	})
 	if err != nil {
@@ -37,7 +37,7 @@ func (s *People) CreateReservation(ctx context.Context, r *pb.CreateReservationR
 	if err != nil {
 		return nil, err
 	}
-	a, replayed, err := s.Coordinator.Promise(ctx, p, coordinator.Promise{
+	a, replayed, err := s.Coordinator.CreateReservation(ctx, p, people.Promise{
 		CommandID: id, Kind: reservation.Kind(r.GetKind()), On: r.GetOn(), Units: int(r.GetUnits()), Owner: r.GetOwner(),
 		Why: r.GetWhy(), Cause: reservation.Cause(r.GetCause()),
 		StartsAt: wire.FromTime(r.GetStartsAt()), ExpiresAt: wire.FromTime(r.GetExpiresAt()), For: r.GetLast().AsDuration(),
@@ -55,7 +55,7 @@ func (s *People) RenewReservation(ctx context.Context, r *pb.RenewReservationReq
 	if err != nil {
 		return nil, err
 	}
-	a, replayed, err := s.Coordinator.Prolong(ctx, p, coordinator.Extension{
+	a, replayed, err := s.Coordinator.ExtendReservation(ctx, p, people.Extension{
 		CommandID: id, ID: r.GetReservation(), ExpiresAt: wire.FromTime(r.GetExpiresAt()), By: r.GetExtend().AsDuration(),
 	})
 	now, err := s.promised(r.GetReservation(), a, replayed, err)
@@ -72,7 +72,7 @@ func (s *People) ReleaseReservation(ctx context.Context, r *pb.ReleaseReservatio
 	if err != nil {
 		return nil, err
 	}
-	a, replayed, err := s.Coordinator.Unpromise(ctx, p, id, r.GetReservation(), r.GetWhy())
+	a, replayed, err := s.Coordinator.ReleaseReservation(ctx, p, id, r.GetReservation(), r.GetWhy())
 	if a.Code == lease.AlreadyEnded {
 		a.Code = lease.Done
 	}

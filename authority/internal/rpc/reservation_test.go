@@ -206,7 +206,7 @@ func TestAFreezeThatIsOverIsLookedAtByNoGrantAnyMore(t *testing.T) {
 	f, err := b.plans(&pb.CreateReservationRequest{Kind: "freeze", On: "acme/*", Why: "x", Last: durationpb.New(40 * time.Second)})
 	require.NoError(t, err)
 	b.pass(45 * time.Second)
-	require.NoError(t, b.coordinator.Prune(t.Context()))
+	require.NoError(t, b.chores.Prune(t.Context()))
 	alive, err := b.store.Promises(t.Context(), store.PromiseFilter{})
 	require.NoError(t, err)
 	require.Empty(t, alive)

@@ -13,6 +13,8 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/roster"
 	"github.com/forgeyard/concurrency/authority/store"
@@ -36,7 +38,7 @@ type Peer struct {
 type Sessions struct {
 	pb.UnsafeSessionServiceServer
 
-	Coordinator *coordinator.Coordinator
+	Coordinator *nodes.Coordinator
 	Roster      *roster.Roster
 	AuthorityID string
 	LockDelay   time.Duration
@@ -115,14 +117,14 @@ func (s *stream) register(ctx context.Context, f *pb.UpFrame) error {
 	return nil
 }
 
-func fromRegister(r *pb.Register) coordinator.Registration {
-	out := coordinator.Registration{
+func fromRegister(r *pb.Register) nodes.Registration {
+	out := nodes.Registration{
 		CommandID: r.GetCommandId(), Nonce: r.GetNonce(), BootID: r.GetBootId(),
 		LockFile: lease.LockFile{Device: r.GetLockDevice(), Inode: r.GetLockInode()},
 		TTL:      r.GetTtl().AsDuration(), Resume: r.GetResumeSession(), ResumeNonce: r.GetResumeNonce(), Software: r.GetSoftware(),
 	}
 	for _, have := range r.GetReceipts() {
-		out.Receipts = append(out.Receipts, coordinator.Receipt{
+		out.Receipts = append(out.Receipts, nodes.Receipt{
 			Scope: have.GetScope(), Epoch: epoch.Epoch(have.GetEpoch()), Seal: have.GetSeal(),
 		})
 	}
@@ -159,7 +161,7 @@ func (s *stream) decide(ctx context.Context, f *pb.UpFrame) *pb.DownFrame {
 	case *pb.UpFrame_Idempotency:
 		return s.idempotency(ctx, b.Idempotency)
 	}
-	return &pb.DownFrame{Body: fault(&coordinator.InputError{Field: "body", Problem: "must be given"})}
+	return &pb.DownFrame{Body: fault(&input.Error{Field: "body", Problem: "must be given"})}
 }
 
 // own fails unless the session is the one registered on this stream.
@@ -167,7 +169,7 @@ func (s *stream) own(session, nonce string) error {
 	if session == s.session && nonce == s.nonce {
 		return nil
 	}
-	return &coordinator.InputError{Field: "session", Value: session, Problem: "must be the session that is registered on this stream, " + s.session + ", with its nonce"}
+	return &input.Error{Field: "session", Value: session, Problem: "must be the session that is registered on this stream, " + s.session + ", with its nonce"}
 }
 
 func (s *stream) heartbeat(ctx context.Context, h *pb.Heartbeat) *pb.DownFrame {
@@ -238,7 +240,6 @@ const overloadPause = time.Second
 
 // fault says that a request was not decided.
 func fault(err error) *pb.DownFrame_Fault {
-	var input *coordinator.InputError
 	var outdated *ability.OutdatedError
 	var wait *durationpb.Duration
 	reason := lease.NoReason
@@ -252,7 +253,7 @@ func fault(err error) *pb.DownFrame_Fault {
 		RetryAfter:     wait,
 		Message:        err.Error(),
 		Reason:         string(reason),
-		Malformed:      reason != lease.NoReason || errors.As(err, &input) || errors.Is(err, coordinator.ErrNotFound),
+		Malformed:      reason != lease.NoReason || input.IsError(err) || errors.Is(err, coordinator.ErrNotFound),
 		OutcomeUnknown: errors.Is(err, store.ErrOutcomeUnknown) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled),
 	}}
 }

@@ -18,10 +18,13 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/fold"
 	"github.com/forgeyard/concurrency/authority/internal/roster"
 	"github.com/forgeyard/concurrency/authority/internal/rpc"
+	"github.com/forgeyard/concurrency/authority/internal/sweeper"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/sqlite"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
@@ -43,22 +46,25 @@ const (
 
 // bench is an authority behind its doors, with a clock by hand.
 type bench struct {
-	t           *testing.T
-	clock       *clocktest.Manual
-	ca          *identity.CA
-	sealer      fold.Sealer
-	store       store.Store
-	engine      *engine.Engine
-	coordinator *coordinator.Coordinator
-	nodes       string // addresses
-	people      string
-	server      *rpc.NodeServer
-	listener    net.Listener
-	registry    *prometheus.Registry
-	seen        func(node string) // called when a registration has looked a node up
-	looked      func()            // called when a node was looked up
-	transacts   func()            // called before each transaction
-	notary      *rpc.Notary
+	t         *testing.T
+	clock     *clocktest.Manual
+	ca        *identity.CA
+	sealer    fold.Sealer
+	store     store.Store
+	engine    *engine.Engine
+	core      *coordinator.Core
+	forNodes  *nodes.Coordinator
+	forPeople *people.Coordinator
+	chores    *sweeper.Chores
+	nodes     string // addresses
+	people    string
+	server    *rpc.NodeServer
+	listener  net.Listener
+	registry  *prometheus.Registry
+	seen      func(node string) // called when a registration has looked a node up
+	looked    func()            // called when a node was looked up
+	transacts func()            // called before each transaction
+	notary    *rpc.Notary
 }
 
 // issues makes node certificates that last a week.
@@ -145,11 +151,11 @@ func (b *bench) assemble() {
 		Clock: b.clock, Sealer: b.sealer, MaxTTL: maxTTL, LockDelay: lockDelay, Interval: 3 * time.Second,
 		Incarnation: ulid.Make().String(), Metrics: reg, Timeout: time.Minute,
 		Policies:  func(s scope.Scope) lease.Policy { return policies.Find(s).Policy },
-		Committed: func(cmds []fold.Command, out fold.Outcome) { b.coordinator.Committed(cmds, out) },
+		Committed: func(cmds []fold.Command, out fold.Outcome) { b.core.Committed(cmds, out) },
 	})
-	nodes := roster.New(time.Minute, reg)
-	b.coordinator = coordinator.New(coordinator.Config{
-		Store: b.store, Engine: b.engine, Roster: nodes, Moved: func(m []fold.Moved) { nodes.Nudge(m) }, Sealer: b.sealer, Clock: b.clock, Log: zap.NewNop(), Metrics: reg,
+	connected := roster.New(time.Minute, reg)
+	b.core = coordinator.New(coordinator.Config{
+		Store: b.store, Engine: b.engine, Roster: connected, Moved: func(m []fold.Moved) { connected.Nudge(m) }, Sealer: b.sealer, Clock: b.clock, Log: zap.NewNop(), Metrics: reg,
 		Policies: policies,
 		MaxTTL:   maxTTL, LockDelay: lockDelay, SweepGrace: ttl,
 		Retention: store.Retention{Commands: 24 * time.Hour, Ended: 48 * time.Hour, Audit: 96 * time.Hour},
@@ -157,7 +163,8 @@ func (b *bench) assemble() {
 	})
 	require.NoError(t, b.engine.Start(t.Context()))
 	t.Cleanup(b.engine.Close)
-	b.serveNodes(nodes)
+	b.forNodes, b.forPeople, b.chores = nodes.New(b.core), people.New(b.core), sweeper.NewChores(b.core)
+	b.serveNodes(connected)
 	b.servePeople()
 }
 
@@ -175,7 +182,7 @@ func listen(t *testing.T) net.Listener {
 }
 
 func (b *bench) serveNodes(nodes *roster.Roster) {
-	sessions := &rpc.Sessions{Coordinator: b.coordinator, Roster: nodes, AuthorityID: b.sealer.Authority, LockDelay: lockDelay, Log: zap.NewNop(), Notary: b.notary}
+	sessions := &rpc.Sessions{Coordinator: b.forNodes, Roster: nodes, AuthorityID: b.sealer.Authority, LockDelay: lockDelay, Log: zap.NewNop(), Notary: b.notary}
 	b.server = rpc.NewNodeServer(identity.ServerTLS(b.cert(), b.ca.Pool(), true), b.ca.TrustDomain(), tunnel.Options{HandshakeTimeout: time.Minute}, sessions, b.registry, zap.NewNop())
 	b.listener = listen(b.t)
 	b.nodes = b.listener.Addr().String()
@@ -201,7 +208,7 @@ func (b *bench) servePeople() {
 		token("planner", []string{"acme"}, access.Read, access.ManageReservation),
 	})
 	require.NoError(b.t, err)
-	server, err := rpc.NewPeopleServer(b.cert(), people, b.coordinator, zap.NewNop())
+	server, err := rpc.NewPeopleServer(b.cert(), people, b.forPeople, b.forNodes, zap.NewNop())
 	require.NoError(b.t, err)
 	require.NoError(b.t, server.Publish(b.notary.Signer.Public()))
 	l := listen(b.t)
@@ -242,7 +249,7 @@ func (b *bench) pass(d time.Duration, beating ...*sidecar) {
 	b.t.Helper()
 	for range int(d / time.Second) {
 		b.clock.Advance(time.Second)
-		require.NoError(b.t, b.coordinator.Sweep(b.t.Context()))
+		require.NoError(b.t, b.chores.Sweep(b.t.Context()))
 		for _, s := range beating {
 			require.Equal(b.t, "renewed", s.beat().GetCode())
 		}

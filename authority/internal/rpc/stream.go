@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/epoch"
 )
@@ -86,7 +86,7 @@ func streamError(err error) error {
 		return nil
 	case errors.Is(err, errAnew):
 		return status.Error(codes.Aborted, err.Error())
-	case errors.Is(err, coordinator.ErrCertificateExpired):
+	case errors.Is(err, nodes.ErrCertificateExpired):
 		return status.Error(codes.PermissionDenied, err.Error())
 	case errors.Is(err, errStopping), errors.Is(err, context.Canceled):
 		return status.Error(codes.Unavailable, err.Error())
@@ -208,4 +208,4 @@ func (s *stream) dispatch(ctx context.Context, f *pb.UpFrame) error {
 }
 
 // caller is the node behind the stream.
-func (s *stream) caller() coordinator.Caller { return s.peer.caller() }
+func (s *stream) caller() nodes.Caller { return s.peer.caller() }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/wire"
 )
@@ -27,7 +28,7 @@ func (s *People) ListWaiters(ctx context.Context, r *pb.ListWaitersRequest) (*pb
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	places, err := s.Coordinator.Waiters(ctx, p, coordinator.WaiterQuery{
+	places, err := s.Coordinator.Waiters(ctx, p, people.WaiterQuery{
 		Scope: r.GetScope(), Node: r.GetNode(), Ended: r.GetEnded(), Limit: int(r.GetLimit()),
 	})
 	if err != nil {

@@ -15,7 +15,6 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/shared/guard/signed"
 	"github.com/forgeyard/concurrency/shared/identity"
 )
@@ -64,7 +63,7 @@ func (o Options) write(to string) error {
 	if err != nil {
 		return err
 	}
-	token := coordinator.NewSecret()
+	token := access.NewSecret()
 	operator, err := OperatorFile("localhost:7401", o.In("ca.pem"), o.In("admin.token"))
 	if err != nil {
 		return err

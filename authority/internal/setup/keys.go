@@ -9,13 +9,12 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/shared/identity"
 )
 
 // NewReceiptKey returns the text of a new receipt key file.
 func NewReceiptKey() string {
-	raw := coordinator.RandomBytes()
+	raw := access.RandomBytes()
 	return hex.EncodeToString(raw[:])
 }
 

@@ -1,5 +1,5 @@
 // Package sweeper ends expired leases and deletes old records at
-// regular intervals.
+// regular intervals. Chores is the work, and Sweeper the timer that starts it.
 //
 // Guarantees: the loop never stops because of an error, and each round has its own deadline.
 //

@@ -1,0 +1,98 @@
+package coordinator
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+
+	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/idempotency"
+	"github.com/forgeyard/concurrency/shared/lease"
+)
+
+// commandSkew is how far a caller's clock may run ahead of the authority's.
+const commandSkew = 10 * time.Minute
+
+// keyPrefix begins the ids of commands that a person names by an idempotency key.
+const keyPrefix = "key:"
+
+// KeyCommand is the id of the command that a person names by an idempotency key.
+// Unlike a ULID it does not tell its age: once the result is forgotten, a repeat runs
+// anew.
+func KeyCommand(key string) string { return keyPrefix + key }
+
+// checkCommandID refuses ids that are malformed, and those whose own time
+// stamp is older than results are kept: what they did may be forgotten. One
+// from further ahead than clocks differ would outlive the retention.
+func checkCommandID(id string, now time.Time, keep time.Duration) error {
+	parsed, err := ulid.ParseStrict(id)
+	if err != nil {
+		return &input.Error{Field: "command_id", Value: input.Clip(id), Problem: "must be a ULID"}
+	}
+	made := ulid.Time(parsed.Time())
+	if made.After(now.Add(commandSkew)) {
+		return &input.Error{Field: "command_id", Value: id, Problem: fmt.Sprintf("was made in the future, at %s; check the clock of the caller", made.UTC().Format(time.RFC3339))}
+	}
+	// Half of the retention is left as distance, so that a result is never
+	// deleted while its id still passes.
+	if now.Sub(made) > keep/2 {
+		return fmt.Errorf("%w: %s is from %s, and results are kept for %s; use a new one", errTooOld, id, made.UTC().Format(time.RFC3339), keep)
+	}
+	return nil
+}
+
+// Do runs a command of a caller.
+func (c *Core) Do(ctx context.Context, cmd fold.Command) (lease.Answer, bool, error) {
+	r, err := c.cfg.Engine.Do(ctx, cmd)
+	if err != nil {
+		return lease.Answer{}, false, err
+	}
+	return r.Answer, r.Replayed, nil
+}
+
+// Digest is the canonical digest of a request: what two requests with one
+// command id must have in common. Nonces and fresh identifiers stay out of it.
+func Digest(verb string, request any) [sha256.Size]byte {
+	text, err := json.Marshal(request)
+	if err != nil { // requests are plain values
+		text = []byte(err.Error())
+	}
+	return sha256.Sum256(append([]byte("forgeyard-command-v1\x00"+verb+"\x00"), text...))
+}
+
+// Refuse is an answer that was never stored: the request could not become a
+// command.
+func Refuse(r lease.Reason, detail string) (lease.Answer, bool, error) {
+	return lease.Answer{Code: lease.Rejected, Reason: r, Detail: detail}, false, nil
+}
+
+// errTooOld is returned for a command id whose result may have been deleted.
+var errTooOld = errors.New("command_id is too old")
+
+// RefuseCommand turns an error of Identify into the result of the request.
+func RefuseCommand(err error) (lease.Answer, bool, error) {
+	if errors.Is(err, errTooOld) {
+		return Refuse(lease.CommandTooOld, err.Error())
+	}
+	return lease.Answer{}, false, err
+}
+
+// Identify makes a command's identity of what the caller sent.
+func (c *Core) Identify(principal, id string, sum [32]byte) (store.Command, error) {
+	if key, ok := strings.CutPrefix(id, keyPrefix); ok && strings.HasPrefix(principal, access.PersonPrefix) {
+		return store.Command{ID: id, Principal: principal, Digest: sum}, input.Text("idempotency key", key, 4*idempotency.MaxKey)
+	}
+	if err := checkCommandID(id, c.cfg.Clock.Now(), c.cfg.Retention.Commands); err != nil {
+		return store.Command{}, err
+	}
+	return store.Command{ID: id, Principal: principal, Digest: sum}, nil
+}

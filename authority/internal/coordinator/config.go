@@ -1,0 +1,78 @@
+package coordinator
+
+import (
+	"context"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/authority/internal/engine"
+	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/roster"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/idempotency"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/policy"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// Policies finds the policy of a scope and the configuration path it is from, and how
+// an operation of a tenant treats its idempotency keys.
+type Policies interface {
+	Find(s scope.Scope) policy.Found
+	Operation(tenant, operation string) idempotency.Policy
+}
+
+// Engine decides commands and stores what they change. *engine.Engine implements it, and
+// documents the methods.
+type Engine interface {
+	Do(ctx context.Context, c fold.Command) (fold.Result, error)
+	Beat(ctx context.Context, b lease.Beat) (lease.Answer, error)
+	Renew(ctx context.Context) error
+	History() engine.History
+	StoreNow() time.Time
+	KeptUntil() time.Time
+}
+
+// Config of a Core. A field is needed unless its comment says what nil means.
+type Config struct {
+	Store    store.Store
+	Engine   Engine
+	Roster   *roster.Roster
+	Moved    func([]fold.Moved) // tells the nodes of these sessions; must not block
+	Policies Policies
+	Sealer   fold.Sealer
+	Clock    clock.Clock
+	Log      *zap.Logger
+	Metrics  prometheus.Registerer // nil: no metric is exported
+	Issuer   Issuer                // nil: nodes cannot enrol here
+	NewID    func() string         // returns a new ULID; nil: a random one
+	// Serial sends all commands from the goroutine of the call, in order. It is for an
+	// engine that is not safe for concurrent use.
+	Serial bool
+
+	MaxTTL     time.Duration // of any session
+	LockDelay  time.Duration
+	SweepGrace time.Duration // an expired lease that nobody asks for is ended after it
+	Retention  store.Retention
+
+	Replica     string // the name of this one, for people
+	Incarnation string
+	StoreKind   string // for people
+	Software    string
+}
+
+// Issuer makes node certificates.
+type Issuer interface {
+	// Check fails when the request could not be issued for this node.
+	Check(csrDER []byte, node string) error
+	// Issue returns the node's certificate chain.
+	Issue(csrDER []byte, node string, tenants []string, now time.Time) ([][]byte, error)
+	// Roots are the certificates that nodes must trust; none: those that they
+	// were configured with.
+	Roots() [][]byte
+	// KeyID names the key that issues.
+	KeyID() string
+}

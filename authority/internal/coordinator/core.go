@@ -1,0 +1,49 @@
+package coordinator
+
+import (
+	"errors"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+
+	"github.com/forgeyard/concurrency/shared/idempotency"
+	"github.com/forgeyard/concurrency/shared/lease"
+)
+
+// MaxRows bounds every list that is read from the store.
+const MaxRows = 10000
+
+// Core is what the parts of one replica share. It is safe for concurrent use.
+type Core struct {
+	cfg     Config
+	metrics *metrics
+	wakers  wakers
+}
+
+// New returns a Core. It starts nothing. The engine's Committed hook must call Committed.
+func New(cfg Config) *Core {
+	if cfg.NewID == nil {
+		cfg.NewID = func() string { return ulid.Make().String() }
+	}
+	return &Core{cfg: cfg, metrics: newMetrics(cfg.Metrics)}
+}
+
+// Config returns the configuration, with its defaults filled in.
+func (c *Core) Config() Config { return c.cfg }
+
+// ErrNotFound is returned for a thing that does not exist, and for one that belongs to a
+// tenant which the caller cannot see. The caller cannot tell the two apart.
+var ErrNotFound = errors.New("not found")
+
+// KeyPolicy returns how the operation of a key treats its keys.
+func (c *Core) KeyPolicy(n idempotency.Name) idempotency.Policy {
+	return c.cfg.Policies.Operation(n.Tenant, n.Operation)
+}
+
+// Facts returns the facts for a read. Nothing is decided with them.
+func (c *Core) Facts(now time.Time) lease.Facts {
+	return lease.Facts{
+		Now: now, Generation: c.cfg.Engine.History().Generation, Pause: lease.NoPause(),
+		MaxTTL: c.cfg.MaxTTL, LockDelay: c.cfg.LockDelay,
+	}
+}

@@ -1,0 +1,49 @@
+package coordinator
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// Parting is what the end of a node's session leaves to wait for.
+type Parting struct {
+	Leases   int           // of the node, which drain
+	SilentIn time.Duration // when the last of them can be granted to others
+}
+
+// EndSession ends the node's session, if it has one, and lets its leases drain. The
+// sweeper does what is left when this replica dies on the way.
+func (c *Core) EndSession(ctx context.Context, r lease.RevokeRequest) (Parting, error) {
+	a, _, err := c.Do(ctx, fold.Command{Action: fold.Revoke(r)})
+	if err != nil {
+		return Parting{}, fmt.Errorf("end session: %w", err)
+	}
+	if s := a.Session; s != nil { // it looks, is refused, and stops, on whichever replica it is
+		c.cfg.Moved([]fold.Moved{{Session: s.ID, Node: s.Node, Version: s.Version(c.cfg.Engine.History().Generation)}})
+	}
+	held, err := c.cfg.Store.Leases(ctx, store.LeaseFilter{Node: r.Node, Limit: MaxRows})
+	if err != nil {
+		return Parting{}, err
+	}
+	held = slices.DeleteFunc(held, func(l lease.Lease) bool { return !lease.SameNode(r.Tenants, []string{l.Scope.Tenant()}) })
+	scopes := make([]scope.Scope, 0, len(held))
+	for _, l := range held {
+		scopes = append(scopes, l.Scope)
+	}
+	c.SettleAll(context.WithoutCancel(ctx), scopes)
+	out := Parting{Leases: len(held), SilentIn: a.RetryAfter}
+	now := c.cfg.Engine.StoreNow()
+	for _, l := range held {
+		if l.State == lease.Draining { // since an earlier decision
+			out.SilentIn = max(out.SilentIn, l.DrainUntil.Add(c.cfg.LockDelay).Sub(now))
+		}
+	}
+	return out, nil
+}

@@ -1,0 +1,43 @@
+package input
+
+import (
+	"fmt"
+
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/lease"
+)
+
+// MaxEffects bounds the effects of one message.
+const MaxEffects = 1000
+
+// Quiescence refuses a malformed statement of what a holder left.
+func Quiescence(q lease.Quiescence) error {
+	if q.Unknown < 0 {
+		return &Error{Field: "unknown_effects", Value: fmt.Sprint(q.Unknown), Problem: "must not be negative"}
+	}
+	return Effects(q.Left)
+}
+
+// Effects refuses too many effects, and malformed ones.
+func Effects(effects []effect.Effect) error {
+	if len(effects) > MaxEffects {
+		return &Error{Field: "effects", Value: fmt.Sprint(len(effects)), Problem: fmt.Sprintf("must be at most %d", MaxEffects)}
+	}
+	for i, e := range effects {
+		field := fmt.Sprintf("effects[%d].", i)
+		if err := ULID(field+"id", e.ID); err != nil {
+			return err
+		}
+		if lease.Certainty(e.State) < 0 {
+			return &Error{Field: field + "state", Value: Clip(string(e.State)), Problem: fmt.Sprintf("must be one of %v", effect.States())}
+		}
+		for name, text := range map[string]string{
+			"provider": e.Provider, "operation": e.Operation, "retry_safety": string(e.Safety), "idempotency_key": e.Key, "reason": e.Reason,
+		} {
+			if err := OptionalText(field+name, text, MaxReason); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

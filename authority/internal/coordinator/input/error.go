@@ -1,0 +1,30 @@
+package input
+
+import (
+	"errors"
+	"fmt"
+)
+
+// Error says which field of a request is wrong.
+type Error struct {
+	Field   string
+	Value   string
+	Problem string
+}
+
+// Error implements error.
+func (e *Error) Error() string { return fmt.Sprintf("%s %q: %s", e.Field, e.Value, e.Problem) }
+
+// Clip keeps a refused value short enough to be shown.
+func Clip(text string) string {
+	if len(text) > MaxText {
+		return text[:MaxText] + "..."
+	}
+	return text
+}
+
+// IsError reports whether err is the caller's fault: malformed.
+func IsError(err error) bool {
+	var input *Error
+	return errors.As(err, &input)
+}

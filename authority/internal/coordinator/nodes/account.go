@@ -1,0 +1,113 @@
+package nodes
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/roster"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// Report stores what a node says of effects that are or were open. What names
+// no lease of that node is left out, and what is under a scope of another tenant or
+// one whose policy asks nobody what an unclean end left.
+func (c *Coordinator) Report(ctx context.Context, caller Caller, effects []effect.Effect) error {
+	if err := input.Effects(effects); err != nil {
+		return err
+	}
+	asked := slices.DeleteFunc(slices.Clone(effects), func(e effect.Effect) bool {
+		return !access.NodeOf(caller.Tenants, e.Scope.Tenant()) || c.cfg.Policies.Find(e.Scope).Policy.OnUncleanEnd == lease.FreeAfter
+	})
+	return c.cfg.Store.Report(ctx, caller.Node, asked)
+}
+
+// Confirm records an effect that is about to be sent; without Claimed as the
+// answer's code it must not be sent (policy confirm: per-effect).
+func (c *Coordinator) Confirm(ctx context.Context, caller Caller, r Ref, e effect.Effect) (lease.Answer, error) {
+	if err := input.Effects([]effect.Effect{e}); err != nil {
+		return lease.Answer{}, err
+	}
+	ok, err := c.cfg.Store.Confirm(ctx, store.Confirmation{Ref: r.lease(), Node: caller.Node, Effect: e})
+	if err != nil {
+		return lease.Answer{}, fmt.Errorf("confirm effect: %w", err)
+	}
+	if !ok {
+		return lease.Answer{Code: lease.Lost, Reason: lease.NoLease, Detail: fmt.Sprintf("this session does not hold lease %s with epoch %d", r.Lease, r.Epoch)}, nil
+	}
+	return lease.Answer{Code: lease.Claimed, Epoch: r.Epoch}, nil
+}
+
+// Account is the word of a node on a lease of its own that ended without a
+// receipt; it may reopen the scope.
+func (c *Coordinator) Account(ctx context.Context, caller Caller, r Ref, q lease.Quiescence) (lease.Answer, bool, error) {
+	if err := input.Quiescence(q); err != nil {
+		return lease.Answer{}, false, err
+	}
+	ids := make([]string, len(q.Left))
+	for i, e := range q.Left {
+		ids[i] = e.ID
+	}
+	return c.onScope(ctx, caller, r.Request, r.Scope, coordinator.Digest("account", []any{r.Session, r.Scope, r.Lease, r.Epoch, q.Unknown, ids}),
+		func(s scope.Scope) fold.Action {
+			return fold.Account(s, lease.AccountRequest{
+				Session: r.Session, Nonce: r.Nonce, Lease: r.Lease, Epoch: r.Epoch, Quiescence: q,
+			})
+		})
+}
+
+// Resolve records what a controller found under its lease to reconcile.
+func (c *Coordinator) Resolve(ctx context.Context, caller Caller, r Ref, found coordinator.Finding) (lease.Answer, bool, error) {
+	if err := coordinator.CheckFinding(found); err != nil {
+		return lease.Answer{}, false, err
+	}
+	sum := coordinator.Digest("resolve", []any{r.Session, r.Scope, r.Lease, r.Epoch, found.Resolutions, found.Reopen, found.Seen})
+	said := lease.ResolveRequest{Ref: r.lease(), Resolutions: found.Resolutions, Reopen: found.Reopen, Seen: found.Seen}
+	if s, err := scope.Parse(r.Scope); err == nil && access.NodeMay(caller.Node, caller.Tenants, s) == nil {
+		if err := c.core.AddSilent(ctx, s, &said); err != nil {
+			return lease.Answer{}, false, err
+		}
+	}
+	return c.onScope(ctx, caller, r.Request, r.Scope, sum, func(s scope.Scope) fold.Action { return fold.Resolve(s, said) })
+}
+
+// Evidence is what a node's controller needs to reconcile a scope.
+func (c *Coordinator) Evidence(ctx context.Context, caller Caller, text string) (coordinator.Left, error) {
+	s, err := input.Scope("scope", text)
+	if err != nil {
+		return coordinator.Left{}, err
+	}
+	if err := access.NodeMay(caller.Node, caller.Tenants, s); err != nil {
+		return coordinator.Left{}, fmt.Errorf("scope %s: %w", s, coordinator.ErrNotFound)
+	}
+	view, err := c.cfg.Store.Scope(ctx, s)
+	if err != nil {
+		return coordinator.Left{}, err
+	}
+	view.Record.Scope = s
+	return c.core.Left(ctx, view)
+}
+
+// BlockedFor lists the blocked scopes of the caller's tenants that are of one
+// of the kinds: work for its reconcilers.
+func (c *Coordinator) BlockedFor(ctx context.Context, caller Caller, kinds []string) ([]lease.Record, error) {
+	return c.blockedWhere(ctx, caller, lease.Reconcile, func(s scope.Scope) bool { return slices.Contains(kinds, string(s.Kind())) })
+}
+
+// blockedWhere answers one errand, and wakes the caller for it from now on.
+func (c *Coordinator) blockedWhere(ctx context.Context, caller Caller, purpose lease.Purpose, of func(scope.Scope) bool) ([]lease.Record, error) {
+	wants := func(s scope.Scope) bool { return of(s) && access.NodeMay(caller.Node, caller.Tenants, s) == nil }
+	c.core.Interested(roster.Node{Name: caller.Node, Tenants: caller.Tenants}, purpose, wants)
+	closed, err := c.cfg.Store.Closed(ctx, coordinator.MaxRows)
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(closed, func(r lease.Record) bool { return r.State != lease.Blocked || !wants(r.Scope) }), nil
+}

@@ -1,0 +1,213 @@
+package nodes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/policy"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
+)
+
+// MaxAsks is how many scopes one request may name.
+const MaxAsks = lease.MaxScopes
+
+// Acquisition asks for a scope, or for several at once.
+type Acquisition struct {
+	Request
+	ID      string // ULID; one that is known already asks nothing twice
+	Asks    []Ask
+	Holder  lease.Holder
+	Purpose lease.Purpose // empty: work
+
+	Wait      time.Duration // 0: answered at once
+	Patient   bool          // it waits for a closed scope too
+	Mode      lease.Mode    // empty: the policy's
+	Priority  int
+	Ordinal   uint64
+	Lineage   string
+	Operation lease.Operation
+	Heir      bool
+	Override  string   // why no freeze holds for it; empty: they do
+	GivesUp   []GiveUp // ended when, and only when, the request is granted
+}
+
+// GiveUp is a lease that its holder exchanges for others.
+type GiveUp struct {
+	Ref
+	Ending
+}
+
+// Ask is one scope of a request.
+type Ask struct {
+	Scope    string
+	Units    int
+	Lease    string // ULID, fresh
+	Expected *epoch.Epoch
+	// Reservation becomes the lease; empty: none does.
+	Reservation string
+}
+
+// Acquire grants the scopes to the caller's session, lets it wait for them, or
+// says why not.
+func (c *Coordinator) Acquire(ctx context.Context, caller Caller, r Acquisition) (lease.Answer, bool, error) {
+	if r.Purpose == "" {
+		r.Purpose = lease.Work
+	}
+	if err := r.check(); err != nil {
+		return lease.Answer{}, false, err
+	}
+	w, wait, err := c.resolve(caller, r)
+	var foreign *access.ForeignTenantError
+	var unfit *policy.InvalidError
+	switch {
+	case errors.As(err, &foreign):
+		return coordinator.Refuse(ForeignTenant, err.Error())
+	case err != nil && !errors.As(err, &unfit):
+		return lease.Answer{}, false, err
+	}
+	id, err := c.core.Identify(caller.principal(), r.CommandID, coordinator.Digest("acquire", []any{r.Session, r.Asks, r.Holder, r.Purpose, r.ID, r.Mode, r.Priority, r.Ordinal, r.Lineage, r.Operation, r.Heir, r.Override, r.GivesUp}))
+	if err != nil {
+		return coordinator.RefuseCommand(err)
+	}
+	if unfit != nil { // answered as a command: a repeat gets its first answer, whatever the policies say by then (I7)
+		return c.core.Do(ctx, fold.Command{Command: id, Action: fold.Unfit(w, unfit.Error())})
+	}
+	s := fold.Submission{Waiter: w, Nonce: r.Nonce, Wait: wait, Patient: r.Patient}
+	if s.GivesUp, err = givesUp(r.GivesUp); err != nil {
+		return lease.Answer{}, false, err
+	}
+	return c.core.Do(ctx, fold.Command{Command: id, Action: fold.Submit(s)})
+}
+
+func givesUp(all []GiveUp) ([]fold.GiveUp, error) {
+	var out []fold.GiveUp
+	for i, g := range all {
+		sc, err := input.Scope(fmt.Sprintf("gives_up[%d].scope", i), g.Scope)
+		if err != nil {
+			return nil, err
+		}
+		out = append(out, fold.GiveUp{Scope: sc, ReleaseRequest: lease.ReleaseRequest{
+			Ref: g.lease(), Why: lease.Released, Quiescence: g.Quiescence, Succeeded: g.Succeeded,
+		}})
+	}
+	return out, nil
+}
+
+// resolve freezes what holds for the request from here on (FC-39).
+func (c *Coordinator) resolve(caller Caller, r Acquisition) (waitqueue.Waiter, time.Duration, error) {
+	w := waitqueue.Waiter{
+		ID: r.ID, Session: r.Session, Node: caller.Node, Holder: r.Holder, Purpose: r.Purpose,
+		Lineage: r.Lineage, Ordinal: r.Ordinal, Heir: r.Heir,
+	}
+	wanted := policy.Request{Operation: r.Operation, Mode: r.Mode, Priority: r.Priority, Wait: &r.Wait}
+	asks := map[scope.Scope]Ask{}
+	for i, ask := range r.Asks {
+		s, err := input.Scope(askField(i), ask.Scope)
+		if err != nil {
+			return w, 0, err
+		}
+		if err := access.NodeMay(caller.Node, caller.Tenants, s); err != nil {
+			return w, 0, err
+		}
+		asks[s] = ask
+		wanted.Asks = append(wanted.Asks, policy.Ask{Scope: s, Units: ask.Units})
+	}
+	found, err := policy.Resolve(c.cfg.Policies.Find, wanted)
+	if err != nil {
+		w.Asks = []waitqueue.Ask{{Scope: wanted.Asks[0].Scope}}
+		return w, 0, err
+	}
+	w.Mode, w.Priority, w.Supersedable = found.Mode, found.Priority, found.Supersedable
+	for _, d := range found.Scopes {
+		ask := asks[d.Scope]
+		w.Asks = append(w.Asks, waitqueue.Ask{
+			Scope: d.Scope, Units: d.Units, Lease: ask.Lease, Expected: ask.Expected, Reservation: ask.Reservation, Override: r.Override,
+		})
+	}
+	return w, found.Wait, nil
+}
+
+func askField(i int) string {
+	if i == 0 {
+		return "scope"
+	}
+	return fmt.Sprintf("more[%d].scope", i-1)
+}
+
+// check says what is wrong with the request before anything is looked up.
+func (r Acquisition) check() error {
+	if !slices.Contains([]lease.Purpose{lease.Work, lease.Reconcile, lease.Clean}, r.Purpose) {
+		return &input.Error{Field: "purpose", Value: input.Clip(string(r.Purpose)), Problem: "must be work, reconcile or clean"}
+	}
+	if r.Wait < 0 {
+		return &input.Error{Field: "wait", Value: r.Wait.String(), Problem: "must not be negative"}
+	}
+	for _, word := range []struct{ field, text string }{
+		{"lineage", r.Lineage}, {"operation", string(r.Operation)}, {"mode", string(r.Mode)},
+	} {
+		if err := input.OptionalName(word.field, word.text); err != nil {
+			return err
+		}
+	}
+	if len(r.GivesUp) > MaxAsks || (len(r.GivesUp) > 0 && r.Wait > 0) {
+		return &input.Error{Field: "gives_up", Value: fmt.Sprint(len(r.GivesUp)), Problem: fmt.Sprintf("must be at most %d leases, and needs a wait of 0, because leases are only given up for an immediate grant", MaxAsks)}
+	}
+	if err := input.OptionalText("override_freeze", r.Override, input.MaxReason); err != nil {
+		return err
+	}
+	if len(r.Asks) == 0 || len(r.Asks) > MaxAsks {
+		return &input.Error{Field: "more", Value: fmt.Sprint(len(r.Asks)), Problem: fmt.Sprintf("must name 1 to %d scopes", MaxAsks)}
+	}
+	for _, a := range r.Asks {
+		if err := input.ULID("lease_id", a.Lease); err != nil {
+			return err
+		}
+		if a.Reservation != "" {
+			if err := input.ULID("reservation", a.Reservation); err != nil {
+				return err
+			}
+		}
+		if a.Units < 0 {
+			return &input.Error{Field: "units", Value: fmt.Sprint(a.Units), Problem: "must be above 0"}
+		}
+	}
+	if err := input.ULID("request", r.ID); err != nil {
+		return err
+	}
+	return input.Holder(r.Holder)
+}
+
+// Cancel ends the waiting of a request of the caller's session.
+func (c *Coordinator) Cancel(ctx context.Context, caller Caller, r Request, request string, texts []string) (lease.Answer, bool, error) {
+	if err := input.ULID("request", request); err != nil {
+		return lease.Answer{}, false, err
+	}
+	if len(texts) == 0 || len(texts) > MaxAsks {
+		return lease.Answer{}, false, &input.Error{Field: "scopes", Value: fmt.Sprint(len(texts)), Problem: fmt.Sprintf("must be 1 to %d", MaxAsks)}
+	}
+	scopes := make([]scope.Scope, len(texts))
+	for i, text := range texts {
+		var err error
+		if scopes[i], err = input.Scope(fmt.Sprintf("scopes[%d]", i), text); err != nil {
+			return lease.Answer{}, false, err
+		}
+		if err := access.NodeMay(caller.Node, caller.Tenants, scopes[i]); err != nil {
+			return coordinator.Refuse(ForeignTenant, err.Error())
+		}
+	}
+	id, err := c.core.Identify(caller.principal(), r.CommandID, coordinator.Digest("cancel", []any{r.Session, request, texts}))
+	if err != nil {
+		return coordinator.RefuseCommand(err)
+	}
+	return c.core.Do(ctx, fold.Command{Command: id, Action: fold.Cancel(scopes, r.Session, r.Nonce, request)})
+}

@@ -1,0 +1,73 @@
+package nodes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/lease"
+)
+
+// ErrNodeRevoked says that a person has decided that the node may not act.
+var ErrNodeRevoked = errors.New(string(lease.NodeRevoked))
+
+// admit records the visit of a node. It returns why the node is refused, or "".
+func (c *Coordinator) admit(ctx context.Context, caller Caller, software string) (refusal string, err error) {
+	if input.OptionalName("software", software) != nil {
+		software = "unreadable" // for people only, so no reason to refuse the node
+	}
+	if refusal, err := c.refusal(ctx, caller); err != nil || refusal != "" {
+		return refusal, err
+	}
+	n, err := c.cfg.Store.SeeNode(ctx, store.Visit{
+		Node: caller.Node, Tenants: caller.Tenants, Certificate: caller.Certificate, Via: c.cfg.Replica,
+		Software: software,
+	})
+	if err != nil {
+		return "", fmt.Errorf("admit node: %w", err)
+	}
+	return n.Refuses(caller.Certificate), nil
+}
+
+// refusal says why the caller is not served; empty: it is.
+func (c *Coordinator) refusal(ctx context.Context, caller Caller) (string, error) {
+	named, err := c.cfg.Store.Named(ctx, caller.Node)
+	if err != nil {
+		return "", fmt.Errorf("admit node: %w", err)
+	}
+	return store.Refusal(named, caller.Tenants, caller.Certificate), nil
+}
+
+// admitted checks the node again after its session was created. A revocation that
+// came in between is either found here, or finds the session and ends it.
+func (c *Coordinator) admitted(ctx context.Context, caller Caller) (refusal string, err error) {
+	refusal, err = c.refusal(ctx, caller)
+	if err != nil || refusal == "" {
+		return "", err
+	}
+	_, err = c.core.EndSession(ctx, lease.RevokeRequest{Node: caller.Node, Tenants: caller.Tenants, Actor: lease.Authority, Reason: refusal})
+	return refusal, err
+}
+
+// whyRevoked says who revoked the node, and why; as far as that can be read.
+func (c *Coordinator) whyRevoked(ctx context.Context, caller Caller) string {
+	why, err := c.refusal(ctx, caller)
+	if err != nil {
+		return err.Error()
+	}
+	return why
+}
+
+func (c *Coordinator) refuseNode(caller Caller, refusal string, err error) (lease.Answer, bool, error) {
+	if err != nil {
+		return lease.Answer{}, false, err
+	}
+	c.metrics.refusedNodes.Inc()
+	c.cfg.Log.Warn("node refused", zap.String("node", caller.Node), zap.String("reason", refusal))
+	return coordinator.Refuse(lease.NodeRevoked, refusal)
+}

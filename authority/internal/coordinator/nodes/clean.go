@@ -1,0 +1,49 @@
+package nodes
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// Cleaned ends a lease under which the caller's reset hook has run; failed says
+// why it did not clean.
+func (c *Coordinator) Cleaned(ctx context.Context, caller Caller, r Ref, e Ending, failed string) (lease.Answer, bool, error) {
+	if err := input.Quiescence(e.Quiescence); err != nil {
+		return lease.Answer{}, false, err
+	}
+	if err := input.OptionalText("failed", failed, input.MaxReason); err != nil {
+		return lease.Answer{}, false, err
+	}
+	sum := coordinator.Digest("cleaned", []any{r.Session, r.Scope, r.Lease, r.Epoch, e.Quiescence.Unknown, e.Succeeded, failed})
+	return c.onScope(ctx, caller, r.Request, r.Scope, sum, func(s scope.Scope) fold.Action {
+		release := lease.ReleaseRequest{Ref: r.lease(), Why: lease.Released, Quiescence: e.Quiescence, Succeeded: e.Succeeded}
+		return fold.Cleaned(s, lease.CleanedRequest{ReleaseRequest: release, Failed: failed})
+	})
+}
+
+// MaxPatterns bounds the reset hooks of one node.
+const MaxPatterns = 1000
+
+// ToClean lists the blocked scopes that may be opened by a reset hook and that
+// the caller has one for; patterns say of which scopes.
+func (c *Coordinator) ToClean(ctx context.Context, caller Caller, patterns []string) ([]lease.Record, error) {
+	if len(patterns) > MaxPatterns {
+		return nil, &input.Error{Field: "cleaning", Value: fmt.Sprint(len(patterns)), Problem: fmt.Sprintf("must be at most %d", MaxPatterns)}
+	}
+	hooks := make(scope.Patterns, len(patterns))
+	for i, text := range patterns {
+		var err error
+		if hooks[i], err = scope.ParsePattern(text); err != nil {
+			return nil, &input.Error{Field: fmt.Sprintf("cleaning[%d]", i), Value: input.Clip(text), Problem: err.Error()}
+		}
+	}
+	return c.blockedWhere(ctx, caller, lease.Clean, func(s scope.Scope) bool {
+		return c.cfg.Policies.Find(s).Policy.OnUncleanEnd == lease.CleanAfter && hooks.Admit(s)
+	})
+}

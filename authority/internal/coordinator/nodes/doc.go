@@ -1,0 +1,13 @@
+// Package nodes carries out the requests of sidecars: sessions, leases, accounts,
+// idempotency keys and certificates. It checks rights and limits, and passes each request to
+// the engine.
+//
+// # Guarantees
+//
+//   - Every replica refuses a node that a person has revoked or removed. A registration
+//     checks the node before and after its session is created, and so misses no decision.
+//     Heartbeats read the row of the session, renewals and enrolments the row of the node.
+//   - A node can act only within the tenants of its certificate and for its own sessions (I10).
+//
+// Not promised: that a Caller is who it says. The door checks the certificate.
+package nodes

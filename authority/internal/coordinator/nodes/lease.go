@@ -1,0 +1,102 @@
+package nodes
+
+import (
+	"context"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// ForeignTenant is the reason of a request for a scope outside the caller's
+// tenants.
+const ForeignTenant lease.Reason = "foreign-tenant"
+
+// Request is what every command of a session carries.
+type Request struct {
+	CommandID string
+	Session   string // the one registered on the caller's stream
+	Nonce     string
+}
+
+// Ref names one lease of the caller.
+type Ref struct {
+	Request
+	Scope string
+	Lease string
+	Epoch epoch.Epoch
+}
+
+func (r Ref) lease() lease.Ref {
+	return lease.Ref{Session: r.Session, Nonce: r.Nonce, Lease: r.Lease, Epoch: r.Epoch}
+}
+
+// Claim turns a grant into ownership.
+func (c *Coordinator) Claim(ctx context.Context, caller Caller, r Ref) (lease.Answer, bool, error) {
+	return c.onScope(ctx, caller, r.Request, r.Scope, coordinator.Digest("claim", []any{r.Session, r.Scope, r.Lease, r.Epoch}),
+		func(s scope.Scope) fold.Action { return fold.Claim(s, r.lease()) })
+}
+
+// Renew moves the lease's own limit to extend from now.
+func (c *Coordinator) Renew(ctx context.Context, caller Caller, r Ref, extend time.Duration) (lease.Answer, bool, error) {
+	if extend <= 0 {
+		return lease.Answer{}, false, &input.Error{Field: "extend", Value: extend.String(), Problem: "must be above 0"}
+	}
+	return c.onScope(ctx, caller, r.Request, r.Scope, coordinator.Digest("renew", []any{r.Session, r.Scope, r.Lease, r.Epoch, extend}),
+		func(s scope.Scope) fold.Action { return fold.Renew(s, r.lease(), extend) })
+}
+
+// Ending is how a holder ends a lease.
+type Ending struct {
+	Why        lease.EndReason
+	Quiescence lease.Quiescence
+	Succeeded  bool   // requests with a lower ordinal are outdated from now on
+	HandOnTo   string // the request that gets the scope next; empty: the first that waits
+}
+
+// Release ends a lease on its holder's quiescence receipt.
+func (c *Coordinator) Release(ctx context.Context, caller Caller, r Ref, e Ending) (lease.Answer, bool, error) {
+	if e.Why != lease.Released && e.Why != lease.CallerGone {
+		return lease.Answer{}, false, &input.Error{Field: "why", Value: input.Clip(string(e.Why)), Problem: "must be released or caller-gone"}
+	}
+	if err := input.Quiescence(e.Quiescence); err != nil {
+		return lease.Answer{}, false, err
+	}
+	if e.HandOnTo != "" {
+		if err := input.ULID("hand_on_to", e.HandOnTo); err != nil {
+			return lease.Answer{}, false, err
+		}
+	}
+	sum := coordinator.Digest("release", []any{r.Session, r.Scope, r.Lease, r.Epoch, e.Why, e.Quiescence.Unknown, e.Succeeded, e.HandOnTo})
+	return c.onScope(ctx, caller, r.Request, r.Scope, sum, func(s scope.Scope) fold.Action {
+		release := lease.ReleaseRequest{Ref: r.lease(), Why: e.Why, Quiescence: e.Quiescence, Succeeded: e.Succeeded}
+		if e.HandOnTo != "" {
+			return fold.HandOn(s, release, e.HandOnTo)
+		}
+		return fold.Release(s, release)
+	})
+}
+
+// onScope checks what all commands of a session on one scope have in common,
+// and runs the action.
+func (c *Coordinator) onScope(ctx context.Context, caller Caller, r Request, text string, sum [32]byte,
+	action func(scope.Scope) fold.Action,
+) (lease.Answer, bool, error) {
+	s, err := input.Scope("scope", text)
+	if err != nil {
+		return lease.Answer{}, false, err
+	}
+	if err := access.NodeMay(caller.Node, caller.Tenants, s); err != nil {
+		return coordinator.Refuse(ForeignTenant, err.Error())
+	}
+	id, err := c.core.Identify(caller.principal(), r.CommandID, sum)
+	if err != nil {
+		return coordinator.RefuseCommand(err)
+	}
+	return c.core.Do(ctx, fold.Command{Command: id, Action: action(s)})
+}

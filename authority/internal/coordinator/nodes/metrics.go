@@ -1,0 +1,30 @@
+package nodes
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+)
+
+// metrics of registrations and certificates (DESIGN 8).
+type metrics struct {
+	nodeConflicts   prometheus.Counter
+	invalidReceipts prometheus.Counter
+	ahead           prometheus.Counter
+	enrolRefused    prometheus.Counter
+	refusedNodes    prometheus.Counter
+	renewals        prometheus.Counter
+}
+
+func newMetrics(r prometheus.Registerer) metrics {
+	one := func(name, help string) prometheus.Counter {
+		return promauto.With(r).NewCounter(prometheus.CounterOpts{Name: name, Help: help})
+	}
+	return metrics{
+		nodeConflicts:   one("concurrency_node_conflicts_total", "Registrations that met a session of another process of the node."),
+		invalidReceipts: one("concurrency_invalid_receipts_total", "Registrations refused for a receipt that this authority has not issued."),
+		enrolRefused:    one("forgeyard_enrolments_refused_total", "Join tokens that were unknown, spent or expired."),
+		refusedNodes:    one("forgeyard_nodes_refused_total", "Registrations of nodes that were revoked or removed."),
+		renewals:        one("forgeyard_node_certificates_renewed_total", "Certificates issued to nodes over their connections."),
+		ahead:           one("concurrency_node_ahead_total", "Heartbeats that reported a set ahead of the store."),
+	}
+}

@@ -1,0 +1,161 @@
+package nodes
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// ReceiptInvalid is the reason of a registration whose receipts this authority
+// never issued to this node: it is not what it says, or its memory is damaged.
+const ReceiptInvalid lease.Reason = "receipt-invalid"
+
+// MaxReceipts bounds the receipts of one registration.
+const MaxReceipts = 1024
+
+// Receipt is what a node brings along of an earlier grant.
+type Receipt struct {
+	Scope string
+	Epoch epoch.Epoch
+	Seal  epoch.Receipt
+}
+
+// Registration is a node's request for its session.
+type Registration struct {
+	CommandID   string
+	Nonce       string
+	BootID      string
+	LockFile    lease.LockFile
+	TTL         time.Duration
+	Resume      string // the former session, or empty
+	ResumeNonce string
+	Receipts    []Receipt
+	Software    string // program and build of the sidecar
+}
+
+// Register opens or resumes the session of a node. Valid receipts ahead of the
+// store raise the generation first; an invalid one refuses the node (FC-108).
+func (c *Coordinator) Register(ctx context.Context, caller Caller, r Registration) (lease.Answer, bool, error) {
+	if err := c.checkRegistration(r); err != nil {
+		return lease.Answer{}, false, err
+	}
+	if r.TTL < lease.TTLFloor || r.TTL > c.cfg.MaxTTL {
+		return coordinator.Refuse(lease.TTLOutOfBounds, fmt.Sprintf("session ttl %s: must be %s to %s with this authority", r.TTL, lease.TTLFloor, c.cfg.MaxTTL))
+	}
+	witnesses, err := c.verify(caller, r.Receipts)
+	if err != nil {
+		c.metrics.invalidReceipts.Inc()
+		c.cfg.Log.Error("node refused: a receipt was not issued by this authority", zap.String("node", caller.Node), zap.Error(err))
+		return coordinator.Refuse(ReceiptInvalid, err.Error())
+	}
+	id, err := c.core.Identify(caller.principal(), r.CommandID, coordinator.Digest("register", []any{
+		r.Nonce, r.BootID, r.LockFile, r.TTL, r.Resume, r.ResumeNonce,
+	}))
+	if err != nil {
+		return coordinator.RefuseCommand(err)
+	}
+	if refusal, err := c.admit(ctx, caller, r.Software); err != nil || refusal != "" {
+		return c.refuseNode(caller, refusal, err)
+	}
+	a, replayed, err := c.core.Do(ctx, fold.Command{Command: id, Action: fold.Register(lease.RegisterRequest{
+		Session: c.cfg.NewID(), Node: caller.Node, Tenants: caller.Tenants,
+		Nonce: r.Nonce, BootID: r.BootID, LockFile: r.LockFile, TTL: r.TTL,
+		Resume: r.Resume, ResumeNonce: r.ResumeNonce,
+	}, witnesses)})
+	switch {
+	case err != nil:
+		return a, replayed, err
+	case a.Code == lease.Wait:
+		c.metrics.nodeConflicts.Inc()
+		c.cfg.Log.Warn("node conflict", zap.String("node", caller.Node), zap.String("detail", a.Detail))
+	case a.Session != nil:
+		if refusal, err := c.admitted(ctx, caller); err != nil || refusal != "" {
+			return c.refuseNode(caller, refusal, err)
+		}
+	}
+	return a, replayed, nil
+}
+
+func (c *Coordinator) checkRegistration(r Registration) error {
+	if err := input.Text("nonce", r.Nonce, input.MaxText); err != nil {
+		return err
+	}
+	if err := input.Text("boot_id", r.BootID, input.MaxText); err != nil {
+		return err
+	}
+	if len(r.Receipts) > MaxReceipts {
+		return &input.Error{Field: "receipts", Value: fmt.Sprint(len(r.Receipts)), Problem: fmt.Sprintf("must be at most %d", MaxReceipts)}
+	}
+	return nil
+}
+
+// verify turns receipts into witnesses; only the authority's own word counts.
+func (c *Coordinator) verify(caller Caller, receipts []Receipt) ([]fold.Witness, error) {
+	out := make([]fold.Witness, 0, len(receipts))
+	for i, r := range receipts {
+		s, err := input.Scope(fmt.Sprintf("receipts[%d].scope", i), r.Scope)
+		if err != nil {
+			return nil, err
+		}
+		if !c.cfg.Sealer.Key.Verify(r.Seal, c.cfg.Sealer.Authority, s.ID(), r.Epoch, caller.Node) {
+			return nil, fmt.Errorf("receipts[%d]: %s epoch %d was not sealed by authority %s for node %s",
+				i, s, r.Epoch, c.cfg.Sealer.Authority, caller.Node)
+		}
+		out = append(out, fold.Witness{Scope: s, Witness: lease.Witness{Epoch: r.Epoch, Node: caller.Node}})
+	}
+	return out, nil
+}
+
+// Heartbeat renews a session. anew says that the node must register again, with
+// its receipts (DESIGN 5.8): it has applied a set that the store has never had,
+// or the generation has risen since it joined, so that what it was granted may
+// have been forgotten.
+func (c *Coordinator) Heartbeat(ctx context.Context, caller Caller, b lease.Beat, joined epoch.Generation) (a lease.Answer, anew bool, err error) {
+	a, err = c.cfg.Engine.Beat(ctx, b)
+	if err != nil {
+		return lease.Answer{}, false, err
+	}
+	if a.Reason == lease.NodeRevoked {
+		a.Detail = c.whyRevoked(ctx, caller)
+		return a, false, nil
+	}
+	if a.Code == lease.Renewed && a.Version.Before(b.Applied) {
+		c.metrics.ahead.Inc()
+		c.cfg.Log.Error("node reports a set ahead of the store", zap.String("node", caller.Node),
+			zap.Uint64("applied", b.Applied.Version), zap.Uint64("stored", a.Version.Version))
+		return lease.Answer{}, true, nil
+	}
+	return a, a.Code == lease.Renewed && a.Version.Generation > joined, nil
+}
+
+// Close ends the caller's session: its process closed its gates and cut its
+// connections before. What it held is settled at once.
+func (c *Coordinator) Close(ctx context.Context, caller Caller, commandID, session, nonce string) (lease.Answer, bool, error) {
+	id, err := c.core.Identify(caller.principal(), commandID, coordinator.Digest("close", session))
+	if err != nil {
+		return coordinator.RefuseCommand(err)
+	}
+	a, replayed, err := c.core.Do(ctx, fold.Command{Command: id, Action: fold.Close(session, nonce)})
+	if err != nil || a.Code != lease.Done || replayed {
+		return a, replayed, err
+	}
+	set, err := c.cfg.Store.Set(ctx, session, nil)
+	if err != nil { // the sweeper will find them
+		return a, replayed, nil
+	}
+	held := make([]scope.Scope, 0, len(set.Leases))
+	for _, l := range set.Leases {
+		held = append(held, l.Scope)
+	}
+	c.core.SettleLater(ctx, held)
+	return a, replayed, nil
+}

@@ -1,0 +1,59 @@
+package nodes
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/lease"
+)
+
+// MaxKnown bounds the leases and requests that a node names when it fetches its set.
+const MaxKnown = 20000
+
+// Set is a session's set of leases as its node may apply it.
+type Set struct {
+	store.Set
+	Remaining time.Duration // of the session, counted from the sending of the request
+	Refused   lease.Reason  // empty: the set holds
+	Detail    string        // of the refusal
+}
+
+// FetchSet reads the set of the caller's session.
+func (c *Coordinator) FetchSet(ctx context.Context, caller Caller, session, nonce string, known []string) (Set, error) {
+	if len(known) > MaxKnown {
+		return Set{}, &input.Error{Field: "known", Value: fmt.Sprint(len(known)), Problem: fmt.Sprintf("must be at most %d", MaxKnown)}
+	}
+	got, err := c.cfg.Store.Set(ctx, session, known)
+	if err != nil {
+		return Set{}, err
+	}
+	s := got.Session
+	switch {
+	case s.ID == "" || s.Node != caller.Node || !lease.SameNode(s.Tenants, caller.Tenants):
+		return Set{Refused: lease.SessionUnknown}, nil
+	case s.End == lease.SessionRevoked:
+		return Set{Refused: lease.NodeRevoked, Detail: c.whyRevoked(ctx, caller)}, nil
+	case s.End != lease.SessionOpen:
+		return Set{Refused: lease.SessionEnded}, nil
+	case s.Nonce != nonce:
+		return Set{Refused: lease.WrongNonce}, nil
+	}
+	if got.Version.Generation < c.cfg.Engine.History().Generation {
+		// Read before a raise, or from a history that was cut: not to be applied.
+		return Set{}, fmt.Errorf("fetch set: %w", engineStale(c.cfg.Engine.Renew(ctx)))
+	}
+	got.Owed = slices.DeleteFunc(got.Owed, func(l lease.Lease) bool { return !access.NodeOf(caller.Tenants, l.Scope.Tenant()) }) // a namesake's
+	return Set{Set: got, Remaining: c.core.Facts(got.Now).Remaining(s)}, nil
+}
+
+func engineStale(err error) error {
+	if err != nil {
+		return err
+	}
+	return fmt.Errorf("%w: the set was read before the generation rose", store.ErrConflict)
+}

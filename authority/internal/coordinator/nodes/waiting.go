@@ -1,0 +1,77 @@
+package nodes
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
+)
+
+// shownAhead is how many of the requests that go first are named.
+const shownAhead = 3
+
+// Waiting tells a node how a request of its session stands (FC-85).
+func (c *Coordinator) Waiting(ctx context.Context, caller Caller, session, request string) (coordinator.Place, error) {
+	if err := input.ULID("request", request); err != nil {
+		return coordinator.Place{}, err
+	}
+	found, err := c.cfg.Store.Waiters(ctx, store.WaiterFilter{IDs: []string{request}, Ended: true, Limit: 1})
+	if err != nil {
+		return coordinator.Place{}, err
+	}
+	if len(found) == 0 || found[0].Session != session || found[0].Node != caller.Node {
+		return coordinator.Place{}, fmt.Errorf("request %s: %w", request, coordinator.ErrNotFound)
+	}
+	return c.place(ctx, found[0])
+}
+
+// place finds the queue that keeps w waiting for longest.
+func (c *Coordinator) place(ctx context.Context, w waitqueue.Waiter) (coordinator.Place, error) {
+	p := coordinator.Place{Waiter: w}
+	if w.State != waitqueue.Waiting {
+		return p, nil
+	}
+	for _, a := range w.Asks {
+		ahead, nearest, err := c.cfg.Store.Ahead(ctx, a.Scope, w.Key(), coordinator.MostAhead, shownAhead)
+		if err != nil {
+			return p, err
+		}
+		if ahead+1 <= p.Position {
+			continue
+		}
+		p.Position, p.Ahead = ahead+1, nil
+		for _, first := range nearest {
+			p.Ahead = append(p.Ahead, coordinator.Ahead{Waiter: first, Scope: a.Scope, Why: whyFirst(first, w)})
+		}
+	}
+	return p, c.heldBy(ctx, &p)
+}
+
+// heldBy describes the holder of the first scope that is held.
+func (c *Coordinator) heldBy(ctx context.Context, p *coordinator.Place) error {
+	f := c.core.Facts(c.cfg.Engine.StoreNow())
+	for _, a := range p.Waiter.Asks {
+		view, err := c.cfg.Store.Scope(ctx, a.Scope)
+		if err != nil {
+			return err
+		}
+		for _, l := range view.Leases {
+			if l.Units() > 0 {
+				p.HeldBy = f.Summarize(l, view.Sessions[l.Session])
+				return nil
+			}
+		}
+	}
+	return nil
+}
+
+// whyFirst says why one is served before another one that waits.
+func whyFirst(first, w waitqueue.Waiter) string {
+	if first.Priority > w.Priority && first.EnqueuedAt.After(w.EnqueuedAt) {
+		return fmt.Sprintf("came %s later with priority %d, yours is %d", coordinator.Round(first.EnqueuedAt.Sub(w.EnqueuedAt)), first.Priority, w.Priority)
+	}
+	return fmt.Sprintf("came %s earlier", coordinator.Round(w.EnqueuedAt.Sub(first.EnqueuedAt)))
+}

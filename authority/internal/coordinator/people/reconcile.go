@@ -1,0 +1,89 @@
+package people
+
+import (
+	"context"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// Evidence is what a person needs to reconcile a scope.
+func (c *Coordinator) Evidence(ctx context.Context, p access.Person, text string) (coordinator.Left, error) {
+	if err := mayRead(p); err != nil {
+		return coordinator.Left{}, err
+	}
+	view, err := c.visible(ctx, p, text)
+	if err != nil {
+		return coordinator.Left{}, err
+	}
+	return c.core.Left(ctx, view)
+}
+
+// Blocked lists the scopes that are not open, of the person's tenants.
+func (c *Coordinator) Blocked(ctx context.Context, p access.Person) ([]lease.Record, error) {
+	if err := mayRead(p); err != nil {
+		return nil, err
+	}
+	closed, err := c.cfg.Store.Closed(ctx, coordinator.MaxRows)
+	if err != nil {
+		return nil, err
+	}
+	var out []lease.Record
+	for _, r := range closed {
+		if p.Sees(r.Scope.Tenant()) {
+			out = append(out, r)
+		}
+	}
+	return out, nil
+}
+
+// PersonClaim is a person's wish to reconcile a scope that is not open.
+type PersonClaim struct {
+	CommandID string
+	Scope     string
+	Reason    string
+	For       time.Duration // 0: lease.DefaultReconcileFor
+}
+
+// Reconcile gives the person the lease to reconcile. A quarantined scope needs
+// the right to administer.
+func (c *Coordinator) Reconcile(ctx context.Context, p access.Person, r PersonClaim) (lease.Answer, bool, error) {
+	if err := mayDecide(p, &r.Reason); err != nil {
+		return lease.Answer{}, false, err
+	}
+	if r.For == 0 {
+		r.For = lease.DefaultReconcileFor
+	}
+	sum := coordinator.Digest("reconcile", []any{r.Scope, r.Reason, r.For})
+	return c.byPerson(ctx, p, r.CommandID, r.Scope, sum, r.Reason, func(s scope.Scope) fold.Action {
+		return fold.Reconcile(s, lease.ReconcileRequest{
+			Actor: p.Principal(), LeaseID: c.cfg.NewID(), Reason: r.Reason, For: r.For, Quarantined: p.May(access.Admin) == nil,
+		})
+	})
+}
+
+// Resolve records what a person found, and reopens the scope.
+func (c *Coordinator) Resolve(ctx context.Context, p access.Person, commandID, text string, found coordinator.Finding) (lease.Answer, bool, error) {
+	if err := p.May(access.ForceRelease); err != nil {
+		return lease.Answer{}, false, err
+	}
+	if err := coordinator.CheckFinding(found); err != nil {
+		return lease.Answer{}, false, err
+	}
+	view, err := c.visible(ctx, p, text)
+	if err != nil {
+		return lease.Answer{}, false, err
+	}
+	said := lease.ResolveRequest{
+		Actor: p.Principal(), Resolutions: found.Resolutions, Reopen: found.Reopen, Seen: found.Seen, Without: found.Without, Reason: found.Reason,
+	}
+	if err := c.core.AddSilent(ctx, view.Record.Scope, &said); err != nil {
+		return lease.Answer{}, false, err
+	}
+	sum := coordinator.Digest("resolve", []any{text, found})
+	return c.byPerson(ctx, p, commandID, text, sum, found.Seen, func(s scope.Scope) fold.Action { return fold.Resolve(s, said) })
+}

@@ -1,0 +1,120 @@
+package sweeper
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/roster"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/reservation"
+)
+
+// sweepLimit bounds the scopes of one sweep; the next one takes the rest.
+const sweepLimit = 4096
+
+// Chores is the work of one replica that no request asks for. It implements Tidier.
+type Chores struct {
+	core *coordinator.Core
+	cfg  coordinator.Config
+
+	blocked     prometheus.Gauge
+	quarantined prometheus.Gauge
+}
+
+// NewChores returns the chores of the replica of core. It starts nothing.
+func NewChores(core *coordinator.Core) *Chores {
+	cfg := core.Config()
+	gauge := func(name, help string) prometheus.Gauge {
+		return promauto.With(cfg.Metrics).NewGauge(prometheus.GaugeOpts{Name: name, Help: help})
+	}
+	return &Chores{
+		core: core, cfg: cfg,
+		blocked:     gauge("concurrency_scopes_blocked", "Scopes that wait for reconciliation."),
+		quarantined: gauge("concurrency_scopes_quarantined", "Scopes with contradicting records or a failed reset hook. Above 0 a person must check them."),
+	}
+}
+
+// Sweep ends what is over although nobody asked for it, and keeps this
+// process's incarnation alive. It decides nothing that the rules would not
+// decide for anybody who asks (FC-08).
+func (c *Chores) Sweep(ctx context.Context) error {
+	if err := c.cfg.Engine.Renew(ctx); err != nil {
+		return err
+	}
+	due, err := c.cfg.Store.Due(ctx, c.cfg.SweepGrace, sweepLimit)
+	if err != nil {
+		return fmt.Errorf("list due scopes: %w", err)
+	}
+	c.core.SettleAll(ctx, due)
+	return errors.Join(c.dropRefused(ctx), c.watchClosed(ctx), c.breakRings(ctx))
+}
+
+// Prune deletes rows that were kept long enough, a bounded number at a time, and
+// ends the freezes that are over. It deletes nothing during a time pause, when the store's
+// clock may be wrong.
+func (c *Chores) Prune(ctx context.Context) error {
+	if c.cfg.Engine.History().Pause == 0 {
+		keep := c.cfg.Retention
+		keep.Now = c.cfg.Engine.KeptUntil()
+		if err := c.cfg.Store.Prune(ctx, keep, sweepLimit); err != nil {
+			return fmt.Errorf("prune: %w", err)
+		}
+	}
+	return c.settleFreezes(ctx)
+}
+
+// dropRefused closes the connections of nodes that were refused, by a decision
+// on whichever replica.
+func (c *Chores) dropRefused(ctx context.Context) error {
+	refused, err := c.cfg.Store.Refused(ctx)
+	if err != nil {
+		return fmt.Errorf("list refused nodes: %w", err)
+	}
+	for _, n := range refused {
+		c.cfg.Roster.Drop(roster.Node{Name: n.Name, Tenants: n.Tenants})
+	}
+	return nil
+}
+
+// settleFreezes ends the freezes whose time is over: until then every grant of
+// their tenant looks at them.
+func (c *Chores) settleFreezes(ctx context.Context) error {
+	alive, err := c.cfg.Store.Promises(ctx, store.PromiseFilter{Kind: reservation.Freeze})
+	if err != nil {
+		return fmt.Errorf("list freezes: %w", err)
+	}
+	now := c.cfg.Engine.StoreNow()
+	for _, r := range alive {
+		if r.At(now).State == r.State {
+			continue
+		}
+		if _, err := c.cfg.Engine.Do(ctx, fold.Command{Action: fold.SettleFreeze(r.ID)}); err != nil {
+			return fmt.Errorf("settle freeze %s: %w", r.ID, err)
+		}
+	}
+	return nil
+}
+
+// watchClosed counts the scopes that are closed, and wakes reconcilers for
+// those that have become blocked.
+func (c *Chores) watchClosed(ctx context.Context) error {
+	closed, err := c.cfg.Store.Closed(ctx, coordinator.MaxRows)
+	if err != nil {
+		return fmt.Errorf("list closed scopes: %w", err)
+	}
+	count := map[lease.ScopeState]int{}
+	for _, r := range closed {
+		count[r.State]++
+	}
+	c.blocked.Set(float64(count[lease.Blocked]))
+	c.quarantined.Set(float64(count[lease.Quarantined]))
+	c.core.Wake(closed)
+	return nil
+}

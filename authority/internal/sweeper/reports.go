@@ -1,0 +1,163 @@
+package sweeper
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/roster"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// CollectReports asks the nodes of this replica, after a cut of the history, which of their
+// effects have no outcome, and opens the scopes that no node has left anything in.
+func (c *Chores) CollectReports(ctx context.Context) error {
+	closed, err := c.cfg.Store.Closed(ctx, coordinator.MaxRows)
+	if err != nil {
+		return fmt.Errorf("list closed scopes: %w", err)
+	}
+	closed = slices.DeleteFunc(closed, func(r lease.Record) bool { return !r.Forgotten })
+	if len(closed) == 0 {
+		return nil
+	}
+	first := slices.MinFunc(closed, func(a, b lease.Record) int { return a.ForgottenAt.Compare(b.ForgottenAt) }).ForgottenAt
+	all, err := c.core.Reporters(ctx, first)
+	if err != nil {
+		return err
+	}
+	ask := c.toAsk(all, closed)
+	asked := c.cfg.Engine.StoreNow()
+	reports, _ := c.cfg.Roster.Inspect(ctx, ask, roster.Question{Effects: true, Left: true, Limit: input.MaxEffects})
+	for _, r := range reports {
+		if err := c.takeReport(ctx, r, asked); err != nil {
+			c.cfg.Log.Warn("store what a node has left", zap.String("node", r.Node), zap.Error(err))
+		}
+	}
+	return c.reopenSettled(ctx, closed, first)
+}
+
+// toAsk lists the nodes of this replica that must still report on one of the scopes.
+func (c *Chores) toAsk(all []coordinator.Reporter, closed []lease.Record) []roster.Node {
+	var out []roster.Node
+	seen := map[string]bool{}
+	for _, r := range byTenant(closed) {
+		for _, w := range coordinator.Awaited(all, r, c.core.Longest()) {
+			who := roster.Node{Name: w.Node, Tenants: w.Tenants}
+			if !seen[w.ID] && w.End == lease.SessionOpen && c.cfg.Roster.Connected(who) {
+				out = append(out, who)
+			}
+			seen[w.ID] = true
+		}
+	}
+	return out
+}
+
+// byTenant keeps, of each tenant, the scope that was closed last: a node that has reported on it has
+// reported on the others.
+func byTenant(closed []lease.Record) map[string]lease.Record {
+	out := map[string]lease.Record{}
+	for _, r := range closed {
+		if have, ok := out[r.Scope.Tenant()]; !ok || have.ForgottenAt.Before(r.ForgottenAt) {
+			out[r.Scope.Tenant()] = r
+		}
+	}
+	return out
+}
+
+// takeReport stores what one node has left. Only a complete report is final, and none during a
+// time pause: a holder that the store has forgotten may still act.
+func (c *Chores) takeReport(ctx context.Context, r roster.Report, asked time.Time) error {
+	left := map[string][]effect.Effect{}
+	for _, e := range r.Effects {
+		if access.NodeOf(r.Tenants, e.Scope.Tenant()) {
+			left[e.Lease] = append(left[e.Lease], e)
+		}
+	}
+	var errs []error
+	for _, effects := range left {
+		errs = append(errs, c.restoreLease(ctx, r.Node, effects))
+	}
+	if err := errors.Join(errs...); err != nil || !r.Complete || c.cfg.Engine.History().Pause > 0 {
+		return err
+	}
+	return c.cfg.Store.NodeReported(ctx, r.Node, r.Tenants, asked)
+}
+
+// restoreLease writes down the lease of these effects, unless the store has it.
+func (c *Chores) restoreLease(ctx context.Context, node string, left []effect.Effect) error {
+	if err := input.Effects(left); err != nil {
+		return err
+	}
+	of := left[0]
+	if err := input.ULID("lease", of.Lease); err != nil {
+		return err
+	}
+	stored, err := c.cfg.Store.Leases(ctx, store.LeaseFilter{Scope: of.Scope, Ended: true})
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(stored, func(l lease.Lease) bool { return l.ID == of.Lease }) {
+		return nil // its node accounts for it
+	}
+	a, _, err := c.core.Do(ctx, fold.Command{Action: fold.RestoreLease(of.Scope, lease.LostLease{Node: node, Lease: of.Lease, Epoch: of.Epoch, Left: left})})
+	if err == nil && a.Code != lease.AlreadyEnded {
+		c.cfg.Log.Warn("a node has effects without an outcome under a lease that the store had lost", zap.Stringer("scope", of.Scope),
+			zap.String("node", node), zap.Stringer("epoch", of.Epoch), zap.Int("effects", len(left)), zap.String("state", string(a.Code)))
+	}
+	return err
+}
+
+// reopenSettled opens the scopes that nothing keeps closed any more.
+func (c *Chores) reopenSettled(ctx context.Context, closed []lease.Record, since time.Time) error {
+	all, err := c.core.Reporters(ctx, since)
+	if err != nil {
+		return err
+	}
+	left, err := c.cfg.Store.Unsettled(ctx, scope.Scope{}, coordinator.MaxRows)
+	if err != nil {
+		return fmt.Errorf("list unsettled leases: %w", err)
+	}
+	owed := make(map[scope.Scope]bool, len(left))
+	for _, l := range left {
+		owed[l.Scope] = true
+	}
+	var settled []lease.Record
+	type cut struct {
+		tenant string
+		at     time.Time
+	}
+	complete := map[cut]bool{} // one cut closes many scopes
+	for _, r := range closed {
+		of := cut{r.Scope.Tenant(), r.ForgottenAt}
+		if _, known := complete[of]; !known {
+			complete[of] = coordinator.AllReported(all, r, c.core.Longest())
+		}
+		if r.State == lease.Blocked && complete[of] && !owed[r.Scope] {
+			settled = append(settled, r)
+		}
+	}
+	return c.core.Each(len(settled), func(i int) error { return c.reopen(ctx, settled[i]) })
+}
+
+func (c *Chores) reopen(ctx context.Context, r lease.Record) error {
+	a, _, err := c.core.Do(ctx, fold.Command{Action: fold.ReopenAfterCut(r)})
+	if err != nil {
+		return fmt.Errorf("reopen %s: %w", r.Scope, err)
+	}
+	if a.Code == lease.Done {
+		c.cfg.Log.Info("scope reopened: no node has left anything in it", zap.Stringer("scope", r.Scope))
+		c.core.Settle(ctx, r.Scope) // the next waiter is served
+	}
+	return nil
+}
