@@ -45,7 +45,11 @@ func readForget(r pgx.BatchResults) (store.Loaded, error) {
 	if _, err := r.Exec(); err != nil {
 		return l, translate(err)
 	}
-	return l, readRecords(r, &l, nil)
+	if err := readRecords(r, &l, nil); err != nil {
+		return l, err
+	}
+	err := readSessions(r, &l)
+	return l, err
 }
 
 // PrepareSwitchover implements store.Store.

@@ -241,4 +241,6 @@ func recoveryForgets(t *testing.T, b *Bench) {
 	require.Equal(t, lease.Draining, after.Leases[0].State)
 	require.Equal(t, l.ID, after.Leases[0].ID)
 	require.Equal(t, lease.HistoryWasCut, after.Leases[0].EndReason)
+	require.Equal(t, after.Session.ExpiresAt, after.Leases[0].DrainUntil, "it drains until its session expires")
+	require.Equal(t, after.Version, after.Leases[0].DrainVersion, "or until its node has applied this set")
 }
