@@ -8,69 +8,25 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
-	"time"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/internal/enlist"
 	"github.com/forgeyard/concurrency/shared/atomicfile"
-	"github.com/forgeyard/concurrency/shared/epoch"
 )
-
-// record is the outside memory of a replica: what it knew last of its database.
-type record struct {
-	Authority  string           `json:"authority"`
-	Replica    string           `json:"replica"`
-	Commits    int64            `json:"commits"` // the row of the replica has at least as many
-	Generation epoch.Generation `json:"generation"`
-	At         time.Time        `json:"at"`      // by the clock of the database
-	Longest    time.Duration    `json:"longest"` // store.Standing
-}
-
-// past is what a database tells about the time before a start.
-type past struct {
-	authority string
-	used      bool       // an authority has worked with it
-	commits   *int64     // of the replica that the outside memory names; nil: its row is gone
-	newest    *time.Time // last commit of any other replica
-	cutAt     time.Time
-	now       time.Time
-	inForce   epoch.Generation
-}
-
-// compare returns what proves that an older copy of the database was restored, or else why
-// that is not known. live is how long a replica counts as live after its last commit.
-func (r record) compare(p past, live time.Duration) (proof, doubt string) {
-	switch {
-	case r.Authority != p.authority:
-		if p.used {
-			doubt = "no outside memory of this database was found"
-		}
-	case r.Generation > p.inForce:
-		proof = fmt.Sprintf("generation %d was in force, the database has %d", r.Generation, p.inForce)
-	case p.commits != nil && *p.commits < r.Commits:
-		proof = fmt.Sprintf("a replica had made %d commits, the database has %d of them", r.Commits, *p.commits)
-	case p.commits == nil && p.cutAt.Before(r.At) && p.now.Sub(r.At) < store.IncarnationKept:
-		proof = "the database does not know a replica that has worked with it"
-	case p.commits == nil:
-		doubt = "the outside memory is too old"
-	case p.newest != nil && p.newest.Sub(r.At) > live:
-		doubt = fmt.Sprintf("the outside memory is from %s, other replicas worked until %s", r.At.Format(time.RFC3339), p.newest.UTC().Format(time.RFC3339))
-	}
-	return proof, doubt
-}
 
 // own is what this process knows of its row in the database.
 type own struct {
 	path string // of the outside memory; empty: there is none
 
 	mu      sync.Mutex
-	record  record // Replica is empty before Enlist
-	foreign error  // the file is of somebody else, and is not replaced
+	record  enlist.Record // Replica is empty before Enlist
+	foreign error         // the file is of somebody else, and is not replaced
 	writing sync.Mutex
 }
 
 // last returns what is known of the last time: by this process or, before its first enlistment,
 // by the one before it.
-func (o *own) last() (r record, first bool, problem error) {
+func (o *own) last() (r enlist.Record, first bool, problem error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.record.Replica != "" || o.path == "" {
@@ -88,7 +44,7 @@ func (o *own) last() (r record, first bool, problem error) {
 		err = json.Unmarshal(text, &r)
 	}
 	if err != nil {
-		return record{}, true, fmt.Errorf("read outside memory %s: %w", o.path, err)
+		return enlist.Record{}, true, fmt.Errorf("read outside memory %s: %w", o.path, err)
 	}
 	return r, true, nil
 }
@@ -124,7 +80,7 @@ func (o *own) committed(mine row) {
 }
 
 // enlisted begins a record, and keeps it outside the database.
-func (o *own) enlisted(r record) error {
+func (o *own) enlisted(r enlist.Record) error {
 	o.mu.Lock()
 	o.record = r
 	o.mu.Unlock()

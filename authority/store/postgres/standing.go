@@ -3,14 +3,12 @@ package postgres
 import (
 	"context"
 	"errors"
-	"fmt"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/authority/store/internal/enlist"
 )
 
 // identityColumns name the history: the cluster and its timeline. The timeline
@@ -76,7 +74,7 @@ func (s *Store) Enlist(ctx context.Context, inc store.Incarnation) (store.Standi
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), forgetTimeout)
 	defer cancel()
 	var st store.Standing
-	var e enlistment
+	var e enlist.Found
 	last, first, problem := s.own.last()
 	commits := s.own.commits(inc.ID) + 1
 	var err error
@@ -86,16 +84,14 @@ func (s *Store) Enlist(ctx context.Context, inc store.Incarnation) (store.Standi
 			if e, err = s.readEnlistment(ctx, conn, inc, last.Replica); err != nil {
 				return nil, err
 			}
-			if last.Authority == e.authority {
-				e.silence.Outside = last.Longest
+			d, err := enlist.Decide(e, inc, last, first)
+			if err != nil {
+				return nil, err
 			}
-			if first || inc.Witness != 0 { // a replica that only stood still for long has no witness
-				e.judge(last, inc.Live)
-			}
-			var writes *pgx.Batch
-			st, writes, err = e.decide(inc, commits)
-			if err == nil && st.Cut && inc.Forget != nil {
-				err = queueForget(ctx, conn, writes, st, inc, e.why(inc))
+			st = d.Standing
+			writes := enlistmentWrites(inc, d, commits)
+			if st.Cut && inc.Forget != nil {
+				err = queueForget(ctx, conn, writes, st, inc, d.Why)
 			}
 			return writes, err
 		})
@@ -106,51 +102,12 @@ func (s *Store) Enlist(ctx context.Context, inc store.Incarnation) (store.Standi
 	if err != nil {
 		return store.Standing{}, err
 	}
-	unsaved := s.own.enlisted(record{Authority: e.authority, Replica: inc.ID, Commits: commits, Generation: st.Generation, At: st.Now, Longest: st.Longest})
+	unsaved := s.own.enlisted(enlist.Record{Authority: e.Authority, Replica: inc.ID, Commits: commits, Generation: st.Generation, At: st.Now, Longest: st.Longest})
 	st.Memory = errors.Join(problem, unsaved)
 	return st, nil
 }
 
-// enlistment is what the decision about a raise looks at.
-type enlistment struct {
-	store.Standing
-	past
-	stored store.Identity
-	unsure time.Time // when a replica started with a doubt
-	others int       // live incarnations beside this one
-
-	silence store.Silence
-
-	older  string           // what proves that an older copy was restored
-	doubt  string           // or why that is not known
-	former epoch.Generation // that the outside memory names
-}
-
-// judge compares the database with the outside memory.
-func (e *enlistment) judge(r record, live time.Duration) {
-	e.inForce, e.now, e.cutAt = e.Generation, e.Now, e.CutAt
-	e.older, e.doubt = r.compare(e.past, live)
-	if r.Authority == e.authority {
-		e.former = r.Generation
-	}
-}
-
-// why says for people what shows that the history was cut.
-func (e enlistment) why(inc store.Incarnation) string {
-	switch {
-	case inc.Recover != "":
-		return "recovery was asked for: " + inc.Recover
-	case e.stored.System != e.Identity.System:
-		return fmt.Sprintf("the database is another one: system %s, was %s", e.Identity.System, e.stored.System)
-	case e.stored.Timeline != e.Identity.Timeline:
-		return fmt.Sprintf("the database is on timeline %s, was on %s", e.Identity.Timeline, e.stored.Timeline)
-	case e.older != "":
-		return "an older copy of the database was restored: " + e.older
-	}
-	return fmt.Sprintf("generation %d was seen, the database had %d", max(inc.Witness, inc.Used), e.Generation)
-}
-
-func (s *Store) readEnlistment(ctx context.Context, conn *pgxpool.Conn, inc store.Incarnation, former string) (enlistment, error) {
+func (s *Store) readEnlistment(ctx context.Context, conn *pgxpool.Conn, inc store.Incarnation, former string) (enlist.Found, error) {
 	p := &pgx.Batch{}
 	p.Queue(`BEGIN`)
 	p.Queue(s.begin)
@@ -166,65 +123,25 @@ func (s *Store) readEnlistment(ctx context.Context, conn *pgxpool.Conn, inc stor
 	for range p.Len() - 1 {
 		if _, err := results.Exec(); err != nil {
 			results.Close()
-			return enlistment{}, translate(err)
+			return enlist.Found{}, translate(err)
 		}
 	}
-	var e enlistment
-	err := results.QueryRow().Scan(&e.Generation, &e.Identity.System, &e.Identity.Timeline, &e.Now, &e.silence.Stored, &e.Switchover, &e.stored.System, &e.stored.Timeline, &e.CutAt, &e.unsure,
-		&e.silence.Sessions, &e.silence.Replicas, &e.others, &e.authority, &e.commits, &e.newest)
-	e.used = e.stored.System != ""
-	e.silence.LostAt = e.CutAt
-	if e.unsure.After(e.CutAt) {
-		e.silence.LostAt = e.unsure
-	}
+	var e enlist.Found
+	err := results.QueryRow().Scan(&e.Generation, &e.Identity.System, &e.Identity.Timeline, &e.Now, &e.Silence.Stored, &e.Switchover, &e.Stored.System, &e.Stored.Timeline, &e.CutAt, &e.UnsureAt,
+		&e.Silence.Sessions, &e.Silence.Replicas, &e.Others, &e.Authority, &e.Commits, &e.Newest)
 	if closeErr := results.Close(); err == nil {
 		err = closeErr
 	}
 	return e, translate(err)
 }
 
-// decide raises the generation when the history may have been cut, and at
-// every start that sees no other live instance (DESIGN 3, Epoch 3).
-func (e enlistment) decide(inc store.Incarnation, commits int64) (store.Standing, *pgx.Batch, error) {
-	st := e.Standing
-	st.Now = st.Now.UTC()
-	announced := st.Switchover && e.stored.System == st.Identity.System && e.stored.Timeline != st.Identity.Timeline
-	ahead := (inc.Witness != 0 && inc.Witness >= st.Generation) || max(inc.Used, e.former) > st.Generation
-	cut := e.stored != st.Identity || ahead || inc.Recover != "" || e.older != ""
-	st.Cut = (e.used || e.older != "") && cut && (!announced || ahead || inc.Recover != "")
-	st.Longest = e.silence.Longest(inc, st.Now, st.Cut || e.doubt != "")
-	switch {
-	case st.Cut:
-		st.CutAt = st.Now
-	case e.doubt != "" && e.others == 0:
-		e.unsure, st.Doubt = st.Now, e.doubt // this replica waits, and each that starts meanwhile
-	}
-	st.Switchover = announced
-	if e.others == 0 || cut {
-		raised, err := epoch.Raise(st.Generation, max(inc.Witness, inc.Used, e.former), st.Now)
-		if err != nil {
-			return st, nil, fmt.Errorf("raise generation: %w", err)
-		}
-		st.Generation, st.Raised = raised, true
-	}
-	w := e.writes(inc, st, commits)
-	if e.unsure.After(st.CutAt) {
-		st.CutAt = e.unsure
-	}
-	return st, w, nil
-}
-
-// skipped is added to the commits of the other replicas after a planned switchover, which may
-// lose renewals. More than that no replica commits between two of them.
-const skipped = 1 << 40
-
-func (e enlistment) writes(inc store.Incarnation, st store.Standing, commits int64) *pgx.Batch {
-	w := &pgx.Batch{}
+func enlistmentWrites(inc store.Incarnation, d enlist.Decision, commits int64) *pgx.Batch {
+	w, st := &pgx.Batch{}, d.Standing
 	w.Queue(`UPDATE authority SET generation = $1, system_id = $2, timeline = $3, switchover = CASE WHEN $4 THEN '' ELSE switchover END,
-		cut_at = $5, unsure_at = $6, longest = $7`, int32(st.Generation), st.Identity.System, st.Identity.Timeline, st.Switchover, st.CutAt, e.unsure, st.Longest)
-	w.Queue(`DELETE FROM incarnation WHERE id <> $1 AND (renewed_at < clock_timestamp() - $2::interval OR $3)`, inc.ID, max(store.IncarnationKept, 10*inc.Live), st.Cut)
+		cut_at = $5, unsure_at = $6, longest = $7`, int32(st.Generation), st.Identity.System, st.Identity.Timeline, st.Switchover, d.CutAt, d.UnsureAt, st.Longest)
+	w.Queue(`DELETE FROM incarnation WHERE id <> $1 AND (renewed_at < clock_timestamp() - $2::interval OR $3)`, inc.ID, enlist.Kept(inc), st.Cut)
 	if st.Switchover {
-		w.Queue(`UPDATE incarnation SET commits = commits + $1`, int64(skipped))
+		w.Queue(`UPDATE incarnation SET commits = commits + $1`, int64(enlist.Skipped))
 	}
 	w.Queue(`INSERT INTO incarnation AS i (id, renewed_at, commits, longest) VALUES ($1, clock_timestamp(), $2, $3)
 		ON CONFLICT (id) DO UPDATE SET renewed_at = excluded.renewed_at, commits = greatest(i.commits, excluded.commits), longest = excluded.longest`,

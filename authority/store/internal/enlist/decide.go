@@ -1,0 +1,104 @@
+package enlist
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/epoch"
+)
+
+// Skipped is added to the commits of the other replicas after a planned switchover, which may
+// lose renewals. No replica commits more than that between two of them.
+const Skipped = 1 << 40
+
+// Kept is how long the start of inc keeps the row of a replica that is not renewed.
+func Kept(inc store.Incarnation) time.Duration { return max(store.IncarnationKept, 10*inc.Live) }
+
+// Found is what a database holds when a replica starts.
+type Found struct {
+	store.Standing // Now, Generation, Identity, CutAt, and whether a switchover is prepared
+	Authority      string
+	Stored         store.Identity // at the last start
+	UnsureAt       time.Time      // when a replica started with a doubt
+	Silence        store.Silence  // without LostAt and Outside
+
+	Others  int        // live replicas beside this one
+	Commits *int64     // of the replica that the outside memory names; nil: its row is gone
+	Newest  *time.Time // last commit of any other replica
+}
+
+// used reports whether an authority has worked with the database.
+func (f Found) used() bool { return f.Stored.System != "" }
+
+// Decision is what the store answers, and what it writes.
+type Decision struct {
+	Standing store.Standing
+	Why      string // what shows that the history was cut, for people
+
+	// The store keeps both times. Standing.CutAt is the later one.
+	CutAt, UnsureAt time.Time
+}
+
+// Decide raises the generation when the history may have been cut, and at every start that sees
+// no other live replica (DESIGN 3, Epoch 3). last is the outside memory. first says that this
+// process has not enlisted before.
+func Decide(f Found, inc store.Incarnation, last Record, first bool) (Decision, error) {
+	var c comparison
+	if first || inc.Witness != 0 { // a replica that only stood still for long has no witness
+		c = last.compare(f, inc.Live)
+	}
+	st, d := f.Standing, Decision{CutAt: f.CutAt, UnsureAt: f.UnsureAt}
+	st.Now = st.Now.UTC()
+	announced := st.Switchover && f.Stored.System == st.Identity.System && f.Stored.Timeline != st.Identity.Timeline
+	ahead := (inc.Witness != 0 && inc.Witness >= st.Generation) || max(inc.Used, c.former) > st.Generation
+	cut := f.Stored != st.Identity || ahead || inc.Recover != "" || c.older != ""
+	st.Cut = (f.used() || c.older != "") && cut && (!announced || ahead || inc.Recover != "")
+	st.Longest = f.silence(last).Longest(inc, st.Now, st.Cut || c.doubt != "")
+	switch {
+	case st.Cut:
+		d.CutAt, d.Why = st.Now, f.why(inc, c)
+	case c.doubt != "" && f.Others == 0:
+		d.UnsureAt, st.Doubt = st.Now, c.doubt // this replica waits, and each that starts meanwhile
+	}
+	st.Switchover, st.CutAt = announced, later(d.CutAt, d.UnsureAt)
+	if f.Others == 0 || cut {
+		raised, err := epoch.Raise(st.Generation, max(inc.Witness, inc.Used, c.former), st.Now)
+		if err != nil {
+			return Decision{}, fmt.Errorf("raise generation: %w", err)
+		}
+		st.Generation, st.Raised = raised, true
+	}
+	d.Standing = st
+	return d, nil
+}
+
+func (f Found) silence(last Record) store.Silence {
+	s := f.Silence
+	s.LostAt = later(f.CutAt, f.UnsureAt)
+	if last.Authority == f.Authority {
+		s.Outside = last.Longest
+	}
+	return s
+}
+
+func (f Found) why(inc store.Incarnation, c comparison) string {
+	switch {
+	case inc.Recover != "":
+		return "recovery was asked for: " + inc.Recover
+	case f.Stored.System != f.Identity.System:
+		return fmt.Sprintf("the database is another one: system %s, was %s", f.Identity.System, f.Stored.System)
+	case f.Stored.Timeline != f.Identity.Timeline:
+		return fmt.Sprintf("the database is on timeline %s, was on %s", f.Identity.Timeline, f.Stored.Timeline)
+	case c.older != "":
+		return "an older copy of the database was restored: " + c.older
+	}
+	return fmt.Sprintf("generation %d was seen, the database had %d", max(inc.Witness, inc.Used), f.Generation)
+}
+
+func later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}
