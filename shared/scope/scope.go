@@ -1,6 +1,7 @@
 package scope
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
@@ -107,6 +108,11 @@ func (s Scope) ID() ID {
 		buf = append(buf, part...)
 	}
 	return sha256.Sum256(buf)
+}
+
+// Compare orders scopes by tenant, kind and name.
+func (s Scope) Compare(o Scope) int {
+	return cmp.Or(cmp.Compare(s.tenant, o.tenant), cmp.Compare(s.kind, o.kind), cmp.Compare(s.name, o.name))
 }
 
 // String returns the hexadecimal form.

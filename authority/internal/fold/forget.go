@@ -2,6 +2,8 @@ package fold
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -39,7 +41,8 @@ func (s *state) checkWitnesses(f lease.Facts, witnesses []Witness) error {
 // has (DESIGN 5.8): the rule of every scope, under the raised generation.
 func Forget(f lease.Facts, l store.Loaded, policyOf func(scope.Scope) lease.Policy, why string) (store.Changes, error) {
 	st := newState(Desk{Policies: policyOf}, l)
-	for _, rec := range l.Scopes {
+	byScope := func(a, b lease.Record) int { return a.Scope.Compare(b.Scope) }
+	for _, rec := range slices.SortedFunc(maps.Values(l.Scopes), byScope) {
 		a := Action{Scope: rec.Scope}
 		c := st.caseOf(a)
 		if contradiction := c.Contradiction(); contradiction != "" {

@@ -164,6 +164,7 @@ func (s *state) serveAll(f lease.Facts) {
 	if len(queued) == 0 {
 		return
 	}
+	slices.SortFunc(queued, scope.Scope.Compare)
 	clear(s.queues.later)
 	s.endOverdue(f, queued)
 	s.serve(f, queued)

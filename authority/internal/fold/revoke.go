@@ -1,6 +1,11 @@
 package fold
 
-import "github.com/forgeyard/concurrency/shared/lease"
+import (
+	"maps"
+	"slices"
+
+	"github.com/forgeyard/concurrency/shared/lease"
+)
 
 // VerbRevoke is a person's decision about a node.
 const VerbRevoke Verb = "revoke"
@@ -16,8 +21,8 @@ func Revoke(r lease.RevokeRequest) Action {
 
 // openOf returns the session of the node that has not ended, or nil.
 func openOf(c lease.Case, node string, tenants []string) *lease.Session {
-	for _, s := range c.Sessions {
-		if s.Node == node && lease.SameNode(tenants, s.Tenants) && s.End == lease.SessionOpen {
+	for _, id := range slices.Sorted(maps.Keys(c.Sessions)) {
+		if s := c.Sessions[id]; s.Node == node && lease.SameNode(tenants, s.Tenants) && s.End == lease.SessionOpen {
 			return &s
 		}
 	}

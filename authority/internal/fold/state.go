@@ -220,9 +220,9 @@ func (s *state) apply(a Action, ch lease.Change, after lease.Case) {
 // unlocked finds a scope that was changed although it was not loaded: written
 // over the stored row, its record would give epochs twice.
 func (s *state) unlocked() (scope.Scope, bool) {
-	for id, rec := range s.scopes.rows {
+	for _, id := range s.scopes.order {
 		if _, ok := s.loaded.Scopes[id]; !ok {
-			return rec.Scope, true
+			return s.scopes.rows[id].Scope, true
 		}
 	}
 	return scope.Scope{}, false
