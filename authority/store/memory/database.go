@@ -1,0 +1,119 @@
+package memory
+
+import (
+	"cmp"
+	"context"
+	"sync"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/internal/enlist"
+	"github.com/forgeyard/concurrency/shared/lease"
+)
+
+// Config of a Database.
+type Config struct {
+	Now       func() time.Time // the clock of the database
+	Authority string           // the identity of the authority, a ULID; empty: a fixed one
+
+	// Committed sees each transaction of the rules at its commit, also one whose answer is
+	// lost. It may be nil. It must not call the database, and must not change its argument.
+	Committed func(Commit)
+}
+
+// Commit is what one transaction wrote.
+type Commit struct {
+	store.Changes
+	Granted []lease.Lease // those of Leases that are new
+	Ended   []lease.Lease // those of Leases that this transaction ended
+}
+
+// Database is the counterpart of a Postgres server. Each replica opens a Store on it.
+type Database struct {
+	cfg Config
+
+	mu       sync.Mutex
+	unlocked sync.Cond // a call has released its locks
+	*records
+	identity  store.Identity
+	histories int     // systems and timelines that were named so far
+	calls     []*call // in progress
+	locks     map[lockName]*call
+	dueTurn   int // where the next list of due scopes begins that is too long
+}
+
+// New returns an empty database.
+func New(cfg Config) *Database {
+	never := time.Unix(0, 0).UTC()
+	db := &Database{
+		cfg:      cfg,
+		records:  newRecords(authorityRow{id: cmp.Or(cfg.Authority, "00000000000000000000000001"), cutAt: never, unsureAt: never}),
+		identity: store.Identity{System: "1", Timeline: "1"}, histories: 1,
+		locks: map[lockName]*call{},
+	}
+	db.unlocked.L = &db.mu
+	return db
+}
+
+// now has the resolution of Postgres.
+func (db *Database) now() time.Time { return db.cfg.Now().UTC().Truncate(time.Microsecond) }
+
+// Options of a Store.
+type Options struct {
+	MaxTTL  time.Duration // the longest ttl of any session
+	Outside *Outside      // nil: the replica has no outside memory
+	Hook    Hook          // nil: calls run straight through, and block while they wait for a lock
+}
+
+// Store is the connection of one process to a Database.
+type Store struct {
+	db   *Database
+	opts Options
+
+	// Under db.mu.
+	own    enlist.Record // Replica is empty before Enlist
+	closed bool
+}
+
+var _ store.Store = (*Store)(nil)
+
+// Open connects a process to the database.
+func (db *Database) Open(o Options) *Store { return &Store{db: db, opts: o} }
+
+// Disconnect fails the calls of s that are in progress, and releases their locks at once.
+// Postgres does that to a process that stands still in a transaction. Later calls work.
+func (s *Store) Disconnect() {
+	s.db.mu.Lock()
+	defer s.db.mu.Unlock()
+	s.disconnect()
+}
+
+func (s *Store) disconnect() {
+	for _, c := range s.db.calls {
+		if c.from == s {
+			c.abort()
+		}
+	}
+}
+
+// Kill closes s as the death of its process does: the outside memory is not written again.
+func (s *Store) Kill() {
+	s.db.mu.Lock()
+	defer s.db.mu.Unlock()
+	s.closed = true
+	s.disconnect()
+}
+
+// Close implements store.Store. Calls that are in progress fail.
+func (s *Store) Close() error {
+	s.db.mu.Lock()
+	s.remember()
+	s.db.mu.Unlock()
+	s.Kill()
+	return nil
+}
+
+// AuthorityID implements store.Store.
+func (s *Store) AuthorityID(ctx context.Context) (string, error) {
+	return read(ctx, s, "AuthorityID", func(db *Database) string { return db.authority.id })
+}

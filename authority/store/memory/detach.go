@@ -1,0 +1,65 @@
+package memory
+
+import (
+	"slices"
+
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/idempotency"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
+)
+
+// These functions copy what a row points to, so that no caller shares memory with the store.
+
+func flat[V any](v V) V { return v }
+
+func clonePointer[V any](p *V) *V {
+	if p == nil {
+		return nil
+	}
+	v := *p
+	return &v
+}
+
+func detachCommand(c commandRow) commandRow {
+	c.Result = slices.Clone(c.Result)
+	return c
+}
+
+func detachKey(k idempotency.Record) idempotency.Record {
+	k.Late, k.Resolution = clonePointer(k.Late), clonePointer(k.Resolution)
+	return k
+}
+
+func detachNode(n nodeRow) nodeRow {
+	n.Tenants = slices.Clone(n.Tenants)
+	return n
+}
+
+func detachToken(t store.JoinToken) store.JoinToken {
+	t.Tenants = slices.Clone(t.Tenants)
+	return t
+}
+
+func detachSession(s lease.Session) lease.Session {
+	s.Tenants = slices.Clone(s.Tenants)
+	return s
+}
+
+func detachLease(l lease.Lease) lease.Lease {
+	l.Slots = slices.Clone(l.Slots)
+	return l
+}
+
+func detachWaiter(w waitqueue.Waiter) waitqueue.Waiter {
+	w.Asks = slices.Clone(w.Asks)
+	for i := range w.Asks {
+		w.Asks[i].Expected = clonePointer(w.Asks[i].Expected)
+	}
+	return w
+}
+
+func detachEvidence(e lease.Evidence) lease.Evidence {
+	e.Observation = clonePointer(e.Observation)
+	return e
+}

@@ -1,0 +1,112 @@
+package memory
+
+import (
+	"context"
+
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/internal/enlist"
+)
+
+// Enlist implements store.Store.
+func (s *Store) Enlist(ctx context.Context, inc store.Incarnation) (store.Standing, error) {
+	var st store.Standing
+	own := enlist.Record{Replica: inc.ID}
+	err := s.writeRetrying(ctx, "Enlist", func(c *call) (err error) {
+		own.Authority, own.Commits = c.authority.id, s.commits(inc.ID)+1
+		st, err = c.enlist(inc, own.Commits)
+		return err
+	})
+	if err != nil {
+		return store.Standing{}, err
+	}
+	own.Generation, own.At, own.Longest = st.Generation, st.Now, st.Longest
+	s.db.mu.Lock()
+	defer s.db.mu.Unlock()
+	s.own = own
+	s.remember()
+	return st, nil
+}
+
+func (c *call) enlist(inc store.Incarnation, commits int64) (store.Standing, error) {
+	last, first := c.from.recall(), c.from.own.Replica == ""
+	if err := c.lockEveryScope(); err != nil {
+		return store.Standing{}, err
+	}
+	if err := c.pass(Point{Step: StepLocked}, store.ErrUnavailable); err != nil {
+		return store.Standing{}, err
+	}
+	d, err := enlist.Decide(c.found(inc, last.Replica), inc, last, first)
+	if err != nil {
+		return store.Standing{}, err
+	}
+	if err := c.commitCut(inc, d); err != nil {
+		return store.Standing{}, err
+	}
+	c.saveAuthority(d)
+	c.saveReplicas(inc, d.Standing, commits)
+	return d.Standing, nil
+}
+
+// found reads what the decision needs. former is the replica that the outside memory names.
+func (db *Database) found(inc store.Incarnation, former string) enlist.Found {
+	a := db.authority
+	f := enlist.Found{Standing: db.standing(), Authority: a.id, Stored: a.enlistedWith, UnsureAt: a.unsureAt}
+	f.CutAt, f.Silence.Stored = a.cutAt, a.longest
+	for _, s := range db.sessions.rows {
+		f.Silence.Sessions = max(f.Silence.Sessions, s.TTL+max(s.LockDelay, inc.LockDelay))
+	}
+	for _, r := range db.replicas.rows {
+		f.Silence.Replicas = max(f.Silence.Replicas, r.longest)
+		if r.id != inc.ID && f.Now.Sub(r.renewedAt).Abs() < inc.Live {
+			f.Others++
+		}
+		if r.id == former {
+			f.Commits = &r.commits
+		} else if f.Newest == nil || r.renewedAt.After(*f.Newest) {
+			f.Newest = &r.renewedAt
+		}
+	}
+	return f
+}
+
+// commitCut commits what a cut does to the scopes and leases. Without a cut that is nothing.
+func (c *call) commitCut(inc store.Incarnation, d enlist.Decision) (err error) {
+	st := d.Standing
+	l := store.Loaded{Now: st.Now, Generation: st.Generation, Identity: st.Identity}
+	if !st.Cut || inc.Forget == nil {
+		return c.decideAndCommit(store.Batch{}, l, func(store.Loaded) (store.Changes, error) { return store.Changes{}, nil })
+	}
+	for sc, rec := range c.scopes.rows {
+		if rec.Epoch > 0 {
+			c.loadScope(&l, sc.ID(), sc)
+		}
+	}
+	if l.Sessions, err = c.lockSessions(holders(c.held.rows)); err != nil {
+		return err
+	}
+	return c.decideAndCommit(store.Batch{}, l, func(l store.Loaded) (store.Changes, error) { return inc.Forget(l, d.Why) })
+}
+
+func (r *records) saveAuthority(d enlist.Decision) {
+	a, st := &r.authority, d.Standing
+	a.generation, a.enlistedWith, a.longest = st.Generation, st.Identity, st.Longest
+	a.cutAt, a.unsureAt = d.CutAt, d.UnsureAt
+	if st.Switchover {
+		a.switchover = ""
+	}
+}
+
+func (db *Database) saveReplicas(inc store.Incarnation, st store.Standing, commits int64) {
+	now := db.now()
+	for _, r := range db.replicas.scan(every) {
+		if r.id != inc.ID && (st.Cut || now.Sub(r.renewedAt) > enlist.Kept(inc)) {
+			db.replicas.delete(r)
+		} else if st.Switchover {
+			ahead := *r
+			ahead.commits += enlist.Skipped
+			db.replicas.put(ahead)
+		}
+	}
+	stored, _ := db.replicas.get(inc.ID)
+	db.replicas.put(replicaRow{id: inc.ID, renewedAt: now, commits: max(stored.commits, commits), longest: inc.Silence()})
+}

@@ -1,0 +1,117 @@
+package memory
+
+import (
+	"context"
+	"slices"
+
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// putEvidence stores a report under the lease that it names. It ignores one that names the lease
+// of another node or scope, and one that is no more certain than the stored one.
+func (db *Database) putEvidence(e lease.Evidence) {
+	l := db.leases.rows[e.Effect.Lease]
+	if l == nil || l.Node != e.Node || l.Scope != e.Effect.Scope {
+		return
+	}
+	said := e.Effect
+	row, exists := db.effects.get(said.ID)
+	if !exists {
+		row = startedUnder(l, said)
+	} else if row.Effect.Lease != l.ID || !e.Newer(row) {
+		return
+	}
+	row.Effect.State, row.Effect.Reason, row.Effect.Status, row.Effect.SettledAt = said.State, said.Reason, said.Status, said.SettledAt
+	row.ReportedAt, row.Observation = db.now(), e.Observation
+	db.effects.put(row)
+}
+
+// startedUnder returns what the stores keep of an effect before its outcome.
+func startedUnder(l *lease.Lease, e effect.Effect) lease.Evidence {
+	return lease.Evidence{Node: l.Node, Effect: effect.Effect{
+		ID: e.ID, Lease: l.ID, Scope: l.Scope, Epoch: l.Epoch, Provider: e.Provider, Operation: e.Operation,
+		Safety: e.Safety, Key: e.Key, Digest: e.Digest, State: effect.Started, StartedAt: e.StartedAt,
+	}}
+}
+
+// Report implements store.Store.
+func (s *Store) Report(ctx context.Context, node string, effects []effect.Effect) error {
+	return s.write(ctx, "Report", func(c *call) error {
+		each(store.Reported(node, effects), c.putEvidence)
+		return nil
+	})
+}
+
+// Confirm implements store.Store.
+func (s *Store) Confirm(ctx context.Context, asked store.Confirmation) (bool, error) {
+	var confirmed bool
+	err := s.write(ctx, "Confirm", func(c *call) error {
+		confirmed = c.confirm(asked)
+		return nil
+	})
+	return answer(confirmed, err)
+}
+
+func (db *Database) confirm(c store.Confirmation) bool {
+	l, s, now := db.leases.rows[c.Ref.Lease], db.sessions.rows[c.Ref.Session], db.now()
+	alive := s != nil && isOpen(s) && s.Nonce == c.Ref.Nonce && s.ExpiresAt.After(now)
+	live := l != nil && l.State == lease.Live && l.Epoch == c.Ref.Epoch && l.Session == c.Ref.Session && l.Node == c.Node
+	if !alive || !live {
+		return false
+	}
+	row, exists := db.effects.get(c.Effect.ID)
+	if !exists {
+		row = startedUnder(l, c.Effect)
+	} else if row.Effect.Lease != l.ID || !row.Effect.Open() {
+		return false
+	}
+	row.ReportedAt = now
+	db.effects.put(row)
+	return true
+}
+
+// Effects implements store.Store.
+func (s *Store) Effects(ctx context.Context, sc scope.Scope, limit int) ([]lease.Evidence, error) {
+	return read(ctx, s, "Effects", func(db *Database) []lease.Evidence {
+		rows := slices.Concat(db.settledEffects.of[sc], where(db.openEffects.of[sc], db.leaseCounts))
+		return db.effects.copies(first(reversed(rows), limit))
+	})
+}
+
+// leaseCounts reports whether the lease of an effect is held or unsettled.
+func (r *records) leaseCounts(e *lease.Evidence) bool {
+	l := r.leases.rows[e.Effect.Lease]
+	return l != nil && (isHeld(l) || l.Unsettled)
+}
+
+// Unsettled implements store.Store.
+func (s *Store) Unsettled(ctx context.Context, sc scope.Scope, limit int) ([]lease.Lease, error) {
+	return read(ctx, s, "Unsettled", func(db *Database) []lease.Lease { return db.leases.copies(first(db.unsettledOf(sc), limit)) })
+}
+
+func (r *records) unsettledOf(sc scope.Scope) []*lease.Lease {
+	return where(r.unsettled.rows, func(l *lease.Lease) bool { return selects(sc, l.Scope) })
+}
+
+// loadLeftBehind loads the unsettled leases of the scopes, and their effects without an outcome.
+func (l *loader) loadLeftBehind() {
+	if !l.batch.Evidence {
+		return
+	}
+	for i, sc := range l.batch.Scopes {
+		if unsettled := l.unsettledOf(sc); len(unsettled) > 0 {
+			slices.SortFunc(unsettled, byEpoch)
+			set(&l.out.Unsettled, l.ids[i], l.leases.copies(unsettled))
+		}
+		left := where(l.openEffects.of[sc], func(e *lease.Evidence) bool {
+			of := l.leases.rows[e.Effect.Lease]
+			return of != nil && of.Unsettled
+		})
+		if len(left) > 0 {
+			set(&l.out.Evidence, l.ids[i], l.effects.copies(left))
+		}
+	}
+}

@@ -1,0 +1,55 @@
+package memory
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/idempotency"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
+)
+
+// Prune implements store.Store. It skips rows that are locked.
+func (s *Store) Prune(ctx context.Context, keep store.Retention, limit int) error {
+	return s.write(ctx, "Prune", func(c *call) error {
+		now := c.now()
+		if before(keep.Now, now) {
+			now = keep.Now
+		}
+		c.commands.prune(limit, func(cmd *commandRow) bool { return before(cmd.at, now.Add(-keep.Commands)) })
+		c.keys.prune(limit, func(k *idempotency.Record) bool {
+			return before(k.KeepUntil, now) && c.free(lockName{lockKey, k.Name.ID().String()})
+		})
+		c.pruneEnded(now.Add(-keep.Ended), limit)
+		c.pruneAudit(now.Add(-keep.Audit), limit)
+		return nil
+	})
+}
+
+func (c *call) pruneEnded(until time.Time, limit int) {
+	c.leases.prune(limit, func(l *lease.Lease) bool { return !isHeld(l) && !l.Unsettled && before(l.EndedAt, until) })
+	c.effects.prune(limit, func(e *lease.Evidence) bool { return before(e.ReportedAt, until) && !c.leaseCounts(e) })
+	c.sessions.prune(limit, func(s *lease.Session) bool {
+		named := len(c.heldOfSession.of[s.ID])+len(c.waitingOfSession.of[s.ID]) > 0
+		return !isOpen(s) && before(s.EndedAt, until) && !named && c.free(lockName{lockSession, s.ID})
+	})
+	c.waiters.prune(limit, func(w *waitqueue.Waiter) bool { return before(w.EndedAt, until) })
+	c.promises.prune(limit, func(p *reservation.Reservation) bool { return before(p.EndedAt, until) })
+	c.tokens.prune(limit, func(t *store.JoinToken) bool { return before(t.ExpiresAt, until) })
+}
+
+func (r *records) pruneAudit(until time.Time, limit int) {
+	r.audit = slices.DeleteFunc(r.audit, func(a lease.Audit) bool {
+		if limit == 0 || !a.At.Before(until) {
+			return false
+		}
+		limit--
+		return true
+	})
+}
+
+// before reports whether at is set and earlier than until.
+func before(at, until time.Time) bool { return !at.IsZero() && at.Before(until) }

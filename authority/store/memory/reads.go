@@ -1,0 +1,121 @@
+package memory
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/idempotency"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
+)
+
+// Set implements store.Store.
+func (s *Store) Set(ctx context.Context, session string, known []string) (store.Set, error) {
+	return read(ctx, s, "Set", func(db *Database) store.Set {
+		own, ok := db.sessions.get(session)
+		if !ok {
+			return store.Set{}
+		}
+		requests := where(db.waiters.lookup(known), func(w *waitqueue.Waiter) bool { return w.Session == session })
+		return store.Set{
+			Now: db.now(), Session: own, Version: own.Version(db.authority.generation),
+			Leases:  db.leases.copies(db.heldOfSession.of[session]),
+			Ended:   db.tombstones(session, known),
+			Owed:    db.leases.copies(where(db.unsettled.rows, func(l *lease.Lease) bool { return l.Node == own.Node })),
+			Waiters: db.waiters.copies(db.waiters.distinct(append(requests, db.waitingOfSession.of[session]...))),
+		}
+	})
+}
+
+// tombstones returns those of the known leases that have ended, with the present holder.
+func (r *records) tombstones(session string, known []string) []store.EndedLease {
+	var out []store.EndedLease
+	for _, l := range r.leases.lookup(known) {
+		if l.Session != session || isHeld(l) {
+			continue
+		}
+		ended := store.EndedLease{Lease: detachLease(*l)}
+		if present := r.heldOfScope.of[l.Scope]; len(present) > 0 {
+			successor := detachLease(*present[0])
+			ended.Successor = &successor
+		}
+		out = append(out, ended)
+	}
+	return out
+}
+
+// Leases implements store.Store, newest first.
+func (s *Store) Leases(ctx context.Context, f store.LeaseFilter) ([]lease.Lease, error) {
+	return read(ctx, s, "Leases", func(db *Database) []lease.Lease {
+		rows := db.held.rows
+		if f.Ended && f.Scope.IsZero() {
+			rows = db.leases.scan(every)
+		} else if f.Ended {
+			rows = db.leasesOfScope.of[f.Scope]
+		}
+		rows = where(rows, func(l *lease.Lease) bool {
+			return selects(f.Scope, l.Scope) && selects(f.Tenant, l.Scope.Tenant()) && selects(f.Node, l.Node)
+		})
+		return db.leases.copies(limited(reversed(rows), f.Limit))
+	})
+}
+
+// Scope implements store.Store.
+func (s *Store) Scope(ctx context.Context, sc scope.Scope) (store.ScopeView, error) {
+	return read(ctx, s, "Scope", func(db *Database) store.ScopeView {
+		held := db.heldOfScope.of[sc]
+		return store.ScopeView{Record: db.record(sc), Leases: db.leases.copies(held), Sessions: db.sessionsByID(holders(held))}
+	})
+}
+
+// Closed implements store.Store.
+func (s *Store) Closed(ctx context.Context, limit int) ([]lease.Record, error) {
+	return read(ctx, s, "Closed", func(db *Database) []lease.Record { return db.scopes.copies(first(db.closedScopes.rows, limit)) })
+}
+
+// Sessions implements store.Store: those that have not ended, by node.
+func (s *Store) Sessions(ctx context.Context) ([]lease.Session, error) {
+	return read(ctx, s, "Sessions", func(db *Database) []lease.Session { return db.sessionsByNode(isOpen) })
+}
+
+// SessionsSince implements store.Store.
+func (s *Store) SessionsSince(ctx context.Context, at time.Time) ([]lease.Session, error) {
+	return read(ctx, s, "SessionsSince", func(db *Database) []lease.Session {
+		return db.sessionsByNode(func(s *lease.Session) bool { return isOpen(s) || !s.EndedAt.Before(at) })
+	})
+}
+
+func (r *records) sessionsByNode(match func(*lease.Session) bool) []lease.Session {
+	rows := r.sessions.scan(match)
+	slices.SortStableFunc(rows, func(a, b *lease.Session) int { return strings.Compare(a.Node, b.Node) })
+	return r.sessions.copies(rows)
+}
+
+// Audit implements store.Store, newest first.
+func (s *Store) Audit(ctx context.Context, of string, limit int) ([]lease.Audit, error) {
+	return read(ctx, s, "Audit", func(db *Database) (out []lease.Audit) {
+		for i := len(db.audit) - 1; i >= 0 && len(out) < limit; i-- {
+			if db.audit[i].Scope == of {
+				out = append(out, db.audit[i])
+			}
+		}
+		return out
+	})
+}
+
+// Keys implements store.Store.
+func (s *Store) Keys(ctx context.Context, f store.KeyFilter) ([]idempotency.Record, error) {
+	return read(ctx, s, "Keys", func(db *Database) []idempotency.Record {
+		rows := db.keys.scan(func(k *idempotency.Record) bool {
+			return selects(f.Tenant, k.Name.Tenant) && selects(f.Operation, k.Name.Operation) && selects(f.Attempt, k.Attempt) &&
+				(len(f.States) == 0 || slices.Contains(f.States, k.State))
+		})
+		slices.SortStableFunc(rows, func(a, b *idempotency.Record) int { return b.BegunAt.Compare(a.BegunAt) })
+		open := func(k *idempotency.Record) bool { return !k.State.Terminal() }
+		return db.keys.copies(limited(append(where(rows, open), slices.DeleteFunc(rows, open)...), f.Limit))
+	})
+}

@@ -1,0 +1,122 @@
+package memory
+
+import (
+	"context"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/internal/enlist"
+	"github.com/forgeyard/concurrency/shared/epoch"
+)
+
+// switchoverLasts is how long PrepareSwitchover holds.
+const switchoverLasts = 10 * time.Minute
+
+// authorityRow is what the database knows of its own history.
+type authorityRow struct {
+	id              string
+	generation      epoch.Generation
+	enlistedWith    store.Identity
+	cutAt, unsureAt time.Time
+	longest         time.Duration
+	switchover      string
+	switchoverAt    time.Time
+}
+
+// replicaRow is the row of an incarnation.
+type replicaRow struct {
+	id        string
+	renewedAt time.Time
+	commits   int64
+	longest   time.Duration
+}
+
+// Outside is the outside memory of a replica: the file that outlives its process. The zero value
+// is a missing file, and a copy of the value is a copy of the file.
+type Outside struct{ record enlist.Record }
+
+func (db *Database) standing() store.Standing {
+	a, now := &db.authority, db.now()
+	return store.Standing{
+		Now: now, Generation: a.generation, Identity: db.identity, Longest: a.longest,
+		Switchover: a.switchover != "" && now.Sub(a.switchoverAt).Abs() < switchoverLasts,
+	}
+}
+
+// Renew implements store.Store.
+func (s *Store) Renew(ctx context.Context, inc store.Incarnation) (store.Standing, error) {
+	var st store.Standing
+	var mine replicaRow
+	err := s.write(ctx, "Renew", func(c *call) (err error) {
+		if mine, st, err = c.nextCommit(inc.ID); mine.id != "" {
+			c.replicas.put(mine)
+		}
+		return err
+	})
+	if err != nil || mine.id == "" {
+		return answer(st, err)
+	}
+	s.acknowledged(mine)
+	s.db.mu.Lock()
+	defer s.db.mu.Unlock()
+	s.own.Generation, s.own.At, s.own.Longest = st.Generation, st.Now, st.Longest
+	s.remember()
+	return st, nil
+}
+
+// nextCommit locks the row of a replica, and returns it with one more commit. It returns a zero
+// row when the standing says Missing or Behind.
+func (c *call) nextCommit(replica string) (replicaRow, store.Standing, error) {
+	if err := c.lock(lockReplica, replica); err != nil {
+		return replicaRow{}, store.Standing{}, err
+	}
+	row, exists := c.replicas.get(replica)
+	st := c.standing()
+	st.Missing, st.Behind = !exists, exists && row.commits < c.from.commits(replica)
+	if st.Missing || st.Behind {
+		return replicaRow{}, st, nil
+	}
+	row.commits, row.renewedAt = row.commits+1, st.Now
+	return row, st, nil
+}
+
+// commits is how many commits of a replica were acknowledged to this process.
+func (s *Store) commits(replica string) int64 {
+	if s.own.Replica != replica {
+		return 0
+	}
+	return s.own.Commits
+}
+
+// acknowledged notes a commit whose answer has arrived.
+func (s *Store) acknowledged(mine replicaRow) {
+	s.db.mu.Lock()
+	defer s.db.mu.Unlock()
+	if s.own.Replica == mine.id {
+		s.own.Commits = max(s.own.Commits, mine.commits)
+	}
+}
+
+// remember writes the outside memory.
+func (s *Store) remember() {
+	if s.opts.Outside != nil && s.own.Replica != "" && !s.closed {
+		s.opts.Outside.record = s.own
+	}
+}
+
+// recall returns what this process knows of the database or, before its first enlistment, what
+// the outside memory has.
+func (s *Store) recall() enlist.Record {
+	if s.own.Replica == "" && s.opts.Outside != nil {
+		return s.opts.Outside.record
+	}
+	return s.own
+}
+
+// PrepareSwitchover implements store.Store.
+func (s *Store) PrepareSwitchover(ctx context.Context, nonce string) error {
+	return s.write(ctx, "PrepareSwitchover", func(c *call) error {
+		c.authority.switchover, c.authority.switchoverAt = nonce, c.now()
+		return nil
+	})
+}

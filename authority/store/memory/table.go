@@ -1,0 +1,140 @@
+package memory
+
+import "slices"
+
+// table holds rows by their key. A stored row never changes, so that snapshots can share it.
+type table[K comparable, V any] struct {
+	rows    map[K]*V
+	key     func(*V) K
+	order   func(a, b *V) int // by key
+	detach  func(V) V         // copies what a row points to
+	indexes []interface{ replace(old, row *V) }
+}
+
+func newTable[K comparable, V any](key func(*V) K, compare func(a, b K) int, detach func(V) V) *table[K, V] {
+	order := func(a, b *V) int { return compare(key(a), key(b)) }
+	return &table[K, V]{rows: map[K]*V{}, key: key, order: order, detach: detach}
+}
+
+// get returns a copy of a row, or the zero value.
+func (t *table[K, V]) get(k K) (v V, ok bool) {
+	if row := t.rows[k]; row != nil {
+		return t.detach(*row), true
+	}
+	return v, false
+}
+
+// put stores a copy of v.
+func (t *table[K, V]) put(v V) {
+	v = t.detach(v)
+	t.link(&v)
+}
+
+func (t *table[K, V]) link(row *V) {
+	k := t.key(row)
+	for _, ix := range t.indexes {
+		ix.replace(t.rows[k], row)
+	}
+	t.rows[k] = row
+}
+
+func (t *table[K, V]) delete(row *V) {
+	for _, ix := range t.indexes {
+		ix.replace(row, nil)
+	}
+	delete(t.rows, t.key(row))
+}
+
+// scan reads the whole table, and returns the rows that match, ordered by key.
+func (t *table[K, V]) scan(match func(*V) bool) []*V {
+	var out []*V
+	for _, row := range t.rows {
+		if match(row) {
+			out = append(out, row)
+		}
+	}
+	slices.SortFunc(out, t.order)
+	return out
+}
+
+// lookup returns the rows of those keys that have one.
+func (t *table[K, V]) lookup(keys []K) []*V {
+	var out []*V
+	for _, k := range keys {
+		if row := t.rows[k]; row != nil {
+			out = append(out, row)
+		}
+	}
+	return t.distinct(out)
+}
+
+// distinct orders rows by key and drops repeated ones, in place.
+func (t *table[K, V]) distinct(rows []*V) []*V {
+	slices.SortFunc(rows, t.order)
+	return slices.Compact(rows)
+}
+
+// copies returns rows in a form that may leave the store.
+func (t *table[K, V]) copies(rows []*V) []V {
+	out := slices.Grow([]V(nil), len(rows))
+	for _, row := range rows {
+		out = append(out, t.detach(*row))
+	}
+	return out
+}
+
+// prune deletes at most limit rows that match.
+func (t *table[K, V]) prune(limit int, match func(*V) bool) {
+	for _, row := range first(t.scan(match), limit) {
+		t.delete(row)
+	}
+}
+
+// fill adds all rows of another table.
+func (t *table[K, V]) fill(from *table[K, V]) {
+	for _, row := range from.rows {
+		t.link(row)
+	}
+}
+
+func where[V any](rows []*V, match func(*V) bool) []*V {
+	var out []*V
+	for _, row := range rows {
+		if match(row) {
+			out = append(out, row)
+		}
+	}
+	return out
+}
+
+func every[V any](*V) bool { return true }
+
+func first[V any](rows []V, n int) []V { return rows[:min(len(rows), n)] }
+
+// limited is first for the limit of a filter, where 0 means none.
+func limited[V any](rows []V, limit int) []V {
+	if limit <= 0 {
+		return rows
+	}
+	return first(rows, limit)
+}
+
+func reversed[V any](rows []V) []V {
+	rows = slices.Clone(rows)
+	slices.Reverse(rows)
+	return rows
+}
+
+// selects reports whether a field of a filter admits a value. A zero field admits all.
+func selects[T comparable](field, value T) bool {
+	var zero T
+	return field == zero || field == value
+}
+
+func mapped[V, T any](rows []V, f func(V) T) []T {
+	out := make([]T, len(rows))
+	for i, row := range rows {
+		out[i] = f(row)
+	}
+	return out
+}

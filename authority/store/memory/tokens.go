@@ -1,0 +1,56 @@
+package memory
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/forgeyard/concurrency/authority/store"
+)
+
+// PutJoinToken implements store.Fleet.
+func (s *Store) PutJoinToken(ctx context.Context, t store.JoinToken) error {
+	return s.write(ctx, "PutJoinToken", func(c *call) error {
+		if c.tokens.rows[t.Hash] != nil {
+			return fmt.Errorf("%w: join token %s exists", store.ErrConflict, t.Fingerprint())
+		}
+		t.Uses, t.MadeAt = t.UsesLeft, c.now()
+		c.tokens.put(t)
+		return nil
+	})
+}
+
+// SpendJoinToken implements store.Fleet.
+func (s *Store) SpendJoinToken(ctx context.Context, hash [32]byte) (store.JoinToken, error) {
+	var t store.JoinToken
+	err := s.write(ctx, "SpendJoinToken", func(c *call) error {
+		if t, _ = c.tokens.get(hash); t.UsesLeft <= 0 || !t.ExpiresAt.After(c.now()) {
+			return store.ErrTokenRefused
+		}
+		t.UsesLeft--
+		c.tokens.put(t)
+		return nil
+	})
+	return answer(t, err)
+}
+
+// JoinTokens implements store.Fleet.
+func (s *Store) JoinTokens(ctx context.Context) ([]store.JoinToken, error) {
+	return read(ctx, s, "JoinTokens", func(db *Database) []store.JoinToken {
+		rows := db.tokens.scan(every)
+		slices.SortStableFunc(rows, func(a, b *store.JoinToken) int { return b.MadeAt.Compare(a.MadeAt) })
+		return db.tokens.copies(rows)
+	})
+}
+
+// DropJoinToken implements store.Fleet.
+func (s *Store) DropJoinToken(ctx context.Context, hash [32]byte) error {
+	return s.write(ctx, "DropJoinToken", func(c *call) error {
+		t := c.tokens.rows[hash]
+		if t == nil {
+			return store.ErrTokenRefused
+		}
+		c.tokens.delete(t)
+		return nil
+	})
+}
