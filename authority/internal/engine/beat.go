@@ -12,11 +12,6 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-const (
-	maxBeats  = 1024 // of one statement
-	slowBeats = 32   // heartbeats at once that wait for a locked row
-)
-
 // beatCall is one heartbeat on its way.
 type beatCall struct {
 	beat   lease.Beat
@@ -33,7 +28,7 @@ type beatAnswer struct {
 // the store's, or the caller's context error.
 func (e *Engine) Beat(ctx context.Context, b lease.Beat) (lease.Answer, error) {
 	queued := &beatCall{beat: b, answer: make(chan beatAnswer, 1)}
-	if err := enqueue(e, e.beats, queued); err != nil {
+	if err := e.driver.beat(queued); err != nil {
 		return lease.Answer{}, err
 	}
 	select {
@@ -41,20 +36,6 @@ func (e *Engine) Beat(ctx context.Context, b lease.Beat) (lease.Answer, error) {
 		return a.answer, a.err
 	case <-ctx.Done():
 		return lease.Answer{}, ctx.Err()
-	}
-}
-
-// beat is the heartbeats' lane.
-func (e *Engine) beat() {
-	defer e.done.Done()
-	var behind []*beatCall
-	for {
-		var batch []*beatCall
-		batch, behind = gather(e.beats, behind, maxBeats, func(c *beatCall) string { return c.beat.Session })
-		if batch == nil {
-			return
-		}
-		e.renew(batch, false)
 	}
 }
 
@@ -78,32 +59,16 @@ func (e *Engine) renew(batch []*beatCall, wait bool) {
 		case p.Skipped && wait:
 			c.answer <- beatAnswer{err: fmt.Errorf("%w: session row locked", store.ErrConflict)}
 		case p.Skipped:
-			e.beside(c)
+			e.metrics.skipped.Inc()
+			e.driver.beatLocked(c)
 		default:
 			c.answer <- beatAnswer{answer: p.Answer}
 		}
 	}
 }
 
-// beside renews one heartbeat whose row was locked without stalling the lane.
-func (e *Engine) beside(c *beatCall) {
-	e.metrics.skipped.Inc()
-	select {
-	case e.slow <- struct{}{}:
-	default:
-		c.answer <- beatAnswer{err: fmt.Errorf("%w: too many locked session rows", ErrOverloaded)}
-		return
-	}
-	e.done.Add(1)
-	go func() {
-		defer e.done.Done()
-		defer func() { <-e.slow }()
-		e.renew([]*beatCall{c}, true)
-	}()
-}
-
 func (e *Engine) heartbeat(beats []lease.Beat, wait bool) (store.Beats, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), e.opts.Timeout)
+	ctx, cancel := e.driver.timeout()
 	defer cancel()
 	asked := e.opts.Clock.Boot()
 	got, err := e.store.Heartbeat(ctx, beats, wait)

@@ -9,6 +9,13 @@
 // their own. A session with a locked row is renewed separately, so that it delays no other
 // session (FC-106).
 //
+// # Without goroutines
+//
+// With Options.Scheduler the same code runs on the goroutines of the callers, for simulations.
+// The first caller is the writer until the queue is empty, second looks included. Commands that
+// arrive while it is suspended in the store form its next batch
+// (TestCommandsBehindASuspendedWriterFormOneBatch). Each heartbeat is a statement of its own.
+//
 // # Guarantees
 //
 //   - The context of a caller never cancels a commit. If the context ends first, Do returns

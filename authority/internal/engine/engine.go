@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -50,7 +51,10 @@ type Options struct {
 
 	Committed func([]fold.Command, fold.Outcome) // called after each commit, in order; must not block
 	Log       *zap.Logger
-	Metrics   prometheus.Registerer
+	Metrics   prometheus.Registerer // nil: they are not registered
+
+	// Scheduler replaces the goroutines and timers of the engine. nil: it has its own.
+	Scheduler Scheduler
 }
 
 func (o Options) withDefaults() Options {
@@ -74,36 +78,31 @@ func (o Options) withDefaults() Options {
 	if o.Log == nil {
 		o.Log = zap.NewNop()
 	}
-	if o.Metrics == nil {
-		o.Metrics = prometheus.NewRegistry()
-	}
 	if o.Committed == nil {
 		o.Committed = func([]fold.Command, fold.Outcome) {}
 	}
 	return o
 }
 
-// Engine is safe for concurrent use. It works from Start until Close.
+// Engine works from Start until Close. Without a Scheduler it is safe for concurrent use.
 type Engine struct {
 	store   store.Store
 	desk    fold.Desk
 	opts    Options
 	metrics *metrics
+	driver  driver
 
 	commands chan *call
-	beats    chan *beatCall
-	slow     chan struct{} // permits for heartbeats that wait for a locked row
-
-	history history    // of the store, with the time pause
-	raising sync.Mutex // one lane at a time raises the generation
+	history  history // of the store, with the time pause
 
 	mu     sync.RWMutex // held for reading while something is put into a queue
 	closed bool
-	done   sync.WaitGroup
 
 	stopping atomic.Bool // what fails now is not tried again
 
-	looking map[string]bool // second looks that are queued; the writer's own
+	// The writer's own.
+	behind  []*call         // taken from the queue, and left for the next batch
+	looking map[string]bool // second looks that are queued
 }
 
 // New makes an engine over s; s stays the caller's to close.
@@ -112,10 +111,9 @@ func New(s store.Store, o Options) *Engine {
 	e := &Engine{
 		store: s, desk: fold.Desk{Sealer: o.Sealer, Policies: o.Policies, Aging: o.Aging}, opts: o, metrics: newMetrics(o.Metrics),
 		commands: make(chan *call, o.Queue),
-		beats:    make(chan *beatCall, o.Queue),
-		slow:     make(chan struct{}, slowBeats),
 		looking:  map[string]bool{},
 	}
+	e.driver = newDriver(e)
 	e.history.watch = storeclock.New(storeclock.Config{LockDelay: o.LockDelay, Interval: o.Interval, MaxTTL: o.MaxTTL})
 	return e
 }
@@ -125,9 +123,7 @@ func (e *Engine) Start(ctx context.Context) error {
 	if err := e.enlist(ctx, storeclock.NoCause, 0, 0); err != nil {
 		return err
 	}
-	e.done.Add(2)
-	go e.write()
-	go e.beat()
+	e.driver.start()
 	return nil
 }
 
@@ -139,39 +135,59 @@ func (e *Engine) Close() {
 		e.closed = true
 		e.stopping.Store(true)
 		close(e.commands)
-		close(e.beats)
 	}
 	e.mu.Unlock()
-	e.done.Wait()
+	e.driver.stop()
 }
 
 // call is one command on its way.
 type call struct {
 	ctx     context.Context
 	command fold.Command
-	answer  chan callAnswer // of capacity 1
-	look    look            // of the engine itself; else zero
+	answer  chan Reply // of capacity 1
+	look    look       // of the engine itself; else zero
 }
 
-type callAnswer struct {
-	result fold.Result
-	err    error
+// Reply is what Do returns for one command.
+type Reply struct {
+	Result fold.Result
+	Err    error
 }
 
 // Do runs one command. Errors: ErrOverloaded, ErrClosed, the store's, or the
 // caller's context error; after the last two the outcome is known to the
 // command id alone.
 func (e *Engine) Do(ctx context.Context, c fold.Command) (fold.Result, error) {
-	queued := &call{ctx: ctx, command: c, answer: make(chan callAnswer, 1)}
+	r := e.driver.await(e.submit(ctx, c))
+	return r.Result, r.Err
+}
+
+// together is how many commands of one DoAll are queued at once.
+const together = 256
+
+// DoAll runs commands that do not depend on each other, in few transactions. It leaves room in
+// the queue for other callers.
+func (e *Engine) DoAll(ctx context.Context, commands []fold.Command) []Reply {
+	replies := make([]Reply, 0, len(commands))
+	for part := range slices.Chunk(commands, together) {
+		calls := make([]*call, len(part))
+		for i, c := range part {
+			calls[i] = e.submit(ctx, c)
+		}
+		for _, c := range calls {
+			replies = append(replies, e.driver.await(c))
+		}
+	}
+	return replies
+}
+
+// submit queues a command. If that fails, the call has its answer already.
+func (e *Engine) submit(ctx context.Context, c fold.Command) *call {
+	queued := &call{ctx: ctx, command: c, answer: make(chan Reply, 1)}
 	if err := enqueue(e, e.commands, queued); err != nil {
-		return fold.Result{}, err
+		queued.answer <- Reply{Err: err}
 	}
-	select {
-	case a := <-queued.answer:
-		return a.result, a.err
-	case <-ctx.Done():
-		return fold.Result{}, ctx.Err()
-	}
+	return queued
 }
 
 // Queued is how many commands wait for the writer.

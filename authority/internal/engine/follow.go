@@ -32,7 +32,7 @@ func (e *Engine) follow(batch []*call, outcome fold.Outcome) {
 		if e.looking[l.key] {
 			continue
 		}
-		c := &call{ctx: context.Background(), command: fold.Command{Action: fold.Serve(set)}, answer: make(chan callAnswer, 1), look: l}
+		c := &call{ctx: context.Background(), command: fold.Command{Action: fold.Serve(set)}, answer: make(chan Reply, 1), look: l}
 		if idle > idleLooks || enqueue(e, e.commands, c) != nil {
 			e.metrics.looks.WithLabelValues("left").Inc()
 			continue

@@ -5,7 +5,7 @@ package engine
 // first in line for the next one. It returns nothing when the queue is closed
 // and empty.
 func gather[T any](queue <-chan T, behind []T, limit int, key func(T) string) (batch, rest []T) {
-	taken := make(map[string]bool, limit)
+	taken := map[string]bool{}
 	put := func(item T) {
 		if k := key(item); len(batch) >= limit || (k != "" && taken[k]) {
 			rest = append(rest, item)

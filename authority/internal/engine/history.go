@@ -131,7 +131,7 @@ func (e *Engine) committed() {
 // recoverFrom does what must be done before the failed transaction is
 // repeated: nothing, or the raise of the generation after a cut.
 func (e *Engine) recoverFrom(err error) error {
-	ctx, cancel := context.WithTimeout(context.Background(), e.opts.Timeout)
+	ctx, cancel := e.driver.timeout()
 	defer cancel()
 	var ahead *fold.AheadError
 	var cut *cutError
@@ -152,8 +152,10 @@ func (e *Engine) recoverFrom(err error) error {
 // above witness, and begins a whole pause; unless the other lane has done so
 // since the generation was used.
 func (e *Engine) raise(ctx context.Context, why error, used, witness epoch.Generation) error {
-	e.raising.Lock()
-	defer e.raising.Unlock()
+	if err := e.driver.lockRaise(); err != nil {
+		return err
+	}
+	defer e.driver.unlockRaise()
 	e.history.mu.Lock()
 	done := e.history.confirmed > used
 	e.history.mu.Unlock()

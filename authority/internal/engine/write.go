@@ -1,11 +1,8 @@
 package engine
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
-	"runtime"
 	"time"
 
 	"go.uber.org/zap"
@@ -15,23 +12,15 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 )
 
-// write is the one writer of this replica.
-func (e *Engine) write() {
-	defer e.done.Done()
-	var behind []*call
-	for {
-		var batch []*call
-		batch, behind = gather(e.commands, behind, e.opts.MaxBatch, callKey)
-		if batch == nil {
-			return
-		}
-		if batch = stillWanted(batch); len(batch) > 0 {
-			e.run(batch, 1)
-			// A caller that was just answered may have its next command ready. It joins
-			// this batch instead of waiting for a whole commit.
-			runtime.Gosched()
-		}
+// writeNext runs the next batch. It blocks while no command is queued, and returns false when the
+// queue is closed and empty. Only the one writer of this replica calls it.
+func (e *Engine) writeNext() bool {
+	var batch []*call
+	batch, e.behind = gather(e.commands, e.behind, e.opts.MaxBatch, callKey)
+	if wanted := stillWanted(batch); len(wanted) > 0 {
+		e.run(wanted, 1)
 	}
+	return batch != nil
 }
 
 // callKey keeps two calls with one command id out of one transaction: the
@@ -69,7 +58,7 @@ func (e *Engine) run(batch []*call, attempt int) {
 		e.opts.Committed(commands, outcome)
 		e.follow(batch, outcome)
 		for i, c := range batch {
-			c.answer <- callAnswer{result: outcome.Results[i]}
+			c.answer <- Reply{Result: outcome.Results[i]}
 		}
 		return
 	}
@@ -88,7 +77,7 @@ func (e *Engine) run(batch []*call, attempt int) {
 		e.giveUp(batch, attempt, err)
 	default:
 		if class(err) != classCut { // after a raise there is nothing to wait for
-			e.sleep(attempt)
+			e.driver.backOff(min(e.opts.Backoff<<(attempt-1), time.Second))
 		}
 		e.run(batch, attempt+1)
 	}
@@ -100,18 +89,9 @@ const promptFailure = 100 * time.Millisecond
 func (e *Engine) giveUp(batch []*call, attempt int, err error) {
 	e.opts.Log.Error("transaction given up", zap.Int("commands", len(batch)), zap.Int("attempts", attempt), zap.Error(err))
 	for _, c := range batch {
-		c.answer <- callAnswer{err: err}
+		c.answer <- Reply{Err: err}
 	}
 	e.looked(batch)
-}
-
-// sleep waits Backoff * 2^(attempt-1), at most a second, with half of it left
-// to chance.
-func (e *Engine) sleep(attempt int) {
-	d := min(e.opts.Backoff<<(attempt-1), time.Second)
-	timer := e.opts.Clock.NewTimer(d/2 + rand.N(d/2+1))
-	defer timer.Stop()
-	<-timer.C()
 }
 
 // transact runs one transaction over commands, and again with more scopes when
@@ -130,7 +110,7 @@ func (e *Engine) transact(commands []fold.Command) (fold.Outcome, error) {
 }
 
 func (e *Engine) attempt(commands []fold.Command, needs store.Batch) (fold.Outcome, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), e.opts.Timeout)
+	ctx, cancel := e.driver.timeout()
 	defer cancel()
 	needs.Ahead = e.desk.Ahead(needs.Scopes)
 	asked := e.opts.Clock.Boot()
