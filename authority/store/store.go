@@ -164,6 +164,16 @@ type EndedLease struct {
 	Successor *lease.Lease
 }
 
+// SuccessorSummary returns what the loser is told of the present holder. It is nil unless a node
+// holds the scope.
+func (e EndedLease) SuccessorSummary() *lease.Summary {
+	n := e.Successor
+	if n == nil || n.Node == "" {
+		return nil
+	}
+	return &lease.Summary{Scope: n.Scope, Lease: n.ID, Holder: n.Holder, Node: n.Node, Epoch: n.Epoch, State: n.State, Since: n.AcquiredAt}
+}
+
 // LeaseFilter selects leases for people. Zero fields select everything.
 type LeaseFilter struct {
 	Tenant string

@@ -29,6 +29,7 @@ type Policies interface {
 // documents the methods.
 type Engine interface {
 	Do(ctx context.Context, c fold.Command) (fold.Result, error)
+	DoAll(ctx context.Context, commands []fold.Command) []engine.Reply
 	Beat(ctx context.Context, b lease.Beat) (lease.Answer, error)
 	Renew(ctx context.Context) error
 	History() engine.History
@@ -49,8 +50,7 @@ type Config struct {
 	Metrics  prometheus.Registerer // nil: no metric is exported
 	Issuer   Issuer                // nil: nodes cannot enrol here
 	NewID    func() string         // returns a new ULID; nil: a random one
-	// Serial sends all commands from the goroutine of the call, in order. It is for an
-	// engine that is not safe for concurrent use.
+	// Serial makes SettleLater block. It is for an engine that is not safe for concurrent use.
 	Serial bool
 
 	MaxTTL     time.Duration // of any session

@@ -6,6 +6,7 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
@@ -34,6 +35,9 @@ func (c *Core) Config() Config { return c.cfg }
 // ErrNotFound is returned for a thing that does not exist, and for one that belongs to a
 // tenant which the caller cannot see. The caller cannot tell the two apart.
 var ErrNotFound = errors.New("not found")
+
+// Malformed reports whether err is a fault of the request, which a retry cannot cure.
+func Malformed(err error) bool { return input.IsError(err) || errors.Is(err, ErrNotFound) }
 
 // KeyPolicy returns how the operation of a key treats its keys.
 func (c *Core) KeyPolicy(n idempotency.Name) idempotency.Policy {

@@ -1,44 +1,26 @@
 package coordinator
 
 import (
-	"cmp"
 	"context"
 	"time"
 
 	"go.uber.org/zap"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/forgeyard/concurrency/authority/internal/fold"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// parallel is how many commands of one Each wait for the engine at once.
-const parallel = 256
-
-// Each calls do for 0 to n-1, waits for all calls, and returns the first error. It leaves
-// room in the engine's queue for other requests.
-func (c *Core) Each(n int, do func(i int) error) error {
-	if c.cfg.Serial {
-		var first error
-		for i := range n {
-			first = cmp.Or(first, do(i))
-		}
-		return first
-	}
-	var group errgroup.Group
-	group.SetLimit(parallel)
-	for i := range n {
-		group.Go(func() error { return do(i) })
-	}
-	return group.Wait()
-}
-
-// SettleAll calls Settle for each scope, and waits for all.
+// SettleAll ends what has expired in the scopes and serves their queues. It logs each failure.
 func (c *Core) SettleAll(ctx context.Context, due []scope.Scope) {
-	_ = c.Each(len(due), func(i int) error {
-		c.Settle(ctx, due[i])
-		return nil
-	})
+	commands := make([]fold.Command, len(due))
+	for i, s := range due {
+		commands[i].Action = fold.Serve([]scope.Scope{s})
+	}
+	for i, r := range c.cfg.Engine.DoAll(ctx, commands) {
+		if r.Err != nil {
+			c.cfg.Log.Warn("settle", zap.Stringer("scope", due[i]), zap.Error(r.Err))
+		}
+	}
 }
 
 // SettleLater starts a SettleAll that outlives ctx. It blocks only if Config.Serial is set.
@@ -49,13 +31,6 @@ func (c *Core) SettleLater(ctx context.Context, due []scope.Scope) {
 		return
 	}
 	go c.SettleAll(ctx, due)
-}
-
-// Settle ends what has expired in a scope and serves its queue. It logs a failure.
-func (c *Core) Settle(ctx context.Context, s scope.Scope) {
-	if _, err := c.cfg.Engine.Do(ctx, fold.Command{Action: fold.Serve([]scope.Scope{s})}); err != nil {
-		c.cfg.Log.Warn("settle", zap.Stringer("scope", s), zap.Error(err))
-	}
 }
 
 // recheckTimeout bounds one RecheckQueues; what it misses the next one finds.

@@ -1,6 +1,8 @@
 package coordinator
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -99,7 +101,10 @@ func (w *wakers) toWake(closed []lease.Record, now boottime.Instant) map[wakeKey
 // Wake wakes the nodes that look after those closed scopes that have become blocked since the
 // last call.
 func (c *Core) Wake(closed []lease.Record) {
-	for e, scopes := range c.wakers.toWake(closed, c.cfg.Clock.Boot()) {
+	due := c.wakers.toWake(closed, c.cfg.Clock.Boot())
+	byNode := func(a, b wakeKey) int { return cmp.Or(cmp.Compare(a.node, b.node), cmp.Compare(a.tenants, b.tenants)) }
+	for _, e := range slices.SortedFunc(maps.Keys(due), byNode) {
+		scopes := due[e]
 		c.cfg.Log.Info("waking a reconciler", zap.String("node", e.node), zap.Strings("scopes", scopes))
 		c.cfg.Roster.Wake(e.who(), scopes)
 	}

@@ -65,8 +65,9 @@ type Node struct {
 
 // Roster is safe for concurrent use.
 type Roster struct {
-	timeout time.Duration
-	count   prometheus.Gauge
+	spawn func(func())                                                // runs a call of a node
+	limit func(context.Context) (context.Context, context.CancelFunc) // bounds it
+	count prometheus.Gauge
 
 	mu    sync.Mutex
 	nodes map[string][]*link // by name, newest last
@@ -86,12 +87,23 @@ type link struct {
 // New makes a roster whose questions and hints take at most timeout per node.
 func New(timeout time.Duration, reg prometheus.Registerer) *Roster {
 	return &Roster{
-		timeout: timeout,
-		nodes:   map[string][]*link{},
+		spawn: func(f func()) { go f() },
+		limit: func(ctx context.Context) (context.Context, context.CancelFunc) {
+			return context.WithTimeout(ctx, timeout)
+		},
+		nodes: map[string][]*link{},
 		count: promauto.With(reg).NewGauge(prometheus.GaugeOpts{
 			Name: "forgeyard_nodes_connected", Help: "Sessions connected to this replica.",
 		}),
 	}
+}
+
+// NewSerial makes a roster without goroutines and timers. It calls the nodes on the goroutine of
+// its caller, in order.
+func NewSerial() *Roster {
+	r := New(0, nil)
+	r.spawn, r.limit = func(f func()) { f() }, context.WithCancel
+	return r
 }
 
 // Join adds a connection; leave takes it out again and is idempotent.
@@ -150,6 +162,15 @@ func (r *Roster) Drop(node Node) {
 // Nudge tells the sidecars of these sessions that their sets have moved, and
 // returns the sessions that are not connected to this replica.
 func (r *Roster) Nudge(moved []fold.Moved) (elsewhere []fold.Moved) {
+	idle, elsewhere := r.markPending(moved)
+	for _, l := range idle {
+		r.spawn(func() { r.tell(l) })
+	}
+	return elsewhere
+}
+
+// markPending notes the versions to tell, and returns the links that are not being told yet.
+func (r *Roster) markPending(moved []fold.Moved) (idle []*link, elsewhere []fold.Moved) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, m := range moved {
@@ -164,14 +185,14 @@ func (r *Roster) Nudge(moved []fold.Moved) (elsewhere []fold.Moved) {
 			}
 			if !l.nudging {
 				l.nudging = true
-				go r.tell(l)
+				idle = append(idle, l)
 			}
 		}
 		if !here {
 			elsewhere = append(elsewhere, m)
 		}
 	}
-	return elsewhere
+	return idle, elsewhere
 }
 
 // tell carries the newest version until there is no newer one.
@@ -186,7 +207,7 @@ func (r *Roster) tell(l *link) {
 			return
 		}
 		r.mu.Unlock()
-		ctx, cancel := context.WithTimeout(context.Background(), r.timeout)
+		ctx, cancel := r.limit(context.Background())
 		_ = l.remote.Nudge(ctx, l.session, next) // a hint: the next heartbeat tells the same
 		cancel()
 		told = next
@@ -200,11 +221,11 @@ func (r *Roster) Wake(node Node, scopes []string) {
 	if remote == nil {
 		return
 	}
-	go func() {
-		ctx, cancel := context.WithTimeout(context.Background(), r.timeout)
+	r.spawn(func() {
+		ctx, cancel := r.limit(context.Background())
 		defer cancel()
 		_ = remote.Wake(ctx, scopes)
-	}()
+	})
 }
 
 // Inspect asks each of these nodes, in parallel, and names those that are not
@@ -218,15 +239,15 @@ func (r *Roster) Inspect(ctx context.Context, nodes []Node, q Question) (reports
 			continue
 		}
 		wait.Add(1)
-		go func() {
+		r.spawn(func() {
 			defer wait.Done()
-			ctx, cancel := context.WithTimeout(ctx, r.timeout)
+			ctx, cancel := r.limit(ctx)
 			defer cancel()
 			if got, err := remote.Inspect(ctx, q); err == nil {
 				got.Node, got.Tenants = node.Name, node.Tenants // the certificate's word, not the message's
 				answers[i] = &got
 			}
-		}()
+		})
 	}
 	wait.Wait()
 	for i, a := range answers {

@@ -217,13 +217,7 @@ func (s *stream) fetchSet(ctx context.Context, f *pb.FetchSet) *pb.DownFrame {
 		out.Leases = append(out.Leases, wire.ToLease(l, set.Now))
 	}
 	for _, e := range set.Ended {
-		ended := &pb.Ended{Lease: wire.ToLease(e.Lease, time.Time{})}
-		if n := e.Successor; n != nil && n.Node != "" {
-			ended.Successor = wire.ToSummary(&lease.Summary{
-				Scope: n.Scope, Lease: n.ID, Holder: n.Holder, Node: n.Node, Epoch: n.Epoch, State: n.State, Since: n.AcquiredAt,
-			})
-		}
-		out.Ended = append(out.Ended, ended)
+		out.Ended = append(out.Ended, &pb.Ended{Lease: wire.ToLease(e.Lease, time.Time{}), Successor: wire.ToSummary(e.SuccessorSummary())})
 	}
 	for _, w := range set.Waiters {
 		out.Waiting = append(out.Waiting, toPlace(coordinator.Place{Waiter: w}, set.Now))
@@ -253,7 +247,7 @@ func fault(err error) *pb.DownFrame_Fault {
 		RetryAfter:     wait,
 		Message:        err.Error(),
 		Reason:         string(reason),
-		Malformed:      reason != lease.NoReason || input.IsError(err) || errors.Is(err, coordinator.ErrNotFound),
+		Malformed:      reason != lease.NoReason || coordinator.Malformed(err),
 		OutcomeUnknown: errors.Is(err, store.ErrOutcomeUnknown) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled),
 	}}
 }

@@ -1,9 +1,11 @@
 package sweeper
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -51,8 +53,9 @@ func (c *Chores) CollectReports(ctx context.Context) error {
 func (c *Chores) toAsk(all []coordinator.Reporter, closed []lease.Record) []roster.Node {
 	var out []roster.Node
 	seen := map[string]bool{}
-	for _, r := range byTenant(closed) {
-		for _, w := range coordinator.Awaited(all, r, c.core.Longest()) {
+	last := byTenant(closed)
+	for _, tenant := range slices.Sorted(maps.Keys(last)) {
+		for _, w := range coordinator.Awaited(all, last[tenant], c.core.Longest()) {
 			who := roster.Node{Name: w.Node, Tenants: w.Tenants}
 			if !seen[w.ID] && w.End == lease.SessionOpen && c.cfg.Roster.Connected(who) {
 				out = append(out, who)
@@ -85,8 +88,8 @@ func (c *Chores) takeReport(ctx context.Context, r roster.Report, asked time.Tim
 		}
 	}
 	var errs []error
-	for _, effects := range left {
-		errs = append(errs, c.restoreLease(ctx, r.Node, effects))
+	for _, id := range slices.Sorted(maps.Keys(left)) {
+		errs = append(errs, c.restoreLease(ctx, r.Node, left[id]))
 	}
 	if err := errors.Join(errs...); err != nil || !r.Complete || c.cfg.Engine.History().Pause > 0 {
 		return err
@@ -147,17 +150,24 @@ func (c *Chores) reopenSettled(ctx context.Context, closed []lease.Record, since
 			settled = append(settled, r)
 		}
 	}
-	return c.core.Each(len(settled), func(i int) error { return c.reopen(ctx, settled[i]) })
+	return c.reopen(ctx, settled)
 }
 
-func (c *Chores) reopen(ctx context.Context, r lease.Record) error {
-	a, _, err := c.core.Do(ctx, fold.Command{Action: fold.ReopenAfterCut(r)})
-	if err != nil {
-		return fmt.Errorf("reopen %s: %w", r.Scope, err)
+// reopen opens scopes, and serves their queues. It returns the first error.
+func (c *Chores) reopen(ctx context.Context, settled []lease.Record) (err error) {
+	commands := make([]fold.Command, len(settled))
+	for i, r := range settled {
+		commands[i].Action = fold.ReopenAfterCut(r)
 	}
-	if a.Code == lease.Done {
-		c.cfg.Log.Info("scope reopened: no node has left anything in it", zap.Stringer("scope", r.Scope))
-		c.core.Settle(ctx, r.Scope) // the next waiter is served
+	var opened []scope.Scope
+	for i, reply := range c.cfg.Engine.DoAll(ctx, commands) {
+		if s := settled[i].Scope; reply.Err != nil {
+			err = cmp.Or(err, fmt.Errorf("reopen %s: %w", s, reply.Err))
+		} else if reply.Result.Answer.Code == lease.Done {
+			c.cfg.Log.Info("scope reopened: no node has left anything in it", zap.Stringer("scope", s))
+			opened = append(opened, s)
+		}
 	}
-	return nil
+	c.core.SettleAll(ctx, opened)
+	return err
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 	"go.uber.org/zap"
 
+	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
 )
 
@@ -27,7 +28,7 @@ type Config struct {
 	Clock      clock.Clock
 	Every      time.Duration
 	PruneEvery time.Duration
-	Timeout    time.Duration // of one round
+	Timeout    time.Duration // of one round; 0: none
 	Log        *zap.Logger
 	Metrics    prometheus.Registerer
 }
@@ -36,41 +37,50 @@ type Config struct {
 type Sweeper struct {
 	cfg    Config
 	rounds *prometheus.CounterVec
+	ticks  int
+	pruned boottime.Instant
 }
 
 // New makes a sweeper; Run works.
 func New(cfg Config) *Sweeper {
-	return &Sweeper{cfg: cfg, rounds: promauto.With(cfg.Metrics).NewCounterVec(prometheus.CounterOpts{
+	return &Sweeper{cfg: cfg, pruned: cfg.Clock.Boot(), rounds: promauto.With(cfg.Metrics).NewCounterVec(prometheus.CounterOpts{
 		Name: "forgeyard_sweeps_total", Help: "Rounds of the sweeper, by result.",
 	}, []string{"result"})}
 }
 
 // Run sweeps until ctx is done.
 func (s *Sweeper) Run(ctx context.Context) {
-	pruned := s.cfg.Clock.Boot()
 	timer := s.cfg.Clock.NewTimer(s.cfg.Every)
 	defer timer.Stop()
-	for n := 1; ; n++ {
+	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-timer.C():
 		}
-		s.round(ctx, "sweep", s.cfg.Tidier.Sweep)
-		if n%collectEvery == 0 {
-			s.round(ctx, "collect-reports", s.cfg.Tidier.CollectReports)
-		}
-		if at := s.cfg.Clock.Boot(); at.Sub(pruned) >= s.cfg.PruneEvery {
-			pruned = at
-			s.round(ctx, "prune", s.cfg.Tidier.Prune)
-		}
+		s.Tick(ctx)
 		timer.Reset(s.cfg.Every)
 	}
 }
 
+// Tick runs one sweep, and the rarer rounds that are due. Call it instead of Run, one at a time.
+func (s *Sweeper) Tick(ctx context.Context) {
+	s.round(ctx, "sweep", s.cfg.Tidier.Sweep)
+	if s.ticks++; s.ticks%collectEvery == 0 {
+		s.round(ctx, "collect-reports", s.cfg.Tidier.CollectReports)
+	}
+	if at := s.cfg.Clock.Boot(); at.Sub(s.pruned) >= s.cfg.PruneEvery {
+		s.pruned = at
+		s.round(ctx, "prune", s.cfg.Tidier.Prune)
+	}
+}
+
 func (s *Sweeper) round(ctx context.Context, what string, do func(context.Context) error) {
-	ctx, cancel := context.WithTimeout(ctx, s.cfg.Timeout)
-	defer cancel()
+	if s.cfg.Timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, s.cfg.Timeout)
+		defer cancel()
+	}
 	if err := do(ctx); err != nil {
 		s.rounds.WithLabelValues(what + "-failed").Inc()
 		s.cfg.Log.Warn(what, zap.Error(err))

@@ -1,0 +1,86 @@
+package engine_test
+
+import (
+	"iter"
+	"testing"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/authority/internal/engine"
+	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/store/memory"
+	"github.com/forgeyard/concurrency/shared/clock/clocktest"
+	"github.com/forgeyard/concurrency/shared/lease"
+)
+
+// coroutines is an engine without goroutines. A call of begin is suspended once: before its first
+// commit, or when it has to wait.
+type coroutines struct {
+	eng     *engine.Engine
+	yield   func(struct{}) bool
+	batches []int
+}
+
+func newCoroutines(t *testing.T) *coroutines {
+	c := &coroutines{}
+	clk := clocktest.New(time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC))
+	o := options(clk)
+	o.Scheduler = c
+	o.Committed = func(commands []fold.Command, _ fold.Outcome) { c.batches = append(c.batches, len(commands)) }
+	c.eng = start(t, memory.New(memory.Config{Now: clk.Now}).Open(memory.Options{MaxTTL: maxTTL, Hook: func(p memory.Point) error {
+		if p.Step == memory.StepCommit || p.Step == memory.StepWait {
+			c.Wait(p.Ready)
+		}
+		return nil
+	}}), o)
+	return c
+}
+
+func (c *coroutines) Sleep(time.Duration) {}
+
+func (c *coroutines) Wait(func() bool) {
+	if yield := c.yield; yield != nil {
+		c.yield = nil
+		yield(struct{}{})
+	}
+}
+
+func (c *coroutines) begin(t *testing.T, call func()) (finish func()) {
+	next, finish := iter.Pull(func(yield func(struct{}) bool) {
+		c.yield = yield
+		call()
+	})
+	_, suspended := next()
+	require.True(t, suspended)
+	return finish
+}
+
+func (c *coroutines) beginAcquire(t *testing.T, n *node, name string) (finish func()) {
+	return c.begin(t, func() {
+		r, err := c.eng.Do(t.Context(), fold.Command{Command: id(n.name), Action: acquireAction(n, environment(t, name), ulid.Make().String())})
+		require.NoError(t, err)
+		require.Equal(t, lease.Acquired, r.Answer.Code)
+	})
+}
+
+func TestCommandsBehindASuspendedWriterFormOneBatch(t *testing.T) {
+	c := newCoroutines(t)
+	n := register(t, c.eng, "n1")
+	c.batches = nil
+	for _, finish := range []func(){c.beginAcquire(t, n, "a"), c.beginAcquire(t, n, "b"), c.beginAcquire(t, n, "c")} {
+		finish()
+	}
+	require.Equal(t, []int{1, 2}, c.batches)
+}
+
+func TestASuspendedWriterDelaysOnlyTheHeartbeatOfItsSession(t *testing.T) {
+	c := newCoroutines(t)
+	locked, free := register(t, c.eng, "n1"), register(t, c.eng, "n2")
+	finishWriter := c.beginAcquire(t, locked, "a")
+	finishBeat := c.begin(t, func() { require.Equal(t, lease.Renewed, beat(t, c.eng, locked).Code) })
+	require.Equal(t, lease.Renewed, beat(t, c.eng, free).Code)
+	finishWriter()
+	finishBeat()
+}
