@@ -18,6 +18,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/feed"
 	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/replica"
 	"github.com/forgeyard/concurrency/authority/internal/roster"
 	"github.com/forgeyard/concurrency/authority/internal/sweeper"
 	"github.com/forgeyard/concurrency/authority/store"
@@ -34,7 +35,6 @@ const (
 	inspectTimeout = 2 * time.Second
 	stopTimeout    = 5 * time.Second
 	sweepTimeout   = 10 * time.Second
-	pruneEvery     = 10 * time.Minute
 )
 
 // Authority is one replica. It runs once.
@@ -121,7 +121,7 @@ type parts struct {
 	doors    doors
 }
 
-func (a *Authority) assemble(ctx context.Context, s store.Store, replica string) (parts, error) {
+func (a *Authority) assemble(ctx context.Context, s store.Store, name string) (parts, error) {
 	sealer, err := a.sealer(ctx, s)
 	if err != nil {
 		return parts{}, err
@@ -130,34 +130,23 @@ func (a *Authority) assemble(ctx context.Context, s store.Store, replica string)
 	if err != nil {
 		return parts{}, err
 	}
-	var c *coordinator.Core
-	incarnation := ulid.Make().String()
 	t := a.cfg.Timing
-	policies := newPolicies(a.cfg.Policy, t)
-	e := engine.New(s, engine.Options{
-		Policies: policies.of,
-		Clock:    a.clock, Sealer: sealer, MaxTTL: t.MaxTTL, LockDelay: t.LockDelay, Interval: t.Interval, Aging: t.Aging,
-		Incarnation: incarnation, Live: 10 * t.Sweep, Log: a.log.Named("engine"), Metrics: a.registry,
-		Committed: func(cmds []fold.Command, out fold.Outcome) { c.Committed(cmds, out) },
-	})
+	policies := replica.NewPolicies(a.cfg.Policy, t)
 	nodes := roster.New(inspectTimeout, a.registry)
 	f := feed.New(feed.Config{
 		Notices: notices(a.cfg.Store, s), Nudger: nodes, Clock: a.clock, Log: a.log.Named("feed"), Metrics: a.registry,
 	})
-	c = coordinator.New(coordinator.Config{
-		Store: s, Engine: e, Roster: nodes, Moved: f.Moved, Policies: policies, Sealer: sealer, Issuer: issuer,
-		Clock: a.clock, Log: a.log.Named("coordinator"), Metrics: a.registry,
-		MaxTTL: t.MaxTTL, LockDelay: t.LockDelay, SweepGrace: t.SweepGrace,
-		Retention: store.Retention{Commands: a.cfg.Retention.Commands, Ended: a.cfg.Retention.Ended, Audit: a.cfg.Retention.Audit},
-		Replica:   replica, Incarnation: incarnation, StoreKind: a.cfg.Store.Kind, Software: buildinfo.Software(Software),
-	})
+	e, c := replica.Assemble(replica.Config{Policies: policies, Retention: a.cfg.Retention, Core: coordinator.Config{
+		Store: s, Roster: nodes, Moved: f.Moved, Sealer: sealer, Issuer: issuer, Clock: a.clock, Log: a.log, Metrics: a.registry,
+		Replica: name, Incarnation: ulid.Make().String(), StoreKind: a.cfg.Store.Kind, Software: buildinfo.Software(Software),
+	}})
 	doors, err := a.newDoors(c, nodes, sealer.Authority)
 	if err != nil {
 		return parts{}, err
 	}
 	reloads := &reloader{running: a.cfg, policies: policies, reloaded: c.RecheckQueues, log: a.log.Named("policy"), metrics: newReloadMetrics(a.registry)}
 	return parts{engine: e, core: c, doors: doors, feed: f, reloader: reloads, sweeper: sweeper.New(sweeper.Config{
-		Tidier: sweeper.NewChores(c), Clock: a.clock, Every: t.Sweep, PruneEvery: pruneEvery, Timeout: sweepTimeout,
+		Tidier: sweeper.NewChores(c), Clock: a.clock, Every: t.Sweep, PruneEvery: replica.PruneEvery, Timeout: sweepTimeout,
 		Log: a.log.Named("sweeper"), Metrics: a.registry,
 	})}, nil
 }

@@ -4,9 +4,10 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/replica"
 	"github.com/forgeyard/concurrency/shared/identity"
-	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/policy"
+	"github.com/forgeyard/concurrency/shared/scope"
 )
 
 // EnvPrefix starts the environment variables of the configuration.
@@ -67,14 +68,7 @@ type SigningConfig struct {
 }
 
 // TimingConfig holds the figures of DESIGN 4 that are the authority's.
-type TimingConfig struct {
-	MaxTTL     time.Duration `config:"max_ttl"`    // of any session
-	LockDelay  time.Duration `config:"lock_delay"` // after an expiry, for sessions as such
-	Interval   time.Duration `config:"interval"`   // without a commit for longer: time pause
-	Sweep      time.Duration `config:"sweep"`
-	SweepGrace time.Duration `config:"sweep_grace"` // before an expiry is written that nobody asks for
-	Aging      time.Duration `config:"aging"`       // how much earlier a step of priority counts in the queues
-}
+type TimingConfig = replica.Timing
 
 // PeopleConfig lists who may call.
 type PeopleConfig struct {
@@ -82,11 +76,7 @@ type PeopleConfig struct {
 }
 
 // KeepConfig says how long rows are kept.
-type KeepConfig struct {
-	Commands time.Duration `config:"commands"`
-	Ended    time.Duration `config:"ended"`
-	Audit    time.Duration `config:"audit"`
-}
+type KeepConfig = replica.Retention
 
 // LogConfig says what is logged and how.
 type LogConfig struct {
@@ -96,18 +86,20 @@ type LogConfig struct {
 
 // DefaultConfig holds the defaults of DESIGN 4; addresses are loopback.
 func DefaultConfig() Config {
-	b := lease.DefaultBudget()
 	return Config{
-		Store:   StoreConfig{Kind: StoreSQLite, MaxConns: 8},
-		Listen:  ListenConfig{Nodes: "127.0.0.1:7400", People: "127.0.0.1:7401", Ops: "127.0.0.1:7402"},
-		TLS:     TLSConfig{TrustDomain: identity.DefaultTrustDomain, NodeLife: 30 * 24 * time.Hour},
-		Signing: SigningConfig{Life: time.Hour},
-		Timing: TimingConfig{
-			MaxTTL: time.Minute, LockDelay: b.LockDelay, Interval: b.Interval,
-			Sweep: time.Second, SweepGrace: b.TTL, Aging: time.Minute,
-		},
+		Store:     StoreConfig{Kind: StoreSQLite, MaxConns: 8},
+		Listen:    ListenConfig{Nodes: "127.0.0.1:7400", People: "127.0.0.1:7401", Ops: "127.0.0.1:7402"},
+		TLS:       TLSConfig{TrustDomain: identity.DefaultTrustDomain, NodeLife: 30 * 24 * time.Hour},
+		Signing:   SigningConfig{Life: time.Hour},
+		Timing:    replica.DefaultTiming(),
 		Policy:    policy.DefaultConfig(),
-		Retention: KeepConfig{Commands: 24 * time.Hour, Ended: 30 * 24 * time.Hour, Audit: 400 * 24 * time.Hour},
+		Retention: replica.DefaultRetention(),
 		Log:       LogConfig{Level: "info", Format: "json"},
 	}
+}
+
+// FindPolicy returns the policy of s as an authority with this configuration
+// uses it, with the origin of each value.
+func (c Config) FindPolicy(s scope.Scope) policy.Found {
+	return replica.NewPolicies(c.Policy, c.Timing).Find(s)
 }

@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/authority/internal/engine"
+	"github.com/forgeyard/concurrency/authority/internal/replica"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/epoch"
@@ -38,10 +39,10 @@ func Recover(ctx context.Context, cfg Config, reason string, log *zap.Logger) (R
 		return Recovery{}, fmt.Errorf("open store: %w", err)
 	}
 	defer s.Close()
-	policies := bounded{cfg.Policy, cfg.Timing}
+	policies := replica.NewPolicies(cfg.Policy, cfg.Timing)
 	e := engine.New(s, engine.Options{
 		Clock: clock.System(), MaxTTL: cfg.Timing.MaxTTL, LockDelay: cfg.Timing.LockDelay, Interval: cfg.Timing.Interval,
-		Incarnation: ulid.Make().String(), Live: 10 * cfg.Timing.Sweep, Policies: policies.of, Log: log,
+		Incarnation: ulid.Make().String(), Live: cfg.Timing.Live(), Policies: policies.Of, Log: log,
 	})
 	st, err := e.Recover(ctx, reason)
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 	"go.uber.org/zap"
 
+	"github.com/forgeyard/concurrency/authority/internal/replica"
 	"github.com/forgeyard/concurrency/shared/policy"
 )
 
@@ -24,7 +25,7 @@ func (a *Authority) Reload(read func() (Config, error)) {
 // reloader takes over policies, one reload after the other.
 type reloader struct {
 	running  Config
-	policies *policies
+	policies *replica.Policies
 	reloaded func() // after new policies are in force
 	log      *zap.Logger
 	metrics  reloadMetrics
@@ -73,7 +74,7 @@ func (r *reloader) reload(read func() (Config, error)) {
 		r.log.Info("policies are unchanged", zap.Uint64("version", former.Version))
 		return
 	}
-	if wrong := r.policies.replace(cfg.Policy); len(wrong) > 0 {
+	if wrong := r.policies.Replace(cfg.Policy); len(wrong) > 0 {
 		r.refuse(wrong)
 		return
 	}

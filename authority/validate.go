@@ -7,10 +7,10 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/forgeyard/concurrency/authority/internal/replica"
 	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/policy"
 	"github.com/forgeyard/concurrency/shared/telemetry"
 )
 
@@ -26,7 +26,7 @@ func (c Config) Validate() error {
 		p.Addf("signing.key_file", "%q: %v", c.Signing.KeyFile, err)
 	}
 	above(&p, "signing.life", c.Signing.Life, time.Minute)
-	c.Timing.validate(&p)
+	validateTiming(c.Timing, &p)
 	c.validatePolicy(&p)
 	for i, t := range c.People.Tokens {
 		if field, problem := t.Check(); problem != "" {
@@ -92,7 +92,7 @@ func (t TLSConfig) validate(p *conffile.Problems) {
 	above(p, "tls.node_certificate_life", t.NodeLife, time.Hour)
 }
 
-func (t TimingConfig) validate(p *conffile.Problems) {
+func validateTiming(t TimingConfig, p *conffile.Problems) {
 	above(p, "timing.max_ttl", t.MaxTTL, lease.TTLFloor)
 	above(p, "timing.interval", t.Interval, time.Second)
 	above(p, "timing.sweep", t.Sweep, 10*time.Millisecond)
@@ -113,28 +113,9 @@ func (c Config) ValidatePolicy() error {
 }
 
 func (c Config) validatePolicy(p *conffile.Problems) {
-	for _, problem := range policyProblems(c.Policy, c.Timing) {
+	for _, problem := range replica.PolicyProblems(c.Policy, c.Timing) {
 		p.Addf(problem.Path, "%s", problem.Text)
 	}
-}
-
-// policyProblems lists what is wrong with the policies as such, and with what
-// sessions may have.
-func policyProblems(c policy.Config, t TimingConfig) []policy.Problem {
-	var out []policy.Problem
-	for _, p := range c.Problems() {
-		out = append(out, policy.Problem{Path: "policy." + p.Path, Text: p.Text})
-	}
-	for i, entry := range c.All() {
-		at := "policy." + entry.Path
-		if least := entry.Policy.MinTTL; least > t.MaxTTL {
-			out = append(out, policy.Problem{Path: at + ".min_ttl", Text: fmt.Sprintf("%s: must not be above timing.max_ttl %s: no session could take such a scope", least, t.MaxTTL)})
-		}
-		if delay := c.Rules[i].LockDelay; delay != 0 && delay < t.LockDelay { // without one, a rule has at least that of timing
-			out = append(out, policy.Problem{Path: at + ".lock_delay", Text: fmt.Sprintf("%s: must not be below timing.lock_delay %s, which sidecars build their budget on", delay, t.LockDelay)})
-		}
-	}
-	return out
 }
 
 func needFile(p *conffile.Problems, path, file string) {

@@ -1,0 +1,41 @@
+package replica
+
+import (
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/engine"
+	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/store"
+)
+
+// Config of a replica.
+type Config struct {
+	// Core lacks the fields that Assemble fills in: the engine, the policies and the figures.
+	Core      coordinator.Config
+	Policies  *Policies
+	Retention Retention
+
+	Scheduler engine.Scheduler   // nil: the replica has goroutines
+	Committed func(fold.Outcome) // called after each commit that was answered; may be nil
+}
+
+// Assemble connects an engine and a coordinator. It starts nothing.
+func Assemble(cfg Config) (*engine.Engine, *coordinator.Core) {
+	var core *coordinator.Core
+	c, t, keep := cfg.Core, cfg.Policies.timing, cfg.Retention
+	e := engine.New(c.Store, engine.Options{
+		Policies: cfg.Policies.Of, MaxTTL: t.MaxTTL, LockDelay: t.LockDelay, Interval: t.Interval, Aging: t.Aging, Live: t.Live(),
+		Clock: c.Clock, Sealer: c.Sealer, Incarnation: c.Incarnation, Scheduler: cfg.Scheduler,
+		Log: c.Log.Named("engine"), Metrics: c.Metrics,
+		Committed: func(commands []fold.Command, out fold.Outcome) {
+			if cfg.Committed != nil {
+				cfg.Committed(out)
+			}
+			core.Committed(commands, out)
+		},
+	})
+	c.Engine, c.Policies, c.Serial, c.Log = e, cfg.Policies, cfg.Scheduler != nil, c.Log.Named("coordinator")
+	c.MaxTTL, c.LockDelay, c.SweepGrace = t.MaxTTL, t.LockDelay, t.SweepGrace
+	c.Retention = store.Retention{Commands: keep.Commands, Ended: keep.Ended, Audit: keep.Audit}
+	core = coordinator.New(c)
+	return e, core
+}

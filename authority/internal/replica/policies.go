@@ -1,0 +1,74 @@
+package replica
+
+import (
+	"fmt"
+	"sync/atomic"
+
+	"github.com/forgeyard/concurrency/shared/idempotency"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/policy"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// Policies are those in force, within the timing: sidecars build their budget on its lock delay,
+// and no session lives longer than its longest ttl. They are safe for concurrent use.
+type Policies struct {
+	now    atomic.Pointer[policy.Config]
+	timing Timing
+}
+
+// NewPolicies does not check c: PolicyProblems does.
+func NewPolicies(c policy.Config, t Timing) *Policies {
+	p := &Policies{timing: t}
+	p.now.Store(&c)
+	return p
+}
+
+// Find implements coordinator.Policies.
+func (p *Policies) Find(s scope.Scope) policy.Found {
+	f := p.now.Load().Find(s)
+	if f.Policy.LockDelay < p.timing.LockDelay {
+		f.Policy.LockDelay, f.From["lock_delay"] = p.timing.LockDelay, "timing.lock_delay"
+	}
+	if f.Policy.MaxTTL > p.timing.MaxTTL {
+		f.Policy.MaxTTL, f.From["max_ttl"] = p.timing.MaxTTL, "timing.max_ttl"
+	}
+	return f
+}
+
+// Operation implements coordinator.Policies.
+func (p *Policies) Operation(tenant, operation string) idempotency.Policy {
+	return p.now.Load().Operation(tenant, operation)
+}
+
+// Of is Find without the origin of each value.
+func (p *Policies) Of(s scope.Scope) lease.Policy { return p.Find(s).Policy }
+
+// Replace puts c in force unless something is wrong with it. The timing stays:
+// sidecars were told of it when they connected.
+func (p *Policies) Replace(c policy.Config) []policy.Problem {
+	if wrong := PolicyProblems(c, p.timing); len(wrong) > 0 {
+		return wrong
+	}
+	p.now.Store(&c)
+	return nil
+}
+
+// PolicyProblems lists what is wrong with the policies as such, and with what
+// sessions may have.
+func PolicyProblems(c policy.Config, t Timing) []policy.Problem {
+	var out []policy.Problem
+	for _, p := range c.Problems() {
+		out = append(out, policy.Problem{Path: "policy." + p.Path, Text: p.Text})
+	}
+	for i, entry := range c.All() {
+		at := "policy." + entry.Path
+		if least := entry.Policy.MinTTL; least > t.MaxTTL {
+			out = append(out, policy.Problem{Path: at + ".min_ttl", Text: fmt.Sprintf("%s: must not be above timing.max_ttl %s: no session could take such a scope", least, t.MaxTTL)})
+		}
+		if delay := c.Rules[i].LockDelay; delay != 0 && delay < t.LockDelay { // without one, a rule has at least that of timing
+			out = append(out, policy.Problem{Path: at + ".lock_delay", Text: fmt.Sprintf("%s: must not be below timing.lock_delay %s, which sidecars build their budget on", delay, t.LockDelay)})
+		}
+	}
+	return out
+}
