@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// layers: shared imports neither side, the sides not each other.
+// layers: shared imports neither side, the sides not each other. Only a harness of the sidecar
+// may run the authority in memory.
 func layers(t *Tree) []string {
 	forbidden := map[string][]string{
 		"shared": {"authority", "sidecar", "e2e"}, "authority": {"sidecar", "e2e"},
@@ -19,7 +20,7 @@ func layers(t *Tree) []string {
 				continue
 			}
 			for _, imp := range append(slices.Clone(p.Imports), p.TestImports...) {
-				if underAny(imp, others) {
+				if underAny(imp, others) && !(side == "sidecar" && p.harness() && imp == "authority/inmemory") {
 					out = append(out, fmt.Sprintf("%s imports %s", p.Path, imp))
 				}
 			}
@@ -74,7 +75,7 @@ func generated(t *Tree) []string {
 
 // doors may name the contract's records and errors, never an implementation.
 func doors(t *Tree) []string {
-	stores := []string{"authority/store/postgres", "authority/store/sqlite", "sidecar/internal/cache"}
+	stores := []string{"authority/store/postgres", "authority/store/sqlite", "authority/store/memory", "sidecar/internal/cache"}
 	var out []string
 	for _, p := range t.Packages {
 		if !underAny(p.Path, doorPackages()) || under(p.Path, "e2e") {
@@ -116,7 +117,7 @@ func purePackages() []string {
 	return []string{
 		"shared/scope", "shared/epoch", "shared/lease", "shared/effect", "shared/boottime", "shared/policy", "shared/reservation",
 		"shared/waitqueue", "sidecar/ownership", "sidecar/internal/route", "authority/internal/fold", "authority/internal/storeclock",
-		"shared/subject", "shared/idempotency",
+		"shared/subject", "shared/idempotency", "authority/store/internal/enlist",
 	}
 }
 

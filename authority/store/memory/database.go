@@ -36,6 +36,7 @@ type Database struct {
 	unlocked sync.Cond // a call has released its locks
 	*records
 	identity  store.Identity
+	opened    int     // stores so far
 	histories int     // systems and timelines that were named so far
 	calls     []*call // in progress
 	locks     map[lockName]*call
@@ -44,16 +45,20 @@ type Database struct {
 
 // New returns an empty database.
 func New(cfg Config) *Database {
+	cfg.Authority = cmp.Or(cfg.Authority, "00000000000000000000000001")
 	never := time.Unix(0, 0).UTC()
 	db := &Database{
 		cfg:      cfg,
-		records:  newRecords(authorityRow{id: cmp.Or(cfg.Authority, "00000000000000000000000001"), cutAt: never, unsureAt: never}),
+		records:  newRecords(authorityRow{cutAt: never, unsureAt: never}),
 		identity: store.Identity{System: "1", Timeline: "1"}, histories: 1,
 		locks: map[lockName]*call{},
 	}
 	db.unlocked.L = &db.mu
 	return db
 }
+
+// AuthorityID returns the identity of the authority.
+func (db *Database) AuthorityID() string { return db.cfg.Authority }
 
 // now has the resolution of Postgres.
 func (db *Database) now() time.Time { return db.cfg.Now().UTC().Truncate(time.Microsecond) }
@@ -67,8 +72,9 @@ type Options struct {
 
 // Store is the connection of one process to a Database.
 type Store struct {
-	db   *Database
-	opts Options
+	db     *Database
+	opts   Options
+	number int
 
 	// Under db.mu.
 	own    enlist.Record // Replica is empty before Enlist
@@ -78,7 +84,15 @@ type Store struct {
 var _ store.Store = (*Store)(nil)
 
 // Open connects a process to the database.
-func (db *Database) Open(o Options) *Store { return &Store{db: db, opts: o} }
+func (db *Database) Open(o Options) *Store {
+	db.mu.Lock()
+	defer db.mu.Unlock()
+	db.opened++
+	return &Store{db: db, opts: o, number: db.opened}
+}
+
+// Number counts the stores of a database from 1. A restore does not repeat a number.
+func (s *Store) Number() int { return s.number }
 
 // Disconnect fails the calls of s that are in progress, and releases their locks at once.
 // Postgres does that to a process that stands still in a transaction. Later calls work.
@@ -115,5 +129,5 @@ func (s *Store) Close() error {
 
 // AuthorityID implements store.Store.
 func (s *Store) AuthorityID(ctx context.Context) (string, error) {
-	return read(ctx, s, "AuthorityID", func(db *Database) string { return db.authority.id })
+	return read(ctx, s, "AuthorityID", func(db *Database) string { return db.AuthorityID() })
 }

@@ -12,7 +12,7 @@ func (s *Store) Enlist(ctx context.Context, inc store.Incarnation) (store.Standi
 	var st store.Standing
 	own := enlist.Record{Replica: inc.ID}
 	err := s.writeRetrying(ctx, "Enlist", func(c *call) (err error) {
-		own.Authority, own.Commits = c.authority.id, s.commits(inc.ID)+1
+		own.Authority, own.Commits = c.AuthorityID(), s.commits(inc.ID)+1
 		st, err = c.enlist(inc, own.Commits)
 		return err
 	})
@@ -50,7 +50,7 @@ func (c *call) enlist(inc store.Incarnation, commits int64) (store.Standing, err
 // found reads what the decision needs. former is the replica that the outside memory names.
 func (db *Database) found(inc store.Incarnation, former string) enlist.Found {
 	a := db.authority
-	f := enlist.Found{Standing: db.standing(), Authority: a.id, Stored: a.enlistedWith, UnsureAt: a.unsureAt}
+	f := enlist.Found{Standing: db.standing(), Authority: db.AuthorityID(), Stored: a.enlistedWith, UnsureAt: a.unsureAt}
 	f.CutAt, f.Silence.Stored = a.cutAt, a.longest
 	for _, s := range db.sessions.rows {
 		f.Silence.Sessions = max(f.Silence.Sessions, s.TTL+max(s.LockDelay, inc.LockDelay))

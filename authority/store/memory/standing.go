@@ -14,7 +14,6 @@ const switchoverLasts = 10 * time.Minute
 
 // authorityRow is what the database knows of its own history.
 type authorityRow struct {
-	id              string
 	generation      epoch.Generation
 	enlistedWith    store.Identity
 	cutAt, unsureAt time.Time

@@ -1,0 +1,64 @@
+package inmemory
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/authority/store/memory"
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/policy"
+)
+
+// Config of a Replica. Only Database and Clock are needed.
+type Config struct {
+	Database *Database
+	Clock    clock.Clock // of the replica's machine; its NewTimer is never called
+	Timing   Timing      // zero: DefaultTiming
+	Policy   policy.Config
+
+	// Outside is the outside memory. Pass the same one when the replica restarts. nil: none.
+	Outside *memory.Outside
+	// Hook suspends or fails the calls of the database. nil: they run straight through.
+	Hook memory.Hook
+	// Scheduler suspends a call that waits for another one or for a retry. nil: no call waits.
+	Scheduler Scheduler
+
+	// Elsewhere gets the nudge for a session that is not connected to this replica. Pass it to
+	// Nudge of the other replicas. It must not block.
+	Elsewhere func(Moved)
+	// Committed gets the outcome of each commit that was answered, with the defects that the rules
+	// found. It must not call the replica. DatabaseConfig.Committed sees every grant and end.
+	Committed func(Outcome)
+	Log       *zap.Logger
+}
+
+func (c Config) withDefaults() Config {
+	c.Timing = cmp.Or(c.Timing, DefaultTiming())
+	c.Policy.Version = cmp.Or(c.Policy.Version, policy.DefaultConfig().Version)
+	c.Log = cmp.Or(c.Log, zap.NewNop())
+	if c.Scheduler == nil {
+		c.Scheduler = noWaiting{}
+	}
+	if c.Elsewhere == nil {
+		c.Elsewhere = func(Moved) {}
+	}
+	return c
+}
+
+// noWaiting is the Scheduler for calls that run one after the other.
+type noWaiting struct{}
+
+func (noWaiting) Sleep(time.Duration) {}
+func (noWaiting) Wait(func() bool)    {}
+
+func policyError(problems []policy.Problem) error {
+	var errs []error
+	for _, p := range problems {
+		errs = append(errs, fmt.Errorf("%s: %s", p.Path, p.Text))
+	}
+	return errors.Join(errs...)
+}

@@ -1,0 +1,23 @@
+// Package inmemory runs replicas of the authority inside a test. It may change until its first
+// release.
+//
+// A Replica has the real coordinator, engine and rules over a database in memory. It has no
+// network. Replica.Nodes answers what nodes ask, Replica.People what people ask, and
+// Replica.Sweep does the periodic work. Package sidecar/node/nodetest connects a node to it. To
+// test a controller, use package sidecar/client/clienttest.
+//
+// Only one call of a Replica may run at a time. To interleave calls, run each as a coroutine
+// (iter.Pull), and suspend it in Config.Hook and Config.Scheduler.
+//
+// # Guarantees
+//
+//   - It starts no goroutine and no timer. The same calls at the same times give the same commits
+//     (TestTheSameCallsGiveTheSameCommits).
+//   - Two replicas grant a scope once, at whichever step one is suspended
+//     (TestTwoReplicasGrantAScopeOnce).
+//   - DatabaseConfig.Committed sees a grant whose answer was lost, and sees it once
+//     (TestACommandWhoseAnswerIsLostRunsOnce).
+//
+// Not promised: certificates, enrolment, signed tokens or metrics. All replicas seal receipts with
+// one fixed key, so this is no authority for production.
+package inmemory

@@ -1,0 +1,117 @@
+package inmemory
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+
+	"github.com/oklog/ulid/v2"
+
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
+	"github.com/forgeyard/concurrency/authority/internal/engine"
+	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/replica"
+	"github.com/forgeyard/concurrency/authority/internal/roster"
+	"github.com/forgeyard/concurrency/authority/internal/sweeper"
+	"github.com/forgeyard/concurrency/authority/store/memory"
+	"github.com/forgeyard/concurrency/shared/epoch"
+)
+
+// Replica is one process of the authority.
+type Replica struct {
+	Nodes  *Nodes
+	People *People
+
+	cfg     Config
+	store   *memory.Store
+	engine  *engine.Engine
+	roster  *roster.Roster
+	sweeper *sweeper.Sweeper
+	ids     uint64 // made so far
+}
+
+// New returns a replica, or the problems of cfg.Policy. It does not call the database.
+func New(cfg Config) (*Replica, error) {
+	cfg = cfg.withDefaults()
+	if err := policyError(replica.PolicyProblems(cfg.Policy, cfg.Timing)); err != nil {
+		return nil, err
+	}
+	r := &Replica{cfg: cfg, roster: roster.NewSerial()}
+	r.store = cfg.Database.Open(memory.Options{MaxTTL: cfg.Timing.MaxTTL + cfg.Timing.LockDelay, Outside: cfg.Outside, Hook: cfg.Hook})
+	e, core := replica.Assemble(replica.Config{
+		Policies: replica.NewPolicies(cfg.Policy, cfg.Timing), Retention: replica.DefaultRetention(),
+		Scheduler: cfg.Scheduler, Committed: cfg.Committed,
+		Core: coordinator.Config{
+			Store: r.store, Roster: r.roster, Moved: r.moved, Clock: cfg.Clock, Log: cfg.Log, NewID: r.NewID,
+			Sealer:  fold.Sealer{Authority: r.AuthorityID(), Key: epoch.ReceiptKey{1}},
+			Replica: fmt.Sprint("replica-", r.store.Number()), Incarnation: r.NewID(), StoreKind: "memory",
+		},
+	})
+	r.engine, r.Nodes, r.People = e, nodes.New(core), people.New(core)
+	r.sweeper = sweeper.New(sweeper.Config{Tidier: sweeper.NewChores(core), Clock: cfg.Clock, PruneEvery: replica.PruneEvery, Log: cfg.Log})
+	return r, nil
+}
+
+// Start enlists the replica with the database. Call it before anything is asked. A time pause
+// begins, as at every start.
+func (r *Replica) Start(ctx context.Context) error {
+	if err := r.engine.Start(ctx); err != nil {
+		return err
+	}
+	return r.store.Rouse(ctx) // policies may have changed while no replica served
+}
+
+// Sweep does the periodic work: it ends what has expired, and now and then collects reports and
+// prunes. Call it Timing.Sweep after the last call has returned. It logs its failures.
+func (r *Replica) Sweep(ctx context.Context) { r.sweeper.Tick(ctx) }
+
+// Join connects a registered node, so that it is nudged and asked. The replica calls remote from
+// within its own calls, so remote must not call the replica. leave disconnects the node.
+func (r *Replica) Join(c Caller, session string, remote Remote) (leave func()) {
+	return r.roster.Join(roster.Node{Name: c.Node, Tenants: c.Tenants}, session, remote)
+}
+
+// Nudge passes the hint of another replica on, if the session is connected to this one.
+func (r *Replica) Nudge(m Moved) { r.roster.Nudge([]Moved{m}) }
+
+func (r *Replica) moved(all []Moved) {
+	for _, m := range r.roster.Nudge(all) {
+		r.cfg.Elsewhere(m)
+	}
+}
+
+// NewID returns a ULID that no replica of the database has made before, for example for a command.
+func (r *Replica) NewID() string {
+	r.ids++
+	id := ulid.MustNew(ulid.Timestamp(r.cfg.Clock.Now()), nil)
+	binary.BigEndian.PutUint64(id[8:], r.ids)
+	binary.BigEndian.PutUint32(id[6:], 1<<31|uint32(r.store.Number()))
+	return id.String()
+}
+
+// AuthorityID returns the identity that nodes are told.
+func (r *Replica) AuthorityID() string { return r.cfg.Database.AuthorityID() }
+
+// Timing returns the timing in force.
+func (r *Replica) Timing() Timing { return r.cfg.Timing }
+
+// History returns the generation and the time pause, as this replica knows them.
+func (r *Replica) History() History { return r.engine.History() }
+
+// Disconnect fails the database calls that are in progress, and releases their locks. Postgres does
+// that to a replica that stands still. Later calls work.
+func (r *Replica) Disconnect() { r.store.Disconnect() }
+
+// Kill ends the process at once. Its suspended calls fail when they resume, and so do later ones.
+func (r *Replica) Kill() {
+	r.store.Kill()
+	r.engine.Close()
+}
+
+// Close is Kill, but writes the outside memory first.
+func (r *Replica) Close() {
+	r.store.Close()
+	r.engine.Close()
+}
