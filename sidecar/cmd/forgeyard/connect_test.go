@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/identity"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 )
 
 // TestThePortForSidecarsIsRecognised: it speaks TLS with the same certificate, but no gRPC.
@@ -37,6 +38,6 @@ func TestThePortForSidecarsIsRecognised(t *testing.T) {
 	}()
 	config := operatorFile(t, dir, l.Addr().String(), token)
 	code, _, errOut := forgeyard(t, "concurrency", "status", "--config", config)
-	require.Equal(t, exitUnreachable, code)
+	require.Equal(t, cli.ExitUnreachable, code)
 	require.Equal(t, "forgeyard: "+l.Addr().String()+": this is the port for sidecars. Change address in "+config+" to the port for people, 7401 by default\n", errOut)
 }

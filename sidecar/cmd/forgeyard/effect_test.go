@@ -13,6 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 	"github.com/forgeyard/concurrency/sidecar/journal"
 )
@@ -77,7 +78,7 @@ func TestAnEffectEndsWithTheCommandsCode(t *testing.T) {
 		}
 	}
 	code, line := startEffect(t, s, h, nil, "/no/such/program").end()
-	require.Equal(t, exitNotStarted, code)
+	require.Equal(t, cli.ExitNotStarted, code)
 	require.Contains(t, line, "forgeyard: start /no/such/program")
 	require.Equal(t, effect.Failed, newest(t, s).State)
 }
@@ -127,9 +128,9 @@ func TestI7_AnEffectThatSucceededIsNotDoneAgain(t *testing.T) {
 		{"v1", "exit 3", 3, ""},
 		{"v1", "exit 0", 0, ""},
 		{"v1", "exit 0", 0, "has already succeeded (exit code 0); the command was not started"},
-		{"v1", "exit 2", exitRefused, "key-conflict"},
+		{"v1", "exit 2", cli.ExitRefused, "key-conflict"},
 		{"v2", "kill -KILL $$", 137, "is unknown"},
-		{"v2", "kill -KILL $$", exitRefused, "effect-unknown"},
+		{"v2", "kill -KILL $$", cli.ExitRefused, "effect-unknown"},
 	} {
 		p := startEffect(t, s, h, []string{"--key", c.key, "--failed", "3"}, "sh", "-c", `echo ran >>"$0"; `+c.script, log)
 		code, line := p.end()
@@ -149,12 +150,12 @@ func TestAnEffectIsRefusedWhenItsScopeIsNotOwned(t *testing.T) {
 	s.Authority.Take(parse(t, prod), lease.ForceReleased, "maria", "the rack is on fire", false)
 	<-h.Ended()
 	code, line := startEffect(t, s, h, nil, "touch", mark).end()
-	require.Contains(t, []int{exitLost, exitRefused}, code, line) // it is forgotten after a moment
+	require.Contains(t, []int{cli.ExitLost, cli.ExitRefused}, code, line) // it is forgotten after a moment
 	require.Contains(t, line, `forgeyard: begin "push" of "git": `)
 	require.Contains(t, line, "; the command was not started. See `forgeyard concurrency explain ")
 	s.Stop()
 	code, _ = startEffect(t, s, h, nil, "touch", mark).end()
-	require.Equal(t, exitUnreachable, code)
+	require.Equal(t, cli.ExitUnreachable, code)
 	require.NoFileExists(t, mark)
 	for want, args := range map[string][]string{
 		"--provider and --operation: must be given before the command": {"effect", "--", "true"},
@@ -169,9 +170,9 @@ func TestAnEffectIsRefusedWhenItsScopeIsNotOwned(t *testing.T) {
 		`argument "" for "--key" flag: has 0 characters`:               {"effect", "--provider", "git", "--operation", "push", "--key", "", "--", "true"},
 		`--scope "x": must be one that`:                                {"effect", "--provider", "git", "--operation", "push", "--scope", "x", "--", "true"},
 	} {
-		err := run(t.Context(), args, process{})
+		err := execute(t.Context(), args, cli.Process{})
 		require.ErrorContains(t, err, want)
-		require.Equal(t, exitUsage, codeOf(err))
+		require.Equal(t, cli.ExitUsage, cli.CodeOf(err))
 	}
 }
 
@@ -207,7 +208,7 @@ func TestFC25_ALossEndsTheCommandOfAnEffect(t *testing.T) {
 			pids := p.pids()
 			lose(s)
 			code, line := p.end()
-			require.Equal(t, exitLost, code, p.stderr())
+			require.Equal(t, cli.ExitLost, code, p.stderr())
 			require.Contains(t, line, "forgeyard: acme/environment:prod ")
 			for _, pid := range pids {
 				require.ErrorIs(t, unix.Kill(pid, 0), unix.ESRCH, "%d outlived the hold", pid)

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/buildinfo"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
@@ -96,23 +97,23 @@ func TestRefusalsSayWhatToDoInOneLine(t *testing.T) {
 		code int
 		says []string
 	}{
-		"wrong epoch": {[]string{"concurrency", "force-release", prod, "--epoch", "7", "--reason", "r", "--config", config}, exitRefused,
+		"wrong epoch": {[]string{"concurrency", "force-release", prod, "--epoch", "7", "--reason", "r", "--config", config}, cli.ExitRefused,
 			[]string{"not released: wrong-epoch: epoch 7: the holder has 18446744073709551615; held by deployment:web-42 on node-b with epoch 18446744073709551615 since 2026-01-02 15:04:05 UTC (alive, expires in 12.3s unless renewed)"}},
 		"no epoch":         {[]string{"concurrency", "force-release", prod, "--reason", "r", "--config", config}, 1, []string{`"epoch"`}},
 		"no reason":        {[]string{"concurrency", "nodes", "revoke", "node-a", "--config", config}, 1, []string{`"reason"`}},
 		"malformed scope":  {[]string{"concurrency", "explain", "prod", "--config", config}, 1, []string{`scope "prod"`}},
-		"unknown token":    {[]string{"concurrency", "status", "--config", operatorFile(t, stranger, address, "wrong-token")}, exitRefused, []string{"refuses: the bearer token is not known"}},
-		"token for ever":   {[]string{"token", "create", "--tenant", "acme", "--valid-for", "0s", "--config", config}, exitUsage, []string{"--valid-for 0s"}},
+		"unknown token":    {[]string{"concurrency", "status", "--config", operatorFile(t, stranger, address, "wrong-token")}, cli.ExitRefused, []string{"refuses: the bearer token is not known"}},
+		"token for ever":   {[]string{"token", "create", "--tenant", "acme", "--valid-for", "0s", "--config", config}, cli.ExitUsage, []string{"--valid-for 0s"}},
 		"no configuration": {[]string{"concurrency", "status", "--config", ""}, 1, []string{"--config", "FORGEYARD_CONFIG"}},
 		"unknown key":      {[]string{"concurrency", "status", "--config", unknown}, 1, []string{"tokenfile"}},
-		"no authority":     {[]string{"concurrency", "status", "--config", operatorFile(t, dirWith(t, dir, "ca.pem"), "127.0.0.1:1", token)}, exitUnreachable, []string{"authority at 127.0.0.1:1 cannot be reached", ". Check that it serves, and the address in "}},
-		"no sidecar":       {[]string{"sidecar", "status", "--socket", "/nowhere/s"}, exitUnreachable, []string{"no sidecar answers (--socket or FORGEYARD_SOCKET names it): dial unix /nowhere/s: ", startsOne}},
-		"run, no sidecar": {[]string{"run", "--socket", "/nowhere/s", "--scope", prod, "--", "true"}, exitUnreachable,
+		"no authority":     {[]string{"concurrency", "status", "--config", operatorFile(t, dirWith(t, dir, "ca.pem"), "127.0.0.1:1", token)}, cli.ExitUnreachable, []string{"authority at 127.0.0.1:1 cannot be reached", ". Check that it serves, and the address in "}},
+		"no sidecar":       {[]string{"sidecar", "status", "--socket", "/nowhere/s"}, cli.ExitUnreachable, []string{"no sidecar answers (--socket or FORGEYARD_SOCKET names it): dial unix /nowhere/s: ", startsOne}},
+		"run, no sidecar": {[]string{"run", "--socket", "/nowhere/s", "--scope", prod, "--", "true"}, cli.ExitUnreachable,
 			[]string{"no sidecar answers (--socket or FORGEYARD_SOCKET names it): dial unix /nowhere/s: ", startsOne}},
 		"output format":   {[]string{"sidecar", "status", "-o", "xml"}, 1, []string{`output "xml"`, "table, json or yaml"}},
-		"unknown flag":    {[]string{"sidecar", "status", "--socked", "x"}, exitUsage, []string{"--socked"}},
-		"unknown command": {[]string{"concurrency", "waitres"}, exitUsage, []string{`no command "waitres"`, "did you mean waiters?"}},
-		"none of ours":    {[]string{"lock"}, exitUsage, []string{`no command "lock"`}},
+		"unknown flag":    {[]string{"sidecar", "status", "--socked", "x"}, cli.ExitUsage, []string{"--socked"}},
+		"unknown command": {[]string{"concurrency", "waitres"}, cli.ExitUsage, []string{`no command "waitres"`, "did you mean waiters?"}},
+		"none of ours":    {[]string{"lock"}, cli.ExitUsage, []string{`no command "lock"`}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -164,7 +165,7 @@ func TestSidecarStatusShowsWhoWaits(t *testing.T) {
 func TestHelpOfRunShowsExamplesAndFlagsByGroup(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
-	require.NoError(t, run(t.Context(), []string{"run", "--help"}, process{Out: &out}))
+	require.NoError(t, execute(t.Context(), []string{"run", "--help"}, cli.Process{Out: &out}))
 	golden(t, "run-help.txt", out.String())
 }
 

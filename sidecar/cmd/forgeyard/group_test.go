@@ -5,12 +5,14 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 )
 
 func group(t *testing.T, args ...string) (string, error) {
 	t.Helper()
 	var out bytes.Buffer
-	err := run(t.Context(), append([]string{"concurrency", "group", "acme"}, args...), process{Out: &out, Err: &out})
+	err := execute(t.Context(), append([]string{"concurrency", "group", "acme"}, args...), cli.Process{Out: &out, Err: &out})
 	return out.String(), err
 }
 
@@ -31,6 +33,6 @@ func TestGroupDoesNotRepeatWhatItRefuses(t *testing.T) {
 		_, err := group(t, "branch=main", arg)
 		require.ErrorContains(t, err, want)
 		require.NotContains(t, err.Error(), "hunter2")
-		require.Equal(t, exitUsage, err.(*exitError).code)
+		require.Equal(t, cli.ExitUsage, err.(*cli.ExitError).Code)
 	}
 }

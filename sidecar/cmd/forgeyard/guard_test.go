@@ -7,11 +7,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/guard/postgres"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 )
 
 func TestGuardSQLPrintsTheScript(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
-	require.NoError(t, run(t.Context(), []string{"guard", "sql"}, process{Out: &out, Err: &out}))
+	require.NoError(t, execute(t.Context(), []string{"guard", "sql"}, cli.Process{Out: &out, Err: &out}))
 	require.Equal(t, postgres.Script(), out.String())
 }

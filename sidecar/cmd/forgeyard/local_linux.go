@@ -1,8 +1,17 @@
 package main
 
-import "github.com/spf13/cobra"
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/local"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap/effect"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap/once"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap/run"
+)
 
 // localCommands are those that need a sidecar on the same machine.
-func (a *app) localCommands() []*cobra.Command {
-	return []*cobra.Command{a.sidecarCommand(), a.runCommand(), a.effectCommand(), a.onceCommand(), a.superviseCommand(), a.watchCommand()}
+func localCommands(a *cli.App) []*cobra.Command {
+	return []*cobra.Command{local.Command(a), run.Command(a), effect.Command(a), once.Command(a), wrap.SuperviseCommand(a), wrap.WatchCommand(a)}
 }

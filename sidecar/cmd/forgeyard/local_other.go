@@ -6,11 +6,13 @@ import (
 	"fmt"
 
 	"github.com/spf13/cobra"
+
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 )
 
 // localCommands stand for those that need a sidecar on the same machine. Sidecars
 // run on Linux only.
-func (a *app) localCommands() []*cobra.Command {
+func localCommands(*cli.App) []*cobra.Command {
 	return []*cobra.Command{
 		needsLinux("sidecar", "What the sidecar of this machine knows"),
 		needsLinux("run", "Run a command while holding a scope"),
@@ -23,7 +25,7 @@ func needsLinux(name, short string) *cobra.Command {
 	return &cobra.Command{
 		Use: name, Short: short + " (on Linux)", DisableFlagParsing: true,
 		RunE: func(c *cobra.Command, _ []string) error {
-			return &exitError{code: exitUnreachable, text: fmt.Sprintf("`%s` needs Linux and a sidecar on the same machine; the commands of `forgeyard concurrency` work here", c.CommandPath())}
+			return &cli.ExitError{Code: cli.ExitUnreachable, Text: fmt.Sprintf("`%s` needs Linux and a sidecar on the same machine; the commands of `forgeyard concurrency` work here", c.CommandPath())}
 		},
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
@@ -50,16 +51,16 @@ func TestI7_ACommandRunsOnceAndItsOutcomeIsRepeated(t *testing.T) {
 	}{
 		{"v1", `echo working; echo 1.4 >>$FORGEYARD_RESULT; echo web-42 >>$FORGEYARD_RESULT`, nil, 0, []string{"working", "web-42"}, ""},
 		{"v1", `echo working; echo 1.4 >>$FORGEYARD_RESULT; echo web-42 >>$FORGEYARD_RESULT`, nil, 0, []string{"web-42"}, "and it has succeeded; the command was not started"},
-		{"v1", "exit 0", nil, exitRefused, nil, "the idempotency key was used for another request"},
+		{"v1", "exit 0", nil, cli.ExitRefused, nil, "the idempotency key was used for another request"},
 		{"v2", "echo no such image >$FORGEYARD_RESULT; exit 7", nil, 7, nil, ""},
 		{"v2", "echo no such image >$FORGEYARD_RESULT; exit 7", nil, 7, nil, "and it has failed: exit code 7; no such image; the command was not started"},
 		{"v3", "exit 28", []string{"--unclear", "28"}, 28, nil, "the outcome of attempt"},
-		{"v3", "exit 28", []string{"--unclear", "28"}, exitBlocked, nil, "(exit code 28, which does not say whether it was done)"},
+		{"v3", "exit 28", []string{"--unclear", "28"}, cli.ExitBlocked, nil, "(exit code 28, which does not say whether it was done)"},
 		{"v4", "kill -TERM $$", []string{"--request", "v4"}, 143, nil, "is unknown"},
-		{`"v5"`, "exit 0", []string{"--unclear", "0"}, exitBlocked, nil, "is unknown"},
-		{"v5", "exit 0", []string{"--unclear", "0"}, exitBlocked, nil, "check the service before you retry"}, // the same key
+		{`"v5"`, "exit 0", []string{"--unclear", "0"}, cli.ExitBlocked, nil, "is unknown"},
+		{"v5", "exit 0", []string{"--unclear", "0"}, cli.ExitBlocked, nil, "check the service before you retry"}, // the same key
 		{"v6", "yes | tr -d '\\n' | head -c 1025 >$FORGEYARD_RESULT", nil, 0, []string{strings.Repeat("y", 1024)}, "the result is longer than 1024 characters"},
-		{"v4", "exit 0", []string{"--request", "v4"}, exitBlocked, nil, "check the service before you retry"},
+		{"v4", "exit 0", []string{"--request", "v4"}, cli.ExitBlocked, nil, "check the service before you retry"},
 	} {
 		p := startOnce(t, s, c.key, c.flags, "sh", "-c", `echo ran >>"$0"; `+c.script, log)
 		code, line := p.end()
@@ -77,20 +78,20 @@ func TestWhatWasNeverStartedLeavesTheKeyFree(t *testing.T) {
 	t.Parallel()
 	s := sidecartest.Start(t, slow())
 	code, line := startOnce(t, s, "k", nil, "/no/such/program").end()
-	require.Equal(t, exitNotStarted, code)
+	require.Equal(t, cli.ExitNotStarted, code)
 	require.Contains(t, line, "forgeyard: start /no/such/program")
 	code, line = startOnce(t, s, "k", nil, "true").end()
 	require.Zero(t, code, line)
 	code, line = startOnce(t, s, "k", nil, "/no/such/program").end()
-	require.Equal(t, exitRefused, code, line)
+	require.Equal(t, cli.ExitRefused, code, line)
 
 	s.Authority.SetSilent(true)
 	mark := filepath.Join(t.TempDir(), "ran")
 	code, line = startOnce(t, s, "k2", nil, "touch", mark).end()
-	require.Equal(t, exitUnreachable, code, line)
+	require.Equal(t, cli.ExitUnreachable, code, line)
 	s.Stop()
 	code, line = startOnce(t, s, "k2", nil, "touch", mark).end()
-	require.Equal(t, exitUnreachable, code, line)
+	require.Equal(t, cli.ExitUnreachable, code, line)
 	require.NoFileExists(t, mark)
 
 	for want, args := range map[string][]string{
@@ -101,9 +102,9 @@ func TestWhatWasNeverStartedLeavesTheKeyFree(t *testing.T) {
 		`argument "a\x1b[31m" for "--key" flag: must be UTF-8 without control characters`: {"--key", "a\x1b[31m", "--", "true"},
 		`--wait`: {"--wait", "soon", "--", "true"},
 	} {
-		err := run(t.Context(), append([]string{"once"}, args...), process{})
+		err := execute(t.Context(), append([]string{"once"}, args...), cli.Process{})
 		require.ErrorContains(t, err, want)
-		require.Equal(t, exitUsage, codeOf(err))
+		require.Equal(t, cli.ExitUsage, cli.CodeOf(err))
 	}
 }
 
@@ -117,7 +118,7 @@ func TestWhoeverComesSecondCanWait(t *testing.T) {
 	first := startOnce(t, s, "k", nil, script...)
 	require.Equal(t, "started", first.hear(first.lines))
 	code, line := startOnce(t, s, "k", nil, script...).end()
-	require.Equal(t, exitWaitTimeout, code)
+	require.Equal(t, cli.ExitWaitTimeout, code)
 	require.Contains(t, line, "node node-a has been executing it since ")
 
 	second, third := startOnce(t, s, "k", []string{"--wait", "1h"}, script...), startOnce(t, s, "k", []string{"--wait", "1h"}, script...)
@@ -125,7 +126,7 @@ func TestWhoeverComesSecondCanWait(t *testing.T) {
 	third.hear(third.errs)
 	require.NoError(t, third.cmd.Process.Signal(unix.SIGINT))
 	code, line = third.end()
-	require.Equal(t, exitInterrupted, code)
+	require.Equal(t, cli.ExitInterrupted, code)
 	require.Equal(t, "forgeyard: interrupted; the command was not started", line)
 
 	open, err := os.OpenFile(gate, os.O_WRONLY, 0)
@@ -149,7 +150,7 @@ func TestFC66_AKilledOnceLeavesNothingAndIsUnknown(t *testing.T) {
 		awaitGone(t, pid)
 	}
 	code, line := startOnce(t, s, "k", []string{"--wait", "1m"}, stubborn()...).end()
-	require.Equal(t, exitBlocked, code)
+	require.Equal(t, cli.ExitBlocked, code)
 	require.Contains(t, line, "its process ended and did not say how it went")
 	require.Equal(t, idempotency.Unknown, s.Authority.Key(published("k")).State)
 }
@@ -179,12 +180,12 @@ func TestFC25_ALossEndsWhatRunsOnce(t *testing.T) {
 	pids := p.pids()
 	s.Authority.Take(parse(t, prod), lease.ForceReleased, "maria", "the rack is on fire", false)
 	code, _ := p.end()
-	require.Equal(t, exitLost, code, p.stderr())
+	require.Equal(t, cli.ExitLost, code, p.stderr())
 	for _, pid := range pids {
 		require.ErrorIs(t, unix.Kill(pid, 0), unix.ESRCH, "%d outlived the hold", pid)
 	}
 	code, line := startOnce(t, s, "k", []string{"--wait", "1m"}, stubborn()...).end()
-	require.Equal(t, exitBlocked, code, line)
+	require.Equal(t, cli.ExitBlocked, code, line)
 }
 
 // TestFC51_AfterACutACallerWaits, because another node may execute the request.
@@ -193,7 +194,7 @@ func TestFC51_AfterACutACallerWaits(t *testing.T) {
 	s := sidecartest.Start(t, slow())
 	s.Authority.CutKeys()
 	code, line := startOnce(t, s, "k", nil, "true").end()
-	require.Equal(t, exitWaitTimeout, code, line)
+	require.Equal(t, cli.ExitWaitTimeout, code, line)
 	require.Contains(t, line, "history-cut: the authority may have lost a part of its history")
 	waits := startOnce(t, s, "k", []string{"--wait", "1h"}, "true")
 	require.Contains(t, waits.hear(waits.errs), "forgeyard: waiting up to 1h: history-cut: ")

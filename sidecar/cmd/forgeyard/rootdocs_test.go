@@ -11,6 +11,8 @@ import (
 
 	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 )
 
 // ourCommands are those of this program in a text: a span of code, or a line of a
@@ -36,12 +38,12 @@ func requireComplete(t *testing.T, line string) {
 	t.Helper()
 	words, err := exec.Command("sh", "-c", `forgeyard() { printf '%s\n' "$@"; }; `+line).Output()
 	require.NoError(t, err, line)
-	c, rest, err := (&app{}).root().Find(strings.Split(strings.TrimSpace(string(words)), "\n"))
+	c, rest, err := newRoot(&cli.App{}).Find(strings.Split(strings.TrimSpace(string(words)), "\n"))
 	require.NoError(t, err, line)
 	if err := c.ParseFlags(rest); !errors.Is(err, pflag.ErrHelp) {
 		require.NoError(t, err, line)
 	}
-	if c.Annotations[familyAnnotation] != "" {
+	if c.Annotations[cli.FamilyAnnotation] != "" {
 		require.Empty(t, c.Flags().Args(), "%s: no such command", line)
 	}
 	given := 0
@@ -89,7 +91,7 @@ func TestCommandsOfTheManualExist(t *testing.T) {
 func requireFlags(t *testing.T, page, call string) (flags int) {
 	t.Helper()
 	call, _, _ = strings.Cut(call, " -- ")
-	c, rest, err := (&app{}).root().Find(strings.Fields(call))
+	c, rest, err := newRoot(&cli.App{}).Find(strings.Fields(call))
 	require.NoError(t, err, "%s: forgeyard %s", page, call)
 	for _, word := range rest {
 		if name, ok := strings.CutPrefix(word, "--"); ok && name != "" {

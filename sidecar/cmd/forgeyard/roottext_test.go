@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
@@ -27,9 +28,9 @@ func TestNoFlagTakesWhatIsNoText(t *testing.T) {
 				return
 			}
 			args := append(strings.Fields(c.CommandPath())[1:], "--"+f.Name+"="+noText)
-			err := run(t.Context(), args, process{})
+			err := execute(t.Context(), args, cli.Process{})
 			require.ErrorContains(t, err, `--`+f.Name+`" flag: must be text in UTF-8`)
-			require.Equal(t, exitUsage, codeOf(err))
+			require.Equal(t, cli.ExitUsage, cli.CodeOf(err))
 			checked++
 		}
 		c.NonInheritedFlags().VisitAll(refuses)
@@ -40,7 +41,7 @@ func TestNoFlagTakesWhatIsNoText(t *testing.T) {
 			}
 		}
 	}
-	walk((&app{}).root())
+	walk(newRoot(&cli.App{}))
 	require.Greater(t, checked, 100)
 }
 
@@ -57,10 +58,10 @@ func TestNoArgumentAndNoVariableIsWhatIsNoText(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			err := run(t.Context(), c.args, process{Environ: []string{c.environ}})
+			err := execute(t.Context(), c.args, cli.Process{Environ: []string{c.environ}})
 			require.ErrorContains(t, err, c.says)
-			require.ErrorContains(t, err, errNotText.Error())
-			require.Equal(t, exitUsage, codeOf(err))
+			require.ErrorContains(t, err, cli.ErrNotText.Error())
+			require.Equal(t, cli.ExitUsage, cli.CodeOf(err))
 		})
 	}
 }
@@ -83,5 +84,4 @@ func TestACommandMayHaveAnyBytes(t *testing.T) {
 	require.Equal(t, effect.Succeeded, newest(t, s).State)
 	code, _ = startRun(t, s.Socket, nil, odd, noText).end()
 	require.Zero(t, code)
-	require.NotEqual(t, contentOf([]string{"echo", "\xff"}), contentOf([]string{"echo", "\xfe"}))
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/forward"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
@@ -43,14 +44,14 @@ func TestRunCodesOfItsOwn(t *testing.T) {
 		line   string
 		reason string
 	}{
-		"busy for the whole wait": {busy, []string{"--wait", "300ms"}, nil, exitWaitTimeout,
+		"busy for the whole wait": {busy, []string{"--wait", "300ms"}, nil, cli.ExitWaitTimeout,
 			"forgeyard: acme/environment:prod is held by deployment:web-42 on node node-b with epoch 1 since 15:04:05 UTC; its node is alive. " +
 				"Wait longer (--wait), or see `forgeyard concurrency explain acme/environment:prod`", "wait-timeout"},
-		"busy without a wait": {busy, nil, nil, exitWaitTimeout, "Wait longer (--wait)", "wait-timeout"},
+		"busy without a wait": {busy, nil, nil, cli.ExitWaitTimeout, "Wait longer (--wait)", "wait-timeout"},
 		"others go first": {func(t *testing.T, s *sidecartest.Sidecar) {
 			s.Authority.Refuse(parse(t, prod), lease.Answer{Code: lease.Busy, Detail: "others wait for it, and go first"})
-		}, nil, nil, exitWaitTimeout, "forgeyard: acme/environment:prod was not granted: the scope is busy: others wait for it, and go first. Wait longer (--wait)", "wait-timeout"},
-		"blocked": {blocked(lease.ScopeBlocked), nil, nil, exitBlocked, "forgeyard: acme/environment:prod is blocked: lease X ended with 1 unknown effect. " +
+		}, nil, nil, cli.ExitWaitTimeout, "forgeyard: acme/environment:prod was not granted: the scope is busy: others wait for it, and go first. Wait longer (--wait)", "wait-timeout"},
+		"blocked": {blocked(lease.ScopeBlocked), nil, nil, cli.ExitBlocked, "forgeyard: acme/environment:prod is blocked: lease X ended with 1 unknown effect. " +
 			"See why with `forgeyard concurrency evidence acme/environment:prod`. " +
 			"To reopen the scope, begin with `forgeyard concurrency reconcile acme/environment:prod --reason TEXT`", "blocked"},
 		"blocked while somebody reconciles it": {func(t *testing.T, s *sidecartest.Sidecar) {
@@ -58,17 +59,17 @@ func TestRunCodesOfItsOwn(t *testing.T) {
 				Code: lease.Rejected, Reason: lease.ScopeBlocked, Detail: "lease X ended: expired",
 				Holder: &lease.Summary{Scope: parse(t, prod), Holder: lease.Holder{Kind: lease.HolderPerson, ID: "ann"}, Alive: true},
 			})
-		}, []string{"--wait", "1s"}, nil, exitBlocked, "forgeyard: acme/environment:prod is blocked: lease X ended: expired. See ", "blocked"},
-		"quarantined":         {blocked(lease.ScopeQuarantined), nil, nil, exitBlocked, "forgeyard: acme/environment:prod is quarantined: ", "blocked"},
-		"waited for too long": {blocked(lease.WaitOver), nil, nil, exitWaitTimeout, "Wait longer (--wait)", "wait-timeout"},
-		"replaced by another": {blocked(lease.ReplacedByNewer), nil, nil, exitSuperseded, "forgeyard: acme/environment:prod was not granted: superseded: ", "superseded"},
-		"full queue":          {blocked(lease.QueueFull), nil, nil, exitRefused, "forgeyard: acme/environment:prod was not granted: queue-full: ", "queue-full"},
-		"refused":             {blocked(lease.NeverFits), nil, nil, exitRefused, "See `forgeyard concurrency explain acme/environment:prod`", "never-fits"},
+		}, []string{"--wait", "1s"}, nil, cli.ExitBlocked, "forgeyard: acme/environment:prod is blocked: lease X ended: expired. See ", "blocked"},
+		"quarantined":         {blocked(lease.ScopeQuarantined), nil, nil, cli.ExitBlocked, "forgeyard: acme/environment:prod is quarantined: ", "blocked"},
+		"waited for too long": {blocked(lease.WaitOver), nil, nil, cli.ExitWaitTimeout, "Wait longer (--wait)", "wait-timeout"},
+		"replaced by another": {blocked(lease.ReplacedByNewer), nil, nil, cli.ExitSuperseded, "forgeyard: acme/environment:prod was not granted: superseded: ", "superseded"},
+		"full queue":          {blocked(lease.QueueFull), nil, nil, cli.ExitRefused, "forgeyard: acme/environment:prod was not granted: queue-full: ", "queue-full"},
+		"refused":             {blocked(lease.NeverFits), nil, nil, cli.ExitRefused, "See `forgeyard concurrency explain acme/environment:prod`", "never-fits"},
 		"frozen": {func(t *testing.T, s *sidecartest.Sidecar) {
 			s.Authority.Refuse(parse(t, prod), lease.Answer{Code: lease.Rejected, Reason: lease.ScopeFrozen, Detail: "by person:ann until noon: holidays"})
-		}, nil, nil, exitRefused, "forgeyard: acme/environment:prod was not granted: frozen by person:ann until noon: holidays. See ", "refused"},
-		"no such command": {nil, nil, []string{"/no/such/command"}, exitNotStarted, "/no/such/command", "not-started"},
-		"no such sidecar": {func(_ *testing.T, s *sidecartest.Sidecar) { s.Stop() }, nil, nil, exitUnreachable,
+		}, nil, nil, cli.ExitRefused, "forgeyard: acme/environment:prod was not granted: frozen by person:ann until noon: holidays. See ", "refused"},
+		"no such command": {nil, nil, []string{"/no/such/command"}, cli.ExitNotStarted, "/no/such/command", "not-started"},
+		"no such sidecar": {func(_ *testing.T, s *sidecartest.Sidecar) { s.Stop() }, nil, nil, cli.ExitUnreachable,
 			"acme/environment:prod was not granted: ", "unreachable"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -143,9 +144,9 @@ func TestRunRefusesMalformedArguments(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			err := run(t.Context(), c.args, process{})
+			err := execute(t.Context(), c.args, cli.Process{})
 			require.ErrorContains(t, err, c.says)
-			require.Equal(t, exitUsage, codeOf(err))
+			require.Equal(t, cli.ExitUsage, cli.CodeOf(err))
 		})
 	}
 }
@@ -161,7 +162,6 @@ func manyScopes(n int) []string {
 // TestRunTakesAnyFileName for a command, although the holder has its name.
 func TestRunTakesAnyFileName(t *testing.T) {
 	t.Parallel()
-	require.Equal(t, "a?b?c?", commandName("/bin/a\nb\u202ec\xff"))
 	s := sidecartest.Start(t, slow())
 	command := filepath.Join(t.TempDir(), strings.Repeat("\u00e4", 127))
 	require.NoError(t, os.Symlink("/bin/sh", command))
@@ -198,7 +198,7 @@ func TestRunGivesTheCommandItsEnvironment(t *testing.T) {
 func TestHelpHasTheExitCodes(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
-	require.NoError(t, run(t.Context(), []string{"run", "--help"}, process{Out: &out, Err: os.Stderr}))
+	require.NoError(t, execute(t.Context(), []string{"run", "--help"}, cli.Process{Out: &out, Err: os.Stderr}))
 	for name, code := range declaredCodes(t) {
 		require.Regexp(t, `(?m)^  `+code+` +\S`, out.String(), name)
 	}
@@ -207,12 +207,12 @@ func TestHelpHasTheExitCodes(t *testing.T) {
 // declaredCodes reads the constants that the program exits with.
 func declaredCodes(t *testing.T) map[string]string {
 	t.Helper()
-	text, err := os.ReadFile("exitcodes.go")
+	text, err := os.ReadFile("internal/cli/exitcodes.go")
 	require.NoError(t, err)
 	codes := map[string]string{}
-	for _, m := range regexp.MustCompile(`(?m)^\t(exit\w+) += (\d+)$`).FindAllStringSubmatch(string(text), -1) {
+	for _, m := range regexp.MustCompile(`(?m)^\t(Exit\w+) += (\d+)$`).FindAllStringSubmatch(string(text), -1) {
 		codes[m[1]] = m[2]
 	}
-	require.Contains(t, codes, "exitInterrupted")
+	require.Contains(t, codes, "ExitInterrupted")
 	return codes
 }

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -65,7 +66,7 @@ func TestACommandThatIgnoresTermLearnsWhatItsTimeWasOverFor(t *testing.T) {
 			require.Equal(t, "heard TERM", p.hear(p.lines))
 			close(sidecar.started)
 			code, line := p.end()
-			require.Equal(t, exitLost, code)
+			require.Equal(t, cli.ExitLost, code)
 			require.Contains(t, line, "was lost: expired (its time is over: "+reserved+")")
 			require.Equal(t, "expired", p.status().Reason)
 		})
@@ -129,7 +130,7 @@ func TestFC25_ACommandThatWasToldToEndHasNotSucceeded(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, open.Close())
 	code, line := p.end()
-	require.Equal(t, exitLost, code, line)
+	require.Equal(t, cli.ExitLost, code, line)
 	require.Zero(t, *p.status().CommandExitCode)
 }
 
@@ -153,7 +154,7 @@ func TestFC27_ASupersededSetEndsWithTheFirstScopeThatIsTaken(t *testing.T) {
 	require.Equal(t, "heard TERM", p.hear(p.lines))
 	sidecar.events <- set(ownership.Lost, "run 8")
 	code, line := p.end()
-	require.Equal(t, exitSuperseded, code, line)
+	require.Equal(t, cli.ExitSuperseded, code, line)
 	for _, pid := range pids {
 		require.ErrorIs(t, unix.Kill(pid, 0), unix.ESRCH, "%d outlived the hold", pid)
 	}

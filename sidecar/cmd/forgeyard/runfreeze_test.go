@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -66,7 +67,7 @@ func TestFC25_FrozenFamilyHearsTermAndIsKilledByTheDeadline(t *testing.T) {
 		require.Equal(t, frozenLine, p.hear(p.errs))
 		require.Equal(t, "heard TERM", p.hear(p.lines))
 		code, line := p.end()
-		require.Equal(t, exitLost, code, line)
+		require.Equal(t, cli.ExitLost, code, line)
 		for _, pid := range pids {
 			require.ErrorIs(t, unix.Kill(pid, 0), unix.ESRCH, "%d outlived the hold", pid)
 		}
@@ -140,7 +141,7 @@ func TestASidecarThatKnowsNoSetsStartsNothing(t *testing.T) {
 	socket, _ := serveStill(t)
 	mark := filepath.Join(t.TempDir(), "ran")
 	code, line := startRun(t, socket, []string{"--scope", fleet}, "touch", mark).end()
-	require.Equal(t, exitRefused, code)
+	require.Equal(t, cli.ExitRefused, code)
 	require.Equal(t, "forgeyard: the sidecar of this machine granted only acme/environment:prod: its version supports one scope at a time", line)
 	require.NoFileExists(t, mark)
 }
@@ -156,6 +157,6 @@ func TestFC25_SidecarThatStandsStillMeansFreezeTermAndKillByOurOwnClock(t *testi
 	require.Equal(t, "heard TERM", p.hear(p.lines))
 	require.Contains(t, p.hear(p.errs), "TERM to the command, KILL in ")
 	code, line := p.end()
-	require.Equal(t, exitLost, code, line)
+	require.Equal(t, cli.ExitLost, code, line)
 	require.Equal(t, 137, *p.status().CommandExitCode)
 }

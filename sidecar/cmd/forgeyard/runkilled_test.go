@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
@@ -32,7 +33,7 @@ func TestFC12_ACommandThatIsKilledWithTheLeaseHasAnUnknownOutcome(t *testing.T) 
 			}
 			s.Authority.Take(parse(t, prod), lease.ForceReleased, "maria", "it hangs", false)
 			code, line := p.end()
-			require.Equal(t, exitLost, code, line)
+			require.Equal(t, cli.ExitLost, code, line)
 			require.Equal(t, c.unknown, released(t, s).Unknown)
 		})
 	}

@@ -15,6 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
@@ -53,11 +55,11 @@ func TestFC27_LossEndsTheCommandAndSaysToWhom(t *testing.T) {
 		reason    string
 		holder    string
 	}{
-		"superseded": {lease.Superseded, true, exitSuperseded,
+		"superseded": {lease.Superseded, true, cli.ExitSuperseded,
 			"forgeyard: acme/environment:prod with epoch 1 was lost: superseded (the rack is on fire); deployment:web-42 on node node-b holds it with epoch 2", "superseded", "deployment:web-42"},
-		"revoked": {lease.ForceReleased, false, exitLost,
+		"revoked": {lease.ForceReleased, false, cli.ExitLost,
 			"forgeyard: acme/environment:prod with epoch 1 was lost: revoked (released by maria: the rack is on fire)", "revoked", ""},
-		"expired": {lease.Expired, false, exitLost,
+		"expired": {lease.Expired, false, cli.ExitLost,
 			"forgeyard: acme/environment:prod with epoch 1 was lost: expired (the session went silent for longer than its ttl)", "expired", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -89,7 +91,7 @@ func TestFC37_ASupersededCommandEndsInOrder(t *testing.T) {
 	require.Equal(t, "forgeyard: acme/environment:prod is superseded by run:8: TERM to the command", p.hear(p.errs))
 	require.Equal(t, "heard TERM", p.hear(p.lines))
 	code, line := p.end()
-	require.Equal(t, exitSuperseded, code)
+	require.Equal(t, cli.ExitSuperseded, code)
 	require.Equal(t, "forgeyard: acme/environment:prod was superseded by run:8: the command got TERM, and has ended", line)
 	require.Equal(t, lease.Released, released(t, s).Why)
 	require.Equal(t, 7, *p.status().CommandExitCode)
@@ -112,7 +114,7 @@ func TestFC25_SilentAuthorityMeansTermThenKillByTheDeadline(t *testing.T) {
 		s.Authority.SetSilent(true)
 		require.Equal(t, "heard TERM", p.hear(p.lines), "kill_grace before the hard deadline")
 		code, line := p.end()
-		require.Equal(t, exitLost, code)
+		require.Equal(t, cli.ExitLost, code)
 		require.Contains(t, line, "was lost: expired (")
 		for _, pid := range pids {
 			require.ErrorIs(t, unix.Kill(pid, 0), unix.ESRCH, "%d outlived the hold", pid)
@@ -128,7 +130,7 @@ func TestFC25_DeadSidecarMeansTermThenKillByOurOwnClock(t *testing.T) {
 		s.Stop()
 		require.Equal(t, "heard TERM", p.hear(p.lines), "kill_grace before the hard deadline")
 		code, line := p.end()
-		require.Equal(t, exitLost, code)
+		require.Equal(t, cli.ExitLost, code)
 		require.Contains(t, line, "was lost: expired (")
 		for _, pid := range pids {
 			require.ErrorIs(t, unix.Kill(pid, 0), unix.ESRCH, "%d outlived the hold", pid)
@@ -153,7 +155,7 @@ func TestFC25_CommandThatObeysTermInTimeEndsWithTheCodeOfALossToo(t *testing.T) 
 			p.hearPID()
 			s.Authority.SetSilent(true)
 			code, line := p.end()
-			require.Equal(t, exitLost, code, "a runner must not take half a job for a whole one")
+			require.Equal(t, cli.ExitLost, code, "a runner must not take half a job for a whole one")
 			require.Equal(t, "forgeyard: acme/environment:prod with epoch 1 could not be confirmed (not confirmed by the authority in time): "+
 				"the command got TERM before the hard deadline, and has ended", line)
 			require.Equal(t, "authority-unreachable", p.status().Reason)
@@ -265,7 +267,7 @@ func TestFC104_BothSupervisorsKilledLeaveNothingInACgroup(t *testing.T) {
 	pids := p.pids()
 	watcher := slices.DeleteFunc(childrenOf(t, p.cmd.Process.Pid), func(pid int) bool { return pid == parentOf(t, pids["command"]) })
 	require.Len(t, watcher, 1)
-	require.Eventually(t, func() bool { return nameOf(t, watcher[0]) == watchName }, patience, time.Millisecond)
+	require.Eventually(t, func() bool { return nameOf(t, watcher[0]) == wrap.WatchName }, patience, time.Millisecond)
 	supervisors := []int{p.cmd.Process.Pid, parentOf(t, pids["command"])}
 	for _, signal := range []unix.Signal{unix.SIGSTOP, unix.SIGKILL} { // so that none of the two acts upon the other's end
 		for _, pid := range supervisors {

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
@@ -53,7 +54,7 @@ func TestFC12_ACommandStartsWhenTheSidecarKnowsOfIt(t *testing.T) {
 	<-asked
 	require.NoError(t, p.cmd.Process.Signal(unix.SIGINT))
 	code, said := p.end()
-	require.Equal(t, exitInterrupted, code, said)
+	require.Equal(t, cli.ExitInterrupted, code, said)
 	require.Empty(t, p.lines, "the command was started")
 	require.Zero(t, released(t, s).Unknown)
 }

@@ -10,6 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap/run"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
 )
@@ -40,7 +42,7 @@ func TestRunTellsTheCommandOfEachScope(t *testing.T) {
 	require.NotEqual(t, got["FORGEYARD_HOLD_KEY"], got["FORGEYARD_2_HOLD_KEY"])
 	require.NotContains(t, got, "FORGEYARD_3_SCOPE")
 	require.Regexp(t, `^pipeline-7/\w{10}$`, got["FORGEYARD_LINEAGE"])
-	require.Equal(t, []heldScope{{Scope: fleet, Lease: got["FORGEYARD_2_LEASE"], Epoch: "2"}}, p.status().More)
+	require.Equal(t, []run.HeldScope{{Scope: fleet, Lease: got["FORGEYARD_2_LEASE"], Epoch: "2"}}, p.status().More)
 	require.ElementsMatch(t, []string{got["FORGEYARD_LEASE"], got["FORGEYARD_2_LEASE"]}, []string{released(t, s).Lease, released(t, s).Lease})
 }
 
@@ -51,7 +53,7 @@ func TestFC27_TheLossOfOneScopeEndsTheCommandAndGivesTheOthersBack(t *testing.T)
 	p.hear(p.lines)
 	s.Authority.Take(parse(t, fleet), lease.ForceReleased, "maria", "it hangs", false)
 	code, line := p.end()
-	require.Equal(t, exitLost, code)
+	require.Equal(t, cli.ExitLost, code)
 	require.Contains(t, line, "acme/runner-fleet:big with epoch 2 was lost: revoked")
 	for r := released(t, s); r.Scope != parse(t, prod); r = released(t, s) {
 	}

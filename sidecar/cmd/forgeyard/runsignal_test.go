@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
@@ -65,7 +66,7 @@ func TestFC25_CommandThatIgnoresTermIsEndedByTheLossOfItsHold(t *testing.T) {
 	require.Equal(t, "running", p.status().Reason, "a person's TERM is a request")
 	s.Authority.Take(parse(t, prod), lease.ForceReleased, "maria", "it hangs", false)
 	code, line := p.end()
-	require.Equal(t, exitLost, code, line)
+	require.Equal(t, cli.ExitLost, code, line)
 	require.Equal(t, 137, *p.status().CommandExitCode)
 	for _, pid := range pids {
 		require.ErrorIs(t, unix.Kill(pid, 0), unix.ESRCH, "%d outlived the hold", pid)

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
@@ -71,7 +72,7 @@ func TestFC15_ARunThatStandsStillWhenItIsGrantedGetsNothing(t *testing.T) {
 	require.Equal(t, lease.Released, released(t, s).Why)
 	require.NoError(t, p.cmd.Process.Signal(unix.SIGCONT))
 	code, line := p.end()
-	require.Equal(t, exitWaitTimeout, code, line)
+	require.Equal(t, cli.ExitWaitTimeout, code, line)
 	require.Contains(t, line, "its turn came, but the waiting process stood still and did not take the scope in time")
 	require.NoFileExists(t, mark)
 }

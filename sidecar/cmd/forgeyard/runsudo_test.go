@@ -12,6 +12,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
@@ -39,5 +40,5 @@ func TestFC104_ScopeIsKeptWhileAProcessOfAnotherUserGoesOn(t *testing.T) {
 	require.Regexp(t, `^forgeyard: processes \[.+\] have not ended 5s after KILL; end them by hand if they run as another user. acme/environment:prod is released when they are gone$`, p.hear(p.errs))
 	require.NoError(t, unix.Kill(pid, unix.SIGKILL))
 	code, line := p.end()
-	require.Equal(t, exitLost, code, line)
+	require.Equal(t, cli.ExitLost, code, line)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
@@ -31,7 +32,7 @@ func TestFC25_InterruptWhileWaitingEndsAtOnceAndStartsNothing(t *testing.T) {
 			require.NoError(t, p.cmd.Process.Signal(signal))
 			code, line := p.end()
 			require.Less(t, time.Since(sent), atOnce)
-			require.Equal(t, exitInterrupted, code)
+			require.Equal(t, cli.ExitInterrupted, code)
 			require.Equal(t, "forgeyard: interrupted while waiting for the scope; the command was not started", line)
 			require.Equal(t, "interrupted", p.status().Reason)
 			s.Authority.Leave(parse(t, prod))
@@ -57,7 +58,7 @@ func TestFC25_InterruptWhileTheSidecarStandsStill(t *testing.T) {
 	require.NoError(t, p.cmd.Process.Signal(syscall.SIGINT))
 	code, line := p.end()
 	require.Less(t, time.Since(sent), atOnce)
-	require.Equal(t, exitInterrupted, code, line)
+	require.Equal(t, cli.ExitInterrupted, code, line)
 }
 
 func TestFC25_CtrlCOnATerminalEndsTheWaitAndLeavesACleanLine(t *testing.T) {

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap/run"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
 )
@@ -138,11 +139,11 @@ func (p *program) stderr() string {
 }
 
 // status reads the status file.
-func (p *program) status() runStatus {
+func (p *program) status() run.Status {
 	p.t.Helper()
 	text, err := os.ReadFile(p.file)
 	require.NoError(p.t, err)
-	var s runStatus
+	var s run.Status
 	require.NoError(p.t, json.Unmarshal(text, &s))
 	return s
 }

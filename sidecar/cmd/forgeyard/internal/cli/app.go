@@ -1,0 +1,85 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/forgeyard/concurrency/shared/places"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
+)
+
+// Process is what a command knows of the process it runs in.
+type Process struct {
+	Environ  []string
+	In       io.Reader
+	Out, Err io.Writer
+}
+
+// Env returns the value of a variable, or otherwise if it is unset or empty.
+func (p Process) Env(name, otherwise string) string {
+	for _, line := range p.Environ {
+		if value, ok := strings.CutPrefix(line, name+"="); ok && value != "" {
+			return value
+		}
+	}
+	return otherwise
+}
+
+// OwnPrefix begins every variable that a run gives to its command. Those of the
+// second scope begin FORGEYARD_2_, and so on: no provider's name can look like it.
+const OwnPrefix = "FORGEYARD_"
+
+// SocketVariable names the sidecar of this machine, also for the commands that one of
+// ours runs.
+const SocketVariable = places.SocketVariable
+
+// App is what all commands share.
+type App struct {
+	Process
+	Config, Socket, Output string
+}
+
+// Say tells people what happens to their command, in one line.
+func (a *App) Say(format string, args ...any) {
+	fmt.Fprintln(a.Err, "forgeyard:", show.Visible(fmt.Sprintf(format, args...)))
+}
+
+// Prepare is what every command begins with.
+func (a *App) Prepare(c *cobra.Command, args []string) error {
+	if err := checkArguments(c, args); err != nil {
+		return err
+	}
+	if !c.Flags().Changed("socket") {
+		a.Socket = places.Of(a.Environ).Socket(places.UnitSocket)
+	}
+	if err := a.passSocketOn(); err != nil {
+		return &ExitError{Code: ExitUsage, Text: err.Error()}
+	}
+	return checkFormat(a.Output)
+}
+
+// passSocketOn names the sidecar for whatever is run from here: in another directory
+// too, and when a flag had named it.
+func (a *App) passSocketOn() error {
+	socket, err := filepath.Abs(a.Socket)
+	if err != nil {
+		return fmt.Errorf("--socket %q: must be an absolute path here: %w", a.Socket, err)
+	}
+	a.Environ = append(Without(a.Environ, SocketVariable+"="), SocketVariable+"="+socket)
+	return nil
+}
+
+// Without returns env without the lines that begin with prefix.
+func Without(env []string, prefix string) []string {
+	var out []string
+	for _, line := range env {
+		if !strings.HasPrefix(line, prefix) {
+			out = append(out, line)
+		}
+	}
+	return out
+}

@@ -1,0 +1,94 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net"
+	"path/filepath"
+	"strings"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/status"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/places"
+	"github.com/forgeyard/concurrency/sidecar/client/operator"
+)
+
+// Authority calls f with a client of the authority.
+func (a *App) Authority(f func(pb.ConcurrencyServiceClient) error) error {
+	config := cmp.Or(a.Config, places.Of(a.Environ).OperatorConfig())
+	if config == "" {
+		return errors.New("no authority is named: give --config or set FORGEYARD_CONFIG to a file with address, ca and token_file. " +
+			"There is neither " + places.SystemConfig + " nor a dev authority of yours, which `forgeyard-authority dev` starts")
+	}
+	c, err := operator.Connect(config)
+	if err != nil {
+		return places.Foreign(err, "name a file of your own with --config")
+	}
+	defer c.Close()
+	err = readable(f(c), "authority at "+c.Address)
+	if absent := (*ExitError)(nil); errors.As(err, &absent) && absent.Code == ExitUnreachable {
+		if strings.Contains(absent.Text, "missing selected ALPN") { // only gRPC for people negotiates a protocol
+			absent.Text = fmt.Sprintf("%s: this is the port for sidecars. Change address in %s to the port for people, 7401 by default", c.Address, config)
+		} else if start := places.Of(a.Environ).StartAuthority(config); start != "" {
+			absent.Text += ". Start it with `" + start + "`"
+		} else {
+			absent.Text += ". Check that it serves, and the address in " + config
+		}
+	}
+	return err
+}
+
+// Local calls f with a client of this machine's sidecar.
+func (a *App) Local(f func(pb.LocalServiceClient) error) error {
+	socket, err := filepath.Abs(a.Socket)
+	if err != nil {
+		return fmt.Errorf("socket %q: %w", a.Socket, err)
+	}
+	cc, err := grpc.NewClient("unix://"+socket, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	if err != nil {
+		return fmt.Errorf("connect to sidecar: %w", err)
+	}
+	defer cc.Close()
+	err = f(pb.NewLocalServiceClient(cc))
+	if status.Code(err) == codes.Unavailable {
+		if why := NoSidecar(socket); why != "" {
+			return &ExitError{Code: ExitUnreachable, Text: why}
+		}
+	}
+	return readable(err, "sidecar at "+socket)
+}
+
+// NoSidecar says why nothing answers at a socket, and what to do. It is empty when a
+// sidecar does.
+func NoSidecar(socket string) string {
+	conn, err := net.Dial("unix", socket)
+	if err != nil {
+		return places.NoSidecar(socket, err)
+	}
+	conn.Close()
+	return ""
+}
+
+// readable turns a status into one line for people.
+func readable(err error, who string) error {
+	if err == nil {
+		return nil
+	}
+	s, ok := status.FromError(err)
+	if !ok {
+		return err
+	}
+	switch s.Code() {
+	case codes.Unavailable, codes.DeadlineExceeded:
+		return &ExitError{Code: ExitUnreachable, Text: fmt.Sprintf("%s cannot be reached: %s", who, s.Message())}
+	case codes.Unauthenticated, codes.PermissionDenied:
+		return &ExitError{Code: ExitRefused, Text: fmt.Sprintf("%s refuses: %s", who, s.Message())}
+	default:
+		return errors.New(s.Message())
+	}
+}

@@ -1,0 +1,65 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+)
+
+// The exit codes of DESIGN 6.10. `forgeyard run` ends with the command's own
+// below and above these; the other commands use usage, unreachable and refused.
+const (
+	ExitUsage       = 2
+	ExitWaitTimeout = 113
+	ExitSuperseded  = 114
+	ExitLost        = 115
+	ExitUnreachable = 116
+	ExitRefused     = 117
+	ExitBlocked     = 118
+	ExitNotStarted  = 127
+	ExitInterrupted = 130
+)
+
+// exitMeanings says what each code of `forgeyard run` means, in the order in
+// which people look them up.
+var exitMeanings = []struct {
+	code  int
+	means string
+}{
+	{ExitWaitTimeout, "the scope did not become free within --wait"},
+	{ExitSuperseded, "superseded: a newer run replaced this one"},
+	{ExitLost, "the lease was lost or could not be confirmed in time; the command was ended"},
+	{ExitUnreachable, "the sidecar or the authority did not answer; the command was not started"},
+	{ExitRefused, "the request was refused; waiting does not help"},
+	{ExitBlocked, "the scope is blocked or quarantined until a person resolves it"},
+	{ExitNotStarted, "the command was not found or could not be started"},
+	{ExitInterrupted, "interrupted while waiting; the command was not started"},
+	{ExitUsage, "invalid arguments"},
+}
+
+// ExitTable is the part of the help that says it.
+func ExitTable() string {
+	lines := []string{fmt.Sprintf("  %-8s %s", "0..112", "exit code of the command"), fmt.Sprintf("  %-8s %s", "128+n", "signal n ended the command")}
+	for _, m := range exitMeanings {
+		lines = append(lines, fmt.Sprintf("  %-8d %s", m.code, m.means))
+	}
+	return strings.Join(lines, "\n")
+}
+
+// CodeOf is the exit code of an error.
+func CodeOf(err error) int {
+	var exit *ExitError
+	if errors.As(err, &exit) {
+		return exit.Code
+	}
+	return 1
+}
+
+// ExitError carries an exit code of its own; an empty text prints nothing.
+type ExitError struct {
+	Code int
+	Text string
+}
+
+// Error implements error.
+func (e *ExitError) Error() string { return e.Text }

@@ -1,0 +1,40 @@
+package cli
+
+import (
+	"errors"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
+)
+
+// Period is a duration flag that names what it allows, and knows whether it was
+// given.
+type Period struct {
+	Time, Longest time.Duration
+	Given         bool
+}
+
+var _ pflag.Value = (*Period)(nil)
+
+// Set implements pflag.Value.
+func (s *Period) Set(text string) error {
+	d, err := time.ParseDuration(text)
+	if err != nil || d < 0 || d > s.Longest {
+		return errors.New("must be a duration such as 30s or 10m, from 0 to " + show.InWords(s.Longest))
+	}
+	s.Time, s.Given = d, true
+	return nil
+}
+
+// String implements pflag.Value.
+func (s *Period) String() string {
+	if !s.Given {
+		return ""
+	}
+	return s.Time.String()
+}
+
+// Type implements pflag.Value.
+func (s *Period) Type() string { return "duration" }

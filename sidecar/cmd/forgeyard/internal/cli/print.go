@@ -1,0 +1,65 @@
+package cli
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+
+	"go.yaml.in/yaml/v3"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
+)
+
+// The formats of -o.
+const (
+	TableFormat = "table"
+	jsonFormat  = "json"
+	yamlFormat  = "yaml"
+)
+
+func checkFormat(f string) error {
+	switch f {
+	case TableFormat, jsonFormat, yamlFormat:
+		return nil
+	}
+	return fmt.Errorf("output %q: must be table, json or yaml", f)
+}
+
+// Print shows a response: as it is, or as the table that rows makes.
+func (a *App) Print(m proto.Message, rows func(*show.Grid)) error {
+	if a.Output == TableFormat {
+		g := &show.Grid{}
+		rows(g)
+		return g.Write(a.Out)
+	}
+	text, err := protojson.MarshalOptions{UseProtoNames: true, EmitUnpopulated: true}.Marshal(m)
+	if err != nil {
+		return fmt.Errorf("print: %w", err)
+	}
+	if a.Output == jsonFormat {
+		return a.printJSON(text)
+	}
+	var tree any
+	if err := json.Unmarshal(text, &tree); err != nil {
+		return fmt.Errorf("print: %w", err)
+	}
+	enc := yaml.NewEncoder(a.Out)
+	defer enc.Close()
+	return enc.Encode(tree)
+}
+
+// printJSON lays the text out anew: protojson varies its spaces from build to
+// build on purpose.
+func (a *App) printJSON(text []byte) error {
+	var packed, out bytes.Buffer
+	if err := json.Compact(&packed, text); err != nil {
+		return fmt.Errorf("print: %w", err)
+	}
+	if err := json.Indent(&out, packed.Bytes(), "", "  "); err != nil {
+		return fmt.Errorf("print: %w", err)
+	}
+	_, err := fmt.Fprintln(a.Out, out.String())
+	return err
+}

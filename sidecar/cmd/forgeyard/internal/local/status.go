@@ -1,0 +1,108 @@
+//go:build linux
+
+package local
+
+import (
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// Command returns `forgeyard sidecar`.
+func Command(a *cli.App) *cobra.Command {
+	cmd := cli.Family("sidecar", "Inspect the sidecar of this machine")
+	cmd.AddCommand(
+		&cobra.Command{Use: "status", Short: "Show its session with the authority, and the holds of this machine", Args: cobra.NoArgs,
+			RunE: func(cmd *cobra.Command, _ []string) error {
+				return a.Local(func(c pb.LocalServiceClient) error {
+					r, err := c.Status(cmd.Context(), &pb.StatusRequest{})
+					if err != nil {
+						return err
+					}
+					return a.Print(r, func(g *show.Grid) { sidecarRows(g, r) })
+				})
+			}},
+	)
+	return cmd
+}
+
+func sidecarRows(g *show.Grid, r *pb.StatusResponse) {
+	g.Row("node", r.GetNode())
+	g.Row("software", r.GetSoftware())
+	g.Row("authority", r.GetAuthority(), show.Yes(r.GetConnected(), "connected", "not connected"))
+	g.Row("session", r.GetSession(), r.GetState())
+	if r.GetDetail() != "" {
+		g.Row("reason", r.GetDetail())
+	}
+	g.Row("confirmed", show.Yes(r.GetConfirmedAgo() == nil, "never", show.Span(r.GetConfirmedAgo())+" ago"))
+	g.Row("proxy", r.GetProxy())
+	if r.GetWarning() != "" {
+		g.Row("warning", r.GetWarning())
+	}
+	var held, waiting []*pb.HoldEvent
+	for _, h := range r.GetHolds() {
+		if h.GetState() == string(ownership.Waiting) || h.GetState() == string(ownership.Acquiring) {
+			waiting = append(waiting, h)
+		} else {
+			held = append(held, h)
+		}
+	}
+	if len(held) == 0 {
+		g.Line("no holds")
+	} else {
+		holdRows(g, held)
+	}
+	if len(waiting) > 0 {
+		requestRows(g, waiting)
+	}
+}
+
+func holdRows(g *show.Grid, held []*pb.HoldEvent) {
+	g.Line("")
+	g.Row("SCOPE", "HOLDER", "EPOCH", "STATE", "WHY", "CERTAIN FOR", "DEADLINE IN", "IN FLIGHT", "UNKNOWN")
+	for _, h := range held {
+		state := h.GetState()
+		if h.GetCleaning() {
+			state = "cleaning"
+		}
+		g.Row(h.GetScope(), show.Holder(h.GetOwner()), h.GetEpoch(), state, h.GetReason(), show.Span(h.GetUncertainIn()), show.Span(h.GetDeadlineIn()), h.GetInFlight(), h.GetUnknownEffects())
+	}
+}
+
+// requestRows lists the waiting requests. The scopes of one request share a line,
+// because they are granted together.
+func requestRows(g *show.Grid, waiting []*pb.HoldEvent) {
+	scopes := map[string][]string{}
+	var first []*pb.HoldEvent
+	for _, h := range waiting {
+		if id := h.GetRequest(); id == "" || scopes[id] == nil {
+			first = append(first, h)
+		}
+		scopes[h.GetRequest()] = append(scopes[h.GetRequest()], h.GetScope())
+	}
+	g.Line("\nwaiting (%d):", len(first))
+	g.Row("POS", "SCOPES", "HOLDER", "FOR", "REQUEST")
+	for _, h := range first {
+		what := h.GetScope()
+		if h.GetRequest() != "" {
+			what = strings.Join(scopes[h.GetRequest()], " + ")
+		}
+		g.Row(show.Number(h.GetPosition()), what, show.Holder(h.GetOwner()), awaited(h), h.GetRequest())
+	}
+}
+
+// awaited returns the holder that a request waits for, or another reason for the wait.
+func awaited(h *pb.HoldEvent) string {
+	switch other := h.GetHolder(); {
+	case h.GetParked() != "":
+		return "parked: " + h.GetParked()
+	case other != nil:
+		return show.Holder(other.GetHolder()) + " on " + other.GetNode()
+	}
+	return h.GetDetail()
+}

@@ -1,0 +1,139 @@
+package people
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/oklog/ulid/v2"
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
+)
+
+func explainCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{Use: "explain <scope>", Short: "Show the holder of a scope, whether it is alive, and what you can do", Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.Authority(func(c pb.ConcurrencyServiceClient) error {
+				r, err := c.ExplainScope(cmd.Context(), &pb.ExplainScopeRequest{Scope: args[0]})
+				if status.Code(err) == codes.NotFound {
+					known, _ := a.KnownScopes(cmd, nil, "")
+					if close := alike(args[0], known); len(close) > 0 {
+						return fmt.Errorf("%s; did you mean %s?", status.Convert(err).Message(), strings.Join(close, " or "))
+					}
+				}
+				if err != nil {
+					return err
+				}
+				return a.Print(r, func(g *show.Grid) { explain(g, r) })
+			})
+		}}
+}
+
+func explain(g *show.Grid, r *pb.ExplainScopeResponse) {
+	g.Line("%s is %s (epoch %d)", r.GetScope(), r.GetState(), r.GetEpoch())
+	if r.GetReason() != "" {
+		g.Line("  because: %s", r.GetReason())
+	}
+	if h := r.GetHolder(); h != nil {
+		g.Line("  held by %s", summaryText(h))
+		if r.GetDrainReason() != "" {
+			g.Line("  is being ended: %s", r.GetDrainReason())
+		}
+	}
+	if p := r.GetPolicy(); p != nil {
+		g.Line("  policy: %s, after an unclean end: %s (%s)", p.GetRequirement(), p.GetOnUncleanEnd(), p.GetSource())
+	}
+	for _, text := range r.GetAdvice() {
+		g.Line("  - %s", text)
+	}
+	if queue := r.GetQueue(); len(queue) > 0 {
+		g.Line("\nqueue (%d):", r.GetQueued())
+		waiterRows(g, queue)
+	}
+	if promised := r.GetReservations(); len(promised) > 0 {
+		g.Line("\nreservations, freezes and drains:")
+		reservationRows(g, promised)
+	}
+	if recent := r.GetRecent(); len(recent) > 0 {
+		g.Line("\nformer leases:")
+		g.Row("HOLDER", "NODE", "EPOCH", "ENDED", "WHY", "BY", "UNKNOWN EFFECTS")
+		for _, l := range recent {
+			why := l.GetEndReason()
+			if l.GetEndDetail() != "" {
+				why += ": " + l.GetEndDetail()
+			}
+			g.Row(show.Holder(l.GetHolder()), l.GetNode(), l.GetEpoch(), show.When(l.GetEndedAt()), why, l.GetEndedBy(), l.GetUnknownEffects())
+		}
+	}
+	if audit := r.GetAudit(); len(audit) > 0 {
+		g.Line("\naudit:")
+		g.Row("AT", "ACTOR", "ACTION", "EPOCH", "REASON")
+		for _, e := range audit {
+			g.Row(show.When(e.GetAt()), e.GetActor(), e.GetAction(), e.GetEpoch(), e.GetReason())
+		}
+	}
+}
+
+// summaryText names holder, node, epoch, since and liveness in one line.
+func summaryText(h *pb.Summary) string {
+	if byPerson(h.GetHolder()) {
+		return fmt.Sprintf("%s with epoch %d since %s (claimed for another %s)", show.Holder(h.GetHolder()), h.GetEpoch(), show.When(h.GetSince()), show.Span(h.GetExpiresIn()))
+	}
+	alive := "its session has expired"
+	if h.GetAlive() {
+		alive = "alive"
+		if h.GetExpiresIn() != nil {
+			alive += ", expires in " + show.Span(h.GetExpiresIn()) + " unless renewed"
+		}
+	}
+	return fmt.Sprintf("%s on %s with epoch %d since %s (%s)", show.Holder(h.GetHolder()), h.GetNode(), h.GetEpoch(), show.When(h.GetSince()), alive)
+}
+
+func forceCommand(a *cli.App) *cobra.Command {
+	r := &pb.ForceReleaseRequest{}
+	cmd := &cobra.Command{Use: "force-release <scope>", Short: "End the current lease of a scope by force", Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			r.Scope, r.CommandId = args[0], ulid.Make().String()
+			return a.Authority(func(c pb.ConcurrencyServiceClient) error {
+				answer, err := c.ForceRelease(cmd.Context(), r)
+				if err != nil {
+					return err
+				}
+				return forced(a, answer)
+			})
+		}}
+	cmd.Flags().Uint64Var(&r.Epoch, "epoch", 0, "epoch of the lease to end, as explain shows it (required)")
+	cmd.Flags().StringVar(&r.Reason, "reason", "", "reason, shown to the holder and in the audit log (required)")
+	cmd.Flags().BoolVar(&r.AcceptUnreconciled, "accept-unreconciled", false, "open the scope without resolving the effects that the holder left behind")
+	_ = cmd.MarkFlagRequired("epoch")
+	_ = cmd.MarkFlagRequired("reason")
+	return cmd
+}
+
+// forced prints the answer; a refusal is an error that shows the holder.
+func forced(a *cli.App, r *pb.ForceReleaseResponse) error {
+	x := r.GetAnswer()
+	switch x.GetCode() {
+	case string(lease.Done), string(lease.IsDraining), string(lease.AlreadyEnded):
+	default:
+		text := fmt.Sprintf("not released: %s", x.GetReason())
+		if x.GetDetail() != "" {
+			text += ": " + x.GetDetail()
+		}
+		if x.GetHolder() != nil {
+			text += "; held by " + summaryText(x.GetHolder())
+		}
+		return &cli.ExitError{Code: cli.ExitRefused, Text: text}
+	}
+	return a.Print(r, func(g *show.Grid) {
+		g.Line("%s", strings.TrimSuffix(x.GetCode()+": "+x.GetDetail(), ": "))
+		if l := x.GetLease(); l != nil {
+			g.Line("lease %s of %s with epoch %d is %s", l.GetId(), show.Holder(l.GetHolder()), l.GetEpoch(), l.GetState())
+		}
+	})
+}

@@ -1,0 +1,49 @@
+package show
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"text/tabwriter"
+)
+
+// Grid is lines of cells; columns are aligned.
+type Grid struct{ Lines []string }
+
+// Row adds a line of cells. An empty cell is shown as a dash.
+func (g *Grid) Row(cells ...any) {
+	texts := make([]string, len(cells))
+	for i, c := range cells {
+		if texts[i] = Visible(fmt.Sprint(c)); texts[i] == "" {
+			texts[i] = "-"
+		}
+	}
+	g.Lines = append(g.Lines, strings.Join(texts, "\t"))
+}
+
+// Line is a line that is not part of the columns.
+func (g *Grid) Line(format string, args ...any) {
+	g.Lines = append(g.Lines, fmt.Sprintf(format, inLine(args)...))
+}
+
+// inLine returns args with every text as Visible shows it. People choose
+// names and reasons, and must not write lines or columns of ours with them.
+func inLine(args []any) []any {
+	out := slices.Clone(args)
+	for i, arg := range out {
+		if text, ok := arg.(string); ok {
+			out[i] = Visible(text)
+		}
+	}
+	return out
+}
+
+// Write prints the lines with their columns aligned.
+func (g *Grid) Write(out io.Writer) error {
+	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	for _, l := range g.Lines {
+		fmt.Fprintln(w, l)
+	}
+	return w.Flush()
+}

@@ -1,0 +1,60 @@
+package show
+
+import (
+	"strconv"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/wire"
+)
+
+// Holder returns the holder as --holder takes it; nil is no text.
+func Holder(h *pb.Holder) string { return wire.FromHolder(h).String() }
+
+// Span shows a duration to a tenth of a second; nil is no text.
+func Span(d *durationpb.Duration) string {
+	if d == nil {
+		return ""
+	}
+	return d.AsDuration().Round(100 * time.Millisecond).String()
+}
+
+// When shows a moment in local time; nil is no text.
+func When(t *timestamppb.Timestamp) string {
+	if t == nil {
+		return ""
+	}
+	return t.AsTime().Local().Format(time.DateTime + " MST")
+}
+
+// Yes returns is if b is true, and isNot otherwise.
+func Yes(b bool, is, isNot string) string {
+	if b {
+		return is
+	}
+	return isNot
+}
+
+// Number shows what was not there as nothing.
+func Number(n int32) string {
+	if n == 0 {
+		return ""
+	}
+	return strconv.Itoa(int(n))
+}
+
+// InWords shows a duration for people: whole seconds, without zeros at its end.
+func InWords(d time.Duration) string {
+	text := d.Round(time.Second).String()
+	if strings.HasSuffix(text, "m0s") {
+		text = strings.TrimSuffix(text, "0s")
+	}
+	if strings.HasSuffix(text, "h0m") {
+		text = strings.TrimSuffix(text, "0m")
+	}
+	return text
+}

@@ -1,0 +1,219 @@
+//go:build linux
+
+package effect
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
+	"github.com/forgeyard/concurrency/sidecar/internal/supervise"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// effectFlags holds the flags of `forgeyard effect`.
+type effectFlags struct {
+	what   client.Undertaking
+	safety string
+	scope  string
+	failed wrap.CodeRanges
+}
+
+// Command returns `forgeyard effect`.
+func Command(a *cli.App) *cobra.Command {
+	var f effectFlags
+	cmd := &cobra.Command{
+		Use: "effect --provider NAME --operation NAME [flags] -- COMMAND [ARG ...]", Short: "Run a command and record it as one effect",
+		Long: effectHelp, Example: effectExamples, DisableFlagsInUseLine: true, Annotations: map[string]string{cli.WrapperAnnotation: "yes", cli.EndAnnotation: effectHelpEnd},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			e, err := newEffect(a, f, args)
+			if err != nil {
+				return &cli.ExitError{Code: cli.ExitUsage, Text: err.Error()}
+			}
+			return e.do(cmd.Context())
+		},
+	}
+	f.declare(cmd.Flags())
+	wrap.EndFlagsAtCommand(cmd)
+	return cmd
+}
+
+func (f *effectFlags) declare(set *pflag.FlagSet) {
+	set.SortFlags = false
+	set.StringVar(&f.what.Provider, "provider", "", "`name` of the provider: git, adb, helm (required)")
+	set.StringVar(&f.what.Operation, "operation", "", "`name` of the operation: push, install, upgrade (required)")
+	set.Func("key", "`name` of the effect; once it has succeeded, it is not repeated for this scope on this machine", wrap.KeyInto(&f.what.Key))
+	set.StringVar(&f.safety, "retry-safety", string(effect.ManualOnly), "whether a repeat with the same key is safe: idempotent, inspect-before-retry or manual-only")
+	set.StringVar(&f.scope, "scope", "", "scope of the run that the effect belongs to (default: the first)")
+	set.Func("failed", "exit `codes` that mean that nothing was done; for curl: 2-7,35,58-60", f.failed.Add)
+}
+
+// effectRun is one checked effect with its command.
+type effectRun struct {
+	app   *cli.App
+	flags effectFlags
+	key   string // of the hold
+	args  []string
+	clock clock.Clock
+}
+
+func newEffect(a *cli.App, f effectFlags, args []string) (*effectRun, error) {
+	if len(args) == 0 {
+		return nil, errors.New("no command: give it after the flags")
+	}
+	if f.what.Provider == "" || f.what.Operation == "" {
+		return nil, errors.New("--provider and --operation: must be given before the command")
+	}
+	if err := cmp.Or(wrap.CheckName("--provider", f.what.Provider), wrap.CheckName("--operation", f.what.Operation)); err != nil {
+		return nil, err
+	}
+	if f.failed.Beyond(1, wrap.ExitOfSignal-1) {
+		return nil, errors.New("--failed: must be exit codes from 1 to 127. 0 means success, and a command that a signal ended may have done part of its work")
+	}
+	if !slices.Contains(effect.Declarable(), effect.Safety(f.safety)) {
+		return nil, fmt.Errorf("--retry-safety %q: must be one of %v", f.safety, effect.Declarable())
+	}
+	f.what.Safety, f.what.Content = effect.Safety(f.safety), contentOf(args)
+	key, err := heldKey(a, f.scope)
+	return &effectRun{app: a, flags: f, key: key, args: args, clock: clock.System()}, err
+}
+
+// contentOf is a command as it is compared with the one that had the same key. Bytes
+// that are no text are written out; no other command reads like that, since none has
+// an empty name.
+func contentOf(args []string) string {
+	content := strings.Join(args, "\x00")
+	if !utf8.ValidString(content) {
+		return "\x00" + strconv.Quote(content)
+	}
+	return content
+}
+
+// heldKey finds the hold that the environment names: of this scope, or the first.
+func heldKey(a *cli.App, scope string) (string, error) {
+	prefix := cli.OwnPrefix
+	for i := 2; scope != "" && a.Env(prefix+"SCOPE", "") != scope; i++ {
+		prefix = cli.OwnPrefix + strconv.Itoa(i) + "_"
+		if a.Env(prefix+"SCOPE", "") == "" {
+			return "", fmt.Errorf("--scope %q: must be one that the `forgeyard run` around this command holds", scope)
+		}
+	}
+	switch key := a.Env(prefix+"HOLD_KEY", ""); {
+	case !utf8.ValidString(key): // it is a secret: say where it is, not what
+		return "", fmt.Errorf("%sHOLD_KEY: %w", prefix, cli.ErrNotText)
+	case key != "":
+		return key, nil
+	}
+	return "", errors.New("no scope is held: run this inside `forgeyard run --scope SCOPE`, or set FORGEYARD_HOLD_KEY to the key of a hold")
+}
+
+// do makes the intent durable, runs the command, and records how it ended.
+func (u *effectRun) do(ctx context.Context) error {
+	c, err := client.Dial(u.app.Socket)
+	if err != nil {
+		return &cli.ExitError{Code: cli.ExitUnreachable, Text: err.Error()}
+	}
+	defer c.Close()
+	e, err := u.begin(ctx, c)
+	if err != nil {
+		return u.notBegun(err)
+	}
+	if e.State != effect.Started {
+		return u.stands(e)
+	}
+	signals := make(chan os.Signal, 8) // from here on they are the command's
+	signal.Notify(signals, supervise.Signals()...)
+	defer signal.Stop(signals)
+	w, stop := u.watcher(ctx, c, e, signals)
+	defer stop()
+	select {
+	case first := <-w.Hold.Events: // its deadline is known
+		w.See(first)
+	case <-signals:
+		u.finish(c, w, e, effect.Failed, "it was not started: interrupted")
+		return &cli.ExitError{Code: cli.ExitInterrupted, Text: "interrupted; the command was not started"}
+	}
+	if w.Group, err = wrap.StartBelow(u.args, u.environ(e), 0); err != nil {
+		u.finish(c, w, e, effect.Failed, "it was not started")
+		return &cli.ExitError{Code: cli.ExitNotStarted, Text: err.Error()}
+	}
+	return u.execute(c, w, e)
+}
+
+// execute watches the command until its end, and records the outcome.
+func (u *effectRun) execute(c *client.Client, w *wrap.Watcher, e *client.Effect) error {
+	w.Watch()
+	var ended error
+	told := w.Asked
+	if w.Lost || w.Termed {
+		ended = w.Verdict()
+		told = cmp.Or(told, ended.Error())
+	}
+	state, reason := outcomeOf(w.Group.Code(), told, u.flags.failed)
+	u.finish(c, w, e, state, reason)
+	if ended != nil {
+		return &cli.ExitError{Code: cli.ExitLost, Text: ended.Error()}
+	}
+	return wrap.EndedWith(w.Group.Code(), state)
+}
+
+// watcher follows the hold of the effect, which another process has. A `forgeyard run` around this
+// one ends the command when a newer run replaces it.
+func (u *effectRun) watcher(ctx context.Context, c *client.Client, e *client.Effect, signals <-chan os.Signal) (w *wrap.Watcher, stop func()) {
+	ctx, stop = context.WithCancel(ctx)
+	held, lose := context.WithCancelCause(context.Background())
+	events := make(chan client.Event, 1)
+	see := wrap.Latest(events)
+	end := func(why client.Event) {
+		lose(&client.LostError{Scope: e.Scope.String(), Epoch: uint64(e.Epoch), Reason: string(why.Reason), Detail: why.Detail, Successor: why.Successor})
+	}
+	go func() {
+		err := c.Follow(ctx, u.key, func(now client.Event) {
+			if now.State == ownership.Lost || now.State == ownership.Unowned {
+				end(now)
+			}
+			see(now)
+		})
+		if err == nil {
+			end(client.Event{Reason: ownership.Restarted, Detail: "the sidecar does not know the hold any more"})
+			see(client.Event{State: ownership.Lost})
+		}
+	}()
+	return &wrap.Watcher{
+		Clock: u.clock, Say: u.app.Say, Signals: signals,
+		Hold: wrap.Holding{Scopes: e.Scope.String(), Scope: e.Scope.String(), Epoch: e.Epoch, Events: events, Ctx: held, Ended: held.Done()},
+	}, stop
+}
+
+// patienceOfBegin is how long the sidecar may take for the intent; it gives up its
+// disk and the authority before that.
+const patienceOfBegin = 20 * time.Second
+
+func (u *effectRun) begin(ctx context.Context, c *client.Client) (*client.Effect, error) {
+	ctx, giveUp := context.WithTimeout(ctx, patienceOfBegin)
+	defer giveUp()
+	return c.BeginUnder(ctx, u.key, u.flags.what)
+}
+
+// environ is the command's environment.
+func (u *effectRun) environ(e *client.Effect) []string {
+	const prefix = cli.OwnPrefix + "EFFECT"
+	return append(cli.Without(u.app.Environ, prefix), prefix+"="+e.ID, prefix+"_TOKEN="+e.Token,
+		prefix+"_SCOPE="+e.Scope.String(), prefix+"_EPOCH="+e.Epoch.String())
+}

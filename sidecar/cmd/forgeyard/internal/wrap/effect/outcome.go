@@ -1,0 +1,85 @@
+//go:build linux
+
+package effect
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
+	"github.com/forgeyard/concurrency/sidecar/gate"
+)
+
+// notBegun returns the exit code and the text for an effect that was not begun.
+func (u *effectRun) notBegun(err error) error {
+	var refused *client.RefusedError
+	code, text := cli.ExitUnreachable, wrap.Unanswered(u.app.Socket, err)+"; the command was not started"
+	if errors.As(err, &refused) {
+		code, text = cli.ExitRefused, text+". "+u.remedy(refused)
+		switch gate.Code(refused.Reason) {
+		case gate.CodeLost:
+			code = cli.ExitLost
+		case gate.CodeSuperseded:
+			code = cli.ExitSuperseded
+		}
+	}
+	return &cli.ExitError{Code: code, Text: text}
+}
+
+// stands reports the outcome of an earlier effect with the same key.
+func (u *effectRun) stands(e *client.Effect) error {
+	text := fmt.Sprintf("effect %s with the key %q has already %s (%s); the command was not started", e.ID, u.flags.what.Key, e.State, e.Reason)
+	if e.State == effect.Failed {
+		return &cli.ExitError{Code: cli.ExitRefused, Text: text}
+	}
+	u.app.Say("%s", text)
+	return nil
+}
+
+// finish records the outcome. Until the hard deadline a sidecar that was
+// restarted still takes it.
+func (u *effectRun) finish(c *client.Client, w *wrap.Watcher, e *client.Effect, state effect.State, reason string) {
+	ctx, giveUp := context.WithTimeout(context.Background(), max(w.Line.Hold.Deadline.Sub(u.clock.Boot()), wrap.LeastPatience))
+	defer giveUp()
+	if err := e.Finish(ctx, state, reason); err != nil {
+		u.app.Say("the outcome of effect %s, %s (%s), could not be recorded: %v", e.ID, state, reason, err)
+	}
+	if state == effect.Unknown {
+		u.app.Say("the outcome of effect %s is unknown (%s); check the service before you retry", e.ID, reason)
+	}
+}
+
+// outcomeOf is what the end of a command says about its effect. It never guesses: told
+// is why the command was told to end before it had, and then its code says nothing; and
+// what ended with an error may have done half of its work, except where failed has the
+// code (FC-62).
+func outcomeOf(code int, told string, failed wrap.CodeRanges) (effect.State, string) {
+	switch {
+	case told != "":
+		return effect.Unknown, told
+	case code == 0:
+		return effect.Succeeded, wrap.InWordsOfCode(code)
+	case failed.Have(code):
+		return effect.Failed, wrap.InWordsOfCode(code) + ": nothing was done"
+	}
+	return effect.Unknown, wrap.InWordsOfCode(code) + ", which does not say whether it was done"
+}
+
+// remedy names the command that helps after the refusal of an effect.
+func (u *effectRun) remedy(err *client.RefusedError) string {
+	scope := cmp.Or(err.Scope, u.flags.scope, u.app.Env(cli.OwnPrefix+"SCOPE", "SCOPE"))
+	switch gate.Code(err.Reason) {
+	case gate.CodeKeyConflict:
+		return "Use another --key for another effect"
+	case gate.CodeEffectUnknown, gate.CodeEffectRunning:
+		return fmt.Sprintf("See `forgeyard concurrency effects --scope %s`", scope)
+	case gate.CodeUncertain:
+		return "See `forgeyard sidecar status`"
+	}
+	return fmt.Sprintf("See `forgeyard concurrency explain %s`", scope)
+}

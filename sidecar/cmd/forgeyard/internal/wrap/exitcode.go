@@ -1,0 +1,85 @@
+//go:build linux
+
+package wrap
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+)
+
+// Exit codes with a meaning of their own: of timeout(1), and of shells and the
+// programs that start others.
+const (
+	ExitTimedOut   = 124
+	exitNotAllowed = 126
+	ExitOfSignal   = 128 // and the number of the signal; alone it is git's for all that goes wrong on the way
+)
+
+// ExitCodeIs begins the text about an exit code. A command of the version before reads
+// the code of a failed `forgeyard once` behind it.
+const ExitCodeIs = "exit code "
+
+// InWordsOfCode describes an exit code for people.
+func InWordsOfCode(code int) string {
+	said := ExitCodeIs + strconv.Itoa(code)
+	switch {
+	case code == ExitTimedOut:
+		return said + " (it ran out of time)"
+	case code == exitNotAllowed || code == cli.ExitNotStarted:
+		return said + " (shells have it for a command that cannot be started)"
+	case code > ExitOfSignal:
+		return fmt.Sprintf("%s (signal %d ended it)", said, code-ExitOfSignal)
+	}
+	return said
+}
+
+// EndedWith returns the exit code of the wrapper. It is that of the command, except that a 0
+// with an unknown outcome must not look like success.
+func EndedWith(code int, state effect.State) error {
+	switch {
+	case code != 0:
+		return &cli.ExitError{Code: code}
+	case state == effect.Unknown:
+		return &cli.ExitError{Code: cli.ExitBlocked}
+	}
+	return nil
+}
+
+// codeRange is exit codes from first to last.
+type codeRange struct{ first, last int }
+
+// CodeRanges is a set of exit codes.
+type CodeRanges []codeRange
+
+// Have reports whether the code is in the set.
+func (c CodeRanges) Have(code int) bool {
+	return slices.ContainsFunc(c, func(r codeRange) bool { return r.first <= code && code <= r.last })
+}
+
+// Beyond reports whether any code is below first or above last.
+func (c CodeRanges) Beyond(first, last int) bool {
+	return slices.ContainsFunc(c, func(r codeRange) bool { return r.first < first || r.last > last })
+}
+
+// Add reads codes and ranges of them, as 28,52-56.
+func (c *CodeRanges) Add(text string) error {
+	for part := range strings.SplitSeq(text, ",") {
+		from, to, isRange := strings.Cut(part, "-")
+		if !isRange {
+			to = from
+		}
+		first, err := strconv.Atoi(from)
+		last, lastErr := strconv.Atoi(to)
+		if err != nil || lastErr != nil || first < 0 || last > 255 || first > last {
+			return errors.New("must be exit codes from 0 to 255, or ranges of them, such as 28,52-56")
+		}
+		*c = append(*c, codeRange{first, last})
+	}
+	return nil
+}

@@ -1,0 +1,54 @@
+//go:build linux
+
+package wrap
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"unicode"
+
+	"github.com/spf13/cobra"
+
+	"github.com/forgeyard/concurrency/shared/idempotency"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+)
+
+// KeyInto reads --key like the Idempotency-Key header, with or without quotes. It refuses an
+// empty key, which is a mistake such as an unset variable.
+func KeyInto(key *string) func(string) error {
+	return func(text string) (err error) {
+		*key, err = idempotency.ParseKey(text)
+		if invalid, ok := errors.AsType[*idempotency.InvalidError](err); ok {
+			return errors.New(invalid.Allowed)
+		}
+		return err
+	}
+}
+
+// EndFlagsAtCommand makes the first word that is not a flag start the command that cmd runs. All
+// words after it belong to that command, with or without "--" before it.
+func EndFlagsAtCommand(cmd *cobra.Command) {
+	cmd.Flags().SetInterspersed(false)
+	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error {
+		return &cli.ExitError{Code: cli.ExitUsage, Text: err.Error() + " (flags of the command itself come after its name)"}
+	})
+}
+
+// Misleading reports whether a name must not have the character: it ends a line, changes the
+// direction of the text, or controls the terminal.
+func Misleading(r rune) bool {
+	return unicode.IsControl(r) || lease.Misleading(r)
+}
+
+// CheckName refuses what the authority does not accept as a name.
+func CheckName(flag, text string) error {
+	switch {
+	case len(text) > lease.MaxName:
+		return fmt.Errorf("%s %q: must have at most %d characters", flag, text, lease.MaxName)
+	case strings.ContainsFunc(text, Misleading):
+		return fmt.Errorf("%s %q: must be one line, without control characters", flag, text)
+	}
+	return nil
+}

@@ -1,0 +1,121 @@
+//go:build linux
+
+package once
+
+import (
+	"context"
+	"errors"
+	"os"
+	"time"
+
+	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/idempotency"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
+)
+
+var errInterruptedOnce = errors.New("interrupted; the command was not started")
+
+// pauseOfLook is the time between two questions about a request that another process
+// executes.
+const pauseOfLook = time.Second
+
+// begin asks for the right to execute the request. It blocks while another process
+// executes it, up to --wait. A signal ends the wait.
+func (o *onceRun) begin(ctx context.Context, c *client.Client, signals <-chan os.Signal) (*client.Execution, error) {
+	ctx, interrupt := context.WithCancelCause(ctx)
+	defer interrupt(nil)
+	type begun struct {
+		e   *client.Execution
+		err error
+	}
+	done := make(chan begun, 1)
+	go func() {
+		e, err := o.inTurn(ctx, c)
+		done <- begun{e, err}
+	}()
+	for {
+		select {
+		case b := <-done:
+			return b.e, b.err
+		case s := <-signals:
+			if _, ends := wrap.ToldBy(s); !ends {
+				continue
+			}
+			interrupt(errInterruptedOnce)
+			if b := <-done; b.err == nil && b.e.State == idempotency.InProgress {
+				o.complete(b.e, idempotency.Outcome{State: idempotency.FailedTerminal, Ref: "it was not started: interrupted"}, true)
+			}
+			return nil, errInterruptedOnce
+		}
+	}
+}
+
+// inTurn begins the request, or waits while another process executes it or may be doing so.
+func (o *onceRun) inTurn(ctx context.Context, c *client.Client) (*client.Execution, error) {
+	until := o.clock.Boot().Add(o.flags.wait.Time)
+	for said := false; ; said = true {
+		e, err := c.BeginKey(ctx, o.flags.key, o.request)
+		if !mayRun(err) || !o.clock.Boot().Before(until) {
+			return e, err
+		}
+		if !said {
+			o.app.Say("waiting up to %s: %v", show.InWords(o.flags.wait.Time), err)
+		}
+		if err := o.awaitEnd(ctx, c, err, until); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// mayRun reports whether another process executes the request, or may be doing so after the
+// authority has lost a part of its history.
+func mayRun(err error) bool {
+	var refused *client.RefusedError
+	return errors.As(err, new(*client.RunningError)) || errors.As(err, &refused) && refused.Reason == string(lease.HistoryCut)
+}
+
+// awaitEnd returns when no process is known to execute the request, or at until.
+func (o *onceRun) awaitEnd(ctx context.Context, c *client.Client, running error, until boottime.Instant) error {
+	timer := o.clock.NewTimer(pauseOfLook)
+	defer timer.Stop()
+	for repeatAt := o.clock.Boot().Add(wrap.LongestSilence); ; {
+		select {
+		case <-timer.C():
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		if now := o.clock.Boot(); !now.Before(repeatAt) {
+			o.app.Say("still waiting, for %s more: %v", show.InWords(until.Sub(now)), running)
+			repeatAt = now.Add(wrap.LongestSilence)
+		}
+		a, err := c.InspectKey(ctx, o.flags.key, o.request)
+		if !o.clock.Boot().Before(until) || (err == nil && a.Code != idempotency.Running) {
+			return nil
+		}
+		timer.Reset(pauseOfLook)
+	}
+}
+
+// notExecuted returns the exit code and the text for a request that this process does
+// not execute, and whose outcome it does not know.
+func notExecuted(socket string, err error) error {
+	var unknown *client.UnknownError
+	var conflict *client.ConflictError
+	var refused *client.RefusedError
+	code, text := cli.ExitUnreachable, wrap.Unanswered(socket, err)+"; the command was not started"
+	switch {
+	case mayRun(err):
+		code = cli.ExitWaitTimeout
+	case errors.As(err, &unknown):
+		code = cli.ExitBlocked
+	case errors.As(err, &conflict):
+		code, text = cli.ExitRefused, text+". Use another --key, or the same --request if this is a retry"
+	case errors.As(err, &refused):
+		code = cli.ExitRefused
+	}
+	return &cli.ExitError{Code: code, Text: text}
+}

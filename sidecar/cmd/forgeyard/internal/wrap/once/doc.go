@@ -1,0 +1,9 @@
+// Package once is `forgeyard once`, which runs a command once for an idempotency key. The
+// tests that are named here start the whole program, and are in its package.
+//
+// Guarantees: of all callers on all machines, one runs the command, and the others get its
+// outcome (TestI7_ACommandRunsOnceAndItsOutcomeIsRepeated). When it is killed, all its
+// processes end, and the command is not run again before a person has resolved the attempt
+// (TestFC66_AKilledOnceLeavesNothingAndIsUnknown). A command that was never started may be
+// tried again (TestWhatWasNeverStartedLeavesTheKeyFree).
+package once

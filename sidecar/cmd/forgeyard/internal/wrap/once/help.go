@@ -1,0 +1,44 @@
+//go:build linux
+
+package once
+
+const onceHelp = `Run a command for the first caller of a request, and give all other callers its result
+and its exit code. Use it if a pipeline can be started again, or if two machines can
+start the same release.
+
+Two requests are the same if operation, subject and key are. This is not a lock: if the
+command must not overlap with other requests, put ` + "`forgeyard run`" + ` around it.`
+
+const onceExamples = `  Publish a release once, and have its address in any case:
+    address=$(forgeyard once --operation acme/release.publish --subject shop-1.4 --key "$PIPELINE" --wait 10m -- \
+      sh -c './publish shop 1.4 >&2; echo registry/shop:1.4 >"$FORGEYARD_RESULT"')
+
+  The same inside a run, which keeps other releases of the channel away:
+    forgeyard run --scope acme/release-channel:stable --wait 30m -- \
+      forgeyard once --operation acme/release.publish --subject shop-1.4 --key "$PIPELINE" -- ./publish shop 1.4`
+
+const onceHelpEnd = `The command can write its result into the file that $FORGEYARD_RESULT names. The last
+line counts. It is printed on standard output after the command has succeeded, and for
+every repeat of the request.
+
+The exit code of the command decides what a repeat of the request gets:
+  0            success: the result, and exit code 0
+  1 to 127     failure: the same exit code. To run the command again, use another key
+  124          unknown outcome: the command ran out of time, as timeout(1) reports it
+  128+n        unknown outcome: signal n ended the command
+  --unclear    unknown outcome: the codes that you list
+The outcome is also unknown if the command was told to end, or if this process or its
+machine is lost while the command runs. Nobody runs such a request again until a person
+has checked it and used ` + "`forgeyard concurrency idempotency resolve`" + `.
+
+Exit codes: that of the command, or of the one that ran before. With a last line that
+starts with "forgeyard:",
+  113          another process was still running the request after --wait
+               (or could be running it, after the authority lost a part of its history)
+  116          the sidecar or the authority did not answer; the command was not started
+  117          refused, or the key belongs to another request; the command was not started
+  118          the outcome is unknown; the command was not started. Also instead of 0, if the
+               command was told to end or --unclear lists 0
+  127          the command was not found or could not be started; the same key may try again
+  130          interrupted before the command was started
+  2            invalid arguments`

@@ -1,0 +1,163 @@
+//go:build linux
+
+package once
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/idempotency"
+	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
+	"github.com/forgeyard/concurrency/sidecar/internal/supervise"
+)
+
+// onceFlags holds the flags of `forgeyard once`.
+type onceFlags struct {
+	operation string // tenant/operation
+	key       idempotency.Name
+	request   string
+	wait      cli.Period
+	unclear   wrap.CodeRanges
+}
+
+// Command returns `forgeyard once`.
+func Command(a *cli.App) *cobra.Command {
+	f := onceFlags{wait: cli.Period{Longest: wrap.LongestWait}}
+	cmd := &cobra.Command{
+		Use: "once --operation TENANT/NAME --subject TEXT --key TEXT [flags] -- COMMAND [ARG ...]", Short: "Run a command only once across all machines",
+		Long: onceHelp, Example: onceExamples, DisableFlagsInUseLine: true, Annotations: map[string]string{cli.WrapperAnnotation: "yes", cli.EndAnnotation: onceHelpEnd},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			o, err := newOnce(a, f, args)
+			if err != nil {
+				return &cli.ExitError{Code: cli.ExitUsage, Text: err.Error()}
+			}
+			return o.do(cmd.Context())
+		},
+	}
+	f.declare(cmd.Flags())
+	_ = cmd.RegisterFlagCompletionFunc("operation", cobra.NoFileCompletions) // fails for a flag that is not there
+	wrap.EndFlagsAtCommand(cmd)
+	return cmd
+}
+
+func (f *onceFlags) declare(set *pflag.FlagSet) {
+	set.SortFlags = false
+	set.StringVar(&f.operation, "operation", "", "operation, as `tenant/name`: acme/release.publish (required)")
+	set.StringVar(&f.key.Subject, "subject", "", "`what` the operation acts on: shop-1.4 (required)")
+	set.Func("key", "`name` of the request; a retry must use the same one (required)", wrap.KeyInto(&f.key.Key))
+	set.StringVar(&f.request, "request", "", "`text` that identifies the request; the same key with another text is refused (default: the command with its arguments)")
+	set.Var(&f.wait, "wait", "how long to wait for the outcome while another process executes the request (default: not at all)")
+	set.Func("unclear", "exit `codes` after which the outcome is unknown; for curl: 28,52-56", f.unclear.Add)
+}
+
+// onceRun is one checked request with its command.
+type onceRun struct {
+	app     *cli.App
+	flags   onceFlags
+	request idempotency.Digest
+	args    []string
+	clock   clock.Clock
+}
+
+func newOnce(a *cli.App, f onceFlags, args []string) (*onceRun, error) {
+	if len(args) == 0 {
+		return nil, errors.New("no command: give it after the flags")
+	}
+	if f.operation == "" {
+		return nil, errors.New("--operation, --subject and --key: must be given before the command")
+	}
+	var ok bool
+	if f.key.Tenant, f.key.Operation, ok = strings.Cut(f.operation, "/"); !ok {
+		return nil, fmt.Errorf("--operation %q: must be tenant/name, such as acme/release.publish", f.operation)
+	}
+	if err := f.key.Check(); err != nil {
+		return nil, err
+	}
+	if f.request == "" {
+		f.request = strings.Join(args, "\x00")
+	}
+	return &onceRun{app: a, flags: f, request: idempotency.Request{Body: []byte(f.request)}.Digest(), args: args, clock: clock.System()}, nil
+}
+
+// do begins the request, and runs the command if this process is to execute it.
+func (o *onceRun) do(ctx context.Context) error {
+	c, err := client.Dial(o.app.Socket)
+	if err != nil {
+		return &cli.ExitError{Code: cli.ExitUnreachable, Text: err.Error()}
+	}
+	defer c.Close()
+	signals := make(chan os.Signal, 8)
+	signal.Notify(signals, supervise.Signals()...)
+	defer signal.Stop(signals)
+	e, err := o.begin(ctx, c, signals)
+	switch {
+	case errors.Is(err, errInterruptedOnce):
+		return &cli.ExitError{Code: cli.ExitInterrupted, Text: err.Error()}
+	case err != nil:
+		return notExecuted(o.app.Socket, err)
+	case e.State != idempotency.InProgress:
+		return o.stands(e.Record)
+	}
+	return o.execute(e, signals)
+}
+
+// execute runs the command and tells how it ended.
+func (o *onceRun) execute(e *client.Execution, signals <-chan os.Signal) error {
+	result, err := newResult()
+	if err != nil {
+		o.complete(e, idempotency.Outcome{State: idempotency.FailedTerminal, Ref: "it was not started"}, true)
+		return &cli.ExitError{Code: cli.ExitNotStarted, Text: err.Error()}
+	}
+	defer result.remove()
+	group, err := wrap.StartBelow(o.args, append(cli.Without(o.app.Environ, resultVariable+"="), resultVariable+"="+result.path), 0)
+	if err != nil {
+		o.complete(e, idempotency.Outcome{State: idempotency.FailedTerminal, Ref: "it was not started"}, true)
+		return &cli.ExitError{Code: cli.ExitNotStarted, Text: err.Error()}
+	}
+	told := o.watch(group, signals)
+	state, reason := resultOf(group.Code(), told, o.flags.unclear)
+	ref, whole := result.read()
+	if !whole {
+		o.app.Say("the result is longer than %d characters and was cut", idempotency.MaxRef)
+	}
+	o.complete(e, outcomeFor(state, group.Code(), reason, ref), false)
+	if state == effect.Succeeded && ref != "" {
+		fmt.Fprintln(o.app.Out, ref)
+	}
+	return wrap.EndedWith(group.Code(), state)
+}
+
+// graceOfRest is how long what the command left behind has between TERM and KILL.
+const graceOfRest = 10 * time.Second
+
+// watch returns when nothing of the command is left, with why it was told to end
+// before it had; empty: it was not.
+func (o *onceRun) watch(g *supervise.Group, signals <-chan os.Signal) (told string) {
+	w := &wrap.Watcher{Group: g, Clock: o.clock, Say: o.app.Say, Signals: signals, Line: wrap.Timeline{Grace: cli.Period{Time: graceOfRest, Given: true}}}
+	w.Watch()
+	return w.Asked
+}
+
+// complete tells how the execution ended. Without that it is unknown as soon as this
+// process is gone.
+func (o *onceRun) complete(e *client.Execution, said idempotency.Outcome, rerun bool) {
+	ctx, giveUp := context.WithTimeout(context.Background(), wrap.PatienceOfOutcome)
+	defer giveUp()
+	if err := e.Complete(ctx, said, rerun); err != nil {
+		o.app.Say("the outcome of attempt %s, %s (%s), was not recorded: %v", e.Attempt, said.State, said.Ref, err)
+	} else if said.State == idempotency.Unknown {
+		o.app.Say("the outcome of attempt %s is unknown (%s); check the service, then use `forgeyard concurrency idempotency resolve %s`", e.Attempt, said.Ref, e.Attempt)
+	}
+}

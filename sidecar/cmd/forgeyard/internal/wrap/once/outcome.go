@@ -1,0 +1,105 @@
+//go:build linux
+
+package once
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/idempotency"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
+)
+
+// resultVariable names the file into which the command writes its result.
+const resultVariable = cli.OwnPrefix + "RESULT"
+
+// result is that file.
+type result struct{ path string }
+
+func newResult() (result, error) {
+	f, err := os.CreateTemp("", "forgeyard-result-*")
+	if err != nil {
+		return result{}, fmt.Errorf("make a file for the result: %w", err)
+	}
+	return result{path: f.Name()}, f.Close()
+}
+
+// read returns the last line that says anything, as far as others get it.
+func (r result) read() (ref string, whole bool) {
+	text, err := os.ReadFile(r.path)
+	if err != nil { // the command may have removed it
+		return "", true
+	}
+	lines := strings.Split(strings.TrimSpace(string(text)), "\n")
+	last := lines[len(lines)-1]
+	return idempotency.RefOf(last), utf8.RuneCountInString(last) <= idempotency.MaxRef
+}
+
+func (r result) remove() { _ = os.Remove(r.path) } // the command may have done it
+
+// resultOf is what the end of a command says to those who repeat the request. They never
+// run it again by themselves, so that an error may stand for what it is: unlike that of an
+// effect it does not claim that nothing was done.
+func resultOf(code int, told string, unclear wrap.CodeRanges) (effect.State, string) {
+	said := wrap.InWordsOfCode(code)
+	switch {
+	case told != "":
+		return effect.Unknown, told
+	case unclear.Have(code) || code == wrap.ExitTimedOut || code >= wrap.ExitOfSignal:
+		return effect.Unknown, said + ", which does not say whether it was done"
+	case code == 0:
+		return effect.Succeeded, said
+	}
+	return effect.Failed, said
+}
+
+// outcomeFor returns the outcome that a repeat of the request is answered with.
+func outcomeFor(state effect.State, code int, reason, ref string) idempotency.Outcome {
+	switch state {
+	case effect.Succeeded:
+		return idempotency.Outcome{State: idempotency.Succeeded, Ref: ref}
+	case effect.Failed:
+		if ref != "" {
+			reason += "; " + ref
+		}
+		return idempotency.Outcome{State: idempotency.FailedTerminal, Ref: idempotency.RefOf(reason), ExitCode: code}
+	default:
+		return idempotency.Outcome{State: idempotency.Unknown, Ref: idempotency.RefOf(reason)}
+	}
+}
+
+// stands answers with the outcome of who executed the request before.
+func (o *onceRun) stands(r idempotency.Record) error {
+	text := fmt.Sprintf("%s: node %s has executed it at %s, and it has %s; the command was not started",
+		r.Name, r.Node, r.BegunAt.Format("2006-01-02 15:04:05 MST"), inWordsOf(r))
+	if r.State == idempotency.Succeeded {
+		o.app.Say("%s", text)
+		if r.Ref != "" {
+			fmt.Fprintln(o.app.Out, r.Ref)
+		}
+		return nil
+	}
+	return &cli.ExitError{Code: exitCodeOf(r), Text: text}
+}
+
+// exitCodeOf returns the exit code of the command that failed, or 1. Records of the
+// version before have it only in their text, which a person may have written.
+func exitCodeOf(r idempotency.Record) int {
+	code := r.ExitCode
+	if code == 0 {
+		_, _ = fmt.Sscanf(r.Ref, wrap.ExitCodeIs+"%d", &code)
+	}
+	return cmp.Or(code, 1)
+}
+
+func inWordsOf(r idempotency.Record) string {
+	if r.State == idempotency.Succeeded {
+		return "succeeded"
+	}
+	return "failed: " + r.Ref
+}

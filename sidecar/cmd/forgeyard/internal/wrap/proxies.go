@@ -1,0 +1,52 @@
+//go:build linux
+
+package wrap
+
+import (
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+)
+
+// pastProxies adds the sidecar to no_proxy and NO_PROXY, beside what is there. Otherwise a client
+// sends fenced requests to the proxy that http_proxy names, and shows it the hold key.
+func pastProxies(env []string) []string {
+	lower, upper := "no_proxy", "NO_PROXY"
+	given, hosts := map[string]string{}, []string{"127.0.0.1"}
+	var out []string
+	for _, line := range env {
+		name, value, _ := strings.Cut(line, "=")
+		if name == lower || name == upper {
+			given[name] = value
+			continue
+		}
+		out = append(out, line)
+		if base, err := url.Parse(value); err == nil && strings.HasPrefix(name, cli.OwnPrefix) && base.Hostname() != "" && !slices.Contains(hosts, base.Hostname()) {
+			hosts = append(hosts, base.Hostname())
+		}
+	}
+	for name, other := range map[string]string{lower: upper, upper: lower} {
+		value, ok := given[name]
+		if !ok { // a program that reads this one must find what the other one says
+			value = given[other]
+		}
+		out = append(out, name+"="+withHosts(value, hosts))
+	}
+	return out
+}
+
+// withHosts adds the hosts that a list such as no_proxy does not have. The list "*" has all.
+func withHosts(list string, hosts []string) string {
+	known := strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' })
+	if slices.Contains(known, "*") {
+		return list
+	}
+	for _, host := range hosts {
+		if !slices.Contains(known, host) {
+			list = strings.TrimPrefix(list+","+host, ",")
+		}
+	}
+	return list
+}

@@ -1,0 +1,33 @@
+//go:build linux
+
+package wrap
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// TestFencedCallsPassNoCompanyProxy, whichever of the two names a client reads.
+func TestFencedCallsPassNoCompanyProxy(t *testing.T) {
+	t.Parallel()
+	const proxy = "http_proxy=http://proxy:3128"
+	for name, c := range map[string]struct{ env, want []string }{
+		"none":           {nil, []string{"NO_PROXY=127.0.0.1", "no_proxy=127.0.0.1"}},
+		"one of the two": {[]string{"no_proxy=intranet,.local"}, []string{"NO_PROXY=intranet,.local,127.0.0.1", "no_proxy=intranet,.local,127.0.0.1"}},
+		"two lists":      {[]string{"no_proxy=a", "NO_PROXY=b 127.0.0.1"}, []string{"NO_PROXY=b 127.0.0.1", "no_proxy=a,127.0.0.1"}},
+		"no proxy":       {[]string{"no_proxy=*"}, []string{"NO_PROXY=*", "no_proxy=*"}},
+		"another listener": {[]string{"FORGEYARD_URL_PLANS=http://[::1]:7/h/x/plans", "URL=http://shop/"},
+			[]string{"FORGEYARD_URL_PLANS=http://[::1]:7/h/x/plans", "NO_PROXY=127.0.0.1,::1", "URL=http://shop/", "no_proxy=127.0.0.1,::1"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			got := pastProxies(append(c.env, proxy))
+			slices.Sort(got)
+			want := append(c.want, proxy)
+			slices.Sort(want)
+			require.Equal(t, want, got)
+		})
+	}
+}

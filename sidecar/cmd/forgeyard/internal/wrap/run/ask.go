@@ -1,0 +1,152 @@
+//go:build linux
+
+package run
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
+)
+
+// lineageVariable names the operation that a run belongs to, for the runs inside
+// it.
+const lineageVariable = "FORGEYARD_LINEAGE"
+
+// ask is a request to the authority, read from the flags.
+type ask struct {
+	scopes  []scope.Scope // the first stands for all
+	wait    time.Duration
+	lineage string
+	options []client.Option
+}
+
+// String returns the names of all scopes.
+func (a ask) String() string {
+	texts := make([]string, len(a.scopes))
+	for i, s := range a.scopes {
+		texts[i] = s.String()
+	}
+	return strings.Join(texts, " + ")
+}
+
+// ask checks the flags. outer is the lineage of the run around this one.
+func (f *runFlags) ask(command, outer string) (ask, error) {
+	a := ask{wait: f.wait.Time}
+	if err := f.wanted(&a); err != nil {
+		return a, err
+	}
+	if err := f.texts(); err != nil {
+		return a, err
+	}
+	holder, err := f.holds(command)
+	if err != nil {
+		return a, err
+	}
+	if a.lineage, err = f.belongsTo(outer); err != nil {
+		return a, err
+	}
+	if err := f.waits(); err != nil {
+		return a, err
+	}
+	a.options = append(a.options,
+		client.Wait(a.wait), client.As(holder.Kind, holder.ID), client.Lineage(a.lineage), client.Mode(f.mode), client.Priority(f.priority),
+		client.Ordinal(f.ordinal), client.Operation(lease.Operation(f.operation)), client.OverrideFreeze(f.override),
+	)
+	if f.patient {
+		a.options = append(a.options, client.Patient())
+	}
+	if f.heir {
+		a.options = append(a.options, client.Heir())
+	}
+	return a, nil
+}
+
+// wanted reads the scopes with the flags of each.
+func (f *runFlags) wanted(a *ask) error {
+	if len(f.wants) == 0 || f.wants[0].scope == "" {
+		return errors.New("--scope: must be given before the command, as tenant/kind:name, for example acme/environment:prod")
+	}
+	if len(f.wants) > lease.MaxScopes {
+		return fmt.Errorf("--scope: is given %d times, must be given at most %d times", len(f.wants), lease.MaxScopes)
+	}
+	for i, w := range f.wants {
+		s, err := scope.Parse(w.scope)
+		if err != nil {
+			return fmt.Errorf("--scope: %w", err)
+		}
+		if slices.Contains(a.scopes, s) {
+			return fmt.Errorf("--scope %q: is given twice; --units asks for more of it", w.scope)
+		}
+		a.scopes = append(a.scopes, s)
+		its := []client.Option{client.Reserved(w.reservation)}
+		if w.expected != nil {
+			its = append(its, client.IfUnchanged(epoch.Epoch(*w.expected)))
+		}
+		if i == 0 {
+			a.options = append(its, client.Units(w.units))
+		} else {
+			a.options = append(a.options, client.With(s, w.units, its...))
+		}
+	}
+	return nil
+}
+
+func (f *runFlags) holds(command string) (lease.Holder, error) {
+	if f.holder == "" {
+		return lease.Holder{Kind: lease.HolderRun, ID: fmt.Sprintf("%s-%d", commandName(command), os.Getpid())}, nil
+	}
+	kind, id, ok := strings.Cut(f.holder, ":")
+	if !ok || kind == "" || id == "" {
+		return lease.Holder{}, fmt.Errorf("--holder %q: must read kind:id, for example deployment:web-42", f.holder)
+	}
+	if !slices.Contains(lease.HolderKinds(), lease.HolderKind(kind)) {
+		return lease.Holder{}, fmt.Errorf("--holder %q: the kind must be one of %v", f.holder, lease.HolderKinds())
+	}
+	return lease.Holder{Kind: lease.HolderKind(kind), ID: id}, wrap.CheckName("--holder", id)
+}
+
+// belongsTo names the operation. A run inside another one is a part of that: it
+// shares what the outer one holds and never waits for it, while two runs side by
+// side exclude each other (FC-33).
+func (f *runFlags) belongsTo(outer string) (string, error) {
+	name, from := f.lineage, "--lineage"
+	if name == "" {
+		name, from = "run-"+rand.Text()[:10], lineageVariable
+		if outer != "" {
+			name = outer + "/" + rand.Text()[:10]
+		}
+	}
+	if !utf8.ValidString(name) { // of the environment: flags are checked
+		return "", fmt.Errorf("%s %q: %w", from, name, cli.ErrNotText)
+	}
+	return name, wrap.CheckName(from, name)
+}
+
+// waits refuses flags that have no effect without --wait.
+func (f *runFlags) waits() error {
+	switch {
+	case f.heir && f.lineage == "":
+		return errors.New("--heir: needs the --lineage of the run that holds the scope")
+	case f.wait.Time > 0:
+		return nil
+	case f.mode == lease.ModeCancelPrevious:
+		return errors.New("--mode cancel-previous: needs --wait, for example --wait 5m, because the older run has to end first")
+	case f.heir:
+		return errors.New("--heir: needs --wait, for example --wait 1h")
+	case f.patient:
+		return errors.New("--patient: needs --wait, for example --wait 1h")
+	}
+	return nil
+}

@@ -1,0 +1,74 @@
+//go:build linux
+
+package run
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"sync"
+
+	"golang.org/x/sys/unix"
+)
+
+// lifeline is the run's connection to the sidecar, which takes its end for the
+// end of the run. The other processes of the run have it open too: when the run
+// itself is killed, they end what it started, and then the scope is given on
+// (DESIGN 6.9). A connection to a restarted sidecar is the run's alone.
+type lifeline struct {
+	socket string
+
+	mu     sync.Mutex
+	shared uintptr // a duplicate of the connection; zero before there is one
+}
+
+func (l *lifeline) connect(ctx context.Context) (net.Conn, error) {
+	conn, err := (&net.Dialer{}).DialContext(ctx, "unix", l.socket)
+	if err != nil {
+		return nil, err
+	}
+	c := sharedConn{conn.(*net.UnixConn)}
+	fd, err := c.duplicate()
+	if err != nil {
+		conn.Close()
+		return nil, fmt.Errorf("share connection: %w", err)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.shared != 0 {
+		_ = unix.Close(int(l.shared)) // the connection before is over
+	}
+	l.shared = fd
+	return c, nil
+}
+
+// descriptor is for the run's other processes.
+func (l *lifeline) descriptor() uintptr {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.shared
+}
+
+// sharedConn is one that other processes have open too.
+type sharedConn struct{ *net.UnixConn }
+
+// Close ends the connection for all.
+func (c sharedConn) Close() error {
+	_ = c.CloseRead() // the other end may have closed it
+	_ = c.CloseWrite()
+	return c.UnixConn.Close()
+}
+
+// duplicate is a descriptor for other processes. It stays out of package os,
+// which would make the connection a blocking one.
+func (c sharedConn) duplicate() (uintptr, error) {
+	raw, err := c.SyscallConn()
+	if err != nil {
+		return 0, err
+	}
+	var fd int
+	var dupErr error
+	err = raw.Control(func(own uintptr) { fd, dupErr = unix.FcntlInt(own, unix.F_DUPFD_CLOEXEC, 3) })
+	return uintptr(fd), errors.Join(err, dupErr)
+}

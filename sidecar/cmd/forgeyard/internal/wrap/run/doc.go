@@ -1,0 +1,19 @@
+// Package run is `forgeyard run`, which runs a command while it holds scopes. The tests that
+// are named here start the whole program, and are in its package.
+//
+// Guarantees: when a signal interrupts the wait for a scope, nothing is started
+// (TestFC25_InterruptWhileWaitingEndsAtOnceAndStartsNothing). All processes of the command end
+// with the hold, by the clock of this program if the sidecar is dead
+// (TestFC25_DeadSidecarMeansTermThenKillByOurOwnClock). The scope is released only after that,
+// also when the run is killed; the outcome of the command is unknown then
+// (TestFC12_KilledRunEndsItsHoldAndAllThatItStarted). A command that was told to end because
+// its hold could not be confirmed never counts as a success
+// (TestFC25_ACommandThatWasToldToEndHasNotSucceeded). With several scopes, the command starts
+// only when it holds all of them, and gets a token for each
+// (TestRunTellsTheCommandOfEachScope, TestASidecarThatKnowsNoSetsStartsNothing). A run inside
+// another run shares its scopes and never waits for it; two runs inside a third one exclude
+// each other (TestFC33_RunsInsideARun).
+//
+// Not promised: that a killed run ends its processes before the scope is released if the
+// sidecar was restarted since the run began. They end a moment later.
+package run

@@ -1,0 +1,62 @@
+//go:build linux
+
+package run
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/forgeyard/concurrency/shared/places"
+	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+)
+
+// environ is the command's environment. What a run around this one set is
+// replaced: most programs take the first of two.
+func (r *scopeRun) environ(h *client.Hold, parts []client.Part) []string {
+	own := map[string]string{
+		lineageVariable:                  r.ask.lineage,
+		cli.OwnPrefix + "DEADLINE_IN_MS": strconv.FormatInt(h.Current().Deadline.Sub(r.clock.Boot()).Milliseconds(), 10),
+	}
+	for i, part := range parts {
+		prefix := cli.OwnPrefix
+		if i > 0 {
+			prefix += strconv.Itoa(i+1) + "_"
+		}
+		describe(own, prefix, part)
+	}
+	env := slices.DeleteFunc(slices.Clone(r.app.Environ), func(line string) bool {
+		name, _, _ := strings.Cut(line, "=")
+		_, replaced := own[name]
+		return replaced || ofFurtherScope(name)
+	})
+	for name, value := range own {
+		env = append(env, name+"="+value)
+	}
+	return env
+}
+
+// describe says what the command has of one scope.
+func describe(own map[string]string, prefix string, p client.Part) {
+	own[prefix+"SCOPE"], own[prefix+"LEASE"], own[prefix+"EPOCH"] = p.Scope().String(), p.Lease(), p.Token().String()
+	own[prefix+"HOLD_KEY"], own[prefix+"FENCE"] = p.Key(), string(p.Fence())
+	var slots []string
+	for _, slot := range p.Slots() {
+		slots = append(slots, strconv.Itoa(slot))
+	}
+	own[prefix+"SLOTS"] = strings.Join(slots, " ")
+	for provider, url := range p.BaseURLs() {
+		own[prefix+"URL_"+places.Variable(provider)] = url
+	}
+	for provider, address := range p.Addresses() {
+		own[prefix+"ADDR_"+places.Variable(provider)] = address
+	}
+}
+
+// ofFurtherScope reports whether a variable is about another scope than the first
+// of a run.
+func ofFurtherScope(name string) bool {
+	rest, ok := strings.CutPrefix(name, cli.OwnPrefix)
+	return ok && rest != "" && rest[0] >= '0' && rest[0] <= '9'
+}

@@ -1,0 +1,224 @@
+//go:build linux
+
+package run
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+	"github.com/spf13/pflag"
+
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
+)
+
+// runFlags holds the flags of `forgeyard run`.
+type runFlags struct {
+	wants []want
+	wait  cli.Period
+
+	mode     lease.Mode
+	priority int
+	ordinal  uint64
+	patient  bool
+	override string
+
+	holder    string
+	operation string
+	lineage   string
+	heir      bool
+	handOnTo  string
+
+	killGrace  cli.Period
+	freeze     bool
+	statusFile string
+	verbose    bool
+}
+
+// declare adds the flags, in the order in which people look for them.
+func (f *runFlags) declare(set *pflag.FlagSet) {
+	set.SortFlags = false
+	flagGroup(set, "What to hold", f.whatToHold)
+	flagGroup(set, "How to wait", f.howToWait)
+	flagGroup(set, "Identity of the run", f.whoAsks)
+	flagGroup(set, "The command", f.theCommand)
+}
+
+// flagGroup shows the flags that it adds under a title of their own.
+func flagGroup(set *pflag.FlagSet, title string, add func(*pflag.FlagSet)) {
+	own := pflag.NewFlagSet(title, pflag.ContinueOnError)
+	own.SortFlags = false
+	add(own)
+	own.VisitAll(func(f *pflag.Flag) { f.Annotations = map[string][]string{cli.GroupAnnotation: {title}} })
+	set.AddFlagSet(own)
+}
+
+func (f *runFlags) whatToHold(set *pflag.FlagSet) {
+	set.Func("scope", "scope to hold, as `tenant/kind:name` (required); several scopes are granted together or not at all", f.addScope)
+	set.Func("units", "`number` of units of the preceding --scope, if it has a capacity (default 1)", f.setUnits)
+	set.Func("reservation", "`id` of the reservation to use for the preceding --scope", f.setReservation)
+	set.Func("expected-version", "last known `epoch` of the preceding --scope; the run is refused if the scope was held since", f.setExpected)
+}
+
+func (f *runFlags) howToWait(set *pflag.FlagSet) {
+	f.wait = cli.Period{Longest: wrap.LongestWait}
+	set.Var(&f.wait, "wait", "how long to wait for a busy scope (default: not at all)")
+	set.Func("mode", modeWords+" (default: as the policy says)", f.setMode)
+	set.Func("priority", fmt.Sprintf("0 to %d; higher priorities are served earlier (default 0)", waitqueue.MaxPriority), f.setPriority)
+	set.Func("ordinal", "`number` of this run; it is refused if a run with a higher number has succeeded on the scope", f.setOrdinal)
+	set.BoolVar(&f.patient, "patient", false, "also wait while the scope is closed")
+	set.StringVar(&f.override, "override-freeze", "", "ignore a freeze of the scope; the `reason` is written to the audit log")
+}
+
+func (f *runFlags) whoAsks(set *pflag.FlagSet) {
+	set.StringVar(&f.holder, "holder", "", "name of the holder, as `kind:id` (default run:<command>-<pid>)")
+	set.StringVar(&f.operation, "operation", "", "kind of operation; rollback, destroy, publish and migration are never superseded")
+	set.StringVar(&f.lineage, "lineage", "", "`name` shared by the runs of one operation (default: a part of $"+lineageVariable+", which the outer run sets)")
+	set.BoolVar(&f.heir, "heir", false, "wait until a run with the same --lineage hands the scope over")
+	set.Func("hand-on-to", "`request` that gets the first scope after the command has succeeded; @file reads its id from a file at that time", f.setHandOnTo)
+}
+
+func (f *runFlags) theCommand(set *pflag.FlagSet) {
+	f.killGrace = cli.Period{Longest: time.Hour}
+	set.Var(&f.killGrace, "kill-grace", "time between TERM and KILL (default: kill_grace of the sidecar)")
+	set.BoolVar(&f.freeze, "freeze-on-uncertain", false, "pause the command while the lease cannot be confirmed")
+	set.StringVar(&f.statusFile, "status-file", "", "`file` to write lease, epoch and outcome to, as JSON")
+	set.BoolVarP(&f.verbose, "verbose", "v", false, "report the epoch and the cgroup of the command on standard error")
+}
+
+// want is one --scope with the flags that follow it.
+type want struct {
+	scope       string
+	units       int
+	reservation string
+	expected    *uint64
+}
+
+// latest returns the --scope that a flag belongs to: the preceding one, or the first
+// if there is none yet.
+func (f *runFlags) latest() *want {
+	if len(f.wants) == 0 {
+		f.wants = append(f.wants, want{})
+	}
+	return &f.wants[len(f.wants)-1]
+}
+
+func (f *runFlags) addScope(text string) error {
+	if len(f.wants) != 1 || f.wants[0].scope != "" {
+		f.wants = append(f.wants, want{})
+	}
+	f.latest().scope = text
+	return nil
+}
+
+// errTwice refuses a flag that was already given for the same scope.
+var errTwice = errors.New("is given twice for one scope; put it after the --scope that it belongs to")
+
+func (f *runFlags) setUnits(text string) error {
+	n, err := strconv.ParseInt(text, 10, 32)
+	if err != nil || n <= 0 {
+		return errors.New("must be a whole number above 0")
+	}
+	if f.latest().units != 0 {
+		return errTwice
+	}
+	f.latest().units = int(n)
+	return nil
+}
+
+func (f *runFlags) setReservation(text string) error {
+	if f.latest().reservation != "" {
+		return errTwice
+	}
+	if _, err := ulid.ParseStrict(text); err != nil {
+		return errors.New("must be the id of a reservation, as `forgeyard concurrency reservations` shows it")
+	}
+	f.latest().reservation = text
+	return nil
+}
+
+func (f *runFlags) setExpected(text string) error {
+	seen, err := strconv.ParseUint(text, 10, 64)
+	if err != nil {
+		return errors.New("must be an epoch, as `forgeyard concurrency explain` shows it")
+	}
+	if f.latest().expected != nil {
+		return errTwice
+	}
+	f.latest().expected = &seen
+	return nil
+}
+
+// modeWords are those that modes knows.
+const modeWords = "queue, cancel-previous, reject-new or allow-parallel"
+
+func (f *runFlags) setMode(text string) error {
+	if !slices.Contains(cli.Modes(), text) {
+		return errors.New("must be " + modeWords)
+	}
+	f.mode = lease.Mode(text)
+	return nil
+}
+
+func (f *runFlags) setPriority(text string) error {
+	n, err := strconv.Atoi(text)
+	if err != nil || n < 0 || n > waitqueue.MaxPriority {
+		return fmt.Errorf("must be a whole number from 0 to %d", waitqueue.MaxPriority)
+	}
+	f.priority = n
+	return nil
+}
+
+func (f *runFlags) setOrdinal(text string) error {
+	n, err := strconv.ParseUint(text, 10, 64)
+	if err != nil || n == 0 {
+		return errors.New("must be a whole number above 0, for example that of the pipeline")
+	}
+	f.ordinal = n
+	return nil
+}
+
+func (f *runFlags) setHandOnTo(text string) error {
+	if file, ok := strings.CutPrefix(text, "@"); ok && file != "" {
+		f.handOnTo = text
+		return nil
+	}
+	f.handOnTo = text
+	return checkRequest(text)
+}
+
+func checkRequest(id string) error {
+	if _, err := ulid.ParseStrict(id); err != nil {
+		return errors.New("must be the id of a request that waits, as `forgeyard concurrency waiters` shows it, or @file")
+	}
+	return nil
+}
+
+// heirOf returns the request that gets the scope next. It returns an empty string if
+// --hand-on-to names a file that is empty or missing.
+func (f *runFlags) heirOf() (string, error) {
+	file, ok := strings.CutPrefix(f.handOnTo, "@")
+	if !ok {
+		return f.handOnTo, nil
+	}
+	text, err := os.ReadFile(file)
+	if err != nil && !os.IsNotExist(err) {
+		return "", fmt.Errorf("--hand-on-to: %w", err)
+	}
+	id := strings.TrimSpace(string(text))
+	if id == "" {
+		return "", nil
+	}
+	if err := checkRequest(id); err != nil {
+		return "", fmt.Errorf("--hand-on-to %s: %q: %w", f.handOnTo, id, err)
+	}
+	return id, nil
+}

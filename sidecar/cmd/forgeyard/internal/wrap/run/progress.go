@@ -1,0 +1,207 @@
+//go:build linux
+
+package run
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// progress reports what a run waits for. It prints one line, and another one when the
+// reason changes. On a terminal it also keeps two status lines up to date. Elsewhere it
+// prints a line when the place in the queue changes, and every few minutes.
+type progress struct {
+	out      io.Writer
+	ask      ask
+	live     bool // out is a terminal, and ours
+	clock    clock.Clock
+	timer    clock.Timer
+	began    boottime.Instant
+	event    client.Event     // the latest one with a reason for the wait
+	told     string           // the last reason that was printed
+	position int              // in the queue, as the last line has it
+	repeatAt boottime.Instant // the next line is due, whatever it says
+	drawn    int              // number of status lines on the terminal
+}
+
+// redraw is the time between two updates of the status lines. The first line waits as
+// long for the place in the queue.
+const redraw = time.Second
+
+// clearLine erases the line of the cursor, lineAbove the one above it.
+const (
+	clearLine = "\r\x1b[K"
+	lineAbove = "\x1b[A" + clearLine
+)
+
+func (r *scopeRun) newProgress() *progress {
+	began := r.clock.Boot()
+	return &progress{
+		out: r.app.Err, ask: r.ask, live: r.app.Env("TERM", "dumb") != "dumb" && ownTerminal(r.app.Err),
+		clock: r.clock, timer: r.clock.NewTimer(redraw), began: began, repeatAt: began.Add(wrap.LongestSilence),
+	}
+}
+
+// ownTerminal reports whether w is a terminal with this process in the foreground. A
+// background job must not overwrite the output of its shell.
+func ownTerminal(w io.Writer) bool {
+	f, ok := w.(*os.File)
+	if !ok {
+		return false
+	}
+	group, err := unix.IoctlGetInt(int(f.Fd()), unix.TIOCGPGRP)
+	return err == nil && group == unix.Getpgrp()
+}
+
+// see takes the latest event of the request. A later change is printed at the next
+// tick, because most changes come just before the grant.
+func (p *progress) see(e client.Event) {
+	if e.Successor == nil && e.Place.Request == "" && (e.Detail == "" || e.Reason != ownership.NoReason) {
+		return // the request was just sent, or the sidecar is restarted
+	}
+	p.event = e
+	if p.told == "" && e.Place.Position > 0 {
+		p.tell()
+	}
+}
+
+// tell prints the reason for the wait when it has changed.
+func (p *progress) tell() {
+	text := obstacle(p.event, p.ask)
+	if text == p.told {
+		return
+	}
+	first := p.told == ""
+	p.told = text
+	what := "still trying" // without --wait, a run waits only for an answer
+	if p.ask.wait > 0 {
+		what = "waiting up to " + show.InWords(p.ask.wait)
+	}
+	p.clear()
+	p.print(what)
+	if p.live {
+		if first {
+			fmt.Fprintf(p.out, "forgeyard: the command has not been started; press Ctrl-C to give up, or see `forgeyard concurrency explain %s`\n", p.ask.scopes[0])
+		}
+		p.draw()
+	}
+}
+
+// repeat prints the reason again when the place in the queue has changed, or after a long silence.
+func (p *progress) repeat(now boottime.Instant) {
+	moved := p.event.Place.Position != 0 && p.event.Place.Position != p.position
+	if p.live || !moved && now.Before(p.repeatAt) {
+		return
+	}
+	p.repeatAt = now.Add(wrap.LongestSilence)
+	p.print(fmt.Sprintf("waited %s of %s", show.InWords(now.Sub(p.began)), show.InWords(p.ask.wait)))
+}
+
+// print writes one line with the reason and, without status lines, the place in the queue.
+func (p *progress) print(what string) {
+	text := p.told
+	if place := inQueue(p.event.Place); !p.live && place != "" {
+		text += "; " + place
+	}
+	p.position = p.event.Place.Position
+	fmt.Fprintf(p.out, "forgeyard: %s: %s\n", what, show.Visible(text))
+}
+
+// obstacle returns the reason for which a request waits.
+func obstacle(e client.Event, a ask) string {
+	switch {
+	case e.Place.Parked != "":
+		return a.String() + " cannot be granted yet: " + inOnePhrase.Replace(e.Place.Parked)
+	case e.Successor != nil:
+		return (&client.BusyError{Scope: e.Successor.Scope.String(), Holder: *e.Successor}).Error()
+	case e.Detail != "":
+		return a.String() + ": " + e.Detail
+	}
+	return a.String() + " is granted to other requests first"
+}
+
+// inQueue returns the position of a request, and the requests before it.
+func inQueue(p ownership.Place) string {
+	switch {
+	case p.Parked != "" || p.Position == 0:
+		return ""
+	case p.Position == 1:
+		return "next in the queue"
+	}
+	var names []string
+	for _, a := range p.Ahead {
+		names = append(names, fmt.Sprintf("%s (%s)", a.Holder, a.Why))
+	}
+	if more := p.Position - 1 - len(names); more > 0 {
+		names = append(names, fmt.Sprintf("%d more", more))
+	}
+	return fmt.Sprintf("number %d in the queue, after %s", p.Position, strings.Join(names, ", "))
+}
+
+// tick updates the output. It is called every second.
+func (p *progress) tick() {
+	p.timer.Reset(redraw)
+	if p.event.Scope.IsZero() {
+		return
+	}
+	p.tell()
+	p.repeat(p.clock.Boot())
+	if p.live {
+		p.draw()
+	}
+}
+
+// draw rewrites the status lines. It cuts them to the width of the terminal, because a
+// wrapped line cannot be erased.
+func (p *progress) draw() {
+	times := fmt.Sprintf("forgeyard: waited %s of %s", show.InWords(p.clock.Boot().Sub(p.began)), show.InWords(p.ask.wait))
+	if holder := p.event.Successor; holder != nil {
+		times += ", held for " + show.InWords(max(p.clock.Now().Sub(holder.Since), 0))
+	}
+	lines := []string{times}
+	if place := inQueue(p.event.Place); place != "" {
+		lines = []string{"forgeyard: " + show.Visible(place), times}
+	}
+	width := p.width()
+	for i, text := range lines {
+		if fits := []rune(text); width > 0 && len(fits) >= width {
+			lines[i] = string(fits[:width-1])
+		}
+	}
+	p.clear()
+	p.drawn = len(lines)
+	fmt.Fprint(p.out, strings.Join(lines, "\n"))
+}
+
+// width returns the width of the terminal, or 0 if it is unknown.
+func (p *progress) width() int {
+	size, err := unix.IoctlGetWinsize(int(p.out.(*os.File).Fd()), unix.TIOCGWINSZ)
+	if err != nil {
+		return 0
+	}
+	return int(size.Col)
+}
+
+func (p *progress) clear() {
+	if p.drawn > 0 {
+		fmt.Fprint(p.out, clearLine+strings.Repeat(lineAbove, p.drawn-1))
+	}
+	p.drawn = 0
+}
+
+func (p *progress) end() {
+	p.timer.Stop()
+	p.clear()
+}

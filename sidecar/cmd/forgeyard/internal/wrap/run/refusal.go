@@ -1,0 +1,37 @@
+//go:build linux
+
+package run
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// inOnePhrase writes why a scope is closed as people say it: "frozen by person:ann". The
+// authority puts a colon after the reason, for programs.
+var inOnePhrase = strings.NewReplacer("frozen: by ", "frozen by ", "drained: by ", "drained by ",
+	"reserved: for ", "reserved for ", string(lease.ReservationNotDue)+": ", "")
+
+// foreignTenant begins the authority's refusal of a scope whose tenant this node may not
+// use. The rest names those that it may.
+const foreignTenant = "foreign-tenant: "
+
+// refusal says what was refused, why, and which command helps.
+func refusal(a ask, err *client.RefusedError) string {
+	switch {
+	case err.Scope == "": // the request itself was malformed
+		return err.Detail
+	case strings.HasPrefix(err.Detail, foreignTenant): // people who look for the scope would not find it
+		return fmt.Sprintf("%s was not granted: %s", a, strings.TrimPrefix(err.Detail, foreignTenant))
+	case err.Reason != string(ownership.Blocked):
+		return fmt.Sprintf("%s was not granted: %s. See `forgeyard concurrency explain %s`", a, inOnePhrase.Replace(err.Detail), err.Scope)
+	case len(a.scopes) > 1: // the answer does not say which of them is closed
+		return fmt.Sprintf("%s was not granted: %s. `forgeyard concurrency blocked` lists the closed scopes", a, err.Detail)
+	}
+	return fmt.Sprintf("%s is %s. See why with `forgeyard concurrency evidence %[1]s`. "+
+		"To reopen the scope, begin with `forgeyard concurrency reconcile %[1]s --reason TEXT`", err.Scope, err.Detail)
+}

@@ -1,0 +1,251 @@
+//go:build linux
+
+package run
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
+	"github.com/forgeyard/concurrency/sidecar/internal/supervise"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// Command returns `forgeyard run`.
+func Command(a *cli.App) *cobra.Command {
+	var f runFlags
+	cmd := &cobra.Command{
+		Use: "run --scope SCOPE [flags] -- COMMAND [ARG ...]", Short: "Run a command while holding a scope", Long: runHelp, Example: runExamples,
+		DisableFlagsInUseLine: true, Annotations: map[string]string{cli.WrapperAnnotation: "yes", cli.EndAnnotation: fmt.Sprintf(runHelpEnd, cli.ExitTable())},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			r, err := newRun(a, f, args)
+			if err != nil {
+				return &cli.ExitError{Code: cli.ExitUsage, Text: err.Error()}
+			}
+			return r.do(cmd.Context())
+		},
+	}
+	f.declare(cmd.Flags())
+	wrap.EndFlagsAtCommand(cmd)
+	return cmd
+}
+
+// scopeRun is one run: a checked request and its command.
+type scopeRun struct {
+	app    *cli.App
+	flags  runFlags
+	ask    ask
+	args   []string
+	clock  clock.Clock
+	status Status
+	killed bool // the command, because the hold had ended
+}
+
+// newRun checks everything that can be checked without the sidecar.
+func newRun(a *cli.App, f runFlags, args []string) (*scopeRun, error) {
+	if len(args) == 0 {
+		return nil, errors.New("no command: give it after the flags")
+	}
+	asked, err := f.ask(args[0], a.Env(lineageVariable, ""))
+	if err != nil {
+		return nil, err
+	}
+	r := &scopeRun{app: a, flags: f, ask: asked, args: args, clock: clock.System()}
+	r.status = Status{Scope: asked.scopes[0].String(), Reason: "waiting"}
+	if err := r.writeStatus(); err != nil {
+		return nil, fmt.Errorf("--status-file %q: must be a file that can be written: %w", f.statusFile, err)
+	}
+	return r, nil
+}
+
+// do acquires the scope, runs the command, and releases the scope.
+func (r *scopeRun) do(ctx context.Context) error {
+	signals := make(chan os.Signal, 8)
+	signal.Notify(signals, supervise.Signals()...)
+	defer signal.Stop(signals)
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // a closed log must not end the hold
+	line := &lifeline{socket: r.app.Socket}
+	c, err := client.DialFunc(line.connect)
+	if err != nil {
+		return r.finish(cli.ExitUnreachable, "unreachable", err.Error())
+	}
+	defer c.Close()
+	events := make(chan client.Event, 1)
+	hold, err := r.acquire(ctx, c, signals, events)
+	if err != nil {
+		return r.refused(err)
+	}
+	parts, err := r.owned(hold)
+	if err != nil {
+		r.release(ctx, hold, signals)
+		return r.finish(cli.ExitRefused, "refused", err.Error())
+	}
+	group, err := r.start(hold, parts, line, signals)
+	if err != nil {
+		r.release(ctx, hold, signals)
+		return r.notStarted(err)
+	}
+	err = r.watch(group, hold, signals, events)
+	r.status.CommandExitCode = new(group.Code())
+	var unconfirmed *wrap.UnconfirmedError
+	var superseded *client.SupersededError
+	if err != nil && !errors.As(err, &unconfirmed) && !errors.As(err, &superseded) {
+		if !r.killed { // else the end of this process tells the sidecar that the outcome is unknown
+			r.release(ctx, hold, signals)
+		}
+		return r.lost(err)
+	}
+	if !killed(group.Code()) || r.leaveUnknown(ctx, c, parts, group.Code()) {
+		r.release(ctx, hold, signals, r.ending(err, group.Code())...)
+	}
+	switch {
+	case unconfirmed != nil:
+		return r.finish(cli.ExitLost, unconfirmed.Reason, unconfirmed.Error())
+	case superseded != nil:
+		return r.superseded(superseded, ": the command got TERM, and has ended")
+	}
+	return r.finish(group.Code(), "ended", "")
+}
+
+// watch blocks until no process of the command is left. It returns the verdict of the watcher.
+func (r *scopeRun) watch(g *supervise.Group, h *client.Hold, signals <-chan os.Signal, events <-chan client.Event) error {
+	w := &wrap.Watcher{
+		Group: g, Clock: r.clock, Say: r.app.Say, Signals: signals,
+		Hold: wrap.Holding{Scopes: r.ask.String(), Scope: h.Scope().String(), Epoch: h.Token(), Events: events, Ctx: h.Context(), Ended: h.Ended()},
+		Line: wrap.Timeline{Hold: h.Current(), Grace: r.flags.killGrace, Freeze: r.flags.freeze},
+	}
+	w.Watch()
+	r.killed = w.Killed
+	return w.Verdict()
+}
+
+// name tells the sidecar that a command works under the hold. If the hold ends from then on and is
+// not released, the outcome is unknown. The command must not start before the sidecar has noted
+// that. A signal and the end of the hold end this wait.
+func (r *scopeRun) name(h *client.Hold, signals <-chan os.Signal) error {
+	ctx, giveUp := context.WithCancel(h.Context())
+	defer giveUp()
+	named := make(chan error, 1)
+	go func() { named <- h.Work(ctx, commandName(r.args[0])) }()
+	select {
+	case <-signals:
+		return errInterrupted
+	case err := <-named:
+		if old := (*client.RefusedError)(nil); errors.As(err, &old) && old.Reason == string(ownership.UpgradeNeeded) {
+			// Commands run all the same, as with the first release: else an upgrade would stop all of them.
+			r.app.Say("%s: the sidecar is older than this program. If this run is killed, the scope reopens at once, whatever its policy says. Upgrade the sidecar, and restart it", r.ask)
+			return nil
+		}
+		if err != nil && ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		return err
+	}
+}
+
+// owned records the lease and the epoch of each scope.
+func (r *scopeRun) owned(h *client.Hold) ([]client.Part, error) {
+	var parts []client.Part
+	for i, s := range r.ask.scopes {
+		part, err := h.Of(s)
+		if err != nil {
+			return nil, fmt.Errorf("the sidecar of this machine granted only %s: its version supports one scope at a time", h.Scope())
+		}
+		parts = append(parts, part)
+		if i == 0 {
+			r.status.Lease, r.status.Epoch = part.Lease(), part.Token().String()
+		} else {
+			r.status.More = append(r.status.More, HeldScope{Scope: s.String(), Lease: part.Lease(), Epoch: part.Token().String()})
+		}
+	}
+	if limit := h.Current().Detail; limit != "" {
+		r.app.Say("%s: %s", r.ask, limit)
+	}
+	return parts, nil
+}
+
+// ending returns the options for the release: whether older runs are outdated, and
+// which request is next. There are none after a command that failed.
+func (r *scopeRun) ending(err error, code int) []client.Ending {
+	var out []client.Ending
+	if err != nil || code != 0 {
+		return nil
+	}
+	if r.flags.ordinal > 0 {
+		out = append(out, client.Succeeded())
+	}
+	heir, err := r.flags.heirOf()
+	if err != nil {
+		r.app.Say("%v; %s goes to the next request in the queue", err, r.ask.scopes[0])
+	} else if heir != "" {
+		out = append(out, client.HandOnTo(heir))
+	}
+	return out
+}
+
+// release releases the scope and reports unknown outcomes. It waits for the effects
+// that are under way, but not for longer than the lease lives. A signal ends this wait.
+func (r *scopeRun) release(ctx context.Context, h *client.Hold, signals <-chan os.Signal, how ...client.Ending) {
+	ctx, giveUp := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
+	defer giveUp()
+	released := make(chan error, 1)
+	go func() {
+		unknown, err := h.Release(ctx, how...)
+		r.status.Unknown = unknown
+		released <- err
+	}()
+	least := r.clock.Boot().Add(wrap.LeastPatience)
+	left := func() time.Duration { return max(h.Current().Deadline, least).Sub(r.clock.Boot()) } // each confirmation moves it
+	timer := r.clock.NewTimer(left())
+	defer timer.Stop()
+	for {
+		select {
+		case err := <-released:
+			r.tellRelease(err, left() <= 0)
+			return
+		case <-signals:
+			giveUp()
+		case <-timer.C():
+			if left() <= 0 {
+				giveUp()
+			}
+			timer.Reset(max(left(), time.Second))
+		}
+	}
+}
+
+// tellRelease reports how the release went. over says that the lease has ended by its own time.
+func (r *scopeRun) tellRelease(err error, over bool) {
+	switch {
+	case err != nil && over:
+		r.app.Say("%s: the authority did not confirm the release, and the lease has ended by its own time; see `forgeyard sidecar status`", r.ask)
+	case err != nil:
+		r.app.Say("%v", err)
+	}
+	if r.status.Unknown > 0 {
+		r.app.Say("%s: unknown outcomes: %d. List them with `forgeyard concurrency effects --state unknown`", r.ask, r.status.Unknown)
+	}
+}
+
+// start starts the command of a run.
+func (r *scopeRun) start(h *client.Hold, parts []client.Part, line *lifeline, signals <-chan os.Signal) (*supervise.Group, error) {
+	if err := r.name(h, signals); err != nil {
+		return nil, err
+	}
+	group, err := wrap.StartBelow(r.args, r.environ(h, parts), line.descriptor())
+	if err != nil {
+		return nil, err
+	}
+	r.running(group)
+	return group, nil
+}

@@ -1,0 +1,87 @@
+//go:build linux
+
+package wrap
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/internal/supervise"
+)
+
+// The other processes of a run are this program again. Their command lines are
+// of this program alone, hence hidden.
+const (
+	superviseName = "supervise-for-run"
+	WatchName     = "watch-for-run"
+)
+
+// self is this program, also when its file was replaced or removed since it was started.
+const self = "/proc/self/exe"
+
+// StartBelow starts a command below a second process of this program, so that
+// kill -9 of one of the two leaves the other to end what was started. With a
+// cgroup a third one does that when both are killed. They have keep open until
+// then; zero: nothing.
+func StartBelow(args, env []string, keep uintptr) (*supervise.Group, error) {
+	if _, err := exec.LookPath(args[0]); err != nil {
+		return nil, fmt.Errorf("start %s: %w", args[0], err)
+	}
+	return supervise.Start(supervise.Spec{
+		Path: self, Args: append([]string{programName, superviseName, strconv.Itoa(os.Getpid()), strconv.Itoa(int(keep))}, args...), Env: pastProxies(env),
+		Files: standardFiles(), Keep: keep, Inner: true, Watcher: []string{programName, WatchName},
+	})
+}
+
+// programName is what lists of processes show for the other processes of a run.
+const programName = "forgeyard"
+
+// takeName replaces the name that this process has from the path of self.
+func takeName(name string) { _ = os.WriteFile("/proc/self/comm", []byte(name), 0) } // it works under any name
+
+func standardFiles() []*os.File { return []*os.File{os.Stdin, os.Stdout, os.Stderr} }
+
+// SuperviseCommand is the parent of the command.
+func SuperviseCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use: superviseName + " PID DESCRIPTOR COMMAND [ARG ...]", Hidden: true, DisableFlagParsing: true,
+		RunE: func(_ *cobra.Command, args []string) error {
+			if len(args) < 3 {
+				return &cli.ExitError{Code: cli.ExitUsage, Text: "is started by `forgeyard run`"}
+			}
+			takeName(programName)
+			outer, err := strconv.Atoi(args[0])
+			keep, keepErr := strconv.ParseUint(args[1], 10, 31)
+			if err := errors.Join(err, keepErr); err != nil {
+				return &cli.ExitError{Code: cli.ExitUsage, Text: fmt.Sprintf("pid and descriptor: must be numbers: %v", err)}
+			}
+			code, err := supervise.Inner(outer, supervise.Spec{Args: args[2:], Env: a.Environ, Files: standardFiles(), Keep: uintptr(keep)})
+			switch {
+			case errors.Is(err, supervise.ErrOrphaned):
+				return &cli.ExitError{Code: cli.ExitNotStarted}
+			case err != nil:
+				return &cli.ExitError{Code: cli.ExitNotStarted, Text: err.Error()}
+			case code == 0:
+				return nil
+			}
+			return &cli.ExitError{Code: code}
+		},
+	}
+}
+
+// WatchCommand ends what is left in a cgroup after the death of its run.
+func WatchCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use: WatchName + " DIRECTORY", Hidden: true, Args: cobra.ExactArgs(1),
+		RunE: func(_ *cobra.Command, args []string) error {
+			takeName(WatchName) // `killall forgeyard` spares it
+			return supervise.Watch(args[0])
+		},
+	}
+}
