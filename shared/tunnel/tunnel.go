@@ -14,6 +14,8 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
+
+	"github.com/forgeyard/concurrency/shared/wire"
 )
 
 // Options bound how long a tunnel waits. Zero fields take the defaults.
@@ -134,6 +136,7 @@ func (t *Tunnel) ClientConn(opts ...grpc.DialOption) (*grpc.ClientConn, error) {
 		grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) { return t.session.Open() }),
 		grpc.WithReadBufferSize(grpcBuffer), grpc.WithWriteBufferSize(grpcBuffer),
 		grpc.WithDisableRetry(), grpc.WithDisableServiceConfig(),
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(wire.MaxAnswer)),
 	}, opts...)
 	cc, err := grpc.NewClient("passthrough:///tunnel", opts...)
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/places"
+	"github.com/forgeyard/concurrency/shared/wire"
 )
 
 // config is the file that says how to reach the authority.
@@ -56,6 +57,7 @@ func Connect(file string) (*Authority, error) {
 	}
 	conn, err := grpc.NewClient("passthrough:///"+c.Address,
 		grpc.WithTransportCredentials(credentials.NewTLS(identity.ClientTLS(nil, pool, host))),
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(wire.MaxAnswer)),
 		grpc.WithPerRPCCredentials(bearer(token)), ability.DialOption(ability.Authority, abilities))
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", c.Address, err)

@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -22,6 +23,7 @@ import (
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/identity"
+	"github.com/forgeyard/concurrency/shared/lease"
 )
 
 const token = "correct-horse"
@@ -103,6 +105,10 @@ func (scripted) GetStatus(context.Context, *pb.GetStatusRequest) (*pb.GetStatusR
 
 func (scripted) ListLeases(_ context.Context, r *pb.ListLeasesRequest) (*pb.ListLeasesResponse, error) {
 	list := &pb.ListLeasesResponse{Leases: []*pb.LeaseRow{{Lease: liveLease(), Alive: true, ExpiresIn: durationpb.New(12300 * time.Millisecond)}}}
+	if r.GetLimit() == longestList {
+		list.Leases[0].Lease.EndDetail = strings.Repeat("d", lease.MaxReason)
+		list.Leases = slices.Repeat(list.Leases, longestList)
+	}
 	if r.GetEnded() {
 		list.Leases = append(list.Leases, &pb.LeaseRow{Lease: endedLease()})
 	}

@@ -3,6 +3,8 @@ package main
 import (
 	"crypto/tls"
 	"net"
+	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -40,4 +42,14 @@ func TestThePortForSidecarsIsRecognised(t *testing.T) {
 	code, _, errOut := forgeyard(t, "concurrency", "status", "--config", config)
 	require.Equal(t, cli.ExitUnreachable, code)
 	require.Equal(t, "forgeyard: "+l.Addr().String()+": this is the port for sidecars. Change address in "+config+" to the port for people, 7401 by default\n", errOut)
+}
+
+// longestList is the highest --limit. So many rows exceed the default size of a gRPC message.
+const longestList = 10000
+
+func TestTheLongestListIsPrinted(t *testing.T) {
+	t.Parallel()
+	code, out, errOut := forgeyard(t, "concurrency", "leases", "--limit", strconv.Itoa(longestList), "--config", serveAuthority(t))
+	require.Zero(t, code, errOut)
+	require.Equal(t, longestList, strings.Count(out, prod))
 }

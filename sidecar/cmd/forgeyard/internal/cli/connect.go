@@ -15,6 +15,7 @@ import (
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/places"
+	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/client/operator"
 )
 
@@ -49,7 +50,8 @@ func (a *App) Local(f func(pb.LocalServiceClient) error) error {
 	if err != nil {
 		return fmt.Errorf("socket %q: %w", a.Socket, err)
 	}
-	cc, err := grpc.NewClient("unix://"+socket, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	cc, err := grpc.NewClient("unix://"+socket, grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(wire.MaxAnswer)))
 	if err != nil {
 		return fmt.Errorf("connect to sidecar: %w", err)
 	}
