@@ -3,9 +3,14 @@
 package local
 
 import (
+	"context"
+	"fmt"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
@@ -19,16 +24,28 @@ func Command(a *cli.App) *cobra.Command {
 	cmd.AddCommand(
 		&cobra.Command{Use: "status", Short: "Show its session with the authority, and the holds of this machine", Args: cobra.NoArgs,
 			RunE: func(cmd *cobra.Command, _ []string) error {
-				return a.Local(func(c pb.LocalServiceClient) error {
-					r, err := c.Status(cmd.Context(), &pb.StatusRequest{})
-					if err != nil {
-						return err
-					}
-					return a.Print(r, func(g *show.Grid) { sidecarRows(g, r) })
-				})
+				return a.Local(func(c pb.LocalServiceClient) error { return printStatus(cmd.Context(), a, c) })
 			}},
 	)
 	return cmd
+}
+
+// statusTimeout is how long a sidecar may take for its status. It is below the 20 seconds
+// after which gRPC gives up a connection, so that a frozen sidecar gets the same message.
+const statusTimeout = 15 * time.Second
+
+func printStatus(ctx context.Context, a *cli.App, c pb.LocalServiceClient) error {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	r, err := c.Status(ctx, &pb.StatusRequest{})
+	if status.Code(err) == codes.DeadlineExceeded {
+		text := fmt.Sprintf("the sidecar at %s did not answer within %s: it is frozen or overloaded; check its log", a.Socket, statusTimeout)
+		return &cli.ExitError{Code: cli.ExitUnreachable, Text: text}
+	}
+	if err != nil {
+		return err
+	}
+	return a.Print(r, func(g *show.Grid) { sidecarRows(g, r) })
 }
 
 func sidecarRows(g *show.Grid, r *pb.StatusResponse) {
