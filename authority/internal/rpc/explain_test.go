@@ -156,3 +156,33 @@ func TestAPersonsClaimIsAliveUntilItsTimeIsOver(t *testing.T) {
 	_, advice = b.explains(prod)
 	require.Contains(t, advice, "That claim has expired.")
 }
+
+// A forced release kills the command, so its node reports an unknown outcome. Waiting for
+// that node does not help.
+func TestFC85_ExplainPromisesNoReopeningAfterAForcedRelease(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	a := b.join("node-a", "acme")
+	held := a.hold(prod)
+	_, whileOwned := b.explains(prod)
+	_, err := b.as("sre").ForceRelease(t.Context(), &pb.ForceReleaseRequest{CommandId: ulid.Make().String(), Scope: prod, Epoch: held.GetEpoch(), Reason: "stuck"})
+	require.NoError(t, err)
+	_, whileDraining := b.explains(prod)
+	a.command(&pb.Command{Action: &pb.Command_Release{Release: &pb.Release{Lease: ref(held), Why: "released", UnknownEffects: 1}}})
+
+	state, advice := b.explains(prod)
+	require.Equal(t, "blocked-for-reconciliation", state)
+	require.NotContains(t, advice, "by itself")
+	require.Contains(t, advice, "Node node-a has reported effects with an unknown outcome: 1.")
+	require.Contains(t, whileOwned, "blocked instead, until a person")
+	require.Contains(t, whileDraining, "blocked instead, until a person")
+}
+
+func TestFC85_ExplainSaysThatASilentNodeCanStillReopenItsScope(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.join("node-a", "acme").hold(prod)
+	b.expire()
+	_, advice := b.explains(prod)
+	require.Contains(t, advice, "reopens by itself")
+}

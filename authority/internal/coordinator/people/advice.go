@@ -91,7 +91,7 @@ func adviseOwned(x Explanation) []string {
 	return append(out,
 		"Wait until the holder releases the scope.",
 		"If the holder is stuck, end its lease: "+forceReleaseLine(x, h.Epoch, false),
-		"After that the scope is granted again when the holder's sidecar has stopped its requests, or when its session has expired.")
+		"After that the scope is granted again when the holder's sidecar has stopped its requests, or when its session has expired."+blockedInstead(x))
 }
 
 func sidecarSays(x Explanation) []string {
@@ -131,15 +131,36 @@ func adviseDraining(x Explanation) []string {
 	return []string{
 		fmt.Sprintf("%s on node %s holds the scope with epoch %d, and its lease is ending (%s by %s: %s).",
 			h.Holder, h.Node, h.Epoch, x.Drain.Reason, x.Drain.By, x.Drain.Detail),
-		fmt.Sprintf("The scope is granted again when the holder's sidecar has stopped its requests, or in %s at the latest.", coordinator.Round(x.Drain.In)),
+		fmt.Sprintf("The scope is granted again when the holder's sidecar has stopped its requests, or in %s at the latest.", coordinator.Round(x.Drain.In)) + blockedInstead(x),
 		"To get the scope then, use a request with --wait.",
 	}
+}
+
+// blockedInstead is the sentence that warns that the early end of a lease may close the
+// scope. It is empty if the policy or a person has ruled that out.
+func blockedInstead(x Explanation) string {
+	if x.Policy.OnUncleanEnd != lease.ReconcileAfter || x.Drain != nil && x.Drain.Reason == lease.ForcedUnreconciled {
+		return ""
+	}
+	return " If a command is killed or an outcome stays unknown, the scope is blocked instead, until a person resolves it."
+}
+
+// whatReopens says whether it is worth waiting for the nodes of these leases.
+func whatReopens(unsettled []lease.Lease) string {
+	for _, l := range unsettled {
+		if l.Accounted && l.Unknown > 0 {
+			return fmt.Sprintf("Node %s has reported effects with an unknown outcome: %d. "+
+				"A person must resolve them, unless a probe or a reconciler is set up for them.", l.Node, l.Unknown)
+		}
+	}
+	return "The end of a lease is no proof that its effects stopped. " +
+		"If its node reports that every call was answered and no command was killed, the scope reopens by itself."
 }
 
 func adviseBlocked(x Explanation) []string {
 	return []string{
 		"The scope is blocked for reconciliation: " + x.Reason + ".",
-		"The end of a lease is no proof that its effects stopped. When its node comes back and every call was answered, the scope reopens by itself.",
+		whatReopens(x.Unsettled),
 		"See what was left behind: forgeyard concurrency evidence " + x.Scope.String(),
 		"Claim it, look at the provider, say what you saw: " + reconcileLine(x),
 		"Only if nobody can look any more: " + forceReleaseLine(x, x.Epoch, true),

@@ -39,6 +39,7 @@ type Explanation struct {
 	First      *waitqueue.Waiter         // who is served before any new request; nil: nobody
 	Promises   []reservation.Reservation // alive, with the freezes that cover it
 	Recent     []lease.Lease             // ended, newest first
+	Unsettled  []lease.Lease             // the ended ones that keep it closed
 	Audit      []lease.Audit
 	Policy     lease.Policy
 	PolicyFrom string
@@ -146,6 +147,9 @@ func (c *Coordinator) explainPast(ctx context.Context, x *Explanation) error {
 	past = slices.DeleteFunc(past, func(l lease.Lease) bool { return l.State != lease.Ended })
 	slices.SortFunc(past, func(a, b lease.Lease) int { return b.EndedAt.Compare(a.EndedAt) })
 	x.Recent = past[:min(len(past), recentLeases)]
+	if x.Unsettled, err = c.cfg.Store.Unsettled(ctx, x.Scope, coordinator.MaxRows); err != nil {
+		return err
+	}
 	x.Audit, err = c.cfg.Store.Audit(ctx, x.Scope.String(), recentAudit)
 	return err
 }
