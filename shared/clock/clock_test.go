@@ -1,6 +1,7 @@
 package clock_test
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -35,4 +36,12 @@ func TestManualSleepMovesBoottimeButFiresNoTimer(t *testing.T) {
 	}
 	m.Advance(time.Second)
 	<-timer.C()
+}
+
+func TestWaitEndsWithItsTimeOrItsContext(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithCancel(t.Context())
+	require.NoError(t, clock.Wait(ctx, clock.System(), 0))
+	cancel()
+	require.ErrorIs(t, clock.Wait(ctx, clock.System(), time.Hour), context.Canceled)
 }

@@ -3,12 +3,12 @@ package client
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/wire"
 )
@@ -83,20 +83,9 @@ func (c *Client) insist(ctx context.Context, call func() error) error {
 		if status.Code(err) != codes.Unavailable && ctx.Err() == nil {
 			return translate(err)
 		}
-		if err := c.wait(ctx, pause); err != nil {
+		if err := clock.Wait(ctx, c.clock, pause); err != nil {
 			return err
 		}
-	}
-}
-
-func (c *Client) wait(ctx context.Context, pause time.Duration) error {
-	timer := c.clock.NewTimer(pause)
-	defer timer.Stop()
-	select {
-	case <-timer.C():
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
 	}
 }
 
@@ -119,7 +108,7 @@ func (c *Client) Follow(ctx context.Context, holdKey string, f func(Event)) erro
 		if status.Code(err) == codes.NotFound {
 			return nil
 		}
-		if err := c.wait(ctx, pause); err != nil {
+		if err := clock.Wait(ctx, c.clock, pause); err != nil {
 			return err
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -146,7 +147,7 @@ func (h *Hold) Work(ctx context.Context, what string) error {
 		if status.Code(err) == codes.Unimplemented {
 			err = &ability.OutdatedError{Side: ability.Sidecar, Unknown: "the work of a holder (" + string(ability.Work) + ")"}
 		}
-		if status.Code(err) != codes.Unavailable || h.c.wait(ctx, pause) != nil {
+		if status.Code(err) != codes.Unavailable || clock.Wait(ctx, h.c.clock, pause) != nil {
 			return fmt.Errorf("name the work under %s: %w", h.scope, translate(err))
 		}
 	}
@@ -175,11 +176,7 @@ func (h *Hold) Release(ctx context.Context, how ...Ending) (unknown int, err err
 		if status.Code(err) != codes.Unavailable || !h.c.clock.Boot().Before(deadline) {
 			return 0, fmt.Errorf("release %s: %w", h.scope, translate(err))
 		}
-		timer := h.c.clock.NewTimer(pause)
-		select {
-		case <-timer.C():
-		case <-ctx.Done():
-			timer.Stop()
+		if clock.Wait(ctx, h.c.clock, pause) != nil {
 			return 0, fmt.Errorf("release %s: %w", h.scope, ctx.Err())
 		}
 	}

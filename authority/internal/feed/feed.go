@@ -99,7 +99,7 @@ func (f *Feed) Run(ctx context.Context) {
 		case <-f.due:
 		}
 		f.send(ctx)
-		f.sleep(ctx, gap)
+		_ = clock.Wait(ctx, f.cfg.Clock, gap) // the loop ends with ctx
 	}
 }
 
@@ -136,7 +136,7 @@ func (f *Feed) listen(ctx context.Context) {
 		f.metrics.lost.Inc()
 		wait := pause.NextBackOff()
 		f.cfg.Log.Warn("no notices from other replicas: nodes learn of changes with their next heartbeat", zap.Duration("retry_in", wait), zap.Error(err))
-		f.sleep(ctx, wait)
+		_ = clock.Wait(ctx, f.cfg.Clock, wait) // the loop ends with ctx
 	}
 }
 
@@ -150,13 +150,4 @@ func (f *Feed) hear(text string) {
 	elsewhere := f.cfg.Nudger.Nudge(moved)
 	f.metrics.heard.WithLabelValues("elsewhere").Add(float64(len(elsewhere)))
 	f.metrics.heard.WithLabelValues("here").Add(float64(len(moved) - len(elsewhere)))
-}
-
-func (f *Feed) sleep(ctx context.Context, d time.Duration) {
-	t := f.cfg.Clock.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-	case <-t.C():
-	}
 }

@@ -83,13 +83,7 @@ func (d *drain) stop(ctx context.Context) {
 }
 
 func (d *drain) wait(ctx context.Context, gap time.Duration) {
-	if d.clock == nil {
-		return
-	}
-	timer := d.clock.NewTimer(gap)
-	defer timer.Stop()
-	select {
-	case <-timer.C():
-	case <-ctx.Done():
+	if d.clock != nil {
+		_ = clock.Wait(ctx, d.clock, gap) // the end of ctx only shortens the gap
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -47,11 +48,7 @@ func (p *part) patiently(ctx context.Context, ask func(context.Context) error) e
 		if said == nil || ctx.Err() == nil { // else the question was cut off
 			said = passing.error
 		}
-		timer := p.clock.NewTimer(pause/2 + rand.N(pause))
-		select {
-		case <-timer.C():
-		case <-ctx.Done():
-			timer.Stop()
+		if clock.Wait(ctx, p.clock, pause/2+rand.N(pause)) != nil {
 			return fmt.Errorf("%w: %w", context.Cause(ctx), said)
 		}
 	}

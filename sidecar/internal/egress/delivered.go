@@ -23,33 +23,23 @@ const (
 // now, the rest would go out after the hold, or be lost. carried is Carry's error,
 // which it returns where there is none of its own: that the connection broke, or
 // ctx's.
-func Delivered(ctx context.Context, clock clock.Clock, provider syscall.Conn, carried error) error {
+func Delivered(ctx context.Context, clk clock.Clock, provider syscall.Conn, carried error) error {
 	if carried != nil && !errors.Is(carried, ErrDeserted) {
 		return carried // it was cut
 	}
-	return cmp.Or(delivered(ctx, clock, provider, unsent), carried)
+	return cmp.Or(delivered(ctx, clk, provider, unsent), carried)
 }
 
 // delivered looks at provider again and again, until nothing is left there.
-func delivered(ctx context.Context, clock clock.Clock, provider syscall.Conn, look func(syscall.Conn) (left int, err error)) error {
+func delivered(ctx context.Context, clk clock.Clock, provider syscall.Conn, look func(syscall.Conn) (left int, err error)) error {
 	for pause := firstLook; ; pause = min(2*pause, longestLook) {
 		left, err := look(provider)
 		if err != nil || left == 0 {
 			return err
 		}
-		if wait(ctx, clock, pause); ctx.Err() != nil {
+		if _ = clock.Wait(ctx, clk, pause); ctx.Err() != nil {
 			return ctx.Err()
 		}
-	}
-}
-
-// wait returns after d, or when ctx ends.
-func wait(ctx context.Context, c clock.Clock, d time.Duration) {
-	timer := c.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C():
-	case <-ctx.Done():
 	}
 }
 

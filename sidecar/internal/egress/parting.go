@@ -77,7 +77,7 @@ func (a *attentive) ended() {
 func (a *attentive) answered(timer clock.Timer) bool {
 	for look := range 2 { // what the caller sends can be between its socket and the provider's
 		if look > 0 {
-			wait(a.ctx, a.clock, firstLook)
+			_ = clock.Wait(a.ctx, a.clock, firstLook)
 		}
 		select {
 		case <-a.writing.Load().(chan struct{}):

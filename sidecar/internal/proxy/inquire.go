@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 	"github.com/forgeyard/concurrency/sidecar/internal/route"
@@ -126,11 +127,7 @@ func (q *inquiry) begin(id string) {
 	q.p.inquiries.Go(func() {
 		pause := q.op.Probe.Window / firstPause
 		for range looks {
-			timer := q.p.cfg.Clock.NewTimer(pause)
-			select {
-			case <-timer.C():
-			case <-q.p.asking.Done():
-				timer.Stop()
+			if clock.Wait(q.p.asking, q.p.cfg.Clock, pause) != nil {
 				return
 			}
 			if now, _ := q.p.cfg.Journal.Get(id); now.State != effect.Unknown || now.Repeats != e.Repeats || q.settles() {
