@@ -1,8 +1,6 @@
 package lease
 
-import (
-	"time"
-)
+import "time"
 
 // OnUncleanEnd says what becomes of a scope whose lease ended without proof
 // that its effects stopped (DESIGN 3, ScopePolicy; I6).
@@ -37,6 +35,9 @@ const (
 	ModeCancelPrevious Mode = "cancel-previous" // supersede those who can be, then go on
 	ModeRejectNew      Mode = "reject-new"      // refuse at once
 )
+
+// Modes returns all modes.
+func Modes() []Mode { return []Mode{ModeQueue, ModeCancelPrevious, ModeRejectNew, ModeAllowParallel} }
 
 // Policy is what holds for one scope: per kind, overridable per name pattern,
 // in the authority's configuration.

@@ -22,7 +22,7 @@ import (
 )
 
 // longestWait bounds the wait of a request. What a scope admits, the authority's policies say.
-const longestWait = 7 * 24 * time.Hour
+const longestWait = lease.MaxWait
 
 // request reads what every form of asking has.
 func (v *service) request(ctx context.Context, peer Peer, r *pb.HoldRequest) (keeper.Request, error) {
@@ -92,7 +92,7 @@ func mannerOf(r *pb.HoldRequest) (keeper.Manner, error) {
 		Lineage: r.GetLineage(), Operation: lease.Operation(r.GetOperation()), Heir: r.GetHeir(),
 		Override: r.GetOverrideFreeze(),
 	}
-	modes := []lease.Mode{"", lease.ModeAllowParallel, lease.ModeQueue, lease.ModeCancelPrevious, lease.ModeRejectNew}
+	modes := append(lease.Modes(), "")
 	if !slices.Contains(modes, out.Mode) {
 		return out, &inputError{"mode", r.GetMode(), "must be allow-parallel, queue, cancel-previous or reject-new"}
 	}

@@ -26,7 +26,7 @@ func (a *App) Complete(c *cobra.Command) {
 	}
 	for flag, known := range map[string]cobra.CompletionFunc{
 		"scope":     a.KnownScopes,
-		"mode":      words(Modes()...),
+		"mode":      words(modes()...),
 		"operation": words("deploy", string(lease.OpRollback), string(lease.OpDestroy), string(lease.OpPublish), string(lease.OpMigration)),
 		"output":    words(TableFormat, jsonFormat, yamlFormat),
 	} {
@@ -39,9 +39,12 @@ func (a *App) Complete(c *cobra.Command) {
 	}
 }
 
-// Modes lists the words of --mode.
-func Modes() []string {
-	return []string{string(lease.ModeQueue), string(lease.ModeCancelPrevious), string(lease.ModeRejectNew), string(lease.ModeAllowParallel)}
+func modes() []string {
+	var out []string
+	for _, m := range lease.Modes() {
+		out = append(out, string(m))
+	}
+	return out
 }
 
 // KnownScopes are those that the authority has granted before. Without one there

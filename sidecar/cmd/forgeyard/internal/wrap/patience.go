@@ -37,9 +37,6 @@ func Unanswered(socket string, err error) string {
 	return strings.TrimPrefix(err.Error(), client.ErrUnreachable.Error()+": ")
 }
 
-// LongestWait is the longest that the sidecar accepts.
-const LongestWait = 7 * 24 * time.Hour
-
 // LongestSilence is the time between two lines of something that waits. CI systems end jobs
 // that print nothing for ten minutes, some after five.
 const LongestSilence = 3 * time.Minute

@@ -17,6 +17,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/idempotency"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
@@ -34,7 +35,7 @@ type onceFlags struct {
 
 // Command returns `forgeyard once`.
 func Command(a *cli.App) *cobra.Command {
-	f := onceFlags{wait: cli.Period{Longest: wrap.LongestWait}}
+	f := onceFlags{wait: cli.Period{Longest: lease.MaxWait}}
 	cmd := &cobra.Command{
 		Use: "once --operation TENANT/NAME --subject TEXT --key TEXT [flags] -- COMMAND [ARG ...]", Short: "Run a command only once across all machines",
 		Long: onceHelp, Example: onceExamples, DisableFlagsInUseLine: true, Annotations: map[string]string{cli.WrapperAnnotation: "yes", cli.EndAnnotation: onceHelpEnd},

@@ -17,7 +17,6 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
-	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 )
 
 // runFlags holds the flags of `forgeyard run`.
@@ -69,7 +68,7 @@ func (f *runFlags) whatToHold(set *pflag.FlagSet) {
 }
 
 func (f *runFlags) howToWait(set *pflag.FlagSet) {
-	f.wait = cli.Period{Longest: wrap.LongestWait}
+	f.wait = cli.Period{Longest: lease.MaxWait}
 	set.Var(&f.wait, "wait", "how long to wait for a busy scope (default: not at all)")
 	set.Func("mode", modeWords+" (default: as the policy says)", f.setMode)
 	set.Func("priority", fmt.Sprintf("0 to %d; higher priorities are served earlier (default 0)", waitqueue.MaxPriority), f.setPriority)
@@ -161,7 +160,7 @@ func (f *runFlags) setExpected(text string) error {
 const modeWords = "queue, cancel-previous, reject-new or allow-parallel"
 
 func (f *runFlags) setMode(text string) error {
-	if !slices.Contains(cli.Modes(), text) {
+	if !slices.Contains(lease.Modes(), lease.Mode(text)) {
 		return errors.New("must be " + modeWords)
 	}
 	f.mode = lease.Mode(text)
