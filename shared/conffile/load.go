@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"reflect"
-	"sort"
 	"strings"
 
 	"github.com/go-viper/mapstructure/v2"
@@ -158,15 +157,5 @@ func paths(t reflect.Type, prefix string) map[string]reflect.Type {
 		}
 		out[prefix+name] = f.Type
 	}
-	return out
-}
-
-// Paths lists the paths of every field of a configuration struct, sorted.
-func Paths(target any) []string {
-	var out []string
-	for p := range paths(reflect.TypeOf(target).Elem(), "") {
-		out = append(out, p)
-	}
-	sort.Strings(out)
 	return out
 }

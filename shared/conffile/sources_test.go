@@ -91,11 +91,6 @@ func TestAFlagThatWasNotSetChangesNothing(t *testing.T) {
 	require.Equal(t, config{Session: session{TTL: time.Second, Grace: 3 * time.Second}, Addresses: []string{"a", "b"}}, c)
 }
 
-func TestPathsListsEveryField(t *testing.T) {
-	t.Parallel()
-	require.Equal(t, []string{"addresses", "max", "node", "providers", "session.kill_grace", "session.ttl", "strict"}, conffile.Paths(&config{}))
-}
-
 func TestProblemsPrefixJoinedErrors(t *testing.T) {
 	t.Parallel()
 	var inner, outer conffile.Problems

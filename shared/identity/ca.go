@@ -12,7 +12,6 @@ import (
 	"fmt"
 	"math/big"
 	"net"
-	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -225,10 +224,4 @@ func serial() *big.Int {
 	rand.Read(b) // never fails (Go 1.24)
 	b[0] &= 0x7f // positive, as RFC 5280 demands
 	return new(big.Int).SetBytes(b)
-}
-
-// Exists reports whether a CA was saved in dir.
-func Exists(dir string) bool {
-	_, err := os.Stat(filepath.Join(dir, "ca-key.pem"))
-	return err == nil
 }

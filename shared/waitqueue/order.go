@@ -22,9 +22,3 @@ func (w Waiter) Key() Key { return Key{At: w.OrderAt, ID: w.ID} }
 func (k Key) Compare(other Key) int {
 	return cmp.Or(k.At.Compare(other.At), cmp.Compare(k.ID, other.ID))
 }
-
-// OvertakingBound is the longest time after which a request can come and still be
-// served before a waiter of this priority.
-func OvertakingBound(priority int, aging time.Duration) time.Duration {
-	return time.Duration(MaxPriority-priority) * aging
-}

@@ -19,7 +19,7 @@ func TestSimulate_NobodyIsOvertakenBeyondTheBound(t *testing.T) {
 		s := simulation{rng: rand.New(rand.NewPCG(seed, 34)), waits: map[int][]time.Duration{}, lead: map[int]time.Duration{}}
 		s.run(8 * time.Hour)
 		for p, lead := range s.lead {
-			if bound := waitqueue.OvertakingBound(p, aging); lead > bound {
+			if bound := overtakingBound(p, aging); lead > bound {
 				t.Errorf("seed %d: one of priority %d was overtaken by %v, the bound is %v", seed, p, lead, bound)
 			}
 		}
@@ -89,7 +89,13 @@ func (s *simulation) table() string {
 		slices.Sort(w)
 		at := func(q float64) time.Duration { return w[int(q*float64(len(w)-1))].Round(time.Second) }
 		out += fmt.Sprintf("%8d  %6d %9v %9v %9v %13v %9v\n", p, len(w), at(.5), at(.99), at(1),
-			s.lead[p].Round(time.Second), waitqueue.OvertakingBound(p, aging))
+			s.lead[p].Round(time.Second), overtakingBound(p, aging))
 	}
 	return out
+}
+
+// overtakingBound is the longest time after which a request can come and still be
+// served before a waiter of this priority.
+func overtakingBound(priority int, aging time.Duration) time.Duration {
+	return time.Duration(waitqueue.MaxPriority-priority) * aging
 }

@@ -79,7 +79,7 @@ func TestKeyOrderNeverChanges(t *testing.T) {
 			t.Fatalf("no total order: %v %v", ab, ba)
 		}
 		later := b.EnqueuedAt.Sub(a.EnqueuedAt)
-		if ab > 0 && later > waitqueue.OvertakingBound(a.Priority, aging) {
+		if ab > 0 && later > overtakingBound(a.Priority, aging) {
 			t.Fatalf("%v came %v after %v and goes first", b, later, a)
 		}
 	})

@@ -259,3 +259,13 @@ func TestASidecarThatStandsStillForAMomentIsNotAway(t *testing.T) {
 	_, err = c.Acquire(within(t), prod(t))
 	require.NoError(t, err)
 }
+
+func TestARepeatWithTheSameCommandIDGetsTheSameHold(t *testing.T) {
+	t.Parallel()
+	c, id := dial(t, sidecartest.Start(t, slow())), client.CommandID(ulid.Make().String())
+	first, err := c.Acquire(within(t), prod(t), id)
+	require.NoError(t, err)
+	again, err := c.Acquire(within(t), prod(t), id)
+	require.NoError(t, err)
+	require.Equal(t, first.Lease(), again.Lease())
+}
