@@ -17,6 +17,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/proxy"
 	"github.com/forgeyard/concurrency/sidecar/internal/uplink"
 	"github.com/forgeyard/concurrency/sidecar/journal"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -28,11 +29,9 @@ var _ uplink.Inspector = inspector{}
 // Inspect implements uplink.Inspector.
 func (i inspector) Inspect(q uplink.Question) uplink.Report {
 	r := uplink.Report{State: i.s.keeper.Status().State}
-	if v := i.s.keeper.View(); v != nil { // nil before the first hold
-		for _, e := range v.Holds {
-			_, unknown := i.s.journal.Counts(e.Term.Lease)
-			r.Holds = append(r.Holds, uplink.HoldReport{Term: e.Term, InFlight: e.InFlight.Load(), Unknown: unknown})
-		}
+	for _, e := range i.s.gate.View().Holds {
+		_, unknown := i.s.journal.Counts(e.Term.Lease)
+		r.Holds = append(r.Holds, uplink.HoldReport{Term: e.Term, InFlight: e.InFlight.Load(), Unknown: unknown})
 	}
 	if q.Effects {
 		r.Effects, r.Complete = selected(i.s.journal, i.s.cache, q)
@@ -46,7 +45,7 @@ func selected(j *journal.Journal, c *cache.Cache, q uplink.Question) (found []ef
 	covers, err := c.Covers()
 	found = j.List(journal.Filter{Scope: q.Scope, State: q.State, Left: q.Left, Limit: q.Limit + 1})
 	complete = err == nil && j.Err() == nil && len(found) <= q.Limit &&
-		!slices.ContainsFunc(covers, func(c cache.Cover) bool { return c.Journal != j.ID() })
+		!slices.ContainsFunc(covers, func(c node.Cover) bool { return c.Journal != j.ID() })
 	return found[:min(len(found), q.Limit)], complete
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/cache"
 	"github.com/forgeyard/concurrency/sidecar/internal/uplink"
 	"github.com/forgeyard/concurrency/sidecar/journal"
+	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 func TestTheAuthorityFindsOldEffectsWithoutAnOutcome(t *testing.T) {
@@ -51,7 +52,7 @@ func TestTheAuthorityFindsOldEffectsWithoutAnOutcome(t *testing.T) {
 	other, _ := selected(j, c, uplink.Question{Limit: 5, Scope: "acme/environment:test"})
 	require.Empty(t, other)
 
-	require.NoError(t, c.PutCover(cache.Cover{Lease: "L0", Scope: prod, Epoch: 6, Journal: "one that was lost", At: time.Now()}))
+	require.NoError(t, c.Apply(node.Cover{Lease: "L0", Scope: prod, Epoch: 6, Journal: "one that was lost", At: time.Now()}))
 	_, complete = selected(j, c, uplink.Question{Limit: 5, Left: true})
 	require.False(t, complete, "this journal does not know what was done under that lease")
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/internal/cleaner"
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi"
-	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 // CleaningConfig is a reset hook: what brings scopes back to the state in which
@@ -43,7 +43,7 @@ func (s *Sidecar) newCleaner() (*cleaner.Cleaner, error) {
 		return nil, err
 	}
 	return cleaner.New(cleaner.Config{
-		Node: s.cfg.Node, Hooks: hooks, Self: keeper.Binding{PID: os.Getpid(), StartTime: started},
+		Node: s.cfg.Node, Hooks: hooks, Self: node.Binding{PID: os.Getpid(), StartTime: started},
 		Clock: s.clock, Log: s.log, Registerer: s.reg,
 	}), nil
 }

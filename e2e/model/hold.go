@@ -1,13 +1,13 @@
 package model
 
 import (
-	"sync/atomic"
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/gate"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -80,7 +80,7 @@ func newJudge() *judge {
 func (j *judge) Boot() boottime.Instant { return j.now }
 
 func (j *judge) publish(t ownership.Term) {
-	j.gate.Publish(&ownership.View{Holds: map[ownership.Key]ownership.Entry{t.Key: {Term: t, InFlight: &atomic.Int64{}}}})
+	j.gate.Publish(node.Entry{Term: t})
 }
 
 // inUse reports whether the gate admits an effect of h now, or lets a call go

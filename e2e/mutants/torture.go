@@ -8,7 +8,7 @@ import (
 // Torture lists the guards that the torture suite must miss when they are removed.
 func Torture() []Guard {
 	return []Guard{
-		{"gate-check", "sidecar/gate/gate.go", "return judge(&e.Term, p.gate.clock.Boot())", "_ = e\n\treturn nil"},
+		{"gate-check", "sidecar/gate/gate.go", "return judge(&t, p.gate.clock.Boot())", "_ = t\n\treturn nil"},
 		{"cut-pause", "shared/lease/acquire.go", "if left == 0 {", "if true {"},
 		{"lock-delay", "shared/lease/facts.go", "!f.pending(s.ExpiresAt.Add(lockDelay), f.span(s)+lockDelay)", "!f.pending(s.ExpiresAt, f.span(s))"},
 		{"drain-wait", "shared/lease/settle.go", "return f.timeDecides(s.TTL, wait) && !f.pending(l.DrainUntil.Add(wait), f.span(s)+wait)", "return wait >= 0"},

@@ -116,7 +116,7 @@ func harnesses(t *Tree) []string {
 func purePackages() []string {
 	return []string{
 		"shared/scope", "shared/epoch", "shared/lease", "shared/effect", "shared/boottime", "shared/policy", "shared/reservation",
-		"shared/waitqueue", "sidecar/ownership", "sidecar/internal/route", "authority/internal/fold", "authority/internal/storeclock",
+		"shared/waitqueue", "sidecar/ownership", "sidecar/node", "sidecar/internal/route", "authority/internal/fold", "authority/internal/storeclock",
 		"shared/subject", "shared/idempotency", "authority/store/internal/enlist",
 	}
 }
@@ -126,8 +126,9 @@ func purePackages() []string {
 // effects.
 func pureImports(t *Tree) []string {
 	std := []string{
-		"bytes", "cmp", "crypto/hmac", "crypto/rand", "crypto/sha256", "crypto/subtle", "encoding", "encoding/base64",
+		"bytes", "cmp", "container/heap", "crypto/hmac", "crypto/rand", "crypto/sha256", "crypto/subtle", "encoding", "encoding/base64",
 		"encoding/binary", "encoding/hex", "encoding/json", "errors", "fmt", "iter", "maps", "math", "math/bits",
+		"math/rand/v2", // with a seed that is passed in
 		"net/http", "net/url", "path", "regexp", "slices", "sort", "strconv", "strings",
 		"sync/atomic", // a View carries the counter of its hold for readers
 		"time", "unicode", "unicode/utf8",

@@ -82,9 +82,3 @@ func (g *Gate) OnRelease(key ownership.Key, f func()) (cancel func()) {
 // HangUp runs what OnRelease registered. Call it after Releasing was published:
 // nothing is admitted any more.
 func (g *Gate) HangUp(key ownership.Key) { g.releases.run(key) }
-
-// Forget drops what the gate remembers of a hold that no View names any more.
-func (g *Gate) Forget(key ownership.Key) {
-	g.cuts.forget(key)
-	g.releases.forget(key)
-}

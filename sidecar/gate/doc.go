@@ -1,14 +1,14 @@
 // Package gate decides whether one outgoing request may be sent at this instant.
 //
-// Admit counts the request before it reads the View, and the keeper publishes Releasing
+// Admit counts the request before it reads the term, and the keeper publishes Releasing
 // before it reads the count. In either order, a quiescence receipt never misses a request
 // (FC-103). A permit is checked three times: at Admit, after the intent is durable, and
 // inside the write to the connection.
 //
 // # Guarantees
 //
-//   - The gate decides by its own reading of boottime, not by the state in the View. If
-//     the keeper is dead, the gate still closes at the deadlines of the last View (FC-21,
+//   - The gate decides by its own reading of boottime, not by the published state. If
+//     the keeper is dead, the gate still closes at the last published deadlines (FC-21,
 //     FC-22, FC-23).
 //   - Cut runs all functions that are registered for a hold. Functions that are registered
 //     later run at once (FC-65).

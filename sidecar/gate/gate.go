@@ -6,13 +6,15 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// Gate holds the present View. Use New.
+// Gate has what the keeper has last published. Use New.
 type Gate struct {
 	clock clock.Clock
-	view  atomic.Pointer[ownership.View]
+	holds sync.Map // ownership.Key to *hold
+	trust atomic.Pointer[node.Trust]
 
 	waiting atomic.Int64 // waiters in idle; lets Done skip the lock
 	mu      sync.Mutex
@@ -21,39 +23,33 @@ type Gate struct {
 	cuts, releases ends
 }
 
-// New returns a gate with an empty View: nothing is admitted.
+// New returns a gate without holds: nothing is admitted.
 func New(c clock.Clock) *Gate {
 	g := &Gate{
 		clock: c, idle: map[ownership.Key][]chan struct{}{},
 		cuts: ends{sets: map[ownership.Key]*endset{}}, releases: ends{sets: map[ownership.Key]*endset{}},
 	}
-	g.view.Store(&ownership.View{})
+	g.Trust(node.Trust{})
 	return g
 }
-
-// Publish replaces the View. The caller must not change v afterwards.
-func (g *Gate) Publish(v *ownership.View) { g.view.Store(v) }
-
-// View returns the present one.
-func (g *Gate) View() *ownership.View { return g.view.Load() }
 
 // Permit is one admitted call; it counts as in flight until Done. The zero
 // Permit is invalid.
 type Permit struct {
-	gate  *Gate
-	key   ownership.Key
-	count *atomic.Int64
+	gate *Gate
+	key  ownership.Key
+	hold *hold
 }
 
 // Admit lets a mutation pass or says why not. A nil Refusal means that the
 // caller must call Done on the Permit, once.
 func (g *Gate) Admit(key ownership.Key) (Permit, *Refusal) {
-	count := g.view.Load().Holds[key].InFlight
-	if count == nil {
+	h := g.find(key)
+	if h == nil {
 		return Permit{}, noHold()
 	}
-	count.Add(1) // before the look that decides
-	p := Permit{gate: g, key: key, count: count}
+	h.inFlight.Add(1) // before the look that decides
+	p := Permit{gate: g, key: key, hold: h}
 	if r := p.Check(); r != nil {
 		p.Done()
 		return Permit{}, r
@@ -64,32 +60,31 @@ func (g *Gate) Admit(key ownership.Key) (Permit, *Refusal) {
 // AdmitRead lets an operation pass that changes nothing: it needs a hold that
 // is known, in whatever state.
 func (g *Gate) AdmitRead(key ownership.Key) (ownership.Term, *Refusal) {
-	e, ok := g.view.Load().Holds[key]
+	t, ok := g.term(g.find(key))
 	if !ok {
-		return ownership.Term{}, noHold()
+		return t, noHold()
 	}
-	return e.Term, nil
+	return t, nil
 }
 
-// Check looks again, with the View and the boottime of this moment.
+// Check looks again, with the term and the boottime of this moment.
 func (p Permit) Check() *Refusal {
-	e, ok := p.gate.view.Load().Holds[p.key]
+	t, ok := p.gate.term(p.hold)
 	if !ok {
 		return noHold()
 	}
-	return judge(&e.Term, p.gate.clock.Boot())
+	return judge(&t, p.gate.clock.Boot())
 }
 
 // CheckRunning reports whether a started request may continue. It may while the hold is Uncertain
 // or Releasing, but not after Lost or the hard deadline (DESIGN 4.7).
 func (p Permit) CheckRunning() *Refusal {
-	e, ok := p.gate.view.Load().Holds[p.key]
+	t, ok := p.gate.term(p.hold)
 	if !ok {
 		return noHold()
 	}
-	t := &e.Term
 	if t.State == ownership.Lost || (t.Deadline != 0 && !p.gate.clock.Boot().Before(t.Deadline)) {
-		return lost(t)
+		return lost(&t)
 	}
 	return nil
 }
@@ -98,17 +93,20 @@ func (p Permit) CheckRunning() *Refusal {
 func (p Permit) Key() ownership.Key { return p.key }
 
 // Term is the hold's term at this moment; zero when the hold is gone.
-func (p Permit) Term() ownership.Term { return p.gate.view.Load().Holds[p.key].Term }
+func (p Permit) Term() ownership.Term {
+	t, _ := p.gate.term(p.hold)
+	return t
+}
 
 // Done ends the call.
 func (p Permit) Done() {
-	if p.count.Add(-1) == 0 && p.gate.waiting.Load() > 0 {
+	if p.hold.inFlight.Add(-1) == 0 && p.gate.waiting.Load() > 0 {
 		p.gate.wake(p.key)
 	}
 }
 
 // judge is the rule of admission (DESIGN 6.5). Deadlines count even when the
-// View still says Owned.
+// term still says Owned.
 func judge(t *ownership.Term, now boottime.Instant) *Refusal {
 	switch t.State {
 	case ownership.Owned, ownership.Uncertain:
@@ -135,11 +133,10 @@ func judge(t *ownership.Term, now boottime.Instant) *Refusal {
 
 // InFlight is the number of permits of a hold.
 func (g *Gate) InFlight(key ownership.Key) int64 {
-	e, ok := g.view.Load().Holds[key]
-	if !ok {
-		return 0
+	if h := g.find(key); h != nil {
+		return h.inFlight.Load()
 	}
-	return e.InFlight.Load()
+	return 0
 }
 
 // Idle returns a channel that is closed once nothing is in flight under the

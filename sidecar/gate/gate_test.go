@@ -12,28 +12,21 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock/clocktest"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/gate"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // owned returns an Owned term that is uncertain in 9 s and lost in 14 s.
-func owned(t testing.TB, c clock.Clock) ownership.Entry {
+func owned(t testing.TB, c clock.Clock) node.Entry {
 	t.Helper()
 	sc, err := scope.Parse("acme/environment:prod")
 	require.NoError(t, err)
-	return ownership.Entry{InFlight: &atomic.Int64{}, Term: ownership.Term{
+	return node.Entry{Term: ownership.Term{
 		Key: ownership.NewKey(), Scope: sc, Lease: "L", Epoch: 7, State: ownership.Owned,
 		UncertainAt: c.Boot().Add(9 * time.Second), Deadline: c.Boot().Add(14 * time.Second),
 	}}
-}
-
-func publish(g *gate.Gate, entries ...ownership.Entry) {
-	v := &ownership.View{Holds: map[ownership.Key]ownership.Entry{}}
-	for _, e := range entries {
-		v.Holds[e.Term.Key] = e
-	}
-	g.Publish(v)
 }
 
 func TestFC21_GateClosesByItsOwnReadingWhenTheKeeperIsDead(t *testing.T) {
@@ -41,7 +34,7 @@ func TestFC21_GateClosesByItsOwnReadingWhenTheKeeperIsDead(t *testing.T) {
 	c := clocktest.New(start)
 	g := gate.New(c)
 	e := owned(t, c)
-	publish(g, e)
+	g.Publish(e)
 	p, refused := g.Admit(e.Term.Key)
 	require.Nil(t, refused)
 	c.Advance(9 * time.Second) // nobody publishes anything any more
@@ -59,7 +52,7 @@ func TestFC22_AnHourOfSleepClosesTheGateOnTheFirstCall(t *testing.T) {
 	c := clocktest.New(start)
 	g := gate.New(c)
 	e := owned(t, c)
-	publish(g, e)
+	g.Publish(e)
 	mono := c.Mono()
 	c.Sleep(time.Hour)
 	require.Equal(t, mono, c.Mono())
@@ -72,7 +65,7 @@ func TestFC23_FirstCallAfterAPauseOfTwoTTLIsRefusedWithoutANetwork(t *testing.T)
 	c := clocktest.New(start)
 	g := gate.New(c)
 	e := owned(t, c)
-	publish(g, e)
+	g.Publish(e)
 	c.Advance(30 * time.Second)
 	_, refused := g.Admit(e.Term.Key)
 	require.Equal(t, gate.CodeLost, refused.Code)
@@ -90,7 +83,7 @@ func TestRefusalsByState(t *testing.T) {
 		g := gate.New(c)
 		e := owned(t, c)
 		e.Term.State = state
-		publish(g, e)
+		g.Publish(e)
 		_, refused := g.Admit(e.Term.Key)
 		require.NotNil(t, refused, state)
 		require.Equal(t, want, refused.Code, state)
@@ -109,7 +102,7 @@ func TestFC103_AReceiptNeverMissesACall(t *testing.T) {
 	for range 2000 {
 		g := gate.New(c)
 		e := owned(t, c)
-		publish(g, e)
+		g.Publish(e)
 		var released, late atomic.Bool
 		var wg sync.WaitGroup
 		for range 4 {
@@ -127,7 +120,7 @@ func TestFC103_AReceiptNeverMissesACall(t *testing.T) {
 		wg.Go(func() {
 			releasing := e
 			releasing.Term.State = ownership.Releasing
-			publish(g, releasing)
+			g.Publish(releasing)
 			<-g.Idle(e.Term.Key)
 			released.Store(true)
 		})
@@ -141,7 +134,7 @@ func TestIdleWaitsForTheLastCall(t *testing.T) {
 	c := clocktest.New(start)
 	g := gate.New(c)
 	e := owned(t, c)
-	publish(g, e)
+	g.Publish(e)
 	p, refused := g.Admit(e.Term.Key)
 	require.Nil(t, refused)
 	idle := g.Idle(e.Term.Key)
@@ -184,7 +177,7 @@ func TestHangUpEndsWhatHasNoEndAndCutsNothing(t *testing.T) {
 func TestAdmissionAllocatesNothing(t *testing.T) { // not parallel: it counts allocations
 	g := gate.New(clock.System())
 	e := owned(t, clock.System())
-	publish(g, e)
+	g.Publish(e)
 	require.Zero(t, testing.AllocsPerRun(1000, func() {
 		p, _ := g.Admit(e.Term.Key)
 		p.Check()
@@ -196,7 +189,7 @@ func BenchmarkAdmit(b *testing.B) {
 	g := gate.New(clock.System())
 	e := owned(b, clock.System())
 	e.Term.UncertainAt, e.Term.Deadline = e.Term.UncertainAt.Add(time.Hour), e.Term.Deadline.Add(time.Hour)
-	publish(g, e)
+	g.Publish(e)
 	b.ReportAllocs()
 	for b.Loop() {
 		p, _ := g.Admit(e.Term.Key)

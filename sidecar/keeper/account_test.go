@@ -10,7 +10,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -34,7 +34,7 @@ func expired(l lease.Lease) lease.Lease {
 // told what it owes.
 func (b *bench) returned(owed ...lease.Lease) {
 	b.t.Helper()
-	require.NoError(b.t, b.keeper.Registered(b.t.Context(), keeper.Registered{
+	require.NoError(b.t, b.keeper.Registered(b.t.Context(), node.Registered{
 		Session: newSession, AuthorityID: "A", LockDelay: b.budget.LockDelay, SentAt: b.clock.Boot(),
 	}))
 	b.version = 10
@@ -44,7 +44,7 @@ func (b *bench) returned(owed ...lease.Lease) {
 // owes answers the next fetch with nothing but what the node owes.
 func (b *bench) owes(owed ...lease.Lease) {
 	b.t.Helper()
-	b.link.next(fetches).set(keeper.Set{Version: b.at(), Remaining: b.budget.TTL, Owed: owed})
+	b.link.next(fetches).set(node.Set{Version: b.at(), Remaining: b.budget.TTL, Owed: owed})
 	b.eventually(func() bool { return b.keeper.Status().Version == b.at() }, "the set was not applied")
 }
 
@@ -137,7 +137,7 @@ func TestI7_ANodeLearnsWhatSomebodyElseSaw(t *testing.T) {
 	other := e
 	other.ID, other.Lease = "01JF8Z6M0000000000000EFF02", "of another node"
 	seen := &lease.Observation{Outcome: effect.Failed, Seen: "no such plan"}
-	c.reply <- outcome{found: keeper.Evidence{Effects: []lease.Evidence{{Effect: other, Observation: seen}, {Effect: e, Observation: seen}}}}
+	c.reply <- outcome{found: node.Evidence{Effects: []lease.Evidence{{Effect: other, Observation: seen}, {Effect: e, Observation: seen}}}}
 	b.eventually(func() bool { known, _ := b.journal.Get(e.ID); return known.Observed == effect.Failed }, "it was not learned")
 	b.eventually(func() bool { covers, err := b.cache.Covers(); return err == nil && len(covers) == 0 }, "nothing is left to account for")
 }

@@ -1,183 +1,133 @@
 package keeper
 
 import (
-	"cmp"
-	"errors"
-	mrand "math/rand/v2"
-	"slices"
-	"time"
+	"context"
+	"fmt"
 
-	"github.com/forgeyard/concurrency/shared/boottime"
-	"github.com/forgeyard/concurrency/shared/clock"
-	"github.com/forgeyard/concurrency/shared/epoch"
-	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/sidecar/internal/cache"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// Pacing of attempts that came to nothing.
-const (
-	longestPace   = 500 * time.Millisecond // however far the server's hint lies ahead: a holder may release early
-	shortestPace  = 100 * time.Millisecond
-	answerTimeout = 5 * time.Second // for the authority to say anything at all
-)
-
-// id mints a ULID.
-func (k *Keeper) id() string {
-	return clock.ULID(k.cfg.Clock)
+// Start asks for a hold and returns at once: its key, and a channel that tells
+// every change, the latest wins, closed after the final one. A request with the
+// command id of an earlier one of the same user attaches to it; if it asks for
+// something else, that is a *node.CommandIDError. What the caller does not see through must
+// be Abandoned.
+func (k *Keeper) Start(ctx context.Context, r node.Request) (key ownership.Key, notices <-chan node.Notice, err error) {
+	keys := make([]ownership.Key, 1+len(r.More))
+	for i := range keys {
+		keys[i] = ownership.NewKey()
+	}
+	err = k.do(ctx, func() error {
+		fresh := k.watchers.add(keys[0]) // the request may end in this step
+		a := k.step(node.Start{Request: r, Keys: keys})
+		if key, notices = a.Hold, fresh; key == keys[0] {
+			return nil
+		}
+		k.watchers.remove(keys[0], fresh)
+		if a.Err == nil {
+			notices, a.Err = k.watchers.follow(k.core, key)
+		}
+		return a.Err
+	})
+	return key, notices, err
 }
 
-// command fills in what every command of a session carries.
-func (k *Keeper) command(s session, c Command) Command {
-	c.ID, c.Session, c.Nonce = k.id(), s.id, k.nonce
-	return c
-}
-
-// startAcquire asks the authority once for what the operation does not hold
-// already. The ids of the leases are chosen here, so that a grant is recognised
-// in the set, whether it comes at once or after a long wait.
-func (k *Keeper) startAcquire(r *request) {
-	r.asked = slices.DeleteFunc(slices.Clone(r.holds), func(h *hold) bool { return k.kin(h) != nil })
-	now := k.cfg.Clock.Boot()
-	switch {
-	case len(r.asked) == 0:
-		k.whole(r)
-		return
-	case k.session.id == "": // not registered yet
-		k.askAgain(r, now.Add(shortestPace))
-		return
-	case k.follows(r):
-		return
+// Acquire is Start, seen through to ownership. When ctx ends first the request
+// is given up and what was granted goes back. Errors: *RefusedError,
+// ErrStopped, ctx's.
+func (k *Keeper) Acquire(ctx context.Context, r node.Request) (last node.Notice, err error) {
+	key, notices, err := k.Start(ctx, r)
+	if err != nil {
+		return last, err
 	}
-	r.id, r.missed, r.taken = k.id(), false, false
-	ask := &AcquireCommand{Request: r.id, Holder: r.Holder, Purpose: r.Purpose, Manner: r.Manner}
-	if r.Wait > 0 {
-		ask.Wait = max(r.askedAt.Add(r.Wait).Sub(now), 0)
-	}
-	for _, h := range r.asked {
-		h.leaseID = k.id()
-		ask.Asks = append(ask.Asks, LeaseAsk{Ask: h.ask, Lease: h.leaseID})
-	}
-	s, id := k.session, r.id
-	c := k.command(s, Command{Acquire: ask})
-	go func() {
-		a, err := k.link.Do(s.ctx, c)
-		k.post(func() {
-			if k.session.id == s.id && r.id == id { // else it was made again, and what this one granted was given back
-				k.acquired(r, a, err)
+	for last.State != ownership.Owned {
+		select {
+		case <-ctx.Done():
+			k.Abandon(key)
+			return last, ctx.Err()
+		case <-k.stopped:
+			return last, ErrStopped
+		case last = <-notices:
+			if last.Final {
+				return last, &RefusedError{Term: last.Term}
 			}
-		})
-	}()
-}
-
-// askAgain lets a request that came to nothing wait for its next attempt. What
-// was granted of it goes back: nothing is held while waiting (I8).
-func (k *Keeper) askAgain(r *request, at boottime.Instant) {
-	for _, h := range r.asked {
-		if l := h.m.Term; l.Lease != "" {
-			k.unstore(h)
-			k.giveBackOrphan(lease.Lease{ID: l.Lease, Scope: l.Scope, Epoch: l.Epoch, State: lease.Granted})
 		}
-		h.leaseID, h.missed, h.claimAcked, h.grantedAt, h.limited = "", false, false, lease.SetVersion{}, false
 	}
-	k.dequeue(r)
-	r.retryAt = max(at, 1)
-	k.stepAll(r, ownership.Event{Kind: ownership.EvUndecided, Now: k.cfg.Clock.Boot()})
+	return last, nil
 }
 
-func (k *Keeper) acquired(r *request, a lease.Answer, err error) {
-	now := k.cfg.Clock.Boot()
-	if err == nil && a.Code == lease.Acquired && a.Lease != nil {
-		k.granted(r, a)
-		return
-	}
-	if err == nil && a.Code == lease.Queued {
-		k.enqueued(r, a)
-		return
-	}
-	if !r.waits() {
-		return
-	}
-	var malformed *MalformedError
-	switch {
-	case errors.As(err, &malformed):
-		k.refuse(r, cmp.Or(malformed.Reason, ownership.Refused), malformed.Detail, nil)
-	case err != nil || ofSession(a.Reason):
-		k.askAgain(r, now.Add(shortestPace+mrand.N(longestPace))) // until the session is there again, or the wait is over
-	case a.Code == lease.Busy && r.Wait > 0: // by an authority of a version without queues
-		k.askAgain(r, now.Add(pace(a.RetryAfter)))
-		k.stepAll(r, ownership.Event{Kind: ownership.EvBusy, Now: now, Successor: a.Holder, Detail: a.Detail})
-		r.waitUntil = max(r.askedAt.Add(r.Wait), 1)
-	case a.Code == lease.Busy:
-		reason, detail := ownership.Refused, "the scope is busy"
-		if a.Holder == nil { // others go first, for example: nobody can be named, and yet it is a matter of time
-			reason = ownership.WaitTimeout
+// Claim says that the caller of a request with Claims is there to use what was granted.
+// It changes nothing for any other hold. Errors: ErrStopped, ctx's.
+func (k *Keeper) Claim(ctx context.Context, key ownership.Key) error {
+	return k.do(ctx, func() error {
+		k.step(node.Claim{Hold: key})
+		return nil
+	})
+}
+
+// Reattach binds a hold to the holder of its key after a restart, or names its work. New work is
+// durable when it returns. Errors: node.ErrNoHold, ErrStopped, ctx's, the disk's.
+func (k *Keeper) Reattach(ctx context.Context, key ownership.Key, uid uint32, b node.Binding) error {
+	stored := make(result, 1)
+	err := k.do(ctx, func() error {
+		if before, _ := k.core.Held(key); b.Work == "" || b.Work == before.Binding.Work {
+			stored <- nil
+		} else {
+			k.stored = stored
 		}
-		if a.Detail != "" {
-			detail += ": " + a.Detail
-		}
-		k.refuse(r, reason, detail, a.Holder)
-	default:
-		k.refuse(r, reasonOf(a.Reason), string(a.Reason)+": "+a.Detail, a.Holder)
+		return k.step(node.Attach{Hold: key, UID: uid, Binding: b}).Err
+	})
+	if err != nil {
+		return err
 	}
+	return k.await(ctx, stored)
 }
 
-// ofSession reports whether a refusal is of the session and not of what it asked
-// for.
-func ofSession(why lease.Reason) bool {
-	return why == lease.SessionExpired || why == lease.SessionEnded || why == lease.SessionUnknown
-}
-
-// reasonOf says why a request is refused in the words of a hold.
-func reasonOf(why lease.Reason) ownership.Reason {
-	switch why {
-	case lease.ScopeBlocked, lease.ScopeQuarantined:
-		return ownership.Blocked
-	case lease.WaitOver, lease.ReplacedByNewer, lease.Cancelled, lease.Deadlock, lease.SelfDeadlock, lease.QueueFull, lease.GroupBusy,
-		lease.NotSupersedable, lease.Outdated, lease.NeverFits, lease.VersionConflict:
-		return ownership.Reason(why) // the same words
+// Watch sends a notice at every change, the latest wins, and closes after the
+// final one or with ctx.
+func (k *Keeper) Watch(ctx context.Context, key ownership.Key) (<-chan node.Notice, error) {
+	var notices chan node.Notice
+	err := k.look(ctx, func() (err error) {
+		notices, err = k.watchers.follow(k.core, key)
+		return err
+	})
+	if err != nil {
+		return nil, err
 	}
-	return ownership.Refused
+	context.AfterFunc(ctx, func() { k.post(func() { k.watchers.remove(key, notices) }) })
+	return notices, nil
 }
 
-// pace spreads the attempts of many waiters around the server's hint (FC-41).
-func pace(hint time.Duration) time.Duration {
-	d := min(max(hint, shortestPace), longestPace)
-	return d/2 + mrand.N(d)
+// Held returns one hold. Errors: node.ErrNoHold, ErrStopped, ctx's.
+func (k *Keeper) Held(ctx context.Context, key ownership.Key) (h node.Held, err error) {
+	err = k.look(ctx, func() (err error) {
+		h, err = k.held(key)
+		return err
+	})
+	return h, err
 }
 
-// granted takes an answer that grants everything.
-func (k *Keeper) granted(r *request, a lease.Answer) {
-	k.hint(a)
-	leases, seals := append([]lease.Lease{*a.Lease}, a.More...), append([]epoch.Receipt{a.Receipt}, a.Receipts...)
-	for i, l := range leases {
-		if i < len(seals) {
-			k.keepReceipt(l, seals[i])
+// Holds returns every hold, the oldest first.
+func (k *Keeper) Holds(ctx context.Context) (all []node.Held, err error) {
+	err = k.look(ctx, func() error {
+		for _, key := range k.core.Keys() {
+			h, _ := k.held(key)
+			all = append(all, h)
 		}
-		at := slices.IndexFunc(r.asked, func(h *hold) bool { return h.leaseID == l.ID })
-		if at >= 0 && !r.waits() && r.asked[at].m.Term.Lease == l.ID {
-			continue // a set was faster than this answer: it is claimed, or over, already
-		}
-		if at < 0 || !r.waits() {
-			k.giveBackOrphan(l)
-			continue
-		}
-		h := r.asked[at]
-		h.since, h.grantedAt, h.endsWhy = l.AcquiredAt, a.Version, a.Detail
-		e := grantEvent(k.cfg.Clock.Boot(), l)
-		e.Detail = a.Detail
-		k.step(h, e)
+		return nil
+	})
+	if err != nil {
+		return nil, fmt.Errorf("list holds: %w", err)
 	}
+	return all, nil
 }
 
-func grantEvent(now boottime.Instant, l lease.Lease) ownership.Event {
-	return ownership.Event{Kind: ownership.EvGranted, Now: now, Lease: l.ID, Epoch: l.Epoch, Confirm: l.Confirm, Grant: ownership.GrantOf(l)}
-}
-
-func (k *Keeper) keepReceipt(l lease.Lease, seal epoch.Receipt) {
-	if len(seal) == 0 {
-		return
+func (k *Keeper) held(key ownership.Key) (node.Held, error) {
+	h, ok := k.core.Held(key)
+	if !ok {
+		return h, node.ErrNoHold
 	}
-	r := cache.Receipt{Scope: l.Scope.String(), Epoch: l.Epoch, Seal: seal}
-	k.persist(func() error { return k.cfg.Cache.PutReceipt(r) }, nil)
+	h.InFlight = k.cfg.Gate.InFlight(key)
+	return h, nil
 }

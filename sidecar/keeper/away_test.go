@@ -8,6 +8,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -38,7 +39,7 @@ func TestWhyThereIsNoConnectionIsToldToTheCaller(t *testing.T) {
 	t.Parallel()
 	b := prepare(t)
 	b.start()
-	err := b.keeper.Registered(t.Context(), keeper.Registered{Session: session, SentAt: b.clock.Boot()})
+	err := b.keeper.Registered(t.Context(), node.Registered{Session: session, SentAt: b.clock.Boot()})
 	require.ErrorContains(t, err, "Raise session.margin")
 	key, notices, startErr := b.keeper.Start(t.Context(), b.patiently())
 	require.NoError(t, startErr)

@@ -12,29 +12,29 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/journal"
-	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // hook is a reset hook that the test plays.
 type hook struct {
 	began  chan ownership.Term
-	result chan keeper.Reset
+	result chan node.Reset
 }
 
 func newHook() *hook {
-	return &hook{began: make(chan ownership.Term, 16), result: make(chan keeper.Reset, 16)}
+	return &hook{began: make(chan ownership.Term, 16), result: make(chan node.Reset, 16)}
 }
 
 func (h *hook) Cleans(s scope.Scope) bool { return s.Kind() == scope.Device }
 
-func (h *hook) Clean(ctx context.Context, t ownership.Term) keeper.Reset {
+func (h *hook) Clean(ctx context.Context, t ownership.Term) node.Reset {
 	h.began <- t
 	select {
 	case r := <-h.result:
 		return r
 	case <-ctx.Done():
-		return keeper.Reset{Result: keeper.ResetInterrupted}
+		return node.Reset{Result: node.ResetInterrupted}
 	}
 }
 
@@ -53,7 +53,7 @@ func (b *bench) begins(h *hook) ownership.Term {
 func cleans(c *call) bool { return c.command != nil && c.command.Cleaned != nil }
 
 // cleaning is a keeper with a reset hook, and a request for a device.
-func cleaning(t *testing.T) (*bench, *hook, keeper.Request) {
+func cleaning(t *testing.T) (*bench, *hook, node.Request) {
 	b, h := prepare(t), newHook()
 	b.cleaner = h
 	b.start()
@@ -87,7 +87,7 @@ func TestFC82_TheHookRunsBeforeTheReleaseUnderTheSameEpoch(t *testing.T) {
 	b.keeper.Abandon(key) // he has what he waited for
 	b.turn()
 	require.Zero(t, b.link.asked(releases)+b.link.asked(cleans))
-	h.result <- keeper.Reset{Result: keeper.ResetDone}
+	h.result <- node.Reset{Result: node.ResetDone}
 	c := b.link.next(cleans)
 	require.Equal(t, l.ID, c.command.Cleaned.Lease)
 	require.Empty(t, c.command.Cleaned.Failed)
@@ -105,7 +105,7 @@ func TestAResetSettlesWhatWasUnknown(t *testing.T) {
 	b.journal.Settle(e.ID, effect.Unknown, "cut", 0)
 	b.releasing(key)
 	b.begins(h)
-	h.result <- keeper.Reset{Result: keeper.ResetDone}
+	h.result <- node.Reset{Result: node.ResetDone}
 	c := b.link.next(cleans)
 	require.Zero(t, c.command.Cleaned.Unknown)
 	require.Equal(t, effect.Reconciled, b.journal.List(journal.Filter{})[0].State)
@@ -118,10 +118,10 @@ func TestAFailedResetIsToldWithItsNote(t *testing.T) {
 	key, l := b.own(r)
 	b.releasing(key)
 	b.begins(h)
-	h.result <- keeper.Reset{Result: keeper.ResetTimedOut, Note: "timed out after 30s"}
+	h.result <- node.Reset{Result: node.ResetTimedOut, Note: "timed out after 30s"}
 	c := b.link.next(cleans)
 	require.Equal(t, "timed out after 30s", c.command.Cleaned.Failed)
-	c.fail(&keeper.MalformedError{Detail: "action is not known to this version"})
+	c.fail(&node.MalformedError{Detail: "action is not known to this version"})
 	old := b.link.next(releases)
 	require.Equal(t, l.ID, old.command.Release.Lease)
 	require.True(t, old.command.Release.Partial, "an older authority must not open the scope either")
@@ -179,7 +179,7 @@ func TestARestartRunsTheHookAgainOnceTheLeaseIsConfirmed(t *testing.T) {
 	b.beat()
 	again := b.begins(h)
 	require.Equal(t, l.ID, again.Lease)
-	h.result <- keeper.Reset{Result: keeper.ResetDone}
+	h.result <- node.Reset{Result: node.ResetDone}
 	b.done(b.link.next(cleans))
 }
 
@@ -189,11 +189,11 @@ func TestADeviceIsHandedOnAsItIs(t *testing.T) {
 	t.Parallel()
 	b, h, r := cleaning(t)
 	const heir = "01JF8Z6M000000000000000HEIR"
-	handOn := func() (*call, <-chan keeper.Notice) {
+	handOn := func() (*call, <-chan node.Notice) {
 		key, _ := b.own(r)
-		final := make(chan keeper.Notice, 1)
+		final := make(chan node.Notice, 1)
 		go func() {
-			n, err := b.keeper.Release(t.Context(), key, keeper.Ending{HandOnTo: heir})
+			n, err := b.keeper.Release(t.Context(), key, node.Ending{HandOnTo: heir})
 			if err != nil {
 				t.Errorf("release: %v", err)
 			}
@@ -209,7 +209,7 @@ func TestADeviceIsHandedOnAsItIs(t *testing.T) {
 	c.answer(lease.Answer{Code: lease.Rejected, Reason: lease.NoSuccessor, Detail: "it does not wait"})
 	b.begins(h)
 	require.Equal(t, ownership.NoSuccessor, (<-final).Reason)
-	h.result <- keeper.Reset{Result: keeper.ResetDone}
+	h.result <- node.Reset{Result: node.ResetDone}
 	c = b.link.next(cleans)
 	require.Empty(t, c.command.Cleaned.HandOnTo)
 	b.done(c)

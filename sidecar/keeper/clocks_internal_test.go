@@ -30,20 +30,25 @@ func TestBeingSetAsideBetweenTwoReadingsIsNoSleep(t *testing.T) {
 	t.Parallel()
 	for _, times := range []int{0, 1, mostReadings, 10 * mostReadings} {
 		p := &preempted{Manual: clocktest.New(time.Date(2026, 3, 4, 5, 6, 7, 0, time.UTC))}
-		c := readClocks(p)
+		now := readClocks(p)
+		compare := func() string {
+			last := now
+			now = readClocks(p)
+			return now.Jump(last)
+		}
 		for range 3 {
 			p.Advance(time.Second)
 			p.times = times
-			require.Empty(t, c.compare(p), "set aside %d times", times)
+			require.Empty(t, compare(), "set aside %d times", times)
 			p.times = 0
 			p.Advance(time.Second)
-			require.Empty(t, c.compare(p), "after being set aside %d times", times)
+			require.Empty(t, compare(), "after being set aside %d times", times)
 		}
 		p.times = times
 		p.Sleep(time.Second)
-		require.Contains(t, c.compare(p), "slept", "set aside %d times", times)
+		require.Contains(t, compare(), "slept", "set aside %d times", times)
 		p.times = times
 		p.StepWall(time.Minute)
-		require.Contains(t, c.compare(p), "stepped", "set aside %d times", times)
+		require.Contains(t, compare(), "stepped", "set aside %d times", times)
 	}
 }

@@ -1,27 +1,43 @@
 package keeper
 
 import (
-	"context"
+	"errors"
 	"sync"
 
 	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/cache"
+	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
-// disk is the queue of durable writes. They run one after the other beside the
-// loop, so that a stalled disk stalls neither the loop nor a cut. The queue has
-// no bound of its own: whoever waits for a write asks for no further one, so
-// that it holds a few jobs for each hold.
+// disk does the writes of the node beside the loop, so that a stalled disk stalls no cut. All that
+// gathers during one transaction goes into the next one. It has no bound, or the loop would wait.
 type disk struct {
-	mu   sync.Mutex
-	jobs []func()
-	more chan struct{}
+	write func([]node.Change) error
+	tell  func(node.Event)
+	more  chan struct{}
+	busy  sync.Mutex // during a transaction
+
+	mu      sync.Mutex
+	next    node.Write
+	waiting []result // for the next transaction
 }
 
-func newDisk() *disk { return &disk{more: make(chan struct{}, 1)} }
+func newDisk(write func([]node.Change) error, tell func(node.Event)) *disk {
+	return &disk{write: write, tell: tell, more: make(chan struct{}, 1)}
+}
 
-func (d *disk) put(job func()) {
+// put adds a write to the next transaction. Its result goes to stored, if that is waited for.
+func (d *disk) put(w node.Write, stored *result) {
+	if len(w.Changes) == 0 {
+		stored.deliver(&node.Result{})
+		return
+	}
 	d.mu.Lock()
-	d.jobs = append(d.jobs, job)
+	d.next = node.Write{Number: w.Number, Changes: append(d.next.Changes, w.Changes...)}
+	if *stored != nil {
+		d.waiting, *stored = append(d.waiting, *stored), nil
+	}
 	d.mu.Unlock()
 	select {
 	case d.more <- struct{}{}:
@@ -29,42 +45,45 @@ func (d *disk) put(job func()) {
 	}
 }
 
-func (d *disk) take() []func() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	jobs := d.jobs
-	d.jobs = nil
-	return jobs
-}
-
-// run works until ctx ends. What is queued then is still written: it is what
-// the next process starts from.
-func (d *disk) run(ctx context.Context) {
+// run works until stop. What has gathered then is still written: the next process starts from it.
+func (d *disk) run(stop <-chan struct{}) {
 	for {
 		select {
-		case <-ctx.Done():
-			for _, job := range d.take() {
-				job()
-			}
+		case <-stop:
+			d.commit()
 			return
 		case <-d.more:
-			for _, job := range d.take() {
-				job()
-			}
+			d.commit()
 		}
 	}
 }
 
-// persist runs write on the disk's goroutine and then then on the loop.
-func (k *Keeper) persist(write func() error, then func(error)) {
-	k.disk.put(func() {
-		err := write()
-		if err != nil {
-			k.metrics.diskErrors.Inc()
-			k.cfg.Log.Error("write cache", zap.String("node", k.cfg.Node), zap.Error(err))
-		}
-		if then != nil {
-			k.post(func() { then(err) })
-		}
-	})
+func (d *disk) commit() {
+	d.busy.Lock()
+	defer d.busy.Unlock()
+	d.mu.Lock()
+	w, waiting := d.next, d.waiting
+	d.next, d.waiting = node.Write{}, nil
+	d.mu.Unlock()
+	if len(w.Changes) == 0 {
+		return
+	}
+	err := d.write(w.Changes)
+	d.tell(node.Written{Number: w.Number, Err: err})
+	for _, r := range waiting {
+		r <- err
+	}
+}
+
+// write is one transaction on the cache.
+func (k *Keeper) write(changes []node.Change) error {
+	err := k.cfg.Cache.Apply(changes...)
+	if err != nil {
+		k.metrics.diskErrors.Inc()
+		k.log.Error("write cache", zap.Error(err))
+	}
+	if errors.Is(err, cache.ErrNoCopy) {
+		return nil
+	}
+	return err
 }

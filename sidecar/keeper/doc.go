@@ -1,92 +1,18 @@
-// Package keeper manages every hold of a sidecar: it acquires, claims, renews and
-// releases leases, and reports their loss.
+// Package keeper runs package node in a sidecar. It decides nothing about leases.
 //
-// One goroutine feeds events to the state machines of package ownership, persists what
-// must survive a restart, and then publishes an immutable View to the gate. Readers of the
-// View take no lock and do no I/O (DESIGN 6.2). Calls to the authority and to the disk run
-// in other goroutines, and their results return as events. Each event names the attempt
-// that it belongs to, and late ones are ignored (FC-57).
+// One goroutine hands events to the node and does its work: for the gate, the journal, processes, the
+// disk and the link to the authority, each in a file of that name. What can block runs beside that
+// goroutine, and its result comes back as an event (DESIGN 6.2).
 //
 // # Guarantees
 //
-// Each names the test that shows it.
-//
-//   - A heartbeat is sent only after a durable write, so a node with a stalled disk loses
-//     its leases (TestI5_AStalledDiskLosesOwnershipByItself).
-//   - A set version is reported as applied only after the gates of the removed leases are
-//     closed and their connections are cut (DESIGN 3, Session 7b;
-//     TestFC91_ANewerSetExtendsNothingAndIsReportedOnlyAfterTheCut).
-//   - Hints and old answers change no lease (TestFC92_OldNewsInstallsNothing), and a set
-//     from before a grant does not end it
-//     (TestASetFromBeforeTheGrantDoesNotEndIt).
-//   - A release carries a quiescence receipt. The keeper first publishes Releasing or Lost,
-//     then waits until nothing is in flight, then until every effect is settled or recorded
-//     as unknown (TestFC103_TheReceiptLeavesWhenNothingIsInFlight,
-//     TestAReleaseSaysWhatIsUnknown). A request that hangs delays the release by
-//     settle_timeout at most (TestAHangingCallKeepsAReleaseForTheSettleTimeout).
-//   - A reset hook of the scope runs before the release, under the same epoch
-//     (TestFC82_TheHookRunsBeforeTheReleaseUnderTheSameEpoch), and only while the lease is
-//     confirmed (TestI5_AHookEndsWithItsLease,
-//     TestARestartRunsTheHookAgainOnceTheLeaseIsConfirmed). A scope that is handed on is
-//     not reset (TestADeviceIsHandedOnAsItIs).
-//   - A hold that has ended stays ended, in whatever order answers arrive
-//     (TestFC13_AReleaseAgainstDelayedRenewals).
-//   - The keeper remembers a hold until the authority has its release, or until the session
-//     has ended (TestAReleaseIsOwedUntilTheAuthorityHasIt,
-//     TestARefusedSessionLosesEverythingAndRegistersAnew).
-//   - For a lease that ended without a receipt, the node reports which effects it left
-//     behind. It does so only if its journal covers the whole lease and no effect is running
-//     (TestI6_AReturningNodeAccountsForWhatItKnows,
-//     TestI6_AnotherJournalAccountsForNothing,
-//     TestI6_NothingIsAccountedForWhileACallRuns). It reports again when it has learned more
-//     (TestI6_AnAccountNamesWhatIsUnknown).
-//   - The node fetches outcomes that others have recorded for its unknown effects, and
-//     answers their idempotency keys with them (TestI7_ANodeLearnsWhatSomebodyElseSaw).
+//   - A stalled disk delays no cut (TestI5_AStalledDiskLosesOwnershipByItself).
+//   - The gate has a change before a caller hears of it, and before calls are cut or counted
+//     (TestFC12_AbandonClosesTheGateThenCutsThenReleases, TestFC103_TheReceiptLeavesWhenNothingIsInFlight).
 //   - Heartbeats carry changes of effects until the authority has accepted them
 //     (TestI6_HeartbeatsCarryWhatChanged).
-//   - Without answers from the authority, a hold becomes uncertain and then lost, within the
-//     budget. An uncertain hold cuts nothing
-//     (TestI5_FC20_ABlackHoleIsBlockedAndCutWithinTheBudget,
-//     TestFC26_UncertainKillsNothingAndRecovers).
 //   - If this goroutine dies, the gate still closes by its own clock
 //     (TestFC21_TheGateClosesWhenTheKeeperIsGone).
-//   - After a restart, holds are uncertain until the authority confirms them
-//     (TestARestartIsUncertainUntilTheSetConfirms).
-//   - A restart does not give away the scope of a run that stands still, while processes that it
-//     has started still work
-//     (TestFC104_NothingIsGivenAwayBeforeTheSupervisorsOfAKilledRunHaveEnded).
-//   - A sidecar that stops without holds closes its session. With holds, it leaves the
-//     session to the next process (TestAStopWithoutHoldsClosesTheSession,
-//     TestAStopWithHoldsLeavesTheSessionToItsSuccessor).
-//   - A revoked node loses all holds at once, and reports the reason
-//     (TestARevokedNodeStopsAtOnceAndSaysWhy).
-//   - A caller without a connection to the authority gets the reason for that
-//     (TestWhyThereIsNoConnectionIsToldToTheCaller).
 //
-// # Waiting
-//
-// The keeper requests a busy scope once. The request waits in the authority's queue, and
-// the grant arrives with the set of the session (TestAWaiterIsServedByTheSet).
-//
-//   - Several scopes are one request. None is owned before all are granted, and none is held
-//     while the request waits
-//     (TestI8_NothingOfASetIsOwnedBeforeAllOfItIs,
-//     TestI8_ASetOfWhichOneGrantWasOverIsAskedForAgainAsAWhole).
-//   - No lease is left behind when a caller gives up, or its time runs out, at the moment of
-//     the grant (FC-36, TestTheCallersPatienceEndsTheWait). Requests of a former process are
-//     cancelled (TestWhatAFormerProcessWaitedForIsTakenBack).
-//   - The keeper repeats a request that the authority has ended or forgotten: a grant that
-//     was not claimed in time (FC-15), a wait under an expired session (FC-01), a request from
-//     before a cut of history (TestARequestThatTheAuthorityForgotIsMadeAgain). It does not
-//     repeat a superseded request, which would replace the newer one
-//     (TestFC37_WhoWasSupersededBeforeHisClaimDoesNotAskAgain).
-//   - Holds of one operation on this node share a lease, which ends with the last of them
-//     (FC-33). The next step of the operation waits while the former one settles
-//     (TestFC33_TheNextStepWaitsForTheOneBefore).
-//   - A superseded holder sends no new request, settles and releases. The release confirms
-//     to the authority that it has stopped (FC-37).
-//
-// Not promised: a place in the queue after a restart of the sidecar or in a new session. An
-// authority that has no queues gets the request again and again, with jitter around the
-// pause that it suggests.
+// Not promised: that a caller sees every notice. A slow one finds the latest.
 package keeper

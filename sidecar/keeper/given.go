@@ -6,12 +6,13 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // awaitGiven returns when nothing of a hold is its caller's any more.
-func (k *Keeper) awaitGiven(ctx context.Context, notices <-chan Notice, e Ending) (Notice, error) {
-	var last Notice
+func (k *Keeper) awaitGiven(ctx context.Context, notices <-chan node.Notice, e node.Ending) (node.Notice, error) {
+	var last node.Notice
 	over := k.cfg.Clock.NewTimer(time.Hour) // until the first notice, which is there already
 	defer over.Stop()
 	for {
@@ -29,7 +30,7 @@ func (k *Keeper) awaitGiven(ctx context.Context, notices <-chan Notice, e Ending
 			if !open {
 				return last, nil
 			}
-			if n.given() {
+			if n.Given() {
 				if n.Cleaning && e.HandOnTo != "" {
 					n.Reason, n.Detail = ownership.NoSuccessor, "the scope is not handed on: it is reset first, and then goes to the next request in the queue"
 				}
@@ -42,7 +43,7 @@ func (k *Keeper) awaitGiven(ctx context.Context, notices <-chan Notice, e Ending
 }
 
 // overAt is when the session of a hold ends if nothing more is confirmed. Zero: nothing was.
-func (k *Keeper) overAt(n Notice) boottime.Instant {
+func (k *Keeper) overAt(n node.Notice) boottime.Instant {
 	last := n.Deadline
 	for _, t := range n.More {
 		last = max(last, t.Deadline)

@@ -10,31 +10,32 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 // call is one request of the keeper; the test answers it, now, later or never.
 type call struct {
-	beat    *keeper.Beat
+	beat    *node.Beat
 	known   []string
 	waiting []string // the requests that a fetch asks about
 	place   string   // the request that a look asks about
-	command *keeper.Command
-	confirm *keeper.Confirmation
+	command *node.Command
+	confirm *node.Confirmation
 	learn   string // the scope
 	reply   chan outcome
 }
 
 type outcome struct {
 	answer  lease.Answer
-	set     keeper.Set
-	found   keeper.Evidence
-	stands  keeper.Standing
+	set     node.Set
+	found   node.Evidence
+	stands  node.Standing
 	err     error
 	untaken bool
 }
 
 func (c *call) answer(a lease.Answer) { c.reply <- outcome{answer: a} }
-func (c *call) set(s keeper.Set)      { c.reply <- outcome{set: s} }
+func (c *call) set(s node.Set)        { c.reply <- outcome{set: s} }
 func (c *call) fail(err error)        { c.reply <- outcome{err: err} }
 
 // link is the uplink of which the test is the other end.
@@ -70,32 +71,32 @@ func (l *link) send(ctx context.Context, c *call) outcome {
 	}
 }
 
-func (l *link) Heartbeat(ctx context.Context, b keeper.Beat) (keeper.BeatAnswer, error) {
+func (l *link) Heartbeat(ctx context.Context, b node.Beat) (node.BeatAnswer, error) {
 	o := l.send(ctx, &call{beat: &b})
-	return keeper.BeatAnswer{Answer: o.answer, Taken: o.err == nil && !o.untaken}, o.err
+	return node.BeatAnswer{Answer: o.answer, Taken: o.err == nil && !o.untaken}, o.err
 }
 
-func (l *link) Confirm(ctx context.Context, c keeper.Confirmation) (lease.Answer, error) {
+func (l *link) Confirm(ctx context.Context, c node.Confirmation) (lease.Answer, error) {
 	o := l.send(ctx, &call{confirm: &c})
 	return o.answer, o.err
 }
 
-func (l *link) FetchSet(ctx context.Context, _, _ string, known, requests []string) (keeper.Set, error) {
+func (l *link) FetchSet(ctx context.Context, _, _ string, known, requests []string) (node.Set, error) {
 	o := l.send(ctx, &call{known: append([]string{}, known...), waiting: requests})
 	return o.set, o.err
 }
 
-func (l *link) Do(ctx context.Context, c keeper.Command) (lease.Answer, error) {
+func (l *link) Do(ctx context.Context, c node.Command) (lease.Answer, error) {
 	o := l.send(ctx, &call{command: &c})
 	return o.answer, o.err
 }
 
-func (l *link) Evidence(ctx context.Context, scope string) (keeper.Evidence, error) {
+func (l *link) Evidence(ctx context.Context, scope string) (node.Evidence, error) {
 	o := l.send(ctx, &call{learn: scope})
 	return o.found, o.err
 }
 
-func (l *link) Waiting(ctx context.Context, request string) (keeper.Standing, error) {
+func (l *link) Waiting(ctx context.Context, request string) (node.Standing, error) {
 	o := l.send(ctx, &call{place: request})
 	return o.stands, o.err
 }

@@ -12,20 +12,21 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 var neighbour = &lease.Summary{Lease: "N", Epoch: 8, Holder: lease.Holder{Kind: lease.HolderDeployment, ID: "web-42"}}
 
 // patiently is a request that waits.
-func (b *bench) patiently() keeper.Request {
+func (b *bench) patiently() node.Request {
 	r := b.request()
 	r.Wait = time.Hour
 	return r
 }
 
 // enqueued asks for something that is busy; the authority lets it wait.
-func (b *bench) enqueued(r keeper.Request) (ownership.Key, keeper.AcquireCommand) {
+func (b *bench) enqueued(r node.Request) (ownership.Key, node.AcquireCommand) {
 	b.t.Helper()
 	key, _, err := b.keeper.Start(b.t.Context(), r)
 	require.NoError(b.t, err)
@@ -33,7 +34,7 @@ func (b *bench) enqueued(r keeper.Request) (ownership.Key, keeper.AcquireCommand
 }
 
 // queued answers the request that is made next.
-func (b *bench) queued(key ownership.Key) keeper.AcquireCommand {
+func (b *bench) queued(key ownership.Key) node.AcquireCommand {
 	b.t.Helper()
 	c := b.link.next(acquires)
 	c.answer(lease.Answer{Code: lease.Queued, Holder: neighbour, Version: b.at()})
@@ -42,7 +43,7 @@ func (b *bench) queued(key ownership.Key) keeper.AcquireCommand {
 }
 
 // grants are the leases that a request gets by the session's set.
-func grants(a keeper.AcquireCommand) []lease.Lease {
+func grants(a node.AcquireCommand) []lease.Lease {
 	var out []lease.Lease
 	for _, ask := range a.Asks {
 		out = append(out, lease.Lease{
@@ -60,11 +61,11 @@ func (b *bench) news() *call {
 	return b.link.next(fetches)
 }
 
-func (b *bench) tells(c *call, leases []lease.Lease, standing ...keeper.Standing) {
+func (b *bench) tells(c *call, leases []lease.Lease, standing ...node.Standing) {
 	b.t.Helper()
-	set := keeper.Set{Version: b.at(), Remaining: b.budget.TTL, Waiting: standing}
+	set := node.Set{Version: b.at(), Remaining: b.budget.TTL, Waiting: standing}
 	for _, l := range leases {
-		set.Leases = append(set.Leases, keeper.SetLease{Lease: l, OwnRemaining: -1})
+		set.Leases = append(set.Leases, node.SetLease{Lease: l, OwnRemaining: -1})
 	}
 	c.set(set)
 	b.eventually(func() bool { return b.keeper.Status().Version == set.Version }, "the set was not applied")
@@ -73,19 +74,19 @@ func (b *bench) tells(c *call, leases []lease.Lease, standing ...keeper.Standing
 // over is a set that says why a lease has ended.
 func (b *bench) over(c *call, id string, why lease.EndReason, held ...lease.Lease) {
 	b.t.Helper()
-	set := keeper.Set{Version: b.at(), Remaining: b.budget.TTL, Ended: []keeper.Ended{{Lease: lease.Lease{ID: id, State: lease.Ended, EndReason: why, EndDetail: "by run 8"}}}}
+	set := node.Set{Version: b.at(), Remaining: b.budget.TTL, Ended: []node.Ended{{Lease: lease.Lease{ID: id, State: lease.Ended, EndReason: why, EndDetail: "by run 8"}}}}
 	for _, l := range held {
-		set.Leases = append(set.Leases, keeper.SetLease{Lease: l, OwnRemaining: -1})
+		set.Leases = append(set.Leases, node.SetLease{Lease: l, OwnRemaining: -1})
 	}
 	c.set(set)
 }
 
-func stands(a keeper.AcquireCommand, s waitqueue.State) keeper.Standing {
-	return keeper.Standing{Place: ownership.Place{Request: a.Request}, State: s}
+func stands(a node.AcquireCommand, s waitqueue.State) node.Standing {
+	return node.Standing{Place: ownership.Place{Request: a.Request}, State: s}
 }
 
 // claim answers the next claim.
-func (b *bench) claim() keeper.LeaseRef {
+func (b *bench) claim() node.LeaseRef {
 	b.t.Helper()
 	c := b.link.next(claims)
 	ref := *c.command.Claim
@@ -111,8 +112,8 @@ func TestAWaiterIsServedByTheSet(t *testing.T) {
 	require.Equal(t, asked.Asks[0].Lease, b.claim().Lease)
 	require.Nil(t, b.until(key, ownership.Owned).Place)
 	b.eventually(func() bool {
-		receipts, err := b.cache.Receipts()
-		return err == nil && len(receipts) == 1
+		receipts := b.cache.Receipts()
+		return len(receipts) == 1
 	}, "the receipt is not kept")
 }
 
@@ -159,8 +160,8 @@ func TestWhyAWaiterLeaves(t *testing.T) {
 	}
 }
 
-func drain(notices <-chan keeper.Notice) keeper.Notice {
-	var last keeper.Notice
+func drain(notices <-chan node.Notice) node.Notice {
+	var last node.Notice
 	for n := range notices {
 		last = n
 	}
@@ -272,7 +273,7 @@ func TestFC36_ACancelAgainstAGrantIsExactlyOneOfTheTwo(t *testing.T) {
 		}
 		b.eventually(func() bool {
 			for b.link.asked(fetches) > 0 {
-				b.link.next(fetches).set(keeper.Set{Version: b.at(), Remaining: b.budget.TTL, Leases: []keeper.SetLease{{Lease: leases[0], OwnRemaining: -1}}})
+				b.link.next(fetches).set(node.Set{Version: b.at(), Remaining: b.budget.TTL, Leases: []node.SetLease{{Lease: leases[0], OwnRemaining: -1}}})
 			}
 			return b.link.asked(releases) > 0
 		}, "the lease is left behind")
@@ -294,9 +295,9 @@ func TestFC01_AGrantOfAnExpiredSessionIsNotTold(t *testing.T) {
 	b.advance(b.budget.Interval)
 	b.link.next(beats).answer(lease.Answer{Code: lease.Rejected, Reason: lease.SessionExpired})
 	<-b.link.reregistered
-	late.set(keeper.Set{Version: b.at(), Remaining: b.budget.TTL, Leases: []keeper.SetLease{{Lease: grants(asked)[0]}}})
+	late.set(node.Set{Version: b.at(), Remaining: b.budget.TTL, Leases: []node.SetLease{{Lease: grants(asked)[0]}}})
 	require.Equal(t, ownership.Waiting, b.term(key).State)
-	require.NoError(t, b.keeper.Registered(t.Context(), keeper.Registered{Session: "another", LockDelay: b.budget.LockDelay, SentAt: b.clock.Boot()}))
+	require.NoError(t, b.keeper.Registered(t.Context(), node.Registered{Session: "another", LockDelay: b.budget.LockDelay, SentAt: b.clock.Boot()}))
 	b.advance(time.Second)
 	again := b.queued(key)
 	require.NotEqual(t, asked.Request, again.Request)
@@ -411,11 +412,11 @@ func TestWhatAFormerProcessWaitedForIsTakenBack(t *testing.T) {
 	b.restart()
 	b.register(true)
 	c := b.link.next(cancels)
-	require.Equal(t, keeper.CancelCommand{Request: asked.Request, Scopes: []scope.Scope{prod(t)}}, *c.command.Cancel)
+	require.Equal(t, node.CancelCommand{Request: asked.Request, Scopes: []scope.Scope{prod(t)}}, *c.command.Cancel)
 	c.answer(lease.Answer{Code: lease.Done})
 	b.eventually(func() bool {
-		left, err := b.cache.Waiting()
-		return err == nil && len(left) == 0
+		left, err := b.cache.Load()
+		return err == nil && len(left.Waiting) == 0
 	}, "it is kept for the next process")
 }
 
@@ -433,8 +434,8 @@ func TestAGrantThatTheSetBroughtFirstIsKept(t *testing.T) {
 	b.until(key, ownership.Owned)
 	asked.answer(lease.Answer{Code: lease.Acquired, Lease: &granted[0], Epoch: granted[0].Epoch, Version: b.at(), Receipt: []byte("late")})
 	b.eventually(func() bool {
-		receipts, err := b.cache.Receipts()
-		return err == nil && len(receipts) == 1 && string(receipts[0].Seal) == "late"
+		receipts := b.cache.Receipts()
+		return len(receipts) == 1 && string(receipts[0].Seal) == "late"
 	}, "the answer was not read")
 	b.advance(b.budget.Interval)
 	b.beats()

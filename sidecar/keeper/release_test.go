@@ -20,6 +20,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -27,7 +28,7 @@ import (
 func (b *bench) releasing(key ownership.Key) <-chan ownership.Term {
 	final := make(chan ownership.Term, 1)
 	go func() {
-		t, err := b.keeper.Release(b.t.Context(), key, keeper.Ending{})
+		t, err := b.keeper.Release(b.t.Context(), key, node.Ending{})
 		if err != nil && !errors.Is(err, keeper.ErrStopped) && b.t.Context().Err() == nil {
 			b.t.Errorf("release: %v", err)
 		}
@@ -137,7 +138,7 @@ func TestFC13_AReleaseAgainstDelayedRenewals(t *testing.T) {
 		answers := []func(){
 			func() { renewal.answer(lease.Answer{Code: lease.Renewed, Version: before, Remaining: b.budget.TTL}) },
 			func() {
-				fetch.set(keeper.Set{Version: before, Remaining: b.budget.TTL, Leases: []keeper.SetLease{{Lease: l, OwnRemaining: -1}}})
+				fetch.set(node.Set{Version: before, Remaining: b.budget.TTL, Leases: []node.SetLease{{Lease: l, OwnRemaining: -1}}})
 			},
 			func() { b.done(release) },
 		}
@@ -154,7 +155,7 @@ func TestFC13_AReleaseAgainstDelayedRenewals(t *testing.T) {
 func (b *bench) settle() {
 	b.eventually(func() bool {
 		for b.link.asked(fetches) > 0 {
-			b.link.next(fetches).set(keeper.Set{Version: b.at(), Remaining: b.budget.TTL})
+			b.link.next(fetches).set(node.Set{Version: b.at(), Remaining: b.budget.TTL})
 		}
 		for b.link.asked(beats) > 0 {
 			b.beat()
@@ -257,8 +258,8 @@ func TestRefusals(t *testing.T) {
 		{answer: lease.Answer{Code: lease.Busy, Holder: holder}, reason: ownership.Refused, detail: "busy"},
 		{answer: lease.Answer{Code: lease.Rejected, Reason: lease.ScopeBlocked, Detail: "since noon"}, reason: ownership.Blocked, detail: "since noon"},
 		{answer: lease.Answer{Code: lease.Rejected, Reason: lease.TTLOutOfBounds, Detail: "ttl 15s"}, reason: ownership.Refused, detail: "ttl 15s"},
-		{err: &keeper.MalformedError{Detail: "scope: no"}, reason: ownership.Refused, detail: "scope: no"},
-		{err: &keeper.MalformedError{Detail: "too old", Reason: ownership.UpgradeNeeded}, reason: ownership.UpgradeNeeded, detail: "too old"},
+		{err: &node.MalformedError{Detail: "scope: no"}, reason: ownership.Refused, detail: "scope: no"},
+		{err: &node.MalformedError{Detail: "too old", Reason: ownership.UpgradeNeeded}, reason: ownership.UpgradeNeeded, detail: "too old"},
 	} {
 		t.Run(fmt.Sprintf("%s %s", c.answer.Code, c.answer.Reason), func(t *testing.T) {
 			t.Parallel()
@@ -332,9 +333,9 @@ func (b *bench) obliges() {
 			delete(held, c.command.Release.Lease)
 		}
 		a.Version = lease.SetVersion{Generation: 1, Version: at}
-		set := keeper.Set{Version: a.Version, Remaining: b.budget.TTL}
+		set := node.Set{Version: a.Version, Remaining: b.budget.TTL}
 		for _, l := range held {
-			set.Leases = append(set.Leases, keeper.SetLease{Lease: l, OwnRemaining: -1})
+			set.Leases = append(set.Leases, node.SetLease{Lease: l, OwnRemaining: -1})
 		}
 		if c.command != nil {
 			a.Lease = leaseOf(c.command, held)
@@ -344,7 +345,7 @@ func (b *bench) obliges() {
 }
 
 // leaseOf is the lease that a command is about.
-func leaseOf(c *keeper.Command, held map[string]lease.Lease) *lease.Lease {
+func leaseOf(c *node.Command, held map[string]lease.Lease) *lease.Lease {
 	var l lease.Lease
 	switch {
 	case c.Acquire != nil:
@@ -376,7 +377,7 @@ func TestReleasesBesideClaimsLeaveTheLoopsMapsAlone(t *testing.T) {
 				if !assert.NoError(t, err) {
 					return
 				}
-				_, err = b.keeper.Release(t.Context(), got.Key, keeper.Ending{})
+				_, err = b.keeper.Release(t.Context(), got.Key, node.Ending{})
 				assert.NoError(t, err)
 			}
 		})

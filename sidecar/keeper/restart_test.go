@@ -16,6 +16,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/cache"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -47,9 +48,9 @@ func TestARestartIsUncertainUntilTheSetConfirms(t *testing.T) {
 	l.State = lease.Live
 	b.answerSet(l)
 	require.Equal(t, l.Epoch, b.until(key, ownership.Owned).Epoch)
-	err = b.keeper.Reattach(t.Context(), key, 1001, keeper.Binding{Stream: true})
-	require.ErrorIs(t, err, keeper.ErrNoHold, "another user")
-	err = b.keeper.Reattach(t.Context(), key, 1000, keeper.Binding{Stream: true})
+	err = b.keeper.Reattach(t.Context(), key, 1001, node.Binding{Stream: true})
+	require.ErrorIs(t, err, node.ErrNoHold, "another user")
+	err = b.keeper.Reattach(t.Context(), key, 1000, node.Binding{Stream: true})
 	require.NoError(t, err)
 }
 
@@ -107,7 +108,7 @@ func TestFC12_ARestartAbandonsTheHoldOfAProcessThatIsGone(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	r := b.request()
-	r.Binding = keeper.Binding{PID: 4711, StartTime: 99}
+	r.Binding = node.Binding{PID: 4711, StartTime: 99}
 	_, l := b.own(r)
 	b.stored()
 	b.alive.Store(false)
@@ -170,13 +171,13 @@ func TestI9_ARequestWhoseAnswerDiedWithTheProcessIsCancelled(t *testing.T) {
 	_, _, err = b.keeper.Start(t.Context(), b.patiently())
 	require.NoError(t, err)
 	mine := b.link.next(acquires).command.Acquire.Request
-	listed := []keeper.Standing{
+	listed := []node.Standing{
 		{Place: ownership.Place{Request: asked.Request}, State: waitqueue.Waiting, Scopes: []scope.Scope{prod(t)}},
 		{Place: ownership.Place{Request: mine}, State: waitqueue.Waiting, Scopes: []scope.Scope{prod(t)}},
 	}
 	b.tells(b.link.next(fetches), nil, listed...)
 	cancel := b.link.next(cancels)
-	require.Equal(t, &keeper.CancelCommand{Request: asked.Request, Scopes: []scope.Scope{prod(t)}}, cancel.command.Cancel)
+	require.Equal(t, &node.CancelCommand{Request: asked.Request, Scopes: []scope.Scope{prod(t)}}, cancel.command.Cancel)
 	b.tells(b.news(), nil, listed...) // read before the authority has taken it out
 	require.Zero(t, b.link.asked(cancels), "it is cancelled once, and this process's own request not at all")
 }
@@ -300,7 +301,7 @@ func TestI5_ARestartedHoldTrustsNoLongerThanTheFormerProcess(t *testing.T) {
 	b.version++
 	b.keeper.Nudged(b.at())
 	l.State = lease.Live
-	b.link.next(fetches).set(keeper.Set{Version: b.at(), Remaining: b.budget.TTL / 3, Leases: []keeper.SetLease{{Lease: l, OwnRemaining: -1}}})
+	b.link.next(fetches).set(node.Set{Version: b.at(), Remaining: b.budget.TTL / 3, Leases: []node.SetLease{{Lease: l, OwnRemaining: -1}}})
 	b.eventually(func() bool { return b.keeper.Status().Version == b.at() }, "the set was not applied")
 	b.advance(b.budget.Interval)
 	b.link.next(beats) // its write came first; the answer never does
@@ -322,11 +323,12 @@ func TestI7_ARequestOfAnEarlierReleaseIsRecognised(t *testing.T) {
 	b.stop()
 	c, _, err := cache.Open(cache.Config{Dir: b.dir, Now: b.clock.Now()})
 	require.NoError(t, err)
-	held, err := c.Holds()
+	left, err := c.Load()
 	require.NoError(t, err)
+	held := left.Holds
 	require.NotEmpty(t, held[0].Asked)
 	held[0].Asked = ""
-	require.NoError(t, c.PutHold(held[0]))
+	require.NoError(t, c.Apply(held[0]))
 	require.NoError(t, c.Close())
 	b.start()
 	again, _, err := b.keeper.Start(t.Context(), r)
@@ -334,6 +336,6 @@ func TestI7_ARequestOfAnEarlierReleaseIsRecognised(t *testing.T) {
 	require.Equal(t, key, again)
 	r.Purpose = lease.Reconcile
 	_, _, err = b.keeper.Start(t.Context(), r)
-	var conflict *keeper.CommandIDError
+	var conflict *node.CommandIDError
 	require.ErrorAs(t, err, &conflict)
 }

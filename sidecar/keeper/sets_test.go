@@ -8,7 +8,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/gate"
-	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -29,7 +29,7 @@ func TestFC91_ANewerSetExtendsNothingAndIsReportedOnlyAfterTheCut(t *testing.T) 
 	require.Equal(t, deadline, b.term(key).Deadline, "extended on a mismatch")
 	notYet(t, cut, "cut for a hint")
 	l.State, l.EndReason, l.EndedBy, l.EndDetail = lease.Draining, lease.ForceReleased, "ann", "stuck since noon"
-	fetch.set(keeper.Set{Version: b.at(), Remaining: b.budget.TTL, Leases: []keeper.SetLease{{Lease: l, OwnRemaining: -1}}})
+	fetch.set(node.Set{Version: b.at(), Remaining: b.budget.TTL, Leases: []node.SetLease{{Lease: l, OwnRemaining: -1}}})
 	reported := b.link.next(beats) // at once: the authority waits for it
 	require.Equal(t, b.at(), reported.beat.Applied)
 	b.wait(cut, "reported as applied before the cut")
@@ -77,7 +77,7 @@ func TestASetFromBeforeTheGrantDoesNotEndIt(t *testing.T) {
 	fetch, before := b.link.next(fetches), b.at()
 	key, l := b.granted(b.request())
 	claim := b.link.next(claims)
-	fetch.set(keeper.Set{Version: before, Remaining: b.budget.TTL})
+	fetch.set(node.Set{Version: before, Remaining: b.budget.TTL})
 	b.eventually(func() bool { return !b.keeper.Status().Version.Before(before) }, "the set was not applied")
 	require.Equal(t, l.ID, b.term(key).Lease)
 	claim.answer(lease.Answer{Code: lease.Claimed, Lease: &l, Version: b.at(), Epoch: l.Epoch, Remaining: b.budget.TTL})
@@ -131,7 +131,7 @@ func TestFC27_TheLossNamesWhoAndTheSuccessor(t *testing.T) {
 			b.keeper.Nudged(b.at())
 			l.State, l.EndReason, l.EndedBy, l.EndDetail = lease.Ended, c.end, "ann", "stuck since noon"
 			next := &lease.Summary{Lease: "N", Epoch: 8, Holder: lease.Holder{Kind: lease.HolderDeployment, ID: "web-42"}, Node: "node-b"}
-			b.link.next(fetches).set(keeper.Set{Version: b.at(), Remaining: b.budget.TTL, Ended: []keeper.Ended{{Lease: l, Successor: next}}})
+			b.link.next(fetches).set(node.Set{Version: b.at(), Remaining: b.budget.TTL, Ended: []node.Ended{{Lease: l, Successor: next}}})
 			term := b.until(key, ownership.Lost)
 			require.Equal(t, c.reason, term.Reason)
 			require.Contains(t, term.Detail, c.detail)
@@ -154,11 +154,11 @@ func TestALeaseWithALimitOfItsOwnEndsThere(t *testing.T) {
 	b.beat()
 	b.confirmed()
 	require.Equal(t, first, b.term(key).Deadline, "extended while its limit was not known")
-	fetch.set(keeper.Set{Version: b.at(), Remaining: b.budget.TTL, Leases: []keeper.SetLease{{Lease: l, OwnRemaining: 20 * time.Second}}})
+	fetch.set(node.Set{Version: b.at(), Remaining: b.budget.TTL, Leases: []node.SetLease{{Lease: l, OwnRemaining: 20 * time.Second}}})
 	b.link.next(fetches) // another one was owed: the first was applied
 	b.advance(b.budget.Interval)
 	b.beat()
-	require.Equal(t, own, b.untilTerm(key, func(t ownership.Term) bool { return t.Deadline > first }).Deadline)
+	require.Equal(t, own, b.untilTerm(key, func(t ownership.Term) bool { return t.Deadline >= own }).Deadline)
 }
 
 // TestAWaitIsAsLongAsAsked.
@@ -200,7 +200,7 @@ func TestAHintOutlivesASetThatWasOvertaken(t *testing.T) {
 	b.keeper.Nudged(lease.SetVersion{Generation: 1, Version: b.version + 7})
 	b.turn()
 	require.Zero(t, b.link.asked(fetches), "two fetches at once")
-	fetch.set(keeper.Set{Version: before, Remaining: b.budget.TTL})
+	fetch.set(node.Set{Version: before, Remaining: b.budget.TTL})
 	require.Equal(t, []string{l.ID}, b.link.next(fetches).known)
 	require.Equal(t, ownership.Owned, b.term(key).State)
 }

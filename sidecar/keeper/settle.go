@@ -4,69 +4,51 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// Settle is the first half of a release (DESIGN 3, Group modes): from now on no
-// effect starts under the hold, over a restart too, and the call returns when
-// those under way have an outcome, Unknown included. The lease is kept, so that
-// the caller can bring his own record to its end before he calls Release. With
-// ctx's error something still runs; Release bounds that. Errors: ErrNoHold when
-// nothing is owned, ErrStopped, ctx's.
-func (k *Keeper) Settle(ctx context.Context, key ownership.Key) (Notice, error) {
-	var named *hold
-	var settling []ownership.Term
-	var idle []<-chan struct{}
-	err := k.do(ctx, func() {
-		if named = k.holds[key]; named == nil {
-			return
+// Settle is the first half of a release (DESIGN 3, Group modes). From now on no effect starts under
+// the hold, over a restart too. The call returns when those under way have an outcome, Unknown
+// included. The lease is kept, so that the caller can finish its own record before it calls Release.
+// With ctx's error something still runs. Errors: node.ErrNoHold when nothing is owned, ErrStopped, ctx's.
+func (k *Keeper) Settle(ctx context.Context, key ownership.Key) (node.Notice, error) {
+	var notices chan node.Notice
+	err := k.do(ctx, func() (err error) {
+		if err = k.step(node.Settle{Hold: key}).Err; err == nil {
+			notices, err = k.watchers.follow(k.core, key)
 		}
-		settling = k.closeGates(named.named())
-		for _, t := range settling {
-			idle = append(idle, k.cfg.Gate.Idle(t.Key))
-		}
+		return err
 	})
 	if err != nil {
-		return Notice{}, err
+		return node.Notice{}, err
 	}
-	if len(settling) == 0 {
-		return Notice{}, ErrNoHold
+	n := <-notices
+	err = k.settled(ctx, n)
+	if stopped := k.look(context.Background(), func() error { k.watchers.remove(key, notices); return nil }); stopped != nil {
+		return n, stopped
 	}
-	for i, t := range settling {
-		if err := k.settledBy(ctx, t, idle[i]); err != nil {
-			return Notice{Term: t}, fmt.Errorf("settle %s: %w", t.Scope, err)
-		}
+	if latest, changed := <-notices; changed {
+		n = latest
 	}
-	var n Notice
-	err = k.do(ctx, func() { n, _ = named.notice() })
 	return n, err
 }
 
-// closeGates lets no effect start any more under those that are owned, and
-// returns their terms.
-func (k *Keeper) closeGates(holds []*hold) []ownership.Term {
-	var out []ownership.Term
-	for _, h := range holds {
-		if h.m.Term.State != ownership.Owned && h.m.Term.State != ownership.Uncertain {
-			continue
+// settled waits until what ran under the holds of a notice has an outcome.
+func (k *Keeper) settled(ctx context.Context, n node.Notice) error {
+	for _, t := range append([]ownership.Term{n.Term}, n.More...) {
+		var err error
+		select {
+		case <-k.cfg.Gate.Idle(t.Key):
+			err = k.cfg.Effects.WaitSettled(ctx, t.Lease)
+		case <-ctx.Done():
+			err = ctx.Err()
+		case <-k.stopped:
+			err = ErrStopped
 		}
-		k.step(h, ownership.Event{Kind: ownership.EvSettle, Now: k.cfg.Clock.Boot()})
-		record := k.record(h)
-		k.persist(func() error { return k.cfg.Cache.PutHold(record) }, nil)
-		out = append(out, h.m.Term)
+		if err != nil {
+			return fmt.Errorf("settle %s: %w", t.Scope, err)
+		}
 	}
-	k.flush() // the publication comes before the look at the count (FC-103)
-	return out
-}
-
-// settledBy waits until what ran under a hold has an outcome.
-func (k *Keeper) settledBy(ctx context.Context, t ownership.Term, idle <-chan struct{}) error {
-	select {
-	case <-idle:
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-k.stopped:
-		return ErrStopped
-	}
-	return k.cfg.Effects.WaitSettled(ctx, t.Lease)
+	return nil
 }

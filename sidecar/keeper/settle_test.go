@@ -8,7 +8,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/gate"
-	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -87,5 +87,5 @@ func TestSettlingNothingIsRefused(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	_, err := b.keeper.Settle(t.Context(), ownership.NewKey())
-	require.ErrorIs(t, err, keeper.ErrNoHold)
+	require.ErrorIs(t, err, node.ErrNoHold)
 }

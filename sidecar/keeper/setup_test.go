@@ -20,6 +20,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/cache"
 	"github.com/forgeyard/concurrency/sidecar/journal"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -81,7 +82,7 @@ func (b *bench) start() {
 	b.keeper, err = keeper.New(keeper.Config{
 		Node: "node-a", BootID: b.boot, Budget: b.budget, SettleTimeout: 30 * time.Second, Cache: b.cache, LockFile: b.lock.ID(),
 		Gate: b.gate, Effects: b.journal, Clock: b.clock, Log: log, Registerer: prometheus.NewRegistry(),
-		Alive: func(int, uint64) bool { return b.alive.Load() }, Children: func(int) []keeper.Binding { return []keeper.Binding{{PID: 4712, StartTime: 100}} }, Cleaner: b.cleaner,
+		Alive: func(int, uint64) bool { return b.alive.Load() }, Children: func(int) []node.Binding { return []node.Binding{{PID: 4712, StartTime: 100}} }, Cleaner: b.cleaner,
 	}, "nonce-"+b.clock.Now().String())
 	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(context.Background())
@@ -105,7 +106,7 @@ func (b *bench) restart() {
 // register gives it the session; the first fetch and heartbeat wait.
 func (b *bench) register(resumed bool) {
 	b.t.Helper()
-	require.NoError(b.t, b.keeper.Registered(b.t.Context(), keeper.Registered{
+	require.NoError(b.t, b.keeper.Registered(b.t.Context(), node.Registered{
 		Session: session, Resumed: resumed, AuthorityID: "A", LockDelay: b.budget.LockDelay, SentAt: b.clock.Boot(),
 	}))
 	if b.version == 0 {
@@ -129,9 +130,9 @@ func (b *bench) at() lease.SetVersion { return lease.SetVersion{Generation: 1, V
 // answerSet answers the next fetch with these leases.
 func (b *bench) answerSet(leases ...lease.Lease) {
 	b.t.Helper()
-	set := keeper.Set{Version: b.at(), Remaining: b.budget.TTL}
+	set := node.Set{Version: b.at(), Remaining: b.budget.TTL}
 	for _, l := range leases {
-		set.Leases = append(set.Leases, keeper.SetLease{Lease: l, OwnRemaining: -1})
+		set.Leases = append(set.Leases, node.SetLease{Lease: l, OwnRemaining: -1})
 	}
 	b.link.next(fetches).set(set)
 	b.eventually(func() bool { return b.keeper.Status().Version == set.Version }, "the set was not applied")
@@ -179,14 +180,14 @@ func prod(t *testing.T) scope.Scope {
 	return s
 }
 
-func (b *bench) request() keeper.Request {
-	return keeper.Request{
-		Ask: keeper.Ask{Scope: prod(b.t)}, Holder: lease.Holder{Kind: lease.HolderController, ID: "deployer"}, UID: 1000, Binding: keeper.Binding{Stream: true},
+func (b *bench) request() node.Request {
+	return node.Request{
+		Ask: node.Ask{Scope: prod(b.t)}, Holder: lease.Holder{Kind: lease.HolderController, ID: "deployer"}, UID: 1000, Binding: node.Binding{Stream: true},
 	}
 }
 
 // granted asks for a scope and grants it; the claim waits.
-func (b *bench) granted(r keeper.Request) (ownership.Key, lease.Lease) {
+func (b *bench) granted(r node.Request) (ownership.Key, lease.Lease) {
 	b.t.Helper()
 	key, _, err := b.keeper.Start(b.t.Context(), r)
 	require.NoError(b.t, err)
@@ -194,7 +195,7 @@ func (b *bench) granted(r keeper.Request) (ownership.Key, lease.Lease) {
 }
 
 // grants answers a request.
-func (b *bench) grants(r keeper.Request, c *call) lease.Lease {
+func (b *bench) grants(r node.Request, c *call) lease.Lease {
 	b.t.Helper()
 	b.version++
 	l := lease.Lease{
@@ -214,7 +215,7 @@ func (b *bench) claimed(key ownership.Key, l lease.Lease) lease.Lease {
 }
 
 // own takes a scope all the way.
-func (b *bench) own(r keeper.Request) (ownership.Key, lease.Lease) {
+func (b *bench) own(r node.Request) (ownership.Key, lease.Lease) {
 	b.t.Helper()
 	key, l := b.granted(r)
 	return key, b.claimed(key, l)
@@ -245,7 +246,7 @@ func (b *bench) untilTerm(key ownership.Key, want func(ownership.Term) bool) own
 }
 
 // term is what the gate has of a hold.
-func (b *bench) term(key ownership.Key) ownership.Term { return b.gate.View().Holds[key].Term }
+func (b *bench) term(key ownership.Key) ownership.Term { return b.gate.Term(key) }
 
 // watchedGate fails the test when a hold that was over is published as usable
 // again, whatever the test is about (FC-13).
@@ -256,10 +257,10 @@ type watchedGate struct {
 	over map[ownership.Key]bool
 }
 
-func (g *watchedGate) Publish(v *ownership.View) {
+func (g *watchedGate) Publish(entries ...node.Entry) {
 	g.mu.Lock()
-	for key, e := range v.Holds {
-		switch s := e.Term.State; {
+	for _, e := range entries {
+		switch key, s := e.Term.Key, e.Term.State; {
 		case s == ownership.Releasing || s == ownership.Lost || s == ownership.Unowned:
 			g.over[key] = true
 		case g.over[key]:
@@ -267,5 +268,5 @@ func (g *watchedGate) Publish(v *ownership.View) {
 		}
 	}
 	g.mu.Unlock()
-	g.Gate.Publish(v)
+	g.Gate.Publish(entries...)
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/gate"
-	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -17,9 +17,9 @@ import (
 // one that calls it, under a key of its own; the lease ends with its last hold.
 func TestFC33_AnOperationSharesWhatItHolds(t *testing.T) {
 	t.Parallel()
-	for name, child := range map[string]func(keeper.Request, ownership.Key) keeper.Request{
-		"by its lineage": func(r keeper.Request, _ ownership.Key) keeper.Request { return r },
-		"by the hold key": func(r keeper.Request, parent ownership.Key) keeper.Request {
+	for name, child := range map[string]func(node.Request, ownership.Key) node.Request{
+		"by its lineage": func(r node.Request, _ ownership.Key) node.Request { return r },
+		"by the hold key": func(r node.Request, parent ownership.Key) node.Request {
 			r.Lineage, r.Parent = "", parent
 			return r
 		},
@@ -90,11 +90,11 @@ func TestFC33_OthersShareNothing(t *testing.T) {
 	r := b.request()
 	r.Lineage = "flow-7"
 	parent, _ := b.own(r)
-	for _, change := range []func(*keeper.Request){
-		func(r *keeper.Request) { r.Lineage = "flow-8" },
-		func(r *keeper.Request) { r.Lineage = "" },
-		func(r *keeper.Request) { r.UID++ },
-		func(r *keeper.Request) { r.UID, r.Parent, r.Lineage = r.UID+1, parent, "" },
+	for _, change := range []func(*node.Request){
+		func(r *node.Request) { r.Lineage = "flow-8" },
+		func(r *node.Request) { r.Lineage = "" },
+		func(r *node.Request) { r.UID++ },
+		func(r *node.Request) { r.UID, r.Parent, r.Lineage = r.UID+1, parent, "" },
 	} {
 		other := r
 		change(&other)
@@ -110,9 +110,9 @@ func TestFC33_OthersShareNothing(t *testing.T) {
 // wait for what another part has.
 func TestFC33_PartsOfAnOperationExcludeEachOther(t *testing.T) {
 	t.Parallel()
-	for name, part := range map[string]func(*keeper.Request, ownership.Key, string){
-		"by lineage":      func(r *keeper.Request, _ ownership.Key, name string) { r.Lineage = "flow-7/" + name },
-		"by the hold key": func(r *keeper.Request, whole ownership.Key, _ string) { r.Lineage, r.Parent = "", whole },
+	for name, part := range map[string]func(*node.Request, ownership.Key, string){
+		"by lineage":      func(r *node.Request, _ ownership.Key, name string) { r.Lineage = "flow-7/" + name },
+		"by the hold key": func(r *node.Request, whole ownership.Key, _ string) { r.Lineage, r.Parent = "", whole },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -182,7 +182,7 @@ func TestASharedLeaseSurvivesARestart(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	r := b.request()
-	r.Lineage, r.Binding = "flow-7", keeper.Binding{PID: 7, StartTime: 1}
+	r.Lineage, r.Binding = "flow-7", node.Binding{PID: 7, StartTime: 1}
 	parent, l := b.own(r)
 	inner, err := b.keeper.Acquire(t.Context(), r)
 	require.NoError(t, err)
@@ -210,7 +210,7 @@ func TestFC37_ASupersededHolderSettlesAndReleases(t *testing.T) {
 	e := b.began(l, "01JF8Z6M0000000000000EFF01")
 	l.State, l.SupersededBy = lease.Live, "run 8"
 	set := b.news()
-	set.set(keeper.Set{Version: b.at(), Remaining: b.budget.TTL, Leases: []keeper.SetLease{{Lease: l, OwnRemaining: -1, SupersededFor: 30 * time.Second}}})
+	set.set(node.Set{Version: b.at(), Remaining: b.budget.TTL, Leases: []node.SetLease{{Lease: l, OwnRemaining: -1, SupersededFor: 30 * time.Second}}})
 	told := b.untilTerm(key, func(t ownership.Term) bool { return t.SupersededBy != "" })
 	require.Equal(t, ownership.Owned, told.State)
 	require.Equal(t, "run 8", told.SupersededBy)
@@ -239,21 +239,21 @@ func TestAScopeIsHandedOn(t *testing.T) {
 	const heir = "01JF8Z6M000000000000000HEIR"
 	for _, gone := range []bool{false, true} {
 		key, _ := b.own(b.request())
-		final := make(chan keeper.Notice, 1)
+		final := make(chan node.Notice, 1)
 		go func() {
-			n, err := b.keeper.Release(t.Context(), key, keeper.Ending{Succeeded: true, HandOnTo: heir})
+			n, err := b.keeper.Release(t.Context(), key, node.Ending{Succeeded: true, HandOnTo: heir})
 			if err != nil {
 				t.Errorf("release: %v", err)
 			}
 			final <- n
 		}()
 		r := b.link.next(releases)
-		require.Equal(t, keeper.Ending{Succeeded: true, HandOnTo: heir}, r.command.Release.Ending)
+		require.Equal(t, node.Ending{Succeeded: true, HandOnTo: heir}, r.command.Release.Ending)
 		want := ownership.ReleasedByCaller
 		if gone {
 			r.answer(lease.Answer{Code: lease.Rejected, Reason: lease.NoSuccessor, Detail: "it does not wait"})
 			r, want = b.link.next(releases), ownership.NoSuccessor
-			require.Equal(t, keeper.Ending{Succeeded: true}, r.command.Release.Ending)
+			require.Equal(t, node.Ending{Succeeded: true}, r.command.Release.Ending)
 		}
 		b.done(r)
 		select {

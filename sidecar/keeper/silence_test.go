@@ -9,6 +9,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -251,7 +252,7 @@ func TestARefusedSessionAsksForNoPlaceInAQueue(t *testing.T) {
 	before := b.link.next(fetches) // it does not ask about the request
 	key, asked := b.enqueued(b.patiently())
 	l := grants(asked)[0]
-	before.set(keeper.Set{Version: b.at(), Remaining: b.budget.TTL, Leases: []keeper.SetLease{{Lease: l, OwnRemaining: -1}}})
+	before.set(node.Set{Version: b.at(), Remaining: b.budget.TTL, Leases: []node.SetLease{{Lease: l, OwnRemaining: -1}}})
 	b.claimed(key, l)
 	b.link.next(looks)
 	b.refusedSession()

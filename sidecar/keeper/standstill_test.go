@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -87,7 +87,7 @@ func TestFC104_NothingIsGivenAwayBeforeTheSupervisorsOfAKilledRunHaveEnded(t *te
 	t.Parallel()
 	b := setup(t)
 	r := b.request()
-	r.Binding = keeper.Binding{Stream: true, PID: 4711, StartTime: 99, Work: "migrate"}
+	r.Binding = node.Binding{Stream: true, PID: 4711, StartTime: 99, Work: "migrate"}
 	key, l := b.own(r)
 	b.stored()
 	b.restart()

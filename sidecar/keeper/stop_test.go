@@ -8,6 +8,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -65,7 +66,7 @@ func TestAStopWithHoldsLeavesTheSessionToItsSuccessor(t *testing.T) {
 		},
 		"being released": func(b *bench) ownership.Key {
 			key, _ := b.own(b.request())
-			go b.keeper.Release(b.t.Context(), key, keeper.Ending{}) // ends with the test
+			go b.keeper.Release(b.t.Context(), key, node.Ending{}) // ends with the test
 			b.link.next(releases)
 			return key
 		},

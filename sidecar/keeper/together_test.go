@@ -11,7 +11,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 	"github.com/forgeyard/concurrency/sidecar/gate"
-	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -23,14 +23,14 @@ func database(t *testing.T) scope.Scope {
 }
 
 // both is a request for two scopes.
-func (b *bench) both() keeper.Request {
+func (b *bench) both() node.Request {
 	r := b.patiently()
-	r.More = []keeper.Ask{{Scope: database(b.t)}}
+	r.More = []node.Ask{{Scope: database(b.t)}}
 	return r
 }
 
 // grantedBoth is granted at once; the claims wait.
-func (b *bench) grantedBoth(r keeper.Request) (<-chan keeper.Notice, ownership.Key, []lease.Lease) {
+func (b *bench) grantedBoth(r node.Request) (<-chan node.Notice, ownership.Key, []lease.Lease) {
 	b.t.Helper()
 	key, notices, err := b.keeper.Start(b.t.Context(), r)
 	require.NoError(b.t, err)
@@ -42,16 +42,16 @@ func (b *bench) grantedBoth(r keeper.Request) (<-chan keeper.Notice, ownership.K
 	return notices, key, leases
 }
 
-func (b *bench) ownBoth() (<-chan keeper.Notice, keeper.Notice) {
+func (b *bench) ownBoth() (<-chan node.Notice, node.Notice) {
 	b.t.Helper()
 	notices, _, _ := b.grantedBoth(b.both())
 	b.claim()
 	b.claim()
-	return notices, b.heard(notices, func(n keeper.Notice) bool { return n.State == ownership.Owned })
+	return notices, b.heard(notices, func(n node.Notice) bool { return n.State == ownership.Owned })
 }
 
 // heard waits for a notice.
-func (b *bench) heard(notices <-chan keeper.Notice, want func(keeper.Notice) bool) keeper.Notice {
+func (b *bench) heard(notices <-chan node.Notice, want func(node.Notice) bool) node.Notice {
 	b.t.Helper()
 	limit := time.After(patience)
 	for {
@@ -74,11 +74,11 @@ func TestI8_NothingOfASetIsOwnedBeforeAllOfItIs(t *testing.T) {
 	notices, key, _ := b.grantedBoth(b.both())
 	b.claim()
 	b.turn()
-	other := b.heard(notices, func(n keeper.Notice) bool { return len(n.More) == 1 }).More[0]
+	other := b.heard(notices, func(n node.Notice) bool { return len(n.More) == 1 }).More[0]
 	b.refused(key, gate.CodeNoHold)
 	b.refused(other.Key, gate.CodeNoHold)
 	b.claim()
-	owned := b.heard(notices, func(n keeper.Notice) bool { return n.State == ownership.Owned })
+	owned := b.heard(notices, func(n node.Notice) bool { return n.State == ownership.Owned })
 	require.Equal(t, ownership.Owned, owned.More[0].State)
 	require.Equal(t, prod(t), owned.Scope)
 	require.Equal(t, database(t), owned.More[0].Scope)
@@ -138,7 +138,7 @@ func TestTheLossOfOneIsToldToTheSet(t *testing.T) {
 	notices, owned := b.ownBoth()
 	left := lease.Lease{ID: owned.Lease, Scope: owned.Scope, State: lease.Live, Epoch: owned.Epoch}
 	b.tells(b.news(), []lease.Lease{left})
-	told := b.heard(notices, func(n keeper.Notice) bool { return n.More[0].State == ownership.Lost })
+	told := b.heard(notices, func(n node.Notice) bool { return n.More[0].State == ownership.Lost })
 	require.Equal(t, ownership.Owned, told.State)
 	b.admitted(owned.Key).Done()
 	b.refused(owned.More[0].Key, gate.CodeLost)
@@ -155,7 +155,7 @@ func TestASetSurvivesARestartTogether(t *testing.T) {
 	b.stored()
 	b.restart()
 	b.register(true)
-	require.NoError(t, b.keeper.Reattach(t.Context(), owned.Key, 1000, keeper.Binding{Stream: true}))
+	require.NoError(t, b.keeper.Reattach(t.Context(), owned.Key, 1000, node.Binding{Stream: true}))
 	leases := []lease.Lease{
 		{ID: owned.Lease, Scope: owned.Scope, State: lease.Live, Epoch: owned.Epoch},
 		{ID: owned.More[0].Lease, Scope: owned.More[0].Scope, State: lease.Live, Epoch: owned.More[0].Epoch},
@@ -188,13 +188,13 @@ func TestI8_OneGateOfASetDoesNotOpenBeforeTheOthers(t *testing.T) {
 		l := lease.Lease{ID: c.command.Claim.Lease, Scope: c.command.Claim.Scope, State: lease.Live}
 		c.answer(lease.Answer{Code: lease.Claimed, Lease: &l, Version: b.at(), Remaining: remaining, Receipt: []byte("seal")})
 		b.eventually(func() bool {
-			receipts, err := b.cache.Receipts()
-			return err == nil && len(receipts) == i+1
+			receipts := b.cache.Receipts()
+			return len(receipts) == i+1
 		}, "the claim was not answered")
 	}
-	n := b.heard(notices, func(n keeper.Notice) bool { return len(n.More) == 1 })
+	n := b.heard(notices, func(n node.Notice) bool { return len(n.More) == 1 })
 	b.refused(key, gate.CodeNoHold)
 	b.refused(n.More[0].Key, gate.CodeNoHold)
 	b.interval()
-	b.heard(notices, func(n keeper.Notice) bool { return n.State == ownership.Owned && n.More[0].State == ownership.Owned })
+	b.heard(notices, func(n node.Notice) bool { return n.State == ownership.Owned && n.More[0].State == ownership.Owned })
 }

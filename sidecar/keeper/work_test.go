@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -16,7 +16,7 @@ func TestFC12_WorkThatARebootInterruptedIsUnknown(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	r := b.request()
-	r.Binding = keeper.Binding{Stream: true, Work: "migrate"}
+	r.Binding = node.Binding{Stream: true, Work: "migrate"}
 	_, l := b.own(r)
 	b.stored()
 	b.boot += "-next"
@@ -32,7 +32,7 @@ func TestFC12_WorkOfACallerThatDiedWhileTheSidecarWasAwayIsUnknown(t *testing.T)
 	t.Parallel()
 	b := setup(t)
 	r := b.request()
-	r.Binding = keeper.Binding{PID: 4711, StartTime: 99, Work: "migrate"}
+	r.Binding = node.Binding{PID: 4711, StartTime: 99, Work: "migrate"}
 	b.own(r)
 	b.stored()
 	b.alive.Store(false)

@@ -13,7 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap/run"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
-	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 const fleet = "acme/runner-fleet:big"
@@ -97,7 +97,7 @@ func TestRunHandsItsScopeOnWhenItSucceeds(t *testing.T) {
 	require.NoError(t, p.cmd.Process.Signal(syscall.SIGTERM))
 	code, _ := p.end()
 	require.Zero(t, code, p.stderr())
-	require.Equal(t, keeper.Ending{HandOnTo: heir.status().Request}, released(t, s).Ending)
+	require.Equal(t, node.Ending{HandOnTo: heir.status().Request}, released(t, s).Ending)
 	code, _ = heir.end()
 	require.Zero(t, code)
 	stranger.end()

@@ -20,7 +20,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap/run"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
-	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 // patience bounds every wait of these tests.
@@ -149,14 +149,14 @@ func (p *program) status() run.Status {
 }
 
 // released waits for the authority to get a release.
-func released(t *testing.T, s *sidecartest.Sidecar) keeper.ReleaseCommand {
+func released(t *testing.T, s *sidecartest.Sidecar) node.ReleaseCommand {
 	t.Helper()
 	select {
 	case r := <-s.Authority.Releases():
 		return r
 	case <-time.After(patience):
 		require.FailNow(t, "nothing was released")
-		return keeper.ReleaseCommand{}
+		return node.ReleaseCommand{}
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 // Attempt is an execution of a request with an idempotency key, of which the
@@ -21,7 +22,7 @@ type Attempt struct {
 	Digest  idempotency.Digest `json:"digest"`
 	BootID  string             `json:"boot_id"`            // of its process
 	Lock    lease.LockFile     `json:"lock"`               // of its process; a copy of this file has another one
-	Binding Binding            `json:"binding"`            // to a process, unless HoldKey says to which hold
+	Binding node.Binding       `json:"binding"`            // to a process, unless HoldKey says to which hold
 	HoldKey string             `json:"hold_key,omitempty"` // secret
 	// Told: the caller was told to execute. Until then nothing has happened, whatever
 	// the authority has recorded.

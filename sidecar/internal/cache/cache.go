@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/debug"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -37,6 +38,8 @@ type Config struct {
 type Cache struct {
 	db  *bbolt.DB
 	dir string
+
+	receipts atomic.Pointer[receipts] // as in the file
 }
 
 // Damage says what Open had to set aside; empty when nothing.
@@ -153,71 +156,6 @@ func prepare(db *bbolt.DB) error {
 // Close closes the file.
 func (c *Cache) Close() error { return c.db.Close() }
 
-// Session returns the last session; false when there is none.
-func (c *Cache) Session() (Session, bool, error) {
-	var s Session
-	found, err := c.get(bucketState, keySession, &s)
-	return s, found, err
-}
-
-// PutSession stores the session. It is the durable write that every heartbeat
-// waits for: a node with a stalled disk loses ownership by itself.
-func (c *Cache) PutSession(s Session) error { return c.put(bucketState, keySession, s) }
-
-// Nonce returns that of this process, durable before anything is sent with it:
-// fresh, or the former process's when that one never got to a session. The
-// authority may have given it one all the same, and nothing else was ever said
-// with that nonce.
-func (c *Cache) Nonce(fresh string) (string, error) {
-	var former string
-	tried, err := c.get(bucketState, keyNonce, &former)
-	if err != nil {
-		return "", err
-	}
-	s, _, err := c.Session()
-	if err != nil {
-		return "", err
-	}
-	if tried && former != s.Nonce {
-		return former, nil
-	}
-	return fresh, c.put(bucketState, keyNonce, fresh)
-}
-
-// Reset deletes the session, its nonce, holds and requests, after the session has ended.
-// Covers and attempts are kept.
-func (c *Cache) Reset() error {
-	return c.db.Update(func(tx *bbolt.Tx) error {
-		for _, key := range []string{keySession, keyNonce} {
-			if err := tx.Bucket([]byte(bucketState)).Delete([]byte(key)); err != nil {
-				return err
-			}
-		}
-		for _, name := range []string{bucketHolds, bucketWaiting} {
-			if err := tx.DeleteBucket([]byte(name)); err != nil {
-				return err
-			}
-			if _, err := tx.CreateBucket([]byte(name)); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
-}
-
-// PutHold stores one hold.
-func (c *Cache) PutHold(h Hold) error { return c.put(bucketHolds, h.id(), h) }
-
-// DeleteHold forgets one hold.
-func (c *Cache) DeleteHold(h Hold) error {
-	return c.remove(bucketHolds, h.id())
-}
-
-// Holds returns every hold.
-func (c *Cache) Holds() ([]Hold, error) {
-	return all[Hold](c, bucketHolds, "hold")
-}
-
 // all reads every value of a bucket; what names one in an error.
 func all[T any](c *Cache, bucket, what string) ([]T, error) {
 	var out []T
@@ -235,33 +173,39 @@ func all[T any](c *Cache, bucket, what string) ([]T, error) {
 }
 
 func (c *Cache) remove(bucket, key string) error {
-	return c.db.Update(func(tx *bbolt.Tx) error { return tx.Bucket([]byte(bucket)).Delete([]byte(key)) })
+	return c.db.Update(func(tx *bbolt.Tx) error { return remove(tx, bucket, key) })
 }
 
-func (c *Cache) get(bucket, key string, into any) (bool, error) {
-	found := false
+// get leaves into as it is if there is no such key.
+func (c *Cache) get(bucket, key string, into any) error {
 	err := c.db.View(func(tx *bbolt.Tx) error {
 		text := tx.Bucket([]byte(bucket)).Get([]byte(key))
 		if text == nil {
 			return nil
 		}
-		found = true
 		return json.Unmarshal(text, into)
 	})
 	if err != nil {
-		return false, fmt.Errorf("read %s: %w", key, err)
+		return fmt.Errorf("read %s: %w", key, err)
 	}
-	return found, nil
+	return nil
 }
 
 func (c *Cache) put(bucket, key string, v any) error {
-	text, err := json.Marshal(v)
-	if err != nil {
-		return fmt.Errorf("store %s: %w", key, err)
-	}
-	err = c.db.Update(func(tx *bbolt.Tx) error { return tx.Bucket([]byte(bucket)).Put([]byte(key), text) })
-	if err != nil {
+	if err := c.db.Update(func(tx *bbolt.Tx) error { return put(tx, bucket, key, v) }); err != nil {
 		return fmt.Errorf("store in bucket %s: %w", bucket, err)
 	}
 	return nil
+}
+
+func put(tx *bbolt.Tx, bucket, key string, v any) error {
+	text, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	return tx.Bucket([]byte(bucket)).Put([]byte(key), text)
+}
+
+func remove(tx *bbolt.Tx, bucket, key string) error {
+	return tx.Bucket([]byte(bucket)).Delete([]byte(key))
 }

@@ -1,6 +1,7 @@
 package cache_test
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -9,9 +10,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/internal/cache"
+	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 func open(t *testing.T, dir string) (*cache.Cache, cache.Damage) {
@@ -24,7 +27,7 @@ func open(t *testing.T, dir string) (*cache.Cache, cache.Damage) {
 // attempt is what runs while the file is closed.
 var attempt = cache.Attempt{
 	ID: "A", Name: idempotency.Name{Tenant: "acme", Operation: "deploy", Subject: "web", Key: "k"}, Digest: idempotency.Request{Method: "POST"}.Digest(),
-	Binding: cache.Binding{PID: 7, StartTime: 8}, Told: true,
+	Binding: node.Binding{PID: 7, StartTime: 8}, Told: true,
 }
 
 func fill(t *testing.T, dir string) {
@@ -33,11 +36,11 @@ func fill(t *testing.T, dir string) {
 	require.Empty(t, damage.SetAside)
 	sc, err := scope.Parse("acme/environment:prod")
 	require.NoError(t, err)
-	require.NoError(t, c.PutSession(cache.Session{ID: "S", Nonce: "n"}))
-	require.NoError(t, c.PutHold(cache.Hold{Lease: "L", Scope: sc, Epoch: 7, Key: "k"}))
+	require.NoError(t, c.Apply(node.SessionRecord{ID: "S", Nonce: "n"}))
+	require.NoError(t, c.Apply(node.HoldRecord{Lease: "L", Scope: sc, Epoch: 7, Key: "k"}))
 	require.NoError(t, c.PutAttempt(attempt))
-	require.NoError(t, c.PutReceipt(cache.Receipt{Scope: "acme/environment:prod", Epoch: 7, Seal: []byte("seven")}))
-	require.NoError(t, c.PutReceipt(cache.Receipt{Scope: "acme/environment:prod", Epoch: 6, Seal: []byte("six")}))
+	require.NoError(t, c.Apply(node.Receipt{Scope: "acme/environment:prod", Epoch: 7, Seal: []byte("seven")}))
+	require.NoError(t, c.Apply(node.Receipt{Scope: "acme/environment:prod", Epoch: 6, Seal: []byte("six")}))
 	require.NoError(t, c.Close())
 }
 
@@ -47,23 +50,19 @@ func TestCacheSurvivesAReopen(t *testing.T) {
 	fill(t, dir)
 	c, _ := open(t, dir)
 	defer c.Close()
-	s, ok, err := c.Session()
+	left, err := c.Load()
 	require.NoError(t, err)
-	require.True(t, ok)
-	require.Equal(t, "S", s.ID)
-	holds, err := c.Holds()
+	require.Equal(t, "S", left.Session.ID)
+	require.Len(t, left.Holds, 1)
+	require.EqualValues(t, 7, left.Holds[0].Epoch)
+	require.NoError(t, c.Apply(node.DeleteSession{}))
+	left, err = c.Load()
 	require.NoError(t, err)
-	require.Len(t, holds, 1)
-	require.EqualValues(t, 7, holds[0].Epoch)
-	require.NoError(t, c.Reset())
-	holds, err = c.Holds()
-	require.NoError(t, err)
-	require.Empty(t, holds)
+	require.Empty(t, left.Holds)
 	attempts, err := c.Attempts()
 	require.NoError(t, err)
 	require.Equal(t, []cache.Attempt{attempt}, attempts, "nor what runs")
-	receipts, err := c.Receipts()
-	require.NoError(t, err)
+	receipts := c.Receipts()
 	require.Len(t, receipts, 1, "a reset forgets no epoch")
 	require.EqualValues(t, 7, receipts[0].Epoch, "the highest stays")
 }
@@ -93,11 +92,10 @@ func TestFC56_DamagedFileIsSetAsideAndTheReceiptsAreKept(t *testing.T) {
 			require.NotEmpty(t, report.SetAside)
 			require.Error(t, report.Cause)
 			require.FileExists(t, report.SetAside)
-			_, ok, err := c.Session()
+			left, err := c.Load()
 			require.NoError(t, err)
-			require.False(t, ok, "it starts with nothing")
-			receipts, err := c.Receipts()
-			require.NoError(t, err)
+			require.Zero(t, left.Session, "it starts with nothing")
+			receipts := c.Receipts()
 			require.Len(t, receipts, 1)
 			require.EqualValues(t, 7, receipts[0].Epoch)
 		})
@@ -120,9 +118,9 @@ func TestALockedFileIsNotSetAside(t *testing.T) {
 	c, damage := open(t, dir)
 	defer c.Close()
 	require.Empty(t, damage.SetAside)
-	_, ok, err := c.Session()
+	left, err := c.Load()
 	require.NoError(t, err)
-	require.True(t, ok)
+	require.NotZero(t, left.Session)
 }
 
 // TestFC56_AnyPageMayBeDamaged overwrites each page in turn: the file is set
@@ -139,10 +137,9 @@ func TestFC56_AnyPageMayBeDamaged(t *testing.T) {
 		copy(bad[at:at+page], scramble(good[at:at+page], 0))
 		require.NoError(t, os.WriteFile(filepath.Join(dir, "cache.db"), bad, 0o600))
 		c, _ := open(t, dir)
-		_, _, err := c.Session()
+		_, err := c.Load()
 		require.NoError(t, err, "page %d", at/page)
-		receipts, err := c.Receipts()
-		require.NoError(t, err)
+		receipts := c.Receipts()
 		require.Len(t, receipts, 1)
 		require.NoError(t, c.Close())
 	}
@@ -169,4 +166,35 @@ func TestOneProcessHasTheDirectory(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, first.ID(), second.ID())
 	require.NoError(t, second.Close())
+}
+
+func TestOnlyTheHighestReceiptsAreKept(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	c, _ := open(t, dir)
+	var changes []node.Change
+	for i := range 200 {
+		changes = append(changes, node.Receipt{Scope: fmt.Sprint("acme/environment:e-", i), Epoch: epoch.Epoch(i*77%200 + 1), Seal: []byte("seal")})
+	}
+	require.NoError(t, c.Apply(changes...))
+	require.NoError(t, c.Close())
+	require.NoError(t, os.Remove(filepath.Join(dir, "receipts.json")))
+	c, _ = open(t, dir)
+	defer c.Close()
+	receipts := c.Receipts()
+	require.Len(t, receipts, 64)
+	require.EqualValues(t, 200, receipts[0].Epoch)
+	require.EqualValues(t, 137, receipts[63].Epoch)
+}
+
+func TestAWriteCountsAlthoughTheCopyOfTheReceiptsFails(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	c, _ := open(t, dir)
+	defer c.Close()
+	require.NoError(t, os.Mkdir(filepath.Join(dir, "receipts.json"), 0o700))
+	require.ErrorIs(t, c.Apply(node.Nonce("n"), node.Receipt{Scope: "acme/environment:prod", Epoch: 1}), cache.ErrNoCopy)
+	left, err := c.Load()
+	require.NoError(t, err)
+	require.Equal(t, "n", left.Nonce)
 }

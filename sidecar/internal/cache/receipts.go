@@ -7,80 +7,80 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"sort"
 
+	"go.etcd.io/bbolt"
+
 	"github.com/forgeyard/concurrency/shared/atomicfile"
+	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 // maxReceipts bounds what a node keeps and sends: the highest epochs are what
 // counts as a witness.
 const maxReceipts = 64
 
-// PutReceipt keeps the receipt when it is the highest of its scope, in both
-// files.
-func (c *Cache) PutReceipt(r Receipt) error {
-	var have Receipt
-	found, err := c.get(bucketReceipts, r.Scope, &have)
-	if err != nil {
-		return err
-	}
-	if found && have.Epoch >= r.Epoch {
-		return nil
-	}
-	if err := c.put(bucketReceipts, r.Scope, r); err != nil {
-		return err
-	}
-	all, err := c.Receipts()
-	if err != nil {
-		return err
-	}
-	return c.writeReceipts(all)
-}
+// ErrNoCopy says that receipts are in the cache, but not in their second file.
+var ErrNoCopy = errors.New("cache: copy receipts")
+
+// receipts has one for a scope at most, the highest epoch first. It never changes.
+type receipts []node.Receipt
 
 // Receipts returns the highest ones, at most maxReceipts.
-func (c *Cache) Receipts() ([]Receipt, error) {
-	out, err := all[Receipt](c, bucketReceipts, "receipt")
-	sort.Slice(out, func(i, j int) bool { return out[i].Epoch > out[j].Epoch })
-	return out[:min(len(out), maxReceipts)], err
+func (c *Cache) Receipts() []node.Receipt { return slices.Clone(*c.receipts.Load()) }
+
+// add stores r if it is among the highest, and returns the list with it. Otherwise it returns rs.
+func (rs *receipts) add(tx *bbolt.Tx, r node.Receipt) (*receipts, error) {
+	sameScope := func(other node.Receipt) bool { return other.Scope == r.Scope }
+	at := sort.Search(len(*rs), func(i int) bool { return (*rs)[i].Epoch < r.Epoch })
+	if at == maxReceipts || slices.ContainsFunc((*rs)[:at], sameScope) {
+		return rs, nil
+	}
+	next := slices.Insert(slices.DeleteFunc(slices.Clone(*rs), sameScope), at, r)
+	if len(next) > maxReceipts {
+		if err := remove(tx, bucketReceipts, next[maxReceipts].Scope); err != nil {
+			return nil, err
+		}
+		next = next[:maxReceipts]
+	}
+	return &next, put(tx, bucketReceipts, r.Scope, r)
 }
 
 func (c *Cache) receiptsPath() string { return filepath.Join(c.dir, "receipts.json") }
 
-// mergeReceipts takes over what the second file knows better.
+// mergeReceipts keeps the highest receipts of both files.
 func (c *Cache) mergeReceipts() error {
-	text, err := os.ReadFile(c.receiptsPath())
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
+	stored, err := all[node.Receipt](c, bucketReceipts, "receipt")
 	if err != nil {
 		return err
 	}
-	var all []Receipt
-	if err := json.Unmarshal(text, &all); err != nil {
-		return nil // it is written by rename; what stands in it is only a second copy
+	text, err := os.ReadFile(c.receiptsPath())
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
 	}
-	for _, r := range all {
-		var have Receipt
-		found, err := c.get(bucketReceipts, r.Scope, &have)
-		if err != nil {
-			return err
-		}
-		if !found || have.Epoch < r.Epoch {
-			if err := c.put(bucketReceipts, r.Scope, r); err != nil {
-				return err
-			}
-		}
+	var copied receipts
+	if json.Unmarshal(text, &copied) == nil { // it is only a second copy
+		stored = append(stored, copied...)
 	}
-	return nil
+	kept := &receipts{}
+	err = c.db.Update(func(tx *bbolt.Tx) error {
+		err := empty(tx, bucketReceipts)
+		for i := 0; i < len(stored) && err == nil; i++ {
+			kept, err = kept.add(tx, stored[i])
+		}
+		return err
+	})
+	c.receipts.Store(kept)
+	return err
 }
 
-func (c *Cache) writeReceipts(all []Receipt) error {
-	text, err := json.Marshal(all)
-	if err != nil {
-		return fmt.Errorf("store receipts: %w", err)
+func (c *Cache) copyReceipts() error {
+	text, err := json.Marshal(c.receipts.Load())
+	if err == nil {
+		err = atomicfile.Write(c.receiptsPath(), text, 0o600)
 	}
-	if err := atomicfile.Write(c.receiptsPath(), text, 0o600); err != nil {
-		return fmt.Errorf("store receipts: %w", err)
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrNoCopy, err)
 	}
 	return nil
 }

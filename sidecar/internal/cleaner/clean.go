@@ -17,6 +17,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -24,8 +25,8 @@ import (
 // argument is SuperviseCommand.
 type Config struct {
 	Node       string
-	Hooks      []Hook         // the first that matches counts
-	Self       keeper.Binding // this process: what Watch holds ends with it
+	Hooks      []Hook       // the first that matches counts
+	Self       node.Binding // this process: what Watch holds ends with it
 	Clock      clock.Clock
 	Log        *zap.Logger
 	Registerer prometheus.Registerer
@@ -64,10 +65,10 @@ const killPatience = 5 * time.Second
 
 // Clean implements keeper.Cleaner: it returns when nothing of the hook runs any
 // more.
-func (c *Cleaner) Clean(ctx context.Context, t ownership.Term) keeper.Reset {
+func (c *Cleaner) Clean(ctx context.Context, t ownership.Term) node.Reset {
 	h, ok := c.find(t.Scope)
 	if !ok {
-		return keeper.Reset{Result: keeper.ResetFailed, Note: "no reset hook is configured"}
+		return node.Reset{Result: node.ResetFailed, Note: "no reset hook is configured"}
 	}
 	began := c.cfg.Clock.Boot()
 	timed, cancel := context.WithTimeoutCause(ctx, h.Timeout, errTimeout)
@@ -77,7 +78,7 @@ func (c *Cleaner) Clean(ctx context.Context, t ownership.Term) keeper.Reset {
 	done := verdict(ctx, timed, h, err, out.last())
 	c.runs.WithLabelValues(string(done.Result)).Inc()
 	level := zap.InfoLevel
-	if done.Result != keeper.ResetDone {
+	if done.Result != node.ResetDone {
 		level = zap.WarnLevel
 	}
 	c.cfg.Log.Log(level, "reset hook", zap.Stringer("scope", t.Scope), zap.String("node", c.cfg.Node), zap.Stringer("epoch", t.Epoch),
@@ -87,16 +88,16 @@ func (c *Cleaner) Clean(ctx context.Context, t ownership.Term) keeper.Reset {
 }
 
 // verdict says what became of a run; ctx is that of the lease.
-func verdict(ctx, timed context.Context, h Hook, err error, last string) keeper.Reset {
+func verdict(ctx, timed context.Context, h Hook, err error, last string) node.Reset {
 	var exit *exec.ExitError
-	r := keeper.Reset{Result: keeper.ResetFailed}
+	r := node.Reset{Result: node.ResetFailed}
 	switch {
 	case err == nil:
-		return keeper.Reset{Result: keeper.ResetDone}
+		return node.Reset{Result: node.ResetDone}
 	case ctx.Err() != nil:
-		return keeper.Reset{Result: keeper.ResetInterrupted, Note: "the lease ended first"}
+		return node.Reset{Result: node.ResetInterrupted, Note: "the lease ended first"}
 	case context.Cause(timed) == errTimeout:
-		r = keeper.Reset{Result: keeper.ResetTimedOut, Note: fmt.Sprintf("timed out after %s", h.Timeout)}
+		r = node.Reset{Result: node.ResetTimedOut, Note: fmt.Sprintf("timed out after %s", h.Timeout)}
 	case errors.As(err, &exit):
 		r.Note = fmt.Sprintf("exit code %d", exit.ExitCode())
 	default:

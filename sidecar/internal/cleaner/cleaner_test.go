@@ -19,7 +19,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/internal/cleaner"
-	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -48,13 +48,13 @@ func hooked(t *testing.T, timeout time.Duration, script string, args ...string) 
 func TestAHookSaysHowItWent(t *testing.T) {
 	t.Parallel()
 	term := ownership.Term{Scope: pixel(t), Lease: "L1", Epoch: 42}
-	for script, want := range map[string]keeper.Reset{
-		`[ "$FORGEYARD_SCOPE $FORGEYARD_LEASE $FORGEYARD_EPOCH" = "acme/device:pixel-7 L1 42" ]`: {Result: keeper.ResetDone},
-		`sleep 600 & disown; exit 0`: {Result: keeper.ResetDone},
-		`exit 3`:                     {Result: keeper.ResetFailed, Note: "exit code 3"},
-		`echo wiping; printf 'no answer\033[2J from \xff the bootloader\n\n' >&2; exit 1`: {Result: keeper.ResetFailed, Note: "exit code 1: no answer [2J from   the bootloader"},
-		`kill -9 $$`: {Result: keeper.ResetFailed, Note: "exit code 137"},
-		`head -c 1000000 /dev/zero | tr '\0' x; exit 1`: {Result: keeper.ResetFailed, Note: "exit code 1: " + strings.Repeat("x", 200) + "..."},
+	for script, want := range map[string]node.Reset{
+		`[ "$FORGEYARD_SCOPE $FORGEYARD_LEASE $FORGEYARD_EPOCH" = "acme/device:pixel-7 L1 42" ]`: {Result: node.ResetDone},
+		`sleep 600 & disown; exit 0`: {Result: node.ResetDone},
+		`exit 3`:                     {Result: node.ResetFailed, Note: "exit code 3"},
+		`echo wiping; printf 'no answer\033[2J from \xff the bootloader\n\n' >&2; exit 1`: {Result: node.ResetFailed, Note: "exit code 1: no answer [2J from   the bootloader"},
+		`kill -9 $$`: {Result: node.ResetFailed, Note: "exit code 137"},
+		`head -c 1000000 /dev/zero | tr '\0' x; exit 1`: {Result: node.ResetFailed, Note: "exit code 1: " + strings.Repeat("x", 200) + "..."},
 	} {
 		c := hooked(t, patience, script)
 		require.True(t, c.Cleans(term.Scope))
@@ -105,10 +105,10 @@ func TestATimeoutEndsTheWholeHook(t *testing.T) {
 	t.Parallel()
 	w := newWitness(t)
 	c := hooked(t, 2*time.Second, family, w.args...)
-	r := make(chan keeper.Reset, 1)
+	r := make(chan node.Reset, 1)
 	go func() { r <- c.Clean(t.Context(), ownership.Term{Scope: pixel(t)}) }()
 	gone := w.up()
-	require.Equal(t, keeper.Reset{Result: keeper.ResetTimedOut, Note: "timed out after 2s"}, <-r)
+	require.Equal(t, node.Reset{Result: node.ResetTimedOut, Note: "timed out after 2s"}, <-r)
 	gone()
 }
 
@@ -117,12 +117,12 @@ func TestTheEndOfTheLeaseEndsTheWholeHook(t *testing.T) {
 	w := newWitness(t)
 	c := hooked(t, time.Hour, family, w.args...)
 	ctx, lose := context.WithCancel(t.Context())
-	r := make(chan keeper.Reset, 1)
+	r := make(chan node.Reset, 1)
 	go func() { r <- c.Clean(ctx, ownership.Term{Scope: pixel(t)}) }()
 	gone := w.up()
 	lost := clock.System().Boot()
 	lose()
-	require.Equal(t, keeper.ResetInterrupted, (<-r).Result)
+	require.Equal(t, node.ResetInterrupted, (<-r).Result)
 	b := lease.DefaultBudget()
 	require.Less(t, clock.System().Boot().Sub(lost), b.Margin+b.LockDelay, "somebody else may have the device")
 	gone()

@@ -13,7 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/internal/forward"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
-	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 // resetting is a hook that connects to the device, says its epoch there, and
@@ -122,5 +122,5 @@ func TestFC82_WhatWasLeftDirtyIsResetUnderALeaseOfItsOwn(t *testing.T) {
 	require.Empty(t, conns, "cleaned once")
 	stop()
 	require.NoError(t, <-watching)
-	require.Equal(t, keeper.Reset{Result: keeper.ResetInterrupted, Note: "the lease ended first"}, hooks.Clean(ctx, held[0].Term))
+	require.Equal(t, node.Reset{Result: node.ResetInterrupted, Note: "the lease ended first"}, hooks.Clean(ctx, held[0].Term))
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
-	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -27,8 +27,8 @@ type Authority interface {
 
 // Keeper takes them and gives them back; that is when it calls Clean.
 type Keeper interface {
-	Acquire(ctx context.Context, r keeper.Request) (keeper.Notice, error)
-	Release(ctx context.Context, key ownership.Key, e keeper.Ending) (keeper.Notice, error)
+	Acquire(ctx context.Context, r node.Request) (node.Notice, error)
+	Release(ctx context.Context, key ownership.Key, e node.Ending) (node.Notice, error)
 	AwaitEnd(ctx context.Context, key ownership.Key) error
 }
 
@@ -90,11 +90,11 @@ func (c *Cleaner) dirty(ctx context.Context, authority Authority) []scope.Scope 
 // take acquires the scope and releases it, which runs the hook. Another node may have been
 // faster.
 func (c *Cleaner) take(ctx context.Context, k Keeper, s scope.Scope) {
-	t, err := k.Acquire(ctx, keeper.Request{
-		Ask: keeper.Ask{Scope: s}, Purpose: lease.Clean, UID: uint32(os.Getuid()), Binding: c.cfg.Self, Holder: lease.Holder{Kind: lease.HolderController, ID: "reset-hook"},
+	t, err := k.Acquire(ctx, node.Request{
+		Ask: node.Ask{Scope: s}, Purpose: lease.Clean, UID: uint32(os.Getuid()), Binding: c.cfg.Self, Holder: lease.Holder{Kind: lease.HolderController, ID: "reset-hook"},
 	})
 	if err == nil {
-		_, err = k.Release(ctx, t.Key, keeper.Ending{})
+		_, err = k.Release(ctx, t.Key, node.Ending{})
 	}
 	if err == nil {
 		err = k.AwaitEnd(ctx, t.Key)

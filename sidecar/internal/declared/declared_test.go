@@ -19,6 +19,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/declared"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 	"github.com/forgeyard/concurrency/sidecar/journal"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -31,7 +32,7 @@ type bench struct {
 	gate    *gate.Gate
 	journal *journal.Journal
 	effects *declared.Effects
-	hold    ownership.Entry
+	hold    node.Entry
 }
 
 func setup(t *testing.T, commit func(func() error) error) *bench {
@@ -40,7 +41,7 @@ func setup(t *testing.T, commit func(func() error) error) *bench {
 	sc, err := scope.Parse("acme/environment:prod")
 	require.NoError(t, err)
 	now := clock.System().Boot()
-	b.hold = ownership.Entry{InFlight: &atomic.Int64{}, Term: ownership.Term{
+	b.hold = node.Entry{Term: ownership.Term{
 		Key: ownership.NewKey(), Scope: sc, Lease: "L1", Epoch: 42, State: ownership.Owned, UncertainAt: now.Add(time.Minute), Deadline: now.Add(2 * time.Minute),
 	}}
 	b.publish(func(*ownership.Term) {})
@@ -70,7 +71,7 @@ func (refusing) Confirm(context.Context, ownership.Term, effect.Effect) error {
 func (b *bench) publish(change func(*ownership.Term)) {
 	e := b.hold
 	change(&e.Term)
-	b.gate.Publish(&ownership.View{Holds: map[ownership.Key]ownership.Entry{e.Term.Key: e}})
+	b.gate.Publish(e)
 }
 
 func (b *bench) push(key string, safety effect.Safety) declared.Ask {

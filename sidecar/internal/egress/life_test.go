@@ -2,7 +2,6 @@ package egress_test
 
 import (
 	"context"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -42,9 +42,9 @@ func hold(t *testing.T) (*gate.Gate, ownership.Key) {
 	sc, err := scope.Parse("acme/environment:prod")
 	require.NoError(t, err)
 	now, g, key := clock.System().Boot(), gate.New(clock.System()), ownership.NewKey()
-	g.Publish(&ownership.View{Holds: map[ownership.Key]ownership.Entry{key: {InFlight: &atomic.Int64{}, Term: ownership.Term{
+	g.Publish(node.Entry{Term: ownership.Term{
 		Key: key, Scope: sc, Lease: "L1", Epoch: 42, State: ownership.Owned, UncertainAt: now.Add(time.Minute), Deadline: now.Add(2 * time.Minute),
-	}}}})
+	}})
 	return g, key
 }
 

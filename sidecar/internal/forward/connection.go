@@ -139,7 +139,7 @@ func (w way) known(caller conn) *gate.Refusal {
 // nothing.
 func (f *Forwarder) refuse(w way, why *gate.Refusal) {
 	if why.Term.Scope.IsZero() {
-		why.Term = f.cfg.Gate.View().Holds[w.key].Term
+		why.Term = f.cfg.Gate.Term(w.key)
 	}
 	f.effects.Refuse(w.effect(), why)
 }

@@ -131,7 +131,7 @@ func (f *Forwarder) Addresses(key ownership.Key) map[string]string {
 }
 
 func (f *Forwarder) held(key ownership.Key) (ownership.Term, bool) {
-	t := f.cfg.Gate.View().Holds[key].Term
+	t := f.cfg.Gate.Term(key)
 	return t, t.State == ownership.Owned || t.State == ownership.Uncertain
 }
 

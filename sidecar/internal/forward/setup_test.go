@@ -6,7 +6,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -21,6 +20,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/forward"
 	"github.com/forgeyard/concurrency/sidecar/journal"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -34,7 +34,7 @@ type bench struct {
 	gate    *gate.Gate
 	journal *journal.Journal
 	forward *forward.Forwarder
-	hold    ownership.Entry
+	hold    node.Entry
 	stop    func()
 }
 
@@ -56,7 +56,7 @@ func setupWith(t *testing.T, p forward.Provider, commit func(func() error) error
 	sc, err := scope.Parse("acme/device:pixel-7")
 	require.NoError(t, err)
 	now := clock.System().Boot()
-	b.hold = ownership.Entry{InFlight: &atomic.Int64{}, Term: ownership.Term{
+	b.hold = node.Entry{Term: ownership.Term{
 		Key: ownership.NewKey(), Scope: sc, UID: uint32(os.Getuid()), Lease: "L1", Epoch: 42, State: ownership.Owned,
 		UncertainAt: now.Add(time.Minute), Deadline: now.Add(2 * time.Minute),
 	}}
@@ -93,7 +93,7 @@ func (b *bench) start(p forward.Provider) {
 func (b *bench) publish(change func(*ownership.Term)) {
 	e := b.hold
 	change(&e.Term)
-	b.gate.Publish(&ownership.View{Holds: map[ownership.Key]ownership.Entry{e.Term.Key: e}})
+	b.gate.Publish(e)
 }
 
 // lose is what the keeper does when a hold is lost.

@@ -9,7 +9,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/declared"
-	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 // Declared is what the door needs for effects that no proxy sees.
@@ -53,7 +53,7 @@ func (v *service) FinishEffect(ctx context.Context, r *pb.FinishEffectRequest) (
 		return nil, toStatus(err)
 	}
 	_, held, err := v.own(ctx, r.GetHoldKey())
-	if err != nil && !errors.Is(err, keeper.ErrNoHold) {
+	if err != nil && !errors.Is(err, node.ErrNoHold) {
 		return nil, toStatus(err)
 	}
 	e, err := v.s.cfg.Declared.Finish(declared.Finding{

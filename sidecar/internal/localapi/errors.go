@@ -16,6 +16,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/declared"
 	"github.com/forgeyard/concurrency/sidecar/internal/once"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -53,7 +54,7 @@ func toStatus(err error) error {
 	}
 	var refused *refusedError
 	var blocked *gate.Refusal
-	var malformed *keeper.MalformedError
+	var malformed *node.MalformedError
 	switch {
 	case errors.As(err, &refused):
 		return withEvent(err.Error(), refused.event)
@@ -81,8 +82,8 @@ func codeOf(err error) codes.Code {
 	var input *inputError
 	var badScope *scope.InvalidError
 	var unresolved *unresolvedError
-	var malformed *keeper.MalformedError
-	var conflict *keeper.CommandIDError
+	var malformed *node.MalformedError
+	var conflict *node.CommandIDError
 	switch {
 	case errors.As(err, &conflict):
 		return codes.AlreadyExists
@@ -92,7 +93,7 @@ func codeOf(err error) codes.Code {
 		return codes.InvalidArgument
 	case errors.As(err, &foreign):
 		return codes.PermissionDenied
-	case errors.Is(err, keeper.ErrNoHold), errors.Is(err, declared.ErrNoEffect), errors.Is(err, once.ErrNoAttempt):
+	case errors.Is(err, node.ErrNoHold), errors.Is(err, declared.ErrNoEffect), errors.Is(err, once.ErrNoAttempt):
 		return codes.NotFound
 	case errors.As(err, &unresolved):
 		return codes.FailedPrecondition

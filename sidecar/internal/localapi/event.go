@@ -12,13 +12,13 @@ import (
 	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/wire"
-	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // notice is what the caller of a hold gets: its event, with those of the others
 // that were asked for with it. It is final when all of them are.
-func (v *service) notice(n keeper.Notice) *pb.HoldEvent {
+func (v *service) notice(n node.Notice) *pb.HoldEvent {
 	e := v.event(n.Term, true)
 	for _, t := range n.More {
 		more := v.event(t, true)
@@ -79,7 +79,7 @@ func left(at, now boottime.Instant) *durationpb.Duration {
 }
 
 // status is what the peer may know of this sidecar.
-func (v *service) status(peer Peer, held []keeper.Held) *pb.StatusResponse {
+func (v *service) status(peer Peer, held []node.Held) *pb.StatusResponse {
 	s := v.s.cfg.Keeper.Status()
 	out := &pb.StatusResponse{
 		Node: v.s.cfg.Node, Session: s.Session, Authority: v.s.cfg.Uplink(), Connected: v.s.cfg.Uplink() != "",

@@ -13,7 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/internal/once"
-	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -128,11 +128,11 @@ func (s *Server) awaitHold(secret string) error {
 		return err
 	}
 	notices, err := s.cfg.Keeper.Watch(s.root, key)
-	if errors.Is(err, keeper.ErrNoHold) {
+	if errors.Is(err, node.ErrNoHold) {
 		return nil
 	}
 	for open := err == nil; open; {
-		var n keeper.Notice
+		var n node.Notice
 		select {
 		case n, open = <-notices:
 		case <-s.root.Done():

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 // Peer is the calling process, as the kernel identifies it.
@@ -116,7 +116,7 @@ func statField(pid, field int) (uint64, error) {
 
 // descends reports whether the peer is the process of a binding, or was started by it
 // or by what that has started.
-func (p Peer) descends(b keeper.Binding) bool {
+func (p Peer) descends(b node.Binding) bool {
 	if p.StartTime == 0 || !Alive(b.PID, b.StartTime) {
 		return false
 	}

@@ -8,14 +8,14 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 // bindingTo returns the binding to the process that the caller calls pid; 0 is the caller
 // itself. In a container that number is not the one that this process knows it by.
-func bindingTo(peer Peer, pid int) (keeper.Binding, error) {
-	refuse := func(why string) (keeper.Binding, error) {
-		return keeper.Binding{}, &inputError{"pid", fmt.Sprint(pid), why}
+func bindingTo(peer Peer, pid int) (node.Binding, error) {
+	refuse := func(why string) (node.Binding, error) {
+		return node.Binding{}, &inputError{"pid", fmt.Sprint(pid), why}
 	}
 	if peer.StartTime == 0 {
 		return refuse(unseen)
@@ -25,7 +25,7 @@ func bindingTo(peer Peer, pid int) (keeper.Binding, error) {
 		return refuse(why)
 	}
 	if named == peer.PID {
-		return keeper.Binding{PID: peer.PID, StartTime: peer.StartTime}, nil
+		return node.Binding{PID: peer.PID, StartTime: peer.StartTime}, nil
 	}
 	info, err := os.Stat(fmt.Sprintf("/proc/%d", named))
 	if err != nil {
@@ -38,7 +38,7 @@ func bindingTo(peer Peer, pid int) (keeper.Binding, error) {
 	if err != nil {
 		return refuse("no such process")
 	}
-	return keeper.Binding{PID: named, StartTime: started}, nil
+	return node.Binding{PID: named, StartTime: started}, nil
 }
 
 // unseen is why a hold cannot be bound to a caller that this process does not find.
@@ -71,8 +71,8 @@ func translate(caller, pid int) (named int, why string) {
 }
 
 // Children returns the processes that a process has started, or adopted, and that still run.
-func Children(pid int) []keeper.Binding {
-	var out []keeper.Binding
+func Children(pid int) []node.Binding {
+	var out []node.Binding
 	lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", pid)) // the pattern is well formed
 	for _, list := range lists {
 		text, _ := os.ReadFile(list) // the thread may have ended
@@ -82,7 +82,7 @@ func Children(pid int) []keeper.Binding {
 				continue
 			}
 			if started, err := StartTime(child); err == nil {
-				out = append(out, keeper.Binding{PID: child, StartTime: started})
+				out = append(out, node.Binding{PID: child, StartTime: started})
 			}
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 // Pacing of questions to the authority. Its hint only shortens the wait for the
@@ -41,7 +42,7 @@ func (v *service) Evidence(ctx context.Context, r *pb.EvidenceRequest) (*pb.Evid
 	return &pb.EvidenceResponse{Evidence: toEvidence(e)}, nil
 }
 
-func toEvidence(e keeper.Evidence) *pb.Evidence {
+func toEvidence(e node.Evidence) *pb.Evidence {
 	out := &pb.Evidence{Scope: wire.ToClosed(e.Record), Complete: e.Complete}
 	if e.Holder != nil {
 		out.Holder = wire.ToLease(*e.Holder, time.Time{})
@@ -66,7 +67,7 @@ func (v *service) Resolve(ctx context.Context, r *pb.LocalResolveRequest) (*pb.L
 	if err := checkFinding(r); err != nil {
 		return nil, toStatus(err)
 	}
-	found := keeper.Finding{Resolutions: wire.FromResolutions(r.GetResolutions()), Reopen: r.GetReopen(), Seen: r.GetSeen()}
+	found := node.Finding{Resolutions: wire.FromResolutions(r.GetResolutions()), Reopen: r.GetReopen(), Seen: r.GetSeen()}
 	a, err := v.s.cfg.Keeper.Resolve(ctx, key, found)
 	if err != nil {
 		return nil, toStatus(err)

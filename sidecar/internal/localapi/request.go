@@ -17,7 +17,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 	"github.com/forgeyard/concurrency/shared/wire"
-	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -25,8 +25,8 @@ import (
 const longestWait = lease.MaxWait
 
 // request reads what every form of asking has.
-func (v *service) request(ctx context.Context, peer Peer, r *pb.HoldRequest) (keeper.Request, error) {
-	out := keeper.Request{Wait: r.GetWait().AsDuration(), CommandID: r.GetCommandId(), UID: peer.UID}
+func (v *service) request(ctx context.Context, peer Peer, r *pb.HoldRequest) (node.Request, error) {
+	out := node.Request{Wait: r.GetWait().AsDuration(), CommandID: r.GetCommandId(), UID: peer.UID}
 	if out.Wait < 0 || out.Wait > longestWait {
 		return out, &inputError{"wait", out.Wait.String(), "must be between 0 and 168h"}
 	}
@@ -58,8 +58,8 @@ func (v *service) request(ctx context.Context, peer Peer, r *pb.HoldRequest) (ke
 }
 
 // asksOf reads the scopes, the first of which stands for all.
-func asksOf(r *pb.HoldRequest) ([]keeper.Ask, error) {
-	var out []keeper.Ask
+func asksOf(r *pb.HoldRequest) ([]node.Ask, error) {
+	var out []node.Ask
 	all := append([]*pb.HoldAsk{{
 		Scope: r.GetScope(), Units: r.GetUnits(), ExpectedVersion: r.ExpectedVersion, Reservation: r.GetReservation(),
 	}}, r.GetMore()...)
@@ -75,19 +75,19 @@ func asksOf(r *pb.HoldRequest) ([]keeper.Ask, error) {
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", field, err)
 		}
-		if slices.ContainsFunc(out, func(a keeper.Ask) bool { return a.Scope == s }) {
+		if slices.ContainsFunc(out, func(a node.Ask) bool { return a.Scope == s }) {
 			return nil, &inputError{field, m.GetScope(), "is named twice: ask once, for all units"}
 		}
 		if m.GetUnits() < 0 {
 			return nil, &inputError{"units", fmt.Sprint(m.GetUnits()), "must be above 0"}
 		}
-		out = append(out, keeper.Ask{Scope: s, Units: int(m.GetUnits()), Expected: (*epoch.Epoch)(m.ExpectedVersion), Reservation: m.GetReservation()})
+		out = append(out, node.Ask{Scope: s, Units: int(m.GetUnits()), Expected: (*epoch.Epoch)(m.ExpectedVersion), Reservation: m.GetReservation()})
 	}
 	return out, nil
 }
 
-func mannerOf(r *pb.HoldRequest) (keeper.Manner, error) {
-	out := keeper.Manner{
+func mannerOf(r *pb.HoldRequest) (node.Manner, error) {
+	out := node.Manner{
 		Patient: r.GetPatient(), Mode: lease.Mode(r.GetMode()), Priority: int(r.GetPriority()), Ordinal: r.GetOrdinal(),
 		Lineage: r.GetLineage(), Operation: lease.Operation(r.GetOperation()), Heir: r.GetHeir(),
 		Override: r.GetOverrideFreeze(),
@@ -108,7 +108,7 @@ func (v *service) parent(ctx context.Context, text string) (ownership.Key, error
 		return ownership.Key{}, nil
 	}
 	key, _, err := v.own(ctx, text)
-	if errors.Is(err, keeper.ErrNoHold) {
+	if errors.Is(err, node.ErrNoHold) {
 		return key, &inputError{"parent", "", "must be the key of a hold of yours that has not ended"}
 	}
 	return key, err
@@ -137,15 +137,15 @@ func processName(pid int) string {
 }
 
 // binding says what an acquired hold is bound to.
-func binding(peer Peer, r *pb.HoldRequest) (keeper.Binding, error) {
+func binding(peer Peer, r *pb.HoldRequest) (node.Binding, error) {
 	if d := r.GetDetach(); d != nil {
 		if r.GetPid() != 0 {
-			return keeper.Binding{}, &inputError{"pid", fmt.Sprint(r.GetPid()), "must be absent beside detach"}
+			return node.Binding{}, &inputError{"pid", fmt.Sprint(r.GetPid()), "must be absent beside detach"}
 		}
 		if d.AsDuration() <= 0 || d.AsDuration() > 24*time.Hour {
-			return keeper.Binding{}, &inputError{"detach", d.AsDuration().String(), "must be above 0 and at most 24h"}
+			return node.Binding{}, &inputError{"detach", d.AsDuration().String(), "must be above 0 and at most 24h"}
 		}
-		return keeper.Binding{Detach: d.AsDuration()}, nil
+		return node.Binding{Detach: d.AsDuration()}, nil
 	}
 	return bindingTo(peer, int(r.GetPid()))
 }

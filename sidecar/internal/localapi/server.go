@@ -22,6 +22,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -34,22 +35,23 @@ const maxBody = 1 << 20
 
 // Keeper is what the door needs of the keeper.
 type Keeper interface {
-	Start(ctx context.Context, r keeper.Request) (ownership.Key, <-chan keeper.Notice, error)
-	Release(ctx context.Context, key ownership.Key, e keeper.Ending) (keeper.Notice, error)
-	Settle(ctx context.Context, key ownership.Key) (keeper.Notice, error)
+	Start(ctx context.Context, r node.Request) (ownership.Key, <-chan node.Notice, error)
+	Release(ctx context.Context, key ownership.Key, e node.Ending) (node.Notice, error)
+	Settle(ctx context.Context, key ownership.Key) (node.Notice, error)
 	Claim(ctx context.Context, key ownership.Key) error
 	Silence(key ownership.Key)
 	Abandon(key ownership.Key)
-	Reattach(ctx context.Context, key ownership.Key, uid uint32, b keeper.Binding) error
-	Watch(ctx context.Context, key ownership.Key) (<-chan keeper.Notice, error)
-	Holds(ctx context.Context) ([]keeper.Held, error)
+	Reattach(ctx context.Context, key ownership.Key, uid uint32, b node.Binding) error
+	Watch(ctx context.Context, key ownership.Key) (<-chan node.Notice, error)
+	Held(ctx context.Context, key ownership.Key) (node.Held, error)
+	Holds(ctx context.Context) ([]node.Held, error)
 	Status() keeper.Status
-	Resolve(ctx context.Context, key ownership.Key, f keeper.Finding) (lease.Answer, error)
+	Resolve(ctx context.Context, key ownership.Key, f node.Finding) (lease.Answer, error)
 }
 
 // Authority is what reconcilers ask through the door.
 type Authority interface {
-	Evidence(ctx context.Context, scope string) (keeper.Evidence, error)
+	Evidence(ctx context.Context, scope string) (node.Evidence, error)
 	Blocked(ctx context.Context, kinds []string) ([]lease.Record, error)
 }
 
@@ -208,12 +210,12 @@ func (s *Server) watchRestored(ctx context.Context) error {
 }
 
 // watchProcess abandons a hold when its process ends.
-func (s *Server) watchProcess(key ownership.Key, b keeper.Binding) {
+func (s *Server) watchProcess(key ownership.Key, b node.Binding) {
 	s.whenEnded(b, func() { s.cfg.Keeper.Abandon(key) })
 }
 
 // whenEnded calls f when a process has ended, unless this one ends before.
-func (s *Server) whenEnded(b keeper.Binding, f func()) {
+func (s *Server) whenEnded(b node.Binding, f func()) {
 	go func() {
 		if err := awaitExit(s.root, b.PID, b.StartTime); err != nil {
 			if s.root.Err() == nil {

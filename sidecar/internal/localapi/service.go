@@ -13,6 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -40,7 +41,7 @@ func (v *service) hold(ctx context.Context, r *pb.HoldRequest, send func(*pb.Hol
 	if err != nil {
 		return err
 	}
-	var last keeper.Notice
+	var last node.Notice
 	defer func() {
 		if last.Lost() {
 			v.s.silenceWith(ctx, key)
@@ -68,7 +69,7 @@ func (v *service) hold(ctx context.Context, r *pb.HoldRequest, send func(*pb.Hol
 }
 
 // openStream starts a request, or attaches to a hold that survived a restart.
-func (v *service) openStream(ctx context.Context, peer Peer, r *pb.HoldRequest) (ownership.Key, <-chan keeper.Notice, error) {
+func (v *service) openStream(ctx context.Context, peer Peer, r *pb.HoldRequest) (ownership.Key, <-chan node.Notice, error) {
 	if r.GetHoldKey() != "" {
 		key, held, err := v.own(ctx, r.GetHoldKey())
 		if err != nil {
@@ -87,7 +88,7 @@ func (v *service) openStream(ctx context.Context, peer Peer, r *pb.HoldRequest) 
 	if r.GetPid() != 0 || r.GetDetach() != nil {
 		return ownership.Key{}, nil, &inputError{"pid, detach", "", "belong to acquire: this hold is bound to its stream"}
 	}
-	req.Binding, req.Claims = keeper.Binding{Stream: true}, r.GetClaims()
+	req.Binding, req.Claims = node.Binding{Stream: true}, r.GetClaims()
 	return v.s.cfg.Keeper.Start(ctx, req)
 }
 
@@ -130,8 +131,8 @@ func (v *service) acquire(ctx context.Context, r *pb.HoldRequest) (*pb.HoldEvent
 
 // seeThrough blocks until the request is granted, has ended, or ctx is done. It returns the
 // last notice.
-func seeThrough(ctx context.Context, notices <-chan keeper.Notice) (keeper.Notice, error) {
-	var last keeper.Notice
+func seeThrough(ctx context.Context, notices <-chan node.Notice) (node.Notice, error) {
+	var last node.Notice
 	for {
 		select {
 		case <-ctx.Done():
@@ -148,25 +149,20 @@ func seeThrough(ctx context.Context, notices <-chan keeper.Notice) (keeper.Notic
 }
 
 // own finds a hold by its key, for its user.
-func (v *service) own(ctx context.Context, text string) (ownership.Key, keeper.Held, error) {
+func (v *service) own(ctx context.Context, text string) (ownership.Key, node.Held, error) {
 	peer, err := peerOf(ctx)
 	if err != nil {
-		return ownership.Key{}, keeper.Held{}, err
+		return ownership.Key{}, node.Held{}, err
 	}
 	key, err := ownership.ParseKey(text)
 	if err != nil {
-		return key, keeper.Held{}, err
+		return key, node.Held{}, err
 	}
-	held, err := v.s.cfg.Keeper.Holds(ctx)
-	if err != nil {
-		return key, keeper.Held{}, err
+	held, err := v.s.cfg.Keeper.Held(ctx, key)
+	if err == nil && !peer.mayUse(held.UID) {
+		return key, node.Held{}, node.ErrNoHold // a key of another user gets the same answer as a wrong one
 	}
-	for _, h := range held {
-		if h.Term.Key == key && peer.mayUse(h.UID) {
-			return key, h, nil
-		}
-	}
-	return key, keeper.Held{}, keeper.ErrNoHold // a key of another user gets the same answer as a wrong one
+	return key, held, err
 }
 
 // Release implements pb.LocalServiceServer.
@@ -180,7 +176,7 @@ func (v *service) Release(ctx context.Context, r *pb.LocalReleaseRequest) (*pb.H
 			return nil, toStatus(&inputError{"hand_on_to", id, "must be the ULID of a request that waits"})
 		}
 	}
-	n, err := v.s.cfg.Keeper.Release(ctx, key, keeper.Ending{Succeeded: r.GetSucceeded(), HandOnTo: r.GetHandOnTo()})
+	n, err := v.s.cfg.Keeper.Release(ctx, key, node.Ending{Succeeded: r.GetSucceeded(), HandOnTo: r.GetHandOnTo()})
 	if err != nil {
 		return nil, toStatus(err)
 	}

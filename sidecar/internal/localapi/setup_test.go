@@ -18,7 +18,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
-	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 // patience bounds every wait of these tests.
@@ -135,13 +135,13 @@ func (p *process) kill() {
 }
 
 // released waits for the authority to get a release.
-func released(t *testing.T, s *sidecartest.Sidecar) keeper.ReleaseCommand {
+func released(t *testing.T, s *sidecartest.Sidecar) node.ReleaseCommand {
 	t.Helper()
 	select {
 	case r := <-s.Authority.Releases():
 		return r
 	case <-time.After(patience):
 		require.FailNow(t, fmt.Sprintf("nothing was released within %s", patience))
-		return keeper.ReleaseCommand{}
+		return node.ReleaseCommand{}
 	}
 }

@@ -7,7 +7,7 @@ import (
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 // Work implements pb.HoldServiceServer. The binding of the hold carries the work, also over a
@@ -40,8 +40,8 @@ func (v *service) Work(ctx context.Context, r *pb.WorkRequest) (*pb.WorkResponse
 
 // streamOf returns the binding to a stream. Work names its caller, which may stand still while the
 // sidecar restarts.
-func streamOf(peer Peer, work string) keeper.Binding {
-	b := keeper.Binding{Stream: true, Work: work}
+func streamOf(peer Peer, work string) node.Binding {
+	b := node.Binding{Stream: true, Work: work}
 	if work != "" && peer.StartTime != 0 {
 		b.PID, b.StartTime = peer.PID, peer.StartTime
 	}

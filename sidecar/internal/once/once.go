@@ -16,10 +16,11 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/internal/cache"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 // Authority has the records. Each question is asked again, on every new connection,
-// until it is answered or ctx ends; a *keeper.MalformedError is final.
+// until it is answered or ctx ends; a *node.MalformedError is final.
 type Authority interface {
 	// Connected returns when there is a connection, or with ctx.
 	Connected(ctx context.Context) error
@@ -71,7 +72,7 @@ type attempt struct {
 type Ask struct {
 	Name    idempotency.Name
 	Digest  idempotency.Digest
-	Binding cache.Binding // to a process, unless HoldKey says to which hold
+	Binding node.Binding // to a process, unless HoldKey says to which hold
 	HoldKey string
 	Attempt string // a ULID of the caller's; empty: one is made
 }
@@ -117,7 +118,7 @@ func lost(why string) idempotency.Outcome {
 
 // Begin asks the authority whether the caller may execute its request. It may if the code is Begun.
 // The attempt is then on disk, and Complete or Abandon must follow. After an error nothing was begun.
-// Errors: *idempotency.InvalidError, *keeper.MalformedError, keeper.ErrUnreachable, ctx's.
+// Errors: *idempotency.InvalidError, *node.MalformedError, keeper.ErrUnreachable, ctx's.
 func (a *Attempts) Begin(ctx context.Context, ask Ask) (idempotency.Answer, error) {
 	if err := ask.Name.Check(); err != nil {
 		return idempotency.Answer{}, err
@@ -135,7 +136,7 @@ func (a *Attempts) Begin(ctx context.Context, ask Ask) (idempotency.Answer, erro
 		return idempotency.Answer{}, err
 	}
 	answer, err := a.cfg.Authority.BeginKey(ctx, at.begin())
-	var malformed *keeper.MalformedError
+	var malformed *node.MalformedError
 	switch {
 	case errors.As(err, &malformed), err == nil && answer.Code != idempotency.Begun:
 		a.forget(at)
@@ -227,7 +228,7 @@ func (a *Attempts) Inspect(ctx context.Context, n idempotency.Name, d idempotenc
 // Bound is what an attempt is bound to.
 type Bound struct {
 	Attempt string
-	Binding cache.Binding // to a process, unless HoldKey says to which hold
+	Binding node.Binding // to a process, unless HoldKey says to which hold
 	HoldKey string
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/once"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 const boot = "boot-1"
@@ -75,7 +76,7 @@ var digest = idempotency.Request{Method: "POST"}.Digest()
 
 // begin asks to execute. It waits until the authority has heard of what was before.
 func (b *bench) begin(key string) (idempotency.Answer, error) {
-	return b.Begin(b.t.Context(), once.Ask{Name: name(key), Digest: digest, Binding: cache.Binding{PID: 7, StartTime: 8}})
+	return b.Begin(b.t.Context(), once.Ask{Name: name(key), Digest: digest, Binding: node.Binding{PID: 7, StartTime: 8}})
 }
 
 func (b *bench) begins(key string, want idempotency.Code) idempotency.Record {
@@ -144,7 +145,7 @@ func TestI11_ARestartForgetsNoAttempt(t *testing.T) {
 	_, err := b.Complete(ctx, finding(ended, "web-42"))
 	require.ErrorIs(t, err, context.Canceled)
 	b.restart(boot)
-	require.Equal(t, []once.Bound{{Attempt: runs.Attempt, Binding: cache.Binding{PID: 7, StartTime: 8}}}, b.Running())
+	require.Equal(t, []once.Bound{{Attempt: runs.Attempt, Binding: node.Binding{PID: 7, StartTime: 8}}}, b.Running())
 	b.authority.SetSilent(false)
 	require.Equal(t, "web-42", b.begins("ended", idempotency.Replayed).Ref)
 	b.completes(finding(runs, "web-43"), idempotency.Completed)

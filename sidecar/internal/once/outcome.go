@@ -10,7 +10,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 // ErrNoAttempt says that no attempt of this node has that id.
@@ -129,7 +129,7 @@ func (a *Attempts) Run(ctx context.Context) error {
 
 func (a *Attempts) deliver(ctx context.Context, at *attempt) {
 	answer, err := a.report(ctx, at)
-	var malformed *keeper.MalformedError
+	var malformed *node.MalformedError
 	switch {
 	case errors.As(err, &malformed):
 		answer = idempotency.Answer{Code: idempotency.Rejected, Reason: lease.InvalidRequest, Detail: err.Error()}

@@ -143,7 +143,7 @@ func (l links) here(address string) (string, bool) {
 	if host == "" || (l.read && l.status >= 300 && l.status < 400) {
 		return "", false // a client that is redirected here would show its credentials to a store that refuses them
 	}
-	scope := l.p.cfg.Gate.View().Holds[l.call.key].Term.Scope
+	scope := l.p.cfg.Gate.Term(l.call.key).Scope
 	for _, other := range l.p.cfg.Providers {
 		if rest, ok := other.below(host, path); ok && other.Scopes.Admit(scope) {
 			return "http://" + l.p.Address() + basePath(l.call.key, other.Name) + rest, true

@@ -147,7 +147,7 @@ func (p *Proxy) BaseURLs(key ownership.Key) map[string]string {
 	p.mu.Lock()
 	address := p.address
 	p.mu.Unlock()
-	of := p.cfg.Gate.View().Holds[key].Term.Scope
+	of := p.cfg.Gate.Term(key).Scope
 	out := make(map[string]string, len(p.providers))
 	for name, u := range p.providers {
 		if !u.provider.Scopes.Admit(of) {
@@ -230,7 +230,7 @@ func (p *Proxy) classify(r *http.Request) (call, *gate.Refusal) {
 
 // meant refuses a provider that is for other scopes than the hold's.
 func (p *Proxy) meant(c call) *gate.Refusal {
-	t, provider := p.cfg.Gate.View().Holds[c.key].Term, c.upstream.provider
+	t, provider := p.cfg.Gate.Term(c.key), c.upstream.provider
 	if t.Scope.IsZero() || provider.Scopes.Admit(t.Scope) {
 		return nil
 	}

@@ -73,17 +73,17 @@ func withRoot(ctx context.Context, c net.Conn) context.Context {
 // the key where a program has its URL among its arguments. Connections to addresses of the hold's
 // own were checked before.
 func (p *Proxy) belongs(r *http.Request, key ownership.Key) bool {
-	hold, known := p.cfg.Gate.View().Holds[key]
+	hold, unknown := p.cfg.Gate.AdmitRead(key)
 	ask, checks := r.Context().Value(userKey{}).(callerOf)
-	if !known || !checks {
+	if unknown != nil || !checks {
 		return true
 	}
 	uid, err := ask()
-	if err == nil && (uid == hold.Term.UID || uid == 0) {
+	if err == nil && (uid == hold.UID || uid == 0) {
 		return true
 	}
-	p.cfg.Log.Warn("the caller is another user than the holder", zap.Stringer("scope", hold.Term.Scope), zap.String("node", p.cfg.Node),
-		zap.Stringer("epoch", hold.Term.Epoch), zap.Uint32("uid", uid), zap.Error(err))
+	p.cfg.Log.Warn("the caller is another user than the holder", zap.Stringer("scope", hold.Scope), zap.String("node", p.cfg.Node),
+		zap.Stringer("epoch", hold.Epoch), zap.Uint32("uid", uid), zap.Error(err))
 	return false
 }
 

@@ -29,6 +29,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/proxy"
 	"github.com/forgeyard/concurrency/sidecar/internal/route"
 	"github.com/forgeyard/concurrency/sidecar/journal"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -38,7 +39,7 @@ type bench struct {
 	gate    *gate.Gate
 	journal *journal.Journal
 	proxy   *proxy.Proxy
-	hold    ownership.Entry
+	hold    node.Entry
 	addr    string
 	logs    *observer.ObservedLogs
 	client  *http.Client
@@ -99,7 +100,7 @@ func setup(t testing.TB, upstream string, o options) *bench {
 	sc, err := scope.Parse("acme/environment:prod")
 	require.NoError(t, err)
 	now := clock.System().Boot()
-	b.hold = ownership.Entry{InFlight: &atomic.Int64{}, Term: ownership.Term{
+	b.hold = node.Entry{Term: ownership.Term{
 		Key: ownership.NewKey(), UID: uint32(os.Getuid()), Scope: sc, Lease: "L1", Epoch: 42, State: ownership.Owned, Holder: lease.Holder{Kind: lease.HolderRun, ID: "r"},
 		UncertainAt: now.Add(time.Minute), Deadline: now.Add(2 * time.Minute),
 	}}
@@ -120,7 +121,7 @@ func setup(t testing.TB, upstream string, o options) *bench {
 func (b *bench) publish(change func(*ownership.Term)) {
 	e := b.hold
 	change(&e.Term)
-	b.gate.Publish(&ownership.View{Holds: map[ownership.Key]ownership.Entry{e.Term.Key: e}})
+	b.gate.Publish(e)
 }
 
 func (b *bench) url(path string) string { return "http://" + b.addr + b.path(path) }

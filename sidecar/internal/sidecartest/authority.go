@@ -9,6 +9,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 // Authority is a scripted one: it grants what nobody has, with epochs that grow,
@@ -24,12 +25,12 @@ type Authority struct {
 	others   map[string]*lease.Summary
 	refusals map[string]lease.Answer
 	leases   map[string]lease.Lease
-	ended    []keeper.Ended
-	blocked  map[string]*keeper.Evidence
+	ended    []node.Ended
+	blocked  map[string]*node.Evidence
 	waiters  []*waiter
 	slots    int // the next one
-	releases chan keeper.ReleaseCommand
-	resets   chan keeper.CleanedCommand
+	releases chan node.ReleaseCommand
+	resets   chan node.CleanedCommand
 	nudge    func(lease.SetVersion)
 	keys     keys
 }
@@ -40,16 +41,16 @@ var _ keeper.Link = (*Authority)(nil)
 func NewAuthority(ttl time.Duration) *Authority {
 	return &Authority{
 		ttl: ttl, version: 1, others: map[string]*lease.Summary{}, refusals: map[string]lease.Answer{},
-		leases: map[string]lease.Lease{}, blocked: map[string]*keeper.Evidence{}, releases: make(chan keeper.ReleaseCommand, 64), resets: make(chan keeper.CleanedCommand, 64),
+		leases: map[string]lease.Lease{}, blocked: map[string]*node.Evidence{}, releases: make(chan node.ReleaseCommand, 64), resets: make(chan node.CleanedCommand, 64),
 		keys: newKeys(),
 	}
 }
 
 // Resets are the words on reset hooks that it got, in order.
-func (a *Authority) Resets() <-chan keeper.CleanedCommand { return a.resets }
+func (a *Authority) Resets() <-chan node.CleanedCommand { return a.resets }
 
 // Releases are the releases it got, in order.
-func (a *Authority) Releases() <-chan keeper.ReleaseCommand { return a.releases }
+func (a *Authority) Releases() <-chan node.ReleaseCommand { return a.releases }
 
 // Beats is how many heartbeats it has confirmed.
 func (a *Authority) Beats() int {
@@ -108,7 +109,7 @@ func (a *Authority) Take(s scope.Scope, why lease.EndReason, by, detail string, 
 		}
 		delete(a.leases, id)
 		l.State, l.EndReason, l.EndedBy, l.EndDetail = lease.Ended, why, by, detail
-		e := keeper.Ended{Lease: l}
+		e := node.Ended{Lease: l}
 		if succeeded {
 			e.Successor = a.otherLocked(s)
 		}
@@ -124,26 +125,26 @@ func (a *Authority) versionLocked() lease.SetVersion {
 }
 
 // Heartbeat implements keeper.Link.
-func (a *Authority) Heartbeat(context.Context, keeper.Beat) (keeper.BeatAnswer, error) {
+func (a *Authority) Heartbeat(context.Context, node.Beat) (node.BeatAnswer, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.silent {
-		return keeper.BeatAnswer{}, keeper.ErrUnreachable
+		return node.BeatAnswer{}, keeper.ErrUnreachable
 	}
 	a.beats++
-	return keeper.BeatAnswer{Taken: true, Answer: lease.Answer{Code: lease.Renewed, Version: a.versionLocked(), Remaining: a.ttl}}, nil
+	return node.BeatAnswer{Taken: true, Answer: lease.Answer{Code: lease.Renewed, Version: a.versionLocked(), Remaining: a.ttl}}, nil
 }
 
 // FetchSet implements keeper.Link.
-func (a *Authority) FetchSet(_ context.Context, _, _ string, _, requests []string) (keeper.Set, error) {
+func (a *Authority) FetchSet(_ context.Context, _, _ string, _, requests []string) (node.Set, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.silent {
-		return keeper.Set{}, keeper.ErrUnreachable
+		return node.Set{}, keeper.ErrUnreachable
 	}
-	set := keeper.Set{Version: a.versionLocked(), Remaining: a.ttl, Ended: a.ended}
+	set := node.Set{Version: a.versionLocked(), Remaining: a.ttl, Ended: a.ended}
 	for _, l := range a.leases {
-		set.Leases = append(set.Leases, keeper.SetLease{Lease: l, OwnRemaining: -1, SupersededFor: a.ttl})
+		set.Leases = append(set.Leases, node.SetLease{Lease: l, OwnRemaining: -1, SupersededFor: a.ttl})
 	}
 	for _, id := range requests {
 		if w := a.waiterLocked(id); w != nil {
@@ -154,7 +155,7 @@ func (a *Authority) FetchSet(_ context.Context, _, _ string, _, requests []strin
 }
 
 // Do implements keeper.Link.
-func (a *Authority) Do(_ context.Context, c keeper.Command) (lease.Answer, error) {
+func (a *Authority) Do(_ context.Context, c node.Command) (lease.Answer, error) {
 	a.mu.Lock()
 	before := a.versionLocked()
 	answer, err := a.doLocked(c)
@@ -166,7 +167,7 @@ func (a *Authority) Do(_ context.Context, c keeper.Command) (lease.Answer, error
 	return answer, err
 }
 
-func (a *Authority) doLocked(c keeper.Command) (lease.Answer, error) {
+func (a *Authority) doLocked(c node.Command) (lease.Answer, error) {
 	switch {
 	case a.silent:
 		return lease.Answer{}, keeper.ErrUnreachable
@@ -194,7 +195,7 @@ func (a *Authority) doLocked(c keeper.Command) (lease.Answer, error) {
 }
 
 // Confirm implements keeper.Link.
-func (a *Authority) Confirm(_ context.Context, c keeper.Confirmation) (lease.Answer, error) {
+func (a *Authority) Confirm(_ context.Context, c node.Confirmation) (lease.Answer, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.silent {

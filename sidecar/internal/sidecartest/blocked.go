@@ -8,6 +8,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 var _ localapi.Authority = (*Authority)(nil)
@@ -16,23 +17,23 @@ var _ localapi.Authority = (*Authority)(nil)
 func (a *Authority) Block(s scope.Scope, why string, left ...lease.Evidence) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.blocked[s.String()] = &keeper.Evidence{
+	a.blocked[s.String()] = &node.Evidence{
 		Record: lease.Record{Scope: s, Epoch: a.epoch, State: lease.Blocked, Reason: why}, Effects: left,
 	}
 }
 
 // Evidence implements localapi.Authority.
-func (a *Authority) Evidence(_ context.Context, name string) (keeper.Evidence, error) {
+func (a *Authority) Evidence(_ context.Context, name string) (node.Evidence, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.silent {
-		return keeper.Evidence{}, keeper.ErrUnreachable
+		return node.Evidence{}, keeper.ErrUnreachable
 	}
 	if e := a.blocked[name]; e != nil {
 		return *e, nil
 	}
 	s, err := scope.Parse(name)
-	return keeper.Evidence{Record: lease.Record{Scope: s, State: lease.Open}, Complete: true}, err
+	return node.Evidence{Record: lease.Record{Scope: s, State: lease.Open}, Complete: true}, err
 }
 
 // Blocked implements localapi.Authority.
@@ -68,7 +69,7 @@ func (a *Authority) ToClean(_ context.Context, patterns []string) ([]lease.Recor
 }
 
 // resolveLocked takes a finding as it is, and opens the scope when it says so.
-func (a *Authority) resolveLocked(r *keeper.ResolveCommand) lease.Answer {
+func (a *Authority) resolveLocked(r *node.ResolveCommand) lease.Answer {
 	e := a.blocked[r.Scope.String()]
 	if e == nil {
 		return lease.Answer{Code: lease.AlreadyEnded, Detail: "the scope is open already"}

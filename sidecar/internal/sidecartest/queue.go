@@ -8,26 +8,27 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // waiter is a request in the queue, and what became of it.
 type waiter struct {
 	session string
-	ask     keeper.AcquireCommand
-	stands  keeper.Standing
+	ask     node.AcquireCommand
+	stands  node.Standing
 }
 
 // acquireLocked grants everything that is asked for, lets the request wait, or
 // says why not.
-func (a *Authority) acquireLocked(c keeper.Command) lease.Answer {
+func (a *Authority) acquireLocked(c node.Command) lease.Answer {
 	for _, ask := range c.Acquire.Asks {
 		if answer, ok := a.refusals[ask.Scope.String()]; ok {
 			answer.Version = a.versionLocked()
 			return answer
 		}
 	}
-	w := &waiter{session: c.Session, ask: *c.Acquire, stands: keeper.Standing{Place: ownership.Place{Request: c.Acquire.Request}, State: waitqueue.Waiting}}
+	w := &waiter{session: c.Session, ask: *c.Acquire, stands: node.Standing{Place: ownership.Place{Request: c.Acquire.Request}, State: waitqueue.Waiting}}
 	holder := a.holderLocked(w.ask)
 	switch {
 	case holder == nil:
@@ -43,7 +44,7 @@ func (a *Authority) acquireLocked(c keeper.Command) lease.Answer {
 }
 
 // holderLocked is who has any of it; nil when it is free.
-func (a *Authority) holderLocked(ask keeper.AcquireCommand) *lease.Summary {
+func (a *Authority) holderLocked(ask node.AcquireCommand) *lease.Summary {
 	for _, one := range ask.Asks {
 		if o := a.others[one.Scope.String()]; o != nil {
 			return o
@@ -99,7 +100,7 @@ func (a *Authority) waiterLocked(request string) *waiter {
 	return a.waiters[at]
 }
 
-func (a *Authority) cancelLocked(c *keeper.CancelCommand) lease.Answer {
+func (a *Authority) cancelLocked(c *node.CancelCommand) lease.Answer {
 	w := a.waiterLocked(c.Request)
 	if w == nil || w.stands.State != waitqueue.Waiting {
 		return lease.Answer{Code: lease.AlreadyEnded, Version: a.versionLocked()}
@@ -110,7 +111,7 @@ func (a *Authority) cancelLocked(c *keeper.CancelCommand) lease.Answer {
 
 // releaseLocked ends a lease and grants its scope on, to who was chosen for it
 // before all others.
-func (a *Authority) releaseLocked(r keeper.ReleaseCommand) lease.Answer {
+func (a *Authority) releaseLocked(r node.ReleaseCommand) lease.Answer {
 	heir := a.waiterLocked(r.HandOnTo)
 	if r.HandOnTo != "" && (heir == nil || heir.stands.State != waitqueue.Waiting) {
 		return lease.Answer{Code: lease.Rejected, Reason: lease.NoSuccessor, Detail: "request " + r.HandOnTo + " does not wait"}
@@ -127,12 +128,12 @@ func (a *Authority) releaseLocked(r keeper.ReleaseCommand) lease.Answer {
 }
 
 // Waiting implements keeper.Link.
-func (a *Authority) Waiting(_ context.Context, request string) (keeper.Standing, error) {
+func (a *Authority) Waiting(_ context.Context, request string) (node.Standing, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	w := a.waiterLocked(request)
 	if a.silent || w == nil {
-		return keeper.Standing{}, keeper.ErrUnreachable
+		return node.Standing{}, keeper.ErrUnreachable
 	}
 	out := w.stands
 	out.HeldBy = a.holderLocked(w.ask)
@@ -195,6 +196,6 @@ func (a *Authority) change(f func()) {
 
 func (a *Authority) waitingFor(s scope.Scope) []*waiter {
 	return slices.DeleteFunc(slices.Clone(a.waiters), func(w *waiter) bool {
-		return w.stands.State != waitqueue.Waiting || !slices.ContainsFunc(w.ask.Asks, func(one keeper.LeaseAsk) bool { return one.Scope == s })
+		return w.stands.State != waitqueue.Waiting || !slices.ContainsFunc(w.ask.Asks, func(one node.LeaseAsk) bool { return one.Scope == s })
 	})
 }

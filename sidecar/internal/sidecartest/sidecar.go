@@ -24,6 +24,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/once"
 	"github.com/forgeyard/concurrency/sidecar/journal"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -142,7 +143,7 @@ func (s *Sidecar) Run() {
 	s.Wake = door.Wake
 	var running sync.WaitGroup
 	running.Go(func() { _ = k.Run(ctx, s.Authority) }) // it ends with ctx
-	require.NoError(t, k.Registered(ctx, keeper.Registered{Session: session, Resumed: s.resumes, LockDelay: s.opts.Budget.LockDelay, SentAt: system.Boot()}))
+	require.NoError(t, k.Registered(ctx, node.Registered{Session: session, Resumed: s.resumes, LockDelay: s.opts.Budget.LockDelay, SentAt: system.Boot()}))
 	running.Go(func() {
 		if err := door.Serve(ctx, l); err != nil && ctx.Err() == nil {
 			t.Errorf("serve: %v", err)
@@ -177,10 +178,11 @@ func (l listed) Reconcile(r lease.Resolution) { l.Journal.Reconcile(r.Effect, r.
 func (s *Sidecar) Age() {
 	c, _, err := cache.Open(cache.Config{Dir: s.dir})
 	require.NoError(s.t, err)
-	former, ok, err := c.Session()
+	left, err := c.Load()
+	former := left.Session
 	require.NoError(s.t, err)
-	require.True(s.t, ok, "nothing was stored of the session")
+	require.NotZero(s.t, former, "nothing was stored of the session")
 	former.ConfirmedAt = clock.System().Boot().Add(-2 * s.opts.Budget.TTL)
-	require.NoError(s.t, c.PutSession(former))
+	require.NoError(s.t, c.Apply(former))
 	require.NoError(s.t, c.Close())
 }

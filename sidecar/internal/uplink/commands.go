@@ -8,12 +8,12 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/wire"
-	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 // toCommand refuses a command without an action that it knows. Sent as anything else, it would
 // change something that nobody has asked for.
-func (u *Uplink) toCommand(c keeper.Command) (*pb.Command, error) {
+func (u *Uplink) toCommand(c node.Command) (*pb.Command, error) {
 	out := &pb.Command{CommandId: c.ID, Session: c.Session, Nonce: c.Nonce}
 	switch {
 	case c.Acquire != nil:
@@ -38,19 +38,19 @@ func (u *Uplink) toCommand(c keeper.Command) (*pb.Command, error) {
 	case c.Close:
 		out.Action = &pb.Command_Close{Close: &pb.CloseSession{}}
 	default:
-		return nil, &keeper.MalformedError{Detail: "command " + c.ID + ": has no action that the uplink knows, and was not sent"}
+		return nil, &node.MalformedError{Detail: "command " + c.ID + ": has no action that the uplink knows, and was not sent"}
 	}
 	return out, nil
 }
 
-func (u *Uplink) toRelease(r keeper.ReleaseCommand) *pb.Release {
+func (u *Uplink) toRelease(r node.ReleaseCommand) *pb.Release {
 	return &pb.Release{
 		Lease: toRef(r.LeaseRef), Why: string(r.Why), UnknownEffects: int32(r.Unknown),
 		Left: wire.ToEffects(r.Left, u.cfg.Node), Partial: r.Partial, Succeeded: r.Succeeded, HandOnTo: r.HandOnTo,
 	}
 }
 
-func toAcquire(c keeper.AcquireCommand) *pb.Acquire {
+func toAcquire(c node.AcquireCommand) *pb.Acquire {
 	first := c.Asks[0]
 	out := &pb.Acquire{
 		Request: c.Request, Scope: first.Scope.String(), Units: int32(first.Units), LeaseId: first.Lease, ExpectedVersion: (*uint64)(first.Expected),
@@ -70,7 +70,7 @@ func toAcquire(c keeper.AcquireCommand) *pb.Acquire {
 	return out
 }
 
-func toCancel(c keeper.CancelCommand) *pb.Cancel {
+func toCancel(c node.CancelCommand) *pb.Cancel {
 	out := &pb.Cancel{Request: c.Request}
 	for _, s := range c.Scopes {
 		out.Scopes = append(out.Scopes, s.String())
@@ -78,6 +78,6 @@ func toCancel(c keeper.CancelCommand) *pb.Cancel {
 	return out
 }
 
-func toRef(r keeper.LeaseRef) *pb.LeaseRef {
+func toRef(r node.LeaseRef) *pb.LeaseRef {
 	return &pb.LeaseRef{Scope: r.Scope.String(), Lease: r.Lease, Epoch: r.Epoch}
 }

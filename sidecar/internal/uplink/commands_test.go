@@ -9,7 +9,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/tunnel/tunneltest"
-	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 // The end of the session is the end of every hold of the node. Only the command for it may say so,
@@ -24,13 +24,13 @@ func TestOnlyItsOwnCommandClosesTheSession(t *testing.T) {
 
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
-	_, err := f.Do(ctx, keeper.Command{ID: "of-no-kind", Session: "s1", Nonce: "nonce-1"})
-	var malformed *keeper.MalformedError
+	_, err := f.Do(ctx, node.Command{ID: "of-no-kind", Session: "s1", Nonce: "nonce-1"})
+	var malformed *node.MalformedError
 	require.ErrorAs(t, err, &malformed)
 	require.ErrorContains(t, err, "of-no-kind")
 
 	done := call(func() (lease.Answer, error) {
-		return f.Do(t.Context(), keeper.Command{ID: "close", Session: "s1", Nonce: "nonce-1", Close: true})
+		return f.Do(t.Context(), node.Command{ID: "close", Session: "s1", Nonce: "nonce-1", Close: true})
 	})
 	sent := s.frame()
 	require.Equal(t, "close", sent.GetCommand().GetCommandId(), "the other one was not sent")

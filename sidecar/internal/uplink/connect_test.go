@@ -13,6 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/tunnel/tunneltest"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 // deadAddress is one that refuses connections.
@@ -75,7 +76,7 @@ func TestAWaitAnswerIsRespected(t *testing.T) {
 			require.Equal(t, lease.Wait, why.Code)
 			require.Equal(t, lease.NodeConflict, why.Reason)
 			require.Empty(t, f.registrar.registered)
-			_, err := f.Heartbeat(t.Context(), keeper.Beat{Beat: lease.Beat{}})
+			_, err := f.Heartbeat(t.Context(), node.Beat{Beat: lease.Beat{}})
 			require.ErrorIs(t, err, keeper.ErrUnreachable)
 			require.Equal(t, c.waited, f.pass())
 			f.connected(r.register(t, "s1"))
@@ -117,7 +118,7 @@ func TestNothingIsSentBeforeTheRegistrationIsDurable(t *testing.T) {
 	done := f.do(t.Context(), "command-1")
 	short, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
-	_, err := f.Heartbeat(short, keeper.Beat{Beat: lease.Beat{Session: "s1"}})
+	_, err := f.Heartbeat(short, node.Beat{Beat: lease.Beat{Session: "s1"}})
 	require.ErrorIs(t, err, keeper.ErrUnreachable)
 	require.Empty(t, s.up)
 	beat := f.beat(t.Context()) // asked a moment too early: it goes out when it may
@@ -201,6 +202,6 @@ func TestTheAuthorityCanCallTheNode(t *testing.T) {
 	require.Equal(t, lease.SetVersion{Generation: 2, Version: 5}, receive(t, f.registrar.nudged))
 	got, err := client.Inspect(t.Context(), &pb.InspectRequest{})
 	require.NoError(t, err)
-	require.Equal(t, node, got.GetNode())
+	require.Equal(t, nodeName, got.GetNode())
 	require.Equal(t, "connected", got.GetState())
 }

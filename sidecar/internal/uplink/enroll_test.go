@@ -68,7 +68,7 @@ func serveEnrolment(t *testing.T, token string) (*enroller, enrolment) {
 	ca, join := filepath.Join(trusted, "ca.pem"), filepath.Join(trusted, "join-token")
 	require.NoError(t, os.WriteFile(ca, identity.EncodeCertificates([][]byte{pki.CA.DER()}), 0o644))
 	require.NoError(t, os.WriteFile(join, []byte(token+"\n"), 0o600))
-	return e, enrolment{dir: dir, Enrolment: uplink.Enrolment{Node: node, CAFile: ca, PeopleAddress: l.Addr().String(), TokenFile: join}}
+	return e, enrolment{dir: dir, Enrolment: uplink.Enrolment{Node: nodeName, CAFile: ca, PeopleAddress: l.Addr().String(), TokenFile: join}}
 }
 
 func TestANodeEnrolsOnceAndItsKeyIsItsOwn(t *testing.T) {
@@ -76,7 +76,7 @@ func TestANodeEnrolsOnceAndItsKeyIsItsOwn(t *testing.T) {
 	e, enrolment := serveEnrolment(t, "join-1")
 	first, err := enrolment.open(t)
 	require.NoError(t, err)
-	require.Equal(t, node, receive(t, e.asked).GetNode())
+	require.Equal(t, nodeName, receive(t, e.asked).GetNode())
 	files, err := os.ReadDir(enrolment.dir)
 	require.NoError(t, err)
 	require.Len(t, files, 1)

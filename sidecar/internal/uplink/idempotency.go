@@ -15,6 +15,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/internal/once"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 var _ once.Authority = (*Uplink)(nil)
@@ -87,7 +88,7 @@ func (u *Uplink) onKey(ctx context.Context, r idempotency.Caller, action func(*p
 		m := &pb.IdempotencyRequest{Session: c.session, Nonce: c.nonce, Name: wire.ToKey(r.Name), Digest: r.Digest.String()}
 		action(m)
 		answer, err := askOnce(ctx, c, m)
-		var malformed *keeper.MalformedError
+		var malformed *node.MalformedError
 		switch {
 		case err == nil, errors.As(err, &malformed):
 			return answer, err

@@ -13,6 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/tunnel/tunneltest"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 var deploys = idempotency.Caller{
@@ -64,7 +65,7 @@ func TestI7_AKeyIsAskedForAgainAsTheSameAttempt(t *testing.T) {
 	said := frame.GetIdempotency().GetComplete()
 	require.Equal(t, []any{"A1", "failed-terminal", "no such program", true}, []any{said.GetAttempt(), said.GetState(), said.GetRef(), said.GetRerun()})
 	second.answer(fault(frame.GetSeq(), true))
-	var malformed *keeper.MalformedError
+	var malformed *node.MalformedError
 	require.ErrorAs(t, receive(t, answer).err, &malformed)
 
 	ctx, cancel := context.WithCancel(t.Context())
@@ -87,7 +88,7 @@ func TestFC51_ARaisedGenerationIsNoticed(t *testing.T) {
 		return call(func() (epoch.Generation, error) { return f.Raised(t.Context(), above) })
 	}
 	waits := raised(0)
-	beat := call(func() (keeper.BeatAnswer, error) { return f.Heartbeat(t.Context(), keeper.Beat{}) })
+	beat := call(func() (node.BeatAnswer, error) { return f.Heartbeat(t.Context(), node.Beat{}) })
 	answer := renewed(first.frame().GetSeq(), time.Second)
 	answer.GetHeartbeat().Version = &pb.SetVersion{Generation: 7}
 	first.answer(answer)

@@ -10,7 +10,7 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/tunnel/tunneltest"
 	"github.com/forgeyard/concurrency/sidecar/internal/uplink"
-	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 const patience = 20 * time.Second
@@ -77,7 +77,7 @@ func TestAReplicaThatRenewsNothingIsLeftForAnother(t *testing.T) {
 
 // same is the stream again, as if it had registered just now.
 func (s *stream) same(f *fixture) *stream {
-	f.registrar.registered <- keeper.Registered{}
+	f.registrar.registered <- node.Registered{}
 	return s
 }
 

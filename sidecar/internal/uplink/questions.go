@@ -8,7 +8,7 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/wire"
-	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -30,7 +30,7 @@ func (u *Uplink) ask(ctx context.Context, f *pb.UpFrame) (*pb.DownFrame, error) 
 }
 
 // Confirm implements keeper.Link.
-func (u *Uplink) Confirm(ctx context.Context, c keeper.Confirmation) (lease.Answer, error) {
+func (u *Uplink) Confirm(ctx context.Context, c node.Confirmation) (lease.Answer, error) {
 	down, err := u.ask(ctx, &pb.UpFrame{Body: &pb.UpFrame_Confirm{Confirm: &pb.Confirm{
 		Session: c.Session, Nonce: c.Nonce, Lease: toRef(c.Lease), Effect: wire.ToEffect(c.Effect, u.cfg.Node),
 	}}})
@@ -44,13 +44,13 @@ func (u *Uplink) Confirm(ctx context.Context, c keeper.Confirmation) (lease.Answ
 }
 
 // Evidence asks what the former holders of a scope left behind.
-func (u *Uplink) Evidence(ctx context.Context, scope string) (keeper.Evidence, error) {
+func (u *Uplink) Evidence(ctx context.Context, scope string) (node.Evidence, error) {
 	down, err := u.ask(ctx, &pb.UpFrame{Body: &pb.UpFrame_Evidence{Evidence: &pb.EvidenceQuery{Scope: scope}}})
 	if err != nil {
-		return keeper.Evidence{}, fmt.Errorf("ask for evidence: %w", err)
+		return node.Evidence{}, fmt.Errorf("ask for evidence: %w", err)
 	}
 	if down.GetEvidence() == nil {
-		return keeper.Evidence{}, fmt.Errorf("ask for evidence: %w", otherAnswer(down))
+		return node.Evidence{}, fmt.Errorf("ask for evidence: %w", otherAnswer(down))
 	}
 	return fromEvidence(down.GetEvidence())
 }
@@ -85,12 +85,12 @@ func (u *Uplink) blocked(ctx context.Context, q *pb.BlockedQuery) ([]lease.Recor
 	return out, nil
 }
 
-func fromEvidence(m *pb.Evidence) (keeper.Evidence, error) {
+func fromEvidence(m *pb.Evidence) (node.Evidence, error) {
 	record, err := wire.FromClosed(m.GetScope())
 	if err != nil {
-		return keeper.Evidence{}, fmt.Errorf("read evidence: %w", err)
+		return node.Evidence{}, fmt.Errorf("read evidence: %w", err)
 	}
-	out := keeper.Evidence{Record: record, Complete: m.GetComplete()}
+	out := node.Evidence{Record: record, Complete: m.GetComplete()}
 	if m.GetHolder() != nil {
 		l, err := wire.FromLease(m.GetHolder())
 		if err != nil {

@@ -21,7 +21,7 @@ func TestTheNextConnectionShowsTheRenewedCertificate(t *testing.T) {
 	t.Parallel()
 	pki := tunneltest.NewPKI(t)
 	r := serveReplica(t, pki)
-	n := identity.Node{Name: node, Tenants: []string{"acme"}}
+	n := identity.Node{Name: nodeName, Tenants: []string{"acme"}}
 	r.issue = func(csr []byte) (*pb.RenewCertificateResponse, error) {
 		chain, err := pki.CA.IssueNode(csr, n, time.Now(), time.Hour)
 		return &pb.RenewCertificateResponse{CertificateChainDer: chain, CaDer: pki.CA.Roots()}, err
@@ -31,7 +31,7 @@ func TestTheNextConnectionShowsTheRenewedCertificate(t *testing.T) {
 	f.connected(s)
 	before := receive(t, r.tunnels).Peer()
 
-	key, csr, err := identity.NewNodeKey(node)
+	key, csr, err := identity.NewNodeKey(nodeName)
 	require.NoError(t, err)
 	got, err := f.Issue(t.Context(), csr)
 	require.NoError(t, err)
@@ -85,9 +85,9 @@ func TestAnExpiredCertificateIsTold(t *testing.T) {
 	t.Parallel()
 	pki := tunneltest.NewPKI(t)
 	r := serveReplica(t, pki)
-	key, csr, err := identity.NewNodeKey(node)
+	key, csr, err := identity.NewNodeKey(nodeName)
 	require.NoError(t, err)
-	chain, err := pki.CA.IssueNode(csr, identity.Node{Name: node, Tenants: []string{"acme"}}, time.Now().Add(-2*time.Hour), time.Hour)
+	chain, err := pki.CA.IssueNode(csr, identity.Node{Name: nodeName, Tenants: []string{"acme"}}, time.Now().Add(-2*time.Hour), time.Hour)
 	require.NoError(t, err)
 	f := run(t, pki, newRegistrar(), deadAddress(t), r.addr)
 	f.credential.change(func(c *fixed) {

@@ -12,6 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/tunnel/tunneltest"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 // connected is an uplink with a registered stream.
@@ -36,8 +37,8 @@ func TestI6_EffectsAreTakenOnlyWhenTheAnswerSaysSo(t *testing.T) {
 	t.Parallel()
 	f, s := connected(t)
 	for _, taken := range []bool{true, false} {
-		beat := keeper.Beat{Beat: lease.Beat{Session: "s1", Nonce: "nonce-1"}, Effects: []effect.Effect{someEffect(t)}}
-		done := call(func() (keeper.BeatAnswer, error) { return f.Heartbeat(t.Context(), beat) })
+		beat := node.Beat{Beat: lease.Beat{Session: "s1", Nonce: "nonce-1"}, Effects: []effect.Effect{someEffect(t)}}
+		done := call(func() (node.BeatAnswer, error) { return f.Heartbeat(t.Context(), beat) })
 		sent := s.frame()
 		require.Len(t, sent.GetHeartbeat().GetEffects(), 1)
 		require.Equal(t, "started", sent.GetHeartbeat().GetEffects()[0].GetState())
@@ -51,7 +52,7 @@ func TestI6_EffectsAreTakenOnlyWhenTheAnswerSaysSo(t *testing.T) {
 func TestASetNamesWhatTheNodeOwes(t *testing.T) {
 	t.Parallel()
 	f, s := connected(t)
-	done := call(func() (keeper.Set, error) { return f.FetchSet(t.Context(), "s1", "nonce-1", nil, nil) })
+	done := call(func() (node.Set, error) { return f.FetchSet(t.Context(), "s1", "nonce-1", nil, nil) })
 	s.answer(&pb.DownFrame{Seq: s.frame().GetSeq(), Body: &pb.DownFrame_Set{Set: &pb.LeaseSet{
 		Code: string(lease.Done), Owed: []*pb.Lease{{Id: "lease-1", Scope: target, Epoch: 7, Unsettled: true, UnknownEffects: 2}},
 	}}})
@@ -68,8 +69,8 @@ func TestI4_OnlyAClearYesConfirms(t *testing.T) {
 	f, s := connected(t)
 	ask := func() <-chan outcome[lease.Answer] {
 		return call(func() (lease.Answer, error) {
-			return f.Confirm(t.Context(), keeper.Confirmation{
-				Session: "s1", Nonce: "nonce-1", Effect: someEffect(t), Lease: keeper.LeaseRef{Scope: someEffect(t).Scope, Lease: "lease-1", Epoch: 7},
+			return f.Confirm(t.Context(), node.Confirmation{
+				Session: "s1", Nonce: "nonce-1", Effect: someEffect(t), Lease: node.LeaseRef{Scope: someEffect(t).Scope, Lease: "lease-1", Epoch: 7},
 			})
 		})
 	}
@@ -94,7 +95,7 @@ func TestI4_OnlyAClearYesConfirms(t *testing.T) {
 func TestEvidenceAndBlockedScopesAreReadWhole(t *testing.T) {
 	t.Parallel()
 	f, s := connected(t)
-	done := call(func() (keeper.Evidence, error) { return f.Evidence(t.Context(), target) })
+	done := call(func() (node.Evidence, error) { return f.Evidence(t.Context(), target) })
 	s.answer(&pb.DownFrame{Seq: s.frame().GetSeq(), Body: &pb.DownFrame_Evidence{Evidence: &pb.Evidence{
 		Scope: &pb.ClosedState{Scope: target, State: string(lease.Blocked), Epoch: 8}, Holder: &pb.Lease{Id: "l", Scope: target},
 		Unsettled: []*pb.Lease{{Id: "lease-1", Scope: target}}, Complete: true,

@@ -14,7 +14,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/wire"
-	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 // The versions of the protocol that this sidecar speaks.
@@ -81,17 +81,17 @@ func (u *Uplink) register(ctx context.Context, c *conn) error {
 	c.session, c.nonce, c.abilities = a.GetSession(), r.Nonce, a.GetAbilities()
 	u.join()
 	u.heard(a.GetVersion())
-	return u.cfg.Registrar.Registered(ctx, keeper.Registered{
+	return u.cfg.Registrar.Registered(ctx, node.Registered{
 		Session: a.GetSession(), Resumed: code == lease.Resumed, AuthorityID: a.GetAuthorityId(),
 		LockDelay: a.GetLockDelay().AsDuration(), SentAt: sentAt,
 	})
 }
 
 // Heartbeat implements keeper.Link.
-func (u *Uplink) Heartbeat(ctx context.Context, b keeper.Beat) (keeper.BeatAnswer, error) {
+func (u *Uplink) Heartbeat(ctx context.Context, b node.Beat) (node.BeatAnswer, error) {
 	c, err := u.connection(ctx, false)
 	if err != nil {
-		return keeper.BeatAnswer{}, err
+		return node.BeatAnswer{}, err
 	}
 	answered := u.impatient(c)
 	down, err := c.ask(ctx, &pb.UpFrame{Body: &pb.UpFrame_Heartbeat{Heartbeat: &pb.Heartbeat{
@@ -99,18 +99,18 @@ func (u *Uplink) Heartbeat(ctx context.Context, b keeper.Beat) (keeper.BeatAnswe
 	}}})
 	answered(down.GetHeartbeat() != nil)
 	if err != nil {
-		return keeper.BeatAnswer{}, fmt.Errorf("send heartbeat: %w", err)
+		return node.BeatAnswer{}, fmt.Errorf("send heartbeat: %w", err)
 	}
 	h := down.GetHeartbeat()
 	u.judge(c, h != nil)
 	if f := down.GetFault(); f != nil {
-		return keeper.BeatAnswer{}, fmt.Errorf("send heartbeat: %w", faultError(f))
+		return node.BeatAnswer{}, fmt.Errorf("send heartbeat: %w", faultError(f))
 	}
 	if h == nil {
-		return keeper.BeatAnswer{}, fmt.Errorf("send heartbeat: %w", errOtherAnswer)
+		return node.BeatAnswer{}, fmt.Errorf("send heartbeat: %w", errOtherAnswer)
 	}
 	u.heard(h.GetVersion())
-	return keeper.BeatAnswer{Taken: h.GetEffectsTaken(), Answer: lease.Answer{
+	return node.BeatAnswer{Taken: h.GetEffectsTaken(), Answer: lease.Answer{
 		Code: lease.Code(h.GetCode()), Reason: lease.Reason(h.GetReason()), Detail: h.GetDetail(),
 		Version: wire.FromVersion(h.GetVersion()), Remaining: h.GetRemaining().AsDuration(),
 	}}, nil
@@ -118,7 +118,7 @@ func (u *Uplink) Heartbeat(ctx context.Context, b keeper.Beat) (keeper.BeatAnswe
 
 // Do implements keeper.Link: it sends the command on every new stream, and
 // after every fault, until it is decided.
-func (u *Uplink) Do(ctx context.Context, cmd keeper.Command) (lease.Answer, error) {
+func (u *Uplink) Do(ctx context.Context, cmd node.Command) (lease.Answer, error) {
 	command, err := u.toCommand(cmd)
 	if err != nil {
 		return lease.Answer{}, err
@@ -139,7 +139,7 @@ func (u *Uplink) Do(ctx context.Context, cmd keeper.Command) (lease.Answer, erro
 				err = otherAnswer(down)
 			}
 		}
-		var malformed *keeper.MalformedError
+		var malformed *node.MalformedError
 		if errors.As(err, &malformed) || ctx.Err() != nil {
 			return lease.Answer{}, err
 		}

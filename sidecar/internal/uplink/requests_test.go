@@ -13,17 +13,18 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/tunnel/tunneltest"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 const target = "acme/merge-target:main"
 
-func release(id string) keeper.Command {
+func release(id string) node.Command {
 	on, err := scope.Parse(target)
 	if err != nil {
 		panic(err) // the constant is no scope
 	}
-	return keeper.Command{ID: id, Session: "s1", Nonce: "nonce-1", Release: &keeper.ReleaseCommand{
-		LeaseRef: keeper.LeaseRef{Scope: on, Lease: "lease-1", Epoch: 7}, Why: lease.Released, Quiescence: lease.Quiescence{Unknown: 2},
+	return node.Command{ID: id, Session: "s1", Nonce: "nonce-1", Release: &node.ReleaseCommand{
+		LeaseRef: node.LeaseRef{Scope: on, Lease: "lease-1", Epoch: 7}, Why: lease.Released, Quiescence: lease.Quiescence{Unknown: 2},
 	}}
 }
 
@@ -49,7 +50,7 @@ func (f *fixture) do(ctx context.Context, id string) <-chan outcome[lease.Answer
 
 func (f *fixture) beat(ctx context.Context) <-chan outcome[lease.Answer] {
 	return call(func() (lease.Answer, error) {
-		a, err := f.Heartbeat(ctx, keeper.Beat{Beat: lease.Beat{Session: "s1", Nonce: "nonce-1"}})
+		a, err := f.Heartbeat(ctx, node.Beat{Beat: lease.Beat{Session: "s1", Nonce: "nonce-1"}})
 		return a.Answer, err
 	})
 }
@@ -100,7 +101,7 @@ func TestACommandIsSentAgainAfterAFaultButNotAfterAMalformedOne(t *testing.T) {
 	require.Equal(t, "command-1", again.GetCommand().GetCommandId())
 	s.answer(fault(again.GetSeq(), true))
 	got := receive(t, done)
-	var malformed *keeper.MalformedError
+	var malformed *node.MalformedError
 	require.ErrorAs(t, got.err, &malformed)
 	require.Equal(t, "store is away", malformed.Detail)
 	require.Empty(t, s.up, "nothing more was sent")
@@ -127,7 +128,7 @@ func TestAHeartbeatWithoutAConnectionFailsAtOnce(t *testing.T) {
 	r := serveReplica(t, pki)
 	f := run(t, pki, newRegistrar(), r.addr)
 	r.next(t) // never registered
-	_, err := f.Heartbeat(t.Context(), keeper.Beat{Beat: lease.Beat{Session: "s1"}})
+	_, err := f.Heartbeat(t.Context(), node.Beat{Beat: lease.Beat{Session: "s1"}})
 	require.ErrorIs(t, err, keeper.ErrUnreachable)
 	_, err = f.FetchSet(t.Context(), "s1", "nonce-1", nil, nil)
 	require.ErrorIs(t, err, keeper.ErrUnreachable)
@@ -189,13 +190,13 @@ func TestAnAnswerOfAnotherKindDecidesNothing(t *testing.T) {
 	f := run(t, pki, newRegistrar(), r.addr)
 	s := r.register(t, "s1")
 	f.connected(s)
-	set := call(func() (keeper.Set, error) { return f.FetchSet(t.Context(), "s1", "nonce-1", []string{"lease-1"}, nil) })
+	set := call(func() (node.Set, error) { return f.FetchSet(t.Context(), "s1", "nonce-1", []string{"lease-1"}, nil) })
 	asked := s.frame()
 	require.Equal(t, []string{"lease-1"}, asked.GetFetchSet().GetKnown())
 	s.answer(renewed(asked.GetSeq(), time.Hour))
 	require.ErrorIs(t, receive(t, set).err, keeper.ErrUnreachable)
 
-	set = call(func() (keeper.Set, error) { return f.FetchSet(t.Context(), "s1", "nonce-1", nil, nil) })
+	set = call(func() (node.Set, error) { return f.FetchSet(t.Context(), "s1", "nonce-1", nil, nil) })
 	s.answer(&pb.DownFrame{Seq: s.frame().GetSeq(), Body: &pb.DownFrame_Set{Set: &pb.LeaseSet{Code: "a-newer-word"}}})
 	require.ErrorIs(t, receive(t, set).err, keeper.ErrUnreachable)
 
@@ -219,7 +220,7 @@ func TestASetCarriesItsLeasesAndWhatEnded(t *testing.T) {
 	f := run(t, pki, newRegistrar(), r.addr)
 	s := r.register(t, "s1")
 	f.connected(s)
-	done := call(func() (keeper.Set, error) { return f.FetchSet(t.Context(), "s1", "nonce-1", nil, nil) })
+	done := call(func() (node.Set, error) { return f.FetchSet(t.Context(), "s1", "nonce-1", nil, nil) })
 	live := &pb.Lease{Id: "lease-1", Scope: target, Epoch: 7, State: string(lease.Live)}
 	limited := &pb.Lease{Id: "lease-2", Scope: "acme/merge-target:next", Epoch: 3, MaxRemaining: durationpb.New(0)}
 	gone := &pb.Lease{Id: "lease-0", Scope: target, Epoch: 6, EndReason: string(lease.Superseded)}
@@ -237,7 +238,7 @@ func TestASetCarriesItsLeasesAndWhatEnded(t *testing.T) {
 	require.Equal(t, "lease-0", got.got.Ended[0].Lease.ID)
 	require.Equal(t, "node-b", got.got.Ended[0].Successor.Node)
 
-	done = call(func() (keeper.Set, error) { return f.FetchSet(t.Context(), "s1", "nonce-1", nil, nil) })
+	done = call(func() (node.Set, error) { return f.FetchSet(t.Context(), "s1", "nonce-1", nil, nil) })
 	s.answer(&pb.DownFrame{Seq: s.frame().GetSeq(), Body: &pb.DownFrame_Set{Set: &pb.LeaseSet{
 		Code: string(lease.Rejected), Reason: string(lease.SessionExpired),
 	}}})

@@ -10,32 +10,32 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 	"github.com/forgeyard/concurrency/shared/wire"
-	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // FetchSet implements keeper.Link.
-func (u *Uplink) FetchSet(ctx context.Context, session, nonce string, known, requests []string) (keeper.Set, error) {
+func (u *Uplink) FetchSet(ctx context.Context, session, nonce string, known, requests []string) (node.Set, error) {
 	c, err := u.connection(ctx, false)
 	if err != nil {
-		return keeper.Set{}, err
+		return node.Set{}, err
 	}
 	down, err := c.ask(ctx, &pb.UpFrame{Body: &pb.UpFrame_FetchSet{FetchSet: &pb.FetchSet{
 		Session: session, Nonce: nonce, Known: known, Requests: requests,
 	}}})
 	if err != nil {
-		return keeper.Set{}, fmt.Errorf("fetch set: %w", err)
+		return node.Set{}, fmt.Errorf("fetch set: %w", err)
 	}
 	if f := down.GetFault(); f != nil {
-		return keeper.Set{}, fmt.Errorf("fetch set: %w", faultError(f))
+		return node.Set{}, fmt.Errorf("fetch set: %w", faultError(f))
 	}
 	return fromSet(down.GetSet())
 }
 
 // fromSet takes nothing for an empty set but a set: an empty one ends every
 // hold.
-func fromSet(m *pb.LeaseSet) (keeper.Set, error) {
-	set := keeper.Set{Version: wire.FromVersion(m.GetVersion()), Remaining: m.GetRemaining().AsDuration()}
+func fromSet(m *pb.LeaseSet) (node.Set, error) {
+	set := node.Set{Version: wire.FromVersion(m.GetVersion()), Remaining: m.GetRemaining().AsDuration()}
 	if lease.Code(m.GetCode()) == lease.Rejected {
 		set.Refused, set.Detail = lease.Reason(m.GetReason()), m.GetDetail()
 		return set, nil
@@ -52,7 +52,7 @@ func fromSet(m *pb.LeaseSet) (keeper.Set, error) {
 		if l.GetMaxRemaining() != nil {
 			own = l.GetMaxRemaining().AsDuration()
 		}
-		set.Leases = append(set.Leases, keeper.SetLease{Lease: parsed, OwnRemaining: own, SupersededFor: l.GetSupersedeRemaining().AsDuration()})
+		set.Leases = append(set.Leases, node.SetLease{Lease: parsed, OwnRemaining: own, SupersededFor: l.GetSupersedeRemaining().AsDuration()})
 	}
 	for _, e := range m.GetEnded() {
 		parsed, err := wire.FromLease(e.GetLease())
@@ -63,7 +63,7 @@ func fromSet(m *pb.LeaseSet) (keeper.Set, error) {
 		if err != nil {
 			return set, fmt.Errorf("fetch set: %w", err)
 		}
-		set.Ended = append(set.Ended, keeper.Ended{Lease: parsed, Successor: successor})
+		set.Ended = append(set.Ended, node.Ended{Lease: parsed, Successor: successor})
 	}
 	for _, l := range m.GetOwed() {
 		parsed, err := wire.FromLease(l)
@@ -83,19 +83,19 @@ func fromSet(m *pb.LeaseSet) (keeper.Set, error) {
 }
 
 // Waiting implements keeper.Link.
-func (u *Uplink) Waiting(ctx context.Context, request string) (keeper.Standing, error) {
+func (u *Uplink) Waiting(ctx context.Context, request string) (node.Standing, error) {
 	down, err := u.ask(ctx, &pb.UpFrame{Body: &pb.UpFrame_Waiting{Waiting: &pb.WaitingQuery{Request: request}}})
 	if err != nil {
-		return keeper.Standing{}, fmt.Errorf("ask who goes first: %w", err)
+		return node.Standing{}, fmt.Errorf("ask who goes first: %w", err)
 	}
 	if down.GetWaiting() == nil {
-		return keeper.Standing{}, fmt.Errorf("ask who goes first: %w", otherAnswer(down))
+		return node.Standing{}, fmt.Errorf("ask who goes first: %w", otherAnswer(down))
 	}
 	return fromWaiting(down.GetWaiting())
 }
 
-func fromWaiting(m *pb.Waiting) (keeper.Standing, error) {
-	out := keeper.Standing{
+func fromWaiting(m *pb.Waiting) (node.Standing, error) {
+	out := node.Standing{
 		State: waitqueue.State(m.GetState()), Reason: lease.Reason(m.GetReason()), Detail: m.GetDetail(),
 		Place: ownership.Place{Request: m.GetRequest(), Position: int(m.GetPosition()), Parked: m.GetParked(), ParkedFor: lease.Reason(m.GetParkedReason())},
 	}

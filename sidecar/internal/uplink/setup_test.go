@@ -22,11 +22,11 @@ import (
 	"github.com/forgeyard/concurrency/shared/tunnel"
 	"github.com/forgeyard/concurrency/shared/tunnel/tunneltest"
 	"github.com/forgeyard/concurrency/sidecar/internal/uplink"
-	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 const (
-	node     = "node-a"
+	nodeName = "node-a"
 	maxPause = 2 * time.Second
 )
 
@@ -161,7 +161,7 @@ func renewed(seq uint64, remaining time.Duration) *pb.DownFrame {
 
 // registrar records what the uplink tells the keeper.
 type registrar struct {
-	registered   chan keeper.Registered
+	registered   chan node.Registered
 	hold         chan struct{} // when set, Registered returns after it is closed
 	refuse       error         // when set, Registered returns it
 	waiting      chan lease.Answer
@@ -172,16 +172,16 @@ type registrar struct {
 
 func newRegistrar() *registrar {
 	return &registrar{
-		registered: make(chan keeper.Registered, 16), waiting: make(chan lease.Answer, 16), failures: make(chan string, 1),
+		registered: make(chan node.Registered, 16), waiting: make(chan lease.Answer, 16), failures: make(chan string, 1),
 		disconnected: make(chan struct{}, 16), nudged: make(chan lease.SetVersion, 16),
 	}
 }
 
-func (r *registrar) Registration() (keeper.Registration, error) {
-	return keeper.Registration{Nonce: "nonce-1", BootID: "boot-1", TTL: 15 * time.Second, Resume: "s0", ResumeNonce: "nonce-0"}, nil
+func (r *registrar) Registration() (node.Registration, error) {
+	return node.Registration{Nonce: "nonce-1", BootID: "boot-1", TTL: 15 * time.Second, Resume: "s0", ResumeNonce: "nonce-0"}, nil
 }
 
-func (r *registrar) Registered(ctx context.Context, got keeper.Registered) error {
+func (r *registrar) Registered(ctx context.Context, got node.Registered) error {
 	r.registered <- got
 	if r.hold == nil {
 		return r.refuse
@@ -273,9 +273,9 @@ func runNew(t *testing.T, pki tunneltest.PKI, r *registrar, build func(uplink.Co
 	f := &fixture{t: t, registrar: r, clock: &listening{
 		Manual: clocktest.New(time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)), asked: make(chan time.Duration, 1024),
 	}}
-	f.credential = &fixed{pair: pki.Node(t, identity.Node{Name: node, Tenants: []string{"acme"}}), roots: pki.CA.Pool(), soon: make(chan struct{}, 16)}
+	f.credential = &fixed{pair: pki.Node(t, identity.Node{Name: nodeName, Tenants: []string{"acme"}}), roots: pki.CA.Pool(), soon: make(chan struct{}, 16)}
 	cfg := uplink.Config{
-		Credential: f.credential, Node: node, Software: "test", Registrar: r, Inspector: r, Clock: f.clock, Log: zaptest.NewLogger(t), MaxPause: maxPause,
+		Credential: f.credential, Node: nodeName, Software: "test", Registrar: r, Inspector: r, Clock: f.clock, Log: zaptest.NewLogger(t), MaxPause: maxPause,
 	}
 	configure(&cfg)
 	f.Uplink = build(cfg)

@@ -21,13 +21,14 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/tunnel"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 // Registrar gives the registration of a new stream and hears of its answer.
 type Registrar interface {
-	Registration() (keeper.Registration, error)
+	Registration() (node.Registration, error)
 	// Registered is called before any other request goes out on the stream.
-	Registered(context.Context, keeper.Registered) error
+	Registered(context.Context, node.Registered) error
 	// Waiting receives the answer with which the authority refused this node, or
 	// told it to wait.
 	Waiting(lease.Answer)

@@ -7,6 +7,7 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -25,7 +26,7 @@ func (c *conn) understood(f *pb.UpFrame) error {
 func tooOld(err error) error {
 	var outdated *ability.OutdatedError
 	if errors.As(err, &outdated) {
-		return &keeper.MalformedError{Detail: err.Error(), Reason: ownership.UpgradeNeeded}
+		return &node.MalformedError{Detail: err.Error(), Reason: ownership.UpgradeNeeded}
 	}
 	return err
 }
@@ -53,7 +54,7 @@ func undecided(f *pb.DownFrame) error {
 // faultError turns an undecided answer into an error.
 func faultError(f *pb.Fault) error {
 	if f.GetMalformed() {
-		return &keeper.MalformedError{Detail: f.GetMessage(), Reason: ownership.Reason(f.GetReason())}
+		return &node.MalformedError{Detail: f.GetMessage(), Reason: ownership.Reason(f.GetReason())}
 	}
 	err := fmt.Errorf("%w: authority: %s", keeper.ErrUnreachable, f.GetMessage())
 	if f.GetRetryAfter() != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/tunnel/tunneltest"
 	"github.com/forgeyard/concurrency/sidecar/internal/uplink"
-	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -28,15 +28,15 @@ func (f *fixture) acquire(ctx context.Context, priority int) <-chan outcome[leas
 	on, err := scope.Parse(target)
 	require.NoError(f.t, err)
 	return call(func() (lease.Answer, error) {
-		return f.Do(ctx, keeper.Command{ID: "command-1", Session: "s1", Nonce: "nonce-1", Acquire: &keeper.AcquireCommand{
-			Asks: []keeper.LeaseAsk{{Ask: keeper.Ask{Scope: on}, Lease: "lease-1"}}, Manner: keeper.Manner{Priority: priority},
+		return f.Do(ctx, node.Command{ID: "command-1", Session: "s1", Nonce: "nonce-1", Acquire: &node.AcquireCommand{
+			Asks: []node.LeaseAsk{{Ask: node.Ask{Scope: on}, Lease: "lease-1"}}, Manner: node.Manner{Priority: priority},
 		}})
 	})
 }
 
 func requireUpgrade(t *testing.T, err error, want string) {
 	t.Helper()
-	var final *keeper.MalformedError
+	var final *node.MalformedError
 	require.ErrorAs(t, err, &final)
 	require.Equal(t, ownership.UpgradeNeeded, final.Reason)
 	require.Equal(t, want, final.Detail)
@@ -93,7 +93,7 @@ func TestAnAnswerOfANewerAuthorityNamesTheSidecarAsTheOlderSide(t *testing.T) {
 	done := f.acquire(t.Context(), 0)
 	s.answer(unknown(s.frame().GetSeq()))
 	requireUpgrade(t, receive(t, done).err, want)
-	found := call(func() (keeper.Evidence, error) { return f.Evidence(t.Context(), target) })
+	found := call(func() (node.Evidence, error) { return f.Evidence(t.Context(), target) })
 	s.answer(unknown(s.frame().GetSeq()))
 	requireUpgrade(t, receive(t, found).err, want)
 }

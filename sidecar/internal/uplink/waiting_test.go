@@ -13,7 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/tunnel/tunneltest"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
-	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 // TestARequestForSeveralScopesIsOneCommand, with all that it says; its answer has
@@ -31,12 +31,12 @@ func TestARequestForSeveralScopesIsOneCommand(t *testing.T) {
 	require.NoError(t, err)
 	seen := epoch.Epoch(6)
 	done := call(func() (lease.Answer, error) {
-		return f.Do(t.Context(), keeper.Command{ID: "c1", Acquire: &keeper.AcquireCommand{
+		return f.Do(t.Context(), node.Command{ID: "c1", Acquire: &node.AcquireCommand{
 			Request: "r1", Wait: time.Minute, Holder: lease.Holder{Kind: lease.HolderRun, ID: "7"},
-			Asks: []keeper.LeaseAsk{
-				{Ask: keeper.Ask{Scope: prod, Expected: &seen}, Lease: "l1"}, {Ask: keeper.Ask{Scope: fleet, Units: 3}, Lease: "l2"},
+			Asks: []node.LeaseAsk{
+				{Ask: node.Ask{Scope: prod, Expected: &seen}, Lease: "l1"}, {Ask: node.Ask{Scope: fleet, Units: 3}, Lease: "l2"},
 			},
-			Manner: keeper.Manner{Mode: lease.ModeCancelPrevious, Priority: 2, Ordinal: 9, Lineage: "flow-1", Operation: "deploy", Patient: true, Heir: true},
+			Manner: node.Manner{Mode: lease.ModeCancelPrevious, Priority: 2, Ordinal: 9, Lineage: "flow-1", Operation: "deploy", Patient: true, Heir: true},
 		}})
 	})
 	asked := s.frame()
@@ -69,7 +69,7 @@ func TestASetSaysHowRequestsStand(t *testing.T) {
 	f := run(t, pki, newRegistrar(), r.addr)
 	s := r.register(t, "s1")
 	f.connected(s)
-	done := call(func() (keeper.Set, error) { return f.FetchSet(t.Context(), "s1", "n", nil, []string{"r1", "r2"}) })
+	done := call(func() (node.Set, error) { return f.FetchSet(t.Context(), "s1", "n", nil, []string{"r1", "r2"}) })
 	asked := s.frame()
 	require.Equal(t, []string{"r1", "r2"}, asked.GetFetchSet().GetRequests())
 	s.answer(&pb.DownFrame{Seq: asked.GetSeq(), Body: &pb.DownFrame_Set{Set: &pb.LeaseSet{
@@ -85,7 +85,7 @@ func TestASetSaysHowRequestsStand(t *testing.T) {
 	require.Equal(t, waitqueue.Left, set.got.Waiting[0].State)
 	require.Equal(t, lease.ReplacedByNewer, set.got.Waiting[0].Reason)
 
-	look := call(func() (keeper.Standing, error) { return f.Waiting(t.Context(), "r2") })
+	look := call(func() (node.Standing, error) { return f.Waiting(t.Context(), "r2") })
 	asked = s.frame()
 	require.Equal(t, "r2", asked.GetWaiting().GetRequest())
 	s.answer(&pb.DownFrame{Seq: asked.GetSeq(), Body: &pb.DownFrame_Waiting{Waiting: &pb.Waiting{

@@ -1,0 +1,72 @@
+package gate
+
+import (
+	"sync/atomic"
+
+	"github.com/forgeyard/concurrency/sidecar/node"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// hold is what the gate knows of one hold.
+type hold struct {
+	entry    atomic.Pointer[node.Entry] // nil: forgotten
+	inFlight atomic.Int64
+}
+
+// Publish adds holds, or replaces their entries. Calls of Publish, Trust and Forget must not overlap.
+func (g *Gate) Publish(entries ...node.Entry) {
+	for _, e := range entries {
+		h := g.find(e.Term.Key)
+		if h == nil {
+			h = &hold{}
+			g.holds.Store(e.Term.Key, h)
+		}
+		h.entry.Store(&e)
+	}
+}
+
+// Trust moves the deadlines of all renewed holds. Publish those first that it must not extend.
+func (g *Gate) Trust(t node.Trust) { g.trust.Store(&t) }
+
+// Forget drops a hold.
+func (g *Gate) Forget(key ownership.Key) {
+	if h, ok := g.holds.LoadAndDelete(key); ok {
+		h.(*hold).entry.Store(nil)
+	}
+	g.cuts.forget(key)
+	g.releases.forget(key)
+}
+
+func (g *Gate) find(key ownership.Key) *hold {
+	found, _ := g.holds.Load(key)
+	h, _ := found.(*hold)
+	return h
+}
+
+// term reads the trust before the entry, so that an old entry never meets a newer trust.
+func (g *Gate) term(h *hold) (ownership.Term, bool) {
+	if trust := g.trust.Load(); h != nil {
+		if e := h.entry.Load(); e != nil {
+			return e.Under(trust), true
+		}
+	}
+	return ownership.Term{}, false
+}
+
+// Term returns the term of a hold at this moment. It is zero if there is no such hold.
+func (g *Gate) Term(key ownership.Key) ownership.Term {
+	t, _ := g.term(g.find(key))
+	return t
+}
+
+// View copies all holds.
+func (g *Gate) View() *ownership.View {
+	v := &ownership.View{Holds: map[ownership.Key]ownership.Entry{}}
+	for _, found := range g.holds.Range {
+		h := found.(*hold)
+		if t, ok := g.term(h); ok {
+			v.Holds[t.Key] = ownership.Entry{Term: t, InFlight: &h.inFlight}
+		}
+	}
+	return v
+}

@@ -1,0 +1,26 @@
+package keeper
+
+import (
+	"errors"
+
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// RefusedError says that a request ended without ownership; the term has the
+// reason, the detail and, when the scope is held, the holder.
+type RefusedError struct{ Term ownership.Term }
+
+// Error implements error.
+func (e *RefusedError) Error() string {
+	return "keeper: " + e.Term.Scope.String() + ": " + string(e.Term.Reason) + ": " + e.Term.Detail
+}
+
+// Errors that callers tell apart.
+var (
+	ErrUnreachable = errors.New("keeper: authority unreachable")
+	ErrStopped     = errors.New("keeper: stopped")
+)
+
+// ErrNotConfirmed says that the authority does not count the lease of an effect
+// any more: it must not be sent.
+var ErrNotConfirmed = errors.New("keeper: the authority did not confirm the effect")

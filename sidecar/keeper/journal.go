@@ -1,0 +1,43 @@
+package keeper
+
+import (
+	"context"
+
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/node"
+)
+
+// mostLeft bounds the effects in one account or release. Their number is always told.
+const mostLeft = 200
+
+func (k *Keeper) forJournal(w *node.Work) {
+	journal := k.cfg.Effects
+	for _, e := range w.Leave {
+		journal.Leave(e, e.Reason)
+	}
+	for _, id := range w.Undo {
+		_, unknown := journal.Counts(id)
+		for _, e := range journal.Left(id, unknown) {
+			journal.Reconcile(e.ID, effect.Failed, lease.Undone)
+		}
+	}
+	for _, r := range w.Resolve {
+		journal.Reconcile(r.Effect, r.Outcome, r.Seen)
+	}
+	for _, c := range w.Count {
+		if open, _ := journal.Counts(c.Lease); open == 0 || c.Until == 0 {
+			k.answers = append(k.answers, k.count(c))
+			continue
+		}
+		k.beside(c.Until, func(ctx context.Context) node.Event {
+			_ = journal.WaitSettled(ctx, c.Lease) // what has not settled is counted
+			return k.count(c)
+		})
+	}
+}
+
+func (k *Keeper) count(c node.Count) node.Counted {
+	open, unknown := k.cfg.Effects.Counts(c.Lease)
+	return node.Counted{Of: c, Unknown: open + unknown, Left: k.cfg.Effects.Left(c.Lease, mostLeft)}
+}

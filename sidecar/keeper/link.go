@@ -1,0 +1,54 @@
+package keeper
+
+import (
+	"context"
+
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/node"
+)
+
+// mostChanges bounds the effects that one heartbeat carries.
+const mostChanges = 200
+
+func (k *Keeper) forLink(w *node.Work) {
+	if w.SessionEnded {
+		k.endSession()
+		k.session, k.endSession = context.WithCancel(context.Background())
+	}
+	if w.Reregister {
+		k.link.Reregister()
+	}
+	k.joined.deliver(w.Joined)
+	k.closed.deliver(w.Closed)
+	for _, m := range w.Send {
+		k.beside(m.Until, func(ctx context.Context) node.Event { return k.send(ctx, m) })
+	}
+}
+
+func (k *Keeper) send(ctx context.Context, m node.Message) node.Reply {
+	r := node.Reply{To: m}
+	switch {
+	case m.Beat != nil:
+		r.Answer, r.Err = k.beat(ctx, *m.Beat)
+	case m.Fetch != nil:
+		r.Set, r.Err = k.link.FetchSet(ctx, m.Session, m.Nonce, m.Fetch.Leases, m.Fetch.Requests)
+	case m.Command != nil:
+		r.Answer, r.Err = k.link.Do(ctx, *m.Command)
+	case m.Learn != nil:
+		found, err := k.link.Evidence(ctx, m.Learn.Scope.String())
+		r.Evidence, r.Err = found.Effects, err
+	default:
+		r.Standing, r.Err = k.link.Waiting(ctx, m.Look)
+	}
+	return r
+}
+
+// beat carries the changes of effects until the authority has taken them.
+func (k *Keeper) beat(ctx context.Context, b lease.Beat) (lease.Answer, error) {
+	changes := k.cfg.Effects.Changes(mostChanges)
+	a, err := k.link.Heartbeat(ctx, node.Beat{Beat: b, Effects: changes})
+	if err == nil && a.Taken {
+		k.cfg.Effects.Acknowledge(changes)
+	}
+	return a.Answer, err
+}

@@ -1,0 +1,73 @@
+package keeper
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/forgeyard/concurrency/sidecar/node"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// Release ends a hold in order: no new effect starts, what runs settles, the
+// authority gets the receipt. It returns the final notice, or, where the scope is
+// reset first, the one that says so: that goes on without the caller. It also returns
+// when the lease is over by its own time, which no authority has to confirm. Releasing a
+// Lost hold forgets it. The first key of a request for several scopes releases
+// all.
+func (k *Keeper) Release(ctx context.Context, key ownership.Key, e node.Ending) (node.Notice, error) {
+	var notices chan node.Notice
+	err := k.do(ctx, func() (err error) {
+		notices, err = k.watchers.follow(k.core, key)
+		k.step(node.Release{Hold: key, Ending: e})
+		return err
+	})
+	if err != nil {
+		return node.Notice{}, err
+	}
+	return k.awaitGiven(ctx, notices, e)
+}
+
+// AwaitEnd returns when a hold that was released has reached its end.
+func (k *Keeper) AwaitEnd(ctx context.Context, key ownership.Key) error {
+	terms, err := k.Watch(ctx, key)
+	if errors.Is(err, node.ErrNoHold) {
+		return nil
+	}
+	for open := err == nil; open; {
+		select {
+		case _, open = <-terms:
+		case <-k.stopped:
+			return ErrStopped
+		}
+	}
+	return cmp.Or(err, ctx.Err())
+}
+
+// ReleaseAll gives every hold back, for a stop that is not followed by a start.
+func (k *Keeper) ReleaseAll(ctx context.Context) error {
+	held, err := k.Holds(ctx)
+	if err != nil {
+		return err
+	}
+	for _, h := range held {
+		if _, err := k.Release(ctx, h.Term.Key, node.Ending{}); err != nil && !errors.Is(err, node.ErrNoHold) { // it went with another
+			return fmt.Errorf("release %s: %w", h.Term.Scope, err)
+		}
+	}
+	for _, h := range held {
+		if err := k.AwaitEnd(ctx, h.Term.Key); err != nil {
+			return fmt.Errorf("release %s: %w", h.Term.Scope, err)
+		}
+	}
+	return nil
+}
+
+// Abandon ends a hold whose caller is gone: the gate closes and what is in
+// flight is cut at once (FC-12).
+func (k *Keeper) Abandon(key ownership.Key) { k.tell(node.Abandon{Hold: key}) }
+
+// Silence says that nothing is left of the work of a caller (Binding.Work). If its hold was lost, the
+// end counts as applied from then on (DESIGN 3, Session 7).
+func (k *Keeper) Silence(key ownership.Key) { k.tell(node.Silent{Hold: key}) }

@@ -1,0 +1,72 @@
+package keeper
+
+import (
+	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
+
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/sidecar/node"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// report logs and counts what the node has to say.
+func (k *Keeper) report(reports []node.Report) {
+	for i := range reports {
+		r := &reports[i]
+		k.metrics.count(r)
+		if line := k.log.Check(levelOf(r), string(r.What)); line != nil {
+			line.Write(k.fields(r)...)
+		}
+	}
+}
+
+func levelOf(r *node.Report) zapcore.Level {
+	switch r.What {
+	case node.HeartbeatRenewed, node.HeartbeatRefused:
+		return zap.DebugLevel
+	case node.HoldRestored, node.SessionClosed, node.AccountSettled:
+		return zap.InfoLevel
+	case node.HoldChanged:
+		switch r.Term.State {
+		case ownership.Acquiring, ownership.Waiting: // once for each attempt
+			return zap.DebugLevel
+		case ownership.Owned, ownership.Releasing, ownership.Unowned:
+			return zap.InfoLevel
+		}
+	}
+	return zap.WarnLevel
+}
+
+func (k *Keeper) fields(r *node.Report) []zap.Field {
+	if r.Term != nil {
+		return termFields(r.Term, r.From)
+	}
+	fields := []zap.Field{zap.String("session", k.status.Load().Session)}
+	if l := r.Lease; l.Lease != "" {
+		fields = append(fields, zap.Stringer("scope", l.Scope), zap.Stringer("epoch", epoch.Epoch(l.Epoch)), zap.String("lease", l.Lease), zap.Int("unknown", r.Count))
+	}
+	switch r.What {
+	case node.ClockJumped:
+		return append(fields, zap.String("why", r.Detail))
+	case node.SessionRefused, node.AccountRefused:
+		return append(fields, zap.String("reason", r.Detail))
+	case node.HeartbeatFailed:
+		return append(fields, zap.Int("attempt", r.Count), zap.String("error", r.Detail))
+	case node.FetchFailed, node.ClaimFailed, node.ReleaseFailed, node.AccountFailed, node.LearnFailed:
+		return append(fields, zap.String("error", r.Detail))
+	case node.AccountSettled, node.AccountUnknown:
+		return append(fields, zap.String("detail", r.Detail))
+	}
+	return fields
+}
+
+func termFields(t *ownership.Term, from ownership.State) []zap.Field {
+	fields := []zap.Field{
+		zap.Stringer("scope", t.Scope), zap.Stringer("epoch", t.Epoch), zap.String("state", string(t.State)),
+		zap.String("from", string(from)), zap.String("reason", string(t.Reason)), zap.String("detail", t.Detail), zap.String("lease", t.Lease),
+	}
+	if t.Successor != nil {
+		fields = append(fields, zap.String("successor", t.Successor.Holder.ID), zap.Stringer("successor_epoch", t.Successor.Epoch))
+	}
+	return fields
+}

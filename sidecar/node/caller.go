@@ -1,0 +1,113 @@
+package node
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// Request asks for a hold, or for several that are granted together.
+type Request struct {
+	Ask
+	More      []Ask // granted together with the first, or nothing is
+	Holder    lease.Holder
+	Purpose   lease.Purpose // empty: lease.Work
+	Wait      time.Duration // 0: answer at once when busy
+	CommandID string        // ULID; a repeat attaches to the same hold
+	UID       uint32        // of the caller
+	Binding   Binding
+	Parent    ownership.Key // a hold of the same operation; zero: none
+	Claims    bool          // the caller answers a grant with Claim; without that it goes back
+	Manner
+}
+
+// Ask is one scope of a request.
+type Ask struct {
+	Scope    scope.Scope
+	Units    int          // of a scope with a capacity; 0 is 1
+	Expected *epoch.Epoch // that the caller has read; nil: any
+
+	Reservation string // that becomes the lease; empty: none
+}
+
+// Manner says how a request waits, and what it belongs to.
+type Manner struct {
+	Patient   bool            // it waits for a closed scope too, until somebody opens it
+	Mode      lease.Mode      // empty: the policy's
+	Priority  int             // higher goes first
+	Ordinal   uint64          // refused when a higher one has succeeded; 0: none
+	Lineage   string          // the operation that it belongs to, over several holders
+	Operation lease.Operation // some are never superseded
+	Heir      bool            // its own operation holds the scope and will hand it on
+
+	Override string // why no freeze holds for the request; empty: they do
+}
+
+// Binding is what a hold is bound to: a process, a stream or a time. With a stream, the process is
+// the caller that does Work.
+type Binding struct {
+	PID       int           `json:"pid,omitempty"`
+	StartTime uint64        `json:"start_time,omitempty"` // of the process, in clock ticks since boot
+	Stream    bool          `json:"stream,omitempty"`
+	Detach    time.Duration `json:"detach,omitempty"`
+	Work      string        `json:"work,omitempty"` // of the caller that no proxy sees; its outcome is unknown if the caller dies
+}
+
+// Ending holds the options of Release.
+type Ending struct {
+	Succeeded bool // requests with a lower ordinal are outdated from now on
+	// HandOnTo is the request that gets the scope next, before all others. When it
+	// does not wait any more the scope is released all the same, and the final term
+	// says NoSuccessor.
+	HandOnTo string
+}
+
+// Held is one hold with what belongs to its caller.
+type Held struct {
+	Term     ownership.Term
+	UID      uint32
+	Binding  Binding
+	InFlight int64
+}
+
+// Notice is what the caller of a hold is told: its term and, with the first key
+// of a request for several scopes, the terms of the others.
+type Notice struct {
+	ownership.Term
+	More  []ownership.Term
+	Final bool // no further notice follows
+}
+
+// Lost reports whether any of it was lost.
+func (n Notice) Lost() bool {
+	lost := func(t ownership.Term) bool { return t.State == ownership.Lost }
+	return lost(n.Term) || slices.ContainsFunc(n.More, lost)
+}
+
+// Given reports whether nothing of it is the caller's any more. What is reset
+// before it is released goes on without the caller.
+func (n Notice) Given() bool {
+	given := func(t ownership.Term) bool {
+		return t.State == ownership.Lost || t.State == ownership.Unowned || t.Cleaning
+	}
+	return given(n.Term) && !slices.ContainsFunc(n.More, func(t ownership.Term) bool { return !given(t) })
+}
+
+// CommandIDError says that a command id names another request already.
+type CommandIDError struct {
+	CommandID string
+	Scope     string // the first one of that request
+}
+
+// Error implements error.
+func (e *CommandIDError) Error() string {
+	return "command_id " + e.CommandID + ": names another request already, for " + e.Scope + "; use a new ULID"
+}
+
+// ErrNoHold is the answer to an event whose hold does not exist, or cannot do what is asked.
+var ErrNoHold = errors.New("keeper: no such hold")

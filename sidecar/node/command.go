@@ -1,0 +1,93 @@
+package node
+
+import (
+	"time"
+
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// Command is one mutating request to the authority. It has one action.
+type Command struct {
+	ID      string
+	Session string
+	Nonce   string
+	Acquire *AcquireCommand
+	Cancel  *CancelCommand
+	Claim   *LeaseRef
+	Release *ReleaseCommand
+	Cleaned *CleanedCommand
+	Account *AccountCommand
+	Resolve *ResolveCommand
+	Close   bool // ends the session, and every hold of the node with it
+}
+
+// AcquireCommand asks for a scope, or for several at once.
+type AcquireCommand struct {
+	Request string // ULID: its name in the authority's queues
+	Asks    []LeaseAsk
+	Holder  lease.Holder
+	Purpose lease.Purpose
+	Wait    time.Duration // 0: answered at once
+	Manner
+}
+
+// LeaseAsk is an ask with the identity that its lease is to have.
+type LeaseAsk struct {
+	Ask
+	Lease string
+}
+
+// CancelCommand ends the waiting of a request.
+type CancelCommand struct {
+	Request string
+	Scopes  []scope.Scope
+}
+
+// LeaseRef names one lease.
+type LeaseRef struct {
+	Scope scope.Scope
+	Lease string
+	Epoch uint64
+}
+
+// RefOf names the lease of a hold.
+func RefOf(t ownership.Term) LeaseRef { return LeaseRef{t.Scope, t.Lease, uint64(t.Epoch)} }
+
+func refOfLease(l *lease.Lease) LeaseRef { return LeaseRef{l.Scope, l.ID, uint64(l.Epoch)} }
+
+func (c Cover) ref() LeaseRef { return LeaseRef{c.Scope, c.Lease, uint64(c.Epoch)} }
+
+// ReleaseCommand is a release with its quiescence receipt.
+type ReleaseCommand struct {
+	LeaseRef
+	Why lease.EndReason
+	lease.Quiescence
+	Ending
+}
+
+// CleanedCommand is a release after the reset hook has run.
+type CleanedCommand struct {
+	ReleaseCommand
+	Failed string // why the hook did not clean; empty: it did
+}
+
+// AccountCommand says what an ended lease of this node left behind.
+type AccountCommand struct {
+	LeaseRef
+	lease.Quiescence
+}
+
+// ResolveCommand is what a controller found under its lease to reconcile.
+type ResolveCommand struct {
+	LeaseRef
+	Finding
+}
+
+// Finding is what a reconciler saw.
+type Finding struct {
+	Resolutions []lease.Resolution
+	Reopen      bool
+	Seen        string // of the whole, with Reopen
+}

@@ -1,0 +1,146 @@
+package node
+
+import (
+	"time"
+
+	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// Event is something that has happened to a node.
+type Event interface{ apply(*Node) }
+
+// What callers do. The key of the first hold of a request stands for all of its holds.
+type (
+	// Start begins a request. Keys has a new key for each of its scopes. A request with the command
+	// id of an earlier one attaches to that one: Work.Answer names the hold.
+	Start struct {
+		Request Request
+		Keys    []ownership.Key
+	}
+	// Claim says that the caller of a request with Claims is there to use its grant.
+	Claim struct{ Hold ownership.Key }
+	// Attach binds a hold to its caller again, or names the caller's work. That work may begin when
+	// the Write of the step is done.
+	Attach struct {
+		Hold    ownership.Key
+		UID     uint32
+		Binding Binding
+	}
+	// Settle lets no more effects start under a hold, and keeps its lease.
+	Settle struct{ Hold ownership.Key }
+	// Release ends a hold whose work has ended by itself.
+	Release struct {
+		Hold   ownership.Key
+		Ending Ending
+	}
+	// Abandon ends a hold whose caller is gone.
+	Abandon struct{ Hold ownership.Key }
+	// Silent says that nothing is left of a caller's work (Binding.Work).
+	Silent struct{ Hold ownership.Key }
+)
+
+// What the authority says, and what happens to the connection.
+type (
+	// Registered is the answer to a Registration. Work.Joined follows.
+	Registered struct {
+		Session     string
+		Resumed     bool
+		AuthorityID string
+		LockDelay   time.Duration
+		SentAt      boottime.Instant
+	}
+	// NotRegistered is any other answer to it.
+	NotRegistered struct{ Answer lease.Answer }
+	// ConnectFailed says why there is no connection.
+	ConnectFailed struct{ Why string }
+	// Disconnected says that a registered connection has ended.
+	Disconnected struct{}
+	// Nudged is a hint that the set of the session has reached a version.
+	Nudged struct{ Version lease.SetVersion }
+	// Denied says that the authority did not confirm an effect.
+	Denied struct{}
+	// Reply answers a Message. With Err nothing is known, except that a *MalformedError is final.
+	Reply struct {
+		To       Message
+		Answer   lease.Answer     // to Beat and Command
+		Set      Set              // to Fetch
+		Standing Standing         // to Look
+		Evidence []lease.Evidence // to Learn
+		Err      error
+	}
+)
+
+// What has become of Work, and of the process.
+type (
+	// Written is the result of all writes up to Number that had none yet.
+	Written struct {
+		Number uint64
+		Err    error
+	}
+	// Drained answers Work.Drain: no call is in flight under the hold.
+	Drained struct{ Hold ownership.Key }
+	// Counted answers a Count.
+	Counted struct {
+		Of      Count
+		Unknown int             // effects without an outcome
+		Left    []effect.Effect // those, and settled ones that the authority may believe open
+	}
+	// ResetEnded answers Work.Reset: nothing of the hook runs any more.
+	ResetEnded struct {
+		Hold  ownership.Key
+		Reset Reset
+	}
+	// Exited answers a Probe that found none of its processes.
+	Exited struct{ Hold ownership.Key }
+	// Tick says that time has passed.
+	Tick struct{}
+	// Close ends the session if nothing is held under it. Work.Closed follows.
+	Close struct{}
+	// Stop is the last event of a process that ends in order. Only its Write has to be done.
+	Stop struct{}
+)
+
+// Reset is what became of a reset hook.
+type Reset struct {
+	Result ResetResult
+	Note   string // for people, unless it is ResetDone
+}
+
+// ResetResult is that in one word.
+type ResetResult string
+
+// The results.
+const (
+	ResetDone        ResetResult = "done"
+	ResetFailed      ResetResult = "failed"
+	ResetTimedOut    ResetResult = "timed-out"
+	ResetInterrupted ResetResult = "interrupted" // the lease ended first: it says nothing of the scope
+)
+
+func (e Start) apply(n *Node)   { n.requests.start(e) }
+func (e Claim) apply(n *Node)   { n.with(e.Hold, n.claims.take) }
+func (e Attach) apply(n *Node)  { n.with(e.Hold, func(h *hold) { n.callers.attach(h, e) }) }
+func (e Settle) apply(n *Node)  { n.with(e.Hold, n.callers.settle) }
+func (e Release) apply(n *Node) { n.with(e.Hold, func(h *hold) { n.callers.release(h, e.Ending) }) }
+func (e Abandon) apply(n *Node) { n.with(e.Hold, n.callers.abandon) }
+func (e Silent) apply(n *Node)  { n.with(e.Hold, n.silence.confirm) }
+
+func (e Registered) apply(n *Node)    { n.session.registered(e) }
+func (e NotRegistered) apply(n *Node) { n.session.notRegistered(e.Answer) }
+func (e ConnectFailed) apply(n *Node) { n.session.notConnected(e.Why) }
+func (Disconnected) apply(n *Node)    { n.session.connected = false }
+func (e Nudged) apply(n *Node)        { n.versions.hear(e.Version) }
+func (Denied) apply(n *Node)          { n.sets.need() }
+func (e Reply) apply(n *Node)         { n.replied(&e) }
+
+func (e Written) apply(n *Node)    { n.records.written(e) }
+func (e Drained) apply(n *Node)    { n.with(e.Hold, n.releases.drained) }
+func (e Counted) apply(n *Node)    { n.counted(e) }
+func (e ResetEnded) apply(n *Node) { n.with(e.Hold, func(h *hold) { n.resets.ended(h, e.Reset) }) }
+func (e Exited) apply(n *Node)     { n.callers.exited(e.Hold) }
+func (Tick) apply(*Node)           {}
+func (Close) apply(n *Node)        { n.session.close() }
+func (Stop) apply(n *Node)         { n.session.stop() }

@@ -1,0 +1,135 @@
+package node
+
+import (
+	"errors"
+	"time"
+
+	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// Message is one question to the authority: one of Beat, Fetch, Command, Look and Learn. Its
+// answer comes back as a Reply.
+type Message struct {
+	Number  uint64 // rises with each message of a process
+	Session string
+	Nonce   string
+	SentAt  boottime.Instant // durations in the answer count from here
+	// Until is when the question fails without an answer. It is zero for a Command, which is sent
+	// again until it is answered or its session ends.
+	Until boottime.Instant
+
+	Beat    *lease.Beat // the sender adds the changes of the journal
+	Fetch   *Fetch
+	Command *Command
+	Look    string    // the request whose place in the queues is wanted
+	Learn   *LeaseRef // the evidence of its scope is wanted
+}
+
+// Fetch asks for the set of the session. It names what the node believes to be there.
+type Fetch struct {
+	Leases   []string
+	Requests []string
+}
+
+// Set is the answer to a fetch of the session's leases.
+type Set struct {
+	Refused   lease.Reason
+	Detail    string // of the refusal
+	Version   lease.SetVersion
+	Remaining time.Duration
+	Leases    []SetLease
+	Ended     []Ended
+	Owed      []lease.Lease // of this node, ended uncleanly and not settled
+	Waiting   []Standing    // requests of the session that wait, and those asked for that the authority knows
+}
+
+// SetLease is one lease with the remainder of its own limit; negative: none.
+type SetLease struct {
+	lease.Lease
+	OwnRemaining  time.Duration
+	SupersededFor time.Duration // what is left to its holder, when SupersededBy is set
+}
+
+// Ended is a tombstone with who holds the scope now.
+type Ended struct {
+	Lease     lease.Lease
+	Successor *lease.Summary
+}
+
+// Standing is what the authority says of a request in its queues.
+type Standing struct {
+	ownership.Place
+	State  waitqueue.State
+	Reason lease.Reason // why it has left
+	Detail string
+	HeldBy *lease.Summary // who has what it waits for, when that was asked
+	Scopes []scope.Scope  // of the request
+}
+
+// Evidence is what the authority knows of what a scope's former holders left
+// behind.
+type Evidence struct {
+	Record    lease.Record
+	Holder    *lease.Lease // who has it now, the reconciler for example
+	Unsettled []lease.Lease
+	Effects   []lease.Evidence // open and unknown ones first
+	Complete  bool             // every node has told all that it left
+}
+
+// Beat is a heartbeat with what changed among the effects of this node.
+type Beat struct {
+	lease.Beat
+	Effects []effect.Effect
+}
+
+// BeatAnswer is the answer to it.
+type BeatAnswer struct {
+	lease.Answer
+	Taken bool // the effects need not be sent again
+}
+
+// Confirmation asks whether one effect may be sent.
+type Confirmation struct {
+	Session string
+	Nonce   string
+	Lease   LeaseRef
+	Effect  effect.Effect
+}
+
+// Registration is what the uplink sends on a new stream.
+type Registration struct {
+	Nonce       string
+	BootID      string
+	LockFile    lease.LockFile
+	TTL         time.Duration
+	Resume      string
+	ResumeNonce string
+	Receipts    []Receipt
+}
+
+// MalformedError says that a request makes no sense to the authority.
+type MalformedError struct {
+	Detail string
+	Reason ownership.Reason // for programs; empty: ownership.Refused
+}
+
+// Error implements error.
+func (e *MalformedError) Error() string { return "authority: " + e.Detail }
+
+func (r *Reply) malformed() bool {
+	_, is := errors.AsType[*MalformedError](r.Err)
+	return is
+}
+
+// problem says why a command was not done.
+func (r *Reply) problem() string {
+	if r.Err != nil {
+		return r.Err.Error()
+	}
+	return string(r.Answer.Reason) + because(r.Answer.Detail)
+}

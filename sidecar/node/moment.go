@@ -1,0 +1,35 @@
+package node
+
+import (
+	"time"
+
+	"github.com/forgeyard/concurrency/shared/boottime"
+)
+
+// Tolerances of the comparison of two moments.
+const (
+	sleepTolerance = 100 * time.Millisecond
+	stepTolerance  = 500 * time.Millisecond
+)
+
+// Moment is one reading of the clocks of the machine. Boot decides, and the others show clock
+// events (DESIGN 4.5).
+type Moment struct {
+	Boot boottime.Instant
+	Mono time.Duration // stands still while the machine sleeps
+	Wall time.Time
+	Blur time.Duration // of boottime between the first and the last clock that was read
+}
+
+// Jump names what happened since an earlier moment. It is empty if the clocks went on together.
+func (m Moment) Jump(last Moment) string {
+	passed, unknown := m.Boot.Sub(last.Boot), m.Blur+last.Blur
+	if slept := passed - (m.Mono - last.Mono); slept > sleepTolerance+unknown {
+		return "the machine slept for " + slept.Round(time.Millisecond).String()
+	}
+	// Round strips Go's own monotonic reading, which would hide a step.
+	if step := m.Wall.Round(0).Sub(last.Wall.Round(0)) - passed; step.Abs() > stepTolerance+unknown {
+		return "the wall clock was stepped by " + step.Round(time.Millisecond).String()
+	}
+	return ""
+}

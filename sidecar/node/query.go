@@ -1,0 +1,77 @@
+package node
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// Status is what a node knows of its session.
+type Status struct {
+	Session   string // empty: none
+	Nonce     string
+	Detail    string           // what is wrong with it
+	Confirmed boottime.Instant // a whole ttl counts from here; zero: never
+	Version   lease.SetVersion // of the applied set
+	Holds     int
+	Owed      int // ended leases of which the authority waits to hear
+	Uncovered int // those of them that the journal does not know from their grant on
+}
+
+// Status returns the state of the session.
+func (n *Node) Status() Status {
+	return Status{
+		Session: n.session.id, Nonce: n.session.nonce, Detail: cmp.Or(n.session.detail, n.records.problem), Confirmed: n.trust.confirmed,
+		Version: n.versions.Applied, Holds: len(n.holds.byKey), Owed: len(n.accounts.owed), Uncovered: n.accounts.uncovered,
+	}
+}
+
+// Registration returns what to send on a new connection, without the stored receipts. It reports
+// false until the first Write is done, and after Close.
+func (n *Node) Registration() (Registration, bool) {
+	s := &n.session
+	r := Registration{Nonce: s.nonce, BootID: n.cfg.BootID, LockFile: n.cfg.LockFile, TTL: n.cfg.Budget.TTL}
+	if s.id == "" {
+		r.Resume, r.ResumeNonce = s.record.ID, s.record.Nonce
+	}
+	return r, s.phase == running
+}
+
+// Notice returns how a hold stands.
+func (n *Node) Notice(key ownership.Key) (Notice, bool) {
+	if h := n.holds.byKey[key]; h != nil {
+		return n.holds.notice(h), true
+	}
+	return Notice{}, false
+}
+
+// Renewal returns the notice of a hold if it depends on the Trust.
+func (n *Node) Renewal(key ownership.Key) (Notice, bool) {
+	if r := n.requests.byKey[key]; r != nil && slices.ContainsFunc(r.holds, (*hold).renewed) {
+		return n.holds.notice(r.holds[0]), true
+	}
+	if h := n.holds.byKey[key]; h != nil && h.renewed() {
+		return n.holds.notice(h), true
+	}
+	return Notice{}, false
+}
+
+// Held returns a hold with its caller. Only the gate knows InFlight.
+func (n *Node) Held(key ownership.Key) (Held, bool) {
+	if h := n.holds.byKey[key]; h != nil {
+		return Held{Term: n.holds.term(h), UID: h.of.UID, Binding: h.of.Binding}, true
+	}
+	return Held{}, false
+}
+
+// Keys lists all holds, the oldest first.
+func (n *Node) Keys() []ownership.Key {
+	keys := make([]ownership.Key, 0, len(n.holds.byKey))
+	for _, h := range n.holds.all() {
+		keys = append(keys, h.term.Key)
+	}
+	return keys
+}

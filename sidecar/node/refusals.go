@@ -1,0 +1,83 @@
+package node
+
+import (
+	"cmp"
+	"errors"
+
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// declined takes an answer that neither grants a request nor queues it.
+func (n *requests) declined(r *request, a *lease.Answer, err error) {
+	switch malformed, final := errors.AsType[*MalformedError](err); {
+	case final:
+		n.refuse(r, cmp.Or(malformed.Reason, ownership.Refused), malformed.Detail, nil)
+	case err != nil || ofSession(a.Reason): // until the session is there again, or the wait is over
+		n.again(r, shortestPace+n.jitter(longestPace))
+	case a.Code == lease.Busy && r.Wait > 0: // by an authority without queues. Jitter spreads its waiters (FC-41)
+		pace := min(max(a.RetryAfter, shortestPace), longestPace)
+		n.again(r, pace/2+n.jitter(pace))
+		n.busy(r, a.Holder, a.Detail, nil)
+	case a.Code == lease.Busy && a.Holder == nil: // others go first, for example: it is a matter of time
+		n.refuse(r, ownership.WaitTimeout, "the scope is busy"+because(a.Detail), nil)
+	case a.Code == lease.Busy:
+		n.refuse(r, ownership.Refused, "the scope is busy"+because(a.Detail), a.Holder)
+	default:
+		n.refuse(r, reasonOf(a.Reason), string(a.Reason)+": "+a.Detail, a.Holder)
+	}
+}
+
+// giveUp ends a request whose wait is over.
+func (n *requests) giveUp(r *request) {
+	holder := r.holds[0].term.Successor
+	switch unheard := r.place == unqueued && holder == nil; {
+	case r.granted() && r.Claims && !r.taken:
+		n.refuse(r, ownership.WaitTimeout, "its turn came, but the waiting process stood still and did not take the scope in time", nil)
+	case r.granted():
+		n.refuse(r, ownership.AuthorityUnreachable, "the authority granted the scope and did not confirm the claim in time", nil)
+	case unheard && n.session.detail != "":
+		n.refuse(r, ownership.AuthorityUnreachable, noConnection+n.session.detail, nil)
+	case unheard:
+		n.refuse(r, ownership.AuthorityUnreachable, "the authority did not answer in time; check `forgeyard sidecar status`", nil)
+	case !n.session.connected:
+		n.refuse(r, ownership.AuthorityUnreachable, "the authority does not answer, so the state of the scope is unknown; check `forgeyard sidecar status`", holder)
+	default:
+		n.refuse(r, ownership.WaitTimeout, "the scope stayed busy for the whole wait", holder)
+	}
+}
+
+// refuse ends a request without ownership. What it was granted goes back.
+func (n *requests) refuse(r *request, why ownership.Reason, detail string, holder *lease.Summary) {
+	n.conclude(r)
+	for _, h := range r.holds {
+		n.claims.giveBack(h)
+		h.term.Reason, h.term.Detail, h.term.Successor = why, detail, holder
+		n.holds.finish(h)
+	}
+}
+
+// ofSession reports whether a refusal is of the session and not of what it asked for.
+func ofSession(why lease.Reason) bool {
+	return why == lease.SessionExpired || why == lease.SessionEnded || why == lease.SessionUnknown
+}
+
+// reasonOf says why a request is refused in the words of a hold.
+func reasonOf(why lease.Reason) ownership.Reason {
+	switch why {
+	case lease.ScopeBlocked, lease.ScopeQuarantined:
+		return ownership.Blocked
+	case lease.WaitOver, lease.ReplacedByNewer, lease.Cancelled, lease.Deadlock, lease.SelfDeadlock, lease.QueueFull, lease.GroupBusy,
+		lease.NotSupersedable, lease.Outdated, lease.NeverFits, lease.VersionConflict:
+		return ownership.Reason(why) // the same words
+	}
+	return ownership.Refused
+}
+
+// because adds a reason that is not always known.
+func because(why string) string {
+	if why == "" {
+		return ""
+	}
+	return ": " + why
+}

@@ -1,0 +1,84 @@
+package node
+
+import "github.com/forgeyard/concurrency/shared/lease"
+
+// resets runs the reset hook of a scope before its release, under the same epoch (FC-82).
+type resets struct {
+	*Node
+	due group // wait for a confirmation: after a restart or a silence, another holder may have the scope
+}
+
+// needed reports whether a hold ends with the hook: its holder has worked under it, and released it to
+// no heir. After any other end the scope is acquired to clean it (DESIGN 3, ScopePolicy 3).
+func (n *resets) needed(h *hold) bool {
+	worked := h.term.Deadline != 0 || h.renewed()
+	return worked && h.why == lease.Released && h.ending.HandOnTo == "" && h.term.Purpose != lease.Reconcile &&
+		n.cfg.Resets != nil && n.cfg.Resets(h.term.Scope)
+}
+
+func (n *resets) begin(h *hold) {
+	h.enter(resetDue)
+	h.term.Cleaning, n.due[h] = true, true
+	n.holds.touch(h)
+	if !h.renewed() {
+		n.interrupt(h)
+	}
+	n.confirmed()
+}
+
+// confirmed starts the hooks that are due, if the session is certain.
+func (n *resets) confirmed() {
+	if !n.trust.certain() {
+		return
+	}
+	for _, h := range n.due.list() {
+		h.enter(resetting)
+		n.work.Reset = append(n.work.Reset, n.holds.term(h))
+	}
+	clear(n.due)
+}
+
+// interrupt ends the hook of a lost lease.
+func (n *resets) interrupt(h *hold) {
+	switch h.stage {
+	case resetDue:
+		delete(n.due, h)
+		h.enter(resetting)
+		n.ended(h, Reset{Result: ResetInterrupted})
+	case resetting:
+		n.silence.holdBack(h)
+		n.work.Interrupt = append(n.work.Interrupt, h.term.Key)
+	}
+}
+
+// ended releases the scope with what became of the hook.
+func (n *resets) ended(h *hold, r Reset) {
+	if h.stage != resetting {
+		return
+	}
+	n.silence.letGo(h)
+	switch h.reset = r; r.Result {
+	case ResetDone:
+		n.work.Undo = append(n.work.Undo, h.lease)
+	case ResetInterrupted:
+		h.why, h.ending = lease.CallerGone, Ending{}
+	}
+	if h.tenure == orphaned {
+		n.releases.finish(h)
+		return
+	}
+	h.enter(returning)
+	n.releases.countLeft(h, 0)
+}
+
+// answered takes the answer to that. An authority that knows no resets gets a plain release, which
+// closes the scope unless it is clean.
+func (n *resets) answered(r *Reply) {
+	c := *r.To.Command.Cleaned
+	if !r.malformed() {
+		n.releases.answered(c.ReleaseCommand, r)
+		return
+	}
+	c.Partial = c.Partial || c.Failed != ""
+	n.session.command(Command{Release: &c.ReleaseCommand})
+}

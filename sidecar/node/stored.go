@@ -1,0 +1,132 @@
+package node
+
+import (
+	"time"
+
+	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// Stored is what the former process of the node has left.
+type Stored struct {
+	Nonce   string        // the last one that was stored
+	Session SessionRecord // zero: none
+	Holds   []HoldRecord
+	Waiting []WaitingRecord
+	Covers  []Cover
+	// Running has an entry for each Binding of Holds whose process still runs: the processes that
+	// it has started.
+	Running map[Binding][]Binding
+}
+
+// Write is one transaction on the disk. Writes are done in order.
+type Write struct {
+	Number  uint64
+	Changes []Change
+}
+
+// Change is one part of a Write. Nonce, SessionRecord, HoldRecord, WaitingRecord, Cover and Receipt
+// store themselves. The others delete.
+type Change interface{ change() }
+
+type (
+	// Nonce is the nonce of this process.
+	Nonce string
+	// DeleteSession deletes the session, the nonce, and all holds and waiting requests.
+	DeleteSession struct{}
+	// DeleteHold names a HoldRecord by its ID.
+	DeleteHold string
+	// DeleteWaiting names a WaitingRecord by its request.
+	DeleteWaiting string
+	// DeleteCover names a Cover by its lease.
+	DeleteCover string
+)
+
+func (Nonce) change()         {}
+func (SessionRecord) change() {}
+func (HoldRecord) change()    {}
+func (WaitingRecord) change() {}
+func (Cover) change()         {}
+func (Receipt) change()       {}
+func (DeleteSession) change() {}
+func (DeleteHold) change()    {}
+func (DeleteWaiting) change() {}
+func (DeleteCover) change()   {}
+
+// SessionRecord is the session that this node last had. Instants are of boot BootID.
+type SessionRecord struct {
+	ID          string           `json:"id"`
+	Nonce       string           `json:"nonce"`
+	BootID      string           `json:"boot_id"`
+	TTL         time.Duration    `json:"ttl"`
+	Margin      time.Duration    `json:"margin,omitempty"` // that its lock delay was checked with; 0: of an earlier release
+	AuthorityID string           `json:"authority_id"`
+	ConfirmedAt boottime.Instant `json:"confirmed_at"` // sending of the last heartbeat that was answered
+}
+
+// HoldRecord is one hold as it survives a restart of the sidecar.
+type HoldRecord struct {
+	Key       string        `json:"key"` // secret
+	Scope     scope.Scope   `json:"scope"`
+	Holder    lease.Holder  `json:"holder"`
+	Purpose   lease.Purpose `json:"purpose,omitempty"`
+	Lease     string        `json:"lease"`
+	Epoch     epoch.Epoch   `json:"epoch"`
+	Confirm   bool          `json:"confirm,omitempty"`  // of its lease
+	Fence     string        `json:"fence,omitempty"`    // of its lease; empty: a token
+	Slots     string        `json:"slots,omitempty"`    // of its lease
+	Settling  bool          `json:"settling,omitempty"` // no effect starts any more
+	UID       uint32        `json:"uid"`
+	Binding   Binding       `json:"binding"`
+	CommandID string        `json:"command_id"`
+	Asked     string        `json:"asked,omitempty"` // digest of the request; empty: of an earlier release
+	End       string        `json:"end,omitempty"`   // why it is over, once it is; its release is still owed
+	EndDetail string        `json:"end_detail,omitempty"`
+	Succeeded bool          `json:"succeeded,omitempty"`  // what its release has to say
+	HandOnTo  string        `json:"hand_on_to,omitempty"` // the same
+
+	Set     string `json:"set,omitempty"`     // what was asked for with it has the same
+	Place   int    `json:"place,omitempty"`   // there; the first stands for all
+	Shares  bool   `json:"shares,omitempty"`  // its lease was another hold's before
+	Lineage string `json:"lineage,omitempty"` // the operation that it belongs to
+	Family  string `json:"family,omitempty"`  // the holds that may share a lease
+}
+
+// ID is the hold's name in the file. Several holds may share a lease.
+func (h HoldRecord) ID() string {
+	if h.Shares {
+		return h.Lease + "/" + h.Key
+	}
+	return h.Lease
+}
+
+// Receipt is the authority's word on one epoch.
+type Receipt struct {
+	Scope string        `json:"scope"`
+	Epoch epoch.Epoch   `json:"epoch"`
+	Seal  epoch.Receipt `json:"seal"`
+}
+
+// Cover says which journal has every effect of a lease, from its grant on. It
+// outlives the hold and the session: it is what lets a node that comes back say
+// what an ended lease of its own left behind.
+type Cover struct {
+	Lease   string      `json:"lease"`
+	Scope   scope.Scope `json:"scope"`
+	Epoch   epoch.Epoch `json:"epoch"`
+	Journal string      `json:"journal"` // identity of the file
+	At      time.Time   `json:"at"`      // of the grant, by the wall clock
+}
+
+// JournalBefore is the Journal of covers whose holds come from a version that
+// did not write any: they hold for a journal that is as old.
+const JournalBefore = "before-covers"
+
+// WaitingRecord is a request of this process in the authority's queues. The next process cancels
+// it.
+type WaitingRecord struct {
+	Request string        `json:"request"`
+	Scopes  []scope.Scope `json:"scopes"`
+}

@@ -1,0 +1,28 @@
+package node
+
+import "github.com/forgeyard/concurrency/shared/lease"
+
+// strays releases leases that belong to no hold: what a former process has left, and grants that
+// nobody waits for any more.
+type strays struct {
+	*Node
+	leases map[string]lease.Lease // that are being released
+}
+
+// consider releases a lease of the session if it is a stray one.
+func (n *strays) consider(l *lease.Lease) {
+	if _, known := n.leases[l.ID]; known || len(n.holds.byLease[l.ID]) > 0 || n.session.id == "" {
+		return
+	}
+	n.leases[l.ID] = *l
+	n.count(Count{Lease: l.ID, purpose: toGiveBack})
+}
+
+func (n *strays) send(id string, q lease.Quiescence) {
+	if l, ok := n.leases[id]; ok {
+		q.Partial = q.Partial && l.State != lease.Granted // nothing has run under a grant that was not claimed
+		n.session.command(Command{Release: &ReleaseCommand{LeaseRef: refOfLease(&l), Why: lease.CallerGone, Quiescence: q}})
+	}
+}
+
+func (n *strays) sessionEnded() { clear(n.leases) }

@@ -1,0 +1,67 @@
+package node
+
+import (
+	"maps"
+
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// versions knows which version of the session's set the node has applied (DESIGN 3, Session 5).
+type versions struct {
+	*Node
+	ownership.Tracker
+	heard lease.SetVersion          // the newest that the authority has named since the last fetch left
+	own   map[lease.SetVersion]bool // made by commands of this node, and ahead of the applied one
+}
+
+// behind reports whether the set has changed in a way that the node does not know.
+func (n *versions) behind() bool { return n.Applied.Before(n.heard) }
+
+// hear takes a hint that the set has reached v.
+func (n *versions) hear(v lease.SetVersion) {
+	if n.Judge(v) == ownership.Ignore {
+		return
+	}
+	if n.heard.Before(v) {
+		n.heard = v
+	}
+	n.sets.plan()
+}
+
+// answered takes the version in the answer to a command. Only a command that has changed the set
+// explains it. The version of any other answer may be of a lease that must be silent, and to report
+// it as applied would let the authority grant that scope again (FC-90).
+func (n *versions) answered(a *lease.Answer) {
+	if (a.Code == lease.Acquired || a.Code == lease.Done) && n.Applied.Before(a.Version) {
+		n.own[a.Version] = true
+		n.advance()
+	}
+	n.hear(a.Version)
+}
+
+// applied takes the version of a set with which the holds agree.
+func (n *versions) applied(v lease.SetVersion) {
+	n.Tracker = n.Apply(v)
+	maps.DeleteFunc(n.own, func(own lease.SetVersion, _ bool) bool { return !v.Before(own) })
+	n.advance()
+}
+
+// advance applies the node's own changes as far as they follow without a gap. Their answers come
+// in any order.
+func (n *versions) advance() {
+	for {
+		next := lease.SetVersion{Generation: n.Applied.Generation, Version: n.Applied.Version + 1}
+		if !n.own[next] {
+			break
+		}
+		delete(n.own, next)
+		n.Tracker = n.Apply(next)
+	}
+	n.trust.caughtUp()
+}
+
+func (n *versions) sessionEnded() {
+	n.Tracker, n.heard = ownership.Tracker{}, lease.SetVersion{}
+	clear(n.own)
+}

@@ -1,0 +1,118 @@
+package node
+
+import (
+	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// Work is what a step asks for. Do it in the order of the fields. The parts for the gate and the
+// journal must be complete before the next part begins, and nothing else is waited for.
+type Work struct {
+	// For the gate.
+	Publish []Entry         // holds that have changed
+	Trust   *Trust          // nil: unchanged. Otherwise callers need Node.Renewal
+	Cut     []ownership.Key // end everything in flight, for good
+	Drain   []ownership.Key // ask what has no end of its own to end; answered by Drained
+	Forget  []ownership.Key
+
+	// For the journal.
+	Retell  []string           // of New only: leases whose settled effects the authority may not know
+	Leave   []effect.Effect    // work that was killed: record it as unknown, unless its id is known
+	Undo    []string           // leases whose unknown effects a reset has undone
+	Resolve []lease.Resolution // what others have seen of unknown effects
+	Count   []Count            // answered by Counted
+
+	// For processes.
+	Reset     []ownership.Term // run the reset hook; answered by ResetEnded
+	Interrupt []ownership.Key  // end the reset hook
+	Probe     []Probe          // answered by Exited, or not at all
+
+	Write Write // if it has changes; answered by Written
+
+	// For the connection.
+	SessionEnded bool      // earlier messages need no answer, and are not sent again
+	Reregister   bool      // end the connection, and register on a new one
+	Joined       *Result   // of Registered: without an error the connection may be used
+	Closed       *Result   // of Close
+	Send         []Message // answered by Reply
+
+	Answer  Answer   // to the event of a caller
+	Tell    []Notice // to the callers of these holds
+	Reports []Report // for the log and the metrics
+
+	Wake boottime.Instant // of the next Tick, in place of any earlier one; zero: none
+}
+
+// Result ends something that took more than one step.
+type Result struct{ Err error }
+
+// Answer is what a caller learns at once.
+type Answer struct {
+	Hold ownership.Key // of Start
+	Err  error         // ErrNoHold, *CommandIDError
+}
+
+// Count asks the journal which effects of a lease have no outcome. The journal answers when none
+// is open any more, or at Until.
+type Count struct {
+	Lease string
+	Until boottime.Instant // zero: at once
+
+	purpose purpose
+	hold    ownership.Key
+}
+
+// purpose is what a Count is needed for.
+type purpose uint8
+
+const (
+	toRelease purpose = iota
+	toGiveBack
+	toAccount
+	toLearn
+	toForget
+)
+
+// Probe asks whether any of these processes still runs.
+type Probe struct {
+	Hold      ownership.Key
+	Processes []Binding
+}
+
+// Report is something that people may want to know.
+type Report struct {
+	What   What
+	Lease  LeaseRef // if it is about one
+	Detail string
+	Count  int // of unknown effects; HeartbeatFailed: the number of the attempt
+
+	From ownership.State // HoldChanged
+	Term *ownership.Term // HoldChanged, HoldRestored
+}
+
+// What is the kind of a Report, and its message in the log.
+type What string
+
+// The kinds.
+const (
+	HoldChanged      What = "hold"
+	HoldRestored     What = "hold restored"
+	ClockJumped      What = "clock event"
+	HeartbeatRenewed What = "heartbeat renewed"
+	HeartbeatRefused What = "heartbeat refused"
+	HeartbeatFailed  What = "heartbeat"
+	FetchFailed      What = "fetch set"
+	ClaimFailed      What = "claim"
+	ReleaseFailed    What = "release"
+	LeftUnknown      What = "released a lease with unknown effects"
+	SessionRefused   What = "session refused"
+	SessionClosed    What = "session closed"
+	AccountFailed    What = "account"
+	AccountRefused   What = "account refused"
+	AccountUnknown   What = "accounted for a lease; a person has to resolve its unknown effects"
+	AccountSettled   What = "lease settled"
+	NotCovered       What = "cannot account for a lease, because the journal begins after its grant; a person has to resolve the scope"
+	LearnFailed      What = "learn what became of effects"
+)
