@@ -1,0 +1,105 @@
+package node_test
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/sidecar/node"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+func TestAFullDiskOpensNoGateAndIsNamed(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	held, _ := b.own()
+	b.diskErr = errors.New("no space left on device")
+	key := b.start()
+	b.step(b.grant())
+	require.Equal(t, ownership.Refused, b.told[key].Reason)
+	require.Contains(t, b.told[key].Detail, "no space left")
+	require.False(t, b.asked(claims))
+	require.True(t, b.asked(releases), "the grant goes back")
+	b.advance(b.cfg.Budget.HardDeadline())
+	require.False(t, b.asked(beats))
+	require.Equal(t, ownership.Lost, b.told[held].State)
+	require.Contains(t, b.told[held].Detail, "no space left")
+}
+
+func withHook(c *node.Config) { c.Resets = func(scope.Scope) bool { return true } }
+
+func TestFC90_ALossIsNotAppliedWhileTheResetHookRuns(t *testing.T) {
+	t.Parallel()
+	b := setup(t, withHook)
+	key, l := b.own()
+	before := b.version
+	b.step(node.Release{Hold: key})
+	require.Equal(t, 1, b.hooks)
+	b.force(l)
+	require.Equal(t, before, b.beat())
+	b.step(node.ResetEnded{Hold: key, Reset: node.Reset{Result: node.ResetInterrupted}})
+	require.Equal(t, b.version, b.beat())
+}
+
+func TestI5_NoResetHookBeginsUnderALeaseThatEndedDuringItsRelease(t *testing.T) {
+	t.Parallel()
+	b := setup(t, withHook)
+	key, l := b.own()
+	w := b.node.Step(b.now, node.Release{Hold: key}) // a call is still in flight
+	b.force(l)
+	b.perform(&w)
+	require.Zero(t, b.hooks)
+	require.Equal(t, lease.CallerGone, b.next(releases).Command.Release.Why)
+}
+
+func TestFC92_ALateClaimOpensNothingThatASetHasLacked(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	key := b.start()
+	b.step(b.grant())
+	late := b.reply(b.next(claims), lease.Claimed, nil)
+	b.version.Version++
+	b.step(node.Nudged{Version: b.version})
+	b.set()
+	b.step(late)
+	require.Equal(t, ownership.Acquiring, b.term(key).State)
+}
+
+func TestFC12_WorkIsUnknownAfterTheEndOfItsSessionAndACrash(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	key, l := b.own()
+	b.step(node.Attach{Hold: key, Binding: node.Binding{Stream: true, Work: "migrate"}})
+	b.advance(b.cfg.Budget.Interval)
+	b.step(node.Reply{To: b.next(beats), Answer: lease.Answer{Code: lease.Rejected, Reason: lease.SessionEnded}})
+	require.Empty(t, b.left, "it may still end by itself")
+	b.restart()
+	require.Len(t, b.left, 1)
+	require.Equal(t, l.ID, b.left[0].Lease)
+}
+
+func TestAGrantThatTheFormerProcessDidNotClaimGoesBack(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	key, granted := b.start(), b.grant()
+	b.step(granted)
+	b.restart()
+	b.register(true, *granted.Answer.Lease)
+	require.Equal(t, ownership.Lost, b.term(key).State)
+	require.True(t, b.asked(releases))
+}
+
+func TestARefusedReleaseIsMadeAgain(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	key, l := b.own()
+	b.step(node.Release{Hold: key})
+	b.step(b.reply(b.next(releases), lease.Rejected, nil))
+	b.advance(b.cfg.Budget.Interval)
+	b.beat()
+	b.set(l)
+	require.Equal(t, l.ID, b.next(releases).Command.Release.Lease)
+}
