@@ -1,0 +1,82 @@
+package nodetest
+
+import (
+	"cmp"
+	"context"
+	"strings"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/inmemory"
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/wire"
+	"github.com/forgeyard/concurrency/sidecar/node"
+)
+
+// Do sends a command once. A *node.MalformedError is final. After any other error the command may
+// have run: send it again.
+func (c *Conn) Do(ctx context.Context, cmd node.Command) (lease.Answer, error) {
+	if err := c.own(cmd.Session, cmd.Nonce); err != nil {
+		return lease.Answer{}, err
+	}
+	return receivedAnswer(c.act(ctx, cmd))
+}
+
+func (c *Conn) act(ctx context.Context, cmd node.Command) (lease.Answer, bool, error) {
+	to, r := c.replica.Nodes, inmemory.Request{CommandID: cmd.ID, Session: cmd.Session, Nonce: cmd.Nonce}
+	switch {
+	case cmd.Acquire != nil:
+		return to.Acquire(ctx, c.caller, toAcquisition(r, cmd.Acquire))
+	case cmd.Cancel != nil:
+		return to.Cancel(ctx, c.caller, r, cmd.Cancel.Request, mapped(cmd.Cancel.Scopes, scope.Scope.String))
+	case cmd.Claim != nil:
+		return to.Claim(ctx, c.caller, toRef(r, *cmd.Claim))
+	case cmd.Release != nil:
+		return to.Release(ctx, c.caller, toRef(r, cmd.Release.LeaseRef), toEnding(cmd.Release))
+	case cmd.Cleaned != nil:
+		return to.Cleaned(ctx, c.caller, toRef(r, cmd.Cleaned.LeaseRef), toEnding(&cmd.Cleaned.ReleaseCommand), cmd.Cleaned.Failed)
+	case cmd.Account != nil:
+		return to.Account(ctx, c.caller, toRef(r, cmd.Account.LeaseRef), lease.Quiescence{Unknown: cmd.Account.Unknown, Left: cmd.Account.Left})
+	case cmd.Resolve != nil:
+		f := cmd.Resolve
+		return to.Resolve(ctx, c.caller, toRef(r, f.LeaseRef), inmemory.Finding{Resolutions: f.Resolutions, Reopen: f.Reopen, Seen: f.Seen})
+	case cmd.Close:
+		return to.Close(ctx, c.caller, cmd.ID, cmd.Session, cmd.Nonce)
+	}
+	return lease.Answer{}, false, &node.MalformedError{Detail: "command " + cmd.ID + ": has no action"}
+}
+
+func toAcquisition(r inmemory.Request, c *node.AcquireCommand) inmemory.Acquisition {
+	return inmemory.Acquisition{
+		Request: r, ID: cmp.Or(c.Request, c.Asks[0].Lease), Holder: c.Holder, Purpose: cmp.Or(c.Purpose, lease.Work),
+		Wait: max(c.Wait, 0), Patient: c.Patient, Mode: c.Mode, Priority: c.Priority, Ordinal: c.Ordinal,
+		Lineage: c.Lineage, Operation: c.Operation, Heir: c.Heir, Override: strings.TrimSpace(c.Override),
+		Asks: mapped(c.Asks, func(a node.LeaseAsk) inmemory.Ask {
+			return inmemory.Ask{Scope: a.Scope.String(), Units: a.Units, Lease: a.Lease, Expected: a.Expected, Reservation: a.Reservation}
+		}),
+	}
+}
+
+func toRef(r inmemory.Request, l node.LeaseRef) inmemory.Ref {
+	return inmemory.Ref{Request: r, Scope: l.Scope.String(), Lease: l.Lease, Epoch: epoch.Epoch(l.Epoch)}
+}
+
+func toEnding(c *node.ReleaseCommand) inmemory.Ending {
+	return inmemory.Ending{Why: c.Why, Quiescence: c.Quiescence, Succeeded: c.Succeeded, HandOnTo: c.HandOnTo}
+}
+
+// receivedAnswer returns what the wire carries of an answer.
+func receivedAnswer(a lease.Answer, replayed bool, err error) (lease.Answer, error) {
+	if err != nil {
+		return lease.Answer{}, fault(err)
+	}
+	return wire.FromAnswer(wire.ToAnswer(a, replayed, time.Time{}))
+}
+
+func mapped[V, T any](all []V, f func(V) T) (out []T) {
+	for _, v := range all {
+		out = append(out, f(v))
+	}
+	return out
+}

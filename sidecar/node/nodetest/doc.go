@@ -1,0 +1,18 @@
+// Package nodetest connects a node to an authority in memory. It may change until its first
+// release.
+//
+// A Conn stands for one stream between the uplink and a replica. Each call is one attempt. It runs
+// on the goroutine of the caller, and starts no goroutine and no timer. Delays, losses, retries
+// and new connections are up to the caller.
+//
+// # Guarantees
+//
+//   - Leases and answers lose the fields that the wire does not carry
+//     (TestAWaiterIsNudgedAndFindsItsGrantInTheSet).
+//   - A connection speaks only for the session that was registered on it
+//     (TestAConnectionSpeaksForItsOwnSessionOnly).
+//   - The replica ends a connection when the real one would: after a raise of the generation, and
+//     for a revoked node (TestTheReplicaEndsAConnection).
+//
+// Not promised: certificates, versions of the protocol, or concurrent use.
+package nodetest

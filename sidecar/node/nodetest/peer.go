@@ -1,0 +1,62 @@
+package nodetest
+
+import (
+	"context"
+	"errors"
+
+	"github.com/forgeyard/concurrency/authority/inmemory"
+	"github.com/forgeyard/concurrency/shared/lease"
+)
+
+// Peer is a node as the replica sees it. The replica calls its functions from within its own
+// calls, so they must not call the replica. Each may be nil.
+type Peer struct {
+	Node    string
+	Tenants []string
+
+	Nudged  func(lease.SetVersion) // the set of the session has reached that version
+	Woken   func()                 // scopes wait for a reconciler or a reset hook
+	Dropped func()                 // the replica has ended the connection
+	// Inspect reports holds and effects. After a restore, blocked scopes wait for that report.
+	Inspect func(inmemory.Question) (inmemory.Report, error)
+}
+
+// remote implements inmemory.Remote.
+type remote struct{ *Conn }
+
+func (r remote) Nudge(_ context.Context, _ string, v lease.SetVersion) error {
+	if r.peer.Nudged != nil {
+		r.peer.Nudged(v)
+	}
+	return nil
+}
+
+func (r remote) Wake(context.Context, []string) error {
+	if r.peer.Woken != nil {
+		r.peer.Woken()
+	}
+	return nil
+}
+
+func (r remote) Inspect(_ context.Context, q inmemory.Question) (inmemory.Report, error) {
+	if r.peer.Inspect == nil {
+		return inmemory.Report{}, errors.ErrUnsupported
+	}
+	return r.peer.Inspect(q)
+}
+
+func (r remote) Disconnect() error {
+	r.drop()
+	return nil
+}
+
+// drop ends the connection from the side of the replica.
+func (c *Conn) drop() {
+	if c.closed {
+		return
+	}
+	c.Close()
+	if c.peer.Dropped != nil {
+		c.peer.Dropped()
+	}
+}
