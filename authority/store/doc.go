@@ -1,5 +1,5 @@
 // Package store defines how the engine reads and writes the records of the authority. The
-// packages postgres and sqlite implement it.
+// packages postgres, sqlite and memory implement it.
 //
 // A store does not know the rules. Its main method is Transact. It locks the records, loads
 // them in later statements, and reads the generation, the identity of the database and, last,

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/authority/store/internal/enlist"
+	"github.com/forgeyard/concurrency/authority/store/enlist"
 )
 
 // Enlist implements store.Store.

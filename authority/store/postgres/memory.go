@@ -10,7 +10,7 @@ import (
 	"sync"
 
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/authority/store/internal/enlist"
+	"github.com/forgeyard/concurrency/authority/store/enlist"
 	"github.com/forgeyard/concurrency/shared/atomicfile"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/authority/store/internal/enlist"
+	"github.com/forgeyard/concurrency/authority/store/enlist"
 )
 
 // identityColumns name the history: the cluster and its timeline. The timeline

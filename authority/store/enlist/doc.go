@@ -2,4 +2,6 @@
 // share: whether its history was cut, and whether the generation rises (DESIGN 5.8). It is pure.
 // The stores postgres and memory load its input and write its result, so a simulation runs the
 // rules of Postgres. The tests of both stores about restored databases are its tests.
+//
+// The package may change until its first release.
 package enlist
