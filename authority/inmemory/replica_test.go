@@ -1,7 +1,6 @@
 package inmemory_test
 
 import (
-	"fmt"
 	"io"
 	"iter"
 	"strconv"
@@ -22,8 +21,8 @@ func TestTheSameCallsGiveTheSameCommits(t *testing.T) {
 		r := w.start(inmemory.Config{})
 		holder, waiter := w.register(r, "holder"), w.register(r, "waiter")
 		for i := range 10 {
-			holder.acquire(strconv.Itoa(i), 0)
-			waiter.acquire(strconv.Itoa(i), time.Hour)
+			holder.acquire(0, strconv.Itoa(i))
+			waiter.acquire(time.Hour, strconv.Itoa(i))
 		}
 		w.db.Restore(w.db.Snapshot(), memory.Dump)
 		for range 100 {
@@ -63,18 +62,17 @@ func TestTwoReplicasGrantAScopeOnce(t *testing.T) {
 		t.Run(string(step), func(t *testing.T) {
 			w := newWorld(t)
 			var codes []lease.Code
-			var begins, finishes []func()
-			for i, s := range []*suspendable{{step: step}, {step: memory.StepWait}} {
-				n := w.register(w.start(inmemory.Config{Hook: s.hook}), fmt.Sprint("node-", i))
-				acquire := func() { codes = append(codes, n.acquire("lock", 0).Code) }
-				begins = append(begins, func() { finishes = append(finishes, s.begin(acquire)) })
+			first, second := &suspendable{step: step}, &suspendable{step: memory.StepWait}
+			a := w.register(w.start(inmemory.Config{Hook: first.hook}), "a")
+			b := w.register(w.start(inmemory.Config{Hook: second.hook}), "b")
+			acquire := func(s session) {
+				answer := s.acquire(0, "lock")
+				codes = append(codes, answer.Code)
 			}
-			for _, begin := range begins {
-				begin()
-			}
-			for _, finish := range finishes {
-				finish()
-			}
+			finishFirst := first.begin(func() { acquire(a) })
+			finishSecond := second.begin(func() { acquire(b) })
+			finishFirst()
+			finishSecond()
 			require.ElementsMatch(t, []lease.Code{lease.Acquired, lease.Busy}, codes)
 			require.Equal(t, 1, w.grants)
 		})
@@ -92,7 +90,7 @@ func TestACommandWhoseAnswerIsLostRunsOnce(t *testing.T) {
 		return nil
 	}}), "node")
 	lose = true
-	require.Equal(t, lease.Acquired, n.acquire("lock", 0).Code)
+	require.Equal(t, lease.Acquired, n.acquire(0, "lock").Code)
 	require.True(t, last.Results[0].Replayed)
 	require.Equal(t, 1, w.grants)
 }
@@ -108,11 +106,22 @@ func BenchmarkFiveMinutes(b *testing.B) {
 		w := newWorld(b)
 		n := w.register(w.start(inmemory.Config{}), "node")
 		for range 75 {
-			held := n.acquire("lock", 0).Lease
+			held := n.acquire(0, "lock").Lease
 			for range 4 {
 				w.second(n)
 			}
 			n.release(held)
 		}
 	}
+}
+
+// The release locks one scope, so only a second look can grant both.
+func TestASecondLookRunsBeforeTheCallReturns(t *testing.T) {
+	w := newWorld(t)
+	r := w.start(inmemory.Config{})
+	holder, waiter := w.register(r, "holder"), w.register(r, "waiter")
+	held := holder.acquire(0, "a").Lease
+	require.Equal(t, lease.Queued, waiter.acquire(time.Hour, "a", "b").Code)
+	holder.release(held)
+	require.Equal(t, 3, w.grants)
 }

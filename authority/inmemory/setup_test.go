@@ -59,10 +59,13 @@ func (s session) request() inmemory.Request {
 	return inmemory.Request{CommandID: s.at.NewID(), Session: s.id, Nonce: "nonce"}
 }
 
-func (s session) acquire(name string, wait time.Duration) lease.Answer {
+func (s session) acquire(wait time.Duration, names ...string) lease.Answer {
+	var asks []inmemory.Ask
+	for _, name := range names {
+		asks = append(asks, inmemory.Ask{Scope: "acme/custom:" + name, Lease: s.at.NewID()})
+	}
 	a, _, err := s.at.Nodes.Acquire(s.t.Context(), s.caller, inmemory.Acquisition{
-		Request: s.request(), ID: s.at.NewID(), Holder: lease.Holder{Kind: lease.HolderRun, ID: "job"}, Wait: wait,
-		Asks: []inmemory.Ask{{Scope: "acme/custom:" + name, Lease: s.at.NewID()}},
+		Request: s.request(), ID: s.at.NewID(), Holder: lease.Holder{Kind: lease.HolderRun, ID: "job"}, Wait: wait, Asks: asks,
 	})
 	require.NoError(s.t, err)
 	return a
