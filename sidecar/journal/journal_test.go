@@ -213,6 +213,23 @@ func TestFC56_AnyPageMayBeDamaged(t *testing.T) {
 	}
 }
 
+// TestI6_ADamagedHeaderHidesNoIntent: under its old name, the journal would account for a lease
+// without the intents of its last commit.
+func TestI6_ADamagedHeaderHidesNoIntent(t *testing.T) {
+	t.Parallel()
+	for header := range 2 {
+		cfg := config(t)
+		j := open(t, cfg)
+		require.NoError(t, j.Begin(t.Context(), intent("sent")))
+		text, err := os.ReadFile(cfg.Path)
+		require.NoError(t, err)
+		require.NoError(t, j.Close())
+		clear(text[header*os.Getpagesize():][:os.Getpagesize()])
+		require.NoError(t, os.WriteFile(cfg.Path, text, 0o600))
+		require.NotEqual(t, j.ID(), open(t, cfg).ID())
+	}
+}
+
 func TestSettledEffectsAreKeptUpToANumberAndAnAge(t *testing.T) {
 	t.Parallel()
 	cfg := config(t)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/atomicfile"
 	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/sidecar/internal/cache"
 )
 
 var errDamaged = errors.New("damaged")
@@ -136,7 +137,7 @@ func survey(path string, log *zap.Logger) (unended []effect.Effect, err error) {
 			return err
 		}
 		defer db.Close()
-		if err := db.View(check(path, &unended)); err != nil {
+		if err := db.View(check(&unended)); err != nil {
 			return err
 		}
 		if free := int64(db.Stats().FreePageN) * int64(db.Info().PageSize); info.Size() < compactAbove || 2*free < info.Size() {
@@ -152,10 +153,10 @@ func survey(path string, log *zap.Logger) (unended []effect.Effect, err error) {
 
 // check reads every page: bbolt would meet a damaged one at any time later. It
 // decodes what is not over only, since a sidecar must be back before its session is.
-func check(path string, unended *[]effect.Effect) func(*bbolt.Tx) error {
+func check(unended *[]effect.Effect) func(*bbolt.Tx) error {
 	return func(tx *bbolt.Tx) error {
-		if info, err := os.Stat(path); err != nil || info.Size() < tx.Size() {
-			return fmt.Errorf("%w: the file is shorter than its header says", errDamaged)
+		if err := cache.Whole(tx); err != nil {
+			return fmt.Errorf("%w: %w", errDamaged, err)
 		}
 		return tx.ForEach(func(name []byte, b *bbolt.Bucket) error {
 			return b.ForEach(func(k, v []byte) error {

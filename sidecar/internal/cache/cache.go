@@ -103,7 +103,7 @@ func openChecked(path string) (db *bbolt.DB, err error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, step := range []func(*bbolt.DB) error{whole, readAll, prepare} {
+	for _, step := range []func(*bbolt.DB) error{readAll, prepare} {
 		if err := step(db); err != nil {
 			db.Close()
 			return nil, err
@@ -112,22 +112,11 @@ func openChecked(path string) (db *bbolt.DB, err error) {
 	return db, nil
 }
 
-// whole compares the file's size with what its own meta page says.
-func whole(db *bbolt.DB) error {
-	return db.View(func(tx *bbolt.Tx) error {
-		info, err := os.Stat(db.Path())
-		if err != nil {
-			return err
-		}
-		if info.Size() < tx.Size() {
-			return fmt.Errorf("damaged: %d bytes of %d are left", info.Size(), tx.Size())
-		}
-		return nil
-	})
-}
-
 func readAll(db *bbolt.DB) error {
 	return db.View(func(tx *bbolt.Tx) error {
+		if err := Whole(tx); err != nil {
+			return fmt.Errorf("damaged: %w", err)
+		}
 		return tx.ForEach(func(_ []byte, b *bbolt.Bucket) error {
 			return b.ForEach(func(k, v []byte) error {
 				if !json.Valid(v) {

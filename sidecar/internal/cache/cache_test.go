@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -197,4 +199,29 @@ func TestAWriteCountsAlthoughTheCopyOfTheReceiptsFails(t *testing.T) {
 	left, err := c.Load()
 	require.NoError(t, err)
 	require.Equal(t, "n", left.Nonce)
+}
+
+// TestFC56_ADamagedHeaderBringsNoOlderStateBack: bbolt would use its other header, whose pages a
+// commit that was killed has begun to overwrite.
+func TestFC56_ADamagedHeaderBringsNoOlderStateBack(t *testing.T) {
+	t.Parallel()
+	dir, page := t.TempDir(), os.Getpagesize()
+	c, _ := open(t, dir)
+	defer c.Close()
+	before, err := os.ReadFile(filepath.Join(dir, "cache.db"))
+	require.NoError(t, err)
+	for i := range 10 {
+		require.NoError(t, c.Apply(node.WaitingRecord{Request: fmt.Sprint(i*7%31, strings.Repeat("x", 300))}, node.DeleteWaiting(fmt.Sprint(i*i%31, strings.Repeat("x", 300)))))
+		after, err := os.ReadFile(filepath.Join(dir, "cache.db"))
+		require.NoError(t, err)
+		for header := range 2 {
+			killed, other := slices.Concat(before[:2*page], after[2*page:]), t.TempDir()
+			clear(killed[header*page:][:page])
+			require.NoError(t, os.WriteFile(filepath.Join(other, "cache.db"), killed, 0o600))
+			next, damage := open(t, other)
+			require.NoError(t, next.Close())
+			require.ErrorContains(t, damage.Cause, "header")
+		}
+		before = after
+	}
 }
