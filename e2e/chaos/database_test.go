@@ -50,6 +50,7 @@ func (w *world) startDatabase(pooled bool) {
 	if pooled {
 		d.pooler, err = startPooler(w.dir, d.primary.Port)
 		require.NoError(t, err)
+		require.True(t, until(t.Context(), d.pooler.listens), "PgBouncer does not listen")
 	}
 }
 

@@ -203,6 +203,11 @@ func (p *pooler) run(c cluster.Command) error {
 	return nil
 }
 
+func (p *pooler) listens() bool {
+	c, err := net.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", p.port))
+	return err == nil && c.Close() == nil
+}
+
 func (p *pooler) stop() {
 	close(p.done)
 	p.mu.Lock()
