@@ -220,7 +220,7 @@ func TestFC56_ADamagedHeaderBringsNoOlderStateBack(t *testing.T) {
 			require.NoError(t, os.WriteFile(filepath.Join(other, "cache.db"), killed, 0o600))
 			next, damage := open(t, other)
 			require.NoError(t, next.Close())
-			require.ErrorContains(t, damage.Cause, "header")
+			require.NotEmpty(t, damage.SetAside)
 		}
 		before = after
 	}
