@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -151,6 +152,10 @@ func (h *Hold) attach(life context.Context, tell func(Event)) events {
 		}
 		if waits && (status.Code(err) != codes.Unavailable || h.c.clock.Boot().Sub(since) > absence) {
 			h.fail(err)
+			return nil
+		}
+		if h.c.conn.GetState() == connectivity.Shutdown {
+			h.end(ownership.CallerGone, "the client was closed", nil)
 			return nil
 		}
 		if status.Code(err) == codes.NotFound {
