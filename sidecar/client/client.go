@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,6 +29,7 @@ type Client struct {
 	api   pb.LocalServiceClient
 	holds pb.HoldServiceClient
 	clock clock.Clock
+	proxy func(ctx context.Context, network, address string) (net.Conn, error) // nil: TCP
 }
 
 // Dial prepares a client for the sidecar's unix socket. It connects with the first
@@ -46,9 +48,21 @@ func Dial(socket string) (*Client, error) {
 // DialFunc is Dial with connections that connect makes: one at a time, the next
 // when the sidecar was restarted.
 func DialFunc(connect func(context.Context) (net.Conn, error)) (*Client, error) {
+	return Dialer{Sidecar: connect}.Dial()
+}
+
+// Dialer makes a client with other connections or another clock. Package clienttest uses it.
+type Dialer struct {
+	Sidecar func(context.Context) (net.Conn, error) // as for DialFunc
+	Proxy   func(context.Context) (net.Conn, error) // for Hold.HTTPClient; nil: TCP
+	Clock   clock.Clock                             // must be that of the sidecar; nil: that of this machine
+}
+
+// Dial prepares a client. It connects with the first call.
+func (d Dialer) Dial() (*Client, error) {
 	conn, err := grpc.NewClient("passthrough:///sidecar",
 		grpc.WithTransportCredentials(insecure.NewCredentials()), // a unix socket of the same machine
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return connect(ctx) }),
+		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return d.Sidecar(ctx) }),
 		grpc.WithDisableRetry(),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(wire.MaxAnswer)),
 		grpc.WithConnectParams(grpc.ConnectParams{
@@ -61,7 +75,11 @@ func DialFunc(connect func(context.Context) (net.Conn, error)) (*Client, error) 
 	if err != nil {
 		return nil, fmt.Errorf("dial sidecar: %w", err)
 	}
-	return &Client{conn: conn, api: pb.NewLocalServiceClient(conn), holds: pb.NewHoldServiceClient(conn), clock: clock.System()}, nil
+	c := &Client{conn: conn, api: pb.NewLocalServiceClient(conn), holds: pb.NewHoldServiceClient(conn), clock: cmp.Or(d.Clock, clock.System())}
+	if d.Proxy != nil {
+		c.proxy = func(ctx context.Context, _, _ string) (net.Conn, error) { return d.Proxy(ctx) }
+	}
+	return c, nil
 }
 
 // Close closes the connection; holds that were not released end unclean.

@@ -25,7 +25,7 @@ func (p Part) HTTPClient(provider string) (*http.Client, error) {
 	}
 	// A fresh connection each time: net/http sends again on a kept one that
 	// breaks, reads always and mutations when they carry an Idempotency-Key.
-	inner := &http.Transport{DisableCompression: true, DisableKeepAlives: true}
+	inner := &http.Transport{DialContext: p.hold.c.proxy, DisableCompression: true, DisableKeepAlives: true}
 	return &http.Client{
 		Transport:     &fencedTransport{hold: p.hold, base: u, inner: inner},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },

@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/pipe"
 )
 
 // errGone is returned when the caller closed its socket before its user could be identified.
@@ -19,6 +21,9 @@ var errGone = errors.New("the caller is gone")
 func CallerOf(c net.Conn) (uid uint32, err error) {
 	if u, ok := c.(*net.UnixConn); ok {
 		return credentials(u)
+	}
+	if _, ok := c.(*pipe.Conn); ok {
+		return uint32(os.Geteuid()), nil
 	}
 	from, isTCP := c.RemoteAddr().(*net.TCPAddr)
 	to, _ := c.LocalAddr().(*net.TCPAddr)

@@ -4,8 +4,10 @@ import (
 	"context"
 	"net"
 	"net/http"
+	"os"
 	"sync"
 
+	"github.com/forgeyard/concurrency/sidecar/internal/pipe"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -23,7 +25,16 @@ func (c *connections) accept(ctx context.Context, conn net.Conn) context.Context
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.open[conn] = end
+	if _, ok := conn.(*pipe.Conn); ok {
+		ctx = context.WithValue(ctx, peerKey{}, ownProcess())
+	}
 	return context.WithValue(connContext(ctx, conn), endKey{}, end)
+}
+
+// ownProcess is the caller at the other end of a pipe.
+func ownProcess() Peer {
+	started, _ := StartTime(os.Getpid()) // 0 without /proc, as for any caller
+	return Peer{PID: os.Getpid(), UID: uint32(os.Geteuid()), StartTime: started}
 }
 
 // changed is the server's hook for the state of a connection.

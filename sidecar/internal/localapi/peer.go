@@ -149,6 +149,10 @@ func Alive(pid int, startTime uint64) bool {
 
 // awaitExit returns when the process has ended, or with ctx's error.
 func awaitExit(ctx context.Context, pid int, startTime uint64) error {
+	if pid == os.Getpid() && Alive(pid, startTime) { // no process sees its own end
+		<-ctx.Done()
+		return ctx.Err()
+	}
 	fd, err := unix.PidfdOpen(pid, 0)
 	if err != nil {
 		return nil // it is gone already

@@ -103,6 +103,8 @@ type Config struct {
 	// Free is the space there, in bytes: a place for faults in tests. Nil asks the
 	// kernel.
 	Free func(f *os.File) (int64, error)
+	// Dial connects to providers in tests. Its connections must implement syscall.Conn. Nil uses TCP.
+	Dial DialFunc
 }
 
 func (c Config) withDefaults() Config {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/forgeyard/concurrency/sidecar/gate"
@@ -15,8 +16,8 @@ import (
 // fenced is an upstream connection whose writes are checked: the first one of
 // a call as an admission, the later ones against the hard deadline.
 type fenced struct {
-	net.Conn              // TLS where the provider has it
-	raw      *net.TCPConn // what linger is set on
+	net.Conn        // TLS where the provider has it
+	raw      socket // what linger is set on
 
 	mu      sync.Mutex // one write, or one look at what was written
 	permit  *gate.Permit
@@ -24,6 +25,12 @@ type fenced struct {
 	written int64 // of the present call
 	hungUp  bool  // the provider has closed the connection: its answer may have come before that
 	refusal *gate.Refusal
+}
+
+// socket is a connection without TLS.
+type socket interface {
+	net.Conn
+	syscall.Conn
 }
 
 // stage says what a write to a connection belongs to. HTTP/2 writes of its own
@@ -125,28 +132,39 @@ func (f *fenced) verdict() (written int64, refused *gate.Refusal) {
 func (f *fenced) cut() { f.raw.Close() }
 
 // settled lets the kernel close in order: everything was answered.
-func (f *fenced) settled() { _ = f.raw.SetLinger(-1) } // a closed socket needs none
+func (f *fenced) settled() { egress.Linger(f.raw, -1) }
+
+// DialFunc opens a connection.
+type DialFunc func(ctx context.Context, network, address string) (net.Conn, error)
+
+// or returns f, or the function of d if f is nil.
+func (f DialFunc) or(d *net.Dialer) DialFunc {
+	if f == nil {
+		return d.DialContext
+	}
+	return f
+}
 
 // dialer makes fenced connections to one provider.
 type dialer struct {
-	net net.Dialer
-	tls *tls.Config // nil: plain
+	connect DialFunc
+	tls     *tls.Config // nil: plain
 }
 
 const dialTimeout = 10 * time.Second
 
-func newDialer(cfg *tls.Config, ttl time.Duration) dialer {
-	return dialer{tls: cfg, net: net.Dialer{Timeout: dialTimeout, Control: egress.Control(ttl)}}
+func newDialer(cfg Config) dialer {
+	return dialer{connect: cfg.Dial.or(&net.Dialer{Timeout: dialTimeout, Control: egress.Control(cfg.TTL)})}
 }
 
 // dial connects, with the TLS handshake done: bytes of the handshake are no
 // bytes of the call.
 func (d dialer) dial(ctx context.Context, _, addr string) (*fenced, error) {
-	conn, err := d.net.DialContext(ctx, "tcp", addr)
+	conn, err := d.connect(ctx, "tcp", addr)
 	if err != nil {
 		return nil, err
 	}
-	raw := conn.(*net.TCPConn)
+	raw := conn.(socket)
 	if d.tls == nil {
 		return &fenced{Conn: raw, raw: raw}, nil
 	}

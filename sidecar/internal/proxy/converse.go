@@ -101,8 +101,7 @@ func (s *send) conversed(w http.ResponseWriter, r *http.Request) {
 
 // open makes a connection for one gRPC call: what ends it ends nothing else.
 func (u *upstream) open(ctx context.Context, permit gate.Permit) (*link, error) {
-	plain := newDialer(nil, 0)
-	plain.net = u.dialer.net
+	plain := dialer{connect: u.dialer.connect}
 	return u.connect(ctx, u.http2(), u.provider.URL.Scheme, func(ctx context.Context, network, addr string) (*fenced, error) {
 		conn, err := plain.dial(ctx, network, addr)
 		if err == nil {
@@ -132,6 +131,7 @@ func (u *upstream) readsOf(r *http.Request) http.RoundTripper {
 	defer u.mu.Unlock()
 	if u.calls == nil {
 		u.calls = u.http2()
+		u.calls.DialContext = u.dialRead
 		u.calls.IdleConnTimeout = maxIdleAge
 	}
 	return unobserved{u.calls}

@@ -74,7 +74,7 @@ func (u *upstream) reads() http.RoundTripper {
 	defer u.mu.Unlock()
 	if u.pooled == nil {
 		u.pooled = &http.Transport{
-			DialContext: dialListening, DisableCompression: true, TLSClientConfig: u.provider.tls(), MaxIdleConnsPerHost: maxIdle,
+			DialContext: u.dialListening, DisableCompression: true, TLSClientConfig: u.provider.tls(), MaxIdleConnsPerHost: maxIdle,
 			IdleConnTimeout: maxIdleAge, ResponseHeaderTimeout: u.limit,
 		}
 	}
@@ -87,8 +87,8 @@ type listening struct {
 	wrote bool // by the transport's one writer
 }
 
-func dialListening(ctx context.Context, network, address string) (net.Conn, error) {
-	conn, err := (&net.Dialer{}).DialContext(ctx, network, address)
+func (u *upstream) dialListening(ctx context.Context, network, address string) (net.Conn, error) {
+	conn, err := u.dialRead(ctx, network, address)
 	if err != nil {
 		return nil, err
 	}

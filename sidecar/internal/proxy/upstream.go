@@ -30,6 +30,7 @@ type upstream struct {
 	provider Provider
 	clock    clock.Clock
 	dialer   dialer
+	dialRead DialFunc
 	limit    time.Duration // until the answer to a read begins
 
 	mu     sync.Mutex
@@ -47,9 +48,9 @@ type link struct {
 }
 
 func newUpstream(p Provider, cfg Config) *upstream {
-	u := &upstream{provider: p, clock: cfg.Clock, dialer: newDialer(nil, cfg.TTL), limit: cfg.CallLimit}
+	u := &upstream{provider: p, clock: cfg.Clock, dialer: newDialer(cfg), dialRead: cfg.Dial.or(&net.Dialer{}), limit: cfg.CallLimit}
 	if p.URL.Scheme == "https" {
-		u.dialer = newDialer(p.tls(), cfg.TTL)
+		u.dialer.tls = p.tls()
 	}
 	return u
 }

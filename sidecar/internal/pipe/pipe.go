@@ -1,0 +1,79 @@
+package pipe
+
+import (
+	"context"
+	"errors"
+	"net"
+	"sync"
+	"syscall"
+)
+
+// Conn is one end of a connection within this process.
+type Conn struct {
+	net.Conn
+	delay func()
+}
+
+// Read implements net.Conn.
+func (c *Conn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if n > 0 && c.delay != nil {
+		c.delay()
+	}
+	return n, err
+}
+
+// LocalAddr implements net.Conn.
+func (*Conn) LocalAddr() net.Addr { return address() }
+
+// SyscallConn implements syscall.Conn. It always fails.
+func (*Conn) SyscallConn() (syscall.RawConn, error) { return nil, errors.ErrUnsupported }
+
+// Listener accepts the connections that its Dial makes.
+type Listener struct {
+	delay   func()
+	dialed  chan net.Conn
+	closed  chan struct{}
+	closing sync.Once
+}
+
+// Listen returns a Listener. delay is called before data arrives at either end of a connection,
+// and may block. It may be nil.
+func Listen(delay func()) *Listener {
+	return &Listener{delay: delay, dialed: make(chan net.Conn), closed: make(chan struct{})}
+}
+
+// Dial blocks until the connection is accepted.
+func (l *Listener) Dial(ctx context.Context) (net.Conn, error) {
+	near, far := net.Pipe()
+	select {
+	case l.dialed <- &Conn{far, l.delay}:
+		return &Conn{near, l.delay}, nil
+	case <-l.closed:
+		return nil, net.ErrClosed
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// Accept implements net.Listener.
+func (l *Listener) Accept() (net.Conn, error) {
+	select {
+	case c := <-l.dialed:
+		return c, nil
+	case <-l.closed:
+		return nil, net.ErrClosed
+	}
+}
+
+// Close implements net.Listener.
+func (l *Listener) Close() error {
+	l.closing.Do(func() { close(l.closed) })
+	return nil
+}
+
+// Addr implements net.Listener.
+func (*Listener) Addr() net.Addr { return address() }
+
+// address is on the loopback interface, as the doors require. No socket can listen on its port 0.
+func address() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)} }
