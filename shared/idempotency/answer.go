@@ -1,6 +1,10 @@
 package idempotency
 
-import "github.com/forgeyard/concurrency/shared/lease"
+import (
+	"slices"
+
+	"github.com/forgeyard/concurrency/shared/lease"
+)
 
 // Code is what became of a request.
 type Code string
@@ -29,4 +33,11 @@ type Answer struct {
 	Reason lease.Reason `json:"reason,omitempty"` // with Rejected
 	Detail string       `json:"detail,omitempty"` // for people
 	Record *Record      `json:"record,omitempty"` // as it is after this; never one of another request
+}
+
+// RefusesSession reports whether the session was refused, and not the question. Ask again: the node
+// gets another session, or its next heartbeat revives this one.
+func (a Answer) RefusesSession() bool {
+	ofSession := []lease.Reason{lease.SessionUnknown, lease.SessionEnded, lease.SessionExpired, lease.WrongNonce}
+	return a.Code == Rejected && slices.Contains(ofSession, a.Reason)
 }

@@ -28,7 +28,8 @@
 // call Release. A controller that knows its provider can resolve what others left
 // behind: WatchBlocked, Acquire with ToReconcile, Evidence, Resolve, Reopen.
 //
-// Package saga acquires scopes of several authorities together.
+// Package saga acquires scopes of several authorities together. Package clienttest tests a
+// controller in virtual time.
 //
 // Not promised: that work which ignores the context stops.
 package client

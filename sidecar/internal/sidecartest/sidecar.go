@@ -2,7 +2,6 @@ package sidecartest
 
 import (
 	"context"
-	"crypto/rand"
 	"os"
 	"path/filepath"
 	"sync"
@@ -13,16 +12,10 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	"github.com/forgeyard/concurrency/shared/clock"
-	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/cache"
-	"github.com/forgeyard/concurrency/sidecar/internal/declared"
-	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 	"github.com/forgeyard/concurrency/sidecar/internal/forward"
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi"
-	"github.com/forgeyard/concurrency/sidecar/internal/once"
-	"github.com/forgeyard/concurrency/sidecar/journal"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -62,12 +55,9 @@ type T interface {
 
 // Sidecar is a running one.
 type Sidecar struct {
+	*Parts
 	Socket    string
 	Authority *Authority
-	Journal   *journal.Journal
-	Gate      *gate.Gate
-	Keeper    *keeper.Keeper
-	Attempts  *once.Attempts
 	Wake      func() // the authority's hint that scopes are blocked
 
 	t    T
@@ -107,19 +97,11 @@ func (s *Sidecar) Run() {
 	t := s.t
 	ctx, cancel := context.WithCancel(context.Background())
 	log, system := zaptest.NewLogger(t), clock.System()
-	c, _, err := cache.Open(cache.Config{Dir: s.dir, Now: system.Now()})
-	require.NoError(t, err)
-	s.Journal, err = journal.Open(journal.Config{Path: filepath.Join(s.dir, "journal.db"), Clock: system, Log: log})
-	require.NoError(t, err)
-	s.Gate = gate.New(system)
-	boot, err := clock.BootID()
-	require.NoError(t, err)
-	k, err := keeper.New(keeper.Config{
-		Node: "node-a", BootID: boot, Budget: s.opts.Budget, SettleTimeout: time.Second, Cache: c, Gate: s.Gate,
-		Effects: s.Journal, Clock: system, Log: log, Registerer: prometheus.NewRegistry(), Alive: localapi.Alive, Children: localapi.Children, Cleaner: s.opts.Cleaner,
-	}, rand.Text())
-	require.NoError(t, err)
-	s.Keeper = k
+	s.Parts = Open(t, Machine{
+		Node: "node-a", Dir: s.dir, Clock: system, Log: log, Authority: s.Authority,
+		Budget: s.opts.Budget, SettleTimeout: time.Second, Cleaner: s.opts.Cleaner, Patience: s.opts.Patience,
+	})
+	k := s.Keeper
 	s.Authority.mu.Lock()
 	s.Authority.nudge = k.Nudged
 	s.Authority.mu.Unlock()
@@ -130,16 +112,7 @@ func (s *Sidecar) Run() {
 	require.NoError(t, err)
 	l, err := localapi.Listen(s.Socket)
 	require.NoError(t, err)
-	effects := declared.New(declared.Config{
-		Gate: s.Gate, Journal: s.Journal, Clock: system, Log: log, Registerer: prometheus.NewRegistry(),
-		Intents: egress.Intents{Node: "node-a", Journal: s.Journal, Confirmer: k, Log: log, TTL: s.opts.Budget.TTL},
-	})
-	s.Attempts, err = once.New(once.Config{Node: "node-a", BootID: boot, Authority: s.Authority, Cache: c, Clock: system, Log: log, Patience: s.opts.Patience})
-	require.NoError(t, err)
-	door := localapi.New(localapi.Config{
-		Node: "node-a", Software: "test", Keeper: k, Effects: listed{s.Journal}, Declared: effects, Keys: s.Attempts, BaseURLs: s.opts.BaseURLs, Addresses: raw.Addresses, Authority: s.Authority,
-		Proxy: func() string { return "127.0.0.1:9" }, Uplink: func() string { return "127.0.0.1:8" }, Clock: system, Log: log,
-	})
+	door := s.Door(s.opts.BaseURLs, raw.Addresses)
 	s.Wake = door.Wake
 	var running sync.WaitGroup
 	running.Go(func() { _ = k.Run(ctx, s.Authority) }) // it ends with ctx
@@ -155,24 +128,12 @@ func (s *Sidecar) Run() {
 	s.stop = func() {
 		cancel()
 		running.Wait()
-		require.NoError(t, s.Journal.Close())
-		require.NoError(t, c.Close())
+		s.Close()
 	}
 }
 
 // session is the one that every start resumes.
 const session = "01JF8Z6M00000000000SESSION"
-
-// listed is the journal as the door asks it.
-type listed struct{ *journal.Journal }
-
-// Effects implements localapi.Effects.
-func (l listed) Effects(scope, state string, limit int) []effect.Effect {
-	return l.List(journal.Filter{Scope: scope, State: effect.State(state), Limit: limit})
-}
-
-// Reconcile implements localapi.Effects.
-func (l listed) Reconcile(r lease.Resolution) { l.Journal.Reconcile(r.Effect, r.Outcome, r.Seen) }
 
 // Age makes a stopped sidecar's session unconfirmed for longer than any budget.
 func (s *Sidecar) Age() {

@@ -4,14 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/cenkalti/backoff/v4"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/idempotency"
-	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/internal/once"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
@@ -109,14 +107,8 @@ func askOnce(ctx context.Context, c *conn, m *pb.IdempotencyRequest) (idempotenc
 		return idempotency.Answer{}, undecided(down)
 	}
 	a, err := wire.FromKeyAnswer(down.GetIdempotency())
-	if err == nil && a.Code == idempotency.Rejected && slices.Contains(ofSession(), a.Reason) {
+	if err == nil && a.RefusesSession() {
 		err = fmt.Errorf("%w: %s: %s", keeper.ErrUnreachable, a.Reason, a.Detail)
 	}
 	return a, err
-}
-
-// ofSession are refusals of the session and not of the question: the keeper gets the
-// node another one, or its next heartbeat revives this one.
-func ofSession() []lease.Reason {
-	return []lease.Reason{lease.SessionUnknown, lease.SessionEnded, lease.SessionExpired, lease.WrongNonce}
 }

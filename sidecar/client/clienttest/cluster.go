@@ -1,0 +1,112 @@
+package clienttest
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/authority/inmemory"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/policy"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/sidecar/client"
+)
+
+// Config of a Cluster. The zero value works.
+type Config struct {
+	Tenants []string      // of every node; empty: acme
+	Policy  policy.Config // as in the configuration of the authority
+	// Providers answer the requests of Hold.HTTPClient, by the name of the provider.
+	Providers map[string]http.Handler
+}
+
+// Cluster is one authority with its nodes. Call its methods, and those of its nodes, from the
+// goroutine of the test. They fail the test on an error. They return when every other goroutine has
+// reacted and is blocked again.
+type Cluster struct {
+	t         *testing.T
+	cfg       Config
+	clock     *machine
+	providers providers
+	nodes     map[string]*Node
+
+	mu      sync.Mutex // one call of the replica at a time
+	replica *inmemory.Replica
+}
+
+// windDown passes after everything else has stopped, so that goroutines in a pause can end.
+const windDown = 2 * time.Minute
+
+// Run calls test with a new Cluster, in virtual time. All goroutines that test starts must end
+// with it.
+func Run(t *testing.T, cfg Config, test func(*testing.T, *Cluster)) {
+	t.Helper()
+	if len(cfg.Tenants) == 0 {
+		cfg.Tenants = []string{"acme"}
+	}
+	synctest.Test(t, func(t *testing.T) {
+		t.Cleanup(func() { <-time.After(windDown) })
+		c := &Cluster{t: t, cfg: cfg, clock: newMachine(), providers: serveProviders(t, cfg.Providers), nodes: map[string]*Node{}}
+		c.startAuthority()
+		test(t, c)
+	})
+}
+
+func (c *Cluster) startAuthority() {
+	var err error
+	db := inmemory.NewDatabase(inmemory.DatabaseConfig{Now: c.clock.Now})
+	c.replica, err = inmemory.New(inmemory.Config{Database: db, Clock: c.clock, Policy: c.cfg.Policy})
+	require.NoError(c.t, err)
+	require.NoError(c.t, c.replica.Start(c.t.Context()))
+	background(c.t, func(ctx context.Context) error {
+		for c.clock.pause(ctx, c.replica.Timing().Sweep) {
+			c.mu.Lock()
+			c.replica.Sweep(ctx)
+			c.mu.Unlock()
+		}
+		return nil
+	})
+}
+
+// background runs loop until the cleanup of the test. Loops end in the reverse order of their start.
+func background(t *testing.T, loop func(context.Context) error) {
+	ctx, cancel := context.WithCancel(context.Background())
+	done := make(chan error, 1)
+	go func() { done <- loop(ctx) }()
+	t.Cleanup(func() {
+		cancel()
+		if err := <-done; err != nil && !errors.Is(err, context.Canceled) {
+			t.Errorf("clienttest: %v", err)
+		}
+	})
+}
+
+// Advance lets d pass.
+func (c *Cluster) Advance(d time.Duration) {
+	c.clock.pause(context.Background(), d)
+	synctest.Wait()
+}
+
+// Scope parses a scope such as acme/environment:prod.
+func (c *Cluster) Scope(text string) scope.Scope {
+	c.t.Helper()
+	s, err := scope.Parse(text)
+	require.NoError(c.t, err)
+	return s
+}
+
+// Occupy acquires a scope for another holder, on the node "other".
+func (c *Cluster) Occupy(s scope.Scope, opts ...client.Option) *client.Hold {
+	c.t.Helper()
+	opts = append([]client.Option{client.As(lease.HolderController, "other")}, opts...)
+	hold, err := c.Node("other").Client().Acquire(c.t.Context(), s, opts...)
+	require.NoError(c.t, err)
+	synctest.Wait()
+	return hold
+}

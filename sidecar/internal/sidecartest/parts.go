@@ -1,0 +1,103 @@
+package sidecartest
+
+import (
+	"crypto/rand"
+	"path/filepath"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/gate"
+	"github.com/forgeyard/concurrency/sidecar/internal/cache"
+	"github.com/forgeyard/concurrency/sidecar/internal/declared"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress"
+	"github.com/forgeyard/concurrency/sidecar/internal/localapi"
+	"github.com/forgeyard/concurrency/sidecar/internal/once"
+	"github.com/forgeyard/concurrency/sidecar/journal"
+	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// Machine is where the parts of a sidecar run.
+type Machine struct {
+	Node      string
+	Dir       string
+	Clock     clock.Clock
+	Log       *zap.Logger
+	Authority interface {
+		localapi.Authority
+		once.Authority
+	}
+
+	Budget        lease.Budget
+	SettleTimeout time.Duration
+	Cleaner       keeper.Cleaner // as in Options
+	Patience      time.Duration  // as in Options
+}
+
+// Parts are the inside of a sidecar, for Sidecar and for package clienttest.
+type Parts struct {
+	Journal  *journal.Journal
+	Gate     *gate.Gate
+	Keeper   *keeper.Keeper
+	Attempts *once.Attempts
+
+	t     T
+	on    Machine
+	cache *cache.Cache
+}
+
+// Open opens the files and connects the parts. The caller runs Keeper and Attempts.
+func Open(t T, m Machine) *Parts {
+	p := &Parts{t: t, on: m, Gate: gate.New(m.Clock)}
+	boot, err := clock.BootID()
+	require.NoError(t, err)
+	p.cache, _, err = cache.Open(cache.Config{Dir: m.Dir, Now: m.Clock.Now()})
+	require.NoError(t, err)
+	p.Journal, err = journal.Open(journal.Config{Path: filepath.Join(m.Dir, "journal.db"), Clock: m.Clock, Log: m.Log})
+	require.NoError(t, err)
+	p.Keeper, err = keeper.New(keeper.Config{
+		Node: m.Node, BootID: boot, Budget: m.Budget, SettleTimeout: m.SettleTimeout, Cache: p.cache, Gate: p.Gate, Effects: p.Journal,
+		Clock: m.Clock, Log: m.Log, Registerer: prometheus.NewRegistry(), Alive: localapi.Alive, Children: localapi.Children, Cleaner: m.Cleaner,
+	}, rand.Text())
+	require.NoError(t, err)
+	p.Attempts, err = once.New(once.Config{Node: m.Node, BootID: boot, Authority: m.Authority, Cache: p.cache, Clock: m.Clock, Log: m.Log, Patience: m.Patience})
+	require.NoError(t, err)
+	return p
+}
+
+// Door returns the local API over the parts.
+func (p *Parts) Door(baseURLs, addresses func(ownership.Key) map[string]string) *localapi.Server {
+	m := p.on
+	effects := declared.New(declared.Config{
+		Gate: p.Gate, Journal: p.Journal, Clock: m.Clock, Log: m.Log, Registerer: prometheus.NewRegistry(),
+		Intents: egress.Intents{Node: m.Node, Journal: p.Journal, Confirmer: p.Keeper, Log: m.Log, TTL: m.Budget.TTL},
+	})
+	return localapi.New(localapi.Config{
+		Node: m.Node, Software: "test", Keeper: p.Keeper, Effects: listed{p.Journal}, Declared: effects, Keys: p.Attempts,
+		BaseURLs: baseURLs, Addresses: addresses, Authority: m.Authority, Clock: m.Clock, Log: m.Log,
+		Proxy: func() string { return "127.0.0.1:9" }, Uplink: func() string { return "127.0.0.1:8" },
+	})
+}
+
+// Close closes the files. Nothing may run any more.
+func (p *Parts) Close() {
+	require.NoError(p.t, p.Journal.Close())
+	require.NoError(p.t, p.cache.Close())
+}
+
+// listed is the journal as the door asks it.
+type listed struct{ *journal.Journal }
+
+// Effects implements localapi.Effects.
+func (l listed) Effects(scope, state string, limit int) []effect.Effect {
+	return l.List(journal.Filter{Scope: scope, State: effect.State(state), Limit: limit})
+}
+
+// Reconcile implements localapi.Effects.
+func (l listed) Reconcile(r lease.Resolution) { l.Journal.Reconcile(r.Effect, r.Outcome, r.Seen) }
