@@ -1,0 +1,78 @@
+package agenda
+
+import "time"
+
+// Agenda is what will happen. The zero value is ready. Call Close when the history has ended.
+type Agenda struct {
+	now     time.Duration
+	planned uint64
+	heap    []item
+	tasks   tasks
+}
+
+type item struct {
+	at    time.Duration
+	order uint64
+	actor *Actor // nil: the world itself
+	do    func()
+}
+
+func (i item) before(o item) bool { return i.at < o.at || i.at == o.at && i.order < o.order }
+
+// Now returns the true time since the history began.
+func (a *Agenda) Now() time.Duration { return a.now }
+
+// Date returns what a wall clock shows after it has counted d from the beginning of the history.
+func Date(d time.Duration) time.Time {
+	const firstOfJune2026 = 1780272000
+	return time.Unix(firstOfJune2026, int64(d)).UTC()
+}
+
+// After plans do. A negative d counts as zero.
+func (a *Agenda) After(d time.Duration, do func()) { a.plan(d, nil, do) }
+
+func (a *Agenda) plan(d time.Duration, actor *Actor, do func()) {
+	a.planned++
+	next := item{a.now + max(d, 0), a.planned, actor, do}
+	a.heap = append(a.heap, next)
+	i := len(a.heap) - 1
+	for ; i > 0 && next.before(a.heap[(i-1)/2]); i = (i - 1) / 2 {
+		a.heap[i] = a.heap[(i-1)/2]
+	}
+	a.heap[i] = next
+}
+
+// Step does the next thing. It reports false if nothing is planned.
+func (a *Agenda) Step() bool {
+	if len(a.heap) == 0 {
+		return false
+	}
+	next := a.pop()
+	a.now = next.at
+	switch still := next.actor.Still(); {
+	case next.actor.Dead():
+	case still > 0:
+		a.plan(still, next.actor, next.do)
+	default:
+		next.do()
+	}
+	return true
+}
+
+// pop is that of container/heap without its allocation.
+func (a *Agenda) pop() item {
+	n := len(a.heap) - 1
+	first, last, i := a.heap[0], a.heap[n], 0
+	for child := 1; child < n; i, child = child, 2*child+1 {
+		if child+1 < n && a.heap[child+1].before(a.heap[child]) {
+			child++
+		}
+		if last.before(a.heap[child]) {
+			break
+		}
+		a.heap[i] = a.heap[child]
+	}
+	a.heap[i] = last
+	a.heap = a.heap[:n]
+	return first
+}

@@ -1,0 +1,10 @@
+// Package sim plays whole histories of Forgeyard in virtual time: the real node core, gate and authority
+// among simulated jobs, disks, clocks and networks that fail. README.md describes faults, judges and
+// stories.
+//
+// # Guarantees
+//
+//   - The same story gives the same history (TestTheSameSeedGivesTheSameHistory).
+//   - No drawn history breaks a promise, and each fault occurs (TestSeeds).
+//   - What once broke a promise keeps it now (TestStories).
+package sim

@@ -1,0 +1,120 @@
+package draw
+
+import (
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/forgeyard/concurrency/e2e/sim/story"
+)
+
+// target is where and when a fault strikes.
+type target struct {
+	at        time.Duration
+	job       job
+	authority story.Authority
+}
+
+// disturb draws faults, in bursts around one job.
+func (a *author) disturb() {
+	kinds := someOf(a, 2+a.IntN(6), story.Faults())
+	kinds = append(kinds, oneOf[story.Verb](a, story.Crash{}, story.Partition{}, story.Delay{}, story.ForceRelease{}))
+	for range 3 + a.IntN(8) {
+		t := a.target()
+		for range 1 + a.IntN(4) {
+			f := a.fault(oneOf(a, kinds...), t)
+			if story.Subject(f) == t.job.Job {
+				t.at = max(t.at, t.job.at)
+			}
+			a.add(t.at, f)
+			t.at += a.UpTo(oneOf(a, 50*time.Millisecond, 2*time.Second, 15*time.Second))
+		}
+	}
+}
+
+func (a *author) target() target {
+	j := oneOf(a, a.jobs...)
+	at := j.at + oneOf(a, -a.UpTo(time.Second), a.UpTo(100*time.Millisecond), a.UpTo(j.takes()), a.UpTo(j.takes()), j.takes())
+	n := a.nodes[slices.IndexFunc(a.nodes, func(n story.Node) bool { return n.Name == j.On })]
+	site := slices.IndexFunc(a.authorities, func(s story.Authority) bool { return s.Name == n.Authority })
+	return target{at: min(max(at, 0), busy), job: j, authority: a.authorities[site]}
+}
+
+// fault fills in a verb of that kind.
+func (a *author) fault(kind story.Verb, t target) story.Verb {
+	switch node, d := t.job.On, a.span(); kind.(type) {
+	case story.Lose:
+		return story.Lose{Node: node, For: d}
+	case story.Delay:
+		return story.Delay{Node: node, For: d, By: a.span()}
+	case story.Repeat:
+		return story.Repeat{Node: node, For: d, After: a.span()}
+	case story.Partition:
+		return story.Partition{Node: node, For: d + a.span(), Answers: a.OneIn(3)}
+	case story.Kill:
+		return story.Kill{Job: t.job.Job}
+	case story.Pause:
+		return story.Pause{Job: t.job.Job, For: d}
+	case story.ForceRelease:
+		return story.ForceRelease{Scope: t.job.Scopes[0], Accept: a.OneIn(4)}
+	case story.Revoke:
+		return story.Revoke{Node: node, For: d}
+	}
+	return a.machineFault(kind, t)
+}
+
+func (a *author) machineFault(kind story.Verb, t target) story.Verb {
+	switch node, d := t.job.On, a.span(); kind.(type) {
+	case story.Crash:
+		return story.Crash{Node: node, For: d / 2, Writes: rarely(a, 2, 1+a.IntN(8))}
+	case story.Restart:
+		return story.Restart{Node: node, For: d / 4, TTL: rarely(a, 4, oneOf(a, 10*time.Second, 15*time.Second))}
+	case story.PowerCut:
+		return story.PowerCut{Node: node, For: d}
+	case story.SlowDisk:
+		return story.SlowDisk{Node: node, For: d}
+	case story.FullDisk:
+		return story.FullDisk{Node: node, For: d}
+	case story.Wipe:
+		return story.Wipe{Node: node, Cache: a.OneIn(3)}
+	case story.Freeze:
+		return story.Freeze{Node: node, For: d}
+	case story.Sleep:
+		return story.Sleep{Node: node, For: d}
+	case story.Drift:
+		return story.Drift{Node: node, Percent: oneOf(a, -8, -8, -3, 8)}
+	case story.StepClock:
+		return story.StepClock{Node: node, For: d, By: a.step()}
+	case story.Clone:
+		return story.Clone{Node: node, As: node + strconv.Itoa(len(a.lines)), For: d + a.span(), Beside: a.OneIn(2)}
+	case story.BreakHook:
+		return story.BreakHook{Node: node, For: d, Slow: rarely(a, 2, a.span())}
+	}
+	return a.authorityFault(kind, t)
+}
+
+func (a *author) authorityFault(kind story.Verb, t target) story.Verb {
+	name, replica := t.authority.Name, a.IntN(t.authority.Replicas)
+	switch d := a.span(); kind.(type) {
+	case story.CrashReplica:
+		return story.CrashReplica{Authority: name, Replica: replica, For: d}
+	case story.FreezeReplica:
+		return story.FreezeReplica{Authority: name, Replica: replica, For: d}
+	case story.SlowStore:
+		return story.SlowStore{Authority: name, For: d, By: a.UpTo(700 * time.Millisecond)}
+	case story.FailStore:
+		return story.FailStore{Authority: name, For: d}
+	case story.StepStoreClock:
+		return story.StepStoreClock{Authority: name, By: a.step()}
+	case story.Restore:
+		a.add(max(t.at-2*d, 0), story.Dump{Authority: name})
+		return story.Restore{Authority: name, Failover: a.OneIn(3), MaxTTL: rarely(a, 3, 15*time.Second)}
+	}
+	panic("no way to draw " + story.Name(kind))
+}
+
+// step returns by how much a clock is set, forward or back.
+func (a *author) step() time.Duration {
+	most := oneOf(a, time.Second, 30*time.Second, 2*time.Hour)
+	return a.UpTo(2*most) - most
+}

@@ -1,0 +1,100 @@
+package draw
+
+import (
+	"strconv"
+	"time"
+
+	"github.com/forgeyard/concurrency/e2e/sim/story"
+)
+
+// job is a run with its start.
+type job struct {
+	story.Run
+	at time.Duration
+}
+
+// takes is how long the job works.
+func (j job) takes() time.Duration { return time.Duration(j.Calls) * (j.Each + j.Rest) }
+
+// load draws jobs. They come in small groups that want the same scope.
+func (a *author) load() {
+	habits := someOf(a, 5, a.habits())
+	for len(a.jobs) < Grants {
+		at, wanted := a.UpTo(busy), oneOf(a, a.scopes...).Name
+		for range 1 + a.IntN(3) {
+			j := a.plainJob(at, wanted)
+			for _, habit := range habits {
+				if a.OneIn(4) {
+					habit(&j)
+				}
+			}
+			a.jobs = append(a.jobs, j)
+			a.add(j.at, j.Run)
+			at += a.UpTo(oneOf(a, 20*time.Millisecond, 4*time.Second))
+		}
+	}
+}
+
+func (a *author) plainJob(at time.Duration, scope string) job {
+	return job{at: at, Run: story.Run{
+		Job: "j" + strconv.Itoa(len(a.jobs)+1), On: oneOf(a, a.nodes...).Name, Scopes: []string{scope},
+		Wait: time.Hour, Patient: !a.OneIn(5), Command: a.OneIn(4),
+		Calls: 2 + rarely(a, 3, 1), Each: a.UpTo(3 * time.Second), Rest: rarely(a, 2, a.UpTo(time.Second)),
+	}}
+}
+
+// habits are the ways in which a job can differ from a plain one.
+func (a *author) habits() []func(*job) {
+	return []func(*job){
+		func(j *job) { j.Wait = rarely(a, 2, a.span()) },
+		func(j *job) { j.Calls, j.Each = 1, a.UpTo(45*time.Second) },
+		func(j *job) { j.Calls = 6 + a.IntN(8) },
+		func(j *job) { j.Priority = a.IntN(3) },
+		func(j *job) { j.Supersede, j.Stubborn = true, a.OneIn(2) },
+		func(j *job) { j.Early, j.Settles = true, a.OneIn(3) },
+		func(j *job) { j.Bound, j.Command = true, false },
+		a.wantUnits, a.wantTwoScopes, a.runInside, a.inherit, a.reserve,
+	}
+}
+
+func (a *author) wantUnits(j *job) {
+	for _, s := range a.scopes {
+		if s.Name == j.Scopes[0] && s.Capacity > 0 {
+			j.Units = 2
+		}
+	}
+}
+
+func (a *author) wantTwoScopes(j *job) {
+	if other := oneOf(a, a.scopes...).Name; other != j.Scopes[0] {
+		j.Scopes = append(j.Scopes, other)
+	}
+}
+
+// follow moves j into the time of the job before it, and returns that job.
+func (a *author) follow(j *job) (story.Run, bool) {
+	if len(a.jobs) == 0 || j.Inside != "" || j.After != "" {
+		return story.Run{}, false
+	}
+	former := a.jobs[len(a.jobs)-1]
+	j.at, j.Scopes = former.at+a.UpTo(former.takes()), former.Scopes[:1:1]
+	return former.Run, true
+}
+
+func (a *author) runInside(j *job) {
+	if parent, ok := a.follow(j); ok {
+		j.Inside, j.On = parent.Job, parent.On
+	}
+}
+
+func (a *author) inherit(j *job) {
+	if former, ok := a.follow(j); ok {
+		j.After = former.Job
+	}
+}
+
+func (a *author) reserve(j *job) {
+	ahead := min(a.span(), j.at)
+	j.Reservation = "for-" + j.Job
+	a.add(j.at-ahead, story.Reserve{Name: j.Reservation, Scope: j.Scopes[0], Job: j.Job, In: a.UpTo(ahead), For: ahead + 5*time.Second})
+}

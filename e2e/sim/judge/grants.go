@@ -1,0 +1,50 @@
+package judge
+
+import (
+	"slices"
+
+	"github.com/forgeyard/concurrency/shared/lease"
+)
+
+// checkRoom judges I1: the slots of a grant exist, and nobody holds them.
+func (j *Judge) checkRoom(g *Grant) {
+	for _, slot := range g.lease.Slots {
+		if slot >= g.of.policy.Slots() {
+			j.Break("I1", "%s exceeds the capacity", g)
+		}
+		for _, other := range g.of.held {
+			if slices.Contains(other.lease.Slots, slot) {
+				j.Break("I1", "%s is granted while %s has not ended", g, other)
+			}
+		}
+	}
+}
+
+// checkEpoch judges I2: no epoch is issued twice, and those of a slot rise.
+func (j *Judge) checkEpoch(g *Grant) {
+	for _, earlier := range g.of.all {
+		if was, is := earlier.lease.Epoch, g.lease.Epoch; was == is || was > is && earlier.overlaps(g) {
+			j.Break("I2", "%s has epoch %d, and %s had %d", g, is, earlier, was)
+		}
+	}
+}
+
+func (g *Grant) overlaps(other *Grant) bool {
+	return slices.ContainsFunc(g.lease.Slots, func(slot int) bool { return slices.Contains(other.lease.Slots, slot) })
+}
+
+// Asked notes the leases that one request asks for.
+func (j *Judge) Asked(leases []string) {
+	for _, id := range leases {
+		j.together[id] = leases
+	}
+}
+
+// checkWhole judges I8: the transaction of a grant grants the rest of its request too.
+func (j *Judge) checkWhole(g *Grant, with []lease.Lease) {
+	for _, id := range j.together[g.lease.ID] {
+		if !slices.ContainsFunc(with, func(l lease.Lease) bool { return l.ID == id }) {
+			j.Break("I8", "%s is granted without the other scopes of its request", g)
+		}
+	}
+}

@@ -1,0 +1,129 @@
+package judge
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/forgeyard/concurrency/authority/store/memory"
+	"github.com/forgeyard/concurrency/e2e/sim/agenda"
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// Judge watches one authority. Use New.
+type Judge struct {
+	*Verdict
+	Grants int // to sidecars
+
+	notes    *agenda.Notes
+	policy   func(scope.Scope) lease.Policy
+	grants   map[token]*Grant
+	scopes   map[scope.Scope]*ledger
+	blocked  []scope.Scope
+	together map[string][]string // by lease: all leases of its request
+}
+
+// token names a grant. After a restore, the id of a lease can be granted again.
+type token struct {
+	lease string
+	epoch epoch.Epoch
+}
+
+// Grant is a lease that was committed.
+type Grant struct {
+	lease     lease.Lease
+	of        *ledger
+	number    int    // among the grants of its scope
+	successor *Grant // the next grant of one of its slots
+	excused   bool   // nobody has to check what it leaves
+}
+
+// String names the grant in notes and verdicts.
+func (g *Grant) String() string {
+	return fmt.Sprintf("lease %d of %s", g.number, g.lease.Scope.Name())
+}
+
+// ledger is the truth about one scope.
+type ledger struct {
+	policy lease.Policy
+	state  lease.ScopeState
+	all    []*Grant
+	held   []*Grant // in the database
+	last   map[int]*Grant
+	traces []trace
+}
+
+// New returns a judge that writes to verdict.
+func New(verdict *Verdict, notes *agenda.Notes, policy func(scope.Scope) lease.Policy) *Judge {
+	return &Judge{
+		Verdict: verdict, notes: notes, policy: policy,
+		grants: map[token]*Grant{}, scopes: map[scope.Scope]*ledger{}, together: map[string][]string{},
+	}
+}
+
+// Grant finds a lease. It returns nil for one that was never granted.
+func (j *Judge) Grant(id string, e epoch.Epoch) *Grant { return j.grants[token{id, e}] }
+
+func (j *Judge) ledger(s scope.Scope) *ledger {
+	if j.scopes[s] == nil {
+		j.scopes[s] = &ledger{policy: j.policy(s), state: lease.Open, last: map[int]*Grant{}}
+	}
+	return j.scopes[s]
+}
+
+// AnyBlocked reports whether such a scope was ever blocked.
+func (j *Judge) AnyBlocked(such func(scope.Scope) bool) bool {
+	return slices.ContainsFunc(j.blocked, such)
+}
+
+// Committed judges a transaction.
+func (j *Judge) Committed(c memory.Commit) {
+	for i := range c.Leases {
+		j.changed(&c.Leases[i])
+	}
+	for _, r := range c.Scopes {
+		if of := j.ledger(r.Scope); of.state != r.State {
+			of.state, j.blocked = r.State, append(j.blocked, r.Scope)
+			j.notes.Say("%s is %s", r.Scope.Name(), r.State)
+		}
+	}
+	for _, l := range c.Granted {
+		if j.Grant(l.ID, l.Epoch) == nil || l.State != lease.Ended { // otherwise a node has reported a lease that the database had lost
+			j.granted(l, c.Granted)
+		}
+	}
+}
+
+func (j *Judge) changed(l *lease.Lease) {
+	g := j.Grant(l.ID, l.Epoch)
+	if g == nil {
+		return
+	}
+	if l.State != g.lease.State && l.EndReason != "" {
+		j.notes.Say("%s is %s: %s", g, l.State, l.EndReason)
+	}
+	g.lease = *l
+	if l.State == lease.Ended {
+		g.of.held = slices.DeleteFunc(g.of.held, func(held *Grant) bool { return held == g })
+	}
+}
+
+func (j *Judge) granted(l lease.Lease, with []lease.Lease) {
+	of := j.ledger(l.Scope)
+	g := &Grant{lease: l, of: of, number: len(of.all) + 1}
+	j.notes.Say("%s is granted to %s", g, l.Holder.ID)
+	j.checkEpoch(g)
+	j.checkWhole(g, with)
+	j.grants[token{l.ID, l.Epoch}], of.all = g, append(of.all, g)
+	if l.State == lease.Ended { // by the same transaction
+		return
+	}
+	j.checkRoom(g)
+	j.checkTraces(g)
+	of.succeed(g)
+	of.held = append(of.held, g)
+	if l.Session != "" {
+		j.Grants++
+	}
+}

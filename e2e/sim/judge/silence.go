@@ -1,0 +1,21 @@
+package judge
+
+// succeed makes g the last grant of its slots.
+func (of *ledger) succeed(g *Grant) {
+	for _, slot := range g.lease.Slots {
+		if former := of.last[slot]; former != nil && former.successor == nil {
+			former.successor = g
+		}
+		of.last[slot] = g
+	}
+}
+
+// Replaced reports whether a slot of the lease was granted again.
+func (g *Grant) Replaced() bool { return g.successor != nil }
+
+// Acts judges I5: nothing acts under a lease that was replaced.
+func (j *Judge) Acts(g *Grant, who, how string) {
+	if g.Replaced() {
+		j.Break("I5", "%s %s under %s, after the grant of %s", who, how, g, g.successor)
+	}
+}

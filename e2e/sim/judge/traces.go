@@ -1,0 +1,72 @@
+package judge
+
+import (
+	"slices"
+
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// trace is a call or a command that the next holder must not meet.
+type trace struct {
+	under    *Grant
+	effect   string
+	answered bool // only a device keeps such a trace, until its reset
+}
+
+// Began notes that the first byte of an effect has left.
+func (g *Grant) Began(effect string) {
+	if g.of.policy.OnUncleanEnd != lease.FreeAfter {
+		g.of.traces = append(g.of.traces, trace{under: g, effect: effect})
+	}
+}
+
+// Answered notes that its holder has seen the outcome of an effect.
+func (g *Grant) Answered(effect string) {
+	switch i := slices.Index(g.of.traces, trace{under: g, effect: effect}); {
+	case i < 0:
+	case g.of.policy.OnUncleanEnd == lease.CleanAfter:
+		g.of.traces[i].answered = true
+	default:
+		g.of.traces = slices.Delete(g.of.traces, i, i+1)
+	}
+}
+
+// Reset notes that a reset hook has succeeded under g. It undoes what g has left, or under a
+// lease to clean what anybody has left (DESIGN 3, ScopePolicy 3).
+func (g *Grant) Reset() {
+	g.of.traces = slices.DeleteFunc(g.of.traces, func(t trace) bool { return t.under == g || g.lease.Purpose == lease.Clean })
+}
+
+// Checked notes that a person has checked the provider, for all effects but the skipped ones.
+func (j *Judge) Checked(s scope.Scope, skipped []string) {
+	of := j.ledger(s)
+	of.traces = slices.DeleteFunc(of.traces, func(t trace) bool { return t.answered || !slices.Contains(skipped, t.effect) })
+}
+
+// checkTraces judges I6: nobody is granted a scope to work while an ended lease has left a trace in
+// it. A device that is handed on is taken as it is.
+func (j *Judge) checkTraces(g *Grant) {
+	if g.lease.Purpose != lease.Work {
+		return
+	}
+	for i, t := range g.of.traces {
+		switch {
+		case t.under.excused || slices.Contains(g.of.held, t.under):
+		case !t.answered:
+			j.Break("I6", "%s is granted, and nobody knows the outcome of an effect under %s", g, t.under)
+		case t.under.lease.EndReason == lease.HandedOff:
+			g.of.traces[i].under = g
+		default:
+			j.Break("FC-82", "%s is granted, and the device was not reset after %s", g, t.under)
+		}
+	}
+}
+
+// Accepted notes that a person answers for whatever the leases of a scope up to an epoch leave.
+func (j *Judge) Accepted(s scope.Scope, upTo epoch.Epoch) {
+	for _, g := range j.ledger(s).all {
+		g.excused = g.excused || g.lease.Epoch <= upTo
+	}
+}

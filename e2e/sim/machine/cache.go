@@ -1,0 +1,63 @@
+package machine
+
+import (
+	"slices"
+
+	"github.com/forgeyard/concurrency/sidecar/node"
+)
+
+// cache is the file that the core writes.
+type cache struct {
+	node.Stored
+	receipts []node.Receipt
+}
+
+func (c cache) clone() cache {
+	c.Holds, c.Waiting, c.Covers, c.receipts = slices.Clone(c.Holds), slices.Clone(c.Waiting), slices.Clone(c.Covers), slices.Clone(c.receipts)
+	return c
+}
+
+func (c *cache) apply(change node.Change) {
+	request := func(w node.WaitingRecord) string { return w.Request }
+	covered := func(c node.Cover) string { return c.Lease }
+	switch v := change.(type) {
+	case node.Nonce:
+		c.Nonce = string(v)
+	case node.SessionRecord:
+		c.Session = v
+	case node.DeleteSession:
+		c.Stored = node.Stored{Covers: c.Covers}
+	case node.HoldRecord:
+		c.Holds = put(c.Holds, v, node.HoldRecord.ID)
+	case node.DeleteHold:
+		c.Holds = remove(c.Holds, string(v), node.HoldRecord.ID)
+	case node.WaitingRecord:
+		c.Waiting = put(c.Waiting, v, request)
+	case node.DeleteWaiting:
+		c.Waiting = remove(c.Waiting, string(v), request)
+	case node.Cover:
+		c.Covers = put(c.Covers, v, covered)
+	case node.DeleteCover:
+		c.Covers = remove(c.Covers, string(v), covered)
+	case node.Receipt:
+		c.keepHighest(v)
+	}
+}
+
+func (c *cache) keepHighest(r node.Receipt) {
+	if !slices.ContainsFunc(c.receipts, func(have node.Receipt) bool { return have.Scope == r.Scope && have.Epoch >= r.Epoch }) {
+		c.receipts = put(c.receipts, r, func(r node.Receipt) string { return r.Scope })
+	}
+}
+
+func put[T any](rows []T, row T, key func(T) string) []T {
+	return append(remove(rows, key(row), key), row)
+}
+
+func remove[T any](rows []T, name string, key func(T) string) []T {
+	return slices.DeleteFunc(rows, func(row T) bool { return key(row) == name })
+}
+
+func without[T comparable](list []T, one T) []T {
+	return slices.DeleteFunc(list, func(have T) bool { return have == one })
+}

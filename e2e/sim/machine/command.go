@@ -1,0 +1,87 @@
+package machine
+
+import (
+	"time"
+
+	"github.com/forgeyard/concurrency/e2e/sim/judge"
+	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/sidecar/node"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// commandDies bounds the time from KILL until nothing of a command is left.
+const commandDies = 400 * time.Millisecond
+
+// command is work that no proxy sees.
+type command struct {
+	stream *stream        // that it was started with; nil: it has not started
+	under  []*judge.Grant // while it runs
+	names  []string       // of its effects: the ids of those leases
+	limit  boottime.Instant
+}
+
+// announceCommand names the work to the sidecar, and starts the command when that is stored.
+func (j *Job) announceCommand() {
+	j.ask(func(s *stream) {
+		n, _ := s.node.Notice(s.key)
+		s.stepThen(node.Attach{Hold: s.key, Binding: j.binding("deploy")}, func(err error) {
+			j.actor.After(0, func() { j.startCommand(s, terms(&n), err) })
+		})
+	})
+}
+
+func (j *Job) startCommand(s *stream, under []ownership.Term, err error) {
+	if j.State != Working || j.command.stream != nil {
+		return
+	}
+	if err != nil || j.host.clocks.passed(j.news.deadline) {
+		j.finish()
+		return
+	}
+	j.host.notes.Say("%s starts its command", j)
+	j.command.stream = s
+	for _, t := range under {
+		g := j.host.judge.Grant(t.Lease, t.Epoch)
+		g.Began(t.Lease)
+		j.command.under, j.command.names = append(j.command.under, g), append(j.command.names, t.Lease)
+	}
+	j.work()
+}
+
+// endCommand lets the command end by itself.
+func (j *Job) endCommand() {
+	for i, g := range j.command.under {
+		g.Answered(j.command.names[i])
+	}
+	j.command.under = nil
+}
+
+// killCommand calls gone when nothing of the command is left.
+func (j *Job) killCommand(gone func()) {
+	if j.command.under == nil {
+		gone()
+		return
+	}
+	j.host.kernel.After(j.host.dice.UpTo(commandDies), func() {
+		j.host.notes.Say("the command of %s is killed", j)
+		j.command.under = nil
+		gone()
+	})
+}
+
+// commandCounts reports whether I5 is promised for the command. A job that stands still cannot kill its
+// command at the last deadline that its sidecar has named.
+func (j *Job) commandCounts() bool { return !j.host.clocks.passed(j.command.limit) }
+
+// children lists the processes that a job has started. Its command has the negative of its pid.
+func (j *Job) children() []node.Binding {
+	if j.command.under == nil {
+		return nil
+	}
+	return []node.Binding{{PID: -j.pid}}
+}
+
+func (m *Machine) commandRuns(b node.Binding) bool {
+	j := m.job(-b.PID)
+	return j != nil && j.command.under != nil
+}

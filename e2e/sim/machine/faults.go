@@ -1,0 +1,126 @@
+package machine
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/forgeyard/concurrency/e2e/sim/story"
+)
+
+// Do applies a fault whose subject is the machine.
+func (m *Machine) Do(verb story.Verb) {
+	switch now, n := m.agenda.Now(), &m.network; v := verb.(type) {
+	case story.Lose:
+		n.loseUntil = now + v.For
+	case story.Delay:
+		n.delayUntil, n.delayBy = now+v.For, v.By
+	case story.Repeat:
+		n.repeatUntil, n.repeatAfter = now+v.For, v.After
+	case story.Partition:
+		n.partition(v)
+	case story.SlowDisk:
+		m.disk.slowUntil = now + v.For
+	case story.FullDisk:
+		m.disk.fullUntil = now + v.For
+	case story.BreakHook:
+		m.hooks = hookFault{until: now + v.For, slow: v.Slow}
+	case story.Revoke:
+		m.Site.Person.Revoke(v)
+	default:
+		m.kernel.After(0, func() { m.strikeHost(verb) })
+	}
+}
+
+func (m *Machine) strikeHost(verb story.Verb) {
+	switch v := verb.(type) {
+	case story.PowerCut:
+		m.powerOff()
+		m.agenda.After(v.For, m.boot)
+	case story.Sleep:
+		m.sleep(v.For)
+	case story.Drift:
+		m.clocks.drift(v.Percent)
+		m.process.After(0, m.process.compareClocks)
+	case story.StepClock:
+		m.stepClock(v.By)
+		m.agenda.After(v.For, func() { m.stepClock(-v.By) })
+	default:
+		m.strikeProcess(verb)
+		return
+	}
+	m.notes.Struck(verb)
+}
+
+func (m *Machine) strikeProcess(verb story.Verb) {
+	p := m.process
+	if p.Dead() {
+		return
+	}
+	m.notes.Struck(verb)
+	switch v := verb.(type) {
+	case story.Crash:
+		if p.doom = v; v.Writes == 0 {
+			p.exit(v.For)
+		}
+	case story.Restart:
+		m.settings.TTL = cmp.Or(v.TTL, m.settings.TTL)
+		p.After(0, func() { p.stop(v.For) })
+	case story.Freeze:
+		p.freeze(v.For)
+	case story.Wipe:
+		p.exit(time.Second)
+		m.wipe(v.Cache)
+	}
+}
+
+func (m *Machine) stepClock(by time.Duration) {
+	m.clocks.stepped += by
+	m.process.After(0, m.process.compareClocks)
+}
+
+// wipe sets a damaged file aside. Receipts survive in a file of their own.
+func (m *Machine) wipe(cacheFile bool) {
+	if cacheFile {
+		m.disk.cache = cache{receipts: m.disk.cache.receipts}
+		return
+	}
+	m.disk.journal = journalFile{id: m.newName()}
+}
+
+func (m *Machine) powerOff() {
+	m.process.exit(0)
+	m.kernel.Die()
+	for _, j := range m.jobs {
+		j.conclude(Killed)
+	}
+	m.jobs = nil
+}
+
+func (m *Machine) sleep(d time.Duration) {
+	m.kernel.StandStill(d)
+	m.clocks.slept += d
+	for _, c := range m.process.calls {
+		c.slept = true
+	}
+	m.process.After(d, m.process.compareClocks)
+}
+
+// Clone starts a sidecar on a copy of the data directory. A copied journal has another identity.
+func (m *Machine) Clone(v story.Clone) *Machine {
+	m.notes.Struck(v)
+	twin := assemble(v.As, m.settings, m.Site, m.notes)
+	twin.disk.cache, twin.disk.journal.entries = m.disk.cache.clone(), slices.Clone(m.disk.journal.entries)
+	if v.Beside {
+		twin.kernel, twin.bootID, twin.clocks = m.agenda.NewActor(), m.bootID, m.clocks
+		twin.lockFile.Inode = twin.dice.Uint64()
+		twin.startProcess()
+	} else {
+		twin.boot()
+	}
+	m.agenda.After(v.For, func() {
+		twin.retired = true
+		twin.powerOff()
+	})
+	return twin
+}

@@ -1,0 +1,181 @@
+package machine
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/forgeyard/concurrency/e2e/sim/agenda"
+	"github.com/forgeyard/concurrency/e2e/sim/story"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/node"
+)
+
+// State is how a job stands.
+type State string
+
+// The states. A job that is neither waiting nor working has ended.
+const (
+	Waiting State = "waiting"
+	Working State = "working"
+	Done    State = "done"
+	Refused State = "refused"
+	Lost    State = "lost"
+	Killed  State = "killed"
+)
+
+// Job is a caller of the sidecar.
+type Job struct {
+	State   State
+	EndedAt time.Duration
+
+	host    *Machine
+	plan    story.Run
+	purpose lease.Purpose
+	actor   *agenda.Actor
+	pid     int
+	lineage string
+	parent  *Job // that it runs inside
+	heir    *Job
+
+	stream   *stream
+	news     // the last
+	deadline alarm
+	todo     int // calls
+	calling  bool
+	command  command
+}
+
+// Run starts a job. kin is the job that it runs inside or after, or nil.
+func (m *Machine) Run(plan story.Run, kin *Job) *Job {
+	j := &Job{State: Waiting, host: m, plan: plan, purpose: lease.Work, actor: m.kernel.Spawn(), pid: m.newNumber(), lineage: plan.Job, todo: plan.Calls}
+	j.deadline = alarm{clocks: &m.clocks, actor: j.actor, ring: j.giveUp}
+	switch {
+	case m.kernel.Dead() || len(plan.Scopes) == 0:
+		j.conclude(Refused)
+		return j
+	case kin != nil && plan.After != "":
+		kin.heir, j.lineage = j, cmp.Or(kin.lineage, j.lineage)
+	case kin != nil:
+		j.parent, j.lineage = kin, ""
+	}
+	m.jobs = append(m.jobs, j)
+	j.actor.After(0, j.connect)
+	return j
+}
+
+func (m *Machine) job(pid int) *Job {
+	if i := slices.IndexFunc(m.jobs, func(j *Job) bool { return j.pid == pid }); i >= 0 {
+		return m.jobs[i]
+	}
+	return nil
+}
+
+// String returns the name of the job.
+func (j *Job) String() string { return j.plan.Job }
+
+// Ended reports whether the job neither waits nor works.
+func (j *Job) Ended() bool { return j.State != Waiting && j.State != Working }
+
+func (j *Job) conclude(s State) {
+	if !j.Ended() {
+		j.State, j.EndedAt = s, j.host.agenda.Now()
+		j.host.notes.Say("%s is %s", j, s)
+	}
+}
+
+// connect opens a stream to a process that the job has none to. The next process calls it again.
+func (j *Job) connect() {
+	p := j.host.process
+	if !p.serves() || j.stream != nil && j.stream.process == p {
+		return
+	}
+	j.stream = &stream{process: p, job: j}
+	j.ask((*stream).open)
+	switch {
+	case j.State == Done:
+		j.release()
+	case j.State == Working:
+		j.work()
+	}
+}
+
+// ask lets the sidecar do something, unless it ends first.
+func (j *Job) ask(do func(*stream)) {
+	s := j.stream
+	s.After(time.Millisecond, func() {
+		if s.serves() {
+			do(s)
+		}
+	})
+}
+
+func (j *Job) hear(from *stream, n news) {
+	if from != j.stream {
+		return
+	}
+	claimed := j.offered
+	if j.news = n; n.deadline != 0 && (j.State != Waiting || n.owned) {
+		j.deadline.set(n.deadline)
+	}
+	switch {
+	case j.State == Done && !n.given:
+	case j.State == Done || n.over:
+		j.giveUp()
+	case j.State == Waiting && n.owned:
+		j.State = Working
+		j.work()
+	case j.State == Waiting && n.offered != "" && n.offered != claimed:
+		j.ask(func(s *stream) { s.step(node.Claim{Hold: s.key}) })
+	}
+}
+
+// giveUp ends a job that has no hold any more.
+func (j *Job) giveUp() {
+	if j.State == Waiting {
+		j.conclude(Refused)
+	}
+	j.conclude(Lost)
+	j.actor.Die()
+	j.killCommand(j.exit)
+}
+
+// Kill kills the job. It reports false if the job has exited before.
+func (j *Job) Kill() bool {
+	if j.actor.Dead() {
+		return false
+	}
+	j.conclude(Killed)
+	j.actor.Die()
+	if s := j.stream; s != nil && s != j.command.stream { // its supervisors share only the first connection
+		s.After(time.Millisecond, s.close)
+	}
+	j.killCommand(j.exit)
+	return true
+}
+
+// Pause stops the job. It reports false if the job has exited before.
+func (j *Job) Pause(d time.Duration) bool {
+	j.actor.StandStill(d)
+	return !j.actor.Dead()
+}
+
+// exit follows the end of the last process of the job.
+func (j *Job) exit() {
+	j.host.jobs = without(j.host.jobs, j)
+	if s := j.stream; s != nil {
+		s.After(time.Millisecond, s.close)
+	}
+	if p := j.host.process; j.plan.Bound {
+		p.After(time.Millisecond, func() { p.abandonAll(j.binding("")) })
+	}
+}
+
+// abandonAll ends the holds that are bound to a process.
+func (p *process) abandonAll(b node.Binding) {
+	for _, key := range p.node.Keys() {
+		if held, _ := p.node.Held(key); held.Binding == b {
+			p.step(node.Abandon{Hold: key})
+		}
+	}
+}

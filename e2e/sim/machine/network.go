@@ -1,0 +1,53 @@
+package machine
+
+import (
+	"time"
+
+	"github.com/forgeyard/concurrency/e2e/sim/story"
+)
+
+// network lies between a machine and its authority.
+type network struct {
+	*Machine
+	cutUntil                           [2]time.Duration // by direction
+	loseUntil, delayUntil, repeatUntil time.Duration
+	delayBy, repeatAfter               time.Duration
+}
+
+type direction int
+
+const (
+	up direction = iota
+	down
+)
+
+func (n *network) partition(v story.Partition) {
+	if n.cutUntil[down] = n.agenda.Now() + v.For; !v.Answers {
+		n.cutUntil[up] = n.cutUntil[down]
+	}
+}
+
+// carry returns how long a message takes, or false if it is lost.
+func (n *network) carry(d direction) (time.Duration, bool) {
+	switch now := n.agenda.Now(); {
+	case now < n.cutUntil[d]:
+		n.notes.Struck(story.Partition{})
+		return 0, false
+	case now < n.loseUntil && n.dice.OneIn(3):
+		n.notes.Struck(story.Lose{})
+		return 0, false
+	case now < n.delayUntil && n.dice.OneIn(2):
+		n.notes.Struck(story.Delay{})
+		return n.lag() + n.delayBy, true
+	}
+	return n.lag(), true
+}
+
+// repeats reports whether a question arrives once more.
+func (n *network) repeats() bool {
+	if n.agenda.Now() >= n.repeatUntil {
+		return false
+	}
+	n.notes.Struck(story.Repeat{})
+	return true
+}

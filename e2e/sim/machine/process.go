@@ -1,0 +1,165 @@
+package machine
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/forgeyard/concurrency/e2e/sim/agenda"
+	"github.com/forgeyard/concurrency/e2e/sim/story"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/gate"
+	"github.com/forgeyard/concurrency/sidecar/node"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+const (
+	settleTimeout = 10 * time.Second
+	closeTimeout  = 2 * time.Second // for the authority, at a stop
+)
+
+// process is one process of the sidecar, from its start to its end.
+type process struct {
+	*Machine
+	*agenda.Actor
+	budget  lease.Budget
+	node    *node.Node
+	last    node.Moment // of its last step
+	gate    *gate.Gate
+	wake    alarm
+	cache   writer
+	journal journal
+	uplink  uplink
+	watch   watch
+
+	streams  []*stream
+	calls    []*call
+	resets   []*reset
+	draining []ownership.Key
+	doom     story.Crash // counts down its writes
+	stopped  func()      // follows the end of Close; nil: the process is not stopping
+}
+
+func (m *Machine) startProcess() {
+	p := &process{Machine: m, Actor: m.kernel.Spawn(), budget: m.budget(), gate: gate.New(&m.clocks), last: m.clocks.moment()}
+	p.wake = alarm{clocks: &m.clocks, actor: p.Actor, ring: func() { p.step(node.Tick{}) }}
+	m.process, p.cache.process, p.uplink.process, p.watch.process = p, p, p, p
+	m.notes.Say("the sidecar of %s starts", m.name)
+	var work node.Work
+	p.node, work = node.New(p.config(), m.left(), p.last)
+	p.journal.open(p, work.Retell)
+	p.do(&work, p.open)
+}
+
+func (p *process) config() node.Config {
+	cfg := node.Config{
+		Node: p.settings.Name, BootID: p.bootID, LockFile: p.lockFile, Nonce: p.newName(), Budget: p.budget,
+		SettleTimeout: settleTimeout, FetchCost: p.settings.FetchCost, Journal: p.disk.journal.id, Resets: hasHook,
+	}
+	copy(cfg.Seed[:], cfg.Nonce)
+	return cfg
+}
+
+// left returns what a new process finds.
+func (m *Machine) left() node.Stored {
+	left := m.disk.cache.clone().Stored
+	left.Running = map[node.Binding][]node.Binding{}
+	for _, h := range left.Holds {
+		if j := m.job(h.Binding.PID); j != nil && !j.actor.Dead() {
+			left.Running[h.Binding] = j.children()
+		}
+	}
+	return left
+}
+
+// open connects to the authority and lets callers in. A process that cannot write does not start.
+func (p *process) open(err error) {
+	if err != nil {
+		p.exit(2 * time.Second)
+		return
+	}
+	p.uplink.start()
+	p.After(p.dice.UpTo(cleanEvery), p.lookForDirt)
+	for _, j := range p.jobs {
+		j.actor.After(p.dice.UpTo(200*time.Millisecond), j.connect)
+	}
+}
+
+// serves reports whether callers reach the process.
+func (p *process) serves() bool { return !p.Dead() && p.uplink.started && p.stopped == nil }
+
+// survivesWrite counts a write to the disk or the connection towards a crash.
+func (p *process) survivesWrite() bool {
+	if p.doom.Writes--; p.doom.Writes == 0 {
+		p.exit(p.doom.For)
+	}
+	return !p.Dead()
+}
+
+// exit ends the process with its connections and hooks. The next one starts after a pause.
+func (p *process) exit(pause time.Duration) {
+	if p.Dead() {
+		return
+	}
+	p.notes.Say("the sidecar of %s ends", p.name)
+	p.Die()
+	p.uplink.hangUp()
+	for _, c := range p.calls {
+		c.job.actor.After(0, c.job.rest)
+	}
+	p.calls = nil
+	for _, j := range slices.Clone(p.jobs) {
+		if j.purpose == lease.Clean {
+			j.Kill()
+		}
+	}
+	p.kernel.After(pause, p.startProcess)
+}
+
+// stop ends the process in order.
+func (p *process) stop(pause time.Duration) {
+	if p.stopped != nil {
+		return
+	}
+	p.streams = nil
+	p.stopped = sync.OnceFunc(func() {
+		last := p.node.Step(p.clocks.moment(), node.Stop{})
+		if p.agenda.Now() >= max(p.disk.slowUntil, p.disk.fullUntil) {
+			p.finishWrites(last.Write)
+		}
+		p.exit(pause)
+	})
+	p.After(closeTimeout, p.stopped)
+	p.step(node.Close{})
+}
+
+func (p *process) finishWrites(last node.Write) {
+	p.store(last, nil)
+	p.journal.flush(nil)
+	for _, w := range slices.Concat(p.cache.queue, p.journal.file.queue) {
+		w.apply()
+	}
+}
+
+// freeze stops the process. The kernel kills it if a connection to a provider outlives the deadline of
+// its hold (DESIGN 6.7).
+func (p *process) freeze(d time.Duration) {
+	p.StandStill(d)
+	for _, c := range p.calls {
+		deadline := c.permit.Term().Deadline
+		timer := &alarm{clocks: &p.clocks, actor: p.kernel, ring: func() {
+			if p.Still() > 0 && slices.Contains(p.calls, c) && c.permit.Term().Deadline == deadline {
+				p.exit(time.Second)
+			}
+		}}
+		timer.set(deadline.Add((p.budget.Margin + p.budget.LockDelay) / 2))
+	}
+}
+
+// compareClocks is what the kernel's notice of a set clock causes.
+func (p *process) compareClocks() {
+	if p.clocks.moment().Jump(p.last) != "" {
+		p.watch.clockJumped()
+	}
+	p.step(node.Tick{})
+}

@@ -1,0 +1,39 @@
+package machine
+
+import (
+	"github.com/forgeyard/concurrency/e2e/sim/site"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/node"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// request returns what a job asks for.
+func (j *Job) request() node.Start {
+	plan := &j.plan
+	asks, keys := make([]node.Ask, len(plan.Scopes)), make([]ownership.Key, len(plan.Scopes))
+	for i, name := range plan.Scopes {
+		asks[i].Scope = site.Scope(name)
+		copy(keys[i][:], j.host.newName())
+	}
+	asks[0].Units, asks[0].Reservation = plan.Units, j.host.Site.Person.Reservation(plan.Reservation)
+	r := node.Request{
+		Ask: asks[0], More: asks[1:], Holder: lease.Holder{Kind: lease.HolderRun, ID: plan.Job}, Purpose: j.purpose,
+		Wait: plan.Wait, Binding: j.binding(""), Claims: !plan.Bound,
+		Manner: node.Manner{Patient: plan.Patient, Priority: plan.Priority, Lineage: j.lineage, Heir: plan.After != ""},
+	}
+	if plan.Supersede {
+		r.Mode = lease.ModeCancelPrevious
+	}
+	if j.parent != nil && len(j.parent.keys) > 0 {
+		r.Parent = j.parent.keys[0]
+	}
+	return node.Start{Request: r, Keys: keys}
+}
+
+func (j *Job) binding(work string) node.Binding {
+	b := node.Binding{Stream: !j.plan.Bound, Work: work}
+	if j.plan.Bound || work != "" {
+		b.PID = j.pid
+	}
+	return b
+}

@@ -1,0 +1,81 @@
+package machine
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/forgeyard/concurrency/e2e/sim/judge"
+	"github.com/forgeyard/concurrency/e2e/sim/site"
+	"github.com/forgeyard/concurrency/e2e/sim/story"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/sidecar/node"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+const (
+	cleanEvery = 5 * time.Second
+	hookTakes  = time.Second
+	hookDies   = 100 * time.Millisecond
+)
+
+func hasHook(s scope.Scope) bool { return s.Kind() == scope.Device }
+
+// hookFault makes the hooks fail, or take long, that start before a time.
+type hookFault struct{ until, slow time.Duration }
+
+// reset is a reset hook that runs. It continues while its sidecar stands still.
+type reset struct {
+	key   ownership.Key
+	grant *judge.Grant
+}
+
+func (p *process) startReset(t ownership.Term) {
+	r, takes, result := &reset{key: t.Key, grant: p.judge.Grant(t.Lease, t.Epoch)}, hookTakes, node.Reset{Result: node.ResetDone}
+	if p.agenda.Now() < p.hooks.until {
+		p.notes.Struck(story.BreakHook{})
+		if takes += p.hooks.slow; p.hooks.slow == 0 {
+			result = node.Reset{Result: node.ResetFailed, Note: "exit code 1"}
+		}
+	}
+	p.resets = append(p.resets, r)
+	p.notes.Say("%s starts the reset hook under %s", p.name, r.grant)
+	p.kernel.After(takes, func() { p.endReset(r, result) })
+}
+
+func (p *process) interruptReset(key ownership.Key) {
+	for _, r := range p.resets {
+		if r.key == key {
+			p.kernel.After(hookDies, func() { p.endReset(r, node.Reset{Result: node.ResetInterrupted}) })
+		}
+	}
+}
+
+func (p *process) endReset(r *reset, result node.Reset) {
+	if p.Dead() || !slices.Contains(p.resets, r) {
+		return
+	}
+	p.notes.Say("the reset hook under %s ends as %s", r.grant, result.Result)
+	if p.resets = without(p.resets, r); result.Result == node.ResetDone {
+		r.grant.Reset()
+	}
+	p.post(node.ResetEnded{Hold: r.key, Reset: result})
+}
+
+// lookForDirt asks for devices that wait for a reset, and acquires and releases them.
+func (p *process) lookForDirt() {
+	p.After(cleanEvery, p.lookForDirt)
+	c := p.uplink.current
+	if !p.uplink.usable() || !p.judge.AnyBlocked(hasHook) { // that saves time only
+		return
+	}
+	c.toReplica(func(ctx context.Context) func() {
+		dirty, _ := c.conn.ToClean(ctx, []string{site.Tenant + "/device:*"}) // the next look asks again
+		return func() {
+			for _, r := range dirty {
+				p.Run(story.Run{Job: "cleaner-" + p.name, Scopes: []string{"device:" + r.Scope.Name()}, Bound: true}, nil).purpose = lease.Clean
+			}
+		}
+	})
+}

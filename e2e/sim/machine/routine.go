@@ -1,0 +1,76 @@
+package machine
+
+import (
+	"time"
+
+	"github.com/forgeyard/concurrency/sidecar/node"
+)
+
+// retryAfter is the pause of a job after a call that the gate has refused.
+const retryAfter = 700 * time.Millisecond
+
+// work does the next thing under the holds: it starts the command, makes a call, or releases.
+func (j *Job) work() {
+	switch {
+	case j.State != Working || j.calling:
+	case j.plan.Command && !j.plan.Bound && j.command.stream == nil:
+		j.announceCommand()
+	case j.todo <= 0 || j.superseded && !j.plan.Stubborn:
+		j.finish()
+	default:
+		j.ask(j.call)
+	}
+}
+
+func (j *Job) call(s *stream) {
+	if j.calling {
+		return
+	}
+	j.calling = true
+	if !s.forward(j, j.keys[j.todo%len(j.keys)]) {
+		j.actor.After(retryAfter, j.rest)
+	}
+}
+
+// sent counts a call whose first byte has left.
+func (j *Job) sent() {
+	if j.todo--; j.todo == 0 && j.plan.Early && j.State == Working {
+		j.finish()
+	}
+}
+
+// rest follows the end of a call.
+func (j *Job) rest() {
+	j.actor.After(j.plan.Rest+50*time.Millisecond, func() {
+		j.calling = false
+		j.work()
+	})
+}
+
+// finish ends the work in order.
+func (j *Job) finish() {
+	j.conclude(Done)
+	j.endCommand()
+	if !j.plan.Settles {
+		j.release()
+		return
+	}
+	j.end(node.Settle{Hold: j.keys[0]}, "settled")
+	j.actor.After(j.plan.Each, j.release)
+}
+
+func (j *Job) release() {
+	ending := node.Ending{Succeeded: true}
+	if j.heir != nil {
+		ending.HandOnTo = j.heir.news.request
+	}
+	j.end(node.Release{Hold: j.keys[0], Ending: ending}, "released")
+}
+
+func (j *Job) end(e node.Event, how string) {
+	j.ask(func(s *stream) {
+		if s.step(e).Err == nil {
+			s.watch.shut(j.keys, how)
+		}
+	})
+}

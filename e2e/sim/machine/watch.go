@@ -1,0 +1,158 @@
+package machine
+
+import (
+	"slices"
+
+	"github.com/forgeyard/concurrency/e2e/sim/judge"
+	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/sidecar/node"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// watch shows the judge what the gate of a process would admit.
+type watch struct {
+	*process
+	doors    []*door
+	provedAt boottime.Instant // sending of the last question whose answer had a duration
+	jumpedAt boottime.Instant
+}
+
+// door is a hold with a lease, in the gate.
+type door struct {
+	key   ownership.Key
+	grant *judge.Grant
+	shut  string // why it must never admit again
+}
+
+// Watch judges I5: it shows everything that acts on the machine, or could. A sleeping one does nothing.
+func (m *Machine) Watch() {
+	if m.kernel.Still() > 0 {
+		return
+	}
+	for _, j := range m.jobs {
+		for _, g := range j.command.under {
+			if g.Replaced() && j.commandCounts() {
+				m.judge.Acts(g, j.plan.Job, "runs its command")
+			}
+		}
+	}
+	if !m.process.Dead() {
+		m.process.watch.checkSilent()
+	}
+}
+
+func (w *watch) checkSilent() {
+	for _, c := range w.calls {
+		if c.grant.Replaced() && c.sends() {
+			w.judge.Acts(c.grant, c.job.plan.Job, "sends a call")
+		}
+	}
+	for _, r := range w.resets {
+		w.judge.Acts(r.grant, w.name, "runs a reset hook")
+	}
+	for _, d := range w.doors {
+		if d.grant.Replaced() && w.admits(d.key) {
+			w.judge.Acts(d.grant, w.name, "admits calls")
+		}
+	}
+}
+
+func (w *watch) admits(key ownership.Key) bool {
+	permit, refused := w.gate.Admit(key)
+	if refused == nil {
+		permit.Done()
+	}
+	return refused == nil
+}
+
+func (w *watch) door(key ownership.Key) *door {
+	if i := slices.IndexFunc(w.doors, func(d *door) bool { return d.key == key }); i >= 0 {
+		return w.doors[i]
+	}
+	return nil
+}
+
+// published follows the changes of the gate.
+func (w *watch) published(work *node.Work) {
+	for i := range work.Publish {
+		if t := &work.Publish[i].Term; t.Lease != "" {
+			w.follow(t)
+		}
+	}
+	for _, key := range work.Forget {
+		w.doors = without(w.doors, w.door(key))
+	}
+	for i := range work.Tell {
+		w.checkWhole(&work.Tell[i])
+	}
+}
+
+func (w *watch) follow(t *ownership.Term) {
+	d := w.door(t.Key)
+	if d == nil {
+		d = &door{key: t.Key}
+		w.doors = append(w.doors, d)
+	}
+	switch d.grant = w.judge.Grant(t.Lease, t.Epoch); {
+	case t.State == ownership.Lost:
+		d.shut = "lost"
+	case t.SupersededBy != "" && t.State == ownership.Owned:
+		d.shut = "superseded"
+	}
+	w.checkShut(d)
+}
+
+// shut notes that a caller has ended its holds.
+func (w *watch) shut(keys []ownership.Key, why string) {
+	for _, key := range keys {
+		if d := w.door(key); d != nil {
+			d.shut = why
+			w.checkShut(d)
+		}
+	}
+}
+
+// checkShut judges I3: the end of a hold is final.
+func (w *watch) checkShut(d *door) {
+	if d.shut != "" && w.admits(d.key) {
+		w.judge.Break("I3", "%s admits calls under %s, although the hold was %s", w.name, d.grant, d.shut)
+	}
+}
+
+// checkWhole judges I8: no gate of a request is open while another part of it waits.
+func (w *watch) checkWhole(n *node.Notice) {
+	if len(n.More) == 0 {
+		return
+	}
+	all := terms(n)
+	waits := func(t ownership.Term) bool { return t.State == ownership.Acquiring || t.State == ownership.Waiting }
+	if slices.ContainsFunc(all, waits) && slices.ContainsFunc(all, func(t ownership.Term) bool { return w.admits(t.Key) }) {
+		w.judge.Break("I8", "%s admits calls of %s, which still waits for a scope", w.name, n.Holder.ID)
+	}
+}
+
+func (w *watch) asked(m node.Message) {
+	if m.Command == nil || m.Command.Acquire == nil || len(m.Command.Acquire.Asks) < 2 {
+		return
+	}
+	var leases []string
+	for _, a := range m.Command.Acquire.Asks {
+		leases = append(leases, a.Lease)
+	}
+	w.judge.Asked(leases)
+}
+
+func (w *watch) answered(r *node.Reply) {
+	if max(r.Answer.Remaining, r.Set.Remaining) > 0 {
+		w.provedAt = max(w.provedAt, r.To.SentAt)
+	}
+}
+
+func (w *watch) clockJumped() { w.jumpedAt = w.clocks.Boot() }
+
+// checkConfirmed judges I4: a call starts only while the session is confirmed (DESIGN 4.7).
+func (w *watch) checkConfirmed(c *call) {
+	if w.provedAt < w.jumpedAt || w.clocks.passed(w.provedAt.Add(w.budget.UncertainAfter)) {
+		w.judge.Break("I4", "%s sends a call under %s, which is not confirmed", c.job, c.grant)
+	}
+}

@@ -1,0 +1,106 @@
+package sim
+
+import (
+	"strconv"
+	"time"
+
+	"github.com/forgeyard/concurrency/e2e/sim/machine"
+	"github.com/forgeyard/concurrency/e2e/sim/story"
+)
+
+const (
+	// recovery is how long everything may take to come to rest after the last fault and the last call.
+	recovery = 3 * time.Minute
+	// queueCheck is the pause between two looks at the queues.
+	queueCheck = 10 * time.Second
+	// cancelling is how long a request may stay queued after the last fault and the end of its job.
+	cancelling = 40 * time.Second
+)
+
+// progress is what the judges of I9 remember.
+type progress struct {
+	calmAt   time.Duration // when the faults so far are over
+	activeAt time.Duration // of the last line or call
+	calls    int
+	filling  bool
+	rested   bool
+}
+
+func (w *world) disturbed(l story.Line) {
+	w.activeAt = l.At
+	if lasts, fault := story.Lasts(l.Do); fault {
+		w.calmAt = max(w.calmAt, l.At+lasts)
+	}
+}
+
+// checkQueues judges that no request keeps its place when nobody waits for it.
+func (w *world) checkQueues() {
+	w.agenda.After(queueCheck, w.checkQueues)
+	before := w.agenda.Now() - cancelling
+	if before < w.calmAt {
+		return
+	}
+	for _, s := range w.sites {
+		for _, waiter := range s.Waiters() {
+			if j := w.jobs[waiter.Holder.ID]; j != nil && j.Ended() && j.EndedAt < before {
+				w.verdict.Break("I9", "%s is %s, and its request is still queued", j, j.State)
+			}
+		}
+	}
+}
+
+// awaitRest judges that every job ends, every node connects and every scope becomes free.
+func (w *world) awaitRest() {
+	now, left := w.agenda.Now(), w.unfinished()
+	if _, calls := w.counts(); calls != w.calls {
+		w.calls, w.activeAt = calls, now
+	}
+	if w.rested = left == "" && now > w.activeAt; now > max(w.calmAt, w.activeAt)+recovery {
+		w.verdict.Break("I9", "%s, %s after the last fault and the last call", left, recovery)
+	}
+	w.agenda.After(time.Second, w.awaitRest)
+}
+
+func (w *world) unfinished() string {
+	for _, m := range w.machines {
+		if left := m.Unfinished(); left != "" {
+			return left
+		}
+	}
+	for _, s := range w.sites {
+		if left := s.Unfinished(); left != "" {
+			return left
+		}
+	}
+	if w.filling {
+		return "short jobs still fail"
+	}
+	return ""
+}
+
+// fill runs short jobs on one machine after another, until each has done one and the counts are reached.
+func (w *world) fill(v story.Fill, done int) {
+	grants, calls := w.counts()
+	if w.filling = len(w.machines) > 0 && (done < len(w.machines) || grants < v.Grants || calls < v.Calls); !w.filling {
+		return
+	}
+	m, name := w.machines[done%len(w.machines)], "fill"+strconv.Itoa(len(w.jobs))
+	j := m.Run(story.Run{Job: name, Scopes: []string{v.Scope}, Wait: time.Hour, Patient: true, Calls: 3}, nil)
+	w.jobs[name] = j
+	w.whenEnded(j, func() {
+		if j.State == machine.Done || m.Retired() {
+			done++
+		}
+		w.fill(v, done)
+	})
+}
+
+func (w *world) whenEnded(j *machine.Job, then func()) {
+	w.agenda.After(300*time.Millisecond, func() {
+		if j.Ended() {
+			then()
+		} else {
+			w.whenEnded(j, then)
+		}
+	})
+}

@@ -1,0 +1,70 @@
+package site
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/memory"
+	"github.com/forgeyard/concurrency/e2e/sim/agenda"
+	"github.com/forgeyard/concurrency/e2e/sim/story"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// lockTimeout is that of the Postgres store.
+const lockTimeout = time.Second
+
+var errBroken = errors.New("the connection to the database broke")
+
+// database is the database of a site, with its clock and its speed.
+type database struct {
+	*memory.Database
+	site    *Site
+	reader  *memory.Store // for looks that take no time and never fail
+	stepped time.Duration
+	dump    *dump
+
+	pace, slowBy         time.Duration
+	slowUntil, failUntil time.Duration
+}
+
+func (db *database) open(s *Site, pace time.Duration) {
+	db.site, db.pace = s, pace
+	db.Database = memory.New(memory.Config{Now: db.now, Committed: s.Judge.Committed})
+	db.reader = db.Open(memory.Options{})
+}
+
+func (db *database) now() time.Time { return agenda.Date(db.site.agenda.Now() + db.stepped) }
+
+// takes returns how long a step takes. The reads of a sweep take no time unless the database is slow.
+func (db *database) takes(p memory.Point) time.Duration {
+	switch s := db.site; {
+	case s.agenda.Now() < db.slowUntil:
+		s.notes.Struck(story.SlowStore{})
+		return s.dice.UpTo(db.slowBy)
+	case p.Call == "Transact", p.Call == "Heartbeat", p.Call == "Set", p.Call == "Enlist":
+		return s.dice.UpTo(db.pace)
+	}
+	return 0
+}
+
+// fails reports whether a step fails.
+func (db *database) fails() bool {
+	if s := db.site; s.agenda.Now() < db.failUntil && s.dice.OneIn(4) {
+		s.notes.Struck(story.FailStore{})
+		return true
+	}
+	return false
+}
+
+// leases lists those that have not ended, of one scope or of all.
+func (db *database) leases(of scope.Scope) []lease.Lease {
+	return must(db.reader.Leases(context.Background(), store.LeaseFilter{Scope: of}))
+}
+
+func (db *database) closed() []lease.Record {
+	const all = 100
+	return must(db.reader.Closed(context.Background(), all))
+}

@@ -1,0 +1,93 @@
+package site
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/inmemory"
+	"github.com/forgeyard/concurrency/e2e/sim/story"
+	"github.com/forgeyard/concurrency/shared/lease"
+)
+
+// Person is on call at a site. They use the API for people. What fails is left to their next visit.
+type Person struct {
+	site         *Site
+	who          inmemory.Person
+	every        time.Duration
+	hasty        bool
+	revokedUntil map[string]time.Duration // by node
+	reservations map[string]string        // ids, by their names in the story
+	keepUntil    map[string]time.Duration // of reservations, by the same
+}
+
+func newPerson(s *Site, as story.Authority) *Person {
+	p := &Person{
+		site: s, who: inmemory.Admin("eve"), every: cmp.Or(as.OnCall, 30*time.Second), hasty: as.Hasty,
+		revokedUntil: map[string]time.Duration{}, reservations: map[string]string{}, keepUntil: map[string]time.Duration{},
+	}
+	s.agenda.After(p.every, p.visit)
+	return p
+}
+
+// ask calls a replica that is up, if there is one.
+func (p *Person) ask(call func(context.Context, *Replica)) {
+	first := p.site.dice.IntN(len(p.site.replicas))
+	for i := range p.site.replicas {
+		if r := p.site.Replica(first + i); r.Up() {
+			r.Serve(func(ctx context.Context) { call(ctx, r) })
+			return
+		}
+	}
+}
+
+func (p *Person) visit() {
+	p.site.agenda.After(p.every, p.visit)
+	for _, closed := range p.site.database.closed() {
+		p.ask(func(ctx context.Context, r *Replica) { p.reconcile(ctx, r, closed.Scope) })
+	}
+	p.readmit()
+	p.liftReservations()
+}
+
+// ForceRelease ends the oldest lease of a scope.
+func (p *Person) ForceRelease(v story.ForceRelease) {
+	leases := p.site.database.leases(Scope(v.Scope))
+	if len(leases) == 0 {
+		return
+	}
+	l := slices.MinFunc(leases, func(a, b lease.Lease) int { return cmp.Compare(a.Epoch, b.Epoch) })
+	if v.Accept {
+		p.site.Judge.Accepted(l.Scope, l.Epoch)
+	}
+	p.ask(func(ctx context.Context, r *Replica) {
+		a, _, _ := r.People.ForceRelease(ctx, p.who, inmemory.ForceRelease{
+			CommandID: r.NewID(), Scope: l.Scope.String(), Epoch: l.Epoch, Reason: "stuck", AcceptUnreconciled: v.Accept,
+		})
+		if a.Code == lease.Done || a.Code == lease.IsDraining {
+			p.site.notes.Struck(v)
+		}
+	})
+}
+
+// Revoke revokes a node.
+func (p *Person) Revoke(v story.Revoke) {
+	p.revokedUntil[v.Node] = p.site.agenda.Now() + v.For
+	p.site.agenda.After(v.For, p.readmit)
+	p.ask(func(ctx context.Context, r *Replica) {
+		if _, err := r.People.RevokeNode(ctx, p.who, inmemory.NodeDecision{Node: v.Node, Reason: "suspect"}); err == nil {
+			p.site.notes.Struck(v)
+		}
+	})
+}
+
+func (p *Person) readmit() {
+	for _, n := range must(p.site.database.reader.Refused(context.Background())) {
+		if p.site.agenda.Now() >= p.revokedUntil[n.Name] {
+			p.ask(func(ctx context.Context, r *Replica) {
+				_ = r.People.RestoreNode(ctx, p.who, inmemory.NodeDecision{Node: n.Name, Reason: "cleared"})
+			})
+		}
+	}
+}

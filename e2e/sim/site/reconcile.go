@@ -1,0 +1,47 @@
+package site
+
+import (
+	"context"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/inmemory"
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// reconcile claims a closed scope, checks the provider, and reopens the scope (DESIGN 5.9).
+func (p *Person) reconcile(ctx context.Context, r *Replica, s scope.Scope) {
+	// The claim of an earlier visit may still hold, so the evidence says who has the scope.
+	_, _, _ = r.People.Reconcile(ctx, p.who, inmemory.PersonClaim{CommandID: r.NewID(), Scope: s.String(), Reason: "on call", For: time.Minute})
+	left, err := r.People.Evidence(ctx, p.who, s.String())
+	if err != nil || left.Holder == nil || left.Holder.Holder.Kind != lease.HolderPerson {
+		return
+	}
+	var open []string
+	for _, e := range left.Effects {
+		if e.Unresolved() {
+			open = append(open, e.Effect.ID)
+		}
+	}
+	if p.hasty && len(open) > 0 && p.reopen(ctx, r, left, nil, open) {
+		return
+	}
+	p.reopen(ctx, r, left, open, nil)
+}
+
+// reopen reports whether the authority has accepted the finding. The person checks everything at the
+// provider but the skipped effects.
+func (p *Person) reopen(ctx context.Context, r *Replica, left inmemory.Left, resolved, skipped []string) bool {
+	s := left.Record.Scope
+	found := inmemory.Finding{Reopen: true, Seen: "checked"}
+	if len(left.Silent) > 0 {
+		found.Without, found.Reason = left.Silent, "checked without them"
+	}
+	for _, id := range resolved {
+		found.Resolutions = append(found.Resolutions, lease.Resolution{Effect: id, Outcome: effect.Failed, Seen: "not there"})
+	}
+	p.site.Judge.Checked(s, skipped)
+	a, _, _ := r.People.Resolve(ctx, p.who, r.NewID(), s.String(), found)
+	return a.Code == lease.Done
+}

@@ -1,0 +1,114 @@
+package site
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/inmemory"
+	"github.com/forgeyard/concurrency/authority/store/memory"
+	"github.com/forgeyard/concurrency/e2e/sim/agenda"
+	"github.com/forgeyard/concurrency/e2e/sim/story"
+	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/clock"
+)
+
+// Replica is one process of the authority.
+type Replica struct {
+	*inmemory.Replica
+	site      *Site
+	actor     *agenda.Actor
+	number    int
+	outside   *memory.Outside
+	started   bool
+	renewedAt time.Duration // of the commit of its last sweep
+	ambush    func()        // a fault that waits for a transaction
+}
+
+func (s *Site) startReplica(number int, outside *memory.Outside) {
+	r := &Replica{site: s, actor: s.agenda.NewActor(), number: number, outside: outside}
+	r.Replica = must(inmemory.New(inmemory.Config{
+		Database: s.database.Database, Clock: trueClock{agenda: s.agenda}, Timing: s.timing, Policy: s.policy, Outside: outside,
+		Hook: scheduler{r}.step, Scheduler: scheduler{r}, Elsewhere: r.passOn, Committed: r.checkDefects,
+	}))
+	s.replicas[number] = r
+	s.agenda.Go(r.run)
+}
+
+// run enlists the replica, and sweeps until it dies.
+func (r *Replica) run() {
+	ctx := context.Background()
+	if r.Start(ctx) != nil {
+		r.crash(time.Second)
+		return
+	}
+	r.started = true
+	for (scheduler{r}).pause(r.Timing().Sweep) {
+		r.Sweep(ctx)
+	}
+}
+
+// Up reports whether the replica accepts connections.
+func (r *Replica) Up() bool { return r.started && !r.actor.Dead() }
+
+// Serve runs a call of the replica as a task.
+func (r *Replica) Serve(call func(context.Context)) {
+	r.site.agenda.Go(func() {
+		scheduler{r}.pause(0)
+		call(context.Background())
+	})
+}
+
+// passOn tells the other replicas that a set has changed.
+func (r *Replica) passOn(m inmemory.Moved) {
+	for _, other := range r.site.replicas {
+		if other != r {
+			other.actor.After(time.Millisecond, func() { other.Nudge(m) })
+		}
+	}
+}
+
+func (r *Replica) checkDefects(o inmemory.Outcome) {
+	for i := range o.Results {
+		if defect := o.Results[i].Defect; defect != nil {
+			r.site.Judge.Break("defect", "the rules refuse a change of their own: %v", defect)
+		}
+	}
+}
+
+// strike lets a fault happen in the middle of a transaction, or after a second without one.
+func (r *Replica) strike(fault story.Verb, do func(*Replica)) {
+	r.ambush = sync.OnceFunc(func() {
+		r.ambush = nil
+		r.site.notes.Struck(fault)
+		do(r)
+	})
+	r.actor.After(time.Second, r.ambush)
+}
+
+func (r *Replica) crash(down time.Duration) {
+	if r.actor.Dead() {
+		return
+	}
+	r.actor.Die()
+	r.site.agenda.Go(r.Kill)
+	r.site.agenda.After(down, func() { r.site.startReplica(r.number, r.outside) })
+}
+
+// freeze stops the replica. The database ends its transactions after a while.
+func (r *Replica) freeze(d time.Duration) {
+	const idleTimeout = 5 * time.Second
+	if r.actor.StandStill(d); d > idleTimeout {
+		r.site.agenda.After(idleTimeout, r.Disconnect)
+	}
+}
+
+// trueClock is the clock of a replica's machine. A replica starts no timer.
+type trueClock struct {
+	clock.Clock
+	agenda *agenda.Agenda
+}
+
+func (c trueClock) Now() time.Time         { return agenda.Date(c.agenda.Now()) }
+func (c trueClock) Boot() boottime.Instant { return boottime.Instant(time.Hour + c.agenda.Now()) }
+func (c trueClock) Mono() time.Duration    { return c.agenda.Now() }

@@ -1,0 +1,58 @@
+package site
+
+import (
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/store/memory"
+)
+
+// callTimeout bounds how long a call waits for another one of its replica.
+const callTimeout = 10 * time.Second
+
+// scheduler suspends the calls of a replica.
+type scheduler struct{ *Replica }
+
+// pause lets d pass, and the time for which the replica stands still. It reports whether the replica
+// lives on.
+func (r scheduler) pause(d time.Duration) bool {
+	for d = max(d, r.actor.Still()); d > 0 && !r.actor.Dead(); d = r.actor.Still() {
+		if !r.site.agenda.Sleep(d) {
+			r.actor.Die()
+		}
+	}
+	return !r.actor.Dead()
+}
+
+// Sleep implements inmemory.Scheduler.
+func (r scheduler) Sleep(d time.Duration) { r.pause(d) }
+
+// Wait implements inmemory.Scheduler.
+func (r scheduler) Wait(ready func() bool) { r.poll(ready, callTimeout) }
+
+func (r scheduler) poll(ready func() bool, limit time.Duration) {
+	for waited := time.Duration(0); waited < limit && !ready(); {
+		d := 2*time.Millisecond + waited/2
+		r.pause(d)
+		waited += d
+	}
+}
+
+// step is called between two steps of a call of the database.
+func (r scheduler) step(p memory.Point) error {
+	s, began := r.site, r.site.agenda.Now()
+	if r.ambush != nil && p.Call == "Transact" && s.dice.OneIn(3) {
+		r.ambush()
+	}
+	if p.Step == memory.StepWait {
+		s.LockWaits++
+		r.poll(p.Ready, lockTimeout)
+		return nil
+	}
+	if !r.pause(s.database.takes(p)) || s.database.fails() {
+		return errBroken
+	}
+	if p.Call == "Renew" && p.Step == memory.StepAnswer {
+		r.renewedAt = began
+	}
+	return nil
+}

@@ -1,0 +1,121 @@
+package site
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/inmemory"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/memory"
+	"github.com/forgeyard/concurrency/e2e/sim/agenda"
+	"github.com/forgeyard/concurrency/e2e/sim/judge"
+	"github.com/forgeyard/concurrency/e2e/sim/story"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/policy"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
+)
+
+// Tenant owns every scope and node.
+const Tenant = "acme"
+
+// Site is an authority.
+type Site struct {
+	Name      string
+	Judge     *judge.Judge
+	Person    *Person
+	LockWaits int // how often a transaction has met the lock of another
+
+	agenda   *agenda.Agenda
+	notes    *agenda.Notes
+	dice     agenda.Dice
+	policy   policy.Config
+	timing   inmemory.Timing
+	database database
+	replicas []*Replica
+}
+
+// New starts an authority.
+func New(as story.Authority, scopes []story.Scope, notes *agenda.Notes, verdict *judge.Verdict) *Site {
+	s := &Site{
+		Name: as.Name, agenda: notes.Agenda, notes: notes, dice: agenda.NewDice(as.Name, 0),
+		policy: policyOf(scopes), timing: inmemory.DefaultTiming(), replicas: make([]*Replica, max(as.Replicas, 1)),
+	}
+	s.timing.MaxTTL, s.timing.Sweep = cmp.Or(as.MaxTTL, lease.DefaultBudget().TTL), cmp.Or(as.Sweep, s.timing.Sweep)
+	s.Judge = judge.New(verdict, notes, func(of scope.Scope) lease.Policy { return s.policy.Find(of).Policy })
+	s.database.open(s, as.Pace)
+	for i := range s.replicas {
+		s.startReplica(i, &memory.Outside{})
+	}
+	s.Person = newPerson(s, as)
+	return s
+}
+
+func policyOf(scopes []story.Scope) policy.Config {
+	c := policy.DefaultConfig()
+	for _, s := range scopes {
+		r := policy.Rule{Match: Tenant + "/" + s.Name, Capacity: s.Capacity, MaxHold: s.MaxHold, SupersedeTimeout: s.SupersedeTimeout}
+		if s.Hard {
+			r.Reservations = "hard"
+		}
+		c.Rules = append(c.Rules, r)
+	}
+	return c
+}
+
+// Scope returns the scope that a story names. It panics if the name is malformed.
+func Scope(name string) scope.Scope { return must(scope.Parse(Tenant + "/" + name)) }
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return value
+}
+
+// Replica returns the present process of a replica. Numbers wrap around.
+func (s *Site) Replica(n int) *Replica { return s.replicas[n%len(s.replicas)] }
+
+// MaxTTL is the longest ttl that a session can get at present.
+func (s *Site) MaxTTL() time.Duration { return s.timing.MaxTTL }
+
+// Do applies a verb whose subject is the authority.
+func (s *Site) Do(verb story.Verb) {
+	switch db := &s.database; v := verb.(type) {
+	case story.CrashReplica:
+		s.Replica(v.Replica).strike(v, func(r *Replica) { r.crash(v.For) })
+	case story.FreezeReplica:
+		s.Replica(v.Replica).strike(v, func(r *Replica) { r.freeze(v.For) })
+	case story.SlowStore:
+		db.slowUntil, db.slowBy = s.agenda.Now()+v.For, v.By
+	case story.FailStore:
+		db.failUntil = s.agenda.Now() + v.For
+	case story.StepStoreClock:
+		db.stepped += v.By
+		s.notes.Struck(v)
+	case story.Dump:
+		s.dump()
+	case story.Restore:
+		s.restore(v)
+	}
+}
+
+// Unfinished names something that the database still counts. It is empty when all scopes are free.
+func (s *Site) Unfinished() string {
+	if leases := s.database.leases(scope.Scope{}); len(leases) > 0 {
+		return leases[0].Holder.ID + " still holds " + leases[0].Scope.Name()
+	}
+	if closed := s.database.closed(); len(closed) > 0 {
+		return closed[0].Scope.Name() + " is still " + string(closed[0].State)
+	}
+	if waiters := s.Waiters(); len(waiters) > 0 {
+		return waiters[0].Holder.ID + " is still queued"
+	}
+	return ""
+}
+
+// Waiters lists the requests in the queues.
+func (s *Site) Waiters() []waitqueue.Waiter {
+	return must(s.database.reader.Waiters(context.Background(), store.WaiterFilter{}))
+}

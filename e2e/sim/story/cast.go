@@ -1,0 +1,77 @@
+package story
+
+import "time"
+
+// Who takes part, and what they do when nothing goes wrong.
+type (
+	// Authority starts an authority with a database of its own and a person on call.
+	Authority struct {
+		Name     string
+		Replicas int           // at least one
+		MaxTTL   time.Duration // zero: 15s
+		Sweep    time.Duration // zero: 1s
+		Pace     time.Duration // each step of a transaction takes up to this long
+		OnCall   time.Duration // between the person's visits to closed scopes; zero: 30s
+		Hasty    bool          // the person first tries to reopen a scope without checking its effects
+	}
+	// Scope changes the policy that a scope has by its kind, at every authority. Devices have a reset
+	// hook on every node.
+	Scope struct {
+		Name             string // kind:name
+		Capacity         int
+		MaxHold          time.Duration
+		SupersedeTimeout time.Duration
+		Hard             bool // reservations
+	}
+	// Node starts a machine with a sidecar.
+	Node struct {
+		Name      string
+		Authority string        // empty: the first
+		TTL       time.Duration // zero: 15s
+		FetchCost time.Duration
+		Jitter    time.Duration // each message and each write takes up to this much longer
+	}
+	// Run starts a job that acquires scopes, calls a provider under them, and releases them.
+	Run struct {
+		Job         string
+		On          string // a node
+		Scopes      []string
+		Units       int // of the first scope
+		Wait        time.Duration
+		Patient     bool
+		Priority    int
+		Supersede   bool
+		Reservation string        // for the first scope
+		Calls       int           // one after another
+		Each        time.Duration // that a call takes
+		Rest        time.Duration // after each call
+		Early       bool          // it releases while its last call runs
+		Settles     bool          // it asks its sidecar to settle before it releases
+		Stubborn    bool          // it ignores that it is superseded
+		Command     bool          // it runs a command that no proxy sees, as `forgeyard run` does
+		Bound       bool          // its hold is bound to its process, not to a stream
+		Inside      string        // a job on the same node whose leases it shares
+		After       string        // a job that hands its scope on to this one
+	}
+	// Reserve reserves one unit of a scope for a job.
+	Reserve struct {
+		Name  string
+		Scope string
+		Job   string
+		In    time.Duration // until it starts
+		For   time.Duration
+	}
+	// Dump copies the database, for a later Restore.
+	Dump struct{ Authority string }
+	// Fill runs short jobs on a scope until the history has this many grants and calls.
+	Fill struct {
+		Scope  string
+		Grants int
+		Calls  int
+	}
+	// Expect fails the story unless a job is waiting, working, done, refused, lost or killed.
+	Expect struct {
+		Job string
+		Is  string
+	}
+)

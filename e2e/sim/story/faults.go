@@ -1,0 +1,164 @@
+package story
+
+import "time"
+
+// Faults of the network between a node and its authority.
+type (
+	// Lose loses every third message. The connection breaks a moment later.
+	Lose struct {
+		Node string
+		For  time.Duration
+	}
+	// Delay holds back every other message, so that later ones overtake it.
+	Delay struct {
+		Node string
+		For  time.Duration
+		By   time.Duration
+	}
+	// Repeat delivers each question to the authority a second time.
+	Repeat struct {
+		Node  string
+		For   time.Duration
+		After time.Duration
+	}
+	// Partition loses every message.
+	Partition struct {
+		Node    string
+		For     time.Duration
+		Answers bool // only those to the node
+	}
+)
+
+// Faults of a machine and its sidecar.
+type (
+	// Crash kills the sidecar, and starts a new one later.
+	Crash struct {
+		Node   string
+		For    time.Duration
+		Writes int // it dies after so many more writes to its disk or its connection
+	}
+	// Restart stops the sidecar in order, and starts a new one later.
+	Restart struct {
+		Node string
+		For  time.Duration
+		TTL  time.Duration // of the new one; zero: as before
+	}
+	// PowerCut ends every process of the machine, which boots again later.
+	PowerCut struct {
+		Node string
+		For  time.Duration
+	}
+	// SlowDisk completes no write.
+	SlowDisk struct {
+		Node string
+		For  time.Duration
+	}
+	// FullDisk fails every write.
+	FullDisk struct {
+		Node string
+		For  time.Duration
+	}
+	// Wipe kills the sidecar. The next one finds its journal damaged, and sets it aside.
+	Wipe struct {
+		Node  string
+		Cache bool // the cache instead
+	}
+	// Freeze stops the process of the sidecar. Jobs and the kernel continue.
+	Freeze struct {
+		Node string
+		For  time.Duration
+	}
+	// Sleep stops the whole machine. Boottime continues.
+	Sleep struct {
+		Node string
+		For  time.Duration
+	}
+	// Drift makes the clocks of the machine run fast, or slow if Percent is negative.
+	Drift struct {
+		Node    string
+		Percent int
+	}
+	// StepClock sets the wall clock of the machine, and corrects it later. The authority refuses
+	// commands while it is minutes ahead.
+	StepClock struct {
+		Node string
+		For  time.Duration
+		By   time.Duration
+	}
+	// Clone runs a second sidecar with the same name on a copy of the data directory.
+	Clone struct {
+		Node   string
+		As     string // its name in the story
+		For    time.Duration
+		Beside bool // in the same boot; otherwise on another machine with the same disk image
+	}
+	// BreakHook makes reset hooks fail.
+	BreakHook struct {
+		Node string
+		For  time.Duration
+		Slow time.Duration // they take this long instead, and succeed
+	}
+)
+
+// Faults of a job.
+type (
+	// Kill kills a job.
+	Kill struct{ Job string }
+	// Pause stops a job. Its command continues.
+	Pause struct {
+		Job string
+		For time.Duration
+	}
+)
+
+// Faults of an authority. Replicas count from 0.
+type (
+	// CrashReplica kills a replica, and starts a new one later.
+	CrashReplica struct {
+		Authority string
+		Replica   int
+		For       time.Duration
+	}
+	// FreezeReplica stops a replica, also in the middle of a transaction.
+	FreezeReplica struct {
+		Authority string
+		Replica   int
+		For       time.Duration
+	}
+	// SlowStore makes each step of a transaction take up to By.
+	SlowStore struct {
+		Authority string
+		For       time.Duration
+		By        time.Duration
+	}
+	// FailStore fails transactions at any step, also after their commit.
+	FailStore struct {
+		Authority string
+		For       time.Duration
+	}
+	// StepStoreClock sets the clock of the database.
+	StepStoreClock struct {
+		Authority string
+		By        time.Duration
+	}
+	// Restore puts the last Dump back.
+	Restore struct {
+		Authority string
+		Failover  bool          // the copy is a promoted standby, with a new timeline
+		MaxTTL    time.Duration // all replicas start again with this setting; zero: they continue
+	}
+)
+
+// What the person on call does to holders.
+type (
+	// ForceRelease ends the oldest lease of a scope, at every authority.
+	ForceRelease struct {
+		Scope  string
+		Accept bool // what the holder leaves needs no check
+	}
+	// Revoke revokes a node, and admits it again later.
+	Revoke struct {
+		Node string
+		For  time.Duration
+	}
+)
