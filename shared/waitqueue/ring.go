@@ -24,6 +24,11 @@ func (w Waiter) parties() []string {
 	return []string{w.Party()}
 }
 
+// In reports whether w is a request of a party of a ring, or of a part of one.
+func (w Waiter) In(ring []string) bool {
+	return slices.ContainsFunc(w.parties(), func(party string) bool { return slices.Contains(ring, party) })
+}
+
 // Ring returns the names of parties that wait for each other for ever, each for
 // the next and the last for the first, or nil. units says how much of a scope
 // there is. With of, it is about that party: nil when it will get its turn, else

@@ -26,7 +26,7 @@ func (c *Chores) breakRings(ctx context.Context) error {
 	if len(ring) == 0 {
 		return nil
 	}
-	youngest := slices.MaxFunc(slices.DeleteFunc(waiting, func(w waitqueue.Waiter) bool { return !slices.Contains(ring, w.Party()) }),
+	youngest := slices.MaxFunc(slices.DeleteFunc(waiting, func(w waitqueue.Waiter) bool { return !w.In(ring) }),
 		func(a, b waitqueue.Waiter) int { return a.EnqueuedAt.Compare(b.EnqueuedAt) })
 	detail := "each of these waits for the next: " + strings.Join(append(ring, ring[0]), " -> ")
 	c.cfg.Log.Warn("deadlock between waiters: the youngest request is refused", zap.String("request", youngest.ID),
