@@ -41,7 +41,20 @@ func (s *state) handOn(f lease.Facts, sc scope.Scope, r lease.ReleaseRequest, to
 	}
 	s.takeOver(end, r.Session)
 	s.grant(f, w)
+	if s.policy(sc).OnUncleanEnd == lease.CleanAfter {
+		s.claimFor(f, heir, w.Asks[0])
+	}
 	return end.answer
+}
+
+// claimFor claims the grant of an heir at once. A device that is handed on was not reset, and a grant
+// that ends unclaimed would leave it to the next request as clean (FC-82).
+func (s *state) claimFor(f lease.Facts, heir lease.Session, a waitqueue.Ask) {
+	c := s.caseOf(Action{Scope: a.Scope, Session: heir.ID})
+	ch, answer := lease.Claim(f, s.policy(a.Scope), c, lease.Ref{Session: heir.ID, Nonce: heir.Nonce, Lease: a.Lease, Epoch: c.Scope.Epoch})
+	if claimed, refused := s.proved(a.Scope, c, ch, answer); refused == nil {
+		s.takeOver(claimed, "")
+	}
 }
 
 func noSuccessor(format string, args ...any) lease.Answer {
