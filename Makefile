@@ -72,6 +72,11 @@ test: ## Run the tests of every package, against real Postgres too: about 4 minu
 	@echo "About 4 minutes on two cores. The first time Go compiles for 3 minutes more."
 	@deploy/deps install test
 	@TEST_FLAGS="$(RACE) -timeout=30m" GO="$(GO)" .ci/test $(UNIT)
+	@$(if $(filter ./... ./e2e/...,$(PKG)),$(GO) test -count=1 ./e2e/sim/...)
+
+.PHONY: sim
+sim: ## Play simulated histories on one core (FROM=1 SEEDS=700, or FOR=1h)
+	cd e2e/sim && $(GO) test -count=1 -v -cpu=1 -timeout=0 -run=TestSeeds -from=$(or $(FROM),1) -seeds=$(or $(SEEDS),700) -for=$(or $(FOR),0)
 
 .PHONY: fuzz
 fuzz: ## What reads other people's input gets random input, six targets at a time (FUZZ=5s)
@@ -107,7 +112,7 @@ verify: generate ## Regenerate, then fail when the tree differs or go.mod is unt
 e2e: build $(BIN)/demo ## Tests on clusters of real processes (LONG=1: the long forms)
 	@deploy/deps install e2e
 	@FORGEYARD_BIN=$(BIN) LONG=$(LONG) FORMAT=$(if $(LONG),standard-verbose,pkgname) GO="$(GO)" TEST_FLAGS="-p=2 -timeout=60m -skip=TestTorture" \
-		.ci/test $$($(GO) list ./e2e/... | grep -v '/e2e/\(model\|mutants\)$$')
+		.ci/test $$($(GO) list ./e2e/... | grep -v '/e2e/\(model\|mutants\|sim\|sim/.*\)$$')
 
 .PHONY: chaos
 chaos: build ## The torture suite: one seeded run (SEED=1 FOR=60s; FOR=10m is the long form; WITHOUT=cut-pause removes a guard, and the run must fail)

@@ -66,7 +66,7 @@ func (w *world) do(verb story.Verb) {
 		w.addNode(v)
 	case story.Clone:
 		if m, ok := find[*machine.Machine](w, v.Node); ok {
-			w.addMachine(v.As, m.Clone(v))
+			w.addMachine(v.Node+"'", m.Clone(v))
 		}
 	case story.Run:
 		if m, ok := find[*machine.Machine](w, v.On); ok {
@@ -121,7 +121,9 @@ func (w *world) doToJob(verb story.Verb) {
 	}
 	switch v := verb.(type) {
 	case story.Kill:
-		if j.Kill() {
+		if v.Term {
+			j.Term()
+		} else if j.Kill() {
 			w.notes.Struck(v)
 		}
 	case story.Pause:

@@ -28,6 +28,12 @@ func Date(d time.Duration) time.Time {
 	return time.Unix(firstOfJune2026, int64(d)).UTC()
 }
 
+// NewNumber returns a positive number that it has not returned before.
+func (a *Agenda) NewNumber() int {
+	a.planned++
+	return int(a.planned)
+}
+
 // After plans do. A negative d counts as zero.
 func (a *Agenda) After(d time.Duration, do func()) { a.plan(d, nil, do) }
 

@@ -2,7 +2,6 @@ package draw
 
 import (
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/forgeyard/concurrency/e2e/sim/story"
@@ -17,11 +16,11 @@ type target struct {
 
 // disturb draws faults, in bursts around one job.
 func (a *author) disturb() {
-	kinds := someOf(a, 2+a.IntN(6), story.Faults())
+	kinds := someOf(a, 2+a.IntN(4), story.Faults())
 	kinds = append(kinds, oneOf[story.Verb](a, story.Crash{}, story.Partition{}, story.Delay{}, story.ForceRelease{}))
-	for range 3 + a.IntN(8) {
+	for range 4 + a.IntN(10) {
 		t := a.target()
-		for range 1 + a.IntN(4) {
+		for range 1 + a.IntN(5) {
 			f := a.fault(oneOf(a, kinds...), t)
 			if story.Subject(f) == t.job.Job {
 				t.at = max(t.at, t.job.at)
@@ -52,7 +51,7 @@ func (a *author) fault(kind story.Verb, t target) story.Verb {
 	case story.Partition:
 		return story.Partition{Node: node, For: d + a.span(), Answers: a.OneIn(3)}
 	case story.Kill:
-		return story.Kill{Job: t.job.Job}
+		return story.Kill{Job: t.job.Job, Term: a.OneIn(3)}
 	case story.Pause:
 		return story.Pause{Job: t.job.Job, For: d}
 	case story.ForceRelease:
@@ -86,7 +85,7 @@ func (a *author) machineFault(kind story.Verb, t target) story.Verb {
 	case story.StepClock:
 		return story.StepClock{Node: node, For: d, By: a.step()}
 	case story.Clone:
-		return story.Clone{Node: node, As: node + strconv.Itoa(len(a.lines)), For: d + a.span(), Beside: a.OneIn(2)}
+		return story.Clone{Node: node, For: d + a.span(), Beside: a.OneIn(2)}
 	case story.BreakHook:
 		return story.BreakHook{Node: node, For: d, Slow: rarely(a, 2, a.span())}
 	}

@@ -28,6 +28,9 @@ func (a *author) load() {
 					habit(&j)
 				}
 			}
+			if j.Command && a.OneIn(2) { // its work is the command, and hardly any call is in flight
+				j.Each, j.Rest = 0, j.Each+j.Rest
+			}
 			a.jobs = append(a.jobs, j)
 			a.add(j.at, j.Run)
 			at += a.UpTo(oneOf(a, 20*time.Millisecond, 4*time.Second))
@@ -38,7 +41,7 @@ func (a *author) load() {
 func (a *author) plainJob(at time.Duration, scope string) job {
 	return job{at: at, Run: story.Run{
 		Job: "j" + strconv.Itoa(len(a.jobs)+1), On: oneOf(a, a.nodes...).Name, Scopes: []string{scope},
-		Wait: time.Hour, Patient: !a.OneIn(5), Command: a.OneIn(4),
+		Wait: time.Hour, Patient: !a.OneIn(5), Command: a.OneIn(3),
 		Calls: 2 + rarely(a, 3, 1), Each: a.UpTo(3 * time.Second), Rest: rarely(a, 2, a.UpTo(time.Second)),
 	}}
 }

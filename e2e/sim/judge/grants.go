@@ -33,6 +33,10 @@ func (g *Grant) overlaps(other *Grant) bool {
 	return slices.ContainsFunc(g.lease.Slots, func(slot int) bool { return slices.Contains(other.lease.Slots, slot) })
 }
 
+func has(leases []lease.Lease, id string) bool {
+	return slices.ContainsFunc(leases, func(l lease.Lease) bool { return l.ID == id })
+}
+
 // Asked notes the leases that one request asks for.
 func (j *Judge) Asked(leases []string) {
 	for _, id := range leases {
@@ -43,7 +47,7 @@ func (j *Judge) Asked(leases []string) {
 // checkWhole judges I8: the transaction of a grant grants the rest of its request too.
 func (j *Judge) checkWhole(g *Grant, with []lease.Lease) {
 	for _, id := range j.together[g.lease.ID] {
-		if !slices.ContainsFunc(with, func(l lease.Lease) bool { return l.ID == id }) {
+		if !has(with, id) {
 			j.Break("I8", "%s is granted without the other scopes of its request", g)
 		}
 	}

@@ -90,7 +90,7 @@ func (j *Judge) Committed(c memory.Commit) {
 	}
 	for _, l := range c.Granted {
 		if j.Grant(l.ID, l.Epoch) == nil || l.State != lease.Ended { // otherwise a node has reported a lease that the database had lost
-			j.granted(l, c.Granted)
+			j.granted(l, &c)
 		}
 	}
 }
@@ -109,18 +109,18 @@ func (j *Judge) changed(l *lease.Lease) {
 	}
 }
 
-func (j *Judge) granted(l lease.Lease, with []lease.Lease) {
+func (j *Judge) granted(l lease.Lease, by *memory.Commit) {
 	of := j.ledger(l.Scope)
 	g := &Grant{lease: l, of: of, number: len(of.all) + 1}
 	j.notes.Say("%s is granted to %s", g, l.Holder.ID)
 	j.checkEpoch(g)
-	j.checkWhole(g, with)
+	j.checkWhole(g, by.Granted)
 	j.grants[token{l.ID, l.Epoch}], of.all = g, append(of.all, g)
 	if l.State == lease.Ended { // by the same transaction
 		return
 	}
 	j.checkRoom(g)
-	j.checkTraces(g)
+	j.checkTraces(g, by.Ended)
 	of.succeed(g)
 	of.held = append(of.held, g)
 	if l.Session != "" {

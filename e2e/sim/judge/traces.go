@@ -47,13 +47,14 @@ func (j *Judge) Checked(s scope.Scope, skipped []string) {
 
 // checkTraces judges I6: nobody is granted a scope to work while an ended lease has left a trace in
 // it. A device that is handed on is taken as it is.
-func (j *Judge) checkTraces(g *Grant) {
+func (j *Judge) checkTraces(g *Grant, endedWith []lease.Lease) {
 	if g.lease.Purpose != lease.Work {
 		return
 	}
 	for i, t := range g.of.traces {
 		switch {
 		case t.under.excused || slices.Contains(g.of.held, t.under):
+		case has(endedWith, t.under.lease.ID) && !t.under.overlaps(g): // a neighbour may have ended after the grant
 		case !t.answered:
 			j.Break("I6", "%s is granted, and nobody knows the outcome of an effect under %s", g, t.under)
 		case t.under.lease.EndReason == lease.HandedOff:

@@ -28,11 +28,15 @@ func (m *Machine) Do(verb story.Verb) {
 	case story.Revoke:
 		m.Site.Person.Revoke(v)
 	default:
-		m.kernel.After(0, func() { m.strikeHost(verb) })
+		m.strikeHost(verb)
 	}
 }
 
+// strikeHost spares a machine that is off or asleep.
 func (m *Machine) strikeHost(verb story.Verb) {
+	if m.kernel.Dead() || m.kernel.Still() > 0 {
+		return
+	}
 	switch v := verb.(type) {
 	case story.PowerCut:
 		m.powerOff()
@@ -100,6 +104,9 @@ func (m *Machine) powerOff() {
 func (m *Machine) sleep(d time.Duration) {
 	m.kernel.StandStill(d)
 	m.clocks.slept += d
+	for _, r := range m.process.resets {
+		r.excusedUntil = m.agenda.Now() + d + 2*hookDies
+	}
 	for _, c := range m.process.calls {
 		c.slept = true
 	}
@@ -109,11 +116,11 @@ func (m *Machine) sleep(d time.Duration) {
 // Clone starts a sidecar on a copy of the data directory. A copied journal has another identity.
 func (m *Machine) Clone(v story.Clone) *Machine {
 	m.notes.Struck(v)
-	twin := assemble(v.As, m.settings, m.Site, m.notes)
+	twin := assemble(m.name+"'", m.settings, m.Site, m.notes)
 	twin.disk.cache, twin.disk.journal.entries = m.disk.cache.clone(), slices.Clone(m.disk.journal.entries)
 	if v.Beside {
 		twin.kernel, twin.bootID, twin.clocks = m.agenda.NewActor(), m.bootID, m.clocks
-		twin.lockFile.Inode = twin.dice.Uint64()
+		twin.lockFile.Inode = m.dice.Uint64()
 		twin.startProcess()
 	} else {
 		twin.boot()

@@ -48,7 +48,7 @@ type Job struct {
 
 // Run starts a job. kin is the job that it runs inside or after, or nil.
 func (m *Machine) Run(plan story.Run, kin *Job) *Job {
-	j := &Job{State: Waiting, host: m, plan: plan, purpose: lease.Work, actor: m.kernel.Spawn(), pid: m.newNumber(), lineage: plan.Job, todo: plan.Calls}
+	j := &Job{State: Waiting, host: m, plan: plan, purpose: lease.Work, actor: m.kernel.Spawn(), pid: m.agenda.NewNumber(), lineage: plan.Job, todo: plan.Calls}
 	j.deadline = alarm{clocks: &m.clocks, actor: j.actor, ring: j.giveUp}
 	switch {
 	case m.kernel.Dead() || len(plan.Scopes) == 0:
@@ -88,6 +88,10 @@ func (j *Job) conclude(s State) {
 func (j *Job) connect() {
 	p := j.host.process
 	if !p.serves() || j.stream != nil && j.stream.process == p {
+		return
+	}
+	if j.plan.Bound && j.State == Waiting && j.stream != nil { // its one call has failed
+		j.giveUp()
 		return
 	}
 	j.stream = &stream{process: p, job: j}

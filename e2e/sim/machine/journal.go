@@ -31,6 +31,7 @@ type journal struct {
 	file     writer
 	entries  []entry
 	flushing bool
+	left     bool // killed work is not on the disk yet
 }
 
 // open takes the file over. What was started has an unknown outcome.
@@ -46,9 +47,11 @@ func (j *journal) open(p *process, retell []string) {
 	}
 }
 
-func (j *journal) flush(done func(error)) {
-	stored := &j.file.disk.journal
-	j.file.write(func() { stored.entries = append(stored.entries[:0], j.entries...) }, done)
+func (j *journal) flush(done func(error)) { j.file.write(j.store, done) }
+
+func (j *journal) store() {
+	file := &j.file.disk.journal
+	file.entries, j.left = append(file.entries[:0], j.entries...), false
 }
 
 func (j *journal) flushSoon() {
@@ -56,7 +59,7 @@ func (j *journal) flushSoon() {
 		return
 	}
 	j.flushing = true
-	j.file.After(j.file.dice.UpTo(flushAfter), func() {
+	j.file.After(flushAfter-j.file.agenda.Now()%flushAfter, func() {
 		j.flush(func(err error) {
 			if j.flushing = false; err != nil {
 				j.flushSoon()
@@ -74,7 +77,7 @@ func (j *journal) begin(e effect.Effect, durable func(error)) {
 // leave records work that was killed.
 func (j *journal) leave(e effect.Effect) {
 	if j.find(e.ID) == nil {
-		e.State = effect.Unknown
+		e.State, j.left = effect.Unknown, true
 		j.entries = append(j.entries, entry{Effect: e, due: true})
 		j.flushSoon()
 	}

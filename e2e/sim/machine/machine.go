@@ -34,7 +34,6 @@ type Machine struct {
 	hooks    hookFault
 	process  *process // the last one
 	jobs     []*Job   // of which something still runs
-	names    int      // made so far
 	retired  bool     // it does not boot again
 }
 
@@ -56,12 +55,7 @@ func assemble(name string, as story.Node, at *site.Site, notes *agenda.Notes) *M
 }
 
 // newName returns a text that no machine has used.
-func (m *Machine) newName() string { return m.name + "-" + strconv.Itoa(m.newNumber()) }
-
-func (m *Machine) newNumber() int {
-	m.names++
-	return m.names
-}
+func (m *Machine) newName() string { return m.name + "-" + strconv.Itoa(m.agenda.NewNumber()) }
 
 func (m *Machine) boot() {
 	if m.retired {

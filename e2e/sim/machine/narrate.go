@@ -16,6 +16,7 @@ func (p *process) narrate(reports []node.Report) {
 	}
 	for _, r := range reports {
 		switch t := r.Term; {
+		case t != nil && r.From == ownership.Acquiring && t.State == ownership.Waiting && t.Detail == "":
 		case t != nil && (t.State != ownership.Acquiring || p.notes.Detail == agenda.Messages):
 			p.notes.Say("%s: the hold of %s on %s is %s", p.name, t.Holder.ID, t.Scope.Name(), words(string(t.State), string(t.Reason), t.Detail))
 		case t == nil && r.What != node.HeartbeatRenewed && r.What != node.HeartbeatFailed && r.What != node.FetchFailed:

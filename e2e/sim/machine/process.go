@@ -56,7 +56,7 @@ func (p *process) config() node.Config {
 		Node: p.settings.Name, BootID: p.bootID, LockFile: p.lockFile, Nonce: p.newName(), Budget: p.budget,
 		SettleTimeout: settleTimeout, FetchCost: p.settings.FetchCost, Journal: p.disk.journal.id, Resets: hasHook,
 	}
-	copy(cfg.Seed[:], cfg.Nonce)
+	copy(cfg.Seed[:], p.name+p.agenda.Now().String())
 	return cfg
 }
 
@@ -65,7 +65,7 @@ func (m *Machine) left() node.Stored {
 	left := m.disk.cache.clone().Stored
 	left.Running = map[node.Binding][]node.Binding{}
 	for _, h := range left.Holds {
-		if j := m.job(h.Binding.PID); j != nil && !j.actor.Dead() {
+		if j := m.job(h.Binding.PID); j != nil && j.State != Killed {
 			left.Running[h.Binding] = j.children()
 		}
 	}
@@ -135,25 +135,32 @@ func (p *process) stop(pause time.Duration) {
 
 func (p *process) finishWrites(last node.Write) {
 	p.store(last, nil)
-	p.journal.flush(nil)
-	for _, w := range slices.Concat(p.cache.queue, p.journal.file.queue) {
+	p.journal.store()
+	for _, w := range p.cache.queue {
 		w.apply()
 	}
 }
 
-// freeze stops the process. The kernel kills it if a connection to a provider outlives the deadline of
-// its hold (DESIGN 6.7).
+// freeze stops the process.
 func (p *process) freeze(d time.Duration) {
 	p.StandStill(d)
 	for _, c := range p.calls {
-		deadline := c.permit.Term().Deadline
-		timer := &alarm{clocks: &p.clocks, actor: p.kernel, ring: func() {
-			if p.Still() > 0 && slices.Contains(p.calls, c) && c.permit.Term().Deadline == deadline {
-				p.exit(time.Second)
-			}
-		}}
-		timer.set(deadline.Add((p.budget.Margin + p.budget.LockDelay) / 2))
+		p.leash(c.permit.Key())
 	}
+	for _, r := range p.resets {
+		p.leash(r.key)
+	}
+}
+
+// leash lets the kernel kill the process if it stands still past the deadline of a hold (DESIGN 6.7).
+func (p *process) leash(key ownership.Key) {
+	since := p.last
+	timer := &alarm{clocks: &p.clocks, actor: p.kernel, ring: func() {
+		if p.last == since {
+			p.exit(time.Second)
+		}
+	}}
+	timer.set(p.gate.Term(key).Deadline.Add((p.budget.Margin + p.budget.LockDelay) / 2))
 }
 
 // compareClocks is what the kernel's notice of a set clock causes.

@@ -27,8 +27,9 @@ type hookFault struct{ until, slow time.Duration }
 
 // reset is a reset hook that runs. It continues while its sidecar stands still.
 type reset struct {
-	key   ownership.Key
-	grant *judge.Grant
+	key          ownership.Key
+	grant        *judge.Grant
+	excusedUntil time.Duration // after a sleep of the machine it continues for a moment
 }
 
 func (p *process) startReset(t ownership.Term) {

@@ -47,6 +47,15 @@ func (j *Job) rest() {
 	})
 }
 
+// Term asks the job to end in order.
+func (j *Job) Term() {
+	j.actor.After(0, func() {
+		if !j.Ended() && len(j.keys) > 0 {
+			j.finish()
+		}
+	})
+}
+
 // finish ends the work in order.
 func (j *Job) finish() {
 	j.conclude(Done)

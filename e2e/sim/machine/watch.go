@@ -48,7 +48,9 @@ func (w *watch) checkSilent() {
 		}
 	}
 	for _, r := range w.resets {
-		w.judge.Acts(r.grant, w.name, "runs a reset hook")
+		if w.agenda.Now() > r.excusedUntil {
+			w.judge.Acts(r.grant, w.name, "runs a reset hook")
+		}
 	}
 	for _, d := range w.doors {
 		if d.grant.Replaced() && w.admits(d.key) {

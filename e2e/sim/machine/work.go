@@ -117,6 +117,9 @@ func (p *process) doProcesses(w *node.Work) {
 
 func (p *process) store(w node.Write, written func(error)) {
 	p.cache.write(func() {
+		if p.journal.left {
+			p.journal.store()
+		}
 		for _, c := range w.Changes {
 			p.disk.cache.apply(c)
 		}

@@ -83,7 +83,7 @@ func (r *Replica) strike(fault story.Verb, do func(*Replica)) {
 		r.site.notes.Struck(fault)
 		do(r)
 	})
-	r.actor.After(time.Second, r.ambush)
+	r.site.agenda.After(time.Second, r.ambush)
 }
 
 func (r *Replica) crash(down time.Duration) {

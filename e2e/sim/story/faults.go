@@ -85,10 +85,10 @@ type (
 		For  time.Duration
 		By   time.Duration
 	}
-	// Clone runs a second sidecar with the same name on a copy of the data directory.
+	// Clone runs a second sidecar with the same name on a copy of the data directory. The story
+	// calls the copy of a by the name a'.
 	Clone struct {
 		Node   string
-		As     string // its name in the story
 		For    time.Duration
 		Beside bool // in the same boot; otherwise on another machine with the same disk image
 	}
@@ -103,7 +103,10 @@ type (
 // Faults of a job.
 type (
 	// Kill kills a job.
-	Kill struct{ Job string }
+	Kill struct {
+		Job  string
+		Term bool // it releases first, also if it still waits
+	}
 	// Pause stops a job. Its command continues.
 	Pause struct {
 		Job string

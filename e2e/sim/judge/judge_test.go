@@ -1,0 +1,58 @@
+package judge_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/memory"
+	"github.com/forgeyard/concurrency/e2e/sim/agenda"
+	"github.com/forgeyard/concurrency/e2e/sim/judge"
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/policy"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// bench commits leases of one scope.
+type bench struct {
+	*judge.Judge
+	scope scope.Scope
+}
+
+func (b bench) grant(id string, e epoch.Epoch, slot int) *judge.Grant {
+	l := []lease.Lease{{ID: id, Scope: b.scope, Epoch: e, Slots: []int{slot}, Purpose: lease.Work, State: lease.Granted}}
+	b.Committed(memory.Commit{Changes: store.Changes{Leases: l}, Granted: l})
+	return b.Grant(id, e)
+}
+
+// replace ends the first lease, and grants a second one.
+func (b bench) replace(e epoch.Epoch) {
+	l := []lease.Lease{{ID: "first", Scope: b.scope, Epoch: 1, Slots: []int{0}, State: lease.Ended}}
+	b.Committed(memory.Commit{Changes: store.Changes{Leases: l}, Ended: l})
+	b.grant("second", e, 0)
+}
+
+func TestEveryJudgeCanFail(t *testing.T) {
+	device, err := scope.Parse("acme/device:board")
+	require.NoError(t, err)
+	for name, c := range map[string]struct {
+		broken string
+		then   func(bench, *judge.Grant)
+	}{
+		"two holders":        {"I1", func(b bench, _ *judge.Grant) { b.grant("second", 2, 0) }},
+		"a slot too many":    {"I1", func(b bench, _ *judge.Grant) { b.grant("second", 2, 1) }},
+		"an epoch twice":     {"I2", func(b bench, _ *judge.Grant) { b.replace(1) }},
+		"a late call":        {"I5", func(b bench, g *judge.Grant) { b.replace(2); b.Acts(g, "a job", "sends") }},
+		"an unknown call":    {"I6", func(b bench, g *judge.Grant) { g.Began("call"); b.replace(2) }},
+		"a skipped check":    {"I6", func(b bench, g *judge.Grant) { g.Began("call"); b.Checked(device, []string{"call"}); b.replace(2) }},
+		"half of a set":      {"I8", func(b bench, _ *judge.Grant) { b.Asked([]string{"second", "third"}); b.replace(2) }},
+		"a device as it was": {"FC-82", func(b bench, g *judge.Grant) { g.Began("call"); g.Answered("call"); b.replace(2) }},
+		"a reset device":     {"", func(b bench, g *judge.Grant) { g.Began("call"); g.Reset(); b.replace(2) }},
+	} {
+		b := bench{judge.New(&judge.Verdict{}, &agenda.Notes{}, func(s scope.Scope) lease.Policy { return policy.Default(s.Kind()) }), device}
+		c.then(b, b.grant("first", 1, 0))
+		require.Equal(t, c.broken, b.Promise, name)
+	}
+}
