@@ -57,12 +57,12 @@ func (f Facts) reset(c Case, by string, l Lease) Change {
 
 // endedBeside reports whether other, which is unsettled, ended while l was held. No lease to
 // work is granted before every earlier one is settled. A lease to clean is, but only leases
-// without a unit can run beside it.
+// without a unit can run beside it. A restored lease has no unit either, and was over long before.
 func (l Lease) endedBeside(other Lease) bool {
 	if other.ID == l.ID {
 		return false
 	}
-	return l.Purpose == Work || (other.Units() == 0 && other.EndedAt.After(l.AcquiredAt))
+	return l.Purpose == Work || (other.Units() == 0 && !other.restored() && other.EndedAt.After(l.AcquiredAt))
 }
 
 // hidesHolder reports whether a holder without a record may have acted beside l. Only a lease
