@@ -5,11 +5,13 @@ import (
 	"os"
 	"time"
 
+	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/internal/cleaner"
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi"
 	"github.com/forgeyard/concurrency/sidecar/node"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // CleaningConfig is a reset hook: what brings scopes back to the state in which
@@ -44,6 +46,10 @@ func (s *Sidecar) newCleaner() (*cleaner.Cleaner, error) {
 	}
 	return cleaner.New(cleaner.Config{
 		Node: s.cfg.Node, Hooks: hooks, Self: node.Binding{PID: os.Getpid(), StartTime: started},
-		Clock: s.clock, Log: s.log, Registerer: s.reg,
+		Clock: s.clock, Log: s.log, Registerer: s.reg, Leash: s.leash,
 	}), nil
+}
+
+func (s *Sidecar) leash(key ownership.Key) (stop func()) {
+	return s.still.Watch(key, func() boottime.Instant { return s.gate.Term(key).Deadline })
 }

@@ -30,6 +30,9 @@ type Config struct {
 	Clock      clock.Clock
 	Log        *zap.Logger
 	Registerer prometheus.Registerer
+	// Leash has this process killed, and its hooks with it, if it stands still past the deadline of a
+	// hold (DESIGN 6.7). It may be nil.
+	Leash func(ownership.Key) (stop func())
 }
 
 // Cleaner runs reset hooks. Use New.
@@ -69,6 +72,9 @@ func (c *Cleaner) Clean(ctx context.Context, t ownership.Term) node.Reset {
 	h, ok := c.find(t.Scope)
 	if !ok {
 		return node.Reset{Result: node.ResetFailed, Note: "no reset hook is configured"}
+	}
+	if c.cfg.Leash != nil {
+		defer c.cfg.Leash(t.Key)()
 	}
 	began := c.cfg.Clock.Boot()
 	timed, cancel := context.WithTimeoutCause(ctx, h.Timeout, errTimeout)

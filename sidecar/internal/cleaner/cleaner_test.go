@@ -62,6 +62,24 @@ func TestAHookSaysHowItWent(t *testing.T) {
 	}
 }
 
+func TestI5_AHookRunsOnALeash(t *testing.T) {
+	t.Parallel()
+	match, err := scope.ParsePattern("acme/device:*")
+	require.NoError(t, err)
+	term, leash := ownership.Term{Key: ownership.NewKey(), Scope: pixel(t)}, t.TempDir()+"/leash"
+	c := cleaner.New(cleaner.Config{
+		Hooks: []cleaner.Hook{{Match: match, Command: []string{"/usr/bin/test", "-e", leash}, Timeout: patience}},
+		Clock: clock.System(), Log: zaptest.NewLogger(t), Registerer: prometheus.NewRegistry(),
+		Leash: func(key ownership.Key) func() {
+			require.Equal(t, term.Key, key)
+			require.NoError(t, os.WriteFile(leash, nil, 0o600))
+			return func() { require.NoError(t, os.Remove(leash)) }
+		},
+	})
+	require.Equal(t, node.ResetDone, c.Clean(t.Context(), term).Result)
+	require.NoFileExists(t, leash)
+}
+
 // family is a script of processes that hear no TERM, one of them in a session
 // of its own; all have a connection open to the address in its arguments.
 const family = `trap '' TERM; exec 3<>"/dev/tcp/$1/$2"; setsid sleep 600 & echo up >&3; wait; sleep 600`
