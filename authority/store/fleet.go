@@ -144,7 +144,8 @@ type Fleet interface {
 	Nodes(ctx context.Context) ([]Node, error)
 	Named(ctx context.Context, name string) ([]Node, error)
 	Refused(ctx context.Context) ([]Node, error)
-	// NodeReported notes that a node has said which of its effects have no outcome.
+	// NodeReported notes that a node has said which of its effects have no outcome. A cut of the
+	// history deletes these notes, because the clock may have been set back since.
 	NodeReported(ctx context.Context, name string, tenants []string, at time.Time) error
 	// ChangeNode writes a decision and its audit line, both or none. A removed
 	// node that is admitted is so with certificates issued from now on. It fails

@@ -42,6 +42,9 @@ func (c *call) enlist(inc store.Incarnation, commits int64) (store.Standing, err
 	if err := c.commitCut(inc, d); err != nil {
 		return store.Standing{}, err
 	}
+	if d.Standing.Cut {
+		c.forgetReports()
+	}
 	c.saveAuthority(d)
 	c.saveReplicas(inc, d.Standing, commits)
 	return d.Standing, nil

@@ -95,6 +95,14 @@ func (s *Store) NodeReported(ctx context.Context, name string, tenants []string,
 	})
 }
 
+func (r *records) forgetReports() {
+	for _, row := range r.nodes.scan(every) {
+		n := *row
+		n.ReportedAt = time.Time{}
+		r.nodes.put(n)
+	}
+}
+
 // ChangeNode implements store.Fleet.
 func (s *Store) ChangeNode(ctx context.Context, ch store.NodeChange) error {
 	return s.write(ctx, "ChangeNode", func(c *call) error {

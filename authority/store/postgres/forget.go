@@ -37,6 +37,7 @@ func queueForget(ctx context.Context, conn *pgxpool.Conn, writes *pgx.Batch, st 
 		return err
 	}
 	queueWrites(writes, store.Batch{}, l, changes)
+	writes.Queue(`UPDATE node SET reported_at = NULL WHERE reported_at IS NOT NULL`)
 	return nil
 }
 

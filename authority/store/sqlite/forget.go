@@ -38,6 +38,9 @@ func (s *Store) forget(ctx context.Context, tx writeTx, st store.Standing, inc s
 	if err != nil {
 		return err
 	}
+	if _, err := tx.ExecContext(ctx, `UPDATE node SET reported_at = 0`); err != nil {
+		return err
+	}
 	return s.save(ctx, tx, store.Batch{}, l, changes)
 }
 

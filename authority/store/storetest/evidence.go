@@ -218,6 +218,9 @@ func recoveryForgets(t *testing.T, b *Bench) {
 	b.end(t, done, s, true)
 	before, err := b.Store.Set(t.Context(), s.ID, nil)
 	require.NoError(t, err)
+	_, err = b.Store.SeeNode(t.Context(), store.Visit{Node: s.Node, Tenants: s.Tenants})
+	require.NoError(t, err)
+	require.NoError(t, b.Store.NodeReported(t.Context(), s.Node, s.Tenants, b.Start.Now.Add(time.Hour)))
 	st, err := b.Store.Enlist(t.Context(), store.Incarnation{
 		ID: "I1", Live: time.Minute, Recover: "a test",
 		Forget: func(ld store.Loaded, why string) (store.Changes, error) {
@@ -243,4 +246,7 @@ func recoveryForgets(t *testing.T, b *Bench) {
 	require.Equal(t, lease.HistoryWasCut, after.Leases[0].EndReason)
 	require.Equal(t, after.Session.ExpiresAt, after.Leases[0].DrainUntil, "it drains until its session expires")
 	require.Equal(t, after.Version, after.Leases[0].DrainVersion, "or until its node has applied this set")
+	nodes, err := b.Store.Named(t.Context(), s.Node)
+	require.NoError(t, err)
+	require.Zero(t, nodes[0].ReportedAt, "its node must report again")
 }
