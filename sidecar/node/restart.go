@@ -27,6 +27,7 @@ func (n restart) restore() {
 	n.trust.set(Trust{Deadline: n.deadline(), Doubt: ownership.Restarted, Detail: restarted})
 	if n.sameBoot() {
 		n.queue.former = n.left.Waiting
+		n.silence.toldBefore = n.after(n.left.Session.TTL - n.cfg.Budget.Margin)
 	}
 	records := slices.Clone(n.left.Holds)
 	slices.SortStableFunc(records, func(a, b HoldRecord) int { return a.Place - b.Place })

@@ -3,6 +3,7 @@ package node
 import (
 	"time"
 
+	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -16,6 +17,8 @@ const patienceOfNews = time.Second
 type silence struct {
 	*Node
 	loud map[*hold]lease.SetVersion // have ended and may still act; with the set that was applied before
+	// The former process has told no caller a later deadline. It may not have stored its last one.
+	toldBefore boottime.Instant
 }
 
 // activity is what is known of the work of a caller.
@@ -71,6 +74,9 @@ func (n *silence) await(h *hold) {
 		h.newsBy = n.after(patienceOfNews)
 	}
 	n.holdBack(h)
+	if len(h.of.workers) > 0 {
+		t.Deadline = max(t.Deadline, n.toldBefore)
+	}
 	grantable := t.Deadline.Add(n.cfg.Budget.Margin + max(n.session.lockDelay, n.cfg.Budget.LockDelay))
 	n.timers.set(h, giveUpSilence, max(grantable, h.newsBy))
 }
