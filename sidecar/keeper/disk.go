@@ -77,7 +77,10 @@ func (d *disk) commit() {
 
 // write is one transaction on the cache.
 func (k *Keeper) write(changes []node.Change) error {
-	err := k.cfg.Cache.Apply(changes...)
+	err := k.flushLeft()
+	if err == nil {
+		err = k.cfg.Cache.Apply(changes...)
+	}
 	if err != nil {
 		k.metrics.diskErrors.Inc()
 		k.log.Error("write cache", zap.Error(err))

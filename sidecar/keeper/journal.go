@@ -3,6 +3,7 @@ package keeper
 import (
 	"context"
 
+	"github.com/forgeyard/concurrency/shared/atomicfile"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/node"
@@ -15,6 +16,7 @@ func (k *Keeper) forJournal(w *node.Work) {
 	journal := k.cfg.Effects
 	for _, e := range w.Leave {
 		journal.Leave(e, e.Reason)
+		k.left.Store(true)
 	}
 	for _, id := range w.Undo {
 		_, unknown := journal.Counts(id)
@@ -35,6 +37,19 @@ func (k *Keeper) forJournal(w *node.Work) {
 			return k.count(c)
 		})
 	}
+}
+
+// flushLeft comes before each write of the cache, which may delete the only other record of killed
+// work. The next process would then account for its lease as clean (I6).
+func (k *Keeper) flushLeft() error {
+	if !k.left.Swap(false) {
+		return nil
+	}
+	err := k.cfg.Effects.Flush(context.Background())
+	if atomicfile.NoSpace(err) { // after any other error the journal writes nothing any more
+		k.left.Store(true)
+	}
+	return err
 }
 
 func (k *Keeper) count(c node.Count) node.Counted {

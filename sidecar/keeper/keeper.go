@@ -50,6 +50,7 @@ type Keeper struct {
 	disk    *disk
 	stopped chan struct{}
 	status  atomic.Pointer[node.Status]
+	left    atomic.Bool // the journal has killed work that may not be durable
 	link    Link
 
 	// Everything below belongs to the loop.

@@ -58,6 +58,8 @@ type Effects interface {
 	// Leave records an effect whose outcome nobody will report. One that is known
 	// already stays as it is.
 	Leave(e effect.Effect, reason string)
+	// Flush makes durable what was recorded before.
+	Flush(ctx context.Context) error
 	// Reconcile settles an unknown effect by what somebody saw of it.
 	Reconcile(id string, outcome effect.State, seen string)
 	// Retell makes the settled effects of these leases due again.

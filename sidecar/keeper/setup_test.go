@@ -42,6 +42,7 @@ type bench struct {
 	budget  lease.Budget
 	cache   *cache.Cache
 	journal *journal.Journal
+	commits atomic.Int64 // of the journal
 	lock    *cache.Lock
 	cleaner keeper.Cleaner
 	alive   atomic.Bool // what Alive says of every process
@@ -75,7 +76,10 @@ func (b *bench) start() {
 	require.NoError(t, err)
 	b.cache, _, err = cache.Open(cache.Config{Dir: b.dir, Now: b.clock.Now()})
 	require.NoError(t, err)
-	b.journal, err = journal.Open(journal.Config{Path: filepath.Join(b.dir, "journal.db"), Clock: b.clock, Log: log})
+	b.journal, err = journal.Open(journal.Config{Path: filepath.Join(b.dir, "journal.db"), Clock: b.clock, Log: log, Commit: func(commit func() error) error {
+		defer b.commits.Add(1)
+		return commit()
+	}})
 	require.NoError(t, err)
 	b.gate = &watchedGate{Gate: gate.New(b.clock), over: map[ownership.Key]bool{}, t: t}
 	b.link = newLink(t)

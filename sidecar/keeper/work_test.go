@@ -85,3 +85,17 @@ func TestFC12_AReleaseDuringAStandstillCounts(t *testing.T) {
 		})
 	}
 }
+
+// TestI6_KilledWorkIsDurableBeforeItsHoldIsDeleted: otherwise a crash leaves no trace of it.
+func TestI6_KilledWorkIsDurableBeforeItsHoldIsDeleted(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	key, _, _ := b.forced()
+	b.link.next(beats).answer(b.renewed())
+	b.confirmed()
+	before := b.commits.Load()
+	b.keeper.Silence(key)
+	b.link.next(releases)
+	b.link.next(beats) // it leaves after the next write of the cache
+	require.Greater(t, b.commits.Load(), before)
+}

@@ -19,7 +19,7 @@ type Work struct {
 
 	// For the journal.
 	Retell  []string           // of New only: leases whose settled effects the authority may not know
-	Leave   []effect.Effect    // work that was killed: record it as unknown, unless its id is known
+	Leave   []effect.Effect    // work that was killed: record it as unknown, unless its id is known, durably before the next Write
 	Undo    []string           // leases whose unknown effects a reset has undone
 	Resolve []lease.Resolution // what others have seen of unknown effects
 	Count   []Count            // answered by Counted
