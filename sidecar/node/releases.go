@@ -31,7 +31,7 @@ func (n *releases) begin(h *hold, shown ownership.State, why ownership.Reason, d
 		h.enter(silencing)
 	}
 	h.why = lease.CallerGone
-	if why == ownership.ReleasedByCaller {
+	if why == ownership.ReleasedByCaller && !(h.of.Heir && h.tenure == unused) { // what it has inherited may need a reset
 		h.why = lease.Released
 	}
 	n.records.putHold(h) // a restart must not take it up again
