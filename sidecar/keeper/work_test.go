@@ -91,11 +91,10 @@ func TestI6_KilledWorkIsDurableBeforeItsHoldIsDeleted(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	key, _, _ := b.forced()
-	b.link.next(beats).answer(b.renewed())
-	b.confirmed()
 	before := b.commits.Load()
 	b.keeper.Silence(key)
 	b.link.next(releases)
-	b.link.next(beats) // it leaves after the next write of the cache
+	again := node.Registered{Session: session, Resumed: true, LockDelay: b.budget.LockDelay}
+	require.NoError(t, b.keeper.Registered(t.Context(), again)) // it returns after a write of the cache
 	require.Greater(t, b.commits.Load(), before)
 }
