@@ -35,6 +35,7 @@ func (s *stream) act(ctx context.Context, c *pb.Command) (lease.Answer, bool, er
 	switch a := c.GetAction().(type) {
 	case *pb.Command_Acquire:
 		asked := fromAcquire(request, a.Acquire)
+		//lint:ignore SA1019 the field was released, so it is still served
 		for _, g := range a.Acquire.GetGivesUp() {
 			end, err := fromRelease(g)
 			if err != nil {
@@ -48,6 +49,7 @@ func (s *stream) act(ctx context.Context, c *pb.Command) (lease.Answer, bool, er
 	case *pb.Command_Claim:
 		return uses.Claim(ctx, caller, ref(a.Claim))
 	case *pb.Command_Renew:
+		//lint:ignore SA1019 the field was released, so it is still served
 		return uses.Renew(ctx, caller, ref(a.Renew.GetLease()), a.Renew.GetExtend().AsDuration())
 	case *pb.Command_Release:
 		e, err := fromRelease(a.Release)

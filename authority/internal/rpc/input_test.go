@@ -74,6 +74,7 @@ func TestBadInputNamesFieldAndValue(t *testing.T) {
 		`purpose "fun": must be work`:                                                            change(func(c *pb.Command) { c.GetAcquire().Purpose = "fun" }),
 		`why "boredom": must be released`: {Action: &pb.Command_Release{Release: &pb.Release{
 			Lease: &pb.LeaseRef{Scope: prod}, Why: "boredom"}}},
+		//lint:ignore SA1019 the field was released, so it is still served
 		`extend "0s": must be above 0`: {Action: &pb.Command_Renew{Renew: &pb.RenewLease{Lease: &pb.LeaseRef{Scope: prod}}}},
 	} {
 		require.Contains(t, a.command(c).GetFault().GetMessage(), want)

@@ -1546,6 +1546,7 @@ func (x *Command) GetClaim() *LeaseRef {
 	return nil
 }
 
+// Deprecated: Marked as deprecated in forgeyard/concurrency/v1/session.proto.
 func (x *Command) GetRenew() *RenewLease {
 	if x != nil {
 		if x, ok := x.Action.(*Command_Renew); ok {
@@ -1622,6 +1623,9 @@ type Command_Claim struct {
 }
 
 type Command_Renew struct {
+	// No sidecar sends it; the authority still serves it.
+	//
+	// Deprecated: Marked as deprecated in forgeyard/concurrency/v1/session.proto.
 	Renew *RenewLease `protobuf:"bytes,12,opt,name=renew,proto3,oneof"`
 }
 
@@ -1688,7 +1692,9 @@ type Acquire struct {
 	Operation string               `protobuf:"bytes,15,opt,name=operation,proto3" json:"operation,omitempty"` // deploy, rollback, ...: some are never superseded
 	Heir      bool                 `protobuf:"varint,16,opt,name=heir,proto3" json:"heir,omitempty"`          // its own operation holds the scope and will hand it on
 	// Leases of the session that end when, and only when, this is granted. Such a
-	// request does not wait.
+	// request does not wait. No sidecar sends it; the authority still serves it.
+	//
+	// Deprecated: Marked as deprecated in forgeyard/concurrency/v1/session.proto.
 	GivesUp        []*Release `protobuf:"bytes,17,rep,name=gives_up,json=givesUp,proto3" json:"gives_up,omitempty"`
 	Reservation    string     `protobuf:"bytes,30,opt,name=reservation,proto3" json:"reservation,omitempty"`                             // of the scope, by id; it becomes the lease
 	OverrideFreeze string     `protobuf:"bytes,31,opt,name=override_freeze,json=overrideFreeze,proto3" json:"override_freeze,omitempty"` // why no freeze holds for it, for the audit log; empty: they do
@@ -1838,6 +1844,7 @@ func (x *Acquire) GetHeir() bool {
 	return false
 }
 
+// Deprecated: Marked as deprecated in forgeyard/concurrency/v1/session.proto.
 func (x *Acquire) GetGivesUp() []*Release {
 	if x != nil {
 		return x.GivesUp
@@ -3090,7 +3097,7 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	" \x03(\v2!.forgeyard.concurrency.v1.WaitingR\awaiting\"\x7f\n" +
 	"\x05Ended\x125\n" +
 	"\x05lease\x18\x01 \x01(\v2\x1f.forgeyard.concurrency.v1.LeaseR\x05lease\x12?\n" +
-	"\tsuccessor\x18\x02 \x01(\v2!.forgeyard.concurrency.v1.SummaryR\tsuccessor\"\x93\x05\n" +
+	"\tsuccessor\x18\x02 \x01(\v2!.forgeyard.concurrency.v1.SummaryR\tsuccessor\"\x97\x05\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"command_id\x18\x01 \x01(\tR\tcommandId\x12\x18\n" +
@@ -3098,15 +3105,15 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\x05nonce\x18\x03 \x01(\tR\x05nonce\x12=\n" +
 	"\aacquire\x18\n" +
 	" \x01(\v2!.forgeyard.concurrency.v1.AcquireH\x00R\aacquire\x12:\n" +
-	"\x05claim\x18\v \x01(\v2\".forgeyard.concurrency.v1.LeaseRefH\x00R\x05claim\x12<\n" +
-	"\x05renew\x18\f \x01(\v2$.forgeyard.concurrency.v1.RenewLeaseH\x00R\x05renew\x12=\n" +
+	"\x05claim\x18\v \x01(\v2\".forgeyard.concurrency.v1.LeaseRefH\x00R\x05claim\x12@\n" +
+	"\x05renew\x18\f \x01(\v2$.forgeyard.concurrency.v1.RenewLeaseB\x02\x18\x01H\x00R\x05renew\x12=\n" +
 	"\arelease\x18\r \x01(\v2!.forgeyard.concurrency.v1.ReleaseH\x00R\arelease\x12>\n" +
 	"\x05close\x18\x0e \x01(\v2&.forgeyard.concurrency.v1.CloseSessionH\x00R\x05close\x12=\n" +
 	"\aaccount\x18\x0f \x01(\v2!.forgeyard.concurrency.v1.AccountH\x00R\aaccount\x12=\n" +
 	"\aresolve\x18\x10 \x01(\v2!.forgeyard.concurrency.v1.ResolveH\x00R\aresolve\x12:\n" +
 	"\x06cancel\x18\x11 \x01(\v2 .forgeyard.concurrency.v1.CancelH\x00R\x06cancel\x12=\n" +
 	"\acleaned\x18\x12 \x01(\v2!.forgeyard.concurrency.v1.CleanedH\x00R\acleanedB\b\n" +
-	"\x06action\"\x9e\x05\n" +
+	"\x06action\"\xa2\x05\n" +
 	"\aAcquire\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x128\n" +
 	"\x06holder\x18\x02 \x01(\v2 .forgeyard.concurrency.v1.HolderR\x06holder\x12\x18\n" +
@@ -3124,8 +3131,8 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\aordinal\x18\r \x01(\x04R\aordinal\x12\x18\n" +
 	"\alineage\x18\x0e \x01(\tR\alineage\x12\x1c\n" +
 	"\toperation\x18\x0f \x01(\tR\toperation\x12\x12\n" +
-	"\x04heir\x18\x10 \x01(\bR\x04heir\x12<\n" +
-	"\bgives_up\x18\x11 \x03(\v2!.forgeyard.concurrency.v1.ReleaseR\agivesUp\x12 \n" +
+	"\x04heir\x18\x10 \x01(\bR\x04heir\x12@\n" +
+	"\bgives_up\x18\x11 \x03(\v2!.forgeyard.concurrency.v1.ReleaseB\x02\x18\x01R\agivesUp\x12 \n" +
 	"\vreservation\x18\x1e \x01(\tR\vreservation\x12'\n" +
 	"\x0foverride_freeze\x18\x1f \x01(\tR\x0eoverrideFreezeB\x13\n" +
 	"\x11_expected_version\"\xb3\x01\n" +
