@@ -6,18 +6,20 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
-// cache is the file that the core writes.
-type cache struct {
+// Cache is the file that the core writes.
+type Cache struct {
 	node.Stored
-	receipts []node.Receipt
+	Receipts []node.Receipt
 }
 
-func (c cache) clone() cache {
-	c.Holds, c.Waiting, c.Covers, c.receipts = slices.Clone(c.Holds), slices.Clone(c.Waiting), slices.Clone(c.Covers), slices.Clone(c.receipts)
+// Clone returns a copy that later changes do not reach.
+func (c Cache) Clone() Cache {
+	c.Holds, c.Waiting, c.Covers, c.Receipts = slices.Clone(c.Holds), slices.Clone(c.Waiting), slices.Clone(c.Covers), slices.Clone(c.Receipts)
 	return c
 }
 
-func (c *cache) apply(change node.Change) {
+// Apply stores one change.
+func (c *Cache) Apply(change node.Change) {
 	request := func(w node.WaitingRecord) string { return w.Request }
 	covered := func(c node.Cover) string { return c.Lease }
 	switch v := change.(type) {
@@ -44,9 +46,9 @@ func (c *cache) apply(change node.Change) {
 	}
 }
 
-func (c *cache) keepHighest(r node.Receipt) {
-	if !slices.ContainsFunc(c.receipts, func(have node.Receipt) bool { return have.Scope == r.Scope && have.Epoch >= r.Epoch }) {
-		c.receipts = put(c.receipts, r, func(r node.Receipt) string { return r.Scope })
+func (c *Cache) keepHighest(r node.Receipt) {
+	if !slices.ContainsFunc(c.Receipts, func(have node.Receipt) bool { return have.Scope == r.Scope && have.Epoch >= r.Epoch }) {
+		c.Receipts = put(c.Receipts, r, func(r node.Receipt) string { return r.Scope })
 	}
 }
 

@@ -12,7 +12,7 @@ var errFull = errors.New("no space left on device")
 
 // disk is the data directory. A write that was completed survives a power cut.
 type disk struct {
-	cache                cache
+	cache                Cache
 	journal              journalFile
 	slowUntil, fullUntil time.Duration
 }

@@ -86,7 +86,7 @@ func (m *Machine) stepClock(by time.Duration) {
 // wipe sets a damaged file aside. Receipts survive in a file of their own.
 func (m *Machine) wipe(cacheFile bool) {
 	if cacheFile {
-		m.disk.cache = cache{receipts: m.disk.cache.receipts}
+		m.disk.cache = Cache{Receipts: m.disk.cache.Receipts}
 		return
 	}
 	m.disk.journal = journalFile{id: m.newName()}
@@ -117,7 +117,7 @@ func (m *Machine) sleep(d time.Duration) {
 func (m *Machine) Clone(v story.Clone) *Machine {
 	m.notes.Struck(v)
 	twin := assemble(m.name+"'", m.settings, m.Site, m.notes)
-	twin.disk.cache, twin.disk.journal.entries = m.disk.cache.clone(), slices.Clone(m.disk.journal.entries)
+	twin.disk.cache, twin.disk.journal.entries = m.disk.cache.Clone(), slices.Clone(m.disk.journal.entries)
 	if v.Beside {
 		twin.kernel, twin.bootID, twin.clocks = m.agenda.NewActor(), m.bootID, m.clocks
 		twin.lockFile.Inode = m.dice.Uint64()

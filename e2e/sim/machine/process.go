@@ -62,7 +62,7 @@ func (p *process) config() node.Config {
 
 // left returns what a new process finds.
 func (m *Machine) left() node.Stored {
-	left := m.disk.cache.clone().Stored
+	left := m.disk.cache.Clone().Stored
 	left.Running = map[node.Binding][]node.Binding{}
 	for _, h := range left.Holds {
 		if j := m.job(h.Binding.PID); j != nil && j.State != Killed {

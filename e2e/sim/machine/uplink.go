@@ -56,7 +56,7 @@ func (u *uplink) dial() {
 	}
 	u.turn++
 	c, sentAt := &connection{uplink: u, replica: u.Site.Replica(u.turn)}, u.clocks.Boot()
-	u.current, r.Receipts = c, slices.Clone(u.disk.cache.receipts)
+	u.current, r.Receipts = c, slices.Clone(u.disk.cache.Receipts)
 	u.leaveUnless(c, func() bool { return c.phase == joined })
 	c.toReplica(func(ctx context.Context) func() {
 		conn, answer, err := nodetest.Connect(ctx, c.replica.Replica, c.peer(), r)

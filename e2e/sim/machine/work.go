@@ -121,7 +121,7 @@ func (p *process) store(w node.Write, written func(error)) {
 			p.journal.store()
 		}
 		for _, c := range w.Changes {
-			p.disk.cache.apply(c)
+			p.disk.cache.Apply(c)
 		}
 	}, func(err error) {
 		if p.step(node.Written{Number: w.Number, Err: err}); written != nil && !p.Dead() {
