@@ -1,302 +1,166 @@
 package model
 
 import (
+	"cmp"
+	"context"
+	"errors"
 	"fmt"
-	"slices"
 	"time"
 
+	"github.com/forgeyard/concurrency/authority/inmemory"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/memory"
+	"github.com/forgeyard/concurrency/e2e/model/memo"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/policy"
+	"github.com/forgeyard/concurrency/sidecar/node/nodetest"
 )
 
-// Authority is the records of one scope, the clock that stamps them, and the
-// answers kept for commands. Case is never changed in place.
-type Authority struct {
-	Case       lease.Case
-	Generation epoch.Generation
-	Step       time.Duration // what the store's clock was stepped in all
-	Unnoticed  time.Duration // of it, what began no time pause
-	PausedAt   time.Duration // true time of the last pause; the first is at the start
-	Whole      bool
-	CutAt      time.Duration // true time of the last cut of history
-	Issued     epoch.Epoch   // the highest ever
-	Stored     []Stored
-	Opened     int  // sessions
-	Cut        bool // history was cut
-	Dirty      bool // a lease ended without its holder's word, and nobody has looked since
+// authority is one real replica with its database.
+type authority struct {
+	server
+	clocks  clocks
+	db      *inmemory.Database
+	reader  *memory.Store
+	dump    *memory.Snapshot
+	outside memory.Outside
+	intern  func(answer) *answer
+
+	issued   epoch.Epoch // the highest ever
+	accepted epoch.Epoch // a person has accepted what leases up to this one have left
+	restored bool
+	decision decision // of the present move
 }
 
-// Stored is the answer kept for a command.
-type Stored struct {
-	Command int
-	Answer  Message
+// decision is what a move has caused at the authority.
+type decision struct {
+	answer  *answer
+	granted epoch.Epoch // zero: nothing
+	broken  error
 }
 
-func (a Authority) has(leaseID string) bool {
-	return slices.ContainsFunc(a.Case.Leases, func(l lease.Lease) bool { return l.ID == leaseID })
+// records is what the judge sees of the authority.
+type records struct {
+	held     []epoch.Epoch // the leases that have not ended
+	accepted epoch.Epoch
+	restored bool
 }
 
-var origin = time.Date(2026, 6, 1, 0, 0, 0, 0, time.UTC)
+// newAuthority returns one whose first time pause is over.
+func newAuthority(cfg *Config) *authority {
+	a := &authority{server: server{cfg: cfg}, intern: memo.Interner[answer]()}
+	a.db = inmemory.NewDatabase(inmemory.DatabaseConfig{Now: a.clocks.Now, Committed: a.checkEpochs})
+	a.reader = a.db.Open(memory.Options{})
+	a.start(cfg.MaxTTL)
+	a.pass(cfg.MaxTTL + cfg.Rule.LockDelay)
+	return a
+}
 
-// longAgo lets a world start without a time pause.
-const longAgo = -time.Hour
-
-func newAuthority() Authority {
-	s, err := scope.New("acme", scope.Environment, "prod")
-	if err != nil {
-		panic(err) // a constant
+// Apply implements memo.Program.
+func (a *authority) Apply(m Move) decision {
+	switch m.Verb {
+	case Pass:
+		a.pass(m.By)
+	case Deliver:
+		got, err := a.serve(m.packet.question)
+		a.decision.answer = a.intern(got)
+		a.fail(err)
+	case Force, Accept:
+		a.force(m.Verb == Accept)
+	case StepStore:
+		a.clocks.offset += m.By
+	case Raise: // the former replica is dropped: Kill would close a channel that other states still use
+		a.clocks.uptime += time.Microsecond // longer than it counts as live
+		a.start(cmp.Or(m.By, a.replica.Timing().MaxTTL))
+	case Dump:
+		a.dump = new(a.db.Snapshot())
+	case Restore:
+		a.restore()
 	}
-	return Authority{
-		Case:       lease.Case{Scope: lease.Record{Scope: s, State: lease.Open}, Sessions: map[string]lease.Session{}},
-		Generation: 1, PausedAt: longAgo,
+	d := a.decision
+	a.decision = decision{}
+	return d
+}
+
+// View implements memo.Program.
+func (a *authority) View() records {
+	r := records{accepted: a.accepted, restored: a.restored}
+	for _, l := range a.leases(store.LeaseFilter{}) {
+		r.held = append(r.held, l.Epoch)
+	}
+	return r
+}
+
+func (a *authority) start(maxTTL time.Duration) {
+	rule, timing := a.cfg.enforced(), inmemory.DefaultTiming()
+	timing.MaxTTL, timing.LockDelay, timing.SweepGrace = maxTTL, rule.LockDelay, maxTTL
+	timing.Interval = 24 * time.Hour // it sweeps once for each Pass, which must not look like an outage
+	timing.Sweep = time.Nanosecond   // the former replica counts as dead at once, so a start raises the generation
+	a.replica = must(inmemory.New(inmemory.Config{
+		Database: a.db, Clock: &a.clocks, Timing: timing, Outside: &a.outside,
+		Policy: policy.Config{Rules: []policy.Rule{rule}}, Committed: a.checkDefects,
+	}))
+	a.conns = map[connection]*nodetest.Conn{}
+	a.fail(a.replica.Start(context.Background()))
+}
+
+func (a *authority) pass(d time.Duration) {
+	a.clocks.uptime += d
+	a.replica.Sweep(context.Background())
+}
+
+// force force-releases the present lease. With accept it also opens a scope that has none.
+func (a *authority) force(accept bool) {
+	if !accept && len(a.View().held) == 0 {
+		return
+	}
+	ctx := context.Background()
+	r := inmemory.ForceRelease{CommandID: a.replica.NewID(), Scope: scopeName, Reason: "stuck", AcceptUnreconciled: accept}
+	for _, l := range a.leases(store.LeaseFilter{Ended: true}) {
+		r.Epoch = max(r.Epoch, l.Epoch)
+	}
+	for _, closed := range must(a.reader.Closed(ctx, 1)) {
+		r.Epoch = closed.Epoch
+	}
+	before := a.issued
+	if got, _, err := a.replica.People.ForceRelease(ctx, inmemory.Admin("eve"), r); accept && err == nil && got.Code != lease.Rejected {
+		a.accepted = before
 	}
 }
 
-func (w World) facts() lease.Facts {
-	f := lease.Facts{
-		Now: origin.Add(w.Now + w.Auth.Step), Generation: w.Auth.Generation, MaxTTL: w.cfg.MaxTTL, LockDelay: w.cfg.Budget.LockDelay,
-		Pause: lease.Pause{Elapsed: w.Now - w.Auth.PausedAt, Whole: w.Auth.Whole, Cut: w.Now - w.Auth.CutAt},
+func (a *authority) restore() {
+	if a.dump == nil {
+		return
 	}
-	for _, s := range w.Auth.Case.Sessions {
-		f.Pause.Longest = max(f.Pause.Longest, s.TTL)
+	a.db.Restore(*a.dump, memory.Dump)
+	a.restored = true
+	if len(a.leases(store.LeaseFilter{Ended: true})) == 0 { // I6 is not promised for a scope that the dump lacks (DESIGN 5.8)
+		a.accepted = a.issued
 	}
-	if w.cfg.Off.Pause {
-		f.Pause = lease.NoPause()
-	}
-	if w.cfg.Off.LockDelay {
-		f.LockDelay = 0
-	}
-	return f
 }
 
-func (w World) policy() lease.Policy {
-	p := w.cfg.Policy
-	if w.cfg.Off.LockDelay {
-		p.LockDelay = 0
-	}
-	if w.cfg.Off.Unclean {
-		p.OnUncleanEnd = lease.FreeAfter
-	}
-	return p
+func (a *authority) leases(f store.LeaseFilter) []lease.Lease {
+	return must(a.reader.Leases(context.Background(), f))
 }
 
-// StepClock moves the store's clock. Steps that add up to less than a quarter
-// of the lock delay begin no pause (DESIGN 4.2).
-func (w World) StepClock(d time.Duration) World {
-	w.Auth.Step += d
-	w.Auth.Unnoticed += d
-	if w.Auth.Unnoticed.Abs() > w.cfg.Budget.LockDelay/4 {
-		w.Auth.Unnoticed, w.Auth.PausedAt = 0, w.Now
-	}
-	return w
-}
+func (a *authority) fail(err error) { a.decision.broken = errors.Join(a.decision.broken, err) }
 
-// Raise raises the generation, ending nothing, as a start does.
-func (w World) Raise() World {
-	w.Auth.Generation++
-	return w
-}
-
-// Restore puts the authority back to what it was in an earlier world, as a
-// restored dump does, and does what it must do when it notices: raise the
-// generation, take a whole pause, drain what is left, close what wants
-// reconciliation (DESIGN 5.8).
-func (w World) Restore(earlier World) (World, error) {
-	now := w.Auth
-	w.Auth = earlier.Auth
-	w.Auth.Issued, w.Auth.Generation, w.Auth.Opened = now.Issued, now.Generation+1, now.Opened
-	w.Auth.PausedAt, w.Auth.CutAt, w.Auth.Whole, w.Auth.Cut = w.Now, w.Now, !w.cfg.Off.Pause, true
-	ch := w.facts().Forget(w.policy(), w.Auth.Case, "restored")
-	w.Auth.Dirty = w.Auth.Dirty || ch.Scope != nil // somebody whom no record names may have acted
-	return w.write(ch, "")
-}
-
-// Sweep settles the scope.
-func (w World) Sweep() (World, error) {
-	return w.write(w.facts().Settle(w.policy(), w.Auth.Case), "")
-}
-
-// Force force-releases the present lease.
-func (w World) Force(accept bool) (World, error) {
-	if len(w.Auth.Case.Leases) == 0 {
-		return w, nil
-	}
-	p := w.policy()
-	ch, _ := lease.ForceRelease(w.facts(), p, w.Auth.Case, lease.ForceReleaseRequest{
-		Epoch: w.Auth.Case.Leases[0].Epoch, Actor: "eve", Reason: "stuck", AcceptUnreconciled: accept,
-	})
-	if w.cfg.Off.Drain {
-		for i, l := range ch.Leases {
-			if l.State == lease.Draining {
-				ch.Leases[i].State = lease.Ended
-			}
+func (a *authority) checkEpochs(c memory.Commit) {
+	for _, l := range c.Granted {
+		if l.Epoch <= a.issued {
+			a.fail(fmt.Errorf("epoch %d is issued after %d (I2)", l.Epoch, a.issued))
 		}
+		a.decision.granted, a.issued = l.Epoch, max(a.issued, l.Epoch)
 	}
-	w, err := w.write(ch, "")
-	if accept {
-		w = w.accepted()
+	for _, s := range c.Scopes {
+		a.issued = max(a.issued, s.Epoch)
 	}
-	return w, err
 }
 
-// Reopen opens a scope that an unclean end closed.
-func (w World) Reopen() (World, error) {
-	ch, _ := lease.ForceRelease(w.facts(), w.policy(), w.Auth.Case, lease.ForceReleaseRequest{
-		Epoch: w.Auth.Case.Scope.Epoch, Actor: "eve", Reason: "looked", AcceptUnreconciled: true,
-	})
-	w, err := w.write(ch, "")
-	return w.accepted(), err
-}
-
-// accepted: a person took over what was left behind, if that opened the scope.
-func (w World) accepted() World {
-	if w.Auth.Case.Scope.State == lease.Open && len(w.Auth.Case.Leases) == 0 {
-		w.Auth.Dirty = false
+// checkDefects reports each change that lease.Validate has refused.
+func (a *authority) checkDefects(o inmemory.Outcome) {
+	for i := range o.Results {
+		a.fail(o.Results[i].Defect)
 	}
-	return w
-}
-
-// write proves and takes over a change. granted is the lease that it grants.
-func (w World) write(ch lease.Change, granted string) (World, error) {
-	if !w.cfg.Off.Written { // with it off, two leases are the expected damage
-		if _, err := lease.Validate(w.Auth.Case, ch); err != nil {
-			return w, err
-		}
-	}
-	w.Auth.Dirty = w.Auth.Dirty || w.unclean(ch)
-	w.Auth.Case = w.Auth.Case.Apply(ch)
-	if granted != "" {
-		if w.Auth.Dirty && w.cfg.Policy.OnUncleanEnd != lease.FreeAfter {
-			return w, fmt.Errorf("granted %s at %s although nobody has looked at what was left behind (I6)", granted, w.Now)
-		}
-		if users := w.Users(); len(users) > 0 {
-			return w, fmt.Errorf("granted %s at %s while nodes %v still use the scope", granted, w.Now, users)
-		}
-		if w.Auth.Case.Scope.Epoch <= w.Auth.Issued {
-			return w, fmt.Errorf("epoch %d issued after %d", w.Auth.Case.Scope.Epoch, w.Auth.Issued)
-		}
-	}
-	w.Auth.Issued = max(w.Auth.Issued, w.Auth.Case.Scope.Epoch)
-	return w, nil
-}
-
-// unclean reports by what was seen, not by what the records say, that a change
-// ends a lease under which something may have run: not by a release, which is
-// the holder's receipt, and not by a person who accepted it.
-func (w World) unclean(ch lease.Change) bool {
-	return slices.ContainsFunc(ch.Leases, func(l lease.Lease) bool {
-		i := slices.IndexFunc(w.Auth.Case.Leases, func(was lease.Lease) bool { return was.ID == l.ID })
-		return l.State == lease.Ended && i >= 0 && w.Auth.Case.Leases[i].State != lease.Granted &&
-			l.EndReason != lease.ForcedUnreconciled && l.EndReason != lease.Released && !l.Accounted
-	})
-}
-
-// decide runs the rule for a request and sends the answer.
-func (w World) decide(m Message) (World, error) {
-	if i := slices.IndexFunc(w.Auth.Stored, func(s Stored) bool { return s.Command == m.Command }); m.Command != 0 && i >= 0 {
-		return w.send(w.Auth.Stored[i].Answer), nil
-	}
-	ch, a := w.rule(m)
-	granted := ""
-	if a.Code == lease.Acquired {
-		granted = m.Lease
-	}
-	w, err := w.write(ch, granted)
-	if err != nil {
-		return w, err
-	}
-	answer := m
-	answer.Answer, answer.Code, answer.Version, answer.Remaining = true, a.Code, a.Version, a.Remaining
-	if a.Session != nil {
-		answer.Session = a.Session.ID
-		w.Auth.Opened++
-	}
-	if a.Lease != nil {
-		answer.Epoch = a.Lease.Epoch
-	}
-	if m.Kind == Fetch {
-		answer = w.set(answer)
-	}
-	if m.Command != 0 {
-		kept := answer
-		kept.Remaining = 0
-		w.Auth.Stored = append(slices.Clone(w.Auth.Stored), Stored{Command: m.Command, Answer: kept})
-	}
-	return w.send(answer), nil
-}
-
-func (w World) rule(m Message) (lease.Change, lease.Answer) {
-	f, p, c := w.facts(), w.policy(), w.Auth.Case
-	ref := lease.Ref{Session: m.Session, Nonce: m.Nonce, Lease: m.Lease, Epoch: m.Epoch}
-	switch m.Kind {
-	case Register:
-		return w.register(f, c, m)
-	case Beat:
-		s, a := lease.Heartbeat(f, c.Sessions[m.Session], lease.Beat{Session: m.Session, Nonce: m.Nonce, Applied: m.Applied})
-		if a.Code != lease.Renewed {
-			return lease.Change{}, a
-		}
-		return lease.Change{Sessions: []lease.Session{s}}, a
-	case Acquire:
-		if w.cfg.Off.Written {
-			c = w.blind(f, p, c)
-		}
-		return lease.Acquire(f, p, c, lease.AcquireRequest{
-			Session: m.Session, Nonce: m.Nonce, LeaseID: m.Lease, Holder: lease.Holder{Kind: lease.HolderRun, ID: m.Lease}, Purpose: lease.Work,
-		})
-	case Claim:
-		return lease.Claim(f, p, c, ref)
-	case Renew:
-		return lease.Renew(f, p, c, ref, p.MaxHold)
-	case Release:
-		return lease.Release(f, p, c, lease.ReleaseRequest{Ref: ref, Why: lease.Released})
-	case Close:
-		return lease.Close(f, c.Sessions[m.Session], m.Nonce)
-	case Fetch:
-	}
-	return lease.Change{}, lease.Answer{}
-}
-
-func (w World) register(f lease.Facts, c lease.Case, m Message) (lease.Change, lease.Answer) {
-	n := w.Nodes[m.Node]
-	r := lease.RegisterRequest{
-		Session: fmt.Sprintf("session-%d-%d", m.Node, w.Auth.Opened), Node: n.Name, Nonce: m.Nonce,
-		BootID: fmt.Sprintf("boot-%d", m.Boot), LockFile: n.LockFile, TTL: w.cfg.Budget.TTL, Resume: m.Session, ResumeNonce: m.ResumeNonce,
-	}
-	if w.cfg.Off.LockFile {
-		r.LockFile = w.Nodes[0].LockFile
-	}
-	for _, s := range c.Sessions {
-		if s.Node == n.Name && s.End == lease.SessionOpen {
-			return lease.Register(f, &s, r)
-		}
-	}
-	return lease.Register(f, nil, r)
-}
-
-// blind hides what has expired from a decision, without ending it.
-func (w World) blind(f lease.Facts, p lease.Policy, c lease.Case) lease.Case {
-	ended := map[string]bool{}
-	for _, l := range f.Settle(p, c).Leases {
-		ended[l.ID] = l.State == lease.Ended
-	}
-	c.Leases = slices.DeleteFunc(slices.Clone(c.Leases), func(l lease.Lease) bool { return ended[l.ID] })
-	return c
-}
-
-// set answers a fetch, as authority/internal/coordinator does.
-func (w World) set(m Message) Message {
-	s, ok := w.Auth.Case.Sessions[m.Session]
-	if !ok || s.End != lease.SessionOpen || s.Nonce != m.Nonce {
-		m.Code = lease.Rejected
-		return m
-	}
-	m.Code, m.Version, m.Remaining = lease.Done, s.Version(w.Auth.Generation), w.facts().Remaining(s)
-	for _, l := range w.Auth.Case.Leases {
-		if l.Session == s.ID {
-			m.Set = append(m.Set, Entry{Lease: l.ID, Epoch: l.Epoch, State: l.State})
-		}
-	}
-	return m
 }

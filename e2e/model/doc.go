@@ -1,42 +1,35 @@
-// Package model is a small world in which the real pure machines meet: the
-// rules of shared/lease on one side, and on the other sidecar/ownership (hold
-// and tracker) with the decision of sidecar/gate. Tests drive it: exhaustive
-// breadth-first searches within bounds, and random walks with clocks that run
-// apart and are stepped.
+// Package model searches every order of events in a small world, within bounds. The world runs the
+// product: the core of sidecar/node, the decisions of sidecar/gate, and one replica of
+// authority/inmemory. This package supplies only clocks, disks, callers and the network.
 //
-// The authority's part is the rules themselves over in-memory records. What is
-// written by hand is what the keeper does around the machines: it applies sets,
-// takes an answer as a delta only when it changed the set itself, confirms by
-// the time of sending, and brings its holds back after a restart. No timer runs
-// before an answer is taken in: the machines themselves must refuse what comes
-// late.
+// # Properties, checked after every move
 //
-// # Properties, checked after every step
-//
-//   - No two nodes' gates let effects of one exclusive scope pass at one
-//     instant, neither new ones nor ones that they admitted before (I1, I5).
-//   - No gate is open under a lease that the authority has ended, unless its
-//     history was cut.
-//   - Nobody is granted the scope while anybody's gate is still open (I5).
-//   - Every grant's epoch is above every epoch issued before, force releases
-//     and restored dumps included (I2); every Change passes lease.Validate.
-//   - A reconciling scope that somebody left uncleanly is granted to nobody
-//     before a person has accepted it (I6).
+//   - At most one hold lets effects pass, new ones or ones that were admitted before (I1, I5).
+//   - No gate is open under a lease that has ended, unless the database was restored.
+//   - The scope is not granted while any gate is open (I5).
+//   - The epoch of a grant is above every earlier one, also after a restore (I2).
+//   - Neither lease.Validate nor a constraint of the store refuses what a question changes.
+//   - A reconciling scope is not granted over a call without an outcome, until a person has
+//     accepted that (I6).
 //
 // # What is searched
 //
-// Two nodes, one scope, ticks of a second at a ttl of three, in twelve
-// scenarios: 1,043,883 states. In each, messages are delayed, lost and reordered
-// at will; repeats, force releases, clock steps and events, restarts, reboots,
-// generation raises and restored dumps are bounded per scenario. `make model`
-// prints bounds and states; the count of each is asserted exactly, so that a
-// search cannot shrink unseen. Guards of the node's and the store's side can be
-// switched off (Off), which must make a search fail; guards inside the machines
-// are taken out as texts by e2e/mutants.
+// A scenario has two nodes, one exclusive scope, a first state and [Bounds]. The search is breadth
+// first and has no limit on states, so it covers all of its bounds, and a failure prints a shortest
+// trace. Package memo runs each transition of a machine or of the authority once. `make model`
+// prints bounds and counts. With LONG=1, one more question reaches the authority on each path.
 //
-// The walks also end well: once everybody is gone and a person has accepted what
-// was left, the scope can be had again.
+// Each scenario asserts a least number of states, so that it cannot shrink unseen. It must fail when
+// the world defeats its guard ([Off]), or when e2e/mutants removes the guard from the source.
 //
-// Not promised: anything beyond the bounds that the search prints; progress;
-// the keeper's goroutines, which e2e/chaos exercises.
+// TestI1_ExhaustiveSearchAroundTheFirstAnswer runs its scenarios twice, the second time with
+// Config.LiveAtGrant. The core ignores the duration in that answer, and sends its claim. So this
+// does not prove that a core may take the first answer as its claim.
+//
+// Random walks make all moves without bounds, on three nodes whose clocks run apart.
+//
+// Not promised: anything beyond the printed bounds, or progress. Timers and sweeps run only when
+// time passes, in whole ticks. A question is one step of the authority. Its nudges are not
+// delivered: the move [Doubt] causes a fetch at any time instead. Several scopes or replicas, failed
+// writes, supervised commands and reset hooks are left to e2e/sim, and goroutines to e2e/chaos.
 package model

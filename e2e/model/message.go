@@ -1,56 +1,87 @@
 package model
 
 import (
-	"time"
+	"fmt"
 
-	"github.com/forgeyard/concurrency/shared/boottime"
-	"github.com/forgeyard/concurrency/shared/epoch"
-	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
-// Kind is what a message asks or answers.
+// Kind is a kind of question.
 type Kind string
 
 // The kinds.
 const (
-	Register Kind = "register"
-	Beat     Kind = "beat"
+	Register Kind = "registration"
+	Beat     Kind = "heartbeat"
 	Fetch    Kind = "fetch"
+	Look     Kind = "look"
+	Learn    Kind = "learn"
 	Acquire  Kind = "acquire"
+	Cancel   Kind = "cancel"
 	Claim    Kind = "claim"
-	Renew    Kind = "renew"
 	Release  Kind = "release"
+	Account  Kind = "account"
 	Close    Kind = "close"
 )
 
-// Message is a request of one process of a node, or the answer to it.
-type Message struct {
-	Kind   Kind
-	Answer bool
-	Node   int
-	Proc   int // of the process that asked; another one does not take the answer
-	SentAt boottime.Instant
-
-	// The request.
-	Command     int // 0: none; a repeat of one is answered from what was stored
-	Session     string
-	Nonce       string
-	ResumeNonce string
-	Boot        int
-	Lease       string
-	Epoch       epoch.Epoch
-	Applied     lease.SetVersion
-
-	// The answer.
-	Code      lease.Code
-	Version   lease.SetVersion
-	Remaining time.Duration
-	Set       []Entry // of a fetch
+func kindOf(m node.Message) Kind {
+	switch c := m.Command; {
+	case m.Beat != nil:
+		return Beat
+	case m.Fetch != nil:
+		return Fetch
+	case m.Look != "":
+		return Look
+	case m.Learn != nil:
+		return Learn
+	case c.Acquire != nil:
+		return Acquire
+	case c.Cancel != nil:
+		return Cancel
+	case c.Claim != nil:
+		return Claim
+	case c.Account != nil:
+		return Account
+	case c.Close:
+		return Close
+	}
+	return Release
 }
 
-// Entry is one lease of a set.
-type Entry struct {
-	Lease string
-	Epoch epoch.Epoch
-	State lease.State
+// connection names one attempt of a machine to register, and what is sent after it.
+type connection struct{ node, number int }
+
+// question is what a node sends.
+type question struct {
+	connection
+	kind         Kind
+	message      node.Message
+	registration node.Registration
+	wire         *question // without the number and the instants, which the authority does not see
+}
+
+// answer is what the authority sends back.
+type answer struct {
+	reply  node.Reply // without To
+	event  node.Event // answers a registration instead
+	closed bool       // the connection has ended instead
+}
+
+// packet is a question on its way, or its answer. Equal contents have equal pointers.
+type packet struct {
+	question *question
+	answer   *answer
+}
+
+// String names the packet in a trace.
+func (p packet) String() string {
+	q := p.question
+	text := fmt.Sprintf("%s %d.%d of node %d", q.kind, q.number, q.message.Number, q.node)
+	switch {
+	case p.answer == nil:
+		return text
+	case p.answer.reply.Answer.Code != "":
+		return fmt.Sprintf("the answer %q to %s", p.answer.reply.Answer.Code, text)
+	}
+	return "the answer to " + text
 }

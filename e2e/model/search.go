@@ -3,186 +3,112 @@ package model
 import (
 	"fmt"
 	"hash/maphash"
+	"slices"
 	"strings"
-	"time"
 )
 
-// Bounds are what a search may do on one path. One tick is a second of true
-// time. Messages arrive in every order, late, or never; Duplicates of them
-// twice.
-type Bounds struct {
-	Ticks, Asks, Net, Duplicates, Forces, Steps, Restarts, Raises, Sleeps, Cuts int
-	Step                                                                        time.Duration // of the store's clock
-	Kinds                                                                       [][]Kind      // what each node asks
-	States                                                                      int           // the search gives up beyond; 0: none
-}
-
-// String lists the bounds as they are printed beside the count of states.
-func (b Bounds) String() string {
-	return fmt.Sprintf("ticks %d, requests %d of %v, in flight %d, duplicates %d, force releases %d, clock steps %d of %s, restarts and reboots %d, generation raises %d, clock events %d, restored dumps %d",
-		b.Ticks, b.Asks, b.Kinds, b.Net, b.Duplicates, b.Forces, b.Steps, b.Step, b.Restarts, b.Raises, b.Sleeps, b.Cuts)
-}
-
-// Result is what a search found.
+// Result is what a search has found.
 type Result struct {
 	States    int
 	Depth     int
-	Truncated bool
-	Broken    error    // nil: no property is broken within the bounds
-	Trace     []string // the shortest way to Broken
+	Grants    int    // moves that granted the scope
+	Authority int    // different states of the authority
+	Machines  int    // the same of the machines, added up
+	Broken    error  // nil: no property is broken within the bounds
+	Trace     []Move // a shortest way to Broken
 }
 
-// state is a world with what is left of the bounds and how it came about.
+// Story renders the trace, one move a line.
+func (r Result) Story() string {
+	var text strings.Builder
+	for _, m := range r.Trace {
+		fmt.Fprintln(&text, m)
+	}
+	return fmt.Sprint(text.String(), "=> ", r.Broken)
+}
+
+// Search visits everything that can happen to w within b, breadth first, until a property breaks.
+func Search(w World, b Bounds) Result {
+	s := search{bounds: b, seed: maphash.MakeSeed(), seen: map[uint64]struct{}{}}
+	w.net = b.prune(slices.Clone(w.net), spent{})
+	level := []state{{World: w}}
+	for s.isNew(&level[0]); len(level) > 0 && s.Broken == nil; s.Depth++ {
+		for i := 0; i < len(level) && s.Broken == nil; i++ {
+			s.expand(&level[i])
+		}
+		level, s.next = s.next, level[:0]
+	}
+	s.States, s.Authority = len(s.seen), w.authority.Known()
+	for i := range w.cfg.Nodes {
+		s.Machines += w.machines[i].Known()
+	}
+	return s.Result
+}
+
+// state is a world, and how the search has reached it.
 type state struct {
-	world  World
-	left   Bounds
-	parent *state
-	did    string
+	World
+	spent spent
+	path  *path
 }
 
-func (s *state) trace() []string {
-	if s.parent == nil {
+type path struct {
+	before *path
+	last   Move
+}
+
+func (p *path) moves() []Move {
+	if p == nil {
 		return nil
 	}
-	return append(s.parent.trace(), s.did)
+	return append(p.before.moves(), p.last)
 }
 
-// Search walks everything that can happen to w within b, breadth first, until
-// a property breaks.
-func Search(w World, b Bounds) Result {
-	var r Result
-	w.cfg.repeats = b.Duplicates > 0
-	seed := maphash.MakeSeed()
-	first := &state{world: w, left: b}
-	seen := map[uint64]struct{}{maphash.Bytes(seed, first.key()): {}}
-	for level := []*state{first}; len(level) > 0; r.Depth++ {
-		var next []*state
-		for _, s := range level {
-			for _, n := range s.next() {
-				if n.err == nil {
-					n.err = n.to.world.Check()
-				}
-				if n.err != nil {
-					r.States, r.Broken, r.Trace = len(seen), n.err, n.to.trace()
-					return r
-				}
-				k := maphash.Bytes(seed, n.to.key())
-				if _, known := seen[k]; known {
-					continue
-				}
-				seen[k] = struct{}{}
-				next = append(next, n.to)
-			}
-		}
-		if b.States > 0 && len(seen) > b.States {
-			r.Truncated = true
-			break
-		}
-		level = next
-	}
-	r.States = len(seen)
-	return r
+type search struct {
+	Result
+	bounds Bounds
+	seed   maphash.Seed
+	seen   map[uint64]struct{}
+	next   []state
+
+	// Memory that each move uses again.
+	pending []Move
+	net     []packet
 }
 
-// branch is one thing that may happen next.
-type branch struct {
-	to  *state
-	err error
+func (s *search) expand(from *state) {
+	s.pending = from.appendPending(s.pending[:0])
+	s.bounds.choices(s.pending, from.spent, func(m Move, after spent) { s.try(from, m, after) })
 }
 
-func (s *state) next() []branch {
-	var out []branch
-	add := func(left Bounds, did string, w World, err error) {
-		out = append(out, branch{to: &state{world: w, left: left, parent: s, did: did}, err: err})
-	}
-	s.timePasses(add)
-	s.somebodyActs(add)
-	s.somethingArrives(add)
-	return out
-}
-
-type adder func(left Bounds, did string, w World, err error)
-
-func (s *state) timePasses(add adder) {
-	if left := s.left; left.Ticks > 0 {
-		left.Ticks--
-		add(left, "a second passes", s.world.Advance(time.Second), nil)
-	}
-	if left := s.left; left.Steps > 0 {
-		left.Steps--
-		add(left, fmt.Sprintf("store clock steps by %s", left.Step), s.world.StepClock(left.Step), nil)
-		add(left, fmt.Sprintf("store clock steps by %s", -left.Step), s.world.StepClock(-left.Step), nil)
-	}
-}
-
-func (s *state) somebodyActs(add adder) {
-	if left := s.left; left.Forces > 0 {
-		left.Forces--
-		w, err := s.world.Force(false)
-		add(left, "force release", w, err)
-	}
-	if left := s.left; left.Raises > 0 {
-		left.Raises--
-		add(left, "generation raised", s.world.Raise(), nil)
-	}
-	if left := s.left; left.Cuts > 0 && s.world.cfg.dump != nil {
-		left.Cuts--
-		w, err := s.world.Restore(*s.world.cfg.dump)
-		add(left, "an older dump is restored", w, err)
-	}
-	for i := range s.world.Nodes {
-		if left := s.left; left.Restarts > 0 {
-			left.Restarts--
-			add(left, fmt.Sprintf("node %d restarts", i), s.world.Restart(i), nil)
-			add(left, fmt.Sprintf("node %d reboots", i), s.world.Reboot(i), nil)
-		}
-		if left := s.left; left.Sleeps > 0 {
-			left.Sleeps--
-			add(left, fmt.Sprintf("node %d notices that it slept", i), s.world.Sleep(i), nil)
-		}
-		s.nodeAsks(i, add)
-	}
-}
-
-func (s *state) nodeAsks(i int, add adder) {
-	left := s.left
-	if left.Asks == 0 || len(s.world.Net) >= left.Net {
+func (s *search) try(from *state, m Move, after spent) {
+	to := state{World: from.World, spent: after}
+	to.net = append(s.net[:0], from.net...)
+	d := to.do(m)
+	if err := to.judge(d); err != nil {
+		s.Broken, s.Trace = err, append(from.path.moves(), m)
 		return
 	}
-	left.Asks--
-	for _, k := range left.Kinds[i] {
-		holds := 1
-		if k == Claim || k == Release {
-			holds = len(s.world.Nodes[i].Holds)
-		}
-		for h := range holds {
-			if w, ok := s.world.Ask(i, k, h); ok {
-				add(left, fmt.Sprintf("node %d asks %s", i, k), w, nil)
-			}
-		}
+	if to.parts == from.parts && slices.Equal(to.net, from.net) { // the move has only used up its bound
+		return
+	}
+	if d.granted != 0 {
+		s.Grants++
+	}
+	to.net = s.bounds.prune(to.net, after)
+	if s.net = to.net; s.isNew(&to) {
+		to.net, to.path = slices.Clone(to.net), &path{from.path, m}
+		s.next = append(s.next, to)
 	}
 }
 
-func (s *state) somethingArrives(add adder) {
-	for i, m := range s.world.Net {
-		what := fmt.Sprintf("%s of node %d arrives", m.Kind, m.Node)
-		if m.Answer {
-			what = fmt.Sprintf("answer %s to %s of node %d arrives", m.Code, m.Kind, m.Node)
-		}
-		w, err := s.world.Deliver(i, false)
-		add(s.left, what, w, err)
-		if left := s.left; left.Duplicates > 0 {
-			left.Duplicates--
-			w, err := s.world.Deliver(i, true)
-			add(left, what+" and will again", w, err)
-		}
-		if len(s.world.Net) >= s.left.Net {
-			add(s.left, what+" never", s.world.Drop(i), nil)
-		}
+// isNew notes a state. The order of its packets does not count.
+func (s *search) isNew(st *state) bool {
+	key := maphash.Comparable(s.seed, st.parts) + maphash.Comparable(s.seed, st.spent)
+	for _, p := range st.net {
+		key += maphash.Comparable(s.seed, p)
 	}
-}
-
-// Story renders a trace, one step a line.
-func (r Result) Story() string {
-	return strings.Join(r.Trace, "\n") + "\n=> " + fmt.Sprint(r.Broken)
+	before := len(s.seen)
+	s.seen[key] = struct{}{}
+	return len(s.seen) > before
 }

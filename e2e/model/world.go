@@ -1,143 +1,100 @@
 package model
 
 import (
-	"fmt"
 	"slices"
-	"time"
 
-	"github.com/forgeyard/concurrency/shared/boottime"
-	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/sidecar/ownership"
+	"github.com/forgeyard/concurrency/e2e/model/memo"
 )
 
-// Off names guards that are switched off, to see that the search then fails.
-type Off struct {
-	Sets      bool // a set takes nothing away from the holds (FC-90)
-	Applied   bool // a heartbeat answer newer than the applied set extends it (FC-91)
-	Deltas    bool // any answer one newer than the set counts as its next delta (FC-90)
-	SentAt    bool // durations count from the receipt of the answer (FC-22)
-	Drain     bool // a force release ends a live lease at once (FC-90)
-	Pause     bool // the steps of the clock begin no time pause (FC-24, FC-101)
-	Written   bool // an expired lease is not counted, but not ended either (FC-100)
-	LockFile  bool // a copy of the data directory passes for its original (FC-99)
-	LockDelay bool // the authority grants as soon as its own deadline has passed
-	Unclean   bool // an unclean end leaves a reconciling scope open (I6)
-}
-
-// Config bounds and shapes a world.
-type Config struct {
-	Off    Off
-	Budget lease.Budget
-	Policy lease.Policy
-	MaxTTL time.Duration
-	Rates  []float64 // of each node's boottime; the authority's clock runs at 1
-	Clone  bool      // node 1 is a copy of node 0 on another machine
-
-	repeats bool // some message may come twice
-	judge   *judge
-	dump    *World // what a cut of history goes back to
-}
-
-// World is one state: true time, the authority, the nodes, and what is on its
-// way. It is a value: every step returns another World and changes nothing of
-// the former.
+// World is one state of the authority, the machines and the network. It is a value: a move returns
+// another one. All worlds that come from one call of New must be used by one goroutine.
 type World struct {
-	cfg   *Config
-	Now   time.Duration // true time
-	Auth  Authority
-	Nodes []Node
-	Net   []Message
+	cfg *Config
+	parts
+	net []packet
 }
 
-// New is the world in which nothing has happened yet.
-func New(cfg *Config) World {
-	cfg.judge = newJudge()
-	w := World{cfg: cfg, Auth: newAuthority()}
-	for i := range cfg.Rates {
-		w.Nodes = append(w.Nodes, newNode(i, cfg.Clone))
+type parts struct {
+	authority *memo.State[Move, decision, records]
+	machines  [maxNodes]*memo.State[Move, []*question, surface]
+}
+
+// New returns a world in which no sidecar runs yet. It panics if the authority refuses cfg.
+func New(cfg Config) World {
+	w := World{cfg: &cfg}
+	w.authority = memo.Start(newAuthority(&cfg))
+	for i := range cfg.Nodes {
+		w.machines[i] = memo.Start(newMachine(&cfg, i))
 	}
 	return w
 }
 
-// boot reads a node's CLOCK_BOOTTIME.
-func (w World) boot(i int) boottime.Instant {
-	return boottime.Instant(float64(w.Now)*w.cfg.Rates[i]) + 1 // zero means never
+// Do makes a move. The error is a broken property.
+func (w World) Do(m Move) (World, error) {
+	w.net = slices.Clone(w.net)
+	d := w.do(m)
+	return w, w.judge(d)
 }
 
-// Advance lets true time pass.
-func (w World) Advance(d time.Duration) World {
-	w.Now += d
-	return w
-}
+// Pending lists what has begun and may happen next: deliveries, the oldest first, writes and ends of calls.
+func (w World) Pending() []Move { return w.appendPending(nil) }
 
-// withNode returns w with node n in its place.
-func (w World) withNode(n Node) World {
-	w.Nodes = slices.Clone(w.Nodes)
-	w.Nodes[n.Index] = n
-	return w
-}
-
-// send puts a message on its way.
-func (w World) send(m Message) World {
-	w.Net = append(slices.Clone(w.Net), m)
-	return w
-}
-
-// Drop loses message i.
-func (w World) Drop(i int) World {
-	w.Net = slices.Delete(slices.Clone(w.Net), i, i+1)
-	return w
-}
-
-// Deliver hands over message i; with keep it stays on its way and will come
-// again. The error is a broken property.
-func (w World) Deliver(i int, keep bool) (World, error) {
-	m := w.Net[i]
-	if !keep {
-		w = w.Drop(i)
+func (w *World) appendPending(moves []Move) []Move {
+	for _, p := range w.net {
+		moves = append(moves, Move{Verb: Deliver, Node: p.question.node, packet: p})
 	}
-	if m.Answer {
-		return w.withNode(w.Nodes[m.Node].receive(w, m)), nil
+	for i := range w.cfg.Nodes {
+		moves = append(moves, w.machines[i].View.pending...)
 	}
-	return w.decide(m)
+	return moves
 }
 
-// Dump keeps w as what a cut of history goes back to.
-func (w World) Dump() { w.cfg.dump = &w }
-
-// timing is the budget as the nodes' machines have it. Without a time of its
-// own, Uncertain begins with the hard deadline.
-func (w World) timing() ownership.Timing {
-	t := ownership.TimingOf(w.cfg.Budget)
-	if t.UncertainAfter == 0 {
-		t.UncertainAfter = t.TTL - t.Margin
-	}
-	return t
-}
-
-// Users lists the nodes whose gates let effects pass at this instant.
-func (w World) Users() []int {
-	var out []int
-	for i, n := range w.Nodes {
-		if slices.ContainsFunc(n.Holds, func(h Hold) bool { return w.cfg.judge.inUse(h, w.boot(i)) }) {
-			out = append(out, i)
+// do makes a move in place.
+func (w *World) do(m Move) (d decision) {
+	switch {
+	case m.Verb == Pass:
+		for i := range w.cfg.Nodes {
+			w.onMachine(i, m)
 		}
+		w.authority, d = w.authority.Apply(m)
+	case m.packet.question != nil:
+		d = w.carry(m.Verb, m.packet)
+	case m.Verb == Copy:
+		m.cache = w.machines[0].View.cache
+		fallthrough
+	case m.Verb >= Ask:
+		w.onMachine(m.Node, m)
+	default:
+		w.authority, d = w.authority.Apply(m)
 	}
-	return out
+	w.net = slices.DeleteFunc(w.net, w.reachesNobody)
+	return d
 }
 
-// Check proves that at most one node acts, and only under a lease that the
-// authority has not ended. After a cut of history it may have forgotten it.
-func (w World) Check() error {
-	for i, n := range w.Nodes {
-		for _, h := range n.Holds {
-			if !w.Auth.has(h.Asked) && !w.Auth.Cut && w.cfg.judge.inUse(h, w.boot(i)) {
-				return fmt.Errorf("node %d uses %s at %s, which has ended", i, h.Asked, w.Now)
-			}
-		}
+func (w *World) onMachine(i int, m Move) {
+	var sent []*question
+	w.machines[i], sent = w.machines[i].Apply(m)
+	for _, q := range sent {
+		w.net = append(w.net, packet{question: q})
 	}
-	if users := w.Users(); len(users) > 1 {
-		return fmt.Errorf("nodes %v use the scope at once at %s", users, w.Now)
+}
+
+func (w *World) carry(v Verb, p packet) (d decision) {
+	if i := slices.Index(w.net, p); v != Repeat {
+		w.net = slices.Delete(w.net, i, i+1)
 	}
-	return nil
+	switch {
+	case v == Lose:
+	case p.answer != nil:
+		w.onMachine(p.question.node, Move{Verb: Deliver, packet: p})
+	default:
+		w.authority, d = w.authority.Apply(Move{Verb: Deliver, packet: packet{question: p.question.wire}})
+		w.net = append(w.net, packet{p.question, d.answer})
+	}
+	return d
+}
+
+// reachesNobody reports whether p is an answer on a connection that has ended. Its questions still arrive.
+func (w *World) reachesNobody(p packet) bool {
+	return p.answer != nil && p.question.number != w.machines[p.question.node].View.connection
 }

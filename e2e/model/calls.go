@@ -1,0 +1,102 @@
+package model
+
+import (
+	"math"
+	"slices"
+
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/sidecar/gate"
+	"github.com/forgeyard/concurrency/sidecar/node"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// calls plays the worst callers: each starts a call as soon as the gate admits one, and the call
+// runs until it is cut, or until some time after the release.
+type calls struct {
+	clocks  *clocks
+	journal *journal
+	post    func(node.Event)
+	trust   node.Trust
+	holds   []*hold
+}
+
+// hold is what the core has published, with its call.
+type hold struct {
+	node.Entry
+	running  bool
+	draining bool // the core waits for the end of the call
+}
+
+func (h *hold) mayEnd() bool { return h.running && h.draining }
+
+func (c *calls) find(key ownership.Key) *hold {
+	if i := slices.IndexFunc(c.holds, func(h *hold) bool { return h.Term.Key == key }); i >= 0 {
+		return c.holds[i]
+	}
+	h := &hold{Entry: node.Entry{Term: ownership.Term{Key: key}}}
+	c.holds = append(c.holds, h)
+	return h
+}
+
+func (c *calls) do(w *node.Work) {
+	for _, e := range w.Publish {
+		c.find(e.Term.Key).Entry = e
+	}
+	if w.Trust != nil {
+		c.trust = *w.Trust
+	}
+	for _, key := range w.Cut {
+		c.find(key).running = false
+	}
+	for _, key := range w.Drain {
+		c.find(key).draining = true
+	}
+	c.holds = slices.DeleteFunc(c.holds, func(h *hold) bool { return slices.Contains(w.Forget, h.Term.Key) })
+	for _, h := range c.holds {
+		c.review(h)
+	}
+}
+
+// review reports that a hold has no call, or starts one.
+func (c *calls) review(h *hold) {
+	switch {
+	case h.running:
+	case h.draining:
+		h.draining = false
+		c.post(node.Drained{Hold: h.Term.Key})
+	case c.permit(h).Check() == nil:
+		h.running = true
+		c.journal.begin(node.RefOf(h.Term))
+	}
+}
+
+// end gives the call of a released hold its outcome.
+func (c *calls) end() {
+	if i := slices.IndexFunc(c.holds, (*hold).mayEnd); i >= 0 {
+		h := c.holds[i]
+		h.running = false
+		c.journal.settle(node.RefOf(h.Term))
+		c.review(h)
+	}
+}
+
+// uses lists the leases under which the gate admits a call now, or lets one continue.
+func (c *calls) uses() (all []epoch.Epoch) {
+	for _, h := range c.holds {
+		if p := c.permit(h); p.Check() == nil || h.running && p.CheckRunning() == nil {
+			all = append(all, h.Term.Epoch)
+		}
+	}
+	return all
+}
+
+// permit returns an earlier permit of a real gate that has h now. The gate is made anew, because
+// package memo cannot read its atomic pointers.
+func (c *calls) permit(h *hold) gate.Permit {
+	g, key := gate.New(c.clocks), h.Term.Key
+	g.Publish(node.Entry{Term: ownership.Term{Key: key, State: ownership.Owned, UncertainAt: math.MaxInt64, Deadline: math.MaxInt64}})
+	p, _ := g.Admit(key)
+	g.Publish(h.Entry)
+	g.Trust(c.trust)
+	return p
+}

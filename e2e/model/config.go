@@ -1,0 +1,84 @@
+package model
+
+import (
+	"time"
+
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/policy"
+)
+
+// The only scope, and its tenant.
+const (
+	tenant    = "acme"
+	scopeName = tenant + "/custom:prod"
+)
+
+// maxNodes is the size of the largest world.
+const maxNodes = 3
+
+// Config shapes a world.
+type Config struct {
+	Nodes  []Node
+	MaxTTL time.Duration
+	Rule   policy.Rule // of the scope; its LockDelay is that of the authority too
+	Off    Off
+
+	// LiveAtGrant makes the authority claim what it grants at once, before it answers. The answer
+	// then has the live lease and a duration.
+	LiveAtGrant bool
+}
+
+// Node shapes one machine.
+type Node struct {
+	Name   string // a second machine of one name is a twin
+	Budget lease.Budget
+	Drift  float64       // of its clocks: 0.04 is 4 % fast
+	Wait   time.Duration // of its callers in the queue
+}
+
+// Off names guards that the world defeats by lying to the product. A search must then fail.
+type Off struct {
+	Sets      bool // a set shows a draining lease as live (FC-90)
+	Applied   bool // the answer to a heartbeat hides that the set is newer (FC-91)
+	Deltas    bool // an answer that changed nothing says that it made its version (FC-90)
+	SentAt    bool // a question seems sent when its answer arrives (FC-22)
+	LockFile  bool // all machines have the same lock file (FC-99)
+	LockDelay bool // the authority names its lock delay, and does not wait for it
+	Unclean   bool // the authority has a policy that frees a reconciling scope (I6)
+}
+
+// falsify changes an answer on its way.
+func (o Off) falsify(k Kind, a *answer) {
+	if o.Applied && k == Beat {
+		a.reply.Answer.Version = lease.SetVersion{}
+	}
+	if o.Deltas && a.reply.Answer.Code == lease.AlreadyEnded {
+		a.reply.Answer.Code = lease.Done
+	}
+	for i := range a.reply.Set.Leases {
+		if l := &a.reply.Set.Leases[i]; o.Sets && l.State == lease.Draining {
+			l.State = lease.Live
+		}
+	}
+}
+
+// enforced returns the rule that the authority gets.
+func (c *Config) enforced() policy.Rule {
+	r := c.Rule
+	r.Match, r.Why = scopeName, "the scope of the search"
+	if c.Off.Unclean {
+		r.OnUncleanEnd = lease.FreeAfter
+	}
+	if c.Off.LockDelay {
+		r.LockDelay = time.Millisecond
+	}
+	return r
+}
+
+// must is for errors that only a wrong Config can cause.
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}

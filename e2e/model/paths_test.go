@@ -1,0 +1,35 @@
+package model_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	. "github.com/forgeyard/concurrency/e2e/model"
+)
+
+// waitAndAsk lets time pass in which only node 1 reaches the authority. Then node 1 asks.
+func (s *script) waitAndAsk(ticks int) *script {
+	for range ticks {
+		s.do(Pass.By(tick)).settle(1)
+	}
+	return s.do(Ask.On(1)).settle(1)
+}
+
+// A dump from before a grant is restored. The holder lives, and the authority has never heard of it.
+func TestFC98_LostGrantIsNotGivenAgainWhileItsHolderMayAct(t *testing.T) {
+	s := dumped(play(t, small())).do(Restore.Move())
+	require.Equal(t, []int{0}, s.waitAndAsk(1).Users())
+	require.Equal(t, []int{1}, s.waitAndAsk(3).Users())
+}
+
+// max_ttl is lowered while a session lives on with its longer ttl. After a restored dump, its
+// lease is waited for all the same.
+func TestFC98_ALoweredMaxTTLDoesNotShortenThePauseAfterACut(t *testing.T) {
+	cfg := small()
+	cfg.MaxTTL, cfg.Nodes[0].Budget.TTL, cfg.Nodes[0].Budget.Margin = 20*time.Second, 20*time.Second, 4*time.Second
+	s := dumped(play(t, cfg)).do(Raise.By(small().MaxTTL), Restore.Move())
+	require.Equal(t, []int{0}, s.waitAndAsk(6).Users())
+	require.Equal(t, []int{1}, s.waitAndAsk(6).Users())
+}

@@ -1,0 +1,90 @@
+package model
+
+import (
+	"context"
+	"errors"
+
+	"github.com/forgeyard/concurrency/authority/inmemory"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/node"
+	"github.com/forgeyard/concurrency/sidecar/node/nodetest"
+)
+
+// server hands the questions of nodes to a replica.
+type server struct {
+	cfg     *Config
+	replica *inmemory.Replica
+	conns   map[connection]*nodetest.Conn
+}
+
+// serve answers a question. The error is a commit that a constraint of the store has refused.
+func (s *server) serve(q *question) (answer, error) {
+	ctx, conn := context.Background(), s.conns[q.connection]
+	if q.kind == Register {
+		return s.register(ctx, q)
+	}
+	if conn == nil {
+		return answer{closed: true}, nil
+	}
+	a := answer{reply: reply(ctx, conn, q)}
+	if _, final := errors.AsType[*node.MalformedError](a.reply.Err); a.reply.Err != nil && !final {
+		return answer{closed: true}, conflict(q, a.reply.Err)
+	}
+	if s.cfg.LiveAtGrant && a.reply.Answer.Code == lease.Acquired {
+		claimAtOnce(ctx, conn, q.message, &a.reply.Answer)
+	}
+	s.cfg.Off.falsify(q.kind, &a)
+	return a, nil
+}
+
+func (s *server) register(ctx context.Context, q *question) (answer, error) {
+	peer := nodetest.Peer{Node: s.cfg.Nodes[q.node].Name, Tenants: []string{tenant}}
+	conn, registered, err := nodetest.Connect(ctx, s.replica, peer, q.registration)
+	if refused, ok := errors.AsType[*nodetest.RefusedError](err); ok {
+		return answer{event: node.NotRegistered{Answer: refused.Answer}}, nil
+	}
+	if err != nil {
+		return answer{event: node.ConnectFailed{Why: err.Error()}}, conflict(q, err)
+	}
+	s.conns[q.connection] = conn
+	registered.LockDelay = s.cfg.Rule.LockDelay // also with Off.LockDelay
+	return answer{event: registered}, nil
+}
+
+// conflict returns err if it is one. No two transactions overlap here, so only wrong rules cause it.
+// A fetch writes nothing: its conflict says that it has met a restore.
+func conflict(q *question, err error) error {
+	if q.kind != Fetch && errors.Is(err, store.ErrConflict) {
+		return err
+	}
+	return nil
+}
+
+func reply(ctx context.Context, c *nodetest.Conn, q *question) (r node.Reply) {
+	switch m := q.message; q.kind {
+	case Beat:
+		got, err := c.Heartbeat(ctx, node.Beat{Beat: *m.Beat})
+		r.Answer, r.Err = got.Answer, err
+	case Fetch:
+		r.Set, r.Err = c.FetchSet(ctx, m.Session, m.Nonce, m.Fetch.Leases, m.Fetch.Requests)
+	case Look:
+		r.Standing, r.Err = c.Waiting(ctx, m.Look)
+	case Learn:
+		got, err := c.Evidence(ctx, scopeName)
+		r.Evidence, r.Err = got.Effects, err
+	default:
+		r.Answer, r.Err = c.Do(ctx, *m.Command)
+	}
+	return r
+}
+
+// claimAtOnce makes a grant live. The claim has the id of its lease, so a repeat is a replay without a duration.
+func claimAtOnce(ctx context.Context, c *nodetest.Conn, m node.Message, grant *lease.Answer) {
+	l := grant.Lease
+	ref := &node.LeaseRef{Scope: l.Scope, Lease: l.ID, Epoch: uint64(l.Epoch)}
+	got, err := c.Do(ctx, node.Command{ID: l.ID, Session: m.Session, Nonce: m.Nonce, Claim: ref})
+	if err == nil && got.Code == lease.Claimed {
+		l.State, grant.Remaining = lease.Live, got.Remaining
+	}
+}
