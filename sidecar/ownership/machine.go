@@ -9,6 +9,8 @@ import (
 )
 
 // Timing is the part of the session's budget that a hold needs.
+//
+// Deprecated: Use node.Config.Budget.
 type Timing struct {
 	TTL            time.Duration
 	UncertainAfter time.Duration
@@ -17,11 +19,15 @@ type Timing struct {
 }
 
 // TimingOf takes it from a budget.
+//
+// Deprecated: Use node.Config.Budget.
 func TimingOf(b lease.Budget) Timing {
 	return Timing{TTL: b.TTL, UncertainAfter: b.UncertainAfter, KillGrace: b.KillGrace, Margin: b.Margin}
 }
 
 // Machine is one hold. It is a value: Step returns the next one.
+//
+// Deprecated: Use node.Node.
 type Machine struct {
 	Term    Term
 	Timing  Timing
@@ -33,9 +39,13 @@ type Machine struct {
 }
 
 // EventKind names an event; it is the column of the transition table.
+//
+// Deprecated: Use node.Event.
 type EventKind string
 
 // The events.
+//
+// Deprecated: Use node.Event.
 const (
 	EvGranted    EventKind = "granted"     // an answer or a set names a lease for this hold
 	EvBusy       EventKind = "busy"        // another holder has the scope
@@ -55,6 +65,8 @@ const (
 )
 
 // Event is what happened. Only the fields of its kind count.
+//
+// Deprecated: Use node.Event.
 type Event struct {
 	Kind      EventKind
 	Now       boottime.Instant
@@ -72,10 +84,14 @@ type Event struct {
 	By        string           // EvBounded: the newer holder
 }
 
-// Action is what the keeper must do after a step.
+// Action is what the caller must do after a step.
+//
+// Deprecated: Use node.Work.
 type Action string
 
 // The actions.
+//
+// Deprecated: Use node.Work.
 const (
 	DoAcquire Action = "acquire" // send the request again
 	DoClaim   Action = "claim"
@@ -104,6 +120,8 @@ func (m Machine) Deadline() (boottime.Instant, bool) {
 func (m Machine) Final() bool { return m.Term.State == Lost || m.Term.State == Unowned }
 
 // New returns a hold that is about to be asked for.
+//
+// Deprecated: Use node.Start.
 func New(t Term, timing Timing) Machine {
 	t.State = Acquiring
 	return Machine{Term: t, Timing: timing}
@@ -112,6 +130,8 @@ func New(t Term, timing Timing) Machine {
 // Restore returns a hold of a former process of this node: Uncertain until the
 // authority confirms it (DESIGN 6.3). Deadlines are those that were last
 // durable.
+//
+// Deprecated: Use node.New.
 func Restore(t Term, timing Timing, now boottime.Instant) Machine {
 	t.State, t.Reason = Uncertain, Restarted
 	t.UncertainAt = 0

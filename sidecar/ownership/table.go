@@ -35,6 +35,8 @@ func table() map[State]map[EventKind]rule {
 
 // Step is the transition function. The table is built once for each call: it
 // is small, and a package without mutable state is worth the microsecond.
+//
+// Deprecated: Use node.Node.Step.
 func Step(m Machine, e Event) (Machine, []Action) {
 	f, ok := table()[m.Term.State][e.Kind]
 	if !ok {
