@@ -87,6 +87,19 @@ func TestAnswersInAnyOrderNeedNoSet(t *testing.T) {
 	require.False(t, b.asked(fetches))
 }
 
+func TestFC90_AGrantExplainsOneVersionForEachOfItsLeases(t *testing.T) {
+	t.Parallel()
+	for others := range uint64(2) {
+		b := setup(t)
+		b.start()
+		b.version.Version += 2 + others
+		granted := b.grant()
+		granted.Answer.More = []lease.Lease{{ID: "second"}, {ID: "third"}}
+		b.step(granted)
+		require.Equal(t, others > 0, b.asked(fetches))
+	}
+}
+
 func TestFC90_AChangeThatNoAnswerExplainsIsFetched(t *testing.T) {
 	t.Parallel()
 	b := setup(t, slowFetch)

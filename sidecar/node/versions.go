@@ -34,7 +34,9 @@ func (n *versions) hear(v lease.SetVersion) {
 // it as applied would let the authority grant that scope again (FC-90).
 func (n *versions) answered(a *lease.Answer) {
 	if (a.Code == lease.Acquired || a.Code == lease.Done) && n.Applied.Before(a.Version) {
-		n.own[a.Version] = true
+		for i := range uint64(1 + len(a.More)) { // each lease of a request is one change
+			n.own[lease.SetVersion{Generation: a.Version.Generation, Version: a.Version.Version - i}] = true
+		}
 		n.advance()
 	}
 	n.hear(a.Version)
