@@ -26,9 +26,10 @@ import (
 )
 
 const (
-	settled = 1_000_000
-	open    = 1_000
-	target  = "acme/environment:prod"
+	settled  = 1_000_000
+	open     = 1_000
+	target   = "acme/environment:prod"
+	interval = 3 * time.Second
 )
 
 // BenchmarkSidecar reports, for a journal with nothing, with a million settled
@@ -78,7 +79,7 @@ func start(b *testing.B) *world {
 	b.Cleanup(srv.Close)
 	w.sidecar, err = cluster.StartSidecar(b.Context(), opts, a, cluster.SidecarConfig{
 		Node: "node", Providers: []cluster.Provider{{Name: "slow", URL: srv.URL}},
-		Session: cluster.Session{TTL: 15 * time.Second, Interval: 3 * time.Second, UncertainAfter: 9 * time.Second, KillGrace: 3 * time.Second, Margin: time.Second},
+		Session: cluster.Session{TTL: 15 * time.Second, Interval: interval, UncertainAfter: 9 * time.Second, KillGrace: 3 * time.Second, Margin: time.Second},
 	})
 	require.NoError(b, err)
 	b.Cleanup(func() { w.sidecar.Kill() })

@@ -1,6 +1,7 @@
 package versions_test
 
 import (
+	"fmt"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
@@ -193,4 +194,43 @@ func TestTheEmbeddedStoreIsUpgradedAndRestored(t *testing.T) {
 	require.NoError(t, a.Restart(t.Context()))
 	s.holder.ends(115)
 	require.Greater(t, s.next.says("epoch "), s.epoch, "both have 18 digits")
+}
+
+// A sidecar with ten jobs is replaced by the new one, and back. Each job has one try for each call,
+// and fails if it gets TERM.
+func TestTenJobsDoNotNoticeANewSidecarOrTheOldOneAgain(t *testing.T) {
+	t.Parallel()
+	const script = `trap 'exit 9' TERM; echo "epoch $FORGEYARD_EPOCH"; while read plan; do
+		curl -fsS -X PUT -d "$plan" "$FORGEYARD_URL_PLANS/plans/$$" || exit 8; echo "written $FORGEYARD_EPOCH"; done`
+	m := installed(t, "")
+	node, epochs := m.nodes[0], map[*job]string{}
+	for i := range 10 {
+		j := m.by(m.old).starts(node, fmt.Sprint(prod, "-", i), script)
+		epochs[j] = j.says("epoch ")
+	}
+	replace := func(v version, end func(*cluster.Sidecar) error) {
+		m.installs("forgeyard-sidecar", v)
+		require.NoError(t, end(node))
+		require.NoError(t, node.Restart(t.Context()))
+		require.Eventually(t, func() bool {
+			s, err := node.Local().Status(t.Context())
+			return err == nil && s.GetState() == "confirmed"
+		}, patience, 20*time.Millisecond)
+		tick := time.NewTicker(2 * time.Second)
+		defer tick.Stop()
+		for range patient().UncertainAfter/(2*time.Second) + 2 { // by then a job that did not attach again has lost its hold
+			for j, epoch := range epochs {
+				j.goesOn(v.name)
+				require.Equal(t, epoch, j.says("written "))
+			}
+			<-tick.C
+		}
+	}
+	replace(m.new, stop)
+	replace(m.old, kill)
+	for j := range epochs {
+		require.NoError(t, j.in.Close())
+		require.Empty(t, j.ends(0))
+	}
+	promise.Kept(t, provider.Judge(m.provider.Log(), true))
 }

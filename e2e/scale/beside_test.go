@@ -1,0 +1,170 @@
+package scale_test
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/sidecar/client"
+)
+
+const (
+	perClient  = 200 // requests: a connection carries 250 streams
+	perRequest = 50  // leases
+	queues     = 50  // that the waiting requests share
+	measured   = 3 * interval
+)
+
+// BenchmarkBeside reports the processor time of a sidecar for one lease that is taken and given back,
+// beside other leases and beside requests that wait. What the others cost meanwhile is included. It
+// fails if that time grows by more than half, if a hold becomes uncertain, or if a renewal is late.
+func BenchmarkBeside(b *testing.B) {
+	for _, kind := range []struct {
+		name string
+		add  func(*crowd, int)
+	}{{"leases", (*crowd).hold}, {"waiters", (*crowd).wait}} {
+		b.Run(kind.name, func(b *testing.B) {
+			c := &crowd{b: b, world: start(b)}
+			longest := c.watchRenewals()
+			var costs []float64
+			for _, others := range []int{10, 1000, 10_000} {
+				kind.add(c, others)
+				costs = append(costs, c.pair())
+				b.ReportMetric(costs[len(costs)-1], fmt.Sprintf("ms-beside-%d", others))
+			}
+			gap, uncertain := longest(), c.metric("forgeyard_sidecar_hold_transitions_total", `to="ownership-uncertain"`)
+			b.ReportMetric(costs[2]/costs[0], "last/first")
+			b.ReportMetric(gap, "longest-gap-s")
+			b.ReportMetric(uncertain, "uncertain")
+			b.ReportMetric(0, "ns/op")
+			require.LessOrEqual(b, costs[2], 1.5*costs[0], costs)
+			require.LessOrEqual(b, gap, 2*interval.Seconds())
+			require.Zero(b, uncertain)
+		})
+	}
+}
+
+// crowd is the other callers of a sidecar.
+type crowd struct {
+	*world
+	b                    *testing.B
+	client               *client.Client
+	asked, held, waiting int
+}
+
+func (c *crowd) scope(i int) scope.Scope {
+	s, err := scope.Parse(fmt.Sprintf("acme/environment:big-%05d", i))
+	require.NoError(c.b, err)
+	return s
+}
+
+// next returns the client for one more request.
+func (c *crowd) next() *client.Client {
+	if c.asked++; c.asked%perClient == 1 {
+		fresh, err := client.Dial(c.sidecar.Socket)
+		require.NoError(c.b, err)
+		c.b.Cleanup(func() { fresh.Close() })
+		c.client = fresh
+	}
+	return c.client
+}
+
+// hold acquires leases until there are so many, with eight requests at a time.
+func (c *crowd) hold(leases int) {
+	var all sync.WaitGroup
+	lanes := make(chan struct{}, 8)
+	for c.held < leases {
+		caller, first := c.next(), c.scope(c.held)
+		options := []client.Option{client.Wait(5 * time.Minute)}
+		for c.held++; len(options) < perRequest && c.held < leases; c.held++ {
+			options = append(options, client.With(c.scope(c.held), 0))
+		}
+		lanes <- struct{}{}
+		all.Go(func() {
+			if _, err := caller.Acquire(context.Background(), first, options...); err != nil {
+				c.b.Error(err)
+			}
+			<-lanes
+		})
+	}
+	all.Wait()
+}
+
+// wait makes requests, 200 in a second, until the authority has so many in its queues.
+func (c *crowd) wait(requests int) {
+	c.hold(queues)
+	pace := time.NewTicker(5 * time.Millisecond)
+	defer pace.Stop()
+	for ; c.waiting < requests; c.waiting++ {
+		<-pace.C
+		go c.next().Acquire(c.b.Context(), c.scope(c.waiting%queues), client.As(lease.HolderDeployment, fmt.Sprint("next-", c.waiting)), client.Wait(time.Hour))
+	}
+	require.Eventually(c.b, func() bool {
+		return c.metric("forgeyard_sidecar_hold_transitions_total", `to="waiting"`) >= float64(requests)
+	}, 5*time.Minute, 100*time.Millisecond)
+}
+
+// pair returns the milliseconds of processor time for one lease.
+func (c *crowd) pair() float64 {
+	caller, s := c.next(), c.scope(99_999)
+	before, pairs := c.metric("process_cpu_seconds_total", ""), 0.0
+	for end := time.Now().Add(measured); time.Now().Before(end); pairs++ {
+		h, err := caller.Acquire(c.b.Context(), s)
+		require.NoError(c.b, err)
+		_, err = h.Release(c.b.Context())
+		require.NoError(c.b, err)
+	}
+	spent := c.metric("process_cpu_seconds_total", "") - before
+	require.EqualValues(c.b, c.held+c.waiting, c.metric("forgeyard_sidecar_holds", ""), "the others are still there")
+	c.b.Logf("%.0f pairs beside %d leases and %d waiting requests", pairs, c.held, c.waiting)
+	return 1000 * spent / pairs
+}
+
+// watchRenewals samples the age of the last confirmed heartbeat. longest ends that, and returns the
+// highest age in seconds.
+func (c *crowd) watchRenewals() (longest func() float64) {
+	result := make(chan float64)
+	go func() {
+		tick := time.NewTicker(250 * time.Millisecond)
+		defer tick.Stop()
+		for most := 0.0; ; {
+			select {
+			case <-tick.C:
+				most = max(most, c.metric("forgeyard_sidecar_confirmed_seconds_ago", ""))
+			case result <- most:
+				return
+			case <-c.b.Context().Done():
+				return
+			}
+		}
+	}()
+	return func() float64 { return <-result }
+}
+
+// metric returns the sum of the sidecar's values that have a name and a label.
+func (c *crowd) metric(name, label string) (sum float64) {
+	resp, err := http.Get("http://" + c.sidecar.Ops + "/metrics")
+	if err != nil {
+		c.b.Error(err)
+		return 0
+	}
+	defer resp.Body.Close()
+	for lines := bufio.NewScanner(resp.Body); lines.Scan(); {
+		series, text, _ := strings.Cut(lines.Text(), " ")
+		if found, labels, _ := strings.Cut(series, "{"); found == name && strings.Contains(labels, label) {
+			value, _ := strconv.ParseFloat(text, 64)
+			sum += value
+		}
+	}
+	return sum
+}
