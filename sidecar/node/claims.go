@@ -163,8 +163,8 @@ func (n *claims) open(r *request) {
 }
 
 // giveBack releases a grant under which nothing has run.
-func (n *claims) giveBack(h *hold) {
-	l := lease.Lease{ID: h.term.Lease, Scope: h.term.Scope, Epoch: h.term.Epoch, State: lease.Granted}
+func (n *claims) giveBack(h *hold, why lease.EndReason) {
+	l := lease.Lease{ID: h.term.Lease, Scope: h.term.Scope, Epoch: h.term.Epoch, State: lease.Granted, EndReason: why}
 	n.discard(h)
 	if l.ID != "" {
 		n.strays.consider(&l)

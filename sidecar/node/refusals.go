@@ -51,7 +51,7 @@ func (n *requests) giveUp(r *request) {
 func (n *requests) refuse(r *request, why ownership.Reason, detail string, holder *lease.Summary) {
 	n.conclude(r)
 	for _, h := range r.holds {
-		n.claims.giveBack(h)
+		n.claims.giveBack(h, h.releasedAs())
 		h.term.Reason, h.term.Detail, h.term.Successor = why, detail, holder
 		n.holds.finish(h)
 	}

@@ -31,13 +31,21 @@ func (n *releases) begin(h *hold, shown ownership.State, why ownership.Reason, d
 		h.enter(silencing)
 	}
 	h.why = lease.CallerGone
-	if why == ownership.ReleasedByCaller && !(h.of.Heir && h.tenure == unused) { // what it has inherited may need a reset
-		h.why = lease.Released
+	if why == ownership.ReleasedByCaller {
+		h.why = h.releasedAs()
 	}
 	n.records.putHold(h) // a restart must not take it up again
 	n.timers.set(h, cutCalls, n.after(n.cfg.SettleTimeout))
 	n.silence.await(h)
 	n.silence.review(h)
+}
+
+// releasedAs returns the reason of an orderly end. What an heir has inherited and never used may need a reset.
+func (h *hold) releasedAs() lease.EndReason {
+	if h.of.Heir && h.tenure == unused {
+		return lease.CallerGone
+	}
+	return lease.Released
 }
 
 func (n *releases) drained(h *hold) {

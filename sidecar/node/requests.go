@@ -132,7 +132,7 @@ func (n *requests) takeBack(r *request) {
 	n.queue.leave(r)
 	n.endAttempt(r)
 	for _, h := range r.holds {
-		n.claims.giveBack(h)
+		n.claims.giveBack(h, lease.CallerGone)
 		h.term.Place = nil
 		n.holds.show(h, ownership.Waiting, ownership.NoReason, h.term.Detail)
 	}

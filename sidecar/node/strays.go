@@ -21,7 +21,11 @@ func (n *strays) consider(l *lease.Lease) {
 func (n *strays) send(id string, q lease.Quiescence) {
 	if l, ok := n.leases[id]; ok {
 		q.Partial = q.Partial && l.State != lease.Granted // nothing has run under a grant that was not claimed
-		n.session.command(Command{Release: &ReleaseCommand{LeaseRef: refOfLease(&l), Why: lease.CallerGone, Quiescence: q}})
+		why := lease.CallerGone
+		if l.EndReason == lease.Released { // by a request that has ended in order
+			why = l.EndReason
+		}
+		n.session.command(Command{Release: &ReleaseCommand{LeaseRef: refOfLease(&l), Why: why, Quiescence: q}})
 	}
 }
 
