@@ -90,7 +90,7 @@ func New(cfg Config, fresh string) (*Keeper, error) {
 		return nil, fmt.Errorf("write cache: %w", err)
 	}
 	k.step(node.Written{Number: first.Number})
-	k.registerGauges()
+	k.registerAge()
 	return k, nil
 }
 

@@ -62,6 +62,7 @@ func (k *Keeper) perform(w *node.Work) {
 	k.forProcesses(w)
 	k.disk.put(w.Write, &k.stored)
 	k.status.Store(new(k.core.Status()))
+	k.metrics.show(k.status.Load())
 	k.forLink(w)
 	k.watchers.tellAll(k.core, w)
 	k.wake = w.Wake

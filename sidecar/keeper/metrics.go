@@ -11,10 +11,12 @@ type metrics struct {
 	beats       *prometheus.CounterVec
 	transitions *prometheus.CounterVec
 	lost        *prometheus.CounterVec
+	holds       prometheus.Gauge
 	unknown     prometheus.Counter
 	diskErrors  prometheus.Counter
 	conflicts   prometheus.Counter
 	accounts    *prometheus.CounterVec
+	owed        *prometheus.GaugeVec
 }
 
 func newMetrics(reg prometheus.Registerer) metrics {
@@ -28,6 +30,9 @@ func newMetrics(reg prometheus.Registerer) metrics {
 		lost: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "forgeyard_sidecar_holds_lost_total", Help: "Holds lost, by reason.",
 		}, []string{"reason"}),
+		holds: prometheus.NewGauge(prometheus.GaugeOpts{
+			Name: "forgeyard_sidecar_holds", Help: "Holds that this sidecar knows, lost ones that are still remembered included.",
+		}),
 		unknown: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "forgeyard_sidecar_unknown_effects_total", Help: "Effects whose outcome was unknown when their lease ended.",
 		}),
@@ -41,7 +46,10 @@ func newMetrics(reg prometheus.Registerer) metrics {
 	m.accounts = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "forgeyard_sidecar_accounts_total", Help: "Accounts of leases that ended without their receipt: settled, unknown (effects are left) or refused.",
 	}, []string{"result"})
-	reg.MustRegister(m.beats, m.transitions, m.lost, m.unknown, m.diskErrors, m.conflicts, m.accounts)
+	m.owed = prometheus.NewGaugeVec(prometheus.GaugeOpts{
+		Name: "forgeyard_sidecar_owed_leases", Help: "Ended leases of this node that keep their scopes blocked, by whether its journal can account for them.",
+	}, []string{"journal"})
+	reg.MustRegister(m.beats, m.transitions, m.lost, m.holds, m.unknown, m.diskErrors, m.conflicts, m.accounts, m.owed)
 	return m
 }
 
@@ -69,28 +77,21 @@ func (m *metrics) count(r *node.Report) {
 	}
 }
 
-// registerGauges shows the last status. Its age is by the clock of the scrape, so it grows when the
-// loop is dead, too.
-func (k *Keeper) registerGauges() {
-	owed := func(journal string, count func(*node.Status) int) prometheus.Collector {
-		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "forgeyard_sidecar_owed_leases", Help: "Ended leases of this node that keep their scopes blocked, by whether its journal can account for them.",
-			ConstLabels: prometheus.Labels{"journal": journal},
-		}, func() float64 { return float64(count(k.status.Load())) })
-	}
-	k.cfg.Registerer.MustRegister(
-		owed("covers", func(s *node.Status) int { return s.Owed - s.Uncovered }),
-		owed("does-not-cover", func(s *node.Status) int { return s.Uncovered }),
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "forgeyard_sidecar_holds", Help: "Holds that this sidecar knows, lost ones that are still remembered included.",
-		}, func() float64 { return float64(k.status.Load().Holds) }),
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "forgeyard_sidecar_confirmed_seconds_ago", Help: "Seconds since the request was sent that last confirmed the session; -1: never.",
-		}, func() float64 {
-			if ago := k.Status().ConfirmedAgo; ago >= 0 {
-				return ago.Seconds()
-			}
-			return -1
-		}),
-	)
+func (m *metrics) show(s *node.Status) {
+	m.holds.Set(float64(s.Holds))
+	m.owed.WithLabelValues("covers").Set(float64(s.Owed - s.Uncovered))
+	m.owed.WithLabelValues("does-not-cover").Set(float64(s.Uncovered))
+}
+
+// registerAge shows the time since the last confirmation, by the clock of the
+// scrape: it grows when the loop is dead, too.
+func (k *Keeper) registerAge() {
+	k.cfg.Registerer.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "forgeyard_sidecar_confirmed_seconds_ago", Help: "Seconds since the request was sent that last confirmed the session; -1: never.",
+	}, func() float64 {
+		if ago := k.Status().ConfirmedAgo; ago >= 0 {
+			return ago.Seconds()
+		}
+		return -1
+	}))
 }

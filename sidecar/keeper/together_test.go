@@ -38,7 +38,7 @@ func (b *bench) grantedBoth(r node.Request) (<-chan node.Notice, ownership.Key, 
 	leases := grants(*c.command.Acquire)
 	b.version += 2
 	c.answer(lease.Answer{Code: lease.Acquired, Lease: &leases[1], More: leases[:1], Version: b.at()}) // in the order of the store
-	b.answerSet(leases...)
+	b.eventually(func() bool { return b.keeper.Status().Version == b.at() }, "the grant was not applied")
 	return notices, key, leases
 }
 
