@@ -17,6 +17,9 @@
 //	releases.go, silence.go  a lease goes back when nothing acts under it
 //	records.go, restart.go   what is on disk before what is sent, and what the next process makes of it
 //
+// The requests of a job to providers do not pass through the node. Package sidecar/internal/egress
+// records them in the journal before they are sent.
+//
 // # Cost
 //
 // An event costs what it changes, whatever else the node holds (TestTheWorkOfAnEventDoesNotGrow). A

@@ -1,8 +1,9 @@
-// Package sweeper ends expired leases and deletes old records at
-// regular intervals. Chores is the work, and Sweeper the timer that starts it.
+// Package sweeper does the work that no request asks for. It ends expired leases, breaks
+// deadlocks, collects the reports of nodes after a cut of history, and deletes old records.
+// Chores is the work, and Sweeper the timer that starts it.
 //
 // Guarantees: the loop never stops because of an error, and each round has its own deadline.
 //
-// Not promised: that anything depends on it. Without a sweeper the next request for an
-// expired scope ends the old lease itself (FC-08).
+// Not promised: when an expired lease is ended. Without a sweeper the next request for its
+// scope ends the old lease itself (FC-08).
 package sweeper

@@ -3,8 +3,8 @@
 //
 // # Guarantees
 //
-//   - A write is durable when the call returns, and nothing is published before
-//     that (DESIGN 6.2).
+//   - A write is durable when the call returns. DESIGN 6.2 lists what waits for
+//     a write.
 //   - A damaged file is renamed and replaced, and does not end the process. The
 //     receipts record the epochs that this node has seen, so a second small file
 //     holds them as well (FC-56).

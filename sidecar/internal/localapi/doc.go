@@ -17,7 +17,7 @@
 //   - A request for several scopes is one hold. Its first key stands for all scopes, and each
 //     scope has its own key for requests to providers.
 //   - Only the same user can share a hold within an operation, by its key or by the name of
-//     the operation (sidecar/keeper: FC-33).
+//     the operation (sidecar/keeper: TestFC33_OthersShareNothing).
 //   - A declared effect has an unknown outcome if its process ends without reporting one
 //     (TestFC12_AnEffectEndsUnknownWithItsProcess).
 //   - A request with an idempotency key is executed by the process that began it, or by a

@@ -3,7 +3,7 @@
 //
 // Requests are batched: those that arrive while a message is written go with the next one.
 // Answers are matched by sequence number. When the stream ends, commands are sent again with
-// the same ids on the next stream. Heartbeats and fetches fail, and the keeper decides what
+// the same ids on the next stream. Heartbeats and fetches fail, and package node decides what
 // to do.
 //
 // Guarantees, each with the test that shows it:

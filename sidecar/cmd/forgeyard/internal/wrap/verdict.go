@@ -23,7 +23,7 @@ func (e *UnconfirmedError) Error() string {
 }
 
 // Verdict returns why the exit code of the command is not that of its work: the *client.LostError
-// of the hold, an *unconfirmedError if the command ended before the loss, or a
+// of the hold, an *UnconfirmedError if the command ended before the loss, or a
 // *client.SupersededError if a newer run replaces this one.
 func (w *Watcher) Verdict() error {
 	over := w.Hold.Ctx.Err() != nil && (w.yields || superseded(w.Hold.Ctx) == nil) // else it ended before it was told to
