@@ -14,7 +14,9 @@ type callers struct{ *Node }
 
 func (n *callers) attach(named *hold, e Attach) {
 	r := named.of
-	if r.UID != e.UID || named.term.State == ownership.Releasing {
+	// The loss of a hold may be reported as applied already, so nobody would wait for new work (FC-90).
+	tooLate := e.Binding.Work != "" && e.Binding.Work != r.Binding.Work && n.holds.notice(named).Lost()
+	if r.UID != e.UID || named.term.State == ownership.Releasing || tooLate {
 		n.work.Answer.Err = ErrNoHold
 		return
 	}

@@ -103,3 +103,15 @@ func TestARefusedReleaseIsMadeAgain(t *testing.T) {
 	b.set(l)
 	require.Equal(t, l.ID, b.next(releases).Command.Release.Lease)
 }
+
+func TestFC90_NoWorkBeginsUnderALostHold(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	key, l := b.own()
+	b.force(l)
+	require.Equal(t, b.version, b.beat(), "the scope may be another node's now")
+	attach := node.Attach{Hold: key, Binding: node.Binding{Stream: true}}
+	require.NoError(t, b.node.Step(b.now, attach).Answer.Err, "its caller may still learn why")
+	attach.Binding.Work = "migrate"
+	require.ErrorIs(t, b.node.Step(b.now, attach).Answer.Err, node.ErrNoHold)
+}
