@@ -31,6 +31,7 @@ type grant struct {
 	limitedBy string           // when known
 	tenure    tenure
 	shared    bool // the lease was another hold's before
+	former    bool // the lease is from the former process
 }
 
 // tenure says whether a lease is relied on.

@@ -100,7 +100,7 @@ func (n *losses) unused(h *hold, e *Ended) {
 // neverClaimed loses a request that the former process had stored, and not claimed as a whole.
 func (n *losses) neverClaimed(r *request) {
 	for _, h := range r.holds {
-		if h.stage == restored {
+		if h.former && h.renewed() {
 			h.activity = finished // it never began
 			n.lose(h, lapsed, ownership.Expired, "the sidecar was restarted before it had claimed the grant")
 		}

@@ -115,3 +115,15 @@ func TestFC90_NoWorkBeginsUnderALostHold(t *testing.T) {
 	attach.Binding.Work = "migrate"
 	require.ErrorIs(t, b.node.Step(b.now, attach).Answer.Err, node.ErrNoHold)
 }
+
+func TestI5_NoResetHookRunsUnderAnUnclaimedGrantAfterARestart(t *testing.T) {
+	t.Parallel()
+	b := setup(t, withHook)
+	key, granted := b.start(), b.grant()
+	b.step(granted)
+	b.step(node.Release{Hold: key})
+	b.restart()
+	b.register(true, *granted.Answer.Lease)
+	require.Zero(t, b.hooks)
+	require.True(t, b.asked(releases))
+}

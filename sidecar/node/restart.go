@@ -108,7 +108,7 @@ func (n restart) hold(r *request, c HoldRecord) *hold {
 	})
 	h.enter(restored)
 	h.ending = Ending{Succeeded: c.Succeeded, HandOnTo: c.HandOnTo}
-	n.holds.assign(h, grant{lease: c.Lease, tenure: renewed, shared: c.Shares})
+	n.holds.assign(h, grant{lease: c.Lease, tenure: renewed, shared: c.Shares, former: true})
 	n.requests.add(r)
 	n.report(Report{What: HoldRestored, Term: new(n.holds.term(h))})
 	return h

@@ -148,7 +148,7 @@ func (n *sets) compare(sentAt boottime.Instant, set *Set) {
 }
 
 func (n *sets) found(h *hold, sentAt boottime.Instant, v lease.SetVersion, l *SetLease) {
-	if h.stage == restored && l.State == lease.Granted {
+	if h.former && l.State == lease.Granted {
 		n.losses.neverClaimed(h.of)
 		return
 	}
