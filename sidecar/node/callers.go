@@ -44,7 +44,7 @@ func (n *callers) settle(named *hold) {
 
 func (n *callers) release(named *hold, e Ending) {
 	for _, h := range named.named() {
-		if h.stage <= silencing {
+		if repeat := h.activity == finished && e == (Ending{}); h.stage <= silencing && !repeat {
 			h.activity, h.ending = finished, e
 		}
 		e.HandOnTo = "" // that is meant for the first scope

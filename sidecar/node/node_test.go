@@ -127,3 +127,14 @@ func TestI5_NoResetHookRunsUnderAnUnclaimedGrantAfterARestart(t *testing.T) {
 	require.Zero(t, b.hooks)
 	require.True(t, b.asked(releases))
 }
+
+func TestFC38_ASecondReleaseKeepsTheEnding(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	key, _ := b.own()
+	ending := node.Ending{Succeeded: true, HandOnTo: "heir"}
+	w := b.node.Step(b.now, node.Release{Hold: key, Ending: ending}) // a call is still in flight
+	b.step(node.Release{Hold: key})
+	b.perform(&w)
+	require.Equal(t, ending, b.next(releases).Command.Release.Ending)
+}
