@@ -138,3 +138,22 @@ func TestFC38_ASecondReleaseKeepsTheEnding(t *testing.T) {
 	b.perform(&w)
 	require.Equal(t, ending, b.next(releases).Command.Release.Ending)
 }
+
+func TestI8_ARepeatDoesNotOwnAPartOfItsRequest(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	one, _ := scope.Parse("acme/environment:one")
+	two, _ := scope.Parse("acme/environment:two")
+	r := node.Request{Ask: node.Ask{Scope: one}, More: []node.Ask{{Scope: two}}, CommandID: "command"}
+	b.step(node.Start{Request: r, Keys: []ownership.Key{{1}, {2}}})
+	granted := b.grant()
+	granted.Answer.More = []lease.Lease{{ID: granted.To.Command.Acquire.Asks[1].Lease, Scope: two}}
+	b.step(granted)
+	for range 2 {
+		b.step(b.reply(b.next(claims), lease.Claimed, nil))
+	}
+	b.release(ownership.Key{2})
+	b.restart()
+	again := b.node.Step(b.now, node.Start{Request: r, Keys: []ownership.Key{{3}, {4}}})
+	require.ErrorAs(t, again.Answer.Err, new(*node.CommandIDError))
+}

@@ -82,7 +82,7 @@ func (r *request) repeats(again Request) bool {
 		return false
 	}
 	if r.digested != "" {
-		return r.digested == again.digest()
+		return r.digested == again.digest() && len(r.holds) == len(again.asks()) // a restart drops holds that are over
 	}
 	return cmp.Or(r.Purpose, lease.Work) == cmp.Or(again.Purpose, lease.Work) &&
 		slices.EqualFunc(r.holds, again.asks(), func(h *hold, a Ask) bool { return h.ask.Scope == a.Scope })
