@@ -81,7 +81,7 @@ func New(cfg Config, left Stored, m Moment) (*Node, Work) {
 	n.silence = silence{Node: n, loud: map[*hold]lease.SetVersion{}}
 	n.releases = releases{Node: n}
 	n.resets = resets{Node: n, due: group{}}
-	n.strays = strays{Node: n, leases: map[string]lease.Lease{}}
+	n.strays = strays{Node: n, leases: map[string]lease.Lease{}, failed: map[string]bool{}}
 	n.accounts = accounts{Node: n, covers: map[string]Cover{}, owed: map[string]lease.Lease{}, busy: map[string]bool{}}
 	n.patrol = patrol{Node: n}
 	restart{n, left}.restore()

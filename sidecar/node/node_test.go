@@ -157,3 +157,17 @@ func TestI8_ARepeatDoesNotOwnAPartOfItsRequest(t *testing.T) {
 	again := b.node.Step(b.now, node.Start{Request: r, Keys: []ownership.Key{{3}, {4}}})
 	require.ErrorAs(t, again.Answer.Err, new(*node.CommandIDError))
 }
+
+func TestARefusedReleaseIsMadeAgainOnABusyNode(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	key, l := b.own()
+	b.step(node.Release{Hold: key})
+	b.step(b.reply(b.next(releases), lease.Rejected, nil))
+	b.advance(b.cfg.Budget.Interval)
+	b.beat()
+	overtaken := node.Reply{To: b.next(fetches), Set: node.Set{Version: b.version, Leases: []node.SetLease{{Lease: l}}}}
+	b.own()
+	b.step(overtaken)
+	require.Equal(t, l.ID, b.next(releases).Command.Release.Lease)
+}

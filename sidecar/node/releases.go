@@ -142,6 +142,7 @@ func (n *releases) answered(c ReleaseCommand, r *Reply) {
 	}
 	if r.Err != nil || !done(*a) {
 		n.report(Report{What: ReleaseFailed, Lease: c.LeaseRef, Detail: r.problem()})
+		n.strays.failed[c.Lease] = true
 		n.sets.needLater() // if it has the lease, that is a stray one
 		return
 	}

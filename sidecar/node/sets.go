@@ -104,6 +104,7 @@ func (n *sets) answered(r *Reply) {
 func (n *sets) apply(question Message, set *Set) {
 	n.compare(question.SentAt, set)
 	n.accounts.listed(set.Owed)
+	n.strays.retry(set)
 	if !set.Version.Before(n.versions.Applied) {
 		for i := range set.Leases {
 			n.strays.consider(&set.Leases[i].Lease)

@@ -7,6 +7,7 @@ import "github.com/forgeyard/concurrency/shared/lease"
 type strays struct {
 	*Node
 	leases map[string]lease.Lease // that are being released
+	failed map[string]bool        // releases that the next set may show to be owed still
 }
 
 // consider releases a lease of the session if it is a stray one.
@@ -16,6 +17,16 @@ func (n *strays) consider(l *lease.Lease) {
 	}
 	n.leases[l.ID] = *l
 	n.count(Count{Lease: l.ID, purpose: toGiveBack})
+}
+
+// retry releases again what a set still lists, also one that the node's own changes have overtaken.
+func (n *strays) retry(set *Set) {
+	for i := range set.Leases {
+		if l := &set.Leases[i].Lease; n.failed[l.ID] {
+			n.consider(l)
+		}
+	}
+	clear(n.failed)
 }
 
 func (n *strays) send(id string, q lease.Quiescence) {
