@@ -171,3 +171,11 @@ func TestARefusedReleaseIsMadeAgainOnABusyNode(t *testing.T) {
 	b.step(overtaken)
 	require.Equal(t, l.ID, b.next(releases).Command.Release.Lease)
 }
+
+func TestACloseIsAnsweredWhenItsSessionEndsFirst(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.step(node.Close{})
+	w := b.node.Step(b.now, node.NotRegistered{Answer: lease.Answer{Reason: lease.NodeRevoked}})
+	require.Equal(t, &node.Result{}, w.Closed)
+}

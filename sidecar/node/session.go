@@ -155,6 +155,9 @@ func (n *session) end(why ownership.Reason, detail string) {
 	if n.joining != nil {
 		n.joining, n.work.Joined = nil, &Result{errors.New(detail)}
 	}
+	if n.phase == closing { // its answer would be ignored
+		n.work.Closed = &Result{}
+	}
 	n.id, n.record, n.connected, n.detail, n.endedAt = "", SessionRecord{}, false, detail, n.sent
 	n.work.SessionEnded, n.work.Send = true, nil
 	n.records.write(DeleteSession{})
