@@ -71,17 +71,25 @@ func (k *Keeper) Claim(ctx context.Context, key ownership.Key) error {
 func (k *Keeper) Reattach(ctx context.Context, key ownership.Key, uid uint32, b node.Binding) error {
 	stored := make(result, 1)
 	err := k.do(ctx, func() error {
-		if before, _ := k.core.Held(key); b.Work == "" || b.Work == before.Binding.Work {
+		if before, ok := k.core.Held(key); !ok || b.Work == "" || b.Work == before.Binding.Work && k.unstored[key] == nil {
 			stored <- nil
 		} else {
-			k.stored = stored
+			k.stored, k.unstored[key] = stored, stored
 		}
 		return k.step(node.Attach{Hold: key, UID: uid, Binding: b}).Err
 	})
 	if err != nil {
 		return err
 	}
-	return k.await(ctx, stored)
+	if err := k.await(ctx, stored); err != nil {
+		return err
+	}
+	k.post(func() {
+		if k.unstored[key] == stored {
+			delete(k.unstored, key)
+		}
+	})
+	return nil
 }
 
 // Watch sends a notice at every change, the latest wins, and closes after the

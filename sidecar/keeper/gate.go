@@ -20,6 +20,7 @@ func (k *Keeper) forGate(w *node.Work) {
 	}
 	for _, key := range w.Forget {
 		g.Forget(key)
+		delete(k.unstored, key)
 	}
 }
 

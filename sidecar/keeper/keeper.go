@@ -62,7 +62,8 @@ type Keeper struct {
 	session        context.Context // of what is asked under the present session
 	endSession     context.CancelFunc
 	joined, closed result
-	stored         result // of the next Write
+	stored         result                   // of the next Write
+	unstored       map[ownership.Key]result // of the last Write of work that is not known to be durable
 }
 
 // New restores what the cache knows and publishes it as Uncertain. fresh is the
@@ -75,7 +76,7 @@ func New(cfg Config, fresh string) (*Keeper, error) {
 	k := &Keeper{
 		cfg: cfg, log: cfg.Log.With(zap.String("node", cfg.Node)), metrics: newMetrics(cfg.Registerer),
 		events: make(chan func(), 64), stopped: make(chan struct{}), watchers: watchers{},
-		hooks: hooks{stop: map[ownership.Key]context.CancelFunc{}},
+		hooks: hooks{stop: map[ownership.Key]context.CancelFunc{}}, unstored: map[ownership.Key]result{},
 	}
 	k.disk = newDisk(k.write, k.tell)
 	k.session, k.endSession = context.WithCancel(context.Background())

@@ -98,3 +98,14 @@ func TestI6_KilledWorkIsDurableBeforeItsHoldIsDeleted(t *testing.T) {
 	require.NoError(t, b.keeper.Registered(t.Context(), again)) // it returns after a write of the cache
 	require.Greater(t, b.commits.Load(), before)
 }
+
+// TestFC12_WorkThatWasNotStoredIsNotConfirmedToARetry: a crash would leave no trace of it.
+func TestFC12_WorkThatWasNotStoredIsNotConfirmedToARetry(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	key, _ := b.own(b.request())
+	require.NoError(t, b.cache.Close())
+	for range 2 {
+		require.Error(t, b.keeper.Reattach(t.Context(), key, 1000, node.Binding{Stream: true, Work: "migrate"}))
+	}
+}
