@@ -37,16 +37,22 @@ func has(leases []lease.Lease, id string) bool {
 	return slices.ContainsFunc(leases, func(l lease.Lease) bool { return l.ID == id })
 }
 
+// request is what a node has asked for.
+type request struct {
+	leases []string
+	heir   bool
+}
+
 // Asked notes the leases that one request asks for.
-func (j *Judge) Asked(leases []string) {
+func (j *Judge) Asked(leases []string, heir bool) {
 	for _, id := range leases {
-		j.together[id] = leases
+		j.requests[id] = request{leases, heir}
 	}
 }
 
 // checkWhole judges I8: the transaction of a grant grants the rest of its request too.
 func (j *Judge) checkWhole(g *Grant, with []lease.Lease) {
-	for _, id := range j.together[g.lease.ID] {
+	for _, id := range j.requests[g.lease.ID].leases {
 		if !has(with, id) {
 			j.Break("I8", "%s is granted without the other scopes of its request", g)
 		}

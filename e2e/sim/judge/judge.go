@@ -8,6 +8,7 @@ import (
 	"github.com/forgeyard/concurrency/e2e/sim/agenda"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
@@ -21,7 +22,8 @@ type Judge struct {
 	grants   map[token]*Grant
 	scopes   map[scope.Scope]*ledger
 	blocked  []scope.Scope
-	together map[string][]string // by lease: all leases of its request
+	promises []reservation.Reservation
+	requests map[string]request // by lease
 }
 
 // token names a grant. After a restore, the id of a lease can be granted again.
@@ -36,6 +38,7 @@ type Grant struct {
 	of        *ledger
 	number    int    // among the grants of its scope
 	successor *Grant // the next grant of one of its slots
+	lost      Places // that know nothing of it any more
 	excused   bool   // nobody has to check what it leaves
 }
 
@@ -58,7 +61,7 @@ type ledger struct {
 func New(verdict *Verdict, notes *agenda.Notes, policy func(scope.Scope) lease.Policy) *Judge {
 	return &Judge{
 		Verdict: verdict, notes: notes, policy: policy,
-		grants: map[token]*Grant{}, scopes: map[scope.Scope]*ledger{}, together: map[string][]string{},
+		grants: map[token]*Grant{}, scopes: map[scope.Scope]*ledger{}, requests: map[string]request{},
 	}
 }
 
@@ -88,9 +91,13 @@ func (j *Judge) Committed(c memory.Commit) {
 			j.notes.Say("%s is %s", r.Scope.Name(), r.State)
 		}
 	}
+	j.promised(c.Promises, func() { j.grantedAll(&c) })
+}
+
+func (j *Judge) grantedAll(c *memory.Commit) {
 	for _, l := range c.Granted {
 		if j.Grant(l.ID, l.Epoch) == nil || l.State != lease.Ended { // otherwise a node has reported a lease that the database had lost
-			j.granted(l, &c)
+			j.granted(l, c)
 		}
 	}
 }
@@ -120,6 +127,7 @@ func (j *Judge) granted(l lease.Lease, by *memory.Commit) {
 		return
 	}
 	j.checkRoom(g)
+	j.checkReserved(g)
 	j.checkTraces(g, by.Ended)
 	of.succeed(g)
 	of.held = append(of.held, g)

@@ -6,10 +6,31 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
+// Places are where a lease is recorded. I6 is not promised for one that all of them have lost.
+type Places int
+
+// The places.
+const (
+	database Places = 1 << iota
+	Cache
+	Journal
+	everywhere = database | Cache | Journal
+)
+
+// Wiped notes that a node has lost files.
+func (j *Judge) Wiped(node string, files Places) {
+	for _, g := range j.grants {
+		if g.lease.Node == node {
+			g.lost |= files
+		}
+	}
+}
+
 // Restored notes that the database has these leases and sessions now, and no others.
 //
 // I6 is not promised for a node or a scope that only the lost part of the history knew (DESIGN 5.8).
 func (j *Judge) Restored(leases []lease.Lease, sessions []lease.Session) {
+	j.promises = nil // the database may have lost them
 	for s, of := range j.scopes {
 		of.held = nil
 		knowsScope := slices.ContainsFunc(leases, func(l lease.Lease) bool { return l.Scope == s })
@@ -19,7 +40,10 @@ func (j *Judge) Restored(leases []lease.Lease, sessions []lease.Session) {
 			if stored >= 0 && leases[stored].State != lease.Ended {
 				of.held = append(of.held, g)
 			}
-			g.excused = g.excused || stored < 0 && !(knowsScope && knowsNode)
+			if stored < 0 {
+				g.lost |= database
+				g.excused = g.excused || !knowsScope || !knowsNode
+			}
 		}
 	}
 }

@@ -53,12 +53,12 @@ func (j *Judge) checkTraces(g *Grant, endedWith []lease.Lease) {
 	}
 	for i, t := range g.of.traces {
 		switch {
-		case t.under.excused || slices.Contains(g.of.held, t.under):
+		case t.under.excused || t.under.lost == everywhere || slices.Contains(g.of.held, t.under):
+		case t.answered && t.under.lease.EndReason == lease.HandedOff && j.requests[g.lease.ID].heir:
+			g.of.traces[i].under = g
 		case has(endedWith, t.under.lease.ID) && !t.under.overlaps(g): // a neighbour may have ended after the grant
 		case !t.answered:
 			j.Break("I6", "%s is granted, and nobody knows the outcome of an effect under %s", g, t.under)
-		case t.under.lease.EndReason == lease.HandedOff:
-			g.of.traces[i].under = g
 		default:
 			j.Break("FC-82", "%s is granted, and the device was not reset after %s", g, t.under)
 		}

@@ -111,6 +111,9 @@ func (c *connection) inspect(inmemory.Question) (inmemory.Report, error) {
 	if _, ok := c.network.carry(down); !ok || c.phase == ended || c.Still() > 0 {
 		return inmemory.Report{}, errUnreachable
 	}
+	if c.name != c.settings.Name { // a clone speaks for the node, without the files of the original
+		c.judge.Wiped(c.settings.Name, judge.Cache|judge.Journal)
+	}
 	uncovered := func(cover node.Cover) bool { return cover.Journal != c.disk.journal.id }
 	return inmemory.Report{
 		Node: c.settings.Name, Effects: c.journal.list(func(e *entry) bool { return !e.settled() }),

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/forgeyard/concurrency/e2e/sim/judge"
 	"github.com/forgeyard/concurrency/e2e/sim/story"
 )
 
@@ -87,8 +88,10 @@ func (m *Machine) stepClock(by time.Duration) {
 func (m *Machine) wipe(cacheFile bool) {
 	if cacheFile {
 		m.disk.cache = Cache{Receipts: m.disk.cache.Receipts}
+		m.judge.Wiped(m.settings.Name, judge.Cache)
 		return
 	}
+	m.judge.Wiped(m.settings.Name, judge.Journal)
 	m.disk.journal = journalFile{id: m.newName()}
 }
 

@@ -134,14 +134,14 @@ func (w *watch) checkWhole(n *node.Notice) {
 }
 
 func (w *watch) asked(m node.Message) {
-	if m.Command == nil || m.Command.Acquire == nil || len(m.Command.Acquire.Asks) < 2 {
+	if m.Command == nil || m.Command.Acquire == nil {
 		return
 	}
 	var leases []string
 	for _, a := range m.Command.Acquire.Asks {
 		leases = append(leases, a.Lease)
 	}
-	w.judge.Asked(leases)
+	w.judge.Asked(leases, m.Command.Acquire.Heir)
 }
 
 func (w *watch) answered(r *node.Reply) {

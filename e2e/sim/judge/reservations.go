@@ -1,0 +1,36 @@
+package judge
+
+import (
+	"slices"
+
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/reservation"
+)
+
+// promised follows the reservations that a transaction has changed. One that it makes, starts or gives
+// back binds only later transactions, so judgeGrants runs in between.
+func (j *Judge) promised(changed []reservation.Reservation, judgeGrants func()) {
+	j.promises = slices.DeleteFunc(j.promises, func(have reservation.Reservation) bool {
+		return slices.ContainsFunc(changed, func(r reservation.Reservation) bool { return r.ID == have.ID })
+	})
+	judgeGrants()
+	j.promises = append(j.promises, changed...)
+}
+
+// checkReserved judges FC-80 for exclusive scopes: nobody else is granted one during a reservation, and a
+// lease ends before a hard one starts.
+func (j *Judge) checkReserved(g *Grant) {
+	l := &g.lease
+	if !l.Exclusive || l.Purpose != lease.Work {
+		return
+	}
+	for _, r := range j.promises {
+		switch {
+		case !r.ExpiresAt.After(l.AcquiredAt) || !r.Covers(l.Scope):
+		case r.State == reservation.Active && !r.StartsAt.After(l.AcquiredAt):
+			j.Break("FC-80", "%s is granted while the scope is reserved for %s", g, r.Owner)
+		case r.State == reservation.Pending && r.Hard && (l.MaxUntil.IsZero() || l.MaxUntil.After(r.StartsAt)):
+			j.Break("FC-80", "%s reaches into the hard reservation of %s", g, r.Owner)
+		}
+	}
+}
