@@ -111,7 +111,7 @@ verify: generate ## Regenerate, then fail when the tree differs or go.mod is unt
 .PHONY: e2e
 e2e: build $(BIN)/demo ## Tests on clusters of real processes (LONG=1: the long forms)
 	@deploy/deps install e2e
-	@FORGEYARD_BIN=$(BIN) LONG=$(LONG) FORMAT=$(if $(LONG),standard-verbose,pkgname) GO="$(GO)" TEST_FLAGS="-p=2 -timeout=60m -skip=TestTorture" \
+	@FORGEYARD_BIN=$(BIN) LONG=$(LONG) FORMAT=$(if $(LONG),standard-verbose,pkgname) GO="$(GO)" TEST_FLAGS="-p=2 -parallel=3 -timeout=60m -skip=TestTorture" \
 		.ci/test $$($(GO) list ./e2e/... | grep -v '/e2e/\(model\|mutants\|sim\|sim/.*\)$$')
 
 .PHONY: chaos
@@ -123,7 +123,7 @@ chaos: build ## The torture suite: one seeded run (SEED=1 FOR=60s; FOR=10m is th
 .PHONY: bench
 bench: ## Gate admission, journal group commit, a sidecar after a million effects, engine at 1, 16 and 128 callers and long queues, on both stores
 	@deploy/deps install test
-	$(GO) test -run '^$$' -bench . -benchmem ./sidecar/gate ./sidecar/journal ./authority/internal/engine
+	$(GO) test -run '^$$' -bench . -benchmem ./sidecar/node ./sidecar/gate ./sidecar/journal ./authority/internal/engine
 	$(GO) test -run '^$$' -bench . -timeout 30m ./e2e/scale
 
 .PHONY: packages

@@ -30,6 +30,7 @@ func (s *site) crash(d time.Duration) {
 
 // Postgres is away for five seconds: nothing is lost.
 func TestPostgresStoppedForFiveSecondsLosesNoLease(t *testing.T) {
+	t.Parallel()
 	s := newSite(t)
 	f := s.start(50, 2, lasting())
 	before := f.epochs()
@@ -48,6 +49,7 @@ func TestPostgresStoppedForFiveSecondsLosesNoLease(t *testing.T) {
 // come back before that node could have come back (time pause); the others
 // settle and release; everything is grantable again, and nobody did anything.
 func TestPostgresStoppedForTwoTTLEndsInTimeAndRecoversUnattended(t *testing.T) {
+	t.Parallel()
 	s := newSite(t)
 	session := brisk()
 	session.TTL = 10 * time.Second // who stands still for some seconds sees both states all the same

@@ -41,6 +41,7 @@ func (s *site) through(port int) string {
 // transaction stays open, and no connection is kept. When the holder
 // lets go one of them has it.
 func TestFC53_FiftyWaitersHoldNoTransaction(t *testing.T) {
+	t.Parallel()
 	s := pooledSite(t)
 	f := s.start(11, 1, lasting())
 	scope := environment(t, "wanted")

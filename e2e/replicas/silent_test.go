@@ -16,6 +16,7 @@ import (
 // Every connection to Postgres dies at once and none is closed: no packet comes back, as
 // after a firewall has lost its state. More replicas would not help.
 func TestFC20_ConnectionsToPostgresThatDiedSilentlyCostNoLease(t *testing.T) {
+	t.Parallel()
 	s := newDatabase(t)
 	r, err := relay.New(net.JoinHostPort("127.0.0.1", strconv.Itoa(s.postgres.Port)))
 	require.NoError(t, err)

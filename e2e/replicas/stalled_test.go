@@ -53,6 +53,7 @@ func TestFC07_AStalledReplicaRevokesNothingThatIsLive(t *testing.T) {
 // A replica that runs and answers, but cannot reach Postgres, is left like one
 // that is stopped; when Postgres answers it again it serves again.
 func TestAReplicaCutOffFromPostgresIsLeft(t *testing.T) {
+	t.Parallel()
 	s := newDatabase(t)
 	r, err := relay.New(net.JoinHostPort("127.0.0.1", strconv.Itoa(s.postgres.Port)))
 	require.NoError(t, err)
