@@ -2,9 +2,12 @@ package versions_test
 
 import (
 	"fmt"
+	"io"
+	"net"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
 	"time"
 
@@ -132,9 +135,23 @@ func (s *site) restartsNodes(end func(*cluster.Sidecar) error) {
 
 func stop(s *cluster.Sidecar) error { return s.Stop() }
 
-// kill ends a sidecar without its keeping the sockets for calls open, as systemd does when a
+// stopWhole also ends the process that keeps the sockets for calls open, as systemd does when a
 // service is stopped and not restarted. The old version would find its port taken.
-func kill(s *cluster.Sidecar) error { return s.Kill() }
+func stopWhole(s *cluster.Sidecar) error {
+	if err := s.Stop(); err != nil {
+		return err
+	}
+	if door, err := net.Dial("unix", filepath.Join(s.DataDir(), "next.sock")); err == nil { // without holds there is none
+		defer door.Close()
+		_, _ = io.Copy(io.Discard, door) // it ends when it has handed them over
+	}
+	for end := time.Now().Add(patience); time.Now().Before(end); runtime.Gosched() {
+		if free, err := net.Listen("tcp", s.Proxy); err == nil {
+			return free.Close()
+		}
+	}
+	return fmt.Errorf("%s is still taken", s.Proxy)
+}
 
 // Two replicas of different versions share a database whose schema the new one has migrated.
 // Then the sidecars are replaced, and everything is put back.
@@ -155,7 +172,7 @@ func TestReplicasAreUpgradedOneByOneAndBack(t *testing.T) {
 	s.goesOn("with new sidecars")
 
 	s.installs("forgeyard-sidecar", s.old)
-	s.restartsNodes(kill)
+	s.restartsNodes(stopWhole)
 	s.goesOn("with old sidecars again")
 	rolls(s.old)
 	s.ends()
@@ -177,7 +194,7 @@ func TestTheEmbeddedStoreIsUpgradedAndRestored(t *testing.T) {
 	s.restartsNodes(stop)
 	s.goesOn("with new sidecars")
 	s.installs("forgeyard-sidecar", s.old)
-	s.restartsNodes(kill)
+	s.restartsNodes(stopWhole)
 	s.goesOn("with old sidecars again")
 
 	require.NoError(t, a.Stop())
@@ -227,7 +244,7 @@ func TestTenJobsDoNotNoticeANewSidecarOrTheOldOneAgain(t *testing.T) {
 		}
 	}
 	replace(m.new, stop)
-	replace(m.old, kill)
+	replace(m.old, stopWhole)
 	for j := range epochs {
 		require.NoError(t, j.in.Close())
 		require.Empty(t, j.ends(0))
