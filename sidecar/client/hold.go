@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -134,7 +135,7 @@ func (h *Hold) refused() error {
 // a command. If the caller dies before Release, the outcome of this work is unknown. An empty text
 // says that the work has ended. If the sidecar does not answer, Work retries until ctx ends. A
 // sidecar of the first release cannot record work: Work then returns a *RefusedError with the reason
-// ownership.UpgradeNeeded, and the hold stays as it is.
+// ownership.UpgradeNeeded, and the hold stays as it is. Under a lost hold it returns the *LostError.
 func (h *Hold) Work(ctx context.Context, what string) error {
 	h.mu.Lock()
 	r := &pb.WorkRequest{HoldKey: h.last.GetHoldKey(), Work: what}
@@ -143,6 +144,9 @@ func (h *Hold) Work(ctx context.Context, what string) error {
 		_, err := h.c.holds.Work(ctx, r)
 		if err == nil {
 			return nil
+		}
+		if status.Code(err) == codes.NotFound && clock.Wait(h.ctx, h.c.clock, time.Second) != nil { // the stream tells why
+			return fmt.Errorf("name the work under %s: %w", h.scope, context.Cause(h.ctx))
 		}
 		if status.Code(err) == codes.Unimplemented {
 			err = &ability.OutdatedError{Side: ability.Sidecar, Unknown: "the work of a holder (" + string(ability.Work) + ")"}
