@@ -84,8 +84,10 @@ func TestAFrozenNodeLearnsOfTheLossWhenItThaws(t *testing.T) {
 
 		late := make(chan int)
 		go func() { late <- send(hold, http.MethodPut) }()
+		c.Advance(time.Minute)
 		c.Node("build-1").Thaw()
-		require.GreaterOrEqual(t, <-late, http.StatusBadRequest)
+		require.Equal(t, http.StatusPreconditionFailed, <-late)
+		require.ErrorAs(t, hold.Work(t.Context(), "migrate"), new(*client.LostError))
 		require.ErrorAs(t, context.Cause(hold.Context()), new(*client.LostError))
 		require.Equal(t, []string{fmt.Sprint(successor.Token())}, tokens)
 	})

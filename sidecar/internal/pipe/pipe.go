@@ -17,10 +17,16 @@ type Conn struct {
 // Read implements net.Conn.
 func (c *Conn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	if n > 0 && c.delay != nil {
+	if n > 0 {
 		c.delay()
 	}
 	return n, err
+}
+
+// Write implements net.Conn.
+func (c *Conn) Write(b []byte) (int, error) {
+	c.delay()
+	return c.Conn.Write(b)
 }
 
 // LocalAddr implements net.Conn.
@@ -37,14 +43,18 @@ type Listener struct {
 	closing sync.Once
 }
 
-// Listen returns a Listener. delay is called before data arrives at either end of a connection,
-// and may block. It may be nil.
+// Listen returns a Listener. delay is called before a connection is made, and before data leaves or
+// arrives at either end. It may block. It may be nil.
 func Listen(delay func()) *Listener {
+	if delay == nil {
+		delay = func() {}
+	}
 	return &Listener{delay: delay, dialed: make(chan net.Conn), closed: make(chan struct{})}
 }
 
 // Dial blocks until the connection is accepted.
 func (l *Listener) Dial(ctx context.Context) (net.Conn, error) {
+	l.delay()
 	near, far := net.Pipe()
 	select {
 	case l.dialed <- &Conn{far, l.delay}:
