@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -115,23 +116,17 @@ func (p *Process) Pause() error {
 	return nil
 }
 
-// stopped looks at the threads of the process.
+// stopped reports whether no thread runs code of the program any more. Once one has stopped, those that
+// wait in the kernel stop on their way out. One that starts a child waits there until the child runs.
 func (p *Process) stopped() bool {
-	files, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", p.PID()))
-	if err != nil {
-		return false // the pattern is well formed
-	}
-	for _, file := range files {
-		text, err := os.ReadFile(file)
-		if err != nil {
-			continue // the thread has ended
-		}
-		_, state, _ := strings.Cut(string(text), ") ")
-		if !strings.HasPrefix(state, "T") && !strings.HasPrefix(state, "Z") {
-			return false
+	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", p.PID())) // the pattern is valid
+	states := ""
+	for _, thread := range threads {
+		if text, _ := os.ReadFile(thread); len(text) > 0 { // else it has ended
+			states += string(text[bytes.LastIndexByte(text, ')')+2])
 		}
 	}
-	return true
+	return strings.Contains(states, "T") && strings.Trim(states, "TD") == ""
 }
 
 // Resume continues a paused process.
