@@ -145,10 +145,11 @@ var errLate = errors.New("its part was busy with other faults for too long")
 
 // turn is locked for a fault that waits for its part. On a busy machine faults take longer than
 // planned, and the run would not end before all of them have had their turn. Cuts of the history are
-// few, and always made.
+// few, and always made. So is the first fault of each kind.
 func (w *world) turn(l sync.Locker, f fault, inflict func() error) error {
 	return locked(l, func() error {
-		if w.history.At(time.Now()) > f.At+5*ttl && !slices.Contains(cuts, f.Kind) {
+		_, repeat := w.made.LoadOrStore(f.Kind, true)
+		if repeat && w.history.At(time.Now()) > f.At+5*ttl && !slices.Contains(cuts, f.Kind) {
 			return errLate
 		}
 		return inflict()

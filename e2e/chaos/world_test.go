@@ -50,7 +50,8 @@ type world struct {
 	replicas []*replica
 	nodes    []*node
 	upstream string
-	alice    *person // on call
+	alice    *person  // on call
+	made     sync.Map // the kinds of faults that have had a turn
 }
 
 func build(t *testing.T, bin string, pooled bool) *world {
