@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/inmemory"
+	"github.com/forgeyard/concurrency/e2e/sim/judge"
 	"github.com/forgeyard/concurrency/e2e/sim/site"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/node"

@@ -15,7 +15,7 @@ func (m *Machine) Do(verb story.Verb) {
 	case story.Lose:
 		n.loseUntil = now + v.For
 	case story.Delay:
-		n.delayUntil, n.delayBy = now+v.For, v.By
+		n.delayUntil, n.delayBy, n.delayOnly = now+v.For, v.By, v.Only
 	case story.Repeat:
 		n.repeatUntil, n.repeatAfter = now+v.For, v.After
 	case story.Partition:
@@ -113,6 +113,7 @@ func (m *Machine) sleep(d time.Duration) {
 	for _, c := range m.process.calls {
 		c.slept = true
 	}
+	m.agenda.After(d, m.Watch) // the proxy may run before the core does
 	m.process.After(d, m.process.compareClocks)
 }
 
@@ -123,6 +124,7 @@ func (m *Machine) Clone(v story.Clone) *Machine {
 	twin.disk.cache, twin.disk.journal.entries = m.disk.cache.Clone(), slices.Clone(m.disk.journal.entries)
 	if v.Beside {
 		twin.kernel, twin.bootID, twin.clocks = m.agenda.NewActor(), m.bootID, m.clocks
+		twin.allowedUntil = m.allowedUntil
 		twin.lockFile.Inode = m.dice.Uint64()
 		twin.startProcess()
 	} else {

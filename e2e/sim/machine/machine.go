@@ -9,6 +9,7 @@ import (
 	"github.com/forgeyard/concurrency/e2e/sim/judge"
 	"github.com/forgeyard/concurrency/e2e/sim/site"
 	"github.com/forgeyard/concurrency/e2e/sim/story"
+	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -25,16 +26,17 @@ type Machine struct {
 	judge    *judge.Judge
 	dice     agenda.Dice
 
-	kernel   *agenda.Actor // of this boot
-	bootID   string
-	lockFile lease.LockFile
-	clocks   clocks
-	disk     disk
-	network  network
-	hooks    hookFault
-	process  *process // the last one
-	jobs     []*Job   // of which something still runs
-	retired  bool     // it does not boot again
+	kernel       *agenda.Actor // of this boot
+	bootID       string
+	lockFile     lease.LockFile
+	clocks       clocks
+	disk         disk
+	network      network
+	hooks        hookFault
+	process      *process         // the last one
+	jobs         []*Job           // of which something still runs
+	allowedUntil boottime.Instant // the latest deadline that answers of this boot allow
+	retired      bool             // it does not boot again
 }
 
 // New boots a machine.
@@ -62,6 +64,7 @@ func (m *Machine) boot() {
 		return
 	}
 	m.kernel, m.bootID = m.agenda.NewActor(), m.newName()
+	m.allowedUntil = 0
 	m.clocks.reboot()
 	m.startProcess()
 }

@@ -1,9 +1,12 @@
 package machine
 
 import (
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/forgeyard/concurrency/e2e/sim/story"
+	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 // network lies between a machine and its authority.
@@ -12,6 +15,7 @@ type network struct {
 	cutUntil                           [2]time.Duration // by direction
 	loseUntil, delayUntil, repeatUntil time.Duration
 	delayBy, repeatAfter               time.Duration
+	delayOnly                          []string
 }
 
 type direction int
@@ -36,11 +40,16 @@ func (n *network) carry(d direction) (time.Duration, bool) {
 	case now < n.loseUntil && n.dice.OneIn(3):
 		n.notes.Struck(story.Lose{})
 		return 0, false
-	case now < n.delayUntil && n.dice.OneIn(2):
+	case now < n.delayUntil && n.delayOnly == nil && n.dice.OneIn(2):
 		n.notes.Struck(story.Delay{})
 		return n.lag() + n.delayBy, true
 	}
 	return n.lag(), true
+}
+
+// holdsBack reports whether the answer to a question is one of those that a story delays.
+func (n *network) holdsBack(m node.Message) bool {
+	return n.agenda.Now() < n.delayUntil && slices.ContainsFunc(n.delayOnly, func(kind string) bool { return strings.HasPrefix(subject(m), kind) })
 }
 
 // repeats reports whether a question arrives once more.

@@ -47,6 +47,9 @@ func (u *uplink) send(q *question) {
 	c.toReplica(func(ctx context.Context) func() {
 		reply, taken := q.put(ctx, c.conn)
 		u.narrateReply("is served", reply)
+		if u.network.holdsBack(q.Message) {
+			u.agenda.Sleep(u.network.delayBy)
+		}
 		return func() { u.answered(q, reply, taken) }
 	})
 }

@@ -71,6 +71,9 @@ func (u *uplink) registered(answer node.Registered, err error) {
 	if err == nil {
 		u.notes.Say("%s is registered (resumed: %t)", u.name, answer.Resumed)
 		u.current.phase = joining
+		if !answer.Resumed {
+			u.watch.allow(answer.SentAt, u.budget.TTL)
+		}
 		u.step(answer)
 		return
 	}

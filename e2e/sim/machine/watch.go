@@ -2,6 +2,7 @@ package machine
 
 import (
 	"slices"
+	"time"
 
 	"github.com/forgeyard/concurrency/e2e/sim/judge"
 	"github.com/forgeyard/concurrency/shared/boottime"
@@ -84,6 +85,7 @@ func (w *watch) published(work *node.Work) {
 	for _, key := range work.Forget {
 		w.doors = without(w.doors, w.door(key))
 	}
+	w.checkDeadline(work.Trust)
 	for i := range work.Tell {
 		w.checkWhole(&work.Tell[i])
 	}
@@ -145,8 +147,20 @@ func (w *watch) asked(m node.Message) {
 }
 
 func (w *watch) answered(r *node.Reply) {
-	if max(r.Answer.Remaining, r.Set.Remaining) > 0 {
+	if remaining := max(r.Answer.Remaining, r.Set.Remaining); remaining > 0 {
+		w.allow(r.To.SentAt, remaining)
 		w.provedAt = max(w.provedAt, r.To.SentAt)
+	}
+}
+
+func (w *watch) allow(sentAt boottime.Instant, remaining time.Duration) {
+	w.allowedUntil = max(w.allowedUntil, sentAt.Add(remaining-w.budget.Margin))
+}
+
+// checkDeadline judges I4: no lease is relied on for longer than an answer allows (DESIGN 4.4).
+func (w *watch) checkDeadline(t *node.Trust) {
+	if t != nil && len(w.doors) > 0 && t.Deadline > max(w.allowedUntil, w.clocks.Boot()) {
+		w.judge.Break("I4", "%s relies on %s for longer than the authority has allowed", w.name, w.doors[0].grant)
 	}
 }
 

@@ -14,6 +14,7 @@ type (
 		Node string
 		For  time.Duration
 		By   time.Duration
+		Only []string // instead every answer to these: heartbeat, fetch, acquire, claim, release, account
 	}
 	// Repeat delivers each question to the authority a second time.
 	Repeat struct {
