@@ -74,19 +74,27 @@ func (f *freezer) write(file, text string) error {
 	return os.WriteFile(filepath.Join(f.dir, file), []byte(text), 0)
 }
 
-// freeze returns when every process of the group stands still.
+// freeze returns when every process of the group stands still. Version 1 can stay half frozen while a
+// process starts a child, so the group is thawed and frozen again until it works.
 func (f *freezer) freeze() error {
-	if err := f.write(f.control, f.frozen); err != nil {
-		return err
-	}
 	var text []byte
-	if !until(context.Background(), func() bool {
-		text, _ = os.ReadFile(filepath.Join(f.dir, f.state)) // an error is no answer
-		return strings.HasSuffix(string(text), f.frozenAnswer)
-	}) {
-		return fmt.Errorf("%s is not frozen: %q", f.dir, text)
+	for range 60 {
+		if err := f.write(f.control, f.frozen); err != nil {
+			return err
+		}
+		for range 20 {
+			text, _ = os.ReadFile(filepath.Join(f.dir, f.state)) // an error is no answer
+			if strings.HasSuffix(string(text), f.frozenAnswer) {
+				return nil
+			}
+			pause(context.Background(), 50*time.Millisecond)
+		}
+		if err := f.thaw(); err != nil {
+			return err
+		}
+		pause(context.Background(), 50*time.Millisecond)
 	}
-	return nil
+	return fmt.Errorf("%s is not frozen: %q", f.dir, text)
 }
 
 func (f *freezer) thaw() error { return f.write(f.control, f.thawed) }
