@@ -85,7 +85,7 @@ fuzz: ## What reads other people's input gets random input, six targets at a tim
 .PHONY: model
 model: ## The exhaustive search over the real core and rules, with its bounds; one guard of each file taken out (LONG=1: larger bounds, every guard)
 	LONG=$(LONG) $(GO) test -count=1 -timeout=30m -v ./e2e/model | grep -E 'states|^(ok|FAIL|panic)|--- FAIL'
-	LONG=$(LONG) $(GO) test -count=1 -v ./e2e/mutants | grep -E 'without|^(ok|FAIL|panic)|--- FAIL|survived'
+	LONG=$(LONG) $(GO) test -count=1 -timeout=90m -v ./e2e/mutants | grep -E 'without|^(ok|FAIL|panic)|--- FAIL|survived'
 
 .PHONY: lint
 lint: ## gofmt, go vet, staticcheck, buf lint; the command for people compiles for macOS

@@ -7,5 +7,8 @@
 // tree itself is never changed. A text that does not occur exactly once fails
 // the check, so that a mutant cannot rot away unseen.
 //
+// Each mutant also has a story or a seed of e2e/sim that finds it, or a reason why none does
+// (findings_test.go). core_test.go has the switches of the node core. LONG=1 runs both.
+//
 // Torture lists the six guards that `make chaos WITHOUT=NAME` removes.
 package mutants

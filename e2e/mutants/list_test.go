@@ -99,7 +99,7 @@ func all() []mutant {
 		{"I7: only the same process goes on with an attempt", "shared/idempotency/begin.go", "before.Nonce == now.Nonce &&", "", "./shared/idempotency"},
 		{"FC51: after a cut nobody begins what a node may execute", "shared/idempotency/begin.go", "!r.Running && f.Forgotten() > 0", "false", "./shared/idempotency"},
 		{"one grant is answered once (FC-90)", "authority/internal/fold/submit.go", "if known.State == waitqueue.Granted {", "if known.State == \"\" {", "./authority/internal/fold -run=FC90"},
-		{"search: a heartbeat ahead of the applied set extends nothing (FC-91)", "sidecar/ownership/tracker.go", "return !t.Applied.Before(answer)", "return answer != lease.SetVersion{}", model + "FC91"},
+		{"search: a heartbeat ahead of the applied set extends nothing (FC-91)", "sidecar/node/trust.go", "if !n.versions.Extends(p.version) {", "if false {", model + "FC91"},
 		{"only the next version is a delta (FC-91)", "sidecar/ownership/tracker.go", "case t.Applied.Next(v):", "case t.Applied != v:", ownership},
 		{"search: what left the set is lost (FC-90)", "sidecar/node/sets.go", "n.losses.ended(h, ended[h.lease])", "", model + "FC90"},
 		{"search: no duration counts for more than was given (DESIGN 4.4)", "sidecar/node/trust.go", "p.sentAt.Add(min(p.remaining-n.cfg.Budget.TTL, 0))", "p.sentAt", model + "FC22"},

@@ -31,18 +31,24 @@ func TestEveryMutantIsKilled(t *testing.T) {
 				continue // the short form has the first guard of each file
 			}
 			seen[m.file] = true
-			t.Run(m.guard, func(t *testing.T) {
-				t.Parallel()
-				out, err := goTest(t, root, m.tests, replaced)
-				require.Error(t, err, "survived: %s without %q", m.file, m.old)
-				require.Contains(t, out, "--- FAIL", "it must fail as a test, not as a build:\n%s", out)
-				if strings.HasPrefix(m.tests, model) {
-					require.Contains(t, out, "=> ", "the search must find a broken property, not another count of states:\n%s", out)
-				}
-				t.Logf("without %q: killed by %s", m.guard, killers(out))
-			})
+			t.Run(m.guard, func(t *testing.T) { kill(t, root, m, replaced) })
 		}
 	})
+}
+
+// kill runs the tests of a mutant, which must fail.
+func kill(t *testing.T, root string, m mutant, replaced string) {
+	t.Parallel()
+	out, err := goTest(t, root, m.tests, replaced)
+	require.Error(t, err, "survived: %s without %q", m.file, m.old)
+	require.Contains(t, out, "--- FAIL", "it must fail as a test, not as a build:\n%s", out)
+	if strings.HasPrefix(m.tests, model) {
+		require.Contains(t, out, "=> ", "the search must find a broken property, not another count of states:\n%s", out)
+	}
+	if strings.HasPrefix(m.tests, simulator) {
+		require.Contains(t, out, " breaks ", "a judge must find it:\n%s", out)
+	}
+	t.Logf("without %q: killed by %s", m.guard, killers(out))
 }
 
 // overlay writes the mutated copy and the file that tells the go command.

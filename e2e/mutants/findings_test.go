@@ -1,0 +1,108 @@
+package mutants_test
+
+// simulations names the story or the seed that finds a mutant of all.
+func simulations() []struct{ guard, tests string } {
+	return []struct{ guard, tests string }{
+		{"I1: a held scope is busy", story("delay-crash-restore")},
+		{"I2: a grant raises the epoch", story("delay-crash-restore")},
+		{"I2: a new generation outdoes every old epoch", seed(30)},
+		{"I2: a raise goes above the witness (FC-97)", story("restore-twice")},
+		{"I5: the lock delay is waited (DESIGN 4.6)", story("slow-clock-and-frozen-sidecar")},
+		{"I6: an unclean end closes the scope", story("frozen-sidecar-with-hook")},
+		{"I6: unknown effects make an end unclean", story("killed-command-and-crash")},
+		{"I6: a blocked scope admits nobody who wants to work", story("frozen-sidecar-with-hook")},
+		{"I6: reopening needs every effect resolved", seed(21)},
+		{"a device that nobody gave back is reset first (FC-82)", story("frozen-sidecar-with-hook")},
+		{"an account is no reset (FC-82)", seed(29)},
+		{"I6: a reset settles nothing that a neighbour left", seed(28)},
+		{"I6: a node's word does not undo a cut of history", story("restore-and-account")},
+		{"a hard reservation bounds what is granted before it", seed(23)},
+		{"what is reserved is kept for its owner (FC-80)", seed(19)},
+		{"a reservation outlives a grant that nothing ran under", story("reservation-outlives-a-grant")},
+		{"resume needs the same boot (FC-99)", seed(79)},
+		{"resume needs the same locked file (FC-99)", story("copied-directory")},
+		{"a live node's second instance waits (FC-06)", story("copied-directory")},
+		{"a time pause lets no time decide (FC-24)", story("store-clock-jumps-ahead")},
+		{"after a cut nobody is granted within the longest ttl (FC-98)", story("restore-and-lower-max-ttl")},
+		{"a lowered max_ttl does not shorten the pause after a cut (FC-98)", story("restore-and-lower-max-ttl")},
+		{"a deadline further ahead than possible has passed (FC-24)", seed(30)},
+		{"a drain waits for the holder's silence (FC-90)", seed(1)},
+		{"a cut drains what the store still has", story("restore-revives-a-lease")},
+		{"a cut closes reconciling scopes", story("restore-and-account")},
+		{"a forgotten grant is remembered (FC-108)", story("restore-forgets-a-scope")},
+		{"Uncertain admits no new effect (I4)", story("delay-crash-restore")},
+		{"Releasing admits nothing (FC-103)", story("delay-crash-restore")},
+		{"a loss is not applied while a command works (FC-90)", seed(18)},
+		{"a killed run keeps its scope until its supervisors have ended (FC-104)", story("restart-under-a-paused-run")},
+		{"I8: no gate of a set opens before the others", seed(2)},
+		{"search: a heartbeat ahead of the applied set extends nothing (FC-91)", story("late-sets")},
+		{"search: what left the set is lost (FC-90)", story("hook-after-a-lost-lease")},
+		{"search: no duration counts for more than was given (DESIGN 4.4)", story("copied-directory")},
+		{"search: a release closes the gate first", story("clock-event")},
+		{"search: a grant over an expired lease ends it (FC-100)", story("paused-waiter")},
+		{"search: a call that runs ends at the hard deadline (DESIGN 4.7)", story("sleeping-machine")},
+		{"search: a held scope is busy", story("delay-crash-restore")},
+		{"search: a drain waits for the holder's silence (FC-90)", seed(1)},
+		{"search: a time pause lets no time decide (FC-101)", story("store-clock-jumps-ahead")},
+		{"search: after a restored dump nobody is granted at once (FC-98)", story("restore-and-lower-max-ttl")},
+		{"search: an unclean end closes the scope (I6)", story("frozen-sidecar-with-hook")},
+		{"search: a copied directory resumes nothing (FC-99)", story("copied-directory")},
+	}
+}
+
+const (
+	oneTenant     = "the world has one tenant, and no certificates"
+	formerMachine = "the core does not use this deprecated machine"
+	aroundTheCore = "the simulator has a model in the place of this package"
+	noKeys        = "jobs use no idempotency keys"
+)
+
+// unsimulated says why no simulation finds a mutant. The tests in its own line do.
+func unsimulated() []struct{ guard, why string } {
+	return []struct{ guard, why string }{
+		{"I3: a reference names the epoch too (FC-10)", "an id names one lease, unless a restore lets it be granted again while a message about it is on its way (TestFC10_ReleaseOfAnOldLeaseLeavesTheNewOne)"},
+		{"I3: force release names the epoch that was seen (FC-84)", "any lease that is released by force drains safely, also the wrong one (TestFC84_ForceReleaseRepeatsAndConflicts)"},
+		{"I5: a session keeps the lock delay that its sidecar was told (DESIGN 4.8)", "all replicas have the same lock delay (TestALowerLockDelayIsForNewSessionsOnly)"},
+		{"I6: only the node itself accounts for its lease", "the core accounts only for its own leases (TestI6_OnlyTheNodeItselfMayAccountForItsLease)"},
+		{"I10: a node is not taken for its namesake of another tenant", oneTenant},
+		{"I10: a name is enrolled for its own tenants only", oneTenant},
+		{"I10: a person decides only about a node all of whose tenants he sees", oneTenant},
+		{"I6: after a cut a scope opens over no silent node", "the person always names the silent nodes, and checks the provider (TestFC51_NobodyReopensOverASilentNodeWithoutNamingIt)"},
+		{"I6: after a cut a lease that only its node knows keeps the scope closed", "the sweeper checks the same before it asks this rule (TestFC51_ALeaseThatOnlyItsNodeKnowsKeepsTheScopeClosed)"},
+		{"I6: a word from before the last lease was over does not count", "the sweeper stores no report during the pause after a cut"},
+		{"a reset hides nobody whom the store forgot (FC-98)", "it takes a hook that ends across a restore, beside a forgotten holder; no history tried has that (TestFC98_AHookDoesNotHideAForgottenHolder)"},
+		{"a freeze or drain keeps newcomers out", "the person makes no freezes (TestAFreezeLetsRunningHoldersGoOnAndIsOverriddenOnTheRecord)"},
+		{"a heartbeat brings back nothing that was ended (FC-02)", "the leases of an ended session drain or have ended, and its connection is closed (TestFC02_LateRenewalCannotStealBack)"},
+		{"another process's nonce is refused (FC-99)", "what a dead process acquires or claims goes back, and a release has a check of its own (TestResumeKeepsTheLeasesAndSilencesTheFormerProcess)"},
+		{"an expired session acquires nothing", "its answers carry no duration, so no gate opens (TestExpiredSessionThatNobodyActedUponLivesOn)"},
+		{"one epoch for two nodes is a contradiction", "it takes two histories of one generation, which the assumptions exclude (TestI1_OneEpochForTwoNodesGoesToQuarantine)"},
+		{"a late claim is not owned (FC-92)", formerMachine},
+		{"the hard deadline is final (FC-26)", formerMachine},
+		{"an answer from before a clock event proves nothing (DESIGN 4.5)", formerMachine},
+		{"durations count from the sending (DESIGN 4.4)", formerMachine},
+		{"loss cuts what is in flight", formerMachine},
+		{"the deadline counts although the View says Owned (I4)", "the hold is uncertain by then, so only the code of the refusal changes (TestFC21_GateClosesByItsOwnReadingWhenTheKeeperIsDead)"},
+		{"I4: no effect begins without its intent", aroundTheCore},
+		{"I7: the outcome stands before the key is free", aroundTheCore},
+		{"an effect that was not begun frees its key", aroundTheCore},
+		{"an effect that was not begun lets its hold go", aroundTheCore},
+		{"a refused repeat lets its hold go", aroundTheCore},
+		{"I7: a command id means one request", "jobs send no command ids"},
+		{"a request is understood in full", aroundTheCore},
+		{"an older authority gets nothing that it would ignore", aroundTheCore},
+		{"I7: only the same process goes on with an attempt", noKeys},
+		{"FC51: after a cut nobody begins what a node may execute", noKeys},
+		{"one grant is answered once (FC-90)", "the core repeats a request only under its command id, whose answer is stored"},
+		{"only the next version is a delta (FC-91)", "the core does not use that hint"},
+		{"an answer of a former session is dropped", "the simulated uplink drops these answers first"},
+		{"a doubt closes the gate", "the gate also closes by UncertainAt, so only the shown state changes"},
+		{"only a change of its own explains a version (FC-90)", "such an answer also makes the core fetch the set, which leaves only a moment; no history tried hits it"},
+		{"an overtaken set is not applied (FC-92)", "the applied version never falls, so it only costs a second release"},
+		{"a late answer to a claim opens nothing (FC-92)", "the trust of the session still bounds the hold"},
+		{"a gate opens only under a certain session", "the gate refuses calls under an uncertain session anyway"},
+		{"an answer to a heartbeat that was given up is dropped (FC-57)", "a late answer counts from its own sending, so it extends nothing too far"},
+		{"a release waits for the calls in flight (FC-103)", "every simulated call is in the journal, which the release waits for too"},
+		{"a session that was not stored is not used", "the write before each heartbeat stores the session too"},
+		{"a budget must fit the lock delay (DESIGN 4.6)", "every simulated budget fits"},
+	}
+}

@@ -1,0 +1,73 @@
+package mutants_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+const (
+	simulator = "./e2e/sim"
+	stories   = simulator + " -run=TestStories/^"
+	lastSeed  = 10_000
+)
+
+// story names a file of e2e/sim/testdata.
+func story(name string) string { return stories + name + "$" }
+
+// seed begins with the one that found the mutant last. A change of the world may move it.
+func seed(n int) string {
+	return fmt.Sprintf("%s -timeout=20m -run=TestSeeds -shrink=false -from=%d -seeds=%d", simulator, n, lastSeed+1-n)
+}
+
+// simulated lists the mutants of the core, and those of all that a simulation finds.
+func simulated() []mutant {
+	list := core()
+	for _, s := range simulations() {
+		for _, m := range all() {
+			if m.guard == s.guard {
+				m.tests = s.tests
+				list = append(list, m)
+			}
+		}
+	}
+	return list
+}
+
+func TestEveryMutantHasASimulationOrAReason(t *testing.T) {
+	var guards, explained []string
+	for _, m := range append(all(), core()...) {
+		guards = append(guards, m.guard)
+	}
+	for _, m := range simulated() {
+		overlay(t, "../..", m)
+		if name, ok := strings.CutPrefix(m.tests, stories); ok {
+			require.FileExists(t, "../sim/testdata/"+strings.TrimSuffix(name, "$")+".txt")
+		}
+		if strings.HasPrefix(m.tests, simulator) {
+			explained = append(explained, m.guard)
+		}
+	}
+	for _, u := range unsimulated() {
+		explained = append(explained, u.guard)
+		t.Logf("no simulation of %q: %s", u.guard, u.why)
+	}
+	require.ElementsMatch(t, guards, explained, "add a line to findings_test.go")
+}
+
+func TestSimulationsFindTheirMutants(t *testing.T) {
+	if os.Getenv("LONG") == "" {
+		t.Skip("each mutant compiles the simulator: set LONG=1")
+	}
+	root, err := filepath.Abs("../..")
+	require.NoError(t, err)
+	out, err := goTest(t, root, simulator, "")
+	require.NoError(t, err, "without any mutant the simulator must pass:\n%s", out)
+	for _, m := range simulated() {
+		t.Run(m.guard, func(t *testing.T) { kill(t, root, m, overlay(t, root, m)) })
+	}
+}
