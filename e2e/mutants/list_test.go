@@ -55,7 +55,7 @@ func all() []mutant {
 		{"I6: reopening needs every effect resolved", "shared/lease/resolve.go", "case len(c.Evidence) > 0:", "case false:", rules},
 		{"a device that nobody gave back is reset first (FC-82)", "shared/lease/clean.go", "return p.OnUncleanEnd == CleanAfter && why != Released", "return false && why != Released", rules},
 		{"an account is no reset (FC-82)", "shared/lease/account.go", "if l.Unknown == 0 && !p.leavesDirty(l.EndReason) {", "if l.Unknown == 0 {", rules},
-		{"a reset hides nobody whom the store forgot (FC-98)", "shared/lease/clean.go", "return rec.Forgotten && (l.Purpose != Clean || l.EndReason == HistoryWasCut)", "return false", rules},
+		{"a reset hides nobody whom the store forgot (FC-98)", "shared/lease/clean.go", "return rec.Forgotten && (l.Purpose != Clean || l.EndReason != Released)", "return false", rules},
 		{"I6: a reset settles nothing that a neighbour left", "shared/lease/clean.go", "return l.Purpose == Work || (", "return l.ID == \"\" || (", rules},
 		{"I6: a node's word does not undo a cut of history", "shared/lease/account.go", "c.Scope.State != Blocked || c.Scope.Forgotten ||", "c.Scope.State != Blocked ||", rules},
 		{"a hard reservation bounds what is granted before it", "shared/reservation/room.go", "if used > c.Capacity {", "if false {", promises},

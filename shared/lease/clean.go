@@ -66,9 +66,10 @@ func (l Lease) endedBeside(other Lease) bool {
 }
 
 // hidesHolder reports whether a holder without a record may have acted beside l. Only a lease
-// that was granted to clean, after the history was cut, had the scope for itself.
+// that was granted to clean, after the history was cut, had the scope for itself. One from before
+// has ended early, by the cut or for an earlier reason.
 func hidesHolder(rec Record, l Lease) bool {
-	return rec.Forgotten && (l.Purpose != Clean || l.EndReason == HistoryWasCut)
+	return rec.Forgotten && (l.Purpose != Clean || l.EndReason != Released)
 }
 
 // closeBroken puts a scope into quarantine that could not be cleaned.
