@@ -14,7 +14,7 @@ const (
 	// queueCheck is the pause between two looks at the queues.
 	queueCheck = 10 * time.Second
 	// cancelling is how long a request may stay queued after the last fault and the end of its job.
-	cancelling = 40 * time.Second
+	cancelling = time.Minute
 )
 
 // progress is what the judges of I9 remember.

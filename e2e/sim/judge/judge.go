@@ -127,7 +127,7 @@ func (j *Judge) granted(l lease.Lease, by *memory.Commit) {
 		return
 	}
 	j.checkRoom(g)
-	j.checkReserved(g)
+	j.checkReserved(g, by.Promises)
 	j.checkTraces(g, by.Ended)
 	of.succeed(g)
 	of.held = append(of.held, g)

@@ -18,15 +18,16 @@ func (j *Judge) promised(changed []reservation.Reservation, judgeGrants func()) 
 }
 
 // checkReserved judges FC-80 for exclusive scopes: nobody else is granted one during a reservation, and a
-// lease ends before a hard one starts.
-func (j *Judge) checkReserved(g *Grant) {
+// lease ends before a hard one starts. The owner of another reservation gives way only to a hard one.
+func (j *Judge) checkReserved(g *Grant, changed []reservation.Reservation) {
 	l := &g.lease
 	if !l.Exclusive || l.Purpose != lease.Work {
 		return
 	}
+	owner := slices.ContainsFunc(changed, func(r reservation.Reservation) bool { return r.Lease == l.ID })
 	for _, r := range j.promises {
 		switch {
-		case !r.ExpiresAt.After(l.AcquiredAt) || !r.Covers(l.Scope):
+		case !r.ExpiresAt.After(l.AcquiredAt) || !r.Covers(l.Scope) || owner && !r.Hard:
 		case r.State == reservation.Active && !r.StartsAt.After(l.AcquiredAt):
 			j.Break("FC-80", "%s is granted while the scope is reserved for %s", g, r.Owner)
 		case r.State == reservation.Pending && r.Hard && (l.MaxUntil.IsZero() || l.MaxUntil.After(r.StartsAt)):

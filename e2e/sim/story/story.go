@@ -46,6 +46,8 @@ func Lasts(verb Verb) (d time.Duration, fault bool) {
 		return 0, false
 	case Delay:
 		d = v.By
+	case StepStoreClock: // after a step back a dead session seems alive, for at most the longest ttl
+		d = min(v.By.Abs(), time.Minute)
 	case Repeat:
 		d = v.After
 	}
