@@ -127,6 +127,9 @@ func (n *claims) confirmed() {
 		if h.stage == claimed && !n.limits.unknown[h] {
 			h.enter(ready)
 		}
+		if n.limits.reached(h) { // the authority may count longer, if its clock was set back
+			n.sets.needLater()
+		}
 		n.tryOpen(h)
 	}
 }
