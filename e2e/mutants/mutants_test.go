@@ -1,6 +1,7 @@
 package mutants_test
 
 import (
+	"cmp"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -41,7 +42,7 @@ func kill(t *testing.T, root string, m mutant, replaced string) {
 	t.Parallel()
 	out, err := goTest(t, root, m.tests, replaced)
 	require.Error(t, err, "survived: %s without %q", m.file, m.old)
-	require.Contains(t, out, "--- FAIL", "it must fail as a test, not as a build:\n%s", out)
+	require.Regexp(t, "--- FAIL|panic: node: the hold", out, "a test or the table of stages must fail, not the build:\n%s", out)
 	if strings.HasPrefix(m.tests, model) {
 		require.Contains(t, out, "=> ", "the search must find a broken property, not another count of states:\n%s", out)
 	}
@@ -84,5 +85,5 @@ func killers(out string) string {
 			names = append(names, name)
 		}
 	}
-	return strings.Join(names, ", ")
+	return cmp.Or(strings.Join(names, ", "), "the table of stages")
 }
