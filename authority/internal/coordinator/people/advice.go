@@ -154,7 +154,7 @@ func whatReopens(unsettled []lease.Lease) string {
 		}
 	}
 	return "The end of a lease is no proof that its effects stopped. " +
-		"If its node reports that every call was answered and no command was killed, the scope reopens by itself."
+		"When its node comes back and every call was answered, the scope reopens by itself."
 }
 
 func adviseBlocked(x Explanation) []string {
