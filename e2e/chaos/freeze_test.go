@@ -123,7 +123,7 @@ func (w *world) freeze(ctx context.Context, f fault, n *node, during func(begin,
 		return err
 	}
 	defer job.Kill()
-	defer g.thaw() // also after an error: the kernel kills nothing that version 1 has frozen
+	defer g.thaw()    // also after an error: the kernel kills nothing that version 1 has frozen
 	pause(ctx, ttl/8) // it begins to write
 	if f.Kind == "freeze-job" {
 		err = during(g.freeze, g.thaw)
