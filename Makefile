@@ -83,7 +83,7 @@ fuzz: ## What reads other people's input gets random input, six targets at a tim
 	@GO="$(GO)" .ci/fuzz $(FUZZ)
 
 .PHONY: model
-model: ## The exhaustive search over the real core and rules, with its bounds; one guard of each file taken out (LONG=1: larger bounds, every guard)
+model: ## The exhaustive search over the real core and rules, with its bounds; guards taken out one by one (LONG=1: larger bounds, every guard)
 	LONG=$(LONG) $(GO) test -count=1 -timeout=30m -v ./e2e/model | grep -E 'states|^(ok|FAIL|panic)|--- FAIL'
 	LONG=$(LONG) $(GO) test -count=1 -timeout=90m -v ./e2e/mutants | grep -E 'without|^(ok|FAIL|panic)|--- FAIL|survived'
 

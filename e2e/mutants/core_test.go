@@ -2,7 +2,7 @@ package mutants_test
 
 const node = "./sidecar/node"
 
-// core lists the safety switches of the node core that all does not have. Only the long form removes them.
+// core lists the safety switches of the node core that all does not have.
 func core() []mutant {
 	return []mutant{
 		torture("the gate judges every call", "gate-check", story("clock-event")),

@@ -8,7 +8,8 @@
 // the check, so that a mutant cannot rot away unseen.
 //
 // Each mutant also has a story or a seed of e2e/sim that finds it, or a reason why none does
-// (findings_test.go). core_test.go has the switches of the node core. LONG=1 runs both.
+// (findings_test.go). core_test.go has the switches of the node core.
+// Every simulation runs. Of the other tests, those for one guard of each file run, and all with LONG=1.
 //
 // Torture lists the six guards that `make chaos WITHOUT=NAME` removes.
 package mutants

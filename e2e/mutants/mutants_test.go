@@ -13,65 +13,69 @@ import (
 	"github.com/forgeyard/concurrency/e2e/mutants"
 )
 
-// TestEveryMutantIsKilled lists each guard with the test that noticed its
-// absence.
+// TestEveryMutantIsKilled lists each guard with the test that noticed its absence.
 func TestEveryMutantIsKilled(t *testing.T) {
+	p := build(t, append(all(), core()...))
+	for _, tests := range []string{rules, epochs, promises, ownership, gate, node, stories} {
+		out, err := p.run(t, mutant{tests: tests})
+		require.NoError(t, err, "without any mutant %s must pass:\n%s", tests, out)
+	}
+	seen := map[string]bool{}
+	for _, m := range all() {
+		if os.Getenv("LONG") != "" || !seen[m.file] { // the short form has the first guard of each file
+			t.Run("test/"+m.guard, func(t *testing.T) { p.kill(t, m) })
+		}
+		seen[m.file] = true
+	}
+	for _, m := range simulated() {
+		t.Run("simulation/"+m.guard, func(t *testing.T) { p.kill(t, m) })
+	}
+}
+
+// programs are the compiled tests of packages, with a switch for each mutant.
+type programs struct{ root, dir string }
+
+func build(t *testing.T, list []mutant) programs {
 	root, err := filepath.Abs("../..")
 	require.NoError(t, err)
-	list := all()
-	require.GreaterOrEqual(t, len(list), 20)
-	for _, pkg := range []string{rules, epochs, promises, ownership, gate} {
-		out, err := goTest(t, root, pkg, "")
-		require.NoError(t, err, "without any mutant %s must pass:\n%s", pkg, out)
+	var guards []mutants.Guard
+	var packages []string
+	for _, m := range list {
+		guards = append(guards, mutants.Guard{Name: m.guard, File: m.file, Old: m.old, New: m.new})
+		packages = append(packages, strings.Fields(m.tests)[0])
 	}
-	t.Run("mutants", func(t *testing.T) {
-		seen := map[string]bool{}
-		for _, m := range list {
-			replaced := overlay(t, root, m)
-			if os.Getenv("LONG") == "" && seen[m.file] {
-				continue // the short form has the first guard of each file
-			}
-			seen[m.file] = true
-			t.Run(m.guard, func(t *testing.T) { kill(t, root, m, replaced) })
-		}
-	})
+	p := programs{root, t.TempDir()}
+	overlay, err := mutants.Switches(root, p.dir, guards)
+	require.NoError(t, err)
+	args := append([]string{"-C", root, "test", "-c", "-vet=off", "-ldflags=-s", "-overlay", overlay, "-o", p.dir}, packages...)
+	out, err := exec.CommandContext(t.Context(), "go", args...).CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	return p
 }
 
 // kill runs the tests of a mutant, which must fail.
-func kill(t *testing.T, root string, m mutant, replaced string) {
+func (p programs) kill(t *testing.T, m mutant) {
 	t.Parallel()
-	out, err := goTest(t, root, m.tests, replaced)
+	out, err := p.run(t, m)
 	require.Error(t, err, "survived: %s without %q", m.file, m.old)
-	require.Regexp(t, "--- FAIL|panic: node: the hold", out, "a test or the table of stages must fail, not the build:\n%s", out)
+	require.Regexp(t, "--- FAIL|panic: node: the hold", out, "a test or the table of stages must fail")
 	if strings.HasPrefix(m.tests, model) {
-		require.Contains(t, out, "=> ", "the search must find a broken property, not another count of states:\n%s", out)
+		require.Contains(t, out, "=> ", "the search must find a broken property, not another count of states")
 	}
 	if strings.HasPrefix(m.tests, simulator) {
-		require.Contains(t, out, " breaks ", "a judge must find it:\n%s", out)
+		require.Contains(t, out, " breaks ", "a judge must find it")
 	}
 	t.Logf("without %q: killed by %s", m.guard, killers(out))
 }
 
-// overlay writes the mutated copy and the file that tells the go command.
-func overlay(t *testing.T, root string, m mutant) string {
-	t.Helper()
-	file, err := mutants.Guard{Name: m.guard, File: m.file, Old: m.old, New: m.new}.Overlay(root, t.TempDir())
-	require.NoError(t, err)
-	return file
-}
-
-func goTest(t *testing.T, root, pkg, overlay string) (string, error) {
-	t.Helper()
-	args := []string{"test", "-count=1", "-vet=off", "-ldflags=-w", "-timeout=2m"}
-	if overlay != "" {
-		args = append(args, "-overlay", overlay)
+func (p programs) run(t *testing.T, m mutant) (string, error) {
+	words := strings.Fields(strings.Replace(m.tests, " -run=", " -test.run=", 1))
+	pkg, args := words[0], append(words[1:], "-test.failfast", "-test.timeout=20m")
+	if pkg == rules || pkg == epochs || pkg == promises { // property tests: nobody reads their example
+		args = append(args, "-rapid.nofailfile", "-rapid.shrinktime=0")
 	}
-	args = append(args, strings.Fields(pkg)...)
-	if pkg == rules || pkg == epochs || pkg == promises { // property tests: leave no file behind
-		args = append(args, "-args", "-rapid.nofailfile")
-	}
-	cmd := exec.CommandContext(t.Context(), "go", args...)
-	cmd.Dir = root
+	cmd := exec.CommandContext(t.Context(), filepath.Join(p.dir, filepath.Base(pkg)+".test"), args...)
+	cmd.Dir, cmd.Env = filepath.Join(p.root, pkg), append(os.Environ(), mutants.Without+"="+m.guard)
 	out, err := cmd.CombinedOutput()
 	return string(out), err
 }

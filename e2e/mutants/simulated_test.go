@@ -2,8 +2,6 @@ package mutants_test
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -21,7 +19,7 @@ func story(name string) string { return stories + name + "$" }
 
 // seed begins with the one that found the mutant last. A change of the world may move it.
 func seed(n int) string {
-	return fmt.Sprintf("%s -timeout=20m -run=TestSeeds -shrink=false -from=%d -seeds=%d", simulator, n, lastSeed+1-n)
+	return fmt.Sprintf("%s -run=TestSeeds -shrink=false -from=%d -seeds=%d", simulator, n, lastSeed+1-n)
 }
 
 // simulated lists the mutants of the core, and those of all that a simulation finds.
@@ -44,7 +42,6 @@ func TestEveryMutantHasASimulationOrAReason(t *testing.T) {
 		guards = append(guards, m.guard)
 	}
 	for _, m := range simulated() {
-		overlay(t, "../..", m)
 		if name, ok := strings.CutPrefix(m.tests, stories); ok {
 			require.FileExists(t, "../sim/testdata/"+strings.TrimSuffix(name, "$")+".txt")
 		}
@@ -57,17 +54,4 @@ func TestEveryMutantHasASimulationOrAReason(t *testing.T) {
 		t.Logf("no simulation of %q: %s", u.guard, u.why)
 	}
 	require.ElementsMatch(t, guards, explained, "add a line to findings_test.go")
-}
-
-func TestSimulationsFindTheirMutants(t *testing.T) {
-	if os.Getenv("LONG") == "" {
-		t.Skip("each mutant compiles the simulator: set LONG=1")
-	}
-	root, err := filepath.Abs("../..")
-	require.NoError(t, err)
-	out, err := goTest(t, root, simulator, "")
-	require.NoError(t, err, "without any mutant the simulator must pass:\n%s", out)
-	for _, m := range simulated() {
-		t.Run(m.guard, func(t *testing.T) { kill(t, root, m, overlay(t, root, m)) })
-	}
 }
