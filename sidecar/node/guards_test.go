@@ -105,3 +105,15 @@ func TestFC99_ANonceThatHadASessionIsNotUsedAgain(t *testing.T) {
 	r, _ := b.node.Registration()
 	require.NotEqual(t, r.ResumeNonce, r.Nonce)
 }
+
+func TestARequestOutlivesEveryRefusalOfItsSession(t *testing.T) {
+	t.Parallel()
+	for _, why := range []lease.Reason{lease.SessionExpired, lease.SessionEnded, lease.SessionUnknown, lease.WrongNonce} {
+		b := setup(t)
+		key := b.start()
+		b.step(node.Reply{To: b.next(acquires), Answer: lease.Answer{Code: lease.Rejected, Reason: why}})
+		require.Equal(t, ownership.Waiting, b.term(key).State, why)
+		b.advance(time.Second)
+		require.True(t, b.asked(acquires), why)
+	}
+}

@@ -57,9 +57,10 @@ func (n *requests) refuse(r *request, why ownership.Reason, detail string, holde
 	}
 }
 
-// ofSession reports whether a refusal is of the session and not of what it asked for.
+// ofSession reports whether a refusal is of the session and not of what it asked for. A restored
+// database can have the nonce of the former process.
 func ofSession(why lease.Reason) bool {
-	return why == lease.SessionExpired || why == lease.SessionEnded || why == lease.SessionUnknown
+	return why == lease.SessionExpired || why == lease.SessionEnded || why == lease.SessionUnknown || why == lease.WrongNonce
 }
 
 // reasonOf says why a request is refused in the words of a hold.
