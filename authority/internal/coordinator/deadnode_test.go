@@ -47,7 +47,7 @@ type policies struct{}
 func (policies) Find(scope.Scope) policy.Found {
 	return policy.Found{Source: "test", Policy: lease.Policy{
 		Requirement: lease.Exclusive, MinTTL: ttl, MaxTTL: time.Minute, LockDelay: lockDelay,
-		ClaimTimeout: 10 * time.Second, OnUncleanEnd: lease.FreeAfter,
+		ClaimTimeout: time.Minute, OnUncleanEnd: lease.FreeAfter,
 	}}
 }
 
@@ -126,7 +126,7 @@ func (b *bench) acquireAll(n node, scopes []scope.Scope) (first, last time.Time)
 	b.t.Helper()
 	var mu sync.Mutex
 	var all errgroup.Group
-	all.SetLimit(256)
+	all.SetLimit(len(scopes) / 40) // with the race detector, a transaction of hundreds can outlast the ttl
 	for _, s := range scopes {
 		all.Go(func() error {
 			for {
