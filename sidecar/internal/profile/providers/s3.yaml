@@ -148,7 +148,6 @@ routes:
     kind: mutation
     retry_safety: idempotent
     outcomes:
-      # A rule sees only the first error of the list.
       - &kept {status: 200, at: 'xml:/DeleteResult/Error/Code', is: AccessDenied, says: failed, why: the answer lists keys that were not deleted}
       - {<<: *kept, is: PreconditionFailed}
       - {status: 200, at: 'xml:/DeleteResult/Error', says: unknown, why: the answer lists keys that may not have been deleted}
