@@ -45,7 +45,7 @@ func (p *Proxy) readBody(r *http.Request, c call) (*body, error) {
 		return nil, tooLarge(limit)
 	}
 	h := c.digest(r)
-	src := io.TeeReader(io.LimitReader(r.Body, limit+1), h)
+	src := io.TeeReader(io.LimitReader(c.content(r), limit+1), h)
 	var b body
 	var buf bytes.Buffer
 	n, err := io.CopyN(&buf, src, inMemory)

@@ -38,8 +38,9 @@ type Route struct {
 	Gate    string            `config:"gate"`         // GateAll or empty
 	Upgrade bool              `config:"upgrade"`      // a mutation that may become a tunnel, which lasts as long as the hold
 
-	Harmless bool `config:"harmless"` // it leaves nothing that others use, so an unknown outcome counts as failed
-	Large    bool `config:"large"`    // its body can be far above the usual limit
+	Harmless  bool `config:"harmless"`   // it leaves nothing that others use, so an unknown outcome counts as failed
+	Large     bool `config:"large"`      // its body can be far above the usual limit
+	QuotesURL bool `config:"quotes_url"` // the client writes the URL that it calls into the body
 
 	Links        []string     `config:"links"`    // members of a JSON answer, at any depth, with addresses that the client will call
 	Done         []int        `config:"done"`     // statuses by which the provider says that it was done, where that is not plain: 202, 308
@@ -114,8 +115,8 @@ func (r Route) compile() (pattern, error) {
 	if r.Upgrade && r.Kind != Mutation {
 		return nil, fmt.Errorf("upgrade with kind %q: must be a mutation, since the sidecar cannot read a tunnel", r.Kind)
 	}
-	if (r.Harmless || r.Large) && r.Kind != Mutation {
-		return nil, fmt.Errorf("harmless or large with kind %q: must be a mutation", r.Kind)
+	if (r.Harmless || r.Large || r.QuotesURL) && r.Kind != Mutation {
+		return nil, fmt.Errorf("harmless, large or quotes_url with kind %q: must be a mutation", r.Kind)
 	}
 	for _, m := range r.Methods {
 		if m == "" || m != strings.ToUpper(m) {

@@ -90,6 +90,7 @@ routes:
     path: /{package...}
     kind: mutation
     retry_safety: inspect-before-retry
+    quotes_url: true # in dist.tarball
     done: [202]
     note: >-
       202 says that the registry has the version and shows it after a scan.

@@ -1,0 +1,53 @@
+package proxy
+
+import (
+	"bytes"
+	"io"
+	"net/http"
+	"strings"
+
+	"golang.org/x/text/transform"
+)
+
+// content returns the body of a request as the provider is to receive it. Where the client quotes
+// the base URL in it, the provider's own address takes its place, and so the hold key stays here.
+func (c call) content(r *http.Request) io.Reader {
+	if !c.op.QuotesURL || c.named != "" {
+		return r.Body
+	}
+	there := c.upstream.provider.URL
+	return transform.NewReader(r.Body, replacement{
+		from: []byte("//" + r.Host + c.base + "/"),
+		to:   []byte("//" + there.Host + strings.TrimSuffix(there.EscapedPath(), "/") + "/"),
+	})
+}
+
+// replacement replaces one text in a stream.
+type replacement struct {
+	transform.NopResetter
+	from, to []byte
+}
+
+// Transform implements transform.Transformer.
+func (p replacement) Transform(dst, src []byte, atEOF bool) (written, read int, err error) {
+	for {
+		rest := src[read:]
+		plain := bytes.Index(rest, p.from)
+		found := plain >= 0
+		switch {
+		case !found && atEOF:
+			plain = len(rest)
+		case !found: // the end may be the beginning of an occurrence
+			plain, err = max(len(rest)-len(p.from)+1, 0), transform.ErrShortSrc
+		}
+		n := copy(dst[written:], rest[:plain])
+		written, read = written+n, read+n
+		switch {
+		case n < plain, found && len(dst)-written < len(p.to):
+			return written, read, transform.ErrShortDst
+		case !found:
+			return written, read, err
+		}
+		written, read = written+copy(dst[written:], p.to), read+len(p.from)
+	}
+}

@@ -1,0 +1,29 @@
+package proxy_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/route"
+)
+
+// TestAQuotedBaseURLBecomesThatOfTheProvider, wherever the pieces of the body are cut.
+func TestAQuotedBaseURLBecomesThatOfTheProvider(t *testing.T) {
+	t.Parallel()
+	up := record(t, nil)
+	b := setup(t, up.addr, options{routes: []route.Route{{Name: "publish", Path: "/publish", Kind: route.Mutation, QuotesURL: true}}})
+	document := func(url string) string {
+		var text strings.Builder
+		for gap := range 500 {
+			text.WriteString(strings.Repeat("x", gap) + url + "/shop.tgz")
+		}
+		return text.String() + "//127"
+	}
+	b.send("PUT", "/publish", document(b.url("")))
+	require.Equal(t, document("http://"+up.addr), string((<-up.got).body))
+
+	b.send("PUT", "/other", b.url("/shop.tgz"))
+	require.Equal(t, b.url("/shop.tgz"), string((<-up.got).body), "other bodies may be signed, and pass as they are")
+}
