@@ -1,0 +1,78 @@
+package textfile
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"strings"
+)
+
+// Error says which line of a text cannot be read.
+type Error struct {
+	Line  int
+	Found string
+}
+
+// Error implements error.
+func (e *Error) Error() string {
+	return fmt.Sprintf("line %d %s: save the text as UTF-8", e.Line, e.Found)
+}
+
+// errorAfter returns the error of the line in which the readable text ends.
+func errorAfter(readable []byte, format string, args ...any) *Error {
+	return &Error{Line: 1 + strings.Count(lineEnds.Replace(string(readable)), "\n"), Found: fmt.Sprintf(format, args...)}
+}
+
+// Read returns the text of a file, as Text does. Its errors name the file.
+func Read(path string) ([]byte, error) {
+	raw, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	text, err := Text(raw)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return text, nil
+}
+
+// lineEnds has CR CR LF, which a program writes that converts line ends a second time.
+var lineEnds = strings.NewReplacer("\r\r\n", "\n", "\r\n", "\n", "\r", "\n")
+
+// Text is Decode, and ends every line with LF. It also removes what joining files leaves behind: a
+// byte-order mark at the start of a line, and the Ctrl-Z with which `copy` of Windows ends a file.
+func Text(raw []byte) ([]byte, error) {
+	text, err := Decode(raw)
+	if err != nil {
+		return nil, err
+	}
+	lines := lineEnds.Replace(string(bytes.TrimSuffix(text, []byte("\x1a"))))
+	return []byte(strings.ReplaceAll(lines, "\n"+mark, "\n")), nil
+}
+
+// ReadLines is Read for a file in which indentation means nothing, such as a PEM file. It removes
+// the blanks around each line, and replaces the other Unicode spaces by a plain one.
+func ReadLines(path string) ([]byte, error) {
+	text, err := Read(path)
+	return TrimLines(text), err
+}
+
+// TrimLines does to the result of Text what ReadLines does to a file.
+func TrimLines(text []byte) []byte {
+	lines := bytes.Split(bytes.Map(plainSpace, text), []byte("\n"))
+	for i, line := range lines {
+		lines[i] = bytes.TrimSpace(line)
+	}
+	return bytes.Join(lines, []byte("\n"))
+}
+
+// plainSpace maps the spaces of typesetting to U+0020, and drops those without width.
+func plainSpace(r rune) rune {
+	switch {
+	case r == '\u200b' || r == '\u2060' || r == '\ufeff':
+		return -1
+	case r == '\u00a0' || r == '\u202f' || r == '\u3000' || '\u2000' <= r && r <= '\u200a':
+		return ' '
+	}
+	return r
+}
