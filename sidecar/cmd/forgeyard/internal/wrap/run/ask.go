@@ -3,6 +3,7 @@
 package run
 
 import (
+	"cmp"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -57,7 +58,7 @@ func (f *runFlags) ask(command, outer string) (ask, error) {
 	if a.lineage, err = f.belongsTo(outer); err != nil {
 		return a, err
 	}
-	if err := f.waits(); err != nil {
+	if err := cmp.Or(f.skip.check(a.wait > 0), f.waits()); err != nil {
 		return a, err
 	}
 	a.options = append(a.options,

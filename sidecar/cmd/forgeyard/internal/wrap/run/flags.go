@@ -23,6 +23,7 @@ import (
 type runFlags struct {
 	wants []want
 	wait  cli.Period
+	skip  skipFlags
 
 	mode     lease.Mode
 	priority int
@@ -71,6 +72,7 @@ func (f *runFlags) whatToHold(set *pflag.FlagSet) {
 func (f *runFlags) howToWait(set *pflag.FlagSet) {
 	f.wait = cli.Period{Longest: lease.MaxWait}
 	set.Var(&f.wait, "wait", "how long to wait for a busy scope (default: not at all)")
+	f.skip.declare(set)
 	set.Func("mode", modeWords+" (default: as the policy says)", f.setMode)
 	set.Func("priority", fmt.Sprintf("0 to %d; higher priorities are served earlier (default 0)", waitqueue.MaxPriority), f.setPriority)
 	set.Func("ordinal", "`number` of this run; it is refused if a run with a higher number has succeeded on the scope", f.setOrdinal)

@@ -10,6 +10,9 @@ scopes are released after the command, and every process that it started, has en
 const runExamples = `  Deploy, and wait up to 30 minutes for a running deployment:
     forgeyard run --scope acme/environment:prod --wait 30m -- ./deploy
 
+  From cron, skip the backup without a mail while the last one still runs:
+    forgeyard run --scope acme/environment:backup --skip-if-busy --busy-exit-code 0 -- ./backup
+
   Build a preview of the newest push, and replace an older build:
     forgeyard run --scope "$(forgeyard concurrency group acme project=shop branch=$BRANCH)" \
       --mode cancel-previous --wait 5m -- make preview
@@ -56,5 +59,6 @@ Exit codes:
 %s
 
 With 113 to 118 and 130, the last line on standard error starts with "forgeyard:".
+A run that --skip-if-busy skips prints nothing, and has the reason "skipped".
 --status-file contains scope, lease, epoch and reason as JSON. The reason is "waiting" or
 "running" until there is an exit code, and "ended" when the exit code is the command's.`

@@ -49,8 +49,12 @@ const (
 
 func (r *scopeRun) newProgress() *progress {
 	began := r.clock.Boot()
+	out := r.app.Err
+	if r.flags.skip.ifBusy { // a slow answer must not make cron send a mail
+		out = io.Discard
+	}
 	return &progress{
-		out: r.app.Err, ask: r.ask, live: r.app.Env("TERM", "dumb") != "dumb" && ownTerminal(r.app.Err),
+		out: out, ask: r.ask, live: r.app.Env("TERM", "dumb") != "dumb" && ownTerminal(out),
 		clock: r.clock, timer: r.clock.NewTimer(redraw), began: began, repeatAt: began.Add(wrap.LongestSilence),
 	}
 }

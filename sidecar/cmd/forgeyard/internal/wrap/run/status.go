@@ -99,6 +99,8 @@ func (r *scopeRun) refused(err error) error {
 	switch {
 	case errors.Is(err, errInterrupted):
 		return r.finish(cli.ExitInterrupted, "interrupted", err.Error())
+	case r.flags.skip.ifBusy && onlyBusy(err):
+		return r.skip(err)
 	case errors.As(err, &busy):
 		r.status.Holder, r.status.Request = busy.Holder.Holder.String(), busy.Request
 		return r.tooLong(err, busy.Scope)

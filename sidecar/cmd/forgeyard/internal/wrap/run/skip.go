@@ -1,0 +1,73 @@
+//go:build linux
+
+package run
+
+import (
+	"errors"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// skipFlags holds --skip-if-busy and --busy-exit-code.
+type skipFlags struct {
+	ifBusy bool
+	code   *int // nil: not given
+}
+
+func (f *skipFlags) declare(set *pflag.FlagSet) {
+	set.BoolVar(&f.ifBusy, "skip-if-busy", false, "exit at once and print nothing if the scope is busy; for cron")
+	set.Func("busy-exit-code", "exit `code` of a run that --skip-if-busy skips, 0 to 255 (default 113)", func(text string) error {
+		code, err := strconv.ParseUint(text, 10, 8)
+		if err != nil {
+			return errors.New("must be a whole number from 0 to 255")
+		}
+		f.code = new(int(code))
+		return nil
+	})
+}
+
+// check refuses flags that contradict each other. waits says whether the run has a --wait.
+func (f *skipFlags) check(waits bool) error {
+	switch {
+	case f.ifBusy && waits:
+		return errors.New("--skip-if-busy: cannot be combined with --wait, because it exits at once")
+	case !f.ifBusy && f.code != nil:
+		return errors.New("--busy-exit-code: needs --skip-if-busy")
+	}
+	return nil
+}
+
+// skip ends a run whose scope is busy. Only the status file says why.
+func (r *scopeRun) skip(why error) error {
+	code := cli.ExitWaitTimeout
+	if given := r.flags.skip.code; given != nil {
+		code = *given
+	}
+	if busy, ok := errors.AsType[*client.BusyError](why); ok {
+		r.status.Holder, r.status.Request = busy.Holder.Holder.String(), busy.Request
+	}
+	if r.finish(code, "skipped", why.Error()) == nil {
+		return nil
+	}
+	return &cli.ExitError{Code: code}
+}
+
+// scopeIsBusy begins the sidecar's text for a scope that is open and in use.
+const scopeIsBusy = "the scope is busy"
+
+// onlyBusy reports whether a request that does not wait was refused only because others use the
+// scope. The type of the error does not tell: any refusal may name a holder, and a full quota has
+// the same reason as a queue.
+func onlyBusy(err error) bool {
+	if busy, ok := errors.AsType[*client.BusyError](err); ok {
+		return strings.HasPrefix(busy.Message, scopeIsBusy)
+	}
+	refused, ok := errors.AsType[*client.RefusedError](err)
+	return ok && (refused.Reason == string(ownership.GroupBusy) || strings.HasPrefix(refused.Detail, scopeIsBusy))
+}

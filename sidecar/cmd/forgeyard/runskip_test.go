@@ -1,0 +1,63 @@
+package main
+
+import (
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
+)
+
+var skipQuietly = []string{"--skip-if-busy", "--busy-exit-code", "0"}
+
+func TestABusyScopeIsSkippedWithoutAByte(t *testing.T) {
+	t.Parallel()
+	s := sidecartest.Start(t, slow())
+	skipped := func(want int, flags ...string) *program {
+		p := startRun(t, s.Socket, flags, "echo", "ran")
+		code, _ := p.end()
+		require.Equal(t, want, code, p.stderr())
+		require.Empty(t, p.stderr())
+		require.Empty(t, p.lines)
+		require.Equal(t, "skipped", p.status().Reason)
+		return p
+	}
+	require.Equal(t, "ran", func() string { p := startRun(t, s.Socket, skipQuietly, "echo", "ran"); p.end(); return p.hear(p.lines) }())
+	holder := s.Authority.Other(parse(t, prod))
+	require.Equal(t, "deployment:web-42", skipped(cli.ExitWaitTimeout, "--skip-if-busy").status().Holder)
+	skipped(75, "--skip-if-busy", "--busy-exit-code", "75")
+	s.Authority.Refuse(parse(t, prod), lease.Answer{Code: lease.Busy, Detail: "run:7 is served first"})
+	skipped(0, skipQuietly...)
+	s.Authority.Refuse(parse(t, prod), lease.Answer{Code: lease.Rejected, Reason: lease.GroupBusy, Holder: holder})
+	skipped(0, skipQuietly...)
+}
+
+func TestOnlyABusyScopeIsSkipped(t *testing.T) {
+	t.Parallel()
+	s := sidecartest.Start(t, slow())
+	fails := func(socket string, want int, text string, flags ...string) {
+		code, line := startRun(t, socket, flags, "true").end()
+		require.Equal(t, want, code, line)
+		require.Contains(t, line, text)
+	}
+	holder := s.Authority.Other(parse(t, prod))
+	for _, c := range []struct {
+		answer lease.Answer
+		code   int
+	}{
+		{lease.Answer{Code: lease.Rejected, Reason: lease.ScopeBlocked, Detail: "an unknown outcome", Holder: holder}, cli.ExitBlocked},
+		{lease.Answer{Code: lease.Rejected, Reason: lease.ScopeFrozen, Detail: "the holidays"}, cli.ExitRefused},
+		{lease.Answer{Code: lease.Busy, Reason: lease.QuotaExceeded, Detail: "its quota is 1", RetryAfter: time.Second}, cli.ExitWaitTimeout},
+	} {
+		s.Authority.Refuse(parse(t, prod), c.answer)
+		fails(s.Socket, c.code, c.answer.Detail, skipQuietly...)
+	}
+	fails(filepath.Join(t.TempDir(), "none"), cli.ExitUnreachable, "was not granted", skipQuietly...)
+	fails(s.Socket, cli.ExitUsage, "cannot be combined with --wait", "--skip-if-busy", "--wait", "1m")
+	fails(s.Socket, cli.ExitUsage, "needs --skip-if-busy", "--busy-exit-code", "0")
+	fails(s.Socket, cli.ExitUsage, "from 0 to 255", "--skip-if-busy", "--busy-exit-code", "256")
+}
