@@ -95,6 +95,9 @@ http:
     - selector: forgeyard.concurrency.v1.HoldService.Claim
       post: "/v1/claim"
       body: "*"
+    - selector: forgeyard.concurrency.v1.HoldService.Detach
+      post: "/v1/detach"
+      body: "*"
     - selector: forgeyard.concurrency.v1.LocalService.Settle
       post: "/v1/settle"
       body: "*"

@@ -2090,8 +2090,8 @@ func (x *LowerOrdinalResponse) GetAnswer() *Answer {
 type CreateJoinTokenRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Tenants       []string               `protobuf:"bytes,1,rep,name=tenants,proto3" json:"tenants,omitempty"`                   // The tenants of the nodes that enrol with the token.
-	Uses          int32                  `protobuf:"varint,2,opt,name=uses,proto3" json:"uses,omitempty"`                        // How many nodes can enrol, at most 10000. The default is 1.
-	ValidFor      *durationpb.Duration   `protobuf:"bytes,3,opt,name=valid_for,json=validFor,proto3" json:"valid_for,omitempty"` // At most 30 days. The default is one hour.
+	Uses          int32                  `protobuf:"varint,2,opt,name=uses,proto3" json:"uses,omitempty"`                        // How many nodes can enrol, at most 100000000. The default is 1.
+	ValidFor      *durationpb.Duration   `protobuf:"bytes,3,opt,name=valid_for,json=validFor,proto3" json:"valid_for,omitempty"` // At most 366 days. The default is one hour.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2999,6 +2999,7 @@ type EnrollRequest struct {
 	Token         string                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
 	Node          string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
 	CsrDer        []byte                 `protobuf:"bytes,3,opt,name=csr_der,json=csrDer,proto3" json:"csr_der,omitempty"`
+	OneJob        bool                   `protobuf:"varint,1000,opt,name=one_job,json=oneJob,proto3" json:"one_job,omitempty"` // The sidecar ends with its job, and the authority may forget the node then.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3052,6 +3053,13 @@ func (x *EnrollRequest) GetCsrDer() []byte {
 		return x.CsrDer
 	}
 	return nil
+}
+
+func (x *EnrollRequest) GetOneJob() bool {
+	if x != nil {
+		return x.OneJob
+	}
+	return false
 }
 
 type EnrollResponse struct {
@@ -4613,11 +4621,12 @@ const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	"\atenants\x18\x03 \x03(\tR\atenants\"d\n" +
 	"\x12RemoveNodeResponse\x12\x16\n" +
 	"\x06leases\x18\x01 \x01(\x05R\x06leases\x126\n" +
-	"\tsilent_in\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\bsilentIn\"R\n" +
+	"\tsilent_in\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\bsilentIn\"l\n" +
 	"\rEnrollRequest\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\tR\x05token\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x17\n" +
-	"\acsr_der\x18\x03 \x01(\fR\x06csrDer\"[\n" +
+	"\acsr_der\x18\x03 \x01(\fR\x06csrDer\x12\x18\n" +
+	"\aone_job\x18\xe8\a \x01(\bR\x06oneJob\"[\n" +
 	"\x0eEnrollResponse\x122\n" +
 	"\x15certificate_chain_der\x18\x01 \x03(\fR\x13certificateChainDer\x12\x15\n" +
 	"\x06ca_der\x18\x02 \x03(\fR\x05caDer\"`\n" +

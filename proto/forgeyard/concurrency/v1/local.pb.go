@@ -373,8 +373,11 @@ type HoldEvent struct {
 	More               []*HoldEvent         `protobuf:"bytes,39,rep,name=more,proto3" json:"more,omitempty"`                                                         // the other holds of a request for several scopes
 	SupersededByHolder *Holder              `protobuf:"bytes,40,opt,name=superseded_by_holder,json=supersededByHolder,proto3" json:"superseded_by_holder,omitempty"` // the holder that superseded_by names; programs read this one
 	ParkedReason       string               `protobuf:"bytes,41,opt,name=parked_reason,json=parkedReason,proto3" json:"parked_reason,omitempty"`                     // the reason in parked, for programs; empty: not known
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// In Status, for the caller's own holds:
+	Lineage       string               `protobuf:"bytes,50,opt,name=lineage,proto3" json:"lineage,omitempty"`
+	DetachedFor   *durationpb.Duration `protobuf:"bytes,51,opt,name=detached_for,json=detachedFor,proto3" json:"detached_for,omitempty"` // the time left of a hold that is bound to a time; absent for others
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *HoldEvent) Reset() {
@@ -657,6 +660,20 @@ func (x *HoldEvent) GetParkedReason() string {
 		return x.ParkedReason
 	}
 	return ""
+}
+
+func (x *HoldEvent) GetLineage() string {
+	if x != nil {
+		return x.Lineage
+	}
+	return ""
+}
+
+func (x *HoldEvent) GetDetachedFor() *durationpb.Duration {
+	if x != nil {
+		return x.DetachedFor
+	}
+	return nil
 }
 
 // LocalReleaseRequest gives a hold back; with the key of the first hold of a
@@ -943,6 +960,94 @@ func (*WorkResponse) Descriptor() ([]byte, []int) {
 	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{8}
 }
 
+type DetachRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	HoldKey       string                 `protobuf:"bytes,1,opt,name=hold_key,json=holdKey,proto3" json:"hold_key,omitempty"`
+	Detach        *durationpb.Duration   `protobuf:"bytes,2,opt,name=detach,proto3" json:"detach,omitempty"` // the hold ends after this time, at most 24 hours
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DetachRequest) Reset() {
+	*x = DetachRequest{}
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DetachRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DetachRequest) ProtoMessage() {}
+
+func (x *DetachRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DetachRequest.ProtoReflect.Descriptor instead.
+func (*DetachRequest) Descriptor() ([]byte, []int) {
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *DetachRequest) GetHoldKey() string {
+	if x != nil {
+		return x.HoldKey
+	}
+	return ""
+}
+
+func (x *DetachRequest) GetDetach() *durationpb.Duration {
+	if x != nil {
+		return x.Detach
+	}
+	return nil
+}
+
+type DetachResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DetachResponse) Reset() {
+	*x = DetachResponse{}
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DetachResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DetachResponse) ProtoMessage() {}
+
+func (x *DetachResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DetachResponse.ProtoReflect.Descriptor instead.
+func (*DetachResponse) Descriptor() ([]byte, []int) {
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{10}
+}
+
 type StatusRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -951,7 +1056,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[9]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -963,7 +1068,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[9]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -976,7 +1081,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{9}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{11}
 }
 
 type StatusResponse struct {
@@ -999,7 +1104,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[10]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1011,7 +1116,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[10]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1024,7 +1129,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{10}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *StatusResponse) GetNode() string {
@@ -1120,7 +1225,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[11]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1132,7 +1237,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[11]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1145,7 +1250,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{11}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *WatchRequest) GetHoldKey() string {
@@ -1166,7 +1271,7 @@ type EffectsRequest struct {
 
 func (x *EffectsRequest) Reset() {
 	*x = EffectsRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[12]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1178,7 +1283,7 @@ func (x *EffectsRequest) String() string {
 func (*EffectsRequest) ProtoMessage() {}
 
 func (x *EffectsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[12]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1191,7 +1296,7 @@ func (x *EffectsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EffectsRequest.ProtoReflect.Descriptor instead.
 func (*EffectsRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{12}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *EffectsRequest) GetScope() string {
@@ -1224,7 +1329,7 @@ type EffectsResponse struct {
 
 func (x *EffectsResponse) Reset() {
 	*x = EffectsResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[13]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1236,7 +1341,7 @@ func (x *EffectsResponse) String() string {
 func (*EffectsResponse) ProtoMessage() {}
 
 func (x *EffectsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[13]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1249,7 +1354,7 @@ func (x *EffectsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EffectsResponse.ProtoReflect.Descriptor instead.
 func (*EffectsResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{13}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *EffectsResponse) GetEffects() []*Effect {
@@ -1276,7 +1381,7 @@ type BeginEffectRequest struct {
 
 func (x *BeginEffectRequest) Reset() {
 	*x = BeginEffectRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[14]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1288,7 +1393,7 @@ func (x *BeginEffectRequest) String() string {
 func (*BeginEffectRequest) ProtoMessage() {}
 
 func (x *BeginEffectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[14]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1301,7 +1406,7 @@ func (x *BeginEffectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginEffectRequest.ProtoReflect.Descriptor instead.
 func (*BeginEffectRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{14}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *BeginEffectRequest) GetHoldKey() string {
@@ -1363,7 +1468,7 @@ type BeginEffectResponse struct {
 
 func (x *BeginEffectResponse) Reset() {
 	*x = BeginEffectResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[15]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1375,7 +1480,7 @@ func (x *BeginEffectResponse) String() string {
 func (*BeginEffectResponse) ProtoMessage() {}
 
 func (x *BeginEffectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[15]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1388,7 +1493,7 @@ func (x *BeginEffectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginEffectResponse.ProtoReflect.Descriptor instead.
 func (*BeginEffectResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{15}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *BeginEffectResponse) GetEffect() *Effect {
@@ -1417,7 +1522,7 @@ type FinishEffectRequest struct {
 
 func (x *FinishEffectRequest) Reset() {
 	*x = FinishEffectRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[16]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1429,7 +1534,7 @@ func (x *FinishEffectRequest) String() string {
 func (*FinishEffectRequest) ProtoMessage() {}
 
 func (x *FinishEffectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[16]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1442,7 +1547,7 @@ func (x *FinishEffectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishEffectRequest.ProtoReflect.Descriptor instead.
 func (*FinishEffectRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{16}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *FinishEffectRequest) GetHoldKey() string {
@@ -1482,7 +1587,7 @@ type FinishEffectResponse struct {
 
 func (x *FinishEffectResponse) Reset() {
 	*x = FinishEffectResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[17]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1494,7 +1599,7 @@ func (x *FinishEffectResponse) String() string {
 func (*FinishEffectResponse) ProtoMessage() {}
 
 func (x *FinishEffectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[17]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1507,7 +1612,7 @@ func (x *FinishEffectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishEffectResponse.ProtoReflect.Descriptor instead.
 func (*FinishEffectResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{17}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *FinishEffectResponse) GetEffect() *Effect {
@@ -1528,14 +1633,17 @@ type BeginKeyRequest struct {
 	HoldKey string                 `protobuf:"bytes,5,opt,name=hold_key,json=holdKey,proto3" json:"hold_key,omitempty"` // instead of a process: whoever shows the key of this hold, until that ends
 	// A fresh ULID, with which a caller who has missed the answer can complete what he
 	// did not execute. Empty: one is made.
-	Attempt       string `protobuf:"bytes,6,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	Attempt string `protobuf:"bytes,6,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	// Execute the request again if its stored outcome is a failure, unless the policy forbids that.
+	// An older sidecar or authority answers with the stored failure.
+	RetryFailed   bool `protobuf:"varint,1000,opt,name=retry_failed,json=retryFailed,proto3" json:"retry_failed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BeginKeyRequest) Reset() {
 	*x = BeginKeyRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[18]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1547,7 +1655,7 @@ func (x *BeginKeyRequest) String() string {
 func (*BeginKeyRequest) ProtoMessage() {}
 
 func (x *BeginKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[18]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1560,7 +1668,7 @@ func (x *BeginKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginKeyRequest.ProtoReflect.Descriptor instead.
 func (*BeginKeyRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{18}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *BeginKeyRequest) GetName() *IdempotencyKey {
@@ -1605,6 +1713,13 @@ func (x *BeginKeyRequest) GetAttempt() string {
 	return ""
 }
 
+func (x *BeginKeyRequest) GetRetryFailed() bool {
+	if x != nil {
+		return x.RetryFailed
+	}
+	return false
+}
+
 type BeginKeyResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// begun, running, replayed, duplicate, conflict, unknown or rejected; the record
@@ -1616,7 +1731,7 @@ type BeginKeyResponse struct {
 
 func (x *BeginKeyResponse) Reset() {
 	*x = BeginKeyResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[19]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1628,7 +1743,7 @@ func (x *BeginKeyResponse) String() string {
 func (*BeginKeyResponse) ProtoMessage() {}
 
 func (x *BeginKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[19]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1641,7 +1756,7 @@ func (x *BeginKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginKeyResponse.ProtoReflect.Descriptor instead.
 func (*BeginKeyResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{19}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *BeginKeyResponse) GetAnswer() *IdempotencyAnswer {
@@ -1668,7 +1783,7 @@ type CompleteKeyRequest struct {
 
 func (x *CompleteKeyRequest) Reset() {
 	*x = CompleteKeyRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[20]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1680,7 +1795,7 @@ func (x *CompleteKeyRequest) String() string {
 func (*CompleteKeyRequest) ProtoMessage() {}
 
 func (x *CompleteKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[20]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1693,7 +1808,7 @@ func (x *CompleteKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteKeyRequest.ProtoReflect.Descriptor instead.
 func (*CompleteKeyRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{20}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CompleteKeyRequest) GetName() *IdempotencyKey {
@@ -1770,7 +1885,7 @@ type CompleteKeyResponse struct {
 
 func (x *CompleteKeyResponse) Reset() {
 	*x = CompleteKeyResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[21]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1782,7 +1897,7 @@ func (x *CompleteKeyResponse) String() string {
 func (*CompleteKeyResponse) ProtoMessage() {}
 
 func (x *CompleteKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[21]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1795,7 +1910,7 @@ func (x *CompleteKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteKeyResponse.ProtoReflect.Descriptor instead.
 func (*CompleteKeyResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{21}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *CompleteKeyResponse) GetAnswer() *IdempotencyAnswer {
@@ -1816,7 +1931,7 @@ type InspectKeyRequest struct {
 
 func (x *InspectKeyRequest) Reset() {
 	*x = InspectKeyRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[22]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1828,7 +1943,7 @@ func (x *InspectKeyRequest) String() string {
 func (*InspectKeyRequest) ProtoMessage() {}
 
 func (x *InspectKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[22]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1841,7 +1956,7 @@ func (x *InspectKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectKeyRequest.ProtoReflect.Descriptor instead.
 func (*InspectKeyRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{22}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *InspectKeyRequest) GetName() *IdempotencyKey {
@@ -1874,7 +1989,7 @@ type InspectKeyResponse struct {
 
 func (x *InspectKeyResponse) Reset() {
 	*x = InspectKeyResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[23]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1886,7 +2001,7 @@ func (x *InspectKeyResponse) String() string {
 func (*InspectKeyResponse) ProtoMessage() {}
 
 func (x *InspectKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[23]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1899,7 +2014,7 @@ func (x *InspectKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectKeyResponse.ProtoReflect.Descriptor instead.
 func (*InspectKeyResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{23}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *InspectKeyResponse) GetAnswer() *IdempotencyAnswer {
@@ -1918,7 +2033,7 @@ type EvidenceRequest struct {
 
 func (x *EvidenceRequest) Reset() {
 	*x = EvidenceRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[24]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1930,7 +2045,7 @@ func (x *EvidenceRequest) String() string {
 func (*EvidenceRequest) ProtoMessage() {}
 
 func (x *EvidenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[24]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1943,7 +2058,7 @@ func (x *EvidenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvidenceRequest.ProtoReflect.Descriptor instead.
 func (*EvidenceRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{24}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *EvidenceRequest) GetScope() string {
@@ -1962,7 +2077,7 @@ type EvidenceResponse struct {
 
 func (x *EvidenceResponse) Reset() {
 	*x = EvidenceResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[25]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1974,7 +2089,7 @@ func (x *EvidenceResponse) String() string {
 func (*EvidenceResponse) ProtoMessage() {}
 
 func (x *EvidenceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[25]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1987,7 +2102,7 @@ func (x *EvidenceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvidenceResponse.ProtoReflect.Descriptor instead.
 func (*EvidenceResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{25}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *EvidenceResponse) GetEvidence() *Evidence {
@@ -2009,7 +2124,7 @@ type LocalResolveRequest struct {
 
 func (x *LocalResolveRequest) Reset() {
 	*x = LocalResolveRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[26]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2021,7 +2136,7 @@ func (x *LocalResolveRequest) String() string {
 func (*LocalResolveRequest) ProtoMessage() {}
 
 func (x *LocalResolveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[26]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2034,7 +2149,7 @@ func (x *LocalResolveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalResolveRequest.ProtoReflect.Descriptor instead.
 func (*LocalResolveRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{26}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *LocalResolveRequest) GetHoldKey() string {
@@ -2075,7 +2190,7 @@ type LocalResolveResponse struct {
 
 func (x *LocalResolveResponse) Reset() {
 	*x = LocalResolveResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[27]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2087,7 +2202,7 @@ func (x *LocalResolveResponse) String() string {
 func (*LocalResolveResponse) ProtoMessage() {}
 
 func (x *LocalResolveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[27]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2100,7 +2215,7 @@ func (x *LocalResolveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalResolveResponse.ProtoReflect.Descriptor instead.
 func (*LocalResolveResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{27}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *LocalResolveResponse) GetCode() string {
@@ -2126,7 +2241,7 @@ type WatchBlockedRequest struct {
 
 func (x *WatchBlockedRequest) Reset() {
 	*x = WatchBlockedRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[28]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2138,7 +2253,7 @@ func (x *WatchBlockedRequest) String() string {
 func (*WatchBlockedRequest) ProtoMessage() {}
 
 func (x *WatchBlockedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[28]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2151,7 +2266,7 @@ func (x *WatchBlockedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchBlockedRequest.ProtoReflect.Descriptor instead.
 func (*WatchBlockedRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{28}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *WatchBlockedRequest) GetKinds() []string {
@@ -2170,7 +2285,7 @@ type WatchBlockedResponse struct {
 
 func (x *WatchBlockedResponse) Reset() {
 	*x = WatchBlockedResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[29]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2182,7 +2297,7 @@ func (x *WatchBlockedResponse) String() string {
 func (*WatchBlockedResponse) ProtoMessage() {}
 
 func (x *WatchBlockedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[29]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2195,7 +2310,7 @@ func (x *WatchBlockedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchBlockedResponse.ProtoReflect.Descriptor instead.
 func (*WatchBlockedResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{29}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *WatchBlockedResponse) GetScopes() []*ClosedState {
@@ -2243,7 +2358,7 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x05units\x18\x02 \x01(\x05R\x05units\x12.\n" +
 	"\x10expected_version\x18\x03 \x01(\x04H\x00R\x0fexpectedVersion\x88\x01\x01\x12 \n" +
 	"\vreservation\x18\x04 \x01(\tR\vreservationB\x13\n" +
-	"\x11_expected_version\"\xa1\f\n" +
+	"\x11_expected_version\"\xf9\f\n" +
 	"\tHoldEvent\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x14\n" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x14\n" +
@@ -2283,7 +2398,9 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x05fence\x18& \x01(\tR\x05fence\x127\n" +
 	"\x04more\x18' \x03(\v2#.forgeyard.concurrency.v1.HoldEventR\x04more\x12R\n" +
 	"\x14superseded_by_holder\x18( \x01(\v2 .forgeyard.concurrency.v1.HolderR\x12supersededByHolder\x12#\n" +
-	"\rparked_reason\x18) \x01(\tR\fparkedReason\x1a;\n" +
+	"\rparked_reason\x18) \x01(\tR\fparkedReason\x12\x18\n" +
+	"\alineage\x182 \x01(\tR\alineage\x12<\n" +
+	"\fdetached_for\x183 \x01(\v2\x19.google.protobuf.DurationR\vdetachedFor\x1a;\n" +
 	"\rBaseUrlsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a<\n" +
@@ -2304,7 +2421,11 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\vWorkRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x12\n" +
 	"\x04work\x18\x02 \x01(\tR\x04work\"\x0e\n" +
-	"\fWorkResponse\"\x0f\n" +
+	"\fWorkResponse\"]\n" +
+	"\rDetachRequest\x12\x19\n" +
+	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x121\n" +
+	"\x06detach\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x06detach\"\x10\n" +
+	"\x0eDetachResponse\"\x0f\n" +
 	"\rStatusRequest\"\x8d\x03\n" +
 	"\x0eStatusResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
@@ -2345,14 +2466,15 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\aoutcome\x18\x03 \x01(\tR\aoutcome\x12\x16\n" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\"P\n" +
 	"\x14FinishEffectResponse\x128\n" +
-	"\x06effect\x18\x01 \x01(\v2 .forgeyard.concurrency.v1.EffectR\x06effect\"\xc8\x01\n" +
+	"\x06effect\x18\x01 \x01(\v2 .forgeyard.concurrency.v1.EffectR\x06effect\"\xec\x01\n" +
 	"\x0fBeginKeyRequest\x12<\n" +
 	"\x04name\x18\x01 \x01(\v2(.forgeyard.concurrency.v1.IdempotencyKeyR\x04name\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x18\n" +
 	"\acontent\x18\x03 \x01(\tR\acontent\x12\x10\n" +
 	"\x03pid\x18\x04 \x01(\x05R\x03pid\x12\x19\n" +
 	"\bhold_key\x18\x05 \x01(\tR\aholdKey\x12\x18\n" +
-	"\aattempt\x18\x06 \x01(\tR\aattempt\"W\n" +
+	"\aattempt\x18\x06 \x01(\tR\aattempt\x12\"\n" +
+	"\fretry_failed\x18\xe8\a \x01(\bR\vretryFailed\"W\n" +
 	"\x10BeginKeyResponse\x12C\n" +
 	"\x06answer\x18\x01 \x01(\v2+.forgeyard.concurrency.v1.IdempotencyAnswerR\x06answer\"\x95\x02\n" +
 	"\x12CompleteKeyRequest\x12<\n" +
@@ -2405,10 +2527,11 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"InspectKey\x12+.forgeyard.concurrency.v1.InspectKeyRequest\x1a,.forgeyard.concurrency.v1.InspectKeyResponse\x12a\n" +
 	"\bEvidence\x12).forgeyard.concurrency.v1.EvidenceRequest\x1a*.forgeyard.concurrency.v1.EvidenceResponse\x12h\n" +
 	"\aResolve\x12-.forgeyard.concurrency.v1.LocalResolveRequest\x1a..forgeyard.concurrency.v1.LocalResolveResponse\x12o\n" +
-	"\fWatchBlocked\x12-.forgeyard.concurrency.v1.WatchBlockedRequest\x1a..forgeyard.concurrency.v1.WatchBlockedResponse0\x012\xc8\x01\n" +
+	"\fWatchBlocked\x12-.forgeyard.concurrency.v1.WatchBlockedRequest\x1a..forgeyard.concurrency.v1.WatchBlockedResponse0\x012\xa5\x02\n" +
 	"\vHoldService\x12b\n" +
 	"\x05Claim\x12+.forgeyard.concurrency.v1.LocalClaimRequest\x1a,.forgeyard.concurrency.v1.LocalClaimResponse\x12U\n" +
-	"\x04Work\x12%.forgeyard.concurrency.v1.WorkRequest\x1a&.forgeyard.concurrency.v1.WorkResponseBOZMgithub.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1;concurrencyv1b\x06proto3"
+	"\x04Work\x12%.forgeyard.concurrency.v1.WorkRequest\x1a&.forgeyard.concurrency.v1.WorkResponse\x12[\n" +
+	"\x06Detach\x12'.forgeyard.concurrency.v1.DetachRequest\x1a(.forgeyard.concurrency.v1.DetachResponseBOZMgithub.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1;concurrencyv1b\x06proto3"
 
 var (
 	file_forgeyard_concurrency_v1_local_proto_rawDescOnce sync.Once
@@ -2422,7 +2545,7 @@ func file_forgeyard_concurrency_v1_local_proto_rawDescGZIP() []byte {
 	return file_forgeyard_concurrency_v1_local_proto_rawDescData
 }
 
-var file_forgeyard_concurrency_v1_local_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
+var file_forgeyard_concurrency_v1_local_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 var file_forgeyard_concurrency_v1_local_proto_goTypes = []any{
 	(*HoldRequest)(nil),          // 0: forgeyard.concurrency.v1.HoldRequest
 	(*HoldAsk)(nil),              // 1: forgeyard.concurrency.v1.HoldAsk
@@ -2433,110 +2556,116 @@ var file_forgeyard_concurrency_v1_local_proto_goTypes = []any{
 	(*LocalSettleRequest)(nil),   // 6: forgeyard.concurrency.v1.LocalSettleRequest
 	(*WorkRequest)(nil),          // 7: forgeyard.concurrency.v1.WorkRequest
 	(*WorkResponse)(nil),         // 8: forgeyard.concurrency.v1.WorkResponse
-	(*StatusRequest)(nil),        // 9: forgeyard.concurrency.v1.StatusRequest
-	(*StatusResponse)(nil),       // 10: forgeyard.concurrency.v1.StatusResponse
-	(*WatchRequest)(nil),         // 11: forgeyard.concurrency.v1.WatchRequest
-	(*EffectsRequest)(nil),       // 12: forgeyard.concurrency.v1.EffectsRequest
-	(*EffectsResponse)(nil),      // 13: forgeyard.concurrency.v1.EffectsResponse
-	(*BeginEffectRequest)(nil),   // 14: forgeyard.concurrency.v1.BeginEffectRequest
-	(*BeginEffectResponse)(nil),  // 15: forgeyard.concurrency.v1.BeginEffectResponse
-	(*FinishEffectRequest)(nil),  // 16: forgeyard.concurrency.v1.FinishEffectRequest
-	(*FinishEffectResponse)(nil), // 17: forgeyard.concurrency.v1.FinishEffectResponse
-	(*BeginKeyRequest)(nil),      // 18: forgeyard.concurrency.v1.BeginKeyRequest
-	(*BeginKeyResponse)(nil),     // 19: forgeyard.concurrency.v1.BeginKeyResponse
-	(*CompleteKeyRequest)(nil),   // 20: forgeyard.concurrency.v1.CompleteKeyRequest
-	(*CompleteKeyResponse)(nil),  // 21: forgeyard.concurrency.v1.CompleteKeyResponse
-	(*InspectKeyRequest)(nil),    // 22: forgeyard.concurrency.v1.InspectKeyRequest
-	(*InspectKeyResponse)(nil),   // 23: forgeyard.concurrency.v1.InspectKeyResponse
-	(*EvidenceRequest)(nil),      // 24: forgeyard.concurrency.v1.EvidenceRequest
-	(*EvidenceResponse)(nil),     // 25: forgeyard.concurrency.v1.EvidenceResponse
-	(*LocalResolveRequest)(nil),  // 26: forgeyard.concurrency.v1.LocalResolveRequest
-	(*LocalResolveResponse)(nil), // 27: forgeyard.concurrency.v1.LocalResolveResponse
-	(*WatchBlockedRequest)(nil),  // 28: forgeyard.concurrency.v1.WatchBlockedRequest
-	(*WatchBlockedResponse)(nil), // 29: forgeyard.concurrency.v1.WatchBlockedResponse
-	nil,                          // 30: forgeyard.concurrency.v1.HoldEvent.BaseUrlsEntry
-	nil,                          // 31: forgeyard.concurrency.v1.HoldEvent.AddressesEntry
-	(*Holder)(nil),               // 32: forgeyard.concurrency.v1.Holder
-	(*durationpb.Duration)(nil),  // 33: google.protobuf.Duration
-	(*Summary)(nil),              // 34: forgeyard.concurrency.v1.Summary
-	(*Ahead)(nil),                // 35: forgeyard.concurrency.v1.Ahead
-	(*Effect)(nil),               // 36: forgeyard.concurrency.v1.Effect
-	(*IdempotencyKey)(nil),       // 37: forgeyard.concurrency.v1.IdempotencyKey
-	(*IdempotencyAnswer)(nil),    // 38: forgeyard.concurrency.v1.IdempotencyAnswer
-	(*Evidence)(nil),             // 39: forgeyard.concurrency.v1.Evidence
-	(*Resolution)(nil),           // 40: forgeyard.concurrency.v1.Resolution
-	(*ClosedState)(nil),          // 41: forgeyard.concurrency.v1.ClosedState
+	(*DetachRequest)(nil),        // 9: forgeyard.concurrency.v1.DetachRequest
+	(*DetachResponse)(nil),       // 10: forgeyard.concurrency.v1.DetachResponse
+	(*StatusRequest)(nil),        // 11: forgeyard.concurrency.v1.StatusRequest
+	(*StatusResponse)(nil),       // 12: forgeyard.concurrency.v1.StatusResponse
+	(*WatchRequest)(nil),         // 13: forgeyard.concurrency.v1.WatchRequest
+	(*EffectsRequest)(nil),       // 14: forgeyard.concurrency.v1.EffectsRequest
+	(*EffectsResponse)(nil),      // 15: forgeyard.concurrency.v1.EffectsResponse
+	(*BeginEffectRequest)(nil),   // 16: forgeyard.concurrency.v1.BeginEffectRequest
+	(*BeginEffectResponse)(nil),  // 17: forgeyard.concurrency.v1.BeginEffectResponse
+	(*FinishEffectRequest)(nil),  // 18: forgeyard.concurrency.v1.FinishEffectRequest
+	(*FinishEffectResponse)(nil), // 19: forgeyard.concurrency.v1.FinishEffectResponse
+	(*BeginKeyRequest)(nil),      // 20: forgeyard.concurrency.v1.BeginKeyRequest
+	(*BeginKeyResponse)(nil),     // 21: forgeyard.concurrency.v1.BeginKeyResponse
+	(*CompleteKeyRequest)(nil),   // 22: forgeyard.concurrency.v1.CompleteKeyRequest
+	(*CompleteKeyResponse)(nil),  // 23: forgeyard.concurrency.v1.CompleteKeyResponse
+	(*InspectKeyRequest)(nil),    // 24: forgeyard.concurrency.v1.InspectKeyRequest
+	(*InspectKeyResponse)(nil),   // 25: forgeyard.concurrency.v1.InspectKeyResponse
+	(*EvidenceRequest)(nil),      // 26: forgeyard.concurrency.v1.EvidenceRequest
+	(*EvidenceResponse)(nil),     // 27: forgeyard.concurrency.v1.EvidenceResponse
+	(*LocalResolveRequest)(nil),  // 28: forgeyard.concurrency.v1.LocalResolveRequest
+	(*LocalResolveResponse)(nil), // 29: forgeyard.concurrency.v1.LocalResolveResponse
+	(*WatchBlockedRequest)(nil),  // 30: forgeyard.concurrency.v1.WatchBlockedRequest
+	(*WatchBlockedResponse)(nil), // 31: forgeyard.concurrency.v1.WatchBlockedResponse
+	nil,                          // 32: forgeyard.concurrency.v1.HoldEvent.BaseUrlsEntry
+	nil,                          // 33: forgeyard.concurrency.v1.HoldEvent.AddressesEntry
+	(*Holder)(nil),               // 34: forgeyard.concurrency.v1.Holder
+	(*durationpb.Duration)(nil),  // 35: google.protobuf.Duration
+	(*Summary)(nil),              // 36: forgeyard.concurrency.v1.Summary
+	(*Ahead)(nil),                // 37: forgeyard.concurrency.v1.Ahead
+	(*Effect)(nil),               // 38: forgeyard.concurrency.v1.Effect
+	(*IdempotencyKey)(nil),       // 39: forgeyard.concurrency.v1.IdempotencyKey
+	(*IdempotencyAnswer)(nil),    // 40: forgeyard.concurrency.v1.IdempotencyAnswer
+	(*Evidence)(nil),             // 41: forgeyard.concurrency.v1.Evidence
+	(*Resolution)(nil),           // 42: forgeyard.concurrency.v1.Resolution
+	(*ClosedState)(nil),          // 43: forgeyard.concurrency.v1.ClosedState
 }
 var file_forgeyard_concurrency_v1_local_proto_depIdxs = []int32{
-	32, // 0: forgeyard.concurrency.v1.HoldRequest.holder:type_name -> forgeyard.concurrency.v1.Holder
-	33, // 1: forgeyard.concurrency.v1.HoldRequest.wait:type_name -> google.protobuf.Duration
-	33, // 2: forgeyard.concurrency.v1.HoldRequest.detach:type_name -> google.protobuf.Duration
+	34, // 0: forgeyard.concurrency.v1.HoldRequest.holder:type_name -> forgeyard.concurrency.v1.Holder
+	35, // 1: forgeyard.concurrency.v1.HoldRequest.wait:type_name -> google.protobuf.Duration
+	35, // 2: forgeyard.concurrency.v1.HoldRequest.detach:type_name -> google.protobuf.Duration
 	1,  // 3: forgeyard.concurrency.v1.HoldRequest.more:type_name -> forgeyard.concurrency.v1.HoldAsk
-	33, // 4: forgeyard.concurrency.v1.HoldEvent.uncertain_in:type_name -> google.protobuf.Duration
-	33, // 5: forgeyard.concurrency.v1.HoldEvent.deadline_in:type_name -> google.protobuf.Duration
-	34, // 6: forgeyard.concurrency.v1.HoldEvent.holder:type_name -> forgeyard.concurrency.v1.Summary
-	30, // 7: forgeyard.concurrency.v1.HoldEvent.base_urls:type_name -> forgeyard.concurrency.v1.HoldEvent.BaseUrlsEntry
-	33, // 8: forgeyard.concurrency.v1.HoldEvent.retry_after:type_name -> google.protobuf.Duration
-	32, // 9: forgeyard.concurrency.v1.HoldEvent.owner:type_name -> forgeyard.concurrency.v1.Holder
-	33, // 10: forgeyard.concurrency.v1.HoldEvent.kill_in:type_name -> google.protobuf.Duration
-	31, // 11: forgeyard.concurrency.v1.HoldEvent.addresses:type_name -> forgeyard.concurrency.v1.HoldEvent.AddressesEntry
-	35, // 12: forgeyard.concurrency.v1.HoldEvent.ahead:type_name -> forgeyard.concurrency.v1.Ahead
-	33, // 13: forgeyard.concurrency.v1.HoldEvent.ends_in:type_name -> google.protobuf.Duration
+	35, // 4: forgeyard.concurrency.v1.HoldEvent.uncertain_in:type_name -> google.protobuf.Duration
+	35, // 5: forgeyard.concurrency.v1.HoldEvent.deadline_in:type_name -> google.protobuf.Duration
+	36, // 6: forgeyard.concurrency.v1.HoldEvent.holder:type_name -> forgeyard.concurrency.v1.Summary
+	32, // 7: forgeyard.concurrency.v1.HoldEvent.base_urls:type_name -> forgeyard.concurrency.v1.HoldEvent.BaseUrlsEntry
+	35, // 8: forgeyard.concurrency.v1.HoldEvent.retry_after:type_name -> google.protobuf.Duration
+	34, // 9: forgeyard.concurrency.v1.HoldEvent.owner:type_name -> forgeyard.concurrency.v1.Holder
+	35, // 10: forgeyard.concurrency.v1.HoldEvent.kill_in:type_name -> google.protobuf.Duration
+	33, // 11: forgeyard.concurrency.v1.HoldEvent.addresses:type_name -> forgeyard.concurrency.v1.HoldEvent.AddressesEntry
+	37, // 12: forgeyard.concurrency.v1.HoldEvent.ahead:type_name -> forgeyard.concurrency.v1.Ahead
+	35, // 13: forgeyard.concurrency.v1.HoldEvent.ends_in:type_name -> google.protobuf.Duration
 	2,  // 14: forgeyard.concurrency.v1.HoldEvent.more:type_name -> forgeyard.concurrency.v1.HoldEvent
-	32, // 15: forgeyard.concurrency.v1.HoldEvent.superseded_by_holder:type_name -> forgeyard.concurrency.v1.Holder
-	33, // 16: forgeyard.concurrency.v1.StatusResponse.confirmed_ago:type_name -> google.protobuf.Duration
-	2,  // 17: forgeyard.concurrency.v1.StatusResponse.holds:type_name -> forgeyard.concurrency.v1.HoldEvent
-	36, // 18: forgeyard.concurrency.v1.EffectsResponse.effects:type_name -> forgeyard.concurrency.v1.Effect
-	36, // 19: forgeyard.concurrency.v1.BeginEffectResponse.effect:type_name -> forgeyard.concurrency.v1.Effect
-	36, // 20: forgeyard.concurrency.v1.FinishEffectResponse.effect:type_name -> forgeyard.concurrency.v1.Effect
-	37, // 21: forgeyard.concurrency.v1.BeginKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	38, // 22: forgeyard.concurrency.v1.BeginKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
-	37, // 23: forgeyard.concurrency.v1.CompleteKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	38, // 24: forgeyard.concurrency.v1.CompleteKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
-	37, // 25: forgeyard.concurrency.v1.InspectKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	38, // 26: forgeyard.concurrency.v1.InspectKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
-	39, // 27: forgeyard.concurrency.v1.EvidenceResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
-	40, // 28: forgeyard.concurrency.v1.LocalResolveRequest.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
-	41, // 29: forgeyard.concurrency.v1.WatchBlockedResponse.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
-	0,  // 30: forgeyard.concurrency.v1.LocalService.Hold:input_type -> forgeyard.concurrency.v1.HoldRequest
-	0,  // 31: forgeyard.concurrency.v1.LocalService.Acquire:input_type -> forgeyard.concurrency.v1.HoldRequest
-	3,  // 32: forgeyard.concurrency.v1.LocalService.Release:input_type -> forgeyard.concurrency.v1.LocalReleaseRequest
-	6,  // 33: forgeyard.concurrency.v1.LocalService.Settle:input_type -> forgeyard.concurrency.v1.LocalSettleRequest
-	9,  // 34: forgeyard.concurrency.v1.LocalService.Status:input_type -> forgeyard.concurrency.v1.StatusRequest
-	11, // 35: forgeyard.concurrency.v1.LocalService.Watch:input_type -> forgeyard.concurrency.v1.WatchRequest
-	12, // 36: forgeyard.concurrency.v1.LocalService.Effects:input_type -> forgeyard.concurrency.v1.EffectsRequest
-	14, // 37: forgeyard.concurrency.v1.LocalService.BeginEffect:input_type -> forgeyard.concurrency.v1.BeginEffectRequest
-	16, // 38: forgeyard.concurrency.v1.LocalService.FinishEffect:input_type -> forgeyard.concurrency.v1.FinishEffectRequest
-	18, // 39: forgeyard.concurrency.v1.LocalService.BeginKey:input_type -> forgeyard.concurrency.v1.BeginKeyRequest
-	20, // 40: forgeyard.concurrency.v1.LocalService.CompleteKey:input_type -> forgeyard.concurrency.v1.CompleteKeyRequest
-	22, // 41: forgeyard.concurrency.v1.LocalService.InspectKey:input_type -> forgeyard.concurrency.v1.InspectKeyRequest
-	24, // 42: forgeyard.concurrency.v1.LocalService.Evidence:input_type -> forgeyard.concurrency.v1.EvidenceRequest
-	26, // 43: forgeyard.concurrency.v1.LocalService.Resolve:input_type -> forgeyard.concurrency.v1.LocalResolveRequest
-	28, // 44: forgeyard.concurrency.v1.LocalService.WatchBlocked:input_type -> forgeyard.concurrency.v1.WatchBlockedRequest
-	4,  // 45: forgeyard.concurrency.v1.HoldService.Claim:input_type -> forgeyard.concurrency.v1.LocalClaimRequest
-	7,  // 46: forgeyard.concurrency.v1.HoldService.Work:input_type -> forgeyard.concurrency.v1.WorkRequest
-	2,  // 47: forgeyard.concurrency.v1.LocalService.Hold:output_type -> forgeyard.concurrency.v1.HoldEvent
-	2,  // 48: forgeyard.concurrency.v1.LocalService.Acquire:output_type -> forgeyard.concurrency.v1.HoldEvent
-	2,  // 49: forgeyard.concurrency.v1.LocalService.Release:output_type -> forgeyard.concurrency.v1.HoldEvent
-	2,  // 50: forgeyard.concurrency.v1.LocalService.Settle:output_type -> forgeyard.concurrency.v1.HoldEvent
-	10, // 51: forgeyard.concurrency.v1.LocalService.Status:output_type -> forgeyard.concurrency.v1.StatusResponse
-	2,  // 52: forgeyard.concurrency.v1.LocalService.Watch:output_type -> forgeyard.concurrency.v1.HoldEvent
-	13, // 53: forgeyard.concurrency.v1.LocalService.Effects:output_type -> forgeyard.concurrency.v1.EffectsResponse
-	15, // 54: forgeyard.concurrency.v1.LocalService.BeginEffect:output_type -> forgeyard.concurrency.v1.BeginEffectResponse
-	17, // 55: forgeyard.concurrency.v1.LocalService.FinishEffect:output_type -> forgeyard.concurrency.v1.FinishEffectResponse
-	19, // 56: forgeyard.concurrency.v1.LocalService.BeginKey:output_type -> forgeyard.concurrency.v1.BeginKeyResponse
-	21, // 57: forgeyard.concurrency.v1.LocalService.CompleteKey:output_type -> forgeyard.concurrency.v1.CompleteKeyResponse
-	23, // 58: forgeyard.concurrency.v1.LocalService.InspectKey:output_type -> forgeyard.concurrency.v1.InspectKeyResponse
-	25, // 59: forgeyard.concurrency.v1.LocalService.Evidence:output_type -> forgeyard.concurrency.v1.EvidenceResponse
-	27, // 60: forgeyard.concurrency.v1.LocalService.Resolve:output_type -> forgeyard.concurrency.v1.LocalResolveResponse
-	29, // 61: forgeyard.concurrency.v1.LocalService.WatchBlocked:output_type -> forgeyard.concurrency.v1.WatchBlockedResponse
-	5,  // 62: forgeyard.concurrency.v1.HoldService.Claim:output_type -> forgeyard.concurrency.v1.LocalClaimResponse
-	8,  // 63: forgeyard.concurrency.v1.HoldService.Work:output_type -> forgeyard.concurrency.v1.WorkResponse
-	47, // [47:64] is the sub-list for method output_type
-	30, // [30:47] is the sub-list for method input_type
-	30, // [30:30] is the sub-list for extension type_name
-	30, // [30:30] is the sub-list for extension extendee
-	0,  // [0:30] is the sub-list for field type_name
+	34, // 15: forgeyard.concurrency.v1.HoldEvent.superseded_by_holder:type_name -> forgeyard.concurrency.v1.Holder
+	35, // 16: forgeyard.concurrency.v1.HoldEvent.detached_for:type_name -> google.protobuf.Duration
+	35, // 17: forgeyard.concurrency.v1.DetachRequest.detach:type_name -> google.protobuf.Duration
+	35, // 18: forgeyard.concurrency.v1.StatusResponse.confirmed_ago:type_name -> google.protobuf.Duration
+	2,  // 19: forgeyard.concurrency.v1.StatusResponse.holds:type_name -> forgeyard.concurrency.v1.HoldEvent
+	38, // 20: forgeyard.concurrency.v1.EffectsResponse.effects:type_name -> forgeyard.concurrency.v1.Effect
+	38, // 21: forgeyard.concurrency.v1.BeginEffectResponse.effect:type_name -> forgeyard.concurrency.v1.Effect
+	38, // 22: forgeyard.concurrency.v1.FinishEffectResponse.effect:type_name -> forgeyard.concurrency.v1.Effect
+	39, // 23: forgeyard.concurrency.v1.BeginKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	40, // 24: forgeyard.concurrency.v1.BeginKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
+	39, // 25: forgeyard.concurrency.v1.CompleteKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	40, // 26: forgeyard.concurrency.v1.CompleteKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
+	39, // 27: forgeyard.concurrency.v1.InspectKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	40, // 28: forgeyard.concurrency.v1.InspectKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
+	41, // 29: forgeyard.concurrency.v1.EvidenceResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
+	42, // 30: forgeyard.concurrency.v1.LocalResolveRequest.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
+	43, // 31: forgeyard.concurrency.v1.WatchBlockedResponse.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
+	0,  // 32: forgeyard.concurrency.v1.LocalService.Hold:input_type -> forgeyard.concurrency.v1.HoldRequest
+	0,  // 33: forgeyard.concurrency.v1.LocalService.Acquire:input_type -> forgeyard.concurrency.v1.HoldRequest
+	3,  // 34: forgeyard.concurrency.v1.LocalService.Release:input_type -> forgeyard.concurrency.v1.LocalReleaseRequest
+	6,  // 35: forgeyard.concurrency.v1.LocalService.Settle:input_type -> forgeyard.concurrency.v1.LocalSettleRequest
+	11, // 36: forgeyard.concurrency.v1.LocalService.Status:input_type -> forgeyard.concurrency.v1.StatusRequest
+	13, // 37: forgeyard.concurrency.v1.LocalService.Watch:input_type -> forgeyard.concurrency.v1.WatchRequest
+	14, // 38: forgeyard.concurrency.v1.LocalService.Effects:input_type -> forgeyard.concurrency.v1.EffectsRequest
+	16, // 39: forgeyard.concurrency.v1.LocalService.BeginEffect:input_type -> forgeyard.concurrency.v1.BeginEffectRequest
+	18, // 40: forgeyard.concurrency.v1.LocalService.FinishEffect:input_type -> forgeyard.concurrency.v1.FinishEffectRequest
+	20, // 41: forgeyard.concurrency.v1.LocalService.BeginKey:input_type -> forgeyard.concurrency.v1.BeginKeyRequest
+	22, // 42: forgeyard.concurrency.v1.LocalService.CompleteKey:input_type -> forgeyard.concurrency.v1.CompleteKeyRequest
+	24, // 43: forgeyard.concurrency.v1.LocalService.InspectKey:input_type -> forgeyard.concurrency.v1.InspectKeyRequest
+	26, // 44: forgeyard.concurrency.v1.LocalService.Evidence:input_type -> forgeyard.concurrency.v1.EvidenceRequest
+	28, // 45: forgeyard.concurrency.v1.LocalService.Resolve:input_type -> forgeyard.concurrency.v1.LocalResolveRequest
+	30, // 46: forgeyard.concurrency.v1.LocalService.WatchBlocked:input_type -> forgeyard.concurrency.v1.WatchBlockedRequest
+	4,  // 47: forgeyard.concurrency.v1.HoldService.Claim:input_type -> forgeyard.concurrency.v1.LocalClaimRequest
+	7,  // 48: forgeyard.concurrency.v1.HoldService.Work:input_type -> forgeyard.concurrency.v1.WorkRequest
+	9,  // 49: forgeyard.concurrency.v1.HoldService.Detach:input_type -> forgeyard.concurrency.v1.DetachRequest
+	2,  // 50: forgeyard.concurrency.v1.LocalService.Hold:output_type -> forgeyard.concurrency.v1.HoldEvent
+	2,  // 51: forgeyard.concurrency.v1.LocalService.Acquire:output_type -> forgeyard.concurrency.v1.HoldEvent
+	2,  // 52: forgeyard.concurrency.v1.LocalService.Release:output_type -> forgeyard.concurrency.v1.HoldEvent
+	2,  // 53: forgeyard.concurrency.v1.LocalService.Settle:output_type -> forgeyard.concurrency.v1.HoldEvent
+	12, // 54: forgeyard.concurrency.v1.LocalService.Status:output_type -> forgeyard.concurrency.v1.StatusResponse
+	2,  // 55: forgeyard.concurrency.v1.LocalService.Watch:output_type -> forgeyard.concurrency.v1.HoldEvent
+	15, // 56: forgeyard.concurrency.v1.LocalService.Effects:output_type -> forgeyard.concurrency.v1.EffectsResponse
+	17, // 57: forgeyard.concurrency.v1.LocalService.BeginEffect:output_type -> forgeyard.concurrency.v1.BeginEffectResponse
+	19, // 58: forgeyard.concurrency.v1.LocalService.FinishEffect:output_type -> forgeyard.concurrency.v1.FinishEffectResponse
+	21, // 59: forgeyard.concurrency.v1.LocalService.BeginKey:output_type -> forgeyard.concurrency.v1.BeginKeyResponse
+	23, // 60: forgeyard.concurrency.v1.LocalService.CompleteKey:output_type -> forgeyard.concurrency.v1.CompleteKeyResponse
+	25, // 61: forgeyard.concurrency.v1.LocalService.InspectKey:output_type -> forgeyard.concurrency.v1.InspectKeyResponse
+	27, // 62: forgeyard.concurrency.v1.LocalService.Evidence:output_type -> forgeyard.concurrency.v1.EvidenceResponse
+	29, // 63: forgeyard.concurrency.v1.LocalService.Resolve:output_type -> forgeyard.concurrency.v1.LocalResolveResponse
+	31, // 64: forgeyard.concurrency.v1.LocalService.WatchBlocked:output_type -> forgeyard.concurrency.v1.WatchBlockedResponse
+	5,  // 65: forgeyard.concurrency.v1.HoldService.Claim:output_type -> forgeyard.concurrency.v1.LocalClaimResponse
+	8,  // 66: forgeyard.concurrency.v1.HoldService.Work:output_type -> forgeyard.concurrency.v1.WorkResponse
+	10, // 67: forgeyard.concurrency.v1.HoldService.Detach:output_type -> forgeyard.concurrency.v1.DetachResponse
+	50, // [50:68] is the sub-list for method output_type
+	32, // [32:50] is the sub-list for method input_type
+	32, // [32:32] is the sub-list for extension type_name
+	32, // [32:32] is the sub-list for extension extendee
+	0,  // [0:32] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_local_proto_init() }
@@ -2554,7 +2683,7 @@ func file_forgeyard_concurrency_v1_local_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_forgeyard_concurrency_v1_local_proto_rawDesc), len(file_forgeyard_concurrency_v1_local_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   32,
+			NumMessages:   34,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

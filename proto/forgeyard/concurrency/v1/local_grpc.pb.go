@@ -721,8 +721,9 @@ var LocalService_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
-	HoldService_Claim_FullMethodName = "/forgeyard.concurrency.v1.HoldService/Claim"
-	HoldService_Work_FullMethodName  = "/forgeyard.concurrency.v1.HoldService/Work"
+	HoldService_Claim_FullMethodName  = "/forgeyard.concurrency.v1.HoldService/Claim"
+	HoldService_Work_FullMethodName   = "/forgeyard.concurrency.v1.HoldService/Work"
+	HoldService_Detach_FullMethodName = "/forgeyard.concurrency.v1.HoldService/Detach"
 )
 
 // HoldServiceClient is the client API for HoldService service.
@@ -738,6 +739,9 @@ type HoldServiceClient interface {
 	// command. If the hold ends without Release from then on, the outcome of that
 	// work is unknown.
 	Work(ctx context.Context, in *WorkRequest, opts ...grpc.CallOption) (*WorkResponse, error)
+	// Detach binds a hold to a time instead of its stream, so that it outlives
+	// the caller. For a hold that is detached already, it sets a new time.
+	Detach(ctx context.Context, in *DetachRequest, opts ...grpc.CallOption) (*DetachResponse, error)
 }
 
 type holdServiceClient struct {
@@ -768,6 +772,16 @@ func (c *holdServiceClient) Work(ctx context.Context, in *WorkRequest, opts ...g
 	return out, nil
 }
 
+func (c *holdServiceClient) Detach(ctx context.Context, in *DetachRequest, opts ...grpc.CallOption) (*DetachResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DetachResponse)
+	err := c.cc.Invoke(ctx, HoldService_Detach_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // HoldServiceServer is the server API for HoldService service.
 // All implementations must embed UnimplementedHoldServiceServer
 // for forward compatibility.
@@ -781,6 +795,9 @@ type HoldServiceServer interface {
 	// command. If the hold ends without Release from then on, the outcome of that
 	// work is unknown.
 	Work(context.Context, *WorkRequest) (*WorkResponse, error)
+	// Detach binds a hold to a time instead of its stream, so that it outlives
+	// the caller. For a hold that is detached already, it sets a new time.
+	Detach(context.Context, *DetachRequest) (*DetachResponse, error)
 	mustEmbedUnimplementedHoldServiceServer()
 }
 
@@ -796,6 +813,9 @@ func (UnimplementedHoldServiceServer) Claim(context.Context, *LocalClaimRequest)
 }
 func (UnimplementedHoldServiceServer) Work(context.Context, *WorkRequest) (*WorkResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Work not implemented")
+}
+func (UnimplementedHoldServiceServer) Detach(context.Context, *DetachRequest) (*DetachResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Detach not implemented")
 }
 func (UnimplementedHoldServiceServer) mustEmbedUnimplementedHoldServiceServer() {}
 func (UnimplementedHoldServiceServer) testEmbeddedByValue()                     {}
@@ -854,6 +874,24 @@ func _HoldService_Work_Handler(srv interface{}, ctx context.Context, dec func(in
 	return interceptor(ctx, in, info, handler)
 }
 
+func _HoldService_Detach_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DetachRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(HoldServiceServer).Detach(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: HoldService_Detach_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(HoldServiceServer).Detach(ctx, req.(*DetachRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // HoldService_ServiceDesc is the grpc.ServiceDesc for HoldService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -868,6 +906,10 @@ var HoldService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Work",
 			Handler:    _HoldService_Work_Handler,
+		},
+		{
+			MethodName: "Detach",
+			Handler:    _HoldService_Detach_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

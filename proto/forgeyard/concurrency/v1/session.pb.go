@@ -827,7 +827,8 @@ type Register struct {
 	Receipts      []*Receipt             `protobuf:"bytes,10,rep,name=receipts,proto3" json:"receipts,omitempty"` // the highest that this node holds
 	Software      string                 `protobuf:"bytes,11,opt,name=software,proto3" json:"software,omitempty"`
 	CommandId     string                 `protobuf:"bytes,12,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"`
-	Abilities     []string               `protobuf:"bytes,13,rep,name=abilities,proto3" json:"abilities,omitempty"` // of the sidecar, as package ability lists them
+	Abilities     []string               `protobuf:"bytes,13,rep,name=abilities,proto3" json:"abilities,omitempty"`            // of the sidecar, as package ability lists them
+	OneJob        bool                   `protobuf:"varint,1010,opt,name=one_job,json=oneJob,proto3" json:"one_job,omitempty"` // the sidecar ends with its job, and the authority may forget the node then
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -951,6 +952,13 @@ func (x *Register) GetAbilities() []string {
 		return x.Abilities
 	}
 	return nil
+}
+
+func (x *Register) GetOneJob() bool {
+	if x != nil {
+		return x.OneJob
+	}
+	return false
 }
 
 type Registered struct {
@@ -2898,8 +2906,9 @@ func (*IdempotencyRequest_Inspect) isIdempotencyRequest_Action() {}
 // BeginAttempt asks to execute the request.
 type BeginAttempt struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Attempt       string                 `protobuf:"bytes,1,opt,name=attempt,proto3" json:"attempt,omitempty"`     // fresh ULID
-	Running       bool                   `protobuf:"varint,1000,opt,name=running,proto3" json:"running,omitempty"` // it was begun before: the authority may have lost that with a part of its history
+	Attempt       string                 `protobuf:"bytes,1,opt,name=attempt,proto3" json:"attempt,omitempty"`                                // fresh ULID
+	Running       bool                   `protobuf:"varint,1000,opt,name=running,proto3" json:"running,omitempty"`                            // it was begun before: the authority may have lost that with a part of its history
+	RetryFailed   bool                   `protobuf:"varint,1001,opt,name=retry_failed,json=retryFailed,proto3" json:"retry_failed,omitempty"` // execute it again if its stored outcome is a failure
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2944,6 +2953,13 @@ func (x *BeginAttempt) GetAttempt() string {
 func (x *BeginAttempt) GetRunning() bool {
 	if x != nil {
 		return x.Running
+	}
+	return false
+}
+
+func (x *BeginAttempt) GetRetryFailed() bool {
+	if x != nil {
+		return x.RetryFailed
 	}
 	return false
 }
@@ -3160,7 +3176,7 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\tmalformed\x18\x03 \x01(\bR\tmalformed\x12:\n" +
 	"\vretry_after\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\n" +
 	"retryAfter\x12\x16\n" +
-	"\x06reason\x18\x05 \x01(\tR\x06reason\"\xce\x03\n" +
+	"\x06reason\x18\x05 \x01(\tR\x06reason\"\xe8\x03\n" +
 	"\bRegister\x12!\n" +
 	"\fprotocol_min\x18\x01 \x01(\rR\vprotocolMin\x12!\n" +
 	"\fprotocol_max\x18\x02 \x01(\rR\vprotocolMax\x12\x14\n" +
@@ -3178,7 +3194,8 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\bsoftware\x18\v \x01(\tR\bsoftware\x12\x1d\n" +
 	"\n" +
 	"command_id\x18\f \x01(\tR\tcommandId\x12\x1c\n" +
-	"\tabilities\x18\r \x03(\tR\tabilities\"\xaa\x03\n" +
+	"\tabilities\x18\r \x03(\tR\tabilities\x12\x18\n" +
+	"\aone_job\x18\xf2\a \x01(\bR\x06oneJob\"\xaa\x03\n" +
 	"\n" +
 	"Registered\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x16\n" +
@@ -3336,10 +3353,11 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	" \x01(\v2&.forgeyard.concurrency.v1.BeginAttemptH\x00R\x05begin\x12G\n" +
 	"\bcomplete\x18\v \x01(\v2).forgeyard.concurrency.v1.CompleteAttemptH\x00R\bcomplete\x12D\n" +
 	"\ainspect\x18\f \x01(\v2(.forgeyard.concurrency.v1.InspectAttemptH\x00R\ainspectB\b\n" +
-	"\x06action\"C\n" +
+	"\x06action\"g\n" +
 	"\fBeginAttempt\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\tR\aattempt\x12\x19\n" +
-	"\arunning\x18\xe8\a \x01(\bR\arunning\"\x87\x01\n" +
+	"\arunning\x18\xe8\a \x01(\bR\arunning\x12\"\n" +
+	"\fretry_failed\x18\xe9\a \x01(\bR\vretryFailed\"\x87\x01\n" +
 	"\x0fCompleteAttempt\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\tR\aattempt\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x10\n" +
