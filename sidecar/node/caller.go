@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -57,7 +58,9 @@ type Binding struct {
 	StartTime uint64        `json:"start_time,omitempty"` // of the process, in clock ticks since boot
 	Stream    bool          `json:"stream,omitempty"`
 	Detach    time.Duration `json:"detach,omitempty"`
-	Work      string        `json:"work,omitempty"` // of the caller that no proxy sees; its outcome is unknown if the caller dies
+	// Until is when Detach is over. The node sets it, so that a restart does not prolong the hold.
+	Until boottime.Instant `json:"until,omitempty"`
+	Work  string           `json:"work,omitempty"` // of the caller that no proxy sees; its outcome is unknown if the caller dies
 }
 
 // Ending holds the options of Release.
@@ -78,6 +81,7 @@ type Held struct {
 	Term     ownership.Term
 	UID      uint32
 	Binding  Binding
+	Lineage  string
 	InFlight int64
 }
 

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"slices"
 	"time"
 
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -16,6 +17,7 @@ func (n *callers) attach(named *hold, e Attach) {
 	r := named.of
 	// The loss of a hold may be reported as applied already, so nobody would wait for new work (FC-90).
 	tooLate := e.Binding.Work != "" && e.Binding.Work != r.Binding.Work && n.holds.notice(named).Lost()
+	tooLate = tooLate || e.Binding.Detach > 0 && slices.ContainsFunc(r.holds, func(h *hold) bool { return !h.stage.held() })
 	if r.UID != e.UID || named.term.State == ownership.Releasing || tooLate {
 		n.work.Answer.Err = ErrNoHold
 		return
@@ -29,6 +31,7 @@ func (n *callers) attach(named *hold, e Attach) {
 			n.silence.review(h)
 		}
 	}
+	n.detach(r)
 }
 
 // settle closes the gate for good, over a restart too, and keeps the lease.
@@ -86,9 +89,18 @@ func (n *callers) leave(h *hold, why ownership.Reason) {
 
 // detach ends a request that is bound to a time when that time is over.
 func (n *callers) detach(r *request) {
-	if r.Binding.Detach > 0 {
-		n.timers.set(r.holds[0], missCaller, n.after(r.Binding.Detach))
+	if r.Binding.Detach <= 0 {
+		return
 	}
+	if r.Binding.Until == 0 {
+		r.Binding.Until = n.after(r.Binding.Detach)
+		for _, h := range r.holds {
+			if h.stage.held() {
+				n.records.putHold(h)
+			}
+		}
+	}
+	n.timers.set(r.holds[0], missCaller, r.Binding.Until)
 }
 
 // missing counts a caller as dead whose time is over, or that did not come back after a restart. If it

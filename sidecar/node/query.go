@@ -71,7 +71,7 @@ func (n *Node) Renewal(key ownership.Key) (Notice, bool) {
 // Held returns a hold with its caller. Only the gate knows InFlight.
 func (n *Node) Held(key ownership.Key) (Held, bool) {
 	if h := n.holds.byKey[key]; h != nil {
-		return Held{Term: n.holds.term(h), UID: h.of.UID, Binding: h.of.Binding}, true
+		return Held{Term: n.holds.term(h), UID: h.of.UID, Binding: h.of.Binding, Lineage: h.of.Lineage}, true
 	}
 	return Held{}, false
 }

@@ -88,6 +88,9 @@ func (n restart) request(c HoldRecord) *request {
 	r := &request{digested: c.Asked, family: cmp.Or(c.Family, c.Lease), Request: Request{
 		Holder: c.Holder, Purpose: c.Purpose, CommandID: c.CommandID, UID: c.UID, Binding: c.Binding, Manner: Manner{Lineage: c.Lineage},
 	}}
+	if !n.sameBoot() {
+		r.Binding.Until = 0
+	}
 	if c.Binding.Stream && c.Binding.Work != "" && n.sameBoot() { // they work on while the caller stands still
 		r.workers = n.left.Running[c.Binding]
 	}

@@ -99,6 +99,9 @@ func (v *service) status(peer Peer, held []node.Held) *pb.StatusResponse {
 		if peer.maySee(h.UID) {
 			e := v.event(h.Term, peer.mayUse(h.UID))
 			e.InFlight = int32(h.InFlight)
+			if peer.mayUse(h.UID) {
+				e.Lineage, e.DetachedFor = h.Lineage, v.detachedFor(h.Binding)
+			}
 			out.Holds = append(out.Holds, e)
 		}
 	}

@@ -47,7 +47,7 @@ func (v *service) hold(ctx context.Context, r *pb.HoldRequest, send func(*pb.Hol
 		if last.Lost() {
 			v.s.silenceWith(ctx, key)
 		}
-		if released := last.Final && !last.Lost(); !released && v.s.root.Err() == nil { // after a stop of the sidecar, the caller attaches to the next one
+		if released := last.Final && !last.Lost(); !released && v.s.root.Err() == nil && !v.s.detached(key) { // after a stop of the sidecar, the caller attaches to the next one
 			v.s.cfg.Keeper.Abandon(key)
 		}
 	}()

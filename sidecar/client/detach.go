@@ -1,0 +1,46 @@
+package client
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// Detach lets the hold outlive this process, for d and at most 24 hours. Other processes of the same
+// user share the lease by its Lineage, and release it by its Key. If nobody does, the hold ends unclean
+// after d. The context of the Hold ends, and the Hold follows no event any more. After an error the
+// hold ends, unless the sidecar had detached it already.
+//
+// If the sidecar does not answer, Detach retries until the hard deadline. Errors: ErrUnreachable,
+// *RefusedError, ctx's.
+func (h *Hold) Detach(ctx context.Context, d time.Duration) error {
+	h.mu.Lock()
+	h.released = true // the stream is not opened again, which would bind the hold to it
+	r, deadline := &pb.DetachRequest{HoldKey: h.last.GetHoldKey(), Detach: durationpb.New(d)}, h.event.Deadline
+	h.mu.Unlock()
+	h.lose(nil)
+	h.close()
+	defer h.cancel()
+	for pause := firstPause; ; pause = min(2*pause, longestPause) {
+		_, err := h.c.holds.Detach(ctx, r)
+		switch code := status.Code(err); {
+		case err == nil:
+			return nil
+		case code == codes.Unimplemented:
+			return &RefusedError{Reason: string(ownership.UpgradeNeeded), Detail: "this sidecar is too old: it cannot detach a hold; upgrade the sidecar"}
+		case code != codes.Unavailable || !h.c.clock.Boot().Before(deadline):
+			return fmt.Errorf("detach %s: %w", h.scope, translate(err))
+		}
+		if clock.Wait(ctx, h.c.clock, pause) != nil {
+			return fmt.Errorf("detach %s: %w", h.scope, ctx.Err())
+		}
+	}
+}
