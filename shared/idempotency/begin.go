@@ -15,6 +15,8 @@ type BeginRequest struct {
 	// Running: the caller was told to execute before, and repeats that because the authority may
 	// have lost it with a part of its history.
 	Running bool
+	// RetryFailed: the caller wants to execute the request again if its outcome is a failure.
+	RetryFailed bool
 }
 
 // Begin lets one caller execute a request, and returns the state of that execution to all
@@ -22,6 +24,9 @@ type BeginRequest struct {
 // ever executed is free for another request: the first one may have been a typing error.
 func Begin(f lease.Facts, p Policy, c Case, r BeginRequest) (Change, Answer) {
 	former := c.Record.Session
+	if r.RetryFailed || r.Running { // what runs after a failure was such a retry
+		p = p.forRetry()
+	}
 	c.Record = follow(c, r)
 	ch, rec, no := find(f, c, r.Caller)
 	switch {
@@ -41,8 +46,12 @@ func Begin(f lease.Facts, p Policy, c Case, r BeginRequest) (Change, Answer) {
 	case !r.Running && f.Forgotten() > 0:
 		return ch, mayRun(f.Forgotten())
 	}
-	rec = begun(f, c, r.Caller, r.Attempt)
-	return Change{Record: &rec}, Answer{Code: Begun, Record: &rec}
+	next := begun(f, c, r.Caller, r.Attempt)
+	ch = Change{Record: &next}
+	if r.RetryFailed && rec.State != "" && !unused(rec) {
+		ch.Audit = []lease.Audit{audit(f, next, actor(next.Node), "retried", fmt.Sprintf("attempt %s follows attempt %s, which failed: %q", next.Attempt, rec.Attempt, rec.Ref))}
+	}
+	return ch, Answer{Code: Begun, Record: &next}
 }
 
 // begun returns the record of a new execution.
@@ -71,9 +80,17 @@ func follow(c Case, r BeginRequest) Record {
 	return rec
 }
 
-// repeated answers a repeat. An unknown outcome is reported whatever the policy says.
+// repeated answers a repeat. An unknown outcome is reported whatever the policy says. The Detail
+// of a replayed failure says why no retry is possible, and is empty if one is.
 func repeated(p Policy, rec Record) Answer {
 	a := tell(rec)
+	switch retry := p.forRetry(); {
+	case rec.State != FailedTerminal || free(retry, rec):
+	case retry.RetryFailed:
+		a.Detail = "its node reported a success after a person had resolved it as failed"
+	default:
+		a.Detail = "the policy of this operation forbids retries"
+	}
 	if p.OnDuplicate == Reject && a.Code != IsUnknown {
 		a.Code, a.Detail = IsDuplicate, fmt.Sprintf("the policy of this operation refuses repeats; the first request is %s", rec.State)
 	}

@@ -37,7 +37,7 @@ func Complete(f lease.Facts, p Policy, c Case, r CompleteRequest) (Change, Answe
 	}
 	ch, rec, no := find(f, c, r.Caller)
 	node := c.Sessions[r.Session].Node
-	if no == nil && !r.Rerun && f.Forgotten() > 0 && (rec.State == "" || rec.Attempt < r.Attempt && free(p, rec)) {
+	if no == nil && !r.Rerun && f.Forgotten() > 0 && (rec.State == "" || rec.Attempt < r.Attempt && free(p.forRetry(), rec)) {
 		rec = begun(f, c, r.Caller, r.Attempt)
 	}
 	switch {

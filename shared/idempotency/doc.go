@@ -18,6 +18,9 @@
 //     again (TestI7_ANodeThatNeverExecutedLeavesTheKeyFree). Its session may have ended, as long
 //     as nobody was told that the outcome is unknown
 //     (TestFC66_ANodeThatNeverExecutedFreesTheKeyAfterItsSessionEnded).
+//   - A caller can ask to execute a failed request again, unless the policy forbids that. Of several
+//     such callers one executes it, and none repeats a success or an unknown outcome
+//     (TestI7_ARetryRepeatsOnlyAFailure, TestAPolicyCanForbidRetries).
 //   - After a cut of the store's history, no request begins that the store does not know until
 //     every node had the time to say what it executes
 //     (TestFC51_AfterACutNobodyBeginsWhatANodeMayExecute).

@@ -18,6 +18,14 @@ type Policy struct {
 	// RetryFailed: after FailedTerminal the same request may execute once more.
 	RetryFailed bool
 	OnDuplicate Duplicate
+	// ForbidRetry: a caller cannot ask for such an execution either (BeginRequest.RetryFailed).
+	ForbidRetry bool
+}
+
+// forRetry returns the policy for a caller that asks to execute a failed request again.
+func (p Policy) forRetry() Policy {
+	p.RetryFailed = p.RetryFailed || !p.ForbidRetry && p.OnDuplicate != Reject
+	return p
 }
 
 // Bounds of Policy.Retention. A repeat that comes later than the retention

@@ -14,7 +14,7 @@ type OperationRule struct {
 	Match       string                `config:"match"`        // tenant/operation, with * for any run of characters
 	Why         string                `config:"why"`          // for people
 	Retention   time.Duration         `config:"retention"`    // how long an outcome answers for its key, at least
-	RetryFailed *bool                 `config:"retry_failed"` // the same request may execute again after it has failed
+	RetryFailed *bool                 `config:"retry_failed"` // whether a failed request executes again; absent: only if the caller asks for it
 	OnDuplicate idempotency.Duplicate `config:"on_duplicate"` // attach or reject
 }
 
@@ -35,7 +35,7 @@ func (r OperationRule) over(p idempotency.Policy) idempotency.Policy {
 		p.Retention = r.Retention
 	}
 	if r.RetryFailed != nil {
-		p.RetryFailed = *r.RetryFailed
+		p.RetryFailed, p.ForbidRetry = *r.RetryFailed, !*r.RetryFailed
 	}
 	if r.OnDuplicate != "" {
 		p.OnDuplicate = r.OnDuplicate

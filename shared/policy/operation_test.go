@@ -20,7 +20,7 @@ func TestOperationsTreatTheirKeysByTheLaterRule(t *testing.T) {
 	require.Empty(t, c.Problems())
 	require.Equal(t, idempotency.DefaultPolicy(), c.Operation("umbrella", "release.publish"))
 	require.Equal(t, idempotency.Policy{Retention: time.Hour, RetryFailed: true, OnDuplicate: idempotency.Attach}, c.Operation("acme", "deploy"))
-	require.Equal(t, idempotency.Policy{Retention: time.Hour, OnDuplicate: idempotency.Reject}, c.Operation("acme", "release.publish"))
+	require.Equal(t, idempotency.Policy{Retention: time.Hour, OnDuplicate: idempotency.Reject, ForbidRetry: true}, c.Operation("acme", "release.publish"))
 }
 
 func TestWrongOperationRulesAreNamedWithTheirPath(t *testing.T) {

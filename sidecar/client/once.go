@@ -32,6 +32,22 @@ func (c *Client) Once(ctx context.Context, key idempotency.Name, request idempot
 	if err != nil {
 		return "", err
 	}
+	return e.run(ctx, do)
+}
+
+// OnceRetryFailed is Once, except that it calls do again if the stored outcome is a failure. It
+// never repeats a success or an unknown outcome. It returns the stored *FailedError if the policy
+// of the operation forbids retries, or if the sidecar or the authority is too old for them.
+func (c *Client) OnceRetryFailed(ctx context.Context, key idempotency.Name, request idempotency.Request, do func(context.Context) (ref string, err error)) (ref string, err error) {
+	e, err := c.BeginKeyRetryFailed(ctx, key, request.Digest())
+	if err != nil {
+		return "", err
+	}
+	return e.run(ctx, do)
+}
+
+// run returns the stored outcome, or calls do and records its outcome.
+func (e *Execution) run(ctx context.Context, do func(context.Context) (ref string, err error)) (ref string, err error) {
 	switch e.State {
 	case idempotency.Succeeded:
 		return e.Ref, nil
@@ -73,6 +89,8 @@ func outcomeOf(ref string, err error) (o idempotency.Outcome, rerun bool) {
 // Execution is a request with an idempotency key, and its state.
 type Execution struct {
 	idempotency.Record // execute the request only if its state is InProgress; else it is the stored outcome
+	// NoRetry says why a stored failure cannot be retried. It is empty if the authority gave no reason.
+	NoRetry string
 
 	c     *Client
 	trace string // the traceparent of the caller of BeginKey, or ""
@@ -82,9 +100,18 @@ type Execution struct {
 // Execution is InProgress, execute the request and call Complete. If this process ends
 // before that, the outcome is unknown. Errors: as for Once.
 func (c *Client) BeginKey(ctx context.Context, key idempotency.Name, request idempotency.Digest) (*Execution, error) {
+	return c.beginKey(ctx, key, request, false)
+}
+
+// BeginKeyRetryFailed is the first half of OnceRetryFailed.
+func (c *Client) BeginKeyRetryFailed(ctx context.Context, key idempotency.Name, request idempotency.Digest) (*Execution, error) {
+	return c.beginKey(ctx, key, request, true)
+}
+
+func (c *Client) beginKey(ctx context.Context, key idempotency.Name, request idempotency.Digest, retryFailed bool) (*Execution, error) {
 	attempt := clock.ULID(c.clock)
 	m, err := askAboutKey(ctx, tracing.IdempotencyCheck, key, func(ctx context.Context) (*pb.BeginKeyResponse, error) {
-		return c.api.BeginKey(ctx, &pb.BeginKeyRequest{Name: wire.ToKey(key), Digest: request.String(), Attempt: attempt})
+		return c.api.BeginKey(ctx, &pb.BeginKeyRequest{Name: wire.ToKey(key), Digest: request.String(), Attempt: attempt, RetryFailed: retryFailed})
 	})
 	if err != nil {
 		if err = cmp.Or(ctx.Err(), translate(err)); !errors.As(err, new(*RefusedError)) {
@@ -99,7 +126,7 @@ func (c *Client) BeginKey(ctx context.Context, key idempotency.Name, request ide
 	if a.Code != idempotency.Begun && a.Code != idempotency.Replayed {
 		return nil, notBegun(key, a)
 	}
-	return &Execution{Record: *a.Record, c: c, trace: tracing.Parent(ctx)}, nil
+	return &Execution{Record: *a.Record, NoRetry: a.Detail, c: c, trace: tracing.Parent(ctx)}, nil
 }
 
 // patienceOfTakingBack is long enough for a restart of the sidecar.

@@ -36,7 +36,7 @@ func (s *stream) onKey(ctx context.Context, r *pb.IdempotencyRequest) (idempoten
 	asks := idempotency.Caller{Session: r.GetSession(), Nonce: r.GetNonce(), Name: wire.FromKey(r.GetName()), Digest: digest}
 	switch a := r.GetAction().(type) {
 	case *pb.IdempotencyRequest_Begin:
-		return uses.BeginKey(ctx, s.caller(), idempotency.BeginRequest{Caller: asks, Attempt: a.Begin.GetAttempt(), Running: a.Begin.GetRunning()})
+		return uses.BeginKey(ctx, s.caller(), idempotency.BeginRequest{Caller: asks, Attempt: a.Begin.GetAttempt(), Running: a.Begin.GetRunning(), RetryFailed: a.Begin.GetRetryFailed()})
 	case *pb.IdempotencyRequest_Complete:
 		return uses.CompleteKey(ctx, s.caller(), idempotency.CompleteRequest{
 			Caller: asks, Attempt: a.Complete.GetAttempt(), Rerun: a.Complete.GetRerun(),

@@ -74,7 +74,7 @@ func (v *service) beginKey(ctx context.Context, r *pb.BeginKeyRequest) (idempote
 
 // askOf reads the request, and the process or hold that is to execute it.
 func (v *service) askOf(ctx context.Context, r *pb.BeginKeyRequest) (once.Ask, error) {
-	var out once.Ask
+	out := once.Ask{RetryFailed: r.GetRetryFailed()}
 	peer, err := peerOf(ctx)
 	if err != nil {
 		return out, err

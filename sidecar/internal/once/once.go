@@ -76,6 +76,8 @@ type Ask struct {
 	Binding node.Binding // to a process, unless HoldKey says to which hold
 	HoldKey string
 	Attempt string // a ULID of the caller's; empty: one is made
+
+	RetryFailed bool // execute the request again if its outcome is a failure
 }
 
 // New takes over the attempts of the process before this one.
@@ -136,7 +138,9 @@ func (a *Attempts) Begin(ctx context.Context, ask Ask) (idempotency.Answer, erro
 	if err != nil {
 		return idempotency.Answer{}, err
 	}
-	answer, err := a.cfg.Authority.BeginKey(ctx, at.begin())
+	begin := at.begin()
+	begin.RetryFailed = ask.RetryFailed
+	answer, err := a.cfg.Authority.BeginKey(ctx, begin)
 	var malformed *node.MalformedError
 	switch {
 	case errors.As(err, &malformed), err == nil && answer.Code != idempotency.Begun:

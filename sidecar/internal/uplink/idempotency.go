@@ -54,7 +54,7 @@ func (u *Uplink) heard(v *pb.SetVersion) {
 // BeginKey implements once.Authority.
 func (u *Uplink) BeginKey(ctx context.Context, r idempotency.BeginRequest) (idempotency.Answer, error) {
 	return u.onKey(ctx, r.Caller, func(m *pb.IdempotencyRequest) {
-		m.Action = &pb.IdempotencyRequest_Begin{Begin: &pb.BeginAttempt{Attempt: r.Attempt, Running: r.Running}}
+		m.Action = &pb.IdempotencyRequest_Begin{Begin: &pb.BeginAttempt{Attempt: r.Attempt, Running: r.Running, RetryFailed: r.RetryFailed}}
 	})
 }
 

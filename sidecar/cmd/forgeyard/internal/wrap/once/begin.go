@@ -58,7 +58,14 @@ func (o *onceRun) begin(ctx context.Context, c *client.Client, signals <-chan os
 func (o *onceRun) inTurn(ctx context.Context, c *client.Client) (*client.Execution, error) {
 	until := o.clock.Boot().Add(o.flags.wait.Time)
 	for said := false; ; said = true {
-		e, err := c.BeginKey(ctx, o.flags.key, o.request)
+		begin := c.BeginKey
+		if o.retry {
+			begin = c.BeginKeyRetryFailed
+		}
+		e, err := begin(ctx, o.flags.key, o.request)
+		if errors.As(err, new(*client.RunningError)) { // that execution is the retry, also if it fails
+			o.retry = false
+		}
 		if !mayRun(err) || !o.clock.Boot().Before(until) {
 			return e, err
 		}

@@ -9,8 +9,8 @@ start the same release.
 Two requests are the same if operation, subject and key are. This is not a lock: if the
 command must not overlap with other requests, put ` + "`forgeyard run`" + ` around it.`
 
-const onceExamples = `  Publish a release once, and have its address in any case:
-    address=$(forgeyard once --operation acme/release.publish --subject shop-1.4 --key "$PIPELINE" --wait 10m -- \
+const onceExamples = `  Publish a release once, and have its address in any case. "Retry job" repeats a failure:
+    address=$(forgeyard once --operation acme/release.publish --subject shop-1.4 --key "$PIPELINE" --wait 10m --retry-failed -- \
       sh -c './publish shop 1.4 >&2; echo registry/shop:1.4 >"$FORGEYARD_RESULT"')
 
   The same inside a run, which keeps other releases of the channel away:
@@ -23,7 +23,7 @@ every repeat of the request.
 
 The exit code of the command decides what a repeat of the request gets:
   0            success: the result, and exit code 0
-  1 to 127     failure: the same exit code. To run the command again, use another key
+  1 to 127     failure: the same exit code. With --retry-failed the command runs again
   124          unknown outcome: the command ran out of time, as timeout(1) reports it
   128+n        unknown outcome: signal n ended the command
   --unclear    unknown outcome: the codes that you list

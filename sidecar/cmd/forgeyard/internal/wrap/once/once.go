@@ -31,6 +31,7 @@ type onceFlags struct {
 	key       idempotency.Name
 	request   string
 	wait      cli.Period
+	retry     bool
 	unclear   wrap.CodeRanges
 }
 
@@ -61,6 +62,7 @@ func (f *onceFlags) declare(set *pflag.FlagSet) {
 	set.Func("key", "`name` of the request; a retry must use the same one (required)", wrap.KeyInto(&f.key.Key))
 	set.StringVar(&f.request, "request", "", "`text` that identifies the request; the same key with another text is refused (default: the command with its arguments)")
 	set.Var(&f.wait, "wait", "how long to wait for the outcome while another process executes the request (default: not at all)")
+	set.BoolVar(&f.retry, "retry-failed", false, "run the command again if it has failed before; never after a success or an unknown outcome")
 	set.Func("unclear", "exit `codes` after which the outcome is unknown; for curl: 28,52-56", f.unclear.Add)
 }
 
@@ -71,6 +73,7 @@ type onceRun struct {
 	request idempotency.Digest
 	args    []string
 	clock   clock.Clock
+	retry   bool // --retry-failed, until it is known that another process executes the request
 }
 
 func newOnce(a *cli.App, f onceFlags, args []string) (*onceRun, error) {
@@ -90,7 +93,7 @@ func newOnce(a *cli.App, f onceFlags, args []string) (*onceRun, error) {
 	if f.request == "" {
 		f.request = strings.Join(args, "\x00")
 	}
-	return &onceRun{app: a, flags: f, request: idempotency.Request{Body: []byte(f.request)}.Digest(), args: args, clock: clock.System()}, nil
+	return &onceRun{app: a, flags: f, request: idempotency.Request{Body: []byte(f.request)}.Digest(), args: args, clock: clock.System(), retry: f.retry}, nil
 }
 
 // do begins the request, and runs the command if this process is to execute it.
@@ -110,7 +113,7 @@ func (o *onceRun) do(ctx context.Context) error {
 	case err != nil:
 		return notExecuted(o.app.Socket, err)
 	case e.State != idempotency.InProgress:
-		return o.stands(e.Record)
+		return o.stands(e)
 	}
 	return o.execute(e, signals)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/plaintext"
+	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 )
@@ -75,7 +76,8 @@ func outcomeFor(state effect.State, code int, reason, ref string) idempotency.Ou
 }
 
 // stands answers with the outcome of who executed the request before.
-func (o *onceRun) stands(r idempotency.Record) error {
+func (o *onceRun) stands(e *client.Execution) error {
+	r := e.Record
 	text := fmt.Sprintf("%s: node %s has executed it at %s, and it has %s; the command was not started",
 		r.Name, r.Node, r.BegunAt.Format("2006-01-02 15:04:05 MST"), inWordsOf(r))
 	if r.State == idempotency.Succeeded {
@@ -85,7 +87,20 @@ func (o *onceRun) stands(r idempotency.Record) error {
 		}
 		return nil
 	}
-	return &cli.ExitError{Code: exitCodeOf(r), Text: text}
+	return &cli.ExitError{Code: exitCodeOf(r), Text: text + ". " + o.howToRetry(e)}
+}
+
+// howToRetry says how the command of a stored failure can run again.
+func (o *onceRun) howToRetry(e *client.Execution) string {
+	switch {
+	case e.NoRetry != "":
+		return "To run it again, use another --key: " + e.NoRetry
+	case o.retry:
+		return "To run it again, use another --key: the sidecar or the authority is too old for --retry-failed"
+	case o.flags.retry:
+		return "That attempt ran while this one waited. To run it again, repeat this command"
+	}
+	return "To run it again, add --retry-failed"
 }
 
 // exitCodeOf returns the exit code of the command that failed, or 1. Records of the
