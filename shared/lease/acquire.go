@@ -32,6 +32,8 @@ type AcquireRequest struct {
 
 	// Live asks for a grant that needs no claim, where the policy allows one.
 	Live bool `json:",omitempty"`
+	// IfKept refuses the request unless the scope is kept for its lineage.
+	IfKept bool `json:",omitempty"`
 }
 
 // liveAtOnce reports whether the grant is its own claim. Nobody can then tell a lost answer from
@@ -67,6 +69,11 @@ func (f Facts) Admit(p Policy, c Case, r AcquireRequest) (Answer, bool) {
 	if a, closed := f.scopeClosed(p, c, r.Purpose); closed {
 		return a, false
 	}
+	if k, kept := c.keepOf(r); kept {
+		c = c.without(p, k, r)
+	} else if r.IfKept { // a job of its pipeline has the scope, and may keep it
+		return f.busy(p, c), false
+	}
 	if a, kept := f.keptOut(p, c, r); kept {
 		return a, false
 	}
@@ -91,11 +98,13 @@ func Admissible(p Policy, c Case, r AcquireRequest) *Answer {
 	switch {
 	case s.TTL < p.MinTTL || s.TTL > p.MaxTTL:
 		return refuse(TTLOutOfBounds, "session ttl %s: the scope allows %s to %s", s.TTL, p.MinTTL, p.MaxTTL)
+	case r.IfKept && !c.keptOrComing(r):
+		return refuse(NotKept, "the scope is not kept for %s, so others may have changed it", r.Lineage)
 	case r.Expected == nil && p.Requirement == Optimistic && r.Purpose == Work:
 		return refuse(InvalidRequest, "expected_version is missing: an optimistic scope needs the epoch that you have read; the present one is %d", c.Scope.Epoch)
 	case r.Expected != nil && *r.Expected > c.Scope.Epoch:
 		return refuse(VersionConflict, "expected_version %d: the scope has never had this epoch; the present one is %d", *r.Expected, c.Scope.Epoch)
-	case r.Expected != nil && *r.Expected != c.Scope.Epoch:
+	case r.Expected != nil && !c.unchangedSince(*r.Expected, r):
 		return refuse(VersionConflict, "expected_version %d: the scope was held again after you read this epoch; the present one is %d", *r.Expected, c.Scope.Epoch)
 	case r.Ordinal != 0 && r.Ordinal < c.Scope.Ordinal:
 		return refuse(Outdated, "ordinal %d: a run with ordinal %d has already succeeded on this scope; use a higher one or none. If that ordinal was a mistake, use `forgeyard concurrency lower-ordinal`", r.Ordinal, c.Scope.Ordinal)
@@ -209,8 +218,16 @@ func (f Facts) earliest(p Policy, l Lease, s Session) time.Duration {
 }
 
 // Grant gives the scope to s, which Admit has found possible, under a new
-// epoch.
+// epoch. A keep for the lineage of the request ends with that.
 func (f Facts) Grant(p Policy, c Case, s Session, r AcquireRequest) (Change, Answer) {
+	if k, kept := c.keepOf(r); kept {
+		return f.continueKeep(p, c, s, r, k)
+	}
+	return f.grant(p, c, s, r, nil)
+}
+
+// grant makes the lease. It takes the kept slots before any others.
+func (f Facts) grant(p Policy, c Case, s Session, r AcquireRequest, kept []int) (Change, Answer) {
 	slots, ok := c.slots(p, r)
 	if !ok {
 		return Change{}, f.busy(p, c)
@@ -223,7 +240,7 @@ func (f Facts) Grant(p Policy, c Case, s Session, r AcquireRequest) (Change, Ans
 	rec.Epoch = e
 	s.SetVersion++
 	l := Lease{
-		ID: r.LeaseID, Scope: rec.Scope, Slots: slots, Exclusive: r.whole(p),
+		ID: r.LeaseID, Scope: rec.Scope, Slots: preferring(p, kept, slots), Exclusive: r.whole(p),
 		Holder: r.Holder, Origin: r.Origin, Session: s.ID, Node: s.Node, Epoch: e, Purpose: r.Purpose,
 		State: Granted, AcquiredAt: f.Now, ClaimBy: f.Now.Add(p.ClaimTimeout), Confirm: p.ConfirmEach,
 		Lineage: r.Lineage, Ordinal: r.Ordinal, Supersedable: r.Supersedable,

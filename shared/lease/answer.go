@@ -111,7 +111,8 @@ type Summary struct {
 	State     State         `json:"state"`
 	Since     time.Time     `json:"since"`
 	Alive     bool          `json:"alive"`
-	ExpiresIn time.Duration `json:"expires_in"` // of its session; zero when not alive
+	ExpiresIn time.Duration `json:"expires_in"`     // of its session; zero when not alive
+	Until     time.Time     `json:"until,omitzero"` // the end of a keep or of a person's claim
 }
 
 func reject(r Reason, detail string) Answer {
@@ -124,7 +125,8 @@ func (f Facts) Summarize(l Lease, s Session) *Summary {
 		Scope: l.Scope, Lease: l.ID, Holder: l.Holder, Origin: l.Origin, Node: l.Node, Epoch: l.Epoch,
 		State: l.State, Since: l.AcquiredAt, Alive: f.Alive(s), ExpiresIn: f.Remaining(s),
 	}
-	if l.byPerson() {
+	if l.sessionless() {
+		sum.Until = l.MaxUntil
 		sum.ExpiresIn = max(l.MaxUntil.Sub(f.Now), 0)
 		sum.Alive = sum.ExpiresIn > 0
 	}

@@ -43,7 +43,7 @@ func ForceRelease(f Facts, p Policy, c Case, r ForceReleaseRequest) (Change, Ans
 	var forced Change
 	var a Answer
 	switch {
-	case l.State == Granted, l.byPerson():
+	case l.State == Granted, l.sessionless():
 		forced, a = f.forceGranted(p, c, l, s, r)
 	case l.State == Draining:
 		forced, a = f.forceDraining(p, c, l, s, r)
@@ -90,7 +90,7 @@ func (f Facts) raise(rec Record, l Lease, r ForceReleaseRequest) (Change, Answer
 	return Change{Scope: &rec, Audit: []Audit{line}}, Answer{Epoch: e}, true
 }
 
-// forceGranted ends a lease that nothing runs under: not claimed yet, or a
+// forceGranted ends a lease that nothing runs under: not claimed yet, a keep, or a
 // person's. A late claim finds it so.
 func (f Facts) forceGranted(p Policy, c Case, l Lease, s Session, r ForceReleaseRequest) (Change, Answer) {
 	ch, a, ok := f.raise(c.Scope, l, r)

@@ -34,7 +34,7 @@ func (f Facts) evict(p Policy, c Case, l Lease, why EndReason, detail string) Ch
 	switch {
 	case l.State == Draining, l.State == Ended:
 		return Change{}
-	case l.byPerson():
+	case l.sessionless():
 		return f.end(p, c, l, Session{}, why, ending{by: Authority, detail: detail, clean: true})
 	}
 	return f.drain(l, c.Sessions[l.Session], why, Authority, detail)

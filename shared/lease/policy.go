@@ -46,9 +46,10 @@ type Policy struct {
 	Requirement  Requirement   `json:"requirement"`
 	MinTTL       time.Duration `json:"min_ttl"`
 	MaxTTL       time.Duration `json:"max_ttl"`
-	LockDelay    time.Duration `json:"lock_delay"`    // waited after expiry; waived by a quiescence receipt
-	ClaimTimeout time.Duration `json:"claim_timeout"` // an unclaimed grant goes back after it
-	MaxHold      time.Duration `json:"max_hold"`      // zero: none
+	LockDelay    time.Duration `json:"lock_delay"`         // waited after expiry; waived by a quiescence receipt
+	ClaimTimeout time.Duration `json:"claim_timeout"`      // an unclaimed grant goes back after it
+	MaxHold      time.Duration `json:"max_hold"`           // zero: none
+	MaxKeep      time.Duration `json:"max_keep,omitempty"` // zero: see LongestKeep
 	OnUncleanEnd OnUncleanEnd  `json:"on_unclean_end"`
 	Supersedable bool          `json:"supersedable"`
 	// ConfirmEach: a sidecar sends an effect only after the authority has

@@ -17,6 +17,9 @@ func (f Facts) settleOne(p Policy, c Case, l Lease, s Session) Change {
 	if l.byPerson() {
 		return f.settlePerson(p, c, l)
 	}
+	if l.IsKeep() {
+		return f.settleKeep(p, c, l)
+	}
 	switch l.State {
 	case Granted:
 		if f.silent(s, f.delay(p)) || (f.timeDecides(s.TTL, 0) && !f.pending(l.ClaimBy, p.ClaimTimeout+f.LockDelay)) {
@@ -91,7 +94,7 @@ func (f Facts) end(p Policy, c Case, l Lease, s Session, why EndReason, how endi
 		ch.Promises = f.returned(c, l)
 	}
 	l.State, l.EndReason, l.EndedAt = Ended, why, f.Now
-	l.EndedBy, l.EndDetail, l.Unknown, l.Accounted = how.by, how.detail, how.unknown, how.accounted
+	l.EndedBy, l.EndDetail, l.Unknown, l.Accounted = how.by, how.detail, how.unknown, how.accounted || l.IsKeep()
 	l.Unsettled = !how.clean && p.OnUncleanEnd != FreeAfter
 	ch.Leases = []Lease{l}
 	if s.ID != "" {

@@ -4,11 +4,11 @@ package lease
 // modes). Nobody is granted by this: the holder starts no new effect, settles
 // and releases, and its receipt is the confirmation (FC-37). After the policy's
 // supersede timeout the lease is ended early, like any other. A grant that
-// nothing runs under ends at once. The mark is final.
+// nothing runs under ends at once, and so does a keep. The mark is final.
 func (f Facts) Supersede(p Policy, c Case, l Lease, by string) Change {
 	s := c.Sessions[l.Session]
 	switch {
-	case l.State == Granted:
+	case l.State == Granted, l.IsKeep():
 		return f.end(p, c, l, s, Superseded, ending{by: Authority, detail: "by " + HolderOf(by).String(), clean: true})
 	case l.State != Live || l.SupersededBy != "":
 		return Change{}

@@ -83,7 +83,7 @@ func (r Rule) checkTimes(out *problems) {
 		path string
 		d    time.Duration
 	}{
-		{"lock_delay", r.LockDelay}, {"claim_timeout", r.ClaimTimeout}, {"max_hold", r.MaxHold},
+		{"lock_delay", r.LockDelay}, {"claim_timeout", r.ClaimTimeout}, {"max_hold", r.MaxHold}, {"max_keep", r.MaxKeep},
 		{"supersede_timeout", r.SupersedeTimeout}, {"wait_timeout", r.WaitTimeout}, {"max_reservation", r.MaxReservation},
 	} {
 		out.demand(each.d >= 0, each.path, "%s: must not be negative", each.d)

@@ -20,6 +20,7 @@ type Rule struct {
 	LockDelay    time.Duration      `config:"lock_delay"`
 	ClaimTimeout time.Duration      `config:"claim_timeout"`
 	MaxHold      time.Duration      `config:"max_hold"`
+	MaxKeep      time.Duration      `config:"max_keep"`
 	OnUncleanEnd lease.OnUncleanEnd `config:"on_unclean_end"`
 	Confirm      Confirm            `config:"confirm"`
 
@@ -64,6 +65,7 @@ func (r Rule) over(f *Found) {
 	lay(f, "lock_delay", &p.LockDelay, r.LockDelay)
 	lay(f, "claim_timeout", &p.ClaimTimeout, r.ClaimTimeout)
 	lay(f, "max_hold", &p.MaxHold, r.MaxHold)
+	lay(f, "max_keep", &p.MaxKeep, r.MaxKeep)
 	lay(f, "on_unclean_end", &p.OnUncleanEnd, r.OnUncleanEnd)
 	lay(f, "confirm", &p.ConfirmEach, r.Confirm == PerEffect)
 	lay(f, "mode", &p.Mode, r.Mode)

@@ -39,6 +39,9 @@ func (f Found) Values(k scope.Kind) []Value {
 	} {
 		out = append(out, Value{Key: v.key, Text: fmt.Sprint(v.value), From: f.Of(v.key, k)})
 	}
+	if p.MaxKeep > 0 {
+		out = append(out, Value{Key: "max_keep", Text: p.MaxKeep.String(), From: f.Of("max_keep", k)})
+	}
 	return append(out, f.people(k)...)
 }
 

@@ -90,7 +90,7 @@ func (d *drawing) blockers(requests []waitqueue.Waiter) Picture {
 func (d *drawing) holders(s scope.Scope) ([]candidate, int) {
 	var stuck, running []candidate
 	for _, l := range d.view.Held(s) {
-		if l.Units() == 0 {
+		if l.Units() == 0 || l.KeptFor(d.root.Lineage) {
 			continue
 		}
 		own := lease.PartOf(d.root.Lineage, l.Lineage) // an heir waits for its own operation on purpose

@@ -56,14 +56,15 @@ type knot struct {
 	units   func(scope.Scope) int
 	waiters []Waiter // in order
 	gone    []bool
-	queues  map[scope.Scope][]int // of waiters
-	left    map[string]int        // waiters of a party, and of its parts
-	holds   []lease.Lease         // of those parties
-	held    map[scope.Scope]int   // units, by parties that are left
+	queues  map[scope.Scope][]int         // of waiters
+	left    map[string]int                // waiters of a party, and of its parts
+	holds   []lease.Lease                 // of those parties
+	held    map[scope.Scope]int           // units, by parties that are left
+	keeps   map[scope.Scope][]lease.Lease // among holds
 }
 
 func tie(waiters []Waiter, held []lease.Lease, units func(scope.Scope) int) *knot {
-	k := &knot{units: units, queues: map[scope.Scope][]int{}, left: map[string]int{}, held: map[scope.Scope]int{}}
+	k := &knot{units: units, queues: map[scope.Scope][]int{}, left: map[string]int{}, held: map[scope.Scope]int{}, keeps: map[scope.Scope][]lease.Lease{}}
 	// A parked one waits for nobody's end.
 	k.waiters = inOrder(slices.DeleteFunc(slices.Clone(waiters), func(w Waiter) bool { return w.Parked != "" }))
 	k.gone = make([]bool, len(k.waiters))
@@ -81,6 +82,9 @@ func tie(waiters []Waiter, held []lease.Lease, units func(scope.Scope) int) *kno
 		if l.Lineage != "" && k.left[l.Lineage] > 0 {
 			k.holds = append(k.holds, l)
 			k.held[l.Scope] += l.Units()
+			if l.IsKeep() {
+				k.keeps[l.Scope] = append(k.keeps[l.Scope], l)
+			}
 		}
 	}
 	return k
@@ -140,11 +144,21 @@ func (k *knot) blocker(i int) string {
 		if first, _ := k.head(a.Scope); first != i {
 			return k.waiters[first].Party()
 		}
-		if k.held[a.Scope]+a.Units > max(k.units(a.Scope), a.Units) {
+		if k.held[a.Scope]-k.keptFor(w, a.Scope)+a.Units > max(k.units(a.Scope), a.Units) {
 			return k.holder(a.Scope, w.Party())
 		}
 	}
 	return ""
+}
+
+// keptFor returns the units of a scope that are kept for w, and counted as held.
+func (k *knot) keptFor(w Waiter, sc scope.Scope) (units int) {
+	for _, l := range k.keeps[sc] {
+		if l.KeptFor(w.Lineage) {
+			units = max(units, l.Units())
+		}
+	}
+	return units
 }
 
 // holder names who has units of a scope, another one than party if there is any.

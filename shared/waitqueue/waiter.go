@@ -28,11 +28,15 @@ type Waiter struct {
 	Supersedable bool `json:"supersedable,omitempty"`
 	// Heir: its own operation holds the scope and will hand it on.
 	Heir bool `json:"heir,omitempty"`
+	// IfKept: it is refused unless each of its scopes is kept for its lineage.
+	IfKept bool `json:"if_kept,omitempty"`
+	// Continues: a scope was kept for it, so it goes before all others.
+	Continues bool `json:"continues,omitempty"`
 	// Live: its sidecar takes a grant that needs no claim.
 	Live       bool      `json:"live,omitempty"`
 	EnqueuedAt time.Time `json:"enqueued_at"`
 	// OrderAt is EnqueuedAt less the aging of its priority. Time does not change it, so
-	// that aging needs no re-sorting. Only Prioritize does.
+	// that aging needs no re-sorting. Only Prioritize and Continue do.
 	OrderAt   time.Time `json:"order_at"`
 	WaitUntil time.Time `json:"wait_until"`
 
@@ -84,7 +88,17 @@ func (w Waiter) Enqueue(now time.Time, aging time.Duration) Waiter {
 // Prioritize gives the waiter the place that it would have if it had come with this priority.
 func (w Waiter) Prioritize(priority int, aging time.Duration) Waiter {
 	w.Priority, w.OrderAt = priority, w.EnqueuedAt.Add(-time.Duration(priority)*aging)
+	if w.Continues { // further back than the oldest request with the highest priority can be
+		w.OrderAt = w.OrderAt.Add(-lease.MaxWait - (MaxPriority+1)*aging)
+	}
 	return w
+}
+
+// Continue puts the waiter before all that continue no keep. It does so in each of its queues:
+// all queues have one order, and a request before it in any of them may wait for that keep.
+func (w Waiter) Continue(aging time.Duration) Waiter {
+	w.Continues = true
+	return w.Prioritize(w.Priority, aging)
 }
 
 // Request is what the waiter asks of one of its scopes.
@@ -93,7 +107,7 @@ func (w Waiter) Request(a Ask) lease.AcquireRequest {
 		Session: w.Session, LeaseID: a.Lease, Holder: w.Holder, Origin: w.Origin, Purpose: w.Purpose,
 		Units: a.Units, Beside: a.Units == 0, Expected: a.Expected,
 		Lineage: w.Lineage, Ordinal: w.Ordinal, Supersedable: w.Supersedable,
-		Reservation: a.Reservation, Override: a.Override, Live: w.Live,
+		Reservation: a.Reservation, Override: a.Override, Live: w.Live, IfKept: w.IfKept,
 	}
 }
 

@@ -110,7 +110,7 @@ func (s *state) ownScope(f lease.Facts, w waitqueue.Waiter) *lease.Answer {
 	}
 	for _, a := range w.Asks {
 		for _, l := range s.leasesOf(s.id(a.Scope)) {
-			if lease.PartOf(w.Lineage, l.Lineage) && l.Units() > 0 {
+			if lease.PartOf(w.Lineage, l.Lineage) && l.Units() > 0 && !l.IsKeep() {
 				v, _ := s.session(l.Session)
 				return &lease.Answer{
 					Code: lease.Rejected, Reason: lease.SelfDeadlock, Epoch: l.Epoch, Holder: f.Summarize(l, v),

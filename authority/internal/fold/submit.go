@@ -38,7 +38,7 @@ func (s *state) submit(f lease.Facts, r Submission) lease.Answer {
 	if err := w.Validate(); err != nil {
 		return lease.Answer{Code: lease.Rejected, Reason: lease.InvalidRequest, Detail: err.Error()}
 	}
-	w = w.Enqueue(f.Stamp(), s.desk.Aging)
+	w = s.asNextJob(f, w.Enqueue(f.Stamp(), s.desk.Aging))
 	w.WaitUntil = w.EnqueuedAt.Add(r.Wait)
 	if refused := s.refuses(f, w, r); refused != nil {
 		return *refused
@@ -192,6 +192,9 @@ func (s *state) refuses(f lease.Facts, w waitqueue.Waiter, r Submission) *lease.
 // passes, because it replaces the waiting requests.
 func (s *state) full(w waitqueue.Waiter) *lease.Answer {
 	if w.Mode == lease.ModeCancelPrevious {
+		return nil
+	}
+	if w.Continues { // the others wait for its pipeline
 		return nil
 	}
 	for _, a := range w.Asks {

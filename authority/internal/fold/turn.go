@@ -168,7 +168,7 @@ func (s *state) heir(w waitqueue.Waiter) (scope.Scope, string) {
 	}
 	for _, a := range w.Asks {
 		for _, l := range s.leasesOf(s.id(a.Scope)) {
-			if l.Lineage != "" && l.Lineage == w.Lineage {
+			if l.Lineage != "" && l.Lineage == w.Lineage && !l.IsKeep() {
 				return a.Scope, fmt.Sprintf("waits until %s hands %s over", l.Holder, a.Scope)
 			}
 		}

@@ -142,7 +142,9 @@ func (w *world) load(b store.Batch) store.Loaded {
 		l.Scopes[id] = w.record(sc)
 		l.Leases[id] = w.held(sc)
 		for _, h := range l.Leases[id] {
-			l.Sessions[h.Session] = w.sessions[h.Session]
+			if !h.IsKeep() {
+				l.Sessions[h.Session] = w.sessions[h.Session]
+			}
 		}
 		var q store.Queue
 		whole := slices.Contains(b.Whole, sc)
@@ -303,6 +305,9 @@ func (w *world) due() []scope.Scope {
 		s := w.sessions[l.Session]
 		over := !s.ExpiresAt.After(w.now) || (l.State == lease.Granted && !l.ClaimBy.After(w.now)) ||
 			(l.State == lease.Draining && !l.DrainUntil.After(w.now)) || (!l.SupersedeUntil.IsZero() && !l.SupersedeUntil.After(w.now))
+		if l.IsKeep() {
+			over = !l.MaxUntil.After(w.now)
+		}
 		if l.State != lease.Ended && over {
 			found[l.Scope] = true
 		}

@@ -50,6 +50,6 @@ func (d Dialect) leases(f store.LeaseFilter) condition {
 	id := f.Scope.ID()
 	return all(
 		when(!f.Ended, is(notEnded)), when(!f.Scope.IsZero(), is(`l.scope_id = ?`, id[:])), d.selected(`l.scope`, f.Scopes.OfTenant(f.Tenant)),
-		equal(`l.node`, f.Node), equal(`l.state`, f.State), heldBy(`l.holder_kind`, `l.holder_id`, f.Holder),
+		equal(`l.node`, f.Node), equal(`l.state`, f.State), heldBy(store.HolderKindColumn, `l.holder_id`, f.Holder),
 		when(f.FromID != "", is(`l.id >= ?`, f.FromID)), d.search(f.Search, `l.scope`, `l.holder_kind || ':' || l.holder_id`, `l.node`, `l.id`))
 }

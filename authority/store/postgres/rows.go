@@ -5,6 +5,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -60,6 +61,7 @@ func scanLease(r pgx.CollectableRow) (lease.Lease, error) {
 	if err != nil {
 		return lease.Lease{}, err
 	}
+	l.Holder = store.DecodeHolder(l.Holder, l.Purpose)
 	l.Epoch, l.Ordinal = epoch.Epoch(e), uint64(ordinal)
 	l.AcquiredAt, l.ClaimBy = l.AcquiredAt.UTC(), l.ClaimBy.UTC()
 	l.MaxUntil, l.DrainUntil, l.EndedAt, l.SupersedeUntil = orZero(until), orZero(drained), orZero(done), orZero(stop)

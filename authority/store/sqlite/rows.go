@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -102,6 +103,7 @@ func scanLease(r row) (lease.Lease, error) {
 	if err := json.Unmarshal([]byte(slots), &l.Slots); err != nil {
 		return lease.Lease{}, fmt.Errorf("lease %s: slots: %w", l.ID, err)
 	}
+	l.Holder = store.DecodeHolder(l.Holder, l.Purpose)
 	l.Epoch, l.Ordinal = epoch.Epoch(e), uint64(ordinal)
 	l.AcquiredAt, l.ClaimBy, l.MaxUntil = fromMicros(acquired), fromMicros(claim), fromMicros(until)
 	l.DrainUntil, l.EndedAt, l.SupersedeUntil = fromMicros(drained), fromMicros(done), fromMicros(stop)
@@ -109,9 +111,9 @@ func scanLease(r row) (lease.Lease, error) {
 }
 
 func leaseValues(l lease.Lease) []any {
-	id := l.Scope.ID()
+	id, holder := l.Scope.ID(), store.EncodeHolder(l.Holder)
 	return []any{
-		l.ID, id[:], l.Scope.String(), toJSON(l.Slots), l.Exclusive, string(l.Holder.Kind), l.Holder.ID, l.Session, l.Node,
+		l.ID, id[:], l.Scope.String(), toJSON(l.Slots), l.Exclusive, string(holder.Kind), holder.ID, l.Session, l.Node,
 		int64(l.Epoch), string(l.Purpose), string(l.State), micros(l.AcquiredAt), micros(l.ClaimBy), micros(l.MaxUntil),
 		micros(l.DrainUntil), l.DrainVersion.Generation, l.DrainVersion.Version, micros(l.EndedAt), string(l.EndReason),
 		l.EndedBy, l.EndDetail, l.Unknown, l.Unsettled, l.Accounted, l.Confirm,

@@ -42,7 +42,7 @@ type Case struct {
 func Cases() []Case {
 	var all []Case
 	for _, part := range [][]Case{
-		commandCases(), scopeCases(), leaseCases(), sessionCases(), heartbeatCases(), generationCases(),
+		commandCases(), scopeCases(), leaseCases(), keepCases(), sessionCases(), heartbeatCases(), generationCases(),
 		evidenceCases(), setCases(), sweepCases(), tokenCases(), nodeCases(), readCases(), faultCases(), reservationCases(),
 		queueCases(), waitingCases(), idempotencyCases(), usageCases(), listCases(), healthCases(), auditCases(), refusalCases(), orderCases(),
 		summaryCases(),

@@ -39,9 +39,11 @@ type Acquisition struct {
 	Lineage   string
 	Operation lease.Operation
 	Heir      bool
-	Live      bool     // a grant may be live without a claim; not part of the digest
-	Override  string   // why no freeze holds for it; empty: they do
-	GivesUp   []GiveUp // ended when, and only when, the request is granted
+	KeepFor   time.Duration // that its release will ask for; checked here, and not stored
+	IfKept    bool          // refused unless each scope is kept for Lineage
+	Live      bool          // a grant may be live without a claim; not part of the digest
+	Override  string        // why no freeze holds for it; empty: they do
+	GivesUp   []GiveUp      // ended when, and only when, the request is granted
 }
 
 // GiveUp is a lease that its holder exchanges for others.
@@ -83,7 +85,11 @@ func (c *Coordinator) PlanAcquire(caller Caller, r Acquisition) Plan {
 	case err != nil && !errors.As(err, &unfit):
 		return failed(err)
 	}
-	id, err := c.core.Identify(caller.principal(), r.CommandID, coordinator.Digest("acquire", []any{r.Session, r.Asks, r.Holder, r.Purpose, r.ID, r.Mode, r.Priority, r.Ordinal, r.Lineage, r.Operation, r.Heir, r.Override, r.GivesUp}))
+	asked := []any{r.Session, r.Asks, r.Holder, r.Purpose, r.ID, r.Mode, r.Priority, r.Ordinal, r.Lineage, r.Operation, r.Heir, r.Override, r.GivesUp}
+	if r.inPipeline() { // any other request has the digest that the previous version gives it
+		asked = append(asked, r.KeepFor, r.IfKept)
+	}
+	id, err := c.core.Identify(caller.principal(), r.CommandID, coordinator.Digest("acquire", asked))
 	if err != nil {
 		return answered(coordinator.RefuseCommand(err))
 	}
@@ -94,7 +100,11 @@ func (c *Coordinator) PlanAcquire(caller Caller, r Acquisition) Plan {
 	if s.GivesUp, err = givesUp(r.GivesUp); err != nil {
 		return failed(err)
 	}
-	return c.submit(caller, id, s)
+	p := c.submit(caller, id, s)
+	if r.IfKept {
+		p.ifKept = new(w)
+	}
+	return p
 }
 
 func givesUp(all []GiveUp) ([]fold.GiveUp, error) {
@@ -115,7 +125,7 @@ func givesUp(all []GiveUp) ([]fold.GiveUp, error) {
 func (c *Coordinator) resolve(caller Caller, r Acquisition) (waitqueue.Waiter, time.Duration, error) {
 	w := waitqueue.Waiter{
 		ID: r.ID, Session: r.Session, Node: caller.Node, Holder: r.Holder, Origin: r.Origin, Purpose: r.Purpose,
-		Lineage: r.Lineage, Ordinal: r.Ordinal, Heir: r.Heir, Live: r.Live,
+		Lineage: r.Lineage, Ordinal: r.Ordinal, Heir: r.Heir, Live: r.Live, IfKept: r.IfKept,
 	}
 	wanted := policy.Request{Operation: r.Operation, Mode: r.Mode, Priority: r.Priority, Wait: &r.Wait}
 	asks := map[scope.Scope]Ask{}
@@ -142,7 +152,7 @@ func (c *Coordinator) resolve(caller Caller, r Acquisition) (waitqueue.Waiter, t
 			Scope: d.Scope, Units: d.Units, Lease: ask.Lease, Expected: ask.Expected, Reservation: ask.Reservation, Override: r.Override,
 		})
 	}
-	return w, found.Wait, nil
+	return w, found.Wait, c.keepable(r, w)
 }
 
 func askField(i int) string {
@@ -192,7 +202,7 @@ func (r Acquisition) check() error {
 	if err := input.ULID("request", r.ID); err != nil {
 		return err
 	}
-	return cmp.Or(input.Holder(r.Holder), input.Origin(r.Origin))
+	return cmp.Or(input.Holder(r.Holder), input.Origin(r.Origin), r.checkKeep())
 }
 
 // Cancel ends the waiting of a request of the caller's session.

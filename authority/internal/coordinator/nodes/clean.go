@@ -1,6 +1,7 @@
 package nodes
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -15,16 +16,16 @@ import (
 // Cleaned ends a lease under which the caller's reset hook has run; failed says
 // why it did not clean.
 func (c *Coordinator) Cleaned(ctx context.Context, caller Caller, r Ref, e Ending, failed string) (lease.Answer, bool, error) {
-	if err := input.Quiescence(e.Quiescence); err != nil {
+	if err := cmp.Or(input.Quiescence(e.Quiescence), e.checkKeep()); err != nil {
 		return lease.Answer{}, false, err
 	}
 	if err := input.OptionalText("failed", failed, input.MaxReason); err != nil {
 		return lease.Answer{}, false, err
 	}
-	sum := coordinator.Digest("cleaned", []any{r.Session, r.Scope, r.Lease, r.Epoch, e.Quiescence.Unknown, e.Succeeded, failed})
+	sum := coordinator.Digest("cleaned", e.digested(r.Session, r.Scope, r.Lease, r.Epoch, e.Quiescence.Unknown, e.Succeeded, failed))
 	return c.onScope(ctx, caller, r.Request, r.Scope, sum, func(s scope.Scope) fold.Action {
 		release := lease.ReleaseRequest{Ref: r.lease(), Why: lease.Released, Quiescence: e.Quiescence, Succeeded: e.Succeeded}
-		return fold.Cleaned(s, lease.CleanedRequest{ReleaseRequest: release, Failed: failed})
+		return e.keeping(r, fold.Cleaned(s, lease.CleanedRequest{ReleaseRequest: release, Failed: failed}))
 	})
 }
 

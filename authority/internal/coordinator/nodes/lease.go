@@ -1,6 +1,7 @@
 package nodes
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -60,8 +61,9 @@ func (c *Coordinator) Renew(ctx context.Context, caller Caller, r Ref, extend ti
 type Ending struct {
 	Why        lease.EndReason
 	Quiescence lease.Quiescence
-	Succeeded  bool   // requests with a lower ordinal are outdated from now on
-	HandOnTo   string // the request that gets the scope next; empty: the first that waits
+	Succeeded  bool          // requests with a lower ordinal are outdated from now on
+	HandOnTo   string        // the request that gets the scope next; empty: the first that waits
+	KeepFor    time.Duration // the scope stays with the lineage of the lease; 0: it does not
 }
 
 // Release ends a lease on its holder's quiescence receipt.
@@ -74,7 +76,7 @@ func (c *Coordinator) PlanRelease(caller Caller, r Ref, e Ending) Plan {
 	if e.Why != lease.Released && e.Why != lease.CallerGone {
 		return failed(&input.Error{Field: "why", Value: input.Clip(string(e.Why)), Problem: "must be released or caller-gone"})
 	}
-	if err := input.Quiescence(e.Quiescence); err != nil {
+	if err := cmp.Or(input.Quiescence(e.Quiescence), e.checkKeep()); err != nil {
 		return failed(err)
 	}
 	if e.HandOnTo != "" {
@@ -82,13 +84,13 @@ func (c *Coordinator) PlanRelease(caller Caller, r Ref, e Ending) Plan {
 			return failed(err)
 		}
 	}
-	sum := coordinator.Digest("release", []any{r.Session, r.Scope, r.Lease, r.Epoch, e.Why, e.Quiescence.Unknown, e.Succeeded, e.HandOnTo})
+	sum := coordinator.Digest("release", e.digested(r.Session, r.Scope, r.Lease, r.Epoch, e.Why, e.Quiescence.Unknown, e.Succeeded, e.HandOnTo))
 	return c.planOnScope(caller, r.Request, r.Scope, sum, func(s scope.Scope) fold.Action {
 		release := lease.ReleaseRequest{Ref: r.lease(), Why: e.Why, Quiescence: e.Quiescence, Succeeded: e.Succeeded}
 		if e.HandOnTo != "" {
 			return fold.HandOn(s, release, e.HandOnTo)
 		}
-		return fold.Release(s, release)
+		return e.keeping(r, fold.Release(s, release))
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/fold"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
 // Plan is a request that was checked: a command for the engine, or its result without one. Give each
@@ -13,6 +14,7 @@ import (
 type Plan struct {
 	command *fold.Command
 	after   func(a lease.Answer, replayed bool, err error) // of the command; may be nil
+	ifKept  *waitqueue.Waiter                              // the request, if it demands a keep
 	answer  lease.Answer
 	err     error
 }
@@ -21,6 +23,8 @@ func failed(err error) Plan { return Plan{err: err} }
 
 func answered(a lease.Answer, _ bool, err error) Plan { return Plan{answer: a, err: err} }
 
+func (p Plan) missesKeep(a lease.Answer) bool { return p.ifKept != nil && a.Reason == lease.NotKept }
+
 // Run blocks until the request is decided.
 func (c *Coordinator) Run(ctx context.Context, p Plan) (a lease.Answer, replayed bool, err error) {
 	if p.command == nil {
@@ -28,6 +32,9 @@ func (c *Coordinator) Run(ctx context.Context, p Plan) (a lease.Answer, replayed
 	}
 	if a, replayed, err = c.core.Do(ctx, *p.command); p.after != nil {
 		p.after(a, replayed, err)
+	}
+	if p.missesKeep(a) {
+		a = c.whyNotKept(ctx, p.ifKept, a)
 	}
 	return a, replayed, err
 }
@@ -41,6 +48,10 @@ func (c *Coordinator) Send(ctx context.Context, p Plan, done func(a lease.Answer
 	c.cfg.Engine.Send(ctx, *p.command, func(r engine.Reply) {
 		if p.after != nil {
 			p.after(r.Result.Answer, r.Result.Replayed, r.Err)
+		}
+		if p.missesKeep(r.Result.Answer) { // the engine must not wait for a read
+			go func() { done(c.whyNotKept(ctx, p.ifKept, r.Result.Answer), r.Result.Replayed, r.Err) }()
+			return
 		}
 		done(r.Result.Answer, r.Result.Replayed, r.Err)
 	})

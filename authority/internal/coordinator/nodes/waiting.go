@@ -59,7 +59,7 @@ func (c *Coordinator) heldBy(ctx context.Context, p *coordinator.Place) error {
 			return err
 		}
 		for _, l := range view.Leases {
-			if l.Units() > 0 {
+			if l.Units() > 0 && !l.KeptFor(p.Waiter.Lineage) {
 				p.HeldBy = f.Summarize(l, view.Sessions[l.Session])
 				return nil
 			}
@@ -70,6 +70,9 @@ func (c *Coordinator) heldBy(ctx context.Context, p *coordinator.Place) error {
 
 // whyFirst says why one is served before another one that waits.
 func whyFirst(first, w waitqueue.Waiter) string {
+	if first.Continues && !w.Continues {
+		return "a scope was kept for its pipeline"
+	}
 	if first.Priority > w.Priority && first.EnqueuedAt.After(w.EnqueuedAt) {
 		return fmt.Sprintf("came %s later with priority %d, yours is %d", coordinator.Round(first.EnqueuedAt.Sub(w.EnqueuedAt)), first.Priority, w.Priority)
 	}

@@ -1,0 +1,109 @@
+package nodes
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/policy"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
+)
+
+// lookUpWithin bounds the search for the end of a keep. The refusal goes out without it then.
+const lookUpWithin = 2 * time.Second
+
+// inPipeline reports whether the request makes or demands a keep.
+func (r Acquisition) inPipeline() bool { return r.KeepFor != 0 || r.IfKept }
+
+// checkKeep says what is wrong with these two fields before anything is looked up.
+func (r Acquisition) checkKeep() error {
+	switch {
+	case r.KeepFor < 0:
+		return &input.Error{Field: "keep_for", Value: r.KeepFor.String(), Problem: "must not be negative"}
+	case r.inPipeline() && r.Lineage == "":
+		return &input.Error{Field: "lineage", Problem: "must name the pipeline, because keep_for or if_kept is given"}
+	case r.inPipeline() && r.Purpose != lease.Work:
+		return &input.Error{Field: "purpose", Value: string(r.Purpose), Problem: "must be work, because keep_for or if_kept is given"}
+	}
+	return nil
+}
+
+// keepable refuses a keep that the policies do not allow, before the job has begun its work.
+func (c *Coordinator) keepable(r Acquisition, w waitqueue.Waiter) error {
+	if !r.inPipeline() {
+		return nil
+	}
+	for _, a := range w.Asks {
+		if a.Units == 0 {
+			return &policy.InvalidError{Field: "scope", Value: a.Scope.String(), Allowed: "cannot be kept, because this request runs beside others and excludes nobody"}
+		}
+		if most := c.cfg.Policies.Find(a.Scope).Policy.LongestKeep(); r.KeepFor > most {
+			return &policy.InvalidError{Field: "keep_for", Value: r.KeepFor.String(), Allowed: fmt.Sprintf("must be at most %s, the max_keep of %s", most, a.Scope)}
+		}
+	}
+	return nil
+}
+
+// checkKeep says what is wrong with the keep that an ending asks for.
+func (e Ending) checkKeep() error {
+	if e.KeepFor < 0 || e.KeepFor > 0 && e.HandOnTo != "" {
+		return &input.Error{Field: "keep_for", Value: e.KeepFor.String(), Problem: "must not be negative, and must be absent beside hand_on_to"}
+	}
+	return nil
+}
+
+// digested adds the keep to what names a release. Without one the digest is that of the previous version.
+func (e Ending) digested(fields ...any) []any {
+	if e.KeepFor != 0 {
+		return append(fields, e.KeepFor)
+	}
+	return fields
+}
+
+// keeping adds the keep to a release, if it asks for one. The keep gets the id of the command.
+func (e Ending) keeping(r Ref, release fold.Action) fold.Action {
+	if e.KeepFor == 0 {
+		return release
+	}
+	return fold.Keeping(release, lease.KeepRequest{LeaseID: r.CommandID, For: e.KeepFor})
+}
+
+// whyNotKept adds to a refusal what has become of the pipeline's keep. No transaction loads ended
+// leases, so it reads them afterwards.
+func (c *Coordinator) whyNotKept(ctx context.Context, w *waitqueue.Waiter, a lease.Answer) lease.Answer {
+	ctx, cancel := context.WithTimeout(ctx, lookUpWithin)
+	defer cancel()
+	for _, ask := range w.Asks {
+		k, err := c.lastKeep(ctx, ask.Scope, w.Lineage)
+		switch {
+		case err != nil:
+			return a
+		case k.ID == "":
+			a.Detail += "; no keep is on record: no earlier job has made one, or it was lost in a restore"
+			return a
+		case k.State == lease.Ended:
+			a.Detail += "; its keep " + lease.KeepEnded(k)
+			return a
+		}
+	}
+	return a
+}
+
+// lastKeep returns the newest keep that a request of this lineage could continue, or the zero lease.
+func (c *Coordinator) lastKeep(ctx context.Context, s scope.Scope, lineage string) (last lease.Lease, err error) {
+	for _, whole := range lease.Wholes(lineage) {
+		found, err := c.cfg.Store.Leases(ctx, store.LeaseFilter{Scope: s, Holder: lease.Holder{Kind: lease.HolderPipeline, ID: whole}, Ended: true, Limit: 1})
+		if err != nil {
+			return last, err
+		}
+		if len(found) > 0 && found[0].Epoch > last.Epoch {
+			last = found[0]
+		}
+	}
+	return last, nil
+}

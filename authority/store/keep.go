@@ -1,0 +1,32 @@
+package store
+
+import (
+	"strings"
+
+	"github.com/forgeyard/concurrency/shared/lease"
+)
+
+// The SQL stores write a keep as the lease of a person with the purpose work, which no person has.
+// The previous version knows no other lease without a session. It honours this row until its limit,
+// and would take any other for the lease of a dead node.
+
+const keepPrefix = string(lease.HolderPipeline) + ":"
+
+// HolderKindColumn is the SQL expression for the kind of the holder of the lease l.
+const HolderKindColumn = `CASE WHEN l.holder_kind = 'person' AND l.purpose = 'work' THEN 'pipeline' ELSE l.holder_kind END`
+
+// EncodeHolder returns the holder of a lease as its row has it.
+func EncodeHolder(h lease.Holder) lease.Holder {
+	if h.Kind == lease.HolderPipeline {
+		return lease.Holder{Kind: lease.HolderPerson, ID: keepPrefix + h.ID}
+	}
+	return h
+}
+
+// DecodeHolder reads it.
+func DecodeHolder(h lease.Holder, p lease.Purpose) lease.Holder {
+	if h.Kind == lease.HolderPerson && p == lease.Work {
+		return lease.Holder{Kind: lease.HolderPipeline, ID: strings.TrimPrefix(h.ID, keepPrefix)}
+	}
+	return h
+}

@@ -1,0 +1,197 @@
+package lease
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/reservation"
+)
+
+// A keep is a lease that a pipeline has between two of its jobs (DESIGN 3, Keep). It has no
+// session, so nothing runs under it and it always ends cleanly. Its holder is the lineage.
+
+// HolderPipeline is the holder of a keep. No sidecar can ask for a lease of this kind.
+const HolderPipeline HolderKind = "pipeline"
+
+// The ends that only a keep has.
+const (
+	Continued   EndReason = "continued"    // the next job of its pipeline was granted the scope
+	RanOut      EndReason = "ran-out"      // no job came in time
+	ScopeClosed EndReason = "scope-closed" // its scope was blocked or quarantined
+)
+
+// NotKept refuses a request that demands a keep and finds none. With Done it says that a
+// release has made no keep.
+const NotKept Reason = "not-kept"
+
+// ActionKept is the action of the audit line for a new keep.
+const ActionKept = "scope-kept"
+
+// DefaultMaxKeep bounds a keep where the policy sets neither MaxKeep nor MaxHold.
+const DefaultMaxKeep = 24 * time.Hour
+
+// LongestKeep is the longest time for which one release can keep a scope.
+func (p Policy) LongestKeep() time.Duration { return cmp.Or(p.MaxKeep, p.MaxHold, DefaultMaxKeep) }
+
+// IsKeep reports whether l keeps its scope for the next job of a pipeline.
+func (l Lease) IsKeep() bool { return l.Holder.Kind == HolderPipeline }
+
+// KeptFor reports whether l is a keep that a request of this lineage continues.
+func (l Lease) KeptFor(lineage string) bool { return l.IsKeep() && PartOf(lineage, l.Lineage) }
+
+// sessionless reports whether no sidecar acts under l. Time alone ends such a lease.
+func (l Lease) sessionless() bool { return l.byPerson() || l.IsKeep() }
+
+// KeepRequest asks that a release keeps the scope for the lineage of its lease.
+type KeepRequest struct {
+	LeaseID string // ULID, fresh
+	For     time.Duration
+}
+
+// Keep adds a keep to a release. ch and a are what Release or Cleaned have made of c. The release
+// stands in any case. The answer has the keep as its Holder, or the reason NotKept.
+func Keep(f Facts, p Policy, c Case, ch Change, a Answer, r KeepRequest) (Change, Answer) {
+	if a.Code != Done {
+		return ch, a
+	}
+	after := c.Apply(ch)
+	k, why := f.keepAfter(p, c, after, *a.Lease, r)
+	if why != "" {
+		a.Reason, a.Detail = NotKept, why
+		return ch, a
+	}
+	rec := after.Scope
+	rec.Epoch = k.Epoch
+	line := f.audit("node "+a.Lease.Node, ActionKept, k, fmt.Sprintf("by %s for %s until %s", a.Lease.Holder, k.Holder, k.MaxUntil.Format(time.RFC3339)))
+	a.Epoch, a.Holder = k.Epoch, f.Summarize(k, Session{})
+	return ch.merge(Change{Scope: &rec, Leases: []Lease{k}, Audit: []Audit{line}}), a
+}
+
+// keepAfter returns the keep that follows the ended lease l, or why there is none.
+func (f Facts) keepAfter(p Policy, before, after Case, l Lease, r KeepRequest) (Lease, string) {
+	claimed := slices.ContainsFunc(before.Leases, func(was Lease) bool { return was.ID == l.ID && was.State != Granted })
+	switch {
+	case l.Purpose != Work || l.Lineage == "" || l.Units() == 0:
+		return Lease{}, "only a lease for work that has a lineage and takes units can be kept"
+	case l.EndReason != Released || !claimed:
+		return Lease{}, "the lease was not released in order: " + joinDetail(string(l.EndReason), l.EndDetail)
+	case l.Unknown > 0 || !l.Accounted:
+		return Lease{}, l.EndDetail
+	case l.SupersededBy != "":
+		return Lease{}, "the lease was superseded by " + HolderOf(l.SupersededBy).String()
+	case after.Scope.State != Open:
+		return Lease{}, "the scope is " + string(after.Scope.State) + ": " + after.Scope.Reason
+	}
+	until := f.Stamp().Add(min(r.For, p.LongestKeep()))
+	if end, by := f.Calendar(p, after).Bound(l.Units(), "", f.Now); by != nil && end.Before(until) {
+		if until = end; !until.After(f.Now) {
+			return Lease{}, "the scope is " + by.String()
+		}
+	}
+	e, err := epoch.Next(after.Scope.Epoch, f.Generation)
+	if err != nil {
+		return Lease{}, err.Error()
+	}
+	return Lease{
+		ID: r.LeaseID, Scope: l.Scope, Slots: l.Slots, Exclusive: l.Exclusive, Holder: Holder{Kind: HolderPipeline, ID: l.Lineage},
+		Origin: l.Origin, Epoch: e, Purpose: Work, State: Live, AcquiredAt: f.Now, ClaimBy: f.Now, MaxUntil: until,
+		Lineage: l.Lineage, Ordinal: l.Ordinal, Supersedable: l.Supersedable,
+	}, ""
+}
+
+// settleKeep ends a keep whose time is over. It also ends one on a closed scope: the next job would
+// be refused there, and a reconciler or a reset hook would wait for the keep.
+func (f Facts) settleKeep(p Policy, c Case, k Lease) Change {
+	switch {
+	case c.Scope.State != Open:
+		return f.endKeep(p, c, k, ScopeClosed, Authority, c.Scope.Reason)
+	case f.overstayed(k, Session{}):
+		return f.endKeep(p, c, k, RanOut, Authority, "no job of the pipeline came until "+k.MaxUntil.Format(time.RFC3339))
+	}
+	return Change{}
+}
+
+func (f Facts) endKeep(p Policy, c Case, k Lease, why EndReason, by, detail string) Change {
+	return f.end(p, c, k, Session{}, why, ending{by: by, detail: detail, clean: true})
+}
+
+// keepOf returns the keep that r continues. Of several it is the one with the longest lineage.
+func (c Case) keepOf(r AcquireRequest) (found Lease, ok bool) {
+	if r.Lineage == "" || r.Purpose != Work || r.Beside {
+		return found, false
+	}
+	for i := range c.Leases {
+		if l := &c.Leases[i]; l.KeptFor(r.Lineage) && len(l.Lineage) > len(found.Lineage) {
+			found, ok = *l, true
+		}
+	}
+	return found, ok
+}
+
+// without returns the case as the request that continues k finds it. A soft reservation that has
+// begun meanwhile waits for the pipeline, as it waits for any earlier holder.
+func (c Case) without(p Policy, k Lease, r AcquireRequest) Case {
+	c.Leases = keep(c.Leases, func(l Lease) bool { return l.ID != k.ID })
+	if r.units(p) <= k.Units() {
+		c.Promises = keep(c.Promises, func(other reservation.Reservation) bool {
+			return other.Kind != reservation.Units || other.Hard || other.ID == r.Reservation || other.Lease != ""
+		})
+	}
+	return c
+}
+
+// continueKeep is Grant for the request that continues k. The keep ends in the same change.
+func (f Facts) continueKeep(p Policy, c Case, s Session, r AcquireRequest, k Lease) (Change, Answer) {
+	ch, a := f.grant(p, c.without(p, k, r), s, r, k.Slots)
+	if a.Code != Acquired {
+		return ch, a
+	}
+	return f.endKeep(p, c, k, Continued, "node "+s.Node, "by "+r.Holder.String()).merge(ch), a
+}
+
+// preferring returns as many slots as free has, with the kept ones first. A slot can stand for a
+// thing, such as a test account, and the next job expects the same one.
+func preferring(p Policy, kept, free []int) []int {
+	out := keep(kept, func(slot int) bool { return slot < p.Slots() })
+	if len(out) == 0 {
+		return free
+	}
+	out = append(out, keep(free, func(slot int) bool { return !slices.Contains(out, slot) })...)[:len(free)]
+	slices.Sort(out)
+	return out
+}
+
+// keptOrComing reports whether the scope is kept for r, or held by a job of its pipeline, which
+// may still keep it.
+func (c Case) keptOrComing(r AcquireRequest) bool {
+	return slices.ContainsFunc(c.Leases, func(l Lease) bool { return l.Units() > 0 && PartOf(r.Lineage, l.Lineage) })
+}
+
+// unchangedSince reports whether nobody was granted the scope after the epoch e. The keep that r
+// continues has an epoch of its own, which does not count.
+func (c Case) unchangedSince(e epoch.Epoch, r AcquireRequest) bool {
+	k, kept := c.keepOf(r)
+	return e == c.Scope.Epoch || kept && k.Epoch == c.Scope.Epoch && e+1 == k.Epoch
+}
+
+// KeepEnded says for people how the keep k has ended.
+func KeepEnded(k Lease) string {
+	at := k.EndedAt.UTC().Format("2006-01-02 15:04:05 UTC")
+	switch k.EndReason {
+	case RanOut, Expired: // the previous version ends it as expired
+		return "ran out at " + k.MaxUntil.UTC().Format("2006-01-02 15:04:05 UTC")
+	case Continued:
+		return fmt.Sprintf("was used at %s %s, which has not kept the scope again", at, k.EndDetail)
+	case ForceReleased, ForcedUnreconciled:
+		return fmt.Sprintf("was ended at %s by %s: %s", at, k.EndedBy, k.EndDetail)
+	case Superseded:
+		return fmt.Sprintf("was superseded at %s %s", at, k.EndDetail)
+	case HistoryWasCut:
+		return fmt.Sprintf("was lost at %s in a restore or failover of the authority's database", at)
+	default:
+		return fmt.Sprintf("ended at %s (%s)", at, joinDetail(string(k.EndReason), k.EndDetail))
+	}
+}
