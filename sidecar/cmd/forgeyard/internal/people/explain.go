@@ -127,7 +127,7 @@ func forceCommand(a *cli.App) *cobra.Command {
 		return err
 	})
 	cmd.Flags().StringVar(&r.Reason, "reason", "", "reason, shown to the holder and in the audit log (required)")
-	cmd.Flags().BoolVar(&r.AcceptUnreconciled, "accept-unreconciled", false, "open the scope without resolving the effects that the holder left behind")
+	cmd.Flags().BoolVar(&r.AcceptUnreconciled, "accept-unreconciled", false, "open the scope without resolving the effects that the holder left behind, and without resetting a device")
 	_ = cmd.MarkFlagRequired("epoch")
 	_ = cmd.MarkFlagRequired("reason")
 	return cmd
