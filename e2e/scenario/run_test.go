@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
 )
 
 // command is a `forgeyard run` whose command says "started LINEAGE" and then waits
@@ -26,16 +28,22 @@ type command struct {
 
 func (q *queue) runs(node int, outer string, flags ...string) *command {
 	q.t.Helper()
-	c := &command{t: q.t, status: filepath.Join(q.t.TempDir(), "status.json")}
-	args := append([]string{"run", "--socket", q.nodes[node].Socket, "--status-file", c.status}, flags...)
-	c.cmd = exec.CommandContext(q.t.Context(), filepath.Join(q.b.opts.Bin, "forgeyard"), append(args, "--", "sh", "-c", "echo started $FORGEYARD_LINEAGE; cat")...)
+	return q.b.runs(q.nodes[node], outer, "$FORGEYARD_LINEAGE", flags...)
+}
+
+// runs starts a command that says "started" and these variables.
+func (b *bench) runs(on *cluster.Sidecar, outer, variables string, flags ...string) *command {
+	b.t.Helper()
+	c := &command{t: b.t, status: filepath.Join(b.t.TempDir(), "status.json")}
+	args := append([]string{"run", "--socket", on.Socket, "--status-file", c.status}, flags...)
+	c.cmd = exec.CommandContext(b.t.Context(), filepath.Join(b.opts.Bin, "forgeyard"), append(args, "--", "sh", "-c", "echo started "+variables+"; cat")...)
 	c.cmd.Env, c.cmd.Stderr = append(os.Environ(), "FORGEYARD_LINEAGE="+outer), &c.errs
 	in, err := c.cmd.StdinPipe()
-	require.NoError(q.t, err)
+	require.NoError(b.t, err)
 	out, err := c.cmd.StdoutPipe()
-	require.NoError(q.t, err)
+	require.NoError(b.t, err)
 	c.in, c.out = in, bufio.NewScanner(out)
-	require.NoError(q.t, c.cmd.Start())
+	require.NoError(b.t, c.cmd.Start())
 	return c
 }
 

@@ -43,6 +43,10 @@ func TestMain(m *testing.M) {
 		}
 		os.Exit(0)
 	}
+	if kind := os.Getenv(asService); kind != "" {
+		fmt.Println(serveGuarded(kind, os.Args[1:]))
+		os.Exit(1)
+	}
 	os.Exit(m.Run())
 }
 

@@ -22,20 +22,23 @@ import (
 	"github.com/forgeyard/concurrency/shared/identity"
 )
 
-// published are the authority's keys, as any service reads them.
-func (b *bench) published() signed.Keys {
-	b.t.Helper()
-	pool, err := identity.LoadPool(b.authority.CA)
-	require.NoError(b.t, err)
+// publishedKeys reads the keys of an authority, as any service does.
+func publishedKeys(authority, caFile string) (signed.Keys, error) {
+	pool, err := identity.LoadPool(caFile)
+	if err != nil {
+		return signed.Keys{}, err
+	}
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: identity.ClientTLS(nil, pool, "")}}
-	resp, err := client.Get("https://" + b.authority.People + "/v1/fencing-keys")
-	require.NoError(b.t, err)
+	resp, err := client.Get("https://" + authority + "/v1/fencing-keys")
+	if err != nil {
+		return signed.Keys{}, err
+	}
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)
-	require.NoError(b.t, err)
-	keys, err := signed.ParseKeys(text)
-	require.NoError(b.t, err)
-	return keys
+	if err != nil {
+		return signed.Keys{}, err
+	}
+	return signed.ParseKeys(text)
 }
 
 // TestI3_AStateBackendBelievesTheAuthorityAlone: what a holder writes through his
@@ -43,7 +46,8 @@ func (b *bench) published() signed.Keys {
 func TestI3_AStateBackendBelievesTheAuthorityAlone(t *testing.T) {
 	t.Parallel()
 	b := start(t, "sqlite")
-	keys := b.published()
+	keys, err := publishedKeys(b.authority.People, b.authority.CA)
+	require.NoError(t, err)
 	trusted := signed.Verifier{Keys: func() signed.Keys { return keys }, Clock: clock.System()}
 	states, err := tfstate.Open(filepath.Join(t.TempDir(), "states.db"), nil, trusted.Check)
 	require.NoError(t, err)

@@ -1,0 +1,131 @@
+package scenario_test
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+)
+
+// twoNodes starts an authority with these rules, and two sidecars with these providers.
+func twoNodes(t *testing.T, rules []any, providers ...any) (b *bench, one, other *cluster.Sidecar) {
+	t.Helper()
+	b = startWith(t, "sqlite", map[string]any{"version": 1, "rules": rules})
+	more := map[string]any{"providers": providers}
+	return b, b.sidecar(cluster.SidecarConfig{Node: "node-a", Session: patient(), More: more}),
+		b.sidecar(cluster.SidecarConfig{Node: "node-b", Session: patient(), More: more})
+}
+
+// holds starts a run whose command says its epoch.
+func (b *bench) holds(on *cluster.Sidecar, scope string, flags ...string) *command {
+	b.t.Helper()
+	return b.runs(on, "", "$FORGEYARD_EPOCH", append([]string{"--scope", scope}, flags...)...)
+}
+
+// epoch waits for the command of holds.
+func (c *command) epoch() uint64 {
+	c.t.Helper()
+	epoch, err := strconv.ParseUint(c.started(), 10, 64)
+	require.NoError(c.t, err)
+	return epoch
+}
+
+// lastLine is the reason that a run gives for its end.
+func lastLine(text string) string {
+	text = strings.TrimSpace(text)
+	return text[strings.LastIndexByte(text, '\n')+1:]
+}
+
+func TestOnARunningStackAScopeIsHandedToTheNextJob(t *testing.T) {
+	t.Parallel()
+	const prod = "acme/environment:prod"
+	b, one, other := twoNodes(t, nil)
+	next := filepath.Join(t.TempDir(), "next-request")
+	build := b.holds(one, prod, "--lineage", "release-8", "--hand-on-to", "@"+next)
+	built := build.epoch()
+	stranger := b.holds(one, prod, "--wait", "10m")
+	stranger.request()
+	heir := b.holds(other, prod, "--lineage", "release-8", "--heir", "--wait", "10m")
+	require.NoError(t, os.WriteFile(next, []byte(heir.request()), 0o600))
+	build.ends(0)
+	handed := heir.epoch()
+	heir.ends(0)
+	last := stranger.epoch()
+	stranger.ends(0)
+	require.Equal(t, []uint64{built + 1, built + 2}, []uint64{handed, last})
+	t.Logf("handoff: node-a had epoch %d, its heir on node-b got %d, and the run that had waited longer got %d", built, handed, last)
+}
+
+func TestOnARunningStackEachRequirementAdmitsItsHolders(t *testing.T) {
+	t.Parallel()
+	b, one, other := twoNodes(t, []any{
+		map[string]any{"match": "acme/custom:exclusive", "why": "one holder", "requirement": "exclusive"},
+		map[string]any{"match": "acme/custom:capacity", "why": "two holders", "requirement": "capacity", "capacity": 2},
+		map[string]any{"match": "acme/custom:optimistic", "why": "whoever is up to date", "requirement": "optimistic"},
+		map[string]any{"match": "acme/custom:none", "why": "everybody", "requirement": "none"},
+	})
+
+	holder := b.holds(one, "acme/custom:exclusive")
+	holder.started()
+	refusal := lastLine(b.holds(other, "acme/custom:exclusive").ends(113))
+	require.Contains(t, refusal, "is held by")
+	holder.ends(0)
+	t.Logf("exclusive: one run holds, the second exits with 113: %s", refusal)
+
+	unit := func(on *cluster.Sidecar) *command {
+		return b.runs(on, "", "$FORGEYARD_SLOTS", "--scope", "acme/custom:capacity")
+	}
+	first := unit(one)
+	require.Equal(t, "0", first.started())
+	second := unit(other)
+	require.Equal(t, "1", second.started())
+	refusal = lastLine(unit(other).ends(113))
+	first.ends(0)
+	second.ends(0)
+	t.Logf("capacity 2: two runs hold the slots 0 and 1, the third exits with 113: %s", refusal)
+
+	first = b.holds(one, "acme/custom:optimistic", "--expected-version", "0")
+	first.started()
+	refusal = lastLine(b.holds(other, "acme/custom:optimistic", "--expected-version", "0").ends(117))
+	var read struct{ Epoch string }
+	require.NoError(t, json.Unmarshal([]byte(b.operate("concurrency", "explain", "acme/custom:optimistic", "-o", "json")), &read))
+	require.Contains(t, refusal, read.Epoch)
+	second = b.holds(other, "acme/custom:optimistic", "--expected-version", read.Epoch)
+	second.started()
+	first.ends(0)
+	second.ends(0)
+	t.Logf("optimistic: a run with the present epoch starts beside the holder, one with an older epoch exits with 117: %s", refusal)
+
+	runs := []*command{b.holds(one, "acme/custom:none"), b.holds(other, "acme/custom:none"), b.holds(one, "acme/custom:none")}
+	epochs := map[uint64]bool{}
+	for _, r := range runs {
+		epochs[r.epoch()] = true
+	}
+	require.Len(t, epochs, len(runs))
+	for _, r := range runs {
+		r.ends(0)
+	}
+	t.Logf("none: %d runs hold at once, each with an epoch of its own", len(epochs))
+}
+
+func TestOnARunningStackTwoKeysOfOneRequestHaveOneSemanticID(t *testing.T) {
+	t.Parallel()
+	b, one, other := twoNodes(t, nil)
+	b.publishes(one, "build-7", "--request", "shop 1.4").ends(0)
+	b.publishes(other, "build-8", "--request", "shop 1.4").ends(0)
+	b.publishes(other, "build-9", "--request", "shop 1.4 with a patch").ends(0)
+	ids := map[string]string{}
+	for _, r := range b.requests("succeeded") {
+		ids[r.GetName().GetKey()] = r.GetSemanticOperationId()
+	}
+	require.Len(t, ids, 3)
+	require.Equal(t, ids["build-7"], ids["build-8"])
+	require.NotEqual(t, ids["build-7"], ids["build-9"])
+	t.Logf("semantic id: the keys build-7 and build-8 of one request both have %.19s, another request has %.19s", ids["build-7"], ids["build-9"])
+}
