@@ -27,6 +27,8 @@ export PATH := $(PATH):$(shell $(GO) env GOPATH)/bin
 STAMP    = -buildvcs=$(shell git ls-files --error-unmatch go.mod >/dev/null 2>&1 && echo auto || echo false)
 # As in the packages. A program without the C library also starts sooner.
 STATIC  := CGO_ENABLED=0
+# SHARED=1: this machine has a sidecar, and a benchmark waits until no other heavy job runs (deploy/jobs).
+ALONE   := $(if $(SHARED),deploy/jobs/heavy --alone)
 # Whole clusters have a target of their own.
 UNIT     = $$($(GO) list $(PKG) | grep -v '/e2e\(/\|$$\)')
 
@@ -129,7 +131,7 @@ e2e: build $(BIN)/demo $(DRIVER)/node_modules ## Tests on clusters of real proce
 		.ci/test $$($(GO) list ./e2e/... | grep -v '/e2e/\(clients\|model\|mutants\|sim\|sim/.*\)$$')
 
 .PHONY: clients
-clients: build ## kubectl, aws, git, npm and others against real servers (LONG=1: Go libraries and zot too; UPDATE=1: write the table of docs/providers.md)
+clients: build $(BIN)/demo ## kubectl, aws, git, npm, others and deploy/jobs against real servers (LONG=1: Go libraries and zot too; UPDATE=1: write the table of docs/providers.md)
 	@deploy/deps install clients
 	@deploy/clients ready
 	@$(if $(LONG),GO="$(GO)" deploy/clients built && cd e2e/clients/libraries && $(GO) vet . && $(GO) mod tidy -diff)
@@ -158,38 +160,39 @@ bench: bench-peers bench-scale ## All figures of docs/performance.md, as Markdow
 .PHONY: bench-peers
 bench-peers: build $(BENCH)/bench $(BENCH)/etcd $(BENCH)/etcdctl ## Forgeyard in turns with etcd, Redis and nginx: 8 minutes (ARGS="-rows pairs/16 -rounds 1", ARGS=-h)
 	@deploy/deps install bench
-	@$(BENCH)/bench -bin $(BIN) $(ARGS)
+	@$(ALONE) $(BENCH)/bench -bin $(BIN) $(ARGS)
 
 .PHONY: bench-scale
 bench-scale: build ## Many sidecars, leases, scopes, waiters and effects: 15 minutes (ONLY=Fleet, LONG=1)
 	@deploy/deps install test
-	@FORGEYARD_BIN=$(BIN) LONG=$(LONG) $(GO) test -run '^$$' -bench '$(or $(ONLY),.)' -benchtime 1x -timeout 60m ./e2e/scale
+	@FORGEYARD_BIN=$(BIN) LONG=$(LONG) $(ALONE) $(GO) test -run '^$$' -bench '$(or $(ONLY),.)' -benchtime 1x -timeout 60m ./e2e/scale
 
 .PHONY: bench-parts
 bench-parts: build ## Go benchmarks of node, gate, journal and engine, and the pages of the dashboard
 	@deploy/deps install test
-	$(GO) test -run '^$$' -bench . -benchmem ./sidecar/node ./sidecar/gate ./sidecar/journal ./authority/internal/engine
-	FORGEYARD_BIN=$(BIN) $(GO) test -run '^$$' -bench . -timeout 30m ./e2e/dashboard
+	$(ALONE) $(GO) test -run '^$$' -bench . -benchmem ./sidecar/node ./sidecar/gate ./sidecar/journal ./authority/internal/engine
+	FORGEYARD_BIN=$(BIN) $(ALONE) $(GO) test -run '^$$' -bench . -timeout 30m ./e2e/dashboard
 
 .PHONY: bench-check
 bench-check: build $(BENCH)/bench $(BENCH)/etcd ## Fail if a lease takes 30 % more processor time than e2e/bench/ratios.json says
 	@deploy/deps install test
 	@$(GO) -C e2e/bench test -vet=off ./...
-	@$(BENCH)/bench -bin $(BIN) -seconds 1 -check $(RATIOS)
+	@$(ALONE) $(BENCH)/bench -bin $(BIN) -seconds 1 -check $(RATIOS)
 
 .PHONY: bench-record
 bench-record: build $(BENCH)/bench $(BENCH)/etcd ## Measure the ratios of bench-check again, on a quiet machine
 	@deploy/deps install test
-	@$(BENCH)/bench -bin $(BIN) -seconds 1 -record $(RATIOS)
+	@$(ALONE) $(BENCH)/bench -bin $(BIN) -seconds 1 -record $(RATIOS)
 
 .PHONY: packages
 packages: ## Build archives, Debian and RPM packages and an image into dist/ (ONLY=linux/amd64)
 	@$(GO) -C deploy/pack run . -root $(CURDIR) -into $(CURDIR)/dist -only "$(ONLY)"
 
 .PHONY: packages-test
-packages-test: ## Install what `make packages` built, start it and send a request (needs root)
+packages-test: build ## Install what `make packages` built, start it, and release it to local servers (needs root)
 	$(GO) -C deploy/pack test -count=1 ./...
 	FORGEYARD_DIST=$(CURDIR)/dist $(GO) test -count=1 -v -timeout 10m ./e2e/packages
+	FORGEYARD_DIST=$(CURDIR)/dist FORGEYARD_BIN=$(BIN) $(GO) test -count=1 -v -vet=off -run TestOwnReleaseOfThePackages ./e2e/clients
 
 .PHONY: clean
 clean: ## Remove what was built

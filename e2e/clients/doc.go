@@ -13,6 +13,9 @@
 //     receives only GET and HEAD requests (TestClientsOfKubernetesWorkAndAreFenced, and the
 //     same for each other kind of provider).
 //   - The table in docs/providers.md lists exactly these commands (TestThePageListsWhatIsTried).
+//   - The scripts of deploy/jobs prevent the conflicts that their page names, with the policies and
+//     providers of that folder (TestOwnReleaseIsPublishedOnce, and the others in the files own_*).
+//   - The guard for S3 works on a real store (TestOnARunningStackAnS3PointerRefusesAFormerHolder).
 //
 // `make clients` installs the programs and runs the tests. With UPDATE=1 it writes the table.
 // The folder libraries is a module of its own, because the Go libraries take minutes to compile.

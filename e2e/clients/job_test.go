@@ -20,6 +20,9 @@ import (
 
 const scope = "acme/environment:prod"
 
+// patient is a session that outlives the pauses of a busy machine.
+var patient = cluster.Session{TTL: time.Minute, Interval: 2 * time.Second, UncertainAfter: 40 * time.Second, KillGrace: 5 * time.Second, Margin: 10 * time.Second}
+
 // stack is an authority and a sidecar with one provider, named service.
 type stack struct {
 	site      *site
@@ -40,9 +43,8 @@ func newStack(s *site, provider map[string]any) *stack {
 	t.Cleanup(func() { authority.Kill() })
 	ca := filepath.Join(s.dir, "sidecar-ca.pem")
 	sidecar, err := cluster.StartSidecar(t.Context(), opts, authority, cluster.SidecarConfig{
-		Node:    "runner-1",
-		Session: cluster.Session{TTL: time.Minute, Interval: 2 * time.Second, UncertainAfter: 40 * time.Second, KillGrace: 5 * time.Second, Margin: 10 * time.Second},
-		More:    map[string]any{"providers": []any{provider}, "proxy": map[string]any{"listen": "127.0.0.1:0", "ca_file": ca}},
+		Node: "runner-1", Session: patient,
+		More: map[string]any{"providers": []any{provider}, "proxy": map[string]any{"listen": "127.0.0.1:0", "ca_file": ca}},
 	})
 	require.NoError(t, err)
 	t.Cleanup(func() { sidecar.Kill() })

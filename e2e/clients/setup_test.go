@@ -22,8 +22,11 @@ import (
 // patience bounds every wait for what must happen.
 const patience = 5 * time.Minute
 
-// TestMain puts what `make clients` installs in front of PATH, and builds Forgeyard if it has to.
+// TestMain builds Forgeyard if it has to, and puts it in front of PATH with what `make clients` installs.
 func TestMain(m *testing.M) {
+	if url := os.Getenv(asPointerMover); url != "" {
+		os.Exit(movePointer(url, os.Args[1]))
+	}
 	installed, err := filepath.Abs("../../bin/clients/bin")
 	if err != nil {
 		panic(err)
@@ -39,6 +42,7 @@ func TestMain(m *testing.M) {
 		panic(err)
 	}
 	os.Setenv(cluster.EnvBin, bin)
+	os.Setenv("PATH", bin+":"+os.Getenv("PATH"))
 	m.Run()
 }
 

@@ -1,0 +1,128 @@
+package clients_test
+
+import (
+	"encoding/json"
+	"io"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+)
+
+// script is a command line that runs on one of the runners.
+type script struct {
+	*cluster.Process
+	project *project
+	runner  *cluster.Sidecar
+	in      io.Closer
+}
+
+// pause is a command that prints "paused", and ends when the test calls proceed.
+const pause = `sh -c 'echo paused; cat'`
+
+// launch starts a script of deploy/jobs. Variables for it follow the command line.
+func (p *project) launch(runner int, line string, variables ...string) *script {
+	p.t.Helper()
+	theirIn, in, err := os.Pipe()
+	require.NoError(p.t, err)
+	defer theirIn.Close()
+	s := &script{project: p, runner: p.runners[runner], in: in}
+	env := slices.Concat(p.env, variables, []string{"FORGEYARD_SOCKET=" + s.runner.Socket, "SIDECAR_CA=" + p.sidecarCA(s.runner.Node), "TMPDIR=" + p.dir})
+	s.Process, err = cluster.Start(cluster.Command{
+		Name: "script", Path: "sh", Args: []string{"-c", `exec "$0"/` + line, p.jobs}, Dir: p.t.TempDir(),
+		Prepare: func(cmd *exec.Cmd) { cmd.Dir, cmd.Env, cmd.Stdin = p.work, env, theirIn },
+	})
+	require.NoError(p.t, err)
+	p.t.Cleanup(func() { in.Close(); s.Stop() })
+	return s
+}
+
+func (s *script) output() string {
+	text, _ := os.ReadFile(s.Log) // Start has made the file
+	return string(text)
+}
+
+// until blocks until something is true, and fails if the script ends before.
+func (s *script) until(what string, done func() bool) {
+	t := s.project.t
+	t.Helper()
+	tick, end := time.NewTicker(50*time.Millisecond), time.After(patience)
+	defer tick.Stop()
+	for {
+		if ended := closed(s.Gone()); done() {
+			return
+		} else if ended {
+			t.Fatalf("the script has ended before %s:\n%s", what, s.output())
+		}
+		select {
+		case <-tick.C:
+		case <-end:
+			t.Fatalf("the script has not come to %s:\n%s", what, s.output())
+		}
+	}
+}
+
+// prints blocks until the script has printed the text.
+func (s *script) prints(text string) *script {
+	s.project.t.Helper()
+	s.until("printing "+text, func() bool { return strings.Contains(s.output(), text) })
+	return s
+}
+
+// waits blocks until the script is in the queue of its scope.
+func (s *script) waits() *script {
+	s.project.t.Helper()
+	return s.prints("forgeyard: waiting")
+}
+
+// proceed ends the input of the script, and with it a pause.
+func (s *script) proceed() { s.in.Close() }
+
+// ends lets the script proceed, checks its exit code, and returns its output.
+func (s *script) ends(code int) string {
+	t := s.project.t
+	t.Helper()
+	s.proceed()
+	s.until("its end", func() bool { return closed(s.Gone()) })
+	got := 0
+	if exit, ok := s.Err().(*exec.ExitError); ok {
+		got = exit.ExitCode()
+	}
+	require.Equal(t, code, got, s.output())
+	return s.output()
+}
+
+// lose takes the scope from the script. `forgeyard run` is paused first, so its command goes on
+// as on a machine that has not noticed.
+func (s *script) lose(scope string) {
+	t := s.project.t
+	t.Helper()
+	require.NoError(t, s.Pause())
+	var state struct{ Epoch string }
+	require.NoError(t, json.Unmarshal([]byte(s.project.sh("forgeyard concurrency explain -o json "+scope)), &state))
+	s.project.sh("forgeyard concurrency force-release --reason test --epoch " + state.Epoch + " " + scope)
+	local := s.runner.Local()
+	defer local.Close()
+	s.until("the loss of its lease", func() bool {
+		status, err := local.Status(t.Context())
+		return err == nil && slices.ContainsFunc(status.GetHolds(), func(h *pb.HoldEvent) bool { return h.GetState() == "lost" })
+	})
+}
+
+// isRefused lets the script go on after lose, until it prints the refusal and fails. The exit code
+// is 115 or that of the command, whichever end `forgeyard run` notices first.
+func (s *script) isRefused(refusal string) {
+	t := s.project.t
+	t.Helper()
+	s.proceed()
+	s.prints(refusal)
+	require.NoError(t, s.Resume())
+	s.until("its end", func() bool { return closed(s.Gone()) })
+	require.Error(t, s.Err(), s.output())
+}
