@@ -48,6 +48,7 @@ type Node struct {
 	Via         string    // the replica that it came to last
 	Software    string    // program and build that it came with last
 	Health      nodehealth.Health
+	OneJob      bool // its sidecar ends with its job, as it said at its last visit
 }
 
 // Visit is a node that comes with a certificate.
@@ -58,7 +59,12 @@ type Visit struct {
 	Enrolled    bool   // the certificate was made just now
 	Via         string // the replica; empty: leaves what is known
 	Software    string // program and build; empty: leaves what is known
+	OneJob      bool
 }
+
+// Transient reports whether the node may be forgotten when it has no session: it serves one job, and
+// no person has decided about it.
+func (n Node) Transient() bool { return n.OneJob && n.State == NodeAdmitted && n.ChangedAt.IsZero() }
 
 // Refuses says why a certificate of the node is not taken; empty: it is.
 func (n Node) Refuses(c Certificate) string {

@@ -316,7 +316,7 @@ type Store interface {
 	SessionsSince(ctx context.Context, at time.Time) ([]lease.Session, error)
 	Audit(ctx context.Context, of string, limit int) ([]lease.Audit, error)
 
-	// Prune deletes command results, tombstones, ended sessions, requests that
+	// Prune deletes command results, tombstones, ended sessions, transient nodes, requests that
 	// wait no more and audit rows older than their retention, and idempotency records
 	// that need not be kept any more, at most limit rows each.
 	Prune(ctx context.Context, keep Retention, limit int) error
@@ -337,6 +337,9 @@ type Retention struct {
 	Commands time.Duration
 	Ended    time.Duration
 	Audit    time.Duration
+	// Transient is for Transient nodes without an open session, from their last visit. One that has
+	// reported after a cut of the history is kept for Ended, because closed scopes need that report.
+	Transient time.Duration
 
 	// Now is the latest time that ages are counted up to. The store's own clock counts
 	// when it is earlier, or when Now is zero.

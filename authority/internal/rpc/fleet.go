@@ -140,7 +140,7 @@ var _ pb.EnrollmentServiceServer = (*Enrolment)(nil)
 
 // Enroll implements the service.
 func (s *Enrolment) Enroll(ctx context.Context, r *pb.EnrollRequest) (*pb.EnrollResponse, error) {
-	got, err := s.Coordinator.Enroll(ctx, r.GetToken(), r.GetNode(), r.GetCsrDer())
+	got, err := s.Coordinator.Enroll(ctx, r.GetToken(), r.GetNode(), r.GetCsrDer(), r.GetOneJob())
 	if err != nil {
 		return nil, toStatus(err)
 	}

@@ -127,7 +127,7 @@ func (s *stream) register(ctx context.Context, f *pb.UpFrame) error {
 
 func fromRegister(r *pb.Register, address string) nodes.Registration {
 	out := nodes.Registration{
-		Address: address, CommandID: r.GetCommandId(), Nonce: r.GetNonce(), BootID: r.GetBootId(),
+		Address: address, OneJob: r.GetOneJob(), CommandID: r.GetCommandId(), Nonce: r.GetNonce(), BootID: r.GetBootId(),
 		LockFile: lease.LockFile{Device: r.GetLockDevice(), Inode: r.GetLockInode()},
 		TTL:      r.GetTtl().AsDuration(), Resume: r.GetResumeSession(), ResumeNonce: r.GetResumeNonce(), Software: r.GetSoftware(),
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/fold"
 	"github.com/forgeyard/concurrency/authority/internal/roster"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/reservation"
 )
@@ -27,6 +28,7 @@ type Chores struct {
 
 	watched, reported closedWalk               // of Sweep, and of CollectReports
 	counted           map[lease.ScopeState]int // in the pages of watched so far
+	nextSilentJobs    boottime.Instant         // when endSilentJobs looks again
 
 	blocked     prometheus.Gauge
 	quarantined prometheus.Gauge
@@ -67,12 +69,12 @@ func (c *Chores) Sweep(ctx context.Context) error {
 func (c *Chores) Prune(ctx context.Context) error {
 	if c.cfg.Engine.History().Pause == 0 {
 		keep := c.cfg.Retention
-		keep.Now = c.cfg.Engine.KeptUntil()
+		keep.Now, keep.Transient = c.cfg.Engine.KeptUntil(), keepTransient
 		if err := c.cfg.Store.Prune(ctx, keep, sweepLimit); err != nil {
 			return fmt.Errorf("prune: %w", err)
 		}
 	}
-	return c.settleFreezes(ctx)
+	return errors.Join(c.settleFreezes(ctx), c.endSilentJobs(ctx))
 }
 
 // dropRefused closes the connections of nodes that were refused, by a decision

@@ -3,7 +3,8 @@
 // Chores is the work, and Sweeper the timer that starts it.
 //
 // Guarantees: the loop never stops because of an error, and each round has its own deadline.
-// However many scopes are closed, each has its turn (TestEveryClosedScopeHasItsTurn).
+// However many scopes are closed, each has its turn (TestEveryClosedScopeHasItsTurn). The node of a
+// job is forgotten also if its sidecar was killed (TestTheNodeOfAKilledJobIsForgotten).
 //
 // Not promised: when an expired lease is ended. Without a sweeper the next request for its
 // scope ends the old lease itself (FC-08).

@@ -51,7 +51,7 @@ func (s *Store) SeeNode(ctx context.Context, v store.Visit) (store.Node, error) 
 		if n.State == store.NodeAdmitted {
 			n.Tenants = store.Ordered(v.Tenants)
 		}
-		n.Certificate, n.SeenAt = v.Certificate, c.now()
+		n.Certificate, n.SeenAt, n.OneJob = v.Certificate, c.now(), v.OneJob
 		n.Via, n.Software = cmp.Or(v.Via, n.Via), cmp.Or(v.Software, n.Software)
 		c.nodes.put(n)
 		return nil

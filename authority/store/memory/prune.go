@@ -23,6 +23,7 @@ func (s *Store) Prune(ctx context.Context, keep store.Retention, limit int) erro
 			return before(k.KeepUntil, now) && c.free(lockName{lockKey, k.Name.ID().String()})
 		})
 		c.pruneEnded(now.Add(-keep.Ended), limit)
+		c.pruneNodes(now, keep, limit)
 		c.audit.prune(now.Add(-keep.Audit), limit)
 		return nil
 	})
@@ -38,6 +39,20 @@ func (c *call) pruneEnded(until time.Time, limit int) {
 	c.waiters.prune(limit, func(w *waitqueue.Waiter) bool { return before(w.EndedAt, until) })
 	c.promises.prune(limit, func(p *reservation.Reservation) bool { return before(p.EndedAt, until) })
 	c.tokens.prune(limit, func(t *store.JoinToken) bool { return before(t.ExpiresAt, until) })
+}
+
+func (c *call) pruneNodes(now time.Time, keep store.Retention, limit int) {
+	inSession := map[string]bool{}
+	for _, s := range c.sessions.scan(isOpen) {
+		inSession[s.Node] = true
+	}
+	c.nodes.prune(limit, func(n *nodeRow) bool {
+		until := now.Add(-keep.Transient)
+		if !n.ReportedAt.IsZero() {
+			until = now.Add(-max(keep.Ended, keep.Transient))
+		}
+		return n.Transient() && !inSession[n.Name] && before(n.SeenAt, until) && n.ReportedAt.Before(until)
+	})
 }
 
 // before reports whether at is set and earlier than until.

@@ -11,13 +11,13 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-const nodeColumns = `n.name, n.tenants, n.state, n.reason, n.changed_by, n.changed_at, n.admit_from, n.issuer, n.issued_at, n.expires_at, n.seen_at, n.via, n.software, n.reported_at, n.health`
+const nodeColumns = `n.name, n.tenants, n.state, n.reason, n.changed_by, n.changed_at, n.admit_from, n.issuer, n.issued_at, n.expires_at, n.seen_at, n.via, n.software, n.reported_at, n.health, n.one_job`
 
 func scanNode(r pgx.CollectableRow) (store.Node, error) {
 	var n store.Node
 	var health string
 	var changed, from, issued, expires, seen, reported *time.Time
-	err := r.Scan(&n.Name, &n.Tenants, &n.State, &n.Reason, &n.ChangedBy, &changed, &from, &n.Certificate.Issuer, &issued, &expires, &seen, &n.Via, &n.Software, &reported, &health)
+	err := r.Scan(&n.Name, &n.Tenants, &n.State, &n.Reason, &n.ChangedBy, &changed, &from, &n.Certificate.Issuer, &issued, &expires, &seen, &n.Via, &n.Software, &reported, &health, &n.OneJob)
 	n.Name, n.Health = store.NodeNamed(n.Name), store.DecodeHealth(health)
 	n.ChangedAt, n.AdmitFrom, n.SeenAt, n.ReportedAt = orZero(changed), orZero(from), orZero(seen), orZero(reported)
 	n.Certificate.IssuedAt, n.Certificate.ExpiresAt = orZero(issued), orZero(expires)
@@ -35,13 +35,13 @@ func one[T any](rows []T, err error) (T, error) {
 
 // seeNode finds the row of the node, or a decision about any node that comes with that name. Without
 // either it makes one, with the name alone as its key if that is free.
-const seeNode = `INSERT INTO node AS n (name, tenants, state, reason, changed_by, issuer, issued_at, expires_at, seen_at, via, software)
+const seeNode = `INSERT INTO node AS n (name, tenants, state, reason, changed_by, issuer, issued_at, expires_at, seen_at, via, software, one_job)
 	SELECT coalesce((SELECT name FROM node WHERE name IN ($1, $9) AND (tenants @> $2 AND tenants <@ $2 OR tenants = '{}') ORDER BY length(name) DESC LIMIT 1),
 	CASE WHEN EXISTS (SELECT 1 FROM node WHERE name = $1) THEN $9 ELSE $1 END),
-	$2, 'admitted', '', '', $3, $4, $5, clock_timestamp(), $7, $8
+	$2, 'admitted', '', '', $3, $4, $5, clock_timestamp(), $7, $8, $10
 	ON CONFLICT (name) DO UPDATE SET issuer = excluded.issuer, issued_at = excluded.issued_at,
 	tenants = CASE WHEN n.tenants = '{}' AND (n.state = 'revoked' OR n.state = 'removed' AND NOT $6) THEN n.tenants ELSE excluded.tenants END,
-	expires_at = excluded.expires_at, seen_at = excluded.seen_at,
+	expires_at = excluded.expires_at, seen_at = excluded.seen_at, one_job = excluded.one_job,
 	via = CASE WHEN excluded.via = '' THEN n.via ELSE excluded.via END,
 	software = CASE WHEN excluded.software = '' THEN n.software ELSE excluded.software END,
 	state = CASE WHEN $6 AND n.state = 'removed' THEN 'admitted' ELSE n.state END,
@@ -56,7 +56,7 @@ func (s *Store) SeeNode(ctx context.Context, v store.Visit) (store.Node, error) 
 	c := v.Certificate
 	for range attempts {
 		rows, err := s.pool.Query(ctx, seeNode, v.Node, store.Ordered(v.Tenants), c.Issuer, orNull(c.IssuedAt), orNull(c.ExpiresAt), v.Enrolled, v.Via, v.Software,
-			store.NodeKey(v.Node, v.Tenants))
+			store.NodeKey(v.Node, v.Tenants), v.OneJob)
 		if n, err := one(collect(rows, err, scanNode)); err != nil || n.Name != "" {
 			return n, err
 		} // else a node of other tenants has just taken the name as its key

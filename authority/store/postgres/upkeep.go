@@ -7,6 +7,11 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 )
 
+// transientNodes begins the statement that deletes such nodes. The row lock makes it see a visit or a
+// decision that came meanwhile.
+const transientNodes = `DELETE FROM node WHERE name = ANY(ARRAY(SELECT n.name FROM node n WHERE n.one_job AND n.state = 'admitted' AND n.changed_at IS NULL
+	AND NOT EXISTS (SELECT 1 FROM session s WHERE s.node = split_part(n.name, '@', 1) AND s.ended = '') AND `
+
 // Prune implements store.Store. A session row goes only when neither a lease
 // that has not ended nor anybody who waits names it. The queries call now(), because a volatile
 // function such as clock_timestamp() cannot bound the scan of an index (PostgreSQL manual, 38.7).
@@ -33,6 +38,8 @@ func (s *Store) Prune(ctx context.Context, keep store.Retention, limit int) erro
 		{`DELETE FROM idempotency WHERE id = ANY(ARRAY(SELECT id FROM idempotency WHERE keep_until < LEAST(now(), $3) - $1::interval
 			ORDER BY keep_until LIMIT $2 FOR UPDATE SKIP LOCKED))`, 0},
 		{`DELETE FROM join_token WHERE hash IN (SELECT hash FROM join_token WHERE expires_at < LEAST(now(), $3) - $1::interval LIMIT $2)`, keep.Ended},
+		{transientNodes + `n.reported_at IS NULL AND n.seen_at < LEAST(now(), $3) - $1::interval LIMIT $2 FOR UPDATE SKIP LOCKED))`, keep.Transient},
+		{transientNodes + `greatest(n.seen_at, n.reported_at) < LEAST(now(), $3) - $1::interval LIMIT $2 FOR UPDATE SKIP LOCKED))`, max(keep.Ended, keep.Transient)},
 	} {
 		if _, err := s.pool.Exec(ctx, p.query, p.keep, limit, now); err != nil {
 			return translate(err)

@@ -12,13 +12,13 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-const nodeColumns = `n.name, n.tenants, n.state, n.reason, n.changed_by, n.changed_at, n.admit_from, n.issuer, n.issued_at, n.expires_at, n.seen_at, n.via, n.software, n.reported_at, n.health`
+const nodeColumns = `n.name, n.tenants, n.state, n.reason, n.changed_by, n.changed_at, n.admit_from, n.issuer, n.issued_at, n.expires_at, n.seen_at, n.via, n.software, n.reported_at, n.health, n.one_job`
 
 func scanNode(r row) (store.Node, error) {
 	var n store.Node
 	var tenants, health string
 	var changed, from, issued, expires, seen, reported int64
-	err := r.Scan(&n.Name, &tenants, &n.State, &n.Reason, &n.ChangedBy, &changed, &from, &n.Certificate.Issuer, &issued, &expires, &seen, &n.Via, &n.Software, &reported, &health)
+	err := r.Scan(&n.Name, &tenants, &n.State, &n.Reason, &n.ChangedBy, &changed, &from, &n.Certificate.Issuer, &issued, &expires, &seen, &n.Via, &n.Software, &reported, &health, &n.OneJob)
 	if err != nil {
 		return store.Node{}, err
 	}
@@ -36,12 +36,12 @@ const nodeRow = ` FROM node n WHERE n.name IN (:name, :key) AND n.tenants IN (:t
 
 // seeNode updates that row. Without one it makes it, with the name alone as its key if that
 // is free.
-const seeNode = `INSERT INTO node AS n (name, tenants, state, reason, changed_by, changed_at, admit_from, issuer, issued_at, expires_at, seen_at, via, software)
+const seeNode = `INSERT INTO node AS n (name, tenants, state, reason, changed_by, changed_at, admit_from, issuer, issued_at, expires_at, seen_at, via, software, one_job)
 	SELECT coalesce((SELECT n.name` + nodeRow + `), CASE WHEN EXISTS (SELECT 1 FROM node WHERE name = :name) THEN :key ELSE :name END),
-	:tenants, 'admitted', '', '', 0, 0, :issuer, :issued, :expires, :now, :via, :software WHERE true
+	:tenants, 'admitted', '', '', 0, 0, :issuer, :issued, :expires, :now, :via, :software, :one_job WHERE true
 	ON CONFLICT (name) DO UPDATE SET issuer = excluded.issuer, issued_at = excluded.issued_at,
 	tenants = CASE WHEN tenants = '[]' AND (state = 'revoked' OR state = 'removed' AND NOT :enrolled) THEN tenants ELSE excluded.tenants END,
-	expires_at = excluded.expires_at, seen_at = excluded.seen_at, via = CASE WHEN excluded.via = '' THEN via ELSE excluded.via END,
+	expires_at = excluded.expires_at, seen_at = excluded.seen_at, one_job = excluded.one_job, via = CASE WHEN excluded.via = '' THEN via ELSE excluded.via END,
 	software = CASE WHEN excluded.software = '' THEN software ELSE excluded.software END,
 	state = CASE WHEN :enrolled AND state = 'removed' THEN 'admitted' ELSE state END,
 	admit_from = CASE WHEN :enrolled AND state = 'removed' THEN excluded.issued_at ELSE admit_from END`
@@ -54,7 +54,7 @@ func (s *Store) SeeNode(ctx context.Context, v store.Visit) (store.Node, error) 
 		which := keyOf(v.Node, v.Tenants)
 		_, err := tx.ExecContext(ctx, seeNode, append(which, sql.Named("issuer", c.Issuer), sql.Named("issued", micros(c.IssuedAt)),
 			sql.Named("expires", micros(c.ExpiresAt)), sql.Named("now", micros(s.now())), sql.Named("enrolled", v.Enrolled),
-			sql.Named("via", v.Via), sql.Named("software", v.Software))...)
+			sql.Named("via", v.Via), sql.Named("software", v.Software), sql.Named("one_job", v.OneJob))...)
 		if err != nil {
 			return translate(err)
 		}

@@ -7,6 +7,10 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 )
 
+// transientNodes begins the statement that deletes such nodes.
+const transientNodes = `DELETE FROM node WHERE name IN (SELECT n.name FROM node n WHERE n.one_job AND n.state = 'admitted' AND n.changed_at = 0
+	AND NOT EXISTS (SELECT 1 FROM session s WHERE s.node = substr(n.name, 1, instr(n.name || '@', '@') - 1) AND s.ended = '') AND `
+
 // Prune implements store.Store. A session row goes only when neither a lease
 // that has not ended nor anybody who waits names it.
 func (s *Store) Prune(ctx context.Context, keep store.Retention, limit int) error {
@@ -32,6 +36,8 @@ func (s *Store) Prune(ctx context.Context, keep store.Retention, limit int) erro
 			{`DELETE FROM reservation WHERE id IN (SELECT id FROM reservation WHERE ended_at > 0 AND ended_at < ? ORDER BY ended_at LIMIT ?)`, before(keep.Ended)},
 			{`DELETE FROM idempotency WHERE id IN (SELECT id FROM idempotency WHERE keep_until > 0 AND keep_until < ? ORDER BY keep_until LIMIT ?)`, before(0)},
 			{`DELETE FROM join_token WHERE hash IN (SELECT hash FROM join_token WHERE expires_at < ? LIMIT ?)`, before(keep.Ended)},
+			{transientNodes + `n.reported_at = 0 AND n.seen_at < ? LIMIT ?)`, before(keep.Transient)},
+			{transientNodes + `max(n.seen_at, n.reported_at) < ? LIMIT ?)`, before(max(keep.Ended, keep.Transient))},
 		} {
 			if _, err := tx.ExecContext(ctx, p.query, p.before, limit); err != nil {
 				return translate(err)

@@ -21,6 +21,7 @@ func nodeCases() []Case {
 		{"node/a removed node that is admitted again needs another certificate", nodeReadmitted},
 		{"node/tenants have nodes of one name, each with its own state", nodeNamesakes},
 		{"node/its reports are merged into its health, which every replica reads", nodeHealth},
+		{"node/one of a job is pruned, unless a session, a decision or a report needs it", nodePruned},
 		{"join token/listed without its secret and dropped", tokenListed},
 		{"join token/pruned when it has expired for long", tokenPruned},
 		{"audit/a line of its own", auditRecorded},
@@ -211,6 +212,30 @@ func tokenListed(t *testing.T, b *Bench) {
 	require.ErrorIs(t, b.Store.DropJoinToken(t.Context(), hash), store.ErrTokenRefused)
 	_, err = b.Store.SpendJoinToken(t.Context(), hash)
 	require.ErrorIs(t, err, store.ErrTokenRefused)
+}
+
+func nodePruned(t *testing.T, b *Bench) {
+	acme := []string{"acme"}
+	for _, name := range []string{"ended", "machine", "reported", "revoked", "running"} {
+		n, err := b.Store.SeeNode(t.Context(), store.Visit{Node: name, Tenants: acme, Certificate: b.certificate("ca", 0), OneJob: name != "machine"})
+		require.NoError(t, err)
+		require.Equal(t, name != "machine", n.Transient())
+	}
+	b.open(t, "running", MaxTTL)
+	require.NoError(t, b.Store.NodeReported(t.Context(), "reported", acme, b.Start.Now))
+	require.NoError(t, b.Store.ChangeNode(t.Context(), store.NodeChange{Name: "revoked", Tenants: acme, From: store.NodeAdmitted, To: store.NodeRevoked, By: "person:sre", Reason: "stolen"}))
+	left := func(transient, ended time.Duration) (names []string) {
+		require.NoError(t, b.Store.Prune(t.Context(), store.Retention{Commands: time.Hour, Ended: ended, Audit: time.Hour, Transient: transient}, 100))
+		all, err := b.Store.Nodes(t.Context())
+		require.NoError(t, err)
+		for _, n := range all {
+			names = append(names, n.Name)
+		}
+		return names
+	}
+	require.Len(t, left(time.Hour, -time.Hour), 5)
+	require.Equal(t, []string{"machine", "reported", "revoked", "running"}, left(-time.Hour, time.Hour))
+	require.Equal(t, []string{"machine", "revoked", "running"}, left(-time.Hour, -time.Hour))
 }
 
 func tokenPruned(t *testing.T, b *Bench) {

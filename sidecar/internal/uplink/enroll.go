@@ -26,6 +26,7 @@ type Enrolment struct {
 	CAFile        string // trusted for the authority's certificate
 	PeopleAddress string // of the authority
 	TokenFile     string // holds the join token
+	OneJob        bool   // as in Config
 }
 
 var _ credential.Issuer = Enrolment{}
@@ -56,7 +57,7 @@ func (e Enrolment) ask(ctx context.Context, csr []byte) (*pb.EnrollResponse, err
 	ctx, cancel := context.WithTimeout(ctx, issueTimeout)
 	defer cancel()
 	return pb.NewEnrollmentServiceClient(cc).Enroll(ctx, &pb.EnrollRequest{
-		Token: token, Node: e.Node, CsrDer: csr,
+		Token: token, Node: e.Node, CsrDer: csr, OneJob: e.OneJob,
 	}, grpc.WaitForReady(true))
 }
 

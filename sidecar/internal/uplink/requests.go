@@ -49,7 +49,7 @@ func (u *Uplink) register(ctx context.Context, c *conn) error {
 		ProtocolMin: protocolMin, ProtocolMax: protocolMax, Nonce: r.Nonce, BootId: r.BootID,
 		LockDevice: r.LockFile.Device, LockInode: r.LockFile.Inode, Ttl: durationpb.New(r.TTL),
 		ResumeSession: r.Resume, ResumeNonce: r.ResumeNonce, Software: u.cfg.Software,
-		CommandId: clock.ULID(u.cfg.Clock), Abilities: ability.List(),
+		CommandId: clock.ULID(u.cfg.Clock), Abilities: ability.List(), OneJob: u.cfg.OneJob,
 	}
 	for _, have := range r.Receipts {
 		msg.Receipts = append(msg.Receipts, &pb.Receipt{Scope: have.Scope, Epoch: uint64(have.Epoch), Seal: have.Seal})

@@ -65,6 +65,7 @@ type Config struct {
 	Credential Credential
 	Node       string
 	Software   string
+	OneJob     bool // the sidecar ends with its job, and the authority may forget the node then
 	Registrar  Registrar
 	Inspector  Inspector
 	Woken      func() // the authority hints that scopes wait for a reconciler; may be nil

@@ -17,7 +17,8 @@ import (
 var ErrNodeRevoked = errors.New(string(lease.NodeRevoked))
 
 // admit records the visit of a node. It returns why the node is refused, or "".
-func (c *Coordinator) admit(ctx context.Context, caller Caller, software string) (refusal string, err error) {
+func (c *Coordinator) admit(ctx context.Context, caller Caller, r Registration) (refusal string, err error) {
+	software := r.Software
 	if input.OptionalName("software", software) != nil {
 		software = "unreadable" // for people only, so no reason to refuse the node
 	}
@@ -26,7 +27,7 @@ func (c *Coordinator) admit(ctx context.Context, caller Caller, software string)
 	}
 	n, err := c.cfg.Store.SeeNode(ctx, store.Visit{
 		Node: caller.Node, Tenants: caller.Tenants, Certificate: caller.Certificate, Via: c.cfg.Replica,
-		Software: software,
+		Software: software, OneJob: r.OneJob,
 	})
 	if err != nil {
 		return "", fmt.Errorf("admit node: %w", err)

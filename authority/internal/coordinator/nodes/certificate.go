@@ -55,8 +55,8 @@ type Enrolment struct {
 }
 
 // Enroll issues a node certificate for the tenants of a join token. The
-// request is checked before the token is spent.
-func (c *Coordinator) Enroll(ctx context.Context, token, node string, csrDER []byte) (Enrolment, error) {
+// request is checked before the token is spent. oneJob is as in Registration.
+func (c *Coordinator) Enroll(ctx context.Context, token, node string, csrDER []byte, oneJob bool) (Enrolment, error) {
 	if c.cfg.Issuer == nil {
 		return Enrolment{}, ErrNoIssuer
 	}
@@ -76,7 +76,7 @@ func (c *Coordinator) Enroll(ctx context.Context, token, node string, csrDER []b
 	if err != nil {
 		return Enrolment{}, err
 	}
-	n, err := c.cfg.Store.SeeNode(ctx, store.Visit{Node: node, Tenants: spent.Tenants, Certificate: issued, Enrolled: true})
+	n, err := c.cfg.Store.SeeNode(ctx, store.Visit{Node: node, Tenants: spent.Tenants, Certificate: issued, Enrolled: true, OneJob: oneJob})
 	if err != nil {
 		return Enrolment{}, fmt.Errorf("record enrolment: %w", err)
 	}

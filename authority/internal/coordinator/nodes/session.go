@@ -41,6 +41,7 @@ type Registration struct {
 	Receipts    []Receipt
 	Software    string // program and build of the sidecar
 	Address     string // that it connects from, for people
+	OneJob      bool   // the sidecar ends with its job
 }
 
 // Register opens or resumes the session of a node. Valid receipts ahead of the
@@ -64,7 +65,7 @@ func (c *Coordinator) Register(ctx context.Context, caller Caller, r Registratio
 	if err != nil {
 		return coordinator.RefuseCommand(err)
 	}
-	if refusal, err := c.admit(ctx, caller, r.Software); err != nil || refusal != "" {
+	if refusal, err := c.admit(ctx, caller, r); err != nil || refusal != "" {
 		return c.refuseNode(caller, refusal, err)
 	}
 	a, replayed, err := c.core.Do(ctx, fold.Command{Command: id, Action: fold.Register(lease.RegisterRequest{

@@ -17,10 +17,10 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// Bounds of join tokens.
+// Bounds of join tokens. One token can serve all pods of a cluster for a year.
 const (
-	maxTokenUses  = 10000
-	maxTokenValid = 30 * 24 * time.Hour
+	maxTokenUses  = 100_000_000
+	maxTokenValid = 366 * 24 * time.Hour
 	defaultValid  = time.Hour
 )
 

@@ -58,7 +58,7 @@ func (c *Coordinator) FleetPage(ctx context.Context, p access.Person, q NodeQuer
 }
 
 // Fleet lists the nodes by name: those with a session, and those that came before or
-// that were decided about.
+// that were decided about. The node of one job is listed only while it has a session.
 func (c *Coordinator) Fleet(ctx context.Context, p access.Person) ([]NodeRow, error) {
 	rows, absent, err := c.knownNodes(ctx, p)
 	if err != nil {
@@ -134,7 +134,7 @@ func (c *Coordinator) knownNodes(ctx context.Context, p access.Person) (present,
 		}
 	}
 	for _, n := range known {
-		if tenants := view.Tenants(n.Tenants); !inSession[store.NodeKey(n.Name, n.Tenants)] && (len(tenants) > 0 || view.readsAll()) {
+		if tenants := view.Tenants(n.Tenants); !inSession[store.NodeKey(n.Name, n.Tenants)] && !n.Transient() && (len(tenants) > 0 || view.readsAll()) {
 			absent = append(absent, NodeRow{Name: n.Name, Standing: n, Tenants: tenants})
 		}
 	}

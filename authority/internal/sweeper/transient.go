@@ -1,0 +1,60 @@
+package sweeper
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/lease"
+)
+
+// keepTransient is how long the node of one job is kept after its last visit, and its session after it
+// has expired. lookForSilentJobs is the time between two searches for such sessions.
+const (
+	keepTransient     = time.Hour
+	lookForSilentJobs = 10 * time.Minute
+)
+
+// endSilentJobs ends the sessions that killed sidecars of one job have left open. No process resumes
+// them, and their nodes cannot be deleted before. A node that does come back registers again.
+func (c *Chores) endSilentJobs(ctx context.Context) error {
+	if c.cfg.Clock.Boot().Before(c.nextSilentJobs) || c.cfg.Engine.History().Pause != 0 {
+		return nil
+	}
+	silent, err := c.silentJobs(ctx)
+	if err != nil {
+		return err
+	}
+	for _, s := range silent {
+		const why = "the sidecar of one job has not renewed it for an hour"
+		if _, err := c.core.EndSession(ctx, lease.RevokeRequest{Node: s.Node, Tenants: s.Tenants, Actor: lease.Authority, Reason: why}); err != nil {
+			return fmt.Errorf("node %s: %w", s.Node, err) // the next round goes on
+		}
+		c.cfg.Log.Info("session of a job ended", zap.String("node", s.Node), zap.String("reason", why))
+	}
+	c.nextSilentJobs = c.cfg.Clock.Boot().Add(lookForSilentJobs)
+	return nil
+}
+
+// silentJobs lists the open sessions of transient nodes that expired keepTransient ago.
+func (c *Chores) silentJobs(ctx context.Context) ([]lease.Session, error) {
+	open, err := c.cfg.Store.Sessions(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("list sessions: %w", err)
+	}
+	until := c.cfg.Engine.KeptUntil().Add(-keepTransient)
+	if open = slices.DeleteFunc(open, func(s lease.Session) bool { return !s.ExpiresAt.Before(until) }); len(open) == 0 {
+		return nil, nil
+	}
+	known, err := c.cfg.Store.Nodes(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("list nodes: %w", err)
+	}
+	of := coordinator.Standings(known)
+	return slices.DeleteFunc(open, func(s lease.Session) bool { return !of[store.NodeKey(s.Node, s.Tenants)].Transient() }), nil
+}
