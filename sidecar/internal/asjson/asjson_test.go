@@ -18,6 +18,7 @@ const (
 	create      = "k8s\x00\n\x0f\n\x02v1\x12\tConfigMap\x12\"\n\x18\n\bsettings\x12\x00\x1a\x00\"\x00*\x002\x008\x00B\x00\x12\x06\n\x01a\x12\x01b\x1a\x00\"\x00"
 	generate    = "k8s\x00\n\x0f\n\x02v1\x12\tConfigMap\x12\x16\n\x14\n\x00\x12\x04run-\x1a\x00\"\x00*\x002\x008\x00B\x00\x1a\x00\"\x00"
 	update      = "k8s\x00\n\x0f\n\x02v1\x12\tConfigMap\x12\"\n \n\bsettings\x12\x00\x1a\x04shop\"\x00*\x03u-12\x0178\x00B\x00\x1a\x00\"\x00"
+	owned       = "k8s\x00\n\x0f\n\x02v1\x12\tConfigMap\x12\x13\n\x11\n\x01aj\x05\"\x03u-1j\x05\"\x03u-2"
 	deleteAny   = "k8s\x00\n\x13\n\x02v1\x12\rDeleteOptions\x12\x00\x1a\x00\"\x00"
 	deleteByUID = "k8s\x00\n\x13\n\x02v1\x12\rDeleteOptions\x12\f\b\x00\x12\b\n\x03u-1\x12\x017\x1a\x00\"\x00"
 	deleteDry   = "k8s\x00\n\x13\n\x02v1\x12\rDeleteOptions\x12\x05*\x03All\x1a\x00\"\x00"
@@ -39,6 +40,7 @@ func TestProtobufOfKubernetesClients(t *testing.T) {
 		create:      `{"metadata":{"name":"settings"}}`,
 		generate:    `{"metadata":{"generateName":"run-"}}`,
 		update:      `{"metadata":{"name":"settings","namespace":"shop","uid":"u-1","resourceVersion":"7"}}`,
+		owned:       `{"metadata":{"name":"a","ownerReferences":[{"uid":"u-1"},{"uid":"u-2"}]}}`,
 		deleteAny:   `{}`,
 		deleteByUID: `{"gracePeriodSeconds":0,"preconditions":{"uid":"u-1","resourceVersion":"7"}}`,
 		deleteDry:   `{"dryRun":["All"]}`,

@@ -17,7 +17,7 @@ type field struct {
 	name   string // in JSON
 	of     message
 	number bool // a varint; otherwise a message if of is set, or a text
-	list   bool // of texts
+	list   bool // the field can be given several times
 }
 
 // envelope is runtime.Unknown, which wraps every object.
@@ -29,6 +29,7 @@ func envelope() message {
 func messageOf(kind string) message {
 	metadata := field{name: "metadata", of: message{
 		1: {name: "name"}, 2: {name: "generateName"}, 3: {name: "namespace"}, 5: {name: "uid"}, 6: {name: "resourceVersion"},
+		13: {name: "ownerReferences", list: true, of: message{4: {name: "uid"}}},
 	}}
 	deleteOptions := message{
 		1: {name: "gracePeriodSeconds", number: true},
