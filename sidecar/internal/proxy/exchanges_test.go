@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -14,7 +15,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/sidecar/internal/profile"
 	"github.com/forgeyard/concurrency/sidecar/internal/proxy"
+	"github.com/forgeyard/concurrency/sidecar/internal/route"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -69,10 +72,10 @@ type playback struct {
 	next chan http.HandlerFunc
 }
 
-func play(t *testing.T, profile string) playback {
+func play(t *testing.T, name string) playback {
 	p := playback{next: make(chan http.HandlerFunc, 1)}
 	p.up = record(t, func(w http.ResponseWriter, r *http.Request) { (<-p.next)(w, r) })
-	o := known(t, profile)
+	o := known(t, name)
 	for i := range o.routes {
 		o.routes[i].Probe.Window *= 100 // no probe may take an answer, however slow the machine is
 	}
@@ -147,6 +150,42 @@ func TestDocumentedAnswersAreRecordedAsTheyAreMeant(t *testing.T) {
 	})
 }
 
+// Each change of a profile has answers in its file, among them each status that it has a rule for.
+func TestEveryChangeHasDocumentedAnswers(t *testing.T) {
+	t.Parallel()
+	for _, name := range profile.Names() {
+		p, err := profile.Load(name)
+		require.NoError(t, err)
+		for _, r := range p.Routes {
+			if r.Kind != route.Mutation {
+				continue
+			}
+			want := slices.Clone(r.Done)
+			for _, o := range r.Outcomes {
+				want = append(want, o.Status)
+			}
+			got := statusesOf(exchanges(t, "testdata/exchanges/"+name+".txt"), r.Name)
+			require.NotEmpty(t, got, "%s: %s", name, r.Name)
+			require.Subset(t, got, want, "%s: %s", name, r.Name)
+		}
+	}
+}
+
+func statusesOf(all []exchange, operation string) (statuses []int) {
+	for _, x := range all {
+		if !strings.HasPrefix(x.request.meaning, operation+", ") {
+			continue
+		}
+		for _, a := range x.answers {
+			for _, text := range a.start {
+				status, _ := strconv.Atoi(text) // three digits
+				statuses = append(statuses, status)
+			}
+		}
+	}
+	return statuses
+}
+
 func TestAfterALossOnlyDocumentedReadsArrive(t *testing.T) {
 	t.Parallel()
 	eachProfile(t, func(p playback, x exchange) {
@@ -163,8 +202,8 @@ func TestAfterALossOnlyDocumentedReadsArrive(t *testing.T) {
 
 func TestAMergeMustNameTheApprovedCommit(t *testing.T) {
 	t.Parallel()
-	for profile, path := range map[string]string{"github": "/repos/acme/shop/pulls/7/merge", "gitlab": "/api/v4/projects/42/merge_requests/7/merge"} {
-		p := play(t, profile)
+	for name, path := range map[string]string{"github": "/repos/acme/shop/pulls/7/merge", "gitlab": "/api/v4/projects/42/merge_requests/7/merge"} {
+		p := play(t, name)
 		resp, text := p.send(http.MethodPut, path, `{"squash":true}`)
 		require.Equal(t, http.StatusBadRequest, resp.StatusCode, text)
 		require.Contains(t, text, "sha")

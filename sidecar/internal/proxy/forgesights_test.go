@@ -24,6 +24,8 @@ func TestFC62_AProbeOfAForgeOrAStateProvesOnlyWhatItSees(t *testing.T) {
 			{"PUT " + pull + "/merge", head, pull, 200, `{"merged":true,"head":{"sha":"a"}}`, effect.Differs},
 			{"PUT " + pull + "/merge", head, pull, 200, `{"merged":false}`, effect.Absent},
 			{"PUT " + pull + "/merge", head, pull, 404, `{}`, effect.Unclear},
+			{"PUT " + pull + "/merge-async", head, pull, 200, `{"merged":true,"head":` + head + `}`, effect.Applied},
+			{"PUT " + pull + "/merge-async", head, pull, 200, `{"merged":false,"head":` + head + `}`, effect.Differs},
 			{"PATCH " + refs, head, ref, 200, `{"object":` + head + `}`, effect.Applied},
 			{"PATCH " + refs, head, ref, 200, `{"object":{"sha":"a"}}`, effect.Differs},
 		},
@@ -47,6 +49,7 @@ func TestFC62_AProbeOfAForgeOrAStateProvesOnlyWhatItSees(t *testing.T) {
 		"terraform": {
 			{"POST " + state, `{"serial":4}`, state, 200, `{"serial":4}`, effect.Applied},
 			{"POST " + state, `{"serial":4}`, state, 200, `{"serial":3}`, effect.Differs},
+			{"POST /?ID=6f1c", `{"serial":4}`, "/?ID=6f1c", 200, `{"serial":4}`, effect.Applied},
 			{"POST /unlock/prod", `{"ID":"6f1c"}`, "/unlock/prod", 404, "", effect.Unclear},
 			{"POST " + hosted, `{"serial":4}`, hosted, 200, `{"serial":4}`, effect.Applied},
 		},

@@ -13,13 +13,18 @@ sources:
   batch: https://cloud.google.com/storage/docs/batch
   xml: https://cloud.google.com/storage/docs/xml-api/reference-methods
   xml-resumable: https://cloud.google.com/storage/docs/xml-api/post-object-resumable
+  xml-multipart: https://cloud.google.com/storage/docs/multipart-uploads
+  api: googleapis/google-api-go-client storage/v1/storage-api.json
   signature-v2: https://cloud.google.com/storage/docs/access-control/signed-urls-v2
   insert: https://cloud.google.com/storage/docs/json_api/v1/objects/insert
   signature: https://cloud.google.com/storage/docs/authentication/signatures
+  aws: https://cloud.google.com/storage/docs/aws-simple-migration (the XML API accepts the signatures of tools for S3)
 refusals: google
 signed:
-  - {at: 'header:Authorization', prefix: GOOG4-, source: signature}
+  - {at: 'header:Authorization', prefix: GOOG, source: 'signature, aws'}
+  - {at: 'header:Authorization', prefix: AWS, source: aws}
   - {at: 'query:X-Goog-Signature', source: signature}
+  - {at: 'query:X-Amz-Signature', source: aws}
   - {at: 'query:GoogleAccessId', source: signature-v2}
 routes:
   - name: read object
@@ -116,12 +121,24 @@ routes:
       missing: inspect-before-retry
       source: conditions
     source: retry
-  - name: change object acl
-    methods: [POST, PUT, PATCH, DELETE]
-    path: /storage/v1/b/{bucket}/o/{object...}/acl/**
+  - &acl
+    name: change object acl
+    methods: [POST]
+    path: /storage/v1/b/{bucket}/o/{object...}/acl
     kind: mutation
     retry_safety: inspect-before-retry
-    source: retry
+    source: retry, api
+  # These name the forms of an entity. A wider path would also fit an object such as config%2Facl%2Frules.
+  - &entity
+    <<: *acl
+    methods: [PUT, PATCH, DELETE]
+    path: /storage/v1/b/{bucket}/o/{object...}/acl/user-*
+  - {<<: *entity, path: '/storage/v1/b/{bucket}/o/{object...}/acl/group-*'}
+  - {<<: *entity, path: '/storage/v1/b/{bucket}/o/{object...}/acl/domain-*'}
+  - {<<: *entity, path: '/storage/v1/b/{bucket}/o/{object...}/acl/project-*'}
+  - <<: *entity
+    path: /storage/v1/b/{bucket}/o/{object...}/acl/{entity}
+    when: [{segment: entity, is: [allUsers, allAuthenticatedUsers]}]
   - name: copy object
     methods: [POST]
     path: /storage/v1/b/{bucket}/o/{object...}/copyTo/b/{target}/o/{copy...}
@@ -163,16 +180,18 @@ routes:
     methods: [POST]
     path: /storage/v1/b/{bucket}/o/{object...}/moveTo/o/{target...}
     kind: mutation
-    retry_safety: inspect-before-retry
+    retry_safety: idempotent
+    precondition: {one_of: ['query:ifGenerationMatch', 'query:ifSourceGenerationMatch'], missing: inspect-before-retry}
     note: GET of both names shows where the object is
-    source: move
+    source: move, api
   - name: restore object
     methods: [POST]
     path: /storage/v1/b/{bucket}/o/{object...}/restore
     kind: mutation
-    retry_safety: inspect-before-retry
-    note: each repeat makes another generation; list the versions of the object
-    source: restore
+    retry_safety: idempotent
+    precondition: {one_of: ['query:ifGenerationMatch'], missing: inspect-before-retry}
+    note: without a condition each repeat makes another generation; list the versions of the object
+    source: restore, api
   - name: update metadata
     methods: [PUT, PATCH]
     path: /storage/v1/b/{bucket}/o/{object...}
@@ -189,6 +208,7 @@ routes:
     query: {generation: '*'}
     kind: mutation
     retry_safety: idempotent
+    precondition: {one_of: ['query:generation'], none: ['0'], missing: inspect-before-retry}
     probe:
       path: /storage/v1/b/{bucket}/o/{object}
       same_query: true
@@ -238,6 +258,20 @@ routes:
     retry_safety: idempotent
     precondition: {one_of: ['json:/etag'], missing: inspect-before-retry}
     source: classes, retry
+  - &operation
+    name: start operation
+    methods: [POST]
+    path: /storage/v1/b/{bucket}/o/bulkRestore
+    kind: mutation
+    outcomes:
+      - {status: 200, at: 'json:/error', says: unknown, why: 'the operation has failed, and may have done a part of its work'}
+      - {status: 200, at: 'json:/done', is: 'true', says: done}
+      - {status: 200, says: unknown, why: 'the operation goes on after the answer, and can still fail'}
+    note: GET of b/BUCKET/operations shows how it has ended
+    source: api
+  - {<<: *operation, path: '/storage/v1/b/{bucket}/relocate'}
+  - {<<: *operation, path: '/storage/v1/b/{bucket}/folders/{folder...}/deleteRecursive'}
+  - {<<: *operation, path: '/storage/v1/b/{bucket}/folders/{folder...}/renameTo/folders/{target...}'}
   - name: batch
     methods: [POST]
     path: /batch/storage/v1
@@ -264,6 +298,47 @@ routes:
     retry_safety: idempotent
     done: [308]
     source: xml-resumable, resumable
+  - name: cancel resumable upload
+    methods: [DELETE]
+    path: /{bucket}/{object...}
+    query: {upload_id: '*'}
+    when: [*xml]
+    kind: mutation
+    retry_safety: idempotent
+    harmless: true
+    done: [499]
+    source: resumable
+  - name: complete multipart upload
+    methods: [POST]
+    path: /{bucket}/{object...}
+    query: {uploadId: '*'}
+    when: [*xml]
+    kind: mutation
+    retry_safety: inspect-before-retry
+    outcomes:
+      - {status: 200, at: 'xml:/CompleteMultipartUploadResult', says: done}
+      - {status: 200, says: unknown, why: the answer has the status 200 and no result}
+    note: HEAD of the object shows its generation and hash
+    source: xml-multipart
+  - &part
+    name: upload part
+    methods: [PUT]
+    path: /{bucket}/{object...}
+    query: {uploadId: '*', partNumber: '*'}
+    when: [*xml]
+    kind: mutation
+    retry_safety: idempotent
+    harmless: true
+    note: only the request that completes the upload changes an object
+    source: xml-multipart
+  - {<<: *part, name: start multipart upload, methods: [POST], query: {uploads: '*'}}
+  - {<<: *part, name: abort multipart upload, methods: [DELETE], query: {uploadId: '*'}}
+  - <<: *acl
+    methods: [PUT]
+    path: /{bucket}/{object...}
+    query: {acl: '*'}
+    when: [*xml]
+    source: xml, retry
   - name: write object
     methods: [PUT, DELETE]
     path: /{bucket}/{object...}

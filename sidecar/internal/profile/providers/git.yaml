@@ -10,7 +10,8 @@ sources:
   client: git/git remote-curl.c (probe_rpc sends a flush alone, stateless_connect serves git archive)
 refusals: git
 routes:
-  - name: advertise for push
+  - &advertise-push
+    name: advertise for push
     methods: [GET]
     path: /{repo...}/info/refs
     query: {service: git-receive-pack}
@@ -24,17 +25,20 @@ routes:
     query: {service: git-upload-pack}
     kind: read
     source: http
-  - name: fetch
+  - &fetch
+    name: fetch
     methods: [POST]
     path: /{repo...}/git-upload-pack
     kind: read
     source: http
-  - name: archive
+  - &archive
+    name: archive
     methods: [POST]
     path: /{repo...}/git-upload-archive
     kind: read
     source: client
-  - name: check before push
+  - &check
+    name: check before push
     methods: [POST]
     path: /{repo...}/git-receive-pack
     when: [{at: 'header:Content-Length', is: ['4']}]
@@ -42,7 +46,8 @@ routes:
     gate: all
     note: before a large push, git checks its credentials with four bytes that name no ref
     source: client
-  - name: push
+  - &push
+    name: push
     methods: [POST]
     path: /{repo...}/git-receive-pack
     kind: mutation
@@ -52,14 +57,16 @@ routes:
       each ref goes from the commit that the client saw to a new one, else it is rejected. To find out, compare
       `git ls-remote` with what was pushed
     source: pack
-  - name: lfs batch
+  - &download
+    name: lfs batch
     methods: [POST]
     path: /{repo...}/info/lfs/objects/batch
     when: [{at: 'json:/operation', is: [download]}]
     kind: read
     note: it only tells where objects are; they come from the addresses in its answer
     source: lfs
-  - name: lfs batch
+  - &upload
+    name: lfs batch
     methods: [POST]
     path: /{repo...}/info/lfs/objects/batch
     kind: read
@@ -84,7 +91,8 @@ routes:
     large: true
     note: an object is named by its digest
     source: transfer, gitlab
-  - name: lfs verify locks
+  - &verify
+    name: lfs verify locks
     methods: [POST]
     path: /{repo...}/info/lfs/locks/verify
     kind: read
@@ -103,3 +111,13 @@ routes:
     retry_safety: inspect-before-retry
     note: the API does not say what a repeat gets; `git lfs locks` shows whether the lock is there
     source: locks
+
+  # The url of the provider can be that of one repository. Then the paths have no name in front.
+  - {<<: *advertise-push, path: /info/refs}
+  - {<<: *fetch, path: /git-upload-pack}
+  - {<<: *archive, path: /git-upload-archive}
+  - {<<: *check, path: /git-receive-pack}
+  - {<<: *push, path: /git-receive-pack}
+  - {<<: *download, path: /info/lfs/objects/batch}
+  - {<<: *upload, path: /info/lfs/objects/batch}
+  - {<<: *verify, path: /info/lfs/locks/verify}

@@ -5,7 +5,12 @@ sources:
   secondary: google/go-github github/github.go (CheckResponse knows a secondary rate limit by documentation_url)
   enterprise: https://docs.github.com/en/enterprise-server@latest/rest/using-the-rest-api/getting-started-with-the-rest-api
   pulls: https://docs.github.com/en/rest/pulls/pulls
-  async: google/go-github github/pulls.go (MergeAsync and UpdateBranch only start the work)
+  async: https://docs.github.com/en/rest/pulls/pulls#merge-a-pull-request-asynchronously
+  timeouts: https://docs.github.com/en/rest/using-the-rest-api/troubleshooting-the-rest-api#timeouts (GitHub ends a request after 10 seconds)
+  sarif: https://docs.github.com/en/rest/code-scanning/code-scanning#upload-an-analysis-as-sarif-data
+  tokens: https://docs.github.com/en/rest/apps/apps#create-an-installation-access-token-for-an-app
+  attestations: https://docs.github.com/en/rest/orgs/attestations#list-attestations-by-bulk-subject-digests
+  records: https://docs.github.com/en/rest/orgs/artifact-metadata#set-cluster-deployment-records
   contents: https://docs.github.com/en/rest/repos/contents
   refs: https://docs.github.com/en/rest/git/refs
   releases: https://docs.github.com/en/rest/releases/releases
@@ -30,18 +35,17 @@ prefixes: {paths: [/api/v3, /api/uploads, /api], source: 'enterprise, hosts'}
 outcomes:
   - {status: 403, at: 'header:X-Ratelimit-Remaining', is: '0', says: not-begun, why: a primary rate limit, source: rates}
   - {status: 403, at: 'header:Retry-After', says: not-begun, why: a secondary rate limit, source: rates}
-  - status: 403
+  - &secondary
+    status: 403
     at: json:/documentation_url
     is: https://docs.github.com/rest/overview/rate-limits-for-the-rest-api#about-secondary-rate-limits
     says: not-begun
     why: a secondary rate limit
     source: secondary
-  - status: 403
-    at: json:/documentation_url
-    is: https://docs.github.com/free-pro-team@latest/rest/overview/rate-limits-for-the-rest-api#about-secondary-rate-limits
-    says: not-begun
-    why: a secondary rate limit
-    source: secondary
+  - {<<: *secondary, is: 'https://docs.github.com/free-pro-team@latest/rest/overview/rate-limits-for-the-rest-api#about-secondary-rate-limits'}
+  - {<<: *secondary, is: 'https://docs.github.com/rest/using-the-rest-api/rate-limits-for-the-rest-api#about-secondary-rate-limits'}
+  - {<<: *secondary, is: 'https://docs.github.com/en/rest/overview/resources-in-the-rest-api#abuse-rate-limits'}
+  - {status: 207, says: failed, why: 'done in part: the answer lists what GitHub has skipped', source: records}
 routes:
   - name: merge pull request
     methods: [PUT]
@@ -56,16 +60,27 @@ routes:
         - {status: 200, at: 'json:/merged', is: 'false', says: absent}
         - {status: 200, at: 'json:/head/sha', is: '{json:/sha}', says: applied}
         - {status: 200, says: differs} # another head was merged
-      window: 2m
+      window: 5m
+      source: pulls, timeouts
     source: pulls
   - name: start merge
     methods: [PUT]
     path: /repos/{owner}/{repo}/pulls/{number}/merge-async
     kind: mutation
+    retry_safety: inspect-before-retry
+    precondition: {one_of: ['json:/sha'], missing: manual-only}
     outcomes:
       - {status: 200, at: 'json:/status', is: merged, says: done}
       - {status: 200, says: unknown, why: GitHub has not merged the pull request yet}
     note: GitHub merges later, and can still refuse. GET of the pull request shows whether it is merged
+    probe: # an open pull request proves nothing, because a merge queue has no deadline
+      path: /repos/{owner}/{repo}/pulls/{number}
+      answers:
+        - {status: 200, at: 'json:/merged', is: 'false', says: differs}
+        - {status: 200, at: 'json:/head/sha', is: '{json:/sha}', says: applied}
+        - {status: 200, says: differs}
+      window: 5m
+      source: pulls
     source: async
   - name: create pull request
     methods: [POST]
@@ -80,7 +95,7 @@ routes:
     kind: mutation
     retry_safety: inspect-before-retry
     note: GitHub merges the base branch after its 202; GET of the pull request shows the new head
-    source: pulls, async
+    source: pulls
   - name: write file
     methods: [PUT]
     path: /repos/{owner}/{repo}/contents/{path...}
@@ -194,7 +209,7 @@ routes:
     source: checks
   - name: dispatch workflow
     methods: [POST]
-    path: /repos/{owner}/{repo}/actions/workflows/{workflow}/dispatches
+    path: /repos/{owner}/{repo}/actions/workflows/{workflow...}/dispatches
     kind: mutation
     retry_safety: inspect-before-retry
     note: every repeat starts a run; carry an id of yours in inputs, and list the runs by it
@@ -265,6 +280,27 @@ routes:
     retry_safety: inspect-before-retry
     note: list the comments and look for a marker of yours
     source: issues
+  - name: upload analysis
+    methods: [POST]
+    path: /repos/{owner}/{repo}/code-scanning/sarifs
+    kind: mutation
+    done: [202]
+    note: 202 is the only answer for success; the list of analyses shows when GitHub has processed the file
+    source: sarif
+  - name: request token
+    methods: [POST]
+    path: /app/installations/{id}/access_tokens
+    kind: mutation
+    retry_safety: idempotent
+    harmless: true
+    note: a token that nobody received expires after an hour
+    source: tokens
+  - name: list attestations
+    methods: [POST]
+    path: /{kind}/{owner}/attestations/bulk-list
+    when: [{segment: kind, is: [orgs, users]}]
+    kind: read
+    source: attestations
   - name: render markdown
     methods: [POST]
     path: /markdown

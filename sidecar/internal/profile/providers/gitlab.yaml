@@ -17,6 +17,8 @@ sources:
   merging: gitlabhq/gitlabhq lib/api/merge_requests.rb (auto_merge answers 200 before the merge, and merge_ref writes a ref)
   changed: gitlabhq/gitlabhq app/services/files/base_service.rb (file_has_changed?)
   play: gitlabhq/gitlabhq app/services/ci/play_build_service.rb
+  releasing: gitlabhq/gitlabhq app/services/releases/create_service.rb (the tag is created before the release is checked)
+  timeouts: gitlabhq/gitlabhq config/initializers/rack_timeout.rb (a request can wait for 90 seconds, and then run for 60)
   subscribe: https://docs.gitlab.com/api/merge_requests/#subscribe-to-a-merge-request (304 if it is so already)
   graphql: https://docs.gitlab.com/api/graphql/
   graphql-errors: https://docs.gitlab.com/development/api_graphql_styleguide/#errors-in-mutations
@@ -59,6 +61,7 @@ routes:
         - {status: 200, at: 'json:/sha', is: '{json:/sha}', says: applied} # merged is the only other state
         - {status: 200, says: differs}
       window: 5m
+      source: merge, timeouts
     source: merge
   - name: create file
     methods: [POST]
@@ -109,7 +112,8 @@ routes:
         - {status: 200, at: 'json:/status', is: pending, says: applied}
         - {status: 200, at: 'json:/status', is: running, says: applied}
         - {status: 200, at: 'json:/status', is: success, says: differs} # playing a job that has ended creates another one
-      window: 2m
+      window: 5m
+      source: jobs, play, timeouts
     source: jobs, play
   - name: retry job
     methods: [POST]
@@ -137,6 +141,9 @@ routes:
     path: /api/v4/projects/{project...}/releases
     kind: mutation
     retry_safety: inspect-before-retry
+    outcomes:
+      - &tagged {status: 400, at: 'json:/message', says: failed, why: 'GitLab refused the release, and may have created its tag from ref before', source: releasing}
+      - {<<: *tagged, status: 422}
     note: a second one is refused with 409; GET of releases/TAG shows it
     source: releases
   - name: lint

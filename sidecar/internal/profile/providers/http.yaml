@@ -5,6 +5,8 @@ sources:
   conditions: https://www.rfc-editor.org/rfc/rfc9110#section-13.1 (preconditions)
   safe: https://www.iana.org/assignments/http-methods/http-methods.xhtml (which methods are safe)
   collections: https://www.rfc-editor.org/rfc/rfc4918#section-9.6.1 (DELETE of a collection)
+  members: https://www.rfc-editor.org/rfc/rfc4918#section-9.8.5 (a 207 to COPY lists errors; 9.9.4 and 9.10.3 say so of MOVE and LOCK)
+  properties: https://www.rfc-editor.org/rfc/rfc4918#section-9.2 (PROPPATCH sets all properties or none)
 routes:
   - name: query
     methods: [PROPFIND, QUERY, REPORT, SEARCH]
@@ -55,3 +57,19 @@ routes:
         - {status: 200, says: differs}
       window: 5m
     source: methods
+  - name: change collection
+    methods: [COPY, MOVE, LOCK]
+    path: /**
+    kind: mutation
+    outcomes:
+      - {status: 207, says: failed, why: the answer lists members for which the request failed}
+    source: members
+  - name: set properties
+    methods: [PROPPATCH]
+    path: /**
+    kind: mutation
+    outcomes:
+      - {status: 207, at: 'xml:/multistatus/response/propstat/status', is: HTTP/1.1 200 OK, says: done}
+      - {status: 207, says: unknown, why: the answer does not say "200 OK" for each property}
+    note: PROPFIND shows the properties
+    source: properties

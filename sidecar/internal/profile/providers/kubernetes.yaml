@@ -21,6 +21,8 @@ sources:
   authentication: https://kubernetes.io/docs/reference/kubernetes-api/authentication-resources/token-review-v1/
   ttl: https://kubernetes.io/docs/concepts/workloads/controllers/ttlafterfinished/
   identity: https://kubernetes.io/docs/concepts/overview/working-with-objects/names/#uids
+  owners: https://kubernetes.io/docs/concepts/architecture/garbage-collection/#owners-dependents
+  timeout: kubernetes/apiserver pkg/server/config.go (the server ends a request after RequestTimeout, 60 seconds by default)
 limits: {status: 429, source: flow}
 refusals: kubernetes
 routes:
@@ -62,6 +64,7 @@ routes:
           - events.k8s.io
           - flowcontrol.apiserver.k8s.io
           - internal.apiserver.k8s.io
+          - lifecycle.k8s.io
           - networking.k8s.io
           - node.k8s.io
           - policy
@@ -158,7 +161,7 @@ routes:
         - {status: 200, at: 'json:/metadata/uid', is: '{json:/deleteOptions/preconditions/uid}', says: absent}
         - {status: 200, says: differs}
       window: 2m
-      source: eviction, identity
+      source: eviction, identity, timeout
     source: eviction, evict
   - name: bind
     methods: [POST]
@@ -169,17 +172,12 @@ routes:
     source: pods
 
   # Only an object that stays until it is deleted proves by its absence that it was not created.
+  # An object with an owner does not, and neither does a custom resource with the name of a built-in one.
   - &create
     name: create
     methods: [POST]
-    path: /{parent...}/{resources}
-    when:
-      - segment: resources
-        is: [
-          clusterrolebindings, clusterroles, configmaps, cronjobs, customresourcedefinitions, daemonsets, deployments,
-          horizontalpodautoscalers, ingresses, limitranges, namespaces, networkpolicies, persistentvolumeclaims,
-          poddisruptionbudgets, priorityclasses, resourcequotas, rolebindings, roles, secrets, serviceaccounts, services,
-          statefulsets, storageclasses]
+    path: /{collection...}
+    when: [{at: 'json:/metadata/ownerReferences'}]
     kind: mutation
     retry_safety: inspect-before-retry
     precondition:
@@ -187,24 +185,41 @@ routes:
       missing: manual-only
       source: generate-name
     note: >-
-      a second object of one name is refused with 409. With generateName every repeat creates another object: list the
-      objects by creationTimestamp
-    probe:
-      path: /{parent}/{resources}/{json:/metadata/name}
-      answers: [{status: 404, says: absent}, {status: 200, says: differs}]
-      window: 2m
-    source: concepts
-  - <<: *create
-    path: /{collection...}
-    when: []
-    note: >-
-      jobs, pods and many custom objects are removed when they have ended, so a missing one may have run: look at the
-      events of the namespace
+      jobs, pods, objects with an owner and many custom objects are removed when they have ended, so a missing one may
+      have run: look at the events of the namespace
     probe:
       path: /{collection}/{json:/metadata/name}
       answers: [{status: 200, says: differs}]
       window: 2m
-      source: ttl
+      source: ttl, owners
+    source: concepts
+  - &create-lasting
+    <<: *create
+    path: /api/{parent...}/{resources}
+    when:
+      - segment: resources
+        is: [configmaps, limitranges, namespaces, persistentvolumeclaims, resourcequotas, secrets, serviceaccounts, services]
+    note: >-
+      a second object of one name is refused with 409. With generateName every repeat creates another object: list the
+      objects by creationTimestamp
+    probe: &lasting
+      path: /api/{parent}/{resources}/{json:/metadata/name}
+      answers: [{status: 404, says: absent}, {status: 200, says: differs}]
+      window: 2m
+      source: concepts, timeout
+  - <<: *create-lasting
+    path: /apis/{group}/{parent...}/{resources}
+    when:
+      - *own-group
+      - segment: resources
+        is: [
+          clusterrolebindings, clusterroles, cronjobs, customresourcedefinitions, daemonsets, deployments, horizontalpodautoscalers,
+          ingresses, networkpolicies, poddisruptionbudgets, priorityclasses, rolebindings, roles, statefulsets, storageclasses]
+    probe:
+      <<: *lasting
+      path: /apis/{group}/{parent}/{resources}/{json:/metadata/name}
+  - <<: *create
+    when: []
 
   - &update
     name: update
@@ -225,6 +240,7 @@ routes:
         - {status: 200, says: differs}
         - {status: 404, says: differs}
       window: 2m
+      source: conventions, timeout
     source: conventions
   - <<: *update
     name: patch
@@ -243,6 +259,7 @@ routes:
       - {status: 403, at: 'json:/details/kind', says: failed, why: the caller may not delete the collection, source: admission}
       - {<<: *partly, status: 403}
       - {<<: *partly, status: 409}
+      - {<<: *partly, status: 410} # the token for the next page has expired
       - {<<: *partly, status: 422}
     note: list the collection with the same selectors
     source: delete, store
@@ -279,7 +296,7 @@ routes:
         - &same-uid {status: 200, at: 'json:/metadata/uid', is: '{json:/preconditions/uid}', says: absent}
         - {status: 200, says: differs}
       window: 2m
-      source: store, identity
+      source: store, identity, timeout
     source: delete
   - <<: *delete
     query: {gracePeriodSeconds: '*'}
@@ -294,4 +311,4 @@ routes:
         - *same-uid
         - {status: 200, says: differs}
       window: 2m
-      source: store, identity
+      source: store, identity, timeout

@@ -76,7 +76,7 @@ routes:
   # These send the document that they have read to the address of publish. The version is there
   # before and after them, so the probe of publish would always find it.
   - &change
-    name: publish
+    name: change package
     methods: [PUT]
     path: /{package...}
     when: [{at: 'json:/_rev'}]

@@ -42,7 +42,7 @@ routes:
       method: HEAD
       path: /v2/{name}/blobs/{query:digest}
       answers: [{status: 200, says: applied}, {status: 404, says: absent}]
-      window: 1m
+      window: 5m
     source: blobs
   - <<: *store
     query: {mount: '*'}
@@ -84,7 +84,7 @@ routes:
       path: /v2/{name}/manifests/sha256:{digest}
       headers: {Accept: '{header:Content-Type}'}
       answers: [{status: 200, says: applied}, {status: 404, says: absent}]
-      window: 1m
+      window: 5m
     source: manifests
   - <<: *only-digest
     path: /v2/{name...}/manifests/sha512:{digest}
@@ -108,7 +108,7 @@ routes:
         - {status: 404, says: absent}
         - {status: 200, at: 'header:Docker-Content-Digest', is: 'sha256:{body:sha256}', says: applied}
         - {status: 200, at: 'header:Docker-Content-Digest', says: differs}
-      window: 1m
+      window: 5m
       source: manifests, accept
     source: manifests
 
@@ -125,7 +125,7 @@ routes:
       path: /v2/{name}/manifests/sha256:{digest}
       headers: {Accept: *any-manifest}
       answers: [{status: 404, says: applied}]
-      window: 1m
+      window: 5m
       source: delete, accept
     source: delete
   - <<: *delete
@@ -211,5 +211,5 @@ routes:
       method: HEAD
       path: /v2/{name}/blobs/{digest}
       answers: [{status: 404, says: applied}]
-      window: 1m
+      window: 5m
     source: delete

@@ -32,15 +32,6 @@ signed:
   - {at: 'query:X-Amz-Signature', source: signature}
   - {at: 'query:Signature', source: signature}
 routes:
-  - name: start multipart upload
-    methods: [POST]
-    path: /{key...}
-    query: {uploads: '*'}
-    kind: mutation
-    retry_safety: idempotent
-    harmless: true
-    note: another upload id changes no object; it is stored, and paid for, until it is aborted
-    source: multipart
   - name: complete multipart upload
     methods: [POST]
     path: /{key...}
@@ -51,27 +42,15 @@ routes:
       - {status: 200, at: 'xml:/Error/Code', is: InvalidPart, says: failed, why: a part is missing}
       - {status: 200, at: 'xml:/Error/Code', is: InvalidPartOrder, says: failed, why: the parts are out of order}
       - {status: 200, at: 'xml:/Error/Code', is: EntityTooSmall, says: failed, why: a part is too small}
-      - {status: 409, at: 'xml:/Error/Code', is: ConditionalRequestConflict, says: failed, why: the upload has to start again after a conflict}
-      - {status: 200, at: 'body:size', is: '0', says: unknown, why: the answer has the status 200 and no result, source: sdk}
+      - {status: 200, at: 'xml:/Error/Code', is: NoSuchUpload, says: failed, why: the upload has ended or was aborted}
+      - {status: 200, at: 'xml:/Error/Code', is: PreconditionFailed, says: failed, why: the condition does not hold}
+      - &conflict {status: 409, at: 'xml:/Error/Code', is: ConditionalRequestConflict, says: failed, why: the upload has to start again after a conflict}
+      - {<<: *conflict, status: 200}
+      # S3 sends spaces while it works, so only the result shows that it has finished.
+      - {status: 200, at: 'xml:/CompleteMultipartUploadResult', says: done}
+      - {status: 200, says: unknown, why: the answer has the status 200 and no result, source: 'complete, sdk'}
     note: an upload id makes one object only. HEAD of the object shows the ETag that the parts make
     source: complete
-  - name: upload part
-    methods: [PUT]
-    path: /{key...}
-    query: {uploadId: '*', partNumber: '*'}
-    kind: mutation
-    retry_safety: idempotent
-    harmless: true
-    note: only the request that completes the upload changes an object, and it names the ETag of each part
-    source: multipart
-  - name: abort multipart upload
-    methods: [DELETE]
-    path: /{key...}
-    query: {uploadId: '*'}
-    kind: mutation
-    retry_safety: idempotent
-    harmless: true
-    source: multipart
   - name: tag object
     methods: [PUT, DELETE]
     path: /{bucket}/{key...}
@@ -139,6 +118,8 @@ routes:
     kind: mutation
     retry_safety: idempotent
     done: [202]
+    outcomes:
+      - {status: 503, at: 'xml:/Error/Code', is: GlacierExpeditedRetrievalNotAvailable, says: not-begun, why: S3 has no capacity for an expedited retrieval}
     note: HEAD of the object shows x-amz-restore
     source: restore
   - name: delete objects
@@ -153,7 +134,33 @@ routes:
       - {status: 200, at: 'xml:/DeleteResult/Error', says: unknown, why: the answer lists keys that may not have been deleted}
     note: in a bucket with versions a repeat adds delete markers
     source: delete-many, retry
-  # It follows the other POST routes, so that a query which also names a change is no read.
+  # These follow the routes above, so that a query which also names one of those is neither harmless nor a read.
+  - name: start multipart upload
+    methods: [POST]
+    path: /{key...}
+    query: {uploads: '*'}
+    kind: mutation
+    retry_safety: idempotent
+    harmless: true
+    note: another upload id changes no object; it is stored, and paid for, until it is aborted
+    source: multipart
+  - name: upload part
+    methods: [PUT]
+    path: /{key...}
+    query: {uploadId: '*', partNumber: '*'}
+    kind: mutation
+    retry_safety: idempotent
+    harmless: true
+    note: only the request that completes the upload changes an object, and it names the ETag of each part
+    source: multipart
+  - name: abort multipart upload
+    methods: [DELETE]
+    path: /{key...}
+    query: {uploadId: '*'}
+    kind: mutation
+    retry_safety: idempotent
+    harmless: true
+    source: multipart
   - name: select
     methods: [POST]
     path: /{key...}
@@ -167,7 +174,8 @@ routes:
     kind: mutation
     retry_safety: idempotent
     outcomes:
-      - {status: 200, at: 'body:size', is: '0', says: unknown, why: the answer has the status 200 and no result, source: sdk}
+      - {status: 200, at: 'xml:/CopyObjectResult', says: done}
+      - {status: 200, says: unknown, why: the answer has the status 200 and no result, source: 'copy, sdk'}
     note: HEAD of the copy shows when it was written
     source: copy, retry
   - name: put object

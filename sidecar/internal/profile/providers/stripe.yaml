@@ -11,6 +11,7 @@ sources:
   oauth: https://docs.stripe.com/connect/oauth-reference
   deleted: https://docs.stripe.com/api/customers/delete (a deleted customer can still be retrieved)
   cancel: https://docs.stripe.com/api/subscriptions/cancel
+  api: stripe/openapi openapi/spec3.json (the caller chooses the id of a coupon, plan or product, and a discount is deleted by its owner's id)
 limits: {status: 429, source: errors}
 refusals: stripe
 outcomes:
@@ -59,18 +60,32 @@ routes:
       - {status: 404, at: 'header:Idempotent-Replayed', is: 'true', says: failed, source: errors}
     note: a repeat gets the first answer again, a 500 too; find the request by its key in the logs of the dashboard
     source: idempotency
+  - &delete
+    name: delete
+    methods: [DELETE]
+    path: /v1/{kind}/{id}
+    when: [{segment: kind, is: [coupons, plans, products]}]
+    kind: mutation
+    retry_safety: inspect-before-retry
+    note: the same address can name a newer object by now, and a repeat would delete that one
+    probe: &gone
+      path: /v1/{kind}/{id}
+      answers:
+        - {status: 404, at: 'json:/error/code', is: resource_missing, says: applied}
+        - {status: 200, at: 'json:/deleted', is: 'true', says: applied}
+        - {status: 200, at: 'json:/status', is: canceled, says: applied}
+        - {status: 200, says: differs}
+      window: 2m
+      source: codes, deleted, cancel
+    source: api
+  - <<: *delete
+    path: /v1/{owner...}/discount
+    when: []
+    probe: {<<: *gone, path: '/v1/{owner}/discount'}
   - name: delete
     methods: [DELETE]
     path: /{resource...}
     kind: mutation
     retry_safety: idempotent
-    probe:
-      path: /{resource}
-      answers:
-        - {status: 404, at: 'json:/error/code', is: resource_missing, says: applied}
-        - {status: 200, at: 'json:/deleted', is: 'true', says: applied}
-        - {status: 200, at: 'json:/status', is: canceled, says: applied}
-        - {status: 200, says: differs} # the id of a product or coupon can be given again
-      window: 2m
-      source: codes, deleted, cancel
+    probe: {<<: *gone, path: '/{resource}'}
     source: idempotency

@@ -11,7 +11,7 @@ refusals: terraform
 routes:
   - name: lock
     methods: [LOCK]
-    path: /{state...}
+    path: /**
     kind: mutation
     retry_safety: idempotent
     outcomes:
@@ -21,10 +21,12 @@ routes:
     source: backend, client
   - name: unlock
     methods: [UNLOCK]
-    path: /{state...}
+    path: /**
     kind: mutation
     retry_safety: idempotent
-    source: backend
+    precondition: {one_of: ['json:/ID'], missing: inspect-before-retry}
+    note: without an ID a repeat removes any lock. The error of the next `terraform plan` shows the ID of the lock that is there
+    source: backend, client
   - name: lock
     methods: [POST]
     path: /{state...}/lock
@@ -58,14 +60,15 @@ routes:
         - {status: 200, says: differs}
       window: 2m
     source: server, versions
-  - name: write state
+  - &write
+    name: write state
     methods: [POST, PUT]
     path: /{state...}
     kind: mutation
     retry_safety: idempotent
     precondition: {one_of: ['query:ID'], missing: inspect-before-retry}
     note: ID is the lock's; that the server compares it is up to the server
-    probe: # a missing state proves nothing: the address may be one for locks
+    probe: &stored # a missing state proves nothing: the address may be one for locks
       path: /{state}
       same_query: true
       answers:
@@ -73,6 +76,9 @@ routes:
         - {status: 200, says: differs}
       window: 2m
     source: backend
+  - <<: *write # the url of the provider is the address of the state
+    path: /
+    probe: {<<: *stored, path: /}
   - name: delete state
     methods: [DELETE]
     path: /{state...}

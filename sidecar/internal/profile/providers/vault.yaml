@@ -22,6 +22,12 @@ sources:
   mounts: hashicorp/vault vault/mount.go (protectedMounts)
   revoke: hashicorp/vault vault/logical_system.go (202 if sync is false, and 400 for every error of a revocation)
   wrapping-key: hashicorp/vault builtin/logical/transit/path_wrapping_key.go
+  backup: hashicorp/vault sdk/helper/keysutil/policy.go (Backup stores its time in the key)
+  paths: hashicorp/vault vault/logical_system_paths.go (the paths of leases also work without leases/)
+  unmount: hashicorp/vault vault/logical_system.go (handleUnmount and handleDisableAuth answer 400 if a revocation fails)
+  approle: https://developer.hashicorp.com/vault/api-docs/auth/approle
+  namespaces: https://developer.hashicorp.com/vault/api-docs#namespaces
+  timeout: hashicorp/vault vault/request_handling.go (DefaultMaxRequestDuration is 90 seconds)
   cas: hashicorp/vault-plugin-secrets-kv path_data.go (validateCheckAndSetOption)
   state: hashicorp/vault vault/request_handling.go (ErrMissingRequiredState comes before the request is routed)
   sealed: hashicorp/vault vault/request_handling.go (switchedLockHandleRequest checks the seal first)
@@ -68,6 +74,12 @@ routes:
     kind: read
     note: the usual mounts of key-value engines
     source: kv
+  - name: read key
+    methods: [GET]
+    path: /v1/pki/key/{key}
+    kind: read
+    note: the usual mount of the engine for certificates
+    source: pki
   - name: make credentials
     methods: [GET]
     path: /v1/{engine...}/creds/{role...}
@@ -137,6 +149,14 @@ routes:
     harmless: true
     note: the first GET makes the key
     source: wrapping-key
+  - name: back up key
+    methods: [GET]
+    path: /v1/transit/backup/{key}
+    kind: mutation
+    retry_safety: idempotent
+    harmless: true
+    note: a GET that stores the time of the backup in the key
+    source: transit, backup
   - name: log in
     methods: [POST, PUT]
     path: /v1/auth/{method}/login/**
@@ -193,32 +213,53 @@ routes:
     path: /v1/sys/leases/lookup
     kind: read
     source: leases
-  - name: renew lease
+  - &renew
+    name: renew lease
     methods: [POST, PUT]
     path: /v1/sys/leases/renew/**
     kind: mutation
     retry_safety: idempotent
     source: leases
-  - name: revoke lease
+  - &revoke
+    name: revoke lease
     methods: [POST, PUT]
     path: /v1/sys/leases/revoke/**
     kind: mutation
     retry_safety: idempotent
     done: [202]
     outcomes:
+      - {status: 400, at: 'json:/errors/0', is: lease_id must be specified, says: failed, why: the request names no lease}
       - {status: 400, says: unknown, why: Vault may have revoked the credentials before it failed}
     note: 202 says that Vault has queued the revocation, and retries it until it works
     source: leases, revoke
-  - name: revoke leases
+  - &revoke-all
+    name: revoke leases
     methods: [POST, PUT]
     path: /v1/sys/leases/revoke-prefix/**
     kind: mutation
     retry_safety: inspect-before-retry
     done: [202]
     outcomes:
-      - {status: 400, says: unknown, why: Vault may have revoked some leases before it failed}
+      - &partly {status: 400, says: unknown, why: Vault may have revoked some leases before it failed}
     note: a repeat also revokes the leases that were created since; LIST of sys/leases/lookup/PREFIX shows what is left
     source: leases, revoke
+  - {<<: *revoke-all, path: /v1/sys/leases/revoke-force/**}
+  - {<<: *renew, path: /v1/sys/renew/**, source: 'leases, paths'}
+  - {<<: *revoke, path: /v1/sys/revoke/**, source: 'leases, revoke, paths'}
+  - {<<: *revoke-all, path: /v1/sys/revoke-prefix/**, source: 'leases, revoke, paths'}
+  - {<<: *revoke-all, path: /v1/sys/revoke-force/**, source: 'leases, revoke, paths'}
+  - <<: *revoke-all
+    path: /v1/{namespace...}/sys/leases/{action}/**
+    when: [{segment: action, is: [revoke, revoke-prefix, revoke-force]}]
+    source: leases, revoke, namespaces
+  - name: disable mount
+    methods: [DELETE]
+    path: /v1/sys/{table}/{mount...}
+    when: [{segment: table, is: [mounts, auth]}]
+    kind: mutation
+    outcomes: [*partly]
+    note: Vault revokes the leases of the mount first. GET of sys/mounts or sys/auth shows whether the mount is there
+    source: unmount
   - name: sign
     methods: [POST, PUT]
     path: /v1/transit/sign/{key...}
@@ -255,6 +296,7 @@ routes:
         - {status: 200, at: 'json:/data/current_version', is: '{json:/options/cas}', says: absent}
         - {status: 200, says: differs}
       window: 2m
+      source: kv, cas, timeout
     source: kv, cas
   - name: delete secret
     methods: [DELETE]
@@ -263,11 +305,15 @@ routes:
     retry_safety: inspect-before-retry
     note: it hides the latest version, which may be a newer one by now
     source: kv
-  - name: tidy
+  - &tidy
+    name: tidy
     methods: [POST, PUT]
     path: /v1/{engine...}/tidy
     kind: mutation
-    retry_safety: idempotent
+    retry_safety: inspect-before-retry # the path also fits a role with the name tidy
     done: [202]
     note: 202 says that Vault has begun to remove what has expired
     source: pki, token, leases
+  - <<: *tidy
+    path: /v1/auth/{method...}/tidy/{entries}
+    source: approle, auth
