@@ -118,7 +118,7 @@ func purePackages() []string {
 		"shared/scope", "shared/epoch", "shared/lease", "shared/effect", "shared/boottime", "shared/policy", "shared/reservation",
 		"shared/waitqueue", "sidecar/ownership", "sidecar/node", "sidecar/internal/route", "authority/internal/fold", "authority/internal/storeclock",
 		"shared/nodehealth", "shared/subject", "shared/idempotency", "shared/plaintext", "authority/store/enlist",
-		"shared/moment", "shared/refusal", "authority/internal/auditchain",
+		"shared/moment", "shared/typed", "shared/refusal", "authority/internal/auditchain",
 	}
 }
 
