@@ -1,8 +1,14 @@
-// Package moment reads times as people type them: "2h", "18:00", "yesterday 18:00", "monday".
-// Next reads the start or end of something planned, and Last the bound of a search in the past.
-// The caller provides the present time, and its location is that of the text.
+// Package moment reads times and durations as people type them: "1h30", "6pm", "yesterday 18:00",
+// "24 Dec noon Europe/Berlin". Next reads the start or end of something planned, Last the bound of
+// a search in the past, and Duration a length of time. The caller provides the present time, and
+// its location is that of a text without a zone.
 //
-// Guarantee: every word counts, or the text is refused (TestTimesToCome, TestTimesThatHavePassed).
+// Guarantees:
+//   - Every word counts, or the text is refused (TestTimesToCome, TestTimesThatHavePassed, TestDurations).
+//   - A text with two readings is refused with both (TestTwoReadingsAreRefusedWithBoth). So is a
+//     time that a change of the clocks repeats or skips (TestChangesOfTheClocks).
+//   - What the programs print is read as the same time (TestWhatIsPrintedCanBeTyped).
 //
-// Not promised: names of time zones other than UTC, or of months.
+// Not promised: other languages than English. A day is 24 hours in a duration, also when the clocks
+// change. Names of zones need the zone database of the machine, or time/tzdata in the program.
 package moment

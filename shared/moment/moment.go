@@ -1,11 +1,12 @@
 package moment
 
 import (
+	"errors"
 	"fmt"
-	"math"
-	"strconv"
 	"strings"
 	"time"
+
+	"github.com/forgeyard/concurrency/shared/typed"
 )
 
 // What Next and Last accept, for help texts.
@@ -13,6 +14,23 @@ const (
 	NextHelp = `a time such as "2h", "18:00", "6:00 pm", "monday", "friday 17:30", "18:00 UTC" or "2026-12-24 08:00"`
 	LastHelp = `a time such as "2h ago", "18:00", "yesterday 18:00", "monday", "18:00 UTC" or "2026-12-24 08:00"`
 )
+
+// longest is the most bytes of a text that is read.
+const longest = 100
+
+// Error refuses a text. Problem says what was not understood and what is allowed.
+type Error struct{ Text, Problem string }
+
+// Error implements error.
+func (e *Error) Error() string { return fmt.Sprintf("%.*q: %s", longest, e.Text, e.Problem) }
+
+// Problem returns what is wrong without the text, for a caller that names the text itself.
+func Problem(err error) string {
+	if refused, ok := errors.AsType[*Error](err); ok {
+		return refused.Problem
+	}
+	return err.Error()
+}
 
 // direction is the way from the present in which a text is read, in days.
 type direction int
@@ -22,74 +40,70 @@ const (
 	backward direction = -1
 )
 
-// Next returns the time that lies so long after now, or the next time that clock and calendar
-// show the text.
-func Next(text string, now time.Time) (time.Time, error) {
-	if t, ok := read(text, now, forward); ok {
-		return t, nil
+// refuse adds the forms of this direction to the cause, which may be empty.
+func (way direction) refuse(cause string, args ...any) error {
+	help := NextHelp
+	if way == backward {
+		help = LastHelp
 	}
-	return time.Time{}, fmt.Errorf("%q: must be %s", text, NextHelp)
+	return errors.New(strings.TrimPrefix(fmt.Sprintf(cause, args...)+": must be "+help, ": "))
 }
+
+// Next returns the time that lies so long after now, or the next time that clock and calendar
+// show the text. It fails with *Error.
+func Next(text string, now time.Time) (time.Time, error) { return parse(text, now, forward) }
 
 // Last returns the time that lies so long before now, or the last time that clock and calendar
-// showed the text. A day without a time of day means its beginning.
-func Last(text string, now time.Time) (time.Time, error) {
-	if t, ok := read(text, now, backward); ok {
+// showed the text. A day without a time of day means its beginning. It fails with *Error.
+func Last(text string, now time.Time) (time.Time, error) { return parse(text, now, backward) }
+
+func parse(text string, now time.Time, way direction) (time.Time, error) {
+	t, err := read(phraseOf(text), now, way)
+	if err != nil {
+		return time.Time{}, &Error{text, err.Error()}
+	}
+	return t, nil
+}
+
+// phraseOf returns the words of a text with one space between them.
+func phraseOf(text string) string { return strings.Join(strings.Fields(typed.Term(text)), " ") }
+
+func read(phrase string, now time.Time, way direction) (time.Time, error) {
+	if t, err := time.Parse(time.RFC3339, phrase); err == nil {
 		return t, nil
 	}
-	return time.Time{}, fmt.Errorf("%q: must be %s", text, LastHelp)
+	if len(phrase) > longest || phrase == "" {
+		return time.Time{}, way.refuse("")
+	}
+	if strings.EqualFold(phrase, "now") {
+		return now, nil
+	}
+	length := way.withoutDirection(phrase)
+	if d, err := span(length); err == nil && d > 0 {
+		return now.Add(time.Duration(way) * d), nil
+	} else if bareNumber.MatchString(length) {
+		return time.Time{}, way.refuse("a number needs a unit, as in %[1]sm or %[1]sh", length)
+	} else if err != nil && !errors.Is(err, errNoDuration) {
+		return time.Time{}, err
+	}
+	s := saying{way: way}
+	if err := s.take(phrase); err != nil {
+		return time.Time{}, err
+	}
+	return s.time(now)
 }
 
-func read(text string, now time.Time, way direction) (time.Time, bool) {
-	if t, err := time.Parse(time.RFC3339, strings.TrimSpace(text)); err == nil {
-		return t, true
-	}
-	words := strings.Fields(strings.ToLower(text))
-	phrase := strings.Join(words, " ")
+// withoutDirection removes the words around a length of time that say the direction.
+func (way direction) withoutDirection(phrase string) string {
+	before, after := "in ", " from now"
 	if way == backward {
-		if phrase == "now" {
-			return now, true
-		}
-		phrase = strings.TrimSuffix(phrase, " ago")
+		before, after = "last ", " ago"
 	}
-	if d, ok := span(phrase); ok {
-		return now.Add(time.Duration(way) * d), true
+	switch n := len(phrase); {
+	case n > len(before) && strings.EqualFold(phrase[:len(before)], before):
+		return phrase[len(before):]
+	case n > len(after) && strings.EqualFold(phrase[n-len(after):], after):
+		return phrase[:n-len(after)]
 	}
-	var s saying
-	for _, word := range words {
-		if !s.take(word) {
-			return time.Time{}, false
-		}
-	}
-	return s.nearest(now, way)
-}
-
-// span reads a length of time above zero: "1h30m", "7d" or "2 hours".
-func span(text string) (time.Duration, bool) {
-	if d, err := time.ParseDuration(text); err == nil {
-		return d, d > 0
-	}
-	name := strings.TrimLeft(text, "0123456789")
-	count, err := strconv.ParseInt(strings.TrimSuffix(text, name), 10, 64)
-	unit := unitOf(strings.TrimSpace(name))
-	if err != nil || unit == 0 || count == 0 || count > math.MaxInt64/int64(unit) {
-		return 0, false
-	}
-	return time.Duration(count) * unit, true
-}
-
-func unitOf(name string) time.Duration {
-	switch name {
-	case "s", "second", "seconds":
-		return time.Second
-	case "m", "min", "minute", "minutes":
-		return time.Minute
-	case "h", "hour", "hours":
-		return time.Hour
-	case "d", "day", "days":
-		return 24 * time.Hour
-	case "w", "week", "weeks":
-		return 7 * 24 * time.Hour
-	}
-	return 0
+	return phrase
 }

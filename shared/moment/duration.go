@@ -1,0 +1,123 @@
+package moment
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// DurationHelp is what Duration accepts, for help texts.
+const DurationHelp = `a duration with a unit, such as 15s, 90min, 1h30, "2 hours" or 1d`
+
+const day = 24 * time.Hour
+
+var (
+	errNoDuration = errors.New("must be " + DurationHelp)
+	errTooLong    = errors.New("must be shorter than 290 years")
+
+	bareNumber = regexp.MustCompile(`^\d+(?:[.,]\d+)?$`)
+	stopwatch  = regexp.MustCompile(`^(\d+):([0-5]\d)(?::([0-5]\d))?$`)
+	iso8601    = regexp.MustCompile(`^P(\d+W)?(\d+D)?(?:T([\d.]+H)?([\d.]+M)?([\d.]+S)?)?$`)
+	amount     = regexp.MustCompile(`^(\d+(?:\.\d+|,\d\d?)?|\.\d+) ?([A-Za-z]*)(?:,? and |,? )?`)
+)
+
+// Duration reads a length of time. It takes all that time.ParseDuration takes, with the same
+// meaning, so the caller checks the range. It fails with *Error.
+func Duration(text string) (time.Duration, error) {
+	if d, err := time.ParseDuration(text); err == nil {
+		return d, nil
+	}
+	phrase := phraseOf(text)
+	d, err := span(phrase)
+	switch clock := stopwatch.FindStringSubmatch(phrase); {
+	case len(phrase) > longest:
+		err = errNoDuration
+	case err != nil && bareNumber.MatchString(phrase):
+		err = fmt.Errorf("must be a duration with a unit, such as %[1]ss, %[1]sm or %[1]sh", phrase)
+	case clock != nil && clock[3] == "":
+		err = fmt.Errorf("can mean %[1]sh%[2]sm or %[1]sm%[2]ss: write one of them", clock[1], clock[2])
+	case clock != nil:
+		d, err = span(clock[1] + "h" + clock[2] + "m" + clock[3] + "s")
+	}
+	if err != nil {
+		return 0, &Error{text, err.Error()}
+	}
+	return d, nil
+}
+
+// span reads amounts with their units, from the largest to the smallest.
+func span(phrase string) (time.Duration, error) {
+	if d, err := time.ParseDuration(phrase); err == nil {
+		return d, nil
+	}
+	if parts := iso8601.FindStringSubmatch(phrase); parts != nil {
+		phrase = strings.ToLower(strings.Join(parts[1:], ""))
+	}
+	var sum, former time.Duration
+	for rest := phrase; rest != "" || former == 0; {
+		found := amount.FindStringSubmatch(rest)
+		if found == nil {
+			return 0, errNoDuration
+		}
+		rest = rest[len(found[0]):]
+		unit, err := unitOf(found[2])
+		if found[2] == "" && rest == "" && belowSixty(found[1]) && (former == time.Hour || former == time.Minute) {
+			unit, err = former/60, nil // 1h30
+		}
+		if err != nil {
+			return 0, err
+		}
+		if former != 0 && unit >= former {
+			return 0, errNoDuration
+		}
+		part, err := times(strings.Replace(found[1], ",", ".", 1), unit)
+		if sum, former = sum+part, unit; err != nil || sum < 0 {
+			return 0, errTooLong
+		}
+	}
+	return sum, nil
+}
+
+func belowSixty(number string) bool {
+	n, err := strconv.Atoi(number)
+	return err == nil && n < 60
+}
+
+// times multiplies without the rounding errors of floating point.
+func times(number string, unit time.Duration) (time.Duration, error) {
+	if unit < time.Second {
+		return time.ParseDuration(number + "ms")
+	}
+	seconds := unit / time.Second
+	d, err := time.ParseDuration(number + "s")
+	if err != nil || d*seconds/seconds != d {
+		return 0, errTooLong
+	}
+	return d * seconds, nil
+}
+
+func unitOf(name string) (time.Duration, error) {
+	if name == "M" {
+		return 0, errors.New("M can mean minutes or months: write min for minutes, or a number of days such as 30d")
+	}
+	switch strings.ToLower(name) {
+	case "ms", "msec", "millisecond", "milliseconds":
+		return time.Millisecond, nil
+	case "s", "sec", "secs", "second", "seconds":
+		return time.Second, nil
+	case "m", "min", "mins", "minute", "minutes":
+		return time.Minute, nil
+	case "h", "hr", "hrs", "hour", "hours":
+		return time.Hour, nil
+	case "d", "day", "days":
+		return day, nil
+	case "w", "wk", "week", "weeks":
+		return 7 * day, nil
+	case "mo", "month", "months", "y", "yr", "year", "years":
+		return 0, errors.New("months and years differ in length: write a number of days, such as 30d or 365d")
+	}
+	return 0, errNoDuration
+}
