@@ -8,7 +8,9 @@
 // reported at once.
 //
 // Fields are named by the struct tag `config`. The environment variable of the
-// field a.b_c is PREFIX_A_B_C. Durations read like "1m30s"; lists of texts in
-// the environment are separated by commas. A text field keeps what was typed, also
-// where YAML would read a number (TestATextStaysAsItWasTyped).
+// field a.b_c is PREFIX_A_B_C. Package moment reads durations, and package typed
+// whole numbers (TestANumberIsDecimal). Lists of texts in the environment are separated
+// by commas. A text field keeps what was typed, also where YAML would read a number
+// (TestATextStaysAsItWasTyped). A file means the same however it was saved
+// (TestAFileMeansTheSameHoweverItWasSaved).
 package conffile

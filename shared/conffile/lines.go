@@ -170,6 +170,8 @@ func describe(t reflect.Type) string {
 		return "a section with the keys " + strings.Join(keysOf(t), ", ")
 	case t.Kind() == reflect.Map:
 		return "a section with keys"
+	case t.Kind() == reflect.Float64:
+		return "a number"
 	}
 	return "a whole number"
 }

@@ -23,7 +23,7 @@ func TestAProblemOfTheFileHasItsLine(t *testing.T) {
 		"max: 1\naddresses: a\n":                        "line 2: addresses: must be a list, not a single value",
 		"session: 3s\n":                                 "line 1: session: must be a section with the keys ttl, kill_grace, not a single value",
 		"session:\n  ttl:\n  - 3s\n":                    "line 2: session.ttl: must be a duration with a unit, such as 15s, not a list",
-		"session:\n  ttl: 15\n":                         "line 2: session.ttl: 15: must be a duration with a unit, such as 15s",
+		"session:\n  ttl: 15\n":                         "line 2: session.ttl: \"15\": must be a duration with a unit, such as 15s, 15m or 15h",
 		"max: true\n":                                   "line 1: max: true: must be a whole number",
 		"strict: 1\n":                                   "line 1: strict: 1: must be true or false",
 		"providers:\n- &p {name: a, ur: b}\n- {<<: *p}": "line 2: providers[0]: unknown key: ur; did you mean url?",

@@ -6,20 +6,23 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	"golang.org/x/text/encoding/unicode"
 
 	"github.com/forgeyard/concurrency/shared/conffile"
+	"github.com/forgeyard/concurrency/shared/textfile/savedtest"
 )
 
 // Editors and shells of Windows mark a file, end its lines in their way, or write
 // UTF-16.
 func TestASecretIsReadAsPeopleSaveIt(t *testing.T) {
 	t.Parallel()
-	utf16, err := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String("s3cret\r\n")
-	require.NoError(t, err)
+	for way, path := range savedtest.Files(t, "s3cret\n") {
+		got, err := conffile.ReadSecret(path)
+		require.NoError(t, err, way)
+		require.Equal(t, "s3cret", got, way)
+	}
 	for name, text := range map[string]string{
 		"plain": "s3cret", "line end": "s3cret\n", "Windows": "s3cret\r\n", "mark": "\xef\xbb\xbfs3cret\n",
-		"spaces": " \ts3cret  \n\n", "no-break space": "s3cret\u00a0\n", "UTF-16": utf16,
+		"spaces": " \ts3cret  \n\n", "no-break space": "s3cret\u00a0\n", "no width": "\u200bs3cret",
 	} {
 		got, err := conffile.ReadSecret(file(t, text))
 		require.NoError(t, err, name)
@@ -31,7 +34,7 @@ func TestABrokenSecretIsRefusedByItsFile(t *testing.T) {
 	t.Parallel()
 	for name, text := range map[string]string{
 		"empty": "", "only a mark": "\xef\xbb\xbf\r\n", "two lines": "s3cret\nother\n", "letters": "s3crét", "binary": "s3\x00cret",
-		"unmarked UTF-16": "s\x003\x00c\x00",
+		"typographic quotes": "“s3cret”",
 	} {
 		path := file(t, text)
 		_, err := conffile.ReadSecret(path)

@@ -7,22 +7,31 @@ import (
 	"fmt"
 	"io"
 	"reflect"
+	"regexp"
+	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/forgeyard/concurrency/shared/typed"
 )
 
 // parse reads a document for a target of type t. A plain scalar that belongs to
 // a text field stays as it was typed: YAML would read 0042 as the number 34.
 func (s *source) parse(text []byte, t reflect.Type) (map[string]any, error) {
+	text, err := PlainYAML(text)
+	if err != nil {
+		return nil, err
+	}
 	document, err := oneDocument(text)
 	if err != nil {
-		return nil, explain(err, text)
+		return nil, err
 	}
 	for _, root := range document.Content {
 		if root.Kind != yaml.MappingNode {
 			return nil, fmt.Errorf("line %d: must be %s, not %s", root.Line, describe(t), describeNode(root))
 		}
-		keepTexts(root, t)
+		copyScalars(root)
+		keepTexts(root, t, optional)
 	}
 	var raw map[string]any
 	if err := document.Decode(&raw); err != nil {
@@ -55,39 +64,95 @@ func oneDocument(text []byte) (yaml.Node, error) {
 	}
 }
 
-// keepTexts marks the scalars below n that belong to text fields of t as texts. It
+// copyScalars replaces each alias of a scalar by a copy, because the value may be a
+// text in one place and a number in another.
+func copyScalars(n *yaml.Node) {
+	if n.Kind == yaml.AliasNode && n.Alias.Kind == yaml.ScalarNode {
+		*n = yaml.Node{Kind: yaml.ScalarNode, Tag: n.Alias.Tag, Value: n.Alias.Value, Style: n.Alias.Style, Line: n.Line, Column: n.Column}
+	}
+	for _, below := range n.Content {
+		copyScalars(below)
+	}
+}
+
+// keepTexts marks the scalars below n as texts if t reads them from their text. It
 // ends where t ends, so that an alias to itself does no harm.
-func keepTexts(n *yaml.Node, t reflect.Type) {
+func keepTexts(n *yaml.Node, t reflect.Type, place place) {
 	for t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
 	if n.Kind == yaml.AliasNode {
-		if n.Alias.Kind == yaml.ScalarNode { // the same value may be a number elsewhere
-			*n = yaml.Node{Kind: yaml.ScalarNode, Tag: n.Alias.Tag, Value: n.Alias.Value, Style: n.Alias.Style, Line: n.Line, Column: n.Column}
-		} else {
-			n = n.Alias
-		}
+		n = n.Alias
 	}
 	switch {
 	case n.Kind == yaml.ScalarNode:
-		if n.ShortTag() != "!!null" && isText(t) {
-			n.Tag = "!!str"
-		}
+		retag(n, t, place)
 	case n.Kind == yaml.SequenceNode && t.Kind() == reflect.Slice:
 		for _, element := range n.Content {
-			keepTexts(element, t.Elem())
+			keepTexts(element, t.Elem(), needed)
 		}
-	case n.Kind == yaml.MappingNode && t.Kind() == reflect.Map:
+	case n.Kind == yaml.MappingNode && (t.Kind() == reflect.Map || t.Kind() == reflect.Struct):
 		for i := 1; i < len(n.Content); i += 2 {
-			keepTexts(n.Content[i], t.Elem())
-		}
-	case n.Kind == yaml.MappingNode && t.Kind() == reflect.Struct:
-		for i := 1; i < len(n.Content); i += 2 {
-			if field, ok := fieldOf(t, n.Content[i-1].Value); ok {
-				keepTexts(n.Content[i], field)
-			}
+			keepEntry(n.Content[i-1], n.Content[i], t)
 		}
 	}
+}
+
+// keepEntry is keepTexts for one key of a map or struct of type t.
+func keepEntry(key, value *yaml.Node, t reflect.Type) {
+	if key.ShortTag() == "!!merge" {
+		for _, merged := range append([]*yaml.Node{value}, value.Content...) {
+			if merged.Kind == yaml.MappingNode && (merged == value || value.Kind == yaml.SequenceNode) { // an alias is marked at its anchor
+				keepTexts(merged, t, optional)
+			}
+		}
+		return
+	}
+	if t.Kind() == reflect.Map {
+		keepTexts(key, t.Key(), needed)
+		keepTexts(value, t.Elem(), needed)
+	} else if field, ok := fieldOf(t, key.Value); ok {
+		keepTexts(value, field, place(key.Value == "name" || key.Value == "node"))
+	}
+}
+
+// place says whether a value can be left out. Only there the word null means "not set", as tools
+// that write YAML use it.
+type place bool
+
+const (
+	needed   place = true
+	optional place = false
+)
+
+// retag makes YAML read a scalar as its field does.
+func retag(n *yaml.Node, t reflect.Type, place place) {
+	switch {
+	case n.ShortTag() == "!!null":
+		if place == needed && isText(t) && n.Value != "" {
+			n.Tag = "!!str"
+		}
+	case isText(t) || t == durationType:
+		n.Tag = "!!str"
+	case n.Style != 0:
+	case isWhole(t):
+		if digits, err := typed.Digits(n.Value); err == nil {
+			n.Tag, n.Value = "", digits // YAML would read 010 as 8
+		} else if n.ShortTag() == "!!float" && !exponent.MatchString(n.Value) {
+			n.Tag = "!!str" // the decoder would cut 2.5 to 2
+		}
+	case t.Kind() == reflect.Float64 && !strings.Contains(n.Value, "."):
+		if digits, err := typed.Digits(n.Value); err == nil {
+			n.Tag, n.Value = "", digits
+		}
+	}
+}
+
+// exponent matches a whole number such as 1e6, or 1.048576e+06 as Helm writes it.
+var exponent = regexp.MustCompile(`^\d+(\.\d+)?[eE]\+?\d+$`)
+
+func isWhole(t reflect.Type) bool {
+	return t != durationType && reflect.Int <= t.Kind() && t.Kind() <= reflect.Uint64
 }
 
 func isText(t reflect.Type) bool {

@@ -19,7 +19,7 @@ func TestATextStaysAsItWasTyped(t *testing.T) {
 		if typed[0] == '\'' || typed[0] == '"' {
 			want = typed[1 : len(typed)-1]
 		}
-		require.Equal(t, config{Node: want, Addresses: []string{want}, Providers: []provider{{Name: want}}, Max: 34}, c)
+		require.Equal(t, config{Node: want, Addresses: []string{want}, Providers: []provider{{Name: want}}, Max: 42}, c)
 	}
 }
 
@@ -37,16 +37,37 @@ func TestAnEmptyValueKeepsTheDefault(t *testing.T) {
 	require.Equal(t, "default", c.Node)
 }
 
-func TestWhatNobodySeesInAFileIsNamedByItsLine(t *testing.T) {
+func TestNullIsATextWhereNoValueCanBeLeftOut(t *testing.T) {
 	t.Parallel()
-	for want, text := range map[string]string{
-		"line 2 is not UTF-8: save the file as UTF-8":  "max: 1\nnode: caf\xe9\n",
-		"line 3 is indented with a tab: use spaces":    "max: 1\nsession:\n\tttl: 3s\n",
-		"line 1 has a no-break space: replace it by a": "session:\u00a0{ttl: 3s}\n  node: a\n",
-	} {
-		var c config
-		require.ErrorContains(t, conffile.Load(&c, conffile.Sources{Path: file(t, text)}), want)
+	var c config
+	require.NoError(t, conffile.Parse(&c, []byte("node: null\naddresses: [~, NULL]\nproviders: [{name: Null, url: null}]\nmax: null\n")))
+	require.Equal(t, config{Node: "null", Addresses: []string{"~", "NULL"}, Providers: []provider{{Name: "Null"}}}, c)
+}
+
+func TestKeysOfMapsAndMergedValuesStayTexts(t *testing.T) {
+	t.Parallel()
+	var c struct {
+		Headers map[string]string `config:"headers"`
+		Of      provider          `config:"of"`
 	}
+	require.NoError(t, conffile.Parse(&c, []byte("headers: {0042: 2022-11-28, true: 1.10, null: null}\nof: {<<: [{name: 007}], url: 1e3}\n")))
+	require.Equal(t, map[string]string{"0042": "2022-11-28", "true": "1.10", "null": "null"}, c.Headers)
+	require.Equal(t, provider{"007", "1e3"}, c.Of)
+}
+
+func TestANumberIsDecimal(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]int{"010": 10, "089": 89, "1_000": 1000, "1,000": 1000, "1 000": 1000, "0x10": 16, "2.0": 2} {
+		var inFile, inEnv config
+		require.NoError(t, conffile.Parse(&inFile, []byte("max: "+text)))
+		require.NoError(t, conffile.Load(&inEnv, conffile.Sources{EnvPrefix: "FY", Environ: []string{"FY_MAX=" + text + "\r"}}))
+		require.Equal(t, []int{want, want}, []int{inFile.Max, inEnv.Max}, text)
+	}
+	var c config
+	require.NoError(t, conffile.Parse(&c, []byte("max: 1.048576e+06")))
+	require.Equal(t, 1<<20, c.Max)
+	require.EqualError(t, conffile.Parse(&c, []byte("max: 2.5")), `line 1: max: "2.5": must be a whole number`)
+	require.ErrorContains(t, conffile.Parse(&c, []byte("max: 1.000")), `line 1: max: "1.000": can mean 1000 or 1`)
 }
 
 // Only one document is read, so a second one would silently have no effect.

@@ -6,26 +6,30 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/shared/typed"
 )
 
 var durationType = reflect.TypeFor[time.Duration]()
 
 // parse turns a text of the environment or a flag into what the decoder wants.
 func parse(t reflect.Type, text string) (any, error) {
+	text = strings.TrimSuffix(text, "\r") // of a file of variables that Windows has saved
 	if t == durationType {
 		return text, nil
 	}
 	switch t.Kind() {
 	case reflect.Bool:
-		v, err := strconv.ParseBool(text)
+		v, err := strconv.ParseBool(typed.Word(text))
 		if err != nil {
 			return nil, fmt.Errorf("%q: must be true or false", text)
 		}
 		return v, nil
 	case reflect.Int, reflect.Int64, reflect.Int32:
-		v, err := strconv.ParseInt(text, 10, 64)
+		v, err := typed.Int(text)
 		if err != nil {
-			return nil, fmt.Errorf("%q: must be a whole number", text)
+			return nil, fmt.Errorf("%q: %w", text, err)
 		}
 		return v, nil
 	case reflect.Slice:
@@ -36,7 +40,11 @@ func parse(t reflect.Type, text string) (any, error) {
 		if text == "" {
 			return []string{}, nil
 		}
-		return strings.Split(text, ","), nil
+		list := strings.Split(text, ",")
+		for i := range list {
+			list[i] = strings.TrimSpace(list[i])
+		}
+		return list, nil
 	case reflect.String:
 		return text, nil
 	default:
@@ -44,7 +52,7 @@ func parse(t reflect.Type, text string) (any, error) {
 	}
 }
 
-// durations reads "15s" and keeps `ttl: 15` from meaning 15 nanoseconds.
+// durations reads "15s" or "2 hours", and keeps `ttl: 15` from meaning 15 nanoseconds.
 func durations(from, to reflect.Type, value any) (any, error) {
 	if to != durationType || from == durationType {
 		return value, nil
@@ -53,11 +61,7 @@ func durations(from, to reflect.Type, value any) (any, error) {
 	if !ok {
 		return nil, fmt.Errorf("%v: must be a duration with a unit, such as 15s", value)
 	}
-	d, err := time.ParseDuration(text)
-	if err != nil {
-		return nil, fmt.Errorf("%q: must be a duration with a unit, such as 15s", text)
-	}
-	return d, nil
+	return moment.Duration(text)
 }
 
 // quotedValues says what to write for a number or a truth value that YAML reads as a
@@ -77,10 +81,13 @@ func quotedValues(from, to reflect.Type, value any) (any, error) {
 		}
 		return nil, fmt.Errorf("%q: must be true or false", text)
 	case reflect.Int, reflect.Int32, reflect.Int64, reflect.Uint, reflect.Uint32, reflect.Uint64:
-		if n, err := strconv.ParseInt(text, 10, 64); err == nil {
-			return nil, fmt.Errorf("%q: must be a whole number: write %d, without quotes", text, n)
+		digits, err := typed.Digits(text)
+		if err != nil {
+			return nil, fmt.Errorf("%q: %w", text, err)
 		}
-		return nil, fmt.Errorf("%q: must be a whole number", text)
+		return nil, fmt.Errorf("%q: must be a whole number: write %s, without quotes", text, digits)
+	case reflect.Float64:
+		return nil, fmt.Errorf("%q: must be a number such as 10 or 0.5, without quotes", text)
 	}
 	return value, nil
 }

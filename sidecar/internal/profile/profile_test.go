@@ -159,7 +159,7 @@ func TestAWrongFileIsRefusedByFieldAndValue(t *testing.T) {
 		"source: doc>sauce: doc":                                              `sauce`,
 		"path: /a>path: /a, query: [x]":                                       `query`,
 		"path: /a>path: /a, precondition: {one_of: [etag]}":                   `place "etag:": must be header:NAME`,
-		"path: /a>path: /a, token: {header: K, max_length: 36, lifetime: 24}": `24: must be a duration with a unit, such as 15s`,
+		"path: /a>path: /a, token: {header: K, max_length: 36, lifetime: 24}": `"24": must be a duration with a unit, such as 24s`,
 	} {
 		from, to, _ := strings.Cut(change, ">")
 		_, err := profile.Parse([]byte("name: x\nsources: {doc: https://x}\nroutes: [" + strings.Replace(good, from, to, 1) + "]"))
