@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"os"
 	"strings"
 	"time"
 
@@ -86,11 +85,11 @@ func (c OIDCConfig) load(address string) (signin.OIDCConfig, error) {
 		out.Scopes = []string{"email", "profile"}
 	}
 	if c.ClientSecretFile != "" {
-		text, err := os.ReadFile(c.ClientSecretFile)
+		secret, err := conffile.ReadSecret(c.ClientSecretFile)
 		if err != nil {
 			return out, fmt.Errorf("client_secret_file: %w", err)
 		}
-		out.ClientSecret = strings.TrimSpace(strings.TrimPrefix(string(text), "\uFEFF"))
+		out.ClientSecret = secret
 	}
 	if c.CA != "" {
 		pool, err := identity.LoadPool(c.CA)

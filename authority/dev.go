@@ -21,6 +21,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/places"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/textfile"
 )
 
 // DevTenant is the tenant that dev's join token enrols nodes for.
@@ -194,7 +195,7 @@ func (d *Dev) keepsServer(cfg *Config, ca *identity.CA) bool {
 // secret returns what the file holds, after writing fresh there when it is
 // missing.
 func (d *Dev) secret(path, fresh string) (string, error) {
-	text, err := os.ReadFile(path)
+	text, err := textfile.Read(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return fresh, write(path, []byte(fresh+"\n"))
 	}

@@ -3,11 +3,11 @@ package authority
 import (
 	"bytes"
 	"errors"
-	"os"
 	"slices"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/shared/conffile"
+	"github.com/forgeyard/concurrency/shared/textfile"
 )
 
 // roles are the rights of people and nodes. The file that roles_file names has this form.
@@ -44,7 +44,7 @@ func (c Config) readRoles(p *conffile.Problems) roles {
 // readRolesFile refuses an empty file. It is more likely half written than meant, and it would lift
 // the limits of every node.
 func readRolesFile(path string) (r roles, err error) {
-	text, err := os.ReadFile(path)
+	text, err := textfile.Read(path)
 	if err != nil {
 		return r, err
 	}

@@ -10,10 +10,10 @@ import (
 	"crypto/x509/pkix"
 	"encoding/pem"
 	"fmt"
-	"os"
 	"strings"
 
 	"github.com/forgeyard/concurrency/shared/atomicfile"
+	"github.com/forgeyard/concurrency/shared/textfile"
 )
 
 // NewNodeKey makes a node's key and the request for its certificate. The key
@@ -95,7 +95,15 @@ func EncodeCertificates(chain [][]byte) []byte {
 
 // LoadPair reads what WritePair wrote; Leaf is set.
 func LoadPair(certFile, keyFile string) (tls.Certificate, error) {
-	pair, err := tls.LoadX509KeyPair(certFile, keyFile)
+	cert, err := textfile.ReadPEM(certFile)
+	var key []byte
+	if err == nil {
+		key, err = textfile.ReadPEM(keyFile)
+	}
+	var pair tls.Certificate
+	if err == nil {
+		pair, err = tls.X509KeyPair(cert, key)
+	}
 	if err != nil {
 		return tls.Certificate{}, fmt.Errorf("load certificate %s with key %s: %w", certFile, keyFile, err)
 	}
@@ -109,7 +117,7 @@ func LoadPair(certFile, keyFile string) (tls.Certificate, error) {
 
 // loadKey reads a private key as WritePair wrote it.
 func loadKey(file string) (crypto.Signer, error) {
-	text, err := os.ReadFile(file)
+	text, err := textfile.ReadPEM(file)
 	if err != nil {
 		return nil, fmt.Errorf("load key: %w", err)
 	}
@@ -132,7 +140,7 @@ func loadKey(file string) (crypto.Signer, error) {
 
 // LoadCertificates reads every certificate of a PEM file, at least one.
 func LoadCertificates(file string) ([]*x509.Certificate, error) {
-	text, err := os.ReadFile(file)
+	text, err := textfile.ReadPEM(file)
 	if err != nil {
 		return nil, fmt.Errorf("load CA file: %w", err)
 	}
@@ -155,7 +163,7 @@ func LoadCertificates(file string) ([]*x509.Certificate, error) {
 
 // LoadPool reads trusted roots from a PEM file.
 func LoadPool(file string) (*x509.CertPool, error) {
-	text, err := os.ReadFile(file)
+	text, err := textfile.ReadPEM(file)
 	if err != nil {
 		return nil, fmt.Errorf("load CA file: %w", err)
 	}

@@ -49,30 +49,3 @@ func Text(raw []byte) ([]byte, error) {
 	lines := lineEnds.Replace(string(bytes.TrimSuffix(text, []byte("\x1a"))))
 	return []byte(strings.ReplaceAll(lines, "\n"+mark, "\n")), nil
 }
-
-// ReadLines is Read for a file in which indentation means nothing, such as a PEM file. It removes
-// the blanks around each line, and replaces the other Unicode spaces by a plain one.
-func ReadLines(path string) ([]byte, error) {
-	text, err := Read(path)
-	return TrimLines(text), err
-}
-
-// TrimLines does to the result of Text what ReadLines does to a file.
-func TrimLines(text []byte) []byte {
-	lines := bytes.Split(bytes.Map(plainSpace, text), []byte("\n"))
-	for i, line := range lines {
-		lines[i] = bytes.TrimSpace(line)
-	}
-	return bytes.Join(lines, []byte("\n"))
-}
-
-// plainSpace maps the spaces of typesetting to U+0020, and drops those without width.
-func plainSpace(r rune) rune {
-	switch {
-	case r == '\u200b' || r == '\u2060' || r == '\ufeff':
-		return -1
-	case r == '\u00a0' || r == '\u202f' || r == '\u3000' || '\u2000' <= r && r <= '\u200a':
-		return ' '
-	}
-	return r
-}

@@ -1,6 +1,7 @@
 package textfile_test
 
 import (
+	"encoding/pem"
 	"os"
 	"path/filepath"
 	"strings"
@@ -56,9 +57,38 @@ func TestWhatNeedsAGuessIsRefusedWithItsLine(t *testing.T) {
 	}
 }
 
-func TestLinesLoseTheBlanksAroundThem(t *testing.T) {
+const block = "-----BEGIN PRIVATE KEY-----\nc2Vj\ncmV0\n-----END PRIVATE KEY-----\n"
+
+func TestPEMIsReadAsItWasSavedOrPasted(t *testing.T) {
 	t.Parallel()
-	require.Equal(t, "a b\n\nc\n", string(textfile.TrimLines([]byte("\u00a0 a\u00a0b\t\n \n\u200bc \n"))))
+	all := savedtest.Ways(t, block+block)
+	all["indented"] = []byte(strings.ReplaceAll("\n"+block+block, "\n", " \n\u00a0\t"))
+	all["from a web page"] = []byte(strings.NewReplacer("-----", "—–", " ", "\u00a0").Replace(block + block))
+	all["joined"] = []byte("\ufeff" + block + "\ufeff" + block)
+	all["added by PowerShell"] = append([]byte(block), savedtest.Ways(t, block)["UTF-16LE with a mark"]...)
+	all["comments in two encodings"] = []byte("# é\n" + block + "# \xe9\n" + block)
+	for way, raw := range all {
+		rest := textfile.PEM(raw)
+		for range 2 {
+			var got *pem.Block
+			got, rest = pem.Decode(rest)
+			require.NotNil(t, got, way)
+			require.Equal(t, "secret", string(got.Bytes), way)
+		}
+	}
+}
+
+func TestAFileWithoutPEMSaysWhatItHas(t *testing.T) {
+	t.Parallel()
+	for raw, want := range map[string]string{
+		"\r\n" + block[:36]: "the PEM block in line 2 is damaged", "\x30\x82\x01\x00": "is binary", "c2Vj\n": "has no line that begins with -----BEGIN",
+	} {
+		path := filepath.Join(t.TempDir(), "file")
+		require.NoError(t, os.WriteFile(path, []byte(raw), 0o600))
+		_, err := textfile.ReadPEM(path)
+		require.ErrorContains(t, err, path+": "+want)
+		require.NotContains(t, err.Error(), "c2Vj")
+	}
 }
 
 func FuzzText(f *testing.F) {

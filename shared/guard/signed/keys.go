@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/golang-jwt/jwt/v5"
+
+	"github.com/forgeyard/concurrency/shared/textfile"
 )
 
 // tokenType keeps these apart from other tokens that somebody signs with the
@@ -103,7 +105,11 @@ func (k Keys) MarshalJSON() ([]byte, error) {
 // RFC 7517 asks; without any of ours it fails.
 func ParseKeys(text []byte) (Keys, error) {
 	var set jwks
-	if err := json.Unmarshal(text, &set); err != nil {
+	text, err := textfile.Decode(text)
+	if err == nil {
+		err = json.Unmarshal(text, &set)
+	}
+	if err != nil {
 		return Keys{}, fmt.Errorf("signed: read key set: %w", err)
 	}
 	k := Keys{byID: map[string]ed25519.PublicKey{}}
@@ -143,7 +149,7 @@ func NewKeyFile() ([]byte, error) {
 // other, as `openssl genpkey -algorithm ed25519` writes them.
 func ParseSigner(text []byte) (Signer, error) {
 	var s Signer
-	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+	for block, rest := pem.Decode(textfile.PEM(text)); block != nil; block, rest = pem.Decode(rest) {
 		parsed, err := x509.ParsePKCS8PrivateKey(block.Bytes)
 		if err != nil {
 			return Signer{}, fmt.Errorf("signed: read key file: block %d (%s): %w", len(s.keys)+1, block.Type, err)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
-	"os"
 	"strings"
 
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/identity"
+	"github.com/forgeyard/concurrency/shared/textfile"
 )
 
 // Config is the section `tracing` of a daemon.
@@ -69,7 +69,7 @@ func parseEndpoint(text string) (*url.URL, error) {
 }
 
 func readHeaders(path string) (map[string]string, error) {
-	text, err := os.ReadFile(path)
+	text, err := textfile.Read(path)
 	if err != nil {
 		return nil, err
 	}
@@ -78,7 +78,7 @@ func readHeaders(path string) (map[string]string, error) {
 		if line = strings.TrimSpace(line); line == "" {
 			continue
 		}
-		name, value, ok := strings.Cut(line, ":")
+		name, value, ok := strings.Cut(strings.ReplaceAll(line, "\u00a0", " "), ":")
 		if !ok || !httpguts.ValidHeaderFieldName(name) || !httpguts.ValidHeaderFieldValue(value) {
 			return nil, fmt.Errorf("line %d of %s: must read name: value", i+1, path)
 		}
