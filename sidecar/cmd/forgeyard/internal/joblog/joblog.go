@@ -1,0 +1,82 @@
+package joblog
+
+import (
+	"crypto/rand"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/forgeyard/concurrency/shared/plaintext"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+)
+
+// Variable switches all marks off with the value "plain".
+const Variable = "FORGEYARD_JOB_LOG"
+
+type system int
+
+const (
+	none system = iota
+	github
+	gitlab
+)
+
+// Log is the log of a job. The zero value has no marks, and writes nothing.
+type Log struct {
+	out    io.Writer
+	system system
+}
+
+// Of returns the log that the standard error of a process goes to.
+func Of(p cli.Process) Log {
+	switch {
+	case p.Env(Variable, "") == "plain":
+	case p.Env("GITHUB_ACTIONS", "") == "true":
+		return Log{out: p.Err, system: github}
+	case p.Env("GITLAB_CI", "") == "true":
+		return Log{out: p.Err, system: gitlab}
+	}
+	return Log{}
+}
+
+// Group is a collapsed group of lines.
+type Group struct {
+	log  Log
+	name string // by which GitLab finds the start for an end
+}
+
+// Begin begins a collapsed group, whose title stays visible. It returns nil and writes nothing if the
+// log has no groups.
+func (l Log) Begin(title string, now time.Time) *Group {
+	g := &Group{log: l, name: "forgeyard_" + strings.ToLower(rand.Text()[:8])}
+	switch l.system {
+	case github:
+		fmt.Fprintf(l.out, "::group::%s\n", githubText(title))
+	case gitlab:
+		fmt.Fprintf(l.out, "\x1b[0Ksection_start:%d:%s[collapsed=true]\r\x1b[0K%s\n", now.Unix(), g.name, plaintext.Visible(title))
+	case none:
+		return nil
+	}
+	return g
+}
+
+// End ends the group.
+func (g *Group) End(now time.Time) {
+	if g.log.system == github {
+		fmt.Fprintln(g.log.out, "::endgroup::")
+		return
+	}
+	fmt.Fprintf(g.log.out, "\x1b[0Ksection_end:%d:%s\r\x1b[0K\n", now.Unix(), g.name)
+}
+
+// Failure shows the reason of a failure on the summary page of GitHub. GitLab has no such mark. The
+// title is the program's own text, without commas and colons.
+func (l Log) Failure(title, reason string) {
+	if l.system == github {
+		fmt.Fprintf(l.out, "::error title=%s::%s\n", title, githubText(reason))
+	}
+}
+
+// githubText returns text as the value of a command. The runner would turn %0A into a line break.
+func githubText(text string) string { return strings.ReplaceAll(plaintext.Visible(text), "%", "%25") }
