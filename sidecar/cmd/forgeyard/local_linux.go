@@ -13,5 +13,8 @@ import (
 
 // localCommands are those that need a sidecar on the same machine.
 func localCommands(a *cli.App) []*cobra.Command {
-	return []*cobra.Command{local.Command(a), run.Command(a), effect.Command(a), once.Command(a), wrap.SuperviseCommand(a), wrap.WatchCommand(a)}
+	return []*cobra.Command{
+		local.Command(a), wrap.TellEnd(a, run.Command(a)), wrap.TellEnd(a, effect.Command(a)), wrap.TellEnd(a, once.Command(a)),
+		wrap.SuperviseCommand(a), wrap.WatchCommand(a),
+	}
 }

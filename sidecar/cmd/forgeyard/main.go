@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 
@@ -16,6 +17,9 @@ func main() {
 	}
 	if text := show.InLines(err); text != "" {
 		fmt.Fprintln(os.Stderr, "forgeyard:", text)
+	}
+	if exit, ok := errors.AsType[*cli.ExitError](err); ok && exit.Die != nil {
+		exit.Die()
 	}
 	os.Exit(cli.CodeOf(err))
 }

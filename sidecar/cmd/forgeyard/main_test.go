@@ -5,6 +5,8 @@ import (
 	"os/signal"
 	"syscall"
 	"testing"
+
+	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
 // asProgram makes this binary the program itself, so that signals, exit codes
@@ -16,6 +18,7 @@ func TestMain(m *testing.M) {
 		main()
 		os.Exit(0)
 	}
+	exectest.LeaveCI()
 	// A script starts what it puts into the background with INT ignored, and so
 	// would be every program of these tests: a signal that is listened to here is
 	// not ignored there.

@@ -117,6 +117,7 @@ func TestFC25_SilentAuthorityMeansTermThenKillByTheDeadline(t *testing.T) {
 		require.Equal(t, cli.ExitLost, code)
 		require.Contains(t, line, "was lost: expired (")
 		for _, pid := range pids {
+			require.Regexp(t, fmt.Sprintf(`KILL to .*\(%d\).*: the lease of %s has ended\n`, pid, prod), p.stderr())
 			require.ErrorIs(t, unix.Kill(pid, 0), unix.ESRCH, "%d outlived the hold", pid)
 		}
 	})
@@ -220,7 +221,7 @@ func TestFC104_WhatTheCommandLeavesBehindEndsBeforeTheScopeIsGivenBack(t *testin
 		require.Equal(t, lease.Released, r.Why)
 		code, line := p.end()
 		require.Zero(t, code)
-		require.Regexp(t, fmt.Sprintf(`^forgeyard: the command left processes behind, which are ended with it: .*\(%d\)`, daemon), line)
+		require.Regexp(t, fmt.Sprintf(`^forgeyard: KILL to .*sh \(%d\).*: left behind by the command, and still running after TERM$`, daemon), line)
 	})
 }
 

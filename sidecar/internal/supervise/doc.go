@@ -22,7 +22,8 @@
 //   - Terminate also reaches processes that miss the first TERM, or start after it
 //     (TestFC37_WhatComesAfterTheFirstTermGetsOneToo). A TERM that comes before the command has
 //     started ends the start (TestFC25_ATermBeforeTheStartEndsTheStart).
-//   - The command has the terminal if there is one, and cannot be suspended from it.
+//   - With Spec.Terminal the command can use the terminal, and Ctrl-Z stops neither it nor this
+//     process (TestOnATerminalTheWrappersBehaveLikeEnv of the command forgeyard).
 //   - The command dies with this process, also after kill -9.
 //   - With an Inner supervisor, all processes of the command die when either supervisor dies;
 //     with a cgroup, also when both die at once. Keep stays open until then.

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"os/signal"
 	"runtime"
 	"slices"
 	"sync"
@@ -28,6 +27,8 @@ type Spec struct {
 	Keep uintptr
 	// SameGroup leaves the command in this process' group.
 	SameGroup bool
+	// Terminal lends the terminal of this process to the command, and keeps it from stopping either.
+	Terminal bool
 	// Inner says that the command is an Inner supervisor: it hears TERM when
 	// this process dies, and is awake while what it runs is frozen.
 	Inner bool
@@ -39,20 +40,22 @@ type Spec struct {
 
 // Group is a running command with everything that it started.
 type Group struct {
-	pid      int
-	inner    bool
-	group    int  // process group of the command
-	terminal bool // the command has the terminal
-	cgroup   *cgroup
-	noCgroup error // why not
-	reaped   chan struct{}
-	done     chan struct{}
-	told     map[int]string // the programs that Terminate has reached, by pid
+	pid        int
+	inner      bool
+	group      int // process group of the command
+	cgroup     *cgroup
+	noCgroup   error // why not
+	reaped     chan struct{}
+	done       chan struct{}
+	background chan struct{}
+	told       map[int]string // the programs that Terminate has reached, by pid
 
-	mu      sync.Mutex
-	watcher int // pid of the process that watches over the cgroup
-	status  unix.WaitStatus
-	exited  chan struct{} // the command itself has ended
+	mu       sync.Mutex
+	watcher  int // pid of the process that watches over the cgroup
+	status   unix.WaitStatus
+	terminal terminal
+	frozen   bool          // by signals
+	exited   chan struct{} // the command itself has ended
 }
 
 // Between two rounds of killing: new children may have been forked in the
@@ -64,14 +67,18 @@ const (
 
 // Start runs the command.
 func Start(s Spec) (*Group, error) {
-	path, err := exec.LookPath(cmp.Or(s.Path, s.Args[0]))
-	if err != nil {
-		return nil, fmt.Errorf("start %s: %w", s.Args[0], err)
+	path := s.Path
+	if path == "" {
+		var err error
+		if path, err = exec.LookPath(s.Args[0]); err != nil {
+			return nil, fmt.Errorf("start %s: %w", s.Args[0], err)
+		}
 	}
 	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
 		return nil, fmt.Errorf("become reaper: %w", err)
 	}
 	g := &Group{inner: s.Inner, reaped: make(chan struct{}, 1), done: make(chan struct{}), exited: make(chan struct{})}
+	g.terminal, g.background = openTerminal(s), make(chan struct{}, 1)
 	started := make(chan error, 1)
 	go g.run(path, s, started)
 	if err := <-started; err != nil {
@@ -104,11 +111,13 @@ func (g *Group) run(path string, s Spec, started chan<- error) {
 		g.pid, err = syscall.ForkExec(path, s.Args, attr)
 	}
 	g.group = cmp.Or(g.group, g.pid)
-	started <- err
-	if err != nil {
-		return
+	if s.Terminal && err == nil {
+		g.followTerminal()
 	}
-	g.reap()
+	started <- err
+	if err == nil {
+		g.reap()
+	}
 }
 
 func (g *Group) attributes(s Spec) *syscall.SysProcAttr {
@@ -118,18 +127,10 @@ func (g *Group) attributes(s Spec) *syscall.SysProcAttr {
 	}
 	if s.SameGroup {
 		g.group = unix.Getpgrp()
-	} else if hasTerminal(int(s.Files[0].Fd())) {
-		attr.Foreground, attr.Ctty = true, 0
-		g.terminal = true
+	} else if g.terminal.lent {
+		attr.Foreground, attr.Ctty = true, g.terminal.fd
 	}
 	return attr
-}
-
-// hasTerminal reports whether this process is in the foreground of its
-// terminal: a job in the background has none to give.
-func hasTerminal(fd int) bool {
-	group, err := unix.IoctlGetInt(fd, unix.TIOCGPGRP)
-	return err == nil && group == unix.Getpgrp()
 }
 
 func (g *Group) reap() {
@@ -148,7 +149,7 @@ func (g *Group) reap() {
 			return
 		}
 		if status.Stopped() {
-			g.goOn(status.StopSignal())
+			g.stopped(pid, status.StopSignal())
 			continue
 		}
 		g.ended(pid, status)
@@ -167,7 +168,7 @@ func (g *Group) ended(pid int, status unix.WaitStatus) {
 	switch pid {
 	case g.pid:
 		g.status = status
-		g.takeTerminal()
+		g.takeTerminalLocked()
 		close(g.exited)
 	case g.watcher:
 		g.watcher = 0
@@ -183,26 +184,6 @@ func (g *Group) ended(pid int, status unix.WaitStatus) {
 
 func (g *Group) leftLocked() []int {
 	return slices.DeleteFunc(descendants(os.Getpid()), func(pid int) bool { return pid == g.watcher })
-}
-
-// goOn continues a command that was suspended from the terminal: a shell that
-// waits for us would not get the terminal back, and a suspended command keeps
-// a scope from everybody.
-func (g *Group) goOn(stopped syscall.Signal) {
-	if g.terminal && stopped == syscall.SIGTSTP {
-		g.Forward(syscall.SIGCONT)
-	}
-}
-
-// takeTerminal makes this process the foreground again.
-func (g *Group) takeTerminal() {
-	if !g.terminal {
-		return
-	}
-	// A background process that does this is stopped by SIGTTOU unless it
-	// ignores it. Earlier, the command would have inherited that.
-	signal.Ignore(syscall.SIGTTOU)
-	_ = unix.IoctlSetPointerInt(0, unix.TIOCSPGRP, unix.Getpgrp()) // the terminal may be gone
 }
 
 // Exited is closed when the command itself has ended.
@@ -222,6 +203,13 @@ func (g *Group) Code() int {
 	return g.status.ExitStatus()
 }
 
+// Interrupted reports whether INT itself has ended the command. Call it after Exited.
+func (g *Group) Interrupted() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.status.Signal() == syscall.SIGINT
+}
+
 // Signal sends sig to every descendant.
 func (g *Group) Signal(sig syscall.Signal) {
 	for _, pid := range g.Left() {
@@ -231,7 +219,15 @@ func (g *Group) Signal(sig syscall.Signal) {
 
 // Forward sends a signal that this process got to the command's group alone,
 // as a terminal would.
-func (g *Group) Forward(sig syscall.Signal) { _ = unix.Kill(-g.group, sig) } // it may have ended
+func (g *Group) Forward(sig syscall.Signal) {
+	g.mu.Lock()
+	g.terminal.forwarded = g.terminal.forwarded || sig == syscall.SIGINT
+	g.mu.Unlock()
+	_ = unix.Kill(-g.group, sig) // it may have ended
+	if sig != syscall.SIGWINCH {
+		g.wake()
+	}
+}
 
 // Freeze pauses all processes until Thaw, also those that are forked in the meantime. They handle
 // signals after Thaw, and only KILL at once.
@@ -240,6 +236,7 @@ func (g *Group) Freeze() {
 		g.cgroup.freeze()
 		return
 	}
+	g.setFrozen(true)
 	stopped := map[int]bool{}
 	if g.inner {
 		stopped[g.pid] = true // not it: it has to notice when this process dies
@@ -261,7 +258,14 @@ func (g *Group) Thaw() {
 		g.cgroup.thaw()
 		return
 	}
+	g.setFrozen(false)
 	g.Signal(syscall.SIGCONT)
+}
+
+func (g *Group) setFrozen(frozen bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.frozen = frozen
 }
 
 // Left lists the processes that are still there, the command too.
@@ -272,8 +276,16 @@ func (g *Group) Left() []int {
 }
 
 // Kill ends everything and returns when nothing is left. Without a cgroup it
-// cannot end what runs as another user, and waits for it.
-func (g *Group) Kill() {
+// cannot end what runs as another user, and waits for it. It returns what Names did before.
+func (g *Group) Kill() (names string) {
+	if g.cgroup != nil {
+		g.cgroup.freeze() // nothing acts or ends while the names are read
+	}
+	left := g.Left()
+	names = g.names(left)
+	for _, pid := range left {
+		_ = unix.Kill(pid, syscall.SIGKILL) // it may have ended in between
+	}
 	t := time.NewTimer(0)
 	defer t.Stop()
 	for pause := firstKillPause; ; pause = min(2*pause, longestKillPause) {
@@ -284,7 +296,7 @@ func (g *Group) Kill() {
 		t.Reset(pause)
 		select {
 		case <-g.done:
-			return
+			return names
 		case <-g.reaped:
 		case <-t.C:
 		}

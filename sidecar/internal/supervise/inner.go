@@ -2,6 +2,7 @@ package supervise
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"os/signal"
 	"syscall"
@@ -42,7 +43,7 @@ func inner(outer int, s Spec, signals <-chan os.Signal) (int, error) {
 		unix.CloseOnExec(int(s.Keep))
 	}
 	s.SameGroup = true
-	g, err := Start(s)
+	g, err := startAsShellsDo(s)
 	if err != nil {
 		return 0, err
 	}
@@ -52,6 +53,9 @@ func inner(outer int, s Spec, signals <-chan os.Signal) (int, error) {
 	for {
 		select {
 		case <-g.Exited():
+			if g.Interrupted() { // the outer one has to know
+				DieOfInterrupt()
+			}
 			return g.Code(), nil
 		case <-signals:
 			if os.Getppid() != outer {
@@ -60,4 +64,17 @@ func inner(outer int, s Spec, signals <-chan os.Signal) (int, error) {
 			}
 		}
 	}
+}
+
+// startAsShellsDo finds and starts the command. As with execvp(3), a file that is no program and does
+// not begin with "#!" is a script for /bin/sh.
+func startAsShellsDo(s Spec) (g *Group, err error) {
+	if s.Path, err = Find(s.Args[0]); err != nil {
+		return nil, fmt.Errorf("start %s: %w", s.Args[0], err)
+	}
+	if g, err = Start(s); !errors.Is(err, unix.ENOEXEC) {
+		return g, err
+	}
+	s.Path, s.Args = "/bin/sh", append([]string{"/bin/sh", s.Path}, s.Args[1:]...)
+	return Start(s)
 }

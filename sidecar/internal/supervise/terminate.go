@@ -24,6 +24,7 @@ func (g *Group) Terminate() {
 		told[pid] = program
 	}
 	g.told = told
+	g.wake()
 }
 
 // handlesTerm returns the program that a process runs, and whether it has a handler for TERM.

@@ -60,6 +60,7 @@ func CodeOf(err error) int {
 type ExitError struct {
 	Code int
 	Text string
+	Die  func() // if set, it may end the process by a signal after the text is printed
 }
 
 // Error implements error.

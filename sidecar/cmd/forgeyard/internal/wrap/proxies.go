@@ -3,6 +3,7 @@
 package wrap
 
 import (
+	"cmp"
 	"net/url"
 	"slices"
 	"strings"
@@ -23,18 +24,22 @@ func pastProxies(env []string) []string {
 			continue
 		}
 		out = append(out, line)
-		if base, err := url.Parse(value); err == nil && strings.HasPrefix(name, cli.OwnPrefix) && base.Hostname() != "" && !slices.Contains(hosts, base.Hostname()) {
+		if base, err := url.Parse(value); err == nil && isBaseURL(name) && base.Hostname() != "" && !slices.Contains(hosts, base.Hostname()) {
 			hosts = append(hosts, base.Hostname())
 		}
 	}
 	for name, other := range map[string]string{lower: upper, upper: lower} {
-		value, ok := given[name]
-		if !ok { // a program that reads this one must find what the other one says
-			value = given[other]
-		}
-		out = append(out, name+"="+withHosts(value, hosts))
+		// A program that finds one empty reads the other, and must still find what that says.
+		out = append(out, name+"="+withHosts(cmp.Or(given[name], given[other]), hosts))
 	}
 	return out
+}
+
+// isBaseURL reports whether a variable names the sidecar. Others, such as the link to the job, name
+// hosts that the proxy is needed for.
+func isBaseURL(name string) bool {
+	rest, own := strings.CutPrefix(name, cli.OwnPrefix)
+	return own && strings.HasPrefix(strings.TrimLeft(rest, "0123456789_"), "URL_")
 }
 
 // withHosts adds the hosts that a list such as no_proxy does not have. The list "*" has all.

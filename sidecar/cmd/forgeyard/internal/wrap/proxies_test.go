@@ -17,6 +17,8 @@ func TestFencedCallsPassNoCompanyProxy(t *testing.T) {
 		"none":           {nil, []string{"NO_PROXY=127.0.0.1", "no_proxy=127.0.0.1"}},
 		"one of the two": {[]string{"no_proxy=intranet,.local"}, []string{"NO_PROXY=intranet,.local,127.0.0.1", "no_proxy=intranet,.local,127.0.0.1"}},
 		"two lists":      {[]string{"no_proxy=a", "NO_PROXY=b 127.0.0.1"}, []string{"NO_PROXY=b 127.0.0.1", "no_proxy=a,127.0.0.1"}},
+		"an empty one":   {[]string{"no_proxy=", "NO_PROXY=a"}, []string{"NO_PROXY=a,127.0.0.1", "no_proxy=a,127.0.0.1"}},
+		"a link":         {[]string{"FORGEYARD_LINK=https://ci/7"}, []string{"FORGEYARD_LINK=https://ci/7", "NO_PROXY=127.0.0.1", "no_proxy=127.0.0.1"}},
 		"no proxy":       {[]string{"no_proxy=*"}, []string{"NO_PROXY=*", "no_proxy=*"}},
 		"another listener": {[]string{"FORGEYARD_URL_PLANS=http://[::1]:7/h/x/plans", "URL=http://shop/"},
 			[]string{"FORGEYARD_URL_PLANS=http://[::1]:7/h/x/plans", "NO_PROXY=127.0.0.1,::1", "URL=http://shop/", "no_proxy=127.0.0.1,::1"}},

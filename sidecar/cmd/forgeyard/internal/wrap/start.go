@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -30,12 +29,12 @@ const self = "/proc/self/exe"
 // cgroup a third one does that when both are killed. They have keep open until
 // then; zero: nothing.
 func StartBelow(args, env []string, keep uintptr) (*supervise.Group, error) {
-	if _, err := exec.LookPath(args[0]); err != nil {
+	if _, err := supervise.Find(args[0]); err != nil {
 		return nil, fmt.Errorf("start %s: %w", args[0], err)
 	}
 	return supervise.Start(supervise.Spec{
 		Path: self, Args: append([]string{programName, superviseName, strconv.Itoa(os.Getpid()), strconv.Itoa(int(keep))}, args...), Env: pastProxies(env),
-		Files: standardFiles(), Keep: keep, Inner: true, Watcher: []string{programName, WatchName},
+		Files: standardFiles(), Keep: keep, Inner: true, Terminal: true, Watcher: []string{programName, WatchName},
 	})
 }
 

@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -42,6 +41,7 @@ type Watcher struct {
 	Hold    Holding // the zero value: the command needs none
 	Line    Timeline
 
+	say     func(format string, args ...any) // is Say, and never blocks
 	frozen  bool
 	Asked   string // which signal asked the command to end; empty: none
 	Termed  bool   // the command was told to end because of the deadline
@@ -53,6 +53,9 @@ type Watcher struct {
 
 // Watch blocks until no process of the command is left.
 func (w *Watcher) Watch() {
+	var flush func()
+	w.say, flush = queueMessages(w.Say)
+	defer flush()
 	timer := w.Clock.NewTimer(w.Line.next(w.Clock.Boot()))
 	defer timer.Stop()
 	exited := w.Group.Exited()
@@ -73,6 +76,8 @@ func (w *Watcher) Watch() {
 			w.See(e)
 		case <-over:
 			over = w.leave()
+		case <-w.Group.StoppedInBackground():
+			w.say("the command needs the terminal, and is stopped until this job is in the foreground: use `fg`")
 		case <-timer.C():
 		}
 	}
@@ -98,7 +103,7 @@ func (w *Watcher) leave() <-chan struct{} {
 	}
 	if w.Line.exited == 0 {
 		w.yields, w.Line.told = true, true
-		w.Say("%s is superseded by %s: TERM to the command", by.Scope, lease.HolderOf(by.By))
+		w.say("%s is superseded by %s: TERM to the command", by.Scope, lease.HolderOf(by.By))
 	}
 	return w.Hold.Ended
 }
@@ -141,14 +146,14 @@ func (w *Watcher) act() (gone bool) {
 		default:
 			w.Killed = true
 		}
-		w.kill()
+		w.kill(now)
 		return true
 	}
 	if !w.Termed && w.Line.exited == 0 && passed(w.Line.termAt(), now) {
 		w.warn(now)
 	}
 	if due.term {
-		if !w.Line.told && w.Line.exited != 0 && w.Asked == "" {
+		if !w.Line.told && w.Line.exited != 0 {
 			w.sayLeft()
 		}
 		w.Line.told = true
@@ -165,19 +170,13 @@ func (w *Watcher) warn(now boottime.Instant) {
 	if w.overdue {
 		what = "reaches the end of its lease"
 	}
-	w.Say("%s %s (%s): TERM to the command, KILL in %s", w.Hold.Scopes, what, w.doubt(), max(w.Line.Hold.Deadline.Sub(now), 0).Round(time.Millisecond))
+	w.say("%s %s (%s): TERM to the command, KILL in %s", w.Hold.Scopes, what, w.doubt(), max(w.Line.Hold.Deadline.Sub(now), 0).Round(time.Millisecond))
 }
 
-// sayLeft names the processes that outlive a command that ended by itself.
+// sayLeft names the processes that outlive a command that has ended.
 func (w *Watcher) sayLeft() {
-	var names []string
-	for _, pid := range w.Group.Left() {
-		if name, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", pid)); err == nil { // else it ended by itself
-			names = append(names, fmt.Sprintf("%s (%d)", strings.TrimSpace(string(name)), pid))
-		}
-	}
-	if len(names) > 0 {
-		w.Say("the command left processes behind, which are ended with it: %s. Start services with the service manager", strings.Join(names, ", "))
+	if names := w.Group.Names(); names != "" {
+		w.say("the command left processes behind, which are ended with it: %s. Start services with the service manager", names)
 	}
 }
 
@@ -196,12 +195,12 @@ func (w *Watcher) pause(freeze bool) {
 	}
 	w.frozen = freeze
 	if freeze {
-		w.Say("%s cannot be confirmed (%s): the command is paused until it is", w.Hold.Scopes, w.doubt())
+		w.say("%s cannot be confirmed (%s): the command is paused until it is", w.Hold.Scopes, w.doubt())
 		w.Group.Freeze()
 		return
 	}
 	if !w.Line.told && !w.Line.leaving {
-		w.Say("%s is confirmed: the command continues", w.Hold.Scopes)
+		w.say("%s is confirmed: the command continues", w.Hold.Scopes)
 	}
 	w.Group.Thaw()
 }
@@ -212,14 +211,26 @@ const patienceOfKill = 5 * time.Second
 
 // kill ends all processes of the command and returns when none is left. Without a
 // cgroup it cannot end those of other users, and waits for them.
-func (w *Watcher) kill() {
+func (w *Watcher) kill(now boottime.Instant) {
 	late := time.AfterFunc(patienceOfKill, func() {
 		if left := w.Group.Left(); len(left) > 0 {
-			w.Say("processes %v have not ended %s after KILL; end them by hand if they run as another user. %s is released when they are gone", left, patienceOfKill, w.Hold.Scopes)
+			w.say("processes %v have not ended %s after KILL; end them by hand if they run as another user. %s is released when they are gone", left, patienceOfKill, w.Hold.Scopes)
 		}
 	})
 	defer late.Stop()
-	w.Group.Kill()
+	if names := w.Group.Kill(); names != "" {
+		w.say("KILL to %s: %s", names, w.whyKilled(now))
+	}
+}
+
+func (w *Watcher) whyKilled(now boottime.Instant) string {
+	switch {
+	case w.Line.exited == 0 || passed(w.Line.Hold.Deadline, now) || w.Hold.Ctx != nil && w.Hold.Ctx.Err() != nil:
+		return "the lease of " + w.Hold.Scopes + " has ended"
+	case w.Line.over:
+		return "the command has ended, and a signal asks to end what it left behind"
+	}
+	return "left behind by the command, and still running after TERM"
 }
 
 // Latest keeps the newest event in a channel of one place. Events come from one

@@ -1,0 +1,213 @@
+package supervise
+
+import (
+	"os"
+	"os/signal"
+	"slices"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/forgeyard/concurrency/shared/clock"
+)
+
+// terminal is the controlling terminal of this process. Only its foreground group may read it, and
+// the command is in a group of its own. So this process lends the terminal to that group, as a shell
+// does (the manual of the GNU C library, "Implementing a Job Control Shell").
+type terminal struct {
+	fd        int  // -1: there is none
+	lent      bool // to the group of the command
+	wanted    bool // the command is stopped until it gets the terminal
+	forwarded bool // an INT came from this process, and not from the keyboard
+}
+
+// lookForForeground is the time between two looks while the command wants the terminal. A shell sends
+// no signal when it brings a running job to the foreground.
+const lookForForeground = 100 * time.Millisecond
+
+// openTerminal decides whether the command gets the terminal from its start. Otherwise it gets it
+// when it uses it, because others of this process group may need it: a pager behind a pipe, or the
+// script that has put this process into the background.
+func openTerminal(s Spec) terminal {
+	if !s.Terminal {
+		return terminal{fd: -1}
+	}
+	fd, err := unix.Open("/dev/tty", unix.O_RDWR|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
+	if err != nil {
+		return terminal{fd: -1}
+	}
+	out, err := s.Files[1].Stat()
+	piped := err == nil && out.Mode()&(os.ModeNamedPipe|os.ModeSocket) != 0
+	return terminal{fd: fd, lent: InForeground(s.Files[0]) && !piped}
+}
+
+// InForeground reports whether f is the terminal of this process, with this process in its
+// foreground.
+func InForeground(f *os.File) bool { return foreground(int(f.Fd())) == unix.Getpgrp() }
+
+// foreground returns the foreground group of a terminal, or 0.
+func foreground(fd int) int {
+	group, err := unix.IoctlGetUint32(fd, unix.TIOCGPGRP)
+	if err != nil {
+		return 0
+	}
+	return int(group)
+}
+
+// followTerminal keeps the terminal from stopping this process, which has to end the command in time.
+// Call it after the start of the command, which would inherit ignored signals.
+func (g *Group) followTerminal() {
+	signal.Ignore(syscall.SIGTTIN, syscall.SIGTTOU)
+	signals := make(chan os.Signal, 2)
+	signal.Notify(signals, syscall.SIGWINCH, syscall.SIGTSTP)
+	go func() {
+		for {
+			select {
+			case <-g.done:
+				return
+			case s := <-signals:
+				if s == syscall.SIGWINCH {
+					g.Forward(syscall.SIGWINCH)
+				} else if group, err := unix.Getpgid(os.Getppid()); err == nil && group != unix.Getpgrp() {
+					// The shell would wait for a job of which only the rest of the pipeline is stopped.
+					_ = unix.Kill(0, syscall.SIGCONT) // this process is in the group
+				}
+			}
+		}
+	}()
+}
+
+// stopped handles a child that a signal has stopped. Ctrl-Z is undone: a shell that waits for this
+// process would not get the terminal back, and a suspended command keeps a scope from everybody.
+func (g *Group) stopped(pid int, by syscall.Signal) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	switch {
+	case pid != g.pid || g.terminal.fd < 0:
+	case by == syscall.SIGTSTP:
+		g.resumeLocked()
+		go g.resumeAgain()
+	case (by == syscall.SIGTTIN || by == syscall.SIGTTOU) && !g.terminal.wanted:
+		g.terminal.wanted = true
+		if !g.lendLocked() {
+			go g.awaitForeground()
+		}
+	}
+}
+
+// lendLocked gives the terminal to a command that wants it. It returns false while this process is in
+// the background.
+func (g *Group) lendLocked() bool {
+	t := &g.terminal
+	if !t.wanted {
+		return true
+	}
+	switch foreground(t.fd) {
+	case unix.Getpgrp():
+		t.lent = unix.IoctlSetPointerInt(t.fd, unix.TIOCSPGRP, g.group) == nil
+	case g.group, 0: // it has it already, or the terminal is gone
+	default:
+		return false
+	}
+	g.resumeLocked()
+	go g.resumeAgain()
+	return true
+}
+
+// resumeAgain continues a program that has handled the signal first and stopped itself later, as ssh
+// and less do. If it is no child of a supervisor, nothing reports that.
+func (g *Group) resumeAgain() {
+	for pause := 50 * time.Millisecond; pause < 30*time.Second; pause *= 4 {
+		if !g.runsAfter(pause) {
+			return
+		}
+		g.mu.Lock()
+		if !g.terminal.wanted {
+			g.resumeLocked()
+		}
+		g.mu.Unlock()
+	}
+}
+
+func (g *Group) awaitForeground() {
+	select {
+	case g.background <- struct{}{}:
+	default:
+	}
+	for g.runsAfter(lookForForeground) {
+		g.mu.Lock()
+		lent := g.lendLocked()
+		g.mu.Unlock()
+		if lent {
+			return
+		}
+	}
+}
+
+// runsAfter waits, and returns false as soon as the command has ended.
+func (g *Group) runsAfter(pause time.Duration) bool {
+	timer := clock.System().NewTimer(pause)
+	defer timer.Stop()
+	select {
+	case <-g.exited:
+		return false
+	case <-timer.C():
+		return true
+	}
+}
+
+// StoppedInBackground receives a value when the command is stopped because it uses the terminal while
+// this process is in the background. The command continues when this process is in the foreground.
+func (g *Group) StoppedInBackground() <-chan struct{} { return g.background }
+
+// resumeLocked continues what the terminal has stopped. What Freeze has stopped stays so.
+func (g *Group) resumeLocked() {
+	g.terminal.wanted = false
+	switch {
+	case !g.frozen:
+		_ = unix.Kill(-g.group, syscall.SIGCONT) // it may have ended
+	case g.inner:
+		_ = unix.Kill(g.pid, syscall.SIGCONT)
+	}
+}
+
+// wake lets a command that waits for the terminal handle a signal.
+func (g *Group) wake() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.terminal.wanted {
+		g.resumeLocked()
+	}
+}
+
+// takeTerminalLocked takes the terminal back after the end of the command. If Ctrl-C has ended the
+// command, the others of this process group get their INT now. Otherwise a script would go on with
+// its next line.
+func (g *Group) takeTerminalLocked() {
+	t := &g.terminal
+	if t.wanted {
+		g.resumeLocked()
+	}
+	if !t.lent {
+		return
+	}
+	// Another group is of the command too, unless a shell has taken the terminal meanwhile.
+	if now := foreground(t.fd); now != g.group && unix.Kill(-now, 0) == nil && !slices.Contains(g.leftLocked(), now) {
+		return
+	}
+	_ = unix.IoctlSetPointerInt(t.fd, unix.TIOCSPGRP, unix.Getpgrp()) // the terminal may be gone
+	_ = unix.Kill(0, syscall.SIGCONT)                                 // for a pager that has read it meanwhile
+	if g.status.Signal() == syscall.SIGINT && !t.forwarded {
+		interruptOthers()
+	}
+}
+
+// interruptOthers sends INT to this process group, without this process.
+func interruptOthers() {
+	for _, pid := range numbered("/proc") {
+		if group, err := unix.Getpgid(pid); err == nil && group == unix.Getpgrp() && pid != os.Getpid() {
+			_ = unix.Kill(pid, syscall.SIGINT) // it may have ended in between
+		}
+	}
+}
