@@ -37,7 +37,8 @@ routes:
     path: /download/storage/v1/b/{bucket}/o/{object...}
     kind: read
     source: retry
-  - name: continue resumable upload
+  - &continue
+    name: continue resumable upload
     methods: [PUT, POST]
     path: /upload/storage/v1/b/{bucket}/o
     query: {upload_id: '*'}
@@ -46,7 +47,8 @@ routes:
     done: [308]
     note: 'an empty PUT to the session with "Content-Range: bytes */*" shows how far the upload is'
     source: resumable
-  - name: cancel resumable upload
+  - &cancel
+    name: cancel resumable upload
     methods: [DELETE]
     path: /upload/storage/v1/b/{bucket}/o
     query: {upload_id: '*'}
@@ -55,7 +57,8 @@ routes:
     harmless: true
     done: [499]
     source: resumable
-  - name: start resumable upload
+  - &start
+    name: start resumable upload
     methods: [POST]
     path: /upload/storage/v1/b/{bucket}/o
     query: {uploadType: resumable}
@@ -64,33 +67,9 @@ routes:
     harmless: true
     note: another session changes no object
     source: resumable
-  - name: continue resumable upload
-    methods: [PUT, POST]
-    path: /resumable/upload/storage/v1/b/{bucket}/o
-    query: {upload_id: '*'}
-    kind: mutation
-    retry_safety: idempotent
-    done: [308]
-    note: 'an empty PUT to the session with "Content-Range: bytes */*" shows how far the upload is'
-    source: resumable, gsutil
-  - name: cancel resumable upload
-    methods: [DELETE]
-    path: /resumable/upload/storage/v1/b/{bucket}/o
-    query: {upload_id: '*'}
-    kind: mutation
-    retry_safety: idempotent
-    harmless: true
-    done: [499]
-    source: resumable, gsutil
-  - name: start resumable upload
-    methods: [POST]
-    path: /resumable/upload/storage/v1/b/{bucket}/o
-    query: {uploadType: resumable}
-    kind: mutation
-    retry_safety: idempotent
-    harmless: true
-    note: another session changes no object
-    source: resumable, gsutil
+  - {<<: *continue, path: '/resumable/upload/storage/v1/b/{bucket}/o', source: 'resumable, gsutil'}
+  - {<<: *cancel, path: '/resumable/upload/storage/v1/b/{bucket}/o', source: 'resumable, gsutil'}
+  - {<<: *start, path: '/resumable/upload/storage/v1/b/{bucket}/o', source: 'resumable, gsutil'}
   - name: insert object
     methods: [POST]
     path: /upload/storage/v1/b/{bucket}/o
