@@ -26,6 +26,7 @@ type AcquireRequest struct {
 	Lineage      string
 	Ordinal      uint64 // 0: none
 	Supersedable bool
+	Rollback     bool `json:",omitempty"` // its ordinal may be lower than one that has succeeded
 
 	Reservation string // that becomes the lease, by id; empty: none
 	Override    string // why no freeze holds for the request; empty: they do
@@ -106,8 +107,8 @@ func Admissible(p Policy, c Case, r AcquireRequest) *Answer {
 		return refuse(VersionConflict, "expected_version %d: the scope has never had this epoch; the present one is %d", *r.Expected, c.Scope.Epoch)
 	case r.Expected != nil && !c.unchangedSince(*r.Expected, r):
 		return refuse(VersionConflict, "expected_version %d: the scope was held again after you read this epoch; the present one is %d", *r.Expected, c.Scope.Epoch)
-	case r.Ordinal != 0 && r.Ordinal < c.Scope.Ordinal:
-		return refuse(Outdated, "ordinal %d: a run with ordinal %d has already succeeded on this scope; use a higher one or none. If that ordinal was a mistake, use `forgeyard concurrency lower-ordinal`", r.Ordinal, c.Scope.Ordinal)
+	case r.outdated(c.Scope) && !r.Rollback:
+		return refuse(Outdated, "ordinal %d: a run with ordinal %d has already succeeded on this scope; use a higher one or none, or `--operation rollback` to go back on purpose. If that ordinal was a mistake, use `forgeyard concurrency lower-ordinal`", r.Ordinal, c.Scope.Ordinal)
 	}
 	return nil
 }
@@ -253,6 +254,7 @@ func (f Facts) grant(p Policy, c Case, s Session, r AcquireRequest, kept []int) 
 	}
 	l, consumed, because := f.within(p, c, r, l)
 	ch := consumed.merge(Change{Scope: &rec, Leases: []Lease{l}, Sessions: []Session{s}})
+	ch.Audit = append(ch.Audit, f.auditRollback(r, rec, l)...)
 	a := Answer{Code: Acquired, Lease: &l, Epoch: e, Version: s.Version(f.Generation), Reservation: because}
 	if because != nil {
 		a.Detail = "the lease ends no later than " + l.MaxUntil.Format(time.RFC3339) + ": " + because.String()

@@ -24,3 +24,7 @@ func (o Operation) Final() bool {
 	}
 	return false
 }
+
+// RollsBack reports whether the operation is a rollback, which may have a lower ordinal than one
+// that has succeeded.
+func (o Operation) RollsBack() bool { return strings.EqualFold(string(o), string(OpRollback)) }

@@ -34,3 +34,19 @@ func LowerOrdinal(f Facts, c Case, r LowerOrdinalRequest) (Change, Answer) {
 	}
 	return Change{Scope: &rec, Audit: []Audit{line}}, Answer{Code: Done, Detail: detail, Epoch: rec.Epoch}
 }
+
+// ActionOrdinalPassed is the action in the audit log for a rollback that was granted although a
+// higher ordinal had succeeded.
+const ActionOrdinalPassed = "ordinal-passed"
+
+// outdated reports whether a request with a higher ordinal has succeeded on the scope (FC-38).
+func (r AcquireRequest) outdated(rec Record) bool { return r.Ordinal != 0 && r.Ordinal < rec.Ordinal }
+
+// auditRollback returns the line for a grant to an outdated request, which only a rollback gets.
+func (f Facts) auditRollback(r AcquireRequest, rec Record, l Lease) []Audit {
+	if !r.outdated(rec) {
+		return nil
+	}
+	reason := fmt.Sprintf("rollback to ordinal %d after %d had succeeded", r.Ordinal, rec.Ordinal)
+	return []Audit{f.audit(l.Holder.String(), ActionOrdinalPassed, l, reason)}
+}

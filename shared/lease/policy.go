@@ -1,6 +1,9 @@
 package lease
 
-import "time"
+import (
+	"strings"
+	"time"
+)
 
 // OnUncleanEnd says what becomes of a scope whose lease ended without proof
 // that its effects stopped (DESIGN 3, ScopePolicy; I6).
@@ -34,10 +37,23 @@ const (
 	ModeQueue          Mode = "queue"           // wait in order
 	ModeCancelPrevious Mode = "cancel-previous" // supersede those who can be, then go on
 	ModeRejectNew      Mode = "reject-new"      // refuse at once
+	ModeLatest         Mode = "latest"          // let the holder finish, and replace those who wait
 )
 
 // Modes returns all modes.
-func Modes() []Mode { return []Mode{ModeQueue, ModeCancelPrevious, ModeRejectNew, ModeAllowParallel} }
+func Modes() []Mode {
+	return []Mode{ModeQueue, ModeCancelPrevious, ModeRejectNew, ModeAllowParallel, ModeLatest}
+}
+
+// ModeNames lists all modes for a message or a help text: "queue, cancel-previous, ... or latest".
+func ModeNames() string {
+	var names []string
+	for _, m := range Modes() {
+		names = append(names, string(m))
+	}
+	last := len(names) - 1
+	return strings.Join(names[:last], ", ") + " or " + names[last]
+}
 
 // Policy is what holds for one scope: per kind, overridable per name pattern,
 // in the authority's configuration.
@@ -56,12 +72,13 @@ type Policy struct {
 	// recorded it under a live lease (DESIGN 2, "confirm: per-effect").
 	ConfirmEach bool `json:"confirm_each"`
 
-	Capacity         int           `json:"capacity"`          // units of requirement capacity, else zero: see Slots
-	Mode             Mode          `json:"mode"`              // of a request that names none
-	SupersedeTimeout time.Duration `json:"supersede_timeout"` // a superseded lease is ended early after it
-	QueueLimit       int           `json:"queue_limit"`       // waiters; one more is refused
-	WaitTimeout      time.Duration `json:"wait_timeout"`      // of a request that names none, and the longest that one may name
-	MaxPriority      int           `json:"max_priority"`      // the highest that a request may name
+	Capacity         int           `json:"capacity"`           // units of requirement capacity, else zero: see Slots
+	Mode             Mode          `json:"mode"`               // of a request that names none
+	SupersedeTimeout time.Duration `json:"supersede_timeout"`  // a superseded lease is ended early after it
+	QueueLimit       int           `json:"queue_limit"`        // waiters; one more is refused
+	WaitTimeout      time.Duration `json:"wait_timeout"`       // of a request that names none, and the longest that one may name
+	MaxPriority      int           `json:"max_priority"`       // the highest that a request may name
+	PassFor          time.Duration `json:"pass_for,omitempty"` // how long requests for this scope alone may pass a waiting set
 
 	HardReservations bool          `json:"hard_reservations"` // a reservation closes its time to leases
 	Overbook         int           `json:"overbook"`          // units that may be promised above the slots

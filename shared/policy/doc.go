@@ -12,6 +12,8 @@
 //     (TestAllowParallelLiftsADefaultAndNoLimitThatSomebodySet).
 //   - Rollback, destroy, publish and migration are never superseded, whatever a rule says
 //     (TestFC32_SomeOperationsAreNeverVictims).
+//   - Mode latest makes a waiting request replaceable on every kind of scope, and never a running
+//     one (TestFC32_LatestMakesAWaitingDeploymentReplaceableAndNoRollback).
 //   - Problems names path and value of everything that is wrong, and of each rule that matches
 //     nothing (TestAPatternThatMatchesNothingIsRefused).
 //   - Every operation of a tenant has a policy for its idempotency keys

@@ -91,12 +91,16 @@ func (r Rule) checkTimes(out *problems) {
 }
 
 func (r Rule) checkWaiting(out *problems) {
-	oneOf(out, "mode", r.Mode, lease.ModeAllowParallel, lease.ModeQueue, lease.ModeCancelPrevious, lease.ModeRejectNew)
+	out.demand(r.Mode == "" || slices.Contains(lease.Modes(), r.Mode), "mode", "%q: must be %s", r.Mode, lease.ModeNames())
 	out.demand(r.Mode != lease.ModeCancelPrevious || r.Supersedable == nil || *r.Supersedable,
 		"mode", "%q: needs supersedable: true, because it replaces other requests", r.Mode)
 	out.demand(r.Mode != lease.ModeAllowParallel || r.Requirement != lease.Exclusive,
 		"mode", "%q: cannot be used with requirement: %s", r.Mode, r.Requirement)
 	out.demand(r.QueueLimit >= 0, "queue_limit", "%d: must not be negative", r.QueueLimit)
+	passFor := value(r.PassFor)
+	out.demand(passFor >= 0, "pass_for", "%s: must not be negative", passFor)
+	out.demand(passFor <= 0 || r.MaxHold > 0,
+		"pass_for", "%s: needs max_hold beside it, which limits how long a job that has passed keeps the set waiting", passFor)
 	oneOf(out, "reservations", r.Reservations, Hard, Soft)
 	out.demand(r.MaxPriority == nil || value(r.MaxPriority) >= 0 && value(r.MaxPriority) <= DefaultMaxPriority,
 		"max_priority", "%d: must be 0 to %d", value(r.MaxPriority), DefaultMaxPriority)
@@ -128,7 +132,7 @@ func oneOf[T ~string](p *problems, path string, v T, known ...T) {
 	p.demand(false, path, "%q: must be %s", v, strings.Join(names, " or "))
 }
 
-func value(n *int) int {
+func value[T int | time.Duration](n *T) T {
 	if n == nil {
 		return 0
 	}

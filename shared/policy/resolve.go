@@ -33,8 +33,9 @@ type Resolution struct {
 	Mode         lease.Mode      `json:"mode"`
 	Priority     int             `json:"priority"`
 	Wait         time.Duration   `json:"wait"`
-	Supersedable bool            `json:"supersedable"` // a newer request may take its place
-	Scopes       []Decision      `json:"scopes"`       // in lock order, each once
+	Supersedable bool            `json:"supersedable"`          // a newer request may take its place
+	Replaceable  bool            `json:"replaceable,omitempty"` // by its own mode, while it waits
+	Scopes       []Decision      `json:"scopes"`                // in lock order, each once
 }
 
 // Decision is what a request needs of one scope, and why.
@@ -47,8 +48,9 @@ type Decision struct {
 	MaxPriority  int               `json:"max_priority"`
 	MaxWait      time.Duration     `json:"max_wait"`
 	Supersedable bool              `json:"supersedable"`
+	PassFor      time.Duration     `json:"pass_for,omitempty"` // how long requests for this scope alone may pass a waiting set
 	// Why says for requirement, mode, max_priority, wait_timeout and supersedable
-	// what decided.
+	// what decided, and for pass_for if a rule sets it.
 	Why map[string]string `json:"why"`
 }
 
@@ -67,8 +69,8 @@ func (e *InvalidError) Error() string {
 // Resolve decides what r needs. It fails with *InvalidError.
 func Resolve(find func(scope.Scope) Found, r Request) (Resolution, error) {
 	out := Resolution{Operation: r.Operation, Priority: r.Priority, Supersedable: true}
-	if !slices.Contains(append(carefulFirst(), ""), r.Mode) {
-		return out, &InvalidError{"mode", string(r.Mode), "must be allow-parallel, queue, cancel-previous or reject-new"}
+	if r.Mode != "" && !slices.Contains(lease.Modes(), r.Mode) {
+		return out, &InvalidError{"mode", string(r.Mode), "must be " + lease.ModeNames()}
 	}
 	if len(r.Asks) == 0 {
 		return out, &InvalidError{"scopes", "", "must name at least one"}
@@ -81,6 +83,7 @@ func Resolve(find func(scope.Scope) Found, r Request) (Resolution, error) {
 		out.Scopes = append(out.Scopes, d)
 	}
 	out.Mode = mostCareful(out.Scopes)
+	out.Replaceable = out.Mode == lease.ModeLatest && !r.Operation.Final()
 	return out, out.limit(r)
 }
 
@@ -108,6 +111,9 @@ func decide(f Found, a Ask, r Request) Decision {
 	}
 	for _, key := range []string{"requirement", "mode", "supersedable", "max_priority", "wait_timeout"} {
 		d.Why[key] = f.Of(key, k)
+	}
+	if from, set := f.From["pass_for"]; set {
+		d.PassFor, d.Why["pass_for"] = f.Policy.PassFor, from
 	}
 	if r.Mode != "" {
 		d.Mode, d.Why["mode"] = r.Mode, "the request"
@@ -140,9 +146,9 @@ func (d *Decision) parallel(f Found) {
 	}
 }
 
-// carefulFirst lists the modes, the one that disturbs others least first.
+// carefulFirst orders lease.Modes, the one that disturbs others least first.
 func carefulFirst() []lease.Mode {
-	return []lease.Mode{lease.ModeRejectNew, lease.ModeQueue, lease.ModeCancelPrevious, lease.ModeAllowParallel}
+	return []lease.Mode{lease.ModeRejectNew, lease.ModeQueue, lease.ModeLatest, lease.ModeCancelPrevious, lease.ModeAllowParallel}
 }
 
 // mostCareful is the mode of a request for several scopes whose modes differ.

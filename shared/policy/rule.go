@@ -24,12 +24,13 @@ type Rule struct {
 	OnUncleanEnd lease.OnUncleanEnd `config:"on_unclean_end"`
 	Confirm      Confirm            `config:"confirm"`
 
-	Mode             lease.Mode    `config:"mode"`
-	Supersedable     *bool         `config:"supersedable"`
-	SupersedeTimeout time.Duration `config:"supersede_timeout"`
-	QueueLimit       int           `config:"queue_limit"`
-	WaitTimeout      time.Duration `config:"wait_timeout"`
-	MaxPriority      *int          `config:"max_priority"`
+	Mode             lease.Mode     `config:"mode"`
+	Supersedable     *bool          `config:"supersedable"`
+	SupersedeTimeout time.Duration  `config:"supersede_timeout"`
+	QueueLimit       int            `config:"queue_limit"`
+	WaitTimeout      time.Duration  `config:"wait_timeout"`
+	MaxPriority      *int           `config:"max_priority"`
+	PassFor          *time.Duration `config:"pass_for"` // 0s takes back what an earlier rule has set
 
 	Reservations   Reservations  `config:"reservations"`
 	Overbook       *int          `config:"overbook"`
@@ -74,6 +75,7 @@ func (r Rule) over(f *Found) {
 	lay(f, "queue_limit", &p.QueueLimit, r.QueueLimit)
 	lay(f, "wait_timeout", &p.WaitTimeout, r.WaitTimeout)
 	layAny(f, "max_priority", &p.MaxPriority, r.MaxPriority)
+	layAny(f, "pass_for", &p.PassFor, r.PassFor)
 	layAny(f, "overbook", &p.Overbook, r.Overbook)
 	lay(f, "max_reservation", &p.MaxReservation, r.MaxReservation)
 	lay(f, "force_release_people", &p.ForceReleasePeople, r.ForceReleasePeople)

@@ -104,7 +104,7 @@ func TestProblemsOfOneRule(t *testing.T) {
 		`max_parallel: 2: has the same meaning as capacity, which is 3 here; give only one of them`: {Capacity: 3, MaxParallel: 2},
 		`capacity: -1: must be 1 to 10000`:                                                          {Capacity: -1},
 		`max_parallel: 10001: must be 1 to 10000`:                                                   {MaxParallel: 10001},
-		`mode: "fifo": must be allow-parallel or queue or cancel-previous or reject-new`:            {Mode: "fifo"},
+		`mode: "fifo": must be queue, cancel-previous, reject-new, allow-parallel or latest`:        {Mode: "fifo"},
 		`mode: "cancel-previous": needs supersedable: true, because it replaces other requests`:     {Mode: lease.ModeCancelPrevious, Supersedable: &no},
 		`mode: "allow-parallel": cannot be used with requirement: exclusive`:                        {Mode: lease.ModeAllowParallel, Requirement: lease.Exclusive},
 		`max_priority: 64: must be 0 to 63`:                                                         {MaxPriority: &high},

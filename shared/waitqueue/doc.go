@@ -7,12 +7,16 @@
 //   - Time never changes the order of two waiters, and it is the same in every queue. Aging
 //     therefore needs no re-sorting (TestKeyOrderNeverChanges).
 //   - Overtaking is limited. A request that is served before an earlier waiter of priority p
-//     came at most (MaxPriority-p)*aging after it
+//     came at most (MaxPriority-p)*aging after it, unless one of the rules below applies
 //     (TestSimulate_NobodyIsOvertakenBeyondTheBound,
 //     TestFC34_TheWholeIsNotStarvedBySmallOnes).
 //   - A waiter for a set of scopes holds nothing while it waits. The first waiter that is not
 //     parked is the head of each of its queues. Sets that are requested in opposite order can
 //     therefore not deadlock (TestFC35_SetsNeverDeadlock).
+//   - A request for one scope passes a set only until PassUntil, and only where the policy has
+//     given the set such a time (TestFC34_ASetIsPassedOnlyWithinItsBound in package fold).
+//   - In mode latest a request replaces only older versions of the same work, and takes over
+//     their place (TestLatestReplacesOnlyOlderVersionsOfTheSameWork).
 //   - A parked waiter lets others pass, and keeps its place
 //     (TestParkedWaiterHoldsUpNobody).
 //   - A request that would wait for a holder which waits for the request itself is found before

@@ -2,6 +2,7 @@ package waitqueue
 
 import (
 	"slices"
+	"time"
 
 	"github.com/forgeyard/concurrency/shared/scope"
 )
@@ -14,6 +15,8 @@ const (
 	Done   Turn = 1 // it was granted, or has left: the next one's turn comes
 	Stays  Turn = 2 // it has to wait, and keeps its place in all of its queues
 	Passes Turn = 3 // it is parked: it keeps its place and holds up nobody
+	// Undecided: it may be next, and its turn is looked at again soon. Nobody passes it meanwhile.
+	Undecided Turn = 4
 )
 
 // Serve looks at the turns of waiters in their order.
@@ -23,16 +26,28 @@ const (
 // of its queues until all of them can be granted together. turn grants a request if it
 // can, and is called only for requests with no other one before them. A request that takes
 // no units of a scope waits for nobody there, and blocks nobody.
-func Serve(waiters []Waiter, turn func(Waiter) Turn) {
-	kept := map[scope.Scope]bool{} // for somebody who goes first and still waits
+func Serve(waiters []Waiter, turn func(Waiter) Turn) { ServeAt(time.Time{}, waiters, turn) }
+
+// ServeAt is Serve with one exception: a request for one scope also gets its turn when only sets
+// stay before it that let others pass at this time.
+func ServeAt(now time.Time, waiters []Waiter, turn func(Waiter) Turn) {
+	kept := map[scope.Scope]bool{}       // for somebody who goes first and still waits
+	impassable := map[scope.Scope]bool{} // the same, and nobody may pass
 	for _, w := range inOrder(waiters) {
-		held := slices.ContainsFunc(w.Asks, func(a Ask) bool { return kept[a.Scope] && w.Takes(a) })
+		held := slices.ContainsFunc(w.Asks, func(a Ask) bool {
+			return w.Takes(a) && (impassable[a.Scope] || w.IsSet() && kept[a.Scope])
+		})
 		if held && w.Parked != "" {
 			continue
 		}
-		if held || turn(w) == Stays {
-			for _, a := range w.Asks {
-				kept[a.Scope] = kept[a.Scope] || w.Takes(a)
+		outcome := Stays
+		if !held {
+			outcome = turn(w)
+		}
+		for _, a := range w.Asks {
+			if w.Takes(a) && (outcome == Stays || outcome == Undecided) {
+				kept[a.Scope] = true
+				impassable[a.Scope] = impassable[a.Scope] || outcome == Undecided || !w.LetsPass(a.Scope, now)
 			}
 		}
 	}

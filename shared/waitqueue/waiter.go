@@ -1,6 +1,7 @@
 package waitqueue
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -26,6 +27,10 @@ type Waiter struct {
 	Ordinal  uint64        `json:"ordinal,omitempty"`  // 0: none
 	// Supersedable: a newer request of the group may take its place.
 	Supersedable bool `json:"supersedable,omitempty"`
+	// Replaceable: its mode is latest, and its operation lets a newer request replace it while it waits.
+	Replaceable bool `json:"replaceable,omitempty"`
+	// Rollback: its ordinal may be lower than one that has succeeded.
+	Rollback bool `json:"rollback,omitempty"`
 	// Heir: its own operation holds the scope and will hand it on.
 	Heir bool `json:"heir,omitempty"`
 	// IfKept: it is refused unless each of its scopes is kept for its lineage.
@@ -35,7 +40,11 @@ type Waiter struct {
 	// Live: its sidecar takes a grant that needs no claim.
 	Live       bool      `json:"live,omitempty"`
 	EnqueuedAt time.Time `json:"enqueued_at"`
-	// OrderAt is EnqueuedAt less the aging of its priority. Time does not change it, so
+	// AskedAt is when its job first asked, if the request was sent again later; else zero.
+	AskedAt time.Time `json:"asked_at,omitzero"`
+	// PlacedAt is the place that it has taken over from a request that it replaced; else zero.
+	PlacedAt time.Time `json:"placed_at,omitzero"`
+	// OrderAt is Placed less the aging of its priority. Time does not change it, so
 	// that aging needs no re-sorting. Only Prioritize and Continue do.
 	OrderAt   time.Time `json:"order_at"`
 	WaitUntil time.Time `json:"wait_until"`
@@ -66,6 +75,8 @@ type Ask struct {
 	// Reservation becomes the lease; Override says why no freeze holds for it.
 	Reservation string `json:"reservation,omitempty"`
 	Override    string `json:"override,omitempty"`
+	// PassFor is how long requests for this scope alone may pass the waiter, if that is a set.
+	PassFor time.Duration `json:"pass_for,omitempty"`
 }
 
 // State is where a waiter stands.
@@ -85,9 +96,12 @@ func (w Waiter) Enqueue(now time.Time, aging time.Duration) Waiter {
 	return w.Prioritize(w.Priority, aging)
 }
 
+// Placed returns the time from which the place of w in its queues counts.
+func (w Waiter) Placed() time.Time { return cmp.Or(w.PlacedAt, w.EnqueuedAt) }
+
 // Prioritize gives the waiter the place that it would have if it had come with this priority.
 func (w Waiter) Prioritize(priority int, aging time.Duration) Waiter {
-	w.Priority, w.OrderAt = priority, w.EnqueuedAt.Add(-time.Duration(priority)*aging)
+	w.Priority, w.OrderAt = priority, w.Placed().Add(-time.Duration(priority)*aging)
 	if w.Continues { // further back than the oldest request with the highest priority can be
 		w.OrderAt = w.OrderAt.Add(-lease.MaxWait - (MaxPriority+1)*aging)
 	}
@@ -106,7 +120,7 @@ func (w Waiter) Request(a Ask) lease.AcquireRequest {
 	return lease.AcquireRequest{
 		Session: w.Session, LeaseID: a.Lease, Holder: w.Holder, Origin: w.Origin, Purpose: w.Purpose,
 		Units: a.Units, Beside: a.Units == 0, Expected: a.Expected,
-		Lineage: w.Lineage, Ordinal: w.Ordinal, Supersedable: w.Supersedable,
+		Lineage: w.Lineage, Ordinal: w.Ordinal, Supersedable: w.Supersedable, Rollback: w.Rollback,
 		Reservation: a.Reservation, Override: a.Override, Live: w.Live, IfKept: w.IfKept,
 	}
 }

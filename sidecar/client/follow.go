@@ -131,7 +131,9 @@ func (h *Hold) again() (r *pb.HoldRequest, waits bool) {
 		return &pb.HoldRequest{HoldKey: h.last.GetHoldKey()}, false
 	}
 	r = proto.CloneOf(h.request)
-	r.Wait = durationpb.New(max(r.GetWait().AsDuration()-h.c.clock.Boot().Sub(h.askedAt), time.Millisecond))
+	wait := r.GetWait().AsDuration()
+	waited := min(h.c.clock.Boot().Sub(h.askedAt), wait)
+	r.Wait, r.Waited = durationpb.New(max(wait-waited, time.Millisecond)), durationpb.New(waited)
 	return r, true
 }
 

@@ -83,14 +83,15 @@ func IfUnchanged(seen epoch.Epoch) Option {
 }
 
 // Mode sets how the request treats other requests for the scope. The default is the
-// mode of the policy.
+// mode of the policy. With lease.ModeLatest and Wait, the holder finishes and this request
+// replaces those that wait. Their Acquire returns a *RefusedError with the reason "superseded".
 func Mode(m lease.Mode) Option { return func(o *options) { o.request.Mode = string(m) } }
 
 // Priority sets the priority in the queue. 0 is the lowest and the default.
 func Priority(p int) Option { return func(o *options) { o.request.Priority = int32(p) } }
 
 // Ordinal sets the number of the request. The authority refuses it if a request with a
-// higher number has Succeeded on the scope.
+// higher number has Succeeded on the scope, unless its Operation is lease.OpRollback.
 func Ordinal(n uint64) Option { return func(o *options) { o.request.Ordinal = n } }
 
 // Operation sets the kind of operation. Some kinds are never superseded.

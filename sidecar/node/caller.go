@@ -46,9 +46,10 @@ type Manner struct {
 	Operation lease.Operation // some are never superseded
 	Heir      bool            // its own operation holds the scope and will hand it on
 
-	Override string       // why no freeze holds for the request; empty: they do
-	Origin   lease.Origin // for people; a repeat may have another one
-	Trace    string       // a W3C traceparent, which the node only passes on
+	Waited   time.Duration // since the caller first asked, if it asks again
+	Override string        // why no freeze holds for the request; empty: they do
+	Origin   lease.Origin  // for people; a repeat may have another one
+	Trace    string        // a W3C traceparent, which the node only passes on
 }
 
 // Binding is what a hold is bound to: a process, a stream or a time. With a stream, the process is

@@ -99,6 +99,7 @@ func (n *requests) send(r *request) {
 	r.id = n.newID()
 	n.byID[r.id] = r
 	c := &AcquireCommand{Request: r.id, Holder: r.Holder, Purpose: r.Purpose, Manner: r.Manner, Live: true, Wait: max(r.askedAt.Add(r.Wait).Sub(n.now.Boot), 0)}
+	c.Waited += n.now.Boot.Sub(r.askedAt)
 	for _, h := range r.sent {
 		n.holds.assign(h, grant{lease: n.newID()})
 		c.Asks = append(c.Asks, LeaseAsk{Ask: h.ask, Lease: h.lease})

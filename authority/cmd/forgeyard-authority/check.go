@@ -91,7 +91,7 @@ func (q question) answer(out io.Writer, cfg authority.Config) error {
 		return err
 	}
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintf(w, "request\tmode %s, priority %d, waits up to %s, %s\n", resolved.Mode, resolved.Priority, resolved.Wait, victim(resolved.Supersedable))
+	fmt.Fprintf(w, "request\tmode %s, priority %d, waits up to %s, %s\n", resolved.Mode, resolved.Priority, resolved.Wait, victim(resolved))
 	fmt.Fprintf(w, "policy\tversion %d\n", resolved.Version)
 	for _, d := range resolved.Scopes {
 		describe(w, cfg, d)
@@ -140,9 +140,12 @@ func inLine(text string) string {
 	return plaintext.Visible(string(line)) + cut
 }
 
-func victim(supersedable bool) string {
-	if supersedable {
+func victim(r policy.Resolution) string {
+	switch {
+	case r.Supersedable:
 		return "a newer request may replace it"
+	case r.Replaceable:
+		return "a newer request may replace it while it waits"
 	}
 	return "never superseded"
 }

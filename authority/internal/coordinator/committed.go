@@ -31,6 +31,11 @@ func (c *Core) Happened(ev fold.Events) {
 	for _, q := range ev.Queued {
 		c.logWait(q)
 	}
+	for _, p := range ev.Passed {
+		sc := p.Waiter.Asks[0].Scope
+		c.cfg.Log.Info("request passed a waiting set", zap.Stringer("scope", sc), zap.String("request", p.Waiter.ID), zap.Stringer("for", p.Waiter.Holder),
+			zap.String("set", p.Set.ID), zap.Time("pass_until", p.Set.PassUntil(sc)))
+	}
 	for _, l := range ev.Ended {
 		c.cfg.Log.Info("lease ended", zap.Stringer("scope", l.Scope), zap.String("node", l.Node),
 			zap.Stringer("epoch", l.Epoch), zap.String("state", string(l.EndReason)))

@@ -21,6 +21,7 @@ type metrics struct {
 	stale      *prometheus.CounterVec
 	force      *prometheus.CounterVec
 	reconcile  *prometheus.CounterVec
+	passed     *prometheus.CounterVec
 
 	keyConflicts prometheus.Counter
 	keysLost     prometheus.Counter
@@ -45,6 +46,7 @@ func newMetrics(r prometheus.Registerer) *metrics {
 		stale:      vec("concurrency_stale_fence_rejected_total", "Requests refused because they named an outdated lease or epoch.", "scope_kind", "result"),
 		reconcile:  vec("concurrency_reconciliation_total", "Accounts of nodes and decisions of people about unclean ends, by kind and outcome.", "scope_kind", "result"),
 		force:      vec("concurrency_force_release_total", "Force releases, by outcome.", "scope_kind", "result"),
+		passed:     vec("concurrency_sets_passed_total", "Requests that were granted while a set of scopes waited before them.", "scope_kind"),
 
 		keyConflicts: one("idempotency_conflict_total", "Requests refused because their idempotency key was used for another one."),
 		keysLost:     one("idempotency_unknown_total", "Executions with an unknown outcome, because their owner was lost."),
@@ -72,6 +74,7 @@ func (m *metrics) start() {
 			m.expired.WithLabelValues(kind, string(h))
 		}
 		m.stale.WithLabelValues(kind, string(lease.Lost)+":"+string(lease.NoLease))
+		m.passed.WithLabelValues(kind)
 		m.force.WithLabelValues(kind, string(lease.Done))
 		m.force.WithLabelValues(kind, string(lease.IsDraining))
 		m.wait.WithLabelValues(kind, string(waitqueue.Granted), string(lease.HolderRun)) // only the default kind: each has twelve series
@@ -88,6 +91,9 @@ func (m *metrics) count(ev fold.Events) {
 	m.keysLost.Add(float64(len(ev.Lost)))
 	for _, w := range ev.Served {
 		m.served(w)
+	}
+	for _, p := range ev.Passed {
+		m.passed.WithLabelValues(string(p.Waiter.Asks[0].Scope.Kind())).Inc()
 	}
 	for _, l := range ev.Ended {
 		if l.EndReason == lease.Expired && l.Holder.Kind != lease.HolderPerson { // a person has no session

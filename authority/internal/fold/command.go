@@ -90,7 +90,7 @@ func (a Action) scopes() []scope.Scope {
 func Submit(r Submission) Action {
 	scopes := r.Waiter.Scopes()
 	a := Action{Verb: VerbAcquire, Session: r.Waiter.Session, Holder: r.Waiter.Holder.Kind, waiter: r.Waiter.ID,
-		whole: r.Waiter.Mode == lease.ModeCancelPrevious, request: &r.Waiter,
+		whole: r.Waiter.Mode == lease.ModeCancelPrevious || r.Waiter.Replaceable, request: &r.Waiter,
 		desk: func(s *state, f lease.Facts) lease.Answer { return s.submit(f, r) }}
 	if len(scopes) > 0 {
 		a.Scope, a.others = scopes[0], scopes[1:]

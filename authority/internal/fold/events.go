@@ -16,6 +16,7 @@ type Events struct {
 	Answers  []Answered         // without replays, and without repeats of a request that waits or has waited
 	Queued   []Queued           // requests that began to wait
 	Served   []waitqueue.Waiter // requests that waited, and were granted or have left
+	Passed   []Passed
 	Ended    []lease.Lease
 	Closed   []lease.Record // scopes that became blocked or quarantined
 	Reopened []lease.Record
@@ -38,7 +39,7 @@ type Queued struct {
 // EventsOf compares what a transaction has loaded with what it has written. The result points
 // into cmds and out.
 func EventsOf(cmds []Command, loaded store.Loaded, changes store.Changes, out Outcome) Events {
-	ev := Events{Answers: make([]Answered, 0, len(cmds)), Served: out.Served, Lost: out.Lost}
+	ev := Events{Answers: make([]Answered, 0, len(cmds)), Served: out.Served, Passed: out.Passed, Lost: out.Lost}
 	queued := map[string]*lease.Answer{}
 	for i := range cmds {
 		a, r := &cmds[i].Action, &out.Results[i]

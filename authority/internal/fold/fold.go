@@ -60,6 +60,7 @@ type Outcome struct {
 	Ended   []lease.Lease        // leases that this transaction ended
 	Served  []waitqueue.Waiter   // who waited, and was granted or has left
 	Refused []Refused            // requests that ended without a grant
+	Passed  []Passed             // requests that were granted before a waiting set
 	Lost    []idempotency.Record // executions whose outcome became unknown
 	Again   [][]scope.Scope      // queues to be looked at with all of these locked
 }
@@ -114,6 +115,7 @@ func (d Desk) Run(f lease.Facts, cmds []Command, loaded store.Loaded) (store.Cha
 	changes.Results = stored
 	out.Moved, out.Ended = st.movedSessions(loaded.Generation), endedLeases(changes)
 	out.Served, out.Refused, out.Again, out.Lost = st.served(), st.refused, st.queues.sets, st.lost
+	out.Passed = st.queues.passed
 	return changes, out, nil
 }
 

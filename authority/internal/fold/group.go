@@ -30,10 +30,7 @@ func (s *state) cancelPrevious(f lease.Facts, w waitqueue.Waiter, r Submission) 
 		return refused
 	}
 	by := fmt.Sprintf("%s %s", w.Holder.Kind, w.Holder.ID) // as lease.HolderOf reads it, and programs of the version before
-	for _, other := range waiting {
-		s.noteReplaced(f, other, w)
-		s.leave(f, other, lease.ReplacedByNewer, "by "+w.Holder.String())
-	}
+	s.replaceWaiting(f, w, waiting)
 	if refusal.Closed() {
 		return nil
 	}
@@ -65,7 +62,7 @@ func (s *state) replaceable(f lease.Facts, w waitqueue.Waiter) ([]waitqueue.Wait
 				Detail: fmt.Sprintf("%s is waiting and cannot be replaced; use --mode queue to wait behind it", other.Holder),
 			}
 		}
-		if w.Ordinal != 0 && other.Ordinal > w.Ordinal {
+		if outdatedBy(w, other.Ordinal) {
 			return nil, notNewer(w, other.Holder, other.Ordinal, "waiting")
 		}
 	}
@@ -78,12 +75,17 @@ func (s *state) replaceable(f lease.Facts, w waitqueue.Waiter) ([]waitqueue.Wait
 			case l.State == lease.Draining, l.Units() == 0: // it goes, or is in nobody's way
 			case !l.Supersedable:
 				return nil, s.mustNotStop(f, l)
-			case w.Ordinal != 0 && l.Ordinal > w.Ordinal:
+			case outdatedBy(w, l.Ordinal):
 				return nil, notNewer(w, l.Holder, l.Ordinal, "running")
 			}
 		}
 	}
 	return waiting, nil
+}
+
+// outdatedBy reports whether w is older than work with this ordinal. A rollback goes back on purpose.
+func outdatedBy(w waitqueue.Waiter, ordinal uint64) bool {
+	return w.Ordinal != 0 && w.Ordinal < ordinal && !w.Rollback
 }
 
 // notNewer refuses a request that came late: by its ordinal it is the older one.

@@ -20,15 +20,15 @@ type queues struct {
 	later       map[scope.ID]time.Time    // time alone changes how the queue stands
 	sets        [][]scope.Scope           // what to lock together for that
 	moved       map[scope.ID]bool         // something of the scope has changed that its waiters may have waited for
-	// heads are the first requests that have to wait, as long as nothing changes. A zero
-	// key means that no request waits.
-	heads map[scope.ID]waitqueue.Key
+	heads       map[scope.ID]head         // of the queues that were served, as long as nothing changes
+	undecided   map[string]bool           // sets that may be next, which a transaction with all of their locks decides
+	passed      []Passed
 }
 
 func newQueues() queues {
 	return queues{
 		newRequests: map[string]bool{}, answers: map[string][]lease.Answer{}, again: map[scope.ID]bool{}, later: map[scope.ID]time.Time{},
-		moved: map[scope.ID]bool{}, heads: map[scope.ID]waitqueue.Key{},
+		moved: map[scope.ID]bool{}, heads: map[scope.ID]head{}, undecided: map[string]bool{},
 	}
 }
 
@@ -95,19 +95,18 @@ func (s *state) markQueueChanged(id scope.ID) {
 }
 
 // admit puts a new request into its queues.
-func (s *state) admit(w waitqueue.Waiter) {
+func (s *state) admit(f lease.Facts, w waitqueue.Waiter) {
 	delete(s.queues.newRequests, w.ID)
 	s.count(w, +1)
 	s.queues.changed.put(w.ID, w)
-	s.goesFirst(w)
+	s.goesFirst(f, w)
 }
 
 // goesFirst makes w the head of each queue in which no other request is served before it.
-func (s *state) goesFirst(w waitqueue.Waiter) {
+func (s *state) goesFirst(f lease.Facts, w waitqueue.Waiter) {
 	for _, a := range w.Asks {
-		head, known := s.queues.heads[s.id(a.Scope)]
-		if known && w.Parked == "" && w.Takes(a) && (head.ID == "" || w.Key().Compare(head) < 0) {
-			s.queues.heads[s.id(a.Scope)] = w.Key()
+		if h, known := s.queues.heads[s.id(a.Scope)]; known && w.Parked == "" && w.Takes(a) {
+			s.queues.heads[s.id(a.Scope)] = h.with(w.Key(), s.letsPass(f, w, a.Scope))
 		}
 	}
 }
@@ -138,15 +137,16 @@ func (s *state) serve(f lease.Facts, scopes []scope.Scope) {
 	for _, w := range s.waitingFor(scopes) {
 		if w = s.expireOrPark(f, w); w.State == waitqueue.Waiting {
 			waiting = append(waiting, w)
+			delete(s.queues.undecided, w.ID)
 		}
 	}
-	waitqueue.Serve(waiting, func(w waitqueue.Waiter) waitqueue.Turn { return s.tryGrant(f, w) })
+	waitqueue.ServeAt(f.Now, waiting, func(w waitqueue.Waiter) waitqueue.Turn { return s.tryGrant(f, w) })
 	for _, sc := range scopes {
-		s.queues.heads[s.id(sc)] = waitqueue.Key{}
+		s.queues.heads[s.id(sc)] = head{}
 	}
 	for _, w := range waiting {
 		if w, _ = s.waiter(w.ID); w.State == waitqueue.Waiting {
-			s.goesFirst(w)
+			s.goesFirst(f, w)
 		}
 	}
 }
@@ -180,7 +180,7 @@ func (s *state) mark(f lease.Facts, sc scope.Scope) {
 		s.wake(sc, at)
 	}
 	due := s.queues.later[id]
-	if s.unseen(sc) {
+	if s.unseen(f, sc) {
 		s.lookAgain([]scope.Scope{sc})
 	}
 	if s.queues.again[id] {
@@ -192,9 +192,9 @@ func (s *state) mark(f lease.Facts, sc scope.Scope) {
 	}
 }
 
-// unseen reports whether requests that were not loaded may be next: all loaded ones have
-// left the queue, or the parked ones are no longer parked.
-func (s *state) unseen(sc scope.Scope) bool {
+// unseen reports whether requests that were not loaded may be next: loaded ones have left the
+// queue and the rest lets others pass, or the parked ones are no longer parked.
+func (s *state) unseen(f lease.Facts, sc scope.Scope) bool {
 	q := s.loaded.Queues[s.id(sc)]
 	parked := func(id string) bool {
 		w, _ := s.waiter(id)
@@ -203,11 +203,17 @@ func (s *state) unseen(sc scope.Scope) bool {
 	if len(q.Parked) >= store.Heads && !slices.ContainsFunc(q.Parked, parked) {
 		return true
 	}
-	first := func(id string) bool {
-		w, _ := s.waiter(id)
-		return w.State == waitqueue.Waiting && w.Parked == ""
+	sets := 0
+	for _, id := range q.Next {
+		switch w, _ := s.waiter(id); {
+		case w.State != waitqueue.Waiting || w.Parked != "":
+		case w.LetsPass(sc, f.Now):
+			sets++
+		default:
+			return false
+		}
 	}
-	return len(q.Next) >= store.Heads && !slices.ContainsFunc(q.Next, first)
+	return len(q.Next) >= store.Heads && sets < store.Heads
 }
 
 // reached reports whether every request that is served before w was loaded.

@@ -29,6 +29,9 @@ func TestFC35_I8_I9_RandomSetsNeverDeadlockAndNobodyIsForgotten(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			r := newRandom(t, seed)
+			if seed%2 == 1 {
+				r.letPass(passFor, r.scopes[1:]...)
+			}
 			for range steps {
 				r.step()
 			}
@@ -97,9 +100,13 @@ func (r *random) submit() {
 	wait := time.Duration(r.rng.IntN(3)) * 20 * time.Second
 	_, a := r.asks(r.nodes[r.rng.IntN(len(r.nodes))], wait, func(v *waitqueue.Waiter) {
 		v.Priority, v.Supersedable = r.rng.IntN(3), r.rng.IntN(4) > 0
-		if r.rng.IntN(10) == 0 {
+		switch r.rng.IntN(10) {
+		case 0:
 			v.Mode = lease.ModeCancelPrevious
+		case 1, 2:
+			v.Mode, v.Replaceable = lease.ModeLatest, true
 		}
+		r.resolved(v)
 	}, asks...)
 	r.count[string(a.Code)]++
 }
@@ -154,7 +161,7 @@ func (r *random) prioritize() {
 	for id, v := range r.waiters {
 		for _, sc := range v.Scopes() {
 			first := r.waiters[r.firstOf(sc, v)]
-			if v.State == waitqueue.Granted && before[id].State == waitqueue.Waiting && first.Key().Compare(v.Key()) < 0 {
+			if v.State == waitqueue.Granted && before[id].State == waitqueue.Waiting && first.Key().Compare(v.Key()) < 0 && (v.IsSet() || !first.LetsPass(sc, r.now)) {
 				r.t.Fatalf("%s was granted %s before %s", id, sc, first.ID)
 			}
 		}

@@ -1,6 +1,7 @@
 package fold
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -16,6 +17,7 @@ type Submission struct {
 	Waiter waitqueue.Waiter
 	Nonce  string        // of the session that asks
 	Wait   time.Duration // 0: answer at once when it cannot be granted
+	Waited time.Duration // since its job first asked; 0 unless the request is sent again
 	// Patient: it also waits for a closed scope, until a person opens it.
 	Patient bool
 	GivesUp []GiveUp // leases of the same session; such a request does not wait
@@ -40,9 +42,50 @@ func (s *state) submit(f lease.Facts, r Submission) lease.Answer {
 	}
 	w = s.asNextJob(f, w.Enqueue(f.Stamp(), s.desk.Aging))
 	w.WaitUntil = w.EnqueuedAt.Add(r.Wait)
-	if refused := s.refuses(f, w, r); refused != nil {
+	if r.Waited > 0 {
+		w.AskedAt = w.EnqueuedAt.Add(-r.Waited)
+	}
+	if refused := s.refuses(f, w); refused != nil {
 		return *refused
 	}
+	a := s.arrive(f, w, r)
+	if a.Code == lease.Queued {
+		a.Version = v.Version(f.Generation)
+	}
+	return a
+}
+
+// arrive applies the mode of a new request that its scopes admit. A request that may not wait can
+// still pass a waiting set.
+func (s *state) arrive(f lease.Facts, w waitqueue.Waiter, r Submission) lease.Answer {
+	latest := s.latest(f, w, r)
+	if w = latest.Waiter; latest.Newer != nil {
+		return cameLate(w, *latest.Newer)
+	}
+	noWait := s.refusesWait(w, r, len(latest.Replaced))
+	if noWait != nil {
+		if !s.mayPass(w) || w.Mode == lease.ModeCancelPrevious {
+			return *noWait
+		}
+		r.Wait = 0
+	}
+	if w.Mode == lease.ModeCancelPrevious {
+		if refused := s.cancelPrevious(f, w, r); refused != nil {
+			return *refused
+		}
+	}
+	a := s.grantOrQueue(f, w, r)
+	switch {
+	case a.Code == lease.Acquired || a.Code == lease.Queued:
+		s.replaceWaiting(f, w, latest.Replaced)
+	case noWait != nil:
+		return *noWait
+	}
+	return a
+}
+
+// grantOrQueue answers a new request by the state of its scopes and their queues.
+func (s *state) grantOrQueue(f lease.Facts, w waitqueue.Waiter, r Submission) lease.Answer {
 	s.queues.newRequests[w.ID] = true
 	if len(r.GivesUp) > 0 {
 		s.queues.changed.put(w.ID, w)
@@ -57,13 +100,13 @@ func (s *state) submit(f lease.Facts, r Submission) lease.Answer {
 	}
 	if r.Wait <= 0 || w.Mode == lease.ModeRejectNew || (a.Closed() && !s.waitsClosed(f, w, r)) {
 		s.queues.changed.drop(w.ID)
+		s.lockSetsBefore(f, w)
 		if s.dirty(f, w, a) { // it opens by itself, and counts as busy
 			a.Reason, a.Detail = lease.NoReason, "it is reset first: "+a.Detail
 		}
 		return busy(w, a)
 	}
-	s.admit(w)
-	a.Version = v.Version(f.Generation)
+	s.admit(f, w)
 	return a
 }
 
@@ -72,19 +115,22 @@ func (s *state) waitsClosed(f lease.Facts, w waitqueue.Waiter, r Submission) boo
 	return r.Patient || s.opensItself(f, w)
 }
 
-// enter grants or queues a new request. It serves the waiting requests first only when
-// the queue has changed, so that many simultaneous requests cost no more than the same
-// number in sequence.
-func (s *state) enter(f lease.Facts, w waitqueue.Waiter) waitqueue.Waiter {
+// findHeads serves the queues of w, but only when they have changed, so that many simultaneous
+// requests cost no more than the same number in sequence.
+func (s *state) findHeads(f lease.Facts, w waitqueue.Waiter) {
 	if slices.ContainsFunc(w.Asks, func(a waitqueue.Ask) bool { _, known := s.queues.heads[s.id(a.Scope)]; return !known }) {
 		s.serve(f, w.Scopes())
 	}
-	heads, held := map[scope.ID]waitqueue.Key{}, false
+}
+
+// enter gives a new request its turn, after those that wait before it.
+func (s *state) enter(f lease.Facts, w waitqueue.Waiter) waitqueue.Waiter {
+	s.findHeads(f, w)
+	heads, held := map[scope.ID]head{}, false
 	for _, a := range w.Asks {
 		id := s.id(a.Scope)
-		head := s.queues.heads[id]
-		heads[id] = head
-		held = held || (w.Takes(a) && head.ID != "" && head.Compare(w.Key()) < 0)
+		heads[id] = s.queues.heads[id]
+		held = held || (w.Takes(a) && heads[id].blocks(w))
 	}
 	s.queues.changed.put(w.ID, w)
 	if held {
@@ -118,7 +164,7 @@ func (s *state) standing(f lease.Facts, w waitqueue.Waiter) lease.Answer {
 		return lease.Answer{Code: lease.Rejected, Reason: w.Reason, Detail: w.Detail}
 	case waitqueue.Waiting:
 	}
-	a := lease.Answer{Detail: "other requests are served first"}
+	a := lease.Answer{Detail: cmp.Or(s.behindSet(f, w), "other requests are served first")}
 	if w.Parked != "" {
 		a.Detail = w.Parked
 	}
@@ -162,38 +208,33 @@ func busy(w waitqueue.Waiter, a lease.Answer) lease.Answer {
 	return a
 }
 
-// refuses returns the refusal of a request that no release can help. It also supersedes
-// the requests that a cancel-previous request replaces.
-func (s *state) refuses(f lease.Facts, w waitqueue.Waiter, r Submission) *lease.Answer {
+// refuses returns the refusal of a request that no release can help.
+func (s *state) refuses(f lease.Facts, w waitqueue.Waiter) *lease.Answer {
 	for _, a := range w.Asks {
 		if refused := lease.Admissible(s.policy(a.Scope), s.settled(f, a.Scope, w.Session), w.Request(a)); refused != nil {
 			named := naming(w, a.Scope, *refused)
 			return &named
 		}
 	}
-	if refused := s.ownScope(f, w); refused != nil {
-		return refused
+	return s.ownScope(f, w)
+}
+
+// refusesWait returns the refusal of a request that wants to wait and may not. A request that
+// replaces waiting ones does not make a full queue longer.
+func (s *state) refusesWait(w waitqueue.Waiter, r Submission, replaces int) *lease.Answer {
+	if r.Wait <= 0 {
+		return nil
 	}
-	if r.Wait > 0 {
+	if replaces == 0 && w.Mode != lease.ModeCancelPrevious {
 		if refused := s.full(w); refused != nil {
 			return refused
 		}
-		if refused := s.ring(w); refused != nil {
-			return refused
-		}
 	}
-	if w.Mode == lease.ModeCancelPrevious {
-		return s.cancelPrevious(f, w, r)
-	}
-	return nil
+	return s.ring(w)
 }
 
-// full refuses a request when the queue is at its limit. A cancel-previous request
-// passes, because it replaces the waiting requests.
+// full refuses a request when one of its queues is at its limit.
 func (s *state) full(w waitqueue.Waiter) *lease.Answer {
-	if w.Mode == lease.ModeCancelPrevious {
-		return nil
-	}
 	if w.Continues { // the others wait for its pipeline
 		return nil
 	}

@@ -80,11 +80,15 @@ func (s *story) tell(text string) string {
 func (s *story) step(words []string) string {
 	verb, name, rest := words[0], words[1], words[2:]
 	switch verb {
-	case "scope": // scope NAME [units=N]
+	case "scope": // scope NAME [units=N] [limit=N] [pass_for=..]
 		units, _ := strconv.Atoi(option(rest, "units", "1"))
 		s.scopes[name] = s.world.scope(name, units)
+		p := s.policies[s.scopes[name]]
+		p.QueueLimit, _ = strconv.Atoi(option(rest, "limit", "0"))
+		p.PassFor, _ = time.ParseDuration(option(rest, "pass_for", "0s"))
+		s.policies[s.scopes[name]] = p
 		return ""
-	case "run": // run NAME SCOPE[+SCOPE] [mode=..] [wait=..] [lineage=..] [ordinal=N] [operation=rollback]
+	case "run": // run NAME SCOPE[+SCOPE] [mode=..] [wait=..] [waited=..] [lineage=..] [ordinal=N] [operation=rollback]
 		return s.run(name, rest)
 	case "ends": // ends RUN [succeeded]
 		for _, l := range s.of(name) {
@@ -138,6 +142,11 @@ func (s *story) run(name string, rest []string) string {
 		w.Holder.ID, w.Mode, w.Supersedable = name, mode, !operation.Final()
 		w.Lineage, w.Heir = option(rest, "lineage", ""), slices.Contains(rest, "heir")
 		w.Ordinal, _ = strconv.ParseUint(option(rest, "ordinal", "0"), 10, 64)
+		if waited, err := time.ParseDuration(option(rest, "waited", "")); err == nil {
+			w.AskedAt = s.now.Add(-waited)
+		}
+		w.Replaceable = mode == lease.ModeLatest && !operation.Final()
+		s.resolved(w)
 		s.runs[name] = *w
 	}, asks...)
 	if w, ok := s.waiters[id]; ok {

@@ -32,6 +32,7 @@ func (s *state) tryGrant(f lease.Facts, w waitqueue.Waiter) waitqueue.Turn {
 		return waitqueue.Passes
 	case ok && s.reached(w):
 		s.grant(f, w)
+		s.notePassed(w)
 		return waitqueue.Done
 	case ok: // others go first
 		return waitqueue.Stays
@@ -90,10 +91,12 @@ func (s *state) checkPartlyLocked(f lease.Facts, w waitqueue.Waiter) waitqueue.T
 	if w.Parked != "" && s.stillParked(f, w) {
 		return waitqueue.Passes
 	}
+	s.keepTimers(f, w)
 	if s.queueChanged(f, w) && !s.partlyBusy(f, w) {
 		s.lookAgain(w.Scopes())
+		s.queues.undecided[w.ID] = true
+		return waitqueue.Undecided
 	}
-	s.keepTimers(f, w)
 	return waitqueue.Stays
 }
 

@@ -103,7 +103,7 @@ func (s *stream) act(ctx context.Context, c *pb.Command) (lease.Answer, bool, er
 func fromAcquire(r nodes.Request, m *pb.Acquire) nodes.Acquisition {
 	out := nodes.Acquisition{
 		Request: r, ID: cmp.Or(m.GetRequest(), m.GetLeaseId()), Holder: wire.FromHolder(m.GetHolder()), Purpose: lease.Purpose(m.GetPurpose()),
-		Wait: m.GetWait().AsDuration(), Patient: m.GetPatient(), Mode: lease.Mode(m.GetMode()), Priority: int(m.GetPriority()),
+		Wait: m.GetWait().AsDuration(), Waited: m.GetWaited().AsDuration(), Patient: m.GetPatient(), Mode: lease.Mode(m.GetMode()), Priority: int(m.GetPriority()),
 		Ordinal: m.GetOrdinal(), Lineage: m.GetLineage(), Operation: lease.Operation(m.GetOperation()), Heir: m.GetHeir(), Live: m.GetLive(),
 		Override: strings.TrimSpace(m.GetOverrideFreeze()), Origin: lease.Origin{Link: m.GetLink(), By: m.GetBy()},
 		Asks: []nodes.Ask{{

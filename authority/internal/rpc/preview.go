@@ -25,11 +25,13 @@ func (s *People) Preview(ctx context.Context, r *pb.PreviewRequest) (*pb.Preview
 	}
 	out := &pb.PreviewResponse{
 		Mode: string(found.Mode), MaxWait: durationpb.New(found.Wait), Supersedable: found.Supersedable, PolicyVersion: found.Version,
+		Replaceable: found.Replaceable,
 	}
 	for _, d := range found.Scopes {
 		out.Decisions = append(out.Decisions, &pb.Decision{
 			Scope: d.Scope.String(), Requirement: string(d.Requirement), Units: int32(d.Units), Of: int32(d.Of), Mode: string(d.Mode),
 			Supersedable: d.Supersedable, MaxPriority: int32(d.MaxPriority), MaxWait: durationpb.New(d.MaxWait), Why: d.Why,
+			PassFor: durationpb.New(d.PassFor),
 		})
 	}
 	return out, nil

@@ -103,6 +103,8 @@ func queueRoundTrip(t *testing.T, b *Bench) {
 	w.Asks[0].Expected, w.Asks[1].Units = &expected, 3
 	w.Purpose, w.Mode, w.Lineage, w.Ordinal, w.Supersedable, w.Heir = lease.Reconcile, lease.ModeCancelPrevious, "run 7", 1<<63+5, true, true
 	w.Origin = lease.Origin{Link: "https://ci.example.com/runs/7", By: "oncall-1"}
+	w.Replaceable, w.Rollback, w.Asks[0].PassFor = true, true, time.Minute
+	w.AskedAt, w.PlacedAt = w.EnqueuedAt.Add(-time.Minute), w.EnqueuedAt.Add(-time.Hour)
 	b.enqueue(t, w)
 	read := func(f store.WaiterFilter) []waitqueue.Waiter {
 		out, err := b.DB.Open(t).Waiters(t.Context(), f)

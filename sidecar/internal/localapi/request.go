@@ -88,15 +88,17 @@ func asksOf(r *pb.HoldRequest) ([]node.Ask, error) {
 func mannerOf(r *pb.HoldRequest) (node.Manner, error) {
 	out := node.Manner{
 		Patient: r.GetPatient(), Mode: lease.Mode(r.GetMode()), Priority: int(r.GetPriority()), Ordinal: r.GetOrdinal(),
-		Lineage: r.GetLineage(), Operation: lease.Operation(r.GetOperation()), Heir: r.GetHeir(),
+		Lineage: r.GetLineage(), Operation: lease.Operation(r.GetOperation()), Heir: r.GetHeir(), Waited: r.GetWaited().AsDuration(),
 		Override: r.GetOverrideFreeze(), Origin: lease.Origin{Link: r.GetLink(), By: r.GetBy()},
 	}
 	if invalid, ok := errors.AsType[*lease.OriginError](out.Origin.Validate()); ok {
 		return out, &inputError{invalid.Field, "(not shown)", invalid.Problem}
 	}
-	modes := append(lease.Modes(), "")
-	if !slices.Contains(modes, out.Mode) {
-		return out, &inputError{"mode", r.GetMode(), "must be allow-parallel, queue, cancel-previous or reject-new"}
+	if out.Waited < 0 || out.Waited > longestWait {
+		return out, &inputError{"waited", out.Waited.String(), "must be between 0 and 168h"}
+	}
+	if out.Mode != "" && !slices.Contains(lease.Modes(), out.Mode) {
+		return out, &inputError{"mode", r.GetMode(), "must be " + lease.ModeNames()}
 	}
 	if out.Priority < 0 || out.Priority > waitqueue.MaxPriority {
 		return out, &inputError{"priority", fmt.Sprint(out.Priority), fmt.Sprintf("must be between 0 and %d", waitqueue.MaxPriority)}

@@ -62,6 +62,9 @@ func toAcquire(c node.AcquireCommand) *pb.Acquire {
 	if c.Wait > 0 {
 		out.Wait = durationpb.New(c.Wait)
 	}
+	if c.Waited > 0 {
+		out.Waited = durationpb.New(c.Waited)
+	}
 	for _, a := range c.Asks[1:] {
 		out.More = append(out.More, &pb.Ask{
 			Scope: a.Scope.String(), Units: int32(a.Units), LeaseId: a.Lease, ExpectedVersion: (*uint64)(a.Expected), Reservation: a.Reservation,

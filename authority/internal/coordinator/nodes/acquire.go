@@ -32,6 +32,7 @@ type Acquisition struct {
 	Purpose lease.Purpose // empty: work
 
 	Wait      time.Duration // 0: answered at once
+	Waited    time.Duration // since its job first asked; not part of the digest
 	Patient   bool          // it waits for a closed scope too
 	Mode      lease.Mode    // empty: the policy's
 	Priority  int
@@ -96,7 +97,7 @@ func (c *Coordinator) PlanAcquire(caller Caller, r Acquisition) Plan {
 	if unfit != nil { // answered as a command: a repeat gets its first answer, whatever the policies say by then (I7)
 		return Plan{command: &fold.Command{Command: id, Action: fold.Unfit(w, unfit.Error())}}
 	}
-	s := fold.Submission{Waiter: w, Nonce: r.Nonce, Wait: wait, Patient: r.Patient}
+	s := fold.Submission{Waiter: w, Nonce: r.Nonce, Wait: wait, Waited: min(r.Waited, lease.MaxWait), Patient: r.Patient}
 	if s.GivesUp, err = givesUp(r.GivesUp); err != nil {
 		return failed(err)
 	}
@@ -125,7 +126,7 @@ func givesUp(all []GiveUp) ([]fold.GiveUp, error) {
 func (c *Coordinator) resolve(caller Caller, r Acquisition) (waitqueue.Waiter, time.Duration, error) {
 	w := waitqueue.Waiter{
 		ID: r.ID, Session: r.Session, Node: caller.Node, Holder: r.Holder, Origin: r.Origin, Purpose: r.Purpose,
-		Lineage: r.Lineage, Ordinal: r.Ordinal, Heir: r.Heir, Live: r.Live, IfKept: r.IfKept,
+		Lineage: r.Lineage, Ordinal: r.Ordinal, Heir: r.Heir, Live: r.Live, Rollback: r.Operation.RollsBack(), IfKept: r.IfKept,
 	}
 	wanted := policy.Request{Operation: r.Operation, Mode: r.Mode, Priority: r.Priority, Wait: &r.Wait}
 	asks := map[scope.Scope]Ask{}
@@ -145,11 +146,12 @@ func (c *Coordinator) resolve(caller Caller, r Acquisition) (waitqueue.Waiter, t
 		w.Asks = []waitqueue.Ask{{Scope: wanted.Asks[0].Scope}}
 		return w, 0, err
 	}
-	w.Mode, w.Priority, w.Supersedable = found.Mode, found.Priority, found.Supersedable
+	w.Mode, w.Priority, w.Supersedable, w.Replaceable = found.Mode, found.Priority, found.Supersedable, found.Replaceable
 	for _, d := range found.Scopes {
 		ask := asks[d.Scope]
 		w.Asks = append(w.Asks, waitqueue.Ask{
 			Scope: d.Scope, Units: d.Units, Lease: ask.Lease, Expected: ask.Expected, Reservation: ask.Reservation, Override: r.Override,
+			PassFor: d.PassFor,
 		})
 	}
 	return w, found.Wait, c.keepable(r, w)

@@ -44,7 +44,11 @@ func (c *Coordinator) place(ctx context.Context, w waitqueue.Waiter) (coordinato
 		}
 		p.Position, p.Ahead = ahead+1, nil
 		for _, first := range nearest {
-			p.Ahead = append(p.Ahead, coordinator.Ahead{Waiter: first, Scope: a.Scope, Why: whyFirst(first, w)})
+			why := whyFirst(first, w)
+			if kept := first.WhyKept(a.Scope, c.cfg.Engine.StoreNow()); kept != "" && !w.IsSet() {
+				why += "; it " + kept
+			}
+			p.Ahead = append(p.Ahead, coordinator.Ahead{Waiter: first, Scope: a.Scope, Why: why})
 		}
 	}
 	return p, c.heldBy(ctx, &p)
@@ -75,6 +79,9 @@ func whyFirst(first, w waitqueue.Waiter) string {
 	}
 	if first.Priority > w.Priority && first.EnqueuedAt.After(w.EnqueuedAt) {
 		return fmt.Sprintf("came %s later with priority %d, yours is %d", coordinator.Round(first.EnqueuedAt.Sub(w.EnqueuedAt)), first.Priority, w.Priority)
+	}
+	if first.EnqueuedAt.After(w.EnqueuedAt) && !first.PlacedAt.IsZero() {
+		return "has the place of an earlier request that it replaced"
 	}
 	return fmt.Sprintf("came %s earlier", coordinator.Round(w.EnqueuedAt.Sub(first.EnqueuedAt)))
 }

@@ -22,7 +22,7 @@ func adviseOrdinal(x Explanation) []string {
 		return nil
 	}
 	return []string{
-		fmt.Sprintf("The highest successful ordinal is %d. Runs with a lower ordinal are refused.", x.Ordinal),
+		fmt.Sprintf("The highest successful ordinal is %d. Runs with a lower ordinal are refused. A run with --operation rollback is not.", x.Ordinal),
 		fmt.Sprintf("If that ordinal was a mistake, lower it: forgeyard concurrency lower-ordinal %s --from %d --to <last correct ordinal> --reason \"<why>\"", x.Scope, x.Ordinal),
 	}
 }
@@ -227,7 +227,14 @@ func adviseKept(x Explanation, place coordinator.Place) string {
 	if len(others) > 0 {
 		text += " when these are free too: " + strings.Join(others, ", ")
 	}
-	return text + fmt.Sprintf(". Your request would wait behind it: forgeyard run --wait 10m --scope %s -- <command>", x.Scope)
+	run := fmt.Sprintf("forgeyard run --wait 10m --scope %s -- <command>", x.Scope)
+	if first.LetsPass(x.Scope, x.Now) {
+		return text + fmt.Sprintf(". Until %s, a job that needs only this scope can pass it (pass_for): %s", at(first.PassUntil(x.Scope)), run)
+	}
+	if why := first.WhyKept(x.Scope, x.Now); why != "" {
+		text += ". It " + why
+	}
+	return text + ". Your request would wait behind it: " + run
 }
 
 // forceReleaseLine is the exact command.

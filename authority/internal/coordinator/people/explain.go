@@ -27,7 +27,8 @@ const (
 // Explanation answers what a person wants to know of a scope (FC-85).
 type Explanation struct {
 	Scope      scope.Scope
-	State      string // derived: free, owned, granted, draining, or the stored one
+	Now        time.Time // by the clock of the store
+	State      string    // derived: free, owned, granted, draining, or the stored one
 	Epoch      epoch.Epoch
 	Ordinal    uint64 // the highest that has succeeded; 0: none
 	Reason     string
@@ -82,7 +83,7 @@ func (c *Coordinator) Explain(ctx context.Context, p access.Person, text string)
 	x := Explanation{Scope: view.Record.Scope, Epoch: view.Record.Epoch, Ordinal: view.Record.Ordinal, Reason: view.Record.Reason, State: StateFree, Queued: view.Record.Queued}
 	found := c.cfg.Policies.Find(x.Scope)
 	x.Policy, x.PolicyFrom = found.Policy, found.Source
-	x.TimePause = c.cfg.Engine.History().Pause
+	x.Now, x.TimePause = c.cfg.Engine.StoreNow(), c.cfg.Engine.History().Pause
 	x.Cleaners = c.core.Cleaners(x.Scope)
 	if view.Record.State != lease.Open && view.Record.State != "" {
 		x.State = string(view.Record.State)

@@ -1489,7 +1489,7 @@ type PreviewRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Scopes        []string               `protobuf:"bytes,1,rep,name=scopes,proto3" json:"scopes,omitempty"`       // All scopes of the request.
 	Operation     string                 `protobuf:"bytes,2,opt,name=operation,proto3" json:"operation,omitempty"` // What the job does, such as deploy or rollback. Some operations are never replaced.
-	Mode          string                 `protobuf:"bytes,3,opt,name=mode,proto3" json:"mode,omitempty"`           // allow-parallel, queue, cancel-previous or reject-new. The default is that of the policy.
+	Mode          string                 `protobuf:"bytes,3,opt,name=mode,proto3" json:"mode,omitempty"`           // queue, cancel-previous, reject-new, allow-parallel or latest. The default is that of the policy.
 	Priority      int32                  `protobuf:"varint,4,opt,name=priority,proto3" json:"priority,omitempty"`  // 0 to 63. A higher one is served first.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1559,7 +1559,8 @@ type PreviewResponse struct {
 	MaxWait       *durationpb.Duration   `protobuf:"bytes,2,opt,name=max_wait,json=maxWait,proto3" json:"max_wait,omitempty"` // The longest time that the request may wait.
 	Supersedable  bool                   `protobuf:"varint,3,opt,name=supersedable,proto3" json:"supersedable,omitempty"`     // True if a newer request can replace a running one.
 	PolicyVersion uint64                 `protobuf:"varint,4,opt,name=policy_version,json=policyVersion,proto3" json:"policy_version,omitempty"`
-	Decisions     []*Decision            `protobuf:"bytes,5,rep,name=decisions,proto3" json:"decisions,omitempty"` // One for each scope.
+	Decisions     []*Decision            `protobuf:"bytes,5,rep,name=decisions,proto3" json:"decisions,omitempty"`      // One for each scope.
+	Replaceable   bool                   `protobuf:"varint,6,opt,name=replaceable,proto3" json:"replaceable,omitempty"` // True if its mode lets a newer request replace it while it waits.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1629,6 +1630,13 @@ func (x *PreviewResponse) GetDecisions() []*Decision {
 	return nil
 }
 
+func (x *PreviewResponse) GetReplaceable() bool {
+	if x != nil {
+		return x.Replaceable
+	}
+	return false
+}
+
 // Decision is what the policies say about one scope of a request.
 type Decision struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1641,6 +1649,7 @@ type Decision struct {
 	MaxPriority   int32                  `protobuf:"varint,7,opt,name=max_priority,json=maxPriority,proto3" json:"max_priority,omitempty"`
 	MaxWait       *durationpb.Duration   `protobuf:"bytes,8,opt,name=max_wait,json=maxWait,proto3" json:"max_wait,omitempty"`                                                    // The longest time that the request may wait.
 	Why           map[string]string      `protobuf:"bytes,9,rep,name=why,proto3" json:"why,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // For each key of the policy, the rule or the default that has set it.
+	PassFor       *durationpb.Duration   `protobuf:"bytes,10,opt,name=pass_for,json=passFor,proto3" json:"pass_for,omitempty"`                                                   // How long jobs for this scope alone may pass a waiting set of scopes.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1734,6 +1743,13 @@ func (x *Decision) GetMaxWait() *durationpb.Duration {
 func (x *Decision) GetWhy() map[string]string {
 	if x != nil {
 		return x.Why
+	}
+	return nil
+}
+
+func (x *Decision) GetPassFor() *durationpb.Duration {
+	if x != nil {
+		return x.PassFor
 	}
 	return nil
 }
@@ -4508,13 +4524,14 @@ const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	"\x06scopes\x18\x01 \x03(\tR\x06scopes\x12\x1c\n" +
 	"\toperation\x18\x02 \x01(\tR\toperation\x12\x12\n" +
 	"\x04mode\x18\x03 \x01(\tR\x04mode\x12\x1a\n" +
-	"\bpriority\x18\x04 \x01(\x05R\bpriority\"\xe8\x01\n" +
+	"\bpriority\x18\x04 \x01(\x05R\bpriority\"\x8a\x02\n" +
 	"\x0fPreviewResponse\x12\x12\n" +
 	"\x04mode\x18\x01 \x01(\tR\x04mode\x124\n" +
 	"\bmax_wait\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\amaxWait\x12\"\n" +
 	"\fsupersedable\x18\x03 \x01(\bR\fsupersedable\x12%\n" +
 	"\x0epolicy_version\x18\x04 \x01(\x04R\rpolicyVersion\x12@\n" +
-	"\tdecisions\x18\x05 \x03(\v2\".forgeyard.concurrency.v1.DecisionR\tdecisions\"\xf0\x02\n" +
+	"\tdecisions\x18\x05 \x03(\v2\".forgeyard.concurrency.v1.DecisionR\tdecisions\x12 \n" +
+	"\vreplaceable\x18\x06 \x01(\bR\vreplaceable\"\xa6\x03\n" +
 	"\bDecision\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12 \n" +
 	"\vrequirement\x18\x02 \x01(\tR\vrequirement\x12\x14\n" +
@@ -4524,7 +4541,9 @@ const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	"\fsupersedable\x18\x06 \x01(\bR\fsupersedable\x12!\n" +
 	"\fmax_priority\x18\a \x01(\x05R\vmaxPriority\x124\n" +
 	"\bmax_wait\x18\b \x01(\v2\x19.google.protobuf.DurationR\amaxWait\x12=\n" +
-	"\x03why\x18\t \x03(\v2+.forgeyard.concurrency.v1.Decision.WhyEntryR\x03why\x1a6\n" +
+	"\x03why\x18\t \x03(\v2+.forgeyard.concurrency.v1.Decision.WhyEntryR\x03why\x124\n" +
+	"\bpass_for\x18\n" +
+	" \x01(\v2\x19.google.protobuf.DurationR\apassFor\x1a6\n" +
 	"\bWhyEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe8\x01\n" +
@@ -4887,95 +4906,96 @@ var file_forgeyard_concurrency_v1_concurrency_proto_depIdxs = []int32{
 	18, // 32: forgeyard.concurrency.v1.PreviewResponse.decisions:type_name -> forgeyard.concurrency.v1.Decision
 	62, // 33: forgeyard.concurrency.v1.Decision.max_wait:type_name -> google.protobuf.Duration
 	61, // 34: forgeyard.concurrency.v1.Decision.why:type_name -> forgeyard.concurrency.v1.Decision.WhyEntry
-	65, // 35: forgeyard.concurrency.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
-	72, // 36: forgeyard.concurrency.v1.ForceReleaseResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
-	72, // 37: forgeyard.concurrency.v1.LowerOrdinalResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
-	62, // 38: forgeyard.concurrency.v1.CreateJoinTokenRequest.valid_for:type_name -> google.protobuf.Duration
-	28, // 39: forgeyard.concurrency.v1.ListJoinTokensResponse.tokens:type_name -> forgeyard.concurrency.v1.JoinToken
-	65, // 40: forgeyard.concurrency.v1.JoinToken.expires_at:type_name -> google.protobuf.Timestamp
-	65, // 41: forgeyard.concurrency.v1.JoinToken.made_at:type_name -> google.protobuf.Timestamp
-	62, // 42: forgeyard.concurrency.v1.RevokeNodeResponse.silent_in:type_name -> google.protobuf.Duration
-	65, // 43: forgeyard.concurrency.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
-	65, // 44: forgeyard.concurrency.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
-	19, // 45: forgeyard.concurrency.v1.ListAuditResponse.entries:type_name -> forgeyard.concurrency.v1.AuditEntry
-	62, // 46: forgeyard.concurrency.v1.RemoveNodeResponse.silent_in:type_name -> google.protobuf.Duration
-	73, // 47: forgeyard.concurrency.v1.ListBlockedResponse.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
-	74, // 48: forgeyard.concurrency.v1.GetEvidenceResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
-	62, // 49: forgeyard.concurrency.v1.ReconcileScopeRequest.keep_for:type_name -> google.protobuf.Duration
-	72, // 50: forgeyard.concurrency.v1.ReconcileScopeResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
-	74, // 51: forgeyard.concurrency.v1.ReconcileScopeResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
-	75, // 52: forgeyard.concurrency.v1.ResolveScopeRequest.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
-	72, // 53: forgeyard.concurrency.v1.ResolveScopeResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
-	71, // 54: forgeyard.concurrency.v1.ListReservationsResponse.reservations:type_name -> forgeyard.concurrency.v1.Reservation
-	65, // 55: forgeyard.concurrency.v1.CreateReservationRequest.starts_at:type_name -> google.protobuf.Timestamp
-	65, // 56: forgeyard.concurrency.v1.CreateReservationRequest.expires_at:type_name -> google.protobuf.Timestamp
-	62, // 57: forgeyard.concurrency.v1.CreateReservationRequest.last:type_name -> google.protobuf.Duration
-	71, // 58: forgeyard.concurrency.v1.CreateReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
-	65, // 59: forgeyard.concurrency.v1.RenewReservationRequest.expires_at:type_name -> google.protobuf.Timestamp
-	62, // 60: forgeyard.concurrency.v1.RenewReservationRequest.extend:type_name -> google.protobuf.Duration
-	71, // 61: forgeyard.concurrency.v1.RenewReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
-	71, // 62: forgeyard.concurrency.v1.ReleaseReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
-	76, // 63: forgeyard.concurrency.v1.ListIdempotencyResponse.records:type_name -> forgeyard.concurrency.v1.IdempotencyRecord
-	76, // 64: forgeyard.concurrency.v1.ResolveIdempotencyResponse.record:type_name -> forgeyard.concurrency.v1.IdempotencyRecord
-	0,  // 65: forgeyard.concurrency.v1.ConcurrencyService.GetStatus:input_type -> forgeyard.concurrency.v1.GetStatusRequest
-	2,  // 66: forgeyard.concurrency.v1.ConcurrencyService.ListLeases:input_type -> forgeyard.concurrency.v1.ListLeasesRequest
-	5,  // 67: forgeyard.concurrency.v1.ConcurrencyService.ListNodes:input_type -> forgeyard.concurrency.v1.ListNodesRequest
-	8,  // 68: forgeyard.concurrency.v1.ConcurrencyService.ListEffects:input_type -> forgeyard.concurrency.v1.ListEffectsRequest
-	10, // 69: forgeyard.concurrency.v1.ConcurrencyService.ExplainScope:input_type -> forgeyard.concurrency.v1.ExplainScopeRequest
-	16, // 70: forgeyard.concurrency.v1.ConcurrencyService.Preview:input_type -> forgeyard.concurrency.v1.PreviewRequest
-	13, // 71: forgeyard.concurrency.v1.ConcurrencyService.ListWaiters:input_type -> forgeyard.concurrency.v1.ListWaitersRequest
-	20, // 72: forgeyard.concurrency.v1.ConcurrencyService.ForceRelease:input_type -> forgeyard.concurrency.v1.ForceReleaseRequest
-	22, // 73: forgeyard.concurrency.v1.ConcurrencyService.LowerOrdinal:input_type -> forgeyard.concurrency.v1.LowerOrdinalRequest
-	41, // 74: forgeyard.concurrency.v1.ConcurrencyService.ListBlocked:input_type -> forgeyard.concurrency.v1.ListBlockedRequest
-	43, // 75: forgeyard.concurrency.v1.ConcurrencyService.GetEvidence:input_type -> forgeyard.concurrency.v1.GetEvidenceRequest
-	45, // 76: forgeyard.concurrency.v1.ConcurrencyService.ReconcileScope:input_type -> forgeyard.concurrency.v1.ReconcileScopeRequest
-	47, // 77: forgeyard.concurrency.v1.ConcurrencyService.ResolveScope:input_type -> forgeyard.concurrency.v1.ResolveScopeRequest
-	24, // 78: forgeyard.concurrency.v1.ConcurrencyService.CreateJoinToken:input_type -> forgeyard.concurrency.v1.CreateJoinTokenRequest
-	26, // 79: forgeyard.concurrency.v1.ConcurrencyService.ListJoinTokens:input_type -> forgeyard.concurrency.v1.ListJoinTokensRequest
-	29, // 80: forgeyard.concurrency.v1.ConcurrencyService.RevokeJoinToken:input_type -> forgeyard.concurrency.v1.RevokeJoinTokenRequest
-	31, // 81: forgeyard.concurrency.v1.ConcurrencyService.RevokeNode:input_type -> forgeyard.concurrency.v1.RevokeNodeRequest
-	33, // 82: forgeyard.concurrency.v1.ConcurrencyService.RestoreNode:input_type -> forgeyard.concurrency.v1.RestoreNodeRequest
-	37, // 83: forgeyard.concurrency.v1.ConcurrencyService.RemoveNode:input_type -> forgeyard.concurrency.v1.RemoveNodeRequest
-	35, // 84: forgeyard.concurrency.v1.ConcurrencyService.ListAudit:input_type -> forgeyard.concurrency.v1.ListAuditRequest
-	49, // 85: forgeyard.concurrency.v1.ConcurrencyService.ListReservations:input_type -> forgeyard.concurrency.v1.ListReservationsRequest
-	51, // 86: forgeyard.concurrency.v1.ConcurrencyService.CreateReservation:input_type -> forgeyard.concurrency.v1.CreateReservationRequest
-	53, // 87: forgeyard.concurrency.v1.ConcurrencyService.RenewReservation:input_type -> forgeyard.concurrency.v1.RenewReservationRequest
-	55, // 88: forgeyard.concurrency.v1.ConcurrencyService.ReleaseReservation:input_type -> forgeyard.concurrency.v1.ReleaseReservationRequest
-	57, // 89: forgeyard.concurrency.v1.ConcurrencyService.ListIdempotency:input_type -> forgeyard.concurrency.v1.ListIdempotencyRequest
-	59, // 90: forgeyard.concurrency.v1.ConcurrencyService.ResolveIdempotency:input_type -> forgeyard.concurrency.v1.ResolveIdempotencyRequest
-	39, // 91: forgeyard.concurrency.v1.EnrollmentService.Enroll:input_type -> forgeyard.concurrency.v1.EnrollRequest
-	1,  // 92: forgeyard.concurrency.v1.ConcurrencyService.GetStatus:output_type -> forgeyard.concurrency.v1.GetStatusResponse
-	3,  // 93: forgeyard.concurrency.v1.ConcurrencyService.ListLeases:output_type -> forgeyard.concurrency.v1.ListLeasesResponse
-	6,  // 94: forgeyard.concurrency.v1.ConcurrencyService.ListNodes:output_type -> forgeyard.concurrency.v1.ListNodesResponse
-	9,  // 95: forgeyard.concurrency.v1.ConcurrencyService.ListEffects:output_type -> forgeyard.concurrency.v1.ListEffectsResponse
-	11, // 96: forgeyard.concurrency.v1.ConcurrencyService.ExplainScope:output_type -> forgeyard.concurrency.v1.ExplainScopeResponse
-	17, // 97: forgeyard.concurrency.v1.ConcurrencyService.Preview:output_type -> forgeyard.concurrency.v1.PreviewResponse
-	14, // 98: forgeyard.concurrency.v1.ConcurrencyService.ListWaiters:output_type -> forgeyard.concurrency.v1.ListWaitersResponse
-	21, // 99: forgeyard.concurrency.v1.ConcurrencyService.ForceRelease:output_type -> forgeyard.concurrency.v1.ForceReleaseResponse
-	23, // 100: forgeyard.concurrency.v1.ConcurrencyService.LowerOrdinal:output_type -> forgeyard.concurrency.v1.LowerOrdinalResponse
-	42, // 101: forgeyard.concurrency.v1.ConcurrencyService.ListBlocked:output_type -> forgeyard.concurrency.v1.ListBlockedResponse
-	44, // 102: forgeyard.concurrency.v1.ConcurrencyService.GetEvidence:output_type -> forgeyard.concurrency.v1.GetEvidenceResponse
-	46, // 103: forgeyard.concurrency.v1.ConcurrencyService.ReconcileScope:output_type -> forgeyard.concurrency.v1.ReconcileScopeResponse
-	48, // 104: forgeyard.concurrency.v1.ConcurrencyService.ResolveScope:output_type -> forgeyard.concurrency.v1.ResolveScopeResponse
-	25, // 105: forgeyard.concurrency.v1.ConcurrencyService.CreateJoinToken:output_type -> forgeyard.concurrency.v1.CreateJoinTokenResponse
-	27, // 106: forgeyard.concurrency.v1.ConcurrencyService.ListJoinTokens:output_type -> forgeyard.concurrency.v1.ListJoinTokensResponse
-	30, // 107: forgeyard.concurrency.v1.ConcurrencyService.RevokeJoinToken:output_type -> forgeyard.concurrency.v1.RevokeJoinTokenResponse
-	32, // 108: forgeyard.concurrency.v1.ConcurrencyService.RevokeNode:output_type -> forgeyard.concurrency.v1.RevokeNodeResponse
-	34, // 109: forgeyard.concurrency.v1.ConcurrencyService.RestoreNode:output_type -> forgeyard.concurrency.v1.RestoreNodeResponse
-	38, // 110: forgeyard.concurrency.v1.ConcurrencyService.RemoveNode:output_type -> forgeyard.concurrency.v1.RemoveNodeResponse
-	36, // 111: forgeyard.concurrency.v1.ConcurrencyService.ListAudit:output_type -> forgeyard.concurrency.v1.ListAuditResponse
-	50, // 112: forgeyard.concurrency.v1.ConcurrencyService.ListReservations:output_type -> forgeyard.concurrency.v1.ListReservationsResponse
-	52, // 113: forgeyard.concurrency.v1.ConcurrencyService.CreateReservation:output_type -> forgeyard.concurrency.v1.CreateReservationResponse
-	54, // 114: forgeyard.concurrency.v1.ConcurrencyService.RenewReservation:output_type -> forgeyard.concurrency.v1.RenewReservationResponse
-	56, // 115: forgeyard.concurrency.v1.ConcurrencyService.ReleaseReservation:output_type -> forgeyard.concurrency.v1.ReleaseReservationResponse
-	58, // 116: forgeyard.concurrency.v1.ConcurrencyService.ListIdempotency:output_type -> forgeyard.concurrency.v1.ListIdempotencyResponse
-	60, // 117: forgeyard.concurrency.v1.ConcurrencyService.ResolveIdempotency:output_type -> forgeyard.concurrency.v1.ResolveIdempotencyResponse
-	40, // 118: forgeyard.concurrency.v1.EnrollmentService.Enroll:output_type -> forgeyard.concurrency.v1.EnrollResponse
-	92, // [92:119] is the sub-list for method output_type
-	65, // [65:92] is the sub-list for method input_type
-	65, // [65:65] is the sub-list for extension type_name
-	65, // [65:65] is the sub-list for extension extendee
-	0,  // [0:65] is the sub-list for field type_name
+	62, // 35: forgeyard.concurrency.v1.Decision.pass_for:type_name -> google.protobuf.Duration
+	65, // 36: forgeyard.concurrency.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
+	72, // 37: forgeyard.concurrency.v1.ForceReleaseResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
+	72, // 38: forgeyard.concurrency.v1.LowerOrdinalResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
+	62, // 39: forgeyard.concurrency.v1.CreateJoinTokenRequest.valid_for:type_name -> google.protobuf.Duration
+	28, // 40: forgeyard.concurrency.v1.ListJoinTokensResponse.tokens:type_name -> forgeyard.concurrency.v1.JoinToken
+	65, // 41: forgeyard.concurrency.v1.JoinToken.expires_at:type_name -> google.protobuf.Timestamp
+	65, // 42: forgeyard.concurrency.v1.JoinToken.made_at:type_name -> google.protobuf.Timestamp
+	62, // 43: forgeyard.concurrency.v1.RevokeNodeResponse.silent_in:type_name -> google.protobuf.Duration
+	65, // 44: forgeyard.concurrency.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
+	65, // 45: forgeyard.concurrency.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
+	19, // 46: forgeyard.concurrency.v1.ListAuditResponse.entries:type_name -> forgeyard.concurrency.v1.AuditEntry
+	62, // 47: forgeyard.concurrency.v1.RemoveNodeResponse.silent_in:type_name -> google.protobuf.Duration
+	73, // 48: forgeyard.concurrency.v1.ListBlockedResponse.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
+	74, // 49: forgeyard.concurrency.v1.GetEvidenceResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
+	62, // 50: forgeyard.concurrency.v1.ReconcileScopeRequest.keep_for:type_name -> google.protobuf.Duration
+	72, // 51: forgeyard.concurrency.v1.ReconcileScopeResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
+	74, // 52: forgeyard.concurrency.v1.ReconcileScopeResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
+	75, // 53: forgeyard.concurrency.v1.ResolveScopeRequest.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
+	72, // 54: forgeyard.concurrency.v1.ResolveScopeResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
+	71, // 55: forgeyard.concurrency.v1.ListReservationsResponse.reservations:type_name -> forgeyard.concurrency.v1.Reservation
+	65, // 56: forgeyard.concurrency.v1.CreateReservationRequest.starts_at:type_name -> google.protobuf.Timestamp
+	65, // 57: forgeyard.concurrency.v1.CreateReservationRequest.expires_at:type_name -> google.protobuf.Timestamp
+	62, // 58: forgeyard.concurrency.v1.CreateReservationRequest.last:type_name -> google.protobuf.Duration
+	71, // 59: forgeyard.concurrency.v1.CreateReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
+	65, // 60: forgeyard.concurrency.v1.RenewReservationRequest.expires_at:type_name -> google.protobuf.Timestamp
+	62, // 61: forgeyard.concurrency.v1.RenewReservationRequest.extend:type_name -> google.protobuf.Duration
+	71, // 62: forgeyard.concurrency.v1.RenewReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
+	71, // 63: forgeyard.concurrency.v1.ReleaseReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
+	76, // 64: forgeyard.concurrency.v1.ListIdempotencyResponse.records:type_name -> forgeyard.concurrency.v1.IdempotencyRecord
+	76, // 65: forgeyard.concurrency.v1.ResolveIdempotencyResponse.record:type_name -> forgeyard.concurrency.v1.IdempotencyRecord
+	0,  // 66: forgeyard.concurrency.v1.ConcurrencyService.GetStatus:input_type -> forgeyard.concurrency.v1.GetStatusRequest
+	2,  // 67: forgeyard.concurrency.v1.ConcurrencyService.ListLeases:input_type -> forgeyard.concurrency.v1.ListLeasesRequest
+	5,  // 68: forgeyard.concurrency.v1.ConcurrencyService.ListNodes:input_type -> forgeyard.concurrency.v1.ListNodesRequest
+	8,  // 69: forgeyard.concurrency.v1.ConcurrencyService.ListEffects:input_type -> forgeyard.concurrency.v1.ListEffectsRequest
+	10, // 70: forgeyard.concurrency.v1.ConcurrencyService.ExplainScope:input_type -> forgeyard.concurrency.v1.ExplainScopeRequest
+	16, // 71: forgeyard.concurrency.v1.ConcurrencyService.Preview:input_type -> forgeyard.concurrency.v1.PreviewRequest
+	13, // 72: forgeyard.concurrency.v1.ConcurrencyService.ListWaiters:input_type -> forgeyard.concurrency.v1.ListWaitersRequest
+	20, // 73: forgeyard.concurrency.v1.ConcurrencyService.ForceRelease:input_type -> forgeyard.concurrency.v1.ForceReleaseRequest
+	22, // 74: forgeyard.concurrency.v1.ConcurrencyService.LowerOrdinal:input_type -> forgeyard.concurrency.v1.LowerOrdinalRequest
+	41, // 75: forgeyard.concurrency.v1.ConcurrencyService.ListBlocked:input_type -> forgeyard.concurrency.v1.ListBlockedRequest
+	43, // 76: forgeyard.concurrency.v1.ConcurrencyService.GetEvidence:input_type -> forgeyard.concurrency.v1.GetEvidenceRequest
+	45, // 77: forgeyard.concurrency.v1.ConcurrencyService.ReconcileScope:input_type -> forgeyard.concurrency.v1.ReconcileScopeRequest
+	47, // 78: forgeyard.concurrency.v1.ConcurrencyService.ResolveScope:input_type -> forgeyard.concurrency.v1.ResolveScopeRequest
+	24, // 79: forgeyard.concurrency.v1.ConcurrencyService.CreateJoinToken:input_type -> forgeyard.concurrency.v1.CreateJoinTokenRequest
+	26, // 80: forgeyard.concurrency.v1.ConcurrencyService.ListJoinTokens:input_type -> forgeyard.concurrency.v1.ListJoinTokensRequest
+	29, // 81: forgeyard.concurrency.v1.ConcurrencyService.RevokeJoinToken:input_type -> forgeyard.concurrency.v1.RevokeJoinTokenRequest
+	31, // 82: forgeyard.concurrency.v1.ConcurrencyService.RevokeNode:input_type -> forgeyard.concurrency.v1.RevokeNodeRequest
+	33, // 83: forgeyard.concurrency.v1.ConcurrencyService.RestoreNode:input_type -> forgeyard.concurrency.v1.RestoreNodeRequest
+	37, // 84: forgeyard.concurrency.v1.ConcurrencyService.RemoveNode:input_type -> forgeyard.concurrency.v1.RemoveNodeRequest
+	35, // 85: forgeyard.concurrency.v1.ConcurrencyService.ListAudit:input_type -> forgeyard.concurrency.v1.ListAuditRequest
+	49, // 86: forgeyard.concurrency.v1.ConcurrencyService.ListReservations:input_type -> forgeyard.concurrency.v1.ListReservationsRequest
+	51, // 87: forgeyard.concurrency.v1.ConcurrencyService.CreateReservation:input_type -> forgeyard.concurrency.v1.CreateReservationRequest
+	53, // 88: forgeyard.concurrency.v1.ConcurrencyService.RenewReservation:input_type -> forgeyard.concurrency.v1.RenewReservationRequest
+	55, // 89: forgeyard.concurrency.v1.ConcurrencyService.ReleaseReservation:input_type -> forgeyard.concurrency.v1.ReleaseReservationRequest
+	57, // 90: forgeyard.concurrency.v1.ConcurrencyService.ListIdempotency:input_type -> forgeyard.concurrency.v1.ListIdempotencyRequest
+	59, // 91: forgeyard.concurrency.v1.ConcurrencyService.ResolveIdempotency:input_type -> forgeyard.concurrency.v1.ResolveIdempotencyRequest
+	39, // 92: forgeyard.concurrency.v1.EnrollmentService.Enroll:input_type -> forgeyard.concurrency.v1.EnrollRequest
+	1,  // 93: forgeyard.concurrency.v1.ConcurrencyService.GetStatus:output_type -> forgeyard.concurrency.v1.GetStatusResponse
+	3,  // 94: forgeyard.concurrency.v1.ConcurrencyService.ListLeases:output_type -> forgeyard.concurrency.v1.ListLeasesResponse
+	6,  // 95: forgeyard.concurrency.v1.ConcurrencyService.ListNodes:output_type -> forgeyard.concurrency.v1.ListNodesResponse
+	9,  // 96: forgeyard.concurrency.v1.ConcurrencyService.ListEffects:output_type -> forgeyard.concurrency.v1.ListEffectsResponse
+	11, // 97: forgeyard.concurrency.v1.ConcurrencyService.ExplainScope:output_type -> forgeyard.concurrency.v1.ExplainScopeResponse
+	17, // 98: forgeyard.concurrency.v1.ConcurrencyService.Preview:output_type -> forgeyard.concurrency.v1.PreviewResponse
+	14, // 99: forgeyard.concurrency.v1.ConcurrencyService.ListWaiters:output_type -> forgeyard.concurrency.v1.ListWaitersResponse
+	21, // 100: forgeyard.concurrency.v1.ConcurrencyService.ForceRelease:output_type -> forgeyard.concurrency.v1.ForceReleaseResponse
+	23, // 101: forgeyard.concurrency.v1.ConcurrencyService.LowerOrdinal:output_type -> forgeyard.concurrency.v1.LowerOrdinalResponse
+	42, // 102: forgeyard.concurrency.v1.ConcurrencyService.ListBlocked:output_type -> forgeyard.concurrency.v1.ListBlockedResponse
+	44, // 103: forgeyard.concurrency.v1.ConcurrencyService.GetEvidence:output_type -> forgeyard.concurrency.v1.GetEvidenceResponse
+	46, // 104: forgeyard.concurrency.v1.ConcurrencyService.ReconcileScope:output_type -> forgeyard.concurrency.v1.ReconcileScopeResponse
+	48, // 105: forgeyard.concurrency.v1.ConcurrencyService.ResolveScope:output_type -> forgeyard.concurrency.v1.ResolveScopeResponse
+	25, // 106: forgeyard.concurrency.v1.ConcurrencyService.CreateJoinToken:output_type -> forgeyard.concurrency.v1.CreateJoinTokenResponse
+	27, // 107: forgeyard.concurrency.v1.ConcurrencyService.ListJoinTokens:output_type -> forgeyard.concurrency.v1.ListJoinTokensResponse
+	30, // 108: forgeyard.concurrency.v1.ConcurrencyService.RevokeJoinToken:output_type -> forgeyard.concurrency.v1.RevokeJoinTokenResponse
+	32, // 109: forgeyard.concurrency.v1.ConcurrencyService.RevokeNode:output_type -> forgeyard.concurrency.v1.RevokeNodeResponse
+	34, // 110: forgeyard.concurrency.v1.ConcurrencyService.RestoreNode:output_type -> forgeyard.concurrency.v1.RestoreNodeResponse
+	38, // 111: forgeyard.concurrency.v1.ConcurrencyService.RemoveNode:output_type -> forgeyard.concurrency.v1.RemoveNodeResponse
+	36, // 112: forgeyard.concurrency.v1.ConcurrencyService.ListAudit:output_type -> forgeyard.concurrency.v1.ListAuditResponse
+	50, // 113: forgeyard.concurrency.v1.ConcurrencyService.ListReservations:output_type -> forgeyard.concurrency.v1.ListReservationsResponse
+	52, // 114: forgeyard.concurrency.v1.ConcurrencyService.CreateReservation:output_type -> forgeyard.concurrency.v1.CreateReservationResponse
+	54, // 115: forgeyard.concurrency.v1.ConcurrencyService.RenewReservation:output_type -> forgeyard.concurrency.v1.RenewReservationResponse
+	56, // 116: forgeyard.concurrency.v1.ConcurrencyService.ReleaseReservation:output_type -> forgeyard.concurrency.v1.ReleaseReservationResponse
+	58, // 117: forgeyard.concurrency.v1.ConcurrencyService.ListIdempotency:output_type -> forgeyard.concurrency.v1.ListIdempotencyResponse
+	60, // 118: forgeyard.concurrency.v1.ConcurrencyService.ResolveIdempotency:output_type -> forgeyard.concurrency.v1.ResolveIdempotencyResponse
+	40, // 119: forgeyard.concurrency.v1.EnrollmentService.Enroll:output_type -> forgeyard.concurrency.v1.EnrollResponse
+	93, // [93:120] is the sub-list for method output_type
+	66, // [66:93] is the sub-list for method input_type
+	66, // [66:66] is the sub-list for extension type_name
+	66, // [66:66] is the sub-list for extension extendee
+	0,  // [0:66] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_concurrency_proto_init() }

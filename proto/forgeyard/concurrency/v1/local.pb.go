@@ -37,7 +37,7 @@ type HoldRequest struct {
 	Units           int32                  `protobuf:"varint,9,opt,name=units,proto3" json:"units,omitempty"`                                                   // of a scope with a capacity; 0 is 1
 	ExpectedVersion *uint64                `protobuf:"varint,10,opt,name=expected_version,json=expectedVersion,proto3,oneof" json:"expected_version,omitempty"` // the epoch that the caller has read
 	More            []*HoldAsk             `protobuf:"bytes,11,rep,name=more,proto3" json:"more,omitempty"`                                                     // granted together with scope, or nothing is
-	Mode            string                 `protobuf:"bytes,12,opt,name=mode,proto3" json:"mode,omitempty"`                                                     // allow-parallel, queue, cancel-previous, reject-new; empty: the policy's
+	Mode            string                 `protobuf:"bytes,12,opt,name=mode,proto3" json:"mode,omitempty"`                                                     // queue, cancel-previous, reject-new, allow-parallel, latest; empty: the policy's
 	Priority        int32                  `protobuf:"varint,13,opt,name=priority,proto3" json:"priority,omitempty"`                                            // 0 to 63, higher goes first
 	Ordinal         uint64                 `protobuf:"varint,14,opt,name=ordinal,proto3" json:"ordinal,omitempty"`                                              // refused when a higher one has succeeded; 0: none
 	Operation       string                 `protobuf:"bytes,15,opt,name=operation,proto3" json:"operation,omitempty"`                                           // deploy, rollback, ...: some are never superseded
@@ -51,9 +51,12 @@ type HoldRequest struct {
 	// Hold: the caller answers a grant, an event with a lease in the state acquiring, with
 	// Claim. Without that answer the grant goes back after the claim timeout, so that a
 	// process that stands still keeps no scope. An older sidecar takes the grant by itself.
-	Claims        bool   `protobuf:"varint,1000,opt,name=claims,proto3" json:"claims,omitempty"`
-	Link          string `protobuf:"bytes,1001,opt,name=link,proto3" json:"link,omitempty"` // the page of the job, for people: an http or https URL without credentials
-	By            string `protobuf:"bytes,1002,opt,name=by,proto3" json:"by,omitempty"`     // the person or team that started the job
+	Claims bool   `protobuf:"varint,1000,opt,name=claims,proto3" json:"claims,omitempty"`
+	Link   string `protobuf:"bytes,1001,opt,name=link,proto3" json:"link,omitempty"` // the page of the job, for people: an http or https URL without credentials
+	By     string `protobuf:"bytes,1002,opt,name=by,proto3" json:"by,omitempty"`     // the person or team that started the job
+	// The time since the caller first asked, if it asks again after a restart of the sidecar. In mode
+	// latest, the request then replaces none that is newer.
+	Waited        *durationpb.Duration `protobuf:"bytes,1010,opt,name=waited,proto3" json:"waited,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -254,6 +257,13 @@ func (x *HoldRequest) GetBy() string {
 		return x.By
 	}
 	return ""
+}
+
+func (x *HoldRequest) GetWaited() *durationpb.Duration {
+	if x != nil {
+		return x.Waited
+	}
+	return nil
 }
 
 // HoldAsk is one more scope of a request.
@@ -2324,7 +2334,7 @@ var File_forgeyard_concurrency_v1_local_proto protoreflect.FileDescriptor
 
 const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\n" +
-	"$forgeyard/concurrency/v1/local.proto\x12\x18forgeyard.concurrency.v1\x1a*forgeyard/concurrency/v1/idempotency.proto\x1a$forgeyard/concurrency/v1/lease.proto\x1a\x1egoogle/protobuf/duration.proto\"\x89\x06\n" +
+	"$forgeyard/concurrency/v1/local.proto\x12\x18forgeyard.concurrency.v1\x1a*forgeyard/concurrency/v1/idempotency.proto\x1a$forgeyard/concurrency/v1/lease.proto\x1a\x1egoogle/protobuf/duration.proto\"\xbd\x06\n" +
 	"\vHoldRequest\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x128\n" +
 	"\x06holder\x18\x02 \x01(\v2 .forgeyard.concurrency.v1.HolderR\x06holder\x12-\n" +
@@ -2351,7 +2361,8 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x04heir\x18\x13 \x01(\bR\x04heir\x12\x17\n" +
 	"\x06claims\x18\xe8\a \x01(\bR\x06claims\x12\x13\n" +
 	"\x04link\x18\xe9\a \x01(\tR\x04link\x12\x0f\n" +
-	"\x02by\x18\xea\a \x01(\tR\x02byB\x13\n" +
+	"\x02by\x18\xea\a \x01(\tR\x02by\x122\n" +
+	"\x06waited\x18\xf2\a \x01(\v2\x19.google.protobuf.DurationR\x06waitedB\x13\n" +
 	"\x11_expected_version\"\x9c\x01\n" +
 	"\aHoldAsk\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x14\n" +
@@ -2597,75 +2608,76 @@ var file_forgeyard_concurrency_v1_local_proto_depIdxs = []int32{
 	35, // 1: forgeyard.concurrency.v1.HoldRequest.wait:type_name -> google.protobuf.Duration
 	35, // 2: forgeyard.concurrency.v1.HoldRequest.detach:type_name -> google.protobuf.Duration
 	1,  // 3: forgeyard.concurrency.v1.HoldRequest.more:type_name -> forgeyard.concurrency.v1.HoldAsk
-	35, // 4: forgeyard.concurrency.v1.HoldEvent.uncertain_in:type_name -> google.protobuf.Duration
-	35, // 5: forgeyard.concurrency.v1.HoldEvent.deadline_in:type_name -> google.protobuf.Duration
-	36, // 6: forgeyard.concurrency.v1.HoldEvent.holder:type_name -> forgeyard.concurrency.v1.Summary
-	32, // 7: forgeyard.concurrency.v1.HoldEvent.base_urls:type_name -> forgeyard.concurrency.v1.HoldEvent.BaseUrlsEntry
-	35, // 8: forgeyard.concurrency.v1.HoldEvent.retry_after:type_name -> google.protobuf.Duration
-	34, // 9: forgeyard.concurrency.v1.HoldEvent.owner:type_name -> forgeyard.concurrency.v1.Holder
-	35, // 10: forgeyard.concurrency.v1.HoldEvent.kill_in:type_name -> google.protobuf.Duration
-	33, // 11: forgeyard.concurrency.v1.HoldEvent.addresses:type_name -> forgeyard.concurrency.v1.HoldEvent.AddressesEntry
-	37, // 12: forgeyard.concurrency.v1.HoldEvent.ahead:type_name -> forgeyard.concurrency.v1.Ahead
-	35, // 13: forgeyard.concurrency.v1.HoldEvent.ends_in:type_name -> google.protobuf.Duration
-	2,  // 14: forgeyard.concurrency.v1.HoldEvent.more:type_name -> forgeyard.concurrency.v1.HoldEvent
-	34, // 15: forgeyard.concurrency.v1.HoldEvent.superseded_by_holder:type_name -> forgeyard.concurrency.v1.Holder
-	35, // 16: forgeyard.concurrency.v1.HoldEvent.detached_for:type_name -> google.protobuf.Duration
-	35, // 17: forgeyard.concurrency.v1.DetachRequest.detach:type_name -> google.protobuf.Duration
-	35, // 18: forgeyard.concurrency.v1.StatusResponse.confirmed_ago:type_name -> google.protobuf.Duration
-	2,  // 19: forgeyard.concurrency.v1.StatusResponse.holds:type_name -> forgeyard.concurrency.v1.HoldEvent
-	38, // 20: forgeyard.concurrency.v1.EffectsResponse.effects:type_name -> forgeyard.concurrency.v1.Effect
-	38, // 21: forgeyard.concurrency.v1.BeginEffectResponse.effect:type_name -> forgeyard.concurrency.v1.Effect
-	38, // 22: forgeyard.concurrency.v1.FinishEffectResponse.effect:type_name -> forgeyard.concurrency.v1.Effect
-	39, // 23: forgeyard.concurrency.v1.BeginKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	40, // 24: forgeyard.concurrency.v1.BeginKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
-	39, // 25: forgeyard.concurrency.v1.CompleteKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	40, // 26: forgeyard.concurrency.v1.CompleteKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
-	39, // 27: forgeyard.concurrency.v1.InspectKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	40, // 28: forgeyard.concurrency.v1.InspectKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
-	41, // 29: forgeyard.concurrency.v1.EvidenceResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
-	42, // 30: forgeyard.concurrency.v1.LocalResolveRequest.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
-	43, // 31: forgeyard.concurrency.v1.WatchBlockedResponse.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
-	0,  // 32: forgeyard.concurrency.v1.LocalService.Hold:input_type -> forgeyard.concurrency.v1.HoldRequest
-	0,  // 33: forgeyard.concurrency.v1.LocalService.Acquire:input_type -> forgeyard.concurrency.v1.HoldRequest
-	3,  // 34: forgeyard.concurrency.v1.LocalService.Release:input_type -> forgeyard.concurrency.v1.LocalReleaseRequest
-	6,  // 35: forgeyard.concurrency.v1.LocalService.Settle:input_type -> forgeyard.concurrency.v1.LocalSettleRequest
-	11, // 36: forgeyard.concurrency.v1.LocalService.Status:input_type -> forgeyard.concurrency.v1.StatusRequest
-	13, // 37: forgeyard.concurrency.v1.LocalService.Watch:input_type -> forgeyard.concurrency.v1.WatchRequest
-	14, // 38: forgeyard.concurrency.v1.LocalService.Effects:input_type -> forgeyard.concurrency.v1.EffectsRequest
-	16, // 39: forgeyard.concurrency.v1.LocalService.BeginEffect:input_type -> forgeyard.concurrency.v1.BeginEffectRequest
-	18, // 40: forgeyard.concurrency.v1.LocalService.FinishEffect:input_type -> forgeyard.concurrency.v1.FinishEffectRequest
-	20, // 41: forgeyard.concurrency.v1.LocalService.BeginKey:input_type -> forgeyard.concurrency.v1.BeginKeyRequest
-	22, // 42: forgeyard.concurrency.v1.LocalService.CompleteKey:input_type -> forgeyard.concurrency.v1.CompleteKeyRequest
-	24, // 43: forgeyard.concurrency.v1.LocalService.InspectKey:input_type -> forgeyard.concurrency.v1.InspectKeyRequest
-	26, // 44: forgeyard.concurrency.v1.LocalService.Evidence:input_type -> forgeyard.concurrency.v1.EvidenceRequest
-	28, // 45: forgeyard.concurrency.v1.LocalService.Resolve:input_type -> forgeyard.concurrency.v1.LocalResolveRequest
-	30, // 46: forgeyard.concurrency.v1.LocalService.WatchBlocked:input_type -> forgeyard.concurrency.v1.WatchBlockedRequest
-	4,  // 47: forgeyard.concurrency.v1.HoldService.Claim:input_type -> forgeyard.concurrency.v1.LocalClaimRequest
-	7,  // 48: forgeyard.concurrency.v1.HoldService.Work:input_type -> forgeyard.concurrency.v1.WorkRequest
-	9,  // 49: forgeyard.concurrency.v1.HoldService.Detach:input_type -> forgeyard.concurrency.v1.DetachRequest
-	2,  // 50: forgeyard.concurrency.v1.LocalService.Hold:output_type -> forgeyard.concurrency.v1.HoldEvent
-	2,  // 51: forgeyard.concurrency.v1.LocalService.Acquire:output_type -> forgeyard.concurrency.v1.HoldEvent
-	2,  // 52: forgeyard.concurrency.v1.LocalService.Release:output_type -> forgeyard.concurrency.v1.HoldEvent
-	2,  // 53: forgeyard.concurrency.v1.LocalService.Settle:output_type -> forgeyard.concurrency.v1.HoldEvent
-	12, // 54: forgeyard.concurrency.v1.LocalService.Status:output_type -> forgeyard.concurrency.v1.StatusResponse
-	2,  // 55: forgeyard.concurrency.v1.LocalService.Watch:output_type -> forgeyard.concurrency.v1.HoldEvent
-	15, // 56: forgeyard.concurrency.v1.LocalService.Effects:output_type -> forgeyard.concurrency.v1.EffectsResponse
-	17, // 57: forgeyard.concurrency.v1.LocalService.BeginEffect:output_type -> forgeyard.concurrency.v1.BeginEffectResponse
-	19, // 58: forgeyard.concurrency.v1.LocalService.FinishEffect:output_type -> forgeyard.concurrency.v1.FinishEffectResponse
-	21, // 59: forgeyard.concurrency.v1.LocalService.BeginKey:output_type -> forgeyard.concurrency.v1.BeginKeyResponse
-	23, // 60: forgeyard.concurrency.v1.LocalService.CompleteKey:output_type -> forgeyard.concurrency.v1.CompleteKeyResponse
-	25, // 61: forgeyard.concurrency.v1.LocalService.InspectKey:output_type -> forgeyard.concurrency.v1.InspectKeyResponse
-	27, // 62: forgeyard.concurrency.v1.LocalService.Evidence:output_type -> forgeyard.concurrency.v1.EvidenceResponse
-	29, // 63: forgeyard.concurrency.v1.LocalService.Resolve:output_type -> forgeyard.concurrency.v1.LocalResolveResponse
-	31, // 64: forgeyard.concurrency.v1.LocalService.WatchBlocked:output_type -> forgeyard.concurrency.v1.WatchBlockedResponse
-	5,  // 65: forgeyard.concurrency.v1.HoldService.Claim:output_type -> forgeyard.concurrency.v1.LocalClaimResponse
-	8,  // 66: forgeyard.concurrency.v1.HoldService.Work:output_type -> forgeyard.concurrency.v1.WorkResponse
-	10, // 67: forgeyard.concurrency.v1.HoldService.Detach:output_type -> forgeyard.concurrency.v1.DetachResponse
-	50, // [50:68] is the sub-list for method output_type
-	32, // [32:50] is the sub-list for method input_type
-	32, // [32:32] is the sub-list for extension type_name
-	32, // [32:32] is the sub-list for extension extendee
-	0,  // [0:32] is the sub-list for field type_name
+	35, // 4: forgeyard.concurrency.v1.HoldRequest.waited:type_name -> google.protobuf.Duration
+	35, // 5: forgeyard.concurrency.v1.HoldEvent.uncertain_in:type_name -> google.protobuf.Duration
+	35, // 6: forgeyard.concurrency.v1.HoldEvent.deadline_in:type_name -> google.protobuf.Duration
+	36, // 7: forgeyard.concurrency.v1.HoldEvent.holder:type_name -> forgeyard.concurrency.v1.Summary
+	32, // 8: forgeyard.concurrency.v1.HoldEvent.base_urls:type_name -> forgeyard.concurrency.v1.HoldEvent.BaseUrlsEntry
+	35, // 9: forgeyard.concurrency.v1.HoldEvent.retry_after:type_name -> google.protobuf.Duration
+	34, // 10: forgeyard.concurrency.v1.HoldEvent.owner:type_name -> forgeyard.concurrency.v1.Holder
+	35, // 11: forgeyard.concurrency.v1.HoldEvent.kill_in:type_name -> google.protobuf.Duration
+	33, // 12: forgeyard.concurrency.v1.HoldEvent.addresses:type_name -> forgeyard.concurrency.v1.HoldEvent.AddressesEntry
+	37, // 13: forgeyard.concurrency.v1.HoldEvent.ahead:type_name -> forgeyard.concurrency.v1.Ahead
+	35, // 14: forgeyard.concurrency.v1.HoldEvent.ends_in:type_name -> google.protobuf.Duration
+	2,  // 15: forgeyard.concurrency.v1.HoldEvent.more:type_name -> forgeyard.concurrency.v1.HoldEvent
+	34, // 16: forgeyard.concurrency.v1.HoldEvent.superseded_by_holder:type_name -> forgeyard.concurrency.v1.Holder
+	35, // 17: forgeyard.concurrency.v1.HoldEvent.detached_for:type_name -> google.protobuf.Duration
+	35, // 18: forgeyard.concurrency.v1.DetachRequest.detach:type_name -> google.protobuf.Duration
+	35, // 19: forgeyard.concurrency.v1.StatusResponse.confirmed_ago:type_name -> google.protobuf.Duration
+	2,  // 20: forgeyard.concurrency.v1.StatusResponse.holds:type_name -> forgeyard.concurrency.v1.HoldEvent
+	38, // 21: forgeyard.concurrency.v1.EffectsResponse.effects:type_name -> forgeyard.concurrency.v1.Effect
+	38, // 22: forgeyard.concurrency.v1.BeginEffectResponse.effect:type_name -> forgeyard.concurrency.v1.Effect
+	38, // 23: forgeyard.concurrency.v1.FinishEffectResponse.effect:type_name -> forgeyard.concurrency.v1.Effect
+	39, // 24: forgeyard.concurrency.v1.BeginKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	40, // 25: forgeyard.concurrency.v1.BeginKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
+	39, // 26: forgeyard.concurrency.v1.CompleteKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	40, // 27: forgeyard.concurrency.v1.CompleteKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
+	39, // 28: forgeyard.concurrency.v1.InspectKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	40, // 29: forgeyard.concurrency.v1.InspectKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
+	41, // 30: forgeyard.concurrency.v1.EvidenceResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
+	42, // 31: forgeyard.concurrency.v1.LocalResolveRequest.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
+	43, // 32: forgeyard.concurrency.v1.WatchBlockedResponse.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
+	0,  // 33: forgeyard.concurrency.v1.LocalService.Hold:input_type -> forgeyard.concurrency.v1.HoldRequest
+	0,  // 34: forgeyard.concurrency.v1.LocalService.Acquire:input_type -> forgeyard.concurrency.v1.HoldRequest
+	3,  // 35: forgeyard.concurrency.v1.LocalService.Release:input_type -> forgeyard.concurrency.v1.LocalReleaseRequest
+	6,  // 36: forgeyard.concurrency.v1.LocalService.Settle:input_type -> forgeyard.concurrency.v1.LocalSettleRequest
+	11, // 37: forgeyard.concurrency.v1.LocalService.Status:input_type -> forgeyard.concurrency.v1.StatusRequest
+	13, // 38: forgeyard.concurrency.v1.LocalService.Watch:input_type -> forgeyard.concurrency.v1.WatchRequest
+	14, // 39: forgeyard.concurrency.v1.LocalService.Effects:input_type -> forgeyard.concurrency.v1.EffectsRequest
+	16, // 40: forgeyard.concurrency.v1.LocalService.BeginEffect:input_type -> forgeyard.concurrency.v1.BeginEffectRequest
+	18, // 41: forgeyard.concurrency.v1.LocalService.FinishEffect:input_type -> forgeyard.concurrency.v1.FinishEffectRequest
+	20, // 42: forgeyard.concurrency.v1.LocalService.BeginKey:input_type -> forgeyard.concurrency.v1.BeginKeyRequest
+	22, // 43: forgeyard.concurrency.v1.LocalService.CompleteKey:input_type -> forgeyard.concurrency.v1.CompleteKeyRequest
+	24, // 44: forgeyard.concurrency.v1.LocalService.InspectKey:input_type -> forgeyard.concurrency.v1.InspectKeyRequest
+	26, // 45: forgeyard.concurrency.v1.LocalService.Evidence:input_type -> forgeyard.concurrency.v1.EvidenceRequest
+	28, // 46: forgeyard.concurrency.v1.LocalService.Resolve:input_type -> forgeyard.concurrency.v1.LocalResolveRequest
+	30, // 47: forgeyard.concurrency.v1.LocalService.WatchBlocked:input_type -> forgeyard.concurrency.v1.WatchBlockedRequest
+	4,  // 48: forgeyard.concurrency.v1.HoldService.Claim:input_type -> forgeyard.concurrency.v1.LocalClaimRequest
+	7,  // 49: forgeyard.concurrency.v1.HoldService.Work:input_type -> forgeyard.concurrency.v1.WorkRequest
+	9,  // 50: forgeyard.concurrency.v1.HoldService.Detach:input_type -> forgeyard.concurrency.v1.DetachRequest
+	2,  // 51: forgeyard.concurrency.v1.LocalService.Hold:output_type -> forgeyard.concurrency.v1.HoldEvent
+	2,  // 52: forgeyard.concurrency.v1.LocalService.Acquire:output_type -> forgeyard.concurrency.v1.HoldEvent
+	2,  // 53: forgeyard.concurrency.v1.LocalService.Release:output_type -> forgeyard.concurrency.v1.HoldEvent
+	2,  // 54: forgeyard.concurrency.v1.LocalService.Settle:output_type -> forgeyard.concurrency.v1.HoldEvent
+	12, // 55: forgeyard.concurrency.v1.LocalService.Status:output_type -> forgeyard.concurrency.v1.StatusResponse
+	2,  // 56: forgeyard.concurrency.v1.LocalService.Watch:output_type -> forgeyard.concurrency.v1.HoldEvent
+	15, // 57: forgeyard.concurrency.v1.LocalService.Effects:output_type -> forgeyard.concurrency.v1.EffectsResponse
+	17, // 58: forgeyard.concurrency.v1.LocalService.BeginEffect:output_type -> forgeyard.concurrency.v1.BeginEffectResponse
+	19, // 59: forgeyard.concurrency.v1.LocalService.FinishEffect:output_type -> forgeyard.concurrency.v1.FinishEffectResponse
+	21, // 60: forgeyard.concurrency.v1.LocalService.BeginKey:output_type -> forgeyard.concurrency.v1.BeginKeyResponse
+	23, // 61: forgeyard.concurrency.v1.LocalService.CompleteKey:output_type -> forgeyard.concurrency.v1.CompleteKeyResponse
+	25, // 62: forgeyard.concurrency.v1.LocalService.InspectKey:output_type -> forgeyard.concurrency.v1.InspectKeyResponse
+	27, // 63: forgeyard.concurrency.v1.LocalService.Evidence:output_type -> forgeyard.concurrency.v1.EvidenceResponse
+	29, // 64: forgeyard.concurrency.v1.LocalService.Resolve:output_type -> forgeyard.concurrency.v1.LocalResolveResponse
+	31, // 65: forgeyard.concurrency.v1.LocalService.WatchBlocked:output_type -> forgeyard.concurrency.v1.WatchBlockedResponse
+	5,  // 66: forgeyard.concurrency.v1.HoldService.Claim:output_type -> forgeyard.concurrency.v1.LocalClaimResponse
+	8,  // 67: forgeyard.concurrency.v1.HoldService.Work:output_type -> forgeyard.concurrency.v1.WorkResponse
+	10, // 68: forgeyard.concurrency.v1.HoldService.Detach:output_type -> forgeyard.concurrency.v1.DetachResponse
+	51, // [51:69] is the sub-list for method output_type
+	33, // [33:51] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_local_proto_init() }

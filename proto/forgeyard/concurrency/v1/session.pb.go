@@ -1734,7 +1734,7 @@ type Acquire struct {
 	// grant comes with the session's set, and has to be claimed like any other.
 	Wait      *durationpb.Duration `protobuf:"bytes,9,opt,name=wait,proto3" json:"wait,omitempty"`
 	Patient   bool                 `protobuf:"varint,10,opt,name=patient,proto3" json:"patient,omitempty"`    // it waits for a closed scope too, until somebody opens it
-	Mode      string               `protobuf:"bytes,11,opt,name=mode,proto3" json:"mode,omitempty"`           // allow-parallel, queue, cancel-previous, reject-new; empty: the policy's
+	Mode      string               `protobuf:"bytes,11,opt,name=mode,proto3" json:"mode,omitempty"`           // queue, cancel-previous, reject-new, allow-parallel, latest; empty: the policy's
 	Priority  int32                `protobuf:"varint,12,opt,name=priority,proto3" json:"priority,omitempty"`  // 0 to 63
 	Ordinal   uint64               `protobuf:"varint,13,opt,name=ordinal,proto3" json:"ordinal,omitempty"`    // refused when a higher one has succeeded; 0: none
 	Lineage   string               `protobuf:"bytes,14,opt,name=lineage,proto3" json:"lineage,omitempty"`     // the operation that it belongs to, over several holders
@@ -1750,8 +1750,11 @@ type Acquire struct {
 	Link           string     `protobuf:"bytes,1000,opt,name=link,proto3" json:"link,omitempty"`                                         // as in Origin
 	By             string     `protobuf:"bytes,1001,opt,name=by,proto3" json:"by,omitempty"`
 	Live           bool       `protobuf:"varint,1002,opt,name=live,proto3" json:"live,omitempty"` // the grant may be live without a claim
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The time since its job first asked. In mode latest, a request that is sent again replaces
+	// none that is newer.
+	Waited        *durationpb.Duration `protobuf:"bytes,1010,opt,name=waited,proto3" json:"waited,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Acquire) Reset() {
@@ -1937,6 +1940,13 @@ func (x *Acquire) GetLive() bool {
 		return x.Live
 	}
 	return false
+}
+
+func (x *Acquire) GetWaited() *durationpb.Duration {
+	if x != nil {
+		return x.Waited
+	}
+	return nil
 }
 
 // News says that the set of the session has reached a version.
@@ -3262,7 +3272,7 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\aresolve\x18\x10 \x01(\v2!.forgeyard.concurrency.v1.ResolveH\x00R\aresolve\x12:\n" +
 	"\x06cancel\x18\x11 \x01(\v2 .forgeyard.concurrency.v1.CancelH\x00R\x06cancel\x12=\n" +
 	"\acleaned\x18\x12 \x01(\v2!.forgeyard.concurrency.v1.CleanedH\x00R\acleanedB\b\n" +
-	"\x06action\"\xdd\x05\n" +
+	"\x06action\"\x91\x06\n" +
 	"\aAcquire\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x128\n" +
 	"\x06holder\x18\x02 \x01(\v2 .forgeyard.concurrency.v1.HolderR\x06holder\x12\x18\n" +
@@ -3286,7 +3296,8 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\x0foverride_freeze\x18\x1f \x01(\tR\x0eoverrideFreeze\x12\x13\n" +
 	"\x04link\x18\xe8\a \x01(\tR\x04link\x12\x0f\n" +
 	"\x02by\x18\xe9\a \x01(\tR\x02by\x12\x13\n" +
-	"\x04live\x18\xea\a \x01(\bR\x04liveB\x13\n" +
+	"\x04live\x18\xea\a \x01(\bR\x04live\x122\n" +
+	"\x06waited\x18\xf2\a \x01(\v2\x19.google.protobuf.DurationR\x06waitedB\x13\n" +
 	"\x11_expected_version\"\x9a\x01\n" +
 	"\x04News\x12>\n" +
 	"\aversion\x18\x01 \x01(\v2$.forgeyard.concurrency.v1.SetVersionR\aversion\x128\n" +
@@ -3497,35 +3508,36 @@ var file_forgeyard_concurrency_v1_session_proto_depIdxs = []int32{
 	19, // 53: forgeyard.concurrency.v1.Acquire.more:type_name -> forgeyard.concurrency.v1.Ask
 	37, // 54: forgeyard.concurrency.v1.Acquire.wait:type_name -> google.protobuf.Duration
 	23, // 55: forgeyard.concurrency.v1.Acquire.gives_up:type_name -> forgeyard.concurrency.v1.Release
-	43, // 56: forgeyard.concurrency.v1.News.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	38, // 57: forgeyard.concurrency.v1.News.grants:type_name -> forgeyard.concurrency.v1.Answer
-	21, // 58: forgeyard.concurrency.v1.RenewLease.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	37, // 59: forgeyard.concurrency.v1.RenewLease.extend:type_name -> google.protobuf.Duration
-	21, // 60: forgeyard.concurrency.v1.Release.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	44, // 61: forgeyard.concurrency.v1.Release.left:type_name -> forgeyard.concurrency.v1.Effect
-	23, // 62: forgeyard.concurrency.v1.Cleaned.release:type_name -> forgeyard.concurrency.v1.Release
-	21, // 63: forgeyard.concurrency.v1.Account.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	44, // 64: forgeyard.concurrency.v1.Account.left:type_name -> forgeyard.concurrency.v1.Effect
-	21, // 65: forgeyard.concurrency.v1.Resolve.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	50, // 66: forgeyard.concurrency.v1.Resolve.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
-	21, // 67: forgeyard.concurrency.v1.Confirm.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	44, // 68: forgeyard.concurrency.v1.Confirm.effect:type_name -> forgeyard.concurrency.v1.Effect
-	51, // 69: forgeyard.concurrency.v1.IdempotencyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	33, // 70: forgeyard.concurrency.v1.IdempotencyRequest.begin:type_name -> forgeyard.concurrency.v1.BeginAttempt
-	34, // 71: forgeyard.concurrency.v1.IdempotencyRequest.complete:type_name -> forgeyard.concurrency.v1.CompleteAttempt
-	35, // 72: forgeyard.concurrency.v1.IdempotencyRequest.inspect:type_name -> forgeyard.concurrency.v1.InspectAttempt
-	52, // 73: forgeyard.concurrency.v1.BlockedScopes.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
-	4,  // 74: forgeyard.concurrency.v1.SessionService.Open:input_type -> forgeyard.concurrency.v1.OpenRequest
-	2,  // 75: forgeyard.concurrency.v1.SessionService.RenewCertificate:input_type -> forgeyard.concurrency.v1.RenewCertificateRequest
-	0,  // 76: forgeyard.concurrency.v1.SessionService.Vouch:input_type -> forgeyard.concurrency.v1.VouchRequest
-	5,  // 77: forgeyard.concurrency.v1.SessionService.Open:output_type -> forgeyard.concurrency.v1.OpenResponse
-	3,  // 78: forgeyard.concurrency.v1.SessionService.RenewCertificate:output_type -> forgeyard.concurrency.v1.RenewCertificateResponse
-	1,  // 79: forgeyard.concurrency.v1.SessionService.Vouch:output_type -> forgeyard.concurrency.v1.VouchResponse
-	77, // [77:80] is the sub-list for method output_type
-	74, // [74:77] is the sub-list for method input_type
-	74, // [74:74] is the sub-list for extension type_name
-	74, // [74:74] is the sub-list for extension extendee
-	0,  // [0:74] is the sub-list for field type_name
+	37, // 56: forgeyard.concurrency.v1.Acquire.waited:type_name -> google.protobuf.Duration
+	43, // 57: forgeyard.concurrency.v1.News.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	38, // 58: forgeyard.concurrency.v1.News.grants:type_name -> forgeyard.concurrency.v1.Answer
+	21, // 59: forgeyard.concurrency.v1.RenewLease.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	37, // 60: forgeyard.concurrency.v1.RenewLease.extend:type_name -> google.protobuf.Duration
+	21, // 61: forgeyard.concurrency.v1.Release.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	44, // 62: forgeyard.concurrency.v1.Release.left:type_name -> forgeyard.concurrency.v1.Effect
+	23, // 63: forgeyard.concurrency.v1.Cleaned.release:type_name -> forgeyard.concurrency.v1.Release
+	21, // 64: forgeyard.concurrency.v1.Account.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	44, // 65: forgeyard.concurrency.v1.Account.left:type_name -> forgeyard.concurrency.v1.Effect
+	21, // 66: forgeyard.concurrency.v1.Resolve.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	50, // 67: forgeyard.concurrency.v1.Resolve.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
+	21, // 68: forgeyard.concurrency.v1.Confirm.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	44, // 69: forgeyard.concurrency.v1.Confirm.effect:type_name -> forgeyard.concurrency.v1.Effect
+	51, // 70: forgeyard.concurrency.v1.IdempotencyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	33, // 71: forgeyard.concurrency.v1.IdempotencyRequest.begin:type_name -> forgeyard.concurrency.v1.BeginAttempt
+	34, // 72: forgeyard.concurrency.v1.IdempotencyRequest.complete:type_name -> forgeyard.concurrency.v1.CompleteAttempt
+	35, // 73: forgeyard.concurrency.v1.IdempotencyRequest.inspect:type_name -> forgeyard.concurrency.v1.InspectAttempt
+	52, // 74: forgeyard.concurrency.v1.BlockedScopes.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
+	4,  // 75: forgeyard.concurrency.v1.SessionService.Open:input_type -> forgeyard.concurrency.v1.OpenRequest
+	2,  // 76: forgeyard.concurrency.v1.SessionService.RenewCertificate:input_type -> forgeyard.concurrency.v1.RenewCertificateRequest
+	0,  // 77: forgeyard.concurrency.v1.SessionService.Vouch:input_type -> forgeyard.concurrency.v1.VouchRequest
+	5,  // 78: forgeyard.concurrency.v1.SessionService.Open:output_type -> forgeyard.concurrency.v1.OpenResponse
+	3,  // 79: forgeyard.concurrency.v1.SessionService.RenewCertificate:output_type -> forgeyard.concurrency.v1.RenewCertificateResponse
+	1,  // 80: forgeyard.concurrency.v1.SessionService.Vouch:output_type -> forgeyard.concurrency.v1.VouchResponse
+	78, // [78:81] is the sub-list for method output_type
+	75, // [75:78] is the sub-list for method input_type
+	75, // [75:75] is the sub-list for extension type_name
+	75, // [75:75] is the sub-list for extension extendee
+	0,  // [0:75] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_session_proto_init() }

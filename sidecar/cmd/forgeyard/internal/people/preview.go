@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
@@ -25,14 +26,15 @@ func previewCommand(a *cli.App) *cobra.Command {
 			})
 		}}
 	cmd.Flags().StringVar(&r.Operation, "operation", "", "kind of operation, for example rollback")
-	cmd.Flags().StringVar(&r.Mode, "mode", "", "queue, cancel-previous, reject-new or allow-parallel; empty: the mode of the policy")
+	cmd.Flags().StringVar(&r.Mode, "mode", "", lease.ModeNames()+"; empty: the mode of the policy")
 	cmd.Flags().Int32Var(&r.Priority, "priority", 0, "higher priorities are served earlier")
 	return cmd
 }
 
 func preview(g *show.Grid, r *pb.PreviewResponse) {
+	unsupersedable := show.Yes(r.GetReplaceable(), "a newer request may replace it while it waits", "never superseded")
 	g.Line("mode %s, waits up to %s, %s (policy version %d)", r.GetMode(), show.Span(r.GetMaxWait()),
-		show.Yes(r.GetSupersedable(), "a newer request may replace it", "never superseded"), r.GetPolicyVersion())
+		show.Yes(r.GetSupersedable(), "a newer request may replace it", unsupersedable), r.GetPolicyVersion())
 	for _, d := range r.GetDecisions() {
 		need := d.GetRequirement()
 		if d.GetOf() > 0 {
@@ -45,5 +47,8 @@ func preview(g *show.Grid, r *pb.PreviewResponse) {
 		g.Row("  supersedable", show.Yes(d.GetSupersedable(), "yes", "no"), why["supersedable"])
 		g.Row("  priority", fmt.Sprintf("0 to %d", d.GetMaxPriority()), why["max_priority"])
 		g.Row("  wait", "up to "+show.Span(d.GetMaxWait()), why["wait_timeout"])
+		if from, set := why["pass_for"]; set {
+			g.Row("  pass_for", show.Span(d.GetPassFor()), from)
+		}
 	}
 }
