@@ -5,14 +5,17 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+
+	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
 // EnvBin names a directory of programs that are built already.
 const EnvBin = "FORGEYARD_BIN"
 
 // Programs returns a directory with the programs: that of EnvBin, or dir after
-// building them there.
+// building them there. From then on no child of this process finds the variables of a CI system.
 func Programs(dir string) (string, error) {
+	exectest.LeaveCI()
 	if bin := os.Getenv(EnvBin); bin != "" {
 		return filepath.Abs(bin)
 	}

@@ -2,6 +2,7 @@ package client
 
 import (
 	"cmp"
+	"strings"
 
 	"github.com/forgeyard/concurrency/shared/lease"
 )
@@ -19,8 +20,8 @@ const (
 )
 
 // OriginOfJob returns the origin that the environment describes: LinkVariable and ByVariable, or
-// else the variables of GitHub Actions, GitLab CI, Buildkite or Jenkins. It leaves out invalid
-// values. Pass os.Getenv.
+// else the variables of GitHub Actions, GitLab CI, Azure Pipelines, Buildkite or Jenkins. It leaves
+// out invalid values. Pass os.Getenv.
 func OriginOfJob(getenv func(string) string) lease.Origin {
 	own := lease.Origin{Link: getenv(LinkVariable), By: getenv(ByVariable)}.Valid()
 	ci := originInCI(getenv).Valid()
@@ -31,6 +32,7 @@ func OriginOfJob(getenv func(string) string) lease.Origin {
 //
 //	https://docs.github.com/en/actions/reference/variables-reference
 //	https://docs.gitlab.com/ci/variables/predefined_variables/
+//	https://learn.microsoft.com/azure/devops/pipelines/build/variables
 //	https://buildkite.com/docs/pipelines/configure/environment-variables
 //	https://www.jenkins.io/doc/book/pipeline/jenkinsfile/#using-environment-variables
 //	https://plugins.jenkins.io/build-user-vars-plugin/
@@ -43,6 +45,11 @@ func originInCI(env func(string) string) (o lease.Origin) {
 		}
 	case env("GITLAB_CI") == "true":
 		o.Link, o.By = env("CI_JOB_URL"), env("GITLAB_USER_LOGIN")
+	case strings.EqualFold(env("TF_BUILD"), "true"):
+		o.By = env("BUILD_REQUESTEDFOR")
+		if server, project, build := env("SYSTEM_COLLECTIONURI"), env("SYSTEM_TEAMPROJECTID"), env("BUILD_BUILDID"); project != "" && build != "" {
+			o.Link = strings.TrimSuffix(server, "/") + "/" + project + "/_build/results?buildId=" + build
+		}
 	case env("BUILDKITE") == "true":
 		o.Link, o.By = env("BUILDKITE_BUILD_URL"), env("BUILDKITE_BUILD_CREATOR")
 		if job := env("BUILDKITE_JOB_ID"); job != "" {

@@ -27,6 +27,9 @@ func TestTheOriginIsReadFromTheEnvironmentOfAJob(t *testing.T) {
 		"BUILDKITE=true BUILDKITE_BUILD_URL=https://buildkite.example.com/acme/shop/builds/7 BUILDKITE_JOB_ID=e44f BUILDKITE_BUILD_CREATOR=dev-1": {
 			Link: "https://buildkite.example.com/acme/shop/builds/7#e44f", By: "dev-1",
 		},
+		"TF_BUILD=True SYSTEM_COLLECTIONURI=https://azure.example.com/acme/ SYSTEM_TEAMPROJECTID=8f1c BUILD_BUILDID=7 BUILD_REQUESTEDFOR=dev-1": {
+			Link: "https://azure.example.com/acme/8f1c/_build/results?buildId=7", By: "dev-1",
+		},
 		"BUILDKITE=true BUILDKITE_JOB_ID=e44f BUILDKITE_BUILD_CREATOR=\x1b[2J":                        {},
 		"JENKINS_URL=http://ci/ BUILD_URL=http://ci/job/a/7/ BUILD_USER_ID=dev-1 CHANGE_AUTHOR=dev-2": {Link: "http://ci/job/a/7/", By: "dev-1"},
 		"JENKINS_URL=http://ci/ CHANGE_AUTHOR=dev-2":                                                  {By: "dev-2"},

@@ -64,6 +64,8 @@ type Place struct {
 	Parked   string  // why time and releases alone do not end the wait
 	// ParkedFor is the reason in Parked. It is empty when the authority does not send it.
 	ParkedFor lease.Reason
+	// Usual is how long the holders of the scope that it waits for usually keep it. Zero is not known.
+	Usual time.Duration
 }
 
 // Ahead is a request that is served earlier, with the reason.

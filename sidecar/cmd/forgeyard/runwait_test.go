@@ -27,7 +27,7 @@ func TestFC25_InterruptWhileWaitingEndsAtOnceAndStartsNothing(t *testing.T) {
 			s.Authority.Other(parse(t, prod))
 			mark := filepath.Join(t.TempDir(), "ran")
 			p := startRun(t, s.Socket, []string{"--wait", "10m"}, "touch", mark)
-			require.Equal(t, "forgeyard: waiting up to 10m: acme/environment:prod is held by deployment:web-42 on node node-b with epoch 1 since 15:04:05 UTC; its node is alive; next in the queue", p.hear(p.errs))
+			require.Regexp(t, "^forgeyard: waiting up to 10m: acme/environment:prod is held by deployment:web-42 on node node-b with epoch 1 since 15:04:05 UTC; its node is alive; held for [0-9hms]+; next in the queue$", p.hear(p.errs))
 			sent := time.Now()
 			require.NoError(t, p.cmd.Process.Signal(signal))
 			code, line := p.end()

@@ -41,8 +41,11 @@ another machine, pass FORGEYARD_LINEAGE on: the inner run is then refused at onc
 the two would wait for each other. Two runs side by side exclude each other, also inside
 a third one.
 
-While the command runs, it receives all signals. While ` + "`forgeyard run`" + ` waits for a scope,
-a signal ends the wait.
+While the command runs, it receives HUP, INT, QUIT, TERM, USR1, USR2, ALRM, ABRT, PWR and
+WINCH. While ` + "`forgeyard run`" + ` waits for a scope, each of them but WINCH ends the wait.
+
+On GitHub Actions and GitLab CI the wait is a collapsed group of the log. Set
+FORGEYARD_JOB_LOG=plain for a log without such marks.
 
 When the sidecar cannot confirm the lease, it sends no new request to a provider. With
 --freeze-on-uncertain the command is also paused until the lease is confirmed again. The

@@ -24,7 +24,7 @@ func (f *originFlags) declare(set *pflag.FlagSet) {
 			return nil
 		}
 	}
-	const otherwise = ", or that of the job in GitHub Actions, GitLab CI, Jenkins and Buildkite)"
+	const otherwise = ", or that of the job in GitHub Actions, GitLab CI, Azure Pipelines, Jenkins and Buildkite)"
 	set.Func("link", "`URL` of the job's page, shown to others (default: $"+client.LinkVariable+otherwise, into(&f.link))
 	set.Func("by", "`name` of who started the job, shown to others (default: $"+client.ByVariable+otherwise, into(&f.by))
 }

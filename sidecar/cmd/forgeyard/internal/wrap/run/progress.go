@@ -15,6 +15,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/plaintext"
 	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/joblog"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -27,6 +28,8 @@ type progress struct {
 	out      io.Writer
 	ask      ask
 	live     bool // out is a terminal, and ours
+	log      joblog.Log
+	group    *joblog.Group // that the first line has begun; nil: none
 	clock    clock.Clock
 	timer    clock.Timer
 	began    boottime.Instant
@@ -49,12 +52,12 @@ const (
 
 func (r *scopeRun) newProgress() *progress {
 	began := r.clock.Boot()
-	out := r.app.Err
+	out, log := r.app.Err, joblog.Of(r.app.Process)
 	if r.flags.skip.ifBusy { // a slow answer must not make cron send a mail
-		out = io.Discard
+		out, log = io.Discard, joblog.Log{}
 	}
 	return &progress{
-		out: out, ask: r.ask, live: r.app.Env("TERM", "dumb") != "dumb" && ownTerminal(out),
+		out: out, log: log, ask: r.ask, live: r.app.Env("TERM", "dumb") != "dumb" && ownTerminal(out),
 		clock: r.clock, timer: r.clock.NewTimer(redraw), began: began, repeatAt: began.Add(wrap.LongestSilence),
 	}
 }
@@ -114,14 +117,35 @@ func (p *progress) repeat(now boottime.Instant) {
 	p.print(fmt.Sprintf("waited %s of %s", show.InWords(now.Sub(p.began)), show.InWords(p.ask.wait)))
 }
 
-// print writes one line with the reason and, without status lines, the place in the queue.
+// print writes one line with the reason and, without status lines, the time of the holder and the place
+// in the queue. In the log of a CI job the first line is the title of a group.
 func (p *progress) print(what string) {
-	text := p.told
-	if place := inQueue(p.event.Place); !p.live && place != "" {
-		text += "; " + place
+	line := fmt.Sprintf("forgeyard: %s: %s", what, p.told)
+	for _, more := range []string{p.heldFor(), inQueue(p.event.Place)} {
+		if !p.live && more != "" {
+			line += "; " + more
+		}
 	}
 	p.position = p.event.Place.Position
-	fmt.Fprintf(p.out, "forgeyard: %s: %s\n", what, plaintext.Visible(text))
+	if p.group == nil && !p.live {
+		if p.group = p.log.Begin(line, p.clock.Now()); p.group != nil {
+			return
+		}
+	}
+	fmt.Fprintln(p.out, plaintext.Visible(line))
+}
+
+// heldFor says how long the holder has had the scope, and how long that usually takes.
+func (p *progress) heldFor() string {
+	holder := p.event.Successor
+	if holder == nil || holder.Since.IsZero() || p.event.Place.Parked != "" {
+		return ""
+	}
+	text := "held for " + show.InWords(max(p.clock.Now().Sub(holder.Since), 0))
+	if usual := p.event.Place.Usual; usual > 0 {
+		text += ", usually " + show.InWords(max(usual, time.Second))
+	}
+	return text
 }
 
 // obstacle returns the reason for which a request waits.
@@ -172,8 +196,8 @@ func (p *progress) tick() {
 // wrapped line cannot be erased.
 func (p *progress) draw() {
 	times := fmt.Sprintf("forgeyard: waited %s of %s", show.InWords(p.clock.Boot().Sub(p.began)), show.InWords(p.ask.wait))
-	if holder := p.event.Successor; holder != nil {
-		times += ", held for " + show.InWords(max(p.clock.Now().Sub(holder.Since), 0))
+	if held := p.heldFor(); held != "" {
+		times += ", " + held
 	}
 	lines := []string{times}
 	if place := inQueue(p.event.Place); place != "" {
@@ -206,7 +230,15 @@ func (p *progress) clear() {
 	p.drawn = 0
 }
 
-func (p *progress) end() {
+// end removes the status lines, and ends the group. Its title would leave open how the wait has ended.
+func (p *progress) end(granted bool) {
 	p.timer.Stop()
 	p.clear()
+	if p.group == nil {
+		return
+	}
+	p.group.End(p.clock.Now())
+	if granted {
+		fmt.Fprintf(p.out, "forgeyard: acquired %s after %s\n", p.ask, show.InWords(p.clock.Boot().Sub(p.began)))
+	}
 }

@@ -10,6 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -32,7 +34,7 @@ func second(seconds float64) boottime.Instant {
 func TestARunWithoutWaitSaysThatItStillTries(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
-	p := &progress{out: &out, ask: ask{scopes: []scope.Scope{parse(t, prod)}}, event: client.Event{Detail: "no connection"}}
+	p := &progress{out: &out, clock: clock.System(), ask: ask{scopes: []scope.Scope{parse(t, prod)}}, event: client.Event{Detail: "no connection"}}
 	p.tell()
 	require.Equal(t, "forgeyard: still trying: "+prod+": no connection\n", out.String())
 }
@@ -43,7 +45,7 @@ func TestARunThatWaitsForLongIsNeverSilentInALog(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
 	busy := client.Event{Scope: parse(t, prod), Detail: "busy", Place: ownership.Place{Request: "R", Position: 3}}
-	p := &progress{out: &out, ask: ask{scopes: []scope.Scope{parse(t, prod)}, wait: time.Hour}, began: second(0), repeatAt: second(180), event: busy}
+	p := &progress{out: &out, clock: clock.System(), ask: ask{scopes: []scope.Scope{parse(t, prod)}, wait: time.Hour}, began: second(0), repeatAt: second(180), event: busy}
 	p.tell()
 	for n := 1.0; n <= 380; n++ {
 		if n == 30 {
@@ -60,7 +62,30 @@ func TestARunThatWaitsForLongIsNeverSilentInALog(t *testing.T) {
 func TestTheReasonOfAWaitStaysInItsLine(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
-	p := &progress{out: &out, ask: ask{scopes: []scope.Scope{parse(t, prod)}}, event: client.Event{Detail: "frozen\n::error::stolen"}}
+	p := &progress{out: &out, clock: clock.System(), ask: ask{scopes: []scope.Scope{parse(t, prod)}}, event: client.Event{Detail: "frozen\n::error::stolen"}}
 	p.tell()
 	require.Equal(t, "forgeyard: still trying: "+prod+`: frozen\n::error::stolen`+"\n", out.String())
+}
+
+// stoppedClock is a clock whose wall time stands still.
+type stoppedClock struct {
+	clock.Clock
+	now time.Time
+}
+
+func (c stoppedClock) Now() time.Time { return c.now }
+
+func TestAWaitingRunSaysWhoHoldsTheScopeAndForHowLong(t *testing.T) {
+	t.Parallel()
+	holder := &lease.Summary{
+		Scope: parse(t, prod), Holder: lease.Holder{Kind: lease.HolderRun, ID: "7"}, Node: "node-b", Epoch: 4, Alive: true,
+		Since: time.Date(2030, 1, 1, 9, 0, 0, 0, time.UTC), Origin: lease.Origin{Link: "https://ci.example.com/7", By: "dev-1"},
+	}
+	for usual, want := range map[time.Duration]string{0: "held for 3m", 5 * time.Minute: "held for 3m, usually 5m", time.Millisecond: "held for 3m, usually 1s"} {
+		var out bytes.Buffer
+		p := &progress{out: &out, clock: stoppedClock{now: holder.Since.Add(3 * time.Minute)}, ask: ask{wait: time.Hour}}
+		p.see(client.Event{Successor: holder, Place: ownership.Place{Request: "R", Position: 1, Usual: usual}})
+		require.Equal(t, "forgeyard: waiting up to 1h: "+prod+" is held by run:7 on node node-b with epoch 4 since 09:00:00 UTC; its node is alive; "+
+			"started by dev-1, https://ci.example.com/7; "+want+"; next in the queue\n", out.String())
+	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/joblog"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 	"github.com/forgeyard/concurrency/sidecar/internal/supervise"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -30,7 +31,7 @@ func Command(a *cli.App) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r, err := newRun(a, f, args)
 			if err != nil {
-				return &cli.ExitError{Code: cli.ExitUsage, Text: err.Error()}
+				return invalid(f, err)
 			}
 			return r.do(cmd.Context())
 		},
@@ -119,7 +120,7 @@ func (r *scopeRun) do(ctx context.Context) error {
 	case superseded != nil:
 		return r.superseded(superseded, ": the command got TERM, and has ended")
 	}
-	return r.finish(group.Code(), "ended", "")
+	return r.ended(group.Code())
 }
 
 // watch blocks until no process of the command is left. It returns the verdict of the watcher.
@@ -167,6 +168,7 @@ func (r *scopeRun) owned(h *client.Hold) ([]client.Part, error) {
 			return nil, fmt.Errorf("the sidecar of this machine granted only %s: its version supports one scope at a time", h.Scope())
 		}
 		parts = append(parts, part)
+		joblog.Of(r.app.Process).Mask(part.Key())
 		if i == 0 {
 			r.status.Lease, r.status.Epoch = part.Lease(), part.Token().String()
 		} else {

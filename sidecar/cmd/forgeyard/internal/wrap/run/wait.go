@@ -21,7 +21,7 @@ const giveBackTime = 500 * time.Millisecond
 
 // acquire waits for the scope. A signal ends the wait, also one that comes with
 // the grant: nothing is started then.
-func (r *scopeRun) acquire(ctx context.Context, c *client.Client, signals <-chan os.Signal, events chan client.Event) (*client.Hold, error) {
+func (r *scopeRun) acquire(ctx context.Context, c *client.Client, signals <-chan os.Signal, events chan client.Event) (_ *client.Hold, err error) {
 	ctx, giveUp := context.WithCancel(ctx)
 	defer giveUp()
 	type answer struct {
@@ -34,7 +34,7 @@ func (r *scopeRun) acquire(ctx context.Context, c *client.Client, signals <-chan
 		answers <- answer{h, err}
 	}()
 	p := r.newProgress()
-	defer p.end()
+	defer func() { p.end(err == nil) }()
 	interrupted := false
 	for {
 		select {
