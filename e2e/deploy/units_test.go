@@ -18,3 +18,12 @@ func TestTheUnitsKeepTrying(t *testing.T) {
 		require.Contains(t, string(text), "\nRestart=always\n", name)
 	}
 }
+
+// systemd stops units in the opposite order of their start (systemd.unit(5), "Before=, After=").
+func TestTheSidecarStopsAfterRunnersAndBeforeTheAuthority(t *testing.T) {
+	t.Parallel()
+	text, err := os.ReadFile("../../deploy/systemd/forgeyard-sidecar.service")
+	require.NoError(t, err)
+	require.Regexp(t, `(?m)^After=network-online.target forgeyard-authority.service$`, string(text))
+	require.Regexp(t, `(?m)^Before=gitlab-runner.service buildkite-agent.service jenkins.service$`, string(text))
+}
