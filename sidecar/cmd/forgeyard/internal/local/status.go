@@ -23,8 +23,14 @@ import (
 // Command returns `forgeyard sidecar`.
 func Command(a *cli.App) *cobra.Command {
 	cmd := cli.Family("sidecar", "Inspect the sidecar of this machine")
+	wait := cli.Period{Longest: time.Hour}
 	shown := &cobra.Command{Use: "status", Short: "Show its session with the authority, and the holds of this machine", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if wait.Time > 0 {
+				if err := awaitSession(cmd.Context(), a, wait.Time); err != nil {
+					return err
+				}
+			}
 			var text bytes.Buffer
 			buffered := *a
 			buffered.Out = &text
@@ -33,6 +39,7 @@ func Command(a *cli.App) *cobra.Command {
 			}
 			return holdkeys.Print(cmd.Flags(), a.Out, text.Bytes())
 		}}
+	shown.Flags().Var(&wait, "wait", "how long to wait for a sidecar that starts, until the authority has confirmed its session (default: not at all)")
 	holdkeys.Declare(shown.Flags())
 	cmd.AddCommand(shown)
 	return cmd
