@@ -38,6 +38,7 @@ type Config struct {
 	Log           LogConfig        `config:"log"`
 	Tracing       otlp.Config      `config:"tracing"`
 	ReleaseOnStop bool             `config:"release_on_stop"`
+	Job           JobConfig        `config:"job"`
 	Profiling     bool             `config:"profiling"` // serve /debug/pprof/ at ops.listen
 }
 
@@ -115,6 +116,7 @@ func DefaultConfig() Config {
 		},
 		SettleTimeout: 30 * time.Second,
 		Proxy:         ProxyConfig{Listen: "127.0.0.1:0", CallLimit: 15 * time.Minute, BodyLimit: 1 << 30},
+		Job:           JobConfig{StartTimeout: 10 * time.Minute, StopTimeout: 30 * time.Second},
 		Log:           LogConfig{Level: "info", Format: "json"},
 		Tracing:       otlp.DefaultConfig(),
 	}
@@ -148,6 +150,7 @@ func (c Config) Validate() error {
 		p.Addf("settle_timeout", "%s: must be above 0", c.SettleTimeout)
 	}
 	c.Authority.validate(&p)
+	c.Job.validate(&p)
 	c.Tracing.Validate(&p)
 	c.validateListeners(&p)
 	_, err := c.providers()

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -59,6 +60,7 @@ type Sidecar struct {
 	woken   relay
 	notary  notary
 	serving chan Ready
+	serves  atomic.Bool           // the keeper and the doors have been started
 	space   func(dir string) bool // reports whether the disk has some
 }
 
@@ -182,8 +184,8 @@ func (s *Sidecar) newProxy(providers []proxy.Provider) (*proxy.Proxy, error) {
 	})
 }
 
-// Run serves until ctx ends, then stops in order: doors, keeper, files.
-func (s *Sidecar) Run(ctx context.Context) error {
+// serve serves until ctx ends, then stops in order: doors, keeper, files.
+func (s *Sidecar) serve(ctx context.Context) error {
 	defer s.close()
 	s.log.Info("starting", zap.String("software", buildinfo.Software(Software)))
 	up, proof, err := s.newUplink(ctx)
@@ -235,6 +237,7 @@ func (s *Sidecar) Run(ctx context.Context) error {
 	if writeLater != nil {
 		core.Go(func() error { writeLater(inner); return nil })
 	}
+	s.serves.Store(true)
 	s.log.Info("sidecar serves", zap.String("node", s.cfg.Node), zap.String("socket", s.cfg.Socket()), zap.Stringer("proxy", l.proxy.Addr()))
 	<-outer.Done()
 	if s.cfg.ReleaseOnStop {
@@ -283,12 +286,12 @@ func (s *Sidecar) newUplink(ctx context.Context) (*uplink.Uplink, *credential.Cr
 	proof, err := credential.Open(ctx, credential.Config{
 		Node: s.cfg.Node, Dir: s.cfg.DataDir, CAFile: a.CAFile, CertificateFile: a.CertificateFile, KeyFile: a.KeyFile,
 		Clock: s.clock, Log: s.log, Metrics: s.reg,
-	}, uplink.Enrolment{Node: s.cfg.Node, CAFile: a.CAFile, PeopleAddress: a.PeopleAddress, TokenFile: a.JoinTokenFile})
+	}, uplink.Enrolment{Node: s.cfg.Node, CAFile: a.CAFile, PeopleAddress: a.PeopleAddress, TokenFile: a.JoinTokenFile, OneJob: s.cfg.Job.Enabled})
 	if err != nil {
 		return nil, nil, err
 	}
 	return uplink.New(uplink.Config{
-		Addresses: shuffled(a.Addresses), Credential: proof, Node: s.cfg.Node, Software: buildinfo.Software(Software),
+		Addresses: shuffled(a.Addresses), Credential: proof, Node: s.cfg.Node, Software: buildinfo.Software(Software), OneJob: s.cfg.Job.Enabled,
 		Registrar: s.keeper, Inspector: inspector{s}, Woken: s.woken.wake, Clock: s.clock, Log: s.log, Tunnel: tunnelOptions(s.cfg.Session, s.log),
 		MaxPause: min(s.cfg.Session.Interval, 3*time.Second), Patience: patience(s.cfg.Session),
 	}), proof, nil

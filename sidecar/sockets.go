@@ -172,10 +172,11 @@ func (l *keptListener) Close() error {
 
 func (s *Sidecar) socketDoor() string { return filepath.Join(s.cfg.DataDir, "next.sock") }
 
-// leaveSockets hands the sockets over if there are holds, which the next process resumes.
+// leaveSockets hands the sockets over if there are holds, which the next process resumes. No process
+// follows the sidecar of one job.
 func (s *Sidecar) leaveSockets() {
 	limit := s.cfg.Session.UncertainAfter
-	if len(s.gate.View().Holds) == 0 {
+	if len(s.gate.View().Holds) == 0 || s.cfg.Job.Enabled {
 		limit = 0
 	}
 	s.sockets.leave(s.socketDoor(), limit)

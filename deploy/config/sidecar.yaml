@@ -109,6 +109,14 @@ cleaning:
     command: [/bin/sh, /etc/forgeyard/reset-device.sh]
     timeout: 2m
 
+# For a sidecar that serves one job and ends with it, in a pod or on a hosted runner.
+# See docs/kubernetes.md.
+job:
+  enabled: false
+  # pid_file: /run/forgeyard/job.pid   # the sidecar ends with the process that this file names
+  start_timeout: 10m                   # for the job to write that file
+  stop_timeout: 30s                    # for the last calls of the job, after SIGTERM
+
 ops:
   listen: 127.0.0.1:7410
 

@@ -185,6 +185,11 @@ func TestANodeThatStoppedIdleComesBackAtOnceFromAnotherDirectory(t *testing.T) {
 // startDev serves an authority that makes its own CA, so that nodes enrol.
 func startDev(t *testing.T) *bench {
 	t.Helper()
+	return startDevWith(t, free())
+}
+
+func startDevWith(t *testing.T, rules map[string]any) *bench {
+	t.Helper()
 	bin, err := programs()
 	require.NoError(t, err)
 	dir, err := os.MkdirTemp("/tmp", "fy-")
@@ -197,7 +202,7 @@ func startDev(t *testing.T) *bench {
 		}
 		require.NoError(t, os.RemoveAll(dir))
 	})
-	policy, err := json.Marshal(free()) // JSON is YAML
+	policy, err := json.Marshal(rules) // JSON is YAML
 	require.NoError(t, err)
 	b.authority, err = cluster.StartAuthority(t.Context(), b.opts, string(policy))
 	require.NoError(t, err)

@@ -58,7 +58,7 @@ func configFlags(cmd *cobra.Command) *cobra.Command {
 }
 
 func runCommand(environ []string) *cobra.Command {
-	return configFlags(&cobra.Command{Use: "run", Short: "Serve controllers until SIGTERM", Args: cobra.NoArgs,
+	return configFlags(&cobra.Command{Use: "run", Short: "Serve controllers until SIGTERM, or until the end of one job", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg, err := load(cmd, environ)
 			if err != nil {

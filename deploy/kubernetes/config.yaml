@@ -1,0 +1,21 @@
+# The configuration of the sidecars of all jobs in this namespace. docs/kubernetes.md explains it.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: forgeyard-sidecar
+data:
+  sidecar.yaml: |
+    data_dir: /var/lib/forgeyard-sidecar/data
+    authority:
+      addresses: ["authority.example.com:7400"]
+      people_address: authority.example.com:7401
+      ca_file: /etc/forgeyard-join/ca.pem
+      join_token_file: /etc/forgeyard-join/join.token
+    local:
+      socket: /run/forgeyard/sidecar.sock
+    job:
+      enabled: true
+      stop_timeout: 60s   # terminationGracePeriodSeconds of the pods
+    providers:
+      - name: plans
+        url: http://plans.example.com

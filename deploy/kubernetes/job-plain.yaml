@@ -1,0 +1,58 @@
+# A job whose sidecar is a second container, and ends by itself. docs/kubernetes.md explains it.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: deploy-plain
+spec:
+  backoffLimit: 0
+  template:
+    spec:
+      restartPolicy: Never
+      terminationGracePeriodSeconds: 60
+      # The sidecar has to see the processes of the job, and serves its own user only.
+      shareProcessNamespace: true
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile: {type: RuntimeDefault}
+      # Variables about a service named forgeyard-sidecar would be read as configuration.
+      enableServiceLinks: false
+      containers:
+        - name: forgeyard-sidecar
+          image: forgeyard
+          command: [forgeyard-sidecar, run, -c, /etc/forgeyard/sidecar.yaml]
+          env:
+            - name: FORGEYARD_SIDECAR_NODE
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            - {name: FORGEYARD_SIDECAR_JOB_PID_FILE, value: /run/forgeyard/job.pid}
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities: {drop: [ALL]}
+            readOnlyRootFilesystem: true
+          volumeMounts:
+            - {name: socket, mountPath: /run/forgeyard}
+            - {name: data, mountPath: /var/lib/forgeyard-sidecar}
+            - {name: config, mountPath: /etc/forgeyard, readOnly: true}
+            - {name: join, mountPath: /etc/forgeyard-join, readOnly: true}
+        - name: job
+          image: your-job   # with the program forgeyard in it
+          command:
+            - sh
+            - -ec
+            # Kubernetes turns $$$$ into $$, which is the id of the shell.
+            - |
+              echo $$$$ > /run/forgeyard/job.pid
+              forgeyard sidecar status --wait 2m
+              exec forgeyard run --scope acme/environment:prod --wait 30m -- ./deploy
+          env:
+            - {name: FORGEYARD_SOCKET, value: /run/forgeyard/sidecar.sock}
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: socket, mountPath: /run/forgeyard}
+      volumes:
+        - {name: socket, emptyDir: {}}
+        - {name: data, emptyDir: {}}
+        - {name: config, configMap: {name: forgeyard-sidecar}}
+        - {name: join, secret: {secretName: forgeyard-join}}

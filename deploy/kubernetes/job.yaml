@@ -1,0 +1,57 @@
+# A job with a native sidecar, for Kubernetes 1.29 and later. docs/kubernetes.md explains it.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: deploy
+spec:
+  backoffLimit: 0
+  template:
+    spec:
+      restartPolicy: Never
+      terminationGracePeriodSeconds: 60
+      # The sidecar has to see the processes of the job, and serves its own user only.
+      shareProcessNamespace: true
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile: {type: RuntimeDefault}
+      # Variables about a service named forgeyard-sidecar would be read as configuration.
+      enableServiceLinks: false
+      initContainers:
+        - name: forgeyard-sidecar
+          image: forgeyard
+          restartPolicy: Always   # Kubernetes starts it before the job, and stops it after the job
+          command: [forgeyard-sidecar, run, -c, /etc/forgeyard/sidecar.yaml]
+          env:
+            - name: FORGEYARD_SIDECAR_NODE
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            - {name: FORGEYARD_SIDECAR_OPS_LISTEN, value: ":7410"}
+          startupProbe:
+            httpGet: {path: /readyz, port: 7410}
+            periodSeconds: 1
+            failureThreshold: 120
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities: {drop: [ALL]}
+            readOnlyRootFilesystem: true
+          volumeMounts:
+            - {name: socket, mountPath: /run/forgeyard}
+            - {name: data, mountPath: /var/lib/forgeyard-sidecar}
+            - {name: config, mountPath: /etc/forgeyard, readOnly: true}
+            - {name: join, mountPath: /etc/forgeyard-join, readOnly: true}
+      containers:
+        - name: job
+          image: your-job   # with the program forgeyard in it
+          command: [forgeyard, run, --scope, "acme/environment:prod", --wait, 30m, --, ./deploy]
+          env:
+            - {name: FORGEYARD_SOCKET, value: /run/forgeyard/sidecar.sock}
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: socket, mountPath: /run/forgeyard}
+      volumes:
+        - {name: socket, emptyDir: {}}
+        - {name: data, emptyDir: {}}
+        - {name: config, configMap: {name: forgeyard-sidecar}}
+        - {name: join, secret: {secretName: forgeyard-join}}

@@ -1,0 +1,123 @@
+package onejob
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/clock"
+)
+
+// Pause is the time between two checks of the job.
+const Pause = 100 * time.Millisecond
+
+// ErrStillAtWork says that the job has not ended within its StopTimeout.
+var ErrStillAtWork = errors.New("the job is still at work after job.stop_timeout")
+
+// Job describes the job of a sidecar.
+type Job struct {
+	PIDFile      string        // into which the job writes the id of its process; empty: none
+	StartTimeout time.Duration // for PIDFile to appear
+	StopTimeout  time.Duration // for the job to end after a request to stop
+
+	Follow func(pid int) (runs func() bool) // runs reports whether that very process still runs
+	Busy   func() bool                      // reports whether a caller holds, waits for or executes something
+	Clock  clock.Clock
+	Log    *zap.Logger
+}
+
+// watch is what is known of a Job.
+type watch struct {
+	Job
+	began    boottime.Instant
+	runs     func() bool // nil until the job has named its process
+	unread   error       // why it has not
+	ending   bool
+	deadline boottime.Instant // of an ending job
+}
+
+// Await blocks until the job is over, or until ctx ends. stop is closed when the sidecar is asked to
+// stop. Errors: ErrStillAtWork, or one that says that the job never started.
+func (j Job) Await(ctx context.Context, stop <-chan struct{}) error {
+	w := &watch{Job: j, began: j.Clock.Boot()}
+	for {
+		select {
+		case <-stop:
+			w.end("the sidecar was asked to stop")
+		default:
+		}
+		if over, err := w.check(); over {
+			return err
+		}
+		if clock.Wait(ctx, j.Clock, Pause) != nil {
+			return nil
+		}
+	}
+}
+
+func (w *watch) check() (over bool, err error) {
+	w.findProcess()
+	running, now := w.runs != nil && w.runs(), w.Clock.Boot()
+	if w.runs != nil && !running {
+		w.end("the process of the job has ended")
+	}
+	switch {
+	case w.ending && !running && !w.Busy():
+		return true, nil
+	case w.ending && !now.Before(w.deadline):
+		return true, ErrStillAtWork
+	case w.unread != nil && now.Sub(w.began) >= w.StartTimeout && !w.Busy():
+		return true, fmt.Errorf("job.pid_file: no job has written the id of its process within job.start_timeout (%s): %w", w.StartTimeout, w.unread)
+	}
+	return false, nil
+}
+
+// end gives the job StopTimeout from now on, unless it is ending already.
+func (w *watch) end(why string) {
+	if !w.ending {
+		w.ending, w.deadline = true, w.Clock.Boot().Add(w.StopTimeout)
+		w.Log.Info("the sidecar ends when its job needs it no more", zap.String("reason", why), zap.Duration("at_most", w.StopTimeout))
+	}
+}
+
+// findProcess reads PIDFile until it names a process. A shell makes the file before it writes it.
+func (w *watch) findProcess() {
+	if w.PIDFile == "" || w.runs != nil {
+		return
+	}
+	before := w.unread
+	var pid int
+	switch pid, w.unread = readPID(w.PIDFile); {
+	case w.unread == nil:
+		w.runs = w.Follow(pid)
+		w.Log.Info("the job has started", zap.Int("pid", pid))
+	case !errors.Is(w.unread, fs.ErrNotExist) && !errors.Is(w.unread, errEmpty) && fmt.Sprint(before) != w.unread.Error():
+		w.Log.Warn("job.pid_file names no process", zap.Error(w.unread))
+	}
+}
+
+var errEmpty = errors.New("is empty")
+
+func readPID(path string) (int, error) {
+	content, err := os.ReadFile(path)
+	if err != nil {
+		return 0, err
+	}
+	text := strings.TrimSpace(string(content))
+	if text == "" {
+		return 0, fmt.Errorf("%s %w", path, errEmpty)
+	}
+	pid, err := strconv.ParseInt(text, 10, 32)
+	if err != nil || pid <= 0 {
+		return 0, fmt.Errorf("%s: %.40q: must be the id of a process, as `echo $$` prints it", path, text)
+	}
+	return int(pid), nil
+}

@@ -1,0 +1,139 @@
+package sidecar
+
+import (
+	"context"
+	"errors"
+	"os"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/conffile"
+	"github.com/forgeyard/concurrency/sidecar/internal/localapi"
+	"github.com/forgeyard/concurrency/sidecar/internal/onejob"
+	"github.com/forgeyard/concurrency/sidecar/node"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// JobConfig makes a sidecar serve one job and end with it, as in a pod or on a hosted runner.
+type JobConfig struct {
+	Enabled      bool          `config:"enabled"`
+	PIDFile      string        `config:"pid_file"`      // the job writes the id of its process there; empty: only a signal ends the sidecar
+	StartTimeout time.Duration `config:"start_timeout"` // for pid_file to be written
+	StopTimeout  time.Duration `config:"stop_timeout"`  // for the last calls of the job, after a signal or the end of its process
+}
+
+func (j JobConfig) validate(p *conffile.Problems) {
+	if !j.Enabled {
+		if j.PIDFile != "" {
+			p.Addf("job.pid_file", "%q: needs job.enabled: true", j.PIDFile)
+		}
+		return
+	}
+	if j.StartTimeout <= 0 {
+		p.Addf("job.start_timeout", "%s: must be above 0", j.StartTimeout)
+	}
+	if j.StopTimeout <= 0 {
+		p.Addf("job.stop_timeout", "%s: must be above 0", j.StopTimeout)
+	}
+}
+
+// Run serves until ctx ends, then stops in order: doors, keeper, files. The sidecar of one job
+// (JobConfig) serves until that job is over, and ends its holds before it stops.
+func (s *Sidecar) Run(ctx context.Context) error {
+	if !s.cfg.Job.Enabled {
+		return s.serve(ctx)
+	}
+	if s.cfg.Job.PIDFile != "" && aloneInContainer() {
+		s.close()
+		return errors.New("job.pid_file: the sidecar cannot see the processes of other containers; in Kubernetes, set shareProcessNamespace: true for the pod")
+	}
+	life, end := context.WithCancel(context.WithoutCancel(ctx))
+	awaited := make(chan error, 1)
+	go func() {
+		defer end()
+		awaited <- s.awaitJob(life, ctx.Done())
+	}()
+	err := s.serve(life)
+	if life.Err() != nil && !s.serves.Load() { // the job was over before the node had enrolled
+		s.log.Warn("the job is over, and the sidecar has not served it", zap.Error(err))
+		err = nil
+	}
+	end()
+	return errors.Join(<-awaited, err)
+}
+
+// aloneInContainer reports whether this program is the first process of its PID namespace.
+func aloneInContainer() bool {
+	first, err := os.Stat("/proc/1/exe")
+	own, ownErr := os.Stat("/proc/self/exe")
+	return err == nil && ownErr == nil && os.SameFile(first, own)
+}
+
+// awaitJob blocks until the job is over and its holds have ended. A job that is still at work keeps its
+// leases until they expire, because only then is its command known to have stopped.
+func (s *Sidecar) awaitJob(ctx context.Context, stop <-chan struct{}) error {
+	err := s.job(ctx).Await(ctx, stop)
+	if errors.Is(err, onejob.ErrStillAtWork) {
+		s.log.Warn("the sidecar ends, and the leases of the job expire by their own time", zap.Error(err))
+		return nil
+	}
+	if s.serves.Load() && ctx.Err() == nil {
+		if err := s.endHolds(ctx); err != nil {
+			s.log.Warn("the authority has not confirmed the end of the job, and its leases expire by their own time", zap.Error(err))
+		}
+	}
+	return err
+}
+
+func (s *Sidecar) job(ctx context.Context) onejob.Job {
+	c := s.cfg.Job
+	return onejob.Job{
+		PIDFile: c.PIDFile, StartTimeout: c.StartTimeout, StopTimeout: c.StopTimeout, Clock: s.clock, Log: s.log,
+		Busy: func() bool { return s.busy(ctx) },
+		Follow: func(pid int) func() bool {
+			started, err := localapi.StartTime(pid)
+			return func() bool { return err == nil && localapi.Alive(pid, started) }
+		},
+	}
+}
+
+// busy reports whether a caller holds, waits for or executes something. A detached hold has no
+// caller, and counts only while a request runs under it.
+func (s *Sidecar) busy(ctx context.Context) bool {
+	if !s.serves.Load() {
+		return false
+	}
+	held, _ := s.keeper.Holds(ctx) // it fails only when the sidecar stops
+	return len(s.once.Running()) > 0 || slices.ContainsFunc(held, func(h node.Held) bool {
+		over := h.Term.State == ownership.Releasing || h.Term.State == ownership.Lost || h.Term.State == ownership.Unowned
+		return h.InFlight > 0 || h.Binding.Detach == 0 && !over
+	})
+}
+
+// endHolds ends the detached holds, as the end of their time would. It blocks until the authority has
+// every release and every outcome, for at most settle_timeout.
+func (s *Sidecar) endHolds(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, s.cfg.SettleTimeout)
+	defer cancel()
+	for {
+		held, err := s.keeper.Holds(ctx)
+		if err != nil {
+			return err
+		}
+		held = slices.DeleteFunc(held, func(h node.Held) bool { return h.Term.State == ownership.Lost })
+		if len(held) == 0 && !s.once.Busy() {
+			return nil
+		}
+		for _, h := range held {
+			if h.Binding.Detach > 0 && h.Term.State != ownership.Releasing {
+				s.keeper.Abandon(h.Term.Key)
+			}
+		}
+		if err := clock.Wait(ctx, s.clock, confirmationPause); err != nil {
+			return err
+		}
+	}
+}
