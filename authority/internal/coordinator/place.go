@@ -20,6 +20,7 @@ type Place struct {
 	Position int
 	Ahead    []Ahead        // the nearest of those who go first there
 	HeldBy   *lease.Summary // who has what it waits for; nil: nobody, or it was not looked up
+	Usual    time.Duration  // for which the scope of HeldBy is usually held; zero: not known
 }
 
 // Ahead is a request that is served earlier, with the reason.

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
 	"github.com/forgeyard/concurrency/authority/internal/overview"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -24,7 +25,7 @@ type leasesData struct {
 
 	Rows    []*overview.Held
 	Ended   []lease.Lease // instead of Rows
-	Usual   map[scope.Scope]people.Usual
+	Usual   map[scope.Scope]coordinator.Usual
 	Pager   pager
 	Overdue int
 	Similar *overview.Scope // to a search without a match

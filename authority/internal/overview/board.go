@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/idempotency"
@@ -51,7 +52,7 @@ type Scope struct {
 	Oldest  time.Time                // since when the longest waiter waits
 	Closure *people.Closure          // nil: it is open, or not among the first MaxClosures
 	Shut    *reservation.Reservation // the freeze, drain or reservation that is active on it
-	Usual   people.Usual
+	Usual   coordinator.Usual
 }
 
 // Held is a lease that has not ended.
@@ -123,7 +124,7 @@ func (b *Board) addLeases(r *records, reads func(scope.Scope) bool) {
 }
 
 // StateOf says in one word how a lease stands that has not ended. n may be nil.
-func StateOf(l lease.Lease, n *Node, usual people.Usual, now time.Time) State {
+func StateOf(l lease.Lease, n *Node, usual coordinator.Usual, now time.Time) State {
 	var condition nodehealth.Condition
 	if n != nil {
 		condition = n.Health.Condition

@@ -39,7 +39,7 @@ type records struct {
 	calls    []lease.Evidence
 	keys     []idempotency.Record
 	pending  []lease.PendingForce
-	usual    map[scope.Scope]people.Usual
+	usual    map[scope.Scope]coordinator.Usual
 }
 
 func everybody() access.Person {
@@ -102,7 +102,7 @@ func (w *Watcher) readUsual(ctx context.Context, r *records) (err error) {
 	for i := range r.leases {
 		if l := &r.leases[i]; waitedFor[l.Scope] {
 			first = append(first, l)
-		} else if now.Sub(l.AcquiredAt) >= people.OverdueFrom {
+		} else if now.Sub(l.AcquiredAt) >= coordinator.OverdueFrom {
 			then = append(then, l)
 		}
 	}

@@ -58,7 +58,7 @@ type reading struct {
 func New(core *coordinator.Core, p *people.Coordinator) *Watcher {
 	cfg := core.Config()
 	return &Watcher{
-		people: p, store: cfg.Store, clock: cfg.Clock, log: cfg.Log, usual: usualCache{byLease: map[string]people.Usual{}},
+		people: p, store: cfg.Store, clock: cfg.Clock, log: cfg.Log, usual: usualCache{byLease: map[string]coordinator.Usual{}},
 		took: promauto.With(cfg.Metrics).NewHistogramVec(prometheus.HistogramOpts{
 			Name: "forgeyard_overview_read_seconds", Help: "Time that one read of the state for the dashboard took, by result.",
 			Buckets: []float64{.01, .05, .2, 1, 5},

@@ -12,6 +12,7 @@ type Coordinator struct {
 	core    *coordinator.Core
 	cfg     coordinator.Config
 	metrics metrics
+	usuals  usuals
 }
 
 // New returns the Coordinator of the replica of core. It starts nothing.

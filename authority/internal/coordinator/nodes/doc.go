@@ -8,6 +8,8 @@
 //     checks the node before and after its session is created, and so misses no decision.
 //     Heartbeats read the row of the session, renewals and enrolments the row of the node.
 //   - A node can act only within the tenants of its certificate and for its own sessions (I10).
+//   - The usual duration of a scope is read only for requests that wait, and remembered
+//     (TestTheUsualDurationIsReadOnceForEachHolder).
 //
 // Not promised: that a Caller is who it says. The door checks the certificate.
 package nodes

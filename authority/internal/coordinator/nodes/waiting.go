@@ -54,7 +54,7 @@ func (c *Coordinator) place(ctx context.Context, w waitqueue.Waiter) (coordinato
 	return p, c.heldBy(ctx, &p)
 }
 
-// heldBy describes the holder of the first scope that is held.
+// heldBy describes the holder of the first scope that is held, and how long that usually takes.
 func (c *Coordinator) heldBy(ctx context.Context, p *coordinator.Place) error {
 	f := c.core.Facts(c.cfg.Engine.StoreNow())
 	for _, a := range p.Waiter.Asks {
@@ -65,7 +65,8 @@ func (c *Coordinator) heldBy(ctx context.Context, p *coordinator.Place) error {
 		for _, l := range view.Leases {
 			if l.Units() > 0 && !l.KeptFor(p.Waiter.Lineage) {
 				p.HeldBy = f.Summarize(l, view.Sessions[l.Session])
-				return nil
+				p.Usual, err = c.usuals.of(ctx, c.cfg.Store, &l, len(view.Leases), f.Now)
+				return err
 			}
 		}
 	}

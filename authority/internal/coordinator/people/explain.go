@@ -42,7 +42,7 @@ type Explanation struct {
 	Queue      []coordinator.Place       // the first of them
 	First      *coordinator.Place        // who is served before any new request; nil: nobody
 	Promises   []reservation.Reservation // alive, with the freezes that cover it
-	Usual      Usual
+	Usual      coordinator.Usual
 	Recent     []lease.Lease // ended, newest first
 	Unsettled  []lease.Lease // the ended ones that keep it closed
 	Audit      []lease.Audit
@@ -155,7 +155,7 @@ func (c *Coordinator) explainPast(ctx context.Context, x *Explanation) error {
 		return err
 	}
 	slices.SortFunc(past, func(a, b lease.Lease) int { return b.EndedAt.Compare(a.EndedAt) })
-	x.Recent, x.Usual = past[:min(len(past), recentLeases)], UsualDuration(past)
+	x.Recent, x.Usual = past[:min(len(past), recentLeases)], coordinator.UsualDuration(past)
 	if x.Unsettled, err = c.cfg.Store.Unsettled(ctx, x.Scope, coordinator.MaxRows); err != nil {
 		return err
 	}

@@ -32,7 +32,7 @@ type Situation struct {
 	Sessions map[string]lease.Session
 	Queue    []waitqueue.Waiter // in order, at most coordinator.MostAhead
 	Past     []lease.Lease      // the latest ones that have ended, the newest first
-	Usual    Usual
+	Usual    coordinator.Usual
 	Promises []reservation.Reservation // alive, with the freezes that cover it
 	Pending  []lease.PendingForce      // wait for a second person
 	Closure  *Closure                  // nil: it is open
@@ -65,9 +65,9 @@ func (c *Coordinator) Situation(ctx context.Context, p access.Person, text strin
 
 func (c *Coordinator) addPast(ctx context.Context, s *Situation) error {
 	sc := s.Record.Scope
-	latest, err := c.cfg.Store.LastLeases(ctx, []scope.Scope{sc}, len(s.Held)+2*UsualOf)
+	latest, err := c.cfg.Store.LastLeases(ctx, []scope.Scope{sc}, len(s.Held)+2*coordinator.UsualOf)
 	s.Past = slices.DeleteFunc(latest[sc], func(l lease.Lease) bool { return l.State != lease.Ended })
-	s.Usual = UsualDuration(s.Past)
+	s.Usual = coordinator.UsualDuration(s.Past)
 	return err
 }
 

@@ -1,4 +1,4 @@
-package people_test
+package coordinator_test
 
 import (
 	"testing"
@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
@@ -18,12 +18,12 @@ func TestTheUsualDurationCountsOnlyReleasedWork(t *testing.T) {
 	latest := []lease.Lease{
 		{State: lease.Live, Purpose: lease.Work}, took(time.Hour, lease.ForceReleased), took(9*time.Minute, lease.Released), took(2*time.Minute, lease.HandedOff),
 	}
-	require.False(t, people.UsualDuration(latest).Known())
-	require.False(t, people.UsualDuration(latest).Overdue(24*time.Hour))
+	require.False(t, coordinator.UsualDuration(latest).Known())
+	require.False(t, coordinator.UsualDuration(latest).Overdue(24*time.Hour))
 
-	usual := people.UsualDuration(append(latest, took(4*time.Minute, lease.Released)))
-	require.Equal(t, people.Usual{Median: 4 * time.Minute, Shortest: 2 * time.Minute, Longest: 9 * time.Minute, Of: 3}, usual)
+	usual := coordinator.UsualDuration(append(latest, took(4*time.Minute, lease.Released)))
+	require.Equal(t, coordinator.Usual{Median: 4 * time.Minute, Shortest: 2 * time.Minute, Longest: 9 * time.Minute, Of: 3}, usual)
 	require.False(t, usual.Overdue(12*time.Minute))
 	require.True(t, usual.Overdue(13*time.Minute))
-	require.False(t, people.Usual{Median: time.Second, Of: 3}.Overdue(30*time.Second))
+	require.False(t, coordinator.Usual{Median: time.Second, Of: 3}.Overdue(30*time.Second))
 }

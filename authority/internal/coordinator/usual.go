@@ -1,4 +1,4 @@
-package people
+package coordinator
 
 import (
 	"slices"
