@@ -1,0 +1,224 @@
+package buildkite
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/policy"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/convert/plan"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/convert/yamltree"
+)
+
+// limited is a step with a concurrency group.
+type limited struct {
+	step
+	lock  plan.Lock
+	eager bool
+}
+
+func (s limited) job() plan.Job {
+	return plan.Job{At: s.At, Title: s.title(), Locks: []plan.Lock{s.lock}}
+}
+
+// Read adds the steps of pipelines to the plan.
+func Read(p *plan.Plan, files []plan.File) error {
+	for _, f := range files {
+		docs, err := yamltree.Parse(f)
+		if err != nil {
+			return err
+		}
+		if len(docs) == 0 {
+			p.Notef(plan.Place{File: f.Name, Line: 1}, "not converted: the file is empty")
+		}
+		for _, doc := range docs {
+			steps := cmp.Or(doc.Get("steps"), doc)
+			if !steps.IsList() {
+				p.Notef(doc.At, "not converted: the file is not a pipeline with `steps`")
+			} else if err := readSteps(p, readPipeline(p, steps), doc.Get("priority")); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func readSteps(p *plan.Plan, all pipeline, priority *yamltree.Node) error {
+	var names []string
+	groups := map[string][]limited{}
+	for _, s := range all.steps {
+		l, err := readLimit(p, s, cmp.Or(s.Get("priority"), priority))
+		if err != nil {
+			return err
+		}
+		if l == nil {
+			continue
+		}
+		name := l.lock.Wants[0].Parts[0].Source
+		if groups[name] == nil {
+			names = append(names, name)
+		}
+		groups[name] = append(groups[name], *l)
+	}
+	for _, name := range names {
+		addGroup(p, all, groups[name])
+	}
+	return nil
+}
+
+// readLimit returns the step with its lock, or nil if it has none.
+func readLimit(p *plan.Plan, s step, priority *yamltree.Node) (*limited, error) {
+	setting := s.Get("concurrency")
+	group := cmp.Or(setting.Get("group"), s.Get("concurrency_group"))
+	method := cmp.Or(setting.Get("method"), s.Get("concurrency_method"))
+	switch {
+	case !group.Exists():
+		if stray := cmp.Or(setting, method); stray.Exists() {
+			p.Notef(stray.At, "not converted: %s has no group", stray.Key)
+		}
+		return nil, nil
+	case s.Get("trigger").Exists():
+		p.Notef(group.At, "not converted: a trigger step has no command to wrap")
+		return nil, nil
+	case method.Exists() && method.Text() != "ordered" && method.Text() != "eager":
+		return nil, method.At.Errorf("%s %.40q: must be ordered or eager", method.Key, method.Text())
+	}
+	name, err := group.Name()
+	if err != nil {
+		return nil, err
+	}
+	w := plan.Want{Name: plan.Name{Type: "group", Parts: []plan.Value{value(name)}}, At: group.At, Setting: "concurrency group"}
+	if w.Capacity, err = capacity(p, setting, group); err != nil || w.Capacity == 0 {
+		return nil, err
+	}
+	out := &limited{step: s, lock: plan.Lock{Wants: []plan.Want{w}, Mode: mode(p, setting, w.Capacity)}, eager: method.Text() == "eager"}
+	if n, ok := priority.Int(); ok && out.eager { // in an ordered group it does not count
+		out.lock.Priority = p.Priority(priority.At, n)
+	}
+	return out, nil
+}
+
+// capacity returns the limit of a step, or 0 if it has none.
+func capacity(p *plan.Plan, setting, group *yamltree.Node) (int, error) {
+	limit := setting
+	if setting.IsMap() {
+		limit = setting.Get("limit")
+	}
+	n, ok := limit.Int()
+	switch {
+	case !limit.Exists():
+		p.Notef(group.At, "the step has a group but no limit, so 1 is assumed")
+		return 1, nil
+	case !ok && !value(limit.Text()).Fixed():
+		p.Notef(limit.At, "the limit %.40q is only known in a build, so 1 is assumed; set `capacity` in the rule", limit.Text())
+		return 1, nil
+	case !ok || n < 0 || n > policy.MaxCapacity:
+		return 0, limit.At.Errorf("%s %.40q: must be a whole number from 0 to %d", limit.Key, limit.Text(), policy.MaxCapacity)
+	case n == 0:
+		p.Notef(limit.At, "not converted: a limit of 0 is taken for no limit")
+	}
+	return n, nil
+}
+
+func mode(p *plan.Plan, setting *yamltree.Node, capacity int) lease.Mode {
+	for _, entry := range setting.Entries() {
+		if !slices.Contains([]string{"limit", "group", "method", "cancel_in_progress"}, entry.Key) {
+			p.Notef(entry.At, "not converted: concurrency has the unknown key %.40q", entry.Key)
+		}
+	}
+	cancel := setting.Get("cancel_in_progress")
+	switch on, ok := cancel.Bool(); {
+	case !ok:
+		p.Notef(cancel.At, "not converted: cancel_in_progress %.40q is neither true nor false, so the job waits", cancel.Text())
+	case on && capacity > 1:
+		p.Notef(cancel.At, "not converted: cancel-previous would stop all %d jobs even if a slot is free, so the job waits", capacity)
+	case on:
+		return lease.ModeCancelPrevious
+	}
+	return lease.ModeQueue
+}
+
+// addGroup adds the steps of one pipeline that share a group.
+func addGroup(p *plan.Plan, all pipeline, steps []limited) {
+	at := steps[0].lock.Wants[0].At
+	ordered := slices.ContainsFunc(steps, func(s limited) bool { return !s.eager })
+	if ordered {
+		p.Notef(at, "Buildkite serves this group in the order in which builds were created; Forgeyard serves jobs in the order in which they ask")
+	}
+	if len(steps) > 1 && isGate(all, steps) {
+		addGate(p, steps)
+		return
+	}
+	if len(steps) > 1 && ordered {
+		p.Notef(at, "%d steps share this group, and are not converted as a gate: jobs of another build can run between them", len(steps))
+	}
+	for _, s := range steps {
+		p.Add(s.job())
+		p.NoteCommands(s.job(), s.commands())
+	}
+}
+
+// isGate reports whether the steps follow each other in a group that admits one job in order.
+func isGate(all pipeline, steps []limited) bool {
+	for i, s := range steps {
+		repeats := s.Get("parallelism").Exists() || s.Get("matrix").Exists()
+		if s.eager || repeats || s.lock.Wants[0].Capacity > 1 || s.lock.Mode != lease.ModeQueue || i > 0 && !all.follows(s.step, steps[i-1].step) {
+			return false
+		}
+	}
+	return true
+}
+
+func addGate(p *plan.Plan, steps []limited) {
+	var members []plan.Member
+	for i, s := range steps {
+		m := plan.Member{Job: plan.Job{At: s.At, Title: s.title()}, ID: strconv.Itoa(i), Commands: s.commands(), Optional: s.condition() != steps[0].condition()}
+		if i > 0 {
+			m.Needs = []string{members[i-1].ID}
+		}
+		members = append(members, m)
+	}
+	p.AddSpan(plan.Span{
+		At: steps[0].lock.Wants[0].At, Title: "the gate", Locks: []plan.Lock{steps[0].lock}, Lineage: `"buildkite-$BUILDKITE_BUILD_ID"`,
+		First: "a new step before " + steps[0].title(), Last: "a new step after " + steps[len(steps)-1].title() + ", with `allow_dependency_failure: true`",
+	}, members)
+}
+
+// value returns a name with $NAME, ${...} and {{matrix}}. $$ and \$ stand for a $.
+func value(text string) plan.Value {
+	escaped := false
+	v := plan.Cut(text, func(rest string) int {
+		was := escaped
+		switch escaped = !was && (strings.HasPrefix(rest, "$$") || strings.HasPrefix(rest, `\$`)); {
+		case was || escaped:
+			return 0
+		case strings.HasPrefix(rest, "${"):
+			return bracesLength(rest)
+		case rest[0] == '$' && plan.WordLength(rest[1:]) > 0 && (rest[1] < '0' || rest[1] > '9'):
+			return 1 + plan.WordLength(rest[1:])
+		}
+		return plan.Enclosed(rest, "{{", "}}")
+	})
+	for i, piece := range v.Pieces {
+		v.Pieces[i] = strings.NewReplacer("$$", "$", `\$`, "$").Replace(piece)
+	}
+	return v
+}
+
+// bracesLength returns the length of a ${...} that may have others in it.
+func bracesLength(text string) int {
+	depth := 0
+	for i, c := range text {
+		switch c {
+		case '{':
+			depth++
+		case '}':
+			if depth--; depth == 0 {
+				return i + 1
+			}
+		}
+	}
+	return len(text)
+}

@@ -1,0 +1,127 @@
+package buildkite
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/convert/plan"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/convert/yamltree"
+)
+
+// maxVisits limits the search for a dependency between two steps.
+const maxVisits = 5000
+
+// step is a step with its position among the waits.
+type step struct {
+	*yamltree.Node
+	group        *yamltree.Node // the group step that it is part of, or nil
+	phase, inner int            // the waits before it in the pipeline, and in its group step
+}
+
+// pipeline is the steps of one file in their order, without group steps and waits.
+type pipeline struct {
+	steps []step
+	byKey map[string][]step
+}
+
+func readPipeline(p *plan.Plan, steps *yamltree.Node) pipeline {
+	out := pipeline{byKey: map[string][]step{}}
+	phase := 0
+	for _, n := range steps.List() {
+		switch {
+		case isWait(n):
+			phase++
+		case n.Get("steps").Exists():
+			if setting := cmp.Or(n.Get("concurrency"), n.Get("concurrency_group")); setting != nil {
+				p.Notef(setting.At, "not converted: %s is a setting of command steps, and this is a group step", setting.Key)
+			}
+			out.addGroup(n, phase)
+		default:
+			out.add(step{Node: n, phase: phase})
+		}
+	}
+	return out
+}
+
+func (l *pipeline) addGroup(group *yamltree.Node, phase int) {
+	inner := 0
+	for _, n := range group.Get("steps").List() {
+		if isWait(n) {
+			inner++
+			continue
+		}
+		l.add(step{Node: n, group: group, phase: phase, inner: inner})
+	}
+}
+
+func (l *pipeline) add(s step) {
+	l.steps = append(l.steps, s)
+	for _, k := range []string{key(s.Node), key(s.group)} {
+		if k != "" {
+			l.byKey[k] = append(l.byKey[k], s)
+		}
+	}
+}
+
+// isWait reports whether a step always waits for all steps before it.
+func isWait(n *yamltree.Node) bool {
+	kinds := []string{"wait", "waiter", "block"}
+	return !n.Get("if").Exists() && slices.ContainsFunc(kinds, func(kind string) bool {
+		return n.Text() == kind || n.Get(kind) != nil || n.Get("type").Text() == kind
+	})
+}
+
+func key(n *yamltree.Node) string {
+	return cmp.Or(n.Get("key"), n.Get("id"), n.Get("identifier")).Text()
+}
+
+func (s step) title() string {
+	name := cmp.Or(key(s.Node), s.Get("label").Text(), s.Get("name").Text(), s.Get("command").Text())
+	if name == "" {
+		return "the step"
+	}
+	return fmt.Sprintf("step %.60q", name)
+}
+
+func (s step) commands() int { return len(cmp.Or(s.Get("command"), s.Get("commands")).List()) }
+
+// condition is the same for steps that are skipped together.
+func (s step) condition() string {
+	var all []string
+	for _, name := range []string{"if", "branches", "if_changed", "skip"} {
+		all = slices.Concat(all, []string{name}, s.Get(name).Texts(), s.group.Get(name).Texts())
+	}
+	return fmt.Sprintf("%q", all)
+}
+
+// behindWait reports whether a wait stands between first and s. An empty depends_on ignores waits.
+func (s step) behindWait(first step) bool {
+	if own := s.Get("depends_on"); own != nil && len(own.List()) == 0 {
+		return false
+	}
+	return s.phase > first.phase || s.group != nil && s.group == first.group && s.inner > first.inner
+}
+
+// follows reports whether s starts only after first has ended.
+func (l pipeline) follows(s, first step) bool {
+	open, seen := []step{s}, map[*yamltree.Node]bool{}
+	for visits := 0; len(open) > 0; {
+		next := open[0]
+		if open = open[1:]; next.Node == first.Node || next.behindWait(first) {
+			return true
+		}
+		for _, need := range slices.Concat(next.Get("depends_on").List(), next.group.Get("depends_on").List()) {
+			needed := l.byKey[cmp.Or(need.Get("step"), need).Text()]
+			if visits += 1 + len(needed); visits > maxVisits {
+				return false
+			}
+			for _, other := range needed {
+				if !seen[other.Node] {
+					seen[other.Node], open = true, append(open, other)
+				}
+			}
+		}
+	}
+	return false
+}

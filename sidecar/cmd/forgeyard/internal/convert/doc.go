@@ -1,0 +1,13 @@
+// Package convert has the command `forgeyard convert`, which turns the concurrency settings of CI
+// systems into a policy and into lines of `forgeyard run`. One package below it reads each system
+// into a plan.Plan.
+//
+// Guarantees:
+//   - It reads only the files that it is given, and needs no authority and no sidecar.
+//   - The policy is valid for any input, or the command fails with the file and the line (the fuzz
+//     tests of package plan).
+//   - A setting that it cannot carry over with the same meaning gives a note with file and line
+//     (TestWhatChangesItsMeaningIsNoted). The differences that all jobs have are in docs/ci-systems.md.
+//
+// Not promised: settings that a system keeps outside its files.
+package convert

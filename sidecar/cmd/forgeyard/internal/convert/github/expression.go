@@ -1,0 +1,36 @@
+package github
+
+import (
+	"strings"
+
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/convert/plan"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/convert/yamltree"
+)
+
+// value returns a name with expressions, to be evaluated in a step. GitHub sets github.job only in
+// steps. In `concurrency` it is empty, so it is replaced by an empty text.
+func value(text string) plan.Value {
+	const job = "github.job"
+	var b strings.Builder
+	for i, end := 0, 0; i < len(text); i++ { // end is that of the current expression
+		if i >= end {
+			end = i + plan.TemplateLength(text[i:])
+		}
+		if rest, ok := strings.CutPrefix(text[i:], job); ok && i < end && plan.WordLength(rest) == 0 && strings.Contains("{ (,|&=!", text[i-1:i]) {
+			b.WriteString("''")
+			i += len(job) - 1
+			continue
+		}
+		b.WriteByte(text[i])
+	}
+	return plan.Cut(b.String(), plan.TemplateLength)
+}
+
+// expression returns what stands between the braces if the node is exactly one expression, or else "".
+func expression(n *yamltree.Node) string {
+	text := strings.TrimSpace(n.Text())
+	if plan.TemplateLength(text) != len(text) || !strings.HasSuffix(text, "}}") || len(text) > plan.MaxName {
+		return ""
+	}
+	return strings.TrimSpace(text[len("${{") : len(text)-len("}}")])
+}

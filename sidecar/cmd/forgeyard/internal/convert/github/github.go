@@ -1,0 +1,177 @@
+package github
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/convert/plan"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/convert/yamltree"
+)
+
+// maxQueue is the number of runs that wait with `queue: max`.
+const maxQueue = 100
+
+// Read adds the jobs of workflows to the plan.
+func Read(p *plan.Plan, files []plan.File) error {
+	for _, f := range files {
+		docs, err := yamltree.Parse(f)
+		if err != nil {
+			return err
+		}
+		if len(docs) != 1 || len(docs[0].Get("jobs").Entries()) == 0 {
+			p.Notef(plan.Place{File: f.Name, Line: 1}, "not converted: the file is not one workflow with `jobs`")
+			continue
+		}
+		if err := readWorkflow(p, docs[0]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func readWorkflow(p *plan.Plan, workflow *yamltree.Node) error {
+	setting := workflow.Get("concurrency")
+	whole, err := readLock(p, setting)
+	if err != nil {
+		return err
+	}
+	var members []plan.Member
+	for _, job := range workflow.Get("jobs").Entries() {
+		m, err := readJob(p, job)
+		if err != nil {
+			return err
+		}
+		if cancels(whole) {
+			m.Stop = stopLock(whole[0], job.Key, m.Repeats)
+		}
+		members = append(members, m)
+	}
+	if whole == nil {
+		for _, m := range members {
+			p.Add(m.Job)
+			p.NoteCommands(m.Job, m.Commands)
+		}
+		return nil
+	}
+	if on := workflow.Get("on"); len(members) > 1 && (on.Get("workflow_call") != nil || slices.Contains(on.Texts(), "workflow_call")) {
+		p.Notef(setting.At, "if one run calls this workflow twice with the same group, add an input to --lineage; calls with one lineage do not exclude each other")
+	}
+	p.AddSpan(span(setting.At, "the workflow", whole, "a new job that all other jobs need", "a new job that needs all other jobs, with `if: always()`"), members)
+	return nil
+}
+
+func readJob(p *plan.Plan, job *yamltree.Node) (plan.Member, error) {
+	m := plan.Member{
+		Job: plan.Job{At: job.At, Title: fmt.Sprintf("job %.100s", job.Key)}, ID: job.Key, Needs: job.Get("needs").Texts(),
+		Repeats: job.Get("strategy", "matrix").Exists(), Optional: job.Get("if").Exists(), Opaque: job.Get("uses").Exists(),
+	}
+	for _, step := range job.Get("steps").List() {
+		if !strings.HasPrefix(step.Get("uses").Text(), "actions/checkout@") {
+			m.Commands++
+		}
+	}
+	setting := job.Get("concurrency")
+	own, err := readLock(p, setting)
+	switch {
+	case own == nil:
+	case !m.Opaque:
+		m.Locks = own
+	case m.Repeats:
+		p.Notef(setting.At, "not converted: %s calls a workflow for each entry of a matrix; move `concurrency` into that workflow, and convert it", m.Title)
+	default:
+		called := m
+		if cancels(own) {
+			called.Stop = &own[0]
+		}
+		s := span(setting.At, m.Title, own, "a new job that "+m.Title+" needs, with the same `needs` and `if`", "a new job that needs "+m.Title+", with `if: always()`")
+		s.Lineage = fmt.Sprintf(`"github-$GITHUB_RUN_ID-%d"`, job.At.Line) // two calls of one run exclude each other
+		p.AddSpan(s, []plan.Member{called})
+	}
+	return m, err
+}
+
+func span(at plan.Place, title string, locks []plan.Lock, first, last string) plan.Span {
+	s := plan.Span{At: at, Title: title, Locks: locks, Lineage: `"github-$GITHUB_RUN_ID"`, First: first, Last: last}
+	if cancels(locks) {
+		s.Ordinal = `"$GITHUB_RUN_ID"`
+	}
+	return s
+}
+
+// cancels reports whether a newer run can stop the holder.
+func cancels(locks []plan.Lock) bool {
+	return len(locks) > 0 && (locks[0].Mode == lease.ModeCancelPrevious || locks[0].ModeFrom != "")
+}
+
+// stopLock returns a lock that only the same job of other runs in the group asks for.
+func stopLock(group plan.Lock, job string, matrix bool) *plan.Lock {
+	w := group.Wants[0]
+	w.Name = plan.Name{Type: "job", Parts: []plan.Value{w.Parts[0], w.Parts[1], plan.Literal(job)}}
+	w.Setting = "cancel-in-progress"
+	if matrix {
+		w.Parts = append(w.Parts, value("${{ strategy.job-index }}"))
+	}
+	group.Wants = []plan.Want{w}
+	return &group
+}
+
+// readLock returns the lock of a `concurrency`, or nil if there is none.
+func readLock(p *plan.Plan, setting *yamltree.Node) ([]plan.Lock, error) {
+	if !setting.Exists() {
+		return nil, nil
+	}
+	group := setting
+	if setting.IsMap() {
+		if group = setting.Get("group"); group == nil {
+			return nil, setting.At.Errorf("concurrency: must have a group")
+		}
+	}
+	name, err := group.Name()
+	if err != nil {
+		return nil, err
+	}
+	for _, entry := range setting.Entries() {
+		if entry.Key != "group" && entry.Key != "cancel-in-progress" && entry.Key != "queue" {
+			p.Notef(entry.At, "not converted: concurrency has the unknown key %.40q", entry.Key)
+		}
+	}
+	l := plan.Lock{Wants: []plan.Want{{
+		Name: plan.Name{Type: "group", Parts: []plan.Value{plan.Variable("GITHUB_REPOSITORY"), value(name)}}, At: setting.At, Setting: "concurrency",
+	}}}
+	if err := readMode(&l, setting.Get("queue"), setting.Get("cancel-in-progress")); err != nil {
+		return nil, err
+	}
+	return []plan.Lock{l}, nil
+}
+
+// readMode sets the mode of a lock. If a key has an expression, GitHub chooses the mode in each run.
+func readMode(l *plan.Lock, queue, cancel *yamltree.Node) error {
+	waiting := "'" + string(lease.ModeLatest) + "'"
+	queueFrom, cancelFrom := expression(queue), expression(cancel)
+	switch {
+	case queueFrom != "":
+		waiting = fmt.Sprintf("(%s) == 'max' && '%s' || %s", queueFrom, lease.ModeQueue, waiting)
+		l.ModeFrom, l.Wants[0].QueueLimit = "${{ "+waiting+" }}", maxQueue
+	case queue.Text() == "max":
+		waiting = "'" + string(lease.ModeQueue) + "'"
+		l.Mode, l.Wants[0].QueueLimit = lease.ModeQueue, maxQueue
+	case queue.Text() == "single" || !queue.Exists():
+		l.Mode = lease.ModeLatest
+	default:
+		return queue.At.Errorf("queue %.40q: must be single, max or one expression", queue.Text())
+	}
+	on, ok := cancel.Bool()
+	switch {
+	case cancelFrom != "":
+		l.Mode, l.ModeFrom = "", fmt.Sprintf("${{ (%s) && '%s' || %s }}", cancelFrom, lease.ModeCancelPrevious, waiting)
+	case !ok:
+		return cancel.At.Errorf("cancel-in-progress %.40q: must be true, false or one expression", cancel.Text())
+	case on && l.Mode == lease.ModeQueue:
+		return cancel.At.Errorf("cancel-in-progress: must be false with `queue: max`")
+	case on:
+		l.Mode, l.ModeFrom = lease.ModeCancelPrevious, ""
+	}
+	return nil
+}

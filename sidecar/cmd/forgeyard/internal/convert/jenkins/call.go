@@ -1,0 +1,152 @@
+package jenkins
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/convert/plan"
+)
+
+// call is a step: name(arguments) { body }, with or without the brackets.
+type call struct {
+	name      token
+	arguments []token
+	body      []token
+	block     bool // it has a body
+}
+
+// callAt returns the call whose name is tokens[i], and whether there is one.
+func callAt(tokens []token, i int) (call, bool) {
+	c, rest := call{name: tokens[i]}, tokens[i+1:]
+	if c.name.kind != word || len(rest) == 0 || !canBeStep(tokens[:i]) {
+		return c, false
+	}
+	switch next := rest[0]; {
+	case next.opens('('):
+		c.arguments, rest = next.inner, rest[1:]
+		for len(rest) > 0 && rest[0].kind == newline {
+			rest = rest[1:]
+		}
+	case next.kind == word || next.kind == text:
+		n := 1
+		for n < min(len(rest), maxBareArguments) && !rest[n].is(";") && !rest[n].opens('{') && (rest[n].kind != newline || rest[n-1].is(",")) {
+			n++
+		}
+		c.arguments, rest = rest[:n], rest[n:]
+	case !next.opens('{'):
+		return c, false
+	}
+	if len(rest) > 0 && rest[0].opens('{') {
+		c.body, c.block = rest[0].inner, true
+	}
+	return c, true
+}
+
+// maxBareArguments limits the tokens of arguments without brackets.
+const maxBareArguments = 200
+
+// canBeStep reports whether a name after these tokens can call a step. It cannot if it is being
+// defined, or belongs to another object than the script.
+func canBeStep(before []token) bool {
+	n := len(before)
+	switch {
+	case n == 0:
+		return true
+	case before[n-1].is("."):
+		return n > 1 && slices.Contains([]string{"script", "steps", "this", "pipeline", "context", "ctx"}, before[n-2].source)
+	}
+	return before[n-1].kind != word || before[n-1].is("return") || before[n-1].is("else")
+}
+
+// expression is the tokens of one argument.
+type expression []token
+
+// split cuts tokens at a separator, and drops line ends and empty parts.
+func split(tokens []token, separator string) []expression {
+	out := []expression{nil}
+	for _, t := range tokens {
+		if t.is(separator) {
+			out = append(out, nil)
+		} else if t.kind != newline {
+			out[len(out)-1] = append(out[len(out)-1], t)
+		}
+	}
+	return slices.DeleteFunc(out, func(e expression) bool { return len(e) == 0 })
+}
+
+// named returns arguments by their names. A first argument without a name gets the name first, and
+// others get none. An argument that is null is left out.
+func named(tokens []token, first string) map[string]expression {
+	all := split(tokens, ",")
+	if len(all) == 1 && len(all[0]) == 1 && all[0][0].opens('[') {
+		all = split(all[0][0].inner, ",")
+	}
+	out := map[string]expression{}
+	for i, e := range all {
+		name := ""
+		if len(e) > 2 && e[1].is(":") {
+			name, e = strings.Trim(e[0].source, `'"`), e[2:]
+		} else if i == 0 && !e[0].opens('[') {
+			name = first
+		}
+		if e.source() != "null" && !e[0].opens('{') {
+			out[name] = e
+		}
+	}
+	return out
+}
+
+// source returns the expression without comments.
+func (e expression) source() string {
+	var b strings.Builder
+	for i, t := range e {
+		if i > 0 && (t.spaced || t.at.Line != e[i-1].at.Line) {
+			b.WriteByte(' ')
+		}
+		b.WriteString(t.source)
+	}
+	return b.String()
+}
+
+// number returns the value of a whole number, with or without quotes.
+func (e expression) number() (int, bool) {
+	n, err := strconv.Atoi(strings.Trim(e.source(), `'"`))
+	return n, err == nil
+}
+
+// value returns a name. Of a sum that begins with a string, the strings are literal. Anything else is
+// one expression.
+func (e expression) value() plan.Value {
+	v := plan.Value{Source: e.source(), Pieces: []string{"", ""}}
+	terms := split(e, "+")
+	operator := func(t token) bool { return t.kind == symbol && !t.is("+") && !t.is(".") }
+	if slices.ContainsFunc(e, operator) || len(terms) == 0 || !terms[0].isString() {
+		return v
+	}
+	v.Pieces = []string{""}
+	for _, term := range terms {
+		pieces := []string{"", ""}
+		if term.isString() {
+			pieces = term[0].pieces
+		}
+		v.Pieces[len(v.Pieces)-1] += pieces[0]
+		v.Pieces = append(v.Pieces, pieces[1:]...)
+	}
+	return v
+}
+
+func (e expression) isString() bool { return len(e) == 1 && e[0].kind == text }
+
+// count returns how often steps with one of the names are called, at any depth.
+func count(tokens []token, names ...string) (n int) {
+	for i, t := range tokens {
+		if t.kind == word && slices.Contains(names, t.source) {
+			if _, ok := callAt(tokens, i); ok {
+				n++
+			}
+		}
+		n += count(t.inner, names...)
+	}
+	return n
+}

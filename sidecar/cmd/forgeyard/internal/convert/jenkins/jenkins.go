@@ -1,0 +1,153 @@
+package jenkins
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/convert/plan"
+)
+
+// Read adds the locks of Jenkinsfiles to the plan. Files that end in .yaml or .yml are configuration
+// as code, and declare resources.
+func Read(p *plan.Plan, files []plan.File) error {
+	r := &reader{plan: p, pools: newPools()}
+	var scripts []plan.File
+	for _, f := range files {
+		if ext := strings.ToLower(filepath.Ext(f.Name)); ext != ".yaml" && ext != ".yml" {
+			scripts = append(scripts, f)
+		} else if err := r.pools.declare(p, f); err != nil {
+			return err
+		}
+	}
+	for _, f := range scripts {
+		tokens, err := lex(f)
+		if err != nil {
+			return err
+		}
+		if err := r.walk(tokens, region{title: "the build"}); err != nil {
+			return err
+		}
+	}
+	return r.pools.finish(p)
+}
+
+type reader struct {
+	plan  *plan.Plan
+	pools *pools
+}
+
+// region is the build or a stage.
+type region struct {
+	title string
+	// stages, commands and milestones count its steps, for the locks in its options.
+	stages, commands, milestones int
+}
+
+func newRegion(title string, body []token) region {
+	return region{title, count(body, "stage"), count(body, "sh", "bat", "powershell", "pwsh"), count(body, "milestone")}
+}
+
+// walk reads the steps among tokens, at any depth.
+func (r *reader) walk(tokens []token, in region) error {
+	inner := in // for the next body
+	for i, t := range tokens {
+		if c, ok := callAt(tokens, i); ok {
+			if err := r.step(c, in); err != nil {
+				return err
+			}
+			if c.block && t.is("stage") {
+				inner = newRegion(fmt.Sprintf("stage %.60s", named(c.arguments, "name")["name"].source()), c.body)
+			} else if c.block && t.is("pipeline") {
+				inner = newRegion(in.title, c.body)
+			}
+		} else if t.kind == text && strings.Contains(t.source, "DisableConcurrentBuildsJobProperty") {
+			r.wholeBuild(call{name: t})
+		}
+		around := in
+		if t.opens('{') {
+			around, inner = inner, in
+		}
+		if err := r.walk(t.inner, around); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *reader) step(c call, in region) error {
+	switch c.name.source {
+	case "lock":
+		if c.block {
+			in = newRegion("the lock in "+in.title, c.body)
+		}
+		return r.lock(c, in)
+	case "disableConcurrentBuilds":
+		r.wholeBuild(c)
+	case "milestone":
+		r.plan.Notef(c.name.at, "not converted: a milestone also aborts older builds that wait for no lock; --ordinal refuses them")
+	case "throttle", "throttleJobProperty", "lockableResources", "updateLock":
+		r.plan.Notef(c.name.at, "not converted: %s", c.name.source)
+	}
+	return nil
+}
+
+// add adds a lock around a region. One line covers a single stage.
+func (r *reader) add(at plan.Place, l plan.Lock, in region) {
+	j := plan.Job{At: at, Title: in.title, Locks: []plan.Lock{l}}
+	if in.stages < 2 || l.SkipIfBusy {
+		r.plan.Add(j)
+		r.plan.NoteCommands(j, in.commands)
+		return
+	}
+	r.plan.Notef(at, "if parallel branches of one build reach this lock, add their names to --lineage; lines with one lineage do not exclude each other")
+	s := span(at, in.title, l)
+	s.Lineage = fmt.Sprintf(`"$BUILD_TAG-%d"`, at.Line) // two locks of one build exclude each other
+	r.plan.AddSpan(s, []plan.Member{{Repeats: true}})
+}
+
+// wholeBuild reads disableConcurrentBuilds.
+func (r *reader) wholeBuild(c call) {
+	at, job := c.name.at, plan.Variable("JOB_NAME")
+	w := plan.Want{Name: plan.Name{Type: "job", Parts: []plan.Value{job}}, At: at, Setting: "disableConcurrentBuilds"}
+	s := span(at, "the build", plan.Lock{Wants: []plan.Want{w}, Mode: lease.ModeQueue})
+	stages := plan.Member{Job: plan.Job{At: at, Title: "the command of each stage"}, Repeats: true}
+	if r.isOn(named(c.arguments, "abortPrevious"), "abortPrevious") {
+		w.Name, w.Setting = plan.Name{Type: "stage", Parts: []plan.Value{job, plan.Variable("STAGE_NAME")}}, "abortPrevious"
+		s.Locks[0].Mode, s.Ordinal = lease.ModeCancelPrevious, `"$BUILD_NUMBER"`
+		stages.Stop = &plan.Lock{Wants: []plan.Want{w}, Mode: lease.ModeCancelPrevious}
+		r.plan.Notef(at, "stages that run at the same time need different names, or they cancel each other; this includes the cells of a matrix")
+	} else {
+		r.plan.Notef(at, "Jenkins merges waiting builds that have the same parameters; now each of them starts, waits on an agent, and runs")
+	}
+	r.plan.AddSpan(s, []plan.Member{stages})
+}
+
+func span(at plan.Place, title string, l plan.Lock) plan.Span {
+	return plan.Span{
+		At: at, Title: title, Locks: []plan.Lock{l}, Lineage: `"$BUILD_TAG"`,
+		First: "a new first step of " + title, Last: "a new last step of " + title + ", in `post { always }` or `finally`",
+	}
+}
+
+// isOn returns the value of a switch. One that is only known in a build counts as off, with a note.
+func (r *reader) isOn(arguments map[string]expression, name string) bool {
+	e := arguments[name]
+	if e != nil && e.source() != "true" && e.source() != "false" {
+		r.plan.Notef(e[0].at, "%s is only known in a build, so false is assumed", name)
+	}
+	return e.source() == "true"
+}
+
+// number returns the value of a whole number. One that is only known in a build counts as otherwise,
+// with a note.
+func (r *reader) number(arguments map[string]expression, name string, otherwise int) int {
+	e := arguments[name]
+	n, ok := e.number()
+	if e != nil && !ok {
+		r.plan.Notef(e[0].at, "%s is only known in a build, so %d is assumed", name, otherwise)
+		return otherwise
+	}
+	return n
+}

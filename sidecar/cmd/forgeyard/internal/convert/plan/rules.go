@@ -1,0 +1,152 @@
+package plan
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// MaxRules limits the rules of one conversion, because each is compared with all others.
+const MaxRules = 2000
+
+// namedPlaces is the number of places that the reason of a rule names.
+const namedPlaces = 3
+
+// Rule is a rule of a policy, with the keys that a conversion sets.
+type Rule struct {
+	Match        string            `json:"match" yaml:"match"`
+	Why          string            `json:"why" yaml:"why"`
+	Requirement  lease.Requirement `json:"requirement,omitempty" yaml:"requirement,omitempty"`
+	Capacity     int               `json:"capacity,omitempty" yaml:"capacity,omitempty"`
+	Mode         lease.Mode        `json:"mode,omitempty" yaml:"mode,omitempty"`
+	Supersedable bool              `json:"supersedable,omitempty" yaml:"supersedable,omitempty"`
+	QueueLimit   int               `json:"queue_limit,omitempty" yaml:"queue_limit,omitempty"`
+	WaitTimeout  string            `json:"wait_timeout,omitempty" yaml:"wait_timeout,omitempty"`
+}
+
+// use is all that the files say of one pattern.
+type use struct {
+	Want    // the first one, with the smallest capacity
+	pattern string
+	places  []Place
+	modes   []lease.Mode
+	limited bool // a note says that another rule limits some of its names
+}
+
+// rules returns one rule for all scopes of the system, and one for each pattern. The last rule
+// that matches counts, so those that admit fewer holders come later, and fixed names come last.
+func (p *Plan) rules() ([]Rule, error) {
+	uses := p.uses()
+	if len(uses) == 0 {
+		return []Rule{}, nil
+	}
+	if len(uses) > MaxRules {
+		return nil, uses[MaxRules].At.Errorf("the files have %d groups, must have at most %d; convert fewer files at once", len(uses), MaxRules)
+	}
+	out := []Rule{p.commonRule(uses[0].At)}
+	slices.SortStableFunc(uses, func(a, b *use) int { return cmp.Compare(b.rank(), a.rank()) })
+	for i, u := range uses {
+		p.noteOverlap(u, uses[:i])
+		out = append(out, u.rule())
+	}
+	return out, nil
+}
+
+// commonRule admits the waits and modes of all lines. It also matches names that were shortened.
+func (p *Plan) commonRule(first Place) Rule {
+	r := Rule{Match: p.System.prefix(p.Tenant) + "*", Why: fmt.Sprintf("the longest wait of all converted jobs, the first at %s", first)}
+	longest := p.Wait
+	for _, j := range p.Jobs {
+		for _, l := range j.Locks {
+			longest, r.Supersedable = max(longest, l.Wait), r.Supersedable || l.replaces()
+		}
+	}
+	r.WaitTimeout = short(longest)
+	return r
+}
+
+// uses merges the wants of all locks by their pattern.
+func (p *Plan) uses() []*use {
+	var out []*use
+	byPattern := map[string]*use{}
+	add := func(w Want, mode lease.Mode) {
+		w.Capacity = max(w.Capacity, 1)
+		pattern := p.Pattern(w.Name)
+		u := byPattern[pattern]
+		if u == nil {
+			u = &use{Want: w, pattern: pattern}
+			byPattern[pattern], out = u, append(out, u)
+		}
+		p.merge(u, w, mode)
+	}
+	for _, j := range p.Jobs {
+		for _, l := range j.Locks {
+			for _, w := range l.Wants {
+				if !l.SkipIfBusy || !j.Added { // a line that only releases says nothing new
+					add(w, l.Mode)
+				}
+			}
+		}
+	}
+	for _, w := range p.Pools {
+		add(w, lease.ModeQueue)
+	}
+	return out
+}
+
+func (p *Plan) merge(u *use, w Want, mode lease.Mode) {
+	if w.Capacity != u.Capacity {
+		p.Notef(w.At, "%s admits %d at once here, and %d at %s; a scope has one capacity, so the rule has the smaller one", w.Setting, w.Capacity, u.Capacity, u.At)
+	}
+	if w.Capacity < u.Capacity {
+		u.Capacity, u.At = w.Capacity, w.At
+	}
+	u.QueueLimit = max(u.QueueLimit, w.QueueLimit)
+	if len(u.places) <= namedPlaces && !slices.Contains(u.places, w.At) {
+		u.places = append(u.places, w.At)
+	}
+	if !slices.Contains(u.modes, mode) {
+		u.modes = append(u.modes, mode)
+	}
+}
+
+// rank is higher for rules that come earlier.
+func (u *use) rank() int {
+	if u.fixed() {
+		return 0
+	}
+	return u.Capacity
+}
+
+// noteOverlap adds one note for each earlier rule whose capacity u changes for some names.
+func (p *Plan) noteOverlap(u *use, earlier []*use) {
+	for _, other := range earlier {
+		if !other.limited && other.Capacity != u.Capacity && scope.Overlap(u.pattern, other.pattern) {
+			other.limited = true
+			p.Notef(other.At, "%s admits %d at once, but the limit of %d from %s counts for the names that also match %s", other.Setting, other.Capacity, u.Capacity, u.At, u.pattern)
+		}
+	}
+}
+
+// rule names the mode only if all locks agree. Each line has its own --mode anyway.
+func (u *use) rule() Rule {
+	var places []string
+	for _, at := range u.places[:min(len(u.places), namedPlaces)] {
+		places = append(places, at.String())
+	}
+	r := Rule{Match: u.pattern, Why: u.Setting + " at " + strings.Join(places, ", "), Requirement: lease.Exclusive, QueueLimit: u.QueueLimit}
+	if len(u.places) > namedPlaces {
+		r.Why += " and more"
+	}
+	if u.Capacity > 1 {
+		r.Requirement, r.Capacity = "", u.Capacity
+	}
+	if len(u.modes) == 1 {
+		r.Mode = u.modes[0]
+	}
+	return r
+}

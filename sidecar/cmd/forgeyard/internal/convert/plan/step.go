@@ -1,0 +1,49 @@
+package plan
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+)
+
+// step writes a command and its variables in the syntax of the system.
+func (s System) step(command string, env []Setting) string {
+	switch s {
+	case GitHub:
+		return "- run: |\n    " + command + "\n" + yamlMap("  ", "env", env)
+	case Azure: // it leaves a $(...) alone that names none of its variables
+		return "- bash: |\n    " + command + "\n" + yamlMap("  ", "env", env)
+	case GitLab:
+		return "script:\n  - |\n    " + command + "\n" + yamlMap("", "variables", env)
+	case Buildkite: // it evaluates $NAME when it uploads the pipeline, and turns $$ into $
+		return "command: |\n  " + strings.ReplaceAll(command, "$", "$$") + "\n" + yamlMap("", "env", env)
+	case Jenkins:
+		return groovyStep(command, env)
+	}
+	return command
+}
+
+// yamlMap writes variables below a key. YAML reads the escapes of Go between double quotes.
+func yamlMap(indent, key string, env []Setting) string {
+	if len(env) == 0 {
+		return ""
+	}
+	out := indent + key + ":\n"
+	for _, e := range env {
+		out += fmt.Sprintf("%s  %s: %s\n", indent, e.Name, strconv.Quote(e.Value))
+	}
+	return out
+}
+
+// groovyStep puts the command between single quotes, in which Groovy evaluates nothing.
+func groovyStep(command string, env []Setting) string {
+	call := "sh '" + command + "'\n"
+	if len(env) == 0 {
+		return call
+	}
+	var list []string
+	for _, e := range env {
+		list = append(list, fmt.Sprintf("'%s=' + (%s)", e.Name, e.Value))
+	}
+	return "withEnv([" + strings.Join(list, ", ") + "]) {\n  " + call + "}\n"
+}

@@ -1,0 +1,5 @@
+.names:
+  production: production
+.production:
+  extends: .deploy
+  resource_group: !reference [.names, production]

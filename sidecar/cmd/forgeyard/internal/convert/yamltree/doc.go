@@ -1,0 +1,8 @@
+// Package yamltree reads YAML into a tree without aliases and merge keys, in which every value has
+// its line and stays the text that was typed.
+//
+// Guarantees: aliases cannot make a tree larger than MaxNodes or deeper than MaxDepth
+// (TestAliasesCannotBlowAFileUp). The methods of a nil Node work, so a missing key needs no check.
+//
+// Not promised: a key that stands twice is not refused. The later one counts.
+package yamltree
