@@ -11,13 +11,13 @@ import (
 
 // time returns the first instant, from now in the direction of s, at which clock and calendar show s.
 func (s saying) time(now time.Time) (time.Time, error) {
-	z, err := zoneOf(s.zone, now, s.way)
-	if err != nil {
-		return time.Time{}, err
-	}
 	named := s.month != 0 || s.near != ""
 	if s.year != 0 && s.month == 0 || !named && s.weekday == nil && s.clock == nil {
 		return time.Time{}, s.way.refuse("")
+	}
+	z, err := zoneOf(s.zone, now, s.way)
+	if err != nil {
+		return time.Time{}, err
 	}
 	today := faceOf(now.In(z.location)).Truncate(day)
 	var date time.Time

@@ -85,6 +85,7 @@ func TestTwoReadingsAreRefusedWithBoth(t *testing.T) {
 		"31 Sep":          "September 2026 has no day 31",
 		"18":              "a number needs a unit, as in 18m or 18h",
 		"2 months":        "write a number of days",
+		"soon":            `"soon": must be a time such as`,
 		"18:00 banana":    `"banana" is not understood here`,
 		"9:00 Mars/Base":  `the zone "Mars/Base" is unknown`,
 	} {

@@ -76,7 +76,9 @@ func (s *saying) take(phrase string) error {
 				break
 			}
 		}
-		if errors.Is(err, errMisplaced) {
+		if errors.Is(err, errMisplaced) && word == phrase {
+			return s.way.refuse("")
+		} else if errors.Is(err, errMisplaced) {
 			return s.way.refuse("%q is not understood here", word)
 		} else if err != nil {
 			return err
