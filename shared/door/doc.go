@@ -10,6 +10,8 @@
 //     (authority/internal/rpc: TestWithoutATokenNoBodyIsWaitedFor).
 //   - ServeUntil ends an endless answer at a stop, even if its caller does not read
 //     (TestAnEndlessAnswerEndsAtAStopEvenIfNobodyReadsIt).
+//   - A JSON body means the same in every encoding, and takes times and durations as people type
+//     them (TestABodyMeansTheSameHoweverItWasSaved, TestABodyTakesTimesDurationsAndNumbersAsTyped).
 //
 // # Not promised
 //

@@ -98,10 +98,11 @@ type body struct {
 // Close implements io.Closer.
 func (*body) Close() error { return nil }
 
-// Body returns the body of a JSON request without consuming it.
+// Body returns the JSON value of a request without consuming it, or nil if it has none.
 func Body(r *http.Request) []byte {
 	if b, ok := r.Body.(*body); ok {
-		return b.text
+		value, _ := oneValue(b.text) // the decoder reports a malformed body
+		return value
 	}
 	return nil
 }

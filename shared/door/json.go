@@ -2,6 +2,7 @@ package door
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"regexp"
@@ -12,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/plaintext"
 )
 
@@ -26,26 +28,55 @@ func (j *JSON) Marshal(v any) ([]byte, error) {
 
 // NewDecoder implements runtime.Marshaler.
 func (j *JSON) NewDecoder(r io.Reader) runtime.Decoder {
-	from := json.NewDecoder(r)
 	return runtime.DecoderFunc(func(v any) error {
-		var text json.RawMessage
-		if err := from.Decode(&text); err != nil {
+		body, err := io.ReadAll(r)
+		if err != nil {
+			return err
+		}
+		text, err := oneValue(body)
+		if err != nil {
 			return err // io.EOF says that there is no body
 		}
 		m, ok := v.(proto.Message)
 		if !ok {
 			return j.Unmarshal(text, v)
 		}
-		return Unmarshal(text, m)
+		return unmarshal(text, m)
 	})
 }
 
-// Unmarshal reads a message. The error about an unknown field names those that are allowed.
-func Unmarshal(text []byte, m proto.Message) error {
+// Unmarshal reads a body as a message: in any encoding of package textfile, and with the values that
+// AsTyped takes. The error about an unknown field names those that are allowed.
+func Unmarshal(body []byte, m proto.Message) error {
+	text, err := oneValue(body)
+	if errors.Is(err, io.EOF) {
+		return errors.New("must be a JSON object")
+	} else if err != nil {
+		return err
+	}
+	return unmarshal(text, m)
+}
+
+func unmarshal(text []byte, m proto.Message) error {
 	err := protojson.Unmarshal(text, m)
 	if err == nil {
 		return nil
 	}
+	read, refusal := membersAsTyped(m.ProtoReflect(), text, clock.System().Now())
+	if refusal != nil {
+		return refusal
+	}
+	if read != nil {
+		err = protojson.Unmarshal(read, m)
+	}
+	if err == nil {
+		return nil
+	}
+	return withAllowedFields(err, text, m)
+}
+
+// withAllowedFields returns err unless it is about an unknown field.
+func withAllowedFields(err error, text []byte, m proto.Message) error {
 	found := unknownField.FindStringSubmatch(err.Error())
 	if found == nil {
 		return err
@@ -87,10 +118,7 @@ func messageWith(m protoreflect.MessageDescriptor, text []byte, name string) pro
 		return nil
 	}
 	for key, value := range object {
-		field := m.Fields().ByJSONName(key)
-		if field == nil {
-			field = m.Fields().ByTextName(key)
-		}
+		field := fieldOf(m, key)
 		if field == nil && key == name {
 			return m
 		}

@@ -1,6 +1,7 @@
 package rest
 
 import (
+	"errors"
 	"net/http"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
@@ -10,25 +11,50 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/door"
 )
 
-// checkValues refuses a parameter that the gateway could not parse, and says what is allowed. The
-// gateway itself would pass on the error of a Go function. It reports whether the request may go on.
+// checkValues rewrites the parameters that people have typed for the gateway. It refuses one that the
+// gateway could not parse, and says what is allowed: the gateway itself would pass on the error of a
+// Go function. It reports whether the request may go on.
 func checkValues(w http.ResponseWriter, r *http.Request, fields parameters) bool {
-	for name, values := range r.URL.Query() {
+	query, changed := r.URL.Query(), false
+	for name, values := range query {
 		f := fields.named(name)
 		if f == nil || formOf(f) == "" {
 			continue
 		}
-		for _, value := range values {
-			if runtime.PopulateFieldFromPath(dynamicpb.NewMessage(f.ContainingMessage()), name, value) != nil {
-				wrong := &input.Error{Field: name, Value: input.Clip(value), Problem: "must be " + formOf(f)}
+		for i, value := range values {
+			read, err := readValue(f, value)
+			if err != nil {
+				wrong := &input.Error{Field: name, Value: input.Clip(value), Problem: err.Error()}
 				ProblemOf(status.New(codes.InvalidArgument, wrong.Error())).Write(w)
 				return false
 			}
+			values[i], changed = read, changed || read != value
 		}
 	}
+	if changed {
+		r.URL.RawQuery = query.Encode()
+		r.Form = nil // the gateway parses it anew
+	}
 	return true
+}
+
+// readValue returns a value in a form that the gateway parses.
+func readValue(f protoreflect.FieldDescriptor, value string) (string, error) {
+	parses := func(text string) bool {
+		return runtime.PopulateFieldFromPath(dynamicpb.NewMessage(f.ContainingMessage()), f.TextName(), text) == nil
+	}
+	if parses(value) {
+		return value, nil
+	}
+	read, err := door.AsTyped(f, value, clock.System().Now())
+	if err == nil && !parses(read) {
+		err = errors.New("must be " + formOf(f))
+	}
+	return read, err
 }
 
 // formOf says how a value of the field is written. It is empty for a text.

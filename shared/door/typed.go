@@ -1,0 +1,148 @@
+package door
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/shared/textfile"
+	"github.com/forgeyard/concurrency/shared/typed"
+)
+
+// oneValue returns the JSON value of a body in UTF-8, or io.EOF if it has none. Stray brackets after
+// the value do no harm. Words after it are refused, because they would have no effect.
+func oneValue(body []byte) (json.RawMessage, error) {
+	text, err := textfile.Decode(body)
+	if err != nil {
+		return nil, err
+	}
+	var value json.RawMessage
+	from := json.NewDecoder(bytes.NewReader(text))
+	if err := from.Decode(&value); err != nil {
+		return nil, withPlace(err, text)
+	}
+	end := int(from.InputOffset())
+	if at := bytes.IndexFunc(text[end:], func(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) }); at >= 0 {
+		return nil, fmt.Errorf("line %d: more follows after the end of the JSON value: must be one object", lineAt(text, end+at))
+	}
+	return value, nil
+}
+
+func lineAt(text []byte, offset int) int { return 1 + bytes.Count(text[:offset], []byte("\n")) }
+
+// withPlace adds the line to an error of syntax, and names what a shell or an editor has done.
+func withPlace(err error, text []byte) error {
+	syntax, ok := errors.AsType[*json.SyntaxError](err)
+	if !ok {
+		return err
+	}
+	at := max(0, int(syntax.Offset)-1)
+	switch found, _ := utf8.DecodeRune(text[at:]); {
+	case typed.Closers(found) != "" && found != '"':
+		return fmt.Errorf(`line %d: found the quote %c: JSON has only the quote "`, lineAt(text, at), found)
+	case found >= utf8.RuneSelf:
+		return fmt.Errorf("line %d: found %#U: JSON has only ASCII outside of its texts", lineAt(text, at), found)
+	case !bytes.ContainsRune(text, '"') && bytes.ContainsRune(text, ':'):
+		return fmt.Errorf("line %d: %w: if the shell has removed the quotes, send the JSON from a file", lineAt(text, at), err)
+	}
+	return fmt.Errorf("line %d: %w", lineAt(text, at), err)
+}
+
+// AsTyped turns a time, duration or number that a person has typed into the form that protobuf has
+// for the field. A time without a zone is in UTC. Texts for other fields stay. The error does not
+// repeat the text.
+func AsTyped(f protoreflect.FieldDescriptor, text string, now time.Time) (string, error) {
+	switch {
+	case f.IsList():
+	case f.Message() != nil && f.Message().FullName() == "google.protobuf.Duration":
+		d, err := moment.Duration(text)
+		if err != nil {
+			return "", errors.New(moment.Problem(err))
+		}
+		return strconv.Unquote(protojson.Format(durationpb.New(d)))
+	case f.Message() != nil && f.Message().FullName() == "google.protobuf.Timestamp":
+		read := moment.Next
+		if f.Name() == "since" || f.Name() == "until" { // the bounds of a search
+			read = moment.Last
+		}
+		t, err := read(text, now.UTC())
+		if err != nil {
+			return "", errors.New(moment.Problem(err))
+		}
+		return t.UTC().Format(time.RFC3339Nano), nil
+	case f.Name() == "epoch" || f.Name() == "expected_version":
+		if e, err := epoch.ParseTyped(typed.Term(text)); err == nil {
+			return e.String(), nil
+		}
+	case f.Kind() == protoreflect.Int32Kind || f.Kind() == protoreflect.Int64Kind || f.Kind() == protoreflect.Uint64Kind:
+		if digits, err := typed.Digits(text); err == nil {
+			return digits, nil
+		}
+	}
+	return text, nil
+}
+
+// membersAsTyped applies AsTyped to those members of an object that protojson cannot read. It
+// returns nil if that changes nothing.
+func membersAsTyped(m protoreflect.Message, text []byte, now time.Time) ([]byte, error) {
+	members := json.NewDecoder(bytes.NewReader(text))
+	if open, _ := members.Token(); open != json.Delim('{') {
+		return nil, nil
+	}
+	var out []byte
+	for copied := 0; ; {
+		var value json.RawMessage
+		token, _ := members.Token() // the text is valid JSON
+		name, more := token.(string)
+		if !more || members.Decode(&value) != nil {
+			if out != nil {
+				out = append(out, text[copied:]...)
+			}
+			return out, nil
+		}
+		read, err := memberAsTyped(m, name, value, now)
+		if err != nil {
+			return nil, err
+		}
+		if end := int(members.InputOffset()); read != nil {
+			out, copied = append(append(out, text[copied:end-len(value)]...), read...), end
+		}
+	}
+}
+
+// memberAsTyped returns nil for a value that stays.
+func memberAsTyped(m protoreflect.Message, name string, value json.RawMessage, now time.Time) ([]byte, error) {
+	f, text := fieldOf(m.Descriptor(), name), string(value)
+	if f == nil || json.Unmarshal(value, &text) != nil && f.Message() == nil { // a number as a duration is told its unit
+		return nil, nil
+	}
+	if protojson.Unmarshal(fmt.Appendf(nil, "{%q:%s}", f.Name(), value), m.New().Interface()) == nil {
+		return nil, nil
+	}
+	read, err := AsTyped(f, text, now)
+	if err != nil {
+		return nil, fmt.Errorf("%s %.100q: %w", f.Name(), text, err)
+	}
+	if read == text {
+		return nil, nil
+	}
+	return json.Marshal(read)
+}
+
+func fieldOf(m protoreflect.MessageDescriptor, name string) protoreflect.FieldDescriptor {
+	if f := m.Fields().ByJSONName(name); f != nil {
+		return f
+	}
+	return m.Fields().ByTextName(name)
+}
