@@ -67,7 +67,8 @@ func termFields(t *ownership.Term, from ownership.State) []zap.Field {
 		zap.String("from", string(from)), zap.String("reason", string(t.Reason)), zap.String("detail", t.Detail), zap.String("lease", t.Lease),
 	}
 	if t.Successor != nil {
-		fields = append(fields, zap.String("successor", t.Successor.Holder.ID), zap.Stringer("successor_epoch", t.Successor.Epoch))
+		fields = append(fields, zap.String("successor", t.Successor.Holder.ID), zap.Stringer("successor_holder", t.Successor.Holder),
+			zap.Stringer("successor_epoch", t.Successor.Epoch))
 	}
 	return fields
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/overview"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/typed"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
@@ -32,9 +33,12 @@ type findData struct {
 }
 
 func (d *Dashboard) find(r *request) (view, error) {
-	text := r.Value("q")
-	if _, err := ulid.ParseStrict(text); err == nil {
-		return view{Redirect: link("/job", "id", strings.ToUpper(text))}, nil
+	text, _ := typed.Unquote(r.Value("q"))
+	if id, err := ulid.ParseStrict(typed.Term(text)); err == nil {
+		return view{Redirect: link("/job", "id", id.String())}, nil
+	}
+	if holder := typed.Holder(text); !strings.Contains(text, ":") && slices.Contains(lease.HolderKinds(), lease.HolderOf(holder).Kind) {
+		text = holder // the pages show "deployment web-6"
 	}
 	if text == "" {
 		return view{Redirect: "/leases"}, nil

@@ -10,6 +10,8 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/shared/typed"
 )
 
 // form is a decision: the page that asks for it, and what sending that page does.
@@ -72,7 +74,7 @@ func decided(a lease.Answer, _ bool, err error) error {
 func (r *request) epoch() (epoch.Epoch, error) { return parseEpoch(r.Value("epoch")) }
 
 func parseEpoch(text string) (epoch.Epoch, error) {
-	e, err := epoch.ParseTyped(text)
+	e, err := epoch.ParseTyped(typed.Term(text))
 	if err != nil {
 		return 0, &input.Error{Field: "epoch", Value: input.Clip(text), Problem: "must be the epoch that the page showed"}
 	}
@@ -81,8 +83,8 @@ func parseEpoch(text string) (epoch.Epoch, error) {
 
 // confirm fails unless the person has typed the name of what the decision hits.
 func (r *request) confirm(field, name string) error {
-	if typed := r.Value(field); typable(typed) != typable(name) {
-		return &input.Error{Field: field, Value: input.Clip(typed), Problem: "must be " + typable(name)}
+	if text := r.Value(field); typable(text) != typable(name) {
+		return &input.Error{Field: field, Value: input.Clip(text), Problem: "must be " + typable(name)}
 	}
 	return nil
 }
@@ -95,7 +97,7 @@ func (r *request) time(field string, parse func(string, time.Time) (time.Time, e
 	}
 	t, err := parse(text, r.d.People.StoreNow().UTC())
 	if err != nil {
-		return t, &input.Error{Field: field, Value: input.Clip(text), Problem: err.Error()}
+		return t, &input.Error{Field: field, Value: input.Clip(text), Problem: moment.Problem(err)}
 	}
 	return t, nil
 }

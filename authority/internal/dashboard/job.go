@@ -10,6 +10,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
 	"github.com/forgeyard/concurrency/shared/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/typed"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
@@ -118,7 +119,7 @@ func (d *Dashboard) askPriority(r *request) (view, error) {
 }
 
 func (d *Dashboard) prioritize(r *request) (view, error) {
-	priority, err := strconv.Atoi(r.Value("priority"))
+	priority, err := typed.Int(r.Value("priority"))
 	if err != nil {
 		return view{}, &input.Error{Field: "priority", Value: input.Clip(r.Value("priority")), Problem: "must be 0 to " + strconv.Itoa(waitqueue.MaxPriority)}
 	}

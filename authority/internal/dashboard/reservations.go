@@ -17,6 +17,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/typed"
 )
 
 const (
@@ -79,10 +80,10 @@ type freezeData struct {
 func (d *Dashboard) askFreeze(r *request) (_ view, err error) {
 	data := &freezeData{}
 	v := view{Template: "freeze", Nav: "reservations", Data: data}
-	pattern, err := scope.ParsePattern(r.Value("on"))
+	pattern, err := scope.ParsePattern(r.on())
 	if err != nil {
-		if r.Value("on") != "" {
-			r.Problem = cmp.Or(r.Problem, input.ScopeError("on", r.Value("on"), err).Error())
+		if r.on() != "" {
+			r.Problem = cmp.Or(r.Problem, input.ScopeError("on", r.on(), err).Error())
 		}
 		return v, nil
 	}
@@ -97,7 +98,7 @@ func (d *Dashboard) askFreeze(r *request) (_ view, err error) {
 
 // freeze first shows what the pattern hits, and freezes only the pattern that it has shown.
 func (d *Dashboard) freeze(r *request) (view, error) {
-	if r.Value("look") != "" || canonicalPattern(r.Value("on")) != r.Value("shown") {
+	if r.Value("look") != "" || canonicalPattern(r.on()) != r.Value("shown") {
 		return d.askFreeze(r)
 	}
 	from, until, err := r.period("until")
@@ -105,7 +106,7 @@ func (d *Dashboard) freeze(r *request) (view, error) {
 		return view{}, err
 	}
 	return view{Redirect: calendar}, decided(d.People.CreateReservation(r.Context(), r.Person, people.Promise{
-		CommandID: r.Value("command"), Kind: reservation.Freeze, On: r.Value("on"), Why: r.Value("reason"), StartsAt: from, ExpiresAt: until,
+		CommandID: r.Value("command"), Kind: reservation.Freeze, On: r.on(), Why: r.Value("reason"), StartsAt: from, ExpiresAt: until,
 	}))
 }
 
@@ -115,6 +116,9 @@ func canonicalPattern(text string) string {
 	}
 	return text
 }
+
+// on reads the scope or pattern of a form.
+func (r *request) on() string { return typed.Word(r.Value("on")) }
 
 // period reads the field "from", and an end that is counted from that start.
 func (r *request) period(end string) (from, until time.Time, err error) {
@@ -126,7 +130,7 @@ func (r *request) period(end string) (from, until time.Time, err error) {
 }
 
 func (d *Dashboard) askReserve(r *request) (view, error) {
-	on := canonicalPattern(r.Value("on"))
+	on := canonicalPattern(r.on())
 	around := keep(r.Board.Promises, func(p reservation.Reservation) bool { return on == "" || scope.Overlap(p.On, on) })
 	return view{Template: "reserve", Nav: "reservations", Data: first(around, pageRows/4)}, nil
 }
@@ -136,12 +140,12 @@ func (d *Dashboard) reserve(r *request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	units, err := strconv.Atoi(cmp.Or(r.Value("units"), "1"))
+	units, err := typed.Int(cmp.Or(r.Value("units"), "1"))
 	if err != nil || units < 1 {
 		return view{}, &input.Error{Field: "units", Value: input.Clip(r.Value("units")), Problem: "must be a number above 0"}
 	}
 	return view{Redirect: calendar}, decided(d.People.CreateReservation(r.Context(), r.Person, people.Promise{
-		CommandID: r.Value("command"), On: r.Value("on"), Units: units, Owner: r.Value("owner"), Why: r.Value("reason"), StartsAt: from, ExpiresAt: until,
+		CommandID: r.Value("command"), On: r.on(), Units: units, Owner: r.Value("owner"), Why: r.Value("reason"), StartsAt: from, ExpiresAt: until,
 	}))
 }
 

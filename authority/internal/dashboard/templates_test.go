@@ -13,8 +13,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/reservation"
 )
 
-// typed is a frame whose Data has a type that the checker can follow.
-type typed[T any] struct {
+// typeChecked is a frame whose Data has a type that the checker can follow.
+type typeChecked[T any] struct {
 	frame
 	Data T
 }
@@ -23,14 +23,14 @@ type typed[T any] struct {
 func TestEveryBranchOfEveryTemplateFitsItsData(t *testing.T) {
 	t.Parallel()
 	data := map[string]any{
-		"audit": typed[*auditData]{}, "authority": frame{}, "blocked": typed[blockedData]{}, "calls": typed[callsData]{}, "error": frame{},
-		"find": typed[*findData]{}, "force-release": typed[releaseData]{}, "force-release-late": typed[releaseData]{},
-		"freeze": typed[*freezeData]{}, "home": typed[homeData]{}, "job": typed[jobData]{}, "job-ended": typed[jobData]{},
-		"key": typed[idempotency.Record]{}, "leases": typed[*leasesData]{}, "legend": frame{}, "lift": typed[liftData]{},
-		"message": typed[message]{}, "node": typed[nodeData]{}, "nodes": typed[nodesData]{}, "open-unchecked": typed[*scopeData]{},
-		"priority": typed[jobData]{}, "reopened": typed[reopenedData]{}, "reservations": typed[reservationsData]{},
-		"reserve": typed[[]reservation.Reservation]{}, "revoke": typed[nodeData]{}, "scope": typed[*scopeData]{},
-		"scope-closed": typed[*scopeData]{}, "sign-in": typed[struct{ OIDC bool }]{}, "waiting": typed[waitingData]{},
+		"audit": typeChecked[*auditData]{}, "authority": frame{}, "blocked": typeChecked[blockedData]{}, "calls": typeChecked[callsData]{}, "error": frame{},
+		"find": typeChecked[*findData]{}, "force-release": typeChecked[releaseData]{}, "force-release-late": typeChecked[releaseData]{},
+		"freeze": typeChecked[*freezeData]{}, "home": typeChecked[homeData]{}, "job": typeChecked[jobData]{}, "job-ended": typeChecked[jobData]{},
+		"key": typeChecked[idempotency.Record]{}, "leases": typeChecked[*leasesData]{}, "legend": frame{}, "lift": typeChecked[liftData]{},
+		"message": typeChecked[message]{}, "node": typeChecked[nodeData]{}, "nodes": typeChecked[nodesData]{}, "open-unchecked": typeChecked[*scopeData]{},
+		"priority": typeChecked[jobData]{}, "reopened": typeChecked[reopenedData]{}, "reservations": typeChecked[reservationsData]{},
+		"reserve": typeChecked[[]reservation.Reservation]{}, "revoke": typeChecked[nodeData]{}, "scope": typeChecked[*scopeData]{},
+		"scope-closed": typeChecked[*scopeData]{}, "sign-in": typeChecked[struct{ OIDC bool }]{}, "waiting": typeChecked[waitingData]{},
 	}
 	pages, err := parseTemplates((&Dashboard{}).functions())
 	require.NoError(t, err)

@@ -13,6 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/typed"
 )
 
 // usualPage is the size of a page of a stored list, when the caller names none.
@@ -50,9 +51,9 @@ func optionalTenant(tenant string) error {
 	return input.ScopeError("tenant", tenant, scope.CheckTenant(tenant))
 }
 
-// holderFilter reads kind:id, or a kind alone.
+// holderFilter reads a holder as any message prints it, or a kind alone.
 func holderFilter(text string) (lease.Holder, error) {
-	kind, id, _ := strings.Cut(text, ":")
+	kind, id, _ := strings.Cut(typed.Holder(text), ":")
 	h, kinds := lease.Holder{Kind: lease.HolderKind(kind), ID: id}, append(lease.HolderKinds(), lease.HolderPerson)
 	if text != "" && !slices.Contains(kinds, h.Kind) {
 		return h, &input.Error{Field: "holder", Value: input.Clip(text), Problem: "must read kind:id, for example deployment:web-42, or be a kind alone; use the search for a part of an id"}

@@ -124,7 +124,7 @@ func (c *Coordinator) ResolveKey(ctx context.Context, p access.Person, found Key
 		return idempotency.Answer{}, err
 	}
 	r, err := c.cfg.Engine.Do(ctx, fold.Command{Action: fold.ResolveKey(c.core.KeyPolicy(rec.Name), idempotency.ResolveRequest{
-		Name: rec.Name, Attempt: found.Attempt, Actor: p.Principal(), Outcome: found.Outcome, Seen: found.Seen, Rerun: found.Rerun,
+		Name: rec.Name, Attempt: rec.Attempt, Actor: p.Principal(), Outcome: found.Outcome, Seen: found.Seen, Rerun: found.Rerun,
 	})})
 	if err == nil {
 		c.cfg.Log.Warn("idempotency key resolved", zap.Stringer("key", rec.Name), zap.String("attempt", found.Attempt),
@@ -145,6 +145,9 @@ func (c *Coordinator) attemptFor(ctx context.Context, p access.Person, role acce
 		return idempotency.Record{}, err
 	}
 	found, err := c.cfg.Store.Keys(ctx, store.KeyFilter{Attempt: id})
+	if upper := strings.ToUpper(id); err == nil && len(found) == 0 && upper != id { // a caller may also choose one in lower case
+		found, err = c.cfg.Store.Keys(ctx, store.KeyFilter{Attempt: upper})
+	}
 	if err != nil {
 		return idempotency.Record{}, err
 	}
