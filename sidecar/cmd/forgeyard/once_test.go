@@ -52,6 +52,8 @@ func TestI7_ACommandRunsOnceAndItsOutcomeIsRepeated(t *testing.T) {
 		{"v1", `echo working; echo 1.4 >>$FORGEYARD_RESULT; echo web-42 >>$FORGEYARD_RESULT`, nil, 0, []string{"working", "web-42"}, ""},
 		{"v1", `echo working; echo 1.4 >>$FORGEYARD_RESULT; echo web-42 >>$FORGEYARD_RESULT`, nil, 0, []string{"web-42"}, "and it has succeeded; the command was not started"},
 		{"v1", "exit 0", nil, cli.ExitRefused, nil, "the idempotency key was used for another request"},
+		{"utf-16", `printf '\377\376o\000k\000\r\000\n\000' >$FORGEYARD_RESULT; exit 7`, nil, 7, nil, ""},
+		{"utf-16", `printf '\377\376o\000k\000\r\000\n\000' >$FORGEYARD_RESULT; exit 7`, nil, 7, nil, "exit code 7; ok; the command was not started"},
 		{"v2", "echo no such image >$FORGEYARD_RESULT; exit 7", nil, 7, nil, ""},
 		{"v2", "echo no such image >$FORGEYARD_RESULT; exit 7", nil, 7, nil, "and it has failed: exit code 7; no such image; the command was not started"},
 		{"v3", "exit 28", []string{"--unclear", "28"}, 28, nil, "the outcome of attempt"},
@@ -70,7 +72,7 @@ func TestI7_ACommandRunsOnceAndItsOutcomeIsRepeated(t *testing.T) {
 	}
 	text, err := os.ReadFile(log)
 	require.NoError(t, err)
-	require.Equal(t, strings.Repeat("ran\n", 6), string(text))
+	require.Equal(t, strings.Repeat("ran\n", 7), string(text))
 }
 
 // TestWhatWasNeverStartedLeavesTheKeyFree: a typing error needs nobody to look.

@@ -12,6 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/plaintext"
+	"github.com/forgeyard/concurrency/shared/textfile"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
@@ -36,6 +37,9 @@ func (r result) read() (ref string, whole bool) {
 	text, err := os.ReadFile(r.path)
 	if err != nil { // the command may have removed it
 		return "", true
+	}
+	if decoded, err := textfile.Text(text); err == nil { // else RefOf replaces what is no text
+		text = decoded
 	}
 	lines := strings.Split(strings.TrimSpace(string(text)), "\n")
 	last := lines[len(lines)-1]
