@@ -50,7 +50,7 @@ func tampers(q *queue, db *sql.DB) {
 	q.types(0, "run --scope acme/environment:prod -- true")
 	q.types(0, "concurrency freeze acme/environment:eu-* --until 1h --reason holidays")
 	q.types(0, "run --scope acme/environment:prod -- true")
-	require.Regexp(t, `^AT .* SCOPE +REASON\n.* person:admin +freeze-made .* acme/environment:eu-\* .*holidays\n$`, q.types(0, "concurrency audit --people --since 1h"))
+	require.Regexp(t, `^forgeyard: lines from .* until now\nAT .* SCOPE +REASON\n.* person:admin +freeze-made .* acme/environment:eu-\* .*holidays\n$`, q.types(0, "concurrency audit --people --since 1h"))
 	require.Contains(t, q.types(0, "concurrency audit acme/* --until yesterday"), "no line of the audit log matches")
 
 	var line string

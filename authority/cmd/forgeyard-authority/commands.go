@@ -14,6 +14,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority"
 	"github.com/forgeyard/concurrency/shared/buildinfo"
+	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/telemetry"
 )
@@ -23,7 +24,9 @@ func run(ctx context.Context, args, environ []string, out io.Writer) error {
 	ctx, stop := signal.NotifyContext(ctx, syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	root := newRoot(environ)
-	root.SetArgs(args)
+	if err := cmdline.SetArgs(root, args); err != nil {
+		return err
+	}
 	root.SetOut(out)
 	return root.ExecuteContext(ctx)
 }

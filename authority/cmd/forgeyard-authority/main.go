@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	_ "time/tzdata" // times in forms and requests may name a zone, and an image has no database of them
 
 	"github.com/forgeyard/concurrency/shared/plaintext"
 )

@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/shared/buildinfo"
+	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/places"
 	"github.com/forgeyard/concurrency/shared/telemetry"
@@ -32,7 +33,9 @@ func run(ctx context.Context, args, environ []string, out io.Writer) error {
 		SilenceUsage: true, SilenceErrors: true, Version: buildinfo.Software(sidecar.Software),
 	}
 	root.AddCommand(runCommand(environ), devCommand(environ), checkCommand(environ), statusCommand(environ), hookCommand(environ))
-	root.SetArgs(args)
+	if err := cmdline.SetArgs(root, args); err != nil {
+		return err
+	}
 	root.SetOut(out)
 	return root.ExecuteContext(ctx)
 }

@@ -3,10 +3,12 @@ package main
 import (
 	"context"
 	"slices"
+	_ "time/tzdata" // times may name a zone, and an image or Windows has no database of them
 
 	"github.com/spf13/cobra"
 
 	"github.com/forgeyard/concurrency/shared/buildinfo"
+	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/places"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/guards"
@@ -16,6 +18,10 @@ import (
 // execute is the program without the process around it.
 func execute(ctx context.Context, args []string, p cli.Process) error {
 	root := newRoot(&cli.App{Process: p}, args...)
+	args, err := cmdline.Straighten(root, args)
+	if err != nil {
+		return &cli.ExitError{Code: cli.ExitUsage, Text: err.Error()}
+	}
 	root.SetArgs(args)
 	return root.ExecuteContext(ctx)
 }
@@ -42,7 +48,7 @@ func newRoot(a *cli.App, args ...string) *cobra.Command {
 	traceCommands(a, root)
 	root.SetUsageFunc(cli.Usage)
 	a.Complete(root)
-	cli.TextOnly(root)
+	a.ReadAsTyped(root)
 	root.SetIn(a.In)
 	root.SetOut(a.Out)
 	root.SetErr(a.Err)

@@ -50,7 +50,7 @@ func (a *App) Say(format string, args ...any) {
 
 // Prepare is what every command begins with.
 func (a *App) Prepare(c *cobra.Command, args []string) error {
-	if err := checkArguments(c, args); err != nil {
+	if err := a.readArguments(c, args); err != nil {
 		return err
 	}
 	if !c.Flags().Changed("socket") {

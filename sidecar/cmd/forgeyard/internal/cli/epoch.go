@@ -5,10 +5,12 @@ import (
 	"strconv"
 
 	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/typed"
 )
 
 // ParseEpoch reads the value of a flag that takes an epoch, in its long or its short form.
 func ParseEpoch(text string) (uint64, error) {
+	text = typed.Term(text)
 	if long, err := strconv.ParseUint(text, 10, 64); err == nil {
 		return long, nil
 	}

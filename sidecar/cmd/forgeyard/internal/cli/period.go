@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
 
@@ -20,8 +21,11 @@ var _ pflag.Value = (*Period)(nil)
 
 // Set implements pflag.Value.
 func (s *Period) Set(text string) error {
-	d, err := time.ParseDuration(text)
-	if err != nil || d < 0 || d > s.Longest {
+	d, err := moment.Duration(text)
+	if err != nil {
+		return errors.New(moment.Problem(err))
+	}
+	if d < 0 || d > s.Longest {
 		return errors.New("must be a duration such as 30s or 10m, from 0 to " + show.InWords(s.Longest))
 	}
 	s.Time, s.Given = d, true

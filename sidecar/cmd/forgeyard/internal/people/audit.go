@@ -1,6 +1,7 @@
 package people
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -46,6 +47,7 @@ func auditCommand(a *cli.App) *cobra.Command {
 				if err != nil {
 					return adviseFilter(err, r.GetScope() == "" && !mixed)
 				}
+				sayPeriod(a, r)
 				return f.print(a, list, mixed)
 			})
 		},
@@ -90,6 +92,13 @@ func pastTime(flag, text string, now time.Time) (*timestamppb.Timestamp, error) 
 		return nil, &cli.ExitError{Code: cli.ExitUsage, Text: fmt.Sprintf("%s %v", flag, err)}
 	}
 	return timestamppb.New(t), nil
+}
+
+// sayPeriod shows a person how --since and --until were read.
+func sayPeriod(a *cli.App, r *pb.ListAuditRequest) {
+	if a.Output == cli.TableFormat && (r.Since != nil || r.Until != nil) {
+		a.Say("lines from %s until %s", cmp.Or(show.When(r.Since), "the start"), cmp.Or(show.When(r.Until), "now"))
+	}
 }
 
 // print adds the column SCOPE if the lines can be about several scopes.

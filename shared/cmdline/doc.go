@@ -1,0 +1,11 @@
+// Package cmdline reads a command line as people type it, or paste it from a document. All three
+// programs use it.
+//
+// Guarantees:
+//   - An option with a typographic dash is that option. The value of an option and the words of a
+//     wrapped command are never changed for that (TestPastedOptions).
+//   - Every flag of a type for durations or whole numbers reads them as packages moment and typed do
+//     (TestFlagsReadDurationsAndNumbersAsTyped).
+//
+// Not promised: typographic quotes around several words. The shell has split them, so they are refused.
+package cmdline

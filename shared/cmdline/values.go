@@ -1,0 +1,99 @@
+package cmdline
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/shared/typed"
+)
+
+// Reader turns what a person typed into what a flag parses. Its error does not repeat the text.
+type Reader func(text string) (string, error)
+
+// reading is a flag whose text passes a Reader first.
+type reading struct {
+	pflag.Value
+	read Reader
+}
+
+// Set implements pflag.Value.
+func (r reading) Set(text string) error {
+	text, err := r.read(text)
+	if err != nil {
+		return err
+	}
+	return r.Value.Set(text)
+}
+
+// ReadFlags gives each flag of a command, and of those below it, the Reader that choose returns for
+// it. A flag with a nil Reader, or with one from before, stays as it is.
+func ReadFlags(c *cobra.Command, choose func(*pflag.Flag) Reader) {
+	wrap := func(f *pflag.Flag) {
+		if _, wrapped := f.Value.(reading); !wrapped {
+			if read := choose(f); read != nil {
+				f.Value = reading{f.Value, read}
+			}
+		}
+	}
+	c.PersistentFlags().VisitAll(wrap)
+	c.Flags().VisitAll(wrap)
+	for _, sub := range c.Commands() {
+		ReadFlags(sub, choose)
+	}
+}
+
+// ByType returns the Reader of a flag for a duration or a whole number, and nil for other flags.
+func ByType(f *pflag.Flag) Reader {
+	switch f.Value.Type() {
+	case "duration":
+		return duration
+	case "int32":
+		return whole(math.MinInt32, math.MaxInt32)
+	case "int", "int64":
+		return whole(math.MinInt64, math.MaxInt64)
+	case "uint32":
+		return whole(0, math.MaxUint32)
+	case "uint", "uint64":
+		return whole(0, math.MaxUint64)
+	}
+	return nil
+}
+
+// whole reads a number in a range. pflag would read 010 as 8.
+func whole(least int64, most uint64) Reader {
+	return func(text string) (string, error) {
+		digits, err := typed.Digits(text)
+		if err != nil {
+			return "", err
+		}
+		if n, err := strconv.ParseUint(digits, 10, 64); err == nil && n <= most {
+			return digits, nil
+		}
+		if n, err := strconv.ParseInt(digits, 10, 64); err == nil && least <= n && n < 0 {
+			return digits, nil
+		}
+		return "", fmt.Errorf("%w from %d to %d", typed.ErrNotWhole, least, most)
+	}
+}
+
+func duration(text string) (string, error) {
+	d, err := moment.Duration(text)
+	if err != nil {
+		return "", errors.New(moment.Problem(err))
+	}
+	return d.String(), nil
+}
+
+// SetArgs gives the arguments to a command that needs no Reader of its own.
+func SetArgs(root *cobra.Command, args []string) error {
+	ReadFlags(root, ByType)
+	args, err := Straighten(root, args)
+	root.SetArgs(args)
+	return err
+}

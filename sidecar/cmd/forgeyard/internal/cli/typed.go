@@ -1,0 +1,121 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/forgeyard/concurrency/shared/cmdline"
+	"github.com/forgeyard/concurrency/shared/typed"
+)
+
+// ErrNotText refuses what no message can carry: it would look like an outage.
+var ErrNotText = errors.New("must be text in UTF-8")
+
+// WrapperAnnotation marks a command whose arguments are another one, which may have
+// any bytes.
+const WrapperAnnotation = cmdline.WrapperAnnotation
+
+// ReadAsTyped makes all flags of a command, and of those below it, take their values as people type
+// or copy them, and refuse what is no text.
+func (a *App) ReadAsTyped(root *cobra.Command) {
+	cmdline.ReadFlags(root, func(f *pflag.Flag) cmdline.Reader {
+		if f.Value.Type() == "bool" {
+			return nil
+		}
+		return func(text string) (string, error) {
+			if !utf8.ValidString(text) {
+				return "", ErrNotText
+			}
+			if read := cmdline.ByType(f); read != nil {
+				return read(text)
+			}
+			return a.flagValue(f, text), nil
+		}
+	})
+	nameSurplus(root)
+}
+
+// flagValue reads a value by the name of its flag, which means the same in every command. A free
+// text stays as it is, and so does a wrong one: the flag refuses it in its own words.
+func (a *App) flagValue(f *pflag.Flag, text string) string {
+	switch f.Name {
+	case "scope", "node":
+		return a.name(text)
+	case "reservation", "effect":
+		return typed.ID(text)
+	case "state", "kind", "mode", "outcome", "cause", "output", "retry-safety", "head":
+		return strings.ToLower(typed.Term(text))
+	case "tenant", "action", "without", "failed", "unclear":
+		words := strings.Split(text, ",")
+		for i := range words {
+			words[i] = typed.Word(words[i])
+		}
+		return strings.Join(words, ",")
+	case "units", "priority", "ordinal", "busy-exit-code":
+		if digits, err := typed.Digits(text); err == nil {
+			return digits
+		}
+	}
+	return text
+}
+
+// name reads a scope, a pattern or a node. Punctuation at its end is a valid part of it and makes
+// it another one, so it stays, with a note.
+func (a *App) name(text string) string {
+	text = typed.Word(text)
+	if without := strings.TrimRight(text, ".:"); without != text && without != "" {
+		a.Say("note: %q is not the same as %q: the %q at its end is a part of the name", text, without, text[len(without):])
+	}
+	return text
+}
+
+// readArguments is ReadAsTyped for what is no flag. It changes args, which cobra hands to the command.
+func (a *App) readArguments(c *cobra.Command, args []string) error {
+	if c.Hidden || c.Annotations[WrapperAnnotation] != "" {
+		return nil
+	}
+	_, placeholders, _ := strings.Cut(c.Use, " ")
+	first, _, _ := strings.Cut(placeholders, " ")
+	for i, text := range args {
+		if !utf8.ValidString(text) {
+			return &ExitError{Code: ExitUsage, Text: fmt.Sprintf("argument %d %q: %v", i+1, text, ErrNotText)}
+		}
+		args[i] = a.argument(strings.Trim(first, "<>[]."), text)
+	}
+	return nil
+}
+
+// argument reads a text by the placeholder that the usage of its command has for it.
+func (a *App) argument(placeholder, text string) string {
+	switch placeholder {
+	case "scope", "pattern", "id", "request":
+		return a.name(typed.ID(text))
+	case "node":
+		return a.name(text)
+	case "attempt", "fingerprint":
+		return typed.Term(text)
+	}
+	return text
+}
+
+// nameSurplus makes the refusal of too many arguments show them. Most often the shell has split the
+// value of a flag.
+func nameSurplus(c *cobra.Command) {
+	if check := c.Args; check != nil {
+		c.Args = func(c *cobra.Command, args []string) error {
+			err := check(c, args)
+			if err != nil && len(args) > 1 && check(c, args[:1]) == nil {
+				return fmt.Errorf("%w: %q. A value with spaces needs quotes around it", err, args)
+			}
+			return err
+		}
+	}
+	for _, sub := range c.Commands() {
+		nameSurplus(sub)
+	}
+}
