@@ -209,7 +209,7 @@ func TestOwnLatestNeverMovesBack(t *testing.T) {
 	latest := func() string { return p.sh(`crane --insecure config "$REPO:latest"`) }
 	require.Contains(t, p.launch(0, "latest").ends(0), "no version is released")
 
-	// A slow job has chosen v1.9.0. The jobs of later releases wait for it.
+	// A slow job has chosen v1.9.0. The jobs of later releases wait for it, and the newest of them is enough.
 	release("v1.9.0")
 	arrived, pass := images.delay("/manifests/v1.9.0")
 	slow := p.launch(0, "latest")
@@ -219,8 +219,8 @@ func TestOwnLatestNeverMovesBack(t *testing.T) {
 	release("v1.9.1")
 	release("v2.0.0-rc.1")
 	late := p.launch(0, "latest")
+	require.NotContains(t, replaced.ends(0), "latest is v")
 	pass()
-	replaced.ends(0)
 	require.Contains(t, slow.ends(0), "latest is v1.9.0")
 	require.Contains(t, late.ends(0), "latest is v1.10.0")
 	require.Contains(t, latest(), `"v1.10.0"`)

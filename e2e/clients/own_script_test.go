@@ -1,7 +1,6 @@
 package clients_test
 
 import (
-	"encoding/json"
 	"io"
 	"os"
 	"os/exec"
@@ -104,9 +103,7 @@ func (s *script) lose(scope string) {
 	t := s.project.t
 	t.Helper()
 	require.NoError(t, s.Pause())
-	var state struct{ Epoch string }
-	require.NoError(t, json.Unmarshal([]byte(s.project.sh("forgeyard concurrency explain -o json "+scope)), &state))
-	s.project.sh("forgeyard concurrency force-release --reason test --epoch " + state.Epoch + " " + scope)
+	s.project.forceRelease(scope)
 	local := s.runner.Local()
 	defer local.Close()
 	s.until("the loss of its lease", func() bool {

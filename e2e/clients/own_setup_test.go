@@ -2,6 +2,7 @@ package clients_test
 
 import (
 	"cmp"
+	"encoding/json"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -85,6 +86,14 @@ func (p *project) config(name string, variables map[string]string) map[string]an
 	config := map[string]any{}
 	require.NoError(p.t, yaml.Unmarshal([]byte(filled), &config))
 	return config
+}
+
+// forceRelease ends the lease of a scope, as a person would.
+func (p *project) forceRelease(scope string) {
+	p.t.Helper()
+	var state struct{ Epoch string }
+	require.NoError(p.t, json.Unmarshal([]byte(p.sh("forgeyard concurrency explain -o json "+scope)), &state))
+	p.sh("forgeyard concurrency force-release --reason test --epoch " + state.Epoch + " " + scope)
 }
 
 // reopen types the command that `blocked` prints for the scope of a killed job.
