@@ -100,24 +100,7 @@ routes:
       missing: inspect-before-retry
       source: conditions
     source: retry
-  - &acl
-    name: change object acl
-    methods: [POST]
-    path: /storage/v1/b/{bucket}/o/{object...}/acl
-    kind: mutation
-    retry_safety: inspect-before-retry
-    source: retry, api
-  # These name the forms of an entity. A wider path would also fit an object such as config%2Facl%2Frules.
-  - &entity
-    <<: *acl
-    methods: [PUT, PATCH, DELETE]
-    path: /storage/v1/b/{bucket}/o/{object...}/acl/user-*
-  - {<<: *entity, path: '/storage/v1/b/{bucket}/o/{object...}/acl/group-*'}
-  - {<<: *entity, path: '/storage/v1/b/{bucket}/o/{object...}/acl/domain-*'}
-  - {<<: *entity, path: '/storage/v1/b/{bucket}/o/{object...}/acl/project-*'}
-  - <<: *entity
-    path: /storage/v1/b/{bucket}/o/{object...}/acl/{entity}
-    when: [{segment: entity, is: [allUsers, allAuthenticatedUsers]}]
+  # These come first, because the name of the new object can be acl, compose or restore.
   - name: copy object
     methods: [POST]
     path: /storage/v1/b/{bucket}/o/{object...}/copyTo/b/{target}/o/{copy...}
@@ -145,6 +128,32 @@ routes:
         why: the copy is not there yet, and the client has to go on with the rewriteToken
         source: rewrite
     source: retry
+  - name: move object
+    methods: [POST]
+    path: /storage/v1/b/{bucket}/o/{object...}/moveTo/o/{target...}
+    kind: mutation
+    retry_safety: idempotent
+    precondition: {one_of: ['query:ifGenerationMatch', 'query:ifSourceGenerationMatch'], missing: inspect-before-retry}
+    note: GET of both names shows where the object is
+    source: move, api
+  - &acl
+    name: change object acl
+    methods: [POST]
+    path: /storage/v1/b/{bucket}/o/{object...}/acl
+    kind: mutation
+    retry_safety: inspect-before-retry
+    source: retry, api
+  # These name the forms of an entity. A wider path would also fit an object such as config%2Facl%2Frules.
+  - &entity
+    <<: *acl
+    methods: [PUT, PATCH, DELETE]
+    path: /storage/v1/b/{bucket}/o/{object...}/acl/user-*
+  - {<<: *entity, path: '/storage/v1/b/{bucket}/o/{object...}/acl/group-*'}
+  - {<<: *entity, path: '/storage/v1/b/{bucket}/o/{object...}/acl/domain-*'}
+  - {<<: *entity, path: '/storage/v1/b/{bucket}/o/{object...}/acl/project-*'}
+  - <<: *entity
+    path: /storage/v1/b/{bucket}/o/{object...}/acl/{entity}
+    when: [{segment: entity, is: [allUsers, allAuthenticatedUsers]}]
   - name: compose object
     methods: [POST]
     path: /storage/v1/b/{bucket}/o/{object...}/compose
@@ -155,14 +164,6 @@ routes:
       missing: inspect-before-retry
       source: conditions
     source: retry
-  - name: move object
-    methods: [POST]
-    path: /storage/v1/b/{bucket}/o/{object...}/moveTo/o/{target...}
-    kind: mutation
-    retry_safety: idempotent
-    precondition: {one_of: ['query:ifGenerationMatch', 'query:ifSourceGenerationMatch'], missing: inspect-before-retry}
-    note: GET of both names shows where the object is
-    source: move, api
   - name: restore object
     methods: [POST]
     path: /storage/v1/b/{bucket}/o/{object...}/restore

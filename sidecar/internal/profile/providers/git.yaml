@@ -73,7 +73,8 @@ routes:
     gate: all
     note: its answer permits uploads, which go to the addresses in it and can pass around this provider
     source: lfs
-  - name: lfs upload
+  - &object
+    name: lfs upload
     methods: [PUT]
     path: /{repo...}/info/lfs/objects/{object...}
     kind: mutation
@@ -82,7 +83,8 @@ routes:
     large: true
     note: an object is named by its digest
     source: transfer
-  - name: lfs upload
+  - &gitlab-object
+    name: lfs upload
     methods: [PUT]
     path: /{repo...}/gitlab-lfs/objects/{oid}/{size}
     kind: mutation
@@ -97,14 +99,16 @@ routes:
     path: /{repo...}/info/lfs/locks/verify
     kind: read
     source: locks
-  - name: lfs lock
+  - &lock
+    name: lfs lock
     methods: [POST]
     path: /{repo...}/info/lfs/locks
     kind: mutation
     retry_safety: inspect-before-retry
     note: a second one is refused with 409; `git lfs locks` shows it
     source: locks
-  - name: lfs unlock
+  - &unlock
+    name: lfs unlock
     methods: [POST]
     path: /{repo...}/info/lfs/locks/{id}/unlock
     kind: mutation
@@ -121,3 +125,7 @@ routes:
   - {<<: *download, path: /info/lfs/objects/batch}
   - {<<: *upload, path: /info/lfs/objects/batch}
   - {<<: *verify, path: /info/lfs/locks/verify}
+  - {<<: *object, path: '/info/lfs/objects/{object...}'}
+  - {<<: *gitlab-object, path: '/gitlab-lfs/objects/{oid}/{size}'}
+  - {<<: *lock, path: /info/lfs/locks}
+  - {<<: *unlock, path: '/info/lfs/locks/{id}/unlock'}

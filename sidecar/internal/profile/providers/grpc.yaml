@@ -2,7 +2,7 @@ name: grpc
 title: any gRPC service
 sources:
   health: https://github.com/grpc/grpc/blob/master/doc/health-checking.md
-  reflection: https://github.com/grpc/grpc/blob/master/doc/server-reflection.md
+  reflection: https://github.com/grpc/grpc/blob/master/doc/server-reflection.md (v1 is in grpc/grpc-go reflection/grpc_reflection_v1)
   channelz: https://github.com/grpc/proposal/blob/master/A14-channelz.md
   operations: googleapis/googleapis google/longrunning/operations.proto
 routes:

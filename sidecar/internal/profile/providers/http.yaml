@@ -70,6 +70,9 @@ routes:
     kind: mutation
     outcomes:
       - {status: 207, at: 'xml:/multistatus/response/propstat/status', is: HTTP/1.1 200 OK, says: done}
-      - {status: 207, says: unknown, why: the answer does not say "200 OK" for each property}
+      - &refused {status: 207, at: 'xml:/multistatus/response/propstat/status', is: HTTP/1.1 403 Forbidden, says: failed, why: no property was set}
+      - {<<: *refused, is: HTTP/1.1 409 Conflict}
+      - {<<: *refused, is: HTTP/1.1 507 Insufficient Storage}
+      - {status: 207, says: unknown, why: the answer does not have one status for all properties}
     note: PROPFIND shows the properties
     source: properties

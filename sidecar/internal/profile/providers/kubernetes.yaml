@@ -48,7 +48,7 @@ routes:
   - <<: *through
     path: /api/{version}/nodes/{name}/proxy/**
   - <<: *through
-    path: /apis/{group}/{version}/{object...}/proxy/**
+    path: /apis/{group}/{version}/namespaces/{namespace}/{resources}/{name}/proxy/**
     when:
       - segment: group
         is_not: &built-in
@@ -73,6 +73,10 @@ routes:
           - scheduling.k8s.io
           - storage.k8s.io
           - storagemigration.k8s.io
+    source: proxy, groups
+  - <<: *through
+    path: /apis/{group}/{version}/{resources}/{name}/proxy/**
+    when: [{segment: group, is_not: *built-in}, {segment: resources, is_not: [namespaces]}]
     source: proxy, groups
   - name: exec
     path: /api/{version}/namespaces/{namespace}/pods/{name}/exec

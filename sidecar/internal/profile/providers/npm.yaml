@@ -59,6 +59,7 @@ routes:
     methods: [POST, DELETE]
     path: /-/stage/**
     kind: mutation
+    quotes_url: true
     note: npm stage list shows the versions that wait for approval
     source: publish, stage
   - name: change versions
@@ -84,7 +85,7 @@ routes:
     note: npm deprecate or npm star. npm view shows the result
     source: deprecate, star
   - <<: *change
-    when: [{at: 'json:/versions/*/deprecated'}]
+    when: [{at: 'json:/versions/*/deprecated'}, {at: 'json:/time'}] # a publish has no time
   - name: publish
     methods: [PUT]
     path: /{package...}

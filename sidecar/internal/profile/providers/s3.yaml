@@ -109,6 +109,8 @@ routes:
     when: [{at: 'xml:/RestoreRequest/OutputLocation'}]
     kind: mutation
     retry_safety: inspect-before-retry
+    outcomes: &expedited
+      - {status: 503, at: 'xml:/Error/Code', is: GlacierExpeditedRetrievalNotAvailable, says: not-begun, why: S3 has no capacity for an expedited retrieval}
     note: it starts a job that writes objects later, and a repeat may start another one; list the output location
     source: restore-job
   - name: restore object
@@ -118,8 +120,7 @@ routes:
     kind: mutation
     retry_safety: idempotent
     done: [202]
-    outcomes:
-      - {status: 503, at: 'xml:/Error/Code', is: GlacierExpeditedRetrievalNotAvailable, says: not-begun, why: S3 has no capacity for an expedited retrieval}
+    outcomes: *expedited
     note: HEAD of the object shows x-amz-restore
     source: restore
   - name: delete objects

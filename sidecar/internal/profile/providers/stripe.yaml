@@ -79,9 +79,16 @@ routes:
       source: codes, deleted, cancel
     source: api
   - <<: *delete
-    path: /v1/{owner...}/discount
+    path: /v1/customers/{owner...}/discount
     when: []
-    probe: {<<: *gone, path: '/v1/{owner}/discount'}
+    probe: {<<: *gone, path: '/v1/customers/{owner}/discount'}
+  - name: delete
+    methods: [DELETE]
+    path: /v1/subscriptions/{subscription}/discount
+    kind: mutation
+    retry_safety: inspect-before-retry
+    note: this address has no GET. The subscription lists its discounts
+    source: api
   - name: delete
     methods: [DELETE]
     path: /{resource...}

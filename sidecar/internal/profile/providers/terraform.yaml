@@ -27,7 +27,8 @@ routes:
     precondition: {one_of: ['json:/ID'], missing: inspect-before-retry}
     note: without an ID a repeat removes any lock. The error of the next `terraform plan` shows the ID of the lock that is there
     source: backend, client
-  - name: lock
+  - &lock
+    name: lock
     methods: [POST]
     path: /{state...}/lock
     kind: mutation
@@ -37,7 +38,8 @@ routes:
       - {status: 409, at: 'json:/ID', is: '{json:/ID}', says: done, why: the lock has the ID of this request}
     note: as GitLab has it, with lock_method POST
     source: gitlab, server
-  - name: unlock
+  - &unlock
+    name: unlock
     methods: [DELETE]
     path: /{state...}/lock
     kind: mutation
@@ -46,6 +48,9 @@ routes:
       as GitLab has it, with unlock_method DELETE. A repeat gets 409 after a success, and without an ID removes any lock.
       The error of the next `terraform plan` shows the ID of the lock that is there
     source: server, locks
+  # The url of the provider can be the address of the state. Then the paths have no name in front.
+  - {<<: *lock, path: /lock}
+  - {<<: *unlock, path: /lock}
   - name: write state
     methods: [POST]
     path: /{project...}/terraform/state/{name}
@@ -76,10 +81,11 @@ routes:
         - {status: 200, says: differs}
       window: 2m
     source: backend
-  - <<: *write # the url of the provider is the address of the state
+  - <<: *write
     path: /
     probe: {<<: *stored, path: /}
-  - name: delete state
+  - &delete
+    name: delete state
     methods: [DELETE]
     path: /{state...}
     when: [{at: 'body:size', is: ['0']}] # with a body it is an unlock at an address of its own
@@ -87,3 +93,4 @@ routes:
     retry_safety: inspect-before-retry
     note: GET shows whether the state is there. A missing one is no proof, because the address may be one for locks
     source: backend, client
+  - {<<: *delete, path: /}
