@@ -1,11 +1,14 @@
 package main
 
 import (
+	"os"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
 // dialogue is a line of a shell on a terminal, in which "$@" is the wrapper. A step that begins with @
@@ -35,6 +38,7 @@ func dialogues() []dialogue {
 			steps: []string{"yes\n", "@data yes", "next\n", "@next"}},
 		{name: "a password", line: `echo @$("$@" sh -c 'exec </dev/tty; stty -echo; echo @asks >&2; read a; stty echo; echo $a' </dev/null)`,
 			steps: []string{"@asks", "s3cret\n", "@s3cret"}},
+		{name: "inside a run", line: `echo | "$SELF" run --socket "$SOCKET" --scope acme/environment:outer-$$ "$@" sh -c '` + reads, steps: []string{"yes\n", "@yes"}},
 		{name: "a pager", line: `d=$(mktemp -d); mkfifo $d/f; "$@" sh -c 'echo page; cat $0' $d/f | { read a; read b </dev/tty; echo @$a $b; echo >$d/f; cat; }; rm -r $d`,
 			steps: []string{"q\n", "@page q"}},
 		{name: "Ctrl-C", line: `"$@"` + awaiting + reads, steps: once},
@@ -48,9 +52,11 @@ func dialogues() []dialogue {
 	}
 }
 
-func (d dialogue) hold(t *testing.T, words []string) {
+func (d dialogue) play(t *testing.T, socket string, words []string) {
+	self, err := os.Executable()
+	require.NoError(t, err)
 	// The shell stays, because what is written just before a session ends can be lost.
-	o := startOnTerminal(t, "sh", append([]string{"-c", "trap : INT; " + d.line + "; echo @over; read _", "sh"}, words...)...)
+	o := startOnTerminal(t, "env", append([]string{"SELF=" + self, "SOCKET=" + socket, "sh", "-c", "trap : INT; " + d.line + "; echo @over; read _", "sh"}, words...)...)
 	for _, step := range append(d.steps, "@over") {
 		switch {
 		case step == resize:
@@ -66,14 +72,15 @@ func (d dialogue) hold(t *testing.T, words []string) {
 
 func TestOnATerminalTheWrappersBehaveLikeEnv(t *testing.T) {
 	t.Parallel()
+	outer := sidecartest.Start(t, slow()).Socket
 	for i, d := range dialogues() {
 		if !d.onlyOurs {
-			t.Run("env/"+d.name, func(t *testing.T) { d.hold(t, underEnv(i)) })
+			t.Run("env/"+d.name, func(t *testing.T) { d.play(t, outer, underEnv(i)) })
 		}
 	}
 	eachWrapper(t, func(t *testing.T, words wrapper) {
 		for i, d := range dialogues() {
-			t.Run(d.name, func(t *testing.T) { d.hold(t, words(i)) })
+			t.Run(d.name, func(t *testing.T) { d.play(t, outer, words(i)) })
 		}
 	})
 }

@@ -1,9 +1,11 @@
 package supervise
 
 import (
+	"fmt"
 	"os"
 	"os/signal"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -17,6 +19,7 @@ import (
 // does (the manual of the GNU C library, "Implementing a Job Control Shell").
 type terminal struct {
 	fd        int  // -1: there is none
+	outer     int  // the inner supervisor that leads the group of this process; zero: none
 	lent      bool // to the group of the command
 	wanted    bool // the command is stopped until it gets the terminal
 	forwarded bool // an INT came from this process, and not from the keyboard
@@ -39,7 +42,17 @@ func openTerminal(s Spec) terminal {
 	}
 	out, err := s.Files[1].Stat()
 	piped := err == nil && out.Mode()&(os.ModeNamedPipe|os.ModeSocket) != 0
-	return terminal{fd: fd, lent: InForeground(s.Files[0]) && !piped}
+	return terminal{fd: fd, outer: supervisorAbove(s), lent: InForeground(s.Files[0]) && !piped}
+}
+
+// supervisorAbove returns the leader of this process group if it was started as the inner supervisor
+// of s will be. This process is then a part of another supervised command.
+func supervisorAbove(s Spec) int {
+	line, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", unix.Getpgrp())) // the leader may have ended
+	if s.Inner && strings.HasPrefix(string(line), strings.Join(s.Args[:2], "\x00")+"\x00") {
+		return unix.Getpgrp()
+	}
+	return 0
 }
 
 // InForeground reports whether f is the terminal of this process, with this process in its
@@ -130,10 +143,15 @@ func (g *Group) resumeAgain() {
 	}
 }
 
+// awaitForeground asks for the terminal, and lends it when this process has it.
 func (g *Group) awaitForeground() {
-	select {
-	case g.background <- struct{}{}:
-	default:
+	if outer := g.terminal.outer; outer != 0 {
+		_ = unix.Kill(outer, syscall.SIGTTIN) // its parent takes that as a read of the terminal
+	} else {
+		select {
+		case g.background <- struct{}{}:
+		default:
+		}
 	}
 	for g.runsAfter(lookForForeground) {
 		g.mu.Lock()
