@@ -95,6 +95,9 @@ http:
     - selector: forgeyard.concurrency.v1.HoldService.Claim
       post: "/v1/claim"
       body: "*"
+    - selector: forgeyard.concurrency.v1.HoldService.GiveBack
+      post: "/v1/give-back"
+      body: "*"
     - selector: forgeyard.concurrency.v1.HoldService.Detach
       post: "/v1/detach"
       body: "*"

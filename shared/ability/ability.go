@@ -31,6 +31,9 @@ const (
 	// AuditFilters: the audit log is filtered by time, actor, action and node. An older authority
 	// would return lines that do not match.
 	AuditFilters Name = "audit-filters"
+	// Keeps: a pipeline keeps a scope between its jobs. An older side would free the scope after the
+	// first job, and start the next one whoever was in between.
+	Keeps Name = "keeps"
 )
 
 // The requests of these work without the ability too, as they did in the first release.
@@ -59,7 +62,7 @@ const (
 // List returns the abilities of this version, in the form in which they are announced.
 func List() []string {
 	var out []string
-	for _, n := range []Name{NodeTenants, SilentNodes, Work, Pages, ListFilters, AuditFilters, AllWaiting, NextSession, ExitCodes, Left, Claims, News} {
+	for _, n := range []Name{NodeTenants, SilentNodes, Work, Pages, ListFilters, AuditFilters, Keeps, AllWaiting, NextSession, ExitCodes, Left, Claims, News} {
 		out = append(out, string(n))
 	}
 	return out
@@ -91,6 +94,12 @@ var fields = Fields{
 	wire + "RemoveNodeRequest.tenants":          NodeTenants,
 	wire + "ResolveScopeRequest.without_nodes":  SilentNodes,
 	wire + "ResolveScopeRequest.without_reason": SilentNodes,
+
+	wire + "HoldRequest.keep_for": Keeps,
+	wire + "HoldRequest.if_kept":  Keeps,
+	wire + "Acquire.keep_for":     Keeps,
+	wire + "Acquire.if_kept":      Keeps,
+	wire + "Command.give_back":    Keeps,
 
 	wire + "ListLeasesRequest.page_token":       Pages,
 	wire + "ListWaitersRequest.page_token":      Pages,

@@ -32,7 +32,9 @@ func requests() []protoreflect.MessageDescriptor {
 		for i := range file.Services().Len() {
 			methods := file.Services().Get(i).Methods()
 			for j := range methods.Len() {
-				out = append(out, methods.Get(j).Input())
+				if m := methods.Get(j).Input(); !slices.Contains(out, m) {
+					out = append(out, m)
+				}
 			}
 		}
 	}

@@ -19,6 +19,7 @@ const HolderPipeline HolderKind = "pipeline"
 // The ends that only a keep has.
 const (
 	Continued   EndReason = "continued"    // the next job of its pipeline was granted the scope
+	GivenBack   EndReason = "given-back"   // by a job of its pipeline
 	RanOut      EndReason = "ran-out"      // no job came in time
 	ScopeClosed EndReason = "scope-closed" // its scope was blocked or quarantined
 )
@@ -86,10 +87,12 @@ func (f Facts) keepAfter(p Policy, before, after Case, l Lease, r KeepRequest) (
 		return Lease{}, "the scope is " + string(after.Scope.State) + ": " + after.Scope.Reason
 	}
 	until := f.Stamp().Add(min(r.For, p.LongestKeep()))
-	if end, by := f.Calendar(p, after).Bound(l.Units(), "", f.Now); by != nil && end.Before(until) {
-		if until = end; !until.After(f.Now) {
-			return Lease{}, "the scope is " + by.String()
-		}
+	after.Promises = keep(after.Promises, func(other reservation.Reservation) bool { return other.Hard })
+	switch room := f.Calendar(p, after).Room(l.Units(), "", f.Stamp()); {
+	case room.Closed != nil:
+		return Lease{}, "the scope is " + room.Closed.String()
+	case room.Because != nil && room.Until.Before(until):
+		until = room.Until
 	}
 	e, err := epoch.Next(after.Scope.Epoch, f.Generation)
 	if err != nil {
@@ -116,6 +119,30 @@ func (f Facts) settleKeep(p Policy, c Case, k Lease) Change {
 
 func (f Facts) endKeep(p Policy, c Case, k Lease, why EndReason, by, detail string) Change {
 	return f.end(p, c, k, Session{}, why, ending{by: by, detail: detail, clean: true})
+}
+
+// GiveBackRequest is the word of a session that a pipeline will not go on.
+type GiveBackRequest struct {
+	Session, Nonce string
+	Lineage        string
+}
+
+// GiveBack ends the keeps of a lineage and of its parts. It answers AlreadyEnded if there is none.
+func GiveBack(f Facts, p Policy, c Case, r GiveBackRequest) (Change, Answer) {
+	s := c.Sessions[r.Session]
+	if refused := f.Speaks(s, r.Session, r.Nonce); refused != nil {
+		return Change{}, *refused
+	}
+	ch := f.Settle(p, c)
+	c = c.Apply(ch)
+	a := Answer{Code: AlreadyEnded, Epoch: c.Scope.Epoch, Detail: "the scope is not kept for " + r.Lineage}
+	for _, l := range c.Leases {
+		if l.IsKeep() && PartOf(l.Lineage, r.Lineage) {
+			ch = ch.merge(f.endKeep(p, c, l, GivenBack, "node "+s.Node, "the pipeline does not go on"))
+			a.Code, a.Detail = Done, ""
+		}
+	}
+	return ch, a
 }
 
 // keepOf returns the keep that r continues. Of several it is the one with the longest lineage.
@@ -187,6 +214,8 @@ func KeepEnded(k Lease) string {
 		return fmt.Sprintf("was used at %s %s, which has not kept the scope again", at, k.EndDetail)
 	case ForceReleased, ForcedUnreconciled:
 		return fmt.Sprintf("was ended at %s by %s: %s", at, k.EndedBy, k.EndDetail)
+	case GivenBack:
+		return fmt.Sprintf("was given back at %s by %s", at, k.EndedBy)
 	case Superseded:
 		return fmt.Sprintf("was superseded at %s %s", at, k.EndDetail)
 	case HistoryWasCut:

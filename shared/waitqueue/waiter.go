@@ -111,7 +111,7 @@ func (w Waiter) Prioritize(priority int, aging time.Duration) Waiter {
 // Continue puts the waiter before all that continue no keep. It does so in each of its queues:
 // all queues have one order, and a request before it in any of them may wait for that keep.
 func (w Waiter) Continue(aging time.Duration) Waiter {
-	w.Continues = true
+	w.Continues, w.Replaceable = true, false // its pipeline runs already
 	return w.Prioritize(w.Priority, aging)
 }
 

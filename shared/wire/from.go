@@ -74,7 +74,7 @@ func FromSummary(m *pb.Summary) (*lease.Summary, error) {
 	return &lease.Summary{
 		Scope: s, Lease: m.GetLease(), Holder: FromHolder(m.GetHolder()), Node: m.GetNode(), Epoch: epoch.Epoch(m.GetEpoch()),
 		State: lease.State(m.GetState()), Since: FromTime(m.GetSince()), Alive: m.GetAlive(), ExpiresIn: m.GetExpiresIn().AsDuration(),
-		Origin: FromOrigin(m.GetOrigin()),
+		Origin: FromOrigin(m.GetOrigin()), Until: FromTime(m.GetUntil()),
 	}, nil
 }
 

@@ -71,7 +71,7 @@ func ToSummary(s *lease.Summary) *pb.Summary {
 	return &pb.Summary{
 		Scope: s.Scope.String(), Lease: s.Lease, Holder: ToHolder(s.Holder), Node: s.Node, Epoch: uint64(s.Epoch),
 		State: string(s.State), Since: ToTime(s.Since), Alive: s.Alive, ExpiresIn: durationpb.New(s.ExpiresIn),
-		Origin: ToOrigin(s.Origin),
+		Origin: ToOrigin(s.Origin), Until: ToTime(s.Until),
 	}
 }
 

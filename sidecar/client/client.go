@@ -109,6 +109,9 @@ func (c *Client) acquire(ctx context.Context, s scope.Scope, opts []Option) (*Ho
 	for _, opt := range opts {
 		opt(&o)
 	}
+	if err := c.understands(ctx, o.request); err != nil {
+		return nil, err
+	}
 	trace := tracing.Parent(ctx)
 	life, cancel := context.WithCancel(tracing.Sending(context.Background(), trace))
 	opened := context.AfterFunc(ctx, cancel) // a sidecar that stands still accepts, and says nothing

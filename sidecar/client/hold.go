@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -41,6 +42,7 @@ type Hold struct {
 	event    Event
 	owned    bool
 	released bool
+	kept     time.Time // the end of the keep that its release has made
 	err      error
 	once     sync.Once
 	onceOver sync.Once
@@ -186,7 +188,8 @@ func (h *Hold) release(ctx context.Context, how []Ending) (unknown int, err erro
 	for pause := firstPause; ; pause = min(2*pause, longestPause) {
 		m, err := h.c.api.Release(ctx, r)
 		if err == nil {
-			return h.outcome(m)
+			unknown, err = h.outcome(m)
+			return unknown, cmp.Or(err, h.noteKeep(r, m))
 		}
 		if status.Code(err) != codes.Unavailable || !h.c.clock.Boot().Before(deadline) {
 			return 0, fmt.Errorf("release %s: %w", h.scope, translate(err))

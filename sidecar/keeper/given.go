@@ -30,7 +30,7 @@ func (k *Keeper) awaitGiven(ctx context.Context, notices <-chan node.Notice, e n
 			if !open {
 				return last, nil
 			}
-			if n.Given() || e.NoWait && n.Sent {
+			if n.Given() && (n.Final || !n.Keeps) || e.NoWait && n.Sent {
 				if n.Cleaning && e.HandOnTo != "" {
 					n.Reason, n.Detail = ownership.NoSuccessor, "the scope is not handed on: it is reset first, and then goes to the next request in the queue"
 				}

@@ -46,6 +46,9 @@ type Manner struct {
 	Operation lease.Operation // some are never superseded
 	Heir      bool            // its own operation holds the scope and will hand it on
 
+	KeepFor time.Duration // a release that has succeeded keeps the scopes for the lineage; 0: it does not
+	IfKept  bool          // refused unless each scope is kept for the lineage
+
 	Waited   time.Duration // since the caller first asked, if it asks again
 	Override string        // why no freeze holds for the request; empty: they do
 	Origin   lease.Origin  // for people; a repeat may have another one
@@ -93,6 +96,7 @@ type Notice struct {
 	More  []ownership.Term
 	Final bool // no further notice follows
 	Offer bool // a grant waits for the caller's Claim
+	Keeps bool // the release asks for a keep, so its caller needs the answer of the authority
 	Sent  bool // nothing acts under any of the holds, and their releases are on their way
 }
 

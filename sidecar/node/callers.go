@@ -50,6 +50,7 @@ func (n *callers) release(named *hold, e Ending) {
 	for _, h := range named.named() {
 		if repeat := h.activity == finished && e == (Ending{}); h.stage <= silencing && !repeat {
 			h.activity, h.ending = finished, e
+			h.keeps = h.of.KeepFor > 0 && e.Succeeded && e.HandOnTo == ""
 		}
 		e.HandOnTo = "" // that is meant for the first scope
 		n.leave(h, ownership.ReleasedByCaller)

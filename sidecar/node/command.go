@@ -10,17 +10,18 @@ import (
 
 // Command is one mutating request to the authority. It has one action.
 type Command struct {
-	ID      string
-	Session string
-	Nonce   string
-	Acquire *AcquireCommand
-	Cancel  *CancelCommand
-	Claim   *LeaseRef
-	Release *ReleaseCommand
-	Cleaned *CleanedCommand
-	Account *AccountCommand
-	Resolve *ResolveCommand
-	Close   bool // ends the session, and every hold of the node with it
+	ID       string
+	Session  string
+	Nonce    string
+	Acquire  *AcquireCommand
+	Cancel   *CancelCommand
+	Claim    *LeaseRef
+	Release  *ReleaseCommand
+	Cleaned  *CleanedCommand
+	Account  *AccountCommand
+	Resolve  *ResolveCommand
+	GiveBack *GiveBackCommand
+	Close    bool // ends the session, and every hold of the node with it
 }
 
 // AcquireCommand asks for a scope, or for several at once.
@@ -66,6 +67,13 @@ type ReleaseCommand struct {
 	Why lease.EndReason
 	lease.Quiescence
 	Ending
+	KeepFor time.Duration // the scope stays with the lineage of the lease; 0: it does not
+}
+
+// GiveBackCommand ends the keep of a pipeline.
+type GiveBackCommand struct {
+	Scope   scope.Scope
+	Lineage string
 }
 
 // CleanedCommand is a release after the reset hook has run.

@@ -49,6 +49,7 @@ const (
 type end struct {
 	why       lease.EndReason // that its release names
 	ending    Ending
+	keeps     bool   // its release asks for a keep
 	noHeir    string // why the scope was not handed on
 	reset     Reset  // of its hook
 	refusedAt uint64 // the last message before its release was refused; 0 once a later set has the lease

@@ -143,7 +143,7 @@ func (n *holds) publish() {
 }
 
 func (n *holds) notice(h *hold) Notice {
-	out := Notice{Term: n.term(h), Final: h.final(), Offer: h.stage == offered, Sent: h.stage >= returning}
+	out := Notice{Term: n.term(h), Final: h.final(), Offer: h.stage == offered, Sent: h.stage >= returning, Keeps: h.keeps}
 	if h != h.of.holds[0] {
 		return out
 	}

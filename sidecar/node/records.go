@@ -96,13 +96,14 @@ func (h *hold) record() HoldRecord {
 	c := HoldRecord{
 		Key: t.Key.Secret(), Scope: t.Scope, Holder: t.Holder, Purpose: r.Purpose, Lease: t.Lease, Epoch: t.Epoch, Confirm: t.Confirm, Settling: t.Settling,
 		UID: r.UID, Binding: r.Binding, CommandID: r.CommandID, Asked: r.digested, Fence: string(t.Grant.Fence), Slots: string(t.Grant.Slots),
-		Shares: h.shared, Lineage: r.Lineage, Family: r.family, Trace: t.Trace,
+		Shares: h.shared, Lineage: r.Lineage, Family: r.family, Trace: t.Trace, KeepFor: r.KeepFor,
 	}
 	if len(r.holds) > 1 {
 		c.Set, c.Place = r.holds[0].term.Key.Secret(), slices.Index(r.holds, h)
 	}
 	if h.stage.closed() {
 		c.End, c.EndDetail, c.Succeeded, c.HandOnTo = string(t.Reason), t.Detail, h.ending.Succeeded, h.ending.HandOnTo
+		c.Keeps = h.keeps
 	}
 	return c
 }

@@ -106,7 +106,7 @@ func reasonOf(why lease.Reason) ownership.Reason {
 	case lease.ScopeBlocked, lease.ScopeQuarantined:
 		return ownership.Blocked
 	case lease.WaitOver, lease.ReplacedByNewer, lease.Cancelled, lease.Deadlock, lease.SelfDeadlock, lease.QueueFull, lease.GroupBusy,
-		lease.NotSupersedable, lease.Outdated, lease.NeverFits, lease.VersionConflict:
+		lease.NotSupersedable, lease.Outdated, lease.NeverFits, lease.VersionConflict, lease.NotKept:
 		return ownership.Reason(why) // the same words
 	}
 	return ownership.Refused

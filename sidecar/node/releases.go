@@ -66,6 +66,7 @@ func (n *releases) silent(h *hold) {
 		if h.ending.HandOnTo != "" {
 			h.noHeir = "another hold of the same operation keeps the scope"
 		}
+		h.notKept("another hold of the same operation still has the scope")
 		other.ending.Succeeded = other.ending.Succeeded || h.ending.Succeeded
 		n.finish(h)
 	case n.session.id != "":
@@ -119,6 +120,9 @@ func (n *releases) settled(h *hold, q lease.Quiescence) {
 func (n *releases) send(h *hold, q lease.Quiescence) {
 	q.Partial = q.Partial && h.tenure != unused
 	c := ReleaseCommand{LeaseRef: h.ref(), Why: h.why, Quiescence: q, Ending: h.ending}
+	if h.keeps {
+		c.KeepFor = h.of.KeepFor
+	}
 	if c.Trace == "" {
 		c.Trace = h.term.Trace
 	}
@@ -142,6 +146,7 @@ func (n *releases) answered(c ReleaseCommand, r *Reply) {
 	}
 	delete(n.strays.leases, c.Lease)
 	if h != nil {
+		h.noteKeep(r)
 		n.finish(h)
 	}
 	if h != nil && c.Unknown > 0 {

@@ -71,6 +71,9 @@ func (r *Request) asks() []Ask { return append([]Ask{r.Ask}, r.More...) }
 func (r *Request) digest() string {
 	h := sha256.New()
 	fmt.Fprintf(h, "%q %q %q %q %d %t", cmp.Or(r.Purpose, lease.Work), r.Mode, r.Operation, r.Override, r.Ordinal, r.Heir)
+	if r.inPipeline() { // any other request has the digest that an earlier release has stored
+		fmt.Fprintf(h, " keep %d %t", r.KeepFor, r.IfKept)
+	}
 	for _, a := range r.asks() {
 		fmt.Fprintf(h, " %q %d %q", a.Scope.String(), max(a.Units, 1), a.Reservation)
 		if a.Expected != nil {

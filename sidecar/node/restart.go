@@ -86,7 +86,7 @@ func (n restart) covers() {
 
 func (n restart) request(c HoldRecord) *request {
 	r := &request{digested: c.Asked, family: cmp.Or(c.Family, c.Lease), Request: Request{
-		Holder: c.Holder, Purpose: c.Purpose, CommandID: c.CommandID, UID: c.UID, Binding: c.Binding, Manner: Manner{Lineage: c.Lineage},
+		Holder: c.Holder, Purpose: c.Purpose, CommandID: c.CommandID, UID: c.UID, Binding: c.Binding, Manner: Manner{Lineage: c.Lineage, KeepFor: c.KeepFor},
 	}}
 	if !n.sameBoot() {
 		r.Binding.Until = 0
@@ -110,7 +110,7 @@ func (n restart) hold(r *request, c HoldRecord) *hold {
 		State: ownership.Uncertain, Reason: ownership.Restarted, Detail: restarted,
 	})
 	h.enter(restored)
-	h.ending = Ending{Succeeded: c.Succeeded, HandOnTo: c.HandOnTo}
+	h.ending, h.keeps = Ending{Succeeded: c.Succeeded, HandOnTo: c.HandOnTo}, c.Keeps
 	n.holds.assign(h, grant{lease: c.Lease, tenure: renewed, shared: c.Shares, former: true})
 	n.requests.add(r)
 	n.report(Report{What: HoldRestored, Term: new(n.holds.term(h))})

@@ -78,8 +78,9 @@ func (n *sharing) find(h *hold, name string, fits func(*hold) bool) (oldest *hol
 }
 
 // partOf reports whether r may share what other holds. Two parts of one operation exclude each other.
+// A request that makes or demands a keep needs a lease of its own.
 func (r *request) partOf(other *request) bool {
-	return r.UID == other.UID && lease.PartOf(r.family, other.family)
+	return !r.inPipeline() && r.UID == other.UID && lease.PartOf(r.family, other.family)
 }
 
 // lender finds a hold whose lease h can share.

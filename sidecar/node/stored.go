@@ -89,6 +89,8 @@ type HoldRecord struct {
 	EndDetail string        `json:"end_detail,omitempty"`
 	Succeeded bool          `json:"succeeded,omitempty"`  // what its release has to say
 	HandOnTo  string        `json:"hand_on_to,omitempty"` // the same
+	Keeps     bool          `json:"keeps,omitempty"`      // the same
+	KeepFor   time.Duration `json:"keep_for,omitempty"`   // of its request
 
 	Set     string `json:"set,omitempty"`     // what was asked for with it has the same
 	Place   int    `json:"place,omitempty"`   // there; the first stands for all

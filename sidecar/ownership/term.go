@@ -62,6 +62,11 @@ const (
 
 	// NoSuccessor is the reason of a release whose HandOnTo request no longer waited.
 	NoSuccessor Reason = "no-successor"
+
+	// Kept is the reason of a release that has kept the scope for its pipeline. Successor is that keep.
+	Kept Reason = "kept"
+	// NotKept refuses a request that demands a keep. It is also the reason of a release that has made none.
+	NotKept Reason = "not-kept"
 )
 
 // Key is the secret of a hold: 128 bits that name it in base URLs. It is never

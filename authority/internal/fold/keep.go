@@ -32,6 +32,17 @@ func Keeping(release Action, r lease.KeepRequest) Action {
 	return out
 }
 
+// VerbGiveBack ends a keep for its pipeline.
+const VerbGiveBack Verb = "give-back"
+
+// GiveBack ends the keeps of a lineage on a scope.
+func GiveBack(s scope.Scope, r lease.GiveBackRequest) Action {
+	return Action{Verb: VerbGiveBack, Scope: s, Session: r.Session,
+		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
+			return lease.GiveBack(f, p, c, r)
+		}}
+}
+
 // moveNextJobsAhead moves the requests for which sc is kept to the front of their queues. Behind a
 // request that waits for the keep, they would wait until it has run out.
 func (s *state) moveNextJobsAhead(sc scope.Scope) {
@@ -51,6 +62,19 @@ func (s *state) continues(w waitqueue.Waiter) bool {
 	return w.Lineage != "" && w.Purpose == lease.Work && slices.ContainsFunc(w.Asks, func(a waitqueue.Ask) bool {
 		return w.Takes(a) && slices.ContainsFunc(s.leasesOf(s.id(a.Scope)), func(l lease.Lease) bool { return l.KeptFor(w.Lineage) })
 	})
+}
+
+// keptFrom describes a keep of another pipeline that w waits for, or returns nil. Only the first
+// request of a queue asks the scope itself.
+func (s *state) keptFrom(f lease.Facts, w waitqueue.Waiter) *lease.Summary {
+	for _, a := range w.Asks {
+		for _, l := range s.leasesOf(s.id(a.Scope)) {
+			if l.IsKeep() && !l.KeptFor(w.Lineage) && w.Parked == "" {
+				return f.Summarize(l, lease.Session{})
+			}
+		}
+	}
+	return nil
 }
 
 // asNextJob gives a new request its place before all others, if a scope is kept for it. Its

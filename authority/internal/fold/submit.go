@@ -164,7 +164,7 @@ func (s *state) standing(f lease.Facts, w waitqueue.Waiter) lease.Answer {
 		return lease.Answer{Code: lease.Rejected, Reason: w.Reason, Detail: w.Detail}
 	case waitqueue.Waiting:
 	}
-	a := lease.Answer{Detail: cmp.Or(s.behindSet(f, w), "other requests are served first")}
+	a := lease.Answer{Detail: cmp.Or(s.behindSet(f, w), "other requests are served first"), Holder: s.keptFrom(f, w)}
 	if w.Parked != "" {
 		a.Detail = w.Parked
 	}

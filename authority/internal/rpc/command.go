@@ -94,6 +94,8 @@ func (s *stream) act(ctx context.Context, c *pb.Command) (lease.Answer, bool, er
 		return uses.Resolve(ctx, caller, ref(a.Resolve.GetLease()), coordinator.Finding{
 			Resolutions: wire.FromResolutions(a.Resolve.GetResolutions()), Reopen: a.Resolve.GetReopen(), Seen: a.Resolve.GetSeen(),
 		})
+	case *pb.Command_GiveBack:
+		return uses.GiveBack(ctx, caller, request, a.GiveBack.GetScope(), a.GiveBack.GetLineage())
 	case *pb.Command_Close:
 		return uses.Close(ctx, caller, request.CommandID, request.Session, request.Nonce)
 	}
@@ -105,6 +107,7 @@ func fromAcquire(r nodes.Request, m *pb.Acquire) nodes.Acquisition {
 		Request: r, ID: cmp.Or(m.GetRequest(), m.GetLeaseId()), Holder: wire.FromHolder(m.GetHolder()), Purpose: lease.Purpose(m.GetPurpose()),
 		Wait: m.GetWait().AsDuration(), Waited: m.GetWaited().AsDuration(), Patient: m.GetPatient(), Mode: lease.Mode(m.GetMode()), Priority: int(m.GetPriority()),
 		Ordinal: m.GetOrdinal(), Lineage: m.GetLineage(), Operation: lease.Operation(m.GetOperation()), Heir: m.GetHeir(), Live: m.GetLive(),
+		KeepFor: m.GetKeepFor().AsDuration(), IfKept: m.GetIfKept(),
 		Override: strings.TrimSpace(m.GetOverrideFreeze()), Origin: lease.Origin{Link: m.GetLink(), By: m.GetBy()},
 		Asks: []nodes.Ask{{
 			Scope: m.GetScope(), Units: int(m.GetUnits()), Lease: m.GetLeaseId(), Expected: (*epoch.Epoch)(m.ExpectedVersion), Reservation: m.GetReservation(),
@@ -121,7 +124,9 @@ func fromAcquire(r nodes.Request, m *pb.Acquire) nodes.Acquisition {
 func fromRelease(m *pb.Release) (nodes.Ending, error) {
 	q, err := fromQuiescence(m.GetUnknownEffects(), m.GetLeft())
 	q.Partial = m.GetPartial()
-	return nodes.Ending{Why: lease.EndReason(m.GetWhy()), Quiescence: q, Succeeded: m.GetSucceeded(), HandOnTo: m.GetHandOnTo()}, err
+	return nodes.Ending{
+		Why: lease.EndReason(m.GetWhy()), Quiescence: q, Succeeded: m.GetSucceeded(), HandOnTo: m.GetHandOnTo(), KeepFor: m.GetKeepFor().AsDuration(),
+	}, err
 }
 
 func fromQuiescence(unknown int32, left []*pb.Effect) (lease.Quiescence, error) {

@@ -7,6 +7,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/local"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap/effect"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap/giveback"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap/once"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap/run"
 )
@@ -15,6 +16,6 @@ import (
 func localCommands(a *cli.App) []*cobra.Command {
 	return []*cobra.Command{
 		local.Command(a), wrap.TellEnd(a, run.Command(a)), wrap.TellEnd(a, effect.Command(a)), wrap.TellEnd(a, once.Command(a)),
-		wrap.SuperviseCommand(a), wrap.WatchCommand(a),
+		giveback.Command(a), wrap.SuperviseCommand(a), wrap.WatchCommand(a),
 	}
 }

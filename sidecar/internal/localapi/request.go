@@ -89,6 +89,7 @@ func mannerOf(r *pb.HoldRequest) (node.Manner, error) {
 	out := node.Manner{
 		Patient: r.GetPatient(), Mode: lease.Mode(r.GetMode()), Priority: int(r.GetPriority()), Ordinal: r.GetOrdinal(),
 		Lineage: r.GetLineage(), Operation: lease.Operation(r.GetOperation()), Heir: r.GetHeir(), Waited: r.GetWaited().AsDuration(),
+		KeepFor: r.GetKeepFor().AsDuration(), IfKept: r.GetIfKept(),
 		Override: r.GetOverrideFreeze(), Origin: lease.Origin{Link: r.GetLink(), By: r.GetBy()},
 	}
 	if invalid, ok := errors.AsType[*lease.OriginError](out.Origin.Validate()); ok {
@@ -103,7 +104,7 @@ func mannerOf(r *pb.HoldRequest) (node.Manner, error) {
 	if out.Priority < 0 || out.Priority > waitqueue.MaxPriority {
 		return out, &inputError{"priority", fmt.Sprint(out.Priority), fmt.Sprintf("must be between 0 and %d", waitqueue.MaxPriority)}
 	}
-	return out, nil
+	return out, checkKeep(out)
 }
 
 // parent finds the hold that a request belongs to the operation of.

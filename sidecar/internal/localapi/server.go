@@ -48,6 +48,7 @@ type Keeper interface {
 	Holds(ctx context.Context) ([]node.Held, error)
 	Status() keeper.Status
 	Resolve(ctx context.Context, key ownership.Key, f node.Finding) (lease.Answer, error)
+	GiveBack(ctx context.Context, c node.GiveBackCommand) (lease.Answer, error)
 }
 
 // Authority is what reconcilers ask through the door.

@@ -2,6 +2,7 @@ package uplink
 
 import (
 	"cmp"
+	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
@@ -35,6 +36,8 @@ func (u *Uplink) toCommand(c node.Command) (*pb.Command, error) {
 			Lease: toRef(c.Resolve.LeaseRef), Resolutions: wire.ToResolutions(c.Resolve.Resolutions),
 			Reopen: c.Resolve.Reopen, Seen: c.Resolve.Seen,
 		}}
+	case c.GiveBack != nil:
+		out.Action = &pb.Command_GiveBack{GiveBack: &pb.GiveBack{Scope: c.GiveBack.Scope.String(), Lineage: c.GiveBack.Lineage}}
 	case c.Close:
 		out.Action = &pb.Command_Close{Close: &pb.CloseSession{}}
 	default:
@@ -47,6 +50,7 @@ func (u *Uplink) toRelease(r node.ReleaseCommand) *pb.Release {
 	return &pb.Release{
 		Lease: toRef(r.LeaseRef), Why: string(r.Why), UnknownEffects: int32(r.Unknown),
 		Left: wire.ToEffects(r.Left, u.cfg.Node), Partial: r.Partial, Succeeded: r.Succeeded, HandOnTo: r.HandOnTo,
+		KeepFor: ifSet(r.KeepFor),
 	}
 }
 
@@ -58,9 +62,7 @@ func toAcquire(c node.AcquireCommand) *pb.Acquire {
 		Patient: c.Patient, Mode: string(c.Mode), Priority: int32(c.Priority), Ordinal: c.Ordinal,
 		Lineage: c.Lineage, Operation: string(c.Operation), Heir: c.Heir, Live: c.Live,
 		Reservation: first.Reservation, OverrideFreeze: c.Override, Link: c.Origin.Link, By: c.Origin.By,
-	}
-	if c.Wait > 0 {
-		out.Wait = durationpb.New(c.Wait)
+		Wait: ifSet(c.Wait), KeepFor: ifSet(c.KeepFor), IfKept: c.IfKept,
 	}
 	if c.Waited > 0 {
 		out.Waited = durationpb.New(c.Waited)
@@ -71,6 +73,14 @@ func toAcquire(c node.AcquireCommand) *pb.Acquire {
 		})
 	}
 	return out
+}
+
+// ifSet leaves out a duration of 0. A field that is present needs its ability, whatever its value.
+func ifSet(d time.Duration) *durationpb.Duration {
+	if d <= 0 {
+		return nil
+	}
+	return durationpb.New(d)
 }
 
 func toCancel(c node.CancelCommand) *pb.Cancel {

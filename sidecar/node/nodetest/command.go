@@ -41,6 +41,8 @@ func (c *Conn) act(ctx context.Context, cmd node.Command) (lease.Answer, bool, e
 	case cmd.Resolve != nil:
 		f := cmd.Resolve
 		return to.Resolve(ctx, c.caller, toRef(r, f.LeaseRef), inmemory.Finding{Resolutions: f.Resolutions, Reopen: f.Reopen, Seen: f.Seen})
+	case cmd.GiveBack != nil:
+		return to.GiveBack(ctx, c.caller, r, cmd.GiveBack.Scope.String(), cmd.GiveBack.Lineage)
 	case cmd.Close:
 		return to.Close(ctx, c.caller, cmd.ID, cmd.Session, cmd.Nonce)
 	}
@@ -52,6 +54,7 @@ func toAcquisition(r inmemory.Request, c *node.AcquireCommand) inmemory.Acquisit
 		Request: r, ID: cmp.Or(c.Request, c.Asks[0].Lease), Holder: c.Holder, Purpose: cmp.Or(c.Purpose, lease.Work),
 		Wait: max(c.Wait, 0), Waited: c.Waited, Patient: c.Patient, Mode: c.Mode, Priority: c.Priority, Ordinal: c.Ordinal,
 		Lineage: c.Lineage, Operation: c.Operation, Heir: c.Heir, Live: c.Live, Override: strings.TrimSpace(c.Override), Origin: c.Origin,
+		KeepFor: c.KeepFor, IfKept: c.IfKept,
 		Asks: mapped(c.Asks, func(a node.LeaseAsk) inmemory.Ask {
 			return inmemory.Ask{Scope: a.Scope.String(), Units: a.Units, Lease: a.Lease, Expected: a.Expected, Reservation: a.Reservation}
 		}),
@@ -63,7 +66,7 @@ func toRef(r inmemory.Request, l node.LeaseRef) inmemory.Ref {
 }
 
 func toEnding(c *node.ReleaseCommand) inmemory.Ending {
-	return inmemory.Ending{Why: c.Why, Quiescence: c.Quiescence, Succeeded: c.Succeeded, HandOnTo: c.HandOnTo}
+	return inmemory.Ending{Why: c.Why, Quiescence: c.Quiescence, Succeeded: c.Succeeded, HandOnTo: c.HandOnTo, KeepFor: c.KeepFor}
 }
 
 // receivedAnswer returns what the wire carries of an answer.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/fold"
 	"github.com/forgeyard/concurrency/authority/store"
@@ -71,6 +72,16 @@ func (e Ending) keeping(r Ref, release fold.Action) fold.Action {
 		return release
 	}
 	return fold.Keeping(release, lease.KeepRequest{LeaseID: r.CommandID, For: e.KeepFor})
+}
+
+// GiveBack ends the keeps of a pipeline on a scope of the caller's tenants.
+func (c *Coordinator) GiveBack(ctx context.Context, caller Caller, r Request, text, lineage string) (lease.Answer, bool, error) {
+	if err := input.Name("lineage", lineage); err != nil {
+		return lease.Answer{}, false, err
+	}
+	return c.onScope(ctx, caller, r, text, coordinator.Digest("give-back", []any{r.Session, text, lineage}), func(s scope.Scope) fold.Action {
+		return fold.GiveBack(s, lease.GiveBackRequest{Session: r.Session, Nonce: r.Nonce, Lineage: lineage})
+	})
 }
 
 // whyNotKept adds to a refusal what has become of the pipeline's keep. No transaction loads ended

@@ -30,8 +30,8 @@ const (
 // Holder is the job or person that holds a lease.
 type Holder struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// run, job-attempt, controller, deployment, release, infrastructure-apply, queue-submission or
-	// person.
+	// run, job-attempt, controller, deployment, release, infrastructure-apply, queue-submission,
+	// person, or pipeline for a scope that is kept between two jobs.
 	Kind          string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	Id            string `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"` // The name that the holder has chosen.
 	unknownFields protoimpl.UnknownFields
@@ -457,6 +457,7 @@ type Summary struct {
 	Alive         bool                   `protobuf:"varint,8,opt,name=alive,proto3" json:"alive,omitempty"`                         // True while the session of the holder's node has not expired.
 	ExpiresIn     *durationpb.Duration   `protobuf:"bytes,9,opt,name=expires_in,json=expiresIn,proto3" json:"expires_in,omitempty"` // The time until the lease expires if it is not renewed.
 	Origin        *Origin                `protobuf:"bytes,10,opt,name=origin,proto3" json:"origin,omitempty"`                       // The page of the job and the person who started it, if the job has told them.
+	Until         *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=until,proto3" json:"until,omitempty"`                         // The end of a pipeline's keep, or of a person's claim.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -557,6 +558,13 @@ func (x *Summary) GetExpiresIn() *durationpb.Duration {
 func (x *Summary) GetOrigin() *Origin {
 	if x != nil {
 		return x.Origin
+	}
+	return nil
+}
+
+func (x *Summary) GetUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Until
 	}
 	return nil
 }
@@ -1692,7 +1700,7 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"\x13supersede_remaining\x18\x18 \x01(\v2\x19.google.protobuf.DurationR\x12supersedeRemaining\x12R\n" +
 	"\x14superseded_by_holder\x18\x19 \x01(\v2 .forgeyard.concurrency.v1.HolderR\x12supersededByHolder\x128\n" +
 	"\x06origin\x18\x1a \x01(\v2 .forgeyard.concurrency.v1.OriginR\x06origin\x125\n" +
-	"\bclaim_by\x18\x1b \x01(\v2\x1a.google.protobuf.TimestampR\aclaimBy\"\xeb\x02\n" +
+	"\bclaim_by\x18\x1b \x01(\v2\x1a.google.protobuf.TimestampR\aclaimBy\"\x9d\x03\n" +
 	"\aSummary\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x14\n" +
 	"\x05lease\x18\x02 \x01(\tR\x05lease\x128\n" +
@@ -1705,7 +1713,8 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"\n" +
 	"expires_in\x18\t \x01(\v2\x19.google.protobuf.DurationR\texpiresIn\x128\n" +
 	"\x06origin\x18\n" +
-	" \x01(\v2 .forgeyard.concurrency.v1.OriginR\x06origin\"\x90\x05\n" +
+	" \x01(\v2 .forgeyard.concurrency.v1.OriginR\x06origin\x120\n" +
+	"\x05until\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\x05until\"\x90\x05\n" +
 	"\x06Answer\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x16\n" +
@@ -1867,43 +1876,44 @@ var file_forgeyard_concurrency_v1_lease_proto_depIdxs = []int32{
 	15, // 10: forgeyard.concurrency.v1.Summary.since:type_name -> google.protobuf.Timestamp
 	16, // 11: forgeyard.concurrency.v1.Summary.expires_in:type_name -> google.protobuf.Duration
 	1,  // 12: forgeyard.concurrency.v1.Summary.origin:type_name -> forgeyard.concurrency.v1.Origin
-	3,  // 13: forgeyard.concurrency.v1.Answer.lease:type_name -> forgeyard.concurrency.v1.Lease
-	2,  // 14: forgeyard.concurrency.v1.Answer.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	4,  // 15: forgeyard.concurrency.v1.Answer.holder:type_name -> forgeyard.concurrency.v1.Summary
-	16, // 16: forgeyard.concurrency.v1.Answer.remaining:type_name -> google.protobuf.Duration
-	16, // 17: forgeyard.concurrency.v1.Answer.retry_after:type_name -> google.protobuf.Duration
-	3,  // 18: forgeyard.concurrency.v1.Answer.more:type_name -> forgeyard.concurrency.v1.Lease
-	17, // 19: forgeyard.concurrency.v1.Answer.reservation:type_name -> forgeyard.concurrency.v1.Reservation
-	18, // 20: forgeyard.concurrency.v1.Answer.taken:type_name -> forgeyard.concurrency.v1.Taker
-	15, // 21: forgeyard.concurrency.v1.Waiting.since:type_name -> google.protobuf.Timestamp
-	16, // 22: forgeyard.concurrency.v1.Waiting.wait_remaining:type_name -> google.protobuf.Duration
-	0,  // 23: forgeyard.concurrency.v1.Waiting.holder:type_name -> forgeyard.concurrency.v1.Holder
-	7,  // 24: forgeyard.concurrency.v1.Waiting.ahead:type_name -> forgeyard.concurrency.v1.Ahead
-	4,  // 25: forgeyard.concurrency.v1.Waiting.held_by:type_name -> forgeyard.concurrency.v1.Summary
-	1,  // 26: forgeyard.concurrency.v1.Waiting.origin:type_name -> forgeyard.concurrency.v1.Origin
-	0,  // 27: forgeyard.concurrency.v1.Ahead.holder:type_name -> forgeyard.concurrency.v1.Holder
-	15, // 28: forgeyard.concurrency.v1.Ahead.since:type_name -> google.protobuf.Timestamp
-	1,  // 29: forgeyard.concurrency.v1.Ahead.origin:type_name -> forgeyard.concurrency.v1.Origin
-	15, // 30: forgeyard.concurrency.v1.Effect.started_at:type_name -> google.protobuf.Timestamp
-	15, // 31: forgeyard.concurrency.v1.Effect.settled_at:type_name -> google.protobuf.Timestamp
-	12, // 32: forgeyard.concurrency.v1.Evidence.scope:type_name -> forgeyard.concurrency.v1.ClosedState
-	3,  // 33: forgeyard.concurrency.v1.Evidence.holder:type_name -> forgeyard.concurrency.v1.Lease
-	3,  // 34: forgeyard.concurrency.v1.Evidence.unsettled:type_name -> forgeyard.concurrency.v1.Lease
-	14, // 35: forgeyard.concurrency.v1.Evidence.effects:type_name -> forgeyard.concurrency.v1.ReportedEffect
-	13, // 36: forgeyard.concurrency.v1.ClosedState.closure:type_name -> forgeyard.concurrency.v1.Closure
-	15, // 37: forgeyard.concurrency.v1.Closure.since:type_name -> google.protobuf.Timestamp
-	3,  // 38: forgeyard.concurrency.v1.Closure.last:type_name -> forgeyard.concurrency.v1.Lease
-	3,  // 39: forgeyard.concurrency.v1.Closure.present:type_name -> forgeyard.concurrency.v1.Lease
-	9,  // 40: forgeyard.concurrency.v1.Closure.calls:type_name -> forgeyard.concurrency.v1.Effect
-	9,  // 41: forgeyard.concurrency.v1.ReportedEffect.effect:type_name -> forgeyard.concurrency.v1.Effect
-	15, // 42: forgeyard.concurrency.v1.ReportedEffect.reported_at:type_name -> google.protobuf.Timestamp
-	10, // 43: forgeyard.concurrency.v1.ReportedEffect.resolution:type_name -> forgeyard.concurrency.v1.Resolution
-	15, // 44: forgeyard.concurrency.v1.ReportedEffect.resolved_at:type_name -> google.protobuf.Timestamp
-	45, // [45:45] is the sub-list for method output_type
-	45, // [45:45] is the sub-list for method input_type
-	45, // [45:45] is the sub-list for extension type_name
-	45, // [45:45] is the sub-list for extension extendee
-	0,  // [0:45] is the sub-list for field type_name
+	15, // 13: forgeyard.concurrency.v1.Summary.until:type_name -> google.protobuf.Timestamp
+	3,  // 14: forgeyard.concurrency.v1.Answer.lease:type_name -> forgeyard.concurrency.v1.Lease
+	2,  // 15: forgeyard.concurrency.v1.Answer.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	4,  // 16: forgeyard.concurrency.v1.Answer.holder:type_name -> forgeyard.concurrency.v1.Summary
+	16, // 17: forgeyard.concurrency.v1.Answer.remaining:type_name -> google.protobuf.Duration
+	16, // 18: forgeyard.concurrency.v1.Answer.retry_after:type_name -> google.protobuf.Duration
+	3,  // 19: forgeyard.concurrency.v1.Answer.more:type_name -> forgeyard.concurrency.v1.Lease
+	17, // 20: forgeyard.concurrency.v1.Answer.reservation:type_name -> forgeyard.concurrency.v1.Reservation
+	18, // 21: forgeyard.concurrency.v1.Answer.taken:type_name -> forgeyard.concurrency.v1.Taker
+	15, // 22: forgeyard.concurrency.v1.Waiting.since:type_name -> google.protobuf.Timestamp
+	16, // 23: forgeyard.concurrency.v1.Waiting.wait_remaining:type_name -> google.protobuf.Duration
+	0,  // 24: forgeyard.concurrency.v1.Waiting.holder:type_name -> forgeyard.concurrency.v1.Holder
+	7,  // 25: forgeyard.concurrency.v1.Waiting.ahead:type_name -> forgeyard.concurrency.v1.Ahead
+	4,  // 26: forgeyard.concurrency.v1.Waiting.held_by:type_name -> forgeyard.concurrency.v1.Summary
+	1,  // 27: forgeyard.concurrency.v1.Waiting.origin:type_name -> forgeyard.concurrency.v1.Origin
+	0,  // 28: forgeyard.concurrency.v1.Ahead.holder:type_name -> forgeyard.concurrency.v1.Holder
+	15, // 29: forgeyard.concurrency.v1.Ahead.since:type_name -> google.protobuf.Timestamp
+	1,  // 30: forgeyard.concurrency.v1.Ahead.origin:type_name -> forgeyard.concurrency.v1.Origin
+	15, // 31: forgeyard.concurrency.v1.Effect.started_at:type_name -> google.protobuf.Timestamp
+	15, // 32: forgeyard.concurrency.v1.Effect.settled_at:type_name -> google.protobuf.Timestamp
+	12, // 33: forgeyard.concurrency.v1.Evidence.scope:type_name -> forgeyard.concurrency.v1.ClosedState
+	3,  // 34: forgeyard.concurrency.v1.Evidence.holder:type_name -> forgeyard.concurrency.v1.Lease
+	3,  // 35: forgeyard.concurrency.v1.Evidence.unsettled:type_name -> forgeyard.concurrency.v1.Lease
+	14, // 36: forgeyard.concurrency.v1.Evidence.effects:type_name -> forgeyard.concurrency.v1.ReportedEffect
+	13, // 37: forgeyard.concurrency.v1.ClosedState.closure:type_name -> forgeyard.concurrency.v1.Closure
+	15, // 38: forgeyard.concurrency.v1.Closure.since:type_name -> google.protobuf.Timestamp
+	3,  // 39: forgeyard.concurrency.v1.Closure.last:type_name -> forgeyard.concurrency.v1.Lease
+	3,  // 40: forgeyard.concurrency.v1.Closure.present:type_name -> forgeyard.concurrency.v1.Lease
+	9,  // 41: forgeyard.concurrency.v1.Closure.calls:type_name -> forgeyard.concurrency.v1.Effect
+	9,  // 42: forgeyard.concurrency.v1.ReportedEffect.effect:type_name -> forgeyard.concurrency.v1.Effect
+	15, // 43: forgeyard.concurrency.v1.ReportedEffect.reported_at:type_name -> google.protobuf.Timestamp
+	10, // 44: forgeyard.concurrency.v1.ReportedEffect.resolution:type_name -> forgeyard.concurrency.v1.Resolution
+	15, // 45: forgeyard.concurrency.v1.ReportedEffect.resolved_at:type_name -> google.protobuf.Timestamp
+	46, // [46:46] is the sub-list for method output_type
+	46, // [46:46] is the sub-list for method input_type
+	46, // [46:46] is the sub-list for extension type_name
+	46, // [46:46] is the sub-list for extension extendee
+	0,  // [0:46] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_lease_proto_init() }

@@ -48,6 +48,10 @@ type HoldRequest struct {
 	Parent  string `protobuf:"bytes,17,opt,name=parent,proto3" json:"parent,omitempty"`    // key of a hold of the same user: the lineage is taken from there
 	Patient bool   `protobuf:"varint,18,opt,name=patient,proto3" json:"patient,omitempty"` // it waits for a closed scope too, until somebody opens it
 	Heir    bool   `protobuf:"varint,19,opt,name=heir,proto3" json:"heir,omitempty"`       // its own operation holds the scope and will hand it on
+	// A release with succeeded keeps the scopes for the next request of the lineage, on any machine,
+	// for at most this time. Its answer then has the reason kept, or not-kept with a detail.
+	KeepFor *durationpb.Duration `protobuf:"bytes,40,opt,name=keep_for,json=keepFor,proto3" json:"keep_for,omitempty"`
+	IfKept  bool                 `protobuf:"varint,41,opt,name=if_kept,json=ifKept,proto3" json:"if_kept,omitempty"` // refused as not-kept unless each scope is still kept for the lineage
 	// Hold: the caller answers a grant, an event with a lease in the state acquiring, with
 	// Claim. Without that answer the grant goes back after the claim timeout, so that a
 	// process that stands still keeps no scope. An older sidecar takes the grant by itself.
@@ -234,6 +238,20 @@ func (x *HoldRequest) GetPatient() bool {
 func (x *HoldRequest) GetHeir() bool {
 	if x != nil {
 		return x.Heir
+	}
+	return false
+}
+
+func (x *HoldRequest) GetKeepFor() *durationpb.Duration {
+	if x != nil {
+		return x.KeepFor
+	}
+	return nil
+}
+
+func (x *HoldRequest) GetIfKept() bool {
+	if x != nil {
+		return x.IfKept
 	}
 	return false
 }
@@ -970,6 +988,102 @@ func (*WorkResponse) Descriptor() ([]byte, []int) {
 	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{8}
 }
 
+type GiveBackRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Scope         string                 `protobuf:"bytes,1,opt,name=scope,proto3" json:"scope,omitempty"`
+	Lineage       string                 `protobuf:"bytes,2,opt,name=lineage,proto3" json:"lineage,omitempty"` // of the pipeline; the keeps of its parts end too
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GiveBackRequest) Reset() {
+	*x = GiveBackRequest{}
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GiveBackRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GiveBackRequest) ProtoMessage() {}
+
+func (x *GiveBackRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GiveBackRequest.ProtoReflect.Descriptor instead.
+func (*GiveBackRequest) Descriptor() ([]byte, []int) {
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *GiveBackRequest) GetScope() string {
+	if x != nil {
+		return x.Scope
+	}
+	return ""
+}
+
+func (x *GiveBackRequest) GetLineage() string {
+	if x != nil {
+		return x.Lineage
+	}
+	return ""
+}
+
+type GiveBackResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	GivenBack     bool                   `protobuf:"varint,1,opt,name=given_back,json=givenBack,proto3" json:"given_back,omitempty"` // false: the scope was not kept for it
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GiveBackResponse) Reset() {
+	*x = GiveBackResponse{}
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GiveBackResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GiveBackResponse) ProtoMessage() {}
+
+func (x *GiveBackResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GiveBackResponse.ProtoReflect.Descriptor instead.
+func (*GiveBackResponse) Descriptor() ([]byte, []int) {
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *GiveBackResponse) GetGivenBack() bool {
+	if x != nil {
+		return x.GivenBack
+	}
+	return false
+}
+
 type DetachRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	HoldKey       string                 `protobuf:"bytes,1,opt,name=hold_key,json=holdKey,proto3" json:"hold_key,omitempty"`
@@ -980,7 +1094,7 @@ type DetachRequest struct {
 
 func (x *DetachRequest) Reset() {
 	*x = DetachRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[9]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -992,7 +1106,7 @@ func (x *DetachRequest) String() string {
 func (*DetachRequest) ProtoMessage() {}
 
 func (x *DetachRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[9]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1005,7 +1119,7 @@ func (x *DetachRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DetachRequest.ProtoReflect.Descriptor instead.
 func (*DetachRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{9}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *DetachRequest) GetHoldKey() string {
@@ -1030,7 +1144,7 @@ type DetachResponse struct {
 
 func (x *DetachResponse) Reset() {
 	*x = DetachResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[10]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1042,7 +1156,7 @@ func (x *DetachResponse) String() string {
 func (*DetachResponse) ProtoMessage() {}
 
 func (x *DetachResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[10]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1055,7 +1169,7 @@ func (x *DetachResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DetachResponse.ProtoReflect.Descriptor instead.
 func (*DetachResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{10}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{12}
 }
 
 type StatusRequest struct {
@@ -1066,7 +1180,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[11]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1078,7 +1192,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[11]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1091,7 +1205,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{11}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{13}
 }
 
 type StatusResponse struct {
@@ -1114,7 +1228,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[12]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1126,7 +1240,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[12]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1139,7 +1253,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{12}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *StatusResponse) GetNode() string {
@@ -1235,7 +1349,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[13]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1247,7 +1361,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[13]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1260,7 +1374,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{13}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *WatchRequest) GetHoldKey() string {
@@ -1281,7 +1395,7 @@ type EffectsRequest struct {
 
 func (x *EffectsRequest) Reset() {
 	*x = EffectsRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[14]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1293,7 +1407,7 @@ func (x *EffectsRequest) String() string {
 func (*EffectsRequest) ProtoMessage() {}
 
 func (x *EffectsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[14]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1306,7 +1420,7 @@ func (x *EffectsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EffectsRequest.ProtoReflect.Descriptor instead.
 func (*EffectsRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{14}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *EffectsRequest) GetScope() string {
@@ -1339,7 +1453,7 @@ type EffectsResponse struct {
 
 func (x *EffectsResponse) Reset() {
 	*x = EffectsResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[15]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1351,7 +1465,7 @@ func (x *EffectsResponse) String() string {
 func (*EffectsResponse) ProtoMessage() {}
 
 func (x *EffectsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[15]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1364,7 +1478,7 @@ func (x *EffectsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EffectsResponse.ProtoReflect.Descriptor instead.
 func (*EffectsResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{15}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *EffectsResponse) GetEffects() []*Effect {
@@ -1391,7 +1505,7 @@ type BeginEffectRequest struct {
 
 func (x *BeginEffectRequest) Reset() {
 	*x = BeginEffectRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[16]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1403,7 +1517,7 @@ func (x *BeginEffectRequest) String() string {
 func (*BeginEffectRequest) ProtoMessage() {}
 
 func (x *BeginEffectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[16]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1416,7 +1530,7 @@ func (x *BeginEffectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginEffectRequest.ProtoReflect.Descriptor instead.
 func (*BeginEffectRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{16}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *BeginEffectRequest) GetHoldKey() string {
@@ -1478,7 +1592,7 @@ type BeginEffectResponse struct {
 
 func (x *BeginEffectResponse) Reset() {
 	*x = BeginEffectResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[17]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1490,7 +1604,7 @@ func (x *BeginEffectResponse) String() string {
 func (*BeginEffectResponse) ProtoMessage() {}
 
 func (x *BeginEffectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[17]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1503,7 +1617,7 @@ func (x *BeginEffectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginEffectResponse.ProtoReflect.Descriptor instead.
 func (*BeginEffectResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{17}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *BeginEffectResponse) GetEffect() *Effect {
@@ -1532,7 +1646,7 @@ type FinishEffectRequest struct {
 
 func (x *FinishEffectRequest) Reset() {
 	*x = FinishEffectRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[18]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1544,7 +1658,7 @@ func (x *FinishEffectRequest) String() string {
 func (*FinishEffectRequest) ProtoMessage() {}
 
 func (x *FinishEffectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[18]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1557,7 +1671,7 @@ func (x *FinishEffectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishEffectRequest.ProtoReflect.Descriptor instead.
 func (*FinishEffectRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{18}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *FinishEffectRequest) GetHoldKey() string {
@@ -1597,7 +1711,7 @@ type FinishEffectResponse struct {
 
 func (x *FinishEffectResponse) Reset() {
 	*x = FinishEffectResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[19]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1609,7 +1723,7 @@ func (x *FinishEffectResponse) String() string {
 func (*FinishEffectResponse) ProtoMessage() {}
 
 func (x *FinishEffectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[19]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1622,7 +1736,7 @@ func (x *FinishEffectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishEffectResponse.ProtoReflect.Descriptor instead.
 func (*FinishEffectResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{19}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *FinishEffectResponse) GetEffect() *Effect {
@@ -1653,7 +1767,7 @@ type BeginKeyRequest struct {
 
 func (x *BeginKeyRequest) Reset() {
 	*x = BeginKeyRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[20]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1665,7 +1779,7 @@ func (x *BeginKeyRequest) String() string {
 func (*BeginKeyRequest) ProtoMessage() {}
 
 func (x *BeginKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[20]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1678,7 +1792,7 @@ func (x *BeginKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginKeyRequest.ProtoReflect.Descriptor instead.
 func (*BeginKeyRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{20}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *BeginKeyRequest) GetName() *IdempotencyKey {
@@ -1741,7 +1855,7 @@ type BeginKeyResponse struct {
 
 func (x *BeginKeyResponse) Reset() {
 	*x = BeginKeyResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[21]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1753,7 +1867,7 @@ func (x *BeginKeyResponse) String() string {
 func (*BeginKeyResponse) ProtoMessage() {}
 
 func (x *BeginKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[21]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1766,7 +1880,7 @@ func (x *BeginKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginKeyResponse.ProtoReflect.Descriptor instead.
 func (*BeginKeyResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{21}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *BeginKeyResponse) GetAnswer() *IdempotencyAnswer {
@@ -1793,7 +1907,7 @@ type CompleteKeyRequest struct {
 
 func (x *CompleteKeyRequest) Reset() {
 	*x = CompleteKeyRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[22]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1805,7 +1919,7 @@ func (x *CompleteKeyRequest) String() string {
 func (*CompleteKeyRequest) ProtoMessage() {}
 
 func (x *CompleteKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[22]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1818,7 +1932,7 @@ func (x *CompleteKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteKeyRequest.ProtoReflect.Descriptor instead.
 func (*CompleteKeyRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{22}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CompleteKeyRequest) GetName() *IdempotencyKey {
@@ -1895,7 +2009,7 @@ type CompleteKeyResponse struct {
 
 func (x *CompleteKeyResponse) Reset() {
 	*x = CompleteKeyResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[23]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1907,7 +2021,7 @@ func (x *CompleteKeyResponse) String() string {
 func (*CompleteKeyResponse) ProtoMessage() {}
 
 func (x *CompleteKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[23]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1920,7 +2034,7 @@ func (x *CompleteKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteKeyResponse.ProtoReflect.Descriptor instead.
 func (*CompleteKeyResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{23}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CompleteKeyResponse) GetAnswer() *IdempotencyAnswer {
@@ -1941,7 +2055,7 @@ type InspectKeyRequest struct {
 
 func (x *InspectKeyRequest) Reset() {
 	*x = InspectKeyRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[24]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1953,7 +2067,7 @@ func (x *InspectKeyRequest) String() string {
 func (*InspectKeyRequest) ProtoMessage() {}
 
 func (x *InspectKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[24]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1966,7 +2080,7 @@ func (x *InspectKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectKeyRequest.ProtoReflect.Descriptor instead.
 func (*InspectKeyRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{24}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *InspectKeyRequest) GetName() *IdempotencyKey {
@@ -1999,7 +2113,7 @@ type InspectKeyResponse struct {
 
 func (x *InspectKeyResponse) Reset() {
 	*x = InspectKeyResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[25]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2011,7 +2125,7 @@ func (x *InspectKeyResponse) String() string {
 func (*InspectKeyResponse) ProtoMessage() {}
 
 func (x *InspectKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[25]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2024,7 +2138,7 @@ func (x *InspectKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectKeyResponse.ProtoReflect.Descriptor instead.
 func (*InspectKeyResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{25}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *InspectKeyResponse) GetAnswer() *IdempotencyAnswer {
@@ -2043,7 +2157,7 @@ type EvidenceRequest struct {
 
 func (x *EvidenceRequest) Reset() {
 	*x = EvidenceRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[26]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2055,7 +2169,7 @@ func (x *EvidenceRequest) String() string {
 func (*EvidenceRequest) ProtoMessage() {}
 
 func (x *EvidenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[26]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2068,7 +2182,7 @@ func (x *EvidenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvidenceRequest.ProtoReflect.Descriptor instead.
 func (*EvidenceRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{26}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *EvidenceRequest) GetScope() string {
@@ -2087,7 +2201,7 @@ type EvidenceResponse struct {
 
 func (x *EvidenceResponse) Reset() {
 	*x = EvidenceResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[27]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2099,7 +2213,7 @@ func (x *EvidenceResponse) String() string {
 func (*EvidenceResponse) ProtoMessage() {}
 
 func (x *EvidenceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[27]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2112,7 +2226,7 @@ func (x *EvidenceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvidenceResponse.ProtoReflect.Descriptor instead.
 func (*EvidenceResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{27}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *EvidenceResponse) GetEvidence() *Evidence {
@@ -2134,7 +2248,7 @@ type LocalResolveRequest struct {
 
 func (x *LocalResolveRequest) Reset() {
 	*x = LocalResolveRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[28]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2146,7 +2260,7 @@ func (x *LocalResolveRequest) String() string {
 func (*LocalResolveRequest) ProtoMessage() {}
 
 func (x *LocalResolveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[28]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2159,7 +2273,7 @@ func (x *LocalResolveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalResolveRequest.ProtoReflect.Descriptor instead.
 func (*LocalResolveRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{28}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *LocalResolveRequest) GetHoldKey() string {
@@ -2200,7 +2314,7 @@ type LocalResolveResponse struct {
 
 func (x *LocalResolveResponse) Reset() {
 	*x = LocalResolveResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[29]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2212,7 +2326,7 @@ func (x *LocalResolveResponse) String() string {
 func (*LocalResolveResponse) ProtoMessage() {}
 
 func (x *LocalResolveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[29]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2225,7 +2339,7 @@ func (x *LocalResolveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalResolveResponse.ProtoReflect.Descriptor instead.
 func (*LocalResolveResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{29}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *LocalResolveResponse) GetCode() string {
@@ -2251,7 +2365,7 @@ type WatchBlockedRequest struct {
 
 func (x *WatchBlockedRequest) Reset() {
 	*x = WatchBlockedRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[30]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2263,7 +2377,7 @@ func (x *WatchBlockedRequest) String() string {
 func (*WatchBlockedRequest) ProtoMessage() {}
 
 func (x *WatchBlockedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[30]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2276,7 +2390,7 @@ func (x *WatchBlockedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchBlockedRequest.ProtoReflect.Descriptor instead.
 func (*WatchBlockedRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{30}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *WatchBlockedRequest) GetKinds() []string {
@@ -2295,7 +2409,7 @@ type WatchBlockedResponse struct {
 
 func (x *WatchBlockedResponse) Reset() {
 	*x = WatchBlockedResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[31]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2307,7 +2421,7 @@ func (x *WatchBlockedResponse) String() string {
 func (*WatchBlockedResponse) ProtoMessage() {}
 
 func (x *WatchBlockedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[31]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2320,7 +2434,7 @@ func (x *WatchBlockedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchBlockedResponse.ProtoReflect.Descriptor instead.
 func (*WatchBlockedResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{31}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *WatchBlockedResponse) GetScopes() []*ClosedState {
@@ -2334,7 +2448,7 @@ var File_forgeyard_concurrency_v1_local_proto protoreflect.FileDescriptor
 
 const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\n" +
-	"$forgeyard/concurrency/v1/local.proto\x12\x18forgeyard.concurrency.v1\x1a*forgeyard/concurrency/v1/idempotency.proto\x1a$forgeyard/concurrency/v1/lease.proto\x1a\x1egoogle/protobuf/duration.proto\"\xbd\x06\n" +
+	"$forgeyard/concurrency/v1/local.proto\x12\x18forgeyard.concurrency.v1\x1a*forgeyard/concurrency/v1/idempotency.proto\x1a$forgeyard/concurrency/v1/lease.proto\x1a\x1egoogle/protobuf/duration.proto\"\x8c\a\n" +
 	"\vHoldRequest\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x128\n" +
 	"\x06holder\x18\x02 \x01(\v2 .forgeyard.concurrency.v1.HolderR\x06holder\x12-\n" +
@@ -2358,7 +2472,9 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\alineage\x18\x10 \x01(\tR\alineage\x12\x16\n" +
 	"\x06parent\x18\x11 \x01(\tR\x06parent\x12\x18\n" +
 	"\apatient\x18\x12 \x01(\bR\apatient\x12\x12\n" +
-	"\x04heir\x18\x13 \x01(\bR\x04heir\x12\x17\n" +
+	"\x04heir\x18\x13 \x01(\bR\x04heir\x124\n" +
+	"\bkeep_for\x18( \x01(\v2\x19.google.protobuf.DurationR\akeepFor\x12\x17\n" +
+	"\aif_kept\x18) \x01(\bR\x06ifKept\x12\x17\n" +
 	"\x06claims\x18\xe8\a \x01(\bR\x06claims\x12\x13\n" +
 	"\x04link\x18\xe9\a \x01(\tR\x04link\x12\x0f\n" +
 	"\x02by\x18\xea\a \x01(\tR\x02by\x122\n" +
@@ -2432,7 +2548,13 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\vWorkRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x12\n" +
 	"\x04work\x18\x02 \x01(\tR\x04work\"\x0e\n" +
-	"\fWorkResponse\"]\n" +
+	"\fWorkResponse\"A\n" +
+	"\x0fGiveBackRequest\x12\x14\n" +
+	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x18\n" +
+	"\alineage\x18\x02 \x01(\tR\alineage\"1\n" +
+	"\x10GiveBackResponse\x12\x1d\n" +
+	"\n" +
+	"given_back\x18\x01 \x01(\bR\tgivenBack\"]\n" +
 	"\rDetachRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x121\n" +
 	"\x06detach\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x06detach\"\x10\n" +
@@ -2538,11 +2660,12 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"InspectKey\x12+.forgeyard.concurrency.v1.InspectKeyRequest\x1a,.forgeyard.concurrency.v1.InspectKeyResponse\x12a\n" +
 	"\bEvidence\x12).forgeyard.concurrency.v1.EvidenceRequest\x1a*.forgeyard.concurrency.v1.EvidenceResponse\x12h\n" +
 	"\aResolve\x12-.forgeyard.concurrency.v1.LocalResolveRequest\x1a..forgeyard.concurrency.v1.LocalResolveResponse\x12o\n" +
-	"\fWatchBlocked\x12-.forgeyard.concurrency.v1.WatchBlockedRequest\x1a..forgeyard.concurrency.v1.WatchBlockedResponse0\x012\xa5\x02\n" +
+	"\fWatchBlocked\x12-.forgeyard.concurrency.v1.WatchBlockedRequest\x1a..forgeyard.concurrency.v1.WatchBlockedResponse0\x012\x88\x03\n" +
 	"\vHoldService\x12b\n" +
 	"\x05Claim\x12+.forgeyard.concurrency.v1.LocalClaimRequest\x1a,.forgeyard.concurrency.v1.LocalClaimResponse\x12U\n" +
 	"\x04Work\x12%.forgeyard.concurrency.v1.WorkRequest\x1a&.forgeyard.concurrency.v1.WorkResponse\x12[\n" +
-	"\x06Detach\x12'.forgeyard.concurrency.v1.DetachRequest\x1a(.forgeyard.concurrency.v1.DetachResponseBOZMgithub.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1;concurrencyv1b\x06proto3"
+	"\x06Detach\x12'.forgeyard.concurrency.v1.DetachRequest\x1a(.forgeyard.concurrency.v1.DetachResponse\x12a\n" +
+	"\bGiveBack\x12).forgeyard.concurrency.v1.GiveBackRequest\x1a*.forgeyard.concurrency.v1.GiveBackResponseBOZMgithub.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1;concurrencyv1b\x06proto3"
 
 var (
 	file_forgeyard_concurrency_v1_local_proto_rawDescOnce sync.Once
@@ -2556,7 +2679,7 @@ func file_forgeyard_concurrency_v1_local_proto_rawDescGZIP() []byte {
 	return file_forgeyard_concurrency_v1_local_proto_rawDescData
 }
 
-var file_forgeyard_concurrency_v1_local_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_forgeyard_concurrency_v1_local_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_forgeyard_concurrency_v1_local_proto_goTypes = []any{
 	(*HoldRequest)(nil),          // 0: forgeyard.concurrency.v1.HoldRequest
 	(*HoldAsk)(nil),              // 1: forgeyard.concurrency.v1.HoldAsk
@@ -2567,117 +2690,122 @@ var file_forgeyard_concurrency_v1_local_proto_goTypes = []any{
 	(*LocalSettleRequest)(nil),   // 6: forgeyard.concurrency.v1.LocalSettleRequest
 	(*WorkRequest)(nil),          // 7: forgeyard.concurrency.v1.WorkRequest
 	(*WorkResponse)(nil),         // 8: forgeyard.concurrency.v1.WorkResponse
-	(*DetachRequest)(nil),        // 9: forgeyard.concurrency.v1.DetachRequest
-	(*DetachResponse)(nil),       // 10: forgeyard.concurrency.v1.DetachResponse
-	(*StatusRequest)(nil),        // 11: forgeyard.concurrency.v1.StatusRequest
-	(*StatusResponse)(nil),       // 12: forgeyard.concurrency.v1.StatusResponse
-	(*WatchRequest)(nil),         // 13: forgeyard.concurrency.v1.WatchRequest
-	(*EffectsRequest)(nil),       // 14: forgeyard.concurrency.v1.EffectsRequest
-	(*EffectsResponse)(nil),      // 15: forgeyard.concurrency.v1.EffectsResponse
-	(*BeginEffectRequest)(nil),   // 16: forgeyard.concurrency.v1.BeginEffectRequest
-	(*BeginEffectResponse)(nil),  // 17: forgeyard.concurrency.v1.BeginEffectResponse
-	(*FinishEffectRequest)(nil),  // 18: forgeyard.concurrency.v1.FinishEffectRequest
-	(*FinishEffectResponse)(nil), // 19: forgeyard.concurrency.v1.FinishEffectResponse
-	(*BeginKeyRequest)(nil),      // 20: forgeyard.concurrency.v1.BeginKeyRequest
-	(*BeginKeyResponse)(nil),     // 21: forgeyard.concurrency.v1.BeginKeyResponse
-	(*CompleteKeyRequest)(nil),   // 22: forgeyard.concurrency.v1.CompleteKeyRequest
-	(*CompleteKeyResponse)(nil),  // 23: forgeyard.concurrency.v1.CompleteKeyResponse
-	(*InspectKeyRequest)(nil),    // 24: forgeyard.concurrency.v1.InspectKeyRequest
-	(*InspectKeyResponse)(nil),   // 25: forgeyard.concurrency.v1.InspectKeyResponse
-	(*EvidenceRequest)(nil),      // 26: forgeyard.concurrency.v1.EvidenceRequest
-	(*EvidenceResponse)(nil),     // 27: forgeyard.concurrency.v1.EvidenceResponse
-	(*LocalResolveRequest)(nil),  // 28: forgeyard.concurrency.v1.LocalResolveRequest
-	(*LocalResolveResponse)(nil), // 29: forgeyard.concurrency.v1.LocalResolveResponse
-	(*WatchBlockedRequest)(nil),  // 30: forgeyard.concurrency.v1.WatchBlockedRequest
-	(*WatchBlockedResponse)(nil), // 31: forgeyard.concurrency.v1.WatchBlockedResponse
-	nil,                          // 32: forgeyard.concurrency.v1.HoldEvent.BaseUrlsEntry
-	nil,                          // 33: forgeyard.concurrency.v1.HoldEvent.AddressesEntry
-	(*Holder)(nil),               // 34: forgeyard.concurrency.v1.Holder
-	(*durationpb.Duration)(nil),  // 35: google.protobuf.Duration
-	(*Summary)(nil),              // 36: forgeyard.concurrency.v1.Summary
-	(*Ahead)(nil),                // 37: forgeyard.concurrency.v1.Ahead
-	(*Effect)(nil),               // 38: forgeyard.concurrency.v1.Effect
-	(*IdempotencyKey)(nil),       // 39: forgeyard.concurrency.v1.IdempotencyKey
-	(*IdempotencyAnswer)(nil),    // 40: forgeyard.concurrency.v1.IdempotencyAnswer
-	(*Evidence)(nil),             // 41: forgeyard.concurrency.v1.Evidence
-	(*Resolution)(nil),           // 42: forgeyard.concurrency.v1.Resolution
-	(*ClosedState)(nil),          // 43: forgeyard.concurrency.v1.ClosedState
+	(*GiveBackRequest)(nil),      // 9: forgeyard.concurrency.v1.GiveBackRequest
+	(*GiveBackResponse)(nil),     // 10: forgeyard.concurrency.v1.GiveBackResponse
+	(*DetachRequest)(nil),        // 11: forgeyard.concurrency.v1.DetachRequest
+	(*DetachResponse)(nil),       // 12: forgeyard.concurrency.v1.DetachResponse
+	(*StatusRequest)(nil),        // 13: forgeyard.concurrency.v1.StatusRequest
+	(*StatusResponse)(nil),       // 14: forgeyard.concurrency.v1.StatusResponse
+	(*WatchRequest)(nil),         // 15: forgeyard.concurrency.v1.WatchRequest
+	(*EffectsRequest)(nil),       // 16: forgeyard.concurrency.v1.EffectsRequest
+	(*EffectsResponse)(nil),      // 17: forgeyard.concurrency.v1.EffectsResponse
+	(*BeginEffectRequest)(nil),   // 18: forgeyard.concurrency.v1.BeginEffectRequest
+	(*BeginEffectResponse)(nil),  // 19: forgeyard.concurrency.v1.BeginEffectResponse
+	(*FinishEffectRequest)(nil),  // 20: forgeyard.concurrency.v1.FinishEffectRequest
+	(*FinishEffectResponse)(nil), // 21: forgeyard.concurrency.v1.FinishEffectResponse
+	(*BeginKeyRequest)(nil),      // 22: forgeyard.concurrency.v1.BeginKeyRequest
+	(*BeginKeyResponse)(nil),     // 23: forgeyard.concurrency.v1.BeginKeyResponse
+	(*CompleteKeyRequest)(nil),   // 24: forgeyard.concurrency.v1.CompleteKeyRequest
+	(*CompleteKeyResponse)(nil),  // 25: forgeyard.concurrency.v1.CompleteKeyResponse
+	(*InspectKeyRequest)(nil),    // 26: forgeyard.concurrency.v1.InspectKeyRequest
+	(*InspectKeyResponse)(nil),   // 27: forgeyard.concurrency.v1.InspectKeyResponse
+	(*EvidenceRequest)(nil),      // 28: forgeyard.concurrency.v1.EvidenceRequest
+	(*EvidenceResponse)(nil),     // 29: forgeyard.concurrency.v1.EvidenceResponse
+	(*LocalResolveRequest)(nil),  // 30: forgeyard.concurrency.v1.LocalResolveRequest
+	(*LocalResolveResponse)(nil), // 31: forgeyard.concurrency.v1.LocalResolveResponse
+	(*WatchBlockedRequest)(nil),  // 32: forgeyard.concurrency.v1.WatchBlockedRequest
+	(*WatchBlockedResponse)(nil), // 33: forgeyard.concurrency.v1.WatchBlockedResponse
+	nil,                          // 34: forgeyard.concurrency.v1.HoldEvent.BaseUrlsEntry
+	nil,                          // 35: forgeyard.concurrency.v1.HoldEvent.AddressesEntry
+	(*Holder)(nil),               // 36: forgeyard.concurrency.v1.Holder
+	(*durationpb.Duration)(nil),  // 37: google.protobuf.Duration
+	(*Summary)(nil),              // 38: forgeyard.concurrency.v1.Summary
+	(*Ahead)(nil),                // 39: forgeyard.concurrency.v1.Ahead
+	(*Effect)(nil),               // 40: forgeyard.concurrency.v1.Effect
+	(*IdempotencyKey)(nil),       // 41: forgeyard.concurrency.v1.IdempotencyKey
+	(*IdempotencyAnswer)(nil),    // 42: forgeyard.concurrency.v1.IdempotencyAnswer
+	(*Evidence)(nil),             // 43: forgeyard.concurrency.v1.Evidence
+	(*Resolution)(nil),           // 44: forgeyard.concurrency.v1.Resolution
+	(*ClosedState)(nil),          // 45: forgeyard.concurrency.v1.ClosedState
 }
 var file_forgeyard_concurrency_v1_local_proto_depIdxs = []int32{
-	34, // 0: forgeyard.concurrency.v1.HoldRequest.holder:type_name -> forgeyard.concurrency.v1.Holder
-	35, // 1: forgeyard.concurrency.v1.HoldRequest.wait:type_name -> google.protobuf.Duration
-	35, // 2: forgeyard.concurrency.v1.HoldRequest.detach:type_name -> google.protobuf.Duration
+	36, // 0: forgeyard.concurrency.v1.HoldRequest.holder:type_name -> forgeyard.concurrency.v1.Holder
+	37, // 1: forgeyard.concurrency.v1.HoldRequest.wait:type_name -> google.protobuf.Duration
+	37, // 2: forgeyard.concurrency.v1.HoldRequest.detach:type_name -> google.protobuf.Duration
 	1,  // 3: forgeyard.concurrency.v1.HoldRequest.more:type_name -> forgeyard.concurrency.v1.HoldAsk
-	35, // 4: forgeyard.concurrency.v1.HoldRequest.waited:type_name -> google.protobuf.Duration
-	35, // 5: forgeyard.concurrency.v1.HoldEvent.uncertain_in:type_name -> google.protobuf.Duration
-	35, // 6: forgeyard.concurrency.v1.HoldEvent.deadline_in:type_name -> google.protobuf.Duration
-	36, // 7: forgeyard.concurrency.v1.HoldEvent.holder:type_name -> forgeyard.concurrency.v1.Summary
-	32, // 8: forgeyard.concurrency.v1.HoldEvent.base_urls:type_name -> forgeyard.concurrency.v1.HoldEvent.BaseUrlsEntry
-	35, // 9: forgeyard.concurrency.v1.HoldEvent.retry_after:type_name -> google.protobuf.Duration
-	34, // 10: forgeyard.concurrency.v1.HoldEvent.owner:type_name -> forgeyard.concurrency.v1.Holder
-	35, // 11: forgeyard.concurrency.v1.HoldEvent.kill_in:type_name -> google.protobuf.Duration
-	33, // 12: forgeyard.concurrency.v1.HoldEvent.addresses:type_name -> forgeyard.concurrency.v1.HoldEvent.AddressesEntry
-	37, // 13: forgeyard.concurrency.v1.HoldEvent.ahead:type_name -> forgeyard.concurrency.v1.Ahead
-	35, // 14: forgeyard.concurrency.v1.HoldEvent.ends_in:type_name -> google.protobuf.Duration
-	2,  // 15: forgeyard.concurrency.v1.HoldEvent.more:type_name -> forgeyard.concurrency.v1.HoldEvent
-	34, // 16: forgeyard.concurrency.v1.HoldEvent.superseded_by_holder:type_name -> forgeyard.concurrency.v1.Holder
-	35, // 17: forgeyard.concurrency.v1.HoldEvent.detached_for:type_name -> google.protobuf.Duration
-	35, // 18: forgeyard.concurrency.v1.DetachRequest.detach:type_name -> google.protobuf.Duration
-	35, // 19: forgeyard.concurrency.v1.StatusResponse.confirmed_ago:type_name -> google.protobuf.Duration
-	2,  // 20: forgeyard.concurrency.v1.StatusResponse.holds:type_name -> forgeyard.concurrency.v1.HoldEvent
-	38, // 21: forgeyard.concurrency.v1.EffectsResponse.effects:type_name -> forgeyard.concurrency.v1.Effect
-	38, // 22: forgeyard.concurrency.v1.BeginEffectResponse.effect:type_name -> forgeyard.concurrency.v1.Effect
-	38, // 23: forgeyard.concurrency.v1.FinishEffectResponse.effect:type_name -> forgeyard.concurrency.v1.Effect
-	39, // 24: forgeyard.concurrency.v1.BeginKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	40, // 25: forgeyard.concurrency.v1.BeginKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
-	39, // 26: forgeyard.concurrency.v1.CompleteKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	40, // 27: forgeyard.concurrency.v1.CompleteKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
-	39, // 28: forgeyard.concurrency.v1.InspectKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	40, // 29: forgeyard.concurrency.v1.InspectKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
-	41, // 30: forgeyard.concurrency.v1.EvidenceResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
-	42, // 31: forgeyard.concurrency.v1.LocalResolveRequest.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
-	43, // 32: forgeyard.concurrency.v1.WatchBlockedResponse.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
-	0,  // 33: forgeyard.concurrency.v1.LocalService.Hold:input_type -> forgeyard.concurrency.v1.HoldRequest
-	0,  // 34: forgeyard.concurrency.v1.LocalService.Acquire:input_type -> forgeyard.concurrency.v1.HoldRequest
-	3,  // 35: forgeyard.concurrency.v1.LocalService.Release:input_type -> forgeyard.concurrency.v1.LocalReleaseRequest
-	6,  // 36: forgeyard.concurrency.v1.LocalService.Settle:input_type -> forgeyard.concurrency.v1.LocalSettleRequest
-	11, // 37: forgeyard.concurrency.v1.LocalService.Status:input_type -> forgeyard.concurrency.v1.StatusRequest
-	13, // 38: forgeyard.concurrency.v1.LocalService.Watch:input_type -> forgeyard.concurrency.v1.WatchRequest
-	14, // 39: forgeyard.concurrency.v1.LocalService.Effects:input_type -> forgeyard.concurrency.v1.EffectsRequest
-	16, // 40: forgeyard.concurrency.v1.LocalService.BeginEffect:input_type -> forgeyard.concurrency.v1.BeginEffectRequest
-	18, // 41: forgeyard.concurrency.v1.LocalService.FinishEffect:input_type -> forgeyard.concurrency.v1.FinishEffectRequest
-	20, // 42: forgeyard.concurrency.v1.LocalService.BeginKey:input_type -> forgeyard.concurrency.v1.BeginKeyRequest
-	22, // 43: forgeyard.concurrency.v1.LocalService.CompleteKey:input_type -> forgeyard.concurrency.v1.CompleteKeyRequest
-	24, // 44: forgeyard.concurrency.v1.LocalService.InspectKey:input_type -> forgeyard.concurrency.v1.InspectKeyRequest
-	26, // 45: forgeyard.concurrency.v1.LocalService.Evidence:input_type -> forgeyard.concurrency.v1.EvidenceRequest
-	28, // 46: forgeyard.concurrency.v1.LocalService.Resolve:input_type -> forgeyard.concurrency.v1.LocalResolveRequest
-	30, // 47: forgeyard.concurrency.v1.LocalService.WatchBlocked:input_type -> forgeyard.concurrency.v1.WatchBlockedRequest
-	4,  // 48: forgeyard.concurrency.v1.HoldService.Claim:input_type -> forgeyard.concurrency.v1.LocalClaimRequest
-	7,  // 49: forgeyard.concurrency.v1.HoldService.Work:input_type -> forgeyard.concurrency.v1.WorkRequest
-	9,  // 50: forgeyard.concurrency.v1.HoldService.Detach:input_type -> forgeyard.concurrency.v1.DetachRequest
-	2,  // 51: forgeyard.concurrency.v1.LocalService.Hold:output_type -> forgeyard.concurrency.v1.HoldEvent
-	2,  // 52: forgeyard.concurrency.v1.LocalService.Acquire:output_type -> forgeyard.concurrency.v1.HoldEvent
-	2,  // 53: forgeyard.concurrency.v1.LocalService.Release:output_type -> forgeyard.concurrency.v1.HoldEvent
-	2,  // 54: forgeyard.concurrency.v1.LocalService.Settle:output_type -> forgeyard.concurrency.v1.HoldEvent
-	12, // 55: forgeyard.concurrency.v1.LocalService.Status:output_type -> forgeyard.concurrency.v1.StatusResponse
-	2,  // 56: forgeyard.concurrency.v1.LocalService.Watch:output_type -> forgeyard.concurrency.v1.HoldEvent
-	15, // 57: forgeyard.concurrency.v1.LocalService.Effects:output_type -> forgeyard.concurrency.v1.EffectsResponse
-	17, // 58: forgeyard.concurrency.v1.LocalService.BeginEffect:output_type -> forgeyard.concurrency.v1.BeginEffectResponse
-	19, // 59: forgeyard.concurrency.v1.LocalService.FinishEffect:output_type -> forgeyard.concurrency.v1.FinishEffectResponse
-	21, // 60: forgeyard.concurrency.v1.LocalService.BeginKey:output_type -> forgeyard.concurrency.v1.BeginKeyResponse
-	23, // 61: forgeyard.concurrency.v1.LocalService.CompleteKey:output_type -> forgeyard.concurrency.v1.CompleteKeyResponse
-	25, // 62: forgeyard.concurrency.v1.LocalService.InspectKey:output_type -> forgeyard.concurrency.v1.InspectKeyResponse
-	27, // 63: forgeyard.concurrency.v1.LocalService.Evidence:output_type -> forgeyard.concurrency.v1.EvidenceResponse
-	29, // 64: forgeyard.concurrency.v1.LocalService.Resolve:output_type -> forgeyard.concurrency.v1.LocalResolveResponse
-	31, // 65: forgeyard.concurrency.v1.LocalService.WatchBlocked:output_type -> forgeyard.concurrency.v1.WatchBlockedResponse
-	5,  // 66: forgeyard.concurrency.v1.HoldService.Claim:output_type -> forgeyard.concurrency.v1.LocalClaimResponse
-	8,  // 67: forgeyard.concurrency.v1.HoldService.Work:output_type -> forgeyard.concurrency.v1.WorkResponse
-	10, // 68: forgeyard.concurrency.v1.HoldService.Detach:output_type -> forgeyard.concurrency.v1.DetachResponse
-	51, // [51:69] is the sub-list for method output_type
-	33, // [33:51] is the sub-list for method input_type
-	33, // [33:33] is the sub-list for extension type_name
-	33, // [33:33] is the sub-list for extension extendee
-	0,  // [0:33] is the sub-list for field type_name
+	37, // 4: forgeyard.concurrency.v1.HoldRequest.keep_for:type_name -> google.protobuf.Duration
+	37, // 5: forgeyard.concurrency.v1.HoldRequest.waited:type_name -> google.protobuf.Duration
+	37, // 6: forgeyard.concurrency.v1.HoldEvent.uncertain_in:type_name -> google.protobuf.Duration
+	37, // 7: forgeyard.concurrency.v1.HoldEvent.deadline_in:type_name -> google.protobuf.Duration
+	38, // 8: forgeyard.concurrency.v1.HoldEvent.holder:type_name -> forgeyard.concurrency.v1.Summary
+	34, // 9: forgeyard.concurrency.v1.HoldEvent.base_urls:type_name -> forgeyard.concurrency.v1.HoldEvent.BaseUrlsEntry
+	37, // 10: forgeyard.concurrency.v1.HoldEvent.retry_after:type_name -> google.protobuf.Duration
+	36, // 11: forgeyard.concurrency.v1.HoldEvent.owner:type_name -> forgeyard.concurrency.v1.Holder
+	37, // 12: forgeyard.concurrency.v1.HoldEvent.kill_in:type_name -> google.protobuf.Duration
+	35, // 13: forgeyard.concurrency.v1.HoldEvent.addresses:type_name -> forgeyard.concurrency.v1.HoldEvent.AddressesEntry
+	39, // 14: forgeyard.concurrency.v1.HoldEvent.ahead:type_name -> forgeyard.concurrency.v1.Ahead
+	37, // 15: forgeyard.concurrency.v1.HoldEvent.ends_in:type_name -> google.protobuf.Duration
+	2,  // 16: forgeyard.concurrency.v1.HoldEvent.more:type_name -> forgeyard.concurrency.v1.HoldEvent
+	36, // 17: forgeyard.concurrency.v1.HoldEvent.superseded_by_holder:type_name -> forgeyard.concurrency.v1.Holder
+	37, // 18: forgeyard.concurrency.v1.HoldEvent.detached_for:type_name -> google.protobuf.Duration
+	37, // 19: forgeyard.concurrency.v1.DetachRequest.detach:type_name -> google.protobuf.Duration
+	37, // 20: forgeyard.concurrency.v1.StatusResponse.confirmed_ago:type_name -> google.protobuf.Duration
+	2,  // 21: forgeyard.concurrency.v1.StatusResponse.holds:type_name -> forgeyard.concurrency.v1.HoldEvent
+	40, // 22: forgeyard.concurrency.v1.EffectsResponse.effects:type_name -> forgeyard.concurrency.v1.Effect
+	40, // 23: forgeyard.concurrency.v1.BeginEffectResponse.effect:type_name -> forgeyard.concurrency.v1.Effect
+	40, // 24: forgeyard.concurrency.v1.FinishEffectResponse.effect:type_name -> forgeyard.concurrency.v1.Effect
+	41, // 25: forgeyard.concurrency.v1.BeginKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	42, // 26: forgeyard.concurrency.v1.BeginKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
+	41, // 27: forgeyard.concurrency.v1.CompleteKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	42, // 28: forgeyard.concurrency.v1.CompleteKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
+	41, // 29: forgeyard.concurrency.v1.InspectKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	42, // 30: forgeyard.concurrency.v1.InspectKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
+	43, // 31: forgeyard.concurrency.v1.EvidenceResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
+	44, // 32: forgeyard.concurrency.v1.LocalResolveRequest.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
+	45, // 33: forgeyard.concurrency.v1.WatchBlockedResponse.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
+	0,  // 34: forgeyard.concurrency.v1.LocalService.Hold:input_type -> forgeyard.concurrency.v1.HoldRequest
+	0,  // 35: forgeyard.concurrency.v1.LocalService.Acquire:input_type -> forgeyard.concurrency.v1.HoldRequest
+	3,  // 36: forgeyard.concurrency.v1.LocalService.Release:input_type -> forgeyard.concurrency.v1.LocalReleaseRequest
+	6,  // 37: forgeyard.concurrency.v1.LocalService.Settle:input_type -> forgeyard.concurrency.v1.LocalSettleRequest
+	13, // 38: forgeyard.concurrency.v1.LocalService.Status:input_type -> forgeyard.concurrency.v1.StatusRequest
+	15, // 39: forgeyard.concurrency.v1.LocalService.Watch:input_type -> forgeyard.concurrency.v1.WatchRequest
+	16, // 40: forgeyard.concurrency.v1.LocalService.Effects:input_type -> forgeyard.concurrency.v1.EffectsRequest
+	18, // 41: forgeyard.concurrency.v1.LocalService.BeginEffect:input_type -> forgeyard.concurrency.v1.BeginEffectRequest
+	20, // 42: forgeyard.concurrency.v1.LocalService.FinishEffect:input_type -> forgeyard.concurrency.v1.FinishEffectRequest
+	22, // 43: forgeyard.concurrency.v1.LocalService.BeginKey:input_type -> forgeyard.concurrency.v1.BeginKeyRequest
+	24, // 44: forgeyard.concurrency.v1.LocalService.CompleteKey:input_type -> forgeyard.concurrency.v1.CompleteKeyRequest
+	26, // 45: forgeyard.concurrency.v1.LocalService.InspectKey:input_type -> forgeyard.concurrency.v1.InspectKeyRequest
+	28, // 46: forgeyard.concurrency.v1.LocalService.Evidence:input_type -> forgeyard.concurrency.v1.EvidenceRequest
+	30, // 47: forgeyard.concurrency.v1.LocalService.Resolve:input_type -> forgeyard.concurrency.v1.LocalResolveRequest
+	32, // 48: forgeyard.concurrency.v1.LocalService.WatchBlocked:input_type -> forgeyard.concurrency.v1.WatchBlockedRequest
+	4,  // 49: forgeyard.concurrency.v1.HoldService.Claim:input_type -> forgeyard.concurrency.v1.LocalClaimRequest
+	7,  // 50: forgeyard.concurrency.v1.HoldService.Work:input_type -> forgeyard.concurrency.v1.WorkRequest
+	11, // 51: forgeyard.concurrency.v1.HoldService.Detach:input_type -> forgeyard.concurrency.v1.DetachRequest
+	9,  // 52: forgeyard.concurrency.v1.HoldService.GiveBack:input_type -> forgeyard.concurrency.v1.GiveBackRequest
+	2,  // 53: forgeyard.concurrency.v1.LocalService.Hold:output_type -> forgeyard.concurrency.v1.HoldEvent
+	2,  // 54: forgeyard.concurrency.v1.LocalService.Acquire:output_type -> forgeyard.concurrency.v1.HoldEvent
+	2,  // 55: forgeyard.concurrency.v1.LocalService.Release:output_type -> forgeyard.concurrency.v1.HoldEvent
+	2,  // 56: forgeyard.concurrency.v1.LocalService.Settle:output_type -> forgeyard.concurrency.v1.HoldEvent
+	14, // 57: forgeyard.concurrency.v1.LocalService.Status:output_type -> forgeyard.concurrency.v1.StatusResponse
+	2,  // 58: forgeyard.concurrency.v1.LocalService.Watch:output_type -> forgeyard.concurrency.v1.HoldEvent
+	17, // 59: forgeyard.concurrency.v1.LocalService.Effects:output_type -> forgeyard.concurrency.v1.EffectsResponse
+	19, // 60: forgeyard.concurrency.v1.LocalService.BeginEffect:output_type -> forgeyard.concurrency.v1.BeginEffectResponse
+	21, // 61: forgeyard.concurrency.v1.LocalService.FinishEffect:output_type -> forgeyard.concurrency.v1.FinishEffectResponse
+	23, // 62: forgeyard.concurrency.v1.LocalService.BeginKey:output_type -> forgeyard.concurrency.v1.BeginKeyResponse
+	25, // 63: forgeyard.concurrency.v1.LocalService.CompleteKey:output_type -> forgeyard.concurrency.v1.CompleteKeyResponse
+	27, // 64: forgeyard.concurrency.v1.LocalService.InspectKey:output_type -> forgeyard.concurrency.v1.InspectKeyResponse
+	29, // 65: forgeyard.concurrency.v1.LocalService.Evidence:output_type -> forgeyard.concurrency.v1.EvidenceResponse
+	31, // 66: forgeyard.concurrency.v1.LocalService.Resolve:output_type -> forgeyard.concurrency.v1.LocalResolveResponse
+	33, // 67: forgeyard.concurrency.v1.LocalService.WatchBlocked:output_type -> forgeyard.concurrency.v1.WatchBlockedResponse
+	5,  // 68: forgeyard.concurrency.v1.HoldService.Claim:output_type -> forgeyard.concurrency.v1.LocalClaimResponse
+	8,  // 69: forgeyard.concurrency.v1.HoldService.Work:output_type -> forgeyard.concurrency.v1.WorkResponse
+	12, // 70: forgeyard.concurrency.v1.HoldService.Detach:output_type -> forgeyard.concurrency.v1.DetachResponse
+	10, // 71: forgeyard.concurrency.v1.HoldService.GiveBack:output_type -> forgeyard.concurrency.v1.GiveBackResponse
+	53, // [53:72] is the sub-list for method output_type
+	34, // [34:53] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_local_proto_init() }
@@ -2695,7 +2823,7 @@ func file_forgeyard_concurrency_v1_local_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_forgeyard_concurrency_v1_local_proto_rawDesc), len(file_forgeyard_concurrency_v1_local_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   34,
+			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

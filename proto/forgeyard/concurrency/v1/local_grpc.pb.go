@@ -721,9 +721,10 @@ var LocalService_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
-	HoldService_Claim_FullMethodName  = "/forgeyard.concurrency.v1.HoldService/Claim"
-	HoldService_Work_FullMethodName   = "/forgeyard.concurrency.v1.HoldService/Work"
-	HoldService_Detach_FullMethodName = "/forgeyard.concurrency.v1.HoldService/Detach"
+	HoldService_Claim_FullMethodName    = "/forgeyard.concurrency.v1.HoldService/Claim"
+	HoldService_Work_FullMethodName     = "/forgeyard.concurrency.v1.HoldService/Work"
+	HoldService_Detach_FullMethodName   = "/forgeyard.concurrency.v1.HoldService/Detach"
+	HoldService_GiveBack_FullMethodName = "/forgeyard.concurrency.v1.HoldService/GiveBack"
 )
 
 // HoldServiceClient is the client API for HoldService service.
@@ -742,6 +743,8 @@ type HoldServiceClient interface {
 	// Detach binds a hold to a time instead of its stream, so that it outlives
 	// the caller. For a hold that is detached already, it sets a new time.
 	Detach(ctx context.Context, in *DetachRequest, opts ...grpc.CallOption) (*DetachResponse, error)
+	// GiveBack ends the keep of a pipeline that will not go on. Any sidecar of the tenant can do that.
+	GiveBack(ctx context.Context, in *GiveBackRequest, opts ...grpc.CallOption) (*GiveBackResponse, error)
 }
 
 type holdServiceClient struct {
@@ -782,6 +785,16 @@ func (c *holdServiceClient) Detach(ctx context.Context, in *DetachRequest, opts 
 	return out, nil
 }
 
+func (c *holdServiceClient) GiveBack(ctx context.Context, in *GiveBackRequest, opts ...grpc.CallOption) (*GiveBackResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GiveBackResponse)
+	err := c.cc.Invoke(ctx, HoldService_GiveBack_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // HoldServiceServer is the server API for HoldService service.
 // All implementations must embed UnimplementedHoldServiceServer
 // for forward compatibility.
@@ -798,6 +811,8 @@ type HoldServiceServer interface {
 	// Detach binds a hold to a time instead of its stream, so that it outlives
 	// the caller. For a hold that is detached already, it sets a new time.
 	Detach(context.Context, *DetachRequest) (*DetachResponse, error)
+	// GiveBack ends the keep of a pipeline that will not go on. Any sidecar of the tenant can do that.
+	GiveBack(context.Context, *GiveBackRequest) (*GiveBackResponse, error)
 	mustEmbedUnimplementedHoldServiceServer()
 }
 
@@ -816,6 +831,9 @@ func (UnimplementedHoldServiceServer) Work(context.Context, *WorkRequest) (*Work
 }
 func (UnimplementedHoldServiceServer) Detach(context.Context, *DetachRequest) (*DetachResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Detach not implemented")
+}
+func (UnimplementedHoldServiceServer) GiveBack(context.Context, *GiveBackRequest) (*GiveBackResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GiveBack not implemented")
 }
 func (UnimplementedHoldServiceServer) mustEmbedUnimplementedHoldServiceServer() {}
 func (UnimplementedHoldServiceServer) testEmbeddedByValue()                     {}
@@ -892,6 +910,24 @@ func _HoldService_Detach_Handler(srv interface{}, ctx context.Context, dec func(
 	return interceptor(ctx, in, info, handler)
 }
 
+func _HoldService_GiveBack_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GiveBackRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(HoldServiceServer).GiveBack(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: HoldService_GiveBack_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(HoldServiceServer).GiveBack(ctx, req.(*GiveBackRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // HoldService_ServiceDesc is the grpc.ServiceDesc for HoldService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -910,6 +946,10 @@ var HoldService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Detach",
 			Handler:    _HoldService_Detach_Handler,
+		},
+		{
+			MethodName: "GiveBack",
+			Handler:    _HoldService_GiveBack_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -1514,6 +1514,7 @@ type Command struct {
 	//	*Command_Resolve
 	//	*Command_Cancel
 	//	*Command_Cleaned
+	//	*Command_GiveBack
 	Action        isCommand_Action `protobuf_oneof:"action"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1659,6 +1660,15 @@ func (x *Command) GetCleaned() *Cleaned {
 	return nil
 }
 
+func (x *Command) GetGiveBack() *GiveBack {
+	if x != nil {
+		if x, ok := x.Action.(*Command_GiveBack); ok {
+			return x.GiveBack
+		}
+	}
+	return nil
+}
+
 type isCommand_Action interface {
 	isCommand_Action()
 }
@@ -1702,6 +1712,10 @@ type Command_Cleaned struct {
 	Cleaned *Cleaned `protobuf:"bytes,18,opt,name=cleaned,proto3,oneof"`
 }
 
+type Command_GiveBack struct {
+	GiveBack *GiveBack `protobuf:"bytes,19,opt,name=give_back,json=giveBack,proto3,oneof"`
+}
+
 func (*Command_Acquire) isCommand_Action() {}
 
 func (*Command_Claim) isCommand_Action() {}
@@ -1719,6 +1733,8 @@ func (*Command_Resolve) isCommand_Action() {}
 func (*Command_Cancel) isCommand_Action() {}
 
 func (*Command_Cleaned) isCommand_Action() {}
+
+func (*Command_GiveBack) isCommand_Action() {}
 
 type Acquire struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
@@ -1744,12 +1760,14 @@ type Acquire struct {
 	// request does not wait. No sidecar sends it; the authority still serves it.
 	//
 	// Deprecated: Marked as deprecated in forgeyard/concurrency/v1/session.proto.
-	GivesUp        []*Release `protobuf:"bytes,17,rep,name=gives_up,json=givesUp,proto3" json:"gives_up,omitempty"`
-	Reservation    string     `protobuf:"bytes,30,opt,name=reservation,proto3" json:"reservation,omitempty"`                             // of the scope, by id; it becomes the lease
-	OverrideFreeze string     `protobuf:"bytes,31,opt,name=override_freeze,json=overrideFreeze,proto3" json:"override_freeze,omitempty"` // why no freeze holds for it, for the audit log; empty: they do
-	Link           string     `protobuf:"bytes,1000,opt,name=link,proto3" json:"link,omitempty"`                                         // as in Origin
-	By             string     `protobuf:"bytes,1001,opt,name=by,proto3" json:"by,omitempty"`
-	Live           bool       `protobuf:"varint,1002,opt,name=live,proto3" json:"live,omitempty"` // the grant may be live without a claim
+	GivesUp        []*Release           `protobuf:"bytes,17,rep,name=gives_up,json=givesUp,proto3" json:"gives_up,omitempty"`
+	Reservation    string               `protobuf:"bytes,30,opt,name=reservation,proto3" json:"reservation,omitempty"`                             // of the scope, by id; it becomes the lease
+	OverrideFreeze string               `protobuf:"bytes,31,opt,name=override_freeze,json=overrideFreeze,proto3" json:"override_freeze,omitempty"` // why no freeze holds for it, for the audit log; empty: they do
+	KeepFor        *durationpb.Duration `protobuf:"bytes,40,opt,name=keep_for,json=keepFor,proto3" json:"keep_for,omitempty"`                      // that its release will ask for; refused if no policy allows it
+	IfKept         bool                 `protobuf:"varint,41,opt,name=if_kept,json=ifKept,proto3" json:"if_kept,omitempty"`                        // refused unless each scope is kept for the lineage
+	Link           string               `protobuf:"bytes,1000,opt,name=link,proto3" json:"link,omitempty"`                                         // as in Origin
+	By             string               `protobuf:"bytes,1001,opt,name=by,proto3" json:"by,omitempty"`
+	Live           bool                 `protobuf:"varint,1002,opt,name=live,proto3" json:"live,omitempty"` // the grant may be live without a claim
 	// The time since its job first asked. In mode latest, a request that is sent again replaces
 	// none that is newer.
 	Waited        *durationpb.Duration `protobuf:"bytes,1010,opt,name=waited,proto3" json:"waited,omitempty"`
@@ -1919,6 +1937,20 @@ func (x *Acquire) GetOverrideFreeze() string {
 		return x.OverrideFreeze
 	}
 	return ""
+}
+
+func (x *Acquire) GetKeepFor() *durationpb.Duration {
+	if x != nil {
+		return x.KeepFor
+	}
+	return nil
+}
+
+func (x *Acquire) GetIfKept() bool {
+	if x != nil {
+		return x.IfKept
+	}
+	return false
 }
 
 func (x *Acquire) GetLink() string {
@@ -2263,7 +2295,10 @@ type Release struct {
 	Succeeded      bool                   `protobuf:"varint,6,opt,name=succeeded,proto3" json:"succeeded,omitempty"`                                 // requests with a lower ordinal are outdated from now on
 	// The request that gets the scope next, whoever else waits: in one step with
 	// the end of this lease, or nothing changes.
-	HandOnTo      string `protobuf:"bytes,7,opt,name=hand_on_to,json=handOnTo,proto3" json:"hand_on_to,omitempty"`
+	HandOnTo string `protobuf:"bytes,7,opt,name=hand_on_to,json=handOnTo,proto3" json:"hand_on_to,omitempty"`
+	// The scope stays with the lineage of the lease. The answer has that keep as its holder. An older
+	// authority releases without one.
+	KeepFor       *durationpb.Duration `protobuf:"bytes,1000,opt,name=keep_for,json=keepFor,proto3" json:"keep_for,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2347,6 +2382,66 @@ func (x *Release) GetHandOnTo() string {
 	return ""
 }
 
+func (x *Release) GetKeepFor() *durationpb.Duration {
+	if x != nil {
+		return x.KeepFor
+	}
+	return nil
+}
+
+// GiveBack ends the keeps of a lineage, and of its parts, on one scope.
+type GiveBack struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Scope         string                 `protobuf:"bytes,1,opt,name=scope,proto3" json:"scope,omitempty"`
+	Lineage       string                 `protobuf:"bytes,2,opt,name=lineage,proto3" json:"lineage,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GiveBack) Reset() {
+	*x = GiveBack{}
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GiveBack) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GiveBack) ProtoMessage() {}
+
+func (x *GiveBack) ProtoReflect() protoreflect.Message {
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GiveBack.ProtoReflect.Descriptor instead.
+func (*GiveBack) Descriptor() ([]byte, []int) {
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *GiveBack) GetScope() string {
+	if x != nil {
+		return x.Scope
+	}
+	return ""
+}
+
+func (x *GiveBack) GetLineage() string {
+	if x != nil {
+		return x.Lineage
+	}
+	return ""
+}
+
 // Cleaned is a release by a session that has run the reset hook of the scope
 // under the lease, with its gate closed.
 type Cleaned struct {
@@ -2359,7 +2454,7 @@ type Cleaned struct {
 
 func (x *Cleaned) Reset() {
 	*x = Cleaned{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[24]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2371,7 +2466,7 @@ func (x *Cleaned) String() string {
 func (*Cleaned) ProtoMessage() {}
 
 func (x *Cleaned) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[24]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2384,7 +2479,7 @@ func (x *Cleaned) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cleaned.ProtoReflect.Descriptor instead.
 func (*Cleaned) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{24}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Cleaned) GetRelease() *Release {
@@ -2409,7 +2504,7 @@ type CloseSession struct {
 
 func (x *CloseSession) Reset() {
 	*x = CloseSession{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[25]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2421,7 +2516,7 @@ func (x *CloseSession) String() string {
 func (*CloseSession) ProtoMessage() {}
 
 func (x *CloseSession) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[25]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2434,7 +2529,7 @@ func (x *CloseSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseSession.ProtoReflect.Descriptor instead.
 func (*CloseSession) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{25}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{26}
 }
 
 // Account is the word of a node on a lease of its own that ended without its
@@ -2451,7 +2546,7 @@ type Account struct {
 
 func (x *Account) Reset() {
 	*x = Account{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[26]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2463,7 +2558,7 @@ func (x *Account) String() string {
 func (*Account) ProtoMessage() {}
 
 func (x *Account) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[26]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2476,7 +2571,7 @@ func (x *Account) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Account.ProtoReflect.Descriptor instead.
 func (*Account) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{26}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Account) GetLease() *LeaseRef {
@@ -2513,7 +2608,7 @@ type Resolve struct {
 
 func (x *Resolve) Reset() {
 	*x = Resolve{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[27]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2525,7 +2620,7 @@ func (x *Resolve) String() string {
 func (*Resolve) ProtoMessage() {}
 
 func (x *Resolve) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[27]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2538,7 +2633,7 @@ func (x *Resolve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resolve.ProtoReflect.Descriptor instead.
 func (*Resolve) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{27}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Resolve) GetLease() *LeaseRef {
@@ -2583,7 +2678,7 @@ type Confirm struct {
 
 func (x *Confirm) Reset() {
 	*x = Confirm{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[28]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2595,7 +2690,7 @@ func (x *Confirm) String() string {
 func (*Confirm) ProtoMessage() {}
 
 func (x *Confirm) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[28]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2608,7 +2703,7 @@ func (x *Confirm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Confirm.ProtoReflect.Descriptor instead.
 func (*Confirm) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{28}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Confirm) GetSession() string {
@@ -2648,7 +2743,7 @@ type EvidenceQuery struct {
 
 func (x *EvidenceQuery) Reset() {
 	*x = EvidenceQuery{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[29]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2660,7 +2755,7 @@ func (x *EvidenceQuery) String() string {
 func (*EvidenceQuery) ProtoMessage() {}
 
 func (x *EvidenceQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[29]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2673,7 +2768,7 @@ func (x *EvidenceQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvidenceQuery.ProtoReflect.Descriptor instead.
 func (*EvidenceQuery) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{29}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *EvidenceQuery) GetScope() string {
@@ -2694,7 +2789,7 @@ type BlockedQuery struct {
 
 func (x *BlockedQuery) Reset() {
 	*x = BlockedQuery{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[30]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2706,7 +2801,7 @@ func (x *BlockedQuery) String() string {
 func (*BlockedQuery) ProtoMessage() {}
 
 func (x *BlockedQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[30]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2719,7 +2814,7 @@ func (x *BlockedQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockedQuery.ProtoReflect.Descriptor instead.
 func (*BlockedQuery) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{30}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *BlockedQuery) GetKinds() []string {
@@ -2746,7 +2841,7 @@ type WaitingQuery struct {
 
 func (x *WaitingQuery) Reset() {
 	*x = WaitingQuery{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[31]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2758,7 +2853,7 @@ func (x *WaitingQuery) String() string {
 func (*WaitingQuery) ProtoMessage() {}
 
 func (x *WaitingQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[31]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2771,7 +2866,7 @@ func (x *WaitingQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingQuery.ProtoReflect.Descriptor instead.
 func (*WaitingQuery) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{31}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *WaitingQuery) GetRequest() string {
@@ -2801,7 +2896,7 @@ type IdempotencyRequest struct {
 
 func (x *IdempotencyRequest) Reset() {
 	*x = IdempotencyRequest{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[32]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2813,7 +2908,7 @@ func (x *IdempotencyRequest) String() string {
 func (*IdempotencyRequest) ProtoMessage() {}
 
 func (x *IdempotencyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[32]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2826,7 +2921,7 @@ func (x *IdempotencyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdempotencyRequest.ProtoReflect.Descriptor instead.
 func (*IdempotencyRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{32}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *IdempotencyRequest) GetSession() string {
@@ -2925,7 +3020,7 @@ type BeginAttempt struct {
 
 func (x *BeginAttempt) Reset() {
 	*x = BeginAttempt{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[33]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2937,7 +3032,7 @@ func (x *BeginAttempt) String() string {
 func (*BeginAttempt) ProtoMessage() {}
 
 func (x *BeginAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[33]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2950,7 +3045,7 @@ func (x *BeginAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginAttempt.ProtoReflect.Descriptor instead.
 func (*BeginAttempt) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{33}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *BeginAttempt) GetAttempt() string {
@@ -2988,7 +3083,7 @@ type CompleteAttempt struct {
 
 func (x *CompleteAttempt) Reset() {
 	*x = CompleteAttempt{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[34]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3000,7 +3095,7 @@ func (x *CompleteAttempt) String() string {
 func (*CompleteAttempt) ProtoMessage() {}
 
 func (x *CompleteAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[34]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3013,7 +3108,7 @@ func (x *CompleteAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteAttempt.ProtoReflect.Descriptor instead.
 func (*CompleteAttempt) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{34}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *CompleteAttempt) GetAttempt() string {
@@ -3060,7 +3155,7 @@ type InspectAttempt struct {
 
 func (x *InspectAttempt) Reset() {
 	*x = InspectAttempt{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[35]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3072,7 +3167,7 @@ func (x *InspectAttempt) String() string {
 func (*InspectAttempt) ProtoMessage() {}
 
 func (x *InspectAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[35]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3085,7 +3180,7 @@ func (x *InspectAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectAttempt.ProtoReflect.Descriptor instead.
 func (*InspectAttempt) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{35}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{36}
 }
 
 type BlockedScopes struct {
@@ -3097,7 +3192,7 @@ type BlockedScopes struct {
 
 func (x *BlockedScopes) Reset() {
 	*x = BlockedScopes{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[36]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3109,7 +3204,7 @@ func (x *BlockedScopes) String() string {
 func (*BlockedScopes) ProtoMessage() {}
 
 func (x *BlockedScopes) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[36]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3122,7 +3217,7 @@ func (x *BlockedScopes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockedScopes.ProtoReflect.Descriptor instead.
 func (*BlockedScopes) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{36}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *BlockedScopes) GetScopes() []*ClosedState {
@@ -3256,7 +3351,7 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	" \x03(\v2!.forgeyard.concurrency.v1.WaitingR\awaiting\"\x7f\n" +
 	"\x05Ended\x125\n" +
 	"\x05lease\x18\x01 \x01(\v2\x1f.forgeyard.concurrency.v1.LeaseR\x05lease\x12?\n" +
-	"\tsuccessor\x18\x02 \x01(\v2!.forgeyard.concurrency.v1.SummaryR\tsuccessor\"\x97\x05\n" +
+	"\tsuccessor\x18\x02 \x01(\v2!.forgeyard.concurrency.v1.SummaryR\tsuccessor\"\xda\x05\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"command_id\x18\x01 \x01(\tR\tcommandId\x12\x18\n" +
@@ -3271,8 +3366,9 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\aaccount\x18\x0f \x01(\v2!.forgeyard.concurrency.v1.AccountH\x00R\aaccount\x12=\n" +
 	"\aresolve\x18\x10 \x01(\v2!.forgeyard.concurrency.v1.ResolveH\x00R\aresolve\x12:\n" +
 	"\x06cancel\x18\x11 \x01(\v2 .forgeyard.concurrency.v1.CancelH\x00R\x06cancel\x12=\n" +
-	"\acleaned\x18\x12 \x01(\v2!.forgeyard.concurrency.v1.CleanedH\x00R\acleanedB\b\n" +
-	"\x06action\"\x91\x06\n" +
+	"\acleaned\x18\x12 \x01(\v2!.forgeyard.concurrency.v1.CleanedH\x00R\acleaned\x12A\n" +
+	"\tgive_back\x18\x13 \x01(\v2\".forgeyard.concurrency.v1.GiveBackH\x00R\bgiveBackB\b\n" +
+	"\x06action\"\xe0\x06\n" +
 	"\aAcquire\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x128\n" +
 	"\x06holder\x18\x02 \x01(\v2 .forgeyard.concurrency.v1.HolderR\x06holder\x12\x18\n" +
@@ -3293,7 +3389,9 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\x04heir\x18\x10 \x01(\bR\x04heir\x12@\n" +
 	"\bgives_up\x18\x11 \x03(\v2!.forgeyard.concurrency.v1.ReleaseB\x02\x18\x01R\agivesUp\x12 \n" +
 	"\vreservation\x18\x1e \x01(\tR\vreservation\x12'\n" +
-	"\x0foverride_freeze\x18\x1f \x01(\tR\x0eoverrideFreeze\x12\x13\n" +
+	"\x0foverride_freeze\x18\x1f \x01(\tR\x0eoverrideFreeze\x124\n" +
+	"\bkeep_for\x18( \x01(\v2\x19.google.protobuf.DurationR\akeepFor\x12\x17\n" +
+	"\aif_kept\x18) \x01(\bR\x06ifKept\x12\x13\n" +
 	"\x04link\x18\xe8\a \x01(\tR\x04link\x12\x0f\n" +
 	"\x02by\x18\xe9\a \x01(\tR\x02by\x12\x13\n" +
 	"\x04live\x18\xea\a \x01(\bR\x04live\x122\n" +
@@ -3320,7 +3418,7 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\n" +
 	"RenewLease\x128\n" +
 	"\x05lease\x18\x01 \x01(\v2\".forgeyard.concurrency.v1.LeaseRefR\x05lease\x121\n" +
-	"\x06extend\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x06extend\"\x8a\x02\n" +
+	"\x06extend\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x06extend\"\xc1\x02\n" +
 	"\aRelease\x128\n" +
 	"\x05lease\x18\x01 \x01(\v2\".forgeyard.concurrency.v1.LeaseRefR\x05lease\x12\x10\n" +
 	"\x03why\x18\x02 \x01(\tR\x03why\x12'\n" +
@@ -3329,7 +3427,11 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\apartial\x18\x05 \x01(\bR\apartial\x12\x1c\n" +
 	"\tsucceeded\x18\x06 \x01(\bR\tsucceeded\x12\x1c\n" +
 	"\n" +
-	"hand_on_to\x18\a \x01(\tR\bhandOnTo\"^\n" +
+	"hand_on_to\x18\a \x01(\tR\bhandOnTo\x125\n" +
+	"\bkeep_for\x18\xe8\a \x01(\v2\x19.google.protobuf.DurationR\akeepFor\":\n" +
+	"\bGiveBack\x12\x14\n" +
+	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x18\n" +
+	"\alineage\x18\x02 \x01(\tR\alineage\"^\n" +
 	"\aCleaned\x12;\n" +
 	"\arelease\x18\x01 \x01(\v2!.forgeyard.concurrency.v1.ReleaseR\arelease\x12\x16\n" +
 	"\x06failed\x18\x02 \x01(\tR\x06failed\"\x0e\n" +
@@ -3395,7 +3497,7 @@ func file_forgeyard_concurrency_v1_session_proto_rawDescGZIP() []byte {
 	return file_forgeyard_concurrency_v1_session_proto_rawDescData
 }
 
-var file_forgeyard_concurrency_v1_session_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
+var file_forgeyard_concurrency_v1_session_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
 var file_forgeyard_concurrency_v1_session_proto_goTypes = []any{
 	(*VouchRequest)(nil),             // 0: forgeyard.concurrency.v1.VouchRequest
 	(*VouchResponse)(nil),            // 1: forgeyard.concurrency.v1.VouchResponse
@@ -3421,123 +3523,127 @@ var file_forgeyard_concurrency_v1_session_proto_goTypes = []any{
 	(*LeaseRef)(nil),                 // 21: forgeyard.concurrency.v1.LeaseRef
 	(*RenewLease)(nil),               // 22: forgeyard.concurrency.v1.RenewLease
 	(*Release)(nil),                  // 23: forgeyard.concurrency.v1.Release
-	(*Cleaned)(nil),                  // 24: forgeyard.concurrency.v1.Cleaned
-	(*CloseSession)(nil),             // 25: forgeyard.concurrency.v1.CloseSession
-	(*Account)(nil),                  // 26: forgeyard.concurrency.v1.Account
-	(*Resolve)(nil),                  // 27: forgeyard.concurrency.v1.Resolve
-	(*Confirm)(nil),                  // 28: forgeyard.concurrency.v1.Confirm
-	(*EvidenceQuery)(nil),            // 29: forgeyard.concurrency.v1.EvidenceQuery
-	(*BlockedQuery)(nil),             // 30: forgeyard.concurrency.v1.BlockedQuery
-	(*WaitingQuery)(nil),             // 31: forgeyard.concurrency.v1.WaitingQuery
-	(*IdempotencyRequest)(nil),       // 32: forgeyard.concurrency.v1.IdempotencyRequest
-	(*BeginAttempt)(nil),             // 33: forgeyard.concurrency.v1.BeginAttempt
-	(*CompleteAttempt)(nil),          // 34: forgeyard.concurrency.v1.CompleteAttempt
-	(*InspectAttempt)(nil),           // 35: forgeyard.concurrency.v1.InspectAttempt
-	(*BlockedScopes)(nil),            // 36: forgeyard.concurrency.v1.BlockedScopes
-	(*durationpb.Duration)(nil),      // 37: google.protobuf.Duration
-	(*Answer)(nil),                   // 38: forgeyard.concurrency.v1.Answer
-	(*Evidence)(nil),                 // 39: forgeyard.concurrency.v1.Evidence
-	(*Waiting)(nil),                  // 40: forgeyard.concurrency.v1.Waiting
-	(*IdempotencyAnswer)(nil),        // 41: forgeyard.concurrency.v1.IdempotencyAnswer
-	(*Receipt)(nil),                  // 42: forgeyard.concurrency.v1.Receipt
-	(*SetVersion)(nil),               // 43: forgeyard.concurrency.v1.SetVersion
-	(*Effect)(nil),                   // 44: forgeyard.concurrency.v1.Effect
-	(*HealthReport)(nil),             // 45: forgeyard.concurrency.v1.HealthReport
-	(*timestamppb.Timestamp)(nil),    // 46: google.protobuf.Timestamp
-	(*Lease)(nil),                    // 47: forgeyard.concurrency.v1.Lease
-	(*Summary)(nil),                  // 48: forgeyard.concurrency.v1.Summary
-	(*Holder)(nil),                   // 49: forgeyard.concurrency.v1.Holder
-	(*Resolution)(nil),               // 50: forgeyard.concurrency.v1.Resolution
-	(*IdempotencyKey)(nil),           // 51: forgeyard.concurrency.v1.IdempotencyKey
-	(*ClosedState)(nil),              // 52: forgeyard.concurrency.v1.ClosedState
+	(*GiveBack)(nil),                 // 24: forgeyard.concurrency.v1.GiveBack
+	(*Cleaned)(nil),                  // 25: forgeyard.concurrency.v1.Cleaned
+	(*CloseSession)(nil),             // 26: forgeyard.concurrency.v1.CloseSession
+	(*Account)(nil),                  // 27: forgeyard.concurrency.v1.Account
+	(*Resolve)(nil),                  // 28: forgeyard.concurrency.v1.Resolve
+	(*Confirm)(nil),                  // 29: forgeyard.concurrency.v1.Confirm
+	(*EvidenceQuery)(nil),            // 30: forgeyard.concurrency.v1.EvidenceQuery
+	(*BlockedQuery)(nil),             // 31: forgeyard.concurrency.v1.BlockedQuery
+	(*WaitingQuery)(nil),             // 32: forgeyard.concurrency.v1.WaitingQuery
+	(*IdempotencyRequest)(nil),       // 33: forgeyard.concurrency.v1.IdempotencyRequest
+	(*BeginAttempt)(nil),             // 34: forgeyard.concurrency.v1.BeginAttempt
+	(*CompleteAttempt)(nil),          // 35: forgeyard.concurrency.v1.CompleteAttempt
+	(*InspectAttempt)(nil),           // 36: forgeyard.concurrency.v1.InspectAttempt
+	(*BlockedScopes)(nil),            // 37: forgeyard.concurrency.v1.BlockedScopes
+	(*durationpb.Duration)(nil),      // 38: google.protobuf.Duration
+	(*Answer)(nil),                   // 39: forgeyard.concurrency.v1.Answer
+	(*Evidence)(nil),                 // 40: forgeyard.concurrency.v1.Evidence
+	(*Waiting)(nil),                  // 41: forgeyard.concurrency.v1.Waiting
+	(*IdempotencyAnswer)(nil),        // 42: forgeyard.concurrency.v1.IdempotencyAnswer
+	(*Receipt)(nil),                  // 43: forgeyard.concurrency.v1.Receipt
+	(*SetVersion)(nil),               // 44: forgeyard.concurrency.v1.SetVersion
+	(*Effect)(nil),                   // 45: forgeyard.concurrency.v1.Effect
+	(*HealthReport)(nil),             // 46: forgeyard.concurrency.v1.HealthReport
+	(*timestamppb.Timestamp)(nil),    // 47: google.protobuf.Timestamp
+	(*Lease)(nil),                    // 48: forgeyard.concurrency.v1.Lease
+	(*Summary)(nil),                  // 49: forgeyard.concurrency.v1.Summary
+	(*Holder)(nil),                   // 50: forgeyard.concurrency.v1.Holder
+	(*Resolution)(nil),               // 51: forgeyard.concurrency.v1.Resolution
+	(*IdempotencyKey)(nil),           // 52: forgeyard.concurrency.v1.IdempotencyKey
+	(*ClosedState)(nil),              // 53: forgeyard.concurrency.v1.ClosedState
 }
 var file_forgeyard_concurrency_v1_session_proto_depIdxs = []int32{
 	21, // 0: forgeyard.concurrency.v1.VouchRequest.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	37, // 1: forgeyard.concurrency.v1.VouchResponse.valid_for:type_name -> google.protobuf.Duration
+	38, // 1: forgeyard.concurrency.v1.VouchResponse.valid_for:type_name -> google.protobuf.Duration
 	6,  // 2: forgeyard.concurrency.v1.OpenRequest.frames:type_name -> forgeyard.concurrency.v1.UpFrame
 	7,  // 3: forgeyard.concurrency.v1.OpenResponse.frames:type_name -> forgeyard.concurrency.v1.DownFrame
 	9,  // 4: forgeyard.concurrency.v1.UpFrame.register:type_name -> forgeyard.concurrency.v1.Register
 	11, // 5: forgeyard.concurrency.v1.UpFrame.heartbeat:type_name -> forgeyard.concurrency.v1.Heartbeat
 	16, // 6: forgeyard.concurrency.v1.UpFrame.command:type_name -> forgeyard.concurrency.v1.Command
 	13, // 7: forgeyard.concurrency.v1.UpFrame.fetch_set:type_name -> forgeyard.concurrency.v1.FetchSet
-	28, // 8: forgeyard.concurrency.v1.UpFrame.confirm:type_name -> forgeyard.concurrency.v1.Confirm
-	29, // 9: forgeyard.concurrency.v1.UpFrame.evidence:type_name -> forgeyard.concurrency.v1.EvidenceQuery
-	30, // 10: forgeyard.concurrency.v1.UpFrame.blocked:type_name -> forgeyard.concurrency.v1.BlockedQuery
-	31, // 11: forgeyard.concurrency.v1.UpFrame.waiting:type_name -> forgeyard.concurrency.v1.WaitingQuery
-	32, // 12: forgeyard.concurrency.v1.UpFrame.idempotency:type_name -> forgeyard.concurrency.v1.IdempotencyRequest
+	29, // 8: forgeyard.concurrency.v1.UpFrame.confirm:type_name -> forgeyard.concurrency.v1.Confirm
+	30, // 9: forgeyard.concurrency.v1.UpFrame.evidence:type_name -> forgeyard.concurrency.v1.EvidenceQuery
+	31, // 10: forgeyard.concurrency.v1.UpFrame.blocked:type_name -> forgeyard.concurrency.v1.BlockedQuery
+	32, // 11: forgeyard.concurrency.v1.UpFrame.waiting:type_name -> forgeyard.concurrency.v1.WaitingQuery
+	33, // 12: forgeyard.concurrency.v1.UpFrame.idempotency:type_name -> forgeyard.concurrency.v1.IdempotencyRequest
 	10, // 13: forgeyard.concurrency.v1.DownFrame.registered:type_name -> forgeyard.concurrency.v1.Registered
 	12, // 14: forgeyard.concurrency.v1.DownFrame.heartbeat:type_name -> forgeyard.concurrency.v1.HeartbeatAnswer
-	38, // 15: forgeyard.concurrency.v1.DownFrame.answer:type_name -> forgeyard.concurrency.v1.Answer
+	39, // 15: forgeyard.concurrency.v1.DownFrame.answer:type_name -> forgeyard.concurrency.v1.Answer
 	14, // 16: forgeyard.concurrency.v1.DownFrame.set:type_name -> forgeyard.concurrency.v1.LeaseSet
 	8,  // 17: forgeyard.concurrency.v1.DownFrame.fault:type_name -> forgeyard.concurrency.v1.Fault
-	39, // 18: forgeyard.concurrency.v1.DownFrame.evidence:type_name -> forgeyard.concurrency.v1.Evidence
-	36, // 19: forgeyard.concurrency.v1.DownFrame.blocked:type_name -> forgeyard.concurrency.v1.BlockedScopes
-	40, // 20: forgeyard.concurrency.v1.DownFrame.waiting:type_name -> forgeyard.concurrency.v1.Waiting
+	40, // 18: forgeyard.concurrency.v1.DownFrame.evidence:type_name -> forgeyard.concurrency.v1.Evidence
+	37, // 19: forgeyard.concurrency.v1.DownFrame.blocked:type_name -> forgeyard.concurrency.v1.BlockedScopes
+	41, // 20: forgeyard.concurrency.v1.DownFrame.waiting:type_name -> forgeyard.concurrency.v1.Waiting
 	18, // 21: forgeyard.concurrency.v1.DownFrame.news:type_name -> forgeyard.concurrency.v1.News
-	41, // 22: forgeyard.concurrency.v1.DownFrame.idempotency:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
-	37, // 23: forgeyard.concurrency.v1.Fault.retry_after:type_name -> google.protobuf.Duration
-	37, // 24: forgeyard.concurrency.v1.Register.ttl:type_name -> google.protobuf.Duration
-	42, // 25: forgeyard.concurrency.v1.Register.receipts:type_name -> forgeyard.concurrency.v1.Receipt
-	43, // 26: forgeyard.concurrency.v1.Registered.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	37, // 27: forgeyard.concurrency.v1.Registered.retry_after:type_name -> google.protobuf.Duration
-	37, // 28: forgeyard.concurrency.v1.Registered.lock_delay:type_name -> google.protobuf.Duration
-	43, // 29: forgeyard.concurrency.v1.Heartbeat.applied:type_name -> forgeyard.concurrency.v1.SetVersion
-	44, // 30: forgeyard.concurrency.v1.Heartbeat.effects:type_name -> forgeyard.concurrency.v1.Effect
-	45, // 31: forgeyard.concurrency.v1.Heartbeat.health:type_name -> forgeyard.concurrency.v1.HealthReport
-	43, // 32: forgeyard.concurrency.v1.HeartbeatAnswer.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	37, // 33: forgeyard.concurrency.v1.HeartbeatAnswer.remaining:type_name -> google.protobuf.Duration
-	46, // 34: forgeyard.concurrency.v1.HeartbeatAnswer.store_time:type_name -> google.protobuf.Timestamp
-	43, // 35: forgeyard.concurrency.v1.LeaseSet.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	37, // 36: forgeyard.concurrency.v1.LeaseSet.remaining:type_name -> google.protobuf.Duration
-	47, // 37: forgeyard.concurrency.v1.LeaseSet.leases:type_name -> forgeyard.concurrency.v1.Lease
+	42, // 22: forgeyard.concurrency.v1.DownFrame.idempotency:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
+	38, // 23: forgeyard.concurrency.v1.Fault.retry_after:type_name -> google.protobuf.Duration
+	38, // 24: forgeyard.concurrency.v1.Register.ttl:type_name -> google.protobuf.Duration
+	43, // 25: forgeyard.concurrency.v1.Register.receipts:type_name -> forgeyard.concurrency.v1.Receipt
+	44, // 26: forgeyard.concurrency.v1.Registered.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	38, // 27: forgeyard.concurrency.v1.Registered.retry_after:type_name -> google.protobuf.Duration
+	38, // 28: forgeyard.concurrency.v1.Registered.lock_delay:type_name -> google.protobuf.Duration
+	44, // 29: forgeyard.concurrency.v1.Heartbeat.applied:type_name -> forgeyard.concurrency.v1.SetVersion
+	45, // 30: forgeyard.concurrency.v1.Heartbeat.effects:type_name -> forgeyard.concurrency.v1.Effect
+	46, // 31: forgeyard.concurrency.v1.Heartbeat.health:type_name -> forgeyard.concurrency.v1.HealthReport
+	44, // 32: forgeyard.concurrency.v1.HeartbeatAnswer.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	38, // 33: forgeyard.concurrency.v1.HeartbeatAnswer.remaining:type_name -> google.protobuf.Duration
+	47, // 34: forgeyard.concurrency.v1.HeartbeatAnswer.store_time:type_name -> google.protobuf.Timestamp
+	44, // 35: forgeyard.concurrency.v1.LeaseSet.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	38, // 36: forgeyard.concurrency.v1.LeaseSet.remaining:type_name -> google.protobuf.Duration
+	48, // 37: forgeyard.concurrency.v1.LeaseSet.leases:type_name -> forgeyard.concurrency.v1.Lease
 	15, // 38: forgeyard.concurrency.v1.LeaseSet.ended:type_name -> forgeyard.concurrency.v1.Ended
-	47, // 39: forgeyard.concurrency.v1.LeaseSet.owed:type_name -> forgeyard.concurrency.v1.Lease
-	40, // 40: forgeyard.concurrency.v1.LeaseSet.waiting:type_name -> forgeyard.concurrency.v1.Waiting
-	47, // 41: forgeyard.concurrency.v1.Ended.lease:type_name -> forgeyard.concurrency.v1.Lease
-	48, // 42: forgeyard.concurrency.v1.Ended.successor:type_name -> forgeyard.concurrency.v1.Summary
+	48, // 39: forgeyard.concurrency.v1.LeaseSet.owed:type_name -> forgeyard.concurrency.v1.Lease
+	41, // 40: forgeyard.concurrency.v1.LeaseSet.waiting:type_name -> forgeyard.concurrency.v1.Waiting
+	48, // 41: forgeyard.concurrency.v1.Ended.lease:type_name -> forgeyard.concurrency.v1.Lease
+	49, // 42: forgeyard.concurrency.v1.Ended.successor:type_name -> forgeyard.concurrency.v1.Summary
 	17, // 43: forgeyard.concurrency.v1.Command.acquire:type_name -> forgeyard.concurrency.v1.Acquire
 	21, // 44: forgeyard.concurrency.v1.Command.claim:type_name -> forgeyard.concurrency.v1.LeaseRef
 	22, // 45: forgeyard.concurrency.v1.Command.renew:type_name -> forgeyard.concurrency.v1.RenewLease
 	23, // 46: forgeyard.concurrency.v1.Command.release:type_name -> forgeyard.concurrency.v1.Release
-	25, // 47: forgeyard.concurrency.v1.Command.close:type_name -> forgeyard.concurrency.v1.CloseSession
-	26, // 48: forgeyard.concurrency.v1.Command.account:type_name -> forgeyard.concurrency.v1.Account
-	27, // 49: forgeyard.concurrency.v1.Command.resolve:type_name -> forgeyard.concurrency.v1.Resolve
+	26, // 47: forgeyard.concurrency.v1.Command.close:type_name -> forgeyard.concurrency.v1.CloseSession
+	27, // 48: forgeyard.concurrency.v1.Command.account:type_name -> forgeyard.concurrency.v1.Account
+	28, // 49: forgeyard.concurrency.v1.Command.resolve:type_name -> forgeyard.concurrency.v1.Resolve
 	20, // 50: forgeyard.concurrency.v1.Command.cancel:type_name -> forgeyard.concurrency.v1.Cancel
-	24, // 51: forgeyard.concurrency.v1.Command.cleaned:type_name -> forgeyard.concurrency.v1.Cleaned
-	49, // 52: forgeyard.concurrency.v1.Acquire.holder:type_name -> forgeyard.concurrency.v1.Holder
-	19, // 53: forgeyard.concurrency.v1.Acquire.more:type_name -> forgeyard.concurrency.v1.Ask
-	37, // 54: forgeyard.concurrency.v1.Acquire.wait:type_name -> google.protobuf.Duration
-	23, // 55: forgeyard.concurrency.v1.Acquire.gives_up:type_name -> forgeyard.concurrency.v1.Release
-	37, // 56: forgeyard.concurrency.v1.Acquire.waited:type_name -> google.protobuf.Duration
-	43, // 57: forgeyard.concurrency.v1.News.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	38, // 58: forgeyard.concurrency.v1.News.grants:type_name -> forgeyard.concurrency.v1.Answer
-	21, // 59: forgeyard.concurrency.v1.RenewLease.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	37, // 60: forgeyard.concurrency.v1.RenewLease.extend:type_name -> google.protobuf.Duration
-	21, // 61: forgeyard.concurrency.v1.Release.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	44, // 62: forgeyard.concurrency.v1.Release.left:type_name -> forgeyard.concurrency.v1.Effect
-	23, // 63: forgeyard.concurrency.v1.Cleaned.release:type_name -> forgeyard.concurrency.v1.Release
-	21, // 64: forgeyard.concurrency.v1.Account.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	44, // 65: forgeyard.concurrency.v1.Account.left:type_name -> forgeyard.concurrency.v1.Effect
-	21, // 66: forgeyard.concurrency.v1.Resolve.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	50, // 67: forgeyard.concurrency.v1.Resolve.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
-	21, // 68: forgeyard.concurrency.v1.Confirm.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	44, // 69: forgeyard.concurrency.v1.Confirm.effect:type_name -> forgeyard.concurrency.v1.Effect
-	51, // 70: forgeyard.concurrency.v1.IdempotencyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	33, // 71: forgeyard.concurrency.v1.IdempotencyRequest.begin:type_name -> forgeyard.concurrency.v1.BeginAttempt
-	34, // 72: forgeyard.concurrency.v1.IdempotencyRequest.complete:type_name -> forgeyard.concurrency.v1.CompleteAttempt
-	35, // 73: forgeyard.concurrency.v1.IdempotencyRequest.inspect:type_name -> forgeyard.concurrency.v1.InspectAttempt
-	52, // 74: forgeyard.concurrency.v1.BlockedScopes.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
-	4,  // 75: forgeyard.concurrency.v1.SessionService.Open:input_type -> forgeyard.concurrency.v1.OpenRequest
-	2,  // 76: forgeyard.concurrency.v1.SessionService.RenewCertificate:input_type -> forgeyard.concurrency.v1.RenewCertificateRequest
-	0,  // 77: forgeyard.concurrency.v1.SessionService.Vouch:input_type -> forgeyard.concurrency.v1.VouchRequest
-	5,  // 78: forgeyard.concurrency.v1.SessionService.Open:output_type -> forgeyard.concurrency.v1.OpenResponse
-	3,  // 79: forgeyard.concurrency.v1.SessionService.RenewCertificate:output_type -> forgeyard.concurrency.v1.RenewCertificateResponse
-	1,  // 80: forgeyard.concurrency.v1.SessionService.Vouch:output_type -> forgeyard.concurrency.v1.VouchResponse
-	78, // [78:81] is the sub-list for method output_type
-	75, // [75:78] is the sub-list for method input_type
-	75, // [75:75] is the sub-list for extension type_name
-	75, // [75:75] is the sub-list for extension extendee
-	0,  // [0:75] is the sub-list for field type_name
+	25, // 51: forgeyard.concurrency.v1.Command.cleaned:type_name -> forgeyard.concurrency.v1.Cleaned
+	24, // 52: forgeyard.concurrency.v1.Command.give_back:type_name -> forgeyard.concurrency.v1.GiveBack
+	50, // 53: forgeyard.concurrency.v1.Acquire.holder:type_name -> forgeyard.concurrency.v1.Holder
+	19, // 54: forgeyard.concurrency.v1.Acquire.more:type_name -> forgeyard.concurrency.v1.Ask
+	38, // 55: forgeyard.concurrency.v1.Acquire.wait:type_name -> google.protobuf.Duration
+	23, // 56: forgeyard.concurrency.v1.Acquire.gives_up:type_name -> forgeyard.concurrency.v1.Release
+	38, // 57: forgeyard.concurrency.v1.Acquire.keep_for:type_name -> google.protobuf.Duration
+	38, // 58: forgeyard.concurrency.v1.Acquire.waited:type_name -> google.protobuf.Duration
+	44, // 59: forgeyard.concurrency.v1.News.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	39, // 60: forgeyard.concurrency.v1.News.grants:type_name -> forgeyard.concurrency.v1.Answer
+	21, // 61: forgeyard.concurrency.v1.RenewLease.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	38, // 62: forgeyard.concurrency.v1.RenewLease.extend:type_name -> google.protobuf.Duration
+	21, // 63: forgeyard.concurrency.v1.Release.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	45, // 64: forgeyard.concurrency.v1.Release.left:type_name -> forgeyard.concurrency.v1.Effect
+	38, // 65: forgeyard.concurrency.v1.Release.keep_for:type_name -> google.protobuf.Duration
+	23, // 66: forgeyard.concurrency.v1.Cleaned.release:type_name -> forgeyard.concurrency.v1.Release
+	21, // 67: forgeyard.concurrency.v1.Account.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	45, // 68: forgeyard.concurrency.v1.Account.left:type_name -> forgeyard.concurrency.v1.Effect
+	21, // 69: forgeyard.concurrency.v1.Resolve.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	51, // 70: forgeyard.concurrency.v1.Resolve.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
+	21, // 71: forgeyard.concurrency.v1.Confirm.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	45, // 72: forgeyard.concurrency.v1.Confirm.effect:type_name -> forgeyard.concurrency.v1.Effect
+	52, // 73: forgeyard.concurrency.v1.IdempotencyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	34, // 74: forgeyard.concurrency.v1.IdempotencyRequest.begin:type_name -> forgeyard.concurrency.v1.BeginAttempt
+	35, // 75: forgeyard.concurrency.v1.IdempotencyRequest.complete:type_name -> forgeyard.concurrency.v1.CompleteAttempt
+	36, // 76: forgeyard.concurrency.v1.IdempotencyRequest.inspect:type_name -> forgeyard.concurrency.v1.InspectAttempt
+	53, // 77: forgeyard.concurrency.v1.BlockedScopes.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
+	4,  // 78: forgeyard.concurrency.v1.SessionService.Open:input_type -> forgeyard.concurrency.v1.OpenRequest
+	2,  // 79: forgeyard.concurrency.v1.SessionService.RenewCertificate:input_type -> forgeyard.concurrency.v1.RenewCertificateRequest
+	0,  // 80: forgeyard.concurrency.v1.SessionService.Vouch:input_type -> forgeyard.concurrency.v1.VouchRequest
+	5,  // 81: forgeyard.concurrency.v1.SessionService.Open:output_type -> forgeyard.concurrency.v1.OpenResponse
+	3,  // 82: forgeyard.concurrency.v1.SessionService.RenewCertificate:output_type -> forgeyard.concurrency.v1.RenewCertificateResponse
+	1,  // 83: forgeyard.concurrency.v1.SessionService.Vouch:output_type -> forgeyard.concurrency.v1.VouchResponse
+	81, // [81:84] is the sub-list for method output_type
+	78, // [78:81] is the sub-list for method input_type
+	78, // [78:78] is the sub-list for extension type_name
+	78, // [78:78] is the sub-list for extension extendee
+	0,  // [0:78] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_session_proto_init() }
@@ -3581,10 +3687,11 @@ func file_forgeyard_concurrency_v1_session_proto_init() {
 		(*Command_Resolve)(nil),
 		(*Command_Cancel)(nil),
 		(*Command_Cleaned)(nil),
+		(*Command_GiveBack)(nil),
 	}
 	file_forgeyard_concurrency_v1_session_proto_msgTypes[17].OneofWrappers = []any{}
 	file_forgeyard_concurrency_v1_session_proto_msgTypes[19].OneofWrappers = []any{}
-	file_forgeyard_concurrency_v1_session_proto_msgTypes[32].OneofWrappers = []any{
+	file_forgeyard_concurrency_v1_session_proto_msgTypes[33].OneofWrappers = []any{
 		(*IdempotencyRequest_Begin)(nil),
 		(*IdempotencyRequest_Complete)(nil),
 		(*IdempotencyRequest_Inspect)(nil),
@@ -3595,7 +3702,7 @@ func file_forgeyard_concurrency_v1_session_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_forgeyard_concurrency_v1_session_proto_rawDesc), len(file_forgeyard_concurrency_v1_session_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   37,
+			NumMessages:   38,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -65,6 +65,11 @@ func (f *runFlags) ask(command, outer string) (ask, error) {
 		client.Wait(a.wait), client.As(holder.Kind, holder.ID), client.Lineage(a.lineage), client.Mode(f.mode), client.Priority(f.priority),
 		client.Ordinal(f.ordinal), client.Operation(lease.Operation(f.operation)), client.OverrideFreeze(f.override),
 	)
+	keep, err := f.keepOptions()
+	if err != nil {
+		return a, err
+	}
+	a.options = append(a.options, keep...)
 	if f.patient {
 		a.options = append(a.options, client.Patient())
 	}

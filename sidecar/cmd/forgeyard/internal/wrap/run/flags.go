@@ -37,6 +37,7 @@ type runFlags struct {
 	lineage   string
 	heir      bool
 	handOnTo  string
+	keep      keepFlags
 
 	killGrace  cli.Period
 	freeze     bool
@@ -50,6 +51,7 @@ func (f *runFlags) declare(set *pflag.FlagSet) {
 	flagGroup(set, "What to hold", f.whatToHold)
 	flagGroup(set, "How to wait", f.howToWait)
 	flagGroup(set, "Identity of the run", f.whoAsks)
+	flagGroup(set, "Jobs of a pipeline", f.keep.declare)
 	flagGroup(set, "The command", f.theCommand)
 }
 

@@ -21,6 +21,10 @@ const runExamples = `  Deploy, and wait up to 30 minutes for a running deploymen
     forgeyard run --scope acme/device:boards --reservation $RESERVATION --wait 10m -- \
       sh -c './flash board-$FORGEYARD_SLOTS'
 
+  Plan now and apply later, on any machine, with nobody in between:
+    forgeyard run --scope acme/environment:prod --lineage pipeline-77 --keep-for 2h -- ./plan
+    forgeyard run --scope acme/environment:prod --lineage pipeline-77 --if-kept -- ./apply
+
   Migrate while holding both the environment and the database:
     forgeyard run --scope acme/environment:prod --scope acme/migration:billing --wait 1h -- ./migrate`
 

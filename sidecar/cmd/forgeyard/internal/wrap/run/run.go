@@ -49,7 +49,8 @@ type scopeRun struct {
 	args   []string
 	clock  clock.Clock
 	status Status
-	killed bool // the command, because the hold had ended
+	killed bool  // the command, because the hold had ended
+	unkept error // why the release has made no keep, if the sidecar has said so
 }
 
 // newRun checks everything that can be checked without the sidecar.
@@ -119,6 +120,8 @@ func (r *scopeRun) do(ctx context.Context) error {
 		return r.finish(cli.ExitLost, unconfirmed.Reason, unconfirmed.Error())
 	case superseded != nil:
 		return r.superseded(superseded, ": the command got TERM, and has ended")
+	case r.flags.keep.period.Given && group.Code() == 0:
+		return r.finishKept(hold)
 	}
 	return r.ended(group.Code())
 }
@@ -181,14 +184,14 @@ func (r *scopeRun) owned(h *client.Hold) ([]client.Part, error) {
 	return parts, nil
 }
 
-// ending returns the options for the release: whether older runs are outdated, and
+// ending returns the options for the release: whether the work has succeeded, and
 // which request is next. There are none after a command that failed.
 func (r *scopeRun) ending(err error, code int) []client.Ending {
 	var out []client.Ending
 	if err != nil || code != 0 {
 		return nil
 	}
-	if r.flags.ordinal > 0 {
+	if r.flags.ordinal > 0 || r.flags.keep.period.Given {
 		out = append(out, client.Succeeded())
 	}
 	heir, err := r.flags.heirOf()
@@ -234,6 +237,8 @@ func (r *scopeRun) release(ctx context.Context, h *client.Hold, signals <-chan o
 // tellRelease reports how the release went. over says that the lease has ended by its own time.
 func (r *scopeRun) tellRelease(err error, over bool) {
 	switch {
+	case notKept(err):
+		r.unkept = err
 	case err != nil && over:
 		r.app.Say("%s: the authority did not confirm the release, and the lease has ended by its own time; see `forgeyard sidecar status`", r.ask)
 	case err != nil:

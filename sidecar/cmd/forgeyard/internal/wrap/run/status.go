@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/forgeyard/concurrency/shared/atomicfile"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -31,6 +32,7 @@ type Status struct {
 	Detail          string      `json:"detail,omitempty"`
 	Unknown         int         `json:"unknown_effects"`
 	Holder          string      `json:"holder,omitempty"`    // the current holder, if it is another one
+	KeptUntil       time.Time   `json:"kept_until,omitzero"` // the end of the keep that --keep-for has made
 	Cgroup          string      `json:"cgroup,omitempty"`    // the command and all that it starts are in
 	NoCgroup        string      `json:"no_cgroup,omitempty"` // why not
 }

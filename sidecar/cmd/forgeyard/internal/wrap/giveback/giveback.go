@@ -1,0 +1,100 @@
+//go:build linux
+
+package giveback
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
+)
+
+const help = `Give back the scopes that a pipeline has kept with ` + "`forgeyard run --keep-for`" + `.
+
+Run it when the pipeline is cancelled or its approval is refused, on any machine of the
+tenant. It also ends the keeps of the parts of the lineage, such as pipeline-77/eu. It
+ends no job that runs.
+
+Exit codes: 0 also if nothing was kept, 116 if the sidecar or the authority did not
+answer, 117 if the request was refused.`
+
+// A job often starts its sidecar just before this command, so the first tries can fail.
+const (
+	patience = 20 * time.Second
+	pause    = 250 * time.Millisecond
+)
+
+// Command returns `forgeyard give-back`.
+func Command(a *cli.App) *cobra.Command {
+	var names []string
+	var lineage string
+	cmd := &cobra.Command{
+		Use: "give-back --scope SCOPE --lineage NAME", Short: "Give back the scopes that a pipeline has kept", Long: help,
+		Example: "  forgeyard give-back --scope acme/environment:prod --lineage pipeline-77", Args: cobra.NoArgs, DisableFlagsInUseLine: true,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			scopes, err := check(names, lineage)
+			if err != nil {
+				return &cli.ExitError{Code: cli.ExitUsage, Text: err.Error()}
+			}
+			return giveAll(cmd.Context(), a, scopes, lineage)
+		},
+	}
+	cmd.Flags().StringArrayVar(&names, "scope", nil, "scope to give back, as `tenant/kind:name` (required); can be given several times")
+	cmd.Flags().StringVar(&lineage, "lineage", "", "`name` of the pipeline, as in its runs (required)")
+	return cmd
+}
+
+func check(names []string, lineage string) ([]scope.Scope, error) {
+	if len(names) == 0 || lineage == "" {
+		return nil, errors.New("--scope and --lineage: must both be given, as in the run that has kept the scope")
+	}
+	scopes := make([]scope.Scope, len(names))
+	for i, name := range names {
+		var err error
+		if scopes[i], err = scope.Parse(name); err != nil {
+			return nil, fmt.Errorf("--scope: %w", err)
+		}
+	}
+	return scopes, wrap.CheckName("--lineage", lineage)
+}
+
+func giveAll(ctx context.Context, a *cli.App, scopes []scope.Scope, lineage string) error {
+	c, err := client.Dial(a.Socket)
+	if err != nil {
+		return &cli.ExitError{Code: cli.ExitUnreachable, Text: err.Error()}
+	}
+	defer c.Close()
+	for _, s := range scopes {
+		switch given, err := give(ctx, c, s, lineage); {
+		case errors.As(err, new(*client.RefusedError)):
+			return &cli.ExitError{Code: cli.ExitRefused, Text: fmt.Sprintf("%s was not given back: %v", s, err)}
+		case err != nil:
+			return &cli.ExitError{Code: cli.ExitUnreachable, Text: fmt.Sprintf("%s may still be kept: %s", s, wrap.Unanswered(a.Socket, err))}
+		case given:
+			a.Say("%s was given back", s)
+		default:
+			a.Say("%s is not kept for %s, so there is nothing to give back", s, lineage)
+		}
+	}
+	return nil
+}
+
+// give asks until the authority has answered, or its patience is over.
+func give(ctx context.Context, c *client.Client, s scope.Scope, lineage string) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	for {
+		given, err := c.GiveBack(ctx, s, lineage)
+		if !errors.Is(err, client.ErrUnreachable) || clock.Wait(ctx, clock.System(), pause) != nil {
+			return given, err
+		}
+	}
+}

@@ -1,0 +1,29 @@
+package keeper
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/node"
+)
+
+// GiveBack asks the authority once to end the keep of a pipeline. A repeat does no harm.
+// Errors: ErrUnreachable, *node.MalformedError, ctx's.
+func (k *Keeper) GiveBack(ctx context.Context, c node.GiveBackCommand) (lease.Answer, error) {
+	s := k.status.Load()
+	if s.Session == "" {
+		return lease.Answer{}, fmt.Errorf("give %s back: %w: the sidecar has no session yet", c.Scope, ErrUnreachable)
+	}
+	a, err := k.link.Do(ctx, node.Command{ID: clock.ULID(k.cfg.Clock), Session: s.Session, Nonce: s.Nonce, GiveBack: &c})
+	switch {
+	case err != nil:
+		return a, fmt.Errorf("give %s back: %w", c.Scope, err)
+	case a.Code == lease.Rejected && a.Reason == lease.ForeignTenant:
+		return a, &node.MalformedError{Detail: a.Detail}
+	case a.Code == lease.Rejected: // for its session, which the sidecar renews or replaces by itself
+		return a, fmt.Errorf("give %s back: %w: %s", c.Scope, ErrUnreachable, a.Detail)
+	}
+	return a, nil
+}
