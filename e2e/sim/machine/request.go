@@ -21,8 +21,11 @@ func (j *Job) request() node.Start {
 		Wait: plan.Wait, Binding: j.binding(""), Claims: !plan.Bound,
 		Manner: node.Manner{Patient: plan.Patient, Priority: plan.Priority, Lineage: j.lineage, Heir: plan.After != ""},
 	}
-	if plan.Supersede {
+	switch {
+	case plan.Supersede:
 		r.Mode = lease.ModeCancelPrevious
+	case plan.Latest:
+		r.Mode = lease.ModeLatest
 	}
 	if j.parent != nil && len(j.parent.keys) > 0 {
 		r.Parent = j.parent.keys[0]

@@ -55,7 +55,7 @@ func New(as story.Authority, scopes []story.Scope, notes *agenda.Notes, verdict 
 func policyOf(scopes []story.Scope) policy.Config {
 	c := policy.DefaultConfig()
 	for _, s := range scopes {
-		r := policy.Rule{Match: Tenant + "/" + s.Name, Capacity: s.Capacity, MaxHold: s.MaxHold, SupersedeTimeout: s.SupersedeTimeout}
+		r := policy.Rule{Match: Tenant + "/" + s.Name, Capacity: s.Capacity, MaxHold: s.MaxHold, SupersedeTimeout: s.SupersedeTimeout, PassFor: &s.PassFor}
 		if s.Hard {
 			r.Reservations = "hard"
 		}

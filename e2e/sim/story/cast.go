@@ -21,7 +21,8 @@ type (
 		Capacity         int
 		MaxHold          time.Duration
 		SupersedeTimeout time.Duration
-		Hard             bool // reservations
+		PassFor          time.Duration // needs MaxHold
+		Hard             bool          // reservations
 	}
 	// Node starts a machine with a sidecar.
 	Node struct {
@@ -42,6 +43,7 @@ type (
 		Patient     bool
 		Priority    int
 		Supersede   bool
+		Latest      bool          // it replaces the jobs that wait
 		Reservation string        // for the first scope
 		Calls       int           // one after another
 		Each        time.Duration // that a call takes
