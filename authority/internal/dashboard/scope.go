@@ -167,10 +167,11 @@ func (s *scopeData) Next() *waitqueue.Waiter {
 // queued is a request with its place in the queue of one scope.
 type queued struct {
 	waitqueue.Waiter
-	Position int
-	Passed   []string          // holders that came earlier and stand behind it
-	Others   []*overview.Scope // that it needs too, and that the person may read
-	Hidden   int               // that the person may not
+	Position  int
+	Passed    []string          // holders that came earlier and stand behind it
+	PassUntil time.Time         // zero unless it is a set that others may pass now
+	Others    []*overview.Scope // that it needs too, and that the person may read
+	Hidden    int               // that the person may not
 }
 
 // Waiters returns the requests that get a line.
@@ -184,8 +185,11 @@ func (s *scopeData) Waiters() []queued {
 
 func (s *scopeData) queued(at int) queued {
 	q := queued{Waiter: s.Queue[at], Position: at + 1}
+	if q.LetsPass(s.Scope, s.r.Board.Now) {
+		q.PassUntil = q.Waiter.PassUntil(s.Scope)
+	}
 	for _, behind := range s.Queue[at+1:] {
-		if behind.EnqueuedAt.Before(q.EnqueuedAt) {
+		if behind.Placed().Before(q.Placed()) {
 			q.Passed = append(q.Passed, behind.Holder.ID)
 		}
 	}
