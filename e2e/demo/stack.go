@@ -33,6 +33,13 @@ rules:
     on_unclean_end: reconcile
 `
 
+// tryoutRules are added for `make up`, where people run jobs of their own.
+const tryoutRules = `  - match: acme/environment:*
+    why: a job for one environment need not wait for a release that needs several
+    pass_for: 5m
+    max_hold: 12h
+`
+
 // board is the device of `make up`.
 const board = "acme/device:board-1"
 
@@ -83,9 +90,9 @@ type upstreams struct {
 
 // start runs the authority and both sidecars, which reset the board after each of
 // its holders.
-func (s *stack) start(ctx context.Context, to upstreams) error {
+func (s *stack) start(ctx context.Context, to upstreams, policy string) error {
 	var err error
-	if s.authority, err = cluster.StartAuthority(ctx, s.opts, policyText); err != nil {
+	if s.authority, err = cluster.StartAuthority(ctx, s.opts, policy); err != nil {
 		return err
 	}
 	a := cluster.SidecarConfig{Node: "node-a", Session: sessionA(), Providers: []cluster.Provider{{Name: "plans", URL: "http://" + to.Plans}}}

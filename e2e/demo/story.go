@@ -56,7 +56,7 @@ func (s *story) set(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := s.start(ctx, upstreams{Plans: addr}); err != nil {
+	if err := s.start(ctx, upstreams{Plans: addr}, policyText); err != nil {
 		return err
 	}
 	s.tell("authority, sidecar node-a and sidecar node-b are running")

@@ -52,7 +52,7 @@ func up(ctx context.Context, bin, dir string, out io.Writer) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := s.start(ctx, to); err != nil {
+	if err := s.start(ctx, to, policyText+tryoutRules); err != nil {
 		return err
 	}
 	text, err := json.Marshal(running{PIDs: []int{s.a.PID(), s.b.PID(), s.authority.PID(), web.PID()}})
