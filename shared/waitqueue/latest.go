@@ -74,6 +74,6 @@ func (w Waiter) olderThan(other Waiter) bool {
 	if w.Ordinal != 0 && other.Ordinal != 0 {
 		return w.Ordinal < other.Ordinal
 	}
-	own := w.Node == other.Node && w.Holder == other.Holder
+	own := w.Node == other.Node && w.Holder == other.Holder && w.Lineage == other.Lineage
 	return !own && !w.AskedAt.IsZero() && w.AskedAt.Before(cmp.Or(other.AskedAt, other.EnqueuedAt))
 }

@@ -54,6 +54,7 @@ func TestLatestReplacesOnlyOlderVersionsOfTheSameWork(t *testing.T) {
 		"a newer one is sent again":           {func(_, n w) { n.AskedAt = start.Add(time.Second) }, arrived},
 		"both are sent again":                 {func(o, n w) { o.AskedAt, n.AskedAt = start.Add(-time.Hour), start.Add(-time.Second) }, arrived},
 		"it meets its own former attempt":     {func(o, n w) { n.AskedAt, n.Holder = start.Add(-time.Second), o.Holder }, arrived},
+		"two runs with one holder":            {func(o, n w) { n.AskedAt, n.Holder, n.Lineage = start.Add(-time.Second), o.Holder, "run-1" }, waited},
 		"ordinals count for more than times":  {func(o, n w) { o.Ordinal, n.Ordinal, n.AskedAt = 7, 8, start.Add(-time.Second) }, arrived},
 		"the clock was stepped back":          {func(_, n w) { *n = push("new", -time.Hour) }, arrived},
 	} {

@@ -111,7 +111,7 @@ func checkGrowth(f *facts) verdict {
 				ofScope(s).next("Show the holder. If it works well, raise the capacity or queue_limit.", explain(s))
 		} else if f.queuesBefore != nil && before < half && half < now && now-before >= leastGrowth {
 			v.add(Warning, "The queue of %s grew from %d to %s within %s. %s", s, before, count(now, "request"), lasting(f.limits.QueueWindow), heldBy(f, s)).
-				ofScope(s).next("Show the holder. If it works well, raise the capacity or use --mode cancel-previous.", explain(s))
+				ofScope(s).next("Show the holder. If it works well, raise the capacity or use --mode latest.", explain(s))
 		}
 	}
 	return v

@@ -45,8 +45,8 @@ func (c *Coordinator) place(ctx context.Context, w waitqueue.Waiter) (coordinato
 		p.Position, p.Ahead = ahead+1, nil
 		for _, first := range nearest {
 			why := whyFirst(first, w)
-			if kept := first.WhyKept(a.Scope, c.cfg.Engine.StoreNow()); kept != "" && !w.IsSet() {
-				why += "; it " + kept
+			if first.IsSet() && !w.IsSet() && !first.LetsPass(a.Scope, c.cfg.Engine.StoreNow()) {
+				why += ", for a set; see the policy key pass_for"
 			}
 			p.Ahead = append(p.Ahead, coordinator.Ahead{Waiter: first, Scope: a.Scope, Why: why})
 		}

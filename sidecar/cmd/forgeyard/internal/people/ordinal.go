@@ -14,9 +14,9 @@ func ordinalCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "lower-ordinal <scope>", Short: "Correct the highest successful ordinal of a scope",
 		Long: "After a run with --ordinal has succeeded, runs with a lower ordinal are refused as\n" +
-			"outdated. This command lowers the mark after a mistyped --ordinal, so that runs\n" +
-			"with smaller ordinals are accepted again. The current holder keeps its lease, and\n" +
-			"its ordinal counts when it succeeds.",
+			"outdated, except rollbacks. This command lowers the mark after a mistyped\n" +
+			"--ordinal, so that runs with smaller ordinals are accepted again. The current\n" +
+			"holder keeps its lease, and its ordinal counts when it succeeds.",
 		Example: "  forgeyard concurrency lower-ordinal acme/environment:prod --from 20261217 --to 412 --reason 'the date instead of the build number'",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {

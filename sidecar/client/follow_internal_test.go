@@ -1,0 +1,25 @@
+package client
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/clock/clocktest"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+func TestARequestForTheNextSidecarSaysHowLongItHasWaited(t *testing.T) {
+	t.Parallel()
+	c := clocktest.New(time.Unix(1, 0))
+	h := newHold(&Client{clock: c}, scope.Scope{}, &pb.HoldRequest{Wait: durationpb.New(time.Hour)}, func() {})
+	for _, waited := range []time.Duration{time.Minute, 2 * time.Minute} {
+		c.Advance(time.Minute)
+		r, _ := h.again()
+		require.Equal(t, waited, r.GetWaited().AsDuration())
+		require.Equal(t, time.Hour-waited, r.GetWait().AsDuration())
+	}
+}
