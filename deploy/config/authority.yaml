@@ -60,6 +60,13 @@ policy:
     #   why: four big runners
     #   max_parallel: 4
     #   mode: cancel-previous   # unless the request names another
+    # - match: acme/environment:staging
+    #   why: a running deployment finishes, and only the newest of the others follows
+    #   mode: latest
+    # - match: acme/test-account:*
+    #   why: smoke tests may pass a suite that waits for all accounts
+    #   pass_for: 10m
+    #   max_hold: 15m   # the suite loses at most both times together
     # - match: acme/environment:prod
     #   why: its provider checks no token, so a pause between check and send must be harmless
     #   on_unclean_end: reconcile
