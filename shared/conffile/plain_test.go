@@ -63,6 +63,9 @@ func TestWhatNeedsAGuessIsRefusedByFileAndLine(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
 		"node: café\nmax: caf\xe9\n":         "line 2 is not UTF-8",
+		"```yaml\nnode: a\n```\n":            "line 1 has the ``` of a Markdown page",
+		"# a: *\naddresses: [a, *]\n":        "line 2 has a value that begins with *: put it in quotes",
+		"node: @a\n":                         "line 1 has a value that begins with @",
 		"node: a\r\nm\x00a\x00x\x00":         "line 2 has a zero byte",
 		"max: 1\na:\n  b:\n\tc: 1\n":         "line 4 is indented with a tab, whose width is not clear: use spaces",
 		"session:\n\tttl: 3s\nnode: [a\n":    "did not find expected ',' or ']'",

@@ -24,7 +24,7 @@ func (s *source) parse(text []byte, t reflect.Type) (map[string]any, error) {
 	}
 	document, err := oneDocument(text)
 	if err != nil {
-		return nil, err
+		return nil, explain(err, text)
 	}
 	for _, root := range document.Content {
 		if root.Kind != yaml.MappingNode {
