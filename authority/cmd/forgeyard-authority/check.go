@@ -17,6 +17,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/plaintext"
 	"github.com/forgeyard/concurrency/shared/policy"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/typed"
 )
 
 // question is what check-config is asked about the policies.
@@ -80,7 +81,7 @@ func checkCommand(l *loader) *cobra.Command {
 func (q question) answer(out io.Writer, cfg authority.Config) error {
 	r := policy.Request{Operation: lease.Operation(q.operation), Mode: lease.Mode(q.mode), Priority: q.priority}
 	for _, text := range q.scopes {
-		s, err := scope.Parse(text)
+		s, err := scope.Parse(typed.Word(text))
 		if err != nil {
 			return err
 		}
