@@ -114,7 +114,7 @@ func (s *Sidecar) busy(ctx context.Context) bool {
 }
 
 // endHolds ends the detached holds, as the end of their time would. It blocks until the authority has
-// every release and every outcome, for at most settle_timeout.
+// every release and every outcome, for at most settle_timeout. A lease that has expired needs no release.
 func (s *Sidecar) endHolds(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.SettleTimeout)
 	defer cancel()
@@ -123,7 +123,10 @@ func (s *Sidecar) endHolds(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		held = slices.DeleteFunc(held, func(h node.Held) bool { return h.Term.State == ownership.Lost })
+		held = slices.DeleteFunc(held, func(h node.Held) bool {
+			expired := h.Term.Deadline != 0 && !s.clock.Boot().Before(h.Term.Deadline)
+			return expired || h.Term.State == ownership.Lost
+		})
 		if len(held) == 0 && !s.once.Busy() {
 			return nil
 		}
