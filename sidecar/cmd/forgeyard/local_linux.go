@@ -9,6 +9,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap/effect"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap/giveback"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap/once"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap/release"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap/run"
 )
 
@@ -16,6 +17,7 @@ import (
 func localCommands(a *cli.App) []*cobra.Command {
 	return []*cobra.Command{
 		local.Command(a), wrap.TellEnd(a, run.Command(a)), wrap.TellEnd(a, effect.Command(a)), wrap.TellEnd(a, once.Command(a)),
+		wrap.TellEnd(a, run.AcquireCommand(a)), wrap.TellEnd(a, release.Command(a)),
 		giveback.Command(a), wrap.SuperviseCommand(a), wrap.WatchCommand(a),
 	}
 }

@@ -16,6 +16,8 @@ func localCommands(*cli.App) []*cobra.Command {
 	return []*cobra.Command{
 		needsLinux("sidecar", "What the sidecar of this machine knows"),
 		needsLinux("run", "Run a command while holding a scope"),
+		needsLinux("acquire", "Acquire a scope for the following steps of a job"),
+		needsLinux("release", "Release what `forgeyard acquire` holds"),
 		needsLinux("effect", "Run a command that changes something outside this machine"),
 		needsLinux("give-back", "Give back the scopes that a pipeline has kept"),
 		needsLinux("once", "Run a command unless somebody has, on whatever machine"),

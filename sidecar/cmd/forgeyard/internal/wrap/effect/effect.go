@@ -68,7 +68,8 @@ func (f *effectFlags) declare(set *pflag.FlagSet) {
 type effectRun struct {
 	app   *cli.App
 	flags effectFlags
-	key   string // of the hold
+	key   string // of the hold; empty until the sidecar has told that of an acquired scope
+	scope string // that `forgeyard acquire` holds; empty if the environment has the key
 	args  []string
 	clock clock.Clock
 }
@@ -90,8 +91,8 @@ func newEffect(a *cli.App, f effectFlags, args []string) (*effectRun, error) {
 		return nil, fmt.Errorf("--retry-safety %q: must be one of %v", f.safety, effect.Declarable())
 	}
 	f.what.Safety, f.what.Content = effect.Safety(f.safety), contentOf(args)
-	key, err := heldKey(a, f.scope)
-	return &effectRun{app: a, flags: f, key: key, args: args, clock: clock.System()}, err
+	key, acquired, err := heldKey(a, f.scope)
+	return &effectRun{app: a, flags: f, key: key, scope: acquired, args: args, clock: clock.System()}, err
 }
 
 // contentOf is a command as it is compared with the one that had the same key. Bytes
@@ -105,22 +106,26 @@ func contentOf(args []string) string {
 	return content
 }
 
-// heldKey finds the hold that the environment names: of this scope, or the first.
-func heldKey(a *cli.App, scope string) (string, error) {
+// heldKey finds the hold that the environment names: of this scope, or the first. For a hold of
+// `forgeyard acquire` it returns the scope instead of the key.
+func heldKey(a *cli.App, scope string) (key, acquired string, _ error) {
 	prefix := cli.OwnPrefix
 	for i := 2; scope != "" && a.Env(prefix+"SCOPE", "") != scope; i++ {
 		prefix = cli.OwnPrefix + strconv.Itoa(i) + "_"
 		if a.Env(prefix+"SCOPE", "") == "" {
-			return "", fmt.Errorf("--scope %q: must be one that the `forgeyard run` around this command holds", scope)
+			return "", "", fmt.Errorf("--scope %q: must be one that the `forgeyard run` around this command holds", scope)
 		}
 	}
 	switch key := a.Env(prefix+"HOLD_KEY", ""); {
 	case !utf8.ValidString(key): // it is a secret: say where it is, not what
-		return "", fmt.Errorf("%sHOLD_KEY: %w", prefix, cli.ErrNotText)
+		return "", "", fmt.Errorf("%sHOLD_KEY: %w", prefix, cli.ErrNotText)
 	case key != "":
-		return key, nil
+		return key, "", nil
 	}
-	return "", errors.New("no scope is held: run this inside `forgeyard run --scope SCOPE`, or set FORGEYARD_HOLD_KEY to the key of a hold")
+	if scope = a.Env(prefix+"SCOPE", ""); wrap.Acquired(a.Process)[scope] != "" {
+		return "", scope, nil
+	}
+	return "", "", errors.New("no scope is held: run this inside `forgeyard run --scope SCOPE`, or set FORGEYARD_HOLD_KEY to the key of a hold")
 }
 
 // do makes the intent durable, runs the command, and records how it ended.
@@ -130,6 +135,11 @@ func (u *effectRun) do(ctx context.Context) error {
 		return &cli.ExitError{Code: cli.ExitUnreachable, Text: err.Error()}
 	}
 	defer c.Close()
+	if u.scope != "" {
+		if u.key, err = wrap.AcquiredKey(ctx, u.app, c, u.scope, wrap.Acquired(u.app.Process)[u.scope]); err != nil {
+			return err
+		}
+	}
 	e, err := u.begin(ctx, c)
 	if err != nil {
 		return u.notBegun(err)

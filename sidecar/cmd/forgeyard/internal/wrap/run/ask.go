@@ -21,10 +21,6 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 )
 
-// lineageVariable names the operation that a run belongs to, for the runs inside
-// it.
-const lineageVariable = "FORGEYARD_LINEAGE"
-
 // ask is a request to the authority, read from the flags.
 type ask struct {
 	scopes  []scope.Scope // the first stands for all
@@ -129,7 +125,7 @@ func (f *runFlags) holds(command string) (lease.Holder, error) {
 func (f *runFlags) belongsTo(outer string) (string, error) {
 	name, from := f.lineage, "--lineage"
 	if name == "" {
-		name, from = "run-"+rand.Text()[:10], lineageVariable
+		name, from = "run-"+rand.Text()[:10], wrap.LineageVariable
 		if outer != "" {
 			name = outer + "/" + rand.Text()[:10]
 		}

@@ -14,6 +14,10 @@
 // another run shares its scopes and never waits for it; two runs inside a third one exclude
 // each other (TestFC33_RunsInsideARun).
 //
+// `forgeyard acquire` asks and waits in the same way, and leaves the hold to the sidecar. Later runs share
+// its lease, and start nothing once that has ended (TestStepsShareOneLeaseOverARestartOfTheSidecar,
+// TestStepsFailOnceTheirLeaseHasEnded).
+//
 // Not promised: that a killed run ends its processes before the scope is released if the
 // sidecar was restarted since the run began. They end a moment later.
 package run

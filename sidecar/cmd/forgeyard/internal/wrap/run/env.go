@@ -10,23 +10,14 @@ import (
 	"github.com/forgeyard/concurrency/shared/places"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 )
 
 // environ is the command's environment. What a run around this one set is
 // replaced: most programs take the first of two.
 func (r *scopeRun) environ(h *client.Hold, parts []client.Part) []string {
-	own := map[string]string{
-		lineageVariable:                  r.ask.lineage,
-		cli.OwnPrefix + "DEADLINE_IN_MS": strconv.FormatInt(h.Current().Deadline.Sub(r.clock.Boot()).Milliseconds(), 10),
-	}
-	r.flags.from.passOn(own)
-	for i, part := range parts {
-		prefix := cli.OwnPrefix
-		if i > 0 {
-			prefix += strconv.Itoa(i+1) + "_"
-		}
-		describe(own, prefix, part)
-	}
+	own := r.variables(parts)
+	own[cli.OwnPrefix+"DEADLINE_IN_MS"] = strconv.FormatInt(h.Current().Deadline.Sub(r.clock.Boot()).Milliseconds(), 10)
 	env := slices.DeleteFunc(slices.Clone(r.app.Environ), func(line string) bool {
 		name, _, _ := strings.Cut(line, "=")
 		_, replaced := own[name]
@@ -36,6 +27,20 @@ func (r *scopeRun) environ(h *client.Hold, parts []client.Part) []string {
 		env = append(env, name+"="+value)
 	}
 	return env
+}
+
+// variables describes the operation and its scopes.
+func (r *scopeRun) variables(parts []client.Part) map[string]string {
+	own := map[string]string{wrap.LineageVariable: r.ask.lineage}
+	r.flags.from.passOn(own)
+	for i, part := range parts {
+		prefix := cli.OwnPrefix
+		if i > 0 {
+			prefix += strconv.Itoa(i+1) + "_"
+		}
+		describe(own, prefix, part)
+	}
+	return own
 }
 
 // describe says what the command has of one scope.

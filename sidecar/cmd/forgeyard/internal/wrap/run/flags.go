@@ -17,6 +17,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 )
 
 // runFlags holds the flags of `forgeyard run`.
@@ -86,7 +87,7 @@ func (f *runFlags) whoAsks(set *pflag.FlagSet) {
 	set.StringVar(&f.holder, "holder", "", "name of the holder, as `kind:id` (default run:<command>-<pid>)")
 	f.from.declare(set)
 	set.StringVar(&f.operation, "operation", "", "kind of operation; rollback, destroy, publish and migration are never superseded")
-	set.StringVar(&f.lineage, "lineage", "", "`name` shared by the runs of one operation (default: a part of $"+lineageVariable+", which the outer run sets)")
+	set.StringVar(&f.lineage, "lineage", "", "`name` shared by the runs of one operation (default: a part of $"+wrap.LineageVariable+", which the outer run sets)")
 	set.BoolVar(&f.heir, "heir", false, "wait until a run with the same --lineage hands the scope over")
 	set.Func("hand-on-to", "`request` that gets the first scope after the command has succeeded; @file reads its id from a file at that time", f.setHandOnTo)
 }

@@ -3,6 +3,7 @@
 package run
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -58,7 +59,7 @@ func newRun(a *cli.App, f runFlags, args []string) (*scopeRun, error) {
 	if len(args) == 0 {
 		return nil, errors.New("no command: give it after the flags")
 	}
-	asked, err := f.ask(args[0], a.Env(lineageVariable, ""))
+	asked, err := f.ask(args[0], a.Env(wrap.LineageVariable, ""))
 	if err != nil {
 		return nil, err
 	}
@@ -87,15 +88,18 @@ func (r *scopeRun) do(ctx context.Context) error {
 		return r.finish(cli.ExitUnreachable, "unreachable", err.Error())
 	}
 	defer c.Close()
+	if err := r.stillAcquired(ctx, c); err != nil {
+		return err
+	}
 	events := make(chan client.Event, 1)
 	hold, err := r.acquire(ctx, c, signals, events)
 	if err != nil {
 		return r.refused(err)
 	}
 	parts, err := r.owned(hold)
-	if err != nil {
+	if err = cmp.Or(err, r.sharesAcquired(parts)); err != nil {
 		r.release(ctx, hold, signals)
-		return r.finish(cli.ExitRefused, "refused", err.Error())
+		return r.notAcquired(err)
 	}
 	group, err := r.start(hold, parts, line, signals)
 	if err != nil {

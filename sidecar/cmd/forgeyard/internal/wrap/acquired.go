@@ -1,0 +1,104 @@
+//go:build linux
+
+package wrap
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/wire"
+	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// AcquiredVariable tells later steps which leases `forgeyard acquire` has left to them, as words of the
+// form scope=lease. It holds no secret.
+const AcquiredVariable = cli.OwnPrefix + "ACQUIRED"
+
+// LineageVariable names the operation that a run belongs to, for the runs inside it.
+const LineageVariable = cli.OwnPrefix + "LINEAGE"
+
+// Acquired returns the ids of the leases in AcquiredVariable, by scope.
+func Acquired(p cli.Process) map[string]string {
+	leases := map[string]string{}
+	for _, word := range strings.Fields(p.Env(AcquiredVariable, "")) {
+		if at := strings.LastIndexByte(word, '='); at > 0 {
+			leases[word[:at]] = word[at+1:]
+		}
+	}
+	return leases
+}
+
+// A sidecar that restarts keeps its holds for about patienceOfRestart.
+const (
+	patienceOfRestart = 10 * time.Second
+	pauseOfRestart    = 100 * time.Millisecond
+)
+
+// OverRestart repeats a call to the sidecar while no sidecar answers, for as long as a restart may take.
+// Errors: client.ErrUnreachable with the gRPC status of the call.
+func OverRestart(ctx context.Context, call func(context.Context) error) error {
+	ctx, giveUp := context.WithTimeout(ctx, PatienceOfOutcome)
+	defer giveUp()
+	c := clock.System()
+	for until := c.Boot().Add(patienceOfRestart); ; {
+		err := call(ctx)
+		if err == nil {
+			return nil
+		}
+		if status.Code(err) != codes.Unavailable || !c.Boot().Before(until) || clock.Wait(ctx, c, pauseOfRestart) != nil {
+			return fmt.Errorf("%w: %w", client.ErrUnreachable, err)
+		}
+	}
+}
+
+// Holds returns the holds of this user on this machine. Errors: as for OverRestart.
+func Holds(ctx context.Context, c *client.Client) ([]*pb.HoldEvent, error) {
+	var r *pb.StatusResponse
+	err := OverRestart(ctx, func(ctx context.Context) (err error) {
+		r, err = c.API().Status(ctx, &pb.StatusRequest{})
+		return err
+	})
+	return slices.DeleteFunc(r.GetHolds(), func(h *pb.HoldEvent) bool { return h.GetHoldKey() == "" }), err
+}
+
+// Held reports whether a hold has not ended.
+func Held(h *pb.HoldEvent) bool {
+	return h.GetState() == string(ownership.Owned) || h.GetState() == string(ownership.Uncertain)
+}
+
+// AcquiredKey returns the key of the hold that `forgeyard acquire` has left with this lease. Its error
+// is a *cli.ExitError.
+func AcquiredKey(ctx context.Context, a *cli.App, c *client.Client, scope, lease string) (string, error) {
+	holds, err := Holds(ctx, c)
+	if err != nil {
+		return "", &cli.ExitError{Code: cli.ExitUnreachable, Text: Unanswered(a.Socket, err) + "; the command was not started"}
+	}
+	for _, h := range holds {
+		switch {
+		case h.GetLease() != lease || h.GetDetachedFor() == nil:
+		case h.GetSupersededBy() != "":
+			by := wire.FromHolder(h.GetSupersededByHolder())
+			return "", &cli.ExitError{Code: cli.ExitSuperseded, Text: fmt.Sprintf("%s was superseded by %s; the command was not started", scope, by)}
+		case Held(h):
+			return h.GetHoldKey(), nil
+		}
+	}
+	return "", AcquiredEnded(scope, lease)
+}
+
+// AcquiredEnded returns the error of a step that was to work under a lease of `forgeyard acquire`.
+func AcquiredEnded(scope, lease string) *cli.ExitError {
+	return &cli.ExitError{Code: cli.ExitLost, Text: fmt.Sprintf(
+		"%s: lease %s of `forgeyard acquire` has ended, or is not on this machine; the command was not started. "+
+			"See `forgeyard concurrency explain %[2]s`. To go on under a new lease, acquire the scope again or unset %s", scope, lease, AcquiredVariable)}
+}

@@ -1,0 +1,155 @@
+//go:build linux
+
+package release
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+const help = `Release the scopes that ` + "`forgeyard acquire`" + ` holds on this machine for a lineage and its parts.
+Run it in a last step, also after a failure. A run that still shares a lease keeps it
+until that run ends. A scope that is kept between two jobs has no lease on this machine:
+` + "`forgeyard give-back`" + ` ends that keep.`
+
+const helpEnd = `Exit codes:
+  0     the scopes are released, or nothing was acquired
+  115   the lease had ended before, so the last steps may have worked without it
+  116   the sidecar did not answer
+  117   --succeeded could not keep a scope that was acquired with --keep-for
+  2     invalid arguments`
+
+// release is one call of the command.
+type release struct {
+	app       *cli.App
+	lineage   string
+	succeeded bool
+	told      map[string]bool // by lease; the answer for the first scope of a set repeats the others
+	unkept    error           // why a scope is not kept although `forgeyard acquire --keep-for` asked for it
+}
+
+// Command returns `forgeyard release`.
+func Command(a *cli.App) *cobra.Command {
+	r := &release{app: a, told: map[string]bool{}}
+	cmd := &cobra.Command{
+		Use: "release [flags]", Short: "Release what `forgeyard acquire` holds", Long: help, Args: cobra.NoArgs, DisableFlagsInUseLine: true,
+		Example: "  forgeyard release\n  forgeyard release --lineage pipeline-77 --succeeded", Annotations: map[string]string{cli.EndAnnotation: helpEnd},
+		RunE: func(cmd *cobra.Command, _ []string) error { return r.do(cmd.Context()) },
+	}
+	cmd.Flags().StringVar(&r.lineage, "lineage", "", "`name` that was given to forgeyard acquire (default: $"+wrap.LineageVariable+", which it prints)")
+	cmd.Flags().BoolVar(&r.succeeded, "succeeded", false, "record that the steps have succeeded; --ordinal and --keep-for of forgeyard acquire count only then")
+	return cmd
+}
+
+func (r *release) do(ctx context.Context) error {
+	if r.lineage == "" {
+		r.lineage = r.app.Env(wrap.LineageVariable, "")
+	}
+	if r.lineage == "" {
+		return &cli.ExitError{Code: cli.ExitUsage, Text: "--lineage: must be given, because " + wrap.LineageVariable + " of `forgeyard acquire` is not set"}
+	}
+	c, err := client.Dial(r.app.Socket)
+	if err == nil {
+		defer c.Close()
+		err = r.releaseAll(ctx, c)
+	}
+	if errors.Is(err, client.ErrUnreachable) {
+		return &cli.ExitError{Code: cli.ExitUnreachable, Text: "the release is not confirmed: " + wrap.Unanswered(r.app.Socket, err)}
+	}
+	return err
+}
+
+func (r *release) releaseAll(ctx context.Context, c *client.Client) error {
+	all, err := wrap.Holds(ctx, c)
+	if err != nil {
+		return err
+	}
+	var own, others []*pb.HoldEvent
+	for _, h := range all {
+		if h.GetDetachedFor() != nil && lease.PartOf(h.GetLineage(), r.lineage) {
+			own = append(own, h)
+		} else if wrap.Held(h) {
+			others = append(others, h)
+		}
+	}
+	lost := r.lost(own)
+	r.succeeded = r.succeeded && lost == nil
+	for _, h := range own {
+		if err := r.releaseOne(ctx, c, h, others); err != nil {
+			return err
+		}
+	}
+	if len(own) == 0 && lost == nil {
+		r.app.Say("nothing is acquired for %s on this machine", r.lineage)
+	}
+	return cmp.Or(lost, r.unkept)
+}
+
+// lost returns an error if a lease of the lineage has ended before its release. own are its holds.
+func (r *release) lost(own []*pb.HoldEvent) error {
+	for _, h := range own {
+		if !wrap.Held(h) {
+			why := strings.TrimSuffix(h.GetReason()+": "+h.GetDetail(), ": ")
+			return &cli.ExitError{Code: cli.ExitLost, Text: fmt.Sprintf("%s: lease %s had ended before its release: %s", h.GetScope(), h.GetLease(), why)}
+		}
+	}
+	if len(own) == 0 && r.lineage == r.app.Env(wrap.LineageVariable, "") && len(wrap.Acquired(r.app.Process)) > 0 {
+		return &cli.ExitError{Code: cli.ExitLost, Text: "the lease of `forgeyard acquire` had ended before: its --for was over, it was lost, or it was released already"}
+	}
+	return nil
+}
+
+// releaseOne ends a hold. others are the holds that stay.
+func (r *release) releaseOne(ctx context.Context, c *client.Client, h *pb.HoldEvent, others []*pb.HoldEvent) error {
+	var last *pb.HoldEvent
+	err := wrap.OverRestart(ctx, func(ctx context.Context) (err error) {
+		last, err = c.API().Release(ctx, &pb.LocalReleaseRequest{HoldKey: h.GetHoldKey(), Succeeded: r.succeeded})
+		if status.Code(err) == codes.NotFound { // it went with the first scope of its set, or with a try before
+			return nil
+		}
+		return err
+	})
+	if err != nil || last == nil || !wrap.Held(h) {
+		return err
+	}
+	for _, part := range append([]*pb.HoldEvent{last}, last.GetMore()...) {
+		r.tell(part, slices.ContainsFunc(others, func(o *pb.HoldEvent) bool { return o.GetLease() == part.GetLease() }))
+	}
+	return nil
+}
+
+// tell says what has become of a scope. shared says that another hold has its lease too.
+func (r *release) tell(last *pb.HoldEvent, shared bool) {
+	if r.told[last.GetLease()] {
+		return
+	}
+	r.told[last.GetLease()] = true
+	switch scope := last.GetScope(); {
+	case last.GetReason() == string(ownership.Kept):
+		r.app.Say("%s is kept for the next job of %s until %s", scope, r.lineage, last.GetHolder().GetUntil().AsTime().Format("2006-01-02 15:04:05 MST"))
+	case last.GetReason() == string(ownership.NotKept):
+		r.unkept = &cli.ExitError{Code: cli.ExitRefused, Text: fmt.Sprintf("%s is not kept: %s", scope, last.GetDetail())}
+	case shared:
+		r.app.Say("%s is still in use on this machine, and is released when that ends", scope)
+	default:
+		r.app.Say("%s is released", scope)
+	}
+	if n := last.GetUnknownEffects(); n > 0 {
+		r.app.Say("%s: unknown outcomes: %d. List them with `forgeyard concurrency effects --state unknown`", last.GetScope(), n)
+	}
+}

@@ -1,0 +1,30 @@
+//go:build linux
+
+package run
+
+const acquireHelp = `Acquire scopes and exit. The sidecar keeps the lease until ` + "`forgeyard release`" + `, or until
+--for is over. Use it if the steps of a job are separate commands on one machine.
+
+It prints variables for the following steps. With them, ` + "`forgeyard run`" + ` and
+` + "`forgeyard effect`" + ` work under the same lease and epoch, and exit with 115 once it has ended.
+A command without these two is not stopped when the lease ends.`
+
+const acquireExamples = `  In a shell script with set -e:
+    eval "$(forgeyard acquire --scope acme/environment:prod --wait 30m --for 1h)"
+    trap 'forgeyard release' EXIT
+    forgeyard run --scope acme/environment:prod -- ./plan
+    forgeyard run --scope acme/environment:prod -- ./apply
+
+  In a step of GitHub Actions:
+    forgeyard acquire --scope acme/environment:prod --wait 30m --for 1h --format github`
+
+const acquireHelpEnd = `Formats:
+  shell    export lines for eval. After a failure, a line that makes eval fail too
+  github   appends to the file $GITHUB_ENV
+  dotenv   NAME=value lines, for a dotenv report of GitLab
+  json     one object, as with -o json
+
+The variables are those of ` + "`forgeyard run`" + `, and FORGEYARD_ACQUIRED. They hold no secret,
+unless --with-key adds the hold key and the base URLs.
+
+Exit codes: 0 if the scopes are held. 113, 114, 116, 117, 118, 130 and 2 as for ` + "`forgeyard run`" + `.`

@@ -1,0 +1,167 @@
+//go:build linux
+
+package run
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
+)
+
+// The values of --format.
+const (
+	shellFormat  = "shell"
+	githubFormat = "github"
+	dotenvFormat = "dotenv"
+	jsonFormat   = "json"
+)
+
+// githubFile names the file from which GitHub Actions takes variables for the following steps.
+const githubFile = "GITHUB_ENV"
+
+// exportFlags says how `forgeyard acquire` hands its variables on.
+type exportFlags struct {
+	format  string
+	withKey bool
+}
+
+func (f *exportFlags) declare(set *pflag.FlagSet) {
+	set.Func("format", "`form` of the variables: shell, github, dotenv or json (default shell)", func(text string) error {
+		if !slices.Contains([]string{shellFormat, githubFormat, dotenvFormat, jsonFormat}, text) {
+			return errors.New("must be shell, github, dotenv or json")
+		}
+		f.format = text
+		return nil
+	})
+	set.BoolVar(&f.withKey, "with-key", false, "also give the secret hold key and the base URLs, for steps without forgeyard run")
+}
+
+// form returns --format, or what -o says.
+func (f *exportFlags) form(a *cli.App) string {
+	switch {
+	case f.format != "":
+		return f.format
+	case a.Output == cli.TableFormat:
+		return shellFormat
+	}
+	return a.Output
+}
+
+func (f *exportFlags) check(a *cli.App) error {
+	switch form := f.form(a); {
+	case form == githubFormat && a.Env(githubFile, "") == "":
+		return errors.New("--format github: needs the variable " + githubFile + ", which GitHub Actions sets")
+	case form == dotenvFormat && f.withKey:
+		return errors.New("--with-key: cannot be combined with --format dotenv, because people can download that report; use `forgeyard run` in the following jobs")
+	case f.format == "" && form != shellFormat && form != jsonFormat:
+		return fmt.Errorf("--output %s: must be json here; --format has the other forms", form)
+	}
+	return nil
+}
+
+// failed makes `eval "$(forgeyard acquire ...)"` fail with the code of err. The status of the command
+// is lost there, and eval of nothing succeeds (POSIX, "eval").
+func (f *exportFlags) failed(a *cli.App, out io.Writer, err error) error {
+	if err != nil && f.form(a) == shellFormat {
+		fmt.Fprintf(out, "(exit %d)\n", cli.CodeOf(err))
+	}
+	return err
+}
+
+// variables returns what the following steps get. It empties what an earlier hold has left.
+func (f *exportFlags) variables(r *scopeRun, parts []client.Part) map[string]string {
+	own := r.variables(parts)
+	maps.DeleteFunc(own, func(name, value string) bool { return value == "" || secret(name) && !f.withKey })
+	for _, line := range r.app.Environ {
+		if name, _, _ := strings.Cut(line, "="); own[name] == "" && ofHold(name) {
+			own[name] = ""
+		}
+	}
+	leases := map[string]string{}
+	maps.Copy(leases, r.acquired())
+	for _, p := range parts {
+		leases[p.Scope().String()] = p.Lease()
+	}
+	var words []string
+	for _, scope := range slices.Sorted(maps.Keys(leases)) {
+		words = append(words, scope+"="+leases[scope])
+	}
+	own[wrap.AcquiredVariable], own[cli.SocketVariable] = strings.Join(words, " "), r.app.Env(cli.SocketVariable, "")
+	return own
+}
+
+// ofPart returns the name of a variable without its prefix and the number of its scope. It is empty for
+// a variable of others, and for a name that a shell would not take.
+func ofPart(name string) string {
+	rest, ours := strings.CutPrefix(name, cli.OwnPrefix)
+	if !ours || strings.Trim(rest, "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_") != "" {
+		return ""
+	}
+	return strings.TrimLeft(rest, "0123456789_")
+}
+
+// secret reports whether a variable contains a hold key.
+func secret(name string) bool {
+	return ofPart(name) == "HOLD_KEY" || strings.HasPrefix(ofPart(name), "URL_")
+}
+
+// ofHold reports whether a variable describes a hold, and may be absent for another one.
+func ofHold(name string) bool {
+	part := ofPart(name)
+	return secret(name) || part == "SLOTS" || strings.HasPrefix(part, "ADDR_") || part != "" && ofFurtherScope(name)
+}
+
+// write hands the variables on.
+func (f *exportFlags) write(a *cli.App, variables map[string]string, parts []client.Part) error {
+	form := f.form(a)
+	if form == jsonFormat {
+		out := json.NewEncoder(a.Out)
+		out.SetIndent("", "  ")
+		return out.Encode(variables)
+	}
+	var text strings.Builder
+	for _, name := range slices.Sorted(maps.Keys(variables)) {
+		switch value := variables[name]; {
+		case form == shellFormat:
+			fmt.Fprintf(&text, "export %s='%s'\n", name, strings.ReplaceAll(value, "'", `'\''`))
+		case strings.ContainsAny(value, "\r\n"): // the rest would be read as another variable
+			return fmt.Errorf("%s %q: must be one line for --format %s", name, value, form)
+		default:
+			fmt.Fprintf(&text, "%s=%s\n", name, value)
+		}
+	}
+	if form == githubFormat {
+		return f.toGitHub(a, text.String(), parts)
+	}
+	_, err := io.WriteString(a.Out, text.String())
+	return err
+}
+
+// toGitHub masks the keys first, because the log of each step lists its variables
+// (https://docs.github.com/en/actions/reference/workflows-and-actions/workflow-commands).
+func (f *exportFlags) toGitHub(a *cli.App, lines string, parts []client.Part) error {
+	if f.withKey {
+		for _, p := range parts {
+			if _, err := fmt.Fprintf(a.Out, "::add-mask::%s\n", p.Key()); err != nil {
+				return err
+			}
+		}
+	}
+	file, err := os.OpenFile(a.Env(githubFile, ""), os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
+	if err != nil {
+		return fmt.Errorf("%s: %w", githubFile, err)
+	}
+	_, err = file.WriteString(lines)
+	return errors.Join(err, file.Close())
+}
