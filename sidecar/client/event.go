@@ -73,6 +73,7 @@ func (e Event) overdue(now boottime.Instant) string {
 
 func readPlace(m *pb.HoldEvent) ownership.Place {
 	p := ownership.Place{Request: m.GetRequest(), Position: int(m.GetPosition()), Parked: m.GetParked(), ParkedFor: lease.Reason(m.GetParkedReason())}
+	p.Usual = m.GetUsualDuration().AsDuration()
 	for _, a := range m.GetAhead() {
 		if s, err := scope.Parse(a.GetScope()); err == nil {
 			p.Ahead = append(p.Ahead, ownership.Ahead{

@@ -55,6 +55,9 @@ func toPlace(p coordinator.Place, now time.Time) *pb.Waiting {
 		WaitRemaining: durationpb.New(max(w.WaitUntil.Sub(now), 0)), Position: int32(p.Position),
 		HeldBy: wire.ToSummary(p.HeldBy), Scopes: people.ScopesOf(p), Origin: wire.ToOrigin(w.Origin),
 	}
+	if p.Usual > 0 {
+		out.UsualDuration = durationpb.New(p.Usual)
+	}
 	for _, a := range p.Ahead {
 		out.Ahead = append(out.Ahead, &pb.Ahead{
 			Request: a.Waiter.ID, Holder: wire.ToHolder(a.Waiter.Holder), Scope: a.Scope.String(),

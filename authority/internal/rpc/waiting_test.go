@@ -63,6 +63,23 @@ func TestFC85_WhoWaitsIsToldHisPlaceAndWhoGoesFirst(t *testing.T) {
 	require.InEpsilon(t, 3, x["queued"], 0)
 }
 
+func TestAWaiterIsToldHowLongTheScopeIsUsuallyHeld(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	a, other := b.join("node-a", "acme"), b.join("node-b", "acme")
+	for _, took := range []time.Duration{100, 900, 200} {
+		held := a.hold(queued)
+		b.clock.Advance(took * time.Millisecond)
+		a.command(&pb.Command{Action: &pb.Command_Release{Release: &pb.Release{Lease: ref(held), Why: "released"}}})
+	}
+	a.hold(queued)
+	require.Equal(t, 200*time.Millisecond, other.place(other.waits(queued, "next", 0)).GetUsualDuration().AsDuration())
+
+	const fresh = queued + "-fresh"
+	a.hold(fresh)
+	require.Nil(t, other.place(other.waits(fresh, "next", 0)).GetUsualDuration())
+}
+
 // The grant comes with the set of the session, which it is told to fetch; the
 // receipt comes with the claim.
 func TestI9_TheNextOneIsToldAsSoonAsTheScopeIsReleased(t *testing.T) {

@@ -69,6 +69,9 @@ func (v *service) event(t ownership.Term, own bool) *pb.HoldEvent {
 func place(e *pb.HoldEvent, p ownership.Place) {
 	e.Request, e.Position, e.Parked = p.Request, int32(p.Position), p.Parked
 	e.ParkedReason = string(p.ParkedFor)
+	if p.Usual > 0 {
+		e.UsualDuration = durationpb.New(p.Usual)
+	}
 	for _, a := range p.Ahead {
 		e.Ahead = append(e.Ahead, &pb.Ahead{
 			Request: a.Request, Holder: wire.ToHolder(a.Holder), Scope: a.Scope.String(), Since: wire.ToTime(a.Since),

@@ -52,7 +52,7 @@ func receivedLease(l lease.Lease) lease.Lease {
 func toStanding(p inmemory.Place) node.Standing {
 	w := p.Waiter
 	out := node.Standing{
-		Place: ownership.Place{Request: w.ID, Position: p.Position, Parked: w.Parked, ParkedFor: w.ParkedFor},
+		Place: ownership.Place{Request: w.ID, Position: p.Position, Parked: w.Parked, ParkedFor: w.ParkedFor, Usual: p.Usual},
 		State: w.State, Reason: w.Reason, Detail: w.Detail, HeldBy: p.HeldBy, Scopes: w.Scopes(),
 	}
 	for _, a := range p.Ahead {

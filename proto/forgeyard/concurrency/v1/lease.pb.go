@@ -752,8 +752,11 @@ type Waiting struct {
 	HeldBy   *Summary `protobuf:"bytes,16,opt,name=held_by,json=heldBy,proto3" json:"held_by,omitempty"` // The holder that it waits for. Set together with position.
 	// The reason in parked as one word for programs, such as blocked, frozen or cleaning. Older
 	// authorities leave it empty.
-	ParkedReason  string  `protobuf:"bytes,17,opt,name=parked_reason,json=parkedReason,proto3" json:"parked_reason,omitempty"`
-	Origin        *Origin `protobuf:"bytes,30,opt,name=origin,proto3" json:"origin,omitempty"` // The page of the job and the person who started it, if the job has told them.
+	ParkedReason string `protobuf:"bytes,17,opt,name=parked_reason,json=parkedReason,proto3" json:"parked_reason,omitempty"`
+	// How long the scope of held_by is usually held. Only the node of the request gets it, and only if
+	// enough leases were released.
+	UsualDuration *durationpb.Duration `protobuf:"bytes,25,opt,name=usual_duration,json=usualDuration,proto3" json:"usual_duration,omitempty"`
+	Origin        *Origin              `protobuf:"bytes,30,opt,name=origin,proto3" json:"origin,omitempty"` // The page of the job and the person who started it, if the job has told them.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -905,6 +908,13 @@ func (x *Waiting) GetParkedReason() string {
 		return x.ParkedReason
 	}
 	return ""
+}
+
+func (x *Waiting) GetUsualDuration() *durationpb.Duration {
+	if x != nil {
+		return x.UsualDuration
+	}
+	return nil
 }
 
 func (x *Waiting) GetOrigin() *Origin {
@@ -1732,7 +1742,7 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"\x04more\x18\f \x03(\v2\x1f.forgeyard.concurrency.v1.LeaseR\x04more\x12\x1a\n" +
 	"\breceipts\x18\r \x03(\fR\breceipts\x12G\n" +
 	"\vreservation\x18\x14 \x01(\v2%.forgeyard.concurrency.v1.ReservationR\vreservation\x125\n" +
-	"\x05taken\x18\x15 \x03(\v2\x1f.forgeyard.concurrency.v1.TakerR\x05taken\"\x93\x05\n" +
+	"\x05taken\x18\x15 \x03(\v2\x1f.forgeyard.concurrency.v1.TakerR\x05taken\"\xd5\x05\n" +
 	"\aWaiting\x12\x18\n" +
 	"\arequest\x18\x01 \x01(\tR\arequest\x12\x16\n" +
 	"\x06scopes\x18\x02 \x03(\tR\x06scopes\x12\x14\n" +
@@ -1751,7 +1761,8 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"\bposition\x18\x0e \x01(\x05R\bposition\x125\n" +
 	"\x05ahead\x18\x0f \x03(\v2\x1f.forgeyard.concurrency.v1.AheadR\x05ahead\x12:\n" +
 	"\aheld_by\x18\x10 \x01(\v2!.forgeyard.concurrency.v1.SummaryR\x06heldBy\x12#\n" +
-	"\rparked_reason\x18\x11 \x01(\tR\fparkedReason\x128\n" +
+	"\rparked_reason\x18\x11 \x01(\tR\fparkedReason\x12@\n" +
+	"\x0eusual_duration\x18\x19 \x01(\v2\x19.google.protobuf.DurationR\rusualDuration\x128\n" +
 	"\x06origin\x18\x1e \x01(\v2 .forgeyard.concurrency.v1.OriginR\x06origin\"\x8b\x02\n" +
 	"\x05Ahead\x12\x18\n" +
 	"\arequest\x18\x01 \x01(\tR\arequest\x128\n" +
@@ -1890,30 +1901,31 @@ var file_forgeyard_concurrency_v1_lease_proto_depIdxs = []int32{
 	0,  // 24: forgeyard.concurrency.v1.Waiting.holder:type_name -> forgeyard.concurrency.v1.Holder
 	7,  // 25: forgeyard.concurrency.v1.Waiting.ahead:type_name -> forgeyard.concurrency.v1.Ahead
 	4,  // 26: forgeyard.concurrency.v1.Waiting.held_by:type_name -> forgeyard.concurrency.v1.Summary
-	1,  // 27: forgeyard.concurrency.v1.Waiting.origin:type_name -> forgeyard.concurrency.v1.Origin
-	0,  // 28: forgeyard.concurrency.v1.Ahead.holder:type_name -> forgeyard.concurrency.v1.Holder
-	15, // 29: forgeyard.concurrency.v1.Ahead.since:type_name -> google.protobuf.Timestamp
-	1,  // 30: forgeyard.concurrency.v1.Ahead.origin:type_name -> forgeyard.concurrency.v1.Origin
-	15, // 31: forgeyard.concurrency.v1.Effect.started_at:type_name -> google.protobuf.Timestamp
-	15, // 32: forgeyard.concurrency.v1.Effect.settled_at:type_name -> google.protobuf.Timestamp
-	12, // 33: forgeyard.concurrency.v1.Evidence.scope:type_name -> forgeyard.concurrency.v1.ClosedState
-	3,  // 34: forgeyard.concurrency.v1.Evidence.holder:type_name -> forgeyard.concurrency.v1.Lease
-	3,  // 35: forgeyard.concurrency.v1.Evidence.unsettled:type_name -> forgeyard.concurrency.v1.Lease
-	14, // 36: forgeyard.concurrency.v1.Evidence.effects:type_name -> forgeyard.concurrency.v1.ReportedEffect
-	13, // 37: forgeyard.concurrency.v1.ClosedState.closure:type_name -> forgeyard.concurrency.v1.Closure
-	15, // 38: forgeyard.concurrency.v1.Closure.since:type_name -> google.protobuf.Timestamp
-	3,  // 39: forgeyard.concurrency.v1.Closure.last:type_name -> forgeyard.concurrency.v1.Lease
-	3,  // 40: forgeyard.concurrency.v1.Closure.present:type_name -> forgeyard.concurrency.v1.Lease
-	9,  // 41: forgeyard.concurrency.v1.Closure.calls:type_name -> forgeyard.concurrency.v1.Effect
-	9,  // 42: forgeyard.concurrency.v1.ReportedEffect.effect:type_name -> forgeyard.concurrency.v1.Effect
-	15, // 43: forgeyard.concurrency.v1.ReportedEffect.reported_at:type_name -> google.protobuf.Timestamp
-	10, // 44: forgeyard.concurrency.v1.ReportedEffect.resolution:type_name -> forgeyard.concurrency.v1.Resolution
-	15, // 45: forgeyard.concurrency.v1.ReportedEffect.resolved_at:type_name -> google.protobuf.Timestamp
-	46, // [46:46] is the sub-list for method output_type
-	46, // [46:46] is the sub-list for method input_type
-	46, // [46:46] is the sub-list for extension type_name
-	46, // [46:46] is the sub-list for extension extendee
-	0,  // [0:46] is the sub-list for field type_name
+	16, // 27: forgeyard.concurrency.v1.Waiting.usual_duration:type_name -> google.protobuf.Duration
+	1,  // 28: forgeyard.concurrency.v1.Waiting.origin:type_name -> forgeyard.concurrency.v1.Origin
+	0,  // 29: forgeyard.concurrency.v1.Ahead.holder:type_name -> forgeyard.concurrency.v1.Holder
+	15, // 30: forgeyard.concurrency.v1.Ahead.since:type_name -> google.protobuf.Timestamp
+	1,  // 31: forgeyard.concurrency.v1.Ahead.origin:type_name -> forgeyard.concurrency.v1.Origin
+	15, // 32: forgeyard.concurrency.v1.Effect.started_at:type_name -> google.protobuf.Timestamp
+	15, // 33: forgeyard.concurrency.v1.Effect.settled_at:type_name -> google.protobuf.Timestamp
+	12, // 34: forgeyard.concurrency.v1.Evidence.scope:type_name -> forgeyard.concurrency.v1.ClosedState
+	3,  // 35: forgeyard.concurrency.v1.Evidence.holder:type_name -> forgeyard.concurrency.v1.Lease
+	3,  // 36: forgeyard.concurrency.v1.Evidence.unsettled:type_name -> forgeyard.concurrency.v1.Lease
+	14, // 37: forgeyard.concurrency.v1.Evidence.effects:type_name -> forgeyard.concurrency.v1.ReportedEffect
+	13, // 38: forgeyard.concurrency.v1.ClosedState.closure:type_name -> forgeyard.concurrency.v1.Closure
+	15, // 39: forgeyard.concurrency.v1.Closure.since:type_name -> google.protobuf.Timestamp
+	3,  // 40: forgeyard.concurrency.v1.Closure.last:type_name -> forgeyard.concurrency.v1.Lease
+	3,  // 41: forgeyard.concurrency.v1.Closure.present:type_name -> forgeyard.concurrency.v1.Lease
+	9,  // 42: forgeyard.concurrency.v1.Closure.calls:type_name -> forgeyard.concurrency.v1.Effect
+	9,  // 43: forgeyard.concurrency.v1.ReportedEffect.effect:type_name -> forgeyard.concurrency.v1.Effect
+	15, // 44: forgeyard.concurrency.v1.ReportedEffect.reported_at:type_name -> google.protobuf.Timestamp
+	10, // 45: forgeyard.concurrency.v1.ReportedEffect.resolution:type_name -> forgeyard.concurrency.v1.Resolution
+	15, // 46: forgeyard.concurrency.v1.ReportedEffect.resolved_at:type_name -> google.protobuf.Timestamp
+	47, // [47:47] is the sub-list for method output_type
+	47, // [47:47] is the sub-list for method input_type
+	47, // [47:47] is the sub-list for extension type_name
+	47, // [47:47] is the sub-list for extension extendee
+	0,  // [0:47] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_lease_proto_init() }
