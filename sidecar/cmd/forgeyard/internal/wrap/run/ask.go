@@ -145,6 +145,8 @@ func (f *runFlags) waits() error {
 		return nil
 	case f.mode == lease.ModeCancelPrevious:
 		return errors.New("--mode cancel-previous: needs --wait, for example --wait 5m, because the older run has to end first")
+	case f.mode == lease.ModeLatest:
+		return errors.New("--mode latest: needs --wait, for example --wait 1h, because the current run finishes first")
 	case f.heir:
 		return errors.New("--heir: needs --wait, for example --wait 1h")
 	case f.patient:

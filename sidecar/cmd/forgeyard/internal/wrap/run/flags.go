@@ -76,9 +76,9 @@ func (f *runFlags) howToWait(set *pflag.FlagSet) {
 	f.wait = cli.Period{Longest: lease.MaxWait}
 	set.Var(&f.wait, "wait", "how long to wait for a busy scope (default: not at all)")
 	f.skip.declare(set)
-	set.Func("mode", modeWords+" (default: as the policy says)", f.setMode)
+	set.Func("mode", lease.ModeNames()+" (default: as the policy says)", f.setMode)
 	set.Func("priority", fmt.Sprintf("0 to %d; higher priorities are served earlier (default 0)", waitqueue.MaxPriority), f.setPriority)
-	set.Func("ordinal", "`number` of this run; it is refused if a run with a higher number has succeeded on the scope", f.setOrdinal)
+	set.Func("ordinal", "`number` of this run; it is refused if a run with a higher number has succeeded on the scope, unless it is a rollback", f.setOrdinal)
 	set.BoolVar(&f.patient, "patient", false, "also wait while the scope is closed")
 	set.StringVar(&f.override, "override-freeze", "", "ignore a freeze of the scope; the `reason` is written to the audit log")
 }
@@ -163,12 +163,9 @@ func (f *runFlags) setExpected(text string) error {
 	return nil
 }
 
-// modeWords are those that modes knows.
-const modeWords = "queue, cancel-previous, reject-new or allow-parallel"
-
 func (f *runFlags) setMode(text string) error {
 	if !slices.Contains(lease.Modes(), lease.Mode(text)) {
-		return errors.New("must be " + modeWords)
+		return errors.New("must be " + lease.ModeNames())
 	}
 	f.mode = lease.Mode(text)
 	return nil
