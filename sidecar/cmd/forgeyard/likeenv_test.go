@@ -81,6 +81,7 @@ func commandLines() []commandLine {
 		{name: "the rest of the input", line: `printf 'a\nb\n' | { "$@" sh -c 'read -r l; echo $l'; cat; }`, shows: "a\nb\n"},
 		{name: "closed descriptors", line: `"$@" sh -c 'for n in 0 1 2; do [ -e /proc/$$/fd/$n ] || echo closed >&3; done' 3>&1 <&- >&- 2>&-`, shows: "closed\nclosed\nclosed", ours: "exit 0"},
 		{name: "the jobserver of make", line: `W="$*" make -s -j2 2>&1`, shows: "--jobserver-auth"},
+		{name: "a child from before", line: `mkfifo log.$$; { cat; echo end; } <log.$$ & exec "$@" echo a >log.$$`, shows: "a\nend\nexit 0"},
 		{name: "environment", line: `env 'odd name=1' 'f%%=() { :; }' EMPTY= "BYTES=$(printf '\377')" "$@" env | grep -aEv '` + documented + `' | sort`, shows: "odd name=1"},
 		{name: "limits", line: `ulimit -Sn 200; ulimit -Ss 4000; ulimit -Sc 0; "$@" cat /proc/self/limits`, shows: " 200 "},
 		{name: "umask, niceness, directory", line: `umask 027; cd link; nice -n 19 "$@" sh -c 'umask; nice; pwd; pwd -P'`, shows: "0027\n19\n"},

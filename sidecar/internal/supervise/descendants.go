@@ -1,28 +1,46 @@
 package supervise
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"slices"
 	"strconv"
 	"strings"
+
+	"golang.org/x/sys/unix"
 )
 
 // descendants lists the children of a process, theirs, and so on, as /proc
 // shows them at this moment. What forks while it looks is found by the next
-// look.
-func descendants(pid int) []int {
+// look. It leaves out the processes in except, with all below them.
+func descendants(pid int, except []int) []int {
+	return below(pid, children(except))
+}
+
+// children lists the children of every process, without those in except.
+func children(except []int) map[int][]int {
 	parents := map[int][]int{}
 	for _, child := range numbered("/proc") {
 		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", child))
 		if err != nil {
 			continue // it ended
 		}
-		if parent, err := parentOf(string(text)); err == nil {
+		if parent, err := parentOf(string(text)); err == nil && !slices.Contains(except, child) {
 			parents[parent] = append(parents[parent], child)
 		}
 	}
-	return below(pid, parents)
+	return parents
+}
+
+// earlierChildren lists the children that this process has now. A shell that replaces itself by this
+// program leaves some, such as the tee of "> >(tee log)". Most processes have none, and read no /proc.
+func earlierChildren() []int {
+	var info unix.Siginfo
+	if errors.Is(unix.Waitid(unix.P_ALL, 0, &info, unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil), unix.ECHILD) {
+		return nil
+	}
+	return children(nil)[os.Getpid()]
 }
 
 // numbered lists the processes or threads in a directory of /proc.
@@ -41,15 +59,15 @@ func numbered(dir string) (ids []int) {
 // reaped (proc_tid_children(5)), so only the goroutine that reaps may call it. It returns false if
 // the kernel has no such lists.
 func onlyChild(pid int) bool {
-	var children []string
+	var own []string
 	for _, thread := range numbered("/proc/self/task") {
 		list, err := os.ReadFile(fmt.Sprintf("/proc/self/task/%d/children", thread))
 		if err != nil {
 			return false
 		}
-		children = append(children, strings.Fields(string(list))...)
+		own = append(own, strings.Fields(string(list))...)
 	}
-	return slices.Equal(children, []string{strconv.Itoa(pid)})
+	return slices.Equal(own, []string{strconv.Itoa(pid)})
 }
 
 // parentOf reads the parent from a process' stat. The name in parentheses may

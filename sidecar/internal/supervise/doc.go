@@ -24,6 +24,8 @@
 //     started ends the start (TestFC25_ATermBeforeTheStartEndsTheStart).
 //   - With Spec.Terminal the command can use the terminal, and Ctrl-Z stops neither it nor this
 //     process (TestOnATerminalTheWrappersBehaveLikeEnv of the command forgeyard).
+//   - Children that this process had before the command are neither ended nor waited for
+//     (TestTheWrappersBehaveLikeEnv of the command forgeyard). Their orphans count as the command's.
 //   - The command dies with this process, also after kill -9.
 //   - With an Inner supervisor, all processes of the command die when either supervisor dies;
 //     with a cgroup, also when both die at once. Keep stays open until then.

@@ -51,7 +51,8 @@ type Group struct {
 	told       map[int]string // the programs that Terminate has reached, by pid
 
 	mu       sync.Mutex
-	watcher  int // pid of the process that watches over the cgroup
+	watcher  int   // pid of the process that watches over the cgroup
+	earlier  []int // children from before the command, which are not of it
 	status   unix.WaitStatus
 	terminal terminal
 	frozen   bool          // by signals
@@ -78,6 +79,7 @@ func Start(s Spec) (*Group, error) {
 		return nil, fmt.Errorf("become reaper: %w", err)
 	}
 	g := &Group{inner: s.Inner, reaped: make(chan struct{}, 1), done: make(chan struct{}), exited: make(chan struct{})}
+	g.earlier = earlierChildren()
 	g.terminal, g.background = openTerminal(s), make(chan struct{}, 1)
 	started := make(chan error, 1)
 	go g.run(path, s, started)
@@ -135,28 +137,43 @@ func (g *Group) attributes(s Spec) *syscall.SysProcAttr {
 
 func (g *Group) reap() {
 	defer close(g.done)
-	for {
-		var status unix.WaitStatus
-		pid, err := unix.Wait4(-1, &status, unix.WUNTRACED, nil)
-		switch {
-		case errors.Is(err, unix.EINTR):
-			continue
-		case err != nil: // ECHILD: nothing is left
-			if g.cgroup != nil {
-				g.cgroup.awaitEmpty()
-				g.cgroup.remove()
-			}
-			return
-		}
-		if status.Stopped() {
-			g.stopped(pid, status.StopSignal())
-			continue
-		}
-		g.ended(pid, status)
-		select {
-		case g.reaped <- struct{}{}:
-		default:
-		}
+	for g.reapOne() {
+	}
+	if g.cgroup != nil {
+		g.cgroup.awaitEmpty()
+		g.cgroup.remove()
+	}
+}
+
+// reapOne waits for one child. It returns false when no child of the command is left.
+func (g *Group) reapOne() bool {
+	var status unix.WaitStatus
+	pid, err := unix.Wait4(-1, &status, unix.WUNTRACED, nil)
+	switch {
+	case err != nil:
+		return errors.Is(err, unix.EINTR) // else ECHILD
+	case status.Stopped():
+		g.stopped(pid, status.StopSignal())
+		return true
+	}
+	g.ended(pid, status)
+	select {
+	case g.reaped <- struct{}{}:
+	default:
+	}
+	return !g.onlyEarlier()
+}
+
+// onlyEarlier reports whether all children are from before the command. The answer is exact: each process
+// of the command is below a child, which stays in /proc until the caller reaps it.
+func (g *Group) onlyEarlier() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	select {
+	case <-g.exited:
+		return len(g.earlier) > 0 && g.watcher == 0 && len(g.leftLocked()) == 0
+	default:
+		return false
 	}
 }
 
@@ -165,6 +182,7 @@ func (g *Group) reap() {
 func (g *Group) ended(pid int, status unix.WaitStatus) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	g.earlier = slices.DeleteFunc(g.earlier, func(child int) bool { return child == pid }) // its number is free again
 	switch pid {
 	case g.pid:
 		g.status = status
@@ -183,7 +201,7 @@ func (g *Group) ended(pid int, status unix.WaitStatus) {
 }
 
 func (g *Group) leftLocked() []int {
-	return slices.DeleteFunc(descendants(os.Getpid()), func(pid int) bool { return pid == g.watcher })
+	return slices.DeleteFunc(descendants(os.Getpid(), g.earlier), func(pid int) bool { return pid == g.watcher })
 }
 
 // Exited is closed when the command itself has ended.
