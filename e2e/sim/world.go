@@ -69,9 +69,7 @@ func (w *world) do(verb story.Verb) {
 			w.addMachine(v.Node+"'", m.Clone(v))
 		}
 	case story.Run:
-		if m, ok := find[*machine.Machine](w, v.On); ok {
-			w.jobs[v.Job] = m.Run(v, w.jobs[cmp.Or(v.After, v.Inside)])
-		}
+		w.run(v)
 	case story.Kill, story.Pause, story.Expect:
 		w.doToJob(verb)
 	case story.Reserve, story.ForceRelease, story.Prioritize:
@@ -107,6 +105,20 @@ func (w *world) addNode(v story.Node) {
 
 func (w *world) addMachine(name string, m *machine.Machine) {
 	w.machines, w.subjects[name] = append(w.machines, m), m
+}
+
+// run starts a job, after the one that it needs.
+func (w *world) run(v story.Run) {
+	start := func() {
+		if m, ok := find[*machine.Machine](w, v.On); ok {
+			w.jobs[v.Job] = m.Run(v, w.jobs[cmp.Or(v.After, v.Inside)])
+		}
+	}
+	if needed := w.jobs[v.Needs]; needed != nil {
+		w.whenEnded(needed, func() { w.agenda.After(v.Pause, start) })
+		return
+	}
+	start()
 }
 
 func (w *world) doToJob(verb story.Verb) {

@@ -46,6 +46,9 @@ func Story(seed uint64) story.Story {
 	if seed >= firstWithQueueRules {
 		a.queueRules()
 	}
+	if seed >= firstWithPipelines {
+		a.pipelines()
+	}
 	a.add(Length, story.Fill{Scope: a.scopes[0].Name, Grants: Grants, Calls: Calls})
 	slices.SortStableFunc(a.lines, func(x, y story.Line) int { return cmp.Compare(x.At, y.At) })
 	return a.lines

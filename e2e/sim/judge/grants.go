@@ -41,12 +41,13 @@ func has(leases []lease.Lease, id string) bool {
 type request struct {
 	leases []string
 	heir   bool
+	ifKept bool
 }
 
 // Asked notes the leases that one request asks for.
 func (j *Judge) Asked(leases []string, heir bool) {
 	for _, id := range leases {
-		j.requests[id] = request{leases, heir}
+		j.requests[id] = request{leases: leases, heir: heir}
 	}
 }
 

@@ -83,7 +83,7 @@ func (j *Judge) AnyBlocked(such func(scope.Scope) bool) bool {
 // Committed judges a transaction.
 func (j *Judge) Committed(c memory.Commit) {
 	for i := range c.Leases {
-		j.changed(&c.Leases[i])
+		j.changed(&c.Leases[i], c.Granted)
 	}
 	for _, r := range c.Scopes {
 		if of := j.ledger(r.Scope); of.state != r.State {
@@ -105,7 +105,7 @@ func (j *Judge) grantedAll(c *memory.Commit) {
 	}
 }
 
-func (j *Judge) changed(l *lease.Lease) {
+func (j *Judge) changed(l *lease.Lease, granted []lease.Lease) {
 	g := j.Grant(l.ID, l.Epoch)
 	if g == nil {
 		return
@@ -114,6 +114,7 @@ func (j *Judge) changed(l *lease.Lease) {
 		j.notes.Say("%s is %s: %s", g, l.State, l.EndReason)
 	}
 	g.lease = *l
+	j.checkKeepEnds(g, granted)
 	if l.State == lease.Ended {
 		g.of.held = slices.DeleteFunc(g.of.held, func(held *Grant) bool { return held == g })
 	}
@@ -126,7 +127,12 @@ func (j *Judge) granted(l lease.Lease, by *memory.Commit) {
 	j.checkEpoch(g)
 	j.checkWhole(g, by.Granted)
 	j.grants[token{l.ID, l.Epoch}], of.all = g, append(of.all, g)
+	j.checkKeepBegins(g)
+	j.checkNobodyBetween(g)
 	if l.State == lease.Ended { // by the same transaction
+		if l.IsKeep() { // a job that waited may continue it
+			of.succeed(g)
+		}
 		return
 	}
 	j.checkRoom(g)

@@ -27,7 +27,7 @@ func (j *Judge) checkReserved(g *Grant, changed []reservation.Reservation) {
 	owner := slices.ContainsFunc(changed, func(r reservation.Reservation) bool { return r.Lease == l.ID })
 	for _, r := range j.promises {
 		switch {
-		case !r.ExpiresAt.After(l.AcquiredAt) || !r.Covers(l.Scope) || owner && !r.Hard:
+		case !r.ExpiresAt.After(l.AcquiredAt) || !r.Covers(l.Scope) || (owner || g.follows()) && !r.Hard:
 		case r.State == reservation.Active && !r.StartsAt.After(l.AcquiredAt):
 			j.Break("FC-80", "%s is granted while the scope is reserved for %s", g, r.Owner)
 		case r.State == reservation.Pending && r.Hard && (l.MaxUntil.IsZero() || l.MaxUntil.After(r.StartsAt)):

@@ -48,7 +48,7 @@ type Job struct {
 
 // Run starts a job. kin is the job that it runs inside or after, or nil.
 func (m *Machine) Run(plan story.Run, kin *Job) *Job {
-	j := &Job{State: Waiting, host: m, plan: plan, purpose: lease.Work, actor: m.kernel.Spawn(), pid: m.agenda.NewNumber(), lineage: plan.Job, todo: plan.Calls}
+	j := &Job{State: Waiting, host: m, plan: plan, purpose: lease.Work, actor: m.kernel.Spawn(), pid: m.agenda.NewNumber(), lineage: cmp.Or(plan.Pipeline, plan.Job), todo: plan.Calls}
 	j.deadline = alarm{clocks: &m.clocks, actor: j.actor, ring: j.giveUp}
 	switch {
 	case m.kernel.Dead() || len(plan.Scopes) == 0:

@@ -27,6 +27,7 @@ func (j *Job) request() node.Start {
 	case plan.Latest:
 		r.Mode = lease.ModeLatest
 	}
+	r.KeepFor, r.IfKept = plan.KeepFor, plan.IfKept
 	if j.parent != nil && len(j.parent.keys) > 0 {
 		r.Parent = j.parent.keys[0]
 	}

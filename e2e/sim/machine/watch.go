@@ -144,6 +144,9 @@ func (w *watch) asked(m node.Message) {
 		leases = append(leases, a.Lease)
 	}
 	w.judge.Asked(leases, m.Command.Acquire.Heir)
+	if m.Command.Acquire.IfKept {
+		w.judge.DemandsKeep(leases)
+	}
 }
 
 func (w *watch) answered(r *node.Reply) {

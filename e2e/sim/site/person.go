@@ -52,6 +52,7 @@ func (p *Person) visit() {
 	p.readmit()
 	p.liftReservations()
 	p.endClaims()
+	p.endKeeps()
 }
 
 // Decide carries out a decision about a scope.

@@ -55,6 +55,11 @@ type (
 		Bound       bool          // its hold is bound to its process, not to a stream
 		Inside      string        // a job on the same node whose leases it shares
 		After       string        // a job that hands its scope on to this one
+		Pipeline    string        // its lineage, which other jobs share
+		KeepFor     time.Duration
+		IfKept      bool
+		Needs       string        // a job that has to end before this one starts
+		Pause       time.Duration // between the two
 	}
 	// Reserve reserves one unit of a scope for a job.
 	Reserve struct {
