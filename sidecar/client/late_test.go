@@ -39,6 +39,13 @@ func (lateSidecar) Hold(_ *pb.HoldRequest, stream grpc.ServerStreamingServer[pb.
 // grantedBy serves a sidecar of the test, and acquires a scope from it.
 func grantedBy(t *testing.T, sidecar pb.LocalServiceServer) *client.Hold {
 	t.Helper()
+	h, err := clientOf(t, sidecar).Acquire(within(t), prod(t))
+	require.NoError(t, err)
+	return h
+}
+
+func clientOf(t *testing.T, sidecar pb.LocalServiceServer) *client.Client {
+	t.Helper()
 	socket := filepath.Join(t.TempDir(), "s")
 	l, err := net.Listen("unix", socket)
 	require.NoError(t, err)
@@ -49,9 +56,7 @@ func grantedBy(t *testing.T, sidecar pb.LocalServiceServer) *client.Hold {
 	c, err := client.Dial(socket)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, c.Close()) })
-	h, err := c.Acquire(within(t), prod(t))
-	require.NoError(t, err)
-	return h
+	return c
 }
 
 func TestEventThatIsReadLateGrantsNoTime(t *testing.T) {

@@ -1,6 +1,7 @@
 package client_test
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -42,6 +43,24 @@ func TestASidecarThatCannotRecordWorkSaysSoAndGrantsAllTheSame(t *testing.T) {
 	require.Equal(t, string(ownership.UpgradeNeeded), refused.Reason)
 	require.Contains(t, refused.Detail, "upgrade the sidecar")
 	require.NoError(t, h.Context().Err())
+}
+
+// Status implements pb.LocalServiceServer. The first release announces no abilities.
+func (firstRelease) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse, error) {
+	return &pb.StatusResponse{}, nil
+}
+
+func TestASidecarThatWouldIgnoreAKeepIsNotAsked(t *testing.T) {
+	t.Parallel()
+	c := clientOf(t, firstRelease{})
+	for _, keep := range []client.Option{client.KeepFor(time.Hour), client.IfKept()} {
+		_, err := c.Acquire(within(t), prod(t), client.Lineage("pipeline-77"), keep)
+		var refused *client.RefusedError
+		require.ErrorAs(t, err, &refused)
+		require.Equal(t, string(ownership.UpgradeNeeded), refused.Reason)
+	}
+	_, err := c.GiveBack(within(t), prod(t), "pipeline-77")
+	require.ErrorContains(t, err, "upgrade the sidecar")
 }
 
 // A sidecar that dropped a part of a request would grant it on other terms.

@@ -28,6 +28,7 @@ func (c *Core) Committed(commands []fold.Command, out fold.Outcome) {
 // Happened counts and logs the events of a transaction. The engine calls it after each commit.
 func (c *Core) Happened(ev fold.Events) {
 	c.metrics.count(ev)
+	c.noteKeeps(ev)
 	for _, q := range ev.Queued {
 		c.logWait(q)
 	}

@@ -21,6 +21,7 @@ type metrics struct {
 	stale      *prometheus.CounterVec
 	force      *prometheus.CounterVec
 	reconcile  *prometheus.CounterVec
+	keeps      *prometheus.CounterVec
 	passed     *prometheus.CounterVec
 
 	keyConflicts prometheus.Counter
@@ -47,6 +48,7 @@ func newMetrics(r prometheus.Registerer) *metrics {
 		reconcile:  vec("concurrency_reconciliation_total", "Accounts of nodes and decisions of people about unclean ends, by kind and outcome.", "scope_kind", "result"),
 		force:      vec("concurrency_force_release_total", "Force releases, by outcome.", "scope_kind", "result"),
 		passed:     vec("concurrency_sets_passed_total", "Requests that were granted while a set of scopes waited before them.", "scope_kind"),
+		keeps:      newKeepCounter(f),
 
 		keyConflicts: one("idempotency_conflict_total", "Requests refused because their idempotency key was used for another one."),
 		keysLost:     one("idempotency_unknown_total", "Executions with an unknown outcome, because their owner was lost."),
@@ -75,6 +77,7 @@ func (m *metrics) start() {
 		}
 		m.stale.WithLabelValues(kind, string(lease.Lost)+":"+string(lease.NoLease))
 		m.passed.WithLabelValues(kind)
+		m.keeps.WithLabelValues(kind, string(lease.RanOut))
 		m.force.WithLabelValues(kind, string(lease.Done))
 		m.force.WithLabelValues(kind, string(lease.IsDraining))
 		m.wait.WithLabelValues(kind, string(waitqueue.Granted), string(lease.HolderRun)) // only the default kind: each has twelve series

@@ -90,7 +90,7 @@ func (j jobData) Turns() time.Duration {
 // Start returns when the job probably starts, or the zero time if nobody can say.
 func (j jobData) Start() time.Time {
 	s := j.Of
-	if !s.Usual.Known() || len(s.Held) == 0 {
+	if !s.Usual.Known() || len(s.Held) == 0 || s.Held[0].IsKeep() {
 		return time.Time{}
 	}
 	free := s.Held[0].AcquiredAt.Add(s.Usual.Median)

@@ -104,7 +104,7 @@ func (d releaseData) Closes() bool { return d.Risky() && d.Policy.OnUncleanEnd =
 
 // MayClose reports whether a killed command or a silent node would close it.
 func (d releaseData) MayClose() bool {
-	return d.Policy.OnUncleanEnd == lease.ReconcileAfter && d.Holder.Holder.Kind != lease.HolderPerson
+	return d.Policy.OnUncleanEnd == lease.ReconcileAfter && d.Holder.Node != ""
 }
 
 // Others counts the holders that go on. With any, nobody can say who is next.

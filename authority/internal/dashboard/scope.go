@@ -221,7 +221,7 @@ func (s *scopeData) Lane(h *holding) template.HTML {
 	if h != nil {
 		c.Bar("held", w.X(h.AcquiredAt), 100, h.Holder.ID)
 		posts = append(posts, h.AcquiredAt)
-		if usual := h.AcquiredAt.Add(s.Usual.Median); s.Usual.Known() && usual.Before(w.Now) {
+		if usual := h.AcquiredAt.Add(s.Usual.Median); s.Usual.Known() && !h.IsKeep() && usual.Before(w.Now) {
 			c.Box("warn", w.X(usual), 100, 12, 4)
 		}
 	}

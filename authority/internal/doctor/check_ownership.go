@@ -143,7 +143,7 @@ func beingReset(f *facts, r lease.Record, since time.Time) bool {
 func unswept(f *facts, l lease.Lease) string {
 	s, known := f.sessions[l.Session]
 	switch {
-	case l.Session == "": // of a person
+	case l.Session == "": // of a person, or a keep
 		if f.overdue(l.MaxUntil) {
 			return "its time ended " + lasting(f.Now.Sub(l.MaxUntil)) + " ago"
 		}

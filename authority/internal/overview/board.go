@@ -140,7 +140,7 @@ func StateOf(l lease.Lease, n *Node, usual coordinator.Usual, now time.Time) Sta
 		return Uncertain
 	case l.Purpose == lease.Clean:
 		return Cleaning
-	case usual.Overdue(now.Sub(l.AcquiredAt)):
+	case !l.IsKeep() && usual.Overdue(now.Sub(l.AcquiredAt)): // a keep has its own time
 		return Overdue
 	case condition == nodehealth.Flapping:
 		return Flapping

@@ -65,6 +65,9 @@ func (c *Coordinator) heldBy(ctx context.Context, p *coordinator.Place) error {
 		for _, l := range view.Leases {
 			if l.Units() > 0 && !l.KeptFor(p.Waiter.Lineage) {
 				p.HeldBy = f.Summarize(l, view.Sessions[l.Session])
+				if l.IsKeep() { // how long jobs take says nothing about it
+					return nil
+				}
 				p.Usual, err = c.usuals.of(ctx, c.cfg.Store, &l, len(view.Leases), f.Now)
 				return err
 			}

@@ -47,6 +47,8 @@ func adviseHolder(x Explanation) []string {
 		return adviseDraining(x)
 	case x.Holder != nil && x.Holder.Holder.Kind == lease.HolderPerson:
 		return advisePerson(x)
+	case x.Holder != nil && x.Holder.Holder.Kind == lease.HolderPipeline:
+		return advisePipeline(x)
 	case x.State == StateCleaning && x.Holder.Alive:
 		return adviseCleaning(x)
 	case x.Holder != nil && x.Holder.Alive:

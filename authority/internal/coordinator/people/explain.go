@@ -115,8 +115,8 @@ func (c *Coordinator) explainHolder(ctx context.Context, view store.ScopeView, x
 		x.State = StateCleaning
 	}
 	x.Holder, x.HeldUntil = f.Summarize(l, s), l.MaxUntil
-	if l.Holder.Kind == lease.HolderPerson {
-		return // a person has no sidecar that knows more
+	if l.Session == "" {
+		return // a person or a keep has no sidecar that knows more
 	}
 	if l.State == lease.Draining {
 		x.State = StateDraining

@@ -54,7 +54,7 @@ func optionalTenant(tenant string) error {
 // holderFilter reads a holder as any message prints it, or a kind alone.
 func holderFilter(text string) (lease.Holder, error) {
 	kind, id, _ := strings.Cut(typed.Holder(text), ":")
-	h, kinds := lease.Holder{Kind: lease.HolderKind(kind), ID: id}, append(lease.HolderKinds(), lease.HolderPerson)
+	h, kinds := lease.Holder{Kind: lease.HolderKind(kind), ID: id}, append(lease.HolderKinds(), lease.HolderPerson, lease.HolderPipeline)
 	if text != "" && !slices.Contains(kinds, h.Kind) {
 		return h, &input.Error{Field: "holder", Value: input.Clip(text), Problem: "must read kind:id, for example deployment:web-42, or be a kind alone; use the search for a part of an id"}
 	}

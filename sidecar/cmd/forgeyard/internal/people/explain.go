@@ -99,6 +99,9 @@ func explainTables(g *show.Grid, r *pb.ExplainScopeResponse) {
 
 // summaryText names holder, node, epoch, since and liveness in one line.
 func summaryText(h *pb.Summary) string {
+	if byPipeline(h.GetHolder()) {
+		return fmt.Sprintf("%s with epoch %d since %s (kept for its next job until %s)", show.Holder(h.GetHolder()), h.GetEpoch(), show.When(h.GetSince()), show.When(h.GetUntil()))
+	}
 	if byPerson(h.GetHolder()) {
 		return fmt.Sprintf("%s with epoch %d since %s (claimed for another %s)", show.Holder(h.GetHolder()), h.GetEpoch(), show.When(h.GetSince()), show.Span(h.GetExpiresIn()))
 	}

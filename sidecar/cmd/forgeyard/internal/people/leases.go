@@ -39,6 +39,9 @@ func leaseRows(g *show.Grid, rows []*pb.LeaseRow, origins wide) {
 		if byPerson(l.GetHolder()) && r.GetAlive() { // it has no heartbeat
 			alive, expires = "claimed", expires+", at "+show.When(l.GetMaxUntil())
 		}
+		if byPipeline(l.GetHolder()) && r.GetAlive() {
+			alive, expires = "kept", expires+", at "+show.When(l.GetMaxUntil())
+		}
 		origins.row(g, l.GetOrigin(), l.GetScope(), show.Holder(l.GetHolder()), l.GetNode(), l.GetEpoch(), l.GetState(), alive, expires, show.When(l.GetAcquiredAt()))
 	}
 }
@@ -46,6 +49,9 @@ func leaseRows(g *show.Grid, rows []*pb.LeaseRow, origins wide) {
 // byPerson reports whether the holder is a person who reconciles the scope. Such a
 // lease has no node and no heartbeat, and ends at a fixed time.
 func byPerson(h *pb.Holder) bool { return h.GetKind() == string(lease.HolderPerson) }
+
+// byPipeline reports whether the lease is a keep. It has no node and no heartbeat either.
+func byPipeline(h *pb.Holder) bool { return h.GetKind() == string(lease.HolderPipeline) }
 
 // unknownEffects is the cell for the effects with an unknown outcome that an ended lease has left.
 // Only a complete report of its node makes that a number.
