@@ -55,6 +55,9 @@
 //   - A force release needs the exact epoch, and can be repeated safely. What its person has
 //     accepted still counts at the end of the drain
 //     (TestFC84_ForceReleaseRepeatsAndConflicts).
+//   - Only its pipeline gets what a keep holds, and a request that demands a keep is refused after
+//     every end of it (TestNobodyElseGetsAKeptSlotAndTheNextJobAlwaysDoes,
+//     TestAJobThatDemandsAKeepIsRefusedAfterEveryEndOfIt).
 //
 // # Time
 //
