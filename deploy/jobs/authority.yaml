@@ -2,8 +2,8 @@
 policy:
   version: 1
   rules:
-    # These block after a job has vanished, as is the default of their kinds. A request of
-    # that job could still arrive, and neither a registry nor a bucket compares tokens.
+    # Channels and environments are blocked after a job has vanished, as is the default of their
+    # kinds. A request of that job could still arrive, and no registry or cloud compares tokens.
     - match: forgeyard/release-channel:*
       why: publishing takes minutes
       max_hold: 1h
@@ -12,6 +12,10 @@ policy:
       on_unclean_end: free
       max_hold: 2h
       wait_timeout: 12h
+    - match: forgeyard/infra-env:*
+      why: a plan can wait two hours for its approval, and other pipelines wait for it
+      max_keep: 2h
+      wait_timeout: 6h
     - match: forgeyard/device:*
       why: a test that hangs must give the board back
       max_hold: 30m
