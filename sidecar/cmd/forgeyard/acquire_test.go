@@ -126,6 +126,7 @@ func TestAScriptStopsWhenAcquireFails(t *testing.T) {
 	s.Authority.Other(parse(t, fleet))
 	for flags, code := range map[string]int{
 		"--scope " + fleet + " --for 1h": cli.ExitWaitTimeout, "--scope $S": cli.ExitUsage, "--scope $S --for 25h": cli.ExitUsage,
+		"--scope $S --for 1h ./deploy": cli.ExitUsage,
 	} {
 		out, _ := j.step(code, `eval "$("$FY" acquire `+flags+`)"; echo went on`)
 		require.Empty(t, out)

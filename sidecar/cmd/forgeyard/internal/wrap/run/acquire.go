@@ -42,8 +42,11 @@ func AcquireCommand(a *cli.App) *cobra.Command {
 		PersistentPreRunE: func(cmd *cobra.Command, args []string) error {
 			return f.out.failed(a, cmd.OutOrStdout(), cmd.Root().PersistentPreRunE(cmd, args))
 		},
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return f.out.failed(a, cmd.OutOrStdout(), f.do(cmd.Context(), a, args))
+		Args: func(cmd *cobra.Command, args []string) error {
+			return f.out.failed(a, cmd.OutOrStdout(), noCommand(args))
+		},
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return f.out.failed(a, cmd.OutOrStdout(), f.do(cmd.Context(), a))
 		},
 	}
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
@@ -51,6 +54,13 @@ func AcquireCommand(a *cli.App) *cobra.Command {
 	})
 	f.declare(cmd.Flags())
 	return cmd
+}
+
+func noCommand(args []string) error {
+	if len(args) == 0 {
+		return nil
+	}
+	return &cli.ExitError{Code: cli.ExitUsage, Text: fmt.Sprintf("%q: `forgeyard acquire` takes no command; `forgeyard run` does", args[0])}
 }
 
 // declare adds its own flags, and those of a run that need no command.
@@ -73,10 +83,7 @@ func (f *acquireFlags) declare(set *pflag.FlagSet) {
 }
 
 // check returns the request, or what is wrong with the arguments.
-func (f *acquireFlags) check(a *cli.App, args []string) (*scopeRun, error) {
-	if len(args) > 0 {
-		return nil, fmt.Errorf("%q: `forgeyard acquire` takes no command; `forgeyard run` does", args[0])
-	}
+func (f *acquireFlags) check(a *cli.App) (*scopeRun, error) {
 	if f.limit.Time == 0 {
 		return nil, errors.New("--for: must say how long the steps may take, for example --for 1h; the lease ends then if no step has released it")
 	}
@@ -87,8 +94,8 @@ func (f *acquireFlags) check(a *cli.App, args []string) (*scopeRun, error) {
 }
 
 // do acquires the scopes, and leaves them to the sidecar.
-func (f *acquireFlags) do(ctx context.Context, a *cli.App, args []string) error {
-	r, err := f.check(a, args)
+func (f *acquireFlags) do(ctx context.Context, a *cli.App) error {
+	r, err := f.check(a)
 	if err != nil {
 		return &cli.ExitError{Code: cli.ExitUsage, Text: err.Error()}
 	}
