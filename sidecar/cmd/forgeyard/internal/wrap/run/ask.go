@@ -16,6 +16,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/typed"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
@@ -110,6 +111,9 @@ func (f *runFlags) holds(command string) (lease.Holder, error) {
 		return lease.Holder{Kind: lease.HolderRun, ID: fmt.Sprintf("%s-%d", commandName(command), os.Getpid())}, nil
 	}
 	kind, id, ok := strings.Cut(f.holder, ":")
+	if !slices.Contains(lease.HolderKinds(), lease.HolderKind(kind)) { // else the id stays as it was given
+		kind, id, ok = strings.Cut(typed.Holder(f.holder), ":")
+	}
 	if !ok || kind == "" || id == "" {
 		return lease.Holder{}, fmt.Errorf("--holder %q: must read kind:id, for example deployment:web-42", f.holder)
 	}

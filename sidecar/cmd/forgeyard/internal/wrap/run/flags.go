@@ -15,6 +15,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/textfile"
+	"github.com/forgeyard/concurrency/shared/typed"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
@@ -194,8 +196,8 @@ func (f *runFlags) setHandOnTo(text string) error {
 		f.handOnTo = text
 		return nil
 	}
-	f.handOnTo = text
-	return checkRequest(text)
+	f.handOnTo = typed.Term(text)
+	return checkRequest(f.handOnTo)
 }
 
 func checkRequest(id string) error {
@@ -212,11 +214,11 @@ func (f *runFlags) heirOf() (string, error) {
 	if !ok {
 		return f.handOnTo, nil
 	}
-	text, err := os.ReadFile(file)
+	text, err := textfile.Read(file)
 	if err != nil && !os.IsNotExist(err) {
 		return "", fmt.Errorf("--hand-on-to: %w", err)
 	}
-	id := strings.TrimSpace(string(text))
+	id := typed.Term(string(text))
 	if id == "" {
 		return "", nil
 	}
