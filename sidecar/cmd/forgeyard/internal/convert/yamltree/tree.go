@@ -10,6 +10,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/convert/plan"
 )
 
@@ -32,9 +33,13 @@ type Node struct {
 
 // Parse returns the documents of a file that are not empty.
 func Parse(f plan.File) ([]*Node, error) {
+	text, err := conffile.PlainYAML(f.Text)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", f.Name, err)
+	}
 	var out []*Node
 	x := expander{file: f.Name}
-	for dec := yaml.NewDecoder(bytes.NewReader(f.Text)); ; {
+	for dec := yaml.NewDecoder(bytes.NewReader(text)); ; {
 		var doc yaml.Node
 		if err := dec.Decode(&doc); errors.Is(err, io.EOF) {
 			return out, nil
