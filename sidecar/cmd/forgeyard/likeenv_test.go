@@ -59,8 +59,9 @@ const documented = `^(no_proxy|NO_PROXY|FORGEYARD_(SCOPE|LEASE|EPOCH|HOLD_KEY|SL
 // signalled sends a signal to the wrapper when its command is ready, and waits for the end.
 const signalled = `signalled() { s=$1; shift; mkfifo ready.$$; "$@" 3>ready.$$ & read -r _ <ready.$$; kill -$s $!; wait $!; }; `
 
-// trapping is a command that says which signal it got, and fails.
-const trapping = ` sh -c 'for s in HUP TERM USR1 ALRM ABRT; do trap "echo $s; exit 3" $s; done; echo >&3; while :; do sleep 0.05; done'`
+// trapping is a command that says which signal it got, and fails. It ignores a second one, because a
+// signal can arrive twice during the start.
+const trapping = ` sh -c 'for s in HUP ALRM ABRT; do trap "trap \"\" $s; echo $s; exit 3" $s; done; echo >&3; while :; do sleep 0.05; done'`
 
 func commandLines() []commandLine {
 	const cannotStart, masks = "exit 127", ` grep -E '^Sig(Ign|Blk)' /proc/self/status`

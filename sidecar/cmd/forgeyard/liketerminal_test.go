@@ -27,7 +27,7 @@ const (
 // awaiting is the start of a command that says each INT and WINCH, and continues after the first. It is
 // ready when its parent is idle, because that passes on again what arrives during the start.
 const awaiting = ` sh -c 'trap "echo @INT; got=1" INT; trap "echo @\$(stty size </dev/tty); got=1" WINCH
-	while grep -qs "^State:.[RD]" /proc/$PPID/task/*/status; do sleep 0.05; done
+	for look in 1 2 3; do while grep -qs "^State:.[RD]" /proc/$PPID/task/*/status; do sleep 0.05; done; done
 	echo @ready; until [ "$got" ]; do sleep 0.05; done; `
 
 func dialogues() []dialogue {
