@@ -101,7 +101,7 @@ func times(number string, unit time.Duration) (time.Duration, error) {
 
 func unitOf(name string) (time.Duration, error) {
 	if name == "M" {
-		return 0, errors.New("M can mean minutes or months: write min for minutes, or a number of days such as 30d")
+		return 0, errors.New("the unit M can mean minutes or months: write min for minutes, or a number of days such as 30d")
 	}
 	switch strings.ToLower(name) {
 	case "ms", "msec", "millisecond", "milliseconds":
