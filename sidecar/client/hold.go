@@ -3,8 +3,10 @@ package client
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -46,6 +48,8 @@ type Hold struct {
 	err      error
 	once     sync.Once
 	onceOver sync.Once
+
+	lostBefore atomic.Pointer[LostError] // from the answer to Release
 }
 
 func newHold(c *Client, s scope.Scope, r *pb.HoldRequest, cancel context.CancelFunc) *Hold {
@@ -111,11 +115,24 @@ func (h *Hold) Ended() <-chan struct{} { return h.over }
 // given back; what is left of it stays until it is released.
 func (h *Hold) warn(e Event) {
 	if e.State == ownership.Lost {
-		p := Part{hold: h, scope: e.Scope}
-		h.lose(&LostError{Scope: e.Scope.String(), Epoch: uint64(p.Token()), Reason: string(e.Reason), Detail: e.Detail, Successor: e.Successor})
+		h.lose(h.loss(e))
 	} else if e.SupersededBy != "" {
 		h.lose(&SupersededError{Scope: e.Scope.String(), By: e.SupersededBy, Until: e.EndsAt})
 	}
+}
+
+func (h *Hold) loss(e Event) *LostError {
+	p := Part{hold: h, scope: e.Scope}
+	return &LostError{Scope: e.Scope.String(), Epoch: uint64(p.Token()), Reason: string(e.Reason), Detail: e.Detail, Successor: e.Successor}
+}
+
+// LostBeforeRelease returns a *LostError if a scope was lost before Release, or else nil. It also
+// knows a loss that a paused process has learned of only from the answer to Release.
+func (h *Hold) LostBeforeRelease() error {
+	if lost := h.lostBefore.Load(); errors.As(context.Cause(h.ctx), &lost) || lost != nil {
+		return lost
+	}
+	return nil
 }
 
 // refused returns the reason for which the scope was not granted, or nil if it was.
@@ -176,6 +193,7 @@ func (h *Hold) Release(ctx context.Context, how ...Ending) (unknown int, err err
 
 func (h *Hold) release(ctx context.Context, how []Ending) (unknown int, err error) {
 	h.mu.Lock()
+	repeat := h.released
 	h.released = true
 	r, deadline := &pb.LocalReleaseRequest{HoldKey: h.last.GetHoldKey()}, h.event.Deadline
 	h.mu.Unlock()
@@ -191,6 +209,9 @@ func (h *Hold) release(ctx context.Context, how []Ending) (unknown int, err erro
 			unknown, err = h.outcome(m)
 			return unknown, cmp.Or(err, h.noteKeep(r, m))
 		}
+		if status.Code(err) == codes.NotFound && !repeat && pause == firstPause { // no earlier attempt has ended it
+			h.lostBefore.Store(h.loss(h.forgotten()))
+		}
 		if status.Code(err) != codes.Unavailable || !h.c.clock.Boot().Before(deadline) {
 			return 0, fmt.Errorf("release %s: %w", h.scope, translate(err))
 		}
@@ -200,11 +221,22 @@ func (h *Hold) release(ctx context.Context, how []Ending) (unknown int, err erro
 	}
 }
 
+// forgotten returns the loss of a hold that the sidecar no longer knows, with its reason if that
+// has been read.
+func (h *Hold) forgotten() Event {
+	if e := h.Current(); e.State == ownership.Lost {
+		return e
+	}
+	return Event{Scope: h.scope, Reason: "lost", Detail: "the sidecar had ended the hold before its release"}
+}
+
 // outcome reads the last event of a release.
 func (h *Hold) outcome(m *pb.HoldEvent) (unknown int, err error) {
-	unknown = int(m.GetUnknownEffects())
-	for _, other := range m.GetMore() {
-		unknown += int(other.GetUnknownEffects())
+	for _, part := range append([]*pb.HoldEvent{m}, m.GetMore()...) {
+		unknown += int(part.GetUnknownEffects())
+		if part.GetState() == string(ownership.Lost) {
+			h.lostBefore.CompareAndSwap(nil, h.loss(h.c.read(part)))
+		}
 	}
 	if m.GetReason() == string(ownership.NoSuccessor) {
 		return unknown, &RefusedError{Reason: m.GetReason(), Detail: m.GetDetail()}

@@ -190,6 +190,26 @@ func TestFC27_CauseOfALossNamesTheSuccessor(t *testing.T) {
 	require.Equal(t, "acme/environment:prod with epoch 1 was lost: superseded (drained for maintenance); deployment:web-42 on node node-b holds it with epoch 2", lost.Error())
 }
 
+// TestALossThatWasNotReadYetIsKnownAfterTheRelease, as in a process that wakes up to the end of its
+// work and to the loss at once.
+func TestALossThatWasNotReadYetIsKnownAfterTheRelease(t *testing.T) {
+	t.Parallel()
+	s := sidecartest.Start(t, slow())
+	unread := make(chan struct{}, 1)
+	h, err := dial(t, s).Acquire(within(t), prod(t), client.OnEvent(func(e client.Event) {
+		if e.State == ownership.Lost && t.Context().Err() == nil {
+			unread <- struct{}{}
+			<-t.Context().Done()
+		}
+	}))
+	require.NoError(t, err)
+	s.Authority.Take(prod(t), lease.ForceReleased, "oncall-1", "it hangs", false)
+	<-unread
+	require.NoError(t, h.LostBeforeRelease())
+	_, _ = h.Release(within(t)) // it fails if the sidecar has forgotten the hold already
+	require.ErrorContains(t, h.LostBeforeRelease(), "was lost: revoked (released by oncall-1: it hangs)")
+}
+
 func TestFC27_CauseOfAnOutageIsNotASuccessor(t *testing.T) {
 	t.Parallel()
 	s := sidecartest.Start(t, sidecartest.Options{Budget: sidecartest.Quick()})

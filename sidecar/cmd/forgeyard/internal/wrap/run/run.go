@@ -124,6 +124,8 @@ func (r *scopeRun) do(ctx context.Context) error {
 		return r.finish(cli.ExitLost, unconfirmed.Reason, unconfirmed.Error())
 	case superseded != nil:
 		return r.superseded(superseded, ": the command got TERM, and has ended")
+	case hold.LostBeforeRelease() != nil:
+		return r.lost(hold.LostBeforeRelease())
 	case r.flags.keep.period.Given && group.Code() == 0:
 		return r.finishKept(hold)
 	}
@@ -225,6 +227,9 @@ func (r *scopeRun) release(ctx context.Context, h *client.Hold, signals <-chan o
 	for {
 		select {
 		case err := <-released:
+			if h.LostBeforeRelease() != nil { // the last line tells that
+				err = nil
+			}
 			r.tellRelease(err, left() <= 0)
 			return
 		case <-signals:
