@@ -212,7 +212,7 @@ func adviseFree(x Explanation) []string {
 		if l.Node != "" { // a person has none
 			where = " on node " + l.Node
 		}
-		last := fmt.Sprintf("The last holder was %s%s: %s at %s", l.Holder, where, l.EndReason, at(l.EndedAt))
+		last := fmt.Sprintf("The last holder was %s %q%s: %s at %s", l.Holder.Kind, l.Holder.ID, where, l.EndReason, at(l.EndedAt))
 		if l.EndDetail != "" {
 			last += " (" + l.EndDetail + ")"
 		}
