@@ -246,7 +246,11 @@ func TestFC51_ARequestInFlightAtTheFailoverKeepsItsScopeClosed(t *testing.T) {
 	left := &pb.GetEvidenceResponse{}
 	require.Eventually(t, func() bool {
 		out, err := m.forgeyard("concurrency", "evidence", scope, "-o", "json")
-		return err == nil && protojson.Unmarshal(out, left) == nil && left.GetEvidence().GetComplete() && len(left.GetEvidence().GetEffects()) > 0
+		if err != nil || protojson.Unmarshal(out, left) != nil || !left.GetEvidence().GetComplete() {
+			return false
+		}
+		effects := left.GetEvidence().GetEffects()
+		return len(effects) > 0 && effects[0].GetEffect().GetState() != "started" // the node reports the outcome after the request
 	}, time.Minute, 200*time.Millisecond)
 	effect := left.GetEvidence().GetEffects()[0].GetEffect()
 	require.Equal(t, "unknown", effect.GetState())
