@@ -17,6 +17,9 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
+// quickExit spares each process the second that the race detector sleeps at its end.
+const quickExit = "GORACE=atexit_sleep_ms=0"
+
 // wrapper returns the words that stand before a command. No two calls of a test have the same n.
 type wrapper func(n int) []string
 
@@ -118,7 +121,7 @@ func (c commandLine) result(t *testing.T, dir string, words []string) string {
 	cmd := exec.CommandContext(ctx, "sh", append([]string{"-c", c.line, "sh"}, words...)...)
 	var errs strings.Builder
 	cmd.Dir, cmd.Stderr, cmd.WaitDelay = dir, &errs, patience
-	cmd.Env = []string{asProgram + "=1", "PATH=" + os.Getenv("PATH"), "TMPDIR=" + dir, "GOCOVERDIR=" + dir}
+	cmd.Env = []string{asProgram + "=1", "PATH=" + os.Getenv("PATH"), "TMPDIR=" + dir, "GOCOVERDIR=" + dir, quickExit}
 	out, err := cmd.Output()
 	if _, exited := errors.AsType[*exec.ExitError](err); !exited {
 		require.NoError(t, err, c.name)

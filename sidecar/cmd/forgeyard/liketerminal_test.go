@@ -56,7 +56,7 @@ func (d dialogue) play(t *testing.T, socket string, words []string) {
 	self, err := os.Executable()
 	require.NoError(t, err)
 	// The shell stays, because what is written just before a session ends can be lost.
-	o := startOnTerminal(t, "env", append([]string{"SELF=" + self, "SOCKET=" + socket, "sh", "-c", "trap : INT; " + d.line + "; echo @over; read _", "sh"}, words...)...)
+	o := startOnTerminal(t, "env", append([]string{quickExit, "SELF=" + self, "SOCKET=" + socket, "sh", "-c", "trap : INT; " + d.line + "; echo @over; read _", "sh"}, words...)...)
 	for _, step := range append(d.steps, "@over") {
 		switch {
 		case step == resize:
