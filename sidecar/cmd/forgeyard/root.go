@@ -11,6 +11,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/places"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/convert"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/guards"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/people"
 )
@@ -43,7 +44,7 @@ func newRoot(a *cli.App, args ...string) *cobra.Command {
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return &cli.ExitError{Code: cli.ExitUsage, Text: err.Error()} })
 	root.AddCommand(localCommands(a)...)
 	if len(args) == 0 || !slices.ContainsFunc(root.Commands(), func(c *cobra.Command) bool { return c.Name() == args[0] }) {
-		root.AddCommand(people.ConcurrencyCommand(a), people.TokenCommand(a), guards.Command(a))
+		root.AddCommand(people.ConcurrencyCommand(a), people.TokenCommand(a), guards.Command(a), convert.Command(a))
 	}
 	traceCommands(a, root)
 	root.SetUsageFunc(cli.Usage)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
@@ -165,6 +166,8 @@ func scopeCommand(a *cli.App) *cobra.Command {
 			return err
 		},
 	}
-	c.Flags().SetInterspersed(false) // a branch can be called --help
+	// A branch can be called --help, or begin with a typographic dash.
+	c.Flags().SetInterspersed(false)
+	c.Annotations = map[string]string{cmdline.WrapperAnnotation: "yes"}
 	return c
 }
