@@ -71,7 +71,7 @@ type conversion struct {
 func systemCommand(a *cli.App, system plan.System, what, example string, read func(*plan.Plan, []plan.File) error) *cobra.Command {
 	v := &conversion{system: system, read: read, wait: cli.Period{Longest: lease.MaxWait}, keepFor: cli.Period{Longest: 24 * time.Hour}}
 	c := &cobra.Command{
-		Use: string(system) + " <file>...", Short: "Convert " + what,
+		Use: string(system) + " <file>...", Short: "Convert " + what, Args: cobra.ArbitraryArgs,
 		Long: "Convert " + what + ".\n\n" +
 			"It prints the policy section for the authority, and below it the line of `forgeyard run` for\n" +
 			"each job. Standard error says what has another meaning now, or was not converted. It changes\n" +
