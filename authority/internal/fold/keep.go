@@ -80,6 +80,9 @@ func (s *state) keptFrom(f lease.Facts, w waitqueue.Waiter) *lease.Summary {
 // asNextJob gives a new request its place before all others, if a scope is kept for it. Its
 // pipeline runs already, so the request replaces nobody, whatever the mode of the group.
 func (s *state) asNextJob(f lease.Facts, w waitqueue.Waiter) waitqueue.Waiter {
+	if w.IfKept { // also while another job of its pipeline has the scope
+		w.Mode = lease.ModeQueue
+	}
 	if !s.continues(w) {
 		return w
 	}

@@ -72,6 +72,25 @@ func TestAJobThatWaitsAlreadyGetsWhatItsPipelineKeeps(t *testing.T) {
 	require.Equal(t, waitqueue.Waiting, w.waiters[first].State)
 }
 
+func TestAJobThatDemandsAKeepWaitsForItsPipelineInEveryMode(t *testing.T) {
+	for _, mode := range []lease.Mode{lease.ModeRejectNew, lease.ModeCancelPrevious} {
+		w := newWorld()
+		w.joins("a", "b", "c")
+		prod := w.scope("prod", 1)
+		_, a := w.waits("a", func(v *waitqueue.Waiter) { v.Lineage, v.Supersedable = "p77", true }, prod)
+		running := *w.claims(*a.Lease).Lease
+		other, _ := w.waits("c", func(v *waitqueue.Waiter) { v.Supersedable = true }, prod)
+
+		next, a := w.waits("b", func(v *waitqueue.Waiter) { v.Lineage, v.Heir, v.IfKept, v.Mode = "p77", true, true, mode }, prod)
+		require.Equal(t, lease.Queued, a.Code, "%s: %s", mode, a.Detail)
+		require.Empty(t, w.held(prod)[0].SupersededBy)
+
+		w.keeps(running, time.Hour)
+		require.Equal(t, waitqueue.Granted, w.waiters[next].State)
+		require.Equal(t, waitqueue.Waiting, w.waiters[other].State)
+	}
+}
+
 func TestAJobThatWaitsForItsPipelineIsRefusedWhenNothingIsKept(t *testing.T) {
 	w := newWorld()
 	w.joins("a", "b")
