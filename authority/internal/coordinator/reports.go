@@ -14,6 +14,7 @@ import (
 // Reporter is a node that may have held what the store has forgotten.
 type Reporter struct {
 	lease.Session
+	Transient  bool      // its node serves one job, and is deleted after its session
 	reportedAt time.Time // when it said last which of its effects have no outcome
 }
 
@@ -65,7 +66,7 @@ func (c *Core) Reporters(ctx context.Context, since time.Time) ([]Reporter, erro
 	out := make([]Reporter, 0, len(sessions))
 	for _, s := range sessions {
 		if n := of[store.NodeKey(s.Node, s.Tenants)]; n.State != store.NodeRemoved {
-			out = append(out, Reporter{Session: s, reportedAt: n.ReportedAt})
+			out = append(out, Reporter{Session: s, Transient: n.Transient(), reportedAt: n.ReportedAt})
 		}
 	}
 	return out, nil

@@ -67,14 +67,25 @@ func (c *Chores) Sweep(ctx context.Context) error {
 // ends the freezes that are over. It deletes nothing during a time pause, when the store's
 // clock may be wrong.
 func (c *Chores) Prune(ctx context.Context) error {
-	if c.cfg.Engine.History().Pause == 0 {
-		keep := c.cfg.Retention
-		keep.Now, keep.Transient = c.cfg.Engine.KeptUntil(), keepTransient
-		if err := c.cfg.Store.Prune(ctx, keep, sweepLimit); err != nil {
-			return fmt.Errorf("prune: %w", err)
-		}
+	if c.cfg.Engine.History().Pause != 0 {
+		return c.settleFreezes(ctx)
 	}
-	return errors.Join(c.settleFreezes(ctx), c.endSilentJobs(ctx))
+	awaited, err := c.awaitsJob(ctx)
+	if err != nil {
+		return err
+	}
+	keep := c.cfg.Retention
+	keep.Now, keep.Transient = c.cfg.Engine.KeptUntil(), keepTransient
+	if awaited {
+		keep.Transient = keepAwaited
+	}
+	if err := c.cfg.Store.Prune(ctx, keep, sweepLimit); err != nil {
+		return fmt.Errorf("prune: %w", err)
+	}
+	if err = c.settleFreezes(ctx); awaited {
+		return err
+	}
+	return errors.Join(err, c.endSilentJobs(ctx))
 }
 
 // dropRefused closes the connections of nodes that were refused, by a decision

@@ -4,7 +4,8 @@
 //
 // Guarantees: the loop never stops because of an error, and each round has its own deadline.
 // However many scopes are closed, each has its turn (TestEveryClosedScopeHasItsTurn). The node of a
-// job is forgotten also if its sidecar was killed (TestTheNodeOfAKilledJobIsForgotten).
+// job is forgotten also if its sidecar was killed (TestTheNodeOfAKilledJobIsForgotten), but not while a
+// scope waits for its report (TestFC51_TheNodeOfAJobStaysWhileAScopeWaitsForItsReport).
 //
 // Not promised: when an expired lease is ended. Without a sweeper the next request for its
 // scope ends the old lease itself (FC-08).

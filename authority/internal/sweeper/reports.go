@@ -34,7 +34,7 @@ func (c *Chores) CollectReports(ctx context.Context) error {
 	if len(closed) == 0 {
 		return nil
 	}
-	first := slices.MinFunc(closed, func(a, b lease.Record) int { return a.ForgottenAt.Compare(b.ForgottenAt) }).ForgottenAt
+	first := firstCut(closed)
 	all, err := c.core.Reporters(ctx, first)
 	if err != nil {
 		return err
@@ -49,6 +49,19 @@ func (c *Chores) CollectReports(ctx context.Context) error {
 	}
 	return c.reopenSettled(ctx, closed, first)
 }
+
+// firstCut returns when the first of these scopes was closed by a cut of the history.
+func firstCut(closed []lease.Record) time.Time {
+	return slices.MinFunc(closed, func(a, b lease.Record) int { return a.ForgottenAt.Compare(b.ForgottenAt) }).ForgottenAt
+}
+
+// cutOfTenant stands for the scopes that wait for the same nodes. One cut closes many scopes.
+type cutOfTenant struct {
+	tenant string
+	at     time.Time
+}
+
+func cutOf(r lease.Record) cutOfTenant { return cutOfTenant{r.Scope.Tenant(), r.ForgottenAt} }
 
 // toAsk lists the nodes of this replica that must still report on one of the scopes.
 func (c *Chores) toAsk(all []coordinator.Reporter, closed []lease.Record) []roster.Node {
@@ -137,13 +150,9 @@ func (c *Chores) reopenSettled(ctx context.Context, closed []lease.Record, since
 		owed[l.Scope] = true
 	}
 	var settled []lease.Record
-	type cut struct {
-		tenant string
-		at     time.Time
-	}
-	complete := map[cut]bool{} // one cut closes many scopes
+	complete := map[cutOfTenant]bool{}
 	for _, r := range closed {
-		of := cut{r.Scope.Tenant(), r.ForgottenAt}
+		of := cutOf(r)
 		if _, known := complete[of]; !known {
 			complete[of] = coordinator.AllReported(all, r, c.core.Longest())
 		}

@@ -20,6 +20,37 @@ const (
 	lookForSilentJobs = 10 * time.Minute
 )
 
+// keepAwaited replaces keepTransient while no such node may be deleted.
+const keepAwaited = 10 * 365 * 24 * time.Hour
+
+// awaitsJob reports whether a scope waits for the report of a job's node after a cut of the history.
+// Only a person may give that report up, by removing the node. So the node and its session must stay.
+func (c *Chores) awaitsJob(ctx context.Context) (bool, error) {
+	var closed []lease.Record
+	for walk, last := (closedWalk{store: c.cfg.Store, size: sweepLimit}), false; !last; {
+		page, end, err := walk.next(ctx)
+		if err != nil {
+			return false, err
+		}
+		closed, last = append(closed, slices.DeleteFunc(page, func(r lease.Record) bool { return !r.Forgotten })...), end
+	}
+	if len(closed) == 0 {
+		return false, nil
+	}
+	all, err := c.core.Reporters(ctx, firstCut(closed))
+	if err != nil {
+		return false, err
+	}
+	checked := map[cutOfTenant]bool{}
+	return slices.ContainsFunc(closed, func(r lease.Record) bool {
+		if checked[cutOf(r)] {
+			return false
+		}
+		checked[cutOf(r)] = true
+		return slices.ContainsFunc(coordinator.Awaited(all, r, c.core.Longest()), func(w coordinator.Reporter) bool { return w.Transient })
+	}), nil
+}
+
 // endSilentJobs ends the sessions that killed sidecars of one job have left open. No process resumes
 // them, and their nodes cannot be deleted before. A node that does come back registers again.
 func (c *Chores) endSilentJobs(ctx context.Context) error {
