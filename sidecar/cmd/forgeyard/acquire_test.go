@@ -83,6 +83,29 @@ func TestStepsFailOnceTheirLeaseHasEnded(t *testing.T) {
 	j.step(cli.ExitSuperseded, `until "$FY" sidecar status -o json | grep -q newer; do sleep 0.1; done; "$FY" run --scope $S -- true`)
 }
 
+func TestReleaseFailsIfOneOfSeveralLeasesHasEnded(t *testing.T) {
+	t.Parallel()
+	s := sidecartest.Start(t, slow())
+	j := newSteps(t, s)
+	j.acquire("--scope $S --for 1h --lineage job-7/a")
+	j.acquire("--scope " + fleet + " --for 1h")
+	j.step(0, `"$FY" release --lineage job-7`)
+	released(t, s)
+	released(t, s)
+
+	j.acquire("--scope $S --for 1h")
+	j.step(0, `"$FY" release`) // the other scope was released before this one was acquired
+	released(t, s)
+	j.step(cli.ExitLost, `"$FY" run --scope `+fleet+` -- true`)
+
+	j.acquire("--scope $S --for 1h --lineage job-8")
+	j.acquire("--scope " + fleet + " --for 1ms --lineage job-8")
+	require.Equal(t, lease.CallerGone, released(t, s).Why)
+	_, said := j.step(cli.ExitLost, `"$FY" release --succeeded`)
+	require.Contains(t, said, fleet+": lease ")
+	require.False(t, released(t, s).Succeeded)
+}
+
 func TestReleaseEndsOnlyWhatItsLineageHasAcquired(t *testing.T) {
 	t.Parallel()
 	s := sidecartest.Start(t, slow())

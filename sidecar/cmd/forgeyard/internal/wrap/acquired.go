@@ -24,14 +24,24 @@ import (
 // form scope=lease. It holds no secret.
 const AcquiredVariable = cli.OwnPrefix + "ACQUIRED"
 
+// EndedMark follows a lease in AcquiredVariable that had ended before the last `forgeyard acquire`. An
+// earlier step may have released it, so `forgeyard release` does not count it as lost.
+const EndedMark = ",ended"
+
 // LineageVariable names the operation that a run belongs to, for the runs inside it.
 const LineageVariable = cli.OwnPrefix + "LINEAGE"
 
 // Acquired returns the ids of the leases in AcquiredVariable, by scope.
-func Acquired(p cli.Process) map[string]string {
+func Acquired(p cli.Process) map[string]string { return acquired(p, true) }
+
+// Unended is Acquired without the leases that have EndedMark.
+func Unended(p cli.Process) map[string]string { return acquired(p, false) }
+
+func acquired(p cli.Process, endedToo bool) map[string]string {
 	leases := map[string]string{}
 	for _, word := range strings.Fields(p.Env(AcquiredVariable, "")) {
-		if at := strings.LastIndexByte(word, '='); at > 0 {
+		word, ended := strings.CutSuffix(word, EndedMark)
+		if at := strings.LastIndexByte(word, '='); at > 0 && (endedToo || !ended) {
 			leases[word[:at]] = word[at+1:]
 		}
 	}
@@ -74,6 +84,11 @@ func Holds(ctx context.Context, c *client.Client) ([]*pb.HoldEvent, error) {
 // Held reports whether a hold has not ended.
 func Held(h *pb.HoldEvent) bool {
 	return h.GetState() == string(ownership.Owned) || h.GetState() == string(ownership.Uncertain)
+}
+
+// StillAcquired reports whether one of holds is that of `forgeyard acquire` for this lease, and has not ended.
+func StillAcquired(holds []*pb.HoldEvent, lease string) bool {
+	return slices.ContainsFunc(holds, func(h *pb.HoldEvent) bool { return h.GetLease() == lease && h.GetDetachedFor() != nil && Held(h) })
 }
 
 // AcquiredKey returns the key of the hold that `forgeyard acquire` has left with this lease. Its error

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -87,7 +88,7 @@ func (r *release) releaseAll(ctx context.Context, c *client.Client) error {
 			others = append(others, h)
 		}
 	}
-	lost := r.lost(own)
+	lost := r.lost(own, all)
 	r.succeeded = r.succeeded && lost == nil
 	for _, h := range own {
 		if err := r.releaseOne(ctx, c, h, others); err != nil {
@@ -100,16 +101,24 @@ func (r *release) releaseAll(ctx context.Context, c *client.Client) error {
 	return cmp.Or(lost, r.unkept)
 }
 
-// lost returns an error if a lease of the lineage has ended before its release. own are its holds.
-func (r *release) lost(own []*pb.HoldEvent) error {
+// lost returns an error if a lease of the lineage has ended before its release. own are its holds
+// among all.
+func (r *release) lost(own, all []*pb.HoldEvent) error {
 	for _, h := range own {
 		if !wrap.Held(h) {
 			why := strings.TrimSuffix(h.GetReason()+": "+h.GetDetail(), ": ")
 			return &cli.ExitError{Code: cli.ExitLost, Text: fmt.Sprintf("%s: lease %s had ended before its release: %s", h.GetScope(), h.GetLease(), why)}
 		}
 	}
-	if len(own) == 0 && r.lineage == r.app.Env(wrap.LineageVariable, "") && len(wrap.Acquired(r.app.Process)) > 0 {
-		return &cli.ExitError{Code: cli.ExitLost, Text: "the lease of `forgeyard acquire` had ended before: its --for was over, it was lost, or it was released already"}
+	if r.lineage != r.app.Env(wrap.LineageVariable, "") {
+		return nil
+	}
+	leases := wrap.Unended(r.app.Process)
+	for _, scope := range slices.Sorted(maps.Keys(leases)) {
+		if !wrap.StillAcquired(all, leases[scope]) {
+			return &cli.ExitError{Code: cli.ExitLost, Text: fmt.Sprintf(
+				"%s: lease %s of `forgeyard acquire` had ended before: its --for was over, it was lost, or it was released already", scope, leases[scope])}
+		}
 	}
 	return nil
 }

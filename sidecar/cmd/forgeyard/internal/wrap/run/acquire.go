@@ -108,13 +108,17 @@ func (f *acquireFlags) do(ctx context.Context, a *cli.App) error {
 		return r.refused(err)
 	}
 	defer c.Close()
+	before, err := r.acquiredBefore(ctx, c)
+	if err != nil {
+		return notLeft(r, err)
+	}
 	hold, err := r.acquire(ctx, c, signals, make(chan client.Event, 1))
 	if err != nil {
 		return r.refused(err)
 	}
 	parts, err := r.owned(hold)
 	if err == nil {
-		err = f.leave(ctx, r, hold, parts)
+		err = f.leave(ctx, r, hold, parts, before)
 	}
 	if err != nil {
 		r.release(ctx, hold, signals)
@@ -125,7 +129,7 @@ func (f *acquireFlags) do(ctx context.Context, a *cli.App) error {
 }
 
 // leave detaches the hold, and tells the following steps of it.
-func (f *acquireFlags) leave(ctx context.Context, r *scopeRun, h *client.Hold, parts []client.Part) error {
+func (f *acquireFlags) leave(ctx context.Context, r *scopeRun, h *client.Hold, parts []client.Part, before map[string]string) error {
 	if at := slices.IndexFunc(parts, func(p client.Part) bool { return p.Fence() == ownership.FenceNone }); at >= 0 {
 		return fmt.Errorf("%s allows several holders without units, so the following steps could not share its lease; give each step a `forgeyard run`", parts[at].Scope())
 	}
@@ -137,7 +141,7 @@ func (f *acquireFlags) leave(ctx context.Context, r *scopeRun, h *client.Hold, p
 	if err := h.Detach(ctx, f.limit.Time); err != nil {
 		return err
 	}
-	return f.out.write(r.app, f.out.variables(r, parts), parts)
+	return f.out.write(r.app, f.out.variables(r, parts, before), parts)
 }
 
 // notLeft ends the command after it has released what it could not leave to the following steps.

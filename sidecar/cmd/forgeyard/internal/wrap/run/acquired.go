@@ -22,6 +22,22 @@ func (r *scopeRun) acquired() map[string]string {
 	return wrap.Acquired(r.app.Process)
 }
 
+// acquiredBefore returns the leases of acquired as `forgeyard acquire` hands them on, with a mark on
+// those that have ended.
+func (r *scopeRun) acquiredBefore(ctx context.Context, c *client.Client) (map[string]string, error) {
+	leases := r.acquired()
+	if len(leases) == 0 {
+		return nil, nil
+	}
+	holds, err := wrap.Holds(ctx, c)
+	for scope, id := range leases {
+		if !wrap.StillAcquired(holds, id) {
+			leases[scope] = id + wrap.EndedMark
+		}
+	}
+	return leases, err
+}
+
 // stillAcquired ends a run before it waits or replaces another one, if such a lease has ended.
 func (r *scopeRun) stillAcquired(ctx context.Context, c *client.Client) error {
 	leases := r.acquired()

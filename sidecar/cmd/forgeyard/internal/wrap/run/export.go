@@ -79,8 +79,9 @@ func (f *exportFlags) failed(a *cli.App, out io.Writer, err error) error {
 	return err
 }
 
-// variables returns what the following steps get. It empties what an earlier hold has left.
-func (f *exportFlags) variables(r *scopeRun, parts []client.Part) map[string]string {
+// variables returns what the following steps get. It empties what an earlier hold has left. before are
+// the leases of earlier steps.
+func (f *exportFlags) variables(r *scopeRun, parts []client.Part, before map[string]string) map[string]string {
 	own := r.variables(parts)
 	maps.DeleteFunc(own, func(name, value string) bool { return value == "" || secret(name) && !f.withKey })
 	for _, line := range r.app.Environ {
@@ -89,7 +90,7 @@ func (f *exportFlags) variables(r *scopeRun, parts []client.Part) map[string]str
 		}
 	}
 	leases := map[string]string{}
-	maps.Copy(leases, r.acquired())
+	maps.Copy(leases, before)
 	for _, p := range parts {
 		leases[p.Scope().String()] = p.Lease()
 	}
