@@ -31,19 +31,20 @@ var exitMeanings = []struct {
 	{ExitSuperseded, "superseded: a newer run replaced this one"},
 	{ExitLost, "the lease was lost or could not be confirmed in time; the command was ended"},
 	{ExitUnreachable, "the sidecar or the authority did not answer; the command was not started"},
-	{ExitRefused, "the request was refused; waiting does not help"},
+	{ExitRefused, "the request was refused; with --patient the run waits for a closed scope"},
 	{ExitBlocked, "the scope is blocked or quarantined until a person resolves it"},
 	{ExitNotStarted, "the command was not found or could not be started"},
 	{ExitInterrupted, "interrupted while waiting; the command was not started"},
 	{ExitUsage, "invalid arguments"},
 }
 
-// ExitTable is the part of the help that says it.
+// ExitTable lists the exit codes of a run, for its help.
 func ExitTable() string {
-	lines := []string{fmt.Sprintf("  %-8s %s", "0..112", "exit code of the command"), fmt.Sprintf("  %-8s %s", "128+n", "signal n ended the command")}
+	var lines []string
 	for _, m := range exitMeanings {
 		lines = append(lines, fmt.Sprintf("  %-8d %s", m.code, m.means))
 	}
+	lines = append(lines, "  128+n    signal n ended the command", "  other    exit code of the command")
 	return strings.Join(lines, "\n")
 }
 

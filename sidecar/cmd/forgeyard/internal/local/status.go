@@ -24,7 +24,7 @@ import (
 func Command(a *cli.App) *cobra.Command {
 	cmd := cli.Family("sidecar", "Inspect the sidecar of this machine")
 	wait := cli.Period{Longest: time.Hour}
-	shown := &cobra.Command{Use: "status", Short: "Show its session with the authority, and the holds of this machine", Args: cobra.NoArgs,
+	shown := &cobra.Command{Use: "status", Short: "Show the session of the sidecar with the authority, and the holds of this machine", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if wait.Time > 0 {
 				if err := awaitSession(cmd.Context(), a, wait.Time); err != nil {

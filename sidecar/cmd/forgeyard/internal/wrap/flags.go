@@ -9,6 +9,7 @@ import (
 	"unicode"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -32,7 +33,11 @@ func KeyInto(key *string) func(string) error {
 func EndFlagsAtCommand(cmd *cobra.Command) {
 	cmd.Flags().SetInterspersed(false)
 	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error {
-		return &cli.ExitError{Code: cli.ExitUsage, Text: err.Error() + " (flags of the command itself come after its name)"}
+		text := err.Error()
+		if _, unknown := errors.AsType[*pflag.NotExistError](err); unknown {
+			text += " (flags of the command itself come after its name)"
+		}
+		return &cli.ExitError{Code: cli.ExitUsage, Text: text}
 	})
 }
 
