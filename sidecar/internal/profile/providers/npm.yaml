@@ -4,6 +4,7 @@ sources:
   publish: https://github.com/npm/cli/blob/latest/workspaces/libnpmpublish/lib/publish.js
   scan: https://github.blog/changelog/2026-07-28-npm-publish-time-malware-scanning-and-dual-use-metadata/ (a version appears after its scan, which can take 15 minutes or more)
   held: https://github.com/npm/cli/issues/9889 (the registry can hold a version that no read shows)
+  conflict: https://www.npmjs.com/package/libnpmpublish/v/7.5.2 (after a 409, lib/publish.js sends the version inside the document of the registry)
   unpublish: npm/cli workspaces/libnpmpublish/lib/unpublish.js
   api: https://github.com/npm/registry/blob/main/docs/REGISTRY-API.md
   metadata: https://github.com/npm/registry/blob/main/docs/responses/package-metadata.md
@@ -82,8 +83,9 @@ routes:
     path: /{package...}
     when: [{at: 'json:/_rev'}]
     kind: mutation
-    note: npm deprecate or npm star. npm view shows the result
-    source: deprecate, star
+    quotes_url: true # in dist.tarball of a publish
+    note: npm deprecate, npm star, or the second try of an older npm publish after a 409. npm view shows the result
+    source: deprecate, star, conflict
   - <<: *change
     when: [{at: 'json:/versions/*/deprecated'}, {at: 'json:/time'}] # a publish has no time
   - name: publish
