@@ -252,7 +252,8 @@ routes:
     path: /v1/{namespace...}/sys/leases/{action}/**
     when: [{segment: action, is: [revoke, revoke-prefix, revoke-force]}]
     source: leases, revoke, namespaces
-  - name: disable mount
+  - &disable
+    name: disable mount
     methods: [DELETE]
     path: /v1/sys/{table}/{mount...}
     when: [{segment: table, is: [mounts, auth]}]
@@ -305,6 +306,12 @@ routes:
     retry_safety: inspect-before-retry
     note: it hides the latest version, which may be a newer one by now
     source: kv
+  # These follow the routes for secrets, whose names can contain sys.
+  - {<<: *disable, path: '/v1/{namespace...}/sys/{table}/{mount...}', source: 'unmount, namespaces'}
+  - <<: *revoke-all
+    path: /v1/{namespace...}/sys/{action}/**
+    when: [{segment: action, is: [revoke, revoke-prefix, revoke-force]}]
+    source: leases, revoke, paths, namespaces
   - &tidy
     name: tidy
     methods: [POST, PUT]
