@@ -228,7 +228,9 @@ func (e *explanation) report() {
 func (e *explanation) outcomes(rules route.Outcomes) {
 	for _, o := range rules {
 		when := fmt.Sprintf("status %d", o.Status)
-		if o.At.Of != "" {
+		if o.Has != "" {
+			when += " and " + o.At.String() + " has " + o.Has
+		} else if o.At.Of != "" {
 			when += " and " + o.At.String() + " is " + cmp.Or(o.Is.String(), "there")
 		}
 		e.line("answer", "%s: %s", when, o.Says)

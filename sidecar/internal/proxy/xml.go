@@ -6,14 +6,17 @@ import (
 	"io"
 	"slices"
 	"strings"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/route"
 )
 
 // findXML returns the text of the elements at a path such as /Error/Code. If their texts differ, it
-// returns two of them with a comma between, which no rule expects. Namespaces do not count. It fails
+// returns each once, with route.Separator between them. Namespaces do not count. It fails
 // if the document breaks off before its root has ended.
 func findXML(from io.Reader, path string) (text string, found bool, err error) {
 	want := strings.Split(path, "/")[1:]
-	var open []string
+	var open, texts []string
+	seen := map[string]bool{}
 	for d := xml.NewDecoder(from); !found || len(open) > 0; {
 		token, err := d.Token()
 		if errors.Is(err, io.EOF) {
@@ -32,13 +35,13 @@ func findXML(from io.Reader, path string) (text string, found bool, err error) {
 			if err := d.DecodeElement(&next, &t); err != nil {
 				return "", false, err
 			}
-			if next = strings.TrimSpace(next); found && next != text {
-				return text + "," + next, true, nil
+			if next = strings.TrimSpace(next); !seen[next] {
+				texts = append(texts, next)
 			}
-			text, found = next, true
+			seen[next], found = true, true
 		case xml.EndElement:
 			open = open[:len(open)-1]
 		}
 	}
-	return text, found, nil
+	return strings.Join(texts, route.Separator), found, nil
 }

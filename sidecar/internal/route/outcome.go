@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/forgeyard/concurrency/shared/effect"
 )
@@ -24,10 +25,14 @@ type Outcome struct {
 	Status int            `config:"status"`
 	At     Place          `config:"at"`   // of the answer; it must be there
 	Is     Template       `config:"is"`   // what stands there, with places of the request in braces; empty: anything
+	Has    string         `config:"has"`  // in place of Is: the text of at least one of the XML elements there
 	Says   effect.Verdict `config:"says"` // done, not-begun, failed or unknown
 	Why    string         `config:"why"`  // for people: the reason that the journal keeps
 	Source string         `config:"source"`
 }
+
+// Separator stands between the different texts of the XML elements at one place. XML cannot contain it.
+const Separator = "\x00"
 
 // Outcomes is a list of rules.
 type Outcomes []Outcome
@@ -50,6 +55,8 @@ func (o Outcome) check() error {
 		return fmt.Errorf("says %q: must be done, not-begun, failed or unknown", o.Says)
 	case o.Is.text != "" && o.At.Of == "":
 		return errors.New("at: must name the place of the answer that is compares")
+	case o.Has != "" && (o.At.Of != OfXML || o.Is.text != ""):
+		return fmt.Errorf("has %q: needs an xml: place in at, and cannot be combined with is", o.Has)
 	case slices.ContainsFunc(o.Is.Places(), func(p Place) bool { return p.Of == OfPath }):
 		return fmt.Errorf("is %q: must not name a part of the path", o.Is)
 	}
@@ -90,6 +97,9 @@ func (o Outcome) fits(answer, request Lookup) (bool, error) {
 		return true, nil
 	}
 	got, there, err := answer(o.At)
+	if err == nil && o.Has != "" {
+		return slices.Contains(strings.Split(got, Separator), o.Has), nil
+	}
 	if err != nil || !there || o.Is.text == "" {
 		return err == nil && there, err
 	}

@@ -45,7 +45,7 @@ routes:
       missing: inspect-before-retry
       source: conditions
     outcomes:
-      - {status: 207, says: failed, why: the answer lists members that were not deleted, source: collections}
+      - &kept {status: 207, says: failed, why: the answer lists members that were not deleted, source: collections}
     note: what GET finds may have been made anew, unless it has the ETag of If-Match
     probe:
       path: /{resource}
@@ -57,6 +57,12 @@ routes:
         - {status: 200, says: differs}
       window: 5m
     source: methods
+  - name: delete # the url of the provider can be that of a collection
+    methods: [DELETE]
+    path: /
+    kind: mutation
+    outcomes: [*kept]
+    source: collections
   - name: change collection
     methods: [COPY, MOVE, LOCK]
     path: /**
@@ -70,9 +76,11 @@ routes:
     kind: mutation
     outcomes:
       - {status: 207, at: 'xml:/multistatus/response/propstat/status', is: HTTP/1.1 200 OK, says: done}
-      - &refused {status: 207, at: 'xml:/multistatus/response/propstat/status', is: HTTP/1.1 403 Forbidden, says: failed, why: no property was set}
-      - {<<: *refused, is: HTTP/1.1 409 Conflict}
-      - {<<: *refused, is: HTTP/1.1 507 Insufficient Storage}
-      - {status: 207, says: unknown, why: the answer does not have one status for all properties}
+      - &some {status: 207, at: 'xml:/multistatus/response/propstat/status', has: HTTP/1.1 200 OK, says: unknown, why: the server may have set only some properties}
+      - &refused {<<: *some, has: HTTP/1.1 403 Forbidden, says: failed, why: no property was set}
+      - {<<: *refused, has: HTTP/1.1 409 Conflict}
+      - {<<: *refused, has: HTTP/1.1 424 Failed Dependency}
+      - {<<: *refused, has: HTTP/1.1 507 Insufficient Storage}
+      - {status: 207, says: unknown, why: the answer does not say whether the properties were set}
     note: PROPFIND shows the properties
     source: properties
