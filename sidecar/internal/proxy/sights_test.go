@@ -83,6 +83,8 @@ func TestFC62_AProbeTellsTheObjectFromItsName(t *testing.T) {
 			{"DELETE " + manifest, "", manifest, 200, "", effect.Unclear},
 			{"DELETE " + manifest, "", manifest, 404, "", effect.Applied},
 			{"DELETE /v2/shop/manifests/sha256:aa", "", "/v2/shop/manifests/sha256:aa", 200, "", effect.Unclear},
+			{"DELETE /v2/shop/manifests/sha512:aa", "", "/v2/shop/manifests/sha512:aa", 404, "", effect.Applied},
+			{"DELETE /v2/shop/blobs/sha256:aa", "", "/v2/shop/blobs/sha256:aa", 404, "", effect.Applied},
 			{"POST /v2/shop/blobs/uploads/?mount=sha256:aa&from=base", "", "/v2/shop/blobs/sha256:aa", 200, "", effect.Applied},
 			{"PUT /v2/shop/blobs/upload/1?digest=sha256:aa", "", "/v2/shop/blobs/sha256:aa", 404, "", effect.Absent},
 		},

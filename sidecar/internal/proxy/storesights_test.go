@@ -26,6 +26,8 @@ func TestFC62_AProbeOfAStoreTellsAnObjectFromItsSuccessor(t *testing.T) {
 			{"DELETE " + coupon, "", coupon, 200, `{"deleted":true}`, effect.Applied},
 			{"DELETE " + coupon, "", coupon, 404, `{"error":{"code":"resource_missing"}}`, effect.Applied},
 			{"DELETE " + coupon, "", coupon, 404, `{"error":{"message":"Unrecognized request URL"}}`, effect.Unclear},
+			{"DELETE /v1/customers/cus_1/discount", "", "/v1/customers/cus_1/discount", 200, `{"id":"di_1"}`, effect.Differs},
+			{"DELETE /v1/subscriptions/sub_1", "", "/v1/subscriptions/sub_1", 200, `{"status":"canceled"}`, effect.Applied},
 		},
 	} {
 		for _, s := range cases {
