@@ -40,11 +40,11 @@ var exitMeanings = []struct {
 
 // ExitTable lists the exit codes of a run, for its help.
 func ExitTable() string {
-	var lines []string
+	lines := []string{"  0..112   exit code of the command", "  128+n    signal n ended the command"}
 	for _, m := range exitMeanings {
 		lines = append(lines, fmt.Sprintf("  %-8d %s", m.code, m.means))
 	}
-	lines = append(lines, "  128+n    signal n ended the command", "  other    exit code of the command")
+	lines = append(lines, "  other    exit code of the command too")
 	return strings.Join(lines, "\n")
 }
 
