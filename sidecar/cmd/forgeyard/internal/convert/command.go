@@ -95,6 +95,9 @@ func systemCommand(a *cli.App, system plan.System, what, example string, read fu
 }
 
 func (v *conversion) convert(names []string) (plan.Result, error) {
+	if v.tenant == "" {
+		return plan.Result{}, errors.New("--tenant: must be given, for example --tenant acme")
+	}
 	if err := scope.CheckTenant(v.tenant); err != nil {
 		return plan.Result{}, fmt.Errorf("--tenant: %w", err)
 	}

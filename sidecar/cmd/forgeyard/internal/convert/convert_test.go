@@ -168,7 +168,8 @@ func TestWhatIsWrongIsRefusedWithItsPlace(t *testing.T) {
 	}
 	file := write(t, "file", "a: {resource_group: g}")
 	for says, args := range map[string][]string{
-		"--tenant: ":                        {file},
+		"--tenant: must be given":           {file},
+		`tenant "a/b"`:                      {"--tenant", "a/b", file},
 		"name at least one file":            {"--tenant", "acme"},
 		"no such file":                      {"--tenant", "acme", file + "*.yml"},
 		"must be longer than 0":             {"--tenant", "acme", "--wait", "0s", file},
