@@ -28,7 +28,7 @@ func TestAPipelineKeepsItsScopeFromPlanToApplyOnAnotherMachine(t *testing.T) {
 		require.Contains(t, plan.ends(0), keptScope+" is kept for the next job of pipeline-77 until ")
 		require.NoError(t, q.nodes[0].Stop())
 
-		require.Regexp(t, `is kept for the next job of pipeline:pipeline-77 until \d{4}-.*started by dev-1, https://ci.example.com/runs/77`, q.job(1, "pipeline-78").ends(113))
+		require.Regexp(t, `is kept for the next job of pipeline-77 until \d{4}-.*started by dev-1, https://ci.example.com/runs/77`, q.job(1, "pipeline-78").ends(113))
 		require.Contains(t, q.job(1, "pipeline-78", "--if-kept", "--wait", "1h").ends(117), "no keep is on record")
 
 		test := q.job(1, "pipeline-77", "--if-kept", "--keep-for", "1h")

@@ -30,7 +30,7 @@ type BusyError struct {
 func (e *BusyError) Error() string {
 	h := e.Holder
 	if h.Holder.Kind == lease.HolderPipeline {
-		return plaintext.Visible(withOrigin(fmt.Sprintf("%s is kept for the next job of %s until %s", e.Scope, h.Holder, h.Until.Format("2006-01-02 15:04:05 MST")), h.Origin))
+		return plaintext.Visible(withOrigin(fmt.Sprintf("%s is kept for the next job of %s until %s", e.Scope, h.Holder.ID, h.Until.Format("2006-01-02 15:04:05 MST")), h.Origin))
 	}
 	alive := "alive"
 	if !h.Alive {
