@@ -85,7 +85,7 @@ func lost(t *ownership.Term) *Refusal {
 		r.Code = CodeSuperseded
 		r.Detail = "ownership of " + t.Scope.String() + " with epoch " + t.Epoch.String() + " was lost to another holder; nothing was sent"
 		if s := t.Successor; s != nil {
-			r.Detail = "ownership of " + t.Scope.String() + " with epoch " + t.Epoch.String() + " was lost: " + s.Holder.String() +
+			r.Detail = "ownership of " + t.Scope.String() + " with epoch " + t.Epoch.String() + " was lost: " + string(s.Holder.Kind) + " " + s.Holder.ID +
 				" on " + s.Node + " holds it with epoch " + s.Epoch.String() + "; nothing was sent"
 		}
 	default:
