@@ -21,8 +21,12 @@ import (
 )
 
 // oneValue returns the JSON value of a body in UTF-8, or io.EOF if it has none. Stray brackets after
-// the value do no harm. Words after it are refused, because they would have no effect.
+// the value do no harm. Words after it are refused, because they would have no effect. A client
+// in C may send the zero byte that ends its string.
 func oneValue(body []byte) (json.RawMessage, error) {
+	if value, zeros, _ := bytes.Cut(body, []byte{0}); len(value) > 1 && len(bytes.Trim(zeros, "\x00")) == 0 && utf8.Valid(value) {
+		body = value
+	}
 	text, err := textfile.Decode(body)
 	if err != nil {
 		return nil, err

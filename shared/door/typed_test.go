@@ -28,6 +28,14 @@ func TestABodyMeansTheSameHoweverItWasSaved(t *testing.T) {
 	}
 }
 
+func TestABodyMayEndWithTheZeroByteOfAStringOfC(t *testing.T) {
+	t.Parallel()
+	var r pb.CreateReservationRequest
+	require.NoError(t, decode([]byte("{\"why\": \"a\"}\n\x00\x00"), &r))
+	require.Equal(t, "a", r.GetWhy())
+	require.ErrorContains(t, decode([]byte("{}\x00{\x00}\x00"), &r), "zero byte")
+}
+
 func TestABodyTakesTimesDurationsAndNumbersAsTyped(t *testing.T) {
 	t.Parallel()
 	var r pb.CreateReservationRequest
