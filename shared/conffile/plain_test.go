@@ -52,6 +52,7 @@ func TestTheInsideOfAValueStays(t *testing.T) {
 	for text, want := range map[string]string{
 		"a\u00a0b – “c”": "a\u00a0b – “c”", "“a” or “b”": "“a” or “b”", "'\u00a0“a”'": "\u00a0“a”", "\"a\n  “b”\"": "a “b”", "– a": "– a", "“a": "“a",
 		"|\n  – “a”\n\n  b:\u00a0c\nmax:\u00a01": "– “a”\n\nb:\u00a0c\n", "|\n  a\n  \tb\n": "a\n\tb\n",
+		"a\n  – b\n\n  “c”\n  [d\nmax:\u00a01": "a – b\n“c” [d", "\n  a\n  “b”\n  # c\nmax:\u00a01": "a “b”",
 	} {
 		var c config
 		require.NoError(t, conffile.Parse(&c, []byte("node: "+text)), text)

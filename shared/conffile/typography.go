@@ -34,6 +34,7 @@ var (
 	indicator = regexp.MustCompile(`(?m)\A(?:[-?:\x{2010}-\x{2015}\x{2212}]|[&!][!-~]*)(?:` + blank + `|$)`)
 	verbatim  = regexp.MustCompile(`(?s)^(?:#[^\n]*|"(?:[^"\\]|\\.)*"|'(?:[^']|'')*')`)
 	plainEnd  = regexp.MustCompile(`(?m)` + blank + `*(?:$|:(?:` + blank + `|$))|` + blank + `+#`)
+	nextLine  = regexp.MustCompile(`^(?: *\n)+( +)([^#\s\p{Zs}\x{200b}\x{2060}\x{feff}])`)
 	flowEnd   = regexp.MustCompile(`(?m)` + blank + `*(?:$|:(?:` + blank + `|$)|[,\]}])|` + blank + `+#`)
 )
 
@@ -101,8 +102,38 @@ func (s *straightener) value(first rune, size int) {
 	case first >= utf8.RuneSelf && typed.Closers(first) != "":
 		s.quotation(size, typed.Closers(first))
 	default:
+		s.plain()
+	}
+}
+
+// plain copies a key or a value without quotes. A value continues in the lines below that are
+// indented more than its key, and a dash or a quote at their start is a part of it.
+func (s *straightener) plain() {
+	n, parent := s.plainLength(), -1
+	if s.depth == 0 && nextLine.MatchString(s.rest[n:]) {
+		parent = s.parent()
+	}
+	for s.keep(n); parent >= 0; {
+		next := nextLine.FindStringSubmatch(s.rest)
+		if next == nil || len(next[1]) <= parent {
+			return
+		}
+		s.keep(len(next[0]) - len(next[2]))
 		s.keep(s.plainLength())
 	}
+}
+
+// parent returns the column of the key or the dash to which the next value belongs. For a value on a
+// line of its own, it is the column before that value.
+func (s *straightener) parent() int {
+	line := s.line()
+	if strings.Trim(line, " \t-") != "" {
+		return len(line) - len(strings.TrimLeft(line, " \t-"))
+	}
+	if dash := strings.LastIndex(line, "-"); dash >= 0 {
+		return dash
+	}
+	return len(line) - 1
 }
 
 // end matches what ends a value without quotes.
