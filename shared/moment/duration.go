@@ -43,7 +43,7 @@ func Duration(text string) (time.Duration, error) {
 		d, err = span(clock[1] + "h" + clock[2] + "m" + clock[3] + "s")
 	}
 	if err != nil {
-		return 0, &Error{text, err.Error()}
+		return 0, &Error{Text: text, Problem: err.Error()}
 	}
 	return d, nil
 }

@@ -19,7 +19,12 @@ const (
 const longest = 100
 
 // Error refuses a text. Problem says what was not understood and what is allowed.
-type Error struct{ Text, Problem string }
+type Error struct {
+	Text, Problem string
+	// Guess is set if the only problem is that a change of the clocks skips or repeats the time. It
+	// is the instant that time.Date gives for it.
+	Guess time.Time
+}
 
 // Error implements error.
 func (e *Error) Error() string { return fmt.Sprintf("%.*q: %s", longest, e.Text, e.Problem) }
@@ -60,7 +65,8 @@ func Last(text string, now time.Time) (time.Time, error) { return parse(text, no
 func parse(text string, now time.Time, way direction) (time.Time, error) {
 	t, err := read(phraseOf(text), now, way)
 	if err != nil {
-		return time.Time{}, &Error{text, err.Error()}
+		change, _ := errors.AsType[clockChange](err)
+		return time.Time{}, &Error{Text: text, Problem: err.Error(), Guess: change.guess}
 	}
 	return t, nil
 }

@@ -98,14 +98,24 @@ func (z zone) startOf(date time.Time) time.Time {
 	return append(z.instants(date), z.beforeChange(date))[0]
 }
 
+// clockChange refuses a face that the clocks skip or repeat.
+type clockChange struct {
+	error
+	guess time.Time
+}
+
+func (z zone) changeAt(face time.Time, problem error) clockChange {
+	return clockChange{problem, time.Date(face.Year(), face.Month(), face.Day(), face.Hour(), face.Minute(), face.Second(), face.Nanosecond(), z.location)}
+}
+
 // only returns the one instant at which the clocks show a face.
 func (z zone) only(face time.Time) (time.Time, error) {
 	const exact = "2006-01-02 15:04 -07:00"
 	all := z.instants(face)
 	if len(all) == 0 {
 		_, change := z.withOffsetAt(face, face.Add(day)).ZoneBounds()
-		return time.Time{}, fmt.Errorf("%s does not exist, because the clocks go forward to %s: write a time before or after the change",
-			face.Format("2006-01-02 15:04"), change.Format(exact))
+		return time.Time{}, z.changeAt(face, fmt.Errorf("%s does not exist, because the clocks go forward to %s: write a time before or after the change",
+			face.Format("2006-01-02 15:04"), change.Format(exact)))
 	}
 	fitting := slices.DeleteFunc(slices.Clone(all), func(t time.Time) bool { return z.short != "" && !strings.EqualFold(t.Format("MST"), z.short) })
 	switch len(fitting) {
@@ -115,5 +125,5 @@ func (z zone) only(face time.Time) (time.Time, error) {
 	case 1:
 		return fitting[0], nil
 	}
-	return time.Time{}, fmt.Errorf("the clocks go back then, so it %w", twoReadings(all[0].Format(exact), all[1].Format(exact)))
+	return time.Time{}, z.changeAt(face, fmt.Errorf("the clocks go back then, so it %w", twoReadings(all[0].Format(exact), all[1].Format(exact))))
 }

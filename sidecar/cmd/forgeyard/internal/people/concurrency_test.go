@@ -36,7 +36,7 @@ func TestAReservationCanBeginNow(t *testing.T) {
 	t.Parallel()
 	for _, from := range []string{"", "now", "Now"} {
 		r := &pb.CreateReservationRequest{}
-		require.NoError(t, moments{from: from, until: "2h"}.apply(r, time.Now()))
+		require.NoError(t, moments{from: from, until: "2h"}.apply(nil, r, time.Now()))
 		require.Nil(t, r.GetStartsAt(), "by the authority's clock")
 		require.NotNil(t, r.GetExpiresAt())
 	}

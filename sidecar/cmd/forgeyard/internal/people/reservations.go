@@ -72,16 +72,16 @@ func (m *moments) flags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&m.until, "until", "", "end: "+moment.NextHelp)
 }
 
-func (m moments) apply(r *pb.CreateReservationRequest, now time.Time) error {
+func (m moments) apply(a *cli.App, r *pb.CreateReservationRequest, now time.Time) error {
 	if m.from != "" && !strings.EqualFold(m.from, "now") { // the authority's now, not that of this machine
-		from, err := moment.Next(m.from, now)
+		from, err := plannedTime(a, m.from, now)
 		if err != nil {
 			return fmt.Errorf("--from %w", err)
 		}
 		r.StartsAt = timestamppb.New(from)
 	}
 	if m.until != "" {
-		until, err := moment.Next(m.until, now)
+		until, err := plannedTime(a, m.until, now)
 		if err != nil {
 			return fmt.Errorf("--until %w", err)
 		}
@@ -157,7 +157,7 @@ func drainCommand(a *cli.App) *cobra.Command {
 
 func createReservation(a *cli.App, ctx context.Context, r *pb.CreateReservationRequest, on string, m moments) error {
 	r.CommandId, r.On = ulid.Make().String(), on
-	if err := m.apply(r, time.Now()); err != nil {
+	if err := m.apply(a, r, time.Now()); err != nil {
 		return err
 	}
 	return changeReservation(a, func(c pb.ConcurrencyServiceClient) (proto.Message, *pb.Reservation, error) {
@@ -174,7 +174,7 @@ func renewReservationCommand(a *cli.App) *cobra.Command {
 	until := ""
 	cmd := &cobra.Command{Use: "renew <id>", Short: "Extend a reservation or freeze", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			end, err := moment.Next(until, time.Now())
+			end, err := plannedTime(a, until, time.Now())
 			if err != nil {
 				return fmt.Errorf("--until %w", err)
 			}
