@@ -27,6 +27,14 @@ func TestWhatChangesItsMeaningIsNoted(t *testing.T) {
 		{plan.GitHub, "jobs:\n  a: {concurrency: g, uses: x, strategy: {matrix: {n: [1]}}}", "2: not converted: job a calls a workflow for each entry", nil},
 		{plan.GitHub, "jobs:\n  a: {concurrency: {group: g, cancel-in-progress: true}, uses: x}", "2: job a has no command to wrap", nil},
 		{plan.GitHub, "concurrency: g\njobs: {a: {}, b: {needs: a, if: x}}", "1: the workflow cannot pass its scope from job to job", nil},
+		{plan.GitHub, "jobs:\n  a:\n    concurrency: g\n    steps: [{uses: actions/deploy-pages@v4}]", "2: job a has only an action", nil},
+		{plan.GitHub, "concurrency: g\njobs:\n  a: {runs-on: [self-hosted, Windows], steps: [{run: x}]}", `3: job a runs on "Windows"`, nil},
+		{plan.GitLab, "default: {before_script: [x]}\na: {resource_group: g, script: y, after_script: z}", "2: job a has 3 steps", nil},
+		{plan.Jenkins, "lock('a') { deploy() }", "1: the lock in the build has no shell step", nil},
+		{plan.Jenkins, "jenkins.lock('a') { sh 'x' }", "1: not converted: this lock is a method of another object", nil},
+		{plan.Jenkins, "stage name: 'a', concurrency: 1", "1: not converted: the concurrency of a stage", nil},
+		{plan.Jenkins, "properties([[$class: 'ThrottleJobProperty']])", "1: not converted: ThrottleJobProperty", nil},
+		{plan.Jenkins, "properties([[$class: 'RequiredResourcesProperty']])", "1: not converted: RequiredResourcesProperty", nil},
 		{plan.GitLab, "include:\n  - project: p\n    file: [a.yml]", `2: not converted: the included file "a.yml"`, nil},
 		{plan.GitLab, "a:\n  extends: .gone", `2: not converted: whatever ".gone" sets`, nil},
 		{plan.GitLab, "a:\n  resource_group: !reference [.gone, g]", `2: not converted: whatever ".gone" sets`, nil},
@@ -88,6 +96,8 @@ func TestSettingsGiveTheirFlags(t *testing.T) {
 		{plan.Buildkite, "- {concurrency: 1, concurrency_group: 'a$$b\\$c'}", "group+a:24b:24c ", nil},
 		{plan.Buildkite, "- {key: a, " + gate + "}\n- {key: b, depends_on: a}\n- {depends_on: [{step: b}], " + gate + "}", "--keep-for 6h", nil},
 		{plan.Buildkite, "- {" + gate + ", concurrency_method: eager, priority: 99}", "--priority 63", nil},
+		{plan.Buildkite, "- command: {command: x, " + gate + "}", "group+g ", nil},
+		{plan.Buildkite, "- {group: x, steps: [{script: {" + gate + "}}]}", "group+g ", nil},
 		{plan.Jenkins, "lock(extra: [[resource: 'a'], [label: 'b', quantity: 2]]) {}", "resource+a --scope acme/custom:jenkins:label+b --units 2", nil},
 		{plan.Jenkins, "script.lock('a' + \"\\u00e9\")\n{}", "resource+a:c3:a9 ", nil},
 		{plan.Jenkins, "lock(resource: on ? 'a' : 'b' /* c */) {}", "'LOCK_1=' + (on ? 'a' : 'b')", nil},
@@ -98,6 +108,15 @@ func TestSettingsGiveTheirFlags(t *testing.T) {
 		require.NotEmpty(t, steps, c.text)
 		require.Contains(t, steps[0].Text, c.step, c.text)
 	}
+}
+
+func TestEveryLockOfAnUndeclaredLabelFitsItsRule(t *testing.T) {
+	t.Parallel()
+	r := converted(t, plan.Jenkins, "lock(label: 'a') {}\nlock(label: 'a', quantity: 2) {}\nlock(label: 'a', quantity: 1) {}")
+	require.Equal(t, 2, r.Policy.Rules[1].Capacity)
+	require.Contains(t, r.Steps[0].Command, "--units 2", "without a quantity, the lock takes all")
+	require.Contains(t, r.Steps[1].Command, "--units 2")
+	require.NotContains(t, r.Steps[2].Command, "--units")
 }
 
 func TestJobsThatAreNotCancelledGetNoLine(t *testing.T) {
@@ -124,7 +143,7 @@ sh '''
 '''
 echo "${ a ? "lock('x') }" : '}' } \" lock('x') { $"
 def lock = 1
-lock('real') {}
+lock('real') { sh 'x' }
 `)
 	require.Len(t, r.Steps, 1)
 	require.Equal(t, 12, r.Steps[0].Line)

@@ -55,7 +55,11 @@ func (l *pipeline) addGroup(group *yamltree.Node, phase int) {
 	}
 }
 
+// add adds a step. Buildkite's schema also allows all its keys below `command` (nestedCommandStep).
 func (l *pipeline) add(s step) {
+	if nested := cmp.Or(s.Get("command"), s.Get("commands"), s.Get("script")); nested.IsMap() {
+		s.Node = nested
+	}
 	l.steps = append(l.steps, s)
 	for _, k := range []string{key(s.Node), key(s.group)} {
 		if k != "" {

@@ -1,6 +1,7 @@
 package github
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -46,6 +47,9 @@ func readWorkflow(p *plan.Plan, workflow *yamltree.Node) error {
 		if cancels(whole) {
 			m.Stop = stopLock(whole[0], job.Key, m.Repeats)
 		}
+		if whole != nil || m.Locks != nil {
+			noteUnwrappable(p, job, m)
+		}
 		members = append(members, m)
 	}
 	if whole == nil {
@@ -90,6 +94,19 @@ func readJob(p *plan.Plan, job *yamltree.Node) (plan.Member, error) {
 		p.AddSpan(s, []plan.Member{called})
 	}
 	return m, err
+}
+
+// noteUnwrappable adds a note for a job below a lock in which a line cannot run, or has nothing to wrap.
+func noteUnwrappable(p *plan.Plan, job *yamltree.Node, m plan.Member) {
+	runs := func(step *yamltree.Node) bool { return step.Get("run").Exists() }
+	if m.Commands == 1 && !slices.ContainsFunc(job.Get("steps").List(), runs) {
+		p.Notef(job.At, "%s has only an action, which a line cannot wrap; replace it by a command", m.Title)
+	}
+	for _, label := range cmp.Or(job.Get("runs-on", "labels"), job.Get("runs-on")).Texts() {
+		if system, _, _ := strings.Cut(strings.ToLower(label), "-"); system == "windows" || system == "macos" {
+			p.Notef(job.At, "%s runs on %.40q, and `forgeyard run` needs Linux", m.Title, label)
+		}
+	}
 }
 
 func span(at plan.Place, title string, locks []plan.Lock, first, last string) plan.Span {

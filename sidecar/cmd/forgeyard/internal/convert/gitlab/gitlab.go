@@ -98,11 +98,20 @@ func (r *reader) readJob(name string, stop []plan.Lock) error {
 	if !r.get(name, "trigger").Exists() {
 		j.Locks = append(j.Locks, l)
 		r.plan.Add(j)
-		r.plan.NoteCommands(j, len(r.get(name, "script").List()))
+		r.plan.NoteCommands(j, r.commands(name))
 		return r.err
 	}
 	r.addTrigger(name, j, l)
 	return r.err
+}
+
+// commands counts all that a job runs while it holds its group.
+func (r *reader) commands(job string) int {
+	n := len(r.get(job, "script").List())
+	for _, key := range []string{"before_script", "after_script"} {
+		n += len(cmp.Or(r.get(job, key), r.get("default", key), r.get(key)).List())
+	}
+	return n
 }
 
 // addTrigger adds a job that holds its group while another pipeline runs.

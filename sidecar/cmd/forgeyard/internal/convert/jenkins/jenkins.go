@@ -62,8 +62,8 @@ func (r *reader) walk(tokens []token, in region) error {
 			} else if c.block && t.is("pipeline") {
 				inner = newRegion(in.title, c.body)
 			}
-		} else if t.kind == text && strings.Contains(t.source, "DisableConcurrentBuildsJobProperty") {
-			r.wholeBuild(call{name: t})
+		} else {
+			r.other(tokens, i)
 		}
 		around := in
 		if t.opens('{') {
@@ -76,6 +76,27 @@ func (r *reader) walk(tokens []token, in region) error {
 	return nil
 }
 
+// other reads what is no step: the class of a job property, and a lock that may be a step all the same.
+func (r *reader) other(tokens []token, i int) {
+	t := tokens[i]
+	if t.is("lock") && i > 0 && tokens[i-1].is(".") {
+		if c, _ := callAt(tokens[i:], 0); c.block && len(c.arguments) > 0 {
+			r.plan.Notef(t.at, "not converted: this lock is a method of another object; if it is the step of Jenkins, write script.lock")
+		}
+	}
+	if t.kind != text {
+		return
+	}
+	if strings.Contains(t.source, "DisableConcurrentBuildsJobProperty") {
+		r.wholeBuild(call{name: t})
+	}
+	for _, class := range []string{"ThrottleJobProperty", "RequiredResourcesProperty"} {
+		if strings.Contains(t.source, class) {
+			r.plan.Notef(t.at, "not converted: %s", class)
+		}
+	}
+}
+
 func (r *reader) step(c call, in region) error {
 	switch c.name.source {
 	case "lock":
@@ -85,6 +106,10 @@ func (r *reader) step(c call, in region) error {
 		return r.lock(c, in)
 	case "disableConcurrentBuilds":
 		r.wholeBuild(c)
+	case "stage":
+		if named(c.arguments, "name")["concurrency"] != nil {
+			r.plan.Notef(c.name.at, "not converted: the concurrency of a stage; write it as a lock")
+		}
 	case "milestone":
 		r.plan.Notef(c.name.at, "not converted: a milestone also aborts older builds that wait for no lock; --ordinal refuses them")
 	case "throttle", "throttleJobProperty", "lockableResources", "updateLock":
@@ -99,6 +124,9 @@ func (r *reader) add(at plan.Place, l plan.Lock, in region) {
 	if in.stages < 2 || l.SkipIfBusy {
 		r.plan.Add(j)
 		r.plan.NoteCommands(j, in.commands)
+		if in.commands == 0 {
+			r.plan.Notef(at, "%s has no shell step, and a line can only wrap a command", in.title)
+		}
 		return
 	}
 	r.plan.Notef(at, "if parallel branches of one build reach this lock, add their names to --lineage; lines with one lineage do not exclude each other")

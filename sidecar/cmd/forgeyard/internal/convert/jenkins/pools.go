@@ -30,9 +30,19 @@ type pools struct {
 	labels    []string
 	byLabel   map[string]*pool
 	byName    map[string]plan.Place // the locks of single resources
+	assumed   map[string]int        // the largest quantity of each label that is not declared
+	whole     map[labelAt]bool      // the locks of such labels that ask for all resources
 }
 
-func newPools() *pools { return &pools{byLabel: map[string]*pool{}, byName: map[string]plan.Place{}} }
+// labelAt is a label in one lock.
+type labelAt struct {
+	label string
+	at    plan.Place
+}
+
+func newPools() *pools {
+	return &pools{byLabel: map[string]*pool{}, byName: map[string]plan.Place{}, assumed: map[string]int{}, whole: map[labelAt]bool{}}
+}
 
 // declare reads a file of configuration as code.
 func (s *pools) declare(p *plan.Plan, f plan.File) error {
@@ -89,7 +99,10 @@ func (s *pools) size(p *plan.Plan, w *plan.Want, quantity int) {
 	case !v.Fixed():
 		p.Notef(w.At, "the label is only known in a build; unless configuration as code declares it, a capacity of %d is assumed", w.Capacity)
 	case known == nil:
-		p.Notef(w.At, "none of the files declares the label, so a capacity of %d is assumed; add the file of configuration as code to the arguments", w.Capacity)
+		s.assumed[v.Pieces[0]] = max(s.assumed[v.Pieces[0]], w.Capacity)
+		if quantity == 0 {
+			s.whole[labelAt{v.Pieces[0], w.At}] = true
+		}
 	default:
 		known.locked, w.Capacity = true, known.size
 		if quantity > known.size {
@@ -99,8 +112,27 @@ func (s *pools) size(p *plan.Plan, w *plan.Want, quantity int) {
 	w.Units = cmp.Or(quantity, w.Capacity)
 }
 
+// assume gives a label that is not declared the capacity that its largest lock needs.
+func (s *pools) assume(p *plan.Plan, w *plan.Want) {
+	label := w.Parts[0].Pieces[0]
+	if w.Type != "label" || !w.Parts[0].Fixed() || s.assumed[label] == 0 {
+		return
+	}
+	if w.Capacity = s.assumed[label]; s.whole[labelAt{label, w.At}] {
+		w.Units = w.Capacity
+	}
+	p.Notef(w.At, "none of the files declares the label, so a capacity of %d is assumed; add the file of configuration as code to the arguments", w.Capacity)
+}
+
 // finish adds a rule for each label, and a note for each resource that two scopes stand for.
 func (s *pools) finish(p *plan.Plan) error {
+	for _, j := range p.Jobs {
+		for _, l := range j.Locks {
+			for i := range l.Wants {
+				s.assume(p, &l.Wants[i])
+			}
+		}
+	}
 	for _, label := range s.labels {
 		of := s.byLabel[label]
 		if of.size > policy.MaxCapacity {
