@@ -33,6 +33,7 @@ func TestPastedOptions(t *testing.T) {
 		"–o json force\u2011release a–b ––verbose –unknown":           "-o json force-release a–b --verbose --unknown",
 		"run --reason –not-now -vo –x --reason=a–b":                   "",
 		"run -v ls –l --reason “a b”":                                 "",
+		"run --reason »a -- echo b«":                                  "",
 		"run -ojson ls –l":                                            "",
 		"force-release --reason “a” -- –x":                            "",
 		"force-release - ---x --reason":                               "",

@@ -116,6 +116,9 @@ func checkQuotes(option, value string, later []string) error {
 		return nil
 	}
 	for i, word := range later {
+		if word == "--" { // the rest belongs to a wrapped command
+			break
+		}
 		if last, _ := utf8.DecodeLastRuneInString(word); strings.ContainsRune(closers, last) {
 			return fmt.Errorf(`%s %s %s: the shell has split these words, because their quotes are typographic: type " in their place`,
 				option, value, strings.Join(later[:i+1], " "))
