@@ -115,9 +115,6 @@ func flagRows(b *strings.Builder, flags *pflag.FlagSet, otherwise string) {
 		}
 		shown := *f
 		shown.Value = plainFlag{f.Value}
-		if shown.DefValue == "[]" { // an empty list is no default
-			shown.DefValue = ""
-		}
 		sets[title].AddFlag(&shown)
 	})
 	for _, title := range titles {
