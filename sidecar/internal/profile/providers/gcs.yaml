@@ -252,6 +252,9 @@ routes:
   - {<<: *operation, path: '/storage/v1/b/{bucket}/relocate'}
   - {<<: *operation, path: '/storage/v1/b/{bucket}/folders/{folder...}/deleteRecursive'}
   - {<<: *operation, path: '/storage/v1/b/{bucket}/folders/{folder...}/renameTo/folders/{target...}'}
+  - {<<: *operation, path: '/storage/v1/b/{bucket}/{caches}', when: [&caches {segment: caches, is: [anywhereCaches, rapidCaches]}]}
+  - {<<: *operation, methods: [PATCH], path: '/storage/v1/b/{bucket}/{caches}/{cache}', when: [*caches]}
+  - {<<: *operation, path: '/storage/v1/b/{bucket}/rapidCaches/{cache}/disable'}
   - name: batch
     methods: [POST]
     path: /batch/storage/v1
