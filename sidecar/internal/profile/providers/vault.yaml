@@ -123,6 +123,17 @@ routes:
     harmless: true
     note: a GET that makes a token which expires by itself
     source: gcp
+  - &post-token
+    name: make token
+    methods: [POST, PUT]
+    path: /v1/gcp/{kind}/{account}/token
+    when: [{segment: kind, is: [roleset, static-account, impersonated-account]}]
+    kind: mutation
+    retry_safety: idempotent
+    harmless: true
+    note: the same as the GET. Only at the usual mount, because elsewhere the path can be that of a stored secret
+    source: gcp
+  - {<<: *post-token, path: '/v1/gcp/token/{roleset}', when: []}
   - name: rotate crl
     methods: [GET]
     path: /v1/{engine...}/crl/rotate
