@@ -9,6 +9,7 @@ sources:
   generate-name: https://kubernetes.io/docs/reference/using-api/api-concepts/#generated-values
   groups: kubernetes/kubernetes pkg/controlplane/instance.go (the groups that the API server serves itself, beside apiextensions and apiregistration)
   admission: kubernetes/apiserver pkg/admission/errors.go (a refusal by admission has a name in its details)
+  policy: kubernetes/apiserver pkg/admission/plugin/policy/validating/policy_decision.go (a policy refuses with 401, 403, 413 or 422)
   delete: kubernetes/apiserver pkg/endpoints/handlers/delete.go (reads the query only if there is no body)
   store: kubernetes/apiserver pkg/registry/generic/registry/store.go
   eviction: https://kubernetes.io/docs/concepts/scheduling-eviction/api-eviction/
@@ -259,11 +260,13 @@ routes:
     outcomes:
       # The server deletes one object after another, and stops at the first that is refused.
       - &partly {status: 400, says: unknown, why: 'refused by the provider, which may have deleted other objects of the collection before'}
+      - {<<: *partly, status: 401, at: 'json:/details/name', source: 'policy, admission'}
       - {<<: *partly, status: 403, at: 'json:/details/name', source: 'store, admission'}
       - {status: 403, at: 'json:/details/kind', says: failed, why: the caller may not delete the collection, source: admission}
       - {<<: *partly, status: 403}
       - {<<: *partly, status: 409}
       - {<<: *partly, status: 410} # the token for the next page has expired
+      - {<<: *partly, status: 413, source: policy}
       - {<<: *partly, status: 422}
     note: list the collection with the same selectors
     source: delete, store
