@@ -57,5 +57,9 @@ func (d Disk) LosePower() {
 	require.NoError(d.t, unix.IoctlSetPointerInt(int(root.Fd()), shutdown, noLogFlush))
 	require.NoError(d.t, root.Close())
 	d.run("umount", d.Root)
+	// The mount namespace of another test can keep the dead file system alive, and mount(8) would
+	// reuse its loop device. A new file gets a new one.
+	d.run("cp", d.image, d.image+".new")
+	require.NoError(d.t, os.Rename(d.image+".new", d.image))
 	d.mount()
 }
