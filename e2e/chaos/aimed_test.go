@@ -131,7 +131,7 @@ func (w *world) forceApart(ctx context.Context, h holder) error {
 	err := h.drop("drop-both")
 	request := &pb.ForceReleaseRequest{CommandId: newID(), Scope: h.GetScope(), Epoch: h.GetEpoch(), Reason: "on call"}
 	for end := time.Now().Add(ttl / 2); time.Now().Before(end); pause(ctx, 50*time.Millisecond) {
-		if w.alice.call(ctx, "POST", "force-release", request, &pb.ForceReleaseResponse{}) == nil {
+		if w.oncall.call(ctx, "POST", "force-release", request, &pb.ForceReleaseResponse{}) == nil {
 			break
 		}
 	}

@@ -40,16 +40,16 @@ func TestTorture(t *testing.T) {
 		}
 	}
 	w := build(t, bin, seed%2 == 0)
-	alice, err := w.person()
+	oncall, err := w.person()
 	require.NoError(t, err)
-	w.alice = alice
+	w.oncall = oncall
 	run, stop := w.watch(t.Context())
 	defer stop()
 	counts := &tally{refusal: map[string]int{}}
 	loaded, settled := make(chan struct{}), make(chan struct{})
 	go func() { defer close(loaded); w.load(run, seed, counts) }()
-	go func() { defer close(settled); alice.work(run) }()
-	go alice.force(run, rand.New(rand.NewPCG(seed, 2)))
+	go func() { defer close(settled); oncall.work(run) }()
+	go oncall.force(run, rand.New(rand.NewPCG(seed, 2)))
 
 	w.beforeFaults(run, t)
 	happened := w.nemesis(run, faults)
@@ -61,7 +61,7 @@ func TestTorture(t *testing.T) {
 	stop()
 	<-loaded
 	<-settled
-	w.judge(t, seed, length, happened, counts, alice, recovered)
+	w.judge(t, seed, length, happened, counts, oncall, recovered)
 }
 
 // settings reads SEED and FOR; without a seed one is drawn and printed.

@@ -50,7 +50,7 @@ type world struct {
 	replicas []*replica
 	nodes    []*node
 	upstream string
-	alice    *person  // on call
+	oncall   *person  // on call
 	made     sync.Map // the kinds of faults that have had a turn
 }
 

@@ -132,7 +132,7 @@ func (a *authority) force(accept bool) {
 		r.Epoch = closed.Epoch
 	}
 	before := a.issued
-	if got, _, err := a.replica.People.ForceRelease(ctx, inmemory.Admin("eve"), r); accept && err == nil && got.Code != lease.Rejected {
+	if got, _, err := a.replica.People.ForceRelease(ctx, inmemory.Admin("op2"), r); accept && err == nil && got.Code != lease.Rejected {
 		a.accepted = before
 	}
 }

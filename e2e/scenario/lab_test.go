@@ -38,71 +38,71 @@ func TestFC25_FC40_FC80_FC81_FC82_FC83_ADayInTheDeviceLab(t *testing.T) {
 
 // soakTest takes a board, and then does nothing.
 func (l *lab) soakTest() (*job, device.Entry) {
-	l.scene("Sue takes board-4 for a soak test. Nothing will happen there for long.")
-	soak := l.hosts["host-a"].run("sue", "board-4", anHour, "demo", "device", "install:soak", "console:")
+	l.scene("Tester1 takes board-4 for a soak test. Nothing will happen there for long.")
+	soak := l.hosts["host-a"].run("tester1", "board-4", anHour, "demo", "device", "install:soak", "console:")
 	return soak, l.gets("board-4", "console:")
 }
 
 // nightlyRun waits for its time, and takes the board over from its former holder;
 // who came earlier waits until it has ended.
 func (l *lab) nightlyRun() {
-	l.scene("Board-1 is reserved for the nightly run. Ben, who has it, may finish. Kim asks before the nightly run does.")
-	ben := l.hosts["host-a"].run("ben", "board-1", anHour, "demo", "device", "install:try", "console:")
+	l.scene("Board-1 is reserved for the nightly run. Tester2, who has it, may finish. Tester3 asks before the nightly run does.")
+	tester2 := l.hosts["host-a"].run("tester2", "board-1", anHour, "demo", "device", "install:try", "console:")
 	taken := l.gets("board-1", "install:try")
 	made, list := &pb.CreateReservationResponse{}, &pb.ListReservationsResponse{}
 	l.asks(made, "reserve", "acme/device:board-1", "--from", "2s", "--for", "1h", "--owner", "nightly run")
-	kim := l.hosts["host-c"].run("kim", "board-1", anHour, "demo", "device", "install:kims")
-	kim.waits()
+	tester3 := l.hosts["host-c"].run("tester3", "board-1", anHour, "demo", "device", "install:app3")
+	tester3.waits()
 	nightly := l.hosts["host-b"].run("nightly", "board-1", []string{"--reservation", made.GetReservation().GetId(), "--wait", "1h"}, "demo", "device", "shell:apps", "install:release")
 	l.until(func() bool {
 		l.operator(list, "reservations")
 		return list.GetReservations()[0].GetState() == "active"
 	})
-	l.tell("    its time has come, and ben finishes")
-	ben.leaves()
-	ben.ends(0)
+	l.tell("    its time has come, and tester2 finishes")
+	tester2.leaves()
+	tester2.ends(0)
 	reset, first := l.gets("board-1", "reset:"), l.gets("board-1", "shell:apps")
-	require.Equal(l.t, device.Writer{Epoch: taken.Writer.Epoch, Reset: true}, reset.Writer, "by ben's own session")
+	require.Equal(l.t, device.Writer{Epoch: taken.Writer.Epoch, Reset: true}, reset.Writer, "by tester2's own session")
 	nightly.reads("none")
 	nightly.ends(0)
 	l.tookAtMost(5*time.Second, "from the reset of the board to the first command of the nightly run", first.At.Sub(reset.At))
-	l.gets("board-1", "install:kims")
-	kim.ends(0)
+	l.gets("board-1", "install:app3")
+	tester3.ends(0)
 }
 
 // kickedUser: his console is cut, what he left in the background is stopped, and
 // what he left elsewhere reaches nobody.
 func (l *lab) kickedUser() {
-	l.scene("Dora went home with a console open on board-2 and a program in the background. Eve needs the board.")
-	dora := l.hosts["host-a"].run("dora", "board-2", anHour, "sh", "-c", "echo console at $FORGEYARD_ADDR_CONSOLE; setsid sleep 1000 & demo device console:")
-	_, address, _ := strings.Cut(dora.reads("console at"), "at ")
+	l.scene("Tester4 went home with a console open on board-2 and a program in the background. Tester5 needs the board.")
+	tester4 := l.hosts["host-a"].run("tester4", "board-2", anHour, "sh", "-c", "echo console at $FORGEYARD_ADDR_CONSOLE; setsid sleep 1000 & demo device console:")
+	_, address, _ := strings.Cut(tester4.reads("console at"), "at ")
 	old := l.gets("board-2", "console:")
-	eve := l.hosts["host-c"].run("eve", "board-2", anHour, "demo", "device", "install:eves")
-	eve.waits()
+	tester5 := l.hosts["host-c"].run("tester5", "board-2", anHour, "demo", "device", "install:app5")
+	tester5.waits()
 	l.impatience()
 	finish := l.slowReset("board-2")
-	l.asks(&pb.ForceReleaseResponse{}, "force-release", "acme/device:board-2", "--epoch", fmt.Sprint(old.Writer.Epoch), "--reason", "dora went home")
+	l.asks(&pb.ForceReleaseResponse{}, "force-release", "acme/device:board-2", "--epoch", fmt.Sprint(old.Writer.Epoch), "--reason", "tester4 went home")
 	cut := l.sees("board-2", func(e device.Entry) bool { return e.Left && e.Writer == old.Writer })
 	l.tookAtMost(time.Second, "from the decision to the end of the console", cut.At.Sub(l.decided("board-2", "lease-draining")))
-	dora.ends(115)
+	tester4.ends(115)
 	require.Greater(l.t, l.gets("board-2", "reset:").Writer.Epoch, old.Writer.Epoch)
 	late := l.hosts["host-a"].command(l.b.opts.Bin+"/demo", "-board", address, "device", "shell:late")
 	late.Env = append(late.Env, fmt.Sprint("FORGEYARD_EPOCH=", old.Writer.Epoch))
 	out, err := late.CombinedOutput()
 	require.Error(l.t, err)
-	l.tell("    while the board is reset, a tool of hers tries again: %s", strings.TrimSpace(string(out)))
+	l.tell("    while the board is reset, a tool of that job tries again: %s", strings.TrimSpace(string(out)))
 	finish()
-	l.gets("board-2", "install:eves")
-	eve.ends(0)
+	l.gets("board-2", "install:app5")
+	tester5.ends(0)
 }
 
 // impatience: Ctrl-C ends a wait, and nothing was started.
 func (l *lab) impatience() {
-	finn := l.hosts["host-b"].run("finn", "board-2", anHour, "demo", "device", "install:finns")
-	finn.waits()
+	tester6 := l.hosts["host-b"].run("tester6", "board-2", anHour, "demo", "device", "install:app6")
+	tester6.waits()
 	began := time.Now()
-	finn.interrupts()
-	finn.ends(130)
+	tester6.interrupts()
+	tester6.ends(130)
 	l.tookAtMost(time.Second, "from Ctrl-C to the end", time.Since(began))
 }
 
@@ -111,79 +111,79 @@ func (l *lab) impatience() {
 func (l *lab) powerCut() {
 	l.scene("Host-b loses its power. Jobs ran there on board-3, and on usb-1, which only host-b can reset.")
 	b := l.hosts["host-b"]
-	b.run("gus", "board-3", anHour, "demo", "device", "console:")
-	b.run("hal", "usb-1", anHour, "demo", "device", "console:")
+	b.run("tester7", "board-3", anHour, "demo", "device", "console:")
+	b.run("tester8", "usb-1", anHour, "demo", "device", "console:")
 	lost := l.gets("board-3", "console:")
 	l.gets("usb-1", "console:")
-	ida := l.hosts["host-c"].run("ida", "board-3", anHour, "demo", "device", "install:idas")
-	ida.waits()
-	jon := l.hosts["host-c"].run("jon", "usb-1", anHour, "demo", "device", "install:jons")
-	jon.waits()
+	tester9 := l.hosts["host-c"].run("tester9", "board-3", anHour, "demo", "device", "install:app9")
+	tester9.waits()
+	tester10 := l.hosts["host-c"].run("tester10", "usb-1", anHour, "demo", "device", "install:app10")
+	tester10.waits()
 	began := time.Now()
 	b.powerOff()
-	next, reset := l.gets("board-3", "install:idas"), l.gets("board-3", "reset:")
+	next, reset := l.gets("board-3", "install:app9"), l.gets("board-3", "reset:")
 	require.NotEqual(l.t, b.address, reset.Host)
 	require.Greater(l.t, reset.Writer.Epoch, lost.Writer.Epoch)
 	l.tell("    another host resets board-3 under a new epoch")
-	l.tookAtMost(20*time.Second, "from the power cut to ida's first command", next.At.Sub(began))
-	ida.ends(0)
+	l.tookAtMost(20*time.Second, "from the power cut to tester9's first command", next.At.Sub(began))
+	tester9.ends(0)
 	l.until(func() bool { return l.explained("usb-1").GetState() == "blocked-for-reconciliation" })
 	l.tell("    usb-1 waits: %s", l.explained("usb-1").GetReason())
 	b.powerOn()
-	l.gets("usb-1", "install:jons")
+	l.gets("usb-1", "install:app10")
 	require.Equal(l.t, b.address, l.gets("usb-1", "reset:").Host)
 	l.tell("    host-b has power again, and resets it")
-	jon.ends(0)
+	tester10.ends(0)
 }
 
 // brokenBoard: nobody gets a board whose reset failed before somebody has repaired
 // it.
 func (l *lab) brokenBoard() {
-	l.scene("Board-3 does not come back from its reset after Lea's job.")
-	l.hosts["host-a"].run("lea", "board-3", anHour, "demo", "device", "install:leas", "brick:").ends(0)
+	l.scene("Board-3 does not come back from its reset after Tester11's job.")
+	l.hosts["host-a"].run("tester11", "board-3", anHour, "demo", "device", "install:app11", "brick:").ends(0)
 	l.until(func() bool { return l.explained("board-3").GetState() == "quarantined" })
-	l.hosts["host-c"].run("mia", "board-3", anHour, "demo", "device", "install:mias").ends(118)
+	l.hosts["host-c"].run("tester12", "board-3", anHour, "demo", "device", "install:app12").ends(118)
 	l.tell("    somebody flashes it by hand")
 	l.asks(&pb.ReconcileScopeResponse{}, "reconcile", "acme/device:board-3", "--reason", "no answer after a reset")
 	l.asks(&pb.ResolveScopeResponse{}, "resolve", "acme/device:board-3", "--reopen", "flashed by hand, boots again")
-	l.hosts["host-c"].run("mia", "board-3", anHour, "demo", "device", "install:mias").ends(0)
+	l.hosts["host-c"].run("tester12", "board-3", anHour, "demo", "device", "install:app12").ends(0)
 }
 
 // twoBoards are had together or not at all.
 func (l *lab) twoBoards() {
-	l.scene("Rob's test needs two boards, one of which Quin still has.")
-	quin := l.hosts["host-a"].run("quin", "board-2", anHour, "demo", "device", "install:quins", "console:")
-	l.gets("board-2", "install:quins")
-	rob := l.hosts["host-c"].run("rob", "board-1", []string{"--scope", "acme/device:board-2", "--wait", "1h"}, "sh", "-c",
+	l.scene("Tester13's test needs two boards, one of which Tester14 still has.")
+	tester14 := l.hosts["host-a"].run("tester14", "board-2", anHour, "demo", "device", "install:app14", "console:")
+	l.gets("board-2", "install:app14")
+	tester13 := l.hosts["host-c"].run("tester13", "board-1", []string{"--scope", "acme/device:board-2", "--wait", "1h"}, "sh", "-c",
 		"demo device shell:call; FORGEYARD_EPOCH=$FORGEYARD_2_EPOCH demo -board $FORGEYARD_2_ADDR_CONSOLE device shell:answer")
-	rob.waits()
-	quin.leaves()
-	quin.ends(0)
+	tester13.waits()
+	tester14.leaves()
+	tester14.ends(0)
 	l.gets("board-1", "shell:call")
 	l.gets("board-2", "shell:answer")
-	rob.ends(0)
+	tester13.ends(0)
 }
 
 // newCable: a drain lets the running job finish, and outlives the authority, as do
 // leases and those who wait.
 func (l *lab) newCable() {
-	l.scene("Board-1 needs a new cable. Ned may finish, Olga waits already; nobody else begins.")
-	ned := l.hosts["host-a"].run("ned", "board-1", anHour, "demo", "device", "install:neds", "console:")
-	l.gets("board-1", "install:neds")
-	olga := l.hosts["host-c"].run("olga", "board-1", []string{"--wait", "1h", "--patient"}, "demo", "device", "install:olgas")
-	olga.waits()
+	l.scene("Board-1 needs a new cable. Tester15 may finish, Tester16 waits already; nobody else begins.")
+	tester15 := l.hosts["host-a"].run("tester15", "board-1", anHour, "demo", "device", "install:app15", "console:")
+	l.gets("board-1", "install:app15")
+	tester16 := l.hosts["host-c"].run("tester16", "board-1", []string{"--wait", "1h", "--patient"}, "demo", "device", "install:app16")
+	tester16.waits()
 	l.asks(&pb.CreateReservationResponse{}, "drain", "acme/device:board-1", "--cause", "maintenance", "--note", "new cable")
-	l.hosts["host-b"].run("pia", "board-1", anHour, "demo", "device", "install:pias").ends(117)
+	l.hosts["host-b"].run("tester17", "board-1", anHour, "demo", "device", "install:app17").ends(117)
 	l.restartAuthority()
-	l.hosts["host-b"].run("pia", "board-4", nil, "demo", "device", "install:pias").ends(113)
-	ned.leaves()
-	ned.ends(0)
+	l.hosts["host-b"].run("tester17", "board-4", nil, "demo", "device", "install:app17").ends(113)
+	tester15.leaves()
+	tester15.ends(0)
 	l.until(func() bool { return l.explained("board-1").GetHolder() == nil })
-	l.hosts["host-b"].run("pia", "board-1", nil, "demo", "device", "install:pias").ends(117)
+	l.hosts["host-b"].run("tester17", "board-1", nil, "demo", "device", "install:app17").ends(117)
 	began := time.Now()
 	l.asks(&pb.ReleaseReservationResponse{}, "undrain", "acme/device:board-1", "--reason", "it has a new cable")
-	l.tookAtMost(5*time.Second, "from there to olga's first command", l.gets("board-1", "install:olgas").At.Sub(began))
-	olga.ends(0)
+	l.tookAtMost(5*time.Second, "from there to tester16's first command", l.gets("board-1", "install:app16").At.Sub(began))
+	tester16.ends(0)
 }
 
 func (l *lab) restartAuthority() {
@@ -197,7 +197,7 @@ func (l *lab) restartAuthority() {
 
 // endOfSoakTest: what keeps a board is that its job lives (FC-83).
 func (l *lab) endOfSoakTest(soak *job, began device.Entry) {
-	l.scene("Sue's soak test ends.")
+	l.scene("Tester1's soak test ends.")
 	soak.types("uptime")
 	woken := l.gets("board-4", "uptime")
 	l.took("silent all the time, and still the same lease", woken.At.Sub(began.At))

@@ -99,7 +99,7 @@ func TestFC60_APausedTerraformApplyCannotWriteItsState(t *testing.T) {
 	stale.says("(local-exec): applying")
 	stale.freeze()
 	require.Equal(t, []string{"LOCK"}, states.of(older))
-	fresh := applies("node-b", "bob", "")
+	fresh := applies("node-b", "op1", "")
 	newer := fresh.says("epoch ")[len("epoch "):]
 	code, said := fresh.ends()
 	require.Zero(t, code, said)
@@ -121,7 +121,7 @@ func TestFC60_APausedTerraformApplyCannotWriteItsState(t *testing.T) {
 	require.Equal(t, []string{"LOCK"}, states.of(older), "nothing of the stale apply came through")
 	require.Equal(t, []string{"LOCK", "POST", "UNLOCK"}, states.of(newer))
 	state := get(t, states.url+"/acme/infra-env:prod")
-	require.Regexp(t, `"value": ?"bob"`, state)
+	require.Regexp(t, `"value": ?"op1"`, state)
 	require.NotContains(t, state, "ann")
 }
 

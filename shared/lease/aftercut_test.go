@@ -37,12 +37,12 @@ func TestFC51_ALeaseThatOnlyItsNodeKnowsKeepsTheScopeClosed(t *testing.T) {
 	require.Len(t, b.c.Unsettled, 1)
 	require.Equal(t, old+1, b.c.Scope.Epoch, "no epoch is given twice")
 	require.Equal(t, lease.Busy, b.takes(lease.ReopenAfterCut(b.facts, b.pol, b.c, b.c.Scope)).Code)
-	require.Equal(t, lease.Acquired, b.claims("alice").Code)
-	refused := b.resolve(lease.ResolveRequest{Actor: "alice", Reopen: true, Seen: "looked"})
+	require.Equal(t, lease.Acquired, b.claims("dev01").Code)
+	refused := b.resolve(lease.ResolveRequest{Actor: "dev01", Reopen: true, Seen: "looked"})
 	require.Equal(t, lease.Unresolved, refused.Reason)
 	require.Contains(t, refused.Detail, "E1")
 	require.Equal(t, lease.Done, b.resolve(lease.ResolveRequest{
-		Actor: "alice", Resolutions: []lease.Resolution{{Effect: "E1", Outcome: effect.Failed, Seen: "no plan"}}, Reopen: true, Seen: "looked",
+		Actor: "dev01", Resolutions: []lease.Resolution{{Effect: "E1", Outcome: effect.Failed, Seen: "no plan"}}, Reopen: true, Seen: "looked",
 	}).Code)
 	require.Equal(t, lease.Open, b.c.Scope.State)
 	require.Equal(t, lease.AlreadyEnded, b.takes(lease.RestoreLease(b.facts, b.pol, b.c, r)).Code, "nothing is forgotten any more")
@@ -70,8 +70,8 @@ func TestFC51_AScopeReopensWhenEveryNodeHasSpoken(t *testing.T) {
 func TestFC51_NobodyReopensOverASilentNodeWithoutNamingIt(t *testing.T) {
 	t.Parallel()
 	b, _ := cut(t)
-	require.Equal(t, lease.Acquired, b.claims("alice").Code)
-	said := lease.ResolveRequest{Actor: "alice", Reopen: true, Seen: "looked", Silent: []string{"a", "b"}}
+	require.Equal(t, lease.Acquired, b.claims("dev01").Code)
+	said := lease.ResolveRequest{Actor: "dev01", Reopen: true, Seen: "looked", Silent: []string{"a", "b"}}
 	for _, without := range [][]string{nil, {"a"}, {"c"}} {
 		said.Without, said.Reason = without, "scrapped"
 		require.Equal(t, lease.Unresolved, b.resolve(said).Reason)

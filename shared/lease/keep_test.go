@@ -86,7 +86,7 @@ func TestAKeepOutlivesItsSessionAndGoesToTheNextJobWithAHigherEpoch(t *testing.T
 func TestAJobThatDemandsAKeepIsRefusedAfterEveryEndOfIt(t *testing.T) {
 	for want, end := range map[string]func(*bench){
 		"ran out at 2026-06-01 13:00:00 UTC": func(b *bench) { b.later(time.Hour) },
-		"by person:eve: stuck since noon":    func(b *bench) { b.force(b.c.Scope.Epoch, false) },
+		"by person:op2: stuck since noon":    func(b *bench) { b.force(b.c.Scope.Epoch, false) },
 		"in a restore":                       func(b *bench) { b.takes(b.facts.Forget(b.pol, b.c, "restored"), lease.Answer{}) },
 		"by run:newer":                       func(b *bench) { b.takes(b.facts.Supersede(b.pol, b.c, b.c.Leases[0], "run newer"), lease.Answer{}) },
 		"by run:first, which has not kept": func(b *bench) {
@@ -163,7 +163,7 @@ func TestAKeepEndsWhenItsScopeCloses(t *testing.T) {
 	b.keeps(b.job("a", "plan", pipeline, nil).Lease, time.Hour, nil)
 	b.release("b", "other", b.owns("b", "other"), lease.Released, 1)
 
-	a := b.takes(lease.ReconcileByPerson(b.facts, b.pol, b.c, lease.ReconcileRequest{Actor: "person:eve", LeaseID: "look", For: time.Hour}))
+	a := b.takes(lease.ReconcileByPerson(b.facts, b.pol, b.c, lease.ReconcileRequest{Actor: "person:op2", LeaseID: "look", For: time.Hour}))
 	require.Equal(t, lease.Acquired, a.Code, "the reconciler does not wait for the keep")
 	require.Equal(t, lease.ScopeClosed, b.ended["keep-plan"].EndReason)
 }

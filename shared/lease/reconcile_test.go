@@ -85,14 +85,14 @@ func TestI6_OnlyTheNodeItselfMayAccountForItsLease(t *testing.T) {
 func TestI6_PersonResolvesEveryEffectBeforeTheScopeReopens(t *testing.T) {
 	t.Parallel()
 	b, e := blocked(t)
-	require.Equal(t, lease.NotReconciler, b.resolve(lease.ResolveRequest{Actor: "alice", Reopen: true, Seen: "fine"}).Reason)
-	got := b.claims("alice")
+	require.Equal(t, lease.NotReconciler, b.resolve(lease.ResolveRequest{Actor: "dev01", Reopen: true, Seen: "fine"}).Reason)
+	got := b.claims("dev01")
 	require.Equal(t, lease.Acquired, got.Code)
 	require.Greater(t, got.Epoch, e, "a new epoch fences the old holder")
-	require.Equal(t, lease.Busy, b.claims("bob").Code)
-	require.Equal(t, lease.NotReconciler, b.resolve(lease.ResolveRequest{Actor: "bob", Reopen: true, Seen: "fine"}).Reason)
+	require.Equal(t, lease.Busy, b.claims("op1").Code)
+	require.Equal(t, lease.NotReconciler, b.resolve(lease.ResolveRequest{Actor: "op1", Reopen: true, Seen: "fine"}).Reason)
 
-	early := b.resolve(lease.ResolveRequest{Actor: "alice", Reopen: true, Seen: "fine"})
+	early := b.resolve(lease.ResolveRequest{Actor: "dev01", Reopen: true, Seen: "fine"})
 	require.Equal(t, lease.Unresolved, early.Reason)
 	require.Contains(t, early.Detail, "E1")
 	for _, wrong := range []lease.Resolution{
@@ -100,13 +100,13 @@ func TestI6_PersonResolvesEveryEffectBeforeTheScopeReopens(t *testing.T) {
 		{Effect: "E1", Outcome: effect.Unknown, Seen: "x"},
 		{Effect: "E1", Outcome: effect.Failed, Seen: "  "},
 	} {
-		require.Equal(t, lease.InvalidRequest, b.resolve(lease.ResolveRequest{Actor: "alice", Resolutions: []lease.Resolution{wrong}}).Reason)
+		require.Equal(t, lease.InvalidRequest, b.resolve(lease.ResolveRequest{Actor: "dev01", Resolutions: []lease.Resolution{wrong}}).Reason)
 	}
 	seen := []lease.Resolution{{Effect: "E1", Outcome: effect.Succeeded, Seen: "deployment 42 is complete"}}
-	require.Equal(t, lease.InvalidRequest, b.resolve(lease.ResolveRequest{Actor: "alice", Resolutions: seen, Reopen: true}).Reason, "reopening says what was seen")
+	require.Equal(t, lease.InvalidRequest, b.resolve(lease.ResolveRequest{Actor: "dev01", Resolutions: seen, Reopen: true}).Reason, "reopening says what was seen")
 	require.Len(t, b.c.Evidence, 1, "nothing is half done")
 
-	done := b.resolve(lease.ResolveRequest{Actor: "alice", Resolutions: seen, Reopen: true, Seen: "nothing else is there"})
+	done := b.resolve(lease.ResolveRequest{Actor: "dev01", Resolutions: seen, Reopen: true, Seen: "nothing else is there"})
 	require.Equal(t, lease.Done, done.Code)
 	require.Equal(t, lease.Open, b.c.Scope.State)
 	require.Empty(t, b.c.Leases, "a person's lease ends with the reopening")
@@ -121,9 +121,9 @@ func TestAPersonKeepsNoScopeThatItsNodeHasReopened(t *testing.T) {
 	for _, reopen := range []bool{false, true} {
 		b, e := blocked(t)
 		b.beats("a", 0)
-		require.Equal(t, lease.Acquired, b.claims("alice").Code)
+		require.Equal(t, lease.Acquired, b.claims("dev01").Code)
 		require.Equal(t, lease.Done, b.account("a", "L1", e, 0).Code)
-		require.Equal(t, lease.AlreadyEnded, b.resolve(lease.ResolveRequest{Actor: "alice", Reopen: reopen, Seen: "fine"}).Code)
+		require.Equal(t, lease.AlreadyEnded, b.resolve(lease.ResolveRequest{Actor: "dev01", Reopen: reopen, Seen: "fine"}).Code)
 		b.beats("b", 0)
 		require.Equal(t, lease.Acquired, b.acquire("b", "L2").Code)
 	}
@@ -167,18 +167,18 @@ func TestI6_ReconcilerThatDiesKeepsTheScopeBlocked(t *testing.T) {
 func TestReconcileIsRefusedWhereNothingIsToReconcile(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	require.Equal(t, lease.NotBlocked, b.claims("alice").Reason)
+	require.Equal(t, lease.NotBlocked, b.claims("dev01").Reason)
 }
 
 func TestPersonsLeaseEndsByItsOwnLimitAndCleanly(t *testing.T) {
 	t.Parallel()
 	b, _ := blocked(t)
-	b.claims("alice")
+	b.claims("dev01")
 	b.passes(lease.DefaultReconcileFor)
 	b.settle()
 	require.Empty(t, b.c.Leases)
 	require.Len(t, b.c.Unsettled, 1, "only what was left before")
-	require.Equal(t, lease.Acquired, b.claims("bob").Code)
+	require.Equal(t, lease.Acquired, b.claims("op1").Code)
 }
 
 func TestFC98_CutOfHistoryDrainsEveryLeaseAndClosesReconcilingScopes(t *testing.T) {
@@ -204,8 +204,8 @@ func TestFC98_CutOfHistoryDrainsEveryLeaseAndClosesReconcilingScopes(t *testing.
 		b.account("a", "L1", old, 0)
 		if onEnd == lease.ReconcileAfter {
 			require.Equal(t, lease.Blocked, b.c.Scope.State, "a holder that no record names may have acted: a node's word does not reopen it")
-			require.Equal(t, lease.Acquired, b.claims("alice").Code)
-			require.Equal(t, lease.Done, b.resolve(lease.ResolveRequest{Actor: "alice", Reopen: true, Seen: "looked"}).Code)
+			require.Equal(t, lease.Acquired, b.claims("dev01").Code)
+			require.Equal(t, lease.Done, b.resolve(lease.ResolveRequest{Actor: "dev01", Reopen: true, Seen: "looked"}).Code)
 			b.beats("b", 0)
 		}
 		fresh := b.acquire("b", "L3")
@@ -246,7 +246,7 @@ func TestI1_OneEpochForTwoNodesGoesToQuarantine(t *testing.T) {
 	require.Equal(t, lease.DoublyOwned, b.c.Leases[0].EndReason)
 	b.beats("a", 0)
 	b.settle()
-	require.Equal(t, lease.ScopeQuarantined, b.claims("alice").Reason, "not without the right to administer")
+	require.Equal(t, lease.ScopeQuarantined, b.claims("dev01").Reason, "not without the right to administer")
 	got := b.takes(lease.ReconcileByPerson(b.facts, b.pol, b.c, lease.ReconcileRequest{
 		Actor: "root", LeaseID: "R1", For: time.Hour, Quarantined: true,
 	}))

@@ -18,7 +18,7 @@ func (b *bench) revoke(node string) lease.Answer {
 			open = &s
 		}
 	}
-	return b.takes(lease.Revoke(b.facts, open, lease.RevokeRequest{Node: node, Actor: "person:eve", Reason: "stolen"}))
+	return b.takes(lease.Revoke(b.facts, open, lease.RevokeRequest{Node: node, Actor: "person:op2", Reason: "stolen"}))
 }
 
 func TestARevokedNodeDrainsUntilTheTimeThatItTrusts(t *testing.T) {

@@ -17,7 +17,7 @@ func (b *bench) makes(r reservation.Reservation, from, last time.Duration) lease
 	if r.Kind == "" {
 		r.Kind, r.Units = reservation.Units, 1
 	}
-	return b.takes(lease.Reserve(b.facts, b.pol, b.c, lease.ReserveRequest{Reservation: r, For: last, Actor: "person:eve"}))
+	return b.takes(lease.Reserve(b.facts, b.pol, b.c, lease.ReserveRequest{Reservation: r, For: last, Actor: "person:op2"}))
 }
 
 func (b *bench) asks(session string, r lease.AcquireRequest) lease.Answer {

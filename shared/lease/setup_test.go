@@ -141,7 +141,7 @@ func (b *bench) settle() {
 func (b *bench) force(e epoch.Epoch, accept bool) lease.Answer {
 	b.t.Helper()
 	return b.takes(lease.ForceRelease(b.facts, b.pol, b.c, lease.ForceReleaseRequest{
-		Epoch: e, Actor: "person:eve", Reason: "stuck since noon", AcceptUnreconciled: accept,
+		Epoch: e, Actor: "person:op2", Reason: "stuck since noon", AcceptUnreconciled: accept,
 	}))
 }
 

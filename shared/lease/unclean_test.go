@@ -181,7 +181,7 @@ func TestFC27_EveryEndByOthersIsAuditedWithWhoAndWhy(t *testing.T) {
 	}
 	require.Equal(t, []string{"force-released", "lease-draining", "lease-force-released", "reopen-unreconciled", "session-replaced"}, actions)
 	require.Equal(t, e, b.audit[0].Epoch)
-	require.Equal(t, "person:eve", b.ended["L1"].EndedBy)
+	require.Equal(t, "person:op2", b.ended["L1"].EndedBy)
 	require.Equal(t, "stuck since noon", b.ended["L1"].EndDetail)
 }
 

@@ -90,7 +90,7 @@ func (w *walker) resolveAll() {
 		}
 	}
 	left := len(w.c.Evidence) - len(all)
-	a := w.resolve(lease.ResolveRequest{Actor: "alice", Resolutions: all, Reopen: true, Seen: "looked"})
+	a := w.resolve(lease.ResolveRequest{Actor: "dev01", Resolutions: all, Reopen: true, Seen: "looked"})
 	if a.Code == lease.Done {
 		require.Zero(w.t, left, "reopened with effects that nobody resolved")
 		w.looked()
@@ -189,7 +189,7 @@ func TestI6_RandomStepsNeverGrantOverWhatNobodySettled(t *testing.T) {
 			"release":   does(w.releaseAny),
 			"account":   does(w.accountAny),
 			"reconcile": does(func() { w.acquireFor(lease.Reconcile) }),
-			"person":    does(func() { w.highest = max(w.highest, w.claims("alice").Epoch) }),
+			"person":    does(func() { w.highest = max(w.highest, w.claims("dev01").Epoch) }),
 			"resolve":   does(w.resolveAll),
 			"force":     does(w.forceAny),
 			"report":    does(w.report),

@@ -25,7 +25,7 @@ func hard(r reservation.Reservation) reservation.Reservation { r.Hard = true; re
 
 func freeze(id, on string, from, to int) reservation.Reservation {
 	return reservation.Reservation{
-		ID: id, Kind: reservation.Freeze, On: on, Owner: "person:eve", Why: "no deployments until Monday",
+		ID: id, Kind: reservation.Freeze, On: on, Owner: "person:op2", Why: "no deployments until Monday",
 		StartsAt: at(from), ExpiresAt: at(to), State: reservation.Pending,
 	}
 }
@@ -47,7 +47,7 @@ func TestEndedReservationStaysEnded(t *testing.T) {
 	consumed, err := promise("r", 1, 1, 3).Consume("lease-1", at(2))
 	require.NoError(t, err)
 	require.Equal(t, reservation.Consumed, consumed.State)
-	released, err := promise("r", 1, 1, 3).Release("person:eve", "not needed", at(0))
+	released, err := promise("r", 1, 1, 3).Release("person:op2", "not needed", at(0))
 	require.NoError(t, err)
 	expired := promise("r", 1, 1, 3).At(at(3))
 	c := reservation.Calendar{Capacity: 1, Promises: []reservation.Reservation{promise("r", 1, 1, 3)}}
@@ -59,7 +59,7 @@ func TestEndedReservationStaysEnded(t *testing.T) {
 		_, err := r.Consume("lease-2", at(2))
 		require.ErrorAs(t, err, &ended, r.State)
 		require.Equal(t, r, ended.Reservation)
-		_, err = r.Release("person:eve", "", at(2))
+		_, err = r.Release("person:op2", "", at(2))
 		require.ErrorAs(t, err, &ended, r.State)
 		_, err = c.Renew(r, at(9), at(2))
 		require.ErrorAs(t, err, &ended, r.State)
@@ -86,7 +86,7 @@ func TestWhoeverIsRefusedReadsByWhomUntilWhenAndWhy(t *testing.T) {
 	t.Parallel()
 	for text, r := range map[string]reservation.Reservation{
 		"reserved for lab-r from 2026-01-02 01:00:00 UTC until 2026-01-02 03:00:00 UTC":   promise("r", 1, 1, 3),
-		"frozen by person:eve until 2026-01-05 00:00:00 UTC: no deployments until Monday": freeze("f", "acme/environment:*", 0, 72),
+		"frozen by person:op2 until 2026-01-05 00:00:00 UTC: no deployments until Monday": freeze("f", "acme/environment:*", 0, 72),
 		"drained by person:ann without an end: unhealthy, no console since noon":          drain("d", 0),
 		"drained by person:ann without an end: retired":                                   {Kind: reservation.Drain, Owner: "person:ann", Cause: reservation.Retired},
 	} {

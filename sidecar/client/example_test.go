@@ -98,14 +98,14 @@ func ExampleHold_Context() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	sidecar.Authority.Take(prod, lease.ForceReleased, "maria", "web-42 hangs", false)
+	sidecar.Authority.Take(prod, lease.ForceReleased, "sre01", "web-42 hangs", false)
 
 	<-hold.Context().Done() // pass this context to all work under the hold
 	var lost *client.LostError
 	if errors.As(context.Cause(hold.Context()), &lost) {
 		fmt.Println(lost)
 	}
-	// Output: acme/environment:prod with epoch 1 was lost: revoked (released by maria: web-42 hangs)
+	// Output: acme/environment:prod with epoch 1 was lost: revoked (released by sre01: web-42 hangs)
 }
 
 // Who has the scope is in the error.

@@ -109,7 +109,7 @@ func TestHTTPClientFailsAfterTheLoss(t *testing.T) {
 	t.Parallel()
 	var calls atomic.Int32
 	s, h, hc := proxied(t, func(http.ResponseWriter, *http.Request) { calls.Add(1) })
-	s.Authority.Take(prod(t), lease.ForceReleased, "maria", "wrong plan", false)
+	s.Authority.Take(prod(t), lease.ForceReleased, "sre01", "wrong plan", false)
 	var lost *client.LostError
 	require.ErrorAs(t, cause(t, h), &lost)
 	_, err := hc.Get("https://tracker.example/")

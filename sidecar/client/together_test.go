@@ -96,7 +96,7 @@ func TestFC27_TheLossOfOneScopeEndsTheContextAndLeavesTheOthersToTheHolder(t *te
 	database := parse(t, "acme/migration:billing")
 	h, err := dial(t, s).Acquire(within(t), prod(t), client.With(database, 0))
 	require.NoError(t, err)
-	s.Authority.Take(database, lease.ForceReleased, "maria", "it hangs", false)
+	s.Authority.Take(database, lease.ForceReleased, "sre01", "it hangs", false)
 	var lost *client.LostError
 	require.ErrorAs(t, cause(t, h), &lost)
 	require.Equal(t, database.String(), lost.Scope)

@@ -109,10 +109,10 @@ func TestARepeatedInitNamesTheFlagsThatItIgnores(t *testing.T) {
 		require.NoError(t, run(t.Context(), args, nil, &out))
 		return out.String()
 	}
-	first := []string{"--data-dir", dir + "/lib", "--host", "a.example", "--admin", "eve"}
+	first := []string{"--data-dir", dir + "/lib", "--host", "a.example", "--admin", "op2"}
 	require.Contains(t, repeat(first...), "forgeyard-authority serve -c '"+dir+"/authority.yaml'\n  export 'FORGEYARD_CONFIG="+dir+"/operator.yaml'\n")
 	require.NotContains(t, repeat(first...), "ignored")
-	out := repeat("--data-dir", dir+"/other", "--host", "b.example,192.0.2.7", "--admin", "bob", "--store", "postgres://u:hunter2@db/x")
+	out := repeat("--data-dir", dir+"/other", "--host", "b.example,192.0.2.7", "--admin", "op1", "--store", "postgres://u:hunter2@db/x")
 	config := dir + "/authority.yaml"
 	for _, want := range []string{
 		"--host was ignored. To replace the server certificate: forgeyard-authority ca renew-server -c '" + config + "' --host b.example,192.0.2.7\n",

@@ -15,7 +15,7 @@ import (
 // gets there, and what is let through both take.
 func TestFiltersAreTheSameOverEveryStore(t *testing.T) {
 	t.Parallel()
-	p := access.Person{Name: "eve", Roles: access.Roles(), Tenants: []string{access.AllTenants}}
+	p := access.Person{Name: "op2", Roles: access.Roles(), Tenants: []string{access.AllTenants}}
 	for name, open := range stores(t) {
 		t.Run(name, func(t *testing.T) {
 			s := open()

@@ -192,7 +192,7 @@ func TestMovedNamesSessionsThatSomebodyElseChanged(t *testing.T) {
 	l := loaded(session("a"))
 	l.Scopes[prod.ID()] = lease.Record{Scope: prod, State: lease.Open, Epoch: 9}
 	l.Leases[prod.ID()] = []lease.Lease{{ID: "x", Scope: prod, Exclusive: true, Session: "a", Node: "node-a", Epoch: 9, State: lease.Live}}
-	force := command("1", fold.ForceRelease(prod, lease.ForceReleaseRequest{Epoch: 9, Actor: "person:eve", Reason: "stuck"}))
+	force := command("1", fold.ForceRelease(prod, lease.ForceReleaseRequest{Epoch: 9, Actor: "person:op2", Reason: "stuck"}))
 	_, out := run(t, l, force)
 	require.Equal(t, lease.IsDraining, out.Results[0].Answer.Code)
 	require.Equal(t, []fold.Moved{{Session: "a", Node: "node-a", Version: lease.SetVersion{Generation: 3, Version: 2}}}, out.Moved)

@@ -382,7 +382,7 @@ func TestFC90_ARequestThatIsSentTwiceIsGrantedOnce(t *testing.T) {
 	answers := w.do(
 		fold.Release(wanted, lease.ReleaseRequest{Ref: ref(held), Why: lease.Released}),
 		fold.Submit(fold.Submission{Waiter: newcomer, Nonce: "nonce-b", Wait: time.Hour}), again, // it serves the queue first
-		fold.ForceRelease(other, lease.ForceReleaseRequest{Epoch: w.held(other)[0].Epoch, Actor: "person:eve", Reason: "stuck"}), again,
+		fold.ForceRelease(other, lease.ForceReleaseRequest{Epoch: w.held(other)[0].Epoch, Actor: "person:op2", Reason: "stuck"}), again,
 	)
 	require.Equal(t, lease.Queued, answers[2].Code, answers[2].Detail)
 	require.Equal(t, lease.Queued, answers[4].Code, answers[4].Detail)

@@ -27,7 +27,7 @@ func reservationCases() []Case {
 
 func (b *Bench) promise(on string, kind reservation.Kind) reservation.Reservation {
 	at := b.Start.Now.Add(time.Minute).Truncate(time.Microsecond)
-	r := reservation.Reservation{ID: b.id("R"), Kind: kind, On: on, Owner: "person:eve", StartsAt: at, ExpiresAt: at.Add(time.Hour), State: reservation.Pending}
+	r := reservation.Reservation{ID: b.id("R"), Kind: kind, On: on, Owner: "person:op2", StartsAt: at, ExpiresAt: at.Add(time.Hour), State: reservation.Pending}
 	if kind == reservation.Units {
 		r.Units = 1
 	}
@@ -139,7 +139,7 @@ func promisesAhead(t *testing.T, b *Bench) {
 func promiseEnded(t *testing.T, b *Bench) {
 	sc := named(t, "over")
 	r := b.promise(sc.String(), reservation.Units)
-	over, err := r.Release("person:eve", "", r.StartsAt)
+	over, err := r.Release("person:op2", "", r.StartsAt)
 	require.NoError(t, err)
 	require.NoError(t, b.Store.Transact(t.Context(), on(sc), promises(over)))
 	require.NoError(t, b.Store.Transact(t.Context(), on(sc), promises(r)))
@@ -175,7 +175,7 @@ func freezeWaits(t *testing.T, b *Bench) {
 func promisePruned(t *testing.T, b *Bench) {
 	sc := named(t, "pruned")
 	alive, old := b.promise(sc.String(), reservation.Units), b.promise(sc.String(), reservation.Units)
-	old, err := old.Release("person:eve", "", b.Start.Now.Add(-2*time.Hour))
+	old, err := old.Release("person:op2", "", b.Start.Now.Add(-2*time.Hour))
 	require.NoError(t, err)
 	require.NoError(t, b.Store.Transact(t.Context(), on(sc), promises(alive, old)))
 	left := func(ended time.Duration) int {

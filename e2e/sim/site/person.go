@@ -26,7 +26,7 @@ type Person struct {
 
 func newPerson(s *Site, as story.Authority) *Person {
 	p := &Person{
-		site: s, who: inmemory.Admin("eve"), every: cmp.Or(as.OnCall, 30*time.Second), hasty: as.Hasty,
+		site: s, who: inmemory.Admin("op2"), every: cmp.Or(as.OnCall, 30*time.Second), hasty: as.Hasty,
 		revokedUntil: map[string]time.Duration{}, reservations: map[string]string{}, keepUntil: map[string]time.Duration{},
 	}
 	s.agenda.After(p.every, p.visit)

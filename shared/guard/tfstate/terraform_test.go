@@ -58,12 +58,12 @@ func TestRealTerraform(t *testing.T) {
 	require.NoError(t, err, out)
 	left := lease{t, s, a}
 	left.expect(200, "LOCK", "", `{"ID": "left behind"}`)
-	out, err = terraform(b, "apply", "-no-color", "-auto-approve", "-var=by=bob")
+	out, err = terraform(b, "apply", "-no-color", "-auto-approve", "-var=by=op1")
 	require.NoError(t, err, out)
 	out, err = terraform(a, "apply", "-no-color", "-auto-approve", "-var=by=ann")
 	require.Error(t, err)
 	require.Contains(t, out, "412")
 	out, err = terraform(a, "output", "-raw", "by")
 	require.NoError(t, err, out)
-	require.Equal(t, "bob", out)
+	require.Equal(t, "op1", out)
 }

@@ -145,7 +145,7 @@ func TestFC27_TheLossOfOnePartEndsTheContextOfAll(t *testing.T) {
 	_, err = h.Of(place("west", "staging"))
 	require.Error(t, err)
 
-	b.west.sidecar.Authority.Take(place("west", "prod").Scope, lease.ForceReleased, "maria", "it hangs", false)
+	b.west.sidecar.Authority.Take(place("west", "prod").Scope, lease.ForceReleased, "sre01", "it hangs", false)
 	<-h.Context().Done()
 	var lost *client.LostError
 	require.ErrorAs(t, context.Cause(h.Context()), &lost)

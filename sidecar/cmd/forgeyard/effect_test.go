@@ -147,7 +147,7 @@ func TestAnEffectIsRefusedWhenItsScopeIsNotOwned(t *testing.T) {
 	s := sidecartest.Start(t, slow())
 	h := hold(t, s)
 	mark := filepath.Join(t.TempDir(), "ran")
-	s.Authority.Take(parse(t, prod), lease.ForceReleased, "maria", "the rack is on fire", false)
+	s.Authority.Take(parse(t, prod), lease.ForceReleased, "sre01", "the rack is on fire", false)
 	<-h.Ended()
 	code, line := startEffect(t, s, h, nil, "touch", mark).end()
 	require.Contains(t, []int{cli.ExitLost, cli.ExitRefused}, code, line) // it is forgotten after a moment
@@ -195,7 +195,7 @@ func TestFC25_ALossEndsTheCommandOfAnEffect(t *testing.T) {
 	t.Parallel()
 	for name, lose := range map[string]func(*sidecartest.Sidecar){
 		"revoked": func(s *sidecartest.Sidecar) {
-			s.Authority.Take(parse(t, prod), lease.ForceReleased, "maria", "the rack is on fire", false)
+			s.Authority.Take(parse(t, prod), lease.ForceReleased, "sre01", "the rack is on fire", false)
 		},
 		"silent authority": func(s *sidecartest.Sidecar) { s.Authority.SetSilent(true) },
 		"dead sidecar":     func(s *sidecartest.Sidecar) { s.Stop() },

@@ -180,7 +180,7 @@ func TestFC25_ALossEndsWhatRunsOnce(t *testing.T) {
 	require.NoError(t, err)
 	p := startRun(t, s.Socket, nil, slices.Concat([]string{self, "once", "--socket", s.Socket, "--operation", "acme/release.publish", "--subject", "shop", "--key", "k", "--"}, stubborn())...)
 	pids := p.pids()
-	s.Authority.Take(parse(t, prod), lease.ForceReleased, "maria", "the rack is on fire", false)
+	s.Authority.Take(parse(t, prod), lease.ForceReleased, "sre01", "the rack is on fire", false)
 	code, _ := p.end()
 	require.Equal(t, cli.ExitLost, code, p.stderr())
 	for _, pid := range pids {

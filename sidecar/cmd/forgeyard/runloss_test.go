@@ -58,7 +58,7 @@ func TestFC27_LossEndsTheCommandAndSaysToWhom(t *testing.T) {
 		"superseded": {lease.Superseded, true, cli.ExitSuperseded,
 			"forgeyard: acme/environment:prod with epoch 1 was lost: superseded (the rack is on fire); deployment:web-42 on node node-b holds it with epoch 2", "superseded", "deployment:web-42"},
 		"revoked": {lease.ForceReleased, false, cli.ExitLost,
-			"forgeyard: acme/environment:prod with epoch 1 was lost: revoked (released by maria: the rack is on fire)", "revoked", ""},
+			"forgeyard: acme/environment:prod with epoch 1 was lost: revoked (released by sre01: the rack is on fire)", "revoked", ""},
 		"expired": {lease.Expired, false, cli.ExitLost,
 			"forgeyard: acme/environment:prod with epoch 1 was lost: expired (the session went silent for longer than its ttl)", "expired", ""},
 	} {
@@ -67,7 +67,7 @@ func TestFC27_LossEndsTheCommandAndSaysToWhom(t *testing.T) {
 			s := sidecartest.Start(t, slow())
 			p := startRun(t, s.Socket, nil, stubborn()...)
 			pids := p.pids()
-			s.Authority.Take(parse(t, prod), c.why, "maria", "the rack is on fire", c.succeeded)
+			s.Authority.Take(parse(t, prod), c.why, "sre01", "the rack is on fire", c.succeeded)
 			code, line := p.end()
 			require.Equal(t, c.code, code)
 			require.Equal(t, c.line, line)

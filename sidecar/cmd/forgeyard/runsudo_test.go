@@ -36,7 +36,7 @@ func TestFC104_ScopeIsKeptWhileAProcessOfAnotherUserGoesOn(t *testing.T) {
 		sudo, "--reuid=0", "--regid=0", "--clear-groups", "sh", "-c", "echo command $$; exec sleep 1000"}))
 	pid := p.hearPID()
 	t.Cleanup(func() { _ = unix.Kill(pid, unix.SIGKILL) }) // gone, if the test passed
-	s.Authority.Take(parse(t, prod), lease.ForceReleased, "maria", "it hangs", false)
+	s.Authority.Take(parse(t, prod), lease.ForceReleased, "sre01", "it hangs", false)
 	require.Regexp(t, `^forgeyard: processes \[.+\] have not ended 5s after KILL; end them by hand if they run as another user. acme/environment:prod is released when they are gone$`, p.hear(p.errs))
 	require.NoError(t, unix.Kill(pid, unix.SIGKILL))
 	code, line := p.end()

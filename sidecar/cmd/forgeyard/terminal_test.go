@@ -83,8 +83,8 @@ func TestCommandHasTheTerminalAndCannotBeSuspendedUnderItsHold(t *testing.T) {
 	require.NoError(t, err)
 	o := startOnTerminal(t, self, "run", "--socket", s.Socket, "--scope", prod, "--",
 		"sh", "-c", `trap 'echo got INT; exit 9' INT; read name; echo hello $name; while :; do sleep 1000 & wait; done`)
-	o.types("maria\n") // a background process would be stopped for reading
-	o.see("hello maria")
+	o.types("sre01\n") // a background process would be stopped for reading
+	o.see("hello sre01")
 	o.types("\x1a\x03") // suspend, interrupt
 	o.see("got INT")
 	require.Error(t, o.cmd.Wait())
@@ -99,10 +99,10 @@ func TestRunInTheBackgroundLeavesTheTerminalToTheShell(t *testing.T) {
 	o := startOnTerminal(t, "sh", "-m", "-c", `"$@" & read name; echo hello $name; wait $!; echo job $?; read name; echo bye $name`,
 		"sh", self, "run", "--socket", s.Socket, "--scope", prod, "--", "sh", "-c", "echo works; exit 3")
 	o.see("works")
-	o.types("maria\n")
-	o.see("hello maria")
+	o.types("sre01\n")
+	o.see("hello sre01")
 	o.see("job 3")
-	o.types("maria\n")
-	o.see("bye maria")
+	o.types("sre01\n")
+	o.see("bye sre01")
 	require.NoError(t, o.cmd.Wait())
 }

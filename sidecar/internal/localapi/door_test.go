@@ -162,7 +162,7 @@ func TestFC27_LossTellsByWhomAndWhy(t *testing.T) {
 		reason    string
 	}{
 		"taken over":      {lease.Superseded, "authority", true, "superseded"},
-		"by a person":     {lease.ForceReleased, "maria", false, "revoked"},
+		"by a person":     {lease.ForceReleased, "sre01", false, "revoked"},
 		"by the ttl":      {lease.Expired, "authority", false, "expired"},
 		"ttl, then other": {lease.Expired, "authority", true, "superseded"},
 	} {
@@ -176,7 +176,7 @@ func TestFC27_LossTellsByWhomAndWhy(t *testing.T) {
 			require.Equal(t, c.reason, lost.Reason)
 			require.True(t, lost.Final)
 			if c.reason == "revoked" {
-				require.Equal(t, "released by maria: the rack is on fire", lost.Detail)
+				require.Equal(t, "released by sre01: the rack is on fire", lost.Detail)
 			}
 			if c.succeeded {
 				require.Equal(t, "2", lost.Holder.Epoch)

@@ -25,7 +25,7 @@ reservations:
       kind: freeze
       lease: ""
       "on": acme/environment:prod-*
-      owner: person:eve
+      owner: person:op2
       starts_at: "2026-01-02T15:01:05Z"
       state: active
       units: 0
