@@ -56,6 +56,7 @@ func core() []mutant {
 		{"a hook starts only under a certain session (I5)", "sidecar/node/resets.go", "if !n.trust.certain() {", "if false {", story("hook-after-a-lost-lease")},
 		{"no hook starts under a lost lease (I5)", "sidecar/node/resets.go", "if !h.renewed() {", "if false {", story("hook-after-a-lost-lease")},
 		{"a loss is not applied while the hook runs (FC-90)", "sidecar/node/resets.go", "n.silence.holdBack(h)", "", story("hook-and-forced-release")},
+		{"a refused report of a failed hook is no end in order (FC-82)", "sidecar/node/resets.go", "c.KeepFor = lease.CallerGone, true,", "c.KeepFor = c.Why, true,", story("failed-hook-and-wrong-clock")},
 		{"an interrupted hook is no reset (FC-82)", "sidecar/node/resets.go", "h.why, h.ending = lease.CallerGone, Ending{}", "", story("frozen-sidecar-with-hook")},
 		{"a killed command has an unknown outcome (I6)", "sidecar/node/silence.go", "n.leaveKilled(h)", "", story("killed-command-and-crash")},
 		{"a paused run is waited for until the deadline that it was told", "sidecar/node/silence.go", "t.Deadline = max(t.Deadline, n.toldBefore)", "", story("paused-run-and-restart")},

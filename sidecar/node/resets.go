@@ -88,14 +88,16 @@ func (n *resets) ended(h *hold, r Reset) {
 	n.releases.countLeft(h, 0)
 }
 
-// answered takes the answer to that. An authority that knows no resets gets a plain release, which
-// closes the scope unless it is clean.
+// answered takes the answer to that. An authority that knows no resets, or refuses the time of the command,
+// gets a plain release. After a failed hook that is no end in order, so no account can replace the reset.
 func (n *resets) answered(r *Reply) {
 	c := *r.To.Command.Cleaned
 	if !r.malformed() {
 		n.releases.answered(c.ReleaseCommand, r)
 		return
 	}
-	c.Partial = c.Partial || c.Failed != ""
+	if c.Failed != "" {
+		c.Why, c.Partial, c.Ending, c.KeepFor = lease.CallerGone, true, Ending{Trace: c.Trace}, 0
+	}
 	n.session.command(Command{Release: &c.ReleaseCommand})
 }
