@@ -9,6 +9,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/sidecar/internal/proxy"
 	"github.com/forgeyard/concurrency/sidecar/internal/route"
 )
@@ -101,18 +102,6 @@ func (e *explanation) line(name, format string, args ...any) {
 	fmt.Fprintf(&e.text, "%-13s "+format+"\n", append([]any{name}, args...)...)
 }
 
-// short writes 24h0m0s as 24h.
-func short(d time.Duration) string {
-	text := d.String()
-	if strings.HasSuffix(text, "m0s") {
-		text = strings.TrimSuffix(text, "0s")
-	}
-	if strings.HasSuffix(text, "h0m") {
-		text = strings.TrimSuffix(text, "0m")
-	}
-	return text
-}
-
 func (e *explanation) source(text string) {
 	if text != "" {
 		e.line("", "source: %s", text)
@@ -137,7 +126,7 @@ func (e *explanation) token(signed []route.Signature) {
 	if t.Header == "" {
 		e.line("token", "%s, from the effect's id; nothing says that the provider recognises a repeat by it", proxy.HeaderKey)
 	} else {
-		e.line("token", "%s, from the effect's id, at most %d characters; known to the provider for %s", t.Header, t.MaxLength, short(t.Lifetime))
+		e.line("token", "%s, from the effect's id, at most %d characters; known to the provider for %s", t.Header, t.MaxLength, moment.Short(t.Lifetime))
 		if t.Replays {
 			e.line("", "a repeat is sent, and the provider gives its first answer again")
 		}
@@ -192,7 +181,7 @@ func (e *explanation) probe() {
 		e.line("", "%s", reading(a))
 	}
 	e.source(p.Source)
-	e.line("window", "%s after the attempt ended (chosen here); before that, nothing found proves nothing", short(p.Window))
+	e.line("window", "%s after the attempt ended (chosen here); before that, nothing found proves nothing", moment.Short(p.Window))
 }
 
 // reading is one rule of a probe in words.

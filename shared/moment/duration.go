@@ -121,3 +121,15 @@ func unitOf(name string) (time.Duration, error) {
 	}
 	return 0, errNoDuration
 }
+
+// Short writes a duration without the units at its end that are zero: 24h0m0s as 24h.
+func Short(d time.Duration) string {
+	text := d.String()
+	if strings.HasSuffix(text, "m0s") {
+		text = strings.TrimSuffix(text, "0s")
+	}
+	if strings.HasSuffix(text, "h0m") {
+		text = strings.TrimSuffix(text, "0m")
+	}
+	return text
+}

@@ -6,7 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
+
+	"github.com/forgeyard/concurrency/shared/moment"
 )
 
 // Placeholder stands in a line where the command of the job belongs.
@@ -54,7 +55,7 @@ func (b *line) lock(l Lock) {
 	if l.SkipIfBusy {
 		b.words = append(b.words, "--skip-if-busy", "--busy-exit-code", "0")
 	} else {
-		b.flag("--wait", short(cmp.Or(l.Wait, b.plan.Wait)))
+		b.flag("--wait", moment.Short(cmp.Or(l.Wait, b.plan.Wait)))
 	}
 	if l.Priority > 0 {
 		b.flag("--priority", strconv.Itoa(l.Priority))
@@ -62,7 +63,7 @@ func (b *line) lock(l Lock) {
 	b.flag("--ordinal", l.Ordinal)
 	b.flag("--lineage", l.Lineage)
 	if l.Keep {
-		b.flag("--keep-for", short(b.plan.KeepFor))
+		b.flag("--keep-for", moment.Short(b.plan.KeepFor))
 	}
 	b.words = append(b.words, "--")
 }
@@ -107,16 +108,4 @@ func Plain(text string) bool {
 	return text != "" && !slices.ContainsFunc([]byte(text), func(c byte) bool {
 		return !IsWordByte(c) && !strings.ContainsRune("./-:", rune(c))
 	})
-}
-
-// short writes a duration without units that are zero.
-func short(d time.Duration) string {
-	text := d.String()
-	if strings.HasSuffix(text, "m0s") {
-		text = strings.TrimSuffix(text, "0s")
-	}
-	if strings.HasSuffix(text, "h0m") {
-		text = strings.TrimSuffix(text, "0m")
-	}
-	return text
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
@@ -65,7 +66,7 @@ func (p *Plan) commonRule(first Place) Rule {
 			longest, r.Supersedable = max(longest, l.Wait), r.Supersedable || l.replaces()
 		}
 	}
-	r.WaitTimeout = short(longest)
+	r.WaitTimeout = moment.Short(longest)
 	return r
 }
 

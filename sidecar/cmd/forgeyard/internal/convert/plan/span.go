@@ -1,6 +1,9 @@
 package plan
 
-import "github.com/forgeyard/concurrency/shared/lease"
+import (
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/moment"
+)
 
 // Member is one of the jobs for which a system holds a lock together.
 type Member struct {
@@ -37,13 +40,13 @@ func (p *Plan) AddSpan(s Span, members []Member) {
 		p.Notef(s.At, "%s holds its scope with --ordinal, so that an older run cannot cancel a newer one; running an older run again is refused after a newer one has succeeded", s.Title)
 	}
 	if chain := inOrder(members); chain != nil {
-		p.Notef(s.At, "%s keeps its scope between its jobs for %s at most (--keep-for); if it is cancelled between two jobs, others wait that long", s.Title, short(p.KeepFor))
+		p.Notef(s.At, "%s keeps its scope between its jobs for %s at most (--keep-for); if it is cancelled between two jobs, others wait that long", s.Title, moment.Short(p.KeepFor))
 		for i, m := range chain {
 			p.addMember(m, s.held(i < len(chain)-1))
 		}
 		return
 	}
-	p.Notef(s.At, "%s cannot pass its scope from job to job, so two added lines acquire and release it; the jobs between them are not fenced, and must end within %s (--keep-for)", s.Title, short(p.KeepFor))
+	p.Notef(s.At, "%s cannot pass its scope from job to job, so two added lines acquire and release it; the jobs between them are not fenced, and must end within %s (--keep-for)", s.Title, moment.Short(p.KeepFor))
 	p.Add(Job{At: s.At, Title: s.First, Locks: s.held(true), Added: true})
 	for _, m := range members {
 		p.addMember(m, p.stopper(s, m))
