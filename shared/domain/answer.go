@@ -1,0 +1,91 @@
+package domain
+
+import (
+	"time"
+
+	"github.com/forgeyard/concurrency/shared/epoch"
+)
+
+// clocksDiffer is how far the clock of an answer may put a generation ahead of the asker's clock (S13).
+const clocksDiffer = time.Hour
+
+// Answer hears a question (S5). The answer may leave only after the change is stored.
+func (s State) Answer(f Facts, q Message) (Change, Message, error) {
+	if err := s.accepts(q, false); err != nil {
+		return Change{}, Message{}, err
+	}
+	e := s.edit(f)
+	e.receive(q)
+	nonces, waits := map[Pattern]string{}, map[Pattern]string{}
+	for _, d := range q.Domains {
+		if e.hear(q.From, d); d.Wish == Keep {
+			continue
+		}
+		if why := e.answer(q, d); why != "" {
+			waits[d.Pattern] = why
+		} else {
+			nonces[d.Pattern] = d.Nonce
+		}
+	}
+	a := e.message(f, q.From)
+	a.Answers = true
+	for i, d := range a.Domains {
+		a.Domains[i].Nonce, a.Domains[i].Waits = nonces[d.Pattern], waits[d.Pattern]
+	}
+	return e.done(), a, nil
+}
+
+// answer makes the row the answer to a wish, or says why there is none yet.
+func (e *edit) answer(q Message, d Entry) (waits string) {
+	r, _ := e.Row(d.Pattern)
+	question := q.From + " " + string(d.Wish) + " " + d.Nonce
+	switch {
+	case r.Site == e.Site && !r.Serves(e.Site):
+		return e.unanswered(r)
+	case r.Answered == question:
+		return ""
+	case r.Site == e.Site:
+		if r.Standby == q.From || r.Standby == "" {
+			r.Generation = max(r.Generation, d.Generation) // it may have given this site one that got lost
+		}
+		e.put(r)
+	case r.Site != q.From || (d.Site != q.From && d.Site != e.Site): // a third site owns it
+		return ""
+	default:
+		if waits = e.cede(q, r, d); waits != "" {
+			return waits
+		}
+	}
+	r, _ = e.Row(d.Pattern)
+	r.Nonce, r.Answered = e.f.Nonce, question // an answer to its own question could cross this one (S6)
+	e.put(r)
+	return ""
+}
+
+// cede writes the generation under which the asker owns the domain, or says why it has to wait.
+func (e *edit) cede(q Message, r Row, d Entry) (waits string) {
+	switch {
+	case r.Generation < d.Generation:
+		return e.Site + " has just heard that the domain is its own, and asks first"
+	case r.Exit != ExitDone:
+		return e.Site + " still has leases in the domain"
+	case r.Pause.For > 0 || e.f.Pausing:
+		return e.Site + " waits for holders that it does not know"
+	case d.Site == q.From && d.Standby != e.Site && r.Standby != e.Site:
+		return "" // this site has no part in the domain
+	}
+	now := e.f.Now
+	if latest := q.Now.Add(clocksDiffer); latest.Before(now) {
+		now = latest
+	}
+	g, err := epoch.Raise(r.Generation, 0, now)
+	if err != nil {
+		return err.Error()
+	}
+	letGoSince := r.Standby != e.Site && d.Generation < r.Generation
+	if r.Generation, r.Standby = g, e.Site; d.Wish == LetGo || d.Standby == "" && d.Site == q.From || letGoSince {
+		r.Standby = ""
+	}
+	e.write(r)
+	return ""
+}

@@ -1,0 +1,142 @@
+package domain
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/forgeyard/concurrency/shared/epoch"
+)
+
+// Action says what happened, in the audit log and in metrics.
+type Action string
+
+// The actions.
+const (
+	SiteAdded         Action = "site-added"
+	SiteJoined        Action = "site-joined"
+	SiteRemoved       Action = "site-removed"
+	CameBack          Action = "site-came-back"
+	Made              Action = "domain-made"
+	Confirmed         Action = "domain-confirmed"
+	GivenUp           Action = "domain-unconfirmed"
+	Gained            Action = "domain-gained"
+	Lost              Action = "domain-lost"
+	Tied              Action = "domain-tied"
+	Opened            Action = "domain-opened"
+	StandbyNamed      Action = "standby-named"
+	StandbyDismissed  Action = "standby-dismissed" // the person's wish
+	StandbyLetGo      Action = "standby-let-go"
+	HandoverBegun     Action = "handover-begun"
+	HandoverCancelled Action = "handover-cancelled"
+	HandedOver        Action = "handed-over"
+	TakenOver         Action = "taken-over"
+)
+
+// Event is one thing that a rule did.
+type Event struct {
+	Action  Action
+	Pattern Pattern // empty: it is about a site
+	By      string  // a person; empty: the site itself
+	Detail  string
+}
+
+// Change is the result of a rule. If nothing has changed, there is nothing to store.
+type Change struct {
+	State   State
+	Changed bool
+	Events  []Event
+}
+
+// Reason is why a rule refuses, in a word that programs can match.
+type Reason string
+
+// The reasons.
+const (
+	NoSites     Reason = "no-sites"
+	UnknownSite Reason = "unknown-site"
+	Strangers   Reason = "other-founder"
+	OtherSite   Reason = "other-site"
+	NotNow      Reason = "not-now" // the state of the domain does not allow it
+	NotStandby  Reason = "not-standby"
+	WasRestored Reason = "restored"
+	StillUp     Reason = "site-is-up"
+	ClockAhead  Reason = "clock-ahead"
+	TooMany     Reason = "too-many"
+	WrongKey    Reason = "wrong-key"
+)
+
+// RefusedError is the refusal of a rule. Nothing has changed.
+type RefusedError struct {
+	Reason Reason
+	Detail string
+	Site   string // with OtherSite: the owner
+}
+
+// Error implements error.
+func (e *RefusedError) Error() string { return string(e.Reason) + ": " + e.Detail }
+
+// Refuse returns a *RefusedError.
+func Refuse(r Reason, format string, args ...any) error {
+	return &RefusedError{Reason: r, Detail: fmt.Sprintf(format, args...)}
+}
+
+// edit is a State while a rule changes it.
+type edit struct {
+	State
+	before State
+	f      Facts
+	events []Event
+}
+
+func (s State) edit(f Facts) *edit {
+	e := &edit{State: s, before: s, f: f}
+	e.Rows, e.Peers = slices.Clone(s.Rows), slices.Clone(s.Peers)
+	return e
+}
+
+func (e *edit) done() Change {
+	b := &e.before
+	changed := e.Site != b.Site || e.Starts != b.Starts || !slices.Equal(e.Rows, b.Rows) || !slices.EqualFunc(e.Peers, b.Peers, Peer.equal)
+	if changed {
+		e.Serial++
+	}
+	return Change{State: e.State, Changed: changed, Events: e.events}
+}
+
+func (e *edit) note(a Action, p Pattern, by, format string, args ...any) {
+	e.events = append(e.events, Event{Action: a, Pattern: p, By: by, Detail: fmt.Sprintf(format, args...)})
+}
+
+// put stores a row whose claim is the same, so that its open question stays open.
+func (e *edit) put(r Row) {
+	if i, ok := e.index(r.Pattern); ok {
+		e.Rows[i] = r
+	} else {
+		e.Rows = slices.Insert(e.Rows, i, r)
+	}
+}
+
+// write stores a row with another claim, and forgets what was asked about it (S6).
+func (e *edit) write(r Row) {
+	r.Nonce, r.Answered, r.Offered = e.f.Nonce, "", false
+	e.put(r)
+}
+
+func (e *edit) putPeer(p Peer) {
+	if i, ok := slices.BinarySearchFunc(e.Peers, p.Name, func(p Peer, name string) int { return strings.Compare(p.Name, name) }); ok {
+		e.Peers[i] = p
+	} else {
+		e.Peers = slices.Insert(e.Peers, i, p)
+	}
+}
+
+// furthestAhead is how far a generation may lie ahead of a clock (S13).
+const furthestAhead = 24 * time.Hour
+
+// ahead reports whether g lies more than a day ahead of a clock.
+func ahead(g epoch.Generation, now time.Time) bool {
+	limit, err := epoch.Raise(0, 0, now.Add(furthestAhead))
+	return err == nil && g > limit
+}

@@ -1,0 +1,22 @@
+// Package domain has the rules by which sites share scopes (DESIGN 5.10).
+//
+// A site is one authority. A domain is a pattern of scopes with one row, which names the site that
+// owns it, its standby and its generation. Each site has a State of its own, and changes it only by
+// the methods of State. They return a Change, which must be stored before anything follows from it.
+//
+//	owner                                        standby
+//	ComeBack: grants and renews nothing
+//	Ask ------------- question, wish "new" ----> Answer: stores a higher generation
+//	Learn <---------- answer ------------------- after that is stored
+//
+// # Guarantees
+//
+//   - Two sites never grant in one domain, if a take-over follows a true word that the other site is
+//     down (S3 to S9).
+//   - A generation that an owner uses is known to its standby, so the epochs after a take-over are
+//     higher whatever the clock of the old site says (S2).
+//   - Messages may be lost, late or repeated (S6).
+//
+// Not promised: the order of epochs after two take-overs within five minutes, between which the
+// sites never talked.
+package domain

@@ -1,0 +1,194 @@
+package domain
+
+import (
+	"time"
+
+	"github.com/forgeyard/concurrency/shared/epoch"
+)
+
+// Wanted is what a person wants of a domain and another site.
+type Wanted struct {
+	Pattern Pattern
+	Site    string
+	Clock   time.Time // of that site; zero: it was not asked
+	By, Why string
+}
+
+// carve returns the row of a domain that this site serves. It makes one out of the domain that covers
+// the pattern, so two sites never make overlapping domains (S1).
+func (e *edit) carve(p Pattern, by string) (Row, error) {
+	r := e.Covering(p)
+	switch err := e.serving(p, r); {
+	case err != nil:
+		return r, err
+	case r.Pattern == p:
+		return r, nil
+	case r.Handover.To != "":
+		return r, Refuse(NotNow, "%s is a part of %s, which is being handed over to %s", p, r.Pattern, r.Handover.To)
+	case len(e.Rows) >= MaxDomains:
+		return r, Refuse(TooMany, "there are %d domains, and the limit is %d", len(e.Rows), MaxDomains)
+	}
+	e.note(Made, p, by, "out of %s", r.Pattern)
+	r.Pattern, r.LetGo = p, false
+	e.write(r)
+	r, _ = e.Row(p)
+	return r, nil
+}
+
+// serving fails unless the site serves r, which covers p.
+func (s State) serving(p Pattern, r Row) error {
+	switch {
+	case !s.InUse():
+		return s.knows("")
+	case r.Site != s.Site:
+		return &RefusedError{Reason: OtherSite, Detail: s.Elsewhere(string(p), r), Site: r.Site}
+	case !r.Serves(s.Site):
+		return Refuse(NotNow, "%s", s.unanswered(r))
+	}
+	return nil
+}
+
+// fit fails if a domain may not be shared with the site (S9, S13).
+func (e *edit) fit(r Row, w Wanted) error {
+	if err := e.knows(w.Site); err != nil {
+		return err
+	}
+	if r.Restored.Has(w.Site) {
+		return Refuse(WasRestored, "%s was restored and has no answer from %s yet", e.Site, w.Site)
+	}
+	g, err := epoch.Raise(r.Generation, 0, e.f.Now)
+	switch {
+	case err != nil:
+		return err
+	case ahead(g, e.f.Now):
+		return Refuse(ClockAhead, "generation %d of %s lies more than a day ahead of the clock of %s", g, r.Pattern, e.Site)
+	case !w.Clock.IsZero() && ahead(g, w.Clock):
+		return Refuse(ClockAhead, "generation %d of %s would lie more than a day ahead of the clock of %s; correct the clock that is wrong", g, r.Pattern, w.Site)
+	}
+	return nil
+}
+
+// NameStandby writes another site as the standby of a domain that has none (S11).
+func (s State) NameStandby(f Facts, w Wanted) (Change, error) {
+	e := s.edit(f)
+	r, err := e.carve(w.Pattern, w.By)
+	switch {
+	case err != nil:
+		return Change{}, err
+	case r.Standby == w.Site:
+		r.LetGo = false
+		e.put(r)
+		return e.done(), nil
+	case r.Standby != "":
+		return Change{}, Refuse(NotNow, "%s has the standby %s; let it go first", r.Pattern, r.Standby)
+	case r.Handover.To != "":
+		return Change{}, Refuse(NotNow, "%s is being handed over to %s", r.Pattern, r.Handover.To)
+	}
+	if err := e.fit(r, w); err != nil {
+		return Change{}, err
+	}
+	err = e.name(r, w.Site, Move{By: w.By, Why: w.Why})
+	return e.done(), err
+}
+
+func (e *edit) name(r Row, site string, m Move) error {
+	g, err := epoch.Raise(r.Generation, 0, e.f.Now)
+	if err != nil {
+		return err
+	}
+	r.Standby, r.Generation, r.LetGo = site, g, false
+	e.write(r)
+	e.note(StandbyNamed, r.Pattern, m.By, "site %s: %s", site, m.Why)
+	return nil
+}
+
+// Dismiss makes the owner ask its standby to let go. The domain has a standby until that has answered (S11).
+func (s State) Dismiss(f Facts, p Pattern, by, why string) (Change, error) {
+	e := s.edit(f)
+	r, err := e.carve(p, by)
+	switch {
+	case err != nil:
+		return Change{}, err
+	case r.Handover.To != "":
+		return Change{}, Refuse(NotNow, "%s is being handed over to %s; cancel that first", p, r.Handover.To)
+	case r.Standby == "":
+		return s.edit(f).done(), nil
+	case !r.LetGo:
+		r.LetGo = true
+		e.put(r)
+		e.note(StandbyDismissed, p, by, "site %s: %s", r.Standby, why)
+	}
+	return e.done(), nil
+}
+
+// BeginHandover stores the wish to move a domain. Another standby is let go first, then the new owner
+// is named as the standby, and then holders finish (S7, S11).
+func (s State) BeginHandover(f Facts, w Wanted) (Change, error) {
+	e := s.edit(f)
+	r, err := e.carve(w.Pattern, w.By)
+	switch {
+	case err != nil:
+		return Change{}, err
+	case r.Handover.To == w.Site:
+		return e.done(), nil
+	case r.Handover.To != "":
+		return Change{}, Refuse(NotNow, "%s is being handed over to %s; cancel that first", r.Pattern, r.Handover.To)
+	case r.Unseen != 0 || r.UnseenKeys:
+		return Change{}, Refuse(NotNow, "nobody has opened %s since its take-over; use `forgeyard domains open`", r.Pattern)
+	}
+	if err := e.fit(r, w); err != nil {
+		return Change{}, err
+	}
+	r.Handover, r.LetGo = Handover{To: w.Site, Move: Move{Action: HandedOver, By: w.By, Why: w.Why, At: f.Now}}, false
+	e.put(r)
+	e.note(HandoverBegun, r.Pattern, w.By, "to site %s: %s", w.Site, w.Why)
+	return e.done(), nil
+}
+
+// CancelHandover lets the owner grant again. A standby that was named stays.
+func (s State) CancelHandover(f Facts, p Pattern, by string) (Change, error) {
+	e, r := s.edit(f), s.Covering(p)
+	if r.Site != s.Site || !s.InUse() {
+		return Change{}, s.serving(p, r)
+	}
+	if r.Pattern == p && r.Handover.To != "" {
+		e.note(HandoverCancelled, p, by, "to site %s", r.Handover.To)
+		r.Handover = Handover{}
+		e.put(r)
+	}
+	return e.done(), nil
+}
+
+// ContinueHandover takes the next step. empty says that the domain had no lease, and after that nothing
+// else in the way, when it was looked at after s was read. Only the second such look in a row counts,
+// because until the first one a closed scope can get a lease.
+func (s State) ContinueHandover(f Facts, p Pattern, empty bool) (Change, error) {
+	e := s.edit(f)
+	r, _ := s.Row(p)
+	var err error
+	switch {
+	case r.Handover.To == "" || !r.Serves(s.Site):
+	case r.Standby == "":
+		err = e.name(r, r.Handover.To, r.Handover.Move)
+	case !r.Draining():
+	case empty && r.Handover.Sealed:
+		err = e.handOver(r)
+	default:
+		r.Handover.Sealed = empty
+		e.put(r)
+	}
+	return e.done(), err
+}
+
+// handOver is the one commit that moves a domain.
+func (e *edit) handOver(r Row) error {
+	g, err := epoch.Raise(r.Generation, 0, e.f.Now)
+	if err != nil {
+		return err
+	}
+	r.Site, r.Standby, r.Generation, r.Last = r.Standby, e.Site, g, r.Handover.Move
+	r.Last.At, r.Handover, r.Exit, r.Unfetched = e.f.Now, Handover{}, ExitDone, true
+	e.write(r)
+	e.note(HandedOver, r.Pattern, r.Last.By, "to site %s with generation %d: %s", r.Site, g, r.Last.Why)
+	return nil
+}

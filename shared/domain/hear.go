@@ -1,0 +1,71 @@
+package domain
+
+// receive takes in what every message says beside its claims. A domain that is new to this site begins
+// as a part of the one that covered it before the message (S1).
+func (e *edit) receive(m Message) {
+	p, _ := e.Peer(m.From)
+	p.Silence, p.Told = max(p.Silence, m.Silence), max(p.Told, m.Knows)
+	e.putPeer(p)
+	for _, d := range m.Domains {
+		if _, known := e.Row(d.Pattern); known {
+			continue
+		}
+		r := e.before.Covering(d.Pattern)
+		if r.Pattern = d.Pattern; !r.Involves(e.Site) {
+			r.Generation = 0 // that of the whole may have risen alone since the part was made
+		}
+		e.write(r)
+	}
+}
+
+// hear takes over what a claim of another site shows, however old the message is. This never makes
+// a site an owner.
+func (e *edit) hear(from string, d Entry) {
+	r, _ := e.Row(d.Pattern)
+	if d.Site == from && r.Site == e.Site && d.Generation == r.Generation {
+		e.note(Tied, r.Pattern, "", "%s and %s both own it with generation %d; the one whose name sorts last keeps it", from, e.Site, r.Generation)
+	}
+	switch {
+	case d.Site == e.Site:
+		e.hearOffer(from, r, d)
+	case e.outranks(from, r, d):
+		e.yield(r, d.Claim)
+	case d.Site == from && r.Site == from && d.Generation >= r.Generation:
+		r.Unseen, r.UnseenKeys = min(r.Unseen, d.Unseen), r.UnseenKeys && d.UnseenKeys
+		r.Unfetched = r.Unfetched && !d.Serves
+		e.put(r)
+	}
+}
+
+// hearOffer notes that the site should ask: the other one has written more in its favour than it knows.
+func (e *edit) hearOffer(from string, r Row, d Entry) {
+	news := d.Generation > r.Generation || (d.Generation == r.Generation && r.Site != e.Site)
+	if news && d.Standby == from && !r.Involves(e.Site) && r.Site != from {
+		r.Site, r.Standby = from, "" // the domain has come to that site unheard
+	}
+	r.Offered = r.Offered || (news && r.Partner(e.Site) == from)
+	e.put(r)
+}
+
+// outranks reports whether a claim for another site is newer than the row (S5, S12).
+func (e *edit) outranks(from string, r Row, d Entry) bool {
+	serves := r.Serves(e.Site)
+	switch {
+	case d.Site != from: // hearsay
+		return d.Generation > r.Generation && d.Standby != e.Site && (!serves || r.Standby == from)
+	case serves && d.Restored && d.Standby == "": // it may have forgotten that it gave the domain away
+		return false
+	case d.Generation != r.Generation:
+		return d.Generation > r.Generation
+	}
+	return r.Site != from && from > e.Site && (!serves || d.Serves)
+}
+
+// yield writes that the domain is another site's.
+func (e *edit) yield(r Row, c Claim) {
+	if r.Site == e.Site {
+		e.note(Lost, r.Pattern, "", "site %s owns it with generation %d", c.Site, c.Generation)
+	}
+	r.Claim, r.Unconfirmed, r.Handover, r.LetGo, r.Unfetched = c, false, Handover{}, false, false
+	e.write(r.leaving())
+}

@@ -1,0 +1,121 @@
+package domain
+
+import (
+	"slices"
+	"time"
+)
+
+// Wish is what a question asks about one domain.
+type Wish string
+
+// The wishes.
+const (
+	Keep  Wish = ""       // raises and confirms nothing
+	New   Wish = "new"    // asks who owns the domain, and for a new generation
+	LetGo Wish = "let-go" // the same, and the site that is asked is no standby afterwards
+)
+
+// Message is a question or an answer. It lists every domain that its sender knows, because the
+// receiver must not take a part of a domain for the whole.
+type Message struct {
+	From    string    `json:"from"`
+	To      string    `json:"to"`
+	Founder string    `json:"founder"`
+	Answers bool      `json:"answers,omitempty"` // it is an answer
+	Now     time.Time `json:"now"`
+
+	Silence time.Duration `json:"silence"` // of the sender
+	Knows   time.Duration `json:"knows"`   // the silence of the receiver, as the sender has stored it
+
+	Domains []Entry `json:"domains"`
+}
+
+// Entry is one domain in a message.
+type Entry struct {
+	Claim
+	Serves   bool `json:"serves,omitempty"`   // the sender does
+	Restored bool `json:"restored,omitempty"` // and has had no answer from the receiver since
+
+	Wish  Wish   `json:"wish,omitempty"`  // in a question
+	Nonce string `json:"nonce,omitempty"` // of a question with a wish, and of the answer to it
+	Waits string `json:"waits,omitempty"` // why a wish has no answer yet
+}
+
+// Ask returns the question for another site. Asking stores nothing. With all, it also asks anew for
+// the domains of that site, because one of them may have been handed over: a question in a file has
+// no second try.
+func (s State) Ask(f Facts, to string, all bool) (Message, error) {
+	if err := s.knows(to); err != nil {
+		return Message{}, err
+	}
+	m := s.message(f, to)
+	for i, r := range s.Rows {
+		if w := s.wish(r, to, all); w != Keep {
+			m.Domains[i].Wish, m.Domains[i].Nonce = w, r.Nonce
+		}
+	}
+	return m, nil
+}
+
+// Wishes reports whether the site has more to ask of another one than news.
+func (s State) Wishes(to string) bool {
+	return slices.ContainsFunc(s.Rows, func(r Row) bool { return s.wish(r, to, false) != Keep })
+}
+
+func (s State) wish(r Row, to string, all bool) Wish {
+	partner := r.Partner(s.Site) == to
+	switch {
+	case r.Restored.Has(to), partner && (r.Unconfirmed || r.Offered || (all && r.Site == to)):
+		return New
+	case partner && r.Serves(s.Site) && (r.LetGo || (r.Handover.To != "" && r.Handover.To != to)):
+		return LetGo
+	}
+	return Keep
+}
+
+func (s State) message(f Facts, to string) Message {
+	p, _ := s.Peer(to)
+	m := Message{From: s.Site, To: to, Founder: s.Founder, Now: f.Now, Silence: max(f.Silence, p.Told), Knows: p.Silence}
+	for _, r := range s.Rows {
+		m.Domains = append(m.Domains, Entry{Claim: r.Claim, Serves: r.Serves(s.Site), Restored: r.Restored.Has(to)})
+	}
+	return m
+}
+
+// knows fails unless the site is a peer.
+func (s State) knows(site string) error {
+	if !s.InUse() {
+		return Refuse(NoSites, "this authority has no other site; begin with `forgeyard sites add`")
+	}
+	if _, ok := s.Peer(site); !ok {
+		return Refuse(UnknownSite, "site %s does not know a site %.64q; it knows %v", s.Site, site, s.PeerNames())
+	}
+	return nil
+}
+
+// accepts fails for a message that is not for this site, or that no site can have sent.
+func (s State) accepts(m Message, answer bool) error {
+	if err := s.knows(m.From); err != nil {
+		return err
+	}
+	switch {
+	case m.To != s.Site:
+		return Refuse(UnknownSite, "the message is for site %.64q, and this is %s", m.To, s.Site)
+	case m.Answers && !answer:
+		return Refuse(NotNow, "the message is an answer, and a question was expected")
+	case !m.Answers && answer:
+		return Refuse(NotNow, "the message is a question, and an answer was expected")
+	case m.Founder != s.Founder:
+		return Refuse(Strangers, "%s belongs to the sites of %.64s, and %s to those of %s; one of them must use `forgeyard sites join`", m.From, m.Founder, s.Site, s.Founder)
+	}
+	return m.validate()
+}
+
+func (m Message) validate() error {
+	for _, d := range m.Domains {
+		if p, err := ParsePattern(string(d.Pattern)); err != nil || p != d.Pattern || CheckName(d.Site) != nil || d.Site == d.Standby {
+			return Refuse(NotNow, "the message has a malformed domain %.200q of site %.64q", d.Pattern, d.Site)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,159 @@
+package domain
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// Card is how a site introduces itself.
+type Card struct {
+	Name    string `json:"name"`
+	Founder string `json:"founder,omitempty"` // empty: it has no other site yet
+	Credentials
+	Generation epoch.Generation `json:"generation"` // of its authority
+	Silence    time.Duration    `json:"silence"`
+	Now        time.Time        `json:"now"`
+}
+
+// CheckName fails with *scope.InvalidError unless name can be that of a site.
+func CheckName(name string) error {
+	const longest = 63
+	foreign := func(c rune) bool { return c != '-' && (c < 'a' || c > 'z') && (c < '0' || c > '9') }
+	if name == "" || len(name) > longest || name[0] == '-' || strings.ContainsFunc(name, foreign) {
+		return &scope.InvalidError{Field: "site", Value: name, Allowed: "must be 1 to 63 of a-z, 0-9 and -, and not begin with -"}
+	}
+	return nil
+}
+
+// Meeting is another site whose key a person has compared.
+type Meeting struct {
+	Own     string // the name of this site
+	Card    Card
+	Address string
+	By      string
+}
+
+// AddSite stores another site, or its new address and keys. With the first one this site begins to own
+// Rest, above the generations of both authorities (S2).
+func (s State) AddSite(f Facts, m Meeting) (Change, error) {
+	e := s.edit(f)
+	if founder := m.Card.Founder; founder != "" && founder != cmp.Or(s.Founder, m.Own) || founder != "" && !s.InUse() {
+		return Change{}, Refuse(Strangers, "%s belongs to the sites of %s already; add this site there, and use `forgeyard sites join` here", m.Card.Name, founder)
+	}
+	if !s.InUse() {
+		g, err := epoch.Raise(f.Generation, m.Card.Generation, f.Now)
+		if err != nil {
+			return Change{}, err
+		}
+		if ahead(g, f.Now) || ahead(g, m.Card.Now) {
+			return Change{}, Refuse(ClockAhead, "generation %d lies more than a day ahead of the clock of %s or %s", g, m.Own, m.Card.Name)
+		}
+		e.Site, e.Founder, e.Generation, e.CutAt = m.Own, m.Own, f.Generation, f.CutAt
+		e.write(Row{Claim: Claim{Pattern: Rest, Site: m.Own, Generation: g}})
+	}
+	if err := e.meet(m); err != nil {
+		return Change{}, err
+	}
+	e.note(SiteAdded, "", m.By, "%s at %s", m.Card.Name, m.Address)
+	return e.done(), nil
+}
+
+func (e *edit) meet(m Meeting) error {
+	p, known := e.Peer(m.Card.Name)
+	switch {
+	case m.Card.Name == m.Own:
+		return Refuse(UnknownSite, "%s is the name of this site; the other one needs a name of its own", m.Own)
+	case !known && len(e.Peers) >= MaxSites:
+		return Refuse(TooMany, "there are %d other sites, and the limit is %d", len(e.Peers), MaxSites)
+	case !known:
+		p.Told = e.f.Silence // it learns of no domain without a message, and each one says that
+	}
+	p.Name, p.Address, p.Credentials, p.Silence = m.Card.Name, m.Address, m.Card.Credentials, max(p.Silence, m.Card.Silence)
+	e.putPeer(p)
+	return nil
+}
+
+// Greeting is the question of a site that is about to join. Its answer lists the domains.
+func Greeting(f Facts, m Meeting) Message {
+	return Message{From: m.Own, To: m.Card.Name, Founder: m.Card.Founder, Now: f.Now, Silence: f.Silence}
+}
+
+// Join takes over the domains of the answer to a Greeting. From then on this site owns only what it was
+// given, and asks before it grants there. A site that has added others may still join, as long as it
+// shares no domain.
+func (s State) Join(f Facts, m Meeting, a Message) (Change, error) {
+	if s.InUse() && s.Founder == m.Card.Founder {
+		return s.AddSite(f, m)
+	}
+	if slices.ContainsFunc(s.Rows, func(r Row) bool { return !r.alone(s.Site) }) {
+		return Change{}, Refuse(Strangers, "%s shares domains with the sites of %s, and cannot join others", s.Site, s.Founder)
+	}
+	e := s.edit(f)
+	e.Site, e.Founder, e.Generation, e.CutAt, e.Peers, e.Rows = m.Own, m.Card.Founder, f.Generation, f.CutAt, nil, nil
+	if err := cmp.Or(e.meet(m), e.accepts(a, true)); err != nil {
+		return Change{}, err
+	}
+	used := f.Generation
+	for _, r := range s.Rows {
+		used = max(used, r.Generation)
+	}
+	if ahead(used, a.Now) {
+		return Change{}, Refuse(ClockAhead, "generation %d of %s lies more than a day ahead of the clock of %s", used, m.Own, a.From)
+	}
+	for _, d := range a.Domains {
+		e.write(e.joined(a.From, d.Claim, used))
+	}
+	if _, ok := e.Row(Rest); !ok {
+		return Change{}, Refuse(NotNow, "the answer of %s lacks the domain %s", a.From, Rest)
+	}
+	e.receive(a)
+	e.note(SiteJoined, "", m.By, "%s at %s", m.Card.Name, m.Address)
+	return e.done(), nil
+}
+
+// joined is the first row of a site that has granted up to a generation. Its first question raises the
+// owner above that (S2).
+func (e *edit) joined(from string, c Claim, used epoch.Generation) Row {
+	r := Row{Claim: c, Restored: Names(from)}
+	if c.Site == from || c.Site == e.Site {
+		r.Generation = max(c.Generation, used+1)
+	}
+	if c.Site != e.Site {
+		return r.leaving()
+	}
+	r.Unconfirmed, r.Blind = c.Standby != "", c.Standby == ""
+	return r
+}
+
+// TrustSite stores the credentials that a site has signed with a known key, in the answer to a question
+// of this moment.
+func (s State) TrustSite(f Facts, name string, c Credentials) Change {
+	e := s.edit(f)
+	if p, ok := s.Peer(name); ok && len(c.Keys) > 0 {
+		p.Credentials = c
+		e.putPeer(p)
+	}
+	return e.done()
+}
+
+// RemoveSite forgets a site that has no part in any domain.
+func (s State) RemoveSite(f Facts, name, by string) (Change, error) {
+	if err := s.knows(name); err != nil {
+		return Change{}, err
+	}
+	e := s.edit(f)
+	for _, r := range s.Rows {
+		if r.Involves(name) || r.Handover.To == name || slices.Contains(r.Awaits(), name) {
+			return Change{}, Refuse(NotNow, "%s has a part in the domain %s, or its answer is awaited there", name, r.Pattern)
+		}
+		e.put(r.heard(name))
+	}
+	e.Peers = slices.DeleteFunc(e.Peers, func(p Peer) bool { return p.Name == name })
+	e.note(SiteRemoved, "", by, "%s", name)
+	return e.done(), nil
+}

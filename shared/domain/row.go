@@ -1,0 +1,145 @@
+package domain
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/forgeyard/concurrency/shared/epoch"
+)
+
+// Claim is what sites tell each other about a domain.
+type Claim struct {
+	Pattern Pattern `json:"pattern"`
+	Site    string  `json:"site"`              // that owns it
+	Standby string  `json:"standby,omitempty"` // the one other site that may take it over
+	// Generation is the high part of the epochs that are granted in the domain. It is 0 while a site
+	// has heard no more of the domain than its pattern.
+	Generation epoch.Generation `json:"generation"`
+	// Unseen is the generation of a take-over after which nobody has opened the domain. Scopes with a
+	// lower one are closed (S10).
+	Unseen     epoch.Generation `json:"unseen,omitempty"`
+	UnseenKeys bool             `json:"unseen_keys,omitempty"` // likewise the idempotency keys of its tenants
+	Last       Move             `json:"last,omitzero"`
+}
+
+// Move is a decision of a person about the owner of a domain.
+type Move struct {
+	Action    Action    `json:"action"`
+	By        string    `json:"by"`
+	Why       string    `json:"why"`
+	At        time.Time `json:"at"`
+	DownSince time.Time `json:"down_since,omitzero"` // of a take-over: what the person said of the other site
+}
+
+// Exit says how far a site has ended its leases in a domain in which it may not renew them.
+type Exit string
+
+// The steps. Only the domain of another site comes to ExitDone.
+const (
+	NoExit       Exit = ""
+	ExitDue      Exit = "due"      // some may be live, so the site renews no session
+	ExitDraining Exit = "draining" // all were ended early
+	ExitDone     Exit = "done"     // none is left
+)
+
+// Row is what one site knows of a domain.
+type Row struct {
+	Claim
+
+	// Nonce is that of the open question: only an answer with it counts (S6).
+	Nonce string `json:"nonce"`
+	// Answered names the question that was answered last. Its repeat gets the same answer.
+	Answered string `json:"answered,omitempty"`
+	Offered  bool   `json:"offered,omitempty"` // the other site says that the domain is this one's
+
+	Unconfirmed bool  `json:"unconfirmed,omitempty"` // the standby has not answered since the site came back (S3)
+	Restored    Names `json:"restored,omitempty"`    // sites that have not answered since a cut of the history (S9)
+	Blind       bool  `json:"blind,omitempty"`       // nothing shows what that cut has lost: the owner waits for all of them
+	Exit        Exit  `json:"exit,omitempty"`
+	Pause       Pause `json:"pause,omitzero"`
+
+	Handover  Handover `json:"handover,omitzero"`
+	LetGo     bool     `json:"let_go,omitempty"`    // a person wants the standby let go (S11)
+	Unfetched bool     `json:"unfetched,omitempty"` // it was handed over, and the new owner does not grant yet
+}
+
+// Names are names of sites with spaces between them, so that rows can be compared.
+type Names string
+
+func namesOf(sites []string) Names { return Names(strings.Join(sites, " ")) }
+
+// List returns the names.
+func (n Names) List() []string { return strings.Fields(string(n)) }
+
+// Has reports whether the site is one of them.
+func (n Names) Has(site string) bool { return n != "" && slices.Contains(n.List(), site) }
+
+// Pause is the time after a take-over in which holders of the other site may still act (S8). A
+// replica waits it out by its own clock, and then removes it.
+type Pause struct {
+	ID  string        `json:"id"`
+	For time.Duration `json:"for"`
+}
+
+// Handover is one that is under way (S7).
+type Handover struct {
+	To     string `json:"to"`
+	Move   Move   `json:"move"`
+	Sealed bool   `json:"sealed,omitempty"` // nothing at all is granted, so that the last look stays true
+}
+
+// Awaits lists the sites without whose answer the owner neither grants nor renews (S3).
+func (r Row) Awaits() []string {
+	var sites []string
+	if r.Blind {
+		sites = r.Restored.List()
+	}
+	if r.Unconfirmed && !slices.Contains(sites, r.Standby) {
+		sites = append(sites, r.Standby)
+	}
+	return sites
+}
+
+// Serves reports whether the site owns the domain and knows that it does.
+func (r Row) Serves(site string) bool { return r.Site == site && !r.Unconfirmed && !r.Blind }
+
+// Partner is the other site of the domain, as site sees it: the standby of its own domain, or else the owner.
+func (r Row) Partner(site string) string {
+	if r.Site == site {
+		return r.Standby
+	}
+	return r.Site
+}
+
+// Involves reports whether the site is the owner or the standby.
+func (c Claim) Involves(site string) bool { return c.Site == site || c.Standby == site }
+
+// Draining reports whether the owner lets holders finish before a handover.
+func (r Row) Draining() bool { return r.Handover.To != "" && r.Handover.To == r.Standby }
+
+// alone reports whether the site owns the domain without a standby.
+func (r Row) alone(site string) bool { return r.Site == site && r.Standby == "" }
+
+// leaving returns r with its leases to be ended, unless that has begun.
+func (r Row) leaving() Row {
+	if r.Exit == NoExit {
+		r.Exit = ExitDue
+	}
+	return r
+}
+
+// staying returns r as that of a domain whose leases are renewed. Ending them is not stopped halfway.
+func (r Row) staying() Row {
+	if r.Exit != ExitDue {
+		r.Exit = NoExit
+	}
+	return r
+}
+
+// heard returns r after an answer of a site.
+func (r Row) heard(site string) Row {
+	r.Restored = namesOf(slices.DeleteFunc(r.Restored.List(), func(s string) bool { return s == site }))
+	r.Blind = r.Blind && r.Restored != ""
+	return r
+}
