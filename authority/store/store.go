@@ -87,6 +87,7 @@ type Queue struct {
 type Loaded struct {
 	Now        time.Time // the store's clock, read last
 	Generation epoch.Generation
+	Domains    string // the version of the sites and domains, read with Generation; empty: there are none
 	Identity   Identity
 	Remembered bool // nothing was read, not even the clock (Batch.Earliest)
 	// Replayed holds, by index into Batch.Commands, what is stored for ids that
@@ -239,6 +240,7 @@ const IncarnationKept = 24 * time.Hour
 type Standing struct {
 	Now        time.Time
 	Generation epoch.Generation
+	Domains    string // Loaded.Domains
 	Identity   Identity
 	Raised     bool          // the generation rose: nobody else was live, or the history may have been cut
 	Cut        bool          // the history may have been cut since the store was last in use (Enlist only)
@@ -295,6 +297,7 @@ type Store interface {
 	// without timelines.
 	PrepareSwitchover(ctx context.Context, nonce string) error
 
+	Sites
 	Evidence
 	Promises
 	Queues

@@ -8,6 +8,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/enlist"
+	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
@@ -19,6 +20,8 @@ type Config struct {
 	// Committed sees each transaction of the rules at its commit, also one whose answer is
 	// lost. It may be nil. It must not call the database, and must not change its argument.
 	Committed func(Commit)
+	// SitesSaved sees each state of the sites and domains at its commit, by the same rules.
+	SitesSaved func(domain.State)
 }
 
 // Commit is what one transaction wrote.

@@ -127,5 +127,6 @@ func (db *Database) saveReplicas(inc store.Incarnation, st store.Standing, commi
 		}
 	}
 	stored, _ := db.replicas.get(inc.ID)
-	db.replicas.put(replicaRow{id: inc.ID, renewedAt: now, commits: max(stored.commits, commits), longest: inc.Silence()})
+	stored.id, stored.renewedAt, stored.commits, stored.longest = inc.ID, now, max(stored.commits, commits), inc.Silence()
+	db.replicas.put(stored)
 }

@@ -34,6 +34,7 @@ func (l *loader) load() error {
 	l.loadPromises()
 	st := l.standing()
 	l.out.Now, l.out.Generation, l.out.Identity, l.out.Switchover = st.Now, st.Generation, st.Identity, st.Switchover
+	l.out.Domains = st.Domains
 	return nil
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/enlist"
+	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/epoch"
 )
 
@@ -21,6 +22,7 @@ type authorityRow struct {
 	longest         time.Duration
 	switchover      string
 	switchoverAt    time.Time
+	sites           sitesRow
 }
 
 // replicaRow is the row of an incarnation.
@@ -29,6 +31,9 @@ type replicaRow struct {
 	renewedAt time.Time
 	commits   int64
 	longest   time.Duration
+
+	mark       domain.Mark
+	attendedAt time.Time
 }
 
 // Outside is the outside memory of a replica: the file that outlives its process. The zero value
@@ -38,7 +43,7 @@ type Outside struct{ record enlist.Record }
 func (db *Database) standing() store.Standing {
 	a, now := &db.authority, db.now()
 	return store.Standing{
-		Now: now, Generation: a.generation, Identity: db.identity, Longest: a.longest,
+		Now: now, Generation: a.generation, Domains: a.sites.version, Identity: db.identity, Longest: a.longest,
 		Switchover: a.switchover != "" && now.Sub(a.switchoverAt).Abs() < switchoverLasts,
 	}
 }

@@ -88,7 +88,7 @@ func compareCommands(a, b store.Command) int {
 	return strings.Compare(a.ID, b.ID)
 }
 
-// proof returns the arguments of prove that follow the commands.
+// proof returns the arguments of prove that follow the commands, and that of prove_domains.
 func (s *snapshot) proof(b store.Batch, mine row) []any {
 	ids := slices.SortedFunc(maps.Keys(s.states), func(a, b scope.ID) int { return bytes.Compare(a[:], b[:]) })
 	ss := slices.Collect(maps.Values(s.Sessions))
@@ -109,7 +109,7 @@ func (s *snapshot) proof(b store.Batch, mine row) []any {
 		column(s.freezes, func(r reservation.Reservation) *time.Time { return orNull(r.ExpiresAt) }),
 		absent(b.Waiters, s.Waiters),
 		mine.replica, mine.commits, int32(s.Generation), s.Identity.System, s.Identity.Timeline, s.Switchover,
-		s.Now, s.Now.Add(b.Slack),
+		s.Now, s.Now.Add(b.Slack), s.Domains,
 	}
 }
 

@@ -25,6 +25,7 @@ const (
 type remembered struct {
 	mu         sync.Mutex
 	generation epoch.Generation
+	domains    string
 	identity   store.Identity
 	switchover bool
 	now        time.Time // of the last commit
@@ -63,7 +64,7 @@ func (m *remembered) recall(b store.Batch) (s snapshot, ok bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s = snapshot{states: make(map[scope.ID]*scopeState, len(b.Scopes)), tenants: store.TenantsOf(b.Scopes), Loaded: store.Loaded{
-		Now: b.Earliest.Truncate(time.Microsecond), Generation: m.generation, Identity: m.identity, Switchover: m.switchover, Remembered: true,
+		Now: b.Earliest.Truncate(time.Microsecond), Generation: m.generation, Domains: m.domains, Identity: m.identity, Switchover: m.switchover, Remembered: true,
 		Scopes: make(map[scope.ID]lease.Record, len(b.Scopes)), Leases: map[scope.ID][]lease.Lease{}, Sessions: map[string]lease.Session{},
 	}}
 	if !s.Now.After(m.now) { // requests are served in the order of their times
@@ -146,7 +147,7 @@ func (m *remembered) commit(s snapshot, c store.Changes) {
 		m.scopes.clear()
 		m.sessions.clear()
 	}
-	m.generation, m.identity, m.switchover, m.now = s.Generation, s.Identity, s.Switchover, s.Now
+	m.generation, m.domains, m.identity, m.switchover, m.now = s.Generation, s.Domains, s.Identity, s.Switchover, s.Now
 	for id := range s.Scopes {
 		if state := after[id]; state != nil {
 			m.scopes.put(id, state)

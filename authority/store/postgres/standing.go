@@ -21,7 +21,7 @@ const identityColumns = `(pg_control_system()).system_identifier::text, left(pg_
 // prepared says whether a planned change of the database is under way.
 const prepared = `(a.switchover <> '' AND a.switchover_at > clock_timestamp() - interval '10 minutes' AND a.switchover_at <= clock_timestamp() + interval '10 minutes')`
 
-const standingColumns = `a.generation, ` + identityColumns + `, clock_timestamp(), a.longest, ` + prepared
+const standingColumns = `a.generation, ` + identityColumns + `, clock_timestamp(), a.longest, a.domains, ` + prepared
 
 const standingQuery = `SELECT ` + standingColumns + ` FROM authority a`
 
@@ -54,7 +54,7 @@ func readChecked(rows pgx.Rows, err error) (store.Standing, error) {
 
 // scanStandingInto scans standingColumns, and the columns that follow them.
 func scanStandingInto(r pgx.CollectableRow, st *store.Standing, more ...any) error {
-	err := r.Scan(append([]any{&st.Generation, &st.Identity.System, &st.Identity.Timeline, &st.Now, &st.Longest, &st.Switchover}, more...)...)
+	err := r.Scan(append([]any{&st.Generation, &st.Identity.System, &st.Identity.Timeline, &st.Now, &st.Longest, &st.Domains, &st.Switchover}, more...)...)
 	st.Now = st.Now.UTC()
 	return err
 }
@@ -92,7 +92,7 @@ func readStanding(r pgx.BatchResults, l *store.Loaded) error {
 }
 
 func stands(l *store.Loaded, st store.Standing) {
-	l.Identity, l.Generation, l.Now, l.Switchover = st.Identity, st.Generation, st.Now, st.Switchover
+	l.Identity, l.Generation, l.Domains, l.Now, l.Switchover = st.Identity, st.Generation, st.Domains, st.Now, st.Switchover
 }
 
 // Enlist implements store.Store. The raise locks the scopes against every
@@ -155,7 +155,7 @@ func (s *Store) readEnlistment(ctx context.Context, conn *pgxpool.Conn, inc stor
 		}
 	}
 	var e enlist.Found
-	err := results.QueryRow().Scan(&e.Generation, &e.Identity.System, &e.Identity.Timeline, &e.Now, &e.Silence.Stored, &e.Switchover, &e.Stored.System, &e.Stored.Timeline, &e.CutAt, &e.UnsureAt,
+	err := results.QueryRow().Scan(&e.Generation, &e.Identity.System, &e.Identity.Timeline, &e.Now, &e.Silence.Stored, &e.Domains, &e.Switchover, &e.Stored.System, &e.Stored.Timeline, &e.CutAt, &e.UnsureAt,
 		&e.Pausing, &e.Silence.Sessions, &e.Silence.Replicas, &e.Others, &e.Authority, &e.Commits, &e.Newest)
 	if closeErr := results.Close(); err == nil {
 		err = closeErr
@@ -169,9 +169,9 @@ func enlistmentWrites(inc store.Incarnation, d enlist.Decision, commits int64) *
 		cut_at = $5, unsure_at = $6, longest = $7, pausing = $8`, int32(st.Generation), st.Identity.System, st.Identity.Timeline, st.Switchover, d.CutAt, d.UnsureAt, st.Longest, st.Pausing)
 	w.Queue(`DELETE FROM incarnation WHERE id <> $1 AND (renewed_at < clock_timestamp() - $2::interval OR $3)`, inc.ID, enlist.Kept(inc), st.Cut)
 	if st.Switchover {
-		w.Queue(`UPDATE incarnation SET commits = commits + $1`, int64(enlist.Skipped))
+		w.Queue(`UPDATE incarnation SET commits = commits + $1 WHERE knows_sites OR (SELECT domains = '' FROM authority)`, int64(enlist.Skipped))
 	}
-	w.Queue(`INSERT INTO incarnation AS i (id, renewed_at, commits, longest) VALUES ($1, clock_timestamp(), $2, $3)
+	w.Queue(`INSERT INTO incarnation AS i (id, renewed_at, commits, longest, knows_sites) VALUES ($1, clock_timestamp(), $2, $3, true)
 		ON CONFLICT (id) DO UPDATE SET renewed_at = excluded.renewed_at, commits = greatest(i.commits, excluded.commits), longest = excluded.longest`,
 		inc.ID, commits, inc.Silence())
 	return w

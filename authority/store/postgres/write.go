@@ -26,7 +26,8 @@ type statements struct {
 func newStatements() statements {
 	put, arguments := calls(1, function{"put_scopes", 10}, // first, because it tells the triggers that it has raised the revisions
 		function{"put_sessions", 17}, function{"put_leases", 33}, function{"put_waiters", 17}, function{"add_audit", 8})
-	prove, _ := calls(arguments+1, function{"prove", 27})
+	prove, proving := calls(arguments+1, function{"prove", 27})
+	prove = fmt.Sprintf("prove_domains(%s, $%d)", prove, arguments+proving+1)
 	return statements{write: `SELECT ` + put, proved: `SELECT commits, ` + put + ` FROM ` + prove + ` AS commits WHERE commits > 0`}
 }
 

@@ -33,11 +33,11 @@ func (s *Store) Set(ctx context.Context, session string, known []string) (store.
 		if err != nil {
 			return translate(err)
 		}
-		identity, generation, err := standing(ctx, tx)
+		st, err := standing(ctx, tx)
 		if err != nil {
 			return err
 		}
-		set.Identity, set.Session, set.Version = identity, found, found.Version(generation)
+		set.Identity, set.Session, set.Version = st.Identity, found, found.Version(st.Generation)
 		rows, err := tx.QueryContext(ctx, `SELECT `+leaseColumns+` FROM lease l WHERE l.session = ? AND l.state <> 'ended' ORDER BY l.id`, session)
 		if set.Leases, err = collect(rows, err, scanLease); err != nil {
 			return err

@@ -12,16 +12,13 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// standing reads who the file is and its generation. The incarnation counter
-// stands for the timeline: it rises with every start.
-func standing(ctx context.Context, q querier) (store.Identity, epoch.Generation, error) {
-	var (
-		id          string
-		incarnation int64
-		generation  epoch.Generation
-	)
-	err := q.QueryRowContext(ctx, selectStanding).Scan(&id, &incarnation, &generation)
-	return store.Identity{System: id, Timeline: strconv.FormatInt(incarnation, 10)}, generation, translate(err)
+// standing reads who the file is, its generation and the version of its domains. The incarnation
+// counter stands for the timeline: it rises with every start.
+func standing(ctx context.Context, q querier) (st store.Standing, err error) {
+	var incarnation int64
+	err = q.QueryRowContext(ctx, selectStanding).Scan(&st.Identity.System, &incarnation, &st.Generation, &st.Domains)
+	st.Identity.Timeline = strconv.FormatInt(incarnation, 10)
+	return st, translate(err)
 }
 
 // Enlist implements store.Store. One process has the file, so no other
@@ -36,10 +33,10 @@ func (s *Store) Enlist(ctx context.Context, inc store.Incarnation) (store.Standi
 		if err != nil {
 			return fmt.Errorf("%w: %w", store.ErrUnavailable, err)
 		}
-		identity, stored, err := standing(ctx, tx)
-		if err != nil {
+		if st, err = standing(ctx, tx); err != nil {
 			return err
 		}
+		identity, stored := st.Identity, st.Generation
 		if remembered.Authority != "" && remembered.Authority != identity.System {
 			return fmt.Errorf("%w: outside memory %s belongs to authority %s, the file is %s", store.ErrUnavailable, s.cfg.MemoryPath, remembered.Authority, identity.System)
 		}
@@ -141,7 +138,7 @@ func (s *Store) Renew(ctx context.Context, inc store.Incarnation) (store.Standin
 	var renewals int64
 	err := s.inWrite(ctx, func(ctx context.Context, tx writeTx) error {
 		var err error
-		if st.Identity, st.Generation, err = standing(ctx, tx); err != nil {
+		if st, err = standing(ctx, tx); err != nil {
 			return err
 		}
 		st.Now = s.now()
@@ -178,13 +175,12 @@ func (s *Store) EndPause(ctx context.Context, g epoch.Generation) error {
 func (s *Store) Heartbeat(ctx context.Context, beats []lease.Beat, _ bool) (store.Beats, error) {
 	out := store.Beats{Pulses: make([]store.Pulse, len(beats))}
 	err := s.inWrite(ctx, func(ctx context.Context, tx writeTx) error {
-		var facts lease.Facts
-		var err error
-		if out.Identity, facts.Generation, err = standing(ctx, tx); err != nil {
+		st, err := standing(ctx, tx)
+		if err != nil {
 			return err
 		}
-		out.Now = s.now()
-		facts.Now = out.Now
+		out.Identity, out.Now = st.Identity, s.now()
+		facts := lease.Facts{Now: out.Now, Generation: st.Generation}
 		for i, b := range beats {
 			if out.Pulses[i].Answer, err = beat(ctx, tx, facts, b); err != nil {
 				return err

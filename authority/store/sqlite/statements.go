@@ -28,7 +28,7 @@ const (
 	sessionByID    = `SELECT ` + sessionColumns + ` FROM session s WHERE s.id = ?`
 	sessionByNode  = `SELECT ` + sessionColumns + ` FROM session s WHERE s.node = ? AND s.ended = ''`
 	renewSession   = `UPDATE session SET expires_at = ?, applied_generation = ?, applied_version = ? WHERE id = ?`
-	selectStanding = `SELECT id, incarnation, generation FROM authority`
+	selectStanding = `SELECT id, incarnation, generation, domains FROM authority`
 
 	// Left to itself, SQLite would reuse the numbers of the last lines after they were deleted.
 	insertAudit = `INSERT INTO audit (seq, at, actor, action, scope, lease, node, epoch, reason) VALUES (

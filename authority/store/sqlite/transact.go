@@ -86,7 +86,8 @@ func (s *Store) load(ctx context.Context, tx writeTx, b store.Batch) (store.Load
 	if err := s.loadPromises(ctx, tx, b, &l); err != nil {
 		return l, err
 	}
-	l.Identity, l.Generation, err = standing(ctx, tx)
+	st, err := standing(ctx, tx)
+	l.Identity, l.Generation, l.Domains = st.Identity, st.Generation, st.Domains
 	return l, err
 }
 

@@ -1,0 +1,134 @@
+package postgres
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/domain"
+)
+
+const sitesQuery = `SELECT ` + standingColumns + `, a.cut_at, a.pausing, coalesce((SELECT body FROM site_state WHERE version = a.domains), ''),
+	ARRAY(SELECT site FROM site_heard ORDER BY site), ARRAY(SELECT at FROM site_heard ORDER BY site),
+	$1 <> '' AND NOT EXISTS (SELECT 1 FROM incarnation WHERE id = $1 AND commits >= $2) FROM authority a`
+
+// ReadSites implements store.Store.
+func (s *Store) ReadSites(ctx context.Context) (store.SiteRecords, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	mine := s.own.row()
+	r := store.SiteRecords{Heard: map[string]time.Time{}}
+	var body string
+	var sites []string
+	var times []time.Time
+	rows, _ := s.pool.Query(ctx, sitesQuery, mine.replica, mine.commits) // its error is that of the rows
+	_, err := pgx.CollectOneRow(rows, func(row pgx.CollectableRow) (bool, error) {
+		return true, scanStandingInto(row, &r.Standing, &r.CutAt, &r.Pausing, &body, &sites, &times, &r.Behind)
+	})
+	switch {
+	case err != nil:
+		return store.SiteRecords{}, translate(err)
+	case r.Behind:
+		return store.SiteRecords{}, store.ErrBehind
+	}
+	for i, site := range sites {
+		r.Heard[site] = times[i].UTC()
+	}
+	r.CutAt = r.CutAt.UTC()
+	r.State, err = store.DecodeSites(r.Domains, body)
+	return r, err
+}
+
+// SaveSites implements store.Store. It counts as a commit of this replica, so that a restore which
+// undoes it is noticed.
+func (s *Store) SaveSites(ctx context.Context, c store.SiteChange) error {
+	body, err := store.EncodeSites(c.State)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
+	defer cancel()
+	mine := s.own.row()
+	err = s.inTransaction(ctx, func(conn *pgxpool.Conn) (*pgx.Batch, error) {
+		found, err := s.lockSites(ctx, conn, mine)
+		switch {
+		case err != nil:
+			return nil, err
+		case found.commits == 0 && mine.replica != "":
+			return nil, store.ErrBehind
+		case found.Domains != c.Read.Domains || found.Generation != c.Read.Generation || found.Identity != c.Read.Identity:
+			return nil, store.ErrSitesChanged
+		}
+		mine.commits = found.commits
+		w := &pgx.Batch{}
+		w.Queue(`UPDATE authority SET domains = $1`, c.Version)
+		w.Queue(`DELETE FROM site_state`)
+		w.Queue(`INSERT INTO site_state (version, body) VALUES ($1, $2)`, c.Version, body)
+		s.queueWrites(w, store.Batch{}, store.Loaded{}, store.Changes{Audit: c.Audit})
+		return w, nil
+	})
+	if err == nil {
+		s.own.committed(mine)
+		s.known.forget()
+	}
+	return err
+}
+
+// lockSites begins a transaction with the lock of a raise, and then reads the standing (FC-94).
+func (s *Store) lockSites(ctx context.Context, conn *pgxpool.Conn, mine row) (counted, error) {
+	p := &pgx.Batch{}
+	p.Queue(`BEGIN`)
+	p.Queue(s.begin)
+	p.Queue(`LOCK TABLE scope IN EXCLUSIVE MODE`)
+	p.Queue(countingQuery, mine.replica, mine.commits)
+	results := conn.SendBatch(ctx, p)
+	defer results.Close()
+	for range p.Len() - 1 {
+		if _, err := results.Exec(); err != nil {
+			return counted{}, translate(err)
+		}
+	}
+	found, err := readCounted(results)
+	return found, cmp.Or(err, translate(results.Close()))
+}
+
+// Attend implements store.Store.
+func (s *Store) Attend(ctx context.Context, replica string, m domain.Mark) (store.Attendance, error) {
+	ctx, cancel := context.WithTimeout(ctx, domain.InFor)
+	defer cancel()
+	var a store.Attendance
+	var missing bool
+	p := &pgx.Batch{}
+	p.Queue(`UPDATE incarnation SET is_in = $2, renewals = greatest(renewals, $3), attended_at = clock_timestamp() WHERE id = $1`, replica, m.In, int64(m.Renewals))
+	p.Queue(`SELECT generation, domains, NOT EXISTS (SELECT 1 FROM incarnation WHERE id = $1) FROM authority`, replica).
+		QueryRow(func(r pgx.Row) error { return r.Scan(&a.Generation, &a.Domains, &missing) })
+	p.Queue(`SELECT id, is_in, renewals, attended_at IS NOT NULL, clock_timestamp() - coalesce(attended_at, renewed_at) FROM incarnation WHERE id <> $1 ORDER BY id`, replica).
+		Query(func(rows pgx.Rows) error {
+			var o domain.Other
+			var attended bool
+			_, err := pgx.ForEachRow(rows, []any{&o.ID, &o.In, &o.Renewals, &attended, &o.Age}, func() error {
+				a.Add(o, attended)
+				return nil
+			})
+			return err
+		})
+	if err := s.pool.SendBatch(ctx, p).Close(); err != nil {
+		return store.Attendance{}, commitError(err)
+	}
+	if missing {
+		return store.Attendance{}, store.ErrBehind
+	}
+	return a, nil
+}
+
+// HeardFrom implements store.Store.
+func (s *Store) HeardFrom(ctx context.Context, site string) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	_, err := s.pool.Exec(ctx, `INSERT INTO site_heard (site, at) VALUES ($1, clock_timestamp()) ON CONFLICT (site) DO UPDATE SET at = excluded.at`, site)
+	return translate(err)
+}

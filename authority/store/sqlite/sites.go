@@ -1,0 +1,87 @@
+package sqlite
+
+import (
+	"context"
+	"database/sql"
+	"encoding/json"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/domain"
+)
+
+// ReadSites implements store.Store.
+func (s *Store) ReadSites(ctx context.Context) (store.SiteRecords, error) {
+	var r store.SiteRecords
+	var incarnation, cutAt, longest int64
+	var body, heard string
+	err := s.read.QueryRowContext(ctx, `SELECT id, incarnation, generation, domains, cut_at, pausing, longest,
+		coalesce((SELECT body FROM site_state WHERE version = domains), ''), (SELECT json_group_object(site, at) FROM site_heard) FROM authority`).
+		Scan(&r.Identity.System, &incarnation, &r.Generation, &r.Domains, &cutAt, &r.Pausing, &longest, &body, &heard)
+	if err != nil {
+		return store.SiteRecords{}, translate(err)
+	}
+	r.Now, r.Identity.Timeline = s.now(), strconv.FormatInt(incarnation, 10)
+	r.CutAt, r.Longest = fromMicros(cutAt), time.Duration(longest)*time.Microsecond
+	var times map[string]int64
+	if err := json.Unmarshal([]byte(heard), &times); err != nil {
+		return store.SiteRecords{}, fmt.Errorf("%w: decode when sites were heard: %w", store.ErrUnavailable, err)
+	}
+	r.Heard = make(map[string]time.Time, len(times))
+	for site, at := range times {
+		r.Heard[site] = fromMicros(at)
+	}
+	r.State, err = store.DecodeSites(r.Domains, body)
+	return r, err
+}
+
+// SaveSites implements store.Store.
+func (s *Store) SaveSites(ctx context.Context, c store.SiteChange) error {
+	body, err := store.EncodeSites(c.State)
+	if err != nil {
+		return err
+	}
+	return s.inWrite(ctx, func(ctx context.Context, tx writeTx) error {
+		var version string
+		err := tx.QueryRowContext(ctx, `UPDATE authority SET domains = ? WHERE domains = ? AND generation = ? RETURNING domains`,
+			c.Version, c.Read.Domains, c.Read.Generation).Scan(&version)
+		if err == sql.ErrNoRows {
+			return store.ErrSitesChanged
+		}
+		if err == nil {
+			_, err = tx.ExecContext(ctx, `DELETE FROM site_state`)
+		}
+		if err == nil {
+			_, err = tx.ExecContext(ctx, `INSERT INTO site_state (version, body) VALUES (?, ?)`, version, body)
+		}
+		if err != nil {
+			return translate(err)
+		}
+		return putAudit(ctx, tx, c.Audit)
+	})
+}
+
+// Attend implements store.Store. One process has the file, so nobody reads its mark. It still writes
+// its row, because a disk that takes no write is a database that is away.
+func (s *Store) Attend(ctx context.Context, replica string, _ domain.Mark) (store.Attendance, error) {
+	var a store.Attendance
+	err := s.inWrite(ctx, func(ctx context.Context, tx writeTx) error {
+		err := tx.QueryRowContext(ctx, `UPDATE incarnation SET renewed_at = ? WHERE id = ?
+			RETURNING (SELECT generation FROM authority), (SELECT domains FROM authority)`, micros(s.now()), replica).Scan(&a.Generation, &a.Domains)
+		if err == sql.ErrNoRows {
+			return store.ErrBehind
+		}
+		return translate(err)
+	})
+	return a, err
+}
+
+// HeardFrom implements store.Store.
+func (s *Store) HeardFrom(ctx context.Context, site string) error {
+	return s.inWrite(ctx, func(ctx context.Context, tx writeTx) error {
+		_, err := tx.ExecContext(ctx, `INSERT INTO site_heard (site, at) VALUES (?, ?) ON CONFLICT (site) DO UPDATE SET at = excluded.at`, site, micros(s.now()))
+		return translate(err)
+	})
+}
