@@ -34,6 +34,12 @@ type Config struct {
 	// found. It must not call the replica. DatabaseConfig.Committed sees every grant and end.
 	Committed func(Outcome)
 	Log       *zap.Logger
+
+	// Site is the name of the site; empty: the authority is none. Link reaches the other sites.
+	Site string
+	Link Link
+	// Domains is the outside memory of the domains. Pass the same one when the replica restarts. nil: none.
+	Domains *DomainMemory
 }
 
 func (c Config) withDefaults() Config {

@@ -11,12 +11,15 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
+	"github.com/forgeyard/concurrency/authority/internal/domainmap"
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/fold"
 	"github.com/forgeyard/concurrency/authority/internal/replica"
 	"github.com/forgeyard/concurrency/authority/internal/roster"
+	"github.com/forgeyard/concurrency/authority/internal/sites"
 	"github.com/forgeyard/concurrency/authority/internal/sweeper"
 	"github.com/forgeyard/concurrency/authority/store/memory"
+	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/epoch"
 )
 
@@ -24,6 +27,7 @@ import (
 type Replica struct {
 	Nodes  *Nodes
 	People *People
+	Sites  *Sites
 
 	cfg     Config
 	store   *memory.Store
@@ -41,9 +45,13 @@ func New(cfg Config) (*Replica, error) {
 	}
 	r := &Replica{cfg: cfg, roster: roster.NewSerial()}
 	r.store = cfg.Database.Open(memory.Options{MaxTTL: cfg.Timing.MaxTTL + cfg.Timing.LockDelay, Outside: cfg.Outside, Hook: cfg.Hook})
+	var domains domainmap.Memory
+	if cfg.Domains != nil {
+		domains = cfg.Domains
+	}
 	e, core := replica.Assemble(replica.Config{
 		Policies: replica.NewPolicies(cfg.Policy, cfg.Timing), Retention: replica.DefaultRetention(),
-		Scheduler: cfg.Scheduler, Committed: cfg.Committed,
+		Scheduler: cfg.Scheduler, Committed: cfg.Committed, Memory: domains,
 		Core: coordinator.Config{
 			Store: r.store, Roster: r.roster, Moved: r.moved, Clock: cfg.Clock, Log: cfg.Log, NewID: r.NewID,
 			Sealer:  fold.Sealer{Authority: r.AuthorityID(), Key: epoch.ReceiptKey{1}},
@@ -51,6 +59,7 @@ func New(cfg Config) (*Replica, error) {
 		},
 	})
 	r.engine, r.Nodes, r.People = e, nodes.New(core), people.New(core)
+	r.Sites = sites.New(core, sites.Config{Name: cfg.Site, Credentials: domain.Credentials{Keys: []string{cfg.Site}}, Link: cfg.Link, Live: cfg.Timing.Live()})
 	r.sweeper = sweeper.New(sweeper.Config{Tidier: sweeper.NewChores(core), Clock: cfg.Clock, PruneEvery: 10 * time.Minute, Log: cfg.Log})
 	return r, nil
 }

@@ -115,7 +115,7 @@ func harnesses(t *Tree) []string {
 // purePackages hold rules over values.
 func purePackages() []string {
 	return []string{
-		"shared/scope", "shared/epoch", "shared/lease", "shared/effect", "shared/boottime", "shared/policy", "shared/reservation",
+		"shared/scope", "shared/epoch", "shared/domain", "shared/lease", "shared/effect", "shared/boottime", "shared/policy", "shared/reservation",
 		"shared/waitqueue", "sidecar/ownership", "sidecar/node", "sidecar/internal/route", "authority/internal/fold", "authority/internal/storeclock",
 		"shared/nodehealth", "shared/subject", "shared/idempotency", "shared/plaintext", "authority/store/enlist",
 		"shared/moment", "shared/typed", "shared/refusal", "authority/internal/auditchain",

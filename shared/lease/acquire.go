@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -64,13 +65,17 @@ func Acquire(f Facts, p Policy, c Case, r AcquireRequest) (Change, Answer) {
 // Admit says whether the scope would be granted now, or else why not: Busy when
 // the end of a lease can help, Rejected otherwise. The case must be settled.
 func (f Facts) Admit(p Policy, c Case, r AcquireRequest) (Answer, bool) {
-	if refused := Admissible(p, c, r); refused != nil {
+	if refused := cmp.Or(f.Elsewhere(c.Scope.Scope), Admissible(p, c, r)); refused != nil {
 		return *refused, false
 	}
 	if a, closed := f.scopeClosed(p, c, r.Purpose); closed {
 		return a, false
 	}
-	if k, kept := c.keepOf(r); kept {
+	k, kept := c.keepOf(r)
+	if a := f.barred(c, r, kept); a != nil {
+		return *a, false
+	}
+	if kept {
 		c = c.without(p, k, r)
 	} else if r.IfKept { // a job of its pipeline has the scope, and may keep it
 		return f.busy(p, c), false
@@ -139,7 +144,7 @@ func unknownSession(id string) string { return "session " + id + " is unknown; r
 // blocked scope admits requests to reconcile, and requests to clean where the policy
 // says so. An open one has nothing to reconcile.
 func (f Facts) scopeClosed(p Policy, c Case, want Purpose) (Answer, bool) {
-	r := c.Scope
+	r := f.Seen(p, c.Scope)
 	a := Answer{Code: Rejected, Detail: r.Reason, Epoch: r.Epoch}
 	if len(c.Leases) > 0 {
 		l := c.blocker()
@@ -233,12 +238,11 @@ func (f Facts) grant(p Policy, c Case, s Session, r AcquireRequest, kept []int) 
 	if !ok {
 		return Change{}, f.busy(p, c)
 	}
-	e, err := epoch.Next(c.Scope.Epoch, f.Generation)
+	rec, err := f.next(p, c.Scope)
 	if err != nil {
 		return Change{}, reject(EpochExhausted, err.Error())
 	}
-	rec := c.Scope
-	rec.Epoch = e
+	e := rec.Epoch
 	s.SetVersion++
 	l := Lease{
 		ID: r.LeaseID, Scope: rec.Scope, Slots: preferring(p, kept, slots), Exclusive: r.whole(p),

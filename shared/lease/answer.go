@@ -80,6 +80,7 @@ type Answer struct {
 	Code    Code          `json:"code"`
 	Reason  Reason        `json:"reason,omitempty"`
 	Detail  string        `json:"detail,omitempty"` // for people: names the values
+	Site    string        `json:"site,omitempty"`   // with OtherSite: the one to ask
 	Lease   *Lease        `json:"lease,omitempty"`
 	More    []Lease       `json:"more,omitempty"` // granted with Lease, for a set of scopes
 	Session *Session      `json:"session,omitempty"`

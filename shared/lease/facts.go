@@ -4,6 +4,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/epoch"
 )
 
@@ -16,6 +17,9 @@ type Facts struct {
 	MaxTTL     time.Duration // the longest ttl that any session of this authority may have
 	LockDelay  time.Duration // for decisions on sessions as such
 	Switchover bool          // a planned change of the database is under way: nothing is granted
+
+	Domains *domain.Map // of the version that was read with Generation; nil: the authority owns every scope
+	Out     bool        // the site may have been down, and this replica grants nothing (S4)
 }
 
 // Pause is the state of this replica's time pause (DESIGN 4.2).

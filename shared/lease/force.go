@@ -32,6 +32,10 @@ func ForceRelease(f Facts, p Policy, c Case, r ForceReleaseRequest) (Change, Ans
 	ch := f.Settle(p, c)
 	c = c.Apply(ch)
 	if len(c.Leases) == 0 {
+		if refused := f.Elsewhere(c.Scope.Scope); refused != nil {
+			return ch, *refused
+		}
+		c.Scope = f.Seen(p, c.Scope)
 		reopened, a := f.withoutHolder(c, r)
 		return ch.merge(reopened), a
 	}
@@ -80,20 +84,19 @@ func whatBecame(rec Record, e epoch.Epoch) string {
 
 // raise is the record with the epoch of nobody: whatever the ended holder still
 // sends is below it at once.
-func (f Facts) raise(rec Record, l Lease, r ForceReleaseRequest) (Change, Answer, bool) {
-	e, err := epoch.Next(rec.Epoch, f.Generation)
+func (f Facts) raise(p Policy, rec Record, l Lease, r ForceReleaseRequest) (Change, Answer, bool) {
+	rec, err := f.next(p, rec)
 	if err != nil {
 		return Change{}, reject(EpochExhausted, err.Error()), false
 	}
-	rec.Epoch = e
 	line := f.audit(r.Actor, string(r.why()), l, r.Reason)
-	return Change{Scope: &rec, Audit: []Audit{line}}, Answer{Epoch: e}, true
+	return Change{Scope: &rec, Audit: []Audit{line}}, Answer{Epoch: rec.Epoch}, true
 }
 
 // forceGranted ends a lease that nothing runs under: not claimed yet, a keep, or a
 // person's. A late claim finds it so.
 func (f Facts) forceGranted(p Policy, c Case, l Lease, s Session, r ForceReleaseRequest) (Change, Answer) {
-	ch, a, ok := f.raise(c.Scope, l, r)
+	ch, a, ok := f.raise(p, c.Scope, l, r)
 	if !ok {
 		return ch, a
 	}
@@ -103,7 +106,7 @@ func (f Facts) forceGranted(p Policy, c Case, l Lease, s Session, r ForceRelease
 }
 
 func (f Facts) forceLive(p Policy, c Case, l Lease, s Session, r ForceReleaseRequest) (Change, Answer) {
-	ch, a, ok := f.raise(c.Scope, l, r)
+	ch, a, ok := f.raise(p, c.Scope, l, r)
 	if !ok {
 		return ch, a
 	}
@@ -120,7 +123,7 @@ func (f Facts) forceDraining(p Policy, c Case, l Lease, s Session, r ForceReleas
 			Holder: f.Summarize(l, s), RetryAfter: f.earliest(p, l, s),
 		}
 	}
-	ch, a, ok := f.raise(c.Scope, l, r)
+	ch, a, ok := f.raise(p, c.Scope, l, r)
 	if !ok {
 		return ch, a
 	}
@@ -159,7 +162,10 @@ func (f Facts) withoutHolder(c Case, r ForceReleaseRequest) (Change, Answer) {
 
 // reopen opens a blocked scope on a person's word, under a new epoch.
 func (f Facts) reopen(c Case, r ForceReleaseRequest) (Change, Answer) {
-	e, err := epoch.Next(c.Scope.Epoch, f.Generation)
+	if a := f.barred(c, AcquireRequest{Purpose: Reconcile}, false); a != nil {
+		return Change{}, *a
+	}
+	e, err := epoch.Next(c.Scope.Epoch, f.GenerationOf(c.Scope.Scope))
 	if err != nil {
 		return Change{}, reject(EpochExhausted, err.Error())
 	}

@@ -94,7 +94,7 @@ func (f Facts) keepAfter(p Policy, before, after Case, l Lease, r KeepRequest) (
 	case room.Because != nil && room.Until.Before(until):
 		until = room.Until
 	}
-	e, err := epoch.Next(after.Scope.Epoch, f.Generation)
+	e, err := epoch.Next(after.Scope.Epoch, f.GenerationOf(l.Scope))
 	if err != nil {
 		return Lease{}, err.Error()
 	}

@@ -3,8 +3,6 @@ package lease
 import (
 	"fmt"
 	"time"
-
-	"github.com/forgeyard/concurrency/shared/epoch"
 )
 
 // The bounds of how long a person may keep a scope to reconcile it.
@@ -37,6 +35,9 @@ func ReconcileByPerson(f Facts, p Policy, c Case, r ReconcileRequest) (Change, A
 		l.MaxUntil = f.Now.Add(r.For)
 		return ch.merge(Change{Leases: []Lease{l}}), Answer{Code: Acquired, Lease: &l, Epoch: l.Epoch, Detail: "you have claimed the scope already; the claim was extended"}
 	}
+	if a := f.barred(c, AcquireRequest{Purpose: Reconcile}, false); a != nil {
+		return ch, *a
+	}
 	open := c
 	if c.Scope.State == Quarantined && r.Quarantined {
 		open.Scope.State = Blocked // for the question whether it may be looked at
@@ -47,18 +48,17 @@ func ReconcileByPerson(f Facts, p Policy, c Case, r ReconcileRequest) (Change, A
 	if a, wait := f.mustWait(p, c, AcquireRequest{Purpose: Reconcile}); wait {
 		return ch, a
 	}
-	claimed, a := f.claimForPerson(c, r)
+	claimed, a := f.claimForPerson(p, c, r)
 	return ch.merge(claimed), a
 }
 
 // claimForPerson is the grant; there is nobody to claim it later.
-func (f Facts) claimForPerson(c Case, r ReconcileRequest) (Change, Answer) {
-	e, err := epoch.Next(c.Scope.Epoch, f.Generation)
+func (f Facts) claimForPerson(p Policy, c Case, r ReconcileRequest) (Change, Answer) {
+	rec, err := f.next(p, c.Scope)
 	if err != nil {
 		return Change{}, reject(EpochExhausted, err.Error())
 	}
-	rec := c.Scope
-	rec.Epoch = e
+	e := rec.Epoch
 	l := Lease{
 		ID: r.LeaseID, Scope: rec.Scope, Slots: []int{0}, Exclusive: true,
 		Holder: Holder{Kind: HolderPerson, ID: r.Actor}, Epoch: e, Purpose: Reconcile,

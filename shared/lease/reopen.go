@@ -30,8 +30,10 @@ func (r ReopenRequest) Resolution() ResolveRequest {
 // a person is never left with a claim on a scope that stays closed. A scope whose epoch is not
 // the one that the person saw is refused, because it may be closed for another reason by now.
 func MayReopen(f Facts, p Policy, c Case, r ReopenRequest) (Answer, bool) {
-	switch {
-	case c.Scope.State == Open:
+	switch elsewhere := f.Elsewhere(c.Scope.Scope); {
+	case elsewhere != nil:
+		return *elsewhere, false
+	case f.Seen(p, c.Scope).State == Open:
 		return Answer{Code: AlreadyEnded, Epoch: c.Scope.Epoch, Detail: "the scope is open already"}, false
 	case c.Scope.Epoch != r.Epoch:
 		return Answer{

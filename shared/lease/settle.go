@@ -14,6 +14,9 @@ func (f Facts) Settle(p Policy, c Case) Change {
 }
 
 func (f Facts) settleOne(p Policy, c Case, l Lease, s Session) Change {
+	if ch, expelled := f.expel(p, c, l); expelled {
+		return ch
+	}
 	if l.byPerson() {
 		return f.settlePerson(p, c, l)
 	}

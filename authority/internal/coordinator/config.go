@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/domainmap"
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/fold"
 	"github.com/forgeyard/concurrency/authority/internal/quota"
@@ -35,6 +36,9 @@ type Engine interface {
 	Send(ctx context.Context, c fold.Command, done func(engine.Reply))
 	Beat(ctx context.Context, b lease.Beat) (lease.Answer, error)
 	Renew(ctx context.Context) error
+	Renews() error
+	Domains() *domainmap.Cache
+	Cut(ctx context.Context, why string) error
 	History() engine.History
 	StoreNow() time.Time
 	KeptUntil() time.Time

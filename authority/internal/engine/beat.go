@@ -27,6 +27,9 @@ type beatAnswer struct {
 // the next heartbeat tries again. Errors: ErrOverloaded, ErrClosed, ErrCut,
 // the store's, or the caller's context error.
 func (e *Engine) Beat(ctx context.Context, b lease.Beat) (lease.Answer, error) {
+	if err := e.Renews(); err != nil {
+		return lease.Answer{}, err
+	}
 	queued := &beatCall{beat: b, answer: make(chan beatAnswer, 1)}
 	if err := e.driver.beat(queued); err != nil {
 		return lease.Answer{}, err

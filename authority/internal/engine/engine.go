@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
+	"github.com/forgeyard/concurrency/authority/internal/domainmap"
 	"github.com/forgeyard/concurrency/authority/internal/fold"
 	"github.com/forgeyard/concurrency/authority/internal/storeclock"
 	"github.com/forgeyard/concurrency/authority/store"
@@ -47,7 +48,8 @@ type Options struct {
 	Backoff  time.Duration // before the second attempt; doubles, jittered
 	Timeout  time.Duration // of one transaction; a commit is not cancelled by it
 
-	Live time.Duration // how long an incarnation counts as live after its renewal
+	Live   time.Duration    // how long an incarnation counts as live after its renewal
+	Memory domainmap.Memory // of the domains; may be nil
 
 	Committed func([]fold.Command, fold.Outcome) // called after each commit, in order; must not block
 	Happened  func(fold.Events)                  // called before Committed; must not block; may be nil
@@ -94,6 +96,7 @@ type Engine struct {
 	driver  driver
 
 	commands chan *call
+	domains  *domainmap.Cache
 	history  history // of the store, with the time pause
 
 	mu     sync.RWMutex // held for reading while something is put into a queue
@@ -112,6 +115,7 @@ func New(s store.Store, o Options) *Engine {
 	e := &Engine{
 		store: s, desk: fold.Desk{Sealer: o.Sealer, Policies: o.Policies, Aging: o.Aging}, opts: o, metrics: newMetrics(o.Metrics),
 		commands: make(chan *call, o.Queue),
+		domains:  domainmap.New(s, o.Clock, o.Memory, o.Log),
 		looking:  map[string]bool{},
 	}
 	e.driver = newDriver(e)
@@ -161,7 +165,7 @@ func (c *call) reply(r Reply) {
 // Send is Do without blocking. Commands run in the order of the calls. It calls done once, maybe on
 // the goroutine of the writer, so done must not block. It is not for an engine with a Scheduler.
 func (e *Engine) Send(ctx context.Context, c fold.Command, done func(Reply)) {
-	if err := enqueue(e, e.commands, &call{ctx: ctx, command: c, done: done}); err != nil {
+	if err := e.admit(&call{ctx: ctx, command: c, done: done}); err != nil {
 		done(Reply{Err: err})
 	}
 }
@@ -202,7 +206,7 @@ func (e *Engine) DoAll(ctx context.Context, commands []fold.Command) []Reply {
 // submit queues a command. If that fails, the call has its answer already.
 func (e *Engine) submit(ctx context.Context, c fold.Command) *call {
 	queued := &call{ctx: ctx, command: c, answer: make(chan Reply, 1)}
-	if err := enqueue(e, e.commands, queued); err != nil {
+	if err := e.admit(queued); err != nil {
 		queued.answer <- Reply{Err: err}
 	}
 	return queued

@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/forgeyard/concurrency/authority/internal/domainmap"
 	"github.com/forgeyard/concurrency/authority/internal/fold"
 	"github.com/forgeyard/concurrency/authority/internal/storeclock"
 	"github.com/forgeyard/concurrency/authority/store"
@@ -59,6 +60,13 @@ func (e *Engine) History() History {
 		out.PauseCause = h.cause
 	}
 	return out
+}
+
+// generation is the highest that this replica has seen.
+func (e *Engine) generation() epoch.Generation {
+	e.history.mu.Lock()
+	defer e.history.mu.Unlock()
+	return e.history.generation
 }
 
 // StoreNow estimates the store's clock, for people: nothing is decided by it.
@@ -163,7 +171,7 @@ func (e *Engine) committed() {
 }
 
 // recoverFrom does what must be done before the failed transaction is
-// repeated: nothing, or the raise of the generation after a cut.
+// repeated: nothing, a read of the domains, or the raise of the generation after a cut.
 func (e *Engine) recoverFrom(err error) error {
 	ctx, cancel := e.driver.timeout()
 	defer cancel()
@@ -178,6 +186,10 @@ func (e *Engine) recoverFrom(err error) error {
 		return e.raise(ctx, err, cut.used, cut.used)
 	case errors.Is(err, errFell), errors.Is(err, store.ErrBehind):
 		return e.Renew(ctx)
+	case errors.Is(err, domainmap.ErrOutdated):
+		if _, err := e.domains.Read(ctx); errors.Is(err, store.ErrBehind) {
+			return e.Renew(ctx)
+		}
 	}
 	return nil
 }
@@ -243,7 +255,7 @@ func (e *Engine) enlist(ctx context.Context, cause storeclock.Cause, witness, us
 			zap.String("why", st.Doubt), zap.Duration("longest", st.Longest))
 	}
 	e.adopt(st, asked, cause)
-	return nil
+	return e.domains.Follow(ctx, st.Domains)
 }
 
 // noteMemory logs that the outside memory does not work, once for each time that it fails.
@@ -320,7 +332,7 @@ func (e *Engine) Renew(ctx context.Context) error {
 	h.confirmed, h.renewed = max(h.confirmed, st.Generation), asked
 	h.mu.Unlock()
 	e.committed()
-	return errors.Join(e.rouse(ctx), e.endPause(ctx))
+	return errors.Join(e.domains.Follow(ctx, st.Domains), e.rouse(ctx), e.endPause(ctx))
 }
 
 // rouse marks every queue as due after a step of the store's clock. The times at which the queues

@@ -7,6 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/forgeyard/concurrency/authority/internal/domainmap"
 	"github.com/forgeyard/concurrency/authority/internal/fold"
 	"github.com/forgeyard/concurrency/authority/store"
 )
@@ -77,7 +78,7 @@ func (e *Engine) run(batch []*call, attempt int) {
 	case attempt >= e.opts.Attempts:
 		e.giveUp(batch, attempt, err)
 	default:
-		if class(err) != classCut { // after a raise there is nothing to wait for
+		if c := class(err); c != classCut && c != classDomains { // after a raise or a read there is nothing to wait for
 			e.driver.backOff(min(e.opts.Backoff<<(attempt-1), time.Second))
 		}
 		e.run(batch, attempt+1)
@@ -128,7 +129,11 @@ func (e *Engine) attempt(commands []fold.Command, needs store.Batch) (fold.Outco
 		if err != nil {
 			return store.Changes{}, err
 		}
-		changes, outcome, err = e.desk.Run(e.facts(l, pause), commands, l)
+		f := e.facts(l, pause)
+		if f.Domains, f.Out, err = e.domains.For(l.Domains, l.Generation); err != nil {
+			return store.Changes{}, err
+		}
+		changes, outcome, err = e.desk.Run(f, commands, l)
 		return changes, err
 	})
 	took := e.opts.Clock.Boot().Sub(asked)
@@ -161,11 +166,14 @@ func shorten(results []fold.Result, slack time.Duration) {
 
 func transient(err error) bool {
 	var ahead *fold.AheadError
-	return errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrConflict) ||
+	return errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrConflict) || errors.Is(err, domainmap.ErrOutdated) ||
 		errors.Is(err, store.ErrOutcomeUnknown) || errors.Is(err, ErrCut) || errors.Is(err, errFell) || errors.Is(err, store.ErrBehind) || errors.As(err, &ahead)
 }
 
-const classCut = "history-cut"
+const (
+	classCut     = "history-cut"
+	classDomains = "domains-changed"
+)
 
 // class names an error in metrics.
 func class(err error) string {
@@ -179,6 +187,8 @@ func class(err error) string {
 		return "unavailable"
 	case errors.Is(err, ErrCut), errors.Is(err, errFell), errors.Is(err, store.ErrBehind), errors.As(err, &ahead):
 		return classCut
+	case errors.Is(err, domainmap.ErrOutdated):
+		return classDomains
 	}
 	return "other"
 }

@@ -42,6 +42,7 @@ func (s *state) dirty(f lease.Facts, w waitqueue.Waiter, refusal lease.Answer) b
 func (s *state) opensItself(f lease.Facts, w waitqueue.Waiter) bool {
 	return !slices.ContainsFunc(w.Asks, func(a waitqueue.Ask) bool {
 		rec := s.record(a.Scope)
-		return s.shut(f, a) || rec.State == lease.Quarantined || (rec.State == lease.Blocked && s.policy(a.Scope).OnUncleanEnd != lease.CleanAfter)
+		unseen := f.Seen(s.policy(a.Scope), rec).State != rec.State // no hook is woken for it
+		return s.shut(f, a) || unseen || rec.State == lease.Quarantined || (rec.State == lease.Blocked && s.policy(a.Scope).OnUncleanEnd != lease.CleanAfter)
 	})
 }

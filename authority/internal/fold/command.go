@@ -215,6 +215,11 @@ func ReopenAfterCut(rec lease.Record) Action {
 		}}
 }
 
+// Vacate ends what is over on a scope of another site, and opens it.
+func Vacate(s scope.Scope) Action {
+	return Action{Verb: VerbSettle, Scope: s, evidence: true, rule: lease.Vacate}
+}
+
 // Reconcile claims a scope for a person who reconciles it.
 func Reconcile(s scope.Scope, r lease.ReconcileRequest) Action {
 	return Action{Verb: VerbReconcile, Scope: s, Holder: lease.HolderPerson,

@@ -85,7 +85,7 @@ func (e *WiderError) Error() string { return fmt.Sprintf("fold: %v have to be lo
 // Run folds cmds, in order, over what was loaded for Needs(cmds). Its errors are
 // *AheadError, *WiderError, and one that a defect of this program has.
 func (d Desk) Run(f lease.Facts, cmds []Command, loaded store.Loaded) (store.Changes, Outcome, error) {
-	if err := ahead(cmds, loaded); err != nil {
+	if err := ahead(f, cmds, loaded); err != nil {
 		return store.Changes{}, Outcome{}, err
 	}
 	st := newState(d, loaded)
@@ -218,17 +218,18 @@ func replay(c Command, earlier store.Stored) Result {
 }
 
 // ahead compares the witnesses with the store. One whose generation lies below
-// the present one is no news: every later grant comes out above it.
-func ahead(cmds []Command, loaded store.Loaded) error {
+// the present one is no news: every later grant comes out above it. Neither is one in a domain
+// that the site does not serve, whose generation rises before it does.
+func ahead(f lease.Facts, cmds []Command, loaded store.Loaded) error {
 	var found *AheadError
 	for _, c := range cmds {
 		for _, w := range c.Action.Witnesses {
 			has := loaded.Scopes[w.Scope.ID()].Epoch
 			g := w.Epoch.Generation()
-			if w.Epoch <= has || g < loaded.Generation || (found != nil && g <= found.Witness) {
+			if w.Epoch <= has || g < f.GenerationOf(w.Scope) || !f.Serves(w.Scope) || (found != nil && g <= found.Witness) {
 				continue
 			}
-			found = &AheadError{Witness: g, Stored: loaded.Generation, Detail: fmt.Sprintf("%s has epoch %d, the store %d", w.Scope, w.Epoch, has)}
+			found = &AheadError{Witness: max(g, loaded.Generation), Stored: loaded.Generation, Detail: fmt.Sprintf("%s has epoch %d, the store %d", w.Scope, w.Epoch, has)}
 		}
 	}
 	if found == nil {

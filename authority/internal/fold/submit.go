@@ -211,6 +211,9 @@ func busy(w waitqueue.Waiter, a lease.Answer) lease.Answer {
 // refuses returns the refusal of a request that no release can help.
 func (s *state) refuses(f lease.Facts, w waitqueue.Waiter) *lease.Answer {
 	for _, a := range w.Asks {
+		if refused := f.Elsewhere(a.Scope); refused != nil {
+			return refused
+		}
 		if refused := lease.Admissible(s.policy(a.Scope), s.settled(f, a.Scope, w.Session), w.Request(a)); refused != nil {
 			named := naming(w, a.Scope, *refused)
 			return &named

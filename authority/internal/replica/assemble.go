@@ -2,6 +2,7 @@ package replica
 
 import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/domainmap"
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/fold"
 	"github.com/forgeyard/concurrency/authority/store"
@@ -13,6 +14,7 @@ type Config struct {
 	Core      coordinator.Config
 	Policies  *Policies
 	Retention Retention
+	Memory    domainmap.Memory // of the domains; may be nil
 
 	Scheduler engine.Scheduler   // nil: the replica has goroutines
 	Committed func(fold.Outcome) // called after each commit that was answered; may be nil
@@ -24,7 +26,7 @@ func Assemble(cfg Config) (*engine.Engine, *coordinator.Core) {
 	c, t, keep := cfg.Core, cfg.Policies.timing, cfg.Retention
 	e := engine.New(c.Store, engine.Options{
 		Policies: cfg.Policies.Of, MaxTTL: t.MaxTTL, LockDelay: t.LockDelay, Interval: t.Interval, Aging: t.Aging, Live: t.Live(),
-		Clock: c.Clock, Sealer: c.Sealer, Incarnation: c.Incarnation, Scheduler: cfg.Scheduler,
+		Clock: c.Clock, Sealer: c.Sealer, Incarnation: c.Incarnation, Scheduler: cfg.Scheduler, Memory: cfg.Memory,
 		Log: c.Log.Named("engine"), Metrics: c.Metrics,
 		Happened: func(ev fold.Events) { core.Happened(ev) },
 		Committed: func(commands []fold.Command, out fold.Outcome) {

@@ -28,6 +28,9 @@ func (c *Coordinator) FetchSet(ctx context.Context, caller Caller, session, nonc
 	if len(known) > MaxKnown {
 		return Set{}, &input.Error{Field: "known", Value: fmt.Sprint(len(known)), Problem: fmt.Sprintf("must be at most %d", MaxKnown)}
 	}
+	if err := c.cfg.Engine.Renews(); err != nil {
+		return Set{}, err
+	}
 	got, err := c.cfg.Store.Set(ctx, session, known)
 	if err != nil {
 		return Set{}, err

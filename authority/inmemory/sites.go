@@ -1,0 +1,35 @@
+package inmemory
+
+import (
+	"github.com/forgeyard/concurrency/authority/internal/domainmap"
+	"github.com/forgeyard/concurrency/authority/internal/sites"
+	"github.com/forgeyard/concurrency/shared/domain"
+)
+
+// What sites and people ask about domains. Call Attend, Tend and Talk of Sites as they say.
+type (
+	Sites        = sites.Service
+	Link         = sites.Link
+	Letter       = sites.Letter
+	Introduction = sites.Introduction
+	Wish         = sites.Wish
+	HandoverWish = sites.HandoverWish
+	TakeOver     = sites.TakeOver
+	Opening      = sites.Opening
+	Domain       = sites.Domain
+)
+
+// ErrSiteWaits is the error of a replica that serves no node until its site knows what it owns.
+var ErrSiteWaits = domainmap.ErrWaits
+
+// DomainMemory is the outside memory of the domains. The zero value is a missing file.
+type DomainMemory struct{ state domain.State }
+
+// Load implements the memory of a replica.
+func (m *DomainMemory) Load() (domain.State, error) { return m.state, nil }
+
+// Save implements the memory of a replica.
+func (m *DomainMemory) Save(s domain.State) error {
+	m.state = s
+	return nil
+}

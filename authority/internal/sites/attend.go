@@ -1,0 +1,66 @@
+package sites
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/domain"
+)
+
+// Attend renews the row of this replica, and lets the site come back if it may have been down (S4).
+// Call it every domain.AttendEvery, one call at a time.
+func (s *Service) Attend(ctx context.Context) error {
+	asked := s.replica.Clock.Boot()
+	before := s.cache.Presence()
+	mark := before.Mark(asked)
+	a, err := s.replica.Store.Attend(ctx, s.replica.Incarnation, mark)
+	if errors.Is(err, store.ErrBehind) {
+		return errors.Join(err, s.replica.Engine.Renew(ctx))
+	}
+	if err != nil {
+		return fmt.Errorf("renew the row of this replica: %w", err)
+	}
+	next, comeBack := before.Renewed(mark, asked, s.replica.Clock.Boot(), a.Others)
+	if err := s.cache.Follow(ctx, a.Domains); err != nil {
+		return err
+	}
+	s.cache.SetPresence(next)
+	if comeBack || s.cache.Stale(a.Generation) {
+		return s.comeBack(ctx, comeBack)
+	}
+	return nil
+}
+
+// comeBack stores that the site came back. Unless it may have been down, another replica can have done that.
+func (s *Service) comeBack(ctx context.Context, down bool) error {
+	asked := s.replica.Clock.Boot()
+	r, err := s.records(ctx)
+	if err != nil || (!down && !r.Stale()) {
+		return err
+	}
+	if r.Behind() && !r.Pausing { // the leases are as old as the domains
+		if err := s.replica.Engine.Cut(ctx, "the database has lost a change of the domains"); err != nil {
+			return err
+		}
+		if r, err = s.records(ctx); err != nil {
+			return err
+		}
+	}
+	_, err = s.apply(ctx, r, func(state domain.State, f domain.Facts) (domain.Change, error) {
+		return state.ComeBack(f, r.Remembered)
+	})
+	if err == nil {
+		s.cache.SetPresence(s.cache.Presence().CameBack(asked))
+	}
+	return err
+}
+
+// Leave says in the row of this replica that it stops, so that the next one does not wait for it.
+// Call it after the last Attend.
+func (s *Service) Leave(ctx context.Context) error {
+	s.cache.SetPresence(domain.Presence{})
+	_, err := s.replica.Store.Attend(ctx, s.replica.Incarnation, domain.Mark{})
+	return err
+}

@@ -1,0 +1,152 @@
+package sites
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/shared/domain"
+)
+
+// InTheWay is the reason of a handover that has obstacles.
+const InTheWay domain.Reason = "in-the-way"
+
+// Wish is what a person wants of a domain and another site. A repeat changes nothing.
+type Wish struct {
+	Pattern, Site, Reason string
+	// Offline: the other site is not asked first, because messages travel as files.
+	Offline bool
+}
+
+// HandoverWish asks for a handover.
+type HandoverWish struct {
+	Wish
+	IgnorePolicies   bool // the other site may have other policies for the domain
+	DropReservations bool
+}
+
+// administered returns a pattern on all of which the person has the role Admin.
+func administered(p access.Person, text string) (domain.Pattern, error) {
+	if err := p.May(access.Admin); err != nil {
+		return "", err
+	}
+	pattern, err := domain.ParsePattern(strings.TrimSpace(text))
+	if err != nil {
+		return "", input.ScopeError("domain", text, err)
+	}
+	return pattern, p.MayOn(access.Admin, string(pattern))
+}
+
+func checkReason(field string, text *string) error {
+	*text = strings.TrimSpace(*text)
+	return input.Text(field, *text, input.MaxReason)
+}
+
+// wanted checks a wish, and reads the clock of the other site (S13).
+func (s *Service) wanted(ctx context.Context, p access.Person, w Wish) (domain.Wanted, error) {
+	pattern, err := administered(p, w.Pattern)
+	if err = cmp.Or(err, checkSite("site", w.Site), checkReason("reason", &w.Reason)); err != nil {
+		return domain.Wanted{}, err
+	}
+	out := domain.Wanted{Pattern: pattern, Site: w.Site, By: p.Principal(), Why: w.Reason}
+	r, err := s.read(ctx)
+	if peer, known := r.State.Peer(w.Site); err == nil && known && !w.Offline && r.State.Covering(pattern).Site == r.State.Site {
+		out.Clock, err = s.clockOf(ctx, peer)
+	}
+	return out, err
+}
+
+func (s *Service) clockOf(ctx context.Context, peer domain.Peer) (time.Time, error) {
+	card, err := s.cfg.Link.Hello(ctx, peer.Address)
+	if err == nil && card.Name != peer.Name {
+		err = fmt.Errorf("%.64q answers at its address", card.Name)
+	}
+	if err != nil {
+		return time.Time{}, domain.Refuse(Unreachable, "site %s does not answer; if messages travel as files, add --offline: %s", peer.Name, err)
+	}
+	return card.Now, nil
+}
+
+// Handover begins to move a domain, and returns how it stands. The replicas go on by themselves.
+func (s *Service) Handover(ctx context.Context, p access.Person, w HandoverWish) (Domain, error) {
+	want, err := s.wanted(ctx, p, w.Wish)
+	if err != nil {
+		return Domain{}, err
+	}
+	_, err = s.change(ctx, func(state domain.State, f domain.Facts) (domain.Change, error) {
+		if r, _ := state.Row(want.Pattern); r.Site == want.Site && r.Standby == state.Site && r.Last.Action == domain.HandedOver {
+			return domain.Change{State: state}, nil
+		}
+		ch, err := state.BeginHandover(f, want)
+		if err == nil && ch.Changed {
+			err = s.mayBegin(ctx, state.Index(), want.Pattern)
+		}
+		return ch, err
+	})
+	if err != nil {
+		return Domain{}, err
+	}
+	return s.domain(ctx, p, want.Pattern)
+}
+
+// mayBegin refuses a handover that would keep requests waiting until a person acts.
+func (s *Service) mayBegin(ctx context.Context, m *domain.Map, p domain.Pattern) error {
+	const named = 10
+	obstacles, err := s.obstacles(ctx, m, p)
+	if err != nil || len(obstacles) == 0 {
+		return err
+	}
+	var lines []string
+	for _, o := range obstacles[:min(len(obstacles), named)] {
+		lines = append(lines, o.Name+" ("+o.Detail+")")
+	}
+	if more := len(obstacles) - named; more > 0 {
+		lines = append(lines, fmt.Sprintf("and %d more", more))
+	}
+	return domain.Refuse(InTheWay, "%s cannot be handed over yet: %s", p, strings.Join(lines, "; "))
+}
+
+// CancelHandover lets the owner grant again, unless the domain has moved already.
+func (s *Service) CancelHandover(ctx context.Context, p access.Person, text string) (Domain, error) {
+	pattern, err := administered(p, text)
+	if err != nil {
+		return Domain{}, err
+	}
+	return s.decide(ctx, p, pattern, func(state domain.State, f domain.Facts) (domain.Change, error) {
+		return state.CancelHandover(f, pattern, p.Principal())
+	})
+}
+
+// NameStandby gives a domain a standby, and makes the domain if it is none yet.
+func (s *Service) NameStandby(ctx context.Context, p access.Person, w Wish) (Domain, error) {
+	want, err := s.wanted(ctx, p, w)
+	if err != nil {
+		return Domain{}, err
+	}
+	return s.decide(ctx, p, want.Pattern, func(state domain.State, f domain.Facts) (domain.Change, error) {
+		return state.NameStandby(f, want)
+	})
+}
+
+// DismissStandby begins to let the standby of a domain go. It is the standby until it has answered.
+func (s *Service) DismissStandby(ctx context.Context, p access.Person, text, reason string) (Domain, error) {
+	pattern, err := administered(p, text)
+	if err = cmp.Or(err, checkReason("reason", &reason)); err != nil {
+		return Domain{}, err
+	}
+	return s.decide(ctx, p, pattern, func(state domain.State, f domain.Facts) (domain.Change, error) {
+		return state.Dismiss(f, pattern, p.Principal(), reason)
+	})
+}
+
+// decide runs a rule for a person, and returns the domain that covers the pattern afterwards.
+func (s *Service) decide(ctx context.Context, p access.Person, pattern domain.Pattern, r rule) (Domain, error) {
+	if _, err := s.change(ctx, r); err != nil {
+		return Domain{}, err
+	}
+	return s.domain(ctx, p, pattern)
+}

@@ -1,0 +1,84 @@
+package sites
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// Left is what a handover of a domain waits for (S7).
+type Left struct {
+	Leases    []lease.Lease
+	Obstacles []Obstacle
+}
+
+// Obstacle is something that only a person or a long time takes out of the way of a handover.
+type Obstacle struct {
+	Kind   ObstacleKind
+	Name   string // of a scope or a tenant
+	Detail string
+}
+
+// ObstacleKind says what an obstacle is.
+type ObstacleKind string
+
+// The kinds.
+const (
+	ClosedScope ObstacleKind = "closed-scope"
+)
+
+func (l Left) empty() bool { return len(l.Leases)+len(l.Obstacles) == 0 }
+
+// left looks at the leases first, because the end of one can close its scope.
+func (s *Service) left(ctx context.Context, m *domain.Map, p domain.Pattern) (l Left, err error) {
+	if l.Leases, err = s.leasesIn(ctx, m, p); err != nil {
+		return Left{}, err
+	}
+	l.Obstacles, err = s.obstacles(ctx, m, p)
+	return l, err
+}
+
+func (s *Service) obstacles(ctx context.Context, m *domain.Map, p domain.Pattern) ([]Obstacle, error) {
+	closed, err := s.closedIn(ctx, m, p)
+	var out []Obstacle
+	for _, r := range closed {
+		out = append(out, Obstacle{Kind: ClosedScope, Name: r.Scope.String(), Detail: string(r.State) + ": " + r.Reason})
+	}
+	return out, err
+}
+
+// inside reports whether a scope that p matches belongs to p, and not to a more exact domain. p need
+// not be a domain yet.
+func inside(m *domain.Map, p domain.Pattern, s scope.Scope) bool {
+	return m.Of(s.String()).Pattern.Contains(p)
+}
+
+func selection(p domain.Pattern) store.Selection { return store.Selection{}.And(string(p)) }
+
+// leasesIn lists the leases of a domain that have not ended, in one snapshot.
+func (s *Service) leasesIn(ctx context.Context, m *domain.Map, p domain.Pattern) ([]lease.Lease, error) {
+	all, err := s.replica.Store.Leases(ctx, store.LeaseFilter{Scopes: selection(p)})
+	if err != nil {
+		return nil, fmt.Errorf("list the leases of %s: %w", p, err)
+	}
+	return slices.DeleteFunc(all, func(l lease.Lease) bool { return !inside(m, p, l.Scope) }), nil
+}
+
+func (s *Service) closedIn(ctx context.Context, m *domain.Map, p domain.Pattern) ([]lease.Record, error) {
+	var all []lease.Record
+	for after := (scope.ID{}); ; after = all[len(all)-1].Scope.ID() {
+		page, err := s.replica.Store.ClosedAfter(ctx, selection(p), after, coordinator.MaxRows)
+		if err != nil {
+			return nil, fmt.Errorf("list the closed scopes of %s: %w", p, err)
+		}
+		if all = append(all, page...); len(page) < coordinator.MaxRows {
+			return slices.DeleteFunc(all, func(r lease.Record) bool { return !inside(m, p, r.Scope) }), nil
+		}
+	}
+}

@@ -1,0 +1,144 @@
+package sites
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/shared/domain"
+)
+
+// Letter is a question or an answer as it travels between sites, in JSON.
+type Letter struct {
+	ID string `json:"id"` // an answer has that of its question
+	domain.Message
+	Credentials domain.Credentials `json:"credentials"` // of the sender
+}
+
+// Link carries letters. It signs what it sends, and returns only what the other site has signed.
+type Link interface {
+	// Hello returns the card of whoever listens at an address, signed with the first key of that card.
+	Hello(ctx context.Context, address string) (domain.Card, error)
+	// Ask returns the answer to a question, signed with one of the keys of the peer.
+	Ask(ctx context.Context, to domain.Peer, question Letter) (Letter, error)
+}
+
+// Hello returns the card of this site. It fails while the database is away, so an answer shows that
+// the site is not down.
+func (s *Service) Hello(ctx context.Context) (domain.Card, error) {
+	r, err := s.cache.Read(ctx)
+	if err != nil {
+		return domain.Card{}, err
+	}
+	f := s.facts(r)
+	return domain.Card{Name: s.cfg.Name, Founder: r.State.Founder, Credentials: s.cfg.Credentials, Generation: f.Generation, Silence: f.Silence, Now: f.Now}, nil
+}
+
+// Peer returns another site, for the check of its signature.
+func (s *Service) Peer(ctx context.Context, name string) (domain.Peer, error) {
+	r, err := s.cache.Read(ctx)
+	p, ok := r.State.Peer(name)
+	if err == nil && !ok {
+		err = domain.Refuse(domain.UnknownSite, "site %s does not know a site %.64q; use `forgeyard sites add` there", s.cfg.Name, name)
+	}
+	return p, err
+}
+
+// Question returns the question for another site. all is for one that travels as a file.
+func (s *Service) Question(ctx context.Context, to string, all bool) (Letter, error) {
+	r, err := s.read(ctx)
+	if err != nil {
+		return Letter{}, err
+	}
+	f := s.facts(r)
+	m, err := r.State.Ask(f, to, all)
+	return Letter{ID: f.Nonce, Message: m, Credentials: s.cfg.Credentials}, err
+}
+
+// Answer answers a question whose signature was checked.
+func (s *Service) Answer(ctx context.Context, q Letter) (Letter, error) {
+	a := Letter{ID: q.ID, Credentials: s.cfg.Credentials}
+	_, err := s.change(ctx, func(state domain.State, f domain.Facts) (ch domain.Change, err error) {
+		ch, a.Message, err = state.Answer(f, q.Message)
+		return ch, err
+	})
+	if err != nil {
+		return Letter{}, err
+	}
+	s.heard(ctx, q.From)
+	return a, nil
+}
+
+// Learnt is what became of an answer.
+type Learnt struct {
+	Counted, Ignored []domain.Pattern          // answers to an open question, and to one that is not open
+	Waits            map[domain.Pattern]string // why the other site has not answered
+}
+
+// Learn takes over an answer whose signature was checked.
+func (s *Service) Learn(ctx context.Context, a Letter) (Learnt, error) {
+	var out Learnt
+	_, err := s.change(ctx, func(state domain.State, f domain.Facts) (domain.Change, error) {
+		out = learnt(state, a.Message)
+		return state.Learn(f, a.Message)
+	})
+	if err != nil {
+		return Learnt{}, err
+	}
+	if len(out.Ignored) > 0 {
+		s.metrics.ignored.Inc()
+		s.log.Info("an answer is for a question that is not open", zap.String("site", a.From), zap.Int("domains", len(out.Ignored)))
+	}
+	s.heard(ctx, a.From)
+	return out, nil
+}
+
+func learnt(state domain.State, a domain.Message) Learnt {
+	out := Learnt{Waits: map[domain.Pattern]string{}}
+	for _, d := range a.Domains {
+		switch {
+		case state.Counts(d):
+			out.Counted = append(out.Counted, d.Pattern)
+		case d.Nonce != "":
+			out.Ignored = append(out.Ignored, d.Pattern)
+		case d.Waits != "":
+			out.Waits[d.Pattern] = d.Waits
+		}
+	}
+	return out
+}
+
+func (s *Service) heard(ctx context.Context, site string) {
+	if err := s.replica.Store.HeardFrom(ctx, site); err != nil {
+		s.log.Warn("store when a site was heard", zap.String("site", site), zap.Error(err))
+	}
+}
+
+// errOtherQuestion is for an answer that was made earlier, or by another site.
+var errOtherQuestion = errors.New("the answer is not for this question")
+
+// exchange asks another site and takes over its answer, and the keys that it has signed just now.
+func (s *Service) exchange(ctx context.Context, to domain.Peer) (Learnt, error) {
+	q, err := s.Question(ctx, to.Name, false)
+	if err != nil {
+		return Learnt{}, err
+	}
+	a, err := s.cfg.Link.Ask(ctx, to, q)
+	if err == nil && (a.ID != q.ID || a.From != to.Name) {
+		s.metrics.ignored.Inc()
+		err = errOtherQuestion
+	}
+	if err != nil {
+		return Learnt{}, fmt.Errorf("ask site %s: %w", to.Name, err)
+	}
+	out, err := s.Learn(ctx, a)
+	if err == nil && (a.Credentials.Trust != to.Trust || !slices.Equal(a.Credentials.Keys, to.Keys)) {
+		_, err = s.change(ctx, func(state domain.State, f domain.Facts) (domain.Change, error) {
+			return state.TrustSite(f, to.Name, a.Credentials), nil
+		})
+	}
+	return out, err
+}

@@ -1,0 +1,184 @@
+package sites
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/authority/internal/domainmap"
+	"github.com/forgeyard/concurrency/shared/domain"
+)
+
+// Overview is what a person sees of sites and domains.
+type Overview struct {
+	Now     time.Time
+	Site    string // of the configuration; empty: this authority is no site
+	Code    string
+	Starts  uint64
+	Waits   string // why this replica serves no node; empty: it does
+	Sites   []Site // the others
+	Domains []Domain
+}
+
+// Site is another site.
+type Site struct {
+	Name, Address, Code string
+	HeardAt             time.Time // zero: never
+	Silent              bool      // it should have been heard since
+	Partner             bool      // it shares a domain with this site
+	Failure             string    // of the last question of this replica; only for admins of all tenants
+}
+
+// Condition says in a word how a domain stands.
+type Condition string
+
+// The conditions. The first that applies is that of a domain.
+const (
+	Elsewhere   Condition = "elsewhere"   // another site owns it
+	Unfetched   Condition = "unfetched"   // it was handed over, and the new owner does not grant yet
+	Arriving    Condition = "arriving"    // it was handed to this site, which asks for it
+	Unconfirmed Condition = "unconfirmed" // the owner waits for an answer
+	Pausing     Condition = "pausing"     // after a take-over
+	HandingOver Condition = "handing-over"
+	LettingGo   Condition = "letting-go"
+	Unseen      Condition = "unseen" // nobody has opened it since its take-over
+	Serving     Condition = "ok"
+)
+
+// Conditions lists all.
+func Conditions() []Condition {
+	return []Condition{Elsewhere, Unfetched, Arriving, Unconfirmed, Pausing, HandingOver, LettingGo, Unseen, Serving}
+}
+
+// Domain is a row with how it stands.
+type Domain struct {
+	domain.Row
+	Condition Condition
+	State     string // for people
+	Address   string // of its owner, if that is another site
+	Left      *Left  // during a handover, in the answer about one domain
+}
+
+// Overview lists the sites, and the domains in which the person reads any scope (I10).
+func (s *Service) Overview(ctx context.Context, p access.Person) (Overview, error) {
+	if err := p.May(access.Read); err != nil {
+		return Overview{}, err
+	}
+	r, err := s.cache.Read(ctx)
+	if err != nil {
+		return Overview{}, err
+	}
+	out := Overview{Now: r.Now, Site: s.cfg.Name, Code: Code(s.cfg.Credentials), Starts: r.State.Starts}
+	admin := p.MayOn(access.Admin, access.AllTenants) == nil
+	if err := s.replica.Engine.Renews(); err != nil {
+		out.Waits = err.Error()
+	}
+	for _, peer := range r.State.Peers {
+		out.Sites = append(out.Sites, s.site(r, peer, admin))
+	}
+	for _, row := range r.State.Rows {
+		if row.Pattern == domain.Rest || p.MayOnPart(access.Read, string(row.Pattern)) {
+			out.Domains = append(out.Domains, s.describe(r, row))
+		}
+	}
+	return out, nil
+}
+
+// missedQuestions is how many questions in a row a site may miss before it counts as silent.
+const missedQuestions = 3
+
+func (s *Service) site(r domainmap.Records, peer domain.Peer, admin bool) Site {
+	out := Site{Name: peer.Name, Address: peer.Address, Code: Code(peer.Credentials), HeardAt: r.Heard[peer.Name]}
+	out.Silent = out.HeardAt.IsZero() || r.Now.Sub(out.HeardAt) > missedQuestions*askAtLeast
+	for _, row := range r.State.Rows {
+		out.Partner = out.Partner || (row.Involves(peer.Name) && row.Involves(r.State.Site))
+	}
+	if admin {
+		out.Failure = s.talks.of(peer.Name).failure
+	}
+	return out
+}
+
+// Domain returns the domain that covers a scope or pattern.
+func (s *Service) Domain(ctx context.Context, p access.Person, text string) (Domain, error) {
+	pattern, err := domain.ParsePattern(strings.TrimSpace(text))
+	if err != nil {
+		return Domain{}, input.ScopeError("domain", text, err)
+	}
+	if err := p.MayOn(access.Read, string(pattern)); err != nil {
+		return Domain{}, err
+	}
+	return s.domain(ctx, p, pattern)
+}
+
+func (s *Service) domain(ctx context.Context, p access.Person, pattern domain.Pattern) (Domain, error) {
+	r, err := s.cache.Read(ctx)
+	if err != nil {
+		return Domain{}, err
+	}
+	if !r.State.InUse() {
+		return Domain{}, domain.Refuse(domain.NoSites, "this authority has no other site, and owns every scope")
+	}
+	out := s.describe(r, r.State.Covering(pattern))
+	if out.Handover.To != "" && p.MayOn(access.Read, string(out.Pattern)) == nil {
+		left, err := s.left(ctx, r.State.Index(), out.Pattern)
+		if err != nil {
+			return Domain{}, err
+		}
+		out.Left = &left
+	}
+	return out, nil
+}
+
+func (s *Service) describe(r domainmap.Records, row domain.Row) Domain {
+	owner, _ := r.State.Peer(row.Site)
+	d := Domain{Row: row, Address: owner.Address}
+	if row.Site == r.State.Site {
+		d.Condition, d.State = ownState(r, row)
+	} else {
+		d.Condition, d.State = otherState(row)
+	}
+	if why := s.talks.of(row.Partner(r.State.Site)).waits[row.Pattern]; why != "" {
+		d.State += "; " + why
+	}
+	return d
+}
+
+func otherState(r domain.Row) (Condition, string) {
+	switch {
+	case r.Unfetched:
+		return Unfetched, r.Site + " has not fetched it yet"
+	case r.Offered:
+		return Arriving, "handed to this site, which asks " + r.Site + " for it"
+	case r.Last.Action == domain.TakenOver:
+		return Elsewhere, fmt.Sprintf("taken over %s by %s", r.Last.At.UTC().Format(time.RFC3339), strings.TrimPrefix(r.Last.By, access.PersonPrefix))
+	}
+	return Elsewhere, "ok"
+}
+
+func ownState(records domainmap.Records, r domain.Row) (Condition, string) {
+	switch waits := records.State.Waits(r); {
+	case !r.Serves(r.Site):
+		return Unconfirmed, waits
+	case waits != "":
+		return Pausing, waits
+	case r.Draining():
+		return HandingOver, "holders finish, then " + r.Handover.To + " gets it"
+	case r.Handover.To != "":
+		return HandingOver, r.Handover.To + " gets it, and becomes the standby first"
+	case r.LetGo:
+		return LettingGo, r.Standby + " stays the standby until it has answered"
+	case r.Unseen != 0:
+		return Unseen, "taken over; scopes stay closed until somebody has looked"
+	case r.UnseenKeys:
+		return Unseen, "taken over; idempotency keys are refused until somebody has looked"
+	case r.Standby == "":
+		return Serving, "ok"
+	case records.Heard[r.Standby].IsZero():
+		return Serving, "ok, " + r.Standby + " was not heard yet"
+	}
+	return Serving, fmt.Sprintf("ok, %s answered %s ago", r.Standby, max(records.Now.Sub(records.Heard[r.Standby]), 0).Round(time.Second))
+}

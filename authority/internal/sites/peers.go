@@ -1,0 +1,183 @@
+package sites
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/base32"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/lease"
+)
+
+// Unreachable is the reason for a site that had to be asked, and has not answered.
+const Unreachable domain.Reason = "unreachable"
+
+// Code is the fingerprint of the key with which a site signs, for people to compare: 120 bits.
+func Code(c domain.Credentials) string {
+	if len(c.Keys) == 0 {
+		return ""
+	}
+	sum := sha256.Sum256([]byte(c.Keys[0]))
+	var groups []string
+	for group := range slices.Chunk(sum[:15], 5) {
+		groups = append(groups, base32.StdEncoding.EncodeToString(group))
+	}
+	return strings.Join(groups, "-")
+}
+
+// Introduction names another site.
+type Introduction struct {
+	Name, Address string
+	Code          string // as that site shows it; empty: only fetch it
+}
+
+// Met is the answer to an Introduction.
+type Met struct {
+	Stored  bool
+	Code    string // of the other site
+	Own     string // the name of this site
+	OwnCode string
+	Joined  bool // the other site belongs to the same sites already
+}
+
+// AddSite stores another site, or its new address or key. Without a code it stores nothing.
+func (s *Service) AddSite(ctx context.Context, p access.Person, in Introduction) (Met, error) {
+	m, met, err := s.meet(ctx, p, in)
+	if err != nil || in.Code == "" {
+		return met, err
+	}
+	_, err = s.change(ctx, func(state domain.State, f domain.Facts) (domain.Change, error) { return state.AddSite(f, m) })
+	met.Stored = err == nil
+	return met, err
+}
+
+// JoinSite makes this authority one of the sites of another, which has added it. It is refused while
+// this one has leases outside the domains that it was given.
+func (s *Service) JoinSite(ctx context.Context, p access.Person, in Introduction) (Met, error) {
+	m, met, err := s.meet(ctx, p, in)
+	if err != nil || in.Code == "" {
+		return met, err
+	}
+	r, err := s.read(ctx)
+	if err != nil {
+		return met, err
+	}
+	f, peer := s.facts(r), domain.Peer{Name: in.Name, Address: m.Address, Credentials: m.Card.Credentials}
+	a, err := s.cfg.Link.Ask(ctx, peer, Letter{ID: f.Nonce, Message: domain.Greeting(f, m), Credentials: s.cfg.Credentials})
+	if err == nil && a.ID != f.Nonce {
+		err = errOtherQuestion
+	}
+	if err != nil {
+		return met, domain.Refuse(Unreachable, "%s has not answered; has it added %s? %s", in.Name, s.cfg.Name, err)
+	}
+	_, err = s.change(ctx, func(state domain.State, f domain.Facts) (domain.Change, error) {
+		ch, err := state.Join(f, m, a.Message)
+		if err == nil && ch.State.Founder != state.Founder {
+			err = s.holdsOnlyOwn(ctx, ch.State.Index())
+		}
+		return ch, err
+	})
+	met.Stored, met.Joined = err == nil, err == nil
+	return met, err
+}
+
+func (s *Service) holdsOnlyOwn(ctx context.Context, m *domain.Map) error {
+	held, err := s.replica.Store.Leases(ctx, store.LeaseFilter{})
+	if err != nil {
+		return fmt.Errorf("list leases: %w", err)
+	}
+	held = slices.DeleteFunc(held, func(l lease.Lease) bool { return m.Of(l.Scope.String()).Site == m.Site })
+	if len(held) == 0 {
+		return nil
+	}
+	return domain.Refuse(domain.NotNow, "%d leases of %s are on scopes that it was not given, such as %s; hand these scopes over to %s first, or wait until the leases have ended",
+		len(held), m.Site, held[0].Scope, m.Site)
+}
+
+// meet fetches the card of a site, and compares it with what the person says.
+func (s *Service) meet(ctx context.Context, p access.Person, in Introduction) (domain.Meeting, Met, error) {
+	m := domain.Meeting{Own: s.cfg.Name, By: p.Principal()}
+	err := p.MayOn(access.Admin, access.AllTenants)
+	if err == nil {
+		err = checkSite("name", in.Name)
+	}
+	if err == nil {
+		m.Address, err = canonicalAddress(in.Address)
+	}
+	if err == nil {
+		err = s.allAttend(ctx)
+	}
+	if err != nil {
+		return m, Met{}, err
+	}
+	if m.Card, err = s.cfg.Link.Hello(ctx, m.Address); err != nil {
+		return m, Met{}, domain.Refuse(Unreachable, "no site answers at %s: %s", m.Address, err)
+	}
+	met := Met{Code: Code(m.Card.Credentials), Own: s.cfg.Name, OwnCode: Code(s.cfg.Credentials), Joined: m.Card.Founder != ""}
+	plain := strings.NewReplacer("-", "", " ", "")
+	switch {
+	case m.Card.Name != in.Name:
+		return m, met, domain.Refuse(domain.UnknownSite, "the site at %s is called %.64q, not %s", m.Address, m.Card.Name, in.Name)
+	case in.Code != "" && !strings.EqualFold(plain.Replace(strings.TrimSpace(in.Code)), plain.Replace(met.Code)):
+		return m, met, domain.Refuse(domain.WrongKey, "the site at %s has another code; `forgeyard sites` at %s shows the right one", m.Address, in.Name)
+	}
+	return m, met, nil
+}
+
+// allAttend fails while a replica lives that would not notice that its site came back.
+func (s *Service) allAttend(ctx context.Context) error {
+	if _, err := s.read(ctx); err != nil {
+		return err
+	}
+	a, err := s.replica.Store.Attend(ctx, s.replica.Incarnation, domain.Mark{In: true}) // without a renewal it vouches for nobody
+	if err != nil {
+		return fmt.Errorf("list replicas: %w", err)
+	}
+	if slices.ContainsFunc(a.Absent, func(age time.Duration) bool { return age.Abs() < s.cfg.Live }) {
+		return domain.Refuse(domain.NotNow, "a replica of %s has an older program or no site.name; replace it, and try again %s after it has stopped", s.cfg.Name, s.cfg.Live)
+	}
+	return nil
+}
+
+// canonicalAddress takes host:port too.
+func canonicalAddress(text string) (string, error) {
+	const longest = 255
+	full := strings.TrimSpace(text)
+	if !strings.Contains(full, "://") {
+		full = "https://" + full
+	}
+	u, err := url.Parse(full)
+	if err != nil || len(full) > longest || u.Scheme != "https" || u.Hostname() == "" || u.User != nil || strings.Trim(u.Path, "/")+u.RawQuery+u.Fragment != "" {
+		return "", &input.Error{Field: "address", Value: input.Clip(withoutUser(text)), Problem: "must be that of the listener for people, such as https://west.example:7401"}
+	}
+	return "https://" + u.Host, nil
+}
+
+// withoutUser keeps a password out of a message.
+func withoutUser(address string) string { return address[strings.LastIndex(address, "@")+1:] }
+
+// RemoveSite forgets a site that has no part in any domain.
+func (s *Service) RemoveSite(ctx context.Context, p access.Person, name string) error {
+	if err := p.MayOn(access.Admin, access.AllTenants); err != nil {
+		return err
+	}
+	_, err := s.change(ctx, func(state domain.State, f domain.Facts) (domain.Change, error) {
+		return state.RemoveSite(f, name, p.Principal())
+	})
+	return err
+}
+
+func checkSite(field, name string) error {
+	if err := domain.CheckName(name); err != nil {
+		return input.ScopeError(field, name, err)
+	}
+	return nil
+}

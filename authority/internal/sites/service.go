@@ -1,0 +1,168 @@
+package sites
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/domainmap"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/lease"
+)
+
+// DefaultDownFor is how long a site must have been down before a take-over (S8).
+const DefaultDownFor = time.Minute
+
+// Config of a Service.
+type Config struct {
+	Name        string // of this site; empty: it has none, and every use case is refused
+	Credentials domain.Credentials
+	Link        Link
+
+	Live    time.Duration // a replica counts as live after its last commit; also between two questions without a wish
+	DownFor time.Duration // 0: DefaultDownFor
+}
+
+// Service is the part of one replica that deals with other sites. It is safe for concurrent use.
+type Service struct {
+	cfg     Config
+	core    *coordinator.Core
+	replica coordinator.Config
+	cache   *domainmap.Cache
+	log     *zap.Logger
+	metrics *metrics
+
+	waits   waits // of Tend
+	talks   talks
+	changed chan struct{} // wakes Run
+}
+
+// New returns the service of the replica of core. It starts nothing.
+func New(core *coordinator.Core, cfg Config) *Service {
+	cfg.DownFor = cmp.Or(cfg.DownFor, DefaultDownFor)
+	r := core.Config()
+	s := &Service{cfg: cfg, core: core, replica: r, cache: r.Engine.Domains(), log: r.Log.Named("sites"), changed: make(chan struct{}, 1)}
+	s.metrics = newMetrics(r.Metrics)
+	return s
+}
+
+// Check fails if the store belongs to a site of another name. Call it after the engine has started.
+func (s *Service) Check(ctx context.Context) error {
+	r, err := s.cache.Read(ctx)
+	if stored := cmp.Or(r.State.Site, r.Remembered.Site); err == nil && stored != "" && stored != s.cfg.Name {
+		return fmt.Errorf("site.name %q: must be %q, because the database belongs to that site", s.cfg.Name, stored)
+	}
+	return err
+}
+
+// records reads the state of the history that the engine knows.
+func (s *Service) records(ctx context.Context) (domainmap.Records, error) {
+	r, err := s.cache.Read(ctx)
+	h := s.replica.Engine.History()
+	if errors.Is(err, store.ErrBehind) || (err == nil && (r.Generation != h.Generation || r.Identity != h.Identity)) {
+		return r, cmp.Or(s.replica.Engine.Renew(ctx), store.ErrSitesChanged)
+	}
+	return r, err
+}
+
+// read returns a state that may be decided on. The replica is in before the read, so the state has
+// every time that the site came back (S4).
+func (s *Service) read(ctx context.Context) (domainmap.Records, error) {
+	if s.cfg.Name == "" {
+		return domainmap.Records{}, domain.Refuse(domain.NoSites, "this authority is no site; set site.name and site.key_file in its configuration")
+	}
+	in := s.cache.Presence().In(s.replica.Clock.Boot())
+	r, err := s.records(ctx)
+	if err == nil && (!in || r.Stale()) {
+		err = fmt.Errorf("%w: this replica of %s does not know yet whether its site was down", domainmap.ErrWaits, s.cfg.Name)
+	}
+	return r, err
+}
+
+func (s *Service) facts(r domainmap.Records) domain.Facts {
+	return domain.Facts{
+		Now: r.Now.UTC(), Nonce: s.replica.NewID(), Generation: r.Generation, CutAt: r.CutAt, Pausing: r.Pausing,
+		Silence: max(r.Longest, s.replica.MaxTTL+s.replica.LockDelay),
+	}
+}
+
+// rule is a rule of package domain with its request.
+type rule func(domain.State, domain.Facts) (domain.Change, error)
+
+// attempts bounds the tries of one change that meets others.
+const attempts = 5
+
+// change runs a rule on the present state, and stores the result.
+func (s *Service) change(ctx context.Context, decide rule) (state domain.State, err error) {
+	for range attempts {
+		var r domainmap.Records
+		if r, err = s.read(ctx); err == nil {
+			state, err = s.apply(ctx, r, decide)
+		}
+		if !errors.Is(err, store.ErrConflict) {
+			break
+		}
+	}
+	return state, err
+}
+
+// apply runs a rule on a state that was read. It fails with store.ErrConflict if that has changed since.
+func (s *Service) apply(ctx context.Context, r domainmap.Records, decide rule) (domain.State, error) {
+	f := s.facts(r)
+	ch, err := decide(r.State, f)
+	if err != nil {
+		return domain.State{}, err
+	}
+	if ch.Changed {
+		if err := s.save(ctx, r, f, ch); err != nil {
+			return domain.State{}, err
+		}
+	}
+	for _, e := range ch.Events {
+		s.happened(e)
+	}
+	return ch.State, nil
+}
+
+func (s *Service) save(ctx context.Context, r domainmap.Records, f domain.Facts, ch domain.Change) error {
+	c := store.SiteChange{Read: r.Standing, Version: f.Nonce, State: ch.State}
+	for _, e := range ch.Events {
+		c.Audit = append(c.Audit, auditLine(f.Now, e))
+	}
+	if err := s.replica.Store.SaveSites(ctx, c); err != nil {
+		return fmt.Errorf("save sites: %w", err)
+	}
+	s.cache.Remember(ch.State)
+	if _, err := s.cache.Read(ctx); err != nil {
+		return err
+	}
+	if len(ch.Events) > 0 {
+		s.core.RecheckQueues()
+	}
+	wake(s.changed)
+	return nil
+}
+
+// auditLine has no scope for Rest, which belongs to no tenant.
+func auditLine(at time.Time, e domain.Event) lease.Audit {
+	line := lease.Audit{At: at.Truncate(time.Microsecond), Actor: cmp.Or(e.By, lease.Authority), Action: string(e.Action), Scope: string(e.Pattern), Reason: e.Detail}
+	if e.Pattern == domain.Rest {
+		line.Scope, line.Reason = "", "domain *: "+e.Detail
+	}
+	return line
+}
+
+func (s *Service) happened(e domain.Event) {
+	s.metrics.events.WithLabelValues(string(e.Action)).Inc()
+	level := zap.InfoLevel
+	if e.By != "" || e.Action == domain.GivenUp || e.Action == domain.Lost || e.Action == domain.Tied {
+		level = zap.WarnLevel
+	}
+	s.log.Log(level, string(e.Action), zap.String("domain", string(e.Pattern)), zap.String("actor", cmp.Or(e.By, lease.Authority)), zap.String("detail", e.Detail))
+}

@@ -1,0 +1,124 @@
+package sites
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/authority/internal/domainmap"
+	"github.com/forgeyard/concurrency/shared/domain"
+)
+
+// TakeOver is the word of a person that no replica of another site has reached its database since a time.
+type TakeOver struct {
+	Pattern   string // all domains inside it that can be taken
+	From      string // the site that is down; may be empty if there is only one
+	DownSince time.Time
+	Destroyed bool // see domain.TakeOver
+	Reason    string
+	DryRun    bool // check everything, and store nothing
+}
+
+// Taken is the answer to a TakeOver. Without domains, this site serves all that it could take.
+type Taken struct {
+	From    []string      // the sites that are said to be down
+	Pause   time.Duration // until their holders are silent
+	Domains []Domain
+}
+
+// TakeOver makes this site the owner of domains whose other site is down (S8). It is refused while that
+// site answers, and if it was heard since.
+func (s *Service) TakeOver(ctx context.Context, p access.Person, t TakeOver) (Taken, error) {
+	pattern, err := administered(p, t.Pattern)
+	if err = cmp.Or(err, checkReason("reason", &t.Reason)); err != nil {
+		return Taken{}, err
+	}
+	r, err := s.read(ctx)
+	if err != nil {
+		return Taken{}, err
+	}
+	rows, err := r.State.Takeable(pattern, t.From, t.Destroyed)
+	if err != nil || len(rows) == 0 {
+		return Taken{}, err
+	}
+	out := Taken{From: missed(r.State.Site, rows)}
+	if err := s.areDown(ctx, r, out.From, t); err != nil {
+		return Taken{}, err
+	}
+	take := func(state domain.State, f domain.Facts) (domain.Change, error) {
+		return state.TakeOver(f, domain.TakeOver{Rows: rows, DownSince: t.DownSince.UTC(), Destroyed: t.Destroyed, By: p.Principal(), Why: t.Reason})
+	}
+	if t.DryRun {
+		var ch domain.Change
+		ch, err = take(r.State, s.facts(r))
+		r.State = ch.State
+	} else {
+		r.State, err = s.change(ctx, take)
+	}
+	if err != nil {
+		return Taken{}, err
+	}
+	for _, was := range rows {
+		row, _ := r.State.Row(was.Pattern)
+		out.Pause, out.Domains = max(out.Pause, row.Pause.For), append(out.Domains, s.describe(r, row))
+	}
+	return out, nil
+}
+
+// missed lists the other sites of these rows.
+func missed(site string, rows []domain.Row) []string {
+	var names []string
+	for _, r := range rows {
+		names = append(append(names, r.Partner(site)), r.Missed(site)...)
+	}
+	slices.Sort(names)
+	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return name == "" })
+}
+
+// areDown checks the word of the person as far as this site can.
+func (s *Service) areDown(ctx context.Context, r domainmap.Records, names []string, t TakeOver) error {
+	if t.DownSince.IsZero() {
+		return &input.Error{Field: "down_since", Problem: "must say since when no replica of the other site has reached its database"}
+	}
+	for _, name := range names {
+		peer, _ := r.State.Peer(name)
+		card, err := s.cfg.Link.Hello(ctx, peer.Address)
+		if rebuilt := t.Destroyed && card.Founder != r.State.Founder; err == nil && card.Name == name && !rebuilt {
+			return domain.Refuse(domain.StillUp, "site %s answers; use `forgeyard handover` there, or stop it first", name)
+		}
+		if heard, ok := r.Heard[name]; ok && r.Now.Sub(heard).Abs() < s.cfg.DownFor {
+			return domain.Refuse(domain.StillUp, "site %s was heard %s ago, and must have been down for %s", name, r.Now.Sub(heard).Round(time.Second), s.cfg.DownFor)
+		}
+	}
+	if r.Now.Sub(t.DownSince) < s.cfg.DownFor {
+		return domain.Refuse(domain.StillUp, "down since %s: the other site must have been down for %s, and it is %s",
+			t.DownSince.UTC().Format(time.RFC3339), s.cfg.DownFor, r.Now.UTC().Format(time.RFC3339))
+	}
+	return nil
+}
+
+// Opening is the word of a person who has looked at domains after their take-over.
+type Opening struct {
+	Pattern      string
+	Scopes, Keys bool // what opens
+	Seen         string
+}
+
+// Open opens all at once what a take-over has closed (S10), and returns the domains inside the pattern.
+func (s *Service) Open(ctx context.Context, p access.Person, o Opening) ([]Domain, error) {
+	pattern, err := administered(p, o.Pattern)
+	if err = cmp.Or(err, checkReason("seen", &o.Seen)); err != nil {
+		return nil, err
+	}
+	_, err = s.change(ctx, func(state domain.State, f domain.Facts) (domain.Change, error) {
+		return state.Open(f, domain.Opening{Pattern: pattern, Scopes: o.Scopes, Keys: o.Keys, By: p.Principal(), Seen: o.Seen})
+	})
+	if err != nil {
+		return nil, err
+	}
+	all, err := s.Overview(ctx, p)
+	return slices.DeleteFunc(all.Domains, func(d Domain) bool { return !pattern.Contains(d.Pattern) }), err
+}

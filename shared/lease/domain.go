@@ -1,0 +1,156 @@
+package lease
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// The reasons that sites add (DESIGN 5.10).
+const (
+	OtherSite Reason = "other-site" // Answer.Site owns the scope
+	SiteWaits Reason = "site-waits" // with Busy: this site owns the scope, and may not grant it yet
+	Handover  Reason = "handover"   // with Busy: holders finish, and then another site owns the scope
+)
+
+// The ends of a lease in a domain that the site does not serve.
+const (
+	Moved       EndReason = "moved"
+	Unconfirmed EndReason = "site-unconfirmed"
+)
+
+// siteRetry is when a request is looked at again that waits for its domain.
+const siteRetry = 2 * time.Second
+
+// domainOf returns the domain of a scope, or nil without sites.
+func (f Facts) domainOf(s scope.Scope) *domain.Row {
+	if f.Domains == nil {
+		return nil
+	}
+	return f.Domains.Of(s.String())
+}
+
+// GenerationOf returns the high part of the next epoch of a scope (S2).
+func (f Facts) GenerationOf(s scope.Scope) epoch.Generation {
+	if d := f.domainOf(s); d != nil {
+		return d.Generation
+	}
+	return f.Generation
+}
+
+// Serves reports whether this site owns the scope, and knows that it does.
+func (f Facts) Serves(s scope.Scope) bool {
+	d := f.domainOf(s)
+	return !f.Out && (d == nil || d.Serves(f.Domains.Site))
+}
+
+// Elsewhere returns the refusal for a scope of another site, or nil (S1).
+func (f Facts) Elsewhere(s scope.Scope) *Answer {
+	if f.Domains == nil {
+		return nil
+	}
+	return f.elsewhere(s.String())
+}
+
+// elsewhere is Elsewhere for a scope, or for the most exact domain that covers a pattern.
+func (f Facts) elsewhere(text string) *Answer {
+	d := f.Domains.Of(text)
+	if d == nil || d.Site == f.Domains.Site {
+		return nil
+	}
+	return &Answer{Code: Rejected, Reason: OtherSite, Site: d.Site, Detail: f.Domains.Elsewhere(text, *d)}
+}
+
+// Barred returns the refusal of anything new on a scope or pattern, or nil. With finishing, it is a
+// step of what has begun, which a handover waits for.
+func (f Facts) Barred(text string, finishing bool) *Answer {
+	wait := func(why Reason, detail string) *Answer {
+		return &Answer{Code: Busy, Reason: why, Detail: detail, RetryAfter: siteRetry}
+	}
+	d := f.Domains.Of(text)
+	switch {
+	case f.Out:
+		return wait(SiteWaits, "this replica does not know yet whether its site was down")
+	case d == nil:
+		return nil
+	case d.Site != f.Domains.Site:
+		return f.elsewhere(text)
+	case f.Domains.Waits(*d) != "":
+		return wait(SiteWaits, f.Domains.Waits(*d))
+	case d.Handover.Sealed || (d.Draining() && !finishing):
+		return wait(Handover, fmt.Sprintf("%s is being handed over to site %s", d.Pattern, d.Handover.To))
+	}
+	return nil
+}
+
+// barred returns the refusal of a grant by the domain of its scope, or nil.
+func (f Facts) barred(c Case, r AcquireRequest, continuesKeep bool) *Answer {
+	if f.Domains == nil && !f.Out {
+		return nil
+	}
+	a := f.Barred(c.Scope.Scope.String(), continuesKeep || r.Purpose != Work)
+	if a == nil {
+		a = f.outlasts(c.Scope.Scope, c.Sessions[r.Session])
+	}
+	if a != nil {
+		a.Epoch = c.Scope.Epoch
+	}
+	return a
+}
+
+// outlasts refuses a holder that could still act when the standby grants after a take-over (S8).
+func (f Facts) outlasts(sc scope.Scope, s Session) *Answer {
+	d := f.domainOf(sc)
+	standby, ok := f.Domains.Peer(d.Standby)
+	if silence := s.TTL + f.delayOf(s); ok && silence > standby.Told {
+		return &Answer{Code: Busy, Reason: SiteWaits, RetryAfter: siteRetry, Detail: fmt.Sprintf(
+			"the ttl and lock delay of the session are %s, and the standby %s knows of %s so far", silence, d.Standby, standby.Told)}
+	}
+	return nil
+}
+
+// Seen returns a record as it counts. After a take-over a scope is closed until somebody has looked at
+// it, although its row does not say so (S10).
+func (f Facts) Seen(p Policy, r Record) Record {
+	d := f.domainOf(r.Scope)
+	if d == nil || d.Site != f.Domains.Site || r.State != Open || p.OnUncleanEnd == FreeAfter || r.Epoch.Generation() >= d.Unseen {
+		return r
+	}
+	r.State = Blocked
+	r.Reason = fmt.Sprintf("%s was taken over, and this site does not know what the other one left: holders, effects, freezes and ordinals", d.Pattern)
+	return r
+}
+
+// next returns the record with the epoch of the next owner. A scope that a take-over has closed stays
+// closed by its row from then on.
+func (f Facts) next(p Policy, r Record) (Record, error) {
+	e, err := epoch.Next(r.Epoch, f.GenerationOf(r.Scope))
+	r = f.Seen(p, r)
+	r.Epoch = e
+	return r, err
+}
+
+// expel ends a lease early if its site may not renew it (S3).
+func (f Facts) expel(p Policy, c Case, l Lease) (Change, bool) {
+	d := f.domainOf(l.Scope)
+	switch {
+	case d == nil || d.Exit != domain.ExitDue || l.State == Draining:
+		return Change{}, false
+	case d.Site != f.Domains.Site:
+		return f.evict(p, c, l, Moved, "to site "+d.Site), true
+	}
+	return f.evict(p, c, l, Unconfirmed, f.Domains.Waits(*d)), true
+}
+
+// Vacate opens a blocked scope of another site. That site has closed it too, and decides about it.
+func Vacate(f Facts, p Policy, c Case) (Change, Answer) {
+	ch := f.Settle(p, c)
+	c = c.Apply(ch)
+	if other := f.Elsewhere(c.Scope.Scope); other != nil && c.Scope.State == Blocked && len(c.Leases) == 0 {
+		ch = ch.merge(f.unlock(c, Authority, "scope-moved", other.Detail))
+	}
+	return ch, Answer{Code: Done, Epoch: c.Scope.Epoch}
+}
