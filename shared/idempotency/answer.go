@@ -32,6 +32,7 @@ type Answer struct {
 	Code   Code         `json:"code"`
 	Reason lease.Reason `json:"reason,omitempty"` // with Rejected
 	Detail string       `json:"detail,omitempty"` // for people
+	Site   string       `json:"site,omitempty"`   // with lease.OtherSite: the one to ask
 	Record *Record      `json:"record,omitempty"` // as it is after this; never one of another request
 }
 

@@ -62,6 +62,7 @@ type Waiter struct {
 
 	Reason  lease.Reason `json:"reason,omitempty"` // why it has left without a grant
 	Detail  string       `json:"detail,omitempty"`
+	Site    string       `json:"site,omitempty"` // with lease.OtherSite: the one to ask
 	EndedAt time.Time    `json:"ended_at"`
 }
 

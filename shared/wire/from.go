@@ -82,7 +82,7 @@ func FromSummary(m *pb.Summary) (*lease.Summary, error) {
 // lease's own, as the gate trusts it.
 func FromAnswer(m *pb.Answer) (lease.Answer, error) {
 	a := lease.Answer{
-		Code: lease.Code(m.GetCode()), Reason: lease.Reason(m.GetReason()), Detail: m.GetDetail(), Version: FromVersion(m.GetVersion()),
+		Code: lease.Code(m.GetCode()), Reason: lease.Reason(m.GetReason()), Detail: m.GetDetail(), Site: m.GetSite(), Version: FromVersion(m.GetVersion()),
 		Epoch: epoch.Epoch(m.GetEpoch()), Receipt: m.GetReceipt(),
 		Remaining: m.GetRemaining().AsDuration(), RetryAfter: m.GetRetryAfter().AsDuration(),
 	}

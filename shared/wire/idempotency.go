@@ -15,12 +15,12 @@ func ToKey(n idempotency.Name) *pb.IdempotencyKey {
 
 // ToKeyAnswer converts.
 func ToKeyAnswer(a idempotency.Answer) *pb.IdempotencyAnswer {
-	return &pb.IdempotencyAnswer{Code: string(a.Code), Reason: string(a.Reason), Detail: a.Detail, Record: ToKeyRecord(a.Record)}
+	return &pb.IdempotencyAnswer{Code: string(a.Code), Reason: string(a.Reason), Detail: a.Detail, Site: a.Site, Record: ToKeyRecord(a.Record)}
 }
 
 // FromKeyAnswer converts.
 func FromKeyAnswer(m *pb.IdempotencyAnswer) (idempotency.Answer, error) {
-	a := idempotency.Answer{Code: idempotency.Code(m.GetCode()), Reason: lease.Reason(m.GetReason()), Detail: m.GetDetail()}
+	a := idempotency.Answer{Code: idempotency.Code(m.GetCode()), Reason: lease.Reason(m.GetReason()), Detail: m.GetDetail(), Site: m.GetSite()}
 	if m.GetRecord() == nil {
 		return a, nil
 	}

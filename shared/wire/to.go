@@ -78,7 +78,7 @@ func ToSummary(s *lease.Summary) *pb.Summary {
 // ToAnswer carries durations of a fresh answer only. now is the store's clock.
 func ToAnswer(a lease.Answer, replayed bool, now time.Time) *pb.Answer {
 	out := &pb.Answer{
-		Code: string(a.Code), Reason: string(a.Reason), Detail: a.Detail, Version: ToVersion(a.Version),
+		Code: string(a.Code), Reason: string(a.Reason), Detail: a.Detail, Site: a.Site, Version: ToVersion(a.Version),
 		Holder: ToSummary(a.Holder), Epoch: uint64(a.Epoch), Receipt: a.Receipt, Replayed: replayed,
 		Reservation: ToReservation(a.Reservation), Taken: ToTakers(a.Taken),
 	}

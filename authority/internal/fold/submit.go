@@ -161,7 +161,7 @@ func (s *state) standing(f lease.Facts, w waitqueue.Waiter) lease.Answer {
 		if len(known) > 0 {
 			return known[0]
 		}
-		return lease.Answer{Code: lease.Rejected, Reason: w.Reason, Detail: w.Detail}
+		return lease.Answer{Code: lease.Rejected, Reason: w.Reason, Detail: w.Detail, Site: w.Site}
 	case waitqueue.Waiting:
 	}
 	a := lease.Answer{Detail: cmp.Or(s.behindSet(f, w), "other requests are served first"), Holder: s.keptFrom(f, w)}

@@ -264,6 +264,7 @@ func (s *state) granting(f lease.Facts, sc scope.Scope, holder lease.Session, r 
 // refuse ends the waiting with what a scope answered.
 func (s *state) refuse(f lease.Facts, w waitqueue.Waiter, a lease.Answer) {
 	s.queues.answers[w.ID] = []lease.Answer{a}
+	w.Site = a.Site
 	s.leave(f, w, a.Reason, a.Detail)
 }
 

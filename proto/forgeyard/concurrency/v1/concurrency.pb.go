@@ -3016,6 +3016,7 @@ type EnrollRequest struct {
 	Node          string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
 	CsrDer        []byte                 `protobuf:"bytes,3,opt,name=csr_der,json=csrDer,proto3" json:"csr_der,omitempty"`
 	OneJob        bool                   `protobuf:"varint,1000,opt,name=one_job,json=oneJob,proto3" json:"one_job,omitempty"` // The sidecar ends with its job, and the authority may forget the node then.
+	Site          string                 `protobuf:"bytes,1001,opt,name=site,proto3" json:"site,omitempty"`                    // The only site that the node works with. Another one refuses, and does not use the token up.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3078,10 +3079,18 @@ func (x *EnrollRequest) GetOneJob() bool {
 	return false
 }
 
+func (x *EnrollRequest) GetSite() string {
+	if x != nil {
+		return x.Site
+	}
+	return ""
+}
+
 type EnrollResponse struct {
 	state               protoimpl.MessageState `protogen:"open.v1"`
 	CertificateChainDer [][]byte               `protobuf:"bytes,1,rep,name=certificate_chain_der,json=certificateChainDer,proto3" json:"certificate_chain_der,omitempty"`
 	CaDer               [][]byte               `protobuf:"bytes,2,rep,name=ca_der,json=caDer,proto3" json:"ca_der,omitempty"`
+	Site                string                 `protobuf:"bytes,1000,opt,name=site,proto3" json:"site,omitempty"` // The site of the authority. Empty if it has no name.
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
 }
@@ -3128,6 +3137,13 @@ func (x *EnrollResponse) GetCaDer() [][]byte {
 		return x.CaDer
 	}
 	return nil
+}
+
+func (x *EnrollResponse) GetSite() string {
+	if x != nil {
+		return x.Site
+	}
+	return ""
 }
 
 type ListBlockedRequest struct {
@@ -4640,15 +4656,17 @@ const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	"\atenants\x18\x03 \x03(\tR\atenants\"d\n" +
 	"\x12RemoveNodeResponse\x12\x16\n" +
 	"\x06leases\x18\x01 \x01(\x05R\x06leases\x126\n" +
-	"\tsilent_in\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\bsilentIn\"l\n" +
+	"\tsilent_in\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\bsilentIn\"\x81\x01\n" +
 	"\rEnrollRequest\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\tR\x05token\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x17\n" +
 	"\acsr_der\x18\x03 \x01(\fR\x06csrDer\x12\x18\n" +
-	"\aone_job\x18\xe8\a \x01(\bR\x06oneJob\"[\n" +
+	"\aone_job\x18\xe8\a \x01(\bR\x06oneJob\x12\x13\n" +
+	"\x04site\x18\xe9\a \x01(\tR\x04site\"p\n" +
 	"\x0eEnrollResponse\x122\n" +
 	"\x15certificate_chain_der\x18\x01 \x03(\fR\x13certificateChainDer\x12\x15\n" +
-	"\x06ca_der\x18\x02 \x03(\fR\x05caDer\"`\n" +
+	"\x06ca_der\x18\x02 \x03(\fR\x05caDer\x12\x13\n" +
+	"\x04site\x18\xe8\a \x01(\tR\x04site\"`\n" +
 	"\x12ListBlockedRequest\x12\x14\n" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x1d\n" +
 	"\n" +

@@ -282,6 +282,7 @@ type IdempotencyAnswer struct {
 	Reason        string             `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"` // of rejected
 	Detail        string             `protobuf:"bytes,3,opt,name=detail,proto3" json:"detail,omitempty"`
 	Record        *IdempotencyRecord `protobuf:"bytes,4,opt,name=record,proto3" json:"record,omitempty"` // never one of another request
+	Site          string             `protobuf:"bytes,1000,opt,name=site,proto3" json:"site,omitempty"`  // with the reason other-site: the one to ask
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -344,6 +345,13 @@ func (x *IdempotencyAnswer) GetRecord() *IdempotencyRecord {
 	return nil
 }
 
+func (x *IdempotencyAnswer) GetSite() string {
+	if x != nil {
+		return x.Site
+	}
+	return ""
+}
+
 var File_forgeyard_concurrency_v1_idempotency_proto protoreflect.FileDescriptor
 
 const file_forgeyard_concurrency_v1_idempotency_proto_rawDesc = "" +
@@ -377,12 +385,13 @@ const file_forgeyard_concurrency_v1_idempotency_proto_rawDesc = "" +
 	"resolvedAt\x12\x14\n" +
 	"\x05rerun\x18\x10 \x01(\bR\x05rerun\x122\n" +
 	"\x15semantic_operation_id\x18\x11 \x01(\tR\x13semanticOperationId\x12\x1b\n" +
-	"\texit_code\x18\x12 \x01(\x05R\bexitCode\"\x9c\x01\n" +
+	"\texit_code\x18\x12 \x01(\x05R\bexitCode\"\xb1\x01\n" +
 	"\x11IdempotencyAnswer\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x16\n" +
 	"\x06detail\x18\x03 \x01(\tR\x06detail\x12C\n" +
-	"\x06record\x18\x04 \x01(\v2+.forgeyard.concurrency.v1.IdempotencyRecordR\x06recordBOZMgithub.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1;concurrencyv1b\x06proto3"
+	"\x06record\x18\x04 \x01(\v2+.forgeyard.concurrency.v1.IdempotencyRecordR\x06record\x12\x13\n" +
+	"\x04site\x18\xe8\a \x01(\tR\x04siteBOZMgithub.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1;concurrencyv1b\x06proto3"
 
 var (
 	file_forgeyard_concurrency_v1_idempotency_proto_rawDescOnce sync.Once

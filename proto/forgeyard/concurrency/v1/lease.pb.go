@@ -590,6 +590,7 @@ type Answer struct {
 	// lease.
 	Reservation   *Reservation `protobuf:"bytes,20,opt,name=reservation,proto3" json:"reservation,omitempty"`
 	Taken         []*Taker     `protobuf:"bytes,21,rep,name=taken,proto3" json:"taken,omitempty"` // The leases and reservations that leave no room for a new reservation.
+	Site          string       `protobuf:"bytes,1000,opt,name=site,proto3" json:"site,omitempty"` // With the reason other-site: the name of the site to ask.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -729,6 +730,13 @@ func (x *Answer) GetTaken() []*Taker {
 	return nil
 }
 
+func (x *Answer) GetSite() string {
+	if x != nil {
+		return x.Site
+	}
+	return ""
+}
+
 // Waiting is a request in the queues of the authority.
 type Waiting struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -757,6 +765,7 @@ type Waiting struct {
 	// enough leases were released.
 	UsualDuration *durationpb.Duration `protobuf:"bytes,25,opt,name=usual_duration,json=usualDuration,proto3" json:"usual_duration,omitempty"`
 	Origin        *Origin              `protobuf:"bytes,30,opt,name=origin,proto3" json:"origin,omitempty"` // The page of the job and the person who started it, if the job has told them.
+	Site          string               `protobuf:"bytes,1000,opt,name=site,proto3" json:"site,omitempty"`   // With the reason other-site: the name of the site to ask.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -922,6 +931,13 @@ func (x *Waiting) GetOrigin() *Origin {
 		return x.Origin
 	}
 	return nil
+}
+
+func (x *Waiting) GetSite() string {
+	if x != nil {
+		return x.Site
+	}
+	return ""
 }
 
 // Ahead is a request that is served before another one.
@@ -1724,7 +1740,7 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"expires_in\x18\t \x01(\v2\x19.google.protobuf.DurationR\texpiresIn\x128\n" +
 	"\x06origin\x18\n" +
 	" \x01(\v2 .forgeyard.concurrency.v1.OriginR\x06origin\x120\n" +
-	"\x05until\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\x05until\"\x90\x05\n" +
+	"\x05until\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\x05until\"\xa5\x05\n" +
 	"\x06Answer\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x16\n" +
@@ -1742,7 +1758,8 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"\x04more\x18\f \x03(\v2\x1f.forgeyard.concurrency.v1.LeaseR\x04more\x12\x1a\n" +
 	"\breceipts\x18\r \x03(\fR\breceipts\x12G\n" +
 	"\vreservation\x18\x14 \x01(\v2%.forgeyard.concurrency.v1.ReservationR\vreservation\x125\n" +
-	"\x05taken\x18\x15 \x03(\v2\x1f.forgeyard.concurrency.v1.TakerR\x05taken\"\xd5\x05\n" +
+	"\x05taken\x18\x15 \x03(\v2\x1f.forgeyard.concurrency.v1.TakerR\x05taken\x12\x13\n" +
+	"\x04site\x18\xe8\a \x01(\tR\x04site\"\xea\x05\n" +
 	"\aWaiting\x12\x18\n" +
 	"\arequest\x18\x01 \x01(\tR\arequest\x12\x16\n" +
 	"\x06scopes\x18\x02 \x03(\tR\x06scopes\x12\x14\n" +
@@ -1763,7 +1780,8 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"\aheld_by\x18\x10 \x01(\v2!.forgeyard.concurrency.v1.SummaryR\x06heldBy\x12#\n" +
 	"\rparked_reason\x18\x11 \x01(\tR\fparkedReason\x12@\n" +
 	"\x0eusual_duration\x18\x19 \x01(\v2\x19.google.protobuf.DurationR\rusualDuration\x128\n" +
-	"\x06origin\x18\x1e \x01(\v2 .forgeyard.concurrency.v1.OriginR\x06origin\"\x8b\x02\n" +
+	"\x06origin\x18\x1e \x01(\v2 .forgeyard.concurrency.v1.OriginR\x06origin\x12\x13\n" +
+	"\x04site\x18\xe8\a \x01(\tR\x04site\"\x8b\x02\n" +
 	"\x05Ahead\x12\x18\n" +
 	"\arequest\x18\x01 \x01(\tR\arequest\x128\n" +
 	"\x06holder\x18\x02 \x01(\v2 .forgeyard.concurrency.v1.HolderR\x06holder\x12\x14\n" +

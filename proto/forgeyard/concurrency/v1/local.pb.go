@@ -405,6 +405,7 @@ type HoldEvent struct {
 	// In Status, for the caller's own holds:
 	Lineage       string               `protobuf:"bytes,50,opt,name=lineage,proto3" json:"lineage,omitempty"`
 	DetachedFor   *durationpb.Duration `protobuf:"bytes,51,opt,name=detached_for,json=detachedFor,proto3" json:"detached_for,omitempty"` // the time left of a hold that is bound to a time; absent for others
+	Site          string               `protobuf:"bytes,1000,opt,name=site,proto3" json:"site,omitempty"`                                // with the reason other-site: the one whose sidecar to ask
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -710,6 +711,13 @@ func (x *HoldEvent) GetDetachedFor() *durationpb.Duration {
 		return x.DetachedFor
 	}
 	return nil
+}
+
+func (x *HoldEvent) GetSite() string {
+	if x != nil {
+		return x.Site
+	}
+	return ""
 }
 
 // LocalReleaseRequest gives a hold back; with the key of the first hold of a
@@ -1230,6 +1238,7 @@ type StatusResponse struct {
 	Detail        string                 `protobuf:"bytes,10,opt,name=detail,proto3" json:"detail,omitempty"`
 	Warning       string                 `protobuf:"bytes,11,opt,name=warning,proto3" json:"warning,omitempty"`     // a promise that this sidecar cannot keep here, and what to do
 	Abilities     []string               `protobuf:"bytes,12,rep,name=abilities,proto3" json:"abilities,omitempty"` // as package ability lists them; the first release sends none
+	Site          string                 `protobuf:"bytes,1000,opt,name=site,proto3" json:"site,omitempty"`         // authority.site of the sidecar, or else the site that its authority has named
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1346,6 +1355,13 @@ func (x *StatusResponse) GetAbilities() []string {
 		return x.Abilities
 	}
 	return nil
+}
+
+func (x *StatusResponse) GetSite() string {
+	if x != nil {
+		return x.Site
+	}
+	return ""
 }
 
 type WatchRequest struct {
@@ -2493,7 +2509,7 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x05units\x18\x02 \x01(\x05R\x05units\x12.\n" +
 	"\x10expected_version\x18\x03 \x01(\x04H\x00R\x0fexpectedVersion\x88\x01\x01\x12 \n" +
 	"\vreservation\x18\x04 \x01(\tR\vreservationB\x13\n" +
-	"\x11_expected_version\"\xbb\r\n" +
+	"\x11_expected_version\"\xd0\r\n" +
 	"\tHoldEvent\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x14\n" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x14\n" +
@@ -2536,7 +2552,8 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\rparked_reason\x18) \x01(\tR\fparkedReason\x12@\n" +
 	"\x0eusual_duration\x18- \x01(\v2\x19.google.protobuf.DurationR\rusualDuration\x12\x18\n" +
 	"\alineage\x182 \x01(\tR\alineage\x12<\n" +
-	"\fdetached_for\x183 \x01(\v2\x19.google.protobuf.DurationR\vdetachedFor\x1a;\n" +
+	"\fdetached_for\x183 \x01(\v2\x19.google.protobuf.DurationR\vdetachedFor\x12\x13\n" +
+	"\x04site\x18\xe8\a \x01(\tR\x04site\x1a;\n" +
 	"\rBaseUrlsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a<\n" +
@@ -2568,7 +2585,7 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x121\n" +
 	"\x06detach\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x06detach\"\x10\n" +
 	"\x0eDetachResponse\"\x0f\n" +
-	"\rStatusRequest\"\x8d\x03\n" +
+	"\rStatusRequest\"\xa2\x03\n" +
 	"\x0eStatusResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\asession\x18\x02 \x01(\tR\asession\x12\x1c\n" +
@@ -2582,7 +2599,8 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x06detail\x18\n" +
 	" \x01(\tR\x06detail\x12\x18\n" +
 	"\awarning\x18\v \x01(\tR\awarning\x12\x1c\n" +
-	"\tabilities\x18\f \x03(\tR\tabilities\")\n" +
+	"\tabilities\x18\f \x03(\tR\tabilities\x12\x13\n" +
+	"\x04site\x18\xe8\a \x01(\tR\x04site\")\n" +
 	"\fWatchRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\"R\n" +
 	"\x0eEffectsRequest\x12\x14\n" +

@@ -741,7 +741,7 @@ type Fault struct {
 	OutcomeUnknown bool                   `protobuf:"varint,2,opt,name=outcome_unknown,json=outcomeUnknown,proto3" json:"outcome_unknown,omitempty"`
 	Malformed      bool                   `protobuf:"varint,3,opt,name=malformed,proto3" json:"malformed,omitempty"`                    // sending the same again will not help
 	RetryAfter     *durationpb.Duration   `protobuf:"bytes,4,opt,name=retry_after,json=retryAfter,proto3" json:"retry_after,omitempty"` // set when the replica is overloaded
-	Reason         string                 `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`                           // for programs: upgrade-needed, or empty
+	Reason         string                 `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`                           // for programs: upgrade-needed, site-waits, or empty
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -829,6 +829,9 @@ type Register struct {
 	CommandId     string                 `protobuf:"bytes,12,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"`
 	Abilities     []string               `protobuf:"bytes,13,rep,name=abilities,proto3" json:"abilities,omitempty"`            // of the sidecar, as package ability lists them
 	OneJob        bool                   `protobuf:"varint,1010,opt,name=one_job,json=oneJob,proto3" json:"one_job,omitempty"` // the sidecar ends with its job, and the authority may forget the node then
+	// The only site that the sidecar works with; empty: any. It comes with protocol_min 2, which
+	// every authority refuses that would ignore it.
+	Site          string `protobuf:"bytes,1011,opt,name=site,proto3" json:"site,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -961,6 +964,13 @@ func (x *Register) GetOneJob() bool {
 	return false
 }
 
+func (x *Register) GetSite() string {
+	if x != nil {
+		return x.Site
+	}
+	return ""
+}
+
 type Registered struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
 	Code             string                 `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"` // registered, resumed, wait, rejected
@@ -974,6 +984,7 @@ type Registered struct {
 	LockDelay        *durationpb.Duration   `protobuf:"bytes,9,opt,name=lock_delay,json=lockDelay,proto3" json:"lock_delay,omitempty"`
 	RenewCertificate bool                   `protobuf:"varint,10,opt,name=renew_certificate,json=renewCertificate,proto3" json:"renew_certificate,omitempty"` // it was signed by a CA that is being retired: renew soon
 	Abilities        []string               `protobuf:"bytes,11,rep,name=abilities,proto3" json:"abilities,omitempty"`                                        // of the authority; the first release sends none
+	Site             string                 `protobuf:"bytes,1000,opt,name=site,proto3" json:"site,omitempty"`                                                // of the authority; empty: it has no name
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -1083,6 +1094,13 @@ func (x *Registered) GetAbilities() []string {
 		return x.Abilities
 	}
 	return nil
+}
+
+func (x *Registered) GetSite() string {
+	if x != nil {
+		return x.Site
+	}
+	return ""
 }
 
 type Heartbeat struct {
@@ -3281,7 +3299,7 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\tmalformed\x18\x03 \x01(\bR\tmalformed\x12:\n" +
 	"\vretry_after\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\n" +
 	"retryAfter\x12\x16\n" +
-	"\x06reason\x18\x05 \x01(\tR\x06reason\"\xe8\x03\n" +
+	"\x06reason\x18\x05 \x01(\tR\x06reason\"\xfd\x03\n" +
 	"\bRegister\x12!\n" +
 	"\fprotocol_min\x18\x01 \x01(\rR\vprotocolMin\x12!\n" +
 	"\fprotocol_max\x18\x02 \x01(\rR\vprotocolMax\x12\x14\n" +
@@ -3300,7 +3318,8 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\n" +
 	"command_id\x18\f \x01(\tR\tcommandId\x12\x1c\n" +
 	"\tabilities\x18\r \x03(\tR\tabilities\x12\x18\n" +
-	"\aone_job\x18\xf2\a \x01(\bR\x06oneJob\"\xaa\x03\n" +
+	"\aone_job\x18\xf2\a \x01(\bR\x06oneJob\x12\x13\n" +
+	"\x04site\x18\xf3\a \x01(\tR\x04site\"\xbf\x03\n" +
 	"\n" +
 	"Registered\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x16\n" +
@@ -3316,7 +3335,8 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"lock_delay\x18\t \x01(\v2\x19.google.protobuf.DurationR\tlockDelay\x12+\n" +
 	"\x11renew_certificate\x18\n" +
 	" \x01(\bR\x10renewCertificate\x12\x1c\n" +
-	"\tabilities\x18\v \x03(\tR\tabilities\"\xf8\x01\n" +
+	"\tabilities\x18\v \x03(\tR\tabilities\x12\x13\n" +
+	"\x04site\x18\xe8\a \x01(\tR\x04site\"\xf8\x01\n" +
 	"\tHeartbeat\x12\x18\n" +
 	"\asession\x18\x01 \x01(\tR\asession\x12\x14\n" +
 	"\x05nonce\x18\x02 \x01(\tR\x05nonce\x12>\n" +
