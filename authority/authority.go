@@ -114,6 +114,9 @@ func (a *Authority) Run(ctx context.Context) error {
 		return err
 	}
 	defer p.engine.Close()
+	if err := a.startSite(ctx, p.site.service); err != nil {
+		return err
+	}
 	a.state.engine.Store(p.engine)
 	if err := p.reloader.rights.start(ctx, a.cfg); err != nil {
 		return err
@@ -129,6 +132,7 @@ type parts struct {
 	feed     *feed.Feed
 	sweeper  *sweeper.Sweeper
 	reloader *reloader
+	site     site
 	doors    doors
 }
 
@@ -151,21 +155,25 @@ func (a *Authority) assemble(ctx context.Context, s store.Store, name string) (p
 	f := feed.New(feed.Config{
 		Notices: notices(a.cfg.Store, s), Nudger: nodes, Clock: a.clock, Log: a.log.Named("feed"), Metrics: a.registry,
 	})
-	e, c := replica.Assemble(replica.Config{Policies: policies, Retention: a.cfg.Retention, Core: coordinator.Config{
+	e, c := replica.Assemble(replica.Config{Policies: policies, Retention: a.cfg.Retention, Memory: a.cfg.Store.domainMemory(sealer.Authority), Core: coordinator.Config{
 		Store: s, Roster: nodes, Moved: f.Moved, Sealer: sealer, Issuer: issuer, Clock: a.clock, Log: a.log, Metrics: a.registry,
 		Replica: name, Incarnation: ulid.Make().String(), StoreKind: a.cfg.Store.Kind, Software: buildinfo.Software(Software),
 		NodeGrants: rights.nodes, Quotas: rights.limiter,
 	}})
+	site, err := a.newSite(c)
+	if err != nil {
+		return parts{}, err
+	}
 	checks, err := a.newDoctor(c, f)
 	if err != nil {
 		return parts{}, err
 	}
-	doors, err := a.newDoors(c, checks, nodes, sealer.Authority)
+	doors, err := a.newDoors(c, site, checks, nodes, sealer.Authority)
 	if err != nil {
 		return parts{}, err
 	}
 	reloads := &reloader{running: a.cfg, policies: policies, rights: rights, reloaded: c.RecheckQueues, log: a.log.Named("policy"), metrics: newReloadMetrics(a.registry)}
-	return parts{engine: e, core: c, doors: doors, feed: f, reloader: reloads, sweeper: sweeper.New(sweeper.Config{
+	return parts{engine: e, core: c, site: site, doors: doors, feed: f, reloader: reloads, sweeper: sweeper.New(sweeper.Config{
 		Tidier: sweeper.NewChores(c), Clock: a.clock, Every: t.Sweep, PruneEvery: pruneEvery, Timeout: sweepTimeout,
 		Log: a.log.Named("sweeper"), Metrics: a.registry,
 	})}, nil
@@ -205,10 +213,10 @@ func (a *Authority) sealer(ctx context.Context, s store.Store) (fold.Sealer, err
 // serve runs the doors and the sweeper until ctx is done or one of them fails.
 func (a *Authority) serve(ctx context.Context, p parts, l listeners) error {
 	group, running := errgroup.WithContext(ctx)
-	group.Go(func() error { return wrap("serve nodes", p.doors.nodes.Serve(l.nodes)) })
+	group.Go(func() error { return wrap("serve nodes", a.serveNodes(running, p, l.nodes)) })
 	group.Go(func() error { return wrap("serve people", p.doors.people.Serve(l.people)) })
 	for _, run := range []func(context.Context){
-		p.sweeper.Run, p.doors.health.Run, p.feed.Run, p.doors.doctor.Run, p.core.AuditLog().Run, p.core.Refusals().Run,
+		p.sweeper.Run, p.doors.health.Run, p.feed.Run, p.doors.doctor.Run, p.core.AuditLog().Run, p.core.Refusals().Run, p.site.service.Run,
 	} {
 		group.Go(func() error {
 			run(running)

@@ -7,6 +7,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/doctor"
 	"github.com/forgeyard/concurrency/authority/internal/quota"
 	"github.com/forgeyard/concurrency/authority/internal/replica"
+	"github.com/forgeyard/concurrency/authority/internal/sites"
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/policy"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -30,6 +31,7 @@ type Config struct {
 	TLS            TLSConfig          `config:"tls"`
 	ReceiptKeyFile string             `config:"receipt_key_file"` // 64 hexadecimal digits, the same for all replicas
 	Signing        SigningConfig      `config:"signing"`
+	Site           SiteConfig         `config:"site"`
 	Timing         TimingConfig       `config:"timing"`
 	Policy         policy.Config      `config:"policy"`
 	People         PeopleConfig       `config:"people"`
@@ -103,6 +105,7 @@ func DefaultConfig() Config {
 		Listen:    ListenConfig{Nodes: "127.0.0.1:7400", People: "127.0.0.1:7401", Ops: "127.0.0.1:7402"},
 		TLS:       TLSConfig{TrustDomain: identity.DefaultTrustDomain, NodeLife: 30 * 24 * time.Hour},
 		Signing:   SigningConfig{Life: time.Hour},
+		Site:      SiteConfig{DownFor: sites.DefaultDownFor},
 		Timing:    replica.DefaultTiming(),
 		Policy:    policy.DefaultConfig(),
 		Retention: replica.DefaultRetention(),

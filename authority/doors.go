@@ -29,7 +29,7 @@ type doors struct {
 	doctor *doctor.Doctor       // its reports are served by the people's door and on the ops port
 }
 
-func (a *Authority) newDoors(core *coordinator.Core, checks *doctor.Doctor, connected *roster.Roster, authorityID string) (doors, error) {
+func (a *Authority) newDoors(core *coordinator.Core, site site, checks *doctor.Doctor, connected *roster.Roster, authorityID string) (doors, error) {
 	cert, err := identity.LoadPair(a.cfg.TLS.Certificate, a.cfg.TLS.Key)
 	if err != nil {
 		return doors{}, err
@@ -53,6 +53,7 @@ func (a *Authority) newDoors(core *coordinator.Core, checks *doctor.Doctor, conn
 	}
 	forPeople, err := rpc.NewPeopleServer(rpc.PeopleConfig{
 		Certificate: cert, Known: a.people, People: uses, Dashboard: pages, Nodes: sessions.Coordinator, Doctor: checks, Tracer: a.traces.Tracer(), Log: a.log,
+		Sites: site.service, SiteLink: site.link,
 	})
 	if err != nil {
 		return doors{}, err

@@ -25,6 +25,7 @@ func (c Config) Validate() error {
 		p.Addf("signing.key_file", "%q: %v", c.Signing.KeyFile, err)
 	}
 	above(&p, "signing.life", c.Signing.Life, time.Minute)
+	c.Site.validate(&p)
 	validateTiming(c.Timing, &p)
 	c.validatePolicy(&p)
 	c.readRoles(&p)

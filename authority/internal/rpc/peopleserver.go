@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"net"
 	"net/http"
+	"strings"
 	"time"
 
 	"go.uber.org/zap"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/rpc/rest"
+	"github.com/forgeyard/concurrency/authority/internal/sitelink"
 	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/door"
 )
@@ -48,7 +50,7 @@ func NewPeopleServer(c PeopleConfig) (*PeopleServer, error) {
 	}
 	stopping, stop := context.WithCancel(context.Background())
 	server := &http.Server{
-		Handler:           withPages(stopping, authenticated(c.Known, door.New(calls, newKeyed(api), bodyLimits())), c.Dashboard),
+		Handler:           c.withSites(withPages(stopping, authenticated(c.Known, door.New(calls, newKeyed(api), bodyLimits())), c.Dashboard)),
 		TLSConfig:         &tls.Config{Certificates: []tls.Certificate{c.Certificate}, MinVersion: tls.VersionTLS13},
 		MaxHeaderBytes:    maxHeader,
 		ReadHeaderTimeout: 10 * time.Second,
@@ -57,6 +59,21 @@ func NewPeopleServer(c PeopleConfig) (*PeopleServer, error) {
 	}
 	server.RegisterOnShutdown(stop)
 	return &PeopleServer{http: server, api: api}, nil
+}
+
+// withSites serves other sites. Their signatures authenticate them.
+func (c PeopleConfig) withSites(next http.Handler) http.Handler {
+	if c.Sites == nil || c.SiteLink == nil {
+		return next
+	}
+	others := c.SiteLink.Handler(c.Sites, c.Log.Named("sites"))
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasPrefix(r.URL.Path, sitelink.Prefix) {
+			others.ServeHTTP(w, r)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
 }
 
 func bodyLimits() door.Limits { return door.Limits{Bytes: maxBody, Within: door.BodyTimeout} }

@@ -13,6 +13,8 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
 	"github.com/forgeyard/concurrency/authority/internal/doctor"
+	"github.com/forgeyard/concurrency/authority/internal/sitelink"
+	"github.com/forgeyard/concurrency/authority/internal/sites"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/tracing"
 )
@@ -24,6 +26,8 @@ type PeopleConfig struct {
 	People      *people.Coordinator
 	Nodes       *nodes.Coordinator // nodes enrol on this port too
 	Doctor      *doctor.Doctor
+	Sites       *sites.Service
+	SiteLink    *sitelink.Link  // nil: other sites are not answered
 	Tracer      *tracing.Tracer // nil: off
 	Log         *zap.Logger
 

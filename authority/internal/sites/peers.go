@@ -129,7 +129,27 @@ func (s *Service) meet(ctx context.Context, p access.Person, in Introduction) (d
 	case in.Code != "" && !strings.EqualFold(plain.Replace(strings.TrimSpace(in.Code)), plain.Replace(met.Code)):
 		return m, met, domain.Refuse(domain.WrongKey, "the site at %s has another code; `forgeyard sites` at %s shows the right one", m.Address, in.Name)
 	}
-	return m, met, nil
+	return m, met, s.reach(ctx, m)
+}
+
+func (s *Service) reach(ctx context.Context, m domain.Meeting) error {
+	if s.cfg.Reach == nil {
+		return nil
+	}
+	if err := s.cfg.Reach(ctx, domain.Peer{Name: m.Card.Name, Address: m.Address, Credentials: m.Card.Credentials}); err != nil {
+		return domain.Refuse(Unreachable, "site %s answers at %s, but questions would not reach it: %s", m.Card.Name, m.Address, err)
+	}
+	return nil
+}
+
+// KnownPeer is Peer by what this replica has read last. It does not use the store.
+func (s *Service) KnownPeer(_ context.Context, name string) (domain.Peer, error) {
+	if m := s.cache.Map(); m != nil {
+		if p, ok := m.Peer(name); ok {
+			return p, nil
+		}
+	}
+	return domain.Peer{}, domain.Refuse(domain.UnknownSite, "site %s does not know a site %.64q; use `forgeyard sites add` there", s.cfg.Name, name)
 }
 
 // allAttend fails while a replica lives that would not notice that its site came back.

@@ -24,6 +24,8 @@ type Config struct {
 	Name        string // of this site; empty: it has none, and every use case is refused
 	Credentials domain.Credentials
 	Link        Link
+	// Reach fails if Link could fetch the card of a site, but not ask it. It may be nil.
+	Reach func(context.Context, domain.Peer) error
 
 	Live    time.Duration // a replica counts as live after its last commit; also between two questions without a wish
 	DownFor time.Duration // 0: DefaultDownFor
@@ -51,6 +53,9 @@ func New(core *coordinator.Core, cfg Config) *Service {
 	s.metrics = newMetrics(r.Metrics)
 	return s
 }
+
+// Name returns the name of this site; empty: it has none.
+func (s *Service) Name() string { return s.cfg.Name }
 
 // Check fails if the store belongs to a site of another name. Call it after the engine has started.
 func (s *Service) Check(ctx context.Context) error {

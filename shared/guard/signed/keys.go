@@ -1,6 +1,7 @@
 package signed
 
 import (
+	"crypto"
 	"crypto/ed25519"
 	"crypto/sha256"
 	"crypto/x509"
@@ -174,6 +175,15 @@ func (s Signer) Public() Keys {
 		k.byID[KeyID(public)] = public
 	}
 	return k
+}
+
+// Keys returns the keys in the order of the file, to sign texts of another type with.
+func (s Signer) Keys() []crypto.Signer {
+	var keys []crypto.Signer
+	for _, key := range s.keys {
+		keys = append(keys, key)
+	}
+	return keys
 }
 
 // Sign states a grant. One grant gives one text. It fails when the grant is not

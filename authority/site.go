@@ -1,0 +1,145 @@
+package authority
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/domainmap"
+	"github.com/forgeyard/concurrency/authority/internal/sitelink"
+	"github.com/forgeyard/concurrency/authority/internal/sites"
+	"github.com/forgeyard/concurrency/shared/conffile"
+	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/guard/signed"
+	"github.com/forgeyard/concurrency/shared/identity"
+)
+
+const (
+	leastDownFor = 2 * domain.InFor
+
+	// nodesWait is the longest that sidecars stay in the queue of their listener after a start.
+	nodesWait = domain.AnswerIn + 2*time.Second
+	nodesLook = 20 * time.Millisecond
+)
+
+// SiteConfig makes the authority one of several sites. It is the same for all replicas.
+type SiteConfig struct {
+	Name    string        `config:"name"`     // empty: the authority is no site
+	KeyFile string        `config:"key_file"` // of package signed
+	DownFor time.Duration `config:"down_for"` // another site must have been, before a take-over
+	CAFile  string        `config:"ca_file"`  // further roots for the listeners of other sites
+}
+
+func (c SiteConfig) validate(p *conffile.Problems) {
+	if c.Name == "" {
+		if c.KeyFile != "" || c.CAFile != "" {
+			p.Addf("site.name", "\"\": must name this site, because site.key_file or site.ca_file is set")
+		}
+		return
+	}
+	if domain.CheckName(c.Name) != nil {
+		p.Addf("site.name", "%q: must be 1 to 63 of a-z, 0-9 and -, and not begin with -", c.Name)
+	}
+	above(p, "site.down_for", c.DownFor, leastDownFor)
+	if c.KeyFile == "" {
+		p.Addf("site.key_file", "\"\": must name the key of this site; `forgeyard-authority site-key FILE` makes one")
+	} else if _, err := c.signer(); err != nil {
+		p.Addf("site.key_file", "%q: %v", c.KeyFile, err)
+	}
+	if c.CAFile != "" {
+		if _, err := identity.LoadCertificates(c.CAFile); err != nil {
+			p.Addf("site.ca_file", "%q: %v", c.CAFile, err)
+		}
+	}
+}
+
+func (c SiteConfig) signer() (signed.Signer, error) {
+	text, err := os.ReadFile(c.KeyFile)
+	if err != nil {
+		return signed.Signer{}, err
+	}
+	signer, err := signed.ParseSigner(text)
+	if err == nil {
+		_, err = sitelink.New(sitelink.Config{Signer: signer})
+	}
+	return signer, err
+}
+
+// site is the part of a replica that deals with other sites. It exists also without a name.
+type site struct {
+	service *sites.Service
+	link    *sitelink.Link
+}
+
+func (a *Authority) newSite(core *coordinator.Core) (site, error) {
+	link, err := a.newLink()
+	if err != nil {
+		return site{}, fmt.Errorf("site: %w", err)
+	}
+	return site{link: link, service: sites.New(core, sites.Config{
+		Name: a.cfg.Site.Name, Credentials: link.Credentials(), Link: link, Reach: link.Reach, Live: a.cfg.Timing.Live(), DownFor: a.cfg.Site.DownFor,
+	})}, nil
+}
+
+func (a *Authority) newLink() (_ *sitelink.Link, err error) {
+	c, cfg := a.cfg.Site, sitelink.Config{Clock: a.clock}
+	if c.Name == "" {
+		return sitelink.New(cfg)
+	}
+	if cfg.Signer, err = c.signer(); err != nil {
+		return nil, err
+	}
+	if cfg.CA, err = identity.LoadCertificates(a.cfg.TLS.CA); err != nil {
+		return nil, err
+	}
+	if c.CAFile != "" {
+		if cfg.Roots, err = identity.LoadCertificates(c.CAFile); err != nil {
+			return nil, err
+		}
+	}
+	return sitelink.New(cfg)
+}
+
+// domainMemory lies beside the outside memory of the store; nil where there is none.
+func (s StoreConfig) domainMemory(authorityID string) domainmap.Memory {
+	path := s.memoryPath()
+	if path == "" {
+		return nil
+	}
+	return domainmap.File{Path: path + ".sites", Authority: authorityID}
+}
+
+// startSite refuses the database of another site. It attends once, so that the only replica is in
+// when it begins to serve.
+func (a *Authority) startSite(ctx context.Context, s *sites.Service) error {
+	if err := s.Check(ctx); err != nil || a.cfg.Site.Name == "" {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, domain.InFor)
+	defer cancel()
+	if err := s.Attend(ctx); err != nil {
+		a.log.Info("the site does not know yet whether it was down", zap.Error(err))
+	}
+	return nil
+}
+
+// serveNodes begins to accept when the replica renews. A sidecar that waits in the queue of the
+// listener goes on at once, whereas one that is refused backs off.
+func (a *Authority) serveNodes(ctx context.Context, p parts, l net.Listener) error {
+	began, look := a.clock.Boot(), a.clock.NewTimer(nodesLook)
+	defer look.Stop()
+	for p.engine.Renews() != nil && a.clock.Boot().Sub(began) < nodesWait {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-look.C():
+			look.Reset(nodesLook)
+		}
+	}
+	return p.doors.nodes.Serve(l)
+}
