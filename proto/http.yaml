@@ -86,6 +86,52 @@ http:
     - selector: forgeyard.concurrency.v1.ConcurrencyService.ResolveIdempotency
       post: "/v1/concurrency/idempotency/resolve"
       body: "*"
+    - selector: forgeyard.concurrency.v1.SiteService.ListSites
+      get: "/v1/concurrency/sites"
+    - selector: forgeyard.concurrency.v1.SiteService.AddSite
+      post: "/v1/concurrency/sites/add"
+      body: "*"
+    - selector: forgeyard.concurrency.v1.SiteService.JoinSite
+      post: "/v1/concurrency/sites/join"
+      body: "*"
+    - selector: forgeyard.concurrency.v1.SiteService.RemoveSite
+      post: "/v1/concurrency/sites/remove"
+      body: "*"
+    - selector: forgeyard.concurrency.v1.SiteService.ListDomains
+      get: "/v1/concurrency/domains"
+    - selector: forgeyard.concurrency.v1.SiteService.GetDomain
+      get: "/v1/concurrency/domains/covering"
+    - selector: forgeyard.concurrency.v1.SiteService.ListDomainWarnings
+      get: "/v1/concurrency/domains/warnings"
+    - selector: forgeyard.concurrency.v1.SiteService.ListOverlap
+      get: "/v1/concurrency/domains/overlap"
+    - selector: forgeyard.concurrency.v1.SiteService.HandOver
+      post: "/v1/concurrency/domains/handover"
+      body: "*"
+    - selector: forgeyard.concurrency.v1.SiteService.CancelHandover
+      post: "/v1/concurrency/domains/handover/cancel"
+      body: "*"
+    - selector: forgeyard.concurrency.v1.SiteService.NameStandby
+      post: "/v1/concurrency/domains/standby"
+      body: "*"
+    - selector: forgeyard.concurrency.v1.SiteService.DismissStandby
+      post: "/v1/concurrency/domains/standby/dismiss"
+      body: "*"
+    - selector: forgeyard.concurrency.v1.SiteService.TakeOver
+      post: "/v1/concurrency/domains/take-over"
+      body: "*"
+    - selector: forgeyard.concurrency.v1.SiteService.OpenDomains
+      post: "/v1/concurrency/domains/open"
+      body: "*"
+    - selector: forgeyard.concurrency.v1.SiteService.WriteQuestion
+      post: "/v1/concurrency/domains/ask"
+      body: "*"
+    - selector: forgeyard.concurrency.v1.SiteService.AnswerQuestion
+      post: "/v1/concurrency/domains/answer"
+      body: "*"
+    - selector: forgeyard.concurrency.v1.SiteService.LearnAnswer
+      post: "/v1/concurrency/domains/learn"
+      body: "*"
     - selector: forgeyard.concurrency.v1.LocalService.Acquire
       post: "/v1/acquire"
       body: "*"
