@@ -14,6 +14,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/convert"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/guards"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/people"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/sites"
 )
 
 // execute is the program without the process around it.
@@ -45,6 +46,7 @@ func newRoot(a *cli.App, args ...string) *cobra.Command {
 	root.AddCommand(localCommands(a)...)
 	if len(args) == 0 || !slices.ContainsFunc(root.Commands(), func(c *cobra.Command) bool { return c.Name() == args[0] }) {
 		root.AddCommand(people.ConcurrencyCommand(a), people.TokenCommand(a), guards.Command(a), convert.Command(a))
+		root.AddCommand(sites.Commands(a)...)
 	}
 	traceCommands(a, root)
 	root.SetUsageFunc(cli.Usage)

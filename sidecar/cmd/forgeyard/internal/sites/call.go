@@ -1,0 +1,105 @@
+package sites
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/ability"
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+)
+
+// Commands returns `forgeyard sites`, `domains`, `handover` and `take-over`.
+func Commands(a *cli.App) []*cobra.Command {
+	return []*cobra.Command{sitesCommand(a), domainsCommand(a), handoverCommand(a), takeOverCommand(a)}
+}
+
+// client is the service of one authority.
+type client struct {
+	pb.SiteServiceClient
+	conn grpc.ClientConnInterface
+}
+
+// call runs f with a client of the authority, and gives a refusal its exit code.
+func call(a *cli.App, f func(client) error) error {
+	var refused bool
+	err := a.AuthorityConn(func(conn grpc.ClientConnInterface) error {
+		err := f(client{pb.NewSiteServiceClient(conn), conn})
+		if status.Code(err) == codes.Unimplemented {
+			err = &ability.OutdatedError{Side: ability.Authority, Unknown: "sites"}
+		}
+		refused = status.Code(err) == codes.FailedPrecondition
+		return err
+	})
+	if err != nil && refused {
+		return &cli.ExitError{Code: cli.ExitRefused, Text: err.Error()}
+	}
+	return err
+}
+
+func usage(format string, args ...any) error {
+	return &cli.ExitError{Code: cli.ExitUsage, Text: fmt.Sprintf(format, args...)}
+}
+
+// arguments accepts as many as there are names, and names the first one that is missing.
+func arguments(names ...string) cobra.PositionalArgs {
+	return func(c *cobra.Command, args []string) error {
+		switch {
+		case len(args) < len(names):
+			return usage("%s is missing: %s", names[len(args)], c.UseLine())
+		case len(args) > len(names):
+			return usage("too many arguments: %s", c.UseLine())
+		}
+		return nil
+	}
+}
+
+// onePattern accepts one argument, unless the shell has put the names of files in the place of a pattern.
+func onePattern(c *cobra.Command, args []string) error {
+	if len(args) > 0 && !slices.ContainsFunc(args, notAFile) {
+		const named = 3
+		return usage("%q: the shell has replaced a * by the names of files. Put the pattern in single quotes, as in 'acme/*'", args[:min(len(args), named)])
+	}
+	if len(args) == 1 && strings.TrimSpace(args[0]) == "" {
+		return usage("the pattern is empty: must be one scope or end with its only *, as 'acme/*' does")
+	}
+	return arguments("the pattern")(c, args)
+}
+
+// notAFile is true for every scope, even if a file has its name.
+func notAFile(arg string) bool {
+	_, err := os.Lstat(arg)
+	return err != nil || strings.ContainsAny(arg, "*:")
+}
+
+// pastTime reads the value of a flag. It returns nil for one that was not given.
+func pastTime(flag, text string) (*timestamppb.Timestamp, error) {
+	if text == "" {
+		return nil, nil
+	}
+	t, err := moment.Last(text, clock.System().Now())
+	if err != nil {
+		return nil, usage("%s %v", flag, err)
+	}
+	return timestamppb.New(t), nil
+}
+
+// quote returns a pattern as it is typed into a shell.
+func quote(pattern string) string { return "'" + strings.ReplaceAll(pattern, "'", `'\''`) + "'" }
+
+func count(n int, what string) string {
+	if n == 1 {
+		return "1 " + what
+	}
+	return fmt.Sprintf("%d %ss", n, what)
+}

@@ -1,0 +1,235 @@
+package sites
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/shared/typed"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
+)
+
+// warningsWithin is how long `domains` waits for what the other sites say. The table is printed before.
+const warningsWithin = 2 * time.Second
+
+const (
+	reasonHelp  = "why, for the audit log"
+	offlineHelp = "do not ask the other site first, because messages travel as files"
+)
+
+func domainsCommand(a *cli.App) *cobra.Command {
+	cmd := cli.Family("domains [pattern]", "Show which site owns which scopes")
+	cmd.Long = "A domain is one scope, or a pattern that ends with its only *. The most exact domain decides which\n" +
+		"site owns a scope. Its standby is the one other site that may take it over.\n\n" +
+		"With a scope or a pattern, the list has the domain that covers it, and those inside it. Warnings on\n" +
+		"standard error say what would go wrong after a take-over."
+	cmd.Example = "  forgeyard domains\n  forgeyard domains acme/environment:prod\n" +
+		"  forgeyard domains standby 'acme/*' --site west --reason 'second data centre'"
+	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		if len(args) == 0 || (notAFile(args[0]) && mistyped(args[0])) {
+			return nil
+		}
+		return onePattern(cmd, args)
+	}
+	unknown := cmd.RunE
+	cmd.Annotations, cmd.RunE = nil, func(cmd *cobra.Command, args []string) error {
+		if len(args) > 0 && mistyped(args[0]) {
+			return usage("%v. The pattern of a tenant is written as 'acme/*'", strings.TrimSuffix(unknown(cmd, args).Error(), "?"))
+		}
+		return call(a, func(c client) error { return listDomains(cmd.Context(), a, c, strings.Join(args, "")) })
+	}
+	cli.Titled(cmd, "Before a disaster", standbyCommand(a))
+	cli.Titled(cmd, "After a take-over", openCommand(a), overlapCommand(a))
+	cli.Titled(cmd, "Carry messages as files", askCommand(a), answerCommand(a), learnCommand(a))
+	return cmd
+}
+
+// mistyped reports whether an argument is rather a command than a pattern.
+func mistyped(arg string) bool { return arg != "" && !strings.ContainsAny(arg, "/*") }
+
+func listDomains(ctx context.Context, a *cli.App, c client, pattern string) error {
+	list, err := c.ListDomains(ctx, &pb.ListDomainsRequest{Pattern: pattern})
+	if err != nil {
+		return err
+	}
+	err = a.Print(list, func(g *show.Grid) {
+		switch {
+		case list.GetSite() == "":
+			g.Line(noSite)
+		case len(list.GetDomains()) == 0:
+			g.Line("%s knows no other site, and owns every scope. Add one with `forgeyard sites add`.", list.GetSite())
+		default:
+			domainRows(g, list.GetDomains()...)
+		}
+	})
+	if err == nil && slices.ContainsFunc(list.GetDomains(), func(d *pb.Domain) bool { return d.GetStandby() != "" }) {
+		warn(ctx, a, c, list.GetDomains())
+	}
+	return err
+}
+
+func domainRows(g *show.Grid, domains ...*pb.Domain) {
+	g.Row("DOMAIN", "SITE", "STANDBY", "GENERATION", "STATE")
+	for _, d := range domains {
+		g.Row(d.GetPattern(), d.GetSite(), d.GetStandby(), d.GetGeneration(), d.GetState())
+	}
+}
+
+// warn prints the warnings about these domains. The list is right without them, so it never fails.
+func warn(ctx context.Context, a *cli.App, c client, listed []*pb.Domain) {
+	ctx, cancel := context.WithTimeout(ctx, warningsWithin)
+	defer cancel()
+	list, err := c.ListDomainWarnings(ctx, &pb.ListDomainWarningsRequest{})
+	if status.Code(err) == codes.DeadlineExceeded {
+		a.Say("policies and nodes were not compared: another site has not answered within %s", warningsWithin)
+	} else if err != nil {
+		a.Say("policies and nodes were not compared: %s", status.Convert(err).Message())
+	}
+	for _, w := range list.GetWarnings() {
+		if slices.ContainsFunc(listed, func(d *pb.Domain) bool { return d.GetPattern() == w.GetPattern() }) {
+			a.Say("warning: %s: %s", w.GetPattern(), w.GetText())
+		}
+	}
+}
+
+func standbyCommand(a *cli.App) *cobra.Command {
+	var none bool
+	r := &pb.NameStandbyRequest{}
+	cmd := &cobra.Command{
+		Use: "standby <pattern>", Short: "Name the site that may take a domain over, or let it go",
+		Long: "The pattern becomes a domain if it is none yet. An owner that comes back after an outage asks its\n" +
+			"standby before it grants. So let the standby go before a site is cut off for long: the owner then\n" +
+			"asks nobody, and nobody can take the domain over.",
+		Example: "  forgeyard domains standby 'acme/*' --site west --reason 'second data centre'\n" +
+			"  forgeyard domains standby 'acme/*' --none --reason 'no link until March'",
+		Args: onePattern,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			r.Pattern, r.Site = args[0], typed.Word(r.Site)
+			if none == (r.Site != "") {
+				return usage("give either --site with the name of the standby, or --none")
+			}
+			return call(a, func(c client) (err error) {
+				var got *pb.DomainResponse
+				if none {
+					got, err = c.DismissStandby(cmd.Context(), &pb.DismissStandbyRequest{Pattern: r.GetPattern(), Reason: r.GetReason()})
+				} else {
+					got, err = c.NameStandby(cmd.Context(), r)
+				}
+				if err != nil {
+					return err
+				}
+				return a.Print(got, func(g *show.Grid) { standbyRows(g, got.GetDomain(), none, r.GetOffline()) })
+			})
+		},
+	}
+	cmd.Flags().StringVar(&r.Site, "site", "", "the `name` of the standby")
+	cmd.Flags().BoolVar(&none, "none", false, "let the standby go")
+	cmd.Flags().StringVar(&r.Reason, "reason", "", reasonHelp+" (required)")
+	cmd.Flags().BoolVar(&r.Offline, "offline", false, offlineHelp)
+	_ = cmd.MarkFlagRequired("reason")
+	return cmd
+}
+
+func standbyRows(g *show.Grid, d *pb.Domain, dismissed, offline bool) {
+	domainRows(g, d)
+	switch standby := d.GetStandby(); {
+	case standby == "":
+	case dismissed:
+		g.Line("Keep the link until `forgeyard domains` shows no standby. Without a link, begin with: forgeyard domains ask %s", standby)
+	case offline:
+		g.Line("%s can take it over once it has heard of it. Begin with: forgeyard domains ask %s", standby, standby)
+	}
+}
+
+func openCommand(a *cli.App) *cobra.Command {
+	r := &pb.OpenDomainsRequest{}
+	cmd := &cobra.Command{
+		Use: "open <pattern>", Short: "Open all scopes that a take-over has closed, after you have looked",
+		Long: "After a take-over this site does not know what the other one had under way, or had frozen. So scopes\n" +
+			"stay closed unless their policy says on_unclean_end: free. This opens them in all domains inside the\n" +
+			"pattern. `forgeyard concurrency reopen` opens single ones.\n\n" +
+			"The idempotency keys of the other site are lost too. With --keys, `forgeyard once` works again, and\n" +
+			"may repeat what has run there.",
+		Example: "  forgeyard domains open 'acme/*' --seen 'no deployment is under way at the provider'",
+		Args:    onePattern,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			r.Pattern = args[0]
+			return call(a, func(c client) error {
+				got, err := c.OpenDomains(cmd.Context(), r)
+				if err != nil {
+					return err
+				}
+				return a.Print(got, func(g *show.Grid) {
+					domainRows(g, got.GetDomains()...)
+					if !r.GetKeys() && slices.ContainsFunc(got.GetDomains(), (*pb.Domain).GetKeysClosed) {
+						g.Line("`forgeyard once` stays refused, because it could repeat what has run at the other site. Add --keys to allow it.")
+					}
+				})
+			})
+		},
+	}
+	cmd.Flags().StringVar(&r.Seen, "seen", "", "what you have checked, and where (required)")
+	cmd.Flags().BoolVar(&r.Keys, "keys", false, "open the idempotency keys too")
+	_ = cmd.MarkFlagRequired("seen")
+	return cmd
+}
+
+func overlapCommand(a *cli.App) *cobra.Command {
+	var since string
+	cmd := &cobra.Command{
+		Use: "overlap <pattern>", Short: "List what this site did after another one had taken its domain over",
+		Long: "Use it at the site that was said to be down, when it is back. It lists each lease that this site has\n" +
+			"granted or renewed since the take-over, with its calls to providers. Nothing is merged: look at each.",
+		Example: "  forgeyard domains overlap 'acme/*'",
+		Args:    onePattern,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			from, err := pastTime("--since", since)
+			if err != nil {
+				return err
+			}
+			return call(a, func(c client) error {
+				got, err := c.ListOverlap(cmd.Context(), &pb.ListOverlapRequest{Pattern: args[0], Since: from})
+				if err != nil {
+					return err
+				}
+				if got.GetMore() {
+					defer a.Say("there are more; use a more exact pattern, or --since")
+				}
+				return a.Print(got, func(g *show.Grid) { overlapRows(g, args[0], got) })
+			})
+		},
+	}
+	cmd.Flags().StringVar(&since, "since", "", "from this `time` on instead: "+moment.LastHelp)
+	return cmd
+}
+
+func overlapRows(g *show.Grid, pattern string, got *pb.ListOverlapResponse) {
+	if len(got.GetLeases()) == 0 {
+		g.Line("This site has granted and renewed no lease in %s since %s.", pattern, show.When(got.GetSince()))
+		return
+	}
+	var calls show.Grid
+	g.Line("Leases that this site has granted or renewed in %s since %s:", pattern, show.When(got.GetSince()))
+	g.Row("SCOPE", "HOLDER", "NODE", "EPOCH", "ACQUIRED", "ENDED", "END", "CALLS")
+	for _, row := range got.GetLeases() {
+		l := row.GetLease()
+		g.Row(l.GetScope(), show.Holder(l.GetHolder()), l.GetNode(), l.GetEpoch(), show.When(l.GetAcquiredAt()), show.When(l.GetEndedAt()), l.GetEndReason(), len(row.GetEffects()))
+		for _, reported := range row.GetEffects() {
+			e := reported.GetEffect()
+			calls.Row(e.GetId(), e.GetScope(), e.GetEpoch(), e.GetProvider(), e.GetOperation(), e.GetState(), show.When(e.GetStartedAt()))
+		}
+	}
+	if len(calls.Lines) > 0 {
+		g.Line("")
+		g.Row("EFFECT", "SCOPE", "EPOCH", "PROVIDER", "OPERATION", "STATE", "STARTED")
+		g.Lines = append(g.Lines, calls.Lines...)
+	}
+}

@@ -1,0 +1,239 @@
+package sites
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/typed"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
+)
+
+const (
+	// The time between two looks at a handover grows from the first to the second, because each lists its leases.
+	firstLook, laterLooks = 100 * time.Millisecond, 2 * time.Second
+	// outage is for how long the command bears with an authority that does not answer.
+	outage = time.Minute
+	// namedLeft is how many leases, and how many obstacles, are named.
+	namedLeft = 5
+
+	unfetched = "unfetched" // the condition of a domain that has left, and has not arrived
+)
+
+// handover is one run of the command.
+type handover struct {
+	*cli.App
+	request        pb.HandOverRequest
+	noWait, cancel bool
+
+	said []string // about what is left
+}
+
+func handoverCommand(a *cli.App) *cobra.Command {
+	h := &handover{App: a}
+	cmd := &cobra.Command{
+		Use: "handover <pattern>", Short: "Move scopes to another site, when their holders have finished",
+		Long: "The owner grants nothing new in the pattern, lets holders finish, and then gives the domain to the\n" +
+			"other site. It becomes the standby itself. Freezes and ordinals go along. Waiting requests are told\n" +
+			"the new site.\n\n" +
+			"The command shows what is left, and ends when the other site grants. The authority does the work, so\n" +
+			"Ctrl-C does not stop it, and the same command shows it again. The exit code is 117 if it is refused\n" +
+			"or somebody cancels it.",
+		Example: "  forgeyard handover 'acme/environment:eu-*' --to west --reason 'closer to the clusters'\n" +
+			"  forgeyard handover 'acme/environment:eu-*' --cancel",
+		Args: onePattern,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			h.request.Pattern, h.request.Site = args[0], typed.Word(h.request.Site)
+			if err := h.check(); err != nil {
+				return err
+			}
+			return call(a, func(c client) error {
+				if h.cancel {
+					return h.stop(cmd.Context(), c)
+				}
+				return h.run(cmd.Context(), c)
+			})
+		},
+	}
+	f, r := cmd.Flags(), &h.request
+	f.StringVar(&r.Site, "to", "", "the `site` that gets it (required)")
+	f.StringVar(&r.Reason, "reason", "", reasonHelp+" (required)")
+	f.BoolVar(&h.noWait, "no-wait", false, "end as soon as the handover has begun")
+	f.BoolVar(&r.Offline, "offline", false, offlineHelp)
+	f.BoolVar(&r.IgnorePolicies, "ignore-policies", false, "hand over although the other site has other policies for these scopes")
+	f.BoolVar(&r.DropReservations, "drop-reservations", false, "end the reservations of these scopes, which do not move")
+	f.BoolVar(&h.cancel, "cancel", false, "stop a handover that is under way, and grant again")
+	return cmd
+}
+
+func (h *handover) check() error {
+	switch r := &h.request; {
+	case h.cancel:
+		if r.GetSite() != "" || r.GetReason() != "" || r.GetOffline() || r.GetIgnorePolicies() || r.GetDropReservations() || h.noWait {
+			return usage("--cancel takes only the pattern: forgeyard handover %s --cancel", quote(r.GetPattern()))
+		}
+	case r.GetSite() == "":
+		return usage("--to is missing: must name the site that gets %s; `forgeyard sites` lists them", r.GetPattern())
+	case r.GetReason() == "":
+		return usage("--reason is missing: must say why, for the audit log")
+	}
+	return nil
+}
+
+func (h *handover) stop(ctx context.Context, c client) error {
+	got, err := c.CancelHandover(ctx, &pb.CancelHandoverRequest{Pattern: h.request.GetPattern()})
+	if err != nil {
+		return err
+	}
+	d := got.GetDomain()
+	if to := d.GetHandoverTo(); to != "" {
+		return refusal("%s is a part of %s, which is being handed over to %s; cancel that as a whole: forgeyard handover %s --cancel",
+			h.request.GetPattern(), d.GetPattern(), to, quote(d.GetPattern()))
+	}
+	return h.Print(got, func(g *show.Grid) {
+		domainRows(g, d)
+		g.Line("%s keeps it.", d.GetSite())
+	})
+}
+
+func refusal(format string, args ...any) error {
+	return &cli.ExitError{Code: cli.ExitRefused, Text: fmt.Sprintf(format, args...)}
+}
+
+func (h *handover) run(ctx context.Context, c client) error {
+	got, err := c.HandOver(ctx, &h.request)
+	if err != nil {
+		return err
+	}
+	if d := got.GetDomain(); d.GetHandoverTo() != "" && !h.noWait {
+		h.Say("%s goes from %s to %s. Ctrl-C does not stop that; this does: forgeyard handover %s --cancel", d.GetPattern(), d.GetSite(), d.GetHandoverTo(), quote(d.GetPattern()))
+	}
+	for pause := firstLook; ; pause = min(2*pause, laterLooks) {
+		end, err := h.ending(ctx, c, got.GetDomain())
+		if err != nil {
+			return err
+		}
+		if end != nil {
+			return h.Print(got, end)
+		}
+		h.tell(progress(got.GetDomain()))
+		if got, err = h.look(ctx, c, pause); err != nil {
+			return err
+		}
+	}
+}
+
+// ending returns the last words of the command, or nil if it waits on.
+func (h *handover) ending(ctx context.Context, c client, d *pb.Domain) (func(*show.Grid), error) {
+	to := h.request.GetSite()
+	switch moved := d.GetSite() == to; {
+	case moved && d.GetCondition() != unfetched:
+		return lines(to + " has it."), nil
+	case !moved && d.GetHandoverTo() != to:
+		return nil, refusal("the handover was cancelled or overtaken: %s belongs to %s (%s)", d.GetPattern(), d.GetSite(), d.GetState())
+	case h.noWait:
+		return lines(append(progress(d), "The handover goes on. See how far it is with: forgeyard domains "+quote(d.GetPattern()))...), nil
+	case !moved:
+		return nil, nil
+	}
+	left := fmt.Sprintf("%s has left %s. Nobody grants there until %s has fetched it.", d.GetPattern(), d.GetStandby(), to)
+	if h.request.GetOffline() {
+		return lines(left, fmt.Sprintf("If there is no link, type at %s, and carry the files: forgeyard domains ask %s", to, d.GetStandby())), nil
+	}
+	known, err := c.ListSites(ctx, &pb.ListSitesRequest{})
+	if err == nil && slices.ContainsFunc(known.GetSites(), func(s *pb.Site) bool { return s.GetName() == to && s.GetHeardAt() == nil }) {
+		return lines(left, "It does that when it joins. Type at "+to+":", fmt.Sprintf("  forgeyard sites join %s %s %s", known.GetName(), c.address(known.GetName()), known.GetCode())), nil
+	}
+	return nil, nil // the next look shows an error that lasts
+}
+
+func lines(all ...string) func(*show.Grid) {
+	return func(g *show.Grid) {
+		for _, line := range all {
+			g.Line("%s", line)
+		}
+	}
+}
+
+// look reads the domain after a pause. It tries again while a replica is replaced.
+func (h *handover) look(ctx context.Context, c client, pause time.Duration) (*pb.DomainResponse, error) {
+	for waited := time.Duration(0); ; waited, pause = waited+pause, laterLooks {
+		timer := clock.System().NewTimer(pause)
+		select {
+		case <-ctx.Done():
+			timer.Stop()
+			return nil, ctx.Err()
+		case <-timer.C():
+		}
+		got, err := c.GetDomain(ctx, &pb.GetDomainRequest{Pattern: h.request.GetPattern()})
+		if status.Code(err) != codes.Unavailable || waited >= outage {
+			return got, err
+		}
+		h.tell([]string{"the authority does not answer; the handover goes on when it is back"})
+	}
+}
+
+// tell says how it stands, if that is news.
+func (h *handover) tell(news []string) {
+	if slices.Equal(news, h.said) {
+		return
+	}
+	for _, line := range news {
+		h.Say("%s", line)
+	}
+	h.said = news
+}
+
+// progress says what a handover waits for.
+func progress(d *pb.Domain) []string {
+	left := d.GetLeft()
+	leases, obstacles := left.GetLeases(), left.GetObstacles()
+	var out []string
+	if len(leases)+len(obstacles) == 0 || d.GetStandby() != d.GetHandoverTo() {
+		out = append(out, d.GetState())
+	}
+	if len(leases) > 0 {
+		out = append(out, count(int(left.GetLeaseCount()), "lease")+" left, "+latestEnd(left))
+	}
+	for _, l := range leases[:min(len(leases), namedLeft)] {
+		out = append(out, "  "+leaseText(l))
+	}
+	if more := int(left.GetLeaseCount()) - namedLeft; more > 0 {
+		out = append(out, fmt.Sprintf("  and %d more: forgeyard concurrency leases --scope %s", more, quote(d.GetPattern())))
+	}
+	for _, o := range obstacles[:min(len(obstacles), namedLeft)] {
+		out = append(out, fmt.Sprintf("in the way: %s (%s)", o.GetName(), o.GetDetail()))
+	}
+	if more := int(left.GetObstacleCount()) - namedLeft; more > 0 {
+		out = append(out, fmt.Sprintf("in the way: %d more", more))
+	}
+	return out
+}
+
+// latestEnd relies on the order of the leases.
+func latestEnd(left *pb.HandoverLeft) string {
+	one := left.GetLeaseCount() == 1
+	if until := left.GetLeases()[0].GetMaxUntil(); until != nil {
+		return show.Yes(one, "it", "the last one") + " ends by " + show.When(until) + " at the latest"
+	}
+	return show.Yes(one, "it", "at least one") + " has no time limit"
+}
+
+func leaseText(l *pb.Lease) string {
+	text := l.GetScope() + ": " + show.Holder(l.GetHolder())
+	if l.GetNode() != "" {
+		text += " on " + l.GetNode()
+	}
+	if l.GetMaxUntil() != nil {
+		text += ", until " + show.When(l.GetMaxUntil()) + " at the latest"
+	}
+	return text
+}

@@ -1,0 +1,130 @@
+package sites
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/plaintext"
+	"github.com/forgeyard/concurrency/shared/textfile"
+	"github.com/forgeyard/concurrency/shared/typed"
+	"github.com/forgeyard/concurrency/shared/wire"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
+)
+
+const (
+	lettersHelp = "Sites without a link exchange a question and its answer as files. Both are signed, and hold no secret.\n" +
+		"An answer counts only for the question that is open: a site that came back in between has to ask anew.\n" +
+		"The file - is standard input."
+	lettersExample = "  east$ forgeyard domains ask west > question\n" +
+		"  west$ forgeyard domains answer question > answer\n" +
+		"  east$ forgeyard domains learn answer"
+)
+
+func askCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use: "ask <site>", Short: "Print the question for another site", Long: lettersHelp, Example: lettersExample,
+		Args: arguments("the name of the other site"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return call(a, func(c client) error {
+				letter, err := c.WriteQuestion(cmd.Context(), &pb.WriteQuestionRequest{Site: typed.Word(args[0])})
+				if err != nil {
+					return err
+				}
+				return printLetter(a, letter, "forgeyard domains answer FILE > answer")
+			})
+		},
+	}
+}
+
+func answerCommand(a *cli.App) *cobra.Command {
+	return letterCommand(a, "answer <file>", "Print the answer to the question of another site", func(cmd *cobra.Command, c client, r *pb.ReadLetterRequest) error {
+		letter, err := c.AnswerQuestion(cmd.Context(), r)
+		if err != nil {
+			return err
+		}
+		return printLetter(a, letter, "forgeyard domains learn FILE")
+	})
+}
+
+func learnCommand(a *cli.App) *cobra.Command {
+	return letterCommand(a, "learn <file>", "Take over the answer of another site", func(cmd *cobra.Command, c client, r *pb.ReadLetterRequest) error {
+		got, err := c.LearnAnswer(cmd.Context(), r)
+		if err != nil {
+			return err
+		}
+		return a.Print(got, func(g *show.Grid) { learnt(g, got) })
+	})
+}
+
+// letterCommand is a command whose argument is the file of a letter.
+func letterCommand(a *cli.App, use, short string, send func(*cobra.Command, client, *pb.ReadLetterRequest) error) *cobra.Command {
+	return &cobra.Command{
+		Use: use, Short: short, Long: lettersHelp, Example: lettersExample, Args: arguments("the file"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			text, err := readLetter(a, args[0])
+			if err != nil {
+				return err
+			}
+			return call(a, func(c client) error { return send(cmd, c, &pb.ReadLetterRequest{Letter: text}) })
+		},
+	}
+}
+
+func readLetter(a *cli.App, path string) (string, error) {
+	name, from := "standard input", a.In
+	if path != "-" {
+		file, err := os.Open(path)
+		if err != nil {
+			return "", err
+		}
+		defer file.Close()
+		name, from = path, file
+	}
+	const largest = 2*wire.MaxLetter + 2 // in UTF-16, with its mark
+	raw, err := io.ReadAll(io.LimitReader(from, largest))
+	if err != nil {
+		return "", fmt.Errorf("read %s: %w", name, err)
+	}
+	text, err := textfile.Text(raw)
+	switch {
+	case len(raw) == largest || len(text) > wire.MaxLetter:
+		return "", fmt.Errorf("%s: is too large for a message of a site, which has at most %d bytes", name, wire.MaxLetter)
+	case err != nil:
+		return "", fmt.Errorf("%s: %w", name, err)
+	case strings.TrimSpace(string(text)) == "":
+		return "", fmt.Errorf("%s: is empty; must be what `forgeyard domains ask` or `answer` has printed at the other site", name)
+	}
+	return string(text), nil
+}
+
+// printLetter prints the letter alone, and says on standard error what to type at the other site.
+func printLetter(a *cli.App, letter *pb.SiteLetter, next string) error {
+	defer a.Say("carry this to %s as a file, and type there: %s", letter.GetTo(), next)
+	if a.Output != cli.TableFormat {
+		return a.Print(letter, nil)
+	}
+	_, err := fmt.Fprintln(a.Out, plaintext.Lines(strings.TrimSpace(letter.GetLetter())))
+	return err
+}
+
+func learnt(g *show.Grid, got *pb.LearnAnswerResponse) {
+	g.Line("The answer of %s was read. `forgeyard domains` shows who owns what.", got.GetFrom())
+	for _, pattern := range got.GetCounted() {
+		g.Row(pattern, "answered")
+	}
+	for _, pattern := range got.GetIgnored() {
+		g.Row(pattern, "ignored: its question is not open any more")
+	}
+	for _, w := range got.GetWaits() {
+		g.Row(w.GetPattern(), "not answered: "+w.GetText())
+	}
+	if len(got.GetIgnored())+len(got.GetWaits()) > 0 {
+		g.Line("If a domain still waits, ask anew: forgeyard domains ask %s", got.GetFrom())
+	}
+}

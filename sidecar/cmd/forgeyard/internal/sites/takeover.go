@@ -1,0 +1,86 @@
+package sites
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/shared/typed"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
+)
+
+func takeOverCommand(a *cli.App) *cobra.Command {
+	var since string
+	r := &pb.TakeOverRequest{}
+	cmd := &cobra.Command{
+		Use: "take-over <pattern>", Short: "Take the domains of a site that is down",
+		Long: "Use it at the standby. You give your word that no authority of the other site has reached its\n" +
+			"database since a time. A site that is only cut off is not down: it goes on granting. Stop it first.\n\n" +
+			"This site takes all domains inside the pattern whose standby it is, and grants when the holders of\n" +
+			"the other site are silent. Scopes stay closed until somebody has looked, where their policy asks for\n" +
+			"that. An owner that came back while its standby is down goes on with the same command.\n\n" +
+			"The exit code is 117 if it is refused, as it is while the other site answers.",
+		Example: "  forgeyard take-over 'acme/*' --down-since 14:02 --reason 'power cut, confirmed at the site'\n" +
+			"  forgeyard take-over '*' --down-since '5m ago' --reason 'fire' --dry-run",
+		Args: onePattern,
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			r.Pattern, r.From = args[0], typed.Word(r.From)
+			if r.DownSince, err = pastTime("--down-since", since); err != nil {
+				return err
+			}
+			if r.DownSince == nil {
+				return usage("--down-since is empty: must be %s", moment.LastHelp)
+			}
+			return call(a, func(c client) error {
+				got, err := c.TakeOver(cmd.Context(), r)
+				if err != nil {
+					return err
+				}
+				return a.Print(got, func(g *show.Grid) { taken(g, r, got) })
+			})
+		},
+	}
+	f := cmd.Flags()
+	f.StringVar(&since, "down-since", "", "since when the other site is down (required): "+moment.LastHelp)
+	f.StringVar(&r.Reason, "reason", "", "why, and how you know, for the audit log (required)")
+	f.StringVar(&r.From, "from", "", "the `site` that is down, if the pattern has domains of several")
+	f.BoolVar(&r.Destroyed, "destroyed", false, "the other site will never grant in these domains again; they get no standby")
+	f.BoolVar(&r.DryRun, "dry-run", false, "check and show everything, and change nothing")
+	_ = cmd.MarkFlagRequired("down-since")
+	_ = cmd.MarkFlagRequired("reason")
+	return cmd
+}
+
+// taken repeats the word of the person, and says what follows from it.
+func taken(g *show.Grid, r *pb.TakeOverRequest, got *pb.TakeOverResponse) {
+	domains := got.GetDomains()
+	if len(domains) == 0 {
+		g.Line("There is nothing to take over in %s. `forgeyard domains` shows who owns what.", r.GetPattern())
+		return
+	}
+	from, site := strings.Join(got.GetFrom(), " or "), domains[0].GetSite()
+	g.Line("You say that no authority of %s has reached its database since %s. If %s is only cut off, stop it first.", from, show.When(r.GetDownSince()), from)
+	if r.GetDestroyed() {
+		g.Line("You say that %s will never grant in these domains again.", from)
+	}
+	if r.GetDryRun() {
+		g.Line("This is a dry run, and nothing has changed. Without --dry-run it would be so:")
+	}
+	domainRows(g, domains...)
+	if pause := got.GetPause().AsDuration(); pause > 0 {
+		g.Line("The holders of %s are silent in %s; then %s grants.", from, show.InWords(pause), site)
+	}
+	if !slices.ContainsFunc(domains, (*pb.Domain).GetScopesClosed) {
+		return
+	}
+	g.Line("Environments, channels, migrations and the like stay closed until somebody has looked. Freezes of %s are not known here.", from)
+	if slices.ContainsFunc(domains, (*pb.Domain).GetKeysClosed) {
+		g.Line("Neither are its idempotency keys: `forgeyard once` is refused until you add --keys to the next command.")
+	}
+	g.Line("When %s grants, look at what was under way, and type:", site)
+	g.Line("  forgeyard domains open %s --seen \"...\"", quote(r.GetPattern()))
+}
