@@ -12,6 +12,7 @@ type (
 	Link         = sites.Link
 	Letter       = sites.Letter
 	Introduction = sites.Introduction
+	Met          = sites.Met
 	Wish         = sites.Wish
 	HandoverWish = sites.HandoverWish
 	TakeOver     = sites.TakeOver

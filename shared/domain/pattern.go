@@ -34,15 +34,6 @@ func (p Pattern) Contains(q Pattern) bool {
 	return p == q || (open && strings.HasPrefix(string(q), prefix))
 }
 
-// exactness is higher for the one of two patterns that lies inside the other.
-func (p Pattern) exactness() int {
-	prefix, open := strings.CutSuffix(string(p), "*")
-	if open {
-		return 2 * len(prefix)
-	}
-	return 2*len(prefix) + 1
-}
-
 // wholeTenant reports whether p is the pattern of all scopes of one tenant.
 func (p Pattern) wholeTenant() bool {
 	_, rest, _ := strings.Cut(string(p), "/")

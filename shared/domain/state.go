@@ -100,7 +100,7 @@ func (s State) index(p Pattern) (int, bool) {
 func (s State) Covering(p Pattern) Row {
 	var best Row
 	for _, r := range s.Rows {
-		if r.Pattern.Contains(p) && r.Pattern.exactness() >= best.Pattern.exactness() {
+		if r.Pattern.Contains(p) && (best.Pattern == "" || best.Pattern.Contains(r.Pattern)) {
 			best = r
 		}
 	}

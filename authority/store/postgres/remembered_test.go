@@ -127,6 +127,7 @@ func TestI1_ADecisionOnMemoryIsNotCommittedAfterAnyChange(t *testing.T) {
 		"longer freeze":    {known: freeze, sql: `UPDATE reservation SET expires_at = now()`},
 		"lifted freeze":    {known: freeze, sql: `UPDATE reservation SET state = 'released'`},
 		"generation":       {sql: `UPDATE authority SET generation = generation + 1`},
+		"domains":          {sql: `UPDATE authority SET domains = 'other'`},
 		"switchover":       {sql: `UPDATE authority SET switchover = 'nonce', switchover_at = now()`},
 		"command":          {sql: `INSERT INTO command VALUES ('p', 'C', '', '{}', now())`, batch: store.Batch{Commands: []store.Command{{Principal: "p", ID: "C"}}}},
 		"named request":    {sql: `INSERT INTO waiter VALUES ('W', 'S', '', '', '', false, now(), 'left', now(), '{}')`, batch: store.Batch{Waiters: []string{"W"}}},
