@@ -20,13 +20,19 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/store"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/wire"
 )
 
 // toStatus translates the domain's errors, once.
 func toStatus(err error) error {
 	if err == nil {
 		return nil
+	}
+	if no, ok := errors.AsType[*domain.RefusedError](err); ok {
+		a := lease.Answer{Code: lease.Rejected, Reason: lease.Reason(no.Reason), Detail: no.Detail, Site: no.Site}
+		return refused("", a, wire.ToAnswer(a, false, time.Time{}))
 	}
 	return &statusError{status.New(codeOf(err), coordinator.Public(err)), err}
 }

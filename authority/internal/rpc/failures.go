@@ -49,7 +49,11 @@ func (f failures) intercept(ctx context.Context, req any, info *grpc.UnaryServer
 // problem is the edge of JSON. It answers what concerns the key as DESIGN 8 says.
 func (f failures) problem(r *http.Request, err error) rest.Problem {
 	if door.TooLarge(r) {
-		p := rest.ProblemOf(status.New(codes.InvalidArgument, door.TooLargeText(maxBody)))
+		limit := int64(maxBody)
+		if carriesLetter(r) {
+			limit = maxLetterBody
+		}
+		p := rest.ProblemOf(status.New(codes.InvalidArgument, door.TooLargeText(limit)))
 		p.Status = http.StatusRequestEntityTooLarge
 		return p.Because("too-large")
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/rpc/rest"
 	"github.com/forgeyard/concurrency/authority/internal/sitelink"
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/door"
 )
@@ -33,7 +34,7 @@ type PeopleServer struct {
 // NewPeopleServer makes the server. It opens nothing.
 func NewPeopleServer(c PeopleConfig) (*PeopleServer, error) {
 	failed := failures{c.Log.Named("people")}
-	calls := grpc.NewServer(append(ability.ServerOptions(ability.Authority), grpc.MaxRecvMsgSize(maxBody), grpc.ChainUnaryInterceptor(failed.intercept))...)
+	calls := newCalls(failed, maxBody)
 	api, err := rest.New(failed.problem, failed.log)
 	if err != nil {
 		return nil, err
@@ -50,7 +51,7 @@ func NewPeopleServer(c PeopleConfig) (*PeopleServer, error) {
 	}
 	stopping, stop := context.WithCancel(context.Background())
 	server := &http.Server{
-		Handler:           c.withSites(withPages(stopping, authenticated(c.Known, door.New(calls, newKeyed(api), bodyLimits())), c.Dashboard)),
+		Handler:           c.withSites(withPages(stopping, authenticated(c.Known, c.doors(calls, newKeyed(api), failed)), c.Dashboard)),
 		TLSConfig:         &tls.Config{Certificates: []tls.Certificate{c.Certificate}, MinVersion: tls.VersionTLS13},
 		MaxHeaderBytes:    maxHeader,
 		ReadHeaderTimeout: 10 * time.Second,
@@ -59,6 +60,25 @@ func NewPeopleServer(c PeopleConfig) (*PeopleServer, error) {
 	}
 	server.RegisterOnShutdown(stop)
 	return &PeopleServer{http: server, api: api}, nil
+}
+
+func newCalls(failed failures, limit int) *grpc.Server {
+	return grpc.NewServer(append(ability.ServerOptions(ability.Authority), grpc.MaxRecvMsgSize(limit), grpc.ChainUnaryInterceptor(failed.intercept))...)
+}
+
+// doors gives the letters of sites a wider door than other requests. A gRPC server has one limit for
+// all its calls, so they have a server of their own.
+func (c PeopleConfig) doors(calls, json http.Handler, failed failures) http.Handler {
+	letters := newCalls(failed, maxLetterBody)
+	pb.RegisterSiteServiceServer(letters, c.sites())
+	usual, wide := door.New(calls, json, bodyLimits()), door.New(letters, json, door.Limits{Bytes: maxLetterBody, Within: door.BodyTimeout})
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if carriesLetter(r) {
+			wide.ServeHTTP(w, r)
+			return
+		}
+		usual.ServeHTTP(w, r)
+	})
 }
 
 // withSites serves other sites. Their signatures authenticate them.

@@ -46,8 +46,13 @@ func (c PeopleConfig) services() []service {
 		offer[pb.DoctorServiceServer](&Checks{Doctor: c.Doctor}, pb.RegisterDoctorServiceServer, pb.RegisterDoctorServiceHandlerServer),
 		offer[pb.AuditServiceServer](&Audit{Coordinator: c.People}, pb.RegisterAuditServiceServer, pb.RegisterAuditServiceHandlerServer),
 		offer[pb.RequestServiceServer](&Requests{Coordinator: c.People}, pb.RegisterRequestServiceServer, pb.RegisterRequestServiceHandlerServer),
+		offer[pb.SiteServiceServer](c.sites(), pb.RegisterSiteServiceServer, pb.RegisterSiteServiceHandlerServer),
 		offer[pb.EnrollmentServiceServer](&Enrolment{Coordinator: c.Nodes}, pb.RegisterEnrollmentServiceServer, nil),
 	}
+}
+
+func (c PeopleConfig) sites() *Sites {
+	return &Sites{Service: c.Sites, Link: c.SiteLink, Coordinator: c.People}
 }
 
 // service registers one service for gRPC and for JSON.

@@ -1,0 +1,35 @@
+package sites
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/shared/domain"
+)
+
+// Around is Overview with only the domain that covers a scope or pattern, and those inside it. An
+// empty text selects all.
+func (s *Service) Around(ctx context.Context, p access.Person, text string) (Overview, error) {
+	all, err := s.Overview(ctx, p)
+	if text = strings.TrimSpace(text); err != nil || text == "" || text == string(domain.Rest) {
+		return all, err
+	}
+	pattern, err := domain.ParsePattern(text)
+	if err != nil {
+		return Overview{}, input.ScopeError("domain", text, err)
+	}
+	if !p.MayOnPart(access.Read, string(pattern)) { // the list would name an owner that may be wrong
+		return Overview{}, p.MayOn(access.Read, string(pattern))
+	}
+	covering := domain.Rest
+	for _, d := range all.Domains {
+		if d.Pattern.Contains(pattern) && covering.Contains(d.Pattern) {
+			covering = d.Pattern
+		}
+	}
+	all.Domains = slices.DeleteFunc(all.Domains, func(d Domain) bool { return d.Pattern != covering && !pattern.Contains(d.Pattern) })
+	return all, nil
+}
