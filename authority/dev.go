@@ -35,9 +35,10 @@ const (
 // Dev is an authority for one machine: own CA, embedded store, loopback only.
 // Everything is made under one directory at the first start and kept.
 type Dev struct {
-	dir     string
-	tenants []string
-	former  Addresses // that this start prefers
+	dir      string
+	tenants  []string
+	siteName string
+	former   Addresses // that this start prefers
 }
 
 // NewDev prepares dir and completes cfg with what lies there.
@@ -58,7 +59,7 @@ func NewDev(dir string, tenants []string, cfg *Config) (*Dev, error) {
 	if err := d.certificates(cfg); err != nil {
 		return nil, err
 	}
-	if err := d.keys(cfg); err != nil {
+	if err := errors.Join(d.keys(cfg), d.site(&cfg.Site)); err != nil {
 		return nil, err
 	}
 	admin, err := d.secret(d.AdminTokenFile(), access.NewSecret())
@@ -219,7 +220,7 @@ func (d *Dev) Announce(at Addresses) error {
 	if err := write(r.OperatorConfig, text); err != nil {
 		return err
 	}
-	if err := d.remember(at); err != nil {
+	if err := errors.Join(d.remember(at), d.rememberSite()); err != nil {
 		return err
 	}
 	return writeJSON(d.path(places.ReadyFile), r)

@@ -4,13 +4,13 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"os"
 	"time"
 
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/domainmap"
+	"github.com/forgeyard/concurrency/authority/internal/setup"
 	"github.com/forgeyard/concurrency/authority/internal/sitelink"
 	"github.com/forgeyard/concurrency/authority/internal/sites"
 	"github.com/forgeyard/concurrency/shared/conffile"
@@ -59,11 +59,7 @@ func (c SiteConfig) validate(p *conffile.Problems) {
 }
 
 func (c SiteConfig) signer() (signed.Signer, error) {
-	text, err := os.ReadFile(c.KeyFile)
-	if err != nil {
-		return signed.Signer{}, err
-	}
-	signer, err := signed.ParseSigner(text)
+	signer, err := setup.ReadSiteKey(c.KeyFile)
 	if err == nil {
 		_, err = sitelink.New(sitelink.Config{Signer: signer})
 	}

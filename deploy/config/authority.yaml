@@ -43,6 +43,15 @@ receipt_key_file: /etc/forgeyard/receipt.key
 #   key_file: /etc/forgeyard/signing.pem
 #   life: 1h   # of a token; sidecars renew it in time
 
+# For one of several authorities that share scopes. See docs/sites.md. Name and key are the
+# same on every replica: forgeyard-authority site-key /etc/forgeyard/site.pem
+# Every replica must reach listen.people of the other sites, without a proxy.
+# site:
+#   name: east
+#   key_file: /etc/forgeyard/site.pem
+#   down_for: 1m   # another site must have been down so long before a take-over; at least 10s
+#   ca_file: /etc/forgeyard/sites-ca.pem   # if another site's certificate is from neither its tls.ca nor a CA of this system
+
 timing:
   max_ttl: 1m
   lock_delay: 2500ms   # sidecars with a longer ttl need more: their margin + this >= 500ms + ttl/5

@@ -37,7 +37,7 @@ func newRoot(environ []string) *cobra.Command {
 		SilenceUsage: true, SilenceErrors: true, Version: buildinfo.Software(authority.Software),
 	}
 	l := &loader{environ: environ}
-	root.AddCommand(initCommand(), serveCommand(l), migrateCommand(l), checkCommand(l), devCommand(l), caCommand(l), recoverCommand(l), switchoverCommand(l))
+	root.AddCommand(initCommand(), serveCommand(l), migrateCommand(l), checkCommand(l), devCommand(l), caCommand(l), siteKeyCommand(), recoverCommand(l), switchoverCommand(l))
 	return root
 }
 

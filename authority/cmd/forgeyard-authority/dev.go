@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -25,9 +26,9 @@ other programs look for it.`
 
 // devOptions are dev's own flags.
 type devOptions struct {
-	dir, policyFile    string
-	nodes, people, ops string
-	tenants            []string
+	dir, policyFile, site string
+	nodes, people, ops    string
+	tenants               []string
 }
 
 func devCommand(l *loader) *cobra.Command {
@@ -49,6 +50,7 @@ func devCommand(l *loader) *cobra.Command {
 	f.StringVar(&o.people, "listen-people", "127.0.0.1:0", "address for gRPC and JSON")
 	f.StringVar(&o.ops, "listen-ops", "127.0.0.1:0", "address for health and metrics")
 	f.StringVar(&o.policyFile, "policy-file", "", "YAML file with the policy section of the configuration")
+	f.StringVar(&o.site, "site", "", "`name` of this authority as one of several sites; later starts keep it")
 	f.StringSliceVar(&o.tenants, "tenant", []string{authority.DevTenant}, "tenants that nodes are enrolled for")
 	return cmd
 }
@@ -62,12 +64,24 @@ func (o *devOptions) advise(err error) error {
 	return places.Foreign(err, "keep the files elsewhere with --data-dir DIR")
 }
 
-func (l *loader) dev(cmd *cobra.Command, cfg authority.Config, o *devOptions) error {
+// apply writes the flags into cfg.
+func (o *devOptions) apply(cfg *authority.Config) error {
 	cfg.Listen = authority.ListenConfig{Nodes: o.nodes, People: o.people, Ops: o.ops}
+	if err := checkSiteFlag(o.site); err != nil {
+		return fmt.Errorf("--site %w", err)
+	}
+	cfg.Site.Name = cmp.Or(o.site, cfg.Site.Name)
 	if o.policyFile != "" {
 		if err := conffile.Load(&cfg.Policy, conffile.Sources{Path: o.policyFile}); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+func (l *loader) dev(cmd *cobra.Command, cfg authority.Config, o *devOptions) error {
+	if err := o.apply(&cfg); err != nil {
+		return err
 	}
 	usual, err := places.Of(l.environ).Dev()
 	if o.dir == "" {

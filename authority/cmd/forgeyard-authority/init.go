@@ -29,8 +29,8 @@ const (
 
 // initOptions are init's flags.
 type initOptions struct {
-	dir, data, store, admin, user string
-	hosts                         []string
+	dir, data, store, admin, user, site string
+	hosts                               []string
 }
 
 func initCommand() *cobra.Command {
@@ -51,6 +51,7 @@ func initCommand() *cobra.Command {
 	f.StringVar(&o.store, "store", authority.StoreSQLite, "sqlite, or the postgres:// address of a database")
 	f.StringSliceVar(&o.hosts, "host", nil, "`name` or address by which sidecars and people reach this authority, several with commas (default: those of this machine)")
 	f.StringVar(&o.admin, "admin", "admin", "name of the first administrator, as the audit log shows it")
+	f.StringVar(&o.site, "site", "", "`name` of this authority as one of several sites; makes its key")
 	f.StringVar(&o.user, "user", packagedUser, "`name` or number of the service's user, which gets the keys; only root can give them away")
 	return cmd
 }
@@ -77,7 +78,7 @@ func (o initOptions) run(out io.Writer, given func(flag string) bool) error {
 // resolve checks the flags and completes them.
 func (o initOptions) resolve() (setup.Options, error) {
 	var p conffile.Problems
-	out := setup.Options{Admin: o.admin, Now: time.Now()}
+	out := setup.Options{Admin: o.admin, Site: o.site, Now: time.Now()}
 	var err error
 	out.Dir, err = filepath.Abs(o.dir)
 	p.Add("--dir", err)
@@ -92,6 +93,7 @@ func (o initOptions) resolve() (setup.Options, error) {
 	if strings.TrimSpace(o.admin) == "" {
 		p.Addf("--admin", "%q: must be a name", o.admin)
 	}
+	p.Add("--site", checkSiteFlag(o.site))
 	hosts := o.hosts
 	if len(hosts) == 0 {
 		hosts = machineHosts()

@@ -48,6 +48,9 @@ func (o initOptions) ignored(want setup.Options, cfg authority.Config, given fun
 		out = append(out, fmt.Sprintf("--host was ignored. To replace the server certificate: %s",
 			places.CommandLine("forgeyard-authority", "ca", "renew-server", "-c", config, "--host", strings.Join(o.hosts, ","))))
 	}
+	if given("site") && cfg.Site.Name == "" && o.site != "" {
+		out = append(out, "--site was ignored. To make this authority a site: "+places.CommandLine("forgeyard-authority", "site-key", want.In(setup.SiteKeyFile)))
+	}
 	edit := func(flag, field string, same bool) {
 		if given(flag) && !same {
 			out = append(out, fmt.Sprintf("--%s was ignored: change %s in %s instead", flag, field, config))
@@ -55,6 +58,7 @@ func (o initOptions) ignored(want setup.Options, cfg authority.Config, given fun
 	}
 	edit("store", "store", cfg.Store.URL == want.StoreURL)
 	edit("data-dir", "store.memory_path and store.path", filepath.Dir(filepath.Dir(cfg.Store.MemoryPath)) == want.DataDir)
+	edit("site", "site.name", cfg.Site.Name == o.site || cfg.Site.Name == "")
 	edit("admin", "people.tokens", slices.ContainsFunc(cfg.People.Tokens, func(t access.Token) bool { return t.Name == o.admin }))
 	return out
 }

@@ -37,16 +37,19 @@ type file struct {
 	service bool // belongs to the service's user; the others to whoever calls Make
 }
 
-func files() []file {
-	return []file{
+func files(site bool) []file {
+	all := []file{
 		{"ca.pem", 0o644, false}, {"ca-key.pem", 0o600, true},
 		{"server.pem", 0o644, false}, {"server-key.pem", 0o600, true},
 		{"receipt.key", 0o600, true}, {"signing.pem", 0o600, true},
 		// Who cannot read the token must not be led to it: the command takes the first
 		// operator.yaml that it can read.
 		{"admin.token", 0o600, false}, {"operator.yaml", 0o600, false},
-		{ConfigFile, 0o600, true},
 	}
+	if site {
+		all = append(all, file{SiteKeyFile, 0o600, true})
+	}
+	return append(all, file{ConfigFile, 0o600, true})
 }
 
 // write makes the content of every file in the folder to.
@@ -80,12 +83,17 @@ func (o Options) write(to string) error {
 			return err
 		}
 	}
+	if o.Site != "" {
+		if err := MakeSiteKey(in(SiteKeyFile), nil); err != nil {
+			return err
+		}
+	}
 	return o.finish(to)
 }
 
 // finish gives the files their modes and owners, and waits for the disk.
 func (o Options) finish(dir string) error {
-	for _, want := range files() {
+	for _, want := range files(o.Site != "") {
 		f, err := os.Open(filepath.Join(dir, want.name))
 		if err != nil {
 			return err

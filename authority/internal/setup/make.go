@@ -20,6 +20,7 @@ type Options struct {
 	StoreURL string // of Postgres; empty: the embedded store
 	Hosts    Hosts  // of the server's certificate
 	Admin    string // name of the first administrator
+	Site     string // name of the site; empty: the authority is none
 	Owner    *Owner // of what the service reads and writes; nil: the user of this process
 	Now      time.Time
 }
@@ -69,7 +70,7 @@ func Make(o Options) (err error) {
 	if err := place(o.Dir); err != nil {
 		return err
 	}
-	if there := existing(o.Dir); len(there) > 0 {
+	if there := o.existing(); len(there) > 0 {
 		return &ExistsError{Dir: o.Dir, Files: there}
 	}
 	staged := o.In(unfinished)
@@ -109,10 +110,10 @@ func lock(dir string) (unlock func(), err error) {
 }
 
 // existing lists the files that Make would have to overwrite.
-func existing(dir string) []string {
+func (o Options) existing() []string {
 	var out []string
-	for _, f := range files() {
-		if _, err := os.Lstat(filepath.Join(dir, f.name)); !errors.Is(err, fs.ErrNotExist) {
+	for _, f := range files(o.Site != "") {
+		if _, err := os.Lstat(o.In(f.name)); !errors.Is(err, fs.ErrNotExist) {
 			out = append(out, f.name)
 		}
 	}
@@ -126,7 +127,8 @@ func place(dir string) error {
 	if _, err := os.Stat(from); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	for _, f := range files() {
+	_, noSite := os.Lstat(filepath.Join(from, SiteKeyFile)) // the call that made them may have had other options
+	for _, f := range files(noSite == nil) {
 		if err := put(filepath.Join(from, f.name), filepath.Join(dir, f.name)); err != nil {
 			return errors.Join(err, takeBack(from, dir))
 		}
@@ -149,7 +151,7 @@ func put(from, to string) error {
 
 func takeBack(from, dir string) error {
 	var errs []error
-	for _, f := range files() {
+	for _, f := range files(true) {
 		if to := filepath.Join(dir, f.name); same(filepath.Join(from, f.name), to) {
 			errs = append(errs, os.Remove(to))
 		}

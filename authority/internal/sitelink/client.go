@@ -112,7 +112,7 @@ func (l *Link) security(trust string) *tls.Config {
 func advise(to domain.Peer, err error) error {
 	switch {
 	case errors.As(err, new(x509.HostnameError)):
-		return fmt.Errorf("%w; use an address that the certificate names, or make another one at %s with `forgeyard-authority server renew --host`", err, to.Name)
+		return fmt.Errorf("%w; use an address that the certificate names, or make another one at %s with `forgeyard-authority ca renew-server --host`", err, to.Name)
 	case errors.As(err, new(x509.UnknownAuthorityError)):
 		return fmt.Errorf("%w; name the CA of the certificate at %s in site.ca_file here", err, to.Address)
 	}

@@ -1,0 +1,97 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path/filepath"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"github.com/forgeyard/concurrency/authority/internal/setup"
+	"github.com/forgeyard/concurrency/authority/internal/sitelink"
+	"github.com/forgeyard/concurrency/authority/internal/sites"
+	"github.com/forgeyard/concurrency/shared/domain"
+)
+
+const siteKeyLong = `Make the key with which this authority signs what it tells other sites. All replicas
+need the same file. An existing file is never replaced.
+
+To change the key, use --rotate and restart the replicas. The other sites take the new
+key over when they next hear from this one. Then use --retire and restart again.`
+
+// siteKeyOptions are site-key's flags.
+type siteKeyOptions struct {
+	rotate, retire bool
+	user           string
+}
+
+func siteKeyCommand() *cobra.Command {
+	var o siteKeyOptions
+	cmd := &cobra.Command{
+		Use: "site-key FILE", Short: "Make or change the key of this site", Long: siteKeyLong, Args: cobra.ExactArgs(1),
+		Example: "  forgeyard-authority site-key " + packagedDir + "/" + setup.SiteKeyFile,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			path, err := filepath.Abs(args[0])
+			if err == nil {
+				err = o.run(cmd.OutOrStdout(), path)
+			}
+			if err != nil {
+				return fmt.Errorf("site-key %s: %w", args[0], err)
+			}
+			return nil
+		},
+	}
+	f := cmd.Flags()
+	f.BoolVar(&o.rotate, "rotate", false, "put a new key before the one in the file")
+	f.BoolVar(&o.retire, "retire", false, "keep only the first key of the file")
+	f.StringVar(&o.user, "user", packagedUser, "`name` or number of the service's user, which gets a new file; only root can give it away")
+	cmd.MarkFlagsMutuallyExclusive("rotate", "retire")
+	return cmd
+}
+
+func (o siteKeyOptions) run(out io.Writer, path string) error {
+	next, err := o.change(path)
+	if err != nil {
+		return err
+	}
+	signer, err := setup.ReadSiteKey(path)
+	if err != nil {
+		return err
+	}
+	link, err := sitelink.New(sitelink.Config{Signer: signer})
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(out, "The code of this site is %s.\nGive %s to every replica, and restart them%s\n", sites.Code(link.Credentials()), path, next)
+	return nil
+}
+
+// change returns the end of the advice.
+func (o siteKeyOptions) change(path string) (string, error) {
+	switch {
+	case o.rotate:
+		return ".\nWhen every other site has heard from this one since, remove the former key with --retire.", setup.RotateSiteKey(path)
+	case o.retire:
+		return ".", setup.RetireSiteKeys(path)
+	}
+	owner, err := ownerOf(o.user)
+	if err != nil {
+		return "", fmt.Errorf("--user: %w", err)
+	}
+	err = setup.MakeSiteKey(path, owner)
+	if errors.Is(err, fs.ErrExist) {
+		err = errors.New("the file exists, and is not replaced; to change the key in it, use --rotate")
+	}
+	return " with:\n\nsite:\n  name: NAME\n  key_file: " + strconv.Quote(path), err
+}
+
+// checkSiteFlag takes an empty name.
+func checkSiteFlag(name string) error {
+	if name != "" && domain.CheckName(name) != nil {
+		return fmt.Errorf("%q: must be 1 to 63 of a-z, 0-9 and -, and not begin with -", name)
+	}
+	return nil
+}
