@@ -115,6 +115,9 @@ func (r Row) Partner(site string) string {
 // Involves reports whether the site is the owner or the standby.
 func (c Claim) Involves(site string) bool { return c.Site == site || c.Standby == site }
 
+// Ahead reports whether the generation lies more than a day ahead of a clock (S13).
+func (c Claim) Ahead(now time.Time) bool { return ahead(c.Generation, now) }
+
 // Draining reports whether the owner lets holders finish before a handover.
 func (r Row) Draining() bool { return r.Handover.To != "" && r.Handover.To == r.Standby }
 

@@ -84,6 +84,16 @@ func (s State) PeerNames() []string {
 	return names
 }
 
+// SharedWith counts the domains of which this site and another one are owner and standby.
+func (s State) SharedWith(site string) (n int) {
+	for _, r := range s.Rows {
+		if r.Involves(site) && r.Involves(s.Site) {
+			n++
+		}
+	}
+	return n
+}
+
 // Row finds the row with exactly this pattern.
 func (s State) Row(p Pattern) (Row, bool) {
 	if i, ok := s.index(p); ok {

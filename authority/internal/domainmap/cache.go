@@ -45,6 +45,7 @@ type Cache struct {
 	behind     bool // the store has an older state than this replica has seen
 	remembered domain.State
 	presence   domain.Presence
+	observed   observed
 }
 
 // New returns a cache of no domains. memory may be nil. One that cannot be read counts as empty.
@@ -91,6 +92,7 @@ func (c *Cache) Read(ctx context.Context) (Records, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if number > c.installed {
+		c.observed.last, c.observed.readAt = r.SiteRecords, c.clock.Boot()
 		if c.installed, c.behind = number, r.Behind(); c.version != r.Domains {
 			c.version, c.domains = r.Domains, r.State.Index()
 		}
@@ -121,7 +123,8 @@ func (c *Cache) Remember(s domain.State) {
 	}
 	c.mu.Unlock()
 	if newer && c.memory != nil {
-		if err := c.memory.Save(s); err != nil {
+		err := c.memory.Save(s)
+		if c.noteSaved(err); err != nil {
 			c.log.Warn("the outside memory of the domains does not work", zap.Error(err))
 		}
 	}

@@ -3,6 +3,8 @@ package sites
 import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
+
+	"github.com/forgeyard/concurrency/shared/domain"
 )
 
 type metrics struct {
@@ -11,9 +13,9 @@ type metrics struct {
 	ignored   prometheus.Counter
 }
 
-func newMetrics(r prometheus.Registerer) *metrics {
-	with := promauto.With(r)
-	return &metrics{
+func newMetrics(s *Service) *metrics {
+	with := promauto.With(s.replica.Metrics)
+	m := &metrics{
 		events: with.NewCounterVec(prometheus.CounterOpts{
 			Name: "forgeyard_site_events_total", Help: "Changes of sites and domains, by the action of their audit line.",
 		}, []string{"action"}),
@@ -24,4 +26,82 @@ func newMetrics(r prometheus.Registerer) *metrics {
 			Name: "forgeyard_site_answers_ignored_total", Help: "Answers of other sites to a question that was not open any more.",
 		}),
 	}
+	// An alert on the rise of a series misses the first event unless the series begins at 0.
+	for _, a := range []domain.Action{domain.CameBack, domain.GivenUp, domain.Gained, domain.Lost, domain.Tied, domain.HandedOver, domain.TakenOver} {
+		m.events.WithLabelValues(string(a))
+	}
+	m.questions.WithLabelValues("answered")
+	m.questions.WithLabelValues("failed")
+	if s.replica.Metrics != nil {
+		s.replica.Metrics.MustRegister(newGauges(s))
+	}
+	return m
+}
+
+// gauges show what the replica has read last, so a scrape reads no store. An authority without other
+// sites has only the first one.
+type gauges struct {
+	service                                   *Service
+	serves, in, starts, domains, heard, share *prometheus.Desc
+}
+
+var _ prometheus.Collector = gauges{}
+
+func newGauges(s *Service) gauges {
+	desc := func(name, help string, labels ...string) *prometheus.Desc {
+		return prometheus.NewDesc(name, help, labels, nil)
+	}
+	return gauges{
+		service: s,
+		serves:  desc("forgeyard_site_serves_nodes", "0 while this replica renews no session, because its site does not know what it owns."),
+		in:      desc("forgeyard_site_replica_in", "1 while this replica knows that its site was not down."),
+		starts:  desc("forgeyard_site_starts", "Times that the site has come back."),
+		domains: desc("forgeyard_site_domains", "Domains that the site knows, by condition.", "condition"),
+		heard:   desc("forgeyard_site_heard_seconds_ago", "Age of the last message of another site, or -1 before the first.", "peer"),
+		share:   desc("forgeyard_site_shared_domains", "Domains of which this site and another one are owner and standby.", "peer"),
+	}
+}
+
+// Describe implements prometheus.Collector.
+func (g gauges) Describe(out chan<- *prometheus.Desc) {
+	for _, d := range []*prometheus.Desc{g.serves, g.in, g.starts, g.domains, g.heard, g.share} {
+		out <- d
+	}
+}
+
+// Collect implements prometheus.Collector.
+func (g gauges) Collect(out chan<- prometheus.Metric) {
+	set := func(d *prometheus.Desc, value float64, labels ...string) {
+		out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, labels...)
+	}
+	s := g.service
+	set(g.serves, oneIf(s.replica.Engine.Renews() == nil))
+	r := s.cache.Last()
+	if !r.State.InUse() {
+		return
+	}
+	set(g.in, oneIf(s.cache.Presence().In(s.replica.Clock.Boot())))
+	set(g.starts, float64(r.State.Starts))
+	counts := map[Condition]float64{}
+	for _, row := range r.State.Rows {
+		counts[s.describe(r, row).Condition]++
+	}
+	for _, c := range Conditions() {
+		set(g.domains, counts[c], string(c))
+	}
+	for _, name := range r.State.PeerNames() {
+		ago := -1.0
+		if at, ok := r.Heard[name]; ok {
+			ago = max(r.Now.Sub(at), 0).Seconds()
+		}
+		set(g.heard, ago, name)
+		set(g.share, float64(r.State.SharedWith(name)), name)
+	}
+}
+
+func oneIf(holds bool) float64 {
+	if holds {
+		return 1
+	}
+	return 0
 }

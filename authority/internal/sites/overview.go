@@ -93,9 +93,7 @@ const missedQuestions = 3
 func (s *Service) site(r domainmap.Records, peer domain.Peer, admin bool) Site {
 	out := Site{Name: peer.Name, Address: peer.Address, Code: Code(peer.Credentials), HeardAt: r.Heard[peer.Name]}
 	out.Silent = out.HeardAt.IsZero() || r.Now.Sub(out.HeardAt) > missedQuestions*askAtLeast
-	for _, row := range r.State.Rows {
-		out.Partner = out.Partner || (row.Involves(peer.Name) && row.Involves(r.State.Site))
-	}
+	out.Partner = r.State.SharedWith(peer.Name) > 0
 	if admin {
 		out.Failure = s.talks.of(peer.Name).failure
 	}

@@ -50,7 +50,7 @@ func New(core *coordinator.Core, cfg Config) *Service {
 	cfg.DownFor = cmp.Or(cfg.DownFor, DefaultDownFor)
 	r := core.Config()
 	s := &Service{cfg: cfg, core: core, replica: r, cache: r.Engine.Domains(), log: r.Log.Named("sites"), changed: make(chan struct{}, 1)}
-	s.metrics = newMetrics(r.Metrics)
+	s.metrics = newMetrics(s)
 	return s
 }
 
@@ -165,6 +165,9 @@ func auditLine(at time.Time, e domain.Event) lease.Audit {
 
 func (s *Service) happened(e domain.Event) {
 	s.metrics.events.WithLabelValues(string(e.Action)).Inc()
+	if e.Action == domain.Tied {
+		s.cache.NoteTie(e.Pattern)
+	}
 	level := zap.InfoLevel
 	if e.By != "" || e.Action == domain.GivenUp || e.Action == domain.Lost || e.Action == domain.Tied {
 		level = zap.WarnLevel

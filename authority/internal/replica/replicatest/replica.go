@@ -16,6 +16,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
+	"github.com/forgeyard/concurrency/authority/internal/domainmap"
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/fold"
 	"github.com/forgeyard/concurrency/authority/internal/replica"
@@ -73,6 +74,7 @@ type Config struct {
 	Version  uint64 // of the policies; 0: 1
 	Name     string // empty: replica-1
 	Software string
+	Memory   domainmap.Memory // of the domains
 }
 
 // Replica is a started engine with its use cases.
@@ -99,7 +101,7 @@ func Start(t testing.TB, c Config) *Replica {
 	if c.Name == "" {
 		c.Name = "replica-1"
 	}
-	r.Engine, r.Core = replica.Assemble(replica.Config{Policies: r.Policies, Retention: replica.DefaultRetention(), Core: coordinator.Config{
+	r.Engine, r.Core = replica.Assemble(replica.Config{Policies: r.Policies, Retention: replica.DefaultRetention(), Memory: c.Memory, Core: coordinator.Config{
 		Store: c.Store, Clock: c.Clock, Roster: roster.New(time.Minute, r.Metrics), Moved: func([]fold.Moved) {}, Log: zap.New(logs), Metrics: r.Metrics,
 		Sealer:  fold.Sealer{Authority: "authority", Key: epoch.ReceiptKey{7}},
 		Replica: c.Name, Software: c.Software, Incarnation: ulid.Make().String(),
