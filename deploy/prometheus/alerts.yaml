@@ -232,6 +232,82 @@ groups:
           summary: "Health checks of {{ $labels.instance }} cannot run."
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/authority.md#a-check-cannot-run
 
+  - name: forgeyard-sites
+    rules:
+      - alert: ForgeyardDomainWaits
+        expr: max by (job) (forgeyard_doctor_severity{check="domains"} == 3)
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The site grants nothing in a domain until another site has answered."
+          runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/sites.md#a-domain-waits-for-an-answer
+      - alert: ForgeyardReplicaServesNoNode
+        expr: forgeyard_site_serves_nodes == 0
+        for: 3m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} renews no session, because its site does not know what it owns."
+          runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/sites.md#a-replica-serves-no-node
+      - alert: ForgeyardSiteNotHeard
+        expr: max by (job) (forgeyard_doctor_severity{check="sites"} == 1)
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "A site that shares a domain with this one is not heard."
+          runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/sites.md#a-site-is-not-heard
+      - alert: ForgeyardHandoverNotFetched
+        expr: max by (job) (forgeyard_doctor_severity{check="handovers"} == 3)
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "A domain was handed over, and its new owner has not fetched it."
+          runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/sites.md#a-handover-is-stuck
+      - alert: ForgeyardHandoverStands
+        expr: max by (job) (forgeyard_doctor_severity{check="handovers"} == 1)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A handover has lasted for longer than doctor.long_wait."
+          runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/sites.md#a-handover-is-stuck
+      - alert: ForgeyardDomainUnseen
+        expr: max by (job) (forgeyard_doctor_severity{check="domains"} == 1)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "A domain stays closed after a take-over until a person has looked."
+          runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/sites.md#a-domain-is-closed-after-a-takeover
+      - alert: ForgeyardDomainLost
+        expr: |-
+          max by (job) (
+            increase(forgeyard_site_events_total{action="domain-lost"}[1h]) > 0
+            or (forgeyard_site_events_total{action="domain-lost"} > 0 and on (job, instance) time() - process_start_time_seconds < 3600)
+          )
+        labels: {severity: warning}
+        annotations:
+          summary: "Another site has taken a domain of this one."
+          runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/sites.md#a-domain-was-lost
+      - alert: ForgeyardSitesTied
+        expr: max by (job) (forgeyard_doctor_severity{check="generations"} == 3)
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Two sites claimed a domain with the same generation."
+          runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/sites.md#two-sites-claimed-one-generation
+      - alert: ForgeyardGenerationAhead
+        expr: max by (job) (forgeyard_doctor_severity{check="generations"} == 1)
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "The generation of a domain lies more than a day ahead of the clock."
+          runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/sites.md#a-generation-is-ahead-of-the-clock
+      - alert: ForgeyardSiteWithoutMemory
+        expr: max by (job) (forgeyard_doctor_severity{check="site-memory"} == 1)
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "After a restore, this site would wait for every other site."
+          runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/sites.md#the-domains-have-no-outside-memory
+
   - name: forgeyard-nodes
     rules:
       - alert: ForgeyardNodesRenewLate

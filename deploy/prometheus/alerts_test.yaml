@@ -397,3 +397,125 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 20m
         exp_samples: [{labels: '{alertname="ForgeyardKillTimerBroken"}', value: 1}]
+
+  - name: ForgeyardDomainWaits
+    interval: 1m
+    input_series:
+      - {series: 'up{job="forgeyard-authority",instance="authority-1"}', values: 1x15}
+      - {series: 'forgeyard_doctor_severity{job="forgeyard-authority",instance="authority-1",check="domains"}', values: 0 3x15}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{alertname="ForgeyardDomainWaits"}', value: 1}]
+
+  - name: ForgeyardReplicaServesNoNode
+    interval: 1m
+    input_series:
+      - {series: 'up{job="forgeyard-authority",instance="authority-1"}', values: 1x15}
+      - {series: 'forgeyard_site_serves_nodes{job="forgeyard-authority",instance="authority-1"}', values: 1 0x15}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{alertname="ForgeyardReplicaServesNoNode"}', value: 1}]
+
+  - name: ForgeyardSiteNotHeard
+    interval: 1m
+    input_series:
+      - {series: 'up{job="forgeyard-authority",instance="authority-1"}', values: 1x15}
+      - {series: 'forgeyard_doctor_severity{job="forgeyard-authority",instance="authority-1",check="sites"}', values: 0 1x15}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{alertname="ForgeyardSiteNotHeard"}', value: 1}]
+
+  - name: ForgeyardHandoverNotFetched
+    interval: 1m
+    input_series:
+      - {series: 'up{job="forgeyard-authority",instance="authority-1"}', values: 1x15}
+      - {series: 'forgeyard_doctor_severity{job="forgeyard-authority",instance="authority-1",check="handovers"}', values: 0 3x15}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{alertname="ForgeyardHandoverNotFetched"}', value: 1}]
+
+  - name: ForgeyardHandoverStands
+    interval: 1m
+    input_series:
+      - {series: 'up{job="forgeyard-authority",instance="authority-1"}', values: 1x15}
+      - {series: 'forgeyard_doctor_severity{job="forgeyard-authority",instance="authority-1",check="handovers"}', values: 0 1x15}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{alertname="ForgeyardHandoverStands"}', value: 1}]
+
+  - name: ForgeyardDomainUnseen
+    interval: 1m
+    input_series:
+      - {series: 'up{job="forgeyard-authority",instance="authority-1"}', values: 1x20}
+      - {series: 'forgeyard_doctor_severity{job="forgeyard-authority",instance="authority-1",check="domains"}', values: 0 1x20}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="ForgeyardDomainUnseen"}', value: 1}]
+
+  - name: ForgeyardDomainLost
+    interval: 1m
+    input_series:
+      - {series: 'up{job="forgeyard-authority",instance="authority-1"}', values: 1x15}
+      - {series: 'forgeyard_site_events_total{job="forgeyard-authority",instance="authority-1",action="domain-lost"}', values: 0x5 1x15}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{alertname="ForgeyardDomainLost"}', value: 1}]
+
+  - name: ForgeyardSitesTied
+    interval: 1m
+    input_series:
+      - {series: 'up{job="forgeyard-authority",instance="authority-1"}', values: 1x15}
+      - {series: 'forgeyard_doctor_severity{job="forgeyard-authority",instance="authority-1",check="generations"}', values: 0 3x15}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{alertname="ForgeyardSitesTied"}', value: 1}]
+
+  - name: ForgeyardGenerationAhead
+    interval: 1m
+    input_series:
+      - {series: 'up{job="forgeyard-authority",instance="authority-1"}', values: 1x35}
+      - {series: 'forgeyard_doctor_severity{job="forgeyard-authority",instance="authority-1",check="generations"}', values: 0 1x35}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 35m
+        exp_samples: [{labels: '{alertname="ForgeyardGenerationAhead"}', value: 1}]
+
+  - name: ForgeyardSiteWithoutMemory
+    interval: 1m
+    input_series:
+      - {series: 'up{job="forgeyard-authority",instance="authority-1"}', values: 1x35}
+      - {series: 'forgeyard_doctor_severity{job="forgeyard-authority",instance="authority-1",check="site-memory"}', values: 0 1x35}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 35m
+        exp_samples: [{labels: '{alertname="ForgeyardSiteWithoutMemory"}', value: 1}]
+
+  - name: a domain that is lost before the first scrape fires too
+    interval: 1m
+    input_series:
+      - {series: 'up{job="forgeyard-authority",instance="authority-1"}', values: 1x15}
+      - {series: 'forgeyard_site_events_total{job="forgeyard-authority",instance="authority-1",action="domain-lost"}', values: _x5 1x10}
+      - {series: 'process_start_time_seconds{job="forgeyard-authority",instance="authority-1"}', values: _x5 290x10}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{alertname="ForgeyardDomainLost"}', value: 1}]
+
+  - name: a restart of a site and months without a site that shares nothing fire nothing
+    interval: 1m
+    input_series:
+      - {series: 'up{job="forgeyard-authority",instance="authority-1"}', values: 1x60}
+      - {series: 'forgeyard_site_serves_nodes{job="forgeyard-authority",instance="authority-1"}', values: 1x9 0 stale 0 1x50}
+      - {series: 'forgeyard_site_heard_seconds_ago{job="forgeyard-authority",instance="authority-1",peer="west"}', values: 9000000+60x60}
+      - {series: 'forgeyard_site_questions_total{job="forgeyard-authority",instance="authority-1",result="failed"}', values: 0+60x60}
+      - {series: 'forgeyard_doctor_severity{job="forgeyard-authority",instance="authority-1",check="domains"}', values: 0x9 stale 2 3 0x50}
+    promql_expr_test:
+      - {expr: 'count_over_time(ALERTS{alertstate="firing"}[60m])', eval_time: 60m, exp_samples: []}

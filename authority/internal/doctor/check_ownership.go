@@ -78,8 +78,11 @@ func checkEpochs(f *facts) verdict {
 		}
 	}
 	for _, e := range f.fallen {
-		// Once the generation has risen, the next grant is above every epoch of before.
-		if next, err := epoch.Next(e.Stored, f.Generation); err != nil || next <= e.Issued {
+		if f.rules.Elsewhere(e.Scope) != nil { // this site gets it back only with a higher generation
+			continue
+		}
+		// Once the generation of its domain has risen, the next grant is above every epoch of before.
+		if next, err := epoch.Next(e.Stored, f.rules.GenerationOf(e.Scope)); err != nil || next <= e.Issued {
 			fell(e.Scope, e.Stored, e.Issued)
 		}
 	}
@@ -103,7 +106,7 @@ func checkUnreconciled(f *facts) verdict {
 		if since.IsZero() {
 			since = r.ForgottenAt
 		}
-		if r.State == lease.Open || contradicted(r) || beingReset(f, r, since) {
+		if r.State == lease.Open || contradicted(r) || beingReset(f, r, since) || f.rules.Elsewhere(r.Scope) != nil {
 			continue
 		}
 		state := strings.TrimSuffix(string(r.State), "-for-reconciliation")

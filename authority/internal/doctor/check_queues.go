@@ -68,16 +68,20 @@ func orphaned(f *facts, w waitqueue.Waiter) string {
 }
 
 // forgotten reports whether a free scope is neither granted nor due (I9). It leaves out queues
-// that may wait for something else: for other scopes, or for a person.
+// that may wait for something else: for other scopes, for their domain, or for a person.
 func forgotten(f *facts, s scope.Scope, queue []*waitqueue.Waiter) bool {
 	r := f.scopes[s]
-	if r.State != lease.Open || len(f.held[s]) > 0 || !f.overdue(r.DueAt) || !f.overdue(queue[0].EnqueuedAt) {
+	if r.State != lease.Open || len(f.held[s]) > 0 || barred(f, s) || !f.overdue(r.DueAt) || !f.overdue(queue[0].EnqueuedAt) {
 		return false
 	}
 	return !slices.ContainsFunc(queue, func(w *waitqueue.Waiter) bool { return len(w.Asks) > 1 || w.Parked != "" || orphaned(f, *w) != "" })
 }
 
-// checkLongWaits leaves out parked requests. Their scope is closed on purpose, or is a finding already.
+// barred reports whether the site grants nothing in the domain of a scope.
+func barred(f *facts, s scope.Scope) bool { return f.rules.Barred(s.String(), false) != nil }
+
+// checkLongWaits leaves out parked requests, and those that wait for their domain. Their scope is
+// closed on purpose, or is a finding already.
 func checkLongWaits(f *facts) verdict {
 	v := verdict{summary: lookedAtQueues(f)}
 	for s, queue := range f.queues {
@@ -87,7 +91,7 @@ func checkLongWaits(f *facts) verdict {
 				oldest = w
 			}
 		}
-		if oldest == nil || f.Now.Sub(oldest.EnqueuedAt) <= f.limits.LongWait {
+		if oldest == nil || f.Now.Sub(oldest.EnqueuedAt) <= f.limits.LongWait || barred(f, s) {
 			continue
 		}
 		v.add(Warning, "%s has waited for %s for %s, in a queue of %d. %s", oldest.Holder, s, lasting(f.Now.Sub(oldest.EnqueuedAt)), len(queue), heldBy(f, s)).

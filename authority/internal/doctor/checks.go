@@ -3,6 +3,7 @@ package doctor
 import (
 	"fmt"
 
+	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
@@ -39,6 +40,11 @@ func checks() []check {
 		{"notifications", "Replicas hear each other", checkNotifications},
 		{versionsCheck, "The versions fit together", checkVersions},
 		{"certificates", "No certificate expires soon", checkCertificates},
+		{"domains", "The domains of this site are open", onSites(checkDomains)},
+		{"handovers", "No handover is stuck", onSites(checkHandovers)},
+		{"sites", "The sites that share domains are heard", onSites(checkPartners)},
+		{"generations", "The generations of the domains are in order", onSites(checkGenerations)},
+		{"site-memory", "The domains survive a restore", onSites(checkSiteMemory)},
 	}
 }
 
@@ -77,14 +83,15 @@ type verdict struct {
 	err      error  // why the check, or a part of it, could not run
 }
 
-// finding is a Finding with those who may read it. Without a scope, a node or a tenant it is about
-// the authority itself, and every reader sees it.
+// finding is a Finding with those who may read it. Without a scope, a domain, a node or a tenant it is
+// about the authority itself, and every reader sees it.
 type finding struct {
 	Finding
 	on      scope.Scope
-	tenants []string // of a node: the reader needs a part of one of them
-	keysOf  string   // a tenant: the reader needs all of it
-	cause   error    // only a reader of every tenant sees it
+	in      domain.Pattern // the reader needs a part of it
+	tenants []string       // of a node: the reader needs a part of one of them
+	keysOf  string         // a tenant: the reader needs all of it
+	cause   error          // only a reader of every tenant sees it
 }
 
 // add notes a finding about the authority itself. The caller completes it with the methods of finding.
@@ -95,6 +102,11 @@ func (v *verdict) add(s Severity, format string, args ...any) *finding {
 
 func (f *finding) ofScope(s scope.Scope) *finding {
 	f.on, f.Scope = s, s.String()
+	return f
+}
+
+func (f *finding) ofDomain(p domain.Pattern) *finding {
+	f.in = p
 	return f
 }
 

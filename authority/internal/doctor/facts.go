@@ -62,6 +62,8 @@ type facts struct {
 	audit    auditlog.State
 	auditErr error
 
+	sites siteFacts
+
 	echoErr error // the test of the notifications could not be sent
 }
 

@@ -31,7 +31,7 @@ func (d *Doctor) gather(ctx context.Context) *facts {
 	if f.storeErr != nil {
 		f.Now = d.core.Clock.Now().UTC()
 		f.recordsErr, f.databaseErr, f.probeErr, f.auditErr, f.echoErr = errNoStore, errNoStore, errNoStore, errNoStore, errNoStore
-		f.peers = []peer{this}
+		f.peers, f.sites.err = []peer{this}, errNoStore
 		return f
 	}
 	var echo sync.WaitGroup
@@ -40,6 +40,7 @@ func (d *Doctor) gather(ctx context.Context) *facts {
 		d.readEpochs(ctx, f)
 		d.askNodes(ctx, f, &this.note)
 	}
+	d.readSites(ctx, &f.sites)
 	d.readDatabase(ctx, f)
 	d.readKeys(ctx, f)
 	d.readAudit(ctx, f)
@@ -149,6 +150,7 @@ func (d *Doctor) readRecords(ctx context.Context, f *facts) {
 		return
 	}
 	f.records, f.rules = index(s), d.cfg.Core.Facts(s.Now)
+	f.rules.Generation = s.Generation
 	f.pause = d.memory.notePause(s.Now, d.core.Engine.History().Pause, d.core.MaxTTL+d.core.LockDelay)
 	f.queuesBefore, f.queuesHalfway = d.memory.noteQueues(d.core.Clock.Boot(), f.queues, d.cfg.Limits.QueueWindow)
 }
@@ -163,6 +165,21 @@ func (d *Doctor) readEpochs(ctx context.Context, f *facts) {
 		d.memory.noteEpochs(page, len(page) < epochsPerRun)
 	}
 	f.fallen, f.epochsRead = d.memory.fallen, len(page)
+}
+
+// readSites reads nothing on an authority without other sites.
+func (d *Doctor) readSites(ctx context.Context, f *siteFacts) {
+	cache := d.core.Engine.Domains()
+	if cache.Map() == nil {
+		return
+	}
+	f.err = twice(ctx, callTimeout, func(ctx context.Context) (err error) {
+		f.Records, err = cache.Read(ctx)
+		return err
+	})
+	if f.err == nil {
+		f.sharedFor, f.ties, f.memoryErr = d.memory.agePartners(d.core.Clock.Boot(), f.State), cache.Ties(), cache.MemoryErr()
+	}
 }
 
 func (d *Doctor) readDatabase(ctx context.Context, f *facts) {

@@ -7,6 +7,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/roster"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
@@ -20,6 +21,7 @@ type memory struct {
 	lastAsked    string          // key of a node
 	suspects     map[string]bool // keys of the nodes that had a finding
 	transactions map[store.Transaction]boottime.Instant
+	partners     map[string]boottime.Instant
 }
 
 // sample is the length of every queue at one time.
@@ -115,4 +117,21 @@ func (m *memory) ageTransactions(now boottime.Instant, open []store.Transaction)
 		}
 	}
 	m.transactions = seen
+}
+
+// agePartners returns for how long each site has been seen to share a domain with this one.
+func (m *memory) agePartners(now boottime.Instant, s domain.State) map[string]time.Duration {
+	seen, ages := map[string]boottime.Instant{}, map[string]time.Duration{}
+	for _, name := range s.PeerNames() {
+		if s.SharedWith(name) == 0 {
+			continue
+		}
+		first, known := m.partners[name]
+		if !known {
+			first = now
+		}
+		seen[name], ages[name] = first, now.Sub(first)
+	}
+	m.partners = seen
+	return ages
 }

@@ -61,6 +61,8 @@ type bench struct {
 	held   lease.Lease
 	waiter string
 
+	outside *outside // the memory of the domains
+
 	unchained bool // the audit chain is not extended before a run
 }
 
@@ -69,7 +71,9 @@ func rules(capacity int) []policy.Rule {
 }
 
 func newBench(t *testing.T, db replicatest.Database) *bench {
-	b := startOn(t, db, db.Open(t, clock.System()), replicatest.Config{Software: "forgeyard-authority/v1.4.0"})
+	memory := &outside{}
+	b := startOn(t, db, db.Open(t, clock.System()), replicatest.Config{Software: "forgeyard-authority/v1.4.0", Memory: memory})
+	b.outside = memory
 	b.node = b.Register("node-a", "forgeyard-sidecar/v1.4.0")
 	b.held = b.node.Hold(prod, "first")
 	b.waiter = b.queue(prod, 1)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/shared/domain"
 )
 
 // reader is what somebody may read.
@@ -28,6 +29,8 @@ func (r reader) reads(f *finding) bool {
 		return true
 	case !f.on.IsZero():
 		return r.person.Reads(f.on)
+	case f.in != "":
+		return f.in == domain.Rest || r.person.MayOnPart(access.Read, string(f.in))
 	case f.keysOf != "":
 		return r.person.MayOn(access.Read, access.WholeTenant(f.keysOf)) == nil
 	case f.Node != "":
