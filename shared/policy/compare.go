@@ -1,0 +1,142 @@
+package policy
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// Difference is one key of the policy of a scope on which two lists of rules disagree.
+type Difference struct {
+	Scope        scope.Scope // an example; it need not be in use
+	Key          string
+	Ours, Theirs string
+}
+
+// RulesFor returns the rules that can match a scope of one of the patterns, without their comments.
+func RulesFor(rules []Rule, patterns ...string) []Rule {
+	var out []Rule
+	for _, r := range rules {
+		if slices.ContainsFunc(patterns, func(p string) bool { return scope.Overlap(r.Match, p) }) {
+			r.Why = ""
+			out = append(out, r)
+		}
+	}
+	return out
+}
+
+// Compare lists how two lists of rules differ for the scopes of a pattern that counts admits. The
+// pattern is one scope, or has its only * at the end. Rules that are written differently and say the
+// same do not differ. It tries an example for each rule and for each pair of rules, so it can miss a
+// difference that shows only where three rules meet.
+func Compare(ours, theirs []Rule, pattern string, counts func(scope.Scope) bool) []Difference {
+	a, b := Config{Rules: RulesFor(ours, pattern)}, Config{Rules: RulesFor(theirs, pattern)}
+	if reflect.DeepEqual(a, b) {
+		return nil
+	}
+	var out []Difference
+	told := map[Difference]bool{}
+	for _, s := range examples(slices.Concat(a.Rules, b.Rules), pattern) {
+		if !counts(s) {
+			continue
+		}
+		for _, d := range differences(a.Find(s).Policy, b.Find(s).Policy) {
+			if !told[d] {
+				told[d], d.Scope = true, s
+				out = append(out, d)
+			}
+		}
+	}
+	return out
+}
+
+// differences goes through the fields, so that a new one cannot be forgotten.
+func differences(ours, theirs lease.Policy) (out []Difference) {
+	a, b := reflect.ValueOf(ours), reflect.ValueOf(theirs)
+	for i := range a.NumField() {
+		if key, _, _ := strings.Cut(a.Type().Field(i).Tag.Get("json"), ","); !a.Field(i).Equal(b.Field(i)) {
+			out = append(out, Difference{Key: key, Ours: fmt.Sprint(a.Field(i)), Theirs: fmt.Sprint(b.Field(i))})
+		}
+	}
+	return out
+}
+
+// maxPairs bounds the examples for pairs of rules.
+const maxPairs = 2000
+
+func examples(rules []Rule, pattern string) []scope.Scope {
+	var texts []string
+	pairs := 0
+	for _, kind := range kindsIn(rules, pattern) {
+		parts := partsOf(rules, kind)
+		texts = append(texts, parts...)
+		for i, a := range parts {
+			for _, b := range parts[:i] {
+				if pairs < maxPairs && strings.Contains(a, "*") && strings.Contains(b, "*") && scope.Overlap(a, b) {
+					texts, pairs = append(texts, both(a, b)), pairs+1
+				}
+			}
+		}
+	}
+	var out []scope.Scope
+	for _, text := range texts {
+		if s, err := scope.Parse(strings.ReplaceAll(text, "*", "x")); err == nil {
+			out = append(out, s)
+		}
+	}
+	return out
+}
+
+// kindsIn splits a pattern into those of one tenant and one kind. Of all tenants it takes those that
+// the rules name, and one more.
+func kindsIn(rules []Rule, pattern string) []string {
+	tenants := []string{pattern}
+	if pattern == "*" {
+		for _, r := range rules {
+			tenants = append(tenants, r.Match)
+		}
+	}
+	for i, text := range tenants {
+		name, _, _ := strings.Cut(text, "/")
+		tenants[i] = strings.ReplaceAll(name, "*", "x")
+	}
+	slices.Sort(tenants)
+	var out []string
+	for _, tenant := range slices.Compact(tenants) {
+		for _, k := range scope.Kinds() {
+			out = append(out, scope.Narrow(tenant+"/"+string(k)+":*", pattern)...)
+		}
+	}
+	return out
+}
+
+// partsOf returns what each rule matches of one kind. A name with a kind in it is no example.
+func partsOf(rules []Rule, kind string) []string {
+	var parts []string
+	for _, r := range rules {
+		parts = append(parts, scope.Narrow(r.Match, kind)...)
+	}
+	slices.Sort(parts)
+	return slices.DeleteFunc(slices.Compact(parts), func(part string) bool {
+		_, name, _ := strings.Cut(part, ":")
+		return strings.Contains(name, "*") && slices.ContainsFunc(scope.Kinds(), func(k scope.Kind) bool { return strings.Contains(name, string(k)+":") })
+	})
+}
+
+// both returns a pattern inside two that overlap and have a *.
+func both(a, b string) string {
+	split := func(p string) (head, middle, tail string) {
+		first, last := strings.Index(p, "*"), strings.LastIndex(p, "*")
+		return p[:first], p[first : last+1], p[last+1:]
+	}
+	headA, middleA, tailA := split(a)
+	headB, middleB, tailB := split(b)
+	if len(tailB) > len(tailA) {
+		tailA = tailB
+	}
+	return max(headA, headB) + middleA + middleB[1:] + tailA
+}
