@@ -195,8 +195,10 @@ type LeaseFilter struct {
 	Search string       // in scope, holder, node or id; see Fold
 	FromID string       // only this id and higher ones
 	Ended  bool         // tombstones too
-	After  *Cursor
-	Limit  int
+	// AliveAfter leaves out the tombstones of leases that had ended by then.
+	AliveAfter time.Time
+	After      *Cursor
+	Limit      int
 }
 
 // ScopeView is a scope with its record, as people see it.

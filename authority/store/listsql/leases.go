@@ -51,5 +51,6 @@ func (d Dialect) leases(f store.LeaseFilter) condition {
 	return all(
 		when(!f.Ended, is(notEnded)), when(!f.Scope.IsZero(), is(`l.scope_id = ?`, id[:])), d.selected(`l.scope`, f.Scopes.OfTenant(f.Tenant)),
 		equal(`l.node`, f.Node), equal(`l.state`, f.State), heldBy(store.HolderKindColumn, `l.holder_id`, f.Holder),
+		when(!f.AliveAfter.IsZero(), anyOf(is(notEnded), is(`l.state = 'ended' AND l.ended_at > ?`, d.Time(f.AliveAfter)))),
 		when(f.FromID != "", is(`l.id >= ?`, f.FromID)), d.search(f.Search, `l.scope`, `l.holder_kind || ':' || l.holder_id`, `l.node`, `l.id`))
 }

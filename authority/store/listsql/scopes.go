@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/scope"
 )
 
 // Scopes returns the query for these columns of the first scopes by name that were ever granted,
@@ -12,4 +13,10 @@ func (d Dialect) Scopes(columns string, of store.Selection, text string, limit i
 	where := all(is(`epoch > 0`), d.selected(`name`, of), d.search(text, `name`))
 	rows := d.query(`SELECT `+columns+` FROM scope`, where, ` ORDER BY `+fmt.Sprintf(d.Unsorted, `name`))
 	return List{parts: []Query{rows}, limit: limit}, d.query(`SELECT count(*) FROM scope`, where, ``)
+}
+
+// Ordinals returns the query for one page of the scopes that have an ordinal.
+func (d Dialect) Ordinals(columns string, of store.Selection, after scope.ID, limit int) List {
+	where := all(is(`ordinal <> 0`), is(`id > ?`, after[:]), d.selected(`name`, of))
+	return List{parts: []Query{d.query(`SELECT `+columns+` FROM scope`, where, ` ORDER BY id`)}, limit: limit}
 }

@@ -64,6 +64,7 @@ func (r *records) selectLeases(f store.LeaseFilter) []*lease.Lease {
 	}
 	return where(rows, func(l *lease.Lease) bool {
 		return selects(f.Scope, l.Scope) && selects(f.Node, l.Node) && selects(f.State, l.State) && heldBy(f.Holder, l.Holder) &&
+			(f.AliveAfter.IsZero() || isHeld(l) || l.EndedAt.UnixMicro() > f.AliveAfter.UnixMicro()) &&
 			l.ID >= f.FromID && scopes.Selects(l.Scope.String()) && finds(f.Search, l.Holder, l.Scope.String(), l.Node, l.ID)
 	})
 }

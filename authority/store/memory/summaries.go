@@ -39,3 +39,14 @@ func (s *Store) FindScopes(ctx context.Context, of store.Selection, text string,
 	slices.SortFunc(found, func(a, b lease.Record) int { return strings.Compare(a.Scope.String(), b.Scope.String()) })
 	return first(found, limit), len(found), err
 }
+
+// Ordinals implements store.Store.
+func (s *Store) Ordinals(ctx context.Context, of store.Selection, after scope.ID, limit int) ([]lease.Record, error) {
+	found, err := read(ctx, s, "Ordinals", func(db *Database) []lease.Record {
+		return db.scopes.copies(db.scopes.scan(func(r *lease.Record) bool {
+			return r.Ordinal != 0 && of.Selects(r.Scope.String()) && r.Scope.ID().Compare(after) > 0
+		}))
+	})
+	slices.SortFunc(found, func(a, b lease.Record) int { return a.Scope.ID().Compare(b.Scope.ID()) })
+	return first(found, limit), err
+}

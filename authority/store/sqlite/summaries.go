@@ -47,3 +47,8 @@ func (s *Store) FindScopes(ctx context.Context, of store.Selection, text string,
 	total, err := s.count(ctx, all)
 	return found, total, err
 }
+
+// Ordinals implements store.Store.
+func (s *Store) Ordinals(ctx context.Context, of store.Selection, after scope.ID, limit int) ([]lease.Record, error) {
+	return list(ctx, s, dialect().Ordinals(recordColumns, of, after, limit), scanRecord)
+}

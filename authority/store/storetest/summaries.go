@@ -2,6 +2,7 @@ package storetest
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -16,6 +17,8 @@ func summaryCases() []Case {
 		{"summaries: the last leases of each scope, the newest first", lastLeasesRead},
 		{"summaries: open effects are those of leases that still count", openEffectsRead},
 		{"summaries: scopes are found by pattern and text, and counted", scopesFound},
+		{"summaries: the scopes with an ordinal come in pages", ordinalsRead},
+		{"summaries: leases that had ended by a time are left out", aliveAfterRead},
 	}
 }
 
@@ -72,4 +75,40 @@ func scopesFound(t *testing.T, b *Bench) {
 	_, total, err = b.Store.FindScopes(t.Context(), nil, "SHOP", 10)
 	require.NoError(t, err)
 	require.Equal(t, 2, total)
+}
+
+func ordinalsRead(t *testing.T, b *Bench) {
+	for name, ordinal := range map[string]uint64{"eu-1": 7, "eu-2": 1<<63 + 9, "eu-3": 0, "us-1": 5} {
+		sc := named(t, name)
+		require.NoError(t, b.Store.Transact(t.Context(), on(sc), func(l store.Loaded) (store.Changes, error) {
+			rec := l.Scopes[sc.ID()]
+			rec.Ordinal = ordinal
+			return store.Changes{Scopes: []lease.Record{rec}}, nil
+		}))
+	}
+	got, after := map[string]uint64{}, scope.ID{}
+	for _, rows := range []int{1, 1, 0} {
+		page, err := b.Store.Ordinals(t.Context(), store.Selection{{"acme/environment:eu-*"}}, after, 1)
+		require.NoError(t, err)
+		require.Len(t, page, rows)
+		for _, r := range page {
+			got[r.Scope.Name()], after = r.Ordinal, r.Scope.ID()
+		}
+	}
+	require.Equal(t, map[string]uint64{"eu-1": 7, "eu-2": 1<<63 + 9}, got)
+}
+
+func aliveAfterRead(t *testing.T, b *Bench) {
+	s := b.open(t, "n1", MaxTTL)
+	over, held := b.hold(t, named(t, "over"), s), b.hold(t, named(t, "held"), s)
+	b.end(t, over, s, true)
+	read := func(after time.Time) []lease.Lease {
+		found, err := b.Store.Leases(t.Context(), store.LeaseFilter{Ended: true, AliveAfter: after})
+		require.NoError(t, err)
+		return found
+	}
+	ended := read(time.Time{})[1].EndedAt
+	require.Len(t, read(ended.Add(-time.Microsecond)), 2)
+	require.Len(t, read(ended), 1)
+	require.Equal(t, held.ID, read(ended.Add(time.Hour))[0].ID)
 }
