@@ -26,6 +26,7 @@ import (
 type Policies interface {
 	Find(s scope.Scope) policy.Found
 	Operation(tenant, operation string) idempotency.Policy
+	Rules() []policy.Rule
 }
 
 // Engine decides commands and stores what they change. *engine.Engine implements it, and

@@ -41,6 +41,9 @@ func (p *Policies) Operation(tenant, operation string) idempotency.Policy {
 	return p.now.Load().Operation(tenant, operation)
 }
 
+// Rules implements coordinator.Policies. The caller must not change them.
+func (p *Policies) Rules() []policy.Rule { return p.now.Load().Rules }
+
 // Of is Find without the origin of each value.
 func (p *Policies) Of(s scope.Scope) lease.Policy { return p.Find(s).Policy }
 

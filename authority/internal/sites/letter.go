@@ -16,6 +16,9 @@ type Letter struct {
 	ID string `json:"id"` // an answer has that of its question
 	domain.Message
 	Credentials domain.Credentials `json:"credentials"` // of the sender
+
+	Survey *Survey `json:"survey,omitempty"` // in a question
+	Report *Report `json:"report,omitempty"` // in the answer to that
 }
 
 // Link carries letters. It signs what it sends, and returns only what the other site has signed.
@@ -69,6 +72,9 @@ func (s *Service) Answer(ctx context.Context, q Letter) (Letter, error) {
 		return Letter{}, err
 	}
 	s.heard(ctx, q.From)
+	if a.Report, err = s.report(ctx, q.Survey); err != nil {
+		return Letter{}, err
+	}
 	return a, nil
 }
 

@@ -1,0 +1,138 @@
+package sites
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// Limits of an Overlap.
+const (
+	MaxOverlapLeases  = 200
+	MaxOverlapEffects = 50 // of one lease
+)
+
+// Overlap is what this site had granted when another one had taken a domain over, or was about to.
+type Overlap struct {
+	Since  time.Time
+	Leases []OverlapLease // the newest first
+	More   bool           // leases or effects were left out
+}
+
+// OverlapLease is a lease with the calls that its node has reported, those without an outcome first.
+type OverlapLease struct {
+	Lease   lease.Lease
+	Effects []lease.Evidence
+}
+
+// Overlap lists the leases in a pattern that had not ended at a time. Without since it looks only at
+// domains that another site has taken over, from the time since which this site was said to be down.
+func (s *Service) Overlap(ctx context.Context, p access.Person, text string, since time.Time) (Overlap, error) {
+	if err := p.May(access.Read); err != nil {
+		return Overlap{}, err
+	}
+	pattern, err := domain.ParsePattern(strings.TrimSpace(text))
+	if err != nil {
+		return Overlap{}, input.ScopeError("domain", text, err)
+	}
+	if err := p.MayOn(access.Read, string(pattern)); err != nil {
+		return Overlap{}, err
+	}
+	r, err := s.cache.Read(ctx)
+	if err != nil {
+		return Overlap{}, err
+	}
+	m, out := r.State.Index(), Overlap{Since: since.UTC()}
+	if m == nil {
+		return Overlap{}, domain.Refuse(domain.NoSites, "this authority has no other site, and owns every scope")
+	}
+	counts := func(lease.Lease) bool { return true }
+	if since.IsZero() {
+		if out.Since, err = firstLoss(m, pattern); err != nil {
+			return Overlap{}, err
+		}
+		counts = func(l lease.Lease) bool {
+			at, lost := lostAt(m.Site, *m.Of(l.Scope.String()))
+			return lost && (l.State != lease.Ended || l.EndedAt.After(at))
+		}
+	}
+	if err := s.addLeases(ctx, &out, pattern, people.ViewOf(p), counts); err != nil {
+		return Overlap{}, err
+	}
+	return out, s.addEffects(ctx, &out)
+}
+
+// lostAt says since when the site counts as down, if another one has taken the domain over.
+func lostAt(site string, r domain.Row) (time.Time, bool) {
+	at := r.Last.At
+	if down := r.Last.DownSince; !down.IsZero() && down.Before(at) {
+		at = down
+	}
+	return at, r.Site != site && r.Last.Action == domain.TakenOver
+}
+
+// firstLoss is the earliest lostAt of the domains that have scopes of p.
+func firstLoss(m *domain.Map, p domain.Pattern) (first time.Time, err error) {
+	covering := m.Covering(p).Pattern
+	for _, r := range m.Rows {
+		if at, lost := lostAt(m.Site, r); lost && (r.Pattern == covering || p.Contains(r.Pattern)) && (first.IsZero() || at.Before(first)) {
+			first = at
+		}
+	}
+	if first.IsZero() {
+		err = domain.Refuse(domain.NotNow, "%s knows of no other site that has taken %s over; ask at the site that had it before, or name a time with --since", m.Site, p)
+	}
+	return first, err
+}
+
+func (s *Service) addLeases(ctx context.Context, to *Overlap, p domain.Pattern, view people.View, counts func(lease.Lease) bool) error {
+	f := store.LeaseFilter{Scopes: selection(p), Ended: true, AliveAfter: to.Since, Limit: 5 * MaxOverlapLeases}
+	for {
+		page, err := s.replica.Store.Leases(ctx, f)
+		if err != nil {
+			return fmt.Errorf("list the leases of %s: %w", p, err)
+		}
+		for _, l := range page {
+			if !counts(l) {
+				continue
+			}
+			if to.More = len(to.Leases) == MaxOverlapLeases; to.More {
+				return nil
+			}
+			to.Leases = append(to.Leases, OverlapLease{Lease: view.Lease(l)})
+		}
+		if len(page) < f.Limit {
+			return nil
+		}
+		last := f.Cursor(page[len(page)-1])
+		f.After = &last
+	}
+}
+
+func (s *Service) addEffects(ctx context.Context, to *Overlap) (err error) {
+	read := map[scope.Scope][]lease.Evidence{}
+	for i, l := range to.Leases {
+		all, ok := read[l.Lease.Scope]
+		if !ok {
+			if all, err = s.replica.Store.Effects(ctx, l.Lease.Scope, input.MaxEffects); err != nil {
+				return fmt.Errorf("read the effects of %s: %w", l.Lease.Scope, err)
+			}
+			read[l.Lease.Scope] = all
+		}
+		own := slices.DeleteFunc(slices.Clone(all), func(e lease.Evidence) bool { return e.Effect.Lease != l.Lease.ID })
+		cut := len(all) == input.MaxEffects && all[len(all)-1].Effect.Epoch >= l.Lease.Epoch
+		to.More = to.More || cut || len(own) > MaxOverlapEffects
+		to.Leases[i].Effects = slices.Clone(own[:min(len(own), MaxOverlapEffects)])
+	}
+	return nil
+}

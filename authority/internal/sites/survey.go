@@ -1,0 +1,190 @@
+package sites
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/domainmap"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/policy"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// surveyPatience is how long a person waits for the report of another site.
+const surveyPatience = 2 * time.Second
+
+// Survey asks another site how it is prepared for some domains.
+type Survey struct {
+	Patterns []string `json:"patterns"`
+	Nodes    bool     `json:"nodes,omitempty"` // are wanted too
+}
+
+// Report is the answer to a Survey.
+type Report struct {
+	Rules []policy.Rule       `json:"rules,omitempty"` // that can match scopes of the patterns, in their order
+	Nodes map[string][]string `json:"nodes,omitempty"` // by tenant: admitted, and not for one job
+}
+
+// report answers a survey, which may be nil.
+func (s *Service) report(ctx context.Context, q *Survey) (*Report, error) {
+	if q == nil {
+		return nil, nil
+	}
+	out := &Report{Rules: policy.RulesFor(s.replica.Policies.Rules(), q.Patterns...), Nodes: map[string][]string{}}
+	if !q.Nodes {
+		return out, nil
+	}
+	nodes, err := s.replica.Store.Nodes(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("list nodes: %w", err)
+	}
+	asked := store.Selection{q.Patterns}
+	for _, n := range nodes {
+		for _, tenant := range n.Tenants {
+			if n.State == store.NodeAdmitted && !n.OneJob && asked.Selects(access.WholeTenant(tenant)) {
+				out.Nodes[tenant] = append(out.Nodes[tenant], n.Name)
+			}
+		}
+	}
+	return out, nil
+}
+
+// survey asks a question that is about no domain, so that nothing follows from its answer.
+func (s *Service) survey(ctx context.Context, r domainmap.Records, site string, what Survey) (*Report, error) {
+	f := s.facts(r)
+	m, err := r.State.Ask(f, site, false)
+	if err != nil {
+		return nil, err
+	}
+	m.Domains = nil
+	ctx, cancel := context.WithTimeout(ctx, surveyPatience)
+	defer cancel()
+	peer, _ := r.State.Peer(site)
+	a, err := s.cfg.Link.Ask(ctx, peer, Letter{ID: f.Nonce, Message: m, Credentials: s.cfg.Credentials, Survey: &what})
+	if err == nil && (a.ID != f.Nonce || a.From != site || a.Report == nil) {
+		err = errOtherQuestion
+	}
+	if err != nil {
+		return nil, fmt.Errorf("ask site %s: %w", site, err)
+	}
+	return a.Report, nil
+}
+
+// otherPolicies says how the policies of another site differ in a domain, or nothing.
+func (s *Service) otherPolicies(m *domain.Map, p domain.Pattern, site string, theirs *Report) string {
+	var lines []string
+	for _, d := range policy.Compare(s.replica.Policies.Rules(), theirs.Rules, string(p), func(sc scope.Scope) bool { return inside(m, p, sc) }) {
+		lines = append(lines, fmt.Sprintf("%s of %s is %s at %s and %s at %s", d.Key, d.Scope, d.Ours, m.Site, d.Theirs, site))
+	}
+	return some(lines, 5, ", ")
+}
+
+// some joins the first n lines, and counts the others.
+func some(lines []string, n int, between string) string {
+	if more := len(lines) - n; more > 0 {
+		lines = append(lines[:n:n], fmt.Sprintf("and %d more", more))
+	}
+	return strings.Join(lines, between)
+}
+
+// Warning is something that would surprise people after a take-over of a domain.
+type Warning struct {
+	Pattern domain.Pattern
+	Text    string
+}
+
+// Warnings compares this site with the other one of each domain that has a standby, and of which the
+// person reads all (I10). It asks all sites at once, and waits at most two seconds for them.
+func (s *Service) Warnings(ctx context.Context, p access.Person) ([]Warning, error) {
+	if err := p.May(access.Read); err != nil {
+		return nil, err
+	}
+	r, err := s.cache.Read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	rows := slices.DeleteFunc(slices.Clone(r.State.Rows), func(row domain.Row) bool {
+		return row.Standby == "" || !row.Involves(r.State.Site) || p.MayOn(access.Read, string(row.Pattern)) != nil
+	})
+	if len(rows) == 0 {
+		return nil, nil
+	}
+	ours, err := s.report(ctx, &Survey{Patterns: []string{string(domain.Rest)}, Nodes: true})
+	if err != nil {
+		return nil, err
+	}
+	var out []Warning
+	m, reports := r.State.Index(), s.surveyPartners(ctx, r, rows)
+	for _, row := range rows {
+		for _, text := range s.compare(m, row, ours, reports[row.Partner(m.Site)]) {
+			out = append(out, Warning{Pattern: row.Pattern, Text: text})
+		}
+	}
+	return out, nil
+}
+
+// surveyPartners returns the reports of the other sites of these rows. That of a silent one is nil.
+func (s *Service) surveyPartners(ctx context.Context, r domainmap.Records, rows []domain.Row) map[string]*Report {
+	asked := map[string][]string{}
+	for _, row := range rows {
+		site := row.Partner(r.State.Site)
+		asked[site] = append(asked[site], string(row.Pattern))
+	}
+	var all sync.WaitGroup
+	var mu sync.Mutex
+	reports := map[string]*Report{}
+	for site, patterns := range asked {
+		all.Go(func() {
+			report, _ := s.survey(ctx, r, site, Survey{Patterns: patterns, Nodes: true}) // Talk logs why a site is silent
+			mu.Lock()
+			defer mu.Unlock()
+			reports[site] = report
+		})
+	}
+	all.Wait()
+	return reports
+}
+
+func (s *Service) compare(m *domain.Map, row domain.Row, ours, theirs *Report) (out []string) {
+	other := row.Partner(m.Site)
+	if theirs == nil {
+		return []string{fmt.Sprintf("policies and nodes could not be compared, because %s does not answer", other)}
+	}
+	if how := s.otherPolicies(m, row.Pattern, other, theirs); how != "" {
+		out = append(out, "the policies differ: "+how)
+	}
+	owner, standby := ours, theirs
+	if row.Site == other {
+		owner, standby = theirs, ours
+	}
+	if unknown, all := strangers(m, row.Pattern, owner, standby); unknown > 0 {
+		out = append(out, fmt.Sprintf("the standby %s does not know %d of the %d nodes that %s has for it; enrol them at both sites", row.Standby, unknown, all, row.Site))
+	}
+	return out
+}
+
+// strangers counts the owner's nodes for the tenants of a domain, and those that the standby does not
+// know for one of them.
+func strangers(m *domain.Map, p domain.Pattern, owner, standby *Report) (unknown, all int) {
+	nodes, missing := map[string]bool{}, map[string]bool{}
+	for tenant, names := range owner.Nodes {
+		whole := domain.OfTenant(tenant)
+		if !whole.Contains(p) && m.Of(string(whole)).Pattern != p {
+			continue
+		}
+		known := slices.Sorted(slices.Values(standby.Nodes[tenant]))
+		for _, name := range names {
+			nodes[name] = true
+			if _, ok := slices.BinarySearch(known, name); !ok {
+				missing[name] = true
+			}
+		}
+	}
+	return len(missing), len(nodes)
+}
