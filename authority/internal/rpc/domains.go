@@ -30,6 +30,34 @@ func (s *Sites) GetDomain(ctx context.Context, r *pb.GetDomainRequest) (*pb.Doma
 	return s.one(ctx, func(p access.Person) (sites.Domain, error) { return s.Service.Domain(ctx, p, r.GetPattern()) })
 }
 
+// ListDomainWarnings implements the service.
+func (s *Sites) ListDomainWarnings(ctx context.Context, _ *pb.ListDomainWarningsRequest) (*pb.ListDomainWarningsResponse, error) {
+	return forCaller(ctx, func(p access.Person) (*pb.ListDomainWarningsResponse, error) {
+		all, err := s.Service.Warnings(ctx, p)
+		out := &pb.ListDomainWarningsResponse{}
+		for _, w := range all {
+			out.Warnings = append(out.Warnings, &pb.DomainWarning{Pattern: string(w.Pattern), Text: w.Text})
+		}
+		return out, err
+	})
+}
+
+// ListOverlap implements the service.
+func (s *Sites) ListOverlap(ctx context.Context, r *pb.ListOverlapRequest) (*pb.ListOverlapResponse, error) {
+	return forCaller(ctx, func(p access.Person) (*pb.ListOverlapResponse, error) {
+		found, err := s.Service.Overlap(ctx, p, r.GetPattern(), wire.FromTime(r.GetSince()))
+		out, now := &pb.ListOverlapResponse{Since: wire.ToTime(found.Since), More: found.More}, s.Coordinator.StoreNow()
+		for _, l := range found.Leases {
+			row := &pb.OverlapLease{Lease: wire.ToLease(l.Lease, now)}
+			for _, e := range l.Effects {
+				row.Effects = append(row.Effects, wire.ToReported(e))
+			}
+			out.Leases = append(out.Leases, row)
+		}
+		return out, err
+	})
+}
+
 // HandOver implements the service.
 func (s *Sites) HandOver(ctx context.Context, r *pb.HandOverRequest) (*pb.DomainResponse, error) {
 	return s.one(ctx, func(p access.Person) (sites.Domain, error) {

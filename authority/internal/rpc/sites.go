@@ -13,7 +13,7 @@ import (
 
 // Sites serves SiteService; the caller is in the context.
 type Sites struct {
-	pb.UnimplementedSiteServiceServer
+	pb.UnsafeSiteServiceServer
 	Service     *sites.Service
 	Link        *sitelink.Link
 	Coordinator *people.Coordinator // for the time of the store
