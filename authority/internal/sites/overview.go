@@ -74,7 +74,10 @@ func (s *Service) Overview(ctx context.Context, p access.Person) (Overview, erro
 	out := Overview{Now: r.Now, Site: s.cfg.Name, Code: Code(s.cfg.Credentials), Starts: r.State.Starts}
 	admin := p.MayOn(access.Admin, access.AllTenants) == nil
 	if err := s.replica.Engine.Renews(); err != nil {
-		out.Waits = err.Error()
+		out.Waits = domainmap.ErrWaits.Error()
+		if p.MayOn(access.Read, access.AllTenants) == nil { // the rest can name any domain
+			out.Waits = err.Error()
+		}
 	}
 	for _, peer := range r.State.Peers {
 		out.Sites = append(out.Sites, s.site(r, peer, admin))
