@@ -47,6 +47,9 @@ func serveService(t *testing.T, service pb.ConcurrencyServiceServer) string {
 	if blocked, ok := service.(pb.BlockedServiceServer); ok {
 		pb.RegisterBlockedServiceServer(srv, blocked)
 	}
+	if sites, ok := service.(pb.SiteServiceServer); ok {
+		pb.RegisterSiteServiceServer(srv, sites)
+	}
 	go func() { _ = srv.Serve(l) }() // ends with Stop
 	t.Cleanup(srv.Stop)
 	return operatorFile(t, dir, l.Addr().String(), token)

@@ -32,7 +32,7 @@ func auditCommand(a *cli.App) *cobra.Command {
 		Use: "audit [scope]", Short: "Show who did what, newest first",
 		Long: "The argument is a scope, a pattern such as 'acme/*', or the attempt of a request that runs once.\n" +
 			"With a filter and without an argument, the list covers everything that you may see.\n" +
-			"Without both, it has the lines about nodes and join tokens.",
+			"Without both, it has the lines about nodes, join tokens and sites.",
 		Example: "  forgeyard concurrency audit --people --since 'yesterday 18:00'\n" +
 			"  forgeyard concurrency audit 'acme/environment:*' --action force-released --since monday",
 		Args: cobra.MaximumNArgs(1),

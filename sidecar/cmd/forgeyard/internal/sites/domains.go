@@ -17,8 +17,9 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
 
-// warningsWithin is how long `domains` waits for what the other sites say. The table is printed before.
-const warningsWithin = 2 * time.Second
+// warningsWithin is how long `domains` waits for the warnings, after it has printed the table. The
+// authority waits two seconds for other sites.
+const warningsWithin = 3 * time.Second
 
 const (
 	reasonHelp  = "why, for the audit log"
@@ -42,7 +43,7 @@ func domainsCommand(a *cli.App) *cobra.Command {
 	unknown := cmd.RunE
 	cmd.Annotations, cmd.RunE = nil, func(cmd *cobra.Command, args []string) error {
 		if len(args) > 0 && mistyped(args[0]) {
-			return usage("%v. The pattern of a tenant is written as 'acme/*'", strings.TrimSuffix(unknown(cmd, args).Error(), "?"))
+			return usage("a pattern names its tenant, as 'acme/*' does, and there is %v", unknown(cmd, args))
 		}
 		return call(a, func(c client) error { return listDomains(cmd.Context(), a, c, strings.Join(args, "")) })
 	}
@@ -89,7 +90,7 @@ func warn(ctx context.Context, a *cli.App, c client, listed []*pb.Domain) {
 	defer cancel()
 	list, err := c.ListDomainWarnings(ctx, &pb.ListDomainWarningsRequest{})
 	if status.Code(err) == codes.DeadlineExceeded {
-		a.Say("policies and nodes were not compared: another site has not answered within %s", warningsWithin)
+		a.Say("policies and nodes were not compared: the authority has not answered within %s", warningsWithin)
 	} else if err != nil {
 		a.Say("policies and nodes were not compared: %s", status.Convert(err).Message())
 	}
@@ -186,8 +187,8 @@ func overlapCommand(a *cli.App) *cobra.Command {
 	var since string
 	cmd := &cobra.Command{
 		Use: "overlap <pattern>", Short: "List what this site did after another one had taken its domain over",
-		Long: "Use it at the site that was said to be down, when it is back. It lists each lease that this site has\n" +
-			"granted or renewed since the take-over, with its calls to providers. Nothing is merged: look at each.",
+		Long: "Use it at the site that was said to be down, when it is back. It lists each lease of this site that\n" +
+			"had not ended by then, with the calls that its node has reported. Nothing is merged: look at each.",
 		Example: "  forgeyard domains overlap 'acme/*'",
 		Args:    onePattern,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -201,7 +202,7 @@ func overlapCommand(a *cli.App) *cobra.Command {
 					return err
 				}
 				if got.GetMore() {
-					defer a.Say("there are more; use a more exact pattern, or --since")
+					defer a.Say("leases or calls were left out; use a more exact pattern, or --since")
 				}
 				return a.Print(got, func(g *show.Grid) { overlapRows(g, args[0], got) })
 			})
@@ -213,11 +214,11 @@ func overlapCommand(a *cli.App) *cobra.Command {
 
 func overlapRows(g *show.Grid, pattern string, got *pb.ListOverlapResponse) {
 	if len(got.GetLeases()) == 0 {
-		g.Line("This site has granted and renewed no lease in %s since %s.", pattern, show.When(got.GetSince()))
+		g.Line("This site has had no lease in %s since %s.", pattern, show.When(got.GetSince()))
 		return
 	}
 	var calls show.Grid
-	g.Line("Leases that this site has granted or renewed in %s since %s:", pattern, show.When(got.GetSince()))
+	g.Line("Leases that this site has had in %s since %s:", pattern, show.When(got.GetSince()))
 	g.Row("SCOPE", "HOLDER", "NODE", "EPOCH", "ACQUIRED", "ENDED", "END", "CALLS")
 	for _, row := range got.GetLeases() {
 		l := row.GetLease()

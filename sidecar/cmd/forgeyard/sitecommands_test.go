@@ -1,0 +1,80 @@
+package main
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/wire"
+)
+
+func TestAnAuthorityWithoutSitesIsCalledTooOld(t *testing.T) {
+	t.Parallel()
+	config := serveAuthority(t)
+	for _, line := range []string{"sites", "domains", "domains ask west", "handover acme/* --to west --reason r", "take-over acme/* --down-since 14:02 --reason r"} {
+		code, _, said := forgeyard(t, append(strings.Fields(line), "-c", config)...)
+		require.Equal(t, 117, code, line)
+		require.Equal(t, "forgeyard: this authority is too old: it does not know sites; upgrade the authority\n", said, line)
+	}
+}
+
+func TestAMistakeInACommandOfSitesIsNamedBeforeAnybodyIsAsked(t *testing.T) {
+	t.Parallel()
+	empty, large := filepath.Join(t.TempDir(), "empty"), filepath.Join(t.TempDir(), "large")
+	require.NoError(t, os.WriteFile(empty, []byte("\r\n"), 0o600))
+	require.NoError(t, os.WriteFile(large, []byte(strings.Repeat("a", wire.MaxLetter+1)), 0o600))
+	for line, want := range map[string]string{
+		"handover main.go root.go --to west --reason r":        `["main.go" "root.go"]: the shell has replaced a * by the names of files`,
+		"take-over internal/cli --down-since 14:02 --reason r": "the shell has replaced a *",
+		"domains doc.go internal main.go root.go":              "the shell has replaced a *",
+		"handover acme/* --to west --reason closer to us":      "A value with spaces needs quotes",
+		"take-over acme/* --down-since 5m ago --reason r":      "A value with spaces needs quotes",
+		"take-over acme/* --down-since lately --reason r":      `--down-since "lately"`,
+		"take-over acme/* --down-since= --reason r":            "--down-since is empty",
+		"handover --to west --reason r":                        "the pattern is missing",
+		"handover acme/* --reason r":                           "--to is missing",
+		"handover acme/* --to west":                            "--reason is missing",
+		"handover acme/* --cancel --to west":                   "--cancel takes only the pattern",
+		"domains standby acme/* --reason r":                    "either --site",
+		"domains standby acme/* --none --site west --reason r": "either --site",
+		"domains opne acme/*":                                  "did you mean open?",
+		"domains acme":                                         "'acme/*'",
+		"sites ad":                                             "did you mean add?",
+		"sites join east east.example:7401":                    "its code",
+		"domains learn " + empty:                               "is empty",
+		"domains answer -":                                     "standard input: is empty",
+		"domains learn " + large:                               "is too large",
+	} {
+		code, _, said := forgeyard(t, strings.Fields(line)...)
+		require.NotZero(t, code, line)
+		require.Contains(t, said, want, line)
+	}
+}
+
+// meets stores a site that is named with the right code.
+type meets struct {
+	scripted
+	pb.UnimplementedSiteServiceServer
+}
+
+func (meets) AddSite(_ context.Context, r *pb.MeetSiteRequest) (*pb.MeetSiteResponse, error) {
+	return &pb.MeetSiteResponse{Stored: r.GetCode() == "WEST", Code: "WEST", OwnName: "east", OwnCode: "EAST"}, nil
+}
+
+func TestOnATerminalSitesAddAsksWhetherTheCodeIsTheSame(t *testing.T) {
+	t.Parallel()
+	self, err := os.Executable()
+	require.NoError(t, err)
+	config := serveService(t, meets{})
+	for keys, want := range map[string]string{"y\n": "  forgeyard sites join east https://127.0.0.1:", "\n": "forgeyard: nothing was stored"} {
+		o := startOnTerminal(t, self, "sites", "add", "west", "west.example:7401", "-c", config)
+		o.see("has the code WEST")
+		o.types(keys)
+		o.see(want)
+	}
+}
