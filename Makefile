@@ -82,6 +82,10 @@ test: ## Run the tests of every package, against real Postgres too: about 4 minu
 sim: ## Play simulated histories on one core (FROM=1 SEEDS=700, or FOR=1h)
 	cd e2e/sim && $(GO) test -count=1 -v -cpu=1 -timeout=0 -run=TestSeeds -from=$(or $(FROM),1) -seeds=$(or $(SEEDS),700) -for=$(or $(FOR),0)
 
+.PHONY: sim-sites
+sim-sites: ## Play simulated histories of two sites on one core (FROM=1 SEEDS=1000, or FOR=1h)
+	cd e2e/sim && $(GO) test -count=1 -v -cpu=1 -timeout=0 -run=TestSiteSeeds -from=$(or $(FROM),1) -site-seeds=$(or $(SEEDS),1000) -for=$(or $(FOR),0)
+
 .PHONY: fuzz
 fuzz: ## What reads other people's input gets random input, six targets at a time (FUZZ=5s)
 	@GO="$(GO)" .ci/fuzz $(FUZZ)

@@ -34,3 +34,11 @@ func (m *DomainMemory) Save(s domain.State) error {
 	m.state = s
 	return nil
 }
+
+// Serves reports whether the replica takes the scopes of a pattern for those of its site, and would
+// decide about them now. It does not call the database.
+func (r *Replica) Serves(p domain.Pattern) bool {
+	cache := r.engine.Domains()
+	m := cache.Map()
+	return m != nil && m.Covering(p).Serves(m.Site) && cache.Presence().In(r.cfg.Clock.Boot()) && !cache.Stale(r.History().Generation)
+}

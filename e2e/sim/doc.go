@@ -5,6 +5,6 @@
 // # Guarantees
 //
 //   - The same story gives the same history (TestTheSameSeedGivesTheSameHistory).
-//   - No drawn history breaks a promise, and each fault occurs (TestSeeds).
+//   - No drawn history breaks a promise, and each fault occurs (TestSeeds; with two sites TestSiteSeeds).
 //   - What once broke a promise keeps it now (TestStories).
 package sim

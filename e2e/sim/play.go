@@ -57,6 +57,9 @@ func (w *world) play() {
 		for _, m := range w.machines {
 			m.Watch()
 		}
+		for _, s := range w.sites {
+			s.Watch()
+		}
 		if at != w.agenda.Now() {
 			steps, at = 0, w.agenda.Now()
 		} else if steps > mostSteps {

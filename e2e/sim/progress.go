@@ -24,6 +24,10 @@ type progress struct {
 	calls    int
 	filling  bool
 	rested   bool
+
+	slack     time.Duration // two sites may wait for the longest ttl several times in a row
+	journeys  []*journey
+	returning string // what the way back waits for
 }
 
 func (w *world) disturbed(l story.Line) {
@@ -36,7 +40,7 @@ func (w *world) disturbed(l story.Line) {
 // checkQueues judges that no request keeps its place when nobody waits for it.
 func (w *world) checkQueues() {
 	w.agenda.After(queueCheck, w.checkQueues)
-	before := w.agenda.Now() - cancelling
+	before := w.agenda.Now() - cancelling - w.slack
 	if before < w.calmAt {
 		return
 	}
@@ -55,13 +59,16 @@ func (w *world) awaitRest() {
 	if _, calls := w.counts(); calls != w.calls {
 		w.calls, w.activeAt = calls, now
 	}
-	if w.rested = left == "" && now > w.activeAt; now > max(w.calmAt, w.activeAt)+recovery {
-		w.verdict.Break("I9", "%s, %s after the last fault and the last call", left, recovery)
+	if w.rested = left == "" && now > w.activeAt; now > max(w.calmAt, w.activeAt)+recovery+w.slack {
+		w.verdict.Break("I9", "%s, %s after the last fault and the last call", left, recovery+w.slack)
 	}
 	w.agenda.After(time.Second, w.awaitRest)
 }
 
 func (w *world) unfinished() string {
+	if w.returning != "" {
+		return w.returning
+	}
 	for _, m := range w.machines {
 		if left := m.Unfinished(); left != "" {
 			return left

@@ -32,13 +32,13 @@ const usualSeeds = 700
 
 func TestSeeds(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(1000)) // little survives a history
-	var tally sim.Tally
+	tally := sim.Tally{Rows: story.Names(story.Faults())}
 	began, seed, broken := time.Now(), *from, 0
 	for ; broken < *failures && (*lasting == 0 && seed < *from+*seeds || time.Since(began) < *lasting); seed++ {
 		h := sim.Play(draw.Story(seed), agenda.Nothing)
 		if tally.Add(h); h.Verdict.Broken() {
 			broken++
-			report(t, seed, h)
+			report(t, seed, draw.Story(seed), h)
 		} else if h.Length < draw.Length || h.Nodes < draw.Nodes || h.Grants < draw.Grants || h.Calls < draw.Calls {
 			t.Fatalf("seed %d is too small: %s, %d nodes, %d grants, %d calls", seed, h.Length, h.Nodes, h.Grants, h.Calls)
 		}
@@ -49,10 +49,10 @@ func TestSeeds(t *testing.T) {
 	}
 }
 
-func report(t *testing.T, seed uint64, h sim.History) {
+func report(t *testing.T, seed uint64, s story.Story, h sim.History) {
 	t.Errorf("seed %d breaks %s", seed, h.Verdict)
 	if *shrink {
-		fmt.Println(sim.Explain(draw.Story(seed)))
+		fmt.Println(sim.Explain(s))
 	}
 }
 

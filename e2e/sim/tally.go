@@ -5,11 +5,11 @@ import (
 	"strings"
 
 	"github.com/forgeyard/concurrency/e2e/sim/machine"
-	"github.com/forgeyard/concurrency/e2e/sim/story"
 )
 
-// Tally sums up histories. The zero value is ready.
+// Tally sums up histories.
 type Tally struct {
+	Rows      []string // the faults, and whatever else has to occur
 	Histories int
 
 	sum    History
@@ -36,9 +36,9 @@ func (t *Tally) Add(h History) {
 
 // Missing lists the faults that have never taken effect.
 func (t *Tally) Missing() (names []string) {
-	for _, f := range story.Faults() {
-		if t.struck[story.Name(f)] == 0 {
-			names = append(names, story.Name(f))
+	for _, name := range t.Rows {
+		if t.struck[name] == 0 {
+			names = append(names, name)
 		}
 	}
 	return names
@@ -52,8 +52,7 @@ func (t *Tally) String() string {
 		t.Histories, t.sum.Length.Hours(), t.sum.Grants, t.sum.Calls, t.sum.LockWaits)
 	fmt.Fprintf(&text, "jobs: %d done, %d refused, %d lost, %d killed\n", jobs[machine.Done], jobs[machine.Refused], jobs[machine.Lost], jobs[machine.Killed])
 	fmt.Fprintf(&text, "%-18s %10s %10s\n", "fault", "times", "histories")
-	for _, f := range story.Faults() {
-		name := story.Name(f)
+	for _, name := range t.Rows {
 		fmt.Fprintf(&text, "%-18s %10d %10d\n", name, t.sum.Faults[name], t.struck[name])
 	}
 	return text.String()

@@ -72,10 +72,17 @@ func (w *world) do(verb story.Verb) {
 		w.run(v)
 	case story.Kill, story.Pause, story.Expect:
 		w.doToJob(verb)
-	case story.Reserve, story.ForceRelease, story.Prioritize:
+	case story.Reserve, story.ForceRelease, story.Prioritize,
+		story.Handover, story.CancelHandover, story.NameStandby, story.LetGo, story.OpenDomain:
 		for _, s := range w.sites {
 			s.Person.Decide(verb)
 		}
+	case story.Join:
+		w.join(v)
+	case story.ExpectOwner:
+		w.expectOwner(v)
+	case story.WayBack:
+		w.wayBack(v)
 	case story.Fill:
 		w.fill(v, 0)
 	default:
@@ -112,6 +119,7 @@ func (w *world) run(v story.Run) {
 	start := func() {
 		if m, ok := find[*machine.Machine](w, v.On); ok {
 			w.jobs[v.Job] = m.Run(v, w.jobs[cmp.Or(v.After, v.Inside)])
+			w.follow(w.jobs[v.Job], m.Site, v, 0)
 		}
 	}
 	if needed := w.jobs[v.Needs]; needed != nil {

@@ -33,4 +33,7 @@ func (n *Notes) Say(format string, args ...any) {
 }
 
 // Struck counts a fault that has taken effect.
-func (n *Notes) Struck(fault story.Verb) { n.Faults[story.Name(fault)]++ }
+func (n *Notes) Struck(fault story.Verb) { n.Count(story.Name(fault)) }
+
+// Count counts something that is no verb.
+func (n *Notes) Count(what string) { n.Faults[what]++ }

@@ -15,7 +15,8 @@ import (
 // Judge watches one authority. Use New.
 type Judge struct {
 	*Verdict
-	Grants int // to sidecars
+	Grants int    // to sidecars
+	Site   string // for notes and verdicts; empty: the authority is no site
 
 	notes    *agenda.Notes
 	policy   func(scope.Scope) lease.Policy
@@ -24,6 +25,7 @@ type Judge struct {
 	blocked  []scope.Scope
 	promises []reservation.Reservation
 	requests map[string]request // by lease
+	partner  *Judge             // of the other site
 }
 
 // token names a grant. After a restore, the id of a lease can be granted again.
@@ -34,17 +36,19 @@ type token struct {
 
 // Grant is a lease that was committed.
 type Grant struct {
-	lease     lease.Lease
-	of        *ledger
-	number    int    // among the grants of its scope
-	successor *Grant // the next grant of one of its slots
-	lost      Places // that know nothing of it any more
-	excused   bool   // nobody has to check what it leaves
+	lease      lease.Lease
+	of         *ledger
+	judge      *Judge
+	number     int    // among the grants of its scope
+	successor  *Grant // the next grant of one of its slots
+	lost       Places // that know nothing of it any more
+	excused    bool   // nobody has to check what it leaves
+	unrecorded bool   // it followed a take-over that both sites have forgotten
 }
 
 // String names the grant in notes and verdicts.
 func (g *Grant) String() string {
-	return fmt.Sprintf("lease %d of %s", g.number, g.lease.Scope.Name())
+	return fmt.Sprintf("lease %d of %s%s", g.number, g.lease.Scope.Name(), g.of.at)
 }
 
 // ledger is the truth about one scope.
@@ -55,6 +59,8 @@ type ledger struct {
 	held   []*Grant // in the database
 	last   map[int]*Grant
 	traces []trace
+	unseen bool   // nobody has looked since a take-over
+	at     string // names the site
 }
 
 // New returns a judge that writes to verdict.
@@ -71,6 +77,9 @@ func (j *Judge) Grant(id string, e epoch.Epoch) *Grant { return j.grants[token{i
 func (j *Judge) ledger(s scope.Scope) *ledger {
 	if j.scopes[s] == nil {
 		j.scopes[s] = &ledger{policy: j.policy(s), state: lease.Open, last: map[int]*Grant{}}
+		if j.Site != "" {
+			j.scopes[s].at = " at " + j.Site
+		}
 	}
 	return j.scopes[s]
 }
@@ -88,7 +97,7 @@ func (j *Judge) Committed(c memory.Commit) {
 	for _, r := range c.Scopes {
 		if of := j.ledger(r.Scope); of.state != r.State {
 			of.state, j.blocked = r.State, append(j.blocked, r.Scope)
-			j.notes.Say("%s is %s", r.Scope.Name(), r.State)
+			j.notes.Say("%s%s is %s", r.Scope.Name(), of.at, r.State)
 		}
 		if reopenedUnchecked(c.Audit, r.Scope) { // also over what only a lost part of the history knew
 			j.Accepted(r.Scope, r.Epoch)
@@ -122,9 +131,10 @@ func (j *Judge) changed(l *lease.Lease, granted []lease.Lease) {
 
 func (j *Judge) granted(l lease.Lease, by *memory.Commit) {
 	of := j.ledger(l.Scope)
-	g := &Grant{lease: l, of: of, number: len(of.all) + 1}
+	g := &Grant{lease: l, of: of, judge: j, number: len(of.all) + 1}
 	j.notes.Say("%s is granted to %s", g, l.Holder.ID)
 	j.checkEpoch(g)
+	j.checkOtherSite(g)
 	j.checkWhole(g, by.Granted)
 	j.grants[token{l.ID, l.Epoch}], of.all = g, append(of.all, g)
 	j.checkKeepBegins(g)

@@ -56,3 +56,31 @@ func TestEveryJudgeCanFail(t *testing.T) {
 		require.Equal(t, c.broken, b.Promise, name)
 	}
 }
+
+func TestEveryJudgeOfTwoSitesCanFail(t *testing.T) {
+	prod, err := scope.Parse("acme/environment:prod")
+	require.NoError(t, err)
+	for name, c := range map[string]struct {
+		broken string
+		then   func(west bench, ofEast *judge.Grant)
+	}{
+		"a higher epoch":  {"", func(b bench, _ *judge.Grant) { b.grant("second", 3, 0) }},
+		"the same epoch":  {"I2", func(b bench, _ *judge.Grant) { b.grant("second", 2, 0) }},
+		"a lower epoch":   {"I2", func(b bench, _ *judge.Grant) { b.grant("second", 1, 0) }},
+		"a late call":     {"I5", func(b bench, g *judge.Grant) { b.grant("second", 3, 0); b.Acts(g, "a job", "sends") }},
+		"an unknown call": {"I6", func(b bench, g *judge.Grant) { g.Began("call"); b.grant("second", 3, 0) }},
+		"nobody looked":   {"S10", func(b bench, _ *judge.Grant) { b.TakenOver(prod); b.grant("second", 3, 0) }},
+		"somebody looked": {"", func(b bench, g *judge.Grant) {
+			g.Began("call")
+			b.TakenOver(prod)
+			b.LookedAfterTakeOver(prod)
+			b.grant("second", 3, 0)
+		}},
+	} {
+		verdict, byKind := &judge.Verdict{}, func(s scope.Scope) lease.Policy { return policy.Default(s.Kind()) }
+		east, west := bench{judge.New(verdict, &agenda.Notes{}, byKind), prod}, bench{judge.New(verdict, &agenda.Notes{}, byKind), prod}
+		west.Join(east.Judge)
+		c.then(west, east.grant("first", 2, 0))
+		require.Equal(t, c.broken, verdict.Promise, name)
+	}
+}

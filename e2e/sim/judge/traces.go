@@ -36,13 +36,19 @@ func (g *Grant) Answered(effect string) {
 // Reset notes that a reset hook has succeeded under g. It undoes what g has left, or under a
 // lease to clean what anybody has left (DESIGN 3, ScopePolicy 3).
 func (g *Grant) Reset() {
-	g.of.traces = slices.DeleteFunc(g.of.traces, func(t trace) bool { return t.under == g || g.lease.Purpose == lease.Clean })
+	all := g.lease.Purpose == lease.Clean
+	for _, of := range g.judge.ledgers(g.lease.Scope) {
+		of.traces = slices.DeleteFunc(of.traces, func(t trace) bool { return t.under == g || all })
+		of.unseen = of.unseen && !all
+	}
 }
 
 // Checked notes that a person has checked the provider, for all effects but the skipped ones.
 func (j *Judge) Checked(s scope.Scope, skipped []string) {
-	of := j.ledger(s)
-	of.traces = slices.DeleteFunc(of.traces, func(t trace) bool { return t.answered || !slices.Contains(skipped, t.effect) })
+	for _, of := range j.ledgers(s) {
+		of.traces = slices.DeleteFunc(of.traces, func(t trace) bool { return t.answered || !slices.Contains(skipped, t.effect) })
+		of.unseen = false
+	}
 }
 
 // checkTraces judges I6: nobody is granted a scope to work while an ended lease has left a trace in

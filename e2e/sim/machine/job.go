@@ -28,6 +28,7 @@ const (
 type Job struct {
 	State   State
 	EndedAt time.Duration
+	SentOn  func() // is called when the job is refused with other-site; may be nil
 
 	host    *Machine
 	plan    story.Run
@@ -137,7 +138,9 @@ func (j *Job) hear(from *stream, n news) {
 // giveUp ends a job that has no hold any more.
 func (j *Job) giveUp() {
 	if j.State == Waiting {
-		j.conclude(Refused)
+		if j.conclude(Refused); j.elsewhere && j.SentOn != nil {
+			j.SentOn()
+		}
 	}
 	j.conclude(Lost)
 	j.actor.Die()

@@ -3,6 +3,7 @@ package machine
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/sidecar/node"
@@ -95,6 +96,7 @@ type news struct {
 	superseded bool
 	over       bool // any of its holds
 	given      bool // all of them
+	elsewhere  bool // another site owns a scope
 }
 
 func terms(n *node.Notice) []ownership.Term { return append([]ownership.Term{n.Term}, n.More...) }
@@ -121,5 +123,6 @@ func (n *news) add(t *ownership.Term) {
 	}
 	n.owned = n.owned && t.State == ownership.Owned
 	n.superseded = n.superseded || t.SupersededBy != ""
+	n.elsewhere = n.elsewhere || strings.Contains(t.Detail, "belongs to site")
 	n.over = n.over || t.State == ownership.Lost || t.State == ownership.Unowned
 }

@@ -28,11 +28,12 @@ type database struct {
 
 	pace, slowBy         time.Duration
 	slowUntil, failUntil time.Duration
+	awayUntil            time.Duration
 }
 
 func (db *database) open(s *Site, pace time.Duration) {
 	db.site, db.pace = s, pace
-	db.Database = memory.New(memory.Config{Now: db.now, Committed: s.Judge.Committed})
+	db.Database = memory.New(memory.Config{Now: db.now, Committed: s.Judge.Committed, SitesSaved: s.saved})
 	db.reader = db.Open(memory.Options{})
 }
 
@@ -44,7 +45,7 @@ func (db *database) takes(p memory.Point) time.Duration {
 	case s.agenda.Now() < db.slowUntil:
 		s.notes.Struck(story.SlowStore{})
 		return s.dice.UpTo(db.slowBy)
-	case p.Call == "Transact", p.Call == "Heartbeat", p.Call == "Set", p.Call == "Enlist":
+	case p.Call == "Transact", p.Call == "Heartbeat", p.Call == "Set", p.Call == "Enlist", p.Call == "SaveSites", p.Call == "ReadSites" && s.other != nil:
 		return s.dice.UpTo(db.pace)
 	}
 	return 0
@@ -52,6 +53,10 @@ func (db *database) takes(p memory.Point) time.Duration {
 
 // fails reports whether a step fails.
 func (db *database) fails() bool {
+	if db.site.agenda.Now() < db.awayUntil {
+		db.site.notes.Struck(story.StoreAway{})
+		return true
+	}
 	if s := db.site; s.agenda.Now() < db.failUntil && s.dice.OneIn(4) {
 		s.notes.Struck(story.FailStore{})
 		return true

@@ -19,6 +19,7 @@ type Person struct {
 	who          inmemory.Person
 	every        time.Duration
 	hasty        bool
+	takingOver   bool
 	revokedUntil map[string]time.Duration // by node
 	reservations map[string]string        // ids, by their names in the story
 	keepUntil    map[string]time.Duration // of reservations, by the same
@@ -49,13 +50,14 @@ func (p *Person) visit() {
 	for _, closed := range p.site.database.closed() {
 		p.ask(func(ctx context.Context, r *Replica) { p.reconcile(ctx, r, closed.Scope) })
 	}
+	p.visitUnseen()
 	p.readmit()
 	p.liftReservations()
 	p.endClaims()
 	p.endKeeps()
 }
 
-// Decide carries out a decision about a scope.
+// Decide carries out a decision about a scope or a domain.
 func (p *Person) Decide(verb story.Verb) {
 	switch v := verb.(type) {
 	case story.Reserve:
@@ -64,6 +66,8 @@ func (p *Person) Decide(verb story.Verb) {
 		p.ForceRelease(v)
 	case story.Prioritize:
 		p.Prioritize(v)
+	default:
+		p.decideDomain(verb)
 	}
 }
 

@@ -19,17 +19,28 @@ type Replica struct {
 	site      *Site
 	actor     *agenda.Actor
 	number    int
-	outside   *memory.Outside
+	disk      *disk
 	started   bool
 	renewedAt time.Duration // of the commit of its last sweep
 	ambush    func()        // a fault that waits for a transaction
 }
 
-func (s *Site) startReplica(number int, outside *memory.Outside) {
-	r := &Replica{site: s, actor: s.agenda.NewActor(), number: number, outside: outside}
+// disk has the outside memories of a replica.
+type disk struct {
+	outside memory.Outside
+	domains *inmemory.DomainMemory
+}
+
+func (s *Site) startReplica(number int, files *disk) {
+	if wait := max(s.downUntil, s.database.awayUntil) - s.agenda.Now(); wait > 0 {
+		s.agenda.After(wait, func() { s.startReplica(number, files) })
+		return
+	}
+	r := &Replica{site: s, actor: s.agenda.NewActor(), number: number, disk: files}
 	r.Replica = must(inmemory.New(inmemory.Config{
-		Database: s.database.Database, Clock: trueClock{agenda: s.agenda}, Timing: s.timing, Policy: s.policy, Outside: outside,
+		Database: s.database.Database, Clock: trueClock{agenda: s.agenda}, Timing: s.timing, Policy: s.policy, Outside: &files.outside,
 		Hook: scheduler{r}.step, Scheduler: scheduler{r}, Elsewhere: r.passOn, Committed: r.checkDefects,
+		Site: s.Judge.Site, Link: link{r}, Domains: files.domains,
 	}))
 	s.replicas[number] = r
 	s.agenda.Go(r.run)
@@ -42,7 +53,9 @@ func (r *Replica) run() {
 		r.crash(time.Second)
 		return
 	}
-	r.started = true
+	if r.started = true; r.site.Judge.Site != "" {
+		r.attend()
+	}
 	for (scheduler{r}).pause(r.Timing().Sweep) {
 		r.Sweep(ctx)
 	}
@@ -92,7 +105,7 @@ func (r *Replica) crash(down time.Duration) {
 	}
 	r.actor.Die()
 	r.site.agenda.Go(r.Kill)
-	r.site.agenda.After(down, func() { r.site.startReplica(r.number, r.outside) })
+	r.site.agenda.After(down, func() { r.site.startReplica(r.number, r.disk) })
 }
 
 // freeze stops the replica. The database ends its transactions after a while.

@@ -51,7 +51,7 @@ func (r scheduler) step(p memory.Point) error {
 	if !r.pause(s.database.takes(p)) || s.database.fails() {
 		return errBroken
 	}
-	if p.Call == "Renew" && p.Step == memory.StepAnswer {
+	if s.reachedAt = s.agenda.Now(); p.Call == "Renew" && p.Step == memory.StepAnswer {
 		r.renewedAt = began
 	}
 	return nil

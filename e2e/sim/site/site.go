@@ -3,11 +3,11 @@ package site
 import (
 	"cmp"
 	"context"
+	"strings"
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/inmemory"
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/authority/store/memory"
 	"github.com/forgeyard/concurrency/e2e/sim/agenda"
 	"github.com/forgeyard/concurrency/e2e/sim/judge"
 	"github.com/forgeyard/concurrency/e2e/sim/story"
@@ -34,6 +34,7 @@ type Site struct {
 	timing   inmemory.Timing
 	database database
 	replicas []*Replica
+	shared
 }
 
 // New starts an authority.
@@ -44,9 +45,12 @@ func New(as story.Authority, scopes []story.Scope, notes *agenda.Notes, verdict 
 	}
 	s.timing.MaxTTL, s.timing.Sweep = cmp.Or(as.MaxTTL, lease.DefaultBudget().TTL), cmp.Or(as.Sweep, s.timing.Sweep)
 	s.Judge = judge.New(verdict, notes, func(of scope.Scope) lease.Policy { return s.policy.Find(of).Policy })
+	if as.Site {
+		s.becomeSite(scopes)
+	}
 	s.database.open(s, as.Pace)
 	for i := range s.replicas {
-		s.startReplica(i, &memory.Outside{})
+		s.startReplica(i, &disk{domains: &inmemory.DomainMemory{}})
 	}
 	s.Person = newPerson(s, as)
 	return s
@@ -66,6 +70,9 @@ func policyOf(scopes []story.Scope) policy.Config {
 
 // Scope returns the scope that a story names. It panics if the name is malformed.
 func Scope(name string) scope.Scope { return must(scope.Parse(Tenant + "/" + name)) }
+
+// NameOf is the reverse of Scope.
+func NameOf(s scope.Scope) string { return strings.TrimPrefix(s.String(), Tenant+"/") }
 
 func must[T any](value T, err error) T {
 	if err != nil {
@@ -98,6 +105,10 @@ func (s *Site) Do(verb story.Verb) {
 		s.dump()
 	case story.Restore:
 		s.restore(v)
+	default:
+		if s.other != nil {
+			s.doAsSite(verb)
+		}
 	}
 }
 

@@ -13,6 +13,7 @@ type (
 		Pace     time.Duration // each step of a transaction takes up to this long
 		OnCall   time.Duration // between the person's visits to closed scopes; zero: 30s
 		Hasty    bool          // the person first tries to reopen a scope without checking its effects
+		Site     bool          // it has its name as site.name, and can Join
 	}
 	// Scope changes the policy that a scope has by its kind, at every authority. Devices have a reset
 	// hook on every node.

@@ -2,6 +2,7 @@ package story
 
 import (
 	"reflect"
+	"slices"
 	"time"
 )
 
@@ -14,12 +15,26 @@ type Line struct {
 	Do Verb
 }
 
+// Until returns the lines up to a time. Faults that would last longer end then.
+func (s Story) Until(end time.Duration) (out Story) {
+	for _, l := range s {
+		if f, ok := reflect.TypeOf(l.Do).FieldByName("For"); ok {
+			lasts := time.Duration(reflect.ValueOf(l.Do).Field(f.Index[0]).Int())
+			l.Do = with(l.Do, f.Index[0], reflect.ValueOf(min(lasts, end-l.At)))
+		}
+		if l.At <= end {
+			out = append(out, l)
+		}
+	}
+	return out
+}
+
 // Verb is a value of one of the types of Verbs.
 type Verb any
 
 // Verbs lists the whole language.
 func Verbs() []Verb {
-	return append([]Verb{Authority{}, Scope{}, Node{}, Run{}, Reserve{}, Dump{}, Fill{}, Expect{}}, Faults()...)
+	return slices.Concat([]Verb{Authority{}, Scope{}, Node{}, Run{}, Reserve{}, Dump{}, Fill{}, Expect{}, Join{}, ExpectOwner{}, WayBack{}}, Faults(), SiteFaults())
 }
 
 // Faults lists the verbs that disturb.
@@ -36,13 +51,21 @@ func Faults() []Verb {
 // Name returns a verb as stories spell it.
 func Name(v Verb) string { return spell(reflect.TypeOf(v).Name()) }
 
+// Names returns the name of each verb.
+func Names(verbs []Verb) (names []string) {
+	for _, v := range verbs {
+		names = append(names, Name(v))
+	}
+	return names
+}
+
 // Subject returns the name of what a verb is about.
 func Subject(v Verb) string { return reflect.ValueOf(v).Field(0).String() }
 
 // Lasts reports whether a verb is a fault, and for how long it disturbs.
 func Lasts(verb Verb) (d time.Duration, fault bool) {
 	switch v := verb.(type) {
-	case Authority, Scope, Node, Run, Reserve, Dump, Fill, Expect:
+	case Authority, Scope, Node, Run, Reserve, Dump, Fill, Expect, Join, ExpectOwner, WayBack:
 		return 0, false
 	case Delay:
 		d = v.By
@@ -50,6 +73,12 @@ func Lasts(verb Verb) (d time.Duration, fault bool) {
 		d = min(v.By.Abs(), time.Minute)
 	case Repeat:
 		d = v.After
+	case DelayLetters:
+		d = v.By
+	case RepeatLetters:
+		d = v.After
+	case Carry:
+		d = 2 * v.Each
 	}
 	if field := reflect.ValueOf(verb).FieldByName("For"); field.IsValid() {
 		d += time.Duration(field.Int())

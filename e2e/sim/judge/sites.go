@@ -1,0 +1,75 @@
+package judge
+
+import (
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// Join notes that two authorities share their scopes from now on.
+func (j *Judge) Join(other *Judge) { j.partner, other.partner = other, j }
+
+// ledgers returns what is known of a scope at this site, and at the other one.
+func (j *Judge) ledgers(s scope.Scope) []*ledger {
+	if j.partner == nil {
+		return []*ledger{j.ledger(s)}
+	}
+	return []*ledger{j.ledger(s), j.partner.ledger(s)}
+}
+
+// TakenOver notes that a scope has changed its site without a word of the former one.
+func (j *Judge) TakenOver(s scope.Scope) {
+	for _, of := range j.ledgers(s) {
+		of.unseen = of.policy.OnUncleanEnd != lease.FreeAfter
+	}
+}
+
+// TakeOverLost notes that no record of a take-over by this site is left. No other holder may overlap
+// with those under it, but their epochs may come again, and nobody knows that there is something to look at.
+func (j *Judge) TakeOverLost(s scope.Scope, from epoch.Generation) {
+	for _, g := range j.ledger(s).all {
+		if g.lease.Epoch.Generation() >= from {
+			g.unrecorded, g.excused = true, true
+		}
+	}
+	for _, of := range j.ledgers(s) {
+		of.unseen = false
+	}
+}
+
+// LookedAfterTakeOver notes that a person has checked what a take-over has closed. That covers all that
+// was left before it, at either site.
+func (j *Judge) LookedAfterTakeOver(s scope.Scope) {
+	if j.ledger(s).unseen {
+		j.Checked(s, nil)
+	}
+}
+
+// checkOtherSite judges a grant against all that the other site has granted in the scope, in whichever
+// slot: its epoch is higher (I2), nothing acts there any more (I5), and nothing is unknown (I6, S10).
+func (j *Judge) checkOtherSite(g *Grant) {
+	if j.partner == nil {
+		return
+	}
+	there := j.partner.ledger(g.lease.Scope)
+	for _, earlier := range there.all {
+		if was, is := earlier.lease.Epoch, g.lease.Epoch; was >= is && !earlier.unrecorded {
+			j.Break("I2", "%s has epoch %d of generation %d, and %s at the other site had %d of %d",
+				g, is.Counter(), is.Generation(), earlier, was.Counter(), was.Generation())
+		}
+		if earlier.successor == nil {
+			earlier.successor = g
+		}
+	}
+	if g.lease.Purpose != lease.Work || g.lease.State == lease.Ended {
+		return
+	}
+	if g.of.unseen {
+		j.Break("S10", "%s is granted after a take-over, and nobody has looked at the scope", g)
+	}
+	for _, t := range there.traces {
+		if !t.under.excused && t.under.lost != everywhere {
+			j.Break("I6", "%s is granted over what %s has left at the other site", g, t.under)
+		}
+	}
+}

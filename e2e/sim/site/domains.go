@@ -1,0 +1,159 @@
+package site
+
+import (
+	"context"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/inmemory"
+	"github.com/forgeyard/concurrency/e2e/sim/story"
+	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/epoch"
+)
+
+const (
+	downFor  = time.Minute // before a person says that a site is down
+	tryAgain = time.Second
+)
+
+// Join lets the person at the founder add this site, and the person here join. Both try until it is done.
+func (s *Site) Join(founder *Site) {
+	s.other, founder.other = founder, s
+	if s.stored.InUse() {
+		return
+	}
+	s.agenda.After(tryAgain, func() { s.Join(founder) })
+	s.Judge.Join(founder.Judge)
+	founder.Person.ask(func(ctx context.Context, r *Replica) {
+		if founder.Person.introduce(ctx, r.Sites.AddSite) {
+			s.Person.ask(func(ctx context.Context, r *Replica) { s.Person.introduce(ctx, r.Sites.JoinSite) })
+		}
+	})
+}
+
+// introduce fetches the code of the other site, and confirms it.
+func (p *Person) introduce(ctx context.Context, meet func(context.Context, inmemory.Person, inmemory.Introduction) (inmemory.Met, error)) bool {
+	in := inmemory.Introduction{Name: p.site.other.Name, Address: p.site.other.Name + ".example"}
+	met, err := meet(ctx, p.who, in)
+	if in.Code = met.Code; err == nil {
+		met, err = meet(ctx, p.who, in)
+	}
+	p.refused(story.Join{}, err)
+	return met.Stored
+}
+
+// decideDomain carries out a decision about a domain. Nobody needs to hear that the other site owns it.
+func (p *Person) decideDomain(verb story.Verb) {
+	s, pattern := p.site, story.Subject(verb)
+	if s.other == nil || s.stored.Covering(domain.Pattern(pattern)).Site != s.Name && verb != (story.OpenDomain{Domain: pattern}) {
+		return
+	}
+	wish := inmemory.Wish{Pattern: pattern, Site: s.other.Name, Reason: "planned"}
+	p.ask(func(ctx context.Context, r *Replica) {
+		var err error
+		switch v := verb.(type) {
+		case story.Handover:
+			if wish.Offline = v.Offline; v.To != s.Name {
+				_, err = r.Sites.Handover(ctx, p.who, inmemory.HandoverWish{Wish: wish})
+			}
+		case story.CancelHandover:
+			_, err = r.Sites.CancelHandover(ctx, p.who, pattern)
+		case story.NameStandby:
+			wish.Offline = v.Offline
+			if _, err = r.Sites.NameStandby(ctx, p.who, wish); err == nil {
+				s.notes.Struck(v)
+			}
+		case story.LetGo:
+			_, err = r.Sites.DismissStandby(ctx, p.who, pattern, wish.Reason)
+		case story.OpenDomain:
+			err = p.open(ctx, r, domain.Pattern(pattern))
+		}
+		p.refused(verb, err)
+	})
+}
+
+func (p *Person) refused(verb story.Verb, err error) {
+	if err != nil {
+		p.site.notes.Say("%s refuses %s: %v", p.site.Name, story.Name(verb), err)
+	}
+}
+
+// unseen lists the domains that the site serves, and in which a person can look after a take-over.
+func (s *Site) unseen() (patterns []domain.Pattern) {
+	for _, r := range s.stored.Rows {
+		if r.Serves(s.Name) && (r.Unseen != 0 || r.UnseenKeys) && r.Pause.For == 0 {
+			patterns = append(patterns, r.Pattern)
+		}
+	}
+	return patterns
+}
+
+// open checks every scope inside a pattern at the provider, and then says so.
+func (p *Person) open(ctx context.Context, r *Replica, pattern domain.Pattern) error {
+	s, looked := p.site, false
+	for _, row := range s.stored.Rows {
+		if pattern.Contains(row.Pattern) && (!row.Serves(s.Name) && row.Site == s.Name || row.Pause.For > 0) {
+			return nil // it is too early to look
+		}
+	}
+	for _, unseen := range s.unseen() {
+		if pattern.Contains(unseen) {
+			looked = true
+			for _, sc := range s.Scopes(unseen) {
+				s.Judge.LookedAfterTakeOver(sc)
+			}
+		}
+	}
+	if !looked {
+		return nil
+	}
+	_, err := r.Sites.Open(ctx, p.who, inmemory.Opening{Pattern: string(pattern), Scopes: true, Keys: true, Seen: "checked"})
+	if err == nil {
+		s.notes.Struck(story.OpenDomain{})
+	}
+	return err
+}
+
+// visitUnseen reconciles some of the scopes that a take-over has closed, one by one.
+func (p *Person) visitUnseen() {
+	for _, pattern := range p.site.unseen() {
+		for _, sc := range p.site.Scopes(pattern) {
+			if p.site.dice.OneIn(2) {
+				p.ask(func(ctx context.Context, r *Replica) { p.reconcile(ctx, r, sc) })
+			}
+		}
+	}
+}
+
+// takeOver tries until it is done or the time is over, whenever the word of the person is true.
+func (p *Person) takeOver(v story.TakeOver, until time.Duration) {
+	s, done := p.site, false
+	if s.agenda.Now()+tryAgain <= until {
+		s.agenda.After(tryAgain, func() {
+			if !done {
+				p.takeOver(v, until)
+			}
+		})
+	}
+	down := s.agenda.Now() - s.other.reachedAt
+	if down < downFor || p.takingOver || s.wouldCross(domain.Pattern(v.Domain)) {
+		return
+	}
+	p.ask(func(ctx context.Context, r *Replica) {
+		p.takingOver = true
+		taken, err := r.Sites.TakeOver(ctx, p.who, inmemory.TakeOver{Pattern: v.Domain, DownSince: s.database.now().Add(-down), Reason: "down"})
+		p.takingOver, done = false, len(taken.Domains) > 0
+		p.refused(v, err)
+	})
+}
+
+// wouldCross reports whether a take-over would follow one of the other site that this site has not
+// heard of, before its clock has passed the generation of that one. The order of epochs is not promised then.
+func (s *Site) wouldCross(inside domain.Pattern) bool {
+	for pattern, theirs := range s.other.taken {
+		r := s.stored.Covering(pattern)
+		if inside.Contains(r.Pattern) && !r.Serves(s.Name) && must(epoch.Raise(r.Generation, 0, s.database.now())) <= theirs.Generation {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,120 @@
+package site
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/inmemory"
+	"github.com/forgeyard/concurrency/e2e/sim/story"
+	"github.com/forgeyard/concurrency/shared/domain"
+)
+
+const (
+	letterTakes = 20 * time.Millisecond // at most
+	linkTimeout = 5 * time.Second
+)
+
+var errNoAnswer = errors.New("the other site does not answer")
+
+// mail is what happens to the letters that a site sends.
+type mail struct {
+	cutUntil, loseUntil, delayUntil, repeatUntil time.Duration
+	delayBy, repeatAfter                         time.Duration
+}
+
+// send calls arrive when a letter is at the other site, unless it is lost.
+func (s *Site) send(arrive func()) {
+	takes := time.Millisecond + s.dice.UpTo(letterTakes)
+	switch now, m := s.agenda.Now(), &s.mail; {
+	case now < m.cutUntil:
+		s.notes.Struck(story.CutLink{})
+		return
+	case now < m.loseUntil && s.dice.OneIn(2):
+		s.notes.Struck(story.LoseLetters{})
+		return
+	case now < m.delayUntil && s.dice.OneIn(2):
+		s.notes.Struck(story.DelayLetters{})
+		takes += m.delayBy
+	}
+	s.agenda.After(takes, arrive)
+}
+
+// keepCopy delivers a letter once more, whatever becomes of the first one.
+func (s *Site) keepCopy(l inmemory.Letter) {
+	if s.agenda.Now() < s.mail.repeatUntil {
+		s.agenda.After(s.mail.repeatAfter, func() { s.other.readFile(l, letterTakes, story.RepeatLetters{}) })
+	}
+}
+
+// readFile answers a question and sends the answer back as a file, or learns an answer. If the site
+// has taken the letter, that counts for a verb.
+func (s *Site) readFile(l inmemory.Letter, wayBack time.Duration, by story.Verb) {
+	s.Person.ask(func(ctx context.Context, r *Replica) {
+		if l.Answers {
+			if _, err := r.Sites.Learn(ctx, l); err == nil {
+				s.notes.Struck(by)
+			}
+		} else if a, err := r.Sites.Answer(ctx, l); err == nil {
+			s.agenda.After(wayBack, func() { s.other.readFile(a, 0, by) })
+		}
+	})
+}
+
+func (s *Site) carry(v story.Carry) {
+	s.Person.ask(func(ctx context.Context, r *Replica) {
+		if q, err := r.Sites.Question(ctx, s.other.Name, true); err == nil {
+			s.agenda.After(v.Each, func() { s.other.readFile(q, v.Each, v) })
+		}
+	})
+}
+
+// link is the end of the link at one replica. It implements inmemory.Link.
+type link struct{ *Replica }
+
+// Hello implements inmemory.Link.
+func (l link) Hello(context.Context, string) (domain.Card, error) {
+	return call(l, func(ctx context.Context, r *Replica) (domain.Card, error) { return r.Sites.Hello(ctx) }, func(domain.Card) {})
+}
+
+// Ask implements inmemory.Link.
+func (l link) Ask(_ context.Context, _ domain.Peer, q inmemory.Letter) (inmemory.Letter, error) {
+	if !l.actor.Dead() {
+		l.site.keepCopy(q)
+	}
+	answer := func(ctx context.Context, r *Replica) (inmemory.Letter, error) {
+		a, err := r.Sites.Answer(ctx, q)
+		if err == nil {
+			r.site.keepCopy(a)
+		}
+		return a, err
+	}
+	return call(l, answer, func(a inmemory.Letter) { l.site.readFile(a, 0, story.DelayLetters{}) })
+}
+
+// call runs serve at a replica of the other site, and waits for the result. late gets one that comes after that.
+func call[T any](l link, serve func(context.Context, *Replica) (T, error), late func(T)) (result T, err error) {
+	there, over := l.site.other, false
+	if err = errNoAnswer; there == nil || l.actor.Dead() {
+		return result, err
+	}
+	l.site.send(func() {
+		there.Person.ask(func(ctx context.Context, r *Replica) {
+			got, failure := serve(ctx, r)
+			if !r.Up() {
+				return
+			}
+			there.send(func() {
+				if !over {
+					result, err, over = got, failure, true
+				} else if failure == nil {
+					late(got)
+				}
+			})
+		})
+	})
+	scheduler{l.Replica}.pause(letterTakes)
+	scheduler{l.Replica}.poll(func() bool { return over }, linkTimeout)
+	over = true
+	return result, err
+}

@@ -1,0 +1,184 @@
+package site
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/forgeyard/concurrency/e2e/sim/story"
+	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// shared is what an authority has as one of two sites.
+type shared struct {
+	other     *Site
+	scopes    []scope.Scope // of the story
+	mail      mail
+	stored    domain.State                // in the database now
+	contested []domain.Pattern            // that both databases give to their own site
+	taken     map[domain.Pattern]takeOver // by the last take-over of this site
+	downUntil time.Duration
+	reachedAt time.Duration // when a replica last reached the database
+}
+
+// takeOver is what a take-over has stored, with the scopes of its domain.
+type takeOver struct {
+	domain.Claim
+	scopes []scope.Scope
+}
+
+func (s *Site) becomeSite(scopes []story.Scope) {
+	s.Judge.Site, s.taken = s.Name, map[domain.Pattern]takeOver{}
+	for i, sc := range scopes {
+		s.scopes, s.policy.Rules[i].MaxTTL = append(s.scopes, Scope(sc.Name)), s.timing.MaxTTL
+	}
+}
+
+// Other returns the site that this one has met, or nil.
+func (s *Site) Other() *Site { return s.other }
+
+// Domains lists those that the database has.
+func (s *Site) Domains() (patterns []domain.Pattern) {
+	for _, r := range s.stored.Rows {
+		patterns = append(patterns, r.Pattern)
+	}
+	return patterns
+}
+
+// Serves reports whether the database says that the site serves a domain.
+func (s *Site) Serves(p domain.Pattern) bool {
+	return s.stored.InUse() && s.stored.Covering(p).Serves(s.Name)
+}
+
+// Scopes lists those of the story that belong to a domain, and to none inside it.
+func (s *Site) Scopes(p domain.Pattern) (all []scope.Scope) {
+	for _, sc := range s.scopes {
+		if s.stored.Covering(domain.Pattern(sc.String())).Pattern == p {
+			all = append(all, sc)
+		}
+	}
+	return all
+}
+
+// Watch judges S1: no replica of this site takes a domain for its own while one of the other site does.
+func (s *Site) Watch() {
+	for _, p := range s.contested {
+		decides := func(r *Replica) bool { return r.Up() && r.Serves(p) }
+		if slices.ContainsFunc(s.replicas, decides) && slices.ContainsFunc(s.other.replicas, decides) {
+			s.Judge.Break("S1", "%s and %s both serve %s", s.Name, s.other.Name, p)
+		}
+	}
+}
+
+// saved follows a commit of the domains.
+func (s *Site) saved(next domain.State) {
+	before := s.stored
+	s.store(next)
+	for _, r := range next.Rows {
+		switch was := before.Covering(r.Pattern); {
+		case was.Site == s.Name && was.Handover.Sealed && r.Unfetched:
+			s.notes.Struck(story.Handover{})
+		case was.Site == s.Name && was.Handover.To != "" && r.Site == s.Name && r.Handover.To == "":
+			s.notes.Struck(story.CancelHandover{})
+		case was.Site == s.Name && was.LetGo && r.Site == s.Name && r.Standby == "":
+			s.notes.Struck(story.LetGo{})
+		}
+		if was := before.Covering(r.Pattern); r.Pause.ID != "" && r.Pause.ID != was.Pause.ID && next.Starts == before.Starts {
+			s.tookOver(r, was)
+		}
+	}
+}
+
+func (s *Site) tookOver(r, was domain.Row) {
+	s.taken[r.Pattern] = takeOver{r.Claim, s.Scopes(r.Pattern)}
+	for _, sc := range s.Scopes(r.Pattern) {
+		s.Judge.TakenOver(sc)
+	}
+	if was.Site == s.Name {
+		s.notes.Count(OwnTakeOver)
+	} else {
+		s.notes.Struck(story.TakeOver{})
+	}
+}
+
+// What is counted beside the verbs.
+const (
+	OwnTakeOver      = "take-over, own"
+	ForgetfulRestore = "restore, forget"
+)
+
+// store notes what the database has now.
+func (s *Site) store(next domain.State) {
+	s.narrate(next)
+	if s.stored = next; s.other == nil {
+		return
+	}
+	s.contested, s.other.contested = nil, nil
+	for _, p := range append(s.Domains(), s.other.Domains()...) {
+		if s.Serves(p) && s.other.Serves(p) {
+			s.contested = append(s.contested, p)
+		}
+	}
+}
+
+// doAsSite applies a verb whose subject is one of two sites.
+func (s *Site) doAsSite(verb story.Verb) {
+	now, m := s.agenda.Now(), &s.mail
+	switch v := verb.(type) {
+	case story.CutLink:
+		if m.cutUntil = max(m.cutUntil, now+v.For); !v.OneWay {
+			s.other.mail.cutUntil = max(s.other.mail.cutUntil, now+v.For)
+		}
+	case story.LoseLetters:
+		m.loseUntil = now + v.For
+	case story.DelayLetters:
+		m.delayUntil, m.delayBy = now+v.For, v.By
+	case story.RepeatLetters:
+		m.repeatUntil, m.repeatAfter = now+v.For, v.After
+	case story.Carry:
+		s.carry(v)
+	case story.KillSite:
+		s.notes.Struck(v)
+		s.downUntil = max(s.downUntil, now+v.For)
+		for _, r := range s.replicas {
+			r.crash(v.For)
+		}
+	case story.FreezeSite:
+		s.notes.Struck(v)
+		for _, r := range s.replicas {
+			r.freeze(v.For)
+		}
+	case story.StoreAway:
+		s.database.awayUntil = max(s.database.awayUntil, now+v.For)
+	case story.TakeOver:
+		s.Person.takeOver(v, now+v.For)
+	}
+}
+
+// attend does what Run of the real service does. No round waits for one of another kind.
+func (r *Replica) attend() {
+	ctx, busy := context.Background(), [2]bool{}
+	round := func(busy *bool, do func(context.Context) error) func() {
+		return func() {
+			if !*busy {
+				*busy = true
+				_ = do(ctx) // the next round tries again
+				*busy = false
+			}
+		}
+	}
+	rounds := []func(){round(&busy[0], r.Sites.Attend), round(&busy[1], r.Sites.Tend), func() {
+		if other := r.site.other; other != nil {
+			r.Sites.Talk(ctx, other.Name)
+		}
+	}}
+	var tick func()
+	tick = func() {
+		r.actor.After(domain.AttendEvery, tick)
+		for _, do := range rounds {
+			r.site.agenda.Go(do)
+		}
+	}
+	tick()
+}
