@@ -44,7 +44,7 @@ func (a *Authority) newDoors(core *coordinator.Core, site site, checks *doctor.D
 	health := healthwriter.New(core.Config().Store, a.clock, a.log.Named("node-health"), a.registry)
 	sessions := &rpc.Sessions{
 		Coordinator: nodes.New(core), Roster: connected, AuthorityID: authorityID, LockDelay: a.cfg.Timing.LockDelay, Clock: a.clock, Log: a.log.Named("sessions"),
-		Health: health.Note, Tracer: a.traces.Tracer(),
+		Site: a.cfg.Site.Name, Health: health.Note, Tracer: a.traces.Tracer(),
 	}
 	uses := people.New(core)
 	pages, err := a.newDashboard(core, uses, checks)
@@ -53,7 +53,7 @@ func (a *Authority) newDoors(core *coordinator.Core, site site, checks *doctor.D
 	}
 	forPeople, err := rpc.NewPeopleServer(rpc.PeopleConfig{
 		Certificate: cert, Known: a.people, People: uses, Dashboard: pages, Nodes: sessions.Coordinator, Doctor: checks, Tracer: a.traces.Tracer(), Log: a.log,
-		Sites: site.service, SiteLink: site.link,
+		SiteName: a.cfg.Site.Name, Sites: site.service, SiteLink: site.link,
 	})
 	if err != nil {
 		return doors{}, err

@@ -1,15 +1,18 @@
 package sidecar
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"path/filepath"
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/conffile"
+	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/nodehealth"
+	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/tracing/otlp"
 	"github.com/forgeyard/concurrency/sidecar/internal/route"
 )
@@ -46,6 +49,7 @@ type Config struct {
 type AuthorityConfig struct {
 	Addresses       []string `config:"addresses"`        // host:port of the node listeners of all replicas, tried in turn, in a random order
 	PeopleAddress   string   `config:"people_address"`   // host:port, for enrolment
+	Site            string   `config:"site"`             // the only one to work with; empty: any
 	CAFile          string   `config:"ca_file"`          // trusted for the authority
 	JoinTokenFile   string   `config:"join_token_file"`  // for enrolment
 	CertificateFile string   `config:"certificate_file"` // given, instead of enrolment
@@ -168,6 +172,9 @@ func (a AuthorityConfig) validate(p *conffile.Problems) {
 		if _, _, err := net.SplitHostPort(addr); err != nil {
 			p.Addf(fmt.Sprintf("authority.addresses[%d]", i), "%q: must read host:port", addr)
 		}
+	}
+	if invalid, ok := errors.AsType[*scope.InvalidError](domain.CheckName(a.Site)); ok && a.Site != "" {
+		p.Addf("authority.site", "%q: %s", a.Site, invalid.Allowed)
 	}
 	if a.CAFile == "" {
 		p.Addf("authority.ca_file", "must name the PEM file that the authority's certificate is checked against")

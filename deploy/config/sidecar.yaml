@@ -8,6 +8,7 @@ data_dir: /var/lib/forgeyard-sidecar   # private; one sidecar has it, never copy
 
 authority:
   addresses: [authority-1.internal:7400, authority-2.internal:7400]
+  # site: east   # refuse an authority whose site.name is another one, or that has none
   people_address: authority-1.internal:7401   # for enrolment
   ca_file: /etc/forgeyard/ca.pem
   join_token_file: /etc/forgeyard/join.token

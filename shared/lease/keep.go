@@ -142,6 +142,9 @@ func GiveBack(f Facts, p Policy, c Case, r GiveBackRequest) (Change, Answer) {
 			a.Code, a.Detail = Done, ""
 		}
 	}
+	if other := f.Elsewhere(c.Scope.Scope); other != nil { // that site may have the keep
+		return ch, *other
+	}
 	return ch, a
 }
 

@@ -96,7 +96,7 @@ func (c *Client) API() pb.LocalServiceClient { return c.api }
 // Acquire takes a scope, waiting as the options say, and returns once it is
 // owned. ctx bounds the acquisition only; the hold lives until Release, its
 // loss, or the end of the process. Errors: *BusyError, *RefusedError,
-// ErrUnreachable, ctx's.
+// *OtherSiteError, ErrUnreachable, ctx's.
 func (c *Client) Acquire(ctx context.Context, s scope.Scope, opts ...Option) (*Hold, error) {
 	ctx, span := tracing.Of(ctx).Call(ctx, tracing.Acquire)
 	h, err := c.acquire(ctx, s, opts)
@@ -147,7 +147,7 @@ func translate(err error) error {
 	case codes.Unavailable, codes.Canceled:
 		return fmt.Errorf("%w: %w", ErrUnreachable, err)
 	case codes.InvalidArgument, codes.FailedPrecondition, codes.NotFound, codes.PermissionDenied:
-		return &RefusedError{Reason: reasonIn(err), Detail: status.Convert(err).Message()}
+		return (&RefusedError{Reason: reasonIn(err), Detail: status.Convert(err).Message()}).at(siteIn(err))
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
 		return err

@@ -10,6 +10,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/plaintext"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // ErrUnreachable is returned when the sidecar did not answer, or when the authority
@@ -86,7 +87,9 @@ type LostError struct {
 // Error implements error.
 func (e *LostError) Error() string {
 	text := fmt.Sprintf("%s with epoch %d was lost: %s", e.Scope, e.Epoch, e.Reason)
-	if e.Detail != "" {
+	if e.Reason == string(ownership.Moved) { // the detail is "to site west"
+		text += " " + e.Detail
+	} else if e.Detail != "" {
 		text += " (" + e.Detail + ")"
 	}
 	if s := e.Successor; s != nil {

@@ -68,6 +68,9 @@ func (e Event) overdue(now boottime.Instant) string {
 	if now.Before(e.UncertainAt) {
 		return "its time is over: " + cmp.Or(e.EndsWhy, "held for as long as the policy allows")
 	}
+	if e.Reason == ownership.SiteWaits {
+		return "the hard deadline passed without a confirmation: " + e.Detail
+	}
 	return "the hard deadline passed without a confirmation"
 }
 

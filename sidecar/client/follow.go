@@ -133,7 +133,7 @@ func (h *Hold) again() (r *pb.HoldRequest, waits bool) {
 	r = proto.CloneOf(h.request)
 	wait := r.GetWait().AsDuration()
 	waited := min(h.c.clock.Boot().Sub(h.askedAt), wait)
-	r.Wait, r.Waited = durationpb.New(max(wait-waited, time.Millisecond)), durationpb.New(waited)
+	r.Wait, r.Waited = durationpb.New(max(wait-waited, time.Millisecond)), durationpb.New(r.GetWaited().AsDuration()+waited)
 	return r, true
 }
 

@@ -150,8 +150,9 @@ func (h *Hold) refused() error {
 		return &BusyError{Scope: h.event.Successor.Scope.String(), Holder: *h.event.Successor, Waited: h.event.Reason == ownership.WaitTimeout, Message: h.event.Detail,
 			Request: h.event.Place.Request}
 	}
-	return &RefusedError{Reason: string(h.event.Reason), Detail: h.event.Detail, Scope: h.scope.String(), Holder: h.event.Successor, Request: h.event.Place.Request,
+	refusal := &RefusedError{Reason: string(h.event.Reason), Detail: h.event.Detail, Scope: h.scope.String(), Holder: h.event.Successor, Request: h.event.Place.Request,
 		RetryAfter: h.event.RetryAfter}
+	return refusal.at(h.last.GetSite())
 }
 
 // Work tells the sidecar what the caller does under the hold that no proxy sees, such as the name of

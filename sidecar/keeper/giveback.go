@@ -10,6 +10,7 @@ import (
 )
 
 // GiveBack asks the authority once to end the keep of a pipeline. A repeat does no harm.
+// For a scope of another site, the answer has the reason lease.OtherSite.
 // Errors: ErrUnreachable, *node.MalformedError, ctx's.
 func (k *Keeper) GiveBack(ctx context.Context, c node.GiveBackCommand) (lease.Answer, error) {
 	s := k.status.Load()
@@ -22,7 +23,7 @@ func (k *Keeper) GiveBack(ctx context.Context, c node.GiveBackCommand) (lease.An
 		return a, fmt.Errorf("give %s back: %w", c.Scope, err)
 	case a.Code == lease.Rejected && a.Reason == lease.ForeignTenant:
 		return a, &node.MalformedError{Detail: a.Detail}
-	case a.Code == lease.Rejected: // for its session, which the sidecar renews or replaces by itself
+	case a.Code == lease.Rejected && a.Reason != lease.OtherSite: // for its session, which the sidecar renews or replaces by itself
 		return a, fmt.Errorf("give %s back: %w: %s", c.Scope, ErrUnreachable, a.Detail)
 	}
 	return a, nil

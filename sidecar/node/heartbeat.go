@@ -63,6 +63,13 @@ func (n *heartbeat) stored(attempt uint64, err error) {
 
 func (n *heartbeat) failed(err error) {
 	quarter := n.cfg.Budget.Interval / 4
+	why := siteWaits(err)
+	if why != "" && !n.passed(n.trust.Deadline) { // that usually passes in time to keep the leases
+		quarter /= 3
+	}
+	if n.session.connected { // else the last registration says more
+		n.session.heardOfSite(why)
+	}
 	n.nextAt(n.after(quarter + n.jitter(quarter)))
 	n.queue.unheard()
 	n.report(Report{What: HeartbeatFailed, Count: int(n.attempt), Detail: err.Error()})
@@ -78,6 +85,7 @@ func (n *heartbeat) answered(r *Reply) {
 		n.session.refused(a.Reason, a.Detail)
 	default:
 		n.report(Report{What: HeartbeatRenewed})
+		n.session.heardOfSite("")
 		n.nextAt(r.To.SentAt.Add(n.cfg.Budget.Interval))
 		n.accounts.reviewAll()
 		n.sets.retry()

@@ -1,6 +1,8 @@
 package node
 
 import (
+	"cmp"
+
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -43,7 +45,7 @@ func (n *losses) expire(h *hold) {
 	case t.Reason == ownership.ClockEvent || t.Reason == ownership.Restarted:
 		detail = t.Detail
 	case problem == "":
-		problem = n.now.delay()
+		problem = cmp.Or(n.session.waits, n.now.delay())
 	}
 	n.lose(h, lapsed, ownership.Expired, detail+because(problem))
 }
@@ -95,6 +97,10 @@ func (n *losses) ended(h *hold, e *Ended) {
 func (n *losses) unused(h *hold, e *Ended) {
 	n.claims.discard(h)
 	n.queue.leave(h.of)
+	if end := e.Lease.EndReason; end == lease.Moved || end == lease.Unconfirmed { // the answer names the site, or why to wait
+		n.requests.again(h.of, shortestPace)
+		return
+	}
 	if why, detail := whyEnded(&e.Lease); why != ownership.Expired {
 		n.requests.refuse(h.of, why, detail, e.Successor)
 	} else {
@@ -129,6 +135,10 @@ func whyEnded(l *lease.Lease) (ownership.Reason, string) {
 		return ownership.Revoked, "ended by the authority (" + string(l.EndReason) + "): " + l.EndDetail
 	case lease.Superseded, lease.HandedOff:
 		return ownership.Superseded, l.EndDetail
+	case lease.Moved:
+		return ownership.Moved, l.EndDetail
+	case lease.Unconfirmed:
+		return ownership.SiteUnconfirmed, l.EndDetail
 	case lease.MaxHold:
 		return ownership.Expired, "held for longer than the policy allows"
 	case lease.Unclaimed:

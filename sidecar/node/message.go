@@ -68,6 +68,7 @@ type Standing struct {
 	State  waitqueue.State
 	Reason lease.Reason // why it has left
 	Detail string
+	Site   string         // with lease.OtherSite: the one to ask
 	HeldBy *lease.Summary // who has what it waits for, when that was asked
 	Scopes []scope.Scope  // of the request
 }

@@ -32,7 +32,7 @@ func (s Status) KnowsWhatIsLeft(now boottime.Instant, b lease.Budget) bool {
 // Status returns the state of the session.
 func (n *Node) Status() Status {
 	return Status{
-		Session: n.session.id, Nonce: n.session.nonce, Detail: cmp.Or(n.session.detail, n.records.problem), Confirmed: n.trust.confirmed,
+		Session: n.session.id, Nonce: n.session.nonce, Detail: cmp.Or(n.session.detail, n.records.problem, n.session.waits), Confirmed: n.trust.confirmed,
 		Version: n.versions.Applied, Holds: len(n.holds.byKey), Owed: len(n.accounts.owed), Uncovered: n.accounts.uncovered,
 		Working: len(n.silence.loud),
 	}

@@ -115,11 +115,15 @@ func (n *queue) hear(r *request, s *Standing) {
 		n.sets.need()
 	case s.State == waitqueue.Left && ofSession(s.Reason): // of a session that lives again
 		n.requests.again(r, 0)
+	case s.State == waitqueue.Left && s.Reason == lease.OtherSite:
+		n.leave(r)
+		n.requests.elsewhere(r, s.Site, s.Detail)
 	case s.State == waitqueue.Left:
 		n.leave(r)
 		n.requests.refuse(r, reasonOf(s.Reason), string(s.Reason)+": "+s.Detail, nil)
 	case s.Parked != "" && !r.Patient && !r.Heir && !opensItself(s.parkedFor()): // closed while it waited
 		n.requests.refuse(r, reasonOf(s.parkedFor()), s.Parked, nil)
+	case s.Parked == "" && ofDomain(r.sent[0].term.Place): // only a look knows of that
 	default:
 		n.park(r, s.Parked, s.ParkedFor)
 	}
@@ -154,7 +158,7 @@ func (n *queue) unheard() {
 	}
 	for _, r := range n.requests.waiting() {
 		if r.place != unqueued {
-			n.park(r, away, lease.NoReason)
+			n.park(r, cmp.Or(n.session.waits, away), lease.NoReason)
 			n.sets.needLater()
 		}
 	}

@@ -24,6 +24,8 @@ func (n *requests) declined(r *request, a *lease.Answer, err error) {
 		n.refuse(r, cmp.Or(malformed.Reason, ownership.Refused), malformed.Detail, nil)
 	case err != nil || ofSession(a.Reason): // until the session is there again, or the wait is over
 		n.again(r, shortestPace+n.jitter(longestPace))
+	case a.Reason == lease.OtherSite:
+		n.elsewhere(r, a.Site, a.Detail)
 	case a.Code == lease.Busy && a.Limited():
 		n.limited(r, a)
 	case a.Code == lease.Busy && r.Wait > 0: // by an authority without queues. Jitter spreads its waiters (FC-41)
@@ -63,7 +65,9 @@ func (n *requests) giveUp(r *request) {
 	case r.granted() && r.Claims && !r.taken:
 		n.refuse(r, ownership.WaitTimeout, "its turn came, but the waiting process stood still and did not take the scope in time", nil)
 	case r.granted():
-		n.refuse(r, ownership.AuthorityUnreachable, "the authority granted the scope and did not confirm the claim in time", nil)
+		n.refuse(r, ownership.AuthorityUnreachable, "the authority granted the scope and did not confirm the claim in time"+because(n.session.waits), nil)
+	case n.session.waits != "": // not busy: a replica without its database says the same
+		n.refuse(r, ownership.AuthorityUnreachable, n.session.waits, nil)
 	case unheard && n.session.detail != "":
 		n.refuse(r, ownership.AuthorityUnreachable, noConnection+n.session.detail, nil)
 	case unheard && n.session.connected && r.holds[0].term.RetryAt != 0:
@@ -72,6 +76,8 @@ func (n *requests) giveUp(r *request) {
 		n.refuse(r, ownership.AuthorityUnreachable, "the authority did not answer in time; check `forgeyard sidecar status`", nil)
 	case !n.session.connected:
 		n.refuse(r, ownership.AuthorityUnreachable, "the authority does not answer, so the state of the scope is unknown; check `forgeyard sidecar status`", holder)
+	case ofDomain(r.holds[0].term.Place):
+		n.refuse(r, ownership.WaitTimeout, "the scope stayed busy for the whole wait: "+r.holds[0].term.Place.Parked, nil)
 	case holder == nil: // a pause after a restore, for example
 		n.refuse(r, ownership.WaitTimeout, "the scope stayed busy for the whole wait"+because(r.holds[0].term.Detail), nil)
 	default:

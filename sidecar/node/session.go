@@ -20,6 +20,7 @@ type session struct {
 	lockDelay time.Duration // of the authority
 	connected bool
 	detail    string // what is wrong with it
+	waits     string // why its site serves no node, as the authority said last
 
 	joining  *SessionRecord // is being stored
 	attempts uint64         // to join
@@ -44,6 +45,7 @@ const noConnection = "this node has no connection to the authority: "
 var remedies = map[lease.Reason]string{
 	lease.NodeConflict:   "If both are to run, give each sidecar a node name and a data_dir of its own. After a restore of the authority, this passes within its max_ttl",
 	lease.TTLOutOfBounds: "Change session.ttl in the sidecar's configuration",
+	lease.WrongSite:      "Correct authority.addresses in the sidecar's configuration, or the name in DNS. Its data_dir belongs to one site",
 	lease.NodeRevoked:    "An administrator can allow it again with `forgeyard concurrency nodes restore`",
 }
 
@@ -128,6 +130,7 @@ func (n *session) stored(attempt uint64, err error) {
 	first := n.id == ""
 	n.id, n.record, n.connected, n.detail = record.ID, *record, true, ""
 	n.work.Joined = &Result{}
+	n.heardOfSite("")
 	n.heartbeat.soon()
 	n.patrol.soon()
 	n.sets.need()
@@ -147,6 +150,12 @@ func (n *session) latest() SessionRecord {
 
 // notRegistered tells why. A node that was revoked stops at once.
 func (n *session) notRegistered(a lease.Answer) {
+	if a.Reason == lease.SiteWaits {
+		n.detail = a.Detail
+		n.heardOfSite(a.Detail)
+		n.requests.explain(a.Detail)
+		return
+	}
 	detail := fmt.Sprintf("%s: %s", a.Reason, a.Detail)
 	if a.Reason == lease.NodeRevoked && n.record.ID != "" {
 		n.end(ownership.Revoked, detail)
@@ -159,6 +168,7 @@ func (n *session) notRegistered(a lease.Answer) {
 
 func (n *session) notConnected(why string) {
 	n.detail = why
+	n.heardOfSite("")
 	n.requests.explain(noConnection + why)
 }
 

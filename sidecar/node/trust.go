@@ -87,7 +87,7 @@ func (n *trust) lapse() {
 	}
 	next := n.Trust
 	if n.certain() {
-		next.Doubt, next.Detail = n.now.doubt()
+		next.Doubt, next.Detail = n.session.doubt()
 	}
 	n.set(next)
 	if n.passed(n.Deadline) {

@@ -60,6 +60,12 @@ const (
 	VersionConflict Reason = "version-conflict"
 	UpgradeNeeded   Reason = "upgrade-needed" // sidecar or authority is too old for it; the detail says which
 
+	// The reasons that sites add.
+	OtherSite       Reason = "other-site"       // the request is refused; Term.Site owns the scope
+	SiteWaits       Reason = "site-waits"       // the hold is uncertain: its site does not know yet what it owns
+	Moved           Reason = "moved"            // the hold is lost: another site owns the scope now
+	SiteUnconfirmed Reason = "site-unconfirmed" // the hold is lost: another site may own the scope now
+
 	// NoSuccessor is the reason of a release whose HandOnTo request no longer waited.
 	NoSuccessor Reason = "no-successor"
 
@@ -135,6 +141,7 @@ type Term struct {
 	EndsWhy     string           // when known
 
 	RetryAt boottime.Instant // of a request that a quota or a rate has refused: asking before is useless
+	Site    string           // with OtherSite: the one to ask
 
 	Successor *lease.Summary // the current holder, if it is another one and known
 	Place     *Place         // of a request that waits; immutable

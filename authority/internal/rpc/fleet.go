@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
@@ -134,15 +136,19 @@ type Enrolment struct {
 	pb.UnsafeEnrollmentServiceServer
 
 	Coordinator *nodes.Coordinator
+	Site        string // empty: the authority has no name
 }
 
 var _ pb.EnrollmentServiceServer = (*Enrolment)(nil)
 
 // Enroll implements the service.
 func (s *Enrolment) Enroll(ctx context.Context, r *pb.EnrollRequest) (*pb.EnrollResponse, error) {
+	if why := notItsSite(r.GetSite(), s.Site); why != "" {
+		return nil, status.Error(codes.FailedPrecondition, why)
+	}
 	got, err := s.Coordinator.Enroll(ctx, r.GetToken(), r.GetNode(), r.GetCsrDer(), r.GetOneJob())
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	return &pb.EnrollResponse{CertificateChainDer: got.Chain, CaDer: got.Roots}, nil
+	return &pb.EnrollResponse{CertificateChainDer: got.Chain, CaDer: got.Roots, Site: s.Site}, nil
 }

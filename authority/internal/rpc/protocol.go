@@ -8,10 +8,10 @@ import (
 	"github.com/forgeyard/concurrency/shared/ability"
 )
 
-// Protocol versions that this build speaks.
+// Protocol versions that this build speaks. Since version 2 it compares the site of a registration.
 const (
 	ProtocolMin = 1
-	ProtocolMax = 1
+	ProtocolMax = 2
 )
 
 // agree returns the highest protocol that both sides speak. Without one, the error names the side

@@ -26,6 +26,7 @@ type PeopleConfig struct {
 	People      *people.Coordinator
 	Nodes       *nodes.Coordinator // nodes enrol on this port too
 	Doctor      *doctor.Doctor
+	SiteName    string // empty: the authority has none
 	Sites       *sites.Service
 	SiteLink    *sitelink.Link  // nil: other sites are not answered
 	Tracer      *tracing.Tracer // nil: off
@@ -47,7 +48,7 @@ func (c PeopleConfig) services() []service {
 		offer[pb.AuditServiceServer](&Audit{Coordinator: c.People}, pb.RegisterAuditServiceServer, pb.RegisterAuditServiceHandlerServer),
 		offer[pb.RequestServiceServer](&Requests{Coordinator: c.People}, pb.RegisterRequestServiceServer, pb.RegisterRequestServiceHandlerServer),
 		offer[pb.SiteServiceServer](c.sites(), pb.RegisterSiteServiceServer, pb.RegisterSiteServiceHandlerServer),
-		offer[pb.EnrollmentServiceServer](&Enrolment{Coordinator: c.Nodes}, pb.RegisterEnrollmentServiceServer, nil),
+		offer[pb.EnrollmentServiceServer](&Enrolment{Coordinator: c.Nodes, Site: c.SiteName}, pb.RegisterEnrollmentServiceServer, nil),
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
+	"github.com/forgeyard/concurrency/authority/internal/domainmap"
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/roster"
 	"github.com/forgeyard/concurrency/authority/store"
@@ -43,6 +44,7 @@ type Sessions struct {
 	Coordinator *nodes.Coordinator
 	Roster      *roster.Roster
 	AuthorityID string
+	Site        string // empty: the authority has no name
 	LockDelay   time.Duration
 	Log         *zap.Logger
 	Clock       clock.Clock              // paces the end of streams at a stop; nil: all at once
@@ -100,6 +102,10 @@ func (s *stream) register(ctx context.Context, f *pb.UpFrame) error {
 	if err != nil {
 		return err
 	}
+	if refusal := s.service.wrongSite(r); refusal != nil {
+		s.answers.Put(&pb.DownFrame{Seq: f.GetSeq(), Body: &pb.DownFrame_Registered{Registered: refusal}})
+		return nil
+	}
 	a, _, err := s.service.Coordinator.Register(ctx, s.caller(), fromRegister(r, remoteAddress(ctx)))
 	if err != nil {
 		s.answers.Put(&pb.DownFrame{Seq: f.GetSeq(), Body: fault(err)})
@@ -108,7 +114,7 @@ func (s *stream) register(ctx context.Context, f *pb.UpFrame) error {
 	answer := &pb.Registered{
 		Code: string(a.Code), Reason: string(a.Reason), Detail: a.Detail, Protocol: protocol, Version: wire.ToVersion(a.Version),
 		AuthorityId: s.service.AuthorityID, RetryAfter: durationpb.New(a.RetryAfter), LockDelay: durationpb.New(s.service.LockDelay),
-		RenewCertificate: s.service.Coordinator.Outdated(s.caller()), Abilities: ability.List(),
+		RenewCertificate: s.service.Coordinator.Outdated(s.caller()), Abilities: ability.List(), Site: s.service.Site,
 	}
 	if (a.Code == lease.Registered || a.Code == lease.Resumed) && a.Session != nil {
 		s.session, s.nonce, answer.Session = a.Session.ID, r.GetNonce(), a.Session.ID
@@ -252,6 +258,10 @@ func fault(err error) *pb.DownFrame_Fault {
 	if errors.As(err, &outdated) {
 		reason = lease.UpgradeNeeded
 	}
+	malformed := reason != lease.NoReason || coordinator.Malformed(err)
+	if errors.Is(err, domainmap.ErrWaits) {
+		reason = lease.SiteWaits
+	}
 	if errors.Is(err, engine.ErrOverloaded) {
 		wait = durationpb.New(overloadPause)
 	}
@@ -259,7 +269,7 @@ func fault(err error) *pb.DownFrame_Fault {
 		RetryAfter:     wait,
 		Message:        coordinator.Public(err),
 		Reason:         string(reason),
-		Malformed:      reason != lease.NoReason || coordinator.Malformed(err),
+		Malformed:      malformed,
 		OutcomeUnknown: errors.Is(err, store.ErrOutcomeUnknown) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled),
 	}}
 }

@@ -74,8 +74,8 @@ func TestWithoutACommonProtocolTheSideToUpgradeIsNamed(t *testing.T) {
 		least, most uint32
 		want        string
 	}{
-		"a newer sidecar": {2, 3, "no common version of the protocol: the sidecar speaks 2 to 3, the authority 1 to 1; upgrade the authority"},
-		"an older one":    {0, 0, "no common version of the protocol: the sidecar speaks 0 to 0, the authority 1 to 1; upgrade the sidecar"},
+		"a newer sidecar": {3, 4, "no common version of the protocol: the sidecar speaks 3 to 4, the authority 1 to 2; upgrade the authority"},
+		"an older one":    {0, 0, "no common version of the protocol: the sidecar speaks 0 to 0, the authority 1 to 2; upgrade the sidecar"},
 	} {
 		a := b.connect("node-a", "acme")
 		r := a.registerFrame()

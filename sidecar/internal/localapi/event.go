@@ -37,7 +37,7 @@ func (v *service) event(t ownership.Term, own bool) *pb.HoldEvent {
 		Scope: t.Scope.String(), Lease: t.Lease, Epoch: uint64(t.Epoch), State: string(t.State), Reason: string(t.Reason),
 		Detail: t.Detail, Holder: wire.ToSummary(t.Successor), Owner: wire.ToHolder(t.Holder), UnknownEffects: int32(unknown),
 		Final: t.State == ownership.Lost || t.State == ownership.Unowned, Settling: t.Settling, Cleaning: t.Cleaning,
-		Purpose: string(t.Purpose), SupersededBy: t.SupersededBy, SupersededByHolder: wire.ToSuperseding(t.SupersededBy),
+		Site: t.Site, Purpose: string(t.Purpose), SupersededBy: t.SupersededBy, SupersededByHolder: wire.ToSuperseding(t.SupersededBy),
 	}
 	if now.Before(t.RetryAt) {
 		e.RetryAfter = left(t.RetryAt, now)
@@ -91,6 +91,9 @@ func (v *service) status(peer Peer, held []node.Held) *pb.StatusResponse {
 		Node: v.s.cfg.Node, Session: s.Session, Authority: v.s.cfg.Uplink(), Connected: v.s.cfg.Uplink() != "",
 		State: s.State, Detail: s.Detail, Software: v.s.cfg.Software, Proxy: v.s.cfg.Proxy(),
 		Abilities: ability.List(),
+	}
+	if v.s.cfg.Site != nil {
+		out.Site = v.s.cfg.Site()
 	}
 	if v.s.cfg.Warning != nil {
 		out.Warning = v.s.cfg.Warning()

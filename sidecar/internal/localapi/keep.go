@@ -37,5 +37,8 @@ func (v *service) GiveBack(ctx context.Context, r *pb.GiveBackRequest) (*pb.Give
 	if err != nil {
 		return nil, toStatus(err)
 	}
+	if a.Reason == lease.OtherSite {
+		return nil, withEvent(a.Detail, &pb.HoldEvent{Scope: s.String(), Reason: string(a.Reason), Detail: a.Detail, Site: a.Site})
+	}
 	return &pb.GiveBackResponse{GivenBack: a.Code == lease.Done}, nil
 }

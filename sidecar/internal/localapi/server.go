@@ -77,6 +77,7 @@ type Config struct {
 	Addresses func(ownership.Key) map[string]string // for raw connections; listens there from then on
 	Proxy     func() string                         // address of the base-URL listener
 	Uplink    func() string                         // address of the connected replica, or empty
+	Site      func() string                         // of the authority; may be nil
 	Warning   func() string                         // what people must know of this sidecar, or empty; may be nil
 	Authority Authority
 	Tracer    *tracing.Tracer // nil: off

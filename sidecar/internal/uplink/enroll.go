@@ -14,6 +14,7 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/identity"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/internal/credential"
 )
 
@@ -27,6 +28,7 @@ type Enrolment struct {
 	PeopleAddress string // of the authority
 	TokenFile     string // holds the join token
 	OneJob        bool   // as in Config
+	Site          string // as in Config
 }
 
 var _ credential.Issuer = Enrolment{}
@@ -34,6 +36,9 @@ var _ credential.Issuer = Enrolment{}
 // Issue implements credential.Issuer.
 func (e Enrolment) Issue(ctx context.Context, csrDER []byte) (credential.Issued, error) {
 	answer, err := e.ask(ctx, csrDER)
+	if err == nil && e.Site != "" && answer.GetSite() != e.Site { // of an authority that knows no sites
+		err = errors.New(lease.WrongSiteDetail(e.Site, answer.GetSite()))
+	}
 	if err != nil {
 		return credential.Issued{}, fmt.Errorf("enrol node %s at %s: %w", e.Node, e.PeopleAddress, err)
 	}
@@ -57,7 +62,7 @@ func (e Enrolment) ask(ctx context.Context, csr []byte) (*pb.EnrollResponse, err
 	ctx, cancel := context.WithTimeout(ctx, issueTimeout)
 	defer cancel()
 	return pb.NewEnrollmentServiceClient(cc).Enroll(ctx, &pb.EnrollRequest{
-		Token: token, Node: e.Node, CsrDer: csr, OneJob: e.OneJob,
+		Token: token, Node: e.Node, CsrDer: csr, OneJob: e.OneJob, Site: e.Site,
 	}, grpc.WaitForReady(true))
 }
 

@@ -1,6 +1,7 @@
 package uplink
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,7 +21,7 @@ import (
 // The versions of the protocol that this sidecar speaks.
 const (
 	protocolMin = 1
-	protocolMax = 1
+	protocolMax = 2
 )
 
 // registerTimeout bounds one registration, the durable write on this side
@@ -46,35 +47,21 @@ func (u *Uplink) register(ctx context.Context, c *conn) error {
 		return err
 	}
 	msg := &pb.Register{
-		ProtocolMin: protocolMin, ProtocolMax: protocolMax, Nonce: r.Nonce, BootId: r.BootID,
+		Site: u.cfg.Site, Nonce: r.Nonce, BootId: r.BootID,
 		LockDevice: r.LockFile.Device, LockInode: r.LockFile.Inode, Ttl: durationpb.New(r.TTL),
 		ResumeSession: r.Resume, ResumeNonce: r.ResumeNonce, Software: u.cfg.Software,
 		CommandId: clock.ULID(u.cfg.Clock), Abilities: ability.List(), OneJob: u.cfg.OneJob,
 	}
+	msg.ProtocolMin, msg.ProtocolMax = u.protocols()
 	for _, have := range r.Receipts {
 		msg.Receipts = append(msg.Receipts, &pb.Receipt{Scope: have.Scope, Epoch: uint64(have.Epoch), Seal: have.Seal})
 	}
 	sentAt := u.cfg.Clock.Boot()
-	down, err := c.ask(ctx, &pb.UpFrame{Body: &pb.UpFrame_Register{Register: msg}})
+	a, err := u.accepted(ctx, c, msg)
 	if err != nil {
-		if cause := c.cause(); cause != nil {
-			err = cause // why the stream ended says more than that it did
-		}
-		return fmt.Errorf("register: %w", err)
+		return err
 	}
-	if f := down.GetFault(); f != nil {
-		return fmt.Errorf("register: %w", faultError(f))
-	}
-	a := down.GetRegistered()
-	if a == nil {
-		return fmt.Errorf("register: %w", otherAnswer(down))
-	}
-	code := lease.Code(a.GetCode())
-	if code != lease.Registered && code != lease.Resumed {
-		return &waitError{lease.Answer{
-			Code: code, Reason: lease.Reason(a.GetReason()), Detail: a.GetDetail(), RetryAfter: a.GetRetryAfter().AsDuration(),
-		}}
-	}
+	u.named(a.GetSite())
 	if a.GetRenewCertificate() {
 		u.cfg.Credential.RenewSoon()
 	}
@@ -83,9 +70,32 @@ func (u *Uplink) register(ctx context.Context, c *conn) error {
 	u.join()
 	u.heard(a.GetVersion())
 	return u.cfg.Registrar.Registered(ctx, node.Registered{
-		Session: a.GetSession(), Resumed: code == lease.Resumed, AuthorityID: a.GetAuthorityId(),
+		Session: a.GetSession(), Resumed: lease.Code(a.GetCode()) == lease.Resumed, AuthorityID: a.GetAuthorityId(),
 		LockDelay: a.GetLockDelay().AsDuration(), SentAt: sentAt,
 	})
+}
+
+// accepted sends a registration, and returns the answer if it gives a session.
+func (u *Uplink) accepted(ctx context.Context, c *conn, msg *pb.Register) (*pb.Registered, error) {
+	down, err := c.ask(ctx, &pb.UpFrame{Body: &pb.UpFrame_Register{Register: msg}})
+	if err != nil {
+		return nil, u.notAnswered(c, cmp.Or(c.cause(), err)) // why the stream ended says more than that it did
+	}
+	if f := down.GetFault(); f != nil {
+		return nil, fmt.Errorf("register: %w", faultError(f))
+	}
+	a := down.GetRegistered()
+	switch code := lease.Code(a.GetCode()); {
+	case a == nil:
+		return nil, fmt.Errorf("register: %w", otherAnswer(down))
+	case u.cfg.Site != "" && a.GetSite() != u.cfg.Site: // no other word of it counts, not even a revocation
+		return nil, u.wrongSite(c, a.GetSite(), lease.WrongSiteDetail(u.cfg.Site, a.GetSite()))
+	case code != lease.Registered && code != lease.Resumed:
+		return nil, &waitError{lease.Answer{
+			Code: code, Reason: lease.Reason(a.GetReason()), Detail: a.GetDetail(), RetryAfter: a.GetRetryAfter().AsDuration(),
+		}}
+	}
+	return a, nil
 }
 
 // Heartbeat implements keeper.Link.
@@ -153,6 +163,7 @@ func (u *Uplink) Send(ctx context.Context, cmd node.Command, done func(lease.Ans
 // persist sends a command until it is decided. first is the answer to an attempt before, or nil.
 func (u *Uplink) persist(ctx context.Context, command *pb.Command, first *pb.DownFrame) (lease.Answer, error) {
 	pause := backoff.NewExponentialBackOff(backoff.WithInitialInterval(firstPause), backoff.WithMaxInterval(u.cfg.MaxPause), backoff.WithMaxElapsedTime(0))
+	var hurried hurry
 	for down := first; ; down = nil {
 		var err error
 		if down == nil {
@@ -175,6 +186,6 @@ func (u *Uplink) persist(ctx context.Context, command *pb.Command, first *pb.Dow
 		if errors.As(err, &malformed) || ctx.Err() != nil {
 			return lease.Answer{}, err
 		}
-		u.pause(ctx, afterOverload(err, pause.NextBackOff()))
+		u.pause(ctx, afterOverload(err, hurried.shorten(err, pause.NextBackOff(), u.cfg.MaxPause)))
 	}
 }

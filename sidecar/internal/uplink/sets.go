@@ -96,7 +96,7 @@ func (u *Uplink) Waiting(ctx context.Context, request string) (node.Standing, er
 
 func fromWaiting(m *pb.Waiting) (node.Standing, error) {
 	out := node.Standing{
-		State: waitqueue.State(m.GetState()), Reason: lease.Reason(m.GetReason()), Detail: m.GetDetail(),
+		State: waitqueue.State(m.GetState()), Reason: lease.Reason(m.GetReason()), Detail: m.GetDetail(), Site: m.GetSite(),
 		Place: ownership.Place{Request: m.GetRequest(), Position: int(m.GetPosition()), Parked: m.GetParked(), ParkedFor: lease.Reason(m.GetParkedReason())},
 	}
 	out.Usual = m.GetUsualDuration().AsDuration()

@@ -65,7 +65,9 @@ type Config struct {
 	Credential Credential
 	Node       string
 	Software   string
-	OneJob     bool // the sidecar ends with its job, and the authority may forget the node then
+	Site       string             // the only one to work with; empty: any
+	WrongSite  func(found string) // an authority is of another site, or of none; may be nil
+	OneJob     bool               // the sidecar ends with its job, and the authority may forget the node then
 	Registrar  Registrar
 	Inspector  Inspector
 	Woken      func() // the authority hints that scopes wait for a reconciler; may be nil
@@ -91,6 +93,7 @@ type Uplink struct {
 	changed chan struct{} // closed when current or generation changes
 
 	generation epoch.Generation // the highest that the authority has named
+	site       string           // of the last registration
 }
 
 var (
@@ -112,24 +115,23 @@ func (u *Uplink) Run(ctx context.Context) error {
 		backoff.WithInitialInterval(firstPause), backoff.WithMaxInterval(u.cfg.MaxPause),
 		backoff.WithMaxElapsedTime(0), backoff.WithRandomizationFactor(0.5),
 	)
+	var hurried hurry
 	for n := 0; ctx.Err() == nil; n++ {
 		addr := u.cfg.Addresses[n%len(u.cfg.Addresses)]
 		wait := pause.NextBackOff()
 		registered, err := u.connect(ctx, addr)
 		if registered {
 			pause.Reset()
+			hurried = 0
 			wait = firstPause + rand.N(u.cfg.MaxPause/4+1) // not every node of a replica that stopped at the same moment
 		}
-		var refused *waitError
-		if errors.As(err, &refused) {
-			u.cfg.Registrar.Waiting(refused.answer)
-			if asked := refused.answer.RetryAfter; asked > 0 { // else it is refused for good, as after a revocation
-				wait = min(max(asked, firstPause), u.cfg.MaxPause)
-			}
-		} else if err != nil && !registered && ctx.Err() == nil {
-			u.cfg.Registrar.ConnectFailed(plainReason(err))
+		if refused, ok := errors.AsType[*waitError](err); ok && refused.answer.RetryAfter > 0 { // else it is refused for good, as after a revocation
+			wait = min(max(refused.answer.RetryAfter, firstPause), u.cfg.MaxPause)
 		}
-		wait = afterOverload(err, wait)
+		if err != nil && !registered && ctx.Err() == nil {
+			u.tellWhyNot(err)
+		}
+		wait = afterOverload(err, hurried.shorten(err, wait, u.cfg.MaxPause))
 		if !registered && slow(err) {
 			u.moreTime()
 		}
@@ -143,6 +145,17 @@ func (u *Uplink) Run(ctx context.Context) error {
 		u.pause(ctx, wait)
 	}
 	return nil
+}
+
+// tellWhyNot gives the keeper the reason for which no session came about.
+func (u *Uplink) tellWhyNot(err error) {
+	if refused, ok := errors.AsType[*waitError](err); ok {
+		u.cfg.Registrar.Waiting(refused.answer)
+	} else if waits, ok := errors.AsType[*node.SiteWaitsError](err); ok {
+		u.cfg.Registrar.Waiting(lease.Answer{Code: lease.Busy, Reason: lease.SiteWaits, Detail: waits.Why})
+	} else {
+		u.cfg.Registrar.ConnectFailed(plainReason(err))
+	}
 }
 
 func (u *Uplink) pause(ctx context.Context, d time.Duration) {

@@ -6,6 +6,7 @@ import (
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/ability"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -58,6 +59,9 @@ func undecided(f *pb.DownFrame) error {
 func faultError(f *pb.Fault) error {
 	if f.GetMalformed() {
 		return &node.MalformedError{Detail: f.GetMessage(), Reason: ownership.Reason(f.GetReason())}
+	}
+	if lease.Reason(f.GetReason()) == lease.SiteWaits {
+		return fmt.Errorf("%w: %w", keeper.ErrUnreachable, &node.SiteWaitsError{Why: f.GetMessage()})
 	}
 	err := fmt.Errorf("%w: authority: %s", keeper.ErrUnreachable, f.GetMessage())
 	if f.GetRetryAfter() != nil {

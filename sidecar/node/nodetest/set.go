@@ -53,7 +53,7 @@ func toStanding(p inmemory.Place) node.Standing {
 	w := p.Waiter
 	out := node.Standing{
 		Place: ownership.Place{Request: w.ID, Position: p.Position, Parked: w.Parked, ParkedFor: w.ParkedFor, Usual: p.Usual},
-		State: w.State, Reason: w.Reason, Detail: w.Detail, HeldBy: p.HeldBy, Scopes: w.Scopes(),
+		State: w.State, Reason: w.Reason, Detail: w.Detail, Site: w.Site, HeldBy: p.HeldBy, Scopes: w.Scopes(),
 	}
 	for _, a := range p.Ahead {
 		out.Ahead = append(out.Ahead, ownership.Ahead{

@@ -7,6 +7,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
@@ -25,7 +26,27 @@ func (c *Coordinator) Waiting(ctx context.Context, caller Caller, session, reque
 	if len(found) == 0 || found[0].Session != session || found[0].Node != caller.Node {
 		return coordinator.Place{}, fmt.Errorf("request %s: %w", request, coordinator.ErrNotFound)
 	}
-	return c.place(ctx, found[0])
+	return c.place(ctx, c.withDomain(ctx, found[0]))
+}
+
+// withDomain shows a request as parked while its domain grants nothing. That is not stored, because a
+// sidecar gives up a request that its set lists as parked. A request for a scope that has moved is sent
+// away here: no release may come that serves its queue.
+func (c *Coordinator) withDomain(ctx context.Context, w waitqueue.Waiter) waitqueue.Waiter {
+	f := c.core.Facts(c.cfg.Engine.StoreNow())
+	for _, a := range w.Asks {
+		barred := f.Barred(a.Scope.String(), w.Continues || w.Purpose != lease.Work)
+		if barred == nil || w.State != waitqueue.Waiting {
+			continue
+		}
+		if barred.Reason == lease.OtherSite {
+			c.core.SettleLater(ctx, w.Scopes())
+			return w
+		}
+		w = w.Park(a.Scope, barred.Detail)
+		w.ParkedFor = barred.Reason
+	}
+	return w
 }
 
 // place finds the queue that keeps w waiting for longest.

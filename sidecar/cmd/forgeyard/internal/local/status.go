@@ -67,6 +67,9 @@ func sidecarRows(g *show.Grid, r *pb.StatusResponse) {
 	g.Row("node", r.GetNode())
 	g.Row("software", r.GetSoftware())
 	g.Row("authority", r.GetAuthority(), show.Yes(r.GetConnected(), "connected", "not connected"))
+	if r.GetSite() != "" {
+		g.Row("site", r.GetSite())
+	}
 	g.Row("session", r.GetSession(), r.GetState())
 	if r.GetDetail() != "" {
 		g.Row("reason", r.GetDetail())

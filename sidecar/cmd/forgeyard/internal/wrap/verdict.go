@@ -57,6 +57,9 @@ func (w *Watcher) loss() error {
 		return cause
 	default: // this clock was the first to notice
 		lost.Reason, lost.Detail = string(ownership.Expired), "the hard deadline passed without a confirmation"
+		if last.Reason == ownership.SiteWaits {
+			lost.Detail += ": " + last.Detail
+		}
 	}
 	if lost.Reason == string(ownership.Expired) && w.Termed && w.overdue { // the library does not know why there was a deadline
 		known := *lost

@@ -1,0 +1,76 @@
+package uplink
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/node"
+)
+
+// protocolOfSites is the first version in which an authority compares the site of a registration. An
+// older one would open a session and read the receipts.
+const protocolOfSites = 2
+
+// protocols returns the versions that this sidecar offers.
+func (u *Uplink) protocols() (least, most uint32) {
+	if u.cfg.Site != "" {
+		return protocolOfSites, protocolMax
+	}
+	return protocolMin, protocolMax
+}
+
+// Site returns the only site that this sidecar works with, or else the one that the authority named last.
+func (u *Uplink) Site() string {
+	if u.cfg.Site != "" {
+		return u.cfg.Site
+	}
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.site
+}
+
+func (u *Uplink) named(site string) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.site = site
+}
+
+// wrongSite is the error of a connection to another site than the configured one.
+func (u *Uplink) wrongSite(c *conn, found, detail string) error {
+	if u.cfg.WrongSite != nil {
+		u.cfg.WrongSite(found)
+	}
+	return &waitError{lease.Answer{Code: lease.Rejected, Reason: lease.WrongSite, Detail: fmt.Sprintf("at %s: %s", c.addr, detail)}}
+}
+
+// notAnswered is the error of a registration whose stream has ended. An authority that knows no
+// sites ends it for the lack of a common protocol.
+func (u *Uplink) notAnswered(c *conn, err error) error {
+	if u.cfg.Site != "" && status.Code(err) == codes.FailedPrecondition {
+		return u.wrongSite(c, "", fmt.Sprintf("authority.site is %q, and the authority names no site (%s)", u.cfg.Site, plainReason(err)))
+	}
+	return fmt.Errorf("register: %w", err)
+}
+
+// mostHurried short pauses last about as long as a session. After them no lease is left to save.
+const mostHurried = 40
+
+// hurry counts the pauses that were shortened.
+type hurry int
+
+// shorten cuts the pause after a site has said that it serves no node yet. That usually passes within
+// seconds, and holds become uncertain meanwhile.
+func (h *hurry) shorten(err error, pause, longest time.Duration) time.Duration {
+	if _, waits := errors.AsType[*node.SiteWaitsError](err); !waits || *h >= mostHurried {
+		return pause
+	}
+	*h++
+	least := max(longest/12, time.Millisecond)
+	return min(pause, least+rand.N(least))
+}
