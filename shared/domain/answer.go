@@ -51,6 +51,8 @@ func (e *edit) answer(q Message, d Entry) (waits string) {
 		e.put(r)
 	case r.Site != q.From || (d.Site != q.From && d.Site != e.Site): // a third site owns it
 		return ""
+	case r.Standby != e.Site && r.Standby != "": // only that one can cede it
+		return ""
 	default:
 		if waits = e.cede(q, r, d); waits != "" {
 			return waits
@@ -73,6 +75,8 @@ func (e *edit) cede(q Message, r Row, d Entry) (waits string) {
 		return e.Site + " waits for holders that it does not know"
 	case d.Site == q.From && d.Standby != e.Site && r.Standby != e.Site:
 		return "" // this site has no part in the domain
+	case r.Standby != e.Site && d.Generation < r.Generation:
+		return "" // it was let go since, and cannot know whether the asker still owns the domain
 	}
 	now := e.f.Now
 	if latest := q.Now.Add(clocksDiffer); latest.Before(now) {
@@ -82,8 +86,7 @@ func (e *edit) cede(q Message, r Row, d Entry) (waits string) {
 	if err != nil {
 		return err.Error()
 	}
-	letGoSince := r.Standby != e.Site && d.Generation < r.Generation
-	if r.Generation, r.Standby = g, e.Site; d.Wish == LetGo || d.Standby == "" && d.Site == q.From || letGoSince {
+	if r.Generation, r.Standby = g, e.Site; d.Wish == LetGo || d.Standby == "" && d.Site == q.From {
 		r.Standby = ""
 	}
 	e.write(r)

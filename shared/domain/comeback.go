@@ -24,12 +24,9 @@ func (s State) ComeBack(f Facts, remembered State) (Change, error) {
 		if cut {
 			r = e.restored(r, remembered.Serial < s.Serial)
 		}
-		if r.alone(e.Site) {
-			g, err := epoch.Raise(r.Generation, f.Generation-1, f.Now)
-			if err != nil {
-				return Change{}, err
-			}
-			r.Generation = g
+		var err error
+		if r.Generation, err = e.risen(r); err != nil {
+			return Change{}, err
 		}
 		r.Unconfirmed = r.Site == e.Site && r.Standby != ""
 		r.Nonce, r.Answered = f.Nonce, "" // an answer from before says nothing about the time since
@@ -41,6 +38,15 @@ func (s State) ComeBack(f Facts, remembered State) (Change, error) {
 		e.note(CameBack, "", "", "start %d of site %s", e.Starts, e.Site)
 	}
 	return e.done(), nil
+}
+
+// risen is the generation with which the site begins to serve r. Without a standby it rises with that of
+// the authority (S2), but not while another site may own the domain: it would outrank the owner's.
+func (e *edit) risen(r Row) (epoch.Generation, error) {
+	if !r.alone(e.Site) || r.Blind {
+		return r.Generation, nil
+	}
+	return epoch.Raise(r.Generation, e.f.Generation-1, e.f.Now)
 }
 
 // restored marks a row after a cut of the history (S9). The leases in the store may be older than it.

@@ -60,6 +60,8 @@ func (e *edit) fit(r Row, w Wanted) error {
 	switch {
 	case err != nil:
 		return err
+	case r.Pause.For > 0: // after a further take-over that site would not wait for them
+		return Refuse(NotNow, "holders of the former site may still act in %s, for up to %s after the take-over; try again after that", r.Pattern, r.Pause.For)
 	case ahead(g, e.f.Now):
 		return Refuse(ClockAhead, "generation %d of %s lies more than a day ahead of the clock of %s", g, r.Pattern, e.Site)
 	case !w.Clock.IsZero() && ahead(g, w.Clock):

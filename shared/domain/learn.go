@@ -20,10 +20,13 @@ func (s State) Learn(f Facts, a Message) (Change, error) {
 	e := s.edit(f)
 	e.receive(a)
 	for _, d := range a.Domains {
-		if s.Counts(d) {
-			e.learn(a.From, d)
-		} else {
+		if !s.Counts(d) {
 			e.hear(a.From, d)
+			continue
+		}
+		e.learn(a.From, d)
+		if err := e.resume(d.Pattern); err != nil {
+			return Change{}, err
 		}
 	}
 	return e.done(), nil
@@ -35,14 +38,34 @@ func (e *edit) learn(from string, d Entry) {
 	switch {
 	case d.Site == from, d.Site != e.Site && (e.outranks(from, r, d) || partner && d.Generation >= r.Generation):
 		e.yield(r.heard(from), d.Claim)
-	case partner && d.Site == e.Site && d.Generation > r.Generation:
+	case d.Site == e.Site && d.Standby != from && d.Standby != "":
+		e.write(e.referred(from, r, d))
+	case (partner || r.forgot(e.Site, d)) && d.Site == e.Site && d.Generation > r.Generation:
 		e.own(from, r, d.Claim)
 	case !partner:
 		if r.alone(e.Site) && d.Site == e.Site && d.Generation > r.Generation {
 			r.Generation = d.Generation + 1 // it has forgotten generations that it has used
 		}
-		e.write(e.settled(r.heard(from)))
+		e.write(r.heard(from))
 	}
+}
+
+// forgot reports whether the owner has lost, in a restore, that the site which answers became its standby.
+func (r Row) forgot(site string, d Entry) bool {
+	return r.Site == site && r.Blind && r.Unconfirmed && d.Standby != "" && !d.Restored
+}
+
+// referred returns r after the answer that the domain is this site's, with a third site as its standby.
+// Only that one can confirm it.
+func (e *edit) referred(from string, r Row, d Entry) Row {
+	switch {
+	case d.Generation <= r.Generation || r.Serves(e.Site):
+	case r.Site == e.Site || r.Blind:
+		r.Claim, r.Unconfirmed = d.Claim, true
+	default:
+		r.Site, r.Standby = d.Standby, ""
+	}
+	return r.heard(from)
 }
 
 // own writes what the partner has ceded.
@@ -60,13 +83,15 @@ func (e *edit) own(from string, r Row, c Claim) {
 		c.Unseen, c.UnseenKeys, c.Last = r.Unseen, r.UnseenKeys, r.Last
 	}
 	r.Claim, r.Unconfirmed, r.Unfetched, r.LetGo = c, false, false, r.LetGo && c.Standby != ""
-	e.write(e.settled(r.heard(from)))
+	e.write(r.heard(from))
 }
 
-// settled returns r with leases that are renewed again, if the site serves the domain.
-func (e *edit) settled(r Row) Row {
-	if r.Serves(e.Site) {
-		return r.staying()
+// resume lets the site grant and renew in a domain that an answer has made it serve.
+func (e *edit) resume(p Pattern) (err error) {
+	was, _ := e.before.Row(p)
+	if r, _ := e.Row(p); r.Serves(e.Site) && !was.Serves(e.Site) {
+		r.Generation, err = e.risen(r)
+		e.put(r.staying())
 	}
-	return r
+	return err
 }

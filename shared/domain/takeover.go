@@ -18,8 +18,11 @@ type TakeOver struct {
 
 // Missed lists the sites that must be down if site is to take r over.
 func (r Row) Missed(site string) []string {
-	if r.Site == site {
+	switch {
+	case r.Site == site:
 		return r.Awaits()
+	case r.Restored.Has(r.Site): // the domain may have gone on to any site that has not answered
+		return r.Restored.List()
 	}
 	return []string{r.Site}
 }
