@@ -43,7 +43,7 @@ type Grant struct {
 	successor  *Grant // the next grant of one of its slots
 	lost       Places // that know nothing of it any more
 	excused    bool   // nobody has to check what it leaves
-	unrecorded bool   // it followed a take-over that both sites have forgotten
+	unrecorded bool   // both sites have forgotten its generation
 }
 
 // String names the grant in notes and verdicts.

@@ -1,6 +1,8 @@
 package judge
 
 import (
+	"slices"
+
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -24,24 +26,31 @@ func (j *Judge) TakenOver(s scope.Scope) {
 	}
 }
 
-// TakeOverLost notes that no record of a take-over by this site is left. No other holder may overlap
-// with those under it, but their epochs may come again, and nobody knows that there is something to look at.
-func (j *Judge) TakeOverLost(s scope.Scope, from epoch.Generation) {
+// Unrecorded notes that nothing records the generations of a scope from this one on. No other holder may
+// overlap with those of this site under them, but their epochs may come again, and nobody knows what they left.
+func (j *Judge) Unrecorded(s scope.Scope, from epoch.Generation) {
 	for _, g := range j.ledger(s).all {
 		if g.lease.Epoch.Generation() >= from {
 			g.unrecorded, g.excused = true, true
 		}
 	}
+}
+
+// TakeOverLost is Unrecorded for a take-over. Nobody knows any more that there is something to look at.
+func (j *Judge) TakeOverLost(s scope.Scope, g epoch.Generation) {
+	j.Unrecorded(s, g)
 	for _, of := range j.ledgers(s) {
 		of.unseen = false
 	}
 }
 
-// LookedAfterTakeOver notes that a person has checked what a take-over has closed. That covers all that
-// was left before it, at either site.
+// LookedAfterTakeOver notes that a person has checked a scope at the provider before opening its domain.
+// That says nothing about those who hold it here now.
 func (j *Judge) LookedAfterTakeOver(s scope.Scope) {
-	if j.ledger(s).unseen {
-		j.Checked(s, nil)
+	held := j.ledger(s).held
+	for _, of := range j.ledgers(s) {
+		of.traces = slices.DeleteFunc(of.traces, func(t trace) bool { return !slices.Contains(held, t.under) })
+		of.unseen = false
 	}
 }
 

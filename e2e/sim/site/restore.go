@@ -11,6 +11,8 @@ import (
 	"github.com/forgeyard/concurrency/authority/store/memory"
 	"github.com/forgeyard/concurrency/e2e/sim/story"
 	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/scope"
 )
 
 // dump is a copy of the database.
@@ -52,24 +54,40 @@ func (s *Site) forget() {
 		r.disk.domains = &inmemory.DomainMemory{} // a call of the dead process may still write the old one
 	}
 	if s.other != nil {
-		s.loseTakeOvers(s.other)
-		s.other.loseTakeOvers(s)
+		s.loseRecords()
+		s.other.loseRecords()
 	}
 }
 
-// loseTakeOvers tells the judge of those that neither database knows any more.
-func (s *Site) loseTakeOvers(other *Site) {
-	for _, c := range s.taken {
-		for _, sc := range c.scopes {
-			knows := func(at *Site) bool {
-				r := at.stored.Covering(domain.Pattern(sc.String()))
-				return r.Last == c.Last || r.Generation > c.Generation
-			}
-			if !knows(s) && !knows(other) {
-				s.Judge.TakeOverLost(sc, c.Generation)
+// loseRecords tells the judge of the generations and take-overs of this site that no database and no
+// outside memory has any more.
+func (s *Site) loseRecords() {
+	own := must(s.database.reader.ReadSites(context.Background())).Generation
+	for _, sc := range s.scopes {
+		rows, known := append(s.recorded(sc), s.other.recorded(sc)...), epoch.Generation(0)
+		for _, r := range rows {
+			known = max(known, r.Generation)
+		}
+		if r := rows[0]; r.Site == s.Name && r.Standby == "" { // it rises above that of the authority
+			known = max(known, own)
+		}
+		s.Judge.Unrecorded(sc, known+1)
+		for _, t := range s.taken {
+			has := func(r domain.Row) bool { return r.Last == t.Last || r.Generation > t.Generation }
+			if slices.Contains(t.scopes, sc) && !slices.ContainsFunc(rows, has) {
+				s.Judge.TakeOverLost(sc, t.Generation)
 			}
 		}
 	}
+}
+
+// recorded returns the domain of a scope as the database has it, and then as each outside memory has it.
+func (s *Site) recorded(sc scope.Scope) []domain.Row {
+	rows := []domain.Row{s.stored.Covering(domain.Pattern(sc.String()))}
+	for _, r := range s.replicas {
+		rows = append(rows, must(r.disk.domains.Load()).Covering(domain.Pattern(sc.String())))
+	}
+	return rows
 }
 
 // method chooses the restore that is hardest to notice. A copy of the files need not be noticed unless
