@@ -43,8 +43,8 @@ func (e *edit) learn(from string, d Entry) {
 	case (partner || r.forgot(e.Site, d)) && d.Site == e.Site && d.Generation > r.Generation:
 		e.own(from, r, d.Claim)
 	case !partner:
-		if r.alone(e.Site) && d.Site == e.Site && d.Generation > r.Generation {
-			r.Generation = d.Generation + 1 // it has forgotten generations that it has used
+		if r.alone(e.Site) && d.Site == e.Site && (d.Generation > r.Generation || r.Blind && d.Generation == r.Generation) {
+			r.Generation = d.Generation + 1 // it may have forgotten that it has used this one
 		}
 		e.write(r.heard(from))
 	}
@@ -79,7 +79,8 @@ func (e *edit) own(from string, r Row, c Claim) {
 	if r.Site == e.Site && c.Standby == "" {
 		e.note(StandbyLetGo, r.Pattern, "", "site %s", from)
 	}
-	if r.Site == e.Site && !r.Restored.Has(from) { // then it knows best who has looked
+	// An owner knows best who has looked. After a restore it still knows of a take-over that the other site has missed.
+	if r.Site == e.Site && (!r.Restored.Has(from) || r.missedBy(c)) {
 		c.Unseen, c.UnseenKeys, c.Last = r.Unseen, r.UnseenKeys, r.Last
 	}
 	r.Claim, r.Unconfirmed, r.Unfetched, r.LetGo = c, false, false, r.LetGo && c.Standby != ""
@@ -94,4 +95,9 @@ func (e *edit) resume(p Pattern) (err error) {
 		e.put(r.staying())
 	}
 	return err
+}
+
+// missedBy reports whether another site's claim knows nothing of the take-over that keeps r closed.
+func (r Row) missedBy(c Claim) bool {
+	return (r.Unseen != 0 || r.UnseenKeys) && r.Last != c.Last && r.Unseen >= c.Unseen
 }
