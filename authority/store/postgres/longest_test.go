@@ -29,7 +29,7 @@ func TestTheLongestSilenceIsAddedToADatabaseOfBefore(t *testing.T) {
 		applied_generation, applied_version, ended) VALUES ('S1', 'n', '{acme}', 'x', 'b', 1, 1, '20 minutes', now(), now(), 1, 0, 0, '')`)
 	text, err := os.ReadFile(r.memory)
 	require.NoError(t, err)
-	before, found := strings.CutSuffix(string(text), `,"longest":0}`)
+	before, _, found := strings.Cut(string(text), `,"longest":0`)
 	require.True(t, found)
 	r.forget(before + "}")
 

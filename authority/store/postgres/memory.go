@@ -12,6 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/enlist"
 	"github.com/forgeyard/concurrency/shared/atomicfile"
+	"github.com/forgeyard/concurrency/shared/filelock"
 )
 
 // own is what this process knows of its row in the database.
@@ -22,15 +23,18 @@ type own struct {
 	record  enlist.Record // Replica is empty before Enlist
 	foreign error         // the file is of somebody else, and is not replaced
 	writing sync.Mutex
+
+	lock     *filelock.Lock // nil: not held
+	lockName string
 }
 
 // last returns what is known of the last time: by this process or, before its first enlistment,
 // by the one before it.
-func (o *own) last() (r enlist.Record, first bool, problem error) {
+func (o *own) last() (r kept, first bool, problem error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.record.Replica != "" || o.path == "" {
-		return o.record, o.record.Replica == "", nil
+		return kept{Record: o.record}, o.record.Replica == "", nil
 	}
 	text, err := os.ReadFile(o.path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -44,7 +48,7 @@ func (o *own) last() (r enlist.Record, first bool, problem error) {
 		err = json.Unmarshal(text, &r)
 	}
 	if err != nil {
-		return enlist.Record{}, true, fmt.Errorf("read outside memory %s: %w", o.path, err)
+		return kept{}, true, fmt.Errorf("read outside memory %s: %w", o.path, err)
 	}
 	return r, true, nil
 }
@@ -100,7 +104,7 @@ func (o *own) save() error {
 	o.writing.Lock()
 	defer o.writing.Unlock()
 	o.mu.Lock()
-	r, foreign := o.record, o.foreign
+	r, foreign := kept{o.record, o.lockName}, o.foreign
 	o.mu.Unlock()
 	if o.path == "" || r.Replica == "" || foreign != nil {
 		return foreign

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"embed"
+	"errors"
 	"fmt"
 	"io/fs"
 	"sync/atomic"
@@ -194,7 +195,7 @@ func (s *Store) Close() error {
 	defer cancel()
 	defer context.AfterFunc(ctx, s.sockets.close)()
 	s.pool.Close()
-	return s.own.save()
+	return errors.Join(s.own.save(), s.own.release())
 }
 
 // AuthorityID implements store.Store.

@@ -3,6 +3,7 @@ package postgres
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -102,21 +103,25 @@ func (s *Store) Enlist(ctx context.Context, inc store.Incarnation) (store.Standi
 	defer cancel()
 	var st store.Standing
 	var e enlist.Found
+	if inc.Recover == "" { // root may run that, and the service could not open its lock file
+		s.own.hold()
+	}
 	last, first, problem := s.own.last()
 	commits := s.own.commits(inc.ID) + 1
 	var err error
 	for range attempts {
 		err = s.inTransaction(ctx, func(conn *pgxpool.Conn) (*pgx.Batch, error) {
+			var ended string
 			var err error
-			if e, err = s.readEnlistment(ctx, conn, inc, last.Replica); err != nil {
+			if e, ended, err = s.findEnlistment(ctx, conn, inc, last); err != nil {
 				return nil, err
 			}
-			d, err := enlist.Decide(e, inc, last, first)
+			d, err := enlist.Decide(e, inc, last.Record, first)
 			if err != nil {
 				return nil, err
 			}
 			st = d.Standing
-			writes := enlistmentWrites(inc, d, commits)
+			writes := enlistmentWrites(inc, d, commits, ended)
 			if st.Cut && inc.Forget != nil {
 				err = s.queueForget(ctx, conn, writes, st, inc, d.Why)
 			}
@@ -135,7 +140,18 @@ func (s *Store) Enlist(ctx context.Context, inc store.Incarnation) (store.Standi
 	return st, nil
 }
 
-func (s *Store) readEnlistment(ctx context.Context, conn *pgxpool.Conn, inc store.Incarnation, former string) (enlist.Found, error) {
+// findEnlistment does not count a predecessor as live that is known to have ended. It names that one.
+func (s *Store) findEnlistment(ctx context.Context, conn *pgxpool.Conn, inc store.Incarnation, last kept) (e enlist.Found, ended string, err error) {
+	e, live, err := s.readEnlistment(ctx, conn, inc, last.Replica)
+	e.Others = len(live)
+	if slices.Contains(live, last.Replica) && s.own.succeeds(last) && hasRoom(e) {
+		e.Others, ended = e.Others-1, last.Replica
+	}
+	return e, ended, err
+}
+
+// readEnlistment also lists the other replicas whose rows are young.
+func (s *Store) readEnlistment(ctx context.Context, conn *pgxpool.Conn, inc store.Incarnation, former string) (e enlist.Found, live []string, err error) {
 	p := &pgx.Batch{}
 	p.Queue(`BEGIN`)
 	p.Queue(s.begin)
@@ -143,7 +159,7 @@ func (s *Store) readEnlistment(ctx context.Context, conn *pgxpool.Conn, inc stor
 	p.Queue(`SELECT 1 FROM authority FOR UPDATE`)
 	p.Queue(`SELECT `+standingColumns+`, a.system_id, a.timeline, a.cut_at, a.unsure_at, a.pausing,
 		(SELECT coalesce(max(ttl + greatest(lock_delay, $4)), interval '0') FROM session), (SELECT coalesce(max(i.longest), interval '0') FROM incarnation i),
-		(SELECT count(*) FROM incarnation i WHERE i.id <> $1 AND i.renewed_at > clock_timestamp() - $2::interval
+		ARRAY(SELECT i.id FROM incarnation i WHERE i.id <> $1 AND i.renewed_at > clock_timestamp() - $2::interval
 		                                  AND i.renewed_at <= clock_timestamp() + $2::interval),
 		a.id, (SELECT i.commits FROM incarnation i WHERE i.id = $3), (SELECT max(i.renewed_at) FROM incarnation i WHERE i.id <> $3)
 		FROM authority a`, inc.ID, inc.Live, former, inc.LockDelay)
@@ -151,23 +167,25 @@ func (s *Store) readEnlistment(ctx context.Context, conn *pgxpool.Conn, inc stor
 	for range p.Len() - 1 {
 		if _, err := results.Exec(); err != nil {
 			results.Close()
-			return enlist.Found{}, translate(err)
+			return e, nil, translate(err)
 		}
 	}
-	var e enlist.Found
-	err := results.QueryRow().Scan(&e.Generation, &e.Identity.System, &e.Identity.Timeline, &e.Now, &e.Silence.Stored, &e.Domains, &e.Switchover, &e.Stored.System, &e.Stored.Timeline, &e.CutAt, &e.UnsureAt,
-		&e.Pausing, &e.Silence.Sessions, &e.Silence.Replicas, &e.Others, &e.Authority, &e.Commits, &e.Newest)
+	err = results.QueryRow().Scan(&e.Generation, &e.Identity.System, &e.Identity.Timeline, &e.Now, &e.Silence.Stored, &e.Domains, &e.Switchover, &e.Stored.System, &e.Stored.Timeline, &e.CutAt, &e.UnsureAt,
+		&e.Pausing, &e.Silence.Sessions, &e.Silence.Replicas, &live, &e.Authority, &e.Commits, &e.Newest)
 	if closeErr := results.Close(); err == nil {
 		err = closeErr
 	}
-	return e, translate(err)
+	return e, live, translate(err)
 }
 
-func enlistmentWrites(inc store.Incarnation, d enlist.Decision, commits int64) *pgx.Batch {
+func enlistmentWrites(inc store.Incarnation, d enlist.Decision, commits int64, ended string) *pgx.Batch {
 	w, st := &pgx.Batch{}, d.Standing
 	w.Queue(`UPDATE authority SET generation = $1, system_id = $2, timeline = $3, switchover = CASE WHEN $4 THEN '' ELSE switchover END,
 		cut_at = $5, unsure_at = $6, longest = $7, pausing = $8`, int32(st.Generation), st.Identity.System, st.Identity.Timeline, st.Switchover, d.CutAt, d.UnsureAt, st.Longest, st.Pausing)
 	w.Queue(`DELETE FROM incarnation WHERE id <> $1 AND (renewed_at < clock_timestamp() - $2::interval OR $3)`, inc.ID, enlist.Kept(inc), st.Cut)
+	if ended != "" { // nor will it be live for the start after this one
+		w.Queue(`UPDATE incarnation SET renewed_at = least(renewed_at, clock_timestamp() - $2::interval) WHERE id = $1`, ended, inc.Live)
+	}
 	if st.Switchover {
 		w.Queue(`UPDATE incarnation SET commits = commits + $1 WHERE knows_sites OR (SELECT domains = '' FROM authority)`, int64(enlist.Skipped))
 	}

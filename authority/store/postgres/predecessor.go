@@ -1,0 +1,65 @@
+package postgres
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/store/enlist"
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/filelock"
+)
+
+// restartsAhead is how far quick restarts may put the generation ahead of the clock. A replica that
+// crashes every second must not use the generations up.
+const restartsAhead = 4 * time.Hour
+
+// kept is the content of the outside memory.
+type kept struct {
+	enlist.Record
+	// Lock names the lock that the replica holds for as long as it lives; empty: it holds none. The name
+	// is of one boot and one inode, so a copy of the folder proves nothing.
+	Lock string `json:"lock,omitempty"`
+}
+
+// hold takes the lock beside the outside memory, if it can. Without it a start goes by the age of
+// rows alone. Call it before last, so that the predecessor has written its last record.
+func (o *own) hold() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	boot, err := clock.BootID()
+	if err != nil || o.path == "" || o.lock != nil || os.MkdirAll(filepath.Dir(o.path), 0o700) != nil {
+		return
+	}
+	if o.lock, err = filelock.Acquire(o.path + ".lock"); err != nil {
+		return
+	}
+	if device, inode, err := o.lock.Identity(); err == nil {
+		o.lockName = fmt.Sprintf("%s/%d/%d", boot, device, inode)
+	}
+}
+
+func (o *own) release() error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	lock := o.lock
+	if o.lock, o.lockName = nil, ""; lock == nil {
+		return nil
+	}
+	return lock.Close()
+}
+
+// succeeds reports whether this process holds the lock that the writer of k held.
+func (o *own) succeeds(k kept) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return k.Lock != "" && k.Lock == o.lockName
+}
+
+// hasRoom reports whether a quick restart may raise the generation.
+func hasRoom(f enlist.Found) bool {
+	limit, err := epoch.Raise(0, 0, f.Now.Add(restartsAhead))
+	return err == nil && f.Generation < limit
+}

@@ -1,0 +1,68 @@
+package postgres_test
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestEpoch3_EachQuickRestartOfTheOnlyReplicaRaisesTheGeneration(t *testing.T) {
+	t.Parallel()
+	r := newRestorable(t)
+	s, before := r.start("I1")
+	for _, id := range []string{"I2", "I3"} {
+		require.NoError(t, s.Close())
+		next, st := r.start(id)
+		require.Greater(t, st.Generation, before.Generation, id)
+		require.False(t, st.Cut || st.Pausing, "no lease ends, and nobody waits")
+		s, before = next, st
+	}
+}
+
+// A replica that lives would take a raise for a cut of the history.
+func TestEpoch3_NoStartRaisesTheGenerationBesideALiveReplica(t *testing.T) {
+	t.Parallel()
+	elsewhere := func(r restorable) restorable {
+		r.memory = filepath.Join(r.t.TempDir(), "postgres.json")
+		return r
+	}
+	// Each case returns where the next replica starts.
+	for name, prepare := range map[string]func(r restorable) restorable{
+		"it has the same file": func(r restorable) restorable { return r },
+		"its folder was copied": func(r restorable) restorable {
+			copied := elsewhere(r)
+			require.NoError(r.t, os.CopyFS(filepath.Dir(copied.memory), os.DirFS(filepath.Dir(r.memory))))
+			return copied
+		},
+		"its lock file was deleted": func(r restorable) restorable {
+			require.NoError(r.t, os.Remove(r.memory+".lock"))
+			return r
+		},
+		"another replica restarts": func(r restorable) restorable {
+			other := elsewhere(r)
+			s, _ := other.start("I2")
+			require.NoError(r.t, s.Close())
+			return other
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newRestorable(t)
+			_, live := r.start("I1")
+			_, st := prepare(r).start("I3")
+			require.Equal(t, live.Generation, st.Generation)
+		})
+	}
+}
+
+func TestEpoch3_ACrashLoopDoesNotUseTheGenerationsUp(t *testing.T) {
+	t.Parallel()
+	r := newRestorable(t)
+	s, first := r.start("I1")
+	require.NoError(t, s.Close())
+	r.sql(`UPDATE authority SET generation = generation + 60`) // five hours
+	_, st := r.start("I2")
+	require.Equal(t, first.Generation+60, st.Generation)
+}
