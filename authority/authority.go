@@ -110,6 +110,9 @@ func (a *Authority) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := p.site.service.CheckStore(ctx); err != nil {
+		return err
+	}
 	if err := p.engine.Start(ctx); err != nil {
 		return err
 	}

@@ -20,7 +20,8 @@ const siteKeyLong = `Make the key with which this authority signs what it tells 
 need the same file. An existing file is never replaced.
 
 To change the key, use --rotate and restart the replicas. The other sites take the new
-key over when they next hear from this one. Then use --retire and restart again.`
+key over with its next answer. When "forgeyard sites" shows the new code at each of
+them, use --retire and restart again.`
 
 // siteKeyOptions are site-key's flags.
 type siteKeyOptions struct {
@@ -73,7 +74,7 @@ func (o siteKeyOptions) run(out io.Writer, path string) error {
 func (o siteKeyOptions) change(path string) (string, error) {
 	switch {
 	case o.rotate:
-		return ".\nWhen every other site has heard from this one since, remove the former key with --retire.", setup.RotateSiteKey(path)
+		return ".\nWhen `forgeyard sites` shows this code at every other site, remove the former key with --retire.", setup.RotateSiteKey(path)
 	case o.retire:
 		return ".", setup.RetireSiteKeys(path)
 	}

@@ -15,7 +15,7 @@ import (
 const SiteKeyFile = "site.pem"
 
 // ErrRotating is returned by RotateSiteKey while the file has a former key.
-var ErrRotating = errors.New("the file still has a former key: use --retire first, when every other site has heard from this one")
+var ErrRotating = errors.New("the file still has a former key: use --retire first, when every other site shows the code of the newer one")
 
 // MakeSiteKey writes a new key file. It fails with fs.ErrExist if there is a file. owner may be nil.
 func MakeSiteKey(path string, owner *Owner) error {

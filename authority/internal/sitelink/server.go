@@ -126,7 +126,7 @@ func (s *server) reply(w http.ResponseWriter, sealed []byte, err error, level za
 		refuse(w, http.StatusServiceUnavailable, err.Error())
 	default:
 		s.log.Log(level, "answer another site", zap.Error(err))
-		refuse(w, http.StatusServiceUnavailable, "site "+s.site.Name()+" cannot use its database now")
+		refuse(w, http.StatusServiceUnavailable, "that site cannot use its database now")
 	}
 }
 

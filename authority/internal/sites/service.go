@@ -60,10 +60,24 @@ func (s *Service) Name() string { return s.cfg.Name }
 // Check fails if the store belongs to a site of another name. Call it after the engine has started.
 func (s *Service) Check(ctx context.Context) error {
 	r, err := s.cache.Read(ctx)
-	if stored := cmp.Or(r.State.Site, r.Remembered.Site); err == nil && stored != "" && stored != s.cfg.Name {
+	return cmp.Or(err, s.isNamed(cmp.Or(r.State.Site, r.Remembered.Site)))
+}
+
+// CheckStore is Check for the time before the engine starts, so that a replica which is refused again
+// and again raises no generation. It remembers nothing: a restore has not been noticed yet.
+func (s *Service) CheckStore(ctx context.Context) error {
+	r, err := s.replica.Store.ReadSites(ctx)
+	if err != nil {
+		return fmt.Errorf("read sites: %w", err)
+	}
+	return s.isNamed(r.State.Site)
+}
+
+func (s *Service) isNamed(stored string) error {
+	if stored != "" && stored != s.cfg.Name {
 		return fmt.Errorf("site.name %q: must be %q, because the database belongs to that site", s.cfg.Name, stored)
 	}
-	return err
+	return nil
 }
 
 // records reads the state of the history that the engine knows.

@@ -1,0 +1,177 @@
+package authority
+
+import (
+	"context"
+	"crypto/tls"
+	"io"
+	"net/http"
+	"os"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/metadata"
+
+	"github.com/forgeyard/concurrency/authority/internal/setup"
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/conffile"
+	"github.com/forgeyard/concurrency/shared/identity"
+	"github.com/forgeyard/concurrency/shared/pgtest"
+)
+
+// testSite is an authority as init makes it. It keeps its ports over restarts.
+type testSite struct {
+	t     *testing.T
+	cfg   Config
+	admin context.Context
+
+	// Of the last start.
+	*Authority
+	pb.SiteServiceClient
+	at   Addresses
+	tls  *tls.Config
+	logs *observer.ObservedLogs
+	stop func()
+}
+
+func onBothStores(t *testing.T, test func(t *testing.T, kind string)) {
+	t.Parallel()
+	for _, kind := range []string{StoreSQLite, StorePostgres} {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			test(t, kind)
+		})
+	}
+}
+
+func newTestSite(t *testing.T, kind, name string) *testSite {
+	t.Helper()
+	hosts, err := setup.ParseHosts(nil)
+	require.NoError(t, err)
+	o := setup.Options{Dir: t.TempDir(), DataDir: t.TempDir(), Hosts: hosts, Admin: "admin", Site: name, Now: time.Now()}
+	if kind == StorePostgres {
+		o.StoreURL = pgtest.Database(t)
+	}
+	require.NoError(t, setup.Make(o))
+	s := &testSite{t: t, cfg: DefaultConfig()}
+	require.NoError(t, conffile.Load(&s.cfg, conffile.Sources{Path: o.In(setup.ConfigFile)}))
+	s.cfg.Listen = ListenConfig{Nodes: "127.0.0.1:0", People: "127.0.0.1:0", Ops: "127.0.0.1:0"}
+	s.cfg.Timing.Sweep = 100 * time.Millisecond // so that sites talk every second
+	require.NoError(t, Migrate(t.Context(), s.cfg))
+	token, err := os.ReadFile(o.In("admin.token"))
+	require.NoError(t, err)
+	s.admin = metadata.AppendToOutgoingContext(t.Context(), "authorization", "Bearer "+strings.TrimSpace(string(token)))
+	return s
+}
+
+// start stops what runs, so it also restarts.
+func (s *testSite) start() *testSite {
+	s.t.Helper()
+	if s.stop != nil {
+		s.stop()
+	}
+	core, logs := observer.New(zap.InfoLevel)
+	a, err := New(s.cfg, zap.New(core))
+	require.NoError(s.t, err)
+	a.Prefer(s.at)
+	ctx, cancel := context.WithCancel(context.Background())
+	done := make(chan error, 1)
+	go func() { done <- a.Run(ctx) }()
+	select {
+	case s.at = <-a.Serving():
+	case err := <-done:
+		s.t.Fatalf("the authority has ended: %v", err)
+	}
+	pool, err := identity.LoadPool(s.cfg.TLS.CA)
+	require.NoError(s.t, err)
+	s.tls = identity.ClientTLS(nil, pool, "localhost")
+	conn, err := grpc.NewClient(s.at.People, grpc.WithTransportCredentials(credentials.NewTLS(s.tls)))
+	require.NoError(s.t, err)
+	s.Authority, s.logs, s.SiteServiceClient = a, logs, pb.NewSiteServiceClient(conn)
+	s.stop = sync.OnceFunc(func() {
+		conn.Close()
+		cancel()
+		assert.NoError(s.t, <-done)
+	})
+	s.t.Cleanup(s.stop)
+	return s
+}
+
+// eventually repeats a check: sites talk in the background, and a busy machine lets a call time out.
+func eventually(t *testing.T, check func(require.TestingT)) {
+	t.Helper()
+	require.EventuallyWithT(t, func(c *assert.CollectT) { check(c) }, time.Minute, 20*time.Millisecond)
+}
+
+func (s *testSite) sites(t require.TestingT) *pb.ListSitesResponse {
+	list, err := s.ListSites(s.admin, &pb.ListSitesRequest{})
+	require.NoError(t, err)
+	return list
+}
+
+func (s *testSite) introduction() *pb.MeetSiteRequest {
+	return &pb.MeetSiteRequest{Name: s.cfg.Site.Name, Address: s.at.People, Code: s.sites(s.t).GetCode()}
+}
+
+func (s *testSite) add(other *testSite) {
+	s.t.Helper()
+	in := other.introduction()
+	eventually(s.t, func(t require.TestingT) {
+		_, err := s.AddSite(s.admin, in)
+		require.NoError(t, err)
+	})
+}
+
+// pair returns east, which owns acme/*, and its standby west.
+func pair(t *testing.T, kind string) (east, west *testSite) {
+	t.Helper()
+	east, west = newTestSite(t, kind, "east").start(), newTestSite(t, kind, "west").start()
+	east.add(west)
+	in := east.introduction()
+	eventually(t, func(t require.TestingT) {
+		_, err := west.JoinSite(west.admin, in)
+		require.NoError(t, err)
+	})
+	eventually(t, func(t require.TestingT) {
+		_, err := east.NameStandby(east.admin, &pb.NameStandbyRequest{Pattern: "acme/*", Site: "west", Reason: "a test"})
+		require.NoError(t, err)
+	})
+	east.awaitServing()
+	return east, west
+}
+
+func (s *testSite) acme(t require.TestingT) *pb.Domain {
+	got, err := s.GetDomain(s.admin, &pb.GetDomainRequest{Pattern: "acme/*"})
+	require.NoError(t, err)
+	return got.GetDomain()
+}
+
+// awaitServing waits until the standby has answered.
+func (s *testSite) awaitServing() {
+	s.t.Helper()
+	eventually(s.t, func(t require.TestingT) {
+		d := s.acme(t)
+		require.Equal(t, "ok", d.GetCondition(), d.GetState())
+	})
+}
+
+// call is a request without a token.
+func (s *testSite) call(t require.TestingT, method, path, body string) (int, string) {
+	r, err := http.NewRequestWithContext(s.t.Context(), method, "https://"+s.at.People+path, strings.NewReader(body))
+	require.NoError(t, err)
+	transport := &http.Transport{TLSClientConfig: s.tls.Clone(), ForceAttemptHTTP2: true}
+	defer transport.CloseIdleConnections()
+	response, err := transport.RoundTrip(r)
+	require.NoError(t, err)
+	defer response.Body.Close()
+	text, err := io.ReadAll(response.Body)
+	require.NoError(t, err)
+	return response.StatusCode, string(text)
+}
