@@ -23,12 +23,12 @@ BEGIN
     IF EXISTS (SELECT FROM authority WHERE domains <> '') THEN
         RAISE feature_not_supported USING MESSAGE = 'this authority is one of several sites, and this program knows no sites: use a newer one';
     END IF;
-    RETURN NEW;
+    RETURN NULL;
 END $$;
 -- +goose StatementEnd
 
-CREATE TRIGGER older_program BEFORE INSERT OR UPDATE ON incarnation FOR EACH ROW WHEN (NOT NEW.knows_sites) EXECUTE FUNCTION refuse_older_program();
-CREATE TRIGGER older_program BEFORE INSERT ON lease FOR EACH ROW
+CREATE TRIGGER older_program AFTER INSERT OR UPDATE ON incarnation FOR EACH ROW WHEN (NOT NEW.knows_sites) EXECUTE FUNCTION refuse_older_program();
+CREATE TRIGGER older_program AFTER INSERT ON lease FOR EACH ROW
     WHEN (current_setting('forgeyard.revised', true) IS DISTINCT FROM 'on') EXECUTE FUNCTION refuse_older_program();
 
 -- prove_domains takes the result of prove, so it runs under the locks of that. It fails the statement
