@@ -10,6 +10,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/store/memory"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/policy"
 )
 
 // silence is max_ttl and lock_delay of the default timing, and a little more.
@@ -185,4 +186,32 @@ func TestS8_ALongerTTLIsUsedOnlyAfterTheStandbyKnowsIt(t *testing.T) {
 	c.cut = false
 	slow.Sites.Talk(t.Context(), "west")
 	n.hold("environment:prod")
+}
+
+func TestS10_ASiteThatIsBuiltAnewTreatsItsDomainsAsTakenOver(t *testing.T) {
+	c, east, west := twoSites(t)
+	old := east.node("e").hold("environment:prod")
+	east.down()
+	east = c.add("east", inmemory.Config{})
+	west.meet("east", west.Sites.AddSite)
+	east.meet("west", east.Sites.JoinSite)
+	c.pass(10 * time.Second)
+	e := east.node("e")
+	require.Equal(t, lease.SiteWaits, e.take("custom:free").Reason)
+	c.pass(silence)
+	require.Greater(t, e.hold("custom:free").Epoch.Generation(), old.Epoch.Generation())
+	require.Equal(t, lease.ScopeBlocked, e.take("environment:prod").Reason)
+}
+
+func TestS8_ThePauseCountsTheLockDelayOfAPolicy(t *testing.T) {
+	c := newCompany(t, "west")
+	east := c.add("east", inmemory.Config{Policy: policy.Config{Rules: []policy.Rule{{Match: "acme/*", LockDelay: 5 * time.Minute}}}})
+	west := c.sites["west"]
+	east.meet("west", east.Sites.AddSite)
+	west.meet("east", west.Sites.JoinSite)
+	east.standby("acme/*", "west")
+	east.down()
+	c.pass(silence)
+	require.NoError(t, west.takeOver("acme/*", false))
+	require.Equal(t, 6*time.Minute, west.domain("acme/*").Pause.For)
 }

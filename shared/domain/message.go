@@ -33,8 +33,9 @@ type Message struct {
 // Entry is one domain in a message.
 type Entry struct {
 	Claim
-	Serves   bool `json:"serves,omitempty"`   // the sender does
-	Restored bool `json:"restored,omitempty"` // and has had no answer from the receiver since
+	Serves    bool `json:"serves,omitempty"`    // the sender does
+	Restored  bool `json:"restored,omitempty"`  // the sender was, and has had no answer from the receiver since
+	Unfetched bool `json:"unfetched,omitempty"` // the sender has handed it over, and nobody has granted since
 
 	Wish  Wish   `json:"wish,omitempty"`  // in a question
 	Nonce string `json:"nonce,omitempty"` // of a question with a wish, and of the answer to it
@@ -77,7 +78,7 @@ func (s State) message(f Facts, to string) Message {
 	p, _ := s.Peer(to)
 	m := Message{From: s.Site, To: to, Founder: s.Founder, Now: f.Now, Silence: max(f.Silence, p.Told), Knows: p.Silence}
 	for _, r := range s.Rows {
-		m.Domains = append(m.Domains, Entry{Claim: r.Claim, Serves: r.Serves(s.Site), Restored: r.Restored.Has(to)})
+		m.Domains = append(m.Domains, Entry{Claim: r.Claim, Serves: r.Serves(s.Site), Restored: r.Restored.Has(to), Unfetched: r.Unfetched})
 	}
 	return m
 }

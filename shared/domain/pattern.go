@@ -34,8 +34,8 @@ func (p Pattern) Contains(q Pattern) bool {
 	return p == q || (open && strings.HasPrefix(string(q), prefix))
 }
 
-// wholeTenant reports whether p is the pattern of all scopes of one tenant.
-func (p Pattern) wholeTenant() bool {
+// wholeTenants reports whether p covers all scopes of a tenant, and so its idempotency keys.
+func (p Pattern) wholeTenants() bool {
 	_, rest, _ := strings.Cut(string(p), "/")
-	return rest == "*"
+	return p == Rest || rest == "*"
 }

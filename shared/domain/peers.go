@@ -106,7 +106,13 @@ func (s State) Join(f Facts, m Meeting, a Message) (Change, error) {
 		return Change{}, Refuse(ClockAhead, "generation %d of %s lies more than a day ahead of the clock of %s", used, m.Own, a.From)
 	}
 	for _, d := range a.Domains {
-		e.write(e.joined(a.From, d.Claim, used))
+		r := e.joined(a.From, d.Claim, used)
+		if r.Site == e.Site && !d.Unfetched {
+			if err := e.inherit(&r, a.Knows, m.By); err != nil {
+				return Change{}, err
+			}
+		}
+		e.write(r)
 	}
 	if _, ok := e.Row(Rest); !ok {
 		return Change{}, Refuse(NotNow, "the answer of %s lacks the domain %s", a.From, Rest)
@@ -128,6 +134,16 @@ func (e *edit) joined(from string, c Claim, used epoch.Generation) Row {
 	}
 	r.Unconfirmed, r.Blind = c.Standby != "", c.Standby == ""
 	return r
+}
+
+// inherit treats a domain as taken over in which an earlier authority of this name may have granted:
+// the site was destroyed, and is built anew.
+func (e *edit) inherit(r *Row, silence time.Duration, by string) (err error) {
+	r.Generation, err = epoch.Raise(r.Generation, 0, e.f.Now)
+	r.Pause, r.Unseen, r.UnseenKeys = Pause{ID: e.f.Nonce, For: silence}, r.Generation, r.Pattern.wholeTenants()
+	r.Last = Move{Action: TakenOver, By: by, Why: "the site was built anew", At: e.f.Now}
+	e.note(TakenOver, r.Pattern, by, "with generation %d: %s", r.Generation, r.Last.Why)
+	return err
 }
 
 // TrustSite stores the credentials that a site has signed with a known key, in the answer to a question

@@ -106,7 +106,7 @@ func (e *edit) seized(r Row, t TakeOver) Row {
 	}
 	r.Site, r.Standby = e.Site, r.Partner(e.Site)
 	r.Unconfirmed, r.Restored, r.Blind, r.Unfetched = false, "", false, false
-	r.UnseenKeys = r.Pattern == Rest || r.Pattern.wholeTenant()
+	r.UnseenKeys = r.Pattern.wholeTenants()
 	r.Last = Move{Action: TakenOver, By: t.By, Why: t.Why, At: e.f.Now, DownSince: t.DownSince}
 	return r.leaving().staying()
 }

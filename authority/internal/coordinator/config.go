@@ -27,6 +27,7 @@ type Policies interface {
 	Find(s scope.Scope) policy.Found
 	Operation(tenant, operation string) idempotency.Policy
 	Rules() []policy.Rule
+	LongestDelay() time.Duration // the longest lock delay of any scope
 }
 
 // Engine decides commands and stores what they change. *engine.Engine implements it, and

@@ -51,6 +51,8 @@ func (policies) Find(scope.Scope) policy.Found {
 	}}
 }
 
+func (policies) LongestDelay() time.Duration { return 0 }
+
 func (policies) Operation(string, string) idempotency.Policy { return idempotency.DefaultPolicy() }
 
 // bench is one replica without doors, on real time.

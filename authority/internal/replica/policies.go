@@ -3,6 +3,7 @@ package replica
 import (
 	"fmt"
 	"sync/atomic"
+	"time"
 
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -43,6 +44,15 @@ func (p *Policies) Operation(tenant, operation string) idempotency.Policy {
 
 // Rules implements coordinator.Policies. The caller must not change them.
 func (p *Policies) Rules() []policy.Rule { return p.now.Load().Rules }
+
+// LongestDelay implements coordinator.Policies.
+func (p *Policies) LongestDelay() time.Duration {
+	longest := p.timing.LockDelay
+	for _, r := range p.now.Load().Rules {
+		longest = max(longest, r.LockDelay)
+	}
+	return longest
+}
 
 // Of is Find without the origin of each value.
 func (p *Policies) Of(s scope.Scope) lease.Policy { return p.Find(s).Policy }

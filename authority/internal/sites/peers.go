@@ -54,13 +54,31 @@ func (s *Service) AddSite(ctx context.Context, p access.Person, in Introduction)
 	if err != nil || in.Code == "" {
 		return met, err
 	}
-	_, err = s.change(ctx, func(state domain.State, f domain.Facts) (domain.Change, error) { return state.AddSite(f, m) })
+	_, err = s.change(ctx, func(state domain.State, f domain.Facts) (domain.Change, error) {
+		if err := s.hasNoNamesake(ctx, state, m); err != nil {
+			return domain.Change{}, err
+		}
+		return state.AddSite(f, m)
+	})
 	met.Stored = err == nil
 	return met, err
 }
 
+// hasNoNamesake fails if a known site still answers, and another authority is to take its name.
+func (s *Service) hasNoNamesake(ctx context.Context, state domain.State, m domain.Meeting) error {
+	known, ok := state.Peer(m.Card.Name)
+	if !ok || known.Address == m.Address {
+		return nil
+	}
+	card, err := s.cfg.Link.Hello(ctx, known.Address)
+	if err == nil && card.Name == known.Name && (card.Founder != m.Card.Founder || Code(card.Credentials) != Code(m.Card.Credentials)) {
+		return domain.Refuse(domain.StillUp, "another authority answers as %s at %s; stop it for good first", known.Name, known.Address)
+	}
+	return nil
+}
+
 // JoinSite makes this authority one of the sites of another, which has added it. It is refused while
-// this one has leases outside the domains that it was given.
+// this one has leases or closed scopes outside the domains that it was given.
 func (s *Service) JoinSite(ctx context.Context, p access.Person, in Introduction) (Met, error) {
 	m, met, err := s.meet(ctx, p, in)
 	if err != nil || in.Code == "" {
@@ -95,11 +113,23 @@ func (s *Service) holdsOnlyOwn(ctx context.Context, m *domain.Map) error {
 		return fmt.Errorf("list leases: %w", err)
 	}
 	held = slices.DeleteFunc(held, func(l lease.Lease) bool { return m.Of(l.Scope.String()).Site == m.Site })
-	if len(held) == 0 {
-		return nil
+	if len(held) > 0 {
+		return domain.Refuse(domain.NotNow, "%s has leases on scopes that it was not given, such as %s; hand these scopes over to %s first, or wait until the leases have ended",
+			m.Site, held[0].Scope, m.Site)
 	}
-	return domain.Refuse(domain.NotNow, "%d leases of %s are on scopes that it was not given, such as %s; hand these scopes over to %s first, or wait until the leases have ended",
-		len(held), m.Site, held[0].Scope, m.Site)
+	for _, r := range m.Rows {
+		if r.Site == m.Site {
+			continue
+		}
+		closed, err := s.closedIn(ctx, m, r.Pattern)
+		if err != nil {
+			return err
+		}
+		if len(closed) > 0 {
+			return domain.Refuse(domain.NotNow, "%s has closed scopes that it was not given, such as %s; hand them over to %s first, or reconcile them", m.Site, closed[0].Scope, m.Site)
+		}
+	}
+	return nil
 }
 
 // meet fetches the card of a site, and compares it with what the person says.

@@ -107,7 +107,7 @@ func (s *Service) read(ctx context.Context) (domainmap.Records, error) {
 func (s *Service) facts(r domainmap.Records) domain.Facts {
 	return domain.Facts{
 		Now: r.Now.UTC(), Nonce: s.replica.NewID(), Generation: r.Generation, CutAt: r.CutAt, Pausing: r.Pausing,
-		Silence: max(r.Longest, s.replica.MaxTTL+s.replica.LockDelay),
+		Silence: max(r.Longest, s.replica.MaxTTL+s.replica.Policies.LongestDelay()),
 	}
 }
 
