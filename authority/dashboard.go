@@ -102,13 +102,13 @@ func (c OIDCConfig) load(address string) (signin.OIDCConfig, error) {
 }
 
 // newDashboard returns nil if the dashboard is not enabled.
-func (a *Authority) newDashboard(core *coordinator.Core, uses *people.Coordinator, checks *doctor.Doctor) (_ http.Handler, err error) {
+func (a *Authority) newDashboard(core *coordinator.Core, uses *people.Coordinator, checks *doctor.Doctor, site site) (_ http.Handler, err error) {
 	c := a.cfg.Dashboard
 	if !c.Enabled {
 		return nil, nil
 	}
 	cfg := dashboard.Config{
-		People: uses, Known: a.people, Overview: overview.New(core, uses), Doctor: checks, EmbedIn: c.EmbedIn,
+		People: uses, Known: a.people, Overview: overview.New(core, uses), Doctor: checks, Sites: site.service, EmbedIn: c.EmbedIn,
 		Clock: a.clock, Log: a.log.Named("dashboard"), Metrics: a.registry,
 	}
 	cfg.URL, _ = origin(c.URL)

@@ -47,7 +47,7 @@ func (a *Authority) newDoors(core *coordinator.Core, site site, checks *doctor.D
 		Site: a.cfg.Site.Name, Health: health.Note, Tracer: a.traces.Tracer(),
 	}
 	uses := people.New(core)
-	pages, err := a.newDashboard(core, uses, checks)
+	pages, err := a.newDashboard(core, uses, checks, site)
 	if err != nil {
 		return doors{}, err
 	}

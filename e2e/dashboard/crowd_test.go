@@ -21,6 +21,7 @@ const (
 	crowdNodes   = 2000
 	leasesOfNode = 5
 	crowdWaiters = 5000
+	crowdDomains = 50
 	longQueue    = 900 // of them wait for one scope; the others are spread over 820
 	rounds       = 40
 	target       = 200 * time.Millisecond
@@ -29,17 +30,21 @@ const (
 func held(node, i int) string { return fmt.Sprintf("acme/environment:service-%04d-%d", node, i) }
 
 // BenchmarkPages reports the 95th percentile of each page beside 2,000 nodes, 10,000 leases, 5,000
-// waiters and 42 blocked scopes, while leases come and go and another page follows the changes. It
-// measures until the last byte has arrived, so the time at the server is shorter.
+// waiters, 42 blocked scopes and 50 domains, while leases come and go and another page follows the
+// changes. It measures until the last byte has arrived, so the time at the server is shorter.
 func BenchmarkPages(b *testing.B) {
 	for _, store := range []string{"sqlite", "postgres"} {
 		b.Run(store, func(b *testing.B) {
-			serving := cluster.Serving{Timing: map[string]any{"sweep_grace": "500ms"}}
+			serving := cluster.Serving{Timing: map[string]any{"sweep_grace": "500ms"}, More: asSite(b, "east")}
 			if store == "postgres" {
 				serving.PostgresURL = pgtest.Database(b)
 			}
 			s := start(b, serving)
 			nodes, request := s.gather()
+			s.withWest()
+			for i := range crowdDomains {
+				s.runs("domains", "standby", fmt.Sprintf("globex/environment:region-%d-*", i), "--site", "west", "--reason", "in case of fire")
+			}
 			v := s.as("oncall-1")
 			v.sees("/leases", "10,000 are held")
 			v.sees("/waiting", "5,000 jobs wait")
@@ -82,6 +87,7 @@ func busyPages(request string) []string {
 		"/freeze?on=acme/environment:service-1*", "/reserve", "/calls", "/nodes", "/node?n=runner-00000", "/revoke?n=runner-00000", "/audit",
 		"/audit?by=everybody", "/authority", "/legend", "/find?q=service-12", "/find?q=srevice-1999", scopePage(held(0, 0)), scopePage(services(1)[0]),
 		"/force-release?s=" + held(0, 0), "/open-unchecked?s=" + services(1)[0], "/job?id=" + request, "/priority?id=" + request,
+		"/sites", "/domain?d=acme/*", "/handover?d=acme/*", "/standby?d=acme/*", "/take-over?d=acme/*", "/open-domain?d=acme/*",
 	}
 }
 

@@ -16,7 +16,7 @@ func pages() []string {
 	return []string{
 		"/", "/find?q=o", "/scope?s=" + prod, "/leases", "/leases?state=ended", "/leases?as=csv", "/waiting", "/blocked", "/reservations", "/calls", "/nodes",
 		"/node?n=node-a", "/audit", "/audit?by=everybody", "/audit?as=text", "/authority", "/legend", "/force-release?s=" + prod,
-		"/open-unchecked?s=" + billing, "/scope?s=" + billing, "/freeze?on=acme/*", "/reserve", "/revoke?n=node-a",
+		"/open-unchecked?s=" + billing, "/scope?s=" + billing, "/freeze?on=acme/*", "/reserve", "/revoke?n=node-a", "/sites",
 	}
 }
 
@@ -25,7 +25,7 @@ func TestEveryPageNeedsASession(t *testing.T) {
 	s := start(t, cluster.Serving{})
 	s.hold(s.node("node-a", "", steady()), "deployment:web-6", prod)
 	v := s.anonymous()
-	for _, path := range pages() {
+	for _, path := range append(pages(), sitePages()...) {
 		p := v.open(path)
 		require.Equal(t, "/sign-in", p.URL.Path, path)
 		require.Equal(t, path, p.Value("next"))

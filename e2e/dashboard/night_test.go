@@ -128,6 +128,7 @@ func lookAround(b *browser, n *night) {
 	b.do("click", "runner-eu-west-1-0412")
 	b.check("node", "The machine stands still now and then")
 	b.visit("/authority", "authority", "Replicas")
+	b.visit("/sites", "sites-none", "has no other site")
 	b.visit("/legend", "legend", "The shape says what you have to do.")
 	b.visit("/", "needs-you", "deployment web-6 holds prod")
 	b.do("click", "See the queue")

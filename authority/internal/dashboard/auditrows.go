@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
@@ -118,6 +119,21 @@ func topics() []topic {
 			{"node-revoked", "revoked the node"}, {"node-removed", "removed the node"}, {"node-admitted", "restored the node"},
 			{"node-enrolled", "enrolled the node"}, {"join-token-made", "made a join token"}, {"join-token-revoked", "revoked a join token"},
 		}},
+		{"sites and domains", siteVerbs()},
+	}
+}
+
+func siteVerbs() [][2]string {
+	return [][2]string{
+		{string(domain.SiteAdded), "added a site"}, {string(domain.SiteJoined), "joined a site"},
+		{string(domain.SiteRemoved), "removed a site"}, {string(domain.CameBack), "came back"},
+		{string(domain.Made), "made the domain"}, {string(domain.Confirmed), "was confirmed as the owner of"},
+		{string(domain.GivenUp), "had no answer about"}, {string(domain.Gained), "gained"},
+		{string(domain.Lost), "lost"}, {string(domain.Tied), "met a second owner of"},
+		{string(domain.Opened), "opened, after its take-over,"}, {string(domain.StandbyNamed), "named a standby of"},
+		{string(domain.StandbyDismissed), "dismissed the standby of"}, {string(domain.StandbyLetGo), "let the standby go of"},
+		{string(domain.HandoverBegun), "began to hand over"}, {string(domain.HandoverCancelled), "cancelled the handover of"},
+		{string(domain.HandedOver), "handed over"}, {string(domain.TakenOver), "took over"},
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/signin"
 	"github.com/forgeyard/concurrency/authority/internal/doctor"
 	"github.com/forgeyard/concurrency/authority/internal/overview"
+	"github.com/forgeyard/concurrency/authority/internal/sites"
 	"github.com/forgeyard/concurrency/shared/clock"
 )
 
@@ -23,6 +24,7 @@ type Config struct {
 	Known    *access.People
 	Overview *overview.Watcher
 	Doctor   *doctor.Doctor
+	Sites    *sites.Service
 	Sessions *signin.Sessions
 	OIDC     *signin.OIDC // nil: people sign in with tokens only
 	URL      *url.URL     // at which browsers reach it; nil: no proxy changes the host
@@ -71,7 +73,7 @@ func (d *Dashboard) routes() http.Handler {
 	for path, show := range map[string]handler{
 		"{$}": d.home, "find": d.find, "scope": d.scope, "leases": d.leases, "waiting": d.waiting, "blocked": d.blocked,
 		"reservations": d.reservations, "calls": d.calls, "nodes": d.nodes, "node": d.node, "audit": d.audit,
-		"authority": d.authority, "job": d.job, "legend": d.legend,
+		"authority": d.authority, "job": d.job, "legend": d.legend, "sites": d.sites, "domain": d.domain, "overlap": d.overlap,
 	} {
 		mux.Handle("GET /"+path, d.page(path, show))
 	}
@@ -84,12 +86,24 @@ func (d *Dashboard) routes() http.Handler {
 		"key":            {d.askKey, d.resolveKey},
 		"revoke":         {d.askRevoke, d.revoke},
 		"priority":       {d.askPriority, d.prioritize},
+
+		"handover":        {d.askHandover, d.handover},
+		"cancel-handover": {d.askAbout("cancel-handover"), d.cancelHandover},
+		"standby":         {d.askAbout("standby"), d.standby},
+		"take-over":       {d.askAbout("take-over"), d.takeOver},
+		"open-domain":     {d.askAbout("open-domain"), d.openDomain},
 	} {
 		mux.Handle("GET /"+path, d.page(path, f.ask))
 		mux.Handle("POST /"+path, d.page(path, f.submit))
 	}
 	mux.Handle("POST /scope", d.page("scope", form{d.scope, d.settle}.submit))
 	mux.Handle("POST /blocked", d.page("blocked", form{d.blocked, d.reopen}.submit))
+	d.routeTheRest(mux)
+	return mux
+}
+
+// routeTheRest adds what is neither a page with records nor a decision.
+func (d *Dashboard) routeTheRest(mux *http.ServeMux) {
 	mux.Handle("POST /theme", d.page("theme", d.theme))
 	mux.Handle("POST /sign-out", d.page("sign-in", d.signOut))
 	mux.Handle("GET /sign-in", d.open("sign-in", d.askSignIn))
@@ -99,7 +113,6 @@ func (d *Dashboard) routes() http.Handler {
 	mux.HandleFunc("GET /events", d.events)
 	mux.Handle("GET /assets/{name}", d.assets)
 	mux.Handle("/", d.open("not-found", d.notFound))
-	return mux
 }
 
 // policy allows nothing but this origin's own files. Its last directive lacks the value.

@@ -3,7 +3,6 @@ package dashboard
 import (
 	"fmt"
 	"net/http"
-	"strconv"
 	"time"
 
 	"go.uber.org/zap"
@@ -66,7 +65,8 @@ func (d *Dashboard) nextVersion(r *http.Request, p access.Person) string {
 		return "unavailable"
 	}
 	health, _ := d.Doctor.Latest(p) // without a report, the version depends on the board alone
-	return strconv.FormatUint(b.Version, 36) + "-" + health.Severity.String()
+	site := d.Sites.Notice(p)
+	return fmt.Sprintf("%x-%s-%x-%t", b.Version, health.Severity, site.Serial, site.Waits == "")
 }
 
 func (d *Dashboard) send(w http.ResponseWriter, text string) bool {

@@ -23,6 +23,9 @@ func say(status int, headline, text string) view {
 // failure translates the errors of the use cases, once. The text of an error of the store stays
 // in the log, because it may name the database and its user.
 func (d *Dashboard) failure(r *request, err error) view {
+	if why, refused := errors.AsType[refusal](ruled(err)); refused {
+		return say(http.StatusConflict, "This site cannot show that.", why.Error())
+	}
 	switch {
 	case errors.Is(err, access.ErrDenied):
 		d.metrics.refusals.WithLabelValues("role").Inc()

@@ -58,9 +58,9 @@ func scopePage(s any) template.URL { return link("/scope", "s", s) }
 // mark returns the class that gives a state its shape. The page /legend explains the shapes.
 func mark(state any) string {
 	switch fmt.Sprint(state) {
-	case "blocked", "asked", "silent", "unknown", "critical":
+	case "blocked", "asked", "silent", "unknown", "critical", "unconfirmed", "unseen":
 		return "st closed"
-	case "overdue", "warning":
+	case "overdue", "warning", "unfetched", "pausing":
 		return "st late"
 	case "uncertain", "flapping", "slow":
 		return "st shaky"
@@ -68,9 +68,9 @@ func mark(state any) string {
 		return "st broken"
 	case "frozen", "drained", "revoked", "removed":
 		return "st shut"
-	case "draining", "cleaning", "claimed", "recovered":
+	case "draining", "cleaning", "claimed", "recovered", "handing-over", "letting-go", "arriving":
 		return "st half"
-	case "waiting", "free", "kept", "reserved", "running", "stopped":
+	case "waiting", "free", "kept", "reserved", "running", "stopped", "elsewhere":
 		return "st ring"
 	}
 	return "st"

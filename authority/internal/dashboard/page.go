@@ -17,6 +17,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/signin"
 	"github.com/forgeyard/concurrency/authority/internal/doctor"
 	"github.com/forgeyard/concurrency/authority/internal/overview"
+	"github.com/forgeyard/concurrency/authority/internal/sites"
 )
 
 // pageTimeout bounds all that one page reads and decides.
@@ -66,6 +67,7 @@ type frame struct {
 	*request
 	view
 	Health doctor.Report
+	Site   sites.Notice
 }
 
 // open serves a page that needs no session.
@@ -128,6 +130,7 @@ func (d *Dashboard) prepare(w http.ResponseWriter, r *request, v view) (send fun
 	f := frame{request: r, view: v}
 	if f.Solo = f.Solo || r.Secret == ""; !f.Solo {
 		f.Health, _ = d.Doctor.Latest(r.Person) // without a report, the footer has only the link
+		f.Site = d.Sites.Notice(r.Person)
 	}
 	var page bytes.Buffer
 	if err := d.templates[v.Template].Execute(&page, f); err != nil {

@@ -31,6 +31,10 @@ func TestEveryBranchOfEveryTemplateFitsItsData(t *testing.T) {
 		"priority": typeChecked[jobData]{}, "reopened": typeChecked[reopenedData]{}, "reservations": typeChecked[reservationsData]{},
 		"reserve": typeChecked[[]reservation.Reservation]{}, "revoke": typeChecked[nodeData]{}, "scope": typeChecked[*scopeData]{},
 		"scope-closed": typeChecked[*scopeData]{}, "sign-in": typeChecked[struct{ OIDC bool }]{}, "waiting": typeChecked[waitingData]{},
+
+		"sites": typeChecked[*sitesData]{}, "domain": typeChecked[*domainData]{}, "overlap": typeChecked[overlapData]{},
+		"handover": typeChecked[handoverData]{}, "cancel-handover": typeChecked[*domainData]{}, "standby": typeChecked[*domainData]{},
+		"take-over": typeChecked[*domainData]{}, "take-over-confirm": typeChecked[takeOverData]{}, "open-domain": typeChecked[*domainData]{},
 	}
 	pages, err := parseTemplates((&Dashboard{}).functions())
 	require.NoError(t, err)

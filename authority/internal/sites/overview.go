@@ -62,6 +62,11 @@ type Domain struct {
 	Left      *Left  // during a handover, in the answer about one domain
 }
 
+// Away reports whether another site owns the domain.
+func (d Domain) Away() bool {
+	return d.Condition == Elsewhere || d.Condition == Unfetched || d.Condition == Arriving
+}
+
 // Overview lists the sites, and the domains in which the person reads any scope (I10).
 func (s *Service) Overview(ctx context.Context, p access.Person) (Overview, error) {
 	if err := p.May(access.Read); err != nil {
@@ -73,17 +78,12 @@ func (s *Service) Overview(ctx context.Context, p access.Person) (Overview, erro
 	}
 	out := Overview{Now: r.Now, Site: s.cfg.Name, Code: Code(s.cfg.Credentials), Starts: r.State.Starts}
 	admin := p.MayOn(access.Admin, access.AllTenants) == nil
-	if err := s.replica.Engine.Renews(); err != nil {
-		out.Waits = domainmap.ErrWaits.Error()
-		if p.MayOn(access.Read, access.AllTenants) == nil { // the rest can name any domain
-			out.Waits = err.Error()
-		}
-	}
+	out.Waits = s.servesNot(p)
 	for _, peer := range r.State.Peers {
 		out.Sites = append(out.Sites, s.site(r, peer, admin))
 	}
 	for _, row := range r.State.Rows {
-		if row.Pattern == domain.Rest || p.MayOnPart(access.Read, string(row.Pattern)) {
+		if sees(p, row.Pattern) {
 			out.Domains = append(out.Domains, s.describe(r, row))
 		}
 	}

@@ -1,0 +1,181 @@
+package dashboard
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/authority/internal/domainmap"
+	"github.com/forgeyard/concurrency/authority/internal/overview"
+	"github.com/forgeyard/concurrency/authority/internal/sites"
+	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/shared/typed"
+)
+
+// noStandby is the value of the choice that lets a standby go. No site can have this name.
+const noStandby = "-"
+
+// ruled turns the refusal of a rule of the sites into that of a form.
+func ruled(err error) error {
+	if refused, ok := errors.AsType[*domain.RefusedError](err); ok {
+		return refusal{lease.Answer{Detail: refused.Detail}}
+	}
+	if errors.Is(err, domainmap.ErrWaits) {
+		return refusal{lease.Answer{Detail: err.Error()}}
+	}
+	return err
+}
+
+// askAbout returns the handler of a form that needs nothing but its domain.
+func (d *Dashboard) askAbout(template string) handler {
+	return func(r *request) (view, error) {
+		data, err := d.lookUpDomain(r)
+		return view{Template: template, Nav: "sites", Data: data}, err
+	}
+}
+
+// administered returns the pattern of a form. It checks the role before the rest of the form is read.
+func (r *request) administered() (domain.Pattern, error) {
+	text := typed.Word(r.Value("d"))
+	p, err := domain.ParsePattern(text)
+	if err != nil {
+		return "", input.ScopeError("domain", text, err)
+	}
+	return p, r.Person.MayOn(access.Admin, string(p))
+}
+
+// confirmed returns the pattern of a form in which the person has typed it again.
+func (r *request) confirmed() (domain.Pattern, error) {
+	p, err := r.administered()
+	if err != nil {
+		return "", err
+	}
+	return p, r.confirm("name", string(p))
+}
+
+func (r *request) wish(p domain.Pattern) sites.Wish {
+	return sites.Wish{Pattern: string(p), Site: r.Value("site"), Reason: r.Value("reason"), Offline: r.Value("offline") != ""}
+}
+
+// handoverData is what a handover would hit.
+type handoverData struct {
+	*domainData
+	Held, Waiting int
+}
+
+func (d *Dashboard) askHandover(r *request) (view, error) {
+	of, err := d.lookUpDomain(r)
+	if err != nil {
+		return view{}, err
+	}
+	inside := of.Inside()
+	moves := func(s *overview.Scope) bool {
+		name := domain.Pattern(s.Name)
+		return of.Asked.Contains(name) && !slices.ContainsFunc(inside, func(p string) bool { return domain.Pattern(p).Contains(name) })
+	}
+	return view{Template: "handover", Nav: "sites", Data: handoverData{
+		domainData: of, Waiting: overview.WaitingFor(keep(r.Board.Queues, moves)),
+		Held: len(keep(r.Board.Leases, func(h *overview.Held) bool { return moves(h.Of) })),
+	}}, nil
+}
+
+func (d *Dashboard) handover(r *request) (view, error) {
+	p, err := r.confirmed()
+	if err == nil {
+		_, err = d.Sites.Handover(r.Context(), r.Person, sites.HandoverWish{
+			Wish: r.wish(p), IgnorePolicies: r.Value("ignore-policies") != "", DropReservations: r.Value("drop-reservations") != "",
+		})
+	}
+	return view{Redirect: domainPage(p)}, ruled(err)
+}
+
+func (d *Dashboard) cancelHandover(r *request) (view, error) {
+	p, err := r.administered()
+	if err == nil {
+		_, err = d.Sites.CancelHandover(r.Context(), r.Person, string(p))
+	}
+	return view{Redirect: domainPage(p)}, ruled(err)
+}
+
+func (d *Dashboard) standby(r *request) (view, error) {
+	p, err := r.confirmed()
+	switch w := r.wish(p); {
+	case err != nil:
+	case w.Site == noStandby:
+		_, err = d.Sites.DismissStandby(r.Context(), r.Person, w.Pattern, w.Reason)
+	default:
+		_, err = d.Sites.NameStandby(r.Context(), r.Person, w)
+	}
+	return view{Redirect: domainPage(p)}, ruled(err)
+}
+
+func (d *Dashboard) openDomain(r *request) (view, error) {
+	p, err := r.confirmed()
+	o := sites.Opening{Pattern: string(p), Scopes: r.Value("scopes") != "", Keys: r.Value("keys") != "", Seen: r.Value("seen")}
+	switch {
+	case err != nil:
+	case !o.Scopes && !o.Keys:
+		err = &input.Error{Field: "open", Problem: "must be the scopes, the idempotency keys or both"}
+	default:
+		_, err = d.Sites.Open(r.Context(), r.Person, o)
+	}
+	return view{Redirect: domainPage(p)}, ruled(err)
+}
+
+// takeOverData is the word of a person, with what its dry run has found.
+type takeOverData struct {
+	sites.TakeOver
+	sites.Taken
+	Own string
+}
+
+// Down names the sites that are said to be down, as the person has to type them.
+func (t takeOverData) Down() string { return strings.Join(t.Taken.From, " ") }
+
+// Since is the time in a form that means the same when it is sent back.
+func (t takeOverData) Since() string { return t.DownSince.UTC().Format(time.RFC3339) }
+
+// Shown stands for all that the page of the dry run says.
+func (t takeOverData) Shown() string {
+	shown := []any{t.Since(), t.Down(), t.Destroyed}
+	for _, d := range t.Domains {
+		shown = append(shown, d.Pattern)
+	}
+	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendln(nil, shown...)))
+}
+
+// takeOver first answers with a dry run. It takes over only what that page has shown, and only when
+// the person has repeated which site is down.
+func (d *Dashboard) takeOver(r *request) (view, error) {
+	p, err := r.administered()
+	if err != nil {
+		return view{}, err
+	}
+	t := takeOverData{Own: d.Sites.Notice(r.Person).Site, TakeOver: sites.TakeOver{
+		Pattern: string(p), From: r.Value("from"), Destroyed: r.Value("destroyed") != "", Reason: r.Value("reason"), DryRun: true,
+	}}
+	if t.DownSince, err = r.time("down_since", moment.Last); err != nil {
+		return view{}, err
+	}
+	switch t.Taken, err = d.Sites.TakeOver(r.Context(), r.Person, t.TakeOver); {
+	case err != nil:
+		return view{}, ruled(err)
+	case len(t.Domains) == 0: // as when the form is sent again
+		return view{Redirect: domainPage(p)}, nil
+	case r.Value("shown") != t.Shown():
+		return view{Template: "take-over-confirm", Nav: "sites", Data: t}, nil
+	}
+	if err := r.confirm("name", t.Down()); err != nil {
+		return view{}, err
+	}
+	t.DryRun = false
+	_, err = d.Sites.TakeOver(r.Context(), r.Person, t.TakeOver)
+	return view{Redirect: domainPage(t.Domains[0].Pattern)}, ruled(err)
+}
