@@ -4,5 +4,6 @@
 //
 // The token is sent only over TLS, and only to a server with a certificate of that CA.
 // Connect reports all missing settings at once
-// (TestWhatTheFileLacksIsSaidAtOnce).
+// (TestWhatTheFileLacksIsSaidAtOnce). Another site gets only the token that its own file
+// names (TestThePathsOfASiteCountFromItsFile).
 package operator

@@ -23,6 +23,9 @@ type config struct {
 	Address   string `config:"address"`    // host:port for people
 	CA        string `config:"ca"`         // PEM
 	TokenFile string `config:"token_file"` // holds the bearer token
+
+	Socket string            `config:"socket"` // of this site's sidecar on this machine
+	Sites  map[string]string `config:"sites"`  // the files of other sites, by name
 }
 
 // Authority is an authority as the owner of a token sees it.
@@ -39,8 +42,15 @@ func Connect(file string) (*Authority, error) {
 	if file == "" {
 		file = places.Of(os.Environ()).OperatorConfig()
 	}
-	c, err := load(file)
+	c, err := read(file)
 	if err != nil {
+		return nil, err
+	}
+	return c.connect(file)
+}
+
+func (c config) connect(file string) (*Authority, error) {
+	if err := c.check(file); err != nil {
 		return nil, err
 	}
 	pool, err := identity.LoadPool(c.CA)
@@ -66,10 +76,10 @@ func Connect(file string) (*Authority, error) {
 	return &Authority{ConcurrencyServiceClient: pb.NewConcurrencyServiceClient(conn), Address: c.Address, conn: conn}, nil
 }
 
-// abilities asks the authority what it can do.
 // Conn returns the connection, for the clients of the authority's other services.
 func (a *Authority) Conn() grpc.ClientConnInterface { return a.conn }
 
+// abilities asks the authority what it can do.
 func abilities(ctx context.Context, conn grpc.ClientConnInterface) ([]string, error) {
 	st, err := pb.NewConcurrencyServiceClient(conn).GetStatus(ctx, &pb.GetStatusRequest{})
 	return st.GetAbilities(), err
@@ -84,18 +94,14 @@ func (a *Authority) NodeAlive(ctx context.Context, name string) (bool, error) {
 	return slices.ContainsFunc(list.GetNodes(), func(n *pb.Node) bool { return n.GetName() == name && n.GetAlive() }), err
 }
 
-func load(file string) (config, error) {
-	var c config
-	if err := conffile.Load(&c, conffile.Sources{Path: file}); err != nil {
-		return c, err
-	}
+func (c config) check(file string) error {
 	var p conffile.Problems
 	for path, value := range map[string]string{"address": c.Address, "ca": c.CA, "token_file": c.TokenFile} {
 		if value == "" {
 			p.Addf(path, "\"\": must not be empty in %s", file)
 		}
 	}
-	return c, p.Err()
+	return p.Err()
 }
 
 // bearer adds the token to each call; only over TLS.

@@ -40,10 +40,13 @@ func newRoot(a *cli.App, args ...string) *cobra.Command {
 		"YAML file with address, ca and token_file of the authority. Otherwise FORGEYARD_CONFIG, "+places.SystemConfig+" or the file of your dev authority, in this order")
 	f.StringVar(&a.Socket, "socket", a.Env(cli.SocketVariable, places.UnitSocket),
 		"socket of this machine's sidecar. Otherwise FORGEYARD_SOCKET, the socket of the packaged unit or that of your own sidecar, in this order")
+	f.StringVar(&a.Site, "site", "", "`name` of a site under sites in that YAML file: ask its authority or its sidecar, and no other")
 	f.StringVarP(&a.Output, "output", "o", cli.TableFormat, "table, json or yaml")
 	root.PersistentPreRunE = a.Prepare
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return &cli.ExitError{Code: cli.ExitUsage, Text: err.Error()} })
-	root.AddCommand(localCommands(a)...)
+	for _, c := range localCommands(a) {
+		root.AddCommand(cli.NeedsSidecar(c))
+	}
 	if len(args) == 0 || !slices.ContainsFunc(root.Commands(), func(c *cobra.Command) bool { return c.Name() == args[0] }) {
 		root.AddCommand(people.ConcurrencyCommand(a), people.TokenCommand(a), guards.Command(a), convert.Command(a))
 		root.AddCommand(sites.Commands(a)...)

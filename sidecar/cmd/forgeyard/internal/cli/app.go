@@ -10,6 +10,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/places"
 	"github.com/forgeyard/concurrency/shared/plaintext"
+	"github.com/forgeyard/concurrency/sidecar/client/operator"
 )
 
 // Process is what a command knows of the process it runs in.
@@ -41,6 +42,10 @@ const SocketVariable = places.SocketVariable
 type App struct {
 	Process
 	Config, Socket, Output string
+	Site                   string // --site
+
+	chosen *operator.Site // by --site, or nil
+	stays  bool           // the command is not repeated at another site
 }
 
 // Say tells people what happens to their command, in one line.
@@ -55,6 +60,9 @@ func (a *App) Prepare(c *cobra.Command, args []string) error {
 	}
 	if !c.Flags().Changed("socket") {
 		a.Socket = places.Of(a.Environ).Socket(places.UnitSocket)
+	}
+	if err := a.chooseSite(c); err != nil {
+		return &ExitError{Code: ExitUsage, Text: fmt.Sprintf("--site %q: %v", a.Site, err)}
 	}
 	if err := a.passSocketOn(); err != nil {
 		return &ExitError{Code: ExitUsage, Text: err.Error()}

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -24,22 +23,45 @@ func (a *App) Authority(f func(pb.ConcurrencyServiceClient) error) error {
 	return a.AuthorityConn(func(conn grpc.ClientConnInterface) error { return f(pb.NewConcurrencyServiceClient(conn)) })
 }
 
-// AuthorityConn calls f with a connection to the authority, for a client of any of its services.
+// AuthorityConn calls f with a connection to the authority, for a client of any of its services. If f is
+// refused because of another site that the operator's file knows, it is called again for that site.
 func (a *App) AuthorityConn(f func(grpc.ClientConnInterface) error) error {
-	config := cmp.Or(a.Config, places.Of(a.Environ).OperatorConfig())
+	config := a.operatorFile()
 	if config == "" {
 		return errors.New("no authority is named: give --config or set FORGEYARD_CONFIG to a file with address, ca and token_file. " +
 			"There is neither " + places.SystemConfig + " nor a dev authority of yours, which `forgeyard-authority dev` starts")
 	}
-	c, err := operator.Connect(config)
-	if err != nil {
-		return places.Foreign(err, "name a file of your own with --config")
+	connect := func() (*operator.Authority, error) { return operator.Connect(config) }
+	if a.chosen != nil {
+		config, connect = a.chosen.File, a.chosen.Connect
 	}
-	defer c.Close()
-	err = readable(f(c.Conn()), "authority at "+c.Address)
+	for tried := (Trail{}); ; {
+		c, err := connect()
+		if err != nil {
+			return places.Foreign(err, "name a file of your own with --config")
+		}
+		err = f(c.Conn())
+		c.Close()
+		refusal := otherSite(err)
+		if refusal == nil {
+			return a.explained(err, c.Address, config)
+		}
+		tried = append(tried, c.Address)
+		site, ok := a.next(refusal.GetSite(), &tried, func(s operator.Site) (string, error) { return s.Address, nil })
+		if !ok {
+			return &ExitError{Code: ExitRefused, Text: refusal.GetDetail()}
+		}
+		a.Say("%s; asking %s, as %s says", refusal.GetDetail(), site.Address, site.File)
+		config, connect = site.File, site.Connect
+	}
+}
+
+// explained returns the error of a call for people. config is the file that has the address.
+func (a *App) explained(err error, address, config string) error {
+	err = readable(err, "authority at "+address)
 	if absent := (*ExitError)(nil); errors.As(err, &absent) && absent.Code == ExitUnreachable {
 		if strings.Contains(absent.Text, "missing selected ALPN") { // only gRPC for people negotiates a protocol
-			absent.Text = fmt.Sprintf("%s: this is the port for sidecars. Change address in %s to the port for people, 7401 by default", c.Address, config)
+			absent.Text = fmt.Sprintf("%s: this is the port for sidecars. Change address in %s to the port for people, 7401 by default", address, config)
 		} else if start := places.Of(a.Environ).StartAuthority(config); start != "" {
 			absent.Text += ". Start it with `" + start + "`"
 		} else {

@@ -67,17 +67,13 @@ func check(names []string, lineage string) ([]scope.Scope, error) {
 }
 
 func giveAll(ctx context.Context, a *cli.App, scopes []scope.Scope, lineage string) error {
-	c, err := client.Dial(a.Socket)
-	if err != nil {
-		return &cli.ExitError{Code: cli.ExitUnreachable, Text: err.Error()}
-	}
-	defer c.Close()
 	for _, s := range scopes {
-		switch given, err := give(ctx, c, s, lineage); {
+		at := *a // each scope begins at the same sidecar
+		switch given, err := giveAtOwner(ctx, &at, s, lineage); {
 		case errors.As(err, new(*client.RefusedError)):
 			return &cli.ExitError{Code: cli.ExitRefused, Text: fmt.Sprintf("%s was not given back: %v", s, err)}
 		case err != nil:
-			return &cli.ExitError{Code: cli.ExitUnreachable, Text: fmt.Sprintf("%s may still be kept: %s", s, wrap.Unanswered(a.Socket, err))}
+			return &cli.ExitError{Code: cli.ExitUnreachable, Text: fmt.Sprintf("%s may still be kept: %s", s, wrap.Unanswered(at.Socket, err))}
 		case given:
 			a.Say("%s was given back", s)
 		default:
@@ -87,8 +83,25 @@ func giveAll(ctx context.Context, a *cli.App, scopes []scope.Scope, lineage stri
 	return nil
 }
 
+// giveAtOwner is give, repeated at the sidecar of the site that a refusal names.
+func giveAtOwner(ctx context.Context, a *cli.App, s scope.Scope, lineage string) (bool, error) {
+	for tried := (cli.Trail{}); ; {
+		given, err := give(ctx, a.Socket, s, lineage)
+		socket, ok := wrap.Follow(a, err, &tried)
+		if !ok {
+			return given, err
+		}
+		a.Socket = socket
+	}
+}
+
 // give asks until the authority has answered, or its patience is over.
-func give(ctx context.Context, c *client.Client, s scope.Scope, lineage string) (bool, error) {
+func give(ctx context.Context, socket string, s scope.Scope, lineage string) (bool, error) {
+	c, err := client.Dial(socket)
+	if err != nil {
+		return false, err
+	}
+	defer c.Close()
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	for {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/boottime"
@@ -56,7 +57,7 @@ func (o *onceRun) begin(ctx context.Context, c *client.Client, signals <-chan os
 
 // inTurn begins the request, or waits while another process executes it or may be doing so.
 func (o *onceRun) inTurn(ctx context.Context, c *client.Client) (*client.Execution, error) {
-	until := o.clock.Boot().Add(o.flags.wait.Time)
+	until := o.until
 	for said := false; ; said = true {
 		begin := c.BeginKey
 		if o.retry {
@@ -79,10 +80,10 @@ func (o *onceRun) inTurn(ctx context.Context, c *client.Client) (*client.Executi
 }
 
 // mayRun reports whether another process executes the request, or may be doing so after the
-// authority has lost a part of its history.
+// authority has lost a part of its history, or at another site.
 func mayRun(err error) bool {
 	var refused *client.RefusedError
-	return errors.As(err, new(*client.RunningError)) || errors.As(err, &refused) && refused.Reason == string(lease.HistoryCut)
+	return errors.As(err, new(*client.RunningError)) || errors.As(err, &refused) && slices.Contains([]lease.Reason{lease.HistoryCut, lease.SiteWaits, lease.Handover}, lease.Reason(refused.Reason))
 }
 
 // awaitEnd returns when no process is known to execute the request, or at until.

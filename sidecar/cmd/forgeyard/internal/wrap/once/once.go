@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/idempotency"
@@ -73,7 +74,8 @@ type onceRun struct {
 	request idempotency.Digest
 	args    []string
 	clock   clock.Clock
-	retry   bool // --retry-failed, until it is known that another process executes the request
+	until   boottime.Instant // the end of --wait
+	retry   bool             // --retry-failed, until it is known that another process executes the request
 }
 
 func newOnce(a *cli.App, f onceFlags, args []string) (*onceRun, error) {
@@ -98,15 +100,26 @@ func newOnce(a *cli.App, f onceFlags, args []string) (*onceRun, error) {
 
 // do begins the request, and runs the command if this process is to execute it.
 func (o *onceRun) do(ctx context.Context) error {
+	signals := make(chan os.Signal, 8)
+	signal.Notify(signals, supervise.Signals()...)
+	defer signal.Stop(signals)
+	o.until = o.clock.Boot().Add(o.flags.wait.Time)
+	return o.ask(ctx, signals, new(cli.Trail))
+}
+
+// ask is do at the sidecar in use, and then at that of the site which has the keys of the tenant. The
+// command keeps the socket in its environment, because the hold of a run around it is there.
+func (o *onceRun) ask(ctx context.Context, signals <-chan os.Signal, tried *cli.Trail) error {
 	c, err := client.Dial(o.app.Socket)
 	if err != nil {
 		return &cli.ExitError{Code: cli.ExitUnreachable, Text: err.Error()}
 	}
 	defer c.Close()
-	signals := make(chan os.Signal, 8)
-	signal.Notify(signals, supervise.Signals()...)
-	defer signal.Stop(signals)
 	e, err := o.begin(ctx, c, signals)
+	if socket, ok := wrap.Follow(o.app, err, tried); ok {
+		o.app.Socket = socket
+		return o.ask(ctx, signals, tried)
+	}
 	switch {
 	case errors.Is(err, errInterruptedOnce):
 		return &cli.ExitError{Code: cli.ExitInterrupted, Text: err.Error()}

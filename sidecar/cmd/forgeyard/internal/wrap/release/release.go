@@ -10,6 +10,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc/codes"
@@ -80,6 +81,17 @@ func (r *release) releaseAll(ctx context.Context, c *client.Client) error {
 	if err != nil {
 		return err
 	}
+	sidecars := map[*pb.HoldEvent]*client.Client{}
+	for _, socket := range r.app.OtherSidecars() { // `forgeyard acquire` may have followed there
+		other, err := client.Dial(socket)
+		if err != nil {
+			return err
+		}
+		defer other.Close()
+		for _, h := range holdsIfUp(ctx, other) {
+			all, sidecars[h] = append(all, h), other
+		}
+	}
 	var own, others []*pb.HoldEvent
 	for _, h := range all {
 		if h.GetDetachedFor() != nil && lease.PartOf(h.GetLineage(), r.lineage) {
@@ -91,7 +103,7 @@ func (r *release) releaseAll(ctx context.Context, c *client.Client) error {
 	lost := r.lost(own, all)
 	r.succeeded = r.succeeded && lost == nil
 	for _, h := range own {
-		if err := r.releaseOne(ctx, c, h, others); err != nil {
+		if err := r.releaseOne(ctx, cmp.Or(sidecars[h], c), h, others); err != nil {
 			return err
 		}
 	}
@@ -99,6 +111,18 @@ func (r *release) releaseAll(ctx context.Context, c *client.Client) error {
 		r.app.Say("nothing is acquired for %s on this machine", r.lineage)
 	}
 	return cmp.Or(lost, r.unkept)
+}
+
+// patienceOfOthers is how long the sidecar of another site may take to list its holds.
+const patienceOfOthers = 10 * time.Second
+
+// holdsIfUp returns the holds of this user at a sidecar. One that does not answer has none, because a job
+// must not fail for a site that it has not used.
+func holdsIfUp(ctx context.Context, c *client.Client) []*pb.HoldEvent {
+	ctx, cancel := context.WithTimeout(ctx, patienceOfOthers)
+	defer cancel()
+	r, _ := c.API().Status(ctx, &pb.StatusRequest{})
+	return slices.DeleteFunc(r.GetHolds(), func(h *pb.HoldEvent) bool { return h.GetHoldKey() == "" })
 }
 
 // lost returns an error if a lease of the lineage has ended before its release. own are its holds

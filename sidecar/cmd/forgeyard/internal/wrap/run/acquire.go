@@ -103,16 +103,16 @@ func (f *acquireFlags) do(ctx context.Context, a *cli.App) error {
 	signal.Notify(signals, supervise.Signals()...)
 	defer signal.Stop(signals)
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // a closed output must release the scopes
-	c, err := client.Dial(a.Socket)
+	at, err := r.connect()
 	if err != nil {
 		return r.refused(err)
 	}
-	defer c.Close()
-	before, err := r.acquiredBefore(ctx, c)
+	defer func() { at.Close() }()
+	before, err := r.acquiredBefore(ctx, at.Client)
 	if err != nil {
 		return notLeft(r, err)
 	}
-	hold, err := r.acquire(ctx, c, signals, make(chan client.Event, 1))
+	hold, err := r.acquireBeside(ctx, at, signals, before)
 	if err != nil {
 		return r.refused(err)
 	}

@@ -34,6 +34,8 @@ func refusal(a ask, err *client.RefusedError) string {
 	switch {
 	case err.Scope == "": // the request itself was malformed
 		return err.Detail
+	case err.Reason == string(ownership.OtherSite):
+		return err.Detail
 	case strings.HasPrefix(err.Detail, foreignTenant): // people who look for the scope would not find it
 		return fmt.Sprintf("%s was not granted: %s", a, strings.TrimPrefix(err.Detail, foreignTenant))
 	case err.Reason != string(ownership.Blocked):

@@ -82,17 +82,15 @@ func (r *scopeRun) do(ctx context.Context) error {
 	signal.Notify(signals, supervise.Signals()...)
 	defer signal.Stop(signals)
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // a closed log must not end the hold
-	line := &lifeline{socket: r.app.Socket}
-	c, err := client.DialFunc(line.connect)
+	at, err := r.connect()
 	if err != nil {
 		return r.finish(cli.ExitUnreachable, "unreachable", err.Error())
 	}
-	defer c.Close()
-	if err := r.stillAcquired(ctx, c); err != nil {
+	defer func() { at.Close() }()
+	if err := r.stillAcquired(ctx, at.Client); err != nil {
 		return err
 	}
-	events := make(chan client.Event, 1)
-	hold, err := r.acquire(ctx, c, signals, events)
+	hold, err := r.acquireAtOwner(ctx, at, signals)
 	if err != nil {
 		return r.refused(err)
 	}
@@ -101,12 +99,12 @@ func (r *scopeRun) do(ctx context.Context) error {
 		r.release(ctx, hold, signals)
 		return r.notAcquired(err)
 	}
-	group, err := r.start(hold, parts, line, signals)
+	group, err := r.start(hold, parts, at.line, signals)
 	if err != nil {
 		r.release(ctx, hold, signals)
 		return r.notStarted(err)
 	}
-	err = r.watch(group, hold, signals, events)
+	err = r.watch(group, hold, signals, at.events)
 	r.status.CommandExitCode = new(group.Code())
 	var unconfirmed *wrap.UnconfirmedError
 	var superseded *client.SupersededError
@@ -116,7 +114,7 @@ func (r *scopeRun) do(ctx context.Context) error {
 		}
 		return r.lost(err)
 	}
-	if !killed(group.Code()) || r.leaveUnknown(ctx, c, parts, group.Code()) {
+	if !killed(group.Code()) || r.leaveUnknown(ctx, at.Client, parts, group.Code()) {
 		r.release(ctx, hold, signals, r.ending(err, group.Code())...)
 	}
 	switch {

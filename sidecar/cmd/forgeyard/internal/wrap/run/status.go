@@ -30,6 +30,7 @@ type Status struct {
 	CommandExitCode *int        `json:"command_exit_code,omitempty"`
 	Reason          string      `json:"reason"` // waiting, running, ended, or why not
 	Detail          string      `json:"detail,omitempty"`
+	Site            string      `json:"site,omitempty"` // with the reason other-site: the one that owns the scope
 	Unknown         int         `json:"unknown_effects"`
 	Holder          string      `json:"holder,omitempty"`    // the current holder, if it is another one
 	KeptUntil       time.Time   `json:"kept_until,omitzero"` // the end of the keep that --keep-for has made
@@ -97,6 +98,9 @@ func (r *scopeRun) refused(err error) error {
 	var refused *client.RefusedError
 	if errors.As(err, &refused) {
 		r.status.Request = refused.Request
+	}
+	if other, ok := errors.AsType[*client.OtherSiteError](err); ok {
+		r.status.Site = other.Site
 	}
 	switch {
 	case errors.Is(err, errInterrupted):

@@ -1,0 +1,71 @@
+package operator
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/forgeyard/concurrency/shared/conffile"
+)
+
+// ErrUnknownSite says that a file does not name a site under `sites`.
+var ErrUnknownSite = errors.New("no such site")
+
+// Site is what the operator's file of one site says. Use FindSite.
+type Site struct {
+	File    string
+	Address string // of its authority, for people; may be empty
+	Socket  string // of its sidecar on this machine; may be empty
+
+	config config
+}
+
+// FindSite reads the file that an operator's file names for a site. A relative path in either of them
+// counts from the directory of its file, so that no token of the working directory goes to another
+// site. Errors: ErrUnknownSite, and those of reading.
+func FindSite(file, name string) (Site, error) {
+	first, err := read(file)
+	if err != nil {
+		return Site{}, err
+	}
+	if first.Sites[name] == "" {
+		known := strings.Join(slices.Sorted(maps.Keys(first.Sites)), ", ")
+		if known == "" {
+			known = "none"
+		}
+		return Site{}, fmt.Errorf("%w: under sites, %s has %s", ErrUnknownSite, file, known)
+	}
+	own := beside(file, first.Sites[name])
+	c, err := read(own)
+	if err != nil {
+		return Site{}, fmt.Errorf("sites.%s in %s: %w", name, file, err)
+	}
+	c.CA, c.TokenFile = beside(own, c.CA), beside(own, c.TokenFile)
+	return Site{File: own, Address: c.Address, Socket: beside(own, c.Socket), config: c}, nil
+}
+
+// SiteNames returns the sites that an operator's file names. A file that cannot be read names none.
+func SiteNames(file string) []string {
+	c, _ := read(file)
+	return slices.Sorted(maps.Keys(c.Sites))
+}
+
+// Connect prepares a client for the authority of the site, with the token of its own file.
+func (s Site) Connect() (*Authority, error) { return s.config.connect(s.File) }
+
+func read(file string) (config, error) {
+	var c config
+	err := conffile.Load(&c, conffile.Sources{Path: file})
+	return c, err
+}
+
+// beside returns the path that a file means.
+func beside(file, path string) string {
+	if path == "" || filepath.IsAbs(path) {
+		return path
+	}
+	return filepath.Join(filepath.Dir(file), path)
+}

@@ -1,0 +1,155 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc/status"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/places"
+	"github.com/forgeyard/concurrency/shared/typed"
+	"github.com/forgeyard/concurrency/sidecar/client/operator"
+)
+
+// Annotations that hold for a command and those below it.
+const (
+	staysAnnotation = "stays"
+	localAnnotation = "local"
+)
+
+// Stays marks a command that means something else at each site. It is never repeated at another one.
+func Stays(c *cobra.Command) *cobra.Command { return annotate(c, staysAnnotation) }
+
+// NeedsSidecar marks a command for which --site must lead to a socket.
+func NeedsSidecar(c *cobra.Command) *cobra.Command { return annotate(c, localAnnotation) }
+
+func annotate(c *cobra.Command, name string) *cobra.Command {
+	if c.Annotations == nil {
+		c.Annotations = map[string]string{}
+	}
+	c.Annotations[name] = "yes"
+	return c
+}
+
+func annotated(c *cobra.Command, name string) bool {
+	return c != nil && (c.Annotations[name] != "" || annotated(c.Parent(), name))
+}
+
+// operatorFile returns the first file of the operator, or nothing.
+func (a *App) operatorFile() string { return cmp.Or(a.Config, places.Of(a.Environ).OperatorConfig()) }
+
+// chooseSite reads --site. A command at a chosen site follows to no other one.
+func (a *App) chooseSite(c *cobra.Command) error {
+	a.stays = annotated(c, staysAnnotation)
+	if flag := c.Root().PersistentFlags().Lookup("site"); flag == nil || !flag.Changed {
+		return nil
+	}
+	site, err := a.findSite(typed.Word(a.Site))
+	switch {
+	case err != nil:
+		return err
+	case !annotated(c, localAnnotation):
+	case c.Flags().Changed("socket"):
+		return errors.New("cannot be combined with --socket, because both name a sidecar")
+	case site.Socket == "":
+		return noSocket(site)
+	default:
+		a.Socket = site.Socket
+	}
+	a.chosen, a.stays = &site, true
+	return nil
+}
+
+func (a *App) findSite(name string) (operator.Site, error) {
+	file := a.operatorFile()
+	if file == "" {
+		return operator.Site{}, fmt.Errorf("%w: there is no operator's file; give --config or set %s", operator.ErrUnknownSite, places.ConfigVariable)
+	}
+	return operator.FindSite(file, name)
+}
+
+func noSocket(s operator.Site) error {
+	return fmt.Errorf("%s has no socket, which must name the sidecar of that site on this machine", s.File)
+}
+
+// Trail is the places at which one command was tried: addresses of authorities, or sockets.
+type Trail []string
+
+// next returns the site to which a refusal sends a command. Only its name is taken from the refusal.
+// A site that the operator's file does not know is no problem to report.
+func (a *App) next(name string, tried *Trail, place func(operator.Site) (string, error)) (operator.Site, bool) {
+	if name == "" || a.stays {
+		return operator.Site{}, false
+	}
+	site, err := a.findSite(name)
+	at := ""
+	if err == nil {
+		at, err = place(site)
+	}
+	if err == nil && slices.Contains(*tried, at) {
+		err = fmt.Errorf("%s was asked already", at)
+	}
+	if err != nil && !errors.Is(err, operator.ErrUnknownSite) {
+		a.Say("not following to site %s: %v", name, err)
+	}
+	*tried = append(*tried, at)
+	return site, err == nil
+}
+
+// NextSidecar returns the socket of the sidecar of a site to which the present one has sent a request. It
+// reports false if the operator's file has none, or if that sidecar was asked already.
+func (a *App) NextSidecar(name string, tried *Trail) (string, bool) {
+	*tried = append(*tried, absolute(a.Socket))
+	site, ok := a.next(name, tried, func(s operator.Site) (string, error) {
+		if s.Socket == "" {
+			return "", noSocket(s)
+		}
+		return absolute(s.Socket), nil
+	})
+	return absolute(site.Socket), ok
+}
+
+// UseSidecar makes a sidecar that of this command, and of whatever is run from here.
+func (a *App) UseSidecar(socket string) {
+	a.Socket = socket
+	a.Environ = append(Without(a.Environ, SocketVariable+"="), SocketVariable+"="+absolute(socket))
+}
+
+// OtherSidecars returns the sockets that the operator's file has for its sites, but for the one in use.
+func (a *App) OtherSidecars() []string {
+	file := a.operatorFile()
+	if file == "" || a.stays {
+		return nil
+	}
+	var sockets []string
+	for _, name := range operator.SiteNames(file) {
+		if s, err := operator.FindSite(file, name); err == nil && s.Socket != "" && absolute(s.Socket) != absolute(a.Socket) {
+			sockets = append(sockets, absolute(s.Socket))
+		}
+	}
+	slices.Sort(sockets)
+	return slices.Compact(sockets)
+}
+
+func absolute(path string) string {
+	if abs, err := filepath.Abs(path); err == nil {
+		return abs
+	}
+	return path
+}
+
+// otherSite returns the answer in an error of the authority if it names another site, or nil.
+func otherSite(err error) *pb.Answer {
+	for _, detail := range status.Convert(err).Details() {
+		if a, ok := detail.(*pb.Answer); ok && a.GetReason() == string(lease.OtherSite) {
+			return a
+		}
+	}
+	return nil
+}

@@ -1,0 +1,93 @@
+//go:build linux
+
+package run
+
+import (
+	"context"
+	"errors"
+	"io"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
+)
+
+// leastRest is the wait at the next site if none is left. Some modes need one.
+const leastRest = time.Second
+
+// asking is a request at one sidecar.
+type asking struct {
+	*client.Client
+	line   *lifeline
+	events chan client.Event
+}
+
+// connect prepares a request at the sidecar that is in use. It connects with the first call.
+func (r *scopeRun) connect() (*asking, error) {
+	at := &asking{line: &lifeline{socket: r.app.Socket}, events: make(chan client.Event, 1)}
+	var err error
+	at.Client, err = client.DialFunc(at.line.connect)
+	return at, err
+}
+
+// acquireAtOwner is acquire, repeated at the sidecar of the site that a refusal names. It replaces at
+// then, and the command finds that sidecar in its environment.
+func (r *scopeRun) acquireAtOwner(ctx context.Context, at *asking, signals <-chan os.Signal) (*client.Hold, error) {
+	first, began := r.ask, r.clock.Boot()
+	for tried := (cli.Trail{}); ; {
+		hold, err := r.acquire(ctx, at.Client, signals, at.events)
+		socket, ok := wrap.Follow(r.speaker(), err, &tried)
+		if !ok {
+			return hold, err
+		}
+		r.app.UseSidecar(socket)
+		next, err := r.connect()
+		if err != nil {
+			return nil, err
+		}
+		at.Close()
+		*at, r.ask, r.status.Request = *next, first.rest(began, r.clock.Boot()), ""
+	}
+}
+
+// speaker is silent for a run that cron starts.
+func (r *scopeRun) speaker() *cli.App {
+	if !r.flags.skip.ifBusy {
+		return r.app
+	}
+	silent := *r.app
+	silent.Err = io.Discard
+	return &silent
+}
+
+// rest returns the request with what is left of its wait.
+func (a ask) rest(began, now boottime.Instant) ask {
+	if a.wait > 0 {
+		waited := now.Sub(began)
+		a.wait = max(a.wait-waited, leastRest)
+		a.options = append(slices.Clip(a.options), client.Wait(a.wait), client.Waited(waited))
+	}
+	return a
+}
+
+// acquireBeside is acquireAtOwner for `forgeyard acquire`. The following steps know one sidecar, so it
+// stays with the one at which a lease of an earlier step lives.
+func (r *scopeRun) acquireBeside(ctx context.Context, at *asking, signals <-chan os.Signal, before map[string]string) (*client.Hold, error) {
+	for _, scope := range slices.Sorted(maps.Keys(before)) {
+		if strings.HasSuffix(before[scope], wrap.EndedMark) {
+			continue
+		}
+		hold, err := r.acquire(ctx, at.Client, signals, at.events)
+		if other, ok := errors.AsType[*client.OtherSiteError](err); ok {
+			r.app.Say("not following to site %s: an earlier step holds %s here. Release that first, or use `forgeyard run`", other.Site, scope)
+		}
+		return hold, err
+	}
+	return r.acquireAtOwner(ctx, at, signals)
+}
