@@ -1,10 +1,14 @@
-// Package saga acquires scopes of several domains together. Each domain has its own
-// authority, API for people, and sidecar. Scopes of a single authority need no saga;
+// Package saga acquires scopes of several sites together. Each site has its own
+// authority, API for people, and sidecar. Scopes of a single site need no saga;
 // use client.With.
+//
+// What this package calls a Domain is a site, and not one of the domains that a site
+// owns. Two sites never own one scope, so each Place needs a scope of its own site. A
+// saga does not follow a scope that has moved: it fails, and names the owner.
 //
 //	reserve a, reserve b    each scope is reserved, in an order that all sagas share
 //	await a, await b        the current holders finish; no other request is granted
-//	hold a, hold b          each reservation becomes a hold of the domain's sidecar
+//	hold a, hold b          each reservation becomes a hold of the site's sidecar
 //
 // When a step fails, the saga undoes the earlier steps in reverse order.
 //
@@ -18,7 +22,7 @@
 //   - While the saga waits, scopes are reserved but not held
 //     (TestI8_NothingIsHeldWhileAScopeIsBusy).
 //   - Sagas over the same scopes do not deadlock, because all of them reserve by the
-//     name of the domain, then by ScopeID
+//     name of the site, then by ScopeID
 //     (TestFC35_SagasOverTheSameScopesNeverDeadlock).
 //   - A lost answer leaves no reservation behind
 //     (TestALostAnswerLeavesNoPromise).
@@ -33,7 +37,7 @@
 //
 // Order among sagas: the first saga that finds a scope without a reservation gets it.
 //
-// Consistent names: callers that give one domain different names can wait for each
+// Consistent names: callers that give one site different names can wait for each
 // other until their time limit.
 //
 // A reservation that cannot be released, or whose caller died, blocks others until it

@@ -8,7 +8,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/client/saga"
 )
 
-// Each domain has an authority and a sidecar on this machine.
+// Each site has an authority and a sidecar on this machine.
 func ExampleDomain() {
 	authority, err := operator.Connect("/etc/forgeyard/east.yaml")
 	if err != nil {

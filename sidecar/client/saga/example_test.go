@@ -30,14 +30,14 @@ func (e *example) close() {
 }
 
 // A release goes to two sites at once, or to none. Each has an authority of its
-// own, and a sidecar of it on this machine.
+// own, a sidecar of it on this machine, and scopes that the other one does not own.
 func Example() {
 	e := &example{}
 	defer e.close()
 	// A program makes each of them of operator.Connect("/etc/forgeyard/east.yaml")
 	// and client.Dial("/run/forgeyard-sidecar-east/local.sock").
 	sites := saga.Domains{"east": newDomain(e).Domain, "west": newDomain(e).Domain}
-	east, west := place("east", "prod"), place("west", "prod")
+	east, west := place("east", "us-prod"), place("west", "eu-prod")
 
 	held, err := sites.Acquire(context.Background(), saga.Request{
 		Places: []saga.Place{west, east}, Within: time.Minute, Holder: lease.Holder{Kind: lease.HolderRelease, ID: "web-42"},
@@ -56,7 +56,7 @@ func Example() {
 	unknown, err := held.Release(context.Background())
 	fmt.Println("released; effects of unknown outcome:", unknown, err)
 	// Output:
-	// acme/environment:prod in east owned with epoch 1 <nil>
-	// acme/environment:prod in west owned with epoch 1 <nil>
+	// acme/environment:us-prod in east owned with epoch 1 <nil>
+	// acme/environment:eu-prod in west owned with epoch 1 <nil>
 	// released; effects of unknown outcome: 0 <nil>
 }

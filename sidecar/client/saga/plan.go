@@ -10,13 +10,13 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// Place is one scope of one domain.
+// Place is one scope, with the site that owns it.
 type Place struct {
-	Domain string
+	Domain string // the name of the site
 	Scope  scope.Scope
 }
 
-// String names the scope and its domain.
+// String names the scope and its site.
 func (p Place) String() string { return fmt.Sprintf("%s in %s", p.Scope, p.Domain) }
 
 // before is the order in which every saga takes its places.

@@ -16,7 +16,7 @@ const (
 	undoWithin    = 5 * time.Second // for each step: what is not undone by then ends by itself
 )
 
-// Domain is where some scopes live.
+// Domain is one site: the authority that owns some scopes, with a sidecar.
 type Domain struct {
 	// Authority is its API for people, as package operator connects to it. The
 	// token needs concurrency.read and concurrency.reservation.manage.
@@ -24,7 +24,7 @@ type Domain struct {
 	Sidecar   *client.Client // this machine's
 }
 
-// Domains are those that a program can reach, by name. Every program must call
+// Domains are the sites that a program can reach, by name. Every program must call
 // them the same.
 type Domains map[string]Domain
 

@@ -40,6 +40,10 @@
 //     TestAttemptsToConnectBackOffUpToTheLimit, TestAWaitAnswerIsRespected).
 //   - The keeper gets the reason for every failed attempt to connect
 //     (TestWhyNoConnectionCameAboutIsTold).
+//   - With a site, no answer of another one counts, and its address is left for the next
+//     (TestAnotherSiteIsLeftForTheNextAddress).
+//   - A site that waits is asked again soon, for about as long as a session lasts
+//     (TestASiteThatWaitsIsAskedAgainSoonAndNotForEver).
 //   - The key of the node never leaves the node
 //     (TestANodeEnrolsOnceAndItsKeyIsItsOwn).
 //   - Each connection uses the current certificate. If it has expired, that is reported as the

@@ -48,8 +48,8 @@ func domainsCommand(a *cli.App) *cobra.Command {
 		return call(a, func(c client) error { return listDomains(cmd.Context(), a, c, strings.Join(args, "")) })
 	}
 	cli.Titled(cmd, "Before a disaster", standbyCommand(a))
-	cli.Titled(cmd, "After a take-over", openCommand(a), overlapCommand(a))
-	cli.Titled(cmd, "Carry messages as files", askCommand(a), answerCommand(a), learnCommand(a))
+	cli.Titled(cmd, "After a take-over", openCommand(a), cli.Stays(overlapCommand(a)))
+	cli.Titled(cmd, "Carry messages as files", cli.Stays(askCommand(a)), cli.Stays(answerCommand(a)), cli.Stays(learnCommand(a)))
 	return cmd
 }
 
