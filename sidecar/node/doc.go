@@ -14,6 +14,7 @@
 //	heartbeat.go, trust.go   the session is renewed, and relied on for a time
 //	sets.go, versions.go     the holds follow the authority's set
 //	losses.go                a lease counts as lost
+//	sites.go                 what callers are told of other sites, and of a site that waits
 //	releases.go, silence.go  a lease goes back when nothing acts under it
 //	records.go, restart.go   what is on disk before what is sent, and what the next process makes of it
 //
