@@ -14,8 +14,10 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/setup"
 	"github.com/forgeyard/concurrency/authority/internal/sitelink"
+	"github.com/forgeyard/concurrency/authority/internal/sites"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/identity"
 )
 
@@ -88,7 +90,7 @@ func TestOnlyAWholeQuestionOfAKnownSiteIsAnswered(t *testing.T) {
 			{east, question, "does not know a site", http.StatusForbidden},
 			{west, head + ".AAAA" + rest, "changed after site east signed it", http.StatusForbidden},
 			{west, "", "no question or answer", http.StatusForbidden},
-			{west, question + strings.Repeat(" ", sitelink.MaxQuestion), "at most 4194304 bytes", http.StatusRequestEntityTooLarge},
+			{west, question + strings.Repeat(" ", 64<<10), "65536 without the header", http.StatusRequestEntityTooLarge},
 			{west, east.answer(west.question()), "a question was expected", http.StatusConflict},
 		} {
 			eventually(t, func(t require.TestingT) {
@@ -97,6 +99,26 @@ func TestOnlyAWholeQuestionOfAKnownSiteIsAnswered(t *testing.T) {
 				require.Equal(t, c.status, status)
 			})
 		}
+	})
+}
+
+func TestOnlyAKnownSiteMaySendALongQuestion(t *testing.T) {
+	t.Parallel()
+	east, west := pair(t, StoreSQLite)
+	ask := func(t require.TestingT, from *testSite, size int) error {
+		link, err := from.newLink()
+		require.NoError(t, err)
+		to, err := west.newLink()
+		require.NoError(t, err)
+		q := sites.Letter{ID: strings.Repeat("x", size), Credentials: link.Credentials(), Message: domain.Message{From: "east", To: "west", Founder: "east"}}
+		_, err = link.Ask(east.admin, domain.Peer{Name: "west", Address: "https://" + west.at.People, Credentials: to.Credentials()}, q)
+		return err
+	}
+	impostor := newTestSite(t, StoreSQLite, "east").start()
+	eventually(t, func(t require.TestingT) { require.NoError(t, ask(t, east, 100<<10)) })
+	eventually(t, func(t require.TestingT) { require.ErrorContains(t, ask(t, impostor, 100<<10), "no key that is stored") })
+	eventually(t, func(t require.TestingT) {
+		require.ErrorContains(t, ask(t, east, sitelink.MaxQuestion*3/4), "at most 4194304 bytes")
 	})
 }
 

@@ -49,7 +49,7 @@ func fetchCard(ctx context.Context, address string, security *tls.Config) (domai
 	ctx, cancel := context.WithTimeout(ctx, cardTimeout)
 	defer cancel()
 	nonce := rand.Text()
-	text, err := call(ctx, security, http.MethodGet, address+cardPath+"?nonce="+nonce, nil, maxCard)
+	text, err := call(ctx, security, request{method: http.MethodGet, address: address + cardPath + "?nonce=" + nonce, limit: maxCard})
 	if err != nil {
 		return domain.Card{}, envelope{}, err
 	}
@@ -75,14 +75,14 @@ func (l *Link) Reach(ctx context.Context, to domain.Peer) error {
 func (l *Link) Ask(ctx context.Context, to domain.Peer, question sites.Letter) (sites.Letter, error) {
 	ctx, cancel := context.WithTimeout(ctx, letterTimeout)
 	defer cancel()
-	sealed, err := l.Seal(question)
+	r, err := l.post(to, question)
 	if err != nil {
 		return sites.Letter{}, err
 	}
-	text, err := call(ctx, l.security(to.Trust), http.MethodPost, to.Address+questionsPath, sealed, MaxLetter)
+	text, err := call(ctx, l.security(to.Trust), r)
 	if errors.As(err, new(x509.UnknownAuthorityError)) {
 		if c, e, failed := fetchCard(ctx, to.Address, anyCertificate()); failed == nil && c.Name == to.Name && e.verify(to.Credentials) == nil {
-			text, err = call(ctx, l.security(c.Trust), http.MethodPost, to.Address+questionsPath, sealed, MaxLetter)
+			text, err = call(ctx, l.security(c.Trust), r)
 		}
 	}
 	if err != nil {
@@ -94,6 +94,20 @@ func (l *Link) Ask(ctx context.Context, to domain.Peer, question sites.Letter) (
 		}
 		return to, nil
 	})
+}
+
+type request struct {
+	method, address string
+	pass, body      []byte
+	limit           int64 // of the answer
+}
+
+func (l *Link) post(to domain.Peer, question sites.Letter) (r request, err error) {
+	r = request{method: http.MethodPost, address: to.Address + questionsPath, limit: MaxLetter}
+	if r.body, err = l.Seal(question); err == nil && len(r.body) > maxUnknown {
+		r.pass, err = l.seal(passType, question.From, struct{}{})
+	}
+	return r, err
 }
 
 // security trusts the CA of another site for calls to that site only.
@@ -121,12 +135,15 @@ func advise(to domain.Peer, err error) error {
 
 // call uses a connection of its own: calls are rare, and one that a cut link has left behind would
 // delay the next question.
-func call(ctx context.Context, security *tls.Config, method, address string, body []byte, limit int64) ([]byte, error) {
-	r, err := http.NewRequestWithContext(ctx, method, address, bytes.NewReader(body))
+func call(ctx context.Context, security *tls.Config, q request) ([]byte, error) {
+	r, err := http.NewRequestWithContext(ctx, q.method, q.address, bytes.NewReader(q.body))
 	if err != nil || r.URL.Scheme != "https" {
 		return nil, errors.New("the address must begin with https://")
 	}
 	r.Header.Set("Content-Type", sealedMedia)
+	if q.pass != nil {
+		r.Header.Set(passHeader, string(bytes.TrimSpace(q.pass)))
+	}
 	client := http.Client{
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Transport: &http.Transport{
@@ -142,6 +159,10 @@ func call(ctx context.Context, security *tls.Config, method, address string, bod
 		return nil, err
 	}
 	defer response.Body.Close()
+	return answerOf(response, q.limit)
+}
+
+func answerOf(response *http.Response, limit int64) ([]byte, error) {
 	if response.StatusCode != http.StatusOK {
 		return nil, refusalOf(response)
 	}

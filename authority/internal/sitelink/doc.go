@@ -11,7 +11,8 @@
 //
 // # Guarantees
 //
-//   - The payload of a letter is decoded only after its signature was checked.
+//   - The payload of a letter is decoded only after its signature was checked. A question above
+//     64 KiB is read only after a signature in the header Forgeyard-Site.
 //   - Callers without a known key cause at most 20 reads of the store a second, one at a time, and
 //     see no internal error.
 //   - A letter goes only to a server whose certificate is valid for the address, under the roots of

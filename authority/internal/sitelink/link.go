@@ -19,8 +19,9 @@ const (
 	MaxLetter   = 16 << 20 // 1,000 domains and 10,000 ordinals
 	MaxQuestion = 4 << 20  // 1,000 domains; for one that comes over the network
 
-	maxCard  = 256 << 10
-	maxTrust = 64 << 10
+	maxUnknown = 64 << 10 // a question that is read before its sender is known
+	maxCard    = 256 << 10
+	maxTrust   = 64 << 10
 )
 
 // MaxKeys is how many keys a site can have at a time.

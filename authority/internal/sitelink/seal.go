@@ -23,12 +23,13 @@ const Malformed domain.Reason = "malformed"
 // The types of sealed texts.
 const (
 	letterType = "site-letter+jws"
+	passType   = "site-pass+jws" // says only who sends a request
 	cardType   = "site-card+jws"
 )
 
 const maxHeader = 1 << 10 // encoded
 
-var segment = base64.RawURLEncoding.Strict()
+func segment() *base64.Encoding { return base64.RawURLEncoding.Strict() }
 
 // header names the sender, so that its keys are found without reading the payload.
 type header struct {
@@ -68,7 +69,7 @@ func (l *Link) seal(kind, site string, content any) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("seal: %w", err)
 	}
-	payload := segment.EncodeToString(plain)
+	payload := segment().EncodeToString(plain)
 	var parts []string
 	shown := payload
 	for _, key := range l.keys {
@@ -76,12 +77,12 @@ func (l *Link) seal(kind, site string, content any) ([]byte, error) {
 		if err != nil {
 			return nil, fmt.Errorf("seal: %w", err)
 		}
-		head := segment.EncodeToString(h)
+		head := segment().EncodeToString(h)
 		signature, err := jwt.SigningMethodEdDSA.Sign(head+"."+payload, key)
 		if err != nil {
 			return nil, fmt.Errorf("seal: %w", err)
 		}
-		parts, shown = append(parts, head+"."+shown+"."+segment.EncodeToString(signature)), ""
+		parts, shown = append(parts, head+"."+shown+"."+segment().EncodeToString(signature)), ""
 	}
 	return []byte(strings.Join(parts, "~") + "\n"), nil
 }
@@ -91,16 +92,25 @@ func (l *Link) seal(kind, site string, content any) ([]byte, error) {
 // *domain.RefusedError for Malformed or domain.WrongKey.
 func (l *Link) Open(ctx context.Context, sealed []byte, peer func(context.Context, string) (domain.Peer, error)) (sites.Letter, error) {
 	e, err := split(letterType, sealed)
-	if err != nil {
-		return sites.Letter{}, err
-	}
-	from, err := peer(ctx, e.site)
 	if err == nil {
-		err = e.verify(from.Credentials)
+		err = e.check(ctx, peer)
 	}
 	if err != nil {
 		return sites.Letter{}, err
 	}
+	return e.letter()
+}
+
+func (e envelope) check(ctx context.Context, peer func(context.Context, string) (domain.Peer, error)) error {
+	from, err := peer(ctx, e.site)
+	if err != nil {
+		return err
+	}
+	return e.verify(from.Credentials)
+}
+
+// letter is for an envelope that was checked.
+func (e envelope) letter() (sites.Letter, error) {
 	var letter sites.Letter
 	if !decode(e.payload, &letter) || letter.From != e.site || !storable(letter.Credentials) {
 		return sites.Letter{}, domain.Refuse(Malformed, "site %s has signed something that is no letter of its own", e.site)
@@ -124,13 +134,13 @@ func split(kind string, sealed []byte) (envelope, error) {
 		head, rest, _ := strings.Cut(part, ".")
 		payload, signature, _ := strings.Cut(rest, ".")
 		var h header
-		if i == MaxKeys || len(head) > maxHeader || len(signature) != segment.EncodedLen(ed25519.SignatureSize) || !decode(head, &h) {
+		if i == MaxKeys || len(head) > maxHeader || len(signature) != segment().EncodedLen(ed25519.SignatureSize) || !decode(head, &h) {
 			return envelope{}, malformed
 		}
 		if i == 0 {
 			e.site, e.payload, payload = h.Site, payload, ""
 		}
-		raw, err := segment.DecodeString(signature)
+		raw, err := segment().DecodeString(signature)
 		if err != nil || payload != "" || h.Algorithm != jwt.SigningMethodEdDSA.Alg() || h.Type != kind || h.Site != e.site || domain.CheckName(h.Site) != nil {
 			return envelope{}, malformed
 		}
@@ -147,7 +157,7 @@ func dropSpace(c rune) rune {
 }
 
 func decode(encoded string, into any) bool {
-	text, err := segment.DecodeString(encoded)
+	text, err := segment().DecodeString(encoded)
 	return err == nil && json.Unmarshal(text, into) == nil
 }
 

@@ -23,6 +23,7 @@ const Prefix = "/v1/sites/"
 const (
 	cardPath      = Prefix + "card"
 	questionsPath = Prefix + "questions"
+	passHeader    = "Forgeyard-Site"
 	sealedMedia   = "application/jose"
 
 	maxNonce = 64
@@ -74,43 +75,57 @@ func (s *server) card(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *server) question(w http.ResponseWriter, r *http.Request) {
-	text, err := io.ReadAll(r.Body)
-	if errors.As(err, new(*http.MaxBytesError)) {
-		refuse(w, http.StatusRequestEntityTooLarge, fmt.Sprintf("a question must have at most %d bytes", MaxQuestion))
-		return
-	}
-	if err != nil {
-		refuse(w, http.StatusBadRequest, "the question has not arrived whole")
-		return
-	}
-	q, err := s.open(r.Context(), text)
-	if refused := (*domain.RefusedError)(nil); errors.As(err, &refused) {
+	q, err := s.read(w, r)
+	var refused *domain.RefusedError
+	switch {
+	case errors.As(err, new(*http.MaxBytesError)):
+		refuse(w, http.StatusRequestEntityTooLarge, fmt.Sprintf("a question must have at most %d bytes, and %d without the header %s", MaxQuestion, maxUnknown, passHeader))
+	case errors.As(err, &refused):
 		s.log.Debug("a question is not believed", zap.String("from", r.RemoteAddr), zap.Error(err))
 		refuse(w, http.StatusForbidden, refused.Detail)
-		return
-	}
-	if err != nil {
+	case err != nil:
 		s.reply(w, nil, err, zap.DebugLevel)
-		return
+	default:
+		var text []byte
+		a, err := s.site.Answer(r.Context(), q)
+		if err == nil {
+			text, err = s.link.Seal(a)
+		}
+		s.reply(w, text, err, zap.InfoLevel)
 	}
-	a, err := s.site.Answer(r.Context(), q)
-	if err == nil {
-		text, err = s.link.Seal(a)
-	}
-	s.reply(w, text, err, zap.InfoLevel)
 }
 
-// open believes the keys that the replica has at hand. It reads the store only if they do not fit,
-// because another replica may have stored the site a moment ago.
-func (s *server) open(ctx context.Context, text []byte) (sites.Letter, error) {
-	q, err := s.link.Open(ctx, text, s.site.KnownPeer)
-	if refused := (*domain.RefusedError)(nil); !errors.As(err, &refused) || refused.Reason == Malformed {
-		return q, err
+// read takes a long body only from a known site, so that strangers cannot fill the memory.
+func (s *server) read(w http.ResponseWriter, r *http.Request) (sites.Letter, error) {
+	body := http.MaxBytesReader(w, r.Body, maxUnknown)
+	if pass := r.Header.Get(passHeader); pass != "" {
+		if _, err := s.believe(r.Context(), passType, []byte(pass)); err != nil {
+			return sites.Letter{}, err
+		}
+		body = r.Body
 	}
-	if _, err := s.reads.card(ctx); err != nil {
+	text, err := io.ReadAll(body)
+	if err != nil {
+		return sites.Letter{}, errors.Join(err, domain.Refuse(Malformed, "the question has not arrived whole"))
+	}
+	e, err := s.believe(r.Context(), letterType, text)
+	if err != nil {
 		return sites.Letter{}, err
 	}
-	return s.link.Open(ctx, text, s.site.KnownPeer)
+	return e.letter()
+}
+
+// believe uses the keys that the replica has at hand. It reads the store only if they do not fit,
+// because another replica may have stored the site a moment ago.
+func (s *server) believe(ctx context.Context, kind string, text []byte) (envelope, error) {
+	e, err := split(kind, text)
+	if err != nil || e.check(ctx, s.site.KnownPeer) == nil {
+		return e, err
+	}
+	if _, err := s.reads.card(ctx); err != nil {
+		return envelope{}, err
+	}
+	return e, e.check(ctx, s.site.KnownPeer)
 }
 
 // reply keeps the text of an internal error in the log.
