@@ -53,14 +53,15 @@ func (g *Grant) String() string {
 
 // ledger is the truth about one scope.
 type ledger struct {
-	policy lease.Policy
-	state  lease.ScopeState
-	all    []*Grant
-	held   []*Grant // in the database
-	last   map[int]*Grant
-	traces []trace
-	unseen bool   // nobody has looked since a take-over
-	at     string // names the site
+	policy  lease.Policy
+	state   lease.ScopeState
+	all     []*Grant
+	held    []*Grant // in the database
+	last    map[int]*Grant
+	traces  []trace
+	crossed bool   // its epochs at the two sites have no order
+	unseen  bool   // nobody has looked since a take-over
+	at      string // names the site
 }
 
 // New returns a judge that writes to verdict.

@@ -26,6 +26,14 @@ func (j *Judge) TakenOver(s scope.Scope) {
 	}
 }
 
+// Crossed notes two take-overs in a row of which the second is not above the first. The order of the
+// epochs of a scope is not promised from then on.
+func (j *Judge) Crossed(s scope.Scope) {
+	for _, of := range j.ledgers(s) {
+		of.crossed = true
+	}
+}
+
 // Unrecorded notes that nothing records the generations of a scope from this one on. No other holder may
 // overlap with those of this site under them, but their epochs may come again, and nobody knows what they left.
 func (j *Judge) Unrecorded(s scope.Scope, from epoch.Generation) {
@@ -62,7 +70,7 @@ func (j *Judge) checkOtherSite(g *Grant) {
 	}
 	there := j.partner.ledger(g.lease.Scope)
 	for _, earlier := range there.all {
-		if was, is := earlier.lease.Epoch, g.lease.Epoch; was >= is && !earlier.unrecorded {
+		if was, is := earlier.lease.Epoch, g.lease.Epoch; was >= is && !earlier.unrecorded && !there.crossed {
 			j.Break("I2", "%s has epoch %d of generation %d, and %s at the other site had %d of %d",
 				g, is.Counter(), is.Generation(), earlier, was.Counter(), was.Generation())
 		}

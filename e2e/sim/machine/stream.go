@@ -3,7 +3,6 @@ package machine
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/sidecar/node"
@@ -123,6 +122,6 @@ func (n *news) add(t *ownership.Term) {
 	}
 	n.owned = n.owned && t.State == ownership.Owned
 	n.superseded = n.superseded || t.SupersededBy != ""
-	n.elsewhere = n.elsewhere || strings.Contains(t.Detail, "belongs to site")
+	n.elsewhere = n.elsewhere || t.Reason == ownership.OtherSite
 	n.over = n.over || t.State == ownership.Lost || t.State == ownership.Unowned
 }

@@ -2,12 +2,14 @@ package site
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/inmemory"
 	"github.com/forgeyard/concurrency/e2e/sim/story"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/scope"
 )
 
 const (
@@ -135,7 +137,7 @@ func (p *Person) takeOver(v story.TakeOver, until time.Duration) {
 		})
 	}
 	down := s.agenda.Now() - s.other.reachedAt
-	if down < downFor || p.takingOver || s.wouldCross(domain.Pattern(v.Domain)) {
+	if down < downFor || p.takingOver || !v.Crossing && s.wouldCross(domain.Pattern(v.Domain)) {
 		return
 	}
 	p.ask(func(ctx context.Context, r *Replica) {
@@ -152,6 +154,17 @@ func (s *Site) wouldCross(inside domain.Pattern) bool {
 	for pattern, theirs := range s.other.taken {
 		r := s.stored.Covering(pattern)
 		if inside.Contains(r.Pattern) && !r.Serves(s.Name) && must(epoch.Raise(r.Generation, 0, s.database.now())) <= theirs.Generation {
+			return true
+		}
+	}
+	return false
+}
+
+// crosses reports whether a take-over, from one generation to another, has not passed an unheard one of
+// the other site.
+func (s *Site) crosses(sc scope.Scope, from, to epoch.Generation) bool {
+	for _, theirs := range s.other.taken {
+		if from < theirs.Generation && to <= theirs.Generation && slices.Contains(theirs.scopes, sc) {
 			return true
 		}
 	}

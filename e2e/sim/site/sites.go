@@ -94,6 +94,9 @@ func (s *Site) tookOver(r, was domain.Row) {
 	s.taken[r.Pattern] = takeOver{r.Claim, s.Scopes(r.Pattern)}
 	for _, sc := range s.Scopes(r.Pattern) {
 		s.Judge.TakenOver(sc)
+		if s.crosses(sc, was.Generation, r.Generation) {
+			s.Judge.Crossed(sc)
+		}
 	}
 	if was.Site == s.Name {
 		s.notes.Count(OwnTakeOver)

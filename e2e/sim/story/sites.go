@@ -102,6 +102,7 @@ type (
 		Authority string
 		Domain    string
 		For       time.Duration // the person tries this long
+		Crossing  bool          // also right after a take-over of the other site that this one has not heard of
 	}
 	// OpenDomain checks the provider, and opens all that a take-over has closed inside a pattern.
 	OpenDomain struct{ Domain string }
