@@ -15,6 +15,9 @@ type Summaries interface {
 	// OpenEffects lists the reported effects without an outcome whose leases are unsettled or have
 	// not ended, by id.
 	OpenEffects(ctx context.Context) ([]lease.Evidence, error)
+	// EffectsUnder lists all that was reported under a lease, also if it is settled: the effects without
+	// an outcome first, then the newest first.
+	EffectsUnder(ctx context.Context, l lease.Lease, limit int) ([]lease.Evidence, error)
 	// FindScopes returns the first scopes by name that were ever granted, are selected, and contain
 	// the text as Fold compares it. total counts all of those. It reads every scope.
 	FindScopes(ctx context.Context, of Selection, text string, limit int) (found []lease.Record, total int, err error)

@@ -79,6 +79,9 @@ func (r Reservation) String() string {
 		text += "from " + stamp(r.StartsAt) + " "
 	}
 	text += ending(r.ExpiresAt)
+	if r.Except != "" {
+		text += ", except in " + strings.Join(r.Exceptions(), " and ")
+	}
 	switch {
 	case r.Cause != "" && r.Why != "":
 		text += fmt.Sprintf(": %s, %s", r.Cause, r.Why)

@@ -55,6 +55,9 @@ type Reservation struct {
 	Kind Kind   `json:"kind"`
 	// On is the scope; of a freeze it is a pattern of scopes of one tenant.
 	On string `json:"on"`
+	// Except has the patterns in which a freeze does not hold, with spaces between them. Only a
+	// freeze that came with a domain, or was lifted in one, has any. It never changes.
+	Except string `json:"except,omitempty"`
 	// Owner is whom the units are for; of freezes and drains, who closes.
 	Owner string `json:"owner"`
 	Why   string `json:"why,omitempty"` // for people; of a drain its health note
@@ -93,7 +96,7 @@ func (r Reservation) Tenant() string {
 }
 
 // Covers reports whether r speaks of s.
-func (r Reservation) Covers(s scope.Scope) bool { return scope.Match(r.On, s.String()) }
+func (r Reservation) Covers(s scope.Scope) bool { return r.Matches(s.String()) }
 
 // Consume turns the promise into a lease, which the caller writes in the same
 // transaction. It returns *NotDueError before StartsAt and *EndedError after an

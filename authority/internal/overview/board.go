@@ -214,7 +214,7 @@ func (b *Board) addPromises(all []reservation.Reservation, p access.Person) {
 			continue
 		}
 		for _, s := range b.Queues {
-			if s.Shut == nil && scope.Match(r.On, s.Name) {
+			if s.Shut == nil && r.Matches(s.Name) {
 				s.shut(&b.Promises[i])
 			}
 		}

@@ -50,3 +50,11 @@ func (s *Store) Ordinals(ctx context.Context, of store.Selection, after scope.ID
 	slices.SortFunc(found, func(a, b lease.Record) int { return a.Scope.ID().Compare(b.Scope.ID()) })
 	return first(found, limit), err
 }
+
+// EffectsUnder implements store.Store.
+func (s *Store) EffectsUnder(ctx context.Context, l lease.Lease, limit int) ([]lease.Evidence, error) {
+	return read(ctx, s, "EffectsUnder", func(db *Database) []lease.Evidence {
+		all := slices.Concat(db.settledEffects.of[l.Scope], db.openEffects.of[l.Scope])
+		return db.effects.copies(first(reversed(where(all, func(e *lease.Evidence) bool { return e.Effect.Lease == l.ID })), limit))
+	})
+}

@@ -11,13 +11,13 @@ import (
 )
 
 const promiseColumns = `r.id, r.kind, r.covers, r.owner, r.why, r.cause, r.units, r.hard, r.starts_at, r.expires_at, r.state,
-	r.lease, r.ended_at, r.ended_by, r.end_detail`
+	r.lease, r.ended_at, r.ended_by, r.end_detail, r.spares`
 
 func scanPromise(row pgx.CollectableRow) (reservation.Reservation, error) {
 	var r reservation.Reservation
 	var expires, ended *time.Time
 	err := row.Scan(&r.ID, &r.Kind, &r.On, &r.Owner, &r.Why, &r.Cause, &r.Units, &r.Hard, &r.StartsAt, &expires, &r.State,
-		&r.Lease, &ended, &r.EndedBy, &r.EndDetail)
+		&r.Lease, &ended, &r.EndedBy, &r.EndDetail, &r.Except)
 	r.StartsAt, r.ExpiresAt, r.EndedAt = r.StartsAt.UTC(), orZero(expires), orZero(ended)
 	return r, err
 }
@@ -68,12 +68,12 @@ func readPromises(r pgx.BatchResults, l *snapshot, b store.Batch) error {
 func queuePromiseWrites(p *pgx.Batch, rs []reservation.Reservation) {
 	for _, r := range rs { // few, and seldom: no arrays
 		p.Queue(`INSERT INTO reservation AS r (id, kind, tenant, scope_id, covers, owner, why, cause, units, hard, starts_at, expires_at, state,
-			lease, ended_at, ended_by, end_detail)
-			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17)
+			lease, ended_at, ended_by, end_detail, spares)
+			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17, $18)
 			ON CONFLICT (id) DO UPDATE SET expires_at = excluded.expires_at, state = excluded.state, lease = excluded.lease,
 			ended_at = excluded.ended_at, ended_by = excluded.ended_by, end_detail = excluded.end_detail
 			WHERE r.covers = excluded.covers AND r.state IN ('pending', 'active', 'consumed')`,
 			r.ID, string(r.Kind), r.Tenant(), store.ScopeKey(r), r.On, r.Owner, r.Why, string(r.Cause), r.Units, r.Hard, r.StartsAt, orNull(r.ExpiresAt),
-			string(r.State), r.Lease, orNull(r.EndedAt), r.EndedBy, r.EndDetail)
+			string(r.State), r.Lease, orNull(r.EndedAt), r.EndedBy, r.EndDetail, r.Except)
 	}
 }

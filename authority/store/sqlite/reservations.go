@@ -8,7 +8,7 @@ import (
 )
 
 const promiseColumns = `r.id, r.kind, r.covers, r.owner, r.why, r.cause, r.units, r.hard, r.starts_at, r.expires_at, r.state,
-	r.lease, r.ended_at, r.ended_by, r.end_detail`
+	r.lease, r.ended_at, r.ended_by, r.end_detail, r.spares`
 
 const (
 	// The second part is the next reservation: its start is when the scope is due.
@@ -26,7 +26,7 @@ func scanPromise(row row) (reservation.Reservation, error) {
 	var r reservation.Reservation
 	var starts, expires, ended int64
 	err := row.Scan(&r.ID, &r.Kind, &r.On, &r.Owner, &r.Why, &r.Cause, &r.Units, &r.Hard, &starts, &expires, &r.State,
-		&r.Lease, &ended, &r.EndedBy, &r.EndDetail)
+		&r.Lease, &ended, &r.EndedBy, &r.EndDetail, &r.Except)
 	r.StartsAt, r.ExpiresAt, r.EndedAt = fromMicros(starts), fromMicros(expires), fromMicros(ended)
 	return r, err
 }
@@ -67,8 +67,8 @@ func (s *Store) loadPromises(ctx context.Context, tx querier, b store.Batch, l *
 
 // putPromise changes what can change of a reservation. What has ended stays so.
 const putPromise = `INSERT INTO reservation (id, kind, tenant, scope_id, covers, owner, why, cause, units, hard, starts_at, expires_at, state,
-	lease, ended_at, ended_by, end_detail)
-	VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)
+	lease, ended_at, ended_by, end_detail, spares)
+	VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)
 	ON CONFLICT (id) DO UPDATE SET expires_at = excluded.expires_at, state = excluded.state, lease = excluded.lease,
 	ended_at = excluded.ended_at, ended_by = excluded.ended_by, end_detail = excluded.end_detail
 	WHERE reservation.covers = excluded.covers AND reservation.state IN ('pending', 'active', 'consumed')`
@@ -76,7 +76,7 @@ const putPromise = `INSERT INTO reservation (id, kind, tenant, scope_id, covers,
 func putPromises(ctx context.Context, tx writeTx, promises []reservation.Reservation) error {
 	for _, r := range promises {
 		_, err := tx.ExecContext(ctx, putPromise, r.ID, string(r.Kind), r.Tenant(), store.ScopeKey(r), r.On, r.Owner, r.Why, string(r.Cause),
-			r.Units, r.Hard, micros(r.StartsAt), micros(r.ExpiresAt), string(r.State), r.Lease, micros(r.EndedAt), r.EndedBy, r.EndDetail)
+			r.Units, r.Hard, micros(r.StartsAt), micros(r.ExpiresAt), string(r.State), r.Lease, micros(r.EndedAt), r.EndedBy, r.EndDetail, r.Except)
 		if err != nil {
 			return translate(err)
 		}

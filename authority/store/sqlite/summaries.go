@@ -52,3 +52,9 @@ func (s *Store) FindScopes(ctx context.Context, of store.Selection, text string,
 func (s *Store) Ordinals(ctx context.Context, of store.Selection, after scope.ID, limit int) ([]lease.Record, error) {
 	return list(ctx, s, dialect().Ordinals(recordColumns, of, after, limit), scanRecord)
 }
+
+// EffectsUnder implements store.Store.
+func (s *Store) EffectsUnder(ctx context.Context, l lease.Lease, limit int) ([]lease.Evidence, error) {
+	rows, err := s.read.QueryContext(ctx, `SELECT `+effectColumns+` FROM effect e WHERE e.lease = ? ORDER BY e.certainty >= 2, e.id DESC LIMIT ?`, l.ID, limit)
+	return collect(rows, err, scanEvidence)
+}

@@ -9,6 +9,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
@@ -19,6 +20,8 @@ func summaryCases() []Case {
 		{"summaries: scopes are found by pattern and text, and counted", scopesFound},
 		{"summaries: the scopes with an ordinal come in pages", ordinalsRead},
 		{"summaries: leases that had ended by a time are left out", aliveAfterRead},
+		{"summaries: the effects of a lease can be read when it is settled", effectsUnderRead},
+		{"summaries: a freeze keeps its exceptions", exceptionsKept},
 	}
 }
 
@@ -111,4 +114,31 @@ func aliveAfterRead(t *testing.T, b *Bench) {
 	require.Len(t, read(ended.Add(-time.Microsecond)), 2)
 	require.Len(t, read(ended), 1)
 	require.Equal(t, held.ID, read(ended.Add(time.Hour))[0].ID)
+}
+
+func effectsUnderRead(t *testing.T, b *Bench) {
+	s := b.open(t, "n1", MaxTTL)
+	l, other := b.hold(t, named(t, "settled"), s), b.hold(t, named(t, "other"), s)
+	effects := []effect.Effect{reported(l, effect.Started), reported(l, effect.Failed), reported(l, effect.Succeeded), reported(other, effect.Started)}
+	for i := range effects {
+		effects[i].ID = b.id("E")
+	}
+	require.NoError(t, b.Store.Report(t.Context(), "n1", effects))
+	b.end(t, l, s, true)
+	got, err := b.Store.EffectsUnder(t.Context(), l, 2)
+	require.NoError(t, err)
+	require.Len(t, got, 2)
+	require.Equal(t, []string{effects[0].ID, effects[2].ID}, []string{got[0].Effect.ID, got[1].Effect.ID})
+}
+
+func exceptionsKept(t *testing.T, b *Bench) {
+	frozen, spared := named(t, "us-1"), named(t, "eu-1")
+	freeze := reservation.Reservation{
+		ID: b.id("R"), Kind: reservation.Freeze, On: "acme/*", Except: "acme/device:* acme/environment:eu-*", State: reservation.Active, StartsAt: b.Start.Now,
+	}
+	require.NoError(t, b.Store.Transact(t.Context(), store.Batch{}, func(store.Loaded) (store.Changes, error) {
+		return store.Changes{Promises: []reservation.Reservation{freeze}}, nil
+	}))
+	got := b.loaded(t, store.Batch{Scopes: []scope.Scope{frozen, spared}}).Promises
+	require.Equal(t, map[scope.ID][]reservation.Reservation{frozen.ID(): {freeze}}, got)
 }

@@ -12,6 +12,9 @@ CREATE TABLE IF NOT EXISTS site_heard (
     at   timestamptz NOT NULL
 );
 
+-- The domains in which a freeze does not hold.
+ALTER TABLE reservation ADD COLUMN spares text NOT NULL DEFAULT '';
+
 ALTER TABLE incarnation ADD COLUMN knows_sites boolean NOT NULL DEFAULT false, ADD COLUMN is_in boolean NOT NULL DEFAULT false,
     ADD COLUMN renewals bigint NOT NULL DEFAULT 0, ADD COLUMN attended_at timestamptz;
 
