@@ -12,6 +12,8 @@ type Wanted struct {
 	Site    string
 	Clock   time.Time // of that site; zero: it was not asked
 	By, Why string
+
+	IgnorePolicies bool // of a handover
 }
 
 // carve returns the row of a domain that this site serves. It makes one out of the domain that covers
@@ -132,6 +134,8 @@ func (s State) BeginHandover(f Facts, w Wanted) (Change, error) {
 	case err != nil:
 		return Change{}, err
 	case r.Handover.To == w.Site:
+		r.Handover.IgnorePolicies = r.Handover.IgnorePolicies || w.IgnorePolicies
+		e.put(r)
 		return e.done(), nil
 	case r.Handover.To != "":
 		return Change{}, Refuse(NotNow, "%s is being handed over to %s; cancel that first", r.Pattern, r.Handover.To)
@@ -141,7 +145,7 @@ func (s State) BeginHandover(f Facts, w Wanted) (Change, error) {
 	if err := e.fit(r, w); err != nil {
 		return Change{}, err
 	}
-	r.Handover, r.LetGo = Handover{To: w.Site, Move: Move{Action: HandedOver, By: w.By, Why: w.Why, At: f.Now}}, false
+	r.Handover, r.LetGo = Handover{To: w.Site, Move: Move{Action: HandedOver, By: w.By, Why: w.Why, At: f.Now}, IgnorePolicies: w.IgnorePolicies}, false
 	e.put(r)
 	e.note(HandoverBegun, r.Pattern, w.By, "to site %s: %s", w.Site, w.Why)
 	return e.done(), nil

@@ -87,6 +87,8 @@ type Handover struct {
 	To     string `json:"to"`
 	Move   Move   `json:"move"`
 	Sealed bool   `json:"sealed,omitempty"` // nothing at all is granted, so that the last look stays true
+
+	IgnorePolicies bool `json:"ignore_policies,omitempty"` // those of the two sites need not agree
 }
 
 // Awaits lists the sites without whose answer the owner neither grants nor renews (S3).

@@ -23,6 +23,9 @@ type BeginRequest struct {
 // others. An attempt that missed the answer can ask again. A key under which nothing was
 // ever executed is free for another request: the first one may have been a typing error.
 func Begin(f lease.Facts, p Policy, c Case, r BeginRequest) (Change, Answer) {
+	if no := elsewhere(f, r.Name); no != nil {
+		return Change{}, *no
+	}
 	former := c.Record.Session
 	if r.RetryFailed || r.Running { // what runs after a failure was such a retry
 		p = p.forRetry()
@@ -45,6 +48,9 @@ func Begin(f lease.Facts, p Policy, c Case, r BeginRequest) (Change, Answer) {
 		return ch, Answer{Code: Rejected, Reason: lease.Switchover, Detail: "a planned switchover of the database is under way: no request begins until it is over"}
 	case !r.Running && f.Forgotten() > 0:
 		return ch, mayRun(f.Forgotten())
+	}
+	if no := barred(f, r.Name); no != nil && !r.Running {
+		return ch, *no
 	}
 	next := begun(f, c, r.Caller, r.Attempt)
 	ch = Change{Record: &next}

@@ -49,16 +49,16 @@ type Request struct {
 	Body   []byte
 }
 
-// domain tells these digests from others, and their first version from later
+// digestPurpose tells these digests from others, and their first version from later
 // ones.
-const domain = "forgeyard-request-v1"
+const digestPurpose = "forgeyard-request-v1"
 
 // Digest is the canonical digest: equal for two requests that say the same. The
 // package comment defines it for other languages.
 func (r Request) Digest() Digest {
 	media, body := r.content()
 	h := sha256.New()
-	for _, part := range []string{domain, r.Method, cmp.Or(r.Path, "/"), canonicalQuery(r.Query), media, string(body)} {
+	for _, part := range []string{digestPurpose, r.Method, cmp.Or(r.Path, "/"), canonicalQuery(r.Query), media, string(body)} {
 		h.Write(netstring(part))
 	}
 	return Digest(h.Sum(nil))

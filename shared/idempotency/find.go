@@ -65,6 +65,9 @@ func audit(f lease.Facts, rec Record, actor, what, why string) lease.Audit {
 
 // Inspect tells what has become of a request, and begins nothing.
 func Inspect(f lease.Facts, c Case, r Caller) (Change, Answer) {
+	if no := elsewhere(f, r.Name); no != nil {
+		return Change{}, *no
+	}
 	ch, rec, no := find(f, c, r)
 	if no != nil {
 		return ch, *no

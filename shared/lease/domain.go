@@ -81,9 +81,13 @@ func (f Facts) Barred(text string, finishing bool) *Answer {
 	case f.Domains.Waits(*d) != "":
 		return wait(SiteWaits, f.Domains.Waits(*d))
 	case d.Handover.Sealed || (d.Draining() && !finishing):
-		return wait(Handover, fmt.Sprintf("%s is being handed over to site %s", d.Pattern, d.Handover.To))
+		return handingOver(*d)
 	}
 	return nil
+}
+
+func handingOver(d domain.Row) *Answer {
+	return &Answer{Code: Busy, Reason: Handover, Detail: fmt.Sprintf("%s is being handed over to site %s", d.Pattern, d.Handover.To), RetryAfter: siteRetry}
 }
 
 // barred returns the refusal of a grant by the domain of its scope, or nil.

@@ -144,7 +144,7 @@ func (f Facts) withoutHolder(c Case, r ForceReleaseRequest) (Change, Answer) {
 	}
 	reopening := rec.State != Open && r.AcceptUnreconciled
 	switch {
-	case r.Epoch == 0 || r.Epoch > rec.Epoch:
+	case r.Epoch == 0 && (!reopening || rec.Epoch > 0), r.Epoch > rec.Epoch:
 		return Change{}, wrong
 	case rec.State == Open:
 		return Change{}, Answer{Code: AlreadyEnded, Detail: "nobody holds the scope", Epoch: rec.Epoch}

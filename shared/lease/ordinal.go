@@ -19,6 +19,9 @@ func LowerOrdinal(f Facts, c Case, r LowerOrdinalRequest) (Change, Answer) {
 		return Change{}, reject(InvalidRequest, fmt.Sprintf("to %d: must be below %d, the ordinal to take back", r.To, r.From))
 	}
 	rec := c.Scope
+	if refused := f.Elsewhere(rec.Scope); refused != nil {
+		return Change{}, *refused
+	}
 	switch rec.Ordinal {
 	case r.From:
 	case r.To:

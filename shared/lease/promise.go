@@ -55,6 +55,10 @@ func Reserve(f Facts, p Policy, c Case, r ReserveRequest) (Change, Answer) {
 	ch := f.Settle(p, c)
 	c = c.Apply(ch)
 	want := r.Reservation
+	refused, note := f.mayPromise(want)
+	if refused != nil {
+		return ch, *refused
+	}
 	want.Hard = want.Kind == reservation.Units && p.HardReservations
 	if want.StartsAt.IsZero() {
 		want.StartsAt = f.Stamp()
@@ -69,7 +73,9 @@ func Reserve(f Facts, p Policy, c Case, r ReserveRequest) (Change, Answer) {
 	if err != nil {
 		return ch, refusedPromise(f, err)
 	}
-	return f.promise(ch, c, got, r.Actor, string(got.Kind)+"-made", got.String())
+	ch, a := f.promise(ch, c, got, r.Actor, string(got.Kind)+"-made", got.String())
+	a.Detail = note
+	return ch, a
 }
 
 // PromiseRequest changes a promise that its caller has seen.
@@ -89,6 +95,10 @@ func Prolong(f Facts, p Policy, c Case, r PromiseRequest) (Change, Answer) {
 	if err != nil {
 		return ch, refusedPromise(f, err)
 	}
+	refused, note := f.mayPromise(before)
+	if refused != nil {
+		return ch, *refused
+	}
 	until := r.Until
 	if r.For > 0 {
 		until = before.ExpiresAt.Add(r.For)
@@ -97,7 +107,9 @@ func Prolong(f Facts, p Policy, c Case, r PromiseRequest) (Change, Answer) {
 	if err != nil {
 		return ch, refusedPromise(f, err)
 	}
-	return f.promise(ch, c, got, r.Actor, string(got.Kind)+"-prolonged", got.String())
+	ch, a := f.promise(ch, c, got, r.Actor, string(got.Kind)+"-prolonged", got.String())
+	a.Detail = note
+	return ch, a
 }
 
 // Unreserve gives a reservation back, or lifts a freeze or drain. A repeat
@@ -113,7 +125,9 @@ func Unreserve(f Facts, p Policy, c Case, r PromiseRequest) (Change, Answer) {
 	if err != nil {
 		return ch, refusedPromise(f, err)
 	}
-	return f.promise(ch, c, got, r.Actor, string(got.Kind)+"-released", r.Why)
+	ch, a := f.promise(ch, c, got, r.Actor, string(got.Kind)+"-released", r.Why)
+	a.Detail = f.liftedHere(got)
+	return ch, a
 }
 
 func (f Facts) promise(ch Change, c Case, r reservation.Reservation, actor, action, why string) (Change, Answer) {

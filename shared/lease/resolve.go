@@ -96,6 +96,9 @@ func (f Facts) resolver(c Case, r ResolveRequest) (Lease, string, *Answer) {
 }
 
 func (f Facts) notReconciler(c Case) *Answer {
+	if refused := f.Elsewhere(c.Scope.Scope); refused != nil {
+		return refused
+	}
 	a := reject(NotReconciler, "claim the scope for reconciliation first")
 	a.Epoch = c.Scope.Epoch
 	if len(c.Leases) > 0 {

@@ -163,7 +163,7 @@ func notBegun(key idempotency.Name, a idempotency.Answer) error {
 		return &RunningError{Key: key, Node: a.Record.Node, Attempt: a.Record.Attempt, Since: a.Record.BegunAt}
 	case a.Code == idempotency.IsUnknown && a.Record != nil:
 		return &UnknownError{Key: key, Node: a.Record.Node, Attempt: a.Record.Attempt, Why: cmp.Or(a.Record.Ref, "its node was lost")}
-	case a.Reason == lease.HistoryCut || a.Reason == lease.SiteWaits || a.Reason == lease.Handover: // a retry may begin it later
+	case a.Reason == lease.HistoryCut, a.Reason == lease.SiteWaits, a.Reason == lease.Handover, a.Reason == idempotency.KeysUnseen: // a retry may begin it later
 		return &RefusedError{Reason: string(a.Reason), Detail: a.Detail}
 	}
 	return (&RefusedError{Reason: string(a.Code), Detail: a.Detail}).at(a.Site)

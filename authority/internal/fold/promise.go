@@ -51,6 +51,18 @@ func SettleFreeze(id string) Action {
 	}}
 }
 
+// Unpack stores a part of what comes along with a domain: about s, or about freezes when s is zero.
+func Unpack(s scope.Scope, p lease.Parcel) Action {
+	a := Action{Verb: VerbSettle, Scope: s, calendar: len(p.End) > 0,
+		rule: func(f lease.Facts, _ lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
+			return lease.Unpack(f, c, p)
+		}}
+	for _, r := range slices.Concat(p.Add, p.End) {
+		a.freeze = freezeID(s, r.ID)
+	}
+	return a
+}
+
 func freezeID(s scope.Scope, id string) string {
 	if s.IsZero() {
 		return id

@@ -189,7 +189,7 @@ func (s *People) decided(scope string, a lease.Answer, replayed bool, err error)
 		return nil, toStatus(err)
 	}
 	answer := wire.ToAnswer(a, replayed, s.Coordinator.StoreNow())
-	if a.Code == lease.Rejected {
+	if a.Code == lease.Rejected || a.Code == lease.Busy { // the site waits, or hands the scope over
 		return nil, refused(scope, a, answer)
 	}
 	return answer, nil

@@ -77,37 +77,67 @@ func (s *Service) Handover(ctx context.Context, p access.Person, w HandoverWish)
 	if err != nil {
 		return Domain{}, err
 	}
-	_, err = s.change(ctx, func(state domain.State, f domain.Facts) (domain.Change, error) {
-		if r, _ := state.Row(want.Pattern); r.Site == want.Site && r.Standby == state.Site && r.Last.Action == domain.HandedOver {
+	want.IgnorePolicies = w.IgnorePolicies || w.Offline
+	note := ""
+	state, err := s.change(ctx, func(state domain.State, f domain.Facts) (domain.Change, error) {
+		r, _ := state.Row(want.Pattern)
+		if r.Site == want.Site && r.Standby == state.Site && r.Last.Action == domain.HandedOver {
 			return domain.Change{State: state}, nil
 		}
 		ch, err := state.BeginHandover(f, want)
-		if err == nil && ch.Changed {
-			err = s.mayBegin(ctx, state.Index(), want.Pattern)
+		if err == nil && r.Handover.To == "" {
+			note, err = s.mayBegin(ctx, state.Index(), f, want, w.DropReservations)
 		}
 		return ch, err
 	})
+	if r, _ := state.Row(want.Pattern); err == nil && w.DropReservations && r.Handover.To != "" {
+		err = s.dropReservations(ctx, state.Index(), want)
+	}
 	if err != nil {
 		return Domain{}, err
 	}
-	return s.domain(ctx, p, want.Pattern)
+	d, err := s.domain(ctx, p, want.Pattern)
+	d.State += note
+	return d, err
 }
 
-// mayBegin refuses a handover that would keep requests waiting until a person acts.
-func (s *Service) mayBegin(ctx context.Context, m *domain.Map, p domain.Pattern) error {
-	const named = 10
-	obstacles, err := s.obstacles(ctx, m, p)
-	if err != nil || len(obstacles) == 0 {
-		return err
+// mayBegin refuses a handover that would keep requests waiting until a person acts. The note says what
+// it could not check.
+func (s *Service) mayBegin(ctx context.Context, m *domain.Map, f domain.Facts, w domain.Wanted, drop bool) (note string, err error) {
+	looks := []lookFor{s.closedScopes, s.keys, s.tooMuch}
+	if !drop {
+		looks = append(looks, s.reservations)
 	}
-	var lines []string
-	for _, o := range obstacles[:min(len(obstacles), named)] {
-		lines = append(lines, o.Name+" ("+o.Detail+")")
+	found, err := obstacles(ctx, m, w.Pattern, looks...)
+	if err != nil {
+		return "", err
 	}
-	if more := len(obstacles) - named; more > 0 {
-		lines = append(lines, fmt.Sprintf("and %d more", more))
+	if !w.IgnorePolicies {
+		theirs, err := s.survey(ctx, m.State, f, w.Site, Survey{Patterns: []string{string(w.Pattern)}})
+		switch {
+		case err == nil:
+			found = append(s.policies(m, w.Pattern, w.Site, theirs), found...)
+		case s.joinsLater(ctx, m.State, w.Site):
+			note = fmt.Sprintf("; the policies could not be compared, because %s has not joined yet", w.Site)
+		default:
+			return "", domain.Refuse(Unreachable, "the policies of site %s could not be compared; try again, or add --ignore-policies: %s", w.Site, err)
+		}
 	}
-	return domain.Refuse(InTheWay, "%s cannot be handed over yet: %s", p, strings.Join(lines, "; "))
+	if len(found) == 0 {
+		return note, nil
+	}
+	lines := make([]string, len(found))
+	for i, o := range found {
+		lines[i] = o.Name + " (" + o.Detail + ")"
+	}
+	return "", domain.Refuse(InTheWay, "%s cannot be handed over yet: %s", w.Pattern, some(lines, 10, "; "))
+}
+
+// joinsLater reports whether a site is up and has not joined yet. It answers no question until then.
+func (s *Service) joinsLater(ctx context.Context, state domain.State, site string) bool {
+	peer, _ := state.Peer(site)
+	card, err := s.cfg.Link.Hello(ctx, peer.Address)
+	return err == nil && card.Name == site && card.Founder != state.Founder
 }
 
 // CancelHandover lets the owner grant again, unless the domain has moved already.

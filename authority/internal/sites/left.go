@@ -21,7 +21,7 @@ type Left struct {
 // Obstacle is something that only a person or a long time takes out of the way of a handover.
 type Obstacle struct {
 	Kind   ObstacleKind
-	Name   string // of a scope or a tenant
+	Name   string // of a scope, a tenant or the domain
 	Detail string
 }
 
@@ -30,27 +30,26 @@ type ObstacleKind string
 
 // The kinds.
 const (
-	ClosedScope ObstacleKind = "closed-scope"
+	ClosedScope   ObstacleKind = "closed-scope"
+	Reservation   ObstacleKind = "reservation"
+	Keys          ObstacleKind = "idempotency-keys"
+	OtherPolicies ObstacleKind = "policies"
+	TooMuch       ObstacleKind = "too-much" // would go along
 )
 
 func (l Left) empty() bool { return len(l.Leases)+len(l.Obstacles) == 0 }
 
-// left looks at the leases first, because the end of one can close its scope.
+// left looks at the leases first, because the end of one can close its scope, or set an ordinal.
 func (s *Service) left(ctx context.Context, m *domain.Map, p domain.Pattern) (l Left, err error) {
 	if l.Leases, err = s.leasesIn(ctx, m, p); err != nil {
 		return Left{}, err
 	}
-	l.Obstacles, err = s.obstacles(ctx, m, p)
-	return l, err
-}
-
-func (s *Service) obstacles(ctx context.Context, m *domain.Map, p domain.Pattern) ([]Obstacle, error) {
-	closed, err := s.closedIn(ctx, m, p)
-	var out []Obstacle
-	for _, r := range closed {
-		out = append(out, Obstacle{Kind: ClosedScope, Name: r.Scope.String(), Detail: string(r.State) + ": " + r.Reason})
+	looks := []lookFor{s.closedScopes, s.reservations, s.keys, s.policiesHeard}
+	if len(l.Leases) == 0 { // it reads every scope
+		looks = append(looks, s.tooMuch)
 	}
-	return out, err
+	l.Obstacles, err = obstacles(ctx, m, p, looks...)
+	return l, err
 }
 
 // inside reports whether a scope that p matches belongs to p, and not to a more exact domain. p need

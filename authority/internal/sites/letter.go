@@ -1,6 +1,7 @@
 package sites
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,6 +20,8 @@ type Letter struct {
 
 	Survey *Survey `json:"survey,omitempty"` // in a question
 	Report *Report `json:"report,omitempty"` // in the answer to that
+
+	Luggage []Luggage `json:"luggage,omitempty"` // in an answer by which the asker gains domains
 }
 
 // Link carries letters. It signs what it sends, and returns only what the other site has signed.
@@ -64,7 +67,7 @@ func (s *Service) Question(ctx context.Context, to string, all bool) (Letter, er
 // Answer answers a question whose signature was checked.
 func (s *Service) Answer(ctx context.Context, q Letter) (Letter, error) {
 	a := Letter{ID: q.ID, Credentials: s.cfg.Credentials}
-	_, err := s.change(ctx, func(state domain.State, f domain.Facts) (ch domain.Change, err error) {
+	state, err := s.change(ctx, func(state domain.State, f domain.Facts) (ch domain.Change, err error) {
 		ch, a.Message, err = state.Answer(f, q.Message)
 		return ch, err
 	})
@@ -72,7 +75,8 @@ func (s *Service) Answer(ctx context.Context, q Letter) (Letter, error) {
 		return Letter{}, err
 	}
 	s.heard(ctx, q.From)
-	if a.Report, err = s.report(ctx, q.Survey); err != nil {
+	a.Report, err = s.report(ctx, q.Survey)
+	if err = cmp.Or(err, s.pack(ctx, state, q, &a)); err != nil {
 		return Letter{}, err
 	}
 	return a, nil
@@ -84,12 +88,17 @@ type Learnt struct {
 	Waits            map[domain.Pattern]string // why the other site has not answered
 }
 
-// Learn takes over an answer whose signature was checked.
+// Learn takes over an answer whose signature was checked. What comes along with a domain is stored first.
 func (s *Service) Learn(ctx context.Context, a Letter) (Learnt, error) {
 	var out Learnt
+	unpacked := map[domain.Pattern]string{}
 	_, err := s.change(ctx, func(state domain.State, f domain.Facts) (domain.Change, error) {
 		out = learnt(state, a.Message)
-		return state.Learn(f, a.Message)
+		ch, err := state.Learn(f, a.Message)
+		if err == nil {
+			err = s.unpack(ctx, state, ch.State, f.Now, a, unpacked)
+		}
+		return ch, err
 	})
 	if err != nil {
 		return Learnt{}, err
@@ -132,6 +141,7 @@ func (s *Service) exchange(ctx context.Context, to domain.Peer) (Learnt, error) 
 	if err != nil {
 		return Learnt{}, err
 	}
+	q.Survey = comparing(s.cache.Map(), to.Name)
 	a, err := s.cfg.Link.Ask(ctx, to, q)
 	if err == nil && (a.ID != q.ID || a.From != to.Name) {
 		s.metrics.ignored.Inc()
@@ -140,6 +150,7 @@ func (s *Service) exchange(ctx context.Context, to domain.Peer) (Learnt, error) 
 	if err != nil {
 		return Learnt{}, fmt.Errorf("ask site %s: %w", to.Name, err)
 	}
+	s.talks.told(to.Name, q.Survey, a.Report)
 	out, err := s.Learn(ctx, a)
 	if err == nil && (a.Credentials.Trust != to.Trust || !slices.Equal(a.Credentials.Keys, to.Keys)) {
 		_, err = s.change(ctx, func(state domain.State, f domain.Facts) (domain.Change, error) {

@@ -13,7 +13,6 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/scope"
 )
 
 // Limits of an Overlap.
@@ -119,20 +118,16 @@ func (s *Service) addLeases(ctx context.Context, to *Overlap, p domain.Pattern, 
 	}
 }
 
-func (s *Service) addEffects(ctx context.Context, to *Overlap) (err error) {
-	read := map[scope.Scope][]lease.Evidence{}
+// addEffects leaves out a report of a call in flight if the node has said more since.
+func (s *Service) addEffects(ctx context.Context, to *Overlap) error {
 	for i, l := range to.Leases {
-		all, ok := read[l.Lease.Scope]
-		if !ok {
-			if all, err = s.replica.Store.Effects(ctx, l.Lease.Scope, input.MaxEffects); err != nil {
-				return fmt.Errorf("read the effects of %s: %w", l.Lease.Scope, err)
-			}
-			read[l.Lease.Scope] = all
+		all, err := s.replica.Store.EffectsUnder(ctx, l.Lease, MaxOverlapEffects+1)
+		if err != nil {
+			return fmt.Errorf("read the effects of lease %s: %w", l.Lease.ID, err)
 		}
-		own := slices.DeleteFunc(slices.Clone(all), func(e lease.Evidence) bool { return e.Effect.Lease != l.Lease.ID })
-		cut := len(all) == input.MaxEffects && all[len(all)-1].Effect.Epoch >= l.Lease.Epoch
-		to.More = to.More || cut || len(own) > MaxOverlapEffects
-		to.Leases[i].Effects = slices.Clone(own[:min(len(own), MaxOverlapEffects)])
+		to.More = to.More || len(all) > MaxOverlapEffects
+		told := l.Lease.Accounted || l.Lease.EndReason == lease.Released
+		to.Leases[i].Effects = slices.DeleteFunc(all[:min(len(all), MaxOverlapEffects)], func(e lease.Evidence) bool { return told && e.Effect.Open() })
 	}
 	return nil
 }

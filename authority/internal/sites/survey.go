@@ -56,16 +56,15 @@ func (s *Service) report(ctx context.Context, q *Survey) (*Report, error) {
 }
 
 // survey asks a question that is about no domain, so that nothing follows from its answer.
-func (s *Service) survey(ctx context.Context, r domainmap.Records, site string, what Survey) (*Report, error) {
-	f := s.facts(r)
-	m, err := r.State.Ask(f, site, false)
+func (s *Service) survey(ctx context.Context, state domain.State, f domain.Facts, site string, what Survey) (*Report, error) {
+	m, err := state.Ask(f, site, false)
 	if err != nil {
 		return nil, err
 	}
 	m.Domains = nil
 	ctx, cancel := context.WithTimeout(ctx, surveyPatience)
 	defer cancel()
-	peer, _ := r.State.Peer(site)
+	peer, _ := state.Peer(site)
 	a, err := s.cfg.Link.Ask(ctx, peer, Letter{ID: f.Nonce, Message: m, Credentials: s.cfg.Credentials, Survey: &what})
 	if err == nil && (a.ID != f.Nonce || a.From != site || a.Report == nil) {
 		err = errOtherQuestion
@@ -140,8 +139,9 @@ func (s *Service) surveyPartners(ctx context.Context, r domainmap.Records, rows 
 	var mu sync.Mutex
 	reports := map[string]*Report{}
 	for site, patterns := range asked {
+		f := s.facts(r)
 		all.Go(func() {
-			report, _ := s.survey(ctx, r, site, Survey{Patterns: patterns, Nodes: true}) // Talk logs why a site is silent
+			report, _ := s.survey(ctx, r.State, f, site, Survey{Patterns: patterns, Nodes: true}) // Talk logs why a site is silent
 			mu.Lock()
 			defer mu.Unlock()
 			reports[site] = report

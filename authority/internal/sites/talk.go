@@ -31,6 +31,9 @@ type talk struct {
 	serial  uint64 // of the state that was sent
 	failure string
 	waits   map[domain.Pattern]string
+
+	surveyed []string // the patterns of report
+	report   *Report  // in the last answer
 }
 
 func (t *talks) of(site string) talk {
@@ -66,6 +69,19 @@ func (t *talks) end(site, failure string, waits map[domain.Pattern]string) (befo
 	before, last.asking, last.failure, last.waits = last.failure, false, failure, waits
 	t.bySite[site] = last
 	return before
+}
+
+// told stores the report of an answer. Survey and report may be nil.
+func (t *talks) told(site string, asked *Survey, report *Report) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	last, known := t.bySite[site]
+	if last.surveyed, last.report = nil, report; asked != nil {
+		last.surveyed = asked.Patterns
+	}
+	if known {
+		t.bySite[site] = last
+	}
 }
 
 // Peers names the other sites, as this replica has read them last.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -20,6 +21,7 @@ type keys struct {
 	mute     bool             // it takes what it is asked, and the answers are lost
 	raised   epoch.Generation // by cuts that it has noticed
 	pause    lease.Pause
+	domains  *domain.Map
 	changed  chan struct{}
 }
 
@@ -98,6 +100,14 @@ func (a *Authority) EndKeyPause() {
 	a.keys.pause = lease.NoPause()
 }
 
+// KeysIn makes the authority the site east, with one domain for all keys.
+func (a *Authority) KeysIn(r domain.Row) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	r.Pattern = domain.Rest
+	a.keys.domains = domain.State{Site: "east", Rows: []domain.Row{r}}.Index()
+}
+
 // Key is the record of a name.
 func (a *Authority) Key(n idempotency.Name) idempotency.Record {
 	a.mu.Lock()
@@ -122,7 +132,7 @@ func beginKey(r idempotency.BeginRequest) keyRule {
 }
 
 func (a *Authority) ruleLocked(n idempotency.Name, rule keyRule) idempotency.Answer {
-	f := lease.Facts{Now: clock.System().Now(), Pause: a.keys.pause, MaxTTL: time.Hour}
+	f := lease.Facts{Now: clock.System().Now(), Pause: a.keys.pause, MaxTTL: time.Hour, Domains: a.keys.domains}
 	change, answer := rule(f, idempotency.Case{Record: a.keys.records[n.ID()], Sessions: a.keys.sessions})
 	if change.Record != nil {
 		a.keys.records[n.ID()] = *change.Record

@@ -93,11 +93,13 @@ func (c *Coordinator) Evidence(ctx context.Context, caller Caller, text string) 
 	if err := access.NodeMay(caller.Node, caller.Tenants, s); err != nil {
 		return coordinator.Left{}, fmt.Errorf("scope %s: %w", s, coordinator.ErrNotFound)
 	}
-	view, err := c.cfg.Store.Scope(ctx, s)
+	if err := c.core.Owns(s); err != nil {
+		return coordinator.Left{}, err
+	}
+	view, err := c.core.Scope(ctx, s)
 	if err != nil {
 		return coordinator.Left{}, err
 	}
-	view.Record.Scope = s
 	return c.core.Left(ctx, view)
 }
 

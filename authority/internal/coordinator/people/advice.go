@@ -13,7 +13,7 @@ import (
 
 // advise returns sentences for people: the state of the scope, and what the reader can do.
 func advise(x Explanation) []string {
-	return slices.Concat(advisePromises(x), adviseHolder(x), adviseSecondPerson(x), adviseQueue(x), adviseOrdinal(x))
+	return slices.Concat(adviseSite(x), advisePromises(x), adviseHolder(x), adviseSecondPerson(x), adviseQueue(x), adviseOrdinal(x))
 }
 
 // adviseOrdinal names the ordinal below which runs are refused (FC-38).
@@ -55,6 +55,8 @@ func adviseHolder(x Explanation) []string {
 		return adviseOwned(x)
 	case x.Holder != nil:
 		return adviseExpired(x)
+	case x.Site.Unseen:
+		return adviseUnseen(x)
 	case x.State == string(lease.Blocked) && x.Policy.OnUncleanEnd == lease.CleanAfter:
 		return adviseDirty(x)
 	case x.State == string(lease.Blocked):
@@ -203,7 +205,7 @@ func adviseFree(x Explanation) []string {
 	out := []string{fmt.Sprintf("Nobody holds it; its last epoch is %d.", x.Epoch)}
 	if x.First != nil {
 		out = append(out, adviseKept(x, *x.First))
-	} else if !slices.ContainsFunc(x.Promises, func(r reservation.Reservation) bool { return r.State == reservation.Active }) {
+	} else if !x.Site.matters() && !slices.ContainsFunc(x.Promises, func(r reservation.Reservation) bool { return r.State == reservation.Active }) {
 		out[0] += fmt.Sprintf(" Acquire it with: forgeyard run --scope %s -- <command>", x.Scope)
 	}
 	if len(x.Recent) > 0 {

@@ -83,6 +83,9 @@ func (c *Coordinator) describe(ctx context.Context, closure *Closure, latest []l
 	rec := closure.Record
 	p := c.cfg.Policies.Find(rec.Scope).Policy
 	closure.describe(p, latest)
+	if site := c.siteState(rec); site.Unseen { // no hook is woken for it
+		closure.Cause, closure.Since = CauseOther, site.MovedAt
+	}
 	if closure.Present.ID != "" || len(latest) < closureLeases || p.Slots() == 1 || rec.Forgotten {
 		return nil
 	}

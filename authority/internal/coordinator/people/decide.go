@@ -31,7 +31,7 @@ func (c *Coordinator) ForceRelease(ctx context.Context, p access.Person, r Force
 	if err := mayDecide(p, &r.Reason); err != nil {
 		return lease.Answer{}, false, err
 	}
-	if r.Epoch == 0 {
+	if r.Epoch == 0 && (!r.AcceptUnreconciled || c.cfg.Engine.Domains().Map() == nil) { // a take-over closes scopes without an epoch
 		return lease.Answer{}, false, &input.Error{Field: "epoch", Value: "0", Problem: "must be the epoch of the holder that you saw; `forgeyard concurrency explain` shows it"}
 	}
 	var requests []lease.Audit

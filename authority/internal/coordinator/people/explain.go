@@ -51,6 +51,7 @@ type Explanation struct {
 	TimePause  time.Duration
 	Cleaners   []string             // connected nodes that have a reset hook for it, where the policy wants one
 	Forces     []lease.PendingForce // force releases that wait for a second person
+	Site       SiteState
 	Advice     []string
 }
 
@@ -71,7 +72,8 @@ const (
 	StateCleaning = "cleaning"
 )
 
-// Explain tells holder, since, liveness, and what the reader can do.
+// Explain tells holder, since, liveness, and what the reader can do. It refuses a scope of another site
+// in which this one has no lease left.
 func (c *Coordinator) Explain(ctx context.Context, p access.Person, text string) (Explanation, error) {
 	if err := mayRead(p); err != nil {
 		return Explanation{}, err
@@ -80,11 +82,14 @@ func (c *Coordinator) Explain(ctx context.Context, p access.Person, text string)
 	if err != nil {
 		return Explanation{}, err
 	}
+	if err := c.core.Owns(view.Record.Scope); err != nil && len(view.Leases) == 0 {
+		return Explanation{}, err
+	}
 	x := Explanation{Scope: view.Record.Scope, Epoch: view.Record.Epoch, Ordinal: view.Record.Ordinal, Reason: view.Record.Reason, State: StateFree, Queued: view.Record.Queued}
 	found := c.cfg.Policies.Find(x.Scope)
 	x.Policy, x.PolicyFrom = found.Policy, found.Source
 	x.Now, x.TimePause = c.cfg.Engine.StoreNow(), c.cfg.Engine.History().Pause
-	x.Cleaners = c.core.Cleaners(x.Scope)
+	x.Cleaners, x.Site = c.core.Cleaners(x.Scope), c.siteState(view.Record)
 	if view.Record.State != lease.Open && view.Record.State != "" {
 		x.State = string(view.Record.State)
 	}

@@ -38,6 +38,9 @@ func (c *Coordinator) Preview(_ context.Context, p access.Person, r Preview) (po
 		if !p.Reads(s) {
 			return policy.Resolution{}, fmt.Errorf("scope %s: %w: you cannot see it", s, coordinator.ErrNotFound)
 		}
+		if err := c.core.Owns(s); err != nil {
+			return policy.Resolution{}, err
+		}
 		wanted.Asks = append(wanted.Asks, policy.Ask{Scope: s})
 	}
 	found, err := policy.Resolve(c.cfg.Policies.Find, wanted)

@@ -11,7 +11,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// Evidence is what a person needs to reconcile a scope.
+// Evidence is what a person needs to reconcile a scope. It refuses one of another site, unless this
+// site still has a lease there that is not settled.
 func (c *Coordinator) Evidence(ctx context.Context, p access.Person, text string) (coordinator.Left, error) {
 	if err := mayRead(p); err != nil {
 		return coordinator.Left{}, err
@@ -21,7 +22,16 @@ func (c *Coordinator) Evidence(ctx context.Context, p access.Person, text string
 		return coordinator.Left{}, err
 	}
 	left, err := c.core.Left(ctx, view)
-	return ViewOf(p).left(left), err
+	if err != nil {
+		return coordinator.Left{}, err
+	}
+	if site := c.siteState(view.Record); site.Elsewhere != "" {
+		if left.Holder == nil && len(left.Unsettled) == 0 {
+			return coordinator.Left{}, c.core.Owns(view.Record.Scope)
+		}
+		left.Record.Reason = site.Elsewhere + ", and this is what was left here"
+	}
+	return ViewOf(p).left(left), nil
 }
 
 func (v View) left(l coordinator.Left) coordinator.Left {

@@ -99,11 +99,18 @@ func (c *Coordinator) reopening(ctx context.Context, p access.Person, r Reopenin
 		return cmd, refusal, err
 	}
 	id.ID += "/" + s.ID().String() // each scope is a command of its own
-	view, err := c.cfg.Store.Scope(ctx, s)
+	if other := c.core.Facts(c.StoreNow()).Elsewhere(s); other != nil {
+		return cmd, *other, nil
+	}
+	view, err := c.core.Scope(ctx, s)
 	if err != nil {
 		return cmd, refusal, err
 	}
-	if view.Record.Epoch == 0 {
+	unseen := c.siteState(view.Record).Unseen
+	if unseen && one.Epoch == 0 { // no list has it, so the person has seen no epoch
+		one.Epoch = view.Record.Epoch
+	}
+	if view.Record.Epoch == 0 && !unseen {
 		return cmd, lease.Answer{Code: lease.Rejected, Reason: lease.NotBlocked, Detail: "the scope was never used"}, nil
 	}
 	found := lease.ResolveRequest{Actor: p.Principal(), Resolutions: one.Resolutions, Seen: r.Seen, ForgottenAt: view.Record.ForgottenAt}

@@ -187,6 +187,9 @@ func (c *Coordinator) promised(ctx context.Context, p access.Person, name string
 	filter := store.PromiseFilter{ID: name, Ended: true}
 	if strings.Contains(name, "/") {
 		filter = store.PromiseFilter{On: canonical(name)}
+		if err := c.ownPromise(filter.On); err != nil && p.MayOn(access.ManageReservation, filter.On) == nil {
+			return none, scope.Scope{}, err
+		}
 	}
 	found, err := c.cfg.Store.Promises(ctx, filter)
 	if err != nil {

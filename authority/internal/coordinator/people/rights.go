@@ -1,6 +1,7 @@
 package people
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -37,6 +38,7 @@ func (c *Coordinator) visible(ctx context.Context, p access.Person, text string)
 
 // permitted reads a scope for a person with the role on it. One that was never used, and
 // one that the person can neither read nor act on, are both ErrNotFound with the same words.
+// Of another site's scope it has what this site still has, or else it fails with the name of that site.
 func (c *Coordinator) permitted(ctx context.Context, p access.Person, role access.Role, text string) (store.ScopeView, error) {
 	s, err := input.Scope("scope", text)
 	if err != nil {
@@ -46,20 +48,19 @@ func (c *Coordinator) permitted(ctx context.Context, p access.Person, role acces
 	if err := mayOn(p, role, s.String(), notFound); err != nil {
 		return store.ScopeView{}, err
 	}
-	view, err := c.cfg.Store.Scope(ctx, s)
+	view, err := c.core.Scope(ctx, s)
 	if err != nil {
 		return store.ScopeView{}, err
 	}
-	if view.Record.Epoch == 0 && len(view.Leases) == 0 && view.Record.Queued == 0 {
+	if view.Record.Epoch == 0 && len(view.Leases) == 0 && view.Record.Queued == 0 && view.Record.Ordinal == 0 && !c.siteState(view.Record).matters() {
 		promised, err := c.cfg.Store.Promises(ctx, store.PromiseFilter{On: s.String(), Ended: true, Limit: 1})
 		if err != nil {
 			return store.ScopeView{}, err
 		}
 		if len(promised) == 0 {
-			return store.ScopeView{}, notFound
+			return store.ScopeView{}, cmp.Or(c.core.Owns(s), notFound)
 		}
 	}
-	view.Record.Scope = s
 	return view, nil
 }
 

@@ -118,7 +118,7 @@ func notExecuted(socket string, err error) error {
 	switch {
 	case mayRun(err):
 		code = cli.ExitWaitTimeout
-	case errors.As(err, &unknown):
+	case errors.As(err, &unknown), errors.As(err, &refused) && refused.Reason == string(idempotency.KeysUnseen):
 		code = cli.ExitBlocked
 	case errors.As(err, &conflict):
 		code, text = cli.ExitRefused, text+". Use another --key, or the same --request if this is a retry"

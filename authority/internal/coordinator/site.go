@@ -1,0 +1,40 @@
+package coordinator
+
+import (
+	"context"
+
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// Scope reads a scope as it counts: a take-over closes it without a word in its record (S10).
+func (c *Core) Scope(ctx context.Context, s scope.Scope) (store.ScopeView, error) {
+	view, err := c.cfg.Store.Scope(ctx, s)
+	if err != nil {
+		return store.ScopeView{}, err
+	}
+	view.Record.Scope = s
+	if f := c.Facts(c.cfg.Engine.StoreNow()); f.Domains != nil {
+		if view.Record.State == "" { // it has no row
+			view.Record.State = lease.Open
+		}
+		view.Record = f.Seen(c.cfg.Policies.Find(s).Policy, view.Record)
+	}
+	return view, nil
+}
+
+// Owns fails with a *domain.RefusedError that names the owner of another site's scope. Check the
+// rights of the caller first.
+func (c *Core) Owns(s scope.Scope) error {
+	return SiteError(c.Facts(c.cfg.Engine.StoreNow()).Elsewhere(s))
+}
+
+// SiteError returns a refusal with the reason lease.OtherSite as an error, and nil for none.
+func SiteError(a *lease.Answer) error {
+	if a == nil {
+		return nil
+	}
+	return &domain.RefusedError{Reason: domain.OtherSite, Detail: a.Detail, Site: a.Site}
+}

@@ -1,0 +1,134 @@
+package sites
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// Limits of what goes along with one domain, and with one answer.
+const (
+	MaxOrdinals = 10_000
+	MaxClosings = 1000 // freezes and drains
+)
+
+// Luggage is what goes along with a domain. Without it a frozen or outdated deployment would pass at
+// the new site.
+type Luggage struct {
+	Pattern domain.Pattern `json:"pattern"`
+	// Closings are all freezes and drains that are alive, cut down to the domain.
+	Closings []reservation.Reservation `json:"closings,omitempty"`
+	// Ordinals are by scope. One that is not listed stays as the new site has it.
+	Ordinals map[string]uint64 `json:"ordinals,omitempty"`
+}
+
+// pack adds the luggage of each domain that the asker gains by an answer. Nothing of it changes once
+// the domain is another site's, so a repeat gets the same. A domain whose luggage does not fit beside
+// the others comes with the next answer.
+func (s *Service) pack(ctx context.Context, state domain.State, q Letter, a *Letter) error {
+	ordinals, closings := 0, 0
+	for i, d := range a.Domains {
+		hadIt := func(asked domain.Entry) bool { return asked.Pattern == d.Pattern && asked.Site == q.From }
+		if d.Nonce == "" || d.Site != q.From || slices.ContainsFunc(q.Domains, hadIt) {
+			continue
+		}
+		l, err := s.luggage(ctx, state.Index(), d.Pattern, a.Now)
+		if err != nil {
+			return err
+		}
+		if ordinals+len(l.Ordinals) > MaxOrdinals || closings+len(l.Closings) > MaxClosings {
+			a.Domains[i].Nonce, a.Domains[i].Waits = "", "it comes with the next answer, because this one is full"
+			continue
+		}
+		ordinals, closings, a.Luggage = ordinals+len(l.Ordinals), closings+len(l.Closings), append(a.Luggage, l)
+	}
+	return nil
+}
+
+// luggage stays within the limits. A handover never passes them, but a site that was restored can gain
+// a domain without one.
+func (s *Service) luggage(ctx context.Context, m *domain.Map, p domain.Pattern, now time.Time) (l Luggage, err error) {
+	l.Pattern = p
+	alive, err := s.promisesIn(ctx, p, now)
+	if err != nil {
+		return l, err
+	}
+	if l.Ordinals, err = s.ordinalsIn(ctx, m, p); err != nil {
+		return l, err
+	}
+	if l.Closings = closingsIn(m, p, alive); len(l.Closings) > MaxClosings || len(l.Ordinals) > MaxOrdinals {
+		s.log.Warn("only a part of the freezes, drains and ordinals of a domain goes along", zap.String("domain", string(p)))
+		l.Closings = l.Closings[:min(len(l.Closings), MaxClosings)]
+		for name := range l.Ordinals {
+			if len(l.Ordinals) > MaxOrdinals {
+				delete(l.Ordinals, name)
+			}
+		}
+	}
+	return l, s.addLowered(ctx, m, &l)
+}
+
+// promisesIn lists what is alive and overlaps p, also in the domains inside it.
+func (s *Service) promisesIn(ctx context.Context, p domain.Pattern, now time.Time) ([]reservation.Reservation, error) {
+	alive, err := s.replica.Store.Promises(ctx, store.PromiseFilter{Scopes: selection(p), AsOf: now})
+	if err != nil {
+		return nil, fmt.Errorf("list the reservations of %s: %w", p, err)
+	}
+	return alive, nil
+}
+
+// closingsIn returns what the freezes and drains say about a domain.
+func closingsIn(m *domain.Map, p domain.Pattern, alive []reservation.Reservation) (parts []reservation.Reservation) {
+	others := m.Inside(p)
+	for _, r := range alive {
+		if r.Kind != reservation.Units {
+			parts = append(parts, r.Within(string(p), others...)...)
+		}
+	}
+	return parts
+}
+
+// ordinalsIn stops soon after MaxOrdinals.
+func (s *Service) ordinalsIn(ctx context.Context, m *domain.Map, p domain.Pattern) (map[string]uint64, error) {
+	out := map[string]uint64{}
+	for after := (scope.ID{}); len(out) <= MaxOrdinals; {
+		page, err := s.replica.Store.Ordinals(ctx, selection(p), after, MaxOrdinals+1)
+		if err != nil {
+			return nil, fmt.Errorf("list the ordinals of %s: %w", p, err)
+		}
+		for _, r := range page {
+			if after = r.Scope.ID(); inside(m, p, r.Scope) {
+				out[r.Scope.String()] = r.Ordinal
+			}
+		}
+		if len(page) <= MaxOrdinals {
+			break
+		}
+	}
+	return out, nil
+}
+
+// addLowered lists the ordinals that a person has lowered to none, as far as the audit log has that.
+// The other site may still have the mistake from an earlier time.
+func (s *Service) addLowered(ctx context.Context, m *domain.Map, l *Luggage) error {
+	f := store.AuditFilter{By: store.People, Actions: []string{"ordinal-lowered"}, Within: selection(l.Pattern)}
+	lines, err := s.replica.Store.FindAudit(ctx, f, nil, MaxOrdinals)
+	if err != nil {
+		return fmt.Errorf("list the lowered ordinals of %s: %w", l.Pattern, err)
+	}
+	for _, line := range lines {
+		sc, err := scope.Parse(line.Scope)
+		if _, listed := l.Ordinals[line.Scope]; err == nil && !listed && inside(m, l.Pattern, sc) && len(l.Ordinals) < MaxOrdinals {
+			l.Ordinals[line.Scope] = 0
+		}
+	}
+	return nil
+}

@@ -1,0 +1,162 @@
+package sites
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+
+	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// commandsAtOnce leaves room in the queue of the engine for everybody else.
+const commandsAtOnce = 200
+
+// unpack stores the luggage of each domain that an answer makes this site's. Until the site stores that
+// too, nothing here counts, so it may stop and be repeated at any point. done has the questions for
+// which it is over.
+func (s *Service) unpack(ctx context.Context, state, after domain.State, now time.Time, a Letter, done map[domain.Pattern]string) error {
+	for _, l := range a.Luggage {
+		i := slices.IndexFunc(a.Domains, func(d domain.Entry) bool { return d.Pattern == l.Pattern })
+		if next, _ := after.Row(l.Pattern); i < 0 || next.Site != state.Site || !state.Gains(a.From, a.Domains[i]) || done[l.Pattern] == a.Domains[i].Nonce {
+			continue
+		}
+		alive, err := s.promisesIn(ctx, l.Pattern, now)
+		if err != nil {
+			return err
+		}
+		row, _ := state.Row(l.Pattern)
+		commands, err := arrival{domains: state.Index(), row: row, from: a.From}.commands(l, alive)
+		if err != nil {
+			return err
+		}
+		if err := s.runAll(ctx, commands); err != nil {
+			return fmt.Errorf("store what comes along with %s: %w", l.Pattern, err)
+		}
+		done[l.Pattern] = row.Nonce
+	}
+	return nil
+}
+
+// runAll fails with store.ErrConflict if a command was refused, because its records have changed.
+func (s *Service) runAll(ctx context.Context, commands []fold.Command) error {
+	for chunk := range slices.Chunk(commands, commandsAtOnce) {
+		for _, reply := range s.replica.Engine.DoAll(ctx, chunk) {
+			if reply.Err != nil {
+				return reply.Err
+			}
+			if a := reply.Result.Answer; a.Code == lease.Rejected {
+				return fmt.Errorf("%w: %s", store.ErrConflict, a.Detail)
+			}
+		}
+	}
+	return nil
+}
+
+// arrival is a domain that comes from another site, as this one knows it before.
+type arrival struct {
+	domains *domain.Map
+	row     domain.Row
+	from    string
+}
+
+// commands makes the promises and ordinals of the domain those of its luggage. What is added comes first.
+func (v arrival) commands(l Luggage, alive []reservation.Reservation) ([]fold.Command, error) {
+	missing, outdated := v.compare(l.Closings, alive)
+	var out []fold.Command
+	var malformed error
+	add := func(on string, kind reservation.Kind, p lease.Parcel) {
+		var sc scope.Scope
+		if kind != reservation.Freeze {
+			sc, _ = scope.Parse(on)
+		}
+		if kind != reservation.Freeze && sc.IsZero() || len(p.End) == 0 && !v.row.Pattern.Contains(domain.Pattern(on)) {
+			malformed = domain.Refuse(domain.NotNow, "the answer has %.300q, which is not in the domain %s", on, v.row.Pattern)
+		}
+		p.Domain, p.Nonce, p.From = v.row.Pattern, v.row.Nonce, v.from
+		out = append(out, fold.Command{Action: fold.Unpack(sc, p)})
+	}
+	for _, r := range missing {
+		add(r.On, r.Kind, lease.Parcel{Add: []reservation.Reservation{v.renamed(r)}})
+	}
+	for _, name := range slices.Sorted(maps.Keys(l.Ordinals)) {
+		add(name, "", lease.Parcel{Ordinal: new(l.Ordinals[name])})
+	}
+	for _, r := range outdated {
+		add(r.On, r.Kind, lease.Parcel{End: []reservation.Reservation{r}, Add: v.rest(r)})
+	}
+	return out, malformed
+}
+
+// compare returns the closings that came and that this site lacks, and the promises that it still has
+// from the time when it owned the domain, and that did not come back as they were.
+func (v arrival) compare(came, alive []reservation.Reservation) (missing, outdated []reservation.Reservation) {
+	lacks := map[string]bool{}
+	for _, r := range came {
+		lacks[content(r)] = true
+	}
+	others := v.domains.Inside(v.row.Pattern)
+	for _, r := range alive {
+		parts := r.Within(string(v.row.Pattern), others...)
+		isBack := !slices.ContainsFunc(parts, func(part reservation.Reservation) bool { _, ok := lacks[content(part)]; return !ok })
+		if isBack {
+			for _, part := range parts {
+				lacks[content(part)] = false
+			}
+		} else if !v.neverLeft(r) {
+			outdated = append(outdated, r)
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(came), func(r reservation.Reservation) bool { return !lacks[content(r)] }), outdated
+}
+
+// neverLeft reports whether r is also for domains of this site, and did not go along with this one, so
+// that nobody can have lifted it there. It holds in the domain from now on.
+func (v arrival) neverLeft(r reservation.Reservation) bool {
+	id, _ := ulid.Parse(r.ID)
+	went := v.row.Last.Action == domain.HandedOver && !id.Timestamp().After(v.row.Last.At)
+	return !went && slices.ContainsFunc(v.domains.Touched(r.On), func(d domain.Row) bool {
+		return d.Site == v.domains.Site && len(r.Within(string(d.Pattern))) > 0
+	})
+}
+
+// rest returns the freezes that say about all other domains what r says. Those of other sites
+// bring their own when they come.
+func (v arrival) rest(r reservation.Reservation) (out []reservation.Reservation) {
+	if outside, left := r.Without(string(v.row.Pattern)); left {
+		out = append(out, v.renamed(outside))
+	}
+	for _, inner := range v.domains.Inside(v.row.Pattern) {
+		if v.domains.Of(inner).Site != v.domains.Site {
+			continue
+		}
+		for _, part := range r.Within(inner, v.domains.Inside(domain.Pattern(inner))...) {
+			out = append(out, v.renamed(part))
+		}
+	}
+	return out
+}
+
+// content is all that a promise says, at whichever site.
+func content(r reservation.Reservation) string {
+	return fmt.Sprintf("%q %d %d", []string{string(r.Kind), r.On, r.Except, r.Owner, r.Why, string(r.Cause)}, r.StartsAt.UnixMicro(), r.ExpiresAt.UnixMicro())
+}
+
+// renamed gives r an id that no earlier stay of the domain has used, and that every replica arrives at.
+// The id keeps its time.
+func (v arrival) renamed(r reservation.Reservation) reservation.Reservation {
+	id, _ := ulid.Parse(r.ID)
+	sum := sha256.Sum256([]byte(v.row.Nonce + r.ID + content(r)))
+	copy(id[6:], sum[:])
+	r.ID = id.String()
+	return r
+}

@@ -1,0 +1,37 @@
+package idempotency
+
+import (
+	"fmt"
+
+	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/lease"
+)
+
+// KeysUnseen is the reason for a key of a tenant that was taken over, until a person has opened its keys.
+const KeysUnseen lease.Reason = "keys-unseen"
+
+// elsewhere refuses a key of another site. Keys belong to the site that owns the pattern of their
+// whole tenant (DESIGN 5.10).
+func elsewhere(f lease.Facts, n Name) *Answer {
+	if f.Domains == nil {
+		return nil
+	}
+	d := f.Domains.Of(string(domain.OfTenant(n.Tenant)))
+	if d.Site == f.Domains.Site {
+		return nil
+	}
+	return &Answer{Code: Rejected, Reason: lease.OtherSite, Site: d.Site, Detail: f.Domains.Elsewhere("every idempotency key of "+n.Tenant, *d)}
+}
+
+// barred returns the refusal of a new execution by the domain of its tenant, or nil.
+func barred(f lease.Facts, n Name) *Answer {
+	tenant := string(domain.OfTenant(n.Tenant))
+	if a := f.BarredForLong(tenant); a != nil {
+		return &Answer{Code: Rejected, Reason: a.Reason, Detail: a.Detail}
+	}
+	if d := f.Domains.Of(tenant); d != nil && d.UnseenKeys {
+		return &Answer{Code: Rejected, Reason: KeysUnseen, Detail: fmt.Sprintf("%s was taken over, and the other site may have executed this request; "+
+			"an admin who has looked allows requests again: forgeyard domains open '%s' --keys --seen \"<what you saw>\"", d.Pattern, d.Pattern)}
+	}
+	return nil
+}

@@ -1,0 +1,114 @@
+package lease
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// BarredForLong is Barred for what would stand in the way of a handover for long: a reservation, or an
+// idempotency key. It refuses from the moment at which a person has asked for the handover.
+func (f Facts) BarredForLong(text string) *Answer {
+	a := f.Barred(text, false)
+	if d := f.Domains.Of(text); a == nil && d != nil && d.Handover.To != "" {
+		return handingOver(*d)
+	}
+	return a
+}
+
+// Foreign returns the refusal for a scope or pattern all of whose scopes belong to other sites, or nil.
+// For one that has such scopes in part, it names their domains.
+func (f Facts) Foreign(pattern string) (refused *Answer, part string) {
+	if _, err := scope.ParsePattern(pattern); err != nil {
+		return nil, "" // it matches nothing
+	}
+	touched := f.Domains.Touched(pattern)
+	var others []string
+	for _, d := range touched {
+		if d.Site != f.Domains.Site {
+			others = append(others, f.Domains.Elsewhere(string(d.Pattern), d))
+		}
+	}
+	switch {
+	case len(others) == 0 || len(others) < len(touched):
+		return nil, strings.Join(others, ", ")
+	case len(others) == 1:
+		others[0] = f.Domains.Elsewhere(pattern, touched[0])
+	}
+	refused = &Answer{Code: Rejected, Reason: OtherSite, Detail: strings.Join(others, ", ")}
+	if site := touched[0].Site; !slices.ContainsFunc(touched, func(d domain.Row) bool { return d.Site != site }) {
+		refused.Site = site
+	}
+	return refused, ""
+}
+
+// mayPromise returns the refusal of a promise by its domains, or what its maker must be told. Freezes
+// and drains go along with a domain, so they are possible for as long as the site owns it.
+func (f Facts) mayPromise(r reservation.Reservation) (refused *Answer, note string) {
+	if r.Kind == reservation.Units {
+		return f.BarredForLong(r.On), ""
+	}
+	refused, part := f.Foreign(r.On)
+	if part != "" {
+		note = "it does not hold at other sites, so freeze there too: " + part
+	}
+	return refused, note
+}
+
+// liftedHere is what the person must be told who lifts a freeze or drain that another site may have too.
+func (f Facts) liftedHere(r reservation.Reservation) string {
+	refused, part := f.Foreign(r.On)
+	if refused != nil {
+		part = refused.Detail
+	}
+	if part == "" || r.Kind == reservation.Units {
+		return ""
+	}
+	return "it is lifted at this site only: " + part
+}
+
+// Parcel is a part of what comes along with a domain: all that is about one scope, or new freezes and
+// the end of at most one.
+type Parcel struct {
+	Domain domain.Pattern
+	Nonce  string // of the question that the other site has answered
+	From   string // that site
+
+	Ordinal  *uint64 // nil: it stays
+	Add, End []reservation.Reservation
+}
+
+// Unpack stores a parcel, before the site stores that it owns the domain. It is refused unless the
+// question is still open, so a slow replica cannot undo what has happened since the domain came. A
+// repeat changes nothing.
+func Unpack(f Facts, c Case, p Parcel) (Change, Answer) {
+	if d := f.Domains.Of(string(p.Domain)); d == nil || d.Pattern != p.Domain || d.Nonce != p.Nonce || d.Site == f.Domains.Site {
+		return Change{}, reject(InvalidRequest, fmt.Sprintf("the question about %s is not open", p.Domain))
+	}
+	var ch Change
+	why := fmt.Sprintf("%s came from site %s", p.Domain, p.From)
+	for _, seen := range p.End {
+		r, err := c.promised(seen)
+		if err != nil || !r.ExpiresAt.Equal(seen.ExpiresAt) {
+			return Change{}, reject(ReservationConflict, fmt.Sprintf("reservation %s has just changed", seen.ID))
+		}
+		if r, err = r.Release(Authority, why+" without it", f.Stamp()); err == nil {
+			ch, _ = f.promise(ch, c, r, Authority, string(r.Kind)+"-released", r.EndDetail)
+		}
+	}
+	for _, r := range p.Add {
+		if _, err := c.promised(r); err != nil {
+			ch, _ = f.promise(ch, c, r.At(f.Stamp()), Authority, string(r.Kind)+"-made", why+": "+r.String())
+		}
+	}
+	if rec := c.Scope; p.Ordinal != nil && *p.Ordinal != rec.Ordinal {
+		rec.Ordinal = *p.Ordinal
+		line := f.audit(Authority, "ordinal-moved", Lease{Scope: rec.Scope, Epoch: rec.Epoch}, fmt.Sprintf("from %d to %d: %s", c.Scope.Ordinal, rec.Ordinal, why))
+		ch = ch.merge(Change{Scope: &rec, Audit: []Audit{line}})
+	}
+	return ch, Answer{Code: Done, Epoch: c.Scope.Epoch}
+}
