@@ -32,7 +32,7 @@ const (
 type AuditQuery struct {
 	// Scope is a scope, a pattern, or the attempt that has an idempotency key. "*" is everything
 	// that the person may see. Empty is the same with any other filter. Without one it is the
-	// lines about nodes and join tokens, which are for administrators of all tenants.
+	// lines about nodes, join tokens and sites, which are for administrators of all tenants.
 	Scope        string
 	Since, Until time.Time // Since <= time < Until; zero: no bound
 	By           store.Actors
@@ -107,8 +107,16 @@ func (c *Coordinator) audited(ctx context.Context, p access.Person, of string) (
 		rec, err := c.attempt(ctx, p, of)
 		return rec.Name.String(), err
 	}
+	if s, err := scope.Parse(of); err == nil && p.Reads(s) && c.isDomain(s) { // it has lines before its first lease
+		return s.String(), nil
+	}
 	view, err := c.visible(ctx, p, of)
 	return view.Record.Scope.String(), err
+}
+
+func (c *Coordinator) isDomain(s scope.Scope) bool {
+	r := c.cfg.Engine.Domains().Map().Of(s.String())
+	return r != nil && string(r.Pattern) == s.String()
 }
 
 func (q AuditQuery) check() error {
