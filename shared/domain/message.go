@@ -88,6 +88,9 @@ func (s State) knows(site string) error {
 	if !s.InUse() {
 		return Refuse(NoSites, "this authority has no other site; begin with `forgeyard sites add`")
 	}
+	if site == s.Site {
+		return Refuse(UnknownSite, "%s is this site itself; the others are %v", site, s.PeerNames())
+	}
 	if _, ok := s.Peer(site); !ok {
 		return Refuse(UnknownSite, "site %s does not know a site %.64q; it knows %v", s.Site, site, s.PeerNames())
 	}

@@ -60,7 +60,7 @@ func (s *Sites) LearnAnswer(ctx context.Context, r *pb.ReadLetterRequest) (*pb.L
 			return nil, err
 		}
 		got, err := s.Service.Learn(ctx, answer)
-		out := &pb.LearnAnswerResponse{From: answer.From, Counted: patternTexts(got.Counted), Ignored: patternTexts(got.Ignored)}
+		out := &pb.LearnAnswerResponse{From: answer.From, Counted: patternTexts(got.Counted), Ignored: patternTexts(got.Ignored), AskAgain: s.Service.Wishes(answer.From)}
 		for _, pattern := range slices.Sorted(maps.Keys(got.Waits)) {
 			out.Waits = append(out.Waits, &pb.DomainWarning{Pattern: string(pattern), Text: got.Waits[pattern]})
 		}

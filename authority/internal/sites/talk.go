@@ -92,6 +92,12 @@ func (s *Service) Peers() []string {
 	return nil
 }
 
+// Wishes reports whether a question to another site is open, as this replica has read the state last.
+func (s *Service) Wishes(site string) bool {
+	m := s.cache.Map()
+	return m != nil && m.Wishes(site)
+}
+
 // Talk asks another site if that is due: after a change, while a wish is open, and now and then. Call
 // it every domain.AttendEvery for each of Peers. It logs a failure, and the end of it.
 func (s *Service) Talk(ctx context.Context, site string) {

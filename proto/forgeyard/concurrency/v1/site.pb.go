@@ -1105,7 +1105,7 @@ func (x *DomainWarning) GetText() string {
 type ListOverlapRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Pattern       string                 `protobuf:"bytes,1,opt,name=pattern,proto3" json:"pattern,omitempty"` // A scope, or a pattern that ends with its only *.
-	Since         *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"`     // If absent, the take-over decides.
+	Since         *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"`     // Leases that had not ended then, also without a take-over.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1156,9 +1156,9 @@ func (x *ListOverlapRequest) GetSince() *timestamppb.Timestamp {
 
 type ListOverlapResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Leases        []*OverlapLease        `protobuf:"bytes,1,rep,name=leases,proto3" json:"leases,omitempty"`
-	Since         *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"` // From when on leases are listed.
-	More          bool                   `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`  // True if there are more. Ask for a more exact pattern or a later time.
+	Leases        []*OverlapLease        `protobuf:"bytes,1,rep,name=leases,proto3" json:"leases,omitempty"` // At most 200, the newest first.
+	Since         *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"`   // From when on leases are listed.
+	More          bool                   `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`    // True if leases or effects were left out. Ask for a more exact pattern or a later time.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1214,11 +1214,11 @@ func (x *ListOverlapResponse) GetMore() bool {
 	return false
 }
 
-// OverlapLease is a lease that was valid here while another site owned its scope.
+// OverlapLease is a lease that may have been in use while another site owned its scope.
 type OverlapLease struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Lease         *Lease                 `protobuf:"bytes,1,opt,name=lease,proto3" json:"lease,omitempty"`
-	Effects       []*ReportedEffect      `protobuf:"bytes,2,rep,name=effects,proto3" json:"effects,omitempty"` // Those that its node has reported.
+	Effects       []*ReportedEffect      `protobuf:"bytes,2,rep,name=effects,proto3" json:"effects,omitempty"` // At most 50 that its node has reported, those without an outcome first.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1915,10 +1915,11 @@ func (x *ReadLetterRequest) GetLetter() string {
 
 type LearnAnswerResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	From          string                 `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`       // The site that has answered.
-	Counted       []string               `protobuf:"bytes,2,rep,name=counted,proto3" json:"counted,omitempty"` // The domains whose open question it has answered.
-	Ignored       []string               `protobuf:"bytes,3,rep,name=ignored,proto3" json:"ignored,omitempty"` // The domains whose question is not open any more.
-	Waits         []*DomainWarning       `protobuf:"bytes,4,rep,name=waits,proto3" json:"waits,omitempty"`     // The domains that the other site has not answered for, and why.
+	From          string                 `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`                          // The site that has answered.
+	Counted       []string               `protobuf:"bytes,2,rep,name=counted,proto3" json:"counted,omitempty"`                    // The domains whose open question it has answered.
+	Ignored       []string               `protobuf:"bytes,3,rep,name=ignored,proto3" json:"ignored,omitempty"`                    // The domains whose question is not open any more.
+	Waits         []*DomainWarning       `protobuf:"bytes,4,rep,name=waits,proto3" json:"waits,omitempty"`                        // The domains that the other site has not answered for, and why.
+	AskAgain      bool                   `protobuf:"varint,5,opt,name=ask_again,json=askAgain,proto3" json:"ask_again,omitempty"` // True if a question is still open, such as that for a domain that was news.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1979,6 +1980,13 @@ func (x *LearnAnswerResponse) GetWaits() []*DomainWarning {
 		return x.Waits
 	}
 	return nil
+}
+
+func (x *LearnAnswerResponse) GetAskAgain() bool {
+	if x != nil {
+		return x.AskAgain
+	}
+	return false
 }
 
 var File_forgeyard_concurrency_v1_site_proto protoreflect.FileDescriptor
@@ -2118,12 +2126,13 @@ const file_forgeyard_concurrency_v1_site_proto_rawDesc = "" +
 	"\x04from\x18\x02 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x03 \x01(\tR\x02to\"+\n" +
 	"\x11ReadLetterRequest\x12\x16\n" +
-	"\x06letter\x18\x01 \x01(\tR\x06letter\"\x9c\x01\n" +
+	"\x06letter\x18\x01 \x01(\tR\x06letter\"\xb9\x01\n" +
 	"\x13LearnAnswerResponse\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x18\n" +
 	"\acounted\x18\x02 \x03(\tR\acounted\x12\x18\n" +
 	"\aignored\x18\x03 \x03(\tR\aignored\x12=\n" +
-	"\x05waits\x18\x04 \x03(\v2'.forgeyard.concurrency.v1.DomainWarningR\x05waits2\x85\x0e\n" +
+	"\x05waits\x18\x04 \x03(\v2'.forgeyard.concurrency.v1.DomainWarningR\x05waits\x12\x1b\n" +
+	"\task_again\x18\x05 \x01(\bR\baskAgain2\x85\x0e\n" +
 	"\vSiteService\x12d\n" +
 	"\tListSites\x12*.forgeyard.concurrency.v1.ListSitesRequest\x1a+.forgeyard.concurrency.v1.ListSitesResponse\x12`\n" +
 	"\aAddSite\x12).forgeyard.concurrency.v1.MeetSiteRequest\x1a*.forgeyard.concurrency.v1.MeetSiteResponse\x12a\n" +

@@ -61,8 +61,8 @@ type SiteServiceClient interface {
 	GetDomain(ctx context.Context, in *GetDomainRequest, opts ...grpc.CallOption) (*DomainResponse, error)
 	// ListDomainWarnings asks the other sites, and lists what would go wrong after a take-over.
 	ListDomainWarnings(ctx context.Context, in *ListDomainWarningsRequest, opts ...grpc.CallOption) (*ListDomainWarningsResponse, error)
-	// ListOverlap lists the leases that this site has granted or renewed after another one took their
-	// domain over, with their effects.
+	// ListOverlap lists the leases of this site that had not ended when it was said to be down, in domains
+	// that another site has taken over. It has their effects too.
 	ListOverlap(ctx context.Context, in *ListOverlapRequest, opts ...grpc.CallOption) (*ListOverlapResponse, error)
 	// HandOver begins to move a domain to another site, and answers at once. Nothing new is granted,
 	// holders finish, and then the domain moves. GetDomain shows how far it is.
@@ -289,8 +289,8 @@ type SiteServiceServer interface {
 	GetDomain(context.Context, *GetDomainRequest) (*DomainResponse, error)
 	// ListDomainWarnings asks the other sites, and lists what would go wrong after a take-over.
 	ListDomainWarnings(context.Context, *ListDomainWarningsRequest) (*ListDomainWarningsResponse, error)
-	// ListOverlap lists the leases that this site has granted or renewed after another one took their
-	// domain over, with their effects.
+	// ListOverlap lists the leases of this site that had not ended when it was said to be down, in domains
+	// that another site has taken over. It has their effects too.
 	ListOverlap(context.Context, *ListOverlapRequest) (*ListOverlapResponse, error)
 	// HandOver begins to move a domain to another site, and answers at once. Nothing new is granted,
 	// holders finish, and then the domain moves. GetDomain shows how far it is.

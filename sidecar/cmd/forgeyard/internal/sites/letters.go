@@ -20,7 +20,7 @@ import (
 const (
 	lettersHelp = "Sites without a link exchange a question and its answer as files. Both are signed, and hold no secret.\n" +
 		"An answer counts only for the question that is open: a site that came back in between has to ask anew.\n" +
-		"The file - is standard input."
+		"A domain that is new to the site that asks takes two rounds; `learn` says so. The file - is standard input."
 	lettersExample = "  east$ forgeyard domains ask west > question\n" +
 		"  west$ forgeyard domains answer question > answer\n" +
 		"  east$ forgeyard domains learn answer"
@@ -124,7 +124,7 @@ func learnt(g *show.Grid, got *pb.LearnAnswerResponse) {
 	for _, w := range got.GetWaits() {
 		g.Row(w.GetPattern(), "not answered: "+w.GetText())
 	}
-	if len(got.GetIgnored())+len(got.GetWaits()) > 0 {
-		g.Line("If a domain still waits, ask anew: forgeyard domains ask %s", got.GetFrom())
+	if got.GetAskAgain() {
+		g.Line("A question is still open, so the files have to travel once more: forgeyard domains ask %s", got.GetFrom())
 	}
 }
