@@ -138,6 +138,7 @@ func TestAPersonMovesADomainAndTakesItBackByThePages(t *testing.T) {
 	require.Equal(t, 1, strings.Count(v.open("/audit").Text(), "took over"))
 
 	v.sees("/leases", europe+" waits for a person")
+	require.NotContains(t, v.open("/").Text(), "Nothing needs you")
 	lookAtEverySitePage(t, east)
 	v.gets("State ok", v.click(v.open(about("/domain", europe)), "Open it"), "Open it", "scopes", "on", "seen", hostile, "name", europe)
 	require.NotContains(t, v.open("/leases").Text(), "waits for a person")
@@ -146,6 +147,8 @@ func TestAPersonMovesADomainAndTakesItBackByThePages(t *testing.T) {
 	require.NoError(t, east.authority.Restart(t.Context()))
 	v.sees("/nodes", "east came back and has no answer from west")
 	lookAtEverySitePage(t, east)
+	all := v.click(v.sees("/sites", "If west is down"), "If west is down")
+	require.Contains(t, v.press(all, "Check", word...).Text(), "east owns 1 domain "+europe)
 	require.NoError(t, west.authority.Restart(t.Context()))
 	there := west.admin()
 	lost := there.sees(about("/domain", europe), "The other site was said to be down since")
