@@ -145,6 +145,14 @@ func (d *Dashboard) overlap(r *request) (view, error) {
 	return view{Template: "overlap", Nav: "sites", Data: data}, err
 }
 
+// UnseenDomainOf returns the domain of a scope if nobody has opened it since its take-over, or nil.
+func (r *request) UnseenDomainOf(s scope.Scope) *sites.Domain {
+	if d := r.d.Sites.Covering(r.Person, s); d != nil && d.Unseen != 0 {
+		return d
+	}
+	return nil
+}
+
 // DomainOf returns the domain of a scope if it keeps requests from being granted here, or nil.
 func (r *request) DomainOf(name any) *sites.Domain {
 	s, err := scope.Parse(fmt.Sprint(name))
