@@ -16,6 +16,7 @@ func (s State) Answer(f Facts, q Message) (Change, Message, error) {
 	}
 	e := s.edit(f)
 	e.receive(q)
+	e.outgrow(q)
 	nonces, waits := map[Pattern]string{}, map[Pattern]string{}
 	for _, d := range q.Domains {
 		if e.hear(q.From, d); d.Wish == Keep {
@@ -59,9 +60,19 @@ func (e *edit) answer(q Message, d Entry) (waits string) {
 		}
 	}
 	r, _ = e.Row(d.Pattern)
+	r = e.wary(q.From, r, d)
 	r.Nonce, r.Answered = e.f.Nonce, question // an answer to its own question could cross this one (S6)
 	e.put(r)
 	return ""
+}
+
+// wary makes a site without a part in the domain ask back, if the owner has lost its history. A message
+// from the lost time may still arrive, and name this site as a standby of which the owner knows nothing.
+func (e *edit) wary(from string, r Row, d Entry) Row {
+	if d.Restored && !d.Serves && !r.Involves(e.Site) && !r.Restored.Has(from) {
+		r.Restored = namesOf(append(r.Restored.List(), from))
+	}
+	return r
 }
 
 // cede writes the generation under which the asker owns the domain, or says why it has to wait.

@@ -3,6 +3,8 @@ package domain
 import (
 	"slices"
 	"time"
+
+	"github.com/forgeyard/concurrency/shared/epoch"
 )
 
 // Wish is what a question asks about one domain.
@@ -26,6 +28,8 @@ type Message struct {
 
 	Silence time.Duration `json:"silence"` // of the sender
 	Knows   time.Duration `json:"knows"`   // the silence of the receiver, as the sender has stored it
+
+	Used epoch.Generation `json:"used,omitempty"` // in a Greeting: the sender has granted up to this one
 
 	Domains []Entry `json:"domains"`
 }

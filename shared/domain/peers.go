@@ -80,7 +80,21 @@ func (e *edit) meet(m Meeting) error {
 
 // Greeting is the question of a site that is about to join. Its answer lists the domains.
 func Greeting(f Facts, m Meeting) Message {
-	return Message{From: m.Own, To: m.Card.Name, Founder: m.Card.Founder, Now: f.Now, Silence: f.Silence}
+	return Message{From: m.Own, To: m.Card.Name, Founder: m.Card.Founder, Now: f.Now, Silence: f.Silence, Used: f.Generation}
+}
+
+// outgrow raises the domains above the generations of a site that is about to join (S2). Its first question
+// would come too late for a domain that is made before it.
+func (e *edit) outgrow(q Message) {
+	if q.Used >= epoch.MaxGeneration || ahead(q.Used, e.f.Now) { // Join refuses that (S13)
+		return
+	}
+	for _, r := range e.Rows {
+		if r.Serves(e.Site) && (r.Standby == "" || r.Standby == q.From) && r.Generation <= q.Used {
+			r.Generation = q.Used + 1
+			e.put(r)
+		}
+	}
 }
 
 // Join takes over the domains of the answer to a Greeting. From then on this site owns only what it was
