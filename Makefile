@@ -93,6 +93,7 @@ fuzz: ## What reads other people's input gets random input, six targets at a tim
 .PHONY: model
 model: ## The exhaustive search over the real core and rules, with its bounds; guards taken out one by one (LONG=1: larger bounds, every guard)
 	LONG=$(LONG) $(GO) test -count=1 -timeout=30m -v ./e2e/model | grep -E 'states|^(ok|FAIL|panic)|--- FAIL'
+	LONG=$(LONG) $(GO) test -count=1 -timeout=30m -v ./e2e/sitemodel | grep -E 'states|=> |^(ok|FAIL|panic)|--- FAIL'
 	LONG=$(LONG) $(GO) test -count=1 -timeout=90m -v ./e2e/mutants | grep -E 'without|^(ok|FAIL|panic)|--- FAIL|survived'
 
 .PHONY: lint
@@ -132,7 +133,7 @@ browser: build $(DRIVER)/node_modules ## Drive every page of the dashboard in Ch
 e2e: build $(BIN)/demo $(DRIVER)/node_modules ## Tests on clusters of real processes (LONG=1: the long forms)
 	@deploy/deps install e2e
 	@FORGEYARD_BIN=$(BIN) LONG=$(LONG) FORMAT=$(if $(LONG),standard-verbose,pkgname) GO="$(GO)" TEST_FLAGS="-p=2 -parallel=3 -timeout=60m -skip=TestTorture" \
-		.ci/test $$($(GO) list ./e2e/... | grep -v '/e2e/\(clients\|model\|mutants\|sim\|sim/.*\)$$')
+		.ci/test $$($(GO) list ./e2e/... | grep -v '/e2e/\(clients\|model\|sitemodel\|mutants\|sim\|sim/.*\)$$')
 
 .PHONY: clients
 clients: build $(BIN)/demo ## kubectl, aws, git, npm, others and deploy/jobs against real servers (LONG=1: Go libraries and zot too; UPDATE=1: write the table of docs/providers.md)

@@ -1,0 +1,88 @@
+package mutants_test
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+const (
+	sitemodel   = "./e2e/sitemodel"
+	transcripts = sitemodel + " -run=TestTranscripts/^"
+	siteSearch  = sitemodel + " -run=TestSitesKeepTheirPromisesInEveryOrder/^"
+	yardSearch  = sitemodel + " -run=TestS4_"
+)
+
+// transcript names a file of e2e/sitemodel/testdata.
+func transcript(name string) string { return transcripts + name + "$" }
+
+// searched names a run of e2e/sitemodel.
+func searched(name string) string { return siteSearch + strings.ReplaceAll(name, " ", "_") + "$" }
+
+// siteRules are the rules that sites cannot do without, each with the story that shows why.
+func siteRules() []mutant {
+	return []mutant{
+		{"S3: a site asks after its start", "shared/domain/comeback.go", `r.Unconfirmed = r.Site == e.Site && r.Standby != ""`, "", transcript("s3-asks-after-its-start")},
+		{"S4: every start is noticed", "authority/internal/sites/attend.go", "if err != nil || (!down && !r.Stale()) {", "if err != nil || !r.Stale() {\ns.cache.SetPresence(s.cache.Presence().CameBack(asked))", transcript("s4-every-start-is-noticed")},
+		{"S3: no renewals before the answer", "shared/domain/lookup.go", " || (r.Exit == NoExit && !r.Serves(s.Site))", "", transcript("s3-no-renewals-before-the-answer")},
+		{"S2: a generation rises by the other site's word only", "shared/lease/domain.go", "return d.Generation", "return max(d.Generation, f.Generation)", transcript("s2-rises-by-the-other-sites-word")},
+		{"S5: write before answering", "authority/internal/sites/letter.go", "\tif err != nil {\n\t\treturn Letter{}, err\n\t}\n\ts.heard(ctx, q.From)", "\tif err != nil && !a.Answers {\n\t\treturn Letter{}, err\n\t}\n\ts.heard(ctx, q.From)", transcript("s5-write-before-answering")},
+		// The commit of a handover also notes that no lease is left, so this removes the check of S5 too.
+		{"S5 and S7: own holders first", "shared/domain/handover.go", "case empty && r.Handover.Sealed:", "case true:", transcript("s7-own-holders-first")},
+		{"S5: forgotten holders first", "shared/domain/answer.go", " || e.f.Pausing:", ":", transcript("s5-forgotten-holders-first")},
+		{"S6: a start forgets what was asked", "shared/domain/comeback.go", `r.Nonce, r.Answered = f.Nonce, ""`, `r.Answered = ""`, transcript("s6-a-start-forgets")},
+		{"S6: who answers forgets what was asked", "shared/domain/answer.go", "r.Nonce, r.Answered = e.f.Nonce, question", "r.Answered = question", transcript("s6-who-answers-forgets")},
+		{"S6: who writes forgets what was asked", "shared/domain/change.go", `r.Nonce, r.Answered, r.Offered = e.f.Nonce, "", false`, `if r.Answered, r.Offered = "", false; r.Nonce == "" { r.Nonce = e.f.Nonce }`, transcript("s6-who-writes-forgets")},
+		// Both guards: whatever an answer or a write does to the row, its nonce stays.
+		{"S6: who answers or writes forgets what was asked, clocks still", "shared/domain/change.go", "\t\te.Rows[i] = r\n", "\t\tif e.Starts == e.before.Starts {\nr.Nonce = e.Rows[i].Nonce\n}\ne.Rows[i] = r\n", transcript("s6-crossed-answers")},
+		{"S8: the pause after a take-over", "shared/domain/lookup.go", "case r.Pause.For > 0:", "case false:", transcript("s8-the-pause")},
+		{"S8: the other site's ttl in that pause", "shared/domain/takeover.go", "max(r.Pause.For, p.Silence)", "min(e.f.Silence, p.Silence)", transcript("s8-the-other-sites-ttl")},
+		{"S8: only the standby takes over", "shared/domain/takeover.go", "|| !r.Involves(s.Site) ||", "||", transcript("s8-only-the-standby")},
+		{"S9: a restored standby hears first", "shared/domain/takeover.go", `(r.Restored.Has(other) || other == "")`, `other == ""`, transcript("s9-a-restored-standby-hears-first")},
+		{"S4: a row says whether its replica is in", "authority/internal/sites/attend.go", "s.replica.Incarnation, mark)", "s.replica.Incarnation, domain.Mark{In: true, Renewals: uint64(asked)})", transcript("s4-a-row-says-whether-it-is-in")},
+		{"S4: the row moves twice", "shared/domain/presence.go", "w.moves >= 2", "w.moves >= 1", transcript("s4-the-row-moves-twice")},
+		// Both guards: the look has no end, and the replica is in from its last renewal.
+		{"S4: while the replica looks", "shared/domain/presence.go", "next.began = p.began", "", transcript("s4-while-the-replica-looks")},
+	}
+}
+
+// furtherSiteRules are about restores, domains inside domains, third sites and changed configurations.
+func furtherSiteRules() []mutant {
+	return []mutant{
+		{"S9: the outside memory is put back", "shared/domain/comeback.go", "e.recall(remembered)", "e.Serial = remembered.Serial", transcript("s9-the-outside-memory")},
+		{"S9: without that memory the owner waits for every site", "shared/domain/comeback.go", "(r.Blind || blind)", "r.Blind", transcript("s9-restored-without-a-memory")},
+		{"S8: a longer ttl is told to the standby first", "shared/lease/domain.go", "ok && silence > standby.Told", "ok && false", transcript("s8-a-longer-ttl-is-told-first")},
+		{"S10: scopes are closed until somebody has looked", "shared/domain/takeover.go", "r.Unseen = g\n", "\n", transcript("s10-closed-until-somebody-has-looked")},
+		{"S1: a new domain is split off before anything is learnt", "shared/domain/hear.go", "\t\te.write(r)\n", "\t\te.write(Row{Claim: d.Claim})\n", searched("a domain inside a domain")},
+		{"S7: nothing is granted after the last look", "shared/domain/handover.go", "empty && r.Handover.Sealed:", "empty:", searched("planned")},
+		{"S5: only the standby cedes a domain", "shared/domain/answer.go", `case r.Standby != e.Site && r.Standby != "":`, "case false:", searched("three sites")},
+		{"S11: no new standby during the pause of a take-over", "shared/domain/handover.go", "case r.Pause.For > 0:", "case false:", searched("three sites, destroyed")},
+		{"S2: a site that may not be the owner raises nothing", "shared/domain/comeback.go", "!r.alone(e.Site) || r.Blind", "!r.alone(e.Site)", searched("three sites, restored after a move")},
+		{"S9: a site asks back if the owner has lost its history", "shared/domain/answer.go", "r = e.wary(q.From, r, d)", "", searched("restored from before a standby, without it")},
+		{"S2: domains rise above a site that joins", "shared/domain/answer.go", "e.outgrow(q)", "", searched("joining")},
+		{"S4: a replica is in from when it asked", "shared/domain/presence.go", "Presence{in: true, since: asked, renewals: wrote.Renewals}", "Presence{in: true, since: answered, renewals: wrote.Renewals}", yardSearch},
+	}
+}
+
+var brokenPromise = regexp.MustCompile(`=> ([^|\n]+)`)
+
+// TestSitesBreakAPromiseWithoutEachRule prints one line for each rule, with the promise that breaks.
+func TestSitesBreakAPromiseWithoutEachRule(t *testing.T) {
+	list := append(siteRules(), furtherSiteRules()...)
+	require.Len(t, siteRules(), 18)
+	p := build(t, list)
+	out, err := p.run(t, mutant{tests: transcripts})
+	require.NoError(t, err, "without any mutant the transcripts must pass:\n%s", out)
+	for _, m := range list {
+		t.Run(m.guard, func(t *testing.T) {
+			out, err := p.run(t, m)
+			require.Error(t, err, "survived: %s without %q", m.file, m.old)
+			broken := brokenPromise.FindStringSubmatch(out)
+			require.NotNil(t, broken, "survived: a promise must break, not only an answer differ:\n%s", out)
+			_, test, _ := strings.Cut(m.tests, "-run=")
+			t.Logf("without %q: %s (%s)", m.guard, strings.TrimSpace(broken[1]), strings.NewReplacer("^", "", "$", "").Replace(test))
+		})
+	}
+}

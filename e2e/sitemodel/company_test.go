@@ -1,0 +1,239 @@
+package sitemodel_test
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/authority/inmemory"
+	"github.com/forgeyard/concurrency/authority/store/memory"
+	"github.com/forgeyard/concurrency/shared/clock/clocktest"
+	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/policy"
+)
+
+const (
+	shared       = "acme/*" // the domain of every transcript
+	freeScope    = "acme/custom:x"
+	closingScope = "acme/environment:prod"
+	eastMaxTTL   = 3 * time.Minute
+	westMaxTTL   = time.Minute
+	saidToBeDown = time.Minute
+	firstReplica = "one"
+)
+
+// company is two real authorities, the link between them, their nodes and the judge.
+type company struct {
+	t       *testing.T
+	ctx     context.Context
+	elapsed time.Duration
+	sites   []*site
+	cut     bool
+	letters map[string]inmemory.Letter
+	nodes   []*node
+	base    epoch.Generation // transcripts count generations from here
+	judge   judge
+}
+
+type site struct {
+	name     string
+	clock    *clocktest.Manual
+	db       *inmemory.Database
+	away     bool // the database
+	replicas []*replica
+	backup   backup
+}
+
+type backup struct {
+	db    memory.Snapshot
+	files files
+}
+
+// files are what a replica keeps on its own disk.
+type files struct {
+	outside memory.Outside
+	domains inmemory.DomainMemory
+}
+
+type replica struct {
+	*inmemory.Replica // nil: it is down
+	name              string
+	site              *site
+	maxTTL            time.Duration
+	files             files
+
+	frozen    bool // it does only what the transcript says
+	failWrite bool // its next change of the domains
+	hold      func(struct{}) bool
+	arrive    func()
+}
+
+// newCompany returns east and west, which know each other. East owns everything, without a standby.
+func newCompany(t *testing.T) *company {
+	c := &company{t: t, ctx: t.Context(), letters: map[string]inmemory.Letter{}}
+	for _, name := range []string{"east", "west"} {
+		s := &site{name: name, clock: clocktest.New(time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC))}
+		s.db = inmemory.NewDatabase(inmemory.DatabaseConfig{Now: s.clock.Now})
+		c.sites = append(c.sites, s)
+		c.start(s.replica(firstReplica))
+	}
+	east, west := c.sites[0].replicas[0], c.sites[1].replicas[0]
+	c.meet("west", east.Sites.AddSite)
+	c.meet("east", west.Sites.JoinSite)
+	c.pass(2 * time.Second)
+	c.base = east.History().Generation
+	return c
+}
+
+// replica finds one, or adds one that is down.
+func (s *site) replica(name string) *replica {
+	for _, r := range s.replicas {
+		if r.name == name {
+			return r
+		}
+	}
+	r := &replica{name: name, site: s, maxTTL: map[string]time.Duration{"east": eastMaxTTL, "west": westMaxTTL}[s.name]}
+	s.replicas = append(s.replicas, r)
+	return r
+}
+
+func (c *company) site(name string) *site {
+	for _, s := range c.sites {
+		if s.name == name {
+			return s
+		}
+	}
+	return nil
+}
+
+func admin() inmemory.Person { return inmemory.Admin("admin") }
+
+func (c *company) meet(other string, call func(context.Context, inmemory.Person, inmemory.Introduction) (inmemory.Met, error)) {
+	in := inmemory.Introduction{Name: other, Address: "https://" + other}
+	met, err := call(c.ctx, admin(), in)
+	require.NoError(c.t, err)
+	in.Code = met.Code
+	_, err = call(c.ctx, admin(), in)
+	require.NoError(c.t, err)
+}
+
+func (c *company) start(r *replica) {
+	timing, rules := inmemory.DefaultTiming(), policy.DefaultConfig()
+	timing.MaxTTL = r.maxTTL
+	rules.Rules = []policy.Rule{{Match: shared, MaxTTL: r.maxTTL}, {Match: freeScope, OnUncleanEnd: lease.FreeAfter}}
+	var err error
+	r.Replica, err = inmemory.New(inmemory.Config{
+		Database: r.site.db, Clock: r.site.clock, Timing: timing, Policy: rules, Hook: r.hook,
+		Site: r.site.name, Link: c, Outside: &r.files.outside, Domains: &r.files.domains,
+	})
+	require.NoError(c.t, err)
+	require.NoError(c.t, r.Start(c.ctx))
+	require.NoError(c.t, r.Sites.Attend(c.ctx))
+}
+
+func (r *replica) stop() {
+	if r.Replica != nil {
+		r.Kill()
+	}
+	r.Replica = nil
+}
+
+var (
+	errAway   = errors.New("the database does not answer")
+	errNoLink = errors.New("no link")
+)
+
+func (r *replica) hook(p memory.Point) error {
+	switch {
+	case p.Step != memory.StepBegin:
+	case r.site.away:
+		return errAway
+	case r.failWrite && p.Call == "SaveSites":
+		r.failWrite = false
+		return errAway
+	case r.hold != nil && p.Call == "Attend":
+		r.hold(struct{}{})
+	}
+	return nil
+}
+
+// sendRenewal lets Attend run until its renewal has left for the database.
+func (r *replica) sendRenewal(ctx context.Context) {
+	next, finish := iter.Pull(func(yield func(struct{}) bool) {
+		r.hold = yield
+		_ = r.Sites.Attend(ctx) // the transcript shows what came of it
+	})
+	next()
+	r.hold, r.arrive = nil, finish
+}
+
+// serving returns a replica that takes calls, or nil.
+func (s *site) serving() *replica {
+	for _, r := range s.replicas {
+		if r.Replica != nil && !r.frozen {
+			return r
+		}
+	}
+	return nil
+}
+
+func (c *company) reach(address string) (*replica, error) {
+	if r := c.site(strings.TrimPrefix(address, "https://")).serving(); r != nil && !c.cut {
+		return r, nil
+	}
+	return nil, errNoLink
+}
+
+func (c *company) Hello(ctx context.Context, address string) (domain.Card, error) {
+	r, err := c.reach(address)
+	if err != nil {
+		return domain.Card{}, err
+	}
+	return r.Sites.Hello(ctx)
+}
+
+func (c *company) Ask(ctx context.Context, to domain.Peer, q inmemory.Letter) (inmemory.Letter, error) {
+	r, err := c.reach(to.Address)
+	if err != nil {
+		return inmemory.Letter{}, err
+	}
+	return r.Sites.Answer(ctx, q)
+}
+
+// pass lets time pass, with the periodic work of the replicas and the heartbeats of the nodes.
+func (c *company) pass(d time.Duration) {
+	for ; d > 0; d -= domain.AttendEvery {
+		c.elapsed += domain.AttendEvery
+		for _, s := range c.sites {
+			s.clock.Advance(domain.AttendEvery)
+		}
+		for _, s := range c.sites {
+			for _, r := range s.replicas {
+				if r.Replica != nil && !r.frozen {
+					r.round(c.ctx)
+				}
+			}
+		}
+		for _, n := range c.nodes {
+			c.beat(n)
+		}
+		c.judge.look(c)
+	}
+}
+
+// round is that of a running authority, which only logs what fails.
+func (r *replica) round(ctx context.Context) {
+	r.Sweep(ctx)
+	_ = r.Sites.Attend(ctx)
+	for _, other := range r.Sites.Peers() {
+		r.Sites.Talk(ctx, other)
+	}
+	_ = r.Sites.Tend(ctx)
+}

@@ -1,0 +1,53 @@
+package sitemodel
+
+// Config is one search.
+type Config struct {
+	Sites   int // 2 or 3
+	Domains int // 1: only *; 2: people may also make acme/*; 3: and acme/environment:* inside that
+	Begin   Begin
+	Budget  Budget
+	Memory  Memory
+
+	SlowHolders bool // those of every site act for two ticks, not only those of east
+	// FalseWord: people take over from a site that runs. Only the order of epochs is judged, and healing.
+	FalseWord bool
+	// ClocksStill: no wall clock moves. The order of epochs is not judged, unless Order is set.
+	ClocksStill, Order bool
+}
+
+// Begin is how the sites stand before the first move. East owns *.
+type Begin uint8
+
+// The beginnings.
+const (
+	Standby Begin = iota // west is the standby of *
+	Alone                // * has no standby
+	Crossed              // as Standby, and west owns acme/* with east as its standby
+	Joining              // east has added west, which has not joined yet
+)
+
+// Memory says what is left of the outside memory of the domains at a restore.
+type Memory uint8
+
+// The kinds.
+const (
+	KeptOrLost Memory = iota // both are tried
+	Kept
+	Lost
+	Outdated  // it is as old as the backup
+	Unnoticed // and nothing else shows the restore
+)
+
+// Budget is how often each thing may happen. Time, the work of replicas and holders, and questions that are
+// answered at once have no bound.
+type Budget struct {
+	Stops, Restores uint8
+	TakeOvers       uint8
+	Destroyed       uint8 // take-overs from a site that never starts again
+	Handovers       uint8
+	Cancels         uint8 // of handovers
+	Standbys        uint8 // are named or let go
+	Letters         uint8 // questions which, like their answers, are lost or arrive late
+	Repeats         uint8 // a letter arrives once more
+	Files           uint8 // letters that ask anew for every domain of the other site
+}

@@ -1,0 +1,122 @@
+//go:build !race
+
+package sitemodel_test
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/sitemodel"
+)
+
+type (
+	config = sitemodel.Config
+	budget = sitemodel.Budget
+)
+
+// run is a search with its short bounds and those of LONG=1.
+type run struct {
+	name        string
+	config      config
+	short, long budget
+}
+
+func runs() []run {
+	two, three := config{Sites: 2, Domains: 1}, config{Sites: 3, Domains: 1}
+	still := config{Sites: 2, Domains: 1, ClocksStill: true}
+	nested := config{Sites: 2, Domains: 2}
+	joining := config{Sites: 2, Domains: 2, Begin: sitemodel.Joining, Memory: sitemodel.Kept}
+	alone := func(domains int, m sitemodel.Memory) config {
+		return config{Sites: 2, Domains: domains, Begin: sitemodel.Alone, Memory: m}
+	}
+	return []run{
+		{"planned", two, budget{Stops: 1, Handovers: 2, Letters: 1, Repeats: 1}, budget{Stops: 1, Handovers: 2, Letters: 3, Repeats: 1}},
+		{"planned, by files", two, budget{Handovers: 2, Cancels: 1, Files: 2}, budget{Stops: 1, Handovers: 2, Cancels: 1, Files: 2, Repeats: 1}},
+		{"unplanned", two, budget{Stops: 3, TakeOvers: 2, Letters: 1}, budget{Stops: 3, TakeOvers: 2, Letters: 1, Files: 1}},
+		{"unplanned, again and again", two, budget{Stops: 4, TakeOvers: 3}, budget{Stops: 4, TakeOvers: 3, Letters: 1}},
+		{"unplanned, clocks still", still, budget{Stops: 2, TakeOvers: 2, Letters: 1}, budget{Stops: 3, TakeOvers: 2, Letters: 1, Repeats: 1}},
+		{"a false word", config{Sites: 2, Domains: 1, FalseWord: true}, budget{Stops: 1, TakeOvers: 2, Letters: 1}, budget{Stops: 2, TakeOvers: 2, Letters: 1}},
+		{"restored, and a take-over", two, budget{Stops: 1, Restores: 1, TakeOvers: 1, Letters: 1}, budget{Stops: 2, Restores: 1, TakeOvers: 1, Letters: 1, Repeats: 1}},
+		{"restored, and a handover", two, budget{Restores: 1, Handovers: 1, Letters: 2}, budget{Stops: 1, Restores: 1, Handovers: 1, Letters: 2}},
+		{"restored, and a handover, clocks still", still, budget{Restores: 1, Handovers: 1, Letters: 1, Repeats: 1}, budget{Restores: 1, Handovers: 2, Letters: 2, Repeats: 1}},
+		{"restored, and both", two, budget{Stops: 1, Restores: 1, TakeOvers: 1, Handovers: 1}, budget{Stops: 1, Restores: 1, TakeOvers: 1, Handovers: 1, Letters: 1}},
+		{"restored twice, and a take-over", two, budget{Stops: 1, Restores: 2, TakeOvers: 1}, budget{Stops: 1, Restores: 2, TakeOvers: 1, Handovers: 1}},
+		{"restored twice, and a handover", two, budget{Restores: 2, Handovers: 1}, budget{Restores: 2, Handovers: 1, Letters: 1}},
+		{"restored twice, and no standby", two, budget{Restores: 2, Standbys: 1}, budget{Restores: 2, Standbys: 2, Letters: 1}},
+		{"without a standby", two, budget{Stops: 1, TakeOvers: 1, Standbys: 2, Letters: 1, Repeats: 1}, budget{Stops: 1, TakeOvers: 1, Standbys: 2, Letters: 2, Repeats: 1}},
+		{"without a standby, restored", two, budget{Restores: 1, Standbys: 1, Letters: 1}, budget{Stops: 1, Restores: 1, TakeOvers: 1, Standbys: 2, Letters: 1}},
+		{"restored from before a standby, with the memory", alone(1, sitemodel.Kept), budget{Stops: 1, Restores: 1, TakeOvers: 1, Standbys: 1}, budget{Stops: 1, Restores: 1, TakeOvers: 1, Handovers: 1, Standbys: 1, Letters: 1}},
+		{"restored from before a standby, without it", alone(1, sitemodel.Lost), budget{Stops: 1, Restores: 1, TakeOvers: 1, Standbys: 1, Letters: 1}, budget{Stops: 1, Restores: 1, TakeOvers: 1, Handovers: 1, Standbys: 1, Letters: 1}},
+		{"restored from before a domain, with the memory", alone(2, sitemodel.Kept), budget{Restores: 1, Handovers: 1, Letters: 1}, budget{Stops: 1, Restores: 1, TakeOvers: 1, Handovers: 1}},
+		{"restored from before a domain, without it", alone(2, sitemodel.Lost), budget{Restores: 1, Handovers: 1, Letters: 1}, budget{Stops: 1, Restores: 1, TakeOvers: 1, Handovers: 1, Letters: 1}},
+		{"destroyed", two, budget{Stops: 1, Restores: 1, Destroyed: 1, Standbys: 1}, budget{Stops: 2, Restores: 1, Destroyed: 1, Handovers: 1, Standbys: 1}},
+		{"two domains", config{Sites: 2, Domains: 2, Begin: sitemodel.Crossed}, budget{Stops: 1, TakeOvers: 1, Handovers: 1, Letters: 1}, budget{Stops: 2, TakeOvers: 2, Handovers: 1}},
+		{"a domain inside a domain", nested, budget{Stops: 1, TakeOvers: 1, Handovers: 1, Standbys: 1}, budget{Stops: 1, TakeOvers: 1, Handovers: 1, Standbys: 1, Letters: 1}},
+		{"a domain inside a domain, restored", nested, budget{Restores: 1, Handovers: 1, Standbys: 1}, budget{Restores: 1, Handovers: 1, Standbys: 1, Letters: 1}},
+		{"a domain inside a domain, clocks still", config{Sites: 2, Domains: 2, ClocksStill: true}, budget{Stops: 1, TakeOvers: 1, Standbys: 1, Letters: 1}, budget{Stops: 2, TakeOvers: 2, Standbys: 1}},
+		{"three levels of domains", config{Sites: 2, Domains: 3}, budget{Handovers: 2, Letters: 1}, budget{Stops: 1, TakeOvers: 1, Handovers: 2}},
+		{"three sites", three, budget{Stops: 1, TakeOvers: 1, Handovers: 2}, budget{Stops: 1, TakeOvers: 1, Handovers: 2, Letters: 1}},
+		{"three sites, late letters", three, budget{Handovers: 2, Letters: 1}, budget{Handovers: 3, Letters: 1, Files: 1}},
+		{"three sites, destroyed", three, budget{Stops: 1, Destroyed: 1, Standbys: 1}, budget{Stops: 2, Destroyed: 1, TakeOvers: 1, Standbys: 1, Handovers: 1}},
+		{"three sites, restored after a move", three, budget{Restores: 1, Handovers: 1}, budget{Restores: 1, Handovers: 1, Letters: 1}},
+		{"three sites, restored after a new standby", three, budget{Restores: 1, Standbys: 2}, budget{Stops: 1, Restores: 1, TakeOvers: 1, Standbys: 2}},
+		{"three sites, a domain inside a domain", config{Sites: 3, Domains: 2}, budget{Handovers: 2}, budget{Handovers: 2, Letters: 1}},
+		{"joining", joining, budget{Handovers: 1, Letters: 1}, budget{Stops: 1, TakeOvers: 1, Handovers: 1, Letters: 1}},
+		{"joining, and a take-over", joining, budget{Stops: 1, TakeOvers: 1, Standbys: 1}, budget{Stops: 2, TakeOvers: 1, Standbys: 1, Handovers: 1}},
+		{"joining, restored", joining, budget{Restores: 1, Handovers: 1}, budget{Restores: 1, Handovers: 1, Letters: 1}},
+	}
+}
+
+func long() bool { return os.Getenv("LONG") != "" }
+
+func safe(t *testing.T, name string, got sitemodel.Result) {
+	t.Logf("%s: %d states", name, got.States)
+	if got.Broken != "" {
+		t.Fatalf("\n%s\n=> %s", strings.Join(got.Story, "\n"), got.Broken)
+	}
+	require.Greater(t, got.States, 100, "the moves must be possible")
+}
+
+func TestSitesKeepTheirPromisesInEveryOrder(t *testing.T) {
+	for _, r := range runs() {
+		if r.config.Budget = r.short; long() {
+			r.config.Budget, r.config.SlowHolders = r.long, true
+		}
+		t.Run(r.name, func(t *testing.T) { safe(t, r.name, sitemodel.Search(r.config)) })
+	}
+}
+
+func TestS4_NoReplicaIsInAfterItsSiteWasDown(t *testing.T) {
+	safe(t, "two replicas of one site", sitemodel.SearchReplicas(long()))
+}
+
+// TestTheSearchFindsEachLimit has what no rule can prevent.
+func TestTheSearchFindsEachLimit(t *testing.T) {
+	for _, limit := range []struct {
+		name, broken string
+		config       config
+	}{
+		{"two take-overs while no clock moves", "an epoch falls",
+			config{Sites: 2, Domains: 1, ClocksStill: true, Order: true, Budget: budget{Stops: 1, TakeOvers: 1}}},
+		{"a restore that nobody notices", "two owners",
+			config{Sites: 2, Domains: 1, Memory: sitemodel.Unnoticed, Budget: budget{Restores: 1}}},
+		{"a restore whose outside memory is as old as the backup", "two sites grant",
+			config{Sites: 2, Domains: 1, Begin: sitemodel.Alone, Memory: sitemodel.Outdated, Budget: budget{Restores: 1, Standbys: 1, Stops: 1, TakeOvers: 1}}},
+		{"a restore from before joining, without the memory", "forgotten that it is a site",
+			config{Sites: 2, Domains: 1, Begin: sitemodel.Joining, Memory: sitemodel.Lost, Budget: budget{Restores: 1}}},
+		{"a restored standby is told --destroyed, and a third site has the domain", "two ",
+			config{Sites: 3, Domains: 1, Memory: sitemodel.Lost, Budget: budget{Stops: 1, Restores: 1, Destroyed: 1, Handovers: 1}}},
+	} {
+		t.Run(limit.name, func(t *testing.T) {
+			if limit.config.Sites == 3 && !long() {
+				t.Skip("needs LONG=1")
+			}
+			got := sitemodel.Search(limit.config)
+			require.Contains(t, got.Broken, limit.broken, "after %d states", got.States)
+			t.Logf("limit, %s: found after %d states\n%s\n%s", limit.name, got.States, strings.Join(got.Story, "\n"), got.Broken)
+		})
+	}
+}

@@ -1,0 +1,241 @@
+package sitemodel
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/lease"
+)
+
+const (
+	maxSites   = 3
+	maxDomains = 3
+)
+
+var (
+	names = [maxSites]string{"east", "west", "north"}
+	// Each pattern lies inside the one before it, and has one scope that the next one does not cover.
+	patterns = [maxDomains]domain.Pattern{domain.Rest, "acme/*", "acme/environment:*"}
+	scopes   = [maxDomains]string{"globex/custom:x", "acme/custom:x", "acme/environment:x"}
+)
+
+func siteOf(name string) uint8        { return uint8(slices.Index(names[:], name)) }
+func domainOf(p domain.Pattern) uint8 { return uint8(slices.Index(patterns[:], p)) }
+
+// The rules only compare nonces. So those of one row are numbered anew after each move.
+const (
+	open  = 1 // the nonce that the row has now
+	stale = 2 // and above: earlier ones
+	fresh = 255
+)
+
+func nonceText(n uint8) string {
+	if n == 0 {
+		return ""
+	}
+	return strconv.Itoa(int(n))
+}
+
+func nonceOf(text string) uint8 {
+	n, _ := strconv.Atoi(text)
+	return uint8(n)
+}
+
+// table numbers values, so that a world is small. Number 0 is the zero value.
+type table[T comparable] struct {
+	numbers map[T]uint32
+	values  []T
+}
+
+func newTable[T comparable]() *table[T] {
+	var zero T
+	return &table[T]{map[T]uint32{zero: 0}, []T{zero}}
+}
+
+func (t *table[T]) number(v T) uint32 {
+	n, ok := t.numbers[v]
+	if !ok {
+		n = uint32(len(t.values))
+		t.numbers[v], t.values = n, append(t.values, v)
+	}
+	return n
+}
+
+// stored is a domain.State.
+type stored struct {
+	state    uint32
+	answered [maxDomains + 1]answered // one more, because a struct without padding is hashed faster
+}
+
+// answered is domain.Row.Answered.
+type answered struct {
+	asker uint8
+	letGo bool
+	nonce uint8
+}
+
+// letter is a domain.Message.
+type letter struct {
+	message uint32
+	nonces  [maxDomains + 1]uint8
+}
+
+type peer struct {
+	name          string
+	silence, told time.Duration
+}
+
+type state struct {
+	site  string
+	peers [maxSites - 1]peer
+	rows  [maxDomains]uint32
+}
+
+type message struct {
+	from, to       uint8
+	answers        bool
+	now            time.Time
+	silence, knows time.Duration
+	used           epoch.Generation
+	entries        [maxDomains]uint32
+}
+
+// view is what the real rules say about the scopes under one state.
+type view struct {
+	renews, wishes bool
+	scopes         [maxDomains]scopeView
+}
+
+type scopeView struct {
+	domain, owner                      uint8
+	generation                         uint16
+	involved, serves, grants, finishes bool
+}
+
+// tables turn the values of package domain into numbers and back. They drop what no rule about
+// owners reads: serials, who decided and why, and what is closed after a take-over.
+type tables struct {
+	rows     *table[domain.Row]
+	entries  *table[domain.Entry]
+	states   *table[state]
+	messages *table[message]
+	views    []view // by the number of the state
+	joining  bool   // only Join reads whether a domain was fetched
+}
+
+func newTables(joining bool) tables {
+	return tables{newTable[domain.Row](), newTable[domain.Entry](), newTable[state](), newTable[message](), []view{{}}, joining}
+}
+
+func plain(c domain.Claim) domain.Claim {
+	c.Unseen, c.UnseenKeys, c.Last = 0, false, domain.Move{}
+	return c
+}
+
+func (t *tables) packState(s domain.State) (out stored) {
+	packed := state{site: s.Site}
+	for i, p := range s.Peers {
+		packed.peers[i] = peer{p.Name, p.Silence, p.Told}
+	}
+	for _, r := range s.Rows {
+		d := domainOf(r.Pattern)
+		if words := strings.Fields(r.Answered); len(words) > 0 {
+			out.answered[d] = answered{siteOf(words[0]), words[1] == string(domain.LetGo), nonceOf(words[2])}
+		}
+		r.Claim, r.Nonce, r.Answered = plain(r.Claim), nonceText(open), ""
+		r.Pause.ID, r.Handover.Move, r.Unfetched = "", domain.Move{}, r.Unfetched && t.joining
+		packed.rows[d] = t.rows.number(r)
+	}
+	if out.state = t.states.number(packed); int(out.state) == len(t.views) {
+		t.views = append(t.views, viewOf(s))
+	}
+	return out
+}
+
+func (t *tables) unpackState(in stored) domain.State {
+	if in.state == 0 {
+		return domain.State{}
+	}
+	packed := t.states.values[in.state]
+	s := domain.State{Site: packed.site, Founder: names[0], Serial: 1}
+	for _, p := range packed.peers {
+		if p.name != "" {
+			s.Peers = append(s.Peers, domain.Peer{Name: p.name, Silence: p.silence, Told: p.told})
+		}
+	}
+	for d, n := range packed.rows {
+		r := t.rows.values[n]
+		if a := in.answered[d]; a.nonce != 0 {
+			wish := domain.New
+			if a.letGo {
+				wish = domain.LetGo
+			}
+			r.Answered = names[a.asker] + " " + string(wish) + " " + nonceText(a.nonce)
+		}
+		if n != 0 {
+			s.Rows = append(s.Rows, r)
+		}
+	}
+	return s
+}
+
+func viewOf(s domain.State) view {
+	f := lease.Facts{Domains: s.Index()}
+	v := view{renews: f.Domains.RenewsNot() == "", wishes: slices.ContainsFunc(s.PeerNames(), s.Wishes)}
+	for i, sc := range scopes {
+		r := f.Domains.Of(sc)
+		v.scopes[i] = scopeView{
+			domain: domainOf(r.Pattern), owner: siteOf(r.Site), generation: uint16(r.Generation), involved: r.Involves(s.Site),
+			serves: r.Serves(s.Site), grants: f.Barred(sc, false) == nil, finishes: f.Barred(sc, true) == nil,
+		}
+	}
+	return v
+}
+
+// row returns the row of a pattern, which is the zero Row if there is none.
+func (t *tables) row(s stored, d uint8) *domain.Row {
+	return &t.rows.values[t.states.values[s.state].rows[d]]
+}
+
+func (t *tables) packLetter(m domain.Message) (out letter) {
+	if m.From == "" {
+		return out
+	}
+	packed := message{from: siteOf(m.From), to: siteOf(m.To), answers: m.Answers, now: m.Now, silence: m.Silence, knows: m.Knows, used: m.Used}
+	if m.Answers {
+		packed.now = time.Time{} // only a question brings a clock that counts
+	}
+	for _, e := range m.Domains {
+		d := domainOf(e.Pattern)
+		out.nonces[d] = nonceOf(e.Nonce)
+		e.Claim, e.Nonce, e.Waits, e.Unfetched = plain(e.Claim), "", "", e.Unfetched && t.joining
+		packed.entries[d] = t.entries.number(e)
+	}
+	out.message = t.messages.number(packed)
+	return out
+}
+
+func (t *tables) unpackLetter(l letter) domain.Message {
+	p := t.messages.values[l.message]
+	m := domain.Message{From: names[p.from], To: names[p.to], Founder: names[0], Answers: p.answers, Now: p.now, Silence: p.silence, Knows: p.knows, Used: p.used}
+	for d, n := range p.entries {
+		if e := t.entries.values[n]; n != 0 {
+			e.Nonce = nonceText(l.nonces[d])
+			m.Domains = append(m.Domains, e)
+		}
+	}
+	return m
+}
+
+// asker is the site whose nonces a letter has.
+func (t *tables) asker(l letter) uint8 {
+	m := &t.messages.values[l.message]
+	if m.answers {
+		return m.to
+	}
+	return m.from
+}
