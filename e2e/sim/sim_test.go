@@ -111,6 +111,7 @@ func TestAStoryThatIsWrongFails(t *testing.T) {
 	for line, want := range map[string]string{
 		"9s expect job is=lost": "expect: job is done, not lost",
 		"9s crash b":            `story: "b" is no authority or node of the story`,
+		"9s kill-site east":     "story: kill-site: east has joined no other site",
 		"9s kill other":         `story: job "other" has not started`,
 	} {
 		require.Equal(t, want, sim.Play(parse(t, start+line), agenda.Nothing).Verdict.String())

@@ -43,10 +43,11 @@ func (p *Person) introduce(ctx context.Context, meet func(context.Context, inmem
 	return met.Stored
 }
 
-// decideDomain carries out a decision about a domain. Nobody needs to hear that the other site owns it.
+// decideDomain carries out a decision about a domain. It is left to the site that owns it.
 func (p *Person) decideDomain(verb story.Verb) {
 	s, pattern := p.site, story.Subject(verb)
-	if s.other == nil || s.stored.Covering(domain.Pattern(pattern)).Site != s.Name && verb != (story.OpenDomain{Domain: pattern}) {
+	_, opens := verb.(story.OpenDomain) // the site may own only a part of the pattern
+	if s.other == nil || !opens && s.stored.Covering(domain.Pattern(pattern)).Site != s.Name {
 		return
 	}
 	wish := inmemory.Wish{Pattern: pattern, Site: s.other.Name, Reason: "planned"}
@@ -55,7 +56,7 @@ func (p *Person) decideDomain(verb story.Verb) {
 		switch v := verb.(type) {
 		case story.Handover:
 			if wish.Offline = v.Offline; v.To != s.Name {
-				_, err = r.Sites.Handover(ctx, p.who, inmemory.HandoverWish{Wish: wish})
+				_, err = r.Sites.Handover(ctx, p.who, inmemory.HandoverWish{Wish: wish, IgnorePolicies: true}) // max_ttl may differ
 			}
 		case story.CancelHandover:
 			_, err = r.Sites.CancelHandover(ctx, p.who, pattern)
@@ -128,23 +129,22 @@ func (p *Person) visitUnseen() {
 
 // takeOver tries until it is done or the time is over, whenever the word of the person is true.
 func (p *Person) takeOver(v story.TakeOver, until time.Duration) {
-	s, done := p.site, false
-	if s.agenda.Now()+tryAgain <= until {
-		s.agenda.After(tryAgain, func() {
-			if !done {
-				p.takeOver(v, until)
-			}
-		})
+	s := p.site
+	again := func() {
+		if s.agenda.Now()+tryAgain <= until {
+			s.agenda.After(tryAgain, func() { p.takeOver(v, until) })
+		}
 	}
 	down := s.agenda.Now() - s.other.reachedAt
-	if down < downFor || p.takingOver || !v.Crossing && s.wouldCross(domain.Pattern(v.Domain)) {
+	if down < downFor || !slices.ContainsFunc(s.replicas, (*Replica).Up) || !v.Crossing && s.wouldCross(domain.Pattern(v.Domain)) {
+		again()
 		return
 	}
 	p.ask(func(ctx context.Context, r *Replica) {
-		p.takingOver = true
 		taken, err := r.Sites.TakeOver(ctx, p.who, inmemory.TakeOver{Pattern: v.Domain, DownSince: s.database.now().Add(-down), Reason: "down"})
-		p.takingOver, done = false, len(taken.Domains) > 0
-		p.refused(v, err)
+		if p.refused(v, err); len(taken.Domains) == 0 {
+			again()
+		}
 	})
 }
 

@@ -19,7 +19,6 @@ type Person struct {
 	who          inmemory.Person
 	every        time.Duration
 	hasty        bool
-	takingOver   bool
 	revokedUntil map[string]time.Duration // by node
 	reservations map[string]string        // ids, by their names in the story
 	keepUntil    map[string]time.Duration // of reservations, by the same

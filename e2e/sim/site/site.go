@@ -106,9 +106,7 @@ func (s *Site) Do(verb story.Verb) {
 	case story.Restore:
 		s.restore(v)
 	default:
-		if s.other != nil {
-			s.doAsSite(verb)
-		}
+		s.doAsSite(verb)
 	}
 }
 

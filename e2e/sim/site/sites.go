@@ -76,7 +76,8 @@ func (s *Site) saved(next domain.State) {
 	before := s.stored
 	s.store(next)
 	for _, r := range next.Rows {
-		switch was := before.Covering(r.Pattern); {
+		was := before.Covering(r.Pattern)
+		switch {
 		case was.Site == s.Name && was.Handover.Sealed && r.Unfetched:
 			s.notes.Struck(story.Handover{})
 		case was.Site == s.Name && was.Handover.To != "" && r.Site == s.Name && r.Handover.To == "":
@@ -84,7 +85,7 @@ func (s *Site) saved(next domain.State) {
 		case was.Site == s.Name && was.LetGo && r.Site == s.Name && r.Standby == "":
 			s.notes.Struck(story.LetGo{})
 		}
-		if was := before.Covering(r.Pattern); r.Pause.ID != "" && r.Pause.ID != was.Pause.ID && next.Starts == before.Starts {
+		if r.Pause.ID != "" && r.Pause.ID != was.Pause.ID && next.Starts == before.Starts {
 			s.tookOver(r, was)
 		}
 	}
@@ -127,6 +128,10 @@ func (s *Site) store(next domain.State) {
 
 // doAsSite applies a verb whose subject is one of two sites.
 func (s *Site) doAsSite(verb story.Verb) {
+	if s.other == nil {
+		s.Judge.Break("story", "%s: %s has joined no other site", story.Name(verb), s.Name)
+		return
+	}
 	now, m := s.agenda.Now(), &s.mail
 	switch v := verb.(type) {
 	case story.CutLink:
