@@ -43,8 +43,8 @@ func (e *edit) learn(from string, d Entry) {
 	case (partner || r.forgot(e.Site, d)) && d.Site == e.Site && d.Generation > r.Generation:
 		e.own(from, r, d.Claim)
 	case !partner:
-		if r.alone(e.Site) && d.Site == e.Site && (d.Generation > r.Generation || r.Blind && d.Generation == r.Generation) {
-			r.Generation = d.Generation + 1 // it may have forgotten that it has used this one
+		if r.alone(e.Site) && d.Site == e.Site && d.Generation > r.Generation {
+			r.Generation = d.Generation + 1 // it has forgotten generations that it has used
 		}
 		e.write(r.heard(from))
 	}
