@@ -139,6 +139,7 @@ func TestAPersonMovesADomainAndTakesItBackByThePages(t *testing.T) {
 
 	v.sees("/leases", europe+" waits for a person")
 	require.NotContains(t, v.open("/").Text(), "Nothing needs you")
+	require.Contains(t, v.open(scopePage(berlin)).Text(), "the calls of the other site are not known here")
 	lookAtEverySitePage(t, east)
 	v.gets("State ok", v.click(v.open(about("/domain", europe)), "Open it"), "Open it", "scopes", "on", "seen", hostile, "name", europe)
 	require.NotContains(t, v.open("/leases").Text(), "waits for a person")

@@ -13,6 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/picture"
 	"github.com/forgeyard/concurrency/authority/internal/overview"
+	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/reservation"
@@ -89,7 +90,7 @@ func (s *scopeData) earliest(now time.Time) time.Time {
 
 func (d *Dashboard) scope(r *request) (view, error) {
 	s, err := d.look(r, r.Value("s"))
-	if errors.Is(err, coordinator.ErrNotFound) {
+	if other, ok := errors.AsType[*domain.RefusedError](err); errors.Is(err, coordinator.ErrNotFound) || ok && other.Reason == domain.OtherSite {
 		similar, err := d.search(r, r.Value("s"))
 		return view{Template: "find", Status: http.StatusNotFound, Data: similar}, err
 	}
