@@ -91,5 +91,9 @@ func (s *People) promised(what string, a lease.Answer, replayed bool, err error)
 	if a.Code != lease.Done {
 		return nil, refused(what, a, wire.ToAnswer(a, replayed, s.Coordinator.StoreNow()))
 	}
-	return wire.ToReservation(a.Reservation), nil
+	r := wire.ToReservation(a.Reservation)
+	if r != nil && a.Reason == lease.NoReason { // else the detail says that it had ended before
+		r.Note = a.Detail
+	}
+	return r, nil
 }

@@ -41,6 +41,8 @@ type Reservation struct {
 	EndedAt       *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
 	EndedBy       string                 `protobuf:"bytes,14,opt,name=ended_by,json=endedBy,proto3" json:"ended_by,omitempty"`
 	EndDetail     string                 `protobuf:"bytes,15,opt,name=end_detail,json=endDetail,proto3" json:"end_detail,omitempty"`
+	Except        []string               `protobuf:"bytes,1000,rep,name=except,proto3" json:"except,omitempty"` // Domains in which a freeze does not hold, although its pattern covers them.
+	Note          string                 `protobuf:"bytes,1001,opt,name=note,proto3" json:"note,omitempty"`     // Only in the answer to a change: the domains of other sites, in which it has no effect.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -180,6 +182,20 @@ func (x *Reservation) GetEndDetail() string {
 	return ""
 }
 
+func (x *Reservation) GetExcept() []string {
+	if x != nil {
+		return x.Except
+	}
+	return nil
+}
+
+func (x *Reservation) GetNote() string {
+	if x != nil {
+		return x.Note
+	}
+	return ""
+}
+
 // Taker is a lease or a reservation that leaves no room for a new reservation.
 type Taker struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -277,7 +293,7 @@ var File_forgeyard_concurrency_v1_reservation_proto protoreflect.FileDescriptor
 
 const file_forgeyard_concurrency_v1_reservation_proto_rawDesc = "" +
 	"\n" +
-	"*forgeyard/concurrency/v1/reservation.proto\x12\x18forgeyard.concurrency.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xba\x03\n" +
+	"*forgeyard/concurrency/v1/reservation.proto\x12\x18forgeyard.concurrency.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe8\x03\n" +
 	"\vReservation\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x0e\n" +
@@ -296,7 +312,9 @@ const file_forgeyard_concurrency_v1_reservation_proto_rawDesc = "" +
 	"\bended_at\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\aendedAt\x12\x19\n" +
 	"\bended_by\x18\x0e \x01(\tR\aendedBy\x12\x1d\n" +
 	"\n" +
-	"end_detail\x18\x0f \x01(\tR\tendDetail\"\xcb\x01\n" +
+	"end_detail\x18\x0f \x01(\tR\tendDetail\x12\x17\n" +
+	"\x06except\x18\xe8\a \x03(\tR\x06except\x12\x13\n" +
+	"\x04note\x18\xe9\a \x01(\tR\x04note\"\xcb\x01\n" +
 	"\x05Taker\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x14\n" +

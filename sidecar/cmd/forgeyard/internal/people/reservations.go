@@ -42,9 +42,13 @@ func reservationsCommand(a *cli.App) *cobra.Command {
 func reservationRows(g *show.Grid, rs []*pb.Reservation) {
 	g.Row("RESERVATION", "KIND", "ON", "UNITS", "OWNER", "STATE", "FROM", "UNTIL", "WHY")
 	for _, r := range rs {
-		g.Row(r.GetId(), r.GetKind()+show.Yes(r.GetHard(), " (hard)", ""), r.GetOn(), show.Number(r.GetUnits()), r.GetOwner(), r.GetState(),
+		g.Row(r.GetId(), r.GetKind()+show.Yes(r.GetHard(), " (hard)", ""), reservedOn(r), show.Number(r.GetUnits()), r.GetOwner(), r.GetState(),
 			show.When(r.GetStartsAt()), show.Yes(r.GetExpiresAt() == nil, "lifted", show.When(r.GetExpiresAt())), reservationReason(r))
 	}
+}
+
+func reservedOn(r *pb.Reservation) string {
+	return r.GetOn() + show.Yes(len(r.GetExcept()) > 0, " except "+strings.Join(r.GetExcept(), ", "), "")
 }
 
 // reservationReason returns why the reservation was made or, after its end, how it ended.
@@ -213,6 +217,9 @@ func changeReservation(a *cli.App, f func(pb.ConcurrencyServiceClient) (proto.Me
 		m, r, err := f(c)
 		if err != nil {
 			return err
+		}
+		if note := r.GetNote(); note != "" {
+			a.Say("%s", note)
 		}
 		return a.Print(m, func(g *show.Grid) { reservationRows(g, []*pb.Reservation{r}) })
 	})
