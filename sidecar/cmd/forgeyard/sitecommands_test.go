@@ -78,3 +78,18 @@ func TestOnATerminalSitesAddAsksWhetherTheCodeIsTheSame(t *testing.T) {
 		o.see(want)
 	}
 }
+
+// freezesInPart answers as a site that owns a part of the pattern.
+type freezesInPart struct{ scripted }
+
+func (freezesInPart) CreateReservation(_ context.Context, r *pb.CreateReservationRequest) (*pb.CreateReservationResponse, error) {
+	return &pb.CreateReservationResponse{Reservation: &pb.Reservation{On: r.GetOn(), Except: []string{"acme/device:*"}, Note: "it does not hold at west"}}, nil
+}
+
+func TestAFreezeSaysWhereItDoesNotHold(t *testing.T) {
+	t.Parallel()
+	code, out, said := forgeyard(t, "concurrency", "freeze", "acme/*", "--until", "2h", "--reason", "r", "-c", serveService(t, freezesInPart{}))
+	require.Zero(t, code, said)
+	require.Contains(t, out, "acme/* except acme/device:*")
+	require.Contains(t, said, "forgeyard: it does not hold at west\n")
+}

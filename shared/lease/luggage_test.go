@@ -1,0 +1,24 @@
+package lease_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/lease"
+)
+
+func TestASlowReplicaUnpacksNothingOnceTheQuestionIsClosed(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		owner, nonce string
+		stored       bool
+	}{{"east", "asked", true}, {"east", "asked anew", false}, {"west", "asked", false}} {
+		row := domain.Row{Claim: domain.Claim{Pattern: "acme/*", Site: c.owner}, Nonce: c.nonce}
+		f := lease.Facts{Domains: domain.State{Site: "west", Rows: []domain.Row{row}}.Index()}
+		ch, a := lease.Unpack(f, lease.Case{}, lease.Parcel{Domain: "acme/*", Nonce: "asked", From: "east", Ordinal: new(uint64(7))})
+		require.Equal(t, c.stored, a.Code == lease.Done, "%+v", c)
+		require.Equal(t, c.stored, ch.Scope != nil, "%+v", c)
+	}
+}
