@@ -16,7 +16,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// surveyPatience is how long a person waits for the report of another site.
+// surveyPatience is how long Warnings waits for the reports of other sites.
 const surveyPatience = 2 * time.Second
 
 // Survey asks another site how it is prepared for some domains.
@@ -62,8 +62,6 @@ func (s *Service) survey(ctx context.Context, state domain.State, f domain.Facts
 		return nil, err
 	}
 	m.Domains = nil
-	ctx, cancel := context.WithTimeout(ctx, surveyPatience)
-	defer cancel()
 	peer, _ := state.Peer(site)
 	a, err := s.cfg.Link.Ask(ctx, peer, Letter{ID: f.Nonce, Message: m, Credentials: s.cfg.Credentials, Survey: &what})
 	if err == nil && (a.ID != f.Nonce || a.From != site || a.Report == nil) {
@@ -135,6 +133,8 @@ func (s *Service) surveyPartners(ctx context.Context, r domainmap.Records, rows 
 		site := row.Partner(r.State.Site)
 		asked[site] = append(asked[site], string(row.Pattern))
 	}
+	ctx, cancel := context.WithTimeout(ctx, surveyPatience)
+	defer cancel()
 	var all sync.WaitGroup
 	var mu sync.Mutex
 	reports := map[string]*Report{}
