@@ -85,9 +85,10 @@ func giveAll(ctx context.Context, a *cli.App, scopes []scope.Scope, lineage stri
 
 // giveAtOwner is give, repeated at the sidecar of the site that a refusal names.
 func giveAtOwner(ctx context.Context, a *cli.App, s scope.Scope, lineage string) (bool, error) {
-	for tried := (cli.Trail{}); ; {
+	follower := wrap.Follower{App: a, Clock: clock.System()}
+	for {
 		given, err := give(ctx, a.Socket, s, lineage)
-		socket, ok := wrap.Follow(a, err, &tried)
+		socket, ok := follower.Next(ctx, err)
 		if !ok {
 			return given, err
 		}

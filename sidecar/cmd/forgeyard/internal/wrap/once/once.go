@@ -104,21 +104,22 @@ func (o *onceRun) do(ctx context.Context) error {
 	signal.Notify(signals, supervise.Signals()...)
 	defer signal.Stop(signals)
 	o.until = o.clock.Boot().Add(o.flags.wait.Time)
-	return o.ask(ctx, signals, new(cli.Trail))
+	return o.ask(ctx, signals, &wrap.Follower{App: o.app, Clock: o.clock, Until: o.until})
 }
 
 // ask is do at the sidecar in use, and then at that of the site which has the keys of the tenant. The
 // command keeps the socket in its environment, because the hold of a run around it is there.
-func (o *onceRun) ask(ctx context.Context, signals <-chan os.Signal, tried *cli.Trail) error {
+func (o *onceRun) ask(ctx context.Context, signals <-chan os.Signal, follower *wrap.Follower) error {
 	c, err := client.Dial(o.app.Socket)
 	if err != nil {
 		return &cli.ExitError{Code: cli.ExitUnreachable, Text: err.Error()}
 	}
 	defer c.Close()
 	e, err := o.begin(ctx, c, signals)
-	if socket, ok := wrap.Follow(o.app, err, tried); ok {
+	if socket, ok := follower.Next(ctx, err); ok {
+		c.Close()
 		o.app.Socket = socket
-		return o.ask(ctx, signals, tried)
+		return o.ask(ctx, signals, follower)
 	}
 	switch {
 	case errors.Is(err, errInterruptedOnce):

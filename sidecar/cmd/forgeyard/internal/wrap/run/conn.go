@@ -43,6 +43,16 @@ func (l *lifeline) connect(ctx context.Context) (net.Conn, error) {
 	return c, nil
 }
 
+// forget closes the duplicate of a connection that is over.
+func (l *lifeline) forget() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.shared != 0 {
+		_ = unix.Close(int(l.shared)) // nothing depends on it any more
+	}
+	l.shared = 0
+}
+
 // descriptor is for the run's other processes.
 func (l *lifeline) descriptor() uintptr {
 	l.mu.Lock()

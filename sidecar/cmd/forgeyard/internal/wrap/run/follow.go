@@ -5,7 +5,6 @@ package run
 import (
 	"context"
 	"errors"
-	"io"
 	"maps"
 	"os"
 	"slices"
@@ -14,12 +13,15 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/sidecar/client"
-	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 )
 
 // leastRest is the wait at the next site if none is left. Some modes need one.
 const leastRest = time.Second
+
+// patienceOfSet is how long sites may name each other for a request with several scopes. They do so for
+// ever if each owns some of them. A new owner fetches its domain within ten seconds.
+const patienceOfSet = 15 * time.Second
 
 // asking is a request at one sidecar.
 type asking struct {
@@ -40,9 +42,13 @@ func (r *scopeRun) connect() (*asking, error) {
 // then, and the command finds that sidecar in its environment.
 func (r *scopeRun) acquireAtOwner(ctx context.Context, at *asking, signals <-chan os.Signal) (*client.Hold, error) {
 	first, began := r.ask, r.clock.Boot()
-	for tried := (cli.Trail{}); ; {
+	follower := wrap.Follower{App: r.app, Clock: r.clock, Until: began.Add(first.wait), Quiet: r.flags.skip.ifBusy}
+	if len(first.scopes) > 1 {
+		follower.Most = patienceOfSet
+	}
+	for {
 		hold, err := r.acquire(ctx, at.Client, signals, at.events)
-		socket, ok := wrap.Follow(r.speaker(), err, &tried)
+		socket, ok := follower.Next(ctx, err)
 		if !ok {
 			return hold, err
 		}
@@ -52,18 +58,9 @@ func (r *scopeRun) acquireAtOwner(ctx context.Context, at *asking, signals <-cha
 			return nil, err
 		}
 		at.Close()
+		at.line.forget()
 		*at, r.ask, r.status.Request = *next, first.rest(began, r.clock.Boot()), ""
 	}
-}
-
-// speaker is silent for a run that cron starts.
-func (r *scopeRun) speaker() *cli.App {
-	if !r.flags.skip.ifBusy {
-		return r.app
-	}
-	silent := *r.app
-	silent.Err = io.Discard
-	return &silent
 }
 
 // rest returns the request with what is left of its wait.
