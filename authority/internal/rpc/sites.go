@@ -2,12 +2,18 @@ package rpc
 
 import (
 	"context"
+	"errors"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
+	"github.com/forgeyard/concurrency/authority/internal/domainmap"
 	"github.com/forgeyard/concurrency/authority/internal/sitelink"
 	"github.com/forgeyard/concurrency/authority/internal/sites"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/wire"
 )
 
@@ -26,10 +32,22 @@ func forCaller[R any](ctx context.Context, use func(access.Person) (*R, error)) 
 		return nil, toStatus(err)
 	}
 	answer, err := use(p)
+	if errors.Is(err, domainmap.ErrWaits) {
+		return nil, siteWaits(err)
+	}
 	if err != nil {
 		return nil, toStatus(err)
 	}
 	return answer, nil
+}
+
+// siteWaits tells the caller that the same request will soon be decided.
+func siteWaits(cause error) error {
+	st, err := status.New(codes.Unavailable, cause.Error()).WithDetails(&pb.Answer{Code: string(lease.Rejected), Reason: string(lease.SiteWaits)})
+	if err != nil {
+		return toStatus(cause)
+	}
+	return st.Err()
 }
 
 // ListSites implements the service.

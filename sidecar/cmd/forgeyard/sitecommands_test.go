@@ -1,13 +1,17 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/wire"
@@ -64,6 +68,28 @@ type meets struct {
 
 func (meets) AddSite(_ context.Context, r *pb.MeetSiteRequest) (*pb.MeetSiteResponse, error) {
 	return &pb.MeetSiteResponse{Stored: r.GetCode() == "WEST", Code: "WEST", OwnName: "east", OwnCode: "EAST"}, nil
+}
+
+// wakes answers the third request.
+type wakes struct {
+	meets
+	asked *atomic.Int32
+}
+
+func (w wakes) TakeOver(context.Context, *pb.TakeOverRequest) (*pb.TakeOverResponse, error) {
+	if w.asked.Add(1) == 3 {
+		return &pb.TakeOverResponse{}, nil
+	}
+	st, err := status.New(codes.Unavailable, "the site waits").WithDetails(&pb.Answer{Reason: "site-waits"})
+	return nil, cmp.Or(err, st.Err())
+}
+
+func TestADecisionIsRepeatedWhileTheSiteLearnsWhetherItWasDown(t *testing.T) {
+	t.Parallel()
+	config := serveService(t, wakes{asked: &atomic.Int32{}})
+	code, _, said := forgeyard(t, "take-over", "acme/*", "--down-since", "5m ago", "--reason", "r", "-c", config)
+	require.Zero(t, code, said)
+	require.Equal(t, "forgeyard: the site waits; trying again\n", said)
 }
 
 func TestOnATerminalSitesAddAsksWhetherTheCodeIsTheSame(t *testing.T) {

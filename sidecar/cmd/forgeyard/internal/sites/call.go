@@ -1,10 +1,12 @@
 package sites
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
@@ -15,6 +17,7 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 )
@@ -34,7 +37,7 @@ type client struct {
 func call(a *cli.App, f func(client) error) error {
 	var refused bool
 	err := a.AuthorityConn(func(conn grpc.ClientConnInterface) error {
-		err := f(client{pb.NewSiteServiceClient(conn), conn})
+		err := f(client{pb.NewSiteServiceClient(patient{conn, a}), conn})
 		if status.Code(err) == codes.Unimplemented {
 			err = &ability.OutdatedError{Side: ability.Authority, Unknown: "sites"}
 		}
@@ -45,6 +48,47 @@ func call(a *cli.App, f func(client) error) error {
 		return &cli.ExitError{Code: cli.ExitRefused, Text: err.Error()}
 	}
 	return err
+}
+
+// A replica that has just started, or was held up, needs some seconds to learn whether its site was down.
+const waitsAgain, waitsTries = 500 * time.Millisecond, 30
+
+// patient repeats a call while the site waits. No repeat of a call about sites changes anything twice.
+type patient struct {
+	grpc.ClientConnInterface
+	app *cli.App
+}
+
+// Invoke implements grpc.ClientConnInterface.
+func (p patient) Invoke(ctx context.Context, method string, request, answer any, opts ...grpc.CallOption) error {
+	for try := 1; ; try++ {
+		err := p.ClientConnInterface.Invoke(ctx, method, request, answer, opts...)
+		if try == waitsTries || !slices.ContainsFunc(status.Convert(err).Details(), saysSiteWaits) {
+			return err
+		}
+		if try == 1 {
+			p.app.Say("%s; trying again", status.Convert(err).Message())
+		}
+		if err := sleep(ctx, waitsAgain); err != nil {
+			return err
+		}
+	}
+}
+
+func saysSiteWaits(detail any) bool {
+	a, ok := detail.(*pb.Answer)
+	return ok && a.GetReason() == string(lease.SiteWaits)
+}
+
+func sleep(ctx context.Context, d time.Duration) error {
+	timer := clock.System().NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-timer.C():
+		return nil
+	}
 }
 
 func usage(format string, args ...any) error {

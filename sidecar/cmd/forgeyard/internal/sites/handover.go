@@ -11,7 +11,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/typed"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
@@ -166,12 +165,8 @@ func lines(all ...string) func(*show.Grid) {
 // look reads the domain after a pause. It tries again while a replica is replaced.
 func (h *handover) look(ctx context.Context, c client, pause time.Duration) (*pb.DomainResponse, error) {
 	for waited := time.Duration(0); ; waited, pause = waited+pause, laterLooks {
-		timer := clock.System().NewTimer(pause)
-		select {
-		case <-ctx.Done():
-			timer.Stop()
-			return nil, ctx.Err()
-		case <-timer.C():
+		if err := sleep(ctx, pause); err != nil {
+			return nil, err
 		}
 		got, err := c.GetDomain(ctx, &pb.GetDomainRequest{Pattern: h.request.GetPattern()})
 		if status.Code(err) != codes.Unavailable || waited >= outage {

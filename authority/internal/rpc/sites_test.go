@@ -1,0 +1,33 @@
+package rpc_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/rpc"
+	"github.com/forgeyard/concurrency/authority/internal/sites"
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+)
+
+func TestADecisionAtASiteThatHasNotLookedYetIsToBeRepeated(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	server := &rpc.Sites{Service: sites.New(b.core, sites.Config{Name: "east", Live: time.Minute})}
+	ctx := access.WithPerson(t.Context(), access.Person{Name: "admin", Roles: []access.Role{access.Admin}, Tenants: []string{"*"}})
+	answer := func() (codes.Code, string) {
+		_, err := server.RemoveSite(ctx, &pb.RemoveSiteRequest{Name: "west"})
+		st := status.Convert(err)
+		require.Len(t, st.Details(), 1, "%v", err)
+		return st.Code(), st.Details()[0].(*pb.Answer).GetReason()
+	}
+	code, reason := answer()
+	require.Equal(t, []any{codes.Unavailable, "site-waits"}, []any{code, reason})
+	require.NoError(t, server.Service.Attend(t.Context()))
+	code, reason = answer()
+	require.Equal(t, []any{codes.FailedPrecondition, "no-sites"}, []any{code, reason})
+}
