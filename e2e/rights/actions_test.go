@@ -23,7 +23,9 @@ type action struct {
 const service = "ConcurrencyService."
 
 // actions run in this order.
-func actions() [][]action { return [][]action{reads(), decisions(), reservations(), administration()} }
+func actions() [][]action {
+	return [][]action{reads(), decisions(), reservations(), administration(), siteActions()}
+}
 
 func reads() []action {
 	rows := []action{

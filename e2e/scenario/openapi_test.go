@@ -166,6 +166,7 @@ func startBlocking(t *testing.T) *queue {
 func TestEveryRouteAnswersAsOpenAPISays(t *testing.T) {
 	t.Parallel()
 	openapi3filter.RegisterBodyDecoder("application/jwk-set+json", openapi3filter.JSONBodyDecoder)
+	t.Run("sites", routesOfSites)
 	const prod, lost = "acme/environment:prod", "acme/environment:lost"
 	q := startBlocking(t)
 	api, node := q.b.restAPI(), q.nodes[0]

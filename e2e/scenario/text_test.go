@@ -105,6 +105,7 @@ func (x *texts) diagnosesAndReopens() {
 
 func TestUsersTextStaysText(t *testing.T) {
 	t.Parallel()
+	t.Run("sites", textOfSites)
 	const prod, lost, board = "acme/environment:prod", "acme/environment:lost", "acme/device:board"
 	x := &texts{queue: startBlocking(t)}
 	api := x.b.restAPI()
