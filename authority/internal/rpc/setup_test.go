@@ -140,6 +140,15 @@ func setup(t *testing.T) *bench {
 	return b
 }
 
+// fixed are policies that are never replaced, and set no lock delay.
+type fixed struct{ policy.Config }
+
+// Rules implements coordinator.Policies.
+func (f fixed) Rules() []policy.Rule { return f.Config.Rules }
+
+// LongestDelay implements coordinator.Policies.
+func (fixed) LongestDelay() time.Duration { return lockDelay }
+
 func (b *bench) assemble() {
 	t, reg := b.t, prometheus.NewRegistry()
 	policies := policy.Config{Rules: []policy.Rule{
@@ -157,7 +166,7 @@ func (b *bench) assemble() {
 	connected := roster.New(time.Minute, reg)
 	b.core = coordinator.New(coordinator.Config{
 		Store: b.store, Engine: b.engine, Roster: connected, Moved: func(m []fold.Moved) { connected.Nudge(m) }, Sealer: b.sealer, Clock: b.clock, Log: zap.NewNop(), Metrics: reg,
-		Policies: policies,
+		Policies: fixed{policies},
 		MaxTTL:   maxTTL, LockDelay: lockDelay, SweepGrace: ttl,
 		Retention: store.Retention{Commands: 24 * time.Hour, Ended: 48 * time.Hour, Audit: 96 * time.Hour},
 		StoreKind: "sqlite", Software: "test", Incarnation: "test", Issuer: issues{b.ca},
