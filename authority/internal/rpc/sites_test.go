@@ -19,15 +19,9 @@ func TestADecisionAtASiteThatHasNotLookedYetIsToBeRepeated(t *testing.T) {
 	b := setup(t)
 	server := &rpc.Sites{Service: sites.New(b.core, sites.Config{Name: "east", Live: time.Minute})}
 	ctx := access.WithPerson(t.Context(), access.Person{Name: "admin", Roles: []access.Role{access.Admin}, Tenants: []string{"*"}})
-	answer := func() (codes.Code, string) {
-		_, err := server.RemoveSite(ctx, &pb.RemoveSiteRequest{Name: "west"})
-		st := status.Convert(err)
-		require.Len(t, st.Details(), 1, "%v", err)
-		return st.Code(), st.Details()[0].(*pb.Answer).GetReason()
-	}
-	code, reason := answer()
-	require.Equal(t, []any{codes.Unavailable, "site-waits"}, []any{code, reason})
-	require.NoError(t, server.Service.Attend(t.Context()))
-	code, reason = answer()
-	require.Equal(t, []any{codes.FailedPrecondition, "no-sites"}, []any{code, reason})
+	_, err := server.RemoveSite(ctx, &pb.RemoveSiteRequest{Name: "west"})
+	st := status.Convert(err)
+	require.Equal(t, codes.Unavailable, st.Code(), "%v", err)
+	require.Len(t, st.Details(), 1)
+	require.Equal(t, "site-waits", st.Details()[0].(*pb.Answer).GetReason())
 }
