@@ -20,12 +20,12 @@ func siteActions() []action {
 	const service, pattern, wish = "SiteService.", `{"pattern":"{scope}"}`, `{"pattern":"{scope}","site":"west","reason":"test"}`
 	const meeting, letter = `{"name":"west","address":"127.0.0.1:1","code":"c"}`, `{"letter":"text"}`
 	rows := append(needing([]action{
-		{name: "sites", call: "ListSites", command: "sites", level: anywhere},
+		{name: "sites", page: "/sites", call: "ListSites", command: "sites", level: anywhere},
 		{name: "domains", call: "ListDomains", command: "domains", level: anywhere},
 		{name: "domains of a scope", call: "ListDomains", request: pattern, command: "domains {scope}"},
-		{name: "warnings of domains", call: "ListDomainWarnings", level: anywhere},
+		{name: "warnings of domains", page: "/sites?compare=now", call: "ListDomainWarnings", level: anywhere},
 		{name: "one domain", call: "GetDomain", request: pattern},
-		{name: "overlap", call: "ListOverlap", request: pattern, command: "domains overlap {scope}"},
+		{name: "overlap", page: "/overlap?d={scope}", call: "ListOverlap", request: pattern, command: "domains overlap {scope}"},
 	}, read), needing([]action{
 		{name: "add a site", call: "AddSite", request: meeting, command: "sites add west 127.0.0.1:1", level: onAllTenants},
 		{name: "join a site", call: "JoinSite", request: meeting, command: "sites join west 127.0.0.1:1 c", level: onAllTenants},
@@ -33,13 +33,18 @@ func siteActions() []action {
 		{name: "ask a site", call: "WriteQuestion", request: `{"site":"west"}`, command: "domains ask west", level: onAllTenants},
 		{name: "answer a site", call: "AnswerQuestion", request: letter, level: onAllTenants, refusal: "malformed"},
 		{name: "learn from a site", call: "LearnAnswer", request: letter, level: onAllTenants, refusal: "malformed"},
-		{name: "handover", call: "HandOver", request: wish, command: "handover {scope} --to west --reason test"},
-		{name: "cancel a handover", call: "CancelHandover", request: pattern, command: "handover {scope} --cancel"},
-		{name: "name a standby", call: "NameStandby", request: wish, command: "domains standby {scope} --site west --reason test"},
-		{name: "dismiss a standby", call: "DismissStandby", request: `{"pattern":"{scope}","reason":"test"}`, command: "domains standby {scope} --none --reason test"},
-		{name: "take-over", call: "TakeOver", request: `{"pattern":"{scope}","down_since":"2020-01-01T00:00:00Z","reason":"test"}`,
+		{name: "handover", page: "POST /handover?d={scope}&name={scope}&site=west&reason=test",
+			call: "HandOver", request: wish, command: "handover {scope} --to west --reason test"},
+		{name: "cancel a handover", page: "POST /cancel-handover?d={scope}", call: "CancelHandover", request: pattern, command: "handover {scope} --cancel"},
+		{name: "name a standby", page: "POST /standby?d={scope}&name={scope}&site=west&reason=test",
+			call: "NameStandby", request: wish, command: "domains standby {scope} --site west --reason test"},
+		{name: "dismiss a standby", page: "POST /standby?d={scope}&name={scope}&site=-&reason=test",
+			call: "DismissStandby", request: `{"pattern":"{scope}","reason":"test"}`, command: "domains standby {scope} --none --reason test"},
+		{name: "take-over", page: "POST /take-over?d={scope}&down_since=2020-01-01&reason=test",
+			call: "TakeOver", request: `{"pattern":"{scope}","down_since":"2020-01-01T00:00:00Z","reason":"test"}`,
 			command: "take-over {scope} --down-since 2020-01-01 --reason test"},
-		{name: "open a domain", call: "OpenDomains", request: `{"pattern":"{scope}","seen":"test"}`, command: "domains open {scope} --seen test"},
+		{name: "open a domain", page: "POST /open-domain?d={scope}&name={scope}&scopes=on&seen=test",
+			call: "OpenDomains", request: `{"pattern":"{scope}","seen":"test"}`, command: "domains open {scope} --seen test"},
 	}, admin)...)
 	for i := range rows {
 		if rows[i].call, rows[i].neverHides = service+rows[i].call, true; rows[i].refusal == "" {
