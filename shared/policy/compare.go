@@ -2,7 +2,7 @@ package policy
 
 import (
 	"fmt"
-	"reflect"
+	"maps"
 	"slices"
 	"strings"
 
@@ -35,7 +35,7 @@ func RulesFor(rules []Rule, patterns ...string) []Rule {
 // difference that shows only where three rules meet.
 func Compare(ours, theirs []Rule, pattern string, counts func(scope.Scope) bool) []Difference {
 	a, b := Config{Rules: RulesFor(ours, pattern)}, Config{Rules: RulesFor(theirs, pattern)}
-	if reflect.DeepEqual(a, b) {
+	if slices.EqualFunc(a.Rules, b.Rules, same) {
 		return nil
 	}
 	var out []Difference
@@ -54,15 +54,41 @@ func Compare(ours, theirs []Rule, pattern string, counts func(scope.Scope) bool)
 	return out
 }
 
-// differences goes through the fields, so that a new one cannot be forgotten.
+// same reports whether two rules say the same about the same scopes.
+func same(a, b Rule) bool {
+	x, y := Found{From: map[string]string{}}, Found{From: map[string]string{}}
+	a.over(&x)
+	b.over(&y)
+	return a.Match == b.Match && x.Policy == y.Policy && maps.Equal(x.From, y.From)
+}
+
 func differences(ours, theirs lease.Policy) (out []Difference) {
-	a, b := reflect.ValueOf(ours), reflect.ValueOf(theirs)
-	for i := range a.NumField() {
-		if key, _, _ := strings.Cut(a.Type().Field(i).Tag.Get("json"), ","); !a.Field(i).Equal(b.Field(i)) {
-			out = append(out, Difference{Key: key, Ours: fmt.Sprint(a.Field(i)), Theirs: fmt.Sprint(b.Field(i))})
+	a, b := byKey(ours), byKey(theirs)
+	for _, key := range slices.Sorted(maps.Keys(a)) {
+		if a[key] != b[key] {
+			out = append(out, Difference{Key: key, Ours: fmt.Sprint(a[key]), Theirs: fmt.Sprint(b[key])})
 		}
 	}
 	return out
+}
+
+// byKey returns the values of a policy under the keys of a rule.
+func byKey(p lease.Policy) map[string]any {
+	confirm, reservations := Confirm("not set"), Soft
+	if p.ConfirmEach {
+		confirm = PerEffect
+	}
+	if p.HardReservations {
+		reservations = Hard
+	}
+	return map[string]any{
+		"requirement": p.Requirement, "capacity": p.Capacity, "min_ttl": p.MinTTL, "max_ttl": p.MaxTTL, "lock_delay": p.LockDelay,
+		"claim_timeout": p.ClaimTimeout, "max_hold": p.MaxHold, "max_keep": p.MaxKeep, "on_unclean_end": p.OnUncleanEnd, "confirm": confirm,
+		"mode": p.Mode, "supersedable": p.Supersedable, "supersede_timeout": p.SupersedeTimeout, "queue_limit": p.QueueLimit,
+		"wait_timeout": p.WaitTimeout, "max_priority": p.MaxPriority, "pass_for": p.PassFor,
+		"reservations": reservations, "overbook": p.Overbook, "max_reservation": p.MaxReservation,
+		"force_release_people": max(p.ForceReleasePeople, 1), "second_person_within": p.SecondPersonTime(),
+	}
 }
 
 // maxPairs bounds the examples for pairs of rules.

@@ -305,3 +305,5 @@ func (b *bench) swept(others []node, count int) {
 	// two, and none for the fifteen or more of the whole sweep.
 	require.LessOrEqual(t, quantile(under.passed, 0.99), int64(8), "heartbeats are not starved")
 }
+
+func (policies) Rules() []policy.Rule { return nil }
