@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"time"
@@ -35,6 +36,7 @@ type Authority struct {
 	args    []string
 	replica int
 	ca      *identity.CA // nil: nodes enrol
+	ports   []io.Closer  // reserved until the Authority is collected
 }
 
 // StartAuthority starts one whose policy section is the given YAML.

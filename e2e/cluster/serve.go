@@ -33,8 +33,12 @@ type Serving struct {
 	Replica     int            // the number of the replica; 0 is the first
 	Of          *Authority     // the first replica, whose keys later ones share
 	Address     net.IP         // beside loopback, where other hosts reach it
+	Site        string         // its name as a site; empty: it is none
 	More        map[string]any // further sections of the configuration
 }
+
+// SiteDownFor is how long a site must have been down before a take-over: the least that is allowed.
+const SiteDownFor = 10 * time.Second
 
 // ServeAuthority starts an authority that listens for nodes on every address
 // of this machine's loopback, so that one sidecar's path to it can be cut
@@ -51,7 +55,7 @@ func ServeAuthority(ctx context.Context, opts Options, c Serving) (*Authority, e
 }
 
 func (a *Authority) configure(c Serving) error {
-	ports, err := freePorts()
+	ports, err := a.freePorts()
 	if err != nil {
 		return err
 	}
@@ -63,15 +67,13 @@ func (a *Authority) configure(c Serving) error {
 	if err != nil {
 		return err
 	}
-	store := map[string]any{"kind": "sqlite", "path": filepath.Join(a.dir(), "store", "authority.db")}
+	store := map[string]any{"kind": "sqlite", "path": filepath.Join(a.StoreDir(), "authority.db")}
 	if c.PostgresURL != "" {
 		store = map[string]any{"kind": "postgres", "url": c.PostgresURL, "listen_url": c.ListenURL}
 	}
-	store["memory_path"] = filepath.Join(a.dir(), "memory", "outside.db")
-	for _, sub := range []string{"store", "memory"} {
-		if err := os.MkdirAll(filepath.Join(a.dir(), sub), 0o700); err != nil {
-			return err
-		}
+	store["memory_path"] = filepath.Join(a.MemoryDir(), "outside.db")
+	if err := errors.Join(os.MkdirAll(a.StoreDir(), 0o700), os.MkdirAll(a.MemoryDir(), 0o700)); err != nil {
+		return err
 	}
 	hash := sha256.Sum256(token)
 	file := func(name string) string { return filepath.Join(a.dir(), name) }
@@ -85,11 +87,25 @@ func (a *Authority) configure(c Serving) error {
 			"name": "admin", "sha256": hex.EncodeToString(hash[:]), "roles": []string{"concurrency.admin"}, "tenants": []string{"*"},
 		}}},
 	}
+	if c.Site != "" {
+		config["site"] = a.SiteSection(c.Site)
+	}
 	maps.Copy(config, c.More)
 	if c.Timing != nil {
 		config["timing"] = c.Timing
 	}
 	return writeYAML(file("authority.yaml"), config)
+}
+
+// StoreDir has the files of the embedded store of a served authority.
+func (a *Authority) StoreDir() string { return filepath.Join(a.dir(), "store") }
+
+// MemoryDir has what a served authority remembers outside its database.
+func (a *Authority) MemoryDir() string { return filepath.Join(a.dir(), "memory") }
+
+// SiteSection is the section `site` that makes a served authority a site of this name.
+func (a *Authority) SiteSection(name string) map[string]any {
+	return map[string]any{"name": name, "key_file": filepath.Join(a.dir(), "site.pem"), "down_for": SiteDownFor.String()}
 }
 
 // keys makes the CA, the server's certificate, the receipt key and the files
@@ -99,7 +115,7 @@ func (a *Authority) keys(of *Authority, address net.IP) error {
 	a.CA, a.AdminTokenFile, a.OperatorConfig = file("ca.pem"), file("admin.token"), file("operator.yaml")
 	if of != nil {
 		a.ca = of.ca
-		for _, name := range []string{"ca.pem", "ca-key.pem", "server.pem", "server-key.pem", "receipt.key", "signing.pem", "admin.token"} {
+		for _, name := range []string{"ca.pem", "ca-key.pem", "server.pem", "server-key.pem", "receipt.key", "signing.pem", "site.pem", "admin.token"} {
 			text, err := os.ReadFile(filepath.Join(of.dir(), name))
 			if err != nil {
 				return err
@@ -123,37 +139,63 @@ func (a *Authority) keys(of *Authority, address net.IP) error {
 		return err
 	}
 	a.ca = ca
-	signing, err := signed.NewKeyFile()
-	if err != nil {
-		return err
-	}
 	var receipt [32]byte
 	rand.Read(receipt[:])
 	return errors.Join(
 		ca.Save(a.dir()),
 		identity.WritePair(file("server.pem"), file("server-key.pem"), server.Certificate, server.PrivateKey.(crypto.Signer)),
 		os.WriteFile(file("receipt.key"), []byte(hex.EncodeToString(receipt[:])), 0o600),
-		os.WriteFile(file("signing.pem"), signing, 0o600),
+		writeKeyFile(file("signing.pem")), writeKeyFile(file("site.pem")),
 		os.WriteFile(a.AdminTokenFile, []byte(rand.Text()), 0o600),
 		writeYAML(a.OperatorConfig, map[string]any{"address": a.People, "ca": a.CA, "token_file": a.AdminTokenFile}),
 	)
 }
 
+func writeKeyFile(path string) error {
+	key, err := signed.NewKeyFile()
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(path, key, 0o600)
+}
+
 func (a *Authority) serve(ctx context.Context) error {
-	config := filepath.Join(a.dir(), "authority.yaml")
-	for _, verb := range []string{"migrate", "serve"} {
-		p, err := Start(Command{Name: filepath.Base(a.dir()), Path: a.opts.program("forgeyard-authority"), Args: []string{verb, "-c", config}, Dir: a.opts.Dir, Detached: a.opts.Detached})
-		if err != nil {
-			return err
-		}
-		a.Process = p
-		if verb == "migrate" {
-			if <-p.gone; p.err != nil {
-				return fmt.Errorf("migrate: %w:\n%s", p.err, p.Tail())
-			}
-		}
+	if err := a.complete("migrate"); err != nil {
+		return err
+	}
+	return a.Resurrect(ctx)
+}
+
+// Resurrect is Restart of a served authority without `migrate`, as a service manager does it.
+func (a *Authority) Resurrect(ctx context.Context) error {
+	if err := a.launch("serve"); err != nil {
+		return err
 	}
 	return a.awaitHealthy(ctx)
+}
+
+// Recover tells the database of a served authority that is stopped that it has lost history.
+func (a *Authority) Recover(reason string) error { return a.complete("recover", "--reason", reason) }
+
+// launch starts a command of the program with the file of a served authority.
+func (a *Authority) launch(verb string, flags ...string) error {
+	args := append([]string{verb, "-c", filepath.Join(a.dir(), "authority.yaml")}, flags...)
+	p, err := Start(Command{Name: filepath.Base(a.dir()), Path: a.opts.program("forgeyard-authority"), Args: args, Dir: a.opts.Dir, Detached: a.opts.Detached})
+	if err == nil {
+		a.Process = p
+	}
+	return err
+}
+
+// complete is launch for a command that ends by itself.
+func (a *Authority) complete(verb string, flags ...string) error {
+	if err := a.launch(verb, flags...); err != nil {
+		return err
+	}
+	if <-a.gone; a.err != nil {
+		return fmt.Errorf("%s: %w:\n%s", verb, a.err, a.Tail())
+	}
+	return nil
 }
 
 // awaitHealthy asks /readyz until it says yes.
@@ -186,21 +228,34 @@ func (a *Authority) awaitHealthy(ctx context.Context) error {
 // freePorts finds three ports below the range that the kernel gives to outgoing
 // connections: they must stay free while their server is being restarted. What is
 // below 24,000 is for the Postgres servers of package pgtest.
-func freePorts() (ports [3]string, err error) {
+func (a *Authority) freePorts() (ports [3]string, err error) {
 	for i := range ports {
-		var ln net.Listener
 		for range 50 {
 			ports[i] = strconv.Itoa(24_000 + mrand.N(8_000))
-			if ln, err = net.Listen("tcp", "0.0.0.0:"+ports[i]); err == nil {
+			if err = a.reserve(ports[i]); err == nil {
 				break
 			}
 		}
 		if err != nil {
 			return ports, fmt.Errorf("find a free port: %w", err)
 		}
-		defer ln.Close() // not before all are found: no port is found twice
 	}
 	return ports, nil
+}
+
+// reserve keeps a free port from every other Authority, also of other test processes, by binding
+// the UDP port of the same number.
+func (a *Authority) reserve(port string) error {
+	kept, err := net.ListenPacket("udp", "127.0.0.1:"+port)
+	if err != nil {
+		return err
+	}
+	ln, err := net.Listen("tcp", "0.0.0.0:"+port)
+	if err != nil {
+		return errors.Join(err, kept.Close())
+	}
+	a.ports = append(a.ports, kept)
+	return ln.Close()
 }
 
 func writeYAML(path string, v any) error {
@@ -211,8 +266,8 @@ func writeYAML(path string, v any) error {
 	return os.WriteFile(path, text, 0o600)
 }
 
-// Reconfigure changes one section of a served authority's file and makes it read
-// the file again.
+// Reconfigure changes one section of a served authority's file, or removes it if v is nil, and
+// makes it read the file again.
 func (a *Authority) Reconfigure(section string, v any) error {
 	path := filepath.Join(a.dir(), "authority.yaml")
 	text, err := os.ReadFile(path)
@@ -223,7 +278,9 @@ func (a *Authority) Reconfigure(section string, v any) error {
 	if err := yaml.Unmarshal(text, &config); err != nil {
 		return err
 	}
-	config[section] = v
+	if config[section] = v; v == nil {
+		delete(config, section)
+	}
 	if err := writeYAML(path, config); err != nil {
 		return err
 	}

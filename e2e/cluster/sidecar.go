@@ -59,6 +59,7 @@ type SidecarConfig struct {
 	CallLimit time.Duration  // of one HTTP call; 0: the sidecar's default
 	Via       string         // address for nodes to dial instead of the authority's
 	Addresses []string       // several, instead of Via
+	Site      string         // that its authority must be; empty: any
 	Network   string         // file of the network namespace that it runs in; empty: this process' own
 	Contained bool           // run as process 1 of a container; needs root
 	More      map[string]any // further keys of the configuration
@@ -99,6 +100,9 @@ func StartSidecar(ctx context.Context, opts Options, a *Authority, c SidecarConf
 	identity["addresses"] = []string{nodes}
 	if len(c.Addresses) > 0 {
 		identity["addresses"] = c.Addresses
+	}
+	if c.Site != "" {
+		identity["site"] = c.Site
 	}
 	proxy := map[string]any{"listen": "127.0.0.1:0"}
 	if c.CallLimit != 0 {

@@ -33,6 +33,8 @@ type Relay struct {
 	silent  [2]bool
 	losing  bool // the next answer of the server is lost and its connection cut
 	lost    int
+	refuses bool
+	spoiled int
 	conns   map[*pipe]struct{}
 	age     int // rises when the open connections are forgotten
 	closed  bool
@@ -84,9 +86,23 @@ func (r *Relay) Lost() int {
 	return r.lost
 }
 
+// Refuse ends the open connections, and from now on each new one at once.
+func (r *Relay) Refuse() {
+	r.change(func() { r.refuses = true })
+	r.Cut()
+}
+
+// Spoiled counts how often bytes were held up or a connection was refused. A fault during which it
+// has not risen has met no traffic.
+func (r *Relay) Spoiled() int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.spoiled
+}
+
 // Heal takes back every fault but the target.
 func (r *Relay) Heal() {
-	r.change(func() { r.delay, r.silent, r.losing = 0, [2]bool{}, false })
+	r.change(func() { r.delay, r.silent, r.losing, r.refuses = 0, [2]bool{}, false, false })
 }
 
 // Cut ends the connections that are open.
@@ -146,7 +162,8 @@ func (r *Relay) carry(client net.Conn) {
 	p := &pipe{client: client, server: server, ctx: ctx, cancel: cancel}
 	defer p.close()
 	r.mu.Lock()
-	if r.closed {
+	if r.closed || r.refuses {
+		r.spoiled++
 		r.mu.Unlock()
 		return
 	}
@@ -230,6 +247,9 @@ func (r *Relay) fate(d Direction) (time.Duration, <-chan struct{}, error) {
 		r.losing = false
 		r.lost++
 		return 0, nil, errCut
+	}
+	if r.silent[d] || r.delay > 0 {
+		r.spoiled++
 	}
 	if r.silent[d] {
 		return -1, r.changed, nil

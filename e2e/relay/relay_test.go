@@ -86,4 +86,13 @@ func TestRelayMisbehavesOnlyAsTold(t *testing.T) {
 	r.Cut()
 	_, err = in.ReadByte()
 	require.Error(t, err)
+
+	spoiled := r.Spoiled()
+	r.Refuse()
+	c, in = dial()
+	require.NotEqual(t, "two e\n", ask(c, in, "e"))
+	r.Heal()
+	c, in = dial()
+	require.Equal(t, "two f\n", ask(c, in, "f"))
+	require.Equal(t, spoiled+1, r.Spoiled())
 }
