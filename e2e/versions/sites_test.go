@@ -1,0 +1,113 @@
+package versions_test
+
+import (
+	"encoding/json"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/promise"
+	"github.com/forgeyard/concurrency/e2e/provider"
+	"github.com/forgeyard/concurrency/shared/pgtest"
+)
+
+// becomesSite replaces the first replica by the new program, with a name.
+func (m *machine) becomesSite(name string) {
+	m.t.Helper()
+	a := m.replicas[0]
+	require.NoError(m.t, a.Stop())
+	m.installs("forgeyard-authority", m.new)
+	require.NoError(m.t, a.Reconfigure("site", a.SiteSection(name)))
+	require.NoError(m.t, a.Restart(m.t.Context()))
+}
+
+// introduction is the address and the code of a site.
+func (m *machine) introduction() (address, code string) {
+	m.t.Helper()
+	var own struct{ Code string }
+	require.NoError(m.t, json.Unmarshal([]byte(m.by(m.new).must("sites", "-o", "json")), &own))
+	return "https://" + m.replicas[0].People, own.Code
+}
+
+// insists repeats a command until it works.
+func (u user) insists(args ...string) {
+	u.t.Helper()
+	require.EventuallyWithT(u.t, func(t *assert.CollectT) {
+		out, err := u.does(args...)
+		require.NoError(t, err, out)
+	}, patience, 500*time.Millisecond)
+}
+
+// joins makes m, which is the site west, one of the sites of east.
+func (m *machine) joins(east *machine) {
+	m.t.Helper()
+	address, code := m.introduction()
+	east.by(m.new).insists("sites", "add", "west", address, "--code", code)
+	address, code = east.introduction()
+	m.by(m.new).insists("sites", "join", "east", address, code)
+}
+
+// The version before knows no sites, and would grant every scope.
+func TestAnOldAuthorityNeverServesASite(t *testing.T) {
+	t.Parallel()
+	east, west := installed(t, pgtest.Database(t)), installed(t, "")
+	old := east.replicas[1]
+	onOld, err := cluster.StartSidecar(t.Context(), east.opts, old, cluster.SidecarConfig{Node: "node-c", Session: patient()})
+	require.NoError(t, err)
+	t.Cleanup(func() { onOld.Kill() })
+	east.becomesSite("east")
+	west.becomesSite("west")
+
+	address, code := west.introduction()
+	east.by(east.old).starts(onOld, prod, "true", "--wait", "1m").ends(0)
+	require.EventuallyWithT(t, func(c *assert.CollectT) { // a replica that has just started refuses for another reason
+		out, _ := east.by(east.new).does("sites", "add", "west", address, "--code", code)
+		require.Contains(c, out, "a replica of east has an older program")
+	}, patience, 500*time.Millisecond)
+
+	require.NoError(t, old.Pause()) // after ten seconds it counts as stopped
+	west.joins(east)
+	east.by(east.new).insists("handover", "acme/*", "--to", "west", "--reason", "it is closer")
+	require.NoError(t, old.Resume())
+	if out, err := east.by(east.old).does("run", "--socket", onOld.Socket, "--scope", prod, "--wait", "5s", "--", "true"); err == nil {
+		promise.Kept(t, errors.New("an old replica that had stood still has granted a scope of west: "+out))
+	}
+
+	require.NoError(t, old.Kill())
+	east.installs("forgeyard-authority", east.old)
+	require.ErrorContains(t, old.Restart(t.Context()), "this program knows no sites")
+
+	require.NoError(t, west.replicas[0].Stop())
+	west.installs("forgeyard-authority", west.old)
+	require.NoError(t, west.replicas[0].Reconfigure("site", nil))
+	require.ErrorContains(t, west.replicas[0].Restart(t.Context()), "use a newer program")
+}
+
+// Sidecars and jobs of the version before are at both sites, from before these were any.
+func TestOldSidecarsWorkThroughAHandover(t *testing.T) {
+	t.Parallel()
+	east, west := installed(t, "").works(), installed(t, "")
+	east.becomesSite("east")
+	west.becomesSite("west")
+	west.joins(east.machine)
+	east.goesOn("at a site")
+	require.Contains(t, west.by(west.old).starts(west.nodes[0], prod, "true", "--wait", "1m").ends(117), "belongs to site east")
+
+	handover := []string{"handover", "acme/*", "--to", "west", "--reason", "it is closer"}
+	east.by(east.new).insists(append(handover, "--no-wait")...)
+	east.holder.goesOn("during the handover")
+	require.Equal(t, east.epoch, east.holder.says("written "))
+	require.NoError(t, east.holder.in.Close())
+	east.holder.ends(0)
+	require.Contains(t, east.next.ends(117), "belongs to site west")
+	east.by(east.new).insists(handover...)
+
+	heir := west.by(west.old).starts(west.nodes[0], prod, put("west")+`; echo "epoch $FORGEYARD_EPOCH"`, "--wait", "1m")
+	require.Greater(t, heir.says("epoch "), east.epoch, "both have 18 digits")
+	heir.ends(0)
+	promise.Kept(t, provider.Judge(append(east.provider.Log(), west.provider.Log()...), true))
+}
