@@ -132,7 +132,7 @@ browser: build $(DRIVER)/node_modules ## Drive every page of the dashboard in Ch
 .PHONY: e2e
 e2e: build $(BIN)/demo $(DRIVER)/node_modules ## Tests on clusters of real processes (LONG=1: the long forms)
 	@deploy/deps install e2e
-	@FORGEYARD_BIN=$(BIN) LONG=$(LONG) FORMAT=$(if $(LONG),standard-verbose,pkgname) GO="$(GO)" TEST_FLAGS="-p=2 -parallel=3 -timeout=60m -skip=TestTorture" \
+	@FORGEYARD_BIN=$(BIN) LONG=$(LONG) FORMAT=$(if $(LONG),standard-verbose,pkgname) GO="$(GO)" TEST_FLAGS="-p=2 -parallel=3 -timeout=60m -skip=TestTorture|TestSitesUnderAllFaults" \
 		.ci/test $$($(GO) list ./e2e/... | grep -v '/e2e/\(clients\|model\|sitemodel\|mutants\|sim\|sim/.*\)$$')
 
 .PHONY: clients
@@ -147,6 +147,12 @@ chaos: build ## The torture suite: one seeded run (SEED=1 FOR=60s; FOR=10m is th
 	@deploy/deps install e2e
 	@FORGEYARD_BIN=$(BIN) SEED=$(or $(SEED),1) FOR=$(or $(FOR),60s) WITHOUT="$(WITHOUT)" FORMAT=standard-verbose GO="$(GO)" TEST_FLAGS="-timeout=60m -run=TestTorture" \
 		.ci/test ./e2e/chaos
+
+.PHONY: chaos-sites
+chaos-sites: build ## Two sites under all their faults: one seeded run (SEED=1 FOR=60s; FOR=10m is the long form; WITHOUT=ask-first removes S3, and the run must fail)
+	@deploy/deps install e2e
+	@FORGEYARD_BIN=$(BIN) SEED=$(or $(SEED),1) FOR=$(or $(FOR),60s) WITHOUT="$(WITHOUT)" FORMAT=standard-verbose GO="$(GO)" TEST_FLAGS="-timeout=60m -run=TestSitesUnderAllFaults" \
+		.ci/test ./e2e/sites
 
 # The module e2e/bench pins the version of etcd.
 BENCH  := $(BIN)/bench

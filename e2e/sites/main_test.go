@@ -1,0 +1,63 @@
+package sites_test
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"os"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/shared/clock"
+)
+
+const (
+	patience = 2 * time.Minute // bounds what must happen soon
+	atOnce   = "10"            // pairs of sites that run beside each other; they mostly wait
+)
+
+// The programs are built once for the test process, into the folder that TestMain removes.
+var (
+	scratch  string
+	programs = sync.OnceValues(func() (string, error) { return cluster.Programs(scratch) })
+)
+
+func TestMain(m *testing.M) {
+	if len(os.Args) == 3 && os.Args[1] == asJob {
+		work(os.Args[2])
+		return
+	}
+	flag.Parse()
+	dir, err := os.MkdirTemp("", "forgeyard-sites-")
+	if scratch = dir; err == nil {
+		err = flag.Set("test.parallel", atOnce)
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+	go watchFreezes()
+	code := m.Run()
+	os.RemoveAll(scratch)
+	os.Exit(code)
+}
+
+// freezes counts how often the machine stood still for so long that a site may have come back.
+var freezes atomic.Int64
+
+func watchFreezes() {
+	const long = 2500 * time.Millisecond
+	for last := time.Now(); pause(context.Background(), 100*time.Millisecond); last = time.Now() {
+		if time.Since(last) > long {
+			freezes.Add(1)
+		}
+	}
+}
+
+// pause lets time pass where that is what a test is about. It reports whether ctx has lasted.
+func pause(ctx context.Context, d time.Duration) bool {
+	return clock.Wait(ctx, clock.System(), d) == nil && ctx.Err() == nil
+}

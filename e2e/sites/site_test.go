@@ -1,0 +1,218 @@
+package sites_test
+
+import (
+	"errors"
+	"fmt"
+	"net/url"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/relay"
+	"github.com/forgeyard/concurrency/shared/pgtest"
+)
+
+// site is one authority with its database and its nodes.
+type site struct {
+	w       *world
+	name    string
+	other   *site
+	opts    cluster.Options
+	session cluster.Session // of the nodes that are added
+
+	replicas []*cluster.Authority
+	nodes    []*cluster.Sidecar
+	holders  atomic.Int64 // among the jobs of a run with all faults
+
+	// The other site comes through wire and then through door, so that two faults can overlap.
+	wire, door *relay.Relay
+
+	db     *relay.Relay   // to Postgres; nil on SQLite
+	server *pgtest.Server // nil unless the Postgres is its own
+	ahead  atomic.Int64   // the error of the clock of that server
+}
+
+func (w *world) newSite(name string, postgres bool, l layout, nodes cluster.Session) *site {
+	s := &site{w: w, name: name, session: nodes, opts: cluster.Options{Bin: w.bin, Dir: filepath.Join(w.dir, name)}}
+	require.NoError(w, os.Mkdir(s.opts.Dir, 0o755))
+	serving := cluster.Serving{Site: name, Policy: policy(), Timing: timing(nodes)}
+	if postgres {
+		serving.PostgresURL = s.startPostgres(l)
+	}
+	for len(s.replicas) == 0 || postgres && len(s.replicas) < l.replicas {
+		a, err := cluster.ServeAuthority(w.Context(), s.opts, serving)
+		require.NoError(w, err)
+		w.Cleanup(func() { end(a.Process) })
+		s.replicas = append(s.replicas, a)
+		serving.Replica, serving.Of = len(s.replicas), s.replicas[0]
+	}
+	s.door = w.relay(s.replicas[0].People)
+	s.wire = w.relay(s.door.Addr)
+	return s
+}
+
+// timing has the least lock delay that such sessions allow.
+func timing(s cluster.Session) map[string]any {
+	return map[string]any{"max_ttl": s.TTL.String(), "lock_delay": (500*time.Millisecond + s.TTL/5 - s.Margin).String()}
+}
+
+// end kills a process unless it has ended: its number may be another one's by then.
+func end(p *cluster.Process) error {
+	select {
+	case <-p.Gone():
+		return nil
+	default:
+		return p.Kill()
+	}
+}
+
+func (w *world) relay(to string) *relay.Relay {
+	r, err := relay.New(to)
+	require.NoError(w, err)
+	w.Cleanup(r.Close)
+	return r
+}
+
+// startPostgres returns the URL of an empty database, which leads through a relay.
+func (s *site) startPostgres(l layout) string {
+	var direct string
+	if l.ownServer {
+		direct = s.startServer(l.ahead)
+	} else {
+		direct = pgtest.Database(s.w)
+	}
+	u, err := url.Parse(direct)
+	require.NoError(s.w, err)
+	s.db = s.w.relay(u.Host)
+	u.Host = s.db.Addr
+	return u.String()
+}
+
+func (s *site) startServer(ahead time.Duration) string {
+	lib, _ := filepath.Glob("/usr/lib/*/faketime/libfaketime.so.1") // the pattern is valid
+	require.NotEmpty(s.w, lib, "libfaketime is missing: run `make deps`")
+	require.NoError(s.w, s.setClock(ahead))
+	var err error
+	s.server, err = pgtest.New(s.w.Context(), pgtest.Options{Env: []string{
+		"LD_PRELOAD=" + lib[0], "FAKETIME_TIMESTAMP_FILE=" + s.clockFile(), "FAKETIME_NO_CACHE=1", "FAKETIME_DONT_FAKE_MONOTONIC=1", "DONT_FAKE_MONOTONIC=1",
+	}})
+	require.NoError(s.w, err)
+	s.w.Cleanup(s.server.Stop)
+	return s.server.URL("postgres")
+}
+
+func (s *site) clockFile() string { return filepath.Join(s.opts.Dir, "clock") }
+
+// setClock makes the clock of its own Postgres wrong by so much.
+func (s *site) setClock(ahead time.Duration) error {
+	s.ahead.Store(int64(ahead))
+	next := s.clockFile() + ".next"
+	return errors.Join(os.WriteFile(next, fmt.Appendf(nil, "%+.3f\n", ahead.Seconds()), 0o644), os.Rename(next, s.clockFile()))
+}
+
+// address is where the other site reaches this one.
+func (s *site) address() string { return "https://" + s.wire.Addr }
+
+// addNode starts a sidecar that knows one replica only. Nodes take the replicas in turns.
+func (s *site) addNode() *cluster.Sidecar {
+	s.w.Helper()
+	n, err := cluster.StartSidecar(s.w.Context(), s.opts, s.replicas[len(s.nodes)%len(s.replicas)], cluster.SidecarConfig{
+		Node: fmt.Sprint(s.name, "-", len(s.nodes)+1), Site: s.name, Tenants: []string{"acme", "globex"},
+		Session: s.session, Providers: s.w.urls, Settle: time.Second,
+	})
+	require.NoError(s.w, err)
+	s.w.Cleanup(func() { end(n.Process) })
+	s.nodes = append(s.nodes, n)
+	return n
+}
+
+// each does the same to all replicas.
+func (s *site) each(do func(*cluster.Authority) error) {
+	s.w.Helper()
+	for _, a := range s.replicas {
+		require.NoError(s.w, do(a))
+	}
+}
+
+// kill ends all replicas as kill -9 does, and returns since when the site is down.
+func (s *site) kill() time.Time {
+	s.each(func(a *cluster.Authority) error { return end(a.Process) })
+	return time.Now()
+}
+
+func (s *site) start() {
+	for _, a := range s.replicas {
+		s.w.resurrect(a)
+	}
+}
+
+// resurrect tries again as a service manager does: an authority ends if its database is slow at its start.
+func (w *world) resurrect(a *cluster.Authority) {
+	w.Helper()
+	w.until(func() error { return errors.Join(end(a.Process), a.Resurrect(w.Context())) })
+}
+
+func (s *site) restart() {
+	s.kill()
+	s.start()
+}
+
+// freeze stops all replicas as SIGSTOP does, and returns since when the site is down.
+func (s *site) freeze() time.Time {
+	s.each(func(a *cluster.Authority) error { return a.Pause() })
+	return time.Now()
+}
+
+func (s *site) thaw() { s.each(func(a *cluster.Authority) error { return a.Resume() }) }
+
+// backup is a copy of the files of a database.
+type backup struct {
+	postgres pgtest.Copy
+	sqlite   string
+}
+
+// backUp copies the database while it stands still, as a snapshot of its disk does.
+func (s *site) backUp() (b backup) {
+	var err error
+	if s.db != nil {
+		b.postgres, err = s.server.Snapshot(s.w.Context())
+		require.NoError(s.w, err)
+		return b
+	}
+	b.sqlite, err = os.MkdirTemp(s.opts.Dir, "backup-")
+	require.NoError(s.w, err)
+	s.freeze()
+	defer s.thaw()
+	require.NoError(s.w, os.CopyFS(b.sqlite, os.DirFS(s.replicas[0].StoreDir())))
+	return b
+}
+
+// restore kills the site and starts it on a backup. Nobody tells it so.
+func (s *site) restore(b backup) {
+	s.putBack(b)
+	s.start()
+}
+
+// rebuild is restore on new machines, which remember nothing. A person says that history was lost.
+func (s *site) rebuild(b backup) {
+	s.putBack(b)
+	s.each(func(a *cluster.Authority) error {
+		return errors.Join(os.RemoveAll(a.MemoryDir()), os.Mkdir(a.MemoryDir(), 0o700))
+	})
+	require.NoError(s.w, s.replicas[0].Recover("restored on a new machine"))
+	s.start()
+}
+
+func (s *site) putBack(b backup) {
+	s.kill()
+	if s.db != nil {
+		require.NoError(s.w, s.server.PutBack(s.w.Context(), b.postgres, false))
+		return
+	}
+	dir := s.replicas[0].StoreDir()
+	require.NoError(s.w, errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o700), os.CopyFS(dir, os.DirFS(b.sqlite))))
+}

@@ -1,0 +1,79 @@
+package sites_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func letGo(pattern string) []string {
+	return []string{"domains", "standby", pattern, "--none", "--reason", "the ship leaves"}
+}
+
+// letsGo lets the standby of a domain go, and waits until that has answered.
+func (s *site) letsGo(pattern string) {
+	s.w.Helper()
+	s.insists(letGo(pattern)...)
+	require.Empty(s.w, s.sees(pattern, "ok").Standby)
+}
+
+// The first answer is lost. Later the letters of that time come again, when west is the standby anew.
+func TestS11_LetGoTwice(t *testing.T) {
+	onBothStores(t, layout{}, func(w *world) {
+		w.east.namesStandby(acme)
+		w.cut()
+		w.east.insists(letGo(acme)...)
+		question := w.east.asks()
+		answer := w.west.answers(question)
+		w.calmly(w.west.sees(acme, "elsewhere").Standby == "", "west has answered, and is still the standby")
+		w.west.refuses("is not its standby", w.west.takeOver(acme, time.Now().Add(-time.Hour))...)
+
+		w.east.restart()
+		w.east.awaitsAnswer(prod) // for all that it knows, it has a standby
+		require.Empty(w, w.east.carriesUntil(acme, "ok").Standby)
+		w.east.grants(prod)
+
+		w.heal()
+		w.east.namesStandby(acme)
+		w.cut()
+		w.east.learns(answer)
+		w.east.learns(w.west.answers(question))
+		east, errEast := w.east.domains()
+		west, errWest := w.west.domains()
+		require.NoError(w, errEast)
+		require.NoError(w, errWest)
+		if east[acme].Standby == "" && west[acme].Standby != "" {
+			w.keeps(fmt.Errorf("east asks nobody, and west may take over: %+v and %+v", east[acme], west[acme]))
+		}
+		require.Equal(w, "west", east[acme].Standby, "old letters let nobody go")
+
+		w.heal()
+		w.east.letsGo(acme)
+		require.Empty(w, w.agree(acme)[acme].Standby)
+		w.east.grants(prod)
+	})
+}
+
+// The judge sees to it that the epochs rise throughout.
+func TestS11_ASiteWorksAloneThroughARestartAndARestore(t *testing.T) {
+	onBothStores(t, layout{ownServer: true}, func(w *world) {
+		w.east.namesStandby(acme)
+		w.east.letsGo(acme)
+		w.cut()
+		w.east.grants(prod)
+		before := w.east.backUp()
+
+		w.east.restart()
+		w.east.holds(prod)
+		w.east.restore(before) // it forgets that holder
+		alone := w.east.grants(prod)
+		w.west.sendsOn(prod)
+
+		w.heal()
+		require.Equal(w, "east", w.agree(acme)[acme].Site, "there is nothing to merge")
+		w.east.handsOver(acme)
+		require.Greater(w, w.west.grants(prod).generation(), alone.generation())
+	})
+}
