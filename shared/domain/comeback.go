@@ -11,7 +11,7 @@ import (
 // the history it puts back what the cut has lost: a site that has forgotten a standby would ask nobody.
 func (s State) ComeBack(f Facts, remembered State) (Change, error) {
 	e := s.edit(f)
-	lost := remembered.Serial > s.Serial
+	lost := s.Lacks(remembered, f.Pausing)
 	if lost {
 		e.recall(remembered)
 	}
@@ -20,9 +20,12 @@ func (s State) ComeBack(f Facts, remembered State) (Change, error) {
 	}
 	cut := lost || !s.CutAt.Equal(f.CutAt)
 	e.Starts, e.Generation, e.CutAt = e.Starts+1, f.Generation, f.CutAt
+	if cut {
+		e.Resumed = max(s.Serial, remembered.Serial)
+	}
 	for _, r := range e.Rows {
 		if cut {
-			r = e.restored(r, remembered.Serial < s.Serial)
+			r = e.restored(r, !lost && remembered.Serial < s.Serial)
 		}
 		var err error
 		if r.Generation, err = e.risen(r); err != nil {
@@ -38,6 +41,13 @@ func (s State) ComeBack(f Facts, remembered State) (Change, error) {
 		e.note(CameBack, "", "", "start %d of site %s", e.Starts, e.Site)
 	}
 	return e.done(), nil
+}
+
+// Lacks reports whether a cut of the history has lost a change that a replica remembers. One that
+// remembers less may have come back first, and used the same serials again. That is repaired while the
+// site pauses after the cut, because it has granted nothing yet.
+func (s State) Lacks(remembered State, pausing bool) bool {
+	return remembered.Serial > s.Serial || (pausing && s.Resumed > 0 && remembered.Serial > s.Resumed && !remembered.CutAt.Equal(s.CutAt))
 }
 
 // risen is the generation with which the site begins to serve r. Without a standby it rises with that of
@@ -62,7 +72,7 @@ func (e *edit) restored(r Row, blind bool) Row {
 // recall takes over a newer State of this site. The generation of a domain without a standby says
 // nothing about its age, because it rises alone.
 func (e *edit) recall(m State) {
-	e.Site, e.Founder, e.Serial, e.Starts = m.Site, m.Founder, m.Serial, max(e.Starts, m.Starts)
+	e.Site, e.Founder, e.Serial, e.Starts = m.Site, m.Founder, max(e.Serial, m.Serial), max(e.Starts, m.Starts)
 	for _, p := range m.Peers {
 		e.putPeer(p)
 	}

@@ -26,6 +26,8 @@ type State struct {
 	// has to come back again.
 	Generation epoch.Generation `json:"generation"`
 	CutAt      time.Time        `json:"cut_at"`
+	// Resumed is the Serial from which the site went on after that cut.
+	Resumed uint64 `json:"resumed,omitempty"`
 
 	Peers []Peer `json:"peers"`   // by name
 	Rows  []Row  `json:"domains"` // by pattern; none is ever deleted

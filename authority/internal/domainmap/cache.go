@@ -69,7 +69,7 @@ type Records struct {
 }
 
 // Behind reports whether the store has lost a change of the domains.
-func (r Records) Behind() bool { return r.Remembered.Serial > r.State.Serial }
+func (r Records) Behind() bool { return r.State.Lacks(r.Remembered, r.Pausing) }
 
 // Stale reports whether the site has to come back before anything is decided on the state.
 func (r Records) Stale() bool {
