@@ -44,9 +44,8 @@ func (j *Judge) Unrecorded(s scope.Scope, from epoch.Generation) {
 	}
 }
 
-// TakeOverLost is Unrecorded for a take-over. Nobody knows any more that there is something to look at.
-func (j *Judge) TakeOverLost(s scope.Scope, g epoch.Generation) {
-	j.Unrecorded(s, g)
+// TakeOverLost notes that nothing records a take-over, so nobody knows that there is something to look at.
+func (j *Judge) TakeOverLost(s scope.Scope) {
 	for _, of := range j.ledgers(s) {
 		of.unseen = false
 	}

@@ -145,6 +145,11 @@ func (p *Person) takeOver(v story.TakeOver, until time.Duration) {
 		if p.refused(v, err); len(taken.Domains) == 0 {
 			again()
 		}
+		for _, d := range taken.Domains {
+			t := s.taken[d.Pattern]
+			t.answered = true
+			s.taken[d.Pattern] = t
+		}
 	})
 }
 

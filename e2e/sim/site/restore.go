@@ -34,7 +34,9 @@ func (s *Site) restore(v story.Restore) {
 	db.Restore(db.dump.Snapshot, how)
 	db.dump.at = s.agenda.Now()
 	s.Judge.Restored(must(db.reader.Leases(ctx, store.LeaseFilter{Ended: true})), must(db.reader.Sessions(ctx)))
+	s.dropMisleadingMemories()
 	s.store(must(db.reader.ReadSites(ctx)).State)
+	s.loseUnanswered()
 	if v.MaxTTL == 0 && !v.Forget {
 		return
 	}
@@ -44,6 +46,19 @@ func (s *Site) restore(v story.Restore) {
 	}
 	if v.Forget {
 		s.forget()
+	}
+}
+
+// dropMisleadingMemories starts each replica without its memory of the domains that has missed that one
+// of them got a standby. S9 is not promised if the site believes such a memory.
+func (s *Site) dropMisleadingMemories() {
+	alone := func(r domain.Row) bool { return r.Site == s.Name && r.Standby == "" }
+	for _, r := range s.replicas {
+		remembered := must(r.disk.domains.Load())
+		if slices.ContainsFunc(s.stored.Rows, func(row domain.Row) bool { return !alone(row) && alone(remembered.Covering(row.Pattern)) }) {
+			r.crash(0)
+			r.disk.domains = &inmemory.DomainMemory{}
+		}
 	}
 }
 
@@ -64,7 +79,7 @@ func (s *Site) forget() {
 func (s *Site) loseRecords() {
 	own := must(s.database.reader.ReadSites(context.Background())).Generation
 	for _, sc := range s.scopes {
-		rows, known := append(s.recorded(sc), s.other.recorded(sc)...), epoch.Generation(0)
+		rows, known := s.records(sc), epoch.Generation(0)
 		for _, r := range rows {
 			known = max(known, r.Generation)
 		}
@@ -73,12 +88,34 @@ func (s *Site) loseRecords() {
 		}
 		s.Judge.Unrecorded(sc, known+1)
 		for _, t := range s.taken {
-			has := func(r domain.Row) bool { return r.Last == t.Last || r.Generation > t.Generation }
-			if slices.Contains(t.scopes, sc) && !slices.ContainsFunc(rows, has) {
-				s.Judge.TakeOverLost(sc, t.Generation)
+			if s.lost(t, sc) {
+				s.Judge.Unrecorded(sc, t.Generation)
+				s.Judge.TakeOverLost(sc)
 			}
 		}
 	}
+}
+
+// loseUnanswered tells the judge of a take-over that a restore has taken back between its commit and
+// its answer. Nothing can have followed from it.
+func (s *Site) loseUnanswered() {
+	for _, t := range s.taken {
+		for _, sc := range t.scopes {
+			if !t.answered && s.lost(t, sc) {
+				s.Judge.TakeOverLost(sc)
+			}
+		}
+	}
+}
+
+// lost reports whether nothing records that a scope was taken over.
+func (s *Site) lost(t takeOver, sc scope.Scope) bool {
+	has := func(r domain.Row) bool { return r.Last == t.Last || r.Generation > t.Generation }
+	return slices.Contains(t.scopes, sc) && !slices.ContainsFunc(s.records(sc), has)
+}
+
+func (s *Site) records(sc scope.Scope) []domain.Row {
+	return append(s.recorded(sc), s.other.recorded(sc)...)
 }
 
 // recorded returns the domain of a scope as the database has it, and then as each outside memory has it.

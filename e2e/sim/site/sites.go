@@ -25,7 +25,8 @@ type shared struct {
 // takeOver is what a take-over has stored, with the scopes of its domain.
 type takeOver struct {
 	domain.Claim
-	scopes []scope.Scope
+	scopes   []scope.Scope
+	answered bool // the person has heard that it is done
 }
 
 func (s *Site) becomeSite(scopes []story.Scope) {
@@ -92,7 +93,7 @@ func (s *Site) saved(next domain.State) {
 }
 
 func (s *Site) tookOver(r, was domain.Row) {
-	s.taken[r.Pattern] = takeOver{r.Claim, s.Scopes(r.Pattern)}
+	s.taken[r.Pattern] = takeOver{Claim: r.Claim, scopes: s.Scopes(r.Pattern)}
 	for _, sc := range s.Scopes(r.Pattern) {
 		s.Judge.TakenOver(sc)
 		if s.crosses(sc, was.Generation, r.Generation) {
