@@ -11,5 +11,8 @@
 // (findings_test.go). core_test.go has the switches of the node core.
 // Every simulation runs. Of the other tests, those for one guard of each file run, and all with LONG=1.
 //
+// sites_test.go has the rules of sites. Without each, a transcript or a search of e2e/sitemodel must
+// break a promise. All of them run in the short form.
+//
 // Torture lists the six guards that `make chaos WITHOUT=NAME` removes.
 package mutants
