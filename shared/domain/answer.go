@@ -51,9 +51,7 @@ func (e *edit) answer(q Message, d Entry) (waits string) {
 		}
 		e.put(r)
 	case r.Site != q.From || (d.Site != q.From && d.Site != e.Site): // a third site owns it
-		return ""
 	case r.Standby != e.Site && r.Standby != "": // only that one can cede it
-		return ""
 	default:
 		if waits = e.cede(q, r, d); waits != "" {
 			return waits
@@ -69,7 +67,7 @@ func (e *edit) answer(q Message, d Entry) (waits string) {
 // wary makes a site without a part in the domain ask back, if the owner has lost its history. A message
 // from the lost time may still arrive, and name this site as a standby of which the owner knows nothing.
 func (e *edit) wary(from string, r Row, d Entry) Row {
-	if d.Restored && !d.Serves && !r.Involves(e.Site) && !r.Restored.Has(from) {
+	if owner := r.Site == from || d.Site == from; owner && d.Restored && !d.Serves && !r.Involves(e.Site) && !r.Restored.Has(from) {
 		r.Restored = namesOf(append(r.Restored.List(), from))
 	}
 	return r
