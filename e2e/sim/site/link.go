@@ -113,8 +113,8 @@ func call[T any](l link, serve func(context.Context, *Replica) (T, error), late 
 			})
 		})
 	})
-	scheduler{l.Replica}.pause(letterTakes)
-	scheduler{l.Replica}.poll(func() bool { return over }, linkTimeout)
+	scheduler(l).pause(letterTakes)
+	scheduler(l).poll(func() bool { return over }, linkTimeout)
 	over = true
 	return result, err
 }
