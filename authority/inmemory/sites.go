@@ -1,6 +1,8 @@
 package inmemory
 
 import (
+	"errors"
+
 	"github.com/forgeyard/concurrency/authority/internal/domainmap"
 	"github.com/forgeyard/concurrency/authority/internal/sites"
 	"github.com/forgeyard/concurrency/shared/domain"
@@ -20,8 +22,8 @@ type (
 	Domain       = sites.Domain
 )
 
-// ErrSiteWaits is the error of a replica that serves no node until its site knows what it owns.
-var ErrSiteWaits = domainmap.ErrWaits
+// SiteWaits reports whether err is that of a replica which serves no node until its site knows what it owns.
+func SiteWaits(err error) bool { return errors.Is(err, domainmap.ErrWaits) }
 
 // DomainMemory is the outside memory of the domains. The zero value is a missing file.
 type DomainMemory struct{ state domain.State }

@@ -126,11 +126,11 @@ func (s *site) round(ctx context.Context) {
 	for _, other := range s.Sites.Peers() {
 		s.Sites.Talk(ctx, other)
 	}
-	if err := s.Sites.Tend(ctx); !errors.Is(err, inmemory.ErrSiteWaits) {
+	if err := s.Sites.Tend(ctx); !inmemory.SiteWaits(err) {
 		require.NoError(s.t, err)
 	}
 	for _, n := range s.nodes {
-		if err := n.beat(); !errors.Is(err, inmemory.ErrSiteWaits) {
+		if err := n.beat(); !inmemory.SiteWaits(err) {
 			require.NoError(s.t, err)
 		}
 	}

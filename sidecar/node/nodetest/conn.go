@@ -116,8 +116,8 @@ func fault(err error) error {
 	if err != nil && inmemory.Malformed(err) {
 		return &node.MalformedError{Detail: err.Error()}
 	}
-	if errors.Is(err, inmemory.ErrSiteWaits) {
-		return fmt.Errorf("%w: %w", inmemory.ErrSiteWaits, &node.SiteWaitsError{Why: err.Error()})
+	if inmemory.SiteWaits(err) {
+		return fmt.Errorf("%w: %w", err, &node.SiteWaitsError{Why: err.Error()})
 	}
 	return err
 }
