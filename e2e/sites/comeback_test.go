@@ -34,6 +34,7 @@ func TestS3_NothingIsRenewedBeforeTheAnswer(t *testing.T) {
 		holder := w.east.holds(prod)
 		away := func() {
 			w.east.kill()
+			pause(w.Context(), w.east.session.UncertainAfter) // also if an answer was on its way
 			w.calmly(holder.gets(func(status int) bool { return !accepted(status) }), "the holder is not uncertain: %s", holder)
 		}
 		away()

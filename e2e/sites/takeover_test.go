@@ -1,6 +1,7 @@
 package sites_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -22,7 +23,9 @@ func TestS8_AHolderOfTheOldSiteWithALongerTTL(t *testing.T) {
 
 		w.west.takesOver(acme, w.east.kill())
 		w.calmly(holder.gets(accepted), "the holder has not outlived the take-over: %s", holder)
-		w.west.denies(prod, busy, "holders of the other site may act")
+		early := w.starts(w.west.nodes[0], prod, plain, time.Second)
+		early.finishes()
+		w.calmly(strings.Contains(early.String(), "holders of the other site may act"), "west does not say why it waits: %s", early)
 		w.west.grants(prod)
 		require.Equal(w, lost, holder.ends(), "%s", holder)
 	})
