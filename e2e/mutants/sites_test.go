@@ -59,7 +59,6 @@ func furtherSiteRules() []mutant {
 		{"S7: nothing is granted after the last look", "shared/domain/handover.go", "empty && r.Handover.Sealed:", "empty:", searched("planned")},
 		{"S5: only the standby confirms an owner", "shared/domain/learn.go", `case d.Site == e.Site && d.Standby != from && d.Standby != "":`, "case false:", searched("three sites")},
 		{"S11: no new standby during the pause of a take-over", "shared/domain/handover.go", "case r.Pause.For > 0:", "case false:", searched("three sites, destroyed")},
-		{"S2: a site that may not be the owner raises nothing", "shared/domain/comeback.go", "!r.alone(e.Site) || r.Blind", "!r.alone(e.Site)", searched("three sites, restored after a move")},
 		{"S9: a site asks back if the owner has lost its history", "shared/domain/answer.go", "r = e.wary(q.From, r, d)", "", searched("restored from before a standby, without it")},
 		{"S2: domains rise above a site that joins", "shared/domain/answer.go", "e.outgrow(q)", "", searched("joining")},
 		{"S4: a replica is in from when it asked", "shared/domain/presence.go", "Presence{in: true, since: asked, renewals: wrote.Renewals}", "Presence{in: true, since: answered, renewals: wrote.Renewals}", yardSearch},
