@@ -147,7 +147,7 @@ func (t *tables) packState(s domain.State) (out stored) {
 			out.answered[d] = answered{siteOf(words[0]), words[1] == string(domain.LetGo), nonceOf(words[2])}
 		}
 		r.Claim, r.Nonce, r.Answered = plain(r.Claim), nonceText(open), ""
-		r.Pause.ID, r.Handover.Move, r.Unfetched = "", domain.Move{}, r.Unfetched && t.joining
+		r.Pause.ID, r.Handover.Move, r.Tied, r.Unfetched = "", domain.Move{}, 0, r.Unfetched && t.joining
 		packed.rows[d] = t.rows.number(r)
 	}
 	if out.state = t.states.number(packed); int(out.state) == len(t.views) {

@@ -17,6 +17,8 @@
 //     higher whatever the clock of the old site says (S2).
 //   - Messages may be lost, late or repeated (S6).
 //
-// Not promised: the order of epochs after two take-overs within five minutes, between which the
+// Package e2e/sitemodel searches the rules exhaustively, and has a story for the loss of each.
+//
+// Not promised: the order of epochs after two take-overs in quick succession, between which the
 // sites never talked.
 package domain

@@ -21,10 +21,7 @@ func (e *edit) receive(m Message) {
 // hear takes over what a claim of another site shows, however old the message is. This never makes
 // a site an owner.
 func (e *edit) hear(from string, d Entry) {
-	r, _ := e.Row(d.Pattern)
-	if d.Site == from && r.Site == e.Site && d.Generation == r.Generation {
-		e.note(Tied, r.Pattern, "", "%s and %s both own it with generation %d; the one whose name sorts last keeps it", from, e.Site, r.Generation)
-	}
+	r := e.noteTie(from, d)
 	switch {
 	case d.Site == e.Site:
 		e.hearOffer(from, r, d)
@@ -35,6 +32,20 @@ func (e *edit) hear(from string, d Entry) {
 		r.Unfetched = r.Unfetched && !d.Serves
 		e.put(r)
 	}
+}
+
+// noteTie returns the row of an entry. It notes a tie once, also one that only the other site has seen (S12).
+func (e *edit) noteTie(from string, d Entry) Row {
+	r, _ := e.Row(d.Pattern)
+	if d.Site == from && r.Site == e.Site && d.Generation == r.Generation {
+		d.Tied = r.Generation
+	}
+	if d.Tied > r.Tied && r.Partner(e.Site) == from {
+		r.Tied = d.Tied
+		e.put(r)
+		e.note(Tied, r.Pattern, "", "%s and %s both owned it with generation %d; one of them yields", from, e.Site, r.Tied)
+	}
+	return r
 }
 
 // hearOffer notes that the site should ask: the other one has written more in its favour than it knows.

@@ -41,6 +41,8 @@ type Entry struct {
 	Restored  bool `json:"restored,omitempty"`  // the sender was, and has had no answer from the receiver since
 	Unfetched bool `json:"unfetched,omitempty"` // the sender has handed it over, and nobody has granted since
 
+	Tied epoch.Generation `json:"tied,omitempty"` // Row.Tied, so that both sites alarm
+
 	Wish  Wish   `json:"wish,omitempty"`  // in a question
 	Nonce string `json:"nonce,omitempty"` // of a question with a wish, and of the answer to it
 	Waits string `json:"waits,omitempty"` // why a wish has no answer yet
@@ -82,7 +84,7 @@ func (s State) message(f Facts, to string) Message {
 	p, _ := s.Peer(to)
 	m := Message{From: s.Site, To: to, Founder: s.Founder, Now: f.Now, Silence: max(f.Silence, p.Told), Knows: p.Silence}
 	for _, r := range s.Rows {
-		m.Domains = append(m.Domains, Entry{Claim: r.Claim, Serves: r.Serves(s.Site), Restored: r.Restored.Has(to), Unfetched: r.Unfetched})
+		m.Domains = append(m.Domains, Entry{Claim: r.Claim, Serves: r.Serves(s.Site), Restored: r.Restored.Has(to), Unfetched: r.Unfetched, Tied: r.Tied})
 	}
 	return m
 }

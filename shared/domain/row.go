@@ -59,6 +59,8 @@ type Row struct {
 	Exit        Exit  `json:"exit,omitempty"`
 	Pause       Pause `json:"pause,omitzero"`
 
+	Tied epoch.Generation `json:"tied,omitempty"` // the last one with which two sites owned it (S12)
+
 	Handover  Handover `json:"handover,omitzero"`
 	LetGo     bool     `json:"let_go,omitempty"`    // a person wants the standby let go (S11)
 	Unfetched bool     `json:"unfetched,omitempty"` // it was handed over, and the new owner does not grant yet

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"slices"
 	"testing"
 	"time"
 
@@ -126,7 +127,12 @@ func TestS12_OfTwoOwnersWithOneGenerationTheLastNameStays(t *testing.T) {
 			west.ask(east)
 		}
 		require.Equal(t, []string{"west", "west"}, []string{east.row().Site, west.row().Site})
-		require.Contains(t, east.events, domain.Tied)
+		for range 2 {
+			east.ask(west)
+		}
+		for _, s := range []*site{east, west} {
+			require.Len(t, slices.DeleteFunc(s.events, func(a domain.Action) bool { return a != domain.Tied }), 1, s.name)
+		}
 	}
 }
 
