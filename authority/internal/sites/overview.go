@@ -169,7 +169,7 @@ func ownState(records domainmap.Records, r domain.Row) (Condition, string) {
 	case r.Draining():
 		return HandingOver, "holders finish, then " + r.Handover.To + " gets it"
 	case r.Handover.To != "":
-		return HandingOver, r.Handover.To + " gets it, and becomes the standby first"
+		return HandingOver, r.Handover.To + " becomes the standby first, and then gets it"
 	case r.LetGo:
 		return LettingGo, r.Standby + " stays the standby until it has answered"
 	case r.Unseen != 0:
