@@ -67,6 +67,17 @@ func (m *Map) RenewsNot() string {
 	return m.unanswered(*m.holdsUp)
 }
 
+// RenewsNotBriefly is RenewsNot without the domain, which can be that of another tenant (I10).
+func (m *Map) RenewsNotBriefly() string {
+	switch {
+	case m == nil || m.holdsUp == nil:
+		return ""
+	case m.holdsUp.Exit == ExitDue:
+		return m.Site + " is ending its leases in a domain that it does not serve"
+	}
+	return fmt.Sprintf("%s came back and has no answer from %s", m.Site, strings.Join(m.holdsUp.Awaits(), " or "))
+}
+
 // Waits says why the site grants nothing in a domain of its own for now, or nothing.
 func (s State) Waits(r Row) string {
 	switch {

@@ -50,6 +50,11 @@ type watched struct {
 // In reports whether the replica is in at that time.
 func (p Presence) In(at boottime.Instant) bool { return p.in && at.Sub(p.since) < InFor }
 
+// Unanswered reports whether the replica is out because no renewal of its row was answered in time.
+func (p Presence) Unanswered(at boottime.Instant) bool {
+	return (p.in && !p.In(at)) || (p.looking && at.Sub(p.began) >= InFor)
+}
+
 // Mark returns what a renewal writes that is sent at that time.
 func (p Presence) Mark(at boottime.Instant) Mark {
 	if !p.In(at) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/forgeyard/concurrency/authority/internal/domainmap"
 	"github.com/forgeyard/concurrency/authority/store"
 )
 
@@ -24,6 +25,9 @@ func Public(err error) string {
 		if errors.Is(err, kind.err) {
 			return kind.err.Error() + ": " + kind.advice
 		}
+	}
+	if heldUp, ok := errors.AsType[*domainmap.HeldUpError](err); ok {
+		return heldUp.Public()
 	}
 	return err.Error()
 }

@@ -40,6 +40,8 @@ type Cache struct {
 	mu         sync.Mutex
 	reads      uint64 // that have begun
 	installed  uint64 // the number of the one that is in force
+	rivals     uint64 // up to this number, reads have run beside that one
+	serial     uint64
 	version    string
 	domains    *domain.Map
 	behind     bool // the store has an older state than this replica has seen
@@ -91,7 +93,10 @@ func (c *Cache) Read(ctx context.Context) (Records, error) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if number > c.installed {
+	// A read that began later can still have reached the store earlier.
+	overtaken := number <= c.rivals && r.State.Serial < c.serial && !r.Behind()
+	if number > c.installed && !overtaken {
+		c.rivals, c.serial = c.reads, r.State.Serial
 		c.observed.last, c.observed.readAt = r.SiteRecords, c.clock.Boot()
 		if c.installed, c.behind = number, r.Behind(); c.version != r.Domains {
 			c.version, c.domains = r.Domains, r.State.Index()
@@ -169,14 +174,28 @@ func (c *Cache) staleLocked(g epoch.Generation) bool {
 func (c *Cache) Renews(g epoch.Generation) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.outLocked(g) {
+	switch out := c.outLocked(g); {
+	case out && c.presence.Unanswered(c.clock.Boot()):
+		return fmt.Errorf("%w: this replica has had no answer from its database for %s or more", ErrWaits, domain.InFor)
+	case out:
 		return fmt.Errorf("%w: this replica does not know yet whether its site was down", ErrWaits)
-	}
-	if why := c.domains.RenewsNot(); why != "" {
-		return fmt.Errorf("%w: %s", ErrWaits, why)
+	case c.domains.RenewsNot() != "":
+		return &HeldUpError{c.domains}
 	}
 	return nil
 }
+
+// HeldUpError is the ErrWaits of a site that one of its domains holds up. Its text names that domain.
+type HeldUpError struct{ domains *domain.Map }
+
+// Error implements error.
+func (e *HeldUpError) Error() string { return ErrWaits.Error() + ": " + e.domains.RenewsNot() }
+
+// Unwrap returns ErrWaits.
+func (e *HeldUpError) Unwrap() error { return ErrWaits }
+
+// Public is the text for a caller of any tenant.
+func (e *HeldUpError) Public() string { return ErrWaits.Error() + ": " + e.domains.RenewsNotBriefly() }
 
 // Presence returns whether the replica is in.
 func (c *Cache) Presence() domain.Presence {
