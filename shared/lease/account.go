@@ -53,7 +53,7 @@ func Account(f Facts, p Policy, c Case, r AccountRequest) (Change, Answer) {
 	said.Leases = []Lease{l}
 	said.Audit = []Audit{f.audit("node "+s.Node, action, l, fmt.Sprintf("effects with an unknown outcome: %d", l.Unknown))}
 	ch = ch.merge(said)
-	if reopened, ok := f.reopened(c.Apply(said), "node "+s.Node, "its node has settled every effect"); ok {
+	if reopened, ok := f.reopened(c.Apply(said), "node "+s.Node, "its node has settled every effect"); ok && !f.mayBeUnseen(p, c.Scope, l) {
 		ch = ch.merge(reopened)
 	}
 	return ch, Answer{Code: Done, Lease: &l, Epoch: c.Scope.Epoch}

@@ -59,5 +59,8 @@ func ReopenAfterCut(f Facts, p Policy, c Case, rec Record) (Change, Answer) {
 	if c.Scope.State != Blocked || !c.Scope.Forgotten || !c.Scope.ForgottenAt.Equal(rec.ForgottenAt) || left > 0 || p.OnUncleanEnd == CleanAfter {
 		return ch, Answer{Code: Busy, Epoch: c.Scope.Epoch, Detail: "the scope is not free of what former holders left"}
 	}
+	if f.mayBeUnseen(p, c.Scope, Lease{}) {
+		return ch, Answer{Code: Busy, Epoch: c.Scope.Epoch, Detail: "nobody has opened its domain since the take-over"}
+	}
 	return ch.merge(f.unlock(c, Authority, "scope-reopened", "every node has reported, and no effect is without an outcome")), Answer{Code: Done, Epoch: c.Scope.Epoch}
 }

@@ -137,6 +137,17 @@ func (f Facts) next(p Policy, r Record) (Record, error) {
 	return r, err
 }
 
+// mayBeUnseen reports whether only its row may keep a scope closed at which nobody has looked since a
+// take-over. Then it must not open by itself (S10). A lease for work from after the take-over shows that
+// somebody has looked.
+func (f Facts) mayBeUnseen(p Policy, r Record, l Lease) bool {
+	d := f.domainOf(r.Scope)
+	if d == nil || d.Unseen == 0 || p.OnUncleanEnd == FreeAfter || r.Epoch.Generation() < d.Unseen {
+		return false
+	}
+	return l.Purpose != Work || l.Epoch.Generation() < d.Unseen
+}
+
 // expel ends a lease early if its site may not renew it (S3).
 func (f Facts) expel(p Policy, c Case, l Lease) (Change, bool) {
 	d := f.domainOf(l.Scope)
