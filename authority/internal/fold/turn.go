@@ -44,23 +44,43 @@ func (s *state) tryGrant(f lease.Facts, w waitqueue.Waiter) waitqueue.Turn {
 	return waitqueue.Stays
 }
 
-// expireOrPark ends the wait of w when its time or its session has ended, and parks w
-// when a scope is closed to it. For a waiter whose scopes are not all locked it only
-// requests a transaction that locks them.
+// expireOrPark ends the wait of w when its time or its session has ended or a scope has
+// moved to another site, and parks w when a scope is closed to it. For a waiter whose
+// scopes are not all locked it only requests a transaction that locks them.
 func (s *state) expireOrPark(f lease.Facts, w waitqueue.Waiter) waitqueue.Waiter {
 	why, detail := s.over(f, w)
+	moved := s.elsewhere(f, w)
 	switch {
 	case !s.locked(w):
-		if why != lease.NoReason || (w.Parked != "" && !s.stillParked(f, w)) {
+		if why != lease.NoReason || moved != nil || (w.Parked != "" && !s.stillParked(f, w)) {
 			s.lookAgain(w.Scopes())
 		}
 	case why != lease.NoReason:
 		s.leave(f, w, why, detail)
+	case moved != nil:
+		s.refuse(f, w, *moved)
 	default:
 		s.place(f, w)
 	}
 	w, _ = s.waiter(w.ID)
 	return w
+}
+
+// elsewhere returns the refusal of w if another site owns one of its scopes. During a handover it
+// keeps the queue due, because nothing else may serve that of a closed scope.
+func (s *state) elsewhere(f lease.Facts, w waitqueue.Waiter) *lease.Answer {
+	if f.Domains == nil {
+		return nil
+	}
+	for _, a := range w.Asks {
+		if refused := f.Elsewhere(a.Scope); refused != nil {
+			return refused
+		}
+		if barred := f.BarredForLong(a.Scope.String()); barred != nil && barred.Reason == lease.Handover {
+			s.wake(a.Scope, f.Now.Add(barred.RetryAfter))
+		}
+	}
+	return nil
 }
 
 // place asks every scope of w whether it would be granted. It parks w when neither time
