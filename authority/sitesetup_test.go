@@ -35,10 +35,11 @@ type testSite struct {
 	// Of the last start.
 	*Authority
 	pb.SiteServiceClient
-	at   Addresses
-	tls  *tls.Config
-	logs *observer.ObservedLogs
-	stop func()
+	scopes pb.ConcurrencyServiceClient
+	at     Addresses
+	tls    *tls.Config
+	logs   *observer.ObservedLogs
+	stop   func()
 }
 
 func onBothStores(t *testing.T, test func(t *testing.T, kind string)) {
@@ -95,6 +96,7 @@ func (s *testSite) start() *testSite {
 	conn, err := grpc.NewClient(s.at.People, grpc.WithTransportCredentials(credentials.NewTLS(s.tls)))
 	require.NoError(s.t, err)
 	s.Authority, s.logs, s.SiteServiceClient = a, logs, pb.NewSiteServiceClient(conn)
+	s.scopes = pb.NewConcurrencyServiceClient(conn)
 	s.stop = sync.OnceFunc(func() {
 		conn.Close()
 		cancel()
