@@ -118,6 +118,7 @@ func (c *Cache) Follow(ctx context.Context, version string) error {
 }
 
 // Remember keeps a stored state, unless it has a newer one. When it returns, the memory has it too.
+// A write that has failed is tried again, because the next change may be months away.
 func (c *Cache) Remember(s domain.State) {
 	c.saving.Lock()
 	defer c.saving.Unlock()
@@ -126,10 +127,11 @@ func (c *Cache) Remember(s domain.State) {
 	if newer {
 		c.remembered = s
 	}
+	s, failed := c.remembered, c.observed.memoryErr != nil
 	c.mu.Unlock()
-	if newer && c.memory != nil {
+	if (newer || failed) && c.memory != nil {
 		err := c.memory.Save(s)
-		if c.noteSaved(err); err != nil {
+		if c.noteSaved(err); err != nil && !failed {
 			c.log.Warn("the outside memory of the domains does not work", zap.Error(err))
 		}
 	}

@@ -2,6 +2,7 @@ package domainmap_test
 
 import (
 	"context"
+	"errors"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -58,4 +59,32 @@ func TestOfTwoReadsAtOnceTheNewerStateStays(t *testing.T) {
 	first(5)
 	second(1)
 	require.True(t, c.Stale(0), "the database was restored")
+}
+
+// fullDisk is a memory that fails until it has room.
+type fullDisk struct {
+	room  bool
+	state domain.State
+}
+
+func (d *fullDisk) Load() (domain.State, error) { return d.state, nil }
+
+func (d *fullDisk) Save(s domain.State) error {
+	if !d.room {
+		return errors.New("no space left")
+	}
+	d.state = s
+	return nil
+}
+
+func TestAMemoryThatHasFailedIsWrittenWithTheNextRead(t *testing.T) {
+	t.Parallel()
+	s, disk := slowStore{reads: make(chan chan store.SiteRecords)}, &fullDisk{}
+	c := domainmap.New(s, clock.System(), disk, zap.NewNop())
+	s.begin(t, c)(1)
+	require.Error(t, c.MemoryErr())
+	disk.room = true
+	s.begin(t, c)(1)
+	require.NoError(t, c.MemoryErr())
+	require.EqualValues(t, 1, disk.state.Serial)
 }

@@ -16,7 +16,7 @@ const TieKept = time.Hour
 // ErrNoMemory says that the replica keeps the domains nowhere but in its database.
 var ErrNoMemory = errors.New("the domains have no outside memory")
 
-// observed is what the cache keeps for metrics, health checks and pages. No decision depends on it.
+// observed is what the cache keeps for metrics, health checks and pages. No grant depends on it.
 type observed struct {
 	last      store.SiteRecords
 	readAt    boottime.Instant
