@@ -2,6 +2,7 @@ package authority
 
 import (
 	"fmt"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -72,6 +73,11 @@ func TestFreezesDrainsAndOrdinalsGoAlongOnEachStore(t *testing.T) {
 			}))
 		})
 		east.start().awaitServing()
+		if kind == StorePostgres { // both ask, and may unpack at once
+			second := &testSite{t: t, cfg: west.cfg, admin: west.admin}
+			second.cfg.Store.MemoryPath = filepath.Join(t.TempDir(), "memory.json")
+			second.start()
+		}
 		hour := durationpb.New(time.Hour)
 		east.shut(&pb.CreateReservationRequest{Kind: "freeze", On: "acme/*-prod", Last: hour})
 		east.shut(&pb.CreateReservationRequest{Kind: "freeze", On: "acme/*-lifted", Last: hour})

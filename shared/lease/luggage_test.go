@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
@@ -20,5 +21,17 @@ func TestASlowReplicaUnpacksNothingOnceTheQuestionIsClosed(t *testing.T) {
 		ch, a := lease.Unpack(f, lease.Case{}, lease.Parcel{Domain: "acme/*", Nonce: "asked", From: "east", Ordinal: new(uint64(7))})
 		require.Equal(t, c.stored, a.Code == lease.Done, "%+v", c)
 		require.Equal(t, c.stored, ch.Scope != nil, "%+v", c)
+	}
+}
+
+func TestS10_TheReportsAfterACutOpenNoScopeThatATakeOverMayHaveClosed(t *testing.T) {
+	t.Parallel()
+	const takenOver = 7
+	for unseen, want := range map[epoch.Generation]lease.Code{0: lease.Done, takenOver: lease.Busy} {
+		row := domain.Row{Claim: domain.Claim{Pattern: domain.Rest, Site: "west", Generation: takenOver, Unseen: unseen}}
+		f := lease.Facts{Domains: domain.State{Site: "west", Rows: []domain.Row{row}}.Index()}
+		rec := lease.Record{State: lease.Blocked, Forgotten: true, Epoch: takenOver<<epoch.CounterBits + 1} // of a reconciler
+		_, a := lease.ReopenAfterCut(f, lease.Policy{}, lease.Case{Scope: rec}, rec)
+		require.Equal(t, want, a.Code, a.Detail)
 	}
 }
