@@ -75,7 +75,9 @@ func run(t *testing.T, l store.Loaded, cmds ...fold.Command) (store.Changes, fol
 			l.Scopes[sc.ID()] = lease.Record{Scope: sc, State: lease.Open}
 		}
 	}
-	changes, out, err := desk.Run(facts, cmds, l)
+	f := facts
+	f.Generation = l.Generation // as the engine does
+	changes, out, err := desk.Run(f, cmds, l)
 	require.NoError(t, err)
 	require.Len(t, out.Results, len(cmds))
 	return changes, out
