@@ -67,6 +67,9 @@ func (j *Judge) checkOtherSite(g *Grant) {
 	if j.partner == nil {
 		return
 	}
+	g.unrecorded = slices.ContainsFunc(g.of.all, func(earlier *Grant) bool { // a receipt has brought it back for this scope alone
+		return earlier.unrecorded && earlier.lease.Epoch.Generation() == g.lease.Epoch.Generation()
+	})
 	there := j.partner.ledger(g.lease.Scope)
 	for _, earlier := range there.all {
 		if was, is := earlier.lease.Epoch, g.lease.Epoch; was >= is && !earlier.unrecorded && !there.crossed {
