@@ -221,7 +221,6 @@ func replay(c Command, earlier store.Stored) Result {
 // the present one is no news: every later grant comes out above it. Neither is one in a domain
 // that the site does not serve, whose generation rises before it does.
 func ahead(f lease.Facts, cmds []Command, loaded store.Loaded) error {
-	f.Generation = loaded.Generation
 	var found *AheadError
 	for _, c := range cmds {
 		for _, w := range c.Action.Witnesses {

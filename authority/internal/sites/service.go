@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -161,7 +162,8 @@ func (s *Service) save(ctx context.Context, r domainmap.Records, f domain.Facts,
 	if _, err := s.cache.Read(ctx); err != nil {
 		return err
 	}
-	if len(ch.Events) > 0 {
+	// A replica that comes back must be in before domain.InFor has passed, and no queue changes by that.
+	if slices.ContainsFunc(ch.Events, func(e domain.Event) bool { return e.Action != domain.CameBack }) {
 		s.core.RecheckQueues()
 	}
 	wake(s.changed)
