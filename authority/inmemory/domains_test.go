@@ -215,3 +215,20 @@ func TestS8_ThePauseCountsTheLockDelayOfAPolicy(t *testing.T) {
 	require.NoError(t, west.takeOver("acme/*", false))
 	require.Equal(t, 6*time.Minute, west.domain("acme/*").Pause.For)
 }
+
+// A second restore of one copy can give the authority a generation again that its nodes have seen.
+func TestFC97_ANodeThatIsAheadOfASiteGetsANewSession(t *testing.T) {
+	c, east, _ := twoSites(t)
+	e := east.register(east.Replica, "e")
+	held := e.hold("custom:lock")
+	ahead := lease.SetVersion{Generation: east.History().Generation, Version: 40}
+	_, anew, err := east.Nodes.Heartbeat(t.Context(), e.caller, lease.Beat{Session: e.id, Nonce: "nonce", Applied: ahead}, ahead.Generation)
+	require.NoError(t, err)
+	require.True(t, anew)
+	again := east.node("e")
+	require.NotEqual(t, e.id, again.id)
+	c.pass(ttl)
+	require.Equal(t, held.ID, again.take("custom:lock").Holder.Lease, "its holder may still act")
+	c.pass(5 * time.Second)
+	again.hold("custom:lock")
+}

@@ -139,6 +139,17 @@ func Heartbeat(f Facts, s Session, b Beat) (Session, Answer) {
 	return s, Answer{Code: Renewed, Version: s.Version(f.Generation), Remaining: s.TTL}
 }
 
+// Outdate ends a session whose process has applied a set that the store never had. The process then
+// registers anew, and its leases end by their time.
+func Outdate(f Facts, s Session, nonce string) (Change, Answer) {
+	if s.ID == "" || s.End != SessionOpen || s.Nonce != nonce {
+		return Change{}, Answer{Code: AlreadyEnded}
+	}
+	s.End, s.EndedAt = SessionReplaced, f.Now
+	line := Audit{At: f.Stamp(), Actor: Authority, Action: "session-replaced", Node: s.Node, Reason: "session " + s.ID + " is of a history that the store has lost"}
+	return Change{Sessions: []Session{s}, Audit: []Audit{line}}, Answer{Code: Done}
+}
+
 // Close ends a session by its own process, which has closed its gates and cut
 // its connections before: everything it held is silent at once. The process
 // must never register with the same nonce again: a Close that is still on its

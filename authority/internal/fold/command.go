@@ -257,6 +257,14 @@ func Close(session, nonce string) Action {
 		}}
 }
 
+// Outdate ends a session that is ahead of the store.
+func Outdate(session, nonce string) Action {
+	return Action{Verb: VerbClose, Session: session,
+		rule: func(f lease.Facts, _ lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
+			return lease.Outdate(f, c.Sessions[session], nonce)
+		}}
+}
+
 // Needs says what a transaction for cmds must lock and load. Commands with an
 // ID appear in Batch.Commands in their order.
 func Needs(cmds []Command) store.Batch {

@@ -135,9 +135,19 @@ func (c *Coordinator) Heartbeat(ctx context.Context, caller Caller, b lease.Beat
 		c.metrics.ahead.Inc()
 		c.cfg.Log.Error("node reports a set ahead of the store", zap.String("node", caller.Node),
 			zap.Uint64("applied", b.Applied.Version), zap.Uint64("stored", a.Version.Version))
-		return lease.Answer{}, true, nil
+		return lease.Answer{}, true, c.outdate(ctx, b)
 	}
 	return a, a.Code == lease.Renewed && a.Version.Generation > joined, nil
+}
+
+// outdate ends a session that is ahead of the store of a site. Receipts have the generations of domains
+// there, so they may never raise that of the sets, and the node would stay ahead for ever.
+func (c *Coordinator) outdate(ctx context.Context, b lease.Beat) error {
+	if c.cfg.Engine.Domains().Map() == nil {
+		return nil
+	}
+	_, _, err := c.core.Do(ctx, fold.Command{Action: fold.Outdate(b.Session, b.Nonce)})
+	return err
 }
 
 // Close ends the caller's session: its process closed its gates and cut its
