@@ -80,6 +80,9 @@ func (a *siteAuthor) wrongClock(at time.Duration) {
 	if a.OneIn(8) {
 		by = -72 * time.Hour
 	}
+	if by < -2*time.Hour && at > until { // the story ends before it, and the correction alone would put the clock days ahead
+		return
+	}
 	a.add(at, story.StepStoreClock{Authority: site, By: by})
 	if by < -2*time.Hour || a.OneIn(2) {
 		a.add(until, story.StepStoreClock{Authority: site, By: -by})
