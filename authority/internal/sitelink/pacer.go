@@ -12,7 +12,7 @@ import (
 // readPause lies between two reads of the store for callers that are not known.
 const readPause = 50 * time.Millisecond
 
-// pacer lets all who wait share the next read. Nobody gets one that began before he came.
+// pacer lets all who wait share the next read. No caller gets one that began before its call.
 type pacer struct {
 	clock clock.Clock
 	read  func(context.Context) (domain.Card, error)

@@ -29,14 +29,20 @@ type HandoverWish struct {
 	DropReservations bool
 }
 
+// parsePattern reads a domain as a person has typed it.
+func parsePattern(text string) (domain.Pattern, error) {
+	pattern, err := domain.ParsePattern(strings.TrimSpace(text))
+	return pattern, input.ScopeError("domain", text, err)
+}
+
 // administered returns a pattern on all of which the person has the role Admin.
 func administered(p access.Person, text string) (domain.Pattern, error) {
 	if err := p.May(access.Admin); err != nil {
 		return "", err
 	}
-	pattern, err := domain.ParsePattern(strings.TrimSpace(text))
+	pattern, err := parsePattern(text)
 	if err != nil {
-		return "", input.ScopeError("domain", text, err)
+		return "", err
 	}
 	return pattern, p.MayOn(access.Admin, string(pattern))
 }

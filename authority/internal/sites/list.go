@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/shared/domain"
 )
 
@@ -17,9 +16,9 @@ func (s *Service) Around(ctx context.Context, p access.Person, text string) (Ove
 	if text = strings.TrimSpace(text); err != nil || text == "" || text == string(domain.Rest) {
 		return all, err
 	}
-	pattern, err := domain.ParsePattern(text)
+	pattern, err := parsePattern(text)
 	if err != nil {
-		return Overview{}, input.ScopeError("domain", text, err)
+		return Overview{}, err
 	}
 	if !p.MayOnPart(access.Read, string(pattern)) { // the list would name an owner that may be wrong
 		return Overview{}, p.MayOn(access.Read, string(pattern))

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/domainmap"
 	"github.com/forgeyard/concurrency/shared/domain"
 )
@@ -105,9 +104,9 @@ func (s *Service) site(r domainmap.Records, peer domain.Peer, admin bool) Site {
 
 // Domain returns the domain that covers a scope or pattern.
 func (s *Service) Domain(ctx context.Context, p access.Person, text string) (Domain, error) {
-	pattern, err := domain.ParsePattern(strings.TrimSpace(text))
+	pattern, err := parsePattern(text)
 	if err != nil {
-		return Domain{}, input.ScopeError("domain", text, err)
+		return Domain{}, err
 	}
 	if err := p.MayOn(access.Read, string(pattern)); err != nil {
 		return Domain{}, err

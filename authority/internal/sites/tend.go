@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/forgeyard/concurrency/authority/internal/domainmap"
 	"github.com/forgeyard/concurrency/authority/internal/fold"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/boottime"
@@ -41,7 +40,7 @@ func (s *Service) Tend(ctx context.Context) error {
 		return err
 	}
 	s.waits.next = map[string]boottime.Instant{}
-	t := tending{Service: s, read: r, domains: r.State.Index(), at: s.replica.Clock.Boot()}
+	t := tending{Service: s, domains: r.State.Index(), at: s.replica.Clock.Boot()}
 	for _, row := range r.State.Rows {
 		if unsettled(r.State.Site, row) {
 			err = errors.Join(err, t.look(ctx, row))
@@ -66,7 +65,6 @@ func unsettled(site string, r domain.Row) bool {
 // that follow. They are stored together, and only if that state is still the stored one.
 type tending struct {
 	*Service
-	read    domainmap.Records
 	domains *domain.Map
 	at      boottime.Instant
 	steps   []rule
