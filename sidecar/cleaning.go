@@ -8,8 +8,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/scope"
-	"github.com/forgeyard/concurrency/sidecar/internal/cleaner"
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/resethook"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -22,20 +22,20 @@ type CleaningConfig struct {
 	Timeout time.Duration `config:"timeout"` // then it has failed, and the scope is quarantined
 }
 
-func (c Config) hooks() ([]cleaner.Hook, error) {
+func (c Config) hooks() ([]resethook.Hook, error) {
 	var p conffile.Problems
-	out := make([]cleaner.Hook, len(c.Cleaning))
+	out := make([]resethook.Hook, len(c.Cleaning))
 	for i, conf := range c.Cleaning {
 		at := fmt.Sprintf("[%d]", i)
 		match, err := scope.ParsePattern(conf.Match)
 		p.Add(at+".match", err)
-		out[i] = cleaner.Hook{Match: match, Command: conf.Command, Timeout: conf.Timeout}
+		out[i] = resethook.Hook{Match: match, Command: conf.Command, Timeout: conf.Timeout}
 		p.Add(at, out[i].Validate())
 	}
 	return out, p.Err()
 }
 
-func (s *Sidecar) newCleaner() (*cleaner.Cleaner, error) {
+func (s *Sidecar) newCleaner() (*resethook.Cleaner, error) {
 	hooks, err := s.cfg.hooks()
 	if err != nil {
 		return nil, err
@@ -44,7 +44,7 @@ func (s *Sidecar) newCleaner() (*cleaner.Cleaner, error) {
 	if err != nil {
 		return nil, err
 	}
-	return cleaner.New(cleaner.Config{
+	return resethook.New(resethook.Config{
 		Node: s.cfg.Node, Hooks: hooks, Self: node.Binding{PID: os.Getpid(), StartTime: started},
 		Clock: s.clock, Log: s.log, Registerer: s.reg, Leash: s.leash,
 	}), nil

@@ -14,7 +14,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/nodehealth"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/tracing/otlp"
-	"github.com/forgeyard/concurrency/sidecar/internal/route"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
 )
 
 // EnvPrefix starts the environment variables of the configuration.

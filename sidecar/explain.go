@@ -10,8 +10,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/moment"
-	"github.com/forgeyard/concurrency/sidecar/internal/proxy"
-	"github.com/forgeyard/concurrency/sidecar/internal/route"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
 )
 
 // Explain tells people what the proxy makes of a request, written "METHOD

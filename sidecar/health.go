@@ -5,7 +5,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/forgeyard/concurrency/sidecar/internal/renewals"
+	"github.com/forgeyard/concurrency/sidecar/internal/uplink/renewals"
 )
 
 func (s *Sidecar) newMonitor() *renewals.Monitor {

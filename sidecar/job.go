@@ -12,7 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi"
-	"github.com/forgeyard/concurrency/sidecar/internal/onejob"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/onejob"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )

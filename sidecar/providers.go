@@ -14,10 +14,10 @@ import (
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/places"
 	"github.com/forgeyard/concurrency/shared/scope"
-	"github.com/forgeyard/concurrency/sidecar/internal/forward"
-	"github.com/forgeyard/concurrency/sidecar/internal/profile"
-	"github.com/forgeyard/concurrency/sidecar/internal/proxy"
-	"github.com/forgeyard/concurrency/sidecar/internal/route"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/forward"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/profile"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
 )
 
 // upstreams are the configured providers, by how they are reached.

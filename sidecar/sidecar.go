@@ -22,18 +22,18 @@ import (
 	"github.com/forgeyard/concurrency/shared/telemetry"
 	"github.com/forgeyard/concurrency/shared/tracing/otlp"
 	"github.com/forgeyard/concurrency/sidecar/gate"
-	"github.com/forgeyard/concurrency/sidecar/internal/cache"
-	"github.com/forgeyard/concurrency/sidecar/internal/cleaner"
-	"github.com/forgeyard/concurrency/sidecar/internal/credential"
-	"github.com/forgeyard/concurrency/sidecar/internal/declared"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
-	"github.com/forgeyard/concurrency/sidecar/internal/forward"
-	"github.com/forgeyard/concurrency/sidecar/internal/intercept"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/declared"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/forward"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/intercept"
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi"
 	"github.com/forgeyard/concurrency/sidecar/internal/once"
-	"github.com/forgeyard/concurrency/sidecar/internal/proxy"
-	"github.com/forgeyard/concurrency/sidecar/internal/standstill"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/resethook"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/watchdog"
+	"github.com/forgeyard/concurrency/sidecar/internal/storage/cache"
 	"github.com/forgeyard/concurrency/sidecar/internal/uplink"
+	"github.com/forgeyard/concurrency/sidecar/internal/uplink/credential"
 	"github.com/forgeyard/concurrency/sidecar/journal"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
 )
@@ -50,12 +50,12 @@ type Sidecar struct {
 	journal *journal.Journal
 	gate    *gate.Gate
 	keeper  *keeper.Keeper
-	still   *standstill.Switch
+	still   *watchdog.Switch
 	trial   trial
 	sockets sockets
 	proxy   *proxy.Proxy
 	forward *forward.Forwarder
-	cleaner *cleaner.Cleaner
+	cleaner *resethook.Cleaner
 	once    *once.Attempts
 	woken   relay
 	notary  notary
@@ -100,7 +100,7 @@ func (s *Sidecar) build() error {
 		return err
 	}
 	budget := s.cfg.budget()
-	if s.still, err = standstill.New(standstill.Config{
+	if s.still, err = watchdog.New(watchdog.Config{
 		Clock: s.clock, Log: s.log, Grace: (budget.Margin + budget.LockDelay) / 2, // the other half is for clocks that part
 	}); err != nil {
 		return err

@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
-	"github.com/forgeyard/concurrency/sidecar/internal/standstill"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/watchdog"
 )
 
 // trialLimit is how long a busy machine may take to kill the process of a trial.
@@ -19,9 +19,9 @@ type trial struct{ warning atomic.Value }
 
 // TrySwitch tries the kernel timer that ends a frozen sidecar. If the timer does not work, the
 // log, the status and a metric say so. TrySwitch blocks until the result is known. The program
-// must call standstill.Expire when its argument is standstill.TrialArgument.
+// must call watchdog.Expire when its argument is watchdog.TrialArgument.
 func (s *Sidecar) TrySwitch(ctx context.Context) {
-	err := standstill.Try(ctx, trialLimit)
+	err := watchdog.Try(ctx, trialLimit)
 	if ctx.Err() != nil {
 		return
 	}

@@ -69,9 +69,9 @@ func pureCalls(t *Tree) []string {
 // clockReaders may read the machine's clock themselves, each for a reason.
 func clockReaders() map[string]string {
 	return map[string]string{
-		"shared/clock":                        "it is the clock",
-		"sidecar/internal/supervise/group.go": "polls whether a process group is empty, for which the kernel has no event; it decides nothing by time",
-		"authority/dev.go":                    "assembly: the first certificates of a development authority are made before it has a clock to inject",
+		"shared/clock": "it is the clock",
+		"sidecar/internal/process/supervise/group.go": "polls whether a process group is empty, for which the kernel has no event; it decides nothing by time",
+		"authority/dev.go":                            "assembly: the first certificates of a development authority are made before it has a clock to inject",
 	}
 }
 

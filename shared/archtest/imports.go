@@ -37,7 +37,7 @@ func drivers(t *Tree) []string {
 	}{
 		{"github.com/jackc/pgx/v5", []string{"authority/store/postgres", "shared/pgtest", "e2e"}},
 		{"modernc.org/sqlite", []string{"authority/store/sqlite", "e2e"}},
-		{"go.etcd.io/bbolt", []string{"sidecar/internal/cache", "sidecar/journal", "shared/guard", "e2e"}},
+		{"go.etcd.io/bbolt", []string{"sidecar/internal/storage/cache", "sidecar/journal", "shared/guard", "e2e"}},
 		{"github.com/hashicorp/yamux", []string{"shared/tunnel"}},
 	}
 	var out []string
@@ -75,7 +75,7 @@ func generated(t *Tree) []string {
 
 // doors may name the contract's records and errors, never an implementation.
 func doors(t *Tree) []string {
-	stores := []string{"authority/store/postgres", "authority/store/sqlite", "authority/store/memory", "sidecar/internal/cache"}
+	stores := []string{"authority/store/postgres", "authority/store/sqlite", "authority/store/memory", "sidecar/internal/storage/cache"}
 	var out []string
 	for _, p := range t.Packages {
 		if !underAny(p.Path, doorPackages()) || under(p.Path, "e2e") {
@@ -116,7 +116,7 @@ func harnesses(t *Tree) []string {
 func purePackages() []string {
 	return []string{
 		"shared/scope", "shared/epoch", "shared/domain", "shared/lease", "shared/effect", "shared/boottime", "shared/policy", "shared/reservation",
-		"shared/waitqueue", "sidecar/ownership", "sidecar/node", "sidecar/internal/route", "authority/internal/fold", "authority/internal/storeclock",
+		"shared/waitqueue", "sidecar/ownership", "sidecar/node", "sidecar/internal/egress/route", "authority/internal/fold", "authority/internal/storeclock",
 		"shared/nodehealth", "shared/subject", "shared/idempotency", "shared/plaintext", "authority/store/enlist",
 		"shared/moment", "shared/typed", "shared/refusal", "authority/internal/auditchain",
 	}

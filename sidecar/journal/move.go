@@ -4,7 +4,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/forgeyard/concurrency/shared/atomicfile"
-	"github.com/forgeyard/concurrency/sidecar/internal/wal"
+	"github.com/forgeyard/concurrency/sidecar/internal/storage/wal"
 )
 
 // moved is the result of a move of records from the log to the store.

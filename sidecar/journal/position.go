@@ -7,7 +7,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/forgeyard/concurrency/sidecar/internal/wal"
+	"github.com/forgeyard/concurrency/sidecar/internal/storage/wal"
 )
 
 const (

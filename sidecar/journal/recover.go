@@ -8,7 +8,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/atomicfile"
 	"github.com/forgeyard/concurrency/shared/effect"
-	"github.com/forgeyard/concurrency/sidecar/internal/cache"
+	"github.com/forgeyard/concurrency/sidecar/internal/storage/cache"
 )
 
 // Damage says what Open found damaged. It is zero if Cause is nil.

@@ -6,7 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/forgeyard/concurrency/sidecar/internal/cache"
+	"github.com/forgeyard/concurrency/sidecar/internal/storage/cache"
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
 

@@ -14,8 +14,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/tracing"
-	"github.com/forgeyard/concurrency/sidecar/internal/cache"
-	"github.com/forgeyard/concurrency/sidecar/internal/renewals"
+	"github.com/forgeyard/concurrency/sidecar/internal/storage/cache"
+	"github.com/forgeyard/concurrency/sidecar/internal/uplink/renewals"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )

@@ -13,8 +13,8 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy"
 	"github.com/forgeyard/concurrency/sidecar/internal/pipe"
-	"github.com/forgeyard/concurrency/sidecar/internal/proxy"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 	"github.com/forgeyard/concurrency/sidecar/node/nodetest"
 	"github.com/forgeyard/concurrency/sidecar/ownership"

@@ -8,8 +8,8 @@ import (
 	"net/url"
 	"testing"
 
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy"
 	"github.com/forgeyard/concurrency/sidecar/internal/pipe"
-	"github.com/forgeyard/concurrency/sidecar/internal/proxy"
 )
 
 // providers are the handlers of a test, as a proxy reaches them.

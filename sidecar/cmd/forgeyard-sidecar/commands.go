@@ -20,8 +20,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/places"
 	"github.com/forgeyard/concurrency/shared/telemetry"
 	"github.com/forgeyard/concurrency/sidecar"
-	"github.com/forgeyard/concurrency/sidecar/internal/cleaner"
-	"github.com/forgeyard/concurrency/sidecar/internal/holdkeys"
+	"github.com/forgeyard/concurrency/sidecar/internal/localapi/redact"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/resethook"
 )
 
 // run is the program without the process around it.
@@ -169,9 +169,9 @@ func statusCommand(environ []string) *cobra.Command {
 			if err != nil {
 				return fmt.Errorf("ask sidecar: %w", err)
 			}
-			return holdkeys.Print(cmd.Flags(), cmd.OutOrStdout(), text)
+			return redact.Print(cmd.Flags(), cmd.OutOrStdout(), text)
 		}}
-	holdkeys.Declare(cmd.Flags())
+	redact.Declare(cmd.Flags())
 	cmd.Flags().StringVar(&socket, "socket", places.StatusSocket,
 		"the sidecar's socket. Otherwise FORGEYARD_SOCKET, the socket of the packaged unit, this one or that of your own sidecar, in this order")
 	return cmd
@@ -186,9 +186,9 @@ func (c exitCode) Error() string { return fmt.Sprintf("exit code %d", int(c)) }
 // hookCommand is the parent of a reset hook, started by a running sidecar.
 func hookCommand(environ []string) *cobra.Command {
 	return &cobra.Command{
-		Use: cleaner.SuperviseCommand + " PID COMMAND [ARG ...]", Hidden: true, DisableFlagParsing: true,
+		Use: resethook.SuperviseCommand + " PID COMMAND [ARG ...]", Hidden: true, DisableFlagParsing: true,
 		RunE: func(_ *cobra.Command, args []string) error {
-			code, err := cleaner.Supervise(args, environ)
+			code, err := resethook.Supervise(args, environ)
 			if err == nil && code != 0 {
 				return exitCode(code)
 			}

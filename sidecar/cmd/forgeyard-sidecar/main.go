@@ -8,20 +8,20 @@ import (
 	"slices"
 
 	"github.com/forgeyard/concurrency/shared/plaintext"
-	"github.com/forgeyard/concurrency/sidecar/internal/firstprocess"
-	"github.com/forgeyard/concurrency/sidecar/internal/handover"
-	"github.com/forgeyard/concurrency/sidecar/internal/standstill"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/hotrestart"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/pid1"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/watchdog"
 )
 
 func main() {
-	if slices.Equal(os.Args[1:], []string{standstill.TrialArgument}) {
-		end(standstill.Expire())
+	if slices.Equal(os.Args[1:], []string{watchdog.TrialArgument}) {
+		end(watchdog.Expire())
 	}
-	if len(os.Args) > 1 && os.Args[1] == handover.KeepArgument {
-		end(handover.Keep(os.Args[2:]))
+	if len(os.Args) > 1 && os.Args[1] == hotrestart.KeepArgument {
+		end(hotrestart.Keep(os.Args[2:]))
 	}
-	if firstprocess.Is() { // of a container: the kernel would not kill this process when it is frozen
-		code, err := firstprocess.RunChild(os.Args, os.Environ())
+	if pid1.Is() { // of a container: the kernel would not kill this process when it is frozen
+		code, err := pid1.RunChild(os.Args, os.Environ())
 		if err == nil {
 			os.Exit(code)
 		}

@@ -14,7 +14,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
-	"github.com/forgeyard/concurrency/sidecar/internal/forward"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/forward"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 

@@ -6,26 +6,26 @@
 //
 //   - Begin refuses an effect whose intent is not on disk, or that the gate refuses
 //     after the fsync. If the policy of the scope requires it, Begin also refuses an
-//     effect that the authority has not recorded (sidecar/internal/proxy:
+//     effect that the authority has not recorded (sidecar/internal/egress/proxy:
 //     TestI4_NothingLeavesBeforeTheIntentIsDurable,
 //     TestTrap30_TheCheckAfterTheFsyncCounts,
 //     TestI4_NothingLeavesThatTheAuthorityDidNotConfirm).
 //   - An effect has its outcome before its key is free, and its key is free before the hold
 //     may go (TestI7_TheOutcomeStandsBeforeTheKeyIsFreeAndTheHoldMayGo).
 //   - Keys allows one execution for each key of a caller. The proxy and declared effects
-//     share the rules for repeats (sidecar/internal/proxy: TestI7_OneExecutionOfAKey,
-//     sidecar/internal/declared: TestI7_WhatSucceededUnderAKeyStands).
+//     share the rules for repeats (sidecar/internal/egress/proxy: TestI7_OneExecutionOfAKey,
+//     sidecar/internal/egress/declared: TestI7_WhatSucceededUnderAKeyStands).
 //   - A socket that was made with Control is reset when it is closed, so the kernel
-//     drops what it has buffered (sidecar/internal/proxy, sidecar/internal/forward: FC-102). A provider may
+//     drops what it has buffered (sidecar/internal/egress/proxy, sidecar/internal/egress/forward: FC-102). A provider may
 //     pause for as long as the hold lasts (TestAProviderMayPauseForLongerThanALease).
 //   - CutAtDeadline works without the keeper
-//     (sidecar/internal/proxy: TestI5_FC21_TheDeadlineCutsWithoutTheKeeper).
+//     (sidecar/internal/egress/proxy: TestI5_FC21_TheDeadlineCutsWithoutTheKeeper).
 //   - CallerOf names only the owner of an open socket
 //     (TestBothWaysNameOnlyTheOwnerOfAnOpenSocket).
 //   - Carry distinguishes a provider that answered before it closed the connection from
-//     one that did not (sidecar/internal/proxy:
+//     one that did not (sidecar/internal/egress/proxy:
 //     TestFC62_ATunnelThatEndsWithoutAnAnswerIsUnknown,
-//     sidecar/internal/forward: TestFC62_AProviderThatEndsWithoutAnAnswerIsUnknown).
+//     sidecar/internal/egress/forward: TestFC62_AProviderThatEndsWithoutAnAnswerIsUnknown).
 //
 // Not promised: anything about bytes that the kernel of the provider has received.
 package egress

@@ -8,7 +8,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/sidecar/gate"
-	"github.com/forgeyard/concurrency/sidecar/internal/standstill"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/watchdog"
 )
 
 // Leash ends connections to providers together with their hold.
@@ -17,7 +17,7 @@ type Leash struct {
 	Clock clock.Clock
 	// Switch kills this process if it is paused beyond the deadline. If it is nil, the
 	// kernel continues to send what a paused process has written.
-	Switch *standstill.Switch
+	Switch *watchdog.Switch
 }
 
 // Tie is one connection on a leash.

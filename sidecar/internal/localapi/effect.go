@@ -9,7 +9,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/tracing"
 	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/gate"
-	"github.com/forgeyard/concurrency/sidecar/internal/declared"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/declared"
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/plaintext"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/gate"
-	"github.com/forgeyard/concurrency/sidecar/internal/declared"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/declared"
 	"github.com/forgeyard/concurrency/sidecar/internal/once"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
 	"github.com/forgeyard/concurrency/sidecar/node"

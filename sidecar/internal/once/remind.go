@@ -9,7 +9,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/idempotency"
-	"github.com/forgeyard/concurrency/sidecar/internal/cache"
+	"github.com/forgeyard/concurrency/sidecar/internal/storage/cache"
 )
 
 // Bounds of the outcomes that are kept in case the authority loses them.

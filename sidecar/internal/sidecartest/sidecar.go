@@ -13,9 +13,9 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/sidecar/internal/cache"
-	"github.com/forgeyard/concurrency/sidecar/internal/forward"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/forward"
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi"
+	"github.com/forgeyard/concurrency/sidecar/internal/storage/cache"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"

@@ -15,7 +15,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/sidecar/internal/credential"
+	"github.com/forgeyard/concurrency/sidecar/internal/uplink/credential"
 )
 
 // issueTimeout bounds one question for a certificate.

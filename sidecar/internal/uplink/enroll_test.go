@@ -20,8 +20,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/tunnel/tunneltest"
-	"github.com/forgeyard/concurrency/sidecar/internal/credential"
 	"github.com/forgeyard/concurrency/sidecar/internal/uplink"
+	"github.com/forgeyard/concurrency/sidecar/internal/uplink/credential"
 )
 
 // enroller issues certificates for one join token.

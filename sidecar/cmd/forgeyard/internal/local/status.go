@@ -16,7 +16,7 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
-	"github.com/forgeyard/concurrency/sidecar/internal/holdkeys"
+	"github.com/forgeyard/concurrency/sidecar/internal/localapi/redact"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -37,10 +37,10 @@ func Command(a *cli.App) *cobra.Command {
 			if err := a.Local(func(c pb.LocalServiceClient) error { return printStatus(cmd.Context(), &buffered, c) }); err != nil {
 				return err
 			}
-			return holdkeys.Print(cmd.Flags(), a.Out, text.Bytes())
+			return redact.Print(cmd.Flags(), a.Out, text.Bytes())
 		}}
 	shown.Flags().Var(&wait, "wait", "how long to wait for a sidecar that starts, until the authority has confirmed its session (default: not at all)")
-	holdkeys.Declare(shown.Flags())
+	redact.Declare(shown.Flags())
 	cmd.AddCommand(shown)
 	return cmd
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/joblog"
-	"github.com/forgeyard/concurrency/sidecar/internal/supervise"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
 )
 
 // TellEnd makes the end of a command visible to its caller. A failure of its own is marked in the log

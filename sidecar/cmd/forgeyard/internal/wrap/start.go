@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
-	"github.com/forgeyard/concurrency/sidecar/internal/supervise"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
 )
 
 // The other processes of a run are this program again. Their command lines are

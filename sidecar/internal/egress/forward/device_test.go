@@ -1,0 +1,68 @@
+package forward_test
+
+import (
+	"net"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/forward"
+	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
+)
+
+// session is a job that holds a device and has a console open to it.
+func session(t *testing.T, b lease.Budget) (s *sidecartest.Sidecar, hold *client.Hold, job net.Conn, dut *net.TCPConn) {
+	t.Helper()
+	url, conns := device(t)
+	s = sidecartest.Start(t, sidecartest.Options{Budget: b, Providers: []forward.Provider{{Name: "console", URL: url}}})
+	c, err := client.Dial(s.Socket)
+	require.NoError(t, err)
+	t.Cleanup(func() { c.Close() })
+	pixel, err := scope.Parse("acme/device:pixel-7")
+	require.NoError(t, err)
+	hold, err = c.Acquire(t.Context(), pixel)
+	require.NoError(t, err)
+	job, err = net.Dial("tcp", hold.Addresses()["console"])
+	require.NoError(t, err)
+	t.Cleanup(func() { job.Close() })
+	require.NoError(t, job.SetDeadline(time.Now().Add(patience)))
+	return s, hold, job, <-conns
+}
+
+// TestFC81_AConsoleEndsWithinASecondOfTheRevoke, idle as it is.
+func TestFC81_AConsoleEndsWithinASecondOfTheRevoke(t *testing.T) {
+	t.Parallel()
+	s, hold, job, device := session(t, sidecartest.Lasting())
+	revoked := clock.System().Boot()
+	s.Authority.Take(hold.Scope(), lease.ForceReleased, "ann", "the rack is being moved", false)
+	_, err := device.Read(make([]byte, 1))
+	require.ErrorIs(t, err, syscall.ECONNRESET)
+	require.Less(t, clock.System().Boot().Sub(revoked), time.Second)
+	_, err = job.Read(make([]byte, 1))
+	require.ErrorIs(t, err, syscall.ECONNRESET)
+	again, err := net.Dial("tcp", job.RemoteAddr().String())
+	if err == nil { // the listener is closed a moment later
+		_, err = again.Read(make([]byte, 1))
+	}
+	require.Error(t, err)
+}
+
+// TestFC83_AnIdleSessionLastsAsLongAsItsHold: what keeps a device is that its
+// job lives, not that somebody types.
+func TestFC83_AnIdleSessionLastsAsLongAsItsHold(t *testing.T) {
+	t.Parallel()
+	budget := sidecartest.Quick()
+	budget.TTL, budget.UncertainAfter, budget.LockDelay = 6*time.Second, 4*time.Second, 2*time.Second
+	s, hold, job, device := session(t, budget)
+	enough := s.Authority.Beats() + int(2*budget.TTL/budget.Interval)
+	require.Eventually(t, func() bool { return s.Authority.Beats() > enough }, patience, budget.Interval)
+	require.NoError(t, hold.Context().Err())
+	write(t, job, "ok")
+	require.Equal(t, "ok", read(t, device, 2))
+}

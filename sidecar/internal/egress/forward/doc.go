@@ -1,0 +1,64 @@
+// Package forward carries raw connections over TCP and unix sockets from a holder to a
+// provider without HTTP: the console of a device, adb, ssh, a database.
+//
+// Each hold has its own listener for each such provider. A byte stream does not show
+// where one command ends, so a whole connection is one effect, which only a person may
+// repeat (manual-only).
+//
+// # Guarantees
+//
+//   - The sidecar dials the provider only when the intent is durable and the scope is
+//     held (TestI4_TheIntentIsDurableBeforeTheDial,
+//     TestAConnectionIsRefusedWhileNotOwned), and only for the user who holds it
+//     (TestOnlyTheHoldersUserConnects).
+//   - When the hold is lost or revoked, both halves of its connections are reset, also
+//     idle ones, and the kernel delivers nothing afterwards
+//     (TestFC81_AConsoleEndsWithinASecondOfTheRevoke,
+//     TestFC65_AnIdleConsoleIsCutAtTheLoss, TestFC102_NothingIsDeliveredAfterTheCut).
+//     At the hard deadline this happens without the keeper
+//     (TestI5_FC21_TheDeadlineCutsWithoutTheKeeper). An uncertain hold ends no connection
+//     (TestUncertainEndsNoConnection), and neither does an idle time
+//     (TestFC83_AnIdleSessionLastsAsLongAsItsHold).
+//   - After a release, data that was already sent arrives, followed by the end of the
+//     stream. A connection that is still open a moment later is cut
+//     (TestAReleaseEndsAnOpenConnectionInOrder,
+//     TestFC81_AConsoleThatDoesNotEndIsCutSoonAfterTheRelease).
+//   - The two halves of a connection end independently (TestBothHalvesEndByThemselves,
+//     TestADeviceThatEndsItsHalfFirstGetsTheRest).
+//   - The outcome of a connection is succeeded when the provider ended it in order, also
+//     if the caller died (TestFC64_ACallerThatDiesCancelsNothing). It is unknown when the
+//     connection broke, and when the provider closed it before the caller did without an
+//     answer to the last data: a provider that crashed looks the same
+//     (TestFC62_AProviderThatEndsWithoutAnAnswerIsUnknown). It is failed when nothing was
+//     sent.
+//   - What a provider sent before it closed the connection reaches the caller, also in the
+//     middle of an upload (TestFC62_AnAnswerThatComesBeforeTheUploadEndsArrives).
+//   - After a loss the addresses for HTTP stay open until the sidecar forgets the hold, so that
+//     clients learn why they are refused. The others close at once
+//     (TestAnOwnAddressStaysOpenUntilTheLostHoldIsForgotten, TestAProxySettingTellsOfTheLoss).
+//   - After a restart of the sidecar a holder has the same addresses, but has to connect
+//     again (TestAddressesOutliveARestart).
+//
+// All connect:// providers of a hold share one listener, ProxyName, for clients with an
+// HTTPS_PROXY setting. Each request must name its target in a form that has only one
+// reading. The name is compared with the configuration, and the address that it resolves
+// to is checked when it is dialled (TestTrap19_OnlyAllowedTargetsAreDialled).
+//
+// If a provider has a Take, connections of the holder's user go there instead. Package
+// proxy then admits each request on them
+// (sidecar/internal/egress/proxy: TestAnImagePushStaysBehindTheGate).
+//
+// # Not promised
+//
+// That the work behind a connection succeeded, or that an answer was complete: a stream
+// does not show where an answer ends.
+//
+// A reset of unix sockets: the caller sees an ordinary end of the stream, and a provider
+// can still read what its kernel received before the cut.
+//
+// An early end of a connection whose provider has vanished: the kernel tries for 15 minutes to
+// deliver what was written.
+//
+// Service for a caller over TCP that connects, writes and closes within microseconds: it
+// may be refused, because the kernel no longer tells which user it was.
+package forward

@@ -1,0 +1,196 @@
+package forward_test
+
+import (
+	"context"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/zap/zaptest"
+
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/sidecar/gate"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/forward"
+	"github.com/forgeyard/concurrency/sidecar/journal"
+	"github.com/forgeyard/concurrency/sidecar/node"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// patience bounds every wait for what must happen.
+const patience = time.Minute
+
+// bench is one forwarder with a real gate, a real journal and one hold.
+type bench struct {
+	t       *testing.T
+	dir     string
+	gate    *gate.Gate
+	journal *journal.Journal
+	forward *forward.Forwarder
+	hold    node.Entry
+	stop    func()
+}
+
+// setup forwards to a device at url, which all scopes may use.
+func setup(t *testing.T, url string, commit func(func() error) error) *bench {
+	t.Helper()
+	return setupWith(t, forward.Provider{Name: "console", URL: url}, commit)
+}
+
+func setupWith(t *testing.T, p forward.Provider, commit func(func() error) error) *bench {
+	t.Helper()
+	dir, err := os.MkdirTemp("", "fy-forward-") // a socket's path must be short
+	require.NoError(t, err)
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	b := &bench{t: t, dir: dir, gate: gate.New(clock.System())}
+	b.journal, err = journal.Open(journal.Config{Path: filepath.Join(dir, "journal.db"), Clock: clock.System(), Log: zaptest.NewLogger(t), Commit: commit})
+	require.NoError(t, err)
+	t.Cleanup(func() { b.journal.Close() })
+	sc, err := scope.Parse("acme/device:pixel-7")
+	require.NoError(t, err)
+	now := clock.System().Boot()
+	b.hold = node.Entry{Term: ownership.Term{
+		Key: ownership.NewKey(), Scope: sc, UID: uint32(os.Getuid()), Lease: "L1", Epoch: 42, State: ownership.Owned,
+		UncertainAt: now.Add(time.Minute), Deadline: now.Add(2 * time.Minute),
+	}}
+	b.publish(func(*ownership.Term) {})
+	b.start(p)
+	t.Cleanup(func() { b.stop() })
+	return b
+}
+
+// start runs a forwarder, as a process would.
+func (b *bench) start(p forward.Provider) {
+	var err error
+	b.forward, err = forward.New(forward.Config{
+		Node: "n1", Providers: []forward.Provider{p}, Gate: b.gate, Journal: b.journal, Clock: clock.System(),
+		Log: zaptest.NewLogger(b.t), Registerer: prometheus.NewRegistry(), TTL: 15 * time.Second, Dir: filepath.Join(b.dir, "sockets"),
+	})
+	require.NoError(b.t, err)
+	ctx, cancel := context.WithCancel(context.Background())
+	ended := make(chan error, 1)
+	go func() { ended <- b.forward.Serve(ctx) }()
+	b.stop = func() {
+		cancel()
+		select {
+		case err := <-ended:
+			require.NoError(b.t, err)
+			ended <- nil // for whoever stops it again
+		case <-time.After(patience):
+			require.FailNow(b.t, "the forwarder does not stop")
+		}
+	}
+}
+
+// publish shows the gate the hold, changed.
+func (b *bench) publish(change func(*ownership.Term)) {
+	e := b.hold
+	change(&e.Term)
+	b.gate.Publish(e)
+}
+
+// lose is what the keeper does when a hold is lost.
+func (b *bench) lose() {
+	b.publish(func(t *ownership.Term) { t.State, t.Reason = ownership.Lost, ownership.Revoked })
+	b.gate.Cut(b.hold.Term.Key)
+}
+
+// release is what the keeper does when a hold is given back.
+func (b *bench) release() {
+	b.publish(func(t *ownership.Term) { t.State, t.Reason = ownership.Releasing, ownership.ReleasedByCaller })
+	b.gate.HangUp(b.hold.Term.Key)
+}
+
+func (b *bench) address() string {
+	b.t.Helper()
+	address := b.forward.Addresses(b.hold.Term.Key)["console"]
+	require.NotEmpty(b.t, address)
+	return address
+}
+
+// dial connects as the holder.
+func (b *bench) dial() *net.TCPConn {
+	b.t.Helper()
+	c, err := net.Dial("tcp", b.address())
+	require.NoError(b.t, err)
+	require.NoError(b.t, c.SetDeadline(time.Now().Add(patience)))
+	b.t.Cleanup(func() { c.Close() })
+	return c.(*net.TCPConn)
+}
+
+// turnedAway connects and is reset: as soon as the connection stands, so that
+// already the dial may tell.
+func (b *bench) turnedAway(address string) {
+	b.t.Helper()
+	c, err := net.Dial("tcp", address)
+	if err == nil {
+		defer c.Close()
+		require.NoError(b.t, c.SetDeadline(time.Now().Add(patience)))
+		_, err = c.Read(make([]byte, 1))
+	}
+	require.ErrorIs(b.t, err, syscall.ECONNRESET, "a clean end would look like an answer")
+}
+
+// idle waits until nothing is in flight.
+func (b *bench) idle() {
+	b.t.Helper()
+	select {
+	case <-b.gate.Idle(b.hold.Term.Key):
+	case <-time.After(patience):
+		require.FailNow(b.t, "a connection is still in flight")
+	}
+}
+
+// only is the one effect that was recorded, settled.
+func (b *bench) only() effect.Effect {
+	b.t.Helper()
+	b.idle()
+	all := b.journal.List(journal.Filter{})
+	require.Len(b.t, all, 1)
+	require.False(b.t, all[0].Open())
+	require.Equal(b.t, effect.ManualOnly, all[0].Safety)
+	return all[0]
+}
+
+// device listens and hands over each connection.
+func device(t *testing.T) (url string, conns <-chan *net.TCPConn) {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	t.Cleanup(func() { l.Close() })
+	out := make(chan *net.TCPConn, 16)
+	go func() {
+		for {
+			c, err := l.Accept()
+			if err != nil {
+				return
+			}
+			t.Cleanup(func() { c.Close() })             // it must not end because nobody refers to it any more
+			_ = c.SetDeadline(time.Now().Add(patience)) // it is open
+			out <- c.(*net.TCPConn)
+		}
+	}()
+	return "tcp://" + l.Addr().String(), out
+}
+
+// read reads exactly so many bytes.
+func read(t *testing.T, from io.Reader, n int) string {
+	t.Helper()
+	text := make([]byte, n)
+	_, err := io.ReadFull(from, text)
+	require.NoError(t, err)
+	return string(text)
+}
+
+func write(t *testing.T, to io.Writer, text string) {
+	t.Helper()
+	_, err := to.Write([]byte(text))
+	require.NoError(t, err)
+}

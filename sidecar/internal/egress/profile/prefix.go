@@ -1,0 +1,36 @@
+package profile
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
+)
+
+// Prefixes are paths below which some installations serve the same routes. GitHub Enterprise Server
+// has its REST API below /api/v3.
+type Prefixes struct {
+	Paths  []string `config:"paths"`
+	Source string   `config:"source"`
+}
+
+// extend returns the routes, and after them a copy for each prefix.
+func (p Prefixes) extend(routes []route.Route) ([]route.Route, error) {
+	all := slices.Clone(routes)
+	for _, prefix := range p.Paths {
+		if !strings.HasPrefix(prefix, "/") || strings.HasSuffix(prefix, "/") || strings.ContainsAny(prefix, "{}*") {
+			return nil, fmt.Errorf("%q: must be a plain path without a slash at its end, such as /api/v3", prefix)
+		}
+		for _, r := range routes {
+			r.Path = prefix + r.Path
+			if path := r.Probe.Path.String(); path != "" {
+				if err := r.Probe.Path.UnmarshalText([]byte(prefix + path)); err != nil {
+					return nil, err
+				}
+			}
+			all = append(all, r)
+		}
+	}
+	return all, nil
+}

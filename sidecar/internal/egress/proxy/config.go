@@ -1,0 +1,127 @@
+package proxy
+
+import (
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net/url"
+	"os"
+	"strconv"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/tracing"
+	"github.com/forgeyard/concurrency/sidecar/gate"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/errorform"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/watchdog"
+	"github.com/forgeyard/concurrency/sidecar/journal"
+)
+
+// Provider is one upstream.
+type Provider struct {
+	Name    string
+	URL     *url.URL       // http or https; its path is put in front
+	Aliases []*url.URL     // what it calls itself in its answers, where that is not URL
+	Scopes  scope.Patterns // that may use it; empty: all
+	Roots   *x509.CertPool
+	Routes  route.Table
+	Signed  []route.Signature // requests that have one are sent with nothing added
+	Limits  int               // status of an answer to a request that was not begun; 0: none
+
+	Outcomes route.Outcomes // for all its mutations, after those of the route
+	Refusals errorform.Form
+
+	FencingSignature bool // it believes signed tokens only
+}
+
+// place names the provider for a caller that it does not answer.
+func (p Provider) place() string { return "provider " + p.Name + " at " + p.URL.Host }
+
+// Validate checks name and URL.
+func (p Provider) Validate() error {
+	if p.Name == "" || p.Name != url.PathEscape(p.Name) {
+		return fmt.Errorf("name %q: must be a plain path segment", p.Name)
+	}
+	if err := plain(p.URL); err != nil {
+		return fmt.Errorf("url %q: %w", p.URL.Redacted(), err)
+	}
+	for i, alias := range p.Aliases {
+		if err := plain(alias); err != nil {
+			return fmt.Errorf("aliases[%d] %q: %w", i, alias.Redacted(), err)
+		}
+	}
+	return nil
+}
+
+func plain(u *url.URL) error {
+	if u == nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" {
+		return errors.New("must be http:// or https:// with a host")
+	}
+	if port, err := strconv.Atoi(cmp.Or(u.Port(), "80")); err != nil || port < 1 || port > 65535 {
+		return errors.New("the port must be a number from 1 to 65535")
+	}
+	if u.RawQuery != "" || u.Fragment != "" || u.User != nil {
+		return errors.New("must have neither user, query nor fragment")
+	}
+	return nil
+}
+
+func (p Provider) tls() *tls.Config {
+	return &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: p.Roots, ServerName: p.URL.Hostname(), NextProtos: []string{"http/1.1"}}
+}
+
+// Journal is the record that the proxy needs.
+type Journal interface {
+	egress.Journal
+	Find(scope, provider, key string) (effect.Effect, bool)
+	Get(id string) (effect.Effect, bool)
+	Prove(e effect.Effect, outcome effect.State, seen string)
+}
+
+var _ Journal = (*journal.Journal)(nil)
+
+// Config is what a Proxy needs.
+type Config struct {
+	Node       string
+	Providers  []Provider
+	Gate       *gate.Gate
+	Journal    Journal
+	Confirmer  egress.Confirmer
+	Voucher    Voucher // for providers that believe signed tokens only
+	Clock      clock.Clock
+	Log        *zap.Logger
+	Tracer     *tracing.Tracer // nil: off
+	Registerer prometheus.Registerer
+	Standstill *watchdog.Switch // nil: none
+	TTL        time.Duration    // of the session: the wait for a confirmation stays below it
+	CallLimit  time.Duration    // longest time until an answer is whole, or has begun where it is a stream; default 15 min
+	BodyLimit  int64            // largest body of a mutation, in bytes; default 1 GiB
+	SpoolDir   string           // for bodies above 1 MiB; default the system's
+	// Free is the space there, in bytes: a place for faults in tests. Nil asks the
+	// kernel.
+	Free func(f *os.File) (int64, error)
+	// Dial connects to providers in tests. Its connections must implement syscall.Conn. Nil uses TCP.
+	Dial DialFunc
+}
+
+func (c Config) withDefaults() Config {
+	if c.CallLimit == 0 {
+		c.CallLimit = 15 * time.Minute
+	}
+	if c.BodyLimit == 0 {
+		c.BodyLimit = 1 << 30
+	}
+	if c.Free == nil {
+		c.Free = free
+	}
+	return c
+}

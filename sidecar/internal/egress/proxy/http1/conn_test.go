@@ -1,0 +1,160 @@
+package http1_test
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"crypto/tls"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/http1"
+)
+
+// connect returns both ends of a connection.
+func connect(t *testing.T, secure bool) (*http1.Conn, net.Conn) {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer l.Close()
+	socket, err := net.Dial("tcp", l.Addr().String())
+	require.NoError(t, err)
+	server, err := l.Accept()
+	require.NoError(t, err)
+	t.Cleanup(func() { socket.Close(); server.Close() })
+	client := &http1.Client{Clock: clock.System()}
+	if !secure {
+		return client.Over(socket, socket.(http1.Socket)), server
+	}
+	keys := httptest.NewTLSServer(nil)
+	keys.Close()
+	trust := keys.Client().Transport.(*http.Transport).TLSClientConfig.Clone()
+	trust.ServerName = "127.0.0.1"
+	return client.Over(tls.Client(socket, trust), socket.(http1.Socket)), tls.Server(server, keys.TLS)
+}
+
+// answer writes text when the head of a request has arrived.
+func answer(server net.Conn, text string) {
+	go func() {
+		if _, err := http.ReadRequest(bufio.NewReader(server)); err == nil {
+			io.WriteString(server, text)
+		}
+	}()
+}
+
+func request(t *testing.T, ctx context.Context, body []byte) *http.Request {
+	req, err := http.NewRequestWithContext(ctx, "PUT", "http://provider/x", bytes.NewReader(body))
+	require.NoError(t, err)
+	return req
+}
+
+func call(t *testing.T, c *http1.Conn, body []byte) string {
+	t.Helper()
+	resp, err := c.RoundTrip(request(t, t.Context(), body), nil)
+	require.NoError(t, err)
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	require.NoError(t, err)
+	return string(text)
+}
+
+func ok(body string) string {
+	return fmt.Sprintf("HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
+}
+
+func TestOnlyASilentConnectionIsIdle(t *testing.T) {
+	t.Parallel()
+	long := strings.Repeat("x", 8000) // read past the buffer, so that what follows stays inside TLS
+	for name, tc := range map[string]struct {
+		answer string
+		then   func(net.Conn)
+	}{
+		"it closes":            {ok("a"), func(c net.Conn) { c.Close() }},
+		"it sends more later":  {ok("a"), func(c net.Conn) { io.WriteString(c, "HTTP/1.1 408 Request Timeout\r\n\r\n") }},
+		"it answers twice":     {ok("a") + ok("b"), nil},
+		"after a long answer":  {ok(long) + ok("b"), nil},
+		"it announces its end": {"HTTP/1.1 204 No Content\r\nConnection: close\r\n\r\n", nil},
+	} {
+		for _, secure := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, ", TLS ", secure), func(t *testing.T) {
+				t.Parallel()
+				c, server := connect(t, secure)
+				answer(server, "HTTP/1.1 103 Early Hints\r\n\r\n"+ok("first"))
+				require.Equal(t, "first", call(t, c, nil))
+				require.True(t, c.Idle())
+				answer(server, tc.answer)
+				call(t, c, []byte("plan"))
+				if tc.then != nil {
+					require.True(t, c.Idle())
+					tc.then(server)
+				}
+				require.Eventually(t, func() bool { return !c.Idle() }, time.Minute, time.Millisecond)
+			})
+		}
+	}
+}
+
+func TestAnEarlyAnswerEndsTheUpload(t *testing.T) {
+	t.Parallel()
+	const size = 32 << 20
+	c, server := connect(t, false)
+	answer(server, ok("enough"))
+	require.Equal(t, "enough", call(t, c, make([]byte, size)))
+	require.False(t, c.Reusable())
+	n, _ := io.Copy(io.Discard, server)
+	require.Less(t, n, int64(size/2))
+}
+
+func TestTheContextEndsTheCall(t *testing.T) {
+	t.Parallel()
+	c, _ := connect(t, false)
+	ctx, cancel := context.WithCancel(t.Context())
+	_, err := c.RoundTrip(request(t, ctx, nil), cancel)
+	require.ErrorIs(t, err, context.Canceled)
+	require.False(t, c.Heard())
+
+	c, server := connect(t, false)
+	answer(server, strings.TrimSuffix(ok("half"), "lf"))
+	ctx, cancel = context.WithCancel(t.Context())
+	resp, err := c.RoundTrip(request(t, ctx, nil), nil)
+	require.NoError(t, err)
+	cancel()
+	_, err = io.ReadAll(resp.Body)
+	require.ErrorIs(t, err, context.Canceled)
+	require.True(t, c.Heard())
+	require.False(t, c.Reusable())
+}
+
+func TestAnEndlessHeadIsRefused(t *testing.T) {
+	t.Parallel()
+	c, server := connect(t, false)
+	answer(server, strings.Repeat("HTTP/1.1 103 Early Hints\r\nLink: "+strings.Repeat("x", 1<<20)+"\r\n\r\n", 11))
+	_, err := c.RoundTrip(request(t, t.Context(), nil), nil)
+	require.EqualError(t, err, "the head of the answer is larger than 10 MiB")
+}
+
+func TestAMalformedRequestIsNotWritten(t *testing.T) {
+	t.Parallel()
+	for _, spoil := range []func(*http.Request){
+		func(r *http.Request) { r.Method = "DELETE /y" },
+		func(r *http.Request) { r.Header.Set("Name", "a\r\nFencing-Token: 9") },
+		func(r *http.Request) { r.Header["Content-Length "] = []string{"9"} },
+	} {
+		c, server := connect(t, false)
+		req := request(t, t.Context(), nil)
+		spoil(req)
+		_, err := c.RoundTrip(req, nil)
+		require.Error(t, err)
+		got, _ := io.ReadAll(server)
+		require.Empty(t, got)
+	}
+}

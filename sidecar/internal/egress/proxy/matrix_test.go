@@ -1,0 +1,192 @@
+package proxy_test
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/profile"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy"
+)
+
+// scripted starts a proxy before a provider that gives these replies in turn, and then the last one
+// again. The probes of the provider wait for longer than a test lasts.
+func scripted(t *testing.T, o options, replies ...reply) (b *bench, receipts *atomic.Int64) {
+	t.Helper()
+	receipts = new(atomic.Int64)
+	up := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		replies[min(int(receipts.Add(1)), len(replies))-1].ServeHTTP(w, r)
+	}))
+	up.Config.Protocols = &http.Protocols{}
+	up.Config.Protocols.SetHTTP1(true)
+	up.Config.Protocols.SetUnencryptedHTTP2(true)
+	up.Start()
+	t.Cleanup(up.Close)
+	return setup(t, up.Listener.Addr().String(), quick(o, 24*time.Hour)), receipts
+}
+
+// speakGRPC makes the client of a bench use HTTP/2.
+func (b *bench) speakGRPC() {
+	protocols := &http.Protocols{}
+	protocols.SetUnencryptedHTTP2(true)
+	b.client.Transport = &http.Transport{Protocols: protocols}
+}
+
+// unknown returns how many effects would keep the scope closed.
+func (b *bench) unknown() int {
+	b.t.Helper()
+	require.NoError(b.t, b.journal.WaitSettled(b.t.Context(), "L1"))
+	_, n := b.journal.Counts("L1")
+	return n
+}
+
+func grpcStatus(code string) reply {
+	return reply{status: 200, header: []string{"Content-Type", "application/grpc", "Grpc-Status", code}}
+}
+
+// What follows when a client retries a request whose outcome is unknown.
+const (
+	settles = "it is sent, and its success settles the first attempt"
+	remains = "it is sent, and the first attempt stays unknown"
+	stopped = "it is refused"
+)
+
+// everyday is a common change of a profile, as its usual client sends it.
+type everyday struct {
+	request, body string
+	header        []string
+	again         []string // what the client adds to its retry
+	done, limit   reply
+	failure       reply  // default 503
+	retry         string // settles, remains or stopped
+	advice        string // in the answer to a lost request
+}
+
+func everydayChanges() map[string]everyday {
+	const repeat, probe = "send the same request again", "The sidecar now asks the provider"
+	ok, busy := reply{status: 200, body: "{}"}, reply{status: 429, header: []string{"Retry-After", "1"}}
+	return map[string]everyday{
+		"gcs": {
+			request: "POST /upload/storage/v1/b/releases/o?uploadType=multipart&ifGenerationMatch=0", body: "data",
+			header: []string{"X-Goog-Gcs-Idempotency-Token", "call-1"}, done: ok, limit: busy, retry: settles, advice: repeat,
+		},
+		"git": {
+			request: "POST /shop.git/git-receive-pack", body: "commands and a pack", header: []string{"User-Agent", "git/2.39.5"},
+			done: reply{status: 200, body: "000eunpack ok\n0017ok refs/heads/main\n0000"}, limit: busy, retry: remains, advice: "git ls-remote",
+		},
+		"github": {
+			request: "POST /repos/acme/shop/issues/7/comments", body: `{"body":"deployed"}`, done: reply{status: 201, body: "{}"},
+			limit: reply{status: 403, header: []string{"X-Ratelimit-Remaining", "0"}}, retry: remains, advice: "Note on comment",
+		},
+		"gitlab": {
+			request: "PUT /api/v4/projects/acme%2Fshop/repository/files/VERSION", body: `{"last_commit_id":"abc"}`, header: []string{"Content-Type", "application/json"},
+			done: ok, limit: busy, retry: remains, advice: "Note on write file",
+		},
+		"grpc": {
+			request: "POST /acme.Deployer/Apply", body: "\x00\x00\x00\x00\x00", header: []string{"Content-Type", "application/grpc"},
+			again: []string{"Grpc-Previous-Rpc-Attempts", "1"}, done: grpcStatus("0"), limit: busy, failure: grpcStatus("14"),
+			retry: stopped, advice: "check the service before you retry",
+		},
+		"http": {request: "PUT /plans/prod", body: "plan", done: reply{status: 204}, limit: busy, retry: settles, advice: repeat},
+		"kubernetes": {
+			request: "POST /api/v1/namespaces/shop/configmaps", body: `{"metadata":{"name":"a"}}`, header: []string{"Accept", "application/json"},
+			done: reply{status: 201, body: "{}"}, limit: busy, retry: remains, advice: probe,
+		},
+		"npm": {request: "PUT /shop", body: version, done: ok, limit: busy, retry: remains, advice: probe},
+		"oci": {request: "PUT /v2/shop/blobs/uploads/1?digest=sha256:ab", body: "layer", done: reply{status: 201}, limit: busy, retry: settles, advice: repeat},
+		"s3": {
+			request: "DELETE /releases/1.0.tgz", header: []string{"Authorization", "AWS4-HMAC-SHA256 Signature=a", "Amz-Sdk-Invocation-Id", "call-1"},
+			again: []string{"Authorization", "AWS4-HMAC-SHA256 Signature=b"}, done: reply{status: 204},
+			limit: reply{status: 503, body: "<Error><Code>SlowDown</Code></Error>"}, retry: settles, advice: repeat,
+		},
+		"stripe": {
+			request: "POST /v1/payouts", body: "amount=1", header: []string{"Idempotency-Key", "k", "Authorization", "Bearer sk_test"},
+			done: ok, limit: busy, retry: settles, advice: repeat,
+		},
+		"terraform": {request: "POST /states/prod?ID=lock-1", body: `{"serial":2}`, done: ok, limit: busy, retry: settles, advice: repeat},
+		"vault":     {request: "PUT /v1/secret/data/app", body: `{"options":{"cas":1}}`, done: ok, limit: busy, retry: remains, advice: probe},
+	}
+}
+
+// start returns a proxy whose provider first gives this reply, and then does what it is asked.
+func (c everyday) start(t *testing.T, name string, first reply) (*bench, *atomic.Int64) {
+	p, err := profile.Load(name)
+	require.NoError(t, err)
+	o := known(t, name)
+	o.form = p.Refusals
+	b, receipts := scripted(t, o, first, c.done)
+	if name == "grpc" {
+		b.speakGRPC()
+	}
+	return b, receipts
+}
+
+func (c everyday) send(b *bench, more ...string) (status int, refusal, text string) {
+	method, path, _ := strings.Cut(c.request, " ")
+	resp, text := b.send(method, path, c.body, slices.Concat(c.header, more)...)
+	message, _ := url.PathUnescape(resp.Header.Get("Grpc-Message"))
+	return resp.StatusCode, resp.Header.Get(proxy.HeaderRefusal), text + message
+}
+
+// retries checks what follows an unknown outcome when the client tries again by itself.
+func (c everyday) retries(t *testing.T, b *bench, receipts *atomic.Int64) {
+	require.Equal(t, 1, b.unknown())
+	_, refusal, text := c.send(b, c.again...)
+	want := map[string][]any{settles: {"", 2, 0}, remains: {"", 2, 1}, stopped: {"effect-unknown", 1, 1}}[c.retry]
+	require.Equal(t, want, []any{refusal, int(receipts.Load()), b.unknown()}, "%s: %s", c.retry, text)
+}
+
+// TestFC62_EachProfileLeavesUnknownOnlyWhatIsUnknown after a rate limit, a 5xx and a lost answer,
+// each followed by the retry of the client.
+func TestFC62_EachProfileLeavesUnknownOnlyWhatIsUnknown(t *testing.T) {
+	t.Parallel()
+	for _, name := range profile.Names() {
+		c, there := everydayChanges()[name]
+		require.True(t, there, "profile %s has no row", name)
+		t.Run(name+"/rate limit", func(t *testing.T) {
+			t.Parallel()
+			b, receipts := c.start(t, name, c.limit)
+			for _, want := range []reply{c.limit, c.done} {
+				status, refusal, text := c.send(b, "Idempotency-Key", "k")
+				require.Equal(t, []any{want.status, "", want.body}, []any{status, refusal, text})
+			}
+			require.Equal(t, []int{2, 0}, []int{int(receipts.Load()), b.unknown()})
+		})
+		t.Run(name+"/5xx and retry", func(t *testing.T) {
+			t.Parallel()
+			failure := c.failure
+			if failure.status == 0 {
+				failure = reply{status: 503, body: "try again"}
+			}
+			b, receipts := c.start(t, name, failure)
+			status, refusal, text := c.send(b)
+			require.Equal(t, []any{failure.status, "", failure.body}, []any{status, refusal, text})
+			c.retries(t, b, receipts)
+		})
+		t.Run(name+"/lost answer and retry", func(t *testing.T) {
+			t.Parallel()
+			b, receipts := c.start(t, name, reply{})
+			_, refusal, text := c.send(b)
+			require.Equal(t, "outcome-unknown", refusal)
+			require.Contains(t, text, c.advice)
+			c.retries(t, b, receipts)
+		})
+	}
+}
+
+func TestARefusedRepeatSaysHowToFindTheOutcome(t *testing.T) {
+	t.Parallel()
+	push := everydayChanges()["git"]
+	b, _ := push.start(t, "git", reply{status: 502})
+	push.send(b, "Idempotency-Key", "k")
+	_, refusal, text := push.send(b, "Idempotency-Key", "k")
+	require.Equal(t, "effect-unknown", refusal)
+	require.Contains(t, text, "git ls-remote")
+}

@@ -1,0 +1,25 @@
+package proxy
+
+import (
+	"io"
+	"net"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/shared/clock/clocktest"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/http1"
+)
+
+func TestAConnectionThatStaysIdleIsClosed(t *testing.T) {
+	t.Parallel()
+	m := clocktest.New(time.Unix(0, 0))
+	p := &pool{clock: m}
+	ours, theirs := net.Pipe()
+	require.True(t, p.push(&link{client: (&http1.Client{Clock: m}).Over(ours, nil)}))
+	m.Advance(sweepEvery)
+	_, err := theirs.Read(make([]byte, 1))
+	require.ErrorIs(t, err, io.EOF)
+	require.Nil(t, p.take())
+}

@@ -1,0 +1,55 @@
+package proxy
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"net/http"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
+)
+
+// errNoPreview is returned for a body that is too long to select a route, or is a stream.
+var errNoPreview = errors.New("the body is not read before the route is known")
+
+// preview gives the conditions of routes access to a request. It reads the body only if a
+// condition names a place in it, and leaves it in the request for the later steps.
+type preview struct {
+	r    *http.Request
+	read bool
+	text []byte
+	err  error
+}
+
+// value implements route.Request.Value.
+func (p *preview) value(at route.Place) (string, bool, error) {
+	if at.Of != route.OfHeader {
+		if !p.read {
+			p.read, p.err = true, p.readBody()
+		}
+		if p.err != nil {
+			return "", false, p.err
+		}
+	}
+	return message{header: p.r.Header, query: p.r.URL.RawQuery, body: func() io.Reader { return bytes.NewReader(p.text) }}.value(at)
+}
+
+func (p *preview) readBody() (err error) {
+	r := p.r
+	if r.ContentLength > inMemory || isRPC(r) {
+		return errNoPreview
+	}
+	if r.Body == http.NoBody {
+		return nil
+	}
+	p.text, err = io.ReadAll(io.LimitReader(r.Body, inMemory+1))
+	rest := io.Reader(r.Body)
+	if err != nil {
+		rest = failing{err}
+	}
+	r.Body = &joined{Reader: io.MultiReader(bytes.NewReader(p.text), rest), Closer: r.Body}
+	if len(p.text) > inMemory {
+		return errNoPreview
+	}
+	return err
+}

@@ -1,0 +1,151 @@
+package proxy
+
+import (
+	"cmp"
+	"io"
+	"log"
+	"net/http"
+
+	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/tracing"
+	"github.com/forgeyard/concurrency/sidecar/gate"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/errorform"
+)
+
+// drainLimit is how much of a refused body is read, so that the caller sees
+// the refusal instead of a reset; above it the connection is closed.
+const drainLimit = 4 << 20
+
+// problem is the body of a refusal (RFC 9457).
+type problem struct {
+	Type   string  `json:"type"`
+	Title  string  `json:"title"`
+	Status int     `json:"status"`
+	Detail string  `json:"detail"`
+	Code   string  `json:"code"`
+	Scope  string  `json:"scope,omitempty"`
+	Epoch  string  `json:"epoch,omitempty"`
+	Lease  string  `json:"lease,omitempty"`
+	State  string  `json:"state,omitempty"`
+	Reason string  `json:"reason,omitempty"`
+	Effect string  `json:"effect,omitempty"`
+	Holder *holder `json:"holder,omitempty"`
+}
+
+type holder struct {
+	Kind  string `json:"kind"`
+	ID    string `json:"id"`
+	Node  string `json:"node"`
+	Epoch string `json:"epoch"`
+}
+
+func problemOf(r *gate.Refusal) problem {
+	t := r.Term
+	p := problem{
+		Type: "https://forgeyard.dev/problems/" + string(r.Code), Title: cmp.Or(r.Title, title(r.Code)), Status: r.Code.Status(),
+		Detail: r.Detail, Code: string(r.Code), Lease: t.Lease, State: string(t.State), Reason: string(t.Reason), Effect: r.Effect,
+	}
+	if !t.Scope.IsZero() {
+		p.Scope, p.Epoch = t.Scope.String(), t.Epoch.String()
+	}
+	if s := t.Successor; s != nil {
+		p.Holder = &holder{Kind: string(s.Holder.Kind), ID: s.Holder.ID, Node: s.Node, Epoch: s.Epoch.String()}
+	}
+	return p
+}
+
+func title(c gate.Code) string {
+	switch c {
+	case gate.CodeUncertain:
+		return "Ownership cannot be confirmed"
+	case gate.CodeLost, gate.CodeSuperseded, gate.CodeStaleEpoch:
+		return "Ownership was lost"
+	case gate.CodeNoHold:
+		return "No hold"
+	case gate.CodeEffectUnknown:
+		return "An earlier attempt has an unknown outcome"
+	case gate.CodeEffectRunning:
+		return "An earlier attempt is still running"
+	case gate.CodeEffectDone:
+		return "An earlier attempt has succeeded"
+	case gate.CodeKeyConflict:
+		return "The idempotency key belongs to another request"
+	case gate.CodeBlocked:
+		return "The scope is blocked"
+	case gate.CodeRouteDenied, gate.CodeWrongScope:
+		return "Not allowed here"
+	case gate.CodeBadRequest:
+		return "Malformed request"
+	case gate.CodeProviderUnreachable:
+		return "The provider did not answer"
+	case gate.CodeOutcomeUnknown:
+		return "The outcome is unknown"
+	}
+	return string(c)
+}
+
+// refuse answers a request that does not leave, and records it.
+func (p *Proxy) refuse(w http.ResponseWriter, r *http.Request, c call, why *gate.Refusal) {
+	p.effects.Within(tracing.ParentOf(r)).Refuse(c.effect(r), why)
+	p.drainRetry(w, r)
+	p.answer(w, r, why)
+}
+
+// effect is a call as it is recorded.
+func (c call) effect(r *http.Request) effect.Effect {
+	e := effect.Effect{Operation: c.op.Name, Safety: c.op.Safety, Key: c.keyOf(r)}
+	if c.upstream != nil {
+		e.Provider = c.upstream.provider.Name
+	}
+	return e
+}
+
+// answer writes a refusal. The rest of the body is read up to a limit, so that
+// the caller can read it.
+func (p *Proxy) answer(w http.ResponseWriter, r *http.Request, why *gate.Refusal) {
+	if isRPC(r) {
+		refuseRPC(w.Header(), "", why)
+		w.WriteHeader(http.StatusOK)
+		return
+	}
+	status := why.Code.Status()
+	kind, text := p.formOf(r).Write(errorform.Refusal{Status: status, Code: string(why.Code), Detail: why.Detail, Problem: problemOf(why)}, r.Header)
+	h := w.Header()
+	h.Set("Content-Type", kind)
+	h.Set(HeaderRefusal, string(why.Code))
+	if why.Effect != "" {
+		h.Set(HeaderEffect, why.Effect)
+	}
+	// A caller that waits for 100 Continue must not be sent one by a read.
+	if r.Header.Get("Expect") == "" {
+		if n, _ := io.CopyN(io.Discard, r.Body, drainLimit); n == drainLimit {
+			h.Set("Connection", "close")
+		}
+	}
+	w.WriteHeader(status)
+	_, _ = w.Write(text) // a caller that is gone reads nothing
+}
+
+// formOf returns the form in which the client of a request expects errors.
+func (p *Proxy) formOf(r *http.Request) errorform.Form {
+	if _, name, _, _, ok := place(r); ok && p.providers[name] != nil {
+		return p.providers[name].provider.Refusals
+	}
+	return ""
+}
+
+// stdLog is the http.Server's own log. It may quote a request line, which
+// holds the key: only its level and kind are kept.
+func stdLog(l *zap.Logger) *log.Logger {
+	return log.New(redacted{l.Named("proxy")}, "", 0)
+}
+
+type redacted struct{ log *zap.Logger }
+
+// Write implements io.Writer.
+func (r redacted) Write(text []byte) (int, error) {
+	r.log.Debug("http server", zap.Int("message_bytes", len(text)))
+	return len(text), nil
+}

@@ -1,0 +1,45 @@
+package proxy
+
+import (
+	"io"
+	"net/http"
+
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/protocol"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
+)
+
+// reports returns whether an answer with this status has the report that the route names.
+func (c call) reports(status int) bool {
+	return c.op.Report.Format != "" && status < http.StatusMultipleChoices
+}
+
+// readReport gives an attempt the verdict of the report in its answer, if the route names one.
+func (s *send) readReport() {
+	if s.resp == nil || s.attempt.Sent != effect.Answered || !s.call.reports(s.attempt.Status) {
+		return
+	}
+	judge := protocol.JudgePush
+	if r := s.call.op.Report; r.Format == route.GraphQL {
+		judge = protocol.GraphQLErrors{Rejected: r.Rejected, NotBegun: r.NotBegun}.Judge
+	} else if r.Format == route.Batch {
+		judge = func(text []byte) protocol.Judgement {
+			return protocol.JudgeBatch(s.resp.Header.Get("Content-Type"), text)
+		}
+	}
+	text, err := io.ReadAll(s.kept.look())
+	if err != nil {
+		text = nil // a part of it proves nothing
+	}
+	j := judge(text)
+	s.attempt.Verdict, s.attempt.Cause = j.Says, j.Why
+}
+
+// graphQL returns "query" for a request that has only GraphQL queries, and "mutation" for any other.
+func (m message) graphQL() (string, error) {
+	text, err := io.ReadAll(io.LimitReader(m.body(), inMemory+1))
+	if err == nil && len(text) <= inMemory && protocol.OnlyQueries(m.header, m.query, text) {
+		return "query", nil
+	}
+	return "mutation", err
+}

@@ -1,0 +1,47 @@
+package proxy
+
+import (
+	"encoding/xml"
+	"errors"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
+)
+
+// findXML returns the text of the elements at a path such as /Error/Code. If their texts differ, it
+// returns each once, with route.Separator between them. Namespaces do not count. It fails
+// if the document breaks off before its root has ended.
+func findXML(from io.Reader, path string) (text string, found bool, err error) {
+	want := strings.Split(path, "/")[1:]
+	var open, texts []string
+	seen := map[string]bool{}
+	for d := xml.NewDecoder(from); !found || len(open) > 0; {
+		token, err := d.Token()
+		if errors.Is(err, io.EOF) {
+			break
+		}
+		if err != nil {
+			return "", false, err
+		}
+		switch t := token.(type) {
+		case xml.StartElement:
+			if at := append(open, t.Name.Local); !slices.Equal(at, want) {
+				open = at
+				continue
+			}
+			var next string
+			if err := d.DecodeElement(&next, &t); err != nil {
+				return "", false, err
+			}
+			if next = strings.TrimSpace(next); !seen[next] {
+				texts = append(texts, next)
+			}
+			seen[next], found = true, true
+		case xml.EndElement:
+			open = open[:len(open)-1]
+		}
+	}
+	return strings.Join(texts, route.Separator), found, nil
+}

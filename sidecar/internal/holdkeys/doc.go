@@ -1,7 +1,0 @@
-// Package holdkeys keeps hold keys out of a status that a person reads, and may paste into a ticket.
-//
-// Guarantees: on a terminal, or with --hold-keys=false, no key is printed, neither by itself nor in
-// a base URL (TestStatusHidesKeysOnATerminalAndOnRequest of the command).
-//
-// Not promised: that a pipe or a file gets no keys by default. Scripts find their holds by them.
-package holdkeys

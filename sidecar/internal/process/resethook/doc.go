@@ -1,0 +1,23 @@
+// Package resethook runs reset hooks: commands that prepare a device, or another
+// scope, for its next holder (DESIGN 3, ScopePolicy 3).
+//
+// The keeper calls Clean before it releases a scope. Watch resets scopes that were
+// not released in order, each under a lease of its own.
+//
+// # Guarantees
+//
+//   - A hook gets the scope, the lease and the epoch in its environment. Its exit
+//     code says whether the scope is clean
+//     (TestAHookSaysHowItWent).
+//   - All processes of a hook end at its timeout, when its lease ends, and when the
+//     sidecar dies, also by kill -9 (TestATimeoutEndsTheWholeHook,
+//     TestTheEndOfTheLeaseEndsTheWholeHook, TestAHookDiesWithTheSidecar). Processes
+//     that a successful hook leaves behind are ended too.
+//   - While a hook runs, no other holder reaches the device through the sidecar, and
+//     neither does the former one (TestFC82_ADelayedCommandDuringTheResetIsRefused).
+//   - A scope that was not released in order is reset under a new epoch before it is
+//     granted again (TestFC82_WhatWasLeftDirtyIsResetUnderALeaseOfItsOwn).
+//
+// Not promised: that a hook which reports success has cleaned the scope, and that a
+// hook runs only once. After a crash of the sidecar it may run again.
+package resethook

@@ -1,0 +1,53 @@
+package resethook
+
+import (
+	"strings"
+	"sync"
+
+	"github.com/forgeyard/concurrency/shared/plaintext"
+)
+
+// Bounds of what is kept of a hook's output, in bytes.
+const (
+	maxOutput = 8 << 10
+	maxLine   = 200
+)
+
+// tail keeps the end of what is written to it.
+type tail struct {
+	mu   sync.Mutex
+	text []byte
+}
+
+// Write implements io.Writer.
+func (t *tail) Write(b []byte) (int, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.text = append(t.text, b...)
+	if more := len(t.text) - maxOutput; more > 0 {
+		t.text = append([]byte{}, t.text[more:]...)
+	}
+	return len(b), nil
+}
+
+// String is what was kept, as text that is safe to show.
+func (t *tail) String() string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return strings.Map(func(r rune) rune {
+		if r == '\n' || !plaintext.Hidden(r) {
+			return r
+		}
+		return ' '
+	}, strings.ToValidUTF8(string(t.text), " "))
+}
+
+// last is the last line that says something.
+func (t *tail) last() string {
+	lines := strings.Split(strings.TrimSpace(t.String()), "\n")
+	line := strings.TrimSpace(lines[len(lines)-1])
+	if len(line) > maxLine {
+		line = strings.ToValidUTF8(line[:maxLine], "") + "..."
+	}
+	return line
+}

@@ -1,0 +1,130 @@
+package resethook
+
+import (
+	"context"
+	"os"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/sidecar/node"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// Pacing of questions to the authority. Its hint only shortens the wait.
+const (
+	askEvery      = 5 * time.Second
+	answerTimeout = 5 * time.Second
+)
+
+// Authority says which scopes wait for a reset.
+type Authority interface {
+	ToClean(ctx context.Context, patterns []string) ([]lease.Record, error)
+}
+
+// Keeper takes them and gives them back; that is when it calls Clean.
+type Keeper interface {
+	Acquire(ctx context.Context, r node.Request) (node.Notice, error)
+	Release(ctx context.Context, key ownership.Key, e node.Ending) (node.Notice, error)
+	AwaitEnd(ctx context.Context, key ownership.Key) error
+}
+
+// Wake makes Watch ask now.
+func (c *Cleaner) Wake() {
+	select {
+	case c.wake <- struct{}{}:
+	default:
+	}
+}
+
+// Watch resets scopes that were not released in order, each under a lease of its own with a
+// new epoch. It blocks until ctx ends.
+func (c *Cleaner) Watch(ctx context.Context, authority Authority, k Keeper) error {
+	if len(c.cfg.Hooks) == 0 {
+		<-ctx.Done()
+		return nil
+	}
+	var running sync.WaitGroup
+	defer running.Wait()
+	taken := newSet()
+	timer := c.cfg.Clock.NewTimer(askEvery)
+	defer timer.Stop()
+	for {
+		for _, s := range c.dirty(ctx, authority) {
+			if taken.add(s) {
+				running.Go(func() {
+					defer taken.remove(s)
+					c.take(ctx, k, s)
+				})
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-c.wake:
+		case <-timer.C():
+		}
+		timer.Reset(askEvery)
+	}
+}
+
+// dirty asks for the scopes that wait; while the authority is away there are
+// none.
+func (c *Cleaner) dirty(ctx context.Context, authority Authority) []scope.Scope {
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	defer cancel()
+	records, err := authority.ToClean(ctx, c.patterns())
+	if err != nil {
+		c.cfg.Log.Debug("ask for scopes to clean", zap.String("node", c.cfg.Node), zap.Error(err))
+	}
+	out := make([]scope.Scope, 0, len(records))
+	for _, r := range records {
+		out = append(out, r.Scope)
+	}
+	return out
+}
+
+// take acquires the scope and releases it, which runs the hook. Another node may have been
+// faster.
+func (c *Cleaner) take(ctx context.Context, k Keeper, s scope.Scope) {
+	t, err := k.Acquire(ctx, node.Request{
+		Ask: node.Ask{Scope: s}, Purpose: lease.Clean, UID: uint32(os.Getuid()), Binding: c.cfg.Self, Holder: lease.Holder{Kind: lease.HolderController, ID: "reset-hook"},
+	})
+	if err == nil {
+		_, err = k.Release(ctx, t.Key, node.Ending{})
+	}
+	if err == nil {
+		err = k.AwaitEnd(ctx, t.Key)
+	}
+	if err != nil {
+		c.cfg.Log.Info("scope not cleaned here", zap.Stringer("scope", s), zap.String("node", c.cfg.Node), zap.Error(err))
+	}
+}
+
+// set are the scopes that are being taken.
+type set struct {
+	mu  sync.Mutex
+	has map[scope.Scope]bool
+}
+
+func newSet() *set { return &set{has: map[scope.Scope]bool{}} }
+
+// add reports whether s is new.
+func (t *set) add(s scope.Scope) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.has[s] {
+		return false
+	}
+	t.has[s] = true
+	return true
+}
+
+func (t *set) remove(s scope.Scope) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.has, s)
+}

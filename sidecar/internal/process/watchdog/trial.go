@@ -1,0 +1,109 @@
+package watchdog
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"strings"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// TrialArgument is the only argument of the process that Try starts. A program that calls Try
+// must call Expire when it gets this argument.
+const TrialArgument = "--standstill-trial"
+
+// Reasons why the kernel does not kill this process when it is frozen. Each says what to do.
+var (
+	ErrFirstProcess = errors.New("the sidecar is process 1 of its container, and the kernel drops the signal of a timer to process 1: " +
+		"start the container with an init process, for example with docker run --init")
+	ErrFreezer = errors.New("this container can be paused by a freezer of cgroup version 1, and the kernel kills no process that such a freezer has stopped: " +
+		"do not pause the container, or use cgroup version 2 on this machine")
+	ErrNotKilled = errors.New("the kernel did not kill a stopped process whose timer had expired: " +
+		"run the sidecar under a container runtime that has the timers of Linux, and protect the services with guards")
+)
+
+// trialTime is when the timer of the trial expires.
+const trialTime = 10 * time.Millisecond
+
+// Expire stops this process and lets the kernel kill it. It returns only if that fails.
+func Expire() error {
+	t, err := newTimer()
+	if err != nil {
+		return err
+	}
+	if err := t.set(trialTime); err != nil {
+		return err
+	}
+	for { // this thread may run for a moment before it is stopped
+		if err := unix.Kill(os.Getpid(), unix.SIGSTOP); err != nil {
+			return fmt.Errorf("stop this process: %w", err)
+		}
+	}
+}
+
+// Try reports why the kernel would not kill this process when it is frozen, or nil. It starts
+// this program with TrialArgument, and blocks until the kernel has killed it, at most for the
+// time limit.
+func Try(ctx context.Context, limit time.Duration) error {
+	if os.Getpid() == 1 {
+		return ErrFirstProcess
+	}
+	if frozen, err := freezable(); err != nil || frozen {
+		return errors.Join(err, ErrFreezer)
+	}
+	limited, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	var said bytes.Buffer
+	cmd := exec.CommandContext(limited, "/proc/self/exe", TrialArgument)
+	cmd.Stderr = &said
+	err := cmd.Run()
+	switch {
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case limited.Err() != nil:
+		return ErrNotKilled
+	case killed(err):
+		return nil
+	}
+	return fmt.Errorf("%w (%v: %s)", ErrNotKilled, err, strings.TrimSpace(said.String()))
+}
+
+func killed(err error) bool {
+	var end *exec.ExitError
+	return errors.As(err, &end) && end.Sys().(syscall.WaitStatus).Signal() == syscall.SIGKILL
+}
+
+// freezable reports whether a freezer of cgroup version 1 may be used on this process.
+func freezable() (bool, error) {
+	groups, err := os.ReadFile("/proc/self/cgroup")
+	if err != nil {
+		return false, fmt.Errorf("read cgroups: %w", err)
+	}
+	space, err := os.Readlink("/proc/self/ns/cgroup")
+	if err != nil {
+		return false, fmt.Errorf("read cgroup namespace: %w", err)
+	}
+	return inFreezer(string(groups), space == initialNamespace), nil
+}
+
+// initialNamespace is the cgroup namespace of the machine (PROC_CGROUP_INIT_INO in
+// include/linux/proc_ns.h). Other namespaces hide where a cgroup is.
+const initialNamespace = "cgroup:[4026531835]"
+
+// inFreezer reads /proc/self/cgroup. A process in the root cgroup cannot be frozen: the root
+// has no freezer.state (Documentation/admin-guide/cgroup-v1/freezer-subsystem.rst).
+func inFreezer(groups string, initial bool) bool {
+	for line := range strings.Lines(groups) {
+		fields := strings.SplitN(strings.TrimSpace(line), ":", 3)
+		if len(fields) == 3 && strings.Contains(","+fields[1]+",", ",freezer,") {
+			return !initial || fields[2] != "/"
+		}
+	}
+	return false
+}

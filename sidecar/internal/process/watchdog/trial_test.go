@@ -1,0 +1,76 @@
+package watchdog_test
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/process/watchdog"
+)
+
+// tried tries the switch in a child that is started with the attributes, and returns what
+// it found.
+func tried(t *testing.T, attributes *syscall.SysProcAttr, environ ...string) string {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), os.Args[0])
+	cmd.Env = append(append(os.Environ(), job+"=try"), environ...)
+	cmd.SysProcAttr = attributes
+	out, err := cmd.CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	return string(out)
+}
+
+func TestTheSwitchIsTriedOnAChild(t *testing.T) {
+	t.Parallel()
+	require.Equal(t, "works", tried(t, nil))
+	require.Contains(t, tried(t, nil, broken+"=awake"), watchdog.ErrNotKilled.Error())
+	require.Contains(t, tried(t, nil, broken+"=exit"), "exit status 3")
+}
+
+func TestProcess1OfAContainerIsNotKilled(t *testing.T) {
+	t.Parallel()
+	if os.Geteuid() != 0 {
+		require.Empty(t, os.Getenv("CI"), "PID namespaces need root, and CI=true makes this test required")
+		t.Skip("PID namespaces need root")
+	}
+	require.Equal(t, watchdog.ErrFirstProcess.Error(), tried(t, &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWPID}))
+}
+
+func TestAFreezerOfTheFirstVersionIsFound(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		groups  string
+		initial bool
+		want    bool
+	}{
+		{"0::/system.slice/docker-1.scope\n", true, false},
+		{"7:freezer:/\n0::/\n", true, false},
+		{"7:freezer:/\n0::/\n", false, true},
+		{"8:pids:/docker/1\n7:cpu,freezer:/docker/1\n", true, true},
+	} {
+		require.Equal(t, c.want, watchdog.InFreezer(c.groups, c.initial), c.groups)
+	}
+}
+
+// try is the work of the child of tried.
+func try() {
+	err := watchdog.Try(context.Background(), limit())
+	if err != nil {
+		os.Stdout.WriteString(err.Error())
+		return
+	}
+	os.Stdout.WriteString("works")
+}
+
+// limit is short where the trial must fail.
+func limit() time.Duration {
+	if os.Getenv(broken) == "awake" {
+		return 100 * time.Millisecond
+	}
+	return time.Minute
+}

@@ -1,4 +1,0 @@
-package standstill
-
-// InFreezer is for the tests.
-func InFreezer(groups string, initial bool) bool { return inFreezer(groups, initial) }

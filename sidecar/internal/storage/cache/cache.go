@@ -1,0 +1,224 @@
+package cache
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime/debug"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/storage/wal"
+	"go.etcd.io/bbolt"
+	bbolterrors "go.etcd.io/bbolt/errors"
+)
+
+// The buckets, and the keys of what there is one of.
+const (
+	bucketState    = "state"
+	bucketHolds    = "holds"
+	bucketReceipts = "receipts"
+	bucketCovers   = "covers"
+	bucketWaiting  = "waiting"
+	bucketAttempts = "attempts"
+	bucketReported = "reported"
+	keySession     = "session"
+	keyNonce       = "nonce"
+)
+
+// Config says where the files are.
+type Config struct {
+	Dir string    // of the data; exists, mode 0700
+	Now time.Time // names a file that is set aside
+	// OnLog is told why the cache goes on without its log, and with nil that it has one. It may be nil.
+	OnLog func(error)
+}
+
+// Cache is the open file.
+type Cache struct {
+	db    *bbolt.DB
+	dir   string
+	onLog func(error)
+
+	receipts atomic.Pointer[receipts] // as in the file and its log
+
+	mu      sync.Mutex
+	log     *wal.Log         // nil: every write goes to the file
+	unmoved map[place][]byte // what is only in the log
+	closed  bool
+	record  []byte    // space for the next one
+	copied  *receipts // as in the second file
+}
+
+// Damage says what Open had to set aside; empty when nothing.
+type Damage struct {
+	SetAside string // path of the damaged file
+	Cause    error
+}
+
+// lockTimeout is how long Open waits for a process that has locked the file, such as a backup.
+const lockTimeout = 3 * time.Second
+
+// Damaged reports whether err, of opening a file of the sidecar, is about what is in the
+// file. A lock, a missing permission and a full or broken disk are not.
+func Damaged(err error) bool {
+	var errno syscall.Errno
+	return !errors.Is(err, bbolterrors.ErrTimeout) && !errors.As(err, &errno)
+}
+
+// Open opens or creates the cache. A damaged file is set aside and a fresh one begun, with
+// the receipts of the second file.
+func Open(cfg Config) (*Cache, Damage, error) {
+	path := filepath.Join(cfg.Dir, "cache.db")
+	c := &Cache{dir: cfg.Dir, onLog: cfg.OnLog, unmoved: map[place][]byte{}}
+	var damage Damage
+	db, err := openChecked(path)
+	if err != nil && !Damaged(err) {
+		return nil, damage, fmt.Errorf("open cache: %w", err)
+	}
+	if err != nil {
+		damage = Damage{SetAside: fmt.Sprintf("%s.damaged-%d", path, cfg.Now.UnixNano()), Cause: err}
+		if err := os.Rename(path, damage.SetAside); err != nil {
+			return nil, damage, fmt.Errorf("set aside damaged cache: %w", errors.Join(err, damage.Cause))
+		}
+		if db, err = openChecked(path); err != nil {
+			return nil, damage, fmt.Errorf("open cache: %w", err)
+		}
+	}
+	c.db = db
+	if err := c.mergeReceipts(); err != nil {
+		db.Close()
+		return nil, damage, fmt.Errorf("open cache: %w", err)
+	}
+	c.beginLog()
+	return c, damage, nil
+}
+
+// openChecked opens the file and reads every key: bbolt panics on some kinds
+// of damage, at the first touch or later, and faults on a file that is shorter
+// than its own account of it (FC-56). Everything runs on this goroutine, so
+// that both are caught.
+func openChecked(path string) (db *bbolt.DB, err error) {
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
+	defer func() {
+		if p := recover(); p != nil {
+			if db != nil {
+				db.Close()
+			}
+			db, err = nil, fmt.Errorf("damaged: %v", p)
+		}
+	}()
+	db, err = bbolt.Open(path, 0o600, &bbolt.Options{Timeout: lockTimeout, FreelistType: bbolt.FreelistMapType})
+	if err != nil {
+		return nil, err
+	}
+	for _, step := range []func(*bbolt.DB) error{readAll, prepare, replay} {
+		if err := step(db); err != nil {
+			db.Close()
+			return nil, err
+		}
+	}
+	return db, nil
+}
+
+func readAll(db *bbolt.DB) error {
+	return db.View(func(tx *bbolt.Tx) error {
+		if err := Whole(tx); err != nil {
+			return fmt.Errorf("damaged: %w", err)
+		}
+		return tx.ForEach(func(_ []byte, b *bbolt.Bucket) error {
+			return b.ForEach(func(k, v []byte) error {
+				if string(k) != keyLog && !json.Valid(v) {
+					return fmt.Errorf("damaged: the value of %q is no JSON", k)
+				}
+				return nil
+			})
+		})
+	})
+}
+
+func prepare(db *bbolt.DB) error {
+	return db.Update(func(tx *bbolt.Tx) error {
+		if err := adoptHolds(tx); err != nil {
+			return err
+		}
+		for _, name := range []string{bucketState, bucketHolds, bucketReceipts, bucketCovers, bucketWaiting, bucketAttempts, bucketReported} {
+			if _, err := tx.CreateBucketIfNotExists([]byte(name)); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// Close moves the log into the file, which an older version can then use.
+func (c *Cache) Close() (err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.closed {
+		c.closed = true
+		c.dropLog()
+		if err = c.commit(nil); err == nil {
+			_ = c.copyReceipts() // the next start copies them
+		}
+	}
+	return errors.Join(err, c.db.Close())
+}
+
+// all reads every value of a bucket; what names one in an error.
+func all[T any](c *Cache, bucket, what string) ([]T, error) {
+	var out []T
+	err := c.db.View(func(tx *bbolt.Tx) error {
+		return tx.Bucket([]byte(bucket)).ForEach(func(_, v []byte) error {
+			var one T
+			if err := json.Unmarshal(v, &one); err != nil {
+				return fmt.Errorf("read %s: %w", what, err)
+			}
+			out = append(out, one)
+			return nil
+		})
+	})
+	return out, err
+}
+
+func (c *Cache) remove(bucket, key string) error {
+	return c.db.Update(func(tx *bbolt.Tx) error { return remove(tx, bucket, key) })
+}
+
+// get leaves into as it is if there is no such key.
+func (c *Cache) get(bucket, key string, into any) error {
+	err := c.db.View(func(tx *bbolt.Tx) error {
+		text := tx.Bucket([]byte(bucket)).Get([]byte(key))
+		if text == nil {
+			return nil
+		}
+		return json.Unmarshal(text, into)
+	})
+	if err != nil {
+		return fmt.Errorf("read %s: %w", key, err)
+	}
+	return nil
+}
+
+func (c *Cache) put(bucket, key string, v any) error {
+	if err := c.db.Update(func(tx *bbolt.Tx) error { return put(tx, bucket, key, v) }); err != nil {
+		return fmt.Errorf("store in bucket %s: %w", bucket, err)
+	}
+	return nil
+}
+
+func put(tx *bbolt.Tx, bucket, key string, v any) error {
+	text, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	return tx.Bucket([]byte(bucket)).Put([]byte(key), text)
+}
+
+func remove(tx *bbolt.Tx, bucket, key string) error {
+	return tx.Bucket([]byte(bucket)).Delete([]byte(key))
+}
