@@ -16,10 +16,10 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/engine"
-	"github.com/forgeyard/concurrency/authority/internal/feed"
-	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/notify"
 	"github.com/forgeyard/concurrency/authority/internal/replica"
-	"github.com/forgeyard/concurrency/authority/internal/roster"
 	"github.com/forgeyard/concurrency/authority/internal/sweeper"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/buildinfo"
@@ -132,7 +132,7 @@ func (a *Authority) Run(ctx context.Context) error {
 type parts struct {
 	engine   *engine.Engine
 	core     *coordinator.Core
-	feed     *feed.Feed
+	feed     *notify.Feed
 	sweeper  *sweeper.Sweeper
 	reloader *reloader
 	site     site
@@ -154,8 +154,8 @@ func (a *Authority) assemble(ctx context.Context, s store.Store, name string) (p
 	}
 	t := a.cfg.Timing
 	policies := replica.NewPolicies(a.cfg.Policy, t)
-	nodes := roster.New(inspectTimeout, a.registry)
-	f := feed.New(feed.Config{
+	nodes := connections.New(inspectTimeout, a.registry)
+	f := notify.New(notify.Config{
 		Notices: notices(a.cfg.Store, s), Nudger: nodes, Clock: a.clock, Log: a.log.Named("feed"), Metrics: a.registry,
 	})
 	e, c := replica.Assemble(replica.Config{Policies: policies, Retention: a.cfg.Retention, Memory: a.cfg.Store.domainMemory(sealer.Authority), Core: coordinator.Config{
@@ -201,16 +201,16 @@ func replicaName(listen string, bound net.Addr) string {
 	return net.JoinHostPort(host, port)
 }
 
-func (a *Authority) sealer(ctx context.Context, s store.Store) (fold.Sealer, error) {
+func (a *Authority) sealer(ctx context.Context, s store.Store) (decide.Sealer, error) {
 	key, err := readReceiptKey(a.cfg.ReceiptKeyFile)
 	if err != nil {
-		return fold.Sealer{}, err
+		return decide.Sealer{}, err
 	}
 	id, err := s.AuthorityID(ctx)
 	if err != nil {
-		return fold.Sealer{}, fmt.Errorf("read authority id: %w", err)
+		return decide.Sealer{}, fmt.Errorf("read authority id: %w", err)
 	}
-	return fold.Sealer{Authority: id, Key: key}, nil
+	return decide.Sealer{Authority: id, Key: key}, nil
 }
 
 // serve runs the doors and the sweeper until ctx is done or one of them fails.

@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard"
+	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/signin"
 	"github.com/forgeyard/concurrency/authority/internal/doctor"
-	"github.com/forgeyard/concurrency/authority/internal/overview"
 	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/identity"
 )
@@ -102,7 +102,7 @@ func (c OIDCConfig) load(address string) (signin.OIDCConfig, error) {
 }
 
 // newDashboard returns nil if the dashboard is not enabled.
-func (a *Authority) newDashboard(core *coordinator.Core, uses *people.Coordinator, checks *doctor.Doctor, site site) (_ http.Handler, err error) {
+func (a *Authority) newDashboard(core *coordinator.Core, uses *operator.Coordinator, checks *doctor.Doctor, site site) (_ http.Handler, err error) {
 	c := a.cfg.Dashboard
 	if !c.Enabled {
 		return nil, nil

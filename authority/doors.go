@@ -10,11 +10,11 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/doctor"
 	"github.com/forgeyard/concurrency/authority/internal/engine"
-	"github.com/forgeyard/concurrency/authority/internal/healthwriter"
-	"github.com/forgeyard/concurrency/authority/internal/roster"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/healthwriter"
 	"github.com/forgeyard/concurrency/authority/internal/rpc"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/identity"
@@ -29,7 +29,7 @@ type doors struct {
 	doctor *doctor.Doctor       // its reports are served by the people's door and on the ops port
 }
 
-func (a *Authority) newDoors(core *coordinator.Core, site site, checks *doctor.Doctor, connected *roster.Roster, authorityID string) (doors, error) {
+func (a *Authority) newDoors(core *coordinator.Core, site site, checks *doctor.Doctor, connected *connections.Roster, authorityID string) (doors, error) {
 	cert, err := identity.LoadPair(a.cfg.TLS.Certificate, a.cfg.TLS.Key)
 	if err != nil {
 		return doors{}, err
@@ -46,7 +46,7 @@ func (a *Authority) newDoors(core *coordinator.Core, site site, checks *doctor.D
 		Coordinator: nodes.New(core), Roster: connected, AuthorityID: authorityID, LockDelay: a.cfg.Timing.LockDelay, Clock: a.clock, Log: a.log.Named("sessions"),
 		Site: a.cfg.Site.Name, Health: health.Note, Tracer: a.traces.Tracer(),
 	}
-	uses := people.New(core)
+	uses := operator.New(core)
 	pages, err := a.newDashboard(core, uses, checks, site)
 	if err != nil {
 		return doors{}, err

@@ -10,7 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
-	"github.com/forgeyard/concurrency/authority/internal/quota"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/quota"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/conffile"
 )

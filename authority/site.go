@@ -9,10 +9,10 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
-	"github.com/forgeyard/concurrency/authority/internal/domainmap"
+	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 	"github.com/forgeyard/concurrency/authority/internal/setup"
-	"github.com/forgeyard/concurrency/authority/internal/sitelink"
 	"github.com/forgeyard/concurrency/authority/internal/sites"
+	"github.com/forgeyard/concurrency/authority/internal/sites/transport"
 	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/guard/signed"
@@ -61,7 +61,7 @@ func (c SiteConfig) validate(p *conffile.Problems) {
 func (c SiteConfig) signer() (signed.Signer, error) {
 	signer, err := setup.ReadSiteKey(c.KeyFile)
 	if err == nil {
-		_, err = sitelink.New(sitelink.Config{Signer: signer})
+		_, err = transport.New(transport.Config{Signer: signer})
 	}
 	return signer, err
 }
@@ -69,7 +69,7 @@ func (c SiteConfig) signer() (signed.Signer, error) {
 // site is the part of a replica that deals with other sites. It exists also without a name.
 type site struct {
 	service *sites.Service
-	link    *sitelink.Link
+	link    *transport.Link
 }
 
 func (a *Authority) newSite(core *coordinator.Core) (site, error) {
@@ -82,10 +82,10 @@ func (a *Authority) newSite(core *coordinator.Core) (site, error) {
 	})}, nil
 }
 
-func (a *Authority) newLink() (_ *sitelink.Link, err error) {
-	c, cfg := a.cfg.Site, sitelink.Config{Clock: a.clock}
+func (a *Authority) newLink() (_ *transport.Link, err error) {
+	c, cfg := a.cfg.Site, transport.Config{Clock: a.clock}
 	if c.Name == "" {
-		return sitelink.New(cfg)
+		return transport.New(cfg)
 	}
 	if cfg.Signer, err = c.signer(); err != nil {
 		return nil, err
@@ -98,16 +98,16 @@ func (a *Authority) newLink() (_ *sitelink.Link, err error) {
 			return nil, err
 		}
 	}
-	return sitelink.New(cfg)
+	return transport.New(cfg)
 }
 
 // domainMemory lies beside the outside memory of the store; nil where there is none.
-func (s StoreConfig) domainMemory(authorityID string) domainmap.Memory {
+func (s StoreConfig) domainMemory(authorityID string) domaincache.Memory {
 	path := s.memoryPath()
 	if path == "" {
 		return nil
 	}
-	return domainmap.File{Path: path + ".sites", Authority: authorityID}
+	return domaincache.File{Path: path + ".sites", Authority: authorityID}
 }
 
 // startSite refuses the database of another site. It attends once, so that the only replica is in

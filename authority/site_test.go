@@ -13,8 +13,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/authority/internal/setup"
-	"github.com/forgeyard/concurrency/authority/internal/sitelink"
 	"github.com/forgeyard/concurrency/authority/internal/sites"
+	"github.com/forgeyard/concurrency/authority/internal/sites/transport"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/domain"
@@ -118,7 +118,7 @@ func TestOnlyAKnownSiteMaySendALongQuestion(t *testing.T) {
 	eventually(t, func(t require.TestingT) { require.NoError(t, ask(t, east, 100<<10)) })
 	eventually(t, func(t require.TestingT) { require.ErrorContains(t, ask(t, impostor, 100<<10), "no key that is stored") })
 	eventually(t, func(t require.TestingT) {
-		require.ErrorContains(t, ask(t, east, sitelink.MaxQuestion*3/4), "at most 4194304 bytes")
+		require.ErrorContains(t, ask(t, east, transport.MaxQuestion*3/4), "at most 4194304 bytes")
 	})
 }
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/forgeyard/concurrency/authority/internal/feed"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/notify"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/postgres"
 	"github.com/forgeyard/concurrency/authority/store/sqlite"
@@ -48,7 +48,7 @@ func (s StoreConfig) memoryPath() string {
 
 // notices is how the replicas of a store tell each other; nil where there can
 // be one only.
-func notices(cfg StoreConfig, s store.Store) feed.Notices {
+func notices(cfg StoreConfig, s store.Store) notify.Notices {
 	if pg, ok := s.(*postgres.Store); ok {
 		return pg.Notices(cfg.ListenURL)
 	}

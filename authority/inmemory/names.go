@@ -4,11 +4,11 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/engine"
-	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	"github.com/forgeyard/concurrency/authority/internal/replica"
-	"github.com/forgeyard/concurrency/authority/internal/roster"
 	"github.com/forgeyard/concurrency/authority/store/memory"
 )
 
@@ -26,9 +26,9 @@ type (
 	Timing    = replica.Timing
 	Scheduler = engine.Scheduler
 	History   = engine.History
-	Outcome   = fold.Outcome
-	Result    = fold.Result
-	Moved     = fold.Moved
+	Outcome   = decide.Outcome
+	Result    = decide.Result
+	Moved     = decide.Moved
 )
 
 // DefaultTiming returns the timing of an authority without a configuration.
@@ -54,29 +54,29 @@ type (
 
 // What a replica asks of a connected node.
 type (
-	Remote   = roster.Remote
-	Question = roster.Question
-	Report   = roster.Report
-	Hold     = roster.Hold
+	Remote   = connections.Remote
+	Question = connections.Question
+	Report   = connections.Report
+	Hold     = connections.Hold
 )
 
 // What people ask.
 type (
-	People       = people.Coordinator
+	People       = operator.Coordinator
 	Person       = access.Person
-	ForceRelease = people.ForceRelease
-	LowerOrdinal = people.LowerOrdinal
-	NewPriority  = people.NewPriority
-	NodeDecision = people.NodeDecision
-	PersonClaim  = people.PersonClaim
-	Promise      = people.Promise
-	Extension    = people.Extension
-	KeyFinding   = people.KeyFinding
-	KeyQuery     = people.KeyQuery
-	LeaseQuery   = people.LeaseQuery
-	WaiterQuery  = people.WaiterQuery
-	PromiseQuery = people.PromiseQuery
-	EffectQuery  = people.EffectQuery
+	ForceRelease = operator.ForceRelease
+	LowerOrdinal = operator.LowerOrdinal
+	NewPriority  = operator.NewPriority
+	NodeDecision = operator.NodeDecision
+	PersonClaim  = operator.PersonClaim
+	Promise      = operator.Promise
+	Extension    = operator.Extension
+	KeyFinding   = operator.KeyFinding
+	KeyQuery     = operator.KeyQuery
+	LeaseQuery   = operator.LeaseQuery
+	WaiterQuery  = operator.WaiterQuery
+	PromiseQuery = operator.PromiseQuery
+	EffectQuery  = operator.EffectQuery
 )
 
 // Admin returns a person with every right in every tenant.

@@ -10,12 +10,12 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
-	"github.com/forgeyard/concurrency/authority/internal/domainmap"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/engine"
-	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	"github.com/forgeyard/concurrency/authority/internal/replica"
-	"github.com/forgeyard/concurrency/authority/internal/roster"
 	"github.com/forgeyard/concurrency/authority/internal/sites"
 	"github.com/forgeyard/concurrency/authority/internal/sweeper"
 	"github.com/forgeyard/concurrency/authority/store/memory"
@@ -32,7 +32,7 @@ type Replica struct {
 	cfg     Config
 	store   *memory.Store
 	engine  *engine.Engine
-	roster  *roster.Roster
+	roster  *connections.Roster
 	sweeper *sweeper.Sweeper
 	ids     uint64 // made so far
 }
@@ -43,9 +43,9 @@ func New(cfg Config) (*Replica, error) {
 	if err := policyError(replica.PolicyProblems(cfg.Policy, cfg.Timing)); err != nil {
 		return nil, err
 	}
-	r := &Replica{cfg: cfg, roster: roster.NewSerial()}
+	r := &Replica{cfg: cfg, roster: connections.NewSerial()}
 	r.store = cfg.Database.Open(memory.Options{MaxTTL: cfg.Timing.MaxTTL + cfg.Timing.LockDelay, Outside: cfg.Outside, Hook: cfg.Hook})
-	var domains domainmap.Memory
+	var domains domaincache.Memory
 	if cfg.Domains != nil {
 		domains = cfg.Domains
 	}
@@ -54,11 +54,11 @@ func New(cfg Config) (*Replica, error) {
 		Scheduler: cfg.Scheduler, Committed: cfg.Committed, Memory: domains,
 		Core: coordinator.Config{
 			Store: r.store, Roster: r.roster, Moved: r.moved, Clock: cfg.Clock, Log: cfg.Log, NewID: r.NewID,
-			Sealer:  fold.Sealer{Authority: r.AuthorityID(), Key: epoch.ReceiptKey{1}},
+			Sealer:  decide.Sealer{Authority: r.AuthorityID(), Key: epoch.ReceiptKey{1}},
 			Replica: fmt.Sprint("replica-", r.store.Number()), Incarnation: r.NewID(), StoreKind: "memory",
 		},
 	})
-	r.engine, r.Nodes, r.People = e, nodes.New(core), people.New(core)
+	r.engine, r.Nodes, r.People = e, nodes.New(core), operator.New(core)
 	r.Sites = sites.New(core, sites.Config{Name: cfg.Site, Credentials: domain.Credentials{Keys: []string{cfg.Site}}, Link: cfg.Link, Live: cfg.Timing.Live()})
 	r.sweeper = sweeper.New(sweeper.Config{Tidier: sweeper.NewChores(core), Clock: cfg.Clock, PruneEvery: 10 * time.Minute, Log: cfg.Log})
 	return r, nil
@@ -80,7 +80,7 @@ func (r *Replica) Sweep(ctx context.Context) { r.sweeper.Tick(ctx) }
 // Join connects a registered node, so that it is nudged and asked. The replica calls remote from
 // within its own calls, so remote must not call the replica. leave disconnects the node.
 func (r *Replica) Join(c Caller, session string, remote Remote) (leave func()) {
-	return r.roster.Join(roster.Node{Name: c.Node, Tenants: c.Tenants}, session, remote)
+	return r.roster.Join(connections.Node{Name: c.Node, Tenants: c.Tenants}, session, remote)
 }
 
 // Nudge passes the hint of another replica on, if the session is connected to this one.

@@ -10,7 +10,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/inmemory"
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/idempotency"
@@ -33,7 +33,7 @@ func (s *site) advice(name string) string {
 }
 
 func (s *site) reopen(name string) lease.Answer {
-	got, err := s.People.Reopen(s.t.Context(), admin(), people.Reopening{CommandID: s.NewID(), Scopes: []people.Checked{{Scope: name}}, Seen: "nothing runs"})
+	got, err := s.People.Reopen(s.t.Context(), admin(), operator.Reopening{CommandID: s.NewID(), Scopes: []operator.Checked{{Scope: name}}, Seen: "nothing runs"})
 	require.NoError(s.t, err)
 	return got[0].Answer
 }
@@ -57,7 +57,7 @@ func TestPeopleOpenScopesThatATakeOverHasClosedWithoutARecord(t *testing.T) {
 		require.Contains(t, advice, "forgeyard concurrency reconcile "+name)
 		seen, err := west.People.Situation(t.Context(), admin(), name)
 		require.NoError(t, err)
-		require.Equal(t, people.CauseOther, seen.Closure.Cause)
+		require.Equal(t, operator.CauseOther, seen.Closure.Cause)
 		left, err := west.Nodes.Evidence(t.Context(), n.caller, name)
 		require.NoError(t, err)
 		require.Equal(t, lease.Blocked, left.Record.State)
@@ -129,7 +129,7 @@ func TestTheWrongSiteNamesTheRightOneToThoseWhoMayKnow(t *testing.T) {
 			"explain":  func(p inmemory.Person) error { _, err := east.People.Explain(ctx, p, name); return err },
 			"evidence": func(p inmemory.Person) error { _, err := east.People.Evidence(ctx, p, name); return err },
 			"preview": func(p inmemory.Person) error {
-				_, err := east.People.Preview(ctx, p, people.Preview{Scopes: []string{name}})
+				_, err := east.People.Preview(ctx, p, operator.Preview{Scopes: []string{name}})
 				return err
 			},
 			"reconcile": func(p inmemory.Person) error {

@@ -3,7 +3,7 @@ package inmemory
 import (
 	"errors"
 
-	"github.com/forgeyard/concurrency/authority/internal/domainmap"
+	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 	"github.com/forgeyard/concurrency/authority/internal/sites"
 	"github.com/forgeyard/concurrency/shared/domain"
 )
@@ -23,7 +23,7 @@ type (
 )
 
 // SiteWaits reports whether err is that of a replica which serves no node until its site knows what it owns.
-func SiteWaits(err error) bool { return errors.Is(err, domainmap.ErrWaits) }
+func SiteWaits(err error) bool { return errors.Is(err, domaincache.ErrWaits) }
 
 // DomainMemory is the outside memory of the domains. The zero value is a missing file.
 type DomainMemory struct{ state domain.State }

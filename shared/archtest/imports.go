@@ -116,9 +116,9 @@ func harnesses(t *Tree) []string {
 func purePackages() []string {
 	return []string{
 		"shared/scope", "shared/epoch", "shared/domain", "shared/lease", "shared/effect", "shared/boottime", "shared/policy", "shared/reservation",
-		"shared/waitqueue", "sidecar/ownership", "sidecar/node", "sidecar/internal/egress/route", "authority/internal/fold", "authority/internal/storeclock",
+		"shared/waitqueue", "sidecar/ownership", "sidecar/node", "sidecar/internal/egress/route", "authority/internal/engine/decide", "authority/internal/engine/storeclock",
 		"shared/nodehealth", "shared/subject", "shared/idempotency", "shared/plaintext", "authority/store/enlist",
-		"shared/moment", "shared/typed", "shared/refusal", "authority/internal/auditchain",
+		"shared/moment", "shared/typed", "shared/refusal", "authority/internal/audit/chain",
 	}
 }
 

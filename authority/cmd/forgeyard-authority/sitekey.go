@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/forgeyard/concurrency/authority/internal/setup"
-	"github.com/forgeyard/concurrency/authority/internal/sitelink"
 	"github.com/forgeyard/concurrency/authority/internal/sites"
+	"github.com/forgeyard/concurrency/authority/internal/sites/transport"
 	"github.com/forgeyard/concurrency/shared/domain"
 )
 
@@ -62,7 +62,7 @@ func (o siteKeyOptions) run(out io.Writer, path string) error {
 	if err != nil {
 		return err
 	}
-	link, err := sitelink.New(sitelink.Config{Signer: signer})
+	link, err := transport.New(transport.Config{Signer: signer})
 	if err != nil {
 		return err
 	}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
-	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -51,7 +51,7 @@ func checkCommandID(id string, now time.Time, keep time.Duration) error {
 }
 
 // Do runs a command of a caller.
-func (c *Core) Do(ctx context.Context, cmd fold.Command) (lease.Answer, bool, error) {
+func (c *Core) Do(ctx context.Context, cmd decide.Command) (lease.Answer, bool, error) {
 	r, err := c.cfg.Engine.Do(ctx, cmd)
 	if err != nil {
 		return lease.Answer{}, false, err

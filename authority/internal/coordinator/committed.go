@@ -5,14 +5,14 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
 // Committed tells the nodes what a transaction did, and logs its defects. The engine calls it
 // after each commit.
-func (c *Core) Committed(commands []fold.Command, out fold.Outcome) {
+func (c *Core) Committed(commands []decide.Command, out decide.Outcome) {
 	for i, r := range out.Results {
 		if r.Defect != nil {
 			c.metrics.defects.Inc()
@@ -26,7 +26,7 @@ func (c *Core) Committed(commands []fold.Command, out fold.Outcome) {
 }
 
 // Happened counts and logs the events of a transaction. The engine calls it after each commit.
-func (c *Core) Happened(ev fold.Events) {
+func (c *Core) Happened(ev decide.Events) {
 	c.metrics.count(ev)
 	c.noteKeeps(ev)
 	for _, q := range ev.Queued {
@@ -57,7 +57,7 @@ func (c *Core) Happened(ev fold.Events) {
 }
 
 // logWait names the holder that a request waits for, or says why it waits without one.
-func (c *Core) logWait(q fold.Queued) {
+func (c *Core) logWait(q decide.Queued) {
 	w := q.Waiter
 	fields := []zap.Field{zap.Stringer("scope", w.Asks[0].Scope), zap.String("node", w.Node), zap.String("request", w.ID), zap.Stringer("for", w.Holder)}
 	h := q.Holder

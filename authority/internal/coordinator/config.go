@@ -8,11 +8,11 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
-	"github.com/forgeyard/concurrency/authority/internal/domainmap"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/quota"
 	"github.com/forgeyard/concurrency/authority/internal/engine"
-	"github.com/forgeyard/concurrency/authority/internal/fold"
-	"github.com/forgeyard/concurrency/authority/internal/quota"
-	"github.com/forgeyard/concurrency/authority/internal/roster"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/idempotency"
@@ -33,13 +33,13 @@ type Policies interface {
 // Engine decides commands and stores what they change. *engine.Engine implements it, and
 // documents the methods.
 type Engine interface {
-	Do(ctx context.Context, c fold.Command) (fold.Result, error)
-	DoAll(ctx context.Context, commands []fold.Command) []engine.Reply
-	Send(ctx context.Context, c fold.Command, done func(engine.Reply))
+	Do(ctx context.Context, c decide.Command) (decide.Result, error)
+	DoAll(ctx context.Context, commands []decide.Command) []engine.Reply
+	Send(ctx context.Context, c decide.Command, done func(engine.Reply))
 	Beat(ctx context.Context, b lease.Beat) (lease.Answer, error)
 	Renew(ctx context.Context) error
 	Renews() error
-	Domains() *domainmap.Cache
+	Domains() *domaincache.Cache
 	Cut(ctx context.Context, why string) error
 	History() engine.History
 	StoreNow() time.Time
@@ -50,10 +50,10 @@ type Engine interface {
 type Config struct {
 	Store      store.Store
 	Engine     Engine
-	Roster     *roster.Roster
-	Moved      func([]fold.Moved) // tells the nodes of these sessions; must not block
+	Roster     *connections.Roster
+	Moved      func([]decide.Moved) // tells the nodes of these sessions; must not block
 	Policies   Policies
-	Sealer     fold.Sealer
+	Sealer     decide.Sealer
 	Clock      clock.Clock
 	Log        *zap.Logger
 	Metrics    prometheus.Registerer // nil: no metric is exported

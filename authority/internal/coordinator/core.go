@@ -6,9 +6,9 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
-	"github.com/forgeyard/concurrency/authority/internal/auditlog"
+	"github.com/forgeyard/concurrency/authority/internal/audit"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
-	"github.com/forgeyard/concurrency/authority/internal/refusals"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/refusals"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
@@ -22,7 +22,7 @@ type Core struct {
 	metrics *metrics
 	wakers  wakers
 
-	auditLog *auditlog.Log
+	auditLog *audit.Log
 	refusals *refusals.Recorder
 }
 

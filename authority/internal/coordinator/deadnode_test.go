@@ -19,8 +19,8 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/engine"
-	"github.com/forgeyard/concurrency/authority/internal/fold"
-	"github.com/forgeyard/concurrency/authority/internal/roster"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	"github.com/forgeyard/concurrency/authority/internal/sweeper"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/postgres"
@@ -68,15 +68,15 @@ type bench struct {
 func newBench(t *testing.T, s store.Store) *bench {
 	t.Helper()
 	b := &bench{t: t, store: s}
-	sealer := fold.Sealer{Authority: "authority", Key: epoch.ReceiptKey{7}}
+	sealer := decide.Sealer{Authority: "authority", Key: epoch.ReceiptKey{7}}
 	policyOf := func(s scope.Scope) lease.Policy { return policies{}.Find(s).Policy }
 	b.engine = engine.New(s, engine.Options{
 		Clock: clock.System(), Sealer: sealer, MaxTTL: time.Minute, LockDelay: lockDelay, Interval: 3 * time.Second,
 		Incarnation: ulid.Make().String(), Policies: policyOf,
-		Committed: func([]fold.Command, fold.Outcome) { b.commits.Add(1) },
+		Committed: func([]decide.Command, decide.Outcome) { b.commits.Add(1) },
 	})
 	b.core = coordinator.New(coordinator.Config{
-		Store: s, Engine: b.engine, Roster: roster.New(time.Second, prometheus.NewRegistry()), Moved: func([]fold.Moved) {},
+		Store: s, Engine: b.engine, Roster: connections.New(time.Second, prometheus.NewRegistry()), Moved: func([]decide.Moved) {},
 		Policies: policies{}, Sealer: sealer, Clock: clock.System(), Log: zap.NewNop(), Metrics: prometheus.NewRegistry(),
 		MaxTTL: time.Minute, LockDelay: lockDelay,
 	})
@@ -90,7 +90,7 @@ type node struct{ name, session string }
 
 func (b *bench) register(name string, ttl time.Duration) node {
 	b.t.Helper()
-	r, err := b.engine.Do(b.t.Context(), fold.Command{Action: fold.Register(lease.RegisterRequest{
+	r, err := b.engine.Do(b.t.Context(), decide.Command{Action: decide.Register(lease.RegisterRequest{
 		Session: ulid.Make().String(), Node: name, Tenants: []string{"acme"}, Nonce: name, BootID: "boot", TTL: ttl,
 	}, nil)})
 	require.NoError(b.t, err)
@@ -108,7 +108,7 @@ func (b *bench) beat(n node) error {
 
 // acquire takes and claims; false: it is somebody's still.
 func (b *bench) acquire(n node, s scope.Scope) (bool, error) {
-	r, err := b.engine.Do(context.Background(), fold.Command{Action: fold.Submit(fold.Submission{Nonce: n.name, Waiter: waitqueue.Waiter{
+	r, err := b.engine.Do(context.Background(), decide.Command{Action: decide.Submit(decide.Submission{Nonce: n.name, Waiter: waitqueue.Waiter{
 		ID: ulid.Make().String(), Session: n.session, Node: n.name, Holder: lease.Holder{Kind: lease.HolderController, ID: n.name},
 		Purpose: lease.Work, Asks: []waitqueue.Ask{{Scope: s, Units: 1, Lease: ulid.Make().String()}},
 	}})})
@@ -116,7 +116,7 @@ func (b *bench) acquire(n node, s scope.Scope) (bool, error) {
 		return false, err
 	}
 	l := r.Answer.Lease
-	_, err = b.engine.Do(context.Background(), fold.Command{Action: fold.Claim(s, lease.Ref{
+	_, err = b.engine.Do(context.Background(), decide.Command{Action: decide.Claim(s, lease.Ref{
 		Session: n.session, Nonce: n.name, Lease: l.ID, Epoch: l.Epoch,
 	})})
 	return true, err

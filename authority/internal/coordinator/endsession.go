@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -21,12 +21,12 @@ type Parting struct {
 // EndSession ends the node's session, if it has one, and lets its leases drain. The
 // sweeper does what is left when this replica dies on the way.
 func (c *Core) EndSession(ctx context.Context, r lease.RevokeRequest) (Parting, error) {
-	a, _, err := c.Do(ctx, fold.Command{Action: fold.Revoke(r)})
+	a, _, err := c.Do(ctx, decide.Command{Action: decide.Revoke(r)})
 	if err != nil {
 		return Parting{}, fmt.Errorf("end session: %w", err)
 	}
 	if s := a.Session; s != nil { // it looks, is refused, and stops, on whichever replica it is
-		c.cfg.Moved([]fold.Moved{{Session: s.ID, Node: s.Node, Version: s.Version(c.cfg.Engine.History().Generation)}})
+		c.cfg.Moved([]decide.Moved{{Session: s.ID, Node: s.Node, Version: s.Version(c.cfg.Engine.History().Generation)}})
 	}
 	held, err := c.cfg.Store.Leases(ctx, store.LeaseFilter{Node: r.Node})
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/shared/reservation"
 )
 
@@ -20,13 +20,13 @@ func TestFiltersAreTheSameOverEveryStore(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := open()
 			t.Cleanup(func() { s.Close() })
-			c := people.New(newBench(t, s).core)
+			c := operator.New(newBench(t, s).core)
 			ask := func(node, operation, kind string) []error {
-				_, leases := c.Leases(t.Context(), p, people.LeaseQuery{Node: node})
-				_, waiters := c.Waiters(t.Context(), p, people.WaiterQuery{Node: node})
-				_, effects := c.Effects(t.Context(), p, people.EffectQuery{Node: node})
-				_, keys := c.Keys(t.Context(), p, people.KeyQuery{Operation: operation})
-				_, promises := c.Reservations(t.Context(), p, people.PromiseQuery{Kind: reservation.Kind(kind)})
+				_, leases := c.Leases(t.Context(), p, operator.LeaseQuery{Node: node})
+				_, waiters := c.Waiters(t.Context(), p, operator.WaiterQuery{Node: node})
+				_, effects := c.Effects(t.Context(), p, operator.EffectQuery{Node: node})
+				_, keys := c.Keys(t.Context(), p, operator.KeyQuery{Operation: operation})
+				_, promises := c.Reservations(t.Context(), p, operator.PromiseQuery{Kind: reservation.Kind(kind)})
 				return []error{leases, waiters, effects, keys, promises}
 			}
 			for _, bad := range []string{"\x00", "a\x00b", "\xff", "a\nb"} {

@@ -5,7 +5,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 	"go.uber.org/zap"
 
-	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
@@ -16,11 +16,11 @@ func newKeepCounter(f promauto.Factory) *prometheus.CounterVec {
 }
 
 // noteKeeps counts and logs the releases that asked for a keep, and counts the keeps that have ended.
-func (c *Core) noteKeeps(ev fold.Events) {
+func (c *Core) noteKeeps(ev decide.Events) {
 	for _, each := range ev.Answers {
 		s, a := each.Action.Scope, &each.Result.Answer
 		switch {
-		case a.Code != lease.Done || each.Action.Verb != fold.VerbRelease && each.Action.Verb != fold.VerbCleaned:
+		case a.Code != lease.Done || each.Action.Verb != decide.VerbRelease && each.Action.Verb != decide.VerbCleaned:
 		case a.Reason == lease.NotKept:
 			c.metrics.keeps.WithLabelValues(string(s.Kind()), "not-made").Inc()
 			c.cfg.Log.Warn("scope not kept", zap.Stringer("scope", s), zap.String("lineage", a.Lease.Lineage), zap.String("reason", a.Detail))

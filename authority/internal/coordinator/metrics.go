@@ -6,7 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
-	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -84,7 +84,7 @@ func (m *metrics) start() {
 	}
 }
 
-func (m *metrics) count(ev fold.Events) {
+func (m *metrics) count(ev decide.Events) {
 	for _, a := range ev.Answers {
 		if a.Result.Key.Code == idempotency.Conflict {
 			m.keyConflicts.Inc()
@@ -130,13 +130,13 @@ func foundHeld(a *lease.Answer) bool {
 	}
 }
 
-func (m *metrics) command(a *fold.Action, answer *lease.Answer) {
+func (m *metrics) command(a *decide.Action, answer *lease.Answer) {
 	kind, result := string(a.Scope.Kind()), string(answer.Code)
 	if answer.Reason != lease.NoReason {
 		result += ":" + string(answer.Reason)
 	}
 	switch a.Verb {
-	case fold.VerbAcquire:
+	case decide.VerbAcquire:
 		m.acquire.WithLabelValues(kind, result, string(a.Holder)).Inc()
 		if foundHeld(answer) {
 			m.contention.WithLabelValues(kind, string(a.Holder)).Inc()
@@ -144,20 +144,20 @@ func (m *metrics) command(a *fold.Action, answer *lease.Answer) {
 		if answer.Reason == lease.VersionConflict {
 			m.stale.WithLabelValues(kind, result).Inc()
 		}
-	case fold.VerbClaim, fold.VerbRenew, fold.VerbRelease:
+	case decide.VerbClaim, decide.VerbRenew, decide.VerbRelease:
 		if answer.Code == lease.Lost || answer.Code == lease.AlreadyEnded {
 			m.stale.WithLabelValues(kind, result).Inc()
 		}
-	case fold.VerbForceRelease:
+	case decide.VerbForceRelease:
 		m.force.WithLabelValues(kind, result).Inc()
 		if answer.Reason == lease.WrongEpoch {
 			m.stale.WithLabelValues(kind, result).Inc()
 		}
-	case fold.VerbAccount, fold.VerbRestoreLease, fold.VerbReconcile, fold.VerbResolve:
+	case decide.VerbAccount, decide.VerbRestoreLease, decide.VerbReconcile, decide.VerbResolve:
 		m.reconcile.WithLabelValues(kind, string(a.Verb)+":"+result).Inc()
-	case fold.VerbHandOn:
+	case decide.VerbHandOn:
 		m.acquire.WithLabelValues(kind, "hand-on:"+result, string(a.Holder)).Inc()
-	case fold.VerbKeyBegin, fold.VerbKeyComplete, fold.VerbKeyInspect, fold.VerbKeyResolve:
-	case fold.VerbCancel, fold.VerbLowerOrdinal, fold.VerbRegister, fold.VerbRevoke, fold.VerbClose, fold.VerbSettle:
+	case decide.VerbKeyBegin, decide.VerbKeyComplete, decide.VerbKeyInspect, decide.VerbKeyResolve:
+	case decide.VerbCancel, decide.VerbLowerOrdinal, decide.VerbRegister, decide.VerbRevoke, decide.VerbClose, decide.VerbSettle:
 	}
 }

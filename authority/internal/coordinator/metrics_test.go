@@ -12,7 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/replica/replicatest"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/clock"
@@ -99,7 +99,7 @@ func TestAnUncleanEndIsCountedAndLoggedOnce(t *testing.T) {
 		patient.Patient = true
 		other.Ask(patient, lease.Queued)
 		other.Ask(other.Acquisition(contended, "refused", 0), lease.Rejected)
-		stale, force := other.Ref(held), people.ForceRelease{
+		stale, force := other.Ref(held), operator.ForceRelease{
 			CommandID: ulid.Make().String(), Scope: contended, Epoch: held.Epoch, Reason: "checked", AcceptUnreconciled: true,
 		}
 		for range 2 { // the second ones are replayed

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/forgeyard/concurrency/authority/internal/domainmap"
+	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 	"github.com/forgeyard/concurrency/authority/store"
 )
 
@@ -26,7 +26,7 @@ func Public(err error) string {
 			return kind.err.Error() + ": " + kind.advice
 		}
 	}
-	if heldUp, ok := errors.AsType[*domainmap.HeldUpError](err); ok {
+	if heldUp, ok := errors.AsType[*domaincache.HeldUpError](err); ok {
 		return heldUp.Public()
 	}
 	return err.Error()

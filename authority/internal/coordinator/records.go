@@ -3,20 +3,20 @@ package coordinator
 import (
 	"time"
 
-	"github.com/forgeyard/concurrency/authority/internal/auditchain"
-	"github.com/forgeyard/concurrency/authority/internal/auditlog"
-	"github.com/forgeyard/concurrency/authority/internal/refusals"
+	"github.com/forgeyard/concurrency/authority/internal/audit"
+	"github.com/forgeyard/concurrency/authority/internal/audit/chain"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/refusals"
 )
 
 // AuditLog returns the audit log. The replica must call its Run.
-func (c *Core) AuditLog() *auditlog.Log { return c.auditLog }
+func (c *Core) AuditLog() *audit.Log { return c.auditLog }
 
 // Refusals returns the recorder of refusals. The replica must call its Run.
 func (c *Core) Refusals() *refusals.Recorder { return c.refusals }
 
-func newAuditLog(cfg Config) *auditlog.Log {
-	return auditlog.New(auditlog.Config{
-		Store: cfg.Store, Engine: cfg.Engine, Key: auditchain.KeyOf(cfg.Sealer.Key, cfg.Sealer.Authority), Retention: cfg.Retention.Audit,
+func newAuditLog(cfg Config) *audit.Log {
+	return audit.New(audit.Config{
+		Store: cfg.Store, Engine: cfg.Engine, Key: chain.KeyOf(cfg.Sealer.Key, cfg.Sealer.Authority), Retention: cfg.Retention.Audit,
 		Clock: cfg.Clock, Log: cfg.Log, Metrics: cfg.Metrics,
 	})
 }

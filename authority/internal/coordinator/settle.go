@@ -6,15 +6,15 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
 // SettleAll ends what has expired in the scopes and serves their queues. It logs each failure.
 func (c *Core) SettleAll(ctx context.Context, due []scope.Scope) {
-	commands := make([]fold.Command, len(due))
+	commands := make([]decide.Command, len(due))
 	for i, s := range due {
-		commands[i].Action = fold.Serve([]scope.Scope{s})
+		commands[i].Action = decide.Serve([]scope.Scope{s})
 	}
 	for i, r := range c.cfg.Engine.DoAll(ctx, commands) {
 		if r.Err != nil {

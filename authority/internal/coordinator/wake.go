@@ -10,7 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/forgeyard/concurrency/authority/internal/roster"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -36,8 +36,8 @@ type wakeKey struct {
 	purpose lease.Purpose // reconcile or clean
 }
 
-func (e wakeKey) who() roster.Node {
-	return roster.Node{Name: e.node, Tenants: strings.Split(e.tenants, ",")}
+func (e wakeKey) who() connections.Node {
+	return connections.Node{Name: e.node, Tenants: strings.Split(e.tenants, ",")}
 }
 
 type interest struct {
@@ -47,7 +47,7 @@ type interest struct {
 
 // Interested notes that a node looks after blocked scopes. What of them is
 // its business is what it got as an answer too.
-func (c *Core) Interested(n roster.Node, purpose lease.Purpose, wants func(scope.Scope) bool) {
+func (c *Core) Interested(n connections.Node, purpose lease.Purpose, wants func(scope.Scope) bool) {
 	w := &c.wakers
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/forgeyard/concurrency/authority/internal/auditlog"
+	"github.com/forgeyard/concurrency/authority/internal/audit"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/plaintext"
@@ -34,7 +34,7 @@ type auditData struct {
 	Forced    int
 	Pager     pager
 	AtLeast   bool // the total is where counting stops
-	Chain     auditlog.State
+	Chain     audit.State
 }
 
 func (d *Dashboard) audit(r *request) (view, error) {
@@ -55,7 +55,7 @@ func (d *Dashboard) audit(r *request) (view, error) {
 		return view{File: &file{Type: "text/plain; charset=utf-8", Write: func(w io.Writer) error { return writeReport(w, data.Rows, lines) }}}, nil
 	}
 	data.Forced = len(keep(data.Rows, func(row auditRow) bool { return slices.Contains(auditActions(byForce), row.Action) }))
-	data.Pager, data.AtLeast = storedPager(r, lines), lines.Total >= people.MaxAuditTotal
+	data.Pager, data.AtLeast = storedPager(r, lines), lines.Total >= operator.MaxAuditTotal
 	data.Chain, err = d.People.AuditChain(r.Context(), r.Person)
 	v := view{Template: "audit", Nav: "audit", Data: data}
 	if data.By.all() { // the lines of nodes come too fast to be followed
@@ -64,8 +64,8 @@ func (d *Dashboard) audit(r *request) (view, error) {
 	return v, err
 }
 
-func (a *auditData) query(r *request) (q people.AuditQuery, err error) {
-	q = people.AuditQuery{Scope: "*", Search: r.Value("q"), Actions: auditActions(a.What.Chosen), Page: page.Request{Token: r.Value("after"), Limit: auditLines}}
+func (a *auditData) query(r *request) (q operator.AuditQuery, err error) {
+	q = operator.AuditQuery{Scope: "*", Search: r.Value("q"), Actions: auditActions(a.What.Chosen), Page: page.Request{Token: r.Value("after"), Limit: auditLines}}
 	if _, err := scope.ParsePattern(q.Search); err == nil {
 		q.Scope, q.Search = q.Search, ""
 	}
@@ -89,7 +89,7 @@ func (a *auditData) query(r *request) (q people.AuditQuery, err error) {
 
 // decisionsSince returns the latest decisions of people.
 func (d *Dashboard) decisionsSince(r *request, since time.Time) ([]auditRow, error) {
-	lines, err := d.People.Audit(r.Context(), r.Person, people.AuditQuery{Scope: "*", By: store.People, Since: since, Page: page.Request{Limit: auditLines}})
+	lines, err := d.People.Audit(r.Context(), r.Person, operator.AuditQuery{Scope: "*", By: store.People, Since: since, Page: page.Request{Limit: auditLines}})
 	return auditRows(lines.Rows), err
 }
 

@@ -8,8 +8,8 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
-	"github.com/forgeyard/concurrency/authority/internal/overview"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
@@ -62,7 +62,7 @@ type reopening struct {
 // Reopening returns the form for an event.
 func (r *request) Reopening(e event) reopening {
 	may := keep(e.Together, func(s *overview.Scope) bool { return r.Person.MayOn(access.ForceRelease, s.Name) == nil })
-	out := reopening{Scopes: first(may, people.MaxReopened)}
+	out := reopening{Scopes: first(may, operator.MaxReopened)}
 	if len(may) == 0 {
 		out.Lack = r.Lacks(access.ForceRelease, e.Together[0].Name)
 	}
@@ -95,7 +95,7 @@ func (d *Dashboard) blocked(r *request) (view, error) {
 	data := blockedData{Events: events(r.Board.Events()), Unlisted: r.Board.Blocked - len(r.Board.Closed)}
 	shape := fnv.New64a()
 	for _, e := range data.Events {
-		data.Together = max(data.Together, min(len(e.Together), people.MaxReopened))
+		data.Together = max(data.Together, min(len(e.Together), operator.MaxReopened))
 		fmt.Fprint(shape, e.Cause, e.Names, len(e.Single) > 0)
 		for _, s := range e.Together {
 			fmt.Fprint(shape, r.Checked(s))
@@ -106,14 +106,14 @@ func (d *Dashboard) blocked(r *request) (view, error) {
 
 // reopen opens the ticked scopes.
 func (d *Dashboard) reopen(r *request) (view, error) {
-	var scopes []people.Checked
+	var scopes []operator.Checked
 	for _, value := range r.PostForm["scope"] {
 		number, name, _ := strings.Cut(value, " ")
 		e, err := parseEpoch(number)
 		if err != nil {
 			return view{}, err
 		}
-		scopes = append(scopes, people.Checked{Scope: name, Epoch: e})
+		scopes = append(scopes, operator.Checked{Scope: name, Epoch: e})
 	}
 	if len(scopes) == 0 {
 		return view{}, &input.Error{Field: "scope", Problem: "tick at least one scope"}
@@ -122,16 +122,16 @@ func (d *Dashboard) reopen(r *request) (view, error) {
 	return reopened(answers), err
 }
 
-func (r *request) reopening(scopes ...people.Checked) people.Reopening {
-	return people.Reopening{CommandID: r.Value("command"), Scopes: scopes, Seen: r.Value("seen"), Without: strings.Fields(r.Value("without"))}
+func (r *request) reopening(scopes ...people.Checked) operator.Reopening {
+	return operator.Reopening{CommandID: r.Value("command"), Scopes: scopes, Seen: r.Value("seen"), Without: strings.Fields(r.Value("without"))}
 }
 
-type reopenedData struct{ Open, Closed []people.Reopened }
+type reopenedData struct{ Open, Closed []operator.Reopened }
 
-func reopened(answers []people.Reopened) view {
+func reopened(answers []operator.Reopened) view {
 	return view{Template: "reopened", Nav: "blocked", Data: reopenedData{
-		Open:   keep(answers, people.Reopened.Open),
-		Closed: keep(answers, func(a people.Reopened) bool { return !a.Open() }),
+		Open:   keep(answers, operator.Reopened.Open),
+		Closed: keep(answers, func(a operator.Reopened) bool { return !a.Open() }),
 	}}
 }
 

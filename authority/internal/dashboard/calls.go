@@ -8,7 +8,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
@@ -29,7 +29,7 @@ func keyStates() ([]string, []idempotency.State) {
 func (d *Dashboard) calls(r *request) (view, error) {
 	words, states := keyStates()
 	data := callsData{Calls: first(r.Board.Calls, mostSingle), State: choose(r, "State", "state", words...)}
-	q := people.KeyQuery{State: states[slices.Index(words, data.State.Chosen)], Operation: r.Value("q"), Page: r.stored()}
+	q := operator.KeyQuery{State: states[slices.Index(words, data.State.Chosen)], Operation: r.Value("q"), Page: r.stored()}
 	if tenant, operation, both := strings.Cut(q.Operation, "/"); both {
 		q.Tenant, q.Operation = tenant, operation
 	}
@@ -58,7 +58,7 @@ func (d *Dashboard) resolveKey(r *request) (view, error) {
 	if err := input.OneOf("outcome", outcome, []string{"succeeded", "failed", rerun}); err != nil {
 		return view{}, err
 	}
-	found := people.KeyFinding{
+	found := operator.KeyFinding{
 		Attempt: r.Value("attempt"), Seen: r.Value("seen"), Rerun: outcome == rerun,
 		Outcome: idempotency.Outcome{State: idempotency.FailedTerminal, Ref: r.Value("ref")},
 	}

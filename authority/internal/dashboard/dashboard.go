@@ -10,17 +10,17 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/signin"
 	"github.com/forgeyard/concurrency/authority/internal/doctor"
-	"github.com/forgeyard/concurrency/authority/internal/overview"
 	"github.com/forgeyard/concurrency/authority/internal/sites"
 	"github.com/forgeyard/concurrency/shared/clock"
 )
 
 // Config of a Dashboard. A field is needed unless its comment says what nothing means.
 type Config struct {
-	People   *people.Coordinator
+	People   *operator.Coordinator
 	Known    *access.People
 	Overview *overview.Watcher
 	Doctor   *doctor.Doctor

@@ -8,10 +8,10 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
+	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/words"
-	"github.com/forgeyard/concurrency/authority/internal/overview"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/typed"
@@ -59,8 +59,8 @@ func (d *Dashboard) find(r *request) (view, error) {
 func (d *Dashboard) hasNewJob(r *request, text string) bool {
 	const clockError = 10 * time.Second // a job of a node whose clock is further behind shows with the next Board
 	since, _ := ulid.New(ulid.Timestamp(r.Board.Now.Add(-clockError)), nil)
-	q := people.LeaseQuery{Search: text, FromID: since.String(), Page: page.Request{Limit: 1}}
-	if waiters, _ := d.People.Waiters(r.Context(), r.Person, people.WaiterQuery(q)); len(waiters.Rows) > 0 {
+	q := operator.LeaseQuery{Search: text, FromID: since.String(), Page: page.Request{Limit: 1}}
+	if waiters, _ := d.People.Waiters(r.Context(), r.Person, operator.WaiterQuery(q)); len(waiters.Rows) > 0 {
 		return true
 	}
 	leases, _ := d.People.Leases(r.Context(), r.Person, q)
@@ -68,9 +68,9 @@ func (d *Dashboard) hasNewJob(r *request, text string) bool {
 }
 
 func (d *Dashboard) search(r *request, text string) (*findData, error) {
-	query := people.ScopeQuery{Text: text, Limit: foundRows}
+	query := operator.ScopeQuery{Text: text, Limit: foundRows}
 	if strings.Contains(text, "*") {
-		query = people.ScopeQuery{Pattern: "*" + text + "*", Limit: foundRows}
+		query = operator.ScopeQuery{Pattern: "*" + text + "*", Limit: foundRows}
 	}
 	stored, err := d.People.FindScopes(r.Context(), r.Person, query)
 	if err != nil {
@@ -102,7 +102,7 @@ func (f *findData) empty() bool { return f.ScopeCount+f.JobCount+f.NodeCount == 
 // idle gives its state to a scope that the Board does not have.
 func idle(s *overview.Scope, rec lease.Record) *overview.Scope {
 	if rec.State != lease.Open {
-		s.State = overview.ClosedState(people.Closure{Record: rec})
+		s.State = overview.ClosedState(operator.Closure{Record: rec})
 	}
 	return s
 }

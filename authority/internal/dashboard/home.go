@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/picture"
 	"github.com/forgeyard/concurrency/authority/internal/doctor"
-	"github.com/forgeyard/concurrency/authority/internal/overview"
 	"github.com/forgeyard/concurrency/shared/reservation"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/shared/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/typed"
@@ -22,13 +22,13 @@ const (
 
 // jobData is one request, for the developer whose job made it.
 type jobData struct {
-	people.Request
+	operator.Request
 	Of    *scopeData // while it waits: the scope that holds it up
 	Index int        // in that queue; beyond the end if it is far back
 }
 
 func (d *Dashboard) lookAtJob(r *request) (data jobData, err error) {
-	if data.Request, err = d.People.ExplainRequest(r.Context(), r.Person, r.Value("id")); err != nil || data.State != people.RequestWaiting {
+	if data.Request, err = d.People.ExplainRequest(r.Context(), r.Person, r.Value("id")); err != nil || data.State != operator.RequestWaiting {
 		return data, err
 	}
 	if data.Of, err = d.look(r, data.holdUp().String()); err != nil {
@@ -103,7 +103,7 @@ func (j jobData) Start() time.Time {
 // LacksToMove returns nil if the person may change the priority of the job.
 func (r *request) LacksToMove(j jobData) *lack {
 	for _, s := range j.Scopes {
-		if !people.MayPrioritize(r.Person, s) {
+		if !operator.MayPrioritize(r.Person, s) {
 			return r.Lacks(access.ManageReservation, s)
 		}
 	}
@@ -123,7 +123,7 @@ func (d *Dashboard) prioritize(r *request) (view, error) {
 	if err != nil {
 		return view{}, &input.Error{Field: "priority", Value: input.Clip(r.Value("priority")), Problem: "must be 0 to " + strconv.Itoa(waitqueue.MaxPriority)}
 	}
-	return view{Redirect: link("/job", "id", r.Value("id"))}, decided(d.People.Prioritize(r.Context(), r.Person, people.NewPriority{
+	return view{Redirect: link("/job", "id", r.Value("id"))}, decided(d.People.Prioritize(r.Context(), r.Person, operator.NewPriority{
 		CommandID: r.Value("command"), Request: r.Value("id"), Priority: priority, Reason: r.Value("reason"),
 	}))
 }

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
-	"github.com/forgeyard/concurrency/authority/internal/overview"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/plaintext"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -62,7 +62,7 @@ func (d *Dashboard) leases(r *request) (view, error) {
 
 // endedLeases asks the store, which takes a search with * for a pattern of scopes.
 func (d *Dashboard) endedLeases(r *request, data *leasesData) error {
-	q := people.LeaseQuery{State: ended, Node: r.Value("node"), Search: strings.Trim(r.Value("q"), "*"), Page: r.stored()}
+	q := operator.LeaseQuery{State: ended, Node: r.Value("node"), Search: strings.Trim(r.Value("q"), "*"), Page: r.stored()}
 	if _, err := scope.ParsePattern(r.Value("q")); err == nil {
 		q.Scope, q.Search = r.Value("q"), ""
 	}

@@ -12,9 +12,9 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/picture"
-	"github.com/forgeyard/concurrency/authority/internal/overview"
 	"github.com/forgeyard/concurrency/shared/nodehealth"
 )
 
@@ -249,6 +249,6 @@ func (d *Dashboard) revoke(r *request) (view, error) {
 	if err := r.confirm("name", n.Name); err != nil {
 		return view{}, err
 	}
-	_, err = d.People.RevokeNode(r.Context(), r.Person, people.NodeDecision{Node: n.Name, Tenants: n.Tenants, Reason: r.Value("reason")})
+	_, err = d.People.RevokeNode(r.Context(), r.Person, operator.NodeDecision{Node: n.Name, Tenants: n.Tenants, Reason: r.Value("reason")})
 	return view{Redirect: link("/node", "n", n.Name, "t", n.Tenant())}, err
 }

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 )
 
 // lack is a role that the person does not have, with those who have it.
@@ -41,7 +41,7 @@ func (r *request) LacksEverywhere(role access.Role) *lack {
 }
 
 // Hide replaces the names of scopes that the person may not read.
-func (r *request) Hide(text string) string { return people.ViewOf(r.Person).Text(text) }
+func (r *request) Hide(text string) string { return operator.ViewOf(r.Person).Text(text) }
 
 // ReadsAll reports whether the person reads every scope of every tenant.
 func (r *request) ReadsAll() bool { return slices.Contains(r.Person.Patterns(access.Read), "*") }

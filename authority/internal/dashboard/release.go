@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/picture"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/words"
 	"github.com/forgeyard/concurrency/shared/epoch"
@@ -72,7 +72,7 @@ func (d *Dashboard) forceRelease(r *request) (view, error) {
 			return view{}, err
 		}
 	}
-	a, replayed, err := d.People.ForceRelease(r.Context(), r.Person, people.ForceRelease{
+	a, replayed, err := d.People.ForceRelease(r.Context(), r.Person, operator.ForceRelease{
 		CommandID: r.Value("command"), Scope: data.Scope.String(), Epoch: data.Epoch, Reason: r.Value("reason"),
 	})
 	if err == nil && (a.Reason == lease.WrongEpoch || a.Code == lease.AlreadyEnded && a.Lease == nil) {
@@ -171,7 +171,7 @@ func (d *Dashboard) openUnchecked(r *request) (view, error) {
 	if r.Value("accept") == "" {
 		return view{}, &input.Error{Field: "accept", Problem: "tick the box to accept what may be half done"}
 	}
-	return view{Redirect: scopePage(s)}, forced(d.People.ForceRelease(r.Context(), r.Person, people.ForceRelease{
+	return view{Redirect: scopePage(s)}, forced(d.People.ForceRelease(r.Context(), r.Person, operator.ForceRelease{
 		CommandID: r.Value("command"), Scope: s.String(), Epoch: e, Reason: r.Value("reason"), AcceptUnreconciled: true,
 	}))
 }

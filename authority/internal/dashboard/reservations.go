@@ -11,9 +11,9 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/picture"
-	"github.com/forgeyard/concurrency/authority/internal/overview"
 	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -70,7 +70,7 @@ func (d reservationsData) Lane(p reservation.Reservation) template.HTML {
 // freezeData is what a freeze would hit. It is empty until a valid pattern is given.
 type freezeData struct {
 	Pattern  string
-	Matches  people.Found
+	Matches  operator.Found
 	Held     int
 	Waiting  int
 	Overlaps []reservation.Reservation
@@ -92,7 +92,7 @@ func (d *Dashboard) askFreeze(r *request) (_ view, err error) {
 	data.Held = len(keep(r.Board.Leases, func(h *overview.Held) bool { return hit(h.Of) }))
 	data.Waiting = overview.WaitingFor(keep(r.Board.Queues, hit))
 	data.Overlaps = first(keep(r.Board.Promises, func(p reservation.Reservation) bool { return scope.Overlap(p.On, data.Pattern) }), shownRisk)
-	data.Matches, err = d.People.FindScopes(r.Context(), r.Person, people.ScopeQuery{Pattern: data.Pattern, Limit: 3})
+	data.Matches, err = d.People.FindScopes(r.Context(), r.Person, operator.ScopeQuery{Pattern: data.Pattern, Limit: 3})
 	return v, err
 }
 
@@ -105,7 +105,7 @@ func (d *Dashboard) freeze(r *request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	return view{Redirect: calendar}, decided(d.People.CreateReservation(r.Context(), r.Person, people.Promise{
+	return view{Redirect: calendar}, decided(d.People.CreateReservation(r.Context(), r.Person, operator.Promise{
 		CommandID: r.Value("command"), Kind: reservation.Freeze, On: r.on(), Why: r.Value("reason"), StartsAt: from, ExpiresAt: until,
 	}))
 }
@@ -144,7 +144,7 @@ func (d *Dashboard) reserve(r *request) (view, error) {
 	if err != nil || units < 1 {
 		return view{}, &input.Error{Field: "units", Value: input.Clip(r.Value("units")), Problem: "must be a number above 0"}
 	}
-	return view{Redirect: calendar}, decided(d.People.CreateReservation(r.Context(), r.Person, people.Promise{
+	return view{Redirect: calendar}, decided(d.People.CreateReservation(r.Context(), r.Person, operator.Promise{
 		CommandID: r.Value("command"), On: r.on(), Units: units, Owner: r.Value("owner"), Why: r.Value("reason"), StartsAt: from, ExpiresAt: until,
 	}))
 }

@@ -10,9 +10,9 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/picture"
-	"github.com/forgeyard/concurrency/authority/internal/overview"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -32,11 +32,11 @@ const (
 // scopeData is one scope as it is now. The pages of the scope, of its jobs and of decisions about
 // it share it.
 type scopeData struct {
-	people.Situation
+	operator.Situation
 	Scope   scope.Scope
 	Holders []holding
 	Shut    *reservation.Reservation // the freeze, drain or reservation that is active on it
-	Calls   people.Calls             // of the only holder
+	Calls   operator.Calls           // of the only holder
 	Window  picture.Window
 
 	r *request
@@ -113,7 +113,7 @@ func (d *Dashboard) settle(r *request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	checked := people.Checked{Scope: r.Value("s"), Epoch: e}
+	checked := operator.Checked{Scope: r.Value("s"), Epoch: e}
 	for _, id := range r.PostForm["call"] {
 		checked.Resolutions = append(checked.Resolutions, lease.Resolution{Effect: id, Outcome: effect.State(r.Value("outcome-" + id)), Seen: r.Value("seen")})
 	}

@@ -10,8 +10,8 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
-	"github.com/forgeyard/concurrency/authority/internal/domainmap"
-	"github.com/forgeyard/concurrency/authority/internal/overview"
+	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
+	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 	"github.com/forgeyard/concurrency/authority/internal/sites"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -27,7 +27,7 @@ func ruled(err error) error {
 	if refused, ok := errors.AsType[*domain.RefusedError](err); ok {
 		return refusal{lease.Answer{Detail: refused.Detail}}
 	}
-	if errors.Is(err, domainmap.ErrWaits) {
+	if errors.Is(err, domaincache.ErrWaits) {
 		return refusal{lease.Answer{Detail: err.Error()}}
 	}
 	return err

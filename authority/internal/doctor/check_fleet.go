@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/forgeyard/concurrency/authority/internal/storeclock"
+	"github.com/forgeyard/concurrency/authority/internal/engine/storeclock"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/nodehealth"

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/forgeyard/concurrency/authority/internal/domainmap"
+	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 	"github.com/forgeyard/concurrency/shared/domain"
 )
 
@@ -16,7 +16,7 @@ const siteSilence = time.Minute
 
 // siteFacts are what the replica knows of sites and domains. They are zero without other sites.
 type siteFacts struct {
-	domainmap.Records
+	domaincache.Records
 	sharedFor map[string]time.Duration // for how long this replica has seen each partner
 	ties      map[domain.Pattern]time.Duration
 	memoryErr error
@@ -112,7 +112,7 @@ func checkSiteMemory(f *facts) verdict {
 	const effect = "After a restore or a failover of the database, this site grants nothing until every other site has answered."
 	v := verdict{summary: "This replica keeps the domains outside the database too.", public: true}
 	switch err := f.sites.memoryErr; {
-	case errors.Is(err, domainmap.ErrNoMemory):
+	case errors.Is(err, domaincache.ErrNoMemory):
 		v.add(Warning, "Replica %s has no outside memory of the domains. %s", f.peers[0].Name, effect).
 			next("Set store.memory_path, check the configuration, and restart the replica.", "forgeyard-authority check-config"+config)
 	case err != nil:

@@ -10,7 +10,7 @@ import (
 	"github.com/oklog/ulid/v2"
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/authority/internal/feed"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/notify"
 	"github.com/forgeyard/concurrency/authority/internal/replica/replicatest"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/postgres"
@@ -121,7 +121,7 @@ func TestReplicasLearnOfEachOthersFaults(t *testing.T) {
 // listen gives the replica a feed that listens at url.
 func (b *bench) listen(url string) {
 	cfg := b.Core.Config()
-	f := feed.New(feed.Config{Notices: b.store.(*postgres.Store).Notices(url), Nudger: cfg.Roster, Clock: clock.System(), Log: cfg.Log})
+	f := notify.New(notify.Config{Notices: b.store.(*postgres.Store).Notices(url), Nudger: cfg.Roster, Clock: clock.System(), Log: cfg.Log})
 	done := make(chan struct{})
 	go func() {
 		defer close(done)

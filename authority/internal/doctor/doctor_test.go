@@ -15,8 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	"github.com/forgeyard/concurrency/authority/internal/replica/replicatest"
-	"github.com/forgeyard/concurrency/authority/internal/roster"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -196,9 +196,9 @@ func TestCallersShareOneRun(t *testing.T) {
 func TestEveryNodeAndScopeGetsItsTurn(t *testing.T) {
 	t.Parallel()
 	var m memory
-	var connected []roster.Node
+	var connected []connections.Node
 	for i := range 2*nodesPerRun + 1 {
-		connected = append(connected, roster.Node{Name: fmt.Sprintf("node-%03d", i)})
+		connected = append(connected, connections.Node{Name: fmt.Sprintf("node-%03d", i)})
 	}
 	asked := map[string]int{}
 	m.noteSuspects(connected[:1])

@@ -3,7 +3,7 @@ package doctor
 import (
 	"time"
 
-	"github.com/forgeyard/concurrency/authority/internal/auditlog"
+	"github.com/forgeyard/concurrency/authority/internal/audit"
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/epoch"
@@ -59,7 +59,7 @@ type facts struct {
 	keys    []idempotency.Record // without an outcome, read after the survey
 	keysErr error
 
-	audit    auditlog.State
+	audit    audit.State
 	auditErr error
 
 	sites siteFacts

@@ -7,7 +7,7 @@ import (
 	"github.com/oklog/ulid/v2"
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/replica/replicatest"
 	"github.com/forgeyard/concurrency/authority/internal/sweeper"
 	"github.com/forgeyard/concurrency/authority/store"
@@ -62,7 +62,7 @@ func TestTheNextStepEndsTheFinding(t *testing.T) {
 		b.sql(`UPDATE lease SET session = 'gone' WHERE holder_id = 'orphan'`)
 		b.finds("unreconciled", Warning, "does not exist")
 		b.until("unreconciled", OK, func() { // it works when the time pause of the start is over
-			_, _, err := b.People.ForceRelease(t.Context(), replicatest.Admin(), people.ForceRelease{
+			_, _, err := b.People.ForceRelease(t.Context(), replicatest.Admin(), operator.ForceRelease{
 				CommandID: ulid.Make().String(), Scope: fleet, Epoch: orphan.Epoch, Reason: "expired and not ended",
 			})
 			require.NoError(t, err)
@@ -157,7 +157,7 @@ func outcomeFaults() []fault {
 }
 
 func (b *bench) reserve(on string, units int) reservation.Reservation {
-	a, _, err := b.People.CreateReservation(b.t.Context(), replicatest.Admin(), people.Promise{
+	a, _, err := b.People.CreateReservation(b.t.Context(), replicatest.Admin(), operator.Promise{
 		CommandID: ulid.Make().String(), On: on, Units: units, Owner: "nightly", Why: "load test", For: 2 * time.Hour,
 	})
 	require.NoError(b.t, err)

@@ -12,7 +12,7 @@ import (
 	"github.com/oklog/ulid/v2"
 	"go.uber.org/zap"
 
-	"github.com/forgeyard/concurrency/authority/internal/feed"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/notify"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/idempotency"
@@ -222,7 +222,7 @@ func (d *Doctor) echo(ctx context.Context, alone bool) (deaf bool, err error) {
 	if alone {
 		timeout /= 8
 	}
-	if err = twice(ctx, timeout, d.cfg.Echo); errors.Is(err, feed.ErrDeaf) {
+	if err = twice(ctx, timeout, d.cfg.Echo); errors.Is(err, notify.ErrDeaf) {
 		return true, nil
 	}
 	return false, err

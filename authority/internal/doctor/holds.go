@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
-	"github.com/forgeyard/concurrency/authority/internal/roster"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -21,18 +21,18 @@ const askAgainAfter = time.Second
 // askNodes compares what some nodes of this replica own with the survey, and puts the result into n.
 // The nodes answer after the survey, so a lease that had ended by then must not be owned.
 func (d *Doctor) askNodes(ctx context.Context, f *facts, n *note) {
-	var connected []roster.Node
+	var connected []connections.Node
 	for _, s := range f.Sessions {
-		if who := (roster.Node{Name: s.Node, Tenants: s.Tenants}); s.End == lease.SessionOpen && d.core.Roster.Connected(who) {
+		if who := (connections.Node{Name: s.Node, Tenants: s.Tenants}); s.End == lease.SessionOpen && d.core.Roster.Connected(who) {
 			connected = append(connected, who)
 		}
 	}
-	slices.SortFunc(connected, func(a, b roster.Node) int { return strings.Compare(nodeKey(a), nodeKey(b)) })
+	slices.SortFunc(connected, func(a, b connections.Node) int { return strings.Compare(nodeKey(a), nodeKey(b)) })
 	ask := d.memory.nextNodes(connected)
-	reports, _ := d.core.Roster.Inspect(ctx, ask, roster.Question{})
+	reports, _ := d.core.Roster.Inspect(ctx, ask, connections.Question{})
 	disputed, doubtful, suspects := compareHolds(&f.records, reports)
 	if len(disputed) > 0 && clock.Wait(ctx, d.core.Clock, askAgainAfter) == nil {
-		again, _ := d.core.Roster.Inspect(ctx, suspects, roster.Question{})
+		again, _ := d.core.Roster.Inspect(ctx, suspects, connections.Question{})
 		disputed, _, _ = compareHolds(&f.records, again)
 	}
 	d.memory.noteSuspects(suspects)
@@ -40,11 +40,11 @@ func (d *Doctor) askNodes(ctx context.Context, f *facts, n *note) {
 	n.Disputed, n.Doubtful = disputed[:min(len(disputed), nodesPerRun)], doubtful[:min(len(doubtful), nodesPerRun)]
 }
 
-func nodeKey(n roster.Node) string { return store.NodeKey(n.Name, n.Tenants) }
+func nodeKey(n connections.Node) string { return store.NodeKey(n.Name, n.Tenants) }
 
 // compareHolds returns the owned holds that the store has given to another, those with unknown
 // calls, and the nodes of both. It believes a node only about the scopes of its own tenants.
-func compareHolds(r *records, reports []roster.Report) (disputed, doubtful []hold, suspects []roster.Node) {
+func compareHolds(r *records, reports []connections.Report) (disputed, doubtful []hold, suspects []connections.Node) {
 	for _, report := range reports {
 		before := len(disputed) + len(doubtful)
 		for _, h := range report.Holds {
@@ -62,7 +62,7 @@ func compareHolds(r *records, reports []roster.Report) (disputed, doubtful []hol
 			}
 		}
 		if len(disputed)+len(doubtful) > before {
-			suspects = append(suspects, roster.Node{Name: report.Node, Tenants: report.Tenants})
+			suspects = append(suspects, connections.Node{Name: report.Node, Tenants: report.Tenants})
 		}
 	}
 	return disputed, doubtful, suspects

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/forgeyard/concurrency/authority/internal/roster"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/domain"
@@ -82,9 +82,9 @@ func (m *memory) noteEpochs(page []store.Epochs, last bool) {
 
 // nextNodes picks the nodes to ask: the next ones in turn, and those that had a finding. connected
 // is sorted by key.
-func (m *memory) nextNodes(connected []roster.Node) []roster.Node {
-	start := max(slices.IndexFunc(connected, func(n roster.Node) bool { return nodeKey(n) > m.lastAsked }), 0)
-	var out []roster.Node
+func (m *memory) nextNodes(connected []connections.Node) []connections.Node {
+	start := max(slices.IndexFunc(connected, func(n connections.Node) bool { return nodeKey(n) > m.lastAsked }), 0)
+	var out []connections.Node
 	for i := range connected {
 		n := connected[(start+i)%len(connected)]
 		if i < nodesPerRun {
@@ -96,7 +96,7 @@ func (m *memory) nextNodes(connected []roster.Node) []roster.Node {
 	return out
 }
 
-func (m *memory) noteSuspects(nodes []roster.Node) {
+func (m *memory) noteSuspects(nodes []connections.Node) {
 	m.suspects = map[string]bool{}
 	for _, n := range nodes[:min(len(nodes), nodesPerRun)] {
 		m.suspects[nodeKey(n)] = true

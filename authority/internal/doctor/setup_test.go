@@ -11,9 +11,9 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/engine"
+	"github.com/forgeyard/concurrency/authority/internal/engine/storeclock"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	"github.com/forgeyard/concurrency/authority/internal/replica/replicatest"
-	"github.com/forgeyard/concurrency/authority/internal/roster"
-	"github.com/forgeyard/concurrency/authority/internal/storeclock"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
@@ -197,18 +197,18 @@ func (b *bench) renewedAgo(n replicatest.Node, ago time.Duration) {
 
 // sidecar answers the questions of the authority with fixed holds.
 type sidecar struct {
-	roster.Remote
-	holds []roster.Hold
+	connections.Remote
+	holds []connections.Hold
 }
 
-func (s sidecar) Inspect(context.Context, roster.Question) (roster.Report, error) {
-	return roster.Report{Holds: s.holds}, nil
+func (s sidecar) Inspect(context.Context, connections.Question) (connections.Report, error) {
+	return connections.Report{Holds: s.holds}, nil
 }
 
 // says connects a node that owns a lease.
 func (b *bench) says(n replicatest.Node, l lease.Lease, unknown int) {
-	hold := roster.Hold{Lease: l.ID, Scope: l.Scope.String(), Epoch: l.Epoch, State: "owned", Unknown: unknown}
-	b.Core.Config().Roster.Join(roster.Node{Name: n.Node, Tenants: n.Tenants}, n.Session, sidecar{holds: []roster.Hold{hold}})
+	hold := connections.Hold{Lease: l.ID, Scope: l.Scope.String(), Epoch: l.Epoch, State: "owned", Unknown: unknown}
+	b.Core.Config().Roster.Join(connections.Node{Name: n.Node, Tenants: n.Tenants}, n.Session, sidecar{holds: []connections.Hold{hold}})
 }
 
 // hooked is a store that calls before ahead of the calls that a test disturbs.

@@ -7,7 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/forgeyard/concurrency/authority/internal/storeclock"
+	"github.com/forgeyard/concurrency/authority/internal/engine/storeclock"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
 )

@@ -10,7 +10,7 @@ import (
 	"github.com/oklog/ulid/v2"
 
 	"github.com/forgeyard/concurrency/authority/internal/engine"
-	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -36,7 +36,7 @@ func BenchmarkAcquireRelease(b *testing.B) {
 			b.Run(fmt.Sprintf("%s/callers=%d", s.name, callers), func(b *testing.B) {
 				var transactions, commands atomic.Int64
 				o := options(clock.System())
-				o.Committed = func(cmds []fold.Command, _ fold.Outcome) {
+				o.Committed = func(cmds []decide.Command, _ decide.Outcome) {
 					transactions.Add(1)
 					commands.Add(int64(len(cmds)))
 				}
@@ -63,12 +63,12 @@ func pairs(b *testing.B, e *engine.Engine, callers int) {
 			s := environment(b, fmt.Sprintf("e%d", i))
 			for range work {
 				leaseID := ulid.Make().String()
-				got, err := e.Do(context.Background(), fold.Command{Command: id("node-a"), Action: acquireAction(n, s, leaseID)})
+				got, err := e.Do(context.Background(), decide.Command{Command: id("node-a"), Action: acquireAction(n, s, leaseID)})
 				if err != nil || got.Answer.Code != lease.Acquired {
 					b.Error(got.Answer.Code, got.Answer.Detail, err)
 					return
 				}
-				_, err = e.Do(context.Background(), fold.Command{Command: id("node-a"), Action: fold.Release(s, lease.ReleaseRequest{
+				_, err = e.Do(context.Background(), decide.Command{Command: id("node-a"), Action: decide.Release(s, lease.ReleaseRequest{
 					Ref: lease.Ref{Session: n.session, Nonce: n.nonce, Lease: leaseID, Epoch: got.Answer.Epoch}, Why: lease.Released,
 				})})
 				if err != nil {

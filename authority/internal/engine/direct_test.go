@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/internal/engine"
-	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/store/memory"
 	"github.com/forgeyard/concurrency/shared/clock/clocktest"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -28,7 +28,7 @@ func newCoroutines(t *testing.T) *coroutines {
 	clk := clocktest.New(time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC))
 	o := options(clk)
 	o.Scheduler = c
-	o.Committed = func(commands []fold.Command, _ fold.Outcome) { c.batches = append(c.batches, len(commands)) }
+	o.Committed = func(commands []decide.Command, _ decide.Outcome) { c.batches = append(c.batches, len(commands)) }
 	c.eng = start(t, memory.New(memory.Config{Now: clk.Now}).Open(memory.Options{MaxTTL: maxTTL, Hook: func(p memory.Point) error {
 		if p.Step == memory.StepCommit || p.Step == memory.StepWait {
 			c.Wait(p.Ready)
@@ -59,7 +59,7 @@ func (c *coroutines) begin(t *testing.T, call func()) (finish func()) {
 
 func (c *coroutines) beginAcquire(t *testing.T, n *node, name string) (finish func()) {
 	return c.begin(t, func() {
-		r, err := c.eng.Do(t.Context(), fold.Command{Command: id(n.name), Action: acquireAction(n, environment(t, name), ulid.Make().String())})
+		r, err := c.eng.Do(t.Context(), decide.Command{Command: id(n.name), Action: acquireAction(n, environment(t, name), ulid.Make().String())})
 		require.NoError(t, err)
 		require.Equal(t, lease.Acquired, r.Answer.Code)
 	})

@@ -4,14 +4,14 @@ import (
 	"context"
 	"errors"
 
-	"github.com/forgeyard/concurrency/authority/internal/domainmap"
-	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 )
 
 // Domains returns what this replica knows of the domains.
-func (e *Engine) Domains() *domainmap.Cache { return e.domains }
+func (e *Engine) Domains() *domaincache.Cache { return e.domains }
 
-// Renews fails with domainmap.ErrWaits while this replica must extend nothing that a node holds
+// Renews fails with domaincache.ErrWaits while this replica must extend nothing that a node holds
 // (DESIGN 5.10).
 func (e *Engine) Renews() error { return e.domains.Renews(e.generation()) }
 
@@ -25,8 +25,8 @@ func (e *Engine) admit(c *call) error {
 	return enqueue(e, e.commands, c)
 }
 
-func speaks(a fold.Action) bool {
-	return a.Verb == fold.VerbRegister || a.Verb == fold.VerbClaim || a.Verb == fold.VerbRenew
+func speaks(a decide.Action) bool {
+	return a.Verb == decide.VerbRegister || a.Verb == decide.VerbClaim || a.Verb == decide.VerbRenew
 }
 
 // Cut treats the history as cut, because the store has lost something that this replica has seen.

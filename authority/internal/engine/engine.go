@@ -11,9 +11,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
-	"github.com/forgeyard/concurrency/authority/internal/domainmap"
-	"github.com/forgeyard/concurrency/authority/internal/fold"
-	"github.com/forgeyard/concurrency/authority/internal/storeclock"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
+	"github.com/forgeyard/concurrency/authority/internal/engine/storeclock"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -33,7 +33,7 @@ var (
 // Options of an Engine. Zero sizes and times take the defaults of withDefaults.
 type Options struct {
 	Clock       clock.Clock
-	Sealer      fold.Sealer
+	Sealer      decide.Sealer
 	MaxTTL      time.Duration // the longest ttl of any session
 	LockDelay   time.Duration
 	Interval    time.Duration // longest time without a commit before a time pause
@@ -48,11 +48,11 @@ type Options struct {
 	Backoff  time.Duration // before the second attempt; doubles, jittered
 	Timeout  time.Duration // of one transaction; a commit is not cancelled by it
 
-	Live   time.Duration    // how long an incarnation counts as live after its renewal
-	Memory domainmap.Memory // of the domains; may be nil
+	Live   time.Duration      // how long an incarnation counts as live after its renewal
+	Memory domaincache.Memory // of the domains; may be nil
 
-	Committed func([]fold.Command, fold.Outcome) // called after each commit, in order; must not block
-	Happened  func(fold.Events)                  // called before Committed; must not block; may be nil
+	Committed func([]decide.Command, decide.Outcome) // called after each commit, in order; must not block
+	Happened  func(decide.Events)                    // called before Committed; must not block; may be nil
 	Log       *zap.Logger
 	Metrics   prometheus.Registerer // nil: they are not registered
 
@@ -82,7 +82,7 @@ func (o Options) withDefaults() Options {
 		o.Log = zap.NewNop()
 	}
 	if o.Committed == nil {
-		o.Committed = func([]fold.Command, fold.Outcome) {}
+		o.Committed = func([]decide.Command, decide.Outcome) {}
 	}
 	return o
 }
@@ -90,13 +90,13 @@ func (o Options) withDefaults() Options {
 // Engine works from Start until Close. Without a Scheduler it is safe for concurrent use.
 type Engine struct {
 	store   store.Store
-	desk    fold.Desk
+	desk    decide.Desk
 	opts    Options
 	metrics *metrics
 	driver  driver
 
 	commands chan *call
-	domains  *domainmap.Cache
+	domains  *domaincache.Cache
 	history  history // of the store, with the time pause
 
 	mu     sync.RWMutex // held for reading while something is put into a queue
@@ -113,9 +113,9 @@ type Engine struct {
 func New(s store.Store, o Options) *Engine {
 	o = o.withDefaults()
 	e := &Engine{
-		store: s, desk: fold.Desk{Sealer: o.Sealer, Policies: o.Policies, Aging: o.Aging}, opts: o, metrics: newMetrics(o.Metrics),
+		store: s, desk: decide.Desk{Sealer: o.Sealer, Policies: o.Policies, Aging: o.Aging}, opts: o, metrics: newMetrics(o.Metrics),
 		commands: make(chan *call, o.Queue),
-		domains:  domainmap.New(s, o.Clock, o.Memory, o.Log),
+		domains:  domaincache.New(s, o.Clock, o.Memory, o.Log),
 		looking:  map[string]bool{},
 	}
 	e.driver = newDriver(e)
@@ -148,7 +148,7 @@ func (e *Engine) Close() {
 // call is one command on its way.
 type call struct {
 	ctx     context.Context
-	command fold.Command
+	command decide.Command
 	answer  chan Reply  // of capacity 1
 	done    func(Reply) // instead of answer
 	look    look        // of the engine itself; else zero
@@ -164,7 +164,7 @@ func (c *call) reply(r Reply) {
 
 // Send is Do without blocking. Commands run in the order of the calls. It calls done once, maybe on
 // the goroutine of the writer, so done must not block. It is not for an engine with a Scheduler.
-func (e *Engine) Send(ctx context.Context, c fold.Command, done func(Reply)) {
+func (e *Engine) Send(ctx context.Context, c decide.Command, done func(Reply)) {
 	if err := e.admit(&call{ctx: ctx, command: c, done: done}); err != nil {
 		done(Reply{Err: err})
 	}
@@ -172,14 +172,14 @@ func (e *Engine) Send(ctx context.Context, c fold.Command, done func(Reply)) {
 
 // Reply is what Do returns for one command.
 type Reply struct {
-	Result fold.Result
+	Result decide.Result
 	Err    error
 }
 
 // Do runs one command. Errors: ErrOverloaded, ErrClosed, the store's, or the
 // caller's context error; after the last two the outcome is known to the
 // command id alone.
-func (e *Engine) Do(ctx context.Context, c fold.Command) (fold.Result, error) {
+func (e *Engine) Do(ctx context.Context, c decide.Command) (decide.Result, error) {
 	r := e.driver.await(e.submit(ctx, c))
 	return r.Result, r.Err
 }
@@ -189,7 +189,7 @@ const together = 256
 
 // DoAll runs commands that do not depend on each other, in few transactions. It leaves room in
 // the queue for other callers.
-func (e *Engine) DoAll(ctx context.Context, commands []fold.Command) []Reply {
+func (e *Engine) DoAll(ctx context.Context, commands []decide.Command) []Reply {
 	replies := make([]Reply, 0, len(commands))
 	for part := range slices.Chunk(commands, together) {
 		calls := make([]*call, len(part))
@@ -204,7 +204,7 @@ func (e *Engine) DoAll(ctx context.Context, commands []fold.Command) []Reply {
 }
 
 // submit queues a command. If that fails, the call has its answer already.
-func (e *Engine) submit(ctx context.Context, c fold.Command) *call {
+func (e *Engine) submit(ctx context.Context, c decide.Command) *call {
 	queued := &call{ctx: ctx, command: c, answer: make(chan Reply, 1)}
 	if err := e.admit(queued); err != nil {
 		queued.answer <- Reply{Err: err}

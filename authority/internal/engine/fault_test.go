@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/internal/engine"
-	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -80,7 +80,7 @@ func TestFC55_CommitLandedAndTheAnswerWasLost(t *testing.T) {
 		}
 		return nil
 	}
-	command := fold.Command{Command: id("node-a"), Action: acquireAction(n, environment(t, "prod"), ulid.Make().String())}
+	command := decide.Command{Command: id("node-a"), Action: acquireAction(n, environment(t, "prod"), ulid.Make().String())}
 	r, err := e.Do(t.Context(), command)
 	require.NoError(t, err)
 	require.Equal(t, lease.Acquired, r.Answer.Code)
@@ -104,7 +104,7 @@ func TestFC55_CallerGoneReplayAlsoAfterARestart(t *testing.T) {
 		return err
 	}
 	prod := environment(t, "prod")
-	command := fold.Command{Command: id("node-a"), Action: acquireAction(n, prod, ulid.Make().String())}
+	command := decide.Command{Command: id("node-a"), Action: acquireAction(n, prod, ulid.Make().String())}
 	ctx, cancel := context.WithCancel(t.Context())
 	gone := make(chan error, 1)
 	go func() {
@@ -142,7 +142,7 @@ func TestCommandsGatherWhileOneTransactionIsInFlight(t *testing.T) {
 	s := &faulty{Store: newFiles(t).open(t, clock.System())}
 	o := options(clock.System())
 	sizes := make(chan int, 64)
-	o.Committed = func(cmds []fold.Command, _ fold.Outcome) { sizes <- len(cmds) }
+	o.Committed = func(cmds []decide.Command, _ decide.Outcome) { sizes <- len(cmds) }
 	e := start(t, s, o)
 	n := register(t, e, "node-a")
 	<-sizes
@@ -154,20 +154,20 @@ func TestCommandsGatherWhileOneTransactionIsInFlight(t *testing.T) {
 		return run()
 	}
 	const callers = 20
-	twin := fold.Command{Command: id("node-a"), Action: acquireAction(n, environment(t, "twin"), ulid.Make().String())}
-	results := make(chan fold.Result, callers)
-	ask := func(c fold.Command) {
+	twin := decide.Command{Command: id("node-a"), Action: acquireAction(n, environment(t, "twin"), ulid.Make().String())}
+	results := make(chan decide.Result, callers)
+	ask := func(c decide.Command) {
 		r, err := e.Do(context.Background(), c)
 		if err == nil {
 			results <- r
 		}
 	}
-	go ask(fold.Command{Command: id("node-a"), Action: acquireAction(n, environment(t, "first"), ulid.Make().String())})
+	go ask(decide.Command{Command: id("node-a"), Action: acquireAction(n, environment(t, "first"), ulid.Make().String())})
 	<-entered
 	for i := range callers - 1 {
 		c := twin
 		if i > 1 {
-			c = fold.Command{Command: id("node-a"), Action: acquireAction(n, environment(t, "s"+ulid.Make().String()), ulid.Make().String())}
+			c = decide.Command{Command: id("node-a"), Action: acquireAction(n, environment(t, "s"+ulid.Make().String()), ulid.Make().String())}
 		}
 		go ask(c)
 	}
@@ -207,7 +207,7 @@ func TestConflictOfOneCommandDoesNotFailTheOthers(t *testing.T) {
 			sc = bad
 		}
 		go func() {
-			_, err := e.Do(context.Background(), fold.Command{Command: id("node-a"), Action: acquireAction(n, sc, ulid.Make().String())})
+			_, err := e.Do(context.Background(), decide.Command{Command: id("node-a"), Action: acquireAction(n, sc, ulid.Make().String())})
 			results <- err
 		}()
 	}
@@ -284,7 +284,7 @@ func TestOverloadIsSaidNotSuffered(t *testing.T) {
 		return run()
 	}
 	ask := func() error {
-		_, err := e.Do(context.Background(), fold.Command{Command: id("node-a"), Action: acquireAction(n, environment(t, "x"), ulid.Make().String())})
+		_, err := e.Do(context.Background(), decide.Command{Command: id("node-a"), Action: acquireAction(n, environment(t, "x"), ulid.Make().String())})
 		return err
 	}
 	done := make(chan error, 3)

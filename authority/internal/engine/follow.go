@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
@@ -22,7 +22,7 @@ type look struct {
 
 // follow enqueues the second looks that a transaction asks for. They are hints:
 // what does not fit into the queue is marked as due, and the next sweep finds it.
-func (e *Engine) follow(batch []*call, outcome fold.Outcome) {
+func (e *Engine) follow(batch []*call, outcome decide.Outcome) {
 	idle := e.looked(batch) + 1
 	if len(outcome.Served)+len(outcome.Ended)+len(outcome.Moved) > 0 {
 		idle = 0
@@ -32,7 +32,7 @@ func (e *Engine) follow(batch []*call, outcome fold.Outcome) {
 		if e.looking[l.key] {
 			continue
 		}
-		c := &call{ctx: context.Background(), command: fold.Command{Action: fold.Serve(set)}, answer: make(chan Reply, 1), look: l}
+		c := &call{ctx: context.Background(), command: decide.Command{Action: decide.Serve(set)}, answer: make(chan Reply, 1), look: l}
 		if idle > idleLooks || enqueue(e, e.commands, c) != nil {
 			e.metrics.looks.WithLabelValues("left").Inc()
 			continue
@@ -56,7 +56,7 @@ func (e *Engine) looked(batch []*call) int {
 }
 
 // widen adds what a transaction found out that it has to lock.
-func widen(scopes []scope.Scope, err *fold.WiderError) []scope.Scope {
+func widen(scopes []scope.Scope, err *decide.WiderError) []scope.Scope {
 	for _, sc := range err.Scopes {
 		if !slices.Contains(scopes, sc) {
 			scopes = append(scopes, sc)

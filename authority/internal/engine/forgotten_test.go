@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
@@ -28,7 +28,7 @@ func TestFC30_NobodyWaitsAtAFreeScopeForLongerThanOneSweep(t *testing.T) {
 			if os.Getenv("LONG") != "" {
 				n = 10_000
 			}
-			y := newYard(t, open(t), func(fold.Outcome) {}, 1, 1, 2, 4)
+			y := newYard(t, open(t), func(decide.Outcome) {}, 1, 1, 2, 4)
 			over := make(chan struct{})
 			var beating sync.WaitGroup
 			beating.Go(func() { until(over, time.Second, y.beat) })
@@ -62,7 +62,7 @@ func (y *yard) race() {
 			w := waiting[rand.N(len(waiting))]
 			all.Go(func() { y.cancel(w) })
 		case len(waiting) < 20:
-			all.Go(func() { y.do(fold.Submit(y.request(time.Hour))) })
+			all.Go(func() { y.do(decide.Submit(y.request(time.Hour))) })
 		}
 	}
 	all.Wait()

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/forgeyard/concurrency/authority/internal/engine"
-	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -62,7 +62,7 @@ func newQueue(b *testing.B, s namedStore, waiters int) *queue {
 	b.Helper()
 	q := &queue{scope: environment(b, "hot")}
 	o := options(clock.System())
-	o.Committed = func(_ []fold.Command, out fold.Outcome) {
+	o.Committed = func(_ []decide.Command, out decide.Outcome) {
 		for _, w := range out.Served {
 			q.granted.Store(&w)
 		}
@@ -116,7 +116,7 @@ func (q *queue) wait(b *testing.B, i int) {
 	if i <= waitqueue.MaxPriority {
 		priority = i
 	}
-	r, err := q.engine.Do(context.Background(), fold.Command{Command: id("node-a"), Action: fold.Submit(fold.Submission{
+	r, err := q.engine.Do(context.Background(), decide.Command{Command: id("node-a"), Action: decide.Submit(decide.Submission{
 		Nonce: q.node.nonce, Wait: time.Hour,
 		Waiter: waitqueue.Waiter{
 			ID: ulid.Make().String(), Session: q.node.session, Node: q.node.name, Purpose: lease.Work, Mode: lease.ModeQueue, Priority: priority,
@@ -129,7 +129,7 @@ func (q *queue) wait(b *testing.B, i int) {
 }
 
 func (q *queue) handOn(b *testing.B) {
-	r, err := q.engine.Do(context.Background(), fold.Command{Command: id("node-a"), Action: fold.Release(q.scope, lease.ReleaseRequest{
+	r, err := q.engine.Do(context.Background(), decide.Command{Command: id("node-a"), Action: decide.Release(q.scope, lease.ReleaseRequest{
 		Ref: lease.Ref{Session: q.node.session, Nonce: q.node.nonce, Lease: q.lease, Epoch: q.epoch}, Why: lease.Released,
 	})})
 	if err != nil || r.Answer.Code != lease.Done {

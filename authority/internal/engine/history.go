@@ -9,9 +9,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/forgeyard/concurrency/authority/internal/domainmap"
-	"github.com/forgeyard/concurrency/authority/internal/fold"
-	"github.com/forgeyard/concurrency/authority/internal/storeclock"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
+	"github.com/forgeyard/concurrency/authority/internal/engine/storeclock"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
@@ -175,7 +175,7 @@ func (e *Engine) committed() {
 func (e *Engine) recoverFrom(err error) error {
 	ctx, cancel := e.driver.timeout()
 	defer cancel()
-	var ahead *fold.AheadError
+	var ahead *decide.AheadError
 	var cut *cutError
 	switch {
 	case errors.As(err, &ahead):
@@ -186,7 +186,7 @@ func (e *Engine) recoverFrom(err error) error {
 		return e.raise(ctx, err, cut.used, cut.used)
 	case errors.Is(err, errFell), errors.Is(err, store.ErrBehind):
 		return e.Renew(ctx)
-	case errors.Is(err, domainmap.ErrOutdated):
+	case errors.Is(err, domaincache.ErrOutdated):
 		if _, err := e.domains.Read(ctx); errors.Is(err, store.ErrBehind) {
 			return e.Renew(ctx)
 		}
@@ -233,7 +233,7 @@ func (e *Engine) Recover(ctx context.Context, reason string) (store.Standing, er
 
 // forget is what a cut does to everything; stores call it in their transaction.
 func (e *Engine) forget(l store.Loaded, why string) (store.Changes, error) {
-	changes, err := fold.Forget(e.facts(l, lease.Pause{Whole: true}), l, e.opts.Policies, why)
+	changes, err := decide.Forget(e.facts(l, lease.Pause{Whole: true}), l, e.opts.Policies, why)
 	if err == nil {
 		e.opts.Log.Error("history of the store was cut: leases drain, reconciling scopes close",
 			zap.String("why", why), zap.Int("leases", len(changes.Leases)), zap.Int("scopes", len(changes.Scopes)))

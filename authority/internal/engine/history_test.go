@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/internal/engine"
-	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/epoch"
@@ -28,7 +28,7 @@ func TestFC98_AnotherIdentityRaisesTheGenerationBeforeAnythingIsDecided(t *testi
 	old := acquire(t, e, n, environment(t, "one"))
 
 	s.identity.Store(&store.Identity{System: "same", Timeline: "00000002"})
-	r, err := e.Do(t.Context(), fold.Command{Command: id("node-a"), Action: acquireAction(n, environment(t, "two"), ulid.Make().String())})
+	r, err := e.Do(t.Context(), decide.Command{Command: id("node-a"), Action: acquireAction(n, environment(t, "two"), ulid.Make().String())})
 	require.NoError(t, err)
 	require.Equal(t, lease.Busy, r.Answer.Code, "who held it in the lost history may still act")
 	require.Equal(t, lease.HistoryCut, r.Answer.Reason)
@@ -43,7 +43,7 @@ func TestFC98_AnotherIdentityRaisesTheGenerationBeforeAnythingIsDecided(t *testi
 	key := idempotency.BeginRequest{Attempt: ulid.Make().String(), Caller: idempotency.Caller{
 		Session: n.session, Nonce: n.nonce, Name: idempotency.Name{Tenant: "acme", Operation: "release", Subject: "web", Key: "k"}, Digest: idempotency.Digest{1},
 	}}
-	r, err = e.Do(t.Context(), fold.Command{Action: fold.BeginKey(idempotency.DefaultPolicy(), key)})
+	r, err = e.Do(t.Context(), decide.Command{Action: decide.BeginKey(idempotency.DefaultPolicy(), key)})
 	require.NoError(t, err)
 	require.Equal(t, lease.HistoryCut, r.Key.Reason, "another node may execute it")
 }

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
@@ -21,7 +21,7 @@ func TestI1_LeaseIDOfAnotherScopeIsNotWrittenOver(t *testing.T) {
 	a, b := register(t, e, "node-a"), register(t, e, "node-b")
 	held := acquire(t, e, a, environment(t, "one"))
 
-	_, err := e.Do(t.Context(), fold.Command{Command: id("node-b"), Action: acquireAction(b, environment(t, "two"), held.Lease.ID)})
+	_, err := e.Do(t.Context(), decide.Command{Command: id("node-b"), Action: acquireAction(b, environment(t, "two"), held.Lease.ID)})
 	require.ErrorContains(t, err, "is taken")
 	view, err := s.Scope(t.Context(), environment(t, "one"))
 	require.NoError(t, err)

@@ -4,7 +4,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
-	"github.com/forgeyard/concurrency/authority/internal/storeclock"
+	"github.com/forgeyard/concurrency/authority/internal/engine/storeclock"
 )
 
 // metrics of the two lanes, for operators.

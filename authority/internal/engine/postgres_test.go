@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/internal/engine"
-	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/store/postgres"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/epoch"
@@ -52,8 +52,8 @@ func TestFC95_OneCommandIDOnTwoReplicasRunsOnce(t *testing.T) {
 	for i := range 25 {
 		beat(t, pair[0], n) // its time is real, and a disk may be slow
 		s := environment(t, fmt.Sprintf("e%d", i))
-		command := fold.Command{Command: id("node-a"), Action: acquireAction(n, s, ulid.Make().String())}
-		results := make([]fold.Result, 2)
+		command := decide.Command{Command: id("node-a"), Action: acquireAction(n, s, ulid.Make().String())}
+		results := make([]decide.Result, 2)
 		errs := make([]error, 2)
 		var both sync.WaitGroup
 		for j, e := range pair {
@@ -81,7 +81,7 @@ func TestI1_TwoReplicasNeverGrantOneScopeTwice(t *testing.T) {
 	for range 25 {
 		beat(t, pair[0], a) // their time is real, and a disk may be slow
 		beat(t, pair[1], b)
-		answers := make([]fold.Result, 2)
+		answers := make([]decide.Result, 2)
 		nodes := []*node{a, b}
 		ids := []string{ulid.Make().String(), ulid.Make().String()}
 		var both sync.WaitGroup
@@ -89,7 +89,7 @@ func TestI1_TwoReplicasNeverGrantOneScopeTwice(t *testing.T) {
 			both.Add(1)
 			go func() {
 				defer both.Done()
-				answers[j], _ = e.Do(context.Background(), fold.Command{Command: id(nodes[j].name), Action: acquireAction(nodes[j], s, ids[j])})
+				answers[j], _ = e.Do(context.Background(), decide.Command{Command: id(nodes[j].name), Action: acquireAction(nodes[j], s, ids[j])})
 			}()
 		}
 		both.Wait()
@@ -101,7 +101,7 @@ func TestI1_TwoReplicasNeverGrantOneScopeTwice(t *testing.T) {
 		require.Equal(t, lease.Busy, answers[1-winner].Answer.Code)
 		require.Greater(t, answers[winner].Answer.Epoch, last, "I2")
 		last = answers[winner].Answer.Epoch
-		r, err := pair[1-winner].Do(t.Context(), fold.Command{Command: id(nodes[winner].name), Action: fold.Release(s, lease.ReleaseRequest{
+		r, err := pair[1-winner].Do(t.Context(), decide.Command{Command: id(nodes[winner].name), Action: decide.Release(s, lease.ReleaseRequest{
 			Ref: lease.Ref{Session: nodes[winner].session, Nonce: nodes[winner].nonce, Lease: ids[winner], Epoch: last}, Why: lease.Released,
 		})})
 		require.NoError(t, err)
@@ -114,10 +114,10 @@ func TestRaiseOnOneReplicaReachesTheOther(t *testing.T) {
 	pair := replicas(t, 2)
 	n := register(t, pair[0], "node-a")
 	before := acquire(t, pair[0], n, environment(t, "one"))
-	witness := fold.Witness{Scope: environment(t, "one"), Witness: lease.Witness{Epoch: before.Epoch + 1, Node: "node-w"}}
-	r, err := pair[1].Do(t.Context(), fold.Command{Command: id("node-w"), Action: fold.Register(lease.RegisterRequest{
+	witness := decide.Witness{Scope: environment(t, "one"), Witness: lease.Witness{Epoch: before.Epoch + 1, Node: "node-w"}}
+	r, err := pair[1].Do(t.Context(), decide.Command{Command: id("node-w"), Action: decide.Register(lease.RegisterRequest{
 		Session: ulid.Make().String(), Node: "node-w", Tenants: []string{"acme"}, Nonce: "x", TTL: ttl,
-	}, []fold.Witness{witness})})
+	}, []decide.Witness{witness})})
 	require.NoError(t, err)
 	require.Equal(t, lease.Registered, r.Answer.Code)
 	after := acquire(t, pair[0], n, environment(t, "two"))

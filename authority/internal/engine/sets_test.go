@@ -13,7 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -55,7 +55,7 @@ type market struct {
 }
 
 // tell is what a replica does after each commit.
-func (m *market) tell(out fold.Outcome) {
+func (m *market) tell(out decide.Outcome) {
 	for _, w := range out.Served {
 		if heard, ok := m.told.Load(w.ID); ok {
 			heard.(chan waitqueue.Waiter) <- w
@@ -107,10 +107,10 @@ func (m *market) customer() {
 	heard := make(chan waitqueue.Waiter, 1)
 	m.told.Store(r.Waiter.ID, heard)
 	defer m.told.Delete(r.Waiter.ID)
-	end, a := "at once", m.step(fold.Submit(r))
+	end, a := "at once", m.step(decide.Submit(r))
 	if a.Code == lease.Queued {
 		if rand.N(10) == 0 {
-			m.step(fold.Cancel(r.Waiter.Scopes(), r.Waiter.Session, r.Nonce, r.Waiter.ID))
+			m.step(decide.Cancel(r.Waiter.Scopes(), r.Waiter.Session, r.Nonce, r.Waiter.ID))
 		}
 		w := <-heard
 		end = string(w.State) + " " + string(w.Reason)
@@ -127,7 +127,7 @@ func (m *market) customer() {
 	m.requests = append(m.requests, r.Waiter)
 }
 
-func (m *market) step(a fold.Action) lease.Answer {
+func (m *market) step(a decide.Action) lease.Answer {
 	m.taken.Add(1)
 	return m.do(a)
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/internal/engine"
-	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/sqlite"
 	"github.com/forgeyard/concurrency/shared/clock"
@@ -34,7 +34,7 @@ var policy = lease.Policy{
 	LockDelay: lockDelay, ClaimTimeout: 10 * time.Second, OnUncleanEnd: lease.FreeAfter,
 }
 
-var sealer = fold.Sealer{Authority: "authority", Key: epoch.ReceiptKey{7}}
+var sealer = decide.Sealer{Authority: "authority", Key: epoch.ReceiptKey{7}}
 
 // files is where an embedded store lives, so that it can be opened again.
 type files struct{ db, memory string }
@@ -113,7 +113,7 @@ func register(t testing.TB, e *engine.Engine, name string) *node {
 func registerFor(t testing.TB, e *engine.Engine, name string, ttl time.Duration) *node {
 	t.Helper()
 	n := &node{name: name, nonce: "nonce-" + name, beating: true}
-	r, err := e.Do(t.Context(), fold.Command{Command: id(name), Action: fold.Register(lease.RegisterRequest{
+	r, err := e.Do(t.Context(), decide.Command{Command: id(name), Action: decide.Register(lease.RegisterRequest{
 		Session: ulid.Make().String(), Node: name, Tenants: []string{"acme"}, Nonce: n.nonce, BootID: "boot", TTL: ttl,
 	}, nil)})
 	require.NoError(t, err)
@@ -122,8 +122,8 @@ func registerFor(t testing.TB, e *engine.Engine, name string, ttl time.Duration)
 	return n
 }
 
-func acquireAction(n *node, s scope.Scope, leaseID string) fold.Action {
-	return fold.Submit(fold.Submission{Nonce: n.nonce, Waiter: waitqueue.Waiter{
+func acquireAction(n *node, s scope.Scope, leaseID string) decide.Action {
+	return decide.Submit(decide.Submission{Nonce: n.nonce, Waiter: waitqueue.Waiter{
 		ID: ulid.Make().String(), Session: n.session, Node: n.name, Holder: lease.Holder{Kind: lease.HolderController, ID: n.name},
 		Purpose: lease.Work, Asks: []waitqueue.Ask{{Scope: s, Units: 1, Lease: leaseID}},
 	}})
@@ -133,13 +133,13 @@ func acquireAction(n *node, s scope.Scope, leaseID string) fold.Action {
 func acquire(t testing.TB, e *engine.Engine, n *node, s scope.Scope) lease.Answer {
 	t.Helper()
 	leaseID := ulid.Make().String()
-	r, err := e.Do(t.Context(), fold.Command{Command: id(n.name), Action: acquireAction(n, s, leaseID)})
+	r, err := e.Do(t.Context(), decide.Command{Command: id(n.name), Action: acquireAction(n, s, leaseID)})
 	require.NoError(t, err)
 	if r.Answer.Code != lease.Acquired {
 		return r.Answer
 	}
 	n.lease, n.epoch = leaseID, r.Answer.Epoch
-	claimed, err := e.Do(t.Context(), fold.Command{Command: id(n.name), Action: fold.Claim(s, lease.Ref{
+	claimed, err := e.Do(t.Context(), decide.Command{Command: id(n.name), Action: decide.Claim(s, lease.Ref{
 		Session: n.session, Nonce: n.nonce, Lease: leaseID, Epoch: n.epoch,
 	})})
 	require.NoError(t, err)
@@ -172,7 +172,7 @@ func (w *world) pass(d time.Duration, nodes ...*node) {
 // live lists the leases of a scope that have not ended.
 func (w *world) live(s scope.Scope) []lease.Lease {
 	w.t.Helper()
-	_, err := w.eng.Do(w.t.Context(), fold.Command{Action: fold.Serve([]scope.Scope{s})})
+	_, err := w.eng.Do(w.t.Context(), decide.Command{Action: decide.Serve([]scope.Scope{s})})
 	require.NoError(w.t, err)
 	out, err := w.store.Leases(context.Background(), store.LeaseFilter{Scope: s, Limit: 10})
 	require.NoError(w.t, err)

@@ -7,7 +7,7 @@ import (
 	"github.com/oklog/ulid/v2"
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
@@ -20,7 +20,7 @@ func (w *world) sweep(nodes ...*node) {
 	due, err := w.store.Due(w.t.Context(), 15*time.Second, 100)
 	require.NoError(w.t, err)
 	for _, sc := range due {
-		_, err := w.eng.Do(w.t.Context(), fold.Command{Action: fold.Serve([]scope.Scope{sc})})
+		_, err := w.eng.Do(w.t.Context(), decide.Command{Action: decide.Serve([]scope.Scope{sc})})
 		require.NoError(w.t, err)
 	}
 }
@@ -28,7 +28,7 @@ func (w *world) sweep(nodes ...*node) {
 // asks submits a request of n that waits, and can be replaced.
 func (w *world) asks(n *node, sc scope.Scope, mode lease.Mode) lease.Answer {
 	w.t.Helper()
-	r, err := w.eng.Do(w.t.Context(), fold.Command{Command: id(n.name), Action: fold.Submit(fold.Submission{
+	r, err := w.eng.Do(w.t.Context(), decide.Command{Command: id(n.name), Action: decide.Submit(decide.Submission{
 		Nonce: n.nonce, Wait: time.Hour, Patient: true, Waiter: waitqueue.Waiter{
 			ID: ulid.Make().String(), Session: n.session, Node: n.name, Holder: lease.Holder{Kind: lease.HolderRun, ID: n.name},
 			Purpose: lease.Work, Mode: mode, Supersedable: true, Asks: []waitqueue.Ask{{Scope: sc, Units: 1, Lease: ulid.Make().String()}},
@@ -82,7 +82,7 @@ func TestFC24_AClockSteppedBackGivesASupersededHolderNoMoreTime(t *testing.T) {
 	a, b := register(t, w.eng, "node-a"), register(t, w.eng, "node-b")
 	w.pass(settled, a, b)
 	got := w.asks(a, prod, lease.ModeQueue)
-	claimed, err := w.eng.Do(t.Context(), fold.Command{Command: id(a.name), Action: fold.Claim(prod, lease.Ref{
+	claimed, err := w.eng.Do(t.Context(), decide.Command{Command: id(a.name), Action: decide.Claim(prod, lease.Ref{
 		Session: a.session, Nonce: a.nonce, Lease: got.Lease.ID, Epoch: got.Epoch,
 	})})
 	require.NoError(t, err)

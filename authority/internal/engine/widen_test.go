@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -20,7 +20,7 @@ func TestWhatIsReplacedIsLockedWhole(t *testing.T) {
 	for name, open := range yardStores() {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			y := newYard(t, open(t), func(fold.Outcome) {}, 1, 1, 1)
+			y := newYard(t, open(t), func(decide.Outcome) {}, 1, 1, 1)
 			group, other := y.scopes[0], y.scopes[1]
 			asks := func(mode lease.Mode, scopes ...scope.Scope) (waitqueue.Waiter, lease.Answer) {
 				r := y.request(time.Minute)
@@ -28,7 +28,7 @@ func TestWhatIsReplacedIsLockedWhole(t *testing.T) {
 				for _, s := range scopes {
 					r.Waiter.Asks = append(r.Waiter.Asks, waitqueue.Ask{Scope: s, Units: 1, Lease: id("").ID})
 				}
-				return r.Waiter, y.do(fold.Submit(r))
+				return r.Waiter, y.do(decide.Submit(r))
 			}
 			_, held := asks(lease.ModeQueue, other)
 			replaced, a := asks(lease.ModeQueue, group, other)

@@ -7,8 +7,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/forgeyard/concurrency/authority/internal/domainmap"
-	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 	"github.com/forgeyard/concurrency/authority/store"
 )
 
@@ -50,7 +50,7 @@ const widerLocks = 3
 
 // run brings every call of the batch to an answer.
 func (e *Engine) run(batch []*call, attempt int) {
-	commands := make([]fold.Command, len(batch))
+	commands := make([]decide.Command, len(batch))
 	for i, c := range batch {
 		commands[i] = c.command
 	}
@@ -98,9 +98,9 @@ func (e *Engine) giveUp(batch []*call, attempt int, err error) {
 
 // transact runs one transaction over commands, and again with more scopes when
 // it turns out that they concern more than they name.
-func (e *Engine) transact(commands []fold.Command) (fold.Outcome, error) {
-	needs := fold.Needs(commands)
-	var wider *fold.WiderError
+func (e *Engine) transact(commands []decide.Command) (decide.Outcome, error) {
+	needs := decide.Needs(commands)
+	var wider *decide.WiderError
 	for range widerLocks {
 		outcome, err := e.attempt(commands, needs)
 		if !errors.As(err, &wider) {
@@ -108,16 +108,16 @@ func (e *Engine) transact(commands []fold.Command) (fold.Outcome, error) {
 		}
 		needs.Scopes = widen(needs.Scopes, wider)
 	}
-	return fold.Outcome{}, fmt.Errorf("%w: more scopes had to be locked each time: %w", store.ErrConflict, wider)
+	return decide.Outcome{}, fmt.Errorf("%w: more scopes had to be locked each time: %w", store.ErrConflict, wider)
 }
 
-func (e *Engine) attempt(commands []fold.Command, needs store.Batch) (fold.Outcome, error) {
+func (e *Engine) attempt(commands []decide.Command, needs store.Batch) (decide.Outcome, error) {
 	ctx, cancel := e.driver.timeout()
 	defer cancel()
 	needs.Ahead = e.desk.Ahead(needs.Scopes)
 	asked := e.opts.Clock.Boot()
 	needs.Earliest, needs.Slack = e.earliest(asked), min(e.opts.LockDelay/4, longestSlack)
-	var outcome fold.Outcome
+	var outcome decide.Outcome
 	var loaded store.Loaded
 	var changes store.Changes
 	err := e.store.Transact(ctx, needs, func(l store.Loaded) (store.Changes, error) {
@@ -139,7 +139,7 @@ func (e *Engine) attempt(commands []fold.Command, needs store.Batch) (fold.Outco
 	took := e.opts.Clock.Boot().Sub(asked)
 	e.metrics.transaction.Observe(took.Seconds())
 	if err != nil {
-		return fold.Outcome{}, err
+		return decide.Outcome{}, err
 	}
 	e.metrics.batch.Observe(float64(len(commands)))
 	e.committed()
@@ -148,7 +148,7 @@ func (e *Engine) attempt(commands []fold.Command, needs store.Batch) (fold.Outco
 		shorten(outcome.Results, needs.Slack)
 	}
 	if e.opts.Happened != nil {
-		e.opts.Happened(fold.EventsOf(commands, loaded, changes, outcome))
+		e.opts.Happened(decide.EventsOf(commands, loaded, changes, outcome))
 	}
 	return outcome, nil
 }
@@ -158,15 +158,15 @@ const longestSlack = 100 * time.Millisecond
 
 // shorten takes the slack off the durations that a sidecar relies on. It counts them from its
 // sending, and the time of the decision may lie before that.
-func shorten(results []fold.Result, slack time.Duration) {
+func shorten(results []decide.Result, slack time.Duration) {
 	for i := range results {
 		results[i].Answer.Remaining = max(results[i].Answer.Remaining-slack, 0)
 	}
 }
 
 func transient(err error) bool {
-	var ahead *fold.AheadError
-	return errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrConflict) || errors.Is(err, domainmap.ErrOutdated) ||
+	var ahead *decide.AheadError
+	return errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrConflict) || errors.Is(err, domaincache.ErrOutdated) ||
 		errors.Is(err, store.ErrOutcomeUnknown) || errors.Is(err, ErrCut) || errors.Is(err, errFell) || errors.Is(err, store.ErrBehind) || errors.As(err, &ahead)
 }
 
@@ -177,7 +177,7 @@ const (
 
 // class names an error in metrics.
 func class(err error) string {
-	var ahead *fold.AheadError
+	var ahead *decide.AheadError
 	switch {
 	case errors.Is(err, store.ErrConflict):
 		return "conflict"
@@ -187,7 +187,7 @@ func class(err error) string {
 		return "unavailable"
 	case errors.Is(err, ErrCut), errors.Is(err, errFell), errors.Is(err, store.ErrBehind), errors.As(err, &ahead):
 		return classCut
-	case errors.Is(err, domainmap.ErrOutdated):
+	case errors.Is(err, domaincache.ErrOutdated):
 		return classDomains
 	}
 	return "other"

@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/internal/engine"
-	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -75,7 +75,7 @@ func yardStores() map[string]func(testing.TB) []store.Store {
 }
 
 // newYard opens scopes with so many units each.
-func newYard(t *testing.T, stores []store.Store, committed func(fold.Outcome), units ...int) *yard {
+func newYard(t *testing.T, stores []store.Store, committed func(decide.Outcome), units ...int) *yard {
 	y := &yard{t: t, store: stores[0], units: map[scope.Scope]int{}, idle: environment(t, "idle")}
 	for i, n := range units {
 		s := environment(t, fmt.Sprintf("yard-%d", i))
@@ -85,7 +85,7 @@ func newYard(t *testing.T, stores []store.Store, committed func(fold.Outcome), u
 		r := &replica{}
 		o := options(clock.System())
 		o.Policies, o.Aging = y.policy, 100*time.Millisecond // nobody is overtaken for long
-		o.Committed = func(_ []fold.Command, out fold.Outcome) {
+		o.Committed = func(_ []decide.Command, out decide.Outcome) {
 			r.again.Store(len(out.Again) > 0)
 			committed(out)
 		}
@@ -107,8 +107,8 @@ func (y *yard) policy(s scope.Scope) lease.Policy {
 }
 
 // do asks any replica.
-func (y *yard) do(a fold.Action) lease.Answer {
-	r, err := y.replicas[rand.N(len(y.replicas))].Do(context.Background(), fold.Command{Command: id("yard"), Action: a})
+func (y *yard) do(a decide.Action) lease.Answer {
+	r, err := y.replicas[rand.N(len(y.replicas))].Do(context.Background(), decide.Command{Command: id("yard"), Action: a})
 	if err != nil || r.Defect != nil {
 		y.t.Errorf("command: %v, defect: %v", err, r.Defect)
 	}
@@ -116,7 +116,7 @@ func (y *yard) do(a fold.Action) lease.Answer {
 }
 
 // request asks for one to three scopes, with some of their units.
-func (y *yard) request(wait time.Duration) fold.Submission {
+func (y *yard) request(wait time.Duration) decide.Submission {
 	n := y.nodes[rand.N(len(y.nodes))]
 	w := waitqueue.Waiter{
 		ID: ulid.Make().String(), Session: n.session, Node: n.name, Purpose: lease.Work, Mode: lease.ModeQueue, Priority: rand.N(3),
@@ -127,19 +127,19 @@ func (y *yard) request(wait time.Duration) fold.Submission {
 		w.Asks = append(w.Asks, waitqueue.Ask{Scope: s, Units: 1 + rand.N(y.units[s]), Lease: ulid.Make().String()})
 	}
 	slices.SortFunc(w.Asks, func(a, b waitqueue.Ask) int { return a.Scope.ID().Compare(b.Scope.ID()) })
-	return fold.Submission{Waiter: w, Nonce: n.nonce, Wait: wait}
+	return decide.Submission{Waiter: w, Nonce: n.nonce, Wait: wait}
 }
 
 func (y *yard) release(l lease.Lease) lease.Answer {
 	i := slices.IndexFunc(y.nodes, func(n *node) bool { return n.session == l.Session })
-	return y.do(fold.Release(l.Scope, lease.ReleaseRequest{
+	return y.do(decide.Release(l.Scope, lease.ReleaseRequest{
 		Ref: lease.Ref{Session: l.Session, Nonce: y.nodes[i].nonce, Lease: l.ID, Epoch: l.Epoch}, Why: lease.Released,
 	}))
 }
 
 func (y *yard) cancel(w waitqueue.Waiter) lease.Answer {
 	i := slices.IndexFunc(y.nodes, func(n *node) bool { return n.session == w.Session })
-	return y.do(fold.Cancel(w.Scopes(), w.Session, y.nodes[i].nonce, w.ID))
+	return y.do(decide.Cancel(w.Scopes(), w.Session, y.nodes[i].nonce, w.ID))
 }
 
 // beat keeps the nodes alive. One that fails is repeated, as sidecars do.
@@ -157,7 +157,7 @@ func (y *yard) sweep() {
 	due, err := y.store.Due(context.Background(), ttl, 100)
 	require.NoError(y.t, err)
 	for _, s := range due {
-		y.do(fold.Serve([]scope.Scope{s}))
+		y.do(decide.Serve([]scope.Scope{s}))
 	}
 	y.settle()
 }
@@ -167,7 +167,7 @@ func (y *yard) sweep() {
 func (y *yard) settle() {
 	for _, r := range y.replicas {
 		for r.again.Load() || r.Queued() > 0 {
-			_, err := r.Do(context.Background(), fold.Command{Command: id("yard"), Action: fold.Claim(y.idle, lease.Ref{Session: y.nodes[0].session})})
+			_, err := r.Do(context.Background(), decide.Command{Command: id("yard"), Action: decide.Claim(y.idle, lease.Ref{Session: y.nodes[0].session})})
 			require.NoError(y.t, err)
 		}
 	}

@@ -2,9 +2,9 @@ package replica
 
 import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
-	"github.com/forgeyard/concurrency/authority/internal/domainmap"
 	"github.com/forgeyard/concurrency/authority/internal/engine"
-	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 	"github.com/forgeyard/concurrency/authority/store"
 )
 
@@ -14,10 +14,10 @@ type Config struct {
 	Core      coordinator.Config
 	Policies  *Policies
 	Retention Retention
-	Memory    domainmap.Memory // of the domains; may be nil
+	Memory    domaincache.Memory // of the domains; may be nil
 
-	Scheduler engine.Scheduler   // nil: the replica has goroutines
-	Committed func(fold.Outcome) // called after each commit that was answered; may be nil
+	Scheduler engine.Scheduler     // nil: the replica has goroutines
+	Committed func(decide.Outcome) // called after each commit that was answered; may be nil
 }
 
 // Assemble connects an engine and a coordinator. It starts nothing.
@@ -28,8 +28,8 @@ func Assemble(cfg Config) (*engine.Engine, *coordinator.Core) {
 		Policies: cfg.Policies.Of, MaxTTL: t.MaxTTL, LockDelay: t.LockDelay, Interval: t.Interval, Aging: t.Aging, Live: t.Live(),
 		Clock: c.Clock, Sealer: c.Sealer, Incarnation: c.Incarnation, Scheduler: cfg.Scheduler, Memory: cfg.Memory,
 		Log: c.Log.Named("engine"), Metrics: c.Metrics,
-		Happened: func(ev fold.Events) { core.Happened(ev) },
-		Committed: func(commands []fold.Command, out fold.Outcome) {
+		Happened: func(ev decide.Events) { core.Happened(ev) },
+		Committed: func(commands []decide.Command, out decide.Outcome) {
 			if cfg.Committed != nil {
 				cfg.Committed(out)
 			}

@@ -8,10 +8,10 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
-	"github.com/forgeyard/concurrency/authority/internal/auditchain"
+	"github.com/forgeyard/concurrency/authority/internal/audit/chain"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
 	"github.com/forgeyard/concurrency/authority/store"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/wire"
@@ -23,7 +23,7 @@ func (s *People) ListAudit(ctx context.Context, r *pb.ListAuditRequest) (*pb.Lis
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	q := people.AuditQuery{
+	q := operator.AuditQuery{
 		Scope: r.GetScope(), By: store.Actors(r.GetBy()), Actor: r.GetActor(), Actions: r.GetAction(), Node: r.GetNode(), Search: r.GetQ(),
 		Page: page.Request{Token: r.GetPageToken(), Limit: int(r.GetLimit())},
 	}
@@ -37,7 +37,7 @@ func (s *People) ListAudit(ctx context.Context, r *pb.ListAuditRequest) (*pb.Lis
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	out := &pb.ListAuditResponse{NextPageToken: lines.Next, Total: int32(lines.Total), MoreThanTotal: lines.Total >= people.MaxAuditTotal}
+	out := &pb.ListAuditResponse{NextPageToken: lines.Next, Total: int32(lines.Total), MoreThanTotal: lines.Total >= operator.MaxAuditTotal}
 	for _, l := range lines.Rows {
 		entry := toAudit(l.Audit)
 		entry.Line = l.Seq
@@ -56,7 +56,7 @@ func optionalTime(field string, t *timestamppb.Timestamp) (time.Time, error) {
 // Audit implements pb.AuditServiceServer.
 type Audit struct {
 	pb.UnimplementedAuditServiceServer
-	Coordinator *people.Coordinator
+	Coordinator *operator.Coordinator
 }
 
 // VerifyAudit implements the service.
@@ -74,7 +74,7 @@ func (s *Audit) VerifyAudit(ctx context.Context, r *pb.VerifyAuditRequest) (*pb.
 		Lag: durationpb.New(v.Chain.Lag), LateLines: v.Late, LateUntil: wire.ToTime(v.LateAt), LostBeforeLine: v.LostTail,
 	}
 	if v.Hash != nil {
-		out.Head = auditchain.HeadOf(store.AuditLink{Number: v.Link, Hash: v.Hash}).String()
+		out.Head = chain.HeadOf(store.AuditLink{Number: v.Link, Hash: v.Hash}).String()
 	}
 	for _, found := range v.Found {
 		out.Problems = append(out.Problems, &pb.AuditProblem{Kind: string(found.Kind), Line: found.Line, Detail: found.Detail})

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/wire"
@@ -32,7 +32,7 @@ func (s *People) ListBlocked(ctx context.Context, r *pb.ListBlockedRequest) (*pb
 	return out, nil
 }
 
-func toClosure(c people.Closure, now time.Time) *pb.Closure {
+func toClosure(c operator.Closure, now time.Time) *pb.Closure {
 	out := &pb.Closure{
 		Cause: string(c.Cause), Since: wire.ToTime(c.Since), UnreportedNodes: c.Unreported(), SilentNodes: c.Silent,
 		Waiting: int32(c.Record.Queued), TurnedAway: int32(c.TurnedAway), Clean: c.Clean(),
@@ -52,7 +52,7 @@ func toClosure(c people.Closure, now time.Time) *pb.Closure {
 // Blocked serves BlockedService; the caller is in the context.
 type Blocked struct {
 	pb.UnsafeBlockedServiceServer
-	Coordinator *people.Coordinator
+	Coordinator *operator.Coordinator
 }
 
 // ReopenScopes implements the service.
@@ -61,9 +61,9 @@ func (s *Blocked) ReopenScopes(ctx context.Context, r *pb.ReopenScopesRequest) (
 	if err != nil {
 		return nil, err
 	}
-	decision := people.Reopening{CommandID: id, Seen: r.GetSeen(), Without: r.GetWithoutNodes()}
+	decision := operator.Reopening{CommandID: id, Seen: r.GetSeen(), Without: r.GetWithoutNodes()}
 	for _, c := range r.GetScopes() {
-		decision.Scopes = append(decision.Scopes, people.Checked{
+		decision.Scopes = append(decision.Scopes, operator.Checked{
 			Scope: c.GetScope(), Epoch: epoch.Epoch(c.GetEpoch()), Resolutions: wire.FromResolutions(c.GetResolutions()),
 		})
 	}

@@ -16,8 +16,8 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
-	"github.com/forgeyard/concurrency/authority/internal/domainmap"
 	"github.com/forgeyard/concurrency/authority/internal/engine"
+	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 	"github.com/forgeyard/concurrency/authority/store"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/domain"
@@ -68,8 +68,8 @@ func codeOf(err error) codes.Code {
 		{store.ErrConflict, codes.Unavailable},
 		{store.ErrBehind, codes.Unavailable},
 		{engine.ErrCut, codes.Unavailable},
-		{domainmap.ErrWaits, codes.Unavailable},
-		{domainmap.ErrOutdated, codes.Unavailable},
+		{domaincache.ErrWaits, codes.Unavailable},
+		{domaincache.ErrOutdated, codes.Unavailable},
 		{store.ErrOutcomeUnknown, codes.Unknown},
 		{context.Canceled, codes.Canceled},
 		{context.DeadlineExceeded, codes.DeadlineExceeded},

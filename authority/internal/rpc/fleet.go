@@ -10,7 +10,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/store"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/wire"
@@ -22,7 +22,7 @@ func (s *People) ListNodes(ctx context.Context, r *pb.ListNodesRequest) (*pb.Lis
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	list, err := s.Coordinator.FleetPage(ctx, p, people.NodeQuery{Search: r.GetQ(), Page: pageOf(r)})
+	list, err := s.Coordinator.FleetPage(ctx, p, operator.NodeQuery{Search: r.GetQ(), Page: pageOf(r)})
 	if err != nil {
 		return nil, toStatus(err)
 	}
@@ -33,7 +33,7 @@ func (s *People) ListNodes(ctx context.Context, r *pb.ListNodesRequest) (*pb.Lis
 	return out, nil
 }
 
-func toNode(n people.NodeRow, now time.Time) *pb.Node {
+func toNode(n operator.NodeRow, now time.Time) *pb.Node {
 	out := &pb.Node{
 		Name: n.Name, Tenants: n.Tenants, Session: n.Session.ID, Connected: n.Connected, Via: n.Via, Alive: n.Alive,
 		ExpiresIn: durationpb.New(n.ExpiresIn), Leases: int32(n.Leases), Version: wire.ToVersion(n.Version),
@@ -54,7 +54,7 @@ func (s *People) RevokeNode(ctx context.Context, r *pb.RevokeNodeRequest) (*pb.R
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	left, err := s.Coordinator.RevokeNode(ctx, p, people.NodeDecision{Node: r.GetNode(), Tenants: r.GetTenants(), Reason: r.GetReason()})
+	left, err := s.Coordinator.RevokeNode(ctx, p, operator.NodeDecision{Node: r.GetNode(), Tenants: r.GetTenants(), Reason: r.GetReason()})
 	if err != nil {
 		return nil, toStatus(err)
 	}
@@ -67,7 +67,7 @@ func (s *People) RestoreNode(ctx context.Context, r *pb.RestoreNodeRequest) (*pb
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	if err := s.Coordinator.RestoreNode(ctx, p, people.NodeDecision{Node: r.GetNode(), Tenants: r.GetTenants(), Reason: r.GetReason()}); err != nil {
+	if err := s.Coordinator.RestoreNode(ctx, p, operator.NodeDecision{Node: r.GetNode(), Tenants: r.GetTenants(), Reason: r.GetReason()}); err != nil {
 		return nil, toStatus(err)
 	}
 	return &pb.RestoreNodeResponse{}, nil
@@ -79,7 +79,7 @@ func (s *People) RemoveNode(ctx context.Context, r *pb.RemoveNodeRequest) (*pb.R
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	left, err := s.Coordinator.RemoveNode(ctx, p, people.NodeDecision{Node: r.GetNode(), Tenants: r.GetTenants(), Reason: r.GetReason()})
+	left, err := s.Coordinator.RemoveNode(ctx, p, operator.NodeDecision{Node: r.GetNode(), Tenants: r.GetTenants(), Reason: r.GetReason()})
 	if err != nil {
 		return nil, toStatus(err)
 	}

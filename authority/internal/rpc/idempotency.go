@@ -9,7 +9,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/wire"
@@ -54,7 +54,7 @@ func (s *People) ListIdempotency(ctx context.Context, r *pb.ListIdempotencyReque
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	list, err := s.Coordinator.Keys(ctx, p, people.KeyQuery{
+	list, err := s.Coordinator.Keys(ctx, p, operator.KeyQuery{
 		State: idempotency.State(r.GetState()), Operation: r.GetOperation(), Tenant: r.GetTenant(), Page: pageOf(r),
 	})
 	if err != nil {
@@ -73,7 +73,7 @@ func (s *People) ResolveIdempotency(ctx context.Context, r *pb.ResolveIdempotenc
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	a, err := s.Coordinator.ResolveKey(ctx, p, people.KeyFinding{
+	a, err := s.Coordinator.ResolveKey(ctx, p, operator.KeyFinding{
 		Attempt: r.GetAttempt(), Seen: r.GetSeen(), Rerun: r.GetRerun(),
 		Outcome: idempotency.Outcome{State: idempotency.State(r.GetState()), Ref: r.GetRef()},
 	})

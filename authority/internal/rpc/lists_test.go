@@ -19,7 +19,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/rpc"
 	"github.com/forgeyard/concurrency/authority/store"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
@@ -180,10 +180,10 @@ func TestFC86_NoRowNamesAScopeThatTheCallerDoesNotRead(t *testing.T) {
 			all += fmt.Sprintln(m)
 			return fmt.Sprint(m)
 		}
-		require.Contains(t, said(api.ListWaiters(ctx, &pb.ListWaitersRequest{Scope: mine})), "waits for "+people.HiddenScope)
-		require.Contains(t, said(api.ExplainScope(ctx, &pb.ExplainScopeRequest{Scope: kept})), "when these are free too: "+people.HiddenScope)
-		require.Contains(t, said(api.ListReservations(ctx, &pb.ListReservationsRequest{})), "together with "+people.HiddenScope+".")
-		require.Contains(t, said(api.ListNodes(ctx, &pb.ListNodesRequest{})), "it broke "+people.HiddenScope)
+		require.Contains(t, said(api.ListWaiters(ctx, &pb.ListWaitersRequest{Scope: mine})), "waits for "+operator.HiddenScope)
+		require.Contains(t, said(api.ExplainScope(ctx, &pb.ExplainScopeRequest{Scope: kept})), "when these are free too: "+operator.HiddenScope)
+		require.Contains(t, said(api.ListReservations(ctx, &pb.ListReservationsRequest{})), "together with "+operator.HiddenScope+".")
+		require.Contains(t, said(api.ListNodes(ctx, &pb.ListNodesRequest{})), "it broke "+operator.HiddenScope)
 		require.Regexp(t, `leases_live: ?1\b`, said(api.GetStatus(ctx, &pb.GetStatusRequest{})))
 		said(api.ExplainScope(ctx, &pb.ExplainScopeRequest{Scope: mine}))
 		said(api.ListLeases(ctx, &pb.ListLeasesRequest{Ended: true}))
@@ -195,7 +195,7 @@ func TestFC86_NoRowNamesAScopeThatTheCallerDoesNotRead(t *testing.T) {
 		_, err = b.as("admin").RevokeNode(t.Context(), &pb.RevokeNodeRequest{Node: "node-a", Reason: "stolen"})
 		require.NoError(t, err)
 		b.pass(time.Second)
-		require.Contains(t, said(api.ListWaiters(ctx, &pb.ListWaitersRequest{State: "left"})), people.HiddenScope)
+		require.Contains(t, said(api.ListWaiters(ctx, &pb.ListWaitersRequest{State: "left"})), operator.HiddenScope)
 		require.NotContains(t, all, "secret")
 		require.NotContains(t, all, "umbrella")
 	}

@@ -7,8 +7,8 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/epoch"
@@ -20,7 +20,7 @@ import (
 type People struct {
 	pb.UnsafeConcurrencyServiceServer
 
-	Coordinator *people.Coordinator
+	Coordinator *operator.Coordinator
 }
 
 var _ pb.ConcurrencyServiceServer = (*People)(nil)
@@ -59,7 +59,7 @@ func (s *People) ListLeases(ctx context.Context, r *pb.ListLeasesRequest) (*pb.L
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	list, err := s.Coordinator.Leases(ctx, p, people.LeaseQuery{
+	list, err := s.Coordinator.Leases(ctx, p, operator.LeaseQuery{
 		Scope: r.GetScope(), Tenant: r.GetTenant(), Node: r.GetNode(), State: r.GetState(), Holder: r.GetHolder(), Search: r.GetQ(),
 		Ended: r.GetEnded(), Page: pageOf(r),
 	})
@@ -80,7 +80,7 @@ func (s *People) ListEffects(ctx context.Context, r *pb.ListEffectsRequest) (*pb
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	list, err := s.Coordinator.Effects(ctx, p, people.EffectQuery{
+	list, err := s.Coordinator.Effects(ctx, p, operator.EffectQuery{
 		Node: r.GetNode(), Scope: r.GetScope(), State: r.GetState(), Limit: int(r.GetLimit()),
 		Page: page.Request{Token: r.GetPageToken(), Limit: int(r.GetPageSize())},
 	})
@@ -151,7 +151,7 @@ func (s *People) ForceRelease(ctx context.Context, r *pb.ForceReleaseRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	a, replayed, err := s.Coordinator.ForceRelease(ctx, p, people.ForceRelease{
+	a, replayed, err := s.Coordinator.ForceRelease(ctx, p, operator.ForceRelease{
 		CommandID: id, Scope: r.GetScope(), Epoch: epoch.Epoch(r.GetEpoch()),
 		Reason: r.GetReason(), AcceptUnreconciled: r.GetAcceptUnreconciled(),
 	})
@@ -172,7 +172,7 @@ func (s *People) LowerOrdinal(ctx context.Context, r *pb.LowerOrdinalRequest) (*
 	if r.To == nil { // an absent one must not let everybody in
 		return nil, toStatus(&input.Error{Field: "to", Problem: "must be the last correct ordinal, or 0 if no run has succeeded"})
 	}
-	a, replayed, err := s.Coordinator.LowerOrdinal(ctx, p, people.LowerOrdinal{
+	a, replayed, err := s.Coordinator.LowerOrdinal(ctx, p, operator.LowerOrdinal{
 		CommandID: id, Scope: r.GetScope(), From: r.GetFrom(), To: r.GetTo(), Reason: r.GetReason(),
 	})
 	answer, err := s.decided(r.GetScope(), a, replayed, err)

@@ -13,7 +13,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/rpc/rest"
-	"github.com/forgeyard/concurrency/authority/internal/sitelink"
+	"github.com/forgeyard/concurrency/authority/internal/sites/transport"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/door"
@@ -88,7 +88,7 @@ func (c PeopleConfig) withSites(next http.Handler) http.Handler {
 	}
 	others := c.SiteLink.Handler(c.Sites, c.Log.Named("sites"))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if strings.HasPrefix(r.URL.Path, sitelink.Prefix) {
+		if strings.HasPrefix(r.URL.Path, transport.Prefix) {
 			others.ServeHTTP(w, r)
 			return
 		}

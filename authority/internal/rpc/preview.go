@@ -6,7 +6,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
@@ -17,7 +17,7 @@ func (s *People) Preview(ctx context.Context, r *pb.PreviewRequest) (*pb.Preview
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	found, err := s.Coordinator.Preview(ctx, p, people.Preview{
+	found, err := s.Coordinator.Preview(ctx, p, operator.Preview{
 		Scopes: r.GetScopes(), Operation: lease.Operation(r.GetOperation()), Mode: lease.Mode(r.GetMode()), Priority: int(r.GetPriority()),
 	})
 	if err != nil {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/wire"
@@ -31,7 +31,7 @@ func (s *People) ReconcileScope(ctx context.Context, r *pb.ReconcileScopeRequest
 	if err != nil {
 		return nil, err
 	}
-	a, replayed, err := s.Coordinator.Reconcile(ctx, p, people.PersonClaim{
+	a, replayed, err := s.Coordinator.Reconcile(ctx, p, operator.PersonClaim{
 		CommandID: id, Scope: r.GetScope(), Reason: r.GetReason(), For: r.GetKeepFor().AsDuration(),
 	})
 	if err != nil {

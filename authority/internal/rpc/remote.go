@@ -8,7 +8,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/forgeyard/concurrency/authority/internal/roster"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -37,7 +37,7 @@ type remote struct {
 // NewRemote returns the sidecar behind a tunnel; Close it when the tunnel ends.
 func NewRemote(tunnel Dialer) *remote { return &remote{tunnel: tunnel} }
 
-var _ roster.Remote = (*remote)(nil)
+var _ connections.Remote = (*remote)(nil)
 
 func (r *remote) client() (pb.NodeServiceClient, error) {
 	r.mu.Lock()
@@ -62,10 +62,10 @@ func (r *remote) Close() error {
 	return r.conn.Close()
 }
 
-// Disconnect implements roster.Remote.
+// Disconnect implements connections.Remote.
 func (r *remote) Disconnect() error { return r.tunnel.Close() }
 
-// Nudge implements roster.Remote.
+// Nudge implements connections.Remote.
 func (r *remote) Nudge(ctx context.Context, session string, v lease.SetVersion) error {
 	c, err := r.client()
 	if err != nil {
@@ -75,7 +75,7 @@ func (r *remote) Nudge(ctx context.Context, session string, v lease.SetVersion) 
 	return err
 }
 
-// Wake implements roster.Remote.
+// Wake implements connections.Remote.
 func (r *remote) Wake(ctx context.Context, scopes []string) error {
 	c, err := r.client()
 	if err != nil {
@@ -85,19 +85,19 @@ func (r *remote) Wake(ctx context.Context, scopes []string) error {
 	return err
 }
 
-// Inspect implements roster.Remote.
-func (r *remote) Inspect(ctx context.Context, q roster.Question) (roster.Report, error) {
+// Inspect implements connections.Remote.
+func (r *remote) Inspect(ctx context.Context, q connections.Question) (connections.Report, error) {
 	c, err := r.client()
 	if err != nil {
-		return roster.Report{}, err
+		return connections.Report{}, err
 	}
 	got, err := c.Inspect(ctx, &pb.InspectRequest{Effects: q.Effects, EffectLimit: int32(q.Limit), Scope: q.Scope, State: q.State, Left: q.Left})
 	if err != nil {
-		return roster.Report{}, err
+		return connections.Report{}, err
 	}
-	out := roster.Report{Node: got.GetNode(), State: got.GetState(), Complete: got.GetComplete()}
+	out := connections.Report{Node: got.GetNode(), State: got.GetState(), Complete: got.GetComplete()}
 	for _, h := range got.GetHolds() {
-		out.Holds = append(out.Holds, roster.Hold{
+		out.Holds = append(out.Holds, connections.Hold{
 			Lease: h.GetLease(), Scope: h.GetScope(), Epoch: epoch.Epoch(h.GetEpoch()), State: h.GetState(), Reason: h.GetReason(),
 			InFlight: int(h.GetInFlight()), Unknown: int(h.GetUnknownEffects()),
 			Holder: lease.Holder{Kind: lease.HolderKind(h.GetHolder().GetKind()), ID: h.GetHolder().GetId()},

@@ -5,7 +5,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/refusal"
 	"github.com/forgeyard/concurrency/shared/wire"
@@ -14,7 +14,7 @@ import (
 // Requests implements pb.RequestServiceServer.
 type Requests struct {
 	pb.UnimplementedRequestServiceServer
-	Coordinator *people.Coordinator
+	Coordinator *operator.Coordinator
 }
 
 // Explain implements the service.
@@ -35,7 +35,7 @@ func (s *Requests) Explain(ctx context.Context, r *pb.ExplainRequest) (*pb.Expla
 		out.Scopes = append(out.Scopes, sc.String())
 	}
 	for range x.Hidden {
-		out.Scopes = append(out.Scopes, people.HiddenScope)
+		out.Scopes = append(out.Scopes, operator.HiddenScope)
 	}
 	if x.Pictured {
 		out.Picture = toPicture(x.Picture)
@@ -55,7 +55,7 @@ func (s *Requests) Prioritize(ctx context.Context, r *pb.PrioritizeRequest) (*pb
 	if r.Priority == nil { // an absent one must not move the request to the end
 		return nil, toStatus(&input.Error{Field: "priority", Problem: "must be given; higher goes first"})
 	}
-	a, replayed, err := s.Coordinator.Prioritize(ctx, p, people.NewPriority{CommandID: id, Request: r.GetId(), Priority: int(r.GetPriority()), Reason: r.GetReason()})
+	a, replayed, err := s.Coordinator.Prioritize(ctx, p, operator.NewPriority{CommandID: id, Request: r.GetId(), Priority: int(r.GetPriority()), Reason: r.GetReason()})
 	answer, err := (&People{Coordinator: s.Coordinator}).decided("priority not changed", a, replayed, err)
 	if err != nil {
 		return nil, err

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/reservation"
@@ -17,7 +17,7 @@ func (s *People) ListReservations(ctx context.Context, r *pb.ListReservationsReq
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	list, err := s.Coordinator.Reservations(ctx, p, people.PromiseQuery{
+	list, err := s.Coordinator.Reservations(ctx, p, operator.PromiseQuery{
 		Scope: r.GetScope(), Kind: reservation.Kind(r.GetKind()), Ended: r.GetEnded(), Tenant: r.GetTenant(), Page: pageOf(r),
 	})
 	if err != nil {
@@ -37,7 +37,7 @@ func (s *People) CreateReservation(ctx context.Context, r *pb.CreateReservationR
 	if err != nil {
 		return nil, err
 	}
-	a, replayed, err := s.Coordinator.CreateReservation(ctx, p, people.Promise{
+	a, replayed, err := s.Coordinator.CreateReservation(ctx, p, operator.Promise{
 		CommandID: id, Kind: reservation.Kind(r.GetKind()), On: r.GetOn(), Units: int(r.GetUnits()), Owner: r.GetOwner(),
 		Why: r.GetWhy(), Cause: reservation.Cause(r.GetCause()),
 		StartsAt: wire.FromTime(r.GetStartsAt()), ExpiresAt: wire.FromTime(r.GetExpiresAt()), For: r.GetLast().AsDuration(),
@@ -55,7 +55,7 @@ func (s *People) RenewReservation(ctx context.Context, r *pb.RenewReservationReq
 	if err != nil {
 		return nil, err
 	}
-	a, replayed, err := s.Coordinator.ExtendReservation(ctx, p, people.Extension{
+	a, replayed, err := s.Coordinator.ExtendReservation(ctx, p, operator.Extension{
 		CommandID: id, ID: r.GetReservation(), ExpiresAt: wire.FromTime(r.GetExpiresAt()), By: r.GetExtend().AsDuration(),
 	})
 	now, err := s.promised(r.GetReservation(), a, replayed, err)

@@ -11,10 +11,10 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/doctor"
-	"github.com/forgeyard/concurrency/authority/internal/sitelink"
 	"github.com/forgeyard/concurrency/authority/internal/sites"
+	"github.com/forgeyard/concurrency/authority/internal/sites/transport"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/tracing"
 )
@@ -23,12 +23,12 @@ import (
 type PeopleConfig struct {
 	Certificate tls.Certificate
 	Known       *access.People
-	People      *people.Coordinator
+	People      *operator.Coordinator
 	Nodes       *nodes.Coordinator // nodes enrol on this port too
 	Doctor      *doctor.Doctor
 	SiteName    string // empty: the authority has none
 	Sites       *sites.Service
-	SiteLink    *sitelink.Link  // nil: other sites are not answered
+	SiteLink    *transport.Link // nil: other sites are not answered
 	Tracer      *tracing.Tracer // nil: off
 	Log         *zap.Logger
 

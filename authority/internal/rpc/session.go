@@ -15,9 +15,9 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
-	"github.com/forgeyard/concurrency/authority/internal/domainmap"
 	"github.com/forgeyard/concurrency/authority/internal/engine"
-	"github.com/forgeyard/concurrency/authority/internal/roster"
+	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	"github.com/forgeyard/concurrency/authority/store"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/ability"
@@ -34,7 +34,7 @@ type Peer struct {
 	Node        string
 	Tenants     []string
 	Certificate store.Certificate
-	Remote      roster.Remote
+	Remote      connections.Remote
 }
 
 // Sessions serves SessionService.
@@ -42,7 +42,7 @@ type Sessions struct {
 	pb.UnsafeSessionServiceServer
 
 	Coordinator *nodes.Coordinator
-	Roster      *roster.Roster
+	Roster      *connections.Roster
 	AuthorityID string
 	Site        string // empty: the authority has no name
 	LockDelay   time.Duration
@@ -123,7 +123,7 @@ func (s *stream) register(ctx context.Context, f *pb.UpFrame) error {
 		if slices.Contains(r.GetAbilities(), string(ability.News)) {
 			remote = pushing{remote, s}
 		}
-		s.leave = s.service.Roster.Join(roster.Node{Name: s.peer.Node, Tenants: s.peer.Tenants}, s.session, remote)
+		s.leave = s.service.Roster.Join(connections.Node{Name: s.peer.Node, Tenants: s.peer.Tenants}, s.session, remote)
 		s.service.Log.Info("session "+string(a.Code), zap.String("node", s.peer.Node), zap.String("session", s.session),
 			zap.String("software", r.GetSoftware()), zap.Strings("lacks", ability.Lacking(r.GetAbilities())))
 	}
@@ -259,7 +259,7 @@ func fault(err error) *pb.DownFrame_Fault {
 		reason = lease.UpgradeNeeded
 	}
 	malformed := reason != lease.NoReason || coordinator.Malformed(err)
-	if errors.Is(err, domainmap.ErrWaits) {
+	if errors.Is(err, domaincache.ErrWaits) {
 		reason = lease.SiteWaits
 	}
 	if errors.Is(err, engine.ErrOverloaded) {

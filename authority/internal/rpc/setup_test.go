@@ -19,10 +19,10 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/engine"
-	"github.com/forgeyard/concurrency/authority/internal/fold"
-	"github.com/forgeyard/concurrency/authority/internal/roster"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	"github.com/forgeyard/concurrency/authority/internal/rpc"
 	"github.com/forgeyard/concurrency/authority/internal/sweeper"
 	"github.com/forgeyard/concurrency/authority/store"
@@ -49,12 +49,12 @@ type bench struct {
 	t         *testing.T
 	clock     *clocktest.Manual
 	ca        *identity.CA
-	sealer    fold.Sealer
+	sealer    decide.Sealer
 	store     store.Store
 	engine    *engine.Engine
 	core      *coordinator.Core
 	forNodes  *nodes.Coordinator
-	forPeople *people.Coordinator
+	forPeople *operator.Coordinator
 	chores    *sweeper.Chores
 	nodes     string // addresses
 	people    string
@@ -130,7 +130,7 @@ func setup(t *testing.T) *bench {
 	b.store = watched{b.store, b}
 	id, err := b.store.AuthorityID(t.Context())
 	require.NoError(t, err)
-	b.sealer = fold.Sealer{Authority: id, Key: epoch.ReceiptKey{9}}
+	b.sealer = decide.Sealer{Authority: id, Key: epoch.ReceiptKey{9}}
 	key, err := signed.NewKeyFile()
 	require.NoError(t, err)
 	signer, err := signed.ParseSigner(key)
@@ -160,12 +160,12 @@ func (b *bench) assemble() {
 		Clock: b.clock, Sealer: b.sealer, MaxTTL: maxTTL, LockDelay: lockDelay, Interval: 3 * time.Second,
 		Incarnation: ulid.Make().String(), Metrics: reg, Timeout: time.Minute,
 		Policies:  func(s scope.Scope) lease.Policy { return policies.Find(s).Policy },
-		Happened:  func(ev fold.Events) { b.core.Happened(ev) },
-		Committed: func(cmds []fold.Command, out fold.Outcome) { b.core.Committed(cmds, out) },
+		Happened:  func(ev decide.Events) { b.core.Happened(ev) },
+		Committed: func(cmds []decide.Command, out decide.Outcome) { b.core.Committed(cmds, out) },
 	})
-	connected := roster.New(time.Minute, reg)
+	connected := connections.New(time.Minute, reg)
 	b.core = coordinator.New(coordinator.Config{
-		Store: b.store, Engine: b.engine, Roster: connected, Moved: func(m []fold.Moved) { connected.Nudge(m) }, Sealer: b.sealer, Clock: b.clock, Log: zap.NewNop(), Metrics: reg,
+		Store: b.store, Engine: b.engine, Roster: connected, Moved: func(m []decide.Moved) { connected.Nudge(m) }, Sealer: b.sealer, Clock: b.clock, Log: zap.NewNop(), Metrics: reg,
 		Policies: fixed{policies},
 		MaxTTL:   maxTTL, LockDelay: lockDelay, SweepGrace: ttl,
 		Retention: store.Retention{Commands: 24 * time.Hour, Ended: 48 * time.Hour, Audit: 96 * time.Hour},
@@ -173,7 +173,7 @@ func (b *bench) assemble() {
 	})
 	require.NoError(t, b.engine.Start(t.Context()))
 	t.Cleanup(b.engine.Close)
-	b.forNodes, b.forPeople, b.chores = nodes.New(b.core), people.New(b.core), sweeper.NewChores(b.core)
+	b.forNodes, b.forPeople, b.chores = nodes.New(b.core), operator.New(b.core), sweeper.NewChores(b.core)
 	b.serveNodes(connected)
 	b.servePeople()
 }
@@ -191,7 +191,7 @@ func listen(t *testing.T) net.Listener {
 	return l
 }
 
-func (b *bench) serveNodes(nodes *roster.Roster) {
+func (b *bench) serveNodes(nodes *connections.Roster) {
 	sessions := &rpc.Sessions{Coordinator: b.forNodes, Roster: nodes, AuthorityID: b.sealer.Authority, LockDelay: lockDelay, Log: zap.NewNop(), Notary: b.notary}
 	b.server = rpc.NewNodeServer(identity.ServerTLS(b.cert(), b.ca.Pool(), true), b.ca.TrustDomain(), tunnel.Options{HandshakeTimeout: time.Minute}, sessions, b.registry, zap.NewNop())
 	b.listener = listen(b.t)

@@ -8,10 +8,10 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
-	"github.com/forgeyard/concurrency/authority/internal/domainmap"
-	"github.com/forgeyard/concurrency/authority/internal/sitelink"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 	"github.com/forgeyard/concurrency/authority/internal/sites"
+	"github.com/forgeyard/concurrency/authority/internal/sites/transport"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/wire"
@@ -21,8 +21,8 @@ import (
 type Sites struct {
 	pb.UnsafeSiteServiceServer
 	Service     *sites.Service
-	Link        *sitelink.Link
-	Coordinator *people.Coordinator // for the time of the store
+	Link        *transport.Link
+	Coordinator *operator.Coordinator // for the time of the store
 }
 
 // forCaller runs a use case for the person in the context, and translates its error.
@@ -32,7 +32,7 @@ func forCaller[R any](ctx context.Context, use func(access.Person) (*R, error)) 
 		return nil, toStatus(err)
 	}
 	answer, err := use(p)
-	if errors.Is(err, domainmap.ErrWaits) {
+	if errors.Is(err, domaincache.ErrWaits) {
 		return nil, siteWaits(err)
 	}
 	if err != nil {

@@ -13,8 +13,8 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
-	"github.com/forgeyard/concurrency/authority/internal/fold"
-	"github.com/forgeyard/concurrency/authority/internal/roster"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -135,12 +135,12 @@ func (s *stream) write() error {
 
 // pushing is the connection of a sidecar that takes news on its stream.
 type pushing struct {
-	roster.Remote
+	connections.Remote
 	stream *stream
 }
 
-// Push implements roster.Pusher.
-func (p pushing) Push(m fold.Moved) bool {
+// Push implements connections.Pusher.
+func (p pushing) Push(m decide.Moved) bool {
 	news, now := &pb.News{Session: m.Session, Version: wire.ToVersion(m.Version)}, p.stream.service.Coordinator.StoreNow()
 	for _, a := range m.Grants {
 		news.Grants = append(news.Grants, wire.ToAnswer(a, false, now))

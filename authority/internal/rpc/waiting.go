@@ -8,7 +8,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/wire"
 )
@@ -28,7 +28,7 @@ func (s *People) ListWaiters(ctx context.Context, r *pb.ListWaitersRequest) (*pb
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	list, err := s.Coordinator.Waiters(ctx, p, people.WaiterQuery{
+	list, err := s.Coordinator.Waiters(ctx, p, operator.WaiterQuery{
 		Scope: r.GetScope(), Tenant: r.GetTenant(), Node: r.GetNode(), State: r.GetState(), Holder: r.GetHolder(), Search: r.GetQ(),
 		Ended: r.GetEnded(), Page: pageOf(r),
 	})
@@ -53,7 +53,7 @@ func toPlace(p coordinator.Place, now time.Time) *pb.Waiting {
 		Request: w.ID, State: string(w.State), Reason: string(w.Reason), Detail: w.Detail, Parked: w.Parked, ParkedReason: string(w.ParkedFor), Mode: string(w.Mode),
 		Priority: int32(w.Priority), Since: wire.ToTime(w.EnqueuedAt), Holder: wire.ToHolder(w.Holder), Node: w.Node, Lineage: w.Lineage,
 		WaitRemaining: durationpb.New(max(w.WaitUntil.Sub(now), 0)), Position: int32(p.Position),
-		HeldBy: wire.ToSummary(p.HeldBy), Scopes: people.ScopesOf(p), Origin: wire.ToOrigin(w.Origin), Site: w.Site,
+		HeldBy: wire.ToSummary(p.HeldBy), Scopes: operator.ScopesOf(p), Origin: wire.ToOrigin(w.Origin), Site: w.Site,
 	}
 	if p.Usual > 0 {
 		out.UsualDuration = durationpb.New(p.Usual)

@@ -2,7 +2,7 @@ package sites
 
 import (
 	"github.com/forgeyard/concurrency/authority/internal/access"
-	"github.com/forgeyard/concurrency/authority/internal/domainmap"
+	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
@@ -54,7 +54,7 @@ func (s *Service) servesNot(p access.Person) string {
 	case err == nil:
 		return ""
 	case p.MayOn(access.Read, access.AllTenants) != nil:
-		return domainmap.ErrWaits.Error()
+		return domaincache.ErrWaits.Error()
 	}
 	return err.Error()
 }

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -63,11 +63,11 @@ func (s *Service) dropReservations(ctx context.Context, m *domain.Map, w domain.
 	if err != nil {
 		return err
 	}
-	var commands []fold.Command
+	var commands []decide.Command
 	for _, r := range reserved {
 		on, _ := scope.Parse(r.On) // it was stored
 		why := fmt.Sprintf("dropped for the handover of %s to site %s: %s", w.Pattern, w.Site, w.Why)
-		commands = append(commands, fold.Command{Action: fold.Unreserve(on, lease.PromiseRequest{Seen: r, Actor: w.By, Why: why})})
+		commands = append(commands, decide.Command{Action: decide.Unreserve(on, lease.PromiseRequest{Seen: r, Actor: w.By, Why: why})})
 	}
 	return s.runAll(ctx, commands)
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -65,7 +65,7 @@ func (s *Service) Overlap(ctx context.Context, p access.Person, text string, sin
 			return lost && (l.State != lease.Ended || l.EndedAt.After(at))
 		}
 	}
-	if err := s.addLeases(ctx, &out, pattern, people.ViewOf(p), counts); err != nil {
+	if err := s.addLeases(ctx, &out, pattern, operator.ViewOf(p), counts); err != nil {
 		return Overlap{}, err
 	}
 	return out, s.addEffects(ctx, &out)
@@ -94,7 +94,7 @@ func firstLoss(m *domain.Map, p domain.Pattern) (first time.Time, err error) {
 	return first, err
 }
 
-func (s *Service) addLeases(ctx context.Context, to *Overlap, p domain.Pattern, view people.View, counts func(lease.Lease) bool) error {
+func (s *Service) addLeases(ctx context.Context, to *Overlap, p domain.Pattern, view operator.View, counts func(lease.Lease) bool) error {
 	f := store.LeaseFilter{Scopes: selection(p), Ended: true, AliveAfter: to.Since, Limit: 5 * MaxOverlapLeases}
 	for {
 		page, err := s.replica.Store.Leases(ctx, f)

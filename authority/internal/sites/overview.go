@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
-	"github.com/forgeyard/concurrency/authority/internal/domainmap"
+	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 	"github.com/forgeyard/concurrency/shared/domain"
 )
 
@@ -92,7 +92,7 @@ func (s *Service) Overview(ctx context.Context, p access.Person) (Overview, erro
 // missedQuestions is how many questions in a row a site may miss before it counts as silent.
 const missedQuestions = 3
 
-func (s *Service) site(r domainmap.Records, peer domain.Peer, admin bool) Site {
+func (s *Service) site(r domaincache.Records, peer domain.Peer, admin bool) Site {
 	out := Site{Name: peer.Name, Address: peer.Address, Code: Code(peer.Credentials), HeardAt: r.Heard[peer.Name]}
 	out.Silent = out.HeardAt.IsZero() || r.Now.Sub(out.HeardAt) > missedQuestions*askAtLeast
 	out.Partner = r.State.SharedWith(peer.Name) > 0
@@ -133,7 +133,7 @@ func (s *Service) domain(ctx context.Context, p access.Person, pattern domain.Pa
 	return out, nil
 }
 
-func (s *Service) describe(r domainmap.Records, row domain.Row) Domain {
+func (s *Service) describe(r domaincache.Records, row domain.Row) Domain {
 	owner, _ := r.State.Peer(row.Site)
 	d := Domain{Row: row, Address: owner.Address}
 	if row.Site == r.State.Site {
@@ -159,7 +159,7 @@ func otherState(r domain.Row) (Condition, string) {
 	return Elsewhere, "ok"
 }
 
-func ownState(records domainmap.Records, r domain.Row) (Condition, string) {
+func ownState(records domaincache.Records, r domain.Row) (Condition, string) {
 	switch waits := records.State.Waits(r); {
 	case !r.Serves(r.Site):
 		return Unconfirmed, waits

@@ -8,7 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/forgeyard/concurrency/authority/internal/domainmap"
+	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 	"github.com/forgeyard/concurrency/shared/domain"
 )
 
@@ -72,7 +72,7 @@ func (s *Service) repeat(ctx context.Context, what string, woken <-chan struct{}
 		bounded, cancel := context.WithTimeout(ctx, roundTimeout)
 		err := round(bounded)
 		cancel()
-		if err != nil && !failed && ctx.Err() == nil && !errors.Is(err, domainmap.ErrWaits) {
+		if err != nil && !failed && ctx.Err() == nil && !errors.Is(err, domaincache.ErrWaits) {
 			s.log.Warn(what, zap.Error(err))
 		}
 		failed = err != nil

@@ -11,7 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
-	"github.com/forgeyard/concurrency/authority/internal/domainmap"
+	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -37,7 +37,7 @@ type Service struct {
 	cfg     Config
 	core    *coordinator.Core
 	replica coordinator.Config
-	cache   *domainmap.Cache
+	cache   *domaincache.Cache
 	log     *zap.Logger
 	metrics *metrics
 
@@ -82,7 +82,7 @@ func (s *Service) isNamed(stored string) error {
 }
 
 // records reads the state of the history that the engine knows.
-func (s *Service) records(ctx context.Context) (domainmap.Records, error) {
+func (s *Service) records(ctx context.Context) (domaincache.Records, error) {
 	r, err := s.cache.Read(ctx)
 	h := s.replica.Engine.History()
 	if errors.Is(err, store.ErrBehind) || (err == nil && (r.Generation != h.Generation || r.Identity != h.Identity)) {
@@ -93,19 +93,19 @@ func (s *Service) records(ctx context.Context) (domainmap.Records, error) {
 
 // read returns a state that may be decided on. The replica is in before the read, so the state has
 // every time that the site came back (S4).
-func (s *Service) read(ctx context.Context) (domainmap.Records, error) {
+func (s *Service) read(ctx context.Context) (domaincache.Records, error) {
 	if s.cfg.Name == "" {
-		return domainmap.Records{}, domain.Refuse(domain.NoSites, "this authority is no site; set site.name and site.key_file in its configuration")
+		return domaincache.Records{}, domain.Refuse(domain.NoSites, "this authority is no site; set site.name and site.key_file in its configuration")
 	}
 	in := s.cache.Presence().In(s.replica.Clock.Boot())
 	r, err := s.records(ctx)
 	if err == nil && (!in || r.Stale()) {
-		err = fmt.Errorf("%w: this replica of %s does not know yet whether its site was down", domainmap.ErrWaits, s.cfg.Name)
+		err = fmt.Errorf("%w: this replica of %s does not know yet whether its site was down", domaincache.ErrWaits, s.cfg.Name)
 	}
 	return r, err
 }
 
-func (s *Service) facts(r domainmap.Records) domain.Facts {
+func (s *Service) facts(r domaincache.Records) domain.Facts {
 	return domain.Facts{
 		Now: r.Now.UTC(), Nonce: s.replica.NewID(), Generation: r.Generation, CutAt: r.CutAt, Pausing: r.Pausing,
 		Silence: max(r.Longest, s.replica.MaxTTL+s.replica.Policies.LongestDelay()),
@@ -121,7 +121,7 @@ const attempts = 5
 // change runs a rule on the present state, and stores the result.
 func (s *Service) change(ctx context.Context, decide rule) (state domain.State, err error) {
 	for range attempts {
-		var r domainmap.Records
+		var r domaincache.Records
 		if r, err = s.read(ctx); err == nil {
 			state, err = s.apply(ctx, r, decide)
 		}
@@ -133,7 +133,7 @@ func (s *Service) change(ctx context.Context, decide rule) (state domain.State, 
 }
 
 // apply runs a rule on a state that was read. It fails with store.ErrConflict if that has changed since.
-func (s *Service) apply(ctx context.Context, r domainmap.Records, decide rule) (domain.State, error) {
+func (s *Service) apply(ctx context.Context, r domaincache.Records, decide rule) (domain.State, error) {
 	f := s.facts(r)
 	ch, err := decide(r.State, f)
 	if err != nil {
@@ -150,7 +150,7 @@ func (s *Service) apply(ctx context.Context, r domainmap.Records, decide rule) (
 	return ch.State, nil
 }
 
-func (s *Service) save(ctx context.Context, r domainmap.Records, f domain.Facts, ch domain.Change) error {
+func (s *Service) save(ctx context.Context, r domaincache.Records, f domain.Facts, ch domain.Change) error {
 	c := store.SiteChange{Read: r.Standing, Version: f.Nonce, State: ch.State}
 	for _, e := range ch.Events {
 		c.Audit = append(c.Audit, auditLine(f.Now, e))

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
-	"github.com/forgeyard/concurrency/authority/internal/domainmap"
+	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/policy"
@@ -127,7 +127,7 @@ func (s *Service) Warnings(ctx context.Context, p access.Person) ([]Warning, err
 }
 
 // surveyPartners returns the reports of the other sites of these rows. That of a silent one is nil.
-func (s *Service) surveyPartners(ctx context.Context, r domainmap.Records, rows []domain.Row) map[string]*Report {
+func (s *Service) surveyPartners(ctx context.Context, r domaincache.Records, rows []domain.Row) map[string]*Report {
 	asked := map[string][]string{}
 	for _, row := range rows {
 		site := row.Partner(r.State.Site)

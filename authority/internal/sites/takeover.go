@@ -8,7 +8,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
-	"github.com/forgeyard/concurrency/authority/internal/domainmap"
+	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 	"github.com/forgeyard/concurrency/shared/domain"
 )
 
@@ -79,7 +79,7 @@ func missed(site string, rows []domain.Row) []string {
 }
 
 // areDown checks the word of the person as far as this site can.
-func (s *Service) areDown(ctx context.Context, r domainmap.Records, names []string, t TakeOver) error {
+func (s *Service) areDown(ctx context.Context, r domaincache.Records, names []string, t TakeOver) error {
 	if t.DownSince.IsZero() {
 		return &input.Error{Field: "down_since", Problem: "must say since when no replica of the other site has reached its database"}
 	}

@@ -8,7 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/forgeyard/concurrency/authority/internal/domainmap"
+	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/domain"
 )
@@ -122,7 +122,7 @@ func (s *Service) Talk(ctx context.Context, site string) {
 		return
 	}
 	s.metrics.questions.WithLabelValues("failed").Inc()
-	if s.talks.end(site, err.Error(), nil) == "" && !errors.Is(err, domainmap.ErrWaits) && ctx.Err() != context.Canceled {
+	if s.talks.end(site, err.Error(), nil) == "" && !errors.Is(err, domaincache.ErrWaits) && ctx.Err() != context.Canceled {
 		s.log.Warn("a site does not answer", zap.String("site", site), zap.Error(err))
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/domain"
@@ -118,9 +118,9 @@ func (t *tending) clear(ctx context.Context, r domain.Row) error {
 		return nil
 	}
 	closed, err := t.closedIn(ctx, t.domains, r.Pattern)
-	commands := make([]fold.Command, len(closed))
+	commands := make([]decide.Command, len(closed))
 	for i, rec := range closed {
-		commands[i].Action = fold.Vacate(rec.Scope)
+		commands[i].Action = decide.Vacate(rec.Scope)
 	}
 	for _, reply := range t.replica.Engine.DoAll(ctx, commands) {
 		if reply.Err != nil {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
-	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -48,7 +48,7 @@ func (s *Service) unpack(ctx context.Context, state, after domain.State, now tim
 }
 
 // runAll fails with store.ErrConflict if a command was refused, because its records have changed.
-func (s *Service) runAll(ctx context.Context, commands []fold.Command) error {
+func (s *Service) runAll(ctx context.Context, commands []decide.Command) error {
 	for chunk := range slices.Chunk(commands, commandsAtOnce) {
 		for _, reply := range s.replica.Engine.DoAll(ctx, chunk) {
 			if reply.Err != nil {
@@ -70,9 +70,9 @@ type arrival struct {
 }
 
 // commands makes the promises and ordinals of the domain those of its luggage. What is added comes first.
-func (v arrival) commands(l Luggage, alive []reservation.Reservation) ([]fold.Command, error) {
+func (v arrival) commands(l Luggage, alive []reservation.Reservation) ([]decide.Command, error) {
 	missing, outdated := v.compare(l.Closings, alive)
-	var out []fold.Command
+	var out []decide.Command
 	var malformed error
 	add := func(on string, kind reservation.Kind, p lease.Parcel) {
 		var sc scope.Scope
@@ -83,7 +83,7 @@ func (v arrival) commands(l Luggage, alive []reservation.Reservation) ([]fold.Co
 			malformed = domain.Refuse(domain.NotNow, "the answer has %.300q, which is not in the domain %s", on, v.row.Pattern)
 		}
 		p.Domain, p.Nonce, p.From = v.row.Pattern, v.row.Nonce, v.from
-		out = append(out, fold.Command{Action: fold.Unpack(sc, p)})
+		out = append(out, decide.Command{Action: decide.Unpack(sc, p)})
 	}
 	for _, r := range missing {
 		add(r.On, r.Kind, lease.Parcel{Add: []reservation.Reservation{v.renamed(r)}})

@@ -9,8 +9,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
-	"github.com/forgeyard/concurrency/authority/internal/fold"
-	"github.com/forgeyard/concurrency/authority/internal/roster"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -96,7 +96,7 @@ func (c *Chores) dropRefused(ctx context.Context) error {
 		return fmt.Errorf("list refused nodes: %w", err)
 	}
 	for _, n := range refused {
-		c.cfg.Roster.Drop(roster.Node{Name: n.Name, Tenants: n.Tenants})
+		c.cfg.Roster.Drop(connections.Node{Name: n.Name, Tenants: n.Tenants})
 	}
 	return nil
 }
@@ -113,7 +113,7 @@ func (c *Chores) settleFreezes(ctx context.Context) error {
 		if r.At(now).State == r.State {
 			continue
 		}
-		if _, err := c.cfg.Engine.Do(ctx, fold.Command{Action: fold.SettleFreeze(r.ID)}); err != nil {
+		if _, err := c.cfg.Engine.Do(ctx, decide.Command{Action: decide.SettleFreeze(r.ID)}); err != nil {
 			return fmt.Errorf("settle freeze %s: %w", r.ID, err)
 		}
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
-	"github.com/forgeyard/concurrency/authority/internal/fold"
-	"github.com/forgeyard/concurrency/authority/internal/roster"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -41,7 +41,7 @@ func (c *Chores) CollectReports(ctx context.Context) error {
 	}
 	ask := c.toAsk(all, closed)
 	asked := c.cfg.Engine.StoreNow()
-	reports, _ := c.cfg.Roster.Inspect(ctx, ask, roster.Question{Effects: true, Left: true, Limit: input.MaxEffects})
+	reports, _ := c.cfg.Roster.Inspect(ctx, ask, connections.Question{Effects: true, Left: true, Limit: input.MaxEffects})
 	for _, r := range reports {
 		if err := c.takeReport(ctx, r, asked); err != nil {
 			c.cfg.Log.Warn("store what a node has left", zap.String("node", r.Node), zap.Error(err))
@@ -64,13 +64,13 @@ type cutOfTenant struct {
 func cutOf(r lease.Record) cutOfTenant { return cutOfTenant{r.Scope.Tenant(), r.ForgottenAt} }
 
 // toAsk lists the nodes of this replica that must still report on one of the scopes.
-func (c *Chores) toAsk(all []coordinator.Reporter, closed []lease.Record) []roster.Node {
-	var out []roster.Node
+func (c *Chores) toAsk(all []coordinator.Reporter, closed []lease.Record) []connections.Node {
+	var out []connections.Node
 	seen := map[string]bool{}
 	last := byTenant(closed)
 	for _, tenant := range slices.Sorted(maps.Keys(last)) {
 		for _, w := range coordinator.Awaited(all, last[tenant], c.core.Longest()) {
-			who := roster.Node{Name: w.Node, Tenants: w.Tenants}
+			who := connections.Node{Name: w.Node, Tenants: w.Tenants}
 			if !seen[w.ID] && w.End == lease.SessionOpen && c.cfg.Roster.Connected(who) {
 				out = append(out, who)
 			}
@@ -94,7 +94,7 @@ func byTenant(closed []lease.Record) map[string]lease.Record {
 
 // takeReport stores what one node has left. Only a complete report is final, and none during a
 // time pause: a holder that the store has forgotten may still act.
-func (c *Chores) takeReport(ctx context.Context, r roster.Report, asked time.Time) error {
+func (c *Chores) takeReport(ctx context.Context, r connections.Report, asked time.Time) error {
 	left := map[string][]effect.Effect{}
 	for _, e := range r.Effects {
 		if access.NodeOf(r.Tenants, e.Scope.Tenant()) {
@@ -127,7 +127,7 @@ func (c *Chores) restoreLease(ctx context.Context, node string, left []effect.Ef
 	if slices.ContainsFunc(stored, func(l lease.Lease) bool { return l.ID == of.Lease }) {
 		return nil // its node accounts for it
 	}
-	a, _, err := c.core.Do(ctx, fold.Command{Action: fold.RestoreLease(of.Scope, lease.LostLease{Node: node, Lease: of.Lease, Epoch: of.Epoch, Left: left})})
+	a, _, err := c.core.Do(ctx, decide.Command{Action: decide.RestoreLease(of.Scope, lease.LostLease{Node: node, Lease: of.Lease, Epoch: of.Epoch, Left: left})})
 	if err == nil && a.Code != lease.AlreadyEnded {
 		c.cfg.Log.Warn("a node has effects without an outcome under a lease that the store had lost", zap.Stringer("scope", of.Scope),
 			zap.String("node", node), zap.Stringer("epoch", of.Epoch), zap.Int("effects", len(left)), zap.String("state", string(a.Code)))
@@ -165,9 +165,9 @@ func (c *Chores) reopenSettled(ctx context.Context, closed []lease.Record, since
 
 // reopen opens scopes, and serves their queues. It returns the first error.
 func (c *Chores) reopen(ctx context.Context, settled []lease.Record) (err error) {
-	commands := make([]fold.Command, len(settled))
+	commands := make([]decide.Command, len(settled))
 	for i, r := range settled {
-		commands[i].Action = fold.ReopenAfterCut(r)
+		commands[i].Action = decide.ReopenAfterCut(r)
 	}
 	var opened []scope.Scope
 	for i, reply := range c.cfg.Engine.DoAll(ctx, commands) {

@@ -8,7 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
@@ -31,6 +31,6 @@ func (c *Chores) breakRings(ctx context.Context) error {
 	detail := "each of these waits for the next: " + strings.Join(append(ring, ring[0]), " -> ")
 	c.cfg.Log.Warn("deadlock between waiters: the youngest request is refused", zap.String("request", youngest.ID),
 		zap.String("node", youngest.Node), zap.Strings("ring", ring))
-	_, err = c.cfg.Engine.Do(ctx, fold.Command{Action: fold.Refuse(youngest, lease.Deadlock, detail)})
+	_, err = c.cfg.Engine.Do(ctx, decide.Command{Action: decide.Refuse(youngest, lease.Deadlock, detail)})
 	return err
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/inmemory"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/replica/replicatest"
 	"github.com/forgeyard/concurrency/authority/internal/sweeper"
 	"github.com/forgeyard/concurrency/authority/store"
@@ -87,7 +87,7 @@ func TestFC51_TheNodeOfAJobStaysWhileAScopeWaitsForItsReport(t *testing.T) {
 	require.Len(t, open, 2, "an ended session is deleted some day, and the scope would open without its report")
 
 	for _, name := range []string{"killed", "stopped"} {
-		_, err := f.People.RemoveNode(ctx, replicatest.Admin(), people.NodeDecision{Node: name, Reason: "the pod is gone"})
+		_, err := f.People.RemoveNode(ctx, replicatest.Admin(), operator.NodeDecision{Node: name, Reason: "the pod is gone"})
 		require.NoError(t, err)
 	}
 	later := f.join("later", true)

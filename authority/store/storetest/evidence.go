@@ -9,7 +9,7 @@ import (
 	"github.com/oklog/ulid/v2"
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -218,7 +218,7 @@ func secondCut(t *testing.T, b *Bench) {
 		_, err := b.Store.Enlist(t.Context(), store.Incarnation{
 			ID: "I1", Live: time.Minute, Recover: "a test",
 			Forget: func(ld store.Loaded, why string) (store.Changes, error) {
-				return fold.Forget(facts(ld), ld, func(scope.Scope) lease.Policy { return reconciling() }, why)
+				return decide.Forget(facts(ld), ld, func(scope.Scope) lease.Policy { return reconciling() }, why)
 			},
 		})
 		require.NoError(t, err)
@@ -250,7 +250,7 @@ func recoveryForgets(t *testing.T, b *Bench) {
 		ID: "I1", Live: time.Minute, Recover: "a test",
 		Forget: func(ld store.Loaded, why string) (store.Changes, error) {
 			require.Contains(t, why, "a test")
-			return fold.Forget(facts(ld), ld, func(scope.Scope) lease.Policy { return reconciling() }, why)
+			return decide.Forget(facts(ld), ld, func(scope.Scope) lease.Policy { return reconciling() }, why)
 		},
 	})
 	require.NoError(t, err)

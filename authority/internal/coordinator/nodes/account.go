@@ -8,8 +8,8 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
-	"github.com/forgeyard/concurrency/authority/internal/fold"
-	"github.com/forgeyard/concurrency/authority/internal/roster"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -62,8 +62,8 @@ func (c *Coordinator) Account(ctx context.Context, caller Caller, r Ref, q lease
 		ids[i] = e.ID
 	}
 	return c.onScope(ctx, caller, r.Request, r.Scope, coordinator.Digest("account", []any{r.Session, r.Scope, r.Lease, r.Epoch, q.Unknown, ids}),
-		func(s scope.Scope) fold.Action {
-			return fold.Account(s, lease.AccountRequest{
+		func(s scope.Scope) decide.Action {
+			return decide.Account(s, lease.AccountRequest{
 				Session: r.Session, Nonce: r.Nonce, Lease: r.Lease, Epoch: r.Epoch, Quiescence: q,
 			})
 		})
@@ -81,7 +81,7 @@ func (c *Coordinator) Resolve(ctx context.Context, caller Caller, r Ref, found c
 			return lease.Answer{}, false, err
 		}
 	}
-	return c.onScope(ctx, caller, r.Request, r.Scope, sum, func(s scope.Scope) fold.Action { return fold.Resolve(s, said) })
+	return c.onScope(ctx, caller, r.Request, r.Scope, sum, func(s scope.Scope) decide.Action { return decide.Resolve(s, said) })
 }
 
 // Evidence is what a node's controller needs to reconcile a scope.
@@ -122,7 +122,7 @@ func (c *Coordinator) blockedWhere(ctx context.Context, caller Caller, purpose l
 	wants := func(s scope.Scope) bool {
 		return of(s) && access.NodeMay(caller.Node, caller.Tenants, s) == nil && c.cfg.NodeGrants.MayAcquire(caller.Node, s) == nil
 	}
-	c.core.Interested(roster.Node{Name: caller.Node, Tenants: caller.Tenants}, purpose, wants)
+	c.core.Interested(connections.Node{Name: caller.Node, Tenants: caller.Tenants}, purpose, wants)
 	var tenants []string
 	for _, tenant := range caller.Tenants {
 		tenants = append(tenants, tenant+"/*")

@@ -11,7 +11,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
-	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/policy"
@@ -95,9 +95,9 @@ func (c *Coordinator) PlanAcquire(caller Caller, r Acquisition) Plan {
 		return answered(coordinator.RefuseCommand(err))
 	}
 	if unfit != nil { // answered as a command: a repeat gets its first answer, whatever the policies say by then (I7)
-		return Plan{command: &fold.Command{Command: id, Action: fold.Unfit(w, unfit.Error())}}
+		return Plan{command: &decide.Command{Command: id, Action: decide.Unfit(w, unfit.Error())}}
 	}
-	s := fold.Submission{Waiter: w, Nonce: r.Nonce, Wait: wait, Waited: min(r.Waited, lease.MaxWait), Patient: r.Patient}
+	s := decide.Submission{Waiter: w, Nonce: r.Nonce, Wait: wait, Waited: min(r.Waited, lease.MaxWait), Patient: r.Patient}
 	if s.GivesUp, err = givesUp(r.GivesUp); err != nil {
 		return failed(err)
 	}
@@ -108,14 +108,14 @@ func (c *Coordinator) PlanAcquire(caller Caller, r Acquisition) Plan {
 	return p
 }
 
-func givesUp(all []GiveUp) ([]fold.GiveUp, error) {
-	var out []fold.GiveUp
+func givesUp(all []GiveUp) ([]decide.GiveUp, error) {
+	var out []decide.GiveUp
 	for i, g := range all {
 		sc, err := input.Scope(fmt.Sprintf("gives_up[%d].scope", i), g.Scope)
 		if err != nil {
 			return nil, err
 		}
-		out = append(out, fold.GiveUp{Scope: sc, ReleaseRequest: lease.ReleaseRequest{
+		out = append(out, decide.GiveUp{Scope: sc, ReleaseRequest: lease.ReleaseRequest{
 			Ref: g.lease(), Why: lease.Released, Quiescence: g.Quiescence, Succeeded: g.Succeeded,
 		}})
 	}
@@ -229,5 +229,5 @@ func (c *Coordinator) Cancel(ctx context.Context, caller Caller, r Request, requ
 	if err != nil {
 		return coordinator.RefuseCommand(err)
 	}
-	return c.core.Do(ctx, fold.Command{Command: id, Action: fold.Cancel(scopes, r.Session, r.Nonce, request)})
+	return c.core.Do(ctx, decide.Command{Command: id, Action: decide.Cancel(scopes, r.Session, r.Nonce, request)})
 }

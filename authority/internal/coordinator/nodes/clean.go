@@ -7,7 +7,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
-	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -23,9 +23,9 @@ func (c *Coordinator) Cleaned(ctx context.Context, caller Caller, r Ref, e Endin
 		return lease.Answer{}, false, err
 	}
 	sum := coordinator.Digest("cleaned", e.digested(r.Session, r.Scope, r.Lease, r.Epoch, e.Quiescence.Unknown, e.Succeeded, failed))
-	return c.onScope(ctx, caller, r.Request, r.Scope, sum, func(s scope.Scope) fold.Action {
+	return c.onScope(ctx, caller, r.Request, r.Scope, sum, func(s scope.Scope) decide.Action {
 		release := lease.ReleaseRequest{Ref: r.lease(), Why: lease.Released, Quiescence: e.Quiescence, Succeeded: e.Succeeded}
-		return e.keeping(r, fold.Cleaned(s, lease.CleanedRequest{ReleaseRequest: release, Failed: failed}))
+		return e.keeping(r, decide.Cleaned(s, lease.CleanedRequest{ReleaseRequest: release, Failed: failed}))
 	})
 }
 

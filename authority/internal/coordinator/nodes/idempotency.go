@@ -7,7 +7,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
-	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 )
 
@@ -16,21 +16,21 @@ func (c *Coordinator) BeginKey(ctx context.Context, caller Caller, r idempotency
 	if err := input.ULID("attempt", r.Attempt); err != nil {
 		return idempotency.Answer{}, err
 	}
-	return c.onKey(ctx, caller, r.Name, fold.BeginKey(c.core.KeyPolicy(r.Name), r))
+	return c.onKey(ctx, caller, r.Name, decide.BeginKey(c.core.KeyPolicy(r.Name), r))
 }
 
 // CompleteKey tells how an attempt of a node ended.
 func (c *Coordinator) CompleteKey(ctx context.Context, caller Caller, r idempotency.CompleteRequest) (idempotency.Answer, error) {
-	return c.onKey(ctx, caller, r.Name, fold.CompleteKey(c.core.KeyPolicy(r.Name), r))
+	return c.onKey(ctx, caller, r.Name, decide.CompleteKey(c.core.KeyPolicy(r.Name), r))
 }
 
 // InspectKey tells a node what has become of a request.
 func (c *Coordinator) InspectKey(ctx context.Context, caller Caller, r idempotency.Caller) (idempotency.Answer, error) {
-	return c.onKey(ctx, caller, r.Name, fold.InspectKey(r))
+	return c.onKey(ctx, caller, r.Name, decide.InspectKey(r))
 }
 
 // onKey runs an action of a node within its tenants (I10).
-func (c *Coordinator) onKey(ctx context.Context, caller Caller, n idempotency.Name, action fold.Action) (idempotency.Answer, error) {
+func (c *Coordinator) onKey(ctx context.Context, caller Caller, n idempotency.Name, action decide.Action) (idempotency.Answer, error) {
 	if err := n.Check(); err != nil {
 		return idempotency.Answer{}, &input.Error{Field: "name", Value: input.Clip(n.String()), Problem: err.Error()}
 	}
@@ -40,6 +40,6 @@ func (c *Coordinator) onKey(ctx context.Context, caller Caller, n idempotency.Na
 			Detail: fmt.Sprintf("node %s may not use tenant %q, only %s", caller.Node, n.Tenant, strings.Join(caller.Tenants, ", ")),
 		}, nil
 	}
-	r, err := c.cfg.Engine.Do(ctx, fold.Command{Action: action})
+	r, err := c.cfg.Engine.Do(ctx, decide.Command{Action: action})
 	return r.Key, err
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
-	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/policy"
@@ -67,11 +67,11 @@ func (e Ending) digested(fields ...any) []any {
 }
 
 // keeping adds the keep to a release, if it asks for one. The keep gets the id of the command.
-func (e Ending) keeping(r Ref, release fold.Action) fold.Action {
+func (e Ending) keeping(r Ref, release decide.Action) decide.Action {
 	if e.KeepFor == 0 {
 		return release
 	}
-	return fold.Keeping(release, lease.KeepRequest{LeaseID: r.CommandID, For: e.KeepFor})
+	return decide.Keeping(release, lease.KeepRequest{LeaseID: r.CommandID, For: e.KeepFor})
 }
 
 // GiveBack ends the keeps of a pipeline on a scope of the caller's tenants.
@@ -79,8 +79,8 @@ func (c *Coordinator) GiveBack(ctx context.Context, caller Caller, r Request, te
 	if err := input.Name("lineage", lineage); err != nil {
 		return lease.Answer{}, false, err
 	}
-	return c.onScope(ctx, caller, r, text, coordinator.Digest("give-back", []any{r.Session, text, lineage}), func(s scope.Scope) fold.Action {
-		return fold.GiveBack(s, lease.GiveBackRequest{Session: r.Session, Nonce: r.Nonce, Lineage: lineage})
+	return c.onScope(ctx, caller, r, text, coordinator.Digest("give-back", []any{r.Session, text, lineage}), func(s scope.Scope) decide.Action {
+		return decide.GiveBack(s, lease.GiveBackRequest{Session: r.Session, Nonce: r.Nonce, Lineage: lineage})
 	})
 }
 

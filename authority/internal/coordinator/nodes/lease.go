@@ -8,7 +8,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
-	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -45,7 +45,7 @@ func (c *Coordinator) Claim(ctx context.Context, caller Caller, r Ref) (lease.An
 // PlanClaim prepares Claim.
 func (c *Coordinator) PlanClaim(caller Caller, r Ref) Plan {
 	return c.planOnScope(caller, r.Request, r.Scope, coordinator.Digest("claim", []any{r.Session, r.Scope, r.Lease, r.Epoch}),
-		func(s scope.Scope) fold.Action { return fold.Claim(s, r.lease()) })
+		func(s scope.Scope) decide.Action { return decide.Claim(s, r.lease()) })
 }
 
 // Renew moves the lease's own limit to extend from now.
@@ -54,7 +54,7 @@ func (c *Coordinator) Renew(ctx context.Context, caller Caller, r Ref, extend ti
 		return lease.Answer{}, false, &input.Error{Field: "extend", Value: extend.String(), Problem: "must be above 0"}
 	}
 	return c.onScope(ctx, caller, r.Request, r.Scope, coordinator.Digest("renew", []any{r.Session, r.Scope, r.Lease, r.Epoch, extend}),
-		func(s scope.Scope) fold.Action { return fold.Renew(s, r.lease(), extend) })
+		func(s scope.Scope) decide.Action { return decide.Renew(s, r.lease(), extend) })
 }
 
 // Ending is how a holder ends a lease.
@@ -85,24 +85,24 @@ func (c *Coordinator) PlanRelease(caller Caller, r Ref, e Ending) Plan {
 		}
 	}
 	sum := coordinator.Digest("release", e.digested(r.Session, r.Scope, r.Lease, r.Epoch, e.Why, e.Quiescence.Unknown, e.Succeeded, e.HandOnTo))
-	return c.planOnScope(caller, r.Request, r.Scope, sum, func(s scope.Scope) fold.Action {
+	return c.planOnScope(caller, r.Request, r.Scope, sum, func(s scope.Scope) decide.Action {
 		release := lease.ReleaseRequest{Ref: r.lease(), Why: e.Why, Quiescence: e.Quiescence, Succeeded: e.Succeeded}
 		if e.HandOnTo != "" {
-			return fold.HandOn(s, release, e.HandOnTo)
+			return decide.HandOn(s, release, e.HandOnTo)
 		}
-		return e.keeping(r, fold.Release(s, release))
+		return e.keeping(r, decide.Release(s, release))
 	})
 }
 
 // onScope checks what all commands of a session on one scope have in common,
 // and runs the action.
 func (c *Coordinator) onScope(ctx context.Context, caller Caller, r Request, text string, sum [32]byte,
-	action func(scope.Scope) fold.Action,
+	action func(scope.Scope) decide.Action,
 ) (lease.Answer, bool, error) {
 	return c.Run(ctx, c.planOnScope(caller, r, text, sum, action))
 }
 
-func (c *Coordinator) planOnScope(caller Caller, r Request, text string, sum [32]byte, action func(scope.Scope) fold.Action) Plan {
+func (c *Coordinator) planOnScope(caller Caller, r Request, text string, sum [32]byte, action func(scope.Scope) decide.Action) Plan {
 	s, err := input.Scope("scope", text)
 	if err != nil {
 		return failed(err)
@@ -114,5 +114,5 @@ func (c *Coordinator) planOnScope(caller Caller, r Request, text string, sum [32
 	if err != nil {
 		return answered(coordinator.RefuseCommand(err))
 	}
-	return Plan{command: &fold.Command{Command: id, Action: action(s)}}
+	return Plan{command: &decide.Command{Command: id, Action: action(s)}}
 }

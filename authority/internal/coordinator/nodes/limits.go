@@ -3,15 +3,15 @@ package nodes
 import (
 	"go.uber.org/zap"
 
-	"github.com/forgeyard/concurrency/authority/internal/fold"
-	"github.com/forgeyard/concurrency/authority/internal/quota"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/quota"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
 // submit plans a request within the grants, quotas and rates of its node and tenants. Their
 // refusals are commands too, so that a repeat gets its first answer from any replica (I7).
-func (c *Coordinator) submit(caller Caller, id store.Command, s fold.Submission) Plan {
+func (c *Coordinator) submit(caller Caller, id store.Command, s decide.Submission) Plan {
 	for _, ask := range s.Waiter.Asks {
 		if denied := c.cfg.NodeGrants.MayAcquire(caller.Node, ask.Scope); denied != nil {
 			return c.deny(id, s, denied)
@@ -21,22 +21,22 @@ func (c *Coordinator) submit(caller Caller, id store.Command, s fold.Submission)
 	for _, g := range s.GivesUp {
 		r.GivesUp = append(r.GivesUp, g.Scope.Tenant())
 	}
-	ticket, cmd := c.cfg.Quotas.Admit(r), fold.Command{Command: id}
+	ticket, cmd := c.cfg.Quotas.Admit(r), decide.Command{Command: id}
 	switch {
 	case ticket.Refusal == nil:
-		cmd.Action = fold.Submit(s)
+		cmd.Action = decide.Submit(s)
 	case ticket.OnlyWaiting:
-		cmd.Action = fold.SubmitUnqueued(s, *ticket.Refusal)
+		cmd.Action = decide.SubmitUnqueued(s, *ticket.Refusal)
 	default:
-		cmd.Action = fold.Limit(s.Waiter, *ticket.Refusal)
+		cmd.Action = decide.Limit(s.Waiter, *ticket.Refusal)
 	}
 	return Plan{command: &cmd, after: func(a lease.Answer, replayed bool, err error) { c.cfg.Quotas.Settle(ticket, a, replayed, err) }}
 }
 
 // deny refuses a request for a scope that no grant of its node covers.
-func (c *Coordinator) deny(id store.Command, s fold.Submission, why error) Plan {
+func (c *Coordinator) deny(id store.Command, s decide.Submission, why error) Plan {
 	refusal := lease.Answer{Code: lease.Rejected, Reason: lease.NotAllowed, Detail: why.Error()}
-	return Plan{command: &fold.Command{Command: id, Action: fold.Limit(s.Waiter, refusal)}, after: func(a lease.Answer, replayed bool, _ error) {
+	return Plan{command: &decide.Command{Command: id, Action: decide.Limit(s.Waiter, refusal)}, after: func(a lease.Answer, replayed bool, _ error) {
 		if a.Reason == lease.NotAllowed && !replayed {
 			c.metrics.denied.Inc()
 			c.cfg.Log.Warn("request denied", zap.String("node", s.Waiter.Node), zap.Stringer("holder", s.Waiter.Holder), zap.String("reason", a.Detail))

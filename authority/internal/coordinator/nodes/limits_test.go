@@ -13,10 +13,10 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
-	"github.com/forgeyard/concurrency/authority/internal/fold"
-	"github.com/forgeyard/concurrency/authority/internal/quota"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/quota"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	"github.com/forgeyard/concurrency/authority/internal/replica"
-	"github.com/forgeyard/concurrency/authority/internal/roster"
 	"github.com/forgeyard/concurrency/authority/store/sqlite"
 	"github.com/forgeyard/concurrency/shared/clock/clocktest"
 	"github.com/forgeyard/concurrency/shared/epoch"
@@ -42,13 +42,13 @@ func newLimited(t *testing.T) *limited {
 	b := &limited{t: t, grants: &access.Nodes{}, quotas: quota.New(s, clock, zap.NewNop(), nil), caller: nodes.Caller{Node: "n1", Tenants: []string{"acme"}}}
 	reg := prometheus.NewRegistry()
 	e, core := replica.Assemble(replica.Config{Policies: replica.NewPolicies(policy.DefaultConfig(), timing), Retention: replica.DefaultRetention(), Core: coordinator.Config{
-		Store: s, Roster: roster.New(time.Minute, reg), Moved: func([]fold.Moved) {}, Clock: clock, Log: zap.NewNop(), Metrics: reg,
-		Sealer: fold.Sealer{Authority: "a", Key: epoch.ReceiptKey{1}}, Incarnation: newID(), NodeGrants: b.grants, Quotas: b.quotas,
+		Store: s, Roster: connections.New(time.Minute, reg), Moved: func([]decide.Moved) {}, Clock: clock, Log: zap.NewNop(), Metrics: reg,
+		Sealer: decide.Sealer{Authority: "a", Key: epoch.ReceiptKey{1}}, Incarnation: newID(), NodeGrants: b.grants, Quotas: b.quotas,
 	}})
 	require.NoError(t, e.Start(t.Context()))
 	t.Cleanup(e.Close)
 	b.Coordinator, b.session = nodes.New(core), newID()
-	_, err = e.Do(t.Context(), fold.Command{Action: fold.Register(lease.RegisterRequest{
+	_, err = e.Do(t.Context(), decide.Command{Action: decide.Register(lease.RegisterRequest{
 		Session: b.session, Node: "n1", Tenants: b.caller.Tenants, Nonce: "nonce", BootID: "boot", TTL: 15 * time.Second,
 	}, nil)})
 	require.NoError(t, err)

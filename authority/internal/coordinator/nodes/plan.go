@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/forgeyard/concurrency/authority/internal/engine"
-	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
@@ -12,7 +12,7 @@ import (
 // Plan is a request that was checked: a command for the engine, or its result without one. Give each
 // Plan to Run or Send, once.
 type Plan struct {
-	command *fold.Command
+	command *decide.Command
 	after   func(a lease.Answer, replayed bool, err error) // of the command; may be nil
 	ifKept  *waitqueue.Waiter                              // the request, if it demands a keep
 	answer  lease.Answer

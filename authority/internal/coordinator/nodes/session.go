@@ -9,7 +9,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
-	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -68,7 +68,7 @@ func (c *Coordinator) Register(ctx context.Context, caller Caller, r Registratio
 	if refusal, err := c.admit(ctx, caller, r); err != nil || refusal != "" {
 		return c.refuseNode(caller, refusal, err)
 	}
-	a, replayed, err := c.core.Do(ctx, fold.Command{Command: id, Action: fold.Register(lease.RegisterRequest{
+	a, replayed, err := c.core.Do(ctx, decide.Command{Command: id, Action: decide.Register(lease.RegisterRequest{
 		Session: c.cfg.NewID(), Node: caller.Node, Tenants: caller.Tenants,
 		Nonce: r.Nonce, BootID: r.BootID, LockFile: r.LockFile, TTL: r.TTL,
 		Resume: r.Resume, ResumeNonce: r.ResumeNonce,
@@ -102,8 +102,8 @@ func (c *Coordinator) checkRegistration(r Registration) error {
 }
 
 // verify turns receipts into witnesses; only the authority's own word counts.
-func (c *Coordinator) verify(caller Caller, receipts []Receipt) ([]fold.Witness, error) {
-	out := make([]fold.Witness, 0, len(receipts))
+func (c *Coordinator) verify(caller Caller, receipts []Receipt) ([]decide.Witness, error) {
+	out := make([]decide.Witness, 0, len(receipts))
 	for i, r := range receipts {
 		s, err := input.Scope(fmt.Sprintf("receipts[%d].scope", i), r.Scope)
 		if err != nil {
@@ -113,7 +113,7 @@ func (c *Coordinator) verify(caller Caller, receipts []Receipt) ([]fold.Witness,
 			return nil, fmt.Errorf("receipts[%d]: %s epoch %d was not sealed by authority %s for node %s",
 				i, s, r.Epoch, c.cfg.Sealer.Authority, caller.Node)
 		}
-		out = append(out, fold.Witness{Scope: s, Witness: lease.Witness{Epoch: r.Epoch, Node: caller.Node}})
+		out = append(out, decide.Witness{Scope: s, Witness: lease.Witness{Epoch: r.Epoch, Node: caller.Node}})
 	}
 	return out, nil
 }
@@ -146,7 +146,7 @@ func (c *Coordinator) outdate(ctx context.Context, b lease.Beat) error {
 	if c.cfg.Engine.Domains().Map() == nil {
 		return nil
 	}
-	_, _, err := c.core.Do(ctx, fold.Command{Action: fold.Outdate(b.Session, b.Nonce)})
+	_, _, err := c.core.Do(ctx, decide.Command{Action: decide.Outdate(b.Session, b.Nonce)})
 	return err
 }
 
@@ -157,7 +157,7 @@ func (c *Coordinator) Close(ctx context.Context, caller Caller, commandID, sessi
 	if err != nil {
 		return coordinator.RefuseCommand(err)
 	}
-	a, replayed, err := c.core.Do(ctx, fold.Command{Command: id, Action: fold.Close(session, nonce)})
+	a, replayed, err := c.core.Do(ctx, decide.Command{Command: id, Action: decide.Close(session, nonce)})
 	if err != nil || a.Code != lease.Done || replayed {
 		return a, replayed, err
 	}

@@ -15,12 +15,12 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
-	"github.com/forgeyard/concurrency/authority/internal/coordinator/people"
-	"github.com/forgeyard/concurrency/authority/internal/domainmap"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/engine"
-	"github.com/forgeyard/concurrency/authority/internal/fold"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	"github.com/forgeyard/concurrency/authority/internal/replica"
-	"github.com/forgeyard/concurrency/authority/internal/roster"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/postgres"
 	"github.com/forgeyard/concurrency/authority/store/sqlite"
@@ -74,7 +74,7 @@ type Config struct {
 	Version  uint64 // of the policies; 0: 1
 	Name     string // empty: replica-1
 	Software string
-	Memory   domainmap.Memory // of the domains
+	Memory   domaincache.Memory // of the domains
 }
 
 // Replica is a started engine with its use cases.
@@ -84,7 +84,7 @@ type Replica struct {
 	Engine   *engine.Engine
 	Core     *coordinator.Core
 	Nodes    *nodes.Coordinator
-	People   *people.Coordinator
+	People   *operator.Coordinator
 	Metrics  *prometheus.Registry
 	Logs     *observer.ObservedLogs
 
@@ -102,11 +102,11 @@ func Start(t testing.TB, c Config) *Replica {
 		c.Name = "replica-1"
 	}
 	r.Engine, r.Core = replica.Assemble(replica.Config{Policies: r.Policies, Retention: replica.DefaultRetention(), Memory: c.Memory, Core: coordinator.Config{
-		Store: c.Store, Clock: c.Clock, Roster: roster.New(time.Minute, r.Metrics), Moved: func([]fold.Moved) {}, Log: zap.New(logs), Metrics: r.Metrics,
-		Sealer:  fold.Sealer{Authority: "authority", Key: epoch.ReceiptKey{7}},
+		Store: c.Store, Clock: c.Clock, Roster: connections.New(time.Minute, r.Metrics), Moved: func([]decide.Moved) {}, Log: zap.New(logs), Metrics: r.Metrics,
+		Sealer:  decide.Sealer{Authority: "authority", Key: epoch.ReceiptKey{7}},
 		Replica: c.Name, Software: c.Software, Incarnation: ulid.Make().String(),
 	}})
-	r.Nodes, r.People = nodes.New(r.Core), people.New(r.Core)
+	r.Nodes, r.People = nodes.New(r.Core), operator.New(r.Core)
 	require.NoError(t, r.Engine.Start(t.Context()))
 	t.Cleanup(r.Engine.Close)
 	return r

@@ -1,0 +1,175 @@
+package chain
+
+import (
+	"bytes"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/store"
+)
+
+// The actions of the lines that a replica writes when links are gone that it has seen.
+const (
+	ActionTailRemoved = "audit-tail-removed" // the database shows no restore: a problem
+	ActionTailLost    = "audit-tail-lost"    // with a restore or a failover
+)
+
+// MaxProblems is how many problems a report names. It counts all.
+const MaxProblems = 20
+
+// lateAfter is how long after its time a line counts as chained late.
+const lateAfter = time.Minute
+
+// Kind is a kind of tampering.
+type Kind string
+
+// The kinds.
+const (
+	Changed      Kind = "changed" // or moved to another number
+	Deleted      Kind = "deleted"
+	Inserted     Kind = "inserted"
+	LinkChanged  Kind = "link-changed"
+	LinksDeleted Kind = "links-deleted"
+	TailRemoved  Kind = "tail-removed"
+)
+
+// Problem is one place at which the log differs from its chain.
+type Problem struct {
+	Kind   Kind
+	Line   int64  // the first line that it concerns
+	Detail string // a sentence for people
+}
+
+// Position is how far a walk has come, with its totals. It encodes as JSON.
+type Position struct {
+	Link    int64  // the last one that was checked
+	Through int64  // the last number of the last genuine link
+	Hash    []byte // of Link; nil unless it is genuine
+	Forged  bool   // a link after Through was not genuine
+	Totals
+}
+
+// Totals are the counts of a walk.
+type Totals struct {
+	Lines    int64     // that are as they were chained
+	Problems int64     // all that were found
+	Late     int64     // lines that were chained more than a minute after their time
+	LateAt   time.Time // when the last of them was chained
+	LostTail int64     // the last line that tells of a tail that a restore has lost; 0: none
+}
+
+// Start returns the position before the first link.
+func Start() Position { return Position{Link: math.MinInt64, Through: math.MinInt64} }
+
+// Lines returns the first line of the log with after < Seq <= through, if there is one.
+type Lines func(after, through int64) (store.AuditLine, bool)
+
+// Walk checks links in their order.
+type Walk struct {
+	Position
+	Found []Problem // the first MaxProblems since NewWalk
+
+	hasher *hasher
+	lapsed int64
+}
+
+// NewWalk continues at a position. Lines that are older than lapsed may be missing.
+func (k Key) NewWalk(from Position, lapsed time.Time) *Walk {
+	return &Walk{Position: from, hasher: k.hasher(), lapsed: lapsed.Unix()}
+}
+
+// Report adds a problem.
+func (w *Walk) Report(kind Kind, line int64, format string, args ...any) {
+	if w.Problems++; len(w.Found) < MaxProblems {
+		w.Found = append(w.Found, Problem{Kind: kind, Line: line, Detail: fmt.Sprintf(format, args...)})
+	}
+}
+
+// Check compares the next link with the lines that it covers.
+func (w *Walk) Check(l store.AuditLink, lines Lines) {
+	head, entries, genuine := w.hasher.open(l)
+	if !genuine {
+		w.Report(LinkChanged, w.firstUnchecked(), "link %d was changed, or made with another receipt key; its lines from %d on cannot be checked", l.Number, w.firstUnchecked())
+		w.Link, w.Hash, w.Forged = l.Number, nil, true
+		return
+	}
+	after := w.Through
+	if !w.follows(l, head) {
+		after = head.After
+	}
+	for e := (entry{seq: head.After, at: head.Sealed}); len(entries) > 0; after = e.seq {
+		e, entries = e.next(entries)
+		w.checkLine(e, head, w.reach(after, e.seq, lines))
+	}
+	if line := w.reach(after, l.Through, lines); line != nil { // a link without lines
+		w.inserted(*line)
+	}
+	w.Link, w.Through, w.Hash, w.Forged = l.Number, l.Through, l.Hash, false
+}
+
+func (w *Walk) firstUnchecked() int64 { return max(w.Through, 0) + 1 }
+
+// follows checks the step from the link before. It is false if the lines between the two cannot
+// be checked.
+func (w *Walk) follows(l store.AuditLink, head header) bool {
+	next := max(w.Link, 0) + 1
+	switch {
+	case l.Number > next && head.Before >= w.lapsed:
+		w.Report(LinksDeleted, w.firstUnchecked(), "links %d to %d were deleted before their retention was over; lines %d to %d cannot be checked",
+			next, l.Number-1, w.firstUnchecked(), head.After)
+		return false
+	case l.Number == next && w.Hash != nil && !bytes.Equal(w.Hash, head.Previous[:]):
+		w.Report(LinkChanged, w.firstUnchecked(), "link %d does not follow link %d: the lines before %d come from another copy of the database",
+			l.Number, w.Link, w.firstUnchecked())
+		return false
+	}
+	return !w.Forged
+}
+
+// reach returns the line with a number, or nil. It reports the lines between after and that number.
+func (w *Walk) reach(after, seq int64, lines Lines) *store.AuditLine {
+	for {
+		line, ok := lines(after, seq)
+		if !ok {
+			return nil
+		}
+		if line.Seq == seq {
+			return &line
+		}
+		w.inserted(line)
+		after = line.Seq
+	}
+}
+
+func (w *Walk) inserted(line store.AuditLine) {
+	w.Report(Inserted, line.Seq, "line %d was inserted: the chain has no such line", line.Seq)
+}
+
+func (w *Walk) checkLine(e entry, head header, line *store.AuditLine) {
+	at := func() string { return time.Unix(e.at, 0).UTC().Format(time.RFC3339) }
+	switch {
+	case line == nil && e.at < w.lapsed:
+	case line == nil:
+		w.Report(Deleted, e.seq, "line %d of %s was deleted", e.seq, at())
+	case w.hasher.line(*line) != e.digest:
+		w.Report(Changed, e.seq, "line %d of %s was changed", e.seq, at())
+	case e.at < head.Earliest:
+		w.Report(Inserted, e.seq, "line %d was inserted: it is dated %s, long before the lines that precede it", e.seq, at())
+	default:
+		w.intact(*line, head)
+	}
+}
+
+func (w *Walk) intact(line store.AuditLine, head header) {
+	w.Lines++
+	if sealed := time.Unix(head.Sealed, 0).UTC(); sealed.Sub(line.At) > lateAfter {
+		w.Late, w.LateAt = w.Late+1, sealed
+	}
+	switch line.Action {
+	case ActionTailLost:
+		w.LostTail = line.Seq
+	case ActionTailRemoved:
+		w.Report(TailRemoved, line.Seq, "the end of the log was removed before line %d of %s", line.Seq, line.At.Format(time.RFC3339))
+	}
+}

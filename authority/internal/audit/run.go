@@ -1,0 +1,112 @@
+package audit
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/authority/internal/audit/chain"
+	"github.com/forgeyard/concurrency/shared/clock"
+)
+
+// The pace of Run.
+const (
+	extendEvery  = 400 * time.Millisecond
+	extendAgain  = 2 * time.Second // after a failure
+	roundTimeout = 10 * time.Second
+	lastRound    = time.Second // at the stop
+	publishEvery = time.Minute
+
+	verifyEvery = 10 * time.Minute // from the end of one verification to the start of the next
+	stepEvery   = time.Second
+	linesOfPace = 10_000 // of one such step
+)
+
+// Run extends the chain, verifies it again and again, and prunes it, until ctx is done.
+func (l *Log) Run(ctx context.Context) {
+	var both sync.WaitGroup
+	both.Go(func() { l.keepExtending(ctx) })
+	both.Go(func() { l.keepVerifying(ctx) })
+	both.Wait()
+}
+
+// keepExtending also logs the head when it has changed: once a minute, and at the stop.
+func (l *Log) keepExtending(ctx context.Context) {
+	var published chain.Head
+	publish := func() {
+		if seen := l.lastSeen(); chain.HeadOf(seen) != published {
+			published = chain.HeadOf(seen)
+			l.cfg.Log.Info("head of the audit chain", zap.Stringer("head", published), zap.Int64("line", seen.Through))
+		}
+	}
+	next := l.cfg.Clock.Boot().Add(publishEvery)
+	for pause := time.Duration(0); clock.Wait(ctx, l.cfg.Clock, pause) == nil; {
+		if pause = extendEvery; !l.round(ctx, "extend", roundTimeout, l.Extend) {
+			pause = extendAgain
+		}
+		if now := l.cfg.Clock.Boot(); now.Sub(next) >= 0 {
+			next = now.Add(publishEvery)
+			publish()
+		}
+	}
+	l.round(context.WithoutCancel(ctx), "extend", lastRound, l.Extend)
+	publish()
+}
+
+func (l *Log) keepVerifying(ctx context.Context) {
+	for l.verifyAll(ctx) {
+		l.round(ctx, "prune", roundTimeout, l.Prune)
+		timer := l.cfg.Clock.NewTimer(verifyEvery)
+		select {
+		case <-ctx.Done():
+		case <-l.recheck:
+		case <-timer.C():
+		}
+		timer.Stop()
+	}
+}
+
+// verifyAll walks the whole chain at a slow pace. It returns false when ctx is done.
+func (l *Log) verifyAll(ctx context.Context) bool {
+	all := Verification{Position: chain.Start()}
+	for pause := stepEvery; !all.Done; {
+		if clock.Wait(ctx, l.cfg.Clock, pause) != nil {
+			return false
+		}
+		pause = roundTimeout
+		l.round(ctx, "verify", roundTimeout, func(ctx context.Context) error {
+			v, err := l.step(ctx, all.Position, linesOfPace, chain.Head{})
+			if err != nil {
+				return err
+			}
+			found := append(all.Found, v.Found...)
+			v.Found = found[:min(len(found), chain.MaxProblems)]
+			if v.Done || v.Problems > max(all.Problems, l.knownProblems()) {
+				l.remember(v)
+			}
+			all, pause = v, stepEvery
+			return nil
+		})
+	}
+	return true
+}
+
+func (l *Log) knownProblems() int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.verified.Problems
+}
+
+// round runs one piece of work, and reports whether it has succeeded.
+func (l *Log) round(ctx context.Context, what string, timeout time.Duration, work func(context.Context) error) bool {
+	bounded, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	err := work(bounded)
+	if err != nil && ctx.Err() == nil {
+		l.metrics.failures.WithLabelValues(what).Inc()
+		l.cfg.Log.Warn(what+" the audit chain", zap.Error(err))
+	}
+	return err == nil
+}

@@ -1,0 +1,253 @@
+package operator
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/reservation"
+)
+
+// advise returns sentences for people: the state of the scope, and what the reader can do.
+func advise(x Explanation) []string {
+	return slices.Concat(adviseSite(x), advisePromises(x), adviseHolder(x), adviseSecondPerson(x), adviseQueue(x), adviseOrdinal(x))
+}
+
+// adviseOrdinal names the ordinal below which runs are refused (FC-38).
+func adviseOrdinal(x Explanation) []string {
+	if x.Ordinal == 0 {
+		return nil
+	}
+	return []string{
+		fmt.Sprintf("The highest successful ordinal is %d. Runs with a lower ordinal are refused. A run with --operation rollback is not.", x.Ordinal),
+		fmt.Sprintf("If that ordinal was a mistake, lower it: forgeyard concurrency lower-ordinal %s --from %d --to <last correct ordinal> --reason \"<why>\"", x.Scope, x.Ordinal),
+	}
+}
+
+// adviseQueue names the request that is served next.
+func adviseQueue(x Explanation) []string {
+	if len(x.Queue) == 0 {
+		return nil
+	}
+	next := x.Queue[0].Waiter
+	out := []string{fmt.Sprintf("Waiting requests: %d. The next one is %s on node %s, since %s. List them: forgeyard concurrency waiters --scope %s",
+		x.Queued, next.Holder, next.Node, at(next.EnqueuedAt), x.Scope)}
+	if next.Parked != "" {
+		out = append(out, "That request cannot be granted yet, and lets others pass: "+next.Parked+".")
+	}
+	return out
+}
+
+func adviseHolder(x Explanation) []string {
+	switch {
+	case x.Drain != nil:
+		return adviseDraining(x)
+	case x.Holder != nil && x.Holder.Holder.Kind == lease.HolderPerson:
+		return advisePerson(x)
+	case x.Holder != nil && x.Holder.Holder.Kind == lease.HolderPipeline:
+		return advisePipeline(x)
+	case x.State == StateCleaning && x.Holder.Alive:
+		return adviseCleaning(x)
+	case x.Holder != nil && x.Holder.Alive:
+		return adviseOwned(x)
+	case x.Holder != nil:
+		return adviseExpired(x)
+	case x.Site.Unseen:
+		return adviseUnseen(x)
+	case x.State == string(lease.Blocked) && x.Policy.OnUncleanEnd == lease.CleanAfter:
+		return adviseDirty(x)
+	case x.State == string(lease.Blocked):
+		return adviseBlocked(x)
+	case x.State == string(lease.Quarantined):
+		return []string{
+			"The scope is quarantined: " + x.Reason + ".",
+			"A person with the role concurrency.admin must check it before it can be granted again: " + reconcileLine(x),
+		}
+	}
+	return adviseFree(x)
+}
+
+// advisePerson is for a scope that somebody reconciles by hand.
+func advisePerson(x Explanation) []string {
+	h := x.Holder
+	claimed := fmt.Sprintf("%s claimed the scope for reconciliation at %s, with epoch %d", h.Holder, at(h.Since), h.Epoch)
+	if !h.Alive {
+		return []string{claimed + ". That claim has expired. To continue, claim the scope: " + reconcileLine(x)}
+	}
+	return []string{
+		fmt.Sprintf("%s. The claim expires in %s.", claimed, coordinator.Round(h.ExpiresIn)),
+		"Wait until that person has resolved the scope. To end the claim: " + forceReleaseLine(x, h.Epoch, false),
+	}
+}
+
+func adviseOwned(x Explanation) []string {
+	h := x.Holder
+	out := []string{fmt.Sprintf("%s on node %s has held the scope since %s, with epoch %d. Its node is alive and keeps renewing the lease, which expires only if the node goes silent.",
+		h.Holder, h.Node, at(h.Since), h.Epoch)}
+	if u := x.Usual; u.Known() {
+		out = append(out, fmt.Sprintf("A holder usually keeps the scope for %s. The last %d took between %s and %s.",
+			coordinator.Round(u.Median), u.Of, coordinator.Round(u.Shortest), coordinator.Round(u.Longest)))
+	}
+	if !x.HeldUntil.IsZero() {
+		out = append(out, "The lease has a limit, and ends at "+at(x.HeldUntil)+" at the latest.")
+	}
+	if h.State == lease.Granted {
+		out = append(out, "The holder has not claimed the grant yet, so nothing runs under it. An unclaimed grant ends after "+x.Policy.ClaimTimeout.String()+".")
+	}
+	out = append(out, sidecarSays(x)...)
+	return append(out,
+		"Wait until the holder releases the scope.",
+		"If the holder is stuck, end its lease: "+forceReleaseLine(x, h.Epoch, false),
+		"After that the scope is granted again when the holder's sidecar has stopped its requests, or when its session has expired."+blockedInstead(x))
+}
+
+func sidecarSays(x Explanation) []string {
+	if !x.Reached && x.Via != "" {
+		return []string{"Its sidecar is connected to the replica " + x.Via + ": ask there for its present state."}
+	}
+	if !x.Reached {
+		return []string{"Its sidecar is not connected to this authority or did not answer, so its present state is unknown."}
+	}
+	out := []string{}
+	for _, hold := range x.Holds {
+		out = append(out, fmt.Sprintf("Its sidecar reports: %s, calls in flight: %d, effects with an unknown outcome: %d.", hold.State, hold.InFlight, hold.Unknown))
+	}
+	return out
+}
+
+func adviseExpired(x Explanation) []string {
+	h := x.Holder
+	out := []string{fmt.Sprintf("%s on node %s has held the scope since %s, with epoch %d, but its session has gone silent.",
+		h.Holder, h.Node, at(h.Since), h.Epoch)}
+	if x.TimePause > 0 {
+		out = append(out, fmt.Sprintf("The authority is in a time pause: no lease expires for up to %s, so that holders which could not renew can do so.", coordinator.Round(x.TimePause)))
+	}
+	switch x.Policy.OnUncleanEnd {
+	case lease.FreeAfter:
+		out = append(out, fmt.Sprintf("You can acquire the scope: the lease ends %s after its expiry, and the next holder gets a higher epoch.", x.Policy.LockDelay))
+	case lease.ReconcileAfter:
+		out = append(out, fmt.Sprintf("%s after the expiry the scope is blocked until a person has checked what the holder left behind (policy %s).", x.Policy.LockDelay, x.Policy.OnUncleanEnd))
+	case lease.CleanAfter:
+		out = append(out, fmt.Sprintf("%s after the expiry the scope is blocked until it has been reset (policy %s).", x.Policy.LockDelay, x.Policy.OnUncleanEnd))
+	}
+	return append(out, "The node can still renew its lease until another request asks for the scope.")
+}
+
+func adviseDraining(x Explanation) []string {
+	h := x.Holder
+	return []string{
+		fmt.Sprintf("%s on node %s holds the scope with epoch %d, and its lease is ending (%s by %s: %s).",
+			h.Holder, h.Node, h.Epoch, x.Drain.Reason, x.Drain.By, x.Drain.Detail),
+		fmt.Sprintf("The scope is granted again when the holder's sidecar has stopped its requests, or in %s at the latest.", coordinator.Round(x.Drain.In)) + blockedInstead(x),
+		"To get the scope then, use a request with --wait.",
+	}
+}
+
+// blockedInstead is the sentence that warns that the early end of a lease may close the
+// scope. It is empty if the policy or a person has ruled that out.
+func blockedInstead(x Explanation) string {
+	if x.Policy.OnUncleanEnd != lease.ReconcileAfter || x.Drain != nil && x.Drain.Reason == lease.ForcedUnreconciled {
+		return ""
+	}
+	return " If a command is killed or an outcome stays unknown, the scope is blocked instead, until a person resolves it."
+}
+
+// whatReopens says whether it is worth waiting for the nodes of these leases.
+func whatReopens(unsettled []lease.Lease) string {
+	for _, l := range unsettled {
+		if l.Accounted && l.Unknown > 0 {
+			return fmt.Sprintf("Node %s has reported effects with an unknown outcome: %d. "+
+				"A person must resolve them, unless a probe or a reconciler is set up for them.", l.Node, l.Unknown)
+		}
+	}
+	return "The end of a lease is no proof that its effects stopped. " +
+		"When its node comes back and every call was answered, the scope reopens by itself."
+}
+
+func adviseBlocked(x Explanation) []string {
+	return []string{
+		"The scope is blocked for reconciliation: " + x.Reason + ".",
+		whatReopens(x.Unsettled),
+		"See what was left behind: forgeyard concurrency evidence " + x.Scope.String(),
+		"Claim it, look at the provider, say what you saw: " + reconcileLine(x),
+		"Only if nobody can look any more: " + forceReleaseLine(x, x.Epoch, true),
+	}
+}
+
+// adviseCleaning is for a scope whose reset hook is running.
+func adviseCleaning(x Explanation) []string {
+	h := x.Holder
+	return append([]string{fmt.Sprintf("Node %s has been resetting the scope since %s, with epoch %d, because the former holder did not release it.", h.Node, at(h.Since), h.Epoch)},
+		append(sidecarSays(x), "Wait for the reset hook: the scope is free if the hook succeeds, and quarantined if it fails.")...)
+}
+
+// adviseDirty is for a scope that waits for its reset hook.
+func adviseDirty(x Explanation) []string {
+	out := []string{"The scope is blocked until it has been reset: " + x.Reason + "."}
+	if len(x.Cleaners) > 0 {
+		out = append(out, "These nodes have a reset hook for it, and the next free one runs it: "+strings.Join(x.Cleaners, ", ")+".")
+	} else {
+		out = append(out, "No node that is connected to this replica has a reset hook for it. Configure one where the device can be reached: `cleaning` in the sidecar's configuration.")
+	}
+	return append(out,
+		"You can also claim the scope and reset it by hand: "+reconcileLine(x),
+		"If the scope needs no reset, give it the policy on_unclean_end: free. To open it as it is: "+forceReleaseLine(x, x.Epoch, true))
+}
+
+func reconcileLine(x Explanation) string {
+	return fmt.Sprintf("forgeyard concurrency reconcile %s --reason \"<why>\"", x.Scope)
+}
+
+func adviseFree(x Explanation) []string {
+	out := []string{fmt.Sprintf("Nobody holds it; its last epoch is %d.", x.Epoch)}
+	if x.First != nil {
+		out = append(out, adviseKept(x, *x.First))
+	} else if !x.Site.matters() && !slices.ContainsFunc(x.Promises, func(r reservation.Reservation) bool { return r.State == reservation.Active }) {
+		out[0] += fmt.Sprintf(" Acquire it with: forgeyard run --scope %s -- <command>", x.Scope)
+	}
+	if len(x.Recent) > 0 {
+		l := x.Recent[0]
+		where := ""
+		if l.Node != "" { // a person has none
+			where = " on node " + l.Node
+		}
+		last := fmt.Sprintf("The last holder was %s %q%s: %s at %s", l.Holder.Kind, l.Holder.ID, where, l.EndReason, at(l.EndedAt))
+		if l.EndDetail != "" {
+			last += " (" + l.EndDetail + ")"
+		}
+		out = append(out, last+".")
+	}
+	return out
+}
+
+// adviseKept names the request that is served first, and the other scopes that it needs.
+func adviseKept(x Explanation, place coordinator.Place) string {
+	first := place.Waiter
+	text := fmt.Sprintf("The scope is kept for %s on node %s, which has waited since %s and is served first", first.Holder, first.Node, at(first.EnqueuedAt))
+	others := slices.DeleteFunc(ScopesOf(place), func(name string) bool { return name == x.Scope.String() })
+	if len(others) > 0 {
+		text += " when these are free too: " + strings.Join(others, ", ")
+	}
+	run := fmt.Sprintf("forgeyard run --wait 10m --scope %s -- <command>", x.Scope)
+	if first.LetsPass(x.Scope, x.Now) {
+		return text + fmt.Sprintf(". Until %s, a job that needs only this scope can pass it (pass_for): %s", at(first.PassUntil(x.Scope)), run)
+	}
+	if why := first.WhyKept(x.Scope, x.Now); why != "" {
+		text += ". It " + why
+	}
+	return text + ". Your request would wait behind it: " + run
+}
+
+// forceReleaseLine is the exact command.
+func forceReleaseLine(x Explanation, epoch fmt.Stringer, accept bool) string {
+	line := fmt.Sprintf("forgeyard concurrency force-release %s --epoch %s --reason \"<why>\"", x.Scope, epoch)
+	if accept {
+		line += " --accept-unreconciled"
+	}
+	return line
+}
+
+func at(t time.Time) string { return t.UTC().Format(time.RFC3339) }

@@ -1,0 +1,154 @@
+package operator
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// everything is the limit of a read that has none.
+const everything = math.MaxInt32
+
+// closureLeases is how far back the last holder is looked for, past reconcilers and resets.
+const closureLeases = 4
+
+// Blocked lists the scopes that are not open, by name. on is a scope or a pattern; empty: all.
+func (c *Coordinator) Blocked(ctx context.Context, p access.Person, on string, r page.Request) (page.Of[Closure], error) {
+	var none page.Of[Closure]
+	of, _, err := selection(p, on, "")
+	if err != nil {
+		return none, err
+	}
+	closed, err := c.cfg.Store.Closed(ctx, everything)
+	if err != nil {
+		return none, err
+	}
+	closed = slices.DeleteFunc(closed, func(rec lease.Record) bool { return !of.Selects(rec.Scope.String()) })
+	records, err := page.Slice(page.Named("blocked", on), r.Within(0, coordinator.MaxRows), closed,
+		func(rec lease.Record) string { return rec.Scope.String() }, strings.Compare)
+	if err != nil {
+		return none, err
+	}
+	rows, err := c.Closures(ctx, records.Rows)
+	return page.Map(page.Of[Closure]{Rows: rows, Next: records.Next, Total: records.Total}, ViewOf(p).closure), err
+}
+
+func (v View) closure(c Closure) Closure {
+	c.Record.Reason, c.Last, c.Present = v.Text(c.Record.Reason), v.Lease(c.Last), v.Lease(c.Present)
+	return c
+}
+
+// Closures describes closed scopes, in the same order. It checks no rights.
+func (c *Coordinator) Closures(ctx context.Context, closed []lease.Record) ([]Closure, error) {
+	if len(closed) == 0 {
+		return nil, nil
+	}
+	out := make([]Closure, len(closed))
+	of := make(map[scope.Scope]*Closure, len(closed))
+	scopes := make([]scope.Scope, len(closed))
+	for i, rec := range closed {
+		out[i].Record, of[rec.Scope], scopes[i] = rec, &out[i], rec.Scope
+	}
+	if err := c.addLeftBehind(ctx, of); err != nil {
+		return nil, err
+	}
+	latest, err := c.cfg.Store.LastLeases(ctx, scopes, closureLeases)
+	if err != nil {
+		return nil, fmt.Errorf("read the last holders: %w", err)
+	}
+	silent := silence{}
+	for i, rec := range closed {
+		if err := c.describe(ctx, &out[i], latest[rec.Scope]); err != nil {
+			return nil, err
+		}
+		if out[i].Silent, err = silent.of(ctx, c.core, rec); err != nil {
+			return nil, err
+		}
+	}
+	return out, c.addTurnedAway(ctx, of)
+}
+
+// describe also finds a holder that is older than the latest leases. Only a scope with several
+// holders can have one, and none outlives a cut of the history.
+func (c *Coordinator) describe(ctx context.Context, closure *Closure, latest []lease.Lease) error {
+	rec := closure.Record
+	p := c.cfg.Policies.Find(rec.Scope).Policy
+	closure.describe(p, latest)
+	if site := c.siteState(rec); site.Unseen { // no hook is woken for it
+		closure.Cause, closure.Since = CauseOther, site.MovedAt
+	}
+	if closure.Present.ID != "" || len(latest) < closureLeases || p.Slots() == 1 || rec.Forgotten {
+		return nil
+	}
+	view, err := c.cfg.Store.Scope(ctx, rec.Scope)
+	if len(view.Leases) > 0 {
+		closure.Present = view.Leases[0]
+	}
+	return err
+}
+
+func (c *Coordinator) addTurnedAway(ctx context.Context, of map[scope.Scope]*Closure) error {
+	since := make(map[scope.Scope]time.Time, len(of))
+	for s, closure := range of {
+		since[s] = closure.Since
+	}
+	counts, err := c.cfg.Store.CountTurnedAway(ctx, since)
+	for s, n := range counts {
+		of[s].TurnedAway = n
+	}
+	return err
+}
+
+func (c *Coordinator) addLeftBehind(ctx context.Context, of map[scope.Scope]*Closure) error {
+	unsettled, err := c.cfg.Store.Unsettled(ctx, scope.Scope{}, everything)
+	if err != nil {
+		return fmt.Errorf("read unsettled leases: %w", err)
+	}
+	ended := make(map[string]*Closure, len(unsettled))
+	for _, l := range unsettled {
+		if closure := of[l.Scope]; closure != nil {
+			closure.Unsettled, ended[l.ID] = append(closure.Unsettled, l), closure
+		}
+	}
+	open, err := c.cfg.Store.OpenEffects(ctx)
+	if err != nil {
+		return fmt.Errorf("read open effects: %w", err)
+	}
+	for _, e := range open {
+		if closure := ended[e.Effect.Lease]; closure != nil {
+			closure.Calls = append(closure.Calls, e)
+		}
+	}
+	return nil
+}
+
+// silence remembers which nodes have not reported since a cut of the history. They are the same
+// for all scopes of a tenant that the cut has closed.
+type silence map[cutOfTenant][]string
+
+type cutOfTenant struct {
+	tenant string
+	at     time.Time
+}
+
+func (s silence) of(ctx context.Context, core *coordinator.Core, rec lease.Record) (nodes []string, err error) {
+	if !rec.Forgotten {
+		return nil, nil
+	}
+	key := cutOfTenant{rec.Scope.Tenant(), rec.ForgottenAt.UTC()}
+	if _, known := s[key]; !known {
+		if s[key], err = core.Silent(ctx, rec); err != nil {
+			delete(s, key)
+		}
+	}
+	return s[key], err
+}

@@ -1,0 +1,96 @@
+package operator
+
+import (
+	"slices"
+	"time"
+
+	"github.com/forgeyard/concurrency/shared/lease"
+)
+
+// Cause says why a scope is closed. Scopes with one cause usually need one decision.
+type Cause string
+
+// The causes. They travel as their text.
+const (
+	CauseHistoryCut Cause = "history-cut"     // the database was restored, or failed over
+	CauseSilentNode Cause = "silent-node"     // the node of the last holder has not said what it left
+	CauseUnknown    Cause = "unknown-outcome" // it has, and a call has no answer
+	CauseReset      Cause = "awaits-reset"    // a reset hook must run
+	CauseQuarantine Cause = "quarantined"     // a reset failed, or the records contradict each other
+	CauseOther      Cause = "other"           // the record has the reason
+)
+
+// Closure is a scope that is not open, with what a person needs to decide about it.
+type Closure struct {
+	Record     lease.Record
+	Cause      Cause
+	Since      time.Time
+	Last       lease.Lease      // of the holder that left it closed; zero: none is stored
+	Present    lease.Lease      // of a reconciler, of a reset, or of a holder that is still there; zero: none
+	Unsettled  []lease.Lease    // that ended uncleanly
+	Calls      []lease.Evidence // of those, without an outcome
+	Silent     []string         // nodes that have not reported since the history was cut
+	TurnedAway int              // requests that were refused since it closed
+}
+
+// Clean reports whether nothing is known that could have been under way. A person may reopen such
+// scopes together.
+func (c Closure) Clean() bool {
+	unknown := slices.ContainsFunc(c.Unsettled, func(l lease.Lease) bool { return l.Unknown > 0 })
+	return len(c.Calls) == 0 && !unknown && c.Present.ID == "" && c.Cause != CauseQuarantine && c.Cause != CauseReset
+}
+
+// Unreported names the nodes that may know of calls which Calls lacks.
+func (c Closure) Unreported() []string {
+	out := slices.Clone(c.Silent)
+	for _, l := range c.Unsettled {
+		if !l.Accounted && !l.Confirm {
+			out = append(out, l.Node)
+		}
+	}
+	slices.Sort(out)
+	return slices.Compact(out)
+}
+
+// describe fills in what follows from the other fields, the policy and the latest leases.
+func (c *Closure) describe(p lease.Policy, latest []lease.Lease) {
+	for _, l := range slices.Backward(latest) {
+		if l.State != lease.Ended {
+			c.Present = l
+		}
+		if l.Purpose == lease.Work && l.Holder.ID != "" {
+			c.Last = l
+		}
+	}
+	for _, l := range c.Unsettled { // on a scope with a capacity, later holders may have done no harm
+		if l.Purpose == lease.Work && (!c.Last.Unsettled || l.Epoch > c.Last.Epoch) {
+			c.Last = l
+		}
+	}
+	c.Since = c.Record.ForgottenAt
+	for _, l := range c.Unsettled {
+		if c.Since.IsZero() || l.EndedAt.Before(c.Since) {
+			c.Since = l.EndedAt
+		}
+	}
+	if c.Since.IsZero() && len(latest) > 0 {
+		c.Since = latest[0].EndedAt
+	}
+	c.Cause = c.cause(p)
+}
+
+func (c Closure) cause(p lease.Policy) Cause {
+	switch {
+	case c.Record.State == lease.Quarantined:
+		return CauseQuarantine
+	case p.OnUncleanEnd == lease.CleanAfter:
+		return CauseReset
+	case c.Record.Forgotten:
+		return CauseHistoryCut
+	case slices.ContainsFunc(c.Unsettled, func(l lease.Lease) bool { return !l.Accounted }):
+		return CauseSilentNode
+	case len(c.Unsettled) > 0:
+		return CauseUnknown
+	}
+	return CauseOther
+}

@@ -1,0 +1,169 @@
+package operator
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+const (
+	recentLeases = 10
+	recentAudit  = 20
+	// lastGranted is among how many leases the recent ones are looked for. The units of a scope
+	// end in another order than they were granted.
+	lastGranted = 1000
+)
+
+// Explanation answers what a person wants to know of a scope (FC-85).
+type Explanation struct {
+	Scope      scope.Scope
+	Now        time.Time // by the clock of the store
+	State      string    // derived: free, owned, granted, draining, or the stored one
+	Epoch      epoch.Epoch
+	Ordinal    uint64 // the highest that has succeeded; 0: none
+	Reason     string
+	Holder     *lease.Summary
+	HeldUntil  time.Time // the limit of the holder's lease; zero: none
+	Drain      *Drain
+	Holds      []connections.Hold        // as the holder's sidecar sees it, when it answered
+	Reached    bool                      // the holder's sidecar answered
+	Via        string                    // otherwise, the other replica that it is connected to; empty: none is known
+	Queued     int                       // requests that wait for it
+	Queue      []coordinator.Place       // the first of them
+	First      *coordinator.Place        // who is served before any new request; nil: nobody
+	Promises   []reservation.Reservation // alive, with the freezes that cover it
+	Usual      coordinator.Usual
+	Recent     []lease.Lease // ended, newest first
+	Unsettled  []lease.Lease // the ended ones that keep it closed
+	Audit      []lease.Audit
+	Policy     lease.Policy
+	PolicyFrom string
+	TimePause  time.Duration
+	Cleaners   []string             // connected nodes that have a reset hook for it, where the policy wants one
+	Forces     []lease.PendingForce // force releases that wait for a second person
+	Site       SiteState
+	Advice     []string
+}
+
+// Drain says why a lease is ending and when it must have ended.
+type Drain struct {
+	Reason lease.EndReason
+	By     string
+	Detail string
+	In     time.Duration // at the latest
+}
+
+// The derived states (DESIGN 3, Scope 3).
+const (
+	StateFree     = "free"
+	StateKept     = "kept" // nobody holds it, and a waiting request is served first
+	StateOwned    = "owned"
+	StateDraining = "draining"
+	StateCleaning = "cleaning"
+)
+
+// Explain tells holder, since, liveness, and what the reader can do. It refuses a scope of another site
+// in which this one has no lease left.
+func (c *Coordinator) Explain(ctx context.Context, p access.Person, text string) (Explanation, error) {
+	if err := mayRead(p); err != nil {
+		return Explanation{}, err
+	}
+	view, err := c.visible(ctx, p, text)
+	if err != nil {
+		return Explanation{}, err
+	}
+	if err := c.core.Owns(view.Record.Scope); err != nil && len(view.Leases) == 0 {
+		return Explanation{}, err
+	}
+	x := Explanation{Scope: view.Record.Scope, Epoch: view.Record.Epoch, Ordinal: view.Record.Ordinal, Reason: view.Record.Reason, State: StateFree, Queued: view.Record.Queued}
+	found := c.cfg.Policies.Find(x.Scope)
+	x.Policy, x.PolicyFrom = found.Policy, found.Source
+	x.Now, x.TimePause = c.cfg.Engine.StoreNow(), c.cfg.Engine.History().Pause
+	x.Cleaners, x.Site = c.core.Cleaners(x.Scope), c.siteState(view.Record)
+	if view.Record.State != lease.Open && view.Record.State != "" {
+		x.State = string(view.Record.State)
+	}
+	c.explainHolder(ctx, view, &x)
+	if err := errors.Join(c.explainQueue(ctx, ViewOf(p), &x), c.explainPromises(ctx, ViewOf(p), &x), c.explainPast(ctx, &x)); err != nil {
+		return Explanation{}, err
+	}
+	if x.Forces, err = c.pendingOn(ctx, p, view); err != nil {
+		return Explanation{}, err
+	}
+	if x.State == StateFree && x.First != nil {
+		x.State = StateKept
+	}
+	ViewOf(p).explanation(&x)
+	x.Advice = advise(x)
+	return x, nil
+}
+
+func (c *Coordinator) explainHolder(ctx context.Context, view store.ScopeView, x *Explanation) {
+	if len(view.Leases) == 0 {
+		return
+	}
+	l := view.Leases[max(slices.IndexFunc(view.Leases, func(l lease.Lease) bool { return l.Units() > 0 }), 0)] // the others run beside it
+	s := view.Sessions[l.Session]
+	f := c.core.Facts(c.cfg.Engine.StoreNow())
+	x.State = StateOwned
+	if l.Purpose == lease.Clean {
+		x.State = StateCleaning
+	}
+	x.Holder, x.HeldUntil = f.Summarize(l, s), l.MaxUntil
+	if l.Session == "" {
+		return // a person or a keep has no sidecar that knows more
+	}
+	if l.State == lease.Draining {
+		x.State = StateDraining
+		left := l.DrainUntil.Add(x.Policy.LockDelay).Sub(f.Now)
+		x.Drain = &Drain{Reason: l.EndReason, By: l.EndedBy, Detail: l.EndDetail, In: max(left, 0)}
+	}
+	reports, _ := c.cfg.Roster.Inspect(ctx, []connections.Node{{Name: l.Node, Tenants: []string{l.Scope.Tenant()}}}, connections.Question{})
+	if len(reports) == 0 {
+		x.Via = c.elsewhere(ctx, s, x.Holder.Alive)
+	}
+	for _, r := range reports {
+		x.Reached = true
+		for _, h := range r.Holds {
+			if h.Lease == l.ID { // others of that node may wait for it
+				x.Holds = append(x.Holds, h)
+			}
+		}
+	}
+}
+
+// elsewhere is the other replica that the node of a session is connected to.
+func (c *Coordinator) elsewhere(ctx context.Context, s lease.Session, alive bool) string {
+	named, err := c.cfg.Store.Named(ctx, s.Node)
+	if err != nil {
+		return "" // it is a hint for people
+	}
+	if connected, via := c.connected(NodeRow{Name: s.Node, Session: s, Standing: coordinator.Standings(named)[store.NodeKey(s.Node, s.Tenants)], Alive: alive}); connected && via != c.cfg.Replica {
+		return via
+	}
+	return ""
+}
+
+func (c *Coordinator) explainPast(ctx context.Context, x *Explanation) error {
+	past, err := c.cfg.Store.Leases(ctx, store.LeaseFilter{Scope: x.Scope, Ended: true, State: lease.Ended, Limit: lastGranted})
+	if err != nil {
+		return err
+	}
+	slices.SortFunc(past, func(a, b lease.Lease) int { return b.EndedAt.Compare(a.EndedAt) })
+	x.Recent, x.Usual = past[:min(len(past), recentLeases)], coordinator.UsualDuration(past)
+	if x.Unsettled, err = c.cfg.Store.Unsettled(ctx, x.Scope, coordinator.MaxRows); err != nil {
+		return err
+	}
+	x.Audit, err = c.cfg.Store.Audit(ctx, x.Scope.String(), recentAudit)
+	return err
+}

@@ -1,0 +1,161 @@
+package operator
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/idempotency"
+	"github.com/forgeyard/concurrency/shared/lease"
+)
+
+// KeyQuery selects idempotency records. Zero fields select everything.
+type KeyQuery struct {
+	State     idempotency.State
+	Operation string
+	Tenant    string
+
+	Page page.Request `json:"-"` // 1000 rows unless it names a limit; at most 10000
+}
+
+// Keys returns a page of idempotency records, as time has made them. Those without an outcome come
+// first, and each part starts with the newest. A record belongs to a tenant and to no scope, so the
+// person must read its whole tenant.
+func (c *Coordinator) Keys(ctx context.Context, p access.Person, q KeyQuery) (none page.Of[idempotency.Record], _ error) {
+	states, err := storedStates(q.State)
+	pg, errPage := c.paging(page.Named("idempotency", q), q.Page)
+	if err := cmp.Or(mayRead(p), err, input.OptionalName("operation", q.Operation), optionalTenant(q.Tenant), errPage); err != nil {
+		return none, err
+	}
+	current, err := c.currentKeys(ctx)
+	if err != nil {
+		return none, err
+	}
+	f := store.KeyFilter{Tenant: q.Tenant, Tenants: wholeTenants(p), Operation: q.Operation, States: states}
+	if f.Open() {
+		return c.openKeys(ctx, f, q, current)
+	}
+	f.AsOf, f.After, f.Limit = pg.asOf, pg.after, pg.wanted()
+	rows, err := c.cfg.Store.Keys(ctx, f)
+	if err != nil {
+		return none, err
+	}
+	found, err := cut(pg, rows, f.Cursor, func() (int, error) { return c.cfg.Store.CountKeys(ctx, f) })
+	return page.Map(found, current), err
+}
+
+// openKeys pages the records in progress, or the unknown ones. Only the sessions of their owners
+// tell these apart, so it reads all records without an outcome.
+func (c *Coordinator) openKeys(ctx context.Context, f store.KeyFilter, q KeyQuery, current func(idempotency.Record) idempotency.Record) (page.Of[idempotency.Record], error) {
+	rows, err := c.cfg.Store.Keys(ctx, f)
+	if err != nil {
+		return page.Of[idempotency.Record]{}, err
+	}
+	for i, rec := range rows {
+		rows[i] = current(rec)
+	}
+	rows = slices.DeleteFunc(rows, func(rec idempotency.Record) bool { return rec.State != q.State })
+	key := func(rec idempotency.Record) store.Cursor {
+		return store.Cursor{At: rec.BegunAt, ID: rec.Attempt + rec.Name.String()}
+	}
+	return page.Slice(page.Named("idempotency", q), q.Page.Within(usualPage, coordinator.MaxRows), rows, key, newestFirst)
+}
+
+// currentKeys returns a function that makes of a stored record what the next caller would find.
+func (c *Coordinator) currentKeys(ctx context.Context) (func(idempotency.Record) idempotency.Record, error) {
+	owners, err := c.sessions(ctx)
+	f := c.core.Facts(c.cfg.Engine.StoreNow())
+	if left := c.cfg.Engine.History().Pause; left > 0 { // of a time pause, in which nobody counts as lost too early
+		f.Pause = lease.Pause{Elapsed: c.cfg.MaxTTL + c.cfg.LockDelay - left}
+	}
+	return func(rec idempotency.Record) idempotency.Record { return idempotency.At(f, rec, owners[rec.Session]) }, err
+}
+
+// wholeTenants lists the tenants of which the person reads every scope. It is nil for all tenants.
+func wholeTenants(p access.Person) []string {
+	if p.MayOn(access.Read, access.AllTenants) == nil {
+		return nil
+	}
+	return append([]string{}, slices.DeleteFunc(p.TenantsWith(access.Read), func(t string) bool { return p.MayOn(access.Read, access.WholeTenant(t)) != nil })...)
+}
+
+// storedStates are those in which records can be stored that are in state s: that an
+// owner is lost is written down by the next one who asks.
+func storedStates(s idempotency.State) ([]idempotency.State, error) {
+	known := []idempotency.State{idempotency.InProgress, idempotency.Succeeded, idempotency.FailedTerminal, idempotency.Unknown}
+	switch s {
+	case "":
+		return nil, nil
+	case idempotency.Unknown:
+		return []idempotency.State{idempotency.InProgress, idempotency.Unknown}, nil
+	}
+	return []idempotency.State{s}, input.OneOf("state", s, known)
+}
+
+// KeyFinding is what a person saw of an execution whose outcome is unknown.
+type KeyFinding struct {
+	Attempt string
+	Outcome idempotency.Outcome
+	Seen    string
+	Rerun   bool // nothing has happened, and a repeat may execute
+}
+
+// ResolveKey makes what a person saw the outcome. It needs the right to reconcile.
+func (c *Coordinator) ResolveKey(ctx context.Context, p access.Person, found KeyFinding) (idempotency.Answer, error) {
+	if err := p.May(access.ForceRelease); err != nil {
+		return idempotency.Answer{}, err
+	}
+	found.Seen = strings.TrimSpace(found.Seen)
+	if err := input.Text("seen", found.Seen, input.MaxReason); err != nil {
+		return idempotency.Answer{}, err
+	}
+	rec, err := c.attemptFor(ctx, p, access.ForceRelease, found.Attempt)
+	if err != nil {
+		return idempotency.Answer{}, err
+	}
+	r, err := c.cfg.Engine.Do(ctx, decide.Command{Action: decide.ResolveKey(c.core.KeyPolicy(rec.Name), idempotency.ResolveRequest{
+		Name: rec.Name, Attempt: rec.Attempt, Actor: p.Principal(), Outcome: found.Outcome, Seen: found.Seen, Rerun: found.Rerun,
+	})})
+	if err == nil {
+		c.cfg.Log.Warn("idempotency key resolved", zap.Stringer("key", rec.Name), zap.String("attempt", found.Attempt),
+			zap.String("actor", p.Principal()), zap.String("reason", found.Seen), zap.String("state", string(r.Key.Code)), zap.String("detail", r.Key.Detail))
+	}
+	return r.Key, err
+}
+
+// attempt finds the record of an attempt for a person who reads its tenant.
+func (c *Coordinator) attempt(ctx context.Context, p access.Person, id string) (idempotency.Record, error) {
+	return c.attemptFor(ctx, p, access.Read, id)
+}
+
+// attemptFor finds the record of an attempt for a person with the role on its whole tenant. One
+// that the person can neither read nor act on looks like none.
+func (c *Coordinator) attemptFor(ctx context.Context, p access.Person, role access.Role, id string) (idempotency.Record, error) {
+	if err := input.ULID("attempt", id); err != nil {
+		return idempotency.Record{}, err
+	}
+	found, err := c.cfg.Store.Keys(ctx, store.KeyFilter{Attempt: id})
+	if upper := strings.ToUpper(id); err == nil && len(found) == 0 && upper != id { // a caller may also choose one in lower case
+		found, err = c.cfg.Store.Keys(ctx, store.KeyFilter{Attempt: upper})
+	}
+	if err != nil {
+		return idempotency.Record{}, err
+	}
+	refusal := fmt.Errorf("attempt %s: %w: a newer attempt replaced it, it was deleted, or you cannot see its tenant", id, coordinator.ErrNotFound)
+	for _, rec := range found {
+		if refusal = mayOn(p, role, access.WholeTenant(rec.Name.Tenant), refusal); refusal == nil {
+			return rec, nil
+		}
+	}
+	return idempotency.Record{}, refusal
+}

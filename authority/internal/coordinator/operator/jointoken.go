@@ -1,0 +1,114 @@
+package operator
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// Bounds of join tokens. One token can serve all pods of a cluster for a year.
+const (
+	maxTokenUses  = 100_000_000
+	maxTokenValid = 366 * 24 * time.Hour
+	defaultValid  = time.Hour
+)
+
+// CreateJoinToken makes a token with which nodes enrol for tenants. Its text is
+// returned once and stored as a hash only.
+func (c *Coordinator) CreateJoinToken(ctx context.Context, p access.Person, tenants []string, uses int, valid time.Duration) (text, fingerprint string, err error) {
+	if err := mayAdministerSome(p); err != nil {
+		return "", "", err
+	}
+	if uses == 0 {
+		uses = 1
+	}
+	if valid == 0 {
+		valid = defaultValid
+	}
+	if err := checkToken(p, tenants, uses, valid); err != nil {
+		return "", "", err
+	}
+	text = access.NewSecret()
+	t := store.JoinToken{
+		Hash: access.Hash(text), Tenants: tenants, UsesLeft: uses, ExpiresAt: c.cfg.Engine.StoreNow().Add(valid), MadeBy: p.Principal(),
+	}
+	if err := c.cfg.Store.PutJoinToken(ctx, t); err != nil {
+		return "", "", fmt.Errorf("store join token: %w", err)
+	}
+	detail := fmt.Sprintf("token %s for %s, %d uses, valid for %s", t.Fingerprint(), strings.Join(tenants, ", "), uses, valid)
+	return text, t.Fingerprint(), c.recordToken(ctx, p, "join-token-made", detail)
+}
+
+func (c *Coordinator) recordToken(ctx context.Context, p access.Person, action, detail string) error {
+	if err := c.cfg.Store.Record(ctx, lease.Audit{Actor: p.Principal(), Action: action, Reason: detail}); err != nil {
+		return fmt.Errorf("record: %w", err)
+	}
+	c.cfg.Log.Info(action, zap.String("actor", p.Principal()), zap.String("detail", detail))
+	return nil
+}
+
+// JoinTokens lists the tokens for the tenants that the person administers, newest first.
+// Those that are spent or expired are kept for a while.
+func (c *Coordinator) JoinTokens(ctx context.Context, p access.Person) ([]store.JoinToken, error) {
+	if err := mayAdministerSome(p); err != nil {
+		return nil, err
+	}
+	all, err := c.cfg.Store.JoinTokens(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(all, func(t store.JoinToken) bool { return mayAdminister(p, t.Tenants) != nil }), nil
+}
+
+// RevokeJoinToken makes a token worthless. The nodes that joined with it stay.
+func (c *Coordinator) RevokeJoinToken(ctx context.Context, p access.Person, fingerprint string) error {
+	mine, err := c.JoinTokens(ctx, p)
+	if err != nil {
+		return err
+	}
+	for _, t := range mine {
+		if t.Fingerprint() != fingerprint {
+			continue
+		}
+		if err := c.cfg.Store.DropJoinToken(ctx, t.Hash); err != nil {
+			return err
+		}
+		return c.recordToken(ctx, p, "join-token-revoked", "token "+fingerprint)
+	}
+	return fmt.Errorf("join token %s: %w", input.Clip(fingerprint), coordinator.ErrNotFound)
+}
+
+func checkToken(p access.Person, tenants []string, uses int, valid time.Duration) error {
+	if len(tenants) == 0 {
+		return &input.Error{Field: "tenants", Problem: "must name at least one tenant"}
+	}
+	for _, t := range tenants {
+		if _, err := scope.New(t, scope.Custom, "x"); err != nil {
+			return &input.Error{Field: "tenants", Value: input.Clip(t), Problem: "must be the name of a tenant"}
+		}
+		if !p.Sees(t) {
+			return &input.Error{Field: "tenants", Value: input.Clip(t), Problem: "must be a tenant that you can see"}
+		}
+	}
+	if err := mayAdminister(p, tenants); err != nil {
+		return err
+	}
+	if uses < 1 || uses > maxTokenUses {
+		return &input.Error{Field: "uses", Value: fmt.Sprint(uses), Problem: fmt.Sprintf("must be 1 to %d", maxTokenUses)}
+	}
+	if valid < 0 || valid > maxTokenValid {
+		return &input.Error{Field: "valid_for", Value: valid.String(), Problem: "must be above 0 and at most " + maxTokenValid.String()}
+	}
+	return nil
+}

@@ -1,0 +1,175 @@
+package operator
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+
+	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/refusals"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/refusal"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
+)
+
+// RequestState says what an id stands for.
+type RequestState string
+
+// The states.
+const (
+	RequestRefused   RequestState = "refused"
+	RequestCancelled RequestState = "cancelled" // its job stopped waiting, or its node was lost
+	RequestWaiting   RequestState = "waiting"
+	RequestGranted   RequestState = "granted"
+	RequestLease     RequestState = "lease" // the id is that of a lease
+)
+
+// Request is what has become of one request, as far as a person may see it.
+type Request struct {
+	State RequestState
+	// Record has the job and its scopes in every state. Scope and Queued are set for a request
+	// that has ended without a grant. At is zero while it waits, and Reason and Detail then say why
+	// it is parked.
+	refusal.Record
+	Hidden    int  // scopes that are missing from Scopes, because the person does not read them
+	Pictured  bool // Picture says what it waits or waited for
+	Position  int  // while it waits; 1 is next
+	WaitUntil time.Time
+	Leases    []lease.Lease // of a granted request, or the one with the id
+}
+
+// justRefused is the age up to which another replica may not have stored a refusal yet.
+const justRefused = 5 * time.Second
+
+// ExplainRequest says what has become of the request or the lease with an id.
+func (c *Coordinator) ExplainRequest(ctx context.Context, p access.Person, id string) (Request, error) {
+	if err := mayRead(p); err != nil {
+		return Request{}, err
+	}
+	id = strings.ToUpper(id)
+	if err := input.ULID("id", id); err != nil {
+		return Request{}, err
+	}
+	r, err := c.findRequest(ctx, id)
+	if err == nil && c.mayStillCome(id, r) {
+		if err = clock.Wait(ctx, c.cfg.Clock, 2*refusals.WriteEvery); err == nil {
+			r, err = c.findRequest(ctx, id)
+		}
+	}
+	if err != nil {
+		return Request{}, err
+	}
+	if r = ViewOf(p).request(r); len(r.Scopes) == 0 {
+		return Request{}, fmt.Errorf("request %s: %w: no refusal, request or lease that you can see has this id. Refusals are kept for up to %d days, and the last %d of each node and scope",
+			id, coordinator.ErrNotFound, refusals.Longest/(24*time.Hour), store.RefusalsOfNode)
+	}
+	return r, nil
+}
+
+// mayStillCome reports whether another replica may be about to store the record of r.
+func (c *Coordinator) mayStillCome(id string, r Request) bool {
+	if r.State == "" {
+		r.At = ulid.Time(ulid.MustParseStrict(id).Time())
+	}
+	missing := r.State == "" || (!r.Pictured && r.Reason != lease.NoReason)
+	return missing && c.cfg.StoreKind == "postgres" && c.cfg.Engine.StoreNow().Sub(r.At).Abs() < justRefused
+}
+
+// findRequest returns the zero Request for an unknown id.
+func (c *Coordinator) findRequest(ctx context.Context, id string) (Request, error) {
+	w, err := c.waiter(ctx, id)
+	switch {
+	case err != nil:
+		return Request{}, err
+	case w.State == waitqueue.Waiting:
+		return c.waitingRequest(ctx, w)
+	case w.State == waitqueue.Granted:
+		return c.grantedRequest(ctx, w)
+	}
+	_ = c.core.Refusals().Flush(ctx) // the recorder tries again and logs it; older records can still be read
+	rec, err := c.cfg.Store.Refusal(ctx, id)
+	switch {
+	case err != nil:
+		return Request{}, err
+	case rec != nil:
+		return refused(*rec, true), nil
+	case w.State == waitqueue.Left:
+		return refused(refusal.Record{Job: refusal.Requester(w), Scopes: w.Scopes(), Scope: w.Asks[0].Scope, At: w.EndedAt, Reason: w.Reason, Detail: w.Detail}, false), nil
+	}
+	l, err := c.cfg.Store.Lease(ctx, id)
+	if l == nil {
+		return Request{}, err
+	}
+	return Request{State: RequestLease, Record: refusal.Record{Job: refusal.HolderOf(*l), Scopes: []scope.Scope{l.Scope}, At: l.AcquiredAt}, Leases: []lease.Lease{*l}}, nil
+}
+
+// waiter returns the request with an id if it has ever waited, or else the zero one.
+func (c *Coordinator) waiter(ctx context.Context, id string) (waitqueue.Waiter, error) {
+	found, err := c.cfg.Store.Waiters(ctx, store.WaiterFilter{IDs: []string{id}, Ended: true, Limit: 1})
+	if len(found) == 0 {
+		return waitqueue.Waiter{}, err
+	}
+	return found[0], err
+}
+
+func refused(rec refusal.Record, pictured bool) Request {
+	if !rec.TurnedAway() {
+		return Request{State: RequestCancelled, Record: rec, Pictured: pictured}
+	}
+	return Request{State: RequestRefused, Record: rec, Pictured: pictured}
+}
+
+func (c *Coordinator) waitingRequest(ctx context.Context, w waitqueue.Waiter) (Request, error) {
+	r := Request{State: RequestWaiting, Pictured: true, WaitUntil: w.WaitUntil, Record: refusal.Record{
+		Job: refusal.Requester(w), Scopes: w.Scopes(), Scope: w.ParkedBy, Reason: w.ParkedFor, Detail: strings.TrimPrefix(w.Parked, string(w.ParkedFor)+": "),
+	}}
+	var err error
+	r.Picture, r.Position, err = c.core.Refusals().Draw(ctx, w, coordinator.MostAhead)
+	return r, err
+}
+
+func (c *Coordinator) grantedRequest(ctx context.Context, w waitqueue.Waiter) (Request, error) {
+	r := Request{State: RequestGranted, Record: refusal.Record{Job: refusal.Requester(w), Scopes: w.Scopes(), At: w.EndedAt}}
+	for _, a := range w.Asks {
+		l, err := c.cfg.Store.Lease(ctx, a.Lease)
+		if err != nil {
+			return r, err
+		}
+		if l != nil {
+			r.Leases = append(r.Leases, *l)
+		}
+	}
+	return r, nil
+}
+
+// request removes what the person may not see. A detail that can be about a hidden scope is
+// replaced as a whole, because it names holders and quotes people.
+func (v View) request(r Request) Request {
+	asked := len(r.Scopes)
+	r.Scopes = slices.DeleteFunc(r.Scopes, func(s scope.Scope) bool { return !v.Reads(s) })
+	r.Hidden, r.Detail = asked-len(r.Scopes), v.Text(r.Detail)
+	seen := r.Picture.Only(v.Reads)
+	if r.Detail != "" && (r.Hidden > 0 || r.Reason == lease.Deadlock && seen.Hides()) {
+		r.Detail = "the details can concern " + HiddenScope
+	}
+	if r.Picture = seen; !r.Scope.IsZero() && !v.Reads(r.Scope) {
+		r.Scope, r.Queued = scope.Scope{}, 0
+		if r.State == RequestWaiting {
+			r.Reason = lease.NoReason
+		}
+	}
+	r.Leases = slices.DeleteFunc(r.Leases, func(l lease.Lease) bool { return !v.Reads(l.Scope) })
+	for i, l := range r.Leases {
+		r.Leases[i] = v.Lease(l)
+	}
+	return r
+}

@@ -1,0 +1,239 @@
+package operator
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// Promise is the request of a person to reserve units of a scope, or to close scopes to new
+// leases.
+type Promise struct {
+	CommandID string
+	Kind      reservation.Kind // "": units
+	On        string           // a scope; of a freeze a pattern of scopes of one tenant
+	Units     int              // 0: 1
+	Owner     string           // "": the person
+	Why       string
+	Cause     reservation.Cause
+	StartsAt  time.Time // zero: now
+	ExpiresAt time.Time
+	For       time.Duration // instead of ExpiresAt
+}
+
+// CreateReservation makes the reservation, freeze or drain, or says what is in the way.
+func (c *Coordinator) CreateReservation(ctx context.Context, p access.Person, r Promise) (lease.Answer, bool, error) {
+	if err := mayReserveSome(p); err != nil {
+		return lease.Answer{}, false, err
+	}
+	want, err := r.reservation(p)
+	if err != nil {
+		return lease.Answer{}, false, err
+	}
+	on, err := promisable(&want)
+	if err != nil {
+		return lease.Answer{}, false, err
+	}
+	hidden := fmt.Errorf("%s of tenant %s: %w: you cannot see it", want.On, want.Tenant(), coordinator.ErrNotFound)
+	if err := mayReserve(p, want, hidden); err != nil {
+		return lease.Answer{}, false, err
+	}
+	sum := coordinator.Digest("promise", []any{want, r.For})
+	want.ID = c.cfg.NewID()
+	return c.promise(ctx, p, r.CommandID, sum,
+		decide.Reserve(on, lease.ReserveRequest{Reservation: want, For: r.For, Actor: p.Principal()}))
+}
+
+func (r Promise) reservation(p access.Person) (reservation.Reservation, error) {
+	out := reservation.Reservation{
+		Kind: r.Kind, On: r.On, Owner: strings.TrimSpace(r.Owner), Why: strings.TrimSpace(r.Why), Cause: r.Cause, Units: r.Units,
+		StartsAt: r.StartsAt.UTC().Truncate(time.Microsecond), ExpiresAt: r.ExpiresAt.UTC().Truncate(time.Microsecond),
+	}
+	if out.Kind == "" {
+		out.Kind = reservation.Units
+	}
+	if err := input.OneOf("kind", out.Kind, reservation.Kinds()); err != nil {
+		return out, err
+	}
+	if err := input.OptionalName("cause", string(out.Cause)); err != nil {
+		return out, err
+	}
+	if out.Kind == reservation.Units && out.Units == 0 {
+		out.Units = 1
+	}
+	if out.Owner == "" || out.Kind != reservation.Units {
+		out.Owner = p.Principal()
+	}
+	if out.Kind != reservation.Units && out.Units != 0 {
+		return out, &input.Error{Field: "units", Value: fmt.Sprint(out.Units), Problem: "must be absent: a " + string(out.Kind) + " closes the whole scope"}
+	}
+	if r.For < 0 || r.For > 0 && !r.ExpiresAt.IsZero() {
+		return out, &input.Error{Field: "last", Value: r.For.String(), Problem: "must be above 0, and replaces expires_at; give one of them"}
+	}
+	if err := input.Name("owner", out.Owner); err != nil {
+		return out, err
+	}
+	if out.Why != "" || out.Kind != reservation.Units {
+		return out, input.Text("why", out.Why, input.MaxReason)
+	}
+	return out, nil
+}
+
+// promisable checks what r is on, and makes it canonical. The scope of a freeze
+// is zero.
+func promisable(r *reservation.Reservation) (scope.Scope, error) {
+	if r.Kind == reservation.Freeze {
+		pattern, err := scope.ParsePattern(r.On)
+		if err != nil {
+			return scope.Scope{}, input.ScopeError("on", r.On, err)
+		}
+		r.On = pattern.String()
+		return scope.Scope{}, nil
+	}
+	s, err := input.Scope("on", r.On)
+	if err != nil {
+		return scope.Scope{}, err
+	}
+	r.On = s.String()
+	return s, nil
+}
+
+// mayReserveSome is the first check of every change of a reservation.
+func mayReserveSome(p access.Person) error {
+	if p.May(access.Acquire) == nil {
+		return nil
+	}
+	return p.May(access.ManageReservation)
+}
+
+// mayReserve checks that the person may make or change r. The role Acquire is enough for
+// units that are reserved for the person. A person who sees nothing of what r is on gets the
+// error hidden.
+func mayReserve(p access.Person, r reservation.Reservation, hidden error) error {
+	own := r.Kind == reservation.Units && r.Owner == p.Principal()
+	if own && p.MayOn(access.Acquire, r.On) == nil {
+		return nil
+	}
+	err := p.MayOn(access.ManageReservation, r.On)
+	roles := []access.Role{access.Read, access.Acquire, access.ManageReservation}
+	if err != nil && !slices.ContainsFunc(roles, func(role access.Role) bool { return p.MayOnPart(role, r.On) }) {
+		return hidden
+	}
+	return err
+}
+
+// Extension moves the end of a reservation or freeze to a time, or by so much.
+type Extension struct {
+	CommandID string
+	ID        string
+	ExpiresAt time.Time
+	By        time.Duration // instead of ExpiresAt
+}
+
+// ExtendReservation keeps a promise for longer, if there is room.
+func (c *Coordinator) ExtendReservation(ctx context.Context, p access.Person, r Extension) (lease.Answer, bool, error) {
+	if (r.By > 0) != r.ExpiresAt.IsZero() || r.By < 0 {
+		return lease.Answer{}, false, &input.Error{Field: "extend", Value: r.By.String(), Problem: "must be above 0, or replaced by expires_at; give one of them"}
+	}
+	found, on, err := c.promised(ctx, p, r.ID)
+	if err != nil {
+		return lease.Answer{}, false, err
+	}
+	until := r.ExpiresAt.UTC().Truncate(time.Microsecond)
+	return c.promise(ctx, p, r.CommandID, coordinator.Digest("prolong", []any{found.ID, until, r.By}),
+		decide.Prolong(on, lease.PromiseRequest{Seen: found, Until: until, For: r.By, Actor: p.Principal()}))
+}
+
+// ReleaseReservation gives a reservation back, or lifts a freeze or drain. It is named by
+// its id; the only freeze or drain on something also by that.
+func (c *Coordinator) ReleaseReservation(ctx context.Context, p access.Person, commandID, name, why string) (lease.Answer, bool, error) {
+	found, on, err := c.promised(ctx, p, name)
+	if err != nil {
+		return lease.Answer{}, false, err
+	}
+	why = strings.TrimSpace(why)
+	if why != "" || found.Kind != reservation.Units {
+		if err := input.Text("why", why, input.MaxReason); err != nil {
+			return lease.Answer{}, false, err
+		}
+	}
+	return c.promise(ctx, p, commandID, coordinator.Digest("unpromise", []any{found.ID, why}),
+		decide.Unreserve(on, lease.PromiseRequest{Seen: found, Actor: p.Principal(), Why: why}))
+}
+
+// promised finds what a person may change.
+func (c *Coordinator) promised(ctx context.Context, p access.Person, name string) (reservation.Reservation, scope.Scope, error) {
+	var none reservation.Reservation
+	if err := mayReserveSome(p); err != nil {
+		return none, scope.Scope{}, err
+	}
+	if err := input.Text("reservation", name, 2*scope.MaxName); err != nil {
+		return none, scope.Scope{}, err
+	}
+	filter := store.PromiseFilter{ID: name, Ended: true}
+	if strings.Contains(name, "/") {
+		filter = store.PromiseFilter{On: canonical(name)}
+		if err := c.ownPromise(filter.On); err != nil && p.MayOn(access.ManageReservation, filter.On) == nil {
+			return none, scope.Scope{}, err
+		}
+	}
+	found, err := c.cfg.Store.Promises(ctx, filter)
+	if err != nil {
+		return none, scope.Scope{}, err
+	}
+	found = slices.DeleteFunc(found, func(r reservation.Reservation) bool {
+		return errors.Is(mayReserve(p, r, coordinator.ErrNotFound), coordinator.ErrNotFound) || filter.ID == "" && r.Kind == reservation.Units
+	})
+	switch len(found) {
+	case 0:
+		return none, scope.Scope{}, fmt.Errorf("reservation %s: %w: it does not exist, or you cannot see it", name, coordinator.ErrNotFound)
+	case 1:
+	default:
+		return none, scope.Scope{}, &input.Error{Field: "reservation", Value: name, Problem: fmt.Sprintf("matches several reservations; use an id, for example %s or %s", found[0].ID, found[1].ID)}
+	}
+	if err := mayReserve(p, found[0], coordinator.ErrNotFound); err != nil {
+		return none, scope.Scope{}, err
+	}
+	if found[0].Kind == reservation.Freeze {
+		return found[0], scope.Scope{}, nil
+	}
+	on, err := scope.Parse(found[0].On)
+	return found[0], on, err
+}
+
+// canonical is the one spelling of a scope or pattern.
+func canonical(text string) string {
+	if pattern, err := scope.ParsePattern(text); err == nil {
+		return pattern.String()
+	}
+	return text
+}
+
+func (c *Coordinator) promise(ctx context.Context, p access.Person, commandID string, sum [32]byte, action decide.Action) (lease.Answer, bool, error) {
+	id, err := c.core.Identify(p.Principal(), commandID, sum)
+	if err != nil {
+		return coordinator.RefuseCommand(err)
+	}
+	a, replayed, err := c.core.Do(ctx, decide.Command{Command: id, Action: action})
+	if r := a.Reservation; err == nil && !replayed && a.Code == lease.Done && r != nil {
+		c.cfg.Log.Info("reservation "+string(r.State), zap.String("id", r.ID), zap.String("on", r.On), zap.Stringer("what", r), zap.String("actor", p.Principal()))
+	}
+	if a.Reservation != nil && a.Reservation.Kind == reservation.Freeze && !a.Reservation.State.Alive() {
+		c.core.RecheckQueues() // those who wait for its scopes, which this transaction did not lock (FC-40)
+	}
+	return a, replayed, err
+}

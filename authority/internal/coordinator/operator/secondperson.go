@@ -1,0 +1,100 @@
+package operator
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// maxForceRequests is how many of the newest requests are read, of one scope or of all.
+const maxForceRequests = 1000
+
+// PendingForceReleases lists the force releases that wait for a second person, the oldest first.
+// Without the text of a scope it lists those of every scope that the person may read.
+func (c *Coordinator) PendingForceReleases(ctx context.Context, p access.Person, text string) ([]lease.PendingForce, error) {
+	if err := mayRead(p); err != nil {
+		return nil, err
+	}
+	if text != "" {
+		view, err := c.visible(ctx, p, text)
+		if err != nil {
+			return nil, err
+		}
+		return c.pendingOn(ctx, p, view)
+	}
+	lines, err := c.forceRequests(ctx, store.AuditFilter{Within: [][]string{p.Patterns(access.Read)}})
+	if err != nil {
+		return nil, err
+	}
+	byScope := map[scope.Scope][]lease.Audit{}
+	for _, line := range lines {
+		if s, err := scope.Parse(line.Scope); err == nil && p.Reads(s) {
+			byScope[s] = append(byScope[s], line)
+		}
+	}
+	var out []lease.PendingForce
+	for s, lines := range byScope {
+		view, err := c.cfg.Store.Scope(ctx, s)
+		if err != nil {
+			return nil, err
+		}
+		out = append(out, c.pending(p, view, lines)...)
+	}
+	slices.SortFunc(out, func(a, b lease.PendingForce) int { return a.At.Compare(b.At) })
+	return out, nil
+}
+
+func (c *Coordinator) pendingOn(ctx context.Context, p access.Person, view store.ScopeView) ([]lease.PendingForce, error) {
+	lines, err := c.forceRequestsOn(ctx, view.Record.Scope)
+	return c.pending(p, view, lines), err
+}
+
+func (c *Coordinator) pending(p access.Person, view store.ScopeView, lines []lease.Audit) []lease.PendingForce {
+	of := lease.Case{Scope: view.Record, Leases: view.Leases, Sessions: view.Sessions}
+	out := c.core.Facts(c.StoreNow()).PendingForces(c.cfg.Policies.Find(of.Scope.Scope).Policy, of, lines)
+	for i, r := range out {
+		out[i].Reason = ViewOf(p).Text(r.Reason)
+	}
+	return out
+}
+
+// forceRequestsOn reads nothing for a scope that one person may release.
+func (c *Coordinator) forceRequestsOn(ctx context.Context, s scope.Scope) ([]lease.Audit, error) {
+	if c.cfg.Policies.Find(s).Policy.ForceReleasePeople < 2 {
+		return nil, nil
+	}
+	return c.forceRequests(ctx, store.AuditFilter{On: new(s.String())})
+}
+
+// forceRequests reads the audit lines of the requests that may not have lapsed yet.
+func (c *Coordinator) forceRequests(ctx context.Context, f store.AuditFilter) ([]lease.Audit, error) {
+	f.By, f.Since = store.People, c.StoreNow().Add(-lease.MaxSecondPersonWithin)
+	f.Actions = []string{lease.ForceRequested, lease.ForceUnreconciledRequested}
+	found, err := c.cfg.Store.FindAudit(ctx, f, nil, maxForceRequests)
+	if err != nil {
+		return nil, fmt.Errorf("read requests for a force release: %w", err)
+	}
+	lines := make([]lease.Audit, len(found))
+	for i, line := range found {
+		lines[i] = line.Audit
+	}
+	return lines, nil
+}
+
+// adviseSecondPerson says that a force release needs two people, and which ones are requested.
+func adviseSecondPerson(x Explanation) []string {
+	if x.Policy.ForceReleasePeople < 2 || x.Holder == nil && len(x.Forces) == 0 {
+		return nil
+	}
+	out := []string{"A force release of this scope needs two people."}
+	for _, r := range x.Forces {
+		out = append(out, fmt.Sprintf("%s has requested a force release at %s: %q. Until %s another person can confirm it: %s",
+			r.Actor, at(r.At), r.Reason, at(r.Until), r.Command()))
+	}
+	return out
+}

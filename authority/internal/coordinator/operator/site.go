@@ -1,0 +1,69 @@
+package operator
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/lease"
+)
+
+// SiteState is what its domain means for a scope. Without sites it is zero.
+type SiteState struct {
+	Domain    domain.Pattern
+	Elsewhere string // names the other site that owns it
+	Waits     string // why this site grants nothing for now
+	Handover  string // the site that gets it
+	Unseen    bool   // a take-over has closed it, and no record says so
+	MovedAt   time.Time
+}
+
+// matters reports whether there is something to tell even of a scope that was never used here.
+func (s SiteState) matters() bool { return s.Unseen || s.Waits != "" || s.Handover != "" }
+
+// siteState takes a record of Core.Scope.
+func (c *Coordinator) siteState(rec lease.Record) SiteState {
+	f := c.core.Facts(c.StoreNow())
+	d := f.Domains.Of(rec.Scope.String())
+	if d == nil {
+		return SiteState{}
+	}
+	s := SiteState{Domain: d.Pattern, MovedAt: d.Last.At}
+	if other := f.Elsewhere(rec.Scope); other != nil {
+		s.Elsewhere = other.Detail
+		return s
+	}
+	seen := f.Seen(c.cfg.Policies.Find(rec.Scope).Policy, lease.Record{Scope: rec.Scope, Epoch: rec.Epoch, State: lease.Open})
+	s.Waits, s.Handover, s.Unseen = f.Domains.Waits(*d), d.Handover.To, seen.State != lease.Open && seen.Reason == rec.Reason
+	return s
+}
+
+// adviseSite says why the site grants nothing in the domain of the scope.
+func adviseSite(x Explanation) []string {
+	switch s := x.Site; {
+	case s.Elsewhere != "":
+		return []string{s.Elsewhere + ": ask there. This site only ends the leases that it still has."}
+	case s.Waits != "":
+		return []string{fmt.Sprintf("No new lease is granted for now: %s. See: forgeyard domains '%s'", s.Waits, s.Domain)}
+	case s.Handover != "":
+		return []string{fmt.Sprintf("%s is being handed over to site %s: holders finish, and new requests must ask there afterwards. See: forgeyard domains '%s'", s.Domain, s.Handover, s.Domain)}
+	}
+	return nil
+}
+
+// adviseUnseen is for a scope that a take-over has closed.
+func adviseUnseen(x Explanation) []string {
+	return []string{
+		"The scope is blocked for reconciliation: " + x.Reason + ".",
+		fmt.Sprintf("Look at the providers, and make the freezes again that the other site had. Then open the whole domain: forgeyard domains open '%s' --seen \"<what you saw>\"", x.Site.Domain),
+		"Or claim this scope alone, look at the provider, say what you saw: " + reconcileLine(x),
+	}
+}
+
+// ownPromise refuses the name of a freeze or drain that lies wholly in the domains of other sites. What
+// this site still has of it is not the one that counts.
+func (c *Coordinator) ownPromise(pattern string) error {
+	refused, _ := c.core.Facts(c.StoreNow()).Foreign(pattern)
+	return coordinator.SiteError(refused)
+}

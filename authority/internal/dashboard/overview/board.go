@@ -1,0 +1,311 @@
+package overview
+
+import (
+	"cmp"
+	"fmt"
+	"hash/fnv"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/idempotency"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/nodehealth"
+	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
+)
+
+// Board is what one person can see of the authority. Its lists have the worst first. Many pages
+// share a Board, so nobody may change it.
+type Board struct {
+	Now      time.Time // by the store's clock
+	Leases   []*Held
+	Waiters  []*waitqueue.Waiter // in the order in which they are served
+	Queues   []*Scope            // that are waited for
+	Closed   []*Scope            // with a Closure
+	Blocked  int                 // all closed scopes: at most MaxClosures are in Closed
+	Nodes    []*Node
+	Promises []reservation.Reservation // alive, by their start
+	Calls    []lease.Evidence          // whose outcome nobody knows
+	Keys     []idempotency.Record      // likewise
+	Cases    []Case
+	// Version changes when anything but the time does.
+	Version uint64
+
+	scopes    map[scope.Scope]*Scope
+	bySession map[string]*Node
+	byName    map[string][]*Node
+}
+
+// Scope is a scope that is held, waited for or closed.
+type Scope struct {
+	Scope   scope.Scope
+	Name    string // Scope as text
+	State   State
+	Held    []*Held
+	Queue   []*waitqueue.Waiter
+	Oldest  time.Time                // since when the longest waiter waits
+	Closure *operator.Closure        // nil: it is open, or not among the first MaxClosures
+	Shut    *reservation.Reservation // the freeze, drain or reservation that is active on it
+	Usual   coordinator.Usual
+}
+
+// Held is a lease that has not ended.
+type Held struct {
+	Lease *lease.Lease
+	Of    *Scope
+	State State
+	Node  *Node // nil: a person holds it, or its session has ended
+}
+
+func newBoard(r *records, p access.Person) *Board {
+	b := &Board{Now: r.now, scopes: make(map[scope.Scope]*Scope, len(r.leases))}
+	reads := operator.ViewOf(p).Reads
+	b.addNodes(r.nodes, p)
+	b.addLeases(r, reads)
+	b.addWaiters(r.waiters, reads)
+	b.addClosed(r, reads)
+	b.addPromises(r.promises, p)
+	b.addUnknown(r, p)
+	b.order()
+	b.Cases = b.cases(slices.DeleteFunc(slices.Clone(r.pending), func(f lease.PendingForce) bool { return !reads(f.Scope) }))
+	b.Version = b.version()
+	return b
+}
+
+// Scope returns what the Board knows of s. A scope that it does not know is free.
+func (b *Board) Scope(s scope.Scope) *Scope {
+	if known := b.scopes[s]; known != nil {
+		return known
+	}
+	return &Scope{Scope: s, Name: s.String(), State: Free}
+}
+
+// Scopes returns all scopes that are held, waited for or closed, in no order.
+func (b *Board) Scopes(yield func(*Scope) bool) {
+	for _, s := range b.scopes {
+		if !yield(s) {
+			return
+		}
+	}
+}
+
+// NodeOf returns the node of a session, or nil.
+func (b *Board) NodeOf(session string) *Node { return b.bySession[session] }
+
+func (b *Board) add(s scope.Scope) *Scope {
+	known := b.Scope(s)
+	b.scopes[s] = known
+	return known
+}
+
+func (b *Board) addLeases(r *records, reads func(scope.Scope) bool) {
+	for i := range r.leases {
+		l := &r.leases[i]
+		if !reads(l.Scope) {
+			continue
+		}
+		h := &Held{Lease: l, Of: b.add(l.Scope), Node: b.bySession[l.Session]}
+		h.Of.Usual = r.usual[l.Scope]
+		h.State = StateOf(*l, h.Node, h.Of.Usual, b.Now)
+		if h.Of.State == Free || h.State.Compare(h.Of.State) < 0 {
+			h.Of.State = h.State
+		}
+		if h.Node != nil {
+			h.Node.Held = append(h.Node.Held, h)
+		}
+		h.Of.Held, b.Leases = append(h.Of.Held, h), append(b.Leases, h)
+	}
+}
+
+// StateOf says in one word how a lease stands that has not ended. n may be nil.
+func StateOf(l lease.Lease, n *Node, usual coordinator.Usual, now time.Time) State {
+	var condition nodehealth.Condition
+	if n != nil {
+		condition = n.Health.Condition
+	}
+	switch {
+	case l.State == lease.Draining:
+		return Draining
+	case l.Purpose == lease.Reconcile:
+		return Claimed
+	case condition == nodehealth.Silent:
+		return Silent
+	case condition == nodehealth.Uncertain:
+		return Uncertain
+	case l.Purpose == lease.Clean:
+		return Cleaning
+	case !l.IsKeep() && usual.Overdue(now.Sub(l.AcquiredAt)): // a keep has its own time
+		return Overdue
+	case condition == nodehealth.Flapping:
+		return Flapping
+	}
+	return Owned
+}
+
+func (b *Board) addWaiters(all []waitqueue.Waiter, reads func(scope.Scope) bool) {
+	for i := range all {
+		w, seen := &all[i], false
+		for _, a := range w.Asks {
+			if !reads(a.Scope) {
+				continue
+			}
+			s := b.add(a.Scope)
+			if len(s.Queue) == 0 {
+				b.Queues = append(b.Queues, s)
+			}
+			if len(s.Queue) == 0 || w.EnqueuedAt.Before(s.Oldest) {
+				s.Oldest = w.EnqueuedAt
+			}
+			if s.State == Free {
+				s.State = Kept
+			}
+			s.Queue, seen = append(s.Queue, w), true
+		}
+		if seen {
+			b.Waiters = append(b.Waiters, w)
+		}
+	}
+}
+
+func (b *Board) addClosed(r *records, reads func(scope.Scope) bool) {
+	for i, rec := range r.closed {
+		if !reads(rec.Scope) {
+			continue
+		}
+		b.Blocked++
+		if i >= len(r.closures) {
+			continue
+		}
+		s := b.add(rec.Scope)
+		s.Closure, s.State = &r.closures[i], ClosedState(r.closures[i])
+		b.Closed = append(b.Closed, s)
+	}
+}
+
+// ClosedState says in one word how a closed scope stands.
+func ClosedState(c operator.Closure) State {
+	switch {
+	case c.Record.State == lease.Quarantined:
+		return Quarantined
+	case c.Present.Purpose == lease.Clean:
+		return Cleaning
+	}
+	return Blocked
+}
+
+func (b *Board) addPromises(all []reservation.Reservation, p access.Person) {
+	readable, view := operator.Readable(p), operator.ViewOf(p)
+	for _, r := range all {
+		if r = r.At(b.Now); r.State.Alive() && readable.Selects(r.On) {
+			b.Promises = append(b.Promises, view.Promise(r))
+		}
+	}
+	slices.SortFunc(b.Promises, func(x, y reservation.Reservation) int {
+		return cmp.Or(x.StartsAt.Compare(y.StartsAt), strings.Compare(x.ID, y.ID))
+	})
+	for i, r := range b.Promises {
+		if r.State != reservation.Active {
+			continue
+		}
+		for _, s := range b.Queues {
+			if s.Shut == nil && r.Matches(s.Name) {
+				s.shut(&b.Promises[i])
+			}
+		}
+	}
+}
+
+func (s *Scope) shut(r *reservation.Reservation) {
+	s.Shut = r
+	if state := PromiseState(*r); s.State == Kept || state.Compare(s.State) < 0 {
+		s.State = state
+	}
+}
+
+// PromiseState says in one word what a promise does to its scopes.
+func PromiseState(r reservation.Reservation) State {
+	switch r.Kind {
+	case reservation.Freeze:
+		return Frozen
+	case reservation.Drain:
+		return Drained
+	default:
+		return Reserved
+	}
+}
+
+// addUnknown leaves out calls that are merely under way.
+func (b *Board) addUnknown(r *records, p access.Person) {
+	for _, e := range r.calls {
+		runs := slices.ContainsFunc(b.Scope(e.Effect.Scope).Held, func(h *Held) bool { return h.Lease.ID == e.Effect.Lease })
+		if p.Reads(e.Effect.Scope) && (e.Effect.State == effect.Unknown || !runs) {
+			b.Calls = append(b.Calls, e)
+		}
+	}
+	for _, k := range r.keys {
+		if p.MayOn(access.Read, access.WholeTenant(k.Name.Tenant)) == nil {
+			b.Keys = append(b.Keys, k)
+		}
+	}
+}
+
+// order puts the worst first, and among equals what is waited for longest.
+func (b *Board) order() {
+	slices.SortFunc(b.Queues, (*Scope).Compare)
+	slices.SortFunc(b.Closed, (*Scope).Compare)
+	slices.SortFunc(b.Leases, (*Held).Compare)
+	for _, s := range b.Closed {
+		if n := b.nodeNamed(s.Closure.Last.Node, s.Scope.Tenant()); n != nil {
+			n.Left = append(n.Left, s)
+		}
+	}
+	slices.SortFunc(b.Nodes, (*Node).Compare)
+}
+
+// Compare orders scopes, the worst first.
+func (s *Scope) Compare(o *Scope) int {
+	return cmp.Or(s.State.Compare(o.State), s.compareWaits(o), strings.Compare(s.Name, o.Name))
+}
+
+func (s *Scope) compareWaits(o *Scope) int {
+	if len(s.Queue) == 0 || len(o.Queue) == 0 {
+		return cmp.Compare(len(o.Queue), len(s.Queue))
+	}
+	return s.Oldest.Compare(o.Oldest)
+}
+
+// Compare orders leases, the worst first.
+func (h *Held) Compare(o *Held) int {
+	if c := cmp.Or(h.State.Compare(o.State), h.Of.compareWaits(o.Of)); c != 0 {
+		return c
+	}
+	return cmp.Or(h.Lease.AcquiredAt.Compare(o.Lease.AcquiredAt), strings.Compare(h.Lease.ID, o.Lease.ID))
+}
+
+func (b *Board) version() uint64 {
+	sum := fnv.New64a()
+	for _, h := range b.Leases {
+		sum.Write([]byte(h.Lease.ID + string(h.State)))
+	}
+	for _, w := range b.Waiters {
+		sum.Write(append([]byte(w.ID+w.Parked), byte(w.Priority)))
+	}
+	for _, s := range b.Closed {
+		c := s.Closure
+		fmt.Fprint(sum, s.Name, c.Record.Epoch, c.Cause, len(c.Calls), len(c.Silent), c.TurnedAway)
+	}
+	for _, n := range b.Nodes {
+		sum.Write(append([]byte(n.Name+string(n.State)), byte(len(n.Health.Uncertain))))
+	}
+	for _, r := range b.Promises {
+		fmt.Fprint(sum, r.ID, r.State, r.ExpiresAt.Unix())
+	}
+	fmt.Fprint(sum, b.Blocked, len(b.Calls), len(b.Keys), len(b.Cases))
+	return sum.Sum64()
+}

@@ -1,0 +1,175 @@
+package overview
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/shared/lease"
+)
+
+const (
+	// oneEvent is the longest gap between two scopes that one event has closed.
+	oneEvent = 2 * time.Minute
+	// resetPatience is how long a scope may await its reset before it is a case.
+	resetPatience = 5 * time.Minute
+	// LongWait makes a queue a case, whatever its holder usually takes.
+	LongWait = 15 * time.Minute
+	// singleCases of one kind get a line each. More are one case.
+	singleCases = 3
+)
+
+// Kind says what a Case is about.
+type Kind string
+
+// The kinds.
+const (
+	ClosedScopes Kind = "closed"        // by one event
+	SlowHolders  Kind = "holders"       // are overdue or have been waited for very long
+	UnwellNodes  Kind = "nodes"         // are silent with leases, uncertain or flapping
+	SecondPerson Kind = "second-person" // must confirm a force release
+	UnknownKeys  Kind = "outcomes"      // of requests with an idempotency key
+)
+
+// Case is one thing that needs somebody. What has one cause is one case.
+type Case struct {
+	Kind    Kind
+	State   State
+	Cause   operator.Cause // of ClosedScopes
+	Since   time.Time
+	Scopes  []*Scope
+	Nodes   []*Node            // of ClosedScopes: those that have not reported
+	Asked   lease.PendingForce // of SecondPerson
+	Waiting int                // requests that wait because of it
+}
+
+func (b *Board) cases(pending []lease.PendingForce) []Case {
+	var out []Case
+	for _, f := range pending {
+		s := b.Scope(f.Scope)
+		out = append(out, Case{Kind: SecondPerson, State: Asked, Since: f.At, Scopes: []*Scope{s}, Waiting: len(s.Queue), Asked: f})
+	}
+	for _, c := range b.Events() {
+		if c.Cause != operator.CauseReset || b.Now.Sub(c.Since) > resetPatience {
+			out = append(out, c)
+		}
+	}
+	out = slices.Concat(out, b.slowHolders(), b.unwellNodes(), b.unknownKeys())
+	slices.SortStableFunc(out, func(x, y Case) int { return cmp.Or(x.State.Compare(y.State), cmp.Compare(y.Waiting, x.Waiting)) })
+	return out
+}
+
+// Events groups the closed scopes by what has closed them, the most urgent group first. Cuts of the
+// history and silent nodes are told apart by their time.
+func (b *Board) Events() []Case {
+	closed := slices.SortedStableFunc(slices.Values(b.Closed), func(x, y *Scope) int {
+		return cmp.Or(cmp.Compare(x.Closure.Cause, y.Closure.Cause), x.Closure.Since.Compare(y.Closure.Since))
+	})
+	var out []Case
+	for i, s := range closed {
+		c := s.Closure
+		timed := c.Cause == operator.CauseHistoryCut || c.Cause == operator.CauseSilentNode
+		if i == 0 || c.Cause != closed[i-1].Closure.Cause || timed && c.Since.Sub(closed[i-1].Closure.Since) > oneEvent {
+			out = append(out, Case{Kind: ClosedScopes, State: s.State, Cause: c.Cause, Since: c.Since})
+		}
+		out[len(out)-1].Scopes = append(out[len(out)-1].Scopes, s)
+	}
+	for i := range out {
+		slices.SortFunc(out[i].Scopes, (*Scope).Compare)
+		out[i].State, out[i].Waiting, out[i].Nodes = out[i].Scopes[0].State, WaitingFor(out[i].Scopes), b.unreported(out[i].Scopes)
+	}
+	slices.SortStableFunc(out, func(x, y Case) int { return x.Scopes[0].Compare(y.Scopes[0]) })
+	return out
+}
+
+func (b *Board) unreported(closed []*Scope) (out []*Node) {
+	listed := map[*Node]bool{nil: true}
+	for _, s := range closed {
+		for _, name := range s.Closure.Unreported() {
+			if n := b.nodeNamed(name, s.Scope.Tenant()); !listed[n] {
+				out, listed[n] = append(out, n), true
+			}
+		}
+	}
+	slices.SortFunc(out, func(x, y *Node) int { return cmp.Compare(x.Name, y.Name) })
+	return out
+}
+
+func (b *Board) slowHolders() []Case {
+	var slow []*Scope
+	for _, s := range b.Queues {
+		if len(s.Held) > 0 && s.Closure == nil && s.Shut == nil && (s.State == Overdue || b.Now.Sub(s.Oldest) > LongWait) {
+			slow = append(slow, s)
+		}
+	}
+	var out []Case
+	for _, group := range singleOrTogether(slow) {
+		c := Case{Kind: SlowHolders, State: Overdue, Scopes: group, Since: b.Now, Waiting: WaitingFor(group)}
+		for _, s := range group {
+			c.Since = earlier(c.Since, s.Oldest)
+		}
+		out = append(out, c)
+	}
+	return out
+}
+
+func (b *Board) unwellNodes() []Case {
+	var out []Case
+	for _, state := range []State{Silent, Uncertain, Flapping} {
+		unwell := slices.DeleteFunc(slices.Clone(b.Nodes), func(n *Node) bool {
+			return n.State != state || state != Flapping && len(n.Held) == 0
+		})
+		for _, group := range singleOrTogether(unwell) {
+			c := Case{Kind: UnwellNodes, State: state, Nodes: group, Since: b.Now}
+			for _, n := range group {
+				c.Since = earlier(c.Since, n.unwellSince(b.Now))
+			}
+			out = append(out, c)
+		}
+	}
+	return out
+}
+
+func (n *Node) unwellSince(now time.Time) time.Time {
+	if n.State == Flapping {
+		return n.Health.Uncertain[0].Start
+	}
+	return now.Add(-n.Health.RenewedAgo)
+}
+
+func (b *Board) unknownKeys() []Case {
+	if len(b.Keys) == 0 {
+		return nil
+	}
+	c := Case{Kind: UnknownKeys, State: Blocked, Since: b.Now}
+	for _, k := range b.Keys {
+		c.Since = earlier(c.Since, k.BegunAt)
+	}
+	return []Case{c}
+}
+
+func singleOrTogether[T any](all []T) [][]T {
+	if len(all) > singleCases {
+		return [][]T{all}
+	}
+	return slices.Collect(slices.Chunk(all, 1))
+}
+
+// WaitingFor counts the requests that wait for any of these scopes.
+func WaitingFor(scopes []*Scope) int {
+	requests := map[string]bool{}
+	for _, s := range scopes {
+		for _, w := range s.Queue {
+			requests[w.ID] = true
+		}
+	}
+	return len(requests)
+}
+
+func earlier(a, b time.Time) time.Time {
+	if b.Before(a) {
+		return b
+	}
+	return a
+}

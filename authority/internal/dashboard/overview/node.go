@@ -1,0 +1,86 @@
+package overview
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/nodehealth"
+)
+
+// Node is a node with what stands on it.
+type Node struct {
+	Name    string
+	Row     *operator.NodeRow
+	Tenants []string // those that the person sees
+	State   State
+	Health  nodehealth.Status
+	Held    []*Held
+	Left    []*Scope // closed scopes that it held last
+}
+
+func (b *Board) addNodes(all []operator.NodeRow, p access.Person) {
+	b.bySession, b.byName = make(map[string]*Node, len(all)), make(map[string][]*Node, len(all))
+	view := operator.ViewOf(p)
+	for i := range all {
+		row := &all[i]
+		n := &Node{Name: row.Name, Row: row, Health: row.Health(b.Now)}
+		if n.Tenants = view.Tenants(row.Tenants); len(n.Tenants) == 0 && len(operator.Readable(p)) > 0 {
+			continue
+		}
+		n.State = State(n.Health.Condition)
+		if row.Standing.State == store.NodeRevoked || row.Standing.State == store.NodeRemoved {
+			n.State = State(row.Standing.State)
+		}
+		if row.Session.ID != "" {
+			b.bySession[row.Session.ID] = n
+		}
+		b.Nodes, b.byName[n.Name] = append(b.Nodes, n), append(b.byName[n.Name], n)
+	}
+}
+
+// Named returns the nodes of one name. There are several if tenants have chosen the same.
+func (b *Board) Named(name string) []*Node { return b.byName[name] }
+
+func (b *Board) nodeNamed(name, tenant string) *Node {
+	for _, n := range b.byName[name] {
+		if slices.Contains(n.Tenants, tenant) {
+			return n
+		}
+	}
+	return nil
+}
+
+// Tenant returns a tenant that tells the node from its namesakes.
+func (n *Node) Tenant() string { return strings.Join(n.Tenants[:min(len(n.Tenants), 1)], "") }
+
+// Shaky reports whether the node is alive, but does not renew as it should.
+func (n *Node) Shaky() bool { return n.Health.Condition.Unwell() && n.State != Silent }
+
+// Waiting counts the requests that wait for what the node holds or has left closed.
+func (n *Node) Waiting() (requests int) {
+	for _, h := range n.Held {
+		requests += len(h.Of.Queue)
+	}
+	for _, s := range n.Left {
+		requests += len(s.Queue)
+	}
+	return requests
+}
+
+// Compare orders nodes, the worst first.
+func (n *Node) Compare(o *Node) int {
+	return cmp.Or(n.Health.Condition.Compare(o.Health.Condition), cmp.Compare(len(o.Left), len(n.Left)),
+		cmp.Compare(len(o.Health.Uncertain), len(n.Health.Uncertain)), strings.Compare(n.Name, o.Name))
+}
+
+// Place returns the place that all of these nodes have, or nothing.
+func Place(nodes []*Node) string {
+	if len(nodes) == 0 || slices.ContainsFunc(nodes, func(n *Node) bool { return n.Health.Place != nodes[0].Health.Place }) {
+		return ""
+	}
+	return nodes[0].Health.Place
+}

@@ -1,0 +1,200 @@
+package overview_test
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
+	"github.com/forgeyard/concurrency/authority/internal/replica"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/memory"
+	"github.com/forgeyard/concurrency/shared/clock/clocktest"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/policy"
+)
+
+// counted counts the reads of the overview, and can stop each after its first step.
+type counted struct {
+	store.Store
+	reads atomic.Int64
+	stop  chan struct{} // nil: it does not
+}
+
+func (c *counted) Leases(ctx context.Context, f store.LeaseFilter) ([]lease.Lease, error) {
+	found, err := c.Store.Leases(ctx, f)
+	if c.reads.Add(1) == 1 && c.stop != nil {
+		c.stop <- struct{}{}
+		<-c.stop
+	}
+	return found, err
+}
+
+type bench struct {
+	*overview.Watcher
+	t     *testing.T
+	clock *clocktest.Manual
+	store *counted
+	nodes *nodes.Coordinator
+	alive []*node
+}
+
+func setup(t *testing.T) *bench {
+	b := &bench{t: t, clock: clocktest.New(time.Now())}
+	timing := replica.DefaultTiming()
+	b.store = &counted{Store: memory.New(memory.Config{Now: b.clock.Now}).Open(memory.Options{MaxTTL: timing.MaxTTL + timing.LockDelay})}
+	e, core := replica.Assemble(replica.Config{
+		Policies: replica.NewPolicies(policy.DefaultConfig(), timing), Retention: replica.DefaultRetention(),
+		Core: coordinator.Config{Store: b.store, Roster: connections.NewSerial(), Moved: func([]decide.Moved) {}, Clock: b.clock, Log: zap.NewNop(), Incarnation: "one"},
+	})
+	require.NoError(t, e.Start(t.Context()))
+	t.Cleanup(e.Close)
+	b.nodes, b.Watcher = nodes.New(core), overview.New(core, operator.New(core))
+	return b
+}
+
+type node struct {
+	b      *bench
+	caller nodes.Caller
+	nodes.Request
+}
+
+func (b *bench) join(name string, tenants ...string) *node {
+	n := &node{b: b, caller: nodes.Caller{Node: name, Tenants: tenants}, Request: nodes.Request{Nonce: ulid.Make().String()}}
+	a, _, err := b.nodes.Register(b.t.Context(), n.caller, nodes.Registration{CommandID: ulid.Make().String(), Nonce: n.Nonce, BootID: name, TTL: time.Minute})
+	require.NoError(b.t, err)
+	n.Session, b.alive = a.Session.ID, append(b.alive, n)
+	return n
+}
+
+func (n *node) next() nodes.Request {
+	n.CommandID = ulid.Make().String()
+	return n.Request
+}
+
+// ask returns the lease, or nothing for a request that waits.
+func (n *node) ask(holder string, scopes ...string) (ref nodes.Ref) {
+	r := nodes.Acquisition{Request: n.next(), ID: ulid.Make().String(), Holder: lease.Holder{Kind: lease.HolderRun, ID: holder}, Wait: time.Hour}
+	for _, s := range scopes {
+		r.Asks = append(r.Asks, nodes.Ask{Scope: s, Lease: ulid.Make().String()})
+	}
+	a, _, err := n.b.nodes.Acquire(n.b.t.Context(), n.caller, r)
+	require.NoError(n.b.t, err)
+	if a.Code == lease.Queued {
+		return ref
+	}
+	ref = nodes.Ref{Request: n.next(), Scope: scopes[0], Lease: a.Lease.ID, Epoch: a.Lease.Epoch}
+	_, _, err = n.b.nodes.Claim(n.b.t.Context(), n.caller, ref)
+	require.NoError(n.b.t, err)
+	return ref
+}
+
+func (b *bench) pass(d time.Duration) {
+	for ; d > 0; d -= 20 * time.Second {
+		b.clock.Advance(20 * time.Second)
+		for _, n := range b.alive {
+			_, _, err := b.nodes.Heartbeat(b.t.Context(), n.caller, lease.Beat{Session: n.Session, Nonce: n.Nonce}, 0)
+			require.NoError(b.t, err)
+		}
+	}
+}
+
+func reader(tenant string) access.Person {
+	return access.Person{Roles: []access.Role{access.Read}, Tenants: []string{tenant}}
+}
+
+func (b *bench) fresh(tenant string) *overview.Board {
+	board, err := b.Fresh(b.t.Context(), reader(tenant))
+	require.NoError(b.t, err)
+	return board
+}
+
+func TestManyReadersShareOneRead(t *testing.T) {
+	b := setup(t)
+	var readers sync.WaitGroup
+	for range 50 {
+		readers.Go(func() {
+			_, err := b.Latest(t.Context(), reader("acme"))
+			assert.NoError(t, err)
+		})
+	}
+	readers.Wait()
+	require.EqualValues(t, 1, b.store.reads.Load())
+
+	b.join("node-a", "acme")
+	b.clock.Advance(10 * time.Second)
+	require.EqualValues(t, 1, b.store.reads.Load(), "nobody looks")
+	board, err := b.Latest(t.Context(), reader("acme"))
+	require.NoError(t, err)
+	require.Len(t, board.Nodes, 1, "an old board is not shown")
+}
+
+func TestFreshSeesWhatWasCommitted(t *testing.T) {
+	b := setup(t)
+	n := b.join("node-a", "acme")
+	b.store.stop = make(chan struct{})
+	go b.Latest(t.Context(), reader("acme"))
+	<-b.store.stop // that read has found no lease
+	n.ask("web-6", "acme/environment:prod")
+	go close(b.store.stop)
+	require.Len(t, b.fresh("acme").Leases, 1)
+}
+
+func TestI10_ABoardHasNothingOfOtherTenants(t *testing.T) {
+	b := setup(t)
+	both := b.join("node-a", "acme", "globex")
+	b.join("node-g", "globex").ask("secret", "globex/environment:prod")
+	both.ask("web-6", "acme/environment:prod", "globex/environment:prod")
+
+	board := b.fresh("acme")
+	require.Empty(t, board.Leases)
+	require.Len(t, board.Nodes, 1)
+	require.Equal(t, []string{"acme"}, board.Nodes[0].Tenants)
+	require.Len(t, board.Queues, 1)
+	require.Equal(t, overview.Kept, board.Queues[0].State)
+	require.Empty(t, board.Chains(5))
+	require.Len(t, b.fresh("*").Chains(5), 1)
+}
+
+func TestAHolderIsACaseWhenItIsOverdueAndWaitedFor(t *testing.T) {
+	const prod = "acme/environment:prod"
+	b := setup(t)
+	n := b.join("node-a", "acme")
+	for range 3 {
+		ref := n.ask("usual", prod)
+		b.pass(40 * time.Second)
+		ref.Request = n.next()
+		_, _, err := b.nodes.Release(t.Context(), n.caller, ref, nodes.Ending{Why: lease.Released})
+		require.NoError(t, err)
+	}
+	n.ask("web-6", prod)
+	b.pass(2 * time.Minute)
+	before := b.fresh("acme")
+	require.Equal(t, overview.Owned, before.Leases[0].State)
+	require.Equal(t, before.Version, b.fresh("acme").Version)
+
+	b.pass(20 * time.Second)
+	overdue := b.fresh("acme")
+	require.Equal(t, overview.Overdue, overdue.Leases[0].State)
+	require.NotEqual(t, before.Version, overdue.Version)
+	require.Empty(t, overdue.Cases)
+
+	n.ask("web-7", prod)
+	cases := b.fresh("acme").Cases
+	require.Len(t, cases, 1)
+	require.Equal(t, overview.SlowHolders, cases[0].Kind)
+	require.Equal(t, 1, cases[0].Waiting)
+}

@@ -1,0 +1,112 @@
+package overview
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/idempotency"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
+)
+
+// Limits of one read.
+const (
+	MaxClosures = 2000 // closed scopes with their details; the others are counted
+	maxNewUsual = 500  // scopes whose usual duration is read; the others follow with the next reads
+)
+
+// records is everything that is alive, of all tenants.
+type records struct {
+	now      time.Time
+	leases   []lease.Lease
+	waiters  []waitqueue.Waiter // in the order in which they are served
+	nodes    []operator.NodeRow
+	closed   []lease.Record
+	closures []operator.Closure // of the first of closed
+	promises []reservation.Reservation
+	calls    []lease.Evidence
+	keys     []idempotency.Record
+	pending  []lease.PendingForce
+	usual    map[scope.Scope]coordinator.Usual
+}
+
+func everybody() access.Person {
+	return access.Person{Roles: []access.Role{access.Read}, Tenants: []string{access.AllTenants}}
+}
+
+func (w *Watcher) read(ctx context.Context) (*records, error) {
+	r, s := &records{}, w.store
+	var errs [8]error
+	r.leases, errs[0] = s.Leases(ctx, store.LeaseFilter{})
+	if errs[0] != nil { // the others would wait for a store that is away, too
+		return nil, fmt.Errorf("read the overview: %w", errs[0])
+	}
+	r.waiters, errs[1] = s.Waiters(ctx, store.WaiterFilter{})
+	r.promises, errs[2] = s.Promises(ctx, store.PromiseFilter{})
+	r.calls, errs[3] = s.OpenEffects(ctx)
+	keys, err := w.people.Keys(ctx, everybody(), operator.KeyQuery{State: idempotency.Unknown, Page: page.Request{Limit: coordinator.MaxRows}})
+	r.keys, errs[4] = keys.Rows, err
+	errs[5] = errors.Join(w.readClosed(ctx, r), w.readUsual(ctx, r))
+	r.pending, errs[6] = w.people.PendingForceReleases(ctx, everybody(), "")
+	r.nodes, errs[7] = w.people.Fleet(ctx, everybody()) // last, so that no renewal looks older than it is
+	r.now = w.people.StoreNow()
+	if err := errors.Join(errs[:]...); err != nil {
+		return nil, fmt.Errorf("read the overview: %w", err)
+	}
+	return r, nil
+}
+
+// readClosed describes those closed scopes first that are waited for, or that a lease has closed.
+func (w *Watcher) readClosed(ctx context.Context, r *records) (err error) {
+	if r.closed, err = w.store.Closed(ctx, math.MaxInt32); err != nil {
+		return err
+	}
+	urgent := map[scope.Scope]int{}
+	for _, e := range r.calls {
+		urgent[e.Effect.Scope] = 1
+	}
+	urgency := func(rec lease.Record) int {
+		if !rec.Forgotten {
+			return rec.Queued + 1
+		}
+		return rec.Queued + urgent[rec.Scope]
+	}
+	slices.SortStableFunc(r.closed, func(a, b lease.Record) int { return cmp.Compare(urgency(b), urgency(a)) })
+	r.closures, err = w.people.Closures(ctx, r.closed[:min(len(r.closed), MaxClosures)])
+	return err
+}
+
+// readUsual reads the usual durations that tell which leases are overdue: those that are waited
+// for first.
+func (w *Watcher) readUsual(ctx context.Context, r *records) (err error) {
+	waitedFor := map[scope.Scope]bool{}
+	for _, waiter := range r.waiters {
+		for _, a := range waiter.Asks {
+			waitedFor[a.Scope] = true
+		}
+	}
+	var first, then []*lease.Lease
+	now := w.people.StoreNow()
+	for i := range r.leases {
+		if l := &r.leases[i]; waitedFor[l.Scope] {
+			first = append(first, l)
+		} else if now.Sub(l.AcquiredAt) >= coordinator.OverdueFrom {
+			then = append(then, l)
+		}
+	}
+	w.usual.keepOnly(r.leases)
+	r.usual, err = w.usual.of(ctx, w.store, append(first, then...), maxNewUsual)
+	return err
+}

@@ -1,0 +1,315 @@
+package decide
+
+import (
+	"slices"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/idempotency"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
+)
+
+// Verb names what a command does, in logs and metrics.
+type Verb string
+
+// The verbs.
+const (
+	VerbRegister     Verb = "register"
+	VerbAcquire      Verb = "acquire"
+	VerbCancel       Verb = "cancel"
+	VerbHandOn       Verb = "hand-on"
+	VerbClaim        Verb = "claim"
+	VerbRenew        Verb = "renew"
+	VerbRelease      Verb = "release"
+	VerbClose        Verb = "close"
+	VerbForceRelease Verb = "force-release"
+	VerbSettle       Verb = "settle"
+	VerbAccount      Verb = "account"
+	VerbRestoreLease Verb = "restore-lease"
+	VerbReconcile    Verb = "reconcile"
+	VerbResolve      Verb = "resolve"
+	VerbLowerOrdinal Verb = "lower-ordinal"
+)
+
+// Command is one request with its identity. A command of the authority itself
+// has no ID: it is idempotent by its nature and nothing is stored for it.
+type Command struct {
+	store.Command
+	Action Action
+}
+
+// Witness is a verified receipt that a node brought along.
+type Witness struct {
+	Scope scope.Scope
+	lease.Witness
+}
+
+// Action is what a command does and what it needs loaded. The constructors
+// below are the only source of valid ones.
+type Action struct {
+	Verb      Verb
+	Scope     scope.Scope // zero for what concerns a session alone
+	Session   string      // the session that speaks, or empty
+	Node      string      // register: whose open session is looked for
+	Holder    lease.HolderKind
+	Witnesses []Witness
+	evidence  bool   // what the scope's ended leases left behind is decided upon
+	freeze    string // that is changed, by id
+	calendar  bool   // every reservation of the scopes is decided upon
+
+	others  []scope.Scope // beside Scope, when it is about several
+	waiter  string        // the request that is named
+	lineage string        // of a request that may wait
+	whole   bool          // everybody who waits is decided upon
+	rings   bool          // it can close a ring, whatever its operation holds
+	overdue bool          // and those whose time is over
+
+	request *waitqueue.Waiter // that is noted if the answer refuses it
+
+	key   idempotency.Name // of an action on a key, which has no scope
+	keyed keyRule
+
+	// Else one of the two: a rule over one scope, or something over several, with
+	// their queues.
+	rule func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer)
+	desk func(s *state, f lease.Facts) lease.Answer
+}
+
+// scopes lists everything that the action is about.
+func (a Action) scopes() []scope.Scope {
+	if a.Scope.IsZero() {
+		return a.others
+	}
+	return append([]scope.Scope{a.Scope}, a.others...)
+}
+
+// Submit asks for one or several scopes at once, and waits for them in the
+// authority when it may.
+func Submit(r Submission) Action {
+	scopes := r.Waiter.Scopes()
+	a := Action{Verb: VerbAcquire, Session: r.Waiter.Session, Holder: r.Waiter.Holder.Kind, waiter: r.Waiter.ID,
+		whole: r.Waiter.Mode == lease.ModeCancelPrevious || r.Waiter.Replaceable, request: &r.Waiter,
+		desk: func(s *state, f lease.Facts) lease.Answer { return s.submit(f, r) }}
+	if len(scopes) > 0 {
+		a.Scope, a.others = scopes[0], scopes[1:]
+	}
+	a.calendar = slices.ContainsFunc(r.Waiter.Asks, func(a waitqueue.Ask) bool { return a.Reservation != "" })
+	for _, g := range r.GivesUp {
+		a.others = append(a.others, g.Scope)
+	}
+	if r.Wait > 0 {
+		a.lineage = r.Waiter.Lineage
+	}
+	return a
+}
+
+// Unfit refuses a request that its policies do not admit.
+func Unfit(w waitqueue.Waiter, why string) Action {
+	return Action{Verb: VerbAcquire, Scope: w.Asks[0].Scope, Session: w.Session, Holder: w.Holder.Kind, request: &w,
+		desk: func(*state, lease.Facts) lease.Answer {
+			return lease.Answer{Code: lease.Rejected, Reason: lease.InvalidRequest, Detail: why}
+		}}
+}
+
+// Cancel ends the waiting of a request for these scopes.
+func Cancel(scopes []scope.Scope, session, nonce, request string) Action {
+	return Action{Verb: VerbCancel, Scope: scopes[0], others: scopes[1:], Session: session, waiter: request,
+		desk: func(s *state, f lease.Facts) lease.Answer { return s.cancel(f, session, nonce, request) }}
+}
+
+// Refuse ends the waiting of a request by the authority.
+func Refuse(w waitqueue.Waiter, why lease.Reason, detail string) Action {
+	scopes := w.Scopes()
+	return Action{Verb: VerbCancel, Scope: scopes[0], others: scopes[1:], waiter: w.ID, rings: why == lease.Deadlock,
+		desk: func(s *state, f lease.Facts) lease.Answer {
+			now, ok := s.waiter(w.ID)
+			if !ok || now.State != waitqueue.Waiting {
+				return lease.Answer{Code: lease.AlreadyEnded}
+			}
+			s.leave(f, now, why, detail)
+			return lease.Answer{Code: lease.Done}
+		}}
+}
+
+// HandOn ends a lease and gives its scope to a request that waits for it, in
+// one step: both or nothing.
+func HandOn(s scope.Scope, r lease.ReleaseRequest, to string) Action {
+	return Action{Verb: VerbHandOn, Scope: s, Session: r.Session, waiter: to,
+		desk: func(st *state, f lease.Facts) lease.Answer { return st.handOn(f, s, r, to) }}
+}
+
+// Serve looks at the queues of scopes with all of them locked.
+func Serve(scopes []scope.Scope) Action {
+	return Action{Verb: VerbSettle, Scope: scopes[0], others: scopes[1:], overdue: true,
+		desk: func(s *state, f lease.Facts) lease.Answer {
+			for _, sc := range scopes {
+				s.settled(f, sc, "")
+			}
+			return lease.Answer{Code: lease.Done}
+		}}
+}
+
+// Claim confirms a grant.
+func Claim(s scope.Scope, r lease.Ref) Action {
+	return Action{Verb: VerbClaim, Scope: s, Session: r.Session,
+		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
+			return lease.Claim(f, p, c, r)
+		}}
+}
+
+// Renew moves a lease's own limit to extend from now.
+func Renew(s scope.Scope, r lease.Ref, extend time.Duration) Action {
+	return Action{Verb: VerbRenew, Scope: s, Session: r.Session,
+		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
+			return lease.Renew(f, p, c, r, extend)
+		}}
+}
+
+// Release ends a lease by its holder.
+func Release(s scope.Scope, r lease.ReleaseRequest) Action {
+	return Action{Verb: VerbRelease, Scope: s, Session: r.Session,
+		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
+			return lease.Release(f, p, c, r)
+		}}
+}
+
+// ForceRelease ends a lease by a person's decision.
+func ForceRelease(s scope.Scope, r lease.ForceReleaseRequest) Action {
+	return Action{Verb: VerbForceRelease, Scope: s, evidence: true,
+		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
+			return lease.ForceRelease(f, p, c, r)
+		}}
+}
+
+// LowerOrdinal takes back an ordinal that was a mistake.
+func LowerOrdinal(s scope.Scope, r lease.LowerOrdinalRequest) Action {
+	return Action{Verb: VerbLowerOrdinal, Scope: s,
+		rule: func(f lease.Facts, _ lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
+			return lease.LowerOrdinal(f, c, r)
+		}}
+}
+
+// Account is the word of a node on a lease of its own that has ended.
+func Account(s scope.Scope, r lease.AccountRequest) Action {
+	return Action{Verb: VerbAccount, Scope: s, Session: r.Session, evidence: true,
+		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
+			return lease.Account(f, p, c, r)
+		}}
+}
+
+// RestoreLease is the word of a node on a lease that the store may have lost.
+func RestoreLease(s scope.Scope, r lease.LostLease) Action {
+	return Action{Verb: VerbRestoreLease, Scope: s, evidence: true,
+		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
+			return lease.RestoreLease(f, p, c, r)
+		}}
+}
+
+// ReopenAfterCut opens a scope about which every node has spoken since the cut that rec tells of.
+func ReopenAfterCut(rec lease.Record) Action {
+	return Action{Verb: VerbRestoreLease, Scope: rec.Scope, evidence: true,
+		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
+			return lease.ReopenAfterCut(f, p, c, rec)
+		}}
+}
+
+// Vacate ends what is over on a scope of another site, and opens it.
+func Vacate(s scope.Scope) Action {
+	return Action{Verb: VerbSettle, Scope: s, evidence: true, rule: lease.Vacate}
+}
+
+// Reconcile claims a scope for a person who reconciles it.
+func Reconcile(s scope.Scope, r lease.ReconcileRequest) Action {
+	return Action{Verb: VerbReconcile, Scope: s, Holder: lease.HolderPerson,
+		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
+			return lease.ReconcileByPerson(f, p, c, r)
+		}}
+}
+
+// Resolve records what a reconciler saw, and reopens.
+func Resolve(s scope.Scope, r lease.ResolveRequest) Action {
+	return Action{Verb: VerbResolve, Scope: s, Session: r.Session, evidence: true,
+		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
+			return lease.Resolve(f, p, c, r)
+		}}
+}
+
+// Register opens or resumes the session of a node. The witnesses must have
+// been verified.
+func Register(r lease.RegisterRequest, witnesses []Witness) Action {
+	return Action{Verb: VerbRegister, Node: r.Node, Witnesses: witnesses,
+		rule: func(f lease.Facts, _ lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
+			return lease.Register(f, openOf(c, r.Node, r.Tenants), r)
+		}}
+}
+
+// Close ends a session by its own process.
+func Close(session, nonce string) Action {
+	return Action{Verb: VerbClose, Session: session,
+		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
+			s, ok := c.Sessions[session]
+			if !ok {
+				return lease.Change{}, lease.Answer{Code: lease.Rejected, Reason: lease.SessionUnknown, Detail: "session " + session}
+			}
+			return lease.Close(f, s, nonce)
+		}}
+}
+
+// Outdate ends a session that is ahead of the store.
+func Outdate(session, nonce string) Action {
+	return Action{Verb: VerbClose, Session: session,
+		rule: func(f lease.Facts, _ lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
+			return lease.Outdate(f, c.Sessions[session], nonce)
+		}}
+}
+
+// Needs says what a transaction for cmds must lock and load. Commands with an
+// ID appear in Batch.Commands in their order.
+func Needs(cmds []Command) store.Batch {
+	var b store.Batch
+	waiters, lineages, wholes := seen[string]{}, seen[string]{}, seen[scope.Scope]{}
+	scopes, sessions, nodes, freezes := seen[scope.Scope]{}, seen[string]{}, seen[string]{}, seen[string]{}
+	keys := seen[idempotency.Name]{}
+	for _, c := range cmds {
+		if c.ID != "" {
+			b.Commands = append(b.Commands, c.Command)
+		}
+		for _, sc := range c.Action.scopes() {
+			scopes.add(&b.Scopes, sc)
+		}
+		waiters.add(&b.Waiters, c.Action.waiter)
+		for _, lineage := range lease.Wholes(c.Action.lineage) {
+			lineages.add(&b.Lineages, lineage)
+		}
+		if c.Action.whole {
+			for _, sc := range c.Action.scopes() {
+				wholes.add(&b.Whole, sc)
+			}
+		}
+		b.Overdue, b.Rings = b.Overdue || c.Action.overdue, b.Rings || c.Action.rings
+		sessions.add(&b.Sessions, c.Action.Session)
+		nodes.add(&b.Nodes, c.Action.Node)
+		freezes.add(&b.Freezes, c.Action.freeze)
+		keys.add(&b.Keys, c.Action.key)
+		b.Evidence = b.Evidence || c.Action.evidence
+		b.Calendar = b.Calendar || c.Action.calendar
+		for _, w := range c.Action.Witnesses {
+			scopes.add(&b.Scopes, w.Scope)
+		}
+	}
+	return b
+}
+
+// seen collects distinct values; the zero value of T is left out.
+type seen[T comparable] map[T]bool
+
+func (s seen[T]) add(to *[]T, v T) {
+	var zero T
+	if v == zero || s[v] {
+		return
+	}
+	s[v] = true
+	*to = append(*to, v)
+}

@@ -1,0 +1,47 @@
+// Package decide decides the commands of one transaction. It runs them in order over the
+// records that the store has loaded. Each command sees the changes of those before it, and
+// the result has one row for each key (FC-96).
+//
+// The package is pure: the same commands over the same records give the same changes. A
+// store may therefore call it again when it retries the transaction.
+//
+// # Guarantees
+//
+//   - A command id that the store knows writes nothing. The stored answer is returned as
+//     replayed, without a duration that would extend anything (FC-92). The same id with
+//     another digest is a conflict.
+//   - lease.Validate checks every change of a rule before it counts. If the check fails, that
+//     command alone is refused as a defect, and nothing of it is written. A refusal harms no
+//     other command of the batch.
+//   - The answer to every grant carries the receipt of its epoch (DESIGN 5.8).
+//   - A verified receipt ahead of the store aborts the batch with *AheadError: the history
+//     was cut, and no lease is granted before the generation is raised.
+//   - Two requests with one idempotency key in one batch are one execution
+//     (TestI7_TwoCallersOfOneBatchAreOneExecution).
+//
+// # Queues
+//
+// New requests and waiting ones have one order, also when the new request does not wait.
+// After the commands of a batch, the queues of its scopes are served once:
+//
+//   - A transaction that frees a scope also grants it to the next request, or marks the scope
+//     as due (I9; TestI9_WhoeverFreesAScopeGrantsItOn).
+//   - A set of scopes is granted as a whole or not at all. A request holds nothing while it
+//     waits (I8; TestI8_ASetIsGrantedWholeOrNotAtAll). A set changes only in a transaction
+//     that has locked all of its scopes. Another transaction requests such a one
+//     (Outcome.Again), and marks the scopes as due in case that request is lost.
+//   - When all of these requests are lost, nobody waits at a free scope for longer than one
+//     sweep. No random mixture of sets and units deadlocks
+//     (TestFC35_I8_I9_RandomSetsNeverDeadlockAndNobodyIsForgotten).
+//   - A transaction loads only the head of a queue. It grants nothing to a request that would
+//     overtake one which was not loaded (TestNobodyOvertakesWhomATransactionHasNotSeen).
+//   - Only supersedable work is superseded, and it stops before the next request is granted
+//     (TestFC32_..., TestFC37_...). A request that would wait for itself is refused
+//     (TestFC33_..., TestFC107_...).
+//   - A new priority moves a request in all of its queues at once, and is refused if it would
+//     close a ring (TestI9_ANewPriorityFreesAScope..., TestFC107_APriority...).
+//   - Every request that ends without a grant is reported once, with what was in its way
+//     (TestEveryRefusalIsReported...). Nothing is written for that.
+//
+// Not promised: an order between commands other than that of the batch.
+package decide

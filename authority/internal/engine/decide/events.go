@@ -1,0 +1,106 @@
+package decide
+
+import (
+	"slices"
+
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/idempotency"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
+)
+
+// Events are what a transaction did for the first time, for metrics and logs. No event is in the
+// Events of two transactions.
+type Events struct {
+	Answers  []Answered         // without replays, and without repeats of a request that waits or has waited
+	Queued   []Queued           // requests that began to wait
+	Served   []waitqueue.Waiter // requests that waited, and were granted or have left
+	Passed   []Passed
+	Ended    []lease.Lease
+	Closed   []lease.Record // scopes that became blocked or quarantined
+	Reopened []lease.Record
+	Lost     []idempotency.Record // executions whose outcome became unknown
+}
+
+// Answered is a command with its result.
+type Answered struct {
+	Action *Action
+	Result *Result
+}
+
+// Queued is a request that began to wait, with the answer that says for what.
+type Queued struct {
+	Waiter waitqueue.Waiter
+	Answer *lease.Answer
+	Holder *lease.Summary // one that it waits for; nil: nobody holds its scopes
+}
+
+// EventsOf compares what a transaction has loaded with what it has written. The result points
+// into cmds and out.
+func EventsOf(cmds []Command, loaded store.Loaded, changes store.Changes, out Outcome) Events {
+	ev := Events{Answers: make([]Answered, 0, len(cmds)), Served: out.Served, Passed: out.Passed, Lost: out.Lost}
+	queued := map[string]*lease.Answer{}
+	for i := range cmds {
+		a, r := &cmds[i].Action, &out.Results[i]
+		_, stored := loaded.Waiters[a.waiter]
+		if r.Replayed || (a.Verb == VerbAcquire && (stored || queued[a.waiter] != nil)) {
+			continue
+		}
+		ev.Answers = append(ev.Answers, Answered{a, r})
+		if a.Verb == VerbAcquire && r.Answer.Code == lease.Queued {
+			queued[a.waiter] = &r.Answer
+		}
+	}
+	for _, w := range changes.Waiters {
+		if answer := queued[w.ID]; answer != nil {
+			ev.Queued = append(ev.Queued, Queued{w, answer, holderFor(w, answer, loaded, changes)})
+		}
+	}
+	ev.Ended = newlyEnded(loaded, out.Ended)
+	ev.Closed, ev.Reopened = changedStates(loaded, changes.Scopes)
+	return ev
+}
+
+// holderFor also finds the holder for a request that queues behind others, whose answer names none.
+func holderFor(w waitqueue.Waiter, a *lease.Answer, loaded store.Loaded, changes store.Changes) *lease.Summary {
+	if a.Holder != nil {
+		return a.Holder
+	}
+	for _, ask := range w.Asks {
+		for _, leases := range [][]lease.Lease{loaded.Leases[ask.Scope.ID()], changes.Leases} {
+			if i := slices.IndexFunc(leases, func(l lease.Lease) bool { return l.Scope == ask.Scope && l.ID != ask.Lease }); i >= 0 {
+				return &lease.Summary{Scope: ask.Scope, Lease: leases[i].ID, Holder: leases[i].Holder, Node: leases[i].Node}
+			}
+		}
+	}
+	return nil
+}
+
+// newlyEnded leaves out the leases that had ended before, and were written again when they were settled.
+func newlyEnded(loaded store.Loaded, written []lease.Lease) []lease.Lease {
+	if len(loaded.Unsettled) == 0 {
+		return written
+	}
+	return slices.DeleteFunc(slices.Clone(written), func(l lease.Lease) bool {
+		return slices.ContainsFunc(loaded.Unsettled[l.Scope.ID()], func(before lease.Lease) bool { return before.ID == l.ID })
+	})
+}
+
+func changedStates(loaded store.Loaded, written []lease.Record) (closed, reopened []lease.Record) {
+	wasClosed := map[scope.Scope]lease.ScopeState{}
+	for _, r := range loaded.Scopes {
+		if r.State != lease.Open {
+			wasClosed[r.Scope] = r.State
+		}
+	}
+	for _, r := range written {
+		switch before, was := wasClosed[r.Scope]; {
+		case r.State == lease.Open && was:
+			reopened = append(reopened, r)
+		case r.State != lease.Open && r.State != before:
+			closed = append(closed, r)
+		}
+	}
+	return closed, reopened
+}

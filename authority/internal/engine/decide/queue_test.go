@@ -1,0 +1,390 @@
+package decide_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
+)
+
+func TestI9_WhoeverFreesAScopeGrantsItOn(t *testing.T) {
+	t.Parallel()
+	w := newWorld()
+	prod := w.scope("prod", 1)
+	w.joins("a", "b")
+	_, first := w.waits("a", nil, prod)
+	require.Equal(t, lease.Acquired, first.Code)
+	id, a := w.waits("b", nil, prod)
+	require.Equal(t, lease.Queued, a.Code)
+	require.Equal(t, "run-1", a.Holder.Holder.ID, "it is told for whom it waits")
+	before := w.sessions["b"].SetVersion
+	w.claims(*first.Lease)
+	require.Equal(t, lease.Done, w.releases(*first.Lease).Code)
+	require.Equal(t, waitqueue.Granted, w.waiters[id].State, "in the transaction of the release")
+	require.Greater(t, w.held(prod)[0].Epoch, epochOf(first))
+	require.Greater(t, w.sessions["b"].SetVersion, before, "its sidecar finds it in its set")
+}
+
+func TestFC31_HundredWaitersAreGrantedInTheirOrder(t *testing.T) {
+	t.Parallel()
+	w := newWorld()
+	prod := w.scope("prod", 1)
+	w.joins("a")
+	_, held := w.waits("a", nil, prod)
+	var want, got []string
+	for range 100 {
+		w.now = w.now.Add(time.Millisecond)
+		id, a := w.waits("a", nil, prod)
+		require.Equal(t, lease.Queued, a.Code)
+		want = append(want, id)
+	}
+	l := *held.Lease
+	for range want {
+		w.releases(l)
+		l = w.held(prod)[0]
+		i := slices.IndexFunc(want, func(id string) bool { return w.waiters[id].Asks[0].Lease == l.ID })
+		got = append(got, want[i])
+	}
+	require.Equal(t, want, got)
+	require.Zero(t, w.record(prod).Queued)
+}
+
+func TestFC31_AFullQueueRefusesAtSubmitAndEvictsNobody(t *testing.T) {
+	t.Parallel()
+	w := newWorld()
+	prod := w.scope("prod", 1)
+	p := w.policies[prod]
+	p.QueueLimit = 2
+	w.policies[prod] = p
+	w.joins("a")
+	w.waits("a", nil, prod)
+	w.waits("a", nil, prod)
+	w.waits("a", nil, prod)
+	_, a := w.waits("a", nil, prod)
+	require.Equal(t, lease.QueueFull, a.Reason)
+	require.Equal(t, "the queue of acme/custom:prod is full: 2 requests wait, and the limit is 2", a.Detail)
+	require.Len(t, w.queue(prod), 2)
+}
+
+func TestFC01_AWaiterWhoseSessionExpiredIsNeverGranted(t *testing.T) {
+	t.Parallel()
+	w := newWorld()
+	prod := w.scope("prod", 1)
+	w.joins("a", "gone", "c")
+	_, held := w.waits("a", nil, prod)
+	late, _ := w.waits("gone", nil, prod)
+	next, _ := w.waits("c", nil, prod)
+	w.claims(*held.Lease)
+	w.now = w.now.Add(16 * time.Second)
+	w.sessions["a"], w.sessions["c"] = alive(w, "a"), alive(w, "c")
+	w.releases(*held.Lease)
+	require.Equal(t, lease.SessionExpired, w.waiters[late].Reason)
+	require.Equal(t, waitqueue.Granted, w.waiters[next].State)
+	require.Equal(t, w.now.Add(policy.ClaimTimeout), w.held(prod)[0].ClaimBy, "its time starts at the grant")
+}
+
+func alive(w *world, id string) lease.Session {
+	s := w.sessions[id]
+	s.ExpiresAt = w.now.Add(s.TTL)
+	return s
+}
+
+func TestFC15_AnUnclaimedGrantGoesToTheNextWaiter(t *testing.T) {
+	t.Parallel()
+	w := newWorld()
+	prod := w.scope("prod", 1)
+	w.joins("a", "b")
+	w.waits("a", nil, prod) // never claimed
+	id, _ := w.waits("b", nil, prod)
+	w.now = w.now.Add(policy.ClaimTimeout)
+	w.beats("a", "b")
+	w.sweep()
+	require.Equal(t, waitqueue.Granted, w.waiters[id].State)
+}
+
+func TestFC36_CancelAgainstGrantIsExactlyOneOfTheTwo(t *testing.T) {
+	t.Parallel()
+	for _, cancelFirst := range []bool{true, false} {
+		w := newWorld()
+		prod := w.scope("prod", 1)
+		w.joins("a", "b")
+		_, held := w.waits("a", nil, prod)
+		id, _ := w.waits("b", nil, prod)
+		cancel := decide.Cancel([]scope.Scope{prod}, "b", "nonce-b", id)
+		release := decide.Release(prod, lease.ReleaseRequest{Ref: ref(*held.Lease), Why: lease.Released})
+		if cancelFirst {
+			got := w.do(cancel, release)
+			require.Equal(t, lease.Done, got[0].Code)
+			require.Empty(t, w.held(prod))
+			continue
+		}
+		w.do(release)
+		require.Equal(t, lease.AlreadyEnded, w.do(cancel)[0].Code)
+		require.Len(t, w.held(prod), 1, "it was granted, and has to be released")
+	}
+}
+
+func TestWaitTimeoutNeverSteals(t *testing.T) {
+	t.Parallel()
+	w := newWorld()
+	prod := w.scope("prod", 1)
+	w.joins("a", "b")
+	_, held := w.waits("a", nil, prod)
+	w.claims(*held.Lease)
+	id, _ := w.asks("b", 5*time.Second, nil, one(prod)...)
+	w.now = w.now.Add(5 * time.Second)
+	w.beats("a", "b")
+	w.sweep()
+	require.Equal(t, lease.WaitOver, w.waiters[id].Reason)
+	require.Equal(t, held.Lease.ID, w.held(prod)[0].ID)
+	require.Zero(t, w.record(prod).Queued)
+}
+
+func TestI8_ASetIsGrantedWholeOrNotAtAll(t *testing.T) {
+	t.Parallel()
+	w := newWorld()
+	x, y := w.scope("x", 1), w.scope("y", 1)
+	w.joins("a", "b")
+	_, held := w.waits("a", nil, y)
+	set, a := w.waits("b", nil, x, y)
+	require.Equal(t, lease.Queued, a.Code)
+	require.Empty(t, w.held(x), "nothing is held while it waits")
+	_, other := w.asks("a", 0, nil, one(x)...)
+	require.Equal(t, lease.Busy, other.Code, "its place in the queue of x is kept")
+	w.releases(*held.Lease)
+	require.Equal(t, waitqueue.Waiting, w.waiters[set].State, "the release has not locked x")
+	require.Contains(t, w.again, w.waiters[set].Scopes(), "somebody who locks both is asked to look")
+	require.Equal(t, store.AtOnce(), w.record(y).DueAt, "and if that is forgotten, the sweeper looks, whatever the clock says (FC-24)")
+	w.sweep()
+	require.Len(t, w.held(x), 1)
+	require.Len(t, w.held(y), 1)
+	require.True(t, w.record(y).DueAt.IsZero())
+}
+
+func TestFC14_UnitsAreCountedFromLeases(t *testing.T) {
+	t.Parallel()
+	w := newWorld()
+	pool := w.scope("pool", 4)
+	w.joins("a")
+	_, two := w.asks("a", 0, nil, waitqueue.Ask{Scope: pool, Units: 2})
+	_, one := w.asks("a", 0, nil, waitqueue.Ask{Scope: pool, Units: 1})
+	require.Equal(t, []int{0, 1}, two.Lease.Slots)
+	require.Equal(t, []int{2}, one.Lease.Slots)
+	_, tooMany := w.asks("a", 0, nil, waitqueue.Ask{Scope: pool, Units: 2})
+	require.Equal(t, lease.Busy, tooMany.Code)
+	w.releases(*two.Lease)
+	require.Equal(t, lease.AlreadyEnded, w.releases(*two.Lease).Code, "a late repeat frees nothing more")
+	_, again := w.asks("a", 0, nil, waitqueue.Ask{Scope: pool, Units: 3})
+	require.Equal(t, []int{0, 1, 3}, again.Lease.Slots, "lowest free first")
+	_, never := w.asks("a", time.Hour, nil, waitqueue.Ask{Scope: pool, Units: 5})
+	require.Equal(t, lease.NeverFits, never.Reason)
+}
+
+func TestFC16_FC40_ALoweredCapacityEvictsNobodyAndARaisedOneWakes(t *testing.T) {
+	t.Parallel()
+	w := newWorld()
+	pool := w.scope("pool", 3)
+	w.joins("a")
+	for range 3 {
+		_, a := w.asks("a", 0, nil, one(pool)...)
+		w.claims(*a.Lease)
+	}
+	id, _ := w.waits("a", nil, pool)
+	big, _ := w.asks("a", time.Hour, nil, waitqueue.Ask{Scope: pool, Units: 3})
+	w.scope("pool", 2)
+	w.do(decide.Serve([]scope.Scope{pool}))
+	require.Len(t, w.held(pool), 3, "over capacity, nobody is evicted")
+	w.releases(w.held(pool)[0])
+	require.Equal(t, waitqueue.Waiting, w.waiters[id].State, "2 of 2 are in use")
+	w.scope("pool", 4)
+	w.do(decide.Serve([]scope.Scope{pool}))
+	require.Equal(t, waitqueue.Granted, w.waiters[id].State)
+	w.scope("pool", 2)
+	w.do(decide.Serve([]scope.Scope{pool}))
+	require.Equal(t, lease.NeverFits, w.waiters[big].Reason, "what can never fit is refused")
+}
+
+func TestAParkedWaiterHoldsUpNobodyAndComesBack(t *testing.T) {
+	t.Parallel()
+	w := newWorld()
+	x, y := w.scope("x", 1), w.scope("y", 1)
+	w.joins("a", "b")
+	_, held := w.waits("a", nil, x)
+	set, _ := w.waits("b", nil, x, y)
+	behind, _ := w.waits("a", nil, x)
+	closed := w.record(y)
+	closed.State, closed.Reason = lease.Blocked, "lease L1 ended: expired"
+	w.records[y.ID()] = closed
+	w.releases(*held.Lease)
+	w.follow()
+	require.Equal(t, lease.ScopeBlocked, w.waiters[set].ParkedFor)
+	require.Regexp(t, "^blocked: .*lease L1 ended: expired", w.waiters[set].Parked, "older sidecars read the reason before the colon")
+	require.Equal(t, waitqueue.Granted, w.waiters[behind].State)
+	closed = w.record(y)
+	closed.State, closed.Reason, closed.DueAt = lease.Open, "", w.now // as Rouse marks it
+	w.records[y.ID()] = closed
+	w.do(decide.Serve([]scope.Scope{y}))
+	w.follow()
+	require.Empty(t, w.waiters[set].Parked)
+	w.releases(w.held(x)[0])
+	w.follow()
+	require.Equal(t, waitqueue.Granted, w.waiters[set].State)
+}
+
+// Nobody is passed over because a transaction has seen only the heads of a
+// queue.
+func TestNobodyOvertakesWhomATransactionHasNotSeen(t *testing.T) {
+	t.Parallel()
+	w := newWorld()
+	pool := w.scope("pool", 2*store.Heads+4)
+	w.joins("a")
+	_, all := w.asks("a", 0, nil, waitqueue.Ask{Scope: pool, Units: 2*store.Heads + 4})
+	var ids []string
+	for range 2 * store.Heads {
+		id, _ := w.waits("a", nil, pool)
+		ids = append(ids, id)
+	}
+	w.releases(*all.Lease)
+	_, late := w.asks("a", 0, nil, waitqueue.Ask{Scope: pool, Units: 1})
+	require.Equal(t, lease.Busy, late.Code, "eight others go first")
+	w.follow()
+	for _, id := range ids {
+		require.Equal(t, waitqueue.Granted, w.waiters[id].State)
+	}
+	_, late = w.asks("a", 0, nil, waitqueue.Ask{Scope: pool, Units: 1})
+	require.Equal(t, lease.Acquired, late.Code)
+}
+
+func TestPriorityGoesFirstWithinItsBound(t *testing.T) {
+	t.Parallel()
+	w := newWorld()
+	prod := w.scope("prod", 1)
+	w.joins("a")
+	_, held := w.waits("a", nil, prod)
+	early, _ := w.waits("a", nil, prod)
+	w.now = w.now.Add(time.Second)
+	urgent, _ := w.waits("a", func(v *waitqueue.Waiter) { v.Priority = 1 }, prod)
+	w.releases(*held.Lease)
+	require.Equal(t, waitqueue.Granted, w.waiters[urgent].State)
+	require.Equal(t, waitqueue.Waiting, w.waiters[early].State, fmt.Sprint(w.waiters[early].Reason))
+}
+
+func TestWhoIsParkedIsOutOfTheWayInAllOfItsQueues(t *testing.T) {
+	t.Parallel()
+	w := newWorld()
+	y, closes, q := w.scope("y", 1), w.scope("closes", 1), w.scope("q", 1)
+	p := w.policies[closes]
+	p.OnUncleanEnd = lease.ReconcileAfter
+	w.policies[closes] = p
+	w.joins("a", "b")
+	_, held := w.waits("a", nil, closes)
+	w.claims(*held.Lease)
+	first, _ := w.waits("b", nil, y, closes)
+	w.now = w.now.Add(time.Millisecond)
+	second, a := w.waits("b", nil, y, q)
+	require.Equal(t, lease.Queued, a.Code)
+	w.do(decide.Release(closes, lease.ReleaseRequest{Ref: ref(*held.Lease), Why: lease.Released, Quiescence: lease.Quiescence{Unknown: 1}}))
+	w.sweep()
+	require.Contains(t, w.waiters[first].Parked, "blocked")
+	require.Equal(t, waitqueue.Granted, w.waiters[second].State)
+}
+
+func TestFC01_ASetThatIsOverHoldsUpNobody(t *testing.T) {
+	t.Parallel()
+	for name, ends := range map[string]func(*world, string){
+		"session": func(w *world, _ string) { s := w.sessions["b"]; s.ExpiresAt = w.now; w.sessions["b"] = s },
+		"wait":    func(w *world, id string) { v := w.waiters[id]; v.WaitUntil = w.now; w.waiters[id] = v },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld()
+			x, y := w.scope("x", 1), w.scope("y", 1)
+			w.joins("a", "b", "c")
+			w.waits("a", nil, x)
+			set, _ := w.waits("b", nil, x, y)
+			w.now = w.now.Add(time.Millisecond)
+			next, a := w.waits("c", nil, y)
+			require.Equal(t, lease.Queued, a.Code)
+			w.follow() // nothing is due any more but what time makes so
+			ends(w, set)
+			w.now = w.now.Add(time.Second)
+			w.sweep()
+			require.Equal(t, waitqueue.Left, w.waiters[set].State)
+			require.Equal(t, waitqueue.Granted, w.waiters[next].State)
+		})
+	}
+}
+
+func TestWhoeverWaitsBehindOthersIsToldInTime(t *testing.T) {
+	t.Parallel()
+	w := newWorld()
+	prod := w.scope("prod", 1)
+	w.joins("a")
+	w.waits("a", nil, prod)
+	first, _ := w.waits("a", nil, prod)
+	w.now = w.now.Add(time.Millisecond)
+	second, _ := w.asks("a", time.Second, nil, one(prod)...)
+	w.now = w.now.Add(time.Second)
+	w.sweep()
+	require.Equal(t, waitqueue.Waiting, w.waiters[first].State)
+	require.Equal(t, lease.WaitOver, w.waiters[second].Reason)
+}
+
+// A set whose node could not renew during a time pause is looked at a second
+// later; who asks for one of its scopes meanwhile must not take that away.
+func TestI9_ATimerForASetOutlivesWhoeverLocksOneOfItsScopes(t *testing.T) {
+	t.Parallel()
+	w := newWorld()
+	x, y := w.scope("x", 1), w.scope("y", 1)
+	w.joins("a", "b")
+	_, held := w.waits("a", nil, x)
+	w.claims(*held.Lease)
+	set, _ := w.waits("b", nil, x, y)
+	silent := w.sessions["b"]
+	silent.ExpiresAt = w.now.Add(-time.Second)
+	w.sessions["b"], w.paused = silent, true
+	w.releases(*held.Lease)
+	w.follow()
+	require.Equal(t, waitqueue.Waiting, w.waiters[set].State)
+	for _, sc := range []scope.Scope{x, y} {
+		_, a := w.asks("a", 0, nil, one(sc)...)
+		require.Equal(t, lease.Busy, a.Code)
+	}
+	w.again = nil
+	w.paused, w.now = false, w.now.Add(2*time.Second)
+	w.sessions["b"] = alive(w, "b")
+	w.sweep()
+	require.Equal(t, waitqueue.Granted, w.waiters[set].State)
+}
+
+// A sidecar takes an answer that grants, and is one version newer than its set, for a change that it
+// knows completely. A second answer about one grant would hide what has ended between the two.
+func TestFC90_ARequestThatIsSentTwiceIsGrantedOnce(t *testing.T) {
+	t.Parallel()
+	w := newWorld()
+	w.joins("a", "b")
+	wanted, other := w.scope("wanted", 1), w.scope("other", 1)
+	w.waits("b", nil, wanted)
+	w.waits("a", nil, other)
+	w.claims(w.held(other)[0])
+	id, queued := w.waits("a", nil, wanted)
+	require.Equal(t, lease.Queued, queued.Code)
+	again := decide.Submit(decide.Submission{Waiter: w.waiters[id], Nonce: "nonce-a", Wait: time.Hour})
+	held, newcomer := w.held(wanted)[0], w.waiters[id]
+	newcomer.ID, newcomer.Session, newcomer.Node, newcomer.Asks = "R-new", "b", "node-b", []waitqueue.Ask{{Scope: wanted, Units: 1, Lease: "L-new"}}
+	answers := w.do(
+		decide.Release(wanted, lease.ReleaseRequest{Ref: ref(held), Why: lease.Released}),
+		decide.Submit(decide.Submission{Waiter: newcomer, Nonce: "nonce-b", Wait: time.Hour}), again, // it serves the queue first
+		decide.ForceRelease(other, lease.ForceReleaseRequest{Epoch: w.held(other)[0].Epoch, Actor: "person:op2", Reason: "stuck"}), again,
+	)
+	require.Equal(t, lease.Queued, answers[2].Code, answers[2].Detail)
+	require.Equal(t, lease.Queued, answers[4].Code, answers[4].Detail)
+	require.Equal(t, "a", w.held(wanted)[0].Session, "the set says so")
+}

@@ -1,0 +1,215 @@
+package domaincache
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/epoch"
+)
+
+var (
+	// ErrOutdated says that a transaction has read another version than the cache has.
+	ErrOutdated = errors.New("the domains have changed")
+	// ErrWaits says that the replica serves no node for now. Nothing was done.
+	ErrWaits = errors.New("the site waits")
+)
+
+// Memory keeps a state outside the database, over restarts of the replica.
+type Memory interface {
+	// Load returns the zero State if there is none.
+	Load() (domain.State, error)
+	Save(domain.State) error
+}
+
+// Cache is safe for concurrent use.
+type Cache struct {
+	store  store.Sites
+	clock  clock.Clock
+	memory Memory
+	log    *zap.Logger
+
+	saving sync.Mutex // held while the memory is written
+
+	mu         sync.Mutex
+	reads      uint64 // that have begun
+	installed  uint64 // the number of the one that is in force
+	rivals     uint64 // up to this number, reads have run beside that one
+	serial     uint64
+	version    string
+	domains    *domain.Map
+	behind     bool // the store has an older state than this replica has seen
+	remembered domain.State
+	presence   domain.Presence
+	observed   observed
+}
+
+// New returns a cache of no domains. memory may be nil. One that cannot be read counts as empty.
+func New(s store.Sites, c clock.Clock, memory Memory, log *zap.Logger) *Cache {
+	cache := &Cache{store: s, clock: c, memory: memory, log: log}
+	if memory != nil {
+		state, err := memory.Load()
+		if err != nil {
+			log.Warn("the outside memory of the domains does not work", zap.Error(err))
+			return cache
+		}
+		cache.remembered, cache.behind = state, state.InUse()
+	}
+	return cache
+}
+
+// Records are the stored sites, with what the replica had seen before it read them.
+type Records struct {
+	store.SiteRecords
+	Remembered domain.State
+}
+
+// Behind reports whether the store has lost a change of the domains.
+func (r Records) Behind() bool { return r.State.Lacks(r.Remembered, r.Pausing) }
+
+// Stale reports whether the site has to come back before anything is decided on the state.
+func (r Records) Stale() bool {
+	return r.Behind() || (r.State.InUse() && r.State.Generation != r.Generation)
+}
+
+// Read reads the store, and takes the result over.
+func (c *Cache) Read(ctx context.Context) (Records, error) {
+	c.mu.Lock()
+	c.reads++
+	number, r := c.reads, Records{Remembered: c.remembered}
+	c.mu.Unlock()
+	var err error
+	if r.SiteRecords, err = c.store.ReadSites(ctx); err != nil {
+		return Records{}, fmt.Errorf("read sites: %w", err)
+	}
+	if !r.Stale() {
+		c.Remember(r.State)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	// A read that began later can still have reached the store earlier.
+	overtaken := number <= c.rivals && r.State.Serial < c.serial && !r.Behind()
+	if number > c.installed && !overtaken {
+		c.rivals, c.serial = c.reads, r.State.Serial
+		c.observed.last, c.observed.readAt = r.SiteRecords, c.clock.Boot()
+		if c.installed, c.behind = number, r.Behind(); c.version != r.Domains {
+			c.version, c.domains = r.Domains, r.State.Index()
+		}
+	}
+	return r, nil
+}
+
+// Follow reads the store unless the cache has this version.
+func (c *Cache) Follow(ctx context.Context, version string) error {
+	c.mu.Lock()
+	same := c.version == version && !c.behind
+	c.mu.Unlock()
+	if same {
+		return nil
+	}
+	_, err := c.Read(ctx)
+	return err
+}
+
+// Remember keeps a stored state, unless it has a newer one. When it returns, the memory has it too.
+// A write that has failed is tried again, because the next change may be months away.
+func (c *Cache) Remember(s domain.State) {
+	c.saving.Lock()
+	defer c.saving.Unlock()
+	c.mu.Lock()
+	newer := s.Serial > c.remembered.Serial
+	if newer {
+		c.remembered = s
+	}
+	s, failed := c.remembered, c.observed.memoryErr != nil
+	c.mu.Unlock()
+	if (newer || failed) && c.memory != nil {
+		err := c.memory.Save(s)
+		if c.noteSaved(err); err != nil && !failed {
+			c.log.Warn("the outside memory of the domains does not work", zap.Error(err))
+		}
+	}
+}
+
+// Map returns the domains as they were read last; nil: there are none.
+func (c *Cache) Map() *domain.Map {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.domains
+}
+
+// For returns the domains of a transaction, and whether the replica must grant nothing. It fails
+// with ErrOutdated.
+func (c *Cache) For(version string, g epoch.Generation) (m *domain.Map, out bool, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if version != c.version {
+		return nil, false, ErrOutdated
+	}
+	return c.domains, c.outLocked(g), nil
+}
+
+func (c *Cache) outLocked(g epoch.Generation) bool {
+	return c.staleLocked(g) || (c.domains != nil && !c.presence.In(c.clock.Boot()))
+}
+
+// Stale is Records.Stale for the state that was read last, under a generation of the authority.
+func (c *Cache) Stale(g epoch.Generation) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.staleLocked(g)
+}
+
+func (c *Cache) staleLocked(g epoch.Generation) bool {
+	return c.behind || (c.domains != nil && c.domains.Generation != g)
+}
+
+// Renews fails with ErrWaits while the replica must extend nothing that a node holds (S3, S4). g is
+// the generation of the authority. A check at any time after a request has arrived is enough, because
+// a sidecar counts from its sending.
+func (c *Cache) Renews(g epoch.Generation) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch out := c.outLocked(g); {
+	case out && c.presence.Unanswered(c.clock.Boot()):
+		return fmt.Errorf("%w: this replica has had no answer from its database for %s or more", ErrWaits, domain.InFor)
+	case out:
+		return fmt.Errorf("%w: this replica does not know yet whether its site was down", ErrWaits)
+	case c.domains.RenewsNot() != "":
+		return &HeldUpError{c.domains}
+	}
+	return nil
+}
+
+// HeldUpError is the ErrWaits of a site that one of its domains holds up. Its text names that domain.
+type HeldUpError struct{ domains *domain.Map }
+
+// Error implements error.
+func (e *HeldUpError) Error() string { return ErrWaits.Error() + ": " + e.domains.RenewsNot() }
+
+// Unwrap returns ErrWaits.
+func (e *HeldUpError) Unwrap() error { return ErrWaits }
+
+// Public is the text for a caller of any tenant.
+func (e *HeldUpError) Public() string { return ErrWaits.Error() + ": " + e.domains.RenewsNotBriefly() }
+
+// Presence returns whether the replica is in.
+func (c *Cache) Presence() domain.Presence {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.presence
+}
+
+// SetPresence stores it. Call it after the cache has followed the store, so that a replica which comes
+// in knows what the site waits for.
+func (c *Cache) SetPresence(p domain.Presence) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.presence = p
+}

@@ -1,0 +1,75 @@
+package domaincache
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/forgeyard/concurrency/shared/atomicfile"
+	"github.com/forgeyard/concurrency/shared/domain"
+)
+
+// File is a Memory on disk. What another authority has left there counts as nothing.
+type File struct {
+	Path      string
+	Authority string // its id
+}
+
+var _ Memory = File{}
+
+type fileContent struct {
+	Authority string       `json:"authority"`
+	State     domain.State `json:"state"`
+}
+
+// Load implements Memory.
+func (f File) Load() (domain.State, error) {
+	text, err := os.ReadFile(f.Path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return domain.State{}, nil
+	}
+	var c fileContent
+	if err == nil {
+		err = json.Unmarshal(text, &c)
+	}
+	if err != nil {
+		return domain.State{}, fmt.Errorf("read %s: %w", f.Path, err)
+	}
+	if c.Authority != f.Authority {
+		return domain.State{}, nil
+	}
+	return c.State, nil
+}
+
+// Save implements Memory. If it fails, it removes the file: after a restore an older state would pass
+// for the newest one, whereas a site without any asks the others.
+func (f File) Save(s domain.State) error {
+	text, err := json.Marshal(fileContent{f.Authority, s})
+	if err == nil {
+		err = os.MkdirAll(filepath.Dir(f.Path), 0o700)
+	}
+	if err == nil {
+		err = atomicfile.Write(f.Path, text, 0o600)
+	}
+	if err != nil {
+		return errors.Join(fmt.Errorf("write %s: %w", f.Path, err), f.forget())
+	}
+	return nil
+}
+
+func (f File) forget() error {
+	err := os.Remove(f.Path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err == nil {
+		err = atomicfile.SyncDir(filepath.Dir(f.Path))
+	}
+	if err != nil {
+		return fmt.Errorf("remove the outdated file: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,73 @@
+package domaincache
+
+import (
+	"errors"
+	"maps"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/domain"
+)
+
+// TieKept is for how long a replica reports a tie that it has seen.
+const TieKept = time.Hour
+
+// ErrNoMemory says that the replica keeps the domains nowhere but in its database.
+var ErrNoMemory = errors.New("the domains have no outside memory")
+
+// observed is what the cache keeps for metrics, health checks and pages. No grant depends on it.
+type observed struct {
+	last      store.SiteRecords
+	readAt    boottime.Instant
+	memoryErr error
+	ties      map[domain.Pattern]boottime.Instant
+}
+
+// Last returns what was read last, without I/O. Its Now has gone on by this replica's clock.
+func (c *Cache) Last() Records {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	r := Records{SiteRecords: c.observed.last}
+	r.Now = r.Now.Add(c.clock.Boot().Sub(c.observed.readAt))
+	return r
+}
+
+// MemoryErr returns ErrNoMemory, or why the last write of the outside memory has failed, or nil.
+func (c *Cache) MemoryErr() error {
+	if c.memory == nil {
+		return ErrNoMemory
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.observed.memoryErr
+}
+
+func (c *Cache) noteSaved(err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.observed.memoryErr = err
+}
+
+// NoteTie keeps that two sites have claimed a domain with one generation (S12). The state does not
+// show it, because the site that keeps the domain changes nothing.
+func (c *Cache) NoteTie(p domain.Pattern) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.observed.ties == nil {
+		c.observed.ties = map[domain.Pattern]boottime.Instant{}
+	}
+	c.observed.ties[p] = c.clock.Boot()
+}
+
+// Ties returns the ages of the ties within TieKept.
+func (c *Cache) Ties() map[domain.Pattern]time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now, ages := c.clock.Boot(), map[domain.Pattern]time.Duration{}
+	maps.DeleteFunc(c.observed.ties, func(_ domain.Pattern, at boottime.Instant) bool { return now.Sub(at) > TieKept })
+	for p, at := range c.observed.ties {
+		ages[p] = now.Sub(at)
+	}
+	return ages
+}

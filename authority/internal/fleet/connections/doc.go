@@ -1,0 +1,10 @@
+// Package connections knows the nodes that are connected to this replica, and carries hints and
+// questions to them.
+//
+// Guarantees: Nudge never blocks, and keeps only the newest version for each connection.
+// Inspect asks all nodes in parallel, each with its own deadline, and names the nodes that
+// did not answer.
+//
+// Not promised: that a nudge arrives. Nothing depends on it, because the next heartbeat
+// tells the same (DESIGN 3, Session 5).
+package connections

@@ -1,0 +1,291 @@
+package connections
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/lease"
+)
+
+// Remote is a connected sidecar, as the door that accepted it speaks to it.
+type Remote interface {
+	Nudge(ctx context.Context, session string, v lease.SetVersion) error
+	Inspect(ctx context.Context, q Question) (Report, error)
+	// Wake tells it that scopes wait for a reconciler.
+	Wake(ctx context.Context, scopes []string) error
+	// Disconnect ends the connection, whatever runs on it.
+	Disconnect() error
+}
+
+// Pusher is a Remote that takes grants with the hint, so that its sidecar need not fetch them.
+type Pusher interface {
+	// Push must not block. If it returns false, the sidecar is nudged.
+	Push(decide.Moved) bool
+}
+
+// Question selects what Inspect returns beside the holds.
+type Question struct {
+	Effects bool
+	Limit   int // newest effects; 0: the sidecar's default
+	Scope   string
+	State   string
+	Left    bool // only effects without an outcome
+}
+
+// Report is what a sidecar knows at this moment.
+type Report struct {
+	Node    string
+	State   string // of its session, as it sees it
+	Holds   []Hold
+	Effects []effect.Effect
+	Tenants []string // of the node
+	// Complete: the node knows of every effect since its first lease, and Effects
+	// has all that were asked for. Older sidecars never say so.
+	Complete bool
+}
+
+// Hold is a sidecar's view of one lease.
+type Hold struct {
+	Lease    string
+	Scope    string
+	Epoch    epoch.Epoch
+	State    string
+	Reason   string
+	InFlight int
+	Unknown  int
+	Holder   lease.Holder
+}
+
+// Node names a node. Several tenants may each have one of the same name.
+type Node struct {
+	Name    string
+	Tenants []string // empty: every node of that name
+}
+
+// Roster is safe for concurrent use.
+type Roster struct {
+	spawn func(func())                                                // runs a call of a node
+	limit func(context.Context) (context.Context, context.CancelFunc) // bounds it
+	count prometheus.Gauge
+
+	mu    sync.Mutex
+	nodes map[string][]*link // by name, newest last
+}
+
+// link is one connection of a node with its session.
+type link struct {
+	tenants []string
+	session string
+	remote  Remote
+
+	pending  lease.SetVersion // the newest version to tell; under Roster.mu
+	nudging  bool             // a goroutine tells it
+	departed bool
+}
+
+// New makes a roster whose questions and hints take at most timeout per node.
+func New(timeout time.Duration, reg prometheus.Registerer) *Roster {
+	return &Roster{
+		spawn: func(f func()) { go f() },
+		limit: func(ctx context.Context) (context.Context, context.CancelFunc) {
+			return context.WithTimeout(ctx, timeout)
+		},
+		nodes: map[string][]*link{},
+		count: promauto.With(reg).NewGauge(prometheus.GaugeOpts{
+			Name: "forgeyard_nodes_connected", Help: "Sessions connected to this replica.",
+		}),
+	}
+}
+
+// NewSerial makes a roster without goroutines and timers. It calls the nodes on the goroutine of
+// its caller, in order.
+func NewSerial() *Roster {
+	r := New(0, nil)
+	r.spawn, r.limit = func(f func()) { f() }, context.WithCancel
+	return r
+}
+
+// Join adds a connection; leave takes it out again and is idempotent.
+func (r *Roster) Join(node Node, session string, remote Remote) (leave func()) {
+	l := &link{tenants: node.Tenants, session: session, remote: remote}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.nodes[node.Name] = append(r.nodes[node.Name], l)
+	r.count.Inc()
+	return func() { r.leave(node.Name, l) }
+}
+
+func (r *Roster) leave(node string, l *link) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if l.departed {
+		return
+	}
+	l.departed = true
+	r.count.Dec()
+	links := r.nodes[node]
+	for i := range links {
+		if links[i] == l {
+			r.nodes[node] = append(links[:i:i], links[i+1:]...)
+			break
+		}
+	}
+	if len(r.nodes[node]) == 0 {
+		delete(r.nodes, node)
+	}
+}
+
+// linksOf lists the connections of a node, newest last.
+func (r *Roster) linksOf(node Node) []*link {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var out []*link
+	for _, l := range r.nodes[node.Name] {
+		if lease.SameNode(node.Tenants, l.tenants) {
+			out = append(out, l)
+		}
+	}
+	return out
+}
+
+// Connected reports whether the node has a connection to this replica.
+func (r *Roster) Connected(node Node) bool { return len(r.linksOf(node)) > 0 }
+
+// Drop ends every connection of a node to this replica.
+func (r *Roster) Drop(node Node) {
+	for _, l := range r.linksOf(node) {
+		_ = l.remote.Disconnect() // it is gone, or going
+	}
+}
+
+// Nudge tells the sidecars of these sessions that their sets have moved, and
+// returns the sessions that are not connected to this replica.
+func (r *Roster) Nudge(moved []decide.Moved) (elsewhere []decide.Moved) {
+	idle, elsewhere := r.markPending(r.push(moved))
+	for _, l := range idle {
+		r.spawn(func() { r.tell(l) })
+	}
+	return elsewhere
+}
+
+// push returns what no connection has taken.
+func (r *Roster) push(moved []decide.Moved) (left []decide.Moved) {
+	for _, m := range moved {
+		taken := false
+		for _, l := range r.linksOf(Node{Name: m.Node}) {
+			if p, ok := l.remote.(Pusher); ok && l.session == m.Session {
+				taken = p.Push(m)
+			}
+		}
+		if !taken {
+			left = append(left, m)
+		}
+	}
+	return left
+}
+
+// markPending notes the versions to tell, and returns the links that are not being told yet.
+func (r *Roster) markPending(moved []decide.Moved) (idle []*link, elsewhere []decide.Moved) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, m := range moved {
+		here := false
+		for _, l := range r.nodes[m.Node] {
+			if l.session != m.Session {
+				continue
+			}
+			here = true
+			if l.pending.Before(m.Version) {
+				l.pending = m.Version
+			}
+			if !l.nudging {
+				l.nudging = true
+				idle = append(idle, l)
+			}
+		}
+		if !here {
+			elsewhere = append(elsewhere, m)
+		}
+	}
+	return idle, elsewhere
+}
+
+// tell carries the newest version until there is no newer one.
+func (r *Roster) tell(l *link) {
+	var told lease.SetVersion
+	for {
+		r.mu.Lock()
+		next := l.pending
+		if l.departed || !told.Before(next) {
+			l.nudging = false
+			r.mu.Unlock()
+			return
+		}
+		r.mu.Unlock()
+		ctx, cancel := r.limit(context.Background())
+		_ = l.remote.Nudge(ctx, l.session, next) // a hint: the next heartbeat tells the same
+		cancel()
+		told = next
+	}
+}
+
+// Wake tells a node, in the background, that scopes wait for its reconcilers.
+// It is a hint: they ask on a timer too.
+func (r *Roster) Wake(node Node, scopes []string) {
+	remote := r.newest(node)
+	if remote == nil {
+		return
+	}
+	r.spawn(func() {
+		ctx, cancel := r.limit(context.Background())
+		defer cancel()
+		_ = remote.Wake(ctx, scopes)
+	})
+}
+
+// Inspect asks each of these nodes, in parallel, and names those that are not
+// connected to this replica or did not answer in time.
+func (r *Roster) Inspect(ctx context.Context, nodes []Node, q Question) (reports []Report, unreachable []Node) {
+	answers := make([]*Report, len(nodes))
+	var wait sync.WaitGroup
+	for i, node := range nodes {
+		remote := r.newest(node)
+		if remote == nil {
+			continue
+		}
+		wait.Add(1)
+		r.spawn(func() {
+			defer wait.Done()
+			ctx, cancel := r.limit(ctx)
+			defer cancel()
+			if got, err := remote.Inspect(ctx, q); err == nil {
+				got.Node, got.Tenants = node.Name, node.Tenants // the certificate's word, not the message's
+				answers[i] = &got
+			}
+		})
+	}
+	wait.Wait()
+	for i, a := range answers {
+		if a == nil {
+			unreachable = append(unreachable, nodes[i])
+			continue
+		}
+		reports = append(reports, *a)
+	}
+	return reports, unreachable
+}
+
+func (r *Roster) newest(node Node) Remote {
+	links := r.linksOf(node)
+	if len(links) == 0 {
+		return nil
+	}
+	return links[len(links)-1].remote
+}

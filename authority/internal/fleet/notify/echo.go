@@ -1,0 +1,55 @@
+package notify
+
+import (
+	"context"
+	"errors"
+	"time"
+)
+
+// echoText names no session, so a replica of any version does nothing when it hears it.
+const echoText = "[]"
+
+// echoEvery is how often Echo sends again: the listening connection may be just starting.
+const echoEvery = 250 * time.Millisecond
+
+// ErrDeaf says that notices were sent and none was heard.
+var ErrDeaf = errors.New("notices are sent and none arrives")
+
+// Echo sends empty notices until this replica hears one. When ctx ends first, it returns ErrDeaf,
+// or the error of sending if no notice was sent. It returns nil where there are no notices.
+// Calls must not overlap.
+func (f *Feed) Echo(ctx context.Context) error {
+	if f.cfg.Notices == nil {
+		return nil
+	}
+	select {
+	case <-f.echoes: // of an earlier call, or of another replica
+	default:
+	}
+	timer := f.cfg.Clock.NewTimer(echoEvery)
+	defer timer.Stop()
+	var failure error
+	for {
+		if err := f.cfg.Notices.Notify(ctx, []string{echoText}); err == nil {
+			failure = ErrDeaf
+		} else if failure == nil {
+			failure = err
+		}
+		select {
+		case <-f.echoes:
+			return nil
+		case <-ctx.Done():
+			return failure
+		case <-timer.C():
+			timer.Reset(echoEvery)
+		}
+	}
+}
+
+// noteEcho never blocks.
+func (f *Feed) noteEcho() {
+	select {
+	case f.echoes <- struct{}{}:
+	default:
+	}
+}

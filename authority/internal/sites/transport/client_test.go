@@ -1,0 +1,122 @@
+package transport_test
+
+import (
+	"crypto/ed25519"
+	"fmt"
+	"io"
+	"log"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/golang-jwt/jwt/v5"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/authority/internal/sites/transport"
+	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/guard/signed"
+	"github.com/forgeyard/concurrency/shared/identity"
+)
+
+// eventually repeats a call, because a busy machine lets one time out.
+func eventually(t *testing.T, check func(*assert.CollectT)) {
+	t.Helper()
+	require.EventuallyWithT(t, check, time.Minute, 10*time.Millisecond)
+}
+
+// serve returns a site east with key 1, whose certificate is trusted.
+func serve(t *testing.T, h http.HandlerFunc) domain.Peer {
+	t.Helper()
+	s := httptest.NewUnstartedServer(h)
+	s.Config.ErrorLog = log.New(io.Discard, "", 0)
+	s.StartTLS()
+	t.Cleanup(s.Close)
+	east := domain.Peer{Name: "east", Address: s.URL, Credentials: link(t, 1).Credentials()}
+	east.Trust = string(identity.EncodeCertificates([][]byte{s.Certificate().Raw}))
+	return east
+}
+
+func card(by byte, c domain.Credentials, nonce string) string {
+	token := jwt.NewWithClaims(jwt.SigningMethodEdDSA, jwt.MapClaims{"name": "east", "keys": c.Keys, "trust": c.Trust, "nonce": nonce})
+	token.Header["typ"], token.Header["iss"], token.Header["kid"] = "site-card+jws", "east", signed.KeyID(key(by).Public().(ed25519.PublicKey))
+	text, _ := token.SignedString(key(by)) // an empty one is refused
+	return text
+}
+
+func TestAskSaysWhatIsWrongWithAResponse(t *testing.T) {
+	t.Parallel()
+	west, stranger := link(t, 2), link(t, 3)
+	forged := seal(t, stranger, letter(stranger))
+	for want, respond := range map[string]http.HandlerFunc{
+		"HTTP status 307": func(w http.ResponseWriter, r *http.Request) {
+			http.Redirect(w, r, "/elsewhere", http.StatusTemporaryRedirect)
+		},
+		"HTTP status 404": http.NotFound,
+		`it refuses: not\nnow`: func(w http.ResponseWriter, _ *http.Request) {
+			http.Error(w, `{"refusal":"not\nnow"}`, http.StatusConflict)
+		},
+		"no question or answer": func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<html>") },
+		"no key that is stored": func(w http.ResponseWriter, _ *http.Request) { w.Write(forged) },
+		"longer than the limit": func(w http.ResponseWriter, _ *http.Request) {
+			fmt.Fprint(w, strings.Repeat("x", transport.MaxLetter+1))
+		},
+	} {
+		east := serve(t, respond)
+		eventually(t, func(c *assert.CollectT) {
+			_, err := west.Ask(t.Context(), east, letter(west))
+			require.ErrorContains(c, err, want)
+		})
+	}
+}
+
+func TestAskGivesUpOnASiteThatIsSilent(t *testing.T) {
+	t.Parallel()
+	west := link(t, 2)
+	east := serve(t, func(http.ResponseWriter, *http.Request) { <-t.Context().Done() })
+	_, err := west.Ask(t.Context(), east, letter(west))
+	require.ErrorContains(t, err, "timeout")
+}
+
+func TestHelloTakesOnlyAFreshCardOfItsFirstKey(t *testing.T) {
+	t.Parallel()
+	west, keys := link(t, 2), link(t, 1, 3).Credentials()
+	for want, sealed := range map[string]func(nonce string) string{
+		"<nil>":               func(nonce string) string { return card(1, keys, nonce) },
+		"an earlier request":  func(string) string { return card(1, keys, "earlier") },
+		"not the signed card": func(nonce string) string { return card(3, keys, nonce) },
+	} {
+		east := serve(t, func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, sealed(r.FormValue("nonce"))) })
+		eventually(t, func(c *assert.CollectT) {
+			_, err := west.Hello(t.Context(), east.Address)
+			require.Contains(c, fmt.Sprint(err), want)
+		})
+	}
+}
+
+func TestANewCAIsBelievedOnlyIfAKnownKeySignsIt(t *testing.T) {
+	t.Parallel()
+	west := link(t, 2)
+	for by, want := range map[byte]string{1: "HTTP status 418", 3: "site.ca_file"} {
+		var published atomic.Value
+		var asked atomic.Bool
+		east := serve(t, func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodPost {
+				asked.Store(true)
+				w.WriteHeader(http.StatusTeapot)
+				return
+			}
+			fmt.Fprint(w, card(by, published.Load().(domain.Credentials), r.FormValue("nonce")))
+		})
+		published.Store(domain.Credentials{Keys: link(t, by).Credentials().Keys, Trust: east.Trust})
+		east.Trust = ""
+		eventually(t, func(c *assert.CollectT) {
+			_, err := west.Ask(t.Context(), east, letter(west))
+			require.ErrorContains(c, err, want)
+		})
+		require.Equal(t, by == 1, asked.Load())
+	}
+}

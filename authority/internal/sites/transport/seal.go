@@ -1,0 +1,178 @@
+package transport
+
+import (
+	"bytes"
+	"context"
+	"crypto/ed25519"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"strings"
+
+	"github.com/golang-jwt/jwt/v5"
+
+	"github.com/forgeyard/concurrency/authority/internal/sites"
+	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/guard/signed"
+	"github.com/forgeyard/concurrency/shared/textfile"
+)
+
+// Malformed is the reason for a text that no site has sealed as what it is taken for.
+const Malformed domain.Reason = "malformed"
+
+// The types of sealed texts.
+const (
+	letterType = "site-letter+jws"
+	passType   = "site-pass+jws" // says only who sends a request
+	cardType   = "site-card+jws"
+)
+
+const maxHeader = 1 << 10 // encoded
+
+func segment() *base64.Encoding { return base64.RawURLEncoding.Strict() }
+
+// header names the sender, so that its keys are found without reading the payload.
+type header struct {
+	Algorithm string `json:"alg"`
+	Type      string `json:"typ"`
+	Key       string `json:"kid"`
+	Site      string `json:"iss"`
+}
+
+// envelope is a sealed text in its parts. Nothing of it is believed yet.
+type envelope struct {
+	site    string
+	payload string // encoded
+	seals   []seal
+}
+
+type seal struct {
+	header    string // encoded
+	key       string
+	signature []byte
+}
+
+// Seal signs a letter. The result is one line of ASCII.
+func (l *Link) Seal(letter sites.Letter) ([]byte, error) {
+	text, err := l.seal(letterType, letter.From, letter)
+	if len(text) > MaxLetter {
+		return nil, domain.Refuse(domain.TooMany, "the letter has %d bytes, and the limit is %d", len(text), MaxLetter)
+	}
+	return text, err
+}
+
+func (l *Link) seal(kind, site string, content any) ([]byte, error) {
+	if len(l.keys) == 0 {
+		return nil, domain.Refuse(domain.NoSites, "this authority is no site; set site.name and site.key_file in its configuration")
+	}
+	plain, err := json.Marshal(content)
+	if err != nil {
+		return nil, fmt.Errorf("seal: %w", err)
+	}
+	payload := segment().EncodeToString(plain)
+	var parts []string
+	shown := payload
+	for _, key := range l.keys {
+		h, err := json.Marshal(header{jwt.SigningMethodEdDSA.Alg(), kind, signed.KeyID(key.Public().(ed25519.PublicKey)), site})
+		if err != nil {
+			return nil, fmt.Errorf("seal: %w", err)
+		}
+		head := segment().EncodeToString(h)
+		signature, err := jwt.SigningMethodEdDSA.Sign(head+"."+payload, key)
+		if err != nil {
+			return nil, fmt.Errorf("seal: %w", err)
+		}
+		parts, shown = append(parts, head+"."+shown+"."+segment().EncodeToString(signature)), ""
+	}
+	return []byte(strings.Join(parts, "~") + "\n"), nil
+}
+
+// Open returns a letter that a known key of its sender has signed. It takes the text as editors and
+// shells save it, also with its line broken. It fails with the error of peer, or with a
+// *domain.RefusedError for Malformed or domain.WrongKey.
+func (l *Link) Open(ctx context.Context, sealed []byte, peer func(context.Context, string) (domain.Peer, error)) (sites.Letter, error) {
+	e, err := split(letterType, sealed)
+	if err == nil {
+		err = e.check(ctx, peer)
+	}
+	if err != nil {
+		return sites.Letter{}, err
+	}
+	return e.letter()
+}
+
+func (e envelope) check(ctx context.Context, peer func(context.Context, string) (domain.Peer, error)) error {
+	from, err := peer(ctx, e.site)
+	if err != nil {
+		return err
+	}
+	return e.verify(from.Credentials)
+}
+
+// letter is for an envelope that was checked.
+func (e envelope) letter() (sites.Letter, error) {
+	var letter sites.Letter
+	if !decode(e.payload, &letter) || letter.From != e.site || !storable(letter.Credentials) {
+		return sites.Letter{}, domain.Refuse(Malformed, "site %s has signed something that is no letter of its own", e.site)
+	}
+	return letter, nil
+}
+
+func split(kind string, sealed []byte) (envelope, error) {
+	const saved = 3 // UTF-16, and line breaks
+	if len(sealed) > saved*MaxLetter {
+		return envelope{}, domain.Refuse(Malformed, "the text has %d bytes, and the limit is %d", len(sealed), MaxLetter)
+	}
+	malformed := domain.Refuse(Malformed, "the text is no question or answer of a site, or a part of it is missing")
+	text, err := textfile.Text(sealed)
+	if err != nil {
+		return envelope{}, malformed
+	}
+	parts := strings.SplitN(string(bytes.Map(dropSpace, text)), "~", MaxKeys+1)
+	var e envelope
+	for i, part := range parts {
+		head, rest, _ := strings.Cut(part, ".")
+		payload, signature, _ := strings.Cut(rest, ".")
+		var h header
+		if i == MaxKeys || len(head) > maxHeader || len(signature) != segment().EncodedLen(ed25519.SignatureSize) || !decode(head, &h) {
+			return envelope{}, malformed
+		}
+		if i == 0 {
+			e.site, e.payload, payload = h.Site, payload, ""
+		}
+		raw, err := segment().DecodeString(signature)
+		if err != nil || payload != "" || h.Algorithm != jwt.SigningMethodEdDSA.Alg() || h.Type != kind || h.Site != e.site || domain.CheckName(h.Site) != nil {
+			return envelope{}, malformed
+		}
+		e.seals = append(e.seals, seal{head, h.Key, raw})
+	}
+	return e, nil
+}
+
+func dropSpace(c rune) rune {
+	if c == '\n' || c == '\r' || c == ' ' || c == '\t' {
+		return -1
+	}
+	return c
+}
+
+func decode(encoded string, into any) bool {
+	text, err := segment().DecodeString(encoded)
+	return err == nil && json.Unmarshal(text, into) == nil
+}
+
+// verify checks one signature: the first that names a known key.
+func (e envelope) verify(known domain.Credentials) error {
+	keys := publicKeys(known)
+	for _, s := range e.seals {
+		key, ok := keys[s.key]
+		if !ok {
+			continue
+		}
+		if jwt.SigningMethodEdDSA.Verify(s.header+"."+e.payload, s.signature, key) != nil {
+			return domain.Refuse(domain.WrongKey, "the text was changed after site %s signed it", e.site)
+		}
+		return nil
+	}
+	return domain.Refuse(domain.WrongKey, "the text is signed with no key that is stored for site %s; if that site has a new key, add it again with `forgeyard sites add`", e.site)
+}

@@ -1,0 +1,152 @@
+package transport
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
+
+	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
+	"github.com/forgeyard/concurrency/authority/internal/sites"
+	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/door"
+)
+
+// Prefix begins the paths of Handler.
+const Prefix = "/v1/sites/"
+
+const (
+	cardPath      = Prefix + "card"
+	questionsPath = Prefix + "questions"
+	passHeader    = "Forgeyard-Site"
+	sealedMedia   = "application/jose"
+
+	maxNonce = 64
+)
+
+// refusal is the body of a response that is not sealed.
+type refusal struct {
+	Refusal string `json:"refusal"`
+}
+
+// server answers other sites.
+type server struct {
+	link  *Link
+	site  *sites.Service
+	reads *pacer
+	log   *zap.Logger
+}
+
+// Handler serves the paths below Prefix. It needs no bearer token.
+func (l *Link) Handler(site *sites.Service, log *zap.Logger) http.Handler {
+	s := &server{link: l, site: site, reads: newPacer(l.clock, site.Hello), log: log}
+	routes := http.NewServeMux()
+	routes.HandleFunc("GET "+cardPath, s.card)
+	routes.HandleFunc("POST "+questionsPath, s.question)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Cache-Control", "no-store")
+		w.Header().Set("X-Content-Type-Options", "nosniff")
+		r = door.Limits{Bytes: MaxQuestion, Within: door.BodyTimeout}.Bound(w, r)
+		if site.Name() == "" {
+			refuse(w, http.StatusNotFound, "that authority is no site; set site.name and site.key_file in its configuration")
+			return
+		}
+		routes.ServeHTTP(w, r)
+	})
+}
+
+func (s *server) card(w http.ResponseWriter, r *http.Request) {
+	nonce := r.URL.Query().Get("nonce")
+	if len(nonce) > maxNonce {
+		refuse(w, http.StatusBadRequest, fmt.Sprintf("the nonce must have at most %d bytes", maxNonce))
+		return
+	}
+	var text []byte
+	c, err := s.reads.card(r.Context())
+	if err == nil {
+		text, err = s.link.seal(cardType, c.Name, card{c, nonce})
+	}
+	s.reply(w, text, err, zap.DebugLevel)
+}
+
+func (s *server) question(w http.ResponseWriter, r *http.Request) {
+	q, err := s.read(w, r)
+	var refused *domain.RefusedError
+	switch {
+	case errors.As(err, new(*http.MaxBytesError)):
+		refuse(w, http.StatusRequestEntityTooLarge, fmt.Sprintf("a question must have at most %d bytes, and %d without the header %s", MaxQuestion, maxUnknown, passHeader))
+	case errors.As(err, &refused):
+		s.log.Debug("a question is not believed", zap.String("from", r.RemoteAddr), zap.Error(err))
+		refuse(w, http.StatusForbidden, refused.Detail)
+	case err != nil:
+		s.reply(w, nil, err, zap.DebugLevel)
+	default:
+		var text []byte
+		a, err := s.site.Answer(r.Context(), q)
+		if err == nil {
+			text, err = s.link.Seal(a)
+		}
+		s.reply(w, text, err, zap.InfoLevel)
+	}
+}
+
+// read takes a long body only from a known site, so that strangers cannot fill the memory.
+func (s *server) read(w http.ResponseWriter, r *http.Request) (sites.Letter, error) {
+	body := http.MaxBytesReader(w, r.Body, maxUnknown)
+	if pass := r.Header.Get(passHeader); pass != "" {
+		if _, err := s.believe(r.Context(), passType, []byte(pass)); err != nil {
+			return sites.Letter{}, err
+		}
+		body = r.Body
+	}
+	text, err := io.ReadAll(body)
+	if err != nil {
+		return sites.Letter{}, errors.Join(err, domain.Refuse(Malformed, "the question has not arrived whole"))
+	}
+	e, err := s.believe(r.Context(), letterType, text)
+	if err != nil {
+		return sites.Letter{}, err
+	}
+	return e.letter()
+}
+
+// believe uses the keys that the replica has at hand. It reads the store only if they do not fit,
+// because another replica may have stored the site a moment ago.
+func (s *server) believe(ctx context.Context, kind string, text []byte) (envelope, error) {
+	e, err := split(kind, text)
+	if err != nil || e.check(ctx, s.site.KnownPeer) == nil {
+		return e, err
+	}
+	if _, err := s.reads.card(ctx); err != nil {
+		return envelope{}, err
+	}
+	return e, e.check(ctx, s.site.KnownPeer)
+}
+
+// reply keeps the text of an internal error in the log.
+func (s *server) reply(w http.ResponseWriter, sealed []byte, err error, level zapcore.Level) {
+	var refused *domain.RefusedError
+	switch {
+	case err == nil:
+		w.Header().Set("Content-Type", sealedMedia)
+		_, _ = w.Write(sealed) // the caller asks again
+	case errors.As(err, &refused):
+		refuse(w, http.StatusConflict, refused.Detail)
+	case errors.Is(err, domaincache.ErrWaits):
+		refuse(w, http.StatusServiceUnavailable, err.Error())
+	default:
+		s.log.Log(level, "answer another site", zap.Error(err))
+		refuse(w, http.StatusServiceUnavailable, "that site cannot use its database now")
+	}
+}
+
+func refuse(w http.ResponseWriter, status int, why string) {
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	_ = json.NewEncoder(w).Encode(refusal{why}) // the caller asks again
+}
