@@ -120,39 +120,39 @@ verify: generate ## Regenerate, then fail when the tree differs or go.mod is unt
 	cd e2e/bench && $(GO) mod tidy -diff
 	$(GO) mod verify
 
-DRIVER := e2e/dashboard/browser
+DRIVER := e2e/suites/dashboard/browser
 $(DRIVER)/node_modules: $(DRIVER)/package-lock.json
 	@deploy/deps install e2e
 	cd $(DRIVER) && npm ci --ignore-scripts --no-audit --no-fund
 
 .PHONY: browser
 browser: build $(DRIVER)/node_modules ## Drive every page of the dashboard in Chromium; screenshots go to bin/screenshots
-	FORGEYARD_BIN=$(BIN) $(GO) test -count=1 -timeout=30m -run=TestChromium ./e2e/dashboard
+	FORGEYARD_BIN=$(BIN) $(GO) test -count=1 -timeout=30m -run=TestChromium ./e2e/suites/dashboard
 
 .PHONY: e2e
 e2e: build $(BIN)/demo $(DRIVER)/node_modules ## Tests on clusters of real processes (LONG=1: the long forms)
 	@deploy/deps install e2e
 	@FORGEYARD_BIN=$(BIN) LONG=$(LONG) FORMAT=$(if $(LONG),standard-verbose,pkgname) GO="$(GO)" TEST_FLAGS="-p=2 -parallel=3 -timeout=60m -skip=TestTorture|TestSitesUnderAllFaults" \
-		.ci/test $$($(GO) list ./e2e/... | grep -v '/e2e/\(clients\|model\|sitemodel\|mutants\|sim\|sim/.*\)$$')
+		.ci/test $$($(GO) list ./e2e/... | grep -v '/e2e/\(suites/clients\|model\|sitemodel\|mutants\|sim\|sim/.*\)$$')
 
 .PHONY: clients
 clients: build $(BIN)/demo ## kubectl, aws, git, npm, others and deploy/jobs against real servers (LONG=1: Go libraries and zot too; UPDATE=1: write the table of docs/providers.md)
 	@deploy/deps install clients
 	@deploy/clients ready
-	@$(if $(LONG),GO="$(GO)" deploy/clients built && cd e2e/clients/libraries && $(GO) vet . && $(GO) mod tidy -diff)
-	@FORGEYARD_BIN=$(BIN) GO="$(GO)" TEST_FLAGS="-parallel=3 -timeout=30m $(if $(UPDATE),-args -update)" .ci/test ./e2e/clients
+	@$(if $(LONG),GO="$(GO)" deploy/clients built && cd e2e/suites/clients/libraries && $(GO) vet . && $(GO) mod tidy -diff)
+	@FORGEYARD_BIN=$(BIN) GO="$(GO)" TEST_FLAGS="-parallel=3 -timeout=30m $(if $(UPDATE),-args -update)" .ci/test ./e2e/suites/clients
 
 .PHONY: chaos
 chaos: build ## The torture suite: one seeded run (SEED=1 FOR=60s; FOR=10m is the long form; WITHOUT=cut-pause removes a guard, and the run must fail)
 	@deploy/deps install e2e
 	@FORGEYARD_BIN=$(BIN) SEED=$(or $(SEED),1) FOR=$(or $(FOR),60s) WITHOUT="$(WITHOUT)" FORMAT=standard-verbose GO="$(GO)" TEST_FLAGS="-timeout=60m -run=TestTorture" \
-		.ci/test ./e2e/chaos
+		.ci/test ./e2e/suites/chaos
 
 .PHONY: chaos-sites
 chaos-sites: build ## Two sites under all their faults: one seeded run (SEED=1 FOR=60s; FOR=10m is the long form; WITHOUT=ask-first removes S3, and the run must fail)
 	@deploy/deps install e2e
 	@FORGEYARD_BIN=$(BIN) SEED=$(or $(SEED),1) FOR=$(or $(FOR),60s) WITHOUT="$(WITHOUT)" FORMAT=standard-verbose GO="$(GO)" TEST_FLAGS="-timeout=60m -run=TestSitesUnderAllFaults" \
-		.ci/test ./e2e/sites
+		.ci/test ./e2e/suites/sites
 
 # The module e2e/bench pins the version of etcd.
 BENCH  := $(BIN)/bench
@@ -176,13 +176,13 @@ bench-peers: build $(BENCH)/bench $(BENCH)/etcd $(BENCH)/etcdctl ## Forgeyard in
 .PHONY: bench-scale
 bench-scale: build ## Many sidecars, leases, scopes, waiters and effects: 15 minutes (ONLY=Fleet, LONG=1)
 	@deploy/deps install test
-	@FORGEYARD_BIN=$(BIN) LONG=$(LONG) $(ALONE) $(GO) test -run '^$$' -bench '$(or $(ONLY),.)' -benchtime 1x -timeout 60m ./e2e/scale
+	@FORGEYARD_BIN=$(BIN) LONG=$(LONG) $(ALONE) $(GO) test -run '^$$' -bench '$(or $(ONLY),.)' -benchtime 1x -timeout 60m ./e2e/suites/scale
 
 .PHONY: bench-parts
 bench-parts: build ## Go benchmarks of node, gate, journal and engine, and the pages of the dashboard
 	@deploy/deps install test
 	$(ALONE) $(GO) test -run '^$$' -bench . -benchmem ./sidecar/node ./sidecar/gate ./sidecar/journal ./authority/internal/engine
-	FORGEYARD_BIN=$(BIN) $(ALONE) $(GO) test -run '^$$' -bench . -timeout 30m ./e2e/dashboard
+	FORGEYARD_BIN=$(BIN) $(ALONE) $(GO) test -run '^$$' -bench . -timeout 30m ./e2e/suites/dashboard
 
 .PHONY: bench-check
 bench-check: build $(BENCH)/bench $(BENCH)/etcd ## Fail if a lease takes 30 % more processor time than e2e/bench/ratios.json says
@@ -202,8 +202,8 @@ packages: ## Build archives, Debian and RPM packages and an image into dist/ (ON
 .PHONY: packages-test
 packages-test: build ## Install what `make packages` built, start it, and release it to local servers (needs root)
 	$(GO) -C deploy/pack test -count=1 ./...
-	FORGEYARD_DIST=$(CURDIR)/dist $(GO) test -count=1 -v -timeout 10m ./e2e/packages
-	FORGEYARD_DIST=$(CURDIR)/dist FORGEYARD_BIN=$(BIN) $(GO) test -count=1 -v -vet=off -run TestOwnReleaseOfThePackages ./e2e/clients
+	FORGEYARD_DIST=$(CURDIR)/dist $(GO) test -count=1 -v -timeout 10m ./e2e/suites/packages
+	FORGEYARD_DIST=$(CURDIR)/dist FORGEYARD_BIN=$(BIN) $(GO) test -count=1 -v -vet=off -run TestOwnReleaseOfThePackages ./e2e/suites/clients
 
 .PHONY: clean
 clean: ## Remove what was built

@@ -4,5 +4,5 @@
 // # Guarantees
 //
 //   - The document has every route, and its schemas accept what the server writes
-//     (TestTheDocumentDescribesEveryRouteAndField; e2e/scenario: TestEveryRouteAnswersAsOpenAPISays).
+//     (TestTheDocumentDescribesEveryRouteAndField; e2e/suites/scenario: TestEveryRouteAnswersAsOpenAPISays).
 package proto

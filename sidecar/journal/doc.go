@@ -21,7 +21,7 @@
 //     (TestALogThatCannotBeWrittenEndsAdmission, TestAMoveThatFailsEndsAdmission).
 //   - Close and Open put the log into the store, which then stands alone
 //     (TestAStopLeavesNothingInTheLog). From the next record on, a version without a log refuses
-//     the store (e2e/versions: TestTheOldSidecarRefusesAJournalThatWasLeftWithALog).
+//     the store (e2e/suites/versions: TestTheOldSidecarRefusesAJournalThatWasLeftWithALog).
 //   - Open keeps the store and the readable part of a damaged log. It renames the log, and takes
 //     a new ID (TestI6_ADamagedLogHidesNoIntent).
 //   - Open marks every effect that was Started as Unknown, with the reason "restarted".

@@ -14,12 +14,12 @@
 //   - If this goroutine dies, the gate still closes by its own clock
 //     (TestFC21_TheGateClosesWhenTheKeeperIsGone).
 //   - A heartbeat gets a span only after a grant, or once a minute when it fails
-//     (TestHeartbeatsThatFailDoNotFloodTheCollector in e2e/scenario).
+//     (TestHeartbeatsThatFailDoNotFloodTheCollector in e2e/suites/scenario).
 //
 // # Cost
 //
 // A caller keeps its deadline by its own clock. So each heartbeat that is answered sends a notice for
-// every hold that is watched, and that cost grows with their number (BenchmarkBeside in e2e/scale).
+// every hold that is watched, and that cost grows with their number (BenchmarkBeside in e2e/suites/scale).
 //
 // Not promised: that a caller sees every notice. A slow one finds the latest.
 package keeper

@@ -7,7 +7,7 @@
 //
 // # Guarantees
 //
-// The tests use a running authority, so they are in e2e/dashboard.
+// The tests use a running authority, so they are in e2e/suites/dashboard.
 //
 //   - Without a session, only the sign-in page and the assets are served
 //     (TestEveryPageNeedsASession).

@@ -29,7 +29,7 @@
 //   - In JSON a change is identified by its command_id or by the header Idempotency-Key
 //     (TestI7_AnIdempotencyKeyNamesARequestInJSON,
 //     TestI7_ASecondRequestWhileTheFirstRunsIsToldSo).
-//   - A caller reads only the kind of a store's error, and the log has the rest (e2e/scenario:
+//   - A caller reads only the kind of a store's error, and the log has the rest (e2e/suites/scenario:
 //     TestWithoutPostgresCallersDoNotLearnWhereItIs).
 //
 // Not promised: order between the answers of one stream.

@@ -1,9 +1,0 @@
-// Package monitoring tests what watches an authority: the doctor on real processes, the page of
-// the metrics, the alert rules and the dashboards. It has only tests.
-//
-// To read what the doctor says about each planted fault:
-//
-//	go test -v -run TestTheDoctorFinds ./e2e/monitoring
-//
-// Not promised: how Grafana draws a dashboard. Only its queries are checked.
-package monitoring

@@ -1,0 +1,219 @@
+package cisystems_test
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+)
+
+const (
+	// examples has the configurations, which the tests of the command use too.
+	examples = "../../../sidecar/cmd/forgeyard/internal/convert/testdata/"
+	// patience bounds every wait of these tests.
+	patience = 2 * time.Minute
+	// work is the command of every job. It runs until its input ends.
+	work = `sh -c "echo started; exec cat"`
+)
+
+// site is an authority with a converted policy, and two runners.
+type site struct {
+	t       *testing.T
+	bin     string
+	system  string
+	steps   []step
+	sockets []string
+	started int
+}
+
+// step is a job of `forgeyard convert -o json`.
+type step struct{ File, Job, Step string }
+
+func newSite(t *testing.T, bin, system string, patterns ...string) *site {
+	t.Helper()
+	s := &site{t: t, bin: bin, system: system}
+	args := []string{"convert", system, "--tenant", "acme"}
+	for _, pattern := range patterns {
+		args = append(args, examples+pattern)
+	}
+	var result struct{ Jobs []step }
+	require.NoError(t, json.Unmarshal(s.output("forgeyard", append(args, "-o", "json")...), &result))
+	s.steps = result.Jobs
+
+	dir, err := os.MkdirTemp("", "ci-") // without the name of the test: a socket's path must be short
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, os.RemoveAll(dir)) })
+	opts := cluster.Options{Bin: bin, Dir: dir}
+	var printed struct{ Policy map[string]any }
+	require.NoError(t, yaml.Unmarshal(s.output("forgeyard", args...), &printed))
+	authority, err := cluster.ServeAuthority(t.Context(), opts, cluster.Serving{Policy: printed.Policy})
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = authority.Stop() })
+	s.output("forgeyard-authority", "check-config", "-c", filepath.Join(dir, "authority", "authority.yaml"))
+	session := cluster.Session{TTL: time.Minute, Interval: 10 * time.Second, UncertainAfter: 30 * time.Second, KillGrace: 10 * time.Second, Margin: 13 * time.Second}
+	for _, node := range []string{"runner-a", "runner-b"} {
+		sidecar, err := cluster.StartSidecar(t.Context(), opts, authority, cluster.SidecarConfig{Node: node, Session: session})
+		require.NoError(t, err)
+		t.Cleanup(func() { _ = sidecar.Stop() })
+		s.sockets = append(s.sockets, sidecar.Socket)
+	}
+	return s
+}
+
+func (s *site) output(program string, args ...string) []byte {
+	s.t.Helper()
+	var stderr strings.Builder
+	cmd := exec.CommandContext(s.t.Context(), filepath.Join(s.bin, program), args...)
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	require.NoError(s.t, err, stderr.String())
+	return out
+}
+
+// values are variables of a job by their names, and the values of expressions by their texts.
+type values map[string]string
+
+var (
+	groovyCommand  = regexp.MustCompile(`sh '(.*)'`)
+	groovyVariable = regexp.MustCompile(`'(LOCK_\d+)=' \+ \("(.*?)"\)`)
+)
+
+// read returns the shell command of a printed step, and the variables that the step sets.
+func (s *site) read(text string) (string, map[string]string) {
+	s.t.Helper()
+	if s.system == "jenkins" {
+		env := map[string]string{}
+		for _, m := range groovyVariable.FindAllStringSubmatch(text, -1) {
+			env[m[1]] = m[2]
+		}
+		return groovyCommand.FindStringSubmatch(text)[1], env
+	}
+	type keys struct {
+		Run, Bash, Command string
+		Script             []string
+		Env                map[string]string
+	}
+	all := make([]keys, 1)
+	if strings.HasPrefix(text, "- ") {
+		require.NoError(s.t, yaml.Unmarshal([]byte(text), &all))
+	} else {
+		require.NoError(s.t, yaml.Unmarshal([]byte(text), &all[0]))
+	}
+	k := all[0]
+	return k.Run + k.Bash + strings.ReplaceAll(k.Command, "$$", "$") + strings.Join(k.Script, ""), k.Env
+}
+
+// job is a running step.
+type job struct {
+	t     *testing.T
+	cmd   *exec.Cmd
+	input io.Closer
+	lines *bufio.Scanner
+	log   string
+}
+
+// start runs the first step whose file and title contain the text. The runners take turns.
+func (s *site) start(title string, given values) *job {
+	s.t.Helper()
+	for _, st := range s.steps {
+		if strings.Contains(st.File+": "+st.Job, title) {
+			s.started++
+			return s.run(st, given)
+		}
+	}
+	require.FailNow(s.t, "no such step", "%s in %v", title, s.steps)
+	return nil
+}
+
+func (s *site) run(st step, given values) *job {
+	s.t.Helper()
+	command, env := s.read(st.Step)
+	ctx, cancel := context.WithTimeout(s.t.Context(), patience)
+	j := &job{t: s.t, cmd: exec.CommandContext(ctx, "sh", "-c", "exec "+strings.Replace(command, "COMMAND", work, 1)), log: command}
+	j.cmd.Dir = s.t.TempDir()
+	j.cmd.Env = []string{"PATH=" + s.bin + ":" + os.Getenv("PATH"), "FORGEYARD_SOCKET=" + s.sockets[s.started%2]}
+	var expressions []string
+	for name, value := range given {
+		if strings.HasPrefix(name, "$") {
+			expressions = append(expressions, name, value)
+		} else {
+			j.cmd.Env = append(j.cmd.Env, name+"="+value)
+		}
+	}
+	for name, source := range env {
+		j.cmd.Env = append(j.cmd.Env, name+"="+strings.NewReplacer(expressions...).Replace(source))
+	}
+	output, err := j.cmd.StdoutPipe()
+	require.NoError(s.t, err)
+	j.cmd.Stderr, j.lines = j.cmd.Stdout, bufio.NewScanner(output)
+	j.input, err = j.cmd.StdinPipe()
+	require.NoError(s.t, err)
+	require.NoError(s.t, j.cmd.Start())
+	s.t.Cleanup(func() {
+		cancel()
+		_ = j.cmd.Wait() // most have ended
+	})
+	return j
+}
+
+// next returns what the job says next: "started", "waiting", or "" at its end.
+func (j *job) next() string {
+	for j.lines.Scan() {
+		line := j.lines.Text()
+		j.log += "\n" + line
+		if line == "started" {
+			return line
+		}
+		if strings.Contains(line, "waiting up to") && (strings.Contains(line, "in the queue") || strings.Contains(line, "ahead")) {
+			return "waiting"
+		}
+	}
+	return ""
+}
+
+// runs waits until the command has started.
+func (j *job) runs() *job {
+	j.t.Helper()
+	said := j.next()
+	for said == "waiting" {
+		said = j.next()
+	}
+	require.Equal(j.t, "started", said, j.log)
+	return j
+}
+
+// waits demands that the job joins a queue, and has not started.
+func (j *job) waits() *job {
+	j.t.Helper()
+	require.Equal(j.t, "waiting", j.next(), j.log)
+	return j
+}
+
+// exits demands that the job ends with the code, and starts no command before that.
+func (j *job) exits(code int) {
+	j.t.Helper()
+	for said := j.next(); said != ""; said = j.next() {
+		require.NotEqual(j.t, "started", said, j.log)
+	}
+	_ = j.cmd.Wait() // its code is what counts
+	require.Equal(j.t, code, j.cmd.ProcessState.ExitCode(), j.log)
+}
+
+// finishes lets the command end, and demands success.
+func (j *job) finishes() {
+	j.t.Helper()
+	require.NoError(j.t, j.input.Close())
+	j.exits(0)
+}

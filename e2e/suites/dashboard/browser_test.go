@@ -1,0 +1,99 @@
+package dashboard_test
+
+import (
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/json"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/shared/identity"
+)
+
+const screenshots = "../../../bin/screenshots"
+
+// browser is Chromium, driven by browser/drive.js.
+type browser struct {
+	t   *testing.T
+	in  *json.Encoder
+	out *json.Decoder
+}
+
+// chromium returns the program. Where something is missing, it skips the test, or fails it in CI.
+func chromium(t *testing.T) string {
+	t.Helper()
+	_, node := exec.LookPath("node")
+	_, modules := os.Stat("browser/node_modules/playwright-core")
+	for _, name := range []string{"chromium", "chromium-browser", "google-chrome"} {
+		if path, err := exec.LookPath(name); err == nil && node == nil && modules == nil {
+			return path
+		}
+	}
+	const missing = "needs Chromium, Node.js and the packages that `make browser` installs"
+	require.Empty(t, os.Getenv("CI"), missing)
+	t.Skip(missing)
+	return ""
+}
+
+// newBrowser trusts the key of the authority's certificate, and no other that it does not know.
+func newBrowser(t *testing.T, program string, s *stack) *browser {
+	t.Helper()
+	dir := filepath.Dir(s.authority.CA)
+	server, err := identity.LoadPair(filepath.Join(dir, "server.pem"), filepath.Join(dir, "server-key.pem"))
+	require.NoError(t, err)
+	key := sha256.Sum256(server.Leaf.RawSubjectPublicKeyInfo)
+	cmd := exec.Command("node", "browser/drive.js", program, "https://"+s.authority.People, base64.StdEncoding.EncodeToString(key[:]))
+	cmd.Stderr = os.Stderr
+	in, err := cmd.StdinPipe()
+	require.NoError(t, err)
+	out, err := cmd.StdoutPipe()
+	require.NoError(t, err)
+	require.NoError(t, cmd.Start())
+	t.Cleanup(func() {
+		in.Close()
+		assert.NoError(t, cmd.Wait())
+	})
+	return &browser{t: t, in: json.NewEncoder(in), out: json.NewDecoder(out)}
+}
+
+// do runs one step of drive.js.
+func (b *browser) do(step ...any) string {
+	b.t.Helper()
+	require.NoError(b.t, b.in.Encode(step))
+	var answer struct{ Value, Error string }
+	require.NoError(b.t, b.out.Decode(&answer))
+	require.Empty(b.t, answer.Error, "%v", step)
+	return answer.Value
+}
+
+func (b *browser) signIn(token string) {
+	b.t.Helper()
+	b.do("fill", "Token", token)
+	b.do("click", "Sign in")
+	b.do("see", "What the marks mean")
+}
+
+// check waits for a text, and then demands a page without faults.
+func (b *browser) check(name, text string) {
+	b.t.Helper()
+	b.do("see", text)
+	assert.Empty(b.t, b.do("check", filepath.Join(screenshots, name)), name)
+}
+
+func (b *browser) visit(path, name, text string) {
+	b.t.Helper()
+	b.do("open", path)
+	b.check(name, text)
+}
+
+// refused is check for a page whose status is an error, which Chromium writes to the console.
+func (b *browser) refused(name, text, status string) {
+	b.t.Helper()
+	b.do("see", text)
+	assert.Regexp(b.t, `^(\S+ Failed to load resource: the server responded with a status of `+status+` \(\)\n?)+$`, b.do("check", filepath.Join(screenshots, name)), name)
+}

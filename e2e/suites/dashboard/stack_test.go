@@ -1,0 +1,288 @@
+package dashboard_test
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/provider"
+	"github.com/forgeyard/concurrency/e2e/web"
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/identity"
+)
+
+const (
+	prod     = "acme/environment:prod"
+	patience = 3 * time.Minute
+	often    = 100 * time.Millisecond
+)
+
+// stack is an authority, and a provider for the jobs of its nodes.
+type stack struct {
+	t         testing.TB
+	opts      cluster.Options
+	authority *cluster.Authority
+	provider  *provider.Provider
+	target    string
+}
+
+// programs are built once for the test process.
+var programs = sync.OnceValues(func() (string, error) {
+	dir, err := filepath.Abs("../../../bin")
+	if err != nil {
+		return "", err
+	}
+	return cluster.Programs(dir)
+})
+
+func tokenOf(person string) string { return "token-of-" + person }
+
+func people(admin string) map[string]any {
+	token := func(name, text, tenant string, roles ...string) any {
+		sum := sha256.Sum256([]byte(text))
+		return map[string]any{"name": name, "sha256": hex.EncodeToString(sum[:]), "roles": roles, "tenants": []string{tenant}}
+	}
+	oncall := []string{"concurrency.read", "concurrency.force_release", "concurrency.reservation.manage"}
+	return map[string]any{"tokens": []any{
+		token("admin", admin, "*", "concurrency.admin"), token("oncall-1", tokenOf("oncall-1"), "*", oncall...),
+		token("oncall-2", tokenOf("oncall-2"), "acme", oncall...), token("developer", tokenOf("developer"), "acme", "concurrency.read"),
+		token("stranger", tokenOf("stranger"), "globex", oncall...),
+	}}
+}
+
+func start(t testing.TB, serving cluster.Serving) *stack {
+	t.Helper()
+	dir, err := os.MkdirTemp("/tmp", "fy-") // short enough for sockets
+	require.NoError(t, err)
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Logf("logs are kept in %s", dir)
+		} else {
+			os.RemoveAll(dir)
+		}
+	})
+	bin, err := programs()
+	require.NoError(t, err)
+	s := &stack{t: t, opts: cluster.Options{Bin: bin, Dir: dir}, provider: provider.New()}
+	target := httptest.NewServer(s.provider)
+	t.Cleanup(func() { target.CloseClientConnections(); target.Listener.Close() })
+	s.target = target.URL
+	if serving.Policy == nil {
+		serving.Policy = map[string]any{"version": 1}
+	}
+	if serving.Timing == nil {
+		serving.Timing = map[string]any{"sweep": "200ms", "sweep_grace": "500ms"}
+	}
+	s.authority, err = cluster.ServeAuthority(t.Context(), s.opts, serving)
+	require.NoError(t, err)
+	t.Cleanup(func() { s.authority.Kill() })
+	require.NoError(t, s.authority.Reconfigure("people", people(s.adminToken())))
+	return s
+}
+
+func (s *stack) adminToken() string {
+	token, err := os.ReadFile(s.authority.AdminTokenFile)
+	require.NoError(s.t, err)
+	return string(token)
+}
+
+// steady outlives whatever a busy machine does to it.
+func steady() cluster.Session {
+	return cluster.Session{TTL: time.Minute, Interval: time.Second, UncertainAfter: 45 * time.Second, KillGrace: time.Second, Margin: 11 * time.Second}
+}
+
+// jumpy is uncertain soon, and keeps its leases for long.
+func jumpy() cluster.Session {
+	session := steady()
+	session.Interval, session.UncertainAfter = 300*time.Millisecond, 2*time.Second
+	return session
+}
+
+// mortal expires soon.
+func mortal() cluster.Session {
+	return cluster.Session{TTL: 9 * time.Second, Interval: 300 * time.Millisecond, UncertainAfter: 7 * time.Second, KillGrace: 300 * time.Millisecond, Margin: time.Second}
+}
+
+func (s *stack) node(name, place string, session cluster.Session) *cluster.Sidecar {
+	s.t.Helper()
+	return s.sidecar(cluster.SidecarConfig{Node: name, More: map[string]any{"place": place}, Session: session})
+}
+
+func (s *stack) sidecar(c cluster.SidecarConfig) *cluster.Sidecar {
+	s.t.Helper()
+	c.Providers, c.Settle, c.CallLimit = []cluster.Provider{{Name: "plans", URL: s.target}}, time.Second, time.Hour
+	n, err := cluster.StartSidecar(s.t.Context(), s.opts, s.authority, c)
+	require.NoError(s.t, err)
+	s.t.Cleanup(func() { n.Kill() })
+	return n
+}
+
+// hold takes scopes for the process of the test.
+func (s *stack) hold(on *cluster.Sidecar, holder string, scopes ...string) *pb.HoldEvent {
+	s.t.Helper()
+	kind, id, _ := strings.Cut(holder, ":")
+	r := &pb.HoldRequest{Scope: scopes[0], Holder: &pb.Holder{Kind: kind, Id: id}}
+	for _, more := range scopes[1:] {
+		r.More = append(r.More, &pb.HoldAsk{Scope: more})
+	}
+	h, err := on.Local().Acquire(s.t.Context(), r)
+	require.NoError(s.t, err)
+	require.Equal(s.t, "owned", h.GetState(), h.GetDetail())
+	return h
+}
+
+// hang sends a call that the provider takes and does not answer.
+func (s *stack) hang(h *pb.HoldEvent, path string) {
+	s.t.Helper()
+	sent := len(s.provider.Log())
+	s.t.Cleanup(s.provider.Mute(path))
+	req, err := http.NewRequest(http.MethodPut, h.GetBaseUrls()["plans"]+path, strings.NewReader("v2"))
+	require.NoError(s.t, err)
+	go func() {
+		if resp, err := (&http.Client{Transport: &http.Transport{}}).Do(req); err == nil {
+			resp.Body.Close()
+		}
+	}()
+	require.Eventually(s.t, func() bool { return len(s.provider.Log()) > sent }, patience, often)
+}
+
+func (s *stack) command(on *cluster.Sidecar, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(s.t.Context(), filepath.Join(s.opts.Bin, "forgeyard"), args...)
+	cmd.Env = []string{"PATH=" + s.opts.Bin + ":" + os.Getenv("PATH"), "FORGEYARD_CONFIG=" + s.authority.OperatorConfig, "TZ=UTC"}
+	if on != nil {
+		cmd.Env = append(cmd.Env, "FORGEYARD_SOCKET="+on.Socket)
+	}
+	return cmd
+}
+
+// ask runs `forgeyard concurrency`, which must succeed.
+func (s *stack) ask(args ...string) string {
+	s.t.Helper()
+	out, err := s.command(nil, append([]string{"concurrency"}, args...)...).CombinedOutput()
+	require.NoError(s.t, err, "%s", out)
+	return string(out)
+}
+
+// until waits for a text in what `forgeyard concurrency` prints.
+func (s *stack) until(text string, args ...string) {
+	s.t.Helper()
+	require.EventuallyWithT(s.t, func(t *assert.CollectT) {
+		out, _ := s.command(nil, append([]string{"concurrency"}, args...)...).CombinedOutput()
+		assert.Contains(t, string(out), text, args)
+	}, patience, often)
+}
+
+// job is a `forgeyard run` whose command waits.
+type job struct {
+	wait func() (code int, log string)
+	stop func()
+}
+
+// job starts one, and returns when the authority knows of it.
+func (s *stack) job(on *cluster.Sidecar, holder, scope string, flags ...string) job {
+	s.t.Helper()
+	cmd := s.command(on, append(append([]string{"run", "--scope", scope, "--holder", holder, "--wait", "1h"}, flags...), "--", "cat")...)
+	input, err := cmd.StdinPipe()
+	require.NoError(s.t, err)
+	var log strings.Builder
+	cmd.Stderr = &log
+	require.NoError(s.t, cmd.Start())
+	j := job{stop: func() { input.Close() }, wait: sync.OnceValues(func() (int, string) {
+		_ = cmd.Wait() // the code says it
+		return cmd.ProcessState.ExitCode(), log.String()
+	})}
+	s.t.Cleanup(func() { j.stop(); j.wait() })
+	s.until(holder, "explain", scope)
+	return j
+}
+
+// flap lets a node stand still until it is uncertain, several times.
+func (s *stack) flap(n *cluster.Sidecar, times int) {
+	s.t.Helper()
+	for i := range times {
+		require.NoError(s.t, n.Pause())
+		s.until(`"condition": "uncertain"`, "nodes", "-q", n.Node, "-o", "json")
+		require.NoError(s.t, n.Resume())
+		require.Eventually(s.t, func() bool { return strings.Count(s.ask("nodes", "-q", n.Node, "-o", "json"), `"lasted"`) > i }, patience, often)
+	}
+}
+
+// visitor uses the dashboard without JavaScript.
+type visitor struct {
+	t testing.TB
+	*web.Client
+}
+
+func (s *stack) anonymous() visitor {
+	roots, err := identity.LoadPool(s.authority.CA)
+	require.NoError(s.t, err)
+	v := visitor{s.t, web.New(s.authority.People, roots)}
+	s.t.Cleanup(v.HTTP.CloseIdleConnections)
+	return v
+}
+
+func (s *stack) as(person string) visitor {
+	s.t.Helper()
+	v := s.anonymous()
+	require.Eventually(s.t, func() bool { return v.SignIn(s.t.Context(), tokenOf(person)) == nil }, patience, often)
+	return v
+}
+
+// must returns the page of a step that has to work.
+func (v visitor) must(p *web.Page, err error) *web.Page {
+	v.t.Helper()
+	require.NoError(v.t, err)
+	return p
+}
+
+func (v visitor) open(path string) *web.Page { return v.must(v.Get(v.t.Context(), path)) }
+
+func (v visitor) click(p *web.Page, label string) *web.Page {
+	v.t.Helper()
+	return v.must(p.Click(v.t.Context(), label))
+}
+
+// press takes names and values of fields in turns.
+func (v visitor) press(p *web.Page, label string, typed ...string) *web.Page {
+	v.t.Helper()
+	fields := url.Values{}
+	for i := 0; i < len(typed); i += 2 {
+		fields.Set(typed[i], typed[i+1])
+	}
+	return v.must(p.Press(v.t.Context(), label, fields))
+}
+
+// sees loads a page until it has a text. Lists follow the store by some seconds.
+func (v visitor) sees(path, text string) (p *web.Page) {
+	v.t.Helper()
+	require.EventuallyWithT(v.t, func(c *assert.CollectT) {
+		var err error
+		p, err = v.Get(v.t.Context(), path)
+		require.NoError(c, err)
+		require.Contains(c, p.Text(), text)
+	}, patience, often)
+	return p
+}
+
+func scopePage(scope string) string { return "/scope?s=" + url.QueryEscape(scope) }
+
+func services(n int) (scopes []string) {
+	for i := range n {
+		scopes = append(scopes, fmt.Sprintf("acme/environment:service-%02d-eu-west", i+1))
+	}
+	return scopes
+}

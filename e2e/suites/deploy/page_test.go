@@ -1,0 +1,75 @@
+package deploy_test
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// The deployment page is run as it is printed: each shell block, in order, as root of a
+// machine that exists for this test only. systemd does not run there, so that
+// `systemctl start` is played by starting the ExecStart of the unit as its User; see
+// testdata/systemctl.
+func TestEveryCommandOfTheDeploymentPageWorks(t *testing.T) {
+	t.Parallel()
+	if os.Geteuid() != 0 {
+		if os.Getenv("CI") != "" {
+			t.Fatal("the deployment page is for root, and CI=true makes this test required")
+		}
+		t.Skip("the deployment page is for root")
+	}
+	page, err := os.ReadFile("../../../deploy/README.md")
+	require.NoError(t, err)
+	repository, err := filepath.Abs("../../..")
+	require.NoError(t, err)
+	for store, other := range map[string]string{"With Postgres": "With the embedded store", "With the embedded store": "With Postgres"} {
+		t.Run(store, func(t *testing.T) {
+			t.Parallel()
+			steps := blocks(string(page), other)
+			require.Greater(t, len(steps), 10)
+			dir := t.TempDir()
+			for i, step := range steps {
+				step = strings.ReplaceAll(step, "authority.example.com", "machine-1") // its name, see testdata/root
+				require.NoError(t, os.WriteFile(fmt.Sprintf("%s/step-%02d", dir, i+1), []byte(step), 0o600))
+			}
+			cmd := exec.CommandContext(t.Context(), "unshare", "--mount", "--pid", "--net", "--uts", "--fork", "--kill-child",
+				"testdata/root", repository, dir)
+			out, err := cmd.CombinedOutput()
+			t.Logf("%s", out)
+			require.NoError(t, err)
+			for _, want := range []string{"the first protected command", "machine-1", "runner-2 has joined", "backups are private"} {
+				require.Contains(t, afterSteps(string(out)), want)
+			}
+		})
+	}
+}
+
+var (
+	heading = regexp.MustCompile(`(?m)^#+ (.*)$`)
+	fenced  = regexp.MustCompile("(?ms)^( *)```sh\n(.*?)^ *```$")
+)
+
+// blocks returns the shell blocks of a page without those below the heading except.
+func blocks(page, except string) []string {
+	var out []string
+	for _, block := range fenced.FindAllStringSubmatchIndex(page, -1) {
+		above := heading.FindAllStringSubmatch(page[:block[0]], -1)
+		if above[len(above)-1][1] == except {
+			continue
+		}
+		indent, text := page[block[2]:block[3]], page[block[4]:block[5]]
+		out = append(out, strings.TrimPrefix(strings.ReplaceAll("\n"+text, "\n"+indent, "\n"), "\n"))
+	}
+	return out
+}
+
+// afterSteps returns what the steps have printed, without their own text.
+func afterSteps(log string) string {
+	return regexp.MustCompile(`(?s)=== /run/steps/.*?\n---\n`).ReplaceAllString(log, "")
+}

@@ -1,0 +1,69 @@
+package deploy_test
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+)
+
+// programs are built once for the test process.
+var programs = sync.OnceValues(func() (string, error) {
+	dir := ""
+	if os.Getenv(cluster.EnvBin) == "" {
+		var err error
+		if dir, err = os.MkdirTemp("", "forgeyard-bin-"); err != nil {
+			return "", err
+		}
+	}
+	return cluster.Programs(dir)
+})
+
+// command runs one of the programs to its end and returns what it printed.
+func command(t *testing.T, env []string, program string, args ...string) (string, error) {
+	t.Helper()
+	bin, err := programs()
+	require.NoError(t, err)
+	cmd := exec.CommandContext(t.Context(), filepath.Join(bin, program), args...)
+	cmd.Env = append(os.Environ(), env...)
+	out, err := cmd.CombinedOutput()
+	return string(out), err
+}
+
+// until tries again until it works, for a minute.
+func until(t *testing.T, try func() error, log func() string) {
+	t.Helper()
+	late, look := time.After(time.Minute), time.NewTicker(50*time.Millisecond)
+	defer look.Stop()
+	for {
+		err := try()
+		if err == nil {
+			return
+		}
+		select {
+		case <-late:
+			t.Fatalf("%v\n%s", err, log())
+		case <-look.C:
+		}
+	}
+}
+
+// filledIn replaces values of an example as an operator would. Each must be in it.
+func filledIn(t *testing.T, example string, values map[string]string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join("../../../deploy/config", example))
+	require.NoError(t, err)
+	out := string(text)
+	for old, value := range values {
+		require.Contains(t, out, old)
+		out = strings.ReplaceAll(out, old, value)
+	}
+	return out
+}

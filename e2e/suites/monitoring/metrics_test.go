@@ -1,0 +1,184 @@
+package monitoring_test
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+)
+
+const root = "../../.."
+
+var (
+	ourName = regexp.MustCompile(`^(forgeyard|concurrency|idempotency)_[a-z_]+$`)
+	pageRow = regexp.MustCompile("(?m)^\\| `(\\w+)` \\| (counter|gauge|histogram) \\|([^|]*)\\|")
+	word    = regexp.MustCompile(`\w+`)
+)
+
+// metric is a row of docs/metrics.md.
+type metric struct {
+	kind   string
+	labels []string
+}
+
+func documented(t *testing.T) map[string]metric {
+	text, err := os.ReadFile(root + "/docs/metrics.md")
+	require.NoError(t, err)
+	out := map[string]metric{}
+	for _, row := range pageRow.FindAllStringSubmatch(string(text), -1) {
+		require.NotContains(t, out, row[1], "docs/metrics.md has it twice")
+		out[row[1]] = metric{kind: row[2], labels: word.FindAllString(row[3], -1)}
+	}
+	return out
+}
+
+func TestThePageListsEveryMetricOfTheCode(t *testing.T) {
+	t.Parallel()
+	page, code := documented(t), declared(t)
+	require.Greater(t, len(code), 80)
+	for name := range page {
+		assert.True(t, code[name] != nil, "docs/metrics.md has %s, and the code does not", name)
+	}
+	for name, call := range code {
+		m, ok := page[name]
+		if !assert.True(t, ok, "add %s to docs/metrics.md", name) {
+			continue
+		}
+		assert.Subset(t, texts(call), m.labels, "labels of %s", name)
+		if list, ok := call.Args[len(call.Args)-1].(*ast.CompositeLit); ok && len(call.Args) > 1 {
+			assert.ElementsMatch(t, texts(list), m.labels, "labels of %s", name)
+		}
+	}
+}
+
+// declared finds each metric in the code of the daemons, with the innermost call that has its name.
+func declared(t *testing.T) map[string]*ast.CallExpr {
+	out := map[string]*ast.CallExpr{}
+	for _, dir := range []string{"authority", "sidecar", "shared"} {
+		require.NoError(t, filepath.WalkDir(filepath.Join(root, dir), func(path string, _ fs.DirEntry, err error) error {
+			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
+				return err
+			}
+			source, err := os.ReadFile(path)
+			if err != nil || !strings.Contains(string(source), "prometheus/client_golang") {
+				return err
+			}
+			file, err := parser.ParseFile(token.NewFileSet(), path, source, 0)
+			if err != nil {
+				return err
+			}
+			for n := range ast.Preorder(file) { // an inner call comes later
+				if call, ok := n.(*ast.CallExpr); ok {
+					for _, name := range slices.DeleteFunc(texts(call), func(s string) bool { return !ourName.MatchString(s) }) {
+						out[name] = call
+					}
+				}
+			}
+			return nil
+		}))
+	}
+	return out
+}
+
+// texts lists the string literals below a node.
+func texts(below ast.Node) (out []string) {
+	for n := range ast.Preorder(below) {
+		if lit, ok := n.(*ast.BasicLit); ok && lit.Kind == token.STRING {
+			text, _ := strconv.Unquote(lit.Value)
+			out = append(out, text)
+		}
+	}
+	return out
+}
+
+// series is one line of a scrape.
+type series struct {
+	name   string
+	labels map[string]string
+}
+
+var (
+	typeLine   = regexp.MustCompile(`(?m)^# TYPE (\w+) (\w+)$`)
+	seriesLine = regexp.MustCompile(`(?m)^(\w+)(?:\{(.*)\})? \S+$`)
+	matcher    = regexp.MustCompile(`(\w+)(=~|!~|!=|=)"([^"]*)"`)
+)
+
+func seriesOf(scrape string) (out []series) {
+	for _, line := range seriesLine.FindAllStringSubmatch(scrape, -1) {
+		s := series{name: line[1], labels: map[string]string{}}
+		for _, m := range matcher.FindAllStringSubmatch(line[2], -1) {
+			s.labels[m[1]] = m[3]
+		}
+		out = append(out, s)
+	}
+	return out
+}
+
+func TestDaemonsThatHaveJustStartedServeWhatPageAndAlertsName(t *testing.T) {
+	t.Parallel()
+	s := newStack(t)
+	s.serve(cluster.Serving{})
+	sidecar := s.sidecar("node-a")
+	var scrape string
+	until(t, "the sidecar has tried its timer", func() (string, bool) {
+		_, scrape = get(t, sidecar.Ops, "/metrics")
+		return scrape, strings.Contains(scrape, "kill_timer_works")
+	})
+	_, ofAuthority := get(t, s.authority.Ops, "/metrics")
+	scrape += ofAuthority
+	page, served := documented(t), seriesOf(scrape)
+
+	for _, line := range typeLine.FindAllStringSubmatch(scrape, -1) {
+		if !strings.HasPrefix(line[1], "go_") && !strings.HasPrefix(line[1], "process_") {
+			assert.Equal(t, line[2], page[line[1]].kind, "type of %s in docs/metrics.md", line[1])
+		}
+	}
+	for _, one := range served {
+		if m, ok := page[strings.TrimSuffix(one.name, "_count")]; ok {
+			require.ElementsMatch(t, m.labels, slices.Collect(maps.Keys(one.labels)), "labels of %s in docs/metrics.md", one.name)
+		}
+	}
+	requireSeriesOfAlerts(t, served)
+}
+
+// requireSeriesOfAlerts also requires an alert for each health check.
+func requireSeriesOfAlerts(t *testing.T, served []series) {
+	has := func(name, label, value string) bool {
+		return slices.ContainsFunc(served, func(s series) bool { return s.name == name && s.labels[label] == value })
+	}
+	// Prometheus makes up. The other one has a series for each problem, and none before.
+	later := []string{"up", "forgeyard_policy_refused"}
+	watched := map[string]bool{}
+	for _, a := range alerts(t) {
+		for _, sel := range selectors(a.Expr) {
+			if slices.Contains(later, sel.name) {
+				continue
+			}
+			assert.True(t, has(sel.name, "", ""), "%s: %s is not served from the start", a.Alert, sel.name)
+			for label, values := range sel.labels {
+				for value := range strings.SplitSeq(values, "|") {
+					assert.True(t, has(sel.name, label, value), "%s: %s{%s=%q} is not served from the start", a.Alert, sel.name, label, value)
+					watched[value] = true
+				}
+			}
+		}
+	}
+	for _, s := range served {
+		if s.name == "forgeyard_doctor_severity" {
+			assert.True(t, watched[s.labels["check"]], "no alert watches the check %s", s.labels["check"])
+		}
+	}
+}

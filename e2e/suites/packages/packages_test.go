@@ -1,0 +1,167 @@
+package packages_test
+
+import (
+	"io/fs"
+	"os"
+	"os/user"
+	"path/filepath"
+	"runtime"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// What an operator does with the packages: install them, write the configuration,
+// start the units.
+func TestDebianPackagesServe(t *testing.T) {
+	packages, err := filepath.Glob(filepath.Join(dist(t), "*_"+runtime.GOARCH+".deb"))
+	require.NoError(t, err)
+	require.Len(t, packages, 3, "`make packages` builds them")
+	if !alone(t) {
+		return
+	}
+	files := copyOfThisMachine(t)
+	inside := []string{files, "dpkg", "--install"}
+	for _, p := range packages {
+		text, err := os.ReadFile(p)
+		require.NoError(t, err)
+		name := "/tmp/" + filepath.Base(p)
+		require.NoError(t, os.WriteFile(filepath.Join(files, name), text, 0o644))
+		inside = append(inside, name)
+	}
+	asked := playSystemctl(t, files)
+	run(t, "chroot", inside...)
+	run(t, "chroot", inside...) // an upgrade: the operator migrates the database first, and restarts then
+	require.Equal(t, strings.Repeat("daemon-reload\n", 4), asked())
+	for _, name := range []string{"forgeyard-authority", "forgeyard-sidecar"} {
+		// As needrestart reads it, which apt runs after an upgrade.
+		const says = `my $f = shift; eval do { local(@ARGV, $/) = "/etc/needrestart/conf.d/$f.conf"; <> }; die $@ if $@;
+			print map { "$f.service" =~ /$_/ ? $nrconf{override_rc}{$_} : () } keys %{$nrconf{override_rc}}`
+		require.Equal(t, "0", run(t, "chroot", files, "perl", "-e", says, name), "0: it does not restart %s", name)
+	}
+	s := site{T: t, root: files, authority: accountOf(t, files, "forgeyard-authority"), sidecar: accountOf(t, files, "forgeyard")}
+	s.hasPrivateFiles()
+
+	url, got := provider(t)
+	s.configure("forgeyard-authority", url)
+	s.startUnit("forgeyard-authority", "127.0.0.1:7402")
+	s.joinToken()
+	s.startUnit("forgeyard-sidecar", "127.0.0.1:7410")
+	s.protectedRequest(got)
+	build := strings.TrimPrefix(s.command(s.sidecar, "/usr/bin/forgeyard-sidecar", "--version"), "forgeyard-sidecar version ")
+	require.Contains(t, s.command(root(), "/usr/bin/forgeyard", "concurrency", "nodes"), strings.TrimSpace(build))
+
+	run(t, "chroot", files, "dpkg", "--purge", "forgeyard", "forgeyard-sidecar", "forgeyard-authority")
+	require.NoFileExists(t, s.path("usr/bin/forgeyard-authority"))
+	require.FileExists(t, s.path("var/lib/forgeyard-authority/store/authority.db"), "epochs must not be given again after a new installation")
+}
+
+// What a container runtime does with the image, as the user that the image names.
+func TestImageServes(t *testing.T) {
+	file := filepath.Join(dist(t), "forgeyard-image.tar")
+	if runtime.GOARCH != "amd64" {
+		file = filepath.Join(dist(t), "forgeyard-image-"+runtime.GOARCH+".tar")
+	}
+	if !alone(t) {
+		return
+	}
+	d := docker{T: t, image: file, volumes: map[string]string{}, containers: map[string]site{}}
+	printed := d.follow("../../../docs/install.md", "In a container")
+	token := printed[len(printed)-1]
+
+	files, how := unpackImage(t, file)
+	require.Equal(t, "65532:65532", how.User)
+	owner := account{uid: 65532, gid: 65532}
+	s := site{T: t, root: files, sidecar: owner}
+	url, got := provider(t)
+	ca, err := os.ReadFile(filepath.Join(d.volumes["./config"], "ca.pem"))
+	require.NoError(t, err)
+	s.write("etc/forgeyard/ca.pem", ca, owner)
+	s.write("etc/forgeyard/join.token", []byte(token), owner)
+	s.configureSidecar(url)
+	s.await(s.daemon(owner, "/usr/bin/forgeyard-sidecar", "run", "-c", "/etc/forgeyard/sidecar.yaml"), "127.0.0.1:7410")
+	s.protectedRequest(got)
+}
+
+// playSystemctl replaces systemctl below root, and returns what it was asked for.
+func playSystemctl(t *testing.T, root string) (asked func() string) {
+	t.Helper()
+	require.NoError(t, os.MkdirAll(filepath.Join(root, "run/systemd/system"), 0o755)) // as where systemd runs
+	program := filepath.Join(root, "usr/bin/systemctl")
+	require.NoError(t, os.RemoveAll(program))
+	require.NoError(t, os.WriteFile(program, []byte("#!/bin/sh\necho \"$@\" >>/tmp/systemctl.asked\n"), 0o755))
+	return func() string {
+		text, err := os.ReadFile(filepath.Join(root, "tmp/systemctl.asked"))
+		require.NoError(t, err)
+		return string(text)
+	}
+}
+
+// accountOf finds a user that the packages have made.
+func accountOf(t *testing.T, root, name string) account {
+	t.Helper()
+	if _, err := user.Lookup(name); err == nil {
+		t.Logf("%s exists on this machine: the packages did not have to make it", name)
+	}
+	text, err := os.ReadFile(filepath.Join(root, "etc/passwd"))
+	require.NoError(t, err)
+	for line := range strings.Lines(string(text)) {
+		if f := strings.Split(line, ":"); f[0] == name {
+			uid, err := strconv.ParseUint(f[2], 10, 32)
+			require.NoError(t, err)
+			gid, err := strconv.ParseUint(f[3], 10, 32)
+			require.NoError(t, err)
+			return account{uint32(uid), uint32(gid)}
+		}
+	}
+	t.Fatalf("the packages have not made the user %s", name)
+	return account{}
+}
+
+// hasPrivateFiles checks who can read what the packages brought.
+func (s site) hasPrivateFiles() {
+	s.Helper()
+	for name, want := range map[string]struct {
+		uid, gid uint32
+		mode     fs.FileMode
+	}{
+		"etc/forgeyard/sidecar.yaml":         {0, s.sidecar.gid, 0o640},
+		"var/lib/forgeyard-authority/store":  {s.authority.uid, s.authority.gid, fs.ModeDir | 0o700},
+		"var/lib/forgeyard-authority/memory": {s.authority.uid, s.authority.gid, fs.ModeDir | 0o700},
+		"var/lib/forgeyard-sidecar":          {s.sidecar.uid, s.sidecar.gid, fs.ModeDir | 0o700},
+	} {
+		info, err := os.Stat(s.path(name))
+		require.NoError(s, err)
+		owner := info.Sys().(*syscall.Stat_t)
+		require.Equal(s, want.uid, owner.Uid, name)
+		require.Equal(s, want.gid, owner.Gid, name)
+		require.Equal(s, want.mode, info.Mode(), name)
+	}
+}
+
+// startUnit does what systemd does with the command lines of a unit.
+func (s site) startUnit(name, ops string) {
+	s.Helper()
+	text, err := os.ReadFile(s.path("usr/lib/systemd/system/" + name + ".service"))
+	require.NoError(s, err)
+	said := map[string][]string{}
+	for line := range strings.Lines(string(text)) {
+		if key, value, ok := strings.Cut(strings.TrimSpace(line), "="); ok {
+			said[key] = append(said[key], value)
+		}
+	}
+	require.Len(s, said["User"], 1)
+	as := accountOf(s.T, s.root, said["User"][0])
+	for _, dir := range said["RuntimeDirectory"] {
+		require.NoError(s, os.MkdirAll(s.path("run/"+dir), 0o700))
+		require.NoError(s, os.Chown(s.path("run/"+dir), int(as.uid), int(as.gid)))
+	}
+	for _, before := range said["ExecStartPre"] {
+		s.command(as, strings.Fields(before)...)
+	}
+	require.Len(s, said["ExecStart"], 1)
+	s.await(s.daemon(as, strings.Fields(said["ExecStart"][0])...), ops)
+}
