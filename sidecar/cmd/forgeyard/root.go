@@ -13,7 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/convert"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/guards"
-	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/people"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/operator"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/sites"
 )
 
@@ -48,7 +48,7 @@ func newRoot(a *cli.App, args ...string) *cobra.Command {
 		root.AddCommand(cli.NeedsSidecar(c))
 	}
 	if len(args) == 0 || !slices.ContainsFunc(root.Commands(), func(c *cobra.Command) bool { return c.Name() == args[0] }) {
-		root.AddCommand(people.ConcurrencyCommand(a), people.TokenCommand(a), guards.Command(a), convert.Command(a))
+		root.AddCommand(operator.ConcurrencyCommand(a), operator.TokenCommand(a), guards.Command(a), convert.Command(a))
 		root.AddCommand(sites.Commands(a)...)
 	}
 	traceCommands(a, root)

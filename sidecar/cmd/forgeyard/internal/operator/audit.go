@@ -1,0 +1,134 @@
+package operator
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
+)
+
+// auditFlags are the filters of `audit`.
+type auditFlags struct {
+	since, until, actor, node, search string
+	actions                           []string
+	people                            bool
+	pages                             cli.Pages
+}
+
+func auditCommand(a *cli.App) *cobra.Command {
+	f := &auditFlags{pages: cli.Pages{Limit: 100}}
+	cmd := &cobra.Command{
+		Use: "audit [scope]", Short: "Show who did what, newest first",
+		Long: "The argument is a scope, a pattern such as 'acme/*', or the attempt of a request that runs once.\n" +
+			"With a filter and without an argument, the list covers everything that you may see.\n" +
+			"Without both, it has the lines about nodes, join tokens and sites.",
+		Example: "  forgeyard concurrency audit --people --since 'yesterday 18:00'\n" +
+			"  forgeyard concurrency audit 'acme/environment:*' --action force-released --since monday",
+		Args: cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			r, err := f.request(strings.Join(args, ""), time.Now())
+			if err != nil {
+				return err
+			}
+			return a.Authority(func(c pb.ConcurrencyServiceClient) error {
+				mixed := strings.Contains(r.GetScope(), "*") || (r.GetScope() == "" && proto.Size(r) > 0)
+				list, err := cli.Follow(cmd.Context(), f.pages, r, c.ListAudit)
+				if err != nil {
+					return adviseFilter(err, r.GetScope() == "" && !mixed)
+				}
+				sayPeriod(a, r)
+				return f.print(a, list, mixed)
+			})
+		},
+	}
+	cmd.Flags().StringVar(&f.since, "since", "", "only lines from this time on: "+moment.LastHelp)
+	cmd.Flags().StringVar(&f.until, "until", "", "only lines before this time")
+	cmd.Flags().BoolVar(&f.people, "people", false, "only the decisions of people, and overridden freezes")
+	cmd.Flags().StringVar(&f.actor, "actor", "", "only this actor: the name of a person, or the text in the column ACTOR")
+	cmd.Flags().StringSliceVar(&f.actions, "action", nil, "only this `action`, such as force-released; can be repeated")
+	cmd.Flags().StringVar(&f.node, "node", "", "only this node")
+	cmd.Flags().StringVar(&f.search, "search", "", "only lines with this text in scope, node or actor")
+	f.pages.Flags(cmd, "lines")
+	cmd.AddCommand(verifyCommand(a))
+	return cmd
+}
+
+// adviseFilter says what to type instead, if a person may not list the lines about nodes.
+func adviseFilter(err error, aboutNodes bool) error {
+	if !aboutNodes || status.Code(err) != codes.PermissionDenied {
+		return err
+	}
+	return status.Errorf(codes.PermissionDenied, "%s. Without an argument or a filter, the list has only the lines about nodes and join tokens. "+
+		"List those of your scopes with `forgeyard concurrency audit '*'`", status.Convert(err).Message())
+}
+
+func (f *auditFlags) request(of string, now time.Time) (r *pb.ListAuditRequest, err error) {
+	r = &pb.ListAuditRequest{Scope: of, By: show.Yes(f.people, "people", ""), Actor: f.actor, Action: f.actions, Node: f.node, Q: f.search}
+	if r.Since, err = pastTime("--since", f.since, now); err != nil {
+		return nil, err
+	}
+	r.Until, err = pastTime("--until", f.until, now)
+	return r, err
+}
+
+// pastTime returns nil for a flag that was not given.
+func pastTime(flag, text string, now time.Time) (*timestamppb.Timestamp, error) {
+	if text == "" {
+		return nil, nil
+	}
+	t, err := moment.Last(text, now)
+	if err != nil {
+		return nil, &cli.ExitError{Code: cli.ExitUsage, Text: fmt.Sprintf("%s %v", flag, err)}
+	}
+	return timestamppb.New(t), nil
+}
+
+// sayPeriod shows a person how --since and --until were read.
+func sayPeriod(a *cli.App, r *pb.ListAuditRequest) {
+	if a.Output == cli.TableFormat && (r.Since != nil || r.Until != nil) {
+		a.Say("lines from %s until %s", cmp.Or(show.When(r.Since), "the start"), cmp.Or(show.When(r.Until), "now"))
+	}
+}
+
+// print adds the column SCOPE if the lines can be about several scopes.
+func (f *auditFlags) print(a *cli.App, list *pb.ListAuditResponse, mixed bool) error {
+	err := a.PrintList(f.pages, list, func(g *show.Grid) {
+		row := func(scope, reason any, cells ...any) {
+			if mixed {
+				cells = append(cells, scope)
+			}
+			g.Row(append(cells, reason)...)
+		}
+		row("SCOPE", "REASON", "AT", "ACTOR", "ACTION", "NODE", "EPOCH")
+		for _, e := range list.GetEntries() {
+			row(e.GetScope(), e.GetReason(), show.When(e.GetAt()), e.GetActor(), e.GetAction(), e.GetNode(), epochText(e.GetEpoch()))
+		}
+	})
+	switch {
+	case err != nil:
+	case len(list.GetEntries()) == 0:
+		a.Say("no line of the audit log matches")
+	case list.GetMoreThanTotal() && list.GetNextPageToken() != "":
+		a.Say("there may be more than that, because the authority stops counting there")
+	}
+	return err
+}
+
+// epochText returns an empty cell for an entry about a node, which has no epoch.
+func epochText(e uint64) any {
+	if e == 0 {
+		return ""
+	}
+	return e
+}

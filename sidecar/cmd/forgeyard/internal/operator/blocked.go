@@ -1,0 +1,106 @@
+package operator
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
+)
+
+// advisedScopes is for how many scopes with unknown calls `blocked` prints the command.
+const advisedScopes = 10
+
+func blockedCommand(a *cli.App) *cobra.Command {
+	r, pages := &pb.ListBlockedRequest{}, cli.Pages{}
+	cmd := &cobra.Command{
+		Use: "blocked", Short: "List the scopes that stay closed until a person resolves them", Args: cobra.NoArgs,
+		Long: "List the scopes that stay closed until a person resolves them, the most urgent first.\n" +
+			"CALLS are those without an outcome. The commands that reopen the scopes follow on\n" +
+			"standard error.",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return a.Authority(func(c pb.ConcurrencyServiceClient) error {
+				list, err := cli.Follow(cmd.Context(), pages, r, c.ListBlocked)
+				if err != nil {
+					return err
+				}
+				urgent := slices.SortedStableFunc(slices.Values(list.GetScopes()), byUrgency)
+				if err = a.PrintList(pages, list, func(g *show.Grid) { blockedRows(g, urgent) }); err == nil && a.Output == cli.TableFormat {
+					adviseCalls(a, urgent)
+					if int(list.GetTotal()) <= len(urgent) { // the pattern would also match scopes that were not printed
+						adviseClean(a, cmp.Or(r.GetScope(), "*"), urgent)
+					}
+				}
+				return err
+			})
+		},
+	}
+	cmd.Flags().StringVar(&r.Scope, "scope", "", scopeFilterHelp)
+	pages.Flags(cmd, "scopes")
+	return cmd
+}
+
+func byUrgency(a, b *pb.ClosedState) int {
+	x, y := a.GetClosure(), b.GetClosure()
+	return cmp.Or(cmp.Compare(len(y.GetCalls()), len(x.GetCalls())), cmp.Compare(y.GetWaiting(), x.GetWaiting()), cmp.Compare(y.GetTurnedAway(), x.GetTurnedAway()))
+}
+
+// blockedRows keeps the released columns first. An authority of the first release fills only those.
+func blockedRows(g *show.Grid, scopes []*pb.ClosedState) {
+	g.Row("SCOPE", "STATE", "EPOCH", "WHY", "CAUSE", "SINCE", "LAST HOLDER", "CALLS", "WAITING", "TURNED AWAY")
+	for _, s := range scopes {
+		c := s.GetClosure()
+		if c == nil {
+			g.Row(s.GetScope(), s.GetState(), s.GetEpoch(), s.GetReason())
+			continue
+		}
+		calls := fmt.Sprint(len(c.GetCalls())) + show.Yes(len(c.GetUnreportedNodes()) > 0, " known", "")
+		g.Row(s.GetScope(), s.GetState(), s.GetEpoch(), s.GetReason(), c.GetCause(), show.When(c.GetSince()), show.Holder(c.GetLast().GetHolder()), calls, c.GetWaiting(), c.GetTurnedAway())
+	}
+}
+
+// adviseCalls names the calls without an outcome, with the command that settles them.
+func adviseCalls(a *cli.App, scopes []*pb.ClosedState) {
+	for _, s := range scopes[:min(len(scopes), advisedScopes)] {
+		line := fmt.Sprintf("forgeyard concurrency reopen %s --epoch %d", s.GetScope(), s.GetEpoch())
+		for _, e := range s.GetClosure().GetCalls() {
+			a.Say("%s: nobody knows the outcome of %s to %s, sent at %s", s.GetScope(), e.GetOperation(), e.GetProvider(), show.When(e.GetStartedAt()))
+			line += " --effect " + e.GetId() + " --outcome succeeded|failed"
+		}
+		if len(s.GetClosure().GetCalls()) > 0 {
+			a.Say("check the provider, then: %s%s --seen TEXT", line, withoutFlag(s))
+		}
+	}
+}
+
+// adviseClean prints the one command that reopens the clean scopes, and no scope that closes later.
+func adviseClean(a *cli.App, pattern string, scopes []*pb.ClosedState) {
+	clean := slices.DeleteFunc(slices.Clone(scopes), func(s *pb.ClosedState) bool { return !s.GetClosure().GetClean() })
+	if len(clean) == 0 {
+		return
+	}
+	var last time.Time
+	for _, s := range clean {
+		if since := s.GetClosure().GetSince().AsTime(); since.After(last) {
+			last = since
+		}
+	}
+	a.Say("%d of %d had nothing under way, as far as their nodes have reported", len(clean), len(scopes))
+	a.Say("check the services, then: forgeyard concurrency reopen '%s' --closed-before %s%s --seen TEXT",
+		pattern, last.Add(time.Microsecond).Format(time.RFC3339Nano), withoutFlag(clean...))
+}
+
+func withoutFlag(scopes ...*pb.ClosedState) string {
+	var silent []string
+	for _, s := range scopes {
+		silent = append(silent, s.GetClosure().GetSilentNodes()...)
+	}
+	slices.Sort(silent)
+	return show.Yes(len(silent) > 0, " --without "+strings.Join(slices.Compact(silent), ","), "")
+}

@@ -1,0 +1,44 @@
+package operator
+
+import (
+	"github.com/spf13/cobra"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
+)
+
+// ConcurrencyCommand returns `forgeyard concurrency`.
+func ConcurrencyCommand(a *cli.App) *cobra.Command {
+	cmd := cli.Family("concurrency", "Inspect and manage leases, queues and reservations")
+	cli.Titled(cmd, "Inspect", doctorCommand(a), statusCommand(a), leasesCommand(a), waitersCommand(a), explainCommand(a), nodesCommand(a), effectsCommand(a), idempotencyCommand(a), auditCommand(a))
+	cli.Titled(cmd, "Before a run", previewCommand(a), groupCommand(a))
+	cli.Titled(cmd, "Reserve and close scopes", reservationCommands(a)...)
+	cli.Titled(cmd, "End leases and reopen scopes", forceCommand(a), blockedCommand(a), reopenCommand(a), evidenceCommand(a), reconcileCommand(a), resolveCommand(a), ordinalCommand(a))
+	cli.Titled(cmd, "Change a queue", prioritizeCommand(a))
+	return cmd
+}
+
+func statusCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{Use: "status", Short: "Show the state of the authority", Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return a.Authority(func(c pb.ConcurrencyServiceClient) error {
+				r, err := c.GetStatus(cmd.Context(), &pb.GetStatusRequest{})
+				if err != nil {
+					return err
+				}
+				return a.Print(r, func(g *show.Grid) {
+					g.Row("authority", r.GetAuthorityId())
+					g.Row("software", r.GetSoftware())
+					g.Row("store", r.GetStore())
+					g.Row("generation", r.GetGeneration())
+					g.Row("nodes connected", r.GetNodesConnected())
+					g.Row("sessions alive", r.GetSessionsAlive())
+					g.Row("leases live", r.GetLeasesLive())
+					g.Row("leases draining", r.GetLeasesDraining())
+					g.Row("scopes closed", r.GetScopesBlocked())
+					g.Row("time pause", show.Yes(r.GetTimePause(), "yes, for "+show.Span(r.GetTimePauseRemaining()), "no"))
+				})
+			})
+		}}
+}

@@ -1,0 +1,23 @@
+package operator
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
+)
+
+// A heading without rows reads like an answer that was cut off, and only a person who
+// resolves a scope holds it for a given time.
+func TestEvidenceOfARunningJobWithoutEffects(t *testing.T) {
+	t.Parallel()
+	g := &show.Grid{}
+	evidence(g, &pb.Evidence{
+		Complete: true, Scope: &pb.ClosedState{Scope: prod, State: "open", Epoch: 8},
+		Holder: &pb.Lease{Holder: &pb.Holder{Kind: "run", Id: "web-42"}, Epoch: 8},
+	})
+	require.Equal(t, prod+" is open (epoch 8)\n  held by run:web-42\n\neffects reported: none", strings.Join(g.Lines, "\n"))
+}

@@ -1,0 +1,90 @@
+package operator
+
+import (
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/idempotency"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
+)
+
+func idempotencyCommand(a *cli.App) *cobra.Command {
+	r := &pb.ListIdempotencyRequest{}
+	cmd := &cobra.Command{
+		Use: "idempotency", Short: "List requests with an idempotency key and their outcomes",
+		Long: "List requests with an idempotency key. Requests without an outcome come first.\n" +
+			"A request is unknown when the job or the node that executed it was lost. It is not\n" +
+			"executed again until a person records its outcome with `forgeyard concurrency\n" +
+			"idempotency resolve`. `forgeyard concurrency audit <attempt>` shows earlier decisions.\n" +
+			"With -o json, records with the same semantic_operation_id belong to one request\n" +
+			"that was sent with several keys.",
+	}
+	cmd.Flags().StringVar(&r.State, "state", "", "only this state: in-progress, succeeded, failed-terminal or unknown")
+	cmd.Flags().StringVar(&r.Operation, "operation", "", "only this operation")
+	cmd.Flags().StringVar(&r.Tenant, "tenant", "", tenantFilterHelp)
+	cmd.AddCommand(resolveKeyCommand(a))
+	return listCommand(a, cmd, "requests", r, pb.ConcurrencyServiceClient.ListIdempotency,
+		func(g *show.Grid, list *pb.ListIdempotencyResponse) { keyRows(g, list.GetRecords()) })
+}
+
+func keyRows(g *show.Grid, records []*pb.IdempotencyRecord) {
+	g.Row("OPERATION", "SUBJECT", "KEY", "STATE", "RESULT", "NODE", "SINCE", "ATTEMPT")
+	for _, r := range records {
+		n := r.GetName()
+		g.Row(n.GetTenant()+"/"+n.GetOperation(), n.GetSubject(), n.GetKey(), r.GetState(), r.GetRef(), r.GetNode(), show.When(r.GetBegunAt()), r.GetAttempt())
+	}
+	for _, r := range records {
+		if r.GetLateState() != "" {
+			g.Line("%s: its node reported on %s that it is %s: %s", r.GetAttempt(), show.When(r.GetLateAt()), r.GetLateState(), r.GetLateRef())
+		}
+		if r.GetResolvedBy() != "" {
+			g.Line("%s: resolved by %s on %s: %s%s", r.GetAttempt(), r.GetResolvedBy(), show.When(r.GetResolvedAt()), r.GetSeen(), show.Yes(r.GetRerun(), "; a repeat may execute it", ""))
+		}
+	}
+}
+
+// The words for outcomes that a person can have seen.
+const (
+	sawSuccess = "succeeded"
+	sawFailure = "failed"
+	sawNothing = "not-executed"
+)
+
+func resolveKeyCommand(a *cli.App) *cobra.Command {
+	r := &pb.ResolveIdempotencyRequest{}
+	outcome := ""
+	cmd := &cobra.Command{
+		Use: "resolve <attempt>", Short: "Record the outcome of a request whose outcome is unknown",
+		Long: "Record the outcome of a request. With succeeded or failed, every repeat gets this\n" +
+			"outcome as its answer. With not-executed, the next repeat executes the request.",
+		Example: "  forgeyard concurrency idempotency resolve 01J.. --outcome succeeded --ref web-42 --seen 'web-42 runs everywhere'",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			switch outcome {
+			case sawSuccess:
+				r.State = string(idempotency.Succeeded)
+			case sawFailure, sawNothing:
+				r.State, r.Rerun = string(idempotency.FailedTerminal), outcome == sawNothing
+			default:
+				return fmt.Errorf("--outcome %q: must be %s, %s or %s", outcome, sawSuccess, sawFailure, sawNothing)
+			}
+			r.Attempt = args[0]
+			return a.Authority(func(c pb.ConcurrencyServiceClient) error {
+				got, err := c.ResolveIdempotency(cmd.Context(), r)
+				if err != nil {
+					return err
+				}
+				return a.Print(got, func(g *show.Grid) { keyRows(g, []*pb.IdempotencyRecord{got.GetRecord()}) })
+			})
+		},
+	}
+	cmd.Flags().StringVar(&outcome, "outcome", "", "its outcome: succeeded, failed or not-executed (required)")
+	cmd.Flags().StringVar(&r.Ref, "ref", "", "its result, which every repeat gets")
+	cmd.Flags().StringVar(&r.Seen, "seen", "", "what you found, and where, for the audit log (required)")
+	_ = cmd.MarkFlagRequired("outcome")
+	_ = cmd.MarkFlagRequired("seen")
+	return cmd
+}

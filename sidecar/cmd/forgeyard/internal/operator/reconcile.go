@@ -1,0 +1,177 @@
+package operator
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
+)
+
+func evidenceCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{Use: "evidence <scope>", Short: "Show which effects the former holders of a scope left behind", Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.Authority(func(c pb.ConcurrencyServiceClient) error {
+				r, err := c.GetEvidence(cmd.Context(), &pb.GetEvidenceRequest{Scope: args[0]})
+				if err != nil {
+					return err
+				}
+				return a.Print(r, func(g *show.Grid) { evidence(g, r.GetEvidence()) })
+			})
+		}}
+}
+
+func reconcileCommand(a *cli.App) *cobra.Command {
+	r := &pb.ReconcileScopeRequest{}
+	var keep time.Duration
+	cmd := &cobra.Command{
+		Use: "reconcile <scope>", Short: "Claim a blocked scope and show what was left behind",
+		Long: "Claim a blocked scope, and print the evidence. The claim has a new epoch, which\n" +
+			"fences all former holders. Check the provider, then record the outcome of each\n" +
+			"effect with `forgeyard concurrency resolve`. A quarantined scope needs the role\n" +
+			"concurrency.admin. The claim ends after --for.",
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			r.CommandId, r.Scope, r.KeepFor = ulid.Make().String(), args[0], durationpb.New(keep)
+			return a.Authority(func(c pb.ConcurrencyServiceClient) error {
+				got, err := c.ReconcileScope(cmd.Context(), r)
+				if err != nil {
+					return err
+				}
+				return a.Print(got, func(g *show.Grid) {
+					g.Line("you hold %s with epoch %d for %s", r.GetScope(), got.GetAnswer().GetEpoch(), show.Span(got.GetAnswer().GetLease().GetMaxRemaining()))
+					evidence(g, got.GetEvidence())
+					nextSteps(g, got.GetEvidence())
+				})
+			})
+		},
+	}
+	cmd.Flags().StringVar(&r.Reason, "reason", "", "reason for the audit log (required)")
+	cmd.Flags().DurationVar(&keep, "for", lease.DefaultReconcileFor, fmt.Sprintf("how long to hold the scope, %s to %s", lease.MinReconcileFor, lease.MaxReconcileFor))
+	_ = cmd.MarkFlagRequired("reason")
+	return cmd
+}
+
+func resolveCommand(a *cli.App) *cobra.Command {
+	var effects, outcomes, seen []string
+	var reopen, reason string
+	var without []string
+	cmd := &cobra.Command{
+		Use: "resolve <scope>", Short: "Record the outcome of effects, and reopen the scope",
+		Long: "First claim the scope with `forgeyard concurrency reconcile`. Then give --effect ID,\n" +
+			"--outcome succeeded|failed and --seen TEXT once for each effect, in this order.\n" +
+			"--reopen TEXT describes the state that you found, and opens the scope. It is\n" +
+			"refused while an effect is not resolved. After a failover of the database it is\n" +
+			"also refused while a node has not reported what it left. If a node will never\n" +
+			"report, name it with --without NODE --reason TEXT.",
+		Example: "  forgeyard concurrency resolve acme/environment:prod --effect 01J.. --outcome failed --seen 'no deployment 42 at the provider' --reopen 'version 41 runs everywhere'",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			resolutions, err := pairUp(effects, outcomes, seen)
+			if err != nil {
+				return err
+			}
+			r := &pb.ResolveScopeRequest{
+				CommandId: ulid.Make().String(), Scope: args[0], Resolutions: resolutions, Reopen: reopen != "", Seen: reopen,
+				WithoutNodes: without, WithoutReason: reason,
+			}
+			return a.Authority(func(c pb.ConcurrencyServiceClient) error {
+				got, err := c.ResolveScope(cmd.Context(), r)
+				if err != nil {
+					return err
+				}
+				return a.Print(got, func(g *show.Grid) { g.Line("%s: %s", r.GetScope(), got.GetAnswer().GetDetail()) })
+			})
+		},
+	}
+	cmd.Flags().StringArrayVar(&effects, "effect", nil, "id of an effect")
+	cmd.Flags().StringArrayVar(&outcomes, "outcome", nil, "its outcome: succeeded or failed")
+	cmd.Flags().StringArrayVar(&seen, "seen", nil, "what you found, and where")
+	cmd.Flags().StringVar(&reopen, "reopen", "", "reopen the scope; describe the state that you found")
+	cmd.Flags().StringSliceVar(&without, "without", nil, "after a failover, do not wait for the report of these `nodes`; needs --reason")
+	cmd.Flags().StringVar(&reason, "reason", "", "why their reports are not needed")
+	return cmd
+}
+
+// pairUp joins the flags that belong together.
+func pairUp(effects, outcomes, seen []string) ([]*pb.Resolution, error) {
+	if len(effects) != len(outcomes) || len(effects) != len(seen) {
+		return nil, fmt.Errorf("--effect is given %d times, --outcome %d times, --seen %d times: each effect needs one of each", len(effects), len(outcomes), len(seen))
+	}
+	var out []*pb.Resolution
+	for i, id := range effects {
+		if outcomes[i] != "succeeded" && outcomes[i] != "failed" {
+			return nil, fmt.Errorf("--outcome %q: must be succeeded or failed", outcomes[i])
+		}
+		if seen[i] == "" {
+			return nil, errors.New("--seen \"\": must describe what you found")
+		}
+		out = append(out, &pb.Resolution{Effect: id, Outcome: outcomes[i], Seen: seen[i]})
+	}
+	return out, nil
+}
+
+// evidence shows what was left behind, for people.
+func evidence(g *show.Grid, e *pb.Evidence) {
+	s := e.GetScope()
+	g.Line("%s is %s (epoch %d)", s.GetScope(), s.GetState(), s.GetEpoch())
+	if s.GetReason() != "" {
+		g.Line("  because: %s", s.GetReason())
+	}
+	if h := e.GetHolder(); h != nil {
+		text := show.Yes(h.GetPurpose() == "reconcile", "being reconciled", "held") + " by " + show.Holder(h.GetHolder())
+		if left := h.GetMaxRemaining(); left != nil {
+			text += ", for " + show.Span(left) + " more"
+		}
+		g.Line("  %s", text)
+	}
+	if len(e.GetUnsettled()) > 0 {
+		g.Line("\nleases with an unclean end:")
+		g.Row("HOLDER", "NODE", "EPOCH", "ENDED", "WHY", "UNKNOWN EFFECTS", "NODE REPORT")
+		for _, l := range e.GetUnsettled() {
+			g.Row(show.Holder(l.GetHolder()), l.GetNode(), l.GetEpoch(), show.When(l.GetEndedAt()), l.GetEndReason(), unknownEffects(l), show.Yes(l.GetAccounted(), "complete", "missing"))
+		}
+	}
+	if len(e.GetSilentNodes()) > 0 {
+		g.Line("\nnodes that have not reported since the failover: %s", strings.Join(e.GetSilentNodes(), ", "))
+	}
+	note := show.Yes(e.GetComplete(), "", " (may be incomplete: effects that began after the last report of a node are missing)")
+	if len(e.GetEffects()) == 0 {
+		g.Line("\neffects reported%s: none", note)
+		return
+	}
+	g.Line("\neffects reported%s:", note)
+	g.Row("EFFECT", "EPOCH", "NODE", "PROVIDER", "OPERATION", "STATE", "STARTED", "RESOLUTION")
+	for _, r := range e.GetEffects() {
+		f := r.GetEffect()
+		note := r.GetResolution().GetSeen()
+		if note != "" {
+			note = r.GetResolution().GetOutcome() + ": " + note + " (" + r.GetResolvedBy() + ")"
+		}
+		g.Row(f.GetId(), f.GetEpoch(), f.GetNode(), f.GetProvider(), f.GetOperation(), f.GetState(), show.When(f.GetStartedAt()), note)
+	}
+}
+
+// nextSteps prints the commands that follow a claim.
+func nextSteps(g *show.Grid, e *pb.Evidence) {
+	open := 0
+	for _, r := range e.GetEffects() {
+		switch r.GetEffect().GetState() {
+		case "planned", "started", "unknown":
+			open++
+		}
+	}
+	g.Line("\nCheck the provider. Then:")
+	if open > 0 {
+		g.Line("  forgeyard concurrency resolve %s --effect ID --outcome succeeded|failed --seen TEXT   (%d to resolve)", e.GetScope().GetScope(), open)
+	}
+	g.Line("  forgeyard concurrency resolve %s --reopen TEXT", e.GetScope().GetScope())
+}

@@ -1,0 +1,175 @@
+package operator
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
+)
+
+// reopenedAtOnce is how many scopes the authority takes in one request.
+const reopenedAtOnce = 1000
+
+// reopening is one run of `reopen`.
+type reopening struct {
+	seen, epoch, closedBefore  string
+	effects, outcomes, without []string
+
+	seenEpoch   uint64
+	before      time.Time
+	resolutions []*pb.Resolution
+
+	checked []*pb.CheckedScope
+	skipped map[string]bool // match a pattern, and need a look of their own
+}
+
+func reopenCommand(a *cli.App) *cobra.Command {
+	r := &reopening{skipped: map[string]bool{}}
+	cmd := &cobra.Command{
+		Use: "reopen <scope or pattern>...", Short: "Reopen blocked scopes that you have checked, with one decision",
+		Long: "Record what you have checked, and reopen blocked scopes. It needs no claim. A pattern\n" +
+			"stands for those scopes that had nothing under way. Name a scope with unknown calls by\n" +
+			"itself, with --effect and --outcome for each call. `forgeyard concurrency blocked`\n" +
+			"prints both commands.\n\n" +
+			"Each scope is answered by itself. The exit code is 118 if one of them was refused.",
+		Example: "  forgeyard concurrency reopen 'acme/*' --seen 'every service runs the version of before'\n" +
+			"  forgeyard concurrency reopen acme/environment:prod --effect 01J.. --outcome failed --seen 'no deployment 42 at the provider'",
+		Args: cobra.MinimumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := r.check(args); err != nil {
+				return err
+			}
+			return a.AuthorityConn(func(conn grpc.ClientConnInterface) error {
+				if err := r.find(cmd.Context(), pb.NewConcurrencyServiceClient(conn), args); err != nil {
+					return err
+				}
+				got, err := r.send(cmd.Context(), pb.NewBlockedServiceClient(conn))
+				if len(got.GetScopes()) == 0 && err != nil {
+					return err
+				}
+				return errors.Join(err, r.print(a, got))
+			})
+		},
+	}
+	cmd.Flags().StringVar(&r.seen, "seen", "", "what you have checked, and where (required)")
+	cmd.Flags().StringArrayVar(&r.effects, "effect", nil, "id of a call without an outcome")
+	cmd.Flags().StringArrayVar(&r.outcomes, "outcome", nil, "its outcome: succeeded or failed")
+	cmd.Flags().StringVar(&r.epoch, "epoch", "", "refuse the scope unless it still has this epoch")
+	cmd.Flags().StringVar(&r.closedBefore, "closed-before", "", "leave out scopes that closed at or after this `time`")
+	cmd.Flags().StringSliceVar(&r.without, "without", nil, "after a failover, do not wait for the report of these `nodes`")
+	_ = cmd.MarkFlagRequired("seen")
+	return cmd
+}
+
+// check reads arguments and flags, before the authority is asked.
+func (r *reopening) check(args []string) (err error) {
+	switch {
+	case slices.Contains(args, ""): // as a filter it would list every scope
+		return errors.New(`scope "": must be a scope or a pattern; '*' stands for all that had nothing under way`)
+	case strings.TrimSpace(r.seen) == "":
+		return fmt.Errorf("--seen %q: must say what you have checked", r.seen)
+	case (len(args) > 1 || strings.Contains(args[0], "*")) && (r.epoch != "" || len(r.effects) > 0):
+		return errors.New("--epoch and --effect belong to one scope: name only that scope, without *")
+	case len(r.effects) != len(r.outcomes):
+		return fmt.Errorf("--effect is given %d times and --outcome %d times: each effect needs its outcome", len(r.effects), len(r.outcomes))
+	}
+	if r.epoch != "" {
+		if r.seenEpoch, err = cli.ParseEpoch(r.epoch); err != nil {
+			return fmt.Errorf("--epoch %q: %w", r.epoch, err)
+		}
+	}
+	if r.closedBefore != "" {
+		if r.before, err = moment.Last(r.closedBefore, clock.System().Now()); err != nil {
+			return fmt.Errorf("--closed-before %w", err)
+		}
+	}
+	r.resolutions, err = pairUp(r.effects, r.outcomes, slices.Repeat([]string{r.seen}, len(r.effects)))
+	return err
+}
+
+// find turns the arguments into scopes with their epochs.
+func (r *reopening) find(ctx context.Context, c pb.ConcurrencyServiceClient, args []string) error {
+	for _, arg := range args {
+		list, err := cli.Follow(ctx, cli.Pages{}, &pb.ListBlockedRequest{Scope: arg}, c.ListBlocked)
+		if err != nil {
+			return err
+		}
+		if cli.Empty(list) && !strings.Contains(arg, "*") {
+			r.add(arg, 0) // the authority says whether it is open, or unknown
+		}
+		for _, s := range list.GetScopes() {
+			late := !r.before.IsZero() && !s.GetClosure().GetSince().AsTime().Before(r.before)
+			if late || strings.Contains(arg, "*") && !s.GetClosure().GetClean() {
+				r.skipped[s.GetScope()] = true
+			} else {
+				r.add(s.GetScope(), s.GetEpoch())
+			}
+		}
+	}
+	for _, c := range r.checked {
+		delete(r.skipped, c.GetScope())
+	}
+	return nil
+}
+
+func (r *reopening) add(scope string, epoch uint64) {
+	if r.epoch != "" {
+		epoch = r.seenEpoch
+	}
+	if !slices.ContainsFunc(r.checked, func(c *pb.CheckedScope) bool { return c.GetScope() == scope }) {
+		r.checked = append(r.checked, &pb.CheckedScope{Scope: scope, Epoch: epoch, Resolutions: r.resolutions})
+	}
+}
+
+// send returns the answers so far, also with an error.
+func (r *reopening) send(ctx context.Context, c pb.BlockedServiceClient) (*pb.ReopenScopesResponse, error) {
+	all := &pb.ReopenScopesResponse{}
+	for part := range slices.Chunk(r.checked, reopenedAtOnce) {
+		got, err := c.ReopenScopes(ctx, &pb.ReopenScopesRequest{CommandId: ulid.Make().String(), Scopes: part, Seen: r.seen, WithoutNodes: r.without})
+		if err != nil {
+			return all, err
+		}
+		all.Scopes = append(all.Scopes, got.GetScopes()...)
+	}
+	return all, nil
+}
+
+func (r *reopening) print(a *cli.App, got *pb.ReopenScopesResponse) error {
+	refused := 0
+	for _, s := range got.GetScopes() {
+		if !s.GetOpen() {
+			refused++
+		}
+	}
+	err := a.Print(got, func(g *show.Grid) {
+		g.Row("SCOPE", "RESULT", "DETAIL")
+		for _, s := range got.GetScopes() {
+			g.Row(s.GetScope(), show.Yes(s.GetOpen(), "open", "refused"), reopenDetail(s.GetAnswer()))
+		}
+	})
+	a.Say("open: %d, refused: %d, left out: %d%s", len(got.GetScopes())-refused, refused, len(r.skipped),
+		show.Yes(len(r.skipped) > 0, "; `forgeyard concurrency blocked` says what those need", ""))
+	if err == nil && refused > 0 {
+		return &cli.ExitError{Code: cli.ExitBlocked}
+	}
+	return err
+}
+
+func reopenDetail(a *pb.Answer) string {
+	if h := a.GetHolder(); a.GetDetail() == "" && h != nil {
+		return show.Holder(h.GetHolder()) + " holds it"
+	}
+	return a.GetDetail()
+}

@@ -1,0 +1,144 @@
+package operator
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/oklog/ulid/v2"
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/refusal"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
+	"github.com/forgeyard/concurrency/shared/wire"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
+)
+
+// isID reports whether the argument of `explain` names a request or a lease. No scope looks like that.
+func isID(text string) bool {
+	_, err := ulid.ParseStrict(text)
+	return err == nil
+}
+
+func explainID(ctx context.Context, a *cli.App, id string) error {
+	return a.AuthorityConn(func(conn grpc.ClientConnInterface) error {
+		x, err := pb.NewRequestServiceClient(conn).Explain(ctx, &pb.ExplainRequest{Id: id})
+		if err != nil {
+			return unlessOld(err, "the ids of requests, but it explains a scope")
+		}
+		return a.Print(x, func(g *show.Grid) { requestLines(g, x) })
+	})
+}
+
+func requestLines(g *show.Grid, x *pb.ExplainResponse) {
+	job, scopes := x.GetJob(), strings.Join(x.GetScopes(), " + ")
+	switch x.GetState() {
+	case "lease":
+		g.Line("%s was granted %s at %s", jobText(job), scopes, show.When(x.GetAt()))
+	case "granted":
+		g.Line("%s asked for %s at %s", jobText(job), scopes, show.When(job.GetSince()))
+		g.Line("  granted at %s", show.When(x.GetAt()))
+	case "waiting":
+		g.Line("%s waits for %s since %s", jobText(job), scopes, show.When(job.GetSince()))
+		g.Line("  position %d with priority %d; it gives up at %s", x.GetPosition(), job.GetPriority(), show.When(x.GetWaitUntil()))
+		if x.GetDetail() != "" {
+			g.Line("  others may pass it: %s", strings.TrimPrefix(x.GetReason()+": "+x.GetDetail(), ": "))
+		}
+	default:
+		g.Line("%s asked for %s at %s", jobText(job), scopes, show.When(job.GetSince()))
+		g.Line("  %s at %s: %s", x.GetState(), show.When(x.GetAt()), strings.TrimSuffix(x.GetReason()+": "+x.GetDetail(), ": "))
+	}
+	if x.GetQueued() > 0 {
+		g.Line("  other requests in the queue of %s: %d", x.GetScope(), x.GetQueued())
+	}
+	for _, l := range x.GetLeases() {
+		g.Line("  lease %s of %s with epoch %d %s", l.GetId(), l.GetScope(), l.GetEpoch(), leaseFate(l))
+	}
+	if p := x.GetPicture(); len(p.GetBlockers()) > 0 {
+		g.Line("\n%s %s", show.Holder(job.GetHolder()), show.Yes(x.GetState() == "waiting", "waits for", "had to wait for"))
+		pictureLines(g, p, "")
+	}
+	if x.GetScope() != "" {
+		g.Line("\nTo see the scope as it is now: forgeyard concurrency explain %s", x.GetScope())
+	}
+}
+
+func leaseFate(l *pb.Lease) string {
+	if l.GetState() != string(lease.Ended) {
+		return "is " + l.GetState()
+	}
+	return strings.TrimSuffix(fmt.Sprintf("ended at %s: %s: %s", show.When(l.GetEndedAt()), l.GetEndReason(), l.GetEndDetail()), ": ")
+}
+
+func jobText(j *pb.Job) string {
+	text := show.Holder(j.GetHolder())
+	if j.GetNode() != "" {
+		text += " on " + j.GetNode()
+	}
+	if origin := wire.FromOrigin(j.GetOrigin()).String(); origin != "" {
+		text += " (" + origin + ")"
+	}
+	return text
+}
+
+// pictureLines draws a tree in which each job waits for the ones below it.
+func pictureLines(g *show.Grid, p *pb.Picture, indent string) {
+	for i, b := range p.GetBlockers() {
+		last := i == len(p.GetBlockers())-1 && p.GetMore() == 0
+		g.Line("%s%s %s", indent, show.Yes(last, "└─", "├─"), blockerText(b))
+		pictureLines(g, b.GetWaitsFor(), indent+show.Yes(last, "   ", "│  "))
+	}
+	if p.GetMore() > 0 {
+		g.Line("%s└─ at least %d more", indent, p.GetMore())
+	}
+}
+
+func blockerText(b *pb.Blocker) string {
+	job, since := jobText(b.GetJob()), show.When(b.GetJob().GetSince())
+	cycle := show.Yes(b.GetCycle(), "  <- the same operation as at the top: a deadlock", "")
+	switch refusal.Relation(b.GetRelation()) {
+	case refusal.Holds:
+		return fmt.Sprintf("%s, holder of %s since %s%s", job, b.GetScope(), since, cycle)
+	case refusal.Ahead:
+		return fmt.Sprintf("%s, ahead in the queue of %s with priority %d, request %s%s", job, b.GetScope(), b.GetJob().GetPriority(), b.GetJob().GetRequest(), cycle)
+	case refusal.Replaces:
+		return fmt.Sprintf("%s, the newer request for %s, which took its place", job, b.GetScope())
+	default:
+		return "jobs on a scope that you cannot see"
+	}
+}
+
+func prioritizeCommand(a *cli.App) *cobra.Command {
+	r := &pb.PrioritizeRequest{Priority: new(int32)}
+	cmd := &cobra.Command{
+		Use: "prioritize <request>", Short: "Change the priority of a waiting request", Args: cobra.ExactArgs(1),
+		Long: "The request gets the place that it would have if it had come with this priority, in all of\n" +
+			"its queues. No holder is affected. `forgeyard concurrency waiters` lists the requests.",
+		Example: "  forgeyard concurrency prioritize 01JFX3T6Z8Q5N2M7K4B9D0C1EA --priority 63 --reason 'the login is broken'",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			r.CommandId, r.Id = ulid.Make().String(), args[0]
+			return a.AuthorityConn(func(conn grpc.ClientConnInterface) error {
+				requests := pb.NewRequestServiceClient(conn)
+				got, err := requests.Prioritize(cmd.Context(), r)
+				if err != nil {
+					return unlessOld(err, "prioritize")
+				}
+				return a.Print(got, func(g *show.Grid) {
+					g.Line("%s", got.GetAnswer().GetDetail())
+					if x, err := requests.Explain(cmd.Context(), &pb.ExplainRequest{Id: r.GetId()}); err == nil { // it needs the role read
+						requestLines(g, x)
+					}
+				})
+			})
+		},
+	}
+	cmd.Flags().Int32Var(r.Priority, "priority", 0, fmt.Sprintf("new priority, 0 to %d; higher goes first (required)", waitqueue.MaxPriority))
+	cmd.Flags().StringVar(&r.Reason, "reason", "", "reason for the audit log (required)")
+	_ = cmd.MarkFlagRequired("priority")
+	_ = cmd.MarkFlagRequired("reason")
+	return cmd
+}

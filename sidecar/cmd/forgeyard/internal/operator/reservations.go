@@ -1,0 +1,226 @@
+package operator
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
+)
+
+// reservationCommands returns the commands that reserve scopes or close them.
+func reservationCommands(a *cli.App) []*cobra.Command {
+	return []*cobra.Command{
+		reservationsCommand(a), reserveCommand(a), freezeCommand(a), drainCommand(a),
+		releaseCommand(a, "unfreeze <pattern>", "End a freeze early, by its pattern or id", true),
+		releaseCommand(a, "undrain <scope>", "Reopen a drained scope", true),
+	}
+}
+
+func reservationsCommand(a *cli.App) *cobra.Command {
+	r := &pb.ListReservationsRequest{}
+	cmd := &cobra.Command{Use: "reservations", Short: "List reservations, freezes and drains"}
+	cmd.Flags().StringVar(&r.Scope, "scope", "", scopeFilterHelp+", with their freezes")
+	cmd.Flags().StringVar(&r.Tenant, "tenant", "", tenantFilterHelp)
+	cmd.Flags().StringVar(&r.Kind, "kind", "", "only this kind: units, freeze or drain")
+	cmd.Flags().BoolVar(&r.Ended, "ended", false, "include ended ones")
+	cmd.AddCommand(renewReservationCommand(a), releaseCommand(a, "release <id>", "End a reservation early", false))
+	return listCommand(a, cmd, "rows", r, pb.ConcurrencyServiceClient.ListReservations,
+		func(g *show.Grid, list *pb.ListReservationsResponse) { reservationRows(g, list.GetReservations()) })
+}
+
+func reservationRows(g *show.Grid, rs []*pb.Reservation) {
+	g.Row("RESERVATION", "KIND", "ON", "UNITS", "OWNER", "STATE", "FROM", "UNTIL", "WHY")
+	for _, r := range rs {
+		g.Row(r.GetId(), r.GetKind()+show.Yes(r.GetHard(), " (hard)", ""), reservedOn(r), show.Number(r.GetUnits()), r.GetOwner(), r.GetState(),
+			show.When(r.GetStartsAt()), show.Yes(r.GetExpiresAt() == nil, "lifted", show.When(r.GetExpiresAt())), reservationReason(r))
+	}
+}
+
+func reservedOn(r *pb.Reservation) string {
+	return r.GetOn() + show.Yes(len(r.GetExcept()) > 0, " except "+strings.Join(r.GetExcept(), ", "), "")
+}
+
+// reservationReason returns why the reservation was made or, after its end, how it ended.
+func reservationReason(r *pb.Reservation) string {
+	why := r.GetWhy()
+	if r.GetCause() != "" {
+		why = r.GetCause() + ": " + why
+	}
+	switch {
+	case r.GetLease() != "":
+		return "became lease " + r.GetLease()
+	case r.GetEndedBy() != "":
+		return "by " + r.GetEndedBy() + show.Yes(r.GetEndDetail() != "", ": "+r.GetEndDetail(), "")
+	case r.GetEndDetail() != "":
+		return r.GetEndDetail()
+	}
+	return why
+}
+
+// moments are the flags that say from when until when.
+type moments struct{ from, until string }
+
+func (m *moments) flags(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&m.from, "from", "", "start: now (also without this flag), or "+moment.NextHelp)
+	cmd.Flags().StringVar(&m.until, "until", "", "end: "+moment.NextHelp)
+}
+
+func (m moments) apply(a *cli.App, r *pb.CreateReservationRequest, now time.Time) error {
+	if m.from != "" && !strings.EqualFold(m.from, "now") { // the authority's now, not that of this machine
+		from, err := plannedTime(a, m.from, now)
+		if err != nil {
+			return fmt.Errorf("--from %w", err)
+		}
+		r.StartsAt = timestamppb.New(from)
+	}
+	if m.until != "" {
+		until, err := plannedTime(a, m.until, now)
+		if err != nil {
+			return fmt.Errorf("--until %w", err)
+		}
+		r.ExpiresAt = timestamppb.New(until)
+	}
+	return nil
+}
+
+func reserveCommand(a *cli.App) *cobra.Command {
+	r, m := &pb.CreateReservationRequest{Kind: "units"}, &moments{}
+	var last time.Duration
+	cmd := &cobra.Command{
+		Use: "reserve <scope>", Short: "Reserve a scope, or units of it, for a time",
+		Long: "Reserve a scope, or units of it, from --from until the reservation is used,\n" +
+			"released or over. Use it with `forgeyard run --reservation ID --scope ...`. With\n" +
+			"the policy `reservations: hard`, leases that are granted after this command end\n" +
+			"before the reservation starts.",
+		Example: "  forgeyard concurrency reserve acme/device:board-1 --from '18:00' --for 2h --owner 'nightly run'",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if last != 0 {
+				r.Last = durationpb.New(last)
+			}
+			return createReservation(a, cmd.Context(), r, args[0], *m)
+		}}
+	m.flags(cmd)
+	cmd.Flags().DurationVar(&last, "for", 0, "duration, instead of --until")
+	cmd.Flags().Int32Var(&r.Units, "units", 1, "number of units, for a scope with a capacity")
+	cmd.Flags().StringVar(&r.Owner, "owner", "", "name of the owner, for people (empty: you)")
+	cmd.Flags().StringVar(&r.Why, "reason", "", "reason, shown to runs that are refused")
+	cmd.MarkFlagsOneRequired("until", "for")
+	cmd.MarkFlagsMutuallyExclusive("until", "for")
+	return cmd
+}
+
+func freezeCommand(a *cli.App) *cobra.Command {
+	r, m := &pb.CreateReservationRequest{Kind: "freeze"}, &moments{}
+	cmd := &cobra.Command{
+		Use: "freeze <pattern>", Short: "Refuse new runs for a time",
+		Long: "Refuse new runs on every scope that matches the pattern, until --until or\n" +
+			"`forgeyard concurrency unfreeze`. Current holders keep their leases. In the\n" +
+			"pattern, * stands for any characters. The tenant must be written out.",
+		Example: "  forgeyard concurrency freeze 'acme/environment:prod-*' --until monday --reason 'no deployments until Monday'",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return createReservation(a, cmd.Context(), r, args[0], *m)
+		},
+	}
+	m.flags(cmd)
+	cmd.Flags().StringVar(&r.Why, "reason", "", "reason, shown to runs that are refused (required)")
+	_ = cmd.MarkFlagRequired("until")
+	_ = cmd.MarkFlagRequired("reason")
+	return cmd
+}
+
+func drainCommand(a *cli.App) *cobra.Command {
+	r := &pb.CreateReservationRequest{Kind: "drain"}
+	cmd := &cobra.Command{
+		Use: "drain <scope>", Short: "Refuse new runs until the scope is undrained",
+		Long:    "Refuse new runs on the scope until `forgeyard concurrency undrain`. The current\nholder keeps its lease.",
+		Example: "  forgeyard concurrency drain acme/device:board-1 --cause unhealthy --note 'no console since noon'",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return createReservation(a, cmd.Context(), r, args[0], moments{})
+		},
+	}
+	cmd.Flags().StringVar(&r.Cause, "cause", "", "maintenance, unhealthy, retired or other (required)")
+	cmd.Flags().StringVar(&r.Why, "note", "", "what is wrong; shown to runs that are refused (required)")
+	_ = cmd.MarkFlagRequired("cause")
+	_ = cmd.MarkFlagRequired("note")
+	return cmd
+}
+
+func createReservation(a *cli.App, ctx context.Context, r *pb.CreateReservationRequest, on string, m moments) error {
+	r.CommandId, r.On = ulid.Make().String(), on
+	if err := m.apply(a, r, time.Now()); err != nil {
+		return err
+	}
+	return changeReservation(a, func(c pb.ConcurrencyServiceClient) (proto.Message, *pb.Reservation, error) {
+		made, err := c.CreateReservation(ctx, r)
+		if err == nil {
+			warnOfTenant(a, ctx, c, on)
+		}
+		return made, made.GetReservation(), err
+	})
+}
+
+func renewReservationCommand(a *cli.App) *cobra.Command {
+	r := &pb.RenewReservationRequest{}
+	until := ""
+	cmd := &cobra.Command{Use: "renew <id>", Short: "Extend a reservation or freeze", Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			end, err := plannedTime(a, until, time.Now())
+			if err != nil {
+				return fmt.Errorf("--until %w", err)
+			}
+			r.CommandId, r.Reservation, r.ExpiresAt = ulid.Make().String(), args[0], timestamppb.New(end)
+			return changeReservation(a, func(c pb.ConcurrencyServiceClient) (proto.Message, *pb.Reservation, error) {
+				longer, err := c.RenewReservation(cmd.Context(), r)
+				return longer, longer.GetReservation(), err
+			})
+		}}
+	cmd.Flags().StringVar(&until, "until", "", "its new end (needed): "+moment.NextHelp)
+	_ = cmd.MarkFlagRequired("until")
+	return cmd
+}
+
+// releaseCommand ends a reservation, or lifts a freeze or drain, which needs a
+// reason.
+func releaseCommand(a *cli.App, use, short string, reasoned bool) *cobra.Command {
+	r := &pb.ReleaseReservationRequest{}
+	cmd := &cobra.Command{Use: use, Short: short, Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			r.CommandId, r.Reservation = ulid.Make().String(), args[0]
+			return changeReservation(a, func(c pb.ConcurrencyServiceClient) (proto.Message, *pb.Reservation, error) {
+				over, err := c.ReleaseReservation(cmd.Context(), r)
+				return over, over.GetReservation(), err
+			})
+		}}
+	cmd.Flags().StringVar(&r.Why, "reason", "", "reason for the audit log"+show.Yes(reasoned, " (required)", ""))
+	if reasoned {
+		_ = cmd.MarkFlagRequired("reason")
+	}
+	return cmd
+}
+
+func changeReservation(a *cli.App, f func(pb.ConcurrencyServiceClient) (proto.Message, *pb.Reservation, error)) error {
+	return a.Authority(func(c pb.ConcurrencyServiceClient) error {
+		m, r, err := f(c)
+		if err != nil {
+			return err
+		}
+		if note := r.GetNote(); note != "" {
+			a.Say("%s", note)
+		}
+		return a.Print(m, func(g *show.Grid) { reservationRows(g, []*pb.Reservation{r}) })
+	})
+}

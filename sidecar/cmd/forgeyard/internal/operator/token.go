@@ -1,0 +1,73 @@
+package operator
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
+)
+
+// TokenCommand returns `forgeyard token`.
+func TokenCommand(a *cli.App) *cobra.Command {
+	cmd := cli.Family("token", "Manage join tokens for new nodes")
+	cmd.AddCommand(createTokenCommand(a), listTokensCommand(a), revokeTokenCommand(a))
+	return cmd
+}
+
+func createTokenCommand(a *cli.App) *cobra.Command {
+	r := &pb.CreateJoinTokenRequest{}
+	var valid time.Duration
+	cmd := &cobra.Command{
+		Use: "create", Short: "Create a join token for the join_token_file of a sidecar", Args: cobra.NoArgs,
+		Long: "Create a join token and print it. It is a secret, and is not shown again.",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if valid <= 0 || r.GetUses() <= 0 {
+				return &cli.ExitError{Code: cli.ExitUsage, Text: fmt.Sprintf("--valid-for %s, --uses %d: must be above 0", valid, r.GetUses())}
+			}
+			r.ValidFor = durationpb.New(valid)
+			return a.Authority(func(c pb.ConcurrencyServiceClient) error {
+				answer, err := c.CreateJoinToken(cmd.Context(), r)
+				if err != nil {
+					return err
+				}
+				return a.Print(answer, func(g *show.Grid) { g.Line("%s", answer.GetToken()) })
+			})
+		},
+	}
+	cmd.Flags().StringSliceVar(&r.Tenants, "tenant", nil, "tenants of the node, separated by commas (required)")
+	cmd.Flags().Int32Var(&r.Uses, "uses", 1, "number of nodes that may join with it")
+	cmd.Flags().DurationVar(&valid, "valid-for", time.Hour, "how long it is valid")
+	_ = cmd.MarkFlagRequired("tenant")
+	return cmd
+}
+
+func listTokensCommand(a *cli.App) *cobra.Command {
+	cmd := &cobra.Command{Use: "list", Short: "List join tokens by fingerprint, also recently used and expired ones"}
+	return listCommand(a, cmd, "tokens", &pb.ListJoinTokensRequest{}, pb.ConcurrencyServiceClient.ListJoinTokens, tokenRows)
+}
+
+func tokenRows(g *show.Grid, list *pb.ListJoinTokensResponse) {
+	g.Row("FINGERPRINT", "TENANTS", "USES LEFT", "OF", "EXPIRES", "MADE BY", "MADE")
+	for _, t := range list.GetTokens() {
+		g.Row(t.GetFingerprint(), strings.Join(t.GetTenants(), ","), t.GetUsesLeft(), show.Number(t.GetUses()), show.When(t.GetExpiresAt()), t.GetMadeBy(), show.When(t.GetMadeAt()))
+	}
+}
+
+func revokeTokenCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{Use: "revoke <fingerprint>", Short: "Revoke a join token; nodes that joined with it stay", Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.Authority(func(c pb.ConcurrencyServiceClient) error {
+				r, err := c.RevokeJoinToken(cmd.Context(), &pb.RevokeJoinTokenRequest{Fingerprint: args[0]})
+				if err != nil {
+					return err
+				}
+				return a.Print(r, func(g *show.Grid) { g.Line("%s is revoked", args[0]) })
+			})
+		}}
+}

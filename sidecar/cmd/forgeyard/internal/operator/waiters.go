@@ -1,0 +1,54 @@
+package operator
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
+)
+
+func waitersCommand(a *cli.App) *cobra.Command {
+	r := &pb.ListWaitersRequest{}
+	cmd := &cobra.Command{
+		Use: "waiters", Short: "List the waiting requests in the order of the queue",
+		Long: "List the waiting requests in the order in which they are served. POS is the position in\n" +
+			"the queue of --scope. Without one scope it is the position in that queue in which the\n" +
+			"request is furthest back. A parked request keeps its position, and lets others pass.",
+	}
+	cmd.Flags().StringVar(&r.Scope, "scope", "", scopeFilterHelp)
+	cmd.Flags().StringVar(&r.Tenant, "tenant", "", tenantFilterHelp)
+	cmd.Flags().StringVar(&r.Node, "node", "", "only this node")
+	cmd.Flags().StringVar(&r.State, "state", "", "only this state: waiting, parked, granted or left")
+	cmd.Flags().StringVar(&r.Holder, "holder", "", holderFilterHelp)
+	cmd.Flags().StringVarP(&r.Q, "search", "q", "", searchFilterHelp)
+	cmd.Flags().BoolVar(&r.Ended, "ended", false, "include requests that have left the queue")
+	var origins wide
+	origins.declare(cmd)
+	return listCommand(a, cmd, "requests", r, pb.ConcurrencyServiceClient.ListWaiters,
+		func(g *show.Grid, list *pb.ListWaitersResponse) { waiterRows(g, list.GetWaiters(), origins) })
+}
+
+func waiterRows(g *show.Grid, waiters []*pb.Waiting, origins wide) {
+	origins.head(g, "POS", "SCOPES", "HOLDER", "NODE", "MODE", "PRIORITY", "SINCE", "GIVES UP IN", "STATE", "REQUEST")
+	for _, w := range waiters {
+		givesUp := show.Yes(w.GetState() == string(waitqueue.Waiting), show.Span(w.GetWaitRemaining()), "")
+		origins.row(g, w.GetOrigin(), show.Number(w.GetPosition()), strings.Join(w.GetScopes(), " + "), show.Holder(w.GetHolder()), w.GetNode(), w.GetMode(), w.GetPriority(),
+			show.When(w.GetSince()), givesUp, waitingState(w), w.GetRequest())
+	}
+}
+
+// waitingState says how a request stands, with the reason.
+func waitingState(w *pb.Waiting) string {
+	switch {
+	case w.GetParked() != "":
+		return "parked: " + w.GetParked()
+	case w.GetReason() != "":
+		return fmt.Sprintf("%s: %s", w.GetReason(), w.GetDetail())
+	}
+	return w.GetState()
+}
