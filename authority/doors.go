@@ -15,7 +15,8 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/healthwriter"
-	"github.com/forgeyard/concurrency/authority/internal/rpc"
+	"github.com/forgeyard/concurrency/authority/internal/rpc/nodeapi"
+	"github.com/forgeyard/concurrency/authority/internal/rpc/operatorapi"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/tunnel"
@@ -23,8 +24,8 @@ import (
 
 // doors are the servers for sidecars and for people.
 type doors struct {
-	nodes  *rpc.NodeServer
-	people *rpc.PeopleServer
+	nodes  *nodeapi.Server
+	people *operatorapi.Server
 	health *healthwriter.Writer // stores what comes through the nodes' door with heartbeats
 	doctor *doctor.Doctor       // its reports are served by the people's door and on the ops port
 }
@@ -42,8 +43,8 @@ func (a *Authority) newDoors(core *coordinator.Core, site site, checks *doctor.D
 		return doors{}, err
 	}
 	health := healthwriter.New(core.Config().Store, a.clock, a.log.Named("node-health"), a.registry)
-	sessions := &rpc.Sessions{
-		Coordinator: nodes.New(core), Roster: connected, AuthorityID: authorityID, LockDelay: a.cfg.Timing.LockDelay, Clock: a.clock, Log: a.log.Named("sessions"),
+	sessions := &nodeapi.Sessions{
+		Coordinator: nodes.New(core), Connections: connected, AuthorityID: authorityID, LockDelay: a.cfg.Timing.LockDelay, Clock: a.clock, Log: a.log.Named("sessions"),
 		Site: a.cfg.Site.Name, Health: health.Note, Tracer: a.traces.Tracer(),
 	}
 	uses := operator.New(core)
@@ -51,18 +52,18 @@ func (a *Authority) newDoors(core *coordinator.Core, site site, checks *doctor.D
 	if err != nil {
 		return doors{}, err
 	}
-	forPeople, err := rpc.NewPeopleServer(rpc.PeopleConfig{
-		Certificate: cert, Known: a.people, People: uses, Dashboard: pages, Nodes: sessions.Coordinator, Doctor: checks, Tracer: a.traces.Tracer(), Log: a.log,
+	forPeople, err := operatorapi.NewServer(operatorapi.Config{
+		Certificate: cert, Users: a.people, Operator: uses, Dashboard: pages, Nodes: sessions.Coordinator, Doctor: checks, Tracer: a.traces.Tracer(), Log: a.log,
 		SiteName: a.cfg.Site.Name, Sites: site.service, SiteLink: site.link,
 	})
 	if err != nil {
 		return doors{}, err
 	}
-	forPeople.Trace(a.traces.Tracer())
+	forPeople.EnableTracing(a.traces.Tracer())
 	if err := a.sign(sessions, forPeople); err != nil {
 		return doors{}, err
 	}
-	return doors{doctor: checks, health: health, people: forPeople, nodes: rpc.NewNodeServer(
+	return doors{doctor: checks, health: health, people: forPeople, nodes: nodeapi.NewServer(
 		identity.ServerTLS(cert, pool, true), a.cfg.TLS.TrustDomain, tunnel.Options{Logger: a.log}, sessions, a.registry, a.log.Named("nodes"))}, nil
 }
 

@@ -3,7 +3,8 @@ package authority
 import (
 	"os"
 
-	"github.com/forgeyard/concurrency/authority/internal/rpc"
+	"github.com/forgeyard/concurrency/authority/internal/rpc/nodeapi"
+	"github.com/forgeyard/concurrency/authority/internal/rpc/operatorapi"
 	"github.com/forgeyard/concurrency/shared/guard/signed"
 )
 
@@ -21,11 +22,11 @@ func (s SigningConfig) load() (*signed.Signer, error) {
 }
 
 // sign lets sidecars have signed tokens, and everybody the keys to check them.
-func (a *Authority) sign(sessions *rpc.Sessions, people *rpc.PeopleServer) error {
+func (a *Authority) sign(sessions *nodeapi.Sessions, people *operatorapi.Server) error {
 	signer, err := a.cfg.Signing.load()
 	if err != nil || signer == nil {
 		return err
 	}
-	sessions.Notary = &rpc.Notary{Signer: *signer, Life: a.cfg.Signing.Life, Clock: a.clock}
-	return people.Publish(signer.Public())
+	sessions.TokenSigner = &nodeapi.TokenSigner{Signer: *signer, Life: a.cfg.Signing.Life, Clock: a.clock}
+	return people.PublishKeys(signer.Public())
 }

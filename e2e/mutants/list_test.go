@@ -118,7 +118,7 @@ func all() []mutant {
 		{"a refused repeat lets its hold go", "sidecar/internal/egress/life.go", "if free == nil {\n\t\tpermit.Done()", "if free == nil {", egress},
 		{"I8: no gate of a set opens before the others", "sidecar/node/claims.go", "!slices.ContainsFunc(h.of.sent, lacks)", "!lacks(h)", keeper + " -run=I8"},
 		{"I7: a command id means one request", "sidecar/node/requests.go", "if !known.repeats(e.Request) {", "if false {", "./sidecar/internal/localapi -run=I7"},
-		{"a request is understood in full", "authority/internal/rpc/session.go", "if err := ability.Receive(ability.Authority, f); err != nil {", "if err := ability.Receive(ability.Authority, f); err != nil && false {", "./authority/internal/rpc -run=TestACommandOfANewer"},
+		{"a request is understood in full", "authority/internal/rpc/nodeapi/session.go", "if err := ability.Receive(ability.Authority, f); err != nil {", "if err := ability.Receive(ability.Authority, f); err != nil && false {", "./authority/internal/rpc -run=TestACommandOfANewer"},
 		{"an older authority gets nothing that it would ignore", "sidecar/internal/uplink/conn.go", "cmp.Or(c.understood(f), ctx.Err())", "ctx.Err()", "./sidecar/internal/uplink -run=TestWhatAnOlder"},
 		{"I7: only the same process goes on with an attempt", "shared/idempotency/begin.go", "before.Nonce == now.Nonce &&", "", "./shared/idempotency"},
 		{"FC51: after a cut nobody begins what a node may execute", "shared/idempotency/begin.go", "!r.Running && f.Forgotten() > 0", "false", "./shared/idempotency"},

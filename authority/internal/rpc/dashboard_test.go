@@ -9,7 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
-	"github.com/forgeyard/concurrency/authority/internal/rpc"
+	"github.com/forgeyard/concurrency/authority/internal/rpc/operatorapi"
 )
 
 func TestTheDashboardGetsFormsWithoutATokenAndDoesNotDelayAStop(t *testing.T) {
@@ -23,7 +23,7 @@ func TestTheDashboardGetsFormsWithoutATokenAndDoesNotDelayAStop(t *testing.T) {
 	})
 	nobody, err := access.NewPeople(nil)
 	require.NoError(t, err)
-	server, err := rpc.NewPeopleServer(rpc.PeopleConfig{Certificate: b.cert(), Known: nobody, Log: zap.NewNop(), Dashboard: pages})
+	server, err := operatorapi.NewServer(operatorapi.Config{Certificate: b.cert(), Users: nobody, Log: zap.NewNop(), Dashboard: pages})
 	require.NoError(t, err)
 	l := listen(t)
 	b.people = l.Addr().String()

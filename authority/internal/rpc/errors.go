@@ -25,14 +25,14 @@ import (
 	"github.com/forgeyard/concurrency/shared/wire"
 )
 
-// toStatus translates the domain's errors, once.
-func toStatus(err error) error {
+// ToStatus translates the domain's errors, once.
+func ToStatus(err error) error {
 	if err == nil {
 		return nil
 	}
 	if no, ok := errors.AsType[*domain.RefusedError](err); ok {
 		a := lease.Answer{Code: lease.Rejected, Reason: lease.Reason(no.Reason), Detail: no.Detail, Site: no.Site}
-		return refused("", a, wire.ToAnswer(a, false, time.Time{}))
+		return Refusal("", a, wire.ToAnswer(a, false, time.Time{}))
 	}
 	return &statusError{status.New(codeOf(err), coordinator.Public(err)), err}
 }
@@ -48,6 +48,15 @@ func (e *statusError) Error() string { return e.status.String() }
 
 // GRPCStatus gives gRPC the status.
 func (e *statusError) GRPCStatus() *status.Status { return e.status }
+
+// Cause returns the error that ToStatus has hidden from the caller, for the log. It returns any
+// other error unchanged.
+func Cause(err error) error {
+	if e, ok := errors.AsType[*statusError](err); ok {
+		return e.cause
+	}
+	return err
+}
 
 func codeOf(err error) codes.Code {
 	for _, known := range []struct {
@@ -84,9 +93,9 @@ func codeOf(err error) codes.Code {
 	return codes.Internal
 }
 
-// refused is the status of a person's command that a rule refused. The answer
+// Refusal is the status of a person's command that a rule refused. The answer
 // travels in the details.
-func refused(scope string, a lease.Answer, answer *pb.Answer) error {
+func Refusal(scope string, a lease.Answer, answer *pb.Answer) error {
 	code := codes.FailedPrecondition
 	switch a.Reason {
 	case lease.WrongEpoch, lease.WrongOrdinal, lease.KeyConflict, lease.ReservationConflict:

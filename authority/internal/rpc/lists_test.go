@@ -20,7 +20,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
-	"github.com/forgeyard/concurrency/authority/internal/rpc"
+	"github.com/forgeyard/concurrency/authority/internal/rpc/operatorapi"
 	"github.com/forgeyard/concurrency/authority/store"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/epoch"
@@ -30,9 +30,9 @@ import (
 )
 
 // reading returns the service with the context of a person who reads these patterns.
-func (b *bench) reading(patterns ...string) (*rpc.People, context.Context) {
+func (b *bench) reading(patterns ...string) (*operatorapi.ConcurrencyService, context.Context) {
 	p := access.Person{Name: "dev-1", Grants: []access.Grant{{Roles: []access.Role{access.Read}, Scopes: patterns}}}
-	return &rpc.People{Coordinator: b.forPeople}, access.WithPerson(b.t.Context(), p)
+	return &operatorapi.ConcurrencyService{Coordinator: b.forPeople}, access.WithPerson(b.t.Context(), p)
 }
 
 // waitsForBoth queues one request for two scopes.

@@ -23,7 +23,8 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
-	"github.com/forgeyard/concurrency/authority/internal/rpc"
+	"github.com/forgeyard/concurrency/authority/internal/rpc/nodeapi"
+	"github.com/forgeyard/concurrency/authority/internal/rpc/operatorapi"
 	"github.com/forgeyard/concurrency/authority/internal/sweeper"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/sqlite"
@@ -58,13 +59,13 @@ type bench struct {
 	chores    *sweeper.Chores
 	nodes     string // addresses
 	people    string
-	server    *rpc.NodeServer
+	server    *nodeapi.Server
 	listener  net.Listener
 	registry  *prometheus.Registry
 	seen      func(node string) // called when a registration has looked a node up
 	looked    func()            // called when a node was looked up
 	transacts func()            // called before each transaction
-	notary    *rpc.Notary
+	notary    *nodeapi.TokenSigner
 }
 
 // issues makes node certificates that last a week.
@@ -135,7 +136,7 @@ func setup(t *testing.T) *bench {
 	require.NoError(t, err)
 	signer, err := signed.ParseSigner(key)
 	require.NoError(t, err)
-	b.notary = &rpc.Notary{Signer: signer, Life: time.Hour, Clock: b.clock}
+	b.notary = &nodeapi.TokenSigner{Signer: signer, Life: time.Hour, Clock: b.clock}
 	b.assemble()
 	return b
 }
@@ -192,8 +193,8 @@ func listen(t *testing.T) net.Listener {
 }
 
 func (b *bench) serveNodes(nodes *connections.Roster) {
-	sessions := &rpc.Sessions{Coordinator: b.forNodes, Roster: nodes, AuthorityID: b.sealer.Authority, LockDelay: lockDelay, Log: zap.NewNop(), Notary: b.notary}
-	b.server = rpc.NewNodeServer(identity.ServerTLS(b.cert(), b.ca.Pool(), true), b.ca.TrustDomain(), tunnel.Options{HandshakeTimeout: time.Minute}, sessions, b.registry, zap.NewNop())
+	sessions := &nodeapi.Sessions{Coordinator: b.forNodes, Connections: nodes, AuthorityID: b.sealer.Authority, LockDelay: lockDelay, Log: zap.NewNop(), TokenSigner: b.notary}
+	b.server = nodeapi.NewServer(identity.ServerTLS(b.cert(), b.ca.Pool(), true), b.ca.TrustDomain(), tunnel.Options{HandshakeTimeout: time.Minute}, sessions, b.registry, zap.NewNop())
 	b.listener = listen(b.t)
 	b.nodes = b.listener.Addr().String()
 	served := make(chan error, 1)
@@ -218,9 +219,9 @@ func (b *bench) servePeople() {
 		token("planner", []string{"acme"}, access.Read, access.ManageReservation),
 	})
 	require.NoError(b.t, err)
-	server, err := rpc.NewPeopleServer(rpc.PeopleConfig{Certificate: b.cert(), Known: people, People: b.forPeople, Nodes: b.forNodes, Log: zap.NewNop()})
+	server, err := operatorapi.NewServer(operatorapi.Config{Certificate: b.cert(), Users: people, Operator: b.forPeople, Nodes: b.forNodes, Log: zap.NewNop()})
 	require.NoError(b.t, err)
-	require.NoError(b.t, server.Publish(b.notary.Signer.Public()))
+	require.NoError(b.t, server.PublishKeys(b.notary.Signer.Public()))
 	l := listen(b.t)
 	b.people = l.Addr().String()
 	served := make(chan error, 1)

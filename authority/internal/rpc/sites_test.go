@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
-	"github.com/forgeyard/concurrency/authority/internal/rpc"
+	"github.com/forgeyard/concurrency/authority/internal/rpc/operatorapi"
 	"github.com/forgeyard/concurrency/authority/internal/sites"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 )
@@ -17,7 +17,7 @@ import (
 func TestADecisionAtASiteThatHasNotLookedYetIsToBeRepeated(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	server := &rpc.Sites{Service: sites.New(b.core, sites.Config{Name: "east", Live: time.Minute})}
+	server := &operatorapi.SiteService{Service: sites.New(b.core, sites.Config{Name: "east", Live: time.Minute})}
 	ctx := access.WithPerson(t.Context(), access.Person{Name: "admin", Roles: []access.Role{access.Admin}, Tenants: []string{"*"}})
 	_, err := server.RemoveSite(ctx, &pb.RemoveSiteRequest{Name: "west"})
 	st := status.Convert(err)

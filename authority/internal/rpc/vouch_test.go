@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/forgeyard/concurrency/authority/internal/rpc"
+	"github.com/forgeyard/concurrency/authority/internal/rpc/operatorapi"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/guard"
 	"github.com/forgeyard/concurrency/shared/guard/signed"
@@ -24,7 +24,7 @@ func (s *sidecar) vouch(r *pb.LeaseRef) (*pb.VouchResponse, error) {
 // keys are what anybody gets from the people's port, without a token.
 func (b *bench) keys() signed.Keys {
 	b.t.Helper()
-	resp, err := b.http().Get("https://" + b.people + rpc.KeysPath)
+	resp, err := b.http().Get("https://" + b.people + operatorapi.KeysPath)
 	require.NoError(b.t, err)
 	defer resp.Body.Close()
 	require.Equal(b.t, http.StatusOK, resp.StatusCode)

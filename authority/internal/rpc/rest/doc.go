@@ -1,4 +1,4 @@
-// Package rest is the JSON form of the people's port. It routes requests to the generated gateway,
+// Package rest is the JSON form of the operator API. It routes requests to the generated gateway,
 // checks their parameters, and writes errors.
 //
 // # Guarantees

@@ -1,0 +1,144 @@
+package nodeapi
+
+import (
+	"cmp"
+	"context"
+	"strings"
+
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/ability"
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/wire"
+)
+
+func (s *stream) command(ctx context.Context, c *pb.Command) *pb.DownFrame {
+	if err := s.own(c.GetSession(), c.GetNonce()); err != nil {
+		return &pb.DownFrame{Body: fault(err)}
+	}
+	return s.answer(s.act(ctx, c))
+}
+
+func (s *stream) answer(a lease.Answer, replayed bool, err error) *pb.DownFrame {
+	if err != nil {
+		return &pb.DownFrame{Body: fault(err)}
+	}
+	return &pb.DownFrame{Body: &pb.DownFrame_Answer{Answer: wire.ToAnswer(a, replayed, s.service.Coordinator.StoreNow())}}
+}
+
+func requestOf(c *pb.Command) nodes.Request {
+	return nodes.Request{CommandID: c.GetCommandId(), Session: c.GetSession(), Nonce: c.GetNonce()}
+}
+
+func refOf(c *pb.Command, r *pb.LeaseRef) nodes.Ref {
+	return nodes.Ref{Request: requestOf(c), Scope: r.GetScope(), Lease: r.GetLease(), Epoch: epoch.Epoch(r.GetEpoch())}
+}
+
+// planned reports whether a command is one of those that every lease needs. They keep their order, and
+// need no goroutine.
+func planned(c *pb.Command) bool {
+	return c.GetAcquire() != nil || c.GetClaim() != nil || c.GetRelease() != nil
+}
+
+func (s *stream) plan(f *pb.UpFrame) (nodes.Plan, error) {
+	c, uses := f.GetCommand(), s.service.Coordinator
+	if err := cmp.Or(ability.Receive(ability.Authority, f), s.own(c.GetSession(), c.GetNonce())); err != nil {
+		return nodes.Plan{}, err
+	}
+	if claim := c.GetClaim(); claim != nil {
+		return uses.PlanClaim(s.caller(), refOf(c, claim)), nil
+	}
+	if release := c.GetRelease(); release != nil {
+		e, err := fromRelease(release)
+		return uses.PlanRelease(s.caller(), refOf(c, release.GetLease()), e), err
+	}
+	asked := fromAcquire(requestOf(c), c.GetAcquire())
+	//lint:ignore SA1019 the field was released, so it is still served
+	for _, g := range c.GetAcquire().GetGivesUp() {
+		end, err := fromRelease(g)
+		if err != nil {
+			return nodes.Plan{}, err
+		}
+		asked.GivesUp = append(asked.GivesUp, nodes.GiveUp{Ref: refOf(c, g.GetLease()), Ending: end})
+	}
+	return uses.PlanAcquire(s.caller(), asked), nil
+}
+
+// act carries out the other commands.
+func (s *stream) act(ctx context.Context, c *pb.Command) (lease.Answer, bool, error) {
+	uses, caller, request := s.service.Coordinator, s.caller(), requestOf(c)
+	ref := func(r *pb.LeaseRef) nodes.Ref { return refOf(c, r) }
+	switch a := c.GetAction().(type) {
+	case *pb.Command_Cancel:
+		return uses.Cancel(ctx, caller, request, a.Cancel.GetRequest(), a.Cancel.GetScopes())
+	case *pb.Command_Renew:
+		//lint:ignore SA1019 the field was released, so it is still served
+		return uses.Renew(ctx, caller, ref(a.Renew.GetLease()), a.Renew.GetExtend().AsDuration())
+	case *pb.Command_Cleaned:
+		e, err := fromRelease(a.Cleaned.GetRelease())
+		if err != nil {
+			return lease.Answer{}, false, err
+		}
+		return uses.Cleaned(ctx, caller, ref(a.Cleaned.GetRelease().GetLease()), e, a.Cleaned.GetFailed())
+	case *pb.Command_Account:
+		q, err := fromQuiescence(a.Account.GetUnknownEffects(), a.Account.GetLeft())
+		if err != nil {
+			return lease.Answer{}, false, err
+		}
+		return uses.Account(ctx, caller, ref(a.Account.GetLease()), q)
+	case *pb.Command_Resolve:
+		return uses.Resolve(ctx, caller, ref(a.Resolve.GetLease()), coordinator.Finding{
+			Resolutions: wire.FromResolutions(a.Resolve.GetResolutions()), Reopen: a.Resolve.GetReopen(), Seen: a.Resolve.GetSeen(),
+		})
+	case *pb.Command_GiveBack:
+		return uses.GiveBack(ctx, caller, request, a.GiveBack.GetScope(), a.GiveBack.GetLineage())
+	case *pb.Command_Close:
+		return uses.Close(ctx, caller, request.CommandID, request.Session, request.Nonce)
+	}
+	return lease.Answer{}, false, &input.Error{Field: "action", Problem: "must be given"}
+}
+
+func fromAcquire(r nodes.Request, m *pb.Acquire) nodes.Acquisition {
+	out := nodes.Acquisition{
+		Request: r, ID: cmp.Or(m.GetRequest(), m.GetLeaseId()), Holder: wire.FromHolder(m.GetHolder()), Purpose: lease.Purpose(m.GetPurpose()),
+		Wait: m.GetWait().AsDuration(), Waited: m.GetWaited().AsDuration(), Patient: m.GetPatient(), Mode: lease.Mode(m.GetMode()), Priority: int(m.GetPriority()),
+		Ordinal: m.GetOrdinal(), Lineage: m.GetLineage(), Operation: lease.Operation(m.GetOperation()), Heir: m.GetHeir(), Live: m.GetLive(),
+		KeepFor: m.GetKeepFor().AsDuration(), IfKept: m.GetIfKept(),
+		Override: strings.TrimSpace(m.GetOverrideFreeze()), Origin: lease.Origin{Link: m.GetLink(), By: m.GetBy()},
+		Asks: []nodes.Ask{{
+			Scope: m.GetScope(), Units: int(m.GetUnits()), Lease: m.GetLeaseId(), Expected: (*epoch.Epoch)(m.ExpectedVersion), Reservation: m.GetReservation(),
+		}},
+	}
+	for _, a := range m.GetMore() {
+		out.Asks = append(out.Asks, nodes.Ask{
+			Scope: a.GetScope(), Units: int(a.GetUnits()), Lease: a.GetLeaseId(), Expected: (*epoch.Epoch)(a.ExpectedVersion), Reservation: a.GetReservation(),
+		})
+	}
+	return out
+}
+
+func fromRelease(m *pb.Release) (nodes.Ending, error) {
+	q, err := fromQuiescence(m.GetUnknownEffects(), m.GetLeft())
+	q.Partial = m.GetPartial()
+	return nodes.Ending{
+		Why: lease.EndReason(m.GetWhy()), Quiescence: q, Succeeded: m.GetSucceeded(), HandOnTo: m.GetHandOnTo(), KeepFor: m.GetKeepFor().AsDuration(),
+	}, err
+}
+
+func fromQuiescence(unknown int32, left []*pb.Effect) (lease.Quiescence, error) {
+	effects, err := fromEffects("left", left)
+	return lease.Quiescence{Unknown: int(unknown), Left: effects}, err
+}
+
+// fromEffects converts; what cannot be read is the sender's fault.
+func fromEffects(field string, m []*pb.Effect) ([]effect.Effect, error) {
+	effects, err := wire.FromEffects(m)
+	if err != nil {
+		return nil, &input.Error{Field: field, Problem: err.Error()}
+	}
+	return effects, nil
+}

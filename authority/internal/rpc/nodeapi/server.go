@@ -1,0 +1,142 @@
+package nodeapi
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"go.uber.org/zap"
+	"google.golang.org/grpc"
+
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/identity"
+	"github.com/forgeyard/concurrency/shared/tunnel"
+)
+
+// maxMessage bounds one message of a sidecar, in bytes.
+const maxMessage = 2 << 20
+
+// Server accepts sidecars: mutual TLS, one tunnel each, SessionService on
+// the streams that they open.
+type Server struct {
+	tls         *tls.Config
+	trustDomain string
+	tunnels     tunnel.Options
+	log         *zap.Logger
+	sessions    *Sessions
+	grpc        *grpc.Server
+
+	silent     silent
+	handshakes handshakes
+	shed       prometheus.Counter
+
+	mu     sync.Mutex
+	open   map[*tunnel.Tunnel]struct{}
+	closed bool
+	done   sync.WaitGroup
+}
+
+// NewServer makes a server over sessions. cfg must demand and verify
+// client certificates.
+func NewServer(cfg *tls.Config, trustDomain string, opts tunnel.Options, sessions *Sessions, reg prometheus.Registerer, log *zap.Logger) *Server {
+	options := append(tunnel.ServerOptions(),
+		grpc.Creds(peerCredentials{}), grpc.MaxRecvMsgSize(maxMessage), grpc.MaxConcurrentStreams(16),
+		grpc.ConnectionTimeout(10*time.Second))
+	s := &Server{
+		tls: cfg, trustDomain: trustDomain, tunnels: opts, log: log, sessions: sessions, shed: newShed(reg),
+		grpc: grpc.NewServer(options...), open: map[*tunnel.Tunnel]struct{}{},
+	}
+	pb.RegisterSessionServiceServer(s.grpc, sessions)
+	return s
+}
+
+// Serve accepts until the listener is closed.
+func (s *Server) Serve(l net.Listener) error {
+	for {
+		raw, err := l.Accept()
+		if errors.Is(err, net.ErrClosed) {
+			return nil
+		}
+		if err != nil {
+			var temporary interface{ Temporary() bool }
+			if errors.As(err, &temporary) && temporary.Temporary() {
+				continue
+			}
+			return err
+		}
+		s.done.Go(func() { s.accept(raw) })
+	}
+}
+
+// accept takes a place among the handshakes when the first message of the sidecar is there, and
+// gives it back after the handshake.
+func (s *Server) accept(raw net.Conn) {
+	if !s.silent.speaks(raw) {
+		raw.Close()
+		return
+	}
+	if !s.handshakes.begin(raw) {
+		raw.Close()
+		s.shed.Inc()
+		return
+	}
+	t, err := tunnel.Accept(context.Background(), tls.Server(raw, s.tls), s.tunnels)
+	if !s.handshakes.end(raw) {
+		s.shed.Inc()
+	}
+	if err != nil {
+		s.log.Info("tunnel refused", zap.Stringer("remote", raw.RemoteAddr()), zap.Error(err))
+		return
+	}
+	defer t.Close()
+	node, err := identity.NodeOf(t.Peer(), s.trustDomain)
+	if err != nil {
+		s.log.Warn("tunnel refused", zap.Stringer("remote", raw.RemoteAddr()), zap.Error(err))
+		return
+	}
+	if !s.add(t) {
+		return
+	}
+	defer s.remove(t)
+	r := newRemote(t)
+	defer r.Close()
+	s.log.Info("node connected", zap.String("node", node.Name), zap.Stringer("remote", raw.RemoteAddr()))
+	_ = s.grpc.Serve(nodeListener{t.Listener(), Peer{Node: node.Name, Tenants: node.Tenants, Certificate: nodes.CertificateOf(t.Peer()), Remote: r}})
+	s.log.Info("node disconnected", zap.String("node", node.Name))
+}
+
+func (s *Server) add(t *tunnel.Tunnel) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed {
+		return false
+	}
+	s.open[t] = struct{}{}
+	return true
+}
+
+func (s *Server) remove(t *tunnel.Tunnel) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.open, t)
+}
+
+// Close answers what the streams have asked, within ctx, and closes every
+// tunnel. The listener must be closed before.
+func (s *Server) Close(ctx context.Context) {
+	s.silent.close()
+	s.sessions.Shutdown(ctx)
+	s.mu.Lock()
+	s.closed = true
+	for t := range s.open {
+		t.Close()
+	}
+	s.mu.Unlock()
+	s.grpc.Stop()
+	s.done.Wait()
+}

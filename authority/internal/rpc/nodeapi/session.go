@@ -1,0 +1,277 @@
+package nodeapi
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
+	"github.com/forgeyard/concurrency/authority/internal/engine"
+	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
+	"github.com/forgeyard/concurrency/authority/internal/rpc"
+	"github.com/forgeyard/concurrency/authority/store"
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/ability"
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/outbox"
+	"github.com/forgeyard/concurrency/shared/tracing"
+	"github.com/forgeyard/concurrency/shared/wire"
+)
+
+// Sessions serves SessionService.
+type Sessions struct {
+	pb.UnsafeSessionServiceServer
+
+	Coordinator *nodes.Coordinator
+	Connections *connections.Roster
+	AuthorityID string
+	Site        string // empty: the authority has no name
+	LockDelay   time.Duration
+	Log         *zap.Logger
+	Clock       clock.Clock              // paces the end of streams at a stop; nil: all at once
+	TokenSigner *TokenSigner             // nil: nothing is signed
+	Health      func(store.HealthReport) // takes the reports of nodes, and must not block; nil: they are dropped
+	Tracer      *tracing.Tracer          // nil: off
+
+	draining drain
+}
+
+var _ pb.SessionServiceServer = (*Sessions)(nil)
+
+// Open serves one session.
+func (s *Sessions) Open(g grpc.BidiStreamingServer[pb.OpenRequest, pb.OpenResponse]) error {
+	peer, ok := peerOf(g.Context())
+	if !ok {
+		return status.Error(codes.Unauthenticated, "no node certificate")
+	}
+	stop, leave, ok := s.draining.enter()
+	if !ok {
+		return status.Error(codes.Unavailable, "the authority is stopping")
+	}
+	defer leave()
+	st := &stream{
+		stop:    stop,
+		service: s, peer: peer, grpc: g,
+		answers: outbox.New[*pb.DownFrame](),
+		permits: make(chan struct{}, maxOutstanding),
+	}
+	defer func() {
+		if st.leave != nil {
+			st.leave()
+		}
+	}()
+	err := st.run(g.Context())
+	s.Log.Info("session stream ended", zap.String("node", peer.Node), zap.String("session", st.session), zap.Error(err))
+	return err
+}
+
+// Shutdown ends every stream: what it has asked is answered, within ctx, and
+// nothing more is read. Later streams are refused.
+func (s *Sessions) Shutdown(ctx context.Context) {
+	s.draining.clock = s.Clock
+	s.draining.run(ctx)
+}
+
+// register handles the first frame. An answer other than registered or resumed
+// leaves the stream without a session: it is told and the stream ends.
+func (s *stream) register(ctx context.Context, f *pb.UpFrame) error {
+	r := f.GetRegister()
+	if r == nil {
+		return status.Error(codes.FailedPrecondition, "the first frame must be register")
+	}
+	protocol, err := agree(r)
+	if err != nil {
+		return err
+	}
+	if refusal := s.service.wrongSite(r); refusal != nil {
+		s.answers.Put(&pb.DownFrame{Seq: f.GetSeq(), Body: &pb.DownFrame_Registered{Registered: refusal}})
+		return nil
+	}
+	a, _, err := s.service.Coordinator.Register(ctx, s.caller(), fromRegister(r, remoteAddress(ctx)))
+	if err != nil {
+		s.answers.Put(&pb.DownFrame{Seq: f.GetSeq(), Body: fault(err)})
+		return nil
+	}
+	answer := &pb.Registered{
+		Code: string(a.Code), Reason: string(a.Reason), Detail: a.Detail, Protocol: protocol, Version: wire.ToVersion(a.Version),
+		AuthorityId: s.service.AuthorityID, RetryAfter: durationpb.New(a.RetryAfter), LockDelay: durationpb.New(s.service.LockDelay),
+		RenewCertificate: s.service.Coordinator.Outdated(s.caller()), Abilities: ability.List(), Site: s.service.Site,
+	}
+	if (a.Code == lease.Registered || a.Code == lease.Resumed) && a.Session != nil {
+		s.session, s.nonce, answer.Session = a.Session.ID, r.GetNonce(), a.Session.ID
+		s.joined = a.Version.Generation
+		remote := s.peer.Remote
+		if slices.Contains(r.GetAbilities(), string(ability.News)) {
+			remote = pushing{remote, s}
+		}
+		s.leave = s.service.Connections.Join(connections.Node{Name: s.peer.Node, Tenants: s.peer.Tenants}, s.session, remote)
+		s.service.Log.Info("session "+string(a.Code), zap.String("node", s.peer.Node), zap.String("session", s.session),
+			zap.String("software", r.GetSoftware()), zap.Strings("lacks", ability.Lacking(r.GetAbilities())))
+	}
+	s.answers.Put(&pb.DownFrame{Seq: f.GetSeq(), Body: &pb.DownFrame_Registered{Registered: answer}})
+	return nil
+}
+
+func fromRegister(r *pb.Register, address string) nodes.Registration {
+	out := nodes.Registration{
+		Address: address, OneJob: r.GetOneJob(), CommandID: r.GetCommandId(), Nonce: r.GetNonce(), BootID: r.GetBootId(),
+		LockFile: lease.LockFile{Device: r.GetLockDevice(), Inode: r.GetLockInode()},
+		TTL:      r.GetTtl().AsDuration(), Resume: r.GetResumeSession(), ResumeNonce: r.GetResumeNonce(), Software: r.GetSoftware(),
+	}
+	for _, have := range r.GetReceipts() {
+		out.Receipts = append(out.Receipts, nodes.Receipt{
+			Scope: have.GetScope(), Epoch: epoch.Epoch(have.GetEpoch()), Seal: have.GetSeal(),
+		})
+	}
+	return out
+}
+
+// serve carries one frame. Without an answer the stream ends.
+func (s *stream) serve(ctx context.Context, f *pb.UpFrame) *pb.DownFrame {
+	switch b := f.GetBody().(type) {
+	case *pb.UpFrame_Heartbeat:
+		return s.heartbeat(ctx, b.Heartbeat)
+	case *pb.UpFrame_FetchSet:
+		return s.fetchSet(ctx, b.FetchSet)
+	}
+	if err := ability.Receive(ability.Authority, f); err != nil {
+		return &pb.DownFrame{Body: fault(err)}
+	}
+	return s.decide(ctx, f)
+}
+
+// decide answers a frame that is known in full: a part that was ignored could change the answer.
+func (s *stream) decide(ctx context.Context, f *pb.UpFrame) *pb.DownFrame {
+	switch b := f.GetBody().(type) {
+	case *pb.UpFrame_Command:
+		return s.command(ctx, b.Command)
+	case *pb.UpFrame_Confirm:
+		return s.confirm(ctx, b.Confirm)
+	case *pb.UpFrame_Evidence:
+		return s.evidence(ctx, b.Evidence)
+	case *pb.UpFrame_Waiting:
+		return s.waiting(ctx, b.Waiting)
+	case *pb.UpFrame_Blocked:
+		return s.blocked(ctx, b.Blocked)
+	case *pb.UpFrame_Idempotency:
+		return s.idempotency(ctx, b.Idempotency)
+	}
+	return &pb.DownFrame{Body: fault(&input.Error{Field: "body", Problem: "must be given"})}
+}
+
+// own fails unless the session is the one registered on this stream.
+func (s *stream) own(session, nonce string) error {
+	if session == s.session && nonce == s.nonce {
+		return nil
+	}
+	return &input.Error{Field: "session", Value: session, Problem: "must be the session that is registered on this stream, " + s.session + ", with its nonce"}
+}
+
+func (s *stream) heartbeat(ctx context.Context, h *pb.Heartbeat) *pb.DownFrame {
+	if err := s.own(h.GetSession(), h.GetNonce()); err != nil {
+		return &pb.DownFrame{Body: fault(err)}
+	}
+	if err := s.service.Coordinator.Expired(s.caller()); err != nil {
+		s.cancel(err)
+		return nil
+	}
+	taken := s.report(ctx, h.GetEffects())
+	a, ahead, err := s.service.Coordinator.Heartbeat(ctx, s.caller(), lease.Beat{
+		Session: h.GetSession(), Nonce: h.GetNonce(), Applied: wire.FromVersion(h.GetApplied()),
+	}, s.joined)
+	if err != nil {
+		return &pb.DownFrame{Body: fault(err)}
+	}
+	if ahead {
+		s.cancel(errAnew)
+		return nil
+	}
+	if a.Code == lease.Renewed {
+		s.noteHealth(ctx, h.GetHealth())
+	}
+	return &pb.DownFrame{Body: &pb.DownFrame_Heartbeat{Heartbeat: &pb.HeartbeatAnswer{
+		Code: string(a.Code), Reason: string(a.Reason), Detail: a.Detail,
+		Version: wire.ToVersion(a.Version), Remaining: durationpb.New(a.Remaining), EffectsTaken: taken(),
+		StoreTime: wire.ToTime(s.service.Coordinator.StoreNow()),
+	}}}
+}
+
+func (s *stream) fetchSet(ctx context.Context, f *pb.FetchSet) *pb.DownFrame {
+	if err := s.own(f.GetSession(), f.GetNonce()); err != nil {
+		return &pb.DownFrame{Body: fault(err)}
+	}
+	set, err := s.service.Coordinator.FetchSet(ctx, s.caller(), f.GetSession(), f.GetNonce(), slices.Concat(f.GetKnown(), f.GetRequests()))
+	if err != nil {
+		return &pb.DownFrame{Body: fault(err)}
+	}
+	if set.Refused != lease.NoReason {
+		return &pb.DownFrame{Body: &pb.DownFrame_Set{Set: &pb.LeaseSet{
+			Session: f.GetSession(), Code: string(lease.Rejected), Reason: string(set.Refused), Detail: set.Detail,
+		}}}
+	}
+	out := &pb.LeaseSet{
+		Session: set.Session.ID, Version: wire.ToVersion(set.Version), Remaining: durationpb.New(set.Remaining), Code: string(lease.Done),
+	}
+	for _, l := range set.Leases {
+		out.Leases = append(out.Leases, wire.ToLease(l, set.Now))
+	}
+	for _, e := range set.Ended {
+		out.Ended = append(out.Ended, &pb.Ended{Lease: wire.ToLease(e.Lease, time.Time{}), Successor: wire.ToSummary(e.SuccessorSummary())})
+	}
+	for _, w := range set.Waiters {
+		out.Waiting = append(out.Waiting, rpc.ToWaiting(coordinator.Place{Waiter: w}, set.Now))
+	}
+	for _, l := range set.Owed {
+		out.Owed = append(out.Owed, wire.ToLease(l, time.Time{}))
+	}
+	return &pb.DownFrame{Body: &pb.DownFrame_Set{Set: out}}
+}
+
+// overloadPause is what a sidecar is asked to wait when the queues are full; it
+// adds up to as much again by itself.
+const overloadPause = time.Second
+
+// fault says that a request was not decided.
+func fault(err error) *pb.DownFrame_Fault {
+	var outdated *ability.OutdatedError
+	var wait *durationpb.Duration
+	reason := lease.NoReason
+	if errors.As(err, &outdated) {
+		reason = lease.UpgradeNeeded
+	}
+	malformed := reason != lease.NoReason || coordinator.Malformed(err)
+	if errors.Is(err, domaincache.ErrWaits) {
+		reason = lease.SiteWaits
+	}
+	if errors.Is(err, engine.ErrOverloaded) {
+		wait = durationpb.New(overloadPause)
+	}
+	return &pb.DownFrame_Fault{Fault: &pb.Fault{
+		RetryAfter:     wait,
+		Message:        coordinator.Public(err),
+		Reason:         string(reason),
+		Malformed:      malformed,
+		OutcomeUnknown: errors.Is(err, store.ErrOutcomeUnknown) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled),
+	}}
+}
+
+// waiting tells a node how a request of its session stands.
+func (s *stream) waiting(ctx context.Context, q *pb.WaitingQuery) *pb.DownFrame {
+	p, err := s.service.Coordinator.Waiting(ctx, s.caller(), s.session, q.GetRequest())
+	if err != nil {
+		return &pb.DownFrame{Body: fault(err)}
+	}
+	return &pb.DownFrame{Body: &pb.DownFrame_Waiting{Waiting: rpc.ToWaiting(p, s.service.Coordinator.StoreNow())}}
+}

@@ -1,0 +1,60 @@
+package nodeapi
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/forgeyard/concurrency/authority/internal/rpc"
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/ability"
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/guard/signed"
+	"github.com/forgeyard/concurrency/shared/lease"
+)
+
+// TokenSigner signs what nodes hold.
+type TokenSigner struct {
+	Signer signed.Signer
+	Life   time.Duration // of each statement
+	Clock  clock.Clock
+}
+
+// Vouch implements the service. Who holds the lease is the certificate of the
+// tunnel.
+func (s *Sessions) Vouch(ctx context.Context, r *pb.VouchRequest) (*pb.VouchResponse, error) {
+	peer, ok := peerOf(ctx)
+	switch {
+	case !ok:
+		return nil, status.Error(codes.Unauthenticated, "no node certificate")
+	case s.TokenSigner == nil:
+		return nil, status.Error(codes.Unimplemented, "this authority signs no fencing tokens: signing.key_file is not set")
+	}
+	if err := ability.Receive(ability.Authority, r); err != nil {
+		return nil, err
+	}
+	ref := r.GetLease()
+	l, err := s.Coordinator.Held(ctx, peer.caller(), ref.GetScope(), ref.GetLease(), epoch.Epoch(ref.GetEpoch()))
+	if err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	now := s.TokenSigner.Clock.Now()
+	g := grantOf(l, s.AuthorityID, now.Add(s.TokenSigner.Life).Truncate(time.Second))
+	token, err := s.TokenSigner.Signer.Sign(g)
+	if err != nil {
+		return nil, status.Error(codes.FailedPrecondition, err.Error())
+	}
+	return &pb.VouchResponse{Token: token, ValidFor: durationpb.New(g.Expires.Sub(now))}, nil
+}
+
+func grantOf(l lease.Lease, authority string, expires time.Time) signed.Grant {
+	g := signed.Grant{Authority: authority, Scope: l.Scope, Epoch: l.Epoch, Lease: l.ID, Node: l.Node, Expires: expires}
+	for _, slot := range l.Slots {
+		g.Slots = append(g.Slots, uint32(slot))
+	}
+	return g
+}

@@ -1,0 +1,17 @@
+package nodeapi
+
+import (
+	"github.com/forgeyard/concurrency/authority/internal/rpc"
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/lease"
+)
+
+// wrongSite returns the refusal of a registration that is meant for another site, or nil. It comes
+// before everything else, so that nothing of the node is checked or stored here.
+func (s *Sessions) wrongSite(r *pb.Register) *pb.Registered {
+	why := rpc.SiteMismatch(r.GetSite(), s.Site)
+	if why == "" {
+		return nil
+	}
+	return &pb.Registered{Code: string(lease.Rejected), Reason: string(lease.WrongSite), Detail: why, Site: s.Site}
+}

@@ -1,0 +1,197 @@
+package operatorapi
+
+import (
+	"context"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
+	"github.com/forgeyard/concurrency/authority/internal/rpc"
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/ability"
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/wire"
+)
+
+// ConcurrencyService implements pb.ConcurrencyServiceServer; the caller is in the context.
+type ConcurrencyService struct {
+	pb.UnsafeConcurrencyServiceServer
+
+	Coordinator *operator.Coordinator
+}
+
+var _ pb.ConcurrencyServiceServer = (*ConcurrencyService)(nil)
+
+// GetStatus implements the service.
+func (s *ConcurrencyService) GetStatus(ctx context.Context, _ *pb.GetStatusRequest) (*pb.GetStatusResponse, error) {
+	p, err := access.PersonOf(ctx)
+	if err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	st, err := s.Coordinator.Status(ctx, p)
+	if err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	return &pb.GetStatusResponse{
+		AuthorityId: st.AuthorityID, Incarnation: st.Incarnation, Generation: uint32(st.Generation),
+		Store: st.Store, Software: st.Software, NodesConnected: int32(st.NodesConnected), SessionsAlive: int32(st.SessionsAlive),
+		LeasesLive: int32(st.LeasesLive), LeasesDraining: int32(st.LeasesDraining), ScopesBlocked: int32(st.ScopesBlocked),
+		TimePause: st.Pause > 0, TimePauseRemaining: durationpb.New(st.Pause), Abilities: ability.List(),
+	}, nil
+}
+
+// listRequest is the request of a list with pages.
+type listRequest interface {
+	GetPageToken() string
+	GetLimit() int32
+}
+
+func pageOf(r listRequest) page.Request {
+	return page.Request{Token: r.GetPageToken(), Limit: int(r.GetLimit())}
+}
+
+// ListLeases implements the service.
+func (s *ConcurrencyService) ListLeases(ctx context.Context, r *pb.ListLeasesRequest) (*pb.ListLeasesResponse, error) {
+	p, err := access.PersonOf(ctx)
+	if err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	list, err := s.Coordinator.Leases(ctx, p, operator.LeaseQuery{
+		Scope: r.GetScope(), Tenant: r.GetTenant(), Node: r.GetNode(), State: r.GetState(), Holder: r.GetHolder(), Search: r.GetQ(),
+		Ended: r.GetEnded(), Page: pageOf(r),
+	})
+	if err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	out := &pb.ListLeasesResponse{NextPageToken: list.Next, Total: int32(list.Total)}
+	now := s.Coordinator.StoreNow()
+	for _, row := range list.Rows {
+		out.Leases = append(out.Leases, &pb.LeaseRow{Lease: wire.ToLease(row.Lease, now), Alive: row.Alive, ExpiresIn: durationpb.New(row.ExpiresIn)})
+	}
+	return out, nil
+}
+
+// ListEffects implements the service.
+func (s *ConcurrencyService) ListEffects(ctx context.Context, r *pb.ListEffectsRequest) (*pb.ListEffectsResponse, error) {
+	p, err := access.PersonOf(ctx)
+	if err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	list, err := s.Coordinator.Effects(ctx, p, operator.EffectQuery{
+		Node: r.GetNode(), Scope: r.GetScope(), State: r.GetState(), Limit: int(r.GetLimit()),
+		Page: page.Request{Token: r.GetPageToken(), Limit: int(r.GetPageSize())},
+	})
+	if err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	out := &pb.ListEffectsResponse{UnreachableNodes: list.Unreachable, CutNodes: list.Cut, NextPageToken: list.Next, Total: int32(list.Total)}
+	for _, row := range list.Rows {
+		out.Effects = append(out.Effects, wire.ToEffect(row.Effect, row.Node))
+	}
+	return out, nil
+}
+
+// ExplainScope implements the service.
+func (s *ConcurrencyService) ExplainScope(ctx context.Context, r *pb.ExplainScopeRequest) (*pb.ExplainScopeResponse, error) {
+	p, err := access.PersonOf(ctx)
+	if err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	x, err := s.Coordinator.Explain(ctx, p, r.GetScope())
+	if err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	out := &pb.ExplainScopeResponse{
+		Scope: x.Scope.String(), State: x.State, Epoch: uint64(x.Epoch), Reason: x.Reason,
+		Holder: wire.ToSummary(x.Holder), Advice: x.Advice, Policy: toPolicy(x.Policy, x.PolicyFrom),
+	}
+	out.Queued, out.Queue, out.PendingForceReleases = int32(x.Queued), s.toPlaces(x.Queue), toPendingForces(x.Forces)
+	for _, r := range x.Promises {
+		out.Reservations = append(out.Reservations, wire.ToReservation(&r))
+	}
+	if x.Usual.Known() {
+		out.UsualDuration = durationpb.New(x.Usual.Median)
+	}
+	if x.Drain != nil {
+		out.DrainReason = string(x.Drain.Reason)
+	}
+	for _, h := range x.Holds {
+		out.Holds = append(out.Holds, &pb.Hold{
+			Lease: h.Lease, Scope: h.Scope, Epoch: uint64(h.Epoch), State: h.State, Reason: h.Reason,
+			InFlight: int32(h.InFlight), UnknownEffects: int32(h.Unknown), Holder: wire.ToHolder(h.Holder),
+		})
+	}
+	now := s.Coordinator.StoreNow()
+	for _, l := range x.Recent {
+		out.Recent = append(out.Recent, wire.ToLease(l, now))
+	}
+	for _, a := range x.Audit {
+		out.Audit = append(out.Audit, toAudit(a))
+	}
+	return out, nil
+}
+
+func toPendingForces(pending []lease.PendingForce) (out []*pb.PendingForceRelease) {
+	for _, r := range pending {
+		out = append(out, &pb.PendingForceRelease{
+			Epoch: uint64(r.Epoch), AcceptUnreconciled: r.AcceptUnreconciled, Actor: r.Actor, Reason: r.Reason,
+			RequestedAt: wire.ToTime(r.At), ExpiresAt: wire.ToTime(r.Until),
+		})
+	}
+	return out
+}
+
+// ForceRelease implements the service. A wrong epoch is an error with the
+// answer, which shows the present holder, in its details (FC-84).
+func (s *ConcurrencyService) ForceRelease(ctx context.Context, r *pb.ForceReleaseRequest) (*pb.ForceReleaseResponse, error) {
+	p, id, err := command(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	a, replayed, err := s.Coordinator.ForceRelease(ctx, p, operator.ForceRelease{
+		CommandID: id, Scope: r.GetScope(), Epoch: epoch.Epoch(r.GetEpoch()),
+		Reason: r.GetReason(), AcceptUnreconciled: r.GetAcceptUnreconciled(),
+	})
+	answer, err := s.decided(r.GetScope(), a, replayed, err)
+	if err != nil {
+		return nil, err
+	}
+	return &pb.ForceReleaseResponse{Answer: answer}, nil
+}
+
+// LowerOrdinal implements the service. Another ordinal than the present one is an error
+// that names that.
+func (s *ConcurrencyService) LowerOrdinal(ctx context.Context, r *pb.LowerOrdinalRequest) (*pb.LowerOrdinalResponse, error) {
+	p, id, err := command(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	if r.To == nil { // an absent one must not let everybody in
+		return nil, rpc.ToStatus(&input.Error{Field: "to", Problem: "must be the last correct ordinal, or 0 if no run has succeeded"})
+	}
+	a, replayed, err := s.Coordinator.LowerOrdinal(ctx, p, operator.LowerOrdinal{
+		CommandID: id, Scope: r.GetScope(), From: r.GetFrom(), To: r.GetTo(), Reason: r.GetReason(),
+	})
+	answer, err := s.decided(r.GetScope(), a, replayed, err)
+	if err != nil {
+		return nil, err
+	}
+	return &pb.LowerOrdinalResponse{Answer: answer}, nil
+}
+
+// decided is the answer to a person's decision, or its refusal as a status that has the
+// answer in its details.
+func (s *ConcurrencyService) decided(scope string, a lease.Answer, replayed bool, err error) (*pb.Answer, error) {
+	if err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	answer := wire.ToAnswer(a, replayed, s.Coordinator.StoreNow())
+	if a.Code == lease.Rejected || a.Code == lease.Busy { // the site waits, or hands the scope over
+		return nil, rpc.Refusal(scope, a, answer)
+	}
+	return answer, nil
+}

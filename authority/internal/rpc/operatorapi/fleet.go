@@ -1,0 +1,130 @@
+package operatorapi
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/authority/internal/rpc"
+	"github.com/forgeyard/concurrency/authority/store"
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/wire"
+)
+
+// ListNodes implements the service.
+func (s *ConcurrencyService) ListNodes(ctx context.Context, r *pb.ListNodesRequest) (*pb.ListNodesResponse, error) {
+	p, err := access.PersonOf(ctx)
+	if err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	list, err := s.Coordinator.FleetPage(ctx, p, operator.NodeQuery{Search: r.GetQ(), Page: pageOf(r)})
+	if err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	out := &pb.ListNodesResponse{NextPageToken: list.Next, Total: int32(list.Total)}
+	for _, n := range list.Rows {
+		out.Nodes = append(out.Nodes, toNode(n, s.Coordinator.StoreNow()))
+	}
+	return out, nil
+}
+
+func toNode(n operator.NodeRow, now time.Time) *pb.Node {
+	out := &pb.Node{
+		Name: n.Name, Tenants: n.Tenants, Session: n.Session.ID, Connected: n.Connected, Via: n.Via, Alive: n.Alive,
+		ExpiresIn: durationpb.New(n.ExpiresIn), Leases: int32(n.Leases), Version: wire.ToVersion(n.Version),
+		Applied: wire.ToVersion(n.Session.Applied), RegisteredAt: wire.ToTime(n.Session.Registered), Ttl: durationpb.New(n.Session.TTL),
+		State: string(n.Standing.State), Reason: n.Standing.Reason, ChangedBy: n.Standing.ChangedBy, ChangedAt: wire.ToTime(n.Standing.ChangedAt),
+		CertificateExpiresAt: wire.ToTime(n.Standing.Certificate.ExpiresAt), CertificateIssuer: n.Standing.Certificate.Issuer, Software: n.Standing.Software,
+		Health: wire.ToNodeHealth(n.Health(now)),
+	}
+	if out.State == "" {
+		out.State = string(store.NodeAdmitted)
+	}
+	return out
+}
+
+// RevokeNode implements the service.
+func (s *ConcurrencyService) RevokeNode(ctx context.Context, r *pb.RevokeNodeRequest) (*pb.RevokeNodeResponse, error) {
+	p, err := access.PersonOf(ctx)
+	if err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	left, err := s.Coordinator.RevokeNode(ctx, p, operator.NodeDecision{Node: r.GetNode(), Tenants: r.GetTenants(), Reason: r.GetReason()})
+	if err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	return &pb.RevokeNodeResponse{Leases: int32(left.Leases), SilentIn: durationpb.New(left.SilentIn)}, nil
+}
+
+// RestoreNode implements the service.
+func (s *ConcurrencyService) RestoreNode(ctx context.Context, r *pb.RestoreNodeRequest) (*pb.RestoreNodeResponse, error) {
+	p, err := access.PersonOf(ctx)
+	if err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	if err := s.Coordinator.RestoreNode(ctx, p, operator.NodeDecision{Node: r.GetNode(), Tenants: r.GetTenants(), Reason: r.GetReason()}); err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	return &pb.RestoreNodeResponse{}, nil
+}
+
+// RemoveNode implements the service.
+func (s *ConcurrencyService) RemoveNode(ctx context.Context, r *pb.RemoveNodeRequest) (*pb.RemoveNodeResponse, error) {
+	p, err := access.PersonOf(ctx)
+	if err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	left, err := s.Coordinator.RemoveNode(ctx, p, operator.NodeDecision{Node: r.GetNode(), Tenants: r.GetTenants(), Reason: r.GetReason()})
+	if err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	return &pb.RemoveNodeResponse{Leases: int32(left.Leases), SilentIn: durationpb.New(left.SilentIn)}, nil
+}
+
+// CreateJoinToken implements the service.
+func (s *ConcurrencyService) CreateJoinToken(ctx context.Context, r *pb.CreateJoinTokenRequest) (*pb.CreateJoinTokenResponse, error) {
+	p, err := access.PersonOf(ctx)
+	if err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	token, fingerprint, err := s.Coordinator.CreateJoinToken(ctx, p, r.GetTenants(), int(r.GetUses()), r.GetValidFor().AsDuration())
+	if err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	return &pb.CreateJoinTokenResponse{Token: token, Fingerprint: fingerprint}, nil
+}
+
+// ListJoinTokens implements the service.
+func (s *ConcurrencyService) ListJoinTokens(ctx context.Context, r *pb.ListJoinTokensRequest) (*pb.ListJoinTokensResponse, error) {
+	p, err := access.PersonOf(ctx)
+	if err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	list, err := s.Coordinator.JoinTokenPage(ctx, p, pageOf(r))
+	if err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	out := &pb.ListJoinTokensResponse{NextPageToken: list.Next, Total: int32(list.Total)}
+	for _, t := range list.Rows {
+		out.Tokens = append(out.Tokens, &pb.JoinToken{
+			Fingerprint: t.Fingerprint(), Tenants: t.Tenants, Uses: int32(t.Uses), UsesLeft: int32(t.UsesLeft),
+			ExpiresAt: wire.ToTime(t.ExpiresAt), MadeBy: t.MadeBy, MadeAt: wire.ToTime(t.MadeAt),
+		})
+	}
+	return out, nil
+}
+
+// RevokeJoinToken implements the service.
+func (s *ConcurrencyService) RevokeJoinToken(ctx context.Context, r *pb.RevokeJoinTokenRequest) (*pb.RevokeJoinTokenResponse, error) {
+	p, err := access.PersonOf(ctx)
+	if err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	if err := s.Coordinator.RevokeJoinToken(ctx, p, r.GetFingerprint()); err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	return &pb.RevokeJoinTokenResponse{}, nil
+}

@@ -1,0 +1,71 @@
+package operatorapi
+
+import (
+	"context"
+	"crypto/tls"
+	"net/http"
+
+	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
+	"go.uber.org/zap"
+	"google.golang.org/grpc"
+
+	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/authority/internal/doctor"
+	"github.com/forgeyard/concurrency/authority/internal/sites"
+	"github.com/forgeyard/concurrency/authority/internal/sites/transport"
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/tracing"
+)
+
+// Config is what the people's port serves, and to whom.
+type Config struct {
+	Certificate tls.Certificate
+	Users       *access.People
+	Operator    *operator.Coordinator
+	Nodes       *nodes.Coordinator // nodes enrol on this port too
+	Doctor      *doctor.Doctor
+	SiteName    string // empty: the authority has none
+	Sites       *sites.Service
+	SiteLink    *transport.Link // nil: other sites are not answered
+	Tracer      *tracing.Tracer // nil: off
+	Log         *zap.Logger
+
+	// Dashboard gets every path outside /v1/ and /openapi.json; without it they answer 404. It
+	// authenticates its callers itself, and should do so before it reads a body. A body is limited
+	// to 1 MiB and 30 seconds. The context of a GET request ends when the server begins to stop.
+	Dashboard http.Handler
+}
+
+// services lists the gRPC services of the people's port. A new service needs one line here, and
+// its routes below /v1/concurrency/ in proto/http.yaml.
+func (c Config) services() []service {
+	return []service{
+		offer[pb.ConcurrencyServiceServer](tracedConcurrencyService{&ConcurrencyService{Coordinator: c.Operator}, c.Tracer}, pb.RegisterConcurrencyServiceServer, pb.RegisterConcurrencyServiceHandlerServer),
+		offer[pb.BlockedServiceServer](&BlockedService{Coordinator: c.Operator}, pb.RegisterBlockedServiceServer, pb.RegisterBlockedServiceHandlerServer),
+		offer[pb.DoctorServiceServer](&DoctorService{Doctor: c.Doctor}, pb.RegisterDoctorServiceServer, pb.RegisterDoctorServiceHandlerServer),
+		offer[pb.AuditServiceServer](&AuditService{Coordinator: c.Operator}, pb.RegisterAuditServiceServer, pb.RegisterAuditServiceHandlerServer),
+		offer[pb.RequestServiceServer](&RequestService{Coordinator: c.Operator}, pb.RegisterRequestServiceServer, pb.RegisterRequestServiceHandlerServer),
+		offer[pb.SiteServiceServer](c.sites(), pb.RegisterSiteServiceServer, pb.RegisterSiteServiceHandlerServer),
+		offer[pb.EnrollmentServiceServer](&EnrollmentService{Coordinator: c.Nodes, Site: c.SiteName}, pb.RegisterEnrollmentServiceServer, nil),
+	}
+}
+
+func (c Config) sites() *SiteService {
+	return &SiteService{Service: c.Sites, Link: c.SiteLink, Coordinator: c.Operator}
+}
+
+// service registers one service for gRPC and for JSON.
+type service func(*grpc.Server, *runtime.ServeMux) error
+
+// offer joins a server with its generated functions. json is nil for a service without routes.
+func offer[S any](server S, calls func(grpc.ServiceRegistrar, S), json func(context.Context, *runtime.ServeMux, S) error) service {
+	return func(g *grpc.Server, mux *runtime.ServeMux) error {
+		calls(g, server)
+		if json == nil {
+			return nil
+		}
+		return json(context.Background(), mux, server)
+	}
+}
