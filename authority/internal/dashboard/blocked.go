@@ -122,7 +122,7 @@ func (d *Dashboard) reopen(r *request) (view, error) {
 	return reopened(answers), err
 }
 
-func (r *request) reopening(scopes ...people.Checked) operator.Reopening {
+func (r *request) reopening(scopes ...operator.Checked) operator.Reopening {
 	return operator.Reopening{CommandID: r.Value("command"), Scopes: scopes, Seen: r.Value("seen"), Without: strings.Fields(r.Value("without"))}
 }
 

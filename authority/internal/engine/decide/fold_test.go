@@ -68,7 +68,7 @@ func release(id string, s scope.Scope, session, leaseID string, e epoch.Epoch) d
 	}))
 }
 
-func run(t *testing.T, l store.Loaded, cmds ...fold.Command) (store.Changes, decide.Outcome) {
+func run(t *testing.T, l store.Loaded, cmds ...decide.Command) (store.Changes, decide.Outcome) {
 	t.Helper()
 	for _, sc := range decide.Needs(cmds).Scopes { // as every store does
 		if _, ok := l.Scopes[sc.ID()]; !ok {

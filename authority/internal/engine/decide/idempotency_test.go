@@ -16,7 +16,7 @@ func intent(session string, n idempotency.Name) idempotency.Caller {
 }
 
 // runKeys folds actions over records that a store would show.
-func runKeys(t *testing.T, records map[idempotency.ID]idempotency.Record, actions ...fold.Action) (store.Changes, decide.Outcome) {
+func runKeys(t *testing.T, records map[idempotency.ID]idempotency.Record, actions ...decide.Action) (store.Changes, decide.Outcome) {
 	t.Helper()
 	cmds := make([]decide.Command, len(actions))
 	for i, a := range actions {

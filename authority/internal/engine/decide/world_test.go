@@ -76,7 +76,7 @@ func (w *world) facts() lease.Facts {
 }
 
 // do runs the actions in one transaction.
-func (w *world) do(actions ...fold.Action) []lease.Answer {
+func (w *world) do(actions ...decide.Action) []lease.Answer {
 	cmds := make([]decide.Command, len(actions))
 	for i, a := range actions {
 		cmds[i].Action = a
