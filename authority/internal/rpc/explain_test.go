@@ -129,7 +129,7 @@ func TestFC38_AMistypedOrdinalIsTakenBackByAPerson(t *testing.T) {
 	}))
 }
 
-// A person has no heartbeat: his claim lives until its time is over.
+// An operator has no heartbeat: the claim lives until it expires.
 func TestAPersonsClaimIsAliveUntilItsTimeIsOver(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

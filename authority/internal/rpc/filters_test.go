@@ -15,7 +15,7 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 )
 
-// Whatever a person can ask by is checked before a store is asked: one that cannot
+// Whatever a user can ask by is checked before a store is asked: one that cannot
 // take the text would look like an outage.
 func TestEveryFilterOfEveryReadRefusesWhatNoStoreTakes(t *testing.T) {
 	t.Parallel()

@@ -95,7 +95,7 @@ func (b *bench) sentAway(from string) bool {
 	return !errors.Is(err, os.ErrDeadlineExceeded)
 }
 
-// fill takes all places.
+// fill takes all slots.
 func (b *bench) fill(from string) []net.Conn {
 	b.t.Helper()
 	var stuck []net.Conn

@@ -29,7 +29,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// reading returns the service with the context of a person who reads these patterns.
+// reading returns the service with the context of a user who reads these patterns.
 func (b *bench) reading(patterns ...string) (*operatorapi.ConcurrencyService, context.Context) {
 	p := access.Person{Name: "dev-1", Grants: []access.Grant{{Roles: []access.Role{access.Read}, Scopes: patterns}}}
 	return &operatorapi.ConcurrencyService{Coordinator: b.forPeople}, access.WithPerson(b.t.Context(), p)

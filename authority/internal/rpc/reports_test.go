@@ -12,7 +12,7 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 )
 
-// restored cuts the history. What the nodes held has ended, and they came again.
+// restored simulates data loss. What the nodes held has ended, and they came again.
 func (b *bench) restored(nodes ...*sidecar) {
 	b.t.Helper()
 	_, err := b.engine.Recover(b.t.Context(), "a dump was put back")

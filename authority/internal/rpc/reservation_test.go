@@ -25,7 +25,7 @@ func (b *bench) in(d time.Duration) *timestamppb.Timestamp {
 	return timestamppb.New(b.clock.Now().Add(d))
 }
 
-// plans makes a promise as the planner.
+// plans makes a reservation as the planner.
 func (b *bench) plans(r *pb.CreateReservationRequest) (*pb.Reservation, error) {
 	r.CommandId = ulid.Make().String()
 	made, err := b.as("planner").CreateReservation(b.t.Context(), r)
@@ -114,7 +114,7 @@ func TestFreezesOverJSONAndInTheAudit(t *testing.T) {
 	require.Equal(t, "freeze-made", audit.GetEntries()[1].GetAction())
 }
 
-// queues asks for the scope with an hour's patience, also for a closed one.
+// queues asks for the scope with a timeout of an hour, also for a closed one.
 func (s *sidecar) queues(reservation string) string {
 	s.t.Helper()
 	c := acquireCommand(queued)

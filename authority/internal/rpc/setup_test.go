@@ -45,7 +45,7 @@ const (
 	lockDelay = 2500 * time.Millisecond
 )
 
-// bench is an authority behind its doors, with a clock by hand.
+// bench is an authority with both APIs and a manual clock.
 type bench struct {
 	t         *testing.T
 	clock     *clocktest.Manual
@@ -255,7 +255,7 @@ func (b *bench) dialPeople(name string) *grpc.ClientConn {
 	return cc
 }
 
-// settle lets the pause that begins at the start end, for these sidecars.
+// pass advances the clock while these sidecars send heartbeats.
 func (b *bench) pass(d time.Duration, beating ...*sidecar) {
 	b.t.Helper()
 	for range int(d / time.Second) {

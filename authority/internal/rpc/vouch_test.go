@@ -21,7 +21,7 @@ func (s *sidecar) vouch(r *pb.LeaseRef) (*pb.VouchResponse, error) {
 	return pb.NewSessionServiceClient(s.conn()).Vouch(s.t.Context(), &pb.VouchRequest{Lease: r})
 }
 
-// keys are what anybody gets from the people's port, without a token.
+// keys are what anybody gets from the operator API, without a token.
 func (b *bench) keys() signed.Keys {
 	b.t.Helper()
 	resp, err := b.http().Get("https://" + b.people + operatorapi.KeysPath)

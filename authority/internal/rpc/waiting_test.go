@@ -15,7 +15,7 @@ import (
 
 const queued = "acme/environment:free-1"
 
-// waits asks for a scope with an hour's patience and returns the request.
+// waits asks for a scope with a timeout of an hour and returns the request.
 func (s *sidecar) waits(scope, holder string, priority int32) string {
 	s.t.Helper()
 	c := acquireCommand(scope)
@@ -32,7 +32,7 @@ func (s *sidecar) place(request string) *pb.Waiting {
 	return got.GetWaiting()
 }
 
-// Who waits is told who has the scope, who goes first and why; a person sees
+// Who waits is told who has the scope, who goes first and why; a user sees
 // the same (FC-85).
 func TestFC85_WhoWaitsIsToldHisPlaceAndWhoGoesFirst(t *testing.T) {
 	t.Parallel()
