@@ -10,10 +10,10 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 )
 
-// RenewCertificate implements the service. Who asks is the certificate of the
-// tunnel: nothing in the request names a node or tenant.
+// RenewCertificate implements the service. The certificate of the tunnel identifies the caller:
+// nothing in the request names a node or tenant.
 func (s *Sessions) RenewCertificate(ctx context.Context, r *pb.RenewCertificateRequest) (*pb.RenewCertificateResponse, error) {
-	peer, ok := peerOf(ctx)
+	peer, ok := peerFromContext(ctx)
 	if !ok {
 		return nil, status.Error(codes.Unauthenticated, "no node certificate")
 	}

@@ -16,88 +16,88 @@ import (
 	"github.com/forgeyard/concurrency/shared/wire"
 )
 
-func (s *stream) command(ctx context.Context, c *pb.Command) *pb.DownFrame {
-	if err := s.own(c.GetSession(), c.GetNonce()); err != nil {
-		return &pb.DownFrame{Body: fault(err)}
+func (s *stream) handleCommand(ctx context.Context, c *pb.Command) *pb.DownFrame {
+	if err := s.checkOwnSession(c.GetSession(), c.GetNonce()); err != nil {
+		return &pb.DownFrame{Body: toFault(err)}
 	}
-	return s.answer(s.act(ctx, c))
+	return s.answerFrame(s.runCommand(ctx, c))
 }
 
-func (s *stream) answer(a lease.Answer, replayed bool, err error) *pb.DownFrame {
+func (s *stream) answerFrame(a lease.Answer, replayed bool, err error) *pb.DownFrame {
 	if err != nil {
-		return &pb.DownFrame{Body: fault(err)}
+		return &pb.DownFrame{Body: toFault(err)}
 	}
 	return &pb.DownFrame{Body: &pb.DownFrame_Answer{Answer: wire.ToAnswer(a, replayed, s.service.Coordinator.StoreNow())}}
 }
 
-func requestOf(c *pb.Command) nodes.Request {
+func toNodeRequest(c *pb.Command) nodes.Request {
 	return nodes.Request{CommandID: c.GetCommandId(), Session: c.GetSession(), Nonce: c.GetNonce()}
 }
 
-func refOf(c *pb.Command, r *pb.LeaseRef) nodes.Ref {
-	return nodes.Ref{Request: requestOf(c), Scope: r.GetScope(), Lease: r.GetLease(), Epoch: epoch.Epoch(r.GetEpoch())}
+func toLeaseRef(c *pb.Command, r *pb.LeaseRef) nodes.Ref {
+	return nodes.Ref{Request: toNodeRequest(c), Scope: r.GetScope(), Lease: r.GetLease(), Epoch: epoch.Epoch(r.GetEpoch())}
 }
 
-// planned reports whether a command is one of those that every lease needs. They keep their order, and
-// need no goroutine.
-func planned(c *pb.Command) bool {
+// isInlineCommand reports whether c is an acquire, a claim or a release. These are planned in the
+// read loop, so they keep their order and need no goroutine.
+func isInlineCommand(c *pb.Command) bool {
 	return c.GetAcquire() != nil || c.GetClaim() != nil || c.GetRelease() != nil
 }
 
-func (s *stream) plan(f *pb.UpFrame) (nodes.Plan, error) {
-	c, uses := f.GetCommand(), s.service.Coordinator
-	if err := cmp.Or(ability.Receive(ability.Authority, f), s.own(c.GetSession(), c.GetNonce())); err != nil {
+func (s *stream) planInlineCommand(f *pb.UpFrame) (nodes.Plan, error) {
+	c, coord := f.GetCommand(), s.service.Coordinator
+	if err := cmp.Or(ability.Receive(ability.Authority, f), s.checkOwnSession(c.GetSession(), c.GetNonce())); err != nil {
 		return nodes.Plan{}, err
 	}
 	if claim := c.GetClaim(); claim != nil {
-		return uses.PlanClaim(s.caller(), refOf(c, claim)), nil
+		return coord.PlanClaim(s.caller(), toLeaseRef(c, claim)), nil
 	}
 	if release := c.GetRelease(); release != nil {
 		e, err := fromRelease(release)
-		return uses.PlanRelease(s.caller(), refOf(c, release.GetLease()), e), err
+		return coord.PlanRelease(s.caller(), toLeaseRef(c, release.GetLease()), e), err
 	}
-	asked := fromAcquire(requestOf(c), c.GetAcquire())
+	acquisition := fromAcquire(toNodeRequest(c), c.GetAcquire())
 	//lint:ignore SA1019 the field was released, so it is still served
 	for _, g := range c.GetAcquire().GetGivesUp() {
 		end, err := fromRelease(g)
 		if err != nil {
 			return nodes.Plan{}, err
 		}
-		asked.GivesUp = append(asked.GivesUp, nodes.GiveUp{Ref: refOf(c, g.GetLease()), Ending: end})
+		acquisition.GivesUp = append(acquisition.GivesUp, nodes.GiveUp{Ref: toLeaseRef(c, g.GetLease()), Ending: end})
 	}
-	return uses.PlanAcquire(s.caller(), asked), nil
+	return coord.PlanAcquire(s.caller(), acquisition), nil
 }
 
-// act carries out the other commands.
-func (s *stream) act(ctx context.Context, c *pb.Command) (lease.Answer, bool, error) {
-	uses, caller, request := s.service.Coordinator, s.caller(), requestOf(c)
-	ref := func(r *pb.LeaseRef) nodes.Ref { return refOf(c, r) }
+// runCommand executes a command that is not inline.
+func (s *stream) runCommand(ctx context.Context, c *pb.Command) (lease.Answer, bool, error) {
+	coord, caller, request := s.service.Coordinator, s.caller(), toNodeRequest(c)
+	ref := func(r *pb.LeaseRef) nodes.Ref { return toLeaseRef(c, r) }
 	switch a := c.GetAction().(type) {
 	case *pb.Command_Cancel:
-		return uses.Cancel(ctx, caller, request, a.Cancel.GetRequest(), a.Cancel.GetScopes())
+		return coord.Cancel(ctx, caller, request, a.Cancel.GetRequest(), a.Cancel.GetScopes())
 	case *pb.Command_Renew:
 		//lint:ignore SA1019 the field was released, so it is still served
-		return uses.Renew(ctx, caller, ref(a.Renew.GetLease()), a.Renew.GetExtend().AsDuration())
+		return coord.Renew(ctx, caller, ref(a.Renew.GetLease()), a.Renew.GetExtend().AsDuration())
 	case *pb.Command_Cleaned:
 		e, err := fromRelease(a.Cleaned.GetRelease())
 		if err != nil {
 			return lease.Answer{}, false, err
 		}
-		return uses.Cleaned(ctx, caller, ref(a.Cleaned.GetRelease().GetLease()), e, a.Cleaned.GetFailed())
+		return coord.Cleaned(ctx, caller, ref(a.Cleaned.GetRelease().GetLease()), e, a.Cleaned.GetFailed())
 	case *pb.Command_Account:
 		q, err := fromQuiescence(a.Account.GetUnknownEffects(), a.Account.GetLeft())
 		if err != nil {
 			return lease.Answer{}, false, err
 		}
-		return uses.Account(ctx, caller, ref(a.Account.GetLease()), q)
+		return coord.Account(ctx, caller, ref(a.Account.GetLease()), q)
 	case *pb.Command_Resolve:
-		return uses.Resolve(ctx, caller, ref(a.Resolve.GetLease()), coordinator.Finding{
+		return coord.Resolve(ctx, caller, ref(a.Resolve.GetLease()), coordinator.Finding{
 			Resolutions: wire.FromResolutions(a.Resolve.GetResolutions()), Reopen: a.Resolve.GetReopen(), Seen: a.Resolve.GetSeen(),
 		})
 	case *pb.Command_GiveBack:
-		return uses.GiveBack(ctx, caller, request, a.GiveBack.GetScope(), a.GiveBack.GetLineage())
+		return coord.GiveBack(ctx, caller, request, a.GiveBack.GetScope(), a.GiveBack.GetLineage())
 	case *pb.Command_Close:
-		return uses.Close(ctx, caller, request.CommandID, request.Session, request.Nonce)
+		return coord.Close(ctx, caller, request.CommandID, request.Session, request.Nonce)
 	}
 	return lease.Answer{}, false, &input.Error{Field: "action", Problem: "must be given"}
 }
@@ -134,7 +134,7 @@ func fromQuiescence(unknown int32, left []*pb.Effect) (lease.Quiescence, error) 
 	return lease.Quiescence{Unknown: int(unknown), Left: effects}, err
 }
 
-// fromEffects converts; what cannot be read is the sender's fault.
+// fromEffects reports a malformed effect as an input error in field.
 func fromEffects(field string, m []*pb.Effect) ([]effect.Effect, error) {
 	effects, err := wire.FromEffects(m)
 	if err != nil {

@@ -14,18 +14,17 @@ import (
 	"github.com/forgeyard/concurrency/shared/wire"
 )
 
-// reportPatience is how long the answer to a heartbeat waits for its effects to
-// be stored: a lease must not be lost over its evidence. What comes later is
-// sent again.
-const reportPatience = 200 * time.Millisecond
+// effectStoreTimeout is how long the response to a heartbeat waits for its effects to be stored: a
+// slow write must not cost a lease. The sidecar resends effects that were not stored in time.
+const effectStoreTimeout = 200 * time.Millisecond
 
-// report stores the effects of a heartbeat beside it; taken says whether they
-// are stored.
-func (s *stream) report(ctx context.Context, m []*pb.Effect) (taken func() bool) {
+// startStoringEffects runs concurrently with the heartbeat. taken waits, and reports whether the
+// effects were stored.
+func (s *stream) startStoringEffects(ctx context.Context, m []*pb.Effect) (taken func() bool) {
 	if len(m) == 0 {
 		return func() bool { return false }
 	}
-	ctx, cancel := context.WithTimeout(ctx, reportPatience)
+	ctx, cancel := context.WithTimeout(ctx, effectStoreTimeout)
 	stored := make(chan error, 1)
 	go func() {
 		effects, err := fromEffects("effects", m)
@@ -50,14 +49,14 @@ func (s *stream) report(ctx context.Context, m []*pb.Effect) (taken func() bool)
 	}
 }
 
-// confirm says whether an effect may be sent now.
-func (s *stream) confirm(ctx context.Context, c *pb.Confirm) *pb.DownFrame {
-	if err := s.own(c.GetSession(), c.GetNonce()); err != nil {
-		return &pb.DownFrame{Body: fault(err)}
+// handleConfirm decides whether an effect may be sent now.
+func (s *stream) handleConfirm(ctx context.Context, c *pb.Confirm) *pb.DownFrame {
+	if err := s.checkOwnSession(c.GetSession(), c.GetNonce()); err != nil {
+		return &pb.DownFrame{Body: toFault(err)}
 	}
 	effects, err := fromEffects("effect", []*pb.Effect{c.GetEffect()})
 	if err != nil {
-		return &pb.DownFrame{Body: fault(err)}
+		return &pb.DownFrame{Body: toFault(err)}
 	}
 	r := c.GetLease()
 	a, err := s.service.Coordinator.Confirm(ctx, s.caller(), nodes.Ref{
@@ -65,22 +64,22 @@ func (s *stream) confirm(ctx context.Context, c *pb.Confirm) *pb.DownFrame {
 		Scope:   r.GetScope(), Lease: r.GetLease(), Epoch: epoch.Epoch(r.GetEpoch()),
 	}, effects[0])
 	if err != nil {
-		return &pb.DownFrame{Body: fault(err)}
+		return &pb.DownFrame{Body: toFault(err)}
 	}
 	return &pb.DownFrame{Body: &pb.DownFrame_Answer{Answer: wire.ToAnswer(a, false, time.Time{})}}
 }
 
-// evidence tells a node's reconciler what a scope's former holders left.
-func (s *stream) evidence(ctx context.Context, q *pb.EvidenceQuery) *pb.DownFrame {
+// handleEvidenceQuery gives a node's reconciler what a scope's former holders left.
+func (s *stream) handleEvidenceQuery(ctx context.Context, q *pb.EvidenceQuery) *pb.DownFrame {
 	left, err := s.service.Coordinator.Evidence(ctx, s.caller(), q.GetScope())
 	if err != nil {
-		return &pb.DownFrame{Body: fault(err)}
+		return &pb.DownFrame{Body: toFault(err)}
 	}
 	return &pb.DownFrame{Body: &pb.DownFrame_Evidence{Evidence: rpc.ToEvidence(left, s.service.Coordinator.StoreNow())}}
 }
 
-// blocked lists what waits for a node's reconcilers, or for its reset hooks.
-func (s *stream) blocked(ctx context.Context, q *pb.BlockedQuery) *pb.DownFrame {
+// handleBlockedQuery lists what waits for a node's reconcilers, or for its reset hooks.
+func (s *stream) handleBlockedQuery(ctx context.Context, q *pb.BlockedQuery) *pb.DownFrame {
 	var records []lease.Record
 	var err error
 	if len(q.GetCleaning()) > 0 {
@@ -89,7 +88,7 @@ func (s *stream) blocked(ctx context.Context, q *pb.BlockedQuery) *pb.DownFrame 
 		records, err = s.service.Coordinator.BlockedFor(ctx, s.caller(), q.GetKinds())
 	}
 	if err != nil {
-		return &pb.DownFrame{Body: fault(err)}
+		return &pb.DownFrame{Body: toFault(err)}
 	}
 	out := &pb.BlockedScopes{}
 	for _, r := range records {

@@ -7,14 +7,13 @@ import (
 	"sync"
 )
 
-// maxHandshakes bounds the handshakes under way. After an outage everybody comes
-// at once: those beyond it are sent away at no cost and come back with jitter,
-// instead of all of them being too slow (FC-41).
+// maxHandshakes bounds concurrent handshakes. After an outage all sidecars connect at once: the
+// excess is rejected cheaply and retries with jitter, so that the rest does not time out (FC-41).
 const maxHandshakes = 256
 
-// handshakes are the connections whose handshake is under way, oldest first. When all places are
-// taken, an address with many of them gives one to an address with fewer.
-type handshakes struct {
+// handshakeLimiter has the connections whose handshake is running, oldest first. When all slots are
+// taken, an address with many loses one to an address with fewer.
+type handshakeLimiter struct {
 	mu    sync.Mutex
 	conns []handshake
 }
@@ -24,14 +23,13 @@ type handshake struct {
 	from string
 }
 
-// begin takes a place for a connection, and reports whether it got one. If it took the place of
-// another connection, that one is closed.
-func (h *handshakes) begin(c net.Conn) bool {
+// tryAcquireSlot closes the connection whose slot it takes, if there is one.
+func (h *handshakeLimiter) tryAcquireSlot(c net.Conn) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	from := network(c.RemoteAddr())
+	from := sourceNetwork(c.RemoteAddr())
 	if len(h.conns) >= maxHandshakes {
-		i := h.surplus(from)
+		i := h.findEvictable(from)
 		if i < 0 {
 			return false
 		}
@@ -42,9 +40,9 @@ func (h *handshakes) begin(c net.Conn) bool {
 	return true
 }
 
-// surplus returns the index of the oldest handshake of the address that has the most, or -1 if
-// that would have no more than the other one afterwards.
-func (h *handshakes) surplus(from string) int {
+// findEvictable returns the index of the oldest handshake of the address that has the most, or -1
+// if that address would then have fewer than from.
+func (h *handshakeLimiter) findEvictable(from string) int {
 	has := map[string]int{}
 	for _, c := range h.conns {
 		has[c.from]++
@@ -61,8 +59,8 @@ func (h *handshakes) surplus(from string) int {
 	return most
 }
 
-// end gives the place of a connection back. It returns false if another one has taken it.
-func (h *handshakes) end(c net.Conn) bool {
+// releaseSlot returns false if the connection was evicted.
+func (h *handshakeLimiter) releaseSlot(c net.Conn) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	i := slices.IndexFunc(h.conns, func(other handshake) bool { return other.Conn == c })
@@ -72,9 +70,9 @@ func (h *handshakes) end(c net.Conn) bool {
 	return i >= 0
 }
 
-// network returns the address of a caller without its port. Of an IPv6 address it returns the first
+// sourceNetwork returns the address of a caller without its port. Of an IPv6 address it returns the first
 // 64 bits, because a machine can use all addresses that begin with them.
-func network(a net.Addr) string {
+func sourceNetwork(a net.Addr) string {
 	at, err := netip.ParseAddrPort(a.String())
 	if err != nil {
 		return a.String()

@@ -11,8 +11,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/wire"
 )
 
-// noteHealth hands on the report of a heartbeat, if it has one. It does not wait for the store.
-func (s *stream) noteHealth(ctx context.Context, m *pb.HealthReport) {
+// forwardHealthReport does not wait for the store.
+func (s *stream) forwardHealthReport(ctx context.Context, m *pb.HealthReport) {
 	if m == nil || s.service.Health == nil {
 		return
 	}

@@ -13,24 +13,23 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 )
 
-// Bounds of connections that have not sent their first message. They cost little, and take no place
-// from sidecars, which send it at once and whole.
+// Bounds of connections that have not sent their first TLS record. They cost little and take no
+// handshake slot from sidecars, which send the whole record at once.
 const (
-	maxSilent  = 1024
-	maxSilence = 5 * time.Second
+	maxPendingConns    = 1024
+	firstRecordTimeout = 5 * time.Second
 )
 
-// silent are the connections that have not sent their first message yet, oldest first. When there
-// are too many, the oldest is closed.
-type silent struct {
+// pendingConns have not sent their first TLS record yet, oldest first. When there are too many, the
+// oldest is closed.
+type pendingConns struct {
 	mu     sync.Mutex
 	conns  []net.Conn
 	closed bool
 }
 
-// speaks waits for the first message of a connection, and reports whether it came. It does not take
-// the message.
-func (s *silent) speaks(c net.Conn) bool {
+// awaitFirstRecord reports whether the record arrived in time. It does not consume it.
+func (s *pendingConns) awaitFirstRecord(c net.Conn) bool {
 	if !s.add(c) {
 		return false
 	}
@@ -43,57 +42,57 @@ func (s *silent) speaks(c net.Conn) bool {
 	if err != nil {
 		return false
 	}
-	_ = c.SetReadDeadline(clock.System().Now().Add(maxSilence)) // a closed connection needs none
-	came := false
+	_ = c.SetReadDeadline(clock.System().Now().Add(firstRecordTimeout)) // a closed connection needs none
+	arrived := false
 	err = raw.Read(func(fd uintptr) (done bool) {
-		came, done = greeted(int(fd))
+		arrived, done = peekFirstRecord(int(fd))
 		return done
 	})
 	_ = c.SetReadDeadline(time.Time{}) // as above
 	if err != nil {
-		// If this machine stood still, the message may be there all the same.
-		_ = raw.Control(func(fd uintptr) { came, _ = greeted(int(fd)) }) // a closed connection has none
+		// If this machine was paused, the record may have arrived all the same.
+		_ = raw.Control(func(fd uintptr) { arrived, _ = peekFirstRecord(int(fd)) }) // a closed connection has none
 	}
-	return came
+	return arrived
 }
 
-// recordHeader is the length of the header of a TLS record: type, version, length.
-const recordHeader = 5
+// recordHeaderLen is the length of the header of a TLS record: type, version, length.
+const recordHeaderLen = 5
 
-// greeted reports whether the first TLS record has arrived whole, and whether there is nothing more
-// to wait for. What is no handshake counts as whole, because the TLS server refuses it at once.
-func greeted(fd int) (came, done bool) {
-	header := make([]byte, recordHeader)
+// peekFirstRecord reports whether the first TLS record has arrived whole, and whether there is nothing more
+// to wait for. Anything but a handshake counts as whole, because the TLS server refuses it at once.
+func peekFirstRecord(fd int) (arrived, done bool) {
+	header := make([]byte, recordHeaderLen)
 	switch n, _, err := unix.Recvfrom(fd, header, unix.MSG_PEEK); {
 	case err == unix.EAGAIN || err == unix.EINTR:
 		return false, false
 	case err != nil || n == 0:
 		return false, true
-	case n < recordHeader:
+	case n < recordHeaderLen:
 		return false, false
 	case header[0] != 22: // handshake
 		return true, true
 	}
-	record := make([]byte, recordHeader+int(binary.BigEndian.Uint16(header[3:])))
+	record := make([]byte, recordHeaderLen+int(binary.BigEndian.Uint16(header[3:])))
 	n, _, err := unix.Recvfrom(fd, record, unix.MSG_PEEK)
-	came = err == nil && n == len(record)
-	return came, came || err != nil
+	arrived = err == nil && n == len(record)
+	return arrived, arrived || err != nil
 }
 
-func (s *silent) add(c net.Conn) bool {
+func (s *pendingConns) add(c net.Conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
 		return false
 	}
-	if s.conns = append(s.conns, c); len(s.conns) > maxSilent {
+	if s.conns = append(s.conns, c); len(s.conns) > maxPendingConns {
 		s.conns[0].Close()
 		s.conns = slices.Delete(s.conns, 0, 1)
 	}
 	return true
 }
 
-func (s *silent) remove(c net.Conn) {
+func (s *pendingConns) remove(c net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if i := slices.Index(s.conns, c); i >= 0 {
@@ -101,8 +100,8 @@ func (s *silent) remove(c net.Conn) {
 	}
 }
 
-// close ends all of them, and those that come later.
-func (s *silent) close() {
+// closeAll also rejects later connections.
+func (s *pendingConns) closeAll() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.closed = true

@@ -14,9 +14,9 @@ const (
 	ProtocolMax = 2
 )
 
-// agree returns the highest protocol that both sides speak. Without one, the error names the side
+// negotiateProtocol returns the highest protocol that both sides speak. Without one, the error names the side
 // to upgrade. It is the detail of the sidecar's session from then on.
-func agree(r *pb.Register) (uint32, error) {
+func negotiateProtocol(r *pb.Register) (uint32, error) {
 	protocol := min(r.GetProtocolMax(), ProtocolMax)
 	if protocol >= max(ProtocolMin, r.GetProtocolMin()) {
 		return protocol, nil

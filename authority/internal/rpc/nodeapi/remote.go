@@ -21,9 +21,9 @@ type dialer interface {
 	Close() error
 }
 
-// remoteIdle is the time after which the unused connection to a sidecar gives back its goroutines and
+// remoteIdleTimeout is the time after which the unused connection to a sidecar gives back its goroutines and
 // buffers. The doctor asks every node in turn, so with gRPC's 30 minutes most nodes would have one.
-const remoteIdle = time.Minute
+const remoteIdleTimeout = time.Minute
 
 // remote calls NodeService of a sidecar. The connection is made at the first
 // call: most nodes are never asked anything.
@@ -39,11 +39,11 @@ func newRemote(tunnel dialer) *remote { return &remote{tunnel: tunnel} }
 
 var _ connections.Remote = (*remote)(nil)
 
-func (r *remote) client() (pb.NodeServiceClient, error) {
+func (r *remote) nodeServiceClient() (pb.NodeServiceClient, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.conn == nil {
-		conn, err := r.tunnel.ClientConn(grpc.WithIdleTimeout(remoteIdle))
+		conn, err := r.tunnel.ClientConn(grpc.WithIdleTimeout(remoteIdleTimeout))
 		if err != nil {
 			return nil, fmt.Errorf("call sidecar: %w", err)
 		}
@@ -67,7 +67,7 @@ func (r *remote) Disconnect() error { return r.tunnel.Close() }
 
 // Nudge implements connections.Remote.
 func (r *remote) Nudge(ctx context.Context, session string, v lease.SetVersion) error {
-	c, err := r.client()
+	c, err := r.nodeServiceClient()
 	if err != nil {
 		return err
 	}
@@ -77,7 +77,7 @@ func (r *remote) Nudge(ctx context.Context, session string, v lease.SetVersion) 
 
 // Wake implements connections.Remote.
 func (r *remote) Wake(ctx context.Context, scopes []string) error {
-	c, err := r.client()
+	c, err := r.nodeServiceClient()
 	if err != nil {
 		return err
 	}
@@ -87,7 +87,7 @@ func (r *remote) Wake(ctx context.Context, scopes []string) error {
 
 // Inspect implements connections.Remote.
 func (r *remote) Inspect(ctx context.Context, q connections.Question) (connections.Report, error) {
-	c, err := r.client()
+	c, err := r.nodeServiceClient()
 	if err != nil {
 		return connections.Report{}, err
 	}

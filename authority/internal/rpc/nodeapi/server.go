@@ -31,8 +31,8 @@ type Server struct {
 	sessions    *Sessions
 	grpc        *grpc.Server
 
-	silent     silent
-	handshakes handshakes
+	pending    pendingConns
+	handshakes handshakeLimiter
 	shed       prometheus.Counter
 
 	mu     sync.Mutex
@@ -48,7 +48,7 @@ func NewServer(cfg *tls.Config, trustDomain string, opts tunnel.Options, session
 		grpc.Creds(peerCredentials{}), grpc.MaxRecvMsgSize(maxMessage), grpc.MaxConcurrentStreams(16),
 		grpc.ConnectionTimeout(10*time.Second))
 	s := &Server{
-		tls: cfg, trustDomain: trustDomain, tunnels: opts, log: log, sessions: sessions, shed: newShed(reg),
+		tls: cfg, trustDomain: trustDomain, tunnels: opts, log: log, sessions: sessions, shed: newShedCounter(reg),
 		grpc: grpc.NewServer(options...), open: map[*tunnel.Tunnel]struct{}{},
 	}
 	pb.RegisterSessionServiceServer(s.grpc, sessions)
@@ -69,24 +69,23 @@ func (s *Server) Serve(l net.Listener) error {
 			}
 			return err
 		}
-		s.done.Go(func() { s.accept(raw) })
+		s.done.Go(func() { s.serveConn(raw) })
 	}
 }
 
-// accept takes a place among the handshakes when the first message of the sidecar is there, and
-// gives it back after the handshake.
-func (s *Server) accept(raw net.Conn) {
-	if !s.silent.speaks(raw) {
+// serveConn holds a handshake slot only from the first TLS record to the end of the handshake.
+func (s *Server) serveConn(raw net.Conn) {
+	if !s.pending.awaitFirstRecord(raw) {
 		raw.Close()
 		return
 	}
-	if !s.handshakes.begin(raw) {
+	if !s.handshakes.tryAcquireSlot(raw) {
 		raw.Close()
 		s.shed.Inc()
 		return
 	}
 	t, err := tunnel.Accept(context.Background(), tls.Server(raw, s.tls), s.tunnels)
-	if !s.handshakes.end(raw) {
+	if !s.handshakes.releaseSlot(raw) {
 		s.shed.Inc()
 	}
 	if err != nil {
@@ -99,10 +98,10 @@ func (s *Server) accept(raw net.Conn) {
 		s.log.Warn("tunnel refused", zap.Stringer("remote", raw.RemoteAddr()), zap.Error(err))
 		return
 	}
-	if !s.add(t) {
+	if !s.trackTunnel(t) {
 		return
 	}
-	defer s.remove(t)
+	defer s.untrackTunnel(t)
 	r := newRemote(t)
 	defer r.Close()
 	s.log.Info("node connected", zap.String("node", node.Name), zap.Stringer("remote", raw.RemoteAddr()))
@@ -110,7 +109,7 @@ func (s *Server) accept(raw net.Conn) {
 	s.log.Info("node disconnected", zap.String("node", node.Name))
 }
 
-func (s *Server) add(t *tunnel.Tunnel) bool {
+func (s *Server) trackTunnel(t *tunnel.Tunnel) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
@@ -120,16 +119,16 @@ func (s *Server) add(t *tunnel.Tunnel) bool {
 	return true
 }
 
-func (s *Server) remove(t *tunnel.Tunnel) {
+func (s *Server) untrackTunnel(t *tunnel.Tunnel) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.open, t)
 }
 
-// Close answers what the streams have asked, within ctx, and closes every
-// tunnel. The listener must be closed before.
+// Close responds to outstanding requests, within ctx, and closes every tunnel. The listener must be
+// closed before.
 func (s *Server) Close(ctx context.Context) {
-	s.silent.close()
+	s.pending.closeAll()
 	s.sessions.Shutdown(ctx)
 	s.mu.Lock()
 	s.closed = true

@@ -45,18 +45,18 @@ type Sessions struct {
 	Health      func(store.HealthReport) // takes the reports of nodes, and must not block; nil: they are dropped
 	Tracer      *tracing.Tracer          // nil: off
 
-	draining drain
+	streams streamGroup
 }
 
 var _ pb.SessionServiceServer = (*Sessions)(nil)
 
 // Open serves one session.
 func (s *Sessions) Open(g grpc.BidiStreamingServer[pb.OpenRequest, pb.OpenResponse]) error {
-	peer, ok := peerOf(g.Context())
+	peer, ok := peerFromContext(g.Context())
 	if !ok {
 		return status.Error(codes.Unauthenticated, "no node certificate")
 	}
-	stop, leave, ok := s.draining.enter()
+	stop, leave, ok := s.streams.addStream()
 	if !ok {
 		return status.Error(codes.Unavailable, "the authority is stopping")
 	}
@@ -64,12 +64,12 @@ func (s *Sessions) Open(g grpc.BidiStreamingServer[pb.OpenRequest, pb.OpenRespon
 	st := &stream{
 		stop:    stop,
 		service: s, peer: peer, grpc: g,
-		answers: outbox.New[*pb.DownFrame](),
-		permits: make(chan struct{}, maxOutstanding),
+		responses: outbox.New[*pb.DownFrame](),
+		permits:   make(chan struct{}, maxOutstanding),
 	}
 	defer func() {
-		if st.leave != nil {
-			st.leave()
+		if st.unregister != nil {
+			st.unregister()
 		}
 	}()
 	err := st.run(g.Context())
@@ -77,31 +77,31 @@ func (s *Sessions) Open(g grpc.BidiStreamingServer[pb.OpenRequest, pb.OpenRespon
 	return err
 }
 
-// Shutdown ends every stream: what it has asked is answered, within ctx, and
-// nothing more is read. Later streams are refused.
+// Shutdown ends every stream: outstanding requests get their responses, within ctx, and nothing
+// more is read. Later streams are rejected.
 func (s *Sessions) Shutdown(ctx context.Context) {
-	s.draining.clock = s.Clock
-	s.draining.run(ctx)
+	s.streams.clock = s.Clock
+	s.streams.stopAndWait(ctx)
 }
 
-// register handles the first frame. An answer other than registered or resumed
-// leaves the stream without a session: it is told and the stream ends.
-func (s *stream) register(ctx context.Context, f *pb.UpFrame) error {
+// handleRegister handles the first frame. Any result other than registered or resumed leaves the
+// stream without a session, so that its next frame ends it.
+func (s *stream) handleRegister(ctx context.Context, f *pb.UpFrame) error {
 	r := f.GetRegister()
 	if r == nil {
 		return status.Error(codes.FailedPrecondition, "the first frame must be register")
 	}
-	protocol, err := agree(r)
+	protocol, err := negotiateProtocol(r)
 	if err != nil {
 		return err
 	}
-	if refusal := s.service.wrongSite(r); refusal != nil {
-		s.answers.Put(&pb.DownFrame{Seq: f.GetSeq(), Body: &pb.DownFrame_Registered{Registered: refusal}})
+	if refusal := s.service.checkSite(r); refusal != nil {
+		s.responses.Put(&pb.DownFrame{Seq: f.GetSeq(), Body: &pb.DownFrame_Registered{Registered: refusal}})
 		return nil
 	}
 	a, _, err := s.service.Coordinator.Register(ctx, s.caller(), fromRegister(r, remoteAddress(ctx)))
 	if err != nil {
-		s.answers.Put(&pb.DownFrame{Seq: f.GetSeq(), Body: fault(err)})
+		s.responses.Put(&pb.DownFrame{Seq: f.GetSeq(), Body: toFault(err)})
 		return nil
 	}
 	answer := &pb.Registered{
@@ -111,16 +111,16 @@ func (s *stream) register(ctx context.Context, f *pb.UpFrame) error {
 	}
 	if (a.Code == lease.Registered || a.Code == lease.Resumed) && a.Session != nil {
 		s.session, s.nonce, answer.Session = a.Session.ID, r.GetNonce(), a.Session.ID
-		s.joined = a.Version.Generation
+		s.joinGeneration = a.Version.Generation
 		remote := s.peer.Remote
 		if slices.Contains(r.GetAbilities(), string(ability.News)) {
-			remote = pushing{remote, s}
+			remote = pushRemote{remote, s}
 		}
-		s.leave = s.service.Connections.Join(connections.Node{Name: s.peer.Node, Tenants: s.peer.Tenants}, s.session, remote)
+		s.unregister = s.service.Connections.Join(connections.Node{Name: s.peer.Node, Tenants: s.peer.Tenants}, s.session, remote)
 		s.service.Log.Info("session "+string(a.Code), zap.String("node", s.peer.Node), zap.String("session", s.session),
 			zap.String("software", r.GetSoftware()), zap.Strings("lacks", ability.Lacking(r.GetAbilities())))
 	}
-	s.answers.Put(&pb.DownFrame{Seq: f.GetSeq(), Body: &pb.DownFrame_Registered{Registered: answer}})
+	s.responses.Put(&pb.DownFrame{Seq: f.GetSeq(), Body: &pb.DownFrame_Registered{Registered: answer}})
 	return nil
 }
 
@@ -138,68 +138,69 @@ func fromRegister(r *pb.Register, address string) nodes.Registration {
 	return out
 }
 
-// serve carries one frame. Without an answer the stream ends.
-func (s *stream) serve(ctx context.Context, f *pb.UpFrame) *pb.DownFrame {
+// handleFrame returns the response, or nil if the stream ends.
+func (s *stream) handleFrame(ctx context.Context, f *pb.UpFrame) *pb.DownFrame {
 	switch b := f.GetBody().(type) {
 	case *pb.UpFrame_Heartbeat:
-		return s.heartbeat(ctx, b.Heartbeat)
+		return s.handleHeartbeat(ctx, b.Heartbeat)
 	case *pb.UpFrame_FetchSet:
-		return s.fetchSet(ctx, b.FetchSet)
+		return s.handleFetchSet(ctx, b.FetchSet)
 	}
 	if err := ability.Receive(ability.Authority, f); err != nil {
-		return &pb.DownFrame{Body: fault(err)}
+		return &pb.DownFrame{Body: toFault(err)}
 	}
-	return s.decide(ctx, f)
+	return s.handleCheckedFrame(ctx, f)
 }
 
-// decide answers a frame that is known in full: a part that was ignored could change the answer.
-func (s *stream) decide(ctx context.Context, f *pb.UpFrame) *pb.DownFrame {
+// handleCheckedFrame takes only frames without unknown fields: an ignored field could change the
+// decision.
+func (s *stream) handleCheckedFrame(ctx context.Context, f *pb.UpFrame) *pb.DownFrame {
 	switch b := f.GetBody().(type) {
 	case *pb.UpFrame_Command:
-		return s.command(ctx, b.Command)
+		return s.handleCommand(ctx, b.Command)
 	case *pb.UpFrame_Confirm:
-		return s.confirm(ctx, b.Confirm)
+		return s.handleConfirm(ctx, b.Confirm)
 	case *pb.UpFrame_Evidence:
-		return s.evidence(ctx, b.Evidence)
+		return s.handleEvidenceQuery(ctx, b.Evidence)
 	case *pb.UpFrame_Waiting:
-		return s.waiting(ctx, b.Waiting)
+		return s.handleWaitingQuery(ctx, b.Waiting)
 	case *pb.UpFrame_Blocked:
-		return s.blocked(ctx, b.Blocked)
+		return s.handleBlockedQuery(ctx, b.Blocked)
 	case *pb.UpFrame_Idempotency:
-		return s.idempotency(ctx, b.Idempotency)
+		return s.handleIdempotency(ctx, b.Idempotency)
 	}
-	return &pb.DownFrame{Body: fault(&input.Error{Field: "body", Problem: "must be given"})}
+	return &pb.DownFrame{Body: toFault(&input.Error{Field: "body", Problem: "must be given"})}
 }
 
-// own fails unless the session is the one registered on this stream.
-func (s *stream) own(session, nonce string) error {
+// checkOwnSession fails unless the session is the one registered on this stream.
+func (s *stream) checkOwnSession(session, nonce string) error {
 	if session == s.session && nonce == s.nonce {
 		return nil
 	}
 	return &input.Error{Field: "session", Value: session, Problem: "must be the session that is registered on this stream, " + s.session + ", with its nonce"}
 }
 
-func (s *stream) heartbeat(ctx context.Context, h *pb.Heartbeat) *pb.DownFrame {
-	if err := s.own(h.GetSession(), h.GetNonce()); err != nil {
-		return &pb.DownFrame{Body: fault(err)}
+func (s *stream) handleHeartbeat(ctx context.Context, h *pb.Heartbeat) *pb.DownFrame {
+	if err := s.checkOwnSession(h.GetSession(), h.GetNonce()); err != nil {
+		return &pb.DownFrame{Body: toFault(err)}
 	}
 	if err := s.service.Coordinator.Expired(s.caller()); err != nil {
 		s.cancel(err)
 		return nil
 	}
-	taken := s.report(ctx, h.GetEffects())
+	taken := s.startStoringEffects(ctx, h.GetEffects())
 	a, ahead, err := s.service.Coordinator.Heartbeat(ctx, s.caller(), lease.Beat{
 		Session: h.GetSession(), Nonce: h.GetNonce(), Applied: wire.FromVersion(h.GetApplied()),
-	}, s.joined)
+	}, s.joinGeneration)
 	if err != nil {
-		return &pb.DownFrame{Body: fault(err)}
+		return &pb.DownFrame{Body: toFault(err)}
 	}
 	if ahead {
-		s.cancel(errAnew)
+		s.cancel(errRegisterAgain)
 		return nil
 	}
 	if a.Code == lease.Renewed {
-		s.noteHealth(ctx, h.GetHealth())
+		s.forwardHealthReport(ctx, h.GetHealth())
 	}
 	return &pb.DownFrame{Body: &pb.DownFrame_Heartbeat{Heartbeat: &pb.HeartbeatAnswer{
 		Code: string(a.Code), Reason: string(a.Reason), Detail: a.Detail,
@@ -208,13 +209,13 @@ func (s *stream) heartbeat(ctx context.Context, h *pb.Heartbeat) *pb.DownFrame {
 	}}}
 }
 
-func (s *stream) fetchSet(ctx context.Context, f *pb.FetchSet) *pb.DownFrame {
-	if err := s.own(f.GetSession(), f.GetNonce()); err != nil {
-		return &pb.DownFrame{Body: fault(err)}
+func (s *stream) handleFetchSet(ctx context.Context, f *pb.FetchSet) *pb.DownFrame {
+	if err := s.checkOwnSession(f.GetSession(), f.GetNonce()); err != nil {
+		return &pb.DownFrame{Body: toFault(err)}
 	}
 	set, err := s.service.Coordinator.FetchSet(ctx, s.caller(), f.GetSession(), f.GetNonce(), slices.Concat(f.GetKnown(), f.GetRequests()))
 	if err != nil {
-		return &pb.DownFrame{Body: fault(err)}
+		return &pb.DownFrame{Body: toFault(err)}
 	}
 	if set.Refused != lease.NoReason {
 		return &pb.DownFrame{Body: &pb.DownFrame_Set{Set: &pb.LeaseSet{
@@ -239,12 +240,12 @@ func (s *stream) fetchSet(ctx context.Context, f *pb.FetchSet) *pb.DownFrame {
 	return &pb.DownFrame{Body: &pb.DownFrame_Set{Set: out}}
 }
 
-// overloadPause is what a sidecar is asked to wait when the queues are full; it
-// adds up to as much again by itself.
-const overloadPause = time.Second
+// overloadRetryAfter is how long a sidecar should wait when the queues are full. It adds up to as
+// much again as jitter.
+const overloadRetryAfter = time.Second
 
-// fault says that a request was not decided.
-func fault(err error) *pb.DownFrame_Fault {
+// toFault returns the response to a request that was not decided.
+func toFault(err error) *pb.DownFrame_Fault {
 	var outdated *ability.OutdatedError
 	var wait *durationpb.Duration
 	reason := lease.NoReason
@@ -256,7 +257,7 @@ func fault(err error) *pb.DownFrame_Fault {
 		reason = lease.SiteWaits
 	}
 	if errors.Is(err, engine.ErrOverloaded) {
-		wait = durationpb.New(overloadPause)
+		wait = durationpb.New(overloadRetryAfter)
 	}
 	return &pb.DownFrame_Fault{Fault: &pb.Fault{
 		RetryAfter:     wait,
@@ -267,11 +268,11 @@ func fault(err error) *pb.DownFrame_Fault {
 	}}
 }
 
-// waiting tells a node how a request of its session stands.
-func (s *stream) waiting(ctx context.Context, q *pb.WaitingQuery) *pb.DownFrame {
+// handleWaitingQuery returns the state and queue position of a request of this session.
+func (s *stream) handleWaitingQuery(ctx context.Context, q *pb.WaitingQuery) *pb.DownFrame {
 	p, err := s.service.Coordinator.Waiting(ctx, s.caller(), s.session, q.GetRequest())
 	if err != nil {
-		return &pb.DownFrame{Body: fault(err)}
+		return &pb.DownFrame{Body: toFault(err)}
 	}
 	return &pb.DownFrame{Body: &pb.DownFrame_Waiting{Waiting: rpc.ToWaiting(p, s.service.Coordinator.StoreNow())}}
 }

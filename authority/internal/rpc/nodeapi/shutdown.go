@@ -8,9 +8,9 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 )
 
-// drain tells running streams to stop and waits for them. Its zero value is
-// ready, and tells all of them at once.
-type drain struct {
+// streamGroup stops the running streams and waits for them. Its zero value is ready, and stops all
+// of them at once.
+type streamGroup struct {
 	clock clock.Clock // of the gaps; nil: none
 
 	mu       sync.Mutex
@@ -19,15 +19,15 @@ type drain struct {
 	running  sync.WaitGroup
 }
 
-// Streams are sent away one after the other, so that the replicas that they go
-// to need not take them all at once (FC-41).
+// Streams are stopped one after the other, so that the other replicas do not get all reconnects at
+// once (FC-41).
 const (
-	drainGap     = time.Millisecond // between two streams
-	longestDrain = 2 * time.Second  // for the last one to be told
+	stopGap       = time.Millisecond // between two streams
+	maxStopSpread = 2 * time.Second  // until the last one is signalled
 )
 
-// enter counts a stream in; ok is false once the drain has begun.
-func (d *drain) enter() (stop <-chan struct{}, leave func(), ok bool) {
+// addStream returns ok false once the shutdown has begun.
+func (d *streamGroup) addStream() (stop <-chan struct{}, leave func(), ok bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.stopping {
@@ -47,10 +47,9 @@ func (d *drain) enter() (stop <-chan struct{}, leave func(), ok bool) {
 	}, true
 }
 
-// run begins the drain and waits for the streams, within ctx. It is
-// idempotent.
-func (d *drain) run(ctx context.Context) {
-	d.stop(ctx)
+// stopAndWait waits within ctx. It is idempotent.
+func (d *streamGroup) stopAndWait(ctx context.Context) {
+	d.signalStreams(ctx)
 	done := make(chan struct{})
 	go func() {
 		d.running.Wait()
@@ -62,8 +61,8 @@ func (d *drain) run(ctx context.Context) {
 	}
 }
 
-// stop tells each stream once; when ctx ends before, the rest at once.
-func (d *drain) stop(ctx context.Context) {
+// signalStreams signals each stream once, with gaps until ctx ends.
+func (d *streamGroup) signalStreams(ctx context.Context) {
 	d.mu.Lock()
 	first := !d.stopping
 	d.stopping = true
@@ -75,14 +74,14 @@ func (d *drain) stop(ctx context.Context) {
 	if !first || len(streams) == 0 {
 		return
 	}
-	gap := min(drainGap, longestDrain/time.Duration(len(streams)))
+	gap := min(stopGap, maxStopSpread/time.Duration(len(streams)))
 	for _, own := range streams {
 		close(own)
-		d.wait(ctx, gap)
+		d.waitGap(ctx, gap)
 	}
 }
 
-func (d *drain) wait(ctx context.Context, gap time.Duration) {
+func (d *streamGroup) waitGap(ctx context.Context, gap time.Duration) {
 	if d.clock != nil {
 		_ = clock.Wait(ctx, d.clock, gap) // the end of ctx only shortens the gap
 	}

@@ -17,17 +17,16 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// TokenSigner signs what nodes hold.
+// TokenSigner signs fencing tokens for the leases that nodes hold.
 type TokenSigner struct {
 	Signer signed.Signer
-	Life   time.Duration // of each statement
+	Life   time.Duration // of each token
 	Clock  clock.Clock
 }
 
-// Vouch implements the service. Who holds the lease is the certificate of the
-// tunnel.
+// Vouch signs a fencing token. The certificate of the tunnel identifies the holder of the lease.
 func (s *Sessions) Vouch(ctx context.Context, r *pb.VouchRequest) (*pb.VouchResponse, error) {
-	peer, ok := peerOf(ctx)
+	peer, ok := peerFromContext(ctx)
 	switch {
 	case !ok:
 		return nil, status.Error(codes.Unauthenticated, "no node certificate")
@@ -43,7 +42,7 @@ func (s *Sessions) Vouch(ctx context.Context, r *pb.VouchRequest) (*pb.VouchResp
 		return nil, rpc.ToStatus(err)
 	}
 	now := s.TokenSigner.Clock.Now()
-	g := grantOf(l, s.AuthorityID, now.Add(s.TokenSigner.Life).Truncate(time.Second))
+	g := toSignedGrant(l, s.AuthorityID, now.Add(s.TokenSigner.Life).Truncate(time.Second))
 	token, err := s.TokenSigner.Signer.Sign(g)
 	if err != nil {
 		return nil, status.Error(codes.FailedPrecondition, err.Error())
@@ -51,7 +50,7 @@ func (s *Sessions) Vouch(ctx context.Context, r *pb.VouchRequest) (*pb.VouchResp
 	return &pb.VouchResponse{Token: token, ValidFor: durationpb.New(g.Expires.Sub(now))}, nil
 }
 
-func grantOf(l lease.Lease, authority string, expires time.Time) signed.Grant {
+func toSignedGrant(l lease.Lease, authority string, expires time.Time) signed.Grant {
 	g := signed.Grant{Authority: authority, Scope: l.Scope, Epoch: l.Epoch, Lease: l.ID, Node: l.Node, Expires: expires}
 	for _, slot := range l.Slots {
 		g.Slots = append(g.Slots, uint32(slot))

@@ -6,9 +6,9 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// wrongSite returns the refusal of a registration that is meant for another site, or nil. It comes
+// checkSite returns the refusal of a registration that is meant for another site, or nil. It comes
 // before everything else, so that nothing of the node is checked or stored here.
-func (s *Sessions) wrongSite(r *pb.Register) *pb.Registered {
+func (s *Sessions) checkSite(r *pb.Register) *pb.Registered {
 	why := rpc.SiteMismatch(r.GetSite(), s.Site)
 	if why == "" {
 		return nil

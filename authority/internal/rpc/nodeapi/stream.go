@@ -24,8 +24,8 @@ import (
 
 // Bounds of one stream.
 const (
-	maxOutstanding = 1024 // requests not yet answered; beyond: reading stops
-	maxAnswerBatch = 256  // answers of one message
+	maxOutstanding   = 1024 // requests without a response; beyond it, reading stops
+	maxResponseBatch = 256  // responses in one message
 )
 
 // stream is one run of SessionService.Open.
@@ -35,64 +35,65 @@ type stream struct {
 	grpc    grpc.BidiStreamingServer[pb.OpenRequest, pb.OpenResponse]
 	cancel  context.CancelCauseFunc
 
-	session string // set by register, before any other frame is read
-	nonce   string
-	joined  epoch.Generation // the one in force when it registered
-	leave   func()           // the roster, when registered
+	session        string // set by handleRegister, before any other frame is read
+	nonce          string
+	joinGeneration epoch.Generation // the one in force when it registered
+	unregister     func()           // removes the node from the connections; nil until it has registered
 
-	answers *outbox.Box[*pb.DownFrame]
-	permits chan struct{}   // one per outstanding request
-	stop    <-chan struct{} // closed when the authority stops
+	responses *outbox.Box[*pb.DownFrame]
+	permits   chan struct{}   // one per outstanding request
+	stop      <-chan struct{} // closed when the authority stops
 
 	mu       sync.Mutex
-	finished bool // nothing more is taken in
-	working  sync.WaitGroup
+	finished bool // no more requests are admitted
+	inFlight sync.WaitGroup
 }
 
-// errAnew ends a stream whose node must register again.
-var errAnew = errors.New("the store may have forgotten what this node was granted: register again with receipts")
+// errRegisterAgain ends a stream whose node must register again.
+var errRegisterAgain = errors.New("the store may have forgotten what this node was granted: register again with receipts")
 
 var errStopping = errors.New("the authority is stopping")
 
 func (s *stream) run(ctx context.Context) error {
 	ctx, s.cancel = context.WithCancelCause(ctx)
 	defer s.cancel(nil)
-	defer s.answers.Close()
+	defer s.responses.Close()
 	wrote := make(chan error, 1)
 	read := make(chan error, 1)
-	go func() { wrote <- s.write() }()
-	go func() { read <- s.read(ctx) }()
+	go func() { wrote <- s.writeLoop() }()
+	go func() { read <- s.readLoop(ctx) }()
 	var err error
 	select {
 	case err = <-read:
-		return streamError(s.finish(err, wrote))
+		return toStreamStatus(s.flushAndFinish(err, wrote))
 	case <-s.stop:
-		return streamError(s.finish(errStopping, wrote))
+		return toStreamStatus(s.flushAndFinish(errStopping, wrote))
 	case err = <-wrote:
 	case <-ctx.Done():
 		err = context.Cause(ctx)
 	}
-	return streamError(err)
+	return toStreamStatus(err)
 }
 
-// finish sends the answers to what was read and ends with why.
-func (s *stream) finish(why error, wrote <-chan error) error {
+// flushAndFinish sends the responses to all admitted requests, and returns why, or else the error
+// of the writer.
+func (s *stream) flushAndFinish(why error, wrote <-chan error) error {
 	s.mu.Lock()
 	s.finished = true
 	s.mu.Unlock()
-	s.working.Wait()
-	s.answers.Close()
+	s.inFlight.Wait()
+	s.responses.Close()
 	if err := <-wrote; why == nil {
 		return err
 	}
 	return why
 }
 
-func streamError(err error) error {
+func toStreamStatus(err error) error {
 	switch {
 	case err == nil:
 		return nil
-	case errors.Is(err, errAnew):
+	case errors.Is(err, errRegisterAgain):
 		return status.Error(codes.Aborted, err.Error())
 	case errors.Is(err, nodes.ErrCertificateExpired):
 		return status.Error(codes.PermissionDenied, err.Error())
@@ -105,21 +106,22 @@ func streamError(err error) error {
 	return status.Error(codes.Unknown, coordinator.Public(err))
 }
 
-// takeIn counts a request in, unless the stream is finishing.
-func (s *stream) takeIn() bool {
+// tryAdmitRequest counts a request as in flight, unless the stream is finishing.
+func (s *stream) tryAdmitRequest() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.finished {
 		return false
 	}
-	s.working.Add(1)
+	s.inFlight.Add(1)
 	return true
 }
 
-// write sends whatever is ready together. A sidecar that does not read gets no more permits.
-func (s *stream) write() error {
-	for batch := s.answers.Take(nil); len(batch) > 0; batch = s.answers.Take(batch) {
-		for part := range slices.Chunk(batch, maxAnswerBatch) {
+// writeLoop batches the responses that are ready. A sidecar that does not read gets no more
+// permits.
+func (s *stream) writeLoop() error {
+	for batch := s.responses.Take(nil); len(batch) > 0; batch = s.responses.Take(batch) {
+		for part := range slices.Chunk(batch, maxResponseBatch) {
 			if err := s.grpc.Send(&pb.OpenResponse{Frames: part}); err != nil {
 				return err
 			}
@@ -133,23 +135,23 @@ func (s *stream) write() error {
 	return nil
 }
 
-// pushing is the connection of a sidecar that takes news on its stream.
-type pushing struct {
+// pushRemote is the connection of a sidecar that takes news on its stream.
+type pushRemote struct {
 	connections.Remote
 	stream *stream
 }
 
 // Push implements connections.Pusher.
-func (p pushing) Push(m decide.Moved) bool {
+func (p pushRemote) Push(m decide.Moved) bool {
 	news, now := &pb.News{Session: m.Session, Version: wire.ToVersion(m.Version)}, p.stream.service.Coordinator.StoreNow()
 	for _, a := range m.Grants {
 		news.Grants = append(news.Grants, wire.ToAnswer(a, false, now))
 	}
-	return p.stream.answers.Len() < maxOutstanding && p.stream.answers.Put(&pb.DownFrame{Body: &pb.DownFrame_News{News: news}})
+	return p.stream.responses.Len() < maxOutstanding && p.stream.responses.Put(&pb.DownFrame{Body: &pb.DownFrame_News{News: news}})
 }
 
-// read takes in frames until the sidecar half-closes. The first one registers.
-func (s *stream) read(ctx context.Context) error {
+// readLoop runs until the sidecar half-closes. The first frame registers.
+func (s *stream) readLoop(ctx context.Context) error {
 	for first := true; ; {
 		m, err := s.grpc.Recv()
 		if errors.Is(err, io.EOF) {
@@ -164,31 +166,30 @@ func (s *stream) read(ctx context.Context) error {
 			}
 			if first {
 				first = false
-				if err := s.registerCounted(ctx, f); err != nil {
+				if err := s.admitAndRegister(ctx, f); err != nil {
 					return err
 				}
 				continue
 			}
-			if err := s.dispatch(ctx, f); err != nil {
+			if err := s.dispatchFrame(ctx, f); err != nil {
 				return err
 			}
 		}
 	}
 }
 
-// registerCounted keeps the stream from finishing over an answer that is on
-// its way.
-func (s *stream) registerCounted(ctx context.Context, f *pb.UpFrame) error {
-	if !s.takeIn() {
+// admitAndRegister keeps the stream from finishing before the registration has its response.
+func (s *stream) admitAndRegister(ctx context.Context, f *pb.UpFrame) error {
+	if !s.tryAdmitRequest() {
 		return errStopping
 	}
-	defer s.working.Done()
+	defer s.inFlight.Done()
 	s.permits <- struct{}{} // the first one
-	return s.register(ctx, f)
+	return s.handleRegister(ctx, f)
 }
 
-// dispatch begins to serve a frame, within the bound.
-func (s *stream) dispatch(ctx context.Context, f *pb.UpFrame) error {
+// dispatchFrame blocks while maxOutstanding requests are in flight.
+func (s *stream) dispatchFrame(ctx context.Context, f *pb.UpFrame) error {
 	if f.GetRegister() != nil {
 		return status.Error(codes.FailedPrecondition, "a stream registers once")
 	}
@@ -200,28 +201,29 @@ func (s *stream) dispatch(ctx context.Context, f *pb.UpFrame) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	if !s.takeIn() {
+	if !s.tryAdmitRequest() {
 		return errStopping
 	}
-	done := s.begin(ctx, f)
-	if !planned(f.GetCommand()) {
-		go func() { done(s.serve(ctx, f)) }()
-	} else if plan, err := s.plan(f); err != nil {
-		done(&pb.DownFrame{Body: fault(err)})
+	done := s.newResponder(ctx, f)
+	if !isInlineCommand(f.GetCommand()) {
+		go func() { done(s.handleFrame(ctx, f)) }()
+	} else if plan, err := s.planInlineCommand(f); err != nil {
+		done(&pb.DownFrame{Body: toFault(err)})
 	} else {
-		s.service.Coordinator.Send(ctx, plan, func(a lease.Answer, replayed bool, err error) { done(s.answer(a, replayed, err)) })
+		s.service.Coordinator.Send(ctx, plan, func(a lease.Answer, replayed bool, err error) { done(s.answerFrame(a, replayed, err)) })
 	}
 	return nil
 }
 
-// begin returns the function that ends a request. That does not block. Without an answer the stream ends.
-func (s *stream) begin(ctx context.Context, f *pb.UpFrame) func(answer *pb.DownFrame) {
-	traced := s.trace(ctx, f)
+// newResponder returns the function that queues the response to f and ends its span. That function
+// does not block. A nil response means that the stream ends.
+func (s *stream) newResponder(ctx context.Context, f *pb.UpFrame) func(answer *pb.DownFrame) {
+	traced := s.startSpan(ctx, f)
 	return func(answer *pb.DownFrame) {
-		defer s.working.Done()
+		defer s.inFlight.Done()
 		if traced(answer); answer != nil {
 			answer.Seq = f.GetSeq()
-			s.answers.Put(answer)
+			s.responses.Put(answer)
 		}
 	}
 }

@@ -9,25 +9,25 @@ import (
 	"github.com/forgeyard/concurrency/shared/wire"
 )
 
-// trace begins the span of a frame, and returns the function that ends it.
-func (s *stream) trace(ctx context.Context, f *pb.UpFrame) func(answer *pb.DownFrame) {
-	name := spanOf(f)
+// startSpan returns the function that ends the span.
+func (s *stream) startSpan(ctx context.Context, f *pb.UpFrame) func(answer *pb.DownFrame) {
+	name := spanNameOf(f)
 	if s.service.Tracer == nil || name == "" {
 		return func(*pb.DownFrame) {}
 	}
 	_, span := s.service.Tracer.Serve(tracing.Continue(ctx, f.GetTraceparent()), name)
 	return func(answer *pb.DownFrame) {
 		span.End(func() tracing.Facts {
-			facts := frameFacts(f, answer)
+			facts := spanFactsOf(f, answer)
 			facts.Node = s.peer.Node
 			return facts
 		})
 	}
 }
 
-// spanOf returns the name of a frame's span, or "" if it has none. The sidecar chooses the
+// spanNameOf returns the name of a frame's span, or "" if it has none. The sidecar chooses the
 // heartbeats that have one.
-func spanOf(f *pb.UpFrame) tracing.Name {
+func spanNameOf(f *pb.UpFrame) tracing.Name {
 	switch c := f.GetCommand(); {
 	case c.GetAcquire() != nil:
 		return tracing.Acquire
@@ -45,7 +45,7 @@ func spanOf(f *pb.UpFrame) tracing.Name {
 	return ""
 }
 
-func frameFacts(f *pb.UpFrame, down *pb.DownFrame) tracing.Facts {
+func spanFactsOf(f *pb.UpFrame, down *pb.DownFrame) tracing.Facts {
 	if key := f.GetIdempotency(); key != nil {
 		return wire.KeyFacts(key.GetName().GetOperation(), down.GetIdempotency())
 	}
