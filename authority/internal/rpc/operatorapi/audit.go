@@ -28,10 +28,10 @@ func (s *ConcurrencyService) ListAudit(ctx context.Context, r *pb.ListAuditReque
 		Scope: r.GetScope(), By: store.Actors(r.GetBy()), Actor: r.GetActor(), Actions: r.GetAction(), Node: r.GetNode(), Search: r.GetQ(),
 		Page: page.Request{Token: r.GetPageToken(), Limit: int(r.GetLimit())},
 	}
-	if q.Since, err = optionalTime("since", r.GetSince()); err != nil {
+	if q.Since, err = parseOptionalTime("since", r.GetSince()); err != nil {
 		return nil, rpc.ToStatus(err)
 	}
-	if q.Until, err = optionalTime("until", r.GetUntil()); err != nil {
+	if q.Until, err = parseOptionalTime("until", r.GetUntil()); err != nil {
 		return nil, rpc.ToStatus(err)
 	}
 	lines, err := s.Coordinator.Audit(ctx, p, q)
@@ -47,7 +47,7 @@ func (s *ConcurrencyService) ListAudit(ctx context.Context, r *pb.ListAuditReque
 	return out, nil
 }
 
-func optionalTime(field string, t *timestamppb.Timestamp) (time.Time, error) {
+func parseOptionalTime(field string, t *timestamppb.Timestamp) (time.Time, error) {
 	if t != nil && !t.IsValid() {
 		return time.Time{}, &input.Error{Field: field, Value: t.String(), Problem: "must be a time in the years 1 to 9999"}
 	}

@@ -58,7 +58,7 @@ type BlockedService struct {
 
 // ReopenScopes implements the service.
 func (s *BlockedService) ReopenScopes(ctx context.Context, r *pb.ReopenScopesRequest) (*pb.ReopenScopesResponse, error) {
-	p, id, err := command(ctx, r)
+	p, id, err := callerAndCommandID(ctx, r)
 	if err != nil {
 		return nil, err
 	}

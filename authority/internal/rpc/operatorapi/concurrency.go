@@ -50,7 +50,7 @@ type listRequest interface {
 	GetLimit() int32
 }
 
-func pageOf(r listRequest) page.Request {
+func toPageRequest(r listRequest) page.Request {
 	return page.Request{Token: r.GetPageToken(), Limit: int(r.GetLimit())}
 }
 
@@ -62,7 +62,7 @@ func (s *ConcurrencyService) ListLeases(ctx context.Context, r *pb.ListLeasesReq
 	}
 	list, err := s.Coordinator.Leases(ctx, p, operator.LeaseQuery{
 		Scope: r.GetScope(), Tenant: r.GetTenant(), Node: r.GetNode(), State: r.GetState(), Holder: r.GetHolder(), Search: r.GetQ(),
-		Ended: r.GetEnded(), Page: pageOf(r),
+		Ended: r.GetEnded(), Page: toPageRequest(r),
 	})
 	if err != nil {
 		return nil, rpc.ToStatus(err)
@@ -109,7 +109,7 @@ func (s *ConcurrencyService) ExplainScope(ctx context.Context, r *pb.ExplainScop
 		Scope: x.Scope.String(), State: x.State, Epoch: uint64(x.Epoch), Reason: x.Reason,
 		Holder: wire.ToSummary(x.Holder), Advice: x.Advice, Policy: toPolicy(x.Policy, x.PolicyFrom),
 	}
-	out.Queued, out.Queue, out.PendingForceReleases = int32(x.Queued), s.toPlaces(x.Queue), toPendingForces(x.Forces)
+	out.Queued, out.Queue, out.PendingForceReleases = int32(x.Queued), s.toWaitingList(x.Queue), toPendingForces(x.Forces)
 	for _, r := range x.Promises {
 		out.Reservations = append(out.Reservations, wire.ToReservation(&r))
 	}
@@ -148,7 +148,7 @@ func toPendingForces(pending []lease.PendingForce) (out []*pb.PendingForceReleas
 // ForceRelease implements the service. A wrong epoch is an error with the
 // answer, which shows the present holder, in its details (FC-84).
 func (s *ConcurrencyService) ForceRelease(ctx context.Context, r *pb.ForceReleaseRequest) (*pb.ForceReleaseResponse, error) {
-	p, id, err := command(ctx, r)
+	p, id, err := callerAndCommandID(ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -156,7 +156,7 @@ func (s *ConcurrencyService) ForceRelease(ctx context.Context, r *pb.ForceReleas
 		CommandID: id, Scope: r.GetScope(), Epoch: epoch.Epoch(r.GetEpoch()),
 		Reason: r.GetReason(), AcceptUnreconciled: r.GetAcceptUnreconciled(),
 	})
-	answer, err := s.decided(r.GetScope(), a, replayed, err)
+	answer, err := s.answerOrRefusal(r.GetScope(), a, replayed, err)
 	if err != nil {
 		return nil, err
 	}
@@ -166,26 +166,25 @@ func (s *ConcurrencyService) ForceRelease(ctx context.Context, r *pb.ForceReleas
 // LowerOrdinal implements the service. Another ordinal than the present one is an error
 // that names that.
 func (s *ConcurrencyService) LowerOrdinal(ctx context.Context, r *pb.LowerOrdinalRequest) (*pb.LowerOrdinalResponse, error) {
-	p, id, err := command(ctx, r)
+	p, id, err := callerAndCommandID(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	if r.To == nil { // an absent one must not let everybody in
+	if r.To == nil { // a missing value must not mean 0, which admits every ordinal
 		return nil, rpc.ToStatus(&input.Error{Field: "to", Problem: "must be the last correct ordinal, or 0 if no run has succeeded"})
 	}
 	a, replayed, err := s.Coordinator.LowerOrdinal(ctx, p, operator.LowerOrdinal{
 		CommandID: id, Scope: r.GetScope(), From: r.GetFrom(), To: r.GetTo(), Reason: r.GetReason(),
 	})
-	answer, err := s.decided(r.GetScope(), a, replayed, err)
+	answer, err := s.answerOrRefusal(r.GetScope(), a, replayed, err)
 	if err != nil {
 		return nil, err
 	}
 	return &pb.LowerOrdinalResponse{Answer: answer}, nil
 }
 
-// decided is the answer to a person's decision, or its refusal as a status that has the
-// answer in its details.
-func (s *ConcurrencyService) decided(scope string, a lease.Answer, replayed bool, err error) (*pb.Answer, error) {
+// answerOrRefusal turns a rejected decision into a status that has the answer in its details.
+func (s *ConcurrencyService) answerOrRefusal(scope string, a lease.Answer, replayed bool, err error) (*pb.Answer, error) {
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}

@@ -9,10 +9,10 @@ import (
 	"github.com/forgeyard/concurrency/shared/door"
 )
 
-// withPages sends the requests that are not for the API to pages. Their GET requests end with
+// withDashboard sends the requests that are not for the API to pages. Their GET requests end with
 // stopping, so that an event stream does not delay a stop.
-func withPages(stopping context.Context, api, pages http.Handler) http.Handler {
-	if pages == nil {
+func withDashboard(stopping context.Context, api, dashboard http.Handler) http.Handler {
+	if dashboard == nil {
 		return api
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -20,11 +20,11 @@ func withPages(stopping context.Context, api, pages http.Handler) http.Handler {
 			api.ServeHTTP(w, r)
 			return
 		}
-		r = bodyLimits().Bound(w, r)
+		r = defaultBodyLimits().Bound(w, r)
 		if r.Method == http.MethodGet {
-			door.ServeUntil(stopping, pages, w, r)
+			door.ServeUntil(stopping, dashboard, w, r)
 			return
 		}
-		pages.ServeHTTP(w, r)
+		dashboard.ServeHTTP(w, r)
 	})
 }

@@ -14,12 +14,12 @@ import (
 	"github.com/forgeyard/concurrency/shared/wire"
 )
 
-// shownLeft is how many leases, and how many obstacles, the answer about a handover has.
-const shownLeft = 100
+// maxHandoverRows limits the leases, and the obstacles, in the response about a handover.
+const maxHandoverRows = 100
 
 // ListDomains implements the service.
 func (s *SiteService) ListDomains(ctx context.Context, r *pb.ListDomainsRequest) (*pb.ListDomainsResponse, error) {
-	return forCaller(ctx, func(p access.Person) (*pb.ListDomainsResponse, error) {
+	return callAsUser(ctx, func(p access.Person) (*pb.ListDomainsResponse, error) {
 		all, err := s.Service.Around(ctx, p, r.GetPattern())
 		return &pb.ListDomainsResponse{Domains: s.toDomains(all.Domains), Site: all.Site}, err
 	})
@@ -27,12 +27,12 @@ func (s *SiteService) ListDomains(ctx context.Context, r *pb.ListDomainsRequest)
 
 // GetDomain implements the service.
 func (s *SiteService) GetDomain(ctx context.Context, r *pb.GetDomainRequest) (*pb.DomainResponse, error) {
-	return s.one(ctx, func(p access.Person) (sites.Domain, error) { return s.Service.Domain(ctx, p, r.GetPattern()) })
+	return s.callForDomain(ctx, func(p access.Person) (sites.Domain, error) { return s.Service.Domain(ctx, p, r.GetPattern()) })
 }
 
 // ListDomainWarnings implements the service.
 func (s *SiteService) ListDomainWarnings(ctx context.Context, _ *pb.ListDomainWarningsRequest) (*pb.ListDomainWarningsResponse, error) {
-	return forCaller(ctx, func(p access.Person) (*pb.ListDomainWarningsResponse, error) {
+	return callAsUser(ctx, func(p access.Person) (*pb.ListDomainWarningsResponse, error) {
 		all, err := s.Service.Warnings(ctx, p)
 		out := &pb.ListDomainWarningsResponse{}
 		for _, w := range all {
@@ -44,7 +44,7 @@ func (s *SiteService) ListDomainWarnings(ctx context.Context, _ *pb.ListDomainWa
 
 // ListOverlap implements the service.
 func (s *SiteService) ListOverlap(ctx context.Context, r *pb.ListOverlapRequest) (*pb.ListOverlapResponse, error) {
-	return forCaller(ctx, func(p access.Person) (*pb.ListOverlapResponse, error) {
+	return callAsUser(ctx, func(p access.Person) (*pb.ListOverlapResponse, error) {
 		found, err := s.Service.Overlap(ctx, p, r.GetPattern(), wire.FromTime(r.GetSince()))
 		out, now := &pb.ListOverlapResponse{Since: wire.ToTime(found.Since), More: found.More}, s.Coordinator.StoreNow()
 		for _, l := range found.Leases {
@@ -60,7 +60,7 @@ func (s *SiteService) ListOverlap(ctx context.Context, r *pb.ListOverlapRequest)
 
 // HandOver implements the service.
 func (s *SiteService) HandOver(ctx context.Context, r *pb.HandOverRequest) (*pb.DomainResponse, error) {
-	return s.one(ctx, func(p access.Person) (sites.Domain, error) {
+	return s.callForDomain(ctx, func(p access.Person) (sites.Domain, error) {
 		return s.Service.Handover(ctx, p, sites.HandoverWish{
 			Wish:           sites.Wish{Pattern: r.GetPattern(), Site: r.GetSite(), Reason: r.GetReason(), Offline: r.GetOffline()},
 			IgnorePolicies: r.GetIgnorePolicies(), DropReservations: r.GetDropReservations(),
@@ -70,26 +70,26 @@ func (s *SiteService) HandOver(ctx context.Context, r *pb.HandOverRequest) (*pb.
 
 // CancelHandover implements the service.
 func (s *SiteService) CancelHandover(ctx context.Context, r *pb.CancelHandoverRequest) (*pb.DomainResponse, error) {
-	return s.one(ctx, func(p access.Person) (sites.Domain, error) { return s.Service.CancelHandover(ctx, p, r.GetPattern()) })
+	return s.callForDomain(ctx, func(p access.Person) (sites.Domain, error) { return s.Service.CancelHandover(ctx, p, r.GetPattern()) })
 }
 
 // NameStandby implements the service.
 func (s *SiteService) NameStandby(ctx context.Context, r *pb.NameStandbyRequest) (*pb.DomainResponse, error) {
-	return s.one(ctx, func(p access.Person) (sites.Domain, error) {
+	return s.callForDomain(ctx, func(p access.Person) (sites.Domain, error) {
 		return s.Service.NameStandby(ctx, p, sites.Wish{Pattern: r.GetPattern(), Site: r.GetSite(), Reason: r.GetReason(), Offline: r.GetOffline()})
 	})
 }
 
 // DismissStandby implements the service.
 func (s *SiteService) DismissStandby(ctx context.Context, r *pb.DismissStandbyRequest) (*pb.DomainResponse, error) {
-	return s.one(ctx, func(p access.Person) (sites.Domain, error) {
+	return s.callForDomain(ctx, func(p access.Person) (sites.Domain, error) {
 		return s.Service.DismissStandby(ctx, p, r.GetPattern(), r.GetReason())
 	})
 }
 
 // TakeOver implements the service.
 func (s *SiteService) TakeOver(ctx context.Context, r *pb.TakeOverRequest) (*pb.TakeOverResponse, error) {
-	return forCaller(ctx, func(p access.Person) (*pb.TakeOverResponse, error) {
+	return callAsUser(ctx, func(p access.Person) (*pb.TakeOverResponse, error) {
 		taken, err := s.Service.TakeOver(ctx, p, sites.TakeOver{
 			Pattern: r.GetPattern(), From: r.GetFrom(), DownSince: wire.FromTime(r.GetDownSince()),
 			Destroyed: r.GetDestroyed(), Reason: r.GetReason(), DryRun: r.GetDryRun(),
@@ -100,15 +100,15 @@ func (s *SiteService) TakeOver(ctx context.Context, r *pb.TakeOverRequest) (*pb.
 
 // OpenDomains implements the service.
 func (s *SiteService) OpenDomains(ctx context.Context, r *pb.OpenDomainsRequest) (*pb.OpenDomainsResponse, error) {
-	return forCaller(ctx, func(p access.Person) (*pb.OpenDomainsResponse, error) {
+	return callAsUser(ctx, func(p access.Person) (*pb.OpenDomainsResponse, error) {
 		opened, err := s.Service.Open(ctx, p, sites.Opening{Pattern: r.GetPattern(), Scopes: true, Keys: r.GetKeys(), Seen: r.GetSeen()})
 		return &pb.OpenDomainsResponse{Domains: s.toDomains(opened)}, err
 	})
 }
 
-// one runs a use case whose answer is a domain.
-func (s *SiteService) one(ctx context.Context, use func(access.Person) (sites.Domain, error)) (*pb.DomainResponse, error) {
-	return forCaller(ctx, func(p access.Person) (*pb.DomainResponse, error) {
+// callForDomain is callAsUser for a use case that returns one domain.
+func (s *SiteService) callForDomain(ctx context.Context, use func(access.Person) (sites.Domain, error)) (*pb.DomainResponse, error) {
+	return callAsUser(ctx, func(p access.Person) (*pb.DomainResponse, error) {
 		d, err := use(p)
 		return &pb.DomainResponse{Domain: s.toDomain(d)}, err
 	})
@@ -132,25 +132,25 @@ func (s *SiteService) toDomain(d sites.Domain) *pb.Domain {
 		out.LastMove = &pb.DomainMove{Action: string(m.Action), By: m.By, Reason: m.Why, At: wire.ToTime(m.At), DownSince: wire.ToTime(m.DownSince)}
 	}
 	if d.Left != nil {
-		out.Left = toLeft(*d.Left, s.Coordinator.StoreNow())
+		out.Left = toHandoverLeft(*d.Left, s.Coordinator.StoreNow())
 	}
 	return out
 }
 
-func toLeft(left sites.Left, now time.Time) *pb.HandoverLeft {
+func toHandoverLeft(left sites.Left, now time.Time) *pb.HandoverLeft {
 	out := &pb.HandoverLeft{LeaseCount: int32(len(left.Leases)), ObstacleCount: int32(len(left.Obstacles))}
-	leases := slices.SortedStableFunc(slices.Values(left.Leases), lastsLonger)
-	for _, l := range leases[:min(len(leases), shownLeft)] {
+	leases := slices.SortedStableFunc(slices.Values(left.Leases), compareLatestEndFirst)
+	for _, l := range leases[:min(len(leases), maxHandoverRows)] {
 		out.Leases = append(out.Leases, wire.ToLease(l, now))
 	}
-	for _, o := range left.Obstacles[:min(len(left.Obstacles), shownLeft)] {
+	for _, o := range left.Obstacles[:min(len(left.Obstacles), maxHandoverRows)] {
 		out.Obstacles = append(out.Obstacles, &pb.HandoverObstacle{Kind: string(o.Kind), Name: o.Name, Detail: o.Detail})
 	}
 	return out
 }
 
-// lastsLonger puts leases without a limit first, and then the one whose limit is latest.
-func lastsLonger(a, b lease.Lease) int {
+// compareLatestEndFirst puts leases without a limit first, and then the one whose limit is latest.
+func compareLatestEndFirst(a, b lease.Lease) int {
 	if a.MaxUntil.IsZero() || b.MaxUntil.IsZero() {
 		return a.MaxUntil.Compare(b.MaxUntil)
 	}

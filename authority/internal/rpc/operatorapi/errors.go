@@ -16,11 +16,11 @@ import (
 	"github.com/forgeyard/concurrency/shared/plaintext"
 )
 
-// failures decides what callers of the people's port read of an error, and logs the rest.
-type failures struct{ log *zap.Logger }
+// errorReporter decides what callers see of an error, and logs the rest.
+type errorReporter struct{ log *zap.Logger }
 
-// status returns the status for the caller.
-func (f failures) status(call string, err error) *status.Status {
+// toPublicStatus logs server errors, and hides the text of internal ones.
+func (f errorReporter) toPublicStatus(call string, err error) *status.Status {
 	st := status.Convert(err).Proto()
 	switch code := codes.Code(st.GetCode()); code {
 	case codes.Internal, codes.Unknown, codes.Unavailable, codes.DeadlineExceeded:
@@ -34,29 +34,30 @@ func (f failures) status(call string, err error) *status.Status {
 	return status.FromProto(st)
 }
 
-// intercept is the edge of gRPC.
-func (f failures) intercept(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
+// interceptUnary passes the error of every gRPC call through toPublicStatus.
+func (f errorReporter) interceptUnary(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 	answer, err := next(ctx, req)
 	if err != nil {
-		return nil, f.status(info.FullMethod, err).Err()
+		return nil, f.toPublicStatus(info.FullMethod, err).Err()
 	}
 	return answer, nil
 }
 
-// problem is the edge of JSON. It answers what concerns the key as DESIGN 8 says.
-func (f failures) problem(r *http.Request, err error) rest.Problem {
+// toProblem is the JSON counterpart of interceptUnary. Errors about the idempotency key follow
+// DESIGN 8.
+func (f errorReporter) toProblem(r *http.Request, err error) rest.Problem {
 	if door.TooLarge(r) {
 		limit := int64(maxBody)
-		if carriesLetter(r) {
-			limit = maxLetterBody
+		if isSiteMessageRequest(r) {
+			limit = maxSiteMessageBody
 		}
 		p := rest.ProblemOf(status.New(codes.InvalidArgument, door.TooLargeText(limit)))
 		p.Status = http.StatusRequestEntityTooLarge
 		return p.Because("too-large")
 	}
-	p := rest.ProblemOf(f.status(r.Method+" "+r.URL.Path, err))
+	p := rest.ProblemOf(f.toPublicStatus(r.Method+" "+r.URL.Path, err))
 	switch reason := lease.Reason(p.Reason); {
-	case reason == keyMissing:
+	case reason == reasonKeyMissing:
 		return rest.KeyProblem(http.StatusBadRequest, p.Reason, p.Message)
 	case reason == lease.KeyConflict && r.Context().Value(keyInContext{}) != nil:
 		return rest.KeyProblem(http.StatusUnprocessableEntity, p.Reason, "the idempotency key was used for another request")

@@ -7,7 +7,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/guard/signed"
 )
 
-// KeysPath is where the people's port publishes the keys, to everybody.
+// KeysPath is where the public keys of fencing tokens are served, without authentication.
 const KeysPath = "/v1/fencing-keys"
 
 // PublishKeys serves a key set. It is called before Serve.

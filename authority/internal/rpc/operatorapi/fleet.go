@@ -20,7 +20,7 @@ func (s *ConcurrencyService) ListNodes(ctx context.Context, r *pb.ListNodesReque
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}
-	list, err := s.Coordinator.FleetPage(ctx, p, operator.NodeQuery{Search: r.GetQ(), Page: pageOf(r)})
+	list, err := s.Coordinator.FleetPage(ctx, p, operator.NodeQuery{Search: r.GetQ(), Page: toPageRequest(r)})
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}
@@ -103,7 +103,7 @@ func (s *ConcurrencyService) ListJoinTokens(ctx context.Context, r *pb.ListJoinT
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}
-	list, err := s.Coordinator.JoinTokenPage(ctx, p, pageOf(r))
+	list, err := s.Coordinator.JoinTokenPage(ctx, p, toPageRequest(r))
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}

@@ -22,7 +22,7 @@ func (s *ConcurrencyService) ListIdempotency(ctx context.Context, r *pb.ListIdem
 		return nil, rpc.ToStatus(err)
 	}
 	list, err := s.Coordinator.Keys(ctx, p, operator.KeyQuery{
-		State: idempotency.State(r.GetState()), Operation: r.GetOperation(), Tenant: r.GetTenant(), Page: pageOf(r),
+		State: idempotency.State(r.GetState()), Operation: r.GetOperation(), Tenant: r.GetTenant(), Page: toPageRequest(r),
 	})
 	if err != nil {
 		return nil, rpc.ToStatus(err)

@@ -18,41 +18,43 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// keyed lets callers of the JSON form name a request by the header Idempotency-Key
-// where others send a command_id. A repeat gets the first answer.
-type keyed struct {
+// idempotencyKeyHandler lets JSON callers identify a request by the header Idempotency-Key instead
+// of a command_id. A retry gets the first response.
+type idempotencyKeyHandler struct {
 	next http.Handler
 
 	mu      sync.Mutex
-	running map[string]bool // by person and key
+	running map[string]bool // by user and key
 }
 
-func newKeyed(next http.Handler) *keyed { return &keyed{next: next, running: map[string]bool{}} }
+func newIdempotencyKeyHandler(next http.Handler) *idempotencyKeyHandler {
+	return &idempotencyKeyHandler{next: next, running: map[string]bool{}}
+}
 
 type keyInContext struct{}
 
 // ServeHTTP implements http.Handler.
-func (k *keyed) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (k *idempotencyKeyHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	key, err := idempotency.KeyOf(r.Header.Values(idempotency.Header))
 	if err != nil {
 		rest.KeyProblem(http.StatusBadRequest, "bad-request", err.Error()).Write(w)
 		return
 	}
-	person, err := access.PersonOf(r.Context())
+	user, err := access.PersonOf(r.Context())
 	if err != nil || key == "" || r.Method != http.MethodPost {
 		k.next.ServeHTTP(w, r)
 		return
 	}
-	id := person.Principal() + "\x00" + key
-	if !k.begin(id) {
+	id := user.Principal() + "\x00" + key
+	if !k.tryMarkRunning(id) {
 		rest.KeyProblem(http.StatusConflict, "running", "the first request with this idempotency key is still running").Write(w)
 		return
 	}
-	defer k.end(id)
+	defer k.clearRunning(id)
 	k.next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), keyInContext{}, key)))
 }
 
-func (k *keyed) begin(id string) bool {
+func (k *idempotencyKeyHandler) tryMarkRunning(id string) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.running[id] {
@@ -62,28 +64,26 @@ func (k *keyed) begin(id string) bool {
 	return true
 }
 
-func (k *keyed) end(id string) {
+func (k *idempotencyKeyHandler) clearRunning(id string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	delete(k.running, id)
 }
 
-// keyMissing is the reason of a request that nothing names.
-const keyMissing lease.Reason = "key-missing"
+// reasonKeyMissing rejects a request with neither a command_id nor an idempotency key.
+const reasonKeyMissing lease.Reason = "key-missing"
 
-// command is who gives a command, and under which id.
-func command(ctx context.Context, r interface{ GetCommandId() string }) (access.Person, string, error) {
+func callerAndCommandID(ctx context.Context, r interface{ GetCommandId() string }) (access.Person, string, error) {
 	p, err := access.PersonOf(ctx)
 	if err != nil {
 		return p, "", rpc.ToStatus(err)
 	}
-	id, err := commandID(ctx, r.GetCommandId())
+	id, err := resolveCommandID(ctx, r.GetCommandId())
 	return p, id, err
 }
 
-// commandID is what names a person's command: its command_id, or the caller's
-// idempotency key.
-func commandID(ctx context.Context, given string) (string, error) {
+// resolveCommandID requires exactly one of command_id and the idempotency key.
+func resolveCommandID(ctx context.Context, given string) (string, error) {
 	key, _ := ctx.Value(keyInContext{}).(string)
 	switch {
 	case key != "" && given != "":
@@ -94,7 +94,7 @@ func commandID(ctx context.Context, given string) (string, error) {
 		return given, nil
 	}
 	text := "command_id is missing: give a ULID, or with JSON the header " + idempotency.Header
-	st, err := status.New(codes.InvalidArgument, text).WithDetails(&pb.Answer{Code: string(lease.Rejected), Reason: string(keyMissing)})
+	st, err := status.New(codes.InvalidArgument, text).WithDetails(&pb.Answer{Code: string(lease.Rejected), Reason: string(reasonKeyMissing)})
 	if err != nil {
 		return "", status.Error(codes.InvalidArgument, text)
 	}

@@ -27,7 +27,7 @@ func (s *ConcurrencyService) GetEvidence(ctx context.Context, r *pb.GetEvidenceR
 
 // ReconcileScope implements the service. The answer comes with the evidence.
 func (s *ConcurrencyService) ReconcileScope(ctx context.Context, r *pb.ReconcileScopeRequest) (*pb.ReconcileScopeResponse, error) {
-	p, id, err := command(ctx, r)
+	p, id, err := callerAndCommandID(ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -50,7 +50,7 @@ func (s *ConcurrencyService) ReconcileScope(ctx context.Context, r *pb.Reconcile
 
 // ResolveScope implements the service.
 func (s *ConcurrencyService) ResolveScope(ctx context.Context, r *pb.ResolveScopeRequest) (*pb.ResolveScopeResponse, error) {
-	p, id, err := command(ctx, r)
+	p, id, err := callerAndCommandID(ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -58,7 +58,7 @@ func (s *ConcurrencyService) ResolveScope(ctx context.Context, r *pb.ResolveScop
 		Resolutions: wire.FromResolutions(r.GetResolutions()), Reopen: r.GetReopen(), Seen: r.GetSeen(),
 		Without: r.GetWithoutNodes(), Reason: r.GetWithoutReason(),
 	})
-	answer, err := s.decided(r.GetScope(), a, replayed, err)
+	answer, err := s.answerOrRefusal(r.GetScope(), a, replayed, err)
 	if err != nil {
 		return nil, err
 	}

@@ -49,7 +49,7 @@ func (s *RequestService) Explain(ctx context.Context, r *pb.ExplainRequest) (*pb
 
 // Prioritize implements the service.
 func (s *RequestService) Prioritize(ctx context.Context, r *pb.PrioritizeRequest) (*pb.PrioritizeResponse, error) {
-	p, id, err := command(ctx, r)
+	p, id, err := callerAndCommandID(ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -57,7 +57,7 @@ func (s *RequestService) Prioritize(ctx context.Context, r *pb.PrioritizeRequest
 		return nil, rpc.ToStatus(&input.Error{Field: "priority", Problem: "must be given; higher goes first"})
 	}
 	a, replayed, err := s.Coordinator.Prioritize(ctx, p, operator.NewPriority{CommandID: id, Request: r.GetId(), Priority: int(r.GetPriority()), Reason: r.GetReason()})
-	answer, err := (&ConcurrencyService{Coordinator: s.Coordinator}).decided("priority not changed", a, replayed, err)
+	answer, err := (&ConcurrencyService{Coordinator: s.Coordinator}).answerOrRefusal("priority not changed", a, replayed, err)
 	if err != nil {
 		return nil, err
 	}

@@ -19,7 +19,7 @@ func (s *ConcurrencyService) ListReservations(ctx context.Context, r *pb.ListRes
 		return nil, rpc.ToStatus(err)
 	}
 	list, err := s.Coordinator.Reservations(ctx, p, operator.PromiseQuery{
-		Scope: r.GetScope(), Kind: reservation.Kind(r.GetKind()), Ended: r.GetEnded(), Tenant: r.GetTenant(), Page: pageOf(r),
+		Scope: r.GetScope(), Kind: reservation.Kind(r.GetKind()), Ended: r.GetEnded(), Tenant: r.GetTenant(), Page: toPageRequest(r),
 	})
 	if err != nil {
 		return nil, rpc.ToStatus(err)
@@ -34,7 +34,7 @@ func (s *ConcurrencyService) ListReservations(ctx context.Context, r *pb.ListRes
 // CreateReservation implements the service. A conflict is an error with the
 // answer, which names what is in the way, in its details.
 func (s *ConcurrencyService) CreateReservation(ctx context.Context, r *pb.CreateReservationRequest) (*pb.CreateReservationResponse, error) {
-	p, id, err := command(ctx, r)
+	p, id, err := callerAndCommandID(ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -43,7 +43,7 @@ func (s *ConcurrencyService) CreateReservation(ctx context.Context, r *pb.Create
 		Why: r.GetWhy(), Cause: reservation.Cause(r.GetCause()),
 		StartsAt: wire.FromTime(r.GetStartsAt()), ExpiresAt: wire.FromTime(r.GetExpiresAt()), For: r.GetLast().AsDuration(),
 	})
-	made, err := s.promised(r.GetOn(), a, replayed, err)
+	made, err := s.reservationOrRefusal(r.GetOn(), a, replayed, err)
 	if err != nil {
 		return nil, err
 	}
@@ -52,24 +52,24 @@ func (s *ConcurrencyService) CreateReservation(ctx context.Context, r *pb.Create
 
 // RenewReservation implements the service.
 func (s *ConcurrencyService) RenewReservation(ctx context.Context, r *pb.RenewReservationRequest) (*pb.RenewReservationResponse, error) {
-	p, id, err := command(ctx, r)
+	p, id, err := callerAndCommandID(ctx, r)
 	if err != nil {
 		return nil, err
 	}
 	a, replayed, err := s.Coordinator.ExtendReservation(ctx, p, operator.Extension{
 		CommandID: id, ID: r.GetReservation(), ExpiresAt: wire.FromTime(r.GetExpiresAt()), By: r.GetExtend().AsDuration(),
 	})
-	now, err := s.promised(r.GetReservation(), a, replayed, err)
+	renewed, err := s.reservationOrRefusal(r.GetReservation(), a, replayed, err)
 	if err != nil {
 		return nil, err
 	}
-	return &pb.RenewReservationResponse{Reservation: now}, nil
+	return &pb.RenewReservationResponse{Reservation: renewed}, nil
 }
 
 // ReleaseReservation implements the service. One that has ended is answered as
 // it is.
 func (s *ConcurrencyService) ReleaseReservation(ctx context.Context, r *pb.ReleaseReservationRequest) (*pb.ReleaseReservationResponse, error) {
-	p, id, err := command(ctx, r)
+	p, id, err := callerAndCommandID(ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -77,15 +77,14 @@ func (s *ConcurrencyService) ReleaseReservation(ctx context.Context, r *pb.Relea
 	if a.Code == lease.AlreadyEnded {
 		a.Code = lease.Done
 	}
-	over, err := s.promised(r.GetReservation(), a, replayed, err)
+	released, err := s.reservationOrRefusal(r.GetReservation(), a, replayed, err)
 	if err != nil {
 		return nil, err
 	}
-	return &pb.ReleaseReservationResponse{Reservation: over}, nil
+	return &pb.ReleaseReservationResponse{Reservation: released}, nil
 }
 
-// promised is the reservation of an answer, or the refusal as a status.
-func (s *ConcurrencyService) promised(what string, a lease.Answer, replayed bool, err error) (*pb.Reservation, error) {
+func (s *ConcurrencyService) reservationOrRefusal(what string, a lease.Answer, replayed bool, err error) (*pb.Reservation, error) {
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}

@@ -19,7 +19,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/door"
 )
 
-// Limits of the people's port, in bytes.
+// Limits of a request, in bytes.
 const (
 	maxHeader = 64 << 10
 	maxBody   = 1 << 20
@@ -33,13 +33,13 @@ type Server struct {
 
 // NewServer makes the server. It opens nothing.
 func NewServer(c Config) (*Server, error) {
-	failed := failures{c.Log.Named("people")}
-	calls := newCalls(failed, maxBody)
-	api, err := rest.New(failed.problem, failed.log)
+	reporter := errorReporter{c.Log.Named("people")}
+	calls := newGRPCServer(reporter, maxBody)
+	api, err := rest.New(reporter.toProblem, reporter.log)
 	if err != nil {
 		return nil, err
 	}
-	for _, register := range c.services() {
+	for _, register := range c.serviceRegistrations() {
 		if err := register(calls, api.Gateway); err != nil {
 			return nil, err
 		}
@@ -51,7 +51,7 @@ func NewServer(c Config) (*Server, error) {
 	}
 	stopping, stop := context.WithCancel(context.Background())
 	server := &http.Server{
-		Handler:           c.withSites(withPages(stopping, authenticated(c.Users, c.doors(calls, newKeyed(api), failed)), c.Dashboard)),
+		Handler:           c.withSiteTransport(withDashboard(stopping, withAuthentication(c.Users, c.withBodyLimits(calls, newIdempotencyKeyHandler(api), reporter)), c.Dashboard)),
 		TLSConfig:         &tls.Config{Certificates: []tls.Certificate{c.Certificate}, MinVersion: tls.VersionTLS13},
 		MaxHeaderBytes:    maxHeader,
 		ReadHeaderTimeout: 10 * time.Second,
@@ -62,18 +62,18 @@ func NewServer(c Config) (*Server, error) {
 	return &Server{http: server, api: api}, nil
 }
 
-func newCalls(failed failures, limit int) *grpc.Server {
-	return grpc.NewServer(append(ability.ServerOptions(ability.Authority), grpc.MaxRecvMsgSize(limit), grpc.ChainUnaryInterceptor(failed.intercept))...)
+func newGRPCServer(reporter errorReporter, limit int) *grpc.Server {
+	return grpc.NewServer(append(ability.ServerOptions(ability.Authority), grpc.MaxRecvMsgSize(limit), grpc.ChainUnaryInterceptor(reporter.interceptUnary))...)
 }
 
-// doors gives the letters of sites a wider door than other requests. A gRPC server has one limit for
-// all its calls, so they have a server of their own.
-func (c Config) doors(calls, json http.Handler, failed failures) http.Handler {
-	letters := newCalls(failed, maxLetterBody)
-	pb.RegisterSiteServiceServer(letters, c.sites())
-	usual, wide := door.New(calls, json, bodyLimits()), door.New(letters, json, door.Limits{Bytes: maxLetterBody, Within: door.BodyTimeout})
+// withBodyLimits allows the messages of sites a larger body than other requests. A gRPC server has
+// one limit for all its calls, so they have a server of their own.
+func (c Config) withBodyLimits(calls, json http.Handler, reporter errorReporter) http.Handler {
+	messageServer := newGRPCServer(reporter, maxSiteMessageBody)
+	pb.RegisterSiteServiceServer(messageServer, c.newSiteService())
+	usual, wide := door.New(calls, json, defaultBodyLimits()), door.New(messageServer, json, door.Limits{Bytes: maxSiteMessageBody, Within: door.BodyTimeout})
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if carriesLetter(r) {
+		if isSiteMessageRequest(r) {
 			wide.ServeHTTP(w, r)
 			return
 		}
@@ -81,8 +81,8 @@ func (c Config) doors(calls, json http.Handler, failed failures) http.Handler {
 	})
 }
 
-// withSites serves other sites. Their signatures authenticate them.
-func (c Config) withSites(next http.Handler) http.Handler {
+// withSiteTransport serves other sites. Their signatures authenticate them.
+func (c Config) withSiteTransport(next http.Handler) http.Handler {
 	if c.Sites == nil || c.SiteLink == nil {
 		return next
 	}
@@ -96,15 +96,15 @@ func (c Config) withSites(next http.Handler) http.Handler {
 	})
 }
 
-func bodyLimits() door.Limits { return door.Limits{Bytes: maxBody, Within: door.BodyTimeout} }
+func defaultBodyLimits() door.Limits { return door.Limits{Bytes: maxBody, Within: door.BodyTimeout} }
 
-// authenticated puts the person behind the bearer token into the context. The
-// services refuse a call without one, each in its own protocol.
-func authenticated(known *access.People, next http.Handler) http.Handler {
+// withAuthentication puts the user of the bearer token into the context. The services reject a call
+// without one, each in its own protocol.
+func withAuthentication(users *access.People, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if p, err := known.Authenticate(r.Header.Get("Authorization")); err == nil {
+		if p, err := users.Authenticate(r.Header.Get("Authorization")); err == nil {
 			r = r.WithContext(access.WithPerson(r.Context(), p))
-		} else if !door.IsCall(r) { // enrolment, which needs no person, is a call
+		} else if !door.IsCall(r) { // enrollment needs no user, and is a gRPC call
 			r = door.WithoutBody(w, r)
 		}
 		next.ServeHTTP(w, r)

@@ -19,7 +19,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/tracing"
 )
 
-// Config is what the people's port serves, and to whom.
+// Config is what the operator API serves, and to whom.
 type Config struct {
 	Certificate tls.Certificate
 	Users       *access.People
@@ -38,29 +38,30 @@ type Config struct {
 	Dashboard http.Handler
 }
 
-// services lists the gRPC services of the people's port. A new service needs one line here, and
+// serviceRegistrations lists the gRPC services of the operator API. A new service needs one line here, and
 // its routes below /v1/concurrency/ in proto/http.yaml.
-func (c Config) services() []service {
-	return []service{
-		offer[pb.ConcurrencyServiceServer](tracedConcurrencyService{&ConcurrencyService{Coordinator: c.Operator}, c.Tracer}, pb.RegisterConcurrencyServiceServer, pb.RegisterConcurrencyServiceHandlerServer),
-		offer[pb.BlockedServiceServer](&BlockedService{Coordinator: c.Operator}, pb.RegisterBlockedServiceServer, pb.RegisterBlockedServiceHandlerServer),
-		offer[pb.DoctorServiceServer](&DoctorService{Doctor: c.Doctor}, pb.RegisterDoctorServiceServer, pb.RegisterDoctorServiceHandlerServer),
-		offer[pb.AuditServiceServer](&AuditService{Coordinator: c.Operator}, pb.RegisterAuditServiceServer, pb.RegisterAuditServiceHandlerServer),
-		offer[pb.RequestServiceServer](&RequestService{Coordinator: c.Operator}, pb.RegisterRequestServiceServer, pb.RegisterRequestServiceHandlerServer),
-		offer[pb.SiteServiceServer](c.sites(), pb.RegisterSiteServiceServer, pb.RegisterSiteServiceHandlerServer),
-		offer[pb.EnrollmentServiceServer](&EnrollmentService{Coordinator: c.Nodes, Site: c.SiteName}, pb.RegisterEnrollmentServiceServer, nil),
+func (c Config) serviceRegistrations() []registration {
+	return []registration{
+		newRegistration[pb.ConcurrencyServiceServer](tracedConcurrencyService{&ConcurrencyService{Coordinator: c.Operator}, c.Tracer}, pb.RegisterConcurrencyServiceServer, pb.RegisterConcurrencyServiceHandlerServer),
+		newRegistration[pb.BlockedServiceServer](&BlockedService{Coordinator: c.Operator}, pb.RegisterBlockedServiceServer, pb.RegisterBlockedServiceHandlerServer),
+		newRegistration[pb.DoctorServiceServer](&DoctorService{Doctor: c.Doctor}, pb.RegisterDoctorServiceServer, pb.RegisterDoctorServiceHandlerServer),
+		newRegistration[pb.AuditServiceServer](&AuditService{Coordinator: c.Operator}, pb.RegisterAuditServiceServer, pb.RegisterAuditServiceHandlerServer),
+		newRegistration[pb.RequestServiceServer](&RequestService{Coordinator: c.Operator}, pb.RegisterRequestServiceServer, pb.RegisterRequestServiceHandlerServer),
+		newRegistration[pb.SiteServiceServer](c.newSiteService(), pb.RegisterSiteServiceServer, pb.RegisterSiteServiceHandlerServer),
+		newRegistration[pb.EnrollmentServiceServer](&EnrollmentService{Coordinator: c.Nodes, Site: c.SiteName}, pb.RegisterEnrollmentServiceServer, nil),
 	}
 }
 
-func (c Config) sites() *SiteService {
+func (c Config) newSiteService() *SiteService {
 	return &SiteService{Service: c.Sites, Link: c.SiteLink, Coordinator: c.Operator}
 }
 
-// service registers one service for gRPC and for JSON.
-type service func(*grpc.Server, *runtime.ServeMux) error
+// registration registers one service for gRPC and for JSON.
+type registration func(*grpc.Server, *runtime.ServeMux) error
 
-// offer joins a server with its generated functions. json is nil for a service without routes.
-func offer[S any](server S, calls func(grpc.ServiceRegistrar, S), json func(context.Context, *runtime.ServeMux, S) error) service {
+// newRegistration joins a server with its generated functions. json is nil for a service without
+// routes.
+func newRegistration[S any](server S, calls func(grpc.ServiceRegistrar, S), json func(context.Context, *runtime.ServeMux, S) error) registration {
 	return func(g *grpc.Server, mux *runtime.ServeMux) error {
 		calls(g, server)
 		if json == nil {

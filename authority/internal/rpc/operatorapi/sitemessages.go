@@ -14,53 +14,53 @@ import (
 	"github.com/forgeyard/concurrency/shared/wire"
 )
 
-// maxLetterBody has room for the line breaks of a letter, and for the request around it.
-const maxLetterBody = wire.MaxLetter + maxBody
+// maxSiteMessageBody has room for the line breaks of a message, and for the request around it.
+const maxSiteMessageBody = wire.MaxLetter + maxBody
 
-// carriesLetter reports whether a request may be as large as a letter: only that of somebody who may
-// send one.
-func carriesLetter(r *http.Request) bool {
+// isSiteMessageRequest is true only for a user who may carry messages, so that nobody else gets the
+// larger limit.
+func isSiteMessageRequest(r *http.Request) bool {
 	switch r.URL.Path {
 	case pb.SiteService_AnswerQuestion_FullMethodName, pb.SiteService_LearnAnswer_FullMethodName, proto.Prefix + "domains/answer", proto.Prefix + "domains/learn":
 		p, err := access.PersonOf(r.Context())
-		return err == nil && mayCarry(p) == nil
+		return err == nil && checkMayCarryMessages(p) == nil
 	}
 	return false
 }
 
-// mayCarry asks for all tenants, because a letter lists every domain.
-func mayCarry(p access.Person) error { return p.MayOn(access.Admin, access.AllTenants) }
+// checkMayCarryMessages requires all tenants, because a message lists every domain.
+func checkMayCarryMessages(p access.Person) error { return p.MayOn(access.Admin, access.AllTenants) }
 
 // WriteQuestion implements the service.
 func (s *SiteService) WriteQuestion(ctx context.Context, r *pb.WriteQuestionRequest) (*pb.SiteLetter, error) {
-	return forCaller(ctx, func(p access.Person) (*pb.SiteLetter, error) {
-		if err := mayCarry(p); err != nil {
+	return callAsUser(ctx, func(p access.Person) (*pb.SiteLetter, error) {
+		if err := checkMayCarryMessages(p); err != nil {
 			return nil, err
 		}
-		return s.sealed(s.Service.Question(ctx, r.GetSite(), true))
+		return s.signMessage(s.Service.Question(ctx, r.GetSite(), true))
 	})
 }
 
 // AnswerQuestion implements the service.
 func (s *SiteService) AnswerQuestion(ctx context.Context, r *pb.ReadLetterRequest) (*pb.SiteLetter, error) {
-	return forCaller(ctx, func(p access.Person) (*pb.SiteLetter, error) {
-		question, err := s.opened(ctx, p, r)
+	return callAsUser(ctx, func(p access.Person) (*pb.SiteLetter, error) {
+		question, err := s.verifyMessage(ctx, p, r)
 		if err != nil {
 			return nil, err
 		}
-		return s.sealed(s.Service.Answer(ctx, question))
+		return s.signMessage(s.Service.Answer(ctx, question))
 	})
 }
 
 // LearnAnswer implements the service.
 func (s *SiteService) LearnAnswer(ctx context.Context, r *pb.ReadLetterRequest) (*pb.LearnAnswerResponse, error) {
-	return forCaller(ctx, func(p access.Person) (*pb.LearnAnswerResponse, error) {
-		answer, err := s.opened(ctx, p, r)
+	return callAsUser(ctx, func(p access.Person) (*pb.LearnAnswerResponse, error) {
+		answer, err := s.verifyMessage(ctx, p, r)
 		if err != nil {
 			return nil, err
 		}
 		got, err := s.Service.Learn(ctx, answer)
-		out := &pb.LearnAnswerResponse{From: answer.From, Counted: patternTexts(got.Counted), Ignored: patternTexts(got.Ignored), AskAgain: s.Service.Wishes(answer.From)}
+		out := &pb.LearnAnswerResponse{From: answer.From, Counted: patternsToStrings(got.Counted), Ignored: patternsToStrings(got.Ignored), AskAgain: s.Service.Wishes(answer.From)}
 		for _, pattern := range slices.Sorted(maps.Keys(got.Waits)) {
 			out.Waits = append(out.Waits, &pb.DomainWarning{Pattern: string(pattern), Text: got.Waits[pattern]})
 		}
@@ -68,8 +68,8 @@ func (s *SiteService) LearnAnswer(ctx context.Context, r *pb.ReadLetterRequest) 
 	})
 }
 
-func (s *SiteService) opened(ctx context.Context, p access.Person, r *pb.ReadLetterRequest) (sites.Letter, error) {
-	if err := mayCarry(p); err != nil {
+func (s *SiteService) verifyMessage(ctx context.Context, p access.Person, r *pb.ReadLetterRequest) (sites.Letter, error) {
+	if err := checkMayCarryMessages(p); err != nil {
 		return sites.Letter{}, err
 	}
 	return s.Link.Open(ctx, []byte(r.GetLetter()), func(ctx context.Context, from string) (domain.Peer, error) {
@@ -80,16 +80,16 @@ func (s *SiteService) opened(ctx context.Context, p access.Person, r *pb.ReadLet
 	})
 }
 
-// sealed takes the result of a use case that writes a letter.
-func (s *SiteService) sealed(letter sites.Letter, err error) (*pb.SiteLetter, error) {
+// signMessage takes the results of a use case that writes a message.
+func (s *SiteService) signMessage(message sites.Letter, err error) (*pb.SiteLetter, error) {
 	if err != nil {
 		return nil, err
 	}
-	text, err := s.Link.Seal(letter)
-	return &pb.SiteLetter{Letter: string(text), From: letter.From, To: letter.To}, err
+	text, err := s.Link.Seal(message)
+	return &pb.SiteLetter{Letter: string(text), From: message.From, To: message.To}, err
 }
 
-func patternTexts(all []domain.Pattern) []string {
+func patternsToStrings(all []domain.Pattern) []string {
 	var out []string
 	for _, p := range all {
 		out = append(out, string(p))

@@ -26,15 +26,15 @@ type SiteService struct {
 	Coordinator *operator.Coordinator // for the time of the store
 }
 
-// forCaller runs a use case for the person in the context, and translates its error.
-func forCaller[R any](ctx context.Context, use func(access.Person) (*R, error)) (*R, error) {
+// callAsUser runs a use case for the user in the context, and translates its error.
+func callAsUser[R any](ctx context.Context, use func(access.Person) (*R, error)) (*R, error) {
 	p, err := access.PersonOf(ctx)
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}
 	answer, err := use(p)
 	if errors.Is(err, domaincache.ErrWaits) {
-		return nil, siteWaits(err)
+		return nil, siteWaitsStatus(err)
 	}
 	if err != nil {
 		return nil, rpc.ToStatus(err)
@@ -42,8 +42,8 @@ func forCaller[R any](ctx context.Context, use func(access.Person) (*R, error)) 
 	return answer, nil
 }
 
-// siteWaits tells the caller that the same request will soon be decided.
-func siteWaits(cause error) error {
+// siteWaitsStatus tells the caller that a retry will soon be decided.
+func siteWaitsStatus(cause error) error {
 	st, err := status.New(codes.Unavailable, cause.Error()).WithDetails(&pb.Answer{Code: string(lease.Rejected), Reason: string(lease.SiteWaits)})
 	if err != nil {
 		return rpc.ToStatus(cause)
@@ -53,7 +53,7 @@ func siteWaits(cause error) error {
 
 // ListSites implements the service.
 func (s *SiteService) ListSites(ctx context.Context, _ *pb.ListSitesRequest) (*pb.ListSitesResponse, error) {
-	return forCaller(ctx, func(p access.Person) (*pb.ListSitesResponse, error) {
+	return callAsUser(ctx, func(p access.Person) (*pb.ListSitesResponse, error) {
 		all, err := s.Service.Overview(ctx, p)
 		out := &pb.ListSitesResponse{Name: all.Site, Code: all.Code, Waits: all.Waits, Now: wire.ToTime(all.Now)}
 		for _, site := range all.Sites {
@@ -68,16 +68,16 @@ func (s *SiteService) ListSites(ctx context.Context, _ *pb.ListSitesRequest) (*p
 
 // AddSite implements the service.
 func (s *SiteService) AddSite(ctx context.Context, r *pb.MeetSiteRequest) (*pb.MeetSiteResponse, error) {
-	return meet(ctx, r, s.Service.AddSite)
+	return introduceSite(ctx, r, s.Service.AddSite)
 }
 
 // JoinSite implements the service.
 func (s *SiteService) JoinSite(ctx context.Context, r *pb.MeetSiteRequest) (*pb.MeetSiteResponse, error) {
-	return meet(ctx, r, s.Service.JoinSite)
+	return introduceSite(ctx, r, s.Service.JoinSite)
 }
 
-func meet(ctx context.Context, r *pb.MeetSiteRequest, use func(context.Context, access.Person, sites.Introduction) (sites.Met, error)) (*pb.MeetSiteResponse, error) {
-	return forCaller(ctx, func(p access.Person) (*pb.MeetSiteResponse, error) {
+func introduceSite(ctx context.Context, r *pb.MeetSiteRequest, use func(context.Context, access.Person, sites.Introduction) (sites.Met, error)) (*pb.MeetSiteResponse, error) {
+	return callAsUser(ctx, func(p access.Person) (*pb.MeetSiteResponse, error) {
 		m, err := use(ctx, p, sites.Introduction{Name: r.GetName(), Address: r.GetAddress(), Code: r.GetCode()})
 		return &pb.MeetSiteResponse{Stored: m.Stored, Code: m.Code, OwnName: m.Own, OwnCode: m.OwnCode, Joined: m.Joined}, err
 	})
@@ -85,7 +85,7 @@ func meet(ctx context.Context, r *pb.MeetSiteRequest, use func(context.Context, 
 
 // RemoveSite implements the service.
 func (s *SiteService) RemoveSite(ctx context.Context, r *pb.RemoveSiteRequest) (*pb.RemoveSiteResponse, error) {
-	return forCaller(ctx, func(p access.Person) (*pb.RemoveSiteResponse, error) {
+	return callAsUser(ctx, func(p access.Person) (*pb.RemoveSiteResponse, error) {
 		return &pb.RemoveSiteResponse{}, s.Service.RemoveSite(ctx, p, r.GetName())
 	})
 }

@@ -19,7 +19,7 @@ type tracedConcurrencyService struct {
 
 // CreateReservation implements the service.
 func (s tracedConcurrencyService) CreateReservation(ctx context.Context, r *pb.CreateReservationRequest) (*pb.CreateReservationResponse, error) {
-	if _, err := access.PersonOf(ctx); err != nil { // a stranger writes no span
+	if _, err := access.PersonOf(ctx); err != nil { // an unauthenticated caller must not create spans
 		return s.ConcurrencyService.CreateReservation(ctx, r)
 	}
 	ctx, span := s.tracer.Serve(ctx, tracing.ReservationAcquire)

@@ -18,18 +18,18 @@ func (s *ConcurrencyService) ListWaiters(ctx context.Context, r *pb.ListWaitersR
 	}
 	list, err := s.Coordinator.Waiters(ctx, p, operator.WaiterQuery{
 		Scope: r.GetScope(), Tenant: r.GetTenant(), Node: r.GetNode(), State: r.GetState(), Holder: r.GetHolder(), Search: r.GetQ(),
-		Ended: r.GetEnded(), Page: pageOf(r),
+		Ended: r.GetEnded(), Page: toPageRequest(r),
 	})
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}
-	return &pb.ListWaitersResponse{Waiters: s.toPlaces(list.Rows), NextPageToken: list.Next, Total: int32(list.Total)}, nil
+	return &pb.ListWaitersResponse{Waiters: s.toWaitingList(list.Rows), NextPageToken: list.Next, Total: int32(list.Total)}, nil
 }
 
-func (s *ConcurrencyService) toPlaces(places []coordinator.Place) []*pb.Waiting {
+func (s *ConcurrencyService) toWaitingList(positions []coordinator.Place) []*pb.Waiting {
 	now := s.Coordinator.StoreNow()
 	var out []*pb.Waiting
-	for _, p := range places {
+	for _, p := range positions {
 		out = append(out, rpc.ToWaiting(p, now))
 	}
 	return out
