@@ -53,7 +53,7 @@ func (f errorReporter) toProblem(r *http.Request, err error) rest.Problem {
 		}
 		p := rest.ProblemOf(status.New(codes.InvalidArgument, door.TooLargeText(limit)))
 		p.Status = http.StatusRequestEntityTooLarge
-		return p.Because("too-large")
+		return p.WithReason("too-large")
 	}
 	p := rest.ProblemOf(f.toPublicStatus(r.Method+" "+r.URL.Path, err))
 	switch reason := lease.Reason(p.Reason); {

@@ -35,7 +35,7 @@ type API struct {
 	warned    sync.Map // of sender
 }
 
-// document is an answer that never changes and needs no token.
+// document is a response that never changes and needs no token.
 type document struct{ contentType, text string }
 
 // New returns an API without services.
@@ -46,22 +46,21 @@ func New(explain Explain, log *zap.Logger) (*API, error) {
 	}
 	a := &API{routes: routes, documents: map[string]document{}, log: log}
 	a.Gateway = runtime.NewServeMux(
-		runtime.WithMarshalerOption(runtime.MIMEWildcard, &door.JSON{JSONPb: runtime.JSONPb{MarshalOptions: format()}}),
+		runtime.WithMarshalerOption(runtime.MIMEWildcard, &door.JSON{JSONPb: runtime.JSONPb{MarshalOptions: marshalOptions()}}),
 		runtime.WithUnescapingMode(runtime.UnescapingModeAllExceptReserved), // %2F does not separate segments
-		runtime.WithMiddlewares(a.checked),
+		runtime.WithMiddlewares(a.withRequestChecks),
 		runtime.WithErrorHandler(func(_ context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w http.ResponseWriter, r *http.Request, err error) {
 			explain(r, err).Write(w)
 		}),
 		runtime.WithRoutingErrorHandler(func(_ context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w http.ResponseWriter, r *http.Request, _ int) {
-			a.unrouted(w, r)
+			a.handleUnrouted(w, r)
 		}),
 	)
 	a.Publish(OpenAPIPath, "application/json", proto.OpenAPI)
 	return a, nil
 }
 
-// format is how the API writes messages.
-func format() protojson.MarshalOptions {
+func marshalOptions() protojson.MarshalOptions {
 	return protojson.MarshalOptions{UseProtoNames: true, EmitUnpopulated: true}
 }
 
@@ -78,31 +77,31 @@ func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case !ok:
 		a.Gateway.ServeHTTP(w, r)
 	case r.Method != http.MethodGet && r.Method != http.MethodHead:
-		wrongMethod(w, r, []string{http.MethodGet, http.MethodHead})
+		writeMethodNotAllowed(w, r, []string{http.MethodGet, http.MethodHead})
 	case a.checkQuery(w, r, r.URL.Path, parameters{}):
 		w.Header().Set("Content-Type", d.contentType)
 		_, _ = io.WriteString(w, d.text) // a caller that is gone reads nothing
 	}
 }
 
-// checked runs after routing and before a service.
-func (a *API) checked(next runtime.HandlerFunc) runtime.HandlerFunc {
+// withRequestChecks runs after routing and before a service.
+func (a *API) withRequestChecks(next runtime.HandlerFunc) runtime.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request, variables map[string]string) {
 		if _, err := access.PersonOf(r.Context()); err != nil {
 			ProblemOf(status.New(codes.Unauthenticated, err.Error())).Write(w)
 			return
 		}
-		route := a.routeOf(r)
-		fields := parametersOf(route, variables)
-		if a.checkQuery(w, r, route.Path, fields) && checkValues(w, r, fields) && checkBody(w, r, variables) {
+		route := a.matchedRoute(r)
+		fields := queryParametersOf(route, variables)
+		if a.checkQuery(w, r, route.Path, fields) && checkValues(w, r, fields) && checkBodyMatchesPath(w, r, variables) {
 			next(w, r, variables)
 		}
 	}
 }
 
-// routeOf returns the route that the gateway chose. The gateway serves a posted form by the GET
+// matchedRoute returns the route that the gateway chose. The gateway serves a posted form by the GET
 // route of a path that has no other.
-func (a *API) routeOf(r *http.Request) proto.Route {
+func (a *API) matchedRoute(r *http.Request) proto.Route {
 	pattern, _ := runtime.HTTPPattern(r.Context())
 	path := strings.ReplaceAll(pattern.String(), "=*}", "}")
 	var found proto.Route

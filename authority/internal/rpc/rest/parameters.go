@@ -24,12 +24,12 @@ import (
 // WarningHeader tells the caller that a part of its request was ignored.
 const WarningHeader = "Forgeyard-Warning"
 
-// mostNamed is how many unknown parameters a message names.
-const mostNamed = 5
+// maxNamedParameters is how many unknown parameters a message names.
+const maxNamedParameters = 5
 
-// lenient reports whether a path is one of the first release, which ignored unknown parameters.
-// The list never grows.
-func lenient(path string) bool {
+// ignoresUnknownParameters reports whether a path is one of the first release, which ignored
+// unknown parameters. The list never grows.
+func ignoresUnknownParameters(path string) bool {
 	switch strings.TrimPrefix(path, proto.Prefix) {
 	case "audit", "blocked", "effects", "evidence", "explain", "force-release", "idempotency", "idempotency/resolve",
 		"join-tokens", "join-tokens/revoke", "leases", "lower-ordinal", "nodes", "nodes/remove", "nodes/restore", "nodes/revoke",
@@ -43,7 +43,7 @@ func lenient(path string) bool {
 // parameters are the fields that a route reads from the query.
 type parameters []protoreflect.FieldDescriptor
 
-func parametersOf(route proto.Route, variables map[string]string) parameters {
+func queryParametersOf(route proto.Route, variables map[string]string) parameters {
 	if route.Method != http.MethodGet {
 		return nil
 	}
@@ -57,8 +57,8 @@ func parametersOf(route proto.Route, variables map[string]string) parameters {
 	return out
 }
 
-// named returns the field of a parameter, or nil. The gateway takes page_token and pageToken alike.
-func (p parameters) named(name string) protoreflect.FieldDescriptor {
+// findField returns the field of a parameter, or nil. The gateway takes page_token and pageToken alike.
+func (p parameters) findField(name string) protoreflect.FieldDescriptor {
 	for _, f := range p {
 		if name == f.TextName() || name == f.JSONName() {
 			return f
@@ -67,20 +67,20 @@ func (p parameters) named(name string) protoreflect.FieldDescriptor {
 	return nil
 }
 
-// complaint names the parameters that p does not have, and those that it has. It is ASCII, so that
+// describeUnknown names the parameters that p does not have, and those that it has. It is ASCII, so that
 // a header can carry it. Without unknown parameters it is empty.
-func (p parameters) complaint(query url.Values) string {
+func (p parameters) describeUnknown(query url.Values) string {
 	var unknown, allowed []string
 	for _, name := range slices.Sorted(maps.Keys(query)) {
-		if p.named(name) == nil {
+		if p.findField(name) == nil {
 			unknown = append(unknown, fmt.Sprintf("%+q", input.Clip(name)))
 		}
 	}
 	if len(unknown) == 0 {
 		return ""
 	}
-	if len(unknown) > mostNamed {
-		unknown = append(unknown[:mostNamed], "...")
+	if len(unknown) > maxNamedParameters {
+		unknown = append(unknown[:maxNamedParameters], "...")
 	}
 	for _, f := range p {
 		allowed = append(allowed, f.TextName())
@@ -92,43 +92,44 @@ func (p parameters) complaint(query url.Values) string {
 	return plaintext.Visible("unknown query parameter " + strings.Join(unknown, ", ") + ": " + rule)
 }
 
-// checkQuery reports whether the request may go on. If not, it has answered.
+// checkQuery reports whether the request may proceed. If not, it has written the response.
 func (a *API) checkQuery(w http.ResponseWriter, r *http.Request, path string, allowed parameters) bool {
 	query, err := url.ParseQuery(r.URL.RawQuery)
 	maps.Copy(query, r.PostForm) // of a posted form that stands for a GET request
-	complaint := allowed.complaint(query)
-	if complaint == "" && err != nil {
-		complaint = fmt.Sprintf("malformed query: %+q", err.Error())
+	warning := allowed.describeUnknown(query)
+	if warning == "" && err != nil {
+		warning = fmt.Sprintf("malformed query: %+q", err.Error())
 	}
 	switch {
-	case complaint == "":
-	case lenient(path):
-		w.Header().Set(WarningHeader, complaint)
-		a.logOnce(r, path, complaint)
+	case warning == "":
+	case ignoresUnknownParameters(path):
+		w.Header().Set(WarningHeader, warning)
+		a.logWarningOnce(r, path, warning)
 	default:
-		ProblemOf(status.New(codes.InvalidArgument, complaint)).Because("unknown-parameter").Write(w)
+		ProblemOf(status.New(codes.InvalidArgument, warning)).WithReason("unknown-parameter").Write(w)
 		return false
 	}
 	return true
 }
 
-// sender is a person who has sent an unknown parameter to a path.
-type sender struct{ person, path string }
+// warningKey is a user who has sent an unknown parameter to a path.
+type warningKey struct{ user, path string }
 
-// logOnce logs the first warning of each sender, so that a script that polls does not fill the log.
-func (a *API) logOnce(r *http.Request, path, complaint string) {
+// logWarningOnce logs once for each user and path, so that a script that polls does not fill the
+// log.
+func (a *API) logWarningOnce(r *http.Request, path, warning string) {
 	p, err := access.PersonOf(r.Context())
 	if err != nil {
 		return
 	}
-	if _, seen := a.warned.LoadOrStore(sender{p.Principal(), path}, true); !seen {
-		a.log.Warn("a query parameter was ignored", zap.String("actor", p.Principal()), zap.String("path", path), zap.String("warning", complaint))
+	if _, seen := a.warned.LoadOrStore(warningKey{p.Principal(), path}, true); !seen {
+		a.log.Warn("a query parameter was ignored", zap.String("actor", p.Principal()), zap.String("path", path), zap.String("warning", warning))
 	}
 }
 
-// checkBody refuses a body that contradicts the path: the gateway would follow the path without a
-// word. It reports whether the request may go on.
-func checkBody(w http.ResponseWriter, r *http.Request, variables map[string]string) bool {
+// checkBodyMatchesPath reports whether the request may proceed. The gateway would silently prefer
+// the path to a body that contradicts it.
+func checkBodyMatchesPath(w http.ResponseWriter, r *http.Request, variables map[string]string) bool {
 	if len(variables) == 0 || r.Method != http.MethodPost {
 		return true
 	}

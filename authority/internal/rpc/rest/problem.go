@@ -37,7 +37,7 @@ func ProblemOf(st *status.Status) Problem {
 		Reason: strings.ReplaceAll(strings.ToLower(code.Code(st.Code()).String()), "_", "-"),
 	}
 	for _, detail := range st.Proto().GetDetails() {
-		if text, err := format().Marshal(detail); err == nil { // it was encoded from a type of this program
+		if text, err := marshalOptions().Marshal(detail); err == nil { // it was encoded from a type of this program
 			p.details = append(p.details, text)
 		}
 	}
@@ -58,8 +58,8 @@ func KeyProblem(status int, reason, message string) Problem {
 	return Problem{Status: status, Reason: reason, Message: message, code: reason}
 }
 
-// Because returns the problem with another reason.
-func (p Problem) Because(reason string) Problem {
+// WithReason returns the problem with another reason.
+func (p Problem) WithReason(reason string) Problem {
 	p.Reason = reason
 	return p
 }
@@ -76,7 +76,7 @@ type problemJSON struct {
 	Details []json.RawMessage `json:"details"`
 }
 
-// Write answers a request.
+// Write sends the problem as the response.
 func (p Problem) Write(w http.ResponseWriter) {
 	message := plaintext.Visible(p.Message)
 	text, err := json.Marshal(problemJSON{

@@ -15,18 +15,18 @@ import (
 	"github.com/forgeyard/concurrency/shared/door"
 )
 
-// checkValues rewrites the parameters that people have typed for the gateway. It refuses one that the
+// checkValues rewrites the parameters that users have typed for the gateway. It refuses one that the
 // gateway could not parse, and says what is allowed: the gateway itself would pass on the error of a
 // Go function. It reports whether the request may go on.
 func checkValues(w http.ResponseWriter, r *http.Request, fields parameters) bool {
 	query, changed := r.URL.Query(), false
 	for name, values := range query {
-		f := fields.named(name)
-		if f == nil || formOf(f) == "" {
+		f := fields.findField(name)
+		if f == nil || describeValueFormat(f) == "" {
 			continue
 		}
 		for i, value := range values {
-			read, err := readValue(f, value)
+			read, err := normalizeValue(f, value)
 			if err != nil {
 				wrong := &input.Error{Field: name, Value: input.Clip(value), Problem: err.Error()}
 				ProblemOf(status.New(codes.InvalidArgument, wrong.Error())).Write(w)
@@ -42,8 +42,8 @@ func checkValues(w http.ResponseWriter, r *http.Request, fields parameters) bool
 	return true
 }
 
-// readValue returns a value in a form that the gateway parses.
-func readValue(f protoreflect.FieldDescriptor, value string) (string, error) {
+// normalizeValue returns a value in a form that the gateway parses.
+func normalizeValue(f protoreflect.FieldDescriptor, value string) (string, error) {
 	parses := func(text string) bool {
 		return runtime.PopulateFieldFromPath(dynamicpb.NewMessage(f.ContainingMessage()), f.TextName(), text) == nil
 	}
@@ -52,13 +52,13 @@ func readValue(f protoreflect.FieldDescriptor, value string) (string, error) {
 	}
 	read, err := door.AsTyped(f, value, clock.System().Now())
 	if err == nil && !parses(read) {
-		err = errors.New("must be " + formOf(f))
+		err = errors.New("must be " + describeValueFormat(f))
 	}
 	return read, err
 }
 
-// formOf says how a value of the field is written. It is empty for a text.
-func formOf(f protoreflect.FieldDescriptor) string {
+// describeValueFormat says how a value of the field is written. It is empty for a text.
+func describeValueFormat(f protoreflect.FieldDescriptor) string {
 	switch kind := f.Kind(); {
 	case kind == protoreflect.BoolKind:
 		return "true or false"
