@@ -5,10 +5,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 )
 
 // lineColumns bounds the time: a row that was changed to 'infinity' must still be readable.
@@ -16,14 +14,6 @@ const lineColumns = `seq, LEAST(GREATEST(at, '0001-01-02'), '9999-12-30') AS bou
 
 // byPerson is the predicate of the index audit_people.
 const byPerson = `(starts_with(actor, '` + store.PersonPrefix + `') OR action = '` + store.FreezeOverridden + `')`
-
-func scanLine(r pgx.CollectableRow) (store.AuditLine, error) {
-	var l store.AuditLine
-	var e int64
-	err := r.Scan(&l.Seq, &l.At, &l.Actor, &l.Action, &l.Scope, &l.Lease, &l.Node, &e, &l.Reason)
-	l.At, l.Epoch = l.At.UTC(), epoch.Epoch(e)
-	return l, err
-}
 
 // auditSearch is the condition of a query, with its arguments.
 type auditSearch struct {
@@ -99,8 +89,7 @@ func (s *Store) FindAudit(ctx context.Context, f store.AuditFilter, after *store
 	default:
 		q.and(fmt.Sprintf(`at <= %[1]s AND (at < %[1]s OR seq < %s)`, q.arg(after.At), q.arg(after.Seq)))
 	}
-	rows, err := s.pool.Query(ctx, fmt.Sprintf(`SELECT %s FROM audit WHERE %s ORDER BY %s LIMIT %d`, lineColumns, q.where, order, limit), q.args...)
-	return collect(rows, err, scanLine)
+	return queryRows(ctx, s.pool, sqlread.ScanAuditLine, fmt.Sprintf(`SELECT %s FROM audit WHERE %s ORDER BY %s LIMIT %d`, lineColumns, q.where, order, limit), q.args...)
 }
 
 // CountAudit implements store.Store.

@@ -5,9 +5,8 @@ import (
 	"math"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 )
 
 // How SettledAudit waits for the transactions that write lines.
@@ -23,17 +22,9 @@ const (
 const auditWriters = `SELECT virtualtransaction FROM pg_locks WHERE locktype = 'relation' AND mode = 'RowExclusiveLock' AND granted
 	AND relation = 'audit'::regclass AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`
 
-const linkColumns = `number, through, newest, body, hash`
-
-func scanLink(r pgx.CollectableRow) (l store.AuditLink, err error) {
-	err = r.Scan(&l.Number, &l.Through, &l.Newest, &l.Body, &l.Hash)
-	return l, err
-}
-
 // AuditLines implements store.Store.
 func (s *Store) AuditLines(ctx context.Context, after, through int64, limit int) ([]store.AuditLine, error) {
-	rows, err := s.pool.Query(ctx, `SELECT `+lineColumns+` FROM audit WHERE seq > $1 AND seq <= $2 ORDER BY seq LIMIT $3`, after, through, limit)
-	return collect(rows, err, scanLine)
+	return queryRows(ctx, s.pool, sqlread.ScanAuditLine, `SELECT `+lineColumns+` FROM audit WHERE seq > $1 AND seq <= $2 ORDER BY seq LIMIT $3`, after, through, limit)
 }
 
 // SettledAudit implements store.Store. Transactions commit their numbers out of order, and one
@@ -56,38 +47,30 @@ func (s *Store) SettledAudit(ctx context.Context, after int64, limit int) ([]sto
 // awaitAuditWriters waits a short time for the transactions that write lines now, and reports
 // whether all of them have ended.
 func (s *Store) awaitAuditWriters(ctx context.Context) (bool, error) {
-	rows, err := s.pool.Query(ctx, auditWriters)
-	writers, err := collect(rows, err, pgx.RowTo[string])
+	writers, err := queryRows(ctx, s.pool, sqlread.ScanValue[string], auditWriters)
 	for looks := 0; err == nil && len(writers) > 0 && looks < writersLooks; looks++ {
 		if _, err := s.pool.Exec(ctx, writersPause); err != nil {
 			return false, translate(err)
 		}
-		rows, err = s.pool.Query(ctx, auditWriters+` AND virtualtransaction = ANY($1::text[])`, writers)
-		writers, err = collect(rows, err, pgx.RowTo[string])
+		writers, err = queryRows(ctx, s.pool, sqlread.ScanValue[string], auditWriters+` AND virtualtransaction = ANY($1::text[])`, writers)
 	}
 	return err == nil && len(writers) == 0, err
 }
 
 // AuditHead implements store.Store.
 func (s *Store) AuditHead(ctx context.Context) (store.AuditLink, error) {
-	rows, err := s.pool.Query(ctx, `SELECT `+linkColumns+` FROM audit_link ORDER BY number DESC LIMIT 1`)
-	links, err := collect(rows, err, scanLink)
-	if err != nil || len(links) == 0 {
-		return store.AuditLink{}, err
-	}
-	return links[0], nil
+	return sqlread.FirstOrZero(queryRows(ctx, s.pool, sqlread.ScanLink, `SELECT `+sqlread.LinkColumns+` FROM audit_link ORDER BY number DESC LIMIT 1`))
 }
 
 // AuditLinks implements store.Store.
 func (s *Store) AuditLinks(ctx context.Context, after int64, limit int) ([]store.AuditLink, error) {
-	rows, err := s.pool.Query(ctx, `SELECT `+linkColumns+` FROM audit_link WHERE number > $1 ORDER BY number LIMIT $2`, after, limit)
-	return collect(rows, err, scanLink)
+	return queryRows(ctx, s.pool, sqlread.ScanLink, `SELECT `+sqlread.LinkColumns+` FROM audit_link WHERE number > $1 ORDER BY number LIMIT $2`, after, limit)
 }
 
 // AppendAuditLink implements store.Store. It is one statement, so a replica that stands still
 // holds no lock. Of two replicas with the same number, the primary key admits one.
 func (s *Store) AppendAuditLink(ctx context.Context, l store.AuditLink, previous []byte) (bool, error) {
-	tag, err := s.pool.Exec(ctx, `INSERT INTO audit_link (`+linkColumns+`) SELECT $1::bigint, $2::bigint, $3, $4, $5
+	tag, err := s.pool.Exec(ctx, `INSERT INTO audit_link (`+sqlread.LinkColumns+`) SELECT $1::bigint, $2::bigint, $3, $4, $5
 		WHERE coalesce((SELECT number = $1::bigint - 1 AND hash = $6 FROM audit_link ORDER BY number DESC LIMIT 1), length($6) = 0)
 		AND (EXISTS (SELECT 1 FROM audit WHERE seq = $2) OR $2 = (SELECT through FROM audit_link WHERE number = $1::bigint - 1))
 		ON CONFLICT DO NOTHING`, l.Number, l.Through, l.Newest, l.Body, l.Hash, append([]byte{}, previous...))

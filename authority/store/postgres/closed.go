@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 	"github.com/forgeyard/concurrency/authority/store/listsql"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -16,5 +17,5 @@ func (s *Store) Closed(ctx context.Context, limit int) ([]lease.Record, error) {
 
 // ClosedAfter implements store.Store.
 func (s *Store) ClosedAfter(ctx context.Context, of store.Selection, after scope.ID, limit int) ([]lease.Record, error) {
-	return listsql.Read(dialect().ClosedAfter(recordColumns, of, after, limit), runner(ctx, s.pool, scanRecord))
+	return listsql.Read(dialect().ClosedAfter(sqlread.RecordColumns, of, after, limit), runner(ctx, s.pool, sqlread.ScanRecord))
 }

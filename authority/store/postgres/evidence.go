@@ -7,40 +7,11 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 	"github.com/forgeyard/concurrency/shared/effect"
-	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
-
-const effectColumns = `e.id, e.lease, e.scope, e.node, e.epoch, e.provider, e.operation, e.safety, e.key, e.digest, e.state, e.reason,
-	e.status, e.started_at, e.settled_at, e.reported_at, e.outcome, e.seen, e.observed_by, e.observed_at`
-
-func scanEvidence(r pgx.CollectableRow) (lease.Evidence, error) {
-	var (
-		e                          lease.Evidence
-		o                          lease.Observation
-		name                       string
-		number                     int64
-		digest                     []byte
-		started, settled, observed *time.Time
-	)
-	err := r.Scan(&e.Effect.ID, &e.Effect.Lease, &name, &e.Node, &number, &e.Effect.Provider, &e.Effect.Operation, &e.Effect.Safety,
-		&e.Effect.Key, &digest, &e.Effect.State, &e.Effect.Reason, &e.Effect.Status, &started, &settled, &e.ReportedAt,
-		&o.Outcome, &o.Seen, &o.By, &observed)
-	if err != nil {
-		return lease.Evidence{}, err
-	}
-	copy(e.Effect.Digest[:], digest)
-	e.Effect.Epoch, e.Effect.StartedAt, e.Effect.SettledAt = epoch.Epoch(number), orZero(started), orZero(settled)
-	e.ReportedAt = e.ReportedAt.UTC()
-	if observed != nil {
-		o.At = observed.UTC()
-		e.Observation = &o
-	}
-	e.Effect.Scope, err = scope.Parse(name)
-	return e, err
-}
 
 // upsertEffects writes reported effects beside the lease row that they belong
 // to, which alone says what scope and node they are of. A row whose state is
@@ -142,7 +113,7 @@ func (s *Store) Confirm(ctx context.Context, c store.Confirmation) (bool, error)
 
 // effectsOfScope reads the open and unknown effects through their leases, which are few. Of
 // the others it reads the newest, and not all that the scope ever had.
-const effectsOfScope = `SELECT ` + effectColumns + ` FROM (
+const effectsOfScope = `SELECT ` + sqlread.EffectColumns + ` FROM (
 		SELECT * FROM effect WHERE certainty < 2 AND lease IN (SELECT id FROM lease WHERE scope_id = $1 AND unsettled
 			UNION ALL SELECT id FROM lease WHERE scope_id = $1 AND state <> 'ended')
 		UNION ALL (SELECT * FROM effect WHERE scope = $2 AND certainty >= 2 ORDER BY id DESC LIMIT $3)) e
@@ -151,36 +122,34 @@ const effectsOfScope = `SELECT ` + effectColumns + ` FROM (
 // Effects implements store.Store.
 func (s *Store) Effects(ctx context.Context, sc scope.Scope, limit int) ([]lease.Evidence, error) {
 	id := sc.ID()
-	rows, err := s.pool.Query(ctx, effectsOfScope, id[:], sc.String(), limit)
-	return collect(rows, err, scanEvidence)
+	return queryRows(ctx, s.pool, sqlread.ScanEvidence, effectsOfScope, id[:], sc.String(), limit)
 }
 
 // Unsettled implements store.Store.
 func (s *Store) Unsettled(ctx context.Context, sc scope.Scope, limit int) ([]lease.Lease, error) {
-	query, args := `SELECT `+leaseColumns+` FROM lease l WHERE l.unsettled ORDER BY l.id LIMIT $1`, []any{limit}
+	query, args := `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.unsettled ORDER BY l.id LIMIT $1`, []any{limit}
 	if !sc.IsZero() {
 		id := sc.ID()
-		query, args = `SELECT `+leaseColumns+` FROM lease l WHERE l.scope_id = $2 AND l.unsettled ORDER BY l.id LIMIT $1`, []any{limit, id[:]}
+		query, args = `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.scope_id = $2 AND l.unsettled ORDER BY l.id LIMIT $1`, []any{limit, id[:]}
 	}
-	rows, err := s.pool.Query(ctx, query, args...)
-	return collect(rows, err, scanLease)
+	return queryRows(ctx, s.pool, sqlread.ScanLease, query, args...)
 }
 
 // queueLeftBehind asks for what ended leases of the scopes left behind.
 func queueLeftBehind(p *pgx.Batch, ids [][]byte) {
-	p.Queue(`SELECT `+leaseColumns+` FROM lease l WHERE l.scope_id = ANY($1::bytea[]) AND l.unsettled ORDER BY l.epoch`, ids)
-	p.Queue(`SELECT `+effectColumns+` FROM effect e WHERE e.certainty < 2
+	p.Queue(`SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.scope_id = ANY($1::bytea[]) AND l.unsettled ORDER BY l.epoch`, ids)
+	p.Queue(`SELECT `+sqlread.EffectColumns+` FROM effect e WHERE e.certainty < 2
 		AND e.lease IN (SELECT l.id FROM lease l WHERE l.scope_id = ANY($1::bytea[]) AND l.unsettled) ORDER BY e.id`, ids)
 }
 
 func readLeftBehind(r pgx.BatchResults, l *store.Loaded) error {
 	rows, err := r.Query()
-	leases, err := collect(rows, err, scanLease)
+	leases, err := collect(rows, err, sqlread.ScanLease)
 	if err != nil {
 		return err
 	}
 	rows, err = r.Query()
-	evidence, err := collect(rows, err, scanEvidence)
+	evidence, err := collect(rows, err, sqlread.ScanEvidence)
 	if err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 )
 
 // forgetTimeout bounds a cut: it reads every scope that was ever granted and
@@ -19,9 +20,9 @@ const forgetTimeout = time.Minute
 func (s *Store) queueForget(ctx context.Context, conn *pgxpool.Conn, writes *pgx.Batch, st store.Standing, inc store.Incarnation, why string) error {
 	p := &pgx.Batch{}
 	p.Queue(`SELECT set_config('idle_in_transaction_session_timeout', '60s', true)`)
-	p.Queue(`SELECT ` + recordColumns + `, revision FROM scope WHERE epoch > 0`)
-	p.Queue(`SELECT ` + leaseColumns + ` FROM lease l WHERE l.state <> 'ended' ORDER BY l.epoch`)
-	p.Queue(`SELECT ` + sessionColumns + ` FROM session s
+	p.Queue(`SELECT ` + sqlread.RecordColumns + `, revision FROM scope WHERE epoch > 0`)
+	p.Queue(`SELECT ` + sqlread.LeaseColumns + ` FROM lease l WHERE l.state <> 'ended' ORDER BY l.epoch`)
+	p.Queue(`SELECT ` + sqlread.SessionColumns + ` FROM session s
 		WHERE s.id IN (SELECT l.session FROM lease l WHERE l.state <> 'ended') ORDER BY s.id FOR UPDATE OF s`)
 	results := conn.SendBatch(ctx, p)
 	l, err := readForget(results)

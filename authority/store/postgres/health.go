@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
@@ -14,23 +15,21 @@ import (
 func (s *Store) Survey(ctx context.Context, limit int) (store.Survey, error) {
 	var v store.Survey
 	err := s.inSnapshot(ctx, func(tx pgx.Tx) error {
-		var cut *time.Time
-		err := tx.QueryRow(ctx, `SELECT generation, nullif(cut_at, 'epoch'), clock_timestamp() FROM authority`).Scan(&v.Generation, &cut, &v.Now)
-		v.CutAt, v.Now = orZero(cut), v.Now.UTC()
+		err := decoder{tx.QueryRow(ctx, `SELECT generation, nullif(cut_at, 'epoch'), clock_timestamp() FROM authority`)}.Decode(&v.Generation, &v.CutAt, &v.Now)
 		r := &reader{ctx: ctx, tx: tx, err: translate(err)}
-		readInto(r, &v.Leases, scanLease, `SELECT `+leaseColumns+` FROM lease l WHERE l.state <> 'ended' LIMIT $1`, limit)
-		readInto(r, &v.Unsettled, scanLease, `SELECT `+leaseColumns+` FROM lease l WHERE l.unsettled LIMIT $1`, limit)
+		readInto(r, &v.Leases, sqlread.ScanLease, `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.state <> 'ended' LIMIT $1`, limit)
+		readInto(r, &v.Unsettled, sqlread.ScanLease, `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.unsettled LIMIT $1`, limit)
 		// The inner LIMIT keeps the planner from joining the whole table of effects.
-		readInto(r, &v.Calls, scanEvidence, `SELECT `+effectColumns+` FROM lease l,
+		readInto(r, &v.Calls, sqlread.ScanEvidence, `SELECT `+sqlread.EffectColumns+` FROM lease l,
 			LATERAL (SELECT * FROM effect WHERE lease = l.id AND certainty < 2 LIMIT $1) e WHERE l.unsettled LIMIT $1`, limit)
-		readInto(r, &v.Waiters, scanWaiter, `SELECT w.body FROM waiter w WHERE w.state = 'waiting' ORDER BY w.order_at, w.id LIMIT $1`, limit)
-		readInto(r, &v.Promises, scanPromise, `SELECT `+promiseColumns+` FROM reservation r WHERE r.state IN ('pending', 'active') LIMIT $1`, limit)
-		readInto(r, &v.Sessions, scanSession, `SELECT `+sessionColumns+` FROM session s WHERE s.ended = '' LIMIT $1`, limit)
-		readInto(r, &v.Sessions, scanSession, `SELECT `+sessionColumns+` FROM session s WHERE s.id = ANY($1::text[])`, v.MissingSessions())
-		readInto(r, &v.Nodes, scanNode, `SELECT `+nodeColumns+` FROM node n WHERE n.name = ANY($1::text[])`, v.NodeKeys())
-		readInto(r, &v.Scopes, scanRecord, `SELECT `+recordColumns+` FROM scope WHERE state <> 'open' LIMIT $1`, limit)
+		readInto(r, &v.Waiters, sqlread.ScanWaiter, `SELECT w.body FROM waiter w WHERE w.state = 'waiting' ORDER BY w.order_at, w.id LIMIT $1`, limit)
+		readInto(r, &v.Promises, sqlread.ScanReservation, `SELECT `+sqlread.ReservationColumns+` FROM reservation r WHERE r.state IN ('pending', 'active') LIMIT $1`, limit)
+		readInto(r, &v.Sessions, sqlread.ScanSession, `SELECT `+sqlread.SessionColumns+` FROM session s WHERE s.ended = '' LIMIT $1`, limit)
+		readInto(r, &v.Sessions, sqlread.ScanSession, `SELECT `+sqlread.SessionColumns+` FROM session s WHERE s.id = ANY($1::text[])`, v.MissingSessions())
+		readInto(r, &v.Nodes, sqlread.ScanNode, `SELECT `+sqlread.NodeColumns+` FROM node n WHERE n.name = ANY($1::text[])`, v.NodeKeys())
+		readInto(r, &v.Scopes, sqlread.ScanRecord, `SELECT `+sqlread.RecordColumns+` FROM scope WHERE state <> 'open' LIMIT $1`, limit)
 		ids := column(v.MissingScopes(), func(sc scope.Scope) []byte { id := sc.ID(); return id[:] })
-		readInto(r, &v.Scopes, scanRecord, `SELECT `+recordColumns+` FROM scope WHERE id = ANY($1::bytea[])`, ids)
+		readInto(r, &v.Scopes, sqlread.ScanRecord, `SELECT `+sqlread.RecordColumns+` FROM scope WHERE id = ANY($1::bytea[])`, ids)
 		return r.err
 	})
 	return v, err
@@ -44,26 +43,18 @@ type reader struct {
 }
 
 // readInto appends the rows of a query to a list.
-func readInto[T any](r *reader, list *[]T, scan pgx.RowToFunc[T], query string, args ...any) {
+func readInto[T any](r *reader, list *[]T, scan sqlread.ScanFunc[T], query string, args ...any) {
 	if r.err != nil {
 		return
 	}
-	rows, err := r.tx.Query(r.ctx, query, args...)
-	found, err := collect(rows, err, scan)
+	found, err := queryRows(r.ctx, r.tx, scan, query, args...)
 	*list, r.err = append(*list, found...), err
 }
 
 // Epochs implements store.Health.
 func (s *Store) Epochs(ctx context.Context, after scope.ID, limit int) ([]store.Epochs, error) {
-	rows, err := s.pool.Query(ctx, `SELECT c.name, c.epoch, coalesce((SELECT l.epoch FROM lease l WHERE l.scope_id = c.id ORDER BY l.epoch DESC LIMIT 1), 0)
+	return queryRows(ctx, s.pool, sqlread.ScanEpochs, `SELECT c.name, c.epoch, coalesce((SELECT l.epoch FROM lease l WHERE l.scope_id = c.id ORDER BY l.epoch DESC LIMIT 1), 0)
 		FROM scope c WHERE c.id > $1 ORDER BY c.id LIMIT $2`, after[:], limit)
-	return collect(rows, err, func(r pgx.CollectableRow) (e store.Epochs, err error) {
-		var name string
-		if err = r.Scan(&name, &e.Stored, &e.Issued); err == nil {
-			e.Scope, err = scope.Parse(name)
-		}
-		return e, err
-	})
 }
 
 // Replicas implements store.Health.
@@ -73,13 +64,8 @@ func (s *Store) Replicas(ctx context.Context, live time.Duration) (store.Replica
 	if out.KnownSchema, err = newestSchema(); err != nil {
 		return out, err
 	}
-	rows, err := s.pool.Query(ctx, `SELECT i.id, i.renewed_at, coalesce(n.note, '') FROM incarnation i LEFT JOIN replica_note n ON n.incarnation = i.id
+	out.Live, err = queryRows(ctx, s.pool, sqlread.ScanReplica, `SELECT i.id, i.renewed_at, coalesce(n.note, '') FROM incarnation i LEFT JOIN replica_note n ON n.incarnation = i.id
 		WHERE i.renewed_at BETWEEN clock_timestamp() - $1::interval AND clock_timestamp() + $1::interval ORDER BY i.id`, live)
-	out.Live, err = collect(rows, err, func(r pgx.CollectableRow) (v store.Replica, err error) {
-		err = r.Scan(&v.ID, &v.RenewedAt, &v.Note)
-		v.RenewedAt = v.RenewedAt.UTC()
-		return v, err
-	})
 	if err != nil {
 		return out, err
 	}
@@ -127,6 +113,9 @@ func (s *Store) Database(ctx context.Context) (store.Database, error) {
 	rows, err := s.pool.Query(ctx, `SELECT pid, coalesce(backend_xid, backend_xmin)::text, coalesce(clock_timestamp() - xact_start, interval '0')
 		FROM pg_stat_activity WHERE datname = current_database() AND usesysid IS NOT NULL AND pid <> pg_backend_pid()
 		 AND coalesce(backend_xid, backend_xmin) IS NOT NULL ORDER BY pid`)
-	d.Transactions, err = collect(rows, err, pgx.RowToStructByPos[store.Transaction])
+	d.Transactions, err = collect(rows, err, func(r sqlread.Row) (t store.Transaction, err error) {
+		err = r.Decode(&t.Process, &t.Horizon, &t.Age)
+		return t, err
+	})
 	return d, err
 }

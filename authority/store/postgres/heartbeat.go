@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
@@ -115,7 +116,7 @@ func (s *Store) renew(ctx context.Context, conn *pgx.Conn, beats []lease.Beat, w
 		column(beats, func(b lease.Beat) string { return b.Nonce }),
 		column(beats, func(b lease.Beat) int32 { return int32(b.Applied.Generation) }),
 		column(beats, func(b lease.Beat) int64 { return int64(b.Applied.Version) }))
-	p.Queue(`SELECT `+sessionColumns+` FROM session s WHERE s.id = ANY($1::text[])`, ids)
+	p.Queue(`SELECT `+sqlread.SessionColumns+` FROM session s WHERE s.id = ANY($1::text[])`, ids)
 	mine := s.own.row()
 	p.Queue(checkingQuery, mine.replica, mine.commits)
 	if err := cmp.Or(replan(ctx, conn), prepareAll(ctx, conn, p)); err != nil {
@@ -142,16 +143,16 @@ func (s *Store) readBeats(r pgx.BatchResults, beats []lease.Beat) (store.Beats, 
 		return out, translate(err)
 	}
 	rows, err := r.Query()
-	done, err := collect(rows, err, func(row pgx.CollectableRow) (renewed, error) {
+	done, err := collect(rows, err, func(row sqlread.Row) (renewed, error) {
 		var v renewed
-		err := row.Scan(&v.id, &v.version, &v.ttl)
+		err := row.Decode(&v.id, &v.version, &v.ttl)
 		return v, err
 	})
 	if err != nil {
 		return out, err
 	}
 	rows, err = r.Query()
-	sessions, err := collect(rows, err, scanSession)
+	sessions, err := collect(rows, err, sqlread.ScanSession)
 	if err != nil {
 		return out, err
 	}

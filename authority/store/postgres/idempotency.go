@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 )
 
@@ -62,9 +63,9 @@ func distinctNames(names []idempotency.Name) int {
 }
 
 // scanKey returns the zero record for a name that nobody has used.
-func scanKey(row pgx.CollectableRow) (idempotency.Record, error) {
+func scanKey(row sqlread.Row) (idempotency.Record, error) {
 	var state, body string
-	if err := row.Scan(&state, &body); err != nil || state == "new" {
+	if err := row.Decode(&state, &body); err != nil || state == "new" {
 		return idempotency.Record{}, err
 	}
 	return store.DecodeKey(body)

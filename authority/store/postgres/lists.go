@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 	"github.com/forgeyard/concurrency/authority/store/listsql"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -34,15 +35,14 @@ type querier interface {
 }
 
 // runner returns a function that runs a query and scans its rows.
-func runner[T any](ctx context.Context, db querier, scan pgx.RowToFunc[T]) func(listsql.Query) ([]T, error) {
+func runner[T any](ctx context.Context, db querier, scan sqlread.ScanFunc[T]) func(listsql.Query) ([]T, error) {
 	return func(q listsql.Query) ([]T, error) {
-		rows, err := db.Query(ctx, q.Text, q.Args...)
-		return collect(rows, err, scan)
+		return queryRows(ctx, db, scan, q.Text, q.Args...)
 	}
 }
 
 // list reads all parts of a list in one snapshot.
-func list[T any](ctx context.Context, s *Store, l listsql.List, scan pgx.RowToFunc[T]) (out []T, err error) {
+func list[T any](ctx context.Context, s *Store, l listsql.List, scan sqlread.ScanFunc[T]) (out []T, err error) {
 	if len(l.Parts()) < 2 {
 		return listsql.Read(l, runner(ctx, s.pool, scan))
 	}
@@ -60,7 +60,7 @@ func (s *Store) count(ctx context.Context, q listsql.Query) (n int, err error) {
 
 // Leases implements store.Store.
 func (s *Store) Leases(ctx context.Context, f store.LeaseFilter) ([]lease.Lease, error) {
-	return list(ctx, s, dialect().Leases(leaseColumns, f), scanLease)
+	return list(ctx, s, dialect().Leases(sqlread.LeaseColumns, f), sqlread.ScanLease)
 }
 
 // CountLeases implements store.Store.
@@ -70,7 +70,7 @@ func (s *Store) CountLeases(ctx context.Context, f store.LeaseFilter) (int, erro
 
 // Waiters implements store.Store.
 func (s *Store) Waiters(ctx context.Context, f store.WaiterFilter) ([]waitqueue.Waiter, error) {
-	return list(ctx, s, dialect().Waiters(f), scanWaiter)
+	return list(ctx, s, dialect().Waiters(f), sqlread.ScanWaiter)
 }
 
 // CountWaiters implements store.Store.
@@ -80,16 +80,16 @@ func (s *Store) CountWaiters(ctx context.Context, f store.WaiterFilter) (int, er
 
 // Promises implements store.Store.
 func (s *Store) Promises(ctx context.Context, f store.PromiseFilter) ([]reservation.Reservation, error) {
-	queries, err := dialect().Promises(f, runner(ctx, s.pool, pgx.RowTo[string]))
+	queries, err := dialect().Promises(f, runner(ctx, s.pool, sqlread.ScanValue[string]))
 	if err != nil {
 		return nil, err
 	}
-	return list(ctx, s, queries.List(promiseColumns), scanPromise)
+	return list(ctx, s, queries.List(sqlread.ReservationColumns), sqlread.ScanReservation)
 }
 
 // CountPromises implements store.Store.
 func (s *Store) CountPromises(ctx context.Context, f store.PromiseFilter) (int, error) {
-	queries, err := dialect().Promises(f, runner(ctx, s.pool, pgx.RowTo[string]))
+	queries, err := dialect().Promises(f, runner(ctx, s.pool, sqlread.ScanValue[string]))
 	if err != nil {
 		return 0, err
 	}
@@ -113,26 +113,10 @@ func (s *Store) CountClosed(ctx context.Context, of store.Selection) (int, error
 
 // HeldBySession implements store.Store.
 func (s *Store) HeldBySession(ctx context.Context, of store.Selection) (map[string]int, error) {
-	held := map[string]int{}
-	_, err := runner(ctx, s.pool, func(r pgx.CollectableRow) (n int, err error) {
-		var session string
-		err = r.Scan(&session, &n)
-		held[session] = n
-		return n, err
-	})(dialect().HeldBySession(of))
-	return held, err
+	return sqlread.IndexCounts(runner(ctx, s.pool, sqlread.ScanHeldCount)(dialect().HeldBySession(of)))
 }
 
 // Positions implements store.Store.
 func (s *Store) Positions(ctx context.Context, requests []string) (map[store.InQueue]int, error) {
-	positions := map[store.InQueue]int{}
-	_, err := runner(ctx, s.pool, func(r pgx.CollectableRow) (n int, err error) {
-		var in store.InQueue
-		var id []byte
-		err = r.Scan(&in.Request, &id, &n)
-		copy(in.Scope[:], id)
-		positions[in] = n
-		return n, err
-	})(dialect().Positions(requests))
-	return positions, err
+	return sqlread.IndexCounts(runner(ctx, s.pool, sqlread.ScanPosition)(dialect().Positions(requests)))
 }

@@ -3,9 +3,8 @@ package postgres
 import (
 	"context"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 )
 
 // healthRow is the health of the node under a key.
@@ -31,8 +30,8 @@ func (s *Store) ReportHealth(ctx context.Context, reports []store.HealthReport) 
 		keys, of[key] = append(keys, r.Node, key), r
 	}
 	rows, err := s.pool.Query(ctx, `SELECT name, tenants, health FROM node WHERE name = ANY($1::text[])`, keys)
-	found, err := collect(rows, err, func(r pgx.CollectableRow) (h healthRow, err error) {
-		err = r.Scan(&h.key, &h.tenants, &h.health)
+	found, err := collect(rows, err, func(r sqlread.Row) (h healthRow, err error) {
+		err = r.Decode(&h.key, &h.tenants, &h.health)
 		return h, err
 	})
 	if err != nil {

@@ -5,33 +5,10 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
-
-const nodeColumns = `n.name, n.tenants, n.state, n.reason, n.changed_by, n.changed_at, n.admit_from, n.issuer, n.issued_at, n.expires_at, n.seen_at, n.via, n.software, n.reported_at, n.health, n.one_job`
-
-func scanNode(r pgx.CollectableRow) (store.Node, error) {
-	var n store.Node
-	var health string
-	var changed, from, issued, expires, seen, reported *time.Time
-	err := r.Scan(&n.Name, &n.Tenants, &n.State, &n.Reason, &n.ChangedBy, &changed, &from, &n.Certificate.Issuer, &issued, &expires, &seen, &n.Via, &n.Software, &reported, &health, &n.OneJob)
-	n.Name, n.Health = store.NodeNamed(n.Name), store.DecodeHealth(health)
-	n.ChangedAt, n.AdmitFrom, n.SeenAt, n.ReportedAt = orZero(changed), orZero(from), orZero(seen), orZero(reported)
-	n.Certificate.IssuedAt, n.Certificate.ExpiresAt = orZero(issued), orZero(expires)
-	return n, err
-}
-
-// one returns the only row, or a zero value when there is none.
-func one[T any](rows []T, err error) (T, error) {
-	var zero T
-	if err != nil || len(rows) == 0 {
-		return zero, err
-	}
-	return rows[0], nil
-}
 
 // seeNode finds the row of the node, or a decision about any node that comes with that name. Without
 // either it makes one, with the name alone as its key if that is free.
@@ -47,7 +24,7 @@ const seeNode = `INSERT INTO node AS n (name, tenants, state, reason, changed_by
 	state = CASE WHEN $6 AND n.state = 'removed' THEN 'admitted' ELSE n.state END,
 	admit_from = CASE WHEN $6 AND n.state = 'removed' THEN excluded.issued_at ELSE n.admit_from END
 	WHERE n.tenants = '{}' OR n.tenants @> excluded.tenants AND n.tenants <@ excluded.tenants
-	RETURNING ` + nodeColumns
+	RETURNING ` + sqlread.NodeColumns
 
 // SeeNode implements store.Fleet. The row lock of the upsert orders it with a
 // decision about the node.
@@ -57,7 +34,7 @@ func (s *Store) SeeNode(ctx context.Context, v store.Visit) (store.Node, error) 
 	for range attempts {
 		rows, err := s.pool.Query(ctx, seeNode, v.Node, store.Ordered(v.Tenants), c.Issuer, orNull(c.IssuedAt), orNull(c.ExpiresAt), v.Enrolled, v.Via, v.Software,
 			store.NodeKey(v.Node, v.Tenants), v.OneJob)
-		if n, err := one(collect(rows, err, scanNode)); err != nil || n.Name != "" {
+		if n, err := sqlread.FirstOrZero(collect(rows, err, sqlread.ScanNode)); err != nil || n.Name != "" {
 			return n, err
 		} // else a node of other tenants has just taken the name as its key
 	}
@@ -66,20 +43,17 @@ func (s *Store) SeeNode(ctx context.Context, v store.Visit) (store.Node, error) 
 
 // Named implements store.Fleet.
 func (s *Store) Named(ctx context.Context, name string) ([]store.Node, error) {
-	rows, err := s.pool.Query(ctx, `SELECT `+nodeColumns+` FROM node n WHERE split_part(n.name, '@', 1) = $1 ORDER BY n.tenants`, name)
-	return collect(rows, err, scanNode)
+	return queryRows(ctx, s.pool, sqlread.ScanNode, `SELECT `+sqlread.NodeColumns+` FROM node n WHERE split_part(n.name, '@', 1) = $1 ORDER BY n.tenants`, name)
 }
 
 // Nodes implements store.Fleet.
 func (s *Store) Nodes(ctx context.Context) ([]store.Node, error) {
-	rows, err := s.pool.Query(ctx, `SELECT `+nodeColumns+` FROM node n ORDER BY split_part(n.name, '@', 1), n.tenants`)
-	return collect(rows, err, scanNode)
+	return queryRows(ctx, s.pool, sqlread.ScanNode, `SELECT `+sqlread.NodeColumns+` FROM node n ORDER BY split_part(n.name, '@', 1), n.tenants`)
 }
 
 // Refused implements store.Fleet.
 func (s *Store) Refused(ctx context.Context) ([]store.Node, error) {
-	rows, err := s.pool.Query(ctx, `SELECT `+nodeColumns+` FROM node n WHERE n.state <> 'admitted' ORDER BY n.name`)
-	return collect(rows, err, scanNode)
+	return queryRows(ctx, s.pool, sqlread.ScanNode, `SELECT `+sqlread.NodeColumns+` FROM node n WHERE n.state <> 'admitted' ORDER BY n.name`)
 }
 
 // NodeReported implements store.Fleet.
@@ -118,24 +92,12 @@ func (s *Store) PutJoinToken(ctx context.Context, t store.JoinToken) error {
 	return translate(err)
 }
 
-const tokenColumns = `hash, tenants, uses, uses_left, expires_at, made_by, made_at`
-
-func scanToken(r pgx.CollectableRow) (store.JoinToken, error) {
-	var t store.JoinToken
-	var hash []byte
-	var made *time.Time
-	err := r.Scan(&hash, &t.Tenants, &t.Uses, &t.UsesLeft, &t.ExpiresAt, &t.MadeBy, &made)
-	copy(t.Hash[:], hash)
-	t.ExpiresAt, t.MadeAt = t.ExpiresAt.UTC(), orZero(made)
-	return t, err
-}
-
 // SpendJoinToken implements store.Fleet. The row lock of the update makes two
 // spenders wait for each other; the second sees what the first left.
 func (s *Store) SpendJoinToken(ctx context.Context, hash [32]byte) (store.JoinToken, error) {
 	rows, err := s.pool.Query(ctx, `UPDATE join_token SET uses_left = uses_left - 1
-		WHERE hash = $1 AND uses_left > 0 AND expires_at > clock_timestamp() RETURNING `+tokenColumns, hash[:])
-	t, err := one(collect(rows, err, scanToken))
+		WHERE hash = $1 AND uses_left > 0 AND expires_at > clock_timestamp() RETURNING `+sqlread.TokenColumns, hash[:])
+	t, err := sqlread.FirstOrZero(collect(rows, err, sqlread.ScanToken))
 	if err == nil && t.Hash != hash {
 		return store.JoinToken{}, store.ErrTokenRefused
 	}
@@ -144,8 +106,7 @@ func (s *Store) SpendJoinToken(ctx context.Context, hash [32]byte) (store.JoinTo
 
 // JoinTokens implements store.Fleet.
 func (s *Store) JoinTokens(ctx context.Context) ([]store.JoinToken, error) {
-	rows, err := s.pool.Query(ctx, `SELECT `+tokenColumns+` FROM join_token ORDER BY made_at DESC NULLS LAST, hash`)
-	return collect(rows, err, scanToken)
+	return queryRows(ctx, s.pool, sqlread.ScanToken, `SELECT `+sqlread.TokenColumns+` FROM join_token ORDER BY made_at DESC NULLS LAST, hash`)
 }
 
 // DropJoinToken implements store.Fleet.

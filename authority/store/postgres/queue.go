@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
@@ -20,7 +21,7 @@ import (
 // One sorted statement locks all sessions of a transaction: the named ones, and those of
 // the nodes, the holders and the waiters.
 const (
-	sessions = `SELECT ` + sessionColumns + ` FROM session s WHERE s.id = ANY(ARRAY(SELECT unnest(@sessions::text[])
+	sessions = `SELECT ` + sqlread.SessionColumns + ` FROM session s WHERE s.id = ANY(ARRAY(SELECT unnest(@sessions::text[])
 		UNION ALL SELECT n.id FROM session n WHERE n.node = ANY(@nodes::text[]) AND n.ended = ''
 		UNION ALL SELECT l.session FROM lease l WHERE l.scope_id = ANY(@scopes::bytea[]) AND l.state <> 'ended'`
 	inOrder = ` ORDER BY s.id FOR UPDATE OF s`
@@ -75,14 +76,14 @@ func queueNamed(p *pgx.Batch, b store.Batch) {
 		p.Queue(`SELECT w.body FROM waiter w WHERE w.id = ANY($1::text[])`, b.Waiters)
 	}
 	if len(b.Lineages) > 0 {
-		p.Queue(`SELECT `+leaseColumns+` FROM lease l WHERE l.lineage = ANY($1::text[]) AND l.lineage <> '' AND l.state <> 'ended'`, b.Lineages)
+		p.Queue(`SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.lineage = ANY($1::text[]) AND l.lineage <> '' AND l.state <> 'ended'`, b.Lineages)
 	}
 }
 
 func readNamed(r pgx.BatchResults, l *store.Loaded, b store.Batch) error {
 	if len(b.Waiters) > 0 {
 		rows, err := r.Query()
-		named, err := collect(rows, err, scanWaiter)
+		named, err := collect(rows, err, sqlread.ScanWaiter)
 		if err != nil {
 			return err
 		}
@@ -94,7 +95,7 @@ func readNamed(r pgx.BatchResults, l *store.Loaded, b store.Batch) error {
 		return nil
 	}
 	rows, err := r.Query()
-	l.Kin, err = collect(rows, err, scanLease)
+	l.Kin, err = collect(rows, err, sqlread.ScanLease)
 	return err
 }
 
@@ -167,10 +168,10 @@ func readPlaces(r pgx.BatchResults, l *store.Loaded) error {
 		waiter  waitqueue.Waiter
 	}
 	rows, err := r.Query()
-	places, err := collect(rows, err, func(row pgx.CollectableRow) (p loaded, err error) {
+	places, err := collect(rows, err, func(row sqlread.Row) (p loaded, err error) {
 		var id []byte
 		var body string
-		if err = row.Scan(&id, &p.overdue, &body); err != nil {
+		if err = row.Decode(&id, &p.overdue, &body); err != nil {
 			return p, err
 		}
 		copy(p.scope[:], id)
@@ -187,14 +188,6 @@ func readPlaces(r pgx.BatchResults, l *store.Loaded) error {
 	return err
 }
 
-func scanWaiter(row pgx.CollectableRow) (waitqueue.Waiter, error) {
-	var body string
-	if err := row.Scan(&body); err != nil {
-		return waitqueue.Waiter{}, err
-	}
-	return store.DecodeWaiter(body)
-}
-
 // wholes lists the operations that wait and are a part of others, each with itself
 // and all of those: what lease.Wholes says.
 const wholes = `WITH RECURSIVE whole(part, lineage) AS (
@@ -204,7 +197,7 @@ const wholes = `WITH RECURSIVE whole(part, lineage) AS (
 // kin are the leases of operations that were asked for or wait, ring the waiters
 // who could be part of a ring.
 const (
-	kin = wholes + `SELECT ` + leaseColumns + ` FROM lease l WHERE l.lineage <> '' AND l.state <> 'ended' AND l.lineage IN (
+	kin = wholes + `SELECT ` + sqlread.LeaseColumns + ` FROM lease l WHERE l.lineage <> '' AND l.state <> 'ended' AND l.lineage IN (
 		SELECT unnest($1::text[]) UNION SELECT lineage FROM whole
 		UNION SELECT w.lineage FROM waiter w WHERE w.lineage <> '' AND w.state = 'waiting') ORDER BY l.id`
 	ring = wholes + `SELECT r.body FROM (
@@ -225,16 +218,16 @@ func queueRing(p *pgx.Batch, lineages []string) {
 
 func readRing(r pgx.BatchResults, l *store.Loaded) error {
 	rows, err := r.Query()
-	before, err := collect(rows, err, scanLease)
+	before, err := collect(rows, err, sqlread.ScanLease)
 	if err != nil {
 		return err
 	}
 	rows, err = r.Query()
-	if l.Ring, err = collect(rows, err, scanWaiter); err != nil {
+	if l.Ring, err = collect(rows, err, sqlread.ScanWaiter); err != nil {
 		return err
 	}
 	rows, err = r.Query()
-	l.Kin, err = collect(rows, err, scanLease)
+	l.Kin, err = collect(rows, err, sqlread.ScanLease)
 	l.Kin = slices.DeleteFunc(l.Kin, func(now lease.Lease) bool {
 		return !slices.ContainsFunc(before, func(was lease.Lease) bool { return was.ID == now.ID })
 	})

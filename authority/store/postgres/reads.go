@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
@@ -31,25 +32,25 @@ func (s *Store) Set(ctx context.Context, session string, known []string) (store.
 	var set store.Set
 	mine := s.own.row() // before the snapshot, which then has all of these commits
 	err := s.inSnapshot(ctx, func(tx pgx.Tx) error {
-		rows, err := tx.Query(ctx, `SELECT `+sessionColumns+` FROM session s WHERE s.id = $1`, session)
-		found, err := collect(rows, err, scanSession)
+		rows, err := tx.Query(ctx, `SELECT `+sqlread.SessionColumns+` FROM session s WHERE s.id = $1`, session)
+		found, err := collect(rows, err, sqlread.ScanSession)
 		if err != nil || len(found) == 0 {
 			return err
 		}
 		set.Session = found[0]
-		rows, err = tx.Query(ctx, `SELECT `+leaseColumns+` FROM lease l WHERE l.session = $1 AND l.state <> 'ended' ORDER BY l.id`, session)
-		if set.Leases, err = collect(rows, err, scanLease); err != nil {
+		rows, err = tx.Query(ctx, `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.session = $1 AND l.state <> 'ended' ORDER BY l.id`, session)
+		if set.Leases, err = collect(rows, err, sqlread.ScanLease); err != nil {
 			return err
 		}
 		if set.Ended, err = tombstones(ctx, tx, session, known); err != nil {
 			return err
 		}
-		rows, err = tx.Query(ctx, `SELECT `+leaseColumns+` FROM lease l WHERE l.node = $1 AND l.unsettled ORDER BY l.id`, set.Session.Node)
-		if set.Owed, err = collect(rows, err, scanLease); err != nil {
+		rows, err = tx.Query(ctx, `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.node = $1 AND l.unsettled ORDER BY l.id`, set.Session.Node)
+		if set.Owed, err = collect(rows, err, sqlread.ScanLease); err != nil {
 			return err
 		}
 		rows, err = tx.Query(ctx, requestsOf, known, session)
-		if set.Waiters, err = collect(rows, err, scanWaiter); err != nil {
+		if set.Waiters, err = collect(rows, err, sqlread.ScanWaiter); err != nil {
 			return err
 		}
 		st, err := readChecked(tx.Query(ctx, checkingQuery, mine.replica, mine.commits))
@@ -67,14 +68,14 @@ func tombstones(ctx context.Context, tx pgx.Tx, session string, known []string) 
 	if len(known) == 0 {
 		return nil, nil
 	}
-	rows, err := tx.Query(ctx, `SELECT `+leaseColumns+` FROM lease l WHERE l.id = ANY($1::text[]) AND l.session = $2 AND l.state = 'ended'`, known, session)
-	ended, err := collect(rows, err, scanLease)
+	rows, err := tx.Query(ctx, `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.id = ANY($1::text[]) AND l.session = $2 AND l.state = 'ended'`, known, session)
+	ended, err := collect(rows, err, sqlread.ScanLease)
 	if err != nil || len(ended) == 0 {
 		return nil, err
 	}
 	ids := column(ended, func(l lease.Lease) []byte { id := l.Scope.ID(); return id[:] })
-	rows, err = tx.Query(ctx, `SELECT `+leaseColumns+` FROM lease l WHERE l.scope_id = ANY($1::bytea[]) AND l.state <> 'ended' ORDER BY l.epoch`, ids)
-	present, err := collect(rows, err, scanLease)
+	rows, err = tx.Query(ctx, `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.scope_id = ANY($1::bytea[]) AND l.state <> 'ended' ORDER BY l.epoch`, ids)
+	present, err := collect(rows, err, sqlread.ScanLease)
 	if err != nil {
 		return nil, err
 	}
@@ -117,8 +118,7 @@ const due = `
 
 // Due implements store.Store.
 func (s *Store) Due(ctx context.Context, grace time.Duration, limit int) ([]scope.Scope, error) {
-	rows, err := s.pool.Query(ctx, due, grace, s.cfg.MaxTTL, limit)
-	return collect(rows, err, scanScope)
+	return queryRows(ctx, s.pool, sqlread.ScanScope, due, grace, s.cfg.MaxTTL, limit)
 }
 
 // Scope implements store.Store. A scope that nobody asked for yet is open with
@@ -127,19 +127,16 @@ func (s *Store) Scope(ctx context.Context, sc scope.Scope) (store.ScopeView, err
 	v := store.ScopeView{Record: lease.Record{Scope: sc, State: lease.Open}, Sessions: map[string]lease.Session{}}
 	err := s.inSnapshot(ctx, func(tx pgx.Tx) error {
 		id := sc.ID()
-		rows, err := tx.Query(ctx, `SELECT `+recordColumns+` FROM scope WHERE id = $1`, id[:])
-		recs, err := collect(rows, err, scanRecord)
+		recs, err := queryRows(ctx, tx, sqlread.ScanRecord, `SELECT `+sqlread.RecordColumns+` FROM scope WHERE id = $1`, id[:])
 		if err != nil || len(recs) == 0 {
 			return err
 		}
 		v.Record = recs[0]
-		rows, err = tx.Query(ctx, `SELECT `+leaseColumns+` FROM lease l WHERE l.scope_id = $1 AND l.state <> 'ended' ORDER BY l.epoch`, id[:])
-		if v.Leases, err = collect(rows, err, scanLease); err != nil {
+		if v.Leases, err = queryRows(ctx, tx, sqlread.ScanLease, `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.scope_id = $1 AND l.state <> 'ended' ORDER BY l.epoch`, id[:]); err != nil {
 			return err
 		}
-		rows, err = tx.Query(ctx, `SELECT `+sessionColumns+` FROM session s WHERE s.id = ANY($1::text[])`,
+		sessions, err := queryRows(ctx, tx, sqlread.ScanSession, `SELECT `+sqlread.SessionColumns+` FROM session s WHERE s.id = ANY($1::text[])`,
 			column(v.Leases, func(l lease.Lease) string { return l.Session }))
-		sessions, err := collect(rows, err, scanSession)
 		for _, s := range sessions {
 			v.Sessions[s.ID] = s
 		}
@@ -150,19 +147,16 @@ func (s *Store) Scope(ctx context.Context, sc scope.Scope) (store.ScopeView, err
 
 // Sessions implements store.Store: those that have not ended, by node.
 func (s *Store) Sessions(ctx context.Context) ([]lease.Session, error) {
-	rows, err := s.pool.Query(ctx, `SELECT `+sessionColumns+` FROM session s WHERE s.ended = '' ORDER BY s.node`)
-	return collect(rows, err, scanSession)
+	return queryRows(ctx, s.pool, sqlread.ScanSession, `SELECT `+sqlread.SessionColumns+` FROM session s WHERE s.ended = '' ORDER BY s.node`)
 }
 
 // SessionsSince implements store.Store.
 func (s *Store) SessionsSince(ctx context.Context, at time.Time) ([]lease.Session, error) {
-	rows, err := s.pool.Query(ctx, `SELECT `+sessionColumns+` FROM session s WHERE s.ended = '' OR s.ended_at >= $1 ORDER BY s.node`, at)
-	return collect(rows, err, scanSession)
+	return queryRows(ctx, s.pool, sqlread.ScanSession, `SELECT `+sqlread.SessionColumns+` FROM session s WHERE s.ended = '' OR s.ended_at >= $1 ORDER BY s.node`, at)
 }
 
 // Audit implements store.Store, newest first.
 func (s *Store) Audit(ctx context.Context, of string, limit int) ([]lease.Audit, error) {
-	rows, err := s.pool.Query(ctx, `SELECT at, actor, action, scope, lease, node, epoch, reason FROM audit
+	return queryRows(ctx, s.pool, sqlread.ScanAudit, `SELECT `+sqlread.AuditColumns+` FROM audit
 		WHERE scope = $1 ORDER BY seq DESC LIMIT $2`, of, limit)
-	return collect(rows, err, scanAudit)
 }

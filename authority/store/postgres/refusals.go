@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/refusal"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -25,14 +26,6 @@ const trimRefusals = `DELETE FROM refusal WHERE id = ANY(ARRAY(
 	SELECT o.id FROM (SELECT DISTINCT * FROM unnest($1::text[], $2::text[])) t(scope, node) CROSS JOIN LATERAL (
 		SELECT r.id FROM refusal r WHERE r.scope = t.scope AND r.node = t.node ORDER BY r.at DESC, r.id DESC OFFSET $3) o))`
 
-func scanRefusal(row pgx.CollectableRow) (refusal.Record, error) {
-	var body string
-	if err := row.Scan(&body); err != nil {
-		return refusal.Record{}, err
-	}
-	return refusal.Decode(body)
-}
-
 // PutRefusals implements store.Store. The statements of a pipeline are one transaction.
 func (s *Store) PutRefusals(ctx context.Context, records []refusal.Record) error {
 	scopes := column(records, func(r refusal.Record) string { return r.Scope.String() })
@@ -48,15 +41,13 @@ func (s *Store) PutRefusals(ctx context.Context, records []refusal.Record) error
 
 // Refusal implements store.Store.
 func (s *Store) Refusal(ctx context.Context, id string) (*refusal.Record, error) {
-	rows, err := s.pool.Query(ctx, `SELECT body FROM refusal WHERE id = $1`, id)
-	return only(collect(rows, err, scanRefusal))
+	return sqlread.FirstOrNil(queryRows(ctx, s.pool, sqlread.ScanRefusal, `SELECT body FROM refusal WHERE id = $1`, id))
 }
 
 // TurnedAway implements store.Store.
 func (s *Store) TurnedAway(ctx context.Context, sc scope.Scope, since time.Time, limit int) ([]refusal.Record, error) {
-	rows, err := s.pool.Query(ctx, `SELECT body FROM refusal WHERE scope = $1 AND at >= $2 AND turned_away ORDER BY at DESC, id DESC LIMIT $3`,
+	return queryRows(ctx, s.pool, sqlread.ScanRefusal, `SELECT body FROM refusal WHERE scope = $1 AND at >= $2 AND turned_away ORDER BY at DESC, id DESC LIMIT $3`,
 		sc.String(), since, limit)
-	return collect(rows, err, scanRefusal)
 }
 
 // CountTurnedAway implements store.Store.
@@ -98,14 +89,5 @@ func (s *Store) PruneRefusals(ctx context.Context, before time.Time, keep, limit
 
 // Lease implements store.Store.
 func (s *Store) Lease(ctx context.Context, id string) (*lease.Lease, error) {
-	rows, err := s.pool.Query(ctx, `SELECT `+leaseColumns+` FROM lease l WHERE l.id = $1`, id)
-	return only(collect(rows, err, scanLease))
-}
-
-// only returns the row that a primary key has selected, or nil.
-func only[T any](rows []T, err error) (*T, error) {
-	if err != nil || len(rows) == 0 {
-		return nil, err
-	}
-	return &rows[0], nil
+	return sqlread.FirstOrNil(queryRows(ctx, s.pool, sqlread.ScanLease, `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.id = $1`, id))
 }

@@ -2,25 +2,13 @@ package postgres
 
 import (
 	"slices"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 	"github.com/forgeyard/concurrency/shared/reservation"
 )
-
-const promiseColumns = `r.id, r.kind, r.covers, r.owner, r.why, r.cause, r.units, r.hard, r.starts_at, r.expires_at, r.state,
-	r.lease, r.ended_at, r.ended_by, r.end_detail, r.spares`
-
-func scanPromise(row pgx.CollectableRow) (reservation.Reservation, error) {
-	var r reservation.Reservation
-	var expires, ended *time.Time
-	err := row.Scan(&r.ID, &r.Kind, &r.On, &r.Owner, &r.Why, &r.Cause, &r.Units, &r.Hard, &r.StartsAt, &expires, &r.State,
-		&r.Lease, &ended, &r.EndedBy, &r.EndDetail, &r.Except)
-	r.StartsAt, r.ExpiresAt, r.EndedAt = r.StartsAt.UTC(), orZero(expires), orZero(ended)
-	return r, err
-}
 
 // queuePromises asks for what is promised on the scopes. Only named freezes are
 // locked: those that cover a scope may be lifted while it is granted, as if that
@@ -28,24 +16,24 @@ func scanPromise(row pgx.CollectableRow) (reservation.Reservation, error) {
 //
 // The second part is the next reservation of each scope: its start is when the scope is due.
 func queuePromises(p *pgx.Batch, b store.Batch, ids [][]byte) {
-	p.Queue(`SELECT `+promiseColumns+` FROM reservation r JOIN scope c ON c.id = r.scope_id
+	p.Queue(`SELECT `+sqlread.ReservationColumns+` FROM reservation r JOIN scope c ON c.id = r.scope_id
 		 WHERE r.scope_id = ANY($1::bytea[]) AND r.state IN ('pending', 'active')
 		   AND ($3 OR c.queued > 0 OR r.state = 'active' OR r.kind <> 'units' OR r.starts_at <= clock_timestamp() + $4::interval
 		        OR r.hard AND ($5::interval = '0' OR r.starts_at <= clock_timestamp() + $4::interval + $5::interval))
-		UNION SELECT n.* FROM unnest($1::bytea[]) AS s(id) CROSS JOIN LATERAL (SELECT `+promiseColumns+` FROM reservation r
+		UNION SELECT n.* FROM unnest($1::bytea[]) AS s(id) CROSS JOIN LATERAL (SELECT `+sqlread.ReservationColumns+` FROM reservation r
 		 WHERE r.scope_id = s.id AND r.state IN ('pending', 'active') AND r.starts_at > clock_timestamp() + $4::interval ORDER BY r.starts_at LIMIT 1) n
-		UNION ALL SELECT `+promiseColumns+` FROM reservation r WHERE r.kind = 'freeze' AND r.tenant = ANY($2::text[]) AND r.state IN ('pending', 'active')
-		UNION ALL SELECT `+promiseColumns+` FROM lease l JOIN reservation r ON r.lease = l.id AND r.state = 'consumed'
+		UNION ALL SELECT `+sqlread.ReservationColumns+` FROM reservation r WHERE r.kind = 'freeze' AND r.tenant = ANY($2::text[]) AND r.state IN ('pending', 'active')
+		UNION ALL SELECT `+sqlread.ReservationColumns+` FROM lease l JOIN reservation r ON r.lease = l.id AND r.state = 'consumed'
 		 WHERE l.scope_id = ANY($1::bytea[]) AND l.state <> 'ended'
 		ORDER BY id`, ids, store.TenantsOf(b.Scopes), b.Calendar, store.Soon, b.Ahead)
 	if len(b.Freezes) > 0 {
-		p.Queue(`SELECT `+promiseColumns+` FROM reservation r WHERE r.id = ANY($1::text[]) AND r.kind = 'freeze' ORDER BY r.id FOR UPDATE`, b.Freezes)
+		p.Queue(`SELECT `+sqlread.ReservationColumns+` FROM reservation r WHERE r.id = ANY($1::text[]) AND r.kind = 'freeze' ORDER BY r.id FOR UPDATE`, b.Freezes)
 	}
 }
 
 func readPromises(r pgx.BatchResults, l *snapshot, b store.Batch) error {
 	rows, err := r.Query()
-	promises, err := collect(rows, err, scanPromise)
+	promises, err := collect(rows, err, sqlread.ScanReservation)
 	if err != nil {
 		return err
 	}
@@ -55,7 +43,7 @@ func readPromises(r pgx.BatchResults, l *snapshot, b store.Batch) error {
 		return nil
 	}
 	rows, err = r.Query()
-	freezes, err := collect(rows, err, scanPromise)
+	freezes, err := collect(rows, err, sqlread.ScanReservation)
 	l.Freezes = make(map[string]reservation.Reservation, len(freezes))
 	for _, f := range freezes {
 		l.Freezes[f.ID] = f

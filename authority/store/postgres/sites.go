@@ -27,7 +27,7 @@ func (s *Store) ReadSites(ctx context.Context) (store.SiteRecords, error) {
 	var times []time.Time
 	rows, _ := s.pool.Query(ctx, sitesQuery, mine.replica, mine.commits) // its error is that of the rows
 	_, err := pgx.CollectOneRow(rows, func(row pgx.CollectableRow) (bool, error) {
-		return true, scanStandingInto(row, &r.Standing, &r.CutAt, &r.Pausing, &body, &sites, &times, &r.Behind)
+		return true, scanStandingInto(decoder{row}, &r.Standing, &r.CutAt, &r.Pausing, &body, &sites, &times, &r.Behind)
 	})
 	switch {
 	case err != nil:
@@ -38,7 +38,6 @@ func (s *Store) ReadSites(ctx context.Context) (store.SiteRecords, error) {
 	for i, site := range sites {
 		r.Heard[site] = times[i].UTC()
 	}
-	r.CutAt = r.CutAt.UTC()
 	r.State, err = store.DecodeSites(r.Domains, body)
 	return r, err
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/enlist"
+	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 	"github.com/forgeyard/concurrency/shared/epoch"
 )
 
@@ -38,7 +39,7 @@ const checkingQuery = `SELECT ` + standingColumns + `, $1 <> '' AND NOT EXISTS (
 
 // readChecked reads the answer to checkingQuery. It fails with store.ErrBehind on an older copy.
 func readChecked(rows pgx.Rows, err error) (store.Standing, error) {
-	found, err := collect(rows, err, func(r pgx.CollectableRow) (st store.Standing, err error) {
+	found, err := collect(rows, err, func(r sqlread.Row) (st store.Standing, err error) {
 		err = scanStandingInto(r, &st, &st.Behind)
 		return st, err
 	})
@@ -54,13 +55,11 @@ func readChecked(rows pgx.Rows, err error) (store.Standing, error) {
 }
 
 // scanStandingInto scans standingColumns, and the columns that follow them.
-func scanStandingInto(r pgx.CollectableRow, st *store.Standing, more ...any) error {
-	err := r.Scan(append([]any{&st.Generation, &st.Identity.System, &st.Identity.Timeline, &st.Now, &st.Longest, &st.Domains, &st.Switchover}, more...)...)
-	st.Now = st.Now.UTC()
-	return err
+func scanStandingInto(r sqlread.Row, st *store.Standing, more ...any) error {
+	return r.Decode(append([]any{&st.Generation, &st.Identity.System, &st.Identity.Timeline, &st.Now, &st.Longest, &st.Domains, &st.Switchover}, more...)...)
 }
 
-func scanStanding(r pgx.CollectableRow) (store.Standing, error) {
+func scanStanding(r sqlread.Row) (store.Standing, error) {
 	var st store.Standing
 	err := scanStandingInto(r, &st)
 	return st, err
@@ -72,7 +71,7 @@ type counted struct {
 	commits int64
 }
 
-func scanCounted(r pgx.CollectableRow) (counted, error) {
+func scanCounted(r sqlread.Row) (counted, error) {
 	var c counted
 	err := scanStandingInto(r, &c.Standing, &c.commits, &c.Missing)
 	c.Behind = c.commits == 0 && !c.Missing

@@ -4,17 +4,17 @@ import (
 	"context"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-const lastLeases = `SELECT ` + leaseColumns + ` FROM unnest($1::bytea[]) AS s(id),
+const lastLeases = `SELECT ` + sqlread.LeaseColumns + ` FROM unnest($1::bytea[]) AS s(id),
 	LATERAL (SELECT * FROM lease WHERE scope_id = s.id ORDER BY epoch DESC LIMIT $2) l ORDER BY l.epoch DESC`
 
 // LastLeases implements store.Store.
 func (s *Store) LastLeases(ctx context.Context, scopes []scope.Scope, n int) (map[scope.Scope][]lease.Lease, error) {
-	rows, err := s.pool.Query(ctx, lastLeases, column(scopes, func(sc scope.Scope) []byte { id := sc.ID(); return id[:] }), n)
-	found, err := collect(rows, err, scanLease)
+	found, err := queryRows(ctx, s.pool, sqlread.ScanLease, lastLeases, column(scopes, func(sc scope.Scope) []byte { id := sc.ID(); return id[:] }), n)
 	out := make(map[scope.Scope][]lease.Lease, len(scopes))
 	for _, l := range found {
 		out[l.Scope] = append(out[l.Scope], l)
@@ -24,15 +24,14 @@ func (s *Store) LastLeases(ctx context.Context, scopes []scope.Scope, n int) (ma
 
 // OpenEffects implements store.Store.
 func (s *Store) OpenEffects(ctx context.Context) ([]lease.Evidence, error) {
-	rows, err := s.pool.Query(ctx, `SELECT `+effectColumns+` FROM effect e WHERE e.certainty < 2
+	return queryRows(ctx, s.pool, sqlread.ScanEvidence, `SELECT `+sqlread.EffectColumns+` FROM effect e WHERE e.certainty < 2
 		AND e.lease = ANY(ARRAY(SELECT id FROM lease WHERE unsettled UNION ALL SELECT id FROM lease WHERE state <> 'ended')) ORDER BY e.id`)
-	return collect(rows, err, scanEvidence)
 }
 
 // FindScopes implements store.Store.
 func (s *Store) FindScopes(ctx context.Context, of store.Selection, text string, limit int) ([]lease.Record, int, error) {
-	rows, all := dialect().Scopes(recordColumns, of, text, limit)
-	found, err := list(ctx, s, rows, scanRecord)
+	rows, all := dialect().Scopes(sqlread.RecordColumns, of, text, limit)
+	found, err := list(ctx, s, rows, sqlread.ScanRecord)
 	if err != nil || len(found) < limit {
 		return found, len(found), err
 	}
@@ -42,11 +41,10 @@ func (s *Store) FindScopes(ctx context.Context, of store.Selection, text string,
 
 // Ordinals implements store.Store.
 func (s *Store) Ordinals(ctx context.Context, of store.Selection, after scope.ID, limit int) ([]lease.Record, error) {
-	return list(ctx, s, dialect().Ordinals(recordColumns, of, after, limit), scanRecord)
+	return list(ctx, s, dialect().Ordinals(sqlread.RecordColumns, of, after, limit), sqlread.ScanRecord)
 }
 
 // EffectsUnder implements store.Store.
 func (s *Store) EffectsUnder(ctx context.Context, l lease.Lease, limit int) ([]lease.Evidence, error) {
-	rows, err := s.pool.Query(ctx, `SELECT `+effectColumns+` FROM effect e WHERE e.lease = $1 ORDER BY e.certainty >= 2, e.id DESC LIMIT $2`, l.ID, limit)
-	return collect(rows, err, scanEvidence)
+	return queryRows(ctx, s.pool, sqlread.ScanEvidence, `SELECT `+sqlread.EffectColumns+` FROM effect e WHERE e.lease = $1 ORDER BY e.certainty >= 2, e.id DESC LIMIT $2`, l.ID, limit)
 }

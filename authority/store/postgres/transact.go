@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
@@ -208,8 +209,8 @@ func (s *Store) firstPipeline(l *loading, mine row) *pgx.Batch {
 	p.Queue(`BEGIN`)
 	p.Queue(s.begin)
 	queueCommands(p, b.Commands)
-	p.Queue(`SELECT `+recordColumns+`, revision FROM scope WHERE id = ANY($1::bytea[]) ORDER BY id FOR UPDATE`, l.ids)
-	p.Queue(`SELECT `+leaseColumns+` FROM lease l WHERE l.scope_id = ANY($1::bytea[]) AND l.state <> 'ended' ORDER BY l.epoch`, l.ids)
+	p.Queue(`SELECT `+sqlread.RecordColumns+`, revision FROM scope WHERE id = ANY($1::bytea[]) ORDER BY id FOR UPDATE`, l.ids)
+	p.Queue(`SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.scope_id = ANY($1::bytea[]) AND l.state <> 'ended' ORDER BY l.epoch`, l.ids)
 	queueKeys(p, b.Keys)
 	s.queueSessions(p, l, l.crowded)
 	if b.Evidence {
@@ -275,9 +276,9 @@ func (l *loading) read(r pgx.BatchResults) (err error) {
 func (l *loading) readRecords(r pgx.BatchResults) error {
 	l.revisions = make(map[scope.ID]int64, len(l.ids))
 	rows, err := r.Query()
-	records, err := collect(rows, err, func(row pgx.CollectableRow) (lease.Record, error) {
+	records, err := collect(rows, err, func(row sqlread.Row) (lease.Record, error) {
 		var revision int64
-		rec, err := scanRecordAnd(row, &revision)
+		rec, err := sqlread.ScanRecordAnd(row, &revision)
 		l.revisions[rec.Scope.ID()] = revision
 		return rec, err
 	})
@@ -288,7 +289,7 @@ func (l *loading) readRecords(r pgx.BatchResults) error {
 		return errMissingScopes
 	}
 	rows, err = r.Query()
-	leases, err := collect(rows, err, scanLease)
+	leases, err := collect(rows, err, sqlread.ScanLease)
 	if err != nil {
 		return err
 	}
@@ -302,7 +303,7 @@ func (l *loading) readRecords(r pgx.BatchResults) error {
 
 func readSessions(r pgx.BatchResults, l *store.Loaded) error {
 	rows, err := r.Query()
-	sessions, err := collect(rows, err, scanSession)
+	sessions, err := collect(rows, err, sqlread.ScanSession)
 	l.Sessions = make(map[string]lease.Session, len(sessions))
 	for _, s := range sessions {
 		l.Sessions[s.ID] = s

@@ -3,9 +3,8 @@ package postgres
 import (
 	"context"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 )
 
 const usage = `SELECT id, false, session, split_part(scope, '/', 1) FROM lease WHERE state <> 'ended' AND session <> ''
@@ -14,9 +13,5 @@ const usage = `SELECT id, false, session, split_part(scope, '/', 1) FROM lease W
 
 // Usage implements store.Usages.
 func (s *Store) Usage(ctx context.Context) ([]store.Use, error) {
-	rows, err := s.pool.Query(ctx, usage)
-	return collect(rows, err, func(r pgx.CollectableRow) (u store.Use, err error) {
-		err = r.Scan(&u.ID, &u.Waits, &u.Session, &u.Tenant)
-		return u, err
-	})
+	return queryRows(ctx, s.pool, sqlread.ScanUse, usage)
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
@@ -64,9 +65,8 @@ func (s *Store) Ahead(ctx context.Context, sc scope.Scope, before waitqueue.Key,
 		if err != nil {
 			return translate(err)
 		}
-		rows, err := tx.Query(ctx, `SELECT w.body FROM (SELECT p.waiter, p.order_at`+ahead+`) a JOIN waiter w ON w.id = a.waiter
+		nearest, err = queryRows(ctx, tx, sqlread.ScanWaiter, `SELECT w.body FROM (SELECT p.waiter, p.order_at`+ahead+`) a JOIN waiter w ON w.id = a.waiter
 			ORDER BY a.order_at DESC, a.waiter DESC`, id[:], before.At, before.ID, limit)
-		nearest, err = collect(rows, err, scanWaiter)
 		return err
 	})
 	return n, nearest, err
@@ -76,13 +76,11 @@ func (s *Store) Ahead(ctx context.Context, sc scope.Scope, before waitqueue.Key,
 func (s *Store) Ring(ctx context.Context) ([]waitqueue.Waiter, []lease.Lease, error) {
 	var waiters []waitqueue.Waiter
 	var held []lease.Lease
-	err := s.inSnapshot(ctx, func(tx pgx.Tx) error {
-		rows, err := tx.Query(ctx, ring)
-		if waiters, err = collect(rows, err, scanWaiter); err != nil {
+	err := s.inSnapshot(ctx, func(tx pgx.Tx) (err error) {
+		if waiters, err = queryRows(ctx, tx, sqlread.ScanWaiter, ring); err != nil {
 			return err
 		}
-		rows, err = tx.Query(ctx, kin, []string{})
-		held, err = collect(rows, err, scanLease)
+		held, err = queryRows(ctx, tx, sqlread.ScanLease, kin, []string{})
 		return err
 	})
 	return waiters, held, err

@@ -6,22 +6,14 @@ import (
 	"strings"
 
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 )
 
-const lineColumns = `seq, at, actor, action, scope, lease, node, epoch, reason`
+const lineColumns = `seq, ` + sqlread.AuditColumns
 
 // byPerson is the predicate of the index audit_people. SQLite uses a partial index for a query
 // that repeats its predicate (https://www.sqlite.org/partialindex.html).
 const byPerson = `(substr(actor, 1, 7) = '` + store.PersonPrefix + `' OR action = '` + store.FreezeOverridden + `')`
-
-func scanLine(r row) (store.AuditLine, error) {
-	var l store.AuditLine
-	var at, e int64
-	err := r.Scan(&l.Seq, &at, &l.Actor, &l.Action, &l.Scope, &l.Lease, &l.Node, &e, &l.Reason)
-	l.At, l.Epoch = fromMicros(at), epoch.Epoch(e)
-	return l, err
-}
 
 // auditSearch is the end of a query from its FROM on, with its arguments.
 type auditSearch struct {
@@ -102,8 +94,7 @@ func findAuditQuery(f store.AuditFilter, after *store.AuditKey, limit int) (stri
 // FindAudit implements store.Store.
 func (s *Store) FindAudit(ctx context.Context, f store.AuditFilter, after *store.AuditKey, limit int) ([]store.AuditLine, error) {
 	query, args := findAuditQuery(f, after, limit)
-	rows, err := s.read.QueryContext(ctx, query, args...)
-	return collect(rows, err, scanLine)
+	return queryRows(ctx, s.read, sqlread.ScanAuditLine, query, args...)
 }
 
 // CountAudit implements store.Store.

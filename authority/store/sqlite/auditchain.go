@@ -6,19 +6,12 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 )
-
-const linkColumns = `number, through, newest, body, hash`
-
-func scanLink(r row) (l store.AuditLink, err error) {
-	err = r.Scan(&l.Number, &l.Through, &l.Newest, &l.Body, &l.Hash)
-	return l, err
-}
 
 // AuditLines implements store.Store.
 func (s *Store) AuditLines(ctx context.Context, after, through int64, limit int) ([]store.AuditLine, error) {
-	rows, err := s.read.QueryContext(ctx, `SELECT `+lineColumns+` FROM audit WHERE seq > ? AND seq <= ? ORDER BY seq LIMIT ?`, after, through, limit)
-	return collect(rows, err, scanLine)
+	return queryRows(ctx, s.read, sqlread.ScanAuditLine, `SELECT `+lineColumns+` FROM audit WHERE seq > ? AND seq <= ? ORDER BY seq LIMIT ?`, after, through, limit)
 }
 
 // SettledAudit implements store.Store. The one writer commits its numbers in order.
@@ -28,23 +21,17 @@ func (s *Store) SettledAudit(ctx context.Context, after int64, limit int) ([]sto
 
 // AuditHead implements store.Store.
 func (s *Store) AuditHead(ctx context.Context) (store.AuditLink, error) {
-	rows, err := s.read.QueryContext(ctx, `SELECT `+linkColumns+` FROM audit_link ORDER BY number DESC LIMIT 1`)
-	links, err := collect(rows, err, scanLink)
-	if err != nil || len(links) == 0 {
-		return store.AuditLink{}, err
-	}
-	return links[0], nil
+	return sqlread.FirstOrZero(queryRows(ctx, s.read, sqlread.ScanLink, `SELECT `+sqlread.LinkColumns+` FROM audit_link ORDER BY number DESC LIMIT 1`))
 }
 
 // AuditLinks implements store.Store.
 func (s *Store) AuditLinks(ctx context.Context, after int64, limit int) ([]store.AuditLink, error) {
-	rows, err := s.read.QueryContext(ctx, `SELECT `+linkColumns+` FROM audit_link WHERE number > ? ORDER BY number LIMIT ?`, after, limit)
-	return collect(rows, err, scanLink)
+	return queryRows(ctx, s.read, sqlread.ScanLink, `SELECT `+sqlread.LinkColumns+` FROM audit_link WHERE number > ? ORDER BY number LIMIT ?`, after, limit)
 }
 
 // AppendAuditLink implements store.Store.
 func (s *Store) AppendAuditLink(ctx context.Context, l store.AuditLink, previous []byte) (bool, error) {
-	n, err := s.change(ctx, `INSERT INTO audit_link (`+linkColumns+`) SELECT ?1, ?2, ?3, ?4, ?5
+	n, err := s.change(ctx, `INSERT INTO audit_link (`+sqlread.LinkColumns+`) SELECT ?1, ?2, ?3, ?4, ?5
 		WHERE coalesce((SELECT number = ?1 - 1 AND hash = coalesce(?6, x'') FROM audit_link ORDER BY number DESC LIMIT 1), ?7)
 		AND (EXISTS (SELECT 1 FROM audit WHERE seq = ?2) OR ?2 = (SELECT through FROM audit_link WHERE number = ?1 - 1))`,
 		l.Number, l.Through, l.Newest, l.Body, l.Hash, previous, len(previous) == 0)

@@ -4,39 +4,11 @@ import (
 	"context"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 	"github.com/forgeyard/concurrency/shared/effect"
-	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
-
-const effectColumns = `e.id, e.lease, e.scope, e.node, e.epoch, e.provider, e.operation, e.safety, e.key, e.digest, e.state, e.reason,
-	e.status, e.started_at, e.settled_at, e.reported_at, e.outcome, e.seen, e.observed_by, e.observed_at`
-
-func scanEvidence(r row) (lease.Evidence, error) {
-	var (
-		e                                            lease.Evidence
-		o                                            lease.Observation
-		name                                         string
-		number, started, settled, reported, observed int64
-		digest                                       []byte
-	)
-	err := r.Scan(&e.Effect.ID, &e.Effect.Lease, &name, &e.Node, &number, &e.Effect.Provider, &e.Effect.Operation, &e.Effect.Safety,
-		&e.Effect.Key, &digest, &e.Effect.State, &e.Effect.Reason, &e.Effect.Status, &started, &settled, &reported,
-		&o.Outcome, &o.Seen, &o.By, &observed)
-	if err != nil {
-		return lease.Evidence{}, err
-	}
-	copy(e.Effect.Digest[:], digest)
-	e.Effect.Epoch, e.Effect.StartedAt, e.Effect.SettledAt = epoch.Epoch(number), fromMicros(started), fromMicros(settled)
-	e.ReportedAt = fromMicros(reported)
-	if observed != 0 {
-		o.At = fromMicros(observed)
-		e.Observation = &o
-	}
-	e.Effect.Scope, err = scope.Parse(name)
-	return e, err
-}
 
 // upsertEffect writes a reported effect beside the lease row that it belongs
 // to, which alone says what scope and node it is of. A row whose state is less
@@ -105,7 +77,7 @@ func (s *Store) Confirm(ctx context.Context, c store.Confirmation) (bool, error)
 
 // effectsOfScope reads the open and unknown effects through their leases, which are few. Of
 // the others it reads the newest, and not all that the scope ever had.
-const effectsOfScope = `SELECT ` + effectColumns + ` FROM (
+const effectsOfScope = `SELECT ` + sqlread.EffectColumns + ` FROM (
 		SELECT * FROM effect WHERE certainty < 2 AND lease IN (SELECT id FROM lease WHERE scope_id = ?1 AND unsettled
 			UNION ALL SELECT id FROM lease WHERE scope_id = ?1 AND state <> 'ended')
 		UNION ALL SELECT * FROM (SELECT * FROM effect WHERE scope = ?2 AND certainty >= 2 ORDER BY id DESC LIMIT ?3)) e
@@ -114,24 +86,21 @@ const effectsOfScope = `SELECT ` + effectColumns + ` FROM (
 // Effects implements store.Store.
 func (s *Store) Effects(ctx context.Context, sc scope.Scope, limit int) ([]lease.Evidence, error) {
 	id := sc.ID()
-	rows, err := s.read.QueryContext(ctx, effectsOfScope, id[:], sc.String(), limit)
-	return collect(rows, err, scanEvidence)
+	return queryRows(ctx, s.read, sqlread.ScanEvidence, effectsOfScope, id[:], sc.String(), limit)
 }
 
 const (
-	unsettledAnywhere = `SELECT ` + leaseColumns + ` FROM lease l WHERE l.unsettled ORDER BY +l.id LIMIT ?`
-	unsettledByID     = `SELECT ` + leaseColumns + ` FROM lease l WHERE l.scope_id = ? AND l.unsettled ORDER BY +l.id LIMIT ?`
+	unsettledAnywhere = `SELECT ` + sqlread.LeaseColumns + ` FROM lease l WHERE l.unsettled ORDER BY +l.id LIMIT ?`
+	unsettledByID     = `SELECT ` + sqlread.LeaseColumns + ` FROM lease l WHERE l.scope_id = ? AND l.unsettled ORDER BY +l.id LIMIT ?`
 )
 
 // Unsettled implements store.Store.
 func (s *Store) Unsettled(ctx context.Context, sc scope.Scope, limit int) ([]lease.Lease, error) {
 	if sc.IsZero() {
-		rows, err := s.read.QueryContext(ctx, unsettledAnywhere, limit)
-		return collect(rows, err, scanLease)
+		return queryRows(ctx, s.read, sqlread.ScanLease, unsettledAnywhere, limit)
 	}
 	id := sc.ID()
-	rows, err := s.read.QueryContext(ctx, unsettledByID, id[:], limit)
-	return collect(rows, err, scanLease)
+	return queryRows(ctx, s.read, sqlread.ScanLease, unsettledByID, id[:], limit)
 }
 
 // loadLeftBehind reads what ended leases of the scopes left behind.
@@ -140,11 +109,11 @@ func loadLeftBehind(ctx context.Context, tx querier, scopes []scope.Scope, l *st
 	for _, sc := range scopes {
 		id := sc.ID()
 		rows, err := tx.QueryContext(ctx, unsettledOf, id[:])
-		if l.Unsettled[id], err = collect(rows, err, scanLease); err != nil {
+		if l.Unsettled[id], err = collect(rows, err, sqlread.ScanLease); err != nil {
 			return err
 		}
 		rows, err = tx.QueryContext(ctx, openEffectsOf, id[:])
-		if l.Evidence[id], err = collect(rows, err, scanEvidence); err != nil {
+		if l.Evidence[id], err = collect(rows, err, sqlread.ScanEvidence); err != nil {
 			return err
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"regexp"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 	"github.com/forgeyard/concurrency/authority/store/storetest"
 )
 
@@ -24,17 +25,17 @@ func Queries() []string {
 
 // LeasesQuery is the query of Leases.
 func LeasesQuery(f store.LeaseFilter) string {
-	return dialect().Leases(leaseColumns, f).Parts()[0].Text
+	return dialect().Leases(sqlread.LeaseColumns, f).Parts()[0].Text
 }
 
 // Plan tells how SQLite would read what the query asks for.
 func (s *Store) Plan(ctx context.Context, query string) ([]string, error) {
 	bare := regexp.MustCompile(`\?\d*|:[a-z]+`).ReplaceAllString(query, "NULL")
 	rows, err := s.read.QueryContext(ctx, "EXPLAIN QUERY PLAN "+bare)
-	return collect(rows, err, func(r row) (string, error) {
+	return collect(rows, err, func(r sqlread.Row) (string, error) {
 		var id, parent, unused int
 		var detail string
-		err := r.Scan(&id, &parent, &unused, &detail)
+		err := r.Decode(&id, &parent, &unused, &detail)
 		return detail, err
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
@@ -14,16 +15,16 @@ func (s *Store) forget(ctx context.Context, tx writeTx, st store.Standing, inc s
 		Now: st.Now, Generation: st.Generation, Identity: st.Identity,
 		Scopes: map[scope.ID]lease.Record{}, Leases: map[scope.ID][]lease.Lease{},
 	}
-	rows, err := tx.QueryContext(ctx, `SELECT `+recordColumns+` FROM scope WHERE epoch > 0`)
-	records, err := collect(rows, err, scanRecord)
+	rows, err := tx.QueryContext(ctx, `SELECT `+sqlread.RecordColumns+` FROM scope WHERE epoch > 0`)
+	records, err := collect(rows, err, sqlread.ScanRecord)
 	if err != nil {
 		return err
 	}
 	for _, r := range records {
 		l.Scopes[r.Scope.ID()] = r
 	}
-	rows, err = tx.QueryContext(ctx, `SELECT `+leaseColumns+` FROM lease l WHERE l.state <> 'ended' ORDER BY l.epoch`)
-	leases, err := collect(rows, err, scanLease)
+	rows, err = tx.QueryContext(ctx, `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.state <> 'ended' ORDER BY l.epoch`)
+	leases, err := collect(rows, err, sqlread.ScanLease)
 	if err != nil {
 		return err
 	}

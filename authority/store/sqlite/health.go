@@ -13,22 +13,23 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
 // The queries of Survey and Epochs. Each reads an index that lacks the ended rows.
 const (
-	surveyLeases    = `SELECT ` + leaseColumns + ` FROM lease l INDEXED BY lease_of_scope WHERE l.state <> 'ended' LIMIT ?`
-	surveyUnsettled = `SELECT ` + leaseColumns + ` FROM lease l INDEXED BY lease_unsettled WHERE l.unsettled LIMIT ?`
-	surveyCalls     = `SELECT ` + effectColumns + ` FROM lease l INDEXED BY lease_unsettled CROSS JOIN effect e ON e.lease = l.id
+	surveyLeases    = `SELECT ` + sqlread.LeaseColumns + ` FROM lease l INDEXED BY lease_of_scope WHERE l.state <> 'ended' LIMIT ?`
+	surveyUnsettled = `SELECT ` + sqlread.LeaseColumns + ` FROM lease l INDEXED BY lease_unsettled WHERE l.unsettled LIMIT ?`
+	surveyCalls     = `SELECT ` + sqlread.EffectColumns + ` FROM lease l INDEXED BY lease_unsettled CROSS JOIN effect e ON e.lease = l.id
 		WHERE l.unsettled AND e.certainty < 2 LIMIT ?`
 	surveyWaiters  = `SELECT w.body FROM waiter w WHERE w.state = 'waiting' ORDER BY w.order_at, w.id LIMIT ?`
-	surveyPromises = `SELECT ` + promiseColumns + ` FROM reservation r INDEXED BY reservation_of_scope WHERE r.state IN ('pending', 'active') LIMIT ?`
-	surveySessions = `SELECT ` + sessionColumns + ` FROM session s INDEXED BY session_of_node WHERE s.ended = '' LIMIT ?`
-	namedSessions  = `SELECT ` + sessionColumns + ` FROM session s WHERE s.id IN (SELECT value FROM json_each(?))`
-	namedNodes     = `SELECT ` + nodeColumns + ` FROM node n WHERE n.name IN (SELECT value FROM json_each(?))`
-	surveyClosed   = `SELECT ` + recordColumns + ` FROM scope INDEXED BY scope_closed WHERE state <> 'open' LIMIT ?`
-	namedScopes    = `SELECT ` + recordColumns + ` FROM scope WHERE id IN (SELECT unhex(value) FROM json_each(?))`
+	surveyPromises = `SELECT ` + sqlread.ReservationColumns + ` FROM reservation r INDEXED BY reservation_of_scope WHERE r.state IN ('pending', 'active') LIMIT ?`
+	surveySessions = `SELECT ` + sqlread.SessionColumns + ` FROM session s INDEXED BY session_of_node WHERE s.ended = '' LIMIT ?`
+	namedSessions  = `SELECT ` + sqlread.SessionColumns + ` FROM session s WHERE s.id IN (SELECT value FROM json_each(?))`
+	namedNodes     = `SELECT ` + sqlread.NodeColumns + ` FROM node n WHERE n.name IN (SELECT value FROM json_each(?))`
+	surveyClosed   = `SELECT ` + sqlread.RecordColumns + ` FROM scope INDEXED BY scope_closed WHERE state <> 'open' LIMIT ?`
+	namedScopes    = `SELECT ` + sqlread.RecordColumns + ` FROM scope WHERE id IN (SELECT unhex(value) FROM json_each(?))`
 	epochsOfScopes = `SELECT c.name, c.epoch, coalesce((SELECT max(l.epoch) FROM lease l WHERE l.scope_id = c.id), 0)
 		FROM scope c WHERE c.id > ? ORDER BY c.id LIMIT ?`
 )
@@ -37,25 +38,24 @@ const (
 func (s *Store) Survey(ctx context.Context, limit int) (store.Survey, error) {
 	var v store.Survey
 	err := s.inRead(ctx, func(tx *sql.Tx) error {
-		var cut int64
-		err := tx.QueryRowContext(ctx, `SELECT generation, cut_at FROM authority`).Scan(&v.Generation, &cut)
-		v.CutAt, v.Now = fromMicros(cut), s.now()
+		err := decoder{tx.QueryRowContext(ctx, `SELECT generation, cut_at FROM authority`)}.Decode(&v.Generation, &v.CutAt)
+		v.Now = s.now()
 		r := &reader{ctx: ctx, tx: tx, err: translate(err)}
-		readInto(r, &v.Leases, scanLease, surveyLeases, limit)
-		readInto(r, &v.Unsettled, scanLease, surveyUnsettled, limit)
-		readInto(r, &v.Calls, scanEvidence, surveyCalls, limit)
-		readInto(r, &v.Waiters, scanWaiter, surveyWaiters, limit)
-		readInto(r, &v.Promises, scanPromise, surveyPromises, limit)
-		readInto(r, &v.Sessions, scanSession, surveySessions, limit)
-		readInto(r, &v.Sessions, scanSession, namedSessions, toJSON(v.MissingSessions()))
-		readInto(r, &v.Nodes, scanNode, namedNodes, toJSON(v.NodeKeys()))
-		readInto(r, &v.Scopes, scanRecord, surveyClosed, limit)
+		readInto(r, &v.Leases, sqlread.ScanLease, surveyLeases, limit)
+		readInto(r, &v.Unsettled, sqlread.ScanLease, surveyUnsettled, limit)
+		readInto(r, &v.Calls, sqlread.ScanEvidence, surveyCalls, limit)
+		readInto(r, &v.Waiters, sqlread.ScanWaiter, surveyWaiters, limit)
+		readInto(r, &v.Promises, sqlread.ScanReservation, surveyPromises, limit)
+		readInto(r, &v.Sessions, sqlread.ScanSession, surveySessions, limit)
+		readInto(r, &v.Sessions, sqlread.ScanSession, namedSessions, toJSON(v.MissingSessions()))
+		readInto(r, &v.Nodes, sqlread.ScanNode, namedNodes, toJSON(v.NodeKeys()))
+		readInto(r, &v.Scopes, sqlread.ScanRecord, surveyClosed, limit)
 		ids := []string{}
 		for _, sc := range v.MissingScopes() {
 			id := sc.ID()
 			ids = append(ids, hex.EncodeToString(id[:]))
 		}
-		readInto(r, &v.Scopes, scanRecord, namedScopes, toJSON(ids))
+		readInto(r, &v.Scopes, sqlread.ScanRecord, namedScopes, toJSON(ids))
 		return r.err
 	})
 	return v, err
@@ -69,41 +69,28 @@ type reader struct {
 }
 
 // readInto appends the rows of a query to a list.
-func readInto[T any](r *reader, list *[]T, scan func(row) (T, error), query string, args ...any) {
+func readInto[T any](r *reader, list *[]T, scan sqlread.ScanFunc[T], query string, args ...any) {
 	if r.err != nil {
 		return
 	}
-	rows, err := r.tx.QueryContext(r.ctx, query, args...)
-	found, err := collect(rows, err, scan)
+	found, err := queryRows(r.ctx, r.tx, scan, query, args...)
 	*list, r.err = append(*list, found...), err
 }
 
 // Epochs implements store.Health.
 func (s *Store) Epochs(ctx context.Context, after scope.ID, limit int) ([]store.Epochs, error) {
-	rows, err := s.read.QueryContext(ctx, epochsOfScopes, after[:], limit)
-	return collect(rows, err, func(r row) (e store.Epochs, err error) {
-		var name string
-		if err = r.Scan(&name, &e.Stored, &e.Issued); err == nil {
-			e.Scope, err = scope.Parse(name)
-		}
-		return e, err
-	})
+	return queryRows(ctx, s.read, sqlread.ScanEpochs, epochsOfScopes, after[:], limit)
 }
 
 // Replicas implements store.Health. Open has migrated the file, and has refused a newer one.
 func (s *Store) Replicas(ctx context.Context, live time.Duration) (store.Replicas, error) {
 	out := store.Replicas{Now: s.now(), KnownSchema: s.schema}
-	if err := s.read.QueryRowContext(ctx, `SELECT max(version_id) FROM goose_db_version WHERE is_applied`).Scan(&out.Schema); err != nil {
+	err := s.read.QueryRowContext(ctx, `SELECT max(version_id) FROM goose_db_version WHERE is_applied`).Scan(&out.Schema)
+	if err != nil {
 		return out, translate(err)
 	}
-	rows, err := s.read.QueryContext(ctx, `SELECT i.id, i.renewed_at, coalesce(n.note, '') FROM incarnation i
+	out.Live, err = queryRows(ctx, s.read, sqlread.ScanReplica, `SELECT i.id, i.renewed_at, coalesce(n.note, '') FROM incarnation i
 		LEFT JOIN replica_note n ON n.incarnation = i.id WHERE abs(i.renewed_at - ?) <= ? ORDER BY i.id`, micros(out.Now), live.Microseconds())
-	out.Live, err = collect(rows, err, func(r row) (v store.Replica, err error) {
-		var renewed int64
-		err = r.Scan(&v.ID, &renewed, &v.Note)
-		v.RenewedAt = fromMicros(renewed)
-		return v, err
-	})
 	return out, err
 }
 

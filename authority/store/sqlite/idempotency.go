@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 )
 
@@ -16,9 +17,9 @@ const (
 		keep_until = excluded.keep_until, body = excluded.body, ended_at = excluded.ended_at`
 )
 
-func scanKey(r row) (idempotency.Record, error) {
+func scanKey(r sqlread.Row) (idempotency.Record, error) {
 	var body string
-	if err := r.Scan(&body); err != nil {
+	if err := r.Decode(&body); err != nil {
 		return idempotency.Record{}, err
 	}
 	return store.DecodeKey(body)
@@ -31,7 +32,7 @@ func loadKeys(ctx context.Context, tx querier, names []idempotency.Name) (map[id
 	out := make(map[idempotency.ID]idempotency.Record, len(names))
 	for _, n := range names {
 		id := n.ID()
-		rec, err := scanKey(tx.QueryRowContext(ctx, selectKey, id[:]))
+		rec, err := scanKey(decoder{tx.QueryRowContext(ctx, selectKey, id[:])})
 		if errors.Is(err, sql.ErrNoRows) {
 			continue
 		}

@@ -3,33 +3,14 @@ package sqlite
 import (
 	"context"
 	"database/sql"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
-
-const nodeColumns = `n.name, n.tenants, n.state, n.reason, n.changed_by, n.changed_at, n.admit_from, n.issuer, n.issued_at, n.expires_at, n.seen_at, n.via, n.software, n.reported_at, n.health, n.one_job`
-
-func scanNode(r row) (store.Node, error) {
-	var n store.Node
-	var tenants, health string
-	var changed, from, issued, expires, seen, reported int64
-	err := r.Scan(&n.Name, &tenants, &n.State, &n.Reason, &n.ChangedBy, &changed, &from, &n.Certificate.Issuer, &issued, &expires, &seen, &n.Via, &n.Software, &reported, &health, &n.OneJob)
-	if err != nil {
-		return store.Node{}, err
-	}
-	if err := json.Unmarshal([]byte(tenants), &n.Tenants); err != nil {
-		return store.Node{}, fmt.Errorf("node %s: tenants: %w", n.Name, err)
-	}
-	n.Name, n.Health = store.NodeNamed(n.Name), store.DecodeHealth(health)
-	n.ChangedAt, n.AdmitFrom, n.SeenAt, n.ReportedAt = fromMicros(changed), fromMicros(from), fromMicros(seen), fromMicros(reported)
-	n.Certificate.IssuedAt, n.Certificate.ExpiresAt = fromMicros(issued), fromMicros(expires)
-	return n, nil
-}
 
 // nodeRow is the row of a node, or of a decision about any node that comes with that name.
 const nodeRow = ` FROM node n WHERE n.name IN (:name, :key) AND n.tenants IN (:tenants, '[]') ORDER BY length(n.name) DESC LIMIT 1`
@@ -58,7 +39,7 @@ func (s *Store) SeeNode(ctx context.Context, v store.Visit) (store.Node, error) 
 		if err != nil {
 			return translate(err)
 		}
-		n, err = scanNode(tx.QueryRowContext(ctx, `SELECT `+nodeColumns+nodeRow, which...))
+		n, err = sqlread.ScanNode(decoder{tx.QueryRowContext(ctx, `SELECT `+sqlread.NodeColumns+nodeRow, which...)})
 		return translate(err)
 	})
 	return n, err
@@ -71,20 +52,17 @@ func keyOf(name string, tenants []string) []any {
 
 // Named implements store.Fleet.
 func (s *Store) Named(ctx context.Context, name string) ([]store.Node, error) {
-	rows, err := s.read.QueryContext(ctx, `SELECT `+nodeColumns+` FROM node n WHERE n.name = ?1 OR n.name > ?1 || '@' AND n.name < ?1 || 'A' ORDER BY n.tenants`, name)
-	return collect(rows, err, scanNode)
+	return queryRows(ctx, s.read, sqlread.ScanNode, `SELECT `+sqlread.NodeColumns+` FROM node n WHERE n.name = ?1 OR n.name > ?1 || '@' AND n.name < ?1 || 'A' ORDER BY n.tenants`, name)
 }
 
 // Nodes implements store.Fleet.
 func (s *Store) Nodes(ctx context.Context) ([]store.Node, error) {
-	rows, err := s.read.QueryContext(ctx, `SELECT `+nodeColumns+` FROM node n ORDER BY substr(n.name, 1, instr(n.name || '@', '@') - 1), n.tenants`)
-	return collect(rows, err, scanNode)
+	return queryRows(ctx, s.read, sqlread.ScanNode, `SELECT `+sqlread.NodeColumns+` FROM node n ORDER BY substr(n.name, 1, instr(n.name || '@', '@') - 1), n.tenants`)
 }
 
 // Refused implements store.Fleet.
 func (s *Store) Refused(ctx context.Context) ([]store.Node, error) {
-	rows, err := s.read.QueryContext(ctx, `SELECT `+nodeColumns+` FROM node n WHERE n.state <> 'admitted' ORDER BY n.name`)
-	return collect(rows, err, scanNode)
+	return queryRows(ctx, s.read, sqlread.ScanNode, `SELECT `+sqlread.NodeColumns+` FROM node n WHERE n.state <> 'admitted' ORDER BY n.name`)
 }
 
 // NodeReported implements store.Fleet.
@@ -126,31 +104,13 @@ func (s *Store) PutJoinToken(ctx context.Context, t store.JoinToken) error {
 	})
 }
 
-const tokenColumns = `hash, tenants, uses, uses_left, expires_at, made_by, made_at`
-
-func scanToken(r row) (store.JoinToken, error) {
-	var t store.JoinToken
-	var hash []byte
-	var tenants string
-	var expires, made int64
-	if err := r.Scan(&hash, &tenants, &t.Uses, &t.UsesLeft, &expires, &t.MadeBy, &made); err != nil {
-		return store.JoinToken{}, err
-	}
-	if err := json.Unmarshal([]byte(tenants), &t.Tenants); err != nil {
-		return store.JoinToken{}, fmt.Errorf("join token: tenants: %w", err)
-	}
-	copy(t.Hash[:], hash)
-	t.ExpiresAt, t.MadeAt = fromMicros(expires), fromMicros(made)
-	return t, nil
-}
-
 // SpendJoinToken implements store.Fleet.
 func (s *Store) SpendJoinToken(ctx context.Context, hash [32]byte) (store.JoinToken, error) {
 	var t store.JoinToken
 	err := s.inWrite(ctx, func(ctx context.Context, tx writeTx) error {
 		var err error
-		t, err = scanToken(tx.QueryRowContext(ctx, `UPDATE join_token SET uses_left = uses_left - 1
-			WHERE hash = ? AND uses_left > 0 AND expires_at > ? RETURNING `+tokenColumns, hash[:], micros(s.now())))
+		t, err = sqlread.ScanToken(decoder{tx.QueryRowContext(ctx, `UPDATE join_token SET uses_left = uses_left - 1
+			WHERE hash = ? AND uses_left > 0 AND expires_at > ? RETURNING `+sqlread.TokenColumns, hash[:], micros(s.now()))})
 		if errors.Is(err, sql.ErrNoRows) {
 			return store.ErrTokenRefused
 		}
@@ -161,8 +121,7 @@ func (s *Store) SpendJoinToken(ctx context.Context, hash [32]byte) (store.JoinTo
 
 // JoinTokens implements store.Fleet.
 func (s *Store) JoinTokens(ctx context.Context) ([]store.JoinToken, error) {
-	rows, err := s.read.QueryContext(ctx, `SELECT `+tokenColumns+` FROM join_token ORDER BY made_at DESC, hash`)
-	return collect(rows, err, scanToken)
+	return queryRows(ctx, s.read, sqlread.ScanToken, `SELECT `+sqlread.TokenColumns+` FROM join_token ORDER BY made_at DESC, hash`)
 }
 
 // DropJoinToken implements store.Fleet.

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
@@ -34,8 +35,8 @@ const wholes = `WITH RECURSIVE whole(part, lineage) AS (
 
 const (
 	waiterByID     = `SELECT w.body FROM waiter w WHERE w.id = ?`
-	leasesOfOne    = `SELECT ` + leaseColumns + ` FROM lease l WHERE l.lineage = ? AND l.lineage <> '' AND l.state <> 'ended' ORDER BY l.id`
-	leasesOfQueued = wholes + `SELECT ` + leaseColumns + ` FROM lease l WHERE l.lineage <> '' AND l.state <> 'ended'
+	leasesOfOne    = `SELECT ` + sqlread.LeaseColumns + ` FROM lease l WHERE l.lineage = ? AND l.lineage <> '' AND l.state <> 'ended' ORDER BY l.id`
+	leasesOfQueued = wholes + `SELECT ` + sqlread.LeaseColumns + ` FROM lease l WHERE l.lineage <> '' AND l.state <> 'ended'
 		AND l.lineage IN (SELECT w.lineage FROM waiter w WHERE w.lineage <> '' AND w.state = 'waiting' UNION SELECT lineage FROM whole) ORDER BY l.id`
 	ring = wholes + `SELECT r.body FROM (
 		SELECT w.order_at, w.id, w.body FROM waiter w WHERE w.several AND w.state = 'waiting'
@@ -45,17 +46,8 @@ const (
 		ORDER BY r.order_at, r.id`
 )
 
-func scanWaiter(r row) (waitqueue.Waiter, error) {
-	var body string
-	if err := r.Scan(&body); err != nil {
-		return waitqueue.Waiter{}, err
-	}
-	return store.DecodeWaiter(body)
-}
-
 func waiters(ctx context.Context, q querier, query string, args ...any) ([]waitqueue.Waiter, error) {
-	rows, err := q.QueryContext(ctx, query, args...)
-	return collect(rows, err, scanWaiter)
+	return queryRows(ctx, q, sqlread.ScanWaiter, query, args...)
 }
 
 // loadQueues reads who is named, who waits, and who could be part of a ring.
@@ -105,7 +97,7 @@ func loadRing(ctx context.Context, tx querier, b store.Batch, l *store.Loaded) e
 	var own []lease.Lease
 	for _, lineage := range b.Lineages {
 		rows, err := tx.QueryContext(ctx, leasesOfOne, lineage)
-		held, err := collect(rows, err, scanLease)
+		held, err := collect(rows, err, sqlread.ScanLease)
 		if err != nil {
 			return err
 		}
@@ -135,8 +127,7 @@ func ringOf(ctx context.Context, q querier) ([]waitqueue.Waiter, []lease.Lease, 
 	if err != nil {
 		return nil, nil, err
 	}
-	rows, err := q.QueryContext(ctx, leasesOfQueued)
-	held, err := collect(rows, err, scanLease)
+	held, err := queryRows(ctx, q, sqlread.ScanLease, leasesOfQueued)
 	return waiting, held, err
 }
 

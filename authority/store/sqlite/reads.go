@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
@@ -26,7 +26,7 @@ func (s *Store) inRead(ctx context.Context, f func(*sql.Tx) error) error {
 func (s *Store) Set(ctx context.Context, session string, known []string) (store.Set, error) {
 	var set store.Set
 	err := s.inRead(ctx, func(tx *sql.Tx) error {
-		found, err := scanSession(tx.QueryRowContext(ctx, sessionByID, session))
+		found, err := sqlread.ScanSession(decoder{tx.QueryRowContext(ctx, sessionByID, session)})
 		if errors.Is(err, sql.ErrNoRows) {
 			return nil
 		}
@@ -38,15 +38,15 @@ func (s *Store) Set(ctx context.Context, session string, known []string) (store.
 			return err
 		}
 		set.Identity, set.Session, set.Version = st.Identity, found, found.Version(st.Generation)
-		rows, err := tx.QueryContext(ctx, `SELECT `+leaseColumns+` FROM lease l WHERE l.session = ? AND l.state <> 'ended' ORDER BY l.id`, session)
-		if set.Leases, err = collect(rows, err, scanLease); err != nil {
+		rows, err := tx.QueryContext(ctx, `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.session = ? AND l.state <> 'ended' ORDER BY l.id`, session)
+		if set.Leases, err = collect(rows, err, sqlread.ScanLease); err != nil {
 			return err
 		}
 		if set.Ended, err = tombstones(ctx, tx, session, known); err != nil {
 			return err
 		}
-		rows, err = tx.QueryContext(ctx, `SELECT `+leaseColumns+` FROM lease l WHERE l.node = ? AND l.unsettled ORDER BY l.id`, found.Node)
-		if set.Owed, err = collect(rows, err, scanLease); err != nil {
+		rows, err = tx.QueryContext(ctx, `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.node = ? AND l.unsettled ORDER BY l.id`, found.Node)
+		if set.Owed, err = collect(rows, err, sqlread.ScanLease); err != nil {
 			return err
 		}
 		if set.Waiters, err = requestsOf(ctx, tx, session, known); err != nil {
@@ -63,7 +63,7 @@ func (s *Store) Set(ctx context.Context, session string, known []string) (store.
 func tombstones(ctx context.Context, q querier, session string, known []string) ([]store.EndedLease, error) {
 	var out []store.EndedLease
 	for _, id := range known {
-		l, err := scanLease(q.QueryRowContext(ctx, `SELECT `+leaseColumns+` FROM lease l WHERE l.id = ? AND l.session = ? AND l.state = 'ended'`, id, session))
+		l, err := sqlread.ScanLease(decoder{q.QueryRowContext(ctx, `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.id = ? AND l.session = ? AND l.state = 'ended'`, id, session)})
 		if errors.Is(err, sql.ErrNoRows) {
 			continue
 		}
@@ -72,7 +72,7 @@ func tombstones(ctx context.Context, q querier, session string, known []string) 
 		}
 		ended := store.EndedLease{Lease: l}
 		key := l.Scope.ID()
-		next, err := scanLease(q.QueryRowContext(ctx, `SELECT `+leaseColumns+` FROM lease l WHERE l.scope_id = ? AND l.state <> 'ended' LIMIT 1`, key[:]))
+		next, err := sqlread.ScanLease(decoder{q.QueryRowContext(ctx, `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.scope_id = ? AND l.state <> 'ended' LIMIT 1`, key[:])})
 		if err == nil {
 			ended.Successor = &next
 		} else if !errors.Is(err, sql.ErrNoRows) {
@@ -108,18 +108,9 @@ const due = `
 
 // Due implements store.Store.
 func (s *Store) Due(ctx context.Context, grace time.Duration, limit int) ([]scope.Scope, error) {
-	rows, err := s.read.QueryContext(ctx, due,
+	return queryRows(ctx, s.read, sqlread.ScanScope, due,
 		sql.Named("now", micros(s.now())), sql.Named("grace", grace.Microseconds()),
 		sql.Named("far", s.cfg.MaxTTL.Microseconds()), sql.Named("limit", limit))
-	return collect(rows, err, scanScope)
-}
-
-func scanScope(r row) (scope.Scope, error) {
-	var name string
-	if err := r.Scan(&name); err != nil {
-		return scope.Scope{}, err
-	}
-	return scope.Parse(name)
 }
 
 // Scope implements store.Store. A scope that nobody asked for yet is open with
@@ -128,7 +119,7 @@ func (s *Store) Scope(ctx context.Context, sc scope.Scope) (store.ScopeView, err
 	v := store.ScopeView{Record: lease.Record{Scope: sc, State: lease.Open}}
 	err := s.inRead(ctx, func(tx *sql.Tx) error {
 		id := sc.ID()
-		rec, err := scanRecord(tx.QueryRowContext(ctx, selectScope, id[:]))
+		rec, err := sqlread.ScanRecord(decoder{tx.QueryRowContext(ctx, selectScope, id[:])})
 		if errors.Is(err, sql.ErrNoRows) {
 			return nil
 		}
@@ -149,27 +140,16 @@ func (s *Store) Scope(ctx context.Context, sc scope.Scope) (store.ScopeView, err
 
 // Sessions implements store.Store: those that have not ended, by node.
 func (s *Store) Sessions(ctx context.Context) ([]lease.Session, error) {
-	rows, err := s.read.QueryContext(ctx, `SELECT `+sessionColumns+` FROM session s WHERE s.ended = '' ORDER BY s.node`)
-	return collect(rows, err, scanSession)
+	return queryRows(ctx, s.read, sqlread.ScanSession, `SELECT `+sqlread.SessionColumns+` FROM session s WHERE s.ended = '' ORDER BY s.node`)
 }
 
 // SessionsSince implements store.Store.
 func (s *Store) SessionsSince(ctx context.Context, at time.Time) ([]lease.Session, error) {
-	rows, err := s.read.QueryContext(ctx, `SELECT `+sessionColumns+` FROM session s WHERE s.ended = '' OR s.ended_at >= ? ORDER BY s.node`, micros(at))
-	return collect(rows, err, scanSession)
+	return queryRows(ctx, s.read, sqlread.ScanSession, `SELECT `+sqlread.SessionColumns+` FROM session s WHERE s.ended = '' OR s.ended_at >= ? ORDER BY s.node`, micros(at))
 }
 
 // Audit implements store.Store, newest first.
 func (s *Store) Audit(ctx context.Context, of string, limit int) ([]lease.Audit, error) {
-	rows, err := s.read.QueryContext(ctx, `SELECT at, actor, action, scope, lease, node, epoch, reason FROM audit
+	return queryRows(ctx, s.read, sqlread.ScanAudit, `SELECT `+sqlread.AuditColumns+` FROM audit
 		WHERE scope = ? ORDER BY seq DESC LIMIT ?`, of, limit)
-	return collect(rows, err, scanAudit)
-}
-
-func scanAudit(r row) (lease.Audit, error) {
-	var a lease.Audit
-	var at, e int64
-	err := r.Scan(&at, &a.Actor, &a.Action, &a.Scope, &a.Lease, &a.Node, &e, &a.Reason)
-	a.At, a.Epoch = fromMicros(at), epoch.Epoch(e)
-	return a, err
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/refusal"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -17,14 +18,6 @@ const (
 		ON CONFLICT DO UPDATE SET at = max(at, excluded.at), requests = requests + 1`
 	trimRefusals = `DELETE FROM refusal WHERE rowid IN (SELECT rowid FROM refusal WHERE scope = ? AND node = ? ORDER BY at DESC, id DESC LIMIT -1 OFFSET ?)`
 )
-
-func scanRefusal(r row) (refusal.Record, error) {
-	var body string
-	if err := r.Scan(&body); err != nil {
-		return refusal.Record{}, err
-	}
-	return refusal.Decode(body)
-}
 
 // PutRefusals implements store.Store. It encodes the records before it takes the one writer.
 func (s *Store) PutRefusals(ctx context.Context, records []refusal.Record) error {
@@ -61,15 +54,13 @@ func putRefusal(ctx context.Context, tx writeTx, r refusal.Record, body string) 
 
 // Refusal implements store.Store.
 func (s *Store) Refusal(ctx context.Context, id string) (*refusal.Record, error) {
-	rows, err := s.read.QueryContext(ctx, `SELECT body FROM refusal WHERE id = ?`, id)
-	return only(collect(rows, err, scanRefusal))
+	return sqlread.FirstOrNil(queryRows(ctx, s.read, sqlread.ScanRefusal, `SELECT body FROM refusal WHERE id = ?`, id))
 }
 
 // TurnedAway implements store.Store.
 func (s *Store) TurnedAway(ctx context.Context, sc scope.Scope, since time.Time, limit int) ([]refusal.Record, error) {
-	rows, err := s.read.QueryContext(ctx, `SELECT body FROM refusal INDEXED BY refusal_of_node WHERE scope = ? AND at >= ? AND turned_away
+	return queryRows(ctx, s.read, sqlread.ScanRefusal, `SELECT body FROM refusal INDEXED BY refusal_of_node WHERE scope = ? AND at >= ? AND turned_away
 		ORDER BY at DESC, id DESC LIMIT ?`, sc.String(), micros(since), limit)
-	return collect(rows, err, scanRefusal)
 }
 
 // CountTurnedAway implements store.Store.
@@ -116,14 +107,5 @@ func (s *Store) PruneRefusals(ctx context.Context, before time.Time, keep, limit
 
 // Lease implements store.Store.
 func (s *Store) Lease(ctx context.Context, id string) (*lease.Lease, error) {
-	rows, err := s.read.QueryContext(ctx, `SELECT `+leaseColumns+` FROM lease l WHERE l.id = ?`, id)
-	return only(collect(rows, err, scanLease))
-}
-
-// only returns the row that a primary key has selected, or nil.
-func only[T any](rows []T, err error) (*T, error) {
-	if err != nil || len(rows) == 0 {
-		return nil, err
-	}
-	return &rows[0], nil
+	return sqlread.FirstOrNil(queryRows(ctx, s.read, sqlread.ScanLease, `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.id = ?`, id))
 }

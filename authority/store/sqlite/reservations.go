@@ -4,39 +4,28 @@ import (
 	"context"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 	"github.com/forgeyard/concurrency/shared/reservation"
 )
 
-const promiseColumns = `r.id, r.kind, r.covers, r.owner, r.why, r.cause, r.units, r.hard, r.starts_at, r.expires_at, r.state,
-	r.lease, r.ended_at, r.ended_by, r.end_detail, r.spares`
-
 const (
 	// The second part is the next reservation: its start is when the scope is due.
-	promisesOfScope = `SELECT ` + promiseColumns + ` FROM reservation r WHERE r.scope_id = ?1 AND r.state IN ('pending', 'active')
+	promisesOfScope = `SELECT ` + sqlread.ReservationColumns + ` FROM reservation r WHERE r.scope_id = ?1 AND r.state IN ('pending', 'active')
 		  AND (?2 OR r.state = 'active' OR r.kind <> 'units' OR r.starts_at <= ?3 OR r.hard AND (?4 = 0 OR r.starts_at <= ?3 + ?4))
-		UNION SELECT * FROM (SELECT ` + promiseColumns + ` FROM reservation r WHERE r.scope_id = ?1 AND r.state IN ('pending', 'active')
+		UNION SELECT * FROM (SELECT ` + sqlread.ReservationColumns + ` FROM reservation r WHERE r.scope_id = ?1 AND r.state IN ('pending', 'active')
 		  AND r.starts_at > ?3 ORDER BY r.starts_at LIMIT 1)
-		UNION ALL SELECT ` + promiseColumns + ` FROM lease l JOIN reservation r ON r.lease = l.id AND r.state = 'consumed'
+		UNION ALL SELECT ` + sqlread.ReservationColumns + ` FROM lease l JOIN reservation r ON r.lease = l.id AND r.state = 'consumed'
 		 WHERE l.scope_id = ?1 AND l.state <> 'ended' ORDER BY id`
-	freezesOfTenant = `SELECT ` + promiseColumns + ` FROM reservation r
+	freezesOfTenant = `SELECT ` + sqlread.ReservationColumns + ` FROM reservation r
 		WHERE r.kind = 'freeze' AND r.tenant = ? AND r.state IN ('pending', 'active') ORDER BY r.id`
 )
-
-func scanPromise(row row) (reservation.Reservation, error) {
-	var r reservation.Reservation
-	var starts, expires, ended int64
-	err := row.Scan(&r.ID, &r.Kind, &r.On, &r.Owner, &r.Why, &r.Cause, &r.Units, &r.Hard, &starts, &expires, &r.State,
-		&r.Lease, &ended, &r.EndedBy, &r.EndDetail, &r.Except)
-	r.StartsAt, r.ExpiresAt, r.EndedAt = fromMicros(starts), fromMicros(expires), fromMicros(ended)
-	return r, err
-}
 
 // loadPromises reads what is promised on the scopes, and the named freezes.
 func (s *Store) loadPromises(ctx context.Context, tx querier, b store.Batch, l *store.Loaded) error {
 	var found []reservation.Reservation
 	query := func(text string, args ...any) error {
 		rows, err := tx.QueryContext(ctx, text, args...)
-		promises, err := collect(rows, err, scanPromise)
+		promises, err := collect(rows, err, sqlread.ScanReservation)
 		found = append(found, promises...)
 		return err
 	}
@@ -54,7 +43,7 @@ func (s *Store) loadPromises(ctx context.Context, tx querier, b store.Batch, l *
 	l.Promises = store.PromisedOn(b.Scopes, found)
 	found = nil
 	for _, id := range b.Freezes {
-		if err := query(`SELECT `+promiseColumns+` FROM reservation r WHERE r.id = ? AND r.kind = 'freeze'`, id); err != nil {
+		if err := query(`SELECT `+sqlread.ReservationColumns+` FROM reservation r WHERE r.id = ? AND r.kind = 'freeze'`, id); err != nil {
 			return err
 		}
 	}

@@ -1,15 +1,15 @@
 package sqlite
 
 import (
+	"context"
 	"database/sql"
 	"encoding/json"
 	"fmt"
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/scope"
 )
 
 // micros stores a time; zero stays zero.
@@ -35,32 +35,62 @@ func toJSON(v any) string {
 	return string(text)
 }
 
-// row is what scan reads from: *sql.Row or *sql.Rows.
-type row interface{ Scan(...any) error }
+// decoder adapts *sql.Row and *sql.Rows to sqlread.
+type decoder struct {
+	row interface{ Scan(...any) error }
+}
 
-const sessionColumns = `s.id, s.node, s.tenants, s.nonce, s.boot_id, s.lock_device, s.lock_inode, s.ttl, s.registered_at,
-	s.expires_at, s.set_version, s.applied_generation, s.applied_version, s.ended_at, s.ended, s.lock_delay`
+// Decode implements sqlread.Row.
+func (d decoder) Decode(dest ...any) error {
+	for i, v := range dest {
+		switch v := v.(type) {
+		case *time.Time:
+			dest[i] = (*timeColumn)(v)
+		case *time.Duration:
+			dest[i] = (*durationColumn)(v)
+		case *[]string, *[]int:
+			dest[i] = jsonColumn{v}
+		}
+	}
+	return d.row.Scan(dest...)
+}
 
-func scanSession(r row) (lease.Session, error) {
-	var (
-		s                         lease.Session
-		tenants                   string
-		ttl, delay                int64
-		registered, expires, done int64
-		device, inode             int64
-	)
-	err := r.Scan(&s.ID, &s.Node, &tenants, &s.Nonce, &s.BootID, &device, &inode, &ttl, &registered,
-		&expires, &s.SetVersion, &s.Applied.Generation, &s.Applied.Version, &done, &s.End, &delay)
+// Destinations for the types that SQLite lacks.
+type (
+	timeColumn     time.Time
+	durationColumn time.Duration
+	jsonColumn     struct{ dest any }
+)
+
+// Scan implements sql.Scanner.
+func (c *timeColumn) Scan(src any) error {
+	v, err := columnAs[int64](src)
+	*c = timeColumn(fromMicros(v))
+	return err
+}
+
+// Scan implements sql.Scanner.
+func (c *durationColumn) Scan(src any) error {
+	v, err := columnAs[int64](src)
+	*c = durationColumn(time.Duration(v) * time.Microsecond)
+	return err
+}
+
+// Scan implements sql.Scanner.
+func (c jsonColumn) Scan(src any) error {
+	text, err := columnAs[string](src)
 	if err != nil {
-		return lease.Session{}, err
+		return err
 	}
-	if err := json.Unmarshal([]byte(tenants), &s.Tenants); err != nil {
-		return lease.Session{}, fmt.Errorf("session %s: tenants: %w", s.ID, err)
+	return json.Unmarshal([]byte(text), c.dest)
+}
+
+func columnAs[T any](src any) (T, error) {
+	v, ok := src.(T)
+	if !ok {
+		return v, fmt.Errorf("the column holds %T, not %T", src, v)
 	}
-	s.LockFile = lease.LockFile{Device: uint64(device), Inode: uint64(inode)}
-	s.TTL, s.LockDelay = time.Duration(ttl)*time.Microsecond, time.Duration(delay)*time.Microsecond
-	s.Registered, s.ExpiresAt, s.EndedAt = fromMicros(registered), fromMicros(expires), fromMicros(done)
-	return s, nil
+	return v, nil
 }
 
 func sessionValues(s lease.Session) []any {
@@ -77,38 +107,6 @@ const putSession = `INSERT INTO session (id, node, tenants, nonce, boot_id, lock
 	ON CONFLICT (id) DO UPDATE SET nonce = excluded.nonce, expires_at = excluded.expires_at, set_version = excluded.set_version,
 	applied_generation = excluded.applied_generation, applied_version = excluded.applied_version,
 	ended_at = excluded.ended_at, ended = excluded.ended, lock_delay = excluded.lock_delay`
-
-const leaseColumns = `l.id, l.scope, l.slots, l.exclusive, l.holder_kind, l.holder_id, l.session, l.node, l.epoch, l.purpose,
-	l.state, l.acquired_at, l.claim_by, l.max_until, l.drain_until, l.drain_generation, l.drain_version, l.ended_at,
-	l.end_reason, l.ended_by, l.end_detail, l.unknown_effects, l.unsettled, l.accounted, l.confirm,
-	l.lineage, l.ordinal, l.supersedable, l.superseded_by, l.supersede_until, l.link, l.started_by`
-
-func scanLease(r row) (lease.Lease, error) {
-	var (
-		l                                           lease.Lease
-		name, slots                                 string
-		e, ordinal                                  int64
-		acquired, claim, until, drained, done, stop int64
-	)
-	err := r.Scan(&l.ID, &name, &slots, &l.Exclusive, &l.Holder.Kind, &l.Holder.ID, &l.Session, &l.Node, &e, &l.Purpose,
-		&l.State, &acquired, &claim, &until, &drained, &l.DrainVersion.Generation, &l.DrainVersion.Version, &done,
-		&l.EndReason, &l.EndedBy, &l.EndDetail, &l.Unknown, &l.Unsettled, &l.Accounted, &l.Confirm,
-		&l.Lineage, &ordinal, &l.Supersedable, &l.SupersededBy, &stop, &l.Origin.Link, &l.Origin.By)
-	if err != nil {
-		return lease.Lease{}, err
-	}
-	if l.Scope, err = scope.Parse(name); err != nil {
-		return lease.Lease{}, fmt.Errorf("lease %s: %w", l.ID, err)
-	}
-	if err := json.Unmarshal([]byte(slots), &l.Slots); err != nil {
-		return lease.Lease{}, fmt.Errorf("lease %s: slots: %w", l.ID, err)
-	}
-	l.Holder = store.DecodeHolder(l.Holder, l.Purpose)
-	l.Epoch, l.Ordinal = epoch.Epoch(e), uint64(ordinal)
-	l.AcquiredAt, l.ClaimBy, l.MaxUntil = fromMicros(acquired), fromMicros(claim), fromMicros(until)
-	l.DrainUntil, l.EndedAt, l.SupersedeUntil = fromMicros(drained), fromMicros(done), fromMicros(stop)
-	return l, nil
-}
 
 func leaseValues(l lease.Lease) []any {
 	id, holder := l.Scope.ID(), store.EncodeHolder(l.Holder)
@@ -133,40 +131,26 @@ const putLease = `INSERT INTO lease (id, scope_id, scope, slots, exclusive, hold
 	superseded_by = excluded.superseded_by, supersede_until = excluded.supersede_until
 	WHERE lease.scope_id = excluded.scope_id AND lease.session = excluded.session AND lease.epoch = excluded.epoch`
 
-const recordColumns = `name, epoch, state, reason, forgotten, forgotten_at, ordinal, queued, due_at`
-
-func scanRecord(r row) (lease.Record, error) {
-	var (
-		rec             lease.Record
-		name            string
-		e, ordinal, due int64
-		found           int64
-	)
-	if err := r.Scan(&name, &e, &rec.State, &rec.Reason, &rec.Forgotten, &found, &ordinal, &rec.Queued, &due); err != nil {
-		return lease.Record{}, err
-	}
-	parsed, err := scope.Parse(name)
-	if err != nil {
-		return lease.Record{}, fmt.Errorf("scope row: %w", err)
-	}
-	rec.Scope, rec.Epoch, rec.Ordinal, rec.DueAt = parsed, epoch.Epoch(e), uint64(ordinal), fromMicros(due)
-	rec.ForgottenAt = fromMicros(found)
-	return rec, nil
-}
-
 // collect scans every row and closes rows.
-func collect[T any](rows *sql.Rows, err error, scan func(row) (T, error)) ([]T, error) {
+func collect[T any](rows *sql.Rows, err error, scan sqlread.ScanFunc[T]) ([]T, error) {
 	if err != nil {
 		return nil, translate(err)
 	}
 	defer rows.Close()
 	var out []T
+	var row sqlread.Row = decoder{rows}
 	for rows.Next() {
-		v, err := scan(rows)
+		v, err := scan(row)
 		if err != nil {
 			return nil, fmt.Errorf("read row: %w", err)
 		}
 		out = append(out, v)
 	}
 	return out, translate(rows.Err())
+}
+
+// queryRows runs a query and reads all of its rows.
+func queryRows[T any](ctx context.Context, db querier, scan sqlread.ScanFunc[T], query string, args ...any) ([]T, error) {
+	rows, err := db.QueryContext(ctx, query, args...)
+	return collect(rows, err, scan)
 }

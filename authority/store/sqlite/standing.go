@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
@@ -192,7 +193,7 @@ func (s *Store) Heartbeat(ctx context.Context, beats []lease.Beat, _ bool) (stor
 }
 
 func beat(ctx context.Context, tx writeTx, f lease.Facts, b lease.Beat) (lease.Answer, error) {
-	s, err := scanSession(tx.QueryRowContext(ctx, sessionByID, b.Session))
+	s, err := sqlread.ScanSession(decoder{tx.QueryRowContext(ctx, sessionByID, b.Session)})
 	if err == sql.ErrNoRows {
 		return lease.Answer{Code: lease.Rejected, Reason: lease.SessionUnknown, Detail: "session " + b.Session}, nil
 	}

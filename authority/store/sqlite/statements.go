@@ -4,6 +4,8 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+
+	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 )
 
 // The statements of every transaction. They are prepared once, on the one
@@ -17,16 +19,16 @@ const (
 	insertCommand = `INSERT INTO command (principal, id, digest, at) VALUES (?, ?, ?, ?) ON CONFLICT DO NOTHING`
 	selectCommand = `SELECT digest, result FROM command WHERE principal = ? AND id = ?`
 	updateResult  = `UPDATE command SET result = ? WHERE principal = ? AND id = ?`
-	selectScope   = `SELECT ` + recordColumns + ` FROM scope WHERE id = ?`
+	selectScope   = `SELECT ` + sqlread.RecordColumns + ` FROM scope WHERE id = ?`
 	insertScope   = `INSERT INTO scope (id, name, epoch, state, reason) VALUES (?, ?, 0, 'open', '')`
 	updateScope   = `UPDATE scope SET epoch = ?, state = ?, reason = ?, forgotten = ?, ordinal = ?, queued = ?, due_at = ?, forgotten_at = ? WHERE id = ?`
-	leasesOfScope = `SELECT ` + leaseColumns + ` FROM lease l WHERE l.scope_id = ? AND l.state <> 'ended' ORDER BY +l.epoch`
-	unsettledOf   = `SELECT ` + leaseColumns + ` FROM lease l WHERE l.scope_id = ? AND l.unsettled ORDER BY +l.epoch`
-	openEffectsOf = `SELECT ` + effectColumns + ` FROM effect e WHERE e.certainty < 2
+	leasesOfScope = `SELECT ` + sqlread.LeaseColumns + ` FROM lease l WHERE l.scope_id = ? AND l.state <> 'ended' ORDER BY +l.epoch`
+	unsettledOf   = `SELECT ` + sqlread.LeaseColumns + ` FROM lease l WHERE l.scope_id = ? AND l.unsettled ORDER BY +l.epoch`
+	openEffectsOf = `SELECT ` + sqlread.EffectColumns + ` FROM effect e WHERE e.certainty < 2
 		AND e.lease IN (SELECT l.id FROM lease l WHERE l.scope_id = ? AND l.unsettled) ORDER BY e.id`
 
-	sessionByID    = `SELECT ` + sessionColumns + ` FROM session s WHERE s.id = ?`
-	sessionByNode  = `SELECT ` + sessionColumns + ` FROM session s WHERE s.node = ? AND s.ended = ''`
+	sessionByID    = `SELECT ` + sqlread.SessionColumns + ` FROM session s WHERE s.id = ?`
+	sessionByNode  = `SELECT ` + sqlread.SessionColumns + ` FROM session s WHERE s.node = ? AND s.ended = ''`
 	renewSession   = `UPDATE session SET expires_at = ?, applied_generation = ?, applied_version = ? WHERE id = ?`
 	selectStanding = `SELECT id, incarnation, generation, domains FROM authority`
 

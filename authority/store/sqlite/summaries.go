@@ -5,6 +5,7 @@ import (
 	"database/sql"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
@@ -13,7 +14,7 @@ import (
 func (s *Store) LastLeases(ctx context.Context, scopes []scope.Scope, n int) (map[scope.Scope][]lease.Lease, error) {
 	out := make(map[scope.Scope][]lease.Lease, len(scopes))
 	err := s.inRead(ctx, func(tx *sql.Tx) error {
-		last, err := tx.PrepareContext(ctx, `SELECT `+leaseColumns+` FROM lease l WHERE l.scope_id = ? ORDER BY l.epoch DESC LIMIT ?`)
+		last, err := tx.PrepareContext(ctx, `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.scope_id = ? ORDER BY l.epoch DESC LIMIT ?`)
 		if err != nil {
 			return translate(err)
 		}
@@ -21,7 +22,7 @@ func (s *Store) LastLeases(ctx context.Context, scopes []scope.Scope, n int) (ma
 		for _, sc := range scopes {
 			id := sc.ID()
 			rows, err := last.QueryContext(ctx, id[:], n)
-			if out[sc], err = collect(rows, err, scanLease); err != nil {
+			if out[sc], err = collect(rows, err, sqlread.ScanLease); err != nil {
 				return err
 			}
 		}
@@ -32,15 +33,14 @@ func (s *Store) LastLeases(ctx context.Context, scopes []scope.Scope, n int) (ma
 
 // OpenEffects implements store.Store.
 func (s *Store) OpenEffects(ctx context.Context) ([]lease.Evidence, error) {
-	rows, err := s.read.QueryContext(ctx, `SELECT `+effectColumns+` FROM effect e WHERE e.certainty < 2
+	return queryRows(ctx, s.read, sqlread.ScanEvidence, `SELECT `+sqlread.EffectColumns+` FROM effect e WHERE e.certainty < 2
 		AND e.lease IN (SELECT id FROM lease WHERE unsettled UNION ALL SELECT id FROM lease WHERE state <> 'ended') ORDER BY +e.id`)
-	return collect(rows, err, scanEvidence)
 }
 
 // FindScopes implements store.Store.
 func (s *Store) FindScopes(ctx context.Context, of store.Selection, text string, limit int) ([]lease.Record, int, error) {
-	rows, all := dialect().Scopes(recordColumns, of, text, limit)
-	found, err := list(ctx, s, rows, scanRecord)
+	rows, all := dialect().Scopes(sqlread.RecordColumns, of, text, limit)
+	found, err := list(ctx, s, rows, sqlread.ScanRecord)
 	if err != nil || len(found) < limit {
 		return found, len(found), err
 	}
@@ -50,11 +50,10 @@ func (s *Store) FindScopes(ctx context.Context, of store.Selection, text string,
 
 // Ordinals implements store.Store.
 func (s *Store) Ordinals(ctx context.Context, of store.Selection, after scope.ID, limit int) ([]lease.Record, error) {
-	return list(ctx, s, dialect().Ordinals(recordColumns, of, after, limit), scanRecord)
+	return list(ctx, s, dialect().Ordinals(sqlread.RecordColumns, of, after, limit), sqlread.ScanRecord)
 }
 
 // EffectsUnder implements store.Store.
 func (s *Store) EffectsUnder(ctx context.Context, l lease.Lease, limit int) ([]lease.Evidence, error) {
-	rows, err := s.read.QueryContext(ctx, `SELECT `+effectColumns+` FROM effect e WHERE e.lease = ? ORDER BY e.certainty >= 2, e.id DESC LIMIT ?`, l.ID, limit)
-	return collect(rows, err, scanEvidence)
+	return queryRows(ctx, s.read, sqlread.ScanEvidence, `SELECT `+sqlread.EffectColumns+` FROM effect e WHERE e.lease = ? ORDER BY e.certainty >= 2, e.id DESC LIMIT ?`, l.ID, limit)
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -124,7 +125,7 @@ func lockScopes(ctx context.Context, tx writeTx, scopes []scope.Scope) (map[scop
 	out := make(map[scope.ID]lease.Record, len(scopes))
 	for _, sc := range scopes {
 		id := sc.ID()
-		rec, err := scanRecord(tx.QueryRowContext(ctx, selectScope, id[:]))
+		rec, err := sqlread.ScanRecord(decoder{tx.QueryRowContext(ctx, selectScope, id[:])})
 		if errors.Is(err, sql.ErrNoRows) {
 			rec = lease.Record{Scope: sc, State: lease.Open}
 			_, err = tx.ExecContext(ctx, insertScope, id[:], sc.String())
@@ -142,7 +143,7 @@ func loadLeases(ctx context.Context, tx querier, scopes []scope.Scope) (map[scop
 	for _, sc := range scopes {
 		id := sc.ID()
 		rows, err := tx.QueryContext(ctx, leasesOfScope, id[:])
-		leases, err := collect(rows, err, scanLease)
+		leases, err := collect(rows, err, sqlread.ScanLease)
 		if err != nil {
 			return nil, err
 		}
@@ -173,7 +174,7 @@ func lockSessions(ctx context.Context, tx querier, b store.Batch, l store.Loaded
 	out := make(map[string]lease.Session, len(ids))
 	get := func(query, arg string) error {
 		rows, err := tx.QueryContext(ctx, query, arg)
-		sessions, err := collect(rows, err, scanSession)
+		sessions, err := collect(rows, err, sqlread.ScanSession)
 		for _, session := range sessions {
 			out[session.ID] = session
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 )
 
 // usage names its indexes, so that it never reads the ended leases and requests.
@@ -15,9 +16,5 @@ const usage = `SELECT id, 0, session, substr(scope, 1, instr(scope, '/') - 1)
 
 // Usage implements store.Usages.
 func (s *Store) Usage(ctx context.Context) ([]store.Use, error) {
-	rows, err := s.read.QueryContext(ctx, usage)
-	return collect(rows, err, func(r row) (u store.Use, err error) {
-		err = r.Scan(&u.ID, &u.Waits, &u.Session, &u.Tenant)
-		return u, err
-	})
+	return queryRows(ctx, s.read, sqlread.ScanUse, usage)
 }
