@@ -10,8 +10,8 @@ func Torture() []Guard {
 	return []Guard{
 		{"gate-check", "sidecar/gate/gate.go", "return judge(&t, p.gate.clock.Boot())", "_ = t\n\treturn nil"},
 		{"cut-pause", "shared/lease/acquire.go", "if left == 0 {", "if true {"},
-		{"lock-delay", "shared/lease/facts.go", "!f.pending(s.ExpiresAt.Add(lockDelay), f.span(s)+lockDelay)", "!f.pending(s.ExpiresAt, f.span(s))"},
-		{"drain-wait", "shared/lease/settle.go", "return f.timeDecides(s.TTL, wait) && !f.pending(l.DrainUntil.Add(wait), f.span(s)+wait)", "return wait >= 0"},
+		{"lock-delay", "shared/lease/facts.go", "!f.isDeadlinePending(s.ExpiresAt.Add(lockDelay), f.maxDeadlineAhead(s)+lockDelay)", "!f.isDeadlinePending(s.ExpiresAt, f.maxDeadlineAhead(s))"},
+		{"drain-wait", "shared/lease/settle.go", "return f.isExpiryPauseOver(s.TTL, wait) && !f.isDeadlinePending(l.DrainUntil.Add(wait), f.maxDeadlineAhead(s)+wait)", "return wait >= 0"},
 		{"unclean-close", "shared/lease/settle.go", "l.Unsettled = !how.clean && p.OnUncleanEnd != FreeAfter", "l.Unsettled = false"},
 		{"epoch-rise", "shared/epoch/epoch.go", "return e + 1, nil", "return e, nil"},
 	}

@@ -21,20 +21,20 @@ type AccountRequest struct {
 
 // Account turns an unclean end into a clean one when nothing is Unknown any
 // more, and reopens the scope when that was the last thing that kept it closed
-// (DESIGN 5.9). With effects still Unknown it adds them to the evidence. A
-// repeat answers AlreadyEnded. No account replaces a reset where the policy
-// wants one. It never ends a lease: one that still counts is for Release.
+// (DESIGN 5.9). With effects still Unknown it adds them to the evidence. A retry answers
+// AlreadyEnded. No account replaces a reset where the policy wants one. It never ends a lease: one
+// that still counts is for Release.
 func Account(f Facts, p Policy, c Case, r AccountRequest) (Change, Answer) {
 	s := c.Sessions[r.Session]
 	if refused := f.Speaks(s, r.Session, r.Nonce); refused != nil {
 		return Change{}, *refused
 	}
 	if r.Quiescence.Unknown < 0 {
-		return Change{}, reject(InvalidRequest, fmt.Sprintf("unknown effects %d: must not be negative", r.Quiescence.Unknown))
+		return Change{}, newRejection(InvalidRequest, fmt.Sprintf("unknown effects %d: must not be negative", r.Quiescence.Unknown))
 	}
 	ch := f.Settle(p, c)
 	c = c.Apply(ch)
-	l, ok := c.unsettled(r.Lease, r.Epoch)
+	l, ok := c.findUnsettledLease(r.Lease, r.Epoch)
 	if !ok || l.Node != s.Node {
 		return ch, Answer{
 			Code: AlreadyEnded, Epoch: c.Scope.Epoch,
@@ -42,26 +42,26 @@ func Account(f Facts, p Policy, c Case, r AccountRequest) (Change, Answer) {
 		}
 	}
 	l.Accounted, l.Unknown = true, r.Quiescence.Unknown
-	said := Change{Evidence: f.reported(l, r.Quiescence.Left)}
+	said := Change{Evidence: f.evidenceFromEffects(l, r.Quiescence.Left)}
 	action := "lease-accounted"
 	if l.Unknown == 0 {
-		said.Evidence = append(said.Evidence, f.answered(c, l)...)
+		said.Evidence = append(said.Evidence, f.closeEvidenceOfLease(c, l)...)
 	}
-	if l.Unknown == 0 && !p.leavesDirty(l.EndReason) {
+	if l.Unknown == 0 && !p.needsResetAfter(l.EndReason) {
 		l.Unsettled, action = false, "lease-settled"
 	}
 	said.Leases = []Lease{l}
-	said.Audit = []Audit{f.audit("node "+s.Node, action, l, fmt.Sprintf("effects with an unknown outcome: %d", l.Unknown))}
+	said.Audit = []Audit{f.newAuditLine("node "+s.Node, action, l, fmt.Sprintf("effects with an unknown outcome: %d", l.Unknown))}
 	ch = ch.merge(said)
-	if reopened, ok := f.reopened(c.Apply(said), "node "+s.Node, "its node has settled every effect"); ok && !f.mayBeUnseen(p, c.Scope, l) {
+	if reopened, ok := f.reopenIfSettled(c.Apply(said), "node "+s.Node, "its node has settled every effect"); ok && !f.mayBeUncheckedSinceTakeover(p, c.Scope, l) {
 		ch = ch.merge(reopened)
 	}
 	return ch, Answer{Code: Done, Lease: &l, Epoch: c.Scope.Epoch}
 }
 
-// answered closes the evidence of a lease whose node says that every call had
-// an answer: a report of theirs may have been lost.
-func (f Facts) answered(c Case, l Lease) []Evidence {
+// closeEvidenceOfLease marks the unresolved effects of l as reconciled. Its node says that every
+// call got a response, and the report of an outcome may have been lost.
+func (f Facts) closeEvidenceOfLease(c Case, l Lease) []Evidence {
 	var out []Evidence
 	for _, e := range c.Evidence {
 		if e.Effect.Lease == l.ID && e.Unresolved() {
@@ -73,7 +73,7 @@ func (f Facts) answered(c Case, l Lease) []Evidence {
 	return out
 }
 
-func (c Case) unsettled(id string, e epoch.Epoch) (Lease, bool) {
+func (c Case) findUnsettledLease(id string, e epoch.Epoch) (Lease, bool) {
 	for _, l := range c.Unsettled {
 		if l.ID == id && l.Epoch == e {
 			return l, true
@@ -82,18 +82,18 @@ func (c Case) unsettled(id string, e epoch.Epoch) (Lease, bool) {
 	return Lease{}, false
 }
 
-// reopened opens a blocked scope that nothing keeps closed any more.
-func (f Facts) reopened(c Case, by, why string) (Change, bool) {
+// reopenIfSettled opens a blocked scope that nothing keeps closed any more.
+func (f Facts) reopenIfSettled(c Case, by, why string) (Change, bool) {
 	if c.Scope.State != Blocked || c.Scope.Forgotten || len(c.Unsettled) > 0 {
 		return Change{}, false
 	}
-	return f.unlock(c, by, "scope-reopened", why), true
+	return f.openScope(c, by, "scope-reopened", why), true
 }
 
-// unlock clears everything that keeps a scope closed.
-func (f Facts) unlock(c Case, by, action, why string) Change {
+// openScope clears everything that keeps a scope closed.
+func (f Facts) openScope(c Case, by, action, why string) Change {
 	rec := c.Scope
-	line := f.audit(by, action, Lease{Scope: rec.Scope, Epoch: rec.Epoch}, joinDetail(why, rec.Reason))
+	line := f.newAuditLine(by, action, Lease{Scope: rec.Scope, Epoch: rec.Epoch}, joinDetail(why, rec.Reason))
 	rec.State, rec.Reason, rec.Forgotten, rec.ForgottenAt = Open, "", false, time.Time{}
 	ch := Change{Scope: &rec, Audit: []Audit{line}}
 	for _, l := range c.Unsettled {

@@ -12,7 +12,7 @@ import (
 // lease's identity when the request is granted.
 type AcquireRequest struct {
 	Session string
-	Nonce   string // who asks; not looked at when a waiter is served
+	Nonce   string // the caller; ignored when a waiter is served
 	LeaseID string
 	Holder  Holder
 	Origin  Origin `json:",omitzero"`
@@ -29,8 +29,8 @@ type AcquireRequest struct {
 	Supersedable bool
 	Rollback     bool `json:",omitempty"` // its ordinal may be lower than one that has succeeded
 
-	Reservation string // that becomes the lease, by id; empty: none
-	Override    string // why no freeze holds for the request; empty: they do
+	Reservation string // id of the reservation that the lease consumes; empty: none
+	Override    string // the reason to bypass freezes; empty: they apply
 
 	// Live asks for a grant that needs no claim, where the policy allows one.
 	Live bool `json:",omitempty"`
@@ -38,16 +38,20 @@ type AcquireRequest struct {
 	IfKept bool `json:",omitempty"`
 }
 
-// liveAtOnce reports whether the grant is its own claim. Nobody can then tell a lost answer from
+// canSkipClaim reports whether the grant is its own claim. Nobody can then tell a lost response from
 // work under way, so the lease may end uncleanly although nothing ran. That must not close its
 // scope, nor use up a reservation (DESIGN 3, Session 6).
-func (r AcquireRequest) liveAtOnce(p Policy) bool {
+func (r AcquireRequest) canSkipClaim(p Policy) bool {
 	return r.Live && p.OnUncleanEnd == FreeAfter && r.Purpose == Work && r.Reservation == ""
 }
 
 // Acquire grants a scope or returns the refusal. It ends expired leases in the same
 // Change (DESIGN 3, Session 3; FC-100). A grant is not ownership yet: its session must
 // Claim it, unless it is live at once.
+//
+// No program calls Acquire; only tests and the conformance suite for stores do. The authority
+// calls [Facts.Admit] and [Facts.Grant] itself, because it also serves queues and sets of
+// scopes. See authority/internal/engine/decide.
 func Acquire(f Facts, p Policy, c Case, r AcquireRequest) (Change, Answer) {
 	s := c.Sessions[r.Session]
 	if refused := f.Speaks(s, r.Session, r.Nonce); refused != nil {
@@ -68,22 +72,22 @@ func (f Facts) Admit(p Policy, c Case, r AcquireRequest) (Answer, bool) {
 	if refused := cmp.Or(f.Elsewhere(c.Scope.Scope), Admissible(p, c, r)); refused != nil {
 		return *refused, false
 	}
-	if a, closed := f.scopeClosed(p, c, r.Purpose); closed {
+	if a, closed := f.checkScopeState(p, c, r.Purpose); closed {
 		return a, false
 	}
-	k, kept := c.keepOf(r)
-	if a := f.barred(c, r, kept); a != nil {
+	k, kept := c.findKeepFor(r)
+	if a := f.checkDomainAllowsGrant(c, r, kept); a != nil {
 		return *a, false
 	}
 	if kept {
-		c = c.without(p, k, r)
+		c = c.withoutKeep(p, k, r)
 	} else if r.IfKept { // a job of its pipeline has the scope, and may keep it
-		return f.busy(p, c), false
+		return f.busyAnswer(p, c), false
 	}
-	if a, kept := f.keptOut(p, c, r); kept {
+	if a, kept := f.checkReservations(p, c, r); kept {
 		return a, false
 	}
-	if a, wait := f.mustWait(p, c, r); wait {
+	if a, wait := f.checkMustWait(p, c, r); wait {
 		return a, false
 	}
 	return Answer{}, true
@@ -92,11 +96,11 @@ func (f Facts) Admit(p Policy, c Case, r AcquireRequest) (Answer, bool) {
 // Admissible returns the refusal of a request that the scope and its policy will never
 // admit, or nil. Waiting cannot help such a request.
 func Admissible(p Policy, c Case, r AcquireRequest) *Answer {
-	if refused := r.fits(p); refused != nil {
+	if refused := r.checkUnits(p); refused != nil {
 		return refused
 	}
 	refuse := func(why Reason, format string, args ...any) *Answer {
-		a := reject(why, fmt.Sprintf(format, args...))
+		a := newRejection(why, fmt.Sprintf(format, args...))
 		a.Epoch = c.Scope.Epoch
 		return &a
 	}
@@ -104,30 +108,30 @@ func Admissible(p Policy, c Case, r AcquireRequest) *Answer {
 	switch {
 	case s.TTL < p.MinTTL || s.TTL > p.MaxTTL:
 		return refuse(TTLOutOfBounds, "session ttl %s: the scope allows %s to %s", s.TTL, p.MinTTL, p.MaxTTL)
-	case r.IfKept && !c.keptOrComing(r):
+	case r.IfKept && !c.isHeldByLineage(r):
 		return refuse(NotKept, "the scope is not kept for %s, so others may have changed it", r.Lineage)
 	case r.Expected == nil && p.Requirement == Optimistic && r.Purpose == Work:
 		return refuse(InvalidRequest, "expected_version is missing: an optimistic scope needs the epoch that you have read; the present one is %d", c.Scope.Epoch)
 	case r.Expected != nil && *r.Expected > c.Scope.Epoch:
 		return refuse(VersionConflict, "expected_version %d: the scope has never had this epoch; the present one is %d", *r.Expected, c.Scope.Epoch)
-	case r.Expected != nil && !c.unchangedSince(*r.Expected, r):
+	case r.Expected != nil && !c.isUnchangedSince(*r.Expected, r):
 		return refuse(VersionConflict, "expected_version %d: the scope was held again after you read this epoch; the present one is %d", *r.Expected, c.Scope.Epoch)
-	case r.outdated(c.Scope) && !r.Rollback:
+	case r.isOutdated(c.Scope) && !r.Rollback:
 		return refuse(Outdated, "ordinal %d: a run with ordinal %d has already succeeded on this scope; use a higher one or none, or `--operation rollback` to go back on purpose. If that ordinal was a mistake, use `forgeyard concurrency lower-ordinal`", r.Ordinal, c.Scope.Ordinal)
 	}
 	return nil
 }
 
-// Speaks returns nil when s, which was loaded for id, is alive and of the process
-// that asks, or else the answer that refuses it.
+// Speaks authenticates a request. It returns nil when s, which was loaded for id, is alive and
+// belongs to the calling process, and otherwise the refusal.
 func (f Facts) Speaks(s Session, id, nonce string) *Answer {
 	refuse := func(r Reason, detail string) *Answer {
-		a := reject(r, detail)
+		a := newRejection(r, detail)
 		return &a
 	}
 	switch {
 	case s.ID == "":
-		return refuse(SessionUnknown, unknownSession(id))
+		return refuse(SessionUnknown, unknownSessionDetail(id))
 	case s.End != SessionOpen:
 		return refuse(SessionEnded, fmt.Sprintf("session %s was %s", id, s.End))
 	case s.Nonce != nonce:
@@ -138,16 +142,16 @@ func (f Facts) Speaks(s Session, id, nonce string) *Answer {
 	return nil
 }
 
-func unknownSession(id string) string { return "session " + id + " is unknown; register again" }
+func unknownSessionDetail(id string) string { return "session " + id + " is unknown; register again" }
 
-// scopeClosed refuses what the stored state of a scope does not admit. A
+// checkScopeState refuses what the stored state of a scope does not admit. A
 // blocked scope admits requests to reconcile, and requests to clean where the policy
 // says so. An open one has nothing to reconcile.
-func (f Facts) scopeClosed(p Policy, c Case, want Purpose) (Answer, bool) {
+func (f Facts) checkScopeState(p Policy, c Case, want Purpose) (Answer, bool) {
 	r := f.Seen(p, c.Scope)
 	a := Answer{Code: Rejected, Detail: r.Reason, Epoch: r.Epoch}
 	if len(c.Leases) > 0 {
-		l := c.blocker()
+		l := c.blockingLease()
 		a.Holder = f.Summarize(l, c.Sessions[l.Session])
 	}
 	admitted := want == Reconcile || (want == Clean && p.OnUncleanEnd == CleanAfter)
@@ -165,7 +169,7 @@ func (f Facts) scopeClosed(p Policy, c Case, want Purpose) (Answer, bool) {
 }
 
 // Closed reports whether a request was refused because its scope is closed. Time and
-// releases do not help then, but a person may open the scope (DESIGN 3, Request 3).
+// releases do not help then, but an operator may open the scope (DESIGN 3, Request 3).
 func (a Answer) Closed() bool {
 	switch a.Reason {
 	case ScopeBlocked, ScopeQuarantined, ScopeFrozen, ScopeDrained, ScopeReserved, ReservationNotDue:
@@ -175,10 +179,10 @@ func (a Answer) Closed() bool {
 	}
 }
 
-// mustWait answers for a scope that admits the request, but not yet.
-func (f Facts) mustWait(p Policy, c Case, r AcquireRequest) (Answer, bool) {
-	if _, ok := c.slots(p, r); !ok {
-		return f.busy(p, c), true
+// checkMustWait returns Busy and true for a scope that admits the request, but not yet.
+func (f Facts) checkMustWait(p Policy, c Case, r AcquireRequest) (Answer, bool) {
+	if _, ok := c.pickFreeSlots(p, r); !ok {
+		return f.busyAnswer(p, c), true
 	}
 	if f.Switchover {
 		return Answer{
@@ -186,14 +190,13 @@ func (f Facts) mustWait(p Policy, c Case, r AcquireRequest) (Answer, bool) {
 			Detail: "a planned switchover of the database is under way: no leases are granted until it is over",
 		}, true
 	}
-	return f.mayBeHeld(p, c.Scope)
+	return f.checkDataLossWait(p, c.Scope)
 }
 
-// mayBeHeld answers that a scope which looks free cannot be granted yet: after
-// a cut of history the lease of a holder that trusts it may be what was lost
-// (DESIGN 4.2, 5.8).
-func (f Facts) mayBeHeld(p Policy, r Record) (Answer, bool) {
-	left := f.cutLeft(0, f.delay(p))
+// checkDataLossWait returns Busy and true for a scope that looks free but cannot be granted yet:
+// the store may have lost the lease of a holder that still trusts it (DESIGN 4.2, 5.8).
+func (f Facts) checkDataLossWait(p Policy, r Record) (Answer, bool) {
+	left := f.dataLossWaitLeft(0, f.scopeLockDelay(p))
 	if left == 0 {
 		return Answer{}, false
 	}
@@ -203,60 +206,60 @@ func (f Facts) mayBeHeld(p Policy, r Record) (Answer, bool) {
 	}, true
 }
 
-func (f Facts) busy(p Policy, c Case) Answer {
-	l := c.blocker()
+func (f Facts) busyAnswer(p Policy, c Case) Answer {
+	l := c.blockingLease()
 	s := c.Sessions[l.Session]
 	return Answer{
 		Code: Busy, Holder: f.Summarize(l, s), Epoch: c.Scope.Epoch,
-		RetryAfter: f.earliest(p, l, s),
+		RetryAfter: f.retryAfterHint(p, l, s),
 	}
 }
 
-// earliest is a hint, for pacing: after it time alone may free the scope. A
+// retryAfterHint is a hint, for pacing: after it time alone may free the scope. A
 // live session usually outlives it.
-func (f Facts) earliest(p Policy, l Lease, s Session) time.Duration {
-	until, wait := s.ExpiresAt, f.delay(p)
+func (f Facts) retryAfterHint(p Policy, l Lease, s Session) time.Duration {
+	until, wait := s.ExpiresAt, f.scopeLockDelay(p)
 	if l.State == Draining {
 		until = l.DrainUntil
 	}
-	left := min(until.Add(wait).Sub(f.Now), f.span(s)+wait)
-	return max(left, f.pauseLeft(s.TTL, wait), 0)
+	left := min(until.Add(wait).Sub(f.Now), f.maxDeadlineAhead(s)+wait)
+	return max(left, f.expiryPauseLeft(s.TTL, wait), 0)
 }
 
 // Grant gives the scope to s, which Admit has found possible, under a new
 // epoch. A keep for the lineage of the request ends with that.
 func (f Facts) Grant(p Policy, c Case, s Session, r AcquireRequest) (Change, Answer) {
-	if k, kept := c.keepOf(r); kept {
+	if k, kept := c.findKeepFor(r); kept {
 		return f.continueKeep(p, c, s, r, k)
 	}
-	return f.grant(p, c, s, r, nil)
+	return f.grantLease(p, c, s, r, nil)
 }
 
-// grant makes the lease. It takes the kept slots before any others.
-func (f Facts) grant(p Policy, c Case, s Session, r AcquireRequest, kept []int) (Change, Answer) {
-	slots, ok := c.slots(p, r)
+// grantLease takes the kept slots before any others.
+func (f Facts) grantLease(p Policy, c Case, s Session, r AcquireRequest, kept []int) (Change, Answer) {
+	slots, ok := c.pickFreeSlots(p, r)
 	if !ok {
-		return Change{}, f.busy(p, c)
+		return Change{}, f.busyAnswer(p, c)
 	}
-	rec, err := f.next(p, c.Scope)
+	rec, err := f.withNextEpoch(p, c.Scope)
 	if err != nil {
-		return Change{}, reject(EpochExhausted, err.Error())
+		return Change{}, newRejection(EpochExhausted, err.Error())
 	}
 	e := rec.Epoch
 	s.SetVersion++
 	l := Lease{
-		ID: r.LeaseID, Scope: rec.Scope, Slots: preferring(p, kept, slots), Exclusive: r.whole(p),
+		ID: r.LeaseID, Scope: rec.Scope, Slots: preferKeptSlots(p, kept, slots), Exclusive: r.needsWholeScope(p),
 		Holder: r.Holder, Origin: r.Origin, Session: s.ID, Node: s.Node, Epoch: e, Purpose: r.Purpose,
 		State: Granted, AcquiredAt: f.Now, ClaimBy: f.Now.Add(p.ClaimTimeout), Confirm: p.ConfirmEach,
 		Lineage: r.Lineage, Ordinal: r.Ordinal, Supersedable: r.Supersedable,
 	}
-	if r.liveAtOnce(p) {
+	if r.canSkipClaim(p) {
 		l.State = Live
 	}
 	if p.MaxHold > 0 {
 		l.MaxUntil = f.Now.Add(p.MaxHold)
 	}
-	l, consumed, because := f.within(p, c, r, l)
+	l, consumed, because := f.applyReservationsToLease(p, c, r, l)
 	ch := consumed.merge(Change{Scope: &rec, Leases: []Lease{l}, Sessions: []Session{s}})
 	ch.Audit = append(ch.Audit, f.auditRollback(r, rec, l)...)
 	a := Answer{Code: Acquired, Lease: &l, Epoch: e, Version: s.Version(f.Generation), Reservation: because}

@@ -8,7 +8,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// Code is what became of a request.
+// Code is the result of a request.
 type Code string
 
 // The codes. A refusal is an answer, not an error: it is stored under the
@@ -21,7 +21,7 @@ const (
 	Renewed      Code = "renewed"
 	Done         Code = "done"          // released, closed, swept, force-released
 	IsDraining   Code = "draining"      // ended early, waits for the holder's silence
-	AlreadyEnded Code = "already-ended" // a repeat; nothing changed (FC-10, FC-84)
+	AlreadyEnded Code = "already-ended" // a retry; nothing changed (FC-10, FC-84)
 	Lost         Code = "lost"          // the lease named is not the holder's any more
 	Registered   Code = "registered"
 	Resumed      Code = "resumed"
@@ -54,8 +54,8 @@ const (
 	UpgradeNeeded    Reason = "upgrade-needed"   // one side is too old for the request; the detail names it
 	NotBlocked       Reason = "not-blocked"      // there is nothing to reconcile
 	NotReconciler    Reason = "not-reconciler"   // the caller does not hold the lease to reconcile
-	Unresolved       Reason = "unresolved"       // effects that nobody has looked at
-	Switchover       Reason = "switchover"       // with Busy: grants stop while the database changes hands
+	Unresolved       Reason = "unresolved"       // effects that nobody has checked
+	Switchover       Reason = "switchover"       // with Busy: no grants during a planned switchover of the database
 	NeverFits        Reason = "never-fits"       // more units than the scope has
 	VersionConflict  Reason = "version-conflict" // the scope was held again after the caller had read its epoch
 	Outdated         Reason = "outdated"         // a request with a higher ordinal has succeeded
@@ -69,17 +69,17 @@ const (
 	Deadlock         Reason = "deadlock"
 	SelfDeadlock     Reason = "self-deadlock"  // another holder of its own operation has the scope
 	ForeignTenant    Reason = "foreign-tenant" // the scope is outside the tenants of the node
-	NotWaiting       Reason = "not-waiting"    // the request that a person has named is in no queue
+	NotWaiting       Reason = "not-waiting"    // the request that an operator has named is in no queue
 	NoSuccessor      Reason = "no-successor"   // the request that was to get the scope next does not wait for it
 )
 
-// Answer is the outcome of one request. Remaining is counted from the sending
+// Answer is the response to one request. Remaining is counted from the sending
 // of the request that it answers; it is never stored, so that a replayed
-// answer extends nothing (DESIGN 3, Session 5-6; FC-92).
+// response extends nothing (DESIGN 3, Session 5-6; FC-92).
 type Answer struct {
 	Code    Code          `json:"code"`
 	Reason  Reason        `json:"reason,omitempty"`
-	Detail  string        `json:"detail,omitempty"` // for people: names the values
+	Detail  string        `json:"detail,omitempty"` // human-readable; names the values
 	Site    string        `json:"site,omitempty"`   // with OtherSite: the one to ask
 	Lease   *Lease        `json:"lease,omitempty"`
 	More    []Lease       `json:"more,omitempty"` // granted with Lease, for a set of scopes
@@ -97,7 +97,7 @@ type Answer struct {
 	Taken       []reservation.Taker      `json:"taken,omitempty"` // what leaves no room for a reservation
 
 	Remaining  time.Duration `json:"-"`
-	RetryAfter time.Duration `json:"retry_after,omitempty"` // when asking again may help
+	RetryAfter time.Duration `json:"retry_after,omitempty"` // when a retry may help
 }
 
 // Summary describes the holder of a scope, and whether it is alive, for a caller whose
@@ -113,10 +113,10 @@ type Summary struct {
 	Since     time.Time     `json:"since"`
 	Alive     bool          `json:"alive"`
 	ExpiresIn time.Duration `json:"expires_in"`     // of its session; zero when not alive
-	Until     time.Time     `json:"until,omitzero"` // the end of a keep or of a person's claim
+	Until     time.Time     `json:"until,omitzero"` // the end of a keep or of an operator's claim
 }
 
-func reject(r Reason, detail string) Answer {
+func newRejection(r Reason, detail string) Answer {
 	return Answer{Code: Rejected, Reason: r, Detail: detail}
 }
 
@@ -126,7 +126,7 @@ func (f Facts) Summarize(l Lease, s Session) *Summary {
 		Scope: l.Scope, Lease: l.ID, Holder: l.Holder, Origin: l.Origin, Node: l.Node, Epoch: l.Epoch,
 		State: l.State, Since: l.AcquiredAt, Alive: f.Alive(s), ExpiresIn: f.Remaining(s),
 	}
-	if l.sessionless() {
+	if l.isSessionless() {
 		sum.Until = l.MaxUntil
 		sum.ExpiresIn = max(l.MaxUntil.Sub(f.Now), 0)
 		sum.Alive = sum.ExpiresIn > 0

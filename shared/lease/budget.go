@@ -12,15 +12,15 @@ const (
 	MarginFloor = 500 * time.Millisecond
 )
 
-// Budget is the timeline of silence of one session (DESIGN 4.6-4.7). All of it
+// Budget holds the timeouts that apply when a session gets no heartbeat through (DESIGN 4.6-4.7). All of it
 // together is the safety argument, so Validate checks the relations.
 type Budget struct {
-	TTL            time.Duration // the authority counts the session as alive for so long
+	TTL            time.Duration // the authority counts the session as alive for this long
 	Interval       time.Duration // between heartbeats
 	UncertainAfter time.Duration // without confirmation: no new effect starts
 	KillGrace      time.Duration // between TERM and the hard deadline
-	Margin         time.Duration // the hard deadline lies so long before the authority's
-	LockDelay      time.Duration // the authority waits so long after its own
+	Margin         time.Duration // the hard deadline is this long before the authority's
+	LockDelay      time.Duration // the authority waits this long after its own deadline
 }
 
 // DefaultBudget returns the defaults of DESIGN 4.
@@ -31,8 +31,8 @@ func DefaultBudget() Budget {
 	}
 }
 
-// HardDeadline is how long after the sending of the last successful heartbeat
-// everything is cut.
+// HardDeadline is the time from sending the last successful heartbeat until the sidecar kills
+// processes and closes connections.
 func (b Budget) HardDeadline() time.Duration { return b.TTL - b.Margin }
 
 // Validate joins every broken relation, each with both values.

@@ -9,7 +9,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/reservation"
 )
 
-// Case is one scope with everything that a decision on it may look at: its
+// Case is one scope with everything that a decision on it may read: its
 // record, its leases that have not ended, and the sessions of their holders
 // and of the requester, all loaded under the scope's and the sessions' locks.
 type Case struct {
@@ -17,17 +17,17 @@ type Case struct {
 	Leases   []Lease
 	Sessions map[string]Session
 
-	// What it has left behind; loaded for decisions on reopening only.
+	// What ended leases have left behind; loaded only for decisions on reopening.
 	Unsettled []Lease
 	Evidence  []Evidence // open and unknown effects of Unsettled
 
-	// Promises are alive, or became a lease that has not ended; with the freezes
-	// that cover the scope.
+	// Promises are the reservations that are alive or were consumed by a lease that has not ended,
+	// and the freezes that cover the scope.
 	Promises []reservation.Reservation
 }
 
 // Change is what a rule wants written. Records that it does not name stay as
-// they are. Audit entries carry what people must be able to read later.
+// they are. Audit entries carry what operators must be able to read later.
 type Change struct {
 	Scope    *Record
 	Leases   []Lease
@@ -49,8 +49,8 @@ type Audit struct {
 	Reason string      `json:"reason"`
 }
 
-// Apply folds ch into c, as the store will hold it afterwards. It never
-// changes c's slices or maps in place; what ch leaves alone both share.
+// Apply returns c with ch applied, as the store will hold it afterwards. It never changes the
+// slices or maps of c in place; the result shares those that ch leaves alone.
 func (c Case) Apply(ch Change) Case {
 	if ch.Scope != nil {
 		c.Scope = *ch.Scope
@@ -63,20 +63,19 @@ func (c Case) Apply(ch Change) Case {
 			c.Sessions[s.ID] = s
 		}
 	}
-	c.Leases = overlay(c.Leases, ch.Leases, leaseID, func(l *Lease) bool { return l.State != Ended })
-	c.Unsettled = overlay(c.Unsettled, ch.Leases, leaseID, func(l *Lease) bool { return l.Unsettled })
-	c.Evidence = overlay(c.Evidence, ch.Evidence, effectID, func(e *Evidence) bool { return e.Unresolved() })
-	c.Promises = lay(c.Promises, ch.Promises, promiseID)
+	c.Leases = mergeAndFilterRows(c.Leases, ch.Leases, leaseID, func(l *Lease) bool { return l.State != Ended })
+	c.Unsettled = mergeAndFilterRows(c.Unsettled, ch.Leases, leaseID, func(l *Lease) bool { return l.Unsettled })
+	c.Evidence = mergeAndFilterRows(c.Evidence, ch.Evidence, effectID, func(e *Evidence) bool { return e.Unresolved() })
+	c.Promises = mergeRows(c.Promises, ch.Promises, reservationID)
 	return c
 }
 
-func leaseID(l *Lease) string                     { return l.ID }
-func sessionID(s *Session) string                 { return s.ID }
-func effectID(e *Evidence) string                 { return e.Effect.ID }
-func promiseID(r *reservation.Reservation) string { return r.ID }
+func leaseID(l *Lease) string                         { return l.ID }
+func sessionID(s *Session) string                     { return s.ID }
+func effectID(e *Evidence) string                     { return e.Effect.ID }
+func reservationID(r *reservation.Reservation) string { return r.ID }
 
-// keep returns the rows that want holds for.
-func keep[T any](rows []T, want func(T) bool) []T {
+func filter[T any](rows []T, want func(T) bool) []T {
 	var out []T
 	for _, v := range rows {
 		if want(v) {
@@ -86,15 +85,15 @@ func keep[T any](rows []T, want func(T) bool) []T {
 	return out
 }
 
-// merge returns ch with later changes laid over it, one row per key.
+// merge combines ch with a later change, whose rows win: one row per key.
 func (ch Change) merge(later Change) Change {
 	out := Change{
 		Scope:    ch.Scope,
-		Leases:   lay(ch.Leases, later.Leases, leaseID),
-		Sessions: lay(ch.Sessions, later.Sessions, sessionID),
+		Leases:   mergeRows(ch.Leases, later.Leases, leaseID),
+		Sessions: mergeRows(ch.Sessions, later.Sessions, sessionID),
 		Audit:    slices.Concat(ch.Audit, later.Audit),
-		Evidence: lay(ch.Evidence, later.Evidence, effectID),
-		Promises: lay(ch.Promises, later.Promises, promiseID),
+		Evidence: mergeRows(ch.Evidence, later.Evidence, effectID),
+		Promises: mergeRows(ch.Promises, later.Promises, reservationID),
 	}
 	if later.Scope != nil {
 		out.Scope = later.Scope
@@ -102,9 +101,9 @@ func (ch Change) merge(later Change) Change {
 	return out
 }
 
-// overlay lists the later rows first, then those of before that they leave; of
-// both only what stays.
-func overlay[T any](before, later []T, key func(*T) string, stays func(*T) bool) []T {
+// mergeAndFilterRows lists the later rows first, then the earlier ones that they do not replace. It
+// drops rows for which stays is false.
+func mergeAndFilterRows[T any](before, later []T, key func(*T) string, stays func(*T) bool) []T {
 	if len(later) == 0 {
 		return before
 	}
@@ -115,24 +114,23 @@ func overlay[T any](before, later []T, key func(*T) string, stays func(*T) bool)
 		}
 	}
 	for i := range before {
-		if stays(&before[i]) && !names(later, key(&before[i]), key) {
+		if stays(&before[i]) && !containsKey(later, key(&before[i]), key) {
 			out = append(out, before[i])
 		}
 	}
 	return out
 }
 
-// lay is overlay where everything stays.
-func lay[T any](before, later []T, key func(*T) string) []T {
+// mergeRows is mergeAndFilterRows without a filter.
+func mergeRows[T any](before, later []T, key func(*T) string) []T {
 	if len(before) == 0 {
 		return later
 	}
-	return overlay(before, later, key, func(*T) bool { return true })
+	return mergeAndFilterRows(before, later, key, func(*T) bool { return true })
 }
 
-// names reports whether rows has one with that key. There are few: a map would
-// take longer.
-func names[T any](rows []T, id string, key func(*T) string) bool {
+// containsKey searches linearly: there are few rows, so a map would take longer.
+func containsKey[T any](rows []T, id string, key func(*T) string) bool {
 	for i := range rows {
 		if key(&rows[i]) == id {
 			return true

@@ -16,8 +16,8 @@ type Ref struct {
 	Epoch   epoch.Epoch
 }
 
-// find returns the lease that r names, if it has not ended.
-func (c Case) find(r Ref) (Lease, bool) {
+// findLease returns the lease that r names, if it has not ended.
+func (c Case) findLease(r Ref) (Lease, bool) {
 	for _, l := range c.Leases {
 		if l.ID == r.Lease && l.Epoch == r.Epoch && l.Session == r.Session {
 			return l, true
@@ -26,7 +26,7 @@ func (c Case) find(r Ref) (Lease, bool) {
 	return Lease{}, false
 }
 
-// Claim turns a grant into ownership; a repeat is answered alike. Remaining in
+// Claim turns a grant into ownership; a retry gets the same response. Remaining in
 // the answer counts from the sending of the claim. A claim that comes after
 // the claim timeout finds the lease ended: Lost with reason NoLease
 // (DESIGN 3, Session 6; FC-15, FC-92).
@@ -37,9 +37,9 @@ func Claim(f Facts, p Policy, c Case, r Ref) (Change, Answer) {
 	}
 	ch := f.Settle(p, c)
 	c = c.Apply(ch)
-	l, ok := c.find(r)
+	l, ok := c.findLease(r)
 	if !ok {
-		return ch, lost(c, r)
+		return ch, lostAnswer(c, r)
 	}
 	s = c.Sessions[s.ID]
 	switch l.State {
@@ -52,13 +52,13 @@ func Claim(f Facts, p Policy, c Case, r Ref) (Change, Answer) {
 	}
 	return ch, Answer{
 		Code: Claimed, Lease: &l, Epoch: l.Epoch,
-		Remaining: f.remainingOf(l, s), Version: s.Version(f.Generation),
+		Remaining: f.remainingLeaseTime(l, s), Version: s.Version(f.Generation),
 	}
 }
 
-// remainingOf is how long l may be trusted: the session's time or the lease's
+// remainingLeaseTime is how long l may be trusted: the session's time or the lease's
 // own limit, whichever ends first.
-func (f Facts) remainingOf(l Lease, s Session) time.Duration {
+func (f Facts) remainingLeaseTime(l Lease, s Session) time.Duration {
 	left := f.Remaining(s)
 	if !l.MaxUntil.IsZero() {
 		left = min(left, max(l.MaxUntil.Sub(f.Now), 0))
@@ -67,7 +67,7 @@ func (f Facts) remainingOf(l Lease, s Session) time.Duration {
 }
 
 // Renew moves a lease's own limit to extend from now, within the policy's
-// longest hold. It never shortens it, so that a delayed repeat harms nothing,
+// longest hold. It never shortens it, so that a delayed retry harms nothing,
 // and gives none to a lease that has none. It never changes an epoch and never
 // creates anything (FC-02, FC-03).
 func Renew(f Facts, p Policy, c Case, r Ref, extend time.Duration) (Change, Answer) {
@@ -77,36 +77,36 @@ func Renew(f Facts, p Policy, c Case, r Ref, extend time.Duration) (Change, Answ
 	}
 	ch := f.Settle(p, c)
 	c = c.Apply(ch)
-	l, ok := c.find(r)
+	l, ok := c.findLease(r)
 	if !ok || l.State != Live {
-		return ch, lost(c, r)
+		return ch, lostAnswer(c, r)
 	}
 	s = c.Sessions[s.ID]
-	if until := f.limit(p, c, l, extend); until.After(l.MaxUntil) && !l.MaxUntil.IsZero() {
+	if until := f.renewedMaxUntil(p, c, l, extend); until.After(l.MaxUntil) && !l.MaxUntil.IsZero() {
 		l.MaxUntil = until
 		ch = ch.merge(Change{Leases: []Lease{l}})
 	}
 	return ch, Answer{
 		Code: Renewed, Lease: &l, Epoch: l.Epoch,
-		Remaining: f.remainingOf(l, s), Version: s.Version(f.Generation),
+		Remaining: f.remainingLeaseTime(l, s), Version: s.Version(f.Generation),
 	}
 }
 
-// limit is extend from now, within the policy's longest hold and before the next
+// renewedMaxUntil is extend from now, within the policy's longest hold and before the next
 // hard reservation of its units.
-func (f Facts) limit(p Policy, c Case, l Lease, extend time.Duration) time.Time {
+func (f Facts) renewedMaxUntil(p Policy, c Case, l Lease, extend time.Duration) time.Time {
 	until := f.Now.Add(extend)
 	if last := l.AcquiredAt.Add(p.MaxHold); p.MaxHold > 0 && until.After(last) {
 		until = last
 	}
-	c.Leases = keep(c.Leases, func(other Lease) bool { return other.ID != l.ID })
+	c.Leases = filter(c.Leases, func(other Lease) bool { return other.ID != l.ID })
 	if end, _ := f.Calendar(p, c).Bound(l.Units(), "", f.Now); !end.IsZero() && until.After(end) {
 		until = end
 	}
 	return until
 }
 
-func lost(c Case, r Ref) Answer {
+func lostAnswer(c Case, r Ref) Answer {
 	return Answer{
 		Code: Lost, Reason: NoLease, Epoch: c.Scope.Epoch,
 		Detail: fmt.Sprintf("lease %s with epoch %d is not held by this session; the scope's epoch is %d", r.Lease, r.Epoch, c.Scope.Epoch),

@@ -8,10 +8,10 @@ import (
 	"github.com/forgeyard/concurrency/shared/effect"
 )
 
-// leavesDirty reports whether an end leaves what only the reset hook undoes,
-// however many calls its node saw answered: the policy says clean, and the
-// holder did not get to give the scope back (DESIGN 3, ScopePolicy 3; FC-82).
-func (p Policy) leavesDirty(why EndReason) bool {
+// needsResetAfter reports whether an end leaves what only the reset hook undoes,
+// even if every call got a response: the policy says clean, and the
+// holder did not release the scope (DESIGN 3, ScopePolicy 3; FC-82).
+func (p Policy) needsResetAfter(why EndReason) bool {
 	return p.OnUncleanEnd == CleanAfter && why != Released && why != HandedOff && why != ForcedUnreconciled
 }
 
@@ -22,11 +22,11 @@ type CleanedRequest struct {
 	Failed string // why the hook did not clean; empty: it did
 }
 
-// Cleaned ends the lease that r names on the word of its session that the
+// Cleaned ends the lease that r names when its session reports that the
 // reset hook has run. That settles what the session and earlier holders left, and
 // the scope opens unless somebody who worked beside the session has left something
-// too. A scope whose hook failed goes to quarantine until a person has resolved it.
-// Like Release it answers AlreadyEnded to a repeat.
+// too. A scope whose hook failed goes to quarantine until an operator has resolved it.
+// Like Release it answers AlreadyEnded to a retry.
 func Cleaned(f Facts, p Policy, c Case, r CleanedRequest) (Change, Answer) {
 	ch, a := Release(f, p, c, r.ReleaseRequest)
 	if a.Code != Done {
@@ -36,52 +36,51 @@ func Cleaned(f Facts, p Policy, c Case, r CleanedRequest) (Change, Answer) {
 	after := c.Apply(ch)
 	switch {
 	case r.Failed != "":
-		ch = ch.merge(f.closeBroken(after, by, r.Failed))
-	case after.Scope.State == Blocked && !hidesHolder(after.Scope, *a.Lease):
-		ch = ch.merge(f.reset(after, by, *a.Lease))
+		ch = ch.merge(f.quarantineAfterFailedReset(after, by, r.Failed))
+	case after.Scope.State == Blocked && !mayHaveUnrecordedHolder(after.Scope, *a.Lease):
+		ch = ch.merge(f.settleAfterReset(after, by, *a.Lease))
 		a.Lease.Unsettled = false
 	}
 	return ch, a
 }
 
-// reset settles what the hook has undone under l. Nobody has checked what a neighbour of l
+// settleAfterReset settles what the hook has undone under l. Nobody has checked what a concurrent lease
 // left, so its leases and effects stay as they are, and the scope stays closed.
-func (f Facts) reset(c Case, by string, l Lease) Change {
-	if !slices.ContainsFunc(c.Unsettled, l.endedBeside) {
-		return Change{Evidence: f.undone(c.Evidence, by)}.merge(f.unlock(c, by, "scope-cleaned", "the reset hook has run"))
+func (f Facts) settleAfterReset(c Case, by string, l Lease) Change {
+	if !slices.ContainsFunc(c.Unsettled, l.overlapsEndOf) {
+		return Change{Evidence: f.markEffectsUndone(c.Evidence, by)}.merge(f.openScope(c, by, "scope-cleaned", "the reset hook has run"))
 	}
-	own := keep(c.Evidence, func(e Evidence) bool { return e.Effect.Lease == l.ID })
+	own := filter(c.Evidence, func(e Evidence) bool { return e.Effect.Lease == l.ID })
 	l.Unsettled = false
-	return Change{Leases: []Lease{l}, Evidence: f.undone(own, by)}
+	return Change{Leases: []Lease{l}, Evidence: f.markEffectsUndone(own, by)}
 }
 
-// endedBeside reports whether other, which is unsettled, ended while l was held. No lease to
+// overlapsEndOf reports whether other, which is unsettled, ended while l was held. No lease to
 // work is granted before every earlier one is settled. A lease to clean is, but only leases
-// without a unit can run beside it. A restored lease has no unit either, and was over long before.
-func (l Lease) endedBeside(other Lease) bool {
+// without a unit can run beside it. A restored lease has no unit either, and ended long before.
+func (l Lease) overlapsEndOf(other Lease) bool {
 	if other.ID == l.ID {
 		return false
 	}
-	return l.Purpose == Work || (other.Units() == 0 && !other.restored() && other.EndedAt.After(l.AcquiredAt))
+	return l.Purpose == Work || (other.Units() == 0 && !other.isRestored() && other.EndedAt.After(l.AcquiredAt))
 }
 
-// hidesHolder reports whether a holder without a record may have acted beside l. Only a lease
-// that was granted to clean, after the history was cut, had the scope for itself. One from before
-// has ended early, by the cut or for an earlier reason.
-func hidesHolder(rec Record, l Lease) bool {
+// mayHaveUnrecordedHolder reports whether a holder without a record may have acted beside l. Only a lease
+// that was granted to clean, after the data loss, had the scope for itself. One from before
+// has ended early, by the data loss or for an earlier reason.
+func mayHaveUnrecordedHolder(rec Record, l Lease) bool {
 	return rec.Forgotten && (l.Purpose != Clean || l.EndReason != Released)
 }
 
-// closeBroken puts a scope into quarantine that could not be cleaned.
-func (f Facts) closeBroken(c Case, by, why string) Change {
+func (f Facts) quarantineAfterFailedReset(c Case, by, why string) Change {
 	rec := c.Scope
 	rec.State, rec.Reason = Quarantined, fmt.Sprintf("the reset hook on %s failed: %s", by, strings.TrimSpace(why))
-	return Change{Scope: &rec, Audit: []Audit{f.audit(by, "scope-quarantined", Lease{Scope: rec.Scope, Epoch: rec.Epoch}, rec.Reason)}}
+	return Change{Scope: &rec, Audit: []Audit{f.newAuditLine(by, "scope-quarantined", Lease{Scope: rec.Scope, Epoch: rec.Epoch}, rec.Reason)}}
 }
 
-// undone closes the evidence of effects that a reset took back: they are as if
+// markEffectsUndone closes the evidence of effects that a reset took back: they are as if
 // they had failed.
-func (f Facts) undone(evidence []Evidence, by string) []Evidence {
+func (f Facts) markEffectsUndone(evidence []Evidence, by string) []Evidence {
 	var out []Evidence
 	for _, e := range evidence {
 		if !e.Unresolved() {

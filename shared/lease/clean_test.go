@@ -23,14 +23,14 @@ func device(t *testing.T) *bench {
 
 func (b *bench) cleaned(session, id string, e epoch.Epoch, unknown int, failed string) lease.Answer {
 	b.t.Helper()
-	return b.takes(lease.Cleaned(b.facts, b.pol, b.c, lease.CleanedRequest{Failed: failed, ReleaseRequest: lease.ReleaseRequest{
+	return b.applyChange(lease.Cleaned(b.facts, b.pol, b.c, lease.CleanedRequest{Failed: failed, ReleaseRequest: lease.ReleaseRequest{
 		Ref: b.ref(session, id, e), Why: lease.Released, Quiescence: lease.Quiescence{Unknown: unknown},
 	}}))
 }
 
 func (b *bench) acquireToClean(session, id string) lease.Answer {
 	b.t.Helper()
-	return b.takes(lease.Acquire(b.facts, b.pol, b.c, lease.AcquireRequest{
+	return b.applyChange(lease.Acquire(b.facts, b.pol, b.c, lease.AcquireRequest{
 		Session: session, Nonce: session, LeaseID: id, Holder: lease.Holder{Kind: lease.HolderController, ID: "reset"}, Purpose: lease.Clean,
 	}))
 }
@@ -85,13 +85,13 @@ func TestFC82_AHookThatFailsPutsTheDeviceIntoQuarantine(t *testing.T) {
 	require.Equal(t, lease.ScopeQuarantined, b.acquireToClean("b", "L3").Reason, "nobody tries for ever")
 }
 
-// TestFC98_AHookDoesNotHideAForgottenHolder: after a cut of history somebody
+// TestFC98_AHookDoesNotHideAForgottenHolder: after a data loss somebody
 // else may be at the device, unless the lease to clean came after it.
 func TestFC98_AHookDoesNotHideAForgottenHolder(t *testing.T) {
 	t.Parallel()
 	b := device(t)
 	e := b.owns("a", "L1")
-	b.takes(b.facts.Forget(b.pol, b.c, "cut"), lease.Answer{})
+	b.applyChange(b.facts.Forget(b.pol, b.c, "cut"), lease.Answer{})
 	b.cleaned("a", "L1", e, 0, "")
 	require.Equal(t, lease.Blocked, b.c.Scope.State)
 	a := b.acquireToClean("b", "L2")
@@ -158,11 +158,11 @@ func TestFC82_RandomStepsNeverGiveOutADirtyDevice(t *testing.T) {
 		}
 		r.Repeat(map[string]func(*rapid.T){
 			"work": func(r *rapid.T) {
-				if w.asks(r, w.acquire) {
+				if w.acquireOnRandomNode(r, w.acquire) {
 					require.Empty(r, w.dirty, "given out dirty")
 				}
 			},
-			"clean": func(r *rapid.T) { w.asks(r, w.acquireToClean) },
+			"clean": func(r *rapid.T) { w.acquireOnRandomNode(r, w.acquireToClean) },
 			"claim": ends(func(_ *rapid.T, l lease.Lease) {
 				if w.claim(l.Session, l.ID, l.Epoch).Code == lease.Claimed {
 					w.ran[l.ID] = true
@@ -189,7 +189,7 @@ func TestFC82_RandomStepsNeverGiveOutADirtyDevice(t *testing.T) {
 			"force": ends(func(_ *rapid.T, l lease.Lease) { w.force(l.Epoch, false) }),
 			"beat":  ends(func(_ *rapid.T, _ lease.Lease) { w.beats("a", 0); w.beats("b", 0) }),
 			"wait": ends(func(r *rapid.T, _ lease.Lease) {
-				w.passes(time.Duration(rapid.IntRange(0, 20).Draw(r, "seconds")) * time.Second)
+				w.advanceClock(time.Duration(rapid.IntRange(0, 20).Draw(r, "seconds")) * time.Second)
 				w.settle()
 			}),
 		})
@@ -203,10 +203,10 @@ type deviceWalker struct {
 	dirty map[string]bool // it ended, and nobody has undone what it left
 }
 
-// asks reports whether a random node was granted the device.
-func (w *deviceWalker) asks(r *rapid.T, ask func(session, id string) lease.Answer) bool {
+// acquireOnRandomNode reports whether a random node was granted the device.
+func (w *deviceWalker) acquireOnRandomNode(r *rapid.T, acquire func(session, id string) lease.Answer) bool {
 	w.seq++
-	a := ask(rapid.SampledFrom([]string{"a", "b"}).Draw(r, "node"), fmt.Sprintf("L%d", w.seq))
+	a := acquire(rapid.SampledFrom([]string{"a", "b"}).Draw(r, "node"), fmt.Sprintf("L%d", w.seq))
 	w.note()
 	return a.Code == lease.Acquired
 }

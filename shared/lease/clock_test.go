@@ -65,7 +65,7 @@ func TestFC24_StepTooSmallToBeNoticedEndsNothing(t *testing.T) {
 	long.TTL = maxTTL
 	b.register(long)
 	e := b.owns("a", "L1")
-	b.passes(-lockDelay / 4)
+	b.advanceClock(-lockDelay / 4)
 	require.True(t, b.facts.Alive(b.c.Sessions["a"]))
 	require.Equal(t, lease.Busy, b.acquire("b", "L2").Code)
 	b.force(e, false)
@@ -78,7 +78,7 @@ func TestFC24_GrantIsNotUnclaimedByASmallStep(t *testing.T) {
 	b := setup(t)
 	b.joins("a")
 	e := b.acquire("a", "L1").Epoch
-	b.passes(-lockDelay / 4)
+	b.advanceClock(-lockDelay / 4)
 	require.Equal(t, lease.Claimed, b.claim("a", "L1", e).Code)
 }
 
@@ -166,8 +166,8 @@ func TestFC97_SecondRestoreOfOneDumpStillComesOutHigher(t *testing.T) {
 	require.Greater(t, witnessed, second, "within the five minutes a receipt decides")
 }
 
-// A session that was opened under a longer max_ttl lives on with its own. After a cut of
-// history the scope is kept for as long as a lease of such a session may be trusted.
+// A session that was opened under a longer max_ttl lives on with its own. After a data loss the
+// scope is kept for as long as a lease of such a session may be trusted.
 func TestFC98_ACutWaitsForTheLongestStoredTTL(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -199,11 +199,11 @@ func TestALowerLockDelayIsForNewSessionsOnly(t *testing.T) {
 			e := b.owns("a", "L1")
 			b.facts.LockDelay, b.pol.LockDelay = time.Second, time.Second
 			end(b, e)
-			b.passes(ttl + lockDelay - time.Microsecond)
+			b.advanceClock(ttl + lockDelay - time.Microsecond)
 			b.beats("b", 0)
 			require.Equal(t, lease.Busy, b.acquire("b", "L2").Code)
 			require.Equal(t, lease.Wait, b.register(registration("a", "a2", "next")).Code)
-			b.passes(time.Microsecond)
+			b.advanceClock(time.Microsecond)
 			b.beats("b", 0)
 			require.Equal(t, lease.Acquired, b.acquire("b", "L3").Code)
 			require.Equal(t, time.Second, b.register(registration("a", "a2", "next")).Session.LockDelay)
@@ -233,7 +233,7 @@ func TestShorterTimesOfANewPolicyMakeNoSecondOwner(t *testing.T) {
 	t.Parallel()
 	lowered := func(b *bench) {
 		b.pol.ClaimTimeout, b.pol.SupersedeTimeout, b.pol.MaxHold = time.Second, time.Second, time.Second
-		b.passes(5 * time.Second)
+		b.advanceClock(5 * time.Second)
 		b.beats("b", 0)
 	}
 	setupFree := func(t *testing.T) *bench {
@@ -246,11 +246,11 @@ func TestShorterTimesOfANewPolicyMakeNoSecondOwner(t *testing.T) {
 		t.Parallel()
 		b := setupFree(t)
 		b.owns("a", "L1")
-		b.takes(b.facts.Supersede(b.pol, b.c, b.c.Leases[0], "run/next"), lease.Answer{})
+		b.applyChange(b.facts.Supersede(b.pol, b.c, b.c.Leases[0], "run/next"), lease.Answer{})
 		lowered(b)
 		require.Equal(t, lease.Busy, b.acquire("b", "L2").Code)
 		require.Equal(t, lease.Draining, b.c.Leases[0].State)
-		b.passes(ttl + lockDelay - 5*time.Second - time.Microsecond)
+		b.advanceClock(ttl + lockDelay - 5*time.Second - time.Microsecond)
 		b.beats("b", 0)
 		require.Equal(t, lease.Busy, b.acquire("b", "L2").Code)
 	})

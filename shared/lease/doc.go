@@ -4,10 +4,10 @@
 //   - for leases: acquire, claim, renew, release, expire, force-release and drain,
 //   - after an unclean end: account, reconcile, resolve and cleaned,
 //   - for sessions: register, resume, beat, revoke and close,
-//   - for a store that has lost some of its history: forget, testify and quarantine.
+//   - for a store after a data loss: forget, testify and quarantine.
 //
 // Every rule is a function over values. It gets Facts (the clock of the store, read last, the
-// generation, read after the locks, and the time pause), the Case of one scope as it was
+// generation, read after the locks, and the expiry pause), the Case of one scope as it was
 // loaded under its locks, and a request. It returns a Change and an Answer. No rule reads a
 // clock, makes an identifier, logs or blocks.
 //
@@ -25,13 +25,13 @@
 //   - I6: an end without a receipt of the holder, or with unknown effects, closes the scope
 //     where the policy says so (TestI6_UncleanEndsCloseTheScopeWhereThePolicySaysSo). The
 //     scope opens again when the node has settled everything, when a reconciler has resolved
-//     every effect, or when a person opens it by force. Nothing else opens it
+//     every effect, or when an operator opens it by force. Nothing else opens it
 //     (TestI6_RandomStepsNeverGrantOverWhatNobodySettled).
 //   - With the policy clean, a holder that did not release the scope leaves it closed until a
 //     reset hook has run under a new epoch. An account of its node does not replace the reset
 //     (TestFC82_AfterAnyOtherEndItIsResetUnderANewEpoch,
 //     TestFC82_RandomStepsNeverGiveOutADirtyDevice).
-//   - A cut of history ends every lease early, and closes scopes with the policy reconcile. An
+//   - A data loss ends every lease early, and closes scopes with the policy reconcile. An
 //     account of a node does not undo that
 //     (TestFC98_CutOfHistoryDrainsEveryLeaseAndClosesReconcilingScopes). Records that
 //     contradict each other close their scope
@@ -47,12 +47,12 @@
 //   - Only a process that proves the former one dead can take over its session
 //     (TestFC06_SecondLiveInstanceIsAConflictNotATakeover,
 //     TestFC99_ResumeNeedsTheSameBootAndTheSameLockedFile).
-//   - During a time pause nothing of a session ends or starts by time. After a cut of history
+//   - During an expiry pause nothing of a session ends or starts by time. After a data loss
 //     no lease is granted before the end of the pause
 //     (TestFC24_ClockStepsMakeNoSecondOwnerAndNoMassLoss,
 //     TestFC101_AfterAStepTheDeadAreGivenUpWithinTheirTTL,
 //     TestFC98_AfterACutNobodyIsGrantedBeforeTheLongestTTL).
-//   - A force release needs the exact epoch, and can be repeated safely. What its person has
+//   - A force release needs the exact epoch, and can be retried safely. What its operator has
 //     accepted still counts at the end of the drain
 //     (TestFC84_ForceReleaseRepeatsAndConflicts).
 //   - Only its pipeline gets what a keep holds, and a request that demands a keep is refused after
@@ -63,12 +63,12 @@
 //
 // Facts.Now is the clock of the store. A deadline d is pending while 0 < d-now <= the longest
 // span for which it can have been set, plus the lock delay. A deadline further in the future
-// was set by a clock that has been stepped back since. It counts as passed when the time pause
-// of that step is over. The lock delay is added because a step below a quarter of it causes no
-// pause (TestFC24_StepTooSmallToBeNoticedEndsNothing). Margin and lock delay cover two clocks
-// that slew apart by up to 8 % (DESIGN 4.6; TestBudgetNamesEveryBrokenRelationWithBothValues).
+// was set by a clock that has been stepped back since. It counts as passed when the expiry pause of
+// that step has ended. The lock delay is added because a step below a quarter of it causes no pause
+// (TestFC24_StepTooSmallToBeNoticedEndsNothing). Margin and lock delay cover two clocks that slew
+// apart by up to 8 % (DESIGN 4.6; TestBudgetNamesEveryBrokenRelationWithBothValues).
 //
-// Not promised: that the work under an ended lease has stopped (I6); fairness between requests
+// Not guaranteed: that the work under an ended lease has stopped (I6); fairness between requests
 // that find the scope busy; anything when the clock of the store is stepped away and back
 // between two readings.
 package lease

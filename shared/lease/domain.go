@@ -22,8 +22,8 @@ const (
 	Unconfirmed EndReason = "site-unconfirmed"
 )
 
-// siteRetry is when a request is looked at again that waits for its domain.
-const siteRetry = 2 * time.Second
+// siteRetryAfter is how soon a request that waits for its domain is checked again.
+const siteRetryAfter = 2 * time.Second
 
 // domainOf returns the domain of a scope, or nil without sites.
 func (f Facts) domainOf(s scope.Scope) *domain.Row {
@@ -52,11 +52,11 @@ func (f Facts) Elsewhere(s scope.Scope) *Answer {
 	if f.Domains == nil {
 		return nil
 	}
-	return f.elsewhere(s.String())
+	return f.checkOwnedByThisSite(s.String())
 }
 
-// elsewhere is Elsewhere for a scope, or for the most exact domain that covers a pattern.
-func (f Facts) elsewhere(text string) *Answer {
+// checkOwnedByThisSite is Elsewhere for a scope, or for the most exact domain that covers a pattern.
+func (f Facts) checkOwnedByThisSite(text string) *Answer {
 	d := f.Domains.Of(text)
 	if d == nil || d.Site == f.Domains.Site {
 		return nil
@@ -64,11 +64,11 @@ func (f Facts) elsewhere(text string) *Answer {
 	return &Answer{Code: Rejected, Reason: OtherSite, Site: d.Site, Detail: f.Domains.Elsewhere(text, *d)}
 }
 
-// Barred returns the refusal of anything new on a scope or pattern, or nil. With finishing, it is a
-// step of what has begun, which a handover waits for.
+// Barred returns the refusal of anything new on a scope or pattern, or nil. Set finishing for a
+// step of work that has begun, which a handover waits for.
 func (f Facts) Barred(text string, finishing bool) *Answer {
 	wait := func(why Reason, detail string) *Answer {
-		return &Answer{Code: Busy, Reason: why, Detail: detail, RetryAfter: siteRetry}
+		return &Answer{Code: Busy, Reason: why, Detail: detail, RetryAfter: siteRetryAfter}
 	}
 	d := f.Domains.Of(text)
 	switch {
@@ -77,27 +77,27 @@ func (f Facts) Barred(text string, finishing bool) *Answer {
 	case d == nil:
 		return nil
 	case d.Site != f.Domains.Site:
-		return f.elsewhere(text)
+		return f.checkOwnedByThisSite(text)
 	case f.Domains.Waits(*d) != "":
 		return wait(SiteWaits, f.Domains.Waits(*d))
 	case d.Handover.Sealed || (d.Draining() && !finishing):
-		return handingOver(*d)
+		return handoverBusyAnswer(*d)
 	}
 	return nil
 }
 
-func handingOver(d domain.Row) *Answer {
-	return &Answer{Code: Busy, Reason: Handover, Detail: fmt.Sprintf("%s is being handed over to site %s", d.Pattern, d.Handover.To), RetryAfter: siteRetry}
+func handoverBusyAnswer(d domain.Row) *Answer {
+	return &Answer{Code: Busy, Reason: Handover, Detail: fmt.Sprintf("%s is being handed over to site %s", d.Pattern, d.Handover.To), RetryAfter: siteRetryAfter}
 }
 
-// barred returns the refusal of a grant by the domain of its scope, or nil.
-func (f Facts) barred(c Case, r AcquireRequest, continuesKeep bool) *Answer {
+// checkDomainAllowsGrant returns the refusal of a grant by the domain of its scope, or nil.
+func (f Facts) checkDomainAllowsGrant(c Case, r AcquireRequest, continuesKeep bool) *Answer {
 	if f.Domains == nil && !f.Out {
 		return nil
 	}
 	a := f.Barred(c.Scope.Scope.String(), continuesKeep || r.Purpose != Work)
 	if a == nil {
-		a = f.outlasts(c.Scope.Scope, c.Sessions[r.Session])
+		a = f.checkStandbyKnowsTTL(c.Scope.Scope, c.Sessions[r.Session])
 	}
 	if a != nil {
 		a.Epoch = c.Scope.Epoch
@@ -105,18 +105,18 @@ func (f Facts) barred(c Case, r AcquireRequest, continuesKeep bool) *Answer {
 	return a
 }
 
-// outlasts refuses a holder that could still act when the standby grants after a take-over (S8).
-func (f Facts) outlasts(sc scope.Scope, s Session) *Answer {
+// checkStandbyKnowsTTL refuses a holder that could still act when the standby grants after a takeover (S8).
+func (f Facts) checkStandbyKnowsTTL(sc scope.Scope, s Session) *Answer {
 	d := f.domainOf(sc)
 	standby, ok := f.Domains.Peer(d.Standby)
-	if silence := s.TTL + f.delayOf(s); ok && silence > standby.Told {
-		return &Answer{Code: Busy, Reason: SiteWaits, RetryAfter: siteRetry, Detail: fmt.Sprintf(
+	if silence := s.TTL + f.sessionLockDelay(s); ok && silence > standby.Told {
+		return &Answer{Code: Busy, Reason: SiteWaits, RetryAfter: siteRetryAfter, Detail: fmt.Sprintf(
 			"the ttl and lock delay of the session are %s, and the standby %s knows of %s so far", silence, d.Standby, standby.Told)}
 	}
 	return nil
 }
 
-// Seen returns a record as it counts. After a take-over a scope is closed until somebody has looked at
+// Seen returns the effective record. After a takeover a scope is closed until somebody has checked
 // it, although its row does not say so (S10).
 func (f Facts) Seen(p Policy, r Record) Record {
 	d := f.domainOf(r.Scope)
@@ -128,19 +128,19 @@ func (f Facts) Seen(p Policy, r Record) Record {
 	return r
 }
 
-// next returns the record with the epoch of the next owner. A scope that a take-over has closed stays
+// withNextEpoch returns the record with the epoch of the next owner. A scope that a takeover has closed stays
 // closed by its row from then on.
-func (f Facts) next(p Policy, r Record) (Record, error) {
+func (f Facts) withNextEpoch(p Policy, r Record) (Record, error) {
 	e, err := epoch.Next(r.Epoch, f.GenerationOf(r.Scope))
 	r = f.Seen(p, r)
 	r.Epoch = e
 	return r, err
 }
 
-// mayBeUnseen reports whether only its row may keep a scope closed at which nobody has looked since a
-// take-over. Then it must not open by itself (S10). A lease for work from after the take-over shows that
-// somebody has looked.
-func (f Facts) mayBeUnseen(p Policy, r Record, l Lease) bool {
+// mayBeUncheckedSinceTakeover reports whether only its row may keep a scope closed that nobody has
+// checked since a takeover. Then it must not open by itself (S10). A lease for work from after the
+// takeover shows that somebody has checked it.
+func (f Facts) mayBeUncheckedSinceTakeover(p Policy, r Record, l Lease) bool {
 	d := f.domainOf(r.Scope)
 	if d == nil || d.Unseen == 0 || p.OnUncleanEnd == FreeAfter || r.Epoch.Generation() < d.Unseen {
 		return false
@@ -148,16 +148,16 @@ func (f Facts) mayBeUnseen(p Policy, r Record, l Lease) bool {
 	return l.Purpose != Work || l.Epoch.Generation() < d.Unseen
 }
 
-// expel ends a lease early if its site may not renew it (S3).
-func (f Facts) expel(p Policy, c Case, l Lease) (Change, bool) {
+// evictIfDomainNotServed ends a lease early if its site may not renew it (S3).
+func (f Facts) evictIfDomainNotServed(p Policy, c Case, l Lease) (Change, bool) {
 	d := f.domainOf(l.Scope)
 	switch {
 	case d == nil || d.Exit != domain.ExitDue || l.State == Draining:
 		return Change{}, false
 	case d.Site != f.Domains.Site:
-		return f.evict(p, c, l, Moved, "to site "+d.Site), true
+		return f.endOrDrainLease(p, c, l, Moved, "to site "+d.Site), true
 	}
-	return f.evict(p, c, l, Unconfirmed, f.Domains.Waits(*d)), true
+	return f.endOrDrainLease(p, c, l, Unconfirmed, f.Domains.Waits(*d)), true
 }
 
 // Vacate opens a blocked scope of another site. That site has closed it too, and decides about it.
@@ -165,7 +165,7 @@ func Vacate(f Facts, p Policy, c Case) (Change, Answer) {
 	ch := f.Settle(p, c)
 	c = c.Apply(ch)
 	if other := f.Elsewhere(c.Scope.Scope); other != nil && c.Scope.State == Blocked && len(c.Leases) == 0 {
-		ch = ch.merge(f.unlock(c, Authority, "scope-moved", other.Detail))
+		ch = ch.merge(f.openScope(c, Authority, "scope-moved", other.Detail))
 	}
 	return ch, Answer{Code: Done, Epoch: c.Scope.Epoch}
 }

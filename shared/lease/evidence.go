@@ -30,8 +30,8 @@ func (e Evidence) Unresolved() bool {
 	return e.Effect.Open() || e.Effect.State == effect.Unknown
 }
 
-// reported makes evidence of what a node says about a lease of its own.
-func (f Facts) reported(l Lease, effects []effect.Effect) []Evidence {
+// evidenceFromEffects makes evidence of what a node reports about a lease of its own.
+func (f Facts) evidenceFromEffects(l Lease, effects []effect.Effect) []Evidence {
 	var out []Evidence
 	for _, e := range effects {
 		e.Lease, e.Scope, e.Epoch = l.ID, l.Scope, l.Epoch
@@ -42,13 +42,13 @@ func (f Facts) reported(l Lease, effects []effect.Effect) []Evidence {
 
 // Newer reports whether e may take the place of what is stored: an effect only
 // ever moves from open to Unknown to an outcome, so a delayed report cannot
-// bring back what is over (I7).
+// undo an outcome (I7).
 func (e Evidence) Newer(stored Evidence) bool {
-	return certainty(e.Effect.State) > certainty(stored.Effect.State)
+	return certaintyRank(e.Effect.State) > certaintyRank(stored.Effect.State)
 }
 
-// certainty orders the states of an effect by what is known of it.
-func certainty(s effect.State) int {
+// certaintyRank orders the states of an effect by what is known of it.
+func certaintyRank(s effect.State) int {
 	switch s {
 	case effect.Planned, effect.Started:
 		return 0
@@ -62,6 +62,6 @@ func certainty(s effect.State) int {
 	return -1
 }
 
-// Certainty is certainty for stores, which keep it beside the state: rows of a
-// lower one are written over, others are not.
-func Certainty(s effect.State) int { return certainty(s) }
+// Certainty ranks the states of an effect by how much is known. Stores keep it beside the state,
+// and overwrite only rows with a lower rank.
+func Certainty(s effect.State) int { return certaintyRank(s) }

@@ -6,7 +6,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/epoch"
 )
 
-// Forget is what a cut of the store's history does to one scope (DESIGN 5.8):
+// Forget is what a data loss of the store does to one scope (DESIGN 5.8):
 // every lease from before becomes Draining, since its holder may be one that
 // the lost history had replaced; and where the policy wants reconciliation the
 // scope closes, since somebody that no record names may have acted. A scope
@@ -16,7 +16,7 @@ func (f Facts) Forget(p Policy, c Case, why string) Change {
 	var ch Change
 	for _, l := range c.Leases {
 		now := c.Apply(ch)
-		ch = ch.merge(f.evict(p, now, l, HistoryWasCut, why))
+		ch = ch.merge(f.endOrDrainLease(p, now, l, HistoryWasCut, why))
 	}
 	if p.OnUncleanEnd == FreeAfter || c.Scope.Epoch == 0 {
 		return ch
@@ -26,23 +26,23 @@ func (f Facts) Forget(p Policy, c Case, why string) Change {
 		rec.ForgottenAt = f.Stamp()
 		return ch.merge(Change{Scope: &rec})
 	}
-	return ch.merge(f.closeForgotten(c.Apply(ch), Blocked, "history-cut", why))
+	return ch.merge(f.closeScopeAsForgotten(c.Apply(ch), Blocked, "history-cut", why))
 }
 
-// evict ends a lease early whatever it is doing.
-func (f Facts) evict(p Policy, c Case, l Lease, why EndReason, detail string) Change {
+// endOrDrainLease ends a lease early, in any state. One with a session drains first.
+func (f Facts) endOrDrainLease(p Policy, c Case, l Lease, why EndReason, detail string) Change {
 	switch {
 	case l.State == Draining, l.State == Ended:
 		return Change{}
-	case l.sessionless():
-		return f.end(p, c, l, Session{}, why, ending{by: Authority, detail: detail, clean: true})
+	case l.isSessionless():
+		return f.endLease(p, c, l, Session{}, why, endDetails{by: Authority, detail: detail, clean: true})
 	}
-	return f.drain(l, c.Sessions[l.Session], why, Authority, detail)
+	return f.startDrain(l, c.Sessions[l.Session], why, Authority, detail)
 }
 
-// closeForgotten closes a scope until a person has reconciled it. A quarantined one
+// closeScopeAsForgotten closes a scope until an operator has reconciled it. A quarantined one
 // stays so.
-func (f Facts) closeForgotten(c Case, to ScopeState, action, why string) Change {
+func (f Facts) closeScopeAsForgotten(c Case, to ScopeState, action, why string) Change {
 	rec := c.Scope
 	if rec.State != Quarantined {
 		rec.State = to
@@ -51,11 +51,11 @@ func (f Facts) closeForgotten(c Case, to ScopeState, action, why string) Change 
 		rec.ForgottenAt = f.Stamp()
 	}
 	rec.Reason, rec.Forgotten = joinDetail(rec.Reason, why), true
-	line := f.audit(Authority, action, Lease{Scope: rec.Scope, Epoch: rec.Epoch}, why)
+	line := f.newAuditLine(Authority, action, Lease{Scope: rec.Scope, Epoch: rec.Epoch}, why)
 	return Change{Scope: &rec, Audit: []Audit{line}}
 }
 
-// Witness is a verified receipt that a node brought along: the authority
+// Witness is a verified receipt that a node presents: the authority
 // itself has granted this epoch to it (DESIGN 5.8; FC-108).
 type Witness struct {
 	Epoch epoch.Epoch
@@ -67,7 +67,7 @@ type Witness struct {
 // reconciliation, and its epoch is remembered. An epoch that two nodes were
 // given is a contradiction: the scope goes to quarantine.
 func (f Facts) Testify(p Policy, c Case, w Witness) Change {
-	if why := c.contradicts(w); why != "" {
+	if why := c.describeWitnessConflict(w); why != "" {
 		return f.Quarantine(p, c, why)
 	}
 	if w.Epoch <= c.Scope.Epoch {
@@ -76,15 +76,15 @@ func (f Facts) Testify(p Policy, c Case, w Witness) Change {
 	rec := c.Scope
 	rec.Epoch = w.Epoch
 	why := fmt.Sprintf("node %s was granted epoch %d, of which the store has no record", w.Node, w.Epoch)
-	ch := Change{Scope: &rec, Audit: []Audit{f.audit(Authority, "grant-forgotten", Lease{Scope: rec.Scope, Node: w.Node, Epoch: w.Epoch}, why)}}
+	ch := Change{Scope: &rec, Audit: []Audit{f.newAuditLine(Authority, "grant-forgotten", Lease{Scope: rec.Scope, Node: w.Node, Epoch: w.Epoch}, why)}}
 	if p.OnUncleanEnd == FreeAfter || f.Elsewhere(rec.Scope) != nil {
 		return ch
 	}
-	return ch.merge(f.closeForgotten(c.Apply(ch), Blocked, "scope-blocked", why))
+	return ch.merge(f.closeScopeAsForgotten(c.Apply(ch), Blocked, "scope-blocked", why))
 }
 
-// contradicts says how a witness and a lease of another node exclude each other.
-func (c Case) contradicts(w Witness) string {
+// describeWitnessConflict says how a witness contradicts a lease of another node, or returns "".
+func (c Case) describeWitnessConflict(w Witness) string {
 	if c.Scope.State == Quarantined {
 		return ""
 	}

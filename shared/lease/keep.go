@@ -19,7 +19,7 @@ const HolderPipeline HolderKind = "pipeline"
 // The ends that only a keep has.
 const (
 	Continued   EndReason = "continued"    // the next job of its pipeline was granted the scope
-	GivenBack   EndReason = "given-back"   // by a job of its pipeline
+	GivenBack   EndReason = "given-back"   // released by a job of its pipeline
 	RanOut      EndReason = "ran-out"      // no job came in time
 	ScopeClosed EndReason = "scope-closed" // its scope was blocked or quarantined
 )
@@ -43,8 +43,8 @@ func (l Lease) IsKeep() bool { return l.Holder.Kind == HolderPipeline }
 // KeptFor reports whether l is a keep that a request of this lineage continues.
 func (l Lease) KeptFor(lineage string) bool { return l.IsKeep() && PartOf(lineage, l.Lineage) }
 
-// sessionless reports whether no sidecar acts under l. Time alone ends such a lease.
-func (l Lease) sessionless() bool { return l.byPerson() || l.IsKeep() }
+// isSessionless reports whether no sidecar acts under l. Such a lease ends when its time is up.
+func (l Lease) isSessionless() bool { return l.isHeldByOperator() || l.IsKeep() }
 
 // KeepRequest asks that a release keeps the scope for the lineage of its lease.
 type KeepRequest struct {
@@ -59,20 +59,20 @@ func Keep(f Facts, p Policy, c Case, ch Change, a Answer, r KeepRequest) (Change
 		return ch, a
 	}
 	after := c.Apply(ch)
-	k, why := f.keepAfter(p, c, after, *a.Lease, r)
+	k, why := f.buildKeep(p, c, after, *a.Lease, r)
 	if why != "" {
 		a.Reason, a.Detail = NotKept, why
 		return ch, a
 	}
 	rec := after.Scope
 	rec.Epoch = k.Epoch
-	line := f.audit("node "+a.Lease.Node, ActionKept, k, fmt.Sprintf("by %s for %s until %s", a.Lease.Holder, k.Holder, k.MaxUntil.Format(time.RFC3339)))
+	line := f.newAuditLine("node "+a.Lease.Node, ActionKept, k, fmt.Sprintf("by %s for %s until %s", a.Lease.Holder, k.Holder, k.MaxUntil.Format(time.RFC3339)))
 	a.Epoch, a.Holder = k.Epoch, f.Summarize(k, Session{})
 	return ch.merge(Change{Scope: &rec, Leases: []Lease{k}, Audit: []Audit{line}}), a
 }
 
-// keepAfter returns the keep that follows the ended lease l, or why there is none.
-func (f Facts) keepAfter(p Policy, before, after Case, l Lease, r KeepRequest) (Lease, string) {
+// buildKeep returns the keep that follows the ended lease l, or why there is none.
+func (f Facts) buildKeep(p Policy, before, after Case, l Lease, r KeepRequest) (Lease, string) {
 	claimed := slices.ContainsFunc(before.Leases, func(was Lease) bool { return was.ID == l.ID && was.State != Granted })
 	switch {
 	case l.Purpose != Work || l.Lineage == "" || l.Units() == 0:
@@ -87,7 +87,7 @@ func (f Facts) keepAfter(p Policy, before, after Case, l Lease, r KeepRequest) (
 		return Lease{}, "the scope is " + string(after.Scope.State) + ": " + after.Scope.Reason
 	}
 	until := f.Stamp().Add(min(r.For, p.LongestKeep()))
-	after.Promises = keep(after.Promises, func(other reservation.Reservation) bool { return other.Hard })
+	after.Promises = filter(after.Promises, func(other reservation.Reservation) bool { return other.Hard })
 	switch room := f.Calendar(p, after).Room(l.Units(), "", f.Stamp()); {
 	case room.Closed != nil:
 		return Lease{}, "the scope is " + room.Closed.String()
@@ -105,29 +105,29 @@ func (f Facts) keepAfter(p Policy, before, after Case, l Lease, r KeepRequest) (
 	}, ""
 }
 
-// settleKeep ends a keep whose time is over. It also ends one on a closed scope: the next job would
+// endKeepIfDue ends a keep that has expired. It also ends one on a closed scope: the next job would
 // be refused there, and a reconciler or a reset hook would wait for the keep.
-func (f Facts) settleKeep(p Policy, c Case, k Lease) Change {
+func (f Facts) endKeepIfDue(p Policy, c Case, k Lease) Change {
 	switch {
 	case c.Scope.State != Open:
 		return f.endKeep(p, c, k, ScopeClosed, Authority, c.Scope.Reason)
-	case f.overstayed(k, Session{}):
+	case f.isPastMaxUntil(k, Session{}):
 		return f.endKeep(p, c, k, RanOut, Authority, "no job of the pipeline came until "+k.MaxUntil.Format(time.RFC3339))
 	}
 	return Change{}
 }
 
 func (f Facts) endKeep(p Policy, c Case, k Lease, why EndReason, by, detail string) Change {
-	return f.end(p, c, k, Session{}, why, ending{by: by, detail: detail, clean: true})
+	return f.endLease(p, c, k, Session{}, why, endDetails{by: by, detail: detail, clean: true})
 }
 
-// GiveBackRequest is the word of a session that a pipeline will not go on.
+// GiveBackRequest is the report of a session that a pipeline will not go on.
 type GiveBackRequest struct {
 	Session, Nonce string
 	Lineage        string
 }
 
-// GiveBack ends the keeps of a lineage and of its parts. It answers AlreadyEnded if there is none.
+// GiveBack releases the keeps of a lineage and of its parts. It answers AlreadyEnded if there is none.
 func GiveBack(f Facts, p Policy, c Case, r GiveBackRequest) (Change, Answer) {
 	s := c.Sessions[r.Session]
 	if refused := f.Speaks(s, r.Session, r.Nonce); refused != nil {
@@ -148,8 +148,8 @@ func GiveBack(f Facts, p Policy, c Case, r GiveBackRequest) (Change, Answer) {
 	return ch, a
 }
 
-// keepOf returns the keep that r continues. Of several it is the one with the longest lineage.
-func (c Case) keepOf(r AcquireRequest) (found Lease, ok bool) {
+// findKeepFor returns the keep that r continues. Of several it is the one with the longest lineage.
+func (c Case) findKeepFor(r AcquireRequest) (found Lease, ok bool) {
 	if r.Lineage == "" || r.Purpose != Work || r.Beside {
 		return found, false
 	}
@@ -161,12 +161,12 @@ func (c Case) keepOf(r AcquireRequest) (found Lease, ok bool) {
 	return found, ok
 }
 
-// without returns the case as the request that continues k finds it. A soft reservation that has
+// withoutKeep returns the case as the request that continues k sees it. A soft reservation that has
 // begun meanwhile waits for the pipeline, as it waits for any earlier holder.
-func (c Case) without(p Policy, k Lease, r AcquireRequest) Case {
-	c.Leases = keep(c.Leases, func(l Lease) bool { return l.ID != k.ID })
-	if r.units(p) <= k.Units() {
-		c.Promises = keep(c.Promises, func(other reservation.Reservation) bool {
+func (c Case) withoutKeep(p Policy, k Lease, r AcquireRequest) Case {
+	c.Leases = filter(c.Leases, func(l Lease) bool { return l.ID != k.ID })
+	if r.unitsNeeded(p) <= k.Units() {
+		c.Promises = filter(c.Promises, func(other reservation.Reservation) bool {
 			return other.Kind != reservation.Units || other.Hard || other.ID == r.Reservation || other.Lease != ""
 		})
 	}
@@ -175,39 +175,39 @@ func (c Case) without(p Policy, k Lease, r AcquireRequest) Case {
 
 // continueKeep is Grant for the request that continues k. The keep ends in the same change.
 func (f Facts) continueKeep(p Policy, c Case, s Session, r AcquireRequest, k Lease) (Change, Answer) {
-	ch, a := f.grant(p, c.without(p, k, r), s, r, k.Slots)
+	ch, a := f.grantLease(p, c.withoutKeep(p, k, r), s, r, k.Slots)
 	if a.Code != Acquired {
 		return ch, a
 	}
 	return f.endKeep(p, c, k, Continued, "node "+s.Node, "by "+r.Holder.String()).merge(ch), a
 }
 
-// preferring returns as many slots as free has, with the kept ones first. A slot can stand for a
+// preferKeptSlots returns as many slots as free has, with the kept ones first. A slot can stand for a
 // thing, such as a test account, and the next job expects the same one.
-func preferring(p Policy, kept, free []int) []int {
-	out := keep(kept, func(slot int) bool { return slot < p.Slots() })
+func preferKeptSlots(p Policy, kept, free []int) []int {
+	out := filter(kept, func(slot int) bool { return slot < p.Slots() })
 	if len(out) == 0 {
 		return free
 	}
-	out = append(out, keep(free, func(slot int) bool { return !slices.Contains(out, slot) })...)[:len(free)]
+	out = append(out, filter(free, func(slot int) bool { return !slices.Contains(out, slot) })...)[:len(free)]
 	slices.Sort(out)
 	return out
 }
 
-// keptOrComing reports whether the scope is kept for r, or held by a job of its pipeline, which
+// isHeldByLineage reports whether the scope is kept for r, or held by a job of its pipeline, which
 // may still keep it.
-func (c Case) keptOrComing(r AcquireRequest) bool {
+func (c Case) isHeldByLineage(r AcquireRequest) bool {
 	return slices.ContainsFunc(c.Leases, func(l Lease) bool { return l.Units() > 0 && PartOf(r.Lineage, l.Lineage) })
 }
 
-// unchangedSince reports whether nobody was granted the scope after the epoch e. The keep that r
+// isUnchangedSince reports whether nobody was granted the scope after the epoch e. The keep that r
 // continues has an epoch of its own, which does not count.
-func (c Case) unchangedSince(e epoch.Epoch, r AcquireRequest) bool {
-	k, kept := c.keepOf(r)
+func (c Case) isUnchangedSince(e epoch.Epoch, r AcquireRequest) bool {
+	k, kept := c.findKeepFor(r)
 	return e == c.Scope.Epoch || kept && k.Epoch == c.Scope.Epoch && e+1 == k.Epoch
 }
 
-// KeepEnded says for people how the keep k has ended.
+// KeepEnded describes for users how the keep k has ended.
 func KeepEnded(k Lease) string {
 	at := k.EndedAt.UTC().Format("2006-01-02 15:04:05 UTC")
 	switch k.EndReason {

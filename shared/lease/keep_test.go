@@ -25,7 +25,7 @@ func (b *bench) job(session, id, lineage string, change func(*lease.AcquireReque
 	if change != nil {
 		change(&r)
 	}
-	a := b.takes(lease.Acquire(b.facts, b.pol, b.c, r))
+	a := b.applyChange(lease.Acquire(b.facts, b.pol, b.c, r))
 	if a.Code == lease.Acquired {
 		b.claim(session, id, a.Epoch)
 	}
@@ -42,12 +42,12 @@ func (b *bench) keeps(l *lease.Lease, d time.Duration, change func(*lease.Releas
 		change(&r)
 	}
 	ch, a := lease.Release(b.facts, b.pol, b.c, r)
-	return b.takes(lease.Keep(b.facts, b.pol, b.c, ch, a, lease.KeepRequest{LeaseID: "keep-" + l.ID, For: d}))
+	return b.applyChange(lease.Keep(b.facts, b.pol, b.c, ch, a, lease.KeepRequest{LeaseID: "keep-" + l.ID, For: d}))
 }
 
 // later lets time pass, and keeps every session alive.
 func (b *bench) later(d time.Duration) {
-	b.passes(d)
+	b.advanceClock(d)
 	for id := range b.c.Sessions {
 		b.beats(id, 0)
 	}
@@ -64,8 +64,8 @@ func planned(t *testing.T) (*bench, *lease.Lease) {
 
 func TestAKeepOutlivesItsSessionAndGoesToTheNextJobWithAHigherEpoch(t *testing.T) {
 	b, plan := planned(t)
-	b.takes(lease.Close(b.facts, b.c.Sessions["a"], "a"))
-	b.passes(59 * time.Minute)
+	b.applyChange(lease.Close(b.facts, b.c.Sessions["a"], "a"))
+	b.advanceClock(59 * time.Minute)
 	b.beats("b", 0)
 
 	for _, lineage := range []string{"", "pipeline-7", "pipeline-778"} {
@@ -87,8 +87,10 @@ func TestAJobThatDemandsAKeepIsRefusedAfterEveryEndOfIt(t *testing.T) {
 	for want, end := range map[string]func(*bench){
 		"ran out at 2026-06-01 13:00:00 UTC": func(b *bench) { b.later(time.Hour) },
 		"by person:op2: stuck since noon":    func(b *bench) { b.force(b.c.Scope.Epoch, false) },
-		"in a restore":                       func(b *bench) { b.takes(b.facts.Forget(b.pol, b.c, "restored"), lease.Answer{}) },
-		"by run:newer":                       func(b *bench) { b.takes(b.facts.Supersede(b.pol, b.c, b.c.Leases[0], "run newer"), lease.Answer{}) },
+		"in a restore":                       func(b *bench) { b.applyChange(b.facts.Forget(b.pol, b.c, "restored"), lease.Answer{}) },
+		"by run:newer": func(b *bench) {
+			b.applyChange(b.facts.Supersede(b.pol, b.c, b.c.Leases[0], "run newer"), lease.Answer{})
+		},
 		"by run:first, which has not kept": func(b *bench) {
 			b.release("b", "first", b.job("b", "first", pipeline, ifKept).Epoch, lease.Released, 0)
 		},
@@ -109,7 +111,7 @@ func TestNothingIsKeptAfterAnEndThatIsNotInOrder(t *testing.T) {
 		"journal lost":    func(_ *bench, r *lease.ReleaseRequest) { r.Quiescence.Partial = true },
 		"forced":          func(b *bench, r *lease.ReleaseRequest) { b.force(r.Epoch, false) },
 		"superseded": func(b *bench, _ *lease.ReleaseRequest) {
-			b.takes(b.facts.Supersede(b.pol, b.c, b.c.Leases[0], "run newer"), lease.Answer{})
+			b.applyChange(b.facts.Supersede(b.pol, b.c, b.c.Leases[0], "run newer"), lease.Answer{})
 		},
 	} {
 		b := setup(t)
@@ -142,7 +144,7 @@ func TestAKeepEndsByThePolicyAndBeforeAHardReservation(t *testing.T) {
 // reserves reserves the scope for an hour.
 func (b *bench) reserves(in time.Duration) {
 	r := reservation.Reservation{ID: "R", Kind: reservation.Units, On: b.c.Scope.Scope.String(), Owner: "team-1", Units: 1, StartsAt: b.facts.Now.Add(in)}
-	require.Equal(b.t, lease.Done, b.takes(lease.Reserve(b.facts, b.pol, b.c, lease.ReserveRequest{Reservation: r, For: time.Hour})).Code)
+	require.Equal(b.t, lease.Done, b.applyChange(lease.Reserve(b.facts, b.pol, b.c, lease.ReserveRequest{Reservation: r, For: time.Hour})).Code)
 }
 
 func TestTheNextJobPassesASoftReservationAndNoFreeze(t *testing.T) {
@@ -163,7 +165,7 @@ func TestAKeepEndsWhenItsScopeCloses(t *testing.T) {
 	b.keeps(b.job("a", "plan", pipeline, nil).Lease, time.Hour, nil)
 	b.release("b", "other", b.owns("b", "other"), lease.Released, 1)
 
-	a := b.takes(lease.ReconcileByPerson(b.facts, b.pol, b.c, lease.ReconcileRequest{Actor: "person:op2", LeaseID: "look", For: time.Hour}))
+	a := b.applyChange(lease.ReconcileByPerson(b.facts, b.pol, b.c, lease.ReconcileRequest{Actor: "person:op2", LeaseID: "look", For: time.Hour}))
 	require.Equal(t, lease.Acquired, a.Code, "the reconciler does not wait for the keep")
 	require.Equal(t, lease.ScopeClosed, b.ended["keep-plan"].EndReason)
 }

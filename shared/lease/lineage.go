@@ -4,7 +4,7 @@ import "strings"
 
 // PartOf reports whether one operation is another one, or a part of it:
 // build-7/test is a part of build-7. A part never waits for the whole, which does
-// not end before it; two parts of one whole wait for each other like strangers.
+// not end before it; two parts of one whole wait for each other like unrelated operations.
 func PartOf(lineage, whole string) bool {
 	rest, ok := strings.CutPrefix(lineage, whole)
 	return ok && whole != "" && (rest == "" || rest[0] == '/')

@@ -6,8 +6,8 @@ import "strings"
 // rollback, plan. Empty means that nobody said.
 type Operation string
 
-// The operations that are never superseded, whatever a policy says: the half of
-// one is worse than the whole (DESIGN 3, Group modes; FC-32).
+// The operations that are never superseded, whatever a policy says: stopping one halfway is worse
+// than finishing it (DESIGN 3, Group modes; FC-32).
 const (
 	OpRollback  Operation = "rollback"
 	OpDestroy   Operation = "destroy"
@@ -15,8 +15,8 @@ const (
 	OpMigration Operation = "migration"
 )
 
-// Final reports whether the operation, once asked for, is never a victim of a
-// newer one. Case does not matter: people type it.
+// Final reports whether the operation is never superseded by a newer one. Case does not matter:
+// users type it.
 func (o Operation) Final() bool {
 	switch Operation(strings.ToLower(string(o))) {
 	case OpRollback, OpDestroy, OpPublish, OpMigration:

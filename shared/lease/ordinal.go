@@ -2,8 +2,8 @@ package lease
 
 import "fmt"
 
-// LowerOrdinalRequest is the decision of a person that the highest successful ordinal of a
-// scope was a mistake. From must be the ordinal that the person saw.
+// LowerOrdinalRequest is the decision of an operator that the highest successful ordinal of a
+// scope was a mistake. From must be the ordinal that the operator saw.
 type LowerOrdinalRequest struct {
 	From, To uint64 // To < From; 0: none has succeeded
 	Actor    string
@@ -12,11 +12,11 @@ type LowerOrdinalRequest struct {
 
 // LowerOrdinal lowers the highest successful ordinal of a scope, so that runs with smaller
 // ordinals are accepted again (FC-38). A holder keeps the scope, and its ordinal counts
-// when it succeeds. A From that is not the present ordinal is refused; a repeat answers
+// when it succeeds. A From that is not the present ordinal is refused; a retry answers
 // AlreadyEnded.
 func LowerOrdinal(f Facts, c Case, r LowerOrdinalRequest) (Change, Answer) {
 	if r.To >= r.From {
-		return Change{}, reject(InvalidRequest, fmt.Sprintf("to %d: must be below %d, the ordinal to take back", r.To, r.From))
+		return Change{}, newRejection(InvalidRequest, fmt.Sprintf("to %d: must be below %d, the ordinal to take back", r.To, r.From))
 	}
 	rec := c.Scope
 	if refused := f.Elsewhere(rec.Scope); refused != nil {
@@ -27,10 +27,10 @@ func LowerOrdinal(f Facts, c Case, r LowerOrdinalRequest) (Change, Answer) {
 	case r.To:
 		return Change{}, Answer{Code: AlreadyEnded, Detail: fmt.Sprintf("the highest ordinal is %d already", r.To), Epoch: rec.Epoch}
 	default:
-		return Change{}, reject(WrongOrdinal, fmt.Sprintf("from %d: the highest ordinal that has succeeded is %d", r.From, rec.Ordinal))
+		return Change{}, newRejection(WrongOrdinal, fmt.Sprintf("from %d: the highest ordinal that has succeeded is %d", r.From, rec.Ordinal))
 	}
 	rec.Ordinal = r.To
-	line := f.audit(r.Actor, "ordinal-lowered", Lease{Scope: rec.Scope, Epoch: rec.Epoch}, fmt.Sprintf("from %d to %d: %s", r.From, r.To, r.Reason))
+	line := f.newAuditLine(r.Actor, "ordinal-lowered", Lease{Scope: rec.Scope, Epoch: rec.Epoch}, fmt.Sprintf("from %d to %d: %s", r.From, r.To, r.Reason))
 	detail := fmt.Sprintf("requests with an ordinal below %d are outdated", r.To)
 	if r.To == 0 {
 		detail = "no ordinal is outdated"
@@ -42,14 +42,14 @@ func LowerOrdinal(f Facts, c Case, r LowerOrdinalRequest) (Change, Answer) {
 // higher ordinal had succeeded.
 const ActionOrdinalPassed = "ordinal-passed"
 
-// outdated reports whether a request with a higher ordinal has succeeded on the scope (FC-38).
-func (r AcquireRequest) outdated(rec Record) bool { return r.Ordinal != 0 && r.Ordinal < rec.Ordinal }
+// isOutdated reports whether a request with a higher ordinal has succeeded on the scope (FC-38).
+func (r AcquireRequest) isOutdated(rec Record) bool { return r.Ordinal != 0 && r.Ordinal < rec.Ordinal }
 
 // auditRollback returns the line for a grant to an outdated request, which only a rollback gets.
 func (f Facts) auditRollback(r AcquireRequest, rec Record, l Lease) []Audit {
-	if !r.outdated(rec) {
+	if !r.isOutdated(rec) {
 		return nil
 	}
 	reason := fmt.Sprintf("rollback to ordinal %d after %d had succeeded", r.Ordinal, rec.Ordinal)
-	return []Audit{f.audit(l.Holder.String(), ActionOrdinalPassed, l, reason)}
+	return []Audit{f.newAuditLine(l.Holder.String(), ActionOrdinalPassed, l, reason)}
 }

@@ -11,11 +11,11 @@ import (
 // MaxLink bounds the link of an Origin, in bytes.
 const MaxLink = 500
 
-// Origin tells people where a holder comes from. Both fields are optional, and both are what
+// Origin tells users where a holder comes from. Both fields are optional, and both are what
 // the job says about itself. No rule reads them, and they are not part of a command's digest.
 type Origin struct {
 	Link string `json:"link,omitempty"` // the page of the job: an http or https URL
-	By   string `json:"by,omitempty"`   // the person or team that started the job
+	By   string `json:"by,omitempty"`   // the user or team that started the job
 }
 
 // String returns the origin for a line of text: "started by NAME, LINK", or the part that is known.
@@ -45,7 +45,7 @@ func (o Origin) Validate() error {
 	if problem := linkProblem(o.Link); problem != "" {
 		return &OriginError{Field: "link", Problem: problem}
 	}
-	if problem := byProblem(o.By); problem != "" {
+	if problem := startedByProblem(o.By); problem != "" {
 		return &OriginError{Field: "by", Problem: problem}
 	}
 	return nil
@@ -56,7 +56,7 @@ func (o Origin) Valid() Origin {
 	if linkProblem(o.Link) != "" {
 		o.Link = ""
 	}
-	if byProblem(o.By) != "" {
+	if startedByProblem(o.By) != "" {
 		o.By = ""
 	}
 	return o
@@ -83,7 +83,7 @@ func linkProblem(link string) string {
 	return ""
 }
 
-func byProblem(by string) string {
+func startedByProblem(by string) string {
 	switch {
 	case len(by) > MaxName:
 		return fmt.Sprintf("has %d bytes, and must have at most %d", len(by), MaxName)

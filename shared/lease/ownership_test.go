@@ -66,9 +66,9 @@ func TestFC04_EveryChangeOfOwnershipRaisesTheEpoch(t *testing.T) {
 		"release":     func(b *bench, e epoch.Epoch) { b.release("a", "L1", e, lease.Released, 0) },
 		"unknown":     func(b *bench, e epoch.Epoch) { b.release("a", "L1", e, lease.Released, 2) },
 		"caller gone": func(b *bench, e epoch.Epoch) { b.release("a", "L1", e, lease.CallerGone, 0) },
-		"expiry":      func(b *bench, _ epoch.Epoch) { b.passes(ttl + lockDelay); b.beats("b", 0) },
+		"expiry":      func(b *bench, _ epoch.Epoch) { b.advanceClock(ttl + lockDelay); b.beats("b", 0) },
 		"close": func(b *bench, _ epoch.Epoch) {
-			b.takes(lease.Close(b.facts, b.c.Sessions["a"], "a"))
+			b.applyChange(lease.Close(b.facts, b.c.Sessions["a"], "a"))
 		},
 		"force and applied": func(b *bench, e epoch.Epoch) { b.force(e, false); b.beats("a", 0) },
 		"force and receipt": func(b *bench, e epoch.Epoch) {
@@ -77,18 +77,18 @@ func TestFC04_EveryChangeOfOwnershipRaisesTheEpoch(t *testing.T) {
 		},
 		"force and time": func(b *bench, e epoch.Epoch) {
 			b.force(e, false)
-			b.passes(ttl + lockDelay)
+			b.advanceClock(ttl + lockDelay)
 			b.beats("a", 1)
 			b.beats("b", 0)
 		},
 		"max hold": func(b *bench, _ epoch.Epoch) {
-			b.passes(10 * time.Second)
+			b.advanceClock(10 * time.Second)
 			b.settle()
 			b.beats("a", 0)
 			b.beats("b", 0)
 		},
 		"session replaced": func(b *bench, _ epoch.Epoch) {
-			b.passes(ttl + lockDelay)
+			b.advanceClock(ttl + lockDelay)
 			b.register(registration("a", "a2", "other"))
 			b.beats("b", 0)
 		},
@@ -123,7 +123,7 @@ func TestI3_WhatNamesAnOlderTermChangesNothing(t *testing.T) {
 	b.pol.OnUncleanEnd, b.pol.MaxHold = lease.FreeAfter, time.Hour
 	b.joins("a", "b")
 	old := b.owns("a", "L1")
-	b.passes(ttl + lockDelay)
+	b.advanceClock(ttl + lockDelay)
 	b.beats("b", 0)
 	b.owns("b", "L2")
 	b.beats("a", 0) // alive again, and a stranger to the scope
@@ -131,10 +131,10 @@ func TestI3_WhatNamesAnOlderTermChangesNothing(t *testing.T) {
 
 	require.Equal(t, lease.AlreadyEnded, b.release("a", "L1", old, lease.Released, 0).Code)
 	require.Equal(t, lease.Lost, b.claim("a", "L1", old).Code)
-	require.Equal(t, lease.Lost, b.takes(lease.Renew(b.facts, b.pol, b.c, b.ref("a", "L1", old), time.Minute)).Code)
+	require.Equal(t, lease.Lost, b.applyChange(lease.Renew(b.facts, b.pol, b.c, b.ref("a", "L1", old), time.Minute)).Code)
 	require.Equal(t, lease.WrongEpoch, b.force(old, true).Reason)
 	stolen := b.ref("a", "L2", b.c.Scope.Epoch)
-	require.Equal(t, lease.Lost, b.takes(lease.Claim(b.facts, b.pol, b.c, stolen)).Code, "another session's lease")
+	require.Equal(t, lease.Lost, b.applyChange(lease.Claim(b.facts, b.pol, b.c, stolen)).Code, "another session's lease")
 	require.Equal(t, before, b.c)
 }
 
@@ -144,7 +144,7 @@ func TestFC02_LateRenewalCannotStealBack(t *testing.T) {
 	b.pol.OnUncleanEnd = lease.FreeAfter
 	b.joins("a", "b")
 	b.owns("a", "L1")
-	b.passes(ttl + lockDelay)
+	b.advanceClock(ttl + lockDelay)
 	b.beats("b", 0)
 	taken := b.owns("b", "L2")
 	got := b.beats("a", 0)
@@ -176,16 +176,16 @@ func TestFC03_RenewalIsIdempotentAndKeepsTheEpoch(t *testing.T) {
 	b.joins("a")
 	e := b.owns("a", "L1")
 	for range 10 { // ten answers lost in a row
-		b.passes(5 * time.Second)
+		b.advanceClock(5 * time.Second)
 		require.Equal(t, lease.Renewed, b.beats("a", 0).Code)
-		got := b.takes(lease.Renew(b.facts, b.pol, b.c, b.ref("a", "L1", e), 20*time.Second))
+		got := b.applyChange(lease.Renew(b.facts, b.pol, b.c, b.ref("a", "L1", e), 20*time.Second))
 		require.Equal(t, lease.Renewed, got.Code)
 		require.Equal(t, e, got.Epoch)
 	}
 	require.Equal(t, e, b.c.Scope.Epoch)
 	until := b.c.Leases[0].MaxUntil
 	require.Equal(t, b.c.Leases[0].AcquiredAt.Add(time.Minute), until, "never beyond the policy's longest hold")
-	b.takes(lease.Renew(b.facts, b.pol, b.c, b.ref("a", "L1", e), time.Second))
+	b.applyChange(lease.Renew(b.facts, b.pol, b.c, b.ref("a", "L1", e), time.Second))
 	require.Equal(t, until, b.c.Leases[0].MaxUntil, "a delayed renewal shortens nothing")
 }
 
@@ -195,10 +195,10 @@ func TestFC08_ExpiredLeaseBlocksNobodyWithoutASweeper(t *testing.T) {
 	b.pol.OnUncleanEnd = lease.FreeAfter
 	b.joins("a", "b")
 	b.owns("a", "L1")
-	b.passes(ttl + lockDelay - time.Microsecond)
+	b.advanceClock(ttl + lockDelay - time.Microsecond)
 	b.beats("b", 0)
 	require.Equal(t, lease.Busy, b.acquire("b", "L2").Code, "not before the lock delay is over")
-	b.passes(time.Microsecond)
+	b.advanceClock(time.Microsecond)
 	require.Equal(t, lease.Acquired, b.acquire("b", "L2").Code)
 }
 
@@ -224,7 +224,7 @@ func TestFC15_UnclaimedGrantGoesBackAsFree(t *testing.T) {
 	b := setup(t)
 	b.joins("a", "b")
 	e := b.acquire("a", "L1").Epoch
-	b.passes(b.pol.ClaimTimeout + lockDelay)
+	b.advanceClock(b.pol.ClaimTimeout + lockDelay)
 	b.beats("a", 0)
 	b.beats("b", 0)
 	require.Equal(t, lease.Acquired, b.acquire("b", "L2").Code, "free whatever the policy: nothing ran under it")
@@ -239,7 +239,7 @@ func TestFC92_ReplayedAndLateClaimsExtendNothing(t *testing.T) {
 	e := b.acquire("a", "L1").Epoch
 	first := b.claim("a", "L1", e)
 	require.Equal(t, ttl, first.Remaining)
-	b.passes(4 * time.Second)
+	b.advanceClock(4 * time.Second)
 	again := b.claim("a", "L1", e)
 	require.Equal(t, lease.Claimed, again.Code)
 	require.Equal(t, ttl-4*time.Second, again.Remaining, "a claim renews nothing")
@@ -255,7 +255,7 @@ func TestFC100_WhoActsOnAnExpiryEndsIt(t *testing.T) {
 	b.pol.OnUncleanEnd = lease.FreeAfter
 	b.joins("a", "b")
 	b.owns("a", "L1")
-	b.passes(ttl + lockDelay)
+	b.advanceClock(ttl + lockDelay)
 	b.beats("b", 0)
 	b.acquire("b", "L2")
 	require.Equal(t, lease.Expired, b.ended["L1"].EndReason, "in the same Change as the grant")
@@ -268,7 +268,7 @@ func TestExpiredSessionThatNobodyActedUponLivesOn(t *testing.T) {
 	b := setup(t)
 	b.joins("a")
 	e := b.owns("a", "L1")
-	b.passes(ttl + time.Hour)
+	b.advanceClock(ttl + time.Hour)
 	require.Equal(t, lease.SessionExpired, b.claim("a", "L1", e).Reason, "it needs a heartbeat first")
 	b.beats("a", 0)
 	require.Equal(t, lease.Claimed, b.claim("a", "L1", e).Code)

@@ -9,9 +9,9 @@ import (
 // that its effects stopped (DESIGN 3, ScopePolicy; I6).
 type OnUncleanEnd string
 
-// The three answers.
+// The three choices.
 const (
-	ReconcileAfter OnUncleanEnd = "reconcile" // block until a person has reconciled the scope
+	ReconcileAfter OnUncleanEnd = "reconcile" // block until an operator has reconciled the scope
 	FreeAfter      OnUncleanEnd = "free"      // grant on: the holder's effects are fenced or harmless
 	CleanAfter     OnUncleanEnd = "clean"     // run the reset hook under a new lease
 )
@@ -34,10 +34,10 @@ type Mode string
 // The modes.
 const (
 	ModeAllowParallel  Mode = "allow-parallel"  // nobody waits for anybody
-	ModeQueue          Mode = "queue"           // wait in order
-	ModeCancelPrevious Mode = "cancel-previous" // supersede those who can be, then go on
+	ModeQueue          Mode = "queue"           // wait in the queue
+	ModeCancelPrevious Mode = "cancel-previous" // supersede the requests that allow it, then proceed
 	ModeRejectNew      Mode = "reject-new"      // refuse at once
-	ModeLatest         Mode = "latest"          // let the holder finish, and replace those who wait
+	ModeLatest         Mode = "latest"          // let the holder finish, and replace the waiters
 )
 
 // Modes returns all modes.
@@ -55,7 +55,7 @@ func ModeNames() string {
 	return strings.Join(names[:last], ", ") + " or " + names[last]
 }
 
-// Policy is what holds for one scope: per kind, overridable per name pattern,
+// Policy is the settings for one scope: per kind, overridable per name pattern,
 // in the authority's configuration.
 type Policy struct {
 	Version      uint64        `json:"version"` // of the configuration it came from
@@ -81,10 +81,10 @@ type Policy struct {
 	PassFor          time.Duration `json:"pass_for,omitempty"` // how long requests for this scope alone may pass a waiting set
 
 	HardReservations bool          `json:"hard_reservations"` // a reservation closes its time to leases
-	Overbook         int           `json:"overbook"`          // units that may be promised above the slots
+	Overbook         int           `json:"overbook"`          // units that may be reserved above the slots
 	MaxReservation   time.Duration `json:"max_reservation"`   // the longest time that one reservation may take
 
-	ForceReleasePeople int           `json:"force_release_people,omitempty"` // that a force release needs; zero: one
+	ForceReleasePeople int           `json:"force_release_people,omitempty"` // operators that a force release needs; zero: one
 	SecondPersonWithin time.Duration `json:"second_person_within,omitempty"` // zero: DefaultSecondPersonWithin
 }
 

@@ -14,7 +14,7 @@ func (c Case) Contradiction() string {
 	if c.Scope.State == Quarantined {
 		return "" // known
 	}
-	if err := oneOwner(c.Leases); err != nil {
+	if err := checkOneOwnerPerSlot(c.Leases); err != nil {
 		return err.Error()
 	}
 	seen := map[epoch.Epoch]string{}
@@ -31,7 +31,7 @@ func (c Case) Contradiction() string {
 }
 
 // Quarantine closes a scope whose records contradict each other: its leases
-// end early and only a person with the right to administer may look at it. Its
+// end early and only an operator with the right to administer may reconcile it. Its
 // epoch is put above every one that was seen.
 func (f Facts) Quarantine(p Policy, c Case, why string) Change {
 	rec := c.Scope
@@ -40,7 +40,7 @@ func (f Facts) Quarantine(p Policy, c Case, why string) Change {
 	}
 	ch := Change{Scope: &rec}
 	for _, l := range c.Leases {
-		ch = ch.merge(f.evict(p, c.Apply(ch), l, DoublyOwned, why))
+		ch = ch.merge(f.endOrDrainLease(p, c.Apply(ch), l, DoublyOwned, why))
 	}
-	return ch.merge(f.closeForgotten(c.Apply(ch), Quarantined, "scope-quarantined", why))
+	return ch.merge(f.closeScopeAsForgotten(c.Apply(ch), Quarantined, "scope-quarantined", why))
 }

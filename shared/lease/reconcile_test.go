@@ -17,7 +17,7 @@ func blocked(t *testing.T) (*bench, epoch.Epoch) {
 	b := setup(t)
 	b.joins("a", "b")
 	e := b.owns("a", "L1")
-	b.passes(ttl + lockDelay)
+	b.advanceClock(ttl + lockDelay)
 	b.settle()
 	require.Equal(t, lease.Blocked, b.c.Scope.State)
 	require.Len(t, b.c.Unsettled, 1)
@@ -27,7 +27,7 @@ func blocked(t *testing.T) (*bench, epoch.Epoch) {
 
 func (b *bench) account(session, id string, e epoch.Epoch, unknown int, left ...effect.Effect) lease.Answer {
 	b.t.Helper()
-	return b.takes(lease.Account(b.facts, b.pol, b.c, lease.AccountRequest{
+	return b.applyChange(lease.Account(b.facts, b.pol, b.c, lease.AccountRequest{
 		Session: session, Nonce: b.c.Sessions[session].Nonce, Lease: id, Epoch: e,
 		Quiescence: lease.Quiescence{Unknown: unknown, Left: left},
 	}))
@@ -35,7 +35,7 @@ func (b *bench) account(session, id string, e epoch.Epoch, unknown int, left ...
 
 func (b *bench) claims(actor string) lease.Answer {
 	b.t.Helper()
-	return b.takes(lease.ReconcileByPerson(b.facts, b.pol, b.c, lease.ReconcileRequest{
+	return b.applyChange(lease.ReconcileByPerson(b.facts, b.pol, b.c, lease.ReconcileRequest{
 		Actor: actor, LeaseID: "R-" + actor, Reason: "on call", For: lease.DefaultReconcileFor,
 	}))
 }
@@ -45,7 +45,7 @@ func (b *bench) resolve(r lease.ResolveRequest) lease.Answer {
 	if r.ForgottenAt.IsZero() {
 		r.ForgottenAt = b.c.Scope.ForgottenAt
 	}
-	return b.takes(lease.Resolve(b.facts, b.pol, b.c, r))
+	return b.applyChange(lease.Resolve(b.facts, b.pol, b.c, r))
 }
 
 func TestI6_ReturningNodeThatKnowsEverythingReopensTheScope(t *testing.T) {
@@ -115,7 +115,7 @@ func TestI6_PersonResolvesEveryEffectBeforeTheScopeReopens(t *testing.T) {
 	require.Equal(t, lease.Acquired, b.acquire("b", "L2").Code)
 }
 
-// TestAPersonKeepsNoScopeThatItsNodeHasReopened: the node reports while the person looks.
+// TestAPersonKeepsNoScopeThatItsNodeHasReopened: the node reports while the operator looks.
 func TestAPersonKeepsNoScopeThatItsNodeHasReopened(t *testing.T) {
 	t.Parallel()
 	for _, reopen := range []bool{false, true} {
@@ -133,7 +133,7 @@ func TestI6_ControllerReconcilesUnderALeaseOfItsOwn(t *testing.T) {
 	t.Parallel()
 	b, e := blocked(t)
 	b.beats("b", 0)
-	a := b.takes(lease.Acquire(b.facts, b.pol, b.c, lease.AcquireRequest{
+	a := b.applyChange(lease.Acquire(b.facts, b.pol, b.c, lease.AcquireRequest{
 		Session: "b", Nonce: "b", LeaseID: "R1", Holder: lease.Holder{Kind: lease.HolderController, ID: "janitor"}, Purpose: lease.Reconcile,
 	}))
 	require.Equal(t, lease.Acquired, a.Code)
@@ -154,11 +154,11 @@ func TestI6_ReconcilerThatDiesKeepsTheScopeBlocked(t *testing.T) {
 	t.Parallel()
 	b, _ := blocked(t)
 	b.beats("b", 0)
-	a := b.takes(lease.Acquire(b.facts, b.pol, b.c, lease.AcquireRequest{
+	a := b.applyChange(lease.Acquire(b.facts, b.pol, b.c, lease.AcquireRequest{
 		Session: "b", Nonce: "b", LeaseID: "R1", Holder: lease.Holder{Kind: lease.HolderController, ID: "janitor"}, Purpose: lease.Reconcile,
 	}))
 	b.claim("b", "R1", a.Epoch)
-	b.passes(ttl + lockDelay)
+	b.advanceClock(ttl + lockDelay)
 	b.settle()
 	require.Equal(t, lease.Blocked, b.c.Scope.State)
 	require.Len(t, b.c.Unsettled, 2, "what it did is unknown too")
@@ -174,7 +174,7 @@ func TestPersonsLeaseEndsByItsOwnLimitAndCleanly(t *testing.T) {
 	t.Parallel()
 	b, _ := blocked(t)
 	b.claims("dev01")
-	b.passes(lease.DefaultReconcileFor)
+	b.advanceClock(lease.DefaultReconcileFor)
 	b.settle()
 	require.Empty(t, b.c.Leases)
 	require.Len(t, b.c.Unsettled, 1, "only what was left before")
@@ -190,7 +190,7 @@ func TestFC98_CutOfHistoryDrainsEveryLeaseAndClosesReconcilingScopes(t *testing.
 		old := b.owns("a", "L1")
 		b.facts.Generation++
 		b.facts.Pause = lease.Pause{Whole: true}
-		b.takes(b.facts.Forget(b.pol, b.c, "the timeline changed"), lease.Answer{})
+		b.applyChange(b.facts.Forget(b.pol, b.c, "the timeline changed"), lease.Answer{})
 		require.Equal(t, lease.Draining, b.c.Leases[0].State)
 		require.Equal(t, lease.HistoryWasCut, b.c.Leases[0].EndReason)
 		require.NotEqual(t, lease.Acquired, b.acquire("b", "L2").Code)
@@ -218,7 +218,7 @@ func TestFC98_CutOfHistoryDrainsEveryLeaseAndClosesReconcilingScopes(t *testing.
 func TestForgetLeavesScopesThatWereNeverGranted(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.takes(b.facts.Forget(b.pol, b.c, "cut"), lease.Answer{})
+	b.applyChange(b.facts.Forget(b.pol, b.c, "cut"), lease.Answer{})
 	require.Equal(t, lease.Open, b.c.Scope.State)
 }
 
@@ -227,9 +227,9 @@ func TestFC108_ForgottenGrantClosesTheScopeAndItsEpochIsRemembered(t *testing.T)
 	b := setup(t)
 	b.joins("a")
 	e := b.owns("a", "L1")
-	b.takes(b.facts.Testify(b.pol, b.c, lease.Witness{Epoch: e, Node: "a"}), lease.Answer{})
+	b.applyChange(b.facts.Testify(b.pol, b.c, lease.Witness{Epoch: e, Node: "a"}), lease.Answer{})
 	require.Equal(t, lease.Open, b.c.Scope.State, "what the store knows is no news")
-	b.takes(b.facts.Testify(b.pol, b.c, lease.Witness{Epoch: e + 3, Node: "b"}), lease.Answer{})
+	b.applyChange(b.facts.Testify(b.pol, b.c, lease.Witness{Epoch: e + 3, Node: "b"}), lease.Answer{})
 	require.Equal(t, lease.Blocked, b.c.Scope.State)
 	require.Equal(t, e+3, b.c.Scope.Epoch)
 	require.True(t, b.c.Scope.Forgotten)
@@ -240,14 +240,14 @@ func TestI1_OneEpochForTwoNodesGoesToQuarantine(t *testing.T) {
 	b := setup(t)
 	b.joins("a", "b")
 	e := b.owns("a", "L1")
-	b.takes(b.facts.Testify(b.pol, b.c, lease.Witness{Epoch: e, Node: "b"}), lease.Answer{})
+	b.applyChange(b.facts.Testify(b.pol, b.c, lease.Witness{Epoch: e, Node: "b"}), lease.Answer{})
 	require.Equal(t, lease.Quarantined, b.c.Scope.State)
 	require.Equal(t, lease.Draining, b.c.Leases[0].State)
 	require.Equal(t, lease.DoublyOwned, b.c.Leases[0].EndReason)
 	b.beats("a", 0)
 	b.settle()
 	require.Equal(t, lease.ScopeQuarantined, b.claims("dev01").Reason, "not without the right to administer")
-	got := b.takes(lease.ReconcileByPerson(b.facts, b.pol, b.c, lease.ReconcileRequest{
+	got := b.applyChange(lease.ReconcileByPerson(b.facts, b.pol, b.c, lease.ReconcileRequest{
 		Actor: "root", LeaseID: "R1", For: time.Hour, Quarantined: true,
 	}))
 	require.Equal(t, lease.Acquired, got.Code)
@@ -264,7 +264,7 @@ func TestI2_RecordsOfTwoHistoriesGoToQuarantineAboveEveryEpoch(t *testing.T) {
 	b.c.Scope.Epoch -= 1
 	why := b.c.Contradiction()
 	require.Contains(t, why, "above epoch")
-	b.takes(b.facts.Quarantine(b.pol, b.c, why), lease.Answer{})
+	b.applyChange(b.facts.Quarantine(b.pol, b.c, why), lease.Answer{})
 	require.Equal(t, e, b.c.Scope.Epoch)
 	require.Equal(t, lease.Quarantined, b.c.Scope.State)
 	require.Empty(t, b.c.Contradiction(), "it is known")

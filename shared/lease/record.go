@@ -8,7 +8,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// State is where a lease stands. States persist and travel as their text.
+// State is the state of a lease. States persist and travel as their text.
 type State string
 
 // The states of DESIGN 3, Lease. Only Ended is final.
@@ -32,21 +32,21 @@ const (
 // EndReason says why a lease ended or drains.
 type EndReason string
 
-// The reasons. All of them are shown to people.
+// The reasons. All of them are shown to users.
 const (
 	Released      EndReason = "released"       // by its holder, quiescent
 	CallerGone    EndReason = "caller-gone"    // the holder's process or stream ended first (FC-12)
 	Expired       EndReason = "expired"        // its session went silent
 	Unclaimed     EndReason = "unclaimed"      // granted, never claimed in time
-	ForceReleased EndReason = "force-released" // by a person, with a reason
-	// ForcedUnreconciled is ForceReleased by a person who also accepts, on the
-	// record, what the holder may have left behind: it closes no scope.
+	ForceReleased EndReason = "force-released" // by an operator, with a reason
+	// ForcedUnreconciled is ForceReleased by an operator who also accepts, in the audit log, what the
+	// holder may have left behind: it closes no scope.
 	ForcedUnreconciled EndReason = "force-released-unreconciled"
 	Revoked            EndReason = "revoked" // by the authority
 	Superseded         EndReason = "superseded"
 	HandedOff          EndReason = "handed-off"
 	MaxHold            EndReason = "max-hold"    // longer than the policy allows
-	HistoryWasCut      EndReason = "history-cut" // the store forgot some of its history (DESIGN 5.8)
+	HistoryWasCut      EndReason = "history-cut" // the store had a data loss (DESIGN 5.8)
 	DoublyOwned        EndReason = "doubly-owned"
 )
 
@@ -66,7 +66,7 @@ const (
 	HolderRelease             HolderKind = "release"
 	HolderInfrastructureApply HolderKind = "infrastructure-apply"
 	HolderQueueSubmission     HolderKind = "queue-submission"
-	// HolderPerson is a person who reconciles a scope by hand. Such a lease has
+	// HolderPerson is an operator who reconciles a scope by hand. Such a lease has
 	// no session: no sidecar acts under it, so time alone ends it, cleanly.
 	HolderPerson HolderKind = "person"
 )
@@ -84,7 +84,7 @@ type Holder struct {
 	ID   string     `json:"id"`
 }
 
-// String returns the name that commands take: run:web-7. The id of a person begins with
+// String returns the name that commands take: run:web-7. The id of an operator begins with
 // the kind already.
 func (h Holder) String() string {
 	if h.Kind == "" || strings.HasPrefix(h.ID, string(h.Kind)+":") {
@@ -147,13 +147,13 @@ type Lease struct {
 
 	EndedAt   time.Time `json:"ended_at"`
 	EndReason EndReason `json:"end_reason"`
-	EndedBy   string    `json:"ended_by"`   // person or component
-	EndDetail string    `json:"end_detail"` // a person's reason, or "the outcome of 2 of its effects is unknown"
+	EndedBy   string    `json:"ended_by"`   // operator or component
+	EndDetail string    `json:"end_detail"` // an operator's reason, or "the outcome of 2 of its effects is unknown"
 	Unknown   int       `json:"unknown"`    // effects with an unknown outcome
-	// Unsettled: it ended uncleanly and nobody has said yet what it left behind.
+	// Unsettled: it ended uncleanly and nobody has reported yet what it left behind.
 	// Its scope stays blocked for as long (I6).
 	Unsettled bool `json:"unsettled"`
-	// Accounted: its node has told what it left; the evidence is complete.
+	// Accounted: its node has reported what it left; the evidence is complete.
 	Accounted bool `json:"accounted"`
 	Confirm   bool `json:"confirm"` // every effect is confirmed by the authority before it is sent
 
@@ -187,17 +187,17 @@ type Record struct {
 	Epoch  epoch.Epoch `json:"epoch"` // the highest ever issued
 	State  ScopeState  `json:"state"`
 	Reason string      `json:"reason"` // why it is not open
-	// Forgotten: its history was cut or is contradictory, so holders that no
-	// record names may have acted. Only somebody who looked can reopen it.
+	// Forgotten: it had a data loss or its records contradict each other, so holders that no record
+	// names may have acted. Only somebody who has checked the scope can reopen it.
 	Forgotten bool `json:"forgotten"`
-	// ForgottenAt is when that was found out last: what a node said before does not count.
+	// ForgottenAt is when that was found out last: earlier reports of nodes do not count.
 	ForgottenAt time.Time `json:"forgotten_at"`
 	// Ordinal is the highest of a request that succeeded: a lower one is
 	// outdated, however it waits (FC-38).
 	Ordinal uint64 `json:"ordinal,omitempty"`
 	// Queued is how many wait for the scope, parked ones too.
 	Queued int `json:"queued,omitempty"`
-	// DueAt is when somebody has to look at the scope's waiters again although
+	// DueAt is when the scope's waiters must be checked again although
 	// nothing ends there; zero: never (I9).
 	DueAt time.Time `json:"due_at"`
 }
@@ -229,7 +229,7 @@ type Session struct {
 	BootID     string        `json:"boot_id"`
 	LockFile   LockFile      `json:"lock_file"`
 	TTL        time.Duration `json:"ttl"`
-	LockDelay  time.Duration `json:"lock_delay"` // the longest that its sidecar was told, which has built its budget on that
+	LockDelay  time.Duration `json:"lock_delay"` // the longest that was sent to its sidecar, whose budget depends on it
 	Registered time.Time     `json:"registered_at"`
 	ExpiresAt  time.Time     `json:"expires_at"`
 	SetVersion uint64        `json:"set_version"`

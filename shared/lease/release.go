@@ -26,40 +26,39 @@ type ReleaseRequest struct {
 // which waives the lock delay (DESIGN 4.6). It is accepted from an expired
 // session too: Lost lets the sidecar settle and release (DESIGN 4.7). The end is clean
 // when nothing is Unknown and the journal knows all of it, whether the holder asked for it or its caller died:
-// the receipt says that every call was answered; where the policy wants a reset
-// after every other end, only a holder who asked for it ends cleanly. A repeat answers
+// the receipt says that every call got a response; where the policy wants a reset
+// after every other end, only a holder who asked for it ends cleanly. A retry answers
 // AlreadyEnded and changes nothing (FC-10). A process that another one resumed
-// is refused with WrongNonce: what it says of its gate is not the word of the
-// one that has the session now.
+// is refused with WrongNonce: its report says nothing about the gate of the process that has the session now.
 func Release(f Facts, p Policy, c Case, r ReleaseRequest) (Change, Answer) {
-	if refused := r.malformed(); refused != nil {
+	if refused := r.checkFields(); refused != nil {
 		return Change{}, *refused
 	}
 	s, ok := c.Sessions[r.Session]
 	if !ok {
-		return Change{}, reject(SessionUnknown, unknownSession(r.Session))
+		return Change{}, newRejection(SessionUnknown, unknownSessionDetail(r.Session))
 	}
 	if s.Nonce != r.Nonce {
-		return Change{}, reject(WrongNonce, "another process of node "+s.Node+" resumed session "+r.Session)
+		return Change{}, newRejection(WrongNonce, "another process of node "+s.Node+" resumed session "+r.Session)
 	}
-	l, ok := c.find(r.Ref)
+	l, ok := c.findLease(r.Ref)
 	if !ok {
 		return Change{}, Answer{
 			Code: AlreadyEnded, Epoch: c.Scope.Epoch, Version: s.Version(f.Generation),
 			Detail: fmt.Sprintf("lease %s with epoch %d has ended already", r.Lease, r.Epoch),
 		}
 	}
-	how := ending{by: "node " + s.Node, unknown: r.Quiescence.Unknown, accounted: !r.Quiescence.Partial, clean: r.Quiescence.Unknown == 0 && !r.Quiescence.Partial}
+	how := endDetails{by: "node " + s.Node, unknown: r.Quiescence.Unknown, accounted: !r.Quiescence.Partial, clean: r.Quiescence.Unknown == 0 && !r.Quiescence.Partial}
 	if how.unknown > 0 {
-		how.left = fmt.Sprintf("the outcome of %d of its effects is unknown", how.unknown)
+		how.leftBehind = fmt.Sprintf("the outcome of %d of its effects is unknown", how.unknown)
 	}
 	if r.Quiescence.Partial {
-		how.left = joinDetail(how.left, "the journal of its node does not reach back to the grant")
+		how.leftBehind = joinDetail(how.leftBehind, "the journal of its node does not reach back to the grant")
 	}
-	how.detail = how.left
+	how.detail = how.leftBehind
 	why := r.Why
 	switch l.State {
-	case Draining: // the first reason stands; this is the receipt it waited for
+	case Draining: // the first reason stays; this is the receipt it waited for
 		why, how.by = l.EndReason, l.EndedBy
 		how.detail = joinDetail(l.EndDetail, how.detail)
 		how.clean = how.clean || why == ForcedUnreconciled
@@ -67,9 +66,9 @@ func Release(f Facts, p Policy, c Case, r ReleaseRequest) (Change, Answer) {
 		how.clean = true // nothing ran under it
 	case Live, Ended:
 	}
-	how.clean = how.clean && (l.State == Granted || !p.leavesDirty(why))
-	ch := f.end(p, c, l, s, why, how)
-	ch.Evidence = f.reported(l, r.Quiescence.Left)
+	how.clean = how.clean && (l.State == Granted || !p.needsResetAfter(why))
+	ch := f.endLease(p, c, l, s, why, how)
+	ch.Evidence = f.evidenceFromEffects(l, r.Quiescence.Left)
 	if r.Succeeded && l.Ordinal > c.Scope.Ordinal {
 		rec := c.Apply(ch).Scope
 		rec.Ordinal = l.Ordinal
@@ -79,13 +78,13 @@ func Release(f Facts, p Policy, c Case, r ReleaseRequest) (Change, Answer) {
 	return ch, Answer{Code: Done, Lease: &ended, Epoch: c.Scope.Epoch, Version: ch.Sessions[0].Version(f.Generation)}
 }
 
-func (r ReleaseRequest) malformed() *Answer {
+func (r ReleaseRequest) checkFields() *Answer {
 	var a Answer
 	switch {
 	case r.Why != Released && r.Why != CallerGone && r.Why != HandedOff:
-		a = reject(InvalidRequest, fmt.Sprintf("why %q: must be %s, %s or %s", r.Why, Released, CallerGone, HandedOff))
+		a = newRejection(InvalidRequest, fmt.Sprintf("why %q: must be %s, %s or %s", r.Why, Released, CallerGone, HandedOff))
 	case r.Quiescence.Unknown < 0:
-		a = reject(InvalidRequest, fmt.Sprintf("unknown effects %d: must not be negative", r.Quiescence.Unknown))
+		a = newRejection(InvalidRequest, fmt.Sprintf("unknown effects %d: must not be negative", r.Quiescence.Unknown))
 	default:
 		return nil
 	}

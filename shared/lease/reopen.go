@@ -6,12 +6,12 @@ import (
 	"github.com/forgeyard/concurrency/shared/epoch"
 )
 
-// ReopenRequest is the decision of a person who has checked a closed scope: the claim, the
+// ReopenRequest is the decision of an operator who has checked a closed scope: the claim, the
 // outcomes of its effects and the reopening in one step.
 type ReopenRequest struct {
-	Epoch       epoch.Epoch // of the scope, as the person saw it
+	Epoch       epoch.Epoch // of the scope, as the operator saw it
 	LeaseID     string      // ULID, fresh
-	Quarantined bool        // the person may decide on a quarantined scope too
+	Quarantined bool        // the operator may decide on a quarantined scope too
 	Finding     ResolveRequest
 }
 
@@ -27,8 +27,8 @@ func (r ReopenRequest) Resolution() ResolveRequest {
 }
 
 // MayReopen tries both steps of r, and changes nothing. It returns the first refusal, so that
-// a person is never left with a claim on a scope that stays closed. A scope whose epoch is not
-// the one that the person saw is refused, because it may be closed for another reason by now.
+// an operator is never left with a claim on a scope that stays closed. A scope whose epoch is not
+// the one that the operator saw is refused, because it may be closed for another reason by now.
 func MayReopen(f Facts, p Policy, c Case, r ReopenRequest) (Answer, bool) {
 	switch elsewhere := f.Elsewhere(c.Scope.Scope); {
 	case elsewhere != nil:
@@ -38,7 +38,7 @@ func MayReopen(f Facts, p Policy, c Case, r ReopenRequest) (Answer, bool) {
 	case c.Scope.Epoch != r.Epoch:
 		return Answer{
 			Code: Rejected, Reason: WrongEpoch, Epoch: c.Scope.Epoch,
-			Detail: fmt.Sprintf("epoch %d %s; the scope has epoch %d now, so look at it again", r.Epoch, whatBecame(c.Scope, r.Epoch), c.Scope.Epoch),
+			Detail: fmt.Sprintf("epoch %d %s; the scope has epoch %d now, so look at it again", r.Epoch, describeWrongEpoch(c.Scope, r.Epoch), c.Scope.Epoch),
 		}, false
 	}
 	claimed, a := ReconcileByPerson(f, p, c, r.Claim())

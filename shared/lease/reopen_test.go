@@ -8,7 +8,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// leavesBlocked ends a lease with an unknown effect, and returns the request of a person who has
+// leavesBlocked ends a lease with an unknown effect, and returns the request of an operator who has
 // checked the scope afterwards.
 func (b *bench) leavesBlocked(id string) lease.ReopenRequest {
 	b.t.Helper()
@@ -21,7 +21,7 @@ func (b *bench) reopens(r lease.ReopenRequest) {
 	b.t.Helper()
 	refusal, ok := lease.MayReopen(b.facts, b.pol, b.c, r)
 	require.True(b.t, ok, refusal.Detail)
-	require.Equal(b.t, lease.Acquired, b.takes(lease.ReconcileByPerson(b.facts, b.pol, b.c, r.Claim())).Code)
+	require.Equal(b.t, lease.Acquired, b.applyChange(lease.ReconcileByPerson(b.facts, b.pol, b.c, r.Claim())).Code)
 	require.Equal(b.t, lease.Done, b.resolve(r.Resolution()).Code)
 	require.Equal(b.t, lease.Open, b.c.Scope.State)
 	require.Empty(b.t, b.c.Leases)
@@ -67,7 +67,7 @@ func TestAReopeningOfAQuarantinedScopeNeedsTheRightToIt(t *testing.T) {
 	b := setup(t)
 	b.joins("a")
 	r := b.leavesBlocked("L1")
-	b.takes(b.facts.Quarantine(b.pol, b.c, "two owners"), lease.Answer{})
+	b.applyChange(b.facts.Quarantine(b.pol, b.c, "two owners"), lease.Answer{})
 	require.Equal(t, lease.ScopeQuarantined, b.refusesToReopen(r).Reason)
 	r.Quarantined, r.Finding.ForgottenAt = true, b.c.Scope.ForgottenAt
 	b.reopens(r)

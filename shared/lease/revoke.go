@@ -6,7 +6,7 @@ import "fmt"
 // more.
 const NodeRevoked Reason = "node-revoked"
 
-// RevokeRequest is a person's decision that a node may not act any more.
+// RevokeRequest is an operator's decision that a node may not act any more.
 type RevokeRequest struct {
 	Node    string
 	Actor   string
@@ -18,7 +18,7 @@ type RevokeRequest struct {
 // session that has not ended, or nil.
 //
 // No heartbeat moves the session's end from here on, so that its leases, which
-// Settle makes drain, are over at a time that is known: when its process must
+// Settle makes drain, end at a known time: when its process must
 // have stopped by itself. They are given to nobody earlier, since that process
 // may not have heard of it (DESIGN 3, Session 7). RetryAfter says when.
 func Revoke(f Facts, open *Session, r RevokeRequest) (Change, Answer) {
@@ -26,28 +26,28 @@ func Revoke(f Facts, open *Session, r RevokeRequest) (Change, Answer) {
 		return Change{}, Answer{Code: AlreadyEnded, Detail: "node " + r.Node + " has no session"}
 	}
 	s := *open
-	left := max(f.Remaining(s)+f.delayOf(s), f.pauseLeft(s.TTL, f.delayOf(s)))
+	left := max(f.Remaining(s)+f.sessionLockDelay(s), f.expiryPauseLeft(s.TTL, f.sessionLockDelay(s)))
 	s.End, s.EndedAt = SessionRevoked, f.Now
-	s.SetVersion++ // nothing of what it has applied holds any more
+	s.SetVersion++ // no set that it has applied is current any more
 	line := Audit{At: f.Stamp(), Actor: r.Actor, Action: "session-revoked", Node: s.Node, Reason: joinDetail("session "+s.ID, r.Reason)}
 	return Change{Sessions: []Session{s}, Audit: []Audit{line}}, Answer{Code: Done, Session: &s, RetryAfter: left}
 }
 
-// revoked ends a live lease of a revoked session: early while its process may
+// endLeaseOfRevokedSession ends a live lease of a revoked session: early while its process may
 // still act, else at once.
-func (f Facts) revoked(p Policy, c Case, l Lease, s Session) Change {
+func (f Facts) endLeaseOfRevokedSession(p Policy, c Case, l Lease, s Session) Change {
 	const detail = "its node was revoked"
-	if f.silent(s, f.delay(p)) {
-		return f.end(p, c, l, s, Revoked, ending{by: Authority, detail: detail})
+	if f.isSessionSilent(s, f.scopeLockDelay(p)) {
+		return f.endLease(p, c, l, s, Revoked, endDetails{by: Authority, detail: detail})
 	}
-	return f.drain(l, s, Revoked, Authority, detail)
+	return f.startDrain(l, s, Revoked, Authority, detail)
 }
 
-// ended is the refusal to a session that is over.
-func (s Session) ended() Answer {
+// endedAnswer is the refusal for a session that has ended.
+func (s Session) endedAnswer() Answer {
 	reason := SessionEnded
 	if s.End == SessionRevoked {
 		reason = NodeRevoked
 	}
-	return reject(reason, fmt.Sprintf("session %s was %s", s.ID, s.End))
+	return newRejection(reason, fmt.Sprintf("session %s was %s", s.ID, s.End))
 }

@@ -18,7 +18,7 @@ func (b *bench) revoke(node string) lease.Answer {
 			open = &s
 		}
 	}
-	return b.takes(lease.Revoke(b.facts, open, lease.RevokeRequest{Node: node, Actor: "person:op2", Reason: "stolen"}))
+	return b.applyChange(lease.Revoke(b.facts, open, lease.RevokeRequest{Node: node, Actor: "person:op2", Reason: "stolen"}))
 }
 
 func TestARevokedNodeDrainsUntilTheTimeThatItTrusts(t *testing.T) {
@@ -27,9 +27,9 @@ func TestARevokedNodeDrainsUntilTheTimeThatItTrusts(t *testing.T) {
 	b.pol.OnUncleanEnd = lease.FreeAfter
 	b.joins("a", "b")
 	b.owns("a", "L1")
-	b.passes(5 * time.Second)
+	b.advanceClock(5 * time.Second)
 	b.beats("a", 0)
-	b.passes(time.Second)
+	b.advanceClock(time.Second)
 	got := b.revoke("a")
 	require.Equal(t, lease.Done, got.Code)
 	require.Equal(t, ttl-time.Second+lockDelay, got.RetryAfter)
@@ -41,10 +41,10 @@ func TestARevokedNodeDrainsUntilTheTimeThatItTrusts(t *testing.T) {
 	b.settle()
 	require.Equal(t, lease.Draining, b.c.Leases[0].State)
 	require.Equal(t, lease.Revoked, b.c.Leases[0].EndReason)
-	b.passes(got.RetryAfter - time.Millisecond)
+	b.advanceClock(got.RetryAfter - time.Millisecond)
 	b.beats("b", 0)
 	require.Equal(t, lease.Busy, b.acquire("b", "L2").Code)
-	b.passes(time.Millisecond)
+	b.advanceClock(time.Millisecond)
 	require.Equal(t, lease.Acquired, b.acquire("b", "L3").Code)
 	require.Equal(t, lease.Revoked, b.ended["L1"].EndReason)
 }
@@ -56,7 +56,7 @@ func TestI6_ARevokedHolderBlocksAReconcilingScope(t *testing.T) {
 	b := setup(t)
 	b.joins("a", "b")
 	b.owns("a", "L1")
-	b.passes(ttl + lockDelay)
+	b.advanceClock(ttl + lockDelay)
 	b.revoke("a")
 	b.settle()
 	require.Equal(t, lease.Ended, b.ended["L1"].State, "silent already: nothing to wait for")
@@ -80,7 +80,7 @@ func TestI1_RevocationNeverGrantsWithinTheHoldersTime(t *testing.T) {
 			case "beat":
 				s := b.c.Sessions["a"]
 				if next, a := lease.Heartbeat(b.facts, s, lease.Beat{Session: "a", Nonce: "a"}); a.Code == lease.Renewed {
-					b.takes(lease.Change{Sessions: []lease.Session{next}}, a)
+					b.applyChange(lease.Change{Sessions: []lease.Session{next}}, a)
 					trusted = b.facts.Now.Add(ttl)
 					require.False(r, revoked, "renewed after the revocation")
 				}
@@ -90,7 +90,7 @@ func TestI1_RevocationNeverGrantsWithinTheHoldersTime(t *testing.T) {
 			case "settle":
 				b.settle()
 			case "pass":
-				b.passes(time.Duration(rapid.IntRange(1, 6000).Draw(r, "ms")) * time.Millisecond)
+				b.advanceClock(time.Duration(rapid.IntRange(1, 6000).Draw(r, "ms")) * time.Millisecond)
 			}
 		}
 		for range rapid.IntRange(1, 12).Draw(r, "steps") {
@@ -103,7 +103,7 @@ func TestI1_RevocationNeverGrantsWithinTheHoldersTime(t *testing.T) {
 		}
 		step("revoke")
 		b.settle()
-		b.passes(ttl + lockDelay)
+		b.advanceClock(ttl + lockDelay)
 		b.beats("b", 0)
 		require.Equal(r, lease.Acquired, b.acquire("b", "L2").Code)
 	})

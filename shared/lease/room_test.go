@@ -10,26 +10,26 @@ import (
 	"github.com/forgeyard/concurrency/shared/reservation"
 )
 
-// makes promises something about the bench's scope.
-func (b *bench) makes(r reservation.Reservation, from, last time.Duration) lease.Answer {
+// makeReservation reservations something about the bench's scope.
+func (b *bench) makeReservation(r reservation.Reservation, from, last time.Duration) lease.Answer {
 	b.t.Helper()
 	r.On, r.Owner, r.StartsAt = b.c.Scope.Scope.String(), "lab", b.facts.Now.Add(from)
 	if r.Kind == "" {
 		r.Kind, r.Units = reservation.Units, 1
 	}
-	return b.takes(lease.Reserve(b.facts, b.pol, b.c, lease.ReserveRequest{Reservation: r, For: last, Actor: "person:op2"}))
+	return b.applyChange(lease.Reserve(b.facts, b.pol, b.c, lease.ReserveRequest{Reservation: r, For: last, Actor: "person:op2"}))
 }
 
-func (b *bench) asks(session string, r lease.AcquireRequest) lease.Answer {
+func (b *bench) requestLease(session string, r lease.AcquireRequest) lease.Answer {
 	b.t.Helper()
 	r.Session, r.Nonce, r.Holder = session, session, lease.Holder{Kind: lease.HolderRun, ID: "r"}
 	if r.Purpose == "" {
 		r.Purpose = lease.Work
 	}
-	return b.takes(lease.Acquire(b.facts, b.pol, b.c, r))
+	return b.applyChange(lease.Acquire(b.facts, b.pol, b.c, r))
 }
 
-func (b *bench) promised(id string) reservation.Reservation {
+func (b *bench) reservationByID(id string) reservation.Reservation {
 	for _, r := range b.c.Promises {
 		if r.ID == id {
 			return r
@@ -42,7 +42,7 @@ func (b *bench) promised(id string) reservation.Reservation {
 func (b *bench) live(d time.Duration, sessions ...string) {
 	b.t.Helper()
 	for ; d > 0; d -= ttl / 2 {
-		b.passes(min(d, ttl/2))
+		b.advanceClock(min(d, ttl/2))
 		for _, s := range sessions {
 			b.beats(s, 0)
 		}
@@ -62,8 +62,8 @@ func TestRefusalsOfPromisesSayWhoUntilWhenAndWhy(t *testing.T) {
 		if made.Kind == reservation.Drain {
 			last = 0
 		}
-		require.Equal(t, lease.Done, b.makes(made, 0, last).Code)
-		a := b.asks("a", lease.AcquireRequest{LeaseID: "1"})
+		require.Equal(t, lease.Done, b.makeReservation(made, 0, last).Code)
+		a := b.requestLease("a", lease.AcquireRequest{LeaseID: "1"})
 		require.Equal(t, lease.Rejected, a.Code)
 		require.Equal(t, want, a.Reason)
 		require.True(t, a.Closed(), "a waiter keeps its place")
@@ -79,11 +79,11 @@ func TestAFreezeLetsRunningHoldersGoOnAndIsOverriddenOnTheRecord(t *testing.T) {
 	b := setup(t)
 	b.joins("a", "b")
 	e := b.owns("a", "1")
-	b.makes(reservation.Reservation{ID: "f", Kind: reservation.Freeze, Why: "release week"}, 0, time.Hour)
+	b.makeReservation(reservation.Reservation{ID: "f", Kind: reservation.Freeze, Why: "release week"}, 0, time.Hour)
 	require.Equal(t, lease.Live, b.c.Leases[0].State)
-	require.Equal(t, lease.ScopeFrozen, b.asks("b", lease.AcquireRequest{LeaseID: "2"}).Reason)
+	require.Equal(t, lease.ScopeFrozen, b.requestLease("b", lease.AcquireRequest{LeaseID: "2"}).Reason)
 	b.release("a", "1", e, lease.Released, 0)
-	require.Equal(t, lease.Acquired, b.asks("b", lease.AcquireRequest{LeaseID: "3", Override: "the site is down"}).Code)
+	require.Equal(t, lease.Acquired, b.requestLease("b", lease.AcquireRequest{LeaseID: "3", Override: "the site is down"}).Code)
 	line := b.audit[len(b.audit)-1]
 	require.Equal(t, "freeze-overridden", line.Action)
 	require.Contains(t, line.Reason, "the site is down; frozen by lab until")
@@ -93,28 +93,28 @@ func TestFC80_AReservationBecomesALeaseOnceAndStandsAgainWhenNothingRan(t *testi
 	t.Parallel()
 	b := setup(t)
 	b.joins("a", "b")
-	b.makes(reservation.Reservation{ID: "r"}, time.Second, time.Hour)
-	early := b.asks("a", lease.AcquireRequest{LeaseID: "1", Reservation: "r"})
+	b.makeReservation(reservation.Reservation{ID: "r"}, time.Second, time.Hour)
+	early := b.requestLease("a", lease.AcquireRequest{LeaseID: "1", Reservation: "r"})
 	require.Equal(t, lease.ReservationNotDue, early.Reason)
 	require.Equal(t, time.Second, early.RetryAfter)
-	b.passes(time.Second)
-	require.Equal(t, lease.ScopeReserved, b.asks("b", lease.AcquireRequest{LeaseID: "2"}).Reason)
-	require.Equal(t, lease.InvalidRequest, b.asks("b", lease.AcquireRequest{LeaseID: "2", Reservation: "other"}).Reason)
+	b.advanceClock(time.Second)
+	require.Equal(t, lease.ScopeReserved, b.requestLease("b", lease.AcquireRequest{LeaseID: "2"}).Reason)
+	require.Equal(t, lease.InvalidRequest, b.requestLease("b", lease.AcquireRequest{LeaseID: "2", Reservation: "other"}).Reason)
 
-	require.Equal(t, lease.Acquired, b.asks("a", lease.AcquireRequest{LeaseID: "3", Reservation: "r"}).Code)
-	require.Equal(t, reservation.Consumed, b.promised("r").State)
+	require.Equal(t, lease.Acquired, b.requestLease("a", lease.AcquireRequest{LeaseID: "3", Reservation: "r"}).Code)
+	require.Equal(t, reservation.Consumed, b.reservationByID("r").State)
 	b.live(b.pol.ClaimTimeout+time.Second, "a", "b")
 	b.settle()
-	require.Equal(t, reservation.Active, b.promised("r").State, "the grant was never claimed")
+	require.Equal(t, reservation.Active, b.reservationByID("r").State, "the grant was never claimed")
 
-	a := b.asks("a", lease.AcquireRequest{LeaseID: "4", Reservation: "r"})
+	a := b.requestLease("a", lease.AcquireRequest{LeaseID: "4", Reservation: "r"})
 	require.Equal(t, lease.Acquired, a.Code)
 	require.Equal(t, lease.Claimed, b.claim("a", "4", a.Epoch).Code)
 	b.release("a", "4", a.Epoch, lease.Released, 0)
-	again := b.asks("b", lease.AcquireRequest{LeaseID: "5", Reservation: "r"})
+	again := b.requestLease("b", lease.AcquireRequest{LeaseID: "5", Reservation: "r"})
 	require.Equal(t, lease.ReservationEnded, again.Reason)
 	require.Contains(t, again.Detail, "it became lease 4")
-	require.Equal(t, lease.Acquired, b.asks("b", lease.AcquireRequest{LeaseID: "6"}).Code)
+	require.Equal(t, lease.Acquired, b.requestLease("b", lease.AcquireRequest{LeaseID: "6"}).Code)
 }
 
 func TestALeaseEndsBeforeAHardReservationAndIsToldSo(t *testing.T) {
@@ -122,18 +122,18 @@ func TestALeaseEndsBeforeAHardReservationAndIsToldSo(t *testing.T) {
 	b := setup(t)
 	b.pol.HardReservations = true
 	b.joins("a")
-	require.Equal(t, lease.Done, b.makes(reservation.Reservation{ID: "r"}, time.Hour, time.Hour).Code)
+	require.Equal(t, lease.Done, b.makeReservation(reservation.Reservation{ID: "r"}, time.Hour, time.Hour).Code)
 	until := b.facts.Now.Add(time.Hour - lockDelay)
-	a := b.asks("a", lease.AcquireRequest{LeaseID: "1"})
+	a := b.requestLease("a", lease.AcquireRequest{LeaseID: "1"})
 	require.Equal(t, lease.Acquired, a.Code)
 	require.Equal(t, until, a.Lease.MaxUntil)
 	require.Equal(t, "r", a.Reservation.ID)
 	require.Contains(t, a.Detail, "the lease ends no later than 2026-06-01T12:59:57Z: reserved for lab from 2026-06-01 13:00:00 UTC")
 	require.Equal(t, lease.Claimed, b.claim("a", "1", a.Epoch).Code)
-	longer := b.takes(lease.Renew(b.facts, b.pol, b.c, b.ref("a", "1", a.Epoch), 3*time.Hour))
+	longer := b.applyChange(lease.Renew(b.facts, b.pol, b.c, b.ref("a", "1", a.Epoch), 3*time.Hour))
 	require.Equal(t, until, longer.Lease.MaxUntil, "no renewal reaches into it")
 
-	conflict := b.makes(reservation.Reservation{ID: "s"}, time.Minute, time.Minute)
+	conflict := b.makeReservation(reservation.Reservation{ID: "s"}, time.Minute, time.Minute)
 	require.Equal(t, lease.ReservationConflict, conflict.Reason)
 	require.Equal(t, "run:r", conflict.Taken[0].Owner)
 }
@@ -144,22 +144,22 @@ func TestWhoeverReconcilesIsNotKeptOut(t *testing.T) {
 	b.joins("a", "b")
 	b.release("a", "1", b.owns("a", "1"), lease.Released, 1)
 	require.Equal(t, lease.Blocked, b.c.Scope.State)
-	b.makes(reservation.Reservation{ID: "f", Kind: reservation.Freeze, Why: "release week"}, 0, time.Hour)
-	require.Equal(t, lease.Acquired, b.asks("b", lease.AcquireRequest{LeaseID: "2", Purpose: lease.Reconcile}).Code)
+	b.makeReservation(reservation.Reservation{ID: "f", Kind: reservation.Freeze, Why: "release week"}, 0, time.Hour)
+	require.Equal(t, lease.Acquired, b.requestLease("b", lease.AcquireRequest{LeaseID: "2", Purpose: lease.Reconcile}).Code)
 }
 
 func TestFC40_EveryPromiseHasATimerWhileSomebodyWaits(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	require.Zero(t, b.facts.Turning(b.pol, b.c))
-	b.makes(reservation.Reservation{ID: "r"}, 2*time.Minute, time.Minute)
-	b.makes(reservation.Reservation{ID: "f", Kind: reservation.Freeze, Why: "x"}, time.Second, time.Hour)
+	b.makeReservation(reservation.Reservation{ID: "r"}, 2*time.Minute, time.Minute)
+	b.makeReservation(reservation.Reservation{ID: "f", Kind: reservation.Freeze, Why: "x"}, time.Second, time.Hour)
 	require.Equal(t, b.facts.Now.Add(2*time.Minute), b.facts.Turning(b.pol, b.c), "nobody waits for the freeze")
 	b.c.Scope.Queued = 1
 	require.Equal(t, b.facts.Now.Add(time.Second), b.facts.Turning(b.pol, b.c))
-	b.passes(time.Second)
+	b.advanceClock(time.Second)
 	require.Equal(t, b.facts.Now.Add(time.Minute), b.facts.Turning(b.pol, b.c), "it may be lifted by somebody who dies before he says so")
-	b.passes(time.Hour)
+	b.advanceClock(time.Hour)
 	b.facts.Pause = lease.Pause{Elapsed: maxTTL}
 	require.Equal(t, b.facts.Now.Add(lockDelay), b.facts.Turning(b.pol, b.c), "when the clock decides again")
 }
@@ -173,21 +173,21 @@ func TestAReservationOutlivesAGrantThatNothingRanUnder(t *testing.T) {
 		"released":            func(b *bench, a lease.Answer) { b.release("a", "1", a.Epoch, lease.CallerGone, 0) },
 		"released by force":   func(b *bench, a lease.Answer) { b.force(a.Epoch, false) },
 		"replaced by a newer run": func(b *bench, a lease.Answer) {
-			b.takes(b.facts.Supersede(b.pol, b.c, *a.Lease, "run:web-8"), lease.Answer{})
+			b.applyChange(b.facts.Supersede(b.pol, b.c, *a.Lease, "run:web-8"), lease.Answer{})
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := setup(t)
 			b.joins("a")
-			b.makes(reservation.Reservation{ID: "r"}, time.Second, time.Hour)
-			b.passes(time.Second)
-			a := b.asks("a", lease.AcquireRequest{LeaseID: "1", Reservation: "r"})
+			b.makeReservation(reservation.Reservation{ID: "r"}, time.Second, time.Hour)
+			b.advanceClock(time.Second)
+			a := b.requestLease("a", lease.AcquireRequest{LeaseID: "1", Reservation: "r"})
 			require.Equal(t, lease.Acquired, a.Code)
-			require.Equal(t, reservation.Consumed, b.promised("r").State)
+			require.Equal(t, reservation.Consumed, b.reservationByID("r").State)
 			ends(b, a)
-			require.Equal(t, reservation.Active, b.promised("r").State)
-			require.Equal(t, lease.Acquired, b.asks("a", lease.AcquireRequest{LeaseID: "2", Reservation: "r"}).Code)
+			require.Equal(t, reservation.Active, b.reservationByID("r").State)
+			require.Equal(t, lease.Acquired, b.requestLease("a", lease.AcquireRequest{LeaseID: "2", Reservation: "r"}).Code)
 		})
 	}
 }

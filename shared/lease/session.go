@@ -37,16 +37,15 @@ func SameNode(tenants, others []string) bool {
 // process that proves the former one dead: same boot, same locked file. In
 // every other case the node waits for that end (Wait), so that a cloned data
 // directory or a second instance takes nothing over (DESIGN 3, Session 8;
-// FC-06, FC-99). A repeat of the request that opened or resumed the session is
-// answered alike, also to the next process there: the one that asked may have
-// died before it heard the answer.
+// FC-06, FC-99). A retry of the request that opened or resumed the session gets the same response,
+// also for the next process there: the one that asked may have died before it got the response.
 func Register(f Facts, open *Session, r RegisterRequest) (Change, Answer) {
 	if open == nil {
-		s := f.open(r)
+		s := f.newSession(r)
 		return Change{Sessions: []Session{s}}, Answer{Code: Registered, Session: &s, Version: s.Version(f.Generation), Remaining: f.Remaining(s)}
 	}
 	s := *open
-	if s.Nonce == r.Nonce && r.like(s) {
+	if s.Nonce == r.Nonce && r.matchesBootLockAndTTL(s) {
 		var ch Change
 		if s.LockDelay < f.LockDelay {
 			s.LockDelay = f.LockDelay
@@ -54,53 +53,52 @@ func Register(f Facts, open *Session, r RegisterRequest) (Change, Answer) {
 		}
 		return ch, Answer{Code: Resumed, Session: &s, Version: s.Version(f.Generation), Remaining: f.Remaining(s)}
 	}
-	if f.silent(s, f.LockDelay) {
+	if f.isSessionSilent(s, f.LockDelay) {
 		s.End, s.EndedAt = SessionReplaced, f.Now
-		fresh := f.open(r)
+		fresh := f.newSession(r)
 		line := Audit{At: f.Stamp(), Actor: "node " + s.Node, Action: "session-replaced", Node: s.Node, Reason: "session " + s.ID + " by " + fresh.ID}
 		return Change{Sessions: []Session{s, fresh}, Audit: []Audit{line}}, Answer{Code: Registered, Session: &fresh, Version: fresh.Version(f.Generation), Remaining: f.Remaining(fresh)}
 	}
-	if r.proves(s) {
-		s.Nonce, s.Applied, s.LockDelay = r.Nonce, SetVersion{}, f.delayOf(s)
+	if r.provesPredecessorDead(s) {
+		s.Nonce, s.Applied, s.LockDelay = r.Nonce, SetVersion{}, f.sessionLockDelay(s)
 		return Change{Sessions: []Session{s}}, Answer{Code: Resumed, Session: &s, Version: s.Version(f.Generation), Remaining: f.Remaining(s)}
 	}
-	return Change{}, f.waitFor(s, r)
+	return Change{}, f.nodeConflictAnswer(s, r)
 }
 
-// proves reports whether r comes from a process that can only run because the
+// provesPredecessorDead reports whether r comes from a process that can only run because the
 // one behind s is dead: it knows the nonce, runs in the same boot and has the
 // flock of the same file. A node that has no boot id or no lock file proves
 // nothing by both being absent.
-func (r RegisterRequest) proves(s Session) bool {
-	return r.Resume == s.ID && r.ResumeNonce == s.Nonce && r.BootID != "" && r.LockFile != LockFile{} && r.like(s)
+func (r RegisterRequest) provesPredecessorDead(s Session) bool {
+	return r.Resume == s.ID && r.ResumeNonce == s.Nonce && r.BootID != "" && r.LockFile != LockFile{} && r.matchesBootLockAndTTL(s)
 }
 
-// like reports whether r comes from where s does, and expects as much of it.
-func (r RegisterRequest) like(s Session) bool {
+func (r RegisterRequest) matchesBootLockAndTTL(s Session) bool {
 	return r.TTL == s.TTL &&
 		r.BootID == s.BootID &&
 		r.LockFile == s.LockFile
 }
 
-func (f Facts) open(r RegisterRequest) Session {
+func (f Facts) newSession(r RegisterRequest) Session {
 	return Session{
 		ID: r.Session, Node: r.Node, Tenants: r.Tenants, Nonce: r.Nonce, BootID: r.BootID, LockFile: r.LockFile,
 		TTL: r.TTL, LockDelay: f.LockDelay, Registered: f.Now, ExpiresAt: f.Now.Add(r.TTL), SetVersion: 1,
 	}
 }
 
-func (f Facts) waitFor(s Session, r RegisterRequest) Answer {
-	delay := f.delayOf(s)
-	left := min(s.ExpiresAt.Add(delay).Sub(f.Now), f.span(s)+delay)
+func (f Facts) nodeConflictAnswer(s Session, r RegisterRequest) Answer {
+	delay := f.sessionLockDelay(s)
+	left := min(s.ExpiresAt.Add(delay).Sub(f.Now), f.maxDeadlineAhead(s)+delay)
 	return Answer{
-		Code: Wait, Reason: NodeConflict, RetryAfter: max(left, f.pauseLeft(s.TTL, delay), 0),
-		Detail: fmt.Sprintf("another process has the session of node %s (%s); wait until that session expires", s.Node, r.difference(s)),
+		Code: Wait, Reason: NodeConflict, RetryAfter: max(left, f.expiryPauseLeft(s.TTL, delay), 0),
+		Detail: fmt.Sprintf("another process has the session of node %s (%s); wait until that session expires", s.Node, r.describeDifference(s)),
 	}
 }
 
-// difference tells the process of s from the one that asks. Containers of one machine, and
+// describeDifference says how the process of s differs from the caller. Containers of one machine, and
 // machines that were cloned while they ran, have the same boot id.
-func (r RegisterRequest) difference(s Session) string {
+func (r RegisterRequest) describeDifference(s Session) string {
 	switch {
 	case r.BootID != s.BootID:
 		return fmt.Sprintf("on another machine, or before a reboot: boot %s, this is boot %s", s.BootID, r.BootID)
@@ -113,7 +111,7 @@ func (r RegisterRequest) difference(s Session) string {
 	return "with this data directory, on a clone of this machine or before the directory or the authority was restored"
 }
 
-// Beat is one heartbeat: it renews the session row and tells what the sidecar
+// Beat is one heartbeat: it renews the session row and reports what the sidecar
 // has applied.
 type Beat struct {
 	Session string
@@ -123,14 +121,14 @@ type Beat struct {
 
 // Heartbeat renews s for another ttl, whether or not it has run out, unless
 // somebody ended it or another process resumed it. It changes nothing else and
-// creates nothing (FC-02, FC-03). An Applied ahead of the row is not believed.
+// creates nothing (FC-02, FC-03). An Applied ahead of the row is ignored.
 // Stores run this rule in one statement; the conformance suite compares them.
 func Heartbeat(f Facts, s Session, b Beat) (Session, Answer) {
 	switch {
 	case s.End != SessionOpen:
-		return s, s.ended()
+		return s, s.endedAnswer()
 	case s.Nonce != b.Nonce:
-		return s, reject(WrongNonce, "another process of node "+s.Node+" resumed session "+s.ID)
+		return s, newRejection(WrongNonce, "another process of node "+s.Node+" resumed session "+s.ID)
 	}
 	s.ExpiresAt = f.Now.Add(s.TTL)
 	if !s.Version(f.Generation).Before(b.Applied) && s.Applied.Before(b.Applied) {
@@ -159,7 +157,7 @@ func Close(f Facts, s Session, nonce string) (Change, Answer) {
 	case s.End != SessionOpen:
 		return Change{}, Answer{Code: AlreadyEnded, Detail: string(s.End)}
 	case s.Nonce != nonce:
-		return Change{}, reject(WrongNonce, "another process of node "+s.Node+" resumed session "+s.ID)
+		return Change{}, newRejection(WrongNonce, "another process of node "+s.Node+" resumed session "+s.ID)
 	}
 	s.End, s.EndedAt = SessionClosed, f.Now
 	return Change{Sessions: []Session{s}}, Answer{Code: Done}

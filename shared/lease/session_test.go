@@ -27,12 +27,12 @@ func TestFC06_SecondLiveInstanceIsAConflictNotATakeover(t *testing.T) {
 	require.Equal(t, ttl+lockDelay, got.RetryAfter)
 	require.Contains(t, got.Detail, "node a")
 	for range 4 { // the first one lives on: the second one waits for ever
-		b.passes(ttl)
+		b.advanceClock(ttl)
 		b.beats("a", 0)
 		require.Equal(t, lease.Wait, b.register(second).Code)
 	}
 	require.Equal(t, lease.Claimed, b.claim("a", "L1", e).Code)
-	b.passes(ttl + lockDelay)
+	b.advanceClock(ttl + lockDelay)
 	require.Equal(t, lease.Registered, b.register(second).Code)
 	require.Equal(t, lease.SessionReplaced, b.c.Sessions["a"].End)
 	_, late := lease.Heartbeat(b.facts, b.c.Sessions["a"], lease.Beat{Session: "a", Nonce: "a"})
@@ -57,7 +57,7 @@ func TestFC99_ResumeNeedsTheSameBootAndTheSameLockedFile(t *testing.T) {
 			change(&r)
 			require.Equal(t, lease.Wait, b.register(r).Code)
 			require.Equal(t, "a", b.c.Sessions["a"].Nonce)
-			b.passes(ttl + lockDelay)
+			b.advanceClock(ttl + lockDelay)
 			require.Equal(t, lease.Registered, b.register(r).Code)
 		})
 	}
@@ -87,7 +87,7 @@ func TestFC104_ARegistrationThatNobodyHeardIsTheNextProcesss(t *testing.T) {
 			c.change(&next)
 			require.Equal(t, c.want, b.register(next).Code)
 			if c.want == lease.Resumed {
-				require.Equal(t, lease.Claimed, b.takes(lease.Claim(b.facts, b.pol, b.c, lease.Ref{Session: "a", Nonce: "second", Lease: "L1", Epoch: e})).Code)
+				require.Equal(t, lease.Claimed, b.applyChange(lease.Claim(b.facts, b.pol, b.c, lease.Ref{Session: "a", Nonce: "second", Lease: "L1", Epoch: e})).Code)
 			}
 		})
 	}
@@ -148,11 +148,11 @@ func TestSessionReplacedWhileALeaseDrains(t *testing.T) {
 	b.pol.OnUncleanEnd, b.pol.LockDelay = lease.FreeAfter, 20*time.Second
 	b.joins("a", "b")
 	b.force(b.owns("a", "L1"), false)
-	b.passes(ttl + lockDelay)
+	b.advanceClock(ttl + lockDelay)
 	b.beats("b", 0)
 	require.Equal(t, lease.Registered, b.register(registration("a", "a2", "other")).Code)
 	require.Equal(t, lease.Busy, b.acquire("b", "L2").Code, "the scope's own lock delay holds on")
-	b.passes(20*time.Second - lockDelay)
+	b.advanceClock(20*time.Second - lockDelay)
 	b.beats("b", 0)
 	require.Equal(t, lease.Acquired, b.acquire("b", "L3").Code)
 	require.Equal(t, lease.ForceReleased, b.ended["L1"].EndReason, "the first reason stands")
@@ -174,8 +174,8 @@ func TestCloseMakesEverythingFreeAtOnce(t *testing.T) {
 	b.pol.OnUncleanEnd = lease.FreeAfter
 	b.joins("a", "b")
 	b.owns("a", "L1")
-	require.Equal(t, lease.Done, b.takes(lease.Close(b.facts, b.c.Sessions["a"], "a")).Code)
-	require.Equal(t, lease.AlreadyEnded, b.takes(lease.Close(b.facts, b.c.Sessions["a"], "a")).Code)
+	require.Equal(t, lease.Done, b.applyChange(lease.Close(b.facts, b.c.Sessions["a"], "a")).Code)
+	require.Equal(t, lease.AlreadyEnded, b.applyChange(lease.Close(b.facts, b.c.Sessions["a"], "a")).Code)
 	require.Equal(t, lease.Acquired, b.acquire("b", "L2").Code)
 	require.Contains(t, b.ended["L1"].EndDetail, "closed before the lease was released")
 	require.Equal(t, lease.Registered, b.register(registration("a", "a2", "next")).Code, "and the node may come back at once")

@@ -8,50 +8,49 @@ func (f Facts) Settle(p Policy, c Case) Change {
 	var ch Change
 	for _, l := range c.Leases {
 		now := c.Apply(ch)
-		ch = ch.merge(f.settleOne(p, now, l, now.Sessions[l.Session]))
+		ch = ch.merge(f.settleLease(p, now, l, now.Sessions[l.Session]))
 	}
-	return ch.merge(Change{Promises: f.settlePromises(p, c.Apply(ch))})
+	return ch.merge(Change{Promises: f.settleReservations(p, c.Apply(ch))})
 }
 
-func (f Facts) settleOne(p Policy, c Case, l Lease, s Session) Change {
-	if ch, expelled := f.expel(p, c, l); expelled {
+func (f Facts) settleLease(p Policy, c Case, l Lease, s Session) Change {
+	if ch, expelled := f.evictIfDomainNotServed(p, c, l); expelled {
 		return ch
 	}
-	if l.byPerson() {
-		return f.settlePerson(p, c, l)
+	if l.isHeldByOperator() {
+		return f.expireOperatorLease(p, c, l)
 	}
 	if l.IsKeep() {
-		return f.settleKeep(p, c, l)
+		return f.endKeepIfDue(p, c, l)
 	}
 	switch l.State {
 	case Granted:
-		if f.silent(s, f.delay(p)) || (f.timeDecides(s.TTL, 0) && !f.pending(l.ClaimBy, p.ClaimTimeout+f.LockDelay)) {
-			return f.end(p, c, l, s, Unclaimed, ending{by: Authority, detail: "the grant was not claimed in time", clean: true})
+		if f.isSessionSilent(s, f.scopeLockDelay(p)) || (f.isExpiryPauseOver(s.TTL, 0) && !f.isDeadlinePending(l.ClaimBy, p.ClaimTimeout+f.LockDelay)) {
+			return f.endLease(p, c, l, s, Unclaimed, endDetails{by: Authority, detail: "the grant was not claimed in time", clean: true})
 		}
 	case Live:
 		if s.End == SessionRevoked {
-			return f.revoked(p, c, l, s)
+			return f.endLeaseOfRevokedSession(p, c, l, s)
 		}
-		if f.silent(s, f.delay(p)) {
-			return f.end(p, c, l, s, Expired, ending{by: Authority, detail: silence(s)})
+		if f.isSessionSilent(s, f.scopeLockDelay(p)) {
+			return f.endLease(p, c, l, s, Expired, endDetails{by: Authority, detail: describeSilence(s)})
 		}
-		if f.supersedeOver(p, l, s) {
-			return f.drain(l, s, Superseded, Authority, "by "+HolderOf(l.SupersededBy).String())
+		if f.hasSupersedeTimedOut(p, l, s) {
+			return f.startDrain(l, s, Superseded, Authority, "by "+HolderOf(l.SupersededBy).String())
 		}
-		if f.overstayed(l, s) {
-			return f.drain(l, s, MaxHold, Authority, f.overstay(p, c, l))
+		if f.isPastMaxUntil(l, s) {
+			return f.startDrain(l, s, MaxHold, Authority, f.describePassedLimit(p, c, l))
 		}
 	case Draining:
-		if f.drained(p, l, s) {
-			return f.end(p, c, l, s, l.EndReason, ending{by: l.EndedBy, detail: l.EndDetail, clean: l.EndReason == ForcedUnreconciled})
+		if f.hasDrained(p, l, s) {
+			return f.endLease(p, c, l, s, l.EndReason, endDetails{by: l.EndedBy, detail: l.EndDetail, clean: l.EndReason == ForcedUnreconciled})
 		}
 	case Ended:
 	}
 	return Change{}
 }
 
-// silence returns the reason, for people, why a session counts as silent.
-func silence(s Session) string {
+func describeSilence(s Session) string {
 	switch s.End {
 	case SessionClosed:
 		return "its session was closed before the lease was released"
@@ -62,39 +61,38 @@ func silence(s Session) string {
 	return "its session sent no heartbeat for the ttl of " + s.TTL.String() + " and the lock delay"
 }
 
-// overstayed reports whether the lease's own limit has passed. A limit has no
+// isPastMaxUntil reports whether the lease's own limit has passed. A limit has no
 // longest span, so a clock stepped back only delays it; that is safe.
-func (f Facts) overstayed(l Lease, s Session) bool {
-	return !l.MaxUntil.IsZero() && f.timeDecides(s.TTL, 0) && !l.MaxUntil.After(f.Now)
+func (f Facts) isPastMaxUntil(l Lease, s Session) bool {
+	return !l.MaxUntil.IsZero() && f.isExpiryPauseOver(s.TTL, 0) && !l.MaxUntil.After(f.Now)
 }
 
-// drained reports whether a lease that was ended early can have no effect any
+// hasDrained reports whether a lease that was ended early can have no effect any
 // more: (b) its session applied a set at least that new, or (c) the time that
 // it trusted has passed (DESIGN 3, Session 7; FC-90).
-func (f Facts) drained(p Policy, l Lease, s Session) bool {
+func (f Facts) hasDrained(p Policy, l Lease, s Session) bool {
 	if s.End == SessionClosed || !s.Applied.Before(l.DrainVersion) {
 		return true
 	}
-	wait := max(f.delay(p), s.LockDelay)
-	return f.timeDecides(s.TTL, wait) && !f.pending(l.DrainUntil.Add(wait), f.span(s)+wait)
+	wait := max(f.scopeLockDelay(p), s.LockDelay)
+	return f.isExpiryPauseOver(s.TTL, wait) && !f.isDeadlinePending(l.DrainUntil.Add(wait), f.maxDeadlineAhead(s)+wait)
 }
 
-// ending carries how a lease ends.
-type ending struct {
+type endDetails struct {
 	by, detail string
-	left       string // what the lease has left behind; for people
+	leftBehind string // human-readable
 	unknown    int
-	accounted  bool // its node said what it leaves
+	accounted  bool // its node has reported what it leaves
 	clean      bool // quiescent: nothing can be running or unknown under it
 }
 
-// end makes the tombstone, raises the session's set version, and closes the
+// endLease makes the tombstone, raises the session's set version, and closes the
 // scope where an unclean end demands it. The reservation of a grant that was never claimed
-// stands again.
-func (f Facts) end(p Policy, c Case, l Lease, s Session, why EndReason, how ending) Change {
+// becomes valid again.
+func (f Facts) endLease(p Policy, c Case, l Lease, s Session, why EndReason, how endDetails) Change {
 	var ch Change
 	if l.State == Granted {
-		ch.Promises = f.returned(c, l)
+		ch.Promises = f.restoreConsumedReservation(c, l)
 	}
 	l.State, l.EndReason, l.EndedAt = Ended, why, f.Now
 	l.EndedBy, l.EndDetail, l.Unknown, l.Accounted = how.by, how.detail, how.unknown, how.accounted || l.IsKeep()
@@ -107,16 +105,16 @@ func (f Facts) end(p Policy, c Case, l Lease, s Session, why EndReason, how endi
 	if l.Unsettled && c.Scope.State == Open {
 		rec := c.Scope
 		rec.State = Blocked
-		rec.Reason = closedBecause(l, how.left)
+		rec.Reason = blockedScopeReason(l, how.leftBehind)
 		ch.Scope = &rec
 	}
-	ch.Audit = []Audit{f.audit(how.by, "lease-"+string(why), l, how.detail)}
+	ch.Audit = []Audit{f.newAuditLine(how.by, "lease-"+string(why), l, how.detail)}
 	return ch
 }
 
-// closedBecause says for people which end of a lease has closed its scope, and what the
+// blockedScopeReason says for users which end of a lease has closed its scope, and what the
 // lease has left behind.
-func closedBecause(l Lease, left string) string {
+func blockedScopeReason(l Lease, left string) string {
 	how := map[EndReason]string{
 		Released: "was released", CallerGone: "ended because its process was gone", Expired: "expired before it was released",
 	}[l.EndReason]
@@ -126,8 +124,8 @@ func closedBecause(l Lease, left string) string {
 	return joinDetail("lease "+l.ID+" of "+l.Holder.String()+" "+how, left)
 }
 
-// drain ends l early: it keeps counting until its holder is provably silent.
-func (f Facts) drain(l Lease, s Session, why EndReason, by, detail string) Change {
+// startDrain ends l early: it keeps counting until its holder is provably silent.
+func (f Facts) startDrain(l Lease, s Session, why EndReason, by, detail string) Change {
 	ch := Change{}
 	if s.ID != "" {
 		s.SetVersion++
@@ -137,11 +135,11 @@ func (f Facts) drain(l Lease, s Session, why EndReason, by, detail string) Chang
 	l.DrainUntil, l.DrainVersion = s.ExpiresAt, s.Version(f.Generation)
 	l.EndReason, l.EndedBy, l.EndDetail = why, by, detail
 	ch.Leases = []Lease{l}
-	ch.Audit = []Audit{f.audit(by, "lease-draining", l, joinDetail(string(why), detail))}
+	ch.Audit = []Audit{f.newAuditLine(by, "lease-draining", l, joinDetail(string(why), detail))}
 	return ch
 }
 
-func (f Facts) audit(actor, action string, l Lease, reason string) Audit {
+func (f Facts) newAuditLine(actor, action string, l Lease, reason string) Audit {
 	return Audit{
 		At: f.Stamp(), Actor: actor, Action: action, Scope: l.Scope.String(),
 		Lease: l.ID, Node: l.Node, Epoch: l.Epoch, Reason: reason,

@@ -46,8 +46,8 @@ func setup(t *testing.T) *bench {
 	}
 }
 
-// takes proves a change and takes it over.
-func (b *bench) takes(ch lease.Change, a lease.Answer) lease.Answer {
+// applyChange proves a change and takes it over.
+func (b *bench) applyChange(ch lease.Change, a lease.Answer) lease.Answer {
 	b.t.Helper()
 	after, err := lease.Validate(b.c, ch)
 	require.NoError(b.t, err)
@@ -61,7 +61,7 @@ func (b *bench) takes(ch lease.Change, a lease.Answer) lease.Answer {
 	return a
 }
 
-func (b *bench) passes(d time.Duration) { b.facts.Now = b.facts.Now.Add(d) }
+func (b *bench) advanceClock(d time.Duration) { b.facts.Now = b.facts.Now.Add(d) }
 
 func registration(node, session, nonce string) lease.RegisterRequest {
 	return lease.RegisterRequest{
@@ -78,7 +78,7 @@ func (b *bench) register(r lease.RegisterRequest) lease.Answer {
 			open = &s
 		}
 	}
-	return b.takes(lease.Register(b.facts, open, r))
+	return b.applyChange(lease.Register(b.facts, open, r))
 }
 
 // joins registers a node whose session, nonce and node share one name.
@@ -91,7 +91,7 @@ func (b *bench) joins(names ...string) {
 
 func (b *bench) acquire(session, id string) lease.Answer {
 	b.t.Helper()
-	return b.takes(lease.Acquire(b.facts, b.pol, b.c, lease.AcquireRequest{
+	return b.applyChange(lease.Acquire(b.facts, b.pol, b.c, lease.AcquireRequest{
 		Session: session, Nonce: b.c.Sessions[session].Nonce, LeaseID: id,
 		Holder: lease.Holder{Kind: lease.HolderController, ID: "deployer-" + session}, Purpose: lease.Work,
 	}))
@@ -103,7 +103,7 @@ func (b *bench) ref(session, id string, e epoch.Epoch) lease.Ref {
 
 func (b *bench) claim(session, id string, e epoch.Epoch) lease.Answer {
 	b.t.Helper()
-	return b.takes(lease.Claim(b.facts, b.pol, b.c, b.ref(session, id, e)))
+	return b.applyChange(lease.Claim(b.facts, b.pol, b.c, b.ref(session, id, e)))
 }
 
 // owns acquires and claims.
@@ -117,7 +117,7 @@ func (b *bench) owns(session, id string) epoch.Epoch {
 
 func (b *bench) release(session, id string, e epoch.Epoch, why lease.EndReason, unknown int) lease.Answer {
 	b.t.Helper()
-	return b.takes(lease.Release(b.facts, b.pol, b.c, lease.ReleaseRequest{
+	return b.applyChange(lease.Release(b.facts, b.pol, b.c, lease.ReleaseRequest{
 		Ref: b.ref(session, id, e), Why: why, Quiescence: lease.Quiescence{Unknown: unknown},
 	}))
 }
@@ -130,22 +130,22 @@ func (b *bench) beats(session string, behind uint64) lease.Answer {
 	v := s.Version(b.facts.Generation)
 	v.Version -= behind
 	next, a := lease.Heartbeat(b.facts, s, lease.Beat{Session: session, Nonce: s.Nonce, Applied: v})
-	return b.takes(lease.Change{Sessions: []lease.Session{next}}, a)
+	return b.applyChange(lease.Change{Sessions: []lease.Session{next}}, a)
 }
 
 func (b *bench) settle() {
 	b.t.Helper()
-	b.takes(b.facts.Settle(b.pol, b.c), lease.Answer{})
+	b.applyChange(b.facts.Settle(b.pol, b.c), lease.Answer{})
 }
 
 func (b *bench) force(e epoch.Epoch, accept bool) lease.Answer {
 	b.t.Helper()
-	return b.takes(lease.ForceRelease(b.facts, b.pol, b.c, lease.ForceReleaseRequest{
+	return b.applyChange(lease.ForceRelease(b.facts, b.pol, b.c, lease.ForceReleaseRequest{
 		Epoch: e, Actor: "person:op2", Reason: "stuck since noon", AcceptUnreconciled: accept,
 	}))
 }
 
-// steps moves the store's clock and begins the time pause that this causes.
+// steps moves the store's clock and begins the expiry pause that this causes.
 func (b *bench) steps(d time.Duration) {
 	b.facts.Now = b.facts.Now.Add(d)
 	b.facts.Pause = lease.Pause{}
@@ -153,7 +153,7 @@ func (b *bench) steps(d time.Duration) {
 
 // pauses lets time pass during a pause.
 func (b *bench) pauses(d time.Duration) {
-	b.passes(d)
+	b.advanceClock(d)
 	b.facts.Pause.Elapsed += d
 	b.facts.Pause.Cut += d
 }

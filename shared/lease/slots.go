@@ -9,23 +9,23 @@ import (
 // takes the k lowest that are free (DESIGN 3, Epoch 5). An exclusive one has
 // slot 0. Units in use are always counted from the leases, never stored (FC-14).
 
-// whole reports whether the request needs the scope for itself alone.
-func (r AcquireRequest) whole(p Policy) bool {
+// needsWholeScope reports whether the request needs the scope for itself alone.
+func (r AcquireRequest) needsWholeScope(p Policy) bool {
 	return r.Purpose != Work || (p.Requirement == Exclusive && !r.Beside)
 }
 
-// units is what the request takes of the scope; 0: it runs beside others.
-func (r AcquireRequest) units(p Policy) int {
+// unitsNeeded is what the request takes of the scope; 0: it runs beside others.
+func (r AcquireRequest) unitsNeeded(p Policy) int {
 	if r.Purpose == Work && (r.Beside || p.Slots() == 0) {
 		return 0
 	}
 	return max(r.Units, 1)
 }
 
-// slots returns what the request would take now; ok is false while it has to
+// pickFreeSlots returns what the request would take now; ok is false while it has to
 // wait for a lease to end.
-func (c Case) slots(p Policy, r AcquireRequest) (taken []int, ok bool) {
-	units := r.units(p)
+func (c Case) pickFreeSlots(p Policy, r AcquireRequest) (taken []int, ok bool) {
+	units := r.unitsNeeded(p)
 	if units == 0 {
 		return []int{}, true
 	}
@@ -38,7 +38,7 @@ func (c Case) slots(p Policy, r AcquireRequest) (taken []int, ok bool) {
 			used[slot] = true
 		}
 	}
-	if r.whole(p) {
+	if r.needsWholeScope(p) {
 		return []int{0}, len(used) == 0
 	}
 	for slot := range p.Slots() {
@@ -50,21 +50,20 @@ func (c Case) slots(p Policy, r AcquireRequest) (taken []int, ok bool) {
 	return taken, len(taken) == units && len(used)+units <= p.Slots()
 }
 
-// blocker is the lease that people are told of when a request has to wait: the
-// first that takes units.
-func (c Case) blocker() Lease {
+// blockingLease is the lease that is named to a request that has to wait: the first that takes
+// units.
+func (c Case) blockingLease() Lease {
 	at := slices.IndexFunc(c.Leases, func(l Lease) bool { return l.Units() > 0 })
 	return c.Leases[max(at, 0)]
 }
 
-// fits refuses more units than the scope has.
-func (r AcquireRequest) fits(p Policy) *Answer {
+func (r AcquireRequest) checkUnits(p Policy) *Answer {
 	if r.Units < 0 {
-		a := reject(InvalidRequest, fmt.Sprintf("units %d: must be above 0", r.Units))
+		a := newRejection(InvalidRequest, fmt.Sprintf("units %d: must be above 0", r.Units))
 		return &a
 	}
-	if units := r.units(p); r.Purpose == Work && units > p.Slots() {
-		a := reject(NeverFits, fmt.Sprintf("units %d: the scope has only %d", units, p.Slots()))
+	if units := r.unitsNeeded(p); r.Purpose == Work && units > p.Slots() {
+		a := newRejection(NeverFits, fmt.Sprintf("units %d: the scope has only %d", units, p.Slots()))
 		return &a
 	}
 	return nil

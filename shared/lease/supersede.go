@@ -9,7 +9,7 @@ func (f Facts) Supersede(p Policy, c Case, l Lease, by string) Change {
 	s := c.Sessions[l.Session]
 	switch {
 	case l.State == Granted, l.IsKeep():
-		return f.end(p, c, l, s, Superseded, ending{by: Authority, detail: "by " + HolderOf(by).String(), clean: true})
+		return f.endLease(p, c, l, s, Superseded, endDetails{by: Authority, detail: "by " + HolderOf(by).String(), clean: true})
 	case l.State != Live || l.SupersededBy != "":
 		return Change{}
 	}
@@ -17,12 +17,12 @@ func (f Facts) Supersede(p Policy, c Case, l Lease, by string) Change {
 	s.SetVersion++
 	return Change{
 		Leases: []Lease{l}, Sessions: []Session{s},
-		Audit: []Audit{f.audit(Authority, "lease-superseded", l, "by "+HolderOf(by).String())},
+		Audit: []Audit{f.newAuditLine(Authority, "lease-superseded", l, "by "+HolderOf(by).String())},
 	}
 }
 
-// supersedeOver reports whether a marked holder has had its time to stop. A clock that was stepped
+// hasSupersedeTimedOut reports whether a marked holder has had its time to stop. A clock that was stepped
 // back gives it no more time.
-func (f Facts) supersedeOver(p Policy, l Lease, s Session) bool {
-	return l.SupersededBy != "" && f.timeDecides(s.TTL, 0) && !f.pending(l.SupersedeUntil, p.SupersedeTimeout+f.LockDelay)
+func (f Facts) hasSupersedeTimedOut(p Policy, l Lease, s Session) bool {
+	return l.SupersededBy != "" && f.isExpiryPauseOver(s.TTL, 0) && !f.isDeadlinePending(l.SupersedeUntil, p.SupersedeTimeout+f.LockDelay)
 }

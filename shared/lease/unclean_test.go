@@ -22,7 +22,7 @@ func TestI6_UncleanEndsCloseTheScopeWhereThePolicySaysSo(t *testing.T) {
 		{"released, two unknown", func(b *bench, e epoch.Epoch) { b.release("a", "L1", e, lease.Released, 2) }, true, true},
 		{"caller gone, every call answered", func(b *bench, e epoch.Epoch) { b.release("a", "L1", e, lease.CallerGone, 0) }, false, true},
 		{"caller gone, one unknown", func(b *bench, e epoch.Epoch) { b.release("a", "L1", e, lease.CallerGone, 1) }, true, true},
-		{"expired", func(b *bench, _ epoch.Epoch) { b.passes(ttl + lockDelay); b.settle() }, true, true},
+		{"expired", func(b *bench, _ epoch.Epoch) { b.advanceClock(ttl + lockDelay); b.settle() }, true, true},
 		{"forced, receipt", func(b *bench, e epoch.Epoch) { b.force(e, false); b.release("a", "L1", e, lease.Released, 0) }, false, true},
 		{"forced, applied only", func(b *bench, e epoch.Epoch) { b.force(e, false); b.beats("a", 0); b.settle() }, true, true},
 		{"forced and accepted", func(b *bench, e epoch.Epoch) { b.force(e, true); b.beats("a", 0); b.settle() }, false, false},
@@ -63,16 +63,16 @@ func TestI6_BlockedScopeAdmitsWhoComesToLook(t *testing.T) {
 	got := b.acquire("b", "L2")
 	require.Equal(t, lease.ScopeBlocked, got.Reason)
 	require.Contains(t, got.Detail, "its process was gone")
-	ask := func(p lease.Purpose) lease.Answer {
+	acquire := func(p lease.Purpose) lease.Answer {
 		_, a := lease.Acquire(b.facts, b.pol, b.c, lease.AcquireRequest{Session: "b", Nonce: "b", LeaseID: "L3", Purpose: p})
 		return a
 	}
-	require.Equal(t, lease.Acquired, ask(lease.Reconcile).Code)
-	require.Equal(t, lease.ScopeBlocked, ask(lease.Clean).Reason)
+	require.Equal(t, lease.Acquired, acquire(lease.Reconcile).Code)
+	require.Equal(t, lease.ScopeBlocked, acquire(lease.Clean).Reason)
 	b.pol.OnUncleanEnd = lease.CleanAfter
-	require.Equal(t, lease.Acquired, ask(lease.Clean).Code)
+	require.Equal(t, lease.Acquired, acquire(lease.Clean).Code)
 	b.c.Scope.State = lease.Quarantined
-	require.Equal(t, lease.ScopeQuarantined, ask(lease.Reconcile).Reason)
+	require.Equal(t, lease.ScopeQuarantined, acquire(lease.Reconcile).Reason)
 }
 
 func TestUnknownEffectsAreSaidInTheTombstone(t *testing.T) {
@@ -144,7 +144,7 @@ func TestFC84_RefusedForceReleaseAcceptsNothing(t *testing.T) {
 	b := setup(t)
 	b.joins("a")
 	e := b.owns("a", "L1")
-	b.passes(ttl + lockDelay)
+	b.advanceClock(ttl + lockDelay)
 	require.Equal(t, lease.WrongEpoch, b.force(e+1, true).Reason)
 	require.Equal(t, lease.Blocked, b.c.Scope.State, "the expiry that it settled is judged by the policy")
 	require.Equal(t, lease.Done, b.force(e, true).Code)
@@ -168,7 +168,7 @@ func TestFC27_EveryEndByOthersIsAuditedWithWhoAndWhy(t *testing.T) {
 	b.joins("a")
 	e := b.owns("a", "L1")
 	b.force(e, false)
-	b.passes(ttl + lockDelay)
+	b.advanceClock(ttl + lockDelay)
 	b.settle()
 	b.force(b.c.Scope.Epoch, true)
 	b.register(registration("a", "a2", "other"))
@@ -190,8 +190,8 @@ func TestFC90_NobodyIsGrantedBeforeTheHolderIsSilent(t *testing.T) {
 	for name, silence := range map[string]func(*bench, epoch.Epoch){
 		"receipt":     func(b *bench, e epoch.Epoch) { b.release("a", "L1", e, lease.Released, 0) },
 		"applied set": func(b *bench, _ epoch.Epoch) { b.beats("a", 0) },
-		"drain end":   func(b *bench, _ epoch.Epoch) { b.passes(ttl + lockDelay); b.beats("b", 0) },
-		"closed":      func(b *bench, _ epoch.Epoch) { b.takes(lease.Close(b.facts, b.c.Sessions["a"], "a")) },
+		"drain end":   func(b *bench, _ epoch.Epoch) { b.advanceClock(ttl + lockDelay); b.beats("b", 0) },
+		"closed":      func(b *bench, _ epoch.Epoch) { b.applyChange(lease.Close(b.facts, b.c.Sessions["a"], "a")) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -201,7 +201,7 @@ func TestFC90_NobodyIsGrantedBeforeTheHolderIsSilent(t *testing.T) {
 			e := b.owns("a", "L1")
 			b.force(e, false)
 			require.Equal(t, lease.Busy, b.acquire("b", "L2").Code)
-			b.passes(time.Second)
+			b.advanceClock(time.Second)
 			b.beats("a", 1) // has not seen the push
 			require.Equal(t, lease.Busy, b.acquire("b", "L3").Code)
 			b.facts.Now = start
@@ -219,12 +219,12 @@ func TestFC90_LaterHeartbeatsDoNotMoveTheDrain(t *testing.T) {
 	e := b.owns("a", "L1")
 	b.force(e, false)
 	for range 5 {
-		b.passes(3 * time.Second)
+		b.advanceClock(3 * time.Second)
 		b.beats("a", 1)
 		b.beats("b", 0)
 		require.Equal(t, lease.Busy, b.acquire("b", "L2").Code)
 	}
-	b.passes(lockDelay)
+	b.advanceClock(lockDelay)
 	require.Equal(t, lease.Acquired, b.acquire("b", "L2").Code)
 }
 
@@ -239,7 +239,7 @@ func TestFC91_AppliedAheadOfTheRowIsNotBelieved(t *testing.T) {
 	next, got := lease.Heartbeat(b.facts, s, lease.Beat{Session: "a", Nonce: "a", Applied: ahead})
 	require.Equal(t, s.Applied, next.Applied)
 	require.Equal(t, s.Version(b.facts.Generation), got.Version, "the answer names the row's version: a mismatch")
-	b.takes(lease.Change{Sessions: []lease.Session{next}}, got)
+	b.applyChange(lease.Change{Sessions: []lease.Session{next}}, got)
 	b.force(e, false)
 	require.Equal(t, lease.Busy, b.acquire("b", "L2").Code, "it would have passed for applied")
 	require.True(t, b.c.Sessions["a"].Applied.Before(b.c.Leases[0].DrainVersion))
@@ -251,11 +251,11 @@ func TestMaxHoldDrainsALiveButStuckHolder(t *testing.T) {
 	b.pol.OnUncleanEnd, b.pol.MaxHold = lease.FreeAfter, 30*time.Second
 	b.joins("a", "b")
 	require.Equal(t, ttl, b.claim("a", "L1", b.acquire("a", "L1").Epoch).Remaining)
-	b.passes(20 * time.Second)
+	b.advanceClock(20 * time.Second)
 	b.beats("a", 0)
 	b.beats("b", 0)
 	require.Equal(t, 10*time.Second, b.claim("a", "L1", b.c.Scope.Epoch).Remaining, "its own limit is nearer than the session's")
-	b.passes(10 * time.Second)
+	b.advanceClock(10 * time.Second)
 	require.Equal(t, lease.Busy, b.acquire("b", "L2").Code)
 	require.Equal(t, lease.MaxHold, b.c.Leases[0].EndReason)
 	b.beats("a", 0)

@@ -2,16 +2,16 @@ package lease
 
 import "fmt"
 
-// Validate proves that ch may be written over c: I1, I2, the step rules of a
+// Validate checks that ch may be written over c: I1, I2, the step rules of a
 // single lease, and that a session whose set changed has a new set version
 // (DESIGN 3, Session 4). It returns the case as ch leaves it. An error is a defect
 // of a rule; the transaction must not commit.
 func Validate(c Case, ch Change) (Case, error) {
 	after := c.Apply(ch)
-	return after, validate(c, ch, after)
+	return after, validateChange(c, ch, after)
 }
 
-func validate(c Case, ch Change, after Case) error {
+func validateChange(c Case, ch Change, after Case) error {
 	if after.Scope.Epoch < c.Scope.Epoch {
 		return fmt.Errorf("lease: scope %s: epoch falls from %d to %d", c.Scope.Scope, c.Scope.Epoch, after.Scope.Epoch)
 	}
@@ -30,10 +30,10 @@ func validate(c Case, ch Change, after Case) error {
 	}
 	for _, l := range ch.Leases {
 		old, known := before[l.ID]
-		if err := validateStep(c.Scope, after.Scope, old, known, l); err != nil {
+		if err := validateLeaseTransition(c.Scope, after.Scope, old, known, l); err != nil {
 			return err
 		}
-		if err := validateSet(c, after, old, known, l); err != nil {
+		if err := validateSetVersion(c, after, old, known, l); err != nil {
 			return err
 		}
 	}
@@ -46,15 +46,15 @@ func validateHolders(after Case) error {
 			return fmt.Errorf("lease: %s: epoch %d above its scope's %d", l.ID, l.Epoch, after.Scope.Epoch)
 		}
 	}
-	if err := oneOwner(after.Leases); err != nil {
+	if err := checkOneOwnerPerSlot(after.Leases); err != nil {
 		return fmt.Errorf("lease: scope %s: %w (I1)", after.Scope.Scope, err)
 	}
 	return nil
 }
 
-// oneOwner proves that no slot is held twice, and that no units are held beside an exclusive
+// checkOneOwnerPerSlot checks that no slot is held twice, and that no units are held beside an exclusive
 // lease.
-func oneOwner(leases []Lease) error {
+func checkOneOwnerPerSlot(leases []Lease) error {
 	holder := map[int]string{}
 	exclusive := ""
 	for _, l := range leases {
@@ -74,15 +74,15 @@ func oneOwner(leases []Lease) error {
 	return nil
 }
 
-func validateStep(was, is Record, old Lease, known bool, l Lease) error {
-	if !known && l.restored() && was.Forgotten && is.Forgotten && l.Epoch <= is.Epoch {
+func validateLeaseTransition(was, is Record, old Lease, known bool, l Lease) error {
+	if !known && l.isRestored() && was.Forgotten && is.Forgotten && l.Epoch <= is.Epoch {
 		return nil
 	}
 	if !known {
 		if l.Purpose == Work && (was.State != Open || is.State != Open) {
 			return fmt.Errorf("lease: %s: granted for work on a scope that is %s (I6)", l.ID, was.State)
 		}
-		if begins(l) && l.Epoch > was.Epoch && l.Epoch == is.Epoch {
+		if isValidInitialState(l) && l.Epoch > was.Epoch && l.Epoch == is.Epoch {
 			return nil
 		}
 		return fmt.Errorf("lease: %s: new lease in state %s with epoch %d over %d (I2)", l.ID, l.State, l.Epoch, was.Epoch)
@@ -90,33 +90,33 @@ func validateStep(was, is Record, old Lease, known bool, l Lease) error {
 	if l.Epoch != old.Epoch || l.Session != old.Session || l.Node != old.Node || l.Scope != old.Scope || l.Holder != old.Holder {
 		return fmt.Errorf("lease: %s: identity changed", l.ID)
 	}
-	if rank(l.State) >= rank(Draining) && l.EndReason == "" {
+	if stateRank(l.State) >= stateRank(Draining) && l.EndReason == "" {
 		return fmt.Errorf("lease: %s: %s without a reason", l.ID, l.State)
 	}
-	if rank(l.State) < rank(old.State) {
+	if stateRank(l.State) < stateRank(old.State) {
 		return fmt.Errorf("lease: %s: state goes back from %s to %s", l.ID, old.State, l.State)
 	}
 	return nil
 }
 
-// validateSet demands a new set version of a session that gains a lease, loses
+// validateSetVersion requires a new set version of a session that gains a lease, loses
 // one, or must stop working under one.
-func validateSet(c, after Case, old Lease, known bool, l Lease) error {
+func validateSetVersion(c, after Case, old Lease, known bool, l Lease) error {
 	was, loaded := c.Sessions[l.Session]
-	moved := !known || (rank(l.State) >= rank(Draining) && l.State != old.State)
+	moved := !known || (stateRank(l.State) >= stateRank(Draining) && l.State != old.State)
 	if is := after.Sessions[l.Session]; loaded && moved && is.SetVersion <= was.SetVersion {
 		return fmt.Errorf("lease: %s: becomes %s while its session stays at set version %d", l.ID, l.State, was.SetVersion)
 	}
 	return nil
 }
 
-// begins reports whether a lease may come into being in this state. Only work and a person's lease
-// can be live at once.
-func begins(l Lease) bool {
-	return l.State == Granted || (l.State == Live && (l.Purpose == Work || l.byPerson()))
+// isValidInitialState reports whether a lease may come into being in this state. Only work and an
+// operator's lease can be live at once.
+func isValidInitialState(l Lease) bool {
+	return l.State == Granted || (l.State == Live && (l.Purpose == Work || l.isHeldByOperator()))
 }
 
-func rank(s State) int {
+func stateRank(s State) int {
 	switch s {
 	case Granted:
 		return 0

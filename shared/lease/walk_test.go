@@ -22,7 +22,7 @@ type walker struct {
 	seq     int
 	epochs  map[string]epoch.Epoch
 	claimed map[string]bool // something may have run under it
-	clean   map[string]bool // its holder's receipt said that nothing is unknown, or a person accepted
+	clean   map[string]bool // its holder's receipt said that nothing is unknown, or an operator accepted
 	dirty   map[string]bool // ended uncleanly, not settled since
 	missing bool            // history was cut since somebody looked
 	granted bool            // the last step granted the scope for work
@@ -49,7 +49,7 @@ func (w *walker) acquireFor(p lease.Purpose) {
 	n := w.node()
 	w.seq++
 	id := fmt.Sprintf("L%d", w.seq)
-	a := w.takes(lease.Acquire(w.facts, w.pol, w.c, lease.AcquireRequest{
+	a := w.applyChange(lease.Acquire(w.facts, w.pol, w.c, lease.AcquireRequest{
 		Session: n, Nonce: n, LeaseID: id, Holder: lease.Holder{Kind: lease.HolderController, ID: n}, Purpose: p,
 	}))
 	if a.Code != lease.Acquired {
@@ -93,12 +93,12 @@ func (w *walker) resolveAll() {
 	a := w.resolve(lease.ResolveRequest{Actor: "dev01", Resolutions: all, Reopen: true, Seen: "looked"})
 	if a.Code == lease.Done {
 		require.Zero(w.t, left, "reopened with effects that nobody resolved")
-		w.looked()
+		w.markChecked()
 	}
 }
 
-// looked: whatever has ended by now is settled.
-func (w *walker) looked() {
+// markChecked: whatever has ended by now is settled.
+func (w *walker) markChecked() {
 	w.dirty, w.missing = map[string]bool{}, false
 	for id := range w.ended {
 		w.clean[id] = true
@@ -117,13 +117,13 @@ func (w *walker) forceAny() {
 	switch {
 	case !accept || (a.Code != lease.Done && a.Code != lease.IsDraining):
 	case closed && w.c.Scope.State == lease.Open: // nobody held it any more
-		w.looked()
+		w.markChecked()
 	case held:
 		w.clean[target] = true
 	}
 }
 
-// present is the epoch that a person sees.
+// present is the epoch that an operator sees.
 func (w *walker) present() epoch.Epoch {
 	if len(w.c.Leases) > 0 {
 		return w.c.Leases[0].Epoch
@@ -140,13 +140,13 @@ func (w *walker) report() {
 	}
 }
 
-func (w *walker) cut() {
+func (w *walker) loseHistory() {
 	w.facts.Generation++
 	w.facts.Pause = lease.Pause{Whole: true}
 	if w.c.Scope.Epoch > 0 {
 		w.missing = true
 	}
-	w.takes(w.facts.Forget(w.pol, w.c, "cut"), lease.Answer{})
+	w.applyChange(w.facts.Forget(w.pol, w.c, "cut"), lease.Answer{})
 }
 
 func (w *walker) wait() {
@@ -196,7 +196,7 @@ func TestI6_RandomStepsNeverGrantOverWhatNobodySettled(t *testing.T) {
 			"beat":      does(func() { w.beats(w.node(), 0) }),
 			"settle":    does(w.settle),
 			"wait":      does(w.wait),
-			"cut":       does(w.cut),
+			"cut":       does(w.loseHistory),
 		})
 	})
 }

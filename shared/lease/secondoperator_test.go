@@ -10,28 +10,30 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// twoPeople is a held scope whose force release needs two people, with its audit log.
-type twoPeople struct {
+// twoOperators is a held scope whose force release needs two operators, with its audit log.
+type twoOperators struct {
 	*bench
 	epoch epoch.Epoch
 	lines []lease.Audit
 }
 
-func needsTwo(t *testing.T) *twoPeople {
+func needsTwo(t *testing.T) *twoOperators {
 	b := setup(t)
 	b.pol.ForceReleasePeople, b.pol.SecondPersonWithin = 2, time.Minute
 	b.joins("a")
-	return &twoPeople{bench: b, epoch: b.owns("a", "L1")}
+	return &twoOperators{bench: b, epoch: b.owns("a", "L1")}
 }
 
-func (b *twoPeople) forces(actor string, accept bool) lease.Answer {
+func (b *twoOperators) forces(actor string, accept bool) lease.Answer {
 	r := lease.ForceReleaseRequest{Epoch: b.epoch, Actor: actor, Reason: "reason of " + actor, AcceptUnreconciled: accept}
 	ch, a := lease.ForceReleaseByPeople(b.facts, b.pol, b.c, r, b.lines)
 	b.lines = append(b.lines, ch.Audit...)
-	return b.takes(ch, a)
+	return b.applyChange(ch, a)
 }
 
-func (b *twoPeople) pending() []lease.PendingForce { return b.facts.PendingForces(b.pol, b.c, b.lines) }
+func (b *twoOperators) pending() []lease.PendingForce {
+	return b.facts.PendingForces(b.pol, b.c, b.lines)
+}
 
 func TestOnePersonCannotForceWhatNeedsTwo(t *testing.T) {
 	t.Parallel()
@@ -57,20 +59,20 @@ func TestOnePersonCannotForceWhatNeedsTwo(t *testing.T) {
 func TestARequestForAForceReleaseAppliesToNothingElse(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		between       func(*twoPeople)
+		between       func(*twoOperators)
 		first, second bool // AcceptUnreconciled
 	}{
 		"more than was requested": {second: true},
 		"less than was requested": {first: true},
-		"after its time":          {between: func(b *twoPeople) { b.live(time.Minute, "a") }},
-		"from far in the future":  {between: func(b *twoPeople) { b.lines[0].At = b.facts.Now.Add(time.Hour) }},
-		"of another scope":        {between: func(b *twoPeople) { b.lines[0].Scope += "-2" }},
-		"of another action":       {between: func(b *twoPeople) { b.lines[0].Action = "reconcile-claimed" }},
-		"the next holder": {between: func(b *twoPeople) {
+		"after its time":          {between: func(b *twoOperators) { b.live(time.Minute, "a") }},
+		"from far in the future":  {between: func(b *twoOperators) { b.lines[0].At = b.facts.Now.Add(time.Hour) }},
+		"of another scope":        {between: func(b *twoOperators) { b.lines[0].Scope += "-2" }},
+		"of another action":       {between: func(b *twoOperators) { b.lines[0].Action = "reconcile-claimed" }},
+		"the next holder": {between: func(b *twoOperators) {
 			b.release("a", "L1", b.epoch, lease.Released, 0)
 			b.epoch = b.owns("a", "L2")
 		}},
-		"the blocked scope that its holder left": {first: true, second: true, between: func(b *twoPeople) {
+		"the blocked scope that its holder left": {first: true, second: true, between: func(b *twoOperators) {
 			b.release("a", "L1", b.epoch, lease.Released, 1)
 		}},
 	} {
@@ -96,7 +98,7 @@ func TestAForceReleaseThatWouldEndNothingRecordsNoRequest(t *testing.T) {
 
 func TestTwoPeopleMustNameTheSameHolder(t *testing.T) {
 	t.Parallel()
-	b := &twoPeople{bench: setup(t)}
+	b := &twoOperators{bench: setup(t)}
 	b.pol.Requirement, b.pol.Capacity, b.pol.ForceReleasePeople = lease.Capacity, 2, 2
 	b.joins("a", "b")
 	one, other := b.owns("a", "L1"), b.owns("b", "L2")

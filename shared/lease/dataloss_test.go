@@ -11,14 +11,14 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// cut is a scope whose history was cut, with nothing left of its former holder.
-func cut(t *testing.T) (*bench, epoch.Epoch) {
+// setupAfterDataLoss is a scope whose history was cut, with nothing left of its former holder.
+func setupAfterDataLoss(t *testing.T) (*bench, epoch.Epoch) {
 	b := setup(t)
 	b.joins("a", "b")
 	old := b.owns("a", "L1")
 	b.facts.Generation++
 	b.facts.Pause = lease.Pause{Whole: true}
-	b.takes(b.facts.Forget(b.pol, b.c, "the timeline changed"), lease.Answer{})
+	b.applyChange(b.facts.Forget(b.pol, b.c, "the timeline changed"), lease.Answer{})
 	b.pauses(maxTTL + lockDelay)
 	b.beats("a", 0)
 	b.beats("b", 0)
@@ -30,13 +30,13 @@ func cut(t *testing.T) (*bench, epoch.Epoch) {
 
 func TestFC51_ALeaseThatOnlyItsNodeKnowsKeepsTheScopeClosed(t *testing.T) {
 	t.Parallel()
-	b, old := cut(t)
+	b, old := setupAfterDataLoss(t)
 	r := lease.LostLease{Node: "b", Lease: "L2", Epoch: old + 1, Left: []effect.Effect{{ID: "E1", State: effect.Unknown}}}
-	require.Equal(t, lease.Done, b.takes(lease.RestoreLease(b.facts, b.pol, b.c, r)).Code)
-	require.Equal(t, lease.AlreadyEnded, b.takes(lease.RestoreLease(b.facts, b.pol, b.c, r)).Code, "a repeat")
+	require.Equal(t, lease.Done, b.applyChange(lease.RestoreLease(b.facts, b.pol, b.c, r)).Code)
+	require.Equal(t, lease.AlreadyEnded, b.applyChange(lease.RestoreLease(b.facts, b.pol, b.c, r)).Code, "a repeat")
 	require.Len(t, b.c.Unsettled, 1)
 	require.Equal(t, old+1, b.c.Scope.Epoch, "no epoch is given twice")
-	require.Equal(t, lease.Busy, b.takes(lease.ReopenAfterCut(b.facts, b.pol, b.c, b.c.Scope)).Code)
+	require.Equal(t, lease.Busy, b.applyChange(lease.ReopenAfterCut(b.facts, b.pol, b.c, b.c.Scope)).Code)
 	require.Equal(t, lease.Acquired, b.claims("dev01").Code)
 	refused := b.resolve(lease.ResolveRequest{Actor: "dev01", Reopen: true, Seen: "looked"})
 	require.Equal(t, lease.Unresolved, refused.Reason)
@@ -45,31 +45,31 @@ func TestFC51_ALeaseThatOnlyItsNodeKnowsKeepsTheScopeClosed(t *testing.T) {
 		Actor: "dev01", Resolutions: []lease.Resolution{{Effect: "E1", Outcome: effect.Failed, Seen: "no plan"}}, Reopen: true, Seen: "looked",
 	}).Code)
 	require.Equal(t, lease.Open, b.c.Scope.State)
-	require.Equal(t, lease.AlreadyEnded, b.takes(lease.RestoreLease(b.facts, b.pol, b.c, r)).Code, "nothing is forgotten any more")
+	require.Equal(t, lease.AlreadyEnded, b.applyChange(lease.RestoreLease(b.facts, b.pol, b.c, r)).Code, "nothing is forgotten any more")
 }
 
 func TestFC51_TwoLeasesWithOneEpochAreAContradiction(t *testing.T) {
 	t.Parallel()
-	b, old := cut(t)
+	b, old := setupAfterDataLoss(t)
 	for _, id := range []string{"L2", "L3"} {
-		b.takes(lease.RestoreLease(b.facts, b.pol, b.c, lease.LostLease{Node: "b", Lease: id, Epoch: old + 1}))
+		b.applyChange(lease.RestoreLease(b.facts, b.pol, b.c, lease.LostLease{Node: "b", Lease: id, Epoch: old + 1}))
 	}
 	require.Equal(t, lease.Quarantined, b.c.Scope.State)
 }
 
 func TestFC51_AScopeReopensWhenEveryNodeHasSpoken(t *testing.T) {
 	t.Parallel()
-	b, _ := cut(t)
+	b, _ := setupAfterDataLoss(t)
 	before := b.c.Scope
 	before.ForgottenAt = before.ForgottenAt.Add(-time.Hour)
-	require.Equal(t, lease.Busy, b.takes(lease.ReopenAfterCut(b.facts, b.pol, b.c, before)).Code, "the history was cut again since")
-	require.Equal(t, lease.Done, b.takes(lease.ReopenAfterCut(b.facts, b.pol, b.c, b.c.Scope)).Code)
+	require.Equal(t, lease.Busy, b.applyChange(lease.ReopenAfterCut(b.facts, b.pol, b.c, before)).Code, "the history was cut again since")
+	require.Equal(t, lease.Done, b.applyChange(lease.ReopenAfterCut(b.facts, b.pol, b.c, b.c.Scope)).Code)
 	require.Equal(t, lease.Open, b.c.Scope.State)
 }
 
 func TestFC51_NobodyReopensOverASilentNodeWithoutNamingIt(t *testing.T) {
 	t.Parallel()
-	b, _ := cut(t)
+	b, _ := setupAfterDataLoss(t)
 	require.Equal(t, lease.Acquired, b.claims("dev01").Code)
 	said := lease.ResolveRequest{Actor: "dev01", Reopen: true, Seen: "looked", Silent: []string{"a", "b"}}
 	for _, without := range [][]string{nil, {"a"}, {"c"}} {

@@ -7,7 +7,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/epoch"
 )
 
-// LostLease is what a node says, after a cut of the history, of a lease
+// LostLease is what a node reports, after a data loss, about a lease
 // under which it has effects without an outcome.
 type LostLease struct {
 	Node  string
@@ -16,7 +16,7 @@ type LostLease struct {
 	Left  []effect.Effect
 }
 
-// RestoreLease writes down a lease that the store has lost, as one that ended
+// RestoreLease records a lease that the store has lost, as one that ended
 // uncleanly: what it left behind keeps the scope closed, and its node accounts
 // for it, as for any other (DESIGN 5.9). One that the store still has needs none.
 func RestoreLease(f Facts, p Policy, c Case, r LostLease) (Change, Answer) {
@@ -41,17 +41,17 @@ func RestoreLease(f Facts, p Policy, c Case, r LostLease) (Change, Answer) {
 	}
 	rec := c.Scope
 	rec.Epoch = max(rec.Epoch, r.Epoch)
-	line := f.audit("node "+r.Node, "lease-restored", l, fmt.Sprintf("effects with an unknown outcome: %d", l.Unknown))
-	return Change{Scope: &rec, Leases: []Lease{l}, Evidence: f.reported(l, r.Left), Audit: []Audit{line}}, Answer{Code: Done, Lease: &l, Epoch: rec.Epoch}
+	line := f.newAuditLine("node "+r.Node, "lease-restored", l, fmt.Sprintf("effects with an unknown outcome: %d", l.Unknown))
+	return Change{Scope: &rec, Leases: []Lease{l}, Evidence: f.evidenceFromEffects(l, r.Left), Audit: []Audit{line}}, Answer{Code: Done, Lease: &l, Epoch: rec.Epoch}
 }
 
-// restored reports whether l can have been made by RestoreLease.
-func (l Lease) restored() bool {
+// isRestored reports whether l can have been made by RestoreLease.
+func (l Lease) isRestored() bool {
 	return l.State == Ended && l.EndReason == HistoryWasCut && l.Unsettled && l.Session == "" && l.Units() == 0
 }
 
-// ReopenAfterCut opens a scope whose history was cut, without a person. Call it
-// when every node has reported since the cut that rec tells of.
+// ReopenAfterCut opens a scope that a data loss has closed, without an operator. Call it when every
+// node has reported since the data loss that rec records.
 func ReopenAfterCut(f Facts, p Policy, c Case, rec Record) (Change, Answer) {
 	ch := f.Settle(p, c)
 	c = c.Apply(ch)
@@ -59,8 +59,8 @@ func ReopenAfterCut(f Facts, p Policy, c Case, rec Record) (Change, Answer) {
 	if c.Scope.State != Blocked || !c.Scope.Forgotten || !c.Scope.ForgottenAt.Equal(rec.ForgottenAt) || left > 0 || p.OnUncleanEnd == CleanAfter {
 		return ch, Answer{Code: Busy, Epoch: c.Scope.Epoch, Detail: "the scope is not free of what former holders left"}
 	}
-	if f.mayBeUnseen(p, c.Scope, Lease{}) {
+	if f.mayBeUncheckedSinceTakeover(p, c.Scope, Lease{}) {
 		return ch, Answer{Code: Busy, Epoch: c.Scope.Epoch, Detail: "nobody has opened its domain since the take-over"}
 	}
-	return ch.merge(f.unlock(c, Authority, "scope-reopened", "every node has reported, and no effect is without an outcome")), Answer{Code: Done, Epoch: c.Scope.Epoch}
+	return ch.merge(f.openScope(c, Authority, "scope-reopened", "every node has reported, and no effect is without an outcome")), Answer{Code: Done, Epoch: c.Scope.Epoch}
 }

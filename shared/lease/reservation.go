@@ -8,7 +8,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/reservation"
 )
 
-// The reasons of promises.
+// The reasons of reservations.
 const (
 	ScopeFrozen         Reason = "frozen"   // nobody new until a time; Answer.Reservation says who, until when and why
 	ScopeDrained        Reason = "drained"  // nobody new until it is lifted
@@ -26,11 +26,11 @@ type ReserveRequest struct {
 	Actor string
 }
 
-// Calendar is what is promised and held of the scope.
+// Calendar returns the reservations and leases of the scope.
 func (f Facts) Calendar(p Policy, c Case) reservation.Calendar {
 	cal := reservation.Calendar{
-		Capacity: p.Slots(), Overbook: p.Overbook, Promises: c.Promises, LockDelay: f.delay(p),
-		Longest: p.MaxReservation, Shortest: p.MinTTL, Paused: !f.timeDecides(f.MaxTTL, f.delay(p)),
+		Capacity: p.Slots(), Overbook: p.Overbook, Promises: c.Promises, LockDelay: f.scopeLockDelay(p),
+		Longest: p.MaxReservation, Shortest: p.MinTTL, Paused: !f.isExpiryPauseOver(f.MaxTTL, f.scopeLockDelay(p)),
 	}
 	for _, l := range c.Leases {
 		held := reservation.Lease{
@@ -55,7 +55,7 @@ func Reserve(f Facts, p Policy, c Case, r ReserveRequest) (Change, Answer) {
 	ch := f.Settle(p, c)
 	c = c.Apply(ch)
 	want := r.Reservation
-	refused, note := f.mayPromise(want)
+	refused, note := f.checkReservationDomains(want)
 	if refused != nil {
 		return ch, *refused
 	}
@@ -67,18 +67,18 @@ func Reserve(f Facts, p Policy, c Case, r ReserveRequest) (Change, Answer) {
 		want.ExpiresAt = want.StartsAt.Add(r.For)
 	}
 	if want.Kind == reservation.Units && p.Slots() == 0 {
-		return ch, reject(InvalidRequest, fmt.Sprintf("requirement %q: such a scope is never held, so it cannot be reserved", p.Requirement))
+		return ch, newRejection(InvalidRequest, fmt.Sprintf("requirement %q: such a scope is never held, so it cannot be reserved", p.Requirement))
 	}
 	got, err := f.Calendar(p, c).Reserve(want, f.Stamp())
 	if err != nil {
-		return ch, refusedPromise(f, err)
+		return ch, reservationErrorToAnswer(f, err)
 	}
-	ch, a := f.promise(ch, c, got, r.Actor, string(got.Kind)+"-made", got.String())
+	ch, a := f.recordReservation(ch, c, got, r.Actor, string(got.Kind)+"-made", got.String())
 	a.Detail = note
 	return ch, a
 }
 
-// PromiseRequest changes a promise that its caller has seen.
+// PromiseRequest changes a reservation, freeze or drain that its caller has read.
 type PromiseRequest struct {
 	Seen  reservation.Reservation
 	Until time.Time     // its new end
@@ -91,11 +91,11 @@ type PromiseRequest struct {
 func Prolong(f Facts, p Policy, c Case, r PromiseRequest) (Change, Answer) {
 	ch := f.Settle(p, c)
 	c = c.Apply(ch)
-	before, err := c.promised(r.Seen)
+	before, err := c.currentReservation(r.Seen)
 	if err != nil {
-		return ch, refusedPromise(f, err)
+		return ch, reservationErrorToAnswer(f, err)
 	}
-	refused, note := f.mayPromise(before)
+	refused, note := f.checkReservationDomains(before)
 	if refused != nil {
 		return ch, *refused
 	}
@@ -105,40 +105,40 @@ func Prolong(f Facts, p Policy, c Case, r PromiseRequest) (Change, Answer) {
 	}
 	got, err := f.Calendar(p, c).Renew(before, until, f.Stamp())
 	if err != nil {
-		return ch, refusedPromise(f, err)
+		return ch, reservationErrorToAnswer(f, err)
 	}
-	ch, a := f.promise(ch, c, got, r.Actor, string(got.Kind)+"-prolonged", got.String())
+	ch, a := f.recordReservation(ch, c, got, r.Actor, string(got.Kind)+"-prolonged", got.String())
 	a.Detail = note
 	return ch, a
 }
 
-// Unreserve gives a reservation back, or lifts a freeze or drain. A repeat
+// Unreserve releases a reservation, or lifts a freeze or drain. A retry
 // answers AlreadyEnded.
 func Unreserve(f Facts, p Policy, c Case, r PromiseRequest) (Change, Answer) {
 	ch := f.Settle(p, c)
 	c = c.Apply(ch)
-	before, err := c.promised(r.Seen)
+	before, err := c.currentReservation(r.Seen)
 	if err != nil {
-		return ch, refusedPromise(f, err)
+		return ch, reservationErrorToAnswer(f, err)
 	}
 	got, err := before.Release(r.Actor, r.Why, f.Stamp())
 	if err != nil {
-		return ch, refusedPromise(f, err)
+		return ch, reservationErrorToAnswer(f, err)
 	}
-	ch, a := f.promise(ch, c, got, r.Actor, string(got.Kind)+"-released", r.Why)
-	a.Detail = f.liftedHere(got)
+	ch, a := f.recordReservation(ch, c, got, r.Actor, string(got.Kind)+"-released", r.Why)
+	a.Detail = f.liftedLocallyNote(got)
 	return ch, a
 }
 
-func (f Facts) promise(ch Change, c Case, r reservation.Reservation, actor, action, why string) (Change, Answer) {
+func (f Facts) recordReservation(ch Change, c Case, r reservation.Reservation, actor, action, why string) (Change, Answer) {
 	line := Audit{At: f.Stamp(), Actor: actor, Action: action, Scope: r.On, Epoch: c.Scope.Epoch, Reason: why}
 	ch = ch.merge(Change{Promises: []reservation.Reservation{r}, Audit: []Audit{line}})
 	return ch, Answer{Code: Done, Epoch: c.Scope.Epoch, Reservation: &r}
 }
 
-// promised returns the present state of a promise that the caller has seen. One that has
+// currentReservation returns the present state of a reservation that the caller has seen. One that has
 // ended is not part of the case.
-func (c Case) promised(seen reservation.Reservation) (reservation.Reservation, error) {
+func (c Case) currentReservation(seen reservation.Reservation) (reservation.Reservation, error) {
 	for _, r := range c.Promises {
 		if r.ID == seen.ID {
 			return r, nil
@@ -150,9 +150,8 @@ func (c Case) promised(seen reservation.Reservation) (reservation.Reservation, e
 	return seen, &reservation.EndedError{Reservation: seen}
 }
 
-// refusedPromise answers for what a calendar does not take.
-func refusedPromise(f Facts, err error) Answer {
-	a := reject(InvalidRequest, err.Error()) // *reservation.InvalidError says which field
+func reservationErrorToAnswer(f Facts, err error) Answer {
+	a := newRejection(InvalidRequest, err.Error()) // *reservation.InvalidError says which field
 	var conflict *reservation.ConflictError
 	var ended *reservation.EndedError
 	var early *reservation.NotDueError
@@ -168,16 +167,16 @@ func refusedPromise(f Facts, err error) Answer {
 	return a
 }
 
-// liftedWithin is the longest time until a queue behind a lifted freeze is served. The
+// freezeRecheckInterval is the longest time until a queue behind a lifted freeze is served. The
 // process that lifts a freeze may die before it has marked all queues as due.
-const liftedWithin = time.Minute
+const freezeRecheckInterval = time.Minute
 
-// Turning is when time alone changes what is promised on the scope, or may have
-// changed it for those who wait; zero: it does not.
+// Turning returns when the reservations of the scope next change by time alone, or when its waiters
+// must be checked against them again; zero: never.
 func (f Facts) Turning(p Policy, c Case) time.Time {
 	waits := c.Scope.Queued > 0
 	frozen := false
-	c.Promises = keep(c.Promises, func(r reservation.Reservation) bool {
+	c.Promises = filter(c.Promises, func(r reservation.Reservation) bool {
 		frozen = frozen || waits && r.Kind == reservation.Freeze && r.State.Alive()
 		return waits || r.Kind != reservation.Freeze
 	})
@@ -189,16 +188,16 @@ func (f Facts) Turning(p Policy, c Case) time.Time {
 		}
 	}
 	if frozen {
-		sooner(f.Now.Add(liftedWithin))
+		sooner(f.Now.Add(freezeRecheckInterval))
 	}
 	if cal.Paused && len(c.Promises) > 0 {
-		sooner(f.Now.Add(f.pauseLeft(f.MaxTTL, f.delay(p))))
+		sooner(f.Now.Add(f.expiryPauseLeft(f.MaxTTL, f.scopeLockDelay(p))))
 	}
 	return next
 }
 
-// returned is the reservation that l has consumed, standing again.
-func (f Facts) returned(c Case, l Lease) []reservation.Reservation {
+// restoreConsumedReservation returns the reservation that l has consumed, made valid again.
+func (f Facts) restoreConsumedReservation(c Case, l Lease) []reservation.Reservation {
 	for _, r := range c.Promises {
 		if r.Lease == l.ID {
 			return []reservation.Reservation{r.Return(l.ID, f.Stamp())}
@@ -207,15 +206,14 @@ func (f Facts) returned(c Case, l Lease) []reservation.Reservation {
 	return nil
 }
 
-// SettleFreeze writes down what time has made of a freeze, which is the only
-// promise of the case.
+// SettleFreeze records the start or expiry of a freeze, which is the only reservation of the case.
 func SettleFreeze(f Facts, c Case) (Change, Answer) {
 	return Change{Promises: f.Calendar(Policy{}, c).Settle("", f.Stamp())}, Answer{Code: Done}
 }
 
-// settlePromises writes down what time has made of the reservations of the
-// scope. Freezes are not its own.
-func (f Facts) settlePromises(p Policy, c Case) []reservation.Reservation {
+// settleReservations records which reservations of the scope have started or expired. It leaves out
+// freezes, which belong to no single scope.
+func (f Facts) settleReservations(p Policy, c Case) []reservation.Reservation {
 	if len(c.Promises) == 0 {
 		return nil
 	}
@@ -223,5 +221,5 @@ func (f Facts) settlePromises(p Policy, c Case) []reservation.Reservation {
 	if c.Scope.State != Open {
 		closed = string(c.Scope.State) + ": " + c.Scope.Reason
 	}
-	return keep(f.Calendar(p, c).Settle(closed, f.Stamp()), func(r reservation.Reservation) bool { return r.Kind != reservation.Freeze })
+	return filter(f.Calendar(p, c).Settle(closed, f.Stamp()), func(r reservation.Reservation) bool { return r.Kind != reservation.Freeze })
 }

@@ -20,26 +20,26 @@ const (
 	ForceUnreconciledRequested = "force-release-unreconciled-requested"
 )
 
-// How long a request waits for the second person.
+// How long a request waits for the second operator.
 const (
 	DefaultSecondPersonWithin = 15 * time.Minute
 	MaxSecondPersonWithin     = 24 * time.Hour
 )
 
-// SecondPersonTime returns how long a request for a force release waits for the second person.
+// SecondPersonTime returns how long a request for a force release waits for the second operator.
 func (p Policy) SecondPersonTime() time.Duration {
 	return cmp.Or(p.SecondPersonWithin, DefaultSecondPersonWithin)
 }
 
-// PendingForce is a force release that one person has requested and no second one has confirmed.
+// PendingForce is a force release that one operator has requested and no second one has confirmed.
 type PendingForce struct {
 	ForceReleaseRequest
 	Scope     scope.Scope
 	At, Until time.Time
 }
 
-// ForceReleaseByPeople is ForceRelease under a policy that may need two people. It then ends the
-// lease only if the audit lines have a pending request of another person with the same epoch and
+// ForceReleaseByPeople is ForceRelease under a policy that may need two operators. It then ends the
+// lease only if the audit lines have a pending request of another operator with the same epoch and
 // the same AcceptUnreconciled. Otherwise it records the request and answers SecondPersonNeeded.
 // A call that would end nothing is answered as by ForceRelease.
 func ForceReleaseByPeople(f Facts, p Policy, c Case, r ForceReleaseRequest, lines []Audit) (Change, Answer) {
@@ -63,15 +63,15 @@ func ForceReleaseByPeople(f Facts, p Policy, c Case, r ForceReleaseRequest, line
 	}
 	ch := f.Settle(p, c)
 	if own == nil {
-		line := f.audit(r.Actor, r.requestAction(), target, r.Reason)
-		ch, own = ch.merge(Change{Audit: []Audit{line}}), new(pendingOf(p, target.Scope, line))
+		line := f.newAuditLine(r.Actor, r.pendingAuditAction(), target, r.Reason)
+		ch, own = ch.merge(Change{Audit: []Audit{line}}), new(pendingForceFromAudit(p, target.Scope, line))
 	}
 	return ch, Answer{Code: Rejected, Reason: SecondPersonNeeded, Epoch: c.Scope.Epoch, Detail: fmt.Sprintf(
 		"nothing was released: this scope needs two people. The request of %s is recorded until %s. Another person confirms it with: %s",
 		own.Actor, own.Until.UTC().Format(time.RFC3339), own.Command())}
 }
 
-// PendingForces returns the requests among the audit lines of a scope that a second person can
+// PendingForces returns the requests among the audit lines of a scope that a second operator can
 // still confirm. A request lapses with its time, and when its lease ends or is ended.
 func (f Facts) PendingForces(p Policy, c Case, lines []Audit) []PendingForce {
 	if p.ForceReleasePeople < 2 {
@@ -79,9 +79,9 @@ func (f Facts) PendingForces(p Policy, c Case, lines []Audit) []PendingForce {
 	}
 	var out []PendingForce
 	for _, line := range lines {
-		r := pendingOf(p, c.Scope.Scope, line)
+		r := pendingForceFromAudit(p, c.Scope.Scope, line)
 		inTime := f.Now.Sub(r.At).Abs() < p.SecondPersonTime() // the clock may have been set back
-		if line.Action != r.requestAction() || line.Scope != r.Scope.String() || !inTime {
+		if line.Action != r.pendingAuditAction() || line.Scope != r.Scope.String() || !inTime {
 			continue
 		}
 		if target, forces := f.forceTarget(p, c, r.ForceReleaseRequest); forces && target.ID == line.Lease {
@@ -92,7 +92,7 @@ func (f Facts) PendingForces(p Policy, c Case, lines []Audit) []PendingForce {
 	return out
 }
 
-// Command returns the command line with which a second person confirms the request.
+// Command returns the command line with which a second operator confirms the request.
 func (r PendingForce) Command() string {
 	accept := ""
 	if r.AcceptUnreconciled {
@@ -101,13 +101,13 @@ func (r PendingForce) Command() string {
 	return fmt.Sprintf("forgeyard concurrency force-release %s --epoch %d%s --reason \"<why>\"", r.Scope, r.Epoch, accept)
 }
 
-func pendingOf(p Policy, s scope.Scope, line Audit) PendingForce {
+func pendingForceFromAudit(p Policy, s scope.Scope, line Audit) PendingForce {
 	return PendingForce{Scope: s, At: line.At, Until: line.At.Add(p.SecondPersonTime()), ForceReleaseRequest: ForceReleaseRequest{
 		Epoch: line.Epoch, Actor: line.Actor, Reason: line.Reason, AcceptUnreconciled: line.Action == ForceUnreconciledRequested,
 	}}
 }
 
-func (r ForceReleaseRequest) requestAction() string {
+func (r ForceReleaseRequest) pendingAuditAction() string {
 	if r.AcceptUnreconciled {
 		return ForceUnreconciledRequested
 	}
@@ -121,7 +121,7 @@ func (f Facts) forceTarget(p Policy, c Case, r ForceReleaseRequest) (Lease, bool
 		return Lease{}, false
 	}
 	if c = c.Apply(f.Settle(p, c)); len(c.Leases) > 0 {
-		return c.named(r.Epoch), true
+		return c.leaseByEpochOrBlocker(r.Epoch), true
 	}
 	return Lease{Scope: c.Scope.Scope, Epoch: r.Epoch}, true
 }

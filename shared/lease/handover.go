@@ -10,12 +10,12 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// BarredForLong is Barred for what would stand in the way of a handover for long: a reservation, or an
-// idempotency key. It refuses from the moment at which a person has asked for the handover.
+// BarredForLong is Barred for what would delay a handover for long: a reservation, or an
+// idempotency key. It refuses as soon as an operator has requested the handover.
 func (f Facts) BarredForLong(text string) *Answer {
 	a := f.Barred(text, false)
 	if d := f.Domains.Of(text); a == nil && d != nil && d.Handover.To != "" {
-		return handingOver(*d)
+		return handoverBusyAnswer(*d)
 	}
 	return a
 }
@@ -46,9 +46,10 @@ func (f Facts) Foreign(pattern string) (refused *Answer, part string) {
 	return refused, ""
 }
 
-// mayPromise returns the refusal of a promise by its domains, or what its maker must be told. Freezes
-// and drains go along with a domain, so they are possible for as long as the site owns it.
-func (f Facts) mayPromise(r reservation.Reservation) (refused *Answer, note string) {
+// checkReservationDomains returns the refusal of a reservation by its domains, or a note for the
+// operator. Freezes and drains move with a domain, so they are possible for as long as the site
+// owns it.
+func (f Facts) checkReservationDomains(r reservation.Reservation) (refused *Answer, note string) {
 	if r.Kind == reservation.Units {
 		return f.BarredForLong(r.On), ""
 	}
@@ -59,8 +60,8 @@ func (f Facts) mayPromise(r reservation.Reservation) (refused *Answer, note stri
 	return refused, note
 }
 
-// liftedHere is what the person must be told who lifts a freeze or drain that another site may have too.
-func (f Facts) liftedHere(r reservation.Reservation) string {
+// liftedLocallyNote warns an operator who lifts a freeze or drain that another site may have too.
+func (f Facts) liftedLocallyNote(r reservation.Reservation) string {
 	refused, part := f.Foreign(r.On)
 	if refused != nil {
 		part = refused.Detail
@@ -71,43 +72,43 @@ func (f Facts) liftedHere(r reservation.Reservation) string {
 	return "it is lifted at this site only: " + part
 }
 
-// Parcel is a part of what comes along with a domain: all that is about one scope, or new freezes and
-// the end of at most one.
+// Parcel is a part of the handover state of a domain: everything about one scope, or new freezes
+// and the end of at most one.
 type Parcel struct {
 	Domain domain.Pattern
-	Nonce  string // of the question that the other site has answered
+	Nonce  string // of the request that the other site has responded to
 	From   string // that site
 
 	Ordinal  *uint64 // nil: it stays
 	Add, End []reservation.Reservation
 }
 
-// Unpack stores a parcel, before the site stores that it owns the domain. It is refused unless the
-// question is still open, so a slow replica cannot undo what has happened since the domain came. A
-// repeat changes nothing.
+// Unpack stores a part of the handover state, before the site stores that it owns the domain. It is
+// refused unless the request with that nonce is still open, so a slow replica cannot undo what has
+// happened since the handover. A retry changes nothing.
 func Unpack(f Facts, c Case, p Parcel) (Change, Answer) {
 	if d := f.Domains.Of(string(p.Domain)); d == nil || d.Pattern != p.Domain || d.Nonce != p.Nonce || d.Site == f.Domains.Site {
-		return Change{}, reject(InvalidRequest, fmt.Sprintf("the question about %s is not open", p.Domain))
+		return Change{}, newRejection(InvalidRequest, fmt.Sprintf("the question about %s is not open", p.Domain))
 	}
 	var ch Change
 	why := fmt.Sprintf("%s came from site %s", p.Domain, p.From)
 	for _, seen := range p.End {
-		r, err := c.promised(seen)
+		r, err := c.currentReservation(seen)
 		if err != nil || !r.ExpiresAt.Equal(seen.ExpiresAt) {
-			return Change{}, reject(ReservationConflict, fmt.Sprintf("reservation %s has just changed", seen.ID))
+			return Change{}, newRejection(ReservationConflict, fmt.Sprintf("reservation %s has just changed", seen.ID))
 		}
 		if r, err = r.Release(Authority, why+" without it", f.Stamp()); err == nil {
-			ch, _ = f.promise(ch, c, r, Authority, string(r.Kind)+"-released", r.EndDetail)
+			ch, _ = f.recordReservation(ch, c, r, Authority, string(r.Kind)+"-released", r.EndDetail)
 		}
 	}
 	for _, r := range p.Add {
-		if _, err := c.promised(r); err != nil {
-			ch, _ = f.promise(ch, c, r.At(f.Stamp()), Authority, string(r.Kind)+"-made", why+": "+r.String())
+		if _, err := c.currentReservation(r); err != nil {
+			ch, _ = f.recordReservation(ch, c, r.At(f.Stamp()), Authority, string(r.Kind)+"-made", why+": "+r.String())
 		}
 	}
 	if rec := c.Scope; p.Ordinal != nil && *p.Ordinal != rec.Ordinal {
 		rec.Ordinal = *p.Ordinal
-		line := f.audit(Authority, "ordinal-moved", Lease{Scope: rec.Scope, Epoch: rec.Epoch}, fmt.Sprintf("from %d to %d: %s", c.Scope.Ordinal, rec.Ordinal, why))
+		line := f.newAuditLine(Authority, "ordinal-moved", Lease{Scope: rec.Scope, Epoch: rec.Epoch}, fmt.Sprintf("from %d to %d: %s", c.Scope.Ordinal, rec.Ordinal, why))
 		ch = ch.merge(Change{Scope: &rec, Audit: []Audit{line}})
 	}
 	return ch, Answer{Code: Done, Epoch: c.Scope.Epoch}
