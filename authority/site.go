@@ -129,7 +129,7 @@ func (a *Authority) startSite(ctx context.Context, s *sites.Service) error {
 func (a *Authority) serveNodes(ctx context.Context, p parts, l net.Listener) error {
 	began, look := a.clock.Boot(), a.clock.NewTimer(nodesLook)
 	defer look.Stop()
-	for p.engine.Renews() != nil && a.clock.Boot().Sub(began) < nodesWait {
+	for p.engine.CheckRenewalsAllowed() != nil && a.clock.Boot().Sub(began) < nodesWait {
 		select {
 		case <-ctx.Done():
 			return nil

@@ -176,7 +176,7 @@ func TestASiteThatWaitsIsReadyAndKeepsSidecarsInTheQueue(t *testing.T) {
 	require.NoError(t, err)
 	defer conn.Close()
 	if clock.System().Boot().Sub(began) < nodesWait {
-		require.NoError(t, east.state.engine.Load().Renews(), "the sidecar would be refused")
+		require.NoError(t, east.state.engine.Load().CheckRenewalsAllowed(), "the sidecar would be refused")
 	}
 }
 

@@ -38,7 +38,7 @@ type Engine interface {
 	Send(ctx context.Context, c decide.Command, done func(engine.Reply))
 	Beat(ctx context.Context, b lease.Beat) (lease.Answer, error)
 	Renew(ctx context.Context) error
-	Renews() error
+	CheckRenewalsAllowed() error
 	Domains() *domaincache.Cache
 	Cut(ctx context.Context, why string) error
 	History() engine.History

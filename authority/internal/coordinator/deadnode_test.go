@@ -73,7 +73,7 @@ func newBench(t *testing.T, s store.Store) *bench {
 	b.engine = engine.New(s, engine.Options{
 		Clock: clock.System(), Sealer: sealer, MaxTTL: time.Minute, LockDelay: lockDelay, Interval: 3 * time.Second,
 		Incarnation: ulid.Make().String(), Policies: policyOf,
-		Committed: func([]decide.Command, decide.Outcome) { b.commits.Add(1) },
+		OnCommit: func([]decide.Command, decide.Outcome) { b.commits.Add(1) },
 	})
 	b.core = coordinator.New(coordinator.Config{
 		Store: s, Engine: b.engine, Roster: connections.New(time.Second, prometheus.NewRegistry()), Moved: func([]decide.Moved) {},

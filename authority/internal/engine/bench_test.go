@@ -36,7 +36,7 @@ func BenchmarkAcquireRelease(b *testing.B) {
 			b.Run(fmt.Sprintf("%s/callers=%d", s.name, callers), func(b *testing.B) {
 				var transactions, commands atomic.Int64
 				o := options(clock.System())
-				o.Committed = func(cmds []decide.Command, _ decide.Outcome) {
+				o.OnCommit = func(cmds []decide.Command, _ decide.Outcome) {
 					transactions.Add(1)
 					commands.Add(int64(len(cmds)))
 				}

@@ -1,5 +1,5 @@
 // Package engine sends commands and heartbeats to the store. It combines them into few
-// transactions, keeps the time pause of this replica, and retries after failures of the
+// transactions, keeps the expiry pause of this replica, and retries after failures of the
 // infrastructure with the same command ids (DESIGN 5.4).
 //
 // # Two lanes
@@ -12,7 +12,7 @@
 // # Without goroutines
 //
 // With Options.Scheduler the same code runs on the goroutines of the callers, for simulations.
-// The first caller is the writer until the queue is empty, second looks included. Commands that
+// The first caller is the writer until the queue is empty, follow-up transactions included. Commands that
 // arrive while it is suspended in the store form its next batch
 // (TestCommandsBehindASuspendedWriterFormOneBatch). Each heartbeat is a statement of its own.
 //
@@ -21,14 +21,14 @@
 //   - The context of a caller never cancels a commit. If the context ends first, Do returns
 //     its error and the command continues. A retry with the same id returns the outcome
 //     (FC-55). A command that the writer has not taken yet is dropped.
-//   - A refusal by the rules is an answer. After an infrastructure error the engine retries
+//   - A refusal by the rules is a response, not an error. After an infrastructure error the engine retries
 //     with the same ids, a limited number of times and with jitter. It splits a batch that
 //     conflicts, so that one locked scope delays only its own commands for long.
-//   - The time pause is evaluated in the transaction that uses it (DESIGN 4.2).
-//   - No transaction is decided on a history that may have been cut. Another identity of the
+//   - The expiry pause is evaluated in the transaction that uses it (DESIGN 4.2).
+//   - No transaction is decided on a store that may have lost data. Another identity of the
 //     database, a lost incarnation row, or a verified receipt ahead of the store first
 //     raises the generation and begins a full pause (DESIGN 5.8).
-//   - A replica that starts after a cut pauses too, until one replica has waited out the pause
+//   - A replica that starts after a data loss pauses too, until one replica has waited out the pause
 //     by its own clock (TestFC98_AClockSteppedAheadSparesNoStartThePause).
 //   - Some queues cannot be served by a transaction, because it has not locked everything
 //     that the waiters ask for. Another transaction serves them at once. If that one is
@@ -38,5 +38,5 @@
 //   - Both queues are limited. What does not fit is refused with ErrOverloaded, and never
 //     dropped silently.
 //
-// Not promised: order between two callers.
+// Not guaranteed: order between two callers.
 package engine

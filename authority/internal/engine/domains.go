@@ -11,26 +11,27 @@ import (
 // Domains returns what this replica knows of the domains.
 func (e *Engine) Domains() *domaincache.Cache { return e.domains }
 
-// Renews fails with domaincache.ErrWaits while this replica must extend nothing that a node holds
+// CheckRenewalsAllowed fails with domaincache.ErrWaits while this replica must extend nothing that a node holds
 // (DESIGN 5.10).
-func (e *Engine) Renews() error { return e.domains.Renews(e.generation()) }
+func (e *Engine) CheckRenewalsAllowed() error { return e.domains.Renews(e.highestGeneration()) }
 
-// admit queues a command. That of a node waits with its heartbeats, because its answer may extend a lease.
-func (e *Engine) admit(c *call) error {
-	if speaks(c.command.Action) {
-		if err := e.Renews(); err != nil {
+// enqueueCommand queues a command. One whose response may extend a lease is rejected whenever
+// heartbeats are.
+func (e *Engine) enqueueCommand(c *call) error {
+	if mayExtendLease(c.command.Action) {
+		if err := e.CheckRenewalsAllowed(); err != nil {
 			return err
 		}
 	}
 	return enqueue(e, e.commands, c)
 }
 
-func speaks(a decide.Action) bool {
+func mayExtendLease(a decide.Action) bool {
 	return a.Verb == decide.VerbRegister || a.Verb == decide.VerbClaim || a.Verb == decide.VerbRenew
 }
 
-// Cut treats the history as cut, because the store has lost something that this replica has seen.
+// Cut handles a data loss: the store lacks something that this replica has seen.
 func (e *Engine) Cut(ctx context.Context, why string) error {
-	g := e.generation()
-	return e.raise(ctx, errors.New(why), g, g)
+	g := e.highestGeneration()
+	return e.raiseGeneration(ctx, errors.New(why), g, g)
 }

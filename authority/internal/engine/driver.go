@@ -5,31 +5,31 @@ import (
 	"time"
 )
 
-// driver says on which goroutine the work of an engine runs, and how it waits.
+// driver determines on which goroutine the work of an engine runs, and how it waits.
 type driver interface {
 	start()
 	// stop is called after the queue of commands was closed, maybe more than once.
 	stop()
 
-	// await returns the answer to a command that was submitted.
-	await(c *call) Reply
-	// beat has a heartbeat renewed. beatLocked does so for one whose row was locked.
-	beat(c *beatCall) error
-	beatLocked(c *beatCall)
+	// awaitReply returns the response to a command that was submitted.
+	awaitReply(c *call) Reply
+	// submitBeat submits a heartbeat. retryContendedBeat retries one whose session row was locked.
+	submitBeat(c *beatCall) error
+	retryContendedBeat(c *beatCall)
 
 	// backOff waits for at most d.
 	backOff(d time.Duration)
-	// timeout returns the context of one transaction.
-	timeout() (context.Context, context.CancelFunc)
+	// txContext returns the context of one transaction.
+	txContext() (context.Context, context.CancelFunc)
 
-	// lockRaise admits one raise of the generation at a time.
-	lockRaise() error
-	unlockRaise()
+	// lockGenerationRaise admits one raise of the generation at a time.
+	lockGenerationRaise() error
+	unlockGenerationRaise()
 }
 
 func newDriver(e *Engine) driver {
 	if e.opts.Scheduler != nil {
-		return &direct{e: e}
+		return &inlineDriver{e: e}
 	}
-	return &lanes{e: e, beats: make(chan *beatCall, e.opts.Queue), slow: make(chan struct{}, slowBeats)}
+	return &goroutineDriver{e: e, beats: make(chan *beatCall, e.opts.Queue), slow: make(chan struct{}, slowBeats)}
 }

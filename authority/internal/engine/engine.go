@@ -25,8 +25,8 @@ var (
 	ErrOverloaded = errors.New("engine: overloaded")
 	// ErrClosed says that the engine is stopping: nothing was done.
 	ErrClosed = errors.New("engine: closed")
-	// ErrCut says that the history of the store may have been cut and the
-	// generation is being raised: nothing was done.
+	// ErrCut says that the store may have lost data and the generation is being raised: nothing was
+	// done.
 	ErrCut = errors.New("engine: history of the store changed")
 )
 
@@ -36,7 +36,7 @@ type Options struct {
 	Sealer      decide.Sealer
 	MaxTTL      time.Duration // the longest ttl of any session
 	LockDelay   time.Duration
-	Interval    time.Duration // longest time without a commit before a time pause
+	Interval    time.Duration // longest time without a commit before an expiry pause
 	Incarnation string        // ULID of this process
 
 	Policies func(scope.Scope) lease.Policy
@@ -48,13 +48,13 @@ type Options struct {
 	Backoff  time.Duration // before the second attempt; doubles, jittered
 	Timeout  time.Duration // of one transaction; a commit is not cancelled by it
 
-	Live   time.Duration      // how long an incarnation counts as live after its renewal
-	Memory domaincache.Memory // of the domains; may be nil
+	Live         time.Duration      // how long an incarnation counts as live after its renewal
+	DomainMarker domaincache.Memory // the restore marker of the domains; may be nil
 
-	Committed func([]decide.Command, decide.Outcome) // called after each commit, in order; must not block
-	Happened  func(decide.Events)                    // called before Committed; must not block; may be nil
-	Log       *zap.Logger
-	Metrics   prometheus.Registerer // nil: they are not registered
+	OnCommit func([]decide.Command, decide.Outcome) // called after each commit, in order; must not block
+	OnEvents func(decide.Events)                    // called before Committed; must not block; may be nil
+	Log      *zap.Logger
+	Metrics  prometheus.Registerer // nil: they are not registered
 
 	// Scheduler replaces the goroutines and timers of the engine. nil: it has its own.
 	Scheduler Scheduler
@@ -81,8 +81,8 @@ func (o Options) withDefaults() Options {
 	if o.Log == nil {
 		o.Log = zap.NewNop()
 	}
-	if o.Committed == nil {
-		o.Committed = func([]decide.Command, decide.Outcome) {}
+	if o.OnCommit == nil {
+		o.OnCommit = func([]decide.Command, decide.Outcome) {}
 	}
 	return o
 }
@@ -90,49 +90,49 @@ func (o Options) withDefaults() Options {
 // Engine works from Start until Close. Without a Scheduler it is safe for concurrent use.
 type Engine struct {
 	store   store.Store
-	desk    decide.Desk
+	decider decide.Desk
 	opts    Options
 	metrics *metrics
 	driver  driver
 
 	commands chan *call
 	domains  *domaincache.Cache
-	history  history // of the store, with the time pause
+	history  history // of the store, with the expiry pause
 
 	mu     sync.RWMutex // held for reading while something is put into a queue
 	closed bool
 
 	stopping atomic.Bool // what fails now is not tried again
 
-	// The writer's own.
-	behind  []*call         // taken from the queue, and left for the next batch
-	looking map[string]bool // second looks that are queued
+	// Only the writer uses these.
+	deferred        []*call         // taken from the queue, and left for the next batch
+	queuedFollowUps map[string]bool // by followUp.key
 }
 
 // New makes an engine over s; s stays the caller's to close.
 func New(s store.Store, o Options) *Engine {
 	o = o.withDefaults()
 	e := &Engine{
-		store: s, desk: decide.Desk{Sealer: o.Sealer, Policies: o.Policies, Aging: o.Aging}, opts: o, metrics: newMetrics(o.Metrics),
-		commands: make(chan *call, o.Queue),
-		domains:  domaincache.New(s, o.Clock, o.Memory, o.Log),
-		looking:  map[string]bool{},
+		store: s, decider: decide.Desk{Sealer: o.Sealer, Policies: o.Policies, Aging: o.Aging}, opts: o, metrics: newMetrics(o.Metrics),
+		commands:        make(chan *call, o.Queue),
+		domains:         domaincache.New(s, o.Clock, o.DomainMarker, o.Log),
+		queuedFollowUps: map[string]bool{},
 	}
 	e.driver = newDriver(e)
 	e.history.watch = storeclock.New(storeclock.Config{LockDelay: o.LockDelay, Interval: o.Interval, MaxTTL: o.MaxTTL})
 	return e
 }
 
-// Start enlists this process with the store and begins to work.
+// Start registers this replica with the store and begins to work.
 func (e *Engine) Start(ctx context.Context) error {
-	if err := e.enlist(ctx, storeclock.NoCause, 0, 0); err != nil {
+	if err := e.registerReplica(ctx, storeclock.NoCause, 0, 0); err != nil {
 		return err
 	}
 	e.driver.start()
 	return nil
 }
 
-// Close refuses what comes, answers what is queued, and returns when both
+// Close rejects new calls, completes the queued ones, and returns when both
 // lanes are empty. It is idempotent and tolerates an engine never started.
 func (e *Engine) Close() {
 	e.mu.Lock()
@@ -145,27 +145,27 @@ func (e *Engine) Close() {
 	e.driver.stop()
 }
 
-// call is one command on its way.
+// call is one pending command.
 type call struct {
-	ctx     context.Context
-	command decide.Command
-	answer  chan Reply  // of capacity 1
-	done    func(Reply) // instead of answer
-	look    look        // of the engine itself; else zero
+	ctx      context.Context
+	command  decide.Command
+	response chan Reply  // of capacity 1
+	done     func(Reply) // instead of response
+	followUp followUp    // zero unless the engine queued the command itself
 }
 
 func (c *call) reply(r Reply) {
 	if c.done != nil {
 		c.done(r)
 	} else {
-		c.answer <- r
+		c.response <- r
 	}
 }
 
 // Send is Do without blocking. Commands run in the order of the calls. It calls done once, maybe on
 // the goroutine of the writer, so done must not block. It is not for an engine with a Scheduler.
 func (e *Engine) Send(ctx context.Context, c decide.Command, done func(Reply)) {
-	if err := e.admit(&call{ctx: ctx, command: c, done: done}); err != nil {
+	if err := e.enqueueCommand(&call{ctx: ctx, command: c, done: done}); err != nil {
 		done(Reply{Err: err})
 	}
 }
@@ -177,37 +177,36 @@ type Reply struct {
 }
 
 // Do runs one command. Errors: ErrOverloaded, ErrClosed, the store's, or the
-// caller's context error; after the last two the outcome is known to the
-// command id alone.
+// caller's context error; after the last two only a retry with the same command id finds out the outcome.
 func (e *Engine) Do(ctx context.Context, c decide.Command) (decide.Result, error) {
-	r := e.driver.await(e.submit(ctx, c))
+	r := e.driver.awaitReply(e.submit(ctx, c))
 	return r.Result, r.Err
 }
 
-// together is how many commands of one DoAll are queued at once.
-const together = 256
+// doAllChunkSize limits how many commands of one DoAll are queued at once.
+const doAllChunkSize = 256
 
 // DoAll runs commands that do not depend on each other, in few transactions. It leaves room in
 // the queue for other callers.
 func (e *Engine) DoAll(ctx context.Context, commands []decide.Command) []Reply {
 	replies := make([]Reply, 0, len(commands))
-	for part := range slices.Chunk(commands, together) {
+	for part := range slices.Chunk(commands, doAllChunkSize) {
 		calls := make([]*call, len(part))
 		for i, c := range part {
 			calls[i] = e.submit(ctx, c)
 		}
 		for _, c := range calls {
-			replies = append(replies, e.driver.await(c))
+			replies = append(replies, e.driver.awaitReply(c))
 		}
 	}
 	return replies
 }
 
-// submit queues a command. If that fails, the call has its answer already.
+// submit queues a command. If that fails, the call has its response already.
 func (e *Engine) submit(ctx context.Context, c decide.Command) *call {
-	queued := &call{ctx: ctx, command: c, answer: make(chan Reply, 1)}
-	if err := e.admit(queued); err != nil {
-		queued.answer <- Reply{Err: err}
+	queued := &call{ctx: ctx, command: c, response: make(chan Reply, 1)}
+	if err := e.enqueueCommand(queued); err != nil {
+		queued.response <- Reply{Err: err}
 	}
 	return queued
 }
@@ -230,8 +229,8 @@ func enqueue[T any](e *Engine, queue chan T, item T) error {
 	}
 }
 
-// facts are complete but for the records: what the rules know of time.
-func (e *Engine) facts(l store.Loaded, p lease.Pause) lease.Facts {
+// buildFacts returns what the rules know of time and of the generation.
+func (e *Engine) buildFacts(l store.Loaded, p lease.Pause) lease.Facts {
 	return lease.Facts{
 		Now: l.Now, Generation: l.Generation, Pause: p,
 		MaxTTL: e.opts.MaxTTL, LockDelay: e.opts.LockDelay, Switchover: l.Switchover,

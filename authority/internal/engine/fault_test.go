@@ -142,7 +142,7 @@ func TestCommandsGatherWhileOneTransactionIsInFlight(t *testing.T) {
 	s := &faulty{Store: newFiles(t).open(t, clock.System())}
 	o := options(clock.System())
 	sizes := make(chan int, 64)
-	o.Committed = func(cmds []decide.Command, _ decide.Outcome) { sizes <- len(cmds) }
+	o.OnCommit = func(cmds []decide.Command, _ decide.Outcome) { sizes <- len(cmds) }
 	e := start(t, s, o)
 	n := register(t, e, "node-a")
 	<-sizes

@@ -62,7 +62,7 @@ func newQueue(b *testing.B, s namedStore, waiters int) *queue {
 	b.Helper()
 	q := &queue{scope: environment(b, "hot")}
 	o := options(clock.System())
-	o.Committed = func(_ []decide.Command, out decide.Outcome) {
+	o.OnCommit = func(_ []decide.Command, out decide.Outcome) {
 		for _, w := range out.Served {
 			q.granted.Store(&w)
 		}

@@ -9,20 +9,20 @@ import (
 
 // metrics of the two lanes, for operators.
 type metrics struct {
-	batch       prometheus.Histogram
-	transaction prometheus.Histogram
-	heartbeat   prometheus.Histogram
-	retries     *prometheus.CounterVec
-	overloaded  prometheus.Counter
-	skipped     prometheus.Counter
-	remembered  prometheus.Counter
-	outdated    prometheus.Counter
-	looks       *prometheus.CounterVec
-	pauses      *prometheus.CounterVec
-	pause       prometheus.Gauge
-	parting     prometheus.Gauge
-	generation  prometheus.Gauge
-	cuts        prometheus.Counter
+	batch            prometheus.Histogram
+	transaction      prometheus.Histogram
+	heartbeat        prometheus.Histogram
+	retries          *prometheus.CounterVec
+	overloaded       prometheus.Counter
+	skipped          prometheus.Counter
+	cached           prometheus.Counter
+	outdated         prometheus.Counter
+	followUps        *prometheus.CounterVec
+	pauses           *prometheus.CounterVec
+	pause            prometheus.Gauge
+	clockUncertainty prometheus.Gauge
+	generation       prometheus.Gauge
+	dataLosses       prometheus.Counter
 }
 
 func newMetrics(r prometheus.Registerer) *metrics {
@@ -48,13 +48,13 @@ func newMetrics(r prometheus.Registerer) *metrics {
 		skipped: f.NewCounter(prometheus.CounterOpts{
 			Name: "forgeyard_engine_heartbeats_skipped_total", Help: "Heartbeats that found their row locked.",
 		}),
-		remembered: f.NewCounter(prometheus.CounterOpts{
+		cached: f.NewCounter(prometheus.CounterOpts{
 			Name: "forgeyard_engine_remembered_transactions_total", Help: "Transactions that were decided on what the replica remembered.",
 		}),
 		outdated: f.NewCounter(prometheus.CounterOpts{
 			Name: "forgeyard_engine_outdated_decisions_total", Help: "Decisions on what the replica remembered that had to be made again.",
 		}),
-		looks: f.NewCounterVec(prometheus.CounterOpts{
+		followUps: f.NewCounterVec(prometheus.CounterOpts{
 			Name: "forgeyard_engine_second_looks_total", Help: "Queues that a transaction could not serve by itself, by result: served again at once, or left to the sweep.",
 		}, []string{"result"}),
 		pauses: f.NewCounterVec(prometheus.CounterOpts{
@@ -63,13 +63,13 @@ func newMetrics(r prometheus.Registerer) *metrics {
 		pause: f.NewGauge(prometheus.GaugeOpts{
 			Name: "forgeyard_time_pause_seconds", Help: "Rest of the time pause for the session with the longest ttl, at the last reading.",
 		}),
-		parting: f.NewGauge(prometheus.GaugeOpts{
+		clockUncertainty: f.NewGauge(prometheus.GaugeOpts{
 			Name: "forgeyard_store_clock_uncertainty_seconds", Help: "Uncertainty of the difference between the clock of the store and boottime.",
 		}),
 		generation: f.NewGauge(prometheus.GaugeOpts{
 			Name: "forgeyard_generation", Help: "Generation of epochs in force.",
 		}),
-		cuts: f.NewCounter(prometheus.CounterOpts{
+		dataLosses: f.NewCounter(prometheus.CounterOpts{
 			Name: "forgeyard_history_cuts_total", Help: "Times that the store's history may have been cut.",
 		}),
 	}

@@ -16,23 +16,23 @@ import (
 // queue is closed and empty. Only the one writer of this replica calls it.
 func (e *Engine) writeNext() bool {
 	var batch []*call
-	batch, e.behind = gather(e.commands, e.behind, e.opts.MaxBatch, callKey)
-	if wanted := stillWanted(batch); len(wanted) > 0 {
-		e.run(wanted, 1)
+	batch, e.deferred = collectBatch(e.commands, e.deferred, e.opts.MaxBatch, commandDedupKey)
+	if wanted := dropCancelledCalls(batch); len(wanted) > 0 {
+		e.runBatch(wanted, 1)
 	}
 	return batch != nil
 }
 
-// callKey keeps two calls with one command id out of one transaction: the
-// second one then finds the stored answer.
-func callKey(c *call) string {
+// commandDedupKey keeps two calls with one command id out of one transaction: the
+// second one then finds the stored response.
+func commandDedupKey(c *call) string {
 	if c.command.ID == "" {
 		return ""
 	}
 	return c.command.Principal + "\x00" + c.command.ID
 }
 
-func stillWanted(batch []*call) []*call {
+func dropCancelledCalls(batch []*call) []*call {
 	kept := batch[:0]
 	for _, c := range batch {
 		if err := c.ctx.Err(); err == nil {
@@ -44,12 +44,12 @@ func stillWanted(batch []*call) []*call {
 	return kept
 }
 
-// widerLocks is how often a transaction may find out that it needs more locks
+// maxLockAttempts is how often a transaction may find out that it needs more locks
 // (DESIGN 5.3).
-const widerLocks = 3
+const maxLockAttempts = 3
 
-// run brings every call of the batch to an answer.
-func (e *Engine) run(batch []*call, attempt int) {
+// runBatch responds to every call of the batch, after retries if it needs them.
+func (e *Engine) runBatch(batch []*call, attempt int) {
 	commands := make([]decide.Command, len(batch))
 	for i, c := range batch {
 		commands[i] = c.command
@@ -57,43 +57,43 @@ func (e *Engine) run(batch []*call, attempt int) {
 	began := e.opts.Clock.Boot()
 	outcome, err := e.transact(commands)
 	if err == nil {
-		e.opts.Committed(commands, outcome)
-		e.follow(batch, outcome)
+		e.opts.OnCommit(commands, outcome)
+		e.enqueueFollowUps(batch, outcome)
 		for i, c := range batch {
 			c.reply(Reply{Result: outcome.Results[i]})
 		}
 		return
 	}
-	e.metrics.retries.WithLabelValues(class(err)).Inc()
-	prompt := e.opts.Clock.Boot().Sub(began) < promptFailure
+	e.metrics.retries.WithLabelValues(errorClass(err)).Inc()
+	prompt := e.opts.Clock.Boot().Sub(began) < fastFailure
 	switch {
-	case e.stopping.Load() || !transient(err) || e.recoverFrom(err) != nil:
-		e.giveUp(batch, attempt, err)
+	case e.stopping.Load() || !isTransient(err) || e.recoverFromError(err) != nil:
+		e.failBatch(batch, attempt, err)
 	case len(batch) > 1 && (errors.Is(err, store.ErrConflict) || (attempt >= e.opts.Attempts && prompt)):
-		// A conflict, or something that the database will not take, is one
-		// command's or few: the others get through without it.
+		// A conflict, or a value that the database rejects, comes from one command or a few. The
+		// others succeed without them.
 		half := len(batch) / 2
-		e.run(batch[:half], attempt)
-		e.run(batch[half:], attempt)
+		e.runBatch(batch[:half], attempt)
+		e.runBatch(batch[half:], attempt)
 	case attempt >= e.opts.Attempts:
-		e.giveUp(batch, attempt, err)
+		e.failBatch(batch, attempt, err)
 	default:
-		if c := class(err); c != classCut && c != classDomains { // after a raise or a read there is nothing to wait for
+		if c := errorClass(err); c != classDataLoss && c != classDomains { // after a raise or a read there is nothing to wait for
 			e.driver.backOff(min(e.opts.Backoff<<(attempt-1), time.Second))
 		}
-		e.run(batch, attempt+1)
+		e.runBatch(batch, attempt+1)
 	}
 }
 
-// promptFailure is how fast a database that is there says no.
-const promptFailure = 100 * time.Millisecond
+// fastFailure is the time within which a reachable database rejects a transaction.
+const fastFailure = 100 * time.Millisecond
 
-func (e *Engine) giveUp(batch []*call, attempt int, err error) {
+func (e *Engine) failBatch(batch []*call, attempt int, err error) {
 	e.opts.Log.Error("transaction given up", zap.Int("commands", len(batch)), zap.Int("attempts", attempt), zap.Error(err))
 	for _, c := range batch {
 		c.reply(Reply{Err: err})
 	}
-	e.looked(batch)
+	e.clearFollowUps(batch)
 }
 
 // transact runs one transaction over commands, and again with more scopes when
@@ -101,22 +101,22 @@ func (e *Engine) giveUp(batch []*call, attempt int, err error) {
 func (e *Engine) transact(commands []decide.Command) (decide.Outcome, error) {
 	needs := decide.Needs(commands)
 	var wider *decide.WiderError
-	for range widerLocks {
-		outcome, err := e.attempt(commands, needs)
+	for range maxLockAttempts {
+		outcome, err := e.transactOnce(commands, needs)
 		if !errors.As(err, &wider) {
 			return outcome, err
 		}
-		needs.Scopes = widen(needs.Scopes, wider)
+		needs.Scopes = addMissingScopes(needs.Scopes, wider)
 	}
 	return decide.Outcome{}, fmt.Errorf("%w: more scopes had to be locked each time: %w", store.ErrConflict, wider)
 }
 
-func (e *Engine) attempt(commands []decide.Command, needs store.Batch) (decide.Outcome, error) {
-	ctx, cancel := e.driver.timeout()
+func (e *Engine) transactOnce(commands []decide.Command, needs store.Batch) (decide.Outcome, error) {
+	ctx, cancel := e.driver.txContext()
 	defer cancel()
-	needs.Ahead = e.desk.Ahead(needs.Scopes)
+	needs.Ahead = e.decider.Ahead(needs.Scopes)
 	asked := e.opts.Clock.Boot()
-	needs.Earliest, needs.Slack = e.earliest(asked), min(e.opts.LockDelay/4, longestSlack)
+	needs.Earliest, needs.Slack = e.earliestStoreTime(asked), min(e.opts.LockDelay/4, maxSlack)
 	var outcome decide.Outcome
 	var loaded store.Loaded
 	var changes store.Changes
@@ -125,15 +125,15 @@ func (e *Engine) attempt(commands []decide.Command, needs store.Batch) (decide.O
 			e.metrics.outdated.Inc()
 		}
 		loaded = l
-		pause, err := e.pauseFor(l, asked)
+		pause, err := e.expiryPauseFor(l, asked)
 		if err != nil {
 			return store.Changes{}, err
 		}
-		f := e.facts(l, pause)
+		f := e.buildFacts(l, pause)
 		if f.Domains, f.Out, err = e.domains.For(l.Domains, l.Generation); err != nil {
 			return store.Changes{}, err
 		}
-		changes, outcome, err = e.desk.Run(f, commands, l)
+		changes, outcome, err = e.decider.Run(f, commands, l)
 		return changes, err
 	})
 	took := e.opts.Clock.Boot().Sub(asked)
@@ -142,41 +142,41 @@ func (e *Engine) attempt(commands []decide.Command, needs store.Batch) (decide.O
 		return decide.Outcome{}, err
 	}
 	e.metrics.batch.Observe(float64(len(commands)))
-	e.committed()
+	e.recordCommit()
 	if loaded.Remembered {
-		e.metrics.remembered.Inc()
-		shorten(outcome.Results, needs.Slack)
+		e.metrics.cached.Inc()
+		subtractSlack(outcome.Results, needs.Slack)
 	}
-	if e.opts.Happened != nil {
-		e.opts.Happened(decide.EventsOf(commands, loaded, changes, outcome))
+	if e.opts.OnEvents != nil {
+		e.opts.OnEvents(decide.EventsOf(commands, loaded, changes, outcome))
 	}
 	return outcome, nil
 }
 
-// longestSlack is how far the time of a decision may lie behind the store's clock.
-const longestSlack = 100 * time.Millisecond
+// maxSlack is how far the time of a decision may lie behind the store's clock.
+const maxSlack = 100 * time.Millisecond
 
-// shorten takes the slack off the durations that a sidecar relies on. It counts them from its
+// subtractSlack takes the slack off the durations that a sidecar relies on. It counts them from its
 // sending, and the time of the decision may lie before that.
-func shorten(results []decide.Result, slack time.Duration) {
+func subtractSlack(results []decide.Result, slack time.Duration) {
 	for i := range results {
 		results[i].Answer.Remaining = max(results[i].Answer.Remaining-slack, 0)
 	}
 }
 
-func transient(err error) bool {
+func isTransient(err error) bool {
 	var ahead *decide.AheadError
 	return errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrConflict) || errors.Is(err, domaincache.ErrOutdated) ||
-		errors.Is(err, store.ErrOutcomeUnknown) || errors.Is(err, ErrCut) || errors.Is(err, errFell) || errors.Is(err, store.ErrBehind) || errors.As(err, &ahead)
+		errors.Is(err, store.ErrOutcomeUnknown) || errors.Is(err, ErrCut) || errors.Is(err, errGenerationFell) || errors.Is(err, store.ErrBehind) || errors.As(err, &ahead)
 }
 
 const (
-	classCut     = "history-cut"
-	classDomains = "domains-changed"
+	classDataLoss = "history-cut"
+	classDomains  = "domains-changed"
 )
 
-// class names an error in metrics.
-func class(err error) string {
+// errorClass returns the label of an error in metrics.
+func errorClass(err error) string {
 	var ahead *decide.AheadError
 	switch {
 	case errors.Is(err, store.ErrConflict):
@@ -185,8 +185,8 @@ func class(err error) string {
 		return "outcome-unknown"
 	case errors.Is(err, store.ErrUnavailable):
 		return "unavailable"
-	case errors.Is(err, ErrCut), errors.Is(err, errFell), errors.Is(err, store.ErrBehind), errors.As(err, &ahead):
-		return classCut
+	case errors.Is(err, ErrCut), errors.Is(err, errGenerationFell), errors.Is(err, store.ErrBehind), errors.As(err, &ahead):
+		return classDataLoss
 	case errors.Is(err, domaincache.ErrOutdated):
 		return classDomains
 	}

@@ -85,7 +85,7 @@ func newYard(t *testing.T, stores []store.Store, committed func(decide.Outcome),
 		r := &replica{}
 		o := options(clock.System())
 		o.Policies, o.Aging = y.policy, 100*time.Millisecond // nobody is overtaken for long
-		o.Committed = func(_ []decide.Command, out decide.Outcome) {
+		o.OnCommit = func(_ []decide.Command, out decide.Outcome) {
 			r.again.Store(len(out.Again) > 0)
 			committed(out)
 		}

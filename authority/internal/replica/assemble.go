@@ -26,10 +26,10 @@ func Assemble(cfg Config) (*engine.Engine, *coordinator.Core) {
 	c, t, keep := cfg.Core, cfg.Policies.timing, cfg.Retention
 	e := engine.New(c.Store, engine.Options{
 		Policies: cfg.Policies.Of, MaxTTL: t.MaxTTL, LockDelay: t.LockDelay, Interval: t.Interval, Aging: t.Aging, Live: t.Live(),
-		Clock: c.Clock, Sealer: c.Sealer, Incarnation: c.Incarnation, Scheduler: cfg.Scheduler, Memory: cfg.Memory,
+		Clock: c.Clock, Sealer: c.Sealer, Incarnation: c.Incarnation, Scheduler: cfg.Scheduler, DomainMarker: cfg.Memory,
 		Log: c.Log.Named("engine"), Metrics: c.Metrics,
-		Happened: func(ev decide.Events) { core.Happened(ev) },
-		Committed: func(commands []decide.Command, out decide.Outcome) {
+		OnEvents: func(ev decide.Events) { core.Happened(ev) },
+		OnCommit: func(commands []decide.Command, out decide.Outcome) {
 			if cfg.Committed != nil {
 				cfg.Committed(out)
 			}

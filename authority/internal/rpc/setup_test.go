@@ -160,9 +160,9 @@ func (b *bench) assemble() {
 	b.engine = engine.New(b.store, engine.Options{
 		Clock: b.clock, Sealer: b.sealer, MaxTTL: maxTTL, LockDelay: lockDelay, Interval: 3 * time.Second,
 		Incarnation: ulid.Make().String(), Metrics: reg, Timeout: time.Minute,
-		Policies:  func(s scope.Scope) lease.Policy { return policies.Find(s).Policy },
-		Happened:  func(ev decide.Events) { b.core.Happened(ev) },
-		Committed: func(cmds []decide.Command, out decide.Outcome) { b.core.Committed(cmds, out) },
+		Policies: func(s scope.Scope) lease.Policy { return policies.Find(s).Policy },
+		OnEvents: func(ev decide.Events) { b.core.Happened(ev) },
+		OnCommit: func(cmds []decide.Command, out decide.Outcome) { b.core.Committed(cmds, out) },
 	})
 	connected := connections.New(time.Minute, reg)
 	b.core = coordinator.New(coordinator.Config{

@@ -75,7 +75,7 @@ func (g gauges) Collect(out chan<- prometheus.Metric) {
 		out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, labels...)
 	}
 	s := g.service
-	set(g.serves, oneIf(s.replica.Engine.Renews() == nil))
+	set(g.serves, oneIf(s.replica.Engine.CheckRenewalsAllowed() == nil))
 	r := s.cache.Last()
 	if !r.State.InUse() {
 		return

@@ -49,7 +49,7 @@ func sees(p access.Person, d domain.Pattern) bool {
 // servesNot says why this replica serves no node, or nothing. The exact reason names a domain, which
 // can be that of another tenant.
 func (s *Service) servesNot(p access.Person) string {
-	err := s.replica.Engine.Renews()
+	err := s.replica.Engine.CheckRenewalsAllowed()
 	switch {
 	case err == nil:
 		return ""

@@ -35,7 +35,7 @@ func (c *Coordinator) Confirm(ctx context.Context, caller Caller, r Ref, e effec
 	if err := input.Effects([]effect.Effect{e}); err != nil {
 		return lease.Answer{}, err
 	}
-	if err := c.cfg.Engine.Renews(); err != nil {
+	if err := c.cfg.Engine.CheckRenewalsAllowed(); err != nil {
 		return lease.Answer{}, err
 	}
 	ok, err := c.cfg.Store.Confirm(ctx, store.Confirmation{Ref: r.lease(), Node: caller.Node, Effect: e})

@@ -28,7 +28,7 @@ func (c *Coordinator) FetchSet(ctx context.Context, caller Caller, session, nonc
 	if len(known) > MaxKnown {
 		return Set{}, &input.Error{Field: "known", Value: fmt.Sprint(len(known)), Problem: fmt.Sprintf("must be at most %d", MaxKnown)}
 	}
-	if err := c.cfg.Engine.Renews(); err != nil {
+	if err := c.cfg.Engine.CheckRenewalsAllowed(); err != nil {
 		return Set{}, err
 	}
 	got, err := c.cfg.Store.Set(ctx, session, known)

@@ -22,7 +22,7 @@ func (c *Coordinator) Held(ctx context.Context, caller Caller, text, id string, 
 	if access.NodeMay(caller.Node, caller.Tenants, s) != nil {
 		return lease.Lease{}, notFound
 	}
-	if err := c.cfg.Engine.Renews(); err != nil {
+	if err := c.cfg.Engine.CheckRenewalsAllowed(); err != nil {
 		return lease.Lease{}, err
 	}
 	view, err := c.cfg.Store.Scope(ctx, s)

@@ -28,7 +28,7 @@ func newCoroutines(t *testing.T) *coroutines {
 	clk := clocktest.New(time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC))
 	o := options(clk)
 	o.Scheduler = c
-	o.Committed = func(commands []decide.Command, _ decide.Outcome) { c.batches = append(c.batches, len(commands)) }
+	o.OnCommit = func(commands []decide.Command, _ decide.Outcome) { c.batches = append(c.batches, len(commands)) }
 	c.eng = start(t, memory.New(memory.Config{Now: clk.Now}).Open(memory.Options{MaxTTL: maxTTL, Hook: func(p memory.Point) error {
 		if p.Step == memory.StepCommit || p.Step == memory.StepWait {
 			c.Wait(p.Ready)

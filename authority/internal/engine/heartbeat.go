@@ -12,13 +12,13 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// beatCall is one heartbeat on its way.
+// beatCall is one pending heartbeat.
 type beatCall struct {
-	beat   lease.Beat
-	answer chan beatAnswer // of capacity 1
+	beat     lease.Beat
+	response chan beatResponse // of capacity 1
 }
 
-type beatAnswer struct {
+type beatResponse struct {
 	answer lease.Answer
 	err    error
 }
@@ -27,67 +27,67 @@ type beatAnswer struct {
 // the next heartbeat tries again. Errors: ErrOverloaded, ErrClosed, ErrCut,
 // the store's, or the caller's context error.
 func (e *Engine) Beat(ctx context.Context, b lease.Beat) (lease.Answer, error) {
-	if err := e.Renews(); err != nil {
+	if err := e.CheckRenewalsAllowed(); err != nil {
 		return lease.Answer{}, err
 	}
-	queued := &beatCall{beat: b, answer: make(chan beatAnswer, 1)}
-	if err := e.driver.beat(queued); err != nil {
+	queued := &beatCall{beat: b, response: make(chan beatResponse, 1)}
+	if err := e.driver.submitBeat(queued); err != nil {
 		return lease.Answer{}, err
 	}
 	select {
-	case a := <-queued.answer:
+	case a := <-queued.response:
 		return a.answer, a.err
 	case <-ctx.Done():
 		return lease.Answer{}, ctx.Err()
 	}
 }
 
-// renew runs one statement for the batch and answers what it could renew. With
-// wait it is one heartbeat, whose row was locked before.
-func (e *Engine) renew(batch []*beatCall, wait bool) {
+// renewSessions runs one statement for the batch and responds to the heartbeats that it could
+// renew. With wait, the batch is one heartbeat whose row was locked at the first attempt.
+func (e *Engine) renewSessions(batch []*beatCall, wait bool) {
 	beats := make([]lease.Beat, len(batch))
 	for i, c := range batch {
 		beats[i] = c.beat
 	}
-	got, err := e.heartbeat(beats, wait)
+	got, err := e.writeHeartbeats(beats, wait)
 	if err != nil {
 		e.opts.Log.Warn("heartbeats not renewed", zap.Int("count", len(batch)), zap.Error(err))
 		for _, c := range batch {
-			c.answer <- beatAnswer{err: err}
+			c.response <- beatResponse{err: err}
 		}
 		return
 	}
 	for i, c := range batch {
 		switch p := got.Pulses[i]; {
 		case p.Skipped && wait:
-			c.answer <- beatAnswer{err: fmt.Errorf("%w: session row locked", store.ErrConflict)}
+			c.response <- beatResponse{err: fmt.Errorf("%w: session row locked", store.ErrConflict)}
 		case p.Skipped:
 			e.metrics.skipped.Inc()
-			e.driver.beatLocked(c)
+			e.driver.retryContendedBeat(c)
 		default:
-			c.answer <- beatAnswer{answer: p.Answer}
+			c.response <- beatResponse{answer: p.Answer}
 		}
 	}
 }
 
-func (e *Engine) heartbeat(beats []lease.Beat, wait bool) (store.Beats, error) {
-	ctx, cancel := e.driver.timeout()
+func (e *Engine) writeHeartbeats(beats []lease.Beat, wait bool) (store.Beats, error) {
+	ctx, cancel := e.driver.txContext()
 	defer cancel()
 	asked := e.opts.Clock.Boot()
 	got, err := e.store.Heartbeat(ctx, beats, wait)
 	answered := e.opts.Clock.Boot()
 	e.metrics.heartbeat.Observe(answered.Sub(asked).Seconds())
 	if err != nil {
-		return store.Beats{}, errors.Join(err, e.recoverFrom(err))
+		return store.Beats{}, errors.Join(err, e.recoverFromError(err))
 	}
 	if len(got.Pulses) != len(beats) {
 		return store.Beats{}, fmt.Errorf("store answered %d of %d heartbeats", len(got.Pulses), len(beats))
 	}
 	reading := storeclock.Reading{Store: got.Now, Asked: asked, Answered: answered}
-	if _, err := e.observe(got.Identity, 0, reading); err != nil {
-		// An answer over another history could extend leases that this one lost.
-		return store.Beats{}, errors.Join(err, e.recoverFrom(err))
+	if _, err := e.observeStoreReading(got.Identity, 0, reading); err != nil {
+		// A response from another history of the store could extend leases that this one has lost.
+		return store.Beats{}, errors.Join(err, e.recoverFromError(err))
 	}
-	e.committed()
+	e.recordCommit()
 	return got, nil
 }

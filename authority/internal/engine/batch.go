@@ -1,10 +1,9 @@
 package engine
 
-// gather returns the next batch: one item at least, then whatever has queued
-// up, without waiting. Items whose key is in the batch already stay behind,
-// first in line for the next one. It returns nothing when the queue is closed
-// and empty.
-func gather[T any](queue <-chan T, behind []T, limit int, key func(T) string) (batch, rest []T) {
+// collectBatch returns the next batch: one item at least, then whatever has queued
+// up, without waiting. Items whose key is in the batch already are deferred to the front of the
+// next one. It returns nothing when the queue is closed and empty.
+func collectBatch[T any](queue <-chan T, deferred []T, limit int, key func(T) string) (batch, rest []T) {
 	taken := map[string]bool{}
 	put := func(item T) {
 		if k := key(item); len(batch) >= limit || (k != "" && taken[k]) {
@@ -14,7 +13,7 @@ func gather[T any](queue <-chan T, behind []T, limit int, key func(T) string) (b
 			batch = append(batch, item)
 		}
 	}
-	for _, item := range behind {
+	for _, item := range deferred {
 		put(item)
 	}
 	if len(batch) == 0 {
