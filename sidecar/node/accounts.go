@@ -7,116 +7,118 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// accounts tells the authority what leases have left behind that ended without a release. It tells
-// only what the journal provably knows, and only when nothing acts under the lease any more (I6).
+// accounts reports to the authority which effects were left by leases that ended without a release.
+// It reports only what the journal provably knows, and only when nothing acts under the lease any
+// more (I6).
 type accounts struct {
 	*Node
 	covers    map[string]Cover       // by lease: what this node may have to account for
-	owed      map[string]lease.Lease // by the last set: what the authority waits to hear about
-	uncovered int                    // of those
-	busy      map[string]bool        // a message about the lease is under way
+	owed      map[string]lease.Lease // from the last set: ended leases for which the authority expects an account
+	uncovered int                    // owed leases that the journal does not cover
+	inFlight  map[string]bool        // a message about the lease is in flight
 }
 
-// cover begins the account of a grant, before its first effect.
-func (n *accounts) cover(h *hold) Cover {
+// startCover records that this journal covers a grant. It must precede the first effect.
+func (n *accounts) startCover(h *hold) Cover {
 	c := Cover{Lease: h.lease, Scope: h.term.Scope, Epoch: h.term.Epoch, Journal: n.cfg.Journal, At: n.now.Wall}
 	n.covers[c.Lease] = c
 	return c
 }
 
-// covered reports whether the journal knows every effect of a lease.
-func (n *accounts) covered(id string) bool {
+// isCovered reports whether the journal knows every effect of a lease.
+func (n *accounts) isCovered(id string) bool {
 	c, ok := n.covers[id]
 	return ok && c.Journal == n.cfg.Journal
 }
 
-// idle reports whether nothing acts under a lease, and the authority can be asked about it.
-func (n *accounts) idle(id string) bool {
-	return n.session.id != "" && !n.busy[id] && !slices.ContainsFunc(n.holds.byLease[id], func(h *hold) bool { return !h.stage.quiet() })
+// isLeaseIdle reports whether nothing acts under a lease, and the authority can be asked about it.
+func (n *accounts) isLeaseIdle(id string) bool {
+	return n.session.id != "" && !n.inFlight[id] && !slices.ContainsFunc(n.holds.byLease[id], func(h *hold) bool { return !h.stage.isQuiescent() })
 }
 
-// listed takes the leases that a set names as owed.
-func (n *accounts) listed(owed []lease.Lease) {
+// updateOwed replaces the owed leases with those that a set lists.
+func (n *accounts) updateOwed(owed []lease.Lease) {
 	clear(n.owed)
 	n.uncovered = 0
 	for _, l := range owed {
-		if n.owed[l.ID] = l; n.covered(l.ID) {
+		if n.owed[l.ID] = l; n.isCovered(l.ID) {
 			continue
 		}
 		if n.uncovered++; !l.Accounted {
-			n.report(Report{What: NotCovered, Lease: refOfLease(&l)})
+			n.addReport(Report{What: NotCovered, Lease: leaseToRef(&l)})
 		}
 	}
-	n.reviewAll()
-	n.patrol.listed()
+	n.countAllOwedEffects()
+	n.endedLeases.onSetFetched()
 }
 
-func (n *accounts) reviewAll() {
+func (n *accounts) countAllOwedEffects() {
 	if len(n.owed) == 0 {
 		return
 	}
 	for _, id := range slices.Sorted(maps.Keys(n.owed)) {
-		n.review(id)
+		n.countOwedEffects(id)
 	}
 }
 
-// review asks the journal about an owed lease.
-func (n *accounts) review(id string) {
-	if _, owed := n.owed[id]; owed && n.covered(id) && n.idle(id) {
-		n.count(Count{Lease: id, purpose: toAccount})
+// countOwedEffects queries the journal about an owed lease, in order to account for it.
+func (n *accounts) countOwedEffects(id string) {
+	if _, owed := n.owed[id]; owed && n.isCovered(id) && n.isLeaseIdle(id) {
+		n.requestEffectCount(Count{Lease: id, purpose: toAccount})
 	}
 }
 
-// send tells the authority what is new.
-func (n *accounts) send(id string, q lease.Quiescence) {
-	if l, owed := n.owed[id]; owed && n.idle(id) && (!l.Accounted || l.Unknown != q.Unknown) {
-		n.busy[id] = true
-		n.session.command(Command{Account: &AccountCommand{LeaseRef: n.covers[id].ref(), Quiescence: q}})
+// sendAccount sends the account of a lease, unless the authority has the same count already.
+func (n *accounts) sendAccount(id string, q lease.Quiescence) {
+	if l, owed := n.owed[id]; owed && n.isLeaseIdle(id) && (!l.Accounted || l.Unknown != q.Unknown) {
+		n.inFlight[id] = true
+		n.session.sendCommand(Command{Account: &AccountCommand{LeaseRef: n.covers[id].leaseRef(), Quiescence: q}})
 	}
 }
 
-func (n *accounts) answered(r *Reply) {
+func (n *accounts) handleAccountReply(r *Reply) {
 	c := r.To.Command.Account
-	delete(n.busy, c.Lease)
+	delete(n.inFlight, c.Lease)
 	report := Report{Lease: c.LeaseRef, Count: c.Unknown, Detail: r.Answer.Detail}
 	switch {
 	case r.Err != nil:
-		report.What, report.Detail = AccountFailed, r.problem()
+		report.What, report.Detail = AccountFailed, r.errorText()
 	case r.Answer.Code == lease.Done && c.Unknown > 0:
 		report.What = AccountUnknown
 		if l, ok := n.owed[c.Lease]; ok {
 			l.Accounted, l.Unknown = true, c.Unknown
 			n.owed[c.Lease] = l
 		}
-	case done(r.Answer):
+	case isDoneOrEnded(r.Answer):
 		report.What = AccountSettled
-		n.settle(c.Lease)
-	default: // the next heartbeat brings it up again
-		report.What, report.Detail = AccountRefused, r.problem()
+		n.forgetLease(c.Lease)
+	default: // retried after the next heartbeat
+		report.What, report.Detail = AccountRefused, r.errorText()
 	}
-	n.report(report)
+	n.addReport(report)
 }
 
-// released takes what the authority made of a release. That settles no lease which had ended before.
-func (n *accounts) released(id string, a *lease.Answer) {
+// onLeaseReleased handles the response to a release. A release does not settle a lease that had
+// ended before.
+func (n *accounts) onLeaseReleased(id string, a *lease.Answer) {
 	switch _, known := n.covers[id]; {
 	case !known:
 	case a.Code == lease.Done && a.Lease != nil && !a.Lease.Unsettled:
-		n.settle(id)
+		n.forgetLease(id)
 	default:
-		n.sets.need() // it says whether an account is waited for
-		n.patrol.soon()
+		n.sets.requestFetch() // the set says whether an account is expected
+		n.endedLeases.restartPolling()
 	}
 }
 
-// settle forgets a lease of which nothing is owed any more.
-func (n *accounts) settle(id string) {
-	if _, owed := n.owed[id]; owed && !n.covered(id) {
+// forgetLease deletes the cover of a lease for which nothing is owed any more.
+func (n *accounts) forgetLease(id string) {
+	if _, owed := n.owed[id]; owed && !n.isCovered(id) {
 		n.uncovered--
 	}
 	delete(n.covers, id)
 	delete(n.owed, id)
-	n.records.write(DeleteCover(id))
+	n.records.addChanges(DeleteCover(id))
 }
 
-func (n *accounts) sessionEnded() { clear(n.busy) }
+func (n *accounts) onSessionEnded() { clear(n.inFlight) }

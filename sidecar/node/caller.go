@@ -19,15 +19,15 @@ type Request struct {
 	Holder    lease.Holder
 	Purpose   lease.Purpose // empty: lease.Work
 	Wait      time.Duration // 0: answer at once when busy
-	CommandID string        // ULID; a repeat attaches to the same hold
+	CommandID string        // ULID; a retry attaches to the same hold
 	UID       uint32        // of the caller
 	Binding   Binding
 	Parent    ownership.Key // a hold of the same operation; zero: none
-	Claims    bool          // the caller answers a grant with Claim; without that it goes back
+	Claims    bool          // the caller responds to a grant with Claim; otherwise the grant is released
 	Manner
 }
 
-// Ask is one scope of a request.
+// Ask is a scope request: one scope of a Request.
 type Ask struct {
 	Scope    scope.Scope
 	Units    int          // of a scope with a capacity; 0 is 1
@@ -36,7 +36,7 @@ type Ask struct {
 	Reservation string // that becomes the lease; empty: none
 }
 
-// Manner says how a request waits, and what it belongs to.
+// Manner holds the options of a request: how it waits, and what it belongs to.
 type Manner struct {
 	Patient   bool            // it waits for a closed scope too, until somebody opens it
 	Mode      lease.Mode      // empty: the policy's
@@ -51,7 +51,7 @@ type Manner struct {
 
 	Waited   time.Duration // since the caller first asked, if it asks again
 	Override string        // why no freeze holds for the request; empty: they do
-	Origin   lease.Origin  // for people; a repeat may have another one
+	Origin   lease.Origin  // shown to operators; a retry may have another one
 	Trace    string        // a W3C traceparent, which the node only passes on
 }
 
@@ -62,7 +62,7 @@ type Binding struct {
 	StartTime uint64        `json:"start_time,omitempty"` // of the process, in clock ticks since boot
 	Stream    bool          `json:"stream,omitempty"`
 	Detach    time.Duration `json:"detach,omitempty"`
-	// Until is when Detach is over. The node sets it, so that a restart does not prolong the hold.
+	// Until is when Detach expires. The node sets it, so that a restart does not prolong the hold.
 	Until boottime.Instant `json:"until,omitempty"`
 	Work  string           `json:"work,omitempty"` // of the caller that no proxy sees; its outcome is unknown if the caller dies
 }
@@ -75,7 +75,7 @@ type Ending struct {
 	// says NoSuccessor.
 	HandOnTo string
 	Trace    string // as in Manner; empty: that of the hold
-	// NoWait says that the caller does not wait for the authority's answer. The release may then wait
+	// NoWait says that the caller does not wait for the authority's response. The release may then wait
 	// a moment for another message, so that one transaction decides both.
 	NoWait bool
 }
@@ -96,7 +96,7 @@ type Notice struct {
 	More  []ownership.Term
 	Final bool // no further notice follows
 	Offer bool // a grant waits for the caller's Claim
-	Keeps bool // the release asks for a keep, so its caller needs the answer of the authority
+	Keeps bool // the release asks for a keep, so its caller needs the response of the authority
 	Sent  bool // nothing acts under any of the holds, and their releases are on their way
 }
 
@@ -106,8 +106,8 @@ func (n Notice) Lost() bool {
 	return lost(n.Term) || slices.ContainsFunc(n.More, lost)
 }
 
-// Given reports whether nothing of it is the caller's any more. What is reset
-// before it is released goes on without the caller.
+// Given reports whether the caller has given up or lost all of the holds. A reset hook that runs
+// before the release continues without the caller.
 func (n Notice) Given() bool {
 	given := func(t ownership.Term) bool {
 		return t.State == ownership.Lost || t.State == ownership.Unowned || t.Cleaning
@@ -126,5 +126,5 @@ func (e *CommandIDError) Error() string {
 	return "command_id " + e.CommandID + ": names another request already, for " + e.Scope + "; use a new ULID"
 }
 
-// ErrNoHold is the answer to an event whose hold does not exist, or cannot do what is asked.
+// ErrNoHold is returned for an event whose hold does not exist, or is in the wrong state for it.
 var ErrNoHold = errors.New("keeper: no such hold")

@@ -12,208 +12,208 @@ import (
 // (DESIGN 3, Session 6).
 type claims struct {
 	*Node
-	unopened group // claimed, and waiting for a confirmation
+	unopened holdSet // claimed, and waiting for a confirmation
 }
 
-// acquired takes an answer that grants a whole request.
-func (n *claims) acquired(a *lease.Answer) {
-	leases, seals := append([]lease.Lease{*a.Lease}, a.More...), append([]epoch.Receipt{a.Receipt}, a.Receipts...)
+// handleAcquired handles a response that grants a whole request.
+func (n *claims) handleAcquired(a *lease.Answer) {
+	leases, receipts := append([]lease.Lease{*a.Lease}, a.More...), append([]epoch.Receipt{a.Receipt}, a.Receipts...)
 	for i := range leases {
 		l := &leases[i]
-		if i < len(seals) {
-			n.records.putReceipt(*l, seals[i])
+		if i < len(receipts) {
+			n.records.putReceipt(*l, receipts[i])
 		}
-		if h := n.holds.at(l.ID, asked); h != nil {
-			// A set that is newer than the answer may have lacked the lease. And only a claim or a set
+		if h := n.holds.findInStage(l.ID, asked); h != nil {
+			// A set that is newer than the response may have lacked the lease. And only a claim or a set
 			// says how long a lease with a limit lasts.
 			h.live = l.State == lease.Live && n.versions.Applied.Before(a.Version) && l.MaxUntil.IsZero()
-			n.granted(h, l, a.Version, a.Detail)
+			n.recordGrant(h, l, a.Version, a.Detail)
 		}
 		l.State = lease.Granted // nothing has run under it, if it is a stray one
-		n.strays.consider(l)
+		n.strays.releaseIfStray(l)
 	}
-	n.versions.answered(a)
+	n.versions.applyResponseVersion(a)
 }
 
-// granted takes the first news of a grant, from an answer or from a set.
-func (n *claims) granted(h *hold, l *lease.Lease, v lease.SetVersion, limitedBy string) {
+// recordGrant records a grant when the node first learns of it, from a response or from a set.
+func (n *claims) recordGrant(h *hold, l *lease.Lease, v lease.SetVersion, limitedBy string) {
 	if h.stage != asked {
 		return
 	}
-	r, t := h.of, &h.term
-	h.enter(offered)
+	r, t := h.request, &h.term
+	h.setStage(offered)
 	h.version, h.since, h.limitedBy = v, l.AcquiredAt, limitedBy
 	t.Lease, t.Epoch, t.Confirm, t.Grant, t.Place, t.Successor = l.ID, l.Epoch, l.Confirm, ownership.GrantOf(*l), nil, nil
-	n.holds.show(h, ownership.Acquiring, ownership.NoReason, limitedBy)
-	n.limits.expect(h, l)
-	// Its turn came in time, so the claim may take a little longer than the wait.
-	n.timers.set(r.holds[0], giveUpRequest, max(n.timers.when(r.holds[0], giveUpRequest), n.after(answerTimeout)))
-	if !r.incomplete() {
-		n.queue.leave(r)
+	n.holds.setState(h, ownership.Acquiring, ownership.NoReason, limitedBy)
+	n.limits.markLimitPending(h, l)
+	// The grant came in time, so the claim may take a little longer than the wait.
+	n.timers.set(r.holds[0], waitTimeout, max(n.timers.dueAt(r.holds[0], waitTimeout), n.fromNow(responseTimeout)))
+	if !r.hasUngrantedHold() {
+		n.queue.markDequeued(r)
 	}
-	if !r.Claims || r.taken { // a caller that stands still gets nothing (FC-15)
-		n.store(h)
+	if !r.Claims || r.callerClaimed { // a caller that is paused gets nothing (FC-15)
+		n.storeHold(h)
 	} else if l.State == lease.Live { // the authority does not take it back
-		n.timers.set(h, giveUpOffer, n.after(max(l.ClaimBy.Sub(l.AcquiredAt), shortestPace)))
+		n.timers.set(h, offerTimeout, n.fromNow(max(l.ClaimBy.Sub(l.AcquiredAt), minRetryDelay)))
 	}
 }
 
-// notTaken gives back a live grant whose caller stands still, as if its claim had timed out.
-func (n *claims) notTaken(h *hold) {
+// onOfferTimeout releases a live grant whose caller is paused, as if its claim had timed out.
+func (n *claims) onOfferTimeout(h *hold) {
 	if h.stage == offered {
-		n.losses.unclaimed(h.of, "the grant was not claimed in time", nil)
+		n.losses.retryOrFailUnclaimed(h.request, "the grant was not claimed in time", nil)
 	}
 }
 
-// take is the caller's word that it is there to use the grant.
-func (n *claims) take(named *hold) {
-	for _, h := range named.of.sent {
+// acceptOffer handles the caller's Claim, which shows that it is running and will use the grant.
+func (n *claims) acceptOffer(named *hold) {
+	for _, h := range named.request.sent {
 		if h.stage == offered {
-			h.of.taken = true
-			n.store(h)
+			h.request.callerClaimed = true
+			n.storeHold(h)
 		}
 	}
 }
 
-func (n *claims) store(h *hold) {
-	h.enter(storing)
-	n.records.writeBefore(awaited{then: thenClaim, lease: h.lease}, h.record(), n.accounts.cover(h))
+func (n *claims) storeHold(h *hold) {
+	h.setStage(storing)
+	n.records.writeAndContinue(continuation{then: thenClaim, lease: h.lease}, h.toRecord(), n.accounts.startCover(h))
 }
 
-func (n *claims) stored(id string, err error) {
-	switch h := n.holds.at(id, storing); {
+func (n *claims) onHoldStored(id string, err error) {
+	switch h := n.holds.findInStage(id, storing); {
 	case h == nil:
 	case err != nil:
-		n.requests.refuse(h.of, ownership.Refused, n.records.problem, nil)
+		n.requests.failRequest(h.request, ownership.Refused, n.records.writeError, nil)
 	case h.live:
-		n.useLive(h)
+		n.openLiveGrant(h)
 	default:
-		h.enter(claiming)
-		n.send(h)
+		h.setStage(claiming)
+		n.sendClaim(h)
 	}
 }
 
-// useLive opens a lease that was live from its grant, on the trust that the session has. That comes
-// from before the grant, or from sets that have the lease. Whatever ends the lease later waits for
-// at least so long, or for this node's word.
-func (n *claims) useLive(h *hold) {
-	n.accepted(h)
-	if !n.trust.certain() || n.limits.unknown[h] {
-		n.heartbeat.soon()
+// openLiveGrant opens a lease that was granted live, under the current trust of the session. That
+// trust dates from before the grant, or from sets that list the lease. Whatever ends the lease
+// later waits at least that long, or for this node's confirmation.
+func (n *claims) openLiveGrant(h *hold) {
+	n.markClaimed(h)
+	if !n.trust.isCertain() || n.limits.pending[h] {
+		n.heartbeat.sendSoon()
 		return
 	}
-	h.enter(ready)
-	n.tryOpen(h)
+	h.setStage(ready)
+	n.tryOpenGates(h)
 }
 
-func (n *claims) send(h *hold) { n.session.command(Command{Claim: new(h.ref())}) }
+func (n *claims) sendClaim(h *hold) { n.session.sendCommand(Command{Claim: new(h.leaseRef())}) }
 
-func (n *claims) answered(r *Reply) {
+func (n *claims) handleClaimReply(r *Reply) {
 	a, ref := &r.Answer, *r.To.Command.Claim
 	if r.Err == nil && a.Code == lease.Claimed && a.Lease != nil {
 		n.records.putReceipt(*a.Lease, a.Receipt) // a request that has waited has none yet
 	}
-	switch h := n.holds.at(ref.Lease, claiming); {
+	switch h := n.holds.findInStage(ref.Lease, claiming); {
 	case h == nil:
 	case r.Err != nil:
-		n.report(Report{What: ClaimFailed, Lease: ref, Detail: r.Err.Error()})
-		n.sets.need()
+		n.addReport(Report{What: ClaimFailed, Lease: ref, Detail: r.Err.Error()})
+		n.sets.requestFetch()
 	case a.Code == lease.Claimed:
-		n.accepted(h)
-		n.prove(h, a, proofOf(r.To, a.Version, a.Remaining))
+		n.markClaimed(h)
+		n.applyClaimConfirmation(h, a, newConfirmation(r.To, a.Version, a.Remaining))
 	case a.Code == lease.Lost: // the set says why
-		n.sets.need()
+		n.sets.requestFetch()
 	default: // the session has to be renewed first
-		n.heartbeat.soon()
-		n.timers.set(h, claimAgain, n.after(shortestPace))
+		n.heartbeat.sendSoon()
+		n.timers.set(h, retryClaim, n.fromNow(minRetryDelay))
 	}
 }
 
-// accepted notes that the authority has the claim.
-func (n *claims) accepted(h *hold) {
-	h.enter(claimed)
-	n.timers.cancel(h, claimAgain)
+// markClaimed notes that the authority has the claim.
+func (n *claims) markClaimed(h *hold) {
+	h.setStage(claimed)
+	n.timers.cancel(h, retryClaim)
 	n.unopened[h] = true
 }
 
-// prove takes the duration in the answer to a claim. A repeated answer has none (FC-92).
-func (n *claims) prove(h *hold, a *lease.Answer, p proof) {
-	n.limits.claimed(h, a.Lease, p)
-	if !n.trust.fresh(p) {
-		n.heartbeat.soon()
+// applyClaimConfirmation applies the duration in the response to a claim. A replayed response has
+// none (FC-92).
+func (n *claims) applyClaimConfirmation(h *hold, a *lease.Answer, p confirmation) {
+	n.limits.setProvisionalLimit(h, a.Lease, p)
+	if !n.trust.isFresh(p) {
+		n.heartbeat.sendSoon()
 		return
 	}
-	h.enter(ready)
-	if !n.trust.certain() { // otherwise it adds nothing to the last heartbeat
-		n.trust.offer(p)
+	h.setStage(ready)
+	if !n.trust.isCertain() { // otherwise it adds nothing to the last heartbeat
+		n.trust.extendTrust(p)
 	}
-	n.tryOpen(h)
+	n.tryOpenGates(h)
 }
 
-// confirmed opens what has waited for a confirmation of the session.
-func (n *claims) confirmed() {
-	for _, h := range n.unopened.list() {
-		if h.stage == claimed && !n.limits.unknown[h] {
-			h.enter(ready)
+// openConfirmedHolds opens what has waited for a confirmation of the session.
+func (n *claims) openConfirmedHolds() {
+	for _, h := range n.unopened.oldestFirst() {
+		if h.stage == claimed && !n.limits.pending[h] {
+			h.setStage(ready)
 		}
-		if n.limits.reached(h) { // the authority may count longer, if its clock was set back
-			n.sets.needLater()
+		if n.limits.isReached(h) { // the authority may count longer, if its clock was set back
+			n.sets.fetchAfterHeartbeat()
 		}
-		n.tryOpen(h)
+		n.tryOpenGates(h)
 	}
 }
 
-// tryOpen opens the request of h if all of it is ready. If one gate opened before the others, the end
+// tryOpenGates opens the request of h if all of it is ready. If one gate opened before the others, the end
 // of another grant would give back a lease that is in use (I8).
-func (n *claims) tryOpen(h *hold) {
-	lacks := func(h *hold) bool { return h.stage != ready || n.limits.reached(h) }
-	if h.stage == ready && n.trust.certain() && !slices.ContainsFunc(h.of.sent, lacks) {
-		n.open(h.of)
+func (n *claims) tryOpenGates(h *hold) {
+	lacks := func(h *hold) bool { return h.stage != ready || n.limits.isReached(h) }
+	if h.stage == ready && n.trust.isCertain() && !slices.ContainsFunc(h.request.sent, lacks) {
+		n.openGates(h.request)
 	}
 }
 
-// open opens the gates of a request. If its operation has released what it was to share, all of it
-// is asked for again.
-func (n *claims) open(r *request) {
-	if slices.ContainsFunc(r.holds, func(h *hold) bool { return h.stage == asked && n.sharing.lender(h) == nil }) {
-		n.requests.again(r, 0)
+// openGates opens the gates of a request. If its operation has released a lease that it was to
+// share, the whole request is retried.
+func (n *claims) openGates(r *request) {
+	if slices.ContainsFunc(r.holds, func(h *hold) bool { return h.stage == asked && n.sharing.findShareableHold(h) == nil }) {
+		n.requests.retryAfter(r, 0)
 		return
 	}
-	n.requests.conclude(r)
+	n.requests.stopWaiting(r)
 	for _, h := range r.holds {
 		if h.stage == asked {
-			n.sharing.join(h, n.sharing.lender(h))
+			n.sharing.shareLease(h, n.sharing.findShareableHold(h))
 			continue
 		}
-		h.enter(open)
-		h.tenure = renewed
-		n.forget(h)
-		n.limits.watch(h)
-		n.holds.show(h, ownership.Owned, ownership.NoReason, h.term.Detail)
+		h.setStage(open)
+		h.reliance = renewed
+		n.stopClaiming(h)
+		n.limits.setLimitTimer(h)
+		n.holds.setState(h, ownership.Owned, ownership.NoReason, h.term.Detail)
 	}
-	n.callers.detach(r)
+	n.callers.startDetachTimer(r)
 }
 
-// giveBack releases a grant under which nothing has run.
-func (n *claims) giveBack(h *hold, why lease.EndReason) {
+// releaseUnusedGrant releases a grant under which nothing has run.
+func (n *claims) releaseUnusedGrant(h *hold, why lease.EndReason) {
 	l := lease.Lease{ID: h.term.Lease, Scope: h.term.Scope, Epoch: h.term.Epoch, State: lease.Granted, EndReason: why}
-	n.discard(h)
+	n.discardGrant(h)
 	if l.ID != "" {
-		n.strays.consider(&l)
+		n.strays.releaseIfStray(&l)
 	}
 }
 
-// discard forgets such a grant.
-func (n *claims) discard(h *hold) {
-	n.holds.unassign(h)
+// discardGrant forgets an unused grant without releasing it.
+func (n *claims) discardGrant(h *hold) {
+	n.holds.unassignLease(h)
 	if t := h.term; h.stage != asked {
-		h.enter(asked)
+		h.setStage(asked)
 		h.term = ownership.Term{Key: t.Key, Scope: t.Scope, Holder: t.Holder, UID: t.UID, Purpose: t.Purpose, Trace: t.Trace, State: t.State}
 	}
 }
 
-// forget stops claiming a hold.
-func (n *claims) forget(h *hold) {
+func (n *claims) stopClaiming(h *hold) {
 	delete(n.unopened, h)
-	n.timers.cancel(h, claimAgain, giveUpOffer)
+	n.timers.cancel(h, retryClaim, offerTimeout)
 }

@@ -35,7 +35,7 @@ type AcquireCommand struct {
 	Manner
 }
 
-// LeaseAsk is an ask with the identity that its lease is to have.
+// LeaseAsk is a scope request with the id that its lease will have.
 type LeaseAsk struct {
 	Ask
 	Lease string
@@ -57,9 +57,9 @@ type LeaseRef struct {
 // RefOf names the lease of a hold.
 func RefOf(t ownership.Term) LeaseRef { return LeaseRef{t.Scope, t.Lease, uint64(t.Epoch)} }
 
-func refOfLease(l *lease.Lease) LeaseRef { return LeaseRef{l.Scope, l.ID, uint64(l.Epoch)} }
+func leaseToRef(l *lease.Lease) LeaseRef { return LeaseRef{l.Scope, l.ID, uint64(l.Epoch)} }
 
-func (c Cover) ref() LeaseRef { return LeaseRef{c.Scope, c.Lease, uint64(c.Epoch)} }
+func (c Cover) leaseRef() LeaseRef { return LeaseRef{c.Scope, c.Lease, uint64(c.Epoch)} }
 
 // ReleaseCommand is a release with its quiescence receipt.
 type ReleaseCommand struct {

@@ -35,7 +35,7 @@ func TestTheWorkOfAnEventDoesNotGrow(t *testing.T) {
 		allocations = testing.AllocsPerRun(50, b.pair)
 		b.advance(b.cfg.Budget.Interval)
 		b.beat()
-		looked := len(slices.DeleteFunc(b.sent, func(m node.Message) bool { return !looks(m) }))
+		looked := len(slices.DeleteFunc(b.sent, func(m node.Message) bool { return !queuePolls(m) }))
 		return b.pieces - before - looked, allocations
 	}
 	pieces, allocations := cost(10)
@@ -84,7 +84,7 @@ func TestAnswersInAnyOrderNeedNoSet(t *testing.T) {
 	b.step(first)
 	require.Equal(t, before.Add(b.cfg.Budget.Interval), b.term(key).Deadline)
 	b.advance(time.Second)
-	require.False(t, b.asked(fetches))
+	require.False(t, b.pendingMessages(fetches))
 }
 
 func TestFC90_AGrantExplainsOneVersionForEachOfItsLeases(t *testing.T) {
@@ -96,7 +96,7 @@ func TestFC90_AGrantExplainsOneVersionForEachOfItsLeases(t *testing.T) {
 		granted := b.grant()
 		granted.Answer.More = []lease.Lease{{ID: "second"}, {ID: "third"}}
 		b.step(granted)
-		require.Equal(t, others > 0, b.asked(fetches))
+		require.Equal(t, others > 0, b.pendingMessages(fetches))
 	}
 }
 
@@ -107,6 +107,6 @@ func TestFC90_AChangeThatNoAnswerExplainsIsFetched(t *testing.T) {
 	b.version.Version++
 	b.own()
 	b.advance(10 * time.Millisecond)
-	require.True(t, b.asked(fetches))
+	require.True(t, b.pendingMessages(fetches))
 	require.Equal(t, applied, b.node.Status().Version)
 }

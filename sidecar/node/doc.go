@@ -3,7 +3,7 @@
 // [Config] and events give the same work. Package keeper runs it in a sidecar, and the simulator and
 // the exhaustive search run it in virtual time.
 //
-// This package may change until its first release.
+// This package is released and stays compatible.
 //
 // # Where things are
 //
@@ -15,7 +15,7 @@
 //	sets.go, versions.go     the holds follow the authority's set
 //	losses.go                a lease counts as lost
 //	sites.go                 what callers are told of other sites, and of a site that waits
-//	releases.go, silence.go  a lease goes back when nothing acts under it
+//	releases.go, quiescence.go  a lease goes back when nothing acts under it
 //	records.go, restart.go   what is on disk before what is sent, and what the next process makes of it
 //
 // The requests of a job to providers do not pass through the node. Package sidecar/internal/egress
@@ -72,7 +72,7 @@
 //     TestFC26_UncertainKillsNothingAndRecovers).
 //   - After a restart, holds are uncertain until the authority confirms them
 //     (TestARestartIsUncertainUntilTheSetConfirms).
-//   - A restart does not give away the scope of a run that stands still, while processes that it
+//   - A restart does not give away the scope of a run that is paused, while processes that it
 //     has started still work
 //     (TestFC104_NothingIsGivenAwayBeforeTheSupervisorsOfAKilledRunHaveEnded).
 //   - A sidecar that stops without holds closes its session. With holds, it leaves the
@@ -95,11 +95,11 @@
 //   - A grant that ends before the node has heard of it ends the request, or the node repeats the
 //     request. That holds for each part of it (the stories "*-unheard" of e2e/sim).
 //   - No lease is left behind when a caller gives up, or its time runs out, at the moment of
-//     the grant (FC-36, TestTheCallersPatienceEndsTheWait). Requests of a former process are
+//     the grant (FC-36, TestTheCallersPatienceEndsTheWait). Requests of a previous process are
 //     cancelled (TestWhatAFormerProcessWaitedForIsTakenBack).
 //   - The node repeats a request that the authority has ended or forgotten: a grant that
 //     was not claimed in time (FC-15), a wait under an expired session (FC-01), a request from
-//     before a cut of history (TestARequestThatTheAuthorityForgotIsMadeAgain). It does not
+//     before data loss (TestARequestThatTheAuthorityForgotIsMadeAgain). It does not
 //     repeat a superseded request, which would replace the newer one
 //     (TestFC37_WhoWasSupersededBeforeHisClaimDoesNotAskAgain).
 //   - Holds of one operation on this node share a lease, which ends with the last of them

@@ -17,7 +17,7 @@ type Trust struct {
 	Detail      string           // of the doubt
 }
 
-// Entry is a hold as the gate has it.
+// Entry is a hold as the gate stores it.
 type Entry struct {
 	Term    ownership.Term
 	Renewed bool             // its instants are those of the Trust, not those of Term

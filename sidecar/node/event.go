@@ -38,13 +38,13 @@ type (
 	}
 	// Abandon ends a hold whose caller is gone.
 	Abandon struct{ Hold ownership.Key }
-	// Silent says that nothing is left of a caller's work (Binding.Work).
+	// Silent says that the caller's work (Binding.Work) has stopped completely.
 	Silent struct{ Hold ownership.Key }
 )
 
-// What the authority says, and what happens to the connection.
+// Events from the authority and from the connection.
 type (
-	// Registered is the answer to a Registration. Work.Joined follows.
+	// Registered is the response to a Registration. Work.Joined follows.
 	Registered struct {
 		Session     string
 		Resumed     bool
@@ -52,7 +52,7 @@ type (
 		LockDelay   time.Duration
 		SentAt      boottime.Instant
 	}
-	// NotRegistered is any other answer to it.
+	// NotRegistered is any other response to a Registration.
 	NotRegistered struct{ Answer lease.Answer }
 	// ConnectFailed says why there is no connection.
 	ConnectFailed struct{ Why string }
@@ -60,7 +60,7 @@ type (
 	Disconnected struct{}
 	// Nudged is a hint that the set of the session has reached a version.
 	Nudged struct{ Version lease.SetVersion }
-	// News is such a hint with the grants that have led to it.
+	// News is a push notification: such a hint, with the grants that have led to the version.
 	News struct {
 		Session string
 		Version lease.SetVersion
@@ -79,7 +79,7 @@ type (
 	}
 )
 
-// What has become of Work, and of the process.
+// Results of Work, and events of the process.
 type (
 	// Written is the result of all writes up to Number that had none yet.
 	Written struct {
@@ -105,17 +105,17 @@ type (
 	Tick struct{}
 	// Close ends the session if nothing is held under it. Work.Closed follows.
 	Close struct{}
-	// Stop is the last event of a process that ends in order. Only its Write has to be done.
+	// Stop is the last event of a process that shuts down cleanly. Only its Write has to be done.
 	Stop struct{}
 )
 
-// Reset is what became of a reset hook.
+// Reset is the outcome of a reset hook.
 type Reset struct {
 	Result ResetResult
-	Note   string // for people, unless it is ResetDone
+	Note   string // for users, unless it is ResetDone
 }
 
-// ResetResult is that in one word.
+// ResetResult is the kind of that outcome.
 type ResetResult string
 
 // The results.
@@ -126,28 +126,32 @@ const (
 	ResetInterrupted ResetResult = "interrupted" // the lease ended first: it says nothing of the scope
 )
 
-func (e Start) apply(n *Node)   { n.requests.start(e) }
-func (e Claim) apply(n *Node)   { n.with(e.Hold, n.claims.take) }
-func (e Attach) apply(n *Node)  { n.with(e.Hold, func(h *hold) { n.callers.attach(h, e) }) }
-func (e Settle) apply(n *Node)  { n.with(e.Hold, n.callers.settle) }
-func (e Release) apply(n *Node) { n.with(e.Hold, func(h *hold) { n.callers.release(h, e.Ending) }) }
-func (e Abandon) apply(n *Node) { n.with(e.Hold, n.callers.abandon) }
-func (e Silent) apply(n *Node)  { n.with(e.Hold, n.silence.confirm) }
+func (e Start) apply(n *Node)  { n.requests.handleStart(e) }
+func (e Claim) apply(n *Node)  { n.withHold(e.Hold, n.claims.acceptOffer) }
+func (e Attach) apply(n *Node) { n.withHold(e.Hold, func(h *hold) { n.callers.attachCaller(h, e) }) }
+func (e Settle) apply(n *Node) { n.withHold(e.Hold, n.callers.startSettling) }
+func (e Release) apply(n *Node) {
+	n.withHold(e.Hold, func(h *hold) { n.callers.handleRelease(h, e.Ending) })
+}
+func (e Abandon) apply(n *Node) { n.withHold(e.Hold, n.callers.handleAbandon) }
+func (e Silent) apply(n *Node)  { n.withHold(e.Hold, n.quiescence.onCallerConfirmedStop) }
 
-func (e Registered) apply(n *Node)    { n.session.registered(e) }
-func (e NotRegistered) apply(n *Node) { n.session.notRegistered(e.Answer) }
-func (e ConnectFailed) apply(n *Node) { n.session.notConnected(e.Why) }
+func (e Registered) apply(n *Node)    { n.session.handleRegistered(e) }
+func (e NotRegistered) apply(n *Node) { n.session.handleNotRegistered(e.Answer) }
+func (e ConnectFailed) apply(n *Node) { n.session.handleConnectFailed(e.Why) }
 func (Disconnected) apply(n *Node)    { n.session.connected = false }
-func (e Nudged) apply(n *Node)        { n.versions.hear(e.Version) }
-func (e News) apply(n *Node)          { n.versions.pushed(e) }
-func (Denied) apply(n *Node)          { n.sets.need() }
-func (e Reply) apply(n *Node)         { n.replied(&e) }
+func (e Nudged) apply(n *Node)        { n.versions.noteVersionHint(e.Version) }
+func (e News) apply(n *Node)          { n.versions.handlePushedGrants(e) }
+func (Denied) apply(n *Node)          { n.sets.requestFetch() }
+func (e Reply) apply(n *Node)         { n.dispatchReply(&e) }
 
-func (e Written) apply(n *Node)    { n.records.written(e) }
-func (e Drained) apply(n *Node)    { n.with(e.Hold, n.releases.drained) }
-func (e Counted) apply(n *Node)    { n.counted(e) }
-func (e ResetEnded) apply(n *Node) { n.with(e.Hold, func(h *hold) { n.resets.ended(h, e.Reset) }) }
-func (e Exited) apply(n *Node)     { n.callers.exited(e.Hold) }
-func (Tick) apply(*Node)           {}
-func (Close) apply(n *Node)        { n.session.close() }
-func (Stop) apply(n *Node)         { n.session.stop() }
+func (e Written) apply(n *Node) { n.records.handleWritten(e) }
+func (e Drained) apply(n *Node) { n.withHold(e.Hold, n.releases.onDrained) }
+func (e Counted) apply(n *Node) { n.dispatchEffectCount(e) }
+func (e ResetEnded) apply(n *Node) {
+	n.withHold(e.Hold, func(h *hold) { n.resetHooks.onHookEnded(h, e.Reset) })
+}
+func (e Exited) apply(n *Node) { n.callers.onWorkersExited(e.Hold) }
+func (Tick) apply(*Node)       {}
+func (Close) apply(n *Node)    { n.session.closeIfIdle() }
+func (Stop) apply(n *Node)     { n.session.storeLastConfirmation() }

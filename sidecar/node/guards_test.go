@@ -40,9 +40,9 @@ func TestFC103_AReleaseWaitsUntilTheGateHasDrained(t *testing.T) {
 	require.Equal(t, []ownership.Key{key}, w.Drain)
 	w.Drain = nil // a call is in flight
 	b.perform(&w)
-	require.False(t, b.asked(releases))
+	require.False(t, b.pendingMessages(releases))
 	b.step(node.Drained{Hold: key})
-	require.True(t, b.asked(releases))
+	require.True(t, b.pendingMessages(releases))
 }
 
 func TestFC90_AReleaseThatChangedNothingExplainsNoVersion(t *testing.T) {
@@ -64,7 +64,7 @@ func TestFC92_AnOvertakenSetReleasesNothingAgain(t *testing.T) {
 	b.release(key)
 	b.version.Version--
 	b.set(l)
-	require.False(t, b.asked(releases))
+	require.False(t, b.pendingMessages(releases))
 }
 
 func TestFC92_ARepeatedAnswerToAClaimOpensNothing(t *testing.T) {
@@ -86,7 +86,7 @@ func TestAGrantWaitsForACertainSession(t *testing.T) {
 	b.advance(b.cfg.Budget.UncertainAfter)
 	key := b.start()
 	b.step(b.grant())
-	b.version.Version++ // so the answer to the claim extends nothing
+	b.version.Version++ // so the response to the claim extends nothing
 	b.step(b.reply(b.next(claims), lease.Claimed, nil))
 	require.Equal(t, ownership.Acquiring, b.term(key).State)
 }
@@ -127,6 +127,6 @@ func TestARequestOutlivesEveryRefusalOfItsSession(t *testing.T) {
 		b.step(node.Reply{To: b.next(acquires), Answer: lease.Answer{Code: lease.Rejected, Reason: why}})
 		require.Equal(t, ownership.Waiting, b.term(key).State, why)
 		b.advance(time.Second)
-		require.True(t, b.asked(acquires), why)
+		require.True(t, b.pendingMessages(acquires), why)
 	}
 }

@@ -7,88 +7,88 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// errSlow ends an attempt that got no answer in time, from the disk or from the authority.
-var errSlow = errors.New("no answer in time")
+// errTimeout ends an attempt that got no response in time, from the disk or from the authority.
+var errTimeout = errors.New("no answer in time")
 
 // heartbeat renews the session. Each one waits for a write, so a node with a stalled disk loses its
 // leases by itself.
 type heartbeat struct {
 	*Node
 	attempt uint64
-	message uint64 // of the attempt under way. The answer to any other comes too late (FC-57)
+	message uint64 // of the attempt in flight. The answer to any other comes too late (FC-57)
 }
 
-// attemptEnd is when a heartbeat or a fetch that begins now is given up. The holds then become
+// attemptDeadline is when a heartbeat or a fetch that begins now times out. The holds then become
 // uncertain, and the next attempt has the time up to the hard deadline.
-func (n *Node) attemptEnd() boottime.Instant {
-	return n.after(max(n.cfg.Budget.UncertainAfter-n.cfg.Budget.Interval, n.cfg.Budget.Interval))
+func (n *Node) attemptDeadline() boottime.Instant {
+	return n.fromNow(max(n.cfg.Budget.UncertainAfter-n.cfg.Budget.Interval, n.cfg.Budget.Interval))
 }
 
-func (n *heartbeat) underWay() bool { return n.timers.when(nil, giveUpBeat) != 0 }
+func (n *heartbeat) isInFlight() bool { return n.timers.dueAt(nil, beatTimeout) != 0 }
 
-// soon sends a heartbeat at once, unless one is under way.
-func (n *heartbeat) soon() {
-	if !n.underWay() {
-		n.nextAt(n.now.Boot)
+// sendSoon sends a heartbeat at once, unless one is in flight.
+func (n *heartbeat) sendSoon() {
+	if !n.isInFlight() {
+		n.scheduleNext(n.now.Boot)
 	}
 }
 
-// nextAt ends the attempt under way, and sets the time of the next one.
-func (n *heartbeat) nextAt(at boottime.Instant) {
+// scheduleNext ends the attempt in flight, and sets the time of the next one.
+func (n *heartbeat) scheduleNext(at boottime.Instant) {
 	n.message = 0
-	n.timers.cancel(nil, giveUpBeat, sendBeat)
-	if n.session.active() {
+	n.timers.cancel(nil, beatTimeout, sendBeat)
+	if n.session.isActive() {
 		n.timers.set(nil, sendBeat, at)
 	}
 }
 
-func (n *heartbeat) sessionEnded() { n.nextAt(0) }
+func (n *heartbeat) onSessionEnded() { n.scheduleNext(0) }
 
-func (n *heartbeat) begin() {
+func (n *heartbeat) startAttempt() {
 	n.attempt++
-	n.timers.set(nil, giveUpBeat, n.attemptEnd())
-	n.records.writeBefore(awaited{then: thenBeat, attempt: n.attempt}, n.session.latest())
+	n.timers.set(nil, beatTimeout, n.attemptDeadline())
+	n.records.writeAndContinue(continuation{then: thenBeat, attempt: n.attempt}, n.session.latestRecord())
 }
 
-func (n *heartbeat) stored(attempt uint64, err error) {
+func (n *heartbeat) onSessionStored(attempt uint64, err error) {
 	switch {
-	case attempt != n.attempt || !n.underWay():
+	case attempt != n.attempt || !n.isInFlight():
 	case err != nil:
-		n.failed(err)
+		n.onHeartbeatFailed(err)
 	default:
-		beat := &lease.Beat{Session: n.session.id, Nonce: n.session.nonce, Applied: n.silence.applied()}
-		n.message = n.session.ask(Message{Beat: beat, Until: n.timers.when(nil, giveUpBeat)})
+		beat := &lease.Beat{Session: n.session.id, Nonce: n.session.nonce, Applied: n.quiescence.reportableVersion()}
+		n.message = n.session.sendMessage(Message{Beat: beat, Until: n.timers.dueAt(nil, beatTimeout)})
 	}
 }
 
-func (n *heartbeat) failed(err error) {
+func (n *heartbeat) onHeartbeatFailed(err error) {
 	quarter := n.cfg.Budget.Interval / 4
-	why := siteWaits(err)
-	if why != "" && !n.passed(n.trust.Deadline) { // that usually passes in time to keep the leases
+	why := siteWaitReason(err)
+	if why != "" && !n.hasPassed(n.trust.Deadline) { // that usually passes in time to keep the leases
 		quarter /= 3
 	}
 	if n.session.connected { // else the last registration says more
-		n.session.heardOfSite(why)
+		n.session.setSiteWaitReason(why)
 	}
-	n.nextAt(n.after(quarter + n.jitter(quarter)))
-	n.queue.unheard()
-	n.report(Report{What: HeartbeatFailed, Count: int(n.attempt), Detail: err.Error()})
+	n.scheduleNext(n.fromNow(quarter + n.jitter(quarter)))
+	n.queue.notifyAuthorityDown()
+	n.addReport(Report{What: HeartbeatFailed, Count: int(n.attempt), Detail: err.Error()})
 }
 
-func (n *heartbeat) answered(r *Reply) {
+func (n *heartbeat) handleHeartbeatReply(r *Reply) {
 	switch a := &r.Answer; {
 	case r.To.Number != n.message:
 	case r.Err != nil:
-		n.failed(r.Err)
+		n.onHeartbeatFailed(r.Err)
 	case a.Code != lease.Renewed:
-		n.report(Report{What: HeartbeatRefused})
-		n.session.refused(a.Reason, a.Detail)
+		n.addReport(Report{What: HeartbeatRefused})
+		n.session.onSessionRejected(a.Reason, a.Detail)
 	default:
-		n.report(Report{What: HeartbeatRenewed})
-		n.session.heardOfSite("")
-		n.nextAt(r.To.SentAt.Add(n.cfg.Budget.Interval))
-		n.accounts.reviewAll()
-		n.sets.retry()
-		n.trust.offer(proofOf(r.To, a.Version, a.Remaining))
+		n.addReport(Report{What: HeartbeatRenewed})
+		n.session.setSiteWaitReason("")
+		n.scheduleNext(r.To.SentAt.Add(n.cfg.Budget.Interval))
+		n.accounts.countAllOwedEffects()
+		n.sets.fetchIfPending()
+		n.trust.extendTrust(newConfirmation(r.To, a.Version, a.Remaining))
 	}
 }

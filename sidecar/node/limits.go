@@ -9,64 +9,64 @@ import (
 // because a newer request supersedes it.
 type limits struct {
 	*Node
-	unknown group // have a limit that no set has named yet. Only a set has it as a duration
+	pending holdSet // have a limit that no set has named yet. Only a set has it as a duration
 }
 
-// expect notes that a lease has a limit.
-func (n *limits) expect(h *hold, l *lease.Lease) {
+// markLimitPending notes that a lease has a limit whose duration is not known yet.
+func (n *limits) markLimitPending(h *hold, l *lease.Lease) {
 	if l != nil && !l.MaxUntil.IsZero() && h.limit == 0 {
-		n.unknown[h] = true
+		n.pending[h] = true
 	}
 }
 
-func (n *limits) awaited() bool { return len(n.unknown) > 0 }
+func (n *limits) hasPending() bool { return len(n.pending) > 0 }
 
-// claimed bounds a lease by the answer to its claim, until a set names its limit.
-func (n *limits) claimed(h *hold, l *lease.Lease, p proof) {
-	if n.expect(h, l); n.unknown[h] {
-		h.limit = n.deadline(p.sentAt.Add(p.remaining))
-		n.sets.need()
+// setProvisionalLimit bounds a lease by the response to its claim, until a set names its limit.
+func (n *limits) setProvisionalLimit(h *hold, l *lease.Lease, p confirmation) {
+	if n.markLimitPending(h, l); n.pending[h] {
+		h.limit = n.hardDeadline(p.sentAt.Add(p.remaining))
+		n.sets.requestFetch()
 	}
 }
 
-// listed takes the limits that a set names. A superseded holder starts nothing any more, settles and
+// updateFromSet applies the limits that a set names. A superseded holder starts nothing any more, settles and
 // releases (FC-37).
-func (n *limits) listed(h *hold, sentAt boottime.Instant, l *SetLease) {
-	before, t := h.entry(), &h.term
-	delete(n.unknown, h)
+func (n *limits) updateFromSet(h *hold, sentAt boottime.Instant, l *SetLease) {
+	before, t := h.gateEntry(), &h.term
+	delete(n.pending, h)
 	h.limit, t.EndsAt, t.EndsWhy = 0, 0, h.limitedBy
 	if l.OwnRemaining >= 0 {
 		t.EndsAt = sentAt.Add(l.OwnRemaining)
-		h.limit = n.deadline(t.EndsAt)
+		h.limit = n.hardDeadline(t.EndsAt)
 	}
-	if l.SupersededBy != "" && !h.stage.closed() {
+	if l.SupersededBy != "" && !h.stage.isClosed() {
 		t.SupersededBy, t.Settling = l.SupersededBy, true
 		if until := sentAt.Add(l.SupersededFor); t.EndsAt == 0 || until.Before(t.EndsAt) {
 			t.EndsAt, t.EndsWhy = until, "superseded by "+lease.HolderOf(l.SupersededBy).String()
 		}
 	}
-	if h.entry() != before {
-		n.holds.touch(h)
-		n.watch(h)
+	if h.gateEntry() != before {
+		n.holds.markChanged(h)
+		n.setLimitTimer(h)
 	}
 }
 
-// deadline returns the hard deadline of a lease that ends at an instant.
-func (n *limits) deadline(ends boottime.Instant) boottime.Instant {
+// hardDeadline returns the hard deadline of a lease that ends at an instant.
+func (n *limits) hardDeadline(ends boottime.Instant) boottime.Instant {
 	return max(ends.Add(-n.cfg.Budget.Margin), 1)
 }
 
-func (n *limits) reached(h *hold) bool { return h.limit != 0 && n.passed(h.limit) }
+func (n *limits) isReached(h *hold) bool { return h.limit != 0 && n.hasPassed(h.limit) }
 
-// watch wakes the node at the limit of a lease that is in use.
-func (n *limits) watch(h *hold) {
+// setLimitTimer wakes the node at the limit of a lease that is in use.
+func (n *limits) setLimitTimer(h *hold) {
 	n.timers.cancel(h, reachLimit)
-	if h.renewed() && h.limit != 0 {
+	if h.isRenewed() && h.limit != 0 {
 		n.timers.set(h, reachLimit, h.limit)
 	}
 }
 
-func (n *limits) forget(h *hold) {
-	delete(n.unknown, h)
+func (n *limits) untrackHold(h *hold) {
+	delete(n.pending, h)
 	n.timers.cancel(h, reachLimit)
 }

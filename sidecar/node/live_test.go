@@ -22,9 +22,9 @@ func (b *bench) grantLive() node.Reply {
 func (b *bench) queueAndPush(changesBetween uint64) node.News {
 	m := b.next(acquires)
 	b.step(b.reply(m, lease.Queued, nil))
-	ask, at := m.Command.Acquire.Asks[0], time.Unix(1000, 0)
+	scopeRequest, at := m.Command.Acquire.Asks[0], time.Unix(1000, 0)
 	b.version.Version += changesBetween + 1
-	l := &lease.Lease{ID: ask.Lease, Scope: ask.Scope, Exclusive: true, Epoch: 7, State: lease.Live, AcquiredAt: at, ClaimBy: at.Add(time.Second)}
+	l := &lease.Lease{ID: scopeRequest.Lease, Scope: scopeRequest.Scope, Exclusive: true, Epoch: 7, State: lease.Live, AcquiredAt: at, ClaimBy: at.Add(time.Second)}
 	return node.News{Session: m.Session, Version: b.version, Grants: []lease.Answer{b.reply(m, lease.Acquired, l).Answer}}
 }
 
@@ -34,7 +34,7 @@ func TestALiveGrantNeedsNoClaim(t *testing.T) {
 	key := b.start()
 	b.step(b.grantLive())
 	require.Equal(t, ownership.Owned, b.term(key).State)
-	require.False(t, b.asked(claims) || b.asked(fetches))
+	require.False(t, b.pendingMessages(claims) || b.pendingMessages(fetches))
 }
 
 func TestFC92_ALiveGrantThatASetHasOvertakenIsClaimed(t *testing.T) {
@@ -46,7 +46,7 @@ func TestFC92_ALiveGrantThatASetHasOvertakenIsClaimed(t *testing.T) {
 	b.set()
 	b.step(late)
 	require.Equal(t, ownership.Acquiring, b.term(key).State)
-	require.True(t, b.asked(claims))
+	require.True(t, b.pendingMessages(claims))
 }
 
 func TestALiveGrantWithALimitIsClaimed(t *testing.T) {
@@ -56,7 +56,7 @@ func TestALiveGrantWithALimitIsClaimed(t *testing.T) {
 	limited.Answer.Lease.MaxUntil = time.Unix(1000, 0)
 	b.step(limited)
 	require.Equal(t, ownership.Acquiring, b.term(key).State)
-	require.True(t, b.asked(claims))
+	require.True(t, b.pendingMessages(claims))
 }
 
 func TestAPushedGrantIsAppliedOnlyIfItIsNext(t *testing.T) {
@@ -75,7 +75,7 @@ func TestAPushedGrantIsAppliedOnlyIfItIsNext(t *testing.T) {
 		news.Session += c.session
 		b.step(news)
 		require.Equal(t, c.want, b.term(key).State, name)
-		require.Equal(t, c.between > 0, b.asked(fetches), name)
+		require.Equal(t, c.between > 0, b.pendingMessages(fetches), name)
 	}
 }
 
@@ -87,7 +87,7 @@ func TestFC15_ALiveGrantThatItsCallerDoesNotTakeGoesBack(t *testing.T) {
 	b.step(node.Start{Keys: []ownership.Key{key}, Request: node.Request{Ask: node.Ask{Scope: s}, Wait: time.Hour, Claims: true}})
 	b.step(b.queueAndPush(0))
 	require.Equal(t, ownership.Acquiring, b.term(key).State)
-	require.False(t, b.asked(releases))
+	require.False(t, b.pendingMessages(releases))
 	b.advance(time.Second)
 	require.Equal(t, ownership.Waiting, b.term(key).State)
 	require.False(t, b.next(releases).Command.Release.Partial, "nothing has run")
@@ -99,11 +99,11 @@ func TestAReleaseThatNobodyWaitsForGoesWithTheNextMessage(t *testing.T) {
 	first, _ := b.own()
 	second, _ := b.own()
 	b.step(node.Release{Hold: first, Ending: node.Ending{NoWait: true}})
-	require.False(t, b.asked(releases))
+	require.False(t, b.pendingMessages(releases))
 	b.start()
 	require.Less(t, b.next(releases).Number, b.next(acquires).Number)
 
 	b.step(node.Release{Hold: second, Ending: node.Ending{NoWait: true}})
 	b.advance(time.Millisecond)
-	require.True(t, b.asked(releases), "or after a moment")
+	require.True(t, b.pendingMessages(releases), "or after a moment")
 }

@@ -10,124 +10,127 @@ import (
 // losses decides that a lease is lost: by time, by a set, or with its session.
 type losses struct{ *Node }
 
-// forgotten says why the authority can lack a lease or a session that is still valid here.
-const forgotten = "its database may have failed over or been restored"
+// dataLossHint says why the authority can lack a lease or a session that is still valid here.
+const dataLossHint = "its database may have failed over or been restored"
 
-// lose stops relying on a lease, closes its gate and cuts what is in flight. That is final. A hold
+// markLost stops relying on a lease, closes its gate and cuts what is in flight. That is final. A hold
 // that is being released keeps that state.
-func (n *losses) lose(h *hold, t tenure, why ownership.Reason, detail string) {
-	n.holds.freeze(h)
-	h.tenure = t
-	n.limits.forget(h)
-	n.holds.cut(h)
-	n.resets.interrupt(h)
-	if h.stage.held() {
-		n.patrol.soon()
-		n.releases.begin(h, ownership.Lost, why, detail)
+func (n *losses) markLost(h *hold, t reliance, why ownership.Reason, detail string) {
+	n.holds.freezeDeadlines(h)
+	h.reliance = t
+	n.limits.untrackHold(h)
+	n.holds.cutInFlight(h)
+	n.resetHooks.interruptHook(h)
+	if h.stage.isHeld() {
+		n.endedLeases.restartPolling()
+		n.releases.startRelease(h, ownership.Lost, why, detail)
 	}
 }
 
-// expireAll loses every lease at the hard deadline of the session.
-func (n *losses) expireAll() {
-	for _, h := range n.holds.all() {
-		if h.renewed() {
-			n.expire(h)
+// expireAllHolds loses every lease at the hard deadline of the session.
+func (n *losses) expireAllHolds() {
+	for _, h := range n.holds.oldestFirst() {
+		if h.isRenewed() {
+			n.expireHold(h)
 		}
 	}
 }
 
-// expire loses a lease at its hard deadline.
-func (n *losses) expire(h *hold) {
-	detail, problem := "not confirmed by the authority before the hard deadline", n.records.problem
-	switch t := n.holds.term(h); {
-	case t.EndsAt != 0 && n.passed(n.limits.deadline(t.EndsAt)):
-		detail = "its time is over" + because(t.EndsWhy)
+// expireHold loses a lease at its hard deadline.
+func (n *losses) expireHold(h *hold) {
+	detail, problem := "not confirmed by the authority before the hard deadline", n.records.writeError
+	switch t := n.holds.currentTerm(h); {
+	case t.EndsAt != 0 && n.hasPassed(n.limits.hardDeadline(t.EndsAt)):
+		detail = "its time is over" + reasonSuffix(t.EndsWhy)
 	case t.Reason == ownership.ClockEvent || t.Reason == ownership.Restarted:
 		detail = t.Detail
 	case problem == "":
-		problem = cmp.Or(n.session.waits, n.now.delay())
+		problem = cmp.Or(n.session.siteWaitReason, n.now.describeDelay())
 	}
-	n.lose(h, lapsed, ownership.Expired, detail+because(problem))
+	n.markLost(h, lapsed, ownership.Expired, detail+reasonSuffix(problem))
 }
 
-// orphanAll loses every lease of a session that has ended.
-func (n *losses) orphanAll(why ownership.Reason, detail string) {
-	for _, h := range n.holds.all() {
-		if !h.stage.unopened() && h.stage < remembered {
-			n.lose(h, orphaned, why, detail)
-			n.releases.orphan(h)
+// orphanAllHolds loses every lease of a session that has ended.
+func (n *losses) orphanAllHolds(why ownership.Reason, detail string) {
+	for _, h := range n.holds.oldestFirst() {
+		if !h.stage.isUnopened() && h.stage < remembered {
+			n.markLost(h, orphaned, why, detail)
+			n.releases.handleOrphaned(h)
 		}
 	}
 }
 
-// missing loses a lease that a set lacks without saying why.
-func (n *losses) missing(h *hold) {
-	if h.stage.unopened() && h.stage != vanished { // the set was not asked about it; the next one is
-		h.enter(vanished)
-		n.claims.forget(h)
-		n.sets.need()
+// onLeaseMissing handles a lease that a set lacks without a reason.
+func (n *losses) onLeaseMissing(h *hold) {
+	if h.stage.isUnopened() && h.stage != vanished { // the set was not asked about it; the next one is
+		h.setStage(vanished)
+		n.claims.stopClaiming(h)
+		n.sets.requestFetch()
 		return
 	}
-	n.ended(h, &Ended{})
+	n.onLeaseEnded(h, &Ended{})
 }
 
-// ended loses a lease that the authority has ended. It waits to hear that this was applied, so a
-// heartbeat leaves at once (DESIGN 3, Session 7).
-func (n *losses) ended(h *hold, e *Ended) {
-	if h.stage.unopened() {
-		n.unused(h, e)
+// onLeaseEnded marks a lease as lost that the authority has ended. The authority waits for the node
+// to apply that, so a heartbeat is sent at once (DESIGN 3, Session 7).
+func (n *losses) onLeaseEnded(h *hold, e *Ended) {
+	if h.stage.isUnopened() {
+		n.onUnusedGrantEnded(h, e)
 		return
 	}
-	why, detail := whyEnded(&e.Lease)
+	why, detail := describeLeaseEnd(&e.Lease)
 	switch {
 	case e.Successor != nil && why == ownership.Expired:
 		why = ownership.Superseded
 	case e.Lease.EndReason == "": // it had not expired, or the node would have lost it before
-		why, detail = ownership.Revoked, detail+because(forgotten)
+		why, detail = ownership.Revoked, detail+reasonSuffix(dataLossHint)
 	}
-	if !h.stage.quiet() {
-		n.heartbeat.soon()
+	if !h.stage.isQuiescent() {
+		n.heartbeat.sendSoon()
 	}
 	h.term.Successor = e.Successor
-	n.lose(h, lapsed, why, detail)
+	n.markLost(h, lapsed, why, detail)
 }
 
-// unused takes the end of a grant under which nothing has run. A caller that waits asks again
-// (FC-15), unless it was superseded or a person sent it away: it would take the place of newer requests.
-func (n *losses) unused(h *hold, e *Ended) {
-	n.claims.discard(h)
-	n.queue.leave(h.of)
-	if end := e.Lease.EndReason; end == lease.Moved || end == lease.Unconfirmed { // the answer names the site, or why to wait
-		n.requests.again(h.of, shortestPace)
+// onUnusedGrantEnded handles the end of a grant under which nothing has run. A waiting request is
+// retried (FC-15), unless it was superseded or an operator revoked it: it would displace newer
+// requests.
+func (n *losses) onUnusedGrantEnded(h *hold, e *Ended) {
+	n.claims.discardGrant(h)
+	n.queue.markDequeued(h.request)
+	if end := e.Lease.EndReason; end == lease.Moved || end == lease.Unconfirmed { // the response names the site, or why to wait
+		n.requests.retryAfter(h.request, minRetryDelay)
 		return
 	}
-	if why, detail := whyEnded(&e.Lease); why != ownership.Expired {
-		n.requests.refuse(h.of, why, detail, e.Successor)
+	if why, detail := describeLeaseEnd(&e.Lease); why != ownership.Expired {
+		n.requests.failRequest(h.request, why, detail, e.Successor)
 	} else {
-		n.unclaimed(h.of, detail, e.Successor)
+		n.retryOrFailUnclaimed(h.request, detail, e.Successor)
 	}
 }
 
-func (n *losses) unclaimed(r *request, detail string, holder *lease.Summary) {
+func (n *losses) retryOrFailUnclaimed(r *request, detail string, holder *lease.Summary) {
 	if r.Wait <= 0 {
-		n.requests.refuse(r, ownership.Expired, "the grant ended before it was claimed: "+detail, holder)
+		n.requests.failRequest(r, ownership.Expired, "the grant ended before it was claimed: "+detail, holder)
 		return
 	}
-	n.requests.again(r, shortestPace)
+	n.requests.retryAfter(r, minRetryDelay)
 }
 
-// neverClaimed loses a request that the former process had stored, and not claimed as a whole.
-func (n *losses) neverClaimed(r *request) {
+// expireUnclaimedAfterRestart ends a request that the previous process had stored, but not claimed
+// completely.
+func (n *losses) expireUnclaimedAfterRestart(r *request) {
 	for _, h := range r.holds {
-		if h.former && h.renewed() {
+		if h.fromRestart && h.isRenewed() {
 			h.activity = finished // it never began
-			n.lose(h, lapsed, ownership.Expired, "the sidecar was restarted before it had claimed the grant")
+			n.markLost(h, lapsed, ownership.Expired, "the sidecar was restarted before it had claimed the grant")
 		}
 	}
 }
 
-// whyEnded says in the words of a hold why the authority has ended a lease (FC-27).
-func whyEnded(l *lease.Lease) (ownership.Reason, string) {
+// describeLeaseEnd translates the authority's end reason into the reason and detail of a hold
+// (FC-27).
+func describeLeaseEnd(l *lease.Lease) (ownership.Reason, string) {
 	switch l.EndReason {
 	case lease.ForceReleased, lease.ForcedUnreconciled, lease.Revoked:
 		return ownership.Revoked, "released by " + l.EndedBy + ": " + l.EndDetail

@@ -13,22 +13,22 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// Message is one question to the authority: one of Beat, Fetch, Command, Look and Learn. Its
-// answer comes back as a Reply.
+// Message is one request to the authority: one of Beat, Fetch, Command, Look and Learn. Its
+// response comes back as a Reply.
 type Message struct {
 	Number  uint64 // rises with each message of a process
 	Session string
 	Nonce   string
-	SentAt  boottime.Instant // durations in the answer count from here
-	// Until is when the question fails without an answer. It is zero for a Command, which is sent
-	// again until it is answered or its session ends.
+	SentAt  boottime.Instant // durations in the response count from here
+	// Until is when the message times out. It is zero for a Command, which is retried until it gets
+	// a response or its session ends.
 	Until boottime.Instant
 
 	Beat    *lease.Beat // the sender adds the changes of the journal
 	Fetch   *Fetch
 	Command *Command
-	Look    string    // the request whose place in the queues is wanted
-	Learn   *LeaseRef // the evidence of its scope is wanted
+	Look    string    // polls the queue position of the request with this id
+	Learn   *LeaseRef // fetches the evidence of this lease's scope
 }
 
 // Fetch asks for the set of the session. It names what the node believes to be there.
@@ -37,7 +37,7 @@ type Fetch struct {
 	Requests []string
 }
 
-// Set is the answer to a fetch of the session's leases.
+// Set is the response to a fetch of the session's leases.
 type Set struct {
 	Refused   lease.Reason
 	Detail    string // of the refusal
@@ -62,7 +62,7 @@ type Ended struct {
 	Successor *lease.Summary
 }
 
-// Standing is what the authority says of a request in its queues.
+// Standing is the queue position and state of a request, as the authority reports them.
 type Standing struct {
 	ownership.Place
 	State  waitqueue.State
@@ -80,7 +80,7 @@ type Evidence struct {
 	Holder    *lease.Lease // who has it now, the reconciler for example
 	Unsettled []lease.Lease
 	Effects   []lease.Evidence // open and unknown ones first
-	Complete  bool             // every node has told all that it left
+	Complete  bool             // every node has reported all the effects that it left
 }
 
 // Beat is a heartbeat with what changed among the effects of this node.
@@ -90,11 +90,11 @@ type Beat struct {
 	Health  *nodehealth.Report // nil: nothing new
 }
 
-// BeatAnswer is the answer to it.
+// BeatAnswer is the response to a Beat.
 type BeatAnswer struct {
 	lease.Answer
 	Taken     bool      // the effects need not be sent again
-	StoreTime time.Time // for people; zero: the authority sends none
+	StoreTime time.Time // for users; zero: the authority sends none
 }
 
 // Confirmation asks whether one effect may be sent.
@@ -116,7 +116,7 @@ type Registration struct {
 	Receipts    []Receipt
 }
 
-// MalformedError says that a request makes no sense to the authority.
+// MalformedError says that the authority has rejected a request as invalid.
 type MalformedError struct {
 	Detail string
 	Reason ownership.Reason // for programs; empty: ownership.Refused
@@ -125,15 +125,15 @@ type MalformedError struct {
 // Error implements error.
 func (e *MalformedError) Error() string { return "authority: " + e.Detail }
 
-func (r *Reply) malformed() bool {
+func (r *Reply) isMalformed() bool {
 	_, is := errors.AsType[*MalformedError](r.Err)
 	return is
 }
 
-// problem says why a command was not done.
-func (r *Reply) problem() string {
+// errorText says why a command was not done.
+func (r *Reply) errorText() string {
 	if r.Err != nil {
 		return r.Err.Error()
 	}
-	return string(r.Answer.Reason) + because(r.Answer.Detail)
+	return string(r.Answer.Reason) + reasonSuffix(r.Answer.Detail)
 }

@@ -18,22 +18,22 @@ const (
 // events (DESIGN 4.5).
 type Moment struct {
 	Boot boottime.Instant
-	Mono time.Duration // stands still while the machine sleeps
+	Mono time.Duration // does not advance while the machine sleeps
 	Wall time.Time
 	Blur time.Duration // of boottime between the first and the last clock that was read
 
 	// Delayed is ownership.StoodStill or ownership.SlowDisk if this machine has delayed the renewal
-	// that is due. It changes what people are told, and no decision.
+	// that is due. It changes what users are told, and no decision.
 	Delayed ownership.Reason
 }
 
-// doubt says why a session is uncertain that was not confirmed in time.
-func (m Moment) doubt() (ownership.Reason, string) {
-	return cmp.Or(m.Delayed, ownership.AuthorityUnreachable), "not confirmed by the authority in time" + because(m.delay())
+// uncertaintyReason says why a session is uncertain that was not confirmed in time.
+func (m Moment) uncertaintyReason() (ownership.Reason, string) {
+	return cmp.Or(m.Delayed, ownership.AuthorityUnreachable), "not confirmed by the authority in time" + reasonSuffix(m.describeDelay())
 }
 
-// delay returns Delayed in words.
-func (m Moment) delay() string {
+// describeDelay returns Delayed as text.
+func (m Moment) describeDelay() string {
 	switch m.Delayed {
 	case ownership.StoodStill:
 		return "the sidecar stood still; it was stopped, or its machine was paused or overloaded"

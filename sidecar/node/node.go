@@ -17,12 +17,12 @@ type Config struct {
 	Node          string
 	BootID        string
 	LockFile      lease.LockFile
-	Nonce         string       // a new one; that of the former process is kept if it was never used
+	Nonce         string       // a new one; that of the previous process is kept if it was never used
 	Seed          [32]byte     // of ids and jitter
 	Budget        lease.Budget // LockDelay is the authority's, told at registration
 	SettleTimeout time.Duration
 	// FetchCost is how long a fetch of the set is put off for each hold, in whole milliseconds of the
-	// sum. Meanwhile the answers to the node's own commands may make it needless.
+	// sum. Meanwhile the responses to the node's own commands may make it needless.
 	FetchCost     time.Duration
 	FetchPause    time.Duration          // the same at least, for answers that are just behind a hint
 	Journal       string                 // names the journal: only the same one knows every effect of a lease
@@ -39,31 +39,31 @@ type Node struct {
 	timers timers
 
 	// Each part has one job, and a file of that name.
-	holds     holds
-	records   records
-	session   session
-	heartbeat heartbeat
-	trust     trust
-	versions  versions
-	sets      sets
-	requests  requests
-	queue     queue
-	sharing   sharing
-	claims    claims
-	limits    limits
-	callers   callers
-	losses    losses
-	silence   silence
-	releases  releases
-	resets    resets
-	strays    strays
-	accounts  accounts
-	patrol    patrol
+	holds       holds
+	records     records
+	session     session
+	heartbeat   heartbeat
+	trust       trust
+	versions    versions
+	sets        sets
+	requests    requests
+	queue       queue
+	sharing     sharing
+	claims      claims
+	limits      limits
+	callers     callers
+	losses      losses
+	quiescence  quiescence
+	releases    releases
+	resetHooks  resetHooks
+	strays      strays
+	accounts    accounts
+	endedLeases endedLeases
 }
 
 // New starts a process on what the former one has left.
 func New(cfg Config, left Stored, m Moment) (*Node, Work) {
-	n := &Node{cfg: cfg, now: m, timers: timers{byTask: map[task]*timer{}}}
+	n := &Node{cfg: cfg, now: m, timers: timers{byKey: map[timerKey]*timer{}}}
 	n.random.Seed(cfg.Seed)
 	n.holds = holds{Node: n, byKey: map[ownership.Key]*hold{}, byLease: map[string][]*hold{}}
 	n.records = records{Node: n}
@@ -74,18 +74,18 @@ func New(cfg Config, left Stored, m Moment) (*Node, Work) {
 	n.sets = sets{Node: n}
 	n.requests = requests{Node: n, byKey: map[ownership.Key]*request{}, byID: map[string]*request{}, byCommand: map[commandID]*request{}}
 	n.queue = queue{Node: n, cancelling: map[string]bool{}}
-	n.sharing = sharing{Node: n, byOperation: map[operation]group{}}
-	n.claims = claims{Node: n, unopened: group{}}
-	n.limits = limits{Node: n, unknown: group{}}
+	n.sharing = sharing{Node: n, byOperation: map[operationKey]holdSet{}}
+	n.claims = claims{Node: n, unopened: holdSet{}}
+	n.limits = limits{Node: n, pending: holdSet{}}
 	n.callers = callers{Node: n}
 	n.losses = losses{Node: n}
-	n.silence = silence{Node: n, loud: map[*hold]lease.SetVersion{}}
+	n.quiescence = quiescence{Node: n, active: map[*hold]lease.SetVersion{}}
 	n.releases = releases{Node: n}
-	n.resets = resets{Node: n, due: group{}}
+	n.resetHooks = resetHooks{Node: n, due: holdSet{}}
 	n.strays = strays{Node: n, leases: map[string]lease.Lease{}, failed: map[string]bool{}}
-	n.accounts = accounts{Node: n, covers: map[string]Cover{}, owed: map[string]lease.Lease{}, busy: map[string]bool{}}
-	n.patrol = patrol{Node: n}
-	restart{n, left}.restore()
+	n.accounts = accounts{Node: n, covers: map[string]Cover{}, owed: map[string]lease.Lease{}, inFlight: map[string]bool{}}
+	n.endedLeases = endedLeases{Node: n}
+	restart{n, left}.restoreState()
 	return n, n.Step(m, Tick{})
 }
 
@@ -94,21 +94,21 @@ func (n *Node) Step(m Moment, e Event) Work {
 	jump := m.Jump(n.now)
 	n.now = m
 	if jump != "" {
-		n.trust.clockJumped(jump)
+		n.trust.onClockJump(jump)
 	}
-	n.trust.check()
+	n.trust.expireIfDue()
 	n.fireTimers()
 	e.apply(n)
 	n.fireTimers()
-	n.holds.publish()
-	n.records.commit()
+	n.holds.publishChanges()
+	n.records.assignWriteNumber()
 	work := n.work
-	n.work, work.Wake = Work{}, n.timers.next()
+	n.work, work.Wake = Work{}, n.timers.earliest()
 	return work
 }
 
-// with calls f with the hold of a key.
-func (n *Node) with(key ownership.Key, f func(*hold)) {
+// withHold calls f with the hold of a key.
+func (n *Node) withHold(key ownership.Key, f func(*hold)) {
 	if h := n.holds.byKey[key]; h != nil {
 		f(h)
 		return
@@ -116,64 +116,62 @@ func (n *Node) with(key ownership.Key, f func(*hold)) {
 	n.work.Answer.Err = ErrNoHold
 }
 
-// replied hands an answer to the part that has asked.
-func (n *Node) replied(r *Reply) {
+// dispatchReply passes a response to the part that sent the message.
+func (n *Node) dispatchReply(r *Reply) {
 	switch c := r.To.Command; {
-	case r.To.Number <= n.session.endedAt: // asked under a former session
+	case r.To.Number <= n.session.endedAt: // asked under a previous session
 	case r.To.Beat != nil:
-		n.heartbeat.answered(r)
+		n.heartbeat.handleHeartbeatReply(r)
 	case r.To.Fetch != nil:
-		n.sets.answered(r)
+		n.sets.handleFetchReply(r)
 	case r.To.Look != "":
-		n.queue.looked(r)
+		n.queue.handlePositionReply(r)
 	case r.To.Learn != nil:
-		n.patrol.learned(r)
+		n.endedLeases.handleEvidenceReply(r)
 	case c.Acquire != nil:
-		n.requests.answered(r)
+		n.requests.handleAcquireReply(r)
 	case c.Cancel != nil:
-		n.queue.cancelled(r)
+		n.queue.handleCancelReply(r)
 	case c.Claim != nil:
-		n.claims.answered(r)
+		n.claims.handleClaimReply(r)
 	case c.Release != nil:
-		n.releases.answered(*c.Release, r)
+		n.releases.handleReleaseReply(*c.Release, r)
 	case c.Cleaned != nil:
-		n.resets.answered(r)
+		n.resetHooks.handleCleanedReply(r)
 	case c.Account != nil:
-		n.accounts.answered(r)
+		n.accounts.handleAccountReply(r)
 	case c.Close:
-		n.session.closed(r)
+		n.session.handleCloseReply(r)
 	}
 }
 
-// counted hands what the journal says to the part that has asked.
-func (n *Node) counted(c Counted) {
+// dispatchEffectCount passes the journal's count to the part that requested it.
+func (n *Node) dispatchEffectCount(c Counted) {
 	id := c.Of.Lease
-	q := lease.Quiescence{Unknown: c.Unknown, Left: c.Left, Partial: !n.accounts.covered(id)}
+	q := lease.Quiescence{Unknown: c.Unknown, Left: c.Left, Partial: !n.accounts.isCovered(id)}
 	switch c.Of.purpose {
 	case toRelease:
-		n.with(c.Of.hold, func(h *hold) { n.releases.settled(h, q) })
+		n.withHold(c.Of.hold, func(h *hold) { n.releases.onEffectsCounted(h, q) })
 	case toGiveBack:
-		n.strays.send(id, q)
+		n.strays.sendRelease(id, q)
 	case toAccount:
-		n.accounts.send(id, q)
+		n.accounts.sendAccount(id, q)
 	case toLearn:
-		n.patrol.ask(id, q)
+		n.endedLeases.requestEvidence(id, q)
 	case toForget:
-		n.patrol.conclude(id, q)
+		n.endedLeases.forgetIfResolved(id, q)
 	}
 }
 
-func (n *Node) count(c Count) { n.work.Count = append(n.work.Count, c) }
+func (n *Node) requestEffectCount(c Count) { n.work.Count = append(n.work.Count, c) }
 
-func (n *Node) report(r Report) { n.work.Reports = append(n.work.Reports, r) }
+func (n *Node) addReport(r Report) { n.work.Reports = append(n.work.Reports, r) }
 
-// after returns the instant d from now.
-func (n *Node) after(d time.Duration) boottime.Instant { return n.now.Boot.Add(d) }
+func (n *Node) fromNow(d time.Duration) boottime.Instant { return n.now.Boot.Add(d) }
 
-// passed reports whether an instant has come.
-func (n *Node) passed(at boottime.Instant) bool { return !n.now.Boot.Before(at) }
+func (n *Node) hasPassed(at boottime.Instant) bool { return !n.now.Boot.Before(at) }
 
-// newID mints a ULID.
+// newID generates a ULID.
 func (n *Node) newID() string { return ulid.MustNew(ulid.Timestamp(n.now.Wall), &n.random).String() }
 
 // jitter draws a duration from 0 to most.

@@ -21,10 +21,10 @@ func TestAFullDiskOpensNoGateAndIsNamed(t *testing.T) {
 	b.step(b.grant())
 	require.Equal(t, ownership.Refused, b.told[key].Reason)
 	require.Contains(t, b.told[key].Detail, "no space left")
-	require.False(t, b.asked(claims))
-	require.True(t, b.asked(releases), "the grant goes back")
+	require.False(t, b.pendingMessages(claims))
+	require.True(t, b.pendingMessages(releases), "the grant goes back")
 	b.advance(b.cfg.Budget.HardDeadline())
-	require.False(t, b.asked(beats))
+	require.False(t, b.pendingMessages(beats))
 	require.Equal(t, ownership.Lost, b.told[held].State)
 	require.Contains(t, b.told[held].Detail, "no space left")
 }
@@ -89,7 +89,7 @@ func TestAGrantThatTheFormerProcessDidNotClaimGoesBack(t *testing.T) {
 	b.restart()
 	b.register(true, *granted.Answer.Lease)
 	require.Equal(t, ownership.Lost, b.term(key).State)
-	require.True(t, b.asked(releases))
+	require.True(t, b.pendingMessages(releases))
 }
 
 func TestARefusedReleaseIsMadeAgain(t *testing.T) {
@@ -125,7 +125,7 @@ func TestI5_NoResetHookRunsUnderAnUnclaimedGrantAfterARestart(t *testing.T) {
 	b.restart()
 	b.register(true, *granted.Answer.Lease)
 	require.Zero(t, b.hooks)
-	require.True(t, b.asked(releases))
+	require.True(t, b.pendingMessages(releases))
 }
 
 func TestFC38_ASecondReleaseKeepsTheEnding(t *testing.T) {

@@ -23,7 +23,7 @@ import (
 func TestOddCallersAndAnswersLeaveNoHoldBehind(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(100) {
-		o := &odd{bench: setup(t, withHook), Rand: rand.New(rand.NewPCG(seed, 0)), ended: map[ownership.Key]bool{}}
+		o := &fuzzer{bench: setup(t, withHook), Rand: rand.New(rand.NewPCG(seed, 0)), ended: map[ownership.Key]bool{}}
 		require.NotPanics(t, o.play, "seed %d", seed)
 		require.Empty(t, o.node.Keys(), "seed %d", seed)
 		require.Empty(t, o.records, "seed %d", seed)
@@ -33,38 +33,38 @@ func TestOddCallersAndAnswersLeaveNoHoldBehind(t *testing.T) {
 	}
 }
 
-// odd is a bench on which work is answered in any order.
-type odd struct {
+// fuzzer is a bench on which work is answered in any order.
+type fuzzer struct {
 	*bench
 	*rand.Rand
 	due   []node.Event
 	ended map[ownership.Key]bool
 }
 
-func oneOf[T any](o *odd, of ...T) T { return of[o.IntN(len(of))] }
+func oneOf[T any](o *fuzzer, of ...T) T { return of[o.IntN(len(of))] }
 
 // mostly returns usual seven times out of eight.
-func mostly[T any](o *odd, usual T, others ...T) T {
+func mostly[T any](o *fuzzer, usual T, others ...T) T {
 	if o.IntN(8) > 0 {
 		return usual
 	}
 	return oneOf(o, others...)
 }
 
-func takeAny[T any](o *odd, from *[]T) T {
+func takeAny[T any](o *fuzzer, from *[]T) T {
 	at := o.IntN(len(*from))
 	one := (*from)[at]
 	*from = slices.Delete(*from, at, at+1)
 	return one
 }
 
-func (o *odd) play() {
+func (o *fuzzer) play() {
 	for range 400 {
 		switch n := o.IntN(100); {
 		case n < 40 && len(o.due) > 0:
 			o.throw(takeAny(o, &o.due))
 		case n < 75 && len(o.sent) > 0:
-			o.throw(o.answer(takeAny(o, &o.sent)))
+			o.throw(o.respond(takeAny(o, &o.sent)))
 		case n == 99:
 			o.reconnect()
 		case n%4 == 0:
@@ -82,12 +82,12 @@ func (o *odd) play() {
 	}
 }
 
-func (o *odd) pass(d time.Duration) {
+func (o *fuzzer) pass(d time.Duration) {
 	o.now = node.Moment{Boot: o.now.Boot.Add(d), Mono: o.now.Mono + mostly(o, d, d, 0), Wall: o.now.Wall.Add(d)}
 	o.throw(node.Tick{})
 }
 
-func (o *odd) reconnect() {
+func (o *fuzzer) reconnect() {
 	if oneOf(o, true, false) {
 		o.cfg.Seed[0]++
 		o.sent, o.due, o.stored.Holds = nil, nil, nil
@@ -102,9 +102,9 @@ func (o *odd) reconnect() {
 	o.throw(node.Registered{Session: mostly(o, "session", "other"), Resumed: true, LockDelay: o.cfg.Budget.LockDelay, SentAt: o.now.Boot})
 }
 
-func (o *odd) throw(e node.Event) { o.collect(new(o.node.Step(o.now, e))) }
+func (o *fuzzer) throw(e node.Event) { o.collect(new(o.node.Step(o.now, e))) }
 
-func (o *odd) collect(w *node.Work) {
+func (o *fuzzer) collect(w *node.Work) {
 	for _, n := range w.Tell {
 		ended := n.State == ownership.Releasing || n.State == ownership.Lost || n.State == ownership.Unowned
 		if o.ended[n.Key] && !ended {
@@ -127,7 +127,7 @@ func (o *odd) collect(w *node.Work) {
 	}
 }
 
-func (o *odd) call() node.Event {
+func (o *fuzzer) call() node.Event {
 	key := oneOf(o, append(o.node.Keys(), ownership.Key{})...)
 	by := oneOf(o, node.Binding{Stream: true}, node.Binding{Stream: true, Work: "work"}, node.Binding{Detach: time.Second}, node.Binding{PID: 7})
 	if key != (ownership.Key{}) && o.IntN(6) > 0 {
@@ -147,7 +147,7 @@ func (o *odd) call() node.Event {
 	}}
 }
 
-func (o *odd) answer(m node.Message) node.Reply {
+func (o *fuzzer) respond(m node.Message) node.Reply {
 	o.version.Version += mostly[uint64](o, 0, 1)
 	r := o.reply(m, mostly(o, lease.Done, lease.Rejected, lease.AlreadyEnded), nil)
 	r.Err = mostly[error](o, nil, nil, errors.New("broken"), &node.MalformedError{})
@@ -160,15 +160,15 @@ func (o *odd) answer(m node.Message) node.Reply {
 	case claims(m):
 		a.Code, a.Remaining = mostly(o, lease.Claimed, lease.Lost, lease.Rejected), mostly(o, a.Remaining, 0)
 	case acquires(m):
-		for _, ask := range m.Command.Acquire.Asks {
-			a.More = append(a.More, lease.Lease{ID: ask.Lease, Scope: ask.Scope, Exclusive: true, State: lease.Granted})
+		for _, scopeRequest := range m.Command.Acquire.Asks {
+			a.More = append(a.More, lease.Lease{ID: scopeRequest.Lease, Scope: scopeRequest.Scope, Exclusive: true, State: lease.Granted})
 		}
 		a.Code, a.Lease, a.More = mostly(o, oneOf(o, lease.Acquired, lease.Acquired, lease.Queued), lease.Busy, lease.Rejected), &a.More[0], a.More[1:]
 	}
 	return r
 }
 
-func (o *odd) anySet(f *node.Fetch) node.Set {
+func (o *fuzzer) anySet(f *node.Fetch) node.Set {
 	set := node.Set{Version: o.version, Remaining: o.cfg.Budget.TTL}
 	for _, id := range f.Leases {
 		l := lease.Lease{ID: mostly(o, id, id, "stray"), Exclusive: true, State: mostly(o, lease.Live, lease.Granted, lease.Draining)}

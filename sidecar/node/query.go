@@ -17,12 +17,12 @@ type Status struct {
 	Confirmed boottime.Instant // a whole ttl counts from here; zero: never
 	Version   lease.SetVersion // of the applied set
 	Holds     int
-	Owed      int // ended leases of which the authority waits to hear
+	Owed      int // ended leases for which the authority expects an account
 	Uncovered int // those of them that the journal does not know from their grant on
 	Working   int // holds that have ended, and whose command or reset hook may still act
 }
 
-// KnowsWhatIsLeft reports whether the journal has all that the leases from before a cut have left.
+// KnowsWhatIsLeft reports whether the journal has all that the leases from before a data loss have left.
 // Until the session is confirmed, such a lease may not have ended here. And a command is recorded
 // as unknown only when the node stops waiting for it.
 func (s Status) KnowsWhatIsLeft(now boottime.Instant, b lease.Budget) bool {
@@ -32,9 +32,9 @@ func (s Status) KnowsWhatIsLeft(now boottime.Instant, b lease.Budget) bool {
 // Status returns the state of the session.
 func (n *Node) Status() Status {
 	return Status{
-		Session: n.session.id, Nonce: n.session.nonce, Detail: cmp.Or(n.session.detail, n.records.problem, n.session.waits), Confirmed: n.trust.confirmed,
+		Session: n.session.id, Nonce: n.session.nonce, Detail: cmp.Or(n.session.detail, n.records.writeError, n.session.siteWaitReason), Confirmed: n.trust.confirmed,
 		Version: n.versions.Applied, Holds: len(n.holds.byKey), Owed: len(n.accounts.owed), Uncovered: n.accounts.uncovered,
-		Working: len(n.silence.loud),
+		Working: len(n.quiescence.active),
 	}
 }
 
@@ -49,21 +49,21 @@ func (n *Node) Registration() (Registration, bool) {
 	return r, s.phase == running
 }
 
-// Notice returns how a hold stands.
+// Notice returns the current state of a hold.
 func (n *Node) Notice(key ownership.Key) (Notice, bool) {
 	if h := n.holds.byKey[key]; h != nil {
-		return n.holds.notice(h), true
+		return n.holds.buildNotice(h), true
 	}
 	return Notice{}, false
 }
 
 // Renewal returns the notice of a hold if it depends on the Trust.
 func (n *Node) Renewal(key ownership.Key) (Notice, bool) {
-	if r := n.requests.byKey[key]; r != nil && slices.ContainsFunc(r.holds, (*hold).renewed) {
-		return n.holds.notice(r.holds[0]), true
+	if r := n.requests.byKey[key]; r != nil && slices.ContainsFunc(r.holds, (*hold).isRenewed) {
+		return n.holds.buildNotice(r.holds[0]), true
 	}
-	if h := n.holds.byKey[key]; h != nil && h.renewed() {
-		return n.holds.notice(h), true
+	if h := n.holds.byKey[key]; h != nil && h.isRenewed() {
+		return n.holds.buildNotice(h), true
 	}
 	return Notice{}, false
 }
@@ -71,7 +71,7 @@ func (n *Node) Renewal(key ownership.Key) (Notice, bool) {
 // Held returns a hold with its caller. Only the gate knows InFlight.
 func (n *Node) Held(key ownership.Key) (Held, bool) {
 	if h := n.holds.byKey[key]; h != nil {
-		return Held{Term: n.holds.term(h), UID: h.of.UID, Binding: h.of.Binding, Lineage: h.of.Lineage}, true
+		return Held{Term: n.holds.currentTerm(h), UID: h.request.UID, Binding: h.request.Binding, Lineage: h.request.Lineage}, true
 	}
 	return Held{}, false
 }
@@ -79,7 +79,7 @@ func (n *Node) Held(key ownership.Key) (Held, bool) {
 // Keys lists all holds, the oldest first.
 func (n *Node) Keys() []ownership.Key {
 	keys := make([]ownership.Key, 0, len(n.holds.byKey))
-	for _, h := range n.holds.all() {
+	for _, h := range n.holds.oldestFirst() {
 		keys = append(keys, h.term.Key)
 	}
 	return keys

@@ -11,210 +11,212 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// Pauses between two looks at who goes first. Each is twice the one before.
+// Intervals between two polls of a queue position. Each is twice the one before.
 const (
-	firstLook   = 5 * time.Second
-	longestLook = time.Minute
+	firstQueuePoll = 5 * time.Second
+	maxQueuePoll   = time.Minute
 )
 
-// lookDelay puts off the first look of a request, for each other request of the node.
-const lookDelay = 150 * time.Millisecond
+// queuePollStagger delays the first poll of a request, once for each other request of the node.
+const queuePollStagger = 150 * time.Millisecond
 
-// away is what requests wait for while nobody answers.
-const away = "the authority does not answer; it keeps the place in the queue"
+// authorityDownDetail is shown to waiting callers while the authority does not respond.
+const authorityDownDetail = "the authority does not answer; it keeps the place in the queue"
 
 // queue follows the requests that wait in the authority's queues. A grant, or why there will be
 // none, comes with a set.
 type queue struct {
 	*Node
-	former     []WaitingRecord // what the former process waited for
-	cancelling map[string]bool
+	fromRestart []WaitingRecord // what the previous process waited for
+	cancelling  map[string]bool
 }
 
-// enter takes the answer that a request is queued. r is nil if nobody waits for it any more.
-func (n *queue) enter(r *request, c *AcquireCommand, a *lease.Answer) {
+// handleQueued handles the response that a request is queued. r is nil if nobody waits for it any
+// more.
+func (n *queue) handleQueued(r *request, c *AcquireCommand, a *lease.Answer) {
 	record := WaitingRecord{Request: c.Request}
-	for _, ask := range c.Asks {
-		if slices.ContainsFunc(n.holds.byLease[ask.Lease], (*hold).granted) {
-			n.overtaken(r)
+	for _, scopeRequest := range c.Asks {
+		if slices.ContainsFunc(n.holds.byLease[scopeRequest.Lease], (*hold).isGranted) {
+			n.handleLateQueued(r)
 			return
 		}
-		record.Scopes = append(record.Scopes, ask.Scope)
+		record.Scopes = append(record.Scopes, scopeRequest.Scope)
 	}
-	n.records.write(record) // an authority of the version before does not list what waits
+	n.records.addChanges(record) // an authority of the version before does not list what waits
 	if r == nil {
-		n.cancel(record)
+		n.sendCancel(record)
 		return
 	}
-	r.place, r.lookPause = queued, firstLook
-	n.requests.busy(r, a.Holder, a.Detail, &ownership.Place{Request: r.id})
+	r.queueState, r.pollInterval = queued, firstQueuePoll
+	n.requests.markBusy(r, a.Holder, a.Detail, &ownership.Place{Request: r.id})
 	if others := len(n.requests.byID) - 1; others > 0 { // many are served sooner than that
-		n.timers.set(r.holds[0], lookAtQueue, n.after(min(time.Duration(others)*lookDelay, firstLook)))
+		n.timers.set(r.holds[0], pollQueue, n.fromNow(min(time.Duration(others)*queuePollStagger, firstQueuePoll)))
 	} else {
-		n.look(r)
+		n.pollPosition(r)
 	}
-	if n.sets.message != 0 || a.Version.Before(n.versions.ofSet) || a.Version == (lease.SetVersion{}) {
-		n.sets.need() // a set that was not asked about it may have the news
+	if n.sets.message != 0 || a.Version.Before(n.versions.lastFetched) || a.Version == (lease.SetVersion{}) {
+		n.sets.requestFetch() // a set that was fetched without this request may have its grant
 	}
-	n.versions.hear(a.Version)
+	n.versions.noteVersionHint(a.Version)
 }
 
-// overtaken takes that answer after a set has brought the grant. A part that the set lacked has
-// ended already, and only a set that is asked about the request says so.
-func (n *queue) overtaken(r *request) {
-	if r != nil && r.incomplete() {
-		r.place = served
-		n.sets.need()
-	}
-}
-
-// leave notes that the authority has taken a request out of its queues.
-func (n *queue) leave(r *request) {
-	if r.place != unqueued {
-		r.place = unqueued
-		n.timers.cancel(r.holds[0], lookAtQueue)
-		n.records.write(DeleteWaiting(r.id))
+// handleLateQueued handles that response when a set has delivered the grant already. A lease that
+// the set lacked has ended, and only a fetch that names the request shows that.
+func (n *queue) handleLateQueued(r *request) {
+	if r != nil && r.hasUngrantedHold() {
+		r.queueState = served
+		n.sets.requestFetch()
 	}
 }
 
-// withdraw takes a request out of them that nobody waits for any more.
-func (n *queue) withdraw(r *request) {
-	if r.place != unqueued {
-		r.place = unqueued
-		n.timers.cancel(r.holds[0], lookAtQueue)
-		n.cancel(WaitingRecord{Request: r.id, Scopes: r.scopes()})
+// markDequeued notes that the authority has taken a request out of its queues.
+func (n *queue) markDequeued(r *request) {
+	if r.queueState != unqueued {
+		r.queueState = unqueued
+		n.timers.cancel(r.holds[0], pollQueue)
+		n.records.addChanges(DeleteWaiting(r.id))
 	}
 }
 
-// listed takes what a set says of requests, after its leases. What waits and is not known here was
-// asked for by a process that ended before it had stored the answer.
-func (n *queue) listed(askedAbout []string, list []Standing) {
-	standing := make(map[string]*Standing, len(list))
+// withdrawRequest cancels a queued request that nobody waits for any more.
+func (n *queue) withdrawRequest(r *request) {
+	if r.queueState != unqueued {
+		r.queueState = unqueued
+		n.timers.cancel(r.holds[0], pollQueue)
+		n.sendCancel(WaitingRecord{Request: r.id, Scopes: r.sentScopes()})
+	}
+}
+
+// updateFromSet applies the request states of a set, after its leases. A waiting request that is
+// unknown here was sent by a process that ended before it had stored the response.
+func (n *queue) updateFromSet(askedAbout []string, list []Standing) {
+	statuses := make(map[string]*Standing, len(list))
 	for i := range list {
 		s := &list[i]
-		standing[s.Request] = s
+		statuses[s.Request] = s
 		if s.State == waitqueue.Waiting && n.requests.byID[s.Request] == nil && len(s.Scopes) > 0 {
-			n.cancel(WaitingRecord{Request: s.Request, Scopes: s.Scopes})
+			n.sendCancel(WaitingRecord{Request: s.Request, Scopes: s.Scopes})
 		}
 	}
 	for _, id := range askedAbout {
-		if r := n.requests.byID[id]; r != nil && r.place != unqueued {
-			n.hear(r, standing[id])
+		if r := n.requests.byID[id]; r != nil && r.queueState != unqueued {
+			n.applyQueueStatus(r, statuses[id])
 		}
 	}
 }
 
-func (n *queue) hear(r *request, s *Standing) {
+func (n *queue) applyQueueStatus(r *request, s *Standing) {
 	switch {
-	case s == nil: // forgotten, with a cut of history for example
-		n.requests.again(r, 0)
-	case s.State == waitqueue.Granted && r.place == served: // it ended before it was claimed (FC-15)
-		n.requests.again(r, 0)
+	case s == nil: // forgotten, after data loss for example
+		n.requests.retryAfter(r, 0)
+	case s.State == waitqueue.Granted && r.queueState == served: // it ended before it was claimed (FC-15)
+		n.requests.retryAfter(r, 0)
 	case s.State == waitqueue.Granted: // after the leases of this set were read, perhaps
-		r.place = served
-		n.sets.need()
-	case s.State == waitqueue.Left && ofSession(s.Reason): // of a session that lives again
-		n.requests.again(r, 0)
+		r.queueState = served
+		n.sets.requestFetch()
+	case s.State == waitqueue.Left && isSessionFailure(s.Reason): // of a session that lives again
+		n.requests.retryAfter(r, 0)
 	case s.State == waitqueue.Left && s.Reason == lease.OtherSite:
-		n.leave(r)
-		n.requests.elsewhere(r, s.Site, s.Detail)
+		n.markDequeued(r)
+		n.requests.failForOtherSite(r, s.Site, s.Detail)
 	case s.State == waitqueue.Left:
-		n.leave(r)
-		n.requests.refuse(r, reasonOf(s.Reason), string(s.Reason)+": "+s.Detail, nil)
-	case s.Parked != "" && !r.Patient && !r.Heir && !opensItself(s.parkedFor()): // closed while it waited
-		n.requests.refuse(r, reasonOf(s.parkedFor()), s.Parked, nil)
-	case s.Parked == "" && ofDomain(r.sent[0].term.Place): // only a look knows of that
+		n.markDequeued(r)
+		n.requests.failRequest(r, toHoldReason(s.Reason), string(s.Reason)+": "+s.Detail, nil)
+	case s.Parked != "" && !r.Patient && !r.Heir && !reopensAutomatically(s.parkReason()): // closed while it waited
+		n.requests.failRequest(r, toHoldReason(s.parkReason()), s.Parked, nil)
+	case s.Parked == "" && isWaitingForDomain(r.sent[0].term.Place): // only a poll reports that
 	default:
-		n.park(r, s.Parked, s.ParkedFor)
+		n.notifyParked(r, s.Parked, s.ParkedFor)
 	}
 }
 
-// parkedFor returns the reason that a refusal would have. An authority of the version before has it
+// parkReason returns the reason that a refusal would have. An authority of the version before has it
 // only in the text, before the first colon.
-func (s *Standing) parkedFor() lease.Reason {
+func (s *Standing) parkReason() lease.Reason {
 	why, _, _ := strings.Cut(s.Parked, ":")
 	return cmp.Or(s.ParkedFor, lease.Reason(why))
 }
 
-// opensItself reports whether a scope that is closed for this reason opens without a person:
+// reopensAutomatically reports whether a scope that is closed for this reason opens without an operator:
 // reservations begin and end in time, and a reset hook runs by itself.
-func opensItself(why lease.Reason) bool {
+func reopensAutomatically(why lease.Reason) bool {
 	return why == lease.ScopeReserved || why == lease.ReservationNotDue || why == lease.ScopeCleaning
 }
 
-// park tells a caller why time and releases alone do not end its wait.
-func (n *queue) park(r *request, text string, why lease.Reason) {
+// notifyParked tells a caller why time and releases alone will not end its wait.
+func (n *queue) notifyParked(r *request, text string, why lease.Reason) {
 	if t := &r.sent[0].term; t.Place != nil && t.Place.Parked != text {
 		p := *t.Place
 		p.Parked, p.ParkedFor = text, why
-		n.requests.tell(r, t.Successor, t.Detail, &p)
+		n.requests.notifyWaiting(r, t.Successor, t.Detail, &p)
 	}
 }
 
-// unheard tells waiting callers that the authority is away, once holds count as uncertain.
-func (n *queue) unheard() {
-	if !n.passed(n.trust.confirmed.Add(n.cfg.Budget.UncertainAfter)) {
+// notifyAuthorityDown tells waiting callers that the authority is unreachable, once holds count as
+// uncertain.
+func (n *queue) notifyAuthorityDown() {
+	if !n.hasPassed(n.trust.confirmed.Add(n.cfg.Budget.UncertainAfter)) {
 		return
 	}
-	for _, r := range n.requests.waiting() {
-		if r.place != unqueued {
-			n.park(r, cmp.Or(n.session.waits, away), lease.NoReason)
-			n.sets.needLater()
+	for _, r := range n.requests.listWaiting() {
+		if r.queueState != unqueued {
+			n.notifyParked(r, cmp.Or(n.session.siteWaitReason, authorityDownDetail), lease.NoReason)
+			n.sets.fetchAfterHeartbeat()
 		}
 	}
 }
 
-// look asks who goes first, for the caller's information alone. However many requests wait, the
-// node asks about mostLooks of them in a second.
-func (n *queue) look(r *request) {
-	pause := max(r.lookPause, time.Duration(len(n.requests.byID))*time.Second/mostLooks)
-	n.timers.set(r.holds[0], lookAtQueue, n.after(pause/2+n.jitter(pause)))
-	r.lookPause = min(2*r.lookPause, longestLook)
-	n.session.ask(Message{Look: r.id, Until: n.after(answerTimeout)})
+// pollPosition polls the queue position of a request, only to inform its caller. However many
+// requests wait, the node polls about queuePollsPerSecond of them in a second.
+func (n *queue) pollPosition(r *request) {
+	pause := max(r.pollInterval, time.Duration(len(n.requests.byID))*time.Second/queuePollsPerSecond)
+	n.timers.set(r.holds[0], pollQueue, n.fromNow(pause/2+n.jitter(pause)))
+	r.pollInterval = min(2*r.pollInterval, maxQueuePoll)
+	n.session.sendMessage(Message{Look: r.id, Until: n.fromNow(responseTimeout)})
 }
 
-// mostLooks does not count the first look of a request.
-const mostLooks = 20
+// queuePollsPerSecond does not count the first poll of a request.
+const queuePollsPerSecond = 20
 
-func (n *queue) looked(reply *Reply) {
+func (n *queue) handlePositionReply(reply *Reply) {
 	switch r, s := n.requests.byID[reply.To.Look], &reply.Standing; {
-	case r == nil || r.place == unqueued:
-	case reply.malformed(): // the authority has no such question
-		n.timers.cancel(r.holds[0], lookAtQueue)
+	case r == nil || r.queueState == unqueued:
+	case reply.isMalformed(): // the authority does not support this message
+		n.timers.cancel(r.holds[0], pollQueue)
 	case reply.Err == nil && s.State == waitqueue.Waiting:
 		t := &r.sent[0].term
-		n.requests.tell(r, cmp.Or(s.HeldBy, t.Successor), t.Detail, new(s.Place))
+		n.requests.notifyWaiting(r, cmp.Or(s.HeldBy, t.Successor), t.Detail, new(s.Place))
 	}
 }
 
-func (n *queue) cancelFormer() {
-	for _, w := range n.former {
-		n.cancel(w)
+func (n *queue) cancelLeftoverRequests() {
+	for _, w := range n.fromRestart {
+		n.sendCancel(w)
 	}
-	n.former = nil
+	n.fromRestart = nil
 }
 
-func (n *queue) cancel(w WaitingRecord) {
+func (n *queue) sendCancel(w WaitingRecord) {
 	if !n.cancelling[w.Request] {
 		n.cancelling[w.Request] = true
-		n.session.command(Command{Cancel: &CancelCommand{Request: w.Request, Scopes: w.Scopes}})
+		n.session.sendCommand(Command{Cancel: &CancelCommand{Request: w.Request, Scopes: w.Scopes}})
 	}
 }
 
-func (n *queue) cancelled(r *Reply) {
+func (n *queue) handleCancelReply(r *Reply) {
 	id := r.To.Command.Cancel.Request
 	delete(n.cancelling, id)
-	if r.Err != nil || !done(r.Answer) {
-		n.sets.needLater() // it lists the request again
+	if r.Err != nil || !isDoneOrEnded(r.Answer) {
+		n.sets.fetchAfterHeartbeat() // it lists the request again
 		return
 	}
-	n.records.write(DeleteWaiting(id))
+	n.records.addChanges(DeleteWaiting(id))
 	if r.Answer.Code == lease.AlreadyEnded { // if it was granted first, its leases go back (FC-36)
-		n.sets.need()
+		n.sets.requestFetch()
 	}
 }
 
-func (n *queue) sessionEnded() {
-	n.former = nil
+func (n *queue) onSessionEnded() {
+	n.fromRestart = nil
 	clear(n.cancelling)
 }

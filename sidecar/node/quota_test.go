@@ -24,9 +24,9 @@ func TestALimitedRequestIsSentAgainAfterItsTimeToRetry(t *testing.T) {
 	require.Equal(t, ownership.Waiting, b.term(key).State)
 	require.Equal(t, "rate-limited: too many", b.term(key).Detail)
 	b.advance(2*time.Second - time.Millisecond)
-	require.False(t, b.asked(acquires))
+	require.False(t, b.pendingMessages(acquires))
 	b.advance(time.Second)
-	require.True(t, b.asked(acquires))
+	require.True(t, b.pendingMessages(acquires))
 }
 
 func TestALimitedRequestEndsAtOnceIfItsWaitIsShorterThanTheTimeToRetry(t *testing.T) {

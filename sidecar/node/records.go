@@ -10,98 +10,97 @@ import (
 // records writes what a restart needs, and holds back what must not happen before that is on disk:
 //
 //   - the nonce, before the node registers
-//   - the session, before anything is said under it, and again before each heartbeat
+//   - the session, before anything is sent under it, and again before each heartbeat
 //   - a hold and its cover, before its lease is claimed
 type records struct {
 	*Node
-	last    uint64 // the number of the last Write
-	awaited []awaited
-	problem string // of the last Write
+	last          uint64 // the number of the last Write
+	continuations []continuation
+	writeError    string // of the last Write
 }
 
-// awaited is something that follows a Write.
-type awaited struct {
+// continuation is an action that waits for a Write.
+type continuation struct {
 	write   uint64
-	then    sequel
+	then    nextAction
 	lease   string // thenClaim
 	attempt uint64 // thenJoin, thenBeat
 }
 
-type sequel uint8
+type nextAction uint8
 
 const (
-	thenRegister sequel = iota
+	thenRegister nextAction = iota
 	thenJoin
 	thenBeat
 	thenClaim
 )
 
-// write adds changes to the transaction of this step.
-func (n *records) write(changes ...Change) {
+// addChanges adds changes to the transaction of this step.
+func (n *records) addChanges(changes ...Change) {
 	n.work.Write.Changes = append(n.work.Write.Changes, changes...)
 }
 
-// writeBefore does the same, and goes on with a when the transaction is done.
-func (n *records) writeBefore(a awaited, changes ...Change) {
-	n.write(changes...)
+// writeAndContinue adds changes like addChanges, and runs a once the transaction is durable.
+func (n *records) writeAndContinue(a continuation, changes ...Change) {
+	n.addChanges(changes...)
 	a.write, n.work.Write.Sync = n.last+1, true
-	n.awaited = append(n.awaited, a)
+	n.continuations = append(n.continuations, a)
 }
 
-func (n *records) commit() {
+func (n *records) assignWriteNumber() {
 	if len(n.work.Write.Changes) > 0 {
 		n.last++
 		n.work.Write.Number = n.last
 	}
 }
 
-func (n *records) written(e Written) {
-	n.problem = ""
+func (n *records) handleWritten(e Written) {
+	n.writeError = ""
 	if e.Err != nil {
-		n.problem = "the sidecar cannot write to its data directory: " + e.Err.Error()
+		n.writeError = "the sidecar cannot write to its data directory: " + e.Err.Error()
 	}
-	for len(n.awaited) > 0 && n.awaited[0].write <= e.Number {
-		a := n.awaited[0]
-		n.awaited = n.awaited[1:]
+	for len(n.continuations) > 0 && n.continuations[0].write <= e.Number {
+		a := n.continuations[0]
+		n.continuations = n.continuations[1:]
 		switch a.then {
 		case thenRegister:
-			n.session.nonceStored(e.Err)
+			n.session.onNonceStored(e.Err)
 		case thenJoin:
-			n.session.stored(a.attempt, e.Err)
+			n.session.onSessionStored(a.attempt, e.Err)
 		case thenBeat:
-			n.heartbeat.stored(a.attempt, e.Err)
+			n.heartbeat.onSessionStored(a.attempt, e.Err)
 		case thenClaim:
-			n.claims.stored(a.lease, e.Err)
+			n.claims.onHoldStored(a.lease, e.Err)
 		}
 	}
 }
 
-func (n *records) putHold(h *hold) { n.write(h.record()) }
+func (n *records) putHold(h *hold) { n.addChanges(h.toRecord()) }
 
 func (n *records) deleteHold(h *hold) {
 	if h.term.Lease != "" {
-		n.write(DeleteHold(h.record().ID()))
+		n.addChanges(DeleteHold(h.toRecord().ID()))
 	}
 }
 
 func (n *records) putReceipt(l lease.Lease, seal epoch.Receipt) {
 	if len(seal) > 0 {
-		n.write(Receipt{Scope: l.Scope.String(), Epoch: l.Epoch, Seal: seal})
+		n.addChanges(Receipt{Scope: l.Scope.String(), Epoch: l.Epoch, Seal: seal})
 	}
 }
 
-// record returns the hold as the disk keeps it.
-func (h *hold) record() HoldRecord {
-	t, r := &h.term, h.of
+func (h *hold) toRecord() HoldRecord {
+	t, r := &h.term, h.request
 	c := HoldRecord{
 		Key: t.Key.Secret(), Scope: t.Scope, Holder: t.Holder, Purpose: r.Purpose, Lease: t.Lease, Epoch: t.Epoch, Confirm: t.Confirm, Settling: t.Settling,
-		UID: r.UID, Binding: r.Binding, CommandID: r.CommandID, Asked: r.digested, Fence: string(t.Grant.Fence), Slots: string(t.Grant.Slots),
+		UID: r.UID, Binding: r.Binding, CommandID: r.CommandID, Asked: r.storedDigest, Fence: string(t.Grant.Fence), Slots: string(t.Grant.Slots),
 		Shares: h.shared, Lineage: r.Lineage, Family: r.family, Trace: t.Trace, KeepFor: r.KeepFor,
 	}
 	if len(r.holds) > 1 {
 		c.Set, c.Place = r.holds[0].term.Key.Secret(), slices.Index(r.holds, h)
 	}
-	if h.stage.closed() {
+	if h.stage.isClosed() {
 		c.End, c.EndDetail, c.Succeeded, c.HandOnTo = string(t.Reason), t.Detail, h.ending.Succeeded, h.ending.HandOnTo
 		c.Keeps = h.keeps
 	}

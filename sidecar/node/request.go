@@ -17,64 +17,62 @@ import (
 // request is a Request with its holds. They are granted together or not at all.
 type request struct {
 	Request
-	holds    []*hold
-	askedAt  boottime.Instant
-	digested string    // what it asks for; empty: it has no command id, or an earlier release has stored it
-	family   string    // the operation within which its holds are shared
-	workers  []Binding // after a restart: what its caller had started, until all of that has exited
+	holds        []*hold
+	startedAt    boottime.Instant
+	storedDigest string    // what it asks for; empty: it has no command id, or an earlier release has stored it
+	family       string    // the operation within which its holds are shared
+	workers      []Binding // after a restart: what its caller had started, until all of that has exited
 	attempt
 }
 
 // attempt is one time that a request is sent.
 type attempt struct {
-	id        string  // its name at the authority
-	sent      []*hold // those that its operation does not hold already
-	place     place
-	lookPause time.Duration
-	taken     bool // the caller has claimed the grant
+	id            string  // its name at the authority
+	sent          []*hold // those that its operation does not hold already
+	queueState    queueState
+	pollInterval  time.Duration
+	callerClaimed bool // the caller has claimed the grant
 }
 
-// place says whether the authority has a request in its queues.
-type place uint8
+// queueState says whether the authority has a request in its queues.
+type queueState uint8
 
 const (
-	unqueued place = iota
+	unqueued queueState = iota
 	queued
 	served // a set showed that it was granted, and lacked some of its leases
 )
 
-// waits reports whether the request is still to be granted.
-func (r *request) waits() bool { return r.holds[0].stage.unopened() }
+func (r *request) isWaiting() bool { return r.holds[0].stage.isUnopened() }
 
-// granted reports whether any of what was sent has a lease.
-func (r *request) granted() bool { return slices.ContainsFunc(r.sent, (*hold).granted) }
+// hasAnyGrant reports whether any of what was sent has a lease.
+func (r *request) hasAnyGrant() bool { return slices.ContainsFunc(r.sent, (*hold).isGranted) }
 
-// incomplete reports whether any of what was sent still has no lease.
-func (r *request) incomplete() bool {
+// hasUngrantedHold reports whether any of what was sent still has no lease.
+func (r *request) hasUngrantedHold() bool {
 	return slices.ContainsFunc(r.sent, func(h *hold) bool { return h.stage == asked })
 }
 
-func (r *request) scopes() []scope.Scope {
+func (r *request) sentScopes() []scope.Scope {
 	out := make([]scope.Scope, len(r.sent))
 	for i, h := range r.sent {
-		out[i] = h.ask.Scope
+		out[i] = h.wanted.Scope
 	}
 	return out
 }
 
-// asks lists the scopes of a request.
-func (r *Request) asks() []Ask { return append([]Ask{r.Ask}, r.More...) }
+func (r *Request) scopeRequests() []Ask { return append([]Ask{r.Ask}, r.More...) }
 
-// digest stands for everything that a request asks for, also after a restart. The holder does not
+// digest hashes everything that a request asks for, also after a restart. The holder does not
 // count, because its default names the calling process, nor does the wait. The lineage is compared
 // by itself.
 func (r *Request) digest() string {
 	h := sha256.New()
 	fmt.Fprintf(h, "%q %q %q %q %d %t", cmp.Or(r.Purpose, lease.Work), r.Mode, r.Operation, r.Override, r.Ordinal, r.Heir)
-	if r.inPipeline() { // any other request has the digest that an earlier release has stored
+	if r.usesKeep() { // any other request has the digest that an earlier release has stored
 		fmt.Fprintf(h, " keep %d %t", r.KeepFor, r.IfKept)
 	}
-	for _, a := range r.asks() {
+	for _, a := range r.scopeRequests() {
 		fmt.Fprintf(h, " %q %d %q", a.Scope.String(), max(a.Units, 1), a.Reservation)
 		if a.Expected != nil {
 			fmt.Fprintf(h, " if %d", *a.Expected)
@@ -83,15 +81,15 @@ func (r *Request) digest() string {
 	return hex.EncodeToString(h.Sum(nil))
 }
 
-// repeats reports whether again asks for the same. A lineage that is not named is the parent's.
-func (r *request) repeats(again Request) bool {
+// matchesRetry reports whether again asks for the same. A lineage that is not named is the parent's.
+func (r *request) matchesRetry(again Request) bool {
 	inherited := again.Lineage == "" && again.Parent != (ownership.Key{})
 	if r.Lineage != again.Lineage && !inherited {
 		return false
 	}
-	if r.digested != "" {
-		return r.digested == again.digest() && len(r.holds) == len(again.asks()) // a restart drops holds that are over
+	if r.storedDigest != "" {
+		return r.storedDigest == again.digest() && len(r.holds) == len(again.scopeRequests()) // a restart drops holds that have ended
 	}
 	return cmp.Or(r.Purpose, lease.Work) == cmp.Or(again.Purpose, lease.Work) &&
-		slices.EqualFunc(r.holds, again.asks(), func(h *hold, a Ask) bool { return h.ask.Scope == a.Scope })
+		slices.EqualFunc(r.holds, again.scopeRequests(), func(h *hold, a Ask) bool { return h.wanted.Scope == a.Scope })
 }

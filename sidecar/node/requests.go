@@ -8,12 +8,12 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// Pacing of attempts that came to nothing.
+// Delays and timeouts of acquire attempts.
 const (
-	shortestPace  = 100 * time.Millisecond
-	longestPace   = 500 * time.Millisecond // whatever the authority suggests: a holder may release early
-	justAsked     = time.Second            // a caller need not claim what is granted at once, within this time
-	answerTimeout = 5 * time.Second        // for the authority to say anything at all
+	minRetryDelay   = 100 * time.Millisecond
+	maxRetryDelay   = 500 * time.Millisecond // whatever the authority suggests: a holder may release early
+	autoClaimWindow = time.Second            // a caller need not claim what is granted at once, within this time
+	responseTimeout = 5 * time.Second        // for any response of the authority
 )
 
 // requests asks the authority for scopes until they are granted, refused or given up.
@@ -30,26 +30,26 @@ type commandID struct {
 	id  string
 }
 
-func (n *requests) start(e Start) {
+func (n *requests) handleStart(e Start) {
 	if known := n.byCommand[commandID{e.Request.UID, e.Request.CommandID}]; known != nil {
 		n.work.Answer = Answer{Hold: known.holds[0].term.Key}
-		if !known.repeats(e.Request) {
-			n.work.Answer = Answer{Err: &CommandIDError{CommandID: known.CommandID, Scope: known.holds[0].ask.Scope.String()}}
+		if !known.matchesRetry(e.Request) {
+			n.work.Answer = Answer{Err: &CommandIDError{CommandID: known.CommandID, Scope: known.holds[0].wanted.Scope.String()}}
 		}
 		return
 	}
-	r := &request{Request: e.Request, askedAt: n.now.Boot}
+	r := &request{Request: e.Request, startedAt: n.now.Boot}
 	if r.CommandID != "" {
-		r.digested = r.digest()
+		r.storedDigest = r.digest()
 	}
-	n.sharing.adopt(r)
-	for i, a := range r.asks() {
+	n.sharing.assignOperation(r)
+	for i, a := range r.scopeRequests() {
 		n.holds.add(r, a, ownership.Term{Key: e.Keys[i], Scope: a.Scope, Holder: r.Holder, UID: r.UID, Purpose: r.Purpose, Trace: r.Trace, State: ownership.Acquiring})
 	}
 	n.add(r)
 	n.work.Answer.Hold = e.Keys[0]
-	n.timers.set(r.holds[0], giveUpRequest, n.after(max(r.Wait, answerTimeout)))
-	n.send(r)
+	n.timers.set(r.holds[0], waitTimeout, n.fromNow(max(r.Wait, responseTimeout)))
+	n.sendAcquire(r)
 }
 
 func (n *requests) add(r *request) {
@@ -59,135 +59,138 @@ func (n *requests) add(r *request) {
 	}
 }
 
-// removed forgets a request with the last of its holds.
-func (n *requests) removed(h *hold) {
-	r := h.of
+// onHoldRemoved forgets a request with the last of its holds.
+func (n *requests) onHoldRemoved(h *hold) {
+	r := h.request
 	if h == r.holds[0] {
 		delete(n.byCommand, commandID{r.UID, r.CommandID})
 	}
 	if !slices.ContainsFunc(r.holds, func(h *hold) bool { return h.stage != gone }) {
 		delete(n.byKey, r.holds[0].term.Key)
-		n.timers.cancel(r.holds[0], missCaller, missCallerAgain)
+		n.timers.cancel(r.holds[0], callerTimeout, callerRecheck)
 	}
 }
 
-// waiting lists the requests that are still to be granted, the oldest first.
-func (n *requests) waiting() []*request {
+// listWaiting lists the requests that are still to be granted, the oldest first.
+func (n *requests) listWaiting() []*request {
 	var out []*request
-	for _, h := range n.holds.all() {
-		if h == h.of.holds[0] && h.of.waits() {
-			out = append(out, h.of)
+	for _, h := range n.holds.oldestFirst() {
+		if h == h.request.holds[0] && h.request.isWaiting() {
+			out = append(out, h.request)
 		}
 	}
 	return out
 }
 
-// send asks once for what the operation does not hold already. The node chooses the ids of the
+// sendAcquire asks once for what the operation does not hold already. The node chooses the ids of the
 // leases, so that it recognises a grant in any set.
-func (n *requests) send(r *request) {
-	r.sent = slices.DeleteFunc(slices.Clone(r.holds), func(h *hold) bool { return n.sharing.lender(h) != nil })
+func (n *requests) sendAcquire(r *request) {
+	r.sent = slices.DeleteFunc(slices.Clone(r.holds), func(h *hold) bool { return n.sharing.findShareableHold(h) != nil })
 	switch {
 	case len(r.sent) == 0:
-		n.claims.open(r)
+		n.claims.openGates(r)
 		return
 	case n.session.id == "": // resume sends it
-		n.takeBack(r)
+		n.abortAttempt(r)
 		return
-	case n.sharing.follows(r):
+	case n.sharing.waitForOwnOperation(r):
 		return
 	}
 	r.id = n.newID()
 	n.byID[r.id] = r
-	c := &AcquireCommand{Request: r.id, Holder: r.Holder, Purpose: r.Purpose, Manner: r.Manner, Live: true, Wait: max(r.askedAt.Add(r.Wait).Sub(n.now.Boot), 0)}
-	c.Waited += n.now.Boot.Sub(r.askedAt)
+	c := &AcquireCommand{Request: r.id, Holder: r.Holder, Purpose: r.Purpose, Manner: r.Manner, Live: true, Wait: max(r.startedAt.Add(r.Wait).Sub(n.now.Boot), 0)}
+	c.Waited += n.now.Boot.Sub(r.startedAt)
 	for _, h := range r.sent {
-		n.holds.assign(h, grant{lease: n.newID()})
-		c.Asks = append(c.Asks, LeaseAsk{Ask: h.ask, Lease: h.lease})
+		n.holds.assignLease(h, grant{lease: n.newID()})
+		c.Asks = append(c.Asks, LeaseAsk{Ask: h.wanted, Lease: h.lease})
 	}
 	for _, h := range r.holds {
-		n.holds.show(h, ownership.Acquiring, ownership.NoReason, h.term.Detail)
+		n.holds.setState(h, ownership.Acquiring, ownership.NoReason, h.term.Detail)
 	}
-	n.session.command(Command{Acquire: c})
+	n.session.sendCommand(Command{Acquire: c})
 }
 
-// resume sends the requests that have waited for a session.
-func (n *requests) resume() {
-	for _, r := range n.waiting() {
-		n.timers.set(r.holds[0], askAgain, n.now.Boot)
-	}
-}
-
-func (n *requests) sessionEnded() {
-	for _, r := range n.waiting() {
-		n.takeBack(r)
+// resendWaiting sends the requests that have waited for a session.
+func (n *requests) resendWaiting() {
+	for _, r := range n.listWaiting() {
+		n.timers.set(r.holds[0], retryAcquire, n.now.Boot)
 	}
 }
 
-// again makes a request anew after a pause.
-func (n *requests) again(r *request, pause time.Duration) {
-	n.takeBack(r)
-	n.timers.set(r.holds[0], askAgain, n.after(pause))
+func (n *requests) onSessionEnded() {
+	for _, r := range n.listWaiting() {
+		n.abortAttempt(r)
+	}
 }
 
-// takeBack ends an attempt. What it was granted goes back: nothing is held while waiting (I8).
-func (n *requests) takeBack(r *request) {
-	n.queue.leave(r)
-	n.endAttempt(r)
+// retryAfter aborts the current attempt, and sends the request again after a pause.
+func (n *requests) retryAfter(r *request, pause time.Duration) {
+	n.abortAttempt(r)
+	n.timers.set(r.holds[0], retryAcquire, n.fromNow(pause))
+}
+
+// abortAttempt ends an attempt and releases what it was granted: nothing is held while waiting
+// (I8).
+func (n *requests) abortAttempt(r *request) {
+	n.queue.markDequeued(r)
+	n.clearAttempt(r)
 	for _, h := range r.holds {
-		n.claims.giveBack(h, lease.CallerGone)
+		n.claims.releaseUnusedGrant(h, lease.CallerGone)
 		h.term.Place = nil
-		n.holds.show(h, ownership.Waiting, ownership.NoReason, h.term.Detail)
+		n.holds.setState(h, ownership.Waiting, ownership.NoReason, h.term.Detail)
 	}
 }
 
-func (n *requests) endAttempt(r *request) {
+func (n *requests) clearAttempt(r *request) {
 	delete(n.byID, r.id)
 	r.attempt = attempt{}
 }
 
-// conclude ends the waiting of a request, in the authority's queues too.
-func (n *requests) conclude(r *request) {
-	n.queue.withdraw(r)
-	n.endAttempt(r)
-	n.timers.cancel(r.holds[0], giveUpRequest, askAgain)
+// stopWaiting ends the waiting of a request, in the authority's queues too.
+func (n *requests) stopWaiting(r *request) {
+	n.queue.withdrawRequest(r)
+	n.clearAttempt(r)
+	n.timers.cancel(r.holds[0], waitTimeout, retryAcquire)
 }
 
-// busy tells the caller what it waits for. The rest is a matter of the caller's own patience.
-func (n *requests) busy(r *request, holder *lease.Summary, detail string, p *ownership.Place) {
-	n.tell(r, holder, detail, p)
-	n.timers.set(r.holds[0], giveUpRequest, r.askedAt.Add(r.Wait))
+// markBusy tells the caller what it waits for. From now on only the caller's own wait limits the
+// request.
+func (n *requests) markBusy(r *request, holder *lease.Summary, detail string, p *ownership.Place) {
+	n.notifyWaiting(r, holder, detail, p)
+	n.timers.set(r.holds[0], waitTimeout, r.startedAt.Add(r.Wait))
 }
 
-func (n *requests) tell(r *request, holder *lease.Summary, detail string, p *ownership.Place) {
+func (n *requests) notifyWaiting(r *request, holder *lease.Summary, detail string, p *ownership.Place) {
 	for _, h := range r.holds {
 		if h.stage == asked {
 			h.term.Successor, h.term.Place = holder, p
-			n.holds.show(h, ownership.Waiting, ownership.NoReason, detail)
+			n.holds.setState(h, ownership.Waiting, ownership.NoReason, detail)
 		}
 	}
 }
 
-// explain tells why to the callers that have heard nothing of the authority yet.
-func (n *requests) explain(why string) {
-	for _, r := range n.waiting() {
-		if t := &r.holds[0].term; r.place == unqueued && !r.granted() && t.Successor == nil && t.Detail != why {
-			n.tell(r, nil, why, nil)
+// notifyUnanswered gives the reason to the callers whose requests have had no response from the
+// authority yet.
+func (n *requests) notifyUnanswered(why string) {
+	for _, r := range n.listWaiting() {
+		if t := &r.holds[0].term; r.queueState == unqueued && !r.hasAnyGrant() && t.Successor == nil && t.Detail != why {
+			n.notifyWaiting(r, nil, why, nil)
 		}
 	}
 }
 
-func (n *requests) answered(reply *Reply) {
+func (n *requests) handleAcquireReply(reply *Reply) {
 	a, c := &reply.Answer, reply.To.Command.Acquire
 	r := n.byID[c.Request]
 	switch {
 	case reply.Err == nil && a.Code == lease.Acquired && a.Lease != nil:
-		if r != nil && !n.passed(r.askedAt.Add(justAsked)) {
-			r.taken = true
+		if r != nil && !n.hasPassed(r.startedAt.Add(autoClaimWindow)) {
+			r.callerClaimed = true
 		}
-		n.claims.acquired(a)
+		n.claims.handleAcquired(a)
 	case reply.Err == nil && a.Code == lease.Queued:
-		n.queue.enter(r, c, a)
+		n.queue.handleQueued(r, c, a)
 	case r != nil:
-		n.declined(r, a, reply.Err)
+		n.handleDeclined(r, a, reply.Err)
 	}
 }

@@ -9,74 +9,74 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// keepCover is how long the cover of an ended lease is kept that the authority does not ask about.
-const keepCover = 7 * 24 * time.Hour
+// coverRetention is how long the cover of an ended lease is kept that the authority does not ask about.
+const coverRetention = 7 * 24 * time.Hour
 
 const restarted = "the sidecar was restarted"
 
-// restart takes over from the former process. Its holds are uncertain until the first set confirms
+// restart takes over from the previous process. Its holds are uncertain until the first set confirms
 // them, and lost after a reboot. What had ended is released (DESIGN 6.9).
 type restart struct {
 	*Node
-	left Stored
+	stored Stored
 }
 
-func (n restart) restore() {
+func (n restart) restoreState() {
 	n.chooseNonce()
-	n.session.record = n.left.Session
-	n.trust.set(Trust{Deadline: n.deadline(), Doubt: ownership.Restarted, Detail: restarted})
-	if n.sameBoot() {
-		n.queue.former = n.left.Waiting
-		n.silence.toldBefore = n.after(n.left.Session.TTL - n.cfg.Budget.Margin)
+	n.session.record = n.stored.Session
+	n.trust.setTrust(Trust{Deadline: n.previousDeadline(), Doubt: ownership.Restarted, Detail: restarted})
+	if n.isSameBoot() {
+		n.queue.fromRestart = n.stored.Waiting
+		n.quiescence.previousMaxDeadline = n.fromNow(n.stored.Session.TTL - n.cfg.Budget.Margin)
 	}
-	records := slices.Clone(n.left.Holds)
+	records := slices.Clone(n.stored.Holds)
 	slices.SortStableFunc(records, func(a, b HoldRecord) int { return a.Place - b.Place })
 	together, taken := map[string]*request{}, make([]*hold, len(records))
 	for i, c := range records {
 		if together[c.Set] == nil || c.Set == "" {
-			together[c.Set] = n.request(c)
+			together[c.Set] = n.restoreRequest(c)
 		}
-		taken[i] = n.hold(together[c.Set], c)
+		taken[i] = n.restoreHold(together[c.Set], c)
 	}
-	n.covers()
+	n.restoreCovers()
 	for i, h := range taken { // all are there, so that one which ends finds those that share its lease
 		if h != nil {
-			n.resume(h, records[i])
+			n.resumeHold(h, records[i])
 		}
 	}
 }
 
 // chooseNonce keeps the nonce of a process that never got to a session. The authority may have
-// given it one all the same, and nothing else was said with that nonce.
+// given it one all the same, and nothing else was sent with that nonce.
 func (n restart) chooseNonce() {
 	n.session.nonce = n.cfg.Nonce
-	if n.left.Nonce != "" && n.left.Nonce != n.left.Session.Nonce {
-		n.session.nonce = n.left.Nonce
+	if n.stored.Nonce != "" && n.stored.Nonce != n.stored.Session.Nonce {
+		n.session.nonce = n.stored.Nonce
 	}
-	n.records.writeBefore(awaited{then: thenRegister}, Nonce(n.session.nonce))
+	n.records.writeAndContinue(continuation{then: thenRegister}, Nonce(n.session.nonce))
 }
 
-func (n restart) sameBoot() bool { return n.left.Session.BootID == n.cfg.BootID }
+func (n restart) isSameBoot() bool { return n.stored.Session.BootID == n.cfg.BootID }
 
-// deadline returns the hard deadline of the former process. That can have had other settings: the
+// previousDeadline returns the hard deadline of the previous process. That can have had other settings: the
 // authority counts the ttl of its session, and only its margin was checked against the lock delay.
-func (n restart) deadline() boottime.Instant {
-	if !n.sameBoot() { // instants of another boot mean nothing
+func (n restart) previousDeadline() boottime.Instant {
+	if !n.isSameBoot() { // instants of another boot mean nothing
 		return n.now.Boot
 	}
-	former := n.left.Session
+	former := n.stored.Session
 	return former.ConfirmedAt.Add(former.TTL - max(former.Margin, n.cfg.Budget.Margin))
 }
 
-// covers takes over what former processes may have to account for.
-func (n restart) covers() {
-	for _, c := range n.left.Covers {
+// restoreCovers loads the leases that previous processes may have to account for.
+func (n restart) restoreCovers() {
+	for _, c := range n.stored.Covers {
 		if c.Journal == JournalBefore && n.cfg.JournalBefore { // an upgrade
 			c.Journal, c.At = n.cfg.Journal, n.now.Wall
-			n.records.write(c)
+			n.records.addChanges(c)
 		}
-		if c.At.Before(n.now.Wall.Add(-keepCover)) && len(n.holds.byLease[c.Lease]) == 0 {
-			n.records.write(DeleteCover(c.Lease))
+		if c.At.Before(n.now.Wall.Add(-coverRetention)) && len(n.holds.byLease[c.Lease]) == 0 {
+			n.records.addChanges(DeleteCover(c.Lease))
 			continue
 		}
 		n.accounts.covers[c.Lease] = c
@@ -84,24 +84,24 @@ func (n restart) covers() {
 	}
 }
 
-func (n restart) request(c HoldRecord) *request {
-	r := &request{digested: c.Asked, family: cmp.Or(c.Family, c.Lease), Request: Request{
+func (n restart) restoreRequest(c HoldRecord) *request {
+	r := &request{storedDigest: c.Asked, family: cmp.Or(c.Family, c.Lease), Request: Request{
 		Holder: c.Holder, Purpose: c.Purpose, CommandID: c.CommandID, UID: c.UID, Binding: c.Binding, Manner: Manner{Lineage: c.Lineage, KeepFor: c.KeepFor},
 	}}
-	if !n.sameBoot() {
+	if !n.isSameBoot() {
 		r.Binding.Until = 0
 	}
-	if c.Binding.Stream && c.Binding.Work != "" && n.sameBoot() { // they work on while the caller stands still
-		r.workers = n.left.Running[c.Binding]
+	if c.Binding.Stream && c.Binding.Work != "" && n.isSameBoot() { // they work on while the caller is paused
+		r.workers = n.stored.Running[c.Binding]
 	}
 	return r
 }
 
-// hold returns nil for a record without a key. Nobody can use its lease, which is a stray one.
-func (n restart) hold(r *request, c HoldRecord) *hold {
+// restoreHold returns nil for a record without a key. Nobody can use its lease, which is a stray one.
+func (n restart) restoreHold(r *request, c HoldRecord) *hold {
 	key, err := ownership.ParseKey(c.Key)
 	if err != nil {
-		n.records.write(DeleteHold(c.ID()))
+		n.records.addChanges(DeleteHold(c.ID()))
 		return nil
 	}
 	h := n.holds.add(r, Ask{Scope: c.Scope}, ownership.Term{
@@ -109,33 +109,33 @@ func (n restart) hold(r *request, c HoldRecord) *hold {
 		Grant: ownership.Grant{Fence: cmp.Or(ownership.Fence(c.Fence), ownership.FenceToken), Slots: ownership.Slots(c.Slots)},
 		State: ownership.Uncertain, Reason: ownership.Restarted, Detail: restarted,
 	})
-	h.enter(restored)
+	h.setStage(restored)
 	h.ending, h.keeps = Ending{Succeeded: c.Succeeded, HandOnTo: c.HandOnTo}, c.Keeps
-	n.holds.assign(h, grant{lease: c.Lease, tenure: renewed, shared: c.Shares, former: true})
+	n.holds.assignLease(h, grant{lease: c.Lease, reliance: renewed, shared: c.Shares, fromRestart: true})
 	n.requests.add(r)
-	n.report(Report{What: HoldRestored, Term: new(n.holds.term(h))})
+	n.addReport(Report{What: HoldRestored, Term: new(n.holds.currentTerm(h))})
 	return h
 }
 
-// resume releases a hold that had ended, or waits for its caller.
-func (n restart) resume(h *hold, c HoldRecord) {
-	_, runs := n.left.Running[c.Binding]
+// resumeHold releases a hold that had ended, or waits for its caller.
+func (n restart) resumeHold(h *hold, c HoldRecord) {
+	_, runs := n.stored.Running[c.Binding]
 	dead, end := c.Binding.PID != 0 && !c.Binding.Stream && !runs, ownership.Reason(c.End)
 	switch {
 	case end == ownership.ReleasedByCaller:
 		h.activity = finished
-	case dead || !n.sameBoot():
+	case dead || !n.isSameBoot():
 		h.activity = stopped
 	}
-	switch first := h.of.holds[0]; {
+	switch first := h.request.holds[0]; {
 	case end != ownership.NoReason:
-		n.holds.cut(h)
-		n.releases.begin(h, ownership.Releasing, end, c.EndDetail)
+		n.holds.cutInFlight(h)
+		n.releases.startRelease(h, ownership.Releasing, end, c.EndDetail)
 	case dead:
-		n.timers.set(first, missCaller, n.now.Boot)
+		n.timers.set(first, callerTimeout, n.now.Boot)
 	case c.Binding.Stream:
-		n.timers.set(first, missCaller, n.after(n.cfg.Budget.UncertainAfter))
+		n.timers.set(first, callerTimeout, n.fromNow(n.cfg.Budget.UncertainAfter))
 	default:
-		n.callers.detach(h.of)
+		n.callers.startDetachTimer(h.request)
 	}
 }

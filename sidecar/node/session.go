@@ -13,20 +13,20 @@ import (
 // session begins and ends the session with the authority, and sends under it.
 type session struct {
 	*Node
-	phase     phase
-	nonce     string
-	id        string        // empty: none
-	record    SessionRecord // of this session, or of the one to resume
-	lockDelay time.Duration // of the authority
-	connected bool
-	detail    string // what is wrong with it
-	waits     string // why its site serves no node, as the authority said last
+	phase          phase
+	nonce          string
+	id             string        // empty: none
+	record         SessionRecord // of this session, or of the one to resume
+	lockDelay      time.Duration // of the authority
+	connected      bool
+	detail         string // what is wrong with it
+	siteWaitReason string // why its site serves no node, as the authority said last
 
 	joining  *SessionRecord // is being stored
 	attempts uint64         // to join
 	sent     uint64         // the number of the last message
 	endedAt  uint64         // the same, when the last session ended
-	deferred []Command      // go before the next message
+	deferred []Command      // are sent before the next message
 }
 
 // phase says whether a process may register.
@@ -38,7 +38,7 @@ const (
 	closing // the close may still be on its way, and ends whatever has this nonce
 )
 
-// noConnection begins what callers are told.
+// noConnection is the prefix of the detail that callers get.
 const noConnection = "this node has no connection to the authority: "
 
 // remedies says what to change when the authority refuses a node.
@@ -49,52 +49,52 @@ var remedies = map[lease.Reason]string{
 	lease.NodeRevoked:    "An administrator can allow it again with `forgeyard concurrency nodes restore`",
 }
 
-// active reports whether there is a session to keep alive.
-func (n *session) active() bool { return n.id != "" && n.phase != closing }
+// isActive reports whether there is a session to keep alive.
+func (n *session) isActive() bool { return n.id != "" && n.phase != closing }
 
-// ask sends a message, and returns its number.
-func (n *session) ask(m Message) uint64 {
-	n.flush()
+// sendMessage sends a message, and returns its number.
+func (n *session) sendMessage(m Message) uint64 {
+	n.flushDeferred()
 	n.sent++
 	m.Number, m.Session, m.Nonce, m.SentAt = n.sent, n.id, n.nonce, n.now.Boot
 	n.work.Send = append(n.work.Send, m)
 	return n.sent
 }
 
-func (n *session) command(c Command) {
+func (n *session) sendCommand(c Command) {
 	c.ID, c.Session, c.Nonce = n.newID(), n.id, n.nonce
-	n.ask(Message{Command: &c})
+	n.sendMessage(Message{Command: &c})
 }
 
-// company is how long a command that nobody waits for waits for another message.
-const company = time.Millisecond
+// batchDelay is how long a deferred command waits to be sent together with another message.
+const batchDelay = time.Millisecond
 
-// later sends a command with the next message, or after a moment.
-func (n *session) later(c Command) {
+// deferCommand sends a command with the next message, or after a moment.
+func (n *session) deferCommand(c Command) {
 	if n.deferred = append(n.deferred, c); len(n.deferred) == 1 {
-		n.timers.set(nil, sendDeferred, n.after(company))
+		n.timers.set(nil, sendDeferred, n.fromNow(batchDelay))
 	}
 }
 
-func (n *session) flush() {
+func (n *session) flushDeferred() {
 	deferred := n.deferred
 	if len(deferred) > 0 {
 		n.deferred = nil
 		n.timers.cancel(nil, sendDeferred)
 	}
 	for _, c := range deferred {
-		n.command(c)
+		n.sendCommand(c)
 	}
 }
 
-func (n *session) nonceStored(err error) {
+func (n *session) onNonceStored(err error) {
 	if err == nil {
 		n.phase = running
 	}
 }
 
-// registered stores the session that the authority has given. Holds of another one are lost.
-func (n *session) registered(r Registered) {
+// handleRegistered stores the session that the authority has given. Holds of another one are lost.
+func (n *session) handleRegistered(r Registered) {
 	budget := n.cfg.Budget
 	budget.LockDelay = r.LockDelay
 	if err := budget.Validate(); err != nil {
@@ -104,20 +104,20 @@ func (n *session) registered(r Registered) {
 	}
 	n.joining = nil
 	if same := n.record.ID == r.Session && (n.id != "" || r.Resumed); !same {
-		n.end(ownership.Revoked, "the authority gave this node a new session"+because(forgotten)) // what had expired is lost already
+		n.endSession(ownership.Revoked, "the authority gave this node a new session"+reasonSuffix(dataLossHint)) // what had expired is lost already
 	}
 	record := SessionRecord{ID: r.Session, Nonce: n.nonce, BootID: n.cfg.BootID, TTL: budget.TTL, Margin: budget.Margin, AuthorityID: r.AuthorityID}
 	record.ConfirmedAt = r.SentAt
 	if r.Resumed { // that does not extend it
-		record.ConfirmedAt = n.latest().ConfirmedAt
+		record.ConfirmedAt = n.latestRecord().ConfirmedAt
 	}
 	n.attempts++
 	n.joining, n.lockDelay = &record, max(n.lockDelay, r.LockDelay)
-	n.records.writeBefore(awaited{then: thenJoin, attempt: n.attempts}, record)
+	n.records.writeAndContinue(continuation{then: thenJoin, attempt: n.attempts}, record)
 }
 
-// stored begins to use the session.
-func (n *session) stored(attempt uint64, err error) {
+// onSessionStored starts to use the session once its record is durable.
+func (n *session) onSessionStored(attempt uint64, err error) {
 	record := n.joining
 	if record == nil || attempt != n.attempts {
 		return
@@ -130,114 +130,116 @@ func (n *session) stored(attempt uint64, err error) {
 	first := n.id == ""
 	n.id, n.record, n.connected, n.detail = record.ID, *record, true, ""
 	n.work.Joined = &Result{}
-	n.heardOfSite("")
-	n.heartbeat.soon()
-	n.patrol.soon()
-	n.sets.need()
+	n.setSiteWaitReason("")
+	n.heartbeat.sendSoon()
+	n.endedLeases.restartPolling()
+	n.sets.requestFetch()
 	if first {
-		n.queue.cancelFormer()
-		n.releases.resume()
-		n.requests.resume()
+		n.queue.cancelLeftoverRequests()
+		n.releases.resumePending()
+		n.requests.resendWaiting()
 	}
 }
 
-// latest returns the record with the last confirmation.
-func (n *session) latest() SessionRecord {
+// latestRecord returns the record with the last confirmation.
+func (n *session) latestRecord() SessionRecord {
 	record := n.record
 	record.ConfirmedAt = max(record.ConfirmedAt, n.trust.confirmed)
 	return record
 }
 
-// notRegistered tells why. A node that was revoked stops at once.
-func (n *session) notRegistered(a lease.Answer) {
+// handleNotRegistered reports why the registration was rejected. A revoked node stops at once.
+func (n *session) handleNotRegistered(a lease.Answer) {
 	if a.Reason == lease.SiteWaits {
 		n.detail = a.Detail
-		n.heardOfSite(a.Detail)
-		n.requests.explain(a.Detail)
+		n.setSiteWaitReason(a.Detail)
+		n.requests.notifyUnanswered(a.Detail)
 		return
 	}
 	detail := fmt.Sprintf("%s: %s", a.Reason, a.Detail)
 	if a.Reason == lease.NodeRevoked && n.record.ID != "" {
-		n.end(ownership.Revoked, detail)
+		n.endSession(ownership.Revoked, detail)
 	}
 	if remedy := remedies[a.Reason]; remedy != "" {
 		detail += ". " + remedy
 	}
-	n.notConnected(detail)
+	n.handleConnectFailed(detail)
 }
 
-func (n *session) notConnected(why string) {
+func (n *session) handleConnectFailed(why string) {
 	n.detail = why
-	n.heardOfSite("")
-	n.requests.explain(noConnection + why)
+	n.setSiteWaitReason("")
+	n.requests.notifyUnanswered(noConnection + why)
 }
 
-// refused ends a session that the authority does not count any more, and asks for a new one.
-func (n *session) refused(reason lease.Reason, detail string) {
-	n.report(Report{What: SessionRefused, Detail: string(reason)})
+// onSessionRejected ends a session that the authority no longer accepts, and registers a new one.
+func (n *session) onSessionRejected(reason lease.Reason, detail string) {
+	n.addReport(Report{What: SessionRefused, Detail: string(reason)})
 	why := ownership.Expired
 	switch reason {
 	case lease.NodeRevoked:
 		why = ownership.Revoked
 	case lease.SessionUnknown:
-		why, detail = ownership.Revoked, detail+because(forgotten)
+		why, detail = ownership.Revoked, detail+reasonSuffix(dataLossHint)
 	}
-	n.end(why, "the authority refused the session: "+string(reason)+" "+detail)
+	n.endSession(why, "the authority refused the session: "+string(reason)+" "+detail)
 	n.work.Reregister = true
 }
 
-// end loses every lease of the session, and forgets what was asked under it.
-func (n *session) end(why ownership.Reason, detail string) {
+// endSession loses every lease of the session, and forgets what was asked under it.
+func (n *session) endSession(why ownership.Reason, detail string) {
 	if n.joining != nil {
 		n.joining, n.work.Joined = nil, &Result{errors.New(detail)}
 	}
-	if n.phase == closing { // its answer would be ignored
+	if n.phase == closing { // its response would be ignored
 		n.work.Closed = &Result{}
 	}
 	n.id, n.record, n.connected, n.detail, n.endedAt = "", SessionRecord{}, false, detail, n.sent
 	n.work.SessionEnded, n.work.Send, n.deferred = true, nil, nil
-	n.records.write(DeleteSession{})
-	n.losses.orphanAll(why, detail)
-	for _, part := range []interface{ sessionEnded() }{
-		&n.heartbeat, &n.trust, &n.versions, &n.sets, &n.requests, &n.queue, &n.silence, &n.strays, &n.accounts,
+	n.records.addChanges(DeleteSession{})
+	n.losses.orphanAllHolds(why, detail)
+	for _, part := range []interface{ onSessionEnded() }{
+		&n.heartbeat, &n.trust, &n.versions, &n.sets, &n.requests, &n.queue, &n.quiescence, &n.strays, &n.accounts,
 	} {
-		part.sessionEnded()
+		part.onSessionEnded()
 	}
 }
 
-// close ends a session under which nothing is held. Requests that wait end with it.
-func (n *session) close() {
-	counts := func(h *hold) bool { return h.stage != remembered && (h.of.place == unqueued || h.granted()) }
-	if !n.active() || !n.connected || len(n.strays.leases) > 0 || slices.ContainsFunc(n.holds.all(), counts) {
+// closeIfIdle ends a session under which nothing is held. Requests that wait end with it.
+func (n *session) closeIfIdle() {
+	counts := func(h *hold) bool {
+		return h.stage != remembered && (h.request.queueState == unqueued || h.isGranted())
+	}
+	if !n.isActive() || !n.connected || len(n.strays.leases) > 0 || slices.ContainsFunc(n.holds.oldestFirst(), counts) {
 		n.work.Closed = &Result{}
 		return
 	}
 	n.phase = closing
-	n.heartbeat.sessionEnded() // their answers would find the session ended
-	n.sets.sessionEnded()
-	n.command(Command{Close: true})
+	n.heartbeat.onSessionEnded() // their responses would find the session ended
+	n.sets.onSessionEnded()
+	n.sendCommand(Command{Close: true})
 }
 
-func (n *session) closed(r *Reply) {
+func (n *session) handleCloseReply(r *Reply) {
 	switch a := r.Answer; {
 	case r.Err != nil:
 		n.work.Closed = &Result{fmt.Errorf("close session: %w", r.Err)}
-	case !done(a):
+	case !isDoneOrEnded(a):
 		n.work.Closed = &Result{fmt.Errorf("close session: %s (%s): %s", a.Code, a.Reason, a.Detail)}
 	default:
-		n.report(Report{What: SessionClosed})
-		n.records.write(DeleteSession{})
+		n.addReport(Report{What: SessionClosed})
+		n.records.addChanges(DeleteSession{})
 		n.work.Closed = &Result{}
 	}
 }
 
-// stop stores the last confirmation. Each heartbeat stores only the one before it, so the next
+// storeLastConfirmation stores the last confirmation. Each heartbeat stores only the one before it, so the next
 // process would count leases as expired that are still valid.
-func (n *session) stop() {
-	if n.active() {
-		n.records.write(n.latest())
+func (n *session) storeLastConfirmation() {
+	if n.isActive() {
+		n.records.addChanges(n.latestRecord())
 	}
 }
 
-// done reports whether a command has ended something, or found it ended.
-func done(a lease.Answer) bool { return a.Code == lease.Done || a.Code == lease.AlreadyEnded }
+// isDoneOrEnded reports whether a command has ended something, or found it ended.
+func isDoneOrEnded(a lease.Answer) bool { return a.Code == lease.Done || a.Code == lease.AlreadyEnded }

@@ -110,15 +110,17 @@ func (b *bench) advance(d time.Duration) {
 	b.step(node.Tick{})
 }
 
-func beats(m node.Message) bool    { return m.Beat != nil }
-func fetches(m node.Message) bool  { return m.Fetch != nil }
-func looks(m node.Message) bool    { return m.Look != "" }
-func acquires(m node.Message) bool { return m.Command != nil && m.Command.Acquire != nil }
-func cancels(m node.Message) bool  { return m.Command != nil && m.Command.Cancel != nil }
-func claims(m node.Message) bool   { return m.Command != nil && m.Command.Claim != nil }
-func releases(m node.Message) bool { return m.Command != nil && m.Command.Release != nil }
+func beats(m node.Message) bool      { return m.Beat != nil }
+func fetches(m node.Message) bool    { return m.Fetch != nil }
+func queuePolls(m node.Message) bool { return m.Look != "" }
+func acquires(m node.Message) bool   { return m.Command != nil && m.Command.Acquire != nil }
+func cancels(m node.Message) bool    { return m.Command != nil && m.Command.Cancel != nil }
+func claims(m node.Message) bool     { return m.Command != nil && m.Command.Claim != nil }
+func releases(m node.Message) bool   { return m.Command != nil && m.Command.Release != nil }
 
-func (b *bench) asked(kind func(node.Message) bool) bool { return slices.ContainsFunc(b.sent, kind) }
+func (b *bench) pendingMessages(kind func(node.Message) bool) bool {
+	return slices.ContainsFunc(b.sent, kind)
+}
 
 // next takes the oldest message of a kind.
 func (b *bench) next(kind func(node.Message) bool) node.Message {
@@ -150,7 +152,7 @@ func (b *bench) set(leases ...lease.Lease) {
 	b.step(node.Reply{To: b.next(fetches), Set: set})
 }
 
-// force tells of a set in which a person has ended a lease.
+// force tells of a set in which an operator has ended a lease.
 func (b *bench) force(l lease.Lease) {
 	b.version.Version++
 	b.step(node.Nudged{Version: b.version})
@@ -170,9 +172,9 @@ func (b *bench) start() (key ownership.Key) {
 // grant decides the next request. The answer is still to be delivered.
 func (b *bench) grant() node.Reply {
 	m := b.next(acquires)
-	ask := m.Command.Acquire.Asks[0]
+	scopeRequest := m.Command.Acquire.Asks[0]
 	b.version.Version++
-	return b.reply(m, lease.Acquired, &lease.Lease{ID: ask.Lease, Scope: ask.Scope, Exclusive: true, Epoch: 7, State: lease.Granted})
+	return b.reply(m, lease.Acquired, &lease.Lease{ID: scopeRequest.Lease, Scope: scopeRequest.Scope, Exclusive: true, Epoch: 7, State: lease.Granted})
 }
 
 func (b *bench) own() (ownership.Key, lease.Lease) {

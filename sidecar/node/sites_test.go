@@ -29,7 +29,7 @@ func (b *bench) lists(s node.Standing) {
 // refusesBeats lets time pass in which the site answers each heartbeat that it waits.
 func (b *bench) refusesBeats(d time.Duration) {
 	for until := b.now.Boot.Add(d); b.now.Boot.Before(until); {
-		if b.advance(50 * time.Millisecond); b.asked(beats) {
+		if b.advance(50 * time.Millisecond); b.pendingMessages(beats) {
 			b.step(node.Reply{To: b.next(beats), Err: fmt.Errorf("send heartbeat: %w", &node.SiteWaitsError{Why: unanswered})})
 		}
 	}
@@ -53,7 +53,7 @@ func TestARequestThatWaitsForAHandoverSaysSoToItsEnd(t *testing.T) {
 	b := setup(t)
 	key := b.wait()
 	id := b.term(key).Place.Request
-	b.step(node.Reply{To: b.next(looks), Standing: node.Standing{
+	b.step(node.Reply{To: b.next(queuePolls), Standing: node.Standing{
 		State: waitqueue.Waiting, HeldBy: &lease.Summary{Node: "node-b"}, Place: ownership.Place{Request: id, Parked: handedOver, ParkedFor: lease.Handover},
 	}})
 	b.lists(node.Standing{Place: ownership.Place{Request: id}, State: waitqueue.Waiting})
@@ -91,7 +91,7 @@ func TestAGrantThatMovesBeforeItsUseIsAskedForAgain(t *testing.T) {
 	b.set(l)
 	b.advance(time.Second)
 	require.Equal(t, ownership.Acquiring, b.term(key).State)
-	require.True(t, b.asked(acquires), "its answer names the site")
+	require.True(t, b.pendingMessages(acquires), "its answer names the site")
 }
 
 func TestAHoldOutlastsASiteThatWaitsForSeconds(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// stage is where a hold stands. Stages go down this list, with two exceptions: a grant that ends
+// stage is the lifecycle state of a hold. Stages go down this list, with two exceptions: a grant that ends
 // before its gate has opened is asked for again, and a scope whose heir is gone is reset after all.
 type stage uint8
 
@@ -68,21 +68,21 @@ var stages = [...]struct {
 // String returns its name.
 func (s stage) String() string { return stages[s].name }
 
-// unopened reports whether the request of the hold still waits.
-func (s stage) unopened() bool { return s < restored }
+// isUnopened reports whether the request of the hold still waits.
+func (s stage) isUnopened() bool { return s < restored }
 
-// held reports whether the lease belongs to the caller.
-func (s stage) held() bool { return s == restored || s == open }
+// isHeld reports whether the lease belongs to the caller.
+func (s stage) isHeld() bool { return s == restored || s == open }
 
-// closed reports whether the hold is lost or released.
-func (s stage) closed() bool { return s > open }
+// isClosed reports whether the hold is lost or released.
+func (s stage) isClosed() bool { return s > open }
 
-// quiet reports whether nothing acts under the hold, and nothing will.
-func (s stage) quiet() bool { return s > silencing && s != resetDue && s != resetting }
+// isQuiescent reports whether nothing acts under the hold, and nothing will.
+func (s stage) isQuiescent() bool { return s > silencing && s != resetDue && s != resetting }
 
-// enter moves a hold to its next stage. A node that breaks its own table must not go on, and its
+// setStage moves a hold to its next stage. A node that breaks its own table must not go on, and its
 // next process starts from the disk.
-func (h *hold) enter(s stage) {
+func (h *hold) setStage(s stage) {
 	if from := stages[h.stage]; !slices.Contains(from.next, s) {
 		panic(fmt.Sprintf("node: the hold on %s is %s and waits for %s: it cannot become %s", h.term.Scope, h.stage, from.waitsFor, s))
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// Stored is what the former process of the node has left.
+// Stored is what the previous process of the node has left.
 type Stored struct {
 	Nonce   string        // the last one that was stored
 	Session SessionRecord // zero: none
@@ -32,7 +32,7 @@ type Write struct {
 
 // Change is one part of a Write. Nonce, SessionRecord, HoldRecord, WaitingRecord, Cover and Receipt
 // store themselves. The others delete.
-type Change interface{ change() }
+type Change interface{ isChange() }
 
 type (
 	// Nonce is the nonce of this process.
@@ -47,16 +47,16 @@ type (
 	DeleteCover string
 )
 
-func (Nonce) change()         {}
-func (SessionRecord) change() {}
-func (HoldRecord) change()    {}
-func (WaitingRecord) change() {}
-func (Cover) change()         {}
-func (Receipt) change()       {}
-func (DeleteSession) change() {}
-func (DeleteHold) change()    {}
-func (DeleteWaiting) change() {}
-func (DeleteCover) change()   {}
+func (Nonce) isChange()         {}
+func (SessionRecord) isChange() {}
+func (HoldRecord) isChange()    {}
+func (WaitingRecord) isChange() {}
+func (Cover) isChange()         {}
+func (Receipt) isChange()       {}
+func (DeleteSession) isChange() {}
+func (DeleteHold) isChange()    {}
+func (DeleteWaiting) isChange() {}
+func (DeleteCover) isChange()   {}
 
 // SessionRecord is the session that this node last had. Instants are of boot BootID.
 type SessionRecord struct {
@@ -85,15 +85,15 @@ type HoldRecord struct {
 	Binding   Binding       `json:"binding"`
 	CommandID string        `json:"command_id"`
 	Asked     string        `json:"asked,omitempty"` // digest of the request; empty: of an earlier release
-	End       string        `json:"end,omitempty"`   // why it is over, once it is; its release is still owed
+	End       string        `json:"end,omitempty"`   // why it has ended, once it has; its release is still owed
 	EndDetail string        `json:"end_detail,omitempty"`
-	Succeeded bool          `json:"succeeded,omitempty"`  // what its release has to say
+	Succeeded bool          `json:"succeeded,omitempty"`  // for its release
 	HandOnTo  string        `json:"hand_on_to,omitempty"` // the same
 	Keeps     bool          `json:"keeps,omitempty"`      // the same
 	KeepFor   time.Duration `json:"keep_for,omitempty"`   // of its request
 
-	Set     string `json:"set,omitempty"`     // what was asked for with it has the same
-	Place   int    `json:"place,omitempty"`   // there; the first stands for all
+	Set     string `json:"set,omitempty"`     // the same for all holds of one request
+	Place   int    `json:"place,omitempty"`   // its index in that request; the first stands for all
 	Shares  bool   `json:"shares,omitempty"`  // its lease was another hold's before
 	Lineage string `json:"lineage,omitempty"` // the operation that it belongs to
 	Family  string `json:"family,omitempty"`  // the holds that may share a lease
@@ -108,7 +108,7 @@ func (h HoldRecord) ID() string {
 	return h.Lease
 }
 
-// Receipt is the authority's word on one epoch.
+// Receipt is the authority's sealed record of one epoch.
 type Receipt struct {
 	Scope string        `json:"scope"`
 	Epoch epoch.Epoch   `json:"epoch"`

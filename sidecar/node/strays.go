@@ -2,7 +2,7 @@ package node
 
 import "github.com/forgeyard/concurrency/shared/lease"
 
-// strays releases leases that belong to no hold: what a former process has left, and grants that
+// strays releases leases that belong to no hold: what a previous process has left, and grants that
 // nobody waits for any more.
 type strays struct {
 	*Node
@@ -10,38 +10,39 @@ type strays struct {
 	failed map[string]bool        // releases that the next set may show to be owed still
 }
 
-// consider releases a lease of the session if it is a stray one.
-func (n *strays) consider(l *lease.Lease) {
+// releaseIfStray releases a lease of the session if it is a stray one.
+func (n *strays) releaseIfStray(l *lease.Lease) {
 	earlier, known := n.leases[l.ID]
 	if known && earlier.Epoch != l.Epoch { // granted again after a restore
-		n.sets.needLater()
+		n.sets.fetchAfterHeartbeat()
 	}
 	if known || len(n.holds.byLease[l.ID]) > 0 || n.session.id == "" {
 		return
 	}
 	n.leases[l.ID] = *l
-	n.count(Count{Lease: l.ID, purpose: toGiveBack})
+	n.requestEffectCount(Count{Lease: l.ID, purpose: toGiveBack})
 }
 
-// retry releases again what a set still lists, also one that the node's own changes have overtaken.
-func (n *strays) retry(set *Set) {
+// retryFailedReleases releases again what a set still lists, also one that the node's own changes
+// have overtaken.
+func (n *strays) retryFailedReleases(set *Set) {
 	for i := range set.Leases {
 		if l := &set.Leases[i].Lease; n.failed[l.ID] {
-			n.consider(l)
+			n.releaseIfStray(l)
 		}
 	}
 	clear(n.failed)
 }
 
-func (n *strays) send(id string, q lease.Quiescence) {
+func (n *strays) sendRelease(id string, q lease.Quiescence) {
 	if l, ok := n.leases[id]; ok {
 		q.Partial = q.Partial && l.State != lease.Granted // nothing has run under a grant that was not claimed
 		why := lease.CallerGone
-		if l.EndReason == lease.Released { // by a request that has ended in order
+		if l.EndReason == lease.Released { // by a request that has ended cleanly
 			why = l.EndReason
 		}
-		n.session.command(Command{Release: &ReleaseCommand{LeaseRef: refOfLease(&l), Why: why, Quiescence: q}})
+		n.session.sendCommand(Command{Release: &ReleaseCommand{LeaseRef: leaseToRef(&l), Why: why, Quiescence: q}})
 	}
 }
 
-func (n *strays) sessionEnded() { clear(n.leases) }
+func (n *strays) onSessionEnded() { clear(n.leases) }

@@ -7,165 +7,165 @@ import (
 	"github.com/forgeyard/concurrency/shared/boottime"
 )
 
-// duty is what a timer is for.
-type duty uint8
+// timerKind is what a timer is for.
+type timerKind uint8
 
 const (
 	// Of the node.
-	checkTrust duty = iota
+	checkTrust timerKind = iota
 	sendBeat
-	giveUpBeat
+	beatTimeout
 	sendFetch
-	giveUpFetch
-	goOnPatrol
+	fetchTimeout
+	pollEndedLeases
 	sendDeferred
 
 	// Of a request, which its first hold stands for.
-	giveUpRequest
-	askAgain
-	lookAtQueue
-	missCaller
-	missCallerAgain
+	waitTimeout
+	retryAcquire
+	pollQueue
+	callerTimeout
+	callerRecheck
 
 	// Of a hold.
-	giveUpOffer
-	claimAgain
+	offerTimeout
+	retryClaim
 	reachLimit
 	cutCalls
 	probeWork
-	giveUpSilence
+	workTimeout
 	forgetLoss
 )
 
 // fireTimers does everything that is due, the earliest first.
 func (n *Node) fireTimers() {
-	for at := n.timers.next(); at != 0 && n.passed(at); at = n.timers.next() {
-		t := n.timers.order[0].task
-		n.timers.cancel(t.hold, t.duty)
-		n.fire(t.hold, t.duty)
+	for at := n.timers.earliest(); at != 0 && n.hasPassed(at); at = n.timers.earliest() {
+		t := n.timers.order[0].timerKey
+		n.timers.cancel(t.hold, t.kind)
+		n.fireTimer(t.hold, t.kind)
 	}
 }
 
-func (n *Node) fire(h *hold, d duty) {
+func (n *Node) fireTimer(h *hold, d timerKind) {
 	switch d {
 	case checkTrust:
-		n.trust.lapse()
+		n.trust.onTrustTimeout()
 	case sendBeat:
-		n.heartbeat.begin()
-	case giveUpBeat:
-		n.heartbeat.failed(errSlow)
+		n.heartbeat.startAttempt()
+	case beatTimeout:
+		n.heartbeat.onHeartbeatFailed(errTimeout)
 	case sendFetch:
-		n.sets.fetch()
-	case giveUpFetch:
-		n.sets.failed(errSlow)
-	case goOnPatrol:
-		n.patrol.look()
+		n.sets.sendFetch()
+	case fetchTimeout:
+		n.sets.onFetchFailed(errTimeout)
+	case pollEndedLeases:
+		n.endedLeases.poll()
 	case sendDeferred:
-		n.session.flush()
-	case giveUpRequest:
-		n.requests.giveUp(h.of)
-	case askAgain:
-		n.requests.send(h.of)
-	case lookAtQueue:
-		n.queue.look(h.of)
-	case missCaller, missCallerAgain:
-		n.callers.missing(h.of)
-	case giveUpOffer:
-		n.claims.notTaken(h)
-	case claimAgain:
-		n.claims.send(h)
+		n.session.flushDeferred()
+	case waitTimeout:
+		n.requests.onWaitTimeout(h.request)
+	case retryAcquire:
+		n.requests.sendAcquire(h.request)
+	case pollQueue:
+		n.queue.pollPosition(h.request)
+	case callerTimeout, callerRecheck:
+		n.callers.onCallerTimeout(h.request)
+	case offerTimeout:
+		n.claims.onOfferTimeout(h)
+	case retryClaim:
+		n.claims.sendClaim(h)
 	case reachLimit:
-		n.losses.expire(h)
+		n.losses.expireHold(h)
 	case cutCalls:
-		n.holds.cut(h)
+		n.holds.cutInFlight(h)
 	case probeWork:
-		n.silence.review(h)
-	case giveUpSilence:
-		n.silence.giveUp(h)
+		n.quiescence.releaseIfWorkStopped(h)
+	case workTimeout:
+		n.quiescence.onWorkTimeout(h)
 	case forgetLoss:
-		n.holds.expire(h)
+		n.holds.expireLostHold(h)
 	}
 }
 
-// task names a timer. Those of the node have no hold.
-type task struct {
+// timerKey names a timer. Those of the node have no hold.
+type timerKey struct {
 	hold *hold
-	duty duty
+	kind timerKind
 }
 
 type timer struct {
-	task
+	timerKey
 	at    boottime.Instant
 	index int
 }
 
 // timers has one timer for each task at most.
 type timers struct {
-	order  schedule
-	byTask map[task]*timer
+	order timerHeap
+	byKey map[timerKey]*timer
 }
 
 // set starts a timer, or moves it.
-func (ts *timers) set(h *hold, d duty, at boottime.Instant) {
+func (ts *timers) set(h *hold, d timerKind, at boottime.Instant) {
 	at = max(at, 1)
-	if t := ts.byTask[task{h, d}]; t != nil {
+	if t := ts.byKey[timerKey{h, d}]; t != nil {
 		t.at = at
 		heap.Fix(&ts.order, t.index)
 		return
 	}
-	t := &timer{task: task{h, d}, at: at}
-	ts.byTask[t.task] = t
+	t := &timer{timerKey: timerKey{h, d}, at: at}
+	ts.byKey[t.timerKey] = t
 	heap.Push(&ts.order, t)
 }
 
-func (ts *timers) cancel(h *hold, duties ...duty) {
-	for _, d := range duties {
-		if t := ts.byTask[task{h, d}]; t != nil {
-			delete(ts.byTask, t.task)
+func (ts *timers) cancel(h *hold, kinds ...timerKind) {
+	for _, d := range kinds {
+		if t := ts.byKey[timerKey{h, d}]; t != nil {
+			delete(ts.byKey, t.timerKey)
 			heap.Remove(&ts.order, t.index)
 		}
 	}
 }
 
-// when returns the instant of a timer, or zero.
-func (ts *timers) when(h *hold, d duty) boottime.Instant {
-	if t := ts.byTask[task{h, d}]; t != nil {
+// dueAt returns the instant of a timer, or zero.
+func (ts *timers) dueAt(h *hold, d timerKind) boottime.Instant {
+	if t := ts.byKey[timerKey{h, d}]; t != nil {
 		return t.at
 	}
 	return 0
 }
 
-// next returns the instant of the earliest timer, or zero.
-func (ts *timers) next() boottime.Instant {
+// earliest returns the instant of the earliest timer, or zero.
+func (ts *timers) earliest() boottime.Instant {
 	if len(ts.order) == 0 {
 		return 0
 	}
 	return ts.order[0].at
 }
 
-// schedule is a heap of timers. At one instant, they go by duty and then by the age of their hold.
-type schedule []*timer
+// timerHeap is a heap of timers. At one instant, they are ordered by kind and then by the age of their hold.
+type timerHeap []*timer
 
-func (s schedule) Len() int { return len(s) }
+func (s timerHeap) Len() int { return len(s) }
 
-func (s schedule) Less(i, j int) bool {
-	if order := cmp.Or(cmp.Compare(s[i].at, s[j].at), cmp.Compare(s[i].duty, s[j].duty)); order != 0 {
+func (s timerHeap) Less(i, j int) bool {
+	if order := cmp.Or(cmp.Compare(s[i].at, s[j].at), cmp.Compare(s[i].kind, s[j].kind)); order != 0 {
 		return order < 0
 	}
-	return byAge(s[i].hold, s[j].hold) < 0
+	return compareByAge(s[i].hold, s[j].hold) < 0
 }
 
-func (s schedule) Swap(i, j int) {
+func (s timerHeap) Swap(i, j int) {
 	s[i], s[j] = s[j], s[i]
 	s[i].index, s[j].index = i, j
 }
 
-func (s *schedule) Push(x any) {
+func (s *timerHeap) Push(x any) {
 	t := x.(*timer)
 	t.index, *s = len(*s), append(*s, t)
 }
 
-func (s *schedule) Pop() any {
+func (s *timerHeap) Pop() any {
 	last := len(*s) - 1
 	t := (*s)[last]
 	(*s)[last], *s = nil, (*s)[:last]

@@ -14,7 +14,7 @@ type Work struct {
 	Publish []Entry         // holds that have changed
 	Trust   *Trust          // nil: unchanged. Otherwise callers need Node.Renewal
 	Cut     []ownership.Key // end everything in flight, for good
-	Drain   []ownership.Key // ask what has no end of its own to end; answered by Drained
+	Drain   []ownership.Key // ask open-ended calls to end; answered by Drained
 	Forget  []ownership.Key
 
 	// For the journal.
@@ -48,7 +48,7 @@ type Work struct {
 // Result ends something that took more than one step.
 type Result struct{ Err error }
 
-// Answer is what a caller learns at once.
+// Answer is the immediate response to a caller's event.
 type Answer struct {
 	Hold ownership.Key // of Start
 	Err  error         // ErrNoHold, *CommandIDError
@@ -81,7 +81,7 @@ type Probe struct {
 	Processes []Binding
 }
 
-// Report is something that people may want to know.
+// Report is an event for the log and the metrics.
 type Report struct {
 	What   What
 	Lease  LeaseRef // if it is about one

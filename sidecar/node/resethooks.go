@@ -1,0 +1,104 @@
+package node
+
+import "github.com/forgeyard/concurrency/shared/lease"
+
+// resetHooks runs the reset hook of a scope before its release, under the same epoch (FC-82).
+type resetHooks struct {
+	*Node
+	due holdSet // wait for a confirmation: after a restart or an outage, another holder may have the scope
+}
+
+// isNeeded reports whether a hold ends with the hook: its holder has worked under it, and released it to
+// no heir. After any other end the scope is acquired to clean it (DESIGN 3, ScopePolicy 3).
+func (n *resetHooks) isNeeded(h *hold) bool {
+	worked := h.term.Deadline != 0 || h.isRenewed()
+	return worked && h.endReason == lease.Released && h.ending.HandOnTo == "" && h.term.Purpose != lease.Reconcile &&
+		n.cfg.Resets != nil && n.cfg.Resets(h.term.Scope)
+}
+
+func (n *resetHooks) scheduleHook(h *hold) {
+	h.setStage(resetDue)
+	h.term.Cleaning, n.due[h] = true, true
+	n.holds.markChanged(h)
+	if !h.isRenewed() {
+		n.interruptHook(h)
+	}
+	n.startDueHooks()
+}
+
+// scheduleHookIfListed begins the hook of a hold whose release was refused. The authority may have accepted an
+// earlier copy of it and lost that with a restore, so a later set must still list the lease.
+func (n *resetHooks) scheduleHookIfListed(h *hold) {
+	h.refusedAt = n.session.sent
+	n.sets.requestFetch()
+	n.scheduleHook(h)
+}
+
+// onLeaseListed lifts that condition if the set was fetched after the release was rejected.
+func (n *resetHooks) onLeaseListed(h *hold, message uint64) {
+	if message > h.refusedAt {
+		h.refusedAt = 0
+	}
+}
+
+// startDueHooks starts the hooks that are due, if the session is certain.
+func (n *resetHooks) startDueHooks() {
+	if !n.trust.isCertain() {
+		return
+	}
+	for _, h := range n.due.oldestFirst() {
+		if h.refusedAt == 0 {
+			delete(n.due, h)
+			h.setStage(resetting)
+			n.work.Reset = append(n.work.Reset, n.holds.currentTerm(h))
+		}
+	}
+}
+
+// interruptHook ends the hook of a lost lease.
+func (n *resetHooks) interruptHook(h *hold) {
+	switch h.stage {
+	case resetDue:
+		delete(n.due, h)
+		h.setStage(resetting)
+		n.onHookEnded(h, Reset{Result: ResetInterrupted})
+	case resetting:
+		n.quiescence.pinAppliedVersion(h)
+		n.work.Interrupt = append(n.work.Interrupt, h.term.Key)
+	}
+}
+
+// onHookEnded releases the scope with the outcome of the hook.
+func (n *resetHooks) onHookEnded(h *hold, r Reset) {
+	if h.stage != resetting {
+		return
+	}
+	n.quiescence.unpinAppliedVersion(h)
+	switch h.reset = r; r.Result {
+	case ResetDone:
+		n.work.Undo = append(n.work.Undo, h.lease)
+	case ResetInterrupted:
+		h.endReason, h.ending = lease.CallerGone, Ending{}
+	}
+	if h.reliance == orphaned {
+		n.releases.finishRelease(h)
+		return
+	}
+	h.setStage(returning)
+	n.releases.countUnknownEffects(h, 0)
+}
+
+// handleCleanedReply handles the response to that release. An authority that does not support
+// resets, or rejects the time of the command, gets a plain release. After a failed hook that
+// release is marked as unclean, so no account can replace the reset.
+func (n *resetHooks) handleCleanedReply(r *Reply) {
+	c := *r.To.Command.Cleaned
+	if !r.isMalformed() {
+		n.releases.handleReleaseReply(c.ReleaseCommand, r)
+		return
+	}
+	if c.Failed != "" {
+		c.Why, c.Partial, c.Ending, c.KeepFor = lease.CallerGone, true, Ending{Trace: c.Trace}, 0
+	}
+	n.session.sendCommand(Command{Release: &c.ReleaseCommand})
+}
