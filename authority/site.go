@@ -102,7 +102,7 @@ func (a *Authority) newLink() (_ *transport.Link, err error) {
 }
 
 // domainMemory lies beside the outside memory of the store; nil where there is none.
-func (s StoreConfig) domainMemory(authorityID string) domaincache.Memory {
+func (s StoreConfig) domainMemory(authorityID string) domaincache.RestoreMarker {
 	path := s.memoryPath()
 	if path == "" {
 		return nil

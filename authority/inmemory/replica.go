@@ -45,7 +45,7 @@ func New(cfg Config) (*Replica, error) {
 	}
 	r := &Replica{cfg: cfg, roster: connections.NewSerial()}
 	r.store = cfg.Database.Open(memory.Options{MaxTTL: cfg.Timing.MaxTTL + cfg.Timing.LockDelay, Outside: cfg.Outside, Hook: cfg.Hook})
-	var domains domaincache.Memory
+	var domains domaincache.RestoreMarker
 	if cfg.Domains != nil {
 		domains = cfg.Domains
 	}

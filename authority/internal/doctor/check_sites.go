@@ -112,7 +112,7 @@ func checkSiteMemory(f *facts) verdict {
 	const effect = "After a restore or a failover of the database, this site grants nothing until every other site has answered."
 	v := verdict{summary: "This replica keeps the domains outside the database too.", public: true}
 	switch err := f.sites.memoryErr; {
-	case errors.Is(err, domaincache.ErrNoMemory):
+	case errors.Is(err, domaincache.ErrNoMarker):
 		v.add(Warning, "Replica %s has no outside memory of the domains. %s", f.peers[0].Name, effect).
 			next("Set store.memory_path, check the configuration, and restart the replica.", "forgeyard-authority check-config"+config)
 	case err != nil:

@@ -178,7 +178,7 @@ func (d *Doctor) readSites(ctx context.Context, f *siteFacts) {
 		return err
 	})
 	if f.err == nil {
-		f.sharedFor, f.ties, f.memoryErr = d.memory.agePartners(d.core.Clock.Boot(), f.State), cache.Ties(), cache.MemoryErr()
+		f.sharedFor, f.ties, f.memoryErr = d.memory.agePartners(d.core.Clock.Boot(), f.State), cache.Ties(), cache.MarkerErr()
 	}
 }
 

@@ -92,7 +92,7 @@ func siteFaults() []fault {
 		}},
 		{"a tie", "generations", Critical, "Two sites claimed acme/* with the same generation", func(b *bench) {
 			b.site(asItIs)
-			b.Engine.Domains().NoteTie(acme)
+			b.Engine.Domains().RecordTie(acme)
 		}},
 		{"a generation of the future", "generations", Warning, "of acme/* lies more than a day ahead", func(b *bench) {
 			b.site(func(r *domain.Row, _ time.Time) { r.Generation += 270 })

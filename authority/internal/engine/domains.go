@@ -13,7 +13,9 @@ func (e *Engine) Domains() *domaincache.Cache { return e.domains }
 
 // CheckRenewalsAllowed fails with domaincache.ErrWaits while this replica must extend nothing that a node holds
 // (DESIGN 5.10).
-func (e *Engine) CheckRenewalsAllowed() error { return e.domains.Renews(e.highestGeneration()) }
+func (e *Engine) CheckRenewalsAllowed() error {
+	return e.domains.CheckRenewalsAllowed(e.highestGeneration())
+}
 
 // enqueueCommand queues a command. One whose response may extend a lease is rejected whenever
 // heartbeats are.

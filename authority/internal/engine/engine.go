@@ -48,8 +48,8 @@ type Options struct {
 	Backoff  time.Duration // before the second attempt; doubles, jittered
 	Timeout  time.Duration // of one transaction; a commit is not cancelled by it
 
-	Live         time.Duration      // how long an incarnation counts as live after its renewal
-	DomainMarker domaincache.Memory // the restore marker of the domains; may be nil
+	Live         time.Duration             // how long an incarnation counts as live after its renewal
+	DomainMarker domaincache.RestoreMarker // the restore marker of the domains; may be nil
 
 	OnCommit func([]decide.Command, decide.Outcome) // called after each commit, in order; must not block
 	OnEvents func(decide.Events)                    // called before Committed; must not block; may be nil

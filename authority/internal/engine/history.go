@@ -256,7 +256,7 @@ func (e *Engine) registerReplica(ctx context.Context, cause storeclock.Cause, wi
 			zap.String("why", st.Doubt), zap.Duration("longest", st.Longest))
 	}
 	e.applyReplicaStatus(st, asked, cause)
-	return e.domains.Follow(ctx, st.Domains)
+	return e.domains.RefreshIfChanged(ctx, st.Domains)
 }
 
 // logRestoreMarkerFailure logs once each time that the restore marker begins to fail.
@@ -333,7 +333,7 @@ func (e *Engine) Renew(ctx context.Context) error {
 	h.confirmed, h.renewed = max(h.confirmed, st.Generation), asked
 	h.mu.Unlock()
 	e.recordCommit()
-	return errors.Join(e.domains.Follow(ctx, st.Domains), e.wakeQueuesAfterClockStep(ctx), e.storePauseEnd(ctx))
+	return errors.Join(e.domains.RefreshIfChanged(ctx, st.Domains), e.wakeQueuesAfterClockStep(ctx), e.storePauseEnd(ctx))
 }
 
 // wakeQueuesAfterClockStep marks every queue as due after a step of the store's clock. The times at

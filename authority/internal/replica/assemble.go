@@ -14,7 +14,7 @@ type Config struct {
 	Core      coordinator.Config
 	Policies  *Policies
 	Retention Retention
-	Memory    domaincache.Memory // of the domains; may be nil
+	Memory    domaincache.RestoreMarker // of the domains; may be nil
 
 	Scheduler engine.Scheduler     // nil: the replica has goroutines
 	Committed func(decide.Outcome) // called after each commit that was answered; may be nil

@@ -23,7 +23,7 @@ func (s *Service) Attend(ctx context.Context) error {
 		return fmt.Errorf("renew the row of this replica: %w", err)
 	}
 	next, comeBack := before.Renewed(mark, asked, s.replica.Clock.Boot(), a.Others)
-	if err := s.cache.Follow(ctx, a.Domains); err != nil {
+	if err := s.cache.RefreshIfChanged(ctx, a.Domains); err != nil {
 		return err
 	}
 	s.cache.SetPresence(next)
@@ -49,7 +49,7 @@ func (s *Service) comeBack(ctx context.Context, down bool) error {
 		}
 	}
 	_, err = s.apply(ctx, r, func(state domain.State, f domain.Facts) (domain.Change, error) {
-		return state.ComeBack(f, r.Remembered)
+		return state.ComeBack(f, r.NewestSeen)
 	})
 	if err == nil {
 		s.cache.SetPresence(s.cache.Presence().CameBack(asked))

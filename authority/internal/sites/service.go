@@ -61,7 +61,7 @@ func (s *Service) Name() string { return s.cfg.Name }
 // Check fails if the store belongs to a site of another name. Call it after the engine has started.
 func (s *Service) Check(ctx context.Context) error {
 	r, err := s.cache.Read(ctx)
-	return cmp.Or(err, s.isNamed(cmp.Or(r.State.Site, r.Remembered.Site)))
+	return cmp.Or(err, s.isNamed(cmp.Or(r.State.Site, r.NewestSeen.Site)))
 }
 
 // CheckStore is Check for the time before the engine starts, so that a replica which is refused again
@@ -158,7 +158,7 @@ func (s *Service) save(ctx context.Context, r domaincache.Records, f domain.Fact
 	if err := s.replica.Store.SaveSites(ctx, c); err != nil {
 		return fmt.Errorf("save sites: %w", err)
 	}
-	s.cache.Remember(ch.State)
+	s.cache.RecordSeen(ch.State)
 	if _, err := s.cache.Read(ctx); err != nil {
 		return err
 	}
@@ -182,7 +182,7 @@ func auditLine(at time.Time, e domain.Event) lease.Audit {
 func (s *Service) happened(e domain.Event) {
 	s.metrics.events.WithLabelValues(string(e.Action)).Inc()
 	if e.Action == domain.Tied {
-		s.cache.NoteTie(e.Pattern)
+		s.cache.RecordTie(e.Pattern)
 	}
 	level := zap.InfoLevel
 	if e.By != "" || e.Action == domain.GivenUp || e.Action == domain.Lost || e.Action == domain.Tied {

@@ -21,8 +21,9 @@ var (
 	ErrWaits = errors.New("the site waits")
 )
 
-// Memory keeps a state outside the database, over restarts of the replica.
-type Memory interface {
+// RestoreMarker keeps a state outside the database, so that a replica can detect a restore after
+// its own restart.
+type RestoreMarker interface {
 	// Load returns the zero State if there is none.
 	Load() (domain.State, error)
 	Save(domain.State) error
@@ -32,34 +33,34 @@ type Memory interface {
 type Cache struct {
 	store  store.Sites
 	clock  clock.Clock
-	memory Memory
+	marker RestoreMarker
 	log    *zap.Logger
 
-	saving sync.Mutex // held while the memory is written
+	saving sync.Mutex // held while the marker is written
 
-	mu         sync.Mutex
-	reads      uint64 // that have begun
-	installed  uint64 // the number of the one that is in force
-	rivals     uint64 // up to this number, reads have run beside that one
-	serial     uint64
-	version    string
-	domains    *domain.Map
-	behind     bool // the store has an older state than this replica has seen
-	remembered domain.State
-	presence   domain.Presence
-	observed   observed
+	mu             sync.Mutex
+	reads          uint64 // that have begun
+	installed      uint64 // the number of the one that is in force
+	concurrentUpTo uint64 // the reads up to this number have overlapped with that one
+	serial         uint64
+	version        string
+	domains        *domain.Map
+	behind         bool // the store has an older state than this replica has seen
+	newestSeen     domain.State
+	presence       domain.Presence
+	observed       observed
 }
 
-// New returns a cache of no domains. memory may be nil. One that cannot be read counts as empty.
-func New(s store.Sites, c clock.Clock, memory Memory, log *zap.Logger) *Cache {
-	cache := &Cache{store: s, clock: c, memory: memory, log: log}
-	if memory != nil {
-		state, err := memory.Load()
+// New returns a cache of no domains. marker may be nil. One that cannot be read counts as empty.
+func New(s store.Sites, c clock.Clock, marker RestoreMarker, log *zap.Logger) *Cache {
+	cache := &Cache{store: s, clock: c, marker: marker, log: log}
+	if marker != nil {
+		state, err := marker.Load()
 		if err != nil {
 			log.Warn("the outside memory of the domains does not work", zap.Error(err))
 			return cache
 		}
-		cache.remembered, cache.behind = state, state.InUse()
+		cache.newestSeen, cache.behind = state, state.InUse()
 	}
 	return cache
 }
@@ -67,36 +68,36 @@ func New(s store.Sites, c clock.Clock, memory Memory, log *zap.Logger) *Cache {
 // Records are the stored sites, with what the replica had seen before it read them.
 type Records struct {
 	store.SiteRecords
-	Remembered domain.State
+	NewestSeen domain.State
 }
 
 // Behind reports whether the store has lost a change of the domains.
-func (r Records) Behind() bool { return r.State.Lacks(r.Remembered, r.Pausing) }
+func (r Records) Behind() bool { return r.State.Lacks(r.NewestSeen, r.Pausing) }
 
-// Stale reports whether the site has to come back before anything is decided on the state.
+// Stale reports whether the site has to rejoin the others before anything is decided on the state.
 func (r Records) Stale() bool {
 	return r.Behind() || (r.State.InUse() && r.State.Generation != r.Generation)
 }
 
-// Read reads the store, and takes the result over.
+// Read reads the store, and caches the result.
 func (c *Cache) Read(ctx context.Context) (Records, error) {
 	c.mu.Lock()
 	c.reads++
-	number, r := c.reads, Records{Remembered: c.remembered}
+	number, r := c.reads, Records{NewestSeen: c.newestSeen}
 	c.mu.Unlock()
 	var err error
 	if r.SiteRecords, err = c.store.ReadSites(ctx); err != nil {
 		return Records{}, fmt.Errorf("read sites: %w", err)
 	}
 	if !r.Stale() {
-		c.Remember(r.State)
+		c.RecordSeen(r.State)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	// A read that began later can still have reached the store earlier.
-	overtaken := number <= c.rivals && r.State.Serial < c.serial && !r.Behind()
+	overtaken := number <= c.concurrentUpTo && r.State.Serial < c.serial && !r.Behind()
 	if number > c.installed && !overtaken {
-		c.rivals, c.serial = c.reads, r.State.Serial
+		c.concurrentUpTo, c.serial = c.reads, r.State.Serial
 		c.observed.last, c.observed.readAt = r.SiteRecords, c.clock.Boot()
 		if c.installed, c.behind = number, r.Behind(); c.version != r.Domains {
 			c.version, c.domains = r.Domains, r.State.Index()
@@ -105,8 +106,8 @@ func (c *Cache) Read(ctx context.Context) (Records, error) {
 	return r, nil
 }
 
-// Follow reads the store unless the cache has this version.
-func (c *Cache) Follow(ctx context.Context, version string) error {
+// RefreshIfChanged reads the store unless the cache has this version.
+func (c *Cache) RefreshIfChanged(ctx context.Context, version string) error {
 	c.mu.Lock()
 	same := c.version == version && !c.behind
 	c.mu.Unlock()
@@ -117,21 +118,21 @@ func (c *Cache) Follow(ctx context.Context, version string) error {
 	return err
 }
 
-// Remember keeps a stored state, unless it has a newer one. When it returns, the memory has it too.
+// RecordSeen keeps a stored state, unless it has a newer one. When it returns, the restore marker has it too.
 // A write that has failed is tried again, because the next change may be months away.
-func (c *Cache) Remember(s domain.State) {
+func (c *Cache) RecordSeen(s domain.State) {
 	c.saving.Lock()
 	defer c.saving.Unlock()
 	c.mu.Lock()
-	newer := s.Serial > c.remembered.Serial
+	newer := s.Serial > c.newestSeen.Serial
 	if newer {
-		c.remembered = s
+		c.newestSeen = s
 	}
-	s, failed := c.remembered, c.observed.memoryErr != nil
+	s, failed := c.newestSeen, c.observed.markerErr != nil
 	c.mu.Unlock()
-	if (newer || failed) && c.memory != nil {
-		err := c.memory.Save(s)
-		if c.noteSaved(err); err != nil && !failed {
+	if (newer || failed) && c.marker != nil {
+		err := c.marker.Save(s)
+		if c.recordSaveResult(err); err != nil && !failed {
 			c.log.Warn("the outside memory of the domains does not work", zap.Error(err))
 		}
 	}
@@ -152,31 +153,31 @@ func (c *Cache) For(version string, g epoch.Generation) (m *domain.Map, out bool
 	if version != c.version {
 		return nil, false, ErrOutdated
 	}
-	return c.domains, c.outLocked(g), nil
+	return c.domains, c.mustNotGrantLocked(g), nil
 }
 
-func (c *Cache) outLocked(g epoch.Generation) bool {
-	return c.staleLocked(g) || (c.domains != nil && !c.presence.In(c.clock.Boot()))
+func (c *Cache) mustNotGrantLocked(g epoch.Generation) bool {
+	return c.isStaleLocked(g) || (c.domains != nil && !c.presence.In(c.clock.Boot()))
 }
 
 // Stale is Records.Stale for the state that was read last, under a generation of the authority.
 func (c *Cache) Stale(g epoch.Generation) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.staleLocked(g)
+	return c.isStaleLocked(g)
 }
 
-func (c *Cache) staleLocked(g epoch.Generation) bool {
+func (c *Cache) isStaleLocked(g epoch.Generation) bool {
 	return c.behind || (c.domains != nil && c.domains.Generation != g)
 }
 
-// Renews fails with ErrWaits while the replica must extend nothing that a node holds (S3, S4). g is
-// the generation of the authority. A check at any time after a request has arrived is enough, because
-// a sidecar counts from its sending.
-func (c *Cache) Renews(g epoch.Generation) error {
+// CheckRenewalsAllowed fails with ErrWaits while the replica must extend nothing that a node holds
+// (S3, S4). g is the generation of the authority. A check at any time after a request has arrived
+// is enough, because a sidecar counts from its sending.
+func (c *Cache) CheckRenewalsAllowed(g epoch.Generation) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	switch out := c.outLocked(g); {
+	switch out := c.mustNotGrantLocked(g); {
 	case out && c.presence.Unanswered(c.clock.Boot()):
 		return fmt.Errorf("%w: this replica has had no answer from its database for %s or more", ErrWaits, domain.InFor)
 	case out:
@@ -187,7 +188,8 @@ func (c *Cache) Renews(g epoch.Generation) error {
 	return nil
 }
 
-// HeldUpError is the ErrWaits of a site that one of its domains holds up. Its text names that domain.
+// HeldUpError is the ErrWaits of a site that one of its domains keeps from renewing. Its text names
+// that domain.
 type HeldUpError struct{ domains *domain.Map }
 
 // Error implements error.
@@ -199,7 +201,7 @@ func (e *HeldUpError) Unwrap() error { return ErrWaits }
 // Public is the text for a caller of any tenant.
 func (e *HeldUpError) Public() string { return ErrWaits.Error() + ": " + e.domains.RenewsNotBriefly() }
 
-// Presence returns whether the replica is in.
+// Presence returns whether the replica is in, that is, knows that its site was not down.
 func (c *Cache) Presence() domain.Presence {
 	c.mu.Lock()
 	defer c.mu.Unlock()

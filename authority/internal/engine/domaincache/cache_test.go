@@ -82,9 +82,9 @@ func TestAMemoryThatHasFailedIsWrittenWithTheNextRead(t *testing.T) {
 	s, disk := slowStore{reads: make(chan chan store.SiteRecords)}, &fullDisk{}
 	c := domaincache.New(s, clock.System(), disk, zap.NewNop())
 	s.begin(t, c)(1)
-	require.Error(t, c.MemoryErr())
+	require.Error(t, c.MarkerErr())
 	disk.room = true
 	s.begin(t, c)(1)
-	require.NoError(t, c.MemoryErr())
+	require.NoError(t, c.MarkerErr())
 	require.EqualValues(t, 1, disk.state.Serial)
 }

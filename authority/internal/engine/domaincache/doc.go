@@ -6,10 +6,10 @@
 // # Guarantees
 //
 //   - A transaction gets the map of the version that it has read under its locks, or none.
-//   - A replica that is out, or whose site has not come back since a raise or a restore, neither
+//   - A replica that is out, or whose site has not rejoined since a raise or a restore, neither
 //     grants nor renews.
-//   - A slow read never replaces one that began later, nor one beside it that has found a newer state.
+//   - A slow read never replaces one that began later, nor a concurrent one that has found a newer state.
 //
-// Not promised: that a replica stops renewing in the moment when another one loses a domain. It does
+// Not guaranteed: that a replica stops renewing in the moment when another one loses a domain. It does
 // so with its next renewal.
 package domaincache

@@ -12,20 +12,20 @@ import (
 	"github.com/forgeyard/concurrency/shared/domain"
 )
 
-// File is a Memory on disk. What another authority has left there counts as nothing.
+// File is a RestoreMarker on disk. A file of another authority counts as empty.
 type File struct {
 	Path      string
 	Authority string // its id
 }
 
-var _ Memory = File{}
+var _ RestoreMarker = File{}
 
 type fileContent struct {
 	Authority string       `json:"authority"`
 	State     domain.State `json:"state"`
 }
 
-// Load implements Memory.
+// Load implements RestoreMarker.
 func (f File) Load() (domain.State, error) {
 	text, err := os.ReadFile(f.Path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -44,7 +44,7 @@ func (f File) Load() (domain.State, error) {
 	return c.State, nil
 }
 
-// Save implements Memory. If it fails, it removes the file: after a restore an older state would pass
+// Save implements RestoreMarker. If it fails, it removes the file: after a restore an older state would pass
 // for the newest one, whereas a site without any asks the others.
 func (f File) Save(s domain.State) error {
 	text, err := json.Marshal(fileContent{f.Authority, s})
@@ -55,12 +55,12 @@ func (f File) Save(s domain.State) error {
 		err = atomicfile.Write(f.Path, text, 0o600)
 	}
 	if err != nil {
-		return errors.Join(fmt.Errorf("write %s: %w", f.Path, err), f.forget())
+		return errors.Join(fmt.Errorf("write %s: %w", f.Path, err), f.removeOutdated())
 	}
 	return nil
 }
 
-func (f File) forget() error {
+func (f File) removeOutdated() error {
 	err := os.Remove(f.Path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

@@ -13,14 +13,14 @@ import (
 // TieKept is for how long a replica reports a tie that it has seen.
 const TieKept = time.Hour
 
-// ErrNoMemory says that the replica keeps the domains nowhere but in its database.
-var ErrNoMemory = errors.New("the domains have no outside memory")
+// ErrNoMarker says that the replica keeps the domains nowhere but in its database.
+var ErrNoMarker = errors.New("the domains have no outside memory")
 
 // observed is what the cache keeps for metrics, health checks and pages. No grant depends on it.
 type observed struct {
 	last      store.SiteRecords
 	readAt    boottime.Instant
-	memoryErr error
+	markerErr error
 	ties      map[domain.Pattern]boottime.Instant
 }
 
@@ -33,25 +33,25 @@ func (c *Cache) Last() Records {
 	return r
 }
 
-// MemoryErr returns ErrNoMemory, or why the last write of the outside memory has failed, or nil.
-func (c *Cache) MemoryErr() error {
-	if c.memory == nil {
-		return ErrNoMemory
+// MarkerErr returns ErrNoMarker, or why the last write of the restore marker has failed, or nil.
+func (c *Cache) MarkerErr() error {
+	if c.marker == nil {
+		return ErrNoMarker
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.observed.memoryErr
+	return c.observed.markerErr
 }
 
-func (c *Cache) noteSaved(err error) {
+func (c *Cache) recordSaveResult(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.observed.memoryErr = err
+	c.observed.markerErr = err
 }
 
-// NoteTie keeps that two sites have claimed a domain with one generation (S12). The state does not
+// RecordTie records that two sites have claimed a domain with one generation (S12). The state does not
 // show it, because the site that keeps the domain changes nothing.
-func (c *Cache) NoteTie(p domain.Pattern) {
+func (c *Cache) RecordTie(p domain.Pattern) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.observed.ties == nil {

@@ -74,7 +74,7 @@ type Config struct {
 	Version  uint64 // of the policies; 0: 1
 	Name     string // empty: replica-1
 	Software string
-	Memory   domaincache.Memory // of the domains
+	Memory   domaincache.RestoreMarker // of the domains
 }
 
 // Replica is a started engine with its use cases.
