@@ -11,13 +11,13 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/pipe"
 )
 
-// errGone is returned when the caller closed its socket before its user could be identified.
-var errGone = errors.New("the caller is gone")
+// errCallerGone is returned when the caller closed its socket before its user could be identified.
+var errCallerGone = errors.New("the caller is gone")
 
-// CallerOf returns the user at the other end of a connection on this machine, as the kernel says.
-func CallerOf(c net.Conn) (uid uint32, err error) {
+// CallerUID returns the user at the other end of a connection on this machine, as the kernel says.
+func CallerUID(c net.Conn) (uid uint32, err error) {
 	if u, ok := c.(*net.UnixConn); ok {
-		return credentials(u)
+		return unixPeerUID(u)
 	}
 	if _, ok := c.(*pipe.Conn); ok {
 		return uint32(os.Geteuid()), nil
@@ -25,15 +25,15 @@ func CallerOf(c net.Conn) (uid uint32, err error) {
 	from, isTCP := c.RemoteAddr().(*net.TCPAddr)
 	to, _ := c.LocalAddr().(*net.TCPAddr)
 	if !isTCP || to == nil {
-		return 0, errGone
+		return 0, errCallerGone
 	}
-	if uid, ok := askOwner(from, to); ok {
+	if uid, ok := socketOwnerByNetlink(from, to); ok {
 		return uid, nil
 	}
-	return findOwner(from, to)
+	return socketOwnerByProc(from, to)
 }
 
-func credentials(c *net.UnixConn) (uint32, error) {
+func unixPeerUID(c *net.UnixConn) (uint32, error) {
 	raw, err := c.SyscallConn()
 	if err != nil {
 		return 0, err

@@ -28,7 +28,7 @@ func TestTheKernelNamesTheCaller(t *testing.T) {
 		c, err := l.Accept()
 		require.NoError(t, err)
 		defer c.Close()
-		uid, err := egress.CallerOf(c)
+		uid, err := egress.CallerUID(c)
 		require.NoError(t, err, network)
 		require.EqualValues(t, os.Getuid(), uid, network)
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/gate"
 )
 
-// Cause is an error in words that hold no address and no key.
+// Cause describes an error without any address or key.
 func Cause(err error) string {
 	var refused *gate.Refusal
 	var dns *net.DNSError
@@ -27,7 +27,7 @@ func Cause(err error) string {
 	case errors.Is(err, net.ErrClosed):
 		return "cut"
 	case errors.As(err, &dns):
-		return unresolved
+		return causeUnresolved
 	case errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF):
 		return "closed by the provider"
 	case errors.As(err, &op) && errors.As(op.Err, &errno):

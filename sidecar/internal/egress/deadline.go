@@ -11,7 +11,7 @@ import (
 // itself, because the keeper, which normally cuts, may be stuck while the kernel continues to send
 // (I5, FC-21). cut must not call stop.
 func CutAtDeadline(c clock.Clock, permit gate.Permit, cut func()) (stop func()) {
-	// Never 0: what has no deadline is looked at again.
+	// Never 0, which would end the timer: a hold without a deadline is checked again.
 	left := func() time.Duration { return max(permit.Term().Deadline.Sub(c.Boot()), time.Millisecond) }
 	return clock.Repeat(c, left(), func() time.Duration {
 		if permit.CheckRunning() == nil {

@@ -12,28 +12,26 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 )
 
-// Pauses between looks at what the kernel has not delivered yet.
+// Pauses between polls of the kernel's send queue.
 const (
-	firstLook   = time.Millisecond
-	longestLook = 50 * time.Millisecond
+	firstPollInterval = time.Millisecond
+	maxPollInterval   = 50 * time.Millisecond
 )
 
-// Delivered returns when the provider's kernel has everything, the end of the
-// stream too. A provider that ended its half first may still be reading: closed
-// now, the rest would go out after the hold, or be lost. carried is Carry's error,
-// which it returns where there is none of its own: that the connection broke, or
-// ctx's.
-func Delivered(ctx context.Context, clk clock.Clock, provider syscall.Conn, carried error) error {
-	if carried != nil && !errors.Is(carried, ErrDeserted) {
+// WaitDelivered blocks until the provider's kernel has all data and the EOF. A provider that closed
+// its half first may still be reading: after an earlier close, the rest would be sent after the
+// hold, or be lost. It fails if the connection breaks or ctx ends. Otherwise it returns carried,
+// the error of CopyDuplex.
+func WaitDelivered(ctx context.Context, clk clock.Clock, provider syscall.Conn, carried error) error {
+	if carried != nil && !errors.Is(carried, ErrClosedWithoutResponse) {
 		return carried // it was cut
 	}
-	return cmp.Or(delivered(ctx, clk, provider), carried)
+	return cmp.Or(pollUntilDelivered(ctx, clk, provider), carried)
 }
 
-// delivered looks at provider again and again, until nothing is left there.
-func delivered(ctx context.Context, clk clock.Clock, provider syscall.Conn) error {
-	for pause := firstLook; ; pause = min(2*pause, longestLook) {
-		left, err := unsent(provider)
+func pollUntilDelivered(ctx context.Context, clk clock.Clock, provider syscall.Conn) error {
+	for pause := firstPollInterval; ; pause = min(2*pause, maxPollInterval) {
+		left, err := unackedBytesOrError(provider)
 		if err != nil || left == 0 {
 			return err
 		}
@@ -43,36 +41,36 @@ func delivered(ctx context.Context, clk clock.Clock, provider syscall.Conn) erro
 	}
 }
 
-// unsent returns the number of bytes that the other end has not acknowledged, or an error if the
+// unackedBytesOrError returns the number of bytes that the other end has not acknowledged, or an error if the
 // connection broke. Reading the error removes it from the socket, so no one may use it afterwards.
-func unsent(c syscall.Conn) (left int, err error) {
-	broken, err := ask(c, func(fd int) (int, error) { return unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_ERROR) })
+func unackedBytesOrError(c syscall.Conn) (left int, err error) {
+	broken, err := withSocketFD(c, func(fd int) (int, error) { return unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_ERROR) })
 	if broken != 0 {
 		return 0, unix.Errno(broken)
 	}
 	if err != nil {
 		return 0, err
 	}
-	return queued(c)
+	return unackedBytes(c)
 }
 
-// queued is unsent for a socket that is still in use. It returns 0 if the connection broke.
-func queued(c syscall.Conn) (left int, err error) {
-	return ask(c, func(fd int) (int, error) { return unix.IoctlGetInt(fd, unix.TIOCOUTQ) })
+// unackedBytes leaves a pending error in the socket, so it suits one that is still in use. It
+// returns 0 if the connection broke.
+func unackedBytes(c syscall.Conn) (left int, err error) {
+	return withSocketFD(c, func(fd int) (int, error) { return unix.IoctlGetInt(fd, unix.TIOCOUTQ) })
 }
 
-// unread reports whether the kernel has data of a connection that this process has not read.
-func unread(c any) bool {
+// hasUnreadData reports whether the kernel has data of a connection that this process has not read.
+func hasUnreadData(c any) bool {
 	socket, ok := c.(syscall.Conn)
 	if !ok {
 		return false
 	}
-	waiting, err := ask(socket, func(fd int) (int, error) { return unix.IoctlGetInt(fd, unix.TIOCINQ) })
+	waiting, err := withSocketFD(socket, func(fd int) (int, error) { return unix.IoctlGetInt(fd, unix.TIOCINQ) })
 	return err == nil && waiting > 0
 }
 
-// ask puts a question about a socket.
-func ask(c syscall.Conn, question func(fd int) (int, error)) (answer int, err error) {
+func withSocketFD(c syscall.Conn, question func(fd int) (int, error)) (answer int, err error) {
 	raw, err := c.SyscallConn()
 	if err != nil {
 		return 0, err

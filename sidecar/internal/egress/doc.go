@@ -13,19 +13,19 @@
 //   - An effect has its outcome before its key is free, and its key is free before the hold
 //     may go (TestI7_TheOutcomeStandsBeforeTheKeyIsFreeAndTheHoldMayGo).
 //   - Keys allows one execution for each key of a caller. The proxy and declared effects
-//     share the rules for repeats (sidecar/internal/egress/proxy: TestI7_OneExecutionOfAKey,
+//     share the rules for retries (sidecar/internal/egress/proxy: TestI7_OneExecutionOfAKey,
 //     sidecar/internal/egress/declared: TestI7_WhatSucceededUnderAKeyStands).
 //   - A socket that was made with Control is reset when it is closed, so the kernel
-//     drops what it has buffered (sidecar/internal/egress/proxy, sidecar/internal/egress/forward: FC-102). A provider may
-//     pause for as long as the hold lasts (TestAProviderMayPauseForLongerThanALease).
+//     drops what it has buffered (sidecar/internal/egress/proxy, sidecar/internal/egress/forward:
+//     FC-102). A provider may pause for as long as the hold lasts (TestAProviderMayPauseForLongerThanALease).
 //   - CutAtDeadline works without the keeper
 //     (sidecar/internal/egress/proxy: TestI5_FC21_TheDeadlineCutsWithoutTheKeeper).
-//   - CallerOf names only the owner of an open socket
+//   - CallerUID names only the owner of an open socket
 //     (TestBothWaysNameOnlyTheOwnerOfAnOpenSocket).
-//   - Carry distinguishes a provider that answered before it closed the connection from
+//   - Carry distinguishes a provider that responded before it closed the connection from
 //     one that did not (sidecar/internal/egress/proxy:
 //     TestFC62_ATunnelThatEndsWithoutAnAnswerIsUnknown,
 //     sidecar/internal/egress/forward: TestFC62_AProviderThatEndsWithoutAnAnswerIsUnknown).
 //
-// Not promised: anything about bytes that the kernel of the provider has received.
+// Not guaranteed: anything about bytes that the kernel of the provider has received.
 package egress

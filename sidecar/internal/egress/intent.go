@@ -25,7 +25,7 @@ type Journal interface {
 }
 
 // Confirmer asks the authority whether an effect may be sent now, for holds
-// whose term says Confirm. Without nil nothing is sent.
+// whose term says Confirm. Nothing is sent unless it returns nil.
 type Confirmer interface {
 	Confirm(ctx context.Context, t ownership.Term, e effect.Effect) error
 }
@@ -40,28 +40,28 @@ type Intents struct {
 	TTL       time.Duration   // of the session: the wait for a confirmation stays below it
 }
 
-// Begin makes the intent durable and looks a second time. What is refused
-// after that is Failed, never sent.
+// Begin makes the intent durable and checks the permit again. An effect that is refused after that
+// is Failed, and was never sent.
 func (i Intents) Begin(ctx context.Context, e effect.Effect, permit gate.Permit) *gate.Refusal {
 	ctx, cancel := context.WithTimeout(ctx, beginTimeout)
 	defer cancel()
 	if err := i.Journal.Begin(ctx, e); err != nil {
 		i.Journal.Settle(e.ID, effect.Failed, "not-sent: journal", 0)
 		i.Log.Error("journal intent", zap.Stringer("scope", e.Scope), zap.Stringer("epoch", e.Epoch), zap.Error(err))
-		return Unwritten(err, permit.Term())
+		return DiskRefusal(err, permit.Term())
 	}
 	if refused := permit.Check(); refused != nil {
 		i.Journal.Settle(e.ID, effect.Failed, "not-sent: "+string(refused.Code), 0)
 		return refused
 	}
 	if permit.Term().Confirm {
-		return i.confirm(ctx, e, permit)
+		return i.confirmWithAuthority(ctx, e, permit)
 	}
 	return nil
 }
 
-// Unwritten refuses an effect whose intent or body could not be written to disk.
-func Unwritten(err error, t ownership.Term) *gate.Refusal {
+// DiskRefusal returns the refusal for an effect whose intent or body could not be written to disk.
+func DiskRefusal(err error, t ownership.Term) *gate.Refusal {
 	why := &gate.Refusal{Code: gate.CodeUncertain, Term: t, Title: "The sidecar cannot write to its disk", Detail: "the disk of the sidecar failed; nothing was sent"}
 	if atomicfile.NoSpace(err) {
 		why.Title, why.Detail = "Disk full", "the disk of the sidecar is full; nothing was sent"
@@ -69,9 +69,9 @@ func Unwritten(err error, t ownership.Term) *gate.Refusal {
 	return why
 }
 
-// confirm makes the effect known to the authority before it leaves. Refused or
-// unanswered, it does not leave; the look inside the first write comes still.
-func (i Intents) confirm(ctx context.Context, e effect.Effect, permit gate.Permit) *gate.Refusal {
+// confirmWithAuthority has the authority record the effect before it is sent. After a rejection or
+// a timeout it is not sent. The check inside the first write still follows.
+func (i Intents) confirmWithAuthority(ctx context.Context, e effect.Effect, permit gate.Permit) *gate.Refusal {
 	ctx, cancel := context.WithTimeout(ctx, i.TTL/4)
 	defer cancel()
 	err := i.Confirmer.Confirm(ctx, permit.Term(), e)

@@ -17,20 +17,20 @@ type Metrics struct {
 // registered by the first caller.
 func NewMetrics(reg prometheus.Registerer) Metrics {
 	return Metrics{
-		Refused: registered(reg, prometheus.NewCounterVec(prometheus.CounterOpts{
+		Refused: registerOrReuse(reg, prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "forgeyard_sidecar_refused_calls_total", Help: "Calls and declared effects that did not begin, by refusal code.",
 		}, []string{"code"})),
-		Ended: registered(reg, prometheus.NewCounterVec(prometheus.CounterOpts{
+		Ended: registerOrReuse(reg, prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "forgeyard_sidecar_effects_total", Help: "Mutations and declared effects that were started, by outcome.",
 		}, []string{"outcome"})),
-		Running: registered(reg, prometheus.NewGauge(prometheus.GaugeOpts{
+		Running: registerOrReuse(reg, prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "forgeyard_sidecar_running_effects", Help: "Mutations and declared effects between their intent and their outcome.",
 		})),
 	}
 }
 
-// registered returns c, or the collector that is registered in its place.
-func registered[C prometheus.Collector](reg prometheus.Registerer, c C) C {
+// registerOrReuse returns c, or the collector that is registered in its place.
+func registerOrReuse[C prometheus.Collector](reg prometheus.Registerer, c C) C {
 	err := reg.Register(c)
 	var there prometheus.AlreadyRegisteredError
 	if errors.As(err, &there) {

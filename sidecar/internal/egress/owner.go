@@ -21,8 +21,8 @@ type socketID struct {
 	Cookie                [2]uint32
 }
 
-// socketQuestion is a netlink message with struct inet_diag_req_v2.
-type socketQuestion struct {
+// sockDiagRequest is a netlink message with struct inet_diag_req_v2.
+type sockDiagRequest struct {
 	unix.NlMsghdr
 	Family, Protocol uint8
 	_                uint16
@@ -30,8 +30,8 @@ type socketQuestion struct {
 	ID               socketID
 }
 
-// socketAnswer is a netlink message with struct inet_diag_msg.
-type socketAnswer struct {
+// sockDiagResponse is a netlink message with struct inet_diag_msg.
+type sockDiagResponse struct {
 	unix.NlMsghdr
 	_          uint32 // family, state and timers
 	ID         socketID
@@ -39,26 +39,26 @@ type socketAnswer struct {
 	UID, Inode uint32
 }
 
-// askOwner asks the kernel for the user of the one TCP socket between two addresses. It reports
-// false if it gets no such answer, for example because this process may not use netlink.
-func askOwner(local, remote *net.TCPAddr) (uid uint32, ok bool) {
+// socketOwnerByNetlink asks the kernel for the user of the one TCP socket between two addresses. It reports
+// false if it gets no usable response, for example because this process may not use netlink.
+func socketOwnerByNetlink(local, remote *net.TCPAddr) (uid uint32, ok bool) {
 	const all = ^uint32(0)
-	q := socketQuestion{Family: unix.AF_INET6, Protocol: unix.IPPROTO_TCP, States: all, ID: socketID{Cookie: [2]uint32{all, all}}}
+	q := sockDiagRequest{Family: unix.AF_INET6, Protocol: unix.IPPROTO_TCP, States: all, ID: socketID{Cookie: [2]uint32{all, all}}}
 	q.NlMsghdr = unix.NlMsghdr{Len: uint32(binary.Size(q)), Type: unix.SOCK_DIAG_BY_FAMILY, Flags: unix.NLM_F_REQUEST}
 	if local.IP.To4() != nil {
 		q.Family = unix.AF_INET // this also finds a socket of both families
 	}
-	copy(q.ID.Local[:], shortest(local.IP))
-	copy(q.ID.Remote[:], shortest(remote.IP))
+	copy(q.ID.Local[:], toIPv4IfPossible(local.IP))
+	copy(q.ID.Remote[:], toIPv4IfPossible(remote.IP))
 	binary.BigEndian.PutUint16(q.ID.LocalPort[:], uint16(local.Port))
 	binary.BigEndian.PutUint16(q.ID.RemotePort[:], uint16(remote.Port))
-	a, err := q.ask()
-	// Without such a socket the kernel answers with one that listens on the local port, whose remote port
+	a, err := q.roundTrip()
+	// Without such a socket the kernel responds with one that listens on the local port, whose remote port
 	// is 0 (inet_diag_find_one_icsk). A socket that its process has closed has no inode.
 	return a.UID, err == nil && a.Type == unix.SOCK_DIAG_BY_FAMILY && a.ID.RemotePort == q.ID.RemotePort && a.Inode != 0
 }
 
-func (q socketQuestion) ask() (a socketAnswer, err error) {
+func (q sockDiagRequest) roundTrip() (a sockDiagResponse, err error) {
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.NETLINK_SOCK_DIAG)
 	if err != nil {
 		return a, err
@@ -69,7 +69,7 @@ func (q socketQuestion) ask() (a socketAnswer, err error) {
 	}
 	text, err := binary.Append(make([]byte, 0, 1024), binary.NativeEndian, q)
 	if err == nil {
-		_, err = unix.Write(fd, text) // the kernel answers before this returns
+		_, err = unix.Write(fd, text) // the kernel responds before this returns
 	}
 	if err != nil {
 		return a, err
@@ -82,38 +82,38 @@ func (q socketQuestion) ask() (a socketAnswer, err error) {
 	return a, err
 }
 
-func shortest(ip net.IP) net.IP {
+func toIPv4IfPossible(ip net.IP) net.IP {
 	if four := ip.To4(); four != nil {
 		return four
 	}
 	return ip
 }
 
-// findOwner looks for the same in the tables of all sockets, which takes milliseconds.
-func findOwner(local, remote *net.TCPAddr) (uid uint32, err error) {
+// socketOwnerByProc scans the tables of all sockets, which takes milliseconds.
+func socketOwnerByProc(local, remote *net.TCPAddr) (uid uint32, err error) {
 	for _, table := range []string{"/proc/net/tcp", "/proc/net/tcp6"} { // a caller's socket may be of both families
-		switch uid, ok, err := ownerIn(table, entry(local), entry(remote)); {
+		switch uid, ok, err := findOwnerInTable(table, formatProcNetAddress(local), formatProcNetAddress(remote)); {
 		case ok:
 			return uid, nil
 		case err != nil && !errors.Is(err, os.ErrNotExist):
 			return 0, fmt.Errorf("look for the caller: %w", err)
 		}
 	}
-	return 0, errGone
+	return 0, errCallerGone
 }
 
-// entry is an address as the kernel's tables end it.
-func entry(a *net.TCPAddr) string {
+// formatProcNetAddress returns the suffix by which an address appears in /proc/net/tcp and tcp6.
+func formatProcNetAddress(a *net.TCPAddr) string {
 	text := ""
-	for ip := shortest(a.IP); len(ip) > 0; ip = ip[4:] {
+	for ip := toIPv4IfPossible(a.IP); len(ip) > 0; ip = ip[4:] {
 		text += fmt.Sprintf("%08X", binary.NativeEndian.Uint32(ip))
 	}
 	return fmt.Sprintf("%s:%04X", text, a.Port)
 }
 
-// ownerIn reads a table of /proc/net up to the socket between two addresses, and returns its user.
+// findOwnerInTable reads a table of /proc/net up to the socket between two addresses, and returns its user.
 // One that its process has closed has no owner any more.
-func ownerIn(table, local, remote string) (uid uint32, ok bool, err error) {
+func findOwnerInTable(table, local, remote string) (uid uint32, ok bool, err error) {
 	const localField, remoteField, uidField, inodeField = 1, 2, 7, 9
 	f, err := os.Open(table)
 	if err != nil {

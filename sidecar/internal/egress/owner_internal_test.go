@@ -22,13 +22,13 @@ func TestBothWaysNameOnlyTheOwnerOfAnOpenSocket(t *testing.T) {
 	want := os.Getuid()
 	if want == 0 { // which is also what a wrong field would say
 		want = 4711
-		_, err := ask(caller.(*net.TCPConn), func(fd int) (int, error) { return 0, unix.Fchown(fd, want, -1) })
+		_, err := withSocketFD(caller.(*net.TCPConn), func(fd int) (int, error) { return 0, unix.Fchown(fd, want, -1) })
 		require.NoError(t, err)
 	}
-	uid, err := findOwner(from, to)
+	uid, err := socketOwnerByProc(from, to)
 	require.NoError(t, err)
 	require.EqualValues(t, want, uid)
-	if uid, ok := askOwner(from, to); ok {
+	if uid, ok := socketOwnerByNetlink(from, to); ok {
 		require.EqualValues(t, want, uid)
 	} else {
 		t.Log("this kernel does not answer sock_diag")
@@ -36,9 +36,9 @@ func TestBothWaysNameOnlyTheOwnerOfAnOpenSocket(t *testing.T) {
 
 	require.NoError(t, caller.Close())
 	for _, pair := range [][2]*net.TCPAddr{{to, {IP: to.IP, Port: 1}}, {from, to}} {
-		_, ok := askOwner(pair[0], pair[1])
+		_, ok := socketOwnerByNetlink(pair[0], pair[1])
 		require.False(t, ok)
-		_, err := findOwner(pair[0], pair[1])
-		require.ErrorIs(t, err, errGone)
+		_, err := socketOwnerByProc(pair[0], pair[1])
+		require.ErrorIs(t, err, errCallerGone)
 	}
 }

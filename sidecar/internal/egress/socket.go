@@ -8,11 +8,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Control returns a function for net.Dialer that makes sockets which are reset when they are
+// ResetOnClose returns a function for net.Dialer that makes sockets which are reset when they are
 // closed. After an ordinary close at the deadline, the kernel could still deliver megabytes
 // (FC-102). The duration has no effect: the kernel waits for a provider that is busy. A provider
 // that has vanished is found by the keepalive probes of net.Dialer.
-func Control(time.Duration) func(network, address string, c syscall.RawConn) error {
+func ResetOnClose(time.Duration) func(network, address string, c syscall.RawConn) error {
 	return func(_, _ string, c syscall.RawConn) error {
 		var err error
 		ctl := c.Control(func(fd uintptr) {
@@ -24,10 +24,10 @@ func Control(time.Duration) func(network, address string, c syscall.RawConn) err
 	}
 }
 
-// Linger says how a connection ends when it is closed: with 0 the other end sees an
-// error, also when the kernel closes it after this process was killed; with -1 in
-// order. A unix socket knows no such error.
-func Linger(c any, seconds int) {
+// SetLinger sets how a connection ends when it is closed. With 0 the peer sees an error, also when
+// the kernel closes it after this process was killed. With -1 it closes cleanly. A unix socket has
+// no such error.
+func SetLinger(c any, seconds int) {
 	if t, ok := c.(interface{ SetLinger(int) error }); ok {
 		_ = t.SetLinger(seconds) // a closed socket needs none
 	}

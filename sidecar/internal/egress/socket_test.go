@@ -37,7 +37,7 @@ func TestAProviderMayPauseForLongerThanALease(t *testing.T) {
 	defer l.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	d := net.Dialer{Control: egress.Control(100 * time.Millisecond)}
+	d := net.Dialer{Control: egress.ResetOnClose(100 * time.Millisecond)}
 	conn, err := d.DialContext(ctx, "tcp", l.Addr().String())
 	require.NoError(t, err)
 	defer conn.Close()

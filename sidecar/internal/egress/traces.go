@@ -9,15 +9,15 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// Within returns x for one effect whose span continues a traceparent. Without a valid one, the
+// WithTraceParent returns x for one effect whose span continues a traceparent. Without a valid one, the
 // span continues the trace of the hold.
-func (x Effects) Within(parent string) Effects {
+func (x Effects) WithTraceParent(parent string) Effects {
 	x.parent = parent
 	return x
 }
 
-// fence starts the span of an effect, which lasts from the first check to the outcome.
-func (x Effects) fence(t ownership.Term) (context.Context, tracing.Span) {
+// startFenceSpan starts the span of an effect, which lasts from the first check to the outcome.
+func (x Effects) startFenceSpan(t ownership.Term) (context.Context, tracing.Span) {
 	ctx := context.Background()
 	if x.Tracer == nil {
 		return ctx, tracing.Span{}
@@ -25,8 +25,8 @@ func (x Effects) fence(t ownership.Term) (context.Context, tracing.Span) {
 	return x.Tracer.Serve(tracing.Continue(tracing.Continue(ctx, x.parent), t.Trace), tracing.Fence)
 }
 
-// endFence leaves out the operation, because it can be a path with a secret.
-func endFence(span tracing.Span, e effect.Effect, result string, refused *gate.Refusal) {
+// endFenceSpan leaves out the operation, because it can be a path with a secret.
+func endFenceSpan(span tracing.Span, e effect.Effect, result string, refused *gate.Refusal) {
 	span.End(func() tracing.Facts {
 		f := tracing.Facts{
 			Result: result, Failed: result != string(effect.Succeeded) && result != replayed,

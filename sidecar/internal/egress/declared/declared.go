@@ -24,7 +24,7 @@ import (
 // Journal is the record that declared effects need.
 type Journal interface {
 	egress.Journal
-	egress.Past
+	egress.History
 	Get(id string) (effect.Effect, bool)
 	Prove(e effect.Effect, outcome effect.State, seen string)
 }
@@ -111,10 +111,10 @@ func (d *Effects) Begin(a Ask) (effect.Effect, error) {
 	}
 	permit, refused := d.cfg.Gate.Admit(a.Hold)
 	if refused != nil {
-		d.lives.Within(a.Trace).Refuse(a.effect(), refused)
+		d.lives.WithTraceParent(a.Trace).Refuse(a.effect(), refused)
 		return effect.Effect{}, refused
 	}
-	life, stands, refused := d.lives.Within(a.Trace).Begin(permit, a.effect(), egress.Repeat{Terms: effect.Terms{Safety: a.Safety}})
+	life, stands, refused := d.lives.WithTraceParent(a.Trace).Begin(permit, a.effect(), egress.RetryPolicy{Terms: effect.Terms{Safety: a.Safety}})
 	switch {
 	case refused != nil:
 		return effect.Effect{}, refused
@@ -133,7 +133,7 @@ func (a Ask) effect() effect.Effect {
 }
 
 // keep holds the permit until the effect has ended, or its hold was cut.
-func (d *Effects) keep(a Ask, life *egress.Life) {
+func (d *Effects) keep(a Ask, life *egress.RunningEffect) {
 	ctx, ended := context.WithCancel(context.Background())
 	r := &running{uid: a.UID}
 	r.end = func(state effect.State, reason string) {

@@ -29,10 +29,10 @@ type conn interface {
 // abrupt makes the other end see an error when c is closed, also by the kernel
 // after this process was killed: a clean end would look like an answer. A unix
 // socket has no such thing.
-func abrupt(c conn) { egress.Linger(c, 0) }
+func abrupt(c conn) { egress.SetLinger(c, 0) }
 
 // orderly takes that back.
-func orderly(c conn) { egress.Linger(c, -1) }
+func orderly(c conn) { egress.SetLinger(c, -1) }
 
 // parting is a caller that sees the end of the provider's half in order.
 type parting struct{ conn }
@@ -88,7 +88,7 @@ func (f *Forwarder) serve(caller conn, w way) {
 		w.deny(caller, refused)
 		return
 	}
-	life, _, refused := f.effects.Begin(permit, w.effect(), egress.Repeat{})
+	life, _, refused := f.effects.Begin(permit, w.effect(), egress.RetryPolicy{})
 	if refused != nil {
 		w.deny(caller, refused)
 		return
@@ -125,7 +125,7 @@ func (f *Forwarder) admit(caller conn, w way) (gate.Permit, *gate.Refusal) {
 
 // known refuses everybody but the holder's user, and root.
 func (w way) known(caller conn) *gate.Refusal {
-	uid, err := egress.CallerOf(caller)
+	uid, err := egress.CallerUID(caller)
 	if err != nil {
 		return &gate.Refusal{Code: gate.CodeRouteDenied, Detail: err.Error()}
 	}
@@ -148,7 +148,7 @@ func (f *Forwarder) refuse(w way, why *gate.Refusal) {
 func (c *connection) run() error {
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	defer c.cancel()
-	defer egress.Leash{Gate: c.f.cfg.Gate, Clock: c.f.cfg.Clock, Switch: c.f.cfg.Standstill}.Tie(c.permit, c.cut).Untie()
+	defer egress.DeadlineGuard{Gate: c.f.cfg.Gate, Clock: c.f.cfg.Clock, Switch: c.f.cfg.Standstill}.Guard(c.permit, c.cut).Release()
 	defer c.f.cfg.Gate.OnRelease(c.way.key, c.hangUp)()
 	defer context.AfterFunc(c.f.ending, c.hangUp)()
 	if err := c.dial(); err != nil {
@@ -163,7 +163,7 @@ func (c *connection) run() error {
 // dial connects once; the third look is in it, as close to the kernel as it
 // can be.
 func (c *connection) dial() error {
-	control := egress.Control(c.f.cfg.TTL)
+	control := egress.ResetOnClose(c.f.cfg.TTL)
 	d := net.Dialer{Timeout: dialTimeout, FallbackDelay: -1, Control: func(network, address string, raw syscall.RawConn) error {
 		if refused := c.permit.Check(); refused != nil {
 			return refused
@@ -206,16 +206,16 @@ func (c *connection) hangUp() { egress.HangUp(c.ctx, c.f.cfg.Clock, c.caller, c.
 
 // carry moves bytes both ways, to the end of both halves.
 func (c *connection) carry() error {
-	written, err := egress.Carry(c.ctx, c.f.cfg.Clock, parting{c.caller}, c.provider, c.permit, c.cut)
+	written, err := egress.CopyDuplex(c.ctx, c.f.cfg.Clock, parting{c.caller}, c.provider, c.permit, c.cut)
 	c.written = written
-	return egress.Delivered(c.ctx, c.f.cfg.Clock, c.provider, err)
+	return egress.WaitDelivered(c.ctx, c.f.cfg.Clock, c.provider, err)
 }
 
 // outcome judges the end of a connection.
 func (c *connection) outcome(err error) (effect.State, string) {
 	var refused *gate.Refusal
 	switch {
-	case errors.Is(err, egress.ErrDeserted):
+	case errors.Is(err, egress.ErrClosedWithoutResponse):
 		return effect.Unknown, "the provider ended it without an answer"
 	case err == nil:
 		return effect.Succeeded, ""

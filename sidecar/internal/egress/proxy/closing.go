@@ -65,10 +65,10 @@ func (f *framed) CloseWrite() error {
 	return err
 }
 
-// broken adds the error that CloseWrite has held back to the result of egress.Carry. The kernel
-// reports it only once, so egress.Delivered would wait for a connection that is gone.
+// broken adds the error that CloseWrite has held back to the result of egress.CopyDuplex. The kernel
+// reports it only once, so egress.WaitDelivered would wait for a connection that is gone.
 func (f *framed) broken(carried error) error {
-	if f.unended != nil && (carried == nil || errors.Is(carried, egress.ErrDeserted)) {
+	if f.unended != nil && (carried == nil || errors.Is(carried, egress.ErrClosedWithoutResponse)) {
 		return f.unended
 	}
 	return carried
@@ -77,13 +77,13 @@ func (f *framed) broken(carried error) error {
 // verdict takes the error of a tunnel that has ended. It returns nil if only the client's answer to
 // the closing message was lost.
 func (f *framed) verdict(err error) error {
-	if f.closed && (hungUp(err) || errors.Is(err, egress.ErrDeserted)) {
+	if f.closed && (hungUp(err) || errors.Is(err, egress.ErrClosedWithoutResponse)) {
 		return nil
 	}
 	return err
 }
 
-func hungUp(err error) bool { return egress.HungUp(err) || errors.Is(err, syscall.ENOTCONN) }
+func hungUp(err error) bool { return egress.IsHungUp(err) || errors.Is(err, syscall.ENOTCONN) }
 
 // websocketFrame follows RFC 6455 sections 5.2, 5.5.1 and 7.4.1. A server does not mask its frames.
 func websocketFrame(head []byte) (rest uint64, closes, ok bool) {

@@ -68,7 +68,7 @@ func (f *fenced) Write(b []byte) (int, error) {
 	if f.stage == calling {
 		f.stage = running
 	}
-	if f.written > 0 && f.stage != carried && egress.HungUp(err) {
+	if f.written > 0 && f.stage != carried && egress.IsHungUp(err) {
 		f.hungUp = true
 		return len(b), nil
 	}
@@ -121,7 +121,7 @@ func (f *fenced) verdict() (written int64, refused *gate.Refusal) {
 func (f *fenced) cut() { f.raw.Close() }
 
 // settled lets the kernel close in order: everything was answered.
-func (f *fenced) settled() { egress.Linger(f.raw, -1) }
+func (f *fenced) settled() { egress.SetLinger(f.raw, -1) }
 
 // DialFunc opens a connection.
 type DialFunc func(ctx context.Context, network, address string) (net.Conn, error)
@@ -143,7 +143,7 @@ type dialer struct {
 const dialTimeout = 10 * time.Second
 
 func newDialer(cfg Config) dialer {
-	return dialer{connect: cfg.Dial.or(&net.Dialer{Timeout: dialTimeout, Control: egress.Control(cfg.TTL)})}
+	return dialer{connect: cfg.Dial.or(&net.Dialer{Timeout: dialTimeout, Control: egress.ResetOnClose(cfg.TTL)})}
 }
 
 // dial connects, with the TLS handshake done: bytes of the handshake are no

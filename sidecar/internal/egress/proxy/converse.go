@@ -61,7 +61,7 @@ func (s *send) relay(w http.ResponseWriter, resp *http.Response) effect.Attempt 
 	if !alone { // else the head is the whole answer, and must arrive as one
 		_ = http.NewResponseController(w).Flush() // the caller may have disconnected
 	}
-	if err := s.p.pass(egress.Heedless(flusher{w}), h, resp); err != nil {
+	if err := s.p.pass(egress.IgnoreWriteErrors(flusher{w}), h, resp); err != nil {
 		s.broken(h, err)
 		return effect.Attempt{Sent: effect.Partly, Cause: egress.Cause(err)}
 	}

@@ -68,8 +68,8 @@ func (s secured) CloseWrite() error {
 // orderly end.
 func (s secured) Close() error { return s.socket.Close() }
 
-// SetLinger passes egress.Linger on to the socket.
+// SetLinger passes egress.SetLinger on to the socket.
 func (s secured) SetLinger(seconds int) error {
-	egress.Linger(s.socket, seconds)
+	egress.SetLinger(s.socket, seconds)
 	return nil
 }

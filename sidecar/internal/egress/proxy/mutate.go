@@ -59,7 +59,7 @@ func (p *Proxy) begin(w http.ResponseWriter, r *http.Request, permit gate.Permit
 			return
 		}
 	}
-	life, stands, refused := p.effects.Within(tracing.ParentOf(r)).Begin(permit, e, repeat)
+	life, stands, refused := p.effects.WithTraceParent(tracing.ParentOf(r)).Begin(permit, e, repeat)
 	if life == nil {
 		s.content.close()
 		if stands != nil {
@@ -119,7 +119,7 @@ func (p *Proxy) receive(w http.ResponseWriter, r *http.Request, c call, permit g
 	}
 	if errors.Is(err, errSpool) {
 		p.cfg.Log.Error("spool body", zap.String("node", p.cfg.Node), zap.Error(err))
-		return nil, egress.Unwritten(err, permit.Term())
+		return nil, egress.DiskRefusal(err, permit.Term())
 	}
 	detail := err.Error()
 	if isRPC(r) && errors.Is(err, os.ErrDeadlineExceeded) {

@@ -110,7 +110,7 @@ func (u *upstream) dialListening(ctx context.Context, network, address string) (
 // Write implements net.Conn.
 func (l *listening) Write(b []byte) (int, error) {
 	n, err := l.Conn.Write(b)
-	if l.wrote && egress.HungUp(err) {
+	if l.wrote && egress.IsHungUp(err) {
 		return len(b), nil
 	}
 	l.wrote = true

@@ -88,7 +88,7 @@ func title(c gate.Code) string {
 
 // refuse answers a request that does not leave, and records it.
 func (p *Proxy) refuse(w http.ResponseWriter, r *http.Request, c call, why *gate.Refusal) {
-	p.effects.Within(tracing.ParentOf(r)).Refuse(c.effect(r), why)
+	p.effects.WithTraceParent(tracing.ParentOf(r)).Refuse(c.effect(r), why)
 	p.drainRetry(w, r)
 	p.answer(w, r, why)
 }

@@ -18,8 +18,8 @@ import (
 )
 
 // repeat says what may follow if the key of e was used before. It adds the account to the key.
-func (p *Proxy) repeat(r *http.Request, c call, e *effect.Effect, permit gate.Permit) egress.Repeat {
-	out := egress.Repeat{OwnKey: callerKey(r) != "", Terms: c.op.Terms()}
+func (p *Proxy) repeat(r *http.Request, c call, e *effect.Effect, permit gate.Permit) egress.RetryPolicy {
+	out := egress.RetryPolicy{OwnKey: callerKey(r) != "", Terms: c.op.Terms()}
 	if e.Key == "" {
 		return out
 	}

@@ -65,7 +65,7 @@ func withRoot(ctx context.Context, c net.Conn) context.Context {
 	if r, ok := c.(rooted); ok {
 		return context.WithValue(ctx, rootKey{}, r.root)
 	}
-	ask := callerOf(sync.OnceValues(func() (uint32, error) { return egress.CallerOf(c) }))
+	ask := callerOf(sync.OnceValues(func() (uint32, error) { return egress.CallerUID(c) }))
 	return context.WithValue(ctx, userKey{}, ask)
 }
 

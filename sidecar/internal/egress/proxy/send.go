@@ -21,7 +21,7 @@ import (
 type send struct {
 	p       *Proxy
 	call    call
-	life    *egress.Life
+	life    *egress.RunningEffect
 	token   string // the authority's, for a provider that believes no other
 	content *body
 	came    *http.Request // as the caller sent it
@@ -36,7 +36,7 @@ type send struct {
 	cancel  context.CancelFunc
 	stream  bool   // a gRPC call or a tunnel
 	lasts   func() // takes the limit off a stream
-	tie     *egress.Tie
+	tie     *egress.GuardedConn
 	refused *gate.Refusal // the third check's
 	state   effect.State
 	attempt effect.Attempt
@@ -155,7 +155,7 @@ func (s *send) request(r *http.Request) *http.Request {
 // fence ends the attempt's connection with the hold.
 func (s *send) fence(conn *fenced) {
 	s.conn = conn
-	s.tie = egress.Leash{Gate: s.p.cfg.Gate, Clock: s.p.cfg.Clock, Switch: s.p.cfg.Standstill}.Tie(s.life.Permit, conn.cut)
+	s.tie = egress.DeadlineGuard{Gate: s.p.cfg.Gate, Clock: s.p.cfg.Clock, Switch: s.p.cfg.Standstill}.Guard(s.life.Permit, conn.cut)
 }
 
 // try dials, binds the connection to the permit and sends once.
@@ -169,7 +169,7 @@ func (s *send) try(req *http.Request) effect.Attempt {
 	s.fence(l.conn)
 	resp, err := l.client.RoundTrip(req, func() {
 		if !s.stream { // else there is more to come
-			s.tie.Written(l.conn.raw)
+			s.tie.UnwatchWhenAcked(l.conn.raw)
 		}
 	})
 	if err != nil {
@@ -195,7 +195,7 @@ func (s *send) deliver(w http.ResponseWriter, r *http.Request) error {
 	}
 	defer s.p.patient(w, s.life.Permit.Key())()
 	w.WriteHeader(s.resp.StatusCode)
-	return s.p.pass(egress.Heedless(flusher{w}), h, s.resp)
+	return s.p.pass(egress.IgnoreWriteErrors(flusher{w}), h, s.resp)
 }
 
 // failed answers for an attempt that has no answer.
@@ -234,7 +234,7 @@ func (s *send) finish(whole bool) {
 		s.settle()
 	}
 	if s.tie != nil {
-		s.tie.Untie()
+		s.tie.Release()
 	}
 	if whole {
 		s.call.upstream.idle.putFenced(s.link, s.p.cfg.Gate, s.life.Permit.Key())

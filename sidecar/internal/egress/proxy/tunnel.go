@@ -62,15 +62,15 @@ func (s *send) tunnel(w http.ResponseWriter, req *http.Request) effect.Attempt {
 	cut := func() {
 		ended()
 		s.conn.cut()
-		egress.Linger(caller.halves, 0)
+		egress.SetLinger(caller.halves, 0)
 		caller.Close()
 	}
 	defer s.p.cfg.Gate.OnCut(s.life.Permit.Key(), cut)()
 	defer context.AfterFunc(req.Context(), cut)()
 	defer s.p.cfg.Gate.OnRelease(s.life.Permit.Key(), func() { egress.HangUp(ctx, s.p.cfg.Clock, caller, cut) })()
 	watched := watchClosing(provider, resp.Header.Get("Upgrade"))
-	_, err = egress.Carry(ctx, s.p.cfg.Clock, caller, watched, s.life.Permit, cut)
-	err = egress.Delivered(ctx, s.p.cfg.Clock, s.conn.raw, watched.broken(err))
+	_, err = egress.CopyDuplex(ctx, s.p.cfg.Clock, caller, watched, s.life.Permit, cut)
+	err = egress.WaitDelivered(ctx, s.p.cfg.Clock, s.conn.raw, watched.broken(err))
 	if err = watched.verdict(err); err != nil {
 		return effect.Attempt{Sent: effect.Partly, Cause: egress.Cause(err)}
 	}
@@ -99,7 +99,7 @@ func (c callerConn) Read(b []byte) (int, error) { return c.read.Read(b) }
 // connection can only be reset, also by the kernel after this process was killed, because an orderly
 // end would look like an answer.
 func (c callerConn) CloseWrite() error {
-	egress.Linger(c.halves, -1)
+	egress.SetLinger(c.halves, -1)
 	return c.halves.CloseWrite()
 }
 
@@ -122,7 +122,7 @@ func (s *send) hijack(w http.ResponseWriter, resp *http.Response) (callerConn, e
 		conn.Close()
 		return callerConn{}, errors.New("its halves do not end by themselves")
 	}
-	egress.Linger(raw, 0)
+	egress.SetLinger(raw, 0)
 	head := incoming(resp.Header.Clone())
 	head["Connection"], head["Upgrade"] = []string{"Upgrade"}, resp.Header[textproto.CanonicalMIMEHeaderKey("Upgrade")]
 	head.Set(HeaderEffect, s.life.Effect.ID)

@@ -1,7 +1,7 @@
 // Package watchdog kills a paused sidecar before its requests outlive their leases. Data
 // that a process has written is in the kernel, which continues to send it while the process
 // is paused. If the provider reads slowly, that can last until long after the hard deadline.
-// A kernel timer then kills the process. Its sockets are closed and reset (egress.Control).
+// A kernel timer then kills the process. Its sockets are closed and reset (egress.ResetOnClose).
 //
 // # Guarantees
 //

@@ -11,8 +11,8 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// Effects leads the effects of one kind through their life: each is refused, or it begins and
-// ends once. All kinds are recorded, counted and logged in the same way.
+// Effects manages the lifecycle of one kind of effects: each is refused, or it begins and ends
+// once. All kinds are recorded, counted and logged in the same way.
 type Effects struct {
 	Intents
 	Clock   clock.Clock
@@ -23,11 +23,11 @@ type Effects struct {
 	parent string // see Within
 }
 
-// Life is an effect that has begun. Call End, then Done.
-type Life struct {
+// RunningEffect is an effect that has begun. Call End, then Done.
+type RunningEffect struct {
 	Effect effect.Effect
 	Permit gate.Permit
-	First  *effect.Effect // not nil: Effect only fetches the provider's answer to this one, which has succeeded
+	First  *effect.Effect // not nil: Effect only fetches the provider's response to this one, which has succeeded
 
 	effects Effects
 	free    func() // its key
@@ -39,61 +39,61 @@ type Life struct {
 func (x Effects) Refuse(e effect.Effect, why *gate.Refusal) {
 	var span tracing.Span
 	if !why.Term.Scope.IsZero() { // a caller without a hold writes no span
-		_, span = x.fence(why.Term)
+		_, span = x.startFenceSpan(why.Term)
 	}
-	x.refuse(span, e, why)
+	x.recordRefusal(span, e, why)
 }
 
-func (x Effects) refuse(span tracing.Span, e effect.Effect, why *gate.Refusal) {
-	e = x.under(why.Term, e)
-	x.noteRefusal(span, e, why)
+func (x Effects) recordRefusal(span tracing.Span, e effect.Effect, why *gate.Refusal) {
+	e = x.withHoldAndID(why.Term, e)
+	x.logAndCountRefusal(span, e, why)
 	if !e.Scope.IsZero() && e.Provider != "" {
 		x.Journal.Refuse(e, string(why.Code))
 	}
 }
 
-// Begin makes the intent durable. It takes permit over, and gives it back itself unless it returns
-// a Life. stands is an earlier effect with the same key, whose outcome is the answer. A refusal is
-// recorded already.
-func (x Effects) Begin(permit gate.Permit, e effect.Effect, r Repeat) (life *Life, stands *effect.Effect, refused *gate.Refusal) {
+// Begin makes the intent durable. It takes ownership of permit, and releases it unless it returns a
+// RunningEffect. prior is an earlier effect with the same key, whose outcome is the response. A
+// refusal is recorded already.
+func (x Effects) Begin(permit gate.Permit, e effect.Effect, r RetryPolicy) (life *RunningEffect, prior *effect.Effect, refused *gate.Refusal) {
 	t := permit.Term()
-	ctx, span := x.fence(t)
-	e = x.under(t, e)
+	ctx, span := x.startFenceSpan(t)
+	e = x.withHoldAndID(t, e)
 	e.State = effect.Started
 	asked := e // Take changes e
-	free, stands, refused := x.Keys.Take(&e, r, t)
+	free, prior, refused := x.Keys.Take(&e, r, t)
 	if free == nil {
 		permit.Done()
 		if refused != nil {
 			refused.Term = t
-			x.refuse(span, asked, refused)
+			x.recordRefusal(span, asked, refused)
 		} else {
-			endFence(span, *stands, replayed, nil)
+			endFenceSpan(span, *prior, replayed, nil)
 		}
-		return nil, stands, refused
+		return nil, prior, refused
 	}
 	if refused = x.Intents.Begin(ctx, e, permit); refused != nil {
 		free()
 		permit.Done()
 		refused.Effect = e.ID
-		x.noteRefusal(span, e, refused)
+		x.logAndCountRefusal(span, e, refused)
 		return nil, nil, refused
 	}
 	x.Metrics.Running.Inc()
-	return &Life{Effect: e, Permit: permit, First: stands, effects: x, free: free, span: span}, nil, nil
+	return &RunningEffect{Effect: e, Permit: permit, First: prior, effects: x, free: free, span: span}, nil, nil
 }
 
 // End records the outcome, and then frees the key: the next attempt with the key must find it. A
-// status of 0 is no outcome that the key can stand for. End returns what the outcome makes of the
+// status of 0 is not replayed to a retry. End returns what the outcome makes of the
 // effect, see effect.Effect.Outcome.
-func (l *Life) End(state effect.State, reason string, status int, more ...zap.Field) effect.State {
+func (l *RunningEffect) End(state effect.State, reason string, status int, more ...zap.Field) effect.State {
 	x, e := &l.effects, l.Effect
 	if l.First != nil && state != effect.Succeeded { // the provider does nothing twice, so nothing is unknown
 		state, reason = effect.Failed, "effect "+l.First.ID+" stands; its repeat: "+reason
 	}
 	state, reason = x.Journal.Settle(e.ID, state, reason, status)
 	l.free()
-	endFence(l.span, e, string(state), nil)
+	endFenceSpan(l.span, e, string(state), nil)
 	x.Metrics.Running.Dec()
 	x.Metrics.Ended.WithLabelValues(string(state)).Inc()
 	level := zapcore.InfoLevel
@@ -109,20 +109,20 @@ func (l *Life) End(state effect.State, reason string, status int, more ...zap.Fi
 	return state
 }
 
-// Done lets the hold go. Call it after End: a release that waits for the hold's effects must find
+// Done releases the permit. Call it after End: a release that waits for the hold's effects must find
 // their outcomes.
-func (l *Life) Done() { l.Permit.Done() }
+func (l *RunningEffect) Done() { l.Permit.Done() }
 
-// under returns e as a new effect of a hold.
-func (x Effects) under(t ownership.Term, e effect.Effect) effect.Effect {
+// withHoldAndID returns e as a new effect of a hold.
+func (x Effects) withHoldAndID(t ownership.Term, e effect.Effect) effect.Effect {
 	e.ID, e.StartedAt = clock.ULID(x.Clock), x.Clock.Now()
 	e.Lease, e.Scope, e.Epoch = t.Lease, t.Scope, t.Epoch
 	return e
 }
 
-// noteRefusal logs and counts a refusal, and ends its span.
-func (x Effects) noteRefusal(span tracing.Span, e effect.Effect, why *gate.Refusal) {
-	endFence(span, e, notSent, why)
+// logAndCountRefusal logs and counts a refusal, and ends its span.
+func (x Effects) logAndCountRefusal(span tracing.Span, e effect.Effect, why *gate.Refusal) {
+	endFenceSpan(span, e, notSent, why)
 	x.Metrics.Refused.WithLabelValues(string(why.Code)).Inc()
 	fields := []zap.Field{
 		zap.String("code", string(why.Code)), zap.String("detail", why.Detail), zap.String("node", x.Node),

@@ -68,7 +68,7 @@ func TestI7_TheOutcomeStandsBeforeTheKeyIsFreeAndTheHoldMayGo(t *testing.T) {
 	j := &record{}
 	x := newEffects(j)
 	again := func() gate.Code {
-		life, _, refused := x.Begin(admit(t, g, key), effect.Effect{Provider: "p", Operation: "o", Key: "k"}, egress.Repeat{OwnKey: true})
+		life, _, refused := x.Begin(admit(t, g, key), effect.Effect{Provider: "p", Operation: "o", Key: "k"}, egress.RetryPolicy{OwnKey: true})
 		if refused != nil {
 			return refused.Code
 		}
@@ -76,7 +76,7 @@ func TestI7_TheOutcomeStandsBeforeTheKeyIsFreeAndTheHoldMayGo(t *testing.T) {
 		life.Done()
 		return ""
 	}
-	life, _, refused := x.Begin(admit(t, g, key), effect.Effect{Provider: "p", Operation: "o", Key: "k"}, egress.Repeat{OwnKey: true})
+	life, _, refused := x.Begin(admit(t, g, key), effect.Effect{Provider: "p", Operation: "o", Key: "k"}, egress.RetryPolicy{OwnKey: true})
 	require.Nil(t, refused)
 	settled := 0
 	j.settle = func() {
@@ -100,7 +100,7 @@ func TestWhatIsRefusedKeepsNeitherKeyNorHold(t *testing.T) {
 	j := &record{settle: func() {}, failing: context.DeadlineExceeded}
 	x := newEffects(j)
 	for range 2 {
-		_, _, refused := x.Begin(admit(t, g, key), effect.Effect{Provider: "p", Operation: "o", Key: "k"}, egress.Repeat{})
+		_, _, refused := x.Begin(admit(t, g, key), effect.Effect{Provider: "p", Operation: "o", Key: "k"}, egress.RetryPolicy{})
 		require.Equal(t, gate.CodeUncertain, refused.Code)
 		require.NotEmpty(t, refused.Effect, "its intent may be on disk")
 		require.Zero(t, g.InFlight(key))

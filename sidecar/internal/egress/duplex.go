@@ -1,0 +1,134 @@
+package egress
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"net"
+	"time"
+
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/sidecar/gate"
+)
+
+// Duplex is a connection whose directions can be closed separately.
+type Duplex interface {
+	io.ReadWriter
+	CloseWrite() error
+}
+
+// CopyDuplex copies bytes in both directions while the hold of permit lasts, and blocks until both
+// halves have ended. It returns nil if they ended cleanly, and ErrClosedWithoutResponse if the provider
+// closed the connection without a response to the last data. cut must end both sides and ctx at
+// once. A caller that disconnects ends only its own half, because the outcome is decided by the
+// provider's half (FC-64). A provider that hangs up in the middle of the caller's data may have
+// responded before: that response is passed on. written is the number of bytes that were sent to the provider.
+func CopyDuplex(ctx context.Context, c clock.Clock, caller, provider Duplex, permit gate.Permit, cut func()) (written int64, err error) {
+	answered := make(chan error, 1)
+	tracked := newProviderConn(ctx, c, caller, provider)
+	go func() {
+		_, err := io.Copy(IgnoreWriteErrors(caller), tracked)
+		if err != nil || tracked.isBroken() {
+			cut()
+		}
+		_ = caller.CloseWrite() // it may have disconnected
+		answered <- err
+	}()
+	to := &permitWriter{to: tracked, permit: permit}
+	if _, err = io.Copy(to, errorsAsEOF{caller}); err == nil {
+		err = to.closeWrite()
+	}
+	if err != nil && !tracked.isBroken() {
+		cut()
+	}
+	if err = firstRootCause(err, <-answered); err == nil && tracked.unanswered.Load() {
+		err = ErrClosedWithoutResponse
+	}
+	return to.written, err
+}
+
+// firstRootCause skips net.ErrClosed if it can, because that only follows from the error of the
+// other direction.
+func firstRootCause(errs ...error) error {
+	for _, err := range errs {
+		if err != nil && !errors.Is(err, net.ErrClosed) {
+			return err
+		}
+	}
+	return cmp.Or(errs...)
+}
+
+// closeTimeout is how long a provider may take to end its half after a release with the
+// connection open.
+const closeTimeout = 250 * time.Millisecond
+
+// HangUp ends the caller's half of a connection. Data that the caller has sent is still
+// delivered, and the provider has a moment to end its own half. ctx ends with the connection.
+func HangUp(ctx context.Context, c clock.Clock, caller interface{ CloseRead() error }, cut func()) {
+	_ = caller.CloseRead() // the caller may have closed it
+	go func() {
+		timer := c.NewTimer(closeTimeout)
+		defer timer.Stop()
+		select {
+		case <-timer.C():
+			cut()
+		case <-ctx.Done():
+		}
+	}()
+}
+
+// permitWriter writes to a provider while the hold lasts.
+type permitWriter struct {
+	to      Duplex
+	permit  gate.Permit
+	written int64
+}
+
+// Write implements io.Writer.
+func (p *permitWriter) Write(b []byte) (int, error) {
+	if refused := p.permit.CheckRunning(); refused != nil {
+		return 0, refused
+	}
+	n, err := p.to.Write(b)
+	p.written += int64(n)
+	return n, err
+}
+
+// closeWrite forwards the caller's EOF, which the provider may need in order to begin.
+func (p *permitWriter) closeWrite() error {
+	if refused := p.permit.CheckRunning(); refused != nil {
+		return refused
+	}
+	return p.to.CloseWrite()
+}
+
+// errorsAsEOF is a reader that reports every error as io.EOF.
+type errorsAsEOF struct{ from io.Reader }
+
+// Read implements io.Reader.
+func (u errorsAsEOF) Read(b []byte) (int, error) {
+	n, err := u.from.Read(b)
+	if err != nil {
+		err = io.EOF
+	}
+	return n, err
+}
+
+// IgnoreWriteErrors returns a writer that discards all data after the first write error. Its Write
+// never fails.
+func IgnoreWriteErrors(caller io.Writer) io.Writer { return &errorIgnoringWriter{to: caller} }
+
+type errorIgnoringWriter struct {
+	to   io.Writer
+	gone bool
+}
+
+// Write implements io.Writer.
+func (h *errorIgnoringWriter) Write(b []byte) (int, error) {
+	if !h.gone {
+		_, err := h.to.Write(b)
+		h.gone = err != nil
+	}
+	return len(b), nil
+}
