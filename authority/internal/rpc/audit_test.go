@@ -12,8 +12,8 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 )
 
-// decides sends a decision as the administrator, and returns the answer.
-func (b *bench) decides(path string, body map[string]any) map[string]any {
+// postDecision sends a decision as the administrator, and returns the answer.
+func (b *bench) postDecision(path string, body map[string]any) map[string]any {
 	b.t.Helper()
 	code, answer := b.rest("POST", "/v1/concurrency/"+path, "admin", body)
 	require.Equal(b.t, 200, code, answer)
@@ -25,8 +25,8 @@ func withID(body map[string]any) map[string]any {
 	return body
 }
 
-// audited follows the pages of a list, and returns its actions.
-func (b *bench) audited(who string, r *pb.ListAuditRequest) (actions []string) {
+// listAuditActions follows the pages of a list, and returns its actions.
+func (b *bench) listAuditActions(who string, r *pb.ListAuditRequest) (actions []string) {
 	b.t.Helper()
 	for r.Limit = 2; ; {
 		list, err := b.as(who).ListAudit(b.t.Context(), r)
@@ -46,26 +46,26 @@ func TestWhatPeopleDidSinceATimeIsOneList(t *testing.T) {
 	const prod, foreign = "acme/environment:prod", "umbrella/environment:secret"
 	b := setup(t)
 	node := b.join("node-a", "acme", "umbrella")
-	b.decides("join-tokens", map[string]any{"tenants": []string{"acme"}})
+	b.postDecision("join-tokens", map[string]any{"tenants": []string{"acme"}})
 	b.clock.Advance(time.Second)
 	since := timestamppb.New(b.clock.Now())
 
 	node.command(&pb.Command{Action: &pb.Command_Release{Release: &pb.Release{Lease: ref(node.hold(queued)), Why: "released"}}})
 	held, other := node.hold(prod), node.acquire(foreign)
-	b.decides("requests/"+node.waits(prod, "hotfix", 0)+"/prioritize", withID(map[string]any{"priority": 9, "reason": "before " + foreign}))
-	b.decides("force-release", withID(map[string]any{"scope": foreign, "epoch": other.GetEpoch(), "reason": "stuck"}))
-	b.decides("force-release", withID(map[string]any{"scope": prod, "epoch": held.GetEpoch(), "reason": "stuck"}))
-	b.decides("join-tokens", map[string]any{"tenants": []string{"acme"}})
+	b.postDecision("requests/"+node.queueFor(prod, "hotfix", 0)+"/prioritize", withID(map[string]any{"priority": 9, "reason": "before " + foreign}))
+	b.postDecision("force-release", withID(map[string]any{"scope": foreign, "epoch": other.GetEpoch(), "reason": "stuck"}))
+	b.postDecision("force-release", withID(map[string]any{"scope": prod, "epoch": held.GetEpoch(), "reason": "stuck"}))
+	b.postDecision("join-tokens", map[string]any{"tenants": []string{"acme"}})
 
 	ofAcme := []string{"lease-draining", "force-released", "priority-changed"}
 	require.Equal(t, []string{"join-token-made", "lease-draining", "force-released", "lease-force-released", "force-released", "priority-changed"},
-		b.audited("admin", &pb.ListAuditRequest{By: "people", Since: since}))
-	require.Equal(t, ofAcme, b.audited("reader", &pb.ListAuditRequest{By: "people", Since: since}))
-	require.Equal(t, ofAcme, b.audited("acme-admin", &pb.ListAuditRequest{Actor: "admin"}))
-	require.Equal(t, append(ofAcme, "lease-released"), b.audited("admin", &pb.ListAuditRequest{Scope: "acme/*"}))
-	require.Empty(t, b.audited("reader", &pb.ListAuditRequest{Scope: "umbrella/*"}))
-	require.Equal(t, []string{"join-token-made"}, b.audited("admin", &pb.ListAuditRequest{Until: since}))
-	require.Equal(t, []string{"join-token-made", "join-token-made"}, b.audited("admin", &pb.ListAuditRequest{}), "nodes and tokens, as ever")
+		b.listAuditActions("admin", &pb.ListAuditRequest{By: "people", Since: since}))
+	require.Equal(t, ofAcme, b.listAuditActions("reader", &pb.ListAuditRequest{By: "people", Since: since}))
+	require.Equal(t, ofAcme, b.listAuditActions("acme-admin", &pb.ListAuditRequest{Actor: "admin"}))
+	require.Equal(t, append(ofAcme, "lease-released"), b.listAuditActions("admin", &pb.ListAuditRequest{Scope: "acme/*"}))
+	require.Empty(t, b.listAuditActions("reader", &pb.ListAuditRequest{Scope: "umbrella/*"}))
+	require.Equal(t, []string{"join-token-made"}, b.listAuditActions("admin", &pb.ListAuditRequest{Until: since}))
+	require.Equal(t, []string{"join-token-made", "join-token-made"}, b.listAuditActions("admin", &pb.ListAuditRequest{}), "nodes and tokens, as ever")
 
 	code, list := b.rest("GET", "/v1/concurrency/audit?action=priority-changed&action=lease-released&node=node-a&since="+
 		url.QueryEscape(since.AsTime().Format(time.RFC3339)), "reader", nil)

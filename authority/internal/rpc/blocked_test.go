@@ -12,7 +12,7 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 )
 
-func (b *bench) blocked(pattern string) map[string]*pb.ClosedState {
+func (b *bench) listBlocked(pattern string) map[string]*pb.ClosedState {
 	b.t.Helper()
 	list, err := b.as("reader").ListBlocked(b.t.Context(), &pb.ListBlockedRequest{Scope: pattern})
 	require.NoError(b.t, err)
@@ -35,7 +35,7 @@ func reopening(scopes ...*pb.CheckedScope) *pb.ReopenScopesRequest {
 // reopen returns "open" or the reason for each scope.
 func (b *bench) reopen(who string, r *pb.ReopenScopesRequest) (results []string) {
 	b.t.Helper()
-	got, err := pb.NewBlockedServiceClient(b.dialPeople(who)).ReopenScopes(b.t.Context(), r)
+	got, err := pb.NewBlockedServiceClient(b.dialOperatorAPI(who)).ReopenScopes(b.t.Context(), r)
 	require.NoError(b.t, err)
 	for _, s := range got.GetScopes() {
 		if results = append(results, s.GetAnswer().GetReason()); s.GetOpen() {
@@ -50,15 +50,15 @@ func TestI6_OneDecisionOpensOnlyWhatWasSeenAndHasNoUnknownCall(t *testing.T) {
 	const clean, changed = "acme/environment:clean", "acme/environment:changed"
 	b := setup(t)
 	holder := b.join("node-a", "acme")
-	call := called(holder.hold(prod), "started")
-	holder.tell(call)
+	call := effectUnder(holder.hold(prod), "started")
+	holder.reportEffects(call)
 	holder.hold(clean)
 	holder.hold(changed)
 	b.expire()
 
-	seen := b.blocked("")
+	seen := b.listBlocked("")
 	require.Len(t, seen, 3)
-	require.Len(t, b.blocked("acme/environment:c*"), 2)
+	require.Len(t, b.listBlocked("acme/environment:c*"), 2)
 	risky := seen[prod].GetClosure()
 	require.Equal(t, "silent-node", risky.GetCause())
 	require.Equal(t, []string{"node-a"}, risky.GetUnreportedNodes())
@@ -73,7 +73,7 @@ func TestI6_OneDecisionOpensOnlyWhatWasSeenAndHasNoUnknownCall(t *testing.T) {
 	want := []string{"unresolved", "open", "wrong-epoch", "denied"}
 	require.Equal(t, want, b.reopen("sre", all))
 	require.Equal(t, want, b.reopen("sre", all), "a repeat")
-	after := b.blocked("")
+	after := b.listBlocked("")
 	require.NotContains(t, after, clean)
 	require.Equal(t, seen[prod].GetEpoch(), after[prod].GetEpoch(), "a scope that is refused stays as it was")
 	require.Nil(t, after[prod].GetClosure().GetPresent())
@@ -90,15 +90,15 @@ func TestFC51_OneDecisionMustNameTheNodesThatHaveNotReported(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	a, old := b.join("node-a", "acme"), b.join("node-b", "acme")
-	b.pass(ttl+lockDelay+2*time.Second, a, old)
+	b.advanceClock(ttl+lockDelay+2*time.Second, a, old)
 	held := a.hold(prod)
-	b.restored(a, old)
+	b.restoreStore(a, old)
 	a.report.Complete = true
-	b.pass(maxTTL+lockDelay+2*time.Second, a, old)
+	b.advanceClock(maxTTL+lockDelay+2*time.Second, a, old)
 	require.Equal(t, "done", a.command(&pb.Command{Action: &pb.Command_Account{Account: &pb.Account{Lease: ref(held)}}}).GetAnswer().GetCode())
 	b.collectReports()
 
-	seen := b.blocked("")[prod]
+	seen := b.listBlocked("")[prod]
 	require.Equal(t, "history-cut", seen.GetClosure().GetCause())
 	require.Equal(t, []string{"node-b"}, seen.GetClosure().GetSilentNodes())
 	require.Equal(t, []string{"unresolved"}, b.reopen("sre", reopening(checked(seen))))
@@ -112,16 +112,16 @@ func TestAMalformedReopeningChangesNothing(t *testing.T) {
 	b := setup(t)
 	b.join("node-a", "acme").hold(prod)
 	b.expire()
-	one := checked(b.blocked("")[prod])
+	one := checked(b.listBlocked("")[prod])
 	unsaid := reopening(one)
 	unsaid.Seen = " "
 	for text, r := range map[string]*pb.ReopenScopesRequest{
 		"must name 1 to 1000 scopes": reopening(), "must be named once": reopening(one, one), "seen": unsaid,
 		"scopes[1].scope": reopening(one, &pb.CheckedScope{Scope: "prod"}),
 	} {
-		_, err := pb.NewBlockedServiceClient(b.dialPeople("sre")).ReopenScopes(t.Context(), r)
+		_, err := pb.NewBlockedServiceClient(b.dialOperatorAPI("sre")).ReopenScopes(t.Context(), r)
 		require.Equal(t, codes.InvalidArgument, status.Code(err), text)
 		require.ErrorContains(t, err, text)
 	}
-	require.Contains(t, b.blocked(""), prod)
+	require.Contains(t, b.listBlocked(""), prod)
 }

@@ -61,8 +61,8 @@ func TestARemovedNodeRenewsNothingWhileItsNameIsEnrolledAnew(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	a := b.join("node-a", "acme")
-	b.looked = func() {
-		b.looked = nil
+	b.onNodeLookup = func() {
+		b.onNodeLookup = nil
 		b.clock.Advance(time.Minute)
 		require.NoError(t, b.store.ChangeNode(t.Context(), store.NodeChange{Name: "node-a", Tenants: []string{"acme"}, From: store.NodeAdmitted, To: store.NodeRemoved, By: "person:ann", Reason: "stolen"}))
 		enrolled := store.Certificate{Issuer: "ca", IssuedAt: b.clock.Now(), ExpiresAt: b.clock.Now().Add(time.Hour)}

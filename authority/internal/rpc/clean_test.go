@@ -11,10 +11,10 @@ import (
 
 const pixel = "acme/device:pixel-7"
 
-// dirty asks for scopes that wait for a reset hook of this node.
-func (s *sidecar) dirty(patterns ...string) []string {
+// listScopesToReset asks for scopes that wait for a reset hook of this node.
+func (s *sidecar) listScopesToReset(patterns ...string) []string {
 	s.t.Helper()
-	got := s.ask(&pb.UpFrame{Body: &pb.UpFrame_Blocked{Blocked: &pb.BlockedQuery{Cleaning: patterns}}})
+	got := s.roundTrip(&pb.UpFrame{Body: &pb.UpFrame_Blocked{Blocked: &pb.BlockedQuery{Cleaning: patterns}}})
 	require.Nil(s.t, got.GetFault(), got.GetFault().GetMessage())
 	var out []string
 	for _, r := range got.GetBlocked().GetScopes() {
@@ -40,7 +40,7 @@ func TestFC82_ADirtyDeviceIsOfferedToItsCleaners(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	lab, other := b.join("node-lab", "acme"), b.join("node-b", "acme")
-	b.pass(ttl+lockDelay, lab, other)
+	b.advanceClock(ttl+lockDelay, lab, other)
 	explain := func() (string, string) {
 		got, err := b.as("reader").ExplainScope(t.Context(), &pb.ExplainScopeRequest{Scope: pixel})
 		require.NoError(t, err)
@@ -55,23 +55,23 @@ func TestFC82_ADirtyDeviceIsOfferedToItsCleaners(t *testing.T) {
 	require.Contains(t, advice, "No node that is connected to this replica has a reset hook for it")
 	require.Contains(t, advice, "forgeyard concurrency reconcile "+pixel)
 
-	require.Empty(t, other.dirty("acme/device:nexus-*"))
-	require.Equal(t, []string{pixel}, lab.dirty("acme/*"))
+	require.Empty(t, other.listScopesToReset("acme/device:nexus-*"))
+	require.Equal(t, []string{pixel}, lab.listScopesToReset("acme/*"))
 	_, advice = explain()
 	require.Contains(t, advice, "the next free one runs it: node-lab.")
 	require.Equal(t, "done", lab.reset(pixel, "").GetCode())
 	state, _ = explain()
 	require.Equal(t, "free", state)
-	require.Empty(t, lab.dirty("acme/*"))
+	require.Empty(t, lab.listScopesToReset("acme/*"))
 
 	a := other.hold(pixel)
 	other.command(&pb.Command{Action: &pb.Command_Release{Release: &pb.Release{Lease: ref(a), Why: "caller-gone"}}})
-	b.pass(2e9, lab, other)
+	b.advanceClock(2e9, lab, other)
 	require.Equal(t, []string{pixel}, (<-lab.woken).GetScopes())
 	require.Equal(t, "done", lab.reset(pixel, "no answer from the bootloader").GetCode())
 	state, advice = explain()
 	require.Equal(t, "quarantined", state)
 	require.Contains(t, advice, "the reset hook on node node-lab failed: no answer from the bootloader")
 	require.Contains(t, advice, "concurrency.admin")
-	require.Empty(t, lab.dirty("acme/*"), "nobody tries for ever")
+	require.Empty(t, lab.listScopesToReset("acme/*"), "nobody tries for ever")
 }

@@ -26,14 +26,14 @@ func TestTheDashboardGetsFormsWithoutATokenAndDoesNotDelayAStop(t *testing.T) {
 	server, err := operatorapi.NewServer(operatorapi.Config{Certificate: b.cert(), Users: nobody, Log: zap.NewNop(), Dashboard: pages})
 	require.NoError(t, err)
 	l := listen(t)
-	b.people = l.Addr().String()
+	b.operatorAddr = l.Addr().String()
 	go server.Serve(l)
 
-	require.Equal(t, "1", b.sends("", "POST", "/sign-in", "a=1", "Content-Type", "application/x-www-form-urlencoded").body["form"])
-	require.Equal(t, "unknown-path", b.sends("", "POST", "/v1/sign-in", "").body["reason"])
-	require.Equal(t, "3.0.3", b.sends("", "GET", "/openapi.json", "").body["openapi"])
+	require.Equal(t, "1", b.sendRaw("", "POST", "/sign-in", "a=1", "Content-Type", "application/x-www-form-urlencoded").body["form"])
+	require.Equal(t, "unknown-path", b.sendRaw("", "POST", "/v1/sign-in", "").body["reason"])
+	require.Equal(t, "3.0.3", b.sendRaw("", "GET", "/openapi.json", "").body["openapi"])
 
-	events, err := b.http().Get("https://" + b.people + "/events")
+	events, err := b.http().Get("https://" + b.operatorAddr + "/events")
 	require.NoError(t, err)
 	defer events.Body.Close()
 	server.Close(t.Context()) // it returns only when the stream has ended

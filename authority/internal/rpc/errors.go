@@ -25,7 +25,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/wire"
 )
 
-// ToStatus translates the domain's errors, once.
+// ToStatus is the one place that translates the errors of the use cases to gRPC statuses.
 func ToStatus(err error) error {
 	if err == nil {
 		return nil
@@ -34,7 +34,7 @@ func ToStatus(err error) error {
 		a := lease.Answer{Code: lease.Rejected, Reason: lease.Reason(no.Reason), Detail: no.Detail, Site: no.Site}
 		return Refusal("", a, wire.ToAnswer(a, false, time.Time{}))
 	}
-	return &statusError{status.New(codeOf(err), coordinator.Public(err)), err}
+	return &statusError{status.New(grpcCodeOf(err), coordinator.Public(err)), err}
 }
 
 // statusError is a status for the caller, and its cause for the log.
@@ -58,7 +58,7 @@ func Cause(err error) error {
 	return err
 }
 
-func codeOf(err error) codes.Code {
+func grpcCodeOf(err error) codes.Code {
 	for _, known := range []struct {
 		err  error
 		code codes.Code
@@ -93,8 +93,8 @@ func codeOf(err error) codes.Code {
 	return codes.Internal
 }
 
-// Refusal is the status of a person's command that a rule refused. The answer
-// travels in the details.
+// Refusal returns the status of an operator's command that a rule rejected, with the answer in its
+// details.
 func Refusal(scope string, a lease.Answer, answer *pb.Answer) error {
 	code := codes.FailedPrecondition
 	switch a.Reason {
@@ -104,7 +104,7 @@ func Refusal(scope string, a lease.Answer, answer *pb.Answer) error {
 		code = codes.InvalidArgument
 	default:
 	}
-	text := refusalText(scope, a)
+	text := formatRefusal(scope, a)
 	st, err := status.New(code, text).WithDetails(answer)
 	if err != nil {
 		return status.Error(code, text)
@@ -112,9 +112,9 @@ func Refusal(scope string, a lease.Answer, answer *pb.Answer) error {
 	return st.Err()
 }
 
-// refusalText names what was refused, the reason and the holder. It leaves out what the answer
-// does not have: a busy scope has no reason, and a person holds a scope without a node.
-func refusalText(scope string, a lease.Answer) string {
+// formatRefusal names what was refused, the reason and the holder. It leaves out what the answer
+// does not have: a busy scope has no reason, and an operator holds a scope without a node.
+func formatRefusal(scope string, a lease.Answer) string {
 	parts := []string{scope, cmp.Or(string(a.Reason), string(a.Code)), a.Detail}
 	text := strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" }), ": ")
 	h := a.Holder

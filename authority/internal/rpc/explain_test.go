@@ -15,7 +15,7 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 )
 
-func (b *bench) explains(scope string) (state, advice string) {
+func (b *bench) explainScope(scope string) (state, advice string) {
 	b.t.Helper()
 	got, err := b.as("reader").ExplainScope(b.t.Context(), &pb.ExplainScopeRequest{Scope: scope})
 	require.NoError(b.t, err)
@@ -30,7 +30,7 @@ func TestFC85_AFreeScopeThatIsKeptForASetNamesWhoGoesFirst(t *testing.T) {
 	const free, busy = "acme/environment:free-1", "acme/environment:free-2"
 	a, other := b.join("node-a", "acme"), b.join("node-b", "acme")
 	a.command(&pb.Command{Action: &pb.Command_Release{Release: &pb.Release{Lease: ref(a.hold(free)), Why: "released"}}})
-	state, advice := b.explains(free)
+	state, advice := b.explainScope(free)
 	require.Equal(t, "free", state)
 	require.Contains(t, advice, "Acquire it with: forgeyard run")
 
@@ -40,7 +40,7 @@ func TestFC85_AFreeScopeThatIsKeptForASetNamesWhoGoesFirst(t *testing.T) {
 	m.Request, m.Wait, m.Holder.Id = ulid.Make().String(), durationpb.New(time.Hour), "the set"
 	m.More = []*pb.Ask{{Scope: busy, LeaseId: ulid.Make().String()}}
 	require.Equal(t, "queued", other.command(set).GetAnswer().GetCode())
-	state, advice = b.explains(free)
+	state, advice = b.explainScope(free)
 	require.Equal(t, "kept", state)
 	require.Contains(t, advice, `The scope is kept for controller:the set on node node-b`)
 	require.Contains(t, advice, "is served first when these are free too: "+busy+". It waits for a set of 2 scopes, and no job may pass it unless the policy sets pass_for. Your request would wait behind it")
@@ -53,7 +53,7 @@ func TestFC85_AFreeScopeThatIsKeptForASetNamesWhoGoesFirst(t *testing.T) {
 
 	a.command(&pb.Command{Action: &pb.Command_Release{Release: &pb.Release{Lease: ref(held), Why: "released"}}})
 	<-other.nudged // that release had not locked the free scope: a second look grants the set
-	state, _ = b.explains(free)
+	state, _ = b.explainScope(free)
 	require.Equal(t, "owned", state)
 }
 
@@ -65,10 +65,10 @@ func TestFC38_ExplainShowsTheHighestOrdinalThatSucceeded(t *testing.T) {
 	c.GetAcquire().Ordinal = 7
 	held := a.command(c).GetAnswer()
 	require.Equal(t, "claimed", a.claim(held).GetCode())
-	_, advice := b.explains(queued)
+	_, advice := b.explainScope(queued)
 	require.NotContains(t, advice, "ordinal")
 	a.command(&pb.Command{Action: &pb.Command_Release{Release: &pb.Release{Lease: ref(held), Why: "released", Succeeded: true}}})
-	_, advice = b.explains(queued)
+	_, advice = b.explainScope(queued)
 	require.Contains(t, advice, "The highest successful ordinal is 7. Runs with a lower ordinal are refused.")
 	require.Contains(t, advice, "forgeyard concurrency lower-ordinal "+queued+" --from 7 ")
 }
@@ -148,12 +148,12 @@ func TestAPersonsClaimIsAliveUntilItsTimeIsOver(t *testing.T) {
 	b.clock.Advance(time.Minute)
 	require.True(t, row().GetAlive())
 	require.Equal(t, time.Minute, row().GetExpiresIn().AsDuration())
-	_, advice := b.explains(prod)
+	_, advice := b.explainScope(prod)
 	require.Contains(t, advice, `person:sre claimed the scope for reconciliation at`)
 	require.Contains(t, advice, "The claim expires in 1m0s.")
 	b.clock.Advance(time.Minute)
 	require.False(t, row().GetAlive())
-	_, advice = b.explains(prod)
+	_, advice = b.explainScope(prod)
 	require.Contains(t, advice, "That claim has expired.")
 }
 
@@ -164,13 +164,13 @@ func TestFC85_ExplainPromisesNoReopeningAfterAForcedRelease(t *testing.T) {
 	b := setup(t)
 	a := b.join("node-a", "acme")
 	held := a.hold(prod)
-	_, whileOwned := b.explains(prod)
+	_, whileOwned := b.explainScope(prod)
 	_, err := b.as("sre").ForceRelease(t.Context(), &pb.ForceReleaseRequest{CommandId: ulid.Make().String(), Scope: prod, Epoch: held.GetEpoch(), Reason: "stuck"})
 	require.NoError(t, err)
-	_, whileDraining := b.explains(prod)
+	_, whileDraining := b.explainScope(prod)
 	a.command(&pb.Command{Action: &pb.Command_Release{Release: &pb.Release{Lease: ref(held), Why: "released", UnknownEffects: 1}}})
 
-	state, advice := b.explains(prod)
+	state, advice := b.explainScope(prod)
 	require.Equal(t, "blocked-for-reconciliation", state)
 	require.NotContains(t, advice, "by itself")
 	require.Contains(t, advice, "Node node-a has reported effects with an unknown outcome: 1.")
@@ -183,6 +183,6 @@ func TestFC85_ExplainSaysThatASilentNodeCanStillReopenItsScope(t *testing.T) {
 	b := setup(t)
 	b.join("node-a", "acme").hold(prod)
 	b.expire()
-	_, advice := b.explains(prod)
+	_, advice := b.explainScope(prod)
 	require.Contains(t, advice, "reopens by itself")
 }

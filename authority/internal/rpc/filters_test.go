@@ -21,7 +21,7 @@ func TestEveryFilterOfEveryReadRefusesWhatNoStoreTakes(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	service := pb.File_forgeyard_concurrency_v1_concurrency_proto.Services().ByName("ConcurrencyService")
-	calls, tried := b.dialPeople("admin"), 0
+	calls, tried := b.dialOperatorAPI("admin"), 0
 	for i := range service.Methods().Len() {
 		m := service.Methods().Get(i)
 		if !reads(string(m.Name())) {

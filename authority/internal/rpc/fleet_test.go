@@ -25,7 +25,7 @@ func TestARevokedNodeIsRefusedEverywhereAndItsLeasesDrain(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	a, other := b.join("node-a", "acme"), b.join("node-b", "acme")
-	b.pass(ttl+lockDelay+2*time.Second, a, other) // the pause at the start
+	b.advanceClock(ttl+lockDelay+2*time.Second, a, other) // the pause at the start
 	a.hold(free)
 	a.beat()
 	b.clock.Advance(time.Second)
@@ -42,7 +42,7 @@ func TestARevokedNodeIsRefusedEverywhereAndItsLeasesDrain(t *testing.T) {
 	<-a.tunnel.Done() // whether or not it did
 
 	a.dial(b, []string{"acme"})
-	answer := a.ask(&pb.UpFrame{Body: &pb.UpFrame_Register{Register: a.registerFrame()}}).GetRegistered()
+	answer := a.roundTrip(&pb.UpFrame{Body: &pb.UpFrame_Register{Register: a.registerFrame()}}).GetRegistered()
 	require.Equal(t, "rejected", answer.GetCode())
 	require.Equal(t, "node-revoked", answer.GetReason())
 	require.Contains(t, answer.GetDetail(), "node node-a was revoked by person:admin on")
@@ -55,9 +55,9 @@ func TestARevokedNodeIsRefusedEverywhereAndItsLeasesDrain(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "draining", x.GetState())
 	require.Equal(t, "revoked", x.GetDrainReason())
-	b.pass(16*time.Second, other)
+	b.advanceClock(16*time.Second, other)
 	require.Equal(t, "busy", other.acquire(free).GetCode(), "its process may still trust its lease")
-	b.pass(time.Second, other)
+	b.advanceClock(time.Second, other)
 	require.Equal(t, "acquired", other.acquire(free).GetCode())
 
 	again, err = b.as("admin").RevokeNode(t.Context(), &pb.RevokeNodeRequest{Node: "node-a", Reason: "stolen"})
@@ -110,7 +110,7 @@ func TestANodeRevokedWhileItRegistersHasNoSessionAfterwards(t *testing.T) {
 			t.Errorf("revoke: %v", err)
 		}
 	}
-	answer := s.ask(&pb.UpFrame{Body: &pb.UpFrame_Register{Register: s.registerFrame()}}).GetRegistered()
+	answer := s.roundTrip(&pb.UpFrame{Body: &pb.UpFrame_Register{Register: s.registerFrame()}}).GetRegistered()
 	require.Equal(t, "node-revoked", answer.GetReason())
 	open, err := b.store.Sessions(t.Context())
 	require.NoError(t, err)
@@ -163,7 +163,7 @@ func TestARemovedNodeComesBackWithANewCertificateOnly(t *testing.T) {
 	refused := func() {
 		t.Helper()
 		a.dial(b, []string{"acme"})
-		require.Equal(t, "node-revoked", a.ask(&pb.UpFrame{Body: &pb.UpFrame_Register{Register: a.registerFrame()}}).GetRegistered().GetReason())
+		require.Equal(t, "node-revoked", a.roundTrip(&pb.UpFrame{Body: &pb.UpFrame_Register{Register: a.registerFrame()}}).GetRegistered().GetReason())
 	}
 	refused()
 
@@ -175,7 +175,7 @@ func TestARemovedNodeComesBackWithANewCertificateOnly(t *testing.T) {
 	require.NoError(t, err)
 	refused() // the former one stays refused
 	s := b.sidecar("node-a")
-	s.present(b, chain, key)
+	s.connectWithCert(b, chain, key)
 	require.Equal(t, "registered", s.register().GetCode())
 	_, err = admin.RevokeNode(t.Context(), &pb.RevokeNodeRequest{Node: "node-a", Reason: "again"})
 	require.NoError(t, err)
@@ -304,7 +304,7 @@ func TestJoinTokensAreListedAndRevokedByFingerprint(t *testing.T) {
 
 // enrol asks as a node without a certificate does.
 func (b *bench) enrol(token, name string, csr []byte) ([][]byte, error) {
-	got, err := pb.NewEnrollmentServiceClient(b.dialPeople("")).Enroll(b.t.Context(), &pb.EnrollRequest{Token: token, Node: name, CsrDer: csr})
+	got, err := pb.NewEnrollmentServiceClient(b.dialOperatorAPI("")).Enroll(b.t.Context(), &pb.EnrollRequest{Token: token, Node: name, CsrDer: csr})
 	if err != nil {
 		return nil, err
 	}

@@ -13,34 +13,34 @@ import (
 	"github.com/forgeyard/concurrency/shared/idempotency"
 )
 
-// deploys is a request of some tenant; body is what it says.
-func deploys(tenant, key, body string) *pb.IdempotencyRequest {
+// deployRequest is a request of some tenant; body is what it says.
+func deployRequest(tenant, key, body string) *pb.IdempotencyRequest {
 	return &pb.IdempotencyRequest{
 		Name:   &pb.IdempotencyKey{Tenant: tenant, Operation: "deploy", Subject: prod, Key: key},
 		Digest: idempotency.Request{Method: "POST", Body: []byte(body)}.Digest().String(),
 	}
 }
 
-func (s *sidecar) once(r *pb.IdempotencyRequest) *pb.DownFrame {
+func (s *sidecar) sendIdempotency(r *pb.IdempotencyRequest) *pb.DownFrame {
 	s.t.Helper()
 	r.Session, r.Nonce = s.session, s.nonce
-	return s.ask(&pb.UpFrame{Body: &pb.UpFrame_Idempotency{Idempotency: r}})
+	return s.roundTrip(&pb.UpFrame{Body: &pb.UpFrame_Idempotency{Idempotency: r}})
 }
 
-// begins asks to execute and wants this answer.
-func (s *sidecar) begins(r *pb.IdempotencyRequest, code idempotency.Code) *pb.IdempotencyRecord {
+// beginAttempt asks to execute and wants this answer.
+func (s *sidecar) beginAttempt(r *pb.IdempotencyRequest, code idempotency.Code) *pb.IdempotencyRecord {
 	s.t.Helper()
 	r.Action = &pb.IdempotencyRequest_Begin{Begin: &pb.BeginAttempt{Attempt: ulid.Make().String()}}
-	got := s.once(r)
+	got := s.sendIdempotency(r)
 	require.Nil(s.t, got.GetFault(), got.GetFault().GetMessage())
 	require.Equal(s.t, string(code), got.GetIdempotency().GetCode(), got.GetIdempotency().GetDetail())
 	return got.GetIdempotency().GetRecord()
 }
 
-func (s *sidecar) completes(r *pb.IdempotencyRequest, attempt string, state idempotency.State, ref string) string {
+func (s *sidecar) completeAttempt(r *pb.IdempotencyRequest, attempt string, state idempotency.State, ref string) string {
 	s.t.Helper()
 	r.Action = &pb.IdempotencyRequest_Complete{Complete: &pb.CompleteAttempt{Attempt: attempt, State: string(state), Ref: ref}}
-	got := s.once(r)
+	got := s.sendIdempotency(r)
 	require.Nil(s.t, got.GetFault(), got.GetFault().GetMessage())
 	return got.GetIdempotency().GetCode()
 }
@@ -49,15 +49,15 @@ func TestI7_ARequestOfTwoNodesIsExecutedByOne(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	one, two := b.join("node-a", "acme"), b.join("node-b", "acme", "umbrella")
-	first := one.begins(deploys("acme", "k", "plan 1"), idempotency.Begun)
-	require.Equal(t, "node-a", two.begins(deploys("acme", "k", "plan 1"), idempotency.Running).GetNode())
-	require.Nil(t, two.begins(deploys("acme", "k", "plan 2"), idempotency.Conflict))
-	two.begins(deploys("umbrella", "k", "plan 2"), idempotency.Begun) // another tenant's (FC-68)
-	require.Equal(t, "completed", one.completes(deploys("acme", "k", "plan 1"), first.GetAttempt(), idempotency.Succeeded, "web-42"))
-	require.Equal(t, "web-42", two.begins(deploys("acme", "k", "plan 1"), idempotency.Replayed).GetRef())
-	look := deploys("acme", "k", "plan 1")
-	look.Action = &pb.IdempotencyRequest_Inspect{Inspect: &pb.InspectAttempt{}}
-	require.Equal(t, "replayed", two.once(look).GetIdempotency().GetCode())
+	first := one.beginAttempt(deployRequest("acme", "k", "plan 1"), idempotency.Begun)
+	require.Equal(t, "node-a", two.beginAttempt(deployRequest("acme", "k", "plan 1"), idempotency.Running).GetNode())
+	require.Nil(t, two.beginAttempt(deployRequest("acme", "k", "plan 2"), idempotency.Conflict))
+	two.beginAttempt(deployRequest("umbrella", "k", "plan 2"), idempotency.Begun) // another tenant's (FC-68)
+	require.Equal(t, "completed", one.completeAttempt(deployRequest("acme", "k", "plan 1"), first.GetAttempt(), idempotency.Succeeded, "web-42"))
+	require.Equal(t, "web-42", two.beginAttempt(deployRequest("acme", "k", "plan 1"), idempotency.Replayed).GetRef())
+	inspect := deployRequest("acme", "k", "plan 1")
+	inspect.Action = &pb.IdempotencyRequest_Inspect{Inspect: &pb.InspectAttempt{}}
+	require.Equal(t, "replayed", two.sendIdempotency(inspect).GetIdempotency().GetCode())
 
 	families, err := b.registry.Gather()
 	require.NoError(t, err)
@@ -76,56 +76,56 @@ func TestI7_AClockThatIsADayAheadForgetsNoOutcome(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	s := b.join("node-a", "acme")
-	r := deploys("acme", "k", "plan 1")
-	first := s.begins(r, idempotency.Begun)
-	require.Equal(t, "completed", s.completes(r, first.GetAttempt(), idempotency.Succeeded, ""))
+	r := deployRequest("acme", "k", "plan 1")
+	first := s.beginAttempt(r, idempotency.Begun)
+	require.Equal(t, "completed", s.completeAttempt(r, first.GetAttempt(), idempotency.Succeeded, ""))
 	b.clock.StepWall(idempotency.DefaultRetention + time.Minute)
-	b.pass(time.Second)
+	b.advanceClock(time.Second)
 	require.NoError(t, b.chores.Prune(t.Context()))
-	b.pass(maxTTL + lockDelay + time.Second) // the time pause is over
+	b.advanceClock(maxTTL + lockDelay + time.Second) // the time pause is over
 	require.Zero(t, b.engine.History().Pause)
 	require.NoError(t, b.chores.Prune(t.Context()))
 	b.clock.StepWall(-idempotency.DefaultRetention - time.Minute)
-	b.pass(2*time.Second, s)
-	s.begins(r, idempotency.Replayed)
+	b.advanceClock(2*time.Second, s)
+	s.beginAttempt(r, idempotency.Replayed)
 }
 
 func TestI7_ANodeThatNeverExecutedLeavesTheKeyFree(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	one, two := b.join("node-a", "acme"), b.join("node-b", "acme")
-	r := deploys("acme", "k", "plan 1")
-	first := one.begins(r, idempotency.Begun)
+	r := deployRequest("acme", "k", "plan 1")
+	first := one.beginAttempt(r, idempotency.Begun)
 	r.Action = &pb.IdempotencyRequest_Complete{Complete: &pb.CompleteAttempt{
 		Attempt: first.GetAttempt(), State: string(idempotency.FailedTerminal), Ref: "no such program", Rerun: true,
 	}}
-	require.Equal(t, "completed", one.once(r).GetIdempotency().GetCode())
-	two.begins(deploys("acme", "k", "plan 1"), idempotency.Begun)
+	require.Equal(t, "completed", one.sendIdempotency(r).GetIdempotency().GetCode())
+	two.beginAttempt(deployRequest("acme", "k", "plan 1"), idempotency.Begun)
 }
 
 func TestAnIntentThatGotTwoKeysHasOneSemanticOperationID(t *testing.T) {
 	t.Parallel()
 	s := setup(t).join("node-a", "acme")
-	first := s.begins(deploys("acme", "k", "plan 1"), idempotency.Begun).GetSemanticOperationId()
+	first := s.beginAttempt(deployRequest("acme", "k", "plan 1"), idempotency.Begun).GetSemanticOperationId()
 	_, err := idempotency.ParseDigest(first)
 	require.NoError(t, err)
-	require.Equal(t, first, s.begins(deploys("acme", "another", "plan 1"), idempotency.Begun).GetSemanticOperationId())
-	require.NotEqual(t, first, s.begins(deploys("acme", "third", "plan 2"), idempotency.Begun).GetSemanticOperationId())
+	require.Equal(t, first, s.beginAttempt(deployRequest("acme", "another", "plan 1"), idempotency.Begun).GetSemanticOperationId())
+	require.NotEqual(t, first, s.beginAttempt(deployRequest("acme", "third", "plan 2"), idempotency.Begun).GetSemanticOperationId())
 }
 
 func TestI10_NodesUseTheKeysOfTheirTenants(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	s := b.join("node-a", "acme")
-	s.begins(deploys("umbrella", "k", ""), idempotency.Rejected)
-	s.begins(deploys("acme", "k", ""), idempotency.Begun)
+	s.beginAttempt(deployRequest("umbrella", "k", ""), idempotency.Rejected)
+	s.beginAttempt(deployRequest("acme", "k", ""), idempotency.Begun)
 	for field, r := range map[string]*pb.IdempotencyRequest{
-		"operation": {Name: &pb.IdempotencyKey{Tenant: "acme", Operation: "De ploy", Subject: "x", Key: "k"}, Digest: deploys("acme", "k", "").GetDigest()},
-		"digest":    {Name: deploys("acme", "k", "").GetName(), Digest: "md5:1"},
-		"key":       deploys("acme", "", ""),
+		"operation": {Name: &pb.IdempotencyKey{Tenant: "acme", Operation: "De ploy", Subject: "x", Key: "k"}, Digest: deployRequest("acme", "k", "").GetDigest()},
+		"digest":    {Name: deployRequest("acme", "k", "").GetName(), Digest: "md5:1"},
+		"key":       deployRequest("acme", "", ""),
 	} {
 		r.Action = &pb.IdempotencyRequest_Inspect{Inspect: &pb.InspectAttempt{}}
-		f := s.once(r).GetFault()
+		f := s.sendIdempotency(r).GetFault()
 		require.True(t, f.GetMalformed())
 		require.Contains(t, f.GetMessage(), field)
 	}
@@ -144,7 +144,7 @@ func TestFC66_APersonResolvesWhatALostNodeBegan(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	lost, other := b.join("node-a", "acme"), b.join("node-b", "acme")
-	began := lost.begins(deploys("acme", "k", "plan 1"), idempotency.Begun)
+	began := lost.beginAttempt(deployRequest("acme", "k", "plan 1"), idempotency.Begun)
 	list := func(state string) []*pb.IdempotencyRecord {
 		got, err := b.as("reader").ListIdempotency(t.Context(), &pb.ListIdempotencyRequest{State: state})
 		require.NoError(t, err)
@@ -161,7 +161,7 @@ func TestFC66_APersonResolvesWhatALostNodeBegan(t *testing.T) {
 		_, err := b.as(who).ResolveIdempotency(t.Context(), said)
 		require.Equal(t, code, status.Code(err), who)
 	}
-	other.begins(deploys("acme", "k", "plan 1"), idempotency.IsUnknown)
+	other.beginAttempt(deployRequest("acme", "k", "plan 1"), idempotency.IsUnknown)
 	for range 2 {
 		done, err := b.as("sre").ResolveIdempotency(t.Context(), said)
 		require.NoError(t, err)
@@ -175,16 +175,16 @@ func TestFC66_APersonResolvesWhatALostNodeBegan(t *testing.T) {
 	require.Len(t, lines.GetEntries(), 2)
 	require.Equal(t, "idempotency-resolved", lines.GetEntries()[0].GetAction())
 	require.Contains(t, lines.GetEntries()[0].GetReason(), "nothing was deployed")
-	other.begins(deploys("acme", "k", "plan 1"), idempotency.Begun)
+	other.beginAttempt(deployRequest("acme", "k", "plan 1"), idempotency.Begun)
 }
 
 func TestOutcomesAreForgottenAfterTheirRetention(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	s := b.join("node-a", "acme")
-	first := s.begins(deploys("acme", "k", ""), idempotency.Begun)
-	running := s.begins(deploys("acme", "running", ""), idempotency.Begun)
-	require.Equal(t, "completed", s.completes(deploys("acme", "k", ""), first.GetAttempt(), idempotency.Succeeded, ""))
+	first := s.beginAttempt(deployRequest("acme", "k", ""), idempotency.Begun)
+	running := s.beginAttempt(deployRequest("acme", "running", ""), idempotency.Begun)
+	require.Equal(t, "completed", s.completeAttempt(deployRequest("acme", "k", ""), first.GetAttempt(), idempotency.Succeeded, ""))
 	b.clock.Advance(idempotency.DefaultRetention + time.Minute)
 	require.NoError(t, b.chores.Prune(t.Context()))
 	all, err := b.as("reader").ListIdempotency(t.Context(), &pb.ListIdempotencyRequest{})

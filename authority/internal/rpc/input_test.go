@@ -45,7 +45,7 @@ func TestStreamRules(t *testing.T) {
 		{Body: &pb.UpFrame_Command{Command: &pb.Command{Session: other.session, Nonce: other.nonce, CommandId: ulid.Make().String()}}},
 		{},
 	} {
-		require.NotEmpty(t, a.ask(f).GetFault().GetMessage(), "%v", f)
+		require.NotEmpty(t, a.roundTrip(f).GetFault().GetMessage(), "%v", f)
 	}
 }
 
@@ -87,7 +87,7 @@ func TestBadInputNamesFieldAndValue(t *testing.T) {
 	low := b.connect("node-low", "acme")
 	frame := low.registerFrame()
 	frame.Ttl = durationpb.New(time.Second)
-	got := low.ask(&pb.UpFrame{Body: &pb.UpFrame_Register{Register: frame}}).GetRegistered()
+	got := low.roundTrip(&pb.UpFrame{Body: &pb.UpFrame_Register{Register: frame}}).GetRegistered()
 	require.Equal(t, "ttl-out-of-bounds", got.GetReason())
 	require.Contains(t, got.GetDetail(), "session ttl 1s: must be 2s to 30s with this authority")
 }

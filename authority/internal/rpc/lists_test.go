@@ -29,14 +29,14 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// reading returns the service with the context of a user who reads these patterns.
-func (b *bench) reading(patterns ...string) (*operatorapi.ConcurrencyService, context.Context) {
+// serviceForReader returns the service with the context of a user who reads these patterns.
+func (b *bench) serviceForReader(patterns ...string) (*operatorapi.ConcurrencyService, context.Context) {
 	p := access.Person{Name: "dev-1", Grants: []access.Grant{{Roles: []access.Role{access.Read}, Scopes: patterns}}}
-	return &operatorapi.ConcurrencyService{Coordinator: b.forPeople}, access.WithPerson(b.t.Context(), p)
+	return &operatorapi.ConcurrencyService{Coordinator: b.forOperators}, access.WithPerson(b.t.Context(), p)
 }
 
-// waitsForBoth queues one request for two scopes.
-func (s *sidecar) waitsForBoth(one, other string) {
+// queueForBoth queues one request for two scopes.
+func (s *sidecar) queueForBoth(one, other string) {
 	s.t.Helper()
 	c := acquireCommand(one)
 	a := c.GetAcquire()
@@ -44,7 +44,7 @@ func (s *sidecar) waitsForBoth(one, other string) {
 	require.Equal(s.t, "queued", s.command(c).GetAnswer().GetCode())
 }
 
-func (s *sidecar) releases(held *pb.Answer) {
+func (s *sidecar) releaseLease(held *pb.Answer) {
 	s.command(&pb.Command{Action: &pb.Command_Release{Release: &pb.Release{Lease: ref(held), Why: "released"}}})
 }
 
@@ -77,7 +77,7 @@ func (b *bench) list(as, name string, fields map[string]any) (rows []string, nex
 	for field, value := range fields {
 		in.Set(m.Input().Fields().ByName(protoreflect.Name(field)), protoreflect.ValueOf(value))
 	}
-	err = b.dialPeople(as).Invoke(b.t.Context(), fmt.Sprintf("/%s/%s", service.FullName(), name), in, out)
+	err = b.dialOperatorAPI(as).Invoke(b.t.Context(), fmt.Sprintf("/%s/%s", service.FullName(), name), in, out)
 	of := m.Output().Fields()
 	for i, found := 0, out.Get(of.ByNumber(1)).List(); i < found.Len(); i++ {
 		rows = append(rows, fmt.Sprint(found.Get(i).Message().Interface()))
@@ -91,7 +91,7 @@ func TestEveryListHasPagesAndATotalOfWhatTheCallerSees(t *testing.T) {
 	for i, tenant := range append(slices.Repeat([]string{"acme"}, 5), "umbrella") {
 		s, sc := b.join(fmt.Sprint("node-", i), tenant), fmt.Sprintf("%s/environment:free-%d", tenant, i)
 		s.hold(sc)
-		s.waits(sc, "next", 0)
+		s.queueFor(sc, "next", 0)
 		s.report = &pb.InspectResponse{Effects: []*pb.Effect{reportedEffect(sc, b.clock.Now())}}
 		b.freezeFor(fmt.Sprintf("%s/device:%d-*", tenant, i), "audit")
 		b.storeKey(tenant, idempotency.Unknown)
@@ -157,22 +157,22 @@ func TestFC86_NoRowNamesAScopeThatTheCallerDoesNotRead(t *testing.T) {
 	for _, secret := range []string{"umbrella/environment:secret", "acme/environment:secret"} {
 		b := setup(t)
 		s := b.join("node-a", "acme", "umbrella")
-		s.releases(s.hold(kept))
+		s.releaseLease(s.hold(kept))
 		s.hold(secret + "-held")
-		s.waitsForBoth(kept, secret+"-held")
+		s.queueForBoth(kept, secret+"-held")
 		s.hold(mine)
 		held := s.hold(secret)
-		s.waitsForBoth(secret, mine)
+		s.queueForBoth(secret, mine)
 		s.report = &pb.InspectResponse{Effects: []*pb.Effect{reportedEffect(secret, b.clock.Now())}}
 		b.freezeFor(secret, "the secret launch")
 		b.freezeFor("acme/environment:eu-9*", "together with "+secret+".")
 		b.storeKey("acme", idempotency.Unknown)
-		s.releases(held) // the request is parked now
+		s.releaseLease(held) // the request is parked now
 		b.join("node-b", "acme").report = &pb.InspectResponse{}
 		_, err := b.as("admin").RevokeNode(t.Context(), &pb.RevokeNodeRequest{Node: "node-b", Tenants: []string{"acme"}, Reason: "it broke " + secret})
 		require.NoError(t, err)
 
-		api, ctx := b.reading("acme/environment:eu-*")
+		api, ctx := b.serviceForReader("acme/environment:eu-*")
 		var all string
 		said := func(m proto.Message, err error) string {
 			t.Helper()
@@ -194,7 +194,7 @@ func TestFC86_NoRowNamesAScopeThatTheCallerDoesNotRead(t *testing.T) {
 		require.Empty(t, said(api.ListIdempotency(ctx, &pb.ListIdempotencyRequest{})), "keys belong to a whole tenant")
 		_, err = b.as("admin").RevokeNode(t.Context(), &pb.RevokeNodeRequest{Node: "node-a", Reason: "stolen"})
 		require.NoError(t, err)
-		b.pass(time.Second)
+		b.advanceClock(time.Second)
 		require.Contains(t, said(api.ListWaiters(ctx, &pb.ListWaitersRequest{State: "left"})), operator.HiddenScope)
 		require.NotContains(t, all, "secret")
 		require.NotContains(t, all, "umbrella")
@@ -208,7 +208,7 @@ func TestWaitersHavePositionsWithEveryFilter(t *testing.T) {
 	s := b.join("node-a", "acme")
 	s.hold(short)
 	s.hold(long)
-	for _, wait := range []func(){func() { s.waits(long, "first", 0) }, func() { s.waits(long, "second", 0) }, func() { s.waitsForBoth(short, long) }} {
+	for _, wait := range []func(){func() { s.queueFor(long, "first", 0) }, func() { s.queueFor(long, "second", 0) }, func() { s.queueForBoth(short, long) }} {
 		wait()
 		b.clock.Advance(time.Millisecond)
 	}

@@ -12,30 +12,30 @@ import (
 // group is one that somebody runs in at a time.
 const group = "acme/workflow-group:shop.main"
 
-// modes tells what becomes of who comes while somebody runs, in each mode.
-func (s *story) modes(a, b *sidecar) {
-	s.runs(a, "push-1", "queue")
-	s.runs(b, "push-2", "queue")
-	s.runs(b, "nightly", "reject-new")
-	s.runs(b, "lint", "allow-parallel")
-	s.ends(a, "push-1")
-	s.finds(b)
+// playModes tells what becomes of who comes while somebody runs, in each mode.
+func (s *story) playModes(a, b *sidecar) {
+	s.startRun(a, "push-1", "queue")
+	s.startRun(b, "push-2", "queue")
+	s.startRun(b, "nightly", "reject-new")
+	s.startRun(b, "lint", "allow-parallel")
+	s.endRun(a, "push-1")
+	s.recordChanges(b)
 
-	s.runs(a, "push-3", "cancel-previous")
-	s.finds(b)
-	s.runs(a, "push-4", "cancel-previous")
-	s.finds(a)
-	s.ends(b, "push-2")
-	s.finds(a)
+	s.startRun(a, "push-3", "cancel-previous")
+	s.recordChanges(b)
+	s.startRun(a, "push-4", "cancel-previous")
+	s.recordChanges(a)
+	s.endRun(b, "push-2")
+	s.recordChanges(a)
 
-	s.ends(a, "push-4")
-	s.runs(a, "undo", "queue", func(r *pb.Acquire) { r.Operation = "rollback" })
-	s.runs(b, "push-5", "cancel-previous")
-	s.ends(a, "undo")
+	s.endRun(a, "push-4")
+	s.startRun(a, "undo", "queue", func(r *pb.Acquire) { r.Operation = "rollback" })
+	s.startRun(b, "push-5", "cancel-previous")
+	s.endRun(a, "undo")
 }
 
-// runs asks for the group; who has to wait does so for an hour.
-func (s *story) runs(node *sidecar, run, mode string, change ...func(*pb.Acquire)) {
+// startRun asks for the group; who has to wait does so for an hour.
+func (s *story) startRun(node *sidecar, run, mode string, change ...func(*pb.Acquire)) {
 	c := acquireCommand(group)
 	r := c.GetAcquire()
 	r.Request, r.Holder.Id, r.Mode = ulid.Make().String(), run, mode
@@ -56,7 +56,7 @@ func (s *story) runs(node *sidecar, run, mode string, change ...func(*pb.Acquire
 	case got.GetHolder() != nil:
 		outcome += ": " + got.GetHolder().GetHolder().GetId() + " has it"
 	}
-	s.tell(node.name, run+" asks for the group, mode "+mode, "%s", outcome)
+	s.record(node.name, run+" asks for the group, mode "+mode, "%s", outcome)
 	if got.GetCode() == "queued" {
 		s.queued = append(s.queued, r.GetRequest())
 	}
@@ -66,31 +66,31 @@ func (s *story) runs(node *sidecar, run, mode string, change ...func(*pb.Acquire
 	}
 }
 
-// finds tells what has changed for a node since it looked last.
-func (s *story) finds(node *sidecar) {
+// recordChanges tells what has changed for a node since it looked last.
+func (s *story) recordChanges(node *sidecar) {
 	set := node.apply(s.queued...)
 	for _, w := range set.GetWaiting() {
 		if w.GetState() == "left" && !s.told[w.GetRequest()] {
 			s.told[w.GetRequest()] = true
-			s.tell(node.name, "finds out about "+w.GetHolder().GetId(), "waits no more (%s): %s", w.GetReason(), w.GetDetail())
+			s.record(node.name, "finds out about "+w.GetHolder().GetId(), "waits no more (%s): %s", w.GetReason(), w.GetDetail())
 		}
 	}
 	for _, l := range set.GetLeases() {
 		switch {
 		case l.GetState() == "granted":
 			node.claim(&pb.Answer{Lease: l, Epoch: l.GetEpoch()})
-			s.tell(node.name, "finds out about "+l.GetHolder().GetId(), "it has the group")
+			s.record(node.name, "finds out about "+l.GetHolder().GetId(), "it has the group")
 		case l.GetSupersededBy() != "" && !s.told[l.GetId()]:
 			s.told[l.GetId()] = true
-			s.tell(node.name, "finds out about "+l.GetHolder().GetId(), "it has to stop for %s, within %s", l.GetSupersededBy(), l.GetSupersedeRemaining().AsDuration())
+			s.record(node.name, "finds out about "+l.GetHolder().GetId(), "it has to stop for %s, within %s", l.GetSupersededBy(), l.GetSupersedeRemaining().AsDuration())
 		}
 	}
 }
 
-func (s *story) ends(node *sidecar, run string) {
+func (s *story) endRun(node *sidecar, run string) {
 	for _, l := range node.apply().GetLeases() {
 		if l.GetHolder().GetId() == run {
-			s.releases(node, &pb.Answer{Lease: l, Epoch: l.GetEpoch()})
+			s.releaseLease(node, &pb.Answer{Lease: l, Epoch: l.GetEpoch()})
 		}
 	}
 }

@@ -17,18 +17,18 @@ const (
 	umbrellasScope = "umbrella/environment:prod"
 )
 
-// namesakes are two machines of two tenants that have the same name.
-func (b *bench) namesakes() (acmes, umbrellas *sidecar) {
+// joinNamesakes are two machines of two tenants that have the same name.
+func (b *bench) joinNamesakes() (acmes, umbrellas *sidecar) {
 	b.t.Helper()
 	acmes, umbrellas = b.join("build-1", "acme"), b.join("build-1", "umbrella")
-	b.pass(ttl+lockDelay+2*time.Second, acmes, umbrellas) // the pause at the start
+	b.advanceClock(ttl+lockDelay+2*time.Second, acmes, umbrellas) // the pause at the start
 	return acmes, umbrellas
 }
 
 func TestTwoTenantsHaveNodesOfOneNameSideBySide(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	acmes, umbrellas := b.namesakes()
+	acmes, umbrellas := b.joinNamesakes()
 	acmes.hold(acmesScope)
 	umbrellas.hold(umbrellasScope)
 	require.Equal(t, "renewed", acmes.beat().GetCode())
@@ -54,7 +54,7 @@ func TestTwoTenantsHaveNodesOfOneNameSideBySide(t *testing.T) {
 func TestI10_NoTenantDecidesAboutTheNodeOfAnother(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	acmes, umbrellas := b.namesakes()
+	acmes, umbrellas := b.joinNamesakes()
 	acmes.hold(acmesScope)
 	umbrellas.hold(umbrellasScope)
 	got, err := b.as("acme-admin").RevokeNode(t.Context(), &pb.RevokeNodeRequest{Node: "build-1", Reason: "stolen"})
@@ -73,7 +73,7 @@ func TestI10_NoTenantDecidesAboutTheNodeOfAnother(t *testing.T) {
 func TestANameOfSeveralNodesNeedsATenant(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	_, umbrellas := b.namesakes()
+	_, umbrellas := b.joinNamesakes()
 	admin := b.as("admin")
 	_, err := admin.RevokeNode(t.Context(), &pb.RevokeNodeRequest{Node: "build-1", Reason: "stolen"})
 	require.Equal(t, codes.InvalidArgument, status.Code(err))
@@ -148,16 +148,16 @@ func TestARemovalOfAnUnknownNodeSaysSo(t *testing.T) {
 func TestANodeHearsNothingOfItsNamesakesLeases(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	acmes, umbrellas := b.namesakes()
+	acmes, umbrellas := b.joinNamesakes()
 	held := acmes.hold(acmesScope)
 	acmes.tunnel.Close()
-	b.pass(2*ttl+lockDelay, umbrellas)
+	b.advanceClock(2*ttl+lockDelay, umbrellas)
 	x, err := b.as("admin").GetEvidence(t.Context(), &pb.GetEvidenceRequest{Scope: acmesScope})
 	require.NoError(t, err)
 	require.Len(t, x.GetEvidence().GetUnsettled(), 1)
 	require.Empty(t, umbrellas.fetch().GetOwed())
-	stray := called(held, "started")
-	got := umbrellas.ask(&pb.UpFrame{Body: &pb.UpFrame_Heartbeat{Heartbeat: &pb.Heartbeat{
+	stray := effectUnder(held, "started")
+	got := umbrellas.roundTrip(&pb.UpFrame{Body: &pb.UpFrame_Heartbeat{Heartbeat: &pb.Heartbeat{
 		Session: umbrellas.session, Nonce: umbrellas.nonce, Effects: []*pb.Effect{stray},
 	}}})
 	require.Equal(t, "renewed", got.GetHeartbeat().GetCode())

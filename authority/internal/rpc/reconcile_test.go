@@ -15,7 +15,7 @@ import (
 // expire lets the holder of a scope go silent until the sweeper has ended it.
 func (b *bench) expire(keep ...*sidecar) {
 	for range 5 {
-		b.pass((ttl + lockDelay + time.Second) / 2)
+		b.advanceClock((ttl + lockDelay + time.Second) / 2)
 		for _, s := range keep {
 			require.Equal(b.t, "renewed", s.beat().GetCode())
 		}
@@ -28,7 +28,7 @@ func TestReconcilersAreWokenOnceForAScopeThatBecomesBlocked(t *testing.T) {
 	janitor, holder := b.join("node-r", "acme"), b.join("node-a", "acme", "beta")
 	foreign := b.join("node-f", "beta")
 	for _, s := range []*sidecar{janitor, foreign} {
-		asked := s.ask(&pb.UpFrame{Body: &pb.UpFrame_Blocked{Blocked: &pb.BlockedQuery{Kinds: []string{"environment"}}}})
+		asked := s.roundTrip(&pb.UpFrame{Body: &pb.UpFrame_Blocked{Blocked: &pb.BlockedQuery{Kinds: []string{"environment"}}}})
 		require.Empty(t, asked.GetBlocked().GetScopes())
 	}
 	holder.hold(prod)
@@ -37,7 +37,7 @@ func TestReconcilersAreWokenOnceForAScopeThatBecomesBlocked(t *testing.T) {
 	b.expire(janitor, foreign)
 	require.Empty(t, janitor.woken, "once")
 	require.Empty(t, foreign.woken, "of another tenant")
-	asked := janitor.ask(&pb.UpFrame{Body: &pb.UpFrame_Blocked{Blocked: &pb.BlockedQuery{Kinds: []string{"environment"}}}})
+	asked := janitor.roundTrip(&pb.UpFrame{Body: &pb.UpFrame_Blocked{Blocked: &pb.BlockedQuery{Kinds: []string{"environment"}}}})
 	require.Len(t, asked.GetBlocked().GetScopes(), 1)
 }
 

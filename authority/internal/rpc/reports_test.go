@@ -12,8 +12,8 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 )
 
-// restored simulates data loss. What the nodes held has ended, and they came again.
-func (b *bench) restored(nodes ...*sidecar) {
+// restoreStore simulates data loss. What the nodes held has ended, and they came again.
+func (b *bench) restoreStore(nodes ...*sidecar) {
 	b.t.Helper()
 	_, err := b.engine.Recover(b.t.Context(), "a dump was put back")
 	require.NoError(b.t, err)
@@ -30,15 +30,15 @@ func (b *bench) collectReports() {
 	require.NoError(b.t, b.chores.CollectReports(b.t.Context()))
 }
 
-func (b *bench) left(scope string) *pb.Evidence {
+func (b *bench) getEvidence(scope string) *pb.Evidence {
 	b.t.Helper()
 	got, err := b.as("sre").GetEvidence(b.t.Context(), &pb.GetEvidenceRequest{Scope: scope})
 	require.NoError(b.t, err)
 	return got.GetEvidence()
 }
 
-// reopens claims the scope and resolves it.
-func (b *bench) reopens(r *pb.ResolveScopeRequest) error {
+// claimAndResolve claims the scope and resolves it.
+func (b *bench) claimAndResolve(r *pb.ResolveScopeRequest) error {
 	b.t.Helper()
 	_, err := b.as("sre").ReconcileScope(b.t.Context(), &pb.ReconcileScopeRequest{CommandId: ulid.Make().String(), Scope: prod, Reason: "restored"})
 	if err == nil || status.Code(err) == codes.FailedPrecondition { // it has it already
@@ -52,21 +52,21 @@ func TestFC51_AfterACutNodesAreAskedWhatTheyLeft(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	a, other := b.join("node-a", "acme"), b.join("node-b", "acme")
-	b.pass(ttl+lockDelay+2*time.Second, a, other) // the pause at the start
+	b.advanceClock(ttl+lockDelay+2*time.Second, a, other) // the pause at the start
 	held := a.hold(prod)
-	lost := called(held, "unknown") // under a lease that came later, and that the store has lost
+	lost := effectUnder(held, "unknown") // under a lease that came later, and that the store has lost
 	lost.Lease, lost.Epoch = ulid.Make().String(), held.GetEpoch()+1
-	b.restored(a, other)
+	b.restoreStore(a, other)
 	a.report.Effects, a.report.Complete, other.report.Complete = []*pb.Effect{lost}, true, true
 	b.collectReports()
 	require.True(t, a.asked.Load().GetLeft())
-	require.Equal(t, []string{"node-a", "node-b"}, b.left(prod).GetSilentNodes(), "their leases may still run: it was not their last word")
-	require.Equal(t, lost.GetId(), b.left(prod).GetEffects()[0].GetEffect().GetId())
+	require.Equal(t, []string{"node-a", "node-b"}, b.getEvidence(prod).GetSilentNodes(), "their leases may still run: it was not their last word")
+	require.Equal(t, lost.GetId(), b.getEvidence(prod).GetEffects()[0].GetEffect().GetId())
 
-	b.pass(maxTTL+lockDelay+2*time.Second, a, other)
+	b.advanceClock(maxTTL+lockDelay+2*time.Second, a, other)
 	b.collectReports()
-	require.Empty(t, b.left(prod).GetSilentNodes())
-	err := b.reopens(&pb.ResolveScopeRequest{})
+	require.Empty(t, b.getEvidence(prod).GetSilentNodes())
+	err := b.claimAndResolve(&pb.ResolveScopeRequest{})
 	require.Equal(t, codes.FailedPrecondition, status.Code(err))
 	require.ErrorContains(t, err, lost.GetId())
 	list, err := b.as("sre").ListEffects(t.Context(), &pb.ListEffectsRequest{Scope: prod, State: "unknown"})
@@ -78,7 +78,7 @@ func TestFC51_AfterACutNodesAreAskedWhatTheyLeft(t *testing.T) {
 	}
 	require.Equal(t, "done", account(a, lost.GetLease(), lost.GetEpoch()), "it has found out meanwhile")
 	require.Equal(t, "done", account(a, held.GetLease().GetId(), held.GetEpoch()))
-	require.NoError(t, b.reopens(&pb.ResolveScopeRequest{}))
+	require.NoError(t, b.claimAndResolve(&pb.ResolveScopeRequest{}))
 	require.Equal(t, "acquired", other.acquire(prod).GetCode())
 }
 
@@ -86,21 +86,21 @@ func TestFC51_AScopeReopensByItselfWhenEveryNodeHasSpoken(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	a, other := b.join("node-a", "acme"), b.join("node-b", "acme")
-	b.pass(ttl+lockDelay+2*time.Second, a, other)
+	b.advanceClock(ttl+lockDelay+2*time.Second, a, other)
 	held := a.hold(prod)
-	b.restored(a, other)
+	b.restoreStore(a, other)
 	a.report.Complete = true
-	b.pass(maxTTL+lockDelay+2*time.Second, a, other)
+	b.advanceClock(maxTTL+lockDelay+2*time.Second, a, other)
 	require.Equal(t, "done", a.command(&pb.Command{Action: &pb.Command_Account{Account: &pb.Account{Lease: ref(held)}}}).GetAnswer().GetCode())
 	b.collectReports()
-	require.Equal(t, []string{"node-b"}, b.left(prod).GetSilentNodes(), "its sidecar is of an earlier version")
-	require.ErrorContains(t, b.reopens(&pb.ResolveScopeRequest{}), "these nodes have not reported since the failover: node-b")
-	require.Equal(t, codes.InvalidArgument, status.Code(b.reopens(&pb.ResolveScopeRequest{WithoutNodes: []string{"node-b"}})), "a reason is needed")
-	require.NoError(t, b.reopens(&pb.ResolveScopeRequest{WithoutNodes: []string{"node-b"}, WithoutReason: "it ran nothing"}))
+	require.Equal(t, []string{"node-b"}, b.getEvidence(prod).GetSilentNodes(), "its sidecar is of an earlier version")
+	require.ErrorContains(t, b.claimAndResolve(&pb.ResolveScopeRequest{}), "these nodes have not reported since the failover: node-b")
+	require.Equal(t, codes.InvalidArgument, status.Code(b.claimAndResolve(&pb.ResolveScopeRequest{WithoutNodes: []string{"node-b"}})), "a reason is needed")
+	require.NoError(t, b.claimAndResolve(&pb.ResolveScopeRequest{WithoutNodes: []string{"node-b"}, WithoutReason: "it ran nothing"}))
 
-	b.restored(a, other)
+	b.restoreStore(a, other)
 	other.report.Complete = true
-	b.pass(maxTTL+lockDelay+2*time.Second, a, other)
+	b.advanceClock(maxTTL+lockDelay+2*time.Second, a, other)
 	require.Equal(t, "blocked", other.acquire(prod).GetReason())
 	b.collectReports()
 	require.Equal(t, "acquired", other.acquire(prod).GetCode())
@@ -111,15 +111,15 @@ func TestFC51_ANodeThatStoppedIsStillWaitedFor(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	a, other := b.join("node-a", "acme"), b.join("node-b", "acme")
-	b.pass(ttl+lockDelay+2*time.Second, a, other)
+	b.advanceClock(ttl+lockDelay+2*time.Second, a, other)
 	a.hold(prod)
-	b.restored(a, other)
+	b.restoreStore(a, other)
 	require.Equal(t, "done", a.command(&pb.Command{Action: &pb.Command_Close{Close: &pb.CloseSession{}}}).GetAnswer().GetCode())
 	other.report.Complete = true
-	b.pass(maxTTL+lockDelay+2*time.Second, other)
+	b.advanceClock(maxTTL+lockDelay+2*time.Second, other)
 	b.collectReports()
-	require.Equal(t, []string{"node-a"}, b.left(prod).GetSilentNodes())
+	require.Equal(t, []string{"node-a"}, b.getEvidence(prod).GetSilentNodes())
 	_, err := b.as("admin").RemoveNode(t.Context(), &pb.RemoveNodeRequest{Node: "node-a", Reason: "scrapped"})
 	require.NoError(t, err)
-	require.Empty(t, b.left(prod).GetSilentNodes(), "a person has named it")
+	require.Empty(t, b.getEvidence(prod).GetSilentNodes(), "a person has named it")
 }

@@ -17,8 +17,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// asks sends the request of a job that is an operation of its own, and returns its id.
-func (s *sidecar) asks(job string, wait time.Duration, scopes ...string) (string, *pb.Answer) {
+// requestScopes sends the request of a job that is an operation of its own, and returns its id.
+func (s *sidecar) requestScopes(job string, wait time.Duration, scopes ...string) (string, *pb.Answer) {
 	s.t.Helper()
 	c := acquireCommand(scopes[0])
 	a := c.GetAcquire()
@@ -29,14 +29,14 @@ func (s *sidecar) asks(job string, wait time.Duration, scopes ...string) (string
 	return a.GetRequest(), s.command(c).GetAnswer()
 }
 
-func (b *bench) explained(who, id string) *pb.ExplainResponse {
+func (b *bench) explainRequest(who, id string) *pb.ExplainResponse {
 	b.t.Helper()
-	x, err := pb.NewRequestServiceClient(b.dialPeople(who)).Explain(b.t.Context(), &pb.ExplainRequest{Id: id})
+	x, err := pb.NewRequestServiceClient(b.dialOperatorAPI(who)).Explain(b.t.Context(), &pb.ExplainRequest{Id: id})
 	require.NoError(b.t, err)
 	return x
 }
 
-func pictured(p *pb.Picture) string {
+func formatPicture(p *pb.Picture) string {
 	var parts []string
 	for _, b := range p.GetBlockers() {
 		_, name, _ := strings.Cut(b.GetScope(), ":")
@@ -44,7 +44,7 @@ func pictured(p *pb.Picture) string {
 		if b.GetCycle() {
 			part += " cycle"
 		}
-		if inner := pictured(b.GetWaitsFor()); inner != "" {
+		if inner := formatPicture(b.GetWaitsFor()); inner != "" {
 			part += " (" + inner + ")"
 		}
 		parts = append(parts, part)
@@ -57,45 +57,45 @@ func TestARefusalShowsWhoWaitedForWhomAtThatMoment(t *testing.T) {
 	const prod, db, secret = "acme/custom:prod", "acme/custom:db", "umbrella/custom:secret"
 	b := setup(t)
 	n := b.join("node-a", "acme", "umbrella")
-	_, web := n.asks("web", 0, prod)
-	n.asks("migrate", 0, db)
-	n.asks("spy", 0, secret)
-	n.asks("web", time.Hour, db)
+	_, web := n.requestScopes("web", 0, prod)
+	n.requestScopes("migrate", 0, db)
+	n.requestScopes("spy", 0, secret)
+	n.requestScopes("web", time.Hour, db)
 	b.clock.Advance(time.Second)
-	set, _ := n.asks("set", time.Hour, prod, secret)
+	set, _ := n.requestScopes("set", time.Hour, prod, secret)
 	b.clock.Advance(time.Second)
-	busy, _ := n.asks("late", 0, prod)
-	ring, a := n.asks("migrate", time.Hour, prod)
+	busy, _ := n.requestScopes("late", 0, prod)
+	deadlocked, a := n.requestScopes("migrate", time.Hour, prod)
 	require.Equal(t, "deadlock", a.GetReason())
 
-	x := b.explained("admin", busy)
+	x := b.explainRequest("admin", busy)
 	require.Equal(t, []any{"refused", "busy", prod, int32(1), "team-late"}, []any{x.GetState(), x.GetReason(), x.GetScope(), x.GetQueued(), x.GetJob().GetOrigin().GetBy()})
-	require.Equal(t, "web holds prod (migrate holds db), set ahead prod (spy holds secret)", pictured(x.GetPicture()))
+	require.Equal(t, "web holds prod (migrate holds db), set ahead prod (spy holds secret)", formatPicture(x.GetPicture()))
 	require.Equal(t, "team-web", x.GetPicture().GetBlockers()[0].GetJob().GetOrigin().GetBy())
-	require.Contains(t, pictured(b.explained("admin", ring).GetPicture()), "web holds prod (migrate holds db cycle)")
+	require.Contains(t, formatPicture(b.explainRequest("admin", deadlocked).GetPicture()), "web holds prod (migrate holds db cycle)")
 
-	x = b.explained("reader", set)
+	x = b.explainRequest("reader", set)
 	require.Equal(t, []any{"waiting", int32(1)}, []any{x.GetState(), x.GetPosition()})
-	for _, id := range []string{busy, ring, set} {
-		require.NotRegexp(t, "secret|spy|umbrella", b.explained("reader", id).String(), "I10")
+	for _, id := range []string{busy, deadlocked, set} {
+		require.NotRegexp(t, "secret|spy|umbrella", b.explainRequest("reader", id).String(), "I10")
 	}
 	for _, id := range []string{busy, ulid.Make().String()} {
-		_, err := pb.NewRequestServiceClient(b.dialPeople("umbrella")).Explain(t.Context(), &pb.ExplainRequest{Id: id})
+		_, err := pb.NewRequestServiceClient(b.dialOperatorAPI("umbrella")).Explain(t.Context(), &pb.ExplainRequest{Id: id})
 		require.Equal(t, codes.NotFound, status.Code(err))
 	}
 
 	n.command(&pb.Command{Action: &pb.Command_Release{Release: &pb.Release{Lease: ref(web), Why: "released"}}})
-	require.Equal(t, "web holds prod (migrate holds db), set ahead prod (hidden)", pictured(b.explained("reader", busy).GetPicture()))
-	require.Equal(t, "ended", b.explained("reader", web.GetLease().GetId()).GetLeases()[0].GetState())
+	require.Equal(t, "web holds prod (migrate holds db), set ahead prod (hidden)", formatPicture(b.explainRequest("reader", busy).GetPicture()))
+	require.Equal(t, "ended", b.explainRequest("reader", web.GetLease().GetId()).GetLeases()[0].GetState())
 
 	s, err := scope.Parse(prod)
 	require.NoError(t, err)
 	for tenant, want := range map[string]int{"acme": 2, "umbrella": 0} {
 		p := access.Person{Name: "p", Roles: []access.Role{access.Read}, Tenants: []string{tenant}}
-		counts, err := b.forPeople.CountTurnedAway(t.Context(), p, map[scope.Scope]time.Time{s: b.clock.Now()})
+		counts, err := b.forOperators.CountTurnedAway(t.Context(), p, map[scope.Scope]time.Time{s: b.clock.Now()})
 		require.NoError(t, err)
 		require.Equal(t, want, counts[s])
-		latest, _ := b.forPeople.TurnedAway(t.Context(), p, s, b.clock.Now(), 5)
+		latest, _ := b.forOperators.TurnedAway(t.Context(), p, s, b.clock.Now(), 5)
 		require.Len(t, latest, want)
 	}
 }
@@ -105,10 +105,10 @@ func TestAPriorityNeedsARoleOnEveryScopeAndAReason(t *testing.T) {
 	const prod, secret = "acme/custom:prod", "umbrella/custom:secret"
 	b := setup(t)
 	n := b.join("node-a", "acme", "umbrella")
-	_, held := n.asks("web", 0, prod)
-	set, _ := n.asks("set", time.Hour, prod, secret)
+	_, held := n.requestScopes("web", 0, prod)
+	set, _ := n.requestScopes("set", time.Hour, prod, secret)
 	b.clock.Advance(time.Second)
-	hotfix, _ := n.asks("hotfix", time.Hour, prod)
+	hotfix, _ := n.requestScopes("hotfix", time.Hour, prod)
 	moves := func(who, id string, body map[string]any) (int, string) {
 		code, answer := b.rest("POST", "/v1/concurrency/requests/"+id+"/prioritize", who, body)
 		return code, fmt.Sprint(answer)
@@ -127,10 +127,10 @@ func TestAPriorityNeedsARoleOnEveryScopeAndAReason(t *testing.T) {
 		require.Equal(t, c.want, code, "%s: %s", c.who, said)
 		require.NotContains(t, said, "secret")
 	}
-	require.EqualValues(t, 2, n.place(set).GetPosition())
+	require.EqualValues(t, 2, n.queuePosition(set).GetPosition())
 
 	n.command(&pb.Command{Action: &pb.Command_Release{Release: &pb.Release{Lease: ref(held), Why: "released"}}})
-	require.Equal(t, "granted", b.explained("reader", hotfix).GetState())
+	require.Equal(t, "granted", b.explainRequest("reader", hotfix).GetState())
 	code, said := moves("sre", hotfix, raise(1))
 	require.Equal(t, 400, code)
 	require.Contains(t, said, "was granted already")

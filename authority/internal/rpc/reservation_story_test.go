@@ -36,7 +36,7 @@ type story struct {
 	told   map[string]bool // requests and leases whose end was told
 }
 
-func (s *story) tell(who, what, outcome string, args ...any) {
+func (s *story) record(who, what, outcome string, args ...any) {
 	outcome = s.ids.Replace(fmt.Sprintf(outcome, args...))
 	outcome = regexp.MustCompile(`\d{4}-\d\d-\d\d[ T]\d\d:\d\d:\d\d( UTC|Z)`).ReplaceAllStringFunc(outcome, func(stamp string) string {
 		at, err := time.Parse("2006-01-02 15:04:05", strings.NewReplacer("T", " ", "Z", "", " UTC", "").Replace(stamp))
@@ -47,30 +47,30 @@ func (s *story) tell(who, what, outcome string, args ...any) {
 	fmt.Fprintf(&s.text, "%-6s%-8s %s\n%15s%s\n", at, who, s.ids.Replace(what), "", strings.TrimSpace(outcome))
 }
 
-// call gives a new id a name that is the same in every run.
-func (s *story) call(id, name string) {
+// aliasID gives a new id a name that is the same in every run.
+func (s *story) aliasID(id, name string) {
 	s.names = append(s.names, id, name)
 	s.ids = strings.NewReplacer(s.names...)
 }
 
-func (s *story) plans(name string, r *pb.CreateReservationRequest, from, last time.Duration) *pb.Reservation {
+func (s *story) createReservation(name string, r *pb.CreateReservationRequest, from, last time.Duration) *pb.Reservation {
 	what := map[string]string{"": "reserves", "freeze": "freezes", "drain": "drains"}[r.GetKind()] + " " + r.GetOn()
 	if last > 0 {
-		r.StartsAt, r.Last = s.in(from), durationpb.New(last)
+		r.StartsAt, r.Last = s.timeIn(from), durationpb.New(last)
 		what += fmt.Sprintf(" from +%.0fs for %.0fs", s.clock.Now().Add(from).Sub(s.began).Seconds(), last.Seconds())
 	}
-	made, err := s.bench.plans(r)
+	made, err := s.bench.createReservation(r)
 	if err != nil {
-		s.tell("planner", what, "refused: %s", status.Convert(err).Message())
+		s.record("planner", what, "refused: %s", status.Convert(err).Message())
 		return nil
 	}
-	s.call(made.GetId(), name)
-	s.tell("planner", what, "%s is %s", name, made.GetState())
+	s.aliasID(made.GetId(), name)
+	s.record("planner", what, "%s is %s", name, made.GetState())
 	return made
 }
 
-// asks asks for a scope, with a reservation or without.
-func (s *story) asks(node *sidecar, scope string, using *pb.Reservation, override string) *pb.Answer {
+// acquireScope asks for a scope, with a reservation or without.
+func (s *story) acquireScope(node *sidecar, scope string, using *pb.Reservation, override string) *pb.Answer {
 	c := acquireCommand(scope)
 	c.GetAcquire().Reservation, c.GetAcquire().OverrideFreeze = using.GetId(), override
 	what := "asks for " + scope
@@ -82,7 +82,7 @@ func (s *story) asks(node *sidecar, scope string, using *pb.Reservation, overrid
 	}
 	a := node.command(c).GetAnswer()
 	if a.GetCode() == "acquired" {
-		s.call(a.GetLease().GetId(), fmt.Sprintf("lease-%d", len(s.names)))
+		s.aliasID(a.GetLease().GetId(), fmt.Sprintf("lease-%d", len(s.names)))
 		require.Equal(s.t, "claimed", node.claim(a).GetCode())
 		node.apply()
 	}
@@ -93,30 +93,30 @@ func (s *story) asks(node *sidecar, scope string, using *pb.Reservation, overrid
 	if a.GetDetail() != "" {
 		outcome += ": " + a.GetDetail()
 	}
-	s.tell(node.name, what, "%s", outcome)
+	s.record(node.name, what, "%s", outcome)
 	return a
 }
 
-func (s *story) releases(node *sidecar, a *pb.Answer) {
+func (s *story) releaseLease(node *sidecar, a *pb.Answer) {
 	got := node.command(&pb.Command{Action: &pb.Command_Release{Release: &pb.Release{Lease: ref(a), Why: "released"}}})
 	node.apply()
-	s.tell(node.name, "releases "+a.GetLease().GetScope(), "%s", got.GetAnswer().GetCode())
+	s.record(node.name, "releases "+a.GetLease().GetScope(), "%s", got.GetAnswer().GetCode())
 }
 
-// looks tells what a reservation has become.
-func (s *story) looks(r *pb.Reservation) {
+// recordReservation tells what a reservation has become.
+func (s *story) recordReservation(r *pb.Reservation) {
 	list, err := s.as("reader").ListReservations(s.t.Context(), &pb.ListReservationsRequest{Ended: true})
 	require.NoError(s.t, err)
 	for _, now := range list.GetReservations() {
 		if now.GetId() == r.GetId() {
-			s.tell("reader", "looks at "+r.GetId(), "%s %s", now.GetState(), now.GetLease()+now.GetEndDetail())
+			s.record("reader", "looks at "+r.GetId(), "%s %s", now.GetState(), now.GetLease()+now.GetEndDetail())
 		}
 	}
 }
 
-func (s *story) passes(d time.Duration) { s.pass(d, s.nodes...) }
+func (s *story) elapse(d time.Duration) { s.advanceClock(d, s.nodes...) }
 
-func transcript(t *testing.T, name, got string) {
+func checkTranscript(t *testing.T, name, got string) {
 	t.Helper()
 	file := "testdata/" + name
 	if *update {
@@ -138,49 +138,49 @@ func TestCoordinationFromBeginningToEnd(t *testing.T) {
 	a, other := b.join("node-a", "acme"), b.join("node-b", "acme")
 	s.nodes = []*sidecar{a, other}
 
-	nightly := s.plans("R1", &pb.CreateReservationRequest{On: account, Owner: "nightly run", Why: "release tests"}, time.Minute, time.Minute)
-	s.plans("", &pb.CreateReservationRequest{On: account}, 90*time.Second, time.Minute)
-	short := s.asks(other, account, nil, "")
-	s.asks(a, account, nightly, "")
-	s.passes(50 * time.Second)
-	s.releases(other, short)
-	s.passes(10 * time.Second)
-	s.looks(nightly)
-	s.asks(other, account, nil, "")
-	running := s.asks(a, account, nightly, "")
-	s.looks(nightly)
-	s.releases(a, running)
+	nightly := s.createReservation("R1", &pb.CreateReservationRequest{On: account, Owner: "nightly run", Why: "release tests"}, time.Minute, time.Minute)
+	s.createReservation("", &pb.CreateReservationRequest{On: account}, 90*time.Second, time.Minute)
+	short := s.acquireScope(other, account, nil, "")
+	s.acquireScope(a, account, nightly, "")
+	s.elapse(50 * time.Second)
+	s.releaseLease(other, short)
+	s.elapse(10 * time.Second)
+	s.recordReservation(nightly)
+	s.acquireScope(other, account, nil, "")
+	running := s.acquireScope(a, account, nightly, "")
+	s.recordReservation(nightly)
+	s.releaseLease(a, running)
 
-	unused := s.plans("R2", &pb.CreateReservationRequest{On: account}, 0, 20*time.Second)
-	given := s.plans("R3", &pb.CreateReservationRequest{On: account}, 30*time.Second, 20*time.Second)
-	b.gives(given.GetId(), "not needed")
-	s.looks(given)
-	s.passes(20 * time.Second)
-	s.looks(unused)
+	unused := s.createReservation("R2", &pb.CreateReservationRequest{On: account}, 0, 20*time.Second)
+	given := s.createReservation("R3", &pb.CreateReservationRequest{On: account}, 30*time.Second, 20*time.Second)
+	b.releaseReservation(given.GetId(), "not needed")
+	s.recordReservation(given)
+	s.elapse(20 * time.Second)
+	s.recordReservation(unused)
 
-	late := s.plans("R4", &pb.CreateReservationRequest{On: account}, 10*time.Second, 10*time.Second)
-	s.plans("D1", &pb.CreateReservationRequest{Kind: "drain", On: account, Cause: "maintenance", Why: "password is being changed"}, 0, 0)
-	s.asks(a, account, nil, "")
-	s.passes(20 * time.Second)
-	s.asks(a, account, nil, "")
-	s.looks(late)
-	b.gives(account, "done")
-	free := s.asks(a, account, nil, "")
-	s.plans("F1", &pb.CreateReservationRequest{Kind: "freeze", On: "acme/*", Why: "no deployments until Monday"}, 0, time.Hour)
-	s.releases(a, free)
-	s.asks(other, account, nil, "")
-	s.asks(other, account, nil, "the login is broken")
-	b.gives("acme/*", "the weekend is over")
-	s.modes(a, other)
-	transcript(t, "coordination.txt", s.text.String())
+	late := s.createReservation("R4", &pb.CreateReservationRequest{On: account}, 10*time.Second, 10*time.Second)
+	s.createReservation("D1", &pb.CreateReservationRequest{Kind: "drain", On: account, Cause: "maintenance", Why: "password is being changed"}, 0, 0)
+	s.acquireScope(a, account, nil, "")
+	s.elapse(20 * time.Second)
+	s.acquireScope(a, account, nil, "")
+	s.recordReservation(late)
+	b.releaseReservation(account, "done")
+	free := s.acquireScope(a, account, nil, "")
+	s.createReservation("F1", &pb.CreateReservationRequest{Kind: "freeze", On: "acme/*", Why: "no deployments until Monday"}, 0, time.Hour)
+	s.releaseLease(a, free)
+	s.acquireScope(other, account, nil, "")
+	s.acquireScope(other, account, nil, "the login is broken")
+	b.releaseReservation("acme/*", "the weekend is over")
+	s.playModes(a, other)
+	checkTranscript(t, "coordination.txt", s.text.String())
 }
 
 func TestFC80_AnAuthorityThatRestartsRemembersWhatIsPromised(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	mine, err := b.plans(&pb.CreateReservationRequest{On: prod, Last: hour()})
+	mine, err := b.createReservation(&pb.CreateReservationRequest{On: prod, Last: hour()})
 	require.NoError(t, err)
-	drained, err := b.plans(&pb.CreateReservationRequest{Kind: "drain", On: board, Cause: "retired", Why: "sold"})
+	drained, err := b.createReservation(&pb.CreateReservationRequest{Kind: "drain", On: board, Cause: "retired", Why: "sold"})
 	require.NoError(t, err)
 	b.engine.Close()
 	b.assemble()
@@ -196,14 +196,14 @@ func TestFC83_AJobKeepsItsScopeAfterItsReservationIsOver(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	n, other := b.join("node-a", "acme"), b.join("node-b", "acme")
-	mine, err := b.plans(&pb.CreateReservationRequest{On: board, Last: durationpb.New(10 * time.Second)})
+	mine, err := b.createReservation(&pb.CreateReservationRequest{On: board, Last: durationpb.New(10 * time.Second)})
 	require.NoError(t, err)
 	c := acquireCommand(board)
 	c.CommandId, c.GetAcquire().Reservation = ulid.Make().String(), mine.GetId()
 	a := n.command(c).GetAnswer()
 	require.Equal(t, "claimed", n.claim(a).GetCode())
 	n.apply()
-	b.pass(time.Minute, n, other) // nobody touches it: its session's heartbeats are enough
+	b.advanceClock(time.Minute, n, other) // nobody touches it: its session's heartbeats are enough
 	require.Equal(t, "live", n.fetch().GetLeases()[0].GetState())
 	require.Equal(t, "busy", other.acquire(board).GetCode())
 }

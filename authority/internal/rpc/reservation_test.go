@@ -20,19 +20,19 @@ import (
 
 const board = "acme/device:board-1"
 
-// in is a moment from now on, on the bench's clock.
-func (b *bench) in(d time.Duration) *timestamppb.Timestamp {
+// timeIn is a moment from now on, on the bench's clock.
+func (b *bench) timeIn(d time.Duration) *timestamppb.Timestamp {
 	return timestamppb.New(b.clock.Now().Add(d))
 }
 
-// plans makes a reservation as the planner.
-func (b *bench) plans(r *pb.CreateReservationRequest) (*pb.Reservation, error) {
+// createReservation makes a reservation as the planner.
+func (b *bench) createReservation(r *pb.CreateReservationRequest) (*pb.Reservation, error) {
 	r.CommandId = ulid.Make().String()
 	made, err := b.as("planner").CreateReservation(b.t.Context(), r)
 	return made.GetReservation(), err
 }
 
-func (b *bench) gives(id, why string) *pb.Reservation {
+func (b *bench) releaseReservation(id, why string) *pb.Reservation {
 	b.t.Helper()
 	over, err := b.as("planner").ReleaseReservation(b.t.Context(), &pb.ReleaseReservationRequest{CommandId: ulid.Make().String(), Reservation: id, Why: why})
 	require.NoError(b.t, err)
@@ -55,7 +55,7 @@ func TestFC86_ReservationsNeedTheirOwnRightAndTenant(t *testing.T) {
 		"other pattern":  {"planner", &pb.CreateReservationRequest{Kind: "freeze", On: "umbrella/*", Why: "x", Last: hour()}, codes.NotFound, "tenant umbrella"},
 		"every tenant":   {"acme-admin", &pb.CreateReservationRequest{Kind: "freeze", On: "*", Why: "x", Last: hour()}, codes.InvalidArgument, `on "*"`},
 		"no end":         {"planner", &pb.CreateReservationRequest{On: board}, codes.InvalidArgument, "expires_at"},
-		"two ends":       {"planner", &pb.CreateReservationRequest{On: board, Last: hour(), ExpiresAt: b.in(time.Hour)}, codes.InvalidArgument, `last "1h0m0s"`},
+		"two ends":       {"planner", &pb.CreateReservationRequest{On: board, Last: hour(), ExpiresAt: b.timeIn(time.Hour)}, codes.InvalidArgument, `last "1h0m0s"`},
 		"too many units": {"planner", &pb.CreateReservationRequest{On: board, Units: 2, Last: hour()}, codes.InvalidArgument, `units "2": must be 1 to 1, the capacity`},
 		"no reason":      {"planner", &pb.CreateReservationRequest{Kind: "drain", On: board, Cause: "retired"}, codes.InvalidArgument, `why ""`},
 		"no cause":       {"planner", &pb.CreateReservationRequest{Kind: "drain", On: board, Why: "x"}, codes.InvalidArgument, `cause "": must be maintenance, unhealthy, retired or other`},
@@ -73,10 +73,10 @@ func TestFC86_ReservationsNeedTheirOwnRightAndTenant(t *testing.T) {
 func TestReservationConflictNamesTheOtherOverTheAPI(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	mine, err := b.plans(&pb.CreateReservationRequest{On: board, Owner: "run 7", StartsAt: b.in(time.Hour), Last: hour()})
+	mine, err := b.createReservation(&pb.CreateReservationRequest{On: board, Owner: "run 7", StartsAt: b.timeIn(time.Hour), Last: hour()})
 	require.NoError(t, err)
 	require.Equal(t, "pending", mine.GetState())
-	_, err = b.plans(&pb.CreateReservationRequest{On: board, Last: durationpb.New(2 * time.Hour)})
+	_, err = b.createReservation(&pb.CreateReservationRequest{On: board, Last: durationpb.New(2 * time.Hour)})
 	require.Equal(t, codes.Aborted, status.Code(err))
 	answer, ok := status.Convert(err).Details()[0].(*pb.Answer)
 	require.True(t, ok)
@@ -86,8 +86,8 @@ func TestReservationConflictNamesTheOtherOverTheAPI(t *testing.T) {
 	longer, err := b.as("planner").RenewReservation(t.Context(), &pb.RenewReservationRequest{CommandId: ulid.Make().String(), Reservation: mine.GetId(), Extend: hour()})
 	require.NoError(t, err)
 	require.Equal(t, mine.GetExpiresAt().AsTime().Add(time.Hour), longer.GetReservation().GetExpiresAt().AsTime())
-	require.Equal(t, "released", b.gives(mine.GetId(), "").GetState())
-	require.Equal(t, "released", b.gives(mine.GetId(), "").GetState(), "a repeat")
+	require.Equal(t, "released", b.releaseReservation(mine.GetId(), "").GetState())
+	require.Equal(t, "released", b.releaseReservation(mine.GetId(), "").GetState(), "a repeat")
 	_, err = b.as("planner").RenewReservation(t.Context(), &pb.RenewReservationRequest{CommandId: ulid.Make().String(), Reservation: mine.GetId(), Extend: hour()})
 	require.ErrorContains(t, err, "(released)")
 }
@@ -106,7 +106,7 @@ func TestFreezesOverJSONAndInTheAudit(t *testing.T) {
 	require.Len(t, list["reservations"], 1, "a repeat of a command makes no second one")
 	_, list = b.rest(http.MethodGet, "/v1/concurrency/reservations?scope=acme/environment:test", "reader", nil)
 	require.Empty(t, list["reservations"])
-	require.Equal(t, "released", b.gives("acme/environment:prod-*", "released early").GetState(), "named by its pattern")
+	require.Equal(t, "released", b.releaseReservation("acme/environment:prod-*", "released early").GetState(), "named by its pattern")
 	audit, err := b.as("reader").ListAudit(t.Context(), &pb.ListAuditRequest{Scope: "acme/environment:prod-*"})
 	require.NoError(t, err)
 	require.Equal(t, "freeze-released", audit.GetEntries()[0].GetAction())
@@ -114,8 +114,8 @@ func TestFreezesOverJSONAndInTheAudit(t *testing.T) {
 	require.Equal(t, "freeze-made", audit.GetEntries()[1].GetAction())
 }
 
-// queues asks for the scope with a timeout of an hour, also for a closed one.
-func (s *sidecar) queues(reservation string) string {
+// queueWithReservation asks for the scope with a timeout of an hour, also for a closed one.
+func (s *sidecar) queueWithReservation(reservation string) string {
 	s.t.Helper()
 	c := acquireCommand(queued)
 	r := c.GetAcquire()
@@ -143,23 +143,23 @@ func TestFC40_WhoWaitsIsGrantedWhenAPromiseEnds(t *testing.T) {
 			t.Parallel()
 			b := setup(t)
 			n := b.join("node-a", "acme")
-			b.pass(maxTTL+2*lockDelay, n) // an authority that has just started ends nothing by time
+			b.advanceClock(maxTTL+2*lockDelay, n) // an authority that has just started ends nothing by time
 			own := ""
 			if name == "the time of its own has come" {
-				tc.made.StartsAt = b.in(20 * time.Second)
+				tc.made.StartsAt = b.timeIn(20 * time.Second)
 			}
-			made, err := b.plans(tc.made)
+			made, err := b.createReservation(tc.made)
 			require.NoError(t, err)
 			if tc.made.StartsAt != nil {
 				own = made.GetId()
 			}
-			request := n.queues(own)
-			b.pass(10*time.Second, n)
+			request := n.queueWithReservation(own)
+			b.advanceClock(10*time.Second, n)
 			require.Equal(t, "waiting", n.fetch(request).GetWaiting()[0].GetState())
 			if tc.lifted {
-				b.gives(made.GetId(), "over")
+				b.releaseReservation(made.GetId(), "over")
 			}
-			b.pass(tc.within, n)
+			b.advanceClock(tc.within, n)
 			set := n.fetch(request)
 			require.Equal(t, "granted", set.GetWaiting()[0].GetState(), set.GetWaiting()[0].GetParked())
 			require.Len(t, set.GetLeases(), 1)
@@ -171,7 +171,7 @@ func TestWhoDoesNotWaitForAClosedScopeIsToldAtOnce(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	n := b.join("node-a", "acme")
-	_, err := b.plans(&pb.CreateReservationRequest{Kind: "freeze", On: "acme/*", Why: "release week", Last: hour()})
+	_, err := b.createReservation(&pb.CreateReservationRequest{Kind: "freeze", On: "acme/*", Why: "release week", Last: hour()})
 	require.NoError(t, err)
 	c := acquireCommand(queued)
 	c.GetAcquire().Wait = hour()
@@ -190,11 +190,11 @@ func TestFC85_ExplainSaysWhatKeepsOthersOutAndHowToLiftIt(t *testing.T) {
 	}
 	_, err := b.as("reader").ExplainScope(t.Context(), &pb.ExplainScopeRequest{Scope: board})
 	require.Equal(t, codes.NotFound, status.Code(err))
-	_, err = b.plans(&pb.CreateReservationRequest{On: board, StartsAt: b.in(time.Hour), Last: hour()})
+	_, err = b.createReservation(&pb.CreateReservationRequest{On: board, StartsAt: b.timeIn(time.Hour), Last: hour()})
 	require.NoError(t, err)
 	require.Contains(t, explain(), "Planned: reserved for person:planner from")
 	require.Contains(t, explain(), "Acquire it with", "nobody is kept out yet")
-	_, err = b.plans(&pb.CreateReservationRequest{Kind: "drain", On: board, Cause: "unhealthy", Why: "no console"})
+	_, err = b.createReservation(&pb.CreateReservationRequest{Kind: "drain", On: board, Cause: "unhealthy", Why: "no console"})
 	require.NoError(t, err)
 	require.Contains(t, explain(), "drained by person:planner without an end: unhealthy, no console. To lift the drain: forgeyard concurrency undrain acme/device:board-1")
 	require.NotContains(t, explain(), "Acquire it with")
@@ -203,9 +203,9 @@ func TestFC85_ExplainSaysWhatKeepsOthersOutAndHowToLiftIt(t *testing.T) {
 func TestAFreezeThatIsOverIsLookedAtByNoGrantAnyMore(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	f, err := b.plans(&pb.CreateReservationRequest{Kind: "freeze", On: "acme/*", Why: "x", Last: durationpb.New(40 * time.Second)})
+	f, err := b.createReservation(&pb.CreateReservationRequest{Kind: "freeze", On: "acme/*", Why: "x", Last: durationpb.New(40 * time.Second)})
 	require.NoError(t, err)
-	b.pass(45 * time.Second)
+	b.advanceClock(45 * time.Second)
 	require.NoError(t, b.chores.Prune(t.Context()))
 	alive, err := b.store.Promises(t.Context(), store.PromiseFilter{})
 	require.NoError(t, err)

@@ -23,10 +23,10 @@ type reply struct {
 	body   map[string]any
 }
 
-// sends a request as it is written. Headers are pairs of name and value.
-func (b *bench) sends(who, method, path, body string, headers ...string) reply {
+// sendRaw a request as it is written. Headers are pairs of name and value.
+func (b *bench) sendRaw(who, method, path, body string, headers ...string) reply {
 	b.t.Helper()
-	req, err := http.NewRequestWithContext(b.t.Context(), method, "https://"+b.people+path, strings.NewReader(body))
+	req, err := http.NewRequestWithContext(b.t.Context(), method, "https://"+b.operatorAddr+path, strings.NewReader(body))
 	require.NoError(b.t, err)
 	if who != "" {
 		req.Header.Set("Authorization", "Bearer "+who+"-secret")
@@ -70,7 +70,7 @@ func TestEveryErrorIsAProblem(t *testing.T) {
 		{"sre", "POST", "force-release", wrongEpoch, 409, 10, "wrong-epoch", ""},
 		{"sre", "POST", "force-release", strings.Repeat(" ", 1<<20+1), 413, 3, "too-large", ""},
 	} {
-		got := b.sends(tc.who, tc.method, "/v1/concurrency/"+tc.path, tc.body)
+		got := b.sendRaw(tc.who, tc.method, "/v1/concurrency/"+tc.path, tc.body)
 		require.Equal(t, tc.status, got.status, "%s: %v", tc.path, got.body)
 		require.Equal(t, "application/problem+json", got.header.Get("Content-Type"), tc.path)
 		require.EqualValues(t, tc.status, got.body["status"], tc.path)
@@ -82,8 +82,8 @@ func TestEveryErrorIsAProblem(t *testing.T) {
 		name, value, _ := strings.Cut(tc.header, ": ")
 		require.Equal(t, value, got.header.Get(name), tc.path)
 	}
-	require.Equal(t, "unknown-path", b.sends("", "GET", "/", "").body["reason"], "without a dashboard")
-	require.Equal(t, "wrong-method", b.sends("", "PUT", "/openapi.json", "").body["reason"])
+	require.Equal(t, "unknown-path", b.sendRaw("", "GET", "/", "").body["reason"], "without a dashboard")
+	require.Equal(t, "wrong-method", b.sendRaw("", "PUT", "/openapi.json", "").body["reason"])
 }
 
 func TestUnknownParametersAreRefusedOnNewPathsAndWarnedOfOnOldOnes(t *testing.T) {
@@ -91,15 +91,15 @@ func TestUnknownParametersAreRefusedOnNewPathsAndWarnedOfOnOldOnes(t *testing.T)
 	b := setup(t)
 	b.join("node-a", "acme").hold(prod)
 
-	old := b.sends("reader", "GET", "/v1/concurrency/explain?scope="+prod+"&tenant=x&%0D%0AX:%E2%80%AE=1", "")
+	old := b.sendRaw("reader", "GET", "/v1/concurrency/explain?scope="+prod+"&tenant=x&%0D%0AX:%E2%80%AE=1", "")
 	require.Equal(t, prod, old.body["scope"])
 	require.Contains(t, old.header.Get("Forgeyard-Warning"), `unknown query parameter "\r\nX:\u202e", "tenant": must be one of scope`)
 
-	known := b.sends("admin", "GET", "/v1/concurrency/leases?limit=1&pageToken=", "")
+	known := b.sendRaw("admin", "GET", "/v1/concurrency/leases?limit=1&pageToken=", "")
 	require.Equal(t, 200, known.status)
 	require.Empty(t, known.header.Get("Forgeyard-Warning"), "the gateway takes names in camel case too")
 
-	form := b.sends("reader", "POST", "/v1/concurrency/explain", "scope="+prod+"&x=1", "Content-Type", "application/x-www-form-urlencoded")
+	form := b.sendRaw("reader", "POST", "/v1/concurrency/explain", "scope="+prod+"&x=1", "Content-Type", "application/x-www-form-urlencoded")
 	require.Equal(t, prod, form.body["scope"], "curl -d has always worked on a GET route")
 	require.Contains(t, form.header.Get("Forgeyard-Warning"), `"x"`)
 
@@ -108,7 +108,7 @@ func TestUnknownParametersAreRefusedOnNewPathsAndWarnedOfOnOldOnes(t *testing.T)
 		"?a&b&c&d&e&f&g":                `"e", ...: `,
 		"?a=1;b=2":                      "malformed query",
 	} {
-		got := b.sends("reader", "GET", scopesPath+url.PathEscape(prod)+query, "")
+		got := b.sendRaw("reader", "GET", scopesPath+url.PathEscape(prod)+query, "")
 		require.Equal(t, 400, got.status, query)
 		require.Equal(t, "unknown-parameter", got.body["reason"])
 		require.Contains(t, got.body["detail"], want)
@@ -121,9 +121,9 @@ func TestAMalformedParameterIsToldItsForm(t *testing.T) {
 	for query, want := range map[string]string{
 		"limit=x": `limit "x": must be a whole number of 32 bits`, "ended=yes": `ended "yes": must be true or false`,
 	} {
-		require.Equal(t, want, b.sends("reader", "GET", "/v1/concurrency/leases?"+query, "").body["detail"])
+		require.Equal(t, want, b.sendRaw("reader", "GET", "/v1/concurrency/leases?"+query, "").body["detail"])
 	}
-	require.Equal(t, 200, b.sends("reader", "GET", "/v1/concurrency/leases?ended=1&limit=5", "").status)
+	require.Equal(t, 200, b.sendRaw("reader", "GET", "/v1/concurrency/leases?ended=1&limit=5", "").status)
 }
 
 func TestAScopeIsNamedInThePath(t *testing.T) {
@@ -133,28 +133,28 @@ func TestAScopeIsNamedInThePath(t *testing.T) {
 	for _, name := range []string{prod, "acme/environment:eu/web:v1+2@x", "acme/environment:a/force-release"} {
 		held := a.hold(name)
 		for _, id := range []string{url.PathEscape(name), url.QueryEscape(name), strings.ReplaceAll(name, "/", "%2f")} {
-			require.Equal(t, name, b.sends("reader", "GET", scopesPath+id, "").body["scope"], id)
+			require.Equal(t, name, b.sendRaw("reader", "GET", scopesPath+id, "").body["scope"], id)
 		}
 		path, body := scopesPath+url.PathEscape(name)+"/force-release", fmt.Sprintf(`{"epoch":"%d","reason":"stuck"`, held.GetEpoch())
-		other := b.sends("sre", "POST", path, body+`,"scope":"acme/environment:other"}`, "Idempotency-Key", name)
+		other := b.sendRaw("sre", "POST", path, body+`,"scope":"acme/environment:other"}`, "Idempotency-Key", name)
 		require.Contains(t, other.body["detail"], `scope "acme/environment:other": must be absent from the body`)
-		require.Equal(t, 403, b.sends("reader", "POST", path, body+"}", "Idempotency-Key", name).status)
-		forced := b.sends("sre", "POST", path, body+"}", "Idempotency-Key", name, "Content-Type", "application/x-www-form-urlencoded")
+		require.Equal(t, 403, b.sendRaw("reader", "POST", path, body+"}", "Idempotency-Key", name).status)
+		forced := b.sendRaw("sre", "POST", path, body+"}", "Idempotency-Key", name, "Content-Type", "application/x-www-form-urlencoded")
 		require.Equal(t, "draining", forced.body["answer"].(map[string]any)["code"], forced.body)
 
-		bare := b.sends("sre", "POST", scopesPath+name+"/force-release", body+"}")
+		bare := b.sendRaw("sre", "POST", scopesPath+name+"/force-release", body+"}")
 		require.Equal(t, 404, bare.status)
 		require.Contains(t, bare.body["detail"], "write each / in the name of a scope as %2F: "+path)
 	}
-	require.Contains(t, b.sends("reader", "GET", scopesPath+prod, "").body["detail"], "as %2F: "+scopesPath+"acme%2Fenvironment:prod")
+	require.Contains(t, b.sendRaw("reader", "GET", scopesPath+prod, "").body["detail"], "as %2F: "+scopesPath+"acme%2Fenvironment:prod")
 
 	for _, name := range []string{"50%", "a%2fb", "a b", "größe"} { // no scope has such a name
-		got := b.sends("reader", "GET", scopesPath+url.PathEscape("acme/environment:"+name), "")
+		got := b.sendRaw("reader", "GET", scopesPath+url.PathEscape("acme/environment:"+name), "")
 		require.Equal(t, 400, got.status, name)
 		require.Contains(t, got.body["detail"], `"acme/environment:`+name+`": name must be`)
 	}
-	require.Equal(t, 400, b.sends("reader", "GET", scopesPath+"acme%252Fenvironment:prod", "").status, "decoded twice")
-	require.Equal(t, 400, b.sends("reader", "GET", scopesPath+"acme%2Fenvironment:%FF", "").status)
+	require.Equal(t, 400, b.sendRaw("reader", "GET", scopesPath+"acme%252Fenvironment:prod", "").status, "decoded twice")
+	require.Equal(t, 400, b.sendRaw("reader", "GET", scopesPath+"acme%2Fenvironment:%FF", "").status)
 }
 
 func TestAScopeThatAPersonHasClaimedIsRefusedInAWholeSentence(t *testing.T) {
@@ -163,11 +163,11 @@ func TestAScopeThatAPersonHasClaimedIsRefusedInAWholeSentence(t *testing.T) {
 	a := b.join("node-a", "acme")
 	_, err := b.as("sre").ForceRelease(t.Context(), force(prod, a.hold(prod).GetEpoch(), "stuck"))
 	require.NoError(t, err)
-	b.pass(maxTTL + lockDelay)
+	b.advanceClock(maxTTL + lockDelay)
 	_, err = b.as("sre").ReconcileScope(t.Context(), &pb.ReconcileScopeRequest{CommandId: ulid.Make().String(), Scope: prod, Reason: "looking"})
 	require.NoError(t, err)
 
-	got := b.sends("admin", "POST", "/v1/concurrency/reconcile", `{"scope":"`+prod+`","reason":"me too"}`, "Idempotency-Key", "k")
+	got := b.sendRaw("admin", "POST", "/v1/concurrency/reconcile", `{"scope":"`+prod+`","reason":"me too"}`, "Idempotency-Key", "k")
 	require.EqualValues(t, codes.FailedPrecondition, got.body["code"])
 	require.Equal(t, "busy", got.body["reason"])
 	require.Regexp(t, `^acme/environment:prod: busy; held by person:sre with epoch \d+ since \S+$`, got.body["detail"])

@@ -59,16 +59,16 @@ func TestFC90_DeadHolderDrainsUntilItsTimeIsOver(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	a, other := b.join("node-a", "acme"), b.join("node-b", "acme")
-	b.pass(ttl+lockDelay+2*time.Second, a, other)
+	b.advanceClock(ttl+lockDelay+2*time.Second, a, other)
 	held := a.hold("acme/environment:free-1")
 	a.beat()
 	_, err := b.as("sre").ForceRelease(t.Context(), &pb.ForceReleaseRequest{
 		CommandId: ulid.Make().String(), Scope: "acme/environment:free-1", Epoch: held.GetEpoch(), Reason: "dead",
 	})
 	require.NoError(t, err)
-	b.pass(ttl+2*time.Second, other)
+	b.advanceClock(ttl+2*time.Second, other)
 	require.Equal(t, "busy", other.acquire("acme/environment:free-1").GetCode())
-	b.pass(time.Second, other)
+	b.advanceClock(time.Second, other)
 	require.Equal(t, "acquired", other.acquire("acme/environment:free-1").GetCode())
 }
 
@@ -95,13 +95,13 @@ func TestFC92_ReplayedAndLateAnswersInstallNothing(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	a, other := b.join("node-a", "acme"), b.join("node-b", "acme")
-	b.pass(ttl+lockDelay+2*time.Second, a, other)
+	b.advanceClock(ttl+lockDelay+2*time.Second, a, other)
 	first := acquireCommand("acme/environment:free-1")
 	granted := a.command(first).GetAnswer()
 	require.Equal(t, "acquired", granted.GetCode())
 	require.Nil(t, granted.GetRemaining(), "a grant is not ownership")
 
-	b.pass(11*time.Second, a, other) // beyond the claim timeout
+	b.advanceClock(11*time.Second, a, other) // beyond the claim timeout
 	require.Equal(t, "acquired", other.acquire("acme/environment:free-1").GetCode())
 
 	again := a.command(proto.CloneOf(first)).GetAnswer()
@@ -177,7 +177,7 @@ func TestFC108_OnlyTheAuthoritysOwnReceiptsCount(t *testing.T) {
 	liar := b.connect("node-liar", "acme")
 	frame := liar.registerFrame()
 	frame.Receipts = []*pb.Receipt{{Scope: prod, Epoch: ahead, Seal: b.sealer.Key.Seal(b.sealer.Authority, s.ID(), 1000, "node-b")}}
-	got := liar.ask(&pb.UpFrame{Body: &pb.UpFrame_Register{Register: frame}}).GetRegistered()
+	got := liar.roundTrip(&pb.UpFrame{Body: &pb.UpFrame_Register{Register: frame}}).GetRegistered()
 	require.Equal(t, "rejected", got.GetCode())
 	require.Equal(t, "receipt-invalid", got.GetReason())
 	require.Equal(t, before, b.engine.History().Generation)
@@ -197,7 +197,7 @@ func TestFC98_ReceiptAheadOfTheStoreRaisesAboveIt(t *testing.T) {
 	witness := b.connect("node-w", "acme")
 	frame := witness.registerFrame()
 	frame.Receipts = []*pb.Receipt{{Scope: prod, Epoch: e, Seal: b.sealer.Key.Seal(b.sealer.Authority, s.ID(), epochOf(e), "node-w")}}
-	got := witness.ask(&pb.UpFrame{Body: &pb.UpFrame_Register{Register: frame}})
+	got := witness.roundTrip(&pb.UpFrame{Body: &pb.UpFrame_Register{Register: frame}})
 	require.Equal(t, "registered", got.GetRegistered().GetCode(), got.GetFault().GetMessage())
 	require.Greater(t, b.engine.History().Generation, before)
 	require.Greater(t, uint32(b.engine.History().Generation), uint32(e>>40))
@@ -279,7 +279,7 @@ func TestStopAnswersWhatIsInFlight(t *testing.T) {
 		c.Session, c.Nonce = a.session, a.nonce
 		return c
 	}()}})
-	require.Equal(t, "acquired", a.answer(seqs[0]).GetAnswer().GetCode())
+	require.Equal(t, "acquired", a.awaitResponse(seqs[0]).GetAnswer().GetCode())
 	b.listener.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()

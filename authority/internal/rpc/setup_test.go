@@ -47,47 +47,47 @@ const (
 
 // bench is an authority with both APIs and a manual clock.
 type bench struct {
-	t         *testing.T
-	clock     *clocktest.Manual
-	ca        *identity.CA
-	sealer    decide.Sealer
-	store     store.Store
-	engine    *engine.Engine
-	core      *coordinator.Core
-	forNodes  *nodes.Coordinator
-	forPeople *operator.Coordinator
-	chores    *sweeper.Chores
-	nodes     string // addresses
-	people    string
-	server    *nodeapi.Server
-	listener  net.Listener
-	registry  *prometheus.Registry
-	seen      func(node string) // called when a registration has looked a node up
-	looked    func()            // called when a node was looked up
-	transacts func()            // called before each transaction
-	notary    *nodeapi.TokenSigner
+	t            *testing.T
+	clock        *clocktest.Manual
+	ca           *identity.CA
+	sealer       decide.Sealer
+	store        store.Store
+	engine       *engine.Engine
+	core         *coordinator.Core
+	forNodes     *nodes.Coordinator
+	forOperators *operator.Coordinator
+	chores       *sweeper.Chores
+	nodes        string // addresses
+	operatorAddr string
+	server       *nodeapi.Server
+	listener     net.Listener
+	registry     *prometheus.Registry
+	seen         func(node string) // called when a registration has looked a node up
+	onNodeLookup func()            // called when a node was looked up
+	transacts    func()            // called before each transaction
+	notary       *nodeapi.TokenSigner
 }
 
-// issues makes node certificates that last a week.
-type issues struct{ *identity.CA }
+// weekIssuer makes node certificates that last a week.
+type weekIssuer struct{ *identity.CA }
 
-func (i issues) Check(csrDER []byte, node string) error {
+func (i weekIssuer) Check(csrDER []byte, node string) error {
 	_, err := i.Issue(csrDER, node, []string{"trial"}, time.Now())
 	return err
 }
 
-func (i issues) Issue(csrDER []byte, node string, tenants []string, now time.Time) ([][]byte, error) {
+func (i weekIssuer) Issue(csrDER []byte, node string, tenants []string, now time.Time) ([][]byte, error) {
 	return i.IssueNode(csrDER, identity.Node{Name: node, Tenants: tenants}, now, 7*24*time.Hour)
 }
 
-// watched is the store with a hook in the middle of a registration.
-type watched struct {
+// hookedStore is the store with a hook in the middle of a registration.
+type hookedStore struct {
 	store.Store
 	b *bench
 }
 
 // SeeNode implements store.Fleet.
-func (w watched) SeeNode(ctx context.Context, v store.Visit) (store.Node, error) {
+func (w hookedStore) SeeNode(ctx context.Context, v store.Visit) (store.Node, error) {
 	n, err := w.Store.SeeNode(ctx, v)
 	if w.b.seen != nil {
 		w.b.seen(v.Node)
@@ -96,16 +96,16 @@ func (w watched) SeeNode(ctx context.Context, v store.Visit) (store.Node, error)
 }
 
 // Named implements store.Fleet.
-func (w watched) Named(ctx context.Context, name string) ([]store.Node, error) {
+func (w hookedStore) Named(ctx context.Context, name string) ([]store.Node, error) {
 	n, err := w.Store.Named(ctx, name)
-	if w.b.looked != nil {
-		w.b.looked()
+	if w.b.onNodeLookup != nil {
+		w.b.onNodeLookup()
 	}
 	return n, err
 }
 
 // Transact implements store.Store.
-func (w watched) Transact(ctx context.Context, b store.Batch, decide func(store.Loaded) (store.Changes, error)) error {
+func (w hookedStore) Transact(ctx context.Context, b store.Batch, decide func(store.Loaded) (store.Changes, error)) error {
 	if w.b.transacts != nil {
 		w.b.transacts()
 	}
@@ -128,7 +128,7 @@ func setup(t *testing.T) *bench {
 	})
 	require.NoError(t, err)
 	t.Cleanup(func() { b.store.Close() })
-	b.store = watched{b.store, b}
+	b.store = hookedStore{b.store, b}
 	id, err := b.store.AuthorityID(t.Context())
 	require.NoError(t, err)
 	b.sealer = decide.Sealer{Authority: id, Key: epoch.ReceiptKey{9}}
@@ -141,14 +141,14 @@ func setup(t *testing.T) *bench {
 	return b
 }
 
-// fixed are policies that are never replaced, and set no lock delay.
-type fixed struct{ policy.Config }
+// fixedPolicies are policies that are never replaced, and set no lock delay.
+type fixedPolicies struct{ policy.Config }
 
 // Rules implements coordinator.Policies.
-func (f fixed) Rules() []policy.Rule { return f.Config.Rules }
+func (f fixedPolicies) Rules() []policy.Rule { return f.Config.Rules }
 
 // LongestDelay implements coordinator.Policies.
-func (fixed) LongestDelay() time.Duration { return lockDelay }
+func (fixedPolicies) LongestDelay() time.Duration { return lockDelay }
 
 func (b *bench) assemble() {
 	t, reg := b.t, prometheus.NewRegistry()
@@ -167,16 +167,16 @@ func (b *bench) assemble() {
 	connected := connections.New(time.Minute, reg)
 	b.core = coordinator.New(coordinator.Config{
 		Store: b.store, Engine: b.engine, Roster: connected, Moved: func(m []decide.Moved) { connected.Nudge(m) }, Sealer: b.sealer, Clock: b.clock, Log: zap.NewNop(), Metrics: reg,
-		Policies: fixed{policies},
+		Policies: fixedPolicies{policies},
 		MaxTTL:   maxTTL, LockDelay: lockDelay, SweepGrace: ttl,
 		Retention: store.Retention{Commands: 24 * time.Hour, Ended: 48 * time.Hour, Audit: 96 * time.Hour},
-		StoreKind: "sqlite", Software: "test", Incarnation: "test", Issuer: issues{b.ca},
+		StoreKind: "sqlite", Software: "test", Incarnation: "test", Issuer: weekIssuer{b.ca},
 	})
 	require.NoError(t, b.engine.Start(t.Context()))
 	t.Cleanup(b.engine.Close)
-	b.forNodes, b.forPeople, b.chores = nodes.New(b.core), operator.New(b.core), sweeper.NewChores(b.core)
+	b.forNodes, b.forOperators, b.chores = nodes.New(b.core), operator.New(b.core), sweeper.NewChores(b.core)
 	b.serveNodes(connected)
-	b.servePeople()
+	b.serveOperators()
 }
 
 func (b *bench) cert() tls.Certificate {
@@ -209,8 +209,8 @@ func (b *bench) serveNodes(nodes *connections.Roster) {
 	})
 }
 
-func (b *bench) servePeople() {
-	people, err := access.NewPeople([]access.Token{
+func (b *bench) serveOperators() {
+	users, err := access.NewPeople([]access.Token{
 		token("admin", []string{"*"}, access.Admin),
 		token("acme-admin", []string{"acme"}, access.Admin),
 		token("reader", []string{"acme"}, access.Read),
@@ -219,11 +219,11 @@ func (b *bench) servePeople() {
 		token("planner", []string{"acme"}, access.Read, access.ManageReservation),
 	})
 	require.NoError(b.t, err)
-	server, err := operatorapi.NewServer(operatorapi.Config{Certificate: b.cert(), Users: people, Operator: b.forPeople, Nodes: b.forNodes, Log: zap.NewNop()})
+	server, err := operatorapi.NewServer(operatorapi.Config{Certificate: b.cert(), Users: users, Operator: b.forOperators, Nodes: b.forNodes, Log: zap.NewNop()})
 	require.NoError(b.t, err)
 	require.NoError(b.t, server.PublishKeys(b.notary.Signer.Public()))
 	l := listen(b.t)
-	b.people = l.Addr().String()
+	b.operatorAddr = l.Addr().String()
 	served := make(chan error, 1)
 	go func() { served <- server.Serve(l) }()
 	b.t.Cleanup(func() {
@@ -241,22 +241,22 @@ func (t bearer) GetRequestMetadata(context.Context, ...string) (map[string]strin
 func (bearer) RequireTransportSecurity() bool { return true }
 
 func (b *bench) as(name string) pb.ConcurrencyServiceClient {
-	return pb.NewConcurrencyServiceClient(b.dialPeople(name))
+	return pb.NewConcurrencyServiceClient(b.dialOperatorAPI(name))
 }
 
-func (b *bench) dialPeople(name string) *grpc.ClientConn {
+func (b *bench) dialOperatorAPI(name string) *grpc.ClientConn {
 	opts := []grpc.DialOption{grpc.WithTransportCredentials(credentials.NewTLS(identity.ClientTLS(nil, b.ca.Pool(), "localhost")))}
 	if name != "" {
 		opts = append(opts, grpc.WithPerRPCCredentials(bearer(name)))
 	}
-	cc, err := grpc.NewClient(b.people, opts...)
+	cc, err := grpc.NewClient(b.operatorAddr, opts...)
 	require.NoError(b.t, err)
 	b.t.Cleanup(func() { cc.Close() })
 	return cc
 }
 
-// pass advances the clock while these sidecars send heartbeats.
-func (b *bench) pass(d time.Duration, beating ...*sidecar) {
+// advanceClock advances the clock while these sidecars send heartbeats.
+func (b *bench) advanceClock(d time.Duration, beating ...*sidecar) {
 	b.t.Helper()
 	for range int(d / time.Second) {
 		b.clock.Advance(time.Second)

@@ -80,11 +80,11 @@ func (s *sidecar) dial(b *bench, tenants []string) {
 	require.NoError(s.t, err)
 	chain, err := b.ca.IssueNode(csr, identity.Node{Name: s.name, Tenants: tenants}, time.Now().Add(-s.age), time.Hour)
 	require.NoError(s.t, err)
-	s.present(b, chain, key)
+	s.connectWithCert(b, chain, key)
 }
 
-// present connects with a certificate.
-func (s *sidecar) present(b *bench, chain [][]byte, key crypto.Signer) {
+// connectWithCert connects with a certificate.
+func (s *sidecar) connectWithCert(b *bench, chain [][]byte, key crypto.Signer) {
 	cert := tls.Certificate{Certificate: chain, PrivateKey: key}
 	var err error
 	s.tunnel, err = tunnel.Dial(s.t.Context(), b.nodes, identity.ClientTLS(&cert, b.ca.Pool(), "localhost"), tunnel.Options{})
@@ -124,8 +124,8 @@ func (s *sidecar) send(frames ...*pb.UpFrame) []uint64 {
 	return seqs
 }
 
-// answer waits for the answer to one frame.
-func (s *sidecar) answer(seq uint64) *pb.DownFrame {
+// awaitResponse waits for the answer to one frame.
+func (s *sidecar) awaitResponse(seq uint64) *pb.DownFrame {
 	s.t.Helper()
 	for s.waiting[seq] == nil {
 		m, err := s.stream.Recv()
@@ -139,9 +139,9 @@ func (s *sidecar) answer(seq uint64) *pb.DownFrame {
 	return f
 }
 
-func (s *sidecar) ask(f *pb.UpFrame) *pb.DownFrame {
+func (s *sidecar) roundTrip(f *pb.UpFrame) *pb.DownFrame {
 	s.t.Helper()
-	return s.answer(s.send(f)[0])
+	return s.awaitResponse(s.send(f)[0])
 }
 
 func (s *sidecar) registerFrame() *pb.Register {
@@ -153,7 +153,7 @@ func (s *sidecar) registerFrame() *pb.Register {
 
 func (s *sidecar) register() *pb.Registered {
 	s.t.Helper()
-	got := s.ask(&pb.UpFrame{Body: &pb.UpFrame_Register{Register: s.registerFrame()}})
+	got := s.roundTrip(&pb.UpFrame{Body: &pb.UpFrame_Register{Register: s.registerFrame()}})
 	require.Nil(s.t, got.GetFault(), got.GetFault().GetMessage())
 	s.session = got.GetRegistered().GetSession()
 	return got.GetRegistered()
@@ -168,14 +168,14 @@ func (b *bench) join(name string, tenants ...string) *sidecar {
 
 func (s *sidecar) beat() *pb.HeartbeatAnswer {
 	s.t.Helper()
-	got := s.ask(&pb.UpFrame{Body: &pb.UpFrame_Heartbeat{Heartbeat: &pb.Heartbeat{Session: s.session, Nonce: s.nonce, Applied: s.applied}}})
+	got := s.roundTrip(&pb.UpFrame{Body: &pb.UpFrame_Heartbeat{Heartbeat: &pb.Heartbeat{Session: s.session, Nonce: s.nonce, Applied: s.applied}}})
 	require.Nil(s.t, got.GetFault(), got.GetFault().GetMessage())
 	return got.GetHeartbeat()
 }
 
 func (s *sidecar) fetch(known ...string) *pb.LeaseSet {
 	s.t.Helper()
-	got := s.ask(&pb.UpFrame{Body: &pb.UpFrame_FetchSet{FetchSet: &pb.FetchSet{Session: s.session, Nonce: s.nonce, Known: known}}})
+	got := s.roundTrip(&pb.UpFrame{Body: &pb.UpFrame_FetchSet{FetchSet: &pb.FetchSet{Session: s.session, Nonce: s.nonce, Known: known}}})
 	require.Nil(s.t, got.GetFault(), got.GetFault().GetMessage())
 	return got.GetSet()
 }
@@ -194,7 +194,7 @@ func (s *sidecar) command(c *pb.Command) *pb.DownFrame {
 	if c.CommandId == "" {
 		c.CommandId = ulid.Make().String()
 	}
-	return s.ask(&pb.UpFrame{Body: &pb.UpFrame_Command{Command: c}})
+	return s.roundTrip(&pb.UpFrame{Body: &pb.UpFrame_Command{Command: c}})
 }
 
 func acquireCommand(scope string) *pb.Command {

@@ -13,8 +13,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/ability"
 )
 
-// newer adds a field to a message, as a program of a later version would send it.
-func newer[M proto.Message](m M, number protowire.Number) M {
+// withUnknownField adds a field to a message, as a program of a later version would send it.
+func withUnknownField[M proto.Message](m M, number protowire.Number) M {
 	m.ProtoReflect().SetUnknown(protowire.AppendVarint(protowire.AppendTag(nil, number, protowire.VarintType), 1))
 	return m
 }
@@ -24,10 +24,10 @@ func TestACommandOfANewerSidecarIsRefusedAndNotHalfUnderstood(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	a := b.join("node-a", "acme")
-	b.pass(ttl+lockDelay, a)
+	b.advanceClock(ttl+lockDelay, a)
 
 	command := acquireCommand(prod)
-	newer(command.GetAcquire(), 77)
+	withUnknownField(command.GetAcquire(), 77)
 	got := a.command(command).GetFault()
 	require.True(t, got.GetMalformed(), "it is not to be sent again")
 	require.Equal(t, "upgrade-needed", got.GetReason())
@@ -35,20 +35,20 @@ func TestACommandOfANewerSidecarIsRefusedAndNotHalfUnderstood(t *testing.T) {
 	require.Empty(t, a.fetch().GetLeases())
 
 	granted := acquireCommand(prod)
-	newer(granted.GetAcquire(), 1077)
+	withUnknownField(granted.GetAcquire(), 1077)
 	held := a.command(granted).GetAnswer()
 	require.Equal(t, "acquired", held.GetCode(), "that field changes no decision")
 
-	_, err := a.vouch(newer(ref(held), 81))
+	_, err := a.requestSignedToken(withUnknownField(ref(held), 81))
 	require.ErrorContains(t, err, "field 81 of LeaseRef")
 
-	release := &pb.Release{Lease: ref(held), Why: "released", Left: []*pb.Effect{newer(&pb.Effect{}, 78)}}
+	release := &pb.Release{Lease: ref(held), Why: "released", Left: []*pb.Effect{withUnknownField(&pb.Effect{}, 78)}}
 	got = a.command(&pb.Command{Action: &pb.Command_Release{Release: release}}).GetFault()
 	require.Contains(t, got.GetMessage(), "field 78 of Effect")
 
-	got = a.command(newer(&pb.Command{}, 79)).GetFault()
+	got = a.command(withUnknownField(&pb.Command{}, 79)).GetFault()
 	require.Contains(t, got.GetMessage(), "field 79 of Command", "an action of a later version")
-	got = a.ask(newer(&pb.UpFrame{}, 80)).GetFault()
+	got = a.roundTrip(withUnknownField(&pb.UpFrame{}, 80)).GetFault()
 	require.Contains(t, got.GetMessage(), "field 80 of UpFrame", "a question of a later version")
 }
 
@@ -57,14 +57,14 @@ func TestANewerSidecarKeepsItsLeases(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	a := b.connect("node-a", "acme")
-	got := a.ask(&pb.UpFrame{Body: &pb.UpFrame_Register{Register: newer(a.registerFrame(), 77)}}).GetRegistered()
+	got := a.roundTrip(&pb.UpFrame{Body: &pb.UpFrame_Register{Register: withUnknownField(a.registerFrame(), 77)}}).GetRegistered()
 	require.Equal(t, "registered", got.GetCode())
 	require.Equal(t, ability.List(), got.GetAbilities())
 	a.session = got.GetSession()
-	beat := newer(&pb.Heartbeat{Session: a.session, Nonce: a.nonce}, 77)
-	require.Equal(t, "renewed", a.ask(&pb.UpFrame{Body: &pb.UpFrame_Heartbeat{Heartbeat: beat}}).GetHeartbeat().GetCode())
-	fetch := newer(&pb.FetchSet{Session: a.session, Nonce: a.nonce}, 77)
-	require.Equal(t, "done", a.ask(&pb.UpFrame{Body: &pb.UpFrame_FetchSet{FetchSet: fetch}}).GetSet().GetCode())
+	beat := withUnknownField(&pb.Heartbeat{Session: a.session, Nonce: a.nonce}, 77)
+	require.Equal(t, "renewed", a.roundTrip(&pb.UpFrame{Body: &pb.UpFrame_Heartbeat{Heartbeat: beat}}).GetHeartbeat().GetCode())
+	fetch := withUnknownField(&pb.FetchSet{Session: a.session, Nonce: a.nonce}, 77)
+	require.Equal(t, "done", a.roundTrip(&pb.UpFrame{Body: &pb.UpFrame_FetchSet{FetchSet: fetch}}).GetSet().GetCode())
 }
 
 func TestWithoutACommonProtocolTheSideToUpgradeIsNamed(t *testing.T) {
@@ -95,7 +95,7 @@ func TestADecisionOfANewerCommandLineIsRefused(t *testing.T) {
 	st, err := admin.GetStatus(t.Context(), &pb.GetStatusRequest{})
 	require.NoError(t, err)
 	require.Equal(t, ability.List(), st.GetAbilities())
-	_, err = admin.RevokeNode(t.Context(), newer(&pb.RevokeNodeRequest{Node: "node-a", Reason: "stolen"}, 77))
+	_, err = admin.RevokeNode(t.Context(), withUnknownField(&pb.RevokeNodeRequest{Node: "node-a", Reason: "stolen"}, 77))
 	require.Equal(t, codes.FailedPrecondition, status.Code(err))
 	require.ErrorContains(t, err, "field 77 of RevokeNodeRequest; upgrade the authority")
 	require.Equal(t, "upgrade-needed", status.Convert(err).Details()[0].(*pb.Answer).GetReason())

@@ -15,8 +15,8 @@ import (
 
 const queued = "acme/environment:free-1"
 
-// waits asks for a scope with a timeout of an hour and returns the request.
-func (s *sidecar) waits(scope, holder string, priority int32) string {
+// queueFor asks for a scope with a timeout of an hour and returns the request.
+func (s *sidecar) queueFor(scope, holder string, priority int32) string {
 	s.t.Helper()
 	c := acquireCommand(scope)
 	a := c.GetAcquire()
@@ -25,9 +25,9 @@ func (s *sidecar) waits(scope, holder string, priority int32) string {
 	return a.GetRequest()
 }
 
-func (s *sidecar) place(request string) *pb.Waiting {
+func (s *sidecar) queuePosition(request string) *pb.Waiting {
 	s.t.Helper()
-	got := s.ask(&pb.UpFrame{Body: &pb.UpFrame_Waiting{Waiting: &pb.WaitingQuery{Request: request}}})
+	got := s.roundTrip(&pb.UpFrame{Body: &pb.UpFrame_Waiting{Waiting: &pb.WaitingQuery{Request: request}}})
 	require.Nil(s.t, got.GetFault(), got.GetFault().GetMessage())
 	return got.GetWaiting()
 }
@@ -39,13 +39,13 @@ func TestFC85_WhoWaitsIsToldHisPlaceAndWhoGoesFirst(t *testing.T) {
 	b := setup(t)
 	a, other := b.join("node-a", "acme"), b.join("node-b", "acme")
 	a.hold(queued)
-	a.waits(queued, "early", 0)
+	a.queueFor(queued, "early", 0)
 	b.clock.Advance(time.Second)
-	mine := other.waits(queued, "mine", 0)
+	mine := other.queueFor(queued, "mine", 0)
 	b.clock.Advance(time.Second)
-	a.waits(queued, "urgent", 9)
+	a.queueFor(queued, "urgent", 9)
 
-	w := other.place(mine)
+	w := other.queuePosition(mine)
 	require.Equal(t, int32(3), w.GetPosition())
 	require.Equal(t, "deployer", w.GetHeldBy().GetHolder().GetId())
 	require.Equal(t, "queue", w.GetMode())
@@ -73,11 +73,11 @@ func TestAWaiterIsToldHowLongTheScopeIsUsuallyHeld(t *testing.T) {
 		a.command(&pb.Command{Action: &pb.Command_Release{Release: &pb.Release{Lease: ref(held), Why: "released"}}})
 	}
 	a.hold(queued)
-	require.Equal(t, 200*time.Millisecond, other.place(other.waits(queued, "next", 0)).GetUsualDuration().AsDuration())
+	require.Equal(t, 200*time.Millisecond, other.queuePosition(other.queueFor(queued, "next", 0)).GetUsualDuration().AsDuration())
 
 	const fresh = queued + "-fresh"
 	a.hold(fresh)
-	require.Nil(t, other.place(other.waits(fresh, "next", 0)).GetUsualDuration())
+	require.Nil(t, other.queuePosition(other.queueFor(fresh, "next", 0)).GetUsualDuration())
 }
 
 // The grant comes with the set of the session, which it is told to fetch; the
@@ -87,7 +87,7 @@ func TestI9_TheNextOneIsToldAsSoonAsTheScopeIsReleased(t *testing.T) {
 	b := setup(t)
 	a, other := b.join("node-a", "acme"), b.join("node-b", "acme")
 	held := a.hold(queued)
-	request := other.waits(queued, "next", 0)
+	request := other.queueFor(queued, "next", 0)
 	require.Equal(t, "waiting", other.apply(request).GetWaiting()[0].GetState())
 	a.command(&pb.Command{Action: &pb.Command_Release{Release: &pb.Release{Lease: ref(held), Why: "released"}}})
 	nudge := <-other.nudged
@@ -108,7 +108,7 @@ func TestFC36_ACancelledRequestIsGrantedNothing(t *testing.T) {
 	b := setup(t)
 	a, other := b.join("node-a", "acme"), b.join("node-b", "acme")
 	held := a.hold(queued)
-	request := other.waits(queued, "next", 0)
+	request := other.queueFor(queued, "next", 0)
 	cancel := func() *pb.Answer {
 		return other.command(&pb.Command{Action: &pb.Command_Cancel{Cancel: &pb.Cancel{Request: request, Scopes: []string{queued}}}}).GetAnswer()
 	}
@@ -116,7 +116,7 @@ func TestFC36_ACancelledRequestIsGrantedNothing(t *testing.T) {
 	require.Equal(t, "already-ended", cancel().GetCode())
 	a.command(&pb.Command{Action: &pb.Command_Release{Release: &pb.Release{Lease: ref(held), Why: "released"}}})
 	require.Empty(t, other.fetch(request).GetLeases())
-	require.Equal(t, "cancelled", other.place(request).GetReason())
+	require.Equal(t, "cancelled", other.queuePosition(request).GetReason())
 }
 
 // A sidecar learns from its set of a request that an earlier process of the node made, and
@@ -126,7 +126,7 @@ func TestI9_ASetListsTheRequestsThatTheSidecarDoesNotName(t *testing.T) {
 	b := setup(t)
 	a, other := b.join("node-a", "acme"), b.join("node-b", "acme")
 	a.hold(queued)
-	request := other.waits(queued, "forgotten", 0)
+	request := other.queueFor(queued, "forgotten", 0)
 	listed := other.fetch().GetWaiting()
 	require.Len(t, listed, 1)
 	require.Equal(t, request, listed[0].GetRequest())

@@ -12,9 +12,9 @@ func TestParametersAreReadAsPeopleTypeThem(t *testing.T) {
 	b := setup(t)
 	b.join("node-a", "acme").hold(prod)
 	get := func(path, name, value string) map[string]any {
-		return b.sends("reader", "GET", "/v1/concurrency/"+path+name+"="+url.QueryEscape(value), "").body
+		return b.sendRaw("reader", "GET", "/v1/concurrency/"+path+name+"="+url.QueryEscape(value), "").body
 	}
-	frozen := b.sends("admin", "POST", "/v1/concurrency/reservations", "\ufeff"+`{"kind": "freeze", "on": "acme/device:*", "why": "audit", "last": "2 hours"}`, "Idempotency-Key", "k")
+	frozen := b.sendRaw("admin", "POST", "/v1/concurrency/reservations", "\ufeff"+`{"kind": "freeze", "on": "acme/device:*", "why": "audit", "last": "2 hours"}`, "Idempotency-Key", "k")
 	require.Equal(t, 200, frozen.status, frozen.body)
 	audit := "audit?by=people&"
 	require.NotEmpty(t, get(audit, "since", "24 Dec 1999 6pm Europe/Berlin")["entries"])

@@ -16,7 +16,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/guard/signed"
 )
 
-func (s *sidecar) vouch(r *pb.LeaseRef) (*pb.VouchResponse, error) {
+func (s *sidecar) requestSignedToken(r *pb.LeaseRef) (*pb.VouchResponse, error) {
 	s.t.Helper()
 	return pb.NewSessionServiceClient(s.conn()).Vouch(s.t.Context(), &pb.VouchRequest{Lease: r})
 }
@@ -24,7 +24,7 @@ func (s *sidecar) vouch(r *pb.LeaseRef) (*pb.VouchResponse, error) {
 // keys are what anybody gets from the operator API, without a token.
 func (b *bench) keys() signed.Keys {
 	b.t.Helper()
-	resp, err := b.http().Get("https://" + b.people + operatorapi.KeysPath)
+	resp, err := b.http().Get("https://" + b.operatorAddr + operatorapi.KeysPath)
 	require.NoError(b.t, err)
 	defer resp.Body.Close()
 	require.Equal(b.t, http.StatusOK, resp.StatusCode)
@@ -40,7 +40,7 @@ func TestI3_AnAuthoritySignsWhatANodeHoldsAndNothingElse(t *testing.T) {
 	b := setup(t)
 	a, other, foreign := b.join("node-a", "acme"), b.join("node-b", "acme"), b.join("node-f", "beta")
 	held := a.hold(prod)
-	got, err := a.vouch(ref(held))
+	got, err := a.requestSignedToken(ref(held))
 	require.NoError(t, err)
 	require.Equal(t, time.Hour, got.GetValidFor().AsDuration())
 	g, err := b.keys().Verify(b.clock.Now(), got.GetToken())
@@ -52,15 +52,15 @@ func TestI3_AnAuthoritySignsWhatANodeHoldsAndNothingElse(t *testing.T) {
 	guessed := ref(held)
 	guessed.Epoch++
 	for name, refused := range map[string]func() error{
-		"another node's lease": func() error { _, err := other.vouch(ref(held)); return err },
-		"a foreign tenant's":   func() error { _, err := foreign.vouch(ref(held)); return err },
-		"a higher epoch":       func() error { _, err := a.vouch(guessed); return err },
-		"not claimed yet":      func() error { _, err := a.vouch(ref(a.acquire("acme/environment:free-1"))); return err },
+		"another node's lease": func() error { _, err := other.requestSignedToken(ref(held)); return err },
+		"a foreign tenant's":   func() error { _, err := foreign.requestSignedToken(ref(held)); return err },
+		"a higher epoch":       func() error { _, err := a.requestSignedToken(guessed); return err },
+		"not claimed yet":      func() error { _, err := a.requestSignedToken(ref(a.acquire("acme/environment:free-1"))); return err },
 	} {
 		require.Equal(t, codes.NotFound, status.Code(refused()), name)
 	}
 	released := a.command(&pb.Command{Action: &pb.Command_Release{Release: &pb.Release{Lease: ref(held), Why: "released"}}})
 	require.Equal(t, "done", released.GetAnswer().GetCode())
-	_, err = a.vouch(ref(held))
+	_, err = a.requestSignedToken(ref(held))
 	require.Equal(t, codes.NotFound, status.Code(err), "it ended")
 }

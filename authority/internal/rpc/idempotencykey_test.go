@@ -14,10 +14,10 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 )
 
-// reserves posts a reservation with these lines of Idempotency-Key.
-func (b *bench) reserves(who, body string, keys ...string) (int, string, map[string]any) {
+// postReservation posts a reservation with these lines of Idempotency-Key.
+func (b *bench) postReservation(who, body string, keys ...string) (int, string, map[string]any) {
 	b.t.Helper()
-	req, err := http.NewRequestWithContext(b.t.Context(), "POST", "https://"+b.people+"/v1/concurrency/reservations", strings.NewReader(body))
+	req, err := http.NewRequestWithContext(b.t.Context(), "POST", "https://"+b.operatorAddr+"/v1/concurrency/reservations", strings.NewReader(body))
 	require.NoError(b.t, err)
 	req.Header.Set("Authorization", "Bearer "+who+"-secret")
 	req.Header["Idempotency-Key"] = keys
@@ -36,15 +36,15 @@ const oneHour = `{"on":"` + board + `","last":"3600s"}`
 func TestI7_AnIdempotencyKeyNamesARequestInJSON(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	code, _, first := b.reserves("planner", oneHour, `"night run 1"`)
+	code, _, first := b.postReservation("planner", oneHour, `"night run 1"`)
 	require.Equal(t, 200, code, first)
-	code, _, again := b.reserves("planner", oneHour, "night run 1")
+	code, _, again := b.postReservation("planner", oneHour, "night run 1")
 	require.Equal(t, 200, code, again)
 	require.Equal(t, first, again, "quoted and bare name one key")
 	all, err := b.as("planner").ListReservations(t.Context(), &pb.ListReservationsRequest{})
 	require.NoError(t, err)
 	require.Len(t, all.GetReservations(), 1)
-	code, _, theirs := b.reserves("acme-admin", oneHour, "night run 1") // somebody else's key (FC-68)
+	code, _, theirs := b.postReservation("acme-admin", oneHour, "night run 1") // somebody else's key (FC-68)
 	require.Equal(t, http.StatusConflict, code)
 	require.Contains(t, theirs["message"], "reservation-conflict")
 
@@ -59,7 +59,7 @@ func TestI7_AnIdempotencyKeyNamesARequestInJSON(t *testing.T) {
 		"another body":  {422, "key-conflict", `{"on":"` + board + `","last":"60s"}`, []string{"night run 1"}},
 		"with its twin": {400, "", `{"on":"` + board + `","last":"3600s","command_id":"` + ulid.Make().String() + `"}`, []string{"b"}},
 	} {
-		status, kind, got := b.reserves("planner", tc.body, tc.keys...)
+		status, kind, got := b.postReservation("planner", tc.body, tc.keys...)
 		require.Equal(t, tc.status, status, "%s: %v", name, got)
 		if tc.code != "" {
 			require.Equal(t, "application/problem+json", kind, name)
@@ -75,24 +75,24 @@ func TestI7_ASecondRequestWhileTheFirstRunsIsToldSo(t *testing.T) {
 	b.transacts = sync.OnceFunc(func() { close(inside); <-leave })
 	first := make(chan int, 1)
 	go func() {
-		code, _, _ := b.reserves("planner", oneHour, "k")
+		code, _, _ := b.postReservation("planner", oneHour, "k")
 		first <- code
 	}()
 	<-inside
-	code, kind, got := b.reserves("planner", oneHour, "k")
+	code, kind, got := b.postReservation("planner", oneHour, "k")
 	close(leave)
 	require.Equal(t, http.StatusConflict, code)
 	require.Equal(t, "application/problem+json", kind)
 	require.Equal(t, "running", got["code"])
 	require.Equal(t, 200, <-first)
-	code, _, _ = b.reserves("planner", oneHour, "k")
+	code, _, _ = b.postReservation("planner", oneHour, "k")
 	require.Equal(t, 200, code)
 }
 
 func TestABodyThatIsTooLargeIsToldTheLimit(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	code, _, got := b.reserves("planner", `{"on":"`+strings.Repeat("x", 2<<20)+`"}`, "large")
+	code, _, got := b.postReservation("planner", `{"on":"`+strings.Repeat("x", 2<<20)+`"}`, "large")
 	require.Equal(t, http.StatusRequestEntityTooLarge, code)
 	require.Equal(t, "the request is too large: at most 1048576 bytes", got["message"])
 }

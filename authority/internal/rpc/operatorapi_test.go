@@ -26,7 +26,7 @@ func (b *bench) rest(method, path, who string, body any) (int, map[string]any) {
 	b.t.Helper()
 	text, err := json.Marshal(body)
 	require.NoError(b.t, err)
-	req, err := http.NewRequestWithContext(b.t.Context(), method, "https://"+b.people+path, bytes.NewReader(text))
+	req, err := http.NewRequestWithContext(b.t.Context(), method, "https://"+b.operatorAddr+path, bytes.NewReader(text))
 	require.NoError(b.t, err)
 	if who != "" {
 		req.Header.Set("Authorization", "Bearer "+who+"-secret")
@@ -147,7 +147,7 @@ func TestFC85_ExplainAnswersHolderSinceLivenessAndWhatToDo(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	a := b.join("node-a", "acme")
-	b.pass(ttl+lockDelay+2*time.Second, a)
+	b.advanceClock(ttl+lockDelay+2*time.Second, a)
 	held := a.hold(prod)
 	a.report = &pb.InspectResponse{Node: "node-a", State: "owned", Holds: []*pb.Hold{
 		{Scope: prod, Lease: held.GetLease().GetId(), State: "owned", InFlight: 2}, {Scope: prod, State: "waiting"}, {Scope: "acme/environment:other", State: "owned"},
@@ -168,12 +168,12 @@ func TestFC85_ExplainAnswersHolderSinceLivenessAndWhatToDo(t *testing.T) {
 	require.Contains(t, advice, "Its sidecar reports: owned, calls in flight: 2")
 	require.Contains(t, advice, fmt.Sprintf(`forgeyard concurrency force-release %s --epoch %d --reason "<why>"`, prod, held.GetEpoch()))
 
-	b.pass(ttl + time.Second)
+	b.advanceClock(ttl + time.Second)
 	got = explain()
 	require.False(t, got.GetHolder().GetAlive())
 	require.Contains(t, strings.Join(got.GetAdvice(), "\n"), "its session has gone silent")
 
-	b.pass(lockDelay + ttl) // and the sweeper's grace
+	b.advanceClock(lockDelay + ttl) // and the sweeper's grace
 	got = explain()
 	require.Equal(t, "blocked-for-reconciliation", got.GetState())
 	st, err := b.as("reader").GetStatus(t.Context(), &pb.GetStatusRequest{})
@@ -272,7 +272,7 @@ func TestBadInputOverREST(t *testing.T) {
 func TestWithoutATokenNoBodyIsWaitedFor(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	c, err := tls.Dial("tcp", b.people, identity.ClientTLS(nil, b.ca.Pool(), "localhost"))
+	c, err := tls.Dial("tcp", b.operatorAddr, identity.ClientTLS(nil, b.ca.Pool(), "localhost"))
 	require.NoError(t, err)
 	defer c.Close()
 	require.NoError(t, c.SetDeadline(time.Now().Add(20*time.Second)))
@@ -289,7 +289,7 @@ func TestOversizeHeaderIsRefused(t *testing.T) {
 	for _, h2 := range []bool{true, false} {
 		tlsConfig := identity.ClientTLS(nil, b.ca.Pool(), "localhost")
 		transport := &http.Transport{TLSClientConfig: tlsConfig, ForceAttemptHTTP2: h2}
-		req, err := http.NewRequestWithContext(t.Context(), "GET", "https://"+b.people+"/v1/concurrency/status", nil)
+		req, err := http.NewRequestWithContext(t.Context(), "GET", "https://"+b.operatorAddr+"/v1/concurrency/status", nil)
 		require.NoError(t, err)
 		req.Header.Set("X-Padding", strings.Repeat("x", 1<<20))
 		resp, err := (&http.Client{Transport: transport}).Do(req)

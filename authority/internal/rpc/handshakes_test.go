@@ -53,10 +53,10 @@ func TestFC41_HandshakesThatStopInTheirFirstMessageKeepNoSidecarOut(t *testing.T
 func TestFC41_ConnectionsBeyondTheHandshakesUnderWayAreSentAwayAtOnce(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	for _, c := range b.fill("127.0.0.1") {
+	for _, c := range b.fillHandshakeSlots("127.0.0.1") {
 		c.Close()
 	}
-	require.Eventually(t, func() bool { return !b.sentAway("127.0.0.1") }, time.Minute, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return !b.isConnectionShed("127.0.0.1") }, time.Minute, 10*time.Millisecond)
 	b.join("node-a", "acme")
 }
 
@@ -65,14 +65,14 @@ func TestFC41_ConnectionsBeyondTheHandshakesUnderWayAreSentAwayAtOnce(t *testing
 func TestFC41_OneAddressCannotTakeAllHandshakes(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.fill("127.0.0.2")
+	b.fillHandshakeSlots("127.0.0.2")
 	for _, node := range []string{"node-a", "node-b"} {
 		b.join(node, "acme")
 	}
 }
 
-// stop begins a handshake from an address of this machine, and does not go on with it.
-func (b *bench) stop(from string) net.Conn {
+// stallHandshake begins a handshake from an address of this machine, and does not go on with it.
+func (b *bench) stallHandshake(from string) net.Conn {
 	b.t.Helper()
 	d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}}
 	c, err := d.Dial("tcp", b.nodes)
@@ -83,11 +83,11 @@ func (b *bench) stop(from string) net.Conn {
 	return c
 }
 
-// sentAway reports whether the server closes one more connection instead of waiting for its
+// isConnectionShed reports whether the server closes one more connection instead of waiting for its
 // handshake.
-func (b *bench) sentAway(from string) bool {
+func (b *bench) isConnectionShed(from string) bool {
 	b.t.Helper()
-	c := b.stop(from)
+	c := b.stallHandshake(from)
 	defer c.Close()
 	require.NoError(b.t, c.SetReadDeadline(time.Now().Add(time.Second)))
 	_, err := c.Read(make([]byte, 1))
@@ -95,14 +95,14 @@ func (b *bench) sentAway(from string) bool {
 	return !errors.Is(err, os.ErrDeadlineExceeded)
 }
 
-// fill takes all slots.
-func (b *bench) fill(from string) []net.Conn {
+// fillHandshakeSlots takes all slots.
+func (b *bench) fillHandshakeSlots(from string) []net.Conn {
 	b.t.Helper()
 	var stuck []net.Conn
 	for range 256 {
-		stuck = append(stuck, b.stop(from))
+		stuck = append(stuck, b.stallHandshake(from))
 	}
 	// A probe may be there before the last of the stuck ones has its place.
-	require.Eventually(b.t, func() bool { return b.sentAway(from) }, 30*time.Second, time.Millisecond, "kept until its handshake is given up, after a minute")
+	require.Eventually(b.t, func() bool { return b.isConnectionShed(from) }, 30*time.Second, time.Millisecond, "kept until its handshake is given up, after a minute")
 	return stuck
 }
