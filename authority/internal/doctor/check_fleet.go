@@ -59,10 +59,10 @@ func checkClocks(f *facts) verdict {
 	const ntp = "timedatectl timesync-status"
 	v := verdict{err: f.recordsErr}
 	switch h := f.history; h.PauseCause {
-	case storeclock.Parted:
+	case storeclock.Stepped:
 		v.add(Warning, "The clock of the store jumped. No lease expires for up to %s more.", lasting(h.Pause)).
 			next("Check the time service on the machine of the database. It must slew the clock, not step it.", ntp)
-	case storeclock.Cut:
+	case storeclock.DataLoss:
 		v.add(Warning, "The store may have lost a part of its history. Nothing is granted for up to %s more.", lasting(h.Pause)).
 			next("Wait for the end of the time pause, then list the scopes that need a person.", cli+"blocked")
 	case storeclock.NoCause, storeclock.Start, storeclock.Stalled: // routine, or a finding of the store

@@ -55,7 +55,7 @@ func (e *Engine) History() History {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	at := e.opts.Clock.Boot()
-	out := History{Identity: h.identity, Generation: h.generation, Pause: h.watch.Remaining(at), Silent: h.watch.Silent(at), Longest: h.longest, Failure: h.failure}
+	out := History{Identity: h.identity, Generation: h.generation, Pause: h.watch.Remaining(at), Silent: h.watch.SinceLastCommit(at), Longest: h.longest, Failure: h.failure}
 	if out.Pause > 0 {
 		out.PauseCause = h.cause
 	}
@@ -150,7 +150,7 @@ func (e *Engine) recordPauseLocked(cause storeclock.Cause) {
 	at := e.opts.Clock.Boot()
 	e.history.steady.Now(e.history.watch.Now(at), at) // each reading counts
 	e.metrics.pause.Set(e.history.watch.Remaining(at).Seconds())
-	e.metrics.clockUncertainty.Set(e.history.watch.Parting().Seconds())
+	e.metrics.clockUncertainty.Set(e.history.watch.Uncertainty().Seconds())
 	e.metrics.generation.Set(float64(e.history.generation))
 	if cause == storeclock.NoCause {
 		return
@@ -158,7 +158,7 @@ func (e *Engine) recordPauseLocked(cause storeclock.Cause) {
 	if cause != storeclock.Stalled || !at.Before(e.history.until) {
 		e.history.cause, e.history.until = cause, at.Add(e.history.watch.Remaining(at))
 	}
-	e.history.stepped = e.history.stepped || cause == storeclock.Parted
+	e.history.stepped = e.history.stepped || cause == storeclock.Stepped
 	e.metrics.pauses.WithLabelValues(string(cause)).Inc()
 	e.opts.Log.Warn("time pause", zap.String("cause", string(cause)), zap.Duration("longest", e.history.watch.Remaining(at)))
 }
@@ -211,7 +211,7 @@ func (e *Engine) raiseGeneration(ctx context.Context, why error, used, witness e
 	e.opts.Log.Error("history of the store may have been cut: raising the generation", zap.Error(why))
 	e.metrics.dataLosses.Inc()
 	// The store compares: another replica may have raised it since.
-	return e.registerReplica(ctx, storeclock.Cut, witness, used)
+	return e.registerReplica(ctx, storeclock.DataLoss, witness, used)
 }
 
 // incarnation describes this process to the store.
@@ -280,11 +280,11 @@ func (e *Engine) applyReplicaStatus(st store.Standing, asked boottime.Instant, c
 	var seen storeclock.Cause
 	h.watch, seen = h.watch.Observe(storeclock.Reading{Store: st.Now, Asked: asked, Answered: at})
 	h.longest = max(h.longest, st.Longest)
-	h.watch = h.watch.Committed(at).Sessions(h.longest - e.opts.LockDelay) // the watch adds that again
+	h.watch = h.watch.Committed(at).WithSessionTTL(h.longest - e.opts.LockDelay) // the watch adds that again
 	// A data loss that another process saw counts too, as long as a session that the store has lost
 	// may still act. A replica of the previous version stores only CutAt.
-	if cause == storeclock.Cut || st.Pausing || st.Now.Sub(st.CutAt) < st.Longest {
-		h.watch, seen = h.watch.HistoryCut(at), storeclock.Cut
+	if cause == storeclock.DataLoss || st.Pausing || st.Now.Sub(st.CutAt) < st.Longest {
+		h.watch, seen = h.watch.PauseForDataLoss(at), storeclock.DataLoss
 	}
 	if st.Pausing {
 		h.pausing = st.Generation

@@ -74,7 +74,7 @@ func newMetrics(r prometheus.Registerer) *metrics {
 		}),
 	}
 	// An alert on the rise of a series misses the first event unless the series begins at 0.
-	for _, cause := range []storeclock.Cause{storeclock.Start, storeclock.Parted, storeclock.Stalled, storeclock.Cut} {
+	for _, cause := range []storeclock.Cause{storeclock.Start, storeclock.Stepped, storeclock.Stalled, storeclock.DataLoss} {
 		m.pauses.WithLabelValues(string(cause))
 	}
 	return m

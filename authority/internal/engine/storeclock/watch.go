@@ -7,16 +7,16 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// Cause says why a time pause began.
+// Cause says why an expiry pause began.
 type Cause string
 
 // The causes of DESIGN 4.2.
 const (
-	NoCause Cause = ""
-	Start   Cause = "start"       // there was no pair yet
-	Parted  Cause = "parted"      // the store's clock moved against boottime
-	Stalled Cause = "stalled"     // this replica could commit nothing for an interval
-	Cut     Cause = "history-cut" // another identity, or a verified witness ahead of the store
+	NoCause  Cause = ""
+	Start    Cause = "start"       // the first reading
+	Stepped  Cause = "parted"      // the store's clock moved against boottime
+	Stalled  Cause = "stalled"     // this replica could commit nothing for an interval
+	DataLoss Cause = "history-cut" // another identity, or a verified witness ahead of the store
 )
 
 // Config holds the bounds; all are above zero.
@@ -26,8 +26,8 @@ type Config struct {
 	MaxTTL    time.Duration // length of a whole pause, without the lock delay
 }
 
-// Reading is one answer of the store's clock and the boottime before the
-// question and after the answer.
+// Reading is one reading of the store's clock, with the boottime before the request and after the
+// response.
 type Reading struct {
 	Store    time.Time
 	Asked    boottime.Instant
@@ -39,48 +39,48 @@ type Reading struct {
 type Watch struct {
 	cfg Config
 
-	seen      bool
-	least     time.Duration // bounds of store clock minus boottime,
-	most      time.Duration // as nanoseconds since their origins
-	committed boottime.Instant
-	read      boottime.Instant // the last reading
-	crept     time.Duration    // what steps too small for a pause added up to
+	seen       bool
+	minOffset  time.Duration // bounds of store clock minus boottime,
+	maxOffset  time.Duration // as nanoseconds since their origins
+	committed  boottime.Instant
+	read       boottime.Instant // the last reading
+	smallSteps time.Duration    // what steps too small for a pause added up to
 
-	pausedAt boottime.Instant
-	cut      bool // history was cut
-	cutAt    boottime.Instant
-	longest  time.Duration // ttl of a session that may be above MaxTTL
+	pausedAt   boottime.Instant
+	dataLost   bool
+	dataLostAt boottime.Instant
+	longest    time.Duration // ttl of a session that may be above MaxTTL
 }
 
 // New returns a Watch that has seen nothing.
 func New(cfg Config) Watch { return Watch{cfg: cfg} }
 
 // Observe compares a reading with what was known. When it returns a cause, a
-// time pause began at the reading.
+// expiry pause began at the reading.
 func (w Watch) Observe(r Reading) (Watch, Cause) {
-	least, most := w.bounds(r)
+	least, most := w.offsetBounds(r)
 	if !w.seen {
-		w.seen, w.least, w.most, w.committed, w.read = true, least, most, r.Answered, r.Answered
-		return w.begin(r.Answered), Start
+		w.seen, w.minOffset, w.maxOffset, w.committed, w.read = true, least, most, r.Answered, r.Answered
+		return w.beginPause(r.Answered), Start
 	}
-	w = w.creep(max(least-w.most, w.least-most, 0), r.Answered)
-	w.least, w.most = narrow(w.least, w.most, least, most)
+	w = w.accumulateSmallSteps(max(least-w.maxOffset, w.minOffset-most, 0), r.Answered)
+	w.minOffset, w.maxOffset = intersectOrLatest(w.minOffset, w.maxOffset, least, most)
 	switch {
-	case w.crept > w.cfg.LockDelay/4:
-		w.crept = 0
-		return w.begin(r.Answered), Parted
+	case w.smallSteps > w.cfg.LockDelay/4:
+		w.smallSteps = 0
+		return w.beginPause(r.Answered), Stepped
 	case r.Answered.Sub(w.committed) > w.cfg.Interval:
-		return w.begin(r.Answered), Stalled
+		return w.beginPause(r.Answered), Stalled
 	}
 	return w, NoCause
 }
 
-// creep adds up the steps that are each too small for a pause: a clock that is
-// put forward a little every second would use up the lock delay unnoticed. What
-// two clocks may slew apart, 8 %, is the budget's (DESIGN 4.6) and wears off.
-func (w Watch) creep(gap time.Duration, at boottime.Instant) Watch {
+// accumulateSmallSteps adds up the steps that are each too small for a pause: a clock that is put
+// forward a little every second would use up the lock delay unnoticed. The budget allows two clocks
+// to slew apart by 8 % (DESIGN 4.6), so the sum decays at that rate.
+func (w Watch) accumulateSmallSteps(gap time.Duration, at boottime.Instant) Watch {
 	slew := max(at.Sub(w.read), 0) / 100 * 8
-	w.crept, w.read = max(w.crept-slew, 0)+gap, max(w.read, at)
+	w.smallSteps, w.read = max(w.smallSteps-slew, 0)+gap, max(w.read, at)
 	return w
 }
 
@@ -92,76 +92,75 @@ func (w Watch) Committed(at boottime.Instant) Watch {
 	return w
 }
 
-// HistoryCut begins a whole pause: nothing of any session is decided by time
-// before the longest ttl has passed. A later pause does not move its end, because a holder
-// that the store has forgotten has learned nothing since the cut.
-func (w Watch) HistoryCut(at boottime.Instant) Watch {
-	w.cut, w.cutAt = true, at
-	return w.begin(at)
+// PauseForDataLoss begins a full pause: nothing of any session expires before the longest ttl has
+// passed. A later pause does not move its end, because a holder that the store has lost has learned
+// nothing since.
+func (w Watch) PauseForDataLoss(at boottime.Instant) Watch {
+	w.dataLost, w.dataLostAt = true, at
+	return w.beginPause(at)
 }
 
-// Sessions notes the longest ttl of any session, stored or forgotten. One that was opened under a
+// WithSessionTTL records the longest ttl of any session, stored or lost. One that was opened under a
 // longer MaxTTL lives on with its own.
-func (w Watch) Sessions(longest time.Duration) Watch {
+func (w Watch) WithSessionTTL(longest time.Duration) Watch {
 	w.longest = max(w.longest, longest)
 	return w
 }
 
 // Pause is the state of the pause at that time, for the rules. Before the
-// first reading time decides nothing.
+// first reading nothing expires.
 func (w Watch) Pause(at boottime.Instant) lease.Pause {
 	if !w.seen {
 		return lease.Pause{Whole: true}
 	}
-	return lease.Pause{Elapsed: max(at.Sub(w.pausedAt), 0), Whole: w.cut, Cut: max(at.Sub(w.cutAt), 0), Longest: w.longest}
+	return lease.Pause{Elapsed: max(at.Sub(w.pausedAt), 0), Whole: w.dataLost, Cut: max(at.Sub(w.dataLostAt), 0), Longest: w.longest}
 }
 
 // Remaining is how long the pause holds for the longest session; zero when it
-// is over.
+// has ended.
 func (w Watch) Remaining(at boottime.Instant) time.Duration {
 	whole := w.cfg.MaxTTL + w.cfg.LockDelay
 	if !w.seen {
 		return whole
 	}
 	left := max(whole-at.Sub(w.pausedAt), 0)
-	if w.cut {
-		left = max(left, w.longest+w.cfg.LockDelay-at.Sub(w.cutAt))
+	if w.dataLost {
+		left = max(left, w.longest+w.cfg.LockDelay-at.Sub(w.dataLostAt))
 	}
 	return left
 }
 
-// Now estimates the store's clock at that time, for people; the zero time
+// Now estimates the store's clock at that time, for display; the zero time
 // before the first reading.
 func (w Watch) Now(at boottime.Instant) time.Time {
 	if !w.seen {
 		return time.Time{}
 	}
-	return time.Unix(0, int64(w.least+(w.most-w.least)/2)+int64(at)).UTC()
+	return time.Unix(0, int64(w.minOffset+(w.maxOffset-w.minOffset)/2)+int64(at)).UTC()
 }
 
-// Silent is how long nothing was committed.
-func (w Watch) Silent(at boottime.Instant) time.Duration { return at.Sub(w.committed) }
+// SinceLastCommit is how long nothing was committed.
+func (w Watch) SinceLastCommit(at boottime.Instant) time.Duration { return at.Sub(w.committed) }
 
-// Parting is the width of what is not known about the two clocks' difference.
-func (w Watch) Parting() time.Duration { return w.most - w.least }
+// Uncertainty is the width of the interval in which the difference of the two clocks lies.
+func (w Watch) Uncertainty() time.Duration { return w.maxOffset - w.minOffset }
 
-func (w Watch) begin(at boottime.Instant) Watch {
+func (w Watch) beginPause(at boottime.Instant) Watch {
 	w.pausedAt = at
 	return w
 }
 
-// bounds of the clocks' difference. An answer that took longer than half the
-// lock delay is believed to be no older than that: a step back must not hide
-// behind a slow transaction for longer.
-func (w Watch) bounds(r Reading) (least, most time.Duration) {
+// offsetBounds returns the bounds of the clocks' difference. A response that took longer than half
+// the lock delay counts as no older than that: a step back must not hide behind a slow transaction
+// for longer.
+func (w Watch) offsetBounds(r Reading) (least, most time.Duration) {
 	asked := max(r.Asked, r.Answered.Add(-w.cfg.LockDelay/2))
 	wall := time.Duration(r.Store.UnixNano())
 	return wall - time.Duration(r.Answered), wall - time.Duration(asked)
 }
 
-// narrow keeps what both intervals allow. Where they exclude each other the
-// later one holds.
-func narrow(least, most, newLeast, newMost time.Duration) (time.Duration, time.Duration) {
+// intersectOrLatest returns the intersection of two intervals, or the new one if they are disjoint.
+func intersectOrLatest(least, most, newLeast, newMost time.Duration) (time.Duration, time.Duration) {
 	lo, hi := max(least, newLeast), min(most, newMost)
 	if lo > hi {
 		return newLeast, newMost
@@ -175,5 +174,5 @@ func (w Watch) Earliest(at boottime.Instant) time.Time {
 	if !w.seen || at.Sub(w.committed) > w.cfg.Interval {
 		return time.Time{}
 	}
-	return time.Unix(0, int64(w.least)+int64(at)).UTC()
+	return time.Unix(0, int64(w.minOffset)+int64(at)).UTC()
 }

@@ -54,10 +54,10 @@ func TestStepsOfTheStoreClock(t *testing.T) {
 		step time.Duration
 		want storeclock.Cause
 	}{
-		{"an hour ahead", time.Hour, storeclock.Parted},
-		{"an hour back", -time.Hour, storeclock.Parted},
-		{"above the tolerance ahead", 510 * time.Millisecond, storeclock.Parted},
-		{"above the tolerance back", -510 * time.Millisecond, storeclock.Parted},
+		{"an hour ahead", time.Hour, storeclock.Stepped},
+		{"an hour back", -time.Hour, storeclock.Stepped},
+		{"above the tolerance ahead", 510 * time.Millisecond, storeclock.Stepped},
+		{"above the tolerance back", -510 * time.Millisecond, storeclock.Stepped},
 		{"within the tolerance ahead", 490 * time.Millisecond, storeclock.NoCause},
 		{"within the tolerance back", -490 * time.Millisecond, storeclock.NoCause},
 	} {
@@ -91,7 +91,7 @@ func TestStepBackCannotHideBehindASlowTransaction(t *testing.T) {
 	slow := at(3*time.Second, -1600*time.Millisecond)
 	slow.Asked = slow.Answered.Add(-2 * time.Second)
 	_, cause := started(t).Observe(slow)
-	require.Equal(t, storeclock.Parted, cause)
+	require.Equal(t, storeclock.Stepped, cause)
 }
 
 func TestStepAheadCannotHideBehindASlowTransaction(t *testing.T) {
@@ -99,7 +99,7 @@ func TestStepAheadCannotHideBehindASlowTransaction(t *testing.T) {
 	slow := at(3*time.Second, 600*time.Millisecond)
 	slow.Asked = slow.Answered.Add(-2 * time.Second)
 	_, cause := started(t).Observe(slow)
-	require.Equal(t, storeclock.Parted, cause)
+	require.Equal(t, storeclock.Stepped, cause)
 }
 
 func TestStallBeginsAPauseUntilACommit(t *testing.T) {
@@ -117,10 +117,10 @@ func TestStallBeginsAPauseUntilACommit(t *testing.T) {
 
 func TestFC98_HistoryCutPausesForTheLongestTTL(t *testing.T) {
 	t.Parallel()
-	w := started(t).HistoryCut(boottime.Instant(2 * time.Second))
+	w := started(t).PauseForDataLoss(boottime.Instant(2 * time.Second))
 	require.True(t, w.Pause(boottime.Instant(20*time.Second)).Whole)
 	w, cause := w.Observe(at(20*time.Second, time.Hour))
-	require.Equal(t, storeclock.Parted, cause)
+	require.Equal(t, storeclock.Stepped, cause)
 	require.Equal(t, lease.Pause{Elapsed: 10 * time.Second, Whole: true, Cut: 28 * time.Second}, w.Pause(boottime.Instant(30*time.Second)),
 		"a step neither shortens a whole pause nor begins it anew")
 }
@@ -135,7 +135,7 @@ func TestSmallStepsAddUp(t *testing.T) {
 			var cause storeclock.Cause
 			w, cause = w.Observe(at(time.Duration(second)*time.Second, stepped))
 			w = w.Committed(boottime.Instant(second) * boottime.Instant(time.Second))
-			if cause == storeclock.Parted {
+			if cause == storeclock.Stepped {
 				paused = append(paused, second)
 			}
 		}
