@@ -46,7 +46,7 @@ type Authority struct {
 	clock    clock.Clock
 	registry *prometheus.Registry
 	traces   *otlp.Provider // while it runs; nil: off
-	people   *access.People
+	people   *access.Users
 	former   []Addresses
 	serving  chan Addresses
 	reloads  chan func() (Config, error)
@@ -66,7 +66,7 @@ func New(cfg Config, log *zap.Logger) (*Authority, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	people, err := access.NewPeople(cfg.People.Tokens)
+	people, err := access.NewUsers(cfg.People.Tokens)
 	if err != nil {
 		return nil, err
 	}

@@ -24,7 +24,7 @@ const (
 
 // rights puts roles and quotas in force. Only one goroutine at a time may call its methods.
 type rights struct {
-	people  *access.People
+	people  *access.Users
 	nodes   *access.Nodes
 	limiter *quota.Limiter
 	log     *zap.Logger

@@ -17,7 +17,7 @@ func token(name, secret string, roles ...access.Role) access.Token {
 
 func TestFC86_EveryRightIsARoleOfItsOwn(t *testing.T) {
 	t.Parallel()
-	people, err := access.NewPeople([]access.Token{
+	users, err := access.NewUsers([]access.Token{
 		token("reader", "r", access.Read), token("breaker", "b", access.ForceRelease), token("admin", "a", access.Admin),
 	})
 	require.NoError(t, err)
@@ -29,7 +29,7 @@ func TestFC86_EveryRightIsARoleOfItsOwn(t *testing.T) {
 		{"bearer b", []access.Role{access.ForceRelease}},
 		{"Bearer a", access.Roles()},
 	} {
-		p, err := people.Authenticate(tc.header)
+		p, err := users.Authenticate(tc.header)
 		require.NoError(t, err)
 		for _, role := range access.Roles() {
 			err := p.May(role)
@@ -54,10 +54,10 @@ func contains(roles []access.Role, r access.Role) bool {
 
 func TestUnknownTokensAreNobody(t *testing.T) {
 	t.Parallel()
-	people, err := access.NewPeople([]access.Token{token("reader", "r", access.Read)})
+	users, err := access.NewUsers([]access.Token{token("reader", "r", access.Read)})
 	require.NoError(t, err)
 	for _, header := range []string{"", "Bearer", "Bearer ", "Bearer x", "Basic r", "r"} {
-		_, err := people.Authenticate(header)
+		_, err := users.Authenticate(header)
 		require.ErrorIs(t, err, access.ErrUnauthenticated, header)
 	}
 }
@@ -73,10 +73,10 @@ func TestMalformedTokensAreRefused(t *testing.T) {
 	} {
 		tok := good
 		bad(&tok)
-		_, err := access.NewPeople([]access.Token{tok})
+		_, err := access.NewUsers([]access.Token{tok})
 		require.ErrorContains(t, err, name)
 	}
-	_, err := access.NewPeople([]access.Token{good, token("y", "x", access.Read)})
+	_, err := access.NewUsers([]access.Token{good, token("y", "x", access.Read)})
 	require.ErrorContains(t, err, "the same")
 }
 

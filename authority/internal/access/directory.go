@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Directory is what the configuration says about people.
+// Directory is what the configuration says about users.
 type Directory struct {
 	Tokens []Token  `config:"tokens"`
 	Users  []Member `config:"users"`  // by the name that the identity provider gives
@@ -36,7 +36,7 @@ type Problem struct{ Path, Text string }
 // Error implements error.
 func (p Problem) Error() string { return p.Path + ": " + p.Text }
 
-// Hash is what a configuration holds of a token.
+// Hash returns the SHA-256 that the configuration has in place of a token.
 func Hash(token string) [32]byte { return sha256.Sum256([]byte(token)) }
 
 // Check reports the first thing wrong with t as (field, problem); both are
@@ -45,19 +45,19 @@ func (t Token) Check() (field, problem string) {
 	if t.Name == "" {
 		return "name", "must not be empty"
 	}
-	if _, ok := t.hash(); !ok {
+	if _, ok := t.decodeHash(); !ok {
 		return "sha256", "must be 64 hexadecimal digits: the SHA-256 of the token"
 	}
 	if len(t.Tenants) == 0 && (len(t.Roles) > 0 || len(t.Grants) == 0) {
 		return "tenants", "must name at least one tenant, or \"*\""
 	}
-	if problem := unknownRole(t.Roles); problem != "" {
+	if problem := checkRoles(t.Roles); problem != "" {
 		return "roles", problem
 	}
 	return checkGrants(t.Grants)
 }
 
-func (t Token) hash() (sum [32]byte, ok bool) {
+func (t Token) decodeHash() (sum [32]byte, ok bool) {
 	raw, err := hex.DecodeString(t.SHA256)
 	if err != nil || len(raw) != sha256.Size {
 		return sum, false
@@ -86,7 +86,7 @@ func (d Directory) Problems() []Problem {
 	owners := map[[32]byte]string{}
 	for i, t := range d.Tokens {
 		field, problem := t.Check()
-		sum, _ := t.hash()
+		sum, _ := t.decodeHash()
 		if other, twice := owners[sum]; twice && problem == "" {
 			field, problem = "sha256", fmt.Sprintf("people %q and %q have the same token; give each one their own", other, t.Name)
 		}
@@ -104,9 +104,9 @@ func (d Directory) Problems() []Problem {
 	return out
 }
 
-// userName returns the one spelling of a user's name. In an e-mail address A to Z become
+// canonicalUserName returns the one spelling of a user's name. In an e-mail address A to Z become
 // lower case. Other letters stay, because Unicode folds some of them into ASCII.
-func userName(name string) string {
+func canonicalUserName(name string) string {
 	if !strings.Contains(name, "@") {
 		return name
 	}

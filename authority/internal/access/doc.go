@@ -1,4 +1,4 @@
-// Package access decides what a caller may do. People have grants: roles on tenants or on
+// Package access decides what a caller may do. Users have grants: roles on tenants or on
 // patterns of scopes. Nodes have the tenants of their certificate, and grants can narrow those.
 //
 // # Guarantees

@@ -26,29 +26,29 @@ func WholeTenant(tenant string) string {
 	return tenant + "/*"
 }
 
-func (g Grant) gives(r Role) bool {
+func (g Grant) givesRole(r Role) bool {
 	return slices.Contains(g.Roles, r) || slices.Contains(g.Roles, Admin)
 }
 
-// covers reports whether g is on every scope that a canonical scope or pattern matches.
+// coversPattern reports whether g is on every scope that a canonical scope or pattern matches.
 // Match reads a * of the text as a character, which only a * of the grant can match.
-func (g Grant) covers(text string) bool {
+func (g Grant) coversPattern(text string) bool {
 	tenant, _, _ := strings.Cut(text, "/")
-	return g.onTenant(tenant) || slices.ContainsFunc(g.Scopes, func(pattern string) bool { return scope.Match(pattern, text) })
+	return g.coversTenant(tenant) || slices.ContainsFunc(g.Scopes, func(pattern string) bool { return scope.Match(pattern, text) })
 }
 
-func (g Grant) onTenant(tenant string) bool {
+func (g Grant) coversTenant(tenant string) bool {
 	return slices.Contains(g.Tenants, tenant) || slices.Contains(g.Tenants, AllTenants)
 }
 
-// touches reports whether g is on any scope of a tenant.
-func (g Grant) touches(tenant string) bool {
-	return g.onTenant(tenant) || slices.ContainsFunc(g.Scopes, func(pattern string) bool { return strings.HasPrefix(pattern, tenant+"/") })
+// hasScopeInTenant reports whether g is on any scope of a tenant.
+func (g Grant) hasScopeInTenant(tenant string) bool {
+	return g.coversTenant(tenant) || slices.ContainsFunc(g.Scopes, func(pattern string) bool { return strings.HasPrefix(pattern, tenant+"/") })
 }
 
-// patterns lists what g is on. The tenants of a token are not checked, so an entry such
+// scopePatterns lists what g is on. The tenants of a token are not checked, so an entry such
 // as "team-*" can occur. It names no tenant, and must not become a pattern.
-func (g Grant) patterns() []string {
+func (g Grant) scopePatterns() []string {
 	out := slices.Clone(g.Scopes)
 	for _, t := range g.Tenants {
 		if t == AllTenants || scope.CheckTenant(t) == nil {
@@ -63,7 +63,7 @@ func (g Grant) check() (field, problem string) {
 	if len(g.Roles) == 0 {
 		return "roles", fmt.Sprintf("must name at least one of %v", Roles())
 	}
-	if problem := unknownRole(g.Roles); problem != "" {
+	if problem := checkRoles(g.Roles); problem != "" {
 		return "roles", problem
 	}
 	if len(g.Tenants)+len(g.Scopes) == 0 {
@@ -74,10 +74,10 @@ func (g Grant) check() (field, problem string) {
 			return "tenants", err.Error()
 		}
 	}
-	return "scopes", invalidPattern(g.Scopes)
+	return "scopes", checkPatterns(g.Scopes)
 }
 
-func unknownRole(roles []Role) (problem string) {
+func checkRoles(roles []Role) (problem string) {
 	for _, r := range roles {
 		if !slices.Contains(Roles(), r) {
 			return fmt.Sprintf("%q: must be one of %v", r, Roles())
@@ -86,7 +86,7 @@ func unknownRole(roles []Role) (problem string) {
 	return ""
 }
 
-func invalidPattern(patterns []string) (problem string) {
+func checkPatterns(patterns []string) (problem string) {
 	for _, text := range patterns {
 		if _, err := scope.ParsePattern(text); err != nil {
 			return fmt.Sprintf("%q: %v", text, err)
@@ -105,8 +105,8 @@ func checkGrants(grants []Grant) (field, problem string) {
 	return "", ""
 }
 
-// canonical returns the one spelling of a scope or pattern, and whether it is one.
-func canonical(text string) (string, bool) {
+// canonicalPattern returns the one spelling of a scope or pattern, and whether it is one.
+func canonicalPattern(text string) (string, bool) {
 	if text == AllTenants {
 		return text, true
 	}
@@ -126,7 +126,7 @@ func canonicalGrants(grants []Grant) []Grant {
 func canonicalPatterns(patterns []string) []string {
 	out := make([]string, len(patterns))
 	for i, text := range patterns {
-		out[i], _ = canonical(text)
+		out[i], _ = canonicalPattern(text)
 	}
 	return out
 }

@@ -9,11 +9,11 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-func on(role access.Role, patterns ...string) access.Grant {
+func grantOn(role access.Role, patterns ...string) access.Grant {
 	return access.Grant{Roles: []access.Role{role}, Scopes: patterns}
 }
 
-func granted(name string, grants ...access.Grant) access.Token {
+func tokenWithGrants(name string, grants ...access.Grant) access.Token {
 	t := token(name, name)
 	t.Tenants, t.Grants = nil, grants
 	return t
@@ -21,14 +21,14 @@ func granted(name string, grants ...access.Grant) access.Token {
 
 func personOf(t *testing.T, tok access.Token) access.Person {
 	t.Helper()
-	people, err := access.NewPeople([]access.Token{tok})
+	users, err := access.NewUsers([]access.Token{tok})
 	require.NoError(t, err)
-	p, ok := people.ByHash(access.Hash(tok.Name))
+	p, ok := users.ByHash(access.Hash(tok.Name))
 	require.True(t, ok)
 	return p
 }
 
-func parse(t *testing.T, text string) scope.Scope {
+func parseScope(t *testing.T, text string) scope.Scope {
 	t.Helper()
 	s, err := scope.Parse(text)
 	require.NoError(t, err)
@@ -37,7 +37,7 @@ func parse(t *testing.T, text string) scope.Scope {
 
 func TestAGrantMustCoverTheWholePattern(t *testing.T) {
 	t.Parallel()
-	p := personOf(t, granted("p", on(access.ForceRelease, "acme/environment:Staging-*", "beta/*", "acme/device:a*z")))
+	p := personOf(t, tokenWithGrants("p", grantOn(access.ForceRelease, "acme/environment:Staging-*", "beta/*", "acme/device:a*z")))
 	for text, may := range map[string]bool{
 		"acme/environment:staging-1":    true,
 		"acme/environment:STAGING-1":    true,
@@ -67,10 +67,10 @@ func TestAGrantMustCoverTheWholePattern(t *testing.T) {
 func TestRolesOfOneGrantDoNotReachTheScopesOfAnother(t *testing.T) {
 	t.Parallel()
 	tok := token("p", "p", access.Read)
-	tok.Grants = []access.Grant{on(access.ForceRelease, "beta/device:*"), on(access.Admin, "acme/custom:*", "gamma/custom:a*", "gamma/custom:ab*")}
+	tok.Grants = []access.Grant{grantOn(access.ForceRelease, "beta/device:*"), grantOn(access.Admin, "acme/custom:*", "gamma/custom:a*", "gamma/custom:ab*")}
 	p := personOf(t, tok)
-	require.True(t, p.Reads(parse(t, "acme/device:1")))
-	require.False(t, p.Reads(parse(t, "beta/device:1")))
+	require.True(t, p.Reads(parseScope(t, "acme/device:1")))
+	require.False(t, p.Reads(parseScope(t, "beta/device:1")))
 	require.Error(t, p.MayOn(access.ForceRelease, "acme/device:1"))
 	require.True(t, p.Sees("beta"))
 	require.False(t, p.Sees("bet"))
@@ -91,7 +91,7 @@ func TestATenantOfATokenIsNoPattern(t *testing.T) {
 	tok.Tenants = []string{"ac*"}
 	p := personOf(t, tok)
 	require.Empty(t, p.Patterns(access.Read))
-	require.False(t, p.Reads(parse(t, "acme/custom:x")))
+	require.False(t, p.Reads(parseScope(t, "acme/custom:x")))
 }
 
 func TestMalformedGrantsAreRefusedByTheirPath(t *testing.T) {
@@ -99,49 +99,49 @@ func TestMalformedGrantsAreRefusedByTheirPath(t *testing.T) {
 	read := []access.Role{access.Read}
 	for want, g := range map[string]access.Grant{
 		"roles: must name":                   {Tenants: []string{"acme"}},
-		`roles: "root"`:                      on("root", "acme/*"),
+		`roles: "root"`:                      grantOn("root", "acme/*"),
 		"scopes: must name":                  {Roles: read},
 		`tenants: scope: tenant "ac*"`:       {Roles: read, Tenants: []string{"ac*"}},
-		`scopes: "*/environment:prod"`:       on(access.Read, "*/environment:prod"),
-		`scopes: "acme/enviroment:*": scope`: on(access.Read, "acme/enviroment:*"),
+		`scopes: "*/environment:prod"`:       grantOn(access.Read, "*/environment:prod"),
+		`scopes: "acme/enviroment:*": scope`: grantOn(access.Read, "acme/enviroment:*"),
 	} {
-		_, err := access.NewPeople([]access.Token{granted("p", g)})
+		_, err := access.NewUsers([]access.Token{tokenWithGrants("p", g)})
 		require.ErrorContains(t, err, "tokens[0].grants[0]."+want)
 	}
 }
 
 func TestUsersAndGroupsAddUpAndAreListedAsThoseWhoMay(t *testing.T) {
 	t.Parallel()
-	people, err := access.NewPeople(nil)
+	users, err := access.NewUsers(nil)
 	require.NoError(t, err)
-	require.NoError(t, people.Replace(access.Directory{
+	require.NoError(t, users.Replace(access.Directory{
 		Tokens: []access.Token{token("root", "root", access.Admin), token("reader", "reader", access.Read)},
-		Users:  []access.Member{{Name: "Oncall-k@example.com", Grants: []access.Grant{on(access.ForceRelease, "acme/device:*")}}},
-		Groups: []access.Member{{Name: "sre", Grants: []access.Grant{on(access.ForceRelease, "acme/*")}}},
+		Users:  []access.Member{{Name: "Oncall-k@example.com", Grants: []access.Grant{grantOn(access.ForceRelease, "acme/device:*")}}},
+		Groups: []access.Member{{Name: "sre", Grants: []access.Grant{grantOn(access.ForceRelease, "acme/*")}}},
 	}))
-	p, ok := people.ByIdentity("oncall-K@EXAMPLE.com", []string{"other"})
+	p, ok := users.ByIdentity("oncall-K@EXAMPLE.com", []string{"other"})
 	require.True(t, ok)
 	require.Equal(t, "person:oncall-k@example.com", p.Principal())
 	require.Equal(t, []string{"acme/device:*"}, p.Patterns(access.ForceRelease))
-	p, _ = people.ByIdentity("oncall-k@example.com", []string{"sre"})
+	p, _ = users.ByIdentity("oncall-k@example.com", []string{"sre"})
 	require.Equal(t, []string{"acme/*"}, p.Patterns(access.ForceRelease))
 	for _, name := range []string{"root", "sre", "oncall-\u212a@example.com"} {
-		_, ok = people.ByIdentity(name, []string{"other"})
+		_, ok = users.ByIdentity(name, []string{"other"})
 		require.False(t, ok, name)
 	}
-	require.Equal(t, []string{"group:sre", "oncall-k@example.com", "root"}, people.WhoMay(access.ForceRelease, "acme/device:1"))
-	require.Equal(t, []string{"group:sre", "root"}, people.WhoMay(access.ForceRelease, "acme/*"))
-	require.Empty(t, people.WhoMay(access.ForceRelease, "beta/device:1"))
+	require.Equal(t, []string{"group:sre", "oncall-k@example.com", "root"}, users.WhoMay(access.ForceRelease, "acme/device:1"))
+	require.Equal(t, []string{"group:sre", "root"}, users.WhoMay(access.ForceRelease, "acme/*"))
+	require.Empty(t, users.WhoMay(access.ForceRelease, "beta/device:1"))
 }
 
 func TestReplaceRemovesATokenUnlessTheDirectoryIsInvalid(t *testing.T) {
 	t.Parallel()
-	people, err := access.NewPeople([]access.Token{token("old", "old", access.Read)})
+	users, err := access.NewUsers([]access.Token{token("old", "old", access.Read)})
 	require.NoError(t, err)
-	require.Error(t, people.Replace(access.Directory{Users: []access.Member{{Name: "u"}}}))
-	_, err = people.Authenticate("Bearer old")
+	require.Error(t, users.Replace(access.Directory{Users: []access.Member{{Name: "u"}}}))
+	_, err = users.Authenticate("Bearer old")
 	require.NoError(t, err)
-	require.NoError(t, people.Replace(access.Directory{}))
-	_, err = people.Authenticate("Bearer old")
+	require.NoError(t, users.Replace(access.Directory{}))
+	_, err = users.Authenticate("Bearer old")
 	require.ErrorIs(t, err, access.ErrUnauthenticated)
 }

@@ -23,7 +23,7 @@ func NodeProblems(grants []NodeGrant) []Problem {
 		if problem := CheckNodePattern(g.Match); problem != "" {
 			out = append(out, Problem{Path: fmt.Sprintf("nodes[%d].match", i), Text: problem})
 		}
-		if problem := invalidPattern(g.Acquire); problem != "" {
+		if problem := checkPatterns(g.Acquire); problem != "" {
 			out = append(out, Problem{Path: fmt.Sprintf("nodes[%d].acquire", i), Text: problem})
 		}
 	}

@@ -8,8 +8,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// Person is an authenticated caller. Roles and Tenants are one grant, and Grants are
-// further ones. Ask the methods what a person may do.
+// Person is an authenticated user. Roles and Tenants are one grant, and Grants are further ones.
+// Use the methods to check what a user may do.
 type Person struct {
 	Name    string
 	Roles   []Role
@@ -17,43 +17,43 @@ type Person struct {
 	Grants  []Grant // with canonical patterns
 }
 
-// PersonPrefix begins the principal of every person.
+// PersonPrefix begins the principal of every user.
 const PersonPrefix = "person:"
 
-// Principal is the person's name in command ids and the audit log.
+// Principal is the user's name in command ids and the audit log.
 func (p Person) Principal() string { return PersonPrefix + p.Name }
 
-func (p Person) firstGrant() Grant { return Grant{Roles: p.Roles, Tenants: p.Tenants} }
+func (p Person) topLevelGrant() Grant { return Grant{Roles: p.Roles, Tenants: p.Tenants} }
 
-func (p Person) anyGrant(f func(Grant) bool) bool {
-	return f(p.firstGrant()) || slices.ContainsFunc(p.Grants, f)
+func (p Person) hasGrantMatching(f func(Grant) bool) bool {
+	return f(p.topLevelGrant()) || slices.ContainsFunc(p.Grants, f)
 }
 
-// has reports whether one grant gives r on all of a canonical scope or pattern.
-func (p Person) has(r Role, text string) bool {
-	return p.anyGrant(func(g Grant) bool { return g.gives(r) && g.covers(text) })
+// hasRoleOn reports whether one grant gives r on all of a canonical scope or pattern.
+func (p Person) hasRoleOn(r Role, text string) bool {
+	return p.hasGrantMatching(func(g Grant) bool { return g.givesRole(r) && g.coversPattern(text) })
 }
 
-// May fails with *DeniedError unless the person has r somewhere. It allows nothing on a
+// May fails with *DeniedError unless the user has r somewhere. It allows nothing on a
 // particular scope: that takes MayOn.
 func (p Person) May(r Role) error {
-	if p.anyGrant(func(g Grant) bool { return g.gives(r) }) {
+	if p.hasGrantMatching(func(g Grant) bool { return g.givesRole(r) }) {
 		return nil
 	}
 	return &DeniedError{Person: p.Name, Role: r}
 }
 
-// MayOn fails with *DeniedError unless the person has r on a scope, or on every scope that
+// MayOn fails with *DeniedError unless the user has r on a scope, or on every scope that
 // a pattern can match. One pattern of one grant must cover the whole pattern. WholeTenant
 // gives the pattern of a tenant, and "*" asks for all tenants.
 func (p Person) MayOn(r Role, scopeOrPattern string) error {
-	if text, ok := canonical(scopeOrPattern); ok && p.has(r, text) {
+	if text, ok := canonicalPattern(scopeOrPattern); ok && p.hasRoleOn(r, text) {
 		return nil
 	}
 	return &DeniedError{Person: p.Name, Role: r, On: scopeOrPattern}
 }
 
-// MayOnPart reports whether the person has r on at least one scope that a pattern can match.
+// MayOnPart reports whether the user has r on at least one scope that a pattern can match.
 func (p Person) MayOnPart(r Role, scopeOrPattern string) bool {
 	asked, err := scope.ParsePattern(scopeOrPattern)
 	return err == nil && slices.ContainsFunc(p.Patterns(r), func(text string) bool {
@@ -62,23 +62,23 @@ func (p Person) MayOnPart(r Role, scopeOrPattern string) bool {
 	})
 }
 
-// Reads reports whether the person has the role Read on s.
-func (p Person) Reads(s scope.Scope) bool { return p.has(Read, s.String()) }
+// Reads reports whether the user has the role Read on s.
+func (p Person) Reads(s scope.Scope) bool { return p.hasRoleOn(Read, s.String()) }
 
-// Sees reports whether the person has any grant in the tenant, of whatever role and on
+// Sees reports whether the user has any grant in the tenant, of whatever role and on
 // however few scopes.
 func (p Person) Sees(tenant string) bool {
-	return p.anyGrant(func(g Grant) bool { return g.touches(tenant) })
+	return p.hasGrantMatching(func(g Grant) bool { return g.hasScopeInTenant(tenant) })
 }
 
-// Patterns lists where the person has r, as sorted canonical patterns for scope.Match: "*"
+// Patterns lists where the user has r, as sorted canonical patterns for scope.Match: "*"
 // for every scope, "acme/*" for a tenant. No pattern covers another, but two can overlap.
 // An empty list means nowhere.
 func (p Person) Patterns(r Role) []string {
 	var all []string
-	for _, g := range append([]Grant{p.firstGrant()}, p.Grants...) {
-		if g.gives(r) {
-			all = append(all, g.patterns()...)
+	for _, g := range append([]Grant{p.topLevelGrant()}, p.Grants...) {
+		if g.givesRole(r) {
+			all = append(all, g.scopePatterns()...)
 		}
 	}
 	slices.Sort(all)
@@ -91,8 +91,8 @@ func (p Person) Patterns(r Role) []string {
 	return out
 }
 
-// TenantsWith lists the tenants in which the person has r on at least one scope, sorted.
-// The list is AllTenants alone if the person has r everywhere.
+// TenantsWith lists the tenants in which the user has r on at least one scope, sorted.
+// The list is AllTenants alone if the user has r everywhere.
 func (p Person) TenantsWith(r Role) []string {
 	tenants := p.Patterns(r)
 	for i, pattern := range tenants {

@@ -27,11 +27,11 @@ var (
 	ErrDenied = errors.New("access: denied")
 )
 
-// DeniedError names the role that a person lacks. It matches ErrDenied.
+// DeniedError names the role that a user lacks. It matches ErrDenied.
 type DeniedError struct {
 	Person string
 	Role   Role
-	On     string // a scope or pattern; empty: the person has the role nowhere
+	On     string // a scope or pattern; empty: the user has the role nowhere
 }
 
 // Error implements error.

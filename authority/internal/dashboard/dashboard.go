@@ -21,7 +21,7 @@ import (
 // Config of a Dashboard. A field is needed unless its comment says what nothing means.
 type Config struct {
 	People   *operator.Coordinator
-	Known    *access.People
+	Known    *access.Users
 	Overview *overview.Watcher
 	Doctor   *doctor.Doctor
 	Sites    *sites.Service

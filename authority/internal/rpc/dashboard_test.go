@@ -21,7 +21,7 @@ func TestTheDashboardGetsFormsWithoutATokenAndDoesNotDelayAStop(t *testing.T) {
 		w.(http.Flusher).Flush()
 		<-r.Context().Done()
 	})
-	nobody, err := access.NewPeople(nil)
+	nobody, err := access.NewUsers(nil)
 	require.NoError(t, err)
 	server, err := operatorapi.NewServer(operatorapi.Config{Certificate: b.cert(), Users: nobody, Log: zap.NewNop(), Dashboard: pages})
 	require.NoError(t, err)

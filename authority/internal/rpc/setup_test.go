@@ -210,7 +210,7 @@ func (b *bench) serveNodes(nodes *connections.Roster) {
 }
 
 func (b *bench) serveOperators() {
-	users, err := access.NewPeople([]access.Token{
+	users, err := access.NewUsers([]access.Token{
 		token("admin", []string{"*"}, access.Admin),
 		token("acme-admin", []string{"acme"}, access.Admin),
 		token("reader", []string{"acme"}, access.Read),

@@ -21,7 +21,7 @@ const sessionCookie = "__Host-forgeyard"
 // ErrUnknownToken is returned for a token that the configuration does not have.
 var ErrUnknownToken = errors.New("this token is not known here")
 
-// Directory finds the rights of a person. *access.People implements it.
+// Directory finds the rights of a person. *access.Users implements it.
 type Directory interface {
 	ByHash(hash [32]byte) (access.Person, bool)
 	ByIdentity(name string, groups []string) (access.Person, bool)

@@ -27,14 +27,14 @@ const token = "a-token-of-the-team"
 
 type bench struct {
 	*signin.Sessions
-	people *access.People
+	people *access.Users
 	clock  *clocktest.Manual
 }
 
 func setup(t *testing.T) bench {
 	sum := access.Hash(token)
 	read := access.Grant{Roles: []access.Role{access.Read}, Tenants: []string{"acme"}}
-	people, err := access.NewPeople(nil)
+	people, err := access.NewUsers(nil)
 	require.NoError(t, err)
 	require.NoError(t, people.Replace(access.Directory{
 		Tokens: []access.Token{{Name: "oncall-1", SHA256: hex.EncodeToString(sum[:]), Roles: read.Roles, Tenants: read.Tenants}},

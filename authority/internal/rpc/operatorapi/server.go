@@ -100,7 +100,7 @@ func defaultBodyLimits() door.Limits { return door.Limits{Bytes: maxBody, Within
 
 // withAuthentication puts the user of the bearer token into the context. The services reject a call
 // without one, each in its own protocol.
-func withAuthentication(users *access.People, next http.Handler) http.Handler {
+func withAuthentication(users *access.Users, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if p, err := users.Authenticate(r.Header.Get("Authorization")); err == nil {
 			r = r.WithContext(access.WithPerson(r.Context(), p))

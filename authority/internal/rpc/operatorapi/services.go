@@ -22,7 +22,7 @@ import (
 // Config is what the operator API serves, and to whom.
 type Config struct {
 	Certificate tls.Certificate
-	Users       *access.People
+	Users       *access.Users
 	Operator    *operator.Coordinator
 	Nodes       *nodes.Coordinator // nodes enrol on this port too
 	Doctor      *doctor.Doctor

@@ -7,25 +7,25 @@ import (
 	"sync/atomic"
 )
 
-// GroupPrefix begins the name of a group in the answer of WhoMay.
+// GroupPrefix begins the name of a group in the result of WhoMay.
 const GroupPrefix = "group:"
 
-// People knows who may call. It is safe for concurrent use, and a reload replaces its
-// content in place. Keep the pointer and look the person up for each request: a Person
+// Users has the tokens, users and groups that may call. It is safe for concurrent use, and a reload
+// replaces its content in place. Keep the pointer and look the user up for each request: a Person
 // keeps the rights that it had when it was looked up.
-type People struct {
-	current atomic.Pointer[index]
+type Users struct {
+	current atomic.Pointer[userIndex]
 }
 
-// index is a Directory, ready for lookups. It never changes.
-type index struct {
+// userIndex is a Directory, ready for lookups. It never changes.
+type userIndex struct {
 	tokens        map[[32]byte]Person
 	users, groups map[string][]Grant
 }
 
-// NewPeople returns People that know these tokens. It fails as Replace does.
-func NewPeople(tokens []Token) (*People, error) {
-	p := &People{}
+// NewUsers returns Users with these tokens. It fails as Replace does.
+func NewUsers(tokens []Token) (*Users, error) {
+	p := &Users{}
 	if err := p.Replace(Directory{Tokens: tokens}); err != nil {
 		return nil, err
 	}
@@ -34,7 +34,7 @@ func NewPeople(tokens []Token) (*People, error) {
 
 // Replace puts d in force for every later lookup. If d has problems, it returns them and
 // changes nothing.
-func (p *People) Replace(d Directory) error {
+func (p *Users) Replace(d Directory) error {
 	var errs []error
 	for _, problem := range d.Problems() {
 		errs = append(errs, problem)
@@ -42,13 +42,13 @@ func (p *People) Replace(d Directory) error {
 	if len(errs) > 0 {
 		return errors.Join(errs...)
 	}
-	next := &index{tokens: map[[32]byte]Person{}, users: map[string][]Grant{}, groups: map[string][]Grant{}}
+	next := &userIndex{tokens: map[[32]byte]Person{}, users: map[string][]Grant{}, groups: map[string][]Grant{}}
 	for _, t := range d.Tokens {
-		sum, _ := t.hash()
+		sum, _ := t.decodeHash()
 		next.tokens[sum] = Person{Name: t.Name, Roles: t.Roles, Tenants: t.Tenants, Grants: canonicalGrants(t.Grants)}
 	}
 	for _, m := range d.Users {
-		name := userName(m.Name)
+		name := canonicalUserName(m.Name)
 		next.users[name] = append(next.users[name], canonicalGrants(m.Grants)...)
 	}
 	for _, m := range d.Groups {
@@ -58,31 +58,31 @@ func (p *People) Replace(d Directory) error {
 	return nil
 }
 
-// Authenticate finds the person behind the value of an Authorization header.
+// Authenticate finds the user behind the value of an Authorization header.
 // The lookup is by hash, so its duration tells nothing about other tokens.
-func (p *People) Authenticate(header string) (Person, error) {
+func (p *Users) Authenticate(header string) (Person, error) {
 	scheme, token, ok := strings.Cut(header, " ")
 	if !ok || !strings.EqualFold(scheme, "bearer") {
 		return Person{}, ErrUnauthenticated
 	}
-	person, ok := p.ByHash(Hash(strings.TrimSpace(token)))
+	user, ok := p.ByHash(Hash(strings.TrimSpace(token)))
 	if !ok {
 		return Person{}, ErrUnauthenticated
 	}
-	return person, nil
+	return user, nil
 }
 
-// ByHash finds the person whose token has this Hash.
-func (p *People) ByHash(sum [32]byte) (Person, bool) {
-	person, ok := p.current.Load().tokens[sum]
-	return person, ok
+// ByHash finds the user whose token has this Hash.
+func (p *Users) ByHash(sum [32]byte) (Person, bool) {
+	user, ok := p.current.Load().tokens[sum]
+	return user, ok
 }
 
-// ByIdentity returns the person whom an identity provider has vouched for, with the grants
-// of the user and of each group. It returns false if there are none. A token of the same
-// name gives no rights here.
-func (p *People) ByIdentity(name string, groups []string) (Person, bool) {
-	known, name := p.current.Load(), userName(name)
+// ByIdentity returns the user whom an identity provider has authenticated, with the grants of the
+// user and of each group. It returns false if there are none. A token of the same name gives no
+// rights here.
+func (p *Users) ByIdentity(name string, groups []string) (Person, bool) {
+	known, name := p.current.Load(), canonicalUserName(name)
 	grants := slices.Clone(known.users[name])
 	for _, group := range groups {
 		grants = append(grants, known.groups[group]...)
@@ -95,20 +95,20 @@ func (p *People) ByIdentity(name string, groups []string) (Person, bool) {
 
 // WhoMay lists the tokens, users and groups that have r on a scope or a whole pattern, by
 // name and sorted. The name of a group begins with GroupPrefix.
-func (p *People) WhoMay(r Role, scopeOrPattern string) []string {
-	text, ok := canonical(scopeOrPattern)
+func (p *Users) WhoMay(r Role, scopeOrPattern string) []string {
+	text, ok := canonicalPattern(scopeOrPattern)
 	if !ok {
 		return nil
 	}
 	var names []string
-	add := func(person Person) {
-		if person.has(r, text) {
-			names = append(names, person.Name)
+	add := func(user Person) {
+		if user.hasRoleOn(r, text) {
+			names = append(names, user.Name)
 		}
 	}
 	known := p.current.Load()
-	for _, person := range known.tokens {
-		add(person)
+	for _, user := range known.tokens {
+		add(user)
 	}
 	for name, grants := range known.users {
 		add(Person{Name: name, Grants: grants})
