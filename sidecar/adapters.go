@@ -65,11 +65,11 @@ func (e effects) Reconcile(r lease.Resolution) { e.Journal.Reconcile(r.Effect, r
 // notary asks over the uplink, which is made later than the proxy.
 type notary struct{ up atomic.Pointer[uplink.Uplink] }
 
-var _ proxy.Voucher = (*notary)(nil)
+var _ proxy.TokenSigner = (*notary)(nil)
 
 var errStarting = errors.New("the sidecar is starting")
 
-// Vouch implements proxy.Voucher.
+// Vouch implements proxy.TokenSigner.
 func (n *notary) Vouch(ctx context.Context, t ownership.Term) (string, time.Duration, error) {
 	if up := n.up.Load(); up != nil {
 		return up.Vouch(ctx, t)

@@ -127,7 +127,7 @@ func (s *Sidecar) build() error {
 func (s *Sidecar) ownAddresses(providers []ownDoor) []forward.Provider {
 	var out []forward.Provider
 	for _, p := range providers {
-		out = append(out, forward.Provider{Name: p.Name, Scopes: p.Scopes, Take: s.proxy.Take(p.Name), Socket: p.socket})
+		out = append(out, forward.Provider{Name: p.Name, Scopes: p.Scopes, Take: s.proxy.ConnHandler(p.Name), Socket: p.socket})
 	}
 	return out
 }
@@ -155,7 +155,7 @@ func (s *Sidecar) intercepted(providers []proxy.Provider) ([]forward.Provider, e
 	for _, p := range providers {
 		for _, own := range p.Names() {
 			to := connectTo(p, own)
-			to.Take = s.proxy.Pose(p.Name, ca.TLS(own.Hostname()))
+			to.Take = s.proxy.InterceptHandler(p.Name, ca.TLS(own.Hostname()))
 			out = append(out, to)
 		}
 	}
@@ -179,8 +179,8 @@ func (s *Sidecar) newKeeper() (*keeper.Keeper, error) {
 
 func (s *Sidecar) newProxy(providers []proxy.Provider) (*proxy.Proxy, error) {
 	return proxy.New(proxy.Config{
-		Node: s.cfg.Node, Providers: providers, Gate: s.gate, Journal: s.journal, Confirmer: s.keeper, Voucher: &s.notary, Clock: s.clock, Log: s.log, Registerer: s.reg,
-		Standstill: s.still, TTL: s.cfg.Session.TTL, CallLimit: s.cfg.Proxy.CallLimit, BodyLimit: s.cfg.Proxy.BodyLimit, SpoolDir: s.cfg.DataDir, Tracer: s.traces.Tracer(),
+		Node: s.cfg.Node, Providers: providers, Gate: s.gate, Journal: s.journal, Confirmer: s.keeper, Signer: &s.notary, Clock: s.clock, Log: s.log, Registerer: s.reg,
+		Watchdog: s.still, TTL: s.cfg.Session.TTL, CallLimit: s.cfg.Proxy.CallLimit, BodyLimit: s.cfg.Proxy.BodyLimit, SpoolDir: s.cfg.DataDir, Tracer: s.traces.Tracer(),
 	})
 }
 

@@ -115,7 +115,7 @@ func fromEvidence(m *pb.Evidence) (node.Evidence, error) {
 	return out, nil
 }
 
-// Vouch implements proxy.Voucher: a signed token for a lease of this node.
+// Vouch implements proxy.TokenSigner: a signed token for a lease of this node.
 func (u *Uplink) Vouch(ctx context.Context, t ownership.Term) (string, time.Duration, error) {
 	c, err := u.connection(ctx, true)
 	if err != nil {

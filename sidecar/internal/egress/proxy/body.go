@@ -15,9 +15,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// inMemory is up to where a body stays in memory; above it it is spooled to a
-// file that has no name.
-const inMemory = 1 << 20
+// maxMemoryBody is the largest body that stays in memory. A larger one is spooled to an unlinked
+// file.
+const maxMemoryBody = 1 << 20
 
 // body is a request's whole body, read and validated before anything leaves:
 // a malformed or truncated one never starts an effect.
@@ -29,29 +29,29 @@ type body struct {
 	digest [sha256.Size]byte // of method, path, query, preconditions and content
 }
 
-// reserve is the space that bodies leave free, in bytes. The journal is on the same
+// diskReserve is the space that bodies leave free, in bytes. The journal is on the same
 // disk, and without space no hold of the node could send anything.
-const reserve = 16 << 20
+const diskReserve = 16 << 20
 
 var (
 	errTooLarge = errors.New("body is too large")
 	errSpool    = errors.New("spool body") // our disk's fault, not the caller's
 )
 
-// readBody reads r's body. It fails with errSpool, or by the caller's fault.
+// readBody fails with errSpool if the disk fails. Any other error is the caller's fault.
 func (p *Proxy) readBody(r *http.Request, c call) (*body, error) {
 	limit := p.bodyLimit(c)
 	if r.ContentLength > limit {
-		return nil, tooLarge(limit)
+		return nil, newTooLargeError(limit)
 	}
-	h := c.digest(r)
-	src := io.TeeReader(io.LimitReader(c.content(r), limit+1), h)
+	h := c.newRequestHash(r)
+	src := io.TeeReader(io.LimitReader(c.rewriteRequestBody(r), limit+1), h)
 	var b body
 	var buf bytes.Buffer
-	n, err := io.CopyN(&buf, src, inMemory)
+	n, err := io.CopyN(&buf, src, maxMemoryBody)
 	b.size = n
 	if err == nil { // there may be more
-		if err := b.spool(p.cfg, &buf, src); err != nil {
+		if err := b.spoolToFile(p.cfg, &buf, src); err != nil {
 			b.close()
 			return nil, err
 		}
@@ -62,36 +62,36 @@ func (p *Proxy) readBody(r *http.Request, c call) (*body, error) {
 	}
 	if b.size > limit {
 		b.close()
-		return nil, tooLarge(limit)
+		return nil, newTooLargeError(limit)
 	}
 	h.Sum(b.digest[:0])
 	return &b, nil
 }
 
-// The limits of a body in bytes, unless Config.BodyLimit has another value than the first.
+// The limits of a body in bytes. Any other Config.BodyLimit than the default replaces both.
 const (
-	usualBody = 1 << 30
-	largeBody = 32 << 30 // for routes that carry image layers and the like
+	defaultBodyLimit = 1 << 30
+	largeBodyLimit   = 32 << 30 // for routes that carry image layers and the like
 )
 
 func (p *Proxy) bodyLimit(c call) int64 {
-	if c.op.Large && p.cfg.BodyLimit == usualBody {
-		return largeBody
+	if c.op.Large && p.cfg.BodyLimit == defaultBodyLimit {
+		return largeBodyLimit
 	}
 	return p.cfg.BodyLimit
 }
 
-func tooLarge(limit int64) error {
+func newTooLargeError(limit int64) error {
 	return fmt.Errorf("body: %w: at most %d bytes (proxy.body_limit)", errTooLarge, limit)
 }
 
-// digest begins that of a request. One under another precondition (RFC 9110 section
-// 13.1) is another one.
-func (c call) digest(r *http.Request) hash.Hash {
+// newRequestHash hashes the head of a request. The caller adds the body. Preconditions (RFC 9110
+// section 13.1) count, because they make it a different request.
+func (c call) newRequestHash(r *http.Request) hash.Hash {
 	h := sha256.New()
 	fmt.Fprintf(h, "%s\x00%s\x00%s\x00%s\x00", c.upstream.provider.Name, r.Method, c.path, r.URL.RawQuery)
-	if c.named != "" && plainHost(&url.URL{Host: c.named}) != plainHost(c.upstream.provider.URL) {
-		fmt.Fprintf(h, "Host\x00%s\x00", c.named)
+	if c.interceptedHost != "" && canonicalHost(&url.URL{Host: c.interceptedHost}) != canonicalHost(c.upstream.provider.URL) {
+		fmt.Fprintf(h, "Host\x00%s\x00", c.interceptedHost)
 	}
 	for _, name := range []string{"If-Match", "If-None-Match", "If-Modified-Since", "If-Unmodified-Since"} {
 		for _, value := range r.Header.Values(name) {
@@ -101,15 +101,15 @@ func (c call) digest(r *http.Request) hash.Hash {
 	return h
 }
 
-// streamed returns a body that is forwarded while it arrives. Its digest is that of the request's
+// streamingBody returns a body that is forwarded while it arrives. Its digest is that of the request's
 // head.
-func (c call) streamed(r *http.Request) *body {
+func (c call) streamingBody(r *http.Request) *body {
 	b := body{stream: r.Body, size: -1}
-	c.digest(r).Sum(b.digest[:0])
+	c.newRequestHash(r).Sum(b.digest[:0])
 	return &b
 }
 
-func (b *body) spool(cfg Config, head *bytes.Buffer, rest io.Reader) error {
+func (b *body) spoolToFile(cfg Config, head *bytes.Buffer, rest io.Reader) error {
 	f, err := os.CreateTemp(cfg.SpoolDir, "forgeyard-body-*")
 	if err != nil {
 		return fmt.Errorf("%w: %w", errSpool, err)
@@ -124,8 +124,8 @@ func (b *body) spool(cfg Config, head *bytes.Buffer, rest io.Reader) error {
 	return nil
 }
 
-// spoolFile leaves the reserve free. It marks errors of the file, which a copy mixes
-// with the caller's.
+// spoolFile keeps diskReserve free. It wraps its errors in errSpool, because io.Copy mixes them
+// with the errors of the caller's connection.
 type spoolFile struct {
 	f    *os.File
 	free func(*os.File) (int64, error)
@@ -134,7 +134,7 @@ type spoolFile struct {
 // Write implements io.Writer.
 func (s spoolFile) Write(p []byte) (int, error) {
 	left, err := s.free(s.f)
-	if err == nil && left < reserve+int64(len(p)) {
+	if err == nil && left < diskReserve+int64(len(p)) {
 		err = syscall.ENOSPC
 	}
 	n := 0
@@ -147,15 +147,15 @@ func (s spoolFile) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// free returns the space that the file system of f has for this user.
-func free(f *os.File) (int64, error) {
+// freeDiskSpace returns the space that the file system of f has for this user.
+func freeDiskSpace(f *os.File) (int64, error) {
 	var s unix.Statfs_t
 	err := unix.Fstatfs(int(f.Fd()), &s)
 	return int64(s.Bavail) * s.Bsize, err
 }
 
-// reader returns the body for the one send.
-func (b *body) reader() io.ReadCloser {
+// sendReader returns the body for the one send.
+func (b *body) sendReader() io.ReadCloser {
 	if b.stream != nil {
 		return b.stream
 	}
@@ -168,8 +168,8 @@ func (b *body) reader() io.ReadCloser {
 	return io.NopCloser(bytes.NewReader(b.memory))
 }
 
-// look returns the body for ourselves.
-func (b *body) look() io.Reader {
+// inspectReader returns a new reader of the body, which does not consume what is sent.
+func (b *body) inspectReader() io.Reader {
 	if b.file != nil {
 		return io.NewSectionReader(b.file, 0, b.size)
 	}

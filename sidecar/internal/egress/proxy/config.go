@@ -30,39 +30,39 @@ import (
 type Provider struct {
 	Name    string
 	URL     *url.URL       // http or https; its path is put in front
-	Aliases []*url.URL     // what it calls itself in its answers, where that is not URL
-	Scopes  scope.Patterns // that may use it; empty: all
+	Aliases []*url.URL     // other URLs by which it refers to itself in responses
+	Scopes  scope.Patterns // the scopes that may use it; empty: all
 	Roots   *x509.CertPool
 	Routes  route.Table
 	Signed  []route.Signature // requests that have one are sent with nothing added
-	Limits  int               // status of an answer to a request that was not begun; 0: none
+	Limits  int               // the status with which it rejects a request before any work (rate limit); 0: none
 
 	Outcomes route.Outcomes // for all its mutations, after those of the route
 	Refusals errorform.Form
 
-	FencingSignature bool // it believes signed tokens only
+	FencingSignature bool // it requires signed tokens
 }
 
-// place names the provider for a caller that it does not answer.
-func (p Provider) place() string { return "provider " + p.Name + " at " + p.URL.Host }
+// describe names the provider in a message to the caller.
+func (p Provider) describe() string { return "provider " + p.Name + " at " + p.URL.Host }
 
 // Validate checks name and URL.
 func (p Provider) Validate() error {
 	if p.Name == "" || p.Name != url.PathEscape(p.Name) {
 		return fmt.Errorf("name %q: must be a plain path segment", p.Name)
 	}
-	if err := plain(p.URL); err != nil {
+	if err := checkBaseURL(p.URL); err != nil {
 		return fmt.Errorf("url %q: %w", p.URL.Redacted(), err)
 	}
 	for i, alias := range p.Aliases {
-		if err := plain(alias); err != nil {
+		if err := checkBaseURL(alias); err != nil {
 			return fmt.Errorf("aliases[%d] %q: %w", i, alias.Redacted(), err)
 		}
 	}
 	return nil
 }
 
-func plain(u *url.URL) error {
+func checkBaseURL(u *url.URL) error {
 	if u == nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" {
 		return errors.New("must be http:// or https:// with a host")
 	}
@@ -75,7 +75,7 @@ func plain(u *url.URL) error {
 	return nil
 }
 
-func (p Provider) tls() *tls.Config {
+func (p Provider) tlsConfig() *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: p.Roots, ServerName: p.URL.Hostname(), NextProtos: []string{"http/1.1"}}
 }
 
@@ -96,17 +96,17 @@ type Config struct {
 	Gate       *gate.Gate
 	Journal    Journal
 	Confirmer  egress.Confirmer
-	Voucher    Voucher // for providers that believe signed tokens only
+	Signer     TokenSigner // for providers that require signed tokens
 	Clock      clock.Clock
 	Log        *zap.Logger
 	Tracer     *tracing.Tracer // nil: off
 	Registerer prometheus.Registerer
-	Standstill *watchdog.Switch // nil: none
+	Watchdog   *watchdog.Switch // nil: none
 	TTL        time.Duration    // of the session: the wait for a confirmation stays below it
-	CallLimit  time.Duration    // longest time until an answer is whole, or has begun where it is a stream; default 15 min
+	CallLimit  time.Duration    // timeout for a whole response, or for the start of a stream; default 15 min
 	BodyLimit  int64            // largest body of a mutation, in bytes; default 1 GiB
 	SpoolDir   string           // for bodies above 1 MiB; default the system's
-	// Free is the space there, in bytes: a place for faults in tests. Nil asks the
+	// Free returns the free space in SpoolDir, in bytes. Tests inject faults here. Nil asks the
 	// kernel.
 	Free func(f *os.File) (int64, error)
 	// Dial connects to providers in tests. Its connections must implement syscall.Conn. Nil uses TCP.
@@ -121,7 +121,7 @@ func (c Config) withDefaults() Config {
 		c.BodyLimit = 1 << 30
 	}
 	if c.Free == nil {
-		c.Free = free
+		c.Free = freeDiskSpace
 	}
 	return c
 }

@@ -13,23 +13,23 @@
 //
 //   - A mutation is sent once. The proxy first reads the whole body and makes the intent
 //     durable, then uses a connection that never retries
-//     (TestFC63_OneReceiptPerEffect). Only a mutation that is safe to repeat gets an idle
+//     (TestFC63_OneReceiptPerEffect). Only a mutation that is safe to retry gets an idle
 //     connection (TestTrap03_WhatIsNotSafeToRepeatMeetsNoIdleConnection).
 //   - All attempts with one key are one effect, whether the caller or its client library sets
 //     the key (TestTrap23_TheAttemptsOfAClientLibraryAreOneEffect). An effect with an unknown
 //     outcome is sent again only if effect.Again allows it, at the request of the caller, under
 //     the same lease and with the same token
 //     (TestFC69_ARepeatCarriesTheSameToken, TestI3_AnotherLeaseRepeatsNothing).
-//   - An answer means what the rules of its route and provider say, also inside a 200
+//   - A response means what the rules of its route and provider say, also inside a 200
 //     (TestARuleReadsTheAnswerAndTheCallerGetsItWhole,
 //     TestFC62_EachProfileLeavesUnknownOnlyWhatIsUnknown).
-//   - A repeat of a success is sent only to a provider that keeps its answers, or for a client
+//   - A retry of a success is sent only to a provider that keeps its responses, or for a client
 //     library if that does no harm (TestARepeatGetsTheAnswerThatTheProviderKeeps,
 //     TestFC69_PastTheKeysLifetimeASuccessIsNotSentAgain,
 //     TestTrap23_ALibraryGetsTheProvidersAnswerOrIsToldWhy).
 //   - The success of an idempotent request without a key settles its earlier attempts
 //     (TestOnlyTheSameRequestSettlesAnAttemptWithoutAKey).
-//   - If a route has a probe, the proxy looks for the outcome of an unanswered attempt with the
+//   - If a route has a probe, the proxy probes for the outcome of an unanswered attempt with the
 //     credentials of the caller. Only proof settles the effect
 //     (TestFC62_APublishThatLandedIsFoundByItsDigest,
 //     TestFC70_NothingFoundInsideTheWindowFreesNoKey,
@@ -51,7 +51,7 @@
 //   - A provider that requires signed tokens gets no request without one
 //     (TestWithoutTheSignedTokenNothingIsSent), and none with an expired one
 //     (TestASignedTokenIsRenewedInTimeAndNeverShownTooLate).
-//   - An answer that arrives before the whole request was sent counts, also when the provider
+//   - A response that arrives before the whole request was sent counts, also when the provider
 //     then closes the connection (TestFC62_AnAnswerThatComesBeforeTheUploadEndsCounts).
 //   - A request continues when its caller disconnects
 //     (TestFC64_ACallerThatLeavesCancelsNothing).
@@ -65,10 +65,10 @@
 //   - Another user of the machine cannot use the base URL of a hold
 //     (TestOnlyTheHoldersUserUsesABaseURL).
 //   - The hold key is removed before a request is forwarded, and is neither logged nor echoed.
-//     A header or query that repeats it is not forwarded. The answer to a wrong key is the same
+//     A header or query that repeats it is not forwarded. The response to a wrong key is the same
 //     as that to the key of another user (TestKeysCannotBeToldApart,
 //     TestTheKeyDoesNotReachTheProviderInAHeader).
-//   - Addresses in an answer are rewritten to the proxy if they belong to a provider that the
+//   - Addresses in a response are rewritten to the proxy if they belong to a provider that the
 //     scope may use. This covers Location, Link, and JSON members that the route names
 //     (TestAddressesInAnswersLeadBackHere,
 //     TestAnImagePushStaysBehindTheGate).
@@ -81,34 +81,34 @@
 //   - A tunnel, if the route allows one, is one effect from its request until both halves have
 //     ended. A cut resets it (TestTrap14_ATunnelIsOneEffectWithTwoHalves,
 //     TestTrap14_ALossCutsATunnel, TestAReleaseEndsATunnelInOrder). Its outcome is unknown if
-//     the provider closed it without an answer to the last data
+//     the provider closed it without a response to the last data
 //     (TestFC62_ATunnelThatEndsWithoutAnAnswerIsUnknown), unless it has sent the closing message
 //     of WebSocket or SPDY (TestATunnelThatItsProviderClosedNormallyHasSucceeded).
-//   - A caller that does not read its answer does not keep the hold in flight
+//   - A caller that does not read its response does not keep the hold in flight
 //     (TestFC65_ACallerThatReadsNothingKeepsNoHoldInFlight).
 //   - A refusal never has a status that client libraries retry, and never has Retry-After.
 //   - The proxy's own headers are removed from requests and answers. Names are compared without
 //     regard to case, '_' and '-'.
 //
 // A gRPC call with a key is read completely before it is sent, so that its content can be
-// compared. This is not possible for a conversation. Without a key, messages are forwarded as
-// they arrive, and the effect is Unknown if the caller disconnects before its last message. An
-// answer must be complete within Config.CallLimit. The answer to a read, a gRPC call or a tunnel
-// must begin within that time, and may last longer.
+// compared. This is not possible for a bidirectional stream. Without a key, messages are forwarded as
+// they arrive, and the effect is Unknown if the caller disconnects before its last message. A
+// response must be complete within Config.CallLimit. The response to a read, a gRPC call or a
+// tunnel must begin within that time, and may last longer.
 //
 // The proxy writes its own framing: it sends the body that it has read, and ignores whether the
 // caller used chunks or a length. The provider therefore cannot read the request differently.
 //
-// # Not promised
+// # Not guaranteed
 //
 // Exactly-once effects, or anything about bytes that a proxy outside this machine has received.
 //
 // Signatures for the address of this proxy: sign for the host and path of the provider, and send
 // the request to the base URL.
 //
-// That a client uses only the proxy, if it finds other addresses in an answer or makes them up.
+// That a client uses only the proxy, if it finds other addresses in a response or makes them up.
 //
 // Other protocols to providers than HTTP/1.1, and HTTP/2 for gRPC. Paths that servers read
-// differently, see package route. If an answer contains "Connection: close"
+// differently, see package route. If a response contains "Connection: close"
 // and also names a header there, net/http forgets the name and the header is forwarded.
 package proxy

@@ -77,14 +77,14 @@ func play(t *testing.T, name string) playback {
 	p.up = record(t, func(w http.ResponseWriter, r *http.Request) { (<-p.next)(w, r) })
 	o := known(t, name)
 	for i := range o.routes {
-		o.routes[i].Probe.Window *= 100 // no probe may take an answer, however slow the machine is
+		o.routes[i].Probe.Window *= 100 // no probe may take a response, however slow the machine is
 	}
 	p.bench = setup(t, p.up.addr, o)
 	p.prolong()
 	return p
 }
 
-// pass demands that the request and the answer arrive unchanged. It returns the id of the effect.
+// pass demands that the request and the response arrive unchanged. It returns the id of the effect.
 func (p playback) pass(request, answer documented, status int) string {
 	p.next <- func(w http.ResponseWriter, _ *http.Request) {
 		if answer.header != nil {
@@ -101,7 +101,7 @@ func (p playback) pass(request, answer documented, status int) string {
 	return resp.Header.Get(proxy.HeaderEffect)
 }
 
-// recordedAs returns the meaning of a request and of its answer, as the journal has them.
+// recordedAs returns the meaning of a request and of its response, as the journal has them.
 func (p playback) recordedAs(id string) (request, answer string) {
 	require.NoError(p.t, p.journal.WaitSettled(p.t.Context(), "L1"))
 	e, ok := p.journal.Get(id)

@@ -9,16 +9,16 @@ import (
 	"net/url"
 )
 
-// mostForm is the longest URL-encoded form, and the longest field of a multipart form, that the
+// maxFormSize is the longest URL-encoded form, and the longest field of a multipart form, that the
 // proxy reads, in bytes.
-const mostForm = 16 << 20
+const maxFormSize = 16 << 20
 
-// form returns the values of a field of the body. A body that is no form has none.
-func (m message) form(name string) ([]string, error) {
+// formValues returns the values of a field of the body. A body that is no form has none.
+func (m message) formValues(name string) ([]string, error) {
 	kind, parameters, _ := mime.ParseMediaType(m.header.Get("Content-Type")) // an unreadable type is no form
 	switch kind {
 	case "application/x-www-form-urlencoded":
-		text, err := formText(m.body())
+		text, err := readFormText(m.body())
 		if err != nil {
 			return nil, err
 		}
@@ -28,13 +28,13 @@ func (m message) form(name string) ([]string, error) {
 		}
 		return fields[name], nil
 	case "multipart/form-data":
-		return formParts(multipart.NewReader(m.body(), parameters["boundary"]), name)
+		return multipartValues(multipart.NewReader(m.body(), parameters["boundary"]), name)
 	}
 	return nil, nil
 }
 
-// formParts returns the first two fields with this name. Files are no fields.
-func formParts(from *multipart.Reader, name string) ([]string, error) {
+// multipartValues returns the first two fields with this name. Files are no fields.
+func multipartValues(from *multipart.Reader, name string) ([]string, error) {
 	var values []string
 	for len(values) < 2 {
 		part, err := from.NextRawPart()
@@ -47,7 +47,7 @@ func formParts(from *multipart.Reader, name string) ([]string, error) {
 		if part.FormName() != name || part.FileName() != "" {
 			continue
 		}
-		text, err := formText(part)
+		text, err := readFormText(part)
 		if err != nil {
 			return nil, err
 		}
@@ -56,10 +56,10 @@ func formParts(from *multipart.Reader, name string) ([]string, error) {
 	return values, nil
 }
 
-func formText(from io.Reader) (string, error) {
-	text, err := io.ReadAll(io.LimitReader(from, mostForm+1))
-	if len(text) > mostForm {
-		return "", fmt.Errorf("the form is longer than %d bytes", mostForm)
+func readFormText(from io.Reader) (string, error) {
+	text, err := io.ReadAll(io.LimitReader(from, maxFormSize+1))
+	if len(text) > maxFormSize {
+		return "", fmt.Errorf("the form is longer than %d bytes", maxFormSize)
 	}
 	return string(text), err
 }

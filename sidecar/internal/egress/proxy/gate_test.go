@@ -261,7 +261,7 @@ func TestFC102_NothingIsDeliveredAfterTheCut(t *testing.T) {
 }
 
 // TestFC65_AStreamingAnswerEndsWithTheHold: what is in flight is cut, and the
-// caller sees that the answer is not whole.
+// caller sees that the response is not whole.
 func TestFC65_AStreamingAnswerEndsWithTheHold(t *testing.T) {
 	t.Parallel()
 	up := listen(t, func(_ int64, c *net.TCPConn) {

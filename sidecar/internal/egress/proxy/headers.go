@@ -23,17 +23,16 @@ const (
 	HeaderSignature = guard.HeaderSignature // for providers that ask for it
 
 	HeaderKey     = idempotency.Header
-	HeaderEffect  = "Forgeyard-Effect"  // on answers: the effect's id
+	HeaderEffect  = "Forgeyard-Effect"  // on responses: the effect's id
 	HeaderRefusal = "Forgeyard-Refusal" // on our refusals: the code
 
-	// HeaderOwnership is on a provider's answer that came when the hold was not
+	// HeaderOwnership is on a provider's response that came when the hold was not
 	// owned any more: the code that a new call would be refused with.
 	HeaderOwnership = "Forgeyard-Ownership"
 )
 
-// hopByHop tells the headers of RFC 9110 section 7.6.1 and its predecessors by
-// their canonical names.
-func hopByHop(name string) bool {
+// isHopByHop takes a canonical name. It follows RFC 9110 section 7.6.1 and its predecessors.
+func isHopByHop(name string) bool {
 	switch name {
 	case "Connection", "Proxy-Connection", "Keep-Alive", "Proxy-Authenticate", "Proxy-Authorization",
 		"Te", "Trailer", "Transfer-Encoding", "Upgrade":
@@ -42,8 +41,8 @@ func hopByHop(name string) bool {
 	return false
 }
 
-// fold makes names equal that some server folds together.
-func fold(name string) string {
+// normalizeHeaderName ignores case, '-' and '_', as some servers do.
+func normalizeHeaderName(name string) string {
 	return strings.Map(func(r rune) rune {
 		switch {
 		case r == '-' || r == '_':
@@ -55,43 +54,43 @@ func fold(name string) string {
 	}, name)
 }
 
-// begins reports whether the folded name begins with one of the letters. It spares most names the
-// copy that fold makes.
-func begins(name, letters string) bool {
+// hasInitialIn reports whether the normalized name begins with one of the letters. It spares most
+// names the copy that normalizeHeaderName makes.
+func hasInitialIn(name, letters string) bool {
 	name = strings.TrimLeft(name, "-_")
 	return name != "" && strings.IndexByte(letters, name[0]|0x20) >= 0
 }
 
-// ours reports whether a header, however it is spelt, is one that only we set.
-func ours(name string) bool {
-	if !begins(name, "fi") {
+// isReservedHeader reports whether only the proxy may set a header, however it is spelt.
+func isReservedHeader(name string) bool {
+	if !hasInitialIn(name, "fi") {
 		return false
 	}
-	f := fold(name)
+	f := normalizeHeaderName(name)
 	return strings.HasPrefix(f, "fencing") || strings.HasPrefix(f, "forgeyard") || (f == "idempotencykey" && name != HeaderKey)
 }
 
-// endToEnd copies the headers that are forwarded.
-func endToEnd(in http.Header) http.Header {
+// copyEndToEndHeaders copies the headers that are forwarded.
+func copyEndToEndHeaders(in http.Header) http.Header {
 	out := make(http.Header, len(in)+4) // room for ours
 	maps.Copy(out, in)
-	return strip(out)
+	return stripProxyHeaders(out)
 }
 
-// strip removes hop-by-hop headers, those that Connection names, and those of the proxy.
-func strip(h http.Header) http.Header {
+// stripProxyHeaders removes hop-by-hop headers, those that Connection names, and those of the proxy.
+func stripProxyHeaders(h http.Header) http.Header {
 	for _, v := range h["Connection"] {
 		for name := range strings.SplitSeq(v, ",") {
 			delete(h, http.CanonicalHeaderKey(strings.TrimSpace(name)))
 		}
 	}
-	maps.DeleteFunc(h, func(name string, _ []string) bool { return hopByHop(name) || ours(name) })
+	maps.DeleteFunc(h, func(name string, _ []string) bool { return isHopByHop(name) || isReservedHeader(name) })
 	return h
 }
 
-// unchanged is the header of a request to which nothing may be added.
-func unchanged(in http.Header) http.Header {
-	h := endToEnd(in)
+// passthroughHeaders returns the headers for a request to which nothing may be added.
+func passthroughHeaders(in http.Header) http.Header {
+	h := copyEndToEndHeaders(in)
 	h.Del("Expect") // the body was read already
 	if _, ok := h["User-Agent"]; !ok {
 		h["User-Agent"] = []string{""} // an empty one keeps net/http from adding its own
@@ -99,10 +98,10 @@ func unchanged(in http.Header) http.Header {
 	return h
 }
 
-// outgoing is the header of a fenced request. Ours come last, so that no
-// header of the caller can take them away.
-func outgoing(in http.Header, t ownership.Term, effectID string, known route.Token) http.Header {
-	h := unchanged(in)
+// addFencingHeaders returns the headers for a fenced request. The fencing headers are set last, so
+// that no header of the caller can remove them.
+func addFencingHeaders(in http.Header, t ownership.Term, effectID string, known route.Token) http.Header {
+	h := passthroughHeaders(in)
 	h.Set(HeaderScope, t.Scope.String())
 	h.Set(HeaderLease, t.Lease)
 	if t.Grant.Fence != ownership.FenceNone { // else others write under the scope too, and no token orders them
@@ -124,17 +123,17 @@ func outgoing(in http.Header, t ownership.Term, effectID string, known route.Tok
 	return h
 }
 
-// incoming changes the header of a provider's answer into what the caller gets.
-func incoming(h http.Header) http.Header {
-	delete(h, "Alt-Svc") // it would lead the client around the proxy
-	return strip(h)
+// filterResponseHeaders changes the header of a provider's response into what the caller gets.
+func filterResponseHeaders(h http.Header) http.Header {
+	delete(h, "Alt-Svc") // the client would bypass the proxy
+	return stripProxyHeaders(h)
 }
 
-// legible asks for an answer that can be read, where addresses in it have to be
-// found or a rule looks into it. A signature may cover what was asked for.
-func (c call) legible(header http.Header, rawQuery string) http.Header {
-	inspected := len(c.op.Links) > 0 || c.op.Outcomes.ReadBody(http.StatusOK) || c.reports(http.StatusOK)
-	if inspected && !c.upstream.signs(header, rawQuery) {
+// disableCompressionIfInspected removes Accept-Encoding if the proxy must rewrite addresses in the
+// response or apply a rule to it. A signed request keeps it, because the signature may cover it.
+func (c call) disableCompressionIfInspected(header http.Header, rawQuery string) http.Header {
+	inspected := len(c.op.Links) > 0 || c.op.Outcomes.ReadBody(http.StatusOK) || c.expectsReport(http.StatusOK)
+	if inspected && !c.upstream.isSignedRequest(header, rawQuery) {
 		header.Del("Accept-Encoding")
 	}
 	return header

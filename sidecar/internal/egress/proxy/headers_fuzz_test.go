@@ -29,16 +29,16 @@ func FuzzHeaders(f *testing.F) {
 	op.Kind = route.Mutation
 	f.Fuzz(func(t *testing.T, block string) {
 		r, err := http.ReadRequest(bufio.NewReader(strings.NewReader("POST / HTTP/1.1\r\nHost: p\r\n" + block + "\r\n\r\n")))
-		if err != nil || wellFormed(r, op) != nil {
+		if err != nil || checkWellFormed(r, op) != nil {
 			return
 		}
-		out := outgoing(r.Header, term, "01JF8Z6M0000000000000EFFECT", route.Token{})
+		out := addFencingHeaders(r.Header, term, "01JF8Z6M0000000000000EFFECT", route.Token{})
 		folded := map[string][]string{}
 		for name, values := range out {
-			if hopByHop(name) {
+			if isHopByHop(name) {
 				t.Fatalf("%q: %s went on", block, name)
 			}
-			folded[fold(name)] = append(folded[fold(name)], values...)
+			folded[normalizeHeaderName(name)] = append(folded[normalizeHeaderName(name)], values...)
 		}
 		for name, want := range map[string]string{"fencingtoken": "42", "fencingscope": s.String(), "fencinglease": "L1"} {
 			if got := folded[name]; len(got) != 1 || got[0] != want {
@@ -48,8 +48,8 @@ func FuzzHeaders(f *testing.F) {
 		if got := folded["idempotencykey"]; len(got) != 1 || strings.Trim(got[0], `" `) == "" {
 			t.Fatalf("%q: the provider finds the keys %q", block, got)
 		}
-		for name := range incoming(r.Header) {
-			if hopByHop(name) || ours(name) {
+		for name := range filterResponseHeaders(r.Header) {
+			if isHopByHop(name) || isReservedHeader(name) {
 				t.Fatalf("%q: the caller would get %s", block, name)
 			}
 		}

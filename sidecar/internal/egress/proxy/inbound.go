@@ -13,27 +13,27 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
 )
 
-func bad(detail string) *gate.Refusal {
+func badRequest(detail string) *gate.Refusal {
 	return &gate.Refusal{Code: gate.CodeBadRequest, Detail: detail}
 }
 
-// addressed refuses requests that were not meant for the proxy: those with a foreign Host (DNS
+// checkHost rejects requests that were not meant for the proxy: those with a foreign Host (DNS
 // rebinding), from a browser page of another origin, or with an absolute target.
-func (p *Proxy) addressed(r *http.Request) *gate.Refusal {
-	of, posing := posed(r)
+func (p *Proxy) checkHost(r *http.Request) *gate.Refusal {
+	of, intercepted := interceptedConn(r)
 	switch {
-	case posing:
-		return p.providers[of.provider].named(r)
+	case intercepted:
+		return p.providers[of.provider].checkInterceptedHost(r)
 	case of.socket:
 		return nil
 	}
 	at, ok := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
 	if !ok {
-		return bad("this listener has no address")
+		return badRequest("this listener has no address")
 	}
 	_, port, err := net.SplitHostPort(at.String())
 	if err != nil {
-		return bad("this listener has no address")
+		return badRequest("this listener has no address")
 	}
 	allowed := func(host string) bool {
 		h, hostPort, err := net.SplitHostPort(host)
@@ -44,41 +44,40 @@ func (p *Proxy) addressed(r *http.Request) *gate.Refusal {
 		return h == "localhost" || (ip != nil && ip.IsLoopback())
 	}
 	if !allowed(r.Host) {
-		return bad(fmt.Sprintf("Host %q: must be the address of this proxy", r.Host))
+		return badRequest(fmt.Sprintf("Host %q: must be the address of this proxy", r.Host))
 	}
 	if r.URL.IsAbs() && !allowed(r.URL.Host) {
-		return bad(fmt.Sprintf("absolute target with host %q: this is no forward proxy", r.URL.Host))
+		return badRequest(fmt.Sprintf("absolute target with host %q: this is no forward proxy", r.URL.Host))
 	}
-	asks := r
-	if upgrades(r) { // a browser lets every page open a websocket
-		asks = r.WithContext(r.Context())
-		asks.Method = http.MethodPost
+	checked := r
+	if isUpgradeRequest(r) { // a browser lets every page open a websocket
+		checked = r.WithContext(r.Context())
+		checked.Method = http.MethodPost
 	}
-	if err := p.origins.Check(asks); err != nil {
+	if err := p.origins.Check(checked); err != nil {
 		return &gate.Refusal{Code: gate.CodeRouteDenied, Detail: "Origin: " + err.Error()}
 	}
 	return nil
 }
 
-// named refuses requests over a connection to the provider that are for another
-// host.
-func (u *upstream) named(r *http.Request) *gate.Refusal {
+// checkInterceptedHost rejects a request for another host than the provider of its connection.
+func (u *upstream) checkInterceptedHost(r *http.Request) *gate.Refusal {
 	for _, own := range u.provider.Names() {
-		if plainHost(own) == plainHost(&url.URL{Host: r.Host}) && (!r.URL.IsAbs() || r.URL.Host == r.Host) {
+		if canonicalHost(own) == canonicalHost(&url.URL{Host: r.Host}) && (!r.URL.IsAbs() || r.URL.Host == r.Host) {
 			return nil
 		}
 	}
-	return bad(fmt.Sprintf("Host %q: the connection is one to %s", r.Host, u.provider.URL.Host))
+	return badRequest(fmt.Sprintf("Host %q: the connection is one to %s", r.Host, u.provider.URL.Host))
 }
 
-// keyless keeps the hold key from the provider where a client repeats the URL
-// that it called: a Referer is dropped, anything else refused.
-func keyless(r *http.Request, path, secret string) *gate.Refusal {
+// checkNoHoldKey keeps the hold key from the provider if a client quotes the URL that it called. It
+// drops a Referer with the key, and rejects the key anywhere else.
+func checkNoHoldKey(r *http.Request, path, secret string) *gate.Refusal {
 	for _, part := range [][2]string{{"path", path}, {"query", r.URL.RawQuery}} {
 		what, text := part[0], part[1]
-		plain, _ := url.PathUnescape(text) // "" for what is malformed: it is looked at as it is too
+		plain, _ := url.PathUnescape(text) // "" if malformed: the raw text is checked too
 		if strings.Contains(text, secret) || strings.Contains(plain, secret) {
-			return bad(what + ": names the hold key, which must not reach the provider")
+			return badRequest(what + ": names the hold key, which must not reach the provider")
 		}
 	}
 	for name, values := range r.Header {
@@ -87,7 +86,7 @@ func keyless(r *http.Request, path, secret string) *gate.Refusal {
 				continue
 			}
 			if name != "Referer" {
-				return bad("header " + name + ": names the hold key, which must not reach the provider")
+				return badRequest("header " + name + ": names the hold key, which must not reach the provider")
 			}
 			r.Header.Del(name)
 		}
@@ -95,41 +94,41 @@ func keyless(r *http.Request, path, secret string) *gate.Refusal {
 	return nil
 }
 
-// wellFormed refuses what servers could read differently.
-func wellFormed(r *http.Request, op route.Operation) *gate.Refusal {
+// checkWellFormed rejects what servers could read differently.
+func checkWellFormed(r *http.Request, op route.Operation) *gate.Refusal {
 	if op.Kind == route.Mutation && strings.Contains(r.URL.RawQuery, ";") {
-		return bad("query has a semicolon: servers split it differently")
+		return badRequest("query has a semicolon: servers split it differently")
 	}
 	if op.Kind != route.Mutation {
-		if name := renamed(r); name != "" {
-			return bad(name + ": a request that reads cannot be another one for the provider")
+		if name := findMethodOverride(r); name != "" {
+			return badRequest(name + ": a request that reads cannot be another one for the provider")
 		}
 	}
-	if upgrades(r) && !op.Upgrade {
+	if isUpgradeRequest(r) && !op.Upgrade {
 		return &gate.Refusal{Code: gate.CodeRouteDenied, Detail: "Upgrade: the route does not allow a tunnel (upgrade: true)"}
 	}
 	if _, err := idempotency.KeyOf(r.Header.Values(HeaderKey)); err != nil {
-		return bad(err.Error())
+		return badRequest(err.Error())
 	}
-	for _, name := range append(attemptHeaders(), op.Token.Header) {
+	for _, name := range append(sdkInvocationIDHeaders(), op.Token.Header) {
 		if len(r.Header.Values(name)) > 1 {
-			return bad(name + ": is given twice")
+			return badRequest(name + ": is given twice")
 		}
 		if key := r.Header.Get(name); len(key) > 255 {
-			return bad(fmt.Sprintf("%s of %d characters: must be 1 to 255", name, len(key)))
+			return badRequest(fmt.Sprintf("%s of %d characters: must be 1 to 255", name, len(key)))
 		}
 	}
 	return nil
 }
 
-// renamed is the header by which a request asks some frameworks to take it for one that
-// changes something; "" when it does not.
-func renamed(r *http.Request) string {
+// findMethodOverride returns the name of a header that makes some frameworks treat the request as a
+// mutation, or "".
+func findMethodOverride(r *http.Request) string {
 	for name, values := range r.Header {
-		if !begins(name, "x") {
+		if !hasInitialIn(name, "x") {
 			continue
 		}
-		switch fold(name) {
+		switch normalizeHeaderName(name) {
 		case "xhttpmethodoverride", "xhttpmethod", "xmethodoverride":
 			if slices.ContainsFunc(values, func(v string) bool { return v != http.MethodGet && v != http.MethodHead }) {
 				return name
@@ -139,8 +138,8 @@ func renamed(r *http.Request) string {
 	return ""
 }
 
-// callerKey returns the idempotency key of the caller, or "" if there is none.
-func callerKey(r *http.Request) string {
-	key, _ := idempotency.KeyOf(r.Header.Values(HeaderKey)) // wellFormed has refused what is no key
+// callerIdempotencyKey returns the idempotency key of the caller, or "" if there is none.
+func callerIdempotencyKey(r *http.Request) string {
+	key, _ := idempotency.KeyOf(r.Header.Values(HeaderKey)) // checkWellFormed has rejected invalid keys
 	return key
 }

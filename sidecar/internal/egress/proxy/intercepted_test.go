@@ -20,14 +20,14 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// posedConn is the client's end of an intercepted connection to the provider.
-type posedConn struct {
+// interceptedClient is the client's end of an intercepted connection to the provider.
+type interceptedClient struct {
 	*tls.Conn
 	t  testing.TB
 	in *bufio.Reader
 }
 
-func (b *bench) pose() posedConn {
+func (b *bench) dialIntercepted() interceptedClient {
 	b.t.Helper()
 	ca, err := intercept.Open(filepath.Join(b.t.TempDir(), "ca.pem"), []string{"store.test"}, clock.System())
 	require.NoError(b.t, err)
@@ -39,13 +39,14 @@ func (b *bench) pose() posedConn {
 	b.t.Cleanup(func() { client.Close() })
 	server, err := l.Accept()
 	require.NoError(b.t, err)
-	b.proxy.Pose("p", ca.TLS("store.test"))(b.hold.Term.Key, server)
+	b.proxy.InterceptHandler("p", ca.TLS("store.test"))(b.hold.Term.Key, server)
 	conn := tls.Client(client, &tls.Config{InsecureSkipVerify: true}) // the certificate has its own tests
-	return posedConn{Conn: conn, t: b.t, in: bufio.NewReader(conn)}
+	return interceptedClient{Conn: conn, t: b.t, in: bufio.NewReader(conn)}
 }
 
-// call sends a request with a body of two bytes, or none for GET. It reads the answer, unless that begins a tunnel.
-func (c posedConn) call(method, host, path, header string) *http.Response {
+// call sends a request with a body of two bytes, or none for GET. It reads the response, unless
+// that begins a tunnel.
+func (c interceptedClient) call(method, host, path, header string) *http.Response {
 	c.t.Helper()
 	body := map[bool]string{false: "{}"}[method == "GET"]
 	fmt.Fprintf(c, "%s %s HTTP/1.1\r\nHost: %s\r\n%sContent-Length: %d\r\n\r\n%s", method, path, host, header, len(body), body)
@@ -66,7 +67,7 @@ func TestAnInterceptedRequestKeepsItsHostAndPath(t *testing.T) {
 	o := quick(known(t, "http"), 16*time.Millisecond)
 	o.aliases = []*url.URL{{Scheme: "https", Host: "a.store.test"}, {Scheme: "https", Host: "b.store.test", Path: "/api/v3"}}
 	b := setup(t, up.addr, o)
-	conn := b.pose()
+	conn := b.dialIntercepted()
 	arrives := func(method, host, path string) {
 		got := <-up.got
 		require.Equal(t, []string{method, host, path}, []string{got.method, got.host, got.uri})
@@ -95,7 +96,7 @@ func TestAnInterceptedConnectionBecomesATunnel(t *testing.T) {
 	for _, lost := range []bool{false, true} {
 		up, gone := shell(t)
 		b := setup(t, up.addr, tunnels())
-		conn := b.pose()
+		conn := b.dialIntercepted()
 		resp := conn.call("POST", up.addr, "/exec/1/start", "Connection: Upgrade\r\nUpgrade: tcp\r\n")
 		require.Equal(t, http.StatusSwitchingProtocols, resp.StatusCode)
 		require.Equal(t, "42", (<-up.got).header.Get("Fencing-Token"))

@@ -13,47 +13,47 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
 )
 
-// mostLinked is the longest JSON answer in which addresses are looked for, in bytes.
-const mostLinked = 16 << 20
+// maxRewrittenBody is the longest JSON response in which addresses are rewritten, in bytes.
+const maxRewrittenBody = 16 << 20
 
-// links turns the addresses in a provider's answer into the caller's own ways to
-// the same places. A client that followed them as they are would go around the
-// gate: an upload session of a registry, the next page of a list.
-type links struct {
+// linkRewriter rewrites the addresses in a response so that they lead to the proxy. Otherwise a
+// client that follows them would bypass the gate: an upload session of a registry, the next page of
+// a list.
+type linkRewriter struct {
 	p      *Proxy
 	call   call
 	host   string // by which the caller reaches us
-	read   bool   // the answer is a read's
+	read   bool   // the request was a read
 	status int
 }
 
-// follow makes an answer lead back here.
-func (p *Proxy) follow(resp *http.Response, r *http.Request, c call) {
-	l := links{p: p, call: c, host: r.Host, read: c.op.Kind == route.Read, status: resp.StatusCode}
-	incoming(resp.Header)
-	if _, posing := posed(r); posing {
-		return // whatever it calls next comes the same way
+// rewriteLinks also filters the headers of the response.
+func (p *Proxy) rewriteLinks(resp *http.Response, r *http.Request, c call) {
+	l := linkRewriter{p: p, call: c, host: r.Host, read: c.op.Kind == route.Read, status: resp.StatusCode}
+	filterResponseHeaders(resp.Header)
+	if _, intercepted := interceptedConn(r); intercepted {
+		return // its next calls are intercepted too
 	}
 	for _, name := range []string{"Location", "Content-Location"} {
 		for i, v := range resp.Header[name] {
-			resp.Header[name][i] = l.header(v)
+			resp.Header[name][i] = l.rewriteLocation(v)
 		}
 	}
 	for i, v := range resp.Header["Link"] {
-		resp.Header["Link"][i] = l.list(v)
+		resp.Header["Link"][i] = l.rewriteLinkHeader(v)
 	}
 	if len(c.op.Links) > 0 && r.Method != http.MethodHead {
-		l.body(resp)
+		l.rewriteJSONBody(resp)
 	}
 }
 
-// header is an address that stands alone.
-func (l links) header(address string) string {
-	if here, ok := l.here(address); ok {
+// rewriteLocation logs a warning for an address that bypasses the proxy.
+func (l linkRewriter) rewriteLocation(address string) string {
+	if here, ok := l.toProxyURL(address); ok {
 		return here
 	}
-	if l.leadsAway(address) {
-		u, _ := url.Parse(address) // it was
+	if l.bypassesProxy(address) {
+		u, _ := url.Parse(address) // bypassesProxy has parsed it
 		l.p.cfg.Log.Warn("an answer contains an address outside the proxy; configure its host as an alias or as a provider",
 			zap.String("node", l.p.cfg.Node), zap.String("provider", l.call.upstream.provider.Name), zap.String("operation", l.call.op.Name),
 			zap.String("host", u.Host), zap.Int("status", l.status))
@@ -61,15 +61,15 @@ func (l links) header(address string) string {
 	return address
 }
 
-// leadsAway reports whether an address sends the client of a mutation to another host.
-func (l links) leadsAway(address string) bool {
+// bypassesProxy reports whether an address sends the client of a mutation to another host.
+func (l linkRewriter) bypassesProxy(address string) bool {
 	u, err := url.Parse(address)
 	next := l.status == http.StatusAccepted || l.status == http.StatusTemporaryRedirect || l.status == http.StatusPermanentRedirect
 	return err == nil && u.Host != "" && next && !l.read
 }
 
-// list is the value of a Link header (RFC 8288): each address stands in <>.
-func (l links) list(value string) string {
+// rewriteLinkHeader rewrites each address between < and > (RFC 8288).
+func (l linkRewriter) rewriteLinkHeader(value string) string {
 	var out strings.Builder
 	for {
 		before, rest, open := strings.Cut(value, "<")
@@ -78,7 +78,7 @@ func (l links) list(value string) string {
 			out.WriteString(value)
 			return out.String()
 		}
-		if here, ok := l.here(address); ok {
+		if here, ok := l.toProxyURL(address); ok {
 			address = here
 		}
 		out.WriteString(before + "<" + address + ">")
@@ -86,17 +86,17 @@ func (l links) list(value string) string {
 	}
 }
 
-// body does the same for the members of a JSON answer that the route names. An
-// answer that cannot be read passes as it is.
-func (l links) body(resp *http.Response) {
-	text, err := io.ReadAll(io.LimitReader(resp.Body, mostLinked+1))
+// rewriteJSONBody rewrites the members that the route names. An unreadable response is forwarded
+// unchanged.
+func (l linkRewriter) rewriteJSONBody(resp *http.Response) {
+	text, err := io.ReadAll(io.LimitReader(resp.Body, maxRewrittenBody+1))
 	rest := io.Reader(resp.Body)
 	if err != nil {
-		rest = failing{err}
+		rest = errorReader{err}
 	}
 	changed := text
-	if err == nil && len(text) <= mostLinked {
-		changed, err = route.Members(text, l.call.op.Links, l.here)
+	if err == nil && len(text) <= maxRewrittenBody {
+		changed, err = route.Members(text, l.call.op.Links, l.toProxyURL)
 	} else if err == nil {
 		err = errTooLarge
 	}
@@ -113,28 +113,28 @@ func (l links) body(resp *http.Response) {
 			resp.Header.Set("Content-Length", strconv.FormatInt(resp.ContentLength, 10))
 		}
 	}
-	resp.Body = &joined{Reader: io.MultiReader(bytes.NewReader(changed), rest), Closer: resp.Body}
+	resp.Body = &readCloser{Reader: io.MultiReader(bytes.NewReader(changed), rest), Closer: resp.Body}
 }
 
-// joined is a body of which a part was read already.
-type joined struct {
+// readCloser is a body of which a part was read already.
+type readCloser struct {
 	io.Reader
 	io.Closer
 }
 
-type failing struct{ err error }
+type errorReader struct{ err error }
 
 // Read implements io.Reader.
-func (f failing) Read([]byte) (int, error) { return 0, f.err }
+func (f errorReader) Read([]byte) (int, error) { return 0, f.err }
 
-// here is the caller's way to an address; false: it is left as it is. What
-// stands behind the provider's own address stays byte for byte: it may be signed.
-func (l links) here(address string) (string, bool) {
-	host, path, ok := cutAddress(address)
+// toProxyURL returns false for an address that stays as it is. What follows the provider's own
+// address stays byte for byte, because it may be signed.
+func (l linkRewriter) toProxyURL(address string) (string, bool) {
+	host, path, ok := splitHostAndPath(address)
 	if !ok {
-		return "", false // relative: it leads back by itself
+		return "", false // a relative address leads to the proxy already
 	}
-	if rest, ok := l.call.upstream.provider.below(host, path); ok {
+	if rest, ok := l.call.upstream.provider.trimBasePath(host, path); ok {
 		if host == "" {
 			return l.call.base + rest, true
 		}
@@ -145,7 +145,7 @@ func (l links) here(address string) (string, bool) {
 	}
 	scope := l.p.cfg.Gate.Term(l.call.key).Scope
 	for _, other := range l.p.cfg.Providers {
-		if rest, ok := other.below(host, path); ok && other.Scopes.Admit(scope) {
+		if rest, ok := other.trimBasePath(host, path); ok && other.Scopes.Admit(scope) {
 			return "http://" + l.p.Address() + basePath(l.call.key, other.Name) + rest, true
 		}
 	}
@@ -155,11 +155,11 @@ func (l links) here(address string) (string, bool) {
 // Names are URL and Aliases.
 func (p Provider) Names() []*url.URL { return append([]*url.URL{p.URL}, p.Aliases...) }
 
-// below is what a path has behind that of the provider, which may have several
-// names. A path without a host is on the provider's own.
-func (p Provider) below(host, path string) (rest string, ok bool) {
+// trimBasePath removes the path of the provider's URL, or of the alias for host. An empty host
+// matches all of them.
+func (p Provider) trimBasePath(host, path string) (rest string, ok bool) {
 	for _, base := range p.Names() {
-		if host != "" && host != plainHost(base) {
+		if host != "" && host != canonicalHost(base) {
 			continue
 		}
 		rest, ok := strings.CutPrefix(path, strings.TrimSuffix(base.EscapedPath(), "/"))
@@ -170,9 +170,9 @@ func (p Provider) below(host, path string) (rest string, ok bool) {
 	return "", false
 }
 
-// cutAddress parts an address into its host and what follows, as it is written.
-// The host is empty where the address is a path; false: it is neither.
-func cutAddress(address string) (host, path string, ok bool) {
+// splitHostAndPath does not unescape. The host is empty if the address is a path. It returns false
+// if the address is neither a path nor an HTTP URL.
+func splitHostAndPath(address string) (host, path string, ok bool) {
 	scheme, rest, absolute := strings.Cut(address, "//")
 	switch strings.ToLower(scheme) {
 	case "http:", "https:", "":
@@ -190,12 +190,12 @@ func cutAddress(address string) (host, path string, ok bool) {
 	if err != nil || u.User != nil || u.Host == "" {
 		return "", "", false
 	}
-	return plainHost(u), rest[end:], true
+	return canonicalHost(u), rest[end:], true
 }
 
-// plainHost makes the spellings of one host equal. Many a server behind a TLS
-// terminator calls itself http: the ports of both schemes are one here.
-func plainHost(u *url.URL) string {
+// canonicalHost drops the ports 80 and 443 alike, because many servers behind a TLS terminator call
+// themselves http.
+func canonicalHost(u *url.URL) string {
 	host := strings.TrimSuffix(strings.ToLower(u.Hostname()), ".")
 	if port := u.Port(); port != "" && port != "80" && port != "443" {
 		host += ":" + port

@@ -95,7 +95,7 @@ func TestARedirectedReadKeepsItsCredentials(t *testing.T) {
 	require.Contains(t, resp.Header.Get("Location"), b.addr, "a mutation goes on behind the gate")
 }
 
-// TestTheUploadAddressOfAReleaseLeadsBackHere is GitHub's: in the answer's text.
+// TestTheUploadAddressOfAReleaseLeadsBackHere is GitHub's: in the response's text.
 func TestTheUploadAddressOfAReleaseLeadsBackHere(t *testing.T) {
 	t.Parallel()
 	const release = `{"id": 1.0, "html_url":"https://uploads.github.com/x", "upload_url": "https://uploads.github.com/repos/a/b/releases/1/assets{?name,label}"}`
@@ -121,7 +121,7 @@ func TestTheUploadAddressOfAReleaseLeadsBackHere(t *testing.T) {
 }
 
 // TestAResumableUploadStaysBehindTheGate: the address of its session is Google's
-// own, and comes with the answer.
+// own, and comes with the response.
 func TestAResumableUploadStaysBehindTheGate(t *testing.T) {
 	t.Parallel()
 	up := record(t, func(w http.ResponseWriter, r *http.Request) {
@@ -275,14 +275,14 @@ func TestAnImagePushStaysBehindTheGate(t *testing.T) {
 }
 
 // ownAddress is where the hold has the provider to itself.
-func (b *bench) ownAddress() string { return b.ownDoor(false) }
+func (b *bench) ownAddress() string { return b.listenForHold(false) }
 
-// ownDoor is that, or a unix socket.
-func (b *bench) ownDoor(socket bool) string {
+// listenForHold is that, or a unix socket.
+func (b *bench) listenForHold(socket bool) string {
 	b.t.Helper()
 	b.publish(func(x *ownership.Term) { x.UID = uint32(os.Getuid()) })
 	f, err := forward.New(forward.Config{
-		Node: "n1", Providers: []forward.Provider{{Name: "p", Take: b.proxy.Take("p"), Socket: socket}}, Gate: b.gate, Journal: b.journal, Clock: clock.System(),
+		Node: "n1", Providers: []forward.Provider{{Name: "p", Take: b.proxy.ConnHandler("p"), Socket: socket}}, Gate: b.gate, Journal: b.journal, Clock: clock.System(),
 		Log: zap.NewNop(), Registerer: prometheus.NewRegistry(), TTL: 15 * time.Second, Dir: b.t.TempDir(),
 	})
 	require.NoError(b.t, err)

@@ -19,7 +19,7 @@ import (
 
 // TestFC65_AtTheLossEveryConnectionOfTheHoldIsClosed: the one that is idle in
 // the pool, the one with a long upload that the provider does not read, and the
-// one that waits for an answer.
+// one that waits for a response.
 func TestFC65_AtTheLossEveryConnectionOfTheHoldIsClosed(t *testing.T) {
 	t.Parallel()
 	const upload = 32 << 20

@@ -66,7 +66,7 @@ type everyday struct {
 	done, limit   reply
 	failure       reply  // default 503
 	retry         string // settles, remains or stopped
-	advice        string // in the answer to a lost request
+	advice        string // in the response to a lost request
 }
 
 func everydayChanges() map[string]everyday {

@@ -16,31 +16,31 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
 )
 
-// message is a request or an answer as far as places can name it.
+// message is the part of a request or response that a route.Place can refer to.
 type message struct {
 	header http.Header
 	query  string // raw
 	body   func() io.Reader
 }
 
-// value returns what stands at a place, and whether something does. It fails
-// where servers could read different values there.
-func (m message) value(at route.Place) (string, bool, error) {
+// valueAt also reports whether there is a value. It fails if servers could read different values
+// there.
+func (m message) valueAt(at route.Place) (string, bool, error) {
 	switch at.Of {
 	case route.OfHeader:
-		return single(m.header.Values(at.Name))
+		return singleValue(m.header.Values(at.Name))
 	case route.OfQuery:
 		query, err := url.ParseQuery(m.query)
 		if err != nil {
 			return "", false, err
 		}
-		return single(query[at.Name])
+		return singleValue(query[at.Name])
 	case route.OfForm:
-		values, err := m.form(at.Name)
+		values, err := m.formValues(at.Name)
 		if err != nil {
 			return "", false, err
 		}
-		return single(values)
+		return singleValue(values)
 	case route.OfJSON, route.OfKey:
 		text, err := asjson.Read(m.header.Get("Content-Type"), m.body())
 		if err != nil {
@@ -48,23 +48,23 @@ func (m message) value(at route.Place) (string, bool, error) {
 		}
 		return at.Find(json.NewDecoder(text))
 	case route.OfXML:
-		return findXML(m.body(), at.Name)
+		return findXMLText(m.body(), at.Name)
 	case route.OfGraphQL:
-		operation, err := m.graphQL()
+		operation, err := m.graphQLOperationType()
 		return operation, err == nil, err
 	case route.OfBody:
 		if at.Name == route.Size {
 			n, err := io.Copy(io.Discard, m.body())
 			return strconv.FormatInt(n, 10), err == nil, err
 		}
-		text, err := m.digest(at.Name)
+		text, err := m.hashBody(at.Name)
 		return text, err == nil, err
 	case route.OfPath:
 	}
-	return "", false, nil // the path is the route's to split
+	return "", false, nil // package route splits the path
 }
 
-func single(values []string) (string, bool, error) {
+func singleValue(values []string) (string, bool, error) {
 	if len(values) > 1 {
 		return "", false, route.ErrAmbiguous
 	}
@@ -74,7 +74,7 @@ func single(values []string) (string, bool, error) {
 	return values[0], true, nil
 }
 
-func (m message) digest(name string) (string, error) {
+func (m message) hashBody(name string) (string, error) {
 	var h hash.Hash = sha256.New()
 	encode := hex.EncodeToString
 	if name != route.SHA256 {

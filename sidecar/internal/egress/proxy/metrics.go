@@ -2,14 +2,14 @@ package proxy
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// metrics are those that no other effects have.
+// metrics are those of the proxy alone. egress.Metrics has the shared ones.
 type metrics struct {
 	proven  *prometheus.CounterVec
 	reads   prometheus.Counter
 	repeats *prometheus.CounterVec
 }
 
-// What became of a repeat.
+// The results of a retry.
 const (
 	repeatWaited   = "waited"
 	repeatProvider = "provider"

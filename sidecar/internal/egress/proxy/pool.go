@@ -15,26 +15,26 @@ import (
 
 // Bounds of the idle connections to one provider.
 const (
-	maxIdle    = 256
-	maxIdleAge = 5 * time.Second  // below what servers commonly allow
-	sweepEvery = 15 * time.Second // closes the older ones
+	maxIdle       = 256
+	maxIdleAge    = 5 * time.Second  // below what servers commonly allow
+	sweepInterval = 15 * time.Second // closes the older ones
 )
 
-// link is one HTTP/1.1 connection to a provider.
-type link struct {
-	client *http1.Conn
-	conn   *fenced          // nil for reads
-	since  boottime.Instant // idle
-	uncut  func()           // takes back that the hold's end closes it while it is idle; or nil
+// pooledConn is one HTTP/1.1 connection to a provider.
+type pooledConn struct {
+	client      *http1.Conn
+	conn        *fencedConn // nil for reads
+	idleSince   boottime.Instant
+	cancelOnCut func() // removes the callback that closes it at the cut of its last hold; or nil
 }
 
-// close ends a settled connection in order.
-func (l *link) close() {
-	if l.uncut != nil {
-		l.uncut()
+// close closes a connection cleanly. It must have no call in flight.
+func (l *pooledConn) close() {
+	if l.cancelOnCut != nil {
+		l.cancelOnCut()
 	}
 	if l.conn != nil {
-		l.conn.settled()
+		l.conn.enableCleanClose()
 	}
 	l.client.Close()
 }
@@ -44,25 +44,25 @@ type pool struct {
 	clock clock.Clock
 
 	mu       sync.Mutex
-	idle     []*link
+	idle     []*pooledConn
 	sweeping bool
 }
 
-// take returns the newest connection on which the provider has been silent, or nil.
-func (p *pool) take() *link {
+// takeIdle returns the newest connection on which the provider has been silent, or nil.
+func (p *pool) takeIdle() *pooledConn {
 	for {
 		l := p.pop()
 		if l == nil {
 			return nil
 		}
-		if p.clock.Boot().Sub(l.since) < maxIdleAge && l.client.Idle() {
+		if p.clock.Boot().Sub(l.idleSince) < maxIdleAge && l.client.Idle() {
 			return l
 		}
 		l.close()
 	}
 }
 
-func (p *pool) pop() *link {
+func (p *pool) pop() *pooledConn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.idle) == 0 {
@@ -71,45 +71,45 @@ func (p *pool) pop() *link {
 	last := len(p.idle) - 1
 	l := p.idle[last]
 	p.idle = slices.Delete(p.idle, last, last+1)
-	if l.uncut != nil {
-		l.uncut()
-		l.uncut = nil
+	if l.cancelOnCut != nil {
+		l.cancelOnCut()
+		l.cancelOnCut = nil
 	}
 	return l
 }
 
 // put keeps a connection whose call has ended, or closes it.
-func (p *pool) put(l *link) {
+func (p *pool) put(l *pooledConn) {
 	if !l.client.Reusable() || !p.push(l) {
 		l.close()
 	}
 }
 
-func (p *pool) push(l *link) bool {
+func (p *pool) push(l *pooledConn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.idle) >= maxIdle {
 		return false
 	}
-	l.since = p.clock.Boot()
+	l.idleSince = p.clock.Boot()
 	p.idle = append(p.idle, l)
 	if !p.sweeping {
 		p.sweeping = true
-		clock.Repeat(p.clock, sweepEvery, p.sweep) // it ends when the pool is empty
+		clock.Repeat(p.clock, sweepInterval, p.closeExpired) // it ends when the pool is empty
 	}
 	return true
 }
 
 // putFenced is put for the connection of a mutation. The end of the hold that used it last closes
 // it, unless another one has it by then (FC-65).
-func (p *pool) putFenced(l *link, g *gate.Gate, key ownership.Key) {
-	if !l.conn.end() {
+func (p *pool) putFenced(l *pooledConn, g *gate.Gate, key ownership.Key) {
+	if !l.conn.unbindPermit() {
 		l.close()
 		return
 	}
 	var cut atomic.Bool
-	drop := func() { p.drop(func(idle *link) bool { return idle == l }) }
-	l.uncut = g.OnCut(key, func() {
+	drop := func() { p.closeMatching(func(idle *pooledConn) bool { return idle == l }) }
+	l.cancelOnCut = g.OnCut(key, func() {
 		cut.Store(true)
 		drop()
 	})
@@ -118,11 +118,11 @@ func (p *pool) putFenced(l *link, g *gate.Gate, key ownership.Key) {
 	}
 }
 
-// drop closes the idle connections that match.
-func (p *pool) drop(match func(*link) bool) {
-	var dropped []*link
+// closeMatching closes the idle connections that match.
+func (p *pool) closeMatching(match func(*pooledConn) bool) {
+	var dropped []*pooledConn
 	p.mu.Lock()
-	p.idle = slices.DeleteFunc(p.idle, func(l *link) bool {
+	p.idle = slices.DeleteFunc(p.idle, func(l *pooledConn) bool {
 		if !match(l) {
 			return false
 		}
@@ -135,14 +135,14 @@ func (p *pool) drop(match func(*link) bool) {
 	}
 }
 
-// sweep closes the connections that are too old to be used, and returns when to look again.
-func (p *pool) sweep() time.Duration {
+// closeExpired returns the pause until its next run, or 0 if the pool is empty.
+func (p *pool) closeExpired() time.Duration {
 	now := p.clock.Boot()
-	p.drop(func(l *link) bool { return now.Sub(l.since) >= maxIdleAge })
+	p.closeMatching(func(l *pooledConn) bool { return now.Sub(l.idleSince) >= maxIdleAge })
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.sweeping = len(p.idle) > 0; !p.sweeping {
 		return 0
 	}
-	return sweepEvery
+	return sweepInterval
 }

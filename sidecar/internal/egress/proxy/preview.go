@@ -21,8 +21,8 @@ type preview struct {
 	err  error
 }
 
-// value implements route.Request.Value.
-func (p *preview) value(at route.Place) (string, bool, error) {
+// valueAt implements route.Request.Value.
+func (p *preview) valueAt(at route.Place) (string, bool, error) {
 	if at.Of != route.OfHeader {
 		if !p.read {
 			p.read, p.err = true, p.readBody()
@@ -31,24 +31,24 @@ func (p *preview) value(at route.Place) (string, bool, error) {
 			return "", false, p.err
 		}
 	}
-	return message{header: p.r.Header, query: p.r.URL.RawQuery, body: func() io.Reader { return bytes.NewReader(p.text) }}.value(at)
+	return message{header: p.r.Header, query: p.r.URL.RawQuery, body: func() io.Reader { return bytes.NewReader(p.text) }}.valueAt(at)
 }
 
 func (p *preview) readBody() (err error) {
 	r := p.r
-	if r.ContentLength > inMemory || isRPC(r) {
+	if r.ContentLength > maxMemoryBody || isGRPC(r) {
 		return errNoPreview
 	}
 	if r.Body == http.NoBody {
 		return nil
 	}
-	p.text, err = io.ReadAll(io.LimitReader(r.Body, inMemory+1))
+	p.text, err = io.ReadAll(io.LimitReader(r.Body, maxMemoryBody+1))
 	rest := io.Reader(r.Body)
 	if err != nil {
-		rest = failing{err}
+		rest = errorReader{err}
 	}
-	r.Body = &joined{Reader: io.MultiReader(bytes.NewReader(p.text), rest), Closer: r.Body}
-	if len(p.text) > inMemory {
+	r.Body = &readCloser{Reader: io.MultiReader(bytes.NewReader(p.text), rest), Closer: r.Body}
+	if len(p.text) > maxMemoryBody {
 		return errNoPreview
 	}
 	return err

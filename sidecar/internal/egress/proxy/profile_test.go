@@ -141,7 +141,7 @@ func TestFC69_PastTheKeysLifetimeNothingIsRepeated(t *testing.T) {
 	require.EqualValues(t, 1, receipts.Load())
 }
 
-// TestTrap23_TheAttemptsOfAClientLibraryAreOneEffect: what is not safe to repeat
+// TestTrap23_TheAttemptsOfAClientLibraryAreOneEffect: what is not safe to retry
 // leaves once, however often the library tries.
 func TestTrap23_TheAttemptsOfAClientLibraryAreOneEffect(t *testing.T) {
 	t.Parallel()
@@ -261,7 +261,7 @@ func TestFC62_ARefusalIsAnOutcome(t *testing.T) {
 }
 
 // TestTrap23_AThrottledCallIsDoneByTheNextAttempt: the stored refusal would keep
-// a library busy until it gives up. A key of the caller's own keeps its answer.
+// a library busy until it gives up. A key of the caller's own keeps its response.
 func TestTrap23_AThrottledCallIsDoneByTheNextAttempt(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {

@@ -31,23 +31,23 @@ const (
 
 // Proxy is the base-URL listener. Use New, then Serve.
 type Proxy struct {
-	cfg       Config
-	effects   egress.Effects
-	tokens    *tokens
-	providers map[string]*upstream
-	metrics   metrics
-	buffers   buffers
-	origins   *http.CrossOriginProtection
-	calls     sync.WaitGroup // started effects, also those without a caller
-	ending    context.Context
-	endCalls  context.CancelFunc // ends ending, and with it every call
-	inquiries sync.WaitGroup     // into the outcome of effects
-	asking    context.Context
-	endAsking context.CancelFunc // ends asking, and with it every inquiry
-	taken     *queue             // connections to addresses of a hold's own
-	lookers   chan struct{}      // one element for each look that is under way
-	watched   watched
-	unsettled unsettled
+	cfg          Config
+	effects      egress.Effects
+	tokens       *tokenCache
+	providers    map[string]*upstream
+	metrics      metrics
+	buffers      bufferPool
+	origins      *http.CrossOriginProtection
+	calls        sync.WaitGroup // started effects, also those without a caller
+	callCtx      context.Context
+	cancelCalls  context.CancelFunc // cancels callCtx
+	probes       sync.WaitGroup     // running probe loops
+	probeCtx     context.Context
+	cancelProbes context.CancelFunc // cancels probeCtx
+	handedOver   *queueListener     // connections to the dedicated addresses of holds
+	probeSlots   chan struct{}      // one element for each running probe
+	watched      changeTracker
+	unsettled    unsettledAttempts
 
 	mu       sync.Mutex
 	address  string
@@ -58,16 +58,16 @@ type Proxy struct {
 func New(cfg Config) (*Proxy, error) {
 	p := &Proxy{
 		cfg: cfg.withDefaults(), providers: map[string]*upstream{}, metrics: newMetrics(cfg.Registerer),
-		origins: http.NewCrossOriginProtection(), lookers: make(chan struct{}, atOnce), taken: newQueue(),
+		origins: http.NewCrossOriginProtection(), probeSlots: make(chan struct{}, maxConcurrentProbes), handedOver: newQueueListener(),
 		effects: egress.Effects{
 			Intents: egress.Intents{Node: cfg.Node, Journal: cfg.Journal, Confirmer: cfg.Confirmer, Log: cfg.Log, Tracer: cfg.Tracer, TTL: cfg.TTL},
 			Clock:   cfg.Clock, Keys: egress.NewKeys(cfg.Journal, cfg.Clock), Metrics: egress.NewMetrics(cfg.Registerer),
 			Success: zapcore.DebugLevel, // the journal and the metrics have it, and the caller would wait for the line
 		},
 	}
-	p.tokens = newTokens(p.cfg)
-	p.ending, p.endCalls = context.WithCancel(context.Background())
-	p.asking, p.endAsking = context.WithCancel(context.Background())
+	p.tokens = newTokenCache(p.cfg)
+	p.callCtx, p.cancelCalls = context.WithCancel(context.Background())
+	p.probeCtx, p.cancelProbes = context.WithCancel(context.Background())
 	client := &http1.Client{Clock: cfg.Clock}
 	var errs []error
 	for i, provider := range cfg.Providers {
@@ -83,8 +83,8 @@ func New(cfg Config) (*Proxy, error) {
 	return p, errors.Join(errs...)
 }
 
-// Serve answers until ctx ends; then it stops accepting, lets running requests
-// end for a while, cuts the rest, and returns when every effect has its outcome.
+// Serve handles requests until ctx ends. Then it stops accepting, gives running requests a grace
+// period, cuts the rest, and returns when every effect has its outcome.
 func (p *Proxy) Serve(ctx context.Context, l net.Listener) error {
 	p.mu.Lock()
 	p.address = l.Addr().String()
@@ -94,18 +94,18 @@ func (p *Proxy) Serve(ctx context.Context, l net.Listener) error {
 	protocols.SetUnencryptedHTTP2(true) // gRPC
 	srv := &http.Server{
 		Handler: p, ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes,
-		ErrorLog: stdLog(p.cfg.Log), ConnContext: withRoot, Protocols: protocols,
+		ErrorLog: newRedactedLogger(p.cfg.Log), ConnContext: newConnContext, Protocols: protocols,
 		HTTP2: &http.HTTP2Config{MaxConcurrentStreams: maxStreams},
 	}
-	go func() { _ = srv.Serve(p.taken) }() // ends with srv
+	go func() { _ = srv.Serve(p.handedOver) }() // ends with srv
 	stopped := make(chan struct{})
 	cancelStop := context.AfterFunc(ctx, func() {
 		defer close(stopped)
-		p.stop(srv)
+		p.shutDown(srv)
 	})
 	if err := srv.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 		if cancelStop() {
-			p.stop(srv)
+			p.shutDown(srv)
 		}
 		return fmt.Errorf("serve proxy: %w", err)
 	}
@@ -113,13 +113,13 @@ func (p *Proxy) Serve(ctx context.Context, l net.Listener) error {
 	return nil
 }
 
-// stop ends the running requests. The journal has every outcome when it returns.
-func (p *Proxy) stop(srv *http.Server) {
-	defer p.inquiries.Wait()
+// shutDown ends the running requests. The journal has every outcome when it returns.
+func (p *Proxy) shutDown(srv *http.Server) {
+	defer p.probes.Wait()
 	for _, u := range p.providers {
 		defer u.closeIdle()
 	}
-	p.endAsking()
+	p.cancelProbes()
 	grace, cancel := context.WithTimeout(context.Background(), min(stopGrace, p.cfg.TTL/5))
 	defer cancel()
 	if srv.Shutdown(grace) != nil {
@@ -138,13 +138,13 @@ func (p *Proxy) stop(srv *http.Server) {
 		return
 	case <-grace.Done():
 	}
-	p.endCalls()
+	p.cancelCalls()
 	<-ended
 }
 
-// enter counts one more call that stop waits for, until p.calls.Done. It returns false if the
+// tryTrackCall counts one more call that stop waits for, until p.calls.Done. It returns false if the
 // proxy is stopping.
-func (p *Proxy) enter() bool {
+func (p *Proxy) tryTrackCall() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.stopping {
@@ -153,7 +153,7 @@ func (p *Proxy) enter() bool {
 	return !p.stopping
 }
 
-// BaseURLs names what a holder may call: provider to URL.
+// BaseURLs returns the URL of each provider that the hold may call.
 func (p *Proxy) BaseURLs(key ownership.Key) map[string]string {
 	p.mu.Lock()
 	address := p.address
@@ -183,70 +183,69 @@ func (p *Proxy) Address() string {
 
 // call is one request that came in, classified.
 type call struct {
-	key      ownership.Key
-	upstream *upstream
-	base     string // path at which the caller has the provider
-	path     string // escaped, below the provider
-	named    string // the Host of an intercepted request; else empty
-	op       route.Operation
+	key             ownership.Key
+	upstream        *upstream
+	base            string // the caller's path prefix for the provider
+	path            string // escaped, below the provider
+	interceptedHost string // the Host of an intercepted request; else empty
+	op              route.Operation
 }
 
 // ServeHTTP implements http.Handler.
 func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	c, refused := p.classify(r)
+	c, refused := p.checkAndRoute(r)
 	if refused != nil {
-		p.refuse(w, r, c, refused)
+		p.rejectRequest(w, r, c, refused)
 		return
 	}
 	if c.op.Fenced() && c.op.Kind == route.Mutation {
-		p.mutate(w, r, c)
+		p.handleMutation(w, r, c)
 		return
 	}
-	p.read(w, r, c)
+	p.handleRead(w, r, c)
 }
 
-// classify refuses what is not addressed to us in one unmistakable way, and
-// finds the operation.
-func (p *Proxy) classify(r *http.Request) (call, *gate.Refusal) {
+// checkAndRoute rejects a misaddressed or ambiguous request, and finds its operation.
+func (p *Proxy) checkAndRoute(r *http.Request) (call, *gate.Refusal) {
 	var c call
-	if refused := p.addressed(r); refused != nil {
+	if refused := p.checkHost(r); refused != nil {
 		return c, refused
 	}
-	secret, name, base, path, ok := place(r)
+	secret, name, base, path, ok := parseTarget(r)
 	if !ok {
-		return c, bad("the path must read /h/<hold key>/<provider>/...")
+		return c, badRequest("the path must read /h/<hold key>/<provider>/...")
 	}
 	key, err := ownership.ParseKey(secret)
 	if err != nil {
 		return c, &gate.Refusal{Code: gate.CodeNoHold, Detail: "this sidecar has no hold with this key: acquire the scope first"}
 	}
-	if !p.belongs(r, key) {
-		key = ownership.Key{} // which no hold has: the answer is that to a wrong key
+	if !p.isFromHoldUser(r, key) {
+		key = ownership.Key{} // no hold has it, so the response is that to a wrong key
 	}
 	c.key, c.base, c.path = key, base, path
 	if c.upstream = p.providers[name]; c.upstream == nil {
 		return c, &gate.Refusal{Code: gate.CodeRouteDenied, Detail: fmt.Sprintf("provider %q: is not configured on this sidecar", name)}
 	}
-	if refused := p.meant(c); refused != nil {
+	if refused := p.checkProviderScope(c); refused != nil {
 		return c, refused
 	}
-	if refused := keyless(r, path, secret); refused != nil { // before the path is in an operation's name
+	if refused := checkNoHoldKey(r, path, secret); refused != nil { // before the path is in an operation's name
 		return c, refused
 	}
-	if _, posing := posed(r); posing {
-		if refused := c.intercepted(r); refused != nil {
+	if _, intercepted := interceptedConn(r); intercepted {
+		if refused := c.checkInterceptedPath(r); refused != nil {
 			return c, refused
 		}
 	}
-	c.op, err = c.upstream.provider.Routes.Classify(route.Request{Method: r.Method, Path: c.path, Query: r.URL.RawQuery, Value: (&preview{r: r}).value})
+	c.op, err = c.upstream.provider.Routes.Classify(route.Request{Method: r.Method, Path: c.path, Query: r.URL.RawQuery, Value: (&preview{r: r}).valueAt})
 	if err != nil {
-		return c, bad(err.Error())
+		return c, badRequest(err.Error())
 	}
-	return c, wellFormed(r, c.op)
+	return c, checkWellFormed(r, c.op)
 }
 
-// meant refuses a provider that is for other scopes than the hold's.
-func (p *Proxy) meant(c call) *gate.Refusal {
+// checkProviderScope keeps a job that holds staging from calling the provider of prod.
+func (p *Proxy) checkProviderScope(c call) *gate.Refusal {
 	t, provider := p.cfg.Gate.Term(c.key), c.upstream.provider
 	if t.Scope.IsZero() || provider.Scopes.Admit(t.Scope) {
 		return nil
@@ -254,8 +253,8 @@ func (p *Proxy) meant(c call) *gate.Refusal {
 	return &gate.Refusal{Code: gate.CodeWrongScope, Term: t, Detail: fmt.Sprintf("provider %q: is not for %s", provider.Name, t.Scope)}
 }
 
-// split takes the key and the provider off the path.
-func split(path string) (key, provider, rest string, ok bool) {
+// splitHoldPath takes the key and the provider off the path.
+func splitHoldPath(path string) (key, provider, rest string, ok bool) {
 	below, ok := strings.CutPrefix(path, "/h/")
 	if !ok {
 		return "", "", "", false
@@ -268,7 +267,6 @@ func split(path string) (key, provider, rest string, ok bool) {
 	return key, provider, "/" + rest, provider != ""
 }
 
-// target is where a call goes.
-func (c call) target(r *http.Request) *url.URL {
-	return c.at(c.path, r.URL.RawQuery) // byte for byte: signatures cover it
+func (c call) targetURL(r *http.Request) *url.URL {
+	return c.providerURL(c.path, r.URL.RawQuery) // byte for byte: signatures cover it
 }

@@ -14,13 +14,13 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 )
 
-// read passes an operation on that changes nothing. Most reads pass whatever
-// the hold's state; a gated one needs a permit and is cut with the hold.
-func (p *Proxy) read(w http.ResponseWriter, r *http.Request, c call) {
+// handleRead forwards an operation that changes nothing. Most reads pass in any state of the hold.
+// A gated one needs a permit and is cut with the hold.
+func (p *Proxy) handleRead(w http.ResponseWriter, r *http.Request, c call) {
 	if c.op.Fenced() {
 		permit, refused := p.cfg.Gate.Admit(c.key)
 		if refused != nil {
-			p.refuse(w, r, c, refused)
+			p.rejectRequest(w, r, c, refused)
 			return
 		}
 		defer permit.Done()
@@ -29,49 +29,48 @@ func (p *Proxy) read(w http.ResponseWriter, r *http.Request, c call) {
 		defer p.cfg.Gate.OnCut(c.key, cancel)()
 		r = r.WithContext(cut)
 	} else if _, refused := p.cfg.Gate.AdmitRead(c.key); refused != nil {
-		p.refuse(w, r, c, refused)
+		p.rejectRequest(w, r, c, refused)
 		return
 	}
 	p.metrics.reads.Inc()
-	if bare(r) {
-		p.fetch(w, r, c)
+	if isSimpleRead(r) {
+		p.forwardSimpleRead(w, r, c)
 	} else {
-		p.reverse(w, r, c)
+		p.reverseProxyRead(w, r, c)
 	}
 }
 
-// reverse carries a read whose body may stream, or that is a gRPC call.
-func (p *Proxy) reverse(w http.ResponseWriter, r *http.Request, c call) {
-	target := c.target(r)
+// reverseProxyRead forwards a read whose body may stream, or that is a gRPC call.
+func (p *Proxy) reverseProxyRead(w http.ResponseWriter, r *http.Request, c call) {
+	target := c.targetURL(r)
 	proxy := &httputil.ReverseProxy{
-		Transport:     c.upstream.readsOf(r),
+		Transport:     c.upstream.readTransportFor(r),
 		FlushInterval: -1,
 		BufferPool:    &p.buffers,
-		ErrorLog:      stdLog(p.cfg.Log),
+		ErrorLog:      newRedactedLogger(p.cfg.Log),
 		Rewrite: func(pr *httputil.ProxyRequest) {
-			pr.Out.URL, pr.Out.Host = target, c.host()
-			pr.Out.Header = c.legible(endToEnd(pr.In.Header), r.URL.RawQuery)
-			if isRPC(r) {
+			pr.Out.URL, pr.Out.Host = target, c.hostHeader()
+			pr.Out.Header = c.disableCompressionIfInspected(copyEndToEndHeaders(pr.In.Header), r.URL.RawQuery)
+			if isGRPC(r) {
 				pr.Out.Header.Set("Te", "trailers")
 			}
 		},
 		ModifyResponse: func(resp *http.Response) error {
-			p.follow(resp, r, c)
+			p.rewriteLinks(resp, r, c)
 			return nil
 		},
-		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) { p.unanswered(w, r, c, err) },
+		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) { p.writeReadFailure(w, r, c, err) },
 	}
 	proxy.ServeHTTP(w, r)
 }
 
-// unanswered tells the caller of a read that the provider did not answer.
-func (p *Proxy) unanswered(w http.ResponseWriter, r *http.Request, c call, err error) {
+func (p *Proxy) writeReadFailure(w http.ResponseWriter, r *http.Request, c call, err error) {
 	p.cfg.Log.Warn("read", zap.String("operation", c.op.Name), zap.String("cause", egress.Cause(err)))
-	p.answer(w, r, &gate.Refusal{Code: gate.CodeProviderUnreachable, Detail: c.upstream.provider.place() + " did not answer" + p.late(err)})
+	p.writeRefusal(w, r, &gate.Refusal{Code: gate.CodeProviderUnreachable, Detail: c.upstream.provider.describe() + " did not answer" + p.describeReadError(err)})
 }
 
-// late says why there is no answer to a read.
-func (p *Proxy) late(err error) string {
+// describeReadError returns the end of a sentence that says that the provider did not respond.
+func (p *Proxy) describeReadError(err error) string {
 	_, dial := errors.AsType[*net.OpError](err)
 	if timeout, ok := errors.AsType[net.Error](err); ok && !dial && timeout.Timeout() {
 		return fmt.Sprintf(" within %s (proxy.call_limit)", p.cfg.CallLimit)
@@ -80,35 +79,36 @@ func (p *Proxy) late(err error) string {
 	return ": " + why + egress.Advice(why)
 }
 
-// reads is the transport of the reads that are not bare: pooled, and free to repeat what is safe.
-func (u *upstream) reads() http.RoundTripper {
+// readTransport serves probes and the reads that are not simple. It pools connections and may retry
+// what is safe.
+func (u *upstream) readTransport() http.RoundTripper {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.pooled == nil {
 		u.pooled = &http.Transport{
-			DialContext: u.dialListening, DisableCompression: true, TLSClientConfig: u.provider.tls(), MaxIdleConnsPerHost: maxIdle,
-			IdleConnTimeout: maxIdleAge, ResponseHeaderTimeout: u.limit,
+			DialContext: u.dialHangUpTolerant, DisableCompression: true, TLSClientConfig: u.provider.tlsConfig(), MaxIdleConnsPerHost: maxIdle,
+			IdleConnTimeout: maxIdleAge, ResponseHeaderTimeout: u.readTimeout,
 		}
 	}
-	return unobserved{u.pooled}
+	return untracedTransport{u.pooled}
 }
 
-// listening is a connection whose end only reads report, see fenced.Write.
-type listening struct {
+// hangUpTolerantConn reports the provider's close in reads only, see fencedConn.Write.
+type hangUpTolerantConn struct {
 	net.Conn
 	wrote bool // by the transport's one writer
 }
 
-func (u *upstream) dialListening(ctx context.Context, network, address string) (net.Conn, error) {
+func (u *upstream) dialHangUpTolerant(ctx context.Context, network, address string) (net.Conn, error) {
 	conn, err := u.readDialer.connect(ctx, network, address)
 	if err != nil {
 		return nil, err
 	}
-	return &listening{Conn: conn}, nil
+	return &hangUpTolerantConn{Conn: conn}, nil
 }
 
 // Write implements net.Conn.
-func (l *listening) Write(b []byte) (int, error) {
+func (l *hangUpTolerantConn) Write(b []byte) (int, error) {
 	n, err := l.Conn.Write(b)
 	if l.wrote && egress.IsHungUp(err) {
 		return len(b), nil
@@ -117,17 +117,17 @@ func (l *listening) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// unobserved hides a request's context values from the transport, and with
-// them the trace by which ReverseProxy would pass informational answers on:
+// untracedTransport hides a request's context values from the transport, and with
+// them the trace by which ReverseProxy would pass informational responses on:
 // their hop-by-hop headers are not filtered (golang/go#81320).
-type unobserved struct{ inner http.RoundTripper }
+type untracedTransport struct{ inner http.RoundTripper }
 
 // RoundTrip implements http.RoundTripper.
-func (u unobserved) RoundTrip(r *http.Request) (*http.Response, error) {
-	return u.inner.RoundTrip(r.WithContext(valueless{r.Context()}))
+func (u untracedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	return u.inner.RoundTrip(r.WithContext(valuelessContext{r.Context()}))
 }
 
-type valueless struct{ context.Context }
+type valuelessContext struct{ context.Context }
 
 // Value implements context.Context.
-func (valueless) Value(any) any { return nil }
+func (valuelessContext) Value(any) any { return nil }

@@ -21,7 +21,7 @@ func TestI7_AReconciledKeyIsAnsweredByWhatSomebodySaw(t *testing.T) {
 			up := listen(t, func(n int64, c *net.TCPConn) {
 				http.ReadRequest(bufio.NewReader(c))
 				if n == 1 {
-					c.Close() // without an answer
+					c.Close() // without a response
 					return
 				}
 				c.Write([]byte("HTTP/1.1 201 Created\r\nContent-Length: 0\r\n\r\n"))

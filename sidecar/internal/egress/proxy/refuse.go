@@ -41,10 +41,10 @@ type holder struct {
 	Epoch string `json:"epoch"`
 }
 
-func problemOf(r *gate.Refusal) problem {
+func toProblem(r *gate.Refusal) problem {
 	t := r.Term
 	p := problem{
-		Type: "https://forgeyard.dev/problems/" + string(r.Code), Title: cmp.Or(r.Title, title(r.Code)), Status: r.Code.Status(),
+		Type: "https://forgeyard.dev/problems/" + string(r.Code), Title: cmp.Or(r.Title, refusalTitle(r.Code)), Status: r.Code.Status(),
 		Detail: r.Detail, Code: string(r.Code), Lease: t.Lease, State: string(t.State), Reason: string(t.Reason), Effect: r.Effect,
 	}
 	if !t.Scope.IsZero() {
@@ -56,7 +56,7 @@ func problemOf(r *gate.Refusal) problem {
 	return p
 }
 
-func title(c gate.Code) string {
+func refusalTitle(c gate.Code) string {
 	switch c {
 	case gate.CodeUncertain:
 		return "Ownership cannot be confirmed"
@@ -86,32 +86,30 @@ func title(c gate.Code) string {
 	return string(c)
 }
 
-// refuse answers a request that does not leave, and records it.
-func (p *Proxy) refuse(w http.ResponseWriter, r *http.Request, c call, why *gate.Refusal) {
-	p.effects.WithTraceParent(tracing.ParentOf(r)).Refuse(c.effect(r), why)
-	p.drainRetry(w, r)
-	p.answer(w, r, why)
+// rejectRequest records a request that is not sent, and writes its refusal.
+func (p *Proxy) rejectRequest(w http.ResponseWriter, r *http.Request, c call, why *gate.Refusal) {
+	p.effects.WithTraceParent(tracing.ParentOf(r)).Refuse(c.newEffect(r), why)
+	p.drainGRPCRetryBody(w, r)
+	p.writeRefusal(w, r, why)
 }
 
-// effect is a call as it is recorded.
-func (c call) effect(r *http.Request) effect.Effect {
-	e := effect.Effect{Operation: c.op.Name, Safety: c.op.Safety, Key: c.keyOf(r)}
+func (c call) newEffect(r *http.Request) effect.Effect {
+	e := effect.Effect{Operation: c.op.Name, Safety: c.op.Safety, Key: c.idempotencyKey(r)}
 	if c.upstream != nil {
 		e.Provider = c.upstream.provider.Name
 	}
 	return e
 }
 
-// answer writes a refusal. The rest of the body is read up to a limit, so that
-// the caller can read it.
-func (p *Proxy) answer(w http.ResponseWriter, r *http.Request, why *gate.Refusal) {
-	if isRPC(r) {
-		refuseRPC(w.Header(), "", why)
+// writeRefusal drains the request body up to a limit, so that the caller can read the response.
+func (p *Proxy) writeRefusal(w http.ResponseWriter, r *http.Request, why *gate.Refusal) {
+	if isGRPC(r) {
+		setGRPCRefusal(w.Header(), "", why)
 		w.WriteHeader(http.StatusOK)
 		return
 	}
 	status := why.Code.Status()
-	kind, text := p.formOf(r).Write(errorform.Refusal{Status: status, Code: string(why.Code), Detail: why.Detail, Problem: problemOf(why)}, r.Header)
+	kind, text := p.errorFormatFor(r).Write(errorform.Refusal{Status: status, Code: string(why.Code), Detail: why.Detail, Problem: toProblem(why)}, r.Header)
 	h := w.Header()
 	h.Set("Content-Type", kind)
 	h.Set(HeaderRefusal, string(why.Code))
@@ -128,24 +126,24 @@ func (p *Proxy) answer(w http.ResponseWriter, r *http.Request, why *gate.Refusal
 	_, _ = w.Write(text) // a caller that is gone reads nothing
 }
 
-// formOf returns the form in which the client of a request expects errors.
-func (p *Proxy) formOf(r *http.Request) errorform.Form {
-	if _, name, _, _, ok := place(r); ok && p.providers[name] != nil {
+// errorFormatFor returns the form in which the client of a request expects errors.
+func (p *Proxy) errorFormatFor(r *http.Request) errorform.Form {
+	if _, name, _, _, ok := parseTarget(r); ok && p.providers[name] != nil {
 		return p.providers[name].provider.Refusals
 	}
 	return ""
 }
 
-// stdLog is the http.Server's own log. It may quote a request line, which
+// newRedactedLogger is the http.Server's own log. It may quote a request line, which
 // holds the key: only its level and kind are kept.
-func stdLog(l *zap.Logger) *log.Logger {
-	return log.New(redacted{l.Named("proxy")}, "", 0)
+func newRedactedLogger(l *zap.Logger) *log.Logger {
+	return log.New(redactingWriter{l.Named("proxy")}, "", 0)
 }
 
-type redacted struct{ log *zap.Logger }
+type redactingWriter struct{ log *zap.Logger }
 
 // Write implements io.Writer.
-func (r redacted) Write(text []byte) (int, error) {
+func (r redactingWriter) Write(text []byte) (int, error) {
 	r.log.Debug("http server", zap.Int("message_bytes", len(text)))
 	return len(text), nil
 }

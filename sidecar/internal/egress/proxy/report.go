@@ -9,14 +9,14 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
 )
 
-// reports returns whether an answer with this status has the report that the route names.
-func (c call) reports(status int) bool {
+// expectsReport returns whether a response with this status has the report that the route names.
+func (c call) expectsReport(status int) bool {
 	return c.op.Report.Format != "" && status < http.StatusMultipleChoices
 }
 
-// readReport gives an attempt the verdict of the report in its answer, if the route names one.
-func (s *send) readReport() {
-	if s.resp == nil || s.attempt.Sent != effect.Answered || !s.call.reports(s.attempt.Status) {
+// applyReportVerdict gives an attempt the verdict of the report in its response, if the route names one.
+func (s *mutation) applyReportVerdict() {
+	if s.resp == nil || s.attempt.Sent != effect.Answered || !s.call.expectsReport(s.attempt.Status) {
 		return
 	}
 	judge := protocol.JudgePush
@@ -27,7 +27,7 @@ func (s *send) readReport() {
 			return protocol.JudgeBatch(s.resp.Header.Get("Content-Type"), text)
 		}
 	}
-	text, err := io.ReadAll(s.kept.look())
+	text, err := io.ReadAll(s.captured.decodedReader())
 	if err != nil {
 		text = nil // a part of it proves nothing
 	}
@@ -35,10 +35,11 @@ func (s *send) readReport() {
 	s.attempt.Verdict, s.attempt.Cause = j.Says, j.Why
 }
 
-// graphQL returns "query" for a request that has only GraphQL queries, and "mutation" for any other.
-func (m message) graphQL() (string, error) {
-	text, err := io.ReadAll(io.LimitReader(m.body(), inMemory+1))
-	if err == nil && len(text) <= inMemory && protocol.OnlyQueries(m.header, m.query, text) {
+// graphQLOperationType returns "query" for a request that has only GraphQL queries, and "mutation"
+// for any other.
+func (m message) graphQLOperationType() (string, error) {
+	text, err := io.ReadAll(io.LimitReader(m.body(), maxMemoryBody+1))
+	if err == nil && len(text) <= maxMemoryBody && protocol.OnlyQueries(m.header, m.query, text) {
 		return "query", nil
 	}
 	return "mutation", err

@@ -24,22 +24,22 @@ const (
 	rpcType     = "application/grpc"
 )
 
-// The codes of gRPC that the proxy answers with. None of them is one that
+// The codes of gRPC that the proxy responds with. None of them is one that
 // clients retry.
 const (
 	rpcAlreadyExists      = 6
 	rpcFailedPrecondition = 9
 )
 
-// isRPC reports whether a request is a gRPC call.
-func isRPC(r *http.Request) bool {
+// isGRPC reports whether a request is a gRPC call.
+func isGRPC(r *http.Request) bool {
 	kind, _, _ := strings.Cut(r.Header.Get("Content-Type"), ";")
 	return r.ProtoMajor == 2 && (kind == rpcType || strings.HasPrefix(kind, rpcType+"+"))
 }
 
-// firstAttempt refuses the retry of a call without a key, because the effect that it repeats is not
+// checkNotKeylessRetry rejects the retry of a call without a key, because the effect that it repeats is not
 // known.
-func (c call) firstAttempt(r *http.Request) *gate.Refusal {
+func (c call) checkNotKeylessRetry(r *http.Request) *gate.Refusal {
 	n := r.Header.Get(rpcAttempts)
 	if n == "" || n == "0" || c.op.Safety == effect.Idempotent {
 		return nil
@@ -48,27 +48,27 @@ func (c call) firstAttempt(r *http.Request) *gate.Refusal {
 		"the client tries a call again (%s: %s) that has no idempotency-key: find out at the provider what became of the first attempt", strings.ToLower(rpcAttempts), n)}
 }
 
-// drainRetry reads the messages that a client sends again with its retry, for at most wholeCall.
-// If the refusal comes before grpc-go has written them, it reports EOF in place of the status
-// (grpc/grpc-go stream.go, retryLocked).
-func (p *Proxy) drainRetry(w http.ResponseWriter, r *http.Request) {
-	if isRPC(r) && r.Header.Get(rpcAttempts) != "" {
-		_ = http.NewResponseController(w).SetReadDeadline(p.cfg.Clock.Now().Add(wholeCall)) // a closed connection needs none
-		_, _ = io.CopyN(io.Discard, r.Body, drainLimit)                                     // the refusal follows in any case
+// drainGRPCRetryBody reads the messages that a client sends again with its retry, for at most
+// keyedGRPCReadTimeout. If the refusal comes before grpc-go has written them, it reports EOF in
+// place of the status (grpc/grpc-go stream.go, retryLocked).
+func (p *Proxy) drainGRPCRetryBody(w http.ResponseWriter, r *http.Request) {
+	if isGRPC(r) && r.Header.Get(rpcAttempts) != "" {
+		_ = http.NewResponseController(w).SetReadDeadline(p.cfg.Clock.Now().Add(keyedGRPCReadTimeout)) // a closed connection needs none
+		_, _ = io.CopyN(io.Discard, r.Body, drainLimit)                                                // the refusal follows in any case
 	}
 }
 
-// refuseRPC writes a refusal as a gRPC status. prefix is http.TrailerPrefix where
-// the head of the answer has left already.
-func refuseRPC(h http.Header, prefix string, why *gate.Refusal) {
-	statusRPC(h, prefix, rpcFailedPrecondition, plaintext.Visible(why.Detail))
+// setGRPCRefusal writes a refusal as a gRPC status. prefix is http.TrailerPrefix where
+// the head of the response has left already.
+func setGRPCRefusal(h http.Header, prefix string, why *gate.Refusal) {
+	setGRPCStatus(h, prefix, rpcFailedPrecondition, plaintext.Visible(why.Detail))
 	h.Set(prefix+HeaderRefusal, string(why.Code))
 	if why.Effect != "" {
 		h.Set(prefix+HeaderEffect, why.Effect)
 	}
 }
 
-func statusRPC(h http.Header, prefix string, code int, message string) {
+func setGRPCStatus(h http.Header, prefix string, code int, message string) {
 	if prefix == "" {
 		h.Set("Content-Type", rpcType)
 	}
@@ -79,40 +79,40 @@ func statusRPC(h http.Header, prefix string, code int, message string) {
 // rejectedRPC is the reason of a call that failed. The number of its status follows.
 const rejectedRPC = "refused by the provider with the gRPC status "
 
-// judgeRPC returns what a whole answer says. status is that of gRPC, and empty if a gateway
+// classifyGRPCResponse returns what a whole response says. status is that of gRPC, and empty if a gateway
 // answered. Rules for outcomes find the trailers among the headers.
-func (s *send) judgeRPC(resp *http.Response, status string) effect.Attempt {
-	attempt := s.call.answered(resp.StatusCode)
+func (s *mutation) classifyGRPCResponse(resp *http.Response, status string) effect.Attempt {
+	attempt := s.call.attemptFromStatus(resp.StatusCode)
 	if status != "" {
-		attempt = effect.Attempt{Sent: effect.Answered, Status: judged(status)}
+		attempt = effect.Attempt{Sent: effect.Answered, Status: grpcToHTTPStatus(status)}
 	}
 	if state, _ := effect.Outcome(attempt); status != "" && state == effect.Failed && !attempt.TurnedAway() {
 		attempt.Verdict, attempt.Cause = effect.VerdictFailed, rejectedRPC+status
 	}
-	if rules := s.call.outcomes(); len(rules) > 0 {
+	if rules := s.call.outcomeRules(); len(rules) > 0 {
 		header := resp.Header.Clone()
 		maps.Copy(header, resp.Trailer)
-		s.apply(rules, resp.StatusCode, header, &attempt)
+		s.applyOutcomeRules(rules, resp.StatusCode, header, &attempt)
 	}
 	return attempt
 }
 
-// replayRPC answers for an effect that had the same key. A call that failed gets its status again.
-// The answer to any other call was not kept, and no message can stand for it.
-func replayRPC(w http.ResponseWriter, e effect.Effect) {
+// replayGRPCOutcome responds for an effect that had the same key. A call that failed gets its status again.
+// The response to any other call was not kept, and no message can stand for it.
+func replayGRPCOutcome(w http.ResponseWriter, e effect.Effect) {
 	code := rpcAlreadyExists
 	if e.State == effect.Failed {
 		first, _ := strconv.Atoi(strings.TrimPrefix(e.Reason, rejectedRPC))
 		code = cmp.Or(first, rpcFailedPrecondition)
 	}
-	statusRPC(w.Header(), "", code, fmt.Sprintf("effect %s had this idempotency key: it has %s, and its answer was not kept", e.ID, e.State))
+	setGRPCStatus(w.Header(), "", code, fmt.Sprintf("effect %s had this idempotency key: it has %s, and its answer was not kept", e.ID, e.State))
 	w.Header().Set(HeaderEffect, e.ID)
 	w.Header().Set("Idempotent-Replayed", "true")
 	w.WriteHeader(http.StatusOK)
 }
 
-// judged is what a gRPC status says about the work, in the words of HTTP.
-func judged(code string) int {
+// grpcToHTTPStatus chooses the status that implies the same outcome.
+func grpcToHTTPStatus(code string) int {
 	switch code {
 	case "0":
 		return http.StatusOK

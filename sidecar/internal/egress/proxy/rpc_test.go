@@ -199,7 +199,7 @@ func TestFC65_ACallerThatReadsNothingKeepsNoHoldInFlight(t *testing.T) {
 	lose(b, up.stuck)
 }
 
-// TestFC83_AStreamThatHasBegunLastsAsLongAsItsHold, though no answer may take that
+// TestFC83_AStreamThatHasBegunLastsAsLongAsItsHold, though no response may take that
 // long to begin.
 func TestFC83_AStreamThatHasBegunLastsAsLongAsItsHold(t *testing.T) {
 	t.Parallel()

@@ -16,103 +16,101 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// send is one started effect. It runs on the goroutine of its caller's handler, which stays until
+// mutation is one started effect. It runs on the goroutine of its caller's handler, which stays until
 // the outcome is known.
-type send struct {
-	p       *Proxy
-	call    call
-	life    *egress.RunningEffect
-	token   string // the authority's, for a provider that believes no other
-	content *body
-	came    *http.Request // as the caller sent it
+type mutation struct {
+	p        *Proxy
+	call     call
+	life     *egress.RunningEffect
+	token    string // the authority's, for a provider that believes no other
+	content  *body
+	incoming *http.Request // as the caller sent it
 
-	asked   *http.Request  // as it was sent
-	kept    *keptBody      // nil unless a rule looks into the answer
-	resp    *http.Response // the answer that is still to be delivered
-	link    *link          // nil for a gRPC call
-	conn    *fenced
-	begun   bool            // a gRPC call or a tunnel: the caller has the head of the answer
-	ctx     context.Context // of the attempt, with its limit
-	cancel  context.CancelFunc
-	stream  bool   // a gRPC call or a tunnel
-	lasts   func() // takes the limit off a stream
-	tie     *egress.GuardedConn
-	refused *gate.Refusal // the third check's
-	state   effect.State
-	attempt effect.Attempt
+	outgoing    *http.Request  // as it was sent
+	captured    *capturedBody  // nil unless a rule inspects the response
+	resp        *http.Response // the response that is still to be delivered
+	pooled      *pooledConn    // nil for a gRPC call
+	conn        *fencedConn
+	begun       bool            // a gRPC call or a tunnel: the caller has the head of the response
+	ctx         context.Context // of the attempt, with its limit
+	cancel      context.CancelFunc
+	stream      bool   // a gRPC call or a tunnel
+	stopTimeout func() // for a stream that has begun
+	guard       *egress.GuardedConn
+	refused     *gate.Refusal // the third check's
+	state       effect.State
+	attempt     effect.Attempt
 }
 
-// run makes the only attempt, and answers. The attempt continues when the caller disconnects. Only
-// its time limit or the end of the proxy cancels it (FC-64).
-func (s *send) run(w http.ResponseWriter, r *http.Request) {
-	s.stream = isRPC(r) || upgrades(r)
-	s.ctx = s.limit()
-	req := s.request(r)
-	s.asked = req
-	defer s.followUp(req)
+// sendAndRespond makes the only attempt, and responds. The attempt continues when the caller disconnects. Only
+// its timeout or the end of the proxy cancels it (FC-64).
+func (s *mutation) sendAndRespond(w http.ResponseWriter, r *http.Request) {
+	s.stream = isGRPC(r) || isUpgradeRequest(r)
+	s.ctx = s.newTimeoutContext()
+	req := s.buildRequest(r)
+	s.outgoing = req
+	defer s.probeIfUnknown(req)
 	switch {
-	case isRPC(r):
-		s.attempt = s.converse(w, req)
-	case upgrades(r):
-		s.ask(req, r)
-		s.attempt = s.tunnel(w, req)
+	case isGRPC(r):
+		s.attempt = s.forwardGRPC(w, req)
+	case isUpgradeRequest(r):
+		s.copyUpgradeHeaders(req, r)
+		s.attempt = s.runTunnel(w, req)
 	default:
-		s.attempt = s.try(req)
+		s.attempt = s.sendOnce(req)
 	}
-	if s.resp == nil || final(s.resp) {
-		s.settle()
+	if s.resp == nil || isOutcomeInHeaders(s.resp) {
+		s.recordOutcome()
 	}
 	if s.resp == nil {
-		if s.finish(false); !s.begun {
-			s.p.failed(w, r, s)
+		if s.settleAndRelease(false); !s.begun {
+			s.p.writeSendFailure(w, r, s)
 		}
 		return
 	}
-	err := s.deliver(w, r)
-	if s.finish(err == nil); err != nil {
-		panic(http.ErrAbortHandler) // the caller must see that the answer is not whole
+	err := s.forwardResponse(w, r)
+	if s.settleAndRelease(err == nil); err != nil {
+		panic(http.ErrAbortHandler) // the caller must see that the response is not whole
 	}
 }
 
-// followUp begins the inquiry into an unknown outcome, for which the caller does not wait, and
-// frees the body.
-func (s *send) followUp(req *http.Request) {
+// probeIfUnknown does not make the caller wait. It closes the body in any case.
+func (s *mutation) probeIfUnknown(req *http.Request) {
 	if s.state != effect.Unknown {
 		s.content.close()
 		return
 	}
 	s.p.calls.Go(func() {
 		defer s.content.close()
-		s.inquire(req.URL, req.Header)
+		s.startProbing(req.URL, req.Header)
 	})
 }
 
-// settle records what became of the attempt.
-func (s *send) settle() {
-	s.judge()
+func (s *mutation) recordOutcome() {
+	s.classifyResponse()
 	state, reason := effect.Outcome(s.attempt)
 	status := s.attempt.Status
 	if s.attempt.TurnedAway() {
-		status = 0 // it is no outcome that a key could stand for
+		status = 0 // a retry with the same key must not get this status
 	}
 	if state == effect.Unknown && s.call.op.Harmless {
 		state, reason, status = effect.Failed, "abandoned, because it leaves nothing that others use: "+reason, 0
 	}
 	s.state = s.life.End(state, reason, status, zap.Int("status", s.attempt.Status))
-	s.conclude()
+	s.settleEarlierAttempts()
 }
 
-// limit bounds the attempt by CallLimit: as a whole, or, where the answer may go on
-// for as long as the hold, until whoever makes it calls s.lasts.
-func (s *send) limit() context.Context {
+// newTimeoutContext bounds the attempt by CallLimit. A stream may last as long as the hold, so its
+// timeout ends with s.stopTimeout.
+func (s *mutation) newTimeoutContext() context.Context {
 	if !s.stream {
-		ctx, cancel := context.WithTimeout(s.p.ending, s.p.cfg.CallLimit)
+		ctx, cancel := context.WithTimeout(s.p.callCtx, s.p.cfg.CallLimit)
 		s.cancel = cancel
 		return ctx
 	}
-	ctx, cancel := context.WithCancelCause(s.p.ending)
+	ctx, cancel := context.WithCancelCause(s.p.callCtx)
 	begun := make(chan struct{})
-	s.lasts = sync.OnceFunc(func() { close(begun) })
+	s.stopTimeout = sync.OnceFunc(func() { close(begun) })
 	s.cancel = func() { cancel(nil) }
 	go func() {
 		timer := s.p.cfg.Clock.NewTimer(s.p.cfg.CallLimit)
@@ -127,127 +125,127 @@ func (s *send) limit() context.Context {
 	return ctx
 }
 
-// cause is why an attempt broke off; some of net/http's errors do not say that its
-// time was over.
-func cause(ctx context.Context, err error) string {
+// describeAttemptError consults ctx, because some errors of net/http do not say that the deadline
+// has passed.
+func describeAttemptError(ctx context.Context, err error) string {
 	if why := context.Cause(ctx); errors.Is(why, context.DeadlineExceeded) {
 		err = why
 	}
 	return egress.Cause(err)
 }
 
-// request is what goes out.
-func (s *send) request(r *http.Request) *http.Request {
+func (s *mutation) buildRequest(r *http.Request) *http.Request {
 	var header http.Header
-	if s.call.upstream.signs(r.Header, r.URL.RawQuery) {
-		header = unchanged(r.Header)
+	if s.call.upstream.isSignedRequest(r.Header, r.URL.RawQuery) {
+		header = passthroughHeaders(r.Header)
 	} else {
-		header = outgoing(r.Header, s.life.Permit.Term(), s.life.Effect.ID, s.call.op.Token)
+		header = addFencingHeaders(r.Header, s.life.Permit.Term(), s.life.Effect.ID, s.call.op.Token)
 		if s.token != "" {
 			header.Set(HeaderSignature, s.token)
 		}
 	}
-	req := s.call.request(s.ctx, r, s.call.legible(header, r.URL.RawQuery))
-	req.Body, req.ContentLength = s.content.reader(), s.content.size
+	req := s.call.newUpstreamRequest(s.ctx, r, s.call.disableCompressionIfInspected(header, r.URL.RawQuery))
+	req.Body, req.ContentLength = s.content.sendReader(), s.content.size
 	return req
 }
 
-// fence ends the attempt's connection with the hold.
-func (s *send) fence(conn *fenced) {
+// guardConn has the connection reset when the hold ends.
+func (s *mutation) guardConn(conn *fencedConn) {
 	s.conn = conn
-	s.tie = egress.DeadlineGuard{Gate: s.p.cfg.Gate, Clock: s.p.cfg.Clock, Switch: s.p.cfg.Standstill}.Guard(s.life.Permit, conn.cut)
+	s.guard = egress.DeadlineGuard{Gate: s.p.cfg.Gate, Clock: s.p.cfg.Clock, Switch: s.p.cfg.Watchdog}.Guard(s.life.Permit, conn.reset)
 }
 
-// try dials, binds the connection to the permit and sends once.
-func (s *send) try(req *http.Request) effect.Attempt {
-	l, err := s.call.upstream.get(s.ctx, s.call.op.Safety)
+// sendOnce dials, binds the connection to the permit and sends once.
+func (s *mutation) sendOnce(req *http.Request) effect.Attempt {
+	l, err := s.call.upstream.getConn(s.ctx, s.call.op.Safety)
 	if err != nil {
 		return effect.Attempt{Sent: effect.NotSent, Cause: egress.Cause(err)}
 	}
-	s.link = l
-	l.conn.begin(s.life.Permit)
-	s.fence(l.conn)
+	s.pooled = l
+	l.conn.bindPermit(s.life.Permit)
+	s.guardConn(l.conn)
 	resp, err := l.client.RoundTrip(req, func() {
 		if !s.stream { // else there is more to come
-			s.tie.UnwatchWhenAcked(l.conn.raw)
+			s.guard.UnwatchWhenAcked(l.conn.raw)
 		}
 	})
 	if err != nil {
 		var written int64
-		if written, s.refused = l.conn.verdict(); written == 0 {
-			return effect.Attempt{Sent: effect.NotSent, Cause: cause(s.ctx, err)}
+		if written, s.refused = l.conn.abortAndCountWrites(); written == 0 {
+			return effect.Attempt{Sent: effect.NotSent, Cause: describeAttemptError(s.ctx, err)}
 		}
-		return effect.Attempt{Sent: effect.Partly, Cause: cause(s.ctx, err)}
+		return effect.Attempt{Sent: effect.Partly, Cause: describeAttemptError(s.ctx, err)}
 	}
 	s.resp = resp
-	s.keepBody()
-	return s.call.answered(resp.StatusCode)
+	s.captureResponseBody()
+	return s.call.attemptFromStatus(resp.StatusCode)
 }
 
-// deliver forwards the answer. It reads it to its end also if the caller has disconnected (FC-64).
-func (s *send) deliver(w http.ResponseWriter, r *http.Request) error {
+// forwardResponse forwards the response. It reads it to its end also if the caller has disconnected (FC-64).
+func (s *mutation) forwardResponse(w http.ResponseWriter, r *http.Request) error {
 	defer s.resp.Body.Close()
-	s.p.head(w, r, s.call, s.resp)
+	s.p.copyResponseHeaders(w, r, s.call, s.resp)
 	h := w.Header()
 	h.Set(HeaderEffect, cmp.Or(s.life.First, &s.life.Effect).ID)
 	if why := s.life.Permit.Check(); why != nil {
-		h.Set(HeaderOwnership, string(why.Code)) // it was lost while the provider worked
+		h.Set(HeaderOwnership, string(why.Code)) // the hold was lost while the provider worked
 	}
-	defer s.p.patient(w, s.life.Permit.Key())()
+	defer s.p.setWriteDeadlineOnCut(w, s.life.Permit.Key())()
 	w.WriteHeader(s.resp.StatusCode)
-	return s.p.pass(egress.IgnoreWriteErrors(flusher{w}), h, s.resp)
+	return s.p.copyResponseBody(egress.IgnoreWriteErrors(flushWriter{w}), h, s.resp)
 }
 
-// failed answers for an attempt that has no answer.
-func (p *Proxy) failed(w http.ResponseWriter, r *http.Request, s *send) {
+// writeSendFailure responds for an attempt that got no response from the provider.
+func (p *Proxy) writeSendFailure(w http.ResponseWriter, r *http.Request, s *mutation) {
 	why := &gate.Refusal{Term: s.life.Permit.Term(), Code: gate.CodeOutcomeUnknown,
-		Detail: "the request was sent and not answered (" + s.attempt.Cause + "); check the service before you retry" + s.findOut()}
+		Detail: "the request was sent and not answered (" + s.attempt.Cause + "); check the service before you retry" + s.unknownOutcomeAdvice()}
 	if s.attempt.Sent == effect.NotSent {
-		why.Code, why.Detail = gate.CodeProviderUnreachable, "nothing was sent to "+s.call.upstream.provider.place()+": "+s.attempt.Cause+egress.Advice(s.attempt.Cause)
+		why.Code, why.Detail = gate.CodeProviderUnreachable, "nothing was sent to "+s.call.upstream.provider.describe()+": "+s.attempt.Cause+egress.Advice(s.attempt.Cause)
 		if s.refused != nil {
 			why = s.refused
 		}
 	}
 	why.Effect = s.life.Effect.ID
 	p.effects.Metrics.Refused.WithLabelValues(string(why.Code)).Inc()
-	p.answer(w, r, why)
+	p.writeRefusal(w, r, why)
 }
 
-// cutHere is why this proxy ended an answer; "" when it did not: then the provider did,
-// and the status stands.
-func (s *send) cutHere() string {
+// localAbortReason is why the proxy ended a response early. It is "" if the provider did, and then
+// the status counts.
+func (s *mutation) localAbortReason() string {
 	if why := s.life.Permit.CheckRunning(); why != nil {
 		return why.Detail
 	}
 	if err := s.ctx.Err(); err != nil {
-		return cause(s.ctx, err)
+		return describeAttemptError(s.ctx, err)
 	}
 	return ""
 }
 
-// finish gives the connection and the permit back, once.
-func (s *send) finish(whole bool) {
-	if s.state == "" { // the answer went on until now
-		if why := s.cutHere(); why != "" && !whole {
+// settleAndRelease records the outcome if that is still to do, and releases the connection and the
+// permit. Call it once.
+func (s *mutation) settleAndRelease(whole bool) {
+	if s.state == "" { // the response went on until now
+		if why := s.localAbortReason(); why != "" && !whole {
 			s.attempt = effect.Attempt{Sent: effect.Partly, Cause: "cut in the middle of the answer: " + why}
 		}
-		s.settle()
+		s.recordOutcome()
 	}
-	if s.tie != nil {
-		s.tie.Release()
+	if s.guard != nil {
+		s.guard.Release()
 	}
 	if whole {
-		s.call.upstream.idle.putFenced(s.link, s.p.cfg.Gate, s.life.Permit.Key())
+		s.call.upstream.idle.putFenced(s.pooled, s.p.cfg.Gate, s.life.Permit.Key())
 	} else if s.conn != nil {
-		s.conn.cut()
+		s.conn.reset()
 	}
 	s.cancel()
 	s.life.Done()
 }
 
-// until runs f at the cut of a hold, but not when stop has returned: what belongs
-// to a request must not be touched after it.
-func (p *Proxy) until(key ownership.Key, f func()) (stop func()) {
+// runOnCut runs f at the cut of a hold, but never after stop has returned: a request must not be
+// touched after its handler has ended.
+func (p *Proxy) runOnCut(key ownership.Key, f func()) (stop func()) {
 	var mu sync.Mutex
 	over := false
 	uncut := p.cfg.Gate.OnCut(key, func() {
@@ -265,12 +263,12 @@ func (p *Proxy) until(key ownership.Key, f func()) (stop func()) {
 	}
 }
 
-// farewell is how long a caller has to read the rest of an answer after the cut.
-const farewell = time.Second
+// readGraceAfterCut is how long a caller has to read the rest of a response after the cut.
+const readGraceAfterCut = time.Second
 
-// patient allows a caller to read slowly, but not for longer than its hold lasts.
-func (p *Proxy) patient(w http.ResponseWriter, key ownership.Key) (stop func()) {
-	return p.until(key, func() {
-		_ = http.NewResponseController(w).SetWriteDeadline(p.cfg.Clock.Now().Add(farewell)) // a closed connection needs none
+// setWriteDeadlineOnCut lets a caller read slowly, but not for longer than its hold lasts.
+func (p *Proxy) setWriteDeadlineOnCut(w http.ResponseWriter, key ownership.Key) (stop func()) {
+	return p.runOnCut(key, func() {
+		_ = http.NewResponseController(w).SetWriteDeadline(p.cfg.Clock.Now().Add(readGraceAfterCut)) // a closed connection needs none
 	})
 }

@@ -64,8 +64,8 @@ type options struct {
 	more    []proxy.Provider
 	// confirm answers for the authority.
 	confirm func(context.Context, ownership.Term, effect.Effect) error
-	// voucher signs for it; with one the provider wants signed tokens.
-	voucher voucher
+	// signer signs for it; with one the provider wants signed tokens.
+	signer signerFunc
 }
 
 // confirmer is the authority that a test plays.
@@ -91,7 +91,7 @@ func setup(t testing.TB, upstream string, o options) *bench {
 	}
 	b := &bench{t: t, gate: gate.New(clock.System()), journal: j, logs: logs}
 	b.proxy, err = proxy.New(proxy.Config{
-		Node: "n1", Providers: append([]proxy.Provider{{Name: "p", URL: u, Aliases: o.aliases, Routes: table, Scopes: o.scopes, Signed: o.signed, Limits: o.limits, Outcomes: o.rules, Refusals: o.form, Roots: o.roots, FencingSignature: o.voucher != nil}}, o.more...), Gate: b.gate, Journal: j, Confirmer: confirmer(o.confirm), Voucher: o.voucher, Clock: clock.System(), Log: log,
+		Node: "n1", Providers: append([]proxy.Provider{{Name: "p", URL: u, Aliases: o.aliases, Routes: table, Scopes: o.scopes, Signed: o.signed, Limits: o.limits, Outcomes: o.rules, Refusals: o.form, Roots: o.roots, FencingSignature: o.signer != nil}}, o.more...), Gate: b.gate, Journal: j, Confirmer: confirmer(o.confirm), Signer: o.signer, Clock: clock.System(), Log: log,
 		Registerer: prometheus.NewRegistry(), TTL: 15 * time.Second, CallLimit: o.limit, BodyLimit: o.body, SpoolDir: t.TempDir(), Free: o.free,
 	})
 	require.NoError(t, err)
@@ -132,7 +132,7 @@ func (b *bench) url(path string) string { return "http://" + b.addr + b.path(pat
 // path is the request target of a provider's path.
 func (b *bench) path(path string) string { return "/h/" + b.hold.Term.Key.Secret() + "/p" + path }
 
-// send makes one request and reads the whole answer.
+// send makes one request and reads the whole response.
 func (b *bench) send(method, path, body string, header ...string) (*http.Response, string) {
 	b.t.Helper()
 	var r io.Reader
@@ -152,7 +152,7 @@ func (b *bench) send(method, path, body string, header ...string) (*http.Respons
 	return resp, string(text)
 }
 
-// raw sends bytes as they are and returns the answer.
+// raw sends bytes as they are and returns the response.
 func (b *bench) raw(request string) (*http.Response, string) {
 	b.t.Helper()
 	conn, err := net.Dial("tcp", b.addr)

@@ -13,7 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/effect"
 )
 
-// sight is a request whose answer is lost, the answer to its probe, and what that shows.
+// sight is a request whose response is lost, the response to its probe, and what that shows.
 type sight struct {
 	request, body string
 	probe         string // the path that it asks for

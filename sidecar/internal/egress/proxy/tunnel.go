@@ -16,28 +16,27 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 )
 
-// upgrades reports whether a request asks for another protocol on its connection,
-// as docker exec and websockets do. The offer of HTTP/2 that some clients make with
-// every request is one that a server may pass over.
-func upgrades(r *http.Request) bool {
+// isUpgradeRequest reports whether a request asks for another protocol on its connection,
+// as docker exec and websockets do. It ignores h2c, which some clients offer with every request.
+func isUpgradeRequest(r *http.Request) bool {
 	to := r.Header.Get("Upgrade")
 	return to != "" && !strings.EqualFold(to, "h2c") && r.ProtoMajor == 1
 }
 
-// ask adds to a request what made it one for a tunnel. Websocket servers compare
-// Origin with the host that they know themselves by.
-func (s *send) ask(out, in *http.Request) {
+// copyUpgradeHeaders also rewrites Origin, because WebSocket servers compare it with their own
+// host.
+func (s *mutation) copyUpgradeHeaders(out, in *http.Request) {
 	out.Header["Connection"], out.Header["Upgrade"] = []string{"Upgrade"}, in.Header["Upgrade"]
-	if o, err := url.Parse(in.Header.Get("Origin")); err == nil && o.Host == in.Host && s.call.named == "" {
+	if o, err := url.Parse(in.Header.Get("Origin")); err == nil && o.Host == in.Host && s.call.interceptedHost == "" {
 		to := s.call.upstream.provider.URL
 		out.Header.Set("Origin", to.Scheme+"://"+to.Host)
 	}
 }
 
-// tunnel requests a tunnel and carries it to its end. The proxy cannot read a tunnel, so all of it is
-// one effect. If the provider sends an ordinary answer instead, that is forwarded.
-func (s *send) tunnel(w http.ResponseWriter, req *http.Request) effect.Attempt {
-	a := s.try(req)
+// runTunnel requests a tunnel and carries it to its end. The proxy cannot read a tunnel, so all of it is
+// one effect. If the provider sends an ordinary response instead, that is forwarded.
+func (s *mutation) runTunnel(w http.ResponseWriter, req *http.Request) effect.Attempt {
+	a := s.sendOnce(req)
 	if a.Status != http.StatusSwitchingProtocols {
 		return a
 	}
@@ -49,11 +48,11 @@ func (s *send) tunnel(w http.ResponseWriter, req *http.Request) effect.Attempt {
 		return effect.Attempt{Sent: effect.Partly, Cause: "the provider did not say what protocol it speaks now"}
 	}
 	s.begun = true
-	s.lasts()
-	s.conn.at(carried)
-	caller, err := s.hijack(w, resp)
+	s.stopTimeout()
+	s.conn.setStage(stageTunnel)
+	caller, err := s.hijackCallerConn(w, resp)
 	if err != nil {
-		s.conn.cut()
+		s.conn.reset()
 		return effect.Attempt{Sent: effect.Partly, Cause: "the caller's connection cannot become a tunnel: " + egress.Cause(err)}
 	}
 	defer caller.Close()
@@ -61,17 +60,17 @@ func (s *send) tunnel(w http.ResponseWriter, req *http.Request) effect.Attempt {
 	defer ended()
 	cut := func() {
 		ended()
-		s.conn.cut()
-		egress.SetLinger(caller.halves, 0)
+		s.conn.reset()
+		egress.SetLinger(caller.halfCloser, 0)
 		caller.Close()
 	}
 	defer s.p.cfg.Gate.OnCut(s.life.Permit.Key(), cut)()
 	defer context.AfterFunc(req.Context(), cut)()
 	defer s.p.cfg.Gate.OnRelease(s.life.Permit.Key(), func() { egress.HangUp(ctx, s.p.cfg.Clock, caller, cut) })()
-	watched := watchClosing(provider, resp.Header.Get("Upgrade"))
+	watched := watchCloseFrames(provider, resp.Header.Get("Upgrade"))
 	_, err = egress.CopyDuplex(ctx, s.p.cfg.Clock, caller, watched, s.life.Permit, cut)
-	err = egress.WaitDelivered(ctx, s.p.cfg.Clock, s.conn.raw, watched.broken(err))
-	if err = watched.verdict(err); err != nil {
+	err = egress.WaitDelivered(ctx, s.p.cfg.Clock, s.conn.raw, watched.withCloseWriteError(err))
+	if err = watched.ignoreErrorAfterClose(err); err != nil {
 		return effect.Attempt{Sent: effect.Partly, Cause: egress.Cause(err)}
 	}
 	a.Done = true
@@ -79,14 +78,14 @@ func (s *send) tunnel(w http.ResponseWriter, req *http.Request) effect.Attempt {
 }
 
 // callerConn is a caller's connection with what was read of it already: clients
-// may send before they have the answer.
+// may send before they have the response.
 type callerConn struct {
-	halves
+	halfCloser
 	read *bufio.Reader
 }
 
-// halves is what TCP and unix sockets have in common.
-type halves interface {
+// halfCloser is what TCP and unix sockets have in common.
+type halfCloser interface {
 	net.Conn
 	CloseRead() error
 	CloseWrite() error
@@ -95,35 +94,35 @@ type halves interface {
 // Read implements io.Reader.
 func (c callerConn) Read(b []byte) (int, error) { return c.read.Read(b) }
 
-// CloseWrite ends the caller's connection in order, after the provider has. Until then the
-// connection can only be reset, also by the kernel after this process was killed, because an orderly
-// end would look like an answer.
+// CloseWrite ends the caller's connection cleanly, after the provider has. Until then the
+// connection can only be reset, also by the kernel after this process was killed, because a clean
+// close would look like a response.
 func (c callerConn) CloseWrite() error {
-	egress.SetLinger(c.halves, -1)
-	return c.halves.CloseWrite()
+	egress.SetLinger(c.halfCloser, -1)
+	return c.halfCloser.CloseWrite()
 }
 
-// hijack takes over the connection of the caller, and answers that it has become a tunnel.
-func (s *send) hijack(w http.ResponseWriter, resp *http.Response) (callerConn, error) {
+// hijackCallerConn also writes the 101 response.
+func (s *mutation) hijackCallerConn(w http.ResponseWriter, resp *http.Response) (callerConn, error) {
 	conn, buffered, err := http.NewResponseController(w).Hijack()
 	if err != nil {
 		return callerConn{}, err
 	}
-	if r, ok := conn.(rooted); ok {
+	if r, ok := conn.(boundConn); ok {
 		conn = r.Conn
 	}
 	if t, ok := conn.(*tls.Conn); ok {
-		if socket, ok := t.NetConn().(halves); ok {
-			conn = secured{Conn: t, socket: socket}
+		if socket, ok := t.NetConn().(halfCloser); ok {
+			conn = tlsTunnelConn{Conn: t, socket: socket}
 		}
 	}
-	raw, ok := conn.(halves)
+	raw, ok := conn.(halfCloser)
 	if !ok {
 		conn.Close()
 		return callerConn{}, errors.New("its halves do not end by themselves")
 	}
 	egress.SetLinger(raw, 0)
-	head := incoming(resp.Header.Clone())
+	head := filterResponseHeaders(resp.Header.Clone())
 	head["Connection"], head["Upgrade"] = []string{"Upgrade"}, resp.Header[textproto.CanonicalMIMEHeaderKey("Upgrade")]
 	head.Set(HeaderEffect, s.life.Effect.ID)
 	var text strings.Builder
@@ -131,5 +130,5 @@ func (s *send) hijack(w http.ResponseWriter, resp *http.Response) (callerConn, e
 	_ = head.Write(&text) // a builder takes everything
 	text.WriteString("\r\n")
 	_, _ = io.WriteString(raw, text.String()) // a caller that has disconnected ends its half
-	return callerConn{halves: raw, read: buffered.Reader}, nil
+	return callerConn{halfCloser: raw, read: buffered.Reader}, nil
 }

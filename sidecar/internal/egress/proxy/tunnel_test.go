@@ -74,7 +74,7 @@ func (b *bench) exec() (*net.TCPConn, *bufio.Reader) {
 	return conn.(*net.TCPConn), in
 }
 
-// TestTrap14_ATunnelIsOneEffectWithTwoHalves: what was sent before the answer
+// TestTrap14_ATunnelIsOneEffectWithTwoHalves: what was sent before the response
 // arrives, and each half ends by itself.
 func TestTrap14_ATunnelIsOneEffectWithTwoHalves(t *testing.T) {
 	t.Parallel()
@@ -190,7 +190,7 @@ func TestFC62_ATunnelThatEndsWithoutAnAnswerIsUnknown(t *testing.T) {
 	}
 }
 
-// TestI7_TheRepeatOfATunnelIsNone: its answer must not say that it is one.
+// TestI7_TheRepeatOfATunnelIsNone: its response must not say that it is one.
 func TestI7_TheRepeatOfATunnelIsNone(t *testing.T) {
 	t.Parallel()
 	up := listen(t, func(_ int64, c *net.TCPConn) {
@@ -200,11 +200,11 @@ func TestI7_TheRepeatOfATunnelIsNone(t *testing.T) {
 		}
 	})
 	b := setup(t, up.addr, tunnels())
-	ask := []string{"Connection", "Upgrade", "Upgrade", "tcp", "Idempotency-Key", "drop-1"}
-	resp, _ := b.send("POST", "/exec/1", "", ask...)
+	lookUpUID := []string{"Connection", "Upgrade", "Upgrade", "tcp", "Idempotency-Key", "drop-1"}
+	resp, _ := b.send("POST", "/exec/1", "", lookUpUID...)
 	require.Equal(t, http.StatusSwitchingProtocols, resp.StatusCode)
 	require.Equal(t, effect.Succeeded, b.settled().State)
-	resp, _ = b.send("POST", "/exec/1", "", ask...)
+	resp, _ = b.send("POST", "/exec/1", "", lookUpUID...)
 	require.Equal(t, http.StatusOK, resp.StatusCode)
 	require.Equal(t, "true", resp.Header.Get("Idempotent-Replayed"))
 }
@@ -231,7 +231,7 @@ func TestAWebsocketPasses(t *testing.T) {
 		host, _, _ := strings.Cut(address, "/")
 		to := host
 		if network == "unix" {
-			to = b.ownDoor(true)
+			to = b.listenForHold(true)
 		}
 		conn, err := net.Dial(network, to)
 		require.NoError(t, err)

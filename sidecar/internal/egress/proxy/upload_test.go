@@ -20,7 +20,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/journal"
 )
 
-// moved rewrites the address of a session in an answer.
+// moved rewrites the address of a session in a response.
 type moved struct {
 	http.ResponseWriter
 	from, to string
@@ -46,7 +46,7 @@ func (r rooting) RoundTrip(req *http.Request) (*http.Response, error) {
 }
 
 // The library of crane pushes to a registry that has its sessions elsewhere, and that breaks the
-// connection of the first chunk. Nothing is left for a person to resolve.
+// connection of the first chunk. Nothing is left for an operator to resolve.
 func TestAnImagePushWithOpaqueSessionsLeavesNothingUnknown(t *testing.T) {
 	t.Parallel()
 	const usual = "/v2/shop/blobs/uploads/"

@@ -16,10 +16,10 @@ import (
 // connection that has no retry in it; net/http.Transport would repeat a
 // request with an Idempotency-Key on a fresh connection (FC-63).
 type upstream struct {
-	provider Provider
-	address  string
-	client   *http1.Client
-	limit    time.Duration // until the answer to a read begins
+	provider    Provider
+	address     string
+	client      *http1.Client
+	readTimeout time.Duration // until the response to a read begins
 
 	dialer, readDialer dialer
 	idle, idleReads    pool
@@ -31,17 +31,17 @@ type upstream struct {
 
 func newUpstream(p Provider, cfg Config, client *http1.Client) *upstream {
 	u := &upstream{
-		provider: p, address: p.address(), client: client, limit: cfg.CallLimit,
-		dialer: newDialer(cfg), readDialer: dialer{connect: cfg.Dial.or(&net.Dialer{})},
+		provider: p, address: p.dialAddress(), client: client, readTimeout: cfg.CallLimit,
+		dialer: newDialer(cfg), readDialer: dialer{connect: cfg.Dial.orDefault(&net.Dialer{})},
 		idle: pool{clock: cfg.Clock}, idleReads: pool{clock: cfg.Clock},
 	}
 	if p.URL.Scheme == "https" {
-		u.dialer.tls, u.readDialer.tls = p.tls(), p.tls()
+		u.dialer.tls, u.readDialer.tls = p.tlsConfig(), p.tlsConfig()
 	}
 	return u
 }
 
-func (p Provider) address() string {
+func (p Provider) dialAddress() string {
 	port := p.URL.Port()
 	if port == "" {
 		port = map[string]string{"http": "80", "https": "443"}[p.URL.Scheme]
@@ -49,11 +49,11 @@ func (p Provider) address() string {
 	return net.JoinHostPort(p.URL.Hostname(), port)
 }
 
-// get returns an idle connection for mutations that may find it stale, else
-// a fresh one: on a stale one an attempt can end Unknown for nothing.
-func (u *upstream) get(ctx context.Context, safety effect.Safety) (*link, error) {
+// getConn reuses an idle connection only for mutations that are safe to retry: on a stale one, an
+// attempt can end Unknown.
+func (u *upstream) getConn(ctx context.Context, safety effect.Safety) (*pooledConn, error) {
 	if safety == effect.Idempotent || safety == effect.ProviderIdempotent {
-		if l := u.idle.take(); l != nil {
+		if l := u.idle.takeIdle(); l != nil {
 			return l, nil
 		}
 	}
@@ -61,13 +61,13 @@ func (u *upstream) get(ctx context.Context, safety effect.Safety) (*link, error)
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", u.provider.Name, err)
 	}
-	f := &fenced{Conn: conn, raw: raw}
-	return &link{client: u.client.Over(f, raw), conn: f}, nil
+	f := &fencedConn{Conn: conn, raw: raw}
+	return &pooledConn{client: u.client.Over(f, raw), conn: f}, nil
 }
 
 // closeIdle closes the connections that no call uses.
 func (u *upstream) closeIdle() {
-	all := func(*link) bool { return true }
-	u.idle.drop(all)
-	u.idleReads.drop(all)
+	all := func(*pooledConn) bool { return true }
+	u.idle.closeMatching(all)
+	u.idleReads.closeMatching(all)
 }

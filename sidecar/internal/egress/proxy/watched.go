@@ -5,9 +5,9 @@ import (
 	"sync/atomic"
 )
 
-// watched knows the addresses that probes look at. After a later change of such an address, a probe
+// changeTracker tracks the addresses that are being probed. After a later change of such an address, a probe
 // cannot prove that a request did nothing: the change may have undone it.
-type watched struct {
+type changeTracker struct {
 	mu sync.Mutex
 	at map[resource]map[*atomic.Bool]struct{}
 }
@@ -18,7 +18,7 @@ type resource struct {
 }
 
 // watch sets changed when a mutation of the resource succeeds, until stop is called.
-func (w *watched) watch(r resource, changed *atomic.Bool) (stop func()) {
+func (w *changeTracker) watch(r resource, changed *atomic.Bool) (stop func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.at == nil {
@@ -37,8 +37,8 @@ func (w *watched) watch(r resource, changed *atomic.Bool) (stop func()) {
 	}
 }
 
-// changed notes that a call has succeeded.
-func (w *watched) changed(c call) {
+// markChanged notes that a call has succeeded.
+func (w *changeTracker) markChanged(c call) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for changed := range w.at[resource{c.upstream, c.path}] {

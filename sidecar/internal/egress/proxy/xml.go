@@ -10,10 +10,10 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
 )
 
-// findXML returns the text of the elements at a path such as /Error/Code. If their texts differ, it
+// findXMLText returns the text of the elements at a path such as /Error/Code. If their texts differ, it
 // returns each once, with route.Separator between them. Namespaces do not count. It fails
 // if the document breaks off before its root has ended.
-func findXML(from io.Reader, path string) (text string, found bool, err error) {
+func findXMLText(from io.Reader, path string) (text string, found bool, err error) {
 	want := strings.Split(path, "/")[1:]
 	var open, texts []string
 	seen := map[string]bool{}

@@ -14,20 +14,20 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// Voucher has the authority state in a signed token what a hold was granted.
-type Voucher interface {
-	// Vouch returns the token, and for how long it counts from the call on.
+// TokenSigner has the authority sign a token that states the grant of a hold.
+type TokenSigner interface {
+	// Vouch returns the signed token, and how long it is valid from the start of the call.
 	Vouch(ctx context.Context, t ownership.Term) (token string, valid time.Duration, err error)
 }
 
-// vouch returns the signed token for a call, or "" for a provider that wants
+// signedToken returns the signed token for a call, or "" for a provider that wants
 // none. Without one nothing is sent: the provider would refuse it.
-func (p *Proxy) vouch(c call, permit gate.Permit) (string, *gate.Refusal) {
+func (p *Proxy) signedToken(c call, permit gate.Permit) (string, *gate.Refusal) {
 	t := permit.Term()
 	if !c.upstream.provider.FencingSignature || t.Grant.Fence == ownership.FenceNone {
 		return "", nil
 	}
-	token, err := p.tokens.of(t)
+	token, err := p.tokens.getOrFetch(t)
 	if err == nil {
 		return token, nil
 	}
@@ -37,35 +37,35 @@ func (p *Proxy) vouch(c call, permit gate.Permit) (string, *gate.Refusal) {
 	}
 }
 
-// tokens keeps them for each lease, and has a new one made in the second half of
-// the time of the former.
-type tokens struct {
-	voucher Voucher
-	clock   clock.Clock
-	timeout time.Duration
-	asking  singleflight.Group
+// tokenCache keeps one signed token for each lease, and renews it in the second half of its
+// lifetime.
+type tokenCache struct {
+	signer   TokenSigner
+	clock    clock.Clock
+	timeout  time.Duration
+	fetching singleflight.Group
 
 	mu      sync.Mutex
-	byLease map[string]signedToken
+	byLease map[string]cachedToken
 }
 
-type signedToken struct {
+type cachedToken struct {
 	text       string
 	fresh, end boottime.Instant
 }
 
-func newTokens(cfg Config) *tokens {
-	return &tokens{voucher: cfg.Voucher, clock: cfg.Clock, timeout: cfg.TTL / 4, byLease: map[string]signedToken{}}
+func newTokenCache(cfg Config) *tokenCache {
+	return &tokenCache{signer: cfg.Signer, clock: cfg.Clock, timeout: cfg.TTL / 4, byLease: map[string]cachedToken{}}
 }
 
-func (k *tokens) of(t ownership.Term) (string, error) {
+func (k *tokenCache) getOrFetch(t ownership.Term) (string, error) {
 	k.mu.Lock()
 	have := k.byLease[t.Lease]
 	k.mu.Unlock()
 	if k.clock.Boot().Before(have.fresh) {
 		return have.text, nil
 	}
-	text, err, _ := k.asking.Do(t.Lease, func() (any, error) { return k.ask(t) })
+	text, err, _ := k.fetching.Do(t.Lease, func() (any, error) { return k.fetchToken(t) })
 	if err == nil {
 		return text.(string), nil
 	}
@@ -75,23 +75,23 @@ func (k *tokens) of(t ownership.Term) (string, error) {
 	return "", err
 }
 
-// ask counts the time from before the question, and leaves a quarter of it for
-// the provider's clock.
-func (k *tokens) ask(t ownership.Term) (string, error) {
+// fetchToken counts the lifetime from before the request, and leaves a quarter of it for the
+// provider's clock.
+func (k *tokenCache) fetchToken(t ownership.Term) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), k.timeout)
 	defer cancel()
 	now := k.clock.Boot()
-	text, valid, err := k.voucher.Vouch(ctx, t)
+	text, valid, err := k.signer.Vouch(ctx, t)
 	if err != nil {
 		return "", err
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for id, old := range k.byLease { // of leases that are long over
+	for id, old := range k.byLease { // drops expired tokens
 		if !now.Before(old.end) {
 			delete(k.byLease, id)
 		}
 	}
-	k.byLease[t.Lease] = signedToken{text, now.Add(valid / 2), now.Add(valid * 3 / 4)}
+	k.byLease[t.Lease] = cachedToken{text, now.Add(valid / 2), now.Add(valid * 3 / 4)}
 	return text, nil
 }

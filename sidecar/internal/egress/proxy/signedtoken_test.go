@@ -12,10 +12,10 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// voucher is the authority that a test plays.
-type voucher func(ownership.Term) (string, time.Duration, error)
+// signerFunc is the authority that a test plays.
+type signerFunc func(ownership.Term) (string, time.Duration, error)
 
-func (f voucher) Vouch(_ context.Context, t ownership.Term) (string, time.Duration, error) {
+func (f signerFunc) Vouch(_ context.Context, t ownership.Term) (string, time.Duration, error) {
 	return f(t)
 }
 
@@ -23,7 +23,7 @@ func TestAProviderThatAsksForItGetsTheSignedTokenOfTheHold(t *testing.T) {
 	t.Parallel()
 	up := record(t, nil)
 	var asked atomic.Int64
-	b := setup(t, up.addr, options{voucher: func(term ownership.Term) (string, time.Duration, error) {
+	b := setup(t, up.addr, options{signer: func(term ownership.Term) (string, time.Duration, error) {
 		asked.Add(1)
 		return "signed for " + term.Lease, time.Hour, nil
 	}})
@@ -42,7 +42,7 @@ func TestAProviderThatAsksForItGetsTheSignedTokenOfTheHold(t *testing.T) {
 func TestWithoutTheSignedTokenNothingIsSent(t *testing.T) {
 	t.Parallel()
 	up := record(t, nil)
-	b := setup(t, up.addr, options{voucher: func(ownership.Term) (string, time.Duration, error) { return "", 0, errors.New("no key") }})
+	b := setup(t, up.addr, options{signer: func(ownership.Term) (string, time.Duration, error) { return "", 0, errors.New("no key") }})
 	resp, text := b.send("PUT", "/plans/prod", "plan 1")
 	b.refused(resp, text, "uncertain")
 	require.Equal(t, 423, resp.StatusCode)

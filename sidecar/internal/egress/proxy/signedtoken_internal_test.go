@@ -32,7 +32,7 @@ func (c *counting) Vouch(context.Context, ownership.Term) (string, time.Duration
 func TestASignedTokenIsRenewedInTimeAndNeverShownTooLate(t *testing.T) {
 	t.Parallel()
 	now, authority := clocktest.New(time.Unix(1e9, 0)), &counting{}
-	k := newTokens(Config{Voucher: authority, Clock: now, TTL: time.Minute})
+	k := newTokenCache(Config{Signer: authority, Clock: now, TTL: time.Minute})
 	for _, step := range []struct {
 		sleep time.Duration
 		down  bool
@@ -43,12 +43,12 @@ func TestASignedTokenIsRenewedInTimeAndNeverShownTooLate(t *testing.T) {
 	} {
 		now.Sleep(step.sleep)
 		authority.down = step.down
-		got, err := k.of(ownership.Term{Lease: "L1"})
+		got, err := k.getOrFetch(ownership.Term{Lease: "L1"})
 		require.Equal(t, step.want, got)
 		require.Equal(t, step.want == "", err != nil)
 	}
 	now.Sleep(time.Hour)
-	_, err := k.of(ownership.Term{Lease: "L2"})
+	_, err := k.getOrFetch(ownership.Term{Lease: "L2"})
 	require.NoError(t, err)
 	require.Len(t, k.byLease, 1, "what is over is forgotten")
 }

@@ -34,7 +34,7 @@ func (b *bench) behind(provider string, http2 bool) *http.Client {
 	ca, err := intercept.Open(filepath.Join(b.t.TempDir(), "ca.pem"), []string{"127.0.0.1"}, clock.System())
 	require.NoError(b.t, err)
 	f, err := forward.New(forward.Config{
-		Node: "n1", Providers: []forward.Provider{{Name: "p", URL: "connect://" + provider, Take: b.proxy.Pose("p", ca.TLS("127.0.0.1"))}},
+		Node: "n1", Providers: []forward.Provider{{Name: "p", URL: "connect://" + provider, Take: b.proxy.InterceptHandler("p", ca.TLS("127.0.0.1"))}},
 		Gate: b.gate, Journal: b.journal, Clock: clock.System(), Log: zap.NewNop(), Registerer: prometheus.NewRegistry(), TTL: 15 * time.Second, Dir: b.t.TempDir(),
 	})
 	require.NoError(b.t, err)

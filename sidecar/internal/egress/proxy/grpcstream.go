@@ -15,90 +15,90 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/http1"
 )
 
-// converse carries one gRPC call, messages both ways as they come. Its outcome
-// stands behind the last message, so that it lasts as long as the answer.
-func (s *send) converse(w http.ResponseWriter, req *http.Request) effect.Attempt {
-	client, conn, err := s.call.upstream.open(req.Context(), s.life.Permit)
+// forwardGRPC streams the messages of one call in both directions. The status follows the last
+// message, so the effect lasts as long as the response.
+func (s *mutation) forwardGRPC(w http.ResponseWriter, req *http.Request) effect.Attempt {
+	client, conn, err := s.call.upstream.dialGRPC(req.Context(), s.life.Permit)
 	if err != nil {
-		errors.As(err, &s.refused) // it was lost while the connection was made
+		errors.As(err, &s.refused) // the hold may have been lost during the dial
 		return effect.Attempt{Sent: effect.NotSent, Cause: egress.Cause(err)}
 	}
 	defer client.Close()
-	s.fence(conn)
+	s.guardConn(conn)
 	req.Header.Set("Te", "trailers")
 	req = req.WithContext(httptrace.WithClientTrace(req.Context(), &httptrace.ClientTrace{
-		WroteHeaderField: func(string, []string) { conn.at(heading) }, // they are encoded: nothing of them was written yet
-		WroteHeaders:     func() { conn.at(running) },
+		WroteHeaderField: func(string, []string) { conn.setStage(stageHeaders) }, // they are encoded: nothing of them was written yet
+		WroteHeaders:     func() { conn.setStage(stageBody) },
 	}))
 	resp, err := client.RoundTrip(req)
 	if err != nil {
 		var written int64
-		written, s.refused = conn.verdict()
-		if written == 0 || untouched(err) {
-			return effect.Attempt{Sent: effect.NotSent, Cause: cause(req.Context(), err)}
+		written, s.refused = conn.abortAndCountWrites()
+		if written == 0 || isRefusedStream(err) {
+			return effect.Attempt{Sent: effect.NotSent, Cause: describeAttemptError(req.Context(), err)}
 		}
-		return effect.Attempt{Sent: effect.Partly, Cause: cause(req.Context(), err)}
+		return effect.Attempt{Sent: effect.Partly, Cause: describeAttemptError(req.Context(), err)}
 	}
 	defer resp.Body.Close()
 	if err := http1.CheckStatus(resp.StatusCode); err != nil {
 		return effect.Attempt{Sent: effect.Partly, Cause: err.Error()}
 	}
-	s.lasts()
+	s.stopTimeout()
 	s.begun = true
-	return s.relay(w, resp)
+	return s.relayGRPCResponse(w, resp)
 }
 
-// relay passes the answer on, to its end also when the caller is gone.
-func (s *send) relay(w http.ResponseWriter, resp *http.Response) effect.Attempt {
+// relayGRPCResponse reads the response to its end, also if the caller has disconnected.
+func (s *mutation) relayGRPCResponse(w http.ResponseWriter, resp *http.Response) effect.Attempt {
 	h := w.Header()
-	for name, values := range incoming(resp.Header) {
+	for name, values := range filterResponseHeaders(resp.Header) {
 		h[name] = values
 	}
 	h.Set(HeaderEffect, s.life.Effect.ID)
-	defer s.p.patient(w, s.life.Permit.Key())()
+	defer s.p.setWriteDeadlineOnCut(w, s.life.Permit.Key())()
 	status, alone := resp.Header.Get(rpcStatus), resp.Header.Get(rpcStatus) != ""
 	w.WriteHeader(resp.StatusCode)
-	if !alone { // else the head is the whole answer, and must arrive as one
+	if !alone { // else the head is the whole response, and must arrive as one
 		_ = http.NewResponseController(w).Flush() // the caller may have disconnected
 	}
-	if err := s.p.pass(egress.IgnoreWriteErrors(flusher{w}), h, resp); err != nil {
-		s.broken(h, err)
+	if err := s.p.copyResponseBody(egress.IgnoreWriteErrors(flushWriter{w}), h, resp); err != nil {
+		s.writeInterruptedTrailers(h, err)
 		return effect.Attempt{Sent: effect.Partly, Cause: egress.Cause(err)}
 	}
-	s.conn.settled()
+	s.conn.enableCleanClose()
 	if why := s.life.Permit.Check(); why != nil && !alone {
-		h.Set(http.TrailerPrefix+HeaderOwnership, string(why.Code)) // it was lost while the provider worked
+		h.Set(http.TrailerPrefix+HeaderOwnership, string(why.Code)) // the hold was lost while the provider worked
 	}
 	status = cmp.Or(status, resp.Trailer.Get(rpcStatus))
 	if status == "" && resp.StatusCode == http.StatusOK {
 		return effect.Attempt{Sent: effect.Partly, Cause: "the answer ended without a status"}
 	}
-	return s.judgeRPC(resp, status)
+	return s.classifyGRPCResponse(resp, status)
 }
 
-// broken reports to a caller with a partial answer why the rest is missing.
-func (s *send) broken(h http.Header, err error) {
+// writeInterruptedTrailers reports to a caller with a partial answer why the rest is missing.
+func (s *mutation) writeInterruptedTrailers(h http.Header, err error) {
 	cause := egress.Cause(err)
 	if why := s.life.Permit.CheckRunning(); why != nil {
 		cause = "it was cut with its hold"
 		h.Set(http.TrailerPrefix+HeaderOwnership, string(why.Code))
 	}
-	refuseRPC(h, http.TrailerPrefix, &gate.Refusal{
+	setGRPCRefusal(h, http.TrailerPrefix, &gate.Refusal{
 		Code: gate.CodeOutcomeUnknown, Detail: "the answer broke off (" + cause + "); check the service before you retry", Effect: s.life.Effect.ID,
 	})
 }
 
-// open makes a connection for one gRPC call: what ends it ends nothing else.
-func (u *upstream) open(ctx context.Context, permit gate.Permit) (client *http.ClientConn, conn *fenced, err error) {
-	t := u.http2()
+// dialGRPC opens a separate connection for one call, so that a reset affects no other call.
+func (u *upstream) dialGRPC(ctx context.Context, permit gate.Permit) (client *http.ClientConn, conn *fencedConn, err error) {
+	t := u.newHTTP2Transport()
 	t.DialContext = func(ctx context.Context, _, addr string) (net.Conn, error) {
 		_, raw, err := dialer{connect: u.dialer.connect}.dial(ctx, addr) // t does TLS
 		if err != nil {
 			return nil, err
 		}
-		conn = &fenced{Conn: raw, raw: raw}
-		conn.begin(permit)
-		conn.at(opening)
+		conn = &fencedConn{Conn: raw, raw: raw}
+		conn.bindPermit(permit)
+		conn.setStage(stageHandshake)
 		return conn, nil
 	}
 	if client, err = t.NewClientConn(ctx, u.provider.URL.Scheme, u.address); err != nil {
@@ -107,41 +107,40 @@ func (u *upstream) open(ctx context.Context, permit gate.Permit) (client *http.C
 	return client, conn, nil
 }
 
-// http2 is a transport that speaks nothing else.
-func (u *upstream) http2() *http.Transport {
+// newHTTP2Transport returns a transport without a fallback to HTTP/1.
+func (u *upstream) newHTTP2Transport() *http.Transport {
 	protocols := &http.Protocols{}
 	protocols.SetHTTP2(u.provider.URL.Scheme == "https")
 	protocols.SetUnencryptedHTTP2(u.provider.URL.Scheme == "http")
-	secure := u.provider.tls()
+	secure := u.provider.tlsConfig()
 	secure.NextProtos = nil // by protocols
 	return &http.Transport{DisableCompression: true, TLSClientConfig: secure, Protocols: protocols}
 }
 
-// readsOf is the transport for a read.
-func (u *upstream) readsOf(r *http.Request) http.RoundTripper {
-	if !isRPC(r) {
-		return u.reads()
+func (u *upstream) readTransportFor(r *http.Request) http.RoundTripper {
+	if !isGRPC(r) {
+		return u.readTransport()
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.calls == nil {
-		u.calls = u.http2()
+		u.calls = u.newHTTP2Transport()
 		u.calls.DialContext = u.readDialer.connect
 		u.calls.IdleConnTimeout = maxIdleAge
 	}
-	return unobserved{u.calls}
+	return untracedTransport{u.calls}
 }
 
-// untouched reports whether the provider says that it did not begin with a call
-// (RFC 9113, section 8.7). The end of a connection may say the same; net/http
-// does not tell it from others.
-func untouched(err error) bool {
+// isRefusedStream reports whether the provider says that it did not begin a call (RFC 9113, section
+// 8.7). The end of a connection may say the same, but net/http does not distinguish that from other
+// errors.
+func isRefusedStream(err error) bool {
 	const refusedStream = 7
 	var reset streamError
 	return errors.As(err, &reset) && reset.Code == refusedStream
 }
 
-// streamError is what net/http lets its own error be read as.
+// streamError is the shape into which errors.As converts the unexported stream error of net/http.
 type streamError struct {
 	StreamID uint32
 	Code     uint32

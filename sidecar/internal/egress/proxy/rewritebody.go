@@ -9,27 +9,27 @@ import (
 	"golang.org/x/text/transform"
 )
 
-// content returns the body of a request as the provider is to receive it. Where the client quotes
+// rewriteRequestBody returns the body of a request as the provider is to receive it. Where the client quotes
 // the base URL in it, the provider's own address takes its place, and so the hold key stays here.
-func (c call) content(r *http.Request) io.Reader {
-	if !c.op.QuotesURL || c.named != "" {
+func (c call) rewriteRequestBody(r *http.Request) io.Reader {
+	if !c.op.QuotesURL || c.interceptedHost != "" {
 		return r.Body
 	}
 	there := c.upstream.provider.URL
-	return transform.NewReader(r.Body, replacement{
+	return transform.NewReader(r.Body, streamReplacer{
 		from: []byte("//" + r.Host + c.base + "/"),
 		to:   []byte("//" + there.Host + strings.TrimSuffix(there.EscapedPath(), "/") + "/"),
 	})
 }
 
-// replacement replaces one text in a stream.
-type replacement struct {
+// streamReplacer replaces one text in a stream.
+type streamReplacer struct {
 	transform.NopResetter
 	from, to []byte
 }
 
 // Transform implements transform.Transformer.
-func (p replacement) Transform(dst, src []byte, atEOF bool) (written, read int, err error) {
+func (p streamReplacer) Transform(dst, src []byte, atEOF bool) (written, read int, err error) {
 	for {
 		rest := src[read:]
 		plain := bytes.Index(rest, p.from)

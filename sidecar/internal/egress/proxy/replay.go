@@ -17,9 +17,9 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 )
 
-// repeat says what may follow if the key of e was used before. It adds the account to the key.
-func (p *Proxy) repeat(r *http.Request, c call, e *effect.Effect, permit gate.Permit) egress.RetryPolicy {
-	out := egress.RetryPolicy{OwnKey: callerKey(r) != "", Terms: c.op.Terms()}
+// retryPolicy says what may follow if the key of e was used before. It adds the account to the key.
+func (p *Proxy) retryPolicy(r *http.Request, c call, e *effect.Effect, permit gate.Permit) egress.RetryPolicy {
+	out := egress.RetryPolicy{OwnKey: callerIdempotencyKey(r) != "", Terms: c.op.Terms()}
 	if e.Key == "" {
 		return out
 	}
@@ -29,7 +29,7 @@ func (p *Proxy) repeat(r *http.Request, c call, e *effect.Effect, permit gate.Pe
 		return out
 	}
 	out.Replays = token.Replays
-	if account := fingerprint(r.Header, token.Account); account != "" {
+	if account := hashHeaders(r.Header, token.Account); account != "" {
 		// An earlier version recorded the key without its account. That record decides, and
 		// nothing is sent for it: the account may be another one.
 		if _, bare := p.cfg.Journal.Find(permit.Term().Scope.String(), e.Provider, e.Key); bare {
@@ -41,9 +41,8 @@ func (p *Proxy) repeat(r *http.Request, c call, e *effect.Effect, permit gate.Pe
 	return out
 }
 
-// fingerprint names the values of some headers without showing them. It is empty if a request has
-// none of them.
-func fingerprint(header http.Header, names []string) string {
+// hashHeaders returns "" if the request has none of the headers.
+func hashHeaders(header http.Header, names []string) string {
 	if !slices.ContainsFunc(names, func(name string) bool { return header.Get(name) != "" }) {
 		return ""
 	}
@@ -54,10 +53,10 @@ func fingerprint(header http.Header, names []string) string {
 	return hex.EncodeToString(h.Sum(nil)[:8])
 }
 
-// await blocks while an earlier attempt with the key of e runs. A client that has given up on that
-// attempt would take a refusal for the failure of its call. The wait ends early if the caller
-// disconnects or the hold is cut. await reports whether it has waited.
-func (p *Proxy) await(r *http.Request, permit gate.Permit, e effect.Effect) bool {
+// waitForRunningAttempt blocks while an earlier attempt with the key of e runs. A client that has
+// given up on that attempt would take a refusal for the failure of its call. The wait ends early if the caller
+// disconnects or the hold is cut. It reports whether it has waited.
+func (p *Proxy) waitForRunningAttempt(r *http.Request, permit gate.Permit, e effect.Effect) bool {
 	scope := permit.Term().Scope.String()
 	ended := p.effects.Keys.Running(scope, e.Provider, e.Key)
 	if ended == nil {
@@ -80,17 +79,18 @@ func (p *Proxy) await(r *http.Request, permit gate.Permit, e effect.Effect) bool
 	return true
 }
 
-// replay answers a repeat with the outcome in the journal, which has no body of the provider. A
-// client library would read our body as the provider's, so it gets a refusal that says what is so.
-func (p *Proxy) replay(w http.ResponseWriter, r *http.Request, e effect.Effect, library bool) {
+// replayOutcome responds to a retry with the outcome in the journal, which has no body of the
+// provider. A client library would take the proxy's body for the provider's, so it gets a refusal
+// that explains this.
+func (p *Proxy) replayOutcome(w http.ResponseWriter, r *http.Request, e effect.Effect, library bool) {
 	p.metrics.repeats.WithLabelValues(repeatJournal).Inc()
-	if isRPC(r) {
-		replayRPC(w, e)
+	if isGRPC(r) {
+		replayGRPCOutcome(w, e)
 		return
 	}
 	if library && e.Status != http.StatusNoContent {
 		p.effects.Metrics.Refused.WithLabelValues(string(gate.CodeEffectDone)).Inc()
-		p.answer(w, r, &gate.Refusal{Code: gate.CodeEffectDone, Effect: e.ID,
+		p.writeRefusal(w, r, &gate.Refusal{Code: gate.CodeEffectDone, Effect: e.ID,
 			Detail: "an earlier attempt of this call has succeeded as effect " + e.ID + ", and its answer was not kept; do not repeat the call, read the result from the service"})
 		return
 	}
@@ -109,35 +109,35 @@ func replayedStatus(e effect.Effect) int {
 	switch {
 	case e.State == effect.Failed && e.Status < http.StatusMultipleChoices: // the error was in the body
 		return http.StatusUnprocessableEntity
-	case e.State == effect.Reconciled: // a person or a probe has found that it succeeded
+	case e.State == effect.Reconciled: // an operator or a probe has found that it succeeded
 		return http.StatusOK
 	case e.State == effect.Succeeded && e.Status >= http.StatusBadRequest: // the success was in the body
 		return http.StatusOK
-	case e.Status == http.StatusSwitchingProtocols: // there is no tunnel behind this answer
+	case e.Status == http.StatusSwitchingProtocols: // there is no tunnel behind this response
 		return http.StatusOK
 	}
 	return cmp.Or(e.Status, http.StatusOK)
 }
 
-// findOut tells the caller of an unanswered request how its outcome becomes known. It is empty if
+// unknownOutcomeAdvice tells the caller of an unanswered request how its outcome becomes known. It is empty if
 // the route says nothing about that.
-func (s *send) findOut() string {
+func (s *mutation) unknownOutcomeAdvice() string {
 	op, first := s.call.op, s.life.First
 	again := s.life.Effect.Key != "" && !s.life.Permit.Term().Confirm
-	safe := op.Safety == effect.Idempotent && (again || s.comparable()) || op.Safety == effect.ProviderIdempotent && again
+	safe := op.Safety == effect.Idempotent && (again || s.canMatchByDigest()) || op.Safety == effect.ProviderIdempotent && again
 	switch {
 	case first != nil:
 		return ". It repeated effect " + first.ID + ", which has succeeded: send it again to get the provider's answer"
 	case safe && s.life.Permit.Check() == nil:
 		return ". Or send the same request again under this lease: that is safe, and its success settles the outcome"
-	case s.probed():
+	case s.canProbe():
 		return ". The sidecar now asks the provider, and `forgeyard concurrency effects` shows what it finds"
 	}
-	return s.call.note()
+	return s.call.formatRouteNote()
 }
 
-// note returns what the route tells people, as one more sentence of a refusal. It can be empty.
-func (c call) note() string {
+// formatRouteNote returns the route's note for users as one more sentence of a refusal, or "".
+func (c call) formatRouteNote() string {
 	if c.op.Note == "" {
 		return ""
 	}

@@ -1,0 +1,136 @@
+package proxy
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+
+	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/egress"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// connBinding is the hold and the provider of a connection to a dedicated address of a hold. The
+// paths of its requests name neither.
+type connBinding struct {
+	key         ownership.Key
+	provider    string
+	intercepted bool // the proxy terminates TLS in the provider's name
+	socket      bool // a unix socket: no browser reaches it, and Host means nothing
+}
+
+type bindingKey struct{}
+
+// boundConn is a connection to a dedicated address of a hold.
+type boundConn struct {
+	net.Conn
+	binding connBinding
+}
+
+// ConnHandler returns a function that serves a connection whose requests are all for one provider,
+// under one hold. The caller's user must be checked before.
+func (p *Proxy) ConnHandler(provider string) func(ownership.Key, net.Conn) {
+	return func(key ownership.Key, c net.Conn) {
+		_, socket := c.(*net.UnixConn)
+		p.handedOver.put(boundConn{Conn: c, binding: connBinding{key: key, provider: provider, socket: socket}})
+	}
+}
+
+// InterceptHandler is ConnHandler with TLS interception. The client must trust the certificates of
+// as.
+func (p *Proxy) InterceptHandler(provider string, as *tls.Config) func(ownership.Key, net.Conn) {
+	return func(key ownership.Key, c net.Conn) {
+		p.handedOver.put(boundConn{Conn: tls.Server(c, as), binding: connBinding{key: key, provider: provider, intercepted: true}})
+	}
+}
+
+// interceptedConn returns the binding of the request's connection, and whether its TLS is
+// intercepted.
+func interceptedConn(r *http.Request) (connBinding, bool) {
+	of, _ := r.Context().Value(bindingKey{}).(connBinding)
+	return of, of.intercepted
+}
+
+type userKey struct{}
+
+// uidLookup asks the kernel for the user of a connection once, with its first request.
+type uidLookup func() (uid uint32, err error)
+
+// newConnContext is the http.Server's ConnContext.
+func newConnContext(ctx context.Context, c net.Conn) context.Context {
+	if r, ok := c.(boundConn); ok {
+		return context.WithValue(ctx, bindingKey{}, r.binding)
+	}
+	lookUpUID := uidLookup(sync.OnceValues(func() (uint32, error) { return egress.CallerUID(c) }))
+	return context.WithValue(ctx, userKey{}, lookUpUID)
+}
+
+// isFromHoldUser reports whether a request comes from the user of the hold, or from root. Others can read
+// the key where a program has its URL among its arguments. Connections to dedicated addresses of
+// the hold were checked before.
+func (p *Proxy) isFromHoldUser(r *http.Request, key ownership.Key) bool {
+	hold, unknown := p.cfg.Gate.AdmitRead(key)
+	lookUpUID, checks := r.Context().Value(userKey{}).(uidLookup)
+	if unknown != nil || !checks {
+		return true
+	}
+	uid, err := lookUpUID()
+	if err == nil && (uid == hold.UID || uid == 0) {
+		return true
+	}
+	p.cfg.Log.Warn("the caller is another user than the holder", zap.Stringer("scope", hold.Scope), zap.String("node", p.cfg.Node),
+		zap.Stringer("epoch", hold.Epoch), zap.Uint32("uid", uid), zap.Error(err))
+	return false
+}
+
+// parseTarget finds hold key, provider and path of a request, from its connection or its path. base
+// is the prefix of the provider's own paths.
+func parseTarget(r *http.Request) (secret, provider, base, path string, ok bool) {
+	if of, bound := r.Context().Value(bindingKey{}).(connBinding); bound {
+		return of.key.Secret(), of.provider, "", r.URL.EscapedPath(), true
+	}
+	secret, provider, path, ok = splitHoldPath(r.URL.EscapedPath())
+	return secret, provider, strings.TrimSuffix(r.URL.EscapedPath(), path), path, ok
+}
+
+// queueListener is a net.Listener whose connections were accepted elsewhere.
+type queueListener struct {
+	conns chan net.Conn
+	ended chan struct{}
+	once  sync.Once
+}
+
+func newQueueListener() *queueListener {
+	return &queueListener{conns: make(chan net.Conn), ended: make(chan struct{})}
+}
+
+func (q *queueListener) put(c net.Conn) {
+	select {
+	case q.conns <- c:
+	case <-q.ended:
+		c.Close()
+	}
+}
+
+// Accept implements net.Listener.
+func (q *queueListener) Accept() (net.Conn, error) {
+	select {
+	case c := <-q.conns:
+		return c, nil
+	case <-q.ended:
+		return nil, net.ErrClosed
+	}
+}
+
+// Close implements net.Listener.
+func (q *queueListener) Close() error {
+	q.once.Do(func() { close(q.ended) })
+	return nil
+}
+
+// Addr implements net.Listener.
+func (q *queueListener) Addr() net.Addr { return &net.TCPAddr{} }

@@ -1,0 +1,223 @@
+package proxy
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
+)
+
+// Limits of the probes for the outcome of an Unknown effect. The pauses between them double, from a
+// sixteenth of the probe's window. Four probes are inside the window, where only a found result
+// counts. Three follow it, the last one after eight windows.
+const (
+	maxProbes           = 7
+	firstPauseDivisor   = 16 // of the window
+	maxConcurrentProbes = 4  // for all providers together
+	probeTimeout        = 30 * time.Second
+	maxResponseSize     = 16 << 20 // bytes; a longer response is not inspected
+)
+
+// prober finds the outcome of an effect without a response. It uses the probe of the route and the
+// credentials of the caller. They stay in memory, so a restart ends the probing.
+type prober struct {
+	p             *Proxy
+	upstream      *upstream
+	effect        effect.Effect // as the attempt left it
+	ended         boottime.Instant
+	op            route.Operation
+	target        *url.URL
+	host          string
+	header        http.Header
+	requestValues map[route.Place]string // what the request had
+	resource      resource
+	changed       atomic.Bool // something else was at the resource, or was put there, since the attempt
+}
+
+// canProbe is false if an operator must decide, or if the caller's signature is valid for one
+// request only.
+func (s *mutation) canProbe() bool {
+	op := s.call.op
+	return len(op.Probe.Answers) > 0 && op.Safety != effect.ManualOnly && !s.call.upstream.isSignedRequest(s.outgoing.Header, s.outgoing.URL.RawQuery)
+}
+
+// startProbing does nothing if the attempt cannot be probed. It reads the body, which must be open.
+func (s *mutation) startProbing(target *url.URL, header http.Header) {
+	op := s.call.op
+	if !s.canProbe() {
+		return
+	}
+	q := &prober{p: s.p, upstream: s.call.upstream, op: op, host: s.call.hostHeader(), requestValues: map[route.Place]string{}}
+	q.saveRequestValues(message{header: header, query: target.RawQuery, body: s.content.inspectReader})
+	path, ok := op.Probe.Path.Fill(q.escapedPathValue)
+	if !ok {
+		return
+	}
+	query := ""
+	if op.Probe.SameQuery {
+		query = target.RawQuery
+	}
+	probeOp, err := q.upstream.provider.Routes.Match(cmp.Or(op.Probe.Method, http.MethodGet), path, query)
+	if err != nil || probeOp.Fenced() {
+		s.p.cfg.Log.Warn("the probe is not a free read, so a person has to find out the outcome", zap.String("provider", s.life.Effect.Provider),
+			zap.String("operation", op.Name), zap.Error(err))
+		return
+	}
+	q.target, q.header = s.call.providerURL(path, query), q.buildProbeHeaders(header)
+	q.resource = resource{q.upstream, path}
+	q.startProbeLoop(s.life.Effect.ID)
+}
+
+// saveRequestValues keeps what the probe will need to know of the request.
+func (q *prober) saveRequestValues(m message) {
+	for _, place := range q.op.Probe.Needs() {
+		value, there, err := m.valueAt(place)
+		if place.Of == route.OfPath {
+			value, there = q.op.Segments[place.Name]
+			value, err = url.PathUnescape(value)
+		}
+		if there && err == nil {
+			q.requestValues[place] = value
+		}
+	}
+}
+
+func (q *prober) requestValue(at route.Place) (string, bool) {
+	v, ok := q.requestValues[at]
+	return v, ok
+}
+
+// escapedPathValue escapes a value for the path of the probe. A segment of the original path keeps
+// its slashes.
+func (q *prober) escapedPathValue(at route.Place) (string, bool) {
+	if at.Of == route.OfPath {
+		v, ok := q.op.Segments[at.Name]
+		return v, ok
+	}
+	v, ok := q.requestValue(at)
+	return url.PathEscape(v), ok && v != ""
+}
+
+// buildProbeHeaders keeps the caller's credentials, and drops the headers that belong to the
+// original request alone.
+func (q *prober) buildProbeHeaders(from http.Header) http.Header {
+	h := copyEndToEndHeaders(from)
+	for name := range h {
+		if strings.HasPrefix(name, "If-") || strings.HasPrefix(name, "Content-") || name == "Range" || name == "Accept-Encoding" || name == HeaderKey ||
+			strings.EqualFold(name, q.op.Token.Header) {
+			delete(h, name)
+		}
+	}
+	h.Set("Accept", "application/json, */*;q=0.5")
+	h.Set("Cache-Control", "no-cache") // a cached response may be older than the request
+	for name, t := range q.op.Probe.Headers {
+		if v, ok := t.Fill(q.requestValue); ok {
+			h.Set(name, v)
+		}
+	}
+	return h
+}
+
+// startProbeLoop probes in the background until the outcome is proven, the effect changes, or
+// maxProbes is reached.
+func (q *prober) startProbeLoop(id string) {
+	e, ok := q.p.cfg.Journal.Get(id)
+	if !ok || e.State != effect.Unknown {
+		return
+	}
+	q.effect, q.ended = e, q.p.cfg.Clock.Boot()
+	stop := q.p.watched.watch(q.resource, &q.changed)
+	q.p.probes.Go(func() {
+		defer stop()
+		pause := q.op.Probe.Window / firstPauseDivisor
+		for range maxProbes {
+			if clock.Wait(q.p.probeCtx, q.p.cfg.Clock, pause) != nil {
+				return
+			}
+			if now, _ := q.p.cfg.Journal.Get(id); now.State != effect.Unknown || now.Repeats != e.Repeats || q.probeAndSettle() {
+				return
+			}
+			pause *= 2
+		}
+	})
+}
+
+// probeAndSettle probes once, and settles the effect if effect.Again accepts the result as proof.
+// It reports whether probing should stop.
+func (q *prober) probeAndSettle() bool {
+	select {
+	case q.p.probeSlots <- struct{}{}:
+		defer func() { <-q.p.probeSlots }()
+	case <-q.p.probeCtx.Done():
+		return true
+	}
+	// By boottime: a wall clock that is set must not end the window.
+	asked := q.effect.SettledAt.Add(q.p.cfg.Clock.Boot().Sub(q.ended))
+	seen, err := q.sendProbe()
+	if seen == effect.Differs {
+		q.changed.Store(true)
+	} else if seen == effect.Absent && q.changed.Load() { // it may have been there, and be gone
+		seen = effect.Differs
+	}
+	r := effect.Again(q.effect, q.op.Terms(), effect.Probe{Seen: seen, Asked: asked}, q.p.cfg.Clock.Now())
+	fields := []zap.Field{
+		zap.Stringer("scope", q.effect.Scope), zap.String("node", q.p.cfg.Node), zap.Stringer("epoch", q.effect.Epoch), zap.String("effect", q.effect.ID),
+		zap.String("operation", q.op.Name), zap.String("seen", string(seen)), zap.String("state", string(r.Settle)),
+	}
+	if err != nil {
+		fields = append(fields, zap.String("cause", egress.Cause(err)))
+	}
+	q.p.cfg.Log.Info("looked for the outcome of an effect", fields...)
+	if r.Settle == "" {
+		return false
+	}
+	q.p.cfg.Journal.Prove(q.effect, r.Settle, "the sidecar looked at the provider: "+r.Why)
+	q.p.metrics.proven.WithLabelValues(string(r.Settle)).Inc()
+	return true
+}
+
+func (q *prober) sendProbe() (effect.Sight, error) {
+	ctx, cancel := context.WithTimeout(q.p.probeCtx, probeTimeout)
+	defer cancel()
+	req := (&http.Request{
+		Method: cmp.Or(q.op.Probe.Method, http.MethodGet), URL: q.target, Host: q.host, Header: q.header.Clone(),
+		Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1,
+	}).WithContext(ctx)
+	resp, err := q.upstream.readTransport().RoundTrip(req)
+	if err != nil {
+		return effect.Unclear, err
+	}
+	defer resp.Body.Close()
+	text, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseSize+1))
+	if err != nil {
+		return effect.Unclear, err
+	}
+	if len(text) > maxResponseSize {
+		return effect.Unclear, errors.New("the answer is too long")
+	}
+	answer := message{header: resp.Header, body: func() io.Reader { return bytes.NewReader(text) }}
+	broken := false
+	seen := q.op.Probe.Read(route.Reply{Status: resp.StatusCode, Value: func(at route.Place) (string, bool) {
+		v, there, err := answer.valueAt(at)
+		broken = broken || err != nil
+		return v, there
+	}}, q.requestValue)
+	if broken { // an unreadable response does not prove absence
+		return effect.Unclear, errors.New("the answer cannot be read")
+	}
+	return seen, nil
+}
