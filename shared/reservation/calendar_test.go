@@ -12,17 +12,17 @@ import (
 
 func TestConflictNamesTheOther(t *testing.T) {
 	t.Parallel()
-	c := reservation.Calendar{Capacity: 1, Promises: []reservation.Reservation{promise("early", 1, 0, 2), promise("late", 1, 3, 5)}}
+	c := reservation.Calendar{Capacity: 1, Promises: []reservation.Reservation{softReservation("early", 1, 0, 2), softReservation("late", 1, 3, 5)}}
 	var conflict *reservation.ConflictError
-	_, err := c.Reserve(promise("mine", 1, 2, 4), at(-1))
+	_, err := c.Reserve(softReservation("mine", 1, 2, 4), at(-1))
 	require.ErrorAs(t, err, &conflict)
 	require.Equal(t, []reservation.Taker{{Kind: "units", ID: "late", Owner: "lab-late", Units: 1, From: at(3), Until: at(5)}}, conflict.With)
 	require.EqualError(t, err, "there is no room at 2026-01-02 03:00:00 UTC, because of reservation late of lab-late from 2026-01-02 03:00:00 UTC until 2026-01-02 05:00:00 UTC")
 
-	got, err := c.Reserve(promise("mine", 1, 2, 3), at(-1))
+	got, err := c.Reserve(softReservation("mine", 1, 2, 3), at(-1))
 	require.NoError(t, err, "between both")
 	require.Equal(t, reservation.Pending, got.State)
-	got, err = c.Reserve(promise("mine", 1, 2, 3), at(2))
+	got, err = c.Reserve(softReservation("mine", 1, 2, 3), at(2))
 	require.NoError(t, err)
 	require.Equal(t, reservation.Active, got.State)
 }
@@ -30,7 +30,7 @@ func TestConflictNamesTheOther(t *testing.T) {
 func TestRefusalNamesTheFieldAndWhatIsAllowed(t *testing.T) {
 	t.Parallel()
 	c := reservation.Calendar{Capacity: 2, Longest: 3 * time.Hour}
-	endless, careless, unknown := drain("d", 0), drain("d", 0), promise("r", 1, 0, 1)
+	endless, careless, unknown := drain("d", 0), drain("d", 0), softReservation("r", 1, 0, 1)
 	endless.ExpiresAt, careless.Cause, unknown.Kind = at(1), "dunno", "party"
 	distant := freeze("f", "acme/*", 1, 2)
 	distant.ExpiresAt = at(0).AddDate(9000, 0, 0)
@@ -38,8 +38,8 @@ func TestRefusalNamesTheFieldAndWhatIsAllowed(t *testing.T) {
 		field string
 		r     reservation.Reservation
 	}{
-		{"units", promise("r", 0, 0, 1)}, {"units", promise("r", 3, 0, 1)},
-		{"expires_at", promise("r", 1, 1, 1)}, {"expires_at", promise("r", 1, -3, -2)}, {"expires_at", promise("r", 1, 0, 4)},
+		{"units", softReservation("r", 0, 0, 1)}, {"units", softReservation("r", 3, 0, 1)},
+		{"expires_at", softReservation("r", 1, 1, 1)}, {"expires_at", softReservation("r", 1, -3, -2)}, {"expires_at", softReservation("r", 1, 0, 4)},
 		{"expires_at", freeze("f", "acme/*", 1, 1)}, {"pattern", freeze("f", "acme/enviroment:*", 1, 2)},
 		{"expires_at", distant}, {"cause", careless}, {"expires_at", endless}, {"kind", unknown},
 	} {
@@ -56,16 +56,16 @@ func TestHardReservationNeverShortensALease(t *testing.T) {
 	running := reservation.Lease{ID: "running", Owner: "run 7", Units: 1, MaxUntil: at(4)}
 	c := reservation.Calendar{Capacity: 1, LockDelay: time.Hour, Leases: []reservation.Lease{running}}
 	var conflict *reservation.ConflictError
-	_, err := c.Reserve(hard(promise("mine", 1, 4, 6)), at(0))
+	_, err := c.Reserve(hard(softReservation("mine", 1, 4, 6)), at(0))
 	require.ErrorAs(t, err, &conflict, "within the lock delay")
 	require.Equal(t, "lease", conflict.With[0].Kind)
 	require.Equal(t, "run 7", conflict.With[0].Owner)
-	_, err = c.Reserve(hard(promise("mine", 1, 5, 6)), at(0))
+	_, err = c.Reserve(hard(softReservation("mine", 1, 5, 6)), at(0))
 	require.NoError(t, err, "after the lock delay")
-	_, err = c.Reserve(promise("mine", 1, 1, 6), at(0))
+	_, err = c.Reserve(softReservation("mine", 1, 1, 6), at(0))
 	require.NoError(t, err, "a soft one waits for the lease")
 	c.Leases[0].MaxUntil = time.Time{}
-	_, err = c.Reserve(hard(promise("mine", 1, 50, 60)), at(0))
+	_, err = c.Reserve(hard(softReservation("mine", 1, 50, 60)), at(0))
 	require.ErrorAs(t, err, &conflict, "beside a lease without bound")
 }
 
@@ -73,17 +73,17 @@ func TestConsumedUnitsStayPromisedForTheirTime(t *testing.T) {
 	t.Parallel()
 	c := reservation.Calendar{Capacity: 1, Leases: []reservation.Lease{{ID: "l", Units: 1, Promised: at(4)}}}
 	var conflict *reservation.ConflictError
-	_, err := c.Reserve(promise("mine", 1, 3, 6), at(2))
+	_, err := c.Reserve(softReservation("mine", 1, 3, 6), at(2))
 	require.ErrorAs(t, err, &conflict)
 	require.Equal(t, "l", conflict.With[0].ID)
-	_, err = c.Reserve(promise("mine", 1, 4, 6), at(2))
+	_, err = c.Reserve(softReservation("mine", 1, 4, 6), at(2))
 	require.NoError(t, err)
 }
 
 func TestRenewalIsCheckedLikeANewReservation(t *testing.T) {
 	t.Parallel()
-	mine := promise("mine", 1, 0, 2)
-	c := reservation.Calendar{Capacity: 1, Longest: 5 * time.Hour, Promises: []reservation.Reservation{mine, promise("next", 1, 4, 5)}}
+	mine := softReservation("mine", 1, 0, 2)
+	c := reservation.Calendar{Capacity: 1, Longest: 5 * time.Hour, Promises: []reservation.Reservation{mine, softReservation("next", 1, 4, 5)}}
 	longer, err := c.Renew(mine, at(4), at(1))
 	require.NoError(t, err)
 	require.Equal(t, at(4), longer.ExpiresAt)
@@ -111,13 +111,13 @@ func TestAClosedScopeIsNotPromised(t *testing.T) {
 		by string
 		r  reservation.Reservation
 	}{
-		{"f", promise("r", 1, 1, 3)}, {"d", promise("r", 1, 6, 7)}, {"d", drain("again", 0)},
+		{"f", softReservation("r", 1, 1, 3)}, {"d", softReservation("r", 1, 6, 7)}, {"d", drain("again", 0)},
 	} {
 		_, err := c.Reserve(taken.r, at(0))
 		require.ErrorAs(t, err, &conflict)
 		require.Equal(t, taken.by, conflict.With[0].ID)
 	}
-	for _, r := range []reservation.Reservation{promise("r", 1, 1, 4), promise("r", 1, 3, 6), freeze("another", "acme/*", 0, 3)} {
+	for _, r := range []reservation.Reservation{softReservation("r", 1, 1, 4), softReservation("r", 1, 3, 6), freeze("another", "acme/*", 0, 3)} {
 		_, err := c.Reserve(r, at(0))
 		require.NoError(t, err, "some of its time is left")
 	}
@@ -127,9 +127,9 @@ func TestAScopeHasAThousandReservationsAtMost(t *testing.T) {
 	t.Parallel()
 	c := reservation.Calendar{Capacity: 1}
 	for i := range reservation.MostPromises {
-		c.Promises = append(c.Promises, promise(fmt.Sprint(i), 1, i+1, i+2))
+		c.Promises = append(c.Promises, softReservation(fmt.Sprint(i), 1, i+1, i+2))
 	}
-	late := promise("late", 1, reservation.MostPromises+1, reservation.MostPromises+2)
+	late := softReservation("late", 1, reservation.MostPromises+1, reservation.MostPromises+2)
 	var invalid *reservation.InvalidError
 	_, err := c.Reserve(late, at(0))
 	require.ErrorAs(t, err, &invalid)
@@ -142,23 +142,23 @@ func TestAScopeHasAThousandReservationsAtMost(t *testing.T) {
 
 func TestOverbookingNeedsThePolicyAndNeverTouchesHardPromises(t *testing.T) {
 	t.Parallel()
-	c := reservation.Calendar{Capacity: 1, Promises: []reservation.Reservation{promise("first", 1, 0, 2)}}
+	c := reservation.Calendar{Capacity: 1, Promises: []reservation.Reservation{softReservation("first", 1, 0, 2)}}
 	var conflict *reservation.ConflictError
-	_, err := c.Reserve(promise("second", 1, 0, 2), at(0))
+	_, err := c.Reserve(softReservation("second", 1, 0, 2), at(0))
 	require.ErrorAs(t, err, &conflict)
 	c.Overbook = 1
-	second, err := c.Reserve(promise("second", 1, 0, 2), at(0))
+	second, err := c.Reserve(softReservation("second", 1, 0, 2), at(0))
 	require.NoError(t, err)
 	c.Promises = append(c.Promises, second)
-	_, err = c.Reserve(promise("third", 1, 0, 2), at(0))
+	_, err = c.Reserve(softReservation("third", 1, 0, 2), at(0))
 	require.ErrorAs(t, err, &conflict)
 	require.Len(t, conflict.With, 2)
 	for _, id := range []string{"first", "second"} {
 		require.Nil(t, c.Room(1, id, at(0)).Closed, "whoever comes first has it")
 	}
-	c.Promises = []reservation.Reservation{hard(promise("first", 1, 0, 2)), second}
+	c.Promises = []reservation.Reservation{hard(softReservation("first", 1, 0, 2)), second}
 	require.Nil(t, c.Room(1, "first", at(0)).Closed)
 	require.Equal(t, "first", c.Room(1, "second", at(0)).Closed.ID)
-	_, err = c.Reserve(hard(promise("third", 1, 0, 2)), at(0))
+	_, err = c.Reserve(hard(softReservation("third", 1, 0, 2)), at(0))
 	require.ErrorAs(t, err, &conflict)
 }

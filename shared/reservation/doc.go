@@ -21,7 +21,7 @@
 //     when it starts (TestEveryHardPromiseIsKept).
 //   - Only its owner can use an active reservation
 //     (TestFC80_AnActiveReservationKeepsItsUnitsForItsOwner).
-//   - A scope has at most MostPromises reservations that are not over
+//   - A scope has at most MostPromises reservations that have not ended
 //     (TestAScopeHasAThousandReservationsAtMost).
 //   - A renewal is checked like a new reservation
 //     (TestRenewalIsCheckedLikeANewReservation).
@@ -31,7 +31,7 @@
 //   - Next returns every time at which the clock alone changes something
 //     (TestNextIsWhenTimeAloneChangesSomething).
 //
-// # Not promised
+// # Not guaranteed
 //
 //   - Authority: a reservation opens no gate. A lease does.
 //   - Room in a closed scope: a hard reservation ends as Failed when its scope is blocked,

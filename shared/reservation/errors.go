@@ -19,7 +19,7 @@ type ConflictError struct {
 	With []Taker   // what is there then
 }
 
-// Taker is what stands in the way of a reservation: another one, or a lease.
+// Taker is what conflicts with a reservation: another one, or a lease.
 type Taker struct {
 	Kind  string    `json:"kind"` // lease, units, freeze or drain
 	ID    string    `json:"id"`
@@ -35,7 +35,7 @@ func (e *ConflictError) Error() string {
 	for i, t := range e.With {
 		with[i] = t.String()
 	}
-	return fmt.Sprintf("there is no room at %s, because of %s", stamp(e.At), strings.Join(with, "; "))
+	return fmt.Sprintf("there is no room at %s, because of %s", formatTime(e.At), strings.Join(with, "; "))
 }
 
 // String names the owner and the time.
@@ -44,7 +44,7 @@ func (t Taker) String() string {
 	if what == "" {
 		what = t.Kind
 	}
-	text := fmt.Sprintf("%s %s of %s from %s ", what, t.ID, t.Owner, stamp(t.From)) + ending(t.Until)
+	text := fmt.Sprintf("%s %s of %s from %s ", what, t.ID, t.Owner, formatTime(t.From)) + formatUntil(t.Until)
 	if t.Why != "" {
 		text += " (" + t.Why + ")"
 	}
@@ -56,7 +56,7 @@ type EndedError struct{ Reservation Reservation }
 
 func (e *EndedError) Error() string {
 	r := e.Reservation
-	text := fmt.Sprintf("reservation %s of %s ended at %s (%s)", r.ID, r.Owner, stamp(r.EndedAt), r.State)
+	text := fmt.Sprintf("reservation %s of %s ended at %s (%s)", r.ID, r.Owner, formatTime(r.EndedAt), r.State)
 	if r.Lease != "" {
 		text += ": it became lease " + r.Lease
 	}
@@ -67,7 +67,7 @@ func (e *EndedError) Error() string {
 type NotDueError struct{ Reservation Reservation }
 
 func (e *NotDueError) Error() string {
-	return fmt.Sprintf("reservation %s of %s starts at %s", e.Reservation.ID, e.Reservation.Owner, stamp(e.Reservation.StartsAt))
+	return fmt.Sprintf("reservation %s of %s starts at %s", e.Reservation.ID, e.Reservation.Owner, formatTime(e.Reservation.StartsAt))
 }
 
 // String returns the kind, the owner, the end and the reason of the reservation, for a
@@ -76,9 +76,9 @@ func (r Reservation) String() string {
 	done := map[Kind]string{Units: "reserved for", Freeze: "frozen by", Drain: "drained by"}[r.Kind]
 	text := fmt.Sprintf("%s %s ", done, r.Owner)
 	if r.Kind == Units {
-		text += "from " + stamp(r.StartsAt) + " "
+		text += "from " + formatTime(r.StartsAt) + " "
 	}
-	text += ending(r.ExpiresAt)
+	text += formatUntil(r.ExpiresAt)
 	if r.Except != "" {
 		text += ", except in " + strings.Join(r.Exceptions(), " and ")
 	}
@@ -91,11 +91,11 @@ func (r Reservation) String() string {
 	return text
 }
 
-func ending(until time.Time) string {
+func formatUntil(until time.Time) string {
 	if until.IsZero() {
 		return "without an end"
 	}
-	return "until " + stamp(until)
+	return "until " + formatTime(until)
 }
 
-func stamp(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") }
+func formatTime(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") }

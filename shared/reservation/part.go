@@ -7,14 +7,14 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// Exceptions lists the patterns in which a freeze does not hold.
+// Exceptions lists the patterns in which a freeze does not apply.
 func (r Reservation) Exceptions() []string { return strings.Fields(r.Except) }
 
-// Matches reports whether r speaks of a scope, given as text.
-func (r Reservation) Matches(text string) bool { return scope.Match(r.On, text) && !r.spares(text) }
+// Matches reports whether r applies to a scope, given as text.
+func (r Reservation) Matches(text string) bool { return scope.Match(r.On, text) && !r.isExempt(text) }
 
-// spares reports whether an exception has all that a scope or pattern matches.
-func (r Reservation) spares(text string) bool {
+// isExempt reports whether an exception covers everything that a scope or pattern matches.
+func (r Reservation) isExempt(text string) bool {
 	return r.Except != "" && slices.ContainsFunc(r.Exceptions(), func(e string) bool { return scope.Match(e, text) })
 }
 
@@ -24,11 +24,11 @@ func (r Reservation) Without(patterns ...string) (Reservation, bool) {
 	all := slices.DeleteFunc(append(r.Exceptions(), patterns...), func(e string) bool { return len(scope.Narrow(r.On, e)) == 0 })
 	slices.Sort(all)
 	r.Except = strings.Join(slices.Compact(all), " ")
-	return r, !r.spares(r.On)
+	return r, !r.isExempt(r.On)
 }
 
-// Within returns what r says about the scopes of a pattern that none of the others matches, as promises
-// that say nothing about any other scope. The patterns are as for Without.
+// Within restricts r to the scopes that match pattern and none of the others. It returns
+// reservations that apply to no other scope. The patterns are as for Without.
 func (r Reservation) Within(pattern string, others ...string) []Reservation {
 	var parts []Reservation
 	for _, on := range scope.Narrow(r.On, pattern) {

@@ -7,14 +7,14 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// Kind says what is promised, or to whom nothing is given. Kinds, causes and
+// Kind distinguishes reservations of units, freezes and drains. Kinds, causes and
 // states persist and travel as their text.
 type Kind string
 
 // The kinds.
 const (
 	Units  Kind = "units"  // units of one scope are kept for their owner
-	Freeze Kind = "freeze" // running holders keep, nobody new is granted, on a pattern of scopes
+	Freeze Kind = "freeze" // on a pattern of scopes: holders continue, no new lease is granted
 	Drain  Kind = "drain"  // the same for one scope, until it is lifted
 )
 
@@ -32,35 +32,35 @@ const (
 	OtherCause  Cause = "other"
 )
 
-// State is where a reservation is in its life.
+// State is the state of a reservation.
 type State string
 
 // Pending and Active are alive; the others are ends.
 const (
-	Pending  State = "pending"  // promised, its time has not come
-	Active   State = "active"   // its time has come; its owner has not, or it closes what it covers
+	Pending  State = "pending"  // it has not started yet
+	Active   State = "active"   // it has started and is not consumed yet, or it closes what it covers
 	Consumed State = "consumed" // became a lease
-	Released State = "released" // given back by its owner, or lifted by a person
+	Released State = "released" // released by its owner, or lifted by an operator
 	Expired  State = "expired"  // its time passed unused
 	Failed   State = "failed"   // its time passed while nobody could be granted
 )
 
-// Alive reports whether the promise still counts.
+// Alive reports whether the reservation still counts.
 func (s State) Alive() bool { return s == Pending || s == Active }
 
-// Reservation is a promise from StartsAt up to, not including, ExpiresAt. IDs
+// Reservation is a reservation, freeze or drain from StartsAt up to, not including, ExpiresAt. IDs
 // are ULIDs.
 type Reservation struct {
 	ID   string `json:"id"`
 	Kind Kind   `json:"kind"`
 	// On is the scope; of a freeze it is a pattern of scopes of one tenant.
 	On string `json:"on"`
-	// Except has the patterns in which a freeze does not hold, with spaces between them. Only a
+	// Except has the patterns in which a freeze does not apply, with spaces between them. Only a
 	// freeze that came with a domain, or was lifted in one, has any. It never changes.
 	Except string `json:"except,omitempty"`
 	// Owner is whom the units are for; of freezes and drains, who closes.
 	Owner string `json:"owner"`
-	Why   string `json:"why,omitempty"` // for people; of a drain its health note
+	Why   string `json:"why,omitempty"` // for users; of a drain its health note
 	Cause Cause  `json:"cause,omitempty"`
 	Units int    `json:"units,omitempty"`
 	// Hard bounds every lease that could reach into the time.
@@ -81,7 +81,7 @@ type Reservation struct {
 func (r Reservation) At(now time.Time) Reservation {
 	switch {
 	case !r.State.Alive():
-	case r.over(now):
+	case r.hasExpired(now):
 		r.State, r.EndedAt = Expired, r.ExpiresAt
 	case !now.Before(r.StartsAt):
 		r.State = Active
@@ -95,10 +95,10 @@ func (r Reservation) Tenant() string {
 	return tenant
 }
 
-// Covers reports whether r speaks of s.
+// Covers reports whether r applies to s.
 func (r Reservation) Covers(s scope.Scope) bool { return r.Matches(s.String()) }
 
-// Consume turns the promise into a lease, which the caller writes in the same
+// Consume turns the reservation into a lease, which the caller writes in the same
 // transaction. It returns *NotDueError before StartsAt and *EndedError after an
 // end.
 func (r Reservation) Consume(lease string, now time.Time) (Reservation, error) {
@@ -109,14 +109,14 @@ func (r Reservation) Consume(lease string, now time.Time) (Reservation, error) {
 	if r.State == Pending {
 		return r, &NotDueError{Reservation: r}
 	}
-	ended, err := r.end(Consumed, now)
+	ended, err := r.endWithState(Consumed, now)
 	if err == nil {
 		ended.Lease = lease
 	}
 	return ended, err
 }
 
-// Return makes the promise stand again: the lease that consumed it has ended
+// Return makes the reservation valid again: the lease that consumed it has ended
 // before anything ran under it. Every other end is final.
 func (r Reservation) Return(lease string, now time.Time) Reservation {
 	if r.State == Consumed && r.Lease == lease {
@@ -125,17 +125,17 @@ func (r Reservation) Return(lease string, now time.Time) Reservation {
 	return r.At(now)
 }
 
-// Release gives the promise back, or lifts a freeze or drain; why may be empty.
+// Release releases the reservation, or lifts a freeze or drain; why may be empty.
 // It returns *EndedError after an end.
 func (r Reservation) Release(by, why string, now time.Time) (Reservation, error) {
-	ended, err := r.At(now).end(Released, now)
+	ended, err := r.At(now).endWithState(Released, now)
 	if err == nil {
 		ended.EndedBy, ended.EndDetail = by, why
 	}
 	return ended, err
 }
 
-func (r Reservation) end(s State, now time.Time) (Reservation, error) {
+func (r Reservation) endWithState(s State, now time.Time) (Reservation, error) {
 	if !r.State.Alive() {
 		return r, &EndedError{Reservation: r}
 	}
@@ -143,16 +143,17 @@ func (r Reservation) end(s State, now time.Time) (Reservation, error) {
 	return r, nil
 }
 
-func (r Reservation) over(at time.Time) bool {
+func (r Reservation) hasExpired(at time.Time) bool {
 	return !r.ExpiresAt.IsZero() && !at.Before(r.ExpiresAt)
 }
 
-// spans reports whether at is within the time of r.
-func (r Reservation) spans(at time.Time) bool { return !at.Before(r.StartsAt) && !r.over(at) }
+func (r Reservation) coversTime(at time.Time) bool {
+	return !at.Before(r.StartsAt) && !r.hasExpired(at)
+}
 
-// closes reports whether r is a drain or freeze that leaves no time to the units
+// blocksUntilEndOf reports whether r is a drain or freeze that leaves no time to the units
 // of o from an instant on.
-func (r Reservation) closes(o Reservation, from time.Time) bool {
+func (r Reservation) blocksUntilEndOf(o Reservation, from time.Time) bool {
 	lasts := r.ExpiresAt.IsZero() || !r.ExpiresAt.Before(o.ExpiresAt)
-	return r.Kind != Units && o.Kind == Units && r.spans(from) && lasts
+	return r.Kind != Units && o.Kind == Units && r.coversTime(from) && lasts
 }

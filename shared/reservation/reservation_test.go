@@ -14,7 +14,7 @@ var start = time.Date(2026, 1, 2, 0, 0, 0, 0, time.UTC) // a Friday
 
 func at(hour int) time.Time { return start.Add(time.Duration(hour) * time.Hour) }
 
-func promise(id string, units, from, to int) reservation.Reservation {
+func softReservation(id string, units, from, to int) reservation.Reservation {
 	return reservation.Reservation{
 		ID: id, Kind: reservation.Units, On: "acme/device:board-1", Owner: "lab-" + id,
 		Units: units, StartsAt: at(from), ExpiresAt: at(to), State: reservation.Pending,
@@ -40,17 +40,17 @@ func drain(id string, from int) reservation.Reservation {
 func TestEndedReservationStaysEnded(t *testing.T) {
 	t.Parallel()
 	var early *reservation.NotDueError
-	_, err := promise("r", 1, 1, 3).Consume("lease", at(0))
+	_, err := softReservation("r", 1, 1, 3).Consume("lease", at(0))
 	require.ErrorAs(t, err, &early)
-	require.Equal(t, reservation.Active, promise("r", 1, 1, 3).At(at(1)).State)
+	require.Equal(t, reservation.Active, softReservation("r", 1, 1, 3).At(at(1)).State)
 
-	consumed, err := promise("r", 1, 1, 3).Consume("lease-1", at(2))
+	consumed, err := softReservation("r", 1, 1, 3).Consume("lease-1", at(2))
 	require.NoError(t, err)
 	require.Equal(t, reservation.Consumed, consumed.State)
-	released, err := promise("r", 1, 1, 3).Release("person:op2", "not needed", at(0))
+	released, err := softReservation("r", 1, 1, 3).Release("person:op2", "not needed", at(0))
 	require.NoError(t, err)
-	expired := promise("r", 1, 1, 3).At(at(3))
-	c := reservation.Calendar{Capacity: 1, Promises: []reservation.Reservation{promise("r", 1, 1, 3)}}
+	expired := softReservation("r", 1, 1, 3).At(at(3))
+	c := reservation.Calendar{Capacity: 1, Promises: []reservation.Reservation{softReservation("r", 1, 1, 3)}}
 	failed := c.Settle("blocked", at(3))[0]
 	states := map[reservation.State]bool{}
 	for _, r := range []reservation.Reservation{consumed, released, expired, failed} {
@@ -75,7 +75,7 @@ func TestEndedReservationStaysEnded(t *testing.T) {
 
 func TestAPromiseStandsAgainWhenNothingRanUnderItsLease(t *testing.T) {
 	t.Parallel()
-	r := promise("r", 1, 1, 3)
+	r := softReservation("r", 1, 1, 3)
 	used, err := r.Consume("lease-1", at(1))
 	require.NoError(t, err)
 	require.Equal(t, r.At(at(2)), used.Return("lease-1", at(2)))
@@ -85,7 +85,7 @@ func TestAPromiseStandsAgainWhenNothingRanUnderItsLease(t *testing.T) {
 func TestWhoeverIsRefusedReadsByWhomUntilWhenAndWhy(t *testing.T) {
 	t.Parallel()
 	for text, r := range map[string]reservation.Reservation{
-		"reserved for lab-r from 2026-01-02 01:00:00 UTC until 2026-01-02 03:00:00 UTC":   promise("r", 1, 1, 3),
+		"reserved for lab-r from 2026-01-02 01:00:00 UTC until 2026-01-02 03:00:00 UTC":   softReservation("r", 1, 1, 3),
 		"frozen by person:op2 until 2026-01-05 00:00:00 UTC: no deployments until Monday": freeze("f", "acme/environment:*", 0, 72),
 		"drained by person:ann without an end: unhealthy, no console since noon":          drain("d", 0),
 		"drained by person:ann without an end: retired":                                   {Kind: reservation.Drain, Owner: "person:ann", Cause: reservation.Retired},

@@ -8,19 +8,19 @@ import (
 // Room is what the calendar leaves to a lease that would be granted now.
 type Room struct {
 	// Closed is what refuses it: a drain, a freeze, or units kept for somebody
-	// else; nil when nothing does. Whether the leases leave room is not looked at.
+	// else; nil when nothing does. Whether the leases leave room is not checked.
 	Closed *Reservation
-	// Until is how far the lease may reach, and Because the hard reservation that
+	// Until is how long the lease may run, and Because the hard reservation that
 	// bounds it; zero and nil when none does.
 	Until   time.Time
 	Because *Reservation
 }
 
-// Room says how far a lease of these units may reach when it is granted now, or
+// Room says how long a lease of these units may run when it is granted now, or
 // what closes the scope to it. consuming names the reservation that becomes the
 // lease; empty: none does.
 func (c Calendar) Room(units int, consuming string, now time.Time) Room {
-	others := c.others(consuming, now)
+	others := c.aliveExcept(consuming, now)
 	for _, kind := range []Kind{Drain, Freeze} {
 		for _, p := range others {
 			if p.Kind == kind && p.State == Active {
@@ -31,7 +31,7 @@ func (c Calendar) Room(units int, consuming string, now time.Time) Room {
 	if units == 0 {
 		return Room{} // it runs beside the holders of the scope
 	}
-	if kept := c.kept(units, c.ownUnits(consuming, now), others); kept != nil {
+	if kept := c.findBlockingReservation(units, c.activeUnitsOf(consuming, now), others); kept != nil {
 		return Room{Closed: kept}
 	}
 	until, because := c.Bound(units, consuming, now)
@@ -41,14 +41,14 @@ func (c Calendar) Room(units int, consuming string, now time.Time) Room {
 	return Room{Until: until, Because: because}
 }
 
-// kept returns the active reservation after whose end the units are free of
+// findBlockingReservation returns the active reservation after whose end the units are free of
 // reservations of others; nil when they are free now. The owner of a reservation gives way
 // to hard reservations only. If more is reserved than there is, the first request gets it.
-func (c Calendar) kept(units, own int, others []Reservation) *Reservation {
+func (c Calendar) findBlockingReservation(units, own int, others []Reservation) *Reservation {
 	var active []Reservation
-	over := units + c.held() - c.Capacity
+	over := units + c.heldUnits() - c.Capacity
 	if over > 0 {
-		return nil // the leases alone leave no room: that is for the holders to answer
+		return nil // the leases alone leave no room, so the refusal names the holders
 	}
 	for _, p := range others {
 		if p.Kind == Units && p.State == Active && (p.Hard || units > own) {
@@ -71,7 +71,7 @@ func (c Calendar) kept(units, own int, others []Reservation) *Reservation {
 // units which a lease granted now, or held for longer, would take; zero and nil
 // when none does.
 func (c Calendar) Bound(units int, consuming string, now time.Time) (until time.Time, because *Reservation) {
-	others := c.others(consuming, now)
+	others := c.aliveExcept(consuming, now)
 	for _, r := range others {
 		if !r.Hard || r.State != Pending {
 			continue
@@ -82,12 +82,12 @@ func (c Calendar) Bound(units int, consuming string, now time.Time) (until time.
 		}
 		used := units
 		for _, o := range others {
-			if o.Hard && o.spans(r.StartsAt) {
+			if o.Hard && o.coversTime(r.StartsAt) {
 				used += o.Units
 			}
 		}
 		for _, l := range c.Leases {
-			if l.reaches(end) {
+			if l.mayRunPast(end) {
 				used += l.Units
 			}
 		}
@@ -98,27 +98,27 @@ func (c Calendar) Bound(units int, consuming string, now time.Time) (until time.
 	return until, because
 }
 
-func (c Calendar) held() (units int) {
+func (c Calendar) heldUnits() (units int) {
 	for _, l := range c.Leases {
 		units += l.Units
 	}
 	return units
 }
 
-func (c Calendar) ownUnits(id string, now time.Time) int {
+func (c Calendar) activeUnitsOf(id string, now time.Time) int {
 	for _, p := range c.Promises {
-		if p.ID == id && p.Kind == Units && c.at(p, now).State == Active {
+		if p.ID == id && p.Kind == Units && c.reservationAt(p, now).State == Active {
 			return p.Units
 		}
 	}
 	return 0
 }
 
-// Next returns the next instant at which time alone changes what is promised: a
+// Next returns the next instant at which time alone changes a reservation: a
 // start or an end. Zero: it does not.
 func (c Calendar) Next(now time.Time) time.Time {
 	var next time.Time
-	for _, p := range c.others("", now) {
+	for _, p := range c.aliveExcept("", now) {
 		for _, at := range []time.Time{p.StartsAt, p.ExpiresAt} {
 			if at.After(now) && (next.IsZero() || at.Before(next)) {
 				next = at
@@ -128,18 +128,18 @@ func (c Calendar) Next(now time.Time) time.Time {
 	return next
 }
 
-// Settle returns the promises that time has changed, as they are to be written.
+// Settle returns the reservations that time has changed, as they are to be written.
 // closed says why the scope admits nobody, and is empty when it does: units
-// that run out under it, or under a drain or freeze, have Failed their owner.
+// that run out under it, or under a drain or freeze, end as Failed.
 func (c Calendar) Settle(closed string, now time.Time) []Reservation {
 	var out []Reservation
 	for _, before := range c.Promises {
-		r := c.at(before, now)
+		r := c.reservationAt(before, now)
 		if r.State == before.State {
 			continue
 		}
 		if r.State == Expired && r.Kind == Units {
-			if why := c.closedAt(r, closed); why != "" {
+			if why := c.closedReasonAtExpiry(r, closed); why != "" {
 				r.State, r.EndDetail = Failed, why
 			}
 		}
@@ -148,13 +148,13 @@ func (c Calendar) Settle(closed string, now time.Time) []Reservation {
 	return out
 }
 
-// closedAt says why nobody could be granted when the time of r ran out.
-func (c Calendar) closedAt(r Reservation, closed string) string {
+// closedReasonAtExpiry says why nobody could be granted when the time of r ran out.
+func (c Calendar) closedReasonAtExpiry(r Reservation, closed string) string {
 	if closed != "" {
 		return closed
 	}
 	for _, p := range c.Promises {
-		if p.State.Alive() && p.closes(r, r.ExpiresAt.Add(-1)) {
+		if p.State.Alive() && p.blocksUntilEndOf(r, r.ExpiresAt.Add(-1)) {
 			return p.String()
 		}
 	}

@@ -12,7 +12,7 @@ import (
 func TestLaterGrantIsBoundedByAHardReservation(t *testing.T) {
 	t.Parallel()
 	c := reservation.Calendar{Capacity: 2, LockDelay: time.Hour, Promises: []reservation.Reservation{
-		hard(promise("far", 2, 9, 12)), hard(promise("near", 1, 5, 7)), promise("soft", 2, 2, 3),
+		hard(softReservation("far", 2, 9, 12)), hard(softReservation("near", 1, 5, 7)), softReservation("soft", 2, 2, 3),
 	}}
 	two := c.Room(2, "", at(0))
 	require.Equal(t, at(4), two.Until)
@@ -32,7 +32,7 @@ func TestLaterGrantIsBoundedByAHardReservation(t *testing.T) {
 
 func TestFC80_AnActiveReservationKeepsItsUnitsForItsOwner(t *testing.T) {
 	t.Parallel()
-	for _, mine := range []reservation.Reservation{promise("mine", 1, 1, 3), hard(promise("mine", 1, 1, 3))} {
+	for _, mine := range []reservation.Reservation{softReservation("mine", 1, 1, 3), hard(softReservation("mine", 1, 1, 3))} {
 		c := reservation.Calendar{Capacity: 2, Promises: []reservation.Reservation{mine}, Leases: []reservation.Lease{{ID: "l", Units: 1, MaxUntil: at(1)}}}
 		require.Equal(t, "mine", c.Room(1, "", at(1)).Closed.ID)
 		require.Nil(t, c.Room(1, "mine", at(1)).Closed)
@@ -46,7 +46,7 @@ func TestFC80_AnActiveReservationKeepsItsUnitsForItsOwner(t *testing.T) {
 
 func TestRefusalNamesTheReservationAtWhoseEndThereIsRoom(t *testing.T) {
 	t.Parallel()
-	c := reservation.Calendar{Capacity: 3, Promises: []reservation.Reservation{promise("long", 1, 0, 9), promise("short", 1, 0, 2), promise("middle", 1, 0, 4)}}
+	c := reservation.Calendar{Capacity: 3, Promises: []reservation.Reservation{softReservation("long", 1, 0, 9), softReservation("short", 1, 0, 2), softReservation("middle", 1, 0, 4)}}
 	require.Equal(t, "short", c.Room(1, "", at(0)).Closed.ID)
 	require.Equal(t, "middle", c.Room(2, "", at(0)).Closed.ID)
 	require.Equal(t, "middle", c.Room(2, "short", at(0)).Closed.ID, "one unit more than was promised to it")
@@ -54,7 +54,7 @@ func TestRefusalNamesTheReservationAtWhoseEndThereIsRoom(t *testing.T) {
 
 func TestDrainsAndFreezesCloseUntilTheyAreOver(t *testing.T) {
 	t.Parallel()
-	c := reservation.Calendar{Capacity: 1, Promises: []reservation.Reservation{promise("mine", 1, 0, 9), freeze("f", "acme/*", 1, 3), drain("d", 2)}}
+	c := reservation.Calendar{Capacity: 1, Promises: []reservation.Reservation{softReservation("mine", 1, 0, 9), freeze("f", "acme/*", 1, 3), drain("d", 2)}}
 	require.Nil(t, c.Room(1, "mine", at(0)).Closed)
 	require.Equal(t, "f", c.Room(1, "mine", at(1)).Closed.ID, "the owner of a reservation waits too")
 	require.Equal(t, "d", c.Room(1, "mine", at(2)).Closed.ID)
@@ -67,7 +67,7 @@ func TestDrainsAndFreezesCloseUntilTheyAreOver(t *testing.T) {
 
 func TestNextIsWhenTimeAloneChangesSomething(t *testing.T) {
 	t.Parallel()
-	c := reservation.Calendar{Capacity: 2, Promises: []reservation.Reservation{promise("r", 1, 2, 5), freeze("f", "acme/*", 1, 3), drain("d", 4)}}
+	c := reservation.Calendar{Capacity: 2, Promises: []reservation.Reservation{softReservation("r", 1, 2, 5), freeze("f", "acme/*", 1, 3), drain("d", 4)}}
 	now, seen := at(0), []time.Time{}
 	for next := c.Next(now); !next.IsZero(); next = c.Next(now) {
 		require.Empty(t, c.Settle("", next.Add(-1)), "nothing changes before")
@@ -87,7 +87,7 @@ func TestNextIsWhenTimeAloneChangesSomething(t *testing.T) {
 
 func TestNoPromiseEndsByAClockInDoubt(t *testing.T) {
 	t.Parallel()
-	c := reservation.Calendar{Capacity: 1, Paused: true, Promises: []reservation.Reservation{promise("r", 1, 0, 2)}}
+	c := reservation.Calendar{Capacity: 1, Paused: true, Promises: []reservation.Reservation{softReservation("r", 1, 0, 2)}}
 	require.Equal(t, "r", c.Room(1, "", at(5)).Closed.ID)
 	require.Equal(t, reservation.Active, c.Settle("", at(5))[0].State)
 	c.Paused = false

@@ -17,12 +17,12 @@ func TestNoInstantIsOverbooked(t *testing.T) {
 		c := reservation.Calendar{Capacity: rapid.IntRange(1, 4).Draw(t, "capacity"), Overbook: rapid.IntRange(0, 1).Draw(t, "overbook")}
 		for i := range rapid.IntRange(1, 40).Draw(t, "asks") {
 			from := rapid.IntRange(0, 20).Draw(t, "from")
-			r := promise(fmt.Sprint(i), rapid.IntRange(1, c.Capacity).Draw(t, "units"), from, from+rapid.IntRange(1, 8).Draw(t, "hours"))
+			r := softReservation(fmt.Sprint(i), rapid.IntRange(1, c.Capacity).Draw(t, "units"), from, from+rapid.IntRange(1, 8).Draw(t, "hours"))
 			r.Hard = rapid.Bool().Draw(t, "hard")
 			got, err := c.Reserve(r, at(-1))
 			room := true
 			for h := from; at(h).Before(r.ExpiresAt); h++ {
-				all, firm := promisedAt(append(slices.Clone(c.Promises), r), at(h))
+				all, firm := reservedAt(append(slices.Clone(c.Promises), r), at(h))
 				room = room && all <= c.Capacity+c.Overbook && firm <= c.Capacity
 			}
 			if (err == nil) != room {
@@ -35,8 +35,8 @@ func TestNoInstantIsOverbooked(t *testing.T) {
 	})
 }
 
-func promisedAt(promises []reservation.Reservation, at time.Time) (all, hard int) {
-	for _, p := range promises {
+func reservedAt(reservations []reservation.Reservation, at time.Time) (all, hard int) {
+	for _, p := range reservations {
 		if at.Before(p.StartsAt) || !at.Before(p.ExpiresAt) {
 			continue
 		}
@@ -84,7 +84,7 @@ func TestEveryHardPromiseIsKept(t *testing.T) {
 
 func (w *walk) reserve(t *rapid.T) {
 	from := int(w.now.Sub(start)/time.Hour) + rapid.IntRange(0, 6).Draw(t, "in")
-	r := promise(fmt.Sprint(w.count), rapid.IntRange(1, w.Capacity).Draw(t, "units"), from, from+rapid.IntRange(1, 5).Draw(t, "hours"))
+	r := softReservation(fmt.Sprint(w.count), rapid.IntRange(1, w.Capacity).Draw(t, "units"), from, from+rapid.IntRange(1, 5).Draw(t, "hours"))
 	r.Hard = rapid.Bool().Draw(t, "hard")
 	if got, err := w.Reserve(r, w.now); err == nil {
 		w.Promises = append(w.Promises, got)
@@ -92,7 +92,7 @@ func (w *walk) reserve(t *rapid.T) {
 	}
 }
 
-// ownerComes checks that a hard promise whose time has come is kept at once.
+// ownerComes checks that a hard reservation whose time has come is kept at once.
 func (w *walk) ownerComes(t *rapid.T, p reservation.Reservation) {
 	if !p.StartsAt.Equal(w.now) || p.State != reservation.Active || !rapid.Bool().Draw(t, "comes") {
 		return
