@@ -20,7 +20,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-// Board is what one person can see of the authority. Its lists have the worst first. Many pages
+// Board is what one user can see of the authority. Its lists have the worst first. Many pages
 // share a Board, so nobody may change it.
 type Board struct {
 	Now      time.Time // by the store's clock
@@ -60,7 +60,7 @@ type Held struct {
 	Lease *lease.Lease
 	Of    *Scope
 	State State
-	Node  *Node // nil: a person holds it, or its session has ended
+	Node  *Node // nil: a user holds it, or its session has ended
 }
 
 func newBoard(r *records, p access.Person) *Board {
@@ -69,12 +69,12 @@ func newBoard(r *records, p access.Person) *Board {
 	b.addNodes(r.nodes, p)
 	b.addLeases(r, reads)
 	b.addWaiters(r.waiters, reads)
-	b.addClosed(r, reads)
-	b.addPromises(r.promises, p)
-	b.addUnknown(r, p)
-	b.order()
-	b.Cases = b.cases(slices.DeleteFunc(slices.Clone(r.pending), func(f lease.PendingForce) bool { return !reads(f.Scope) }))
-	b.Version = b.version()
+	b.addClosedScopes(r, reads)
+	b.addReservations(r.reservations, p)
+	b.addUnknownOutcomes(r, p)
+	b.sortWorstFirst()
+	b.Cases = b.buildCases(slices.DeleteFunc(slices.Clone(r.pending), func(f lease.PendingForce) bool { return !reads(f.Scope) }))
+	b.Version = b.computeVersion()
 	return b
 }
 
@@ -98,7 +98,7 @@ func (b *Board) Scopes(yield func(*Scope) bool) {
 // NodeOf returns the node of a session, or nil.
 func (b *Board) NodeOf(session string) *Node { return b.bySession[session] }
 
-func (b *Board) add(s scope.Scope) *Scope {
+func (b *Board) getOrAddScope(s scope.Scope) *Scope {
 	known := b.Scope(s)
 	b.scopes[s] = known
 	return known
@@ -110,7 +110,7 @@ func (b *Board) addLeases(r *records, reads func(scope.Scope) bool) {
 		if !reads(l.Scope) {
 			continue
 		}
-		h := &Held{Lease: l, Of: b.add(l.Scope), Node: b.bySession[l.Session]}
+		h := &Held{Lease: l, Of: b.getOrAddScope(l.Scope), Node: b.bySession[l.Session]}
 		h.Of.Usual = r.usual[l.Scope]
 		h.State = StateOf(*l, h.Node, h.Of.Usual, b.Now)
 		if h.Of.State == Free || h.State.Compare(h.Of.State) < 0 {
@@ -123,7 +123,7 @@ func (b *Board) addLeases(r *records, reads func(scope.Scope) bool) {
 	}
 }
 
-// StateOf says in one word how a lease stands that has not ended. n may be nil.
+// StateOf returns the state of a lease that has not ended. n may be nil.
 func StateOf(l lease.Lease, n *Node, usual coordinator.Usual, now time.Time) State {
 	var condition nodehealth.Condition
 	if n != nil {
@@ -155,7 +155,7 @@ func (b *Board) addWaiters(all []waitqueue.Waiter, reads func(scope.Scope) bool)
 			if !reads(a.Scope) {
 				continue
 			}
-			s := b.add(a.Scope)
+			s := b.getOrAddScope(a.Scope)
 			if len(s.Queue) == 0 {
 				b.Queues = append(b.Queues, s)
 			}
@@ -173,7 +173,7 @@ func (b *Board) addWaiters(all []waitqueue.Waiter, reads func(scope.Scope) bool)
 	}
 }
 
-func (b *Board) addClosed(r *records, reads func(scope.Scope) bool) {
+func (b *Board) addClosedScopes(r *records, reads func(scope.Scope) bool) {
 	for i, rec := range r.closed {
 		if !reads(rec.Scope) {
 			continue
@@ -182,13 +182,13 @@ func (b *Board) addClosed(r *records, reads func(scope.Scope) bool) {
 		if i >= len(r.closures) {
 			continue
 		}
-		s := b.add(rec.Scope)
+		s := b.getOrAddScope(rec.Scope)
 		s.Closure, s.State = &r.closures[i], ClosedState(r.closures[i])
 		b.Closed = append(b.Closed, s)
 	}
 }
 
-// ClosedState says in one word how a closed scope stands.
+// ClosedState returns the state of a closed scope.
 func ClosedState(c operator.Closure) State {
 	switch {
 	case c.Record.State == lease.Quarantined:
@@ -199,7 +199,7 @@ func ClosedState(c operator.Closure) State {
 	return Blocked
 }
 
-func (b *Board) addPromises(all []reservation.Reservation, p access.Person) {
+func (b *Board) addReservations(all []reservation.Reservation, p access.Person) {
 	readable, view := operator.Readable(p), operator.ViewOf(p)
 	for _, r := range all {
 		if r = r.At(b.Now); r.State.Alive() && readable.Selects(r.On) {
@@ -215,21 +215,21 @@ func (b *Board) addPromises(all []reservation.Reservation, p access.Person) {
 		}
 		for _, s := range b.Queues {
 			if s.Shut == nil && r.Matches(s.Name) {
-				s.shut(&b.Promises[i])
+				s.applyReservation(&b.Promises[i])
 			}
 		}
 	}
 }
 
-func (s *Scope) shut(r *reservation.Reservation) {
+func (s *Scope) applyReservation(r *reservation.Reservation) {
 	s.Shut = r
-	if state := PromiseState(*r); s.State == Kept || state.Compare(s.State) < 0 {
+	if state := ReservationState(*r); s.State == Kept || state.Compare(s.State) < 0 {
 		s.State = state
 	}
 }
 
-// PromiseState says in one word what a promise does to its scopes.
-func PromiseState(r reservation.Reservation) State {
+// ReservationState returns the state that a reservation gives its scopes.
+func ReservationState(r reservation.Reservation) State {
 	switch r.Kind {
 	case reservation.Freeze:
 		return Frozen
@@ -240,8 +240,8 @@ func PromiseState(r reservation.Reservation) State {
 	}
 }
 
-// addUnknown leaves out calls that are merely under way.
-func (b *Board) addUnknown(r *records, p access.Person) {
+// addUnknownOutcomes leaves out calls that are merely under way.
+func (b *Board) addUnknownOutcomes(r *records, p access.Person) {
 	for _, e := range r.calls {
 		runs := slices.ContainsFunc(b.Scope(e.Effect.Scope).Held, func(h *Held) bool { return h.Lease.ID == e.Effect.Lease })
 		if p.Reads(e.Effect.Scope) && (e.Effect.State == effect.Unknown || !runs) {
@@ -255,13 +255,13 @@ func (b *Board) addUnknown(r *records, p access.Person) {
 	}
 }
 
-// order puts the worst first, and among equals what is waited for longest.
-func (b *Board) order() {
+// sortWorstFirst puts the worst first, and among equals what is waited for longest.
+func (b *Board) sortWorstFirst() {
 	slices.SortFunc(b.Queues, (*Scope).Compare)
 	slices.SortFunc(b.Closed, (*Scope).Compare)
 	slices.SortFunc(b.Leases, (*Held).Compare)
 	for _, s := range b.Closed {
-		if n := b.nodeNamed(s.Closure.Last.Node, s.Scope.Tenant()); n != nil {
+		if n := b.findNodeInTenant(s.Closure.Last.Node, s.Scope.Tenant()); n != nil {
 			n.Left = append(n.Left, s)
 		}
 	}
@@ -288,7 +288,7 @@ func (h *Held) Compare(o *Held) int {
 	return cmp.Or(h.Lease.AcquiredAt.Compare(o.Lease.AcquiredAt), strings.Compare(h.Lease.ID, o.Lease.ID))
 }
 
-func (b *Board) version() uint64 {
+func (b *Board) computeVersion() uint64 {
 	sum := fnv.New64a()
 	for _, h := range b.Leases {
 		sum.Write([]byte(h.Lease.ID + string(h.State)))

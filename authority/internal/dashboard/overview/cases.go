@@ -10,14 +10,14 @@ import (
 )
 
 const (
-	// oneEvent is the longest gap between two scopes that one event has closed.
-	oneEvent = 2 * time.Minute
-	// resetPatience is how long a scope may await its reset before it is a case.
-	resetPatience = 5 * time.Minute
+	// maxEventGap is the longest gap between two scopes that one event has closed.
+	maxEventGap = 2 * time.Minute
+	// resetTimeout is how long a scope may await its reset before it is a case.
+	resetTimeout = 5 * time.Minute
 	// LongWait makes a queue a case, whatever its holder usually takes.
 	LongWait = 15 * time.Minute
-	// singleCases of one kind get a line each. More are one case.
-	singleCases = 3
+	// maxSingleCases of one kind get a line each. More are one case.
+	maxSingleCases = 3
 )
 
 // Kind says what a Case is about.
@@ -32,7 +32,7 @@ const (
 	UnknownKeys  Kind = "outcomes"      // of requests with an idempotency key
 )
 
-// Case is one thing that needs somebody. What has one cause is one case.
+// Case is one problem that needs an operator. Problems with one cause are one case.
 type Case struct {
 	Kind    Kind
 	State   State
@@ -44,24 +44,24 @@ type Case struct {
 	Waiting int                // requests that wait because of it
 }
 
-func (b *Board) cases(pending []lease.PendingForce) []Case {
+func (b *Board) buildCases(pending []lease.PendingForce) []Case {
 	var out []Case
 	for _, f := range pending {
 		s := b.Scope(f.Scope)
 		out = append(out, Case{Kind: SecondPerson, State: Asked, Since: f.At, Scopes: []*Scope{s}, Waiting: len(s.Queue), Asked: f})
 	}
 	for _, c := range b.Events() {
-		if c.Cause != operator.CauseReset || b.Now.Sub(c.Since) > resetPatience {
+		if c.Cause != operator.CauseReset || b.Now.Sub(c.Since) > resetTimeout {
 			out = append(out, c)
 		}
 	}
-	out = slices.Concat(out, b.slowHolders(), b.unwellNodes(), b.unknownKeys())
+	out = slices.Concat(out, b.slowHolderCases(), b.unhealthyNodeCases(), b.unknownKeyCases())
 	slices.SortStableFunc(out, func(x, y Case) int { return cmp.Or(x.State.Compare(y.State), cmp.Compare(y.Waiting, x.Waiting)) })
 	return out
 }
 
-// Events groups the closed scopes by what has closed them, the most urgent group first. Cuts of the
-// history and silent nodes are told apart by their time.
+// Events groups the closed scopes by what has closed them, the most urgent group first. Data losses
+// and silent nodes are told apart by their time.
 func (b *Board) Events() []Case {
 	closed := slices.SortedStableFunc(slices.Values(b.Closed), func(x, y *Scope) int {
 		return cmp.Or(cmp.Compare(x.Closure.Cause, y.Closure.Cause), x.Closure.Since.Compare(y.Closure.Since))
@@ -70,24 +70,24 @@ func (b *Board) Events() []Case {
 	for i, s := range closed {
 		c := s.Closure
 		timed := c.Cause == operator.CauseHistoryCut || c.Cause == operator.CauseSilentNode
-		if i == 0 || c.Cause != closed[i-1].Closure.Cause || timed && c.Since.Sub(closed[i-1].Closure.Since) > oneEvent {
+		if i == 0 || c.Cause != closed[i-1].Closure.Cause || timed && c.Since.Sub(closed[i-1].Closure.Since) > maxEventGap {
 			out = append(out, Case{Kind: ClosedScopes, State: s.State, Cause: c.Cause, Since: c.Since})
 		}
 		out[len(out)-1].Scopes = append(out[len(out)-1].Scopes, s)
 	}
 	for i := range out {
 		slices.SortFunc(out[i].Scopes, (*Scope).Compare)
-		out[i].State, out[i].Waiting, out[i].Nodes = out[i].Scopes[0].State, WaitingFor(out[i].Scopes), b.unreported(out[i].Scopes)
+		out[i].State, out[i].Waiting, out[i].Nodes = out[i].Scopes[0].State, WaitingFor(out[i].Scopes), b.listUnreportedNodes(out[i].Scopes)
 	}
 	slices.SortStableFunc(out, func(x, y Case) int { return x.Scopes[0].Compare(y.Scopes[0]) })
 	return out
 }
 
-func (b *Board) unreported(closed []*Scope) (out []*Node) {
+func (b *Board) listUnreportedNodes(closed []*Scope) (out []*Node) {
 	listed := map[*Node]bool{nil: true}
 	for _, s := range closed {
 		for _, name := range s.Closure.Unreported() {
-			if n := b.nodeNamed(name, s.Scope.Tenant()); !listed[n] {
+			if n := b.findNodeInTenant(name, s.Scope.Tenant()); !listed[n] {
 				out, listed[n] = append(out, n), true
 			}
 		}
@@ -96,7 +96,7 @@ func (b *Board) unreported(closed []*Scope) (out []*Node) {
 	return out
 }
 
-func (b *Board) slowHolders() []Case {
+func (b *Board) slowHolderCases() []Case {
 	var slow []*Scope
 	for _, s := range b.Queues {
 		if len(s.Held) > 0 && s.Closure == nil && s.Shut == nil && (s.State == Overdue || b.Now.Sub(s.Oldest) > LongWait) {
@@ -104,26 +104,26 @@ func (b *Board) slowHolders() []Case {
 		}
 	}
 	var out []Case
-	for _, group := range singleOrTogether(slow) {
+	for _, group := range splitUnlessMany(slow) {
 		c := Case{Kind: SlowHolders, State: Overdue, Scopes: group, Since: b.Now, Waiting: WaitingFor(group)}
 		for _, s := range group {
-			c.Since = earlier(c.Since, s.Oldest)
+			c.Since = earlierTime(c.Since, s.Oldest)
 		}
 		out = append(out, c)
 	}
 	return out
 }
 
-func (b *Board) unwellNodes() []Case {
+func (b *Board) unhealthyNodeCases() []Case {
 	var out []Case
 	for _, state := range []State{Silent, Uncertain, Flapping} {
 		unwell := slices.DeleteFunc(slices.Clone(b.Nodes), func(n *Node) bool {
 			return n.State != state || state != Flapping && len(n.Held) == 0
 		})
-		for _, group := range singleOrTogether(unwell) {
+		for _, group := range splitUnlessMany(unwell) {
 			c := Case{Kind: UnwellNodes, State: state, Nodes: group, Since: b.Now}
 			for _, n := range group {
-				c.Since = earlier(c.Since, n.unwellSince(b.Now))
+				c.Since = earlierTime(c.Since, n.unhealthySince(b.Now))
 			}
 			out = append(out, c)
 		}
@@ -131,26 +131,26 @@ func (b *Board) unwellNodes() []Case {
 	return out
 }
 
-func (n *Node) unwellSince(now time.Time) time.Time {
+func (n *Node) unhealthySince(now time.Time) time.Time {
 	if n.State == Flapping {
 		return n.Health.Uncertain[0].Start
 	}
 	return now.Add(-n.Health.RenewedAgo)
 }
 
-func (b *Board) unknownKeys() []Case {
+func (b *Board) unknownKeyCases() []Case {
 	if len(b.Keys) == 0 {
 		return nil
 	}
 	c := Case{Kind: UnknownKeys, State: Blocked, Since: b.Now}
 	for _, k := range b.Keys {
-		c.Since = earlier(c.Since, k.BegunAt)
+		c.Since = earlierTime(c.Since, k.BegunAt)
 	}
 	return []Case{c}
 }
 
-func singleOrTogether[T any](all []T) [][]T {
-	if len(all) > singleCases {
+func splitUnlessMany[T any](all []T) [][]T {
+	if len(all) > maxSingleCases {
 		return [][]T{all}
 	}
 	return slices.Collect(slices.Chunk(all, 1))
@@ -167,7 +167,7 @@ func WaitingFor(scopes []*Scope) int {
 	return len(requests)
 }
 
-func earlier(a, b time.Time) time.Time {
+func earlierTime(a, b time.Time) time.Time {
 	if b.Before(a) {
 		return b
 	}

@@ -2,7 +2,7 @@ package overview
 
 import "github.com/forgeyard/concurrency/shared/waitqueue"
 
-// Chain is a request that waits in several queues, with those who stand behind it at free scopes.
+// Chain is a request that waits in several queues, with those queued behind it at free scopes.
 type Chain struct {
 	Waiter *waitqueue.Waiter
 	Busy   []*Scope // that it waits for
@@ -18,7 +18,7 @@ func (b *Board) Chains(limit int) (out []Chain) {
 		c := Chain{Waiter: w}
 		for _, a := range w.Asks {
 			switch s := b.scopes[a.Scope]; {
-			case s == nil: // the person does not read it
+			case s == nil: // the user does not read it
 			case s.State != Kept:
 				c.Busy = append(c.Busy, s)
 			case len(s.Queue) > 1 && s.Queue[0] == w && w.Parked == "":

@@ -18,11 +18,11 @@ import (
 )
 
 const (
-	lossWindow   = 7 * 24 * time.Hour
-	lossRequests = 20000 // the latest ones within the window
-	lossesShown  = 5
-	lossesLast   = time.Minute            // then they are read again
-	lossPatience = 100 * time.Millisecond // for the first read
+	lossWindow           = 7 * 24 * time.Hour
+	lossRequests         = 20000 // the latest ones within the window
+	lossesShown          = 5
+	lossCacheTTL         = time.Minute            // then they are read again
+	firstLossReadTimeout = 100 * time.Millisecond // for the first read
 )
 
 // Losses are the scopes at which requests have lost the most time, the worst first.
@@ -39,20 +39,20 @@ type Loss struct {
 	Median time.Duration
 }
 
-type lostCache struct {
+type lossCache struct {
 	mu      sync.Mutex
 	all     Losses
 	due     boottime.Instant
 	reading chan struct{} // closed when the latest read has ended
 }
 
-// Losses returns the worst scopes that the person reads. It answers from memory, and starts a read
+// Losses returns the worst scopes that the user reads. It answers from memory, and starts a read
 // when that is old.
 func (w *Watcher) Losses(ctx context.Context, p access.Person) Losses {
-	all, reading := w.lossesSoFar()
+	all, reading := w.getOrRefreshLosses()
 	if all.Since.IsZero() {
-		waitFor(ctx, w.clock, reading, lossPatience)
-		all, _ = w.lossesSoFar()
+		waitWithTimeout(ctx, w.clock, reading, firstLossReadTimeout)
+		all, _ = w.getOrRefreshLosses()
 	}
 	out := Losses{Since: all.Since}
 	for _, l := range all.Scopes {
@@ -63,8 +63,8 @@ func (w *Watcher) Losses(ctx context.Context, p access.Person) Losses {
 	return out
 }
 
-func waitFor(ctx context.Context, c clock.Clock, done <-chan struct{}, patience time.Duration) {
-	timer := c.NewTimer(patience)
+func waitWithTimeout(ctx context.Context, c clock.Clock, done <-chan struct{}, timeout time.Duration) {
+	timer := c.NewTimer(timeout)
 	defer timer.Stop()
 	select {
 	case <-done:
@@ -73,18 +73,18 @@ func waitFor(ctx context.Context, c clock.Clock, done <-chan struct{}, patience 
 	}
 }
 
-func (w *Watcher) lossesSoFar() (Losses, <-chan struct{}) {
-	c := &w.lost
+func (w *Watcher) getOrRefreshLosses() (Losses, <-chan struct{}) {
+	c := &w.lossCache
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if now := w.clock.Boot(); c.reading == nil || !now.Before(c.due) {
-		c.due, c.reading = now.Add(lossesLast), make(chan struct{})
-		go w.readLosses(c.reading)
+		c.due, c.reading = now.Add(lossCacheTTL), make(chan struct{})
+		go w.readWaitTimeLosses(c.reading)
 	}
 	return c.all, c.reading
 }
 
-func (w *Watcher) readLosses(done chan<- struct{}) {
+func (w *Watcher) readWaitTimeLosses(done chan<- struct{}) {
 	defer close(done)
 	ctx, cancel := context.WithTimeout(context.Background(), readTimeout)
 	defer cancel()
@@ -93,16 +93,16 @@ func (w *Watcher) readLosses(done chan<- struct{}) {
 		w.log.Warn("the dashboard cannot read how long requests have waited", zap.Error(err))
 		return
 	}
-	all := losses(past, w.people.StoreNow())
-	w.lost.mu.Lock()
-	defer w.lost.mu.Unlock()
-	w.lost.all = all
+	all := sumWaitTimeByScope(past, w.coordinator.StoreNow())
+	w.lossCache.mu.Lock()
+	defer w.lossCache.mu.Unlock()
+	w.lossCache.all = all
 }
 
 const lastULID = "7ZZZZZZZZZZZZZZZZZZZZZZZZZ"
 
-// losses takes requests that wait no more, the newest first.
-func losses(past []waitqueue.Waiter, now time.Time) Losses {
+// sumWaitTimeByScope takes requests that wait no more, the newest first.
+func sumWaitTimeByScope(past []waitqueue.Waiter, now time.Time) Losses {
 	out := Losses{Since: now.Add(-lossWindow)}
 	if len(past) == lossRequests && past[len(past)-1].EnqueuedAt.After(out.Since) {
 		out.Since = past[len(past)-1].EnqueuedAt

@@ -11,11 +11,11 @@ import (
 	"github.com/forgeyard/concurrency/shared/nodehealth"
 )
 
-// Node is a node with what stands on it.
+// Node is a node with its health and its leases.
 type Node struct {
 	Name    string
 	Row     *operator.NodeRow
-	Tenants []string // those that the person sees
+	Tenants []string // those that the user sees
 	State   State
 	Health  nodehealth.Status
 	Held    []*Held
@@ -45,7 +45,7 @@ func (b *Board) addNodes(all []operator.NodeRow, p access.Person) {
 // Named returns the nodes of one name. There are several if tenants have chosen the same.
 func (b *Board) Named(name string) []*Node { return b.byName[name] }
 
-func (b *Board) nodeNamed(name, tenant string) *Node {
+func (b *Board) findNodeInTenant(name, tenant string) *Node {
 	for _, n := range b.byName[name] {
 		if slices.Contains(n.Tenants, tenant) {
 			return n

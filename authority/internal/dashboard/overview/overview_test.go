@@ -85,8 +85,8 @@ func (n *node) next() nodes.Request {
 	return n.Request
 }
 
-// ask returns the lease, or nothing for a request that waits.
-func (n *node) ask(holder string, scopes ...string) (ref nodes.Ref) {
+// acquire returns the lease, or nothing for a request that waits.
+func (n *node) acquire(holder string, scopes ...string) (ref nodes.Ref) {
 	r := nodes.Acquisition{Request: n.next(), ID: ulid.Make().String(), Holder: lease.Holder{Kind: lease.HolderRun, ID: holder}, Wait: time.Hour}
 	for _, s := range scopes {
 		r.Asks = append(r.Asks, nodes.Ask{Scope: s, Lease: ulid.Make().String()})
@@ -148,7 +148,7 @@ func TestFreshSeesWhatWasCommitted(t *testing.T) {
 	b.store.stop = make(chan struct{})
 	go b.Latest(t.Context(), reader("acme"))
 	<-b.store.stop // that read has found no lease
-	n.ask("web-6", "acme/environment:prod")
+	n.acquire("web-6", "acme/environment:prod")
 	go close(b.store.stop)
 	require.Len(t, b.fresh("acme").Leases, 1)
 }
@@ -156,8 +156,8 @@ func TestFreshSeesWhatWasCommitted(t *testing.T) {
 func TestI10_ABoardHasNothingOfOtherTenants(t *testing.T) {
 	b := setup(t)
 	both := b.join("node-a", "acme", "globex")
-	b.join("node-g", "globex").ask("secret", "globex/environment:prod")
-	both.ask("web-6", "acme/environment:prod", "globex/environment:prod")
+	b.join("node-g", "globex").acquire("secret", "globex/environment:prod")
+	both.acquire("web-6", "acme/environment:prod", "globex/environment:prod")
 
 	board := b.fresh("acme")
 	require.Empty(t, board.Leases)
@@ -174,13 +174,13 @@ func TestAHolderIsACaseWhenItIsOverdueAndWaitedFor(t *testing.T) {
 	b := setup(t)
 	n := b.join("node-a", "acme")
 	for range 3 {
-		ref := n.ask("usual", prod)
+		ref := n.acquire("usual", prod)
 		b.pass(40 * time.Second)
 		ref.Request = n.next()
 		_, _, err := b.nodes.Release(t.Context(), n.caller, ref, nodes.Ending{Why: lease.Released})
 		require.NoError(t, err)
 	}
-	n.ask("web-6", prod)
+	n.acquire("web-6", prod)
 	b.pass(2 * time.Minute)
 	before := b.fresh("acme")
 	require.Equal(t, overview.Owned, before.Leases[0].State)
@@ -192,7 +192,7 @@ func TestAHolderIsACaseWhenItIsOverdueAndWaitedFor(t *testing.T) {
 	require.NotEqual(t, before.Version, overdue.Version)
 	require.Empty(t, overdue.Cases)
 
-	n.ask("web-7", prod)
+	n.acquire("web-7", prod)
 	cases := b.fresh("acme").Cases
 	require.Len(t, cases, 1)
 	require.Equal(t, overview.SlowHolders, cases[0].Kind)

@@ -29,47 +29,47 @@ const (
 
 // records is everything that is alive, of all tenants.
 type records struct {
-	now      time.Time
-	leases   []lease.Lease
-	waiters  []waitqueue.Waiter // in the order in which they are served
-	nodes    []operator.NodeRow
-	closed   []lease.Record
-	closures []operator.Closure // of the first of closed
-	promises []reservation.Reservation
-	calls    []lease.Evidence
-	keys     []idempotency.Record
-	pending  []lease.PendingForce
-	usual    map[scope.Scope]coordinator.Usual
+	now          time.Time
+	leases       []lease.Lease
+	waiters      []waitqueue.Waiter // in the order in which they are served
+	nodes        []operator.NodeRow
+	closed       []lease.Record
+	closures     []operator.Closure // of the first of closed
+	reservations []reservation.Reservation
+	calls        []lease.Evidence
+	keys         []idempotency.Record
+	pending      []lease.PendingForce
+	usual        map[scope.Scope]coordinator.Usual
 }
 
-func everybody() access.Person {
+func readerOfAllTenants() access.Person {
 	return access.Person{Roles: []access.Role{access.Read}, Tenants: []string{access.AllTenants}}
 }
 
-func (w *Watcher) read(ctx context.Context) (*records, error) {
+func (w *Watcher) readRecords(ctx context.Context) (*records, error) {
 	r, s := &records{}, w.store
 	var errs [8]error
 	r.leases, errs[0] = s.Leases(ctx, store.LeaseFilter{})
-	if errs[0] != nil { // the others would wait for a store that is away, too
+	if errs[0] != nil { // the other reads would wait for the unreachable store too
 		return nil, fmt.Errorf("read the overview: %w", errs[0])
 	}
 	r.waiters, errs[1] = s.Waiters(ctx, store.WaiterFilter{})
-	r.promises, errs[2] = s.Promises(ctx, store.PromiseFilter{})
+	r.reservations, errs[2] = s.Promises(ctx, store.PromiseFilter{})
 	r.calls, errs[3] = s.OpenEffects(ctx)
-	keys, err := w.people.Keys(ctx, everybody(), operator.KeyQuery{State: idempotency.Unknown, Page: page.Request{Limit: coordinator.MaxRows}})
+	keys, err := w.coordinator.Keys(ctx, readerOfAllTenants(), operator.KeyQuery{State: idempotency.Unknown, Page: page.Request{Limit: coordinator.MaxRows}})
 	r.keys, errs[4] = keys.Rows, err
-	errs[5] = errors.Join(w.readClosed(ctx, r), w.readUsual(ctx, r))
-	r.pending, errs[6] = w.people.PendingForceReleases(ctx, everybody(), "")
-	r.nodes, errs[7] = w.people.Fleet(ctx, everybody()) // last, so that no renewal looks older than it is
-	r.now = w.people.StoreNow()
+	errs[5] = errors.Join(w.readClosedScopes(ctx, r), w.readUsualDurations(ctx, r))
+	r.pending, errs[6] = w.coordinator.PendingForceReleases(ctx, readerOfAllTenants(), "")
+	r.nodes, errs[7] = w.coordinator.Fleet(ctx, readerOfAllTenants()) // last, so that no renewal looks older than it is
+	r.now = w.coordinator.StoreNow()
 	if err := errors.Join(errs[:]...); err != nil {
 		return nil, fmt.Errorf("read the overview: %w", err)
 	}
 	return r, nil
 }
 
-// readClosed describes those closed scopes first that are waited for, or that a lease has closed.
-func (w *Watcher) readClosed(ctx context.Context, r *records) (err error) {
+// readClosedScopes describes those closed scopes first that are waited for, or that a lease has closed.
+func (w *Watcher) readClosedScopes(ctx context.Context, r *records) (err error) {
 	if r.closed, err = w.store.Closed(ctx, math.MaxInt32); err != nil {
 		return err
 	}
@@ -84,13 +84,13 @@ func (w *Watcher) readClosed(ctx context.Context, r *records) (err error) {
 		return rec.Queued + urgent[rec.Scope]
 	}
 	slices.SortStableFunc(r.closed, func(a, b lease.Record) int { return cmp.Compare(urgency(b), urgency(a)) })
-	r.closures, err = w.people.Closures(ctx, r.closed[:min(len(r.closed), MaxClosures)])
+	r.closures, err = w.coordinator.Closures(ctx, r.closed[:min(len(r.closed), MaxClosures)])
 	return err
 }
 
-// readUsual reads the usual durations that tell which leases are overdue: those that are waited
+// readUsualDurations reads the usual durations that tell which leases are overdue: those that are waited
 // for first.
-func (w *Watcher) readUsual(ctx context.Context, r *records) (err error) {
+func (w *Watcher) readUsualDurations(ctx context.Context, r *records) (err error) {
 	waitedFor := map[scope.Scope]bool{}
 	for _, waiter := range r.waiters {
 		for _, a := range waiter.Asks {
@@ -98,7 +98,7 @@ func (w *Watcher) readUsual(ctx context.Context, r *records) (err error) {
 		}
 	}
 	var first, then []*lease.Lease
-	now := w.people.StoreNow()
+	now := w.coordinator.StoreNow()
 	for i := range r.leases {
 		if l := &r.leases[i]; waitedFor[l.Scope] {
 			first = append(first, l)
@@ -106,7 +106,7 @@ func (w *Watcher) readUsual(ctx context.Context, r *records) (err error) {
 			then = append(then, l)
 		}
 	}
-	w.usual.keepOnly(r.leases)
-	r.usual, err = w.usual.of(ctx, w.store, append(first, then...), maxNewUsual)
+	w.usual.evictEndedLeases(r.leases)
+	r.usual, err = w.usual.getOrLoad(ctx, w.store, append(first, then...), maxNewUsual)
 	return err
 }

@@ -8,7 +8,7 @@ type State string
 // The states of leases and scopes. Those of nodes are the conditions of package nodehealth.
 const (
 	Blocked     State = "blocked"
-	Asked       State = "asked"  // of a case: somebody waits for a second person
+	Asked       State = "asked"  // of a case: a force release waits for a second operator
 	Silent      State = "silent" // the session of the holder has expired
 	Overdue     State = "overdue"
 	Uncertain   State = "uncertain"
@@ -26,14 +26,14 @@ const (
 	Revoked     State = "revoked"
 )
 
-// Compare orders states: what a person must decide, what may settle by itself, what is broken,
+// Compare orders states: what a user must decide, what may settle by itself, what is broken,
 // what is closed on purpose, and the rest.
-func (s State) Compare(o State) int { return cmp.Compare(s.rank(), o.rank()) }
+func (s State) Compare(o State) int { return cmp.Compare(s.urgencyRank(), o.urgencyRank()) }
 
 // NeedsPerson reports whether nothing changes until somebody acts.
 func (s State) NeedsPerson() bool { return s == Blocked || s == Quarantined || s == Drained }
 
-func (s State) rank() int {
+func (s State) urgencyRank() int {
 	switch s {
 	case Blocked, Asked:
 		return 0

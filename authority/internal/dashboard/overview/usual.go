@@ -19,10 +19,10 @@ type usualCache struct {
 	byLease map[string]coordinator.Usual
 }
 
-// of returns the usual durations of the scopes of these leases. It reads at most limit scopes, and
+// getOrLoad returns the usual durations of the scopes of these leases. It reads at most limit scopes, and
 // leaves out the others that it does not know yet.
-func (c *usualCache) of(ctx context.Context, s store.Summaries, held []*lease.Lease, limit int) (map[scope.Scope]coordinator.Usual, error) {
-	out, missing := c.known(held, limit)
+func (c *usualCache) getOrLoad(ctx context.Context, s store.Summaries, held []*lease.Lease, limit int) (map[scope.Scope]coordinator.Usual, error) {
+	out, missing := c.splitCachedAndMissing(held, limit)
 	if len(missing) == 0 {
 		return out, nil
 	}
@@ -41,7 +41,7 @@ func (c *usualCache) of(ctx context.Context, s store.Summaries, held []*lease.Le
 	return out, nil
 }
 
-func (c *usualCache) known(held []*lease.Lease, limit int) (out map[scope.Scope]coordinator.Usual, missing map[scope.Scope][]string) {
+func (c *usualCache) splitCachedAndMissing(held []*lease.Lease, limit int) (out map[scope.Scope]coordinator.Usual, missing map[scope.Scope][]string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	out, missing = map[scope.Scope]coordinator.Usual{}, map[scope.Scope][]string{}
@@ -55,8 +55,8 @@ func (c *usualCache) known(held []*lease.Lease, limit int) (out map[scope.Scope]
 	return out, missing
 }
 
-// keepOnly forgets the leases that have ended.
-func (c *usualCache) keepOnly(held []lease.Lease) {
+// evictEndedLeases forgets the leases that have ended.
+func (c *usualCache) evictEndedLeases(held []lease.Lease) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	kept := make(map[string]coordinator.Usual, len(c.byLease))
@@ -75,5 +75,5 @@ func (w *Watcher) Usual(ctx context.Context, rows []*Held) (map[scope.Scope]coor
 	for i, h := range rows {
 		held[i] = h.Lease
 	}
-	return w.usual.of(ctx, w.store, held, len(held))
+	return w.usual.getOrLoad(ctx, w.store, held, len(held))
 }

@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	leastPause  = time.Second // between two reads
-	pauseFactor = 4           // times the duration of the last read
+	minReadPause = time.Second // between two reads
+	pauseFactor  = 4           // times the duration of the last read
 	// stalePauses is after how many pauses Latest waits for a read, and no longer answers at once.
 	stalePauses = 4
 	readTimeout = 10 * time.Second
@@ -28,37 +28,37 @@ const (
 
 // Watcher reads the state of the authority when it is asked for. It is safe for concurrent use.
 type Watcher struct {
-	people *operator.Coordinator
-	store  store.Store
-	clock  clock.Clock
-	log    *zap.Logger
-	took   *prometheus.HistogramVec
-	usual  usualCache
-	lost   lostCache
+	coordinator *operator.Coordinator
+	store       store.Store
+	clock       clock.Clock
+	log         *zap.Logger
+	took        *prometheus.HistogramVec
+	usual       usualCache
+	lossCache   lossCache
 
 	mu      sync.Mutex
-	last    *reading // that has ended
-	good    *reading // the last one that succeeded
-	running *reading
-	next    *reading // starts when running ends
+	last    *storeRead // that has ended
+	good    *storeRead // the last one that succeeded
+	running *storeRead
+	next    *storeRead // starts when running ends
 }
 
-// reading is one read of the store. Its fields are set when done is closed.
-type reading struct {
+// storeRead is one read of the store. Its fields are set when done is closed.
+type storeRead struct {
 	done    chan struct{}
 	ended   boottime.Instant
 	pause   time.Duration
 	records *records
 	err     error
 
-	boards sync.Map // what a person reads → func() *Board
+	boards sync.Map // what a user reads → func() *Board
 }
 
 // New returns a Watcher. It reads nothing yet.
 func New(core *coordinator.Core, p *operator.Coordinator) *Watcher {
 	cfg := core.Config()
 	return &Watcher{
-		people: p, store: cfg.Store, clock: cfg.Clock, log: cfg.Log, usual: usualCache{byLease: map[string]coordinator.Usual{}},
+		coordinator: p, store: cfg.Store, clock: cfg.Clock, log: cfg.Log, usual: usualCache{byLease: map[string]coordinator.Usual{}},
 		took: promauto.With(cfg.Metrics).NewHistogramVec(prometheus.HistogramOpts{
 			Name: "forgeyard_overview_read_seconds", Help: "Time that one read of the state for the dashboard took, by result.",
 			Buckets: []float64{.01, .05, .2, 1, 5},
@@ -66,32 +66,32 @@ func New(core *coordinator.Core, p *operator.Coordinator) *Watcher {
 	}
 }
 
-// Latest returns the Board of a person at once if it is recent, and starts a read if it is due.
+// Latest returns the Board of a user at once if it is recent, and starts a read if it is due.
 // Otherwise it waits for that read.
 func (w *Watcher) Latest(ctx context.Context, p access.Person) (*Board, error) {
 	w.mu.Lock()
 	r := w.last
-	if age := w.ageLocked(); r == nil || age >= r.pause {
-		if started := w.startLocked(); r == nil || age >= stalePauses*r.pause {
+	if age := w.lastReadAgeLocked(); r == nil || age >= r.pause {
+		if started := w.startReadLocked(); r == nil || age >= stalePauses*r.pause {
 			r = started
 		}
 	}
 	w.mu.Unlock()
-	return r.board(ctx, p)
+	return r.awaitBoard(ctx, p)
 }
 
 // Fresh waits for a read that begins after the call.
 func (w *Watcher) Fresh(ctx context.Context, p access.Person) (*Board, error) {
 	w.mu.Lock()
 	if w.running != nil && w.next == nil {
-		w.next = &reading{done: make(chan struct{})}
+		w.next = &storeRead{done: make(chan struct{})}
 	}
 	r := w.next
 	if r == nil {
-		r = w.startLocked()
+		r = w.startReadLocked()
 	}
 	w.mu.Unlock()
-	return r.board(ctx, p)
+	return r.awaitBoard(ctx, p)
 }
 
 // Next waits until a read is due, and returns its Board.
@@ -99,7 +99,7 @@ func (w *Watcher) Next(ctx context.Context, p access.Person) (*Board, error) {
 	w.mu.Lock()
 	before, wait := w.last, time.Duration(0)
 	if before != nil {
-		wait = before.pause - w.ageLocked()
+		wait = before.pause - w.lastReadAgeLocked()
 	}
 	w.mu.Unlock()
 	if err := clock.Wait(ctx, w.clock, max(wait, 0)); err != nil {
@@ -108,10 +108,10 @@ func (w *Watcher) Next(ctx context.Context, p access.Person) (*Board, error) {
 	w.mu.Lock()
 	r := w.last
 	if r == before {
-		r = w.startLocked()
+		r = w.startReadLocked()
 	}
 	w.mu.Unlock()
-	return r.board(ctx, p)
+	return r.awaitBoard(ctx, p)
 }
 
 // LastSeen returns the Board of the last read that succeeded, or nil. It never blocks.
@@ -122,38 +122,38 @@ func (w *Watcher) LastSeen(p access.Person) *Board {
 	if r == nil {
 		return nil
 	}
-	return r.boardOf(p)
+	return r.cachedBoardFor(p)
 }
 
-func (w *Watcher) ageLocked() time.Duration {
+func (w *Watcher) lastReadAgeLocked() time.Duration {
 	if w.last == nil {
 		return 0
 	}
 	return w.clock.Boot().Sub(w.last.ended)
 }
 
-// startLocked returns the read that runs, and starts one if there is none.
-func (w *Watcher) startLocked() *reading {
+// startReadLocked returns the read that runs, and starts one if there is none.
+func (w *Watcher) startReadLocked() *storeRead {
 	if w.running == nil {
-		w.running = &reading{done: make(chan struct{})}
-		go w.run(w.running)
+		w.running = &storeRead{done: make(chan struct{})}
+		go w.runRead(w.running)
 	}
 	return w.running
 }
 
-func (w *Watcher) run(r *reading) {
+func (w *Watcher) runRead(r *storeRead) {
 	ctx, cancel := context.WithTimeout(context.Background(), readTimeout)
 	defer cancel()
 	began := w.clock.Boot()
-	r.records, r.err = w.read(ctx)
+	r.records, r.err = w.readRecords(ctx)
 	r.ended = w.clock.Boot()
 	took, result := r.ended.Sub(began), "failed"
-	r.pause = leastPause
+	r.pause = minReadPause
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if r.err == nil {
-		w.good, r.pause, result = r, max(leastPause, pauseFactor*took), "ok"
+		w.good, r.pause, result = r, max(minReadPause, pauseFactor*took), "ok"
 	} else if w.last == w.good {
 		w.log.Warn("the dashboard cannot read the store", zap.Error(r.err))
 	}
@@ -161,11 +161,11 @@ func (w *Watcher) run(r *reading) {
 	w.last, w.running, w.next = r, w.next, nil
 	close(r.done)
 	if w.running != nil {
-		go w.run(w.running)
+		go w.runRead(w.running)
 	}
 }
 
-func (r *reading) board(ctx context.Context, p access.Person) (*Board, error) {
+func (r *storeRead) awaitBoard(ctx context.Context, p access.Person) (*Board, error) {
 	select {
 	case <-r.done:
 	case <-ctx.Done():
@@ -174,11 +174,11 @@ func (r *reading) board(ctx context.Context, p access.Person) (*Board, error) {
 	if r.err != nil {
 		return nil, r.err
 	}
-	return r.boardOf(p), nil
+	return r.cachedBoardFor(p), nil
 }
 
-// boardOf builds one Board for all people who read the same.
-func (r *reading) boardOf(p access.Person) *Board {
+// cachedBoardFor builds one Board for all users who read the same.
+func (r *storeRead) cachedBoardFor(p access.Person) *Board {
 	build, _ := r.boards.LoadOrStore(strings.Join(p.Patterns(access.Read), "\n"), sync.OnceValue(func() *Board { return newBoard(r.records, p) }))
 	return build.(func() *Board)()
 }
