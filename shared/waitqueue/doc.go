@@ -1,6 +1,6 @@
 // Package waitqueue decides the order in which waiting requests are served: which of them can
-// be granted with the units that are free, and whether a new request would close a ring of
-// waiters. Everything here is a function over values, and the caller provides the time.
+// be granted with the units that are free, and whether a new request would close a deadlock cycle
+// of waiters. Everything here is a function over values, and the caller provides the time.
 //
 // # Guarantees, and the tests that prove them
 //
@@ -14,13 +14,13 @@
 //     parked is the head of each of its queues. Sets that are requested in opposite order can
 //     therefore not deadlock (TestFC35_SetsNeverDeadlock).
 //   - A request for one scope passes a set only until PassUntil, and only where the policy has
-//     given the set such a time (TestFC34_ASetIsPassedOnlyWithinItsBound in package fold).
+//     given the set such a time (TestFC34_ASetIsPassedOnlyWithinItsBound in package decide).
 //   - In mode latest a request replaces only older versions of the same work, and takes over
-//     their place (TestLatestReplacesOnlyOlderVersionsOfTheSameWork).
-//   - A parked waiter lets others pass, and keeps its place
+//     their position (TestLatestReplacesOnlyOlderVersionsOfTheSameWork).
+//   - A parked waiter lets others pass, and keeps its position
 //     (TestParkedWaiterHoldsUpNobody).
 //   - A request that would wait for a holder which waits for the request itself is found before
 //     it enters a queue (TestFC107_RingThroughASetIsFound).
 //
-// Not promised: a limit on how long the holders before a waiter keep the scope.
+// Not guaranteed: a limit on how long the holders before a waiter keep the scope.
 package waitqueue

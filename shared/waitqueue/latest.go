@@ -10,7 +10,7 @@ import (
 
 // Replacement is what a new request in mode latest does to the requests that wait.
 type Replacement struct {
-	Waiter   Waiter   // the new request, at the place of the earliest one that it replaces
+	Waiter   Waiter   // the new request, at the position of the earliest one that it replaces
 	Replaced []Waiter // they leave when the new request is granted or joins the queue
 	Newer    *Waiter  // not nil: the new request came late, and this one replaces it at once
 }
@@ -19,19 +19,19 @@ type Replacement struct {
 // modes). Only a request in mode latest replaces others, and only if it is Replaceable itself: a
 // migration is no newer version of the deployment that waits.
 //
-// w takes over their place, because with frequent requests none would reach the head of a queue
+// w takes over their position, because with frequent requests none would reach the head of a queue
 // that it shares with other work.
 func Latest(w Waiter, waiting []Waiter, aging time.Duration) Replacement {
 	out := Replacement{Waiter: w}
 	if !w.Replaceable {
 		return out
 	}
-	for _, other := range inOrder(waiting) {
-		switch older := w.olderThan(other); {
-		case !w.sameWork(other):
-		case older && other.Replaceable && w.replaceable():
+	for _, other := range sortedByQueueOrder(waiting) {
+		switch older := w.isOlderThan(other); {
+		case !w.isSameWork(other):
+		case older && other.Replaceable && w.canBeReplaced():
 			return Replacement{Waiter: w, Newer: &other}
-		case !older && other.replaceable():
+		case !older && other.canBeReplaced():
 			out.Replaced = append(out.Replaced, other)
 			if at := other.Placed().Add(-time.Microsecond); at.Before(out.Waiter.Placed()) { // no tie with other
 				out.Waiter.PlacedAt = at
@@ -42,21 +42,22 @@ func Latest(w Waiter, waiting []Waiter, aging time.Duration) Replacement {
 	return out
 }
 
-// replaceable reports whether a newer request in mode latest may take the place of w.
-func (w Waiter) replaceable() bool {
+func (w Waiter) canBeReplaced() bool {
 	reserved := slices.ContainsFunc(w.Asks, func(a Ask) bool { return a.Reservation != "" })
 	return (w.Supersedable || w.Replaceable) && !reserved
 }
 
-// begins reports whether w asks to begin work. An heir and the next job of a pipeline that keeps a
+// startsNewWork reports whether w asks to begin work. An heir and the next job of a pipeline that keeps a
 // scope continue work that has begun.
-func (w Waiter) begins() bool { return w.Purpose == lease.Work && !w.Heir && !w.Continues && !w.IfKept }
+func (w Waiter) startsNewWork() bool {
+	return w.Purpose == lease.Work && !w.Heir && !w.Continues && !w.IfKept
+}
 
-// sameWork reports whether two requests are versions of one job: they ask for the same scopes,
+// isSameWork reports whether two requests are versions of one job: they ask for the same scopes,
 // and belong to different pipelines.
-func (w Waiter) sameWork(other Waiter) bool {
+func (w Waiter) isSameWork(other Waiter) bool {
 	switch {
-	case !w.begins() || !other.begins():
+	case !w.startsNewWork() || !other.startsNewWork():
 		return false
 	case w.Ordinal != 0 && w.Ordinal == other.Ordinal:
 		return false
@@ -67,10 +68,10 @@ func (w Waiter) sameWork(other Waiter) bool {
 	return len(w.Asks) == len(theirs) && !slices.ContainsFunc(w.Asks, func(a Ask) bool { return !slices.Contains(theirs, a.Scope) })
 }
 
-// olderThan reports whether w, which arrives now, is older than a request that waits. Ordinals
+// isOlderThan reports whether w, which arrives now, is older than a request that waits. Ordinals
 // decide where both have one. Without them only a request that is sent again can be older, and
 // never older than its own former attempt.
-func (w Waiter) olderThan(other Waiter) bool {
+func (w Waiter) isOlderThan(other Waiter) bool {
 	if w.Ordinal != 0 && other.Ordinal != 0 {
 		return w.Ordinal < other.Ordinal
 	}

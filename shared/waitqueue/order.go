@@ -14,7 +14,7 @@ type Key struct {
 	ID string
 }
 
-// Key returns the place of w in the order.
+// Key returns the position of w in the order.
 func (w Waiter) Key() Key { return Key{At: w.OrderAt, ID: w.ID} }
 
 // Compare returns a negative number when k goes before other, a positive one

@@ -27,8 +27,8 @@ func (w Waiter) LetsPass(sc scope.Scope, now time.Time) bool {
 	return now.Before(w.PassUntil(sc)) && !now.Before(w.Placed())
 }
 
-// WhyKept tells a request for sc alone why it cannot pass w. It is empty unless w is a set that
-// keeps the scope for itself.
+// WhyKept explains to a request for sc alone why it cannot pass w. It is empty unless w is a set
+// that keeps the scope for itself.
 func (w Waiter) WhyKept(sc scope.Scope, now time.Time) string {
 	if !w.IsSet() || w.LetsPass(sc, now) {
 		return ""

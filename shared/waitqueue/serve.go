@@ -7,22 +7,22 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// Turn is what became of a waiter when its turn was looked at.
+// Turn is the result of trying to serve a waiter.
 type Turn int
 
 // The outcomes of a turn.
 const (
 	Done   Turn = 1 // it was granted, or has left: the next one's turn comes
-	Stays  Turn = 2 // it has to wait, and keeps its place in all of its queues
-	Passes Turn = 3 // it is parked: it keeps its place and holds up nobody
-	// Undecided: it may be next, and its turn is looked at again soon. Nobody passes it meanwhile.
+	Stays  Turn = 2 // it has to wait, and keeps its position in all of its queues
+	Passes Turn = 3 // it is parked: it keeps its position and blocks nobody
+	// Undecided: it may be next, and it is tried again soon. Nobody passes it meanwhile.
 	Undecided Turn = 4
 )
 
-// Serve looks at the turns of waiters in their order.
+// Serve tries to serve waiters in queue order.
 //
 // Each scope is strictly head-of-line: what a waiter cannot have yet is not
-// given to one that comes later, and a waiter for a set keeps its place in all
+// given to one that comes later, and a waiter for a set keeps its position in all
 // of its queues until all of them can be granted together. turn grants a request if it
 // can, and is called only for requests with no other one before them. A request that takes
 // no units of a scope waits for nobody there, and blocks nobody.
@@ -33,7 +33,7 @@ func Serve(waiters []Waiter, turn func(Waiter) Turn) { ServeAt(time.Time{}, wait
 func ServeAt(now time.Time, waiters []Waiter, turn func(Waiter) Turn) {
 	kept := map[scope.Scope]bool{}       // for somebody who goes first and still waits
 	impassable := map[scope.Scope]bool{} // the same, and nobody may pass
-	for _, w := range inOrder(waiters) {
+	for _, w := range sortedByQueueOrder(waiters) {
 		held := slices.ContainsFunc(w.Asks, func(a Ask) bool {
 			return w.Takes(a) && (impassable[a.Scope] || w.IsSet() && kept[a.Scope])
 		})
@@ -53,7 +53,7 @@ func ServeAt(now time.Time, waiters []Waiter, turn func(Waiter) Turn) {
 	}
 }
 
-func inOrder(waiters []Waiter) []Waiter {
+func sortedByQueueOrder(waiters []Waiter) []Waiter {
 	return slices.SortedFunc(slices.Values(waiters), func(a, b Waiter) int {
 		return a.Key().Compare(b.Key())
 	})

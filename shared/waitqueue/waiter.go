@@ -11,7 +11,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// Waiter is one request that waits for all of its asks at once. What it asks
+// Waiter is one request that waits for all of its scopes at once. What it asks
 // for is frozen when it is enqueued (FC-39); only its priority and the last group change.
 type Waiter struct {
 	ID       string        `json:"id"` // ULID, chosen by its sidecar; breaks ties of the order key
@@ -42,7 +42,7 @@ type Waiter struct {
 	EnqueuedAt time.Time `json:"enqueued_at"`
 	// AskedAt is when its job first asked, if the request was sent again later; else zero.
 	AskedAt time.Time `json:"asked_at,omitzero"`
-	// PlacedAt is the place that it has taken over from a request that it replaced; else zero.
+	// PlacedAt is the position that it has taken over from a request that it replaced; else zero.
 	PlacedAt time.Time `json:"placed_at,omitzero"`
 	// OrderAt is Placed less the aging of its priority. Time does not change it, so
 	// that aging needs no re-sorting. Only Prioritize and Continue do.
@@ -66,21 +66,21 @@ type Waiter struct {
 	EndedAt time.Time    `json:"ended_at"`
 }
 
-// Ask is a number of units of one scope. Lease is the identity that the lease
+// Ask is a scope request: a number of units of one scope. Lease is the identity that the lease
 // gets when it is granted.
 type Ask struct {
 	Scope    scope.Scope  `json:"scope"`
 	Units    int          `json:"units"` // 0: it takes none, and runs beside others
 	Lease    string       `json:"lease"`
 	Expected *epoch.Epoch `json:"expected,omitempty"`
-	// Reservation becomes the lease; Override says why no freeze holds for it.
+	// Reservation becomes the lease; Override is the reason to bypass freezes.
 	Reservation string `json:"reservation,omitempty"`
 	Override    string `json:"override,omitempty"`
 	// PassFor is how long requests for this scope alone may pass the waiter, if that is a set.
 	PassFor time.Duration `json:"pass_for,omitempty"`
 }
 
-// State is where a waiter stands.
+// State is the state of a waiter.
 type State string
 
 // The states of a waiter. Only Waiting is not final.
@@ -90,17 +90,17 @@ const (
 	Left    State = "left" // Reason says why
 )
 
-// Enqueue gives the waiter its place: order_at = enqueued_at - priority*aging.
+// Enqueue gives the waiter its position: order_at = enqueued_at - priority*aging.
 // All queues of an authority have the same aging.
 func (w Waiter) Enqueue(now time.Time, aging time.Duration) Waiter {
 	w.State, w.EnqueuedAt = Waiting, now
 	return w.Prioritize(w.Priority, aging)
 }
 
-// Placed returns the time from which the place of w in its queues counts.
+// Placed returns the time from which the position of w in its queues counts.
 func (w Waiter) Placed() time.Time { return cmp.Or(w.PlacedAt, w.EnqueuedAt) }
 
-// Prioritize gives the waiter the place that it would have if it had come with this priority.
+// Prioritize gives the waiter the position that it would have if it had come with this priority.
 func (w Waiter) Prioritize(priority int, aging time.Duration) Waiter {
 	w.Priority, w.OrderAt = priority, w.Placed().Add(-time.Duration(priority)*aging)
 	if w.Continues { // further back than the oldest request with the highest priority can be
@@ -129,7 +129,7 @@ func (w Waiter) Request(a Ask) lease.AcquireRequest {
 // Takes reports whether w needs something of a scope that others could want.
 func (w Waiter) Takes(a Ask) bool { return a.Units > 0 || w.Purpose != lease.Work }
 
-// Scopes lists what the waiter asks for.
+// Scopes lists the scopes that the waiter requests.
 func (w Waiter) Scopes() []scope.Scope {
 	out := make([]scope.Scope, len(w.Asks))
 	for i, a := range w.Asks {
@@ -138,8 +138,8 @@ func (w Waiter) Scopes() []scope.Scope {
 	return out
 }
 
-// Park keeps the place of w in its queues, and lets others pass it. by is the scope
-// that w cannot have, why the text for people.
+// Park keeps the position of w in its queues, and lets others pass it. by is the scope
+// that w cannot have, why the text for users.
 func (w Waiter) Park(by scope.Scope, why string) Waiter {
 	w.Parked, w.ParkedBy, w.ParkedFor = why, by, lease.NoReason
 	return w

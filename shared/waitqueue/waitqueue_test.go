@@ -18,8 +18,8 @@ const aging = time.Minute
 
 var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
-func waiter(id string, after time.Duration, priority int, asks ...waitqueue.Ask) waitqueue.Waiter {
-	return waitqueue.Waiter{ID: id, Priority: priority, Asks: asks}.Enqueue(start.Add(after), aging)
+func waiter(id string, after time.Duration, priority int, requests ...waitqueue.Ask) waitqueue.Waiter {
+	return waitqueue.Waiter{ID: id, Priority: priority, Asks: requests}.Enqueue(start.Add(after), aging)
 }
 
 func named(name string) scope.Scope {
@@ -30,11 +30,11 @@ func named(name string) scope.Scope {
 	return s
 }
 
-func ask(name string, units int) waitqueue.Ask {
+func scopeRequest(name string, units int) waitqueue.Ask {
 	return waitqueue.Ask{Scope: named(name), Units: units}
 }
 
-func one(name string) waitqueue.Ask { return ask(name, 1) }
+func one(name string) waitqueue.Ask { return scopeRequest(name, 1) }
 
 // serve grants what fits into the free units, which it takes, and returns who
 // was granted.
@@ -108,7 +108,7 @@ func TestFC31_HundredWaitersAreServedInTheirOrder(t *testing.T) {
 
 func TestFC34_TheWholeIsNotStarvedBySmallOnes(t *testing.T) {
 	waiting := []waitqueue.Waiter{
-		waiter("all", 0, 0, ask("rack", 4)),
+		waiter("all", 0, 0, scopeRequest("rack", 4)),
 		waiter("small", time.Second, 0, one("rack")),
 	}
 	if got := ids(serve(waiting, map[string]int{"rack": 3})); got != nil {
@@ -145,11 +145,11 @@ func TestFC35_SetsNeverDeadlock(t *testing.T) {
 		}
 		var waiting, holding []waitqueue.Waiter
 		for i := range rapid.IntRange(1, 20).Draw(t, "waiters") {
-			var asks []waitqueue.Ask
+			var requests []waitqueue.Ask
 			for _, s := range rapid.SliceOfNDistinct(rapid.SampledFrom(scopes), 1, 4, rapid.ID).Draw(t, "set") {
-				asks = append(asks, ask(s, rapid.IntRange(1, capacity[s]).Draw(t, "units")))
+				requests = append(requests, scopeRequest(s, rapid.IntRange(1, capacity[s]).Draw(t, "units")))
 			}
-			waiting = append(waiting, waiter(fmt.Sprint(i), time.Duration(i), rapid.IntRange(0, 9).Draw(t, "priority"), asks...))
+			waiting = append(waiting, waiter(fmt.Sprint(i), time.Duration(i), rapid.IntRange(0, 9).Draw(t, "priority"), requests...))
 		}
 		for len(waiting)+len(holding) > 0 {
 			granted := serve(waiting, free)
@@ -190,7 +190,7 @@ func of(lineage string, w waitqueue.Waiter) waitqueue.Waiter {
 	return w
 }
 
-func expectRing(t *testing.T, waiters []waitqueue.Waiter, held []lease.Lease, units func(scope.Scope) int, want ...string) {
+func expectCycle(t *testing.T, waiters []waitqueue.Waiter, held []lease.Lease, units func(scope.Scope) int, want ...string) {
 	t.Helper()
 	if got := waitqueue.Ring(waiters, held, units, ""); !slices.Equal(got, want) {
 		t.Fatalf("ring %v, not %v", got, want)
@@ -199,26 +199,26 @@ func expectRing(t *testing.T, waiters []waitqueue.Waiter, held []lease.Lease, un
 
 func TestFC107_RingThroughASetIsFound(t *testing.T) {
 	set := of("set", waiter("w1", 0, 0, one("a"), one("b")))
-	expectRing(t, []waitqueue.Waiter{set, of("run", waiter("w2", 1, 0, one("b")))}, holds("run", "a"), exclusive, "set", "run")
+	expectCycle(t, []waitqueue.Waiter{set, of("run", waiter("w2", 1, 0, one("b")))}, holds("run", "a"), exclusive, "set", "run")
 	set.OrderAt = set.OrderAt.Add(time.Second) // the run goes first: the set only waits
-	expectRing(t, []waitqueue.Waiter{set, of("run", waiter("w2", 1, 0, one("b")))}, holds("run", "a"), exclusive)
+	expectCycle(t, []waitqueue.Waiter{set, of("run", waiter("w2", 1, 0, one("b")))}, holds("run", "a"), exclusive)
 }
 
 func TestFC33_WaitingForItselfIsARingOfOne(t *testing.T) {
-	expectRing(t, []waitqueue.Waiter{of("caller", waiter("w", 0, 0, one("group")))}, holds("caller", "group"), exclusive, "caller")
+	expectCycle(t, []waitqueue.Waiter{of("caller", waiter("w", 0, 0, one("group")))}, holds("caller", "group"), exclusive, "caller")
 }
 
 // TestFC107_ARingThroughPartsIsFound: two runs hold one scope each, and a run inside
 // each wants the other's.
 func TestFC107_ARingThroughPartsIsFound(t *testing.T) {
 	waiting := []waitqueue.Waiter{of("one/test", waiter("w1", 0, 0, one("b"))), of("two/test/web", waiter("w2", 1, 0, one("a")))}
-	expectRing(t, waiting, append(holds("one", "a"), holds("two", "b")...), exclusive, "two", "one")
-	expectRing(t, waiting, append(holds("one", "a"), holds("two/lint", "b")...), exclusive)
+	expectCycle(t, waiting, append(holds("one", "a"), holds("two", "b")...), exclusive, "two", "one")
+	expectCycle(t, waiting, append(holds("one", "a"), holds("two/lint", "b")...), exclusive)
 }
 
 // The jobs of one operation may ask for one scope, with others in between.
 func TestSiblingsAreNoRing(t *testing.T) {
-	expectRing(t, []waitqueue.Waiter{
+	expectCycle(t, []waitqueue.Waiter{
 		of("run", waiter("w1", 0, 0, one("a"))), of("other", waiter("w2", 1, 0, one("a"))), of("run", waiter("w3", 2, 0, one("a"))),
 	}, append(holds("run", "group"), holds("other", "another")...), exclusive)
 }
@@ -236,8 +236,8 @@ func TestRingCountsUnits(t *testing.T) {
 	}
 	waiting := []waitqueue.Waiter{of("a", waiter("w1", 0, 0, one("y"))), of("b", waiter("w2", 1, 0, one("pool")))}
 	held := append(holds("a", "pool", "x"), holds("b", "y")...)
-	expectRing(t, waiting, held, units(2))
-	expectRing(t, waiting, held, units(1), "a", "b")
+	expectCycle(t, waiting, held, units(2))
+	expectCycle(t, waiting, held, units(1), "a", "b")
 }
 
 // Every run holds something of its own and waits for one scope: there is no ring,
@@ -249,8 +249,8 @@ func TestThousandsWhoWaitAreNoRing(t *testing.T) {
 		name := fmt.Sprintf("run-%04d", i)
 		waiting, held = append(waiting, of(name, waiter(name, time.Duration(i), 0, one("prod")))), append(held, holds(name, name)...)
 	}
-	expectRing(t, waiting, held, exclusive)
-	expectRing(t, waiting, append(held, holds("run-4999", "prod")...), exclusive, "run-0000", "run-4999")
+	expectCycle(t, waiting, held, exclusive)
+	expectCycle(t, waiting, append(held, holds("run-4999", "prod")...), exclusive, "run-0000", "run-4999")
 }
 
 func TestValidateNamesTheFieldAndWhatIsAllowed(t *testing.T) {
@@ -259,7 +259,7 @@ func TestValidateNamesTheFieldAndWhatIsAllowed(t *testing.T) {
 		"priority 64: must be 0 to 63":                                          waiter("w", 0, 64, one("a")),
 		"priority -1: must be 0 to 63":                                          waiter("w", 0, -1, one("a")),
 		"asks: must name at least one scope":                                    waiter("w", 0, 0),
-		"units -1 of scope acme/custom:a: must not be negative":                 waiter("w", 0, 0, ask("a", -1)),
+		"units -1 of scope acme/custom:a: must not be negative":                 waiter("w", 0, 0, scopeRequest("a", -1)),
 		"scope acme/custom:a: is named twice; ask for all of its units at once": waiter("w", 0, 0, one("a"), one("a")),
 	} {
 		if err := w.Validate(); err == nil || err.Error() != want {

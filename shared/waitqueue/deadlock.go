@@ -1,0 +1,187 @@
+package waitqueue
+
+import (
+	"slices"
+
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// Party returns the name under which w is part of a deadlock cycle: that of its
+// operation, or its own.
+func (w Waiter) Party() string {
+	if w.Lineage != "" {
+		return w.Lineage
+	}
+	return w.Holder.String() + " (" + w.ID + ")"
+}
+
+// partyAndAncestors are the party of w and those that it is a part of.
+func (w Waiter) partyAndAncestors() []string {
+	if w.Lineage != "" {
+		return lease.Wholes(w.Lineage)
+	}
+	return []string{w.Party()}
+}
+
+// In reports whether w is a request of a party of a deadlock cycle, or of a part of one.
+func (w Waiter) In(cycle []string) bool {
+	return slices.ContainsFunc(w.partyAndAncestors(), func(party string) bool { return slices.Contains(cycle, party) })
+}
+
+// Ring returns a deadlock cycle: the names of parties that wait for each other for ever, each for
+// the next and the last for the first, or nil. units says how much of a scope
+// there is. With of, it is about that party: nil when it will get its turn, else
+// the cycle that it is in or waits for.
+//
+// A request that can be granted is assumed to end. An operation is assumed to release what it
+// holds when neither it nor one of its parts waits. The parties that are left are stuck. An
+// operation that waits for what it holds itself is a cycle of one.
+//
+// A waiter for one scope whose operation holds nothing can be left out: it waits
+// for nobody for whom those behind it do not wait as well.
+func Ring(waiters []Waiter, held []lease.Lease, units func(scope.Scope) int, of string) []string {
+	g := newWaitGraph(waiters, held, units)
+	g.removeUnblockedWaiters()
+	for _, w := range g.waiters {
+		if name := w.Party(); g.remaining[name] > 0 && (of == "" || of == name) {
+			return g.findCycleFrom(name)
+		}
+	}
+	return nil
+}
+
+// waitGraph records who waits for whom. Waiters that can proceed are removed from it.
+type waitGraph struct {
+	units     func(scope.Scope) int
+	waiters   []Waiter // in queue order
+	removed   []bool
+	queues    map[scope.Scope][]int         // of waiters
+	remaining map[string]int                // waiters of a party, and of its parts
+	holds     []lease.Lease                 // of those parties
+	held      map[scope.Scope]int           // units, by parties that are left
+	keeps     map[scope.Scope][]lease.Lease // among holds
+}
+
+func newWaitGraph(waiters []Waiter, held []lease.Lease, units func(scope.Scope) int) *waitGraph {
+	g := &waitGraph{units: units, queues: map[scope.Scope][]int{}, remaining: map[string]int{}, held: map[scope.Scope]int{}, keeps: map[scope.Scope][]lease.Lease{}}
+	// A parked waiter waits for no lease to end.
+	g.waiters = sortedByQueueOrder(slices.DeleteFunc(slices.Clone(waiters), func(w Waiter) bool { return w.Parked != "" }))
+	g.removed = make([]bool, len(g.waiters))
+	for i, w := range g.waiters {
+		for _, party := range w.partyAndAncestors() {
+			g.remaining[party]++
+		}
+		for _, a := range w.Asks {
+			if w.Takes(a) {
+				g.queues[a.Scope] = append(g.queues[a.Scope], i)
+			}
+		}
+	}
+	for _, l := range held {
+		if l.Lineage != "" && g.remaining[l.Lineage] > 0 {
+			g.holds = append(g.holds, l)
+			g.held[l.Scope] += l.Units()
+			if l.IsKeep() {
+				g.keeps[l.Scope] = append(g.keeps[l.Scope], l)
+			}
+		}
+	}
+	return g
+}
+
+// removeUnblockedWaiters removes every waiter that can proceed. It checks each waiter that reaches
+// the head of a queue, and the head of every scope that is released.
+func (g *waitGraph) removeUnblockedWaiters() {
+	of := map[string][]lease.Lease{}
+	for _, l := range g.holds {
+		of[l.Lineage] = append(of[l.Lineage], l)
+	}
+	var toCheck []scope.Scope
+	for sc := range g.queues {
+		toCheck = append(toCheck, sc)
+	}
+	for len(toCheck) > 0 {
+		i, waits := g.firstRemainingWaiter(toCheck[len(toCheck)-1])
+		toCheck = toCheck[:len(toCheck)-1]
+		if !waits || g.blockingParty(i) != "" {
+			continue
+		}
+		g.removed[i] = true
+		toCheck = append(toCheck, g.waiters[i].Scopes()...)
+		for _, party := range g.waiters[i].partyAndAncestors() {
+			if g.remaining[party]--; g.remaining[party] > 0 {
+				continue
+			}
+			for _, l := range of[party] {
+				g.held[l.Scope] -= l.Units()
+				toCheck = append(toCheck, l.Scope)
+			}
+		}
+	}
+}
+
+func (g *waitGraph) firstRemainingWaiter(sc scope.Scope) (int, bool) {
+	q := g.queues[sc]
+	for len(q) > 0 && g.removed[q[0]] {
+		q = q[1:]
+	}
+	g.queues[sc] = q
+	if len(q) == 0 {
+		return 0, false
+	}
+	return q[0], true
+}
+
+// blockingParty names a party for which a waiter waits; empty: it can proceed.
+func (g *waitGraph) blockingParty(i int) string {
+	w := g.waiters[i]
+	for _, a := range w.Asks {
+		if !w.Takes(a) {
+			continue
+		}
+		if first, _ := g.firstRemainingWaiter(a.Scope); first != i {
+			return g.waiters[first].Party()
+		}
+		if g.held[a.Scope]-g.unitsKeptFor(w, a.Scope)+a.Units > max(g.units(a.Scope), a.Units) {
+			return g.holdingParty(a.Scope, w.Party())
+		}
+	}
+	return ""
+}
+
+// unitsKeptFor returns the units of a scope that are kept for w, and counted as held.
+func (g *waitGraph) unitsKeptFor(w Waiter, sc scope.Scope) (units int) {
+	for _, l := range g.keeps[sc] {
+		if l.KeptFor(w.Lineage) {
+			units = max(units, l.Units())
+		}
+	}
+	return units
+}
+
+// holdingParty names who has units of a scope, another one than party if there is any.
+func (g *waitGraph) holdingParty(sc scope.Scope, party string) string {
+	for _, l := range g.holds {
+		if l.Scope == sc && l.Units() > 0 && g.remaining[l.Lineage] > 0 && l.Lineage != party {
+			return l.Lineage
+		}
+	}
+	return party
+}
+
+// findCycleFrom follows the waits among the remaining parties until one repeats.
+func (g *waitGraph) findCycleFrom(name string) []string {
+	var path []string
+	for {
+		if i := slices.Index(path, name); i >= 0 {
+			return path[i:]
+		}
+		path = append(path, name)
+		first := 0
+		for g.removed[first] || !slices.Contains(g.waiters[first].partyAndAncestors(), name) {
+			first++
+		}
+		name = g.blockingParty(first)
+	}
+}
