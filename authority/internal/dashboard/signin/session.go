@@ -21,7 +21,7 @@ const sessionCookie = "__Host-forgeyard"
 // ErrUnknownToken is returned for a token that the configuration does not have.
 var ErrUnknownToken = errors.New("this token is not known here")
 
-// Directory finds the rights of a person. *access.Users implements it.
+// Directory finds the rights of a user. *access.Users implements it.
 type Directory interface {
 	ByHash(hash [32]byte) (access.Person, bool)
 	ByIdentity(name string, groups []string) (access.Person, bool)
@@ -29,15 +29,15 @@ type Directory interface {
 
 // Sessions begins, reads and ends sessions. It is safe for concurrent use.
 type Sessions struct {
-	people Directory
-	clock  clock.Clock
-	jar    jar
+	users   Directory
+	clock   clock.Clock
+	cookies cookieSealer
 }
 
 // New returns Sessions whose cookies are sealed with a key that is derived from secret.
-func New(people Directory, secret []byte, c clock.Clock) (*Sessions, error) {
-	j, err := newJar(secret)
-	return &Sessions{people: people, clock: c, jar: j}, err
+func New(users Directory, secret []byte, c clock.Clock) (*Sessions, error) {
+	j, err := newCookieSealer(secret)
+	return &Sessions{users: users, clock: c, cookies: j}, err
 }
 
 // ticket is what the session cookie contains: the hash of a token, or an identity.
@@ -49,7 +49,7 @@ type ticket struct {
 	Expires time.Time `json:"e"`
 }
 
-// Session is a person who has signed in.
+// Session is a user who has signed in.
 type Session struct {
 	Person access.Person
 	// Secret goes into every form. Another site cannot know it.
@@ -61,42 +61,42 @@ func (s Session) Sent(secret string) bool {
 	return s.Secret != "" && subtle.ConstantTimeCompare([]byte(secret), []byte(s.Secret)) == 1
 }
 
-// Of returns the session of a request, with the rights that its person has now.
+// Of returns the session of a request, with the rights that its user has now.
 func (s *Sessions) Of(r *http.Request) (Session, bool) {
 	var t ticket
-	if !s.jar.get(r, sessionCookie, &t) || !s.clock.Now().Before(t.Expires) {
+	if !s.cookies.readCookie(r, sessionCookie, &t) || !s.clock.Now().Before(t.Expires) {
 		return Session{}, false
 	}
-	p, ok := s.person(t)
+	p, ok := s.lookUpUser(t)
 	return Session{Person: p, Secret: t.Secret}, ok
 }
 
-func (s *Sessions) person(t ticket) (access.Person, bool) {
+func (s *Sessions) lookUpUser(t ticket) (access.Person, bool) {
 	if len(t.Token) == len([32]byte{}) {
-		return s.people.ByHash([32]byte(t.Token))
+		return s.users.ByHash([32]byte(t.Token))
 	}
-	return s.people.ByIdentity(t.Name, t.Groups)
+	return s.users.ByIdentity(t.Name, t.Groups)
 }
 
 // BeginWithToken begins a session. With keep it outlives the browser's window.
 func (s *Sessions) BeginWithToken(w http.ResponseWriter, token string, keep bool) (access.Person, error) {
 	hash := access.Hash(strings.TrimSpace(strings.TrimPrefix(token, "\uFEFF")))
-	p, ok := s.people.ByHash(hash)
+	p, ok := s.users.ByHash(hash)
 	if !ok {
 		return p, ErrUnknownToken
 	}
-	s.begin(w, ticket{Token: hash[:]}, keep)
+	s.startSession(w, ticket{Token: hash[:]}, keep)
 	return p, nil
 }
 
-func (s *Sessions) begin(w http.ResponseWriter, t ticket, keep bool) {
+func (s *Sessions) startSession(w http.ResponseWriter, t ticket, keep bool) {
 	t.Secret, t.Expires = rand.Text(), s.clock.Now().Add(Lifetime)
 	var kept time.Duration
 	if keep {
 		kept = Lifetime
 	}
-	s.jar.put(w, sessionCookie, t, kept)
+	s.cookies.setCookie(w, sessionCookie, t, kept)
 }
 
 // End makes the browser forget its session.
-func (s *Sessions) End(w http.ResponseWriter) { s.jar.drop(w, sessionCookie) }
+func (s *Sessions) End(w http.ResponseWriter) { s.cookies.deleteCookie(w, sessionCookie) }

@@ -34,14 +34,14 @@ type bench struct {
 func setup(t *testing.T) bench {
 	sum := access.Hash(token)
 	read := access.Grant{Roles: []access.Role{access.Read}, Tenants: []string{"acme"}}
-	people, err := access.NewUsers(nil)
+	users, err := access.NewUsers(nil)
 	require.NoError(t, err)
-	require.NoError(t, people.Replace(access.Directory{
+	require.NoError(t, users.Replace(access.Directory{
 		Tokens: []access.Token{{Name: "oncall-1", SHA256: hex.EncodeToString(sum[:]), Roles: read.Roles, Tenants: read.Tenants}},
 		Groups: []access.Member{{Name: "sre", Grants: []access.Grant{read}}},
 	}))
-	b := bench{people: people, clock: clocktest.New(time.Unix(2e9, 0))}
-	b.Sessions, err = signin.New(people, []byte("the receipt key"), b.clock)
+	b := bench{people: users, clock: clocktest.New(time.Unix(2e9, 0))}
+	b.Sessions, err = signin.New(users, []byte("the receipt key"), b.clock)
 	require.NoError(t, err)
 	return b
 }

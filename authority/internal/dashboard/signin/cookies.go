@@ -12,24 +12,24 @@ import (
 	"time"
 )
 
-// jar writes cookies that only the replicas of this authority can read or make.
-type jar struct{ aead cipher.AEAD }
+// cookieSealer writes cookies that only the replicas of this authority can read or make.
+type cookieSealer struct{ aead cipher.AEAD }
 
-func newJar(secret []byte) (jar, error) {
+func newCookieSealer(secret []byte) (cookieSealer, error) {
 	key, err := hkdf.Key(sha256.New, secret, nil, "forgeyard dashboard cookies v1", 32)
 	if err != nil {
-		return jar{}, fmt.Errorf("derive the key of cookies: %w", err)
+		return cookieSealer{}, fmt.Errorf("derive the key of cookies: %w", err)
 	}
 	block, err := aes.NewCipher(key)
 	if err != nil {
-		return jar{}, fmt.Errorf("derive the key of cookies: %w", err)
+		return cookieSealer{}, fmt.Errorf("derive the key of cookies: %w", err)
 	}
 	aead, err := cipher.NewGCMWithRandomNonce(block)
-	return jar{aead}, err
+	return cookieSealer{aead}, err
 }
 
-// put sets a cookie. With a keep of zero, the browser forgets it when it closes.
-func (j jar) put(w http.ResponseWriter, name string, value any, keep time.Duration) {
+// setCookie sets a cookie. With a keep of zero, the browser forgets it when it closes.
+func (j cookieSealer) setCookie(w http.ResponseWriter, name string, value any, keep time.Duration) {
 	text, err := json.Marshal(value)
 	if err != nil {
 		panic("signin: encode cookie: " + err.Error()) // texts and times always encode
@@ -38,8 +38,8 @@ func (j jar) put(w http.ResponseWriter, name string, value any, keep time.Durati
 	http.SetCookie(w, Cookie(name, base64.RawURLEncoding.EncodeToString(sealed), keep))
 }
 
-// get reads a cookie, and reports whether it is there and genuine.
-func (j jar) get(r *http.Request, name string, into any) bool {
+// readCookie reads a cookie, and reports whether it is there and genuine.
+func (j cookieSealer) readCookie(r *http.Request, name string, into any) bool {
 	c, err := r.Cookie(name)
 	if err != nil {
 		return false
@@ -52,7 +52,7 @@ func (j jar) get(r *http.Request, name string, into any) bool {
 	return err == nil && json.Unmarshal(text, into) == nil
 }
 
-func (jar) drop(w http.ResponseWriter, name string) {
+func (cookieSealer) deleteCookie(w http.ResponseWriter, name string) {
 	http.SetCookie(w, Cookie(name, "", -time.Second))
 }
 
