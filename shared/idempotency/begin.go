@@ -12,56 +12,56 @@ import (
 type BeginRequest struct {
 	Caller
 	Attempt string
-	// Running: the caller was told to execute before, and repeats that because the authority may
-	// have lost it with a part of its history.
+	// Running: the caller was told to execute before, and reports that again because the authority may
+	// have had a data loss.
 	Running bool
 	// RetryFailed: the caller wants to execute the request again if its outcome is a failure.
 	RetryFailed bool
 }
 
 // Begin lets one caller execute a request, and returns the state of that execution to all
-// others. An attempt that missed the answer can ask again. A key under which nothing was
+// others. An attempt that missed the response can retry. A key under which nothing was
 // ever executed is free for another request: the first one may have been a typing error.
 func Begin(f lease.Facts, p Policy, c Case, r BeginRequest) (Change, Answer) {
-	if no := elsewhere(f, r.Name); no != nil {
-		return Change{}, *no
+	if refused := checkOwnedByThisSite(f, r.Name); refused != nil {
+		return Change{}, *refused
 	}
 	former := c.Record.Session
 	if r.RetryFailed || r.Running { // what runs after a failure was such a retry
-		p = p.forRetry()
+		p = p.forRetryOfFailure()
 	}
-	c.Record = follow(c, r)
-	ch, rec, no := find(f, c, r.Caller)
+	c.Record = moveRecordToNewSession(c, r)
+	ch, rec, refused := findRecordForCaller(f, c, r.Caller)
 	switch {
-	case no != nil && (no.Code != Conflict || !unused(c.Record)):
-		return ch, *no
+	case refused != nil && (refused.Code != Conflict || !wasNeverExecuted(c.Record)):
+		return ch, *refused
 	case r.Attempt == "":
-		return ch, invalid("attempt", "", "must be a new ULID")
+		return ch, invalidFieldAnswer("attempt", "", "must be a new ULID")
 	case rec.State == InProgress && rec.Attempt == r.Attempt && rec.Session == r.Session:
 		if rec.Session != former {
 			ch.Record = &rec
 		}
 		return ch, Answer{Code: Begun, Record: &rec}
-	case rec.State != "" && (rec.Attempt == r.Attempt || !free(p, rec) || r.Running && r.Attempt < rec.Attempt):
-		return ch, repeated(p, rec)
-	case f.Switchover: // what is written now may not be in the database that comes
+	case rec.State != "" && (rec.Attempt == r.Attempt || !canExecuteAgain(p, rec) || r.Running && r.Attempt < rec.Attempt):
+		return ch, duplicateAnswer(p, rec)
+	case f.Switchover: // what is written now may be missing in the next database
 		return ch, Answer{Code: Rejected, Reason: lease.Switchover, Detail: "a planned switchover of the database is under way: no request begins until it is over"}
 	case !r.Running && f.Forgotten() > 0:
-		return ch, mayRun(f.Forgotten())
+		return ch, dataLossRejection(f.Forgotten())
 	}
-	if no := barred(f, r.Name); no != nil && !r.Running {
-		return ch, *no
+	if refused := checkDomainAllowsBegin(f, r.Name); refused != nil && !r.Running {
+		return ch, *refused
 	}
-	next := begun(f, c, r.Caller, r.Attempt)
+	next := newInProgressRecord(f, c, r.Caller, r.Attempt)
 	ch = Change{Record: &next}
-	if r.RetryFailed && rec.State != "" && !unused(rec) {
-		ch.Audit = []lease.Audit{audit(f, next, actor(next.Node), "retried", fmt.Sprintf("attempt %s follows attempt %s, which failed: %q", next.Attempt, rec.Attempt, rec.Ref))}
+	if r.RetryFailed && rec.State != "" && !wasNeverExecuted(rec) {
+		ch.Audit = []lease.Audit{newAuditLine(f, next, nodeActor(next.Node), "retried", fmt.Sprintf("attempt %s follows attempt %s, which failed: %q", next.Attempt, rec.Attempt, rec.Ref))}
 	}
 	return ch, Answer{Code: Begun, Record: &next}
 }
 
-// begun returns the record of a new execution.
-func begun(f lease.Facts, c Case, r Caller, attempt string) Record {
+// newInProgressRecord returns the record of a new execution.
+func newInProgressRecord(f lease.Facts, c Case, r Caller, attempt string) Record {
 	owner := c.Sessions[r.Session]
 	return Record{
 		Name: r.Name, Digest: r.Digest, State: InProgress, Attempt: attempt,
@@ -69,16 +69,16 @@ func begun(f lease.Facts, c Case, r Caller, attempt string) Record {
 	}
 }
 
-// mayRun refuses a request that the store does not know after a cut of history. The node that
+// dataLossRejection refuses a request that the store does not know after a data loss. The node that
 // executes it has this time to say so.
-func mayRun(left time.Duration) Answer {
+func dataLossRejection(left time.Duration) Answer {
 	return Answer{Code: Rejected, Reason: lease.HistoryCut, Detail: fmt.Sprintf(
 		"the authority may have lost a part of its history, and another node may be executing this request: try again in %s", (left + time.Second - 1).Truncate(time.Second))}
 }
 
-// follow hands the record of an attempt to the session that asks for it again, if the same process
-// has replaced its session since. It has missed the answer, so nobody executes the request.
-func follow(c Case, r BeginRequest) Record {
+// moveRecordToNewSession hands the record of an attempt to the session that asks for it again, if
+// the same process has replaced its session since. It has missed the response, so nobody executes the request.
+func moveRecordToNewSession(c Case, r BeginRequest) Record {
 	rec, before, now := c.Record, c.Sessions[c.Record.Session], c.Sessions[r.Session]
 	if rec.State == InProgress && rec.Attempt == r.Attempt && before.Node == now.Node && before.Nonce == now.Nonce && now.Nonce != "" {
 		rec.Session = now.ID
@@ -86,12 +86,12 @@ func follow(c Case, r BeginRequest) Record {
 	return rec
 }
 
-// repeated answers a repeat. An unknown outcome is reported whatever the policy says. The Detail
+// duplicateAnswer responds to a duplicate. An unknown outcome is reported whatever the policy says. The Detail
 // of a replayed failure says why no retry is possible, and is empty if one is.
-func repeated(p Policy, rec Record) Answer {
-	a := tell(rec)
-	switch retry := p.forRetry(); {
-	case rec.State != FailedTerminal || free(retry, rec):
+func duplicateAnswer(p Policy, rec Record) Answer {
+	a := recordToAnswer(rec)
+	switch retry := p.forRetryOfFailure(); {
+	case rec.State != FailedTerminal || canExecuteAgain(retry, rec):
 	case retry.RetryFailed:
 		a.Detail = "its node reported a success after a person had resolved it as failed"
 	default:
@@ -103,17 +103,17 @@ func repeated(p Policy, rec Record) Answer {
 	return a
 }
 
-// unused reports whether the node that had the key says that nothing was executed. The
-// same decision of a person frees the key for the same request only: if the node comes
+// wasNeverExecuted reports whether the node that had the key says that nothing was executed. The
+// same decision of an operator frees the key for the same request only: if the node comes
 // back and reports an outcome, it must find its record.
-func unused(rec Record) bool {
-	return free(Policy{}, rec) && rec.Resolution.By == actor(rec.Node)
+func wasNeverExecuted(rec Record) bool {
+	return canExecuteAgain(Policy{}, rec) && rec.Resolution.By == nodeActor(rec.Node)
 }
 
-// free reports whether a failure leaves its key free: by policy, or because
-// somebody saw that nothing had happened. It does not when its node said afterwards
+// canExecuteAgain reports whether a failure leaves its key free: by policy, or because
+// somebody saw that nothing had happened. It does not when its node reported afterwards
 // that it had succeeded.
-func free(p Policy, rec Record) bool {
+func canExecuteAgain(p Policy, rec Record) bool {
 	if rec.State != FailedTerminal {
 		return false
 	}

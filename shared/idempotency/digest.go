@@ -49,14 +49,14 @@ type Request struct {
 	Body   []byte
 }
 
-// digestPurpose tells these digests from others, and their first version from later
+// digestPurpose distinguishes these digests from others, and their first version from later
 // ones.
 const digestPurpose = "forgeyard-request-v1"
 
 // Digest is the canonical digest: equal for two requests that say the same. The
 // package comment defines it for other languages.
 func (r Request) Digest() Digest {
-	media, body := r.content()
+	media, body := r.canonicalContent()
 	h := sha256.New()
 	for _, part := range []string{digestPurpose, r.Method, cmp.Or(r.Path, "/"), canonicalQuery(r.Query), media, string(body)} {
 		h.Write(netstring(part))
@@ -79,9 +79,9 @@ func canonicalQuery(query string) string {
 	return strings.Join(parts, "&")
 }
 
-// content is the media type and the body as they are digested. Without a body
+// canonicalContent is the media type and the body as they are digested. Without a body
 // its type says nothing.
-func (r Request) content() (media string, body []byte) {
+func (r Request) canonicalContent() (media string, body []byte) {
 	if len(r.Body) == 0 {
 		return "", nil
 	}

@@ -1,4 +1,4 @@
-// Package idempotency makes repeated requests harmless. It holds the records of requests with
+// Package idempotency makes retried requests harmless. It holds the records of requests with
 // an idempotency key, and the rules that change them: Begin, Complete, Inspect and Resolve.
 //
 // A record is found by tenant, operation, subject and the key of the caller. Rules are
@@ -13,19 +13,19 @@
 //   - When the session of the owner has ended by the rules of package lease, the outcome is
 //     Unknown, and the request is not executed again by itself
 //     (TestFC66_AnOwnerThatIsLostLeavesAnUnknownOutcome). A later report of the owner is kept
-//     beside the record (TestFC66_WhatIsSaidTooLateDecidesNothing). A person resolves it.
+//     beside the record (TestFC66_WhatIsSaidTooLateDecidesNothing). An operator resolves it.
 //   - A node that has begun a request and never executed it reports that, and the key is free
 //     again (TestI7_ANodeThatNeverExecutedLeavesTheKeyFree). Its session may have ended, as long
 //     as nobody was told that the outcome is unknown
 //     (TestFC66_ANodeThatNeverExecutedFreesTheKeyAfterItsSessionEnded).
 //   - A caller can ask to execute a failed request again, unless the policy forbids that. Of several
-//     such callers one executes it, and none repeats a success or an unknown outcome
+//     such callers one executes it, and none retries a success or an unknown outcome
 //     (TestI7_ARetryRepeatsOnlyAFailure, TestAPolicyCanForbidRetries).
-//   - After a cut of the store's history, no request begins that the store does not know until
+//   - After a data loss, no request begins that the store does not know until
 //     every node had the time to say what it executes
 //     (TestFC51_AfterACutNobodyBeginsWhatANodeMayExecute).
 //   - The same key with another request is a conflict on every path and in every state. The
-//     answer says nothing about the other request (TestFC67_EveryPathComparesTheDigest).
+//     response says nothing about the other request (TestFC67_EveryPathComparesTheDigest).
 //   - Two tenants, operations, subjects or keys are two records
 //     (TestFC68_NamesThatDifferAreTwoRecords).
 //   - Two requests with the same meaning have one digest, in every language
@@ -63,17 +63,17 @@
 // # The semantic operation id
 //
 // Two records have the same semantic operation id when their requests mean the same, whatever
-// their keys. It shows people an intent that got two keys
+// their keys. It shows users an intent that got two keys
 // (TestSemanticOperationIDsOfTheVectors). The id has the text form of a digest. It is the
 // SHA-256 of five netstrings: forgeyard-operation-v1, the tenant, the operation, the subject,
 // and the text of the request's digest. testdata/operations.json has examples, which digest.py
 // checks too.
 //
-// # Not promised
+// # Not guaranteed
 //
 //   - That an effect happens once. The rules decide who may execute, and cannot see what that
 //     caller does.
-//   - That a key is known after its retention. Nor after a cut of the store's history, if no
+//   - That a key is known after its retention. Nor after a data loss, if no
 //     node reports it in time.
 //   - That two spellings of a subject are one.
 //   - That two bodies of multipart/form-data have one digest: the sender may choose another

@@ -16,16 +16,16 @@ const maxDepth = 100
 // would lose something by that: then two requests that say different things would
 // have one digest.
 func canonicalJSON(text []byte) ([]byte, bool) {
-	if !json.Valid(text) || !survives(text) {
+	if !json.Valid(text) || !canCanonicalizeLosslessly(text) {
 		return nil, false
 	}
-	canonical, err := jcs.Transform(text) // refuses names that stand twice, lone surrogates, and what is not UTF-8
+	canonical, err := jcs.Transform(text) // refuses duplicate names, lone surrogates, and what is not UTF-8
 	return canonical, err == nil
 }
 
-// survives reports whether every number of a valid JSON text keeps its value as a
+// canCanonicalizeLosslessly reports whether every number of a valid JSON text keeps its value as a
 // double, and whether it nests at most maxDepth deep.
-func survives(text []byte) bool {
+func canCanonicalizeLosslessly(text []byte) bool {
 	depth := 0
 	for i := 0; i < len(text); i++ {
 		switch c := text[i]; {
@@ -42,7 +42,7 @@ func survives(text []byte) bool {
 			for end < len(text) && strings.IndexByte("0123456789+-.eE", text[end]) >= 0 {
 				end++
 			}
-			if !exact(string(text[i:end])) {
+			if !roundTripsAsFloat(string(text[i:end])) {
 				return false
 			}
 			i = end - 1
@@ -61,9 +61,9 @@ func endOfString(text []byte, i int) int {
 	return i
 }
 
-// exact reports whether the number reads the same after it was a double: 0.1
+// roundTripsAsFloat reports whether the number reads the same after it was a double: 0.1
 // does, 9007199254740993 does not.
-func exact(number string) bool {
+func roundTripsAsFloat(number string) bool {
 	value, err := strconv.ParseFloat(number, 64)
 	if err != nil {
 		return false
@@ -72,8 +72,8 @@ func exact(number string) bool {
 	if err != nil {
 		return false
 	}
-	before, ok := decimalOf(number)
-	after, _ := decimalOf(canonical)
+	before, ok := parseDecimal(number)
+	after, _ := parseDecimal(canonical)
 	return ok && before == after
 }
 
@@ -85,7 +85,7 @@ type decimal struct {
 	exponent int
 }
 
-func decimalOf(number string) (decimal, bool) {
+func parseDecimal(number string) (decimal, bool) {
 	mantissa, power := number, "0"
 	if at := strings.IndexAny(number, "eE"); at >= 0 {
 		mantissa, power = number[:at], number[at+1:]

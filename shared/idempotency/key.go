@@ -41,7 +41,7 @@ func CheckKey(field, key string) error {
 	allowed := "must be UTF-8 without control characters"
 	if n := utf8.RuneCountInString(key); n < 1 || n > MaxKey {
 		allowed = fmt.Sprintf("has %d characters, must have 1 to %d", n, MaxKey)
-	} else if printable(key, MaxKey) {
+	} else if isPrintable(key, MaxKey) {
 		return nil
 	}
 	return &InvalidError{Field: field, Value: key, Allowed: allowed}

@@ -38,14 +38,14 @@ type InvalidError struct {
 	Allowed string
 }
 
-// shown bounds how much of a refused value an error repeats, in bytes.
-const shown = 300
+// maxValueInError bounds how much of a refused value an error repeats, in bytes.
+const maxValueInError = 300
 
 // Error implements error.
 func (e *InvalidError) Error() string {
 	value := e.Value
-	if len(value) > shown {
-		value = value[:shown] + "..."
+	if len(value) > maxValueInError {
+		value = value[:maxValueInError] + "..."
 	}
 	return fmt.Sprintf("%s %q: %s", e.Field, value, e.Allowed)
 }
@@ -55,16 +55,16 @@ func (n Name) Check() error {
 	if err := scope.CheckTenant(n.Tenant); err != nil {
 		return err
 	}
-	if !validOperation(n.Operation) {
+	if !isValidOperation(n.Operation) {
 		return &InvalidError{Field: "operation", Value: n.Operation, Allowed: "must be 1 to 64 of a-z, 0-9 and ._-, starting with a letter"}
 	}
-	if !printable(n.Subject, MaxSubject) {
+	if !isPrintable(n.Subject, MaxSubject) {
 		return &InvalidError{Field: "subject", Value: n.Subject, Allowed: "must be 1 to 255 characters of UTF-8, none of them a control character"}
 	}
 	return CheckKey("idempotency key", n.Key)
 }
 
-func validOperation(text string) bool {
+func isValidOperation(text string) bool {
 	if text == "" || len(text) > MaxOperation || text[0] < 'a' || text[0] > 'z' {
 		return false
 	}
@@ -73,9 +73,9 @@ func validOperation(text string) bool {
 	})
 }
 
-// printable reports whether text has 1 to most characters that can be shown and
+// isPrintable reports whether text has 1 to most characters that can be shown and
 // stored.
-func printable(text string, most int) bool {
+func isPrintable(text string, most int) bool {
 	n := utf8.RuneCountInString(text)
 	return n >= 1 && n <= most && utf8.ValidString(text) && !strings.ContainsFunc(text, unicode.IsControl)
 }
@@ -92,7 +92,7 @@ func (n Name) ID() ID {
 	return sha256.Sum256(buf)
 }
 
-// String is for people and the audit log; it is not read back.
+// String is for users and the audit log; it is not read back.
 func (n Name) String() string {
 	return fmt.Sprintf("%s/%s %s key %s", n.Tenant, n.Operation, n.Subject, n.Key)
 }

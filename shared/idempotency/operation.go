@@ -2,13 +2,13 @@ package idempotency
 
 import "crypto/sha256"
 
-// operationDomain tells these digests from those of requests.
+// operationDomain distinguishes these digests from those of requests.
 const operationDomain = "forgeyard-operation-v1"
 
-// SemanticOperationID names what a request comes to: what it says, which its digest
+// SemanticOperationID names the intent of a request: what it says, which its digest
 // stands for, done by one operation to one subject of a tenant. The key has no part
 // in it: two records with one id are one intent that got two keys. Nothing is
-// decided by it; it is for people who look. The package comment defines it for other
+// decided by it; it is shown to users. The package comment defines it for other
 // languages.
 func SemanticOperationID(n Name, request Digest) Digest {
 	h := sha256.New()

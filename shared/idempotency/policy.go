@@ -2,18 +2,18 @@ package idempotency
 
 import "time"
 
-// Duplicate says what a repeat of a request gets.
+// Duplicate says what a retry of a request gets.
 type Duplicate string
 
-// The ways to treat repeats.
+// The ways to treat duplicates.
 const (
-	Attach Duplicate = "attach" // the first caller's result, or word of who is at it
+	Attach Duplicate = "attach" // the first caller's result, or who is executing it
 	Reject Duplicate = "reject" // a refusal, whatever became of the first
 )
 
 // Policy is how an operation treats its keys.
 type Policy struct {
-	// Retention is how long a terminal outcome answers for its key, at least.
+	// Retention is how long a terminal outcome is returned for its key, at least.
 	Retention time.Duration
 	// RetryFailed: after FailedTerminal the same request may execute once more.
 	RetryFailed bool
@@ -22,13 +22,13 @@ type Policy struct {
 	ForbidRetry bool
 }
 
-// forRetry returns the policy for a caller that asks to execute a failed request again.
-func (p Policy) forRetry() Policy {
+// forRetryOfFailure returns the policy for a caller that asks to execute a failed request again.
+func (p Policy) forRetryOfFailure() Policy {
 	p.RetryFailed = p.RetryFailed || !p.ForbidRetry && p.OnDuplicate != Reject
 	return p
 }
 
-// Bounds of Policy.Retention. A repeat that comes later than the retention
+// Bounds of Policy.Retention. A retry that comes later than the retention
 // executes anew.
 const (
 	MinRetention     = time.Minute

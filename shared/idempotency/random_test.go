@@ -11,9 +11,9 @@ import (
 )
 
 // TestI7_RandomCallersNeverExecuteTwice lets two nodes begin, complete, fall silent
-// and come back while a person resolves. A new execution must have been allowed by
+// and come back while an operator resolves. A new execution must have been allowed by
 // the last word on the one before: a failure that the policy retries, its own node
-// that never executed it, or a person who saw that nothing had happened.
+// that never executed it, or an operator who saw that nothing had happened.
 func TestI7_RandomCallersNeverExecuteTwice(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {

@@ -13,11 +13,11 @@ type State string
 const (
 	InProgress     State = "in-progress"     // owned by a session
 	Succeeded      State = "succeeded"       // Ref is its result
-	FailedTerminal State = "failed-terminal" // Ref says how; repeating it would not help, unless the policy says so
-	Unknown        State = "unknown"         // its owner is lost; a person must check the service
+	FailedTerminal State = "failed-terminal" // Ref says how; a retry would not help, unless the policy says so
+	Unknown        State = "unknown"         // its owner is lost; an operator must check the service
 )
 
-// Terminal reports whether the state is an outcome that repeats are answered with.
+// Terminal reports whether the state is an outcome that retries get.
 func (s State) Terminal() bool { return s == Succeeded || s == FailedTerminal }
 
 // Outcome is how an execution ended: Succeeded, FailedTerminal, or, from its own node
@@ -62,23 +62,23 @@ type Record struct {
 	Resolution *Resolution `json:"resolution,omitempty"`
 }
 
-// Late is what the owner's node said when the outcome counted as unknown already.
+// Late is what the owner's node reported when the outcome counted as unknown already.
 // It decides nothing.
 type Late struct {
 	Outcome
 	At time.Time `json:"at"`
 }
 
-// Resolution is what a person saw of an unknown outcome, or the word of a node that
+// Resolution is what an operator saw of an unknown outcome, or the report of a node that
 // it never executed.
 type Resolution struct {
 	By    string    `json:"by"`
 	Seen  string    `json:"seen"`
 	At    time.Time `json:"at"`
-	Rerun bool      `json:"rerun,omitempty"` // nothing had happened: a repeat may execute
+	Rerun bool      `json:"rerun,omitempty"` // nothing had happened: a retry may execute
 }
 
-// Case is one record with the sessions that a decision on it looks at: its
+// Case is one record with the sessions that a decision on it reads: its
 // owner's and the caller's, all loaded under their locks.
 type Case struct {
 	Record   Record

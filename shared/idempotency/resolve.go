@@ -7,25 +7,25 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// ResolveRequest is a person's decision about an unknown outcome. Attempt is the one that
-// the person has seen as unknown.
+// ResolveRequest is an operator's decision about an unknown outcome. Attempt is the one that
+// the operator has seen as unknown.
 type ResolveRequest struct {
 	Name    Name
 	Attempt string
 	Actor   string
 	Outcome Outcome
-	Seen    string // what the person saw, for others
-	Rerun   bool   // with FailedTerminal: nothing has happened, and a repeat may execute
+	Seen    string // what the operator saw, for others
+	Rerun   bool   // with FailedTerminal: nothing has happened, and a retry may execute
 }
 
-// Resolve stores what a person saw as the outcome; a repeat changes nothing. It needs the
-// attempt, so that nobody resolves a request without having looked at it.
+// Resolve stores what an operator saw as the outcome; a retry changes nothing. It needs the
+// attempt, so that nobody resolves a request without having checked it.
 func Resolve(f lease.Facts, p Policy, c Case, r ResolveRequest) (Change, Answer) {
-	if bad := r.malformed(); bad != nil {
+	if bad := r.checkFields(); bad != nil {
 		return Change{}, *bad
 	}
-	ch, rec := notice(f, c)
-	a := tell(rec)
+	ch, rec := markUnknownIfOwnerLost(f, c)
+	a := recordToAnswer(rec)
 	switch {
 	case rec.State == "":
 		return ch, a
@@ -39,21 +39,21 @@ func Resolve(f lease.Facts, p Policy, c Case, r ResolveRequest) (Change, Answer)
 		a.Code, a.Detail = NotUnknown, "the outcome is known: "+string(rec.State)
 		return ch, a
 	}
-	rec.settle(f, p, r.Outcome)
+	rec.setOutcome(f, p, r.Outcome)
 	rec.Resolution = &Resolution{By: r.Actor, Seen: r.Seen, At: f.Stamp(), Rerun: r.Rerun}
-	line := audit(f, rec, r.Actor, "resolved", fmt.Sprintf("attempt %s is %s: %q: %s", rec.Attempt, rec.State, rec.Ref, r.Seen))
+	line := newAuditLine(f, rec, r.Actor, "resolved", fmt.Sprintf("attempt %s is %s: %q: %s", rec.Attempt, rec.State, rec.Ref, r.Seen))
 	return Change{Record: &rec, Audit: append(ch.Audit, line)}, Answer{Code: Resolved, Record: &rec}
 }
 
-func (r ResolveRequest) malformed() *Answer {
+func (r ResolveRequest) checkFields() *Answer {
 	var a Answer
-	switch err := r.Outcome.check(r.Rerun, Succeeded, FailedTerminal); {
+	switch err := r.Outcome.validate(r.Rerun, Succeeded, FailedTerminal); {
 	case err != nil:
-		a = rejected(err)
+		a = errorToRejection(err)
 	case r.Actor == "":
-		a = invalid("actor", r.Actor, "must name the person who resolves it")
+		a = invalidFieldAnswer("actor", r.Actor, "must name the person who resolves it")
 	case strings.TrimSpace(r.Seen) == "":
-		a = invalid("seen", r.Seen, "must say what you saw")
+		a = invalidFieldAnswer("seen", r.Seen, "must say what you saw")
 	default:
 		return nil
 	}

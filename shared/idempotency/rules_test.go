@@ -283,12 +283,12 @@ func TestFC67_EveryPathComparesTheDigest(t *testing.T) {
 		},
 	}
 	for state, make := range stored {
-		for path, ask := range paths {
+		for path, request := range paths {
 			b := setup()
 			b.begin("b", "A1")
 			make(b)
 			before := b.c.Record
-			ch, a := ask(b, wrong)
+			ch, a := request(b, wrong)
 			require.Equal(t, idempotency.Conflict, a.Code, "%s while %s", path, state)
 			require.Nil(t, a.Record, "the other request is nobody's business")
 			if ch.Record != nil { // that the owner is lost is noted all the same
@@ -298,7 +298,7 @@ func TestFC67_EveryPathComparesTheDigest(t *testing.T) {
 			}
 			wrong := wrong
 			wrong.Digest = idempotency.Digest{}
-			_, a = ask(b, wrong)
+			_, a = request(b, wrong)
 			require.Equal(t, lease.InvalidRequest, a.Reason, "without a digest nothing can be compared")
 		}
 	}

@@ -7,12 +7,12 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// KeysUnseen is the reason for a key of a tenant that was taken over, until a person has opened its keys.
+// KeysUnseen is the reason for a key of a tenant that was taken over, until an operator has opened its keys.
 const KeysUnseen lease.Reason = "keys-unseen"
 
-// elsewhere refuses a key of another site. Keys belong to the site that owns the pattern of their
+// checkOwnedByThisSite refuses a key of another site. Keys belong to the site that owns the pattern of their
 // whole tenant (DESIGN 5.10).
-func elsewhere(f lease.Facts, n Name) *Answer {
+func checkOwnedByThisSite(f lease.Facts, n Name) *Answer {
 	if f.Domains == nil {
 		return nil
 	}
@@ -23,8 +23,8 @@ func elsewhere(f lease.Facts, n Name) *Answer {
 	return &Answer{Code: Rejected, Reason: lease.OtherSite, Site: d.Site, Detail: f.Domains.Elsewhere("every idempotency key of "+n.Tenant, *d)}
 }
 
-// barred returns the refusal of a new execution by the domain of its tenant, or nil.
-func barred(f lease.Facts, n Name) *Answer {
+// checkDomainAllowsBegin returns the refusal of a new execution by the domain of its tenant, or nil.
+func checkDomainAllowsBegin(f lease.Facts, n Name) *Answer {
 	tenant := string(domain.OfTenant(n.Tenant))
 	if a := f.BarredForLong(tenant); a != nil {
 		return &Answer{Code: Rejected, Reason: a.Reason, Detail: a.Detail}

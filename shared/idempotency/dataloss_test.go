@@ -10,8 +10,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// cut puts back a store that never heard of the request.
-func (b *bench) cut() {
+// loseHistory puts back a store that never heard of the request.
+func (b *bench) loseHistory() {
 	b.c.Record = idempotency.Record{}
 	b.facts.Pause = lease.Pause{Whole: true}
 }
@@ -24,16 +24,16 @@ func TestFC51_AfterACutNobodyBeginsWhatANodeMayExecute(t *testing.T) {
 	t.Parallel()
 	b := setup()
 	requireCode(t, idempotency.Begun, b.begin("a", "A1"))
-	b.cut()
-	no := b.begin("b", "A2")
-	require.Equal(t, lease.HistoryCut, no.Reason)
-	require.Contains(t, no.Detail, "try again in 1m3s")
+	b.loseHistory()
+	refused := b.begin("b", "A2")
+	require.Equal(t, lease.HistoryCut, refused.Reason)
+	require.Contains(t, refused.Detail, "try again in 1m3s")
 	requireCode(t, idempotency.Begun, b.remind("a", "A1"))
 	requireCode(t, idempotency.Running, b.begin("b", "A2"))
 	requireCode(t, idempotency.Completed, b.complete("a", "A1", succeeded("r-1")))
 	requireCode(t, idempotency.Replayed, b.begin("b", "A2"))
 
-	b.cut()
+	b.loseHistory()
 	b.facts.Pause.Cut = time.Minute + lockDelay
 	requireCode(t, idempotency.Begun, b.begin("b", "A2"))
 	requireCode(t, idempotency.Running, b.remind("a", "A1"))
@@ -44,10 +44,10 @@ func TestFC51_AnOutcomeCountsWithoutItsBeginningAfterACut(t *testing.T) {
 	t.Parallel()
 	b := setup()
 	b.begin("a", "A1")
-	b.cut()
+	b.loseHistory()
 	requireCode(t, idempotency.Completed, b.complete("a", "A1", succeeded("r-1")))
 	require.Equal(t, "r-1", b.begin("b", "A2").Record.Ref)
-	b.cut()
+	b.loseHistory()
 	requireCode(t, idempotency.NotFound, b.withdraw("a", "A1"))
 }
 
