@@ -12,7 +12,7 @@ import (
 // How SettledAudit waits for the transactions that write lines.
 const (
 	writersPause = `SELECT pg_sleep(0.005)`
-	writersLooks = 40
+	writersPolls = 40
 )
 
 // auditWriters lists the transactions that may have drawn a number of the audit log. An INSERT
@@ -48,9 +48,9 @@ func (s *Store) SettledAudit(ctx context.Context, after int64, limit int) ([]sto
 // whether all of them have ended.
 func (s *Store) awaitAuditWriters(ctx context.Context) (bool, error) {
 	writers, err := queryRows(ctx, s.pool, sqlread.ScanValue[string], auditWriters)
-	for looks := 0; err == nil && len(writers) > 0 && looks < writersLooks; looks++ {
+	for polls := 0; err == nil && len(writers) > 0 && polls < writersPolls; polls++ {
 		if _, err := s.pool.Exec(ctx, writersPause); err != nil {
-			return false, translate(err)
+			return false, translateError(err)
 		}
 		writers, err = queryRows(ctx, s.pool, sqlread.ScanValue[string], auditWriters+` AND virtualtransaction = ANY($1::text[])`, writers)
 	}
@@ -67,14 +67,14 @@ func (s *Store) AuditLinks(ctx context.Context, after int64, limit int) ([]store
 	return queryRows(ctx, s.pool, sqlread.ScanLink, `SELECT `+sqlread.LinkColumns+` FROM audit_link WHERE number > $1 ORDER BY number LIMIT $2`, after, limit)
 }
 
-// AppendAuditLink implements store.Store. It is one statement, so a replica that stands still
+// AppendAuditLink implements store.Store. It is one statement, so a paused replica
 // holds no lock. Of two replicas with the same number, the primary key admits one.
 func (s *Store) AppendAuditLink(ctx context.Context, l store.AuditLink, previous []byte) (bool, error) {
 	tag, err := s.pool.Exec(ctx, `INSERT INTO audit_link (`+sqlread.LinkColumns+`) SELECT $1::bigint, $2::bigint, $3, $4, $5
 		WHERE coalesce((SELECT number = $1::bigint - 1 AND hash = $6 FROM audit_link ORDER BY number DESC LIMIT 1), length($6) = 0)
 		AND (EXISTS (SELECT 1 FROM audit WHERE seq = $2) OR $2 = (SELECT through FROM audit_link WHERE number = $1::bigint - 1))
 		ON CONFLICT DO NOTHING`, l.Number, l.Through, l.Newest, l.Body, l.Hash, append([]byte{}, previous...))
-	return tag.RowsAffected() == 1, translate(err)
+	return tag.RowsAffected() == 1, translateError(err)
 }
 
 // PruneAuditLinks implements store.Store.
@@ -82,5 +82,5 @@ func (s *Store) PruneAuditLinks(ctx context.Context, before time.Time, limit int
 	tag, err := s.pool.Exec(ctx, `DELETE FROM audit_link WHERE number = ANY(ARRAY(SELECT number FROM audit_link ORDER BY number LIMIT $2))
 		AND newest < $1 AND number < (SELECT max(number) FROM audit_link)
 		AND coalesce(through < (SELECT min(seq) FROM audit), true)`, before.Unix(), limit)
-	return int(tag.RowsAffected()), translate(err)
+	return int(tag.RowsAffected()), translateError(err)
 }

@@ -11,14 +11,14 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 )
 
-// oldest is the oldest supported server, as server_version_num has it.
-const oldest = 130000
+// minServerVersion is the oldest supported server, as server_version_num has it.
+const minServerVersion = 130000
 
 // Check asks a server whether the authority can work with it, and changes nothing. It returns
-// store.ErrUnavailable when there is no answer or the server is a standby, and any other error
+// store.ErrUnavailable when there is no response or the server is a standby, and any other error
 // when the server lacks something.
 func Check(ctx context.Context, url string) error {
-	pc, err := poolConfig(Config{URL: url})
+	pc, err := newPoolConfig(Config{URL: url})
 	if err != nil {
 		return err
 	}
@@ -32,21 +32,22 @@ func Check(ctx context.Context, url string) error {
 	err = conn.QueryRow(ctx, `SELECT current_setting('server_version_num')::int, pg_is_in_recovery()`).Scan(&version, &standby)
 	switch {
 	case err != nil:
-		return unfit("version", err)
+		return wrapCheckError("version", err)
 	case standby:
 		return fmt.Errorf("%w: the server is a standby", store.ErrUnavailable)
-	case version < oldest:
-		return fmt.Errorf("the server has version %d: must be Postgres %d or later", version/10000, oldest/10000)
+	case version < minServerVersion:
+		return fmt.Errorf("the server has version %d: must be Postgres %d or later", version/10000, minServerVersion/10000)
 	}
 	var id store.Identity
 	if err := conn.QueryRow(ctx, `SELECT `+identityColumns).Scan(&id.System, &id.Timeline); err != nil {
-		return unfit("system identifier and timeline, by which the authority notices a restore", err)
+		return wrapCheckError("system identifier and timeline, by which the authority notices a restore", err)
 	}
 	return nil
 }
 
-// unfit is the refusal of a server that does not tell something.
-func unfit(what string, err error) error {
+// unfit returns the error of Check for a query that has failed: ErrUnavailable if the connection
+// broke, and a permanent error if the server rejected the query.
+func wrapCheckError(what string, err error) error {
 	var refused *pgconn.PgError
 	if !errors.As(err, &refused) {
 		return fmt.Errorf("%w: %w", store.ErrUnavailable, err)

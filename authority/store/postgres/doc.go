@@ -1,8 +1,8 @@
 // Package postgres is the store for an authority with one or more replicas. It keeps the
 // records in a Postgres database.
 //
-// A transaction takes one round trip if it can be decided on what this replica remembers
-// (remembered.go, proof.go). Any other takes two. The first pipeline begins the transaction, inserts the
+// A transaction takes one round trip if it can be decided on the record cache of this replica
+// (cache.go, proof.go). Any other takes two. The first pipeline begins the transaction, inserts the
 // command ids and locks the scopes. Later statements of it load the leases, lock the sessions,
 // and read generation, identity and clock. The second pipeline writes and commits. Each
 // statement takes its snapshot when it runs, which is after the locks before it were granted
@@ -11,13 +11,12 @@
 // # Guarantees
 //
 //   - It keeps the guarantees of package store.
-//   - A decision on memory is committed only if a load would have found the same
+//   - A decision on cached records is committed only if a load would have found the same
 //     (TestI1_ADecisionOnMemoryIsNotCommittedAfterAnyChange, TestWhatIsRememberedIsWhatALoadFinds).
 //   - Behind a pooler it keeps no state in a database session, so it works with PgBouncer in
 //     transaction mode (FC-53).
 //   - No column that a heartbeat renews is indexed, so that renewals are HOT updates (FC-54).
-//   - A COMMIT that was answered with a warning, or not at all, is ErrOutcomeUnknown and never
-//     a success.
+//   - A COMMIT that gets a warning, or no response, is ErrOutcomeUnknown and never a success.
 //   - A standby, or a primary in recovery, is ErrUnavailable.
 //
 // Beside its tables, the role needs EXECUTE on pg_control_system, which is the default.

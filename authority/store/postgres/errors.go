@@ -20,8 +20,8 @@ const (
 	readOnly             = "25006"
 )
 
-// code returns the SQLSTATE of a server's error, or "".
-func code(err error) string {
+// sqlState returns the SQLSTATE of a server's error, or "".
+func sqlState(err error) string {
 	var pg *pgconn.PgError
 	if errors.As(err, &pg) {
 		return pg.Code
@@ -29,12 +29,12 @@ func code(err error) string {
 	return ""
 }
 
-// translate turns the driver's errors into the contract's, once.
-func translate(err error) error {
+// translate wraps an error of the driver in one of package store. Call it once per error.
+func translateError(err error) error {
 	if err == nil {
 		return nil
 	}
-	switch code(err) {
+	switch sqlState(err) {
 	case serializationFailure, deadlockDetected, lockNotAvailable, uniqueViolation:
 		return fmt.Errorf("%w: %w", store.ErrConflict, err)
 	case diskFull:
@@ -44,12 +44,11 @@ func translate(err error) error {
 	}
 }
 
-// commitError translates an error of the pipeline that ends in COMMIT: when
-// the server refused a statement nothing was committed; when the connection
-// failed nobody knows.
-func commitError(err error) error {
-	if code(err) != "" {
-		return translate(err)
+// commitError translates an error of the pipeline that ends in COMMIT. If the server rejected a
+// statement, nothing was committed. If the connection failed, the outcome is unknown.
+func translateCommitError(err error) error {
+	if sqlState(err) != "" {
+		return translateError(err)
 	}
 	return fmt.Errorf("%w: %w", store.ErrOutcomeUnknown, err)
 }

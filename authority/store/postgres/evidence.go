@@ -32,10 +32,10 @@ const upsertEffects = `INSERT INTO effect AS e (id, lease, scope, node, epoch, p
 
 func effectArrays(es []lease.Evidence) []any {
 	of := func(f func(effect.Effect) string) []string {
-		return column(es, func(e lease.Evidence) string { return f(e.Effect) })
+		return columnArray(es, func(e lease.Evidence) string { return f(e.Effect) })
 	}
 	said := func(f func(lease.Observation) string) []string {
-		return column(es, func(e lease.Evidence) string {
+		return columnArray(es, func(e lease.Evidence) string {
 			if e.Observation == nil {
 				return ""
 			}
@@ -45,32 +45,32 @@ func effectArrays(es []lease.Evidence) []any {
 	return []any{
 		of(func(e effect.Effect) string { return e.ID }),
 		of(func(e effect.Effect) string { return e.Lease }),
-		column(es, func(e lease.Evidence) string { return e.Node }),
+		columnArray(es, func(e lease.Evidence) string { return e.Node }),
 		of(func(e effect.Effect) string { return e.Provider }),
 		of(func(e effect.Effect) string { return e.Operation }),
 		of(func(e effect.Effect) string { return string(e.Safety) }),
 		of(func(e effect.Effect) string { return e.Key }),
-		column(es, func(e lease.Evidence) []byte { return e.Effect.Digest[:] }),
+		columnArray(es, func(e lease.Evidence) []byte { return e.Effect.Digest[:] }),
 		of(func(e effect.Effect) string { return string(e.State) }),
-		column(es, func(e lease.Evidence) int16 { return int16(lease.Certainty(e.Effect.State)) }),
+		columnArray(es, func(e lease.Evidence) int16 { return int16(lease.Certainty(e.Effect.State)) }),
 		of(func(e effect.Effect) string { return e.Reason }),
-		column(es, func(e lease.Evidence) int32 { return int32(e.Effect.Status) }),
-		column(es, func(e lease.Evidence) *time.Time { return orNull(e.Effect.StartedAt) }),
-		column(es, func(e lease.Evidence) *time.Time { return orNull(e.Effect.SettledAt) }),
+		columnArray(es, func(e lease.Evidence) int32 { return int32(e.Effect.Status) }),
+		columnArray(es, func(e lease.Evidence) *time.Time { return timeOrNull(e.Effect.StartedAt) }),
+		columnArray(es, func(e lease.Evidence) *time.Time { return timeOrNull(e.Effect.SettledAt) }),
 		said(func(o lease.Observation) string { return string(o.Outcome) }),
 		said(func(o lease.Observation) string { return o.Seen }),
 		said(func(o lease.Observation) string { return o.By }),
-		column(es, func(e lease.Evidence) *time.Time {
+		columnArray(es, func(e lease.Evidence) *time.Time {
 			if e.Observation == nil {
 				return nil
 			}
-			return orNull(e.Observation.At)
+			return timeOrNull(e.Observation.At)
 		}),
 		of(func(e effect.Effect) string { return e.Scope.String() }),
 	}
 }
 
-func queueEvidence(p *pgx.Batch, es []lease.Evidence) {
+func queueEvidenceWrites(p *pgx.Batch, es []lease.Evidence) {
 	if len(es) > 0 {
 		p.Queue(upsertEffects, effectArrays(es)...)
 	}
@@ -84,12 +84,12 @@ func (s *Store) Report(ctx context.Context, node string, effects []effect.Effect
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	_, err := s.pool.Exec(ctx, upsertEffects, effectArrays(store.Reported(node, effects))...)
-	return translate(err)
+	return translateError(err)
 }
 
-// confirm locks the row of the lease against transactions that would end it. Either this
+// confirmEffect locks the row of the lease against transactions that would end it. Either this
 // statement sees the end, or the end sees the effect.
-const confirm = `WITH held AS (
+const confirmEffect = `WITH held AS (
 	SELECT l.id, l.scope, l.node, l.epoch FROM lease l
 	 WHERE l.id = $1 AND l.epoch = $2 AND l.session = $3 AND l.node = $4 AND l.state = 'live'
 	   AND EXISTS (SELECT 1 FROM session s WHERE s.id = l.session AND s.ended = '' AND s.nonce = $5 AND s.expires_at > clock_timestamp())
@@ -105,10 +105,10 @@ func (s *Store) Confirm(ctx context.Context, c store.Confirmation) (bool, error)
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	e := c.Effect
-	tag, err := s.pool.Exec(ctx, confirm, c.Ref.Lease, int64(c.Ref.Epoch), c.Ref.Session, c.Node, c.Ref.Nonce,
+	tag, err := s.pool.Exec(ctx, confirmEffect, c.Ref.Lease, int64(c.Ref.Epoch), c.Ref.Session, c.Node, c.Ref.Nonce,
 		e.ID, e.Provider, e.Operation, string(e.Safety), e.Key, e.Digest[:], string(effect.Started),
-		int16(lease.Certainty(effect.Started)), orNull(e.StartedAt))
-	return err == nil && tag.RowsAffected() == 1, translate(err)
+		int16(lease.Certainty(effect.Started)), timeOrNull(e.StartedAt))
+	return err == nil && tag.RowsAffected() == 1, translateError(err)
 }
 
 // effectsOfScope reads the open and unknown effects through their leases, which are few. Of
@@ -135,25 +135,26 @@ func (s *Store) Unsettled(ctx context.Context, sc scope.Scope, limit int) ([]lea
 	return queryRows(ctx, s.pool, sqlread.ScanLease, query, args...)
 }
 
-// queueLeftBehind asks for what ended leases of the scopes left behind.
-func queueLeftBehind(p *pgx.Batch, ids [][]byte) {
+// queueLeftBehind asks for the unsettled leases of the scopes, and for their effects without an
+// outcome.
+func queueUnsettledReads(p *pgx.Batch, ids [][]byte) {
 	p.Queue(`SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.scope_id = ANY($1::bytea[]) AND l.unsettled ORDER BY l.epoch`, ids)
 	p.Queue(`SELECT `+sqlread.EffectColumns+` FROM effect e WHERE e.certainty < 2
 		AND e.lease IN (SELECT l.id FROM lease l WHERE l.scope_id = ANY($1::bytea[]) AND l.unsettled) ORDER BY e.id`, ids)
 }
 
-func readLeftBehind(r pgx.BatchResults, l *store.Loaded) error {
+func readUnsettled(r pgx.BatchResults, l *store.Loaded) error {
 	rows, err := r.Query()
-	leases, err := collect(rows, err, sqlread.ScanLease)
+	leases, err := collectRows(rows, err, sqlread.ScanLease)
 	if err != nil {
 		return err
 	}
 	rows, err = r.Query()
-	evidence, err := collect(rows, err, sqlread.ScanEvidence)
+	evidence, err := collectRows(rows, err, sqlread.ScanEvidence)
 	if err != nil {
 		return err
 	}
-	l.Unsettled = byScope(leases, func(ls lease.Lease) scope.Scope { return ls.Scope })
-	l.Evidence = byScope(evidence, func(e lease.Evidence) scope.Scope { return e.Effect.Scope })
+	l.Unsettled = groupByScope(leases, func(ls lease.Lease) scope.Scope { return ls.Scope })
+	l.Evidence = groupByScope(evidence, func(e lease.Evidence) scope.Scope { return e.Effect.Scope })
 	return nil
 }

@@ -16,34 +16,34 @@ func (s *Store) Survey(ctx context.Context, limit int) (store.Survey, error) {
 	var v store.Survey
 	err := s.inSnapshot(ctx, func(tx pgx.Tx) error {
 		err := decoder{tx.QueryRow(ctx, `SELECT generation, nullif(cut_at, 'epoch'), clock_timestamp() FROM authority`)}.Decode(&v.Generation, &v.CutAt, &v.Now)
-		r := &reader{ctx: ctx, tx: tx, err: translate(err)}
-		readInto(r, &v.Leases, sqlread.ScanLease, `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.state <> 'ended' LIMIT $1`, limit)
-		readInto(r, &v.Unsettled, sqlread.ScanLease, `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.unsettled LIMIT $1`, limit)
+		r := &snapshotReader{ctx: ctx, tx: tx, err: translateError(err)}
+		appendQueryRows(r, &v.Leases, sqlread.ScanLease, `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.state <> 'ended' LIMIT $1`, limit)
+		appendQueryRows(r, &v.Unsettled, sqlread.ScanLease, `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.unsettled LIMIT $1`, limit)
 		// The inner LIMIT keeps the planner from joining the whole table of effects.
-		readInto(r, &v.Calls, sqlread.ScanEvidence, `SELECT `+sqlread.EffectColumns+` FROM lease l,
+		appendQueryRows(r, &v.Calls, sqlread.ScanEvidence, `SELECT `+sqlread.EffectColumns+` FROM lease l,
 			LATERAL (SELECT * FROM effect WHERE lease = l.id AND certainty < 2 LIMIT $1) e WHERE l.unsettled LIMIT $1`, limit)
-		readInto(r, &v.Waiters, sqlread.ScanWaiter, `SELECT w.body FROM waiter w WHERE w.state = 'waiting' ORDER BY w.order_at, w.id LIMIT $1`, limit)
-		readInto(r, &v.Promises, sqlread.ScanReservation, `SELECT `+sqlread.ReservationColumns+` FROM reservation r WHERE r.state IN ('pending', 'active') LIMIT $1`, limit)
-		readInto(r, &v.Sessions, sqlread.ScanSession, `SELECT `+sqlread.SessionColumns+` FROM session s WHERE s.ended = '' LIMIT $1`, limit)
-		readInto(r, &v.Sessions, sqlread.ScanSession, `SELECT `+sqlread.SessionColumns+` FROM session s WHERE s.id = ANY($1::text[])`, v.MissingSessions())
-		readInto(r, &v.Nodes, sqlread.ScanNode, `SELECT `+sqlread.NodeColumns+` FROM node n WHERE n.name = ANY($1::text[])`, v.NodeKeys())
-		readInto(r, &v.Scopes, sqlread.ScanRecord, `SELECT `+sqlread.RecordColumns+` FROM scope WHERE state <> 'open' LIMIT $1`, limit)
-		ids := column(v.MissingScopes(), func(sc scope.Scope) []byte { id := sc.ID(); return id[:] })
-		readInto(r, &v.Scopes, sqlread.ScanRecord, `SELECT `+sqlread.RecordColumns+` FROM scope WHERE id = ANY($1::bytea[])`, ids)
+		appendQueryRows(r, &v.Waiters, sqlread.ScanWaiter, `SELECT w.body FROM waiter w WHERE w.state = 'waiting' ORDER BY w.order_at, w.id LIMIT $1`, limit)
+		appendQueryRows(r, &v.Promises, sqlread.ScanReservation, `SELECT `+sqlread.ReservationColumns+` FROM reservation r WHERE r.state IN ('pending', 'active') LIMIT $1`, limit)
+		appendQueryRows(r, &v.Sessions, sqlread.ScanSession, `SELECT `+sqlread.SessionColumns+` FROM session s WHERE s.ended = '' LIMIT $1`, limit)
+		appendQueryRows(r, &v.Sessions, sqlread.ScanSession, `SELECT `+sqlread.SessionColumns+` FROM session s WHERE s.id = ANY($1::text[])`, v.MissingSessions())
+		appendQueryRows(r, &v.Nodes, sqlread.ScanNode, `SELECT `+sqlread.NodeColumns+` FROM node n WHERE n.name = ANY($1::text[])`, v.NodeKeys())
+		appendQueryRows(r, &v.Scopes, sqlread.ScanRecord, `SELECT `+sqlread.RecordColumns+` FROM scope WHERE state <> 'open' LIMIT $1`, limit)
+		ids := columnArray(v.MissingScopes(), func(sc scope.Scope) []byte { id := sc.ID(); return id[:] })
+		appendQueryRows(r, &v.Scopes, sqlread.ScanRecord, `SELECT `+sqlread.RecordColumns+` FROM scope WHERE id = ANY($1::bytea[])`, ids)
 		return r.err
 	})
 	return v, err
 }
 
-// reader runs the queries of one snapshot until the first one fails.
-type reader struct {
+// snapshotReader runs the queries of one snapshot until the first one fails.
+type snapshotReader struct {
 	ctx context.Context
 	tx  pgx.Tx
 	err error
 }
 
-// readInto appends the rows of a query to a list.
-func readInto[T any](r *reader, list *[]T, scan sqlread.ScanFunc[T], query string, args ...any) {
+// appendQueryRows appends the rows of a query to a list.
+func appendQueryRows[T any](r *snapshotReader, list *[]T, scan sqlread.ScanFunc[T], query string, args ...any) {
 	if r.err != nil {
 		return
 	}
@@ -71,7 +71,7 @@ func (s *Store) Replicas(ctx context.Context, live time.Duration) (store.Replica
 	}
 	err = s.pool.QueryRow(ctx, `SELECT (`+schemaQuery+`), clock_timestamp()`).Scan(&out.Schema, &out.Now)
 	out.Now = out.Now.UTC()
-	return out, translate(err)
+	return out, translateError(err)
 }
 
 // PutNote implements store.Health. A note is a hint, so its commit waits for no disk and no standby.
@@ -81,14 +81,14 @@ func (s *Store) PutNote(ctx context.Context, incarnation, note string) error {
 	p.Queue(`INSERT INTO replica_note (incarnation, note) VALUES ($1, $2) ON CONFLICT (incarnation) DO UPDATE SET note = excluded.note`, incarnation, note)
 	p.Queue(`DELETE FROM replica_note WHERE incarnation IN (
 		SELECT n.incarnation FROM replica_note n WHERE n.incarnation NOT IN (SELECT id FROM incarnation) FOR UPDATE SKIP LOCKED)`)
-	return translate(s.pool.SendBatch(ctx, p).Close())
+	return translateError(s.pool.SendBatch(ctx, p).Close())
 }
 
 // ProbeKeys implements store.Health. The DELETE matches no row, and takes the same lock on the
 // table as every write (Postgres manual, "Table-Level Locks").
 func (s *Store) ProbeKeys(ctx context.Context) error {
 	_, err := s.pool.Exec(ctx, `DELETE FROM idempotency WHERE id = ''::bytea`)
-	return translate(err)
+	return translateError(err)
 }
 
 // Database implements store.Health. It needs no privileges: every role sees the existence of a
@@ -107,13 +107,13 @@ func (s *Store) Database(ctx context.Context) (store.Database, error) {
 		[]string{"fsync", "full_page_writes", "synchronous_commit", "synchronous_standby_names", "autovacuum", "track_counts"},
 	).Scan(&d.Version, &d.Settings, &d.Standbys, &d.Unvacuumed)
 	if err != nil {
-		return d, translate(err)
+		return d, translateError(err)
 	}
 	// Workers of autovacuum have no user, and hold nothing back.
 	rows, err := s.pool.Query(ctx, `SELECT pid, coalesce(backend_xid, backend_xmin)::text, coalesce(clock_timestamp() - xact_start, interval '0')
 		FROM pg_stat_activity WHERE datname = current_database() AND usesysid IS NOT NULL AND pid <> pg_backend_pid()
 		 AND coalesce(backend_xid, backend_xmin) IS NOT NULL ORDER BY pid`)
-	d.Transactions, err = collect(rows, err, func(r sqlread.Row) (t store.Transaction, err error) {
+	d.Transactions, err = collectRows(rows, err, func(r sqlread.Row) (t store.Transaction, err error) {
 		err = r.Decode(&t.Process, &t.Horizon, &t.Age)
 		return t, err
 	})

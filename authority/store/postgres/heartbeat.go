@@ -14,12 +14,12 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// renew is lease.Heartbeat in SQL: sorted locks, then one update of the rows
-// that are this process's and have not ended. What a sidecar claims to have
-// applied is believed up to what the row has.
+// The renew statements are lease.Heartbeat in SQL: sorted locks, then one update of the rows whose
+// nonce matches and that have not ended. The applied version that a sidecar reports is accepted
+// only up to the version in the row.
 //
 // The locked rows carry their heartbeats. Joined afterwards, the two lists have no index, and
-// Postgres compares each with each.
+// Postgres compares every pair.
 const (
 	renewHead = `WITH beat AS (
 			SELECT t.*, (SELECT generation FROM authority) FROM unnest($1::text[], $2::text[], $3::integer[], $4::bigint[]) AS t(id, nonce, ag, av)
@@ -37,114 +37,113 @@ const (
 	renewWaiting  = renewHead + renewTail
 )
 
-// silence is how long a heartbeat waits before it tries a new connection. Sidecars
-// leave a replica that does not answer within a third of their uncertain_after, 3 s.
-const silence = 2 * time.Second
+// heartbeatRetryAfter is how long a heartbeat waits before it tries a new connection. Sidecars
+// leave a replica that does not respond within a third of their uncertain_after, 3 s.
+const heartbeatRetryAfter = 2 * time.Second
 
-// beaten is the answer to one statement.
-type beaten struct {
+type heartbeatResult struct {
 	beats store.Beats
 	err   error
 }
 
-// skipped reports whether every row was locked, as by a statement that is still running.
-func (b beaten) skipped() bool {
+// allSkipped reports whether every row was locked, as by a statement that is still running.
+func (b heartbeatResult) allSkipped() bool {
 	return !slices.ContainsFunc(b.beats.Pulses, func(p store.Pulse) bool { return !p.Skipped })
 }
 
-// Heartbeat implements store.Store. A connection can die without a word: a host that is
-// switched off, or a firewall that has lost its state. When there is no answer for a while, the
-// heartbeats are sent again on a new connection. The first statement goes on, since the
-// database may just be slow. If only the new connection answers, all silent ones are closed.
+// Heartbeat implements store.Store. A connection can die silently, when a host is switched off or a
+// firewall loses its state. If there is no response for a while, the heartbeats are retried on a
+// new connection. The first statement keeps running, since the database may just be slow. If only
+// the new connection responds, all silent ones are closed.
 func (s *Store) Heartbeat(ctx context.Context, beats []lease.Beat, wait bool) (store.Beats, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
 	defer cancel()
 	turn := s.sockets.turn.Add(1)
-	first, second := make(chan beaten, 1), make(chan beaten, 1)
-	go func() { first <- s.renewPooled(ctx, beats, wait) }()
-	patience, stop := context.WithTimeout(ctx, silence)
+	first, second := make(chan heartbeatResult, 1), make(chan heartbeatResult, 1)
+	go func() { first <- s.renewOnPooledConn(ctx, beats, wait) }()
+	firstTry, stop := context.WithTimeout(ctx, heartbeatRetryAfter)
 	defer stop()
 	select {
 	case b := <-first:
 		return b.beats, b.err
-	case <-patience.Done():
+	case <-firstTry.Done():
 	}
-	go func() { second <- s.renewAnew(ctx, beats, wait) }()
+	go func() { second <- s.renewOnNewConn(ctx, beats, wait) }()
 	select {
 	case b := <-first:
 		return b.beats, b.err
 	case b := <-second:
-		if b.err != nil || b.skipped() {
+		if b.err != nil || b.allSkipped() {
 			b = <-first
 			return b.beats, b.err
 		}
 		s.pool.Reset()
-		s.sockets.cut(turn)
+		s.sockets.closeSilentSince(turn)
 		return b.beats, nil
 	}
 }
 
-func (s *Store) renewPooled(ctx context.Context, beats []lease.Beat, wait bool) beaten {
+func (s *Store) renewOnPooledConn(ctx context.Context, beats []lease.Beat, wait bool) heartbeatResult {
 	conn, err := s.pool.Acquire(ctx)
 	if err != nil {
-		return beaten{err: fmt.Errorf("%w: %w", store.ErrUnavailable, err)}
+		return heartbeatResult{err: fmt.Errorf("%w: %w", store.ErrUnavailable, err)}
 	}
 	defer conn.Release()
-	return s.renew(ctx, conn.Conn(), beats, wait)
+	return s.renewSessions(ctx, conn.Conn(), beats, wait)
 }
 
-// renewAnew needs no place in the pool: all of them may be taken by silent connections.
-func (s *Store) renewAnew(ctx context.Context, beats []lease.Beat, wait bool) beaten {
+// renewAnew bypasses the pool, which may be full of silent connections.
+func (s *Store) renewOnNewConn(ctx context.Context, beats []lease.Beat, wait bool) heartbeatResult {
 	conn, err := pgx.ConnectConfig(ctx, s.pool.Config().ConnConfig)
 	if err != nil {
-		return beaten{err: fmt.Errorf("%w: %w", store.ErrUnavailable, err)}
+		return heartbeatResult{err: fmt.Errorf("%w: %w", store.ErrUnavailable, err)}
 	}
 	defer conn.Close(ctx)
-	return s.renew(ctx, conn, beats, wait)
+	return s.renewSessions(ctx, conn, beats, wait)
 }
 
-// renew runs one statement and, in the same pipeline, looks at the rows that it did not renew.
-func (s *Store) renew(ctx context.Context, conn *pgx.Conn, beats []lease.Beat, wait bool) beaten {
+// renewSessions runs one statement and, in the same pipeline, reads the rows that it did not renew.
+func (s *Store) renewSessions(ctx context.Context, conn *pgx.Conn, beats []lease.Beat, wait bool) heartbeatResult {
 	query := renewSkipping
 	if wait {
 		query = renewWaiting
 	}
-	ids := column(beats, func(b lease.Beat) string { return b.Session })
+	ids := columnArray(beats, func(b lease.Beat) string { return b.Session })
 	p := &pgx.Batch{}
-	p.Queue(s.begin) // the pipeline is one transaction; the settings end with it
+	p.Queue(s.txSettings) // the pipeline is one transaction; the settings end with it
 	p.Queue(query, ids,
-		column(beats, func(b lease.Beat) string { return b.Nonce }),
-		column(beats, func(b lease.Beat) int32 { return int32(b.Applied.Generation) }),
-		column(beats, func(b lease.Beat) int64 { return int64(b.Applied.Version) }))
+		columnArray(beats, func(b lease.Beat) string { return b.Nonce }),
+		columnArray(beats, func(b lease.Beat) int32 { return int32(b.Applied.Generation) }),
+		columnArray(beats, func(b lease.Beat) int64 { return int64(b.Applied.Version) }))
 	p.Queue(`SELECT `+sqlread.SessionColumns+` FROM session s WHERE s.id = ANY($1::text[])`, ids)
-	mine := s.own.row()
+	mine := s.self.currentRow()
 	p.Queue(checkingQuery, mine.replica, mine.commits)
-	if err := cmp.Or(replan(ctx, conn), prepareAll(ctx, conn, p)); err != nil {
-		return beaten{err: err}
+	if err := cmp.Or(maybeDiscardPlans(ctx, conn), preparePipeline(ctx, conn, p)); err != nil {
+		return heartbeatResult{err: err}
 	}
 	results := conn.SendBatch(ctx, p)
-	out, err := s.readBeats(results, beats)
+	out, err := s.readHeartbeatResults(results, beats)
 	if closeErr := results.Close(); err == nil && closeErr != nil {
-		err = commitError(closeErr)
+		err = translateCommitError(closeErr)
 	}
-	return beaten{out, err}
+	return heartbeatResult{out, err}
 }
 
-// renewed is one row of the update.
-type renewed struct {
+// renewedSession is one row of the update.
+type renewedSession struct {
 	id      string
 	version uint64
 	ttl     time.Duration
 }
 
-func (s *Store) readBeats(r pgx.BatchResults, beats []lease.Beat) (store.Beats, error) {
+func (s *Store) readHeartbeatResults(r pgx.BatchResults, beats []lease.Beat) (store.Beats, error) {
 	out := store.Beats{Pulses: make([]store.Pulse, len(beats))}
 	if _, err := r.Exec(); err != nil {
-		return out, translate(err)
+		return out, translateError(err)
 	}
 	rows, err := r.Query()
-	done, err := collect(rows, err, func(row sqlread.Row) (renewed, error) {
-		var v renewed
+	done, err := collectRows(rows, err, func(row sqlread.Row) (renewedSession, error) {
+		var v renewedSession
 		err := row.Decode(&v.id, &v.version, &v.ttl)
 		return v, err
 	})
@@ -152,24 +151,24 @@ func (s *Store) readBeats(r pgx.BatchResults, beats []lease.Beat) (store.Beats, 
 		return out, err
 	}
 	rows, err = r.Query()
-	sessions, err := collect(rows, err, sqlread.ScanSession)
+	sessions, err := collectRows(rows, err, sqlread.ScanSession)
 	if err != nil {
 		return out, err
 	}
-	st, err := readChecked(r.Query())
+	st, err := readCheckedStatus(r.Query())
 	if err != nil {
 		return out, err
 	}
-	s.known.renewed(sessions)
+	s.cache.applyRenewals(sessions)
 	out.Now, out.Identity = st.Now, st.Identity
-	fillPulses(&out, beats, done, sessions, lease.Facts{Now: st.Now, Generation: st.Generation})
+	fillHeartbeatResponses(&out, beats, done, sessions, lease.Facts{Now: st.Now, Generation: st.Generation})
 	return out, nil
 }
 
-// fillPulses answers each beat: renewed by the statement, refused by the rule,
-// or skipped since the rule would have renewed it.
-func fillPulses(out *store.Beats, beats []lease.Beat, done []renewed, sessions []lease.Session, f lease.Facts) {
-	renewedBy := make(map[string]renewed, len(done))
+// fillPulses sets the response to each heartbeat: renewed by the statement, rejected by the rule,
+// or skipped because its row was locked although the rule would have renewed it.
+func fillHeartbeatResponses(out *store.Beats, beats []lease.Beat, done []renewedSession, sessions []lease.Session, f lease.Facts) {
+	renewedBy := make(map[string]renewedSession, len(done))
 	for _, v := range done {
 		renewedBy[v.id] = v
 	}

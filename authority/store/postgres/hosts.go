@@ -10,9 +10,8 @@ import (
 // off keeps the next one waiting for minutes.
 const hostTimeout = 3 * time.Second
 
-// preferPrimary completes an address with several hosts, where it does not say so
-// itself: the authority can work on the primary only, and by libpq's rule the first
-// host that answers is taken, be it a standby.
+// preferPrimary sets defaults for a URL with several hosts. The authority works only on the
+// primary, but libpq's default takes the first host that responds, even a standby.
 func preferPrimary(c *pgconn.Config) {
 	several := false
 	for _, other := range c.Fallbacks { // the same host again, for a connection without TLS
@@ -29,9 +28,9 @@ func preferPrimary(c *pgconn.Config) {
 	}
 }
 
-// leaveStandby closes a connection whose server refuses to write, and tells reset: a
-// former primary that came back as a standby would be asked for ever.
-func leaveStandby(c *pgconn.Config, reset func()) {
+// leaveStandby closes a connection whose server rejects a write as read-only, and calls reset.
+// Otherwise the pool would keep using a former primary that came back as a standby.
+func resetOnReadOnlyError(c *pgconn.Config, reset func()) {
 	before := c.OnPgError
 	c.OnPgError = func(conn *pgconn.PgConn, err *pgconn.PgError) bool {
 		if err.Code == readOnly {

@@ -12,13 +12,13 @@ import (
 )
 
 func keyIDs(names []idempotency.Name) [][]byte {
-	return column(names, func(n idempotency.Name) []byte { id := n.ID(); return id[:] })
+	return columnArray(names, func(n idempotency.Name) []byte { id := n.ID(); return id[:] })
 }
 
-// queueKeys locks the records of these names. It inserts a missing one, so that a second
+// queueKeyLocks locks the records of these names. It inserts a missing one, so that a second
 // transaction with the same name waits here. queueKeyWrites deletes those that are still
 // unused at the end.
-func queueKeys(p *pgx.Batch, names []idempotency.Name) {
+func queueKeyLocks(p *pgx.Batch, names []idempotency.Name) {
 	if len(names) == 0 {
 		return
 	}
@@ -27,18 +27,18 @@ func queueKeys(p *pgx.Batch, names []idempotency.Name) {
 	p.Queue(`SELECT i.state, i.body FROM idempotency i WHERE i.id = ANY($1::bytea[]) ORDER BY i.id FOR UPDATE`, ids)
 }
 
-// owners are the sessions of running executions, which decide with them.
-const owners = ` UNION ALL SELECT i.session FROM idempotency i WHERE i.id = ANY(@keys::bytea[]) AND i.state = 'in-progress'`
+// owners adds the sessions of running executions, whose state the rules need.
+const keyOwnerSessions = ` UNION ALL SELECT i.session FROM idempotency i WHERE i.id = ANY(@keys::bytea[]) AND i.state = 'in-progress'`
 
 func readKeys(r pgx.BatchResults, l *store.Loaded, names []idempotency.Name) error {
 	if len(names) == 0 {
 		return nil
 	}
 	if _, err := r.Exec(); err != nil {
-		return translate(err)
+		return translateError(err)
 	}
 	rows, err := r.Query()
-	records, err := collect(rows, err, scanKey)
+	records, err := collectRows(rows, err, scanKey)
 	if err != nil {
 		return err
 	}
@@ -48,13 +48,13 @@ func readKeys(r pgx.BatchResults, l *store.Loaded, names []idempotency.Name) err
 			l.Keys[rec.Name.ID()] = rec
 		}
 	}
-	if wanted := distinctNames(names); len(records) < wanted { // forgotten between the two statements
+	if wanted := countDistinctNames(names); len(records) < wanted { // pruned between the two statements
 		return fmt.Errorf("%w: %d of %d idempotency records are locked", store.ErrConflict, len(records), wanted)
 	}
 	return nil
 }
 
-func distinctNames(names []idempotency.Name) int {
+func countDistinctNames(names []idempotency.Name) int {
 	seen := make(map[idempotency.Name]bool, len(names))
 	for _, n := range names {
 		seen[n] = true
@@ -71,7 +71,7 @@ func scanKey(row sqlread.Row) (idempotency.Record, error) {
 	return store.DecodeKey(body)
 }
 
-// queueKeyWrites changes records that queueKeys has locked.
+// queueKeyWrites changes records that queueKeyLocks has locked.
 func queueKeyWrites(p *pgx.Batch, names []idempotency.Name, rs []idempotency.Record) {
 	if len(rs) > 0 {
 		p.Queue(`UPDATE idempotency i SET tenant = t.tenant, operation = t.operation, state = t.state, attempt = t.attempt, session = t.session,
@@ -79,16 +79,16 @@ func queueKeyWrites(p *pgx.Batch, names []idempotency.Name, rs []idempotency.Rec
 			FROM unnest($1::bytea[], $2::text[], $3::text[], $4::text[], $5::text[], $6::text[], $7::timestamptz[], $8::timestamptz[], $9::text[],
 			$10::timestamptz[])
 			AS t(id, tenant, operation, state, attempt, session, begun_at, keep_until, body, ended_at) WHERE i.id = t.id`,
-			column(rs, func(r idempotency.Record) []byte { id := r.Name.ID(); return id[:] }),
-			column(rs, func(r idempotency.Record) string { return r.Name.Tenant }),
-			column(rs, func(r idempotency.Record) string { return r.Name.Operation }),
-			column(rs, func(r idempotency.Record) string { return string(r.State) }),
-			column(rs, func(r idempotency.Record) string { return r.Attempt }),
-			column(rs, func(r idempotency.Record) string { return r.Session }),
-			column(rs, func(r idempotency.Record) time.Time { return r.BegunAt }),
-			column(rs, func(r idempotency.Record) *time.Time { return orNull(r.KeepUntil) }),
-			column(rs, store.EncodeKey),
-			column(rs, func(r idempotency.Record) *time.Time { return orNull(r.EndedAt) }))
+			columnArray(rs, func(r idempotency.Record) []byte { id := r.Name.ID(); return id[:] }),
+			columnArray(rs, func(r idempotency.Record) string { return r.Name.Tenant }),
+			columnArray(rs, func(r idempotency.Record) string { return r.Name.Operation }),
+			columnArray(rs, func(r idempotency.Record) string { return string(r.State) }),
+			columnArray(rs, func(r idempotency.Record) string { return r.Attempt }),
+			columnArray(rs, func(r idempotency.Record) string { return r.Session }),
+			columnArray(rs, func(r idempotency.Record) time.Time { return r.BegunAt }),
+			columnArray(rs, func(r idempotency.Record) *time.Time { return timeOrNull(r.KeepUntil) }),
+			columnArray(rs, store.EncodeKey),
+			columnArray(rs, func(r idempotency.Record) *time.Time { return timeOrNull(r.EndedAt) }))
 	}
 	if len(names) > 0 {
 		p.Queue(`DELETE FROM idempotency WHERE id = ANY($1::bytea[]) AND state = 'new'`, keyIDs(names))

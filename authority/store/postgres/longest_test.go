@@ -13,7 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/store/postgres"
 )
 
-// A database and an outside memory of the version before have no longest time. The sessions that
+// A database and a restore marker of the version before have no longest time. The sessions that
 // they have count with today's lock delay.
 func TestTheLongestSilenceIsAddedToADatabaseOfBefore(t *testing.T) {
 	t.Parallel()
@@ -27,16 +27,16 @@ func TestTheLongestSilenceIsAddedToADatabaseOfBefore(t *testing.T) {
 	r.sql(`ALTER TABLE session DROP COLUMN lock_delay`)
 	r.sql(`INSERT INTO session (id, node, tenants, nonce, boot_id, lock_device, lock_inode, ttl, registered_at, expires_at, set_version,
 		applied_generation, applied_version, ended) VALUES ('S1', 'n', '{acme}', 'x', 'b', 1, 1, '20 minutes', now(), now(), 1, 0, 0, '')`)
-	text, err := os.ReadFile(r.memory)
+	text, err := os.ReadFile(r.markerPath)
 	require.NoError(t, err)
 	before, _, found := strings.Cut(string(text), `,"longest":0`)
 	require.True(t, found)
-	r.forget(before + "}")
+	r.writeMarker(before + "}")
 
 	migration, err := os.ReadFile("migrations/00014_longest.sql") // alone: the later ones have run
 	require.NoError(t, err)
 	r.sql(string(migration))
-	s, err = postgres.Open(t.Context(), postgres.Config{URL: r.url, MaxTTL: time.Minute, MemoryPath: r.memory})
+	s, err = postgres.Open(t.Context(), postgres.Config{URL: r.url, MaxTTL: time.Minute, MemoryPath: r.markerPath})
 	require.NoError(t, err)
 	defer s.Close()
 	st, err := s.Enlist(t.Context(), store.Incarnation{ID: "I2", Live: time.Minute, MaxTTL: time.Minute, LockDelay: time.Second})
@@ -46,14 +46,14 @@ func TestTheLongestSilenceIsAddedToADatabaseOfBefore(t *testing.T) {
 	require.Equal(t, 20*time.Minute+time.Second, st.Longest)
 }
 
-// The machine of the replica that allowed more is lost, with its outside memory, and an older copy
+// The machine of the replica that allowed more is lost, with its restore marker, and an older copy
 // is restored. The others have heard of it with their next renewal.
 func TestTheOutsideMemoryKnowsWhatOtherReplicasAllow(t *testing.T) {
 	t.Parallel()
 	r := newRestorable(t)
 	s, _ := r.start("I1")
-	mine := r.memory
-	r.memory = filepath.Join(t.TempDir(), "other.json")
+	mine := r.markerPath
+	r.markerPath = filepath.Join(t.TempDir(), "other.json")
 	other, _ := r.start("I2")
 	_, err := other.Enlist(t.Context(), store.Incarnation{ID: "I2", Live: time.Minute, MaxTTL: time.Hour, LockDelay: time.Second})
 	require.NoError(t, err)
@@ -64,7 +64,7 @@ func TestTheOutsideMemoryKnowsWhatOtherReplicasAllow(t *testing.T) {
 
 	r.sql(`DELETE FROM incarnation`)
 	r.sql(`UPDATE authority SET longest = '1 minute'`)
-	r.memory = mine
+	r.markerPath = mine
 	_, st := r.start("I3")
 	require.True(t, st.Cut)
 	require.Equal(t, time.Hour+time.Second, st.Longest)

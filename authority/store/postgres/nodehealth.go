@@ -14,7 +14,7 @@ type healthRow struct {
 	health  string
 }
 
-// putHealth fails when a row is locked. If it waited, it could deadlock with a cut of the history,
+// putHealth fails when a row is locked. If it waited, it could deadlock with the handling of a data loss,
 // which updates every node.
 const putHealth = `WITH locked AS (
 		SELECT t.* FROM unnest($1::text[], $2::text[]) AS t(name, health) JOIN node n USING (name) FOR NO KEY UPDATE OF n NOWAIT)
@@ -30,7 +30,7 @@ func (s *Store) ReportHealth(ctx context.Context, reports []store.HealthReport) 
 		keys, of[key] = append(keys, r.Node, key), r
 	}
 	rows, err := s.pool.Query(ctx, `SELECT name, tenants, health FROM node WHERE name = ANY($1::text[])`, keys)
-	found, err := collect(rows, err, func(r sqlread.Row) (h healthRow, err error) {
+	found, err := collectRows(rows, err, func(r sqlread.Row) (h healthRow, err error) {
 		err = r.Decode(&h.key, &h.tenants, &h.health)
 		return h, err
 	})
@@ -44,5 +44,5 @@ func (s *Store) ReportHealth(ctx context.Context, reports []store.HealthReport) 
 		}
 	}
 	_, err = s.pool.Exec(ctx, putHealth, names, texts)
-	return translate(err)
+	return translateError(err)
 }

@@ -32,9 +32,9 @@ func (s *Store) SeeNode(ctx context.Context, v store.Visit) (store.Node, error) 
 	const attempts = 3
 	c := v.Certificate
 	for range attempts {
-		rows, err := s.pool.Query(ctx, seeNode, v.Node, store.Ordered(v.Tenants), c.Issuer, orNull(c.IssuedAt), orNull(c.ExpiresAt), v.Enrolled, v.Via, v.Software,
+		rows, err := s.pool.Query(ctx, seeNode, v.Node, store.Ordered(v.Tenants), c.Issuer, timeOrNull(c.IssuedAt), timeOrNull(c.ExpiresAt), v.Enrolled, v.Via, v.Software,
 			store.NodeKey(v.Node, v.Tenants), v.OneJob)
-		if n, err := sqlread.FirstOrZero(collect(rows, err, sqlread.ScanNode)); err != nil || n.Name != "" {
+		if n, err := sqlread.FirstOrZero(collectRows(rows, err, sqlread.ScanNode)); err != nil || n.Name != "" {
 			return n, err
 		} // else a node of other tenants has just taken the name as its key
 	}
@@ -59,8 +59,8 @@ func (s *Store) Refused(ctx context.Context) ([]store.Node, error) {
 // NodeReported implements store.Fleet.
 func (s *Store) NodeReported(ctx context.Context, name string, tenants []string, at time.Time) error {
 	_, err := s.pool.Exec(ctx, `UPDATE node SET reported_at = $4 WHERE name IN ($1, $2) AND tenants @> $3 AND tenants <@ $3`,
-		name, store.NodeKey(name, tenants), nonNil(tenants), at)
-	return translate(err)
+		name, store.NodeKey(name, tenants), emptyIfNil(tenants), at)
+	return translateError(err)
 }
 
 // ChangeNode implements store.Fleet. One statement writes the state and the
@@ -75,9 +75,9 @@ func (s *Store) ChangeNode(ctx context.Context, c store.NodeChange) error {
 		query = `WITH changed AS (INSERT INTO node (name, tenants, state, changed_by, reason, changed_at, issuer)
 			SELECT $1, $7, $2, $3, $4, clock_timestamp(), $5 WHERE $6 <> '' ON CONFLICT (name) DO NOTHING RETURNING name) ` + line
 	}
-	done, err := s.pool.Exec(ctx, query, c.Name, string(c.To), c.By, c.Reason, string(c.From), store.NodeKey(c.Name, c.Tenants), nonNil(c.Tenants))
+	done, err := s.pool.Exec(ctx, query, c.Name, string(c.To), c.By, c.Reason, string(c.From), store.NodeKey(c.Name, c.Tenants), emptyIfNil(c.Tenants))
 	if err != nil {
-		return translate(err)
+		return translateError(err)
 	}
 	if done.RowsAffected() == 0 {
 		return fmt.Errorf("%w: node %s is not %q any more", store.ErrConflict, c.Name, c.From)
@@ -89,7 +89,7 @@ func (s *Store) ChangeNode(ctx context.Context, c store.NodeChange) error {
 func (s *Store) PutJoinToken(ctx context.Context, t store.JoinToken) error {
 	_, err := s.pool.Exec(ctx, `INSERT INTO join_token (hash, tenants, uses, uses_left, expires_at, made_by, made_at)
 		VALUES ($1, $2, $3, $3, $4, $5, clock_timestamp())`, t.Hash[:], t.Tenants, t.UsesLeft, t.ExpiresAt, t.MadeBy)
-	return translate(err)
+	return translateError(err)
 }
 
 // SpendJoinToken implements store.Fleet. The row lock of the update makes two
@@ -97,7 +97,7 @@ func (s *Store) PutJoinToken(ctx context.Context, t store.JoinToken) error {
 func (s *Store) SpendJoinToken(ctx context.Context, hash [32]byte) (store.JoinToken, error) {
 	rows, err := s.pool.Query(ctx, `UPDATE join_token SET uses_left = uses_left - 1
 		WHERE hash = $1 AND uses_left > 0 AND expires_at > clock_timestamp() RETURNING `+sqlread.TokenColumns, hash[:])
-	t, err := sqlread.FirstOrZero(collect(rows, err, sqlread.ScanToken))
+	t, err := sqlread.FirstOrZero(collectRows(rows, err, sqlread.ScanToken))
 	if err == nil && t.Hash != hash {
 		return store.JoinToken{}, store.ErrTokenRefused
 	}
@@ -113,7 +113,7 @@ func (s *Store) JoinTokens(ctx context.Context) ([]store.JoinToken, error) {
 func (s *Store) DropJoinToken(ctx context.Context, hash [32]byte) error {
 	done, err := s.pool.Exec(ctx, `DELETE FROM join_token WHERE hash = $1`, hash[:])
 	if err != nil {
-		return translate(err)
+		return translateError(err)
 	}
 	if done.RowsAffected() == 0 {
 		return store.ErrTokenRefused
@@ -125,5 +125,5 @@ func (s *Store) DropJoinToken(ctx context.Context, hash [32]byte) error {
 func (s *Store) Record(ctx context.Context, a lease.Audit) error {
 	_, err := s.pool.Exec(ctx, `INSERT INTO audit (at, actor, action, scope, lease, node, epoch, reason)
 		VALUES (clock_timestamp(), $1, $2, $3, $4, $5, $6, $7)`, a.Actor, a.Action, a.Scope, a.Lease, a.Node, int64(a.Epoch), a.Reason)
-	return translate(err)
+	return translateError(err)
 }

@@ -11,11 +11,11 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 )
 
-// channel is what replicas listen on; it is the database's own.
-const channel = "forgeyard_moved"
+// noticeChannel is what replicas listen on; it is the database's own.
+const noticeChannel = "forgeyard_moved"
 
-// probeEvery is how long the listening connection may be idle before it is
-// asked whether it still works; probeTimeout is for the answer.
+// probeEvery is how long the listening connection may be idle before a ping. probeTimeout is for
+// the response.
 const (
 	probeEvery   = 15 * time.Second
 	probeTimeout = 5 * time.Second
@@ -42,14 +42,14 @@ func (s *Store) Notices(listenURL string) *Notices {
 func (n *Notices) Notify(ctx context.Context, texts []string) error {
 	p := &pgx.Batch{}
 	p.Queue(`SELECT set_config('synchronous_commit', 'off', true)`) // the pipeline is one transaction
-	p.Queue(`SELECT pg_notify($1, t) FROM unnest($2::text[]) AS t`, channel, texts)
-	return translate(n.store.pool.SendBatch(ctx, p).Close())
+	p.Queue(`SELECT pg_notify($1, t) FROM unnest($2::text[]) AS t`, noticeChannel, texts)
+	return translateError(n.store.pool.SendBatch(ctx, p).Close())
 }
 
 // Listen calls ready when it listens and heard for each text, until ctx is
 // done or the connection is lost, which is store.ErrUnavailable.
 func (n *Notices) Listen(ctx context.Context, ready func(), heard func(text string)) error {
-	pc, err := poolConfig(Config{URL: n.url})
+	pc, err := newPoolConfig(Config{URL: n.url})
 	if err != nil {
 		return err
 	}
@@ -62,12 +62,12 @@ func (n *Notices) Listen(ctx context.Context, ready func(), heard func(text stri
 		defer cancel()
 		conn.Close(ctx)
 	}()
-	if _, err := conn.Exec(ctx, `LISTEN `+channel); err != nil {
-		return fmt.Errorf("listen: %w", translate(err))
+	if _, err := conn.Exec(ctx, `LISTEN `+noticeChannel); err != nil {
+		return fmt.Errorf("listen: %w", translateError(err))
 	}
 	ready()
 	for {
-		text, err := next(ctx, conn)
+		text, err := awaitNotification(ctx, conn)
 		if err != nil {
 			return fmt.Errorf("listen: %w: %w", store.ErrUnavailable, err)
 		}
@@ -77,9 +77,9 @@ func (n *Notices) Listen(ctx context.Context, ready func(), heard func(text stri
 	}
 }
 
-// next waits for a text, or, after a while of silence, for a proof that the
-// connection still works.
-func next(ctx context.Context, conn *pgx.Conn) (string, error) {
+// next returns the payload of the next notification. If the connection stays idle, it sends a ping
+// and returns an empty text.
+func awaitNotification(ctx context.Context, conn *pgx.Conn) (string, error) {
 	idle, cancel := context.WithTimeout(ctx, probeEvery)
 	defer cancel()
 	got, err := conn.WaitForNotification(idle)

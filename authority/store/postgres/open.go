@@ -37,28 +37,28 @@ const (
 type Config struct {
 	URL      string        // as libpq understands it
 	MaxConns int           // 0: the pool's default
-	MaxTTL   time.Duration // longest ttl of a session; bounds what Due believes of a deadline
-	// MaxPause is how long a replica may stand still in the middle of a transaction
-	// before the database ends it for those who wait; 0: a second.
+	MaxTTL   time.Duration // longest ttl of a session; Due distrusts a deadline that is further ahead
+	// MaxPause is how long a replica may be paused in the middle of a transaction before the
+	// database ends it and releases its locks; 0: a second.
 	MaxPause time.Duration
-	// MemoryPath is the outside memory of this replica, a file; empty: there is none. It shows
-	// at a start that an older copy of the database was restored.
+	// MemoryPath is the restore marker file of this replica; empty: there is none. It shows at a
+	// start that an older copy of the database was restored.
 	MemoryPath string
 }
 
 // Store is the Postgres store.
 type Store struct {
-	cfg     Config
-	pool    *pgxpool.Pool
-	sockets *sockets // of the pool
-	begin   string   // the first statement of every transaction
-	// crowded: somebody waited for a scope of the last transaction. The next one
-	// asks for the queues at once.
-	crowded atomic.Bool
-	own     own
-	known   remembered
-	sql     statements
-	misses  misses
+	cfg        Config
+	pool       *pgxpool.Pool
+	sockets    *sockets // of the pool
+	txSettings string   // the first statement of every transaction
+	// hadWaiters says that a scope of the last transaction had a queue. The next transaction then
+	// loads the queues in its first pipeline.
+	hadWaiters atomic.Bool
+	self       replicaState
+	cache      recordCache
+	sql        statements
+	backoff    proofBackoff
 }
 
 var _ store.Store = (*Store)(nil)
@@ -66,18 +66,18 @@ var _ store.Store = (*Store)(nil)
 // Open connects and checks the schema, which Migrate must have made. It fails
 // with store.ErrSchema or store.ErrUnavailable.
 func Open(ctx context.Context, cfg Config) (*Store, error) {
-	pc, err := poolConfig(cfg)
+	pc, err := newPoolConfig(cfg)
 	if err != nil {
 		return nil, err
 	}
 	s := &Store{
 		cfg: cfg, sockets: &sockets{dial: pc.ConnConfig.DialFunc, open: map[*socket]struct{}{}},
-		begin: fmt.Sprintf(begin, cmp.Or(cfg.MaxPause, time.Second).Milliseconds()),
-		own:   own{path: cfg.MemoryPath}, sql: newStatements(),
+		txSettings: fmt.Sprintf(txSettingsFormat, cmp.Or(cfg.MaxPause, time.Second).Milliseconds()),
+		self:       replicaState{path: cfg.MemoryPath}, sql: newStatements(),
 	}
-	pc.ConnConfig.DialFunc, pc.AfterConnect = s.sockets.Dial, notePooler
+	pc.ConnConfig.DialFunc, pc.AfterConnect = s.sockets.Dial, detectPooler
 	opened := make(chan struct{})
-	leaveStandby(&pc.ConnConfig.Config, func() {
+	resetOnReadOnlyError(&pc.ConnConfig.Config, func() {
 		<-opened
 		s.pool.Reset()
 	})
@@ -93,7 +93,7 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 	return s, nil
 }
 
-func poolConfig(cfg Config) (*pgxpool.Config, error) {
+func newPoolConfig(cfg Config) (*pgxpool.Config, error) {
 	pc, err := pgxpool.ParseConfig(cfg.URL)
 	if err != nil {
 		return nil, fmt.Errorf("postgres url: %w", err) // pgx leaves the password out
@@ -104,7 +104,7 @@ func poolConfig(cfg Config) (*pgxpool.Config, error) {
 	if pc.PingTimeout == 0 { // else a silent connection uses up the time of the call that takes it
 		pc.PingTimeout = pingTimeout
 	}
-	pc.ConnConfig.DialFunc = dialer(pc.ConnConfig.ConnectTimeout).DialContext
+	pc.ConnConfig.DialFunc = newDialer(pc.ConnConfig.ConnectTimeout).DialContext
 	preferPrimary(&pc.ConnConfig.Config)
 	pc.ConnConfig.ConnectTimeout = cmp.Or(pc.ConnConfig.ConnectTimeout, callTimeout)
 	// Unnamed statements with cached descriptions: nothing stays in the server's session, as a
@@ -121,21 +121,21 @@ func poolConfig(cfg Config) (*pgxpool.Config, error) {
 // warningKey is where a connection keeps the last warning of the server.
 const warningKey = "warning"
 
-func sources() (fs.FS, error) { return fs.Sub(migrations, "migrations") }
+func migrationFiles() (fs.FS, error) { return fs.Sub(migrations, "migrations") }
 
-// Migrate brings the schema up to date, forward only. It is safe to run from
-// several places at once only one after the other: run it as its own step.
+// Migrate brings the schema up to date, forward only. It must not run concurrently with itself, so
+// run it as a step of its own.
 func Migrate(ctx context.Context, url string) error {
 	if err := Check(ctx, url); err != nil {
 		return fmt.Errorf("migrate: %w", err)
 	}
-	pc, err := poolConfig(Config{URL: url})
+	pc, err := newPoolConfig(Config{URL: url})
 	if err != nil {
 		return err
 	}
 	db := stdlib.OpenDB(*pc.ConnConfig)
 	defer db.Close()
-	files, err := sources()
+	files, err := migrationFiles()
 	if err != nil {
 		return fmt.Errorf("migrate: %w", err)
 	}
@@ -177,11 +177,11 @@ func (s *Store) checkSchema(ctx context.Context) error {
 	}
 	var has int64
 	err = s.pool.QueryRow(ctx, schemaQuery).Scan(&has)
-	if code(err) == undefinedTable {
+	if sqlState(err) == undefinedTable {
 		has, err = 0, nil
 	}
 	if err != nil {
-		return translate(err)
+		return translateError(err)
 	}
 	if has < newest {
 		return fmt.Errorf("%w: the database has %d, this program needs %d: run `forgeyard-authority migrate`", store.ErrSchema, has, newest)
@@ -189,18 +189,18 @@ func (s *Store) checkSchema(ctx context.Context) error {
 	return nil
 }
 
-// Close implements store.Store. What waits for an answer by then ends after a moment.
+// Close implements store.Store. Calls that still wait for a response fail after a short timeout.
 func (s *Store) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
-	defer context.AfterFunc(ctx, s.sockets.close)()
+	defer context.AfterFunc(ctx, s.sockets.closeAll)()
 	s.pool.Close()
-	return errors.Join(s.own.save(), s.own.release())
+	return errors.Join(s.self.saveMarker(), s.self.unlockMarker())
 }
 
 // AuthorityID implements store.Store.
 func (s *Store) AuthorityID(ctx context.Context) (string, error) {
 	var id string
 	err := s.pool.QueryRow(ctx, `SELECT id FROM authority`).Scan(&id)
-	return id, translate(err)
+	return id, translateError(err)
 }

@@ -71,7 +71,7 @@ func TestAHeartbeatCostsNoMoreInALargeBatch(t *testing.T) {
 	conn := connectToMigrated(t)
 	_, err := conn.Exec(t.Context(), `
 		INSERT INTO session SELECT i, i, '{acme}', i, '', 0, 0, '15s', now(), now(), 0, 0, 0, NULL, '' FROM generate_series(1, 10000) i;
-		ANALYZE; BEGIN; `+fmt.Sprintf(begin, 0)+`; PREPARE renew AS `+renewSkipping)
+		ANALYZE; BEGIN; `+fmt.Sprintf(txSettingsFormat, 0)+`; PREPARE renew AS `+renewSkipping)
 	require.NoError(t, err)
 	const batch = 500
 	var numbers string
@@ -95,7 +95,7 @@ func TestNoQueryReadsWhatHasEnded(t *testing.T) {
 		return plans[0].Plan.read()
 	}
 	require.InDelta(t, 5000, read(`SELECT count(*) FROM lease WHERE node <> ''`), 0)
-	for _, q := range storetest.QueriesOfWhatIsAlive(dialect()) {
+	for _, q := range storetest.QueriesOfWhatIsAlive(listDialect()) {
 		require.Less(t, read(q.Text+` LIMIT 10`, q.Args...), 500.0, q.Text)
 	}
 }

@@ -12,21 +12,22 @@ import (
 	"github.com/forgeyard/concurrency/shared/filelock"
 )
 
-// restartsAhead is how far quick restarts may put the generation ahead of the clock. A replica that
+// maxGenerationLead is how far quick restarts may put the generation ahead of the clock. A replica that
 // crashes every second must not use the generations up.
-const restartsAhead = 4 * time.Hour
+const maxGenerationLead = 4 * time.Hour
 
-// kept is the content of the outside memory.
-type kept struct {
+// kept is the content of the restore marker file.
+type restoreMarker struct {
 	enlist.Record
 	// Lock names the lock that the replica holds for as long as it lives; empty: it holds none. The name
 	// is of one boot and one inode, so a copy of the folder proves nothing.
 	Lock string `json:"lock,omitempty"`
 }
 
-// hold takes the lock beside the outside memory, if it can. Without it a start goes by the age of
-// rows alone. Call it before last, so that the predecessor has written its last record.
-func (o *own) hold() {
+// hold takes the lock beside the restore marker, if it can. Without the lock, a start judges its
+// predecessor only by the age of its row. Call it before loadLastMarker, so that the predecessor
+// has written its last record.
+func (o *replicaState) tryLockMarker() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	boot, err := clock.BootID()
@@ -41,7 +42,7 @@ func (o *own) hold() {
 	}
 }
 
-func (o *own) release() error {
+func (o *replicaState) unlockMarker() error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	lock := o.lock
@@ -51,15 +52,15 @@ func (o *own) release() error {
 	return lock.Close()
 }
 
-// succeeds reports whether this process holds the lock that the writer of k held.
-func (o *own) succeeds(k kept) bool {
+// isSuccessorOf reports whether this process holds the lock that the writer of k held.
+func (o *replicaState) isSuccessorOf(k restoreMarker) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return k.Lock != "" && k.Lock == o.lockName
 }
 
-// hasRoom reports whether a quick restart may raise the generation.
-func hasRoom(f enlist.Found) bool {
-	limit, err := epoch.Raise(0, 0, f.Now.Add(restartsAhead))
+// canRaiseOnRestart reports whether a quick restart may raise the generation.
+func canRaiseOnRestart(f enlist.Found) bool {
+	limit, err := epoch.Raise(0, 0, f.Now.Add(maxGenerationLead))
 	return err == nil && f.Generation < limit
 }

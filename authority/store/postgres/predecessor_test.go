@@ -25,7 +25,7 @@ func TestEpoch3_EachQuickRestartOfTheOnlyReplicaRaisesTheGeneration(t *testing.T
 func TestEpoch3_NoStartRaisesTheGenerationBesideALiveReplica(t *testing.T) {
 	t.Parallel()
 	elsewhere := func(r restorable) restorable {
-		r.memory = filepath.Join(r.t.TempDir(), "postgres.json")
+		r.markerPath = filepath.Join(r.t.TempDir(), "postgres.json")
 		return r
 	}
 	// Each case returns where the next replica starts.
@@ -33,11 +33,11 @@ func TestEpoch3_NoStartRaisesTheGenerationBesideALiveReplica(t *testing.T) {
 		"it has the same file": func(r restorable) restorable { return r },
 		"its folder was copied": func(r restorable) restorable {
 			copied := elsewhere(r)
-			require.NoError(r.t, os.CopyFS(filepath.Dir(copied.memory), os.DirFS(filepath.Dir(r.memory))))
+			require.NoError(r.t, os.CopyFS(filepath.Dir(copied.markerPath), os.DirFS(filepath.Dir(r.markerPath))))
 			return copied
 		},
 		"its lock file was deleted": func(r restorable) restorable {
-			require.NoError(r.t, os.Remove(r.memory+".lock"))
+			require.NoError(r.t, os.Remove(r.markerPath+".lock"))
 			return r
 		},
 		"another replica restarts": func(r restorable) restorable {

@@ -14,26 +14,25 @@ import (
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-// Where nobody waits a transaction pays one look at the locked rows for it. The
-// first that finds somebody comes back once for the queues; as long as somebody
-// waits they are asked for at once.
+// Without waiters, a transaction only checks the locked scope rows for a queue. The first one that
+// finds a queue needs one more round trip to load it. While there are waiters, later transactions
+// load the queues in their first pipeline.
 
 // One sorted statement locks all sessions of a transaction: the named ones, and those of
 // the nodes, the holders and the waiters.
 const (
-	sessions = `SELECT ` + sqlread.SessionColumns + ` FROM session s WHERE s.id = ANY(ARRAY(SELECT unnest(@sessions::text[])
+	sessionsQueryHead = `SELECT ` + sqlread.SessionColumns + ` FROM session s WHERE s.id = ANY(ARRAY(SELECT unnest(@sessions::text[])
 		UNION ALL SELECT n.id FROM session n WHERE n.node = ANY(@nodes::text[]) AND n.ended = ''
 		UNION ALL SELECT l.session FROM lease l WHERE l.scope_id = ANY(@scopes::bytea[]) AND l.state <> 'ended'`
-	inOrder = ` ORDER BY s.id FOR UPDATE OF s`
+	lockSortedByID = ` ORDER BY s.id FOR UPDATE OF s`
 
-	// unqueued locks none of them when somebody waits: then they are for the second
-	// pipeline.
-	unqueued = `)) AND NOT EXISTS (SELECT 1 FROM scope q WHERE q.id = ANY(@scopes::bytea[]) AND q.queued > 0)` + inOrder
+	// unqueued locks none of them if a scope has a queue. The second pipeline then locks them.
+	unlessQueued = `)) AND NOT EXISTS (SELECT 1 FROM scope q WHERE q.id = ANY(@scopes::bytea[]) AND q.queued > 0)` + lockSortedByID
 )
 
-// places are the first ones of each queue, @first of each kind; what they cost
-// does not grow with the queue. Some queues are wanted as a whole.
-func places(b store.Batch) string {
+// places selects the first @first entries of each kind in each queue, so its cost does not grow
+// with the queue. It selects the queues of b.Whole completely.
+func queueEntriesQuery(b store.Batch) string {
 	first := func(kind store.Place, limit string) string {
 		return `(SELECT * FROM place WHERE scope_id = s.id AND standing <> 'past' AND standing = '` + string(kind) + `' ORDER BY order_at, waiter LIMIT ` + limit + `)`
 	}
@@ -46,32 +45,31 @@ func places(b store.Batch) string {
 	all := `SELECT p.scope_id, p.waiter, p.session, p.order_at, false AS overdue FROM scope s CROSS JOIN LATERAL (` + arms + `) p
 		WHERE s.id = ANY(@scopes::bytea[]) AND s.queued > 0`
 	if b.Overdue {
-		all += overdue
+		all += overdueEntries
 	}
 	return all
 }
 
-// overdue are the places of those whose time or session is over, by the time at
-// which the transaction began: two statements have to find the same.
-const overdue = ` UNION ALL (SELECT o.scope_id, o.waiter, o.session, o.order_at, true FROM (
+// overdue adds the entries whose wait or session has expired. It uses the start time of the
+// transaction, because two statements must find the same entries.
+const overdueEntries = ` UNION ALL (SELECT o.scope_id, o.waiter, o.session, o.order_at, true FROM (
 		SELECT * FROM place WHERE standing <> 'past' AND wait_until <= now()
 		UNION SELECT p.* FROM session v JOIN place p ON p.session = v.id AND p.standing <> 'past'
 		 WHERE v.ended <> '' OR v.expires_at <= now() OR v.expires_at > now() + @far::interval) o
 	WHERE o.scope_id = ANY(@scopes::bytea[]) ORDER BY o.order_at, o.waiter LIMIT @most::bigint)`
 
-// needs are the arguments of the statements above.
-func (s *Store) needs(l *loading) pgx.NamedArgs {
+func (s *Store) loadQueryArgs(l *pendingLoad) pgx.NamedArgs {
 	b := l.batch
 	whole, _ := scopeArrays(b.Whole)
 	return pgx.NamedArgs{
-		"sessions": nonNil(b.Sessions), "nodes": nonNil(b.Nodes), "scopes": l.ids, "named": nonNil(b.Waiters),
+		"sessions": emptyIfNil(b.Sessions), "nodes": emptyIfNil(b.Nodes), "scopes": l.ids, "named": emptyIfNil(b.Waiters),
 		"keys": keyIDs(b.Keys), "first": l.heads, "whole": whole, "far": s.cfg.MaxTTL, "most": store.OverdueLimit,
 	}
 }
 
-// queueNamed asks for the requests that are named, and for what the operations
-// hold that could close a ring.
-func queueNamed(p *pgx.Batch, b store.Batch) {
+// queueNamed asks for the requests that the batch names, and for the leases of its lineages, which
+// could close a deadlock cycle.
+func queueNamedWaiterReads(p *pgx.Batch, b store.Batch) {
 	if len(b.Waiters) > 0 {
 		p.Queue(`SELECT w.body FROM waiter w WHERE w.id = ANY($1::text[])`, b.Waiters)
 	}
@@ -80,10 +78,10 @@ func queueNamed(p *pgx.Batch, b store.Batch) {
 	}
 }
 
-func readNamed(r pgx.BatchResults, l *store.Loaded, b store.Batch) error {
+func readNamedWaiters(r pgx.BatchResults, l *store.Loaded, b store.Batch) error {
 	if len(b.Waiters) > 0 {
 		rows, err := r.Query()
-		named, err := collect(rows, err, sqlread.ScanWaiter)
+		named, err := collectRows(rows, err, sqlread.ScanWaiter)
 		if err != nil {
 			return err
 		}
@@ -95,80 +93,80 @@ func readNamed(r pgx.BatchResults, l *store.Loaded, b store.Batch) error {
 		return nil
 	}
 	rows, err := r.Query()
-	l.Kin, err = collect(rows, err, sqlread.ScanLease)
+	l.Kin, err = collectRows(rows, err, sqlread.ScanLease)
 	return err
 }
 
-// queueSessions asks for the sessions: with those of the waiters and the queues,
-// or only if there are none.
-func (s *Store) queueSessions(p *pgx.Batch, l *loading, queues bool) {
-	b, args := l.batch, s.needs(l)
-	wanted := sessions
+// queueSessions locks the sessions. With queues, it also locks those of the waiters and reads the
+// queues. Without, it locks nothing if a scope has a queue.
+func (s *Store) queueSessionLocks(p *pgx.Batch, l *pendingLoad, queues bool) {
+	b, args := l.batch, s.loadQueryArgs(l)
+	wanted := sessionsQueryHead
 	if len(b.Keys) > 0 {
-		wanted += owners
+		wanted += keyOwnerSessions
 	}
 	if !queues {
-		p.Queue(wanted+unqueued, args)
+		p.Queue(wanted+unlessQueued, args)
 		return
 	}
 	p.Queue(wanted+` UNION ALL SELECT w.session FROM waiter w WHERE w.id = ANY(@named::text[])
-		UNION ALL SELECT h.session FROM (`+places(b)+`) h))`+inOrder, args)
-	p.Queue(`SELECT h.scope_id, h.overdue, w.body FROM (`+places(b)+`) h JOIN waiter w ON w.id = h.waiter
+		UNION ALL SELECT h.session FROM (`+queueEntriesQuery(b)+`) h))`+lockSortedByID, args)
+	p.Queue(`SELECT h.scope_id, h.overdue, w.body FROM (`+queueEntriesQuery(b)+`) h JOIN waiter w ON w.id = h.waiter
 		ORDER BY h.overdue, h.order_at, h.waiter`, args)
 }
 
-// loadRest is the second pipeline, where one is needed: the sessions with the
-// queues, who could be part of a ring, and the clock once more.
-func (s *Store) loadRest(ctx context.Context, conn *pgxpool.Conn, l *loading) error {
+// loadRest loads what the first pipeline could not, if anything: the sessions with the queues, the
+// candidates for a deadlock cycle, and the clock once more.
+func (s *Store) runSecondLoadPipeline(ctx context.Context, conn *pgxpool.Conn, l *pendingLoad) error {
 	b := l.batch
-	queues, ring := l.Queued() && !l.crowded, b.Rings || len(l.Kin) > 0
-	if !queues && !ring {
+	queues, cycles := l.Queued() && !l.withQueues, b.Rings || len(l.Kin) > 0
+	if !queues && !cycles {
 		return nil
 	}
 	p := &pgx.Batch{}
 	if queues {
-		s.queueSessions(p, l, true)
+		s.queueSessionLocks(p, l, true)
 	}
-	if ring {
-		queueRing(p, nonNil(b.Lineages))
+	if cycles {
+		queueDeadlockReads(p, emptyIfNil(b.Lineages))
 	}
-	p.Queue(standingQuery)
-	if err := prepareAll(ctx, conn.Conn(), p); err != nil {
+	p.Queue(statusQuery)
+	if err := preparePipeline(ctx, conn.Conn(), p); err != nil {
 		return err
 	}
 	results := conn.SendBatch(ctx, p)
-	err := readRest(results, &l.Loaded, queues, ring)
+	err := readSecondLoadPipeline(results, &l.Loaded, queues, cycles)
 	if closeErr := results.Close(); err == nil {
-		err = translate(closeErr)
+		err = translateError(closeErr)
 	}
 	return err
 }
 
-func readRest(r pgx.BatchResults, l *store.Loaded, queues, ring bool) error {
+func readSecondLoadPipeline(r pgx.BatchResults, l *store.Loaded, queues, cycles bool) error {
 	if queues {
 		if err := readSessions(r, l); err != nil {
 			return err
 		}
-		if err := readPlaces(r, l); err != nil {
+		if err := readQueueEntries(r, l); err != nil {
 			return err
 		}
 	}
-	if ring {
-		if err := readRing(r, l); err != nil {
+	if cycles {
+		if err := readDeadlockCandidates(r, l); err != nil {
 			return err
 		}
 	}
-	return readStanding(r, l)
+	return readStatus(r, l)
 }
 
-func readPlaces(r pgx.BatchResults, l *store.Loaded) error {
+func readQueueEntries(r pgx.BatchResults, l *store.Loaded) error {
 	type loaded struct {
 		scope   scope.ID
 		overdue bool
 		waiter  waitqueue.Waiter
 	}
 	rows, err := r.Query()
-	places, err := collect(rows, err, func(row sqlread.Row) (p loaded, err error) {
+	entries, err := collectRows(rows, err, func(row sqlread.Row) (p loaded, err error) {
 		var id []byte
 		var body string
 		if err = row.Decode(&id, &p.overdue, &body); err != nil {
@@ -178,9 +176,9 @@ func readPlaces(r pgx.BatchResults, l *store.Loaded) error {
 		p.waiter, err = store.DecodeWaiter(body)
 		return p, err
 	})
-	for _, p := range places {
+	for _, p := range entries {
 		// A session that ended between the two statements is not locked: its waiters
-		// come with the next look.
+		// are loaded by the next sweep.
 		if _, locked := l.Sessions[p.waiter.Session]; locked || !p.overdue {
 			l.Stand(p.scope, p.waiter, p.overdue)
 		}
@@ -188,19 +186,19 @@ func readPlaces(r pgx.BatchResults, l *store.Loaded) error {
 	return err
 }
 
-// wholes lists the operations that wait and are a part of others, each with itself
+// lineageAncestors lists the operations that wait and are a part of others, each with itself
 // and all of those: what lease.Wholes says.
-const wholes = `WITH RECURSIVE whole(part, lineage) AS (
+const lineageAncestors = `WITH RECURSIVE whole(part, lineage) AS (
 		SELECT w.lineage, w.lineage FROM waiter w WHERE w.lineage <> '' AND w.state = 'waiting' AND w.lineage LIKE '%/%'
 		UNION SELECT part, left(lineage, -position('/' IN reverse(lineage))) FROM whole WHERE lineage LIKE '%/%') `
 
-// kin are the leases of operations that were asked for or wait, ring the waiters
-// who could be part of a ring.
+// The leases of the operations that are named or wait, and the waiters that could be part of a
+// deadlock cycle.
 const (
-	kin = wholes + `SELECT ` + sqlread.LeaseColumns + ` FROM lease l WHERE l.lineage <> '' AND l.state <> 'ended' AND l.lineage IN (
+	lineageLeasesQuery = lineageAncestors + `SELECT ` + sqlread.LeaseColumns + ` FROM lease l WHERE l.lineage <> '' AND l.state <> 'ended' AND l.lineage IN (
 		SELECT unnest($1::text[]) UNION SELECT lineage FROM whole
 		UNION SELECT w.lineage FROM waiter w WHERE w.lineage <> '' AND w.state = 'waiting') ORDER BY l.id`
-	ring = wholes + `SELECT r.body FROM (
+	deadlockCandidatesQuery = lineageAncestors + `SELECT r.body FROM (
 		SELECT w.order_at, w.id, w.body FROM waiter w WHERE w.several AND w.state = 'waiting'
 		UNION ALL SELECT w.order_at, w.id, w.body FROM waiter w WHERE NOT w.several AND w.state = 'waiting' AND w.lineage <> ''
 		  AND (EXISTS (SELECT 1 FROM lease l WHERE l.lineage = w.lineage AND l.lineage <> '' AND l.state <> 'ended')
@@ -208,26 +206,26 @@ const (
 		ORDER BY r.order_at, r.id`
 )
 
-// queueRing reads the leases before and after the waiters: the statements have
-// snapshots of their own, and only who held something all the time can be stuck.
-func queueRing(p *pgx.Batch, lineages []string) {
-	p.Queue(kin, lineages)
-	p.Queue(ring)
-	p.Queue(kin, lineages)
+// queueDeadlockReads reads the leases before and after the waiters: the statements have
+// snapshots of their own, and only an operation that held a lease all the time can be in a deadlock.
+func queueDeadlockReads(p *pgx.Batch, lineages []string) {
+	p.Queue(lineageLeasesQuery, lineages)
+	p.Queue(deadlockCandidatesQuery)
+	p.Queue(lineageLeasesQuery, lineages)
 }
 
-func readRing(r pgx.BatchResults, l *store.Loaded) error {
+func readDeadlockCandidates(r pgx.BatchResults, l *store.Loaded) error {
 	rows, err := r.Query()
-	before, err := collect(rows, err, sqlread.ScanLease)
+	before, err := collectRows(rows, err, sqlread.ScanLease)
 	if err != nil {
 		return err
 	}
 	rows, err = r.Query()
-	if l.Ring, err = collect(rows, err, sqlread.ScanWaiter); err != nil {
+	if l.Ring, err = collectRows(rows, err, sqlread.ScanWaiter); err != nil {
 		return err
 	}
 	rows, err = r.Query()
-	l.Kin, err = collect(rows, err, sqlread.ScanLease)
+	l.Kin, err = collectRows(rows, err, sqlread.ScanLease)
 	l.Kin = slices.DeleteFunc(l.Kin, func(now lease.Lease) bool {
 		return !slices.ContainsFunc(before, func(was lease.Lease) bool { return was.ID == now.ID })
 	})

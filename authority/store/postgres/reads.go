@@ -17,43 +17,43 @@ import (
 func (s *Store) inSnapshot(ctx context.Context, f func(pgx.Tx) error) error {
 	tx, err := s.pool.BeginTx(ctx, pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly})
 	if err != nil {
-		return translate(err)
+		return translateError(err)
 	}
 	defer tx.Rollback(context.WithoutCancel(ctx))
 	return f(tx)
 }
 
-// requestsOf reads the requests of a session that wait, and those of the known ids.
-const requestsOf = `SELECT w.body FROM waiter w WHERE w.session = $2 AND w.id IN (
+// sessionRequestsQuery reads the requests of a session that wait, and those of the known ids.
+const sessionRequestsQuery = `SELECT w.body FROM waiter w WHERE w.session = $2 AND w.id IN (
 	SELECT unnest($1::text[]) UNION SELECT p.waiter FROM place p WHERE p.session = $2 AND p.standing <> 'past') ORDER BY w.id`
 
 // Set implements store.Store.
 func (s *Store) Set(ctx context.Context, session string, known []string) (store.Set, error) {
 	var set store.Set
-	mine := s.own.row() // before the snapshot, which then has all of these commits
+	mine := s.self.currentRow() // before the snapshot, which then has all of these commits
 	err := s.inSnapshot(ctx, func(tx pgx.Tx) error {
 		rows, err := tx.Query(ctx, `SELECT `+sqlread.SessionColumns+` FROM session s WHERE s.id = $1`, session)
-		found, err := collect(rows, err, sqlread.ScanSession)
+		found, err := collectRows(rows, err, sqlread.ScanSession)
 		if err != nil || len(found) == 0 {
 			return err
 		}
 		set.Session = found[0]
 		rows, err = tx.Query(ctx, `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.session = $1 AND l.state <> 'ended' ORDER BY l.id`, session)
-		if set.Leases, err = collect(rows, err, sqlread.ScanLease); err != nil {
+		if set.Leases, err = collectRows(rows, err, sqlread.ScanLease); err != nil {
 			return err
 		}
-		if set.Ended, err = tombstones(ctx, tx, session, known); err != nil {
+		if set.Ended, err = readEndedLeases(ctx, tx, session, known); err != nil {
 			return err
 		}
 		rows, err = tx.Query(ctx, `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.node = $1 AND l.unsettled ORDER BY l.id`, set.Session.Node)
-		if set.Owed, err = collect(rows, err, sqlread.ScanLease); err != nil {
+		if set.Owed, err = collectRows(rows, err, sqlread.ScanLease); err != nil {
 			return err
 		}
-		rows, err = tx.Query(ctx, requestsOf, known, session)
-		if set.Waiters, err = collect(rows, err, sqlread.ScanWaiter); err != nil {
+		rows, err = tx.Query(ctx, sessionRequestsQuery, known, session)
+		if set.Waiters, err = collectRows(rows, err, sqlread.ScanWaiter); err != nil {
 			return err
 		}
-		st, err := readChecked(tx.Query(ctx, checkingQuery, mine.replica, mine.commits))
+		st, err := readCheckedStatus(tx.Query(ctx, checkingQuery, mine.replica, mine.commits))
 		set.Identity, set.Version, set.Now = st.Identity, set.Session.Version(st.Generation), st.Now
 		return err
 	})
@@ -62,20 +62,20 @@ func (s *Store) Set(ctx context.Context, session string, known []string) (store.
 
 var errNoAuthority = fmt.Errorf("%w: the authority's row is missing", store.ErrSchema)
 
-// tombstones returns those of the known leases that have ended, with the
+// readEndedLeases returns those of the known leases that have ended, with the
 // scope's present holder.
-func tombstones(ctx context.Context, tx pgx.Tx, session string, known []string) ([]store.EndedLease, error) {
+func readEndedLeases(ctx context.Context, tx pgx.Tx, session string, known []string) ([]store.EndedLease, error) {
 	if len(known) == 0 {
 		return nil, nil
 	}
 	rows, err := tx.Query(ctx, `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.id = ANY($1::text[]) AND l.session = $2 AND l.state = 'ended'`, known, session)
-	ended, err := collect(rows, err, sqlread.ScanLease)
+	ended, err := collectRows(rows, err, sqlread.ScanLease)
 	if err != nil || len(ended) == 0 {
 		return nil, err
 	}
-	ids := column(ended, func(l lease.Lease) []byte { id := l.Scope.ID(); return id[:] })
+	ids := columnArray(ended, func(l lease.Lease) []byte { id := l.Scope.ID(); return id[:] })
 	rows, err = tx.Query(ctx, `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.scope_id = ANY($1::bytea[]) AND l.state <> 'ended' ORDER BY l.epoch`, ids)
-	present, err := collect(rows, err, sqlread.ScanLease)
+	present, err := collectRows(rows, err, sqlread.ScanLease)
 	if err != nil {
 		return nil, err
 	}
@@ -92,13 +92,13 @@ func tombstones(ctx context.Context, tx pgx.Tx, session string, known []string) 
 	return out, nil
 }
 
-// due finds work for the sweeper by indexes: sessions first, since they are
-// few, then the leases with a time of their own, then the queues. A deadline that
-// lies further ahead than it can have been set was set by a clock since stepped
-// back. A silent session has a grace for scopes that nobody waits for. The order is random, so
-// that many scopes which stay due for a while cannot hide another one behind the limit. The clock is
-// read once: indexes cannot be asked for what changes meanwhile.
-const due = `
+// due finds work for the sweeper by indexes: sessions first, since they are few, then the leases
+// with a deadline of their own, then the queues. A deadline that is further ahead than any ttl
+// allows shows that the clock was stepped back. An expired session has a grace period for scopes
+// without waiters. The order is random, so that many scopes which stay due for a while cannot hide
+// another one behind the limit. The clock is read once, because a volatile value cannot bound an
+// index scan.
+const dueScopesQuery = `
 	SELECT scope FROM (
 	SELECT l.scope FROM session s JOIN lease l ON l.session = s.id AND l.state <> 'ended'
 	 WHERE s.ended <> '' OR s.expires_at <= now() - $1::interval OR s.expires_at > now() + greatest($2::interval, s.ttl)
@@ -118,7 +118,7 @@ const due = `
 
 // Due implements store.Store.
 func (s *Store) Due(ctx context.Context, grace time.Duration, limit int) ([]scope.Scope, error) {
-	return queryRows(ctx, s.pool, sqlread.ScanScope, due, grace, s.cfg.MaxTTL, limit)
+	return queryRows(ctx, s.pool, sqlread.ScanScope, dueScopesQuery, grace, s.cfg.MaxTTL, limit)
 }
 
 // Scope implements store.Store. A scope that nobody asked for yet is open with
@@ -136,7 +136,7 @@ func (s *Store) Scope(ctx context.Context, sc scope.Scope) (store.ScopeView, err
 			return err
 		}
 		sessions, err := queryRows(ctx, tx, sqlread.ScanSession, `SELECT `+sqlread.SessionColumns+` FROM session s WHERE s.id = ANY($1::text[])`,
-			column(v.Leases, func(l lease.Lease) string { return l.Session }))
+			columnArray(v.Leases, func(l lease.Lease) string { return l.Session }))
 		for _, s := range sessions {
 			v.Sessions[s.ID] = s
 		}

@@ -28,15 +28,15 @@ const trimRefusals = `DELETE FROM refusal WHERE id = ANY(ARRAY(
 
 // PutRefusals implements store.Store. The statements of a pipeline are one transaction.
 func (s *Store) PutRefusals(ctx context.Context, records []refusal.Record) error {
-	scopes := column(records, func(r refusal.Record) string { return r.Scope.String() })
-	nodes := column(records, func(r refusal.Record) string { return r.Job.Node })
+	scopes := columnArray(records, func(r refusal.Record) string { return r.Scope.String() })
+	nodes := columnArray(records, func(r refusal.Record) string { return r.Job.Node })
 	p := &pgx.Batch{}
-	p.Queue(insertRefusals, column(records, refusal.Record.ID), scopes, nodes,
-		column(records, func(r refusal.Record) time.Time { return r.At }),
-		column(records, func(r refusal.Record) string { return string(r.Reason) }),
-		column(records, refusal.Record.TurnedAway), column(records, refusal.Record.Encode))
+	p.Queue(insertRefusals, columnArray(records, refusal.Record.ID), scopes, nodes,
+		columnArray(records, func(r refusal.Record) time.Time { return r.At }),
+		columnArray(records, func(r refusal.Record) string { return string(r.Reason) }),
+		columnArray(records, refusal.Record.TurnedAway), columnArray(records, refusal.Record.Encode))
 	p.Queue(trimRefusals, scopes, nodes, store.RefusalsOfNode)
-	return translate(s.pool.SendBatch(ctx, p).Close())
+	return translateError(s.pool.SendBatch(ctx, p).Close())
 }
 
 // Refusal implements store.Store.
@@ -59,9 +59,9 @@ func (s *Store) CountTurnedAway(ctx context.Context, since map[scope.Scope]time.
 	}
 	rows, err := s.pool.Query(ctx, `SELECT t.n, sum(c.requests)::bigint FROM unnest($1::text[], $2::timestamptz[]) WITH ORDINALITY AS t(scope, since, n)
 		JOIN refusal_count c ON c.scope = t.scope AND c.minute > t.since - interval '1 minute' AND c.at >= t.since GROUP BY t.n`,
-		column(scopes, scope.Scope.String), times)
+		columnArray(scopes, scope.Scope.String), times)
 	if err != nil {
-		return nil, translate(err)
+		return nil, translateError(err)
 	}
 	out := map[scope.Scope]int{}
 	var n, requests int
@@ -69,7 +69,7 @@ func (s *Store) CountTurnedAway(ctx context.Context, since map[scope.Scope]time.
 		out[scopes[n-1]] = requests
 		return nil
 	})
-	return out, translate(err)
+	return out, translateError(err)
 }
 
 // PruneRefusals implements store.Store.
@@ -80,7 +80,7 @@ func (s *Store) PruneRefusals(ctx context.Context, before time.Time, keep, limit
 			WHERE at <= GREATEST($1::timestamptz - interval '1 microsecond', (SELECT at FROM `+table+` ORDER BY at DESC OFFSET $2 LIMIT 1))
 			ORDER BY at LIMIT $3 FOR UPDATE SKIP LOCKED))`, before, keep, limit)
 		if err != nil {
-			return false, translate(err)
+			return false, translateError(err)
 		}
 		more = more || int(tag.RowsAffected()) == limit
 	}

@@ -10,12 +10,12 @@ import (
 	"github.com/forgeyard/concurrency/shared/reservation"
 )
 
-// queuePromises asks for what is promised on the scopes. Only named freezes are
+// queueReservationReads asks for the reservations on the scopes. Only named freezes are
 // locked: those that cover a scope may be lifted while it is granted, as if that
 // had come a moment later.
 //
 // The second part is the next reservation of each scope: its start is when the scope is due.
-func queuePromises(p *pgx.Batch, b store.Batch, ids [][]byte) {
+func queueReservationReads(p *pgx.Batch, b store.Batch, ids [][]byte) {
 	p.Queue(`SELECT `+sqlread.ReservationColumns+` FROM reservation r JOIN scope c ON c.id = r.scope_id
 		 WHERE r.scope_id = ANY($1::bytea[]) AND r.state IN ('pending', 'active')
 		   AND ($3 OR c.queued > 0 OR r.state = 'active' OR r.kind <> 'units' OR r.starts_at <= clock_timestamp() + $4::interval
@@ -31,19 +31,19 @@ func queuePromises(p *pgx.Batch, b store.Batch, ids [][]byte) {
 	}
 }
 
-func readPromises(r pgx.BatchResults, l *snapshot, b store.Batch) error {
+func readReservations(r pgx.BatchResults, l *snapshot, b store.Batch) error {
 	rows, err := r.Query()
-	promises, err := collect(rows, err, sqlread.ScanReservation)
+	reservations, err := collectRows(rows, err, sqlread.ScanReservation)
 	if err != nil {
 		return err
 	}
-	l.Promises = store.PromisedOn(b.Scopes, promises)
-	l.freezes = slices.DeleteFunc(promises, func(r reservation.Reservation) bool { return r.Kind != reservation.Freeze })
+	l.Promises = store.PromisedOn(b.Scopes, reservations)
+	l.freezes = slices.DeleteFunc(reservations, func(r reservation.Reservation) bool { return r.Kind != reservation.Freeze })
 	if len(b.Freezes) == 0 {
 		return nil
 	}
 	rows, err = r.Query()
-	freezes, err := collect(rows, err, sqlread.ScanReservation)
+	freezes, err := collectRows(rows, err, sqlread.ScanReservation)
 	l.Freezes = make(map[string]reservation.Reservation, len(freezes))
 	for _, f := range freezes {
 		l.Freezes[f.ID] = f
@@ -51,9 +51,9 @@ func readPromises(r pgx.BatchResults, l *snapshot, b store.Batch) error {
 	return err
 }
 
-// queuePromiseWrites changes what can change of a reservation. What has ended
-// stays so, whatever the transaction believed.
-func queuePromiseWrites(p *pgx.Batch, rs []reservation.Reservation) {
+// queuePromiseWrites inserts reservations, or updates their mutable columns. One that has ended is
+// never changed, whatever the transaction has read.
+func queueReservationWrites(p *pgx.Batch, rs []reservation.Reservation) {
 	for _, r := range rs { // few, and seldom: no arrays
 		p.Queue(`INSERT INTO reservation AS r (id, kind, tenant, scope_id, covers, owner, why, cause, units, hard, starts_at, expires_at, state,
 			lease, ended_at, ended_by, end_detail, spares)
@@ -61,7 +61,7 @@ func queuePromiseWrites(p *pgx.Batch, rs []reservation.Reservation) {
 			ON CONFLICT (id) DO UPDATE SET expires_at = excluded.expires_at, state = excluded.state, lease = excluded.lease,
 			ended_at = excluded.ended_at, ended_by = excluded.ended_by, end_detail = excluded.end_detail
 			WHERE r.covers = excluded.covers AND r.state IN ('pending', 'active', 'consumed')`,
-			r.ID, string(r.Kind), r.Tenant(), store.ScopeKey(r), r.On, r.Owner, r.Why, string(r.Cause), r.Units, r.Hard, r.StartsAt, orNull(r.ExpiresAt),
-			string(r.State), r.Lease, orNull(r.EndedAt), r.EndedBy, r.EndDetail, r.Except)
+			r.ID, string(r.Kind), r.Tenant(), store.ScopeKey(r), r.On, r.Owner, r.Why, string(r.Cause), r.Units, r.Hard, r.StartsAt, timeOrNull(r.ExpiresAt),
+			string(r.State), r.Lease, timeOrNull(r.EndedAt), r.EndedBy, r.EndDetail, r.Except)
 	}
 }

@@ -18,15 +18,15 @@ import (
 
 // restorable is a database whose rows a test puts back by hand.
 type restorable struct {
-	t      *testing.T
-	url    string
-	memory string
-	conn   *pgx.Conn
+	t          *testing.T
+	url        string
+	markerPath string
+	conn       *pgx.Conn
 }
 
 func newRestorable(t *testing.T) restorable {
 	t.Helper()
-	r := restorable{t: t, url: migrated(t), memory: filepath.Join(t.TempDir(), "memory", "postgres.json")}
+	r := restorable{t: t, url: migrated(t), markerPath: filepath.Join(t.TempDir(), "memory", "postgres.json")}
 	var err error
 	r.conn, err = pgx.Connect(t.Context(), r.url)
 	require.NoError(t, err)
@@ -43,7 +43,7 @@ func (r restorable) sql(statement string) {
 // start is one process that enlists.
 func (r restorable) start(id string) (*postgres.Store, store.Standing) {
 	r.t.Helper()
-	s, err := postgres.Open(r.t.Context(), postgres.Config{URL: r.url, MaxTTL: time.Minute, MaxPause: time.Minute, MemoryPath: r.memory})
+	s, err := postgres.Open(r.t.Context(), postgres.Config{URL: r.url, MaxTTL: time.Minute, MaxPause: time.Minute, MemoryPath: r.markerPath})
 	require.NoError(r.t, err)
 	r.t.Cleanup(func() { s.Close() })
 	st, err := s.Enlist(r.t.Context(), store.Incarnation{ID: id, Live: time.Minute})
@@ -134,10 +134,10 @@ func TestFC97_AStartComparesTheDatabaseWithTheOutsideMemory(t *testing.T) {
 			r.sql(`UPDATE incarnation SET id = 'I2'`)
 			r.sql(`UPDATE authority SET cut_at = clock_timestamp()`)
 		}, true, ""},
-		"the memory is gone":               {func(r restorable) { r.sql(old); r.forget("") }, false, "no outside memory"},
-		"the memory is damaged":            {func(r restorable) { r.sql(old); r.forget("{") }, false, "no outside memory"},
-		"the memory is gone, others live":  {func(r restorable) { r.forget("") }, false, ""},
-		"the memory is of another service": {func(r restorable) { r.sql(old); r.forget(`{"authority":"X"}`) }, false, "no outside memory"},
+		"the memory is gone":               {func(r restorable) { r.sql(old); r.writeMarker("") }, false, "no outside memory"},
+		"the memory is damaged":            {func(r restorable) { r.sql(old); r.writeMarker("{") }, false, "no outside memory"},
+		"the memory is gone, others live":  {func(r restorable) { r.writeMarker("") }, false, ""},
+		"the memory is of another service": {func(r restorable) { r.sql(old); r.writeMarker(`{"authority":"X"}`) }, false, "no outside memory"},
 		"another replica worked for longer": {func(r restorable) {
 			r.sql(old)
 			r.sql(`INSERT INTO incarnation (id, renewed_at) VALUES ('I2', clock_timestamp() + interval '2 minutes')`)
@@ -169,12 +169,12 @@ func TestFC97_AStartComparesTheDatabaseWithTheOutsideMemory(t *testing.T) {
 	}
 }
 
-// forget replaces the outside memory.
-func (r restorable) forget(text string) {
+// writeMarker replaces the restore marker.
+func (r restorable) writeMarker(text string) {
 	r.t.Helper()
-	require.NoError(r.t, os.Remove(r.memory))
+	require.NoError(r.t, os.Remove(r.markerPath))
 	if text != "" {
-		require.NoError(r.t, os.WriteFile(r.memory, []byte(text), 0o600))
+		require.NoError(r.t, os.WriteFile(r.markerPath, []byte(text), 0o600))
 	}
 }
 
@@ -182,28 +182,28 @@ func (r restorable) forget(text string) {
 func TestAStoreWorksWithoutItsOutsideMemory(t *testing.T) {
 	t.Parallel()
 	r := newRestorable(t)
-	r.memory = "/dev/null/postgres.json"
+	r.markerPath = "/dev/null/postgres.json"
 	s, st := r.start("I1")
 	require.Error(t, st.Memory)
 	require.NoError(t, r.grant(s))
 	st, err := s.Renew(t.Context(), store.Incarnation{ID: "I1"})
 	require.NoError(t, err)
-	require.ErrorContains(t, st.Memory, r.memory[:9])
+	require.ErrorContains(t, st.Memory, r.markerPath[:9])
 }
 
 // A wrong memory_path must not cost anybody a file.
 func TestAFileThatIsNoOutsideMemoryIsLeftAlone(t *testing.T) {
 	t.Parallel()
 	r := newRestorable(t)
-	r.memory = filepath.Join(t.TempDir(), "sidecar.yaml")
-	require.NoError(t, os.WriteFile(r.memory, []byte("node: n1\n"), 0o600))
+	r.markerPath = filepath.Join(t.TempDir(), "sidecar.yaml")
+	require.NoError(t, os.WriteFile(r.markerPath, []byte("node: n1\n"), 0o600))
 	s, st := r.start("I1")
-	require.ErrorContains(t, st.Memory, r.memory+" is not an outside memory")
+	require.ErrorContains(t, st.Memory, r.markerPath+" is not an outside memory")
 	require.NoError(t, r.grant(s))
 	st, err := s.Renew(t.Context(), store.Incarnation{ID: "I1"})
 	require.NoError(t, err)
 	require.Error(t, st.Memory)
-	kept, err := os.ReadFile(r.memory)
+	kept, err := os.ReadFile(r.markerPath)
 	require.NoError(t, err)
 	require.Equal(t, "node: n1\n", string(kept))
 }
@@ -217,7 +217,7 @@ func TestAReplicaOfTheReleasedVersionEnlistsAndRenews(t *testing.T) {
 	r.sql(`UPDATE incarnation SET renewed_at = clock_timestamp() WHERE id = 'old'`)
 	require.NoError(t, r.grant(s))
 	require.NoError(t, s.Close())
-	r.forget("")
+	r.writeMarker("")
 	_, st := r.start("I2")
 	require.Empty(t, st.Doubt, "the first start of a rolling upgrade pauses nobody")
 	require.Equal(t, first.Generation, st.Generation)
@@ -231,7 +231,7 @@ func TestFC97_ADoubtHidesNoCutFromTheNextReplica(t *testing.T) {
 	running, before := r.start("I1")
 	require.NoError(t, r.grant(running))
 	r.sql(`DELETE FROM incarnation`)
-	r.memory = ""
+	r.markerPath = ""
 	_, st := r.start("I2")
 	require.False(t, st.Cut)
 	require.NotEmpty(t, st.Doubt)
@@ -247,7 +247,7 @@ func TestAPlannedSwitchoverThatLosesRenewalsIsNoCut(t *testing.T) {
 	t.Parallel()
 	r := newRestorable(t)
 	first, before := r.start("I1")
-	r.memory = filepath.Join(t.TempDir(), "other.json")
+	r.markerPath = filepath.Join(t.TempDir(), "other.json")
 	second, _ := r.start("I2")
 	for _, s := range []store.Store{first, second} {
 		require.NoError(t, r.grant(s))

@@ -11,8 +11,8 @@ import (
 	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 )
 
-// orNull stores the zero time as NULL.
-func orNull(t time.Time) *time.Time {
+// timeOrNull stores the zero time as NULL.
+func timeOrNull(t time.Time) *time.Time {
 	if t.IsZero() {
 		return nil
 	}
@@ -44,18 +44,18 @@ func (d decoder) Decode(dest ...any) error {
 	return d.row.Scan(dest...)
 }
 
-// collect reads every row of an answer and translates its error.
-func collect[T any](rows pgx.Rows, err error, scan sqlread.ScanFunc[T]) ([]T, error) {
+// collectRows reads every row of a result and translates its error.
+func collectRows[T any](rows pgx.Rows, err error, scan sqlread.ScanFunc[T]) ([]T, error) {
 	if err != nil {
-		return nil, translate(err)
+		return nil, translateError(err)
 	}
 	var row sqlread.Row = decoder{rows}
 	out, err := pgx.CollectRows(rows, func(pgx.CollectableRow) (T, error) { return scan(row) })
-	return out, translate(err)
+	return out, translateError(err)
 }
 
 // queryRows runs a query and reads all of its rows.
 func queryRows[T any](ctx context.Context, db querier, scan sqlread.ScanFunc[T], query string, args ...any) ([]T, error) {
 	rows, err := db.Query(ctx, query, args...)
-	return collect(rows, err, scan)
+	return collectRows(rows, err, scan)
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/domain"
 )
 
-const sitesQuery = `SELECT ` + standingColumns + `, a.cut_at, a.pausing, coalesce((SELECT body FROM site_state WHERE version = a.domains), ''),
+const sitesQuery = `SELECT ` + statusColumns + `, a.cut_at, a.pausing, coalesce((SELECT body FROM site_state WHERE version = a.domains), ''),
 	ARRAY(SELECT site FROM site_heard ORDER BY site), ARRAY(SELECT at FROM site_heard ORDER BY site),
 	$1 <> '' AND NOT EXISTS (SELECT 1 FROM incarnation WHERE id = $1 AND commits >= $2) FROM authority a`
 
@@ -20,18 +20,18 @@ const sitesQuery = `SELECT ` + standingColumns + `, a.cut_at, a.pausing, coalesc
 func (s *Store) ReadSites(ctx context.Context) (store.SiteRecords, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	mine := s.own.row()
+	mine := s.self.currentRow()
 	r := store.SiteRecords{Heard: map[string]time.Time{}}
 	var body string
 	var sites []string
 	var times []time.Time
 	rows, _ := s.pool.Query(ctx, sitesQuery, mine.replica, mine.commits) // its error is that of the rows
 	_, err := pgx.CollectOneRow(rows, func(row pgx.CollectableRow) (bool, error) {
-		return true, scanStandingInto(decoder{row}, &r.Standing, &r.CutAt, &r.Pausing, &body, &sites, &times, &r.Behind)
+		return true, scanStatusInto(decoder{row}, &r.Standing, &r.CutAt, &r.Pausing, &body, &sites, &times, &r.Behind)
 	})
 	switch {
 	case err != nil:
-		return store.SiteRecords{}, translate(err)
+		return store.SiteRecords{}, translateError(err)
 	case r.Behind:
 		return store.SiteRecords{}, store.ErrBehind
 	}
@@ -51,7 +51,7 @@ func (s *Store) SaveSites(ctx context.Context, c store.SiteChange) error {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
 	defer cancel()
-	mine := s.own.row()
+	mine := s.self.currentRow()
 	err = s.inTransaction(ctx, func(conn *pgxpool.Conn) (*pgx.Batch, error) {
 		found, err := s.lockSites(ctx, conn, mine)
 		switch {
@@ -71,28 +71,29 @@ func (s *Store) SaveSites(ctx context.Context, c store.SiteChange) error {
 		return w, nil
 	})
 	if err == nil {
-		s.own.committed(mine)
-		s.known.forget()
+		s.self.recordCommit(mine)
+		s.cache.invalidate()
 	}
 	return err
 }
 
-// lockSites begins a transaction with the lock of a raise, and then reads the standing (FC-94).
-func (s *Store) lockSites(ctx context.Context, conn *pgxpool.Conn, mine row) (counted, error) {
+// lockSites begins a transaction with the same lock as a raise of the generation, and then reads
+// the replica status (FC-94).
+func (s *Store) lockSites(ctx context.Context, conn *pgxpool.Conn, mine replicaRow) (countedStatus, error) {
 	p := &pgx.Batch{}
 	p.Queue(`BEGIN`)
-	p.Queue(s.begin)
+	p.Queue(s.txSettings)
 	p.Queue(`LOCK TABLE scope IN EXCLUSIVE MODE`)
 	p.Queue(countingQuery, mine.replica, mine.commits)
 	results := conn.SendBatch(ctx, p)
 	defer results.Close()
 	for range p.Len() - 1 {
 		if _, err := results.Exec(); err != nil {
-			return counted{}, translate(err)
+			return countedStatus{}, translateError(err)
 		}
 	}
-	found, err := readCounted(results)
-	return found, cmp.Or(err, translate(results.Close()))
+	found, err := readCountedStatus(results)
+	return found, cmp.Or(err, translateError(results.Close()))
 }
 
 // Attend implements store.Store.
@@ -116,7 +117,7 @@ func (s *Store) Attend(ctx context.Context, replica string, m domain.Mark) (stor
 			return err
 		})
 	if err := s.pool.SendBatch(ctx, p).Close(); err != nil {
-		return store.Attendance{}, commitError(err)
+		return store.Attendance{}, translateCommitError(err)
 	}
 	if missing {
 		return store.Attendance{}, store.ErrBehind
@@ -129,5 +130,5 @@ func (s *Store) HeardFrom(ctx context.Context, site string) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	_, err := s.pool.Exec(ctx, `INSERT INTO site_heard (site, at) VALUES ($1, clock_timestamp()) ON CONFLICT (site) DO UPDATE SET at = excluded.at`, site)
-	return translate(err)
+	return translateError(err)
 }

@@ -21,7 +21,7 @@ import (
 
 const (
 	// dialTimeout is for the TCP handshake with one address. Most lost packets are
-	// repeated within it.
+	// retransmitted within it.
 	dialTimeout = 1500 * time.Millisecond
 	// unackedTimeout is how long the kernel waits for the other end to acknowledge
 	// anything before it reports the connection as broken. Its own default is about
@@ -29,10 +29,10 @@ const (
 	unackedTimeout = 5 * time.Second
 )
 
-// dialer makes connections that notice a host that is gone, also while they wait for
-// an answer: the probes count for TCP_USER_TIMEOUT too (tcp(7)). timeout is the
+// newDialer makes connections that notice a host that is gone, also while they wait for
+// a response: the probes count for TCP_USER_TIMEOUT too (tcp(7)). timeout is the
 // connect_timeout of the address, or 0.
-func dialer(timeout time.Duration) *net.Dialer {
+func newDialer(timeout time.Duration) *net.Dialer {
 	return &net.Dialer{
 		Timeout:         cmp.Or(timeout, dialTimeout),
 		KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: unackedTimeout, Interval: time.Second, Count: 5},
@@ -50,21 +50,21 @@ func dialer(timeout time.Duration) *net.Dialer {
 }
 
 // sockets are the open connections of a store. They can be closed from outside: pgx
-// waits up to 15 s for a connection that does not answer, and the pool with it.
+// waits up to 15 s for a connection that does not respond, and the pool with it.
 type sockets struct {
 	dial pgconn.DialFunc
-	turn atomic.Int64 // rises with each heartbeat; a clock for what was heard
+	turn atomic.Int64 // rises with each heartbeat; a logical clock for reads
 
-	mu   sync.Mutex
-	open map[*socket]struct{}
-	shut bool
+	mu     sync.Mutex
+	open   map[*socket]struct{}
+	closed bool
 }
 
-// socket notes the turn in which the server said something last.
+// socket records the last turn in which it received data.
 type socket struct {
 	net.Conn
-	of    *sockets
-	heard atomic.Int64
+	owner        *sockets
+	lastReadTurn atomic.Int64
 }
 
 // Dial implements pgconn.DialFunc.
@@ -73,11 +73,11 @@ func (s *sockets) Dial(ctx context.Context, network, address string) (net.Conn, 
 	if err != nil {
 		return nil, err
 	}
-	c := &socket{Conn: conn, of: s}
-	c.heard.Store(s.turn.Load())
+	c := &socket{Conn: conn, owner: s}
+	c.lastReadTurn.Store(s.turn.Load())
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.shut {
+	if s.closed {
 		conn.Close()
 		return nil, net.ErrClosed
 	}
@@ -89,52 +89,52 @@ func (s *sockets) Dial(ctx context.Context, network, address string) (net.Conn, 
 func (c *socket) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if n > 0 {
-		c.heard.Store(c.of.turn.Load())
+		c.lastReadTurn.Store(c.owner.turn.Load())
 	}
 	return n, err
 }
 
 // Close implements net.Conn.
 func (c *socket) Close() error {
-	c.of.mu.Lock()
-	delete(c.of.open, c)
-	c.of.mu.Unlock()
+	c.owner.mu.Lock()
+	delete(c.owner.open, c)
+	c.owner.mu.Unlock()
 	return c.Conn.Close()
 }
 
-// cut closes every connection on which nothing was heard since that turn began.
-// Calls that wait on them end with an error.
-func (s *sockets) cut(turn int64) {
+// cut closes every connection that has received nothing since that turn began. Calls that wait on
+// them fail.
+func (s *sockets) closeSilentSince(turn int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for c := range s.open {
-		if c.heard.Load() < turn {
+		if c.lastReadTurn.Load() < turn {
 			c.Conn.Close()
 		}
 	}
 }
 
-// close closes every connection and allows no other.
-func (s *sockets) close() {
+// closeAll closes every connection and allows no other.
+func (s *sockets) closeAll() {
 	s.mu.Lock()
-	s.shut = true
+	s.closed = true
 	s.mu.Unlock()
-	s.cut(s.turn.Load() + 1)
+	s.closeSilentSince(s.turn.Load() + 1)
 }
 
-// loadTimeout is for the part of a transaction that can be tried again without harm.
-// Each lock in it is waited for during a second at most.
+// loadTimeout is for the part of a transaction that is safe to retry. It waits at most a second for
+// each lock.
 const loadTimeout = 3 * time.Second
 
-// errSilent says that nothing was loaded in that time: the connection may be dead.
-var errSilent = errors.New("no answer in time")
+// errSilent says that the load has timed out: the connection may be dead.
+var errLoadTimeout = errors.New("no answer in time")
 
-func (s *Store) loadSoon(ctx context.Context, conn *pgxpool.Conn, b store.Batch, mine *row) (snapshot, error) {
+func (s *Store) loadWithTimeout(ctx context.Context, conn *pgxpool.Conn, b store.Batch, mine *replicaRow) (snapshot, error) {
 	soon, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
-	l, err := s.load(soon, conn, b, mine)
+	l, err := s.lockAndLoad(soon, conn, b, mine)
 	if err != nil && soon.Err() != nil && ctx.Err() == nil {
-		err = fmt.Errorf("%w: %w: %w", store.ErrUnavailable, errSilent, err)
+		err = fmt.Errorf("%w: %w: %w", store.ErrUnavailable, errLoadTimeout, err)
 	}
 	return l, err
 }

@@ -14,7 +14,7 @@ const lastLeases = `SELECT ` + sqlread.LeaseColumns + ` FROM unnest($1::bytea[])
 
 // LastLeases implements store.Store.
 func (s *Store) LastLeases(ctx context.Context, scopes []scope.Scope, n int) (map[scope.Scope][]lease.Lease, error) {
-	found, err := queryRows(ctx, s.pool, sqlread.ScanLease, lastLeases, column(scopes, func(sc scope.Scope) []byte { id := sc.ID(); return id[:] }), n)
+	found, err := queryRows(ctx, s.pool, sqlread.ScanLease, lastLeases, columnArray(scopes, func(sc scope.Scope) []byte { id := sc.ID(); return id[:] }), n)
 	out := make(map[scope.Scope][]lease.Lease, len(scopes))
 	for _, l := range found {
 		out[l.Scope] = append(out[l.Scope], l)
@@ -30,18 +30,18 @@ func (s *Store) OpenEffects(ctx context.Context) ([]lease.Evidence, error) {
 
 // FindScopes implements store.Store.
 func (s *Store) FindScopes(ctx context.Context, of store.Selection, text string, limit int) ([]lease.Record, int, error) {
-	rows, all := dialect().Scopes(sqlread.RecordColumns, of, text, limit)
-	found, err := list(ctx, s, rows, sqlread.ScanRecord)
+	rows, all := listDialect().Scopes(sqlread.RecordColumns, of, text, limit)
+	found, err := readList(ctx, s, rows, sqlread.ScanRecord)
 	if err != nil || len(found) < limit {
 		return found, len(found), err
 	}
-	total, err := s.count(ctx, all)
+	total, err := s.queryCount(ctx, all)
 	return found, total, err
 }
 
 // Ordinals implements store.Store.
 func (s *Store) Ordinals(ctx context.Context, of store.Selection, after scope.ID, limit int) ([]lease.Record, error) {
-	return list(ctx, s, dialect().Ordinals(sqlread.RecordColumns, of, after, limit), sqlread.ScanRecord)
+	return readList(ctx, s, listDialect().Ordinals(sqlread.RecordColumns, of, after, limit), sqlread.ScanRecord)
 }
 
 // EffectsUnder implements store.Store.

@@ -16,17 +16,17 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// attempts bounds the retries of one transaction on conflicts; scopes that had
+// maxAttempts bounds the retries of one transaction on conflicts; scopes that had
 // to be created first do not count.
-const attempts = 3
+const maxAttempts = 3
 
-// begin opens a transaction whose waits are bounded. The settings are local to
+// txSettingsFormat bounds the waits of a transaction. The settings are local to
 // it, so that a pooler may hand the connection on.
 //
 // Its statements look up few rows by their keys, in tables where every grant
 // leaves a dead row. A plain index scan takes the dead ones out of the index as it
 // meets them; a bitmap or sequential scan meets each again until the next vacuum.
-const begin = `SELECT set_config('lock_timeout', '1s', true), set_config('idle_in_transaction_session_timeout', '%d', true),
+const txSettingsFormat = `SELECT set_config('lock_timeout', '1s', true), set_config('idle_in_transaction_session_timeout', '%d', true),
 	set_config('plan_cache_mode', 'force_generic_plan', true), set_config('jit', 'off', true),
 	set_config('enable_bitmapscan', 'off', true), set_config('enable_seqscan', 'off', true)`
 
@@ -40,30 +40,30 @@ func (s *Store) Transact(ctx context.Context, b store.Batch, decide func(store.L
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
 	defer cancel()
-	err := s.fromMemory(ctx, b, decide)
-	if !errors.Is(err, errNotRemembered) && !errors.Is(err, store.ErrConflict) {
+	err := s.transactFromCache(ctx, b, decide)
+	if !errors.Is(err, errCacheMiss) && !errors.Is(err, store.ErrConflict) {
 		return err
 	}
-	for range attempts {
-		err = s.attempt(ctx, b, decide)
+	for range maxAttempts {
+		err = s.transactFromDatabase(ctx, b, decide)
 		if errors.Is(err, errMissingScopes) {
 			if err = s.createScopes(ctx, b.Scopes); err == nil {
-				err = s.attempt(ctx, b, decide)
+				err = s.transactFromDatabase(ctx, b, decide)
 			}
 		}
-		if !errors.Is(err, store.ErrConflict) && !errors.Is(err, errSilent) {
+		if !errors.Is(err, store.ErrConflict) && !errors.Is(err, errLoadTimeout) {
 			return err
 		}
 	}
 	return err
 }
 
-func (s *Store) attempt(ctx context.Context, b store.Batch, decide func(store.Loaded) (store.Changes, error)) error {
-	mine := s.own.row()
+func (s *Store) transactFromDatabase(ctx context.Context, b store.Batch, decide func(store.Loaded) (store.Changes, error)) error {
+	mine := s.self.currentRow()
 	var read snapshot
 	var changes store.Changes
 	err := s.inTransaction(ctx, func(conn *pgxpool.Conn) (_ *pgx.Batch, err error) {
-		if read, err = s.loadSoon(ctx, conn, b, &mine); err != nil {
+		if read, err = s.loadWithTimeout(ctx, conn, b, &mine); err != nil {
 			return nil, err
 		}
 		if changes, err = decide(read.Loaded); err != nil {
@@ -71,11 +71,11 @@ func (s *Store) attempt(ctx context.Context, b store.Batch, decide func(store.Lo
 		}
 		p := &pgx.Batch{}
 		s.queueWrites(p, b, read.Loaded, changes)
-		return p, prepareAll(ctx, conn.Conn(), p)
+		return p, preparePipeline(ctx, conn.Conn(), p)
 	})
 	if err == nil {
-		s.own.committed(mine)
-		s.known.commit(read, changes)
+		s.self.recordCommit(mine)
+		s.cache.applyCommit(read, changes)
 	}
 	return err
 }
@@ -90,48 +90,46 @@ func (s *Store) inTransaction(ctx context.Context, f func(*pgxpool.Conn) (*pgx.B
 	defer conn.Release()
 	writes, err := f(conn)
 	if err != nil {
-		rollback(ctx, conn)
+		rollbackOrClose(ctx, conn)
 		return err
 	}
 	delete(conn.Conn().PgConn().CustomData(), warningKey)
 	writes.Queue(`COMMIT`)
-	if err := commit(ctx, conn, writes); err != nil {
-		rollback(ctx, conn)
+	if err := commitWrites(ctx, conn, writes); err != nil {
+		rollbackOrClose(ctx, conn)
 		return err
 	}
 	return nil
 }
 
-// commit sends the writes with COMMIT and reads the answer that counts: its
-// tag, and whether the server warned that a standby has it not.
-func commit(ctx context.Context, conn *pgxpool.Conn, writes *pgx.Batch) error {
+// commit sends the writes with COMMIT. It checks the command tag, and whether the server warned
+// that a standby lacks the commit.
+func commitWrites(ctx context.Context, conn *pgxpool.Conn, writes *pgx.Batch) error {
 	results := conn.SendBatch(ctx, writes)
 	for range writes.Len() - 1 {
 		if _, err := results.Exec(); err != nil {
 			results.Close()
-			return commitError(err)
+			return translateCommitError(err)
 		}
 	}
 	tag, err := results.Exec()
 	if err = errors.Join(err, results.Close()); err != nil {
-		return commitError(err)
+		return translateCommitError(err)
 	}
 	if tag.String() != "COMMIT" {
 		return fmt.Errorf("%w: commit was answered %q", store.ErrUnavailable, tag)
 	}
-	return warned(conn)
+	return checkNoCommitWarning(conn)
 }
 
-// warned returns the error for a commit that the server has answered with a warning.
-func warned(conn *pgxpool.Conn) error {
+func checkNoCommitWarning(conn *pgxpool.Conn) error {
 	if warning, ok := conn.Conn().PgConn().CustomData()[warningKey]; ok {
 		return fmt.Errorf("%w: commit was answered with a warning: %v", store.ErrOutcomeUnknown, warning)
 	}
 	return nil
 }
 
-// rollback leaves the connection usable, or closes it.
-func rollback(ctx context.Context, conn *pgxpool.Conn) {
+func rollbackOrClose(ctx context.Context, conn *pgxpool.Conn) {
 	if conn.Conn().IsClosed() {
 		return
 	}
@@ -147,7 +145,7 @@ func (s *Store) createScopes(ctx context.Context, scopes []scope.Scope) error {
 	ids, names := scopeArrays(scopes)
 	_, err := s.pool.Exec(ctx, `INSERT INTO scope (id, name, epoch, state, reason)
 		SELECT id, name, 0, 'open', '' FROM unnest($1::bytea[], $2::text[]) AS t(id, name) ORDER BY id ON CONFLICT DO NOTHING`, ids, names)
-	return translate(err)
+	return translateError(err)
 }
 
 func scopeArrays(scopes []scope.Scope) (ids [][]byte, names []string) {
@@ -158,88 +156,87 @@ func scopeArrays(scopes []scope.Scope) (ids [][]byte, names []string) {
 	return ids, names
 }
 
-// load is the first pipeline, and the second where somebody waits. Their
+// lockAndLoad runs the first pipeline, and the second one if a scope has a queue. Their
 // statements run one after the other on the server, each with a snapshot of its
 // own; the clock is read by the last one. That one also counts the transaction in mine, the
 // row of this replica. Where it cannot, load fails with store.ErrBehind.
-func (s *Store) load(ctx context.Context, conn *pgxpool.Conn, b store.Batch, mine *row) (snapshot, error) {
-	l := &loading{batch: b, crowded: s.crowded.Load(), heads: s.known.heads(b)}
+func (s *Store) lockAndLoad(ctx context.Context, conn *pgxpool.Conn, b store.Batch, mine *replicaRow) (snapshot, error) {
+	l := &pendingLoad{batch: b, withQueues: s.hadWaiters.Load(), heads: s.cache.waitersToLoad(b)}
 	l.ids, _ = scopeArrays(b.Scopes)
-	p := s.firstPipeline(l, *mine)
-	if err := cmp.Or(replan(ctx, conn.Conn()), translate(prepare(ctx, conn.Conn(), s.sql.write)), prepareAll(ctx, conn.Conn(), p)); err != nil {
+	p := s.buildLoadPipeline(l, *mine)
+	if err := cmp.Or(maybeDiscardPlans(ctx, conn.Conn()), translateError(prepareIfDirect(ctx, conn.Conn(), s.sql.write)), preparePipeline(ctx, conn.Conn(), p)); err != nil {
 		return snapshot{}, err
 	}
 	results := conn.SendBatch(ctx, p)
-	var c counted
-	err := l.read(results)
+	var c countedStatus
+	err := l.readLoadPipeline(results)
 	if err == nil {
-		c, err = readCounted(results)
+		c, err = readCountedStatus(results)
 	}
-	if err = cmp.Or(err, translate(results.Close())); err != nil {
+	if err = cmp.Or(err, translateError(results.Close())); err != nil {
 		return snapshot{}, err
 	}
 	if c.commits == 0 && mine.replica != "" {
 		return snapshot{}, store.ErrBehind
 	}
 	mine.commits = c.commits
-	stands(&l.Loaded, c.Standing)
-	s.crowded.Store(l.Queued())
-	if err := s.loadRest(ctx, conn, l); err != nil {
+	copyStatusTo(&l.Loaded, c.Standing)
+	s.hadWaiters.Store(l.Queued())
+	if err := s.runSecondLoadPipeline(ctx, conn, l); err != nil {
 		return snapshot{}, err
 	}
 	l.tenants, l.states = store.TenantsOf(b.Scopes), make(map[scope.ID]*scopeState, len(l.revisions))
 	for id, revision := range l.revisions {
-		l.states[id] = l.loaded(id, revision, l.heads)
+		l.states[id] = l.cacheableState(id, revision, l.heads)
 	}
 	return l.snapshot, nil
 }
 
-// loading is a load that is under way.
-type loading struct {
+type pendingLoad struct {
 	snapshot
-	batch     store.Batch
-	ids       [][]byte // of its scopes
-	crowded   bool     // the first pipeline asks for the queues
-	heads     int      // of each queue
-	revisions map[scope.ID]int64
+	batch      store.Batch
+	ids        [][]byte // of its scopes
+	withQueues bool     // the first pipeline asks for the queues
+	heads      int      // of each queue
+	revisions  map[scope.ID]int64
 }
 
-func (s *Store) firstPipeline(l *loading, mine row) *pgx.Batch {
+func (s *Store) buildLoadPipeline(l *pendingLoad, mine replicaRow) *pgx.Batch {
 	p, b := &pgx.Batch{}, l.batch
 	p.Queue(`BEGIN`)
-	p.Queue(s.begin)
-	queueCommands(p, b.Commands)
+	p.Queue(s.txSettings)
+	queueCommandInserts(p, b.Commands)
 	p.Queue(`SELECT `+sqlread.RecordColumns+`, revision FROM scope WHERE id = ANY($1::bytea[]) ORDER BY id FOR UPDATE`, l.ids)
 	p.Queue(`SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.scope_id = ANY($1::bytea[]) AND l.state <> 'ended' ORDER BY l.epoch`, l.ids)
-	queueKeys(p, b.Keys)
-	s.queueSessions(p, l, l.crowded)
+	queueKeyLocks(p, b.Keys)
+	s.queueSessionLocks(p, l, l.withQueues)
 	if b.Evidence {
-		queueLeftBehind(p, l.ids)
+		queueUnsettledReads(p, l.ids)
 	}
-	queuePromises(p, b, l.ids)
-	queueNamed(p, b)
+	queueReservationReads(p, b, l.ids)
+	queueNamedWaiterReads(p, b)
 	p.Queue(countingQuery, mine.replica, mine.commits)
 	return p
 }
 
-// nonNil keeps an array without elements from being NULL.
-func nonNil[T any](values []T) []T {
+// emptyIfNil keeps an array without elements from being NULL.
+func emptyIfNil[T any](values []T) []T {
 	if values == nil {
 		return []T{}
 	}
 	return values
 }
 
-// queueCommands inserts the ids first; a twin waits here (FC-95). What a twin
-// stored is read by the next statement, whose snapshot sees its commit.
-func queueCommands(p *pgx.Batch, cmds []store.Command) {
+// queueCommands inserts the ids first, so a concurrent duplicate waits here (FC-95). The next
+// statement reads the result of the other transaction, because its snapshot sees that commit.
+func queueCommandInserts(p *pgx.Batch, cmds []store.Command) {
 	if len(cmds) == 0 {
 		return
 	}
 	sorted := slices.SortedFunc(slices.Values(cmds), compareCommands)
-	principals := column(sorted, func(c store.Command) string { return c.Principal })
-	ids := column(sorted, func(c store.Command) string { return c.ID })
-	digests := column(sorted, func(c store.Command) []byte { return slices.Clone(c.Digest[:]) })
+	principals := columnArray(sorted, func(c store.Command) string { return c.Principal })
+	ids := columnArray(sorted, func(c store.Command) string { return c.ID })
+	digests := columnArray(sorted, func(c store.Command) []byte { return slices.Clone(c.Digest[:]) })
 	p.Queue(`INSERT INTO command (principal, id, digest, at)
 		SELECT principal, id, digest, clock_timestamp() FROM unnest($1::text[], $2::text[], $3::bytea[]) AS t(principal, id, digest)
 		ON CONFLICT DO NOTHING`, principals, ids, digests)
@@ -247,11 +244,11 @@ func queueCommands(p *pgx.Batch, cmds []store.Command) {
 		ON c.principal = t.principal AND c.id = t.id WHERE c.result IS NOT NULL`, principals, ids)
 }
 
-// read takes the answers of the first pipeline, except the last.
-func (l *loading) read(r pgx.BatchResults) (err error) {
+// readLoadPipeline reads the results of the first pipeline, except the last.
+func (l *pendingLoad) readLoadPipeline(r pgx.BatchResults) (err error) {
 	for range 2 { // BEGIN and the settings
 		if _, err := r.Exec(); err != nil {
-			return translate(err)
+			return translateError(err)
 		}
 	}
 	b := l.batch
@@ -260,23 +257,23 @@ func (l *loading) read(r pgx.BatchResults) (err error) {
 			err = read()
 		}
 	}
-	l.Replayed, err = readReplayed(r, b.Commands)
-	step(true, func() error { return l.readRecords(r) })
+	l.Replayed, err = readStoredResults(r, b.Commands)
+	step(true, func() error { return l.readScopesAndLeases(r) })
 	step(true, func() error { return readKeys(r, &l.Loaded, b.Keys) })
 	step(true, func() error { return readSessions(r, &l.Loaded) })
-	step(l.crowded, func() error { return readPlaces(r, &l.Loaded) })
-	step(b.Evidence, func() error { return readLeftBehind(r, &l.Loaded) })
-	step(true, func() error { return readPromises(r, &l.snapshot, b) })
-	step(true, func() error { return readNamed(r, &l.Loaded, b) })
+	step(l.withQueues, func() error { return readQueueEntries(r, &l.Loaded) })
+	step(b.Evidence, func() error { return readUnsettled(r, &l.Loaded) })
+	step(true, func() error { return readReservations(r, &l.snapshot, b) })
+	step(true, func() error { return readNamedWaiters(r, &l.Loaded, b) })
 	return err
 }
 
-// readRecords reads scopes and leases, in that order; wanted scopes that have no row
+// readScopesAndLeases reads scopes and leases, in that order; wanted scopes that have no row
 // yet are errMissingScopes.
-func (l *loading) readRecords(r pgx.BatchResults) error {
+func (l *pendingLoad) readScopesAndLeases(r pgx.BatchResults) error {
 	l.revisions = make(map[scope.ID]int64, len(l.ids))
 	rows, err := r.Query()
-	records, err := collect(rows, err, func(row sqlread.Row) (lease.Record, error) {
+	records, err := collectRows(rows, err, func(row sqlread.Row) (lease.Record, error) {
 		var revision int64
 		rec, err := sqlread.ScanRecordAnd(row, &revision)
 		l.revisions[rec.Scope.ID()] = revision
@@ -285,11 +282,11 @@ func (l *loading) readRecords(r pgx.BatchResults) error {
 	if err != nil {
 		return err
 	}
-	if len(records) < distinct(l.batch.Scopes) {
+	if len(records) < countDistinctScopes(l.batch.Scopes) {
 		return errMissingScopes
 	}
 	rows, err = r.Query()
-	leases, err := collect(rows, err, sqlread.ScanLease)
+	leases, err := collectRows(rows, err, sqlread.ScanLease)
 	if err != nil {
 		return err
 	}
@@ -297,13 +294,13 @@ func (l *loading) readRecords(r pgx.BatchResults) error {
 	for _, rec := range records {
 		l.Scopes[rec.Scope.ID()] = rec
 	}
-	l.Leases = byScope(leases, func(ls lease.Lease) scope.Scope { return ls.Scope })
+	l.Leases = groupByScope(leases, func(ls lease.Lease) scope.Scope { return ls.Scope })
 	return nil
 }
 
 func readSessions(r pgx.BatchResults, l *store.Loaded) error {
 	rows, err := r.Query()
-	sessions, err := collect(rows, err, sqlread.ScanSession)
+	sessions, err := collectRows(rows, err, sqlread.ScanSession)
 	l.Sessions = make(map[string]lease.Session, len(sessions))
 	for _, s := range sessions {
 		l.Sessions[s.ID] = s
@@ -311,7 +308,7 @@ func readSessions(r pgx.BatchResults, l *store.Loaded) error {
 	return err
 }
 
-func distinct(scopes []scope.Scope) int {
+func countDistinctScopes(scopes []scope.Scope) int {
 	seen := make(map[scope.Scope]bool, len(scopes))
 	for _, sc := range scopes {
 		seen[sc] = true
@@ -319,7 +316,7 @@ func distinct(scopes []scope.Scope) int {
 	return len(seen)
 }
 
-func byScope[T any](rows []T, of func(T) scope.Scope) map[scope.ID][]T {
+func groupByScope[T any](rows []T, of func(T) scope.Scope) map[scope.ID][]T {
 	out := make(map[scope.ID][]T)
 	for _, v := range rows {
 		id := of(v).ID()
@@ -328,13 +325,13 @@ func byScope[T any](rows []T, of func(T) scope.Scope) map[scope.ID][]T {
 	return out
 }
 
-func readReplayed(r pgx.BatchResults, cmds []store.Command) (map[int]store.Stored, error) {
+func readStoredResults(r pgx.BatchResults, cmds []store.Command) (map[int]store.Stored, error) {
 	replayed := map[int]store.Stored{}
 	if len(cmds) == 0 {
 		return replayed, nil
 	}
 	if _, err := r.Exec(); err != nil {
-		return nil, translate(err)
+		return nil, translateError(err)
 	}
 	at := make(map[[2]string]int, len(cmds))
 	for i, c := range cmds {
@@ -342,7 +339,7 @@ func readReplayed(r pgx.BatchResults, cmds []store.Command) (map[int]store.Store
 	}
 	rows, err := r.Query()
 	if err != nil {
-		return nil, translate(err)
+		return nil, translateError(err)
 	}
 	defer rows.Close()
 	for rows.Next() {
@@ -350,10 +347,10 @@ func readReplayed(r pgx.BatchResults, cmds []store.Command) (map[int]store.Store
 		var digest []byte
 		var stored store.Stored
 		if err := rows.Scan(&key[0], &key[1], &digest, &stored.Result); err != nil {
-			return nil, translate(err)
+			return nil, translateError(err)
 		}
 		copy(stored.Digest[:], digest)
 		replayed[at[key]] = stored
 	}
-	return replayed, translate(rows.Err())
+	return replayed, translateError(rows.Err())
 }

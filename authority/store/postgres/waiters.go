@@ -13,17 +13,17 @@ import (
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-// place is one row of the table of that name.
-type place struct {
+// place is one row of the table place: a waiter in the queue of one scope.
+type queueEntry struct {
 	waitqueue.Waiter
 	scope scope.Scope
 }
 
-func placesOf(ws []waitqueue.Waiter) []place {
-	var out []place
+func listQueueEntries(ws []waitqueue.Waiter) []queueEntry {
+	var out []queueEntry
 	for _, w := range ws {
 		for _, sc := range w.Scopes() {
-			out = append(out, place{w, sc})
+			out = append(out, queueEntry{w, sc})
 		}
 	}
 	return out
@@ -31,25 +31,25 @@ func placesOf(ws []waitqueue.Waiter) []place {
 
 // waiterArrays returns the arguments of put_waiters.
 func waiterArrays(l store.Loaded, ws []waitqueue.Waiter) []any {
-	ids, places := column(ws, func(w waitqueue.Waiter) string { return w.ID }), placesOf(ws)
+	ids, entries := columnArray(ws, func(w waitqueue.Waiter) string { return w.ID }), listQueueEntries(ws)
 	return []any{
 		ids,
-		column(ws, func(w waitqueue.Waiter) string { return w.Session }),
-		column(ws, func(w waitqueue.Waiter) string { return w.Node }),
-		column(ws, store.Tenants),
-		column(ws, func(w waitqueue.Waiter) string { return w.Lineage }),
-		column(ws, func(w waitqueue.Waiter) bool { return len(w.Asks) > 1 }),
-		column(ws, func(w waitqueue.Waiter) time.Time { return w.OrderAt }),
-		column(ws, func(w waitqueue.Waiter) string { return string(w.State) }),
-		column(ws, func(w waitqueue.Waiter) *time.Time { return orNull(w.EndedAt) }),
-		column(ws, store.EncodeWaiter),
-		absent(ids, l.Waiters),
-		column(places, func(p place) string { return p.ID }),
-		column(places, func(p place) []byte { return scopeKey(p.scope) }),
-		column(places, func(p place) string { return string(store.PlaceOf(p.Waiter, p.scope)) }),
-		column(places, func(p place) time.Time { return p.OrderAt }),
-		column(places, func(p place) time.Time { return p.WaitUntil }),
-		column(places, func(p place) string { return p.Session }),
+		columnArray(ws, func(w waitqueue.Waiter) string { return w.Session }),
+		columnArray(ws, func(w waitqueue.Waiter) string { return w.Node }),
+		columnArray(ws, store.Tenants),
+		columnArray(ws, func(w waitqueue.Waiter) string { return w.Lineage }),
+		columnArray(ws, func(w waitqueue.Waiter) bool { return len(w.Asks) > 1 }),
+		columnArray(ws, func(w waitqueue.Waiter) time.Time { return w.OrderAt }),
+		columnArray(ws, func(w waitqueue.Waiter) string { return string(w.State) }),
+		columnArray(ws, func(w waitqueue.Waiter) *time.Time { return timeOrNull(w.EndedAt) }),
+		columnArray(ws, store.EncodeWaiter),
+		idsNotLoaded(ids, l.Waiters),
+		columnArray(entries, func(p queueEntry) string { return p.ID }),
+		columnArray(entries, func(p queueEntry) []byte { return scopeKey(p.scope) }),
+		columnArray(entries, func(p queueEntry) string { return string(store.PlaceOf(p.Waiter, p.scope)) }),
+		columnArray(entries, func(p queueEntry) time.Time { return p.OrderAt }),
+		columnArray(entries, func(p queueEntry) time.Time { return p.WaitUntil }),
+		columnArray(entries, func(p queueEntry) string { return p.Session }),
 	}
 }
 
@@ -63,7 +63,7 @@ func (s *Store) Ahead(ctx context.Context, sc scope.Scope, before waitqueue.Key,
 	err := s.inSnapshot(ctx, func(tx pgx.Tx) error {
 		err := tx.QueryRow(ctx, `SELECT count(*) FROM (SELECT 1`+ahead+`) a`, id[:], before.At, before.ID, most).Scan(&n)
 		if err != nil {
-			return translate(err)
+			return translateError(err)
 		}
 		nearest, err = queryRows(ctx, tx, sqlread.ScanWaiter, `SELECT w.body FROM (SELECT p.waiter, p.order_at`+ahead+`) a JOIN waiter w ON w.id = a.waiter
 			ORDER BY a.order_at DESC, a.waiter DESC`, id[:], before.At, before.ID, limit)
@@ -77,10 +77,10 @@ func (s *Store) Ring(ctx context.Context) ([]waitqueue.Waiter, []lease.Lease, er
 	var waiters []waitqueue.Waiter
 	var held []lease.Lease
 	err := s.inSnapshot(ctx, func(tx pgx.Tx) (err error) {
-		if waiters, err = queryRows(ctx, tx, sqlread.ScanWaiter, ring); err != nil {
+		if waiters, err = queryRows(ctx, tx, sqlread.ScanWaiter, deadlockCandidatesQuery); err != nil {
 			return err
 		}
-		held, err = queryRows(ctx, tx, sqlread.ScanLease, kin, []string{})
+		held, err = queryRows(ctx, tx, sqlread.ScanLease, lineageLeasesQuery, []string{})
 		return err
 	})
 	return waiters, held, err
@@ -91,5 +91,5 @@ func (s *Store) Rouse(ctx context.Context) error {
 	_, err := s.pool.Exec(ctx, `WITH queued AS (SELECT s.id FROM scope s
 		WHERE s.id IN (SELECT p.scope_id FROM place p WHERE p.standing <> 'past') ORDER BY s.id FOR UPDATE)
 		UPDATE scope s SET due_at = $1 FROM queued q WHERE s.id = q.id`, store.AtOnce())
-	return translate(err)
+	return translateError(err)
 }

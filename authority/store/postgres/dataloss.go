@@ -11,13 +11,13 @@ import (
 	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 )
 
-// forgetTimeout bounds a cut: it reads every scope that was ever granted and
-// every lease that has not ended, under a lock that keeps grants out.
-const forgetTimeout = time.Minute
+// forgetTimeout bounds the handling of a data loss. It reads every scope that was ever granted and
+// every lease that has not ended, under a lock that blocks grants.
+const dataLossTimeout = time.Minute
 
-// queueForget adds what a cut does to everything that is there. The lock on
-// the scopes is held; sessions are locked as everywhere.
-func (s *Store) queueForget(ctx context.Context, conn *pgxpool.Conn, writes *pgx.Batch, st store.Standing, inc store.Incarnation, why string) error {
+// queueForget adds the changes that a data loss makes to all scopes, leases and sessions. The
+// caller holds the lock on the scopes. Sessions are locked in the usual order.
+func (s *Store) queueDataLossWrites(ctx context.Context, conn *pgxpool.Conn, writes *pgx.Batch, st store.Standing, inc store.Incarnation, why string) error {
 	p := &pgx.Batch{}
 	p.Queue(`SELECT set_config('idle_in_transaction_session_timeout', '60s', true)`)
 	p.Queue(`SELECT ` + sqlread.RecordColumns + `, revision FROM scope WHERE epoch > 0`)
@@ -25,9 +25,9 @@ func (s *Store) queueForget(ctx context.Context, conn *pgxpool.Conn, writes *pgx
 	p.Queue(`SELECT ` + sqlread.SessionColumns + ` FROM session s
 		WHERE s.id IN (SELECT l.session FROM lease l WHERE l.state <> 'ended') ORDER BY s.id FOR UPDATE OF s`)
 	results := conn.SendBatch(ctx, p)
-	l, err := readForget(results)
+	l, err := readDataLossRecords(results)
 	if closeErr := results.Close(); err == nil {
-		err = translate(closeErr)
+		err = translateError(closeErr)
 	}
 	if err != nil {
 		return err
@@ -45,12 +45,12 @@ func (s *Store) queueForget(ctx context.Context, conn *pgxpool.Conn, writes *pgx
 	return nil
 }
 
-func readForget(r pgx.BatchResults) (store.Loaded, error) {
-	var l loading
+func readDataLossRecords(r pgx.BatchResults) (store.Loaded, error) {
+	var l pendingLoad
 	if _, err := r.Exec(); err != nil {
-		return l.Loaded, translate(err)
+		return l.Loaded, translateError(err)
 	}
-	if err := l.readRecords(r); err != nil {
+	if err := l.readScopesAndLeases(r); err != nil {
 		return l.Loaded, err
 	}
 	err := readSessions(r, &l.Loaded)
@@ -60,5 +60,5 @@ func readForget(r pgx.BatchResults) (store.Loaded, error) {
 // PrepareSwitchover implements store.Store.
 func (s *Store) PrepareSwitchover(ctx context.Context, nonce string) error {
 	_, err := s.pool.Exec(ctx, `UPDATE authority SET switchover = $1, switchover_at = clock_timestamp()`, nonce)
-	return translate(err)
+	return translateError(err)
 }

@@ -15,26 +15,26 @@ import (
 	"github.com/forgeyard/concurrency/shared/filelock"
 )
 
-// own is what this process knows of its row in the database.
-type own struct {
-	path string // of the outside memory; empty: there is none
+// replicaState is what this process knows of its row in the database.
+type replicaState struct {
+	path string // of the restore marker; empty: there is none
 
 	mu      sync.Mutex
 	record  enlist.Record // Replica is empty before Enlist
-	foreign error         // the file is of somebody else, and is not replaced
+	foreign error         // the file is not a restore marker, so it must not be replaced
 	writing sync.Mutex
 
 	lock     *filelock.Lock // nil: not held
 	lockName string
 }
 
-// last returns what is known of the last time: by this process or, before its first enlistment,
-// by the one before it.
-func (o *own) last() (r kept, first bool, problem error) {
+// last returns the last known state of the database: from this process or, before its first
+// registration, from the restore marker.
+func (o *replicaState) loadLastMarker() (r restoreMarker, first bool, problem error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.record.Replica != "" || o.path == "" {
-		return kept{Record: o.record}, o.record.Replica == "", nil
+		return restoreMarker{Record: o.record}, o.record.Replica == "", nil
 	}
 	text, err := os.ReadFile(o.path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -43,39 +43,39 @@ func (o *own) last() (r kept, first bool, problem error) {
 	if err == nil {
 		if foreign := store.CheckMemory(o.path, text); foreign != nil {
 			o.foreign = foreign
-			return r, true, nil // save says so
+			return r, true, nil // saveMarker reports it
 		}
 		err = json.Unmarshal(text, &r)
 	}
 	if err != nil {
-		return kept{}, true, fmt.Errorf("read outside memory %s: %w", o.path, err)
+		return restoreMarker{}, true, fmt.Errorf("read outside memory %s: %w", o.path, err)
 	}
 	return r, true, nil
 }
 
-// row is that of a replica in the table incarnation.
-type row struct {
+// row is the row of a replica in the table incarnation.
+type replicaRow struct {
 	replica string
 	commits int64
 }
 
-// row returns that of this process with its acknowledged commits, or nothing before Enlist.
-func (o *own) row() row {
+// row returns the row of this process with its acknowledged commits, or the zero value before
+// Enlist.
+func (o *replicaState) currentRow() replicaRow {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return row{o.record.Replica, o.record.Commits}
+	return replicaRow{o.record.Replica, o.record.Commits}
 }
 
-// commits is how many commits of a replica were acknowledged to this process.
-func (o *own) commits(replica string) int64 {
-	if mine := o.row(); mine.replica == replica {
+// ackedCommits is how many commits of a replica were acknowledged to this process.
+func (o *replicaState) ackedCommits(replica string) int64 {
+	if mine := o.currentRow(); mine.replica == replica {
 		return mine.commits
 	}
 	return 0
 }
 
-// committed notes an acknowledged commit.
-func (o *own) committed(mine row) {
+func (o *replicaState) recordCommit(mine replicaRow) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.record.Replica == mine.replica {
@@ -83,28 +83,28 @@ func (o *own) committed(mine row) {
 	}
 }
 
-// enlisted begins a record, and keeps it outside the database.
-func (o *own) enlisted(r enlist.Record) error {
+// enlisted starts a new record, and writes it to the restore marker.
+func (o *replicaState) recordRegistration(r enlist.Record) error {
 	o.mu.Lock()
 	o.record = r
 	o.mu.Unlock()
-	return o.save()
+	return o.saveMarker()
 }
 
-// renewed notes how far the database has come, also outside of it.
-func (o *own) renewed(st store.Standing) error {
+// renewed writes the progress of the database to the restore marker.
+func (o *replicaState) recordRenewal(st store.Standing) error {
 	o.mu.Lock()
 	o.record.Generation, o.record.At, o.record.Longest = st.Generation, st.Now, st.Longest
 	o.mu.Unlock()
-	return o.save()
+	return o.saveMarker()
 }
 
-// save writes the outside memory. The database is never behind it.
-func (o *own) save() error {
+// save writes the restore marker. The marker is never ahead of the database.
+func (o *replicaState) saveMarker() error {
 	o.writing.Lock()
 	defer o.writing.Unlock()
 	o.mu.Lock()
-	r, foreign := kept{o.record, o.lockName}, o.foreign
+	r, foreign := restoreMarker{o.record, o.lockName}, o.foreign
 	o.mu.Unlock()
 	if o.path == "" || r.Replica == "" || foreign != nil {
 		return foreign

@@ -14,38 +14,38 @@ import (
 )
 
 const (
-	// deepHeads is how many waiters are loaded when those that were remembered have been served.
+	// deepHeads is how many waiters are loaded when the cached ones have been served.
 	deepHeads = 64
-	// mostWaiters are remembered of one queue.
-	mostWaiters = 256
+	// mostWaiters is the limit for one queue.
+	maxCachedWaiters = 256
 )
 
-// remembered is what the last commits of this replica have left in the database. Any of it may be
+// recordCache is what the last commits of this replica have left in the database. Any of it may be
 // outdated: a transaction that was decided on it must prove it.
-type remembered struct {
+type recordCache struct {
 	mu         sync.Mutex
 	generation epoch.Generation
 	domains    string
 	identity   store.Identity
 	switchover bool
 	now        time.Time // of the last commit
-	scopes     recent[scope.ID, *scopeState]
-	sessions   recent[string, lease.Session]
-	freezes    recent[string, []reservation.Reservation] // that are alive, by tenant
+	scopes     recentMap[scope.ID, *scopeState]
+	sessions   recentMap[string, lease.Session]
+	freezes    recentMap[string, []reservation.Reservation] // that are alive, by tenant
 }
 
-// scopeState is one revision of a scope without reservations and parked requests. It never changes.
+// scopeState is one revision of a scope without reservations and parked requests. It is immutable.
 type scopeState struct {
 	revision int64
 	record   lease.Record
 	leases   []lease.Lease
 	next     []waitqueue.Waiter // the beginning of its queue
-	whole    bool               // nobody waits behind those
+	complete bool               // nobody waits behind those
 }
 
-func (s *scopeState) short() bool { return !s.whole && len(s.next) < store.Heads }
+func (s *scopeState) lacksQueueHeads() bool { return !s.complete && len(s.next) < store.Heads }
 
-// snapshot is what a transaction decides on, with what is needed to prove and to remember it.
+// snapshot is what a transaction decides on, with what is needed to prove and to cache it.
 type snapshot struct {
 	store.Loaded
 	states  map[scope.ID]*scopeState
@@ -53,14 +53,14 @@ type snapshot struct {
 	freezes []reservation.Reservation // of the tenants
 }
 
-// recallable reports whether a batch needs only what is remembered.
-func recallable(b store.Batch) bool {
+// recallable reports whether a batch needs only the kinds of records that the cache has.
+func canUseCache(b store.Batch) bool {
 	return !b.Earliest.IsZero() && !b.Evidence && !b.Calendar && !b.Rings && !b.Overdue &&
 		len(b.Nodes)+len(b.Freezes)+len(b.Keys)+len(b.Lineages)+len(b.Whole) == 0
 }
 
-// recall returns what a load would find, if nothing has changed since.
-func (m *remembered) recall(b store.Batch) (s snapshot, ok bool) {
+// lookupSnapshot returns what a load would find, if nothing has changed since.
+func (m *recordCache) lookupSnapshot(b store.Batch) (s snapshot, ok bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s = snapshot{states: make(map[scope.ID]*scopeState, len(b.Scopes)), tenants: store.TenantsOf(b.Scopes), Loaded: store.Loaded{
@@ -73,10 +73,10 @@ func (m *remembered) recall(b store.Batch) (s snapshot, ok bool) {
 	for _, sc := range b.Scopes {
 		id := sc.ID()
 		state, known := m.scopes.get(id)
-		if !known || state.short() {
+		if !known || state.lacksQueueHeads() {
 			return s, false
 		}
-		s.add(id, state, b.Waiters)
+		s.addScopeState(id, state, b.Waiters)
 	}
 	for _, tenant := range s.tenants {
 		freezes, known := m.freezes.get(tenant)
@@ -86,10 +86,10 @@ func (m *remembered) recall(b store.Batch) (s snapshot, ok bool) {
 		s.freezes = append(s.freezes, freezes...)
 	}
 	s.Promises = store.PromisedOn(b.Scopes, s.freezes)
-	return s, m.generation != 0 && m.recallSessions(&s.Loaded, b.Sessions)
+	return s, m.generation != 0 && m.lookupSessions(&s.Loaded, b.Sessions)
 }
 
-func (s *snapshot) add(id scope.ID, state *scopeState, named []string) {
+func (s *snapshot) addScopeState(id scope.ID, state *scopeState, named []string) {
 	s.states[id], s.Scopes[id] = state, state.record
 	if len(state.leases) > 0 {
 		s.Leases[id] = state.leases
@@ -103,8 +103,8 @@ func (s *snapshot) add(id scope.ID, state *scopeState, named []string) {
 	}
 }
 
-// recallSessions adds the named sessions, and those of the holders and waiters.
-func (m *remembered) recallSessions(l *store.Loaded, named []string) bool {
+// lookupSessions adds the named sessions, and those of the holders and waiters.
+func (m *recordCache) lookupSessions(l *store.Loaded, named []string) bool {
 	all := true
 	add := func(id string) {
 		if _, added := l.Sessions[id]; !added && id != "" {
@@ -126,21 +126,21 @@ func (m *remembered) recallSessions(l *store.Loaded, named []string) bool {
 	return all
 }
 
-// heads returns how many waiters of each queue a load should read.
-func (m *remembered) heads(b store.Batch) int {
+// waitersToLoad returns how many waiters of each queue a load should read.
+func (m *recordCache) waitersToLoad(b store.Batch) int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, sc := range b.Scopes {
-		if state, known := m.scopes.get(sc.ID()); known && state.short() && recallable(b) {
+		if state, known := m.scopes.get(sc.ID()); known && state.lacksQueueHeads() && canUseCache(b) {
 			return deepHeads
 		}
 	}
 	return store.Heads
 }
 
-// commit notes what an acknowledged transaction has left.
-func (m *remembered) commit(s snapshot, c store.Changes) {
-	after := statesAfter(s, c)
+// commit stores the records as an acknowledged transaction has left them.
+func (m *recordCache) applyCommit(s snapshot, c store.Changes) {
+	after := applyScopeChanges(s, c)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if s.Generation != m.generation || s.Identity != m.identity { // revisions of another history mean nothing
@@ -170,8 +170,8 @@ func (m *remembered) commit(s snapshot, c store.Changes) {
 	}
 }
 
-// renewed notes the rows that a heartbeat has read. A transaction may have changed one since.
-func (m *remembered) renewed(sessions []lease.Session) {
+// applyRenewals notes the rows that a heartbeat has read. A transaction may have changed one since.
+func (m *recordCache) applyRenewals(sessions []lease.Session) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, s := range sessions {
@@ -181,19 +181,19 @@ func (m *remembered) renewed(sessions []lease.Session) {
 	}
 }
 
-// forget makes the next transaction read everything.
-func (m *remembered) forget() {
+// invalidate makes the next transaction read everything.
+func (m *recordCache) invalidate() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.generation = 0
 }
 
-// statesAfter returns the scopes of a transaction as its changes leave them.
-func statesAfter(s snapshot, c store.Changes) map[scope.ID]*scopeState {
+// applyScopeChanges returns the scopes of a transaction as its changes leave them.
+func applyScopeChanges(s snapshot, c store.Changes) map[scope.ID]*scopeState {
 	after := s.states
-	for _, r := range revised(s.Loaded, c) {
+	for _, r := range changedScopeRecords(s.Loaded, c) {
 		if before := after[r.Scope.ID()]; before != nil {
-			after[r.Scope.ID()] = &scopeState{before.revision + 1, r, slices.Clone(before.leases), slices.Clone(before.next), before.whole}
+			after[r.Scope.ID()] = &scopeState{before.revision + 1, r, slices.Clone(before.leases), slices.Clone(before.next), before.complete}
 		}
 	}
 	for i := range c.Leases {
@@ -235,22 +235,22 @@ func (s *scopeState) putLease(l *lease.Lease) {
 func (s *scopeState) putWaiter(w *waitqueue.Waiter, place store.Place) {
 	s.next = slices.DeleteFunc(s.next, func(old waitqueue.Waiter) bool { return old.ID == w.ID })
 	at, _ := slices.BinarySearchFunc(s.next, w.Key(), func(old waitqueue.Waiter, k waitqueue.Key) int { return old.Key().Compare(k) })
-	if place == store.PlaceNext && (s.whole || at < len(s.next)) {
+	if place == store.PlaceNext && (s.complete || at < len(s.next)) {
 		s.next = slices.Insert(s.next, at, *w)
 	}
-	if len(s.next) > mostWaiters {
-		s.next, s.whole = s.next[:mostWaiters], false
+	if len(s.next) > maxCachedWaiters {
+		s.next, s.complete = s.next[:maxCachedWaiters], false
 	}
 }
 
-// loaded returns the state of a scope from a load that has read so many heads, or nil if it cannot
-// be remembered.
-func (s *snapshot) loaded(id scope.ID, revision int64, heads int) *scopeState {
+// loaded returns the state of a scope from a load that has read up to heads waiters, or nil if it
+// cannot be cached.
+func (s *snapshot) cacheableState(id scope.ID, revision int64, heads int) *scopeState {
 	q := s.Queues[id]
 	if len(q.Parked) > 0 || slices.ContainsFunc(s.Promises[id], func(r reservation.Reservation) bool { return r.Kind != reservation.Freeze }) {
 		return nil
 	}
-	state := &scopeState{revision: revision, record: s.Scopes[id], leases: s.Leases[id], whole: len(q.Next) < heads}
+	state := &scopeState{revision: revision, record: s.Scopes[id], leases: s.Leases[id], complete: len(q.Next) < heads}
 	for _, request := range q.Next {
 		state.next = append(state.next, s.Waiters[request])
 	}

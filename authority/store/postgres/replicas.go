@@ -20,27 +20,27 @@ import (
 // (FC-98). On a standby this fails, as it must.
 const identityColumns = `(pg_control_system()).system_identifier::text, left(pg_walfile_name(pg_current_wal_lsn()), 8)`
 
-// prepared says whether a planned change of the database is under way.
-const prepared = `(a.switchover <> '' AND a.switchover_at > clock_timestamp() - interval '10 minutes' AND a.switchover_at <= clock_timestamp() + interval '10 minutes')`
+// prepared is true while a planned switchover of the database is under way.
+const switchoverPending = `(a.switchover <> '' AND a.switchover_at > clock_timestamp() - interval '10 minutes' AND a.switchover_at <= clock_timestamp() + interval '10 minutes')`
 
-const standingColumns = `a.generation, ` + identityColumns + `, clock_timestamp(), a.longest, a.domains, ` + prepared
+const statusColumns = `a.generation, ` + identityColumns + `, clock_timestamp(), a.longest, a.domains, ` + switchoverPending
 
-const standingQuery = `SELECT ` + standingColumns + ` FROM authority a`
+const statusQuery = `SELECT ` + statusColumns + ` FROM authority a`
 
-// countingQuery is standingQuery, and counts the transaction in the row of a replica, unless
+// countingQuery is statusQuery, and counts the transaction in the row of a replica, unless
 // the row is missing or has fewer commits than were acknowledged. The clock is read after that.
 const countingQuery = `WITH counted AS (
 		UPDATE incarnation SET commits = commits + 1, renewed_at = clock_timestamp() WHERE id = $1 AND commits >= $2 RETURNING commits
-	) SELECT ` + standingColumns + `, coalesce(c.commits, 0), NOT EXISTS (SELECT 1 FROM incarnation i WHERE i.id = $1)
+	) SELECT ` + statusColumns + `, coalesce(c.commits, 0), NOT EXISTS (SELECT 1 FROM incarnation i WHERE i.id = $1)
 	FROM authority a LEFT JOIN counted c ON true`
 
 // checkingQuery checks the row of a replica as countingQuery does, and counts nothing.
-const checkingQuery = `SELECT ` + standingColumns + `, $1 <> '' AND NOT EXISTS (SELECT 1 FROM incarnation WHERE id = $1 AND commits >= $2) FROM authority a`
+const checkingQuery = `SELECT ` + statusColumns + `, $1 <> '' AND NOT EXISTS (SELECT 1 FROM incarnation WHERE id = $1 AND commits >= $2) FROM authority a`
 
-// readChecked reads the answer to checkingQuery. It fails with store.ErrBehind on an older copy.
-func readChecked(rows pgx.Rows, err error) (store.Standing, error) {
-	found, err := collect(rows, err, func(r sqlread.Row) (st store.Standing, err error) {
-		err = scanStandingInto(r, &st, &st.Behind)
+// readCheckedStatus reads the result of checkingQuery. It fails with store.ErrBehind on an older copy.
+func readCheckedStatus(rows pgx.Rows, err error) (store.Standing, error) {
+	found, err := collectRows(rows, err, func(r sqlread.Row) (st store.Standing, err error) {
+		err = scanStatusInto(r, &st, &st.Behind)
 		return st, err
 	})
 	switch {
@@ -54,65 +54,65 @@ func readChecked(rows pgx.Rows, err error) (store.Standing, error) {
 	return found[0], nil
 }
 
-// scanStandingInto scans standingColumns, and the columns that follow them.
-func scanStandingInto(r sqlread.Row, st *store.Standing, more ...any) error {
+// scanStatusInto scans statusColumns, and the columns that follow them.
+func scanStatusInto(r sqlread.Row, st *store.Standing, more ...any) error {
 	return r.Decode(append([]any{&st.Generation, &st.Identity.System, &st.Identity.Timeline, &st.Now, &st.Longest, &st.Domains, &st.Switchover}, more...)...)
 }
 
-func scanStanding(r sqlread.Row) (store.Standing, error) {
+func scanStatus(r sqlread.Row) (store.Standing, error) {
 	var st store.Standing
-	err := scanStandingInto(r, &st)
+	err := scanStatusInto(r, &st)
 	return st, err
 }
 
-// counted is a standing with the commits of the replica; 0: none were counted.
-type counted struct {
+// counted is the replica status with the commits of the replica; 0: none were counted.
+type countedStatus struct {
 	store.Standing
 	commits int64
 }
 
-func scanCounted(r sqlread.Row) (counted, error) {
-	var c counted
-	err := scanStandingInto(r, &c.Standing, &c.commits, &c.Missing)
+func scanCountedStatus(r sqlread.Row) (countedStatus, error) {
+	var c countedStatus
+	err := scanStatusInto(r, &c.Standing, &c.commits, &c.Missing)
 	c.Behind = c.commits == 0 && !c.Missing
 	return c, err
 }
 
-func readStanding(r pgx.BatchResults, l *store.Loaded) error {
+func readStatus(r pgx.BatchResults, l *store.Loaded) error {
 	rows, err := r.Query()
-	st, err := collect(rows, err, scanStanding)
+	st, err := collectRows(rows, err, scanStatus)
 	if err != nil {
 		return err
 	}
 	if len(st) == 0 {
 		return errNoAuthority
 	}
-	stands(l, st[0])
+	copyStatusTo(l, st[0])
 	return nil
 }
 
-func stands(l *store.Loaded, st store.Standing) {
+func copyStatusTo(l *store.Loaded, st store.Standing) {
 	l.Identity, l.Generation, l.Domains, l.Now, l.Switchover = st.Identity, st.Generation, st.Domains, st.Now, st.Switchover
 }
 
-// Enlist implements store.Store. The raise locks the scopes against every
-// granting transaction before it reads anything (FC-94).
+// Enlist implements store.Store: it registers the replica. The raise of the generation locks the
+// scopes against every granting transaction before it reads anything (FC-94).
 func (s *Store) Enlist(ctx context.Context, inc store.Incarnation) (store.Standing, error) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), forgetTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), dataLossTimeout)
 	defer cancel()
 	var st store.Standing
 	var e enlist.Found
 	if inc.Recover == "" { // root may run that, and the service could not open its lock file
-		s.own.hold()
+		s.self.tryLockMarker()
 	}
-	last, first, problem := s.own.last()
-	commits := s.own.commits(inc.ID) + 1
+	last, first, problem := s.self.loadLastMarker()
+	commits := s.self.ackedCommits(inc.ID) + 1
 	var err error
-	for range attempts {
+	for range maxAttempts {
 		err = s.inTransaction(ctx, func(conn *pgxpool.Conn) (*pgx.Batch, error) {
 			var ended string
 			var err error
-			if e, ended, err = s.findEnlistment(ctx, conn, inc, last); err != nil {
+			if e, ended, err = s.loadRegistrationFacts(ctx, conn, inc, last); err != nil {
 				return nil, err
 			}
 			d, err := enlist.Decide(e, inc, last.Record, first)
@@ -120,43 +120,45 @@ func (s *Store) Enlist(ctx context.Context, inc store.Incarnation) (store.Standi
 				return nil, err
 			}
 			st = d.Standing
-			writes := enlistmentWrites(inc, d, commits, ended)
+			writes := buildRegistrationWrites(inc, d, commits, ended)
 			if st.Cut && inc.Forget != nil {
-				err = s.queueForget(ctx, conn, writes, st, inc, d.Why)
+				err = s.queueDataLossWrites(ctx, conn, writes, st, inc, d.Why)
 			}
 			return writes, err
 		})
-		if code(err) != lockNotAvailable {
+		if sqlState(err) != lockNotAvailable {
 			break
 		}
 	}
 	if err != nil {
 		return store.Standing{}, err
 	}
-	s.known.forget()
-	unsaved := s.own.enlisted(enlist.Record{Authority: e.Authority, Replica: inc.ID, Commits: commits, Generation: st.Generation, At: st.Now, Longest: st.Longest})
+	s.cache.invalidate()
+	unsaved := s.self.recordRegistration(enlist.Record{Authority: e.Authority, Replica: inc.ID, Commits: commits, Generation: st.Generation, At: st.Now, Longest: st.Longest})
 	st.Memory = errors.Join(problem, unsaved)
 	return st, nil
 }
 
-// findEnlistment does not count a predecessor as live that is known to have ended. It names that one.
-func (s *Store) findEnlistment(ctx context.Context, conn *pgxpool.Conn, inc store.Incarnation, last kept) (e enlist.Found, ended string, err error) {
-	e, live, err := s.readEnlistment(ctx, conn, inc, last.Replica)
+// findEnlistment does not count a predecessor as live that is known to have ended. It returns its
+// id as ended.
+func (s *Store) loadRegistrationFacts(ctx context.Context, conn *pgxpool.Conn, inc store.Incarnation, last restoreMarker) (e enlist.Found, ended string, err error) {
+	e, live, err := s.lockAndReadReplicas(ctx, conn, inc, last.Replica)
 	e.Others = len(live)
-	if slices.Contains(live, last.Replica) && s.own.succeeds(last) && hasRoom(e) {
+	if slices.Contains(live, last.Replica) && s.self.isSuccessorOf(last) && canRaiseOnRestart(e) {
 		e.Others, ended = e.Others-1, last.Replica
 	}
 	return e, ended, err
 }
 
-// readEnlistment also lists the other replicas whose rows are young.
-func (s *Store) readEnlistment(ctx context.Context, conn *pgxpool.Conn, inc store.Incarnation, former string) (e enlist.Found, live []string, err error) {
+// readEnlistment begins the transaction of a registration. live lists the other replicas that have
+// renewed their rows recently.
+func (s *Store) lockAndReadReplicas(ctx context.Context, conn *pgxpool.Conn, inc store.Incarnation, former string) (e enlist.Found, live []string, err error) {
 	p := &pgx.Batch{}
 	p.Queue(`BEGIN`)
-	p.Queue(s.begin)
+	p.Queue(s.txSettings)
 	p.Queue(`LOCK TABLE scope IN EXCLUSIVE MODE`)
 	p.Queue(`SELECT 1 FROM authority FOR UPDATE`)
-	p.Queue(`SELECT `+standingColumns+`, a.system_id, a.timeline, a.cut_at, a.unsure_at, a.pausing,
+	p.Queue(`SELECT `+statusColumns+`, a.system_id, a.timeline, a.cut_at, a.unsure_at, a.pausing,
 		(SELECT coalesce(max(ttl + greatest(lock_delay, $4)), interval '0') FROM session), (SELECT coalesce(max(i.longest), interval '0') FROM incarnation i),
 		ARRAY(SELECT i.id FROM incarnation i WHERE i.id <> $1 AND i.renewed_at > clock_timestamp() - $2::interval
 		                                  AND i.renewed_at <= clock_timestamp() + $2::interval),
@@ -166,7 +168,7 @@ func (s *Store) readEnlistment(ctx context.Context, conn *pgxpool.Conn, inc stor
 	for range p.Len() - 1 {
 		if _, err := results.Exec(); err != nil {
 			results.Close()
-			return e, nil, translate(err)
+			return e, nil, translateError(err)
 		}
 	}
 	err = results.QueryRow().Scan(&e.Generation, &e.Identity.System, &e.Identity.Timeline, &e.Now, &e.Silence.Stored, &e.Domains, &e.Switchover, &e.Stored.System, &e.Stored.Timeline, &e.CutAt, &e.UnsureAt,
@@ -174,10 +176,10 @@ func (s *Store) readEnlistment(ctx context.Context, conn *pgxpool.Conn, inc stor
 	if closeErr := results.Close(); err == nil {
 		err = closeErr
 	}
-	return e, live, translate(err)
+	return e, live, translateError(err)
 }
 
-func enlistmentWrites(inc store.Incarnation, d enlist.Decision, commits int64, ended string) *pgx.Batch {
+func buildRegistrationWrites(inc store.Incarnation, d enlist.Decision, commits int64, ended string) *pgx.Batch {
 	w, st := &pgx.Batch{}, d.Standing
 	w.Queue(`UPDATE authority SET generation = $1, system_id = $2, timeline = $3, switchover = CASE WHEN $4 THEN '' ELSE switchover END,
 		cut_at = $5, unsure_at = $6, longest = $7, pausing = $8`, int32(st.Generation), st.Identity.System, st.Identity.Timeline, st.Switchover, d.CutAt, d.UnsureAt, st.Longest, st.Pausing)
@@ -199,17 +201,17 @@ func (s *Store) Renew(ctx context.Context, inc store.Incarnation) (store.Standin
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	p := &pgx.Batch{}
-	p.Queue(countingQuery, inc.ID, s.own.commits(inc.ID))
+	p.Queue(countingQuery, inc.ID, s.self.ackedCommits(inc.ID))
 	results := s.pool.SendBatch(ctx, p)
-	c, err := readCounted(results)
+	c, err := readCountedStatus(results)
 	if closeErr := results.Close(); err == nil && closeErr != nil {
-		err = commitError(closeErr)
+		err = translateCommitError(closeErr)
 	}
 	if err != nil || c.Missing || c.Behind {
 		return c.Standing, err
 	}
-	s.own.committed(row{inc.ID, c.commits})
-	c.Memory = s.own.renewed(c.Standing)
+	s.self.recordCommit(replicaRow{inc.ID, c.commits})
+	c.Memory = s.self.recordRenewal(c.Standing)
 	return c.Standing, nil
 }
 
@@ -218,17 +220,17 @@ func (s *Store) EndPause(ctx context.Context, g epoch.Generation) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	_, err := s.pool.Exec(ctx, `UPDATE authority SET pausing = false WHERE pausing AND generation = $1`, int32(g))
-	return translate(err)
+	return translateError(err)
 }
 
-func readCounted(r pgx.BatchResults) (counted, error) {
+func readCountedStatus(r pgx.BatchResults) (countedStatus, error) {
 	rows, err := r.Query()
-	c, err := collect(rows, err, scanCounted)
+	c, err := collectRows(rows, err, scanCountedStatus)
 	if err != nil {
-		return counted{}, err
+		return countedStatus{}, err
 	}
 	if len(c) == 0 {
-		return counted{}, errNoAuthority
+		return countedStatus{}, errNoAuthority
 	}
 	return c[0], nil
 }

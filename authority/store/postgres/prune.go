@@ -12,9 +12,9 @@ import (
 const transientNodes = `DELETE FROM node WHERE name = ANY(ARRAY(SELECT n.name FROM node n WHERE n.one_job AND n.state = 'admitted' AND n.changed_at IS NULL
 	AND NOT EXISTS (SELECT 1 FROM session s WHERE s.node = split_part(n.name, '@', 1) AND s.ended = '') AND `
 
-// Prune implements store.Store. A session row goes only when neither a lease
-// that has not ended nor anybody who waits names it. The queries call now(), because a volatile
-// function such as clock_timestamp() cannot bound the scan of an index (PostgreSQL manual, 38.7).
+// Prune implements store.Store. It keeps a session while a waiter or a lease that has not ended
+// refers to it. The queries call now(), because a volatile function such as clock_timestamp()
+// cannot bound the scan of an index (PostgreSQL manual, 38.7).
 func (s *Store) Prune(ctx context.Context, keep store.Retention, limit int) error {
 	var now *time.Time // LEAST passes over NULL
 	if !keep.Now.IsZero() {
@@ -42,7 +42,7 @@ func (s *Store) Prune(ctx context.Context, keep store.Retention, limit int) erro
 		{transientNodes + `greatest(n.seen_at, n.reported_at) < LEAST(now(), $3) - $1::interval LIMIT $2 FOR UPDATE SKIP LOCKED))`, max(keep.Ended, keep.Transient)},
 	} {
 		if _, err := s.pool.Exec(ctx, p.query, p.keep, limit, now); err != nil {
-			return translate(err)
+			return translateError(err)
 		}
 	}
 	return nil

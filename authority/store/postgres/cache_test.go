@@ -17,8 +17,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-// rememberer is a replica that has committed a scope with a lease and a waiter.
-type rememberer struct {
+// cacheFixture is a replica that has committed a scope with a lease and a waiter.
+type cacheFixture struct {
 	t        *testing.T
 	s, other *postgres.Store
 	sql      *pgx.Conn
@@ -27,10 +27,10 @@ type rememberer struct {
 	ids      int
 }
 
-func newRememberer(t *testing.T) *rememberer {
+func newCacheFixture(t *testing.T) *cacheFixture {
 	t.Helper()
 	url := migrated(t)
-	r := &rememberer{t: t, s: open(t, url), other: open(t, url)}
+	r := &cacheFixture{t: t, s: open(t, url), other: open(t, url)}
 	var err error
 	r.sql, err = pgx.Connect(t.Context(), url)
 	require.NoError(t, err)
@@ -49,10 +49,10 @@ func newRememberer(t *testing.T) *rememberer {
 	return r
 }
 
-func (r *rememberer) id() string { r.ids++; return fmt.Sprintf("ID%06d", r.ids) }
+func (r *cacheFixture) id() string { r.ids++; return fmt.Sprintf("ID%06d", r.ids) }
 
 // grant ends the leases of the scope, and makes a new one.
-func (r *rememberer) grant(l store.Loaded) (c store.Changes) {
+func (r *cacheFixture) grant(l store.Loaded) (c store.Changes) {
 	rec := l.Scopes[r.scope.ID()]
 	rec.Epoch++
 	for _, held := range l.Leases[r.scope.ID()] {
@@ -65,19 +65,19 @@ func (r *rememberer) grant(l store.Loaded) (c store.Changes) {
 	return c
 }
 
-func (r *rememberer) waiter(at time.Time) waitqueue.Waiter {
+func (r *cacheFixture) waiter(at time.Time) waitqueue.Waiter {
 	return waitqueue.Waiter{ID: r.id(), Session: "S", Asks: []waitqueue.Ask{{Scope: r.scope, Units: 1}}, State: waitqueue.Waiting, OrderAt: at, WaitUntil: at}
 }
 
 // run returns what the decision that was committed has seen.
-func (r *rememberer) run(s *postgres.Store, b store.Batch, decide func(store.Loaded) store.Changes) store.Loaded {
+func (r *cacheFixture) run(s *postgres.Store, b store.Batch, decide func(store.Loaded) store.Changes) store.Loaded {
 	r.t.Helper()
 	l, err := r.try(s, b, decide)
 	require.NoError(r.t, err)
 	return l
 }
 
-func (r *rememberer) try(s *postgres.Store, b store.Batch, decide func(store.Loaded) store.Changes) (last store.Loaded, err error) {
+func (r *cacheFixture) try(s *postgres.Store, b store.Batch, decide func(store.Loaded) store.Changes) (last store.Loaded, err error) {
 	b.Scopes = []scope.Scope{r.scope}
 	if b.Earliest.IsZero() {
 		b.Earliest, b.Slack = r.now, time.Hour
@@ -136,7 +136,7 @@ func TestI1_ADecisionOnMemoryIsNotCommittedAfterAnyChange(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := newRememberer(t)
+			r := newCacheFixture(t)
 			_, err := r.sql.Exec(t.Context(), c.known)
 			require.NoError(t, err)
 			r.run(r.s, store.Batch{}, nothing)
@@ -151,7 +151,7 @@ func TestI1_ADecisionOnMemoryIsNotCommittedAfterAnyChange(t *testing.T) {
 // After a restore, another replica brings the scope to the revision that this one remembers.
 func TestFC97_ARevisionThatRepeatsAfterARestoreProvesNothing(t *testing.T) {
 	t.Parallel()
-	r := newRememberer(t)
+	r := newCacheFixture(t)
 	require.True(t, r.run(r.s, store.Batch{}, r.grant).Remembered)
 	_, err := r.sql.Exec(t.Context(), `UPDATE incarnation SET commits = commits - 1`)
 	require.NoError(t, err)
@@ -161,7 +161,7 @@ func TestFC97_ARevisionThatRepeatsAfterARestoreProvesNothing(t *testing.T) {
 }
 
 // change is a random step of a queue that grows in the first half of a run, and shrinks in the second.
-func (r *rememberer) change(random *rand.Rand, grows bool) func(store.Loaded) store.Changes {
+func (r *cacheFixture) change(random *rand.Rand, grows bool) func(store.Loaded) store.Changes {
 	kind, pick, early := random.IntN(10), random.IntN(store.Heads), time.Duration(random.IntN(50))*time.Millisecond
 	return func(l store.Loaded) store.Changes {
 		rec, q := l.Scopes[r.scope.ID()], l.Queues[r.scope.ID()]
@@ -190,7 +190,7 @@ func (r *rememberer) change(random *rand.Rand, grows bool) func(store.Loaded) st
 func TestWhatIsRememberedIsWhatALoadFinds(t *testing.T) {
 	t.Parallel()
 	const steps = 400
-	r, random, remembered := newRememberer(t), rand.New(rand.NewPCG(1, 2)), 0
+	r, random, remembered := newCacheFixture(t), rand.New(rand.NewPCG(1, 2)), 0
 	for step := range steps {
 		if random.IntN(40) == 0 {
 			r.run(r.other, store.Batch{}, r.change(random, true))
