@@ -10,11 +10,11 @@
 //     shows nothing of the request at a time when it would
 //     (TestFC62_OnlyProofSettlesAnUnknownEffect,
 //     TestFC70_ANegativeProbeInsideTheWindowProvesNothing).
-//   - When the lifetime of its key is over, an operation is no safer to repeat than one without
+//   - When the lifetime of its key has passed, an operation is no safer to retry than one without
 //     a key (TestFC69_AnOldKeyProtectsNothing).
 //   - testdata/again.md is the complete table of what may be attempted again
 //     (TestI7_TheTableOfRepeats).
 //
-// Not promised: effects that happen exactly once; the right age of an effect when the wall
+// Not guaranteed: effects that happen exactly once; the right age of an effect when the wall
 // clock was set back by less than that age.
 package effect

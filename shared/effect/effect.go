@@ -7,7 +7,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// State is where an effect stands.
+// State is the state of an effect.
 type State string
 
 // The states of DESIGN 3.
@@ -53,11 +53,11 @@ type Effect struct {
 	Digest    [32]byte    `json:"digest"`        // of the request
 	State     State       `json:"state"`
 	Reason    string      `json:"reason,omitempty"`   // refusal code, or why the outcome is unknown
-	Status    int         `json:"status,omitempty"`   // of the provider's answer; 0: it never began
+	Status    int         `json:"status,omitempty"`   // of the provider's response; 0: it never began
 	Refused   bool        `json:"refused,omitempty"`  // an attempt that never had an intent: no execution of its key
-	Declared  bool        `json:"declared,omitempty"` // its caller does it himself, and says how it ended
+	Declared  bool        `json:"declared,omitempty"` // its caller executes it, and reports how it ended
 	Observed  State       `json:"observed,omitempty"` // of a Reconciled one: succeeded or failed, as somebody saw
-	StartedAt time.Time   `json:"started_at"`         // wall clock, for people
+	StartedAt time.Time   `json:"started_at"`         // wall clock, for users
 	SettledAt time.Time   `json:"settled_at"`
 	Repeats   int         `json:"repeats,omitempty"` // attempts after the first, which nobody saw the outcome of
 }

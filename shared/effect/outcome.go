@@ -18,12 +18,12 @@ type Attempt struct {
 	Status int    // Answered: the provider's
 	Done   bool   // Answered: by its status the operation was done, though others with that status may not be
 	Turned bool   // Answered: by the provider's documents this status says that the request was not begun
-	Cause  string // for people: "timeout", "connection reset", "cut"; with a Verdict, its reason
+	Cause  string // human-readable: "timeout", "connection reset", "cut"; with a Verdict, its reason
 
-	Verdict Verdict // Answered: what the provider's documents say of this answer; empty: the status decides
+	Verdict Verdict // Answered: what the provider's documents say of this response; empty: the status decides
 }
 
-// TurnedAway reports whether the provider refused the request before it looked at
+// TurnedAway reports whether the provider refused the request before it processed
 // it, so that the same request may be executed later. By their definitions these
 // statuses ask the client to send the request again: later (RFC 6585 section 4, RFC 8470
 // section 5.2), with credentials, or to another address (RFC 9110 sections 15.4 and 15.5).
@@ -45,8 +45,8 @@ func (a Attempt) TurnedAway() bool {
 }
 
 // Outcome judges an attempt (source: the outcome rules for HTTP providers; RFC
-// 9110 section 9.2.2). It never guesses: what was written and not answered is
-// Unknown, and so is an answer that does not say whether the work was done.
+// 9110 section 9.2.2). It never guesses: what was written and got no response is
+// Unknown, and so is a response that does not say whether the work was done.
 func Outcome(a Attempt) (State, string) {
 	switch a.Sent {
 	case NotSent:
@@ -56,20 +56,20 @@ func Outcome(a Attempt) (State, string) {
 	case Answered:
 		switch {
 		case a.Verdict != "":
-			return a.Verdict.outcome(a.Cause)
+			return a.Verdict.toStateAndReason(a.Cause)
 		case a.Done:
 			return Succeeded, ""
 		case a.Turned || a.Status == http.StatusTooManyRequests:
-			return Failed, notBegun
+			return Failed, notBegunReason
 		}
-		return ofStatus(a.Status)
+		return outcomeOfHTTPStatus(a.Status)
 	}
 	return Unknown, "no answer: " + a.Cause
 }
 
 // Outcome is what the outcome of the latest attempt makes of the effect. Where
-// it repeated one that is Unknown, only success answers for both: a refusal may
-// be the provider's answer to what the earlier one had done.
+// it retried one that is Unknown, only success counts for both: a refusal may
+// be the provider's response to what the earlier one had done.
 func (e Effect) Outcome(latest State, reason string) (State, string) {
 	if e.Repeats == 0 || latest == Succeeded {
 		return latest, reason
@@ -77,10 +77,10 @@ func (e Effect) Outcome(latest State, reason string) (State, string) {
 	return Unknown, "an earlier attempt may have been done; the latest: " + reason
 }
 
-// ofStatus reads a status as RFC 9110 section 15 defines it. A 4xx says that the
+// outcomeOfHTTPStatus reads a status as RFC 9110 section 15 defines it. A 4xx says that the
 // request was not fulfilled, and so do 501 (the server does not know the method) and
 // 505. Every other 5xx can come after the work was done.
-func ofStatus(status int) (State, string) {
+func outcomeOfHTTPStatus(status int) (State, string) {
 	switch {
 	case status == http.StatusAccepted:
 		return Unknown, "accepted: the provider goes on with it; inspect before anything else"

@@ -11,7 +11,7 @@ const (
 	ShortestToken = 32 // its digits alone
 )
 
-// Token is what a provider recognises a repeat by: a function of the effect's
+// Token is what a provider recognises a retry by: a function of the effect's
 // id alone, which is durable before the first byte leaves, so that it is the
 // same after a retry and after a restart (FC-69). It is a UUID of version 8
 // (RFC 9562); where a provider takes less than TokenLength characters, its

@@ -2,7 +2,7 @@ package effect
 
 import "cmp"
 
-// Verdict is what the documents of a provider say about one of its answers. It takes precedence
+// Verdict is what the documents of a provider say about one of its responses. It takes precedence
 // over the general meaning of the status.
 type Verdict string
 
@@ -19,18 +19,18 @@ func Verdicts() []Verdict {
 	return []Verdict{VerdictDone, VerdictNotBegun, VerdictFailed, VerdictUnknown}
 }
 
-const notBegun = "turned away by the provider before it began"
+const notBegunReason = "turned away by the provider before it began"
 
-// outcome returns the state and the reason of an effect. why can be empty.
-func (v Verdict) outcome(why string) (State, string) {
+// toStateAndReason returns the state and the reason of an effect. why can be empty.
+func (v Verdict) toStateAndReason(why string) (State, string) {
 	switch v {
 	case VerdictDone:
 		return Succeeded, ""
 	case VerdictNotBegun:
 		if why != "" {
-			return Failed, notBegun + ": " + why
+			return Failed, notBegunReason + ": " + why
 		}
-		return Failed, notBegun
+		return Failed, notBegunReason
 	case VerdictFailed:
 		return Failed, cmp.Or(why, "refused by the provider")
 	default:

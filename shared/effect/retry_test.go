@@ -23,41 +23,41 @@ const (
 
 var began = time.Date(2026, 12, 1, 12, 0, 0, 0, time.UTC)
 
-// standing is an effect as far as its own record tells.
-type standing struct {
+// effectCase is an effect as far as its own record tells.
+type effectCase struct {
 	name   string
 	effect effect.Effect
 }
 
-func standings() []standing {
+func effectCases() []effectCase {
 	ended := began.Add(10 * time.Second)
 	of := func(s effect.State) effect.Effect {
 		return effect.Effect{ID: "01J", State: s, StartedAt: began, SettledAt: ended}
 	}
 	refused, happened, not := of(effect.Failed), of(effect.Reconciled), of(effect.Reconciled)
 	refused.Status, happened.Observed, not.Observed = 409, effect.Succeeded, effect.Failed
-	return []standing{
+	return []effectCase{
 		{"planned", of(effect.Planned)}, {"started", of(effect.Started)}, {"succeeded", of(effect.Succeeded)},
 		{"failed, never begun", of(effect.Failed)}, {"failed, refused by the provider", refused},
 		{"reconciled, had happened", happened}, {"reconciled, had not happened", not}, {"unknown", of(effect.Unknown)},
 	}
 }
 
-func unknown() effect.Effect { return standings()[7].effect }
+func unknown() effect.Effect { return effectCases()[7].effect }
 
 func classes() []effect.Safety {
 	return []effect.Safety{effect.Idempotent, effect.ProviderIdempotent, effect.InspectBeforeRetry, effect.ManualOnly}
 }
 
-// look is a probe, and when it was made.
-type look struct {
+// probeCase is a probe, and when it was made.
+type probeCase struct {
 	name  string
 	probe effect.Probe
 }
 
-func looks() []look {
+func probeCases() []probeCase {
 	early, late := began.Add(10*time.Second+window/2), began.Add(10*time.Second+window)
-	return []look{
+	return []probeCase{
 		{"no probe", effect.Probe{}}, {"applied, same digest", effect.Probe{Seen: effect.Applied, Asked: early}},
 		{"absent, inside the window", effect.Probe{Seen: effect.Absent, Asked: early}},
 		{"absent, after the window", effect.Probe{Seen: effect.Absent, Asked: late}},
@@ -70,16 +70,16 @@ func terms(s effect.Safety) effect.Terms {
 }
 
 // TestI7_TheTableOfRepeats walks every class, state, age and sight, and holds
-// the result against a file for people to read.
+// the result against a file for users to read.
 func TestI7_TheTableOfRepeats(t *testing.T) {
 	t.Parallel()
 	var b strings.Builder
 	b.WriteString("May this effect be attempted again? Written by TestI7_TheTableOfRepeats.\n\nWhatever the class, the age and the probe:\n\n")
 	b.WriteString("| state | next | why |\n|---|---|---|\n")
-	for _, s := range standings()[:7] {
+	for _, s := range effectCases()[:7] {
 		first := effect.Again(s.effect, terms(effect.Idempotent), effect.Probe{}, began)
 		for _, class := range classes() {
-			for _, l := range looks() {
+			for _, l := range probeCases() {
 				for _, age := range []time.Duration{time.Hour, 2 * lifetime} {
 					require.Equal(t, first, effect.Again(s.effect, terms(class), l.probe, began.Add(age)), "%s %s %s", s.name, class, l.name)
 				}
@@ -88,10 +88,10 @@ func TestI7_TheTableOfRepeats(t *testing.T) {
 		fmt.Fprintf(&b, "| %s | %s | %s |\n", s.name, first.Next, first.Why)
 	}
 	b.WriteString("\nUnknown, by what a probe has seen. `=` is what the probe settles the effect as.\n\n| class |")
-	for _, l := range looks() {
+	for _, l := range probeCases() {
 		b.WriteString(" " + l.name + " |")
 	}
-	b.WriteString("\n|---|" + strings.Repeat("---|", len(looks())) + "\n")
+	b.WriteString("\n|---|" + strings.Repeat("---|", len(probeCases())) + "\n")
 	for _, row := range []struct {
 		name  string
 		class effect.Safety
@@ -102,7 +102,7 @@ func TestI7_TheTableOfRepeats(t *testing.T) {
 		{"inspect-before-retry", effect.InspectBeforeRetry, time.Hour}, {"manual-only", effect.ManualOnly, time.Hour},
 	} {
 		b.WriteString("| " + row.name + " |")
-		for _, l := range looks() {
+		for _, l := range probeCases() {
 			r := effect.Again(unknown(), terms(row.class), l.probe, began.Add(row.age))
 			b.WriteString(" " + string(r.Next))
 			if r.Settle != "" {
@@ -139,14 +139,14 @@ func draw(t *rapid.T) drawn {
 	span := func(name string) time.Duration {
 		return time.Duration(rapid.Int64Range(-3600, 3*86400).Draw(t, name)) * time.Second
 	}
-	e := rapid.SampledFrom(standings()).Draw(t, "standing").effect
+	e := rapid.SampledFrom(effectCases()).Draw(t, "standing").effect
 	e.SettledAt = began.Add(span("ended"))
 	return drawn{
 		effect: e,
 		terms: effect.Terms{
 			Safety: rapid.SampledFrom(append(classes(), "", "typo")).Draw(t, "class"), KeyLifetime: max(0, span("lifetime")), Window: max(0, span("window")),
 		},
-		probe: effect.Probe{Seen: rapid.SampledFrom(looks()).Draw(t, "look").probe.Seen, Asked: began.Add(span("asked"))},
+		probe: effect.Probe{Seen: rapid.SampledFrom(probeCases()).Draw(t, "look").probe.Seen, Asked: began.Add(span("asked"))},
 		now:   began.Add(span("now")),
 	}
 }
@@ -165,7 +165,7 @@ func TestFC70_ANegativeProbeInsideTheWindowProvesNothing(t *testing.T) {
 	})
 }
 
-// An answer of 202 says that the work goes on, whatever the window.
+// A response of 202 says that the work goes on, whatever the window.
 func TestFC70_WhatWasAcceptedIsNeverAbsent(t *testing.T) {
 	t.Parallel()
 	e := unknown()
@@ -200,7 +200,7 @@ func TestFC62_OnlyProofSettlesAnUnknownEffect(t *testing.T) {
 	})
 }
 
-// boldness orders answers about an Unknown effect that no probe has proved.
+// boldness orders responses about an Unknown effect that no probe has proved.
 func boldness(n effect.Next) int {
 	return map[effect.Next]int{effect.Ask: 0, effect.Inspect: 1, effect.Repeat: 2}[n]
 }

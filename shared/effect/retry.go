@@ -5,17 +5,17 @@ import (
 	"time"
 )
 
-// Terms are what a provider promises for one operation.
+// Terms are what a provider guarantees for one operation.
 type Terms struct {
 	Safety      Safety
 	KeyLifetime time.Duration // of a provider-idempotent one: how long the provider knows a token; 0: nobody says
 	Window      time.Duration // longest time from the end of an attempt until a probe sees what it did, the provider's own work included
 }
 
-// Sight is what a probe, one declared look at the provider, has seen.
+// Sight is the result of a probe, a declared read at the provider.
 type Sight string
 
-// The sights. Unclear is every answer that the probe's rules do not name.
+// The results of a probe. Unclear is every response that the probe's rules do not name.
 const (
 	NotProbed Sight = ""
 	Applied   Sight = "applied" // there, with the digest or version of this very request
@@ -24,26 +24,26 @@ const (
 	Unclear   Sight = "unclear"
 )
 
-// Probe is one look at the provider.
+// Probe is one read at the provider that checks whether an effect happened.
 type Probe struct {
 	Seen  Sight
-	Asked time.Time // when the look began, not when its answer came
+	Asked time.Time // when the probe began, not when its response came
 }
 
-// Next is what may follow when an effect is asked for again.
+// Next is what may follow when an effect is retried.
 type Next string
 
-// The answers, from "send it" to "do not touch it".
+// The next steps, from "send it" to "do not touch it".
 const (
 	Anew    Next = "anew"    // it did nothing: its key is free, a new effect may begin
 	Repeat  Next = "repeat"  // the same request may be sent again, with the same token
-	Inspect Next = "inspect" // look at the provider first
-	Ask     Next = "ask"     // a person decides
+	Inspect Next = "inspect" // probe the provider first
+	Ask     Next = "ask"     // an operator decides
 	Wait    Next = "wait"    // an attempt is under way
-	Stands  Next = "stands"  // its outcome stands, and is the answer
+	Stands  Next = "stands"  // its outcome is final, and is returned
 )
 
-// Ruling is the answer to "may this effect be attempted again?".
+// Ruling says whether an effect may be attempted again.
 type Ruling struct {
 	Next   Next
 	Settle State // Succeeded or Failed: what the probe proves of an Unknown effect; else empty
@@ -51,7 +51,7 @@ type Ruling struct {
 }
 
 // Again decides whether an effect may be attempted again at now. The ruling is for a caller
-// that repeats its request. It sends nothing by itself (I7).
+// that retries its request. It sends nothing by itself (I7).
 //
 // Ages are differences of wall-clock times. One that is negative, since a clock
 // was set back, proves nothing: the key counts as too old, the probe as too early.
@@ -72,13 +72,13 @@ func Again(e Effect, t Terms, p Probe, now time.Time) Ruling {
 		}
 		return Ruling{Next: Stands, Why: "a check has shown that it happened"}
 	case Unknown:
-		return ofUnknown(e, t, p, now)
+		return ruleOnUnknownEffect(e, t, p, now)
 	}
 	return Ruling{Next: Ask, Why: "this version does not know the state " + string(e.State)}
 }
 
-// ofUnknown takes proof first, then what the class allows without any.
-func ofUnknown(e Effect, t Terms, p Probe, now time.Time) Ruling {
+// ruleOnUnknownEffect takes proof first, then what the class allows without any.
+func ruleOnUnknownEffect(e Effect, t Terms, p Probe, now time.Time) Ruling {
 	class := t.At(now.Sub(e.StartedAt))
 	if class != Idempotent && class != ProviderIdempotent && class != InspectBeforeRetry {
 		return Ruling{Next: Ask, Why: "the operation is manual-only: a probe informs a person, and settles nothing"}
@@ -98,10 +98,10 @@ func ofUnknown(e Effect, t Terms, p Probe, now time.Time) Ruling {
 			return Ruling{Next: Ask, Why: "the provider has something else, and a repeat might undo a later change"}
 		}
 	}
-	return unproven(class, t)
+	return rulingWithoutProof(class, t)
 }
 
-func unproven(class Safety, t Terms) Ruling {
+func rulingWithoutProof(class Safety, t Terms) Ruling {
 	switch {
 	case class == Idempotent:
 		return Ruling{Next: Repeat, Why: "a repeat has no further effect"}
@@ -114,11 +114,11 @@ func unproven(class Safety, t Terms) Ruling {
 }
 
 // keyMargin is the part of a key's lifetime, one in so many, that is not used:
-// a repeat must arrive in time, not only leave in time.
+// a retry must arrive in time, not only leave in time.
 const keyMargin = 10
 
 // At is the class of an operation whose first attempt started that long ago:
-// past the lifetime of its key a provider cannot recognise a repeat.
+// past the lifetime of its key a provider cannot recognise a retry.
 func (t Terms) At(age time.Duration) Safety {
 	if t.Safety == ProviderIdempotent && (age < 0 || age >= t.KeyLifetime-t.KeyLifetime/keyMargin) {
 		return InspectBeforeRetry
