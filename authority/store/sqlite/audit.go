@@ -11,9 +11,9 @@ import (
 
 const lineColumns = `seq, ` + sqlread.AuditColumns
 
-// byPerson is the predicate of the index audit_people. SQLite uses a partial index for a query
+// byOperator is the predicate of the index audit_people. SQLite uses a partial index for a query
 // that repeats its predicate (https://www.sqlite.org/partialindex.html).
-const byPerson = `(substr(actor, 1, 7) = '` + store.PersonPrefix + `' OR action = '` + store.FreezeOverridden + `')`
+const byOperator = `(substr(actor, 1, 7) = '` + store.PersonPrefix + `' OR action = '` + store.FreezeOverridden + `')`
 
 // auditSearch is the end of a query from its FROM on, with its arguments.
 type auditSearch struct {
@@ -21,50 +21,50 @@ type auditSearch struct {
 	args []any
 }
 
-func (q *auditSearch) and(condition string, args ...any) {
+func (q *auditSearch) addCondition(condition string, args ...any) {
 	q.from, q.args = q.from+` AND `+condition, append(q.args, args...)
 }
 
-// searchAudit names the index that has the lines in the order of the list. The file has no
+// newAuditSearch names the index that has the lines in the order of the list. The file has no
 // statistics by which SQLite could choose.
-func searchAudit(f store.AuditFilter) *auditSearch {
+func newAuditSearch(f store.AuditFilter) *auditSearch {
 	q := &auditSearch{from: ` FROM audit INDEXED BY audit_at WHERE true`}
 	if f.OfPeople() {
-		q.from = ` FROM audit INDEXED BY audit_people WHERE ` + byPerson
+		q.from = ` FROM audit INDEXED BY audit_people WHERE ` + byOperator
 	} else if f.BySeq() {
 		q.from = ` FROM audit INDEXED BY audit_scope WHERE true`
 	}
 	if f.On != nil {
-		q.and(`scope = ?`, *f.On)
+		q.addCondition(`scope = ?`, *f.On)
 	}
 	for _, patterns := range f.Within {
-		q.within(patterns)
+		q.addScopePatterns(patterns)
 	}
 	if !f.Since.IsZero() {
-		q.and(`at >= ?`, micros(f.Since))
+		q.addCondition(`at >= ?`, toMicros(f.Since))
 	}
 	if !f.Until.IsZero() {
-		q.and(`at < ?`, micros(f.Until))
+		q.addCondition(`at < ?`, toMicros(f.Until))
 	}
 	if f.By == store.Nodes {
-		q.and(`NOT ` + byPerson)
+		q.addCondition(`NOT ` + byOperator)
 	}
 	if f.Actor != "" {
-		q.and(`actor = ?`, f.Actor)
+		q.addCondition(`actor = ?`, f.Actor)
 	}
 	if len(f.Actions) > 0 {
-		q.and(`action IN (SELECT value FROM json_each(?))`, toJSON(f.Actions))
+		q.addCondition(`action IN (SELECT value FROM json_each(?))`, toJSON(f.Actions))
 	}
 	if f.Node != "" {
-		q.and(`node = ?`, f.Node)
+		q.addCondition(`node = ?`, f.Node)
 	}
 	if text := strings.ToLower(f.Text); text != "" {
-		q.and(`(instr(lower(scope), ?) OR instr(lower(node), ?) OR instr(lower(actor), ?))`, text, text, text)
+		q.addCondition(`(instr(lower(scope), ?) OR instr(lower(node), ?) OR instr(lower(actor), ?))`, text, text, text)
 	}
 	return q
 }
 
-func (q *auditSearch) within(patterns []string) {
+func (q *auditSearch) addScopePatterns(patterns []string) {
 	glob := strings.NewReplacer(`[`, `[[]`, `?`, `[?]`)
 	either, args := `false`, []any{}
 	for _, pattern := range patterns {
@@ -73,34 +73,34 @@ func (q *auditSearch) within(patterns []string) {
 			either += ` AND instr(scope, ' ') = 0`
 		}
 	}
-	q.and(`scope <> '' AND (`+either+`)`, args...)
+	q.addCondition(`scope <> '' AND (`+either+`)`, args...)
 }
 
-func findAuditQuery(f store.AuditFilter, after *store.AuditKey, limit int) (string, []any) {
-	q, order := searchAudit(f), `at DESC, seq DESC`
+func buildAuditQuery(f store.AuditFilter, after *store.AuditKey, limit int) (string, []any) {
+	q, order := newAuditSearch(f), `at DESC, seq DESC`
 	if f.BySeq() {
 		order = `seq DESC`
 	}
 	switch {
 	case after == nil:
 	case f.BySeq():
-		q.and(`seq < ?`, after.Seq)
+		q.addCondition(`seq < ?`, after.Seq)
 	default:
-		q.and(`at <= ? AND (at < ? OR seq < ?)`, micros(after.At), micros(after.At), after.Seq)
+		q.addCondition(`at <= ? AND (at < ? OR seq < ?)`, toMicros(after.At), toMicros(after.At), after.Seq)
 	}
 	return fmt.Sprintf(`SELECT %s%s ORDER BY %s LIMIT %d`, lineColumns, q.from, order, limit), q.args
 }
 
 // FindAudit implements store.Store.
 func (s *Store) FindAudit(ctx context.Context, f store.AuditFilter, after *store.AuditKey, limit int) ([]store.AuditLine, error) {
-	query, args := findAuditQuery(f, after, limit)
+	query, args := buildAuditQuery(f, after, limit)
 	return queryRows(ctx, s.read, sqlread.ScanAuditLine, query, args...)
 }
 
 // CountAudit implements store.Store.
 func (s *Store) CountAudit(ctx context.Context, f store.AuditFilter, most int) (int, error) {
-	q := searchAudit(f)
+	q := newAuditSearch(f)
 	var n int
 	err := s.read.QueryRowContext(ctx, fmt.Sprintf(`SELECT count(*) FROM (SELECT 1%s LIMIT %d)`, q.from, most), q.args...).Scan(&n)
-	return n, translate(err)
+	return n, translateError(err)
 }

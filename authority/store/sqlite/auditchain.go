@@ -31,7 +31,7 @@ func (s *Store) AuditLinks(ctx context.Context, after int64, limit int) ([]store
 
 // AppendAuditLink implements store.Store.
 func (s *Store) AppendAuditLink(ctx context.Context, l store.AuditLink, previous []byte) (bool, error) {
-	n, err := s.change(ctx, `INSERT INTO audit_link (`+sqlread.LinkColumns+`) SELECT ?1, ?2, ?3, ?4, ?5
+	n, err := s.execWrite(ctx, `INSERT INTO audit_link (`+sqlread.LinkColumns+`) SELECT ?1, ?2, ?3, ?4, ?5
 		WHERE coalesce((SELECT number = ?1 - 1 AND hash = coalesce(?6, x'') FROM audit_link ORDER BY number DESC LIMIT 1), ?7)
 		AND (EXISTS (SELECT 1 FROM audit WHERE seq = ?2) OR ?2 = (SELECT through FROM audit_link WHERE number = ?1 - 1))`,
 		l.Number, l.Through, l.Newest, l.Body, l.Hash, previous, len(previous) == 0)
@@ -40,20 +40,20 @@ func (s *Store) AppendAuditLink(ctx context.Context, l store.AuditLink, previous
 
 // PruneAuditLinks implements store.Store.
 func (s *Store) PruneAuditLinks(ctx context.Context, before time.Time, limit int) (int, error) {
-	return s.change(ctx, `DELETE FROM audit_link WHERE number IN (SELECT number FROM audit_link ORDER BY number LIMIT ?2)
+	return s.execWrite(ctx, `DELETE FROM audit_link WHERE number IN (SELECT number FROM audit_link ORDER BY number LIMIT ?2)
 		AND newest < ?1 AND number < (SELECT max(number) FROM audit_link)
 		AND coalesce(through < (SELECT min(seq) FROM audit), true)`, before.Unix(), limit)
 }
 
-// change runs one statement as a transaction, and returns how many rows it has changed.
-func (s *Store) change(ctx context.Context, query string, args ...any) (int, error) {
+// execWrite runs one statement as a transaction, and returns how many rows it has changed.
+func (s *Store) execWrite(ctx context.Context, query string, args ...any) (int, error) {
 	var n int64
-	err := s.inWrite(ctx, func(ctx context.Context, tx writeTx) error {
+	err := s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
 		done, err := tx.ExecContext(ctx, query, args...)
 		if err == nil {
 			n, err = done.RowsAffected()
 		}
-		return translate(err)
+		return translateError(err)
 	})
 	if err != nil {
 		return 0, err

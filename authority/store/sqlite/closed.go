@@ -17,5 +17,5 @@ func (s *Store) Closed(ctx context.Context, limit int) ([]lease.Record, error) {
 
 // ClosedAfter implements store.Store.
 func (s *Store) ClosedAfter(ctx context.Context, of store.Selection, after scope.ID, limit int) ([]lease.Record, error) {
-	return listsql.Read(dialect().ClosedAfter(sqlread.RecordColumns, of, after, limit), runner(ctx, s.read, sqlread.ScanRecord))
+	return listsql.Read(listDialect().ClosedAfter(sqlread.RecordColumns, of, after, limit), newQueryRunner(ctx, s.read, sqlread.ScanRecord))
 }

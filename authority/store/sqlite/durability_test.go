@@ -24,7 +24,7 @@ import (
 
 const (
 	childPath   = "FORGEYARD_TEST_SQLITE_PATH"
-	childMemory = "FORGEYARD_TEST_SQLITE_MEMORY"
+	childMarker = "FORGEYARD_TEST_SQLITE_MEMORY"
 )
 
 // TestMain lets the test binary be the process that is killed.
@@ -41,7 +41,7 @@ func TestMain(m *testing.M) {
 // writeForEver raises one scope's epoch and prints what was acknowledged.
 func writeForEver() error {
 	ctx := context.Background()
-	s, err := sqlite.Open(ctx, sqlite.Config{Path: os.Getenv(childPath), MemoryPath: os.Getenv(childMemory), Clock: clock.System(), MaxTTL: time.Minute})
+	s, err := sqlite.Open(ctx, sqlite.Config{Path: os.Getenv(childPath), MemoryPath: os.Getenv(childMarker), Clock: clock.System(), MaxTTL: time.Minute})
 	if err != nil {
 		return err
 	}
@@ -80,18 +80,18 @@ func TestI11_NothingAcknowledgedIsLostByKill9(t *testing.T) {
 	if os.Getenv("LONG") == "1" {
 		rounds = 60
 	}
-	dir, memory := t.TempDir(), filepath.Join(t.TempDir(), "memory.json")
+	dir, marker := t.TempDir(), filepath.Join(t.TempDir(), "memory.json")
 	path := filepath.Join(dir, "authority.db")
 	var last epoch.Epoch
 	total := 0
 	for round := range rounds {
-		acknowledged := killAfter(t, path, memory, 5+round%17)
+		acknowledged := killAfter(t, path, marker, 5+round%17)
 		for _, e := range acknowledged {
 			require.Greater(t, e, last, "round %d: an epoch was issued twice", round)
 			last = e
 		}
 		total += len(acknowledged)
-		s, err := sqlite.Open(t.Context(), sqlite.Config{Path: path, MemoryPath: memory, Clock: clock.System(), MaxTTL: time.Minute})
+		s, err := sqlite.Open(t.Context(), sqlite.Config{Path: path, MemoryPath: marker, Clock: clock.System(), MaxTTL: time.Minute})
 		require.NoError(t, err)
 		sc, err := scope.Parse("acme/environment:prod")
 		require.NoError(t, err)
@@ -106,10 +106,10 @@ func TestI11_NothingAcknowledgedIsLostByKill9(t *testing.T) {
 
 // killAfter runs the writer until n commits were acknowledged, kills it, and
 // returns every acknowledgement that it printed.
-func killAfter(t *testing.T, path, memory string, n int) []epoch.Epoch {
+func killAfter(t *testing.T, path, marker string, n int) []epoch.Epoch {
 	t.Helper()
 	cmd := exec.Command(os.Args[0])
-	cmd.Env = append(os.Environ(), childPath+"="+path, childMemory+"="+memory)
+	cmd.Env = append(os.Environ(), childPath+"="+path, childMarker+"="+marker)
 	out, err := cmd.StdoutPipe()
 	require.NoError(t, err)
 	require.NoError(t, cmd.Start())
@@ -129,7 +129,7 @@ func killAfter(t *testing.T, path, memory string, n int) []epoch.Epoch {
 }
 
 // TestFC99_AFileThatWasPutBackIsNoticed restores an old copy of the file: the
-// outside memory outdoes it, and no token is issued twice (DESIGN 5.6).
+// restore marker outdoes it, and no token is issued twice (DESIGN 5.6).
 //
 // Not parallel: a process that another test forks holds a copy of the lock
 // until it execs.
@@ -181,7 +181,7 @@ func TestASecondProcessIsRefusedClearly(t *testing.T) {
 	require.NoError(t, err)
 	defer s.Close()
 	cmd := exec.Command(os.Args[0])
-	cmd.Env = append(os.Environ(), childPath+"="+cfg.Path, childMemory+"="+cfg.MemoryPath)
+	cmd.Env = append(os.Environ(), childPath+"="+cfg.Path, childMarker+"="+cfg.MemoryPath)
 	out, err := cmd.CombinedOutput()
 	require.Error(t, err)
 	require.Contains(t, string(out), "in use by another process")

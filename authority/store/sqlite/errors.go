@@ -12,8 +12,8 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 )
 
-// translate turns the driver's errors into the contract's, once.
-func translate(err error) error {
+// translate wraps an error of the driver in one of package store. Call it once per error.
+func translateError(err error) error {
 	var coded *sqlite.Error
 	switch {
 	case err == nil:
@@ -27,12 +27,12 @@ func translate(err error) error {
 	case lib.SQLITE_BUSY, lib.SQLITE_LOCKED, lib.SQLITE_CONSTRAINT:
 		return fmt.Errorf("%w: %w", store.ErrConflict, err)
 	default:
-		return fmt.Errorf("%w: %w", store.ErrUnavailable, markFull(err))
+		return fmt.Errorf("%w: %w", store.ErrUnavailable, wrapIfDiskFull(err))
 	}
 }
 
-// markFull adds store.ErrFull to an error of the driver or of a file that says so.
-func markFull(err error) error {
+// wrapIfDiskFull adds store.ErrFull to an error of the driver or of a file that says so.
+func wrapIfDiskFull(err error) error {
 	var coded *sqlite.Error
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || (errors.As(err, &coded) && coded.Code()&0xff == lib.SQLITE_FULL) {
 		return fmt.Errorf("%w: %w", store.ErrFull, err)

@@ -30,10 +30,10 @@ func (s *Store) putEvidence(ctx context.Context, tx writeTx, evidence []lease.Ev
 		}
 		_, err := tx.ExecContext(ctx, upsertEffect, e.Effect.ID, e.Effect.Lease, e.Node, e.Effect.Provider, e.Effect.Operation,
 			string(e.Effect.Safety), e.Effect.Key, e.Effect.Digest[:], string(e.Effect.State), lease.Certainty(e.Effect.State),
-			e.Effect.Reason, e.Effect.Status, micros(e.Effect.StartedAt), micros(e.Effect.SettledAt), micros(s.now()),
-			string(o.Outcome), o.Seen, o.By, micros(o.At), e.Effect.Scope.String())
+			e.Effect.Reason, e.Effect.Status, toMicros(e.Effect.StartedAt), toMicros(e.Effect.SettledAt), toMicros(s.now()),
+			string(o.Outcome), o.Seen, o.By, toMicros(o.At), e.Effect.Scope.String())
 		if err != nil {
-			return translate(err)
+			return translateError(err)
 		}
 	}
 	return nil
@@ -44,7 +44,7 @@ func (s *Store) Report(ctx context.Context, node string, effects []effect.Effect
 	if len(effects) == 0 {
 		return nil
 	}
-	return s.inWrite(ctx, func(ctx context.Context, tx writeTx) error {
+	return s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
 		return s.putEvidence(ctx, tx, store.Reported(node, effects))
 	})
 }
@@ -52,14 +52,14 @@ func (s *Store) Report(ctx context.Context, node string, effects []effect.Effect
 // Confirm implements store.Store. The one writer is the lock.
 func (s *Store) Confirm(ctx context.Context, c store.Confirmation) (bool, error) {
 	confirmed := false
-	err := s.inWrite(ctx, func(ctx context.Context, tx writeTx) error {
+	err := s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
 		var held int
 		err := tx.QueryRowContext(ctx, `SELECT count(*) FROM lease l JOIN session s ON s.id = l.session
 			WHERE l.id = ? AND l.epoch = ? AND l.session = ? AND l.node = ? AND l.state = 'live'
 			AND s.ended = '' AND s.nonce = ? AND s.expires_at > ?`,
-			c.Ref.Lease, int64(c.Ref.Epoch), c.Ref.Session, c.Node, c.Ref.Nonce, micros(s.now())).Scan(&held)
+			c.Ref.Lease, int64(c.Ref.Epoch), c.Ref.Session, c.Node, c.Ref.Nonce, toMicros(s.now())).Scan(&held)
 		if err != nil || held == 0 {
-			return translate(err)
+			return translateError(err)
 		}
 		e := c.Effect
 		e.Lease, e.State = c.Ref.Lease, effect.Started
@@ -70,7 +70,7 @@ func (s *Store) Confirm(ctx context.Context, c store.Confirmation) (bool, error)
 		err = tx.QueryRowContext(ctx, `SELECT count(*) FROM effect WHERE id = ? AND lease = ? AND certainty = ?`,
 			e.ID, e.Lease, lease.Certainty(effect.Started)).Scan(&open)
 		confirmed = open == 1
-		return translate(err)
+		return translateError(err)
 	})
 	return confirmed && err == nil, err
 }
@@ -103,17 +103,17 @@ func (s *Store) Unsettled(ctx context.Context, sc scope.Scope, limit int) ([]lea
 	return queryRows(ctx, s.read, sqlread.ScanLease, unsettledByID, id[:], limit)
 }
 
-// loadLeftBehind reads what ended leases of the scopes left behind.
-func loadLeftBehind(ctx context.Context, tx querier, scopes []scope.Scope, l *store.Loaded) error {
+// loadLeftBehind reads the unsettled leases of the scopes, and their effects without an outcome.
+func loadUnsettled(ctx context.Context, tx querier, scopes []scope.Scope, l *store.Loaded) error {
 	l.Unsettled, l.Evidence = map[scope.ID][]lease.Lease{}, map[scope.ID][]lease.Evidence{}
 	for _, sc := range scopes {
 		id := sc.ID()
 		rows, err := tx.QueryContext(ctx, unsettledOf, id[:])
-		if l.Unsettled[id], err = collect(rows, err, sqlread.ScanLease); err != nil {
+		if l.Unsettled[id], err = collectRows(rows, err, sqlread.ScanLease); err != nil {
 			return err
 		}
 		rows, err = tx.QueryContext(ctx, openEffectsOf, id[:])
-		if l.Evidence[id], err = collect(rows, err, sqlread.ScanEvidence); err != nil {
+		if l.Evidence[id], err = collectRows(rows, err, sqlread.ScanEvidence); err != nil {
 			return err
 		}
 	}

@@ -15,9 +15,9 @@ func (s *Store) Waited() int64 { return s.write.Stats().WaitCount }
 // Queries are those of every transaction, by which a grant gets slower with what is stored,
 // and those of lists.
 func Queries() []string {
-	out := append(statements(), effectsOfScope, unsettledAnywhere, unsettledByID, due,
-		surveyLeases, surveyUnsettled, surveyCalls, surveyWaiters, surveyPromises, surveySessions, namedSessions, surveyClosed, namedScopes)
-	for _, q := range storetest.QueriesOfWhatIsAlive(dialect()) {
+	out := append(writerStatements(), effectsOfScope, unsettledAnywhere, unsettledByID, dueScopesQuery,
+		surveyLeases, surveyUnsettled, surveyCalls, surveyWaiters, surveyReservations, surveySessions, namedSessions, surveyClosed, namedScopes)
+	for _, q := range storetest.QueriesOfWhatIsAlive(listDialect()) {
 		out = append(out, q.Text)
 	}
 	return out
@@ -25,14 +25,14 @@ func Queries() []string {
 
 // LeasesQuery is the query of Leases.
 func LeasesQuery(f store.LeaseFilter) string {
-	return dialect().Leases(sqlread.LeaseColumns, f).Parts()[0].Text
+	return listDialect().Leases(sqlread.LeaseColumns, f).Parts()[0].Text
 }
 
 // Plan tells how SQLite would read what the query asks for.
 func (s *Store) Plan(ctx context.Context, query string) ([]string, error) {
 	bare := regexp.MustCompile(`\?\d*|:[a-z]+`).ReplaceAllString(query, "NULL")
 	rows, err := s.read.QueryContext(ctx, "EXPLAIN QUERY PLAN "+bare)
-	return collect(rows, err, func(r sqlread.Row) (string, error) {
+	return collectRows(rows, err, func(r sqlread.Row) (string, error) {
 		var id, parent, unused int
 		var detail string
 		err := r.Decode(&id, &parent, &unused, &detail)

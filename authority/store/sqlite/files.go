@@ -10,7 +10,7 @@ import (
 )
 
 // makeFolders makes the folders of a first start. Where the database exists, a
-// missing folder of the outside memory is more likely a disk that is not mounted, and
+// missing folder of the restore marker is more likely a disk that is not mounted, and
 // is left to fail.
 func (c Config) makeFolders() error {
 	if _, err := os.Stat(c.Path); !errors.Is(err, fs.ErrNotExist) {
@@ -31,13 +31,13 @@ func makeFolder(dir string) error {
 	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return fmt.Errorf("make folder: %w", err)
 	}
-	return giveToOwner(filepath.Dir(dir), func(uid, gid int) error { return os.Lchown(dir, uid, gid) })
+	return chownToDirOwner(filepath.Dir(dir), func(uid, gid int) error { return os.Lchown(dir, uid, gid) })
 }
 
-// create makes an empty private file where there is none. SQLite gives its -wal and
+// createPrivateFile makes an empty private file where there is none. SQLite gives its -wal and
 // -shm files the mode and owner of the database file, so that file must have them
 // before SQLite opens it.
-func create(path string) error {
+func createPrivateFile(path string) error {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if errors.Is(err, fs.ErrExist) {
 		return nil
@@ -45,12 +45,12 @@ func create(path string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(giveToOwner(filepath.Dir(path), f.Chown), f.Close())
+	return errors.Join(chownToDirOwner(filepath.Dir(path), f.Chown), f.Close())
 }
 
-// giveToOwner passes the owner of dir to chown when root works for another user:
+// chownToDirOwner passes the owner of dir to chown when root works for another user:
 // after `migrate` or `recover` as root the service must still read its files.
-func giveToOwner(dir string, chown func(uid, gid int) error) error {
+func chownToDirOwner(dir string, chown func(uid, gid int) error) error {
 	if os.Geteuid() != 0 {
 		return nil
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 )
 
-// opened opens the store at the paths of the documentation below dir and uses it once.
-func opened(t *testing.T, dir string) sqlite.Config {
+// openStore opens the store at the paths of the documentation below dir and uses it once.
+func openStore(t *testing.T, dir string) sqlite.Config {
 	t.Helper()
 	cfg := sqlite.Config{Path: dir + "/lib/store/authority.db", MemoryPath: dir + "/lib/memory/outside.db", Clock: clock.System(), MaxTTL: time.Minute}
 	s, err := sqlite.Open(t.Context(), cfg)
@@ -30,7 +30,7 @@ func opened(t *testing.T, dir string) sqlite.Config {
 func TestTheFirstStartMakesPrivateFoldersAndFiles(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	cfg := opened(t, dir)
+	cfg := openStore(t, dir)
 	require.FileExists(t, cfg.Path+"-wal")
 	require.FileExists(t, cfg.Path+"-shm")
 	require.NoError(t, filepath.WalkDir(dir+"/lib", func(path string, _ fs.DirEntry, err error) error {
@@ -42,13 +42,12 @@ func TestTheFirstStartMakesPrivateFoldersAndFiles(t *testing.T) {
 	}))
 }
 
-// A disk that is not mounted must not be replaced by an empty folder: the outside
-// memory would be gone.
+// A disk that is not mounted must not be replaced by an empty folder: the restore marker would be gone.
 func TestAMissingFolderOfTheOutsideMemoryIsNotMadeAgain(t *testing.T) {
 	t.Parallel()
-	cfg := opened(t, t.TempDir())
-	memory := filepath.Dir(cfg.MemoryPath)
-	require.NoError(t, os.Rename(memory, memory+"-away"))
+	cfg := openStore(t, t.TempDir())
+	marker := filepath.Dir(cfg.MemoryPath)
+	require.NoError(t, os.Rename(marker, marker+"-away"))
 	other := cfg
 	other.Path = filepath.Join(t.TempDir(), "copy.db")
 	text, err := os.ReadFile(cfg.Path)
@@ -58,8 +57,8 @@ func TestAMissingFolderOfTheOutsideMemoryIsNotMadeAgain(t *testing.T) {
 	require.NoError(t, err)
 	defer s.Close()
 	_, err = s.Enlist(t.Context(), store.Incarnation{ID: "two", Live: time.Second})
-	require.ErrorContains(t, err, memory)
-	require.NoDirExists(t, memory)
+	require.ErrorContains(t, err, marker)
+	require.NoDirExists(t, marker)
 }
 
 // `forgeyard-authority migrate` typed as root must leave files that the service's user
@@ -72,7 +71,7 @@ func TestFilesThatRootMakesBelongToTheOwnerOfTheFolder(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.Mkdir(dir+"/lib", 0o700))
 	require.NoError(t, os.Chown(dir+"/lib", 65532, 65533))
-	opened(t, dir)
+	openStore(t, dir)
 	require.NoError(t, filepath.WalkDir(dir+"/lib", func(path string, _ fs.DirEntry, err error) error {
 		require.NoError(t, err)
 		info, err := os.Stat(path)

@@ -23,53 +23,53 @@ const (
 	surveyUnsettled = `SELECT ` + sqlread.LeaseColumns + ` FROM lease l INDEXED BY lease_unsettled WHERE l.unsettled LIMIT ?`
 	surveyCalls     = `SELECT ` + sqlread.EffectColumns + ` FROM lease l INDEXED BY lease_unsettled CROSS JOIN effect e ON e.lease = l.id
 		WHERE l.unsettled AND e.certainty < 2 LIMIT ?`
-	surveyWaiters  = `SELECT w.body FROM waiter w WHERE w.state = 'waiting' ORDER BY w.order_at, w.id LIMIT ?`
-	surveyPromises = `SELECT ` + sqlread.ReservationColumns + ` FROM reservation r INDEXED BY reservation_of_scope WHERE r.state IN ('pending', 'active') LIMIT ?`
-	surveySessions = `SELECT ` + sqlread.SessionColumns + ` FROM session s INDEXED BY session_of_node WHERE s.ended = '' LIMIT ?`
-	namedSessions  = `SELECT ` + sqlread.SessionColumns + ` FROM session s WHERE s.id IN (SELECT value FROM json_each(?))`
-	namedNodes     = `SELECT ` + sqlread.NodeColumns + ` FROM node n WHERE n.name IN (SELECT value FROM json_each(?))`
-	surveyClosed   = `SELECT ` + sqlread.RecordColumns + ` FROM scope INDEXED BY scope_closed WHERE state <> 'open' LIMIT ?`
-	namedScopes    = `SELECT ` + sqlread.RecordColumns + ` FROM scope WHERE id IN (SELECT unhex(value) FROM json_each(?))`
-	epochsOfScopes = `SELECT c.name, c.epoch, coalesce((SELECT max(l.epoch) FROM lease l WHERE l.scope_id = c.id), 0)
+	surveyWaiters      = `SELECT w.body FROM waiter w WHERE w.state = 'waiting' ORDER BY w.order_at, w.id LIMIT ?`
+	surveyReservations = `SELECT ` + sqlread.ReservationColumns + ` FROM reservation r INDEXED BY reservation_of_scope WHERE r.state IN ('pending', 'active') LIMIT ?`
+	surveySessions     = `SELECT ` + sqlread.SessionColumns + ` FROM session s INDEXED BY session_of_node WHERE s.ended = '' LIMIT ?`
+	namedSessions      = `SELECT ` + sqlread.SessionColumns + ` FROM session s WHERE s.id IN (SELECT value FROM json_each(?))`
+	namedNodes         = `SELECT ` + sqlread.NodeColumns + ` FROM node n WHERE n.name IN (SELECT value FROM json_each(?))`
+	surveyClosed       = `SELECT ` + sqlread.RecordColumns + ` FROM scope INDEXED BY scope_closed WHERE state <> 'open' LIMIT ?`
+	namedScopes        = `SELECT ` + sqlread.RecordColumns + ` FROM scope WHERE id IN (SELECT unhex(value) FROM json_each(?))`
+	epochsOfScopes     = `SELECT c.name, c.epoch, coalesce((SELECT max(l.epoch) FROM lease l WHERE l.scope_id = c.id), 0)
 		FROM scope c WHERE c.id > ? ORDER BY c.id LIMIT ?`
 )
 
 // Survey implements store.Health.
 func (s *Store) Survey(ctx context.Context, limit int) (store.Survey, error) {
 	var v store.Survey
-	err := s.inRead(ctx, func(tx *sql.Tx) error {
+	err := s.inSnapshot(ctx, func(tx *sql.Tx) error {
 		err := decoder{tx.QueryRowContext(ctx, `SELECT generation, cut_at FROM authority`)}.Decode(&v.Generation, &v.CutAt)
 		v.Now = s.now()
-		r := &reader{ctx: ctx, tx: tx, err: translate(err)}
-		readInto(r, &v.Leases, sqlread.ScanLease, surveyLeases, limit)
-		readInto(r, &v.Unsettled, sqlread.ScanLease, surveyUnsettled, limit)
-		readInto(r, &v.Calls, sqlread.ScanEvidence, surveyCalls, limit)
-		readInto(r, &v.Waiters, sqlread.ScanWaiter, surveyWaiters, limit)
-		readInto(r, &v.Promises, sqlread.ScanReservation, surveyPromises, limit)
-		readInto(r, &v.Sessions, sqlread.ScanSession, surveySessions, limit)
-		readInto(r, &v.Sessions, sqlread.ScanSession, namedSessions, toJSON(v.MissingSessions()))
-		readInto(r, &v.Nodes, sqlread.ScanNode, namedNodes, toJSON(v.NodeKeys()))
-		readInto(r, &v.Scopes, sqlread.ScanRecord, surveyClosed, limit)
+		r := &snapshotReader{ctx: ctx, tx: tx, err: translateError(err)}
+		appendQueryRows(r, &v.Leases, sqlread.ScanLease, surveyLeases, limit)
+		appendQueryRows(r, &v.Unsettled, sqlread.ScanLease, surveyUnsettled, limit)
+		appendQueryRows(r, &v.Calls, sqlread.ScanEvidence, surveyCalls, limit)
+		appendQueryRows(r, &v.Waiters, sqlread.ScanWaiter, surveyWaiters, limit)
+		appendQueryRows(r, &v.Promises, sqlread.ScanReservation, surveyReservations, limit)
+		appendQueryRows(r, &v.Sessions, sqlread.ScanSession, surveySessions, limit)
+		appendQueryRows(r, &v.Sessions, sqlread.ScanSession, namedSessions, toJSON(v.MissingSessions()))
+		appendQueryRows(r, &v.Nodes, sqlread.ScanNode, namedNodes, toJSON(v.NodeKeys()))
+		appendQueryRows(r, &v.Scopes, sqlread.ScanRecord, surveyClosed, limit)
 		ids := []string{}
 		for _, sc := range v.MissingScopes() {
 			id := sc.ID()
 			ids = append(ids, hex.EncodeToString(id[:]))
 		}
-		readInto(r, &v.Scopes, sqlread.ScanRecord, namedScopes, toJSON(ids))
+		appendQueryRows(r, &v.Scopes, sqlread.ScanRecord, namedScopes, toJSON(ids))
 		return r.err
 	})
 	return v, err
 }
 
-// reader runs the queries of one snapshot until the first one fails.
-type reader struct {
+// snapshotReader runs the queries of one snapshot until the first one fails.
+type snapshotReader struct {
 	ctx context.Context
 	tx  *sql.Tx
 	err error
 }
 
-// readInto appends the rows of a query to a list.
-func readInto[T any](r *reader, list *[]T, scan sqlread.ScanFunc[T], query string, args ...any) {
+// appendQueryRows appends the rows of a query to a list.
+func appendQueryRows[T any](r *snapshotReader, list *[]T, scan sqlread.ScanFunc[T], query string, args ...any) {
 	if r.err != nil {
 		return
 	}
@@ -87,29 +87,29 @@ func (s *Store) Replicas(ctx context.Context, live time.Duration) (store.Replica
 	out := store.Replicas{Now: s.now(), KnownSchema: s.schema}
 	err := s.read.QueryRowContext(ctx, `SELECT max(version_id) FROM goose_db_version WHERE is_applied`).Scan(&out.Schema)
 	if err != nil {
-		return out, translate(err)
+		return out, translateError(err)
 	}
 	out.Live, err = queryRows(ctx, s.read, sqlread.ScanReplica, `SELECT i.id, i.renewed_at, coalesce(n.note, '') FROM incarnation i
-		LEFT JOIN replica_note n ON n.incarnation = i.id WHERE abs(i.renewed_at - ?) <= ? ORDER BY i.id`, micros(out.Now), live.Microseconds())
+		LEFT JOIN replica_note n ON n.incarnation = i.id WHERE abs(i.renewed_at - ?) <= ? ORDER BY i.id`, toMicros(out.Now), live.Microseconds())
 	return out, err
 }
 
 // PutNote implements store.Health.
 func (s *Store) PutNote(ctx context.Context, incarnation, note string) error {
-	return s.inWrite(ctx, func(ctx context.Context, tx writeTx) error {
+	return s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
 		if _, err := tx.ExecContext(ctx, `INSERT OR REPLACE INTO replica_note (incarnation, note) VALUES (?, ?)`, incarnation, note); err != nil {
-			return translate(err)
+			return translateError(err)
 		}
 		_, err := tx.ExecContext(ctx, `DELETE FROM replica_note WHERE incarnation NOT IN (SELECT id FROM incarnation)`)
-		return translate(err)
+		return translateError(err)
 	})
 }
 
 // ProbeKeys implements store.Health. It waits for the one writing connection, as a request does.
 func (s *Store) ProbeKeys(ctx context.Context) error {
-	return s.inWrite(ctx, func(ctx context.Context, tx writeTx) error {
+	return s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
 		_, err := tx.ExecContext(ctx, `DELETE FROM idempotency WHERE id = x''`)
-		return translate(err)
+		return translateError(err)
 	})
 }
 
@@ -120,20 +120,20 @@ func (s *Store) Database(ctx context.Context) (store.Database, error) {
 	err := s.write.QueryRowContext(ctx, `SELECT sqlite_version(), journal_mode, synchronous FROM pragma_journal_mode, pragma_synchronous`).
 		Scan(&d.Version, &journal, &synchronous)
 	if err != nil {
-		return d, translate(err)
+		return d, translateError(err)
 	}
 	d.Settings = map[string]string{"journal_mode": journal, "synchronous": synchronous}
 	if log, err := os.Stat(s.cfg.Path + "-wal"); err == nil {
 		d.LogBytes = log.Size()
 	}
-	data, dataErr := diskOf(filepath.Dir(s.cfg.Path))
-	outside, outsideErr := diskOf(filepath.Dir(s.cfg.MemoryPath))
+	data, dataErr := statDisk(filepath.Dir(s.cfg.Path))
+	outside, outsideErr := statDisk(filepath.Dir(s.cfg.MemoryPath))
 	d.Disks = []store.Disk{data, outside}
 	return d, errors.Join(dataErr, outsideErr)
 }
 
-// diskOf describes the file system of a folder. statfs(2) lists the types.
-func diskOf(folder string) (store.Disk, error) {
+// statDisk describes the file system of a folder. statfs(2) lists the types.
+func statDisk(folder string) (store.Disk, error) {
 	var fs unix.Statfs_t
 	if err := unix.Statfs(folder, &fs); err != nil {
 		return store.Disk{}, fmt.Errorf("examine the disk of %s: %w", folder, err)

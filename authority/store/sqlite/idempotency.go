@@ -37,7 +37,7 @@ func loadKeys(ctx context.Context, tx querier, names []idempotency.Name) (map[id
 			continue
 		}
 		if err != nil {
-			return nil, translate(err)
+			return nil, translateError(err)
 		}
 		out[id] = rec
 	}
@@ -48,9 +48,9 @@ func putKeys(ctx context.Context, tx writeTx, rs []idempotency.Record) error {
 	for _, r := range rs {
 		id := r.Name.ID()
 		_, err := tx.ExecContext(ctx, putKey, id[:], r.Name.Tenant, r.Name.Operation, string(r.State), r.Attempt, r.Session,
-			micros(r.BegunAt), micros(r.KeepUntil), store.EncodeKey(r), micros(r.EndedAt))
+			toMicros(r.BegunAt), toMicros(r.KeepUntil), store.EncodeKey(r), toMicros(r.EndedAt))
 		if err != nil {
-			return translate(err)
+			return translateError(err)
 		}
 	}
 	return nil

@@ -13,7 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/store/sqlite"
 )
 
-// A file and an outside memory of the version before have no longest time. The sessions that they
+// A file and a restore marker of the version before have no longest time. The sessions that they
 // have count with today's lock delay.
 func TestTheLongestSilenceIsAddedToAFileOfBefore(t *testing.T) {
 	cfg := config(t) // not parallel, as TestFC99_AFileThatWasPutBackIsNoticed

@@ -31,22 +31,22 @@ const seeNode = `INSERT INTO node AS n (name, tenants, state, reason, changed_by
 func (s *Store) SeeNode(ctx context.Context, v store.Visit) (store.Node, error) {
 	var n store.Node
 	c := v.Certificate
-	err := s.inWrite(ctx, func(ctx context.Context, tx writeTx) error {
-		which := keyOf(v.Node, v.Tenants)
-		_, err := tx.ExecContext(ctx, seeNode, append(which, sql.Named("issuer", c.Issuer), sql.Named("issued", micros(c.IssuedAt)),
-			sql.Named("expires", micros(c.ExpiresAt)), sql.Named("now", micros(s.now())), sql.Named("enrolled", v.Enrolled),
+	err := s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
+		which := nodeKeyArgs(v.Node, v.Tenants)
+		_, err := tx.ExecContext(ctx, seeNode, append(which, sql.Named("issuer", c.Issuer), sql.Named("issued", toMicros(c.IssuedAt)),
+			sql.Named("expires", toMicros(c.ExpiresAt)), sql.Named("now", toMicros(s.now())), sql.Named("enrolled", v.Enrolled),
 			sql.Named("via", v.Via), sql.Named("software", v.Software), sql.Named("one_job", v.OneJob))...)
 		if err != nil {
-			return translate(err)
+			return translateError(err)
 		}
 		n, err = sqlread.ScanNode(decoder{tx.QueryRowContext(ctx, `SELECT `+sqlread.NodeColumns+nodeRow, which...)})
-		return translate(err)
+		return translateError(err)
 	})
 	return n, err
 }
 
-// keyOf is what finds the row of a node.
-func keyOf(name string, tenants []string) []any {
+// keyOf returns the named arguments that find the row of a node.
+func nodeKeyArgs(name string, tenants []string) []any {
 	return []any{sql.Named("name", name), sql.Named("key", store.NodeKey(name, tenants)), sql.Named("tenants", toJSON(store.Ordered(tenants)))}
 }
 
@@ -67,54 +67,54 @@ func (s *Store) Refused(ctx context.Context) ([]store.Node, error) {
 
 // NodeReported implements store.Fleet.
 func (s *Store) NodeReported(ctx context.Context, name string, tenants []string, at time.Time) error {
-	return s.inWrite(ctx, func(ctx context.Context, tx writeTx) error {
+	return s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
 		_, err := tx.ExecContext(ctx, `UPDATE node SET reported_at = :at WHERE name IN (:name, :key) AND tenants = :tenants`,
-			append(keyOf(name, tenants), sql.Named("at", micros(at)))...)
-		return translate(err)
+			append(nodeKeyArgs(name, tenants), sql.Named("at", toMicros(at)))...)
+		return translateError(err)
 	})
 }
 
 // ChangeNode implements store.Fleet.
 func (s *Store) ChangeNode(ctx context.Context, c store.NodeChange) error {
-	return s.inWrite(ctx, func(ctx context.Context, tx writeTx) error {
+	return s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
 		query := `UPDATE node SET state = :to, changed_by = :by, reason = :reason, changed_at = :now,
 			admit_from = CASE WHEN state = 'removed' AND :to = 'admitted' THEN :now ELSE admit_from END WHERE name IN (:name, :key) AND tenants = :tenants AND state = :from`
 		if c.From == "" {
 			query = `INSERT INTO node (name, tenants, state, reason, changed_by, changed_at, admit_from, issuer, issued_at, expires_at, seen_at)
 				SELECT :name, :tenants, :to, :reason, :by, :now, 0, :from, 0, 0, 0 WHERE :key <> '' ON CONFLICT (name) DO NOTHING`
 		}
-		done, err := tx.ExecContext(ctx, query, append(keyOf(c.Name, c.Tenants), sql.Named("from", string(c.From)), sql.Named("to", string(c.To)),
-			sql.Named("by", c.By), sql.Named("reason", c.Reason), sql.Named("now", micros(s.now())))...)
+		done, err := tx.ExecContext(ctx, query, append(nodeKeyArgs(c.Name, c.Tenants), sql.Named("from", string(c.From)), sql.Named("to", string(c.To)),
+			sql.Named("by", c.By), sql.Named("reason", c.Reason), sql.Named("now", toMicros(s.now())))...)
 		if err != nil {
-			return translate(err)
+			return translateError(err)
 		}
 		if n, err := done.RowsAffected(); err != nil || n == 0 {
 			return fmt.Errorf("%w: node %s is not %q any more", store.ErrConflict, c.Name, c.From)
 		}
-		return s.record(ctx, tx, lease.Audit{Actor: c.By, Action: "node-" + string(c.To), Node: c.Name, Reason: c.Reason})
+		return s.recordAuditLine(ctx, tx, lease.Audit{Actor: c.By, Action: "node-" + string(c.To), Node: c.Name, Reason: c.Reason})
 	})
 }
 
 // PutJoinToken implements store.Fleet.
 func (s *Store) PutJoinToken(ctx context.Context, t store.JoinToken) error {
-	return s.inWrite(ctx, func(ctx context.Context, tx writeTx) error {
+	return s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
 		_, err := tx.ExecContext(ctx, `INSERT INTO join_token (hash, tenants, uses, uses_left, expires_at, made_by, made_at) VALUES (?, ?, ?, ?, ?, ?, ?)`,
-			t.Hash[:], toJSON(t.Tenants), t.UsesLeft, t.UsesLeft, micros(t.ExpiresAt), t.MadeBy, micros(s.now()))
-		return translate(err)
+			t.Hash[:], toJSON(t.Tenants), t.UsesLeft, t.UsesLeft, toMicros(t.ExpiresAt), t.MadeBy, toMicros(s.now()))
+		return translateError(err)
 	})
 }
 
 // SpendJoinToken implements store.Fleet.
 func (s *Store) SpendJoinToken(ctx context.Context, hash [32]byte) (store.JoinToken, error) {
 	var t store.JoinToken
-	err := s.inWrite(ctx, func(ctx context.Context, tx writeTx) error {
+	err := s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
 		var err error
 		t, err = sqlread.ScanToken(decoder{tx.QueryRowContext(ctx, `UPDATE join_token SET uses_left = uses_left - 1
-			WHERE hash = ? AND uses_left > 0 AND expires_at > ? RETURNING `+sqlread.TokenColumns, hash[:], micros(s.now()))})
+			WHERE hash = ? AND uses_left > 0 AND expires_at > ? RETURNING `+sqlread.TokenColumns, hash[:], toMicros(s.now()))})
 		if errors.Is(err, sql.ErrNoRows) {
 			return store.ErrTokenRefused
 		}
-		return translate(err)
+		return translateError(err)
 	})
 	return t, err
 }
@@ -126,10 +126,10 @@ func (s *Store) JoinTokens(ctx context.Context) ([]store.JoinToken, error) {
 
 // DropJoinToken implements store.Fleet.
 func (s *Store) DropJoinToken(ctx context.Context, hash [32]byte) error {
-	return s.inWrite(ctx, func(ctx context.Context, tx writeTx) error {
+	return s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
 		done, err := tx.ExecContext(ctx, `DELETE FROM join_token WHERE hash = ?`, hash[:])
 		if err != nil {
-			return translate(err)
+			return translateError(err)
 		}
 		if n, err := done.RowsAffected(); err != nil || n == 0 {
 			return store.ErrTokenRefused
@@ -140,10 +140,10 @@ func (s *Store) DropJoinToken(ctx context.Context, hash [32]byte) error {
 
 // Record implements store.Fleet.
 func (s *Store) Record(ctx context.Context, a lease.Audit) error {
-	return s.inWrite(ctx, func(ctx context.Context, tx writeTx) error { return s.record(ctx, tx, a) })
+	return s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error { return s.recordAuditLine(ctx, tx, a) })
 }
 
-func (s *Store) record(ctx context.Context, tx writeTx, a lease.Audit) error {
+func (s *Store) recordAuditLine(ctx context.Context, tx writeTx, a lease.Audit) error {
 	a.At = s.now()
 	return putAudit(ctx, tx, []lease.Audit{a})
 }

@@ -26,15 +26,15 @@ import (
 //go:embed migrations/*.sql
 var migrations embed.FS
 
-// Config says where the file is and whose clock the store shows.
+// Config says where the file is and which clock the store uses.
 type Config struct {
 	Path       string        // of the database file
-	MemoryPath string        // of the outside memory: another directory, best another disk
+	MemoryPath string        // of the restore marker file: in another directory, best on another disk
 	Clock      clock.Clock   // its wall clock is the store's clock
-	MaxTTL     time.Duration // longest ttl of a session; bounds what Due believes of a deadline
+	MaxTTL     time.Duration // longest ttl of a session; Due distrusts a deadline that is further ahead
 }
 
-// Validate checks that the outside memory lies outside.
+// Validate checks that all fields are set, and that the restore marker is in another directory.
 func (c Config) Validate() error {
 	switch {
 	case c.Path == "":
@@ -55,12 +55,12 @@ type Store struct {
 	lock   *filelock.Lock
 	write  *sql.DB // one connection
 	read   *sql.DB
-	memory memory
+	marker markerFile
 	schema int64 // the newest version that this program knows
 	// prepared are the statements of the writing connection.
 	prepared map[string]*sql.Stmt
 
-	remembered atomic.Pointer[memoryRecord] // what the outside memory was last told
+	lastMarker atomic.Pointer[restoreMarker] // what was last written to the restore marker
 }
 
 var _ store.Store = (*Store)(nil)
@@ -71,7 +71,7 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("open embedded store: %w", err)
 	}
-	if err := errors.Join(cfg.makeFolders(), create(cfg.Path+".lock")); err != nil {
+	if err := errors.Join(cfg.makeFolders(), createPrivateFile(cfg.Path+".lock")); err != nil {
 		return nil, fmt.Errorf("open embedded store %s: %w", cfg.Path, err)
 	}
 	lock, err := filelock.Acquire(cfg.Path + ".lock")
@@ -81,16 +81,16 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open embedded store %s: %w", cfg.Path, err)
 	}
-	s := &Store{cfg: cfg, lock: lock, memory: memory{path: cfg.MemoryPath}}
-	if err := s.open(ctx); err != nil {
+	s := &Store{cfg: cfg, lock: lock, marker: markerFile{path: cfg.MemoryPath}}
+	if err := s.connectAndMigrate(ctx); err != nil {
 		s.Close()
 		return nil, fmt.Errorf("open embedded store %s: %w", cfg.Path, err)
 	}
 	return s, nil
 }
 
-func (s *Store) open(ctx context.Context) error {
-	err := create(s.cfg.Path)
+func (s *Store) connectAndMigrate(ctx context.Context) error {
+	err := createPrivateFile(s.cfg.Path)
 	if err == nil {
 		err = os.Chmod(s.cfg.Path, 0o600) // a copy that was put back may have another mode
 	}
@@ -109,9 +109,9 @@ func (s *Store) open(ctx context.Context) error {
 		return fmt.Errorf("mint authority id: %w", err)
 	}
 	if _, err := s.write.ExecContext(ctx, `INSERT OR IGNORE INTO authority (one, id, generation) VALUES (1, ?, 0)`, id.String()); err != nil {
-		return translate(err)
+		return translateError(err)
 	}
-	if err := s.prepare(ctx); err != nil {
+	if err := s.prepareStatements(ctx); err != nil {
 		return err
 	}
 	if s.read, err = connect(s.cfg.Path, "_txlock=deferred", "_pragma=query_only(1)"); err != nil {
@@ -177,7 +177,7 @@ func (s *Store) Close() error {
 func (s *Store) AuthorityID(ctx context.Context) (string, error) {
 	var id string
 	err := s.read.QueryRowContext(ctx, `SELECT id FROM authority`).Scan(&id)
-	return id, translate(err)
+	return id, translateError(err)
 }
 
 // now is the store's clock at the resolution of its columns.

@@ -13,7 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/atomicfile/disktest"
 )
 
-// The outside memory is written with package atomicfile, which waits for the disk.
+// The restore marker is written with package atomicfile, which waits for the disk.
 func TestAPowerLossLeavesTheOutsideMemory(t *testing.T) {
 	disk := disktest.New(t) // not parallel, as TestFC99_AFileThatWasPutBackIsNoticed
 	cfg := config(t)

@@ -13,32 +13,32 @@ import (
 )
 
 const (
-	// firstOf is the beginning of one queue; its cost does not grow with the queue.
-	firstOf = `SELECT w.body FROM place p JOIN waiter w ON w.id = p.waiter
+	// queueHeads is the beginning of one queue; its cost does not grow with the queue.
+	queueHeads = `SELECT w.body FROM place p JOIN waiter w ON w.id = p.waiter
 		WHERE p.scope_id = ? AND p.standing <> 'past' AND p.standing = ? ORDER BY p.order_at, p.waiter LIMIT ?`
 	wholeQueue = `SELECT w.body FROM place p JOIN waiter w ON w.id = p.waiter
 		WHERE p.scope_id = ? AND p.standing <> 'past' ORDER BY p.order_at, p.waiter`
 )
 
-// overdue are those of one queue whose time or session is over.
-const overdue = `SELECT w.body FROM (
+// overdue selects the waiters of one queue whose wait or session has expired.
+const overdueWaiters = `SELECT w.body FROM (
 		SELECT p.waiter, p.order_at FROM place p WHERE p.standing <> 'past' AND p.wait_until <= :now AND p.scope_id = :scope
 		UNION SELECT p.waiter, p.order_at FROM session s JOIN place p ON p.session = s.id AND p.standing <> 'past'
 		 WHERE p.scope_id = :scope AND (s.ended <> '' OR s.expires_at <= :now OR s.expires_at > :now + :far)) o
 	JOIN waiter w ON w.id = o.waiter ORDER BY o.order_at, o.waiter LIMIT :most`
 
-// wholes lists the operations that wait and are a part of others, each with itself
+// lineageAncestors lists the operations that wait and are a part of others, each with itself
 // and all of those: what lease.Wholes says.
-const wholes = `WITH RECURSIVE whole(part, lineage) AS (
+const lineageAncestors = `WITH RECURSIVE whole(part, lineage) AS (
 		SELECT w.lineage, w.lineage FROM waiter w WHERE w.lineage <> '' AND w.state = 'waiting' AND instr(w.lineage, '/') > 0
 		UNION SELECT part, substr(lineage, 1, length(rtrim(lineage, replace(lineage, '/', ''))) - 1) FROM whole WHERE instr(lineage, '/') > 0) `
 
 const (
-	waiterByID     = `SELECT w.body FROM waiter w WHERE w.id = ?`
-	leasesOfOne    = `SELECT ` + sqlread.LeaseColumns + ` FROM lease l WHERE l.lineage = ? AND l.lineage <> '' AND l.state <> 'ended' ORDER BY l.id`
-	leasesOfQueued = wholes + `SELECT ` + sqlread.LeaseColumns + ` FROM lease l WHERE l.lineage <> '' AND l.state <> 'ended'
+	waiterByID      = `SELECT w.body FROM waiter w WHERE w.id = ?`
+	leasesOfLineage = `SELECT ` + sqlread.LeaseColumns + ` FROM lease l WHERE l.lineage = ? AND l.lineage <> '' AND l.state <> 'ended' ORDER BY l.id`
+	leasesOfQueued  = lineageAncestors + `SELECT ` + sqlread.LeaseColumns + ` FROM lease l WHERE l.lineage <> '' AND l.state <> 'ended'
 		AND l.lineage IN (SELECT w.lineage FROM waiter w WHERE w.lineage <> '' AND w.state = 'waiting' UNION SELECT lineage FROM whole) ORDER BY l.id`
-	ring = wholes + `SELECT r.body FROM (
+	deadlockCandidates = lineageAncestors + `SELECT r.body FROM (
 		SELECT w.order_at, w.id, w.body FROM waiter w WHERE w.several AND w.state = 'waiting'
 		UNION ALL SELECT w.order_at, w.id, w.body FROM waiter w WHERE NOT w.several AND w.state = 'waiting' AND w.lineage <> ''
 		  AND (EXISTS (SELECT 1 FROM lease l WHERE l.lineage = w.lineage AND l.lineage <> '' AND l.state <> 'ended')
@@ -46,14 +46,14 @@ const (
 		ORDER BY r.order_at, r.id`
 )
 
-func waiters(ctx context.Context, q querier, query string, args ...any) ([]waitqueue.Waiter, error) {
+func queryWaiters(ctx context.Context, q querier, query string, args ...any) ([]waitqueue.Waiter, error) {
 	return queryRows(ctx, q, sqlread.ScanWaiter, query, args...)
 }
 
-// loadQueues reads who is named, who waits, and who could be part of a ring.
+// loadQueues reads the named waiters, the queues, and the candidates for a deadlock cycle.
 func (s *Store) loadQueues(ctx context.Context, tx querier, b store.Batch, l *store.Loaded) error {
 	for _, id := range b.Waiters {
-		named, err := waiters(ctx, tx, waiterByID, id)
+		named, err := queryWaiters(ctx, tx, waiterByID, id)
 		if err != nil {
 			return err
 		}
@@ -69,12 +69,12 @@ func (s *Store) loadQueues(ctx context.Context, tx querier, b store.Batch, l *st
 			return err
 		}
 	}
-	return loadRing(ctx, tx, b, l)
+	return loadDeadlockCandidates(ctx, tx, b, l)
 }
 
 func (s *Store) loadQueue(ctx context.Context, tx querier, b store.Batch, id scope.ID, l *store.Loaded) error {
 	put := func(late bool, query string, args ...any) error {
-		found, err := waiters(ctx, tx, query, args...)
+		found, err := queryWaiters(ctx, tx, query, args...)
 		for _, w := range found {
 			l.Stand(id, w, late)
 		}
@@ -83,21 +83,21 @@ func (s *Store) loadQueue(ctx context.Context, tx querier, b store.Batch, id sco
 	if slices.ContainsFunc(b.Whole, func(s scope.Scope) bool { return s.ID() == id }) { // the overdue ones are part of it
 		return put(false, wholeQueue, id[:])
 	}
-	if err := put(false, firstOf, id[:], string(store.PlaceNext), store.Heads); err != nil {
+	if err := put(false, queueHeads, id[:], string(store.PlaceNext), store.Heads); err != nil {
 		return err
 	}
-	if err := put(false, firstOf, id[:], string(store.PlaceParked), store.Heads); err != nil || !b.Overdue {
+	if err := put(false, queueHeads, id[:], string(store.PlaceParked), store.Heads); err != nil || !b.Overdue {
 		return err
 	}
-	return put(true, overdue, sql.Named("scope", id[:]), sql.Named("now", micros(s.now())),
+	return put(true, overdueWaiters, sql.Named("scope", id[:]), sql.Named("now", toMicros(s.now())),
 		sql.Named("far", s.cfg.MaxTTL.Microseconds()), sql.Named("most", store.OverdueLimit))
 }
 
-func loadRing(ctx context.Context, tx querier, b store.Batch, l *store.Loaded) error {
+func loadDeadlockCandidates(ctx context.Context, tx querier, b store.Batch, l *store.Loaded) error {
 	var own []lease.Lease
 	for _, lineage := range b.Lineages {
-		rows, err := tx.QueryContext(ctx, leasesOfOne, lineage)
-		held, err := collect(rows, err, sqlread.ScanLease)
+		rows, err := tx.QueryContext(ctx, leasesOfLineage, lineage)
+		held, err := collectRows(rows, err, sqlread.ScanLease)
 		if err != nil {
 			return err
 		}
@@ -107,7 +107,7 @@ func loadRing(ctx context.Context, tx querier, b store.Batch, l *store.Loaded) e
 		return nil
 	}
 	var err error
-	if l.Ring, l.Kin, err = ringOf(ctx, tx); err != nil {
+	if l.Ring, l.Kin, err = queryDeadlockCandidates(ctx, tx); err != nil {
 		return err
 	}
 	known := make(map[string]bool, len(l.Kin))
@@ -122,8 +122,8 @@ func loadRing(ctx context.Context, tx querier, b store.Batch, l *store.Loaded) e
 	return nil
 }
 
-func ringOf(ctx context.Context, q querier) ([]waitqueue.Waiter, []lease.Lease, error) {
-	waiting, err := waiters(ctx, q, ring)
+func queryDeadlockCandidates(ctx context.Context, q querier) ([]waitqueue.Waiter, []lease.Lease, error) {
+	waiting, err := queryWaiters(ctx, q, deadlockCandidates)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -131,9 +131,9 @@ func ringOf(ctx context.Context, q querier) ([]waitqueue.Waiter, []lease.Lease, 
 	return waiting, held, err
 }
 
-// requestsOf reads the requests of a session that wait, and those of the known ids.
-func requestsOf(ctx context.Context, q querier, session string, known []string) ([]waitqueue.Waiter, error) {
-	return waiters(ctx, q, `SELECT w.body FROM waiter w WHERE w.session = ?1 AND w.id IN (
+// querySessionRequests reads the requests of a session that wait, and those of the known ids.
+func querySessionRequests(ctx context.Context, q querier, session string, known []string) ([]waitqueue.Waiter, error) {
+	return queryWaiters(ctx, q, `SELECT w.body FROM waiter w WHERE w.session = ?1 AND w.id IN (
 		SELECT value FROM json_each(?2) UNION SELECT p.waiter FROM place p WHERE p.session = ?1 AND p.standing <> 'past') ORDER BY w.id`,
 		session, toJSON(known))
 }

@@ -12,11 +12,11 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// inRead runs f on one snapshot.
-func (s *Store) inRead(ctx context.Context, f func(*sql.Tx) error) error {
+// inSnapshot runs f on one snapshot.
+func (s *Store) inSnapshot(ctx context.Context, f func(*sql.Tx) error) error {
 	tx, err := s.read.BeginTx(ctx, &sql.TxOptions{ReadOnly: true})
 	if err != nil {
-		return translate(err)
+		return translateError(err)
 	}
 	defer tx.Rollback()
 	return f(tx)
@@ -25,31 +25,31 @@ func (s *Store) inRead(ctx context.Context, f func(*sql.Tx) error) error {
 // Set implements store.Store.
 func (s *Store) Set(ctx context.Context, session string, known []string) (store.Set, error) {
 	var set store.Set
-	err := s.inRead(ctx, func(tx *sql.Tx) error {
+	err := s.inSnapshot(ctx, func(tx *sql.Tx) error {
 		found, err := sqlread.ScanSession(decoder{tx.QueryRowContext(ctx, sessionByID, session)})
 		if errors.Is(err, sql.ErrNoRows) {
 			return nil
 		}
 		if err != nil {
-			return translate(err)
+			return translateError(err)
 		}
-		st, err := standing(ctx, tx)
+		st, err := readStatus(ctx, tx)
 		if err != nil {
 			return err
 		}
 		set.Identity, set.Session, set.Version = st.Identity, found, found.Version(st.Generation)
 		rows, err := tx.QueryContext(ctx, `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.session = ? AND l.state <> 'ended' ORDER BY l.id`, session)
-		if set.Leases, err = collect(rows, err, sqlread.ScanLease); err != nil {
+		if set.Leases, err = collectRows(rows, err, sqlread.ScanLease); err != nil {
 			return err
 		}
-		if set.Ended, err = tombstones(ctx, tx, session, known); err != nil {
+		if set.Ended, err = readEndedLeases(ctx, tx, session, known); err != nil {
 			return err
 		}
 		rows, err = tx.QueryContext(ctx, `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.node = ? AND l.unsettled ORDER BY l.id`, found.Node)
-		if set.Owed, err = collect(rows, err, sqlread.ScanLease); err != nil {
+		if set.Owed, err = collectRows(rows, err, sqlread.ScanLease); err != nil {
 			return err
 		}
-		if set.Waiters, err = requestsOf(ctx, tx, session, known); err != nil {
+		if set.Waiters, err = querySessionRequests(ctx, tx, session, known); err != nil {
 			return err
 		}
 		set.Now = s.now()
@@ -58,9 +58,9 @@ func (s *Store) Set(ctx context.Context, session string, known []string) (store.
 	return set, err
 }
 
-// tombstones returns those of the known leases that have ended, with the
+// readEndedLeases returns those of the known leases that have ended, with the
 // scope's present holder.
-func tombstones(ctx context.Context, q querier, session string, known []string) ([]store.EndedLease, error) {
+func readEndedLeases(ctx context.Context, q querier, session string, known []string) ([]store.EndedLease, error) {
 	var out []store.EndedLease
 	for _, id := range known {
 		l, err := sqlread.ScanLease(decoder{q.QueryRowContext(ctx, `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.id = ? AND l.session = ? AND l.state = 'ended'`, id, session)})
@@ -68,7 +68,7 @@ func tombstones(ctx context.Context, q querier, session string, known []string) 
 			continue
 		}
 		if err != nil {
-			return nil, translate(err)
+			return nil, translateError(err)
 		}
 		ended := store.EndedLease{Lease: l}
 		key := l.Scope.ID()
@@ -76,19 +76,19 @@ func tombstones(ctx context.Context, q querier, session string, known []string) 
 		if err == nil {
 			ended.Successor = &next
 		} else if !errors.Is(err, sql.ErrNoRows) {
-			return nil, translate(err)
+			return nil, translateError(err)
 		}
 		out = append(out, ended)
 	}
 	return out, nil
 }
 
-// due finds work for the sweeper by indexes: sessions first, since they are
-// few, then the leases with a time of their own, then the queues. A deadline that
-// lies further ahead than it can have been set was set by a clock since stepped
-// back. A silent session has a grace for scopes that nobody waits for. The order is random, so
-// that many scopes which stay due for a while cannot hide another one behind the limit.
-const due = `
+// due finds work for the sweeper by indexes: sessions first, since they are few, then the leases
+// with a deadline of their own, then the queues. A deadline that is further ahead than any ttl
+// allows shows that the clock was stepped back. An expired session has a grace period for scopes
+// without waiters. The order is random, so that many scopes which stay due for a while cannot hide
+// another one behind the limit.
+const dueScopesQuery = `
 	SELECT scope FROM (
 	SELECT l.scope FROM session s JOIN lease l ON l.session = s.id AND l.state <> 'ended'
 	 WHERE s.ended <> '' OR s.expires_at <= :now - :grace OR s.expires_at > :now + max(:far, s.ttl)
@@ -108,8 +108,8 @@ const due = `
 
 // Due implements store.Store.
 func (s *Store) Due(ctx context.Context, grace time.Duration, limit int) ([]scope.Scope, error) {
-	return queryRows(ctx, s.read, sqlread.ScanScope, due,
-		sql.Named("now", micros(s.now())), sql.Named("grace", grace.Microseconds()),
+	return queryRows(ctx, s.read, sqlread.ScanScope, dueScopesQuery,
+		sql.Named("now", toMicros(s.now())), sql.Named("grace", grace.Microseconds()),
 		sql.Named("far", s.cfg.MaxTTL.Microseconds()), sql.Named("limit", limit))
 }
 
@@ -117,14 +117,14 @@ func (s *Store) Due(ctx context.Context, grace time.Duration, limit int) ([]scop
 // epoch 0.
 func (s *Store) Scope(ctx context.Context, sc scope.Scope) (store.ScopeView, error) {
 	v := store.ScopeView{Record: lease.Record{Scope: sc, State: lease.Open}}
-	err := s.inRead(ctx, func(tx *sql.Tx) error {
+	err := s.inSnapshot(ctx, func(tx *sql.Tx) error {
 		id := sc.ID()
 		rec, err := sqlread.ScanRecord(decoder{tx.QueryRowContext(ctx, selectScope, id[:])})
 		if errors.Is(err, sql.ErrNoRows) {
 			return nil
 		}
 		if err != nil {
-			return translate(err)
+			return translateError(err)
 		}
 		v.Record = rec
 		held, err := loadLeases(ctx, tx, []scope.Scope{sc})
@@ -132,7 +132,7 @@ func (s *Store) Scope(ctx context.Context, sc scope.Scope) (store.ScopeView, err
 			return err
 		}
 		v.Leases = held[id]
-		v.Sessions, err = lockSessions(ctx, tx, store.Batch{}, store.Loaded{Leases: held})
+		v.Sessions, err = loadSessions(ctx, tx, store.Batch{}, store.Loaded{Leases: held})
 		return err
 	})
 	return v, err
@@ -145,7 +145,7 @@ func (s *Store) Sessions(ctx context.Context) ([]lease.Session, error) {
 
 // SessionsSince implements store.Store.
 func (s *Store) SessionsSince(ctx context.Context, at time.Time) ([]lease.Session, error) {
-	return queryRows(ctx, s.read, sqlread.ScanSession, `SELECT `+sqlread.SessionColumns+` FROM session s WHERE s.ended = '' OR s.ended_at >= ? ORDER BY s.node`, micros(at))
+	return queryRows(ctx, s.read, sqlread.ScanSession, `SELECT `+sqlread.SessionColumns+` FROM session s WHERE s.ended = '' OR s.ended_at >= ? ORDER BY s.node`, toMicros(at))
 }
 
 // Audit implements store.Store, newest first.

@@ -25,15 +25,15 @@ func (s *Store) PutRefusals(ctx context.Context, records []refusal.Record) error
 	for i, r := range records {
 		bodies[i], sources[[2]string{r.Scope.String(), r.Job.Node}] = r.Encode(), true
 	}
-	return s.inWrite(ctx, func(ctx context.Context, tx writeTx) error {
+	return s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
 		for i, r := range records {
 			if err := putRefusal(ctx, tx, r, bodies[i]); err != nil {
-				return translate(err)
+				return translateError(err)
 			}
 		}
 		for source := range sources {
 			if _, err := tx.ExecContext(ctx, trimRefusals, source[0], source[1], store.RefusalsOfNode); err != nil {
-				return translate(err)
+				return translateError(err)
 			}
 		}
 		return nil
@@ -41,14 +41,14 @@ func (s *Store) PutRefusals(ctx context.Context, records []refusal.Record) error
 }
 
 func putRefusal(ctx context.Context, tx writeTx, r refusal.Record, body string) error {
-	done, err := tx.ExecContext(ctx, insertRefusal, r.ID(), r.Scope.String(), r.Job.Node, micros(r.At), string(r.Reason), r.TurnedAway(), body)
+	done, err := tx.ExecContext(ctx, insertRefusal, r.ID(), r.Scope.String(), r.Job.Node, toMicros(r.At), string(r.Reason), r.TurnedAway(), body)
 	if err != nil {
 		return err
 	}
 	if n, err := done.RowsAffected(); err != nil || n == 0 || !r.TurnedAway() {
 		return err
 	}
-	_, err = tx.ExecContext(ctx, countRefusal, r.Scope.String(), micros(r.At.Truncate(time.Minute)), string(r.Reason), micros(r.At))
+	_, err = tx.ExecContext(ctx, countRefusal, r.Scope.String(), toMicros(r.At.Truncate(time.Minute)), string(r.Reason), toMicros(r.At))
 	return err
 }
 
@@ -60,22 +60,22 @@ func (s *Store) Refusal(ctx context.Context, id string) (*refusal.Record, error)
 // TurnedAway implements store.Store.
 func (s *Store) TurnedAway(ctx context.Context, sc scope.Scope, since time.Time, limit int) ([]refusal.Record, error) {
 	return queryRows(ctx, s.read, sqlread.ScanRefusal, `SELECT body FROM refusal INDEXED BY refusal_of_node WHERE scope = ? AND at >= ? AND turned_away
-		ORDER BY at DESC, id DESC LIMIT ?`, sc.String(), micros(since), limit)
+		ORDER BY at DESC, id DESC LIMIT ?`, sc.String(), toMicros(since), limit)
 }
 
 // CountTurnedAway implements store.Store.
 func (s *Store) CountTurnedAway(ctx context.Context, since map[scope.Scope]time.Time) (map[scope.Scope]int, error) {
 	out := map[scope.Scope]int{}
-	err := s.inRead(ctx, func(tx *sql.Tx) error {
+	err := s.inSnapshot(ctx, func(tx *sql.Tx) error {
 		count, err := tx.PrepareContext(ctx, `SELECT coalesce(sum(requests), 0) FROM refusal_count WHERE scope = ? AND minute >= ? AND +at >= ?`)
 		if err != nil {
-			return translate(err)
+			return translateError(err)
 		}
 		defer count.Close()
 		for sc, at := range since {
 			var n int
-			if err := count.QueryRowContext(ctx, sc.String(), micros(at.Truncate(time.Minute)), micros(at)).Scan(&n); err != nil {
-				return translate(err)
+			if err := count.QueryRowContext(ctx, sc.String(), toMicros(at.Truncate(time.Minute)), toMicros(at)).Scan(&n); err != nil {
+				return translateError(err)
 			}
 			if n > 0 {
 				out[sc] = n
@@ -93,10 +93,10 @@ func (s *Store) PruneRefusals(ctx context.Context, before time.Time, keep, limit
 		var surplus int64
 		err := s.read.QueryRowContext(ctx, `SELECT coalesce((SELECT at FROM `+table+` ORDER BY at DESC LIMIT 1 OFFSET ?), 0)`, keep).Scan(&surplus)
 		if err != nil {
-			return false, translate(err)
+			return false, translateError(err)
 		}
-		n, err := s.change(ctx, `DELETE FROM `+table+` WHERE rowid IN (SELECT rowid FROM `+table+` WHERE at <= ? ORDER BY at LIMIT ?)`,
-			max(micros(before)-1, surplus), limit)
+		n, err := s.execWrite(ctx, `DELETE FROM `+table+` WHERE rowid IN (SELECT rowid FROM `+table+` WHERE at <= ? ORDER BY at LIMIT ?)`,
+			max(toMicros(before)-1, surplus), limit)
 		if err != nil {
 			return false, err
 		}

@@ -10,7 +10,7 @@ import (
 
 const (
 	// The second part is the next reservation: its start is when the scope is due.
-	promisesOfScope = `SELECT ` + sqlread.ReservationColumns + ` FROM reservation r WHERE r.scope_id = ?1 AND r.state IN ('pending', 'active')
+	reservationsOfScope = `SELECT ` + sqlread.ReservationColumns + ` FROM reservation r WHERE r.scope_id = ?1 AND r.state IN ('pending', 'active')
 		  AND (?2 OR r.state = 'active' OR r.kind <> 'units' OR r.starts_at <= ?3 OR r.hard AND (?4 = 0 OR r.starts_at <= ?3 + ?4))
 		UNION SELECT * FROM (SELECT ` + sqlread.ReservationColumns + ` FROM reservation r WHERE r.scope_id = ?1 AND r.state IN ('pending', 'active')
 		  AND r.starts_at > ?3 ORDER BY r.starts_at LIMIT 1)
@@ -20,18 +20,18 @@ const (
 		WHERE r.kind = 'freeze' AND r.tenant = ? AND r.state IN ('pending', 'active') ORDER BY r.id`
 )
 
-// loadPromises reads what is promised on the scopes, and the named freezes.
-func (s *Store) loadPromises(ctx context.Context, tx querier, b store.Batch, l *store.Loaded) error {
+// loadReservations reads the reservations on the scopes, and the named freezes.
+func (s *Store) loadReservations(ctx context.Context, tx querier, b store.Batch, l *store.Loaded) error {
 	var found []reservation.Reservation
 	query := func(text string, args ...any) error {
 		rows, err := tx.QueryContext(ctx, text, args...)
-		promises, err := collect(rows, err, sqlread.ScanReservation)
-		found = append(found, promises...)
+		reservations, err := collectRows(rows, err, sqlread.ScanReservation)
+		found = append(found, reservations...)
 		return err
 	}
-	soon := micros(s.now().Add(store.Soon))
+	soon := toMicros(s.now().Add(store.Soon))
 	for id, rec := range l.Scopes {
-		if err := query(promisesOfScope, id[:], b.Calendar || rec.Queued > 0, soon, b.Ahead.Microseconds()); err != nil {
+		if err := query(reservationsOfScope, id[:], b.Calendar || rec.Queued > 0, soon, b.Ahead.Microseconds()); err != nil {
 			return err
 		}
 	}
@@ -54,20 +54,21 @@ func (s *Store) loadPromises(ctx context.Context, tx querier, b store.Batch, l *
 	return nil
 }
 
-// putPromise changes what can change of a reservation. What has ended stays so.
-const putPromise = `INSERT INTO reservation (id, kind, tenant, scope_id, covers, owner, why, cause, units, hard, starts_at, expires_at, state,
+// putPromise inserts a reservation, or updates its mutable columns. One that has ended is never
+// changed.
+const putReservation = `INSERT INTO reservation (id, kind, tenant, scope_id, covers, owner, why, cause, units, hard, starts_at, expires_at, state,
 	lease, ended_at, ended_by, end_detail, spares)
 	VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)
 	ON CONFLICT (id) DO UPDATE SET expires_at = excluded.expires_at, state = excluded.state, lease = excluded.lease,
 	ended_at = excluded.ended_at, ended_by = excluded.ended_by, end_detail = excluded.end_detail
 	WHERE reservation.covers = excluded.covers AND reservation.state IN ('pending', 'active', 'consumed')`
 
-func putPromises(ctx context.Context, tx writeTx, promises []reservation.Reservation) error {
-	for _, r := range promises {
-		_, err := tx.ExecContext(ctx, putPromise, r.ID, string(r.Kind), r.Tenant(), store.ScopeKey(r), r.On, r.Owner, r.Why, string(r.Cause),
-			r.Units, r.Hard, micros(r.StartsAt), micros(r.ExpiresAt), string(r.State), r.Lease, micros(r.EndedAt), r.EndedBy, r.EndDetail, r.Except)
+func putReservations(ctx context.Context, tx writeTx, reservations []reservation.Reservation) error {
+	for _, r := range reservations {
+		_, err := tx.ExecContext(ctx, putReservation, r.ID, string(r.Kind), r.Tenant(), store.ScopeKey(r), r.On, r.Owner, r.Why, string(r.Cause),
+			r.Units, r.Hard, toMicros(r.StartsAt), toMicros(r.ExpiresAt), string(r.State), r.Lease, toMicros(r.EndedAt), r.EndedBy, r.EndDetail, r.Except)
 		if err != nil {
-			return translate(err)
+			return translateError(err)
 		}
 	}
 	return nil

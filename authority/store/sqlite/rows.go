@@ -12,8 +12,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// micros stores a time; zero stays zero.
-func micros(t time.Time) int64 {
+// micros converts a time for a column. The zero time becomes 0.
+func toMicros(t time.Time) int64 {
 	if t.IsZero() {
 		return 0
 	}
@@ -96,7 +96,7 @@ func columnAs[T any](src any) (T, error) {
 func sessionValues(s lease.Session) []any {
 	return []any{
 		s.ID, s.Node, toJSON(s.Tenants), s.Nonce, s.BootID, int64(s.LockFile.Device), int64(s.LockFile.Inode), s.TTL.Microseconds(),
-		micros(s.Registered), micros(s.ExpiresAt), s.SetVersion, s.Applied.Generation, s.Applied.Version, micros(s.EndedAt), string(s.End),
+		toMicros(s.Registered), toMicros(s.ExpiresAt), s.SetVersion, s.Applied.Generation, s.Applied.Version, toMicros(s.EndedAt), string(s.End),
 		s.LockDelay.Microseconds(),
 	}
 }
@@ -112,10 +112,10 @@ func leaseValues(l lease.Lease) []any {
 	id, holder := l.Scope.ID(), store.EncodeHolder(l.Holder)
 	return []any{
 		l.ID, id[:], l.Scope.String(), toJSON(l.Slots), l.Exclusive, string(holder.Kind), holder.ID, l.Session, l.Node,
-		int64(l.Epoch), string(l.Purpose), string(l.State), micros(l.AcquiredAt), micros(l.ClaimBy), micros(l.MaxUntil),
-		micros(l.DrainUntil), l.DrainVersion.Generation, l.DrainVersion.Version, micros(l.EndedAt), string(l.EndReason),
+		int64(l.Epoch), string(l.Purpose), string(l.State), toMicros(l.AcquiredAt), toMicros(l.ClaimBy), toMicros(l.MaxUntil),
+		toMicros(l.DrainUntil), l.DrainVersion.Generation, l.DrainVersion.Version, toMicros(l.EndedAt), string(l.EndReason),
 		l.EndedBy, l.EndDetail, l.Unknown, l.Unsettled, l.Accounted, l.Confirm,
-		l.Lineage, int64(l.Ordinal), l.Supersedable, l.SupersededBy, micros(l.SupersedeUntil), l.Origin.Link, l.Origin.By,
+		l.Lineage, int64(l.Ordinal), l.Supersedable, l.SupersededBy, toMicros(l.SupersedeUntil), l.Origin.Link, l.Origin.By,
 	}
 }
 
@@ -131,10 +131,10 @@ const putLease = `INSERT INTO lease (id, scope_id, scope, slots, exclusive, hold
 	superseded_by = excluded.superseded_by, supersede_until = excluded.supersede_until
 	WHERE lease.scope_id = excluded.scope_id AND lease.session = excluded.session AND lease.epoch = excluded.epoch`
 
-// collect scans every row and closes rows.
-func collect[T any](rows *sql.Rows, err error, scan sqlread.ScanFunc[T]) ([]T, error) {
+// collectRows scans every row and closes rows.
+func collectRows[T any](rows *sql.Rows, err error, scan sqlread.ScanFunc[T]) ([]T, error) {
 	if err != nil {
-		return nil, translate(err)
+		return nil, translateError(err)
 	}
 	defer rows.Close()
 	var out []T
@@ -146,11 +146,11 @@ func collect[T any](rows *sql.Rows, err error, scan sqlread.ScanFunc[T]) ([]T, e
 		}
 		out = append(out, v)
 	}
-	return out, translate(rows.Err())
+	return out, translateError(rows.Err())
 }
 
 // queryRows runs a query and reads all of its rows.
 func queryRows[T any](ctx context.Context, db querier, scan sqlread.ScanFunc[T], query string, args ...any) ([]T, error) {
 	rows, err := db.QueryContext(ctx, query, args...)
-	return collect(rows, err, scan)
+	return collectRows(rows, err, scan)
 }

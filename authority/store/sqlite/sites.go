@@ -21,7 +21,7 @@ func (s *Store) ReadSites(ctx context.Context) (store.SiteRecords, error) {
 		coalesce((SELECT body FROM site_state WHERE version = domains), ''), (SELECT json_group_object(site, at) FROM site_heard) FROM authority`).
 		Scan(&r.Identity.System, &incarnation, &r.Generation, &r.Domains, &cutAt, &r.Pausing, &longest, &body, &heard)
 	if err != nil {
-		return store.SiteRecords{}, translate(err)
+		return store.SiteRecords{}, translateError(err)
 	}
 	r.Now, r.Identity.Timeline = s.now(), strconv.FormatInt(incarnation, 10)
 	r.CutAt, r.Longest = fromMicros(cutAt), time.Duration(longest)*time.Microsecond
@@ -43,7 +43,7 @@ func (s *Store) SaveSites(ctx context.Context, c store.SiteChange) error {
 	if err != nil {
 		return err
 	}
-	return s.inWrite(ctx, func(ctx context.Context, tx writeTx) error {
+	return s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
 		var version string
 		err := tx.QueryRowContext(ctx, `UPDATE authority SET domains = ? WHERE domains = ? AND generation = ? RETURNING domains`,
 			c.Version, c.Read.Domains, c.Read.Generation).Scan(&version)
@@ -57,31 +57,31 @@ func (s *Store) SaveSites(ctx context.Context, c store.SiteChange) error {
 			_, err = tx.ExecContext(ctx, `INSERT INTO site_state (version, body) VALUES (?, ?)`, version, body)
 		}
 		if err != nil {
-			return translate(err)
+			return translateError(err)
 		}
 		return putAudit(ctx, tx, c.Audit)
 	})
 }
 
 // Attend implements store.Store. One process has the file, so nobody reads its mark. It still writes
-// its row, because a disk that takes no write is a database that is away.
+// its row, because a disk that rejects writes must count as an unavailable database.
 func (s *Store) Attend(ctx context.Context, replica string, _ domain.Mark) (store.Attendance, error) {
 	var a store.Attendance
-	err := s.inWrite(ctx, func(ctx context.Context, tx writeTx) error {
+	err := s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
 		err := tx.QueryRowContext(ctx, `UPDATE incarnation SET renewed_at = ? WHERE id = ?
-			RETURNING (SELECT generation FROM authority), (SELECT domains FROM authority)`, micros(s.now()), replica).Scan(&a.Generation, &a.Domains)
+			RETURNING (SELECT generation FROM authority), (SELECT domains FROM authority)`, toMicros(s.now()), replica).Scan(&a.Generation, &a.Domains)
 		if err == sql.ErrNoRows {
 			return store.ErrBehind
 		}
-		return translate(err)
+		return translateError(err)
 	})
 	return a, err
 }
 
 // HeardFrom implements store.Store.
 func (s *Store) HeardFrom(ctx context.Context, site string) error {
-	return s.inWrite(ctx, func(ctx context.Context, tx writeTx) error {
-		_, err := tx.ExecContext(ctx, `INSERT INTO site_heard (site, at) VALUES (?, ?) ON CONFLICT (site) DO UPDATE SET at = excluded.at`, site, micros(s.now()))
-		return translate(err)
+	return s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
+		_, err := tx.ExecContext(ctx, `INSERT INTO site_heard (site, at) VALUES (?, ?) ON CONFLICT (site) DO UPDATE SET at = excluded.at`, site, toMicros(s.now()))
+		return translateError(err)
 	})
 }

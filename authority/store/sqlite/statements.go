@@ -27,10 +27,10 @@ const (
 	openEffectsOf = `SELECT ` + sqlread.EffectColumns + ` FROM effect e WHERE e.certainty < 2
 		AND e.lease IN (SELECT l.id FROM lease l WHERE l.scope_id = ? AND l.unsettled) ORDER BY e.id`
 
-	sessionByID    = `SELECT ` + sqlread.SessionColumns + ` FROM session s WHERE s.id = ?`
-	sessionByNode  = `SELECT ` + sqlread.SessionColumns + ` FROM session s WHERE s.node = ? AND s.ended = ''`
-	renewSession   = `UPDATE session SET expires_at = ?, applied_generation = ?, applied_version = ? WHERE id = ?`
-	selectStanding = `SELECT id, incarnation, generation, domains FROM authority`
+	sessionByID   = `SELECT ` + sqlread.SessionColumns + ` FROM session s WHERE s.id = ?`
+	sessionByNode = `SELECT ` + sqlread.SessionColumns + ` FROM session s WHERE s.node = ? AND s.ended = ''`
+	renewSession  = `UPDATE session SET expires_at = ?, applied_generation = ?, applied_version = ? WHERE id = ?`
+	selectStatus  = `SELECT id, incarnation, generation, domains FROM authority`
 
 	// Left to itself, SQLite would reuse the numbers of the last lines after they were deleted.
 	insertAudit = `INSERT INTO audit (seq, at, actor, action, scope, lease, node, epoch, reason) VALUES (
@@ -38,21 +38,21 @@ const (
 		?, ?, ?, ?, ?, ?, ?, ?)`
 )
 
-func statements() []string {
+func writerStatements() []string {
 	return []string{
 		insertCommand, selectCommand, updateResult, selectScope, insertScope, updateScope, leasesOfScope, unsettledOf, openEffectsOf,
-		sessionByID, sessionByNode, renewSession, insertAudit, selectStanding, putSession, putLease, promisesOfScope, freezesOfTenant,
-		firstOf, overdue, waiterByID, leasesOfOne, insertWaiter, insertPlace, updateWaiter, updatePlace, selectKey, putKey,
+		sessionByID, sessionByNode, renewSession, insertAudit, selectStatus, putSession, putLease, reservationsOfScope, freezesOfTenant,
+		queueHeads, overdueWaiters, waiterByID, leasesOfLineage, insertWaiter, insertPlace, updateWaiter, updatePlace, selectKey, putKey,
 	}
 }
 
-// prepare makes the statements of the writing connection.
-func (s *Store) prepare(ctx context.Context) error {
+// prepareStatements makes the statements of the writing connection.
+func (s *Store) prepareStatements(ctx context.Context) error {
 	s.prepared = map[string]*sql.Stmt{}
-	for _, query := range statements() {
+	for _, query := range writerStatements() {
 		stmt, err := s.write.PrepareContext(ctx, query)
 		if err != nil {
-			return fmt.Errorf("prepare: %w", translate(err))
+			return fmt.Errorf("prepare: %w", translateError(err))
 		}
 		s.prepared[query] = stmt
 	}

@@ -13,16 +13,16 @@ import (
 // LastLeases implements store.Store.
 func (s *Store) LastLeases(ctx context.Context, scopes []scope.Scope, n int) (map[scope.Scope][]lease.Lease, error) {
 	out := make(map[scope.Scope][]lease.Lease, len(scopes))
-	err := s.inRead(ctx, func(tx *sql.Tx) error {
+	err := s.inSnapshot(ctx, func(tx *sql.Tx) error {
 		last, err := tx.PrepareContext(ctx, `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.scope_id = ? ORDER BY l.epoch DESC LIMIT ?`)
 		if err != nil {
-			return translate(err)
+			return translateError(err)
 		}
 		defer last.Close()
 		for _, sc := range scopes {
 			id := sc.ID()
 			rows, err := last.QueryContext(ctx, id[:], n)
-			if out[sc], err = collect(rows, err, sqlread.ScanLease); err != nil {
+			if out[sc], err = collectRows(rows, err, sqlread.ScanLease); err != nil {
 				return err
 			}
 		}
@@ -39,18 +39,18 @@ func (s *Store) OpenEffects(ctx context.Context) ([]lease.Evidence, error) {
 
 // FindScopes implements store.Store.
 func (s *Store) FindScopes(ctx context.Context, of store.Selection, text string, limit int) ([]lease.Record, int, error) {
-	rows, all := dialect().Scopes(sqlread.RecordColumns, of, text, limit)
-	found, err := list(ctx, s, rows, sqlread.ScanRecord)
+	rows, all := listDialect().Scopes(sqlread.RecordColumns, of, text, limit)
+	found, err := readList(ctx, s, rows, sqlread.ScanRecord)
 	if err != nil || len(found) < limit {
 		return found, len(found), err
 	}
-	total, err := s.count(ctx, all)
+	total, err := s.queryCount(ctx, all)
 	return found, total, err
 }
 
 // Ordinals implements store.Store.
 func (s *Store) Ordinals(ctx context.Context, of store.Selection, after scope.ID, limit int) ([]lease.Record, error) {
-	return list(ctx, s, dialect().Ordinals(sqlread.RecordColumns, of, after, limit), sqlread.ScanRecord)
+	return readList(ctx, s, listDialect().Ordinals(sqlread.RecordColumns, of, after, limit), sqlread.ScanRecord)
 }
 
 // EffectsUnder implements store.Store.

@@ -18,8 +18,8 @@ import (
 // second transaction waits for it before it reads anything. Once begun, the
 // caller's context no longer counts.
 func (s *Store) Transact(ctx context.Context, b store.Batch, decide func(store.Loaded) (store.Changes, error)) error {
-	return s.inWrite(ctx, func(ctx context.Context, tx writeTx) error {
-		loaded, err := s.load(ctx, tx, b)
+	return s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
+		loaded, err := s.loadBatch(ctx, tx, b)
 		if err != nil {
 			return err
 		}
@@ -28,43 +28,43 @@ func (s *Store) Transact(ctx context.Context, b store.Batch, decide func(store.L
 		if err != nil {
 			return err
 		}
-		return s.save(ctx, tx, b, loaded, changes)
+		return s.saveChanges(ctx, tx, b, loaded, changes)
 	})
 }
 
-// inWrite runs f in the one write transaction. Its rollback is certain: until
+// inWriteTx runs f in the one write transaction. Its rollback is certain: until
 // COMMIT was sent nothing is in the file.
-func (s *Store) inWrite(ctx context.Context, f func(context.Context, writeTx) error) error {
+func (s *Store) inWriteTx(ctx context.Context, f func(context.Context, writeTx) error) error {
 	conn, err := s.write.Conn(ctx) // waits its turn; the caller may give up here
 	if err != nil {
 		if ctx.Err() != nil {
 			return fmt.Errorf("%w: %w", store.ErrUnavailable, ctx.Err())
 		}
-		return translate(err)
+		return translateError(err)
 	}
 	defer conn.Close()
 	ctx = context.WithoutCancel(ctx)
 	tx, err := conn.BeginTx(ctx, nil)
 	if err != nil {
-		return translate(err)
+		return translateError(err)
 	}
 	defer tx.Rollback()
 	if err := f(ctx, writeTx{Tx: tx, prepared: s.prepared}); err != nil {
 		return err
 	}
 	if err := tx.Commit(); err != nil {
-		return fmt.Errorf("%w: %w", store.ErrOutcomeUnknown, markFull(err))
+		return fmt.Errorf("%w: %w", store.ErrOutcomeUnknown, wrapIfDiskFull(err))
 	}
 	return nil
 }
 
-func (s *Store) load(ctx context.Context, tx writeTx, b store.Batch) (store.Loaded, error) {
+func (s *Store) loadBatch(ctx context.Context, tx writeTx, b store.Batch) (store.Loaded, error) {
 	l := store.Loaded{}
 	var err error
 	if l.Replayed, err = s.insertCommands(ctx, tx, b.Commands); err != nil {
 		return l, err
 	}
-	if l.Scopes, err = lockScopes(ctx, tx, b.Scopes); err != nil {
+	if l.Scopes, err = loadOrCreateScopes(ctx, tx, b.Scopes); err != nil {
 		return l, err
 	}
 	if l.Leases, err = loadLeases(ctx, tx, b.Scopes); err != nil {
@@ -76,18 +76,18 @@ func (s *Store) load(ctx context.Context, tx writeTx, b store.Batch) (store.Load
 	if err = s.loadQueues(ctx, tx, b, &l); err != nil {
 		return l, err
 	}
-	if l.Sessions, err = lockSessions(ctx, tx, b, l); err != nil {
+	if l.Sessions, err = loadSessions(ctx, tx, b, l); err != nil {
 		return l, err
 	}
 	if b.Evidence {
-		if err := loadLeftBehind(ctx, tx, b.Scopes, &l); err != nil {
+		if err := loadUnsettled(ctx, tx, b.Scopes, &l); err != nil {
 			return l, err
 		}
 	}
-	if err := s.loadPromises(ctx, tx, b, &l); err != nil {
+	if err := s.loadReservations(ctx, tx, b, &l); err != nil {
 		return l, err
 	}
-	st, err := standing(ctx, tx)
+	st, err := readStatus(ctx, tx)
 	l.Identity, l.Generation, l.Domains = st.Identity, st.Generation, st.Domains
 	return l, err
 }
@@ -99,11 +99,11 @@ func (s *Store) insertCommands(ctx context.Context, tx writeTx, cmds []store.Com
 	if len(cmds) == 0 {
 		return replayed, nil
 	}
-	at := micros(s.now())
+	at := toMicros(s.now())
 	for i, c := range cmds {
 		done, err := tx.ExecContext(ctx, insertCommand, c.Principal, c.ID, c.Digest[:], at)
 		if err != nil {
-			return nil, translate(err)
+			return nil, translateError(err)
 		}
 		if n, err := done.RowsAffected(); err != nil || n == 1 {
 			continue
@@ -113,7 +113,7 @@ func (s *Store) insertCommands(ctx context.Context, tx writeTx, cmds []store.Com
 		err = tx.QueryRowContext(ctx, selectCommand, c.Principal, c.ID).
 			Scan(&digest, &stored.Result)
 		if err != nil {
-			return nil, translate(err)
+			return nil, translateError(err)
 		}
 		copy(stored.Digest[:], digest)
 		replayed[i] = stored
@@ -121,7 +121,7 @@ func (s *Store) insertCommands(ctx context.Context, tx writeTx, cmds []store.Com
 	return replayed, nil
 }
 
-func lockScopes(ctx context.Context, tx writeTx, scopes []scope.Scope) (map[scope.ID]lease.Record, error) {
+func loadOrCreateScopes(ctx context.Context, tx writeTx, scopes []scope.Scope) (map[scope.ID]lease.Record, error) {
 	out := make(map[scope.ID]lease.Record, len(scopes))
 	for _, sc := range scopes {
 		id := sc.ID()
@@ -131,7 +131,7 @@ func lockScopes(ctx context.Context, tx writeTx, scopes []scope.Scope) (map[scop
 			_, err = tx.ExecContext(ctx, insertScope, id[:], sc.String())
 		}
 		if err != nil {
-			return nil, translate(err)
+			return nil, translateError(err)
 		}
 		out[id] = rec
 	}
@@ -143,7 +143,7 @@ func loadLeases(ctx context.Context, tx querier, scopes []scope.Scope) (map[scop
 	for _, sc := range scopes {
 		id := sc.ID()
 		rows, err := tx.QueryContext(ctx, leasesOfScope, id[:])
-		leases, err := collect(rows, err, sqlread.ScanLease)
+		leases, err := collectRows(rows, err, sqlread.ScanLease)
 		if err != nil {
 			return nil, err
 		}
@@ -154,9 +154,9 @@ func loadLeases(ctx context.Context, tx querier, scopes []scope.Scope) (map[scop
 	return out, nil
 }
 
-// lockSessions loads the named sessions, and those of holders, of waiters and of the owners
+// loadSessions loads the named sessions, and those of holders, of waiters and of the owners
 // of idempotency records.
-func lockSessions(ctx context.Context, tx querier, b store.Batch, l store.Loaded) (map[string]lease.Session, error) {
+func loadSessions(ctx context.Context, tx querier, b store.Batch, l store.Loaded) (map[string]lease.Session, error) {
 	ids := slices.Clone(b.Sessions)
 	for _, leases := range l.Leases {
 		for _, l := range leases {
@@ -174,7 +174,7 @@ func lockSessions(ctx context.Context, tx querier, b store.Batch, l store.Loaded
 	out := make(map[string]lease.Session, len(ids))
 	get := func(query, arg string) error {
 		rows, err := tx.QueryContext(ctx, query, arg)
-		sessions, err := collect(rows, err, sqlread.ScanSession)
+		sessions, err := collectRows(rows, err, sqlread.ScanSession)
 		for _, session := range sessions {
 			out[session.ID] = session
 		}
@@ -196,13 +196,13 @@ func lockSessions(ctx context.Context, tx querier, b store.Batch, l store.Loaded
 	return out, nil
 }
 
-func (s *Store) save(ctx context.Context, tx writeTx, b store.Batch, l store.Loaded, c store.Changes) error {
+func (s *Store) saveChanges(ctx context.Context, tx writeTx, b store.Batch, l store.Loaded, c store.Changes) error {
 	for _, rec := range c.Scopes {
 		id := rec.Scope.ID()
 		_, err := tx.ExecContext(ctx, updateScope, int64(rec.Epoch), string(rec.State), rec.Reason, rec.Forgotten,
-			int64(rec.Ordinal), rec.Queued, micros(rec.DueAt), micros(rec.ForgottenAt), id[:])
+			int64(rec.Ordinal), rec.Queued, toMicros(rec.DueAt), toMicros(rec.ForgottenAt), id[:])
 		if err != nil {
-			return translate(err)
+			return translateError(err)
 		}
 	}
 	if err := putSessions(ctx, tx, c.Sessions); err != nil {
@@ -218,13 +218,13 @@ func (s *Store) save(ctx context.Context, tx writeTx, b store.Batch, l store.Loa
 		}
 		_, err := tx.ExecContext(ctx, updateResult, result, cmd.Principal, cmd.ID)
 		if err != nil {
-			return translate(err)
+			return translateError(err)
 		}
 	}
 	if err := s.putEvidence(ctx, tx, c.Evidence); err != nil {
 		return err
 	}
-	if err := putPromises(ctx, tx, c.Promises); err != nil {
+	if err := putReservations(ctx, tx, c.Promises); err != nil {
 		return err
 	}
 	if err := putWaiters(ctx, tx, l, c.Waiters); err != nil {
@@ -240,16 +240,16 @@ func (s *Store) save(ctx context.Context, tx writeTx, b store.Batch, l store.Loa
 // the end of its former one.
 func putSessions(ctx context.Context, tx writeTx, sessions []lease.Session) error {
 	sorted := slices.Clone(sessions)
-	slices.SortStableFunc(sorted, func(a, b lease.Session) int { return rank(a) - rank(b) })
+	slices.SortStableFunc(sorted, func(a, b lease.Session) int { return endedFirstRank(a) - endedFirstRank(b) })
 	for _, session := range sorted {
 		if _, err := tx.ExecContext(ctx, putSession, sessionValues(session)...); err != nil {
-			return translate(err)
+			return translateError(err)
 		}
 	}
 	return nil
 }
 
-func rank(s lease.Session) int {
+func endedFirstRank(s lease.Session) int {
 	if s.End != lease.SessionOpen {
 		return 0
 	}
@@ -268,7 +268,7 @@ func putLeases(ctx context.Context, tx writeTx, leases []lease.Lease) error {
 			}
 			done, err := tx.ExecContext(ctx, putLease, leaseValues(l)...)
 			if err != nil {
-				return translate(err)
+				return translateError(err)
 			}
 			if n, err := done.RowsAffected(); err != nil || n != 1 { // the id is of another lease
 				return fmt.Errorf("%w: lease id %s is taken", store.ErrConflict, l.ID)
@@ -281,9 +281,9 @@ func putLeases(ctx context.Context, tx writeTx, leases []lease.Lease) error {
 func putAudit(ctx context.Context, tx writeTx, lines []lease.Audit) error {
 	for _, a := range lines {
 		_, err := tx.ExecContext(ctx, insertAudit,
-			micros(a.At), a.Actor, a.Action, a.Scope, a.Lease, a.Node, int64(a.Epoch), a.Reason)
+			toMicros(a.At), a.Actor, a.Action, a.Scope, a.Lease, a.Node, int64(a.Epoch), a.Reason)
 		if err != nil {
-			return translate(err)
+			return translateError(err)
 		}
 	}
 	return nil

@@ -25,7 +25,7 @@ func putWaiters(ctx context.Context, tx writeTx, l store.Loaded, ws []waitqueue.
 	for _, w := range ws {
 		_, known := l.Waiters[w.ID]
 		if err := putWaiter(ctx, tx, w, known); err != nil {
-			return translate(err)
+			return translateError(err)
 		}
 	}
 	return nil
@@ -34,10 +34,10 @@ func putWaiters(ctx context.Context, tx writeTx, l store.Loaded, ws []waitqueue.
 func putWaiter(ctx context.Context, tx writeTx, w waitqueue.Waiter, known bool) error {
 	var err error
 	if known {
-		_, err = tx.ExecContext(ctx, updateWaiter, string(w.State), micros(w.EndedAt), store.EncodeWaiter(w), micros(w.OrderAt), w.ID)
+		_, err = tx.ExecContext(ctx, updateWaiter, string(w.State), toMicros(w.EndedAt), store.EncodeWaiter(w), toMicros(w.OrderAt), w.ID)
 	} else {
 		_, err = tx.ExecContext(ctx, insertWaiter, w.ID, w.Session, w.Node, store.Tenants(w), w.Lineage, len(w.Asks) > 1,
-			micros(w.OrderAt), string(w.State), micros(w.EndedAt), store.EncodeWaiter(w))
+			toMicros(w.OrderAt), string(w.State), toMicros(w.EndedAt), store.EncodeWaiter(w))
 	}
 	for _, sc := range w.Scopes() {
 		if err != nil {
@@ -45,9 +45,9 @@ func putWaiter(ctx context.Context, tx writeTx, w waitqueue.Waiter, known bool) 
 		}
 		id, place := sc.ID(), string(store.PlaceOf(w, sc))
 		if known {
-			_, err = tx.ExecContext(ctx, updatePlace, place, w.ID, id[:], micros(w.OrderAt))
+			_, err = tx.ExecContext(ctx, updatePlace, place, w.ID, id[:], toMicros(w.OrderAt))
 		} else {
-			_, err = tx.ExecContext(ctx, insertPlace, w.ID, id[:], place, micros(w.OrderAt), micros(w.WaitUntil), w.Session)
+			_, err = tx.ExecContext(ctx, insertPlace, w.ID, id[:], place, toMicros(w.OrderAt), toMicros(w.WaitUntil), w.Session)
 		}
 	}
 	return err
@@ -60,13 +60,13 @@ func (s *Store) Ahead(ctx context.Context, sc scope.Scope, before waitqueue.Key,
 	var n int
 	var nearest []waitqueue.Waiter
 	id := sc.ID()
-	err := s.inRead(ctx, func(tx *sql.Tx) error {
-		err := tx.QueryRowContext(ctx, `SELECT count(*) FROM (SELECT 1`+ahead+`)`, id[:], micros(before.At), before.ID, most).Scan(&n)
+	err := s.inSnapshot(ctx, func(tx *sql.Tx) error {
+		err := tx.QueryRowContext(ctx, `SELECT count(*) FROM (SELECT 1`+ahead+`)`, id[:], toMicros(before.At), before.ID, most).Scan(&n)
 		if err != nil {
-			return translate(err)
+			return translateError(err)
 		}
-		nearest, err = waiters(ctx, tx, `SELECT w.body FROM (SELECT p.waiter, p.order_at`+ahead+`) a JOIN waiter w ON w.id = a.waiter
-			ORDER BY a.order_at DESC, a.waiter DESC`, id[:], micros(before.At), before.ID, limit)
+		nearest, err = queryWaiters(ctx, tx, `SELECT w.body FROM (SELECT p.waiter, p.order_at`+ahead+`) a JOIN waiter w ON w.id = a.waiter
+			ORDER BY a.order_at DESC, a.waiter DESC`, id[:], toMicros(before.At), before.ID, limit)
 		return err
 	})
 	return n, nearest, err
@@ -74,8 +74,8 @@ func (s *Store) Ahead(ctx context.Context, sc scope.Scope, before waitqueue.Key,
 
 // Ring implements store.Store.
 func (s *Store) Ring(ctx context.Context) (waiting []waitqueue.Waiter, held []lease.Lease, err error) {
-	err = s.inRead(ctx, func(tx *sql.Tx) error {
-		waiting, held, err = ringOf(ctx, tx)
+	err = s.inSnapshot(ctx, func(tx *sql.Tx) error {
+		waiting, held, err = queryDeadlockCandidates(ctx, tx)
 		return err
 	})
 	return waiting, held, err
@@ -83,8 +83,8 @@ func (s *Store) Ring(ctx context.Context) (waiting []waitqueue.Waiter, held []le
 
 // Rouse implements store.Store.
 func (s *Store) Rouse(ctx context.Context) error {
-	return s.inWrite(ctx, func(ctx context.Context, tx writeTx) error {
-		_, err := tx.ExecContext(ctx, `UPDATE scope SET due_at = ? WHERE id IN (SELECT p.scope_id FROM place p WHERE p.standing <> 'past')`, micros(store.AtOnce()))
-		return translate(err)
+	return s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
+		_, err := tx.ExecContext(ctx, `UPDATE scope SET due_at = ? WHERE id IN (SELECT p.scope_id FROM place p WHERE p.standing <> 'past')`, toMicros(store.AtOnce()))
+		return translateError(err)
 	})
 }

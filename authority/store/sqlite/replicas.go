@@ -13,81 +13,80 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// standing reads who the file is, its generation and the version of its domains. The incarnation
+// readStatus reads the identity of the file, its generation and the version of its domains. The incarnation
 // counter stands for the timeline: it rises with every start.
-func standing(ctx context.Context, q querier) (st store.Standing, err error) {
+func readStatus(ctx context.Context, q querier) (st store.Standing, err error) {
 	var incarnation int64
-	err = q.QueryRowContext(ctx, selectStanding).Scan(&st.Identity.System, &incarnation, &st.Generation, &st.Domains)
+	err = q.QueryRowContext(ctx, selectStatus).Scan(&st.Identity.System, &incarnation, &st.Generation, &st.Domains)
 	st.Identity.Timeline = strconv.FormatInt(incarnation, 10)
-	return st, translate(err)
+	return st, translateError(err)
 }
 
-// Enlist implements store.Store. One process has the file, so no other
-// incarnation is ever live and every start raises the generation (DESIGN 3, Epoch 3),
-// above the outside memory too. The memory is written before the commit: it
-// may run ahead, never behind.
+// Enlist implements store.Store: it registers the replica. One process has the file, so no other
+// incarnation is ever live and every start raises the generation (DESIGN 3, Epoch 3), above the
+// restore marker too. The marker is written before the commit: it may be ahead, never behind.
 func (s *Store) Enlist(ctx context.Context, inc store.Incarnation) (store.Standing, error) {
 	var st store.Standing
-	var written memoryRecord
-	err := s.inWrite(ctx, func(ctx context.Context, tx writeTx) error {
-		remembered, err := s.memory.load()
+	var written restoreMarker
+	err := s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
+		marker, err := s.marker.load()
 		if err != nil {
 			return fmt.Errorf("%w: %w", store.ErrUnavailable, err)
 		}
-		if st, err = standing(ctx, tx); err != nil {
+		if st, err = readStatus(ctx, tx); err != nil {
 			return err
 		}
 		identity, stored := st.Identity, st.Generation
-		if remembered.Authority != "" && remembered.Authority != identity.System {
-			return fmt.Errorf("%w: outside memory %s belongs to authority %s, the file is %s", store.ErrUnavailable, s.cfg.MemoryPath, remembered.Authority, identity.System)
+		if marker.Authority != "" && marker.Authority != identity.System {
+			return fmt.Errorf("%w: outside memory %s belongs to authority %s, the file is %s", store.ErrUnavailable, s.cfg.MemoryPath, marker.Authority, identity.System)
 		}
 		st.Now = s.now()
-		st.Generation, err = remembered.raise(stored, max(inc.Witness, inc.Used), st.Now)
+		st.Generation, err = marker.nextGeneration(stored, max(inc.Witness, inc.Used), st.Now)
 		if err != nil {
 			return err
 		}
 		st.Raised = true
-		p, err := readPast(ctx, tx, inc.LockDelay)
+		p, err := readPreviousRun(ctx, tx, inc.LockDelay)
 		if err != nil {
 			return err
 		}
-		why := cutReason(inc, remembered.cut(p.incarnation, p.renewals), stored)
+		why := dataLossReason(inc, marker.staleFileReason(p.incarnation, p.renewals), stored)
 		st.Cut, st.CutAt = why != "", p.silence.LostAt
 		if st.Cut {
 			st.CutAt = st.Now
 		}
 		st.Pausing = st.Cut || p.silence.Pausing
-		p.silence.Outside = remembered.Longest
+		p.silence.Outside = marker.Longest
 		st.Longest = p.silence.Longest(inc, st.Now, st.Cut)
-		incarnation := max(p.incarnation, remembered.Incarnation) + 1
-		written = memoryRecord{
+		incarnation := max(p.incarnation, marker.Incarnation) + 1
+		written = restoreMarker{
 			Authority: identity.System, Incarnation: incarnation, Generation: st.Generation, Renewals: p.renewals, Longest: st.Longest, Starting: true,
 		}
-		if err := s.memory.save(written); err != nil {
+		if err := s.marker.save(written); err != nil {
 			return fmt.Errorf("%w: %w", store.ErrUnavailable, err)
 		}
 		st.Identity = store.Identity{System: identity.System, Timeline: strconv.FormatInt(incarnation, 10)}
 		if st.Cut && inc.Forget != nil {
-			if err := s.forget(ctx, tx, st, inc, why); err != nil {
+			if err := s.applyDataLoss(ctx, tx, st, inc, why); err != nil {
 				return err
 			}
 		}
-		return s.writeStanding(ctx, tx, inc, incarnation, st)
+		return s.writeStatus(ctx, tx, inc, incarnation, st)
 	})
 	if err != nil {
 		return store.Standing{}, err
 	}
-	return st, s.remember(written, written.Renewals)
+	return st, s.saveMarker(written, written.Renewals)
 }
 
-// past is what the file tells about the time before a start.
-type past struct {
+// past is what the file has recorded before this start.
+type previousRun struct {
 	incarnation, renewals int64
 	silence               store.Silence
 }
 
-func readPast(ctx context.Context, tx writeTx, lockDelay time.Duration) (past, error) {
-	var p past
+func readPreviousRun(ctx context.Context, tx writeTx, lockDelay time.Duration) (previousRun, error) {
+	var p previousRun
 	var pausing bool
 	var cutAt, longest, replicas, sessions int64
 	err := tx.QueryRowContext(ctx, `SELECT incarnation, renewals, cut_at, pausing, longest,
@@ -95,25 +94,25 @@ func readPast(ctx context.Context, tx writeTx, lockDelay time.Duration) (past, e
 		Scan(&p.incarnation, &p.renewals, &cutAt, &pausing, &longest, &replicas, &sessions)
 	span := func(n int64) time.Duration { return time.Duration(n) * time.Microsecond }
 	p.silence = store.Silence{Stored: span(longest), LostAt: fromMicros(cutAt), Pausing: pausing, Replicas: span(replicas), Sessions: span(sessions)}
-	return p, translate(err)
+	return p, translateError(err)
 }
 
-// remember notes that the file has come as far as this.
-func (s *Store) remember(r memoryRecord, renewals int64) error {
+// remember writes the progress of the database to the restore marker.
+func (s *Store) saveMarker(r restoreMarker, renewals int64) error {
 	r.Renewals, r.Starting = renewals, false
-	s.remembered.Store(&r)
-	if err := s.memory.save(r); err != nil {
-		return fmt.Errorf("%w: %w", store.ErrUnavailable, markFull(err))
+	s.lastMarker.Store(&r)
+	if err := s.marker.save(r); err != nil {
+		return fmt.Errorf("%w: %w", store.ErrUnavailable, wrapIfDiskFull(err))
 	}
 	return nil
 }
 
-// cutReason says for people what shows that the history was cut, or nothing.
-func cutReason(inc store.Incarnation, behind string, stored epoch.Generation) string {
+// cutReason explains to the operator what shows a data loss, or returns "".
+func dataLossReason(inc store.Incarnation, behind string, stored epoch.Generation) string {
 	switch {
 	case inc.Recover != "":
 		return "recovery was asked for: " + inc.Recover
-	case behind != "": // put back, or the memory is gone
+	case behind != "": // the file was restored, or the marker is lost
 		return behind
 	case (inc.Witness != 0 && inc.Witness >= stored) || inc.Used > stored:
 		return fmt.Sprintf("generation %d was seen, the file had %d", max(inc.Witness, inc.Used), stored)
@@ -121,53 +120,53 @@ func cutReason(inc store.Incarnation, behind string, stored epoch.Generation) st
 	return ""
 }
 
-func (s *Store) writeStanding(ctx context.Context, tx writeTx, inc store.Incarnation, incarnation int64, st store.Standing) error {
+func (s *Store) writeStatus(ctx context.Context, tx writeTx, inc store.Incarnation, incarnation int64, st store.Standing) error {
 	if _, err := tx.ExecContext(ctx, `UPDATE authority SET generation = ?, incarnation = ?, cut_at = ?, pausing = ?, longest = ?`,
-		st.Generation, incarnation, micros(st.CutAt), st.Pausing, st.Longest.Microseconds()); err != nil {
-		return translate(err)
+		st.Generation, incarnation, toMicros(st.CutAt), st.Pausing, st.Longest.Microseconds()); err != nil {
+		return translateError(err)
 	}
 	if _, err := tx.ExecContext(ctx, `DELETE FROM incarnation`); err != nil {
-		return translate(err)
+		return translateError(err)
 	}
-	_, err := tx.ExecContext(ctx, `INSERT INTO incarnation (id, renewed_at, longest) VALUES (?, ?, ?)`, inc.ID, micros(st.Now), inc.Silence().Microseconds())
-	return translate(err)
+	_, err := tx.ExecContext(ctx, `INSERT INTO incarnation (id, renewed_at, longest) VALUES (?, ?, ?)`, inc.ID, toMicros(st.Now), inc.Silence().Microseconds())
+	return translateError(err)
 }
 
 // Renew implements store.Store.
 func (s *Store) Renew(ctx context.Context, inc store.Incarnation) (store.Standing, error) {
 	var st store.Standing
 	var renewals int64
-	err := s.inWrite(ctx, func(ctx context.Context, tx writeTx) error {
+	err := s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
 		var err error
-		if st, err = standing(ctx, tx); err != nil {
+		if st, err = readStatus(ctx, tx); err != nil {
 			return err
 		}
 		st.Now = s.now()
-		done, err := tx.ExecContext(ctx, `UPDATE incarnation SET renewed_at = ? WHERE id = ?`, micros(st.Now), inc.ID)
+		done, err := tx.ExecContext(ctx, `UPDATE incarnation SET renewed_at = ? WHERE id = ?`, toMicros(st.Now), inc.ID)
 		if err != nil {
-			return translate(err)
+			return translateError(err)
 		}
 		n, err := done.RowsAffected()
 		if err != nil {
-			return translate(err)
+			return translateError(err)
 		}
 		st.Missing = n == 0
-		return translate(tx.QueryRowContext(ctx, `UPDATE authority SET renewals = renewals + 1 RETURNING renewals`).Scan(&renewals))
+		return translateError(tx.QueryRowContext(ctx, `UPDATE authority SET renewals = renewals + 1 RETURNING renewals`).Scan(&renewals))
 	})
 	if err != nil {
 		return store.Standing{}, err
 	}
-	if r := s.remembered.Load(); r != nil && !st.Missing {
-		err = s.remember(*r, renewals)
+	if r := s.lastMarker.Load(); r != nil && !st.Missing {
+		err = s.saveMarker(*r, renewals)
 	}
 	return st, err
 }
 
 // EndPause implements store.Store.
 func (s *Store) EndPause(ctx context.Context, g epoch.Generation) error {
-	return s.inWrite(ctx, func(ctx context.Context, tx writeTx) error {
+	return s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
 		_, err := tx.ExecContext(ctx, `UPDATE authority SET pausing = 0 WHERE generation = ?`, g)
-		return translate(err)
+		return translateError(err)
 	})
 }
 
@@ -175,15 +174,15 @@ func (s *Store) EndPause(ctx context.Context, g epoch.Generation) error {
 // so nothing is ever Skipped.
 func (s *Store) Heartbeat(ctx context.Context, beats []lease.Beat, _ bool) (store.Beats, error) {
 	out := store.Beats{Pulses: make([]store.Pulse, len(beats))}
-	err := s.inWrite(ctx, func(ctx context.Context, tx writeTx) error {
-		st, err := standing(ctx, tx)
+	err := s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
+		st, err := readStatus(ctx, tx)
 		if err != nil {
 			return err
 		}
 		out.Identity, out.Now = st.Identity, s.now()
 		facts := lease.Facts{Now: out.Now, Generation: st.Generation}
 		for i, b := range beats {
-			if out.Pulses[i].Answer, err = beat(ctx, tx, facts, b); err != nil {
+			if out.Pulses[i].Answer, err = applyHeartbeat(ctx, tx, facts, b); err != nil {
 				return err
 			}
 		}
@@ -192,19 +191,19 @@ func (s *Store) Heartbeat(ctx context.Context, beats []lease.Beat, _ bool) (stor
 	return out, err
 }
 
-func beat(ctx context.Context, tx writeTx, f lease.Facts, b lease.Beat) (lease.Answer, error) {
+func applyHeartbeat(ctx context.Context, tx writeTx, f lease.Facts, b lease.Beat) (lease.Answer, error) {
 	s, err := sqlread.ScanSession(decoder{tx.QueryRowContext(ctx, sessionByID, b.Session)})
 	if err == sql.ErrNoRows {
 		return lease.Answer{Code: lease.Rejected, Reason: lease.SessionUnknown, Detail: "session " + b.Session}, nil
 	}
 	if err != nil {
-		return lease.Answer{}, translate(err)
+		return lease.Answer{}, translateError(err)
 	}
 	next, answer := lease.Heartbeat(f, s, b)
 	if answer.Code != lease.Renewed {
 		return answer, nil
 	}
 	_, err = tx.ExecContext(ctx, renewSession,
-		micros(next.ExpiresAt), next.Applied.Generation, next.Applied.Version, next.ID)
-	return answer, translate(err)
+		toMicros(next.ExpiresAt), next.Applied.Generation, next.Applied.Version, next.ID)
+	return answer, translateError(err)
 }

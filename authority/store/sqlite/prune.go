@@ -11,15 +11,14 @@ import (
 const transientNodes = `DELETE FROM node WHERE name IN (SELECT n.name FROM node n WHERE n.one_job AND n.state = 'admitted' AND n.changed_at = 0
 	AND NOT EXISTS (SELECT 1 FROM session s WHERE s.node = substr(n.name, 1, instr(n.name || '@', '@') - 1) AND s.ended = '') AND `
 
-// Prune implements store.Store. A session row goes only when neither a lease
-// that has not ended nor anybody who waits names it.
+// Prune implements store.Store. It keeps a session while a waiter or a lease that has not ended refers to it.
 func (s *Store) Prune(ctx context.Context, keep store.Retention, limit int) error {
-	return s.inWrite(ctx, func(ctx context.Context, tx writeTx) error {
+	return s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
 		now := s.now()
 		if !keep.Now.IsZero() && keep.Now.Before(now) {
 			now = keep.Now
 		}
-		before := func(d time.Duration) int64 { return micros(now.Add(-d)) }
+		before := func(d time.Duration) int64 { return toMicros(now.Add(-d)) }
 		for _, p := range []struct {
 			query  string
 			before int64
@@ -40,7 +39,7 @@ func (s *Store) Prune(ctx context.Context, keep store.Retention, limit int) erro
 			{transientNodes + `max(n.seen_at, n.reported_at) < ? LIMIT ?)`, before(max(keep.Ended, keep.Transient))},
 		} {
 			if _, err := tx.ExecContext(ctx, p.query, p.before, limit); err != nil {
-				return translate(err)
+				return translateError(err)
 			}
 		}
 		return nil

@@ -9,14 +9,14 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// forget writes what a cut does to everything that is there.
-func (s *Store) forget(ctx context.Context, tx writeTx, st store.Standing, inc store.Incarnation, why string) error {
+// forget writes the changes that a data loss makes to all scopes, leases and sessions.
+func (s *Store) applyDataLoss(ctx context.Context, tx writeTx, st store.Standing, inc store.Incarnation, why string) error {
 	l := store.Loaded{
 		Now: st.Now, Generation: st.Generation, Identity: st.Identity,
 		Scopes: map[scope.ID]lease.Record{}, Leases: map[scope.ID][]lease.Lease{},
 	}
 	rows, err := tx.QueryContext(ctx, `SELECT `+sqlread.RecordColumns+` FROM scope WHERE epoch > 0`)
-	records, err := collect(rows, err, sqlread.ScanRecord)
+	records, err := collectRows(rows, err, sqlread.ScanRecord)
 	if err != nil {
 		return err
 	}
@@ -24,7 +24,7 @@ func (s *Store) forget(ctx context.Context, tx writeTx, st store.Standing, inc s
 		l.Scopes[r.Scope.ID()] = r
 	}
 	rows, err = tx.QueryContext(ctx, `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.state <> 'ended' ORDER BY l.epoch`)
-	leases, err := collect(rows, err, sqlread.ScanLease)
+	leases, err := collectRows(rows, err, sqlread.ScanLease)
 	if err != nil {
 		return err
 	}
@@ -32,7 +32,7 @@ func (s *Store) forget(ctx context.Context, tx writeTx, st store.Standing, inc s
 		id := held.Scope.ID()
 		l.Leases[id] = append(l.Leases[id], held)
 	}
-	if l.Sessions, err = lockSessions(ctx, tx, store.Batch{}, l); err != nil {
+	if l.Sessions, err = loadSessions(ctx, tx, store.Batch{}, l); err != nil {
 		return err
 	}
 	changes, err := inc.Forget(l, why)
@@ -43,10 +43,10 @@ func (s *Store) forget(ctx context.Context, tx writeTx, st store.Standing, inc s
 		return err
 	}
 	since := l.OpenCut()
-	if err := s.save(ctx, tx, store.Batch{}, l, changes); err != nil || since.IsZero() {
+	if err := s.saveChanges(ctx, tx, store.Batch{}, l, changes); err != nil || since.IsZero() {
 		return err
 	}
-	_, err = tx.ExecContext(ctx, `UPDATE session SET ended_at = ?2 WHERE ended_at >= ?1 AND ended_at < ?2`, micros(since), micros(st.Now))
+	_, err = tx.ExecContext(ctx, `UPDATE session SET ended_at = ?2 WHERE ended_at >= ?1 AND ended_at < ?2`, toMicros(since), toMicros(st.Now))
 	return err
 }
 
