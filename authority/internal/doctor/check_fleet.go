@@ -10,18 +10,18 @@ import (
 	"github.com/forgeyard/concurrency/shared/nodehealth"
 )
 
-// A clock that is off by wrongClock confuses people who read logs. At refusedClock it is half way
-// to the ten minutes at which the authority refuses the ids of commands.
+// A clock that is off by clockSkewWarning makes logs confusing. clockSkewCritical is half of the
+// ten minutes at which the authority rejects the ids of commands.
 const (
-	wrongClock   = 5 * time.Second
-	refusedClock = 5 * time.Minute
+	clockSkewWarning  = 5 * time.Second
+	clockSkewCritical = 5 * time.Minute
 )
 
 const sidecarStatus = "forgeyard sidecar status"
 
-// checkRenewals passes over one slow renewal or one uncertain period, which a restart can cause, and
-// over a silent node that holds nothing.
-func checkRenewals(f *facts) verdict {
+// checkNodeRenewals ignores one slow renewal or one uncertain period, which a restart can cause,
+// and a silent node that holds nothing.
+func checkNodeRenewals(f *facts) verdict {
 	var v verdict
 	holds := map[string]int{}
 	for _, l := range f.Leases {
@@ -38,20 +38,20 @@ func checkRenewals(f *facts) verdict {
 		case silent:
 			// Before the last pause began, the node may have had nobody to renew with.
 			if holds[s.ID] > 0 && f.Now.Sub(f.pause.from) >= st.UncertainAfter {
-				v.add(Warning, "Node %s has leases, and has not renewed them for %s. Its ttl is %s.", s.Node, lasting(st.RenewedAgo), lasting(s.TTL)).
-					ofNode(s).next("Check the machine and its sidecar. These leases are at risk:", cli+"leases --node "+s.Node)
+				v.addFinding(Warning, "Node %s has leases, and has not renewed them for %s. Its ttl is %s.", s.Node, formatDuration(st.RenewedAgo), formatDuration(s.TTL)).
+					withNode(s).setAdvice("Check the machine and its sidecar. These leases are at risk:", cliPrefix+"leases --node "+s.Node)
 			}
 		case st.Condition == nodehealth.Flapping:
 			last := st.Uncertain[len(st.Uncertain)-1]
-			v.add(Warning, "Node %s was uncertain %s within %s. The last time it lasted %s, with the cause %s.",
-				s.Node, count(len(st.Uncertain), "time"), lasting(nodehealth.Window), lasting(last.Lasted), last.Cause).
-				ofNode(s).next("Show each period, then check the load, the disk or the network of the node.", cli+"nodes --health --search "+s.Node)
+			v.addFinding(Warning, "Node %s was uncertain %s within %s. The last time it lasted %s, with the cause %s.",
+				s.Node, formatCount(len(st.Uncertain), "time"), formatDuration(nodehealth.Window), formatDuration(last.Lasted), last.Cause).
+				withNode(s).setAdvice("Show each period, then check the load, the disk or the network of the node.", cliPrefix+"nodes --health --search "+s.Node)
 		case nodehealth.Renewal{Usual: st.Renewal.Usual}.Slow(st.UncertainAfter):
-			v.add(Warning, "A renewal of node %s usually takes %s. The node stops new calls after %s without one.", s.Node, lasting(st.Renewal.Usual), lasting(st.UncertainAfter)).
-				ofNode(s).next("Run this on the node, and check its disk and network.", sidecarStatus)
+			v.addFinding(Warning, "A renewal of node %s usually takes %s. The node stops new calls after %s without one.", s.Node, formatDuration(st.Renewal.Usual), formatDuration(st.UncertainAfter)).
+				withNode(s).setAdvice("Run this on the node, and check its disk and network.", sidecarStatus)
 		}
 	}
-	v.summary = fmt.Sprintf("Looked at %s.", count(alive, "live node"))
+	v.summary = fmt.Sprintf("Looked at %s.", formatCount(alive, "live node"))
 	return v
 }
 
@@ -60,16 +60,16 @@ func checkClocks(f *facts) verdict {
 	v := verdict{err: f.recordsErr}
 	switch h := f.history; h.PauseCause {
 	case storeclock.Stepped:
-		v.add(Warning, "The clock of the store jumped. No lease expires for up to %s more.", lasting(h.Pause)).
-			next("Check the time service on the machine of the database. It must slew the clock, not step it.", ntp)
+		v.addFinding(Warning, "The clock of the store jumped. No lease expires for up to %s more.", formatDuration(h.Pause)).
+			setAdvice("Check the time service on the machine of the database. It must slew the clock, not step it.", ntp)
 	case storeclock.DataLoss:
-		v.add(Warning, "The store may have lost a part of its history. Nothing is granted for up to %s more.", lasting(h.Pause)).
-			next("Wait for the end of the time pause, then list the scopes that need a person.", cli+"blocked")
+		v.addFinding(Warning, "The store may have lost a part of its history. Nothing is granted for up to %s more.", formatDuration(h.Pause)).
+			setAdvice("Wait for the end of the time pause, then list the scopes that need a person.", cliPrefix+"blocked")
 	case storeclock.NoCause, storeclock.Start, storeclock.Stalled: // routine, or a finding of the store
 	}
 	for _, p := range f.peers {
-		if s, text := offBy(p.ClockAhead); s != OK {
-			v.add(s, "The clock of replica %s is %s the clock of the store.", p.Name, text).next("Check the time service on both machines.", ntp)
+		if s, text := rateClockSkew(p.ClockAhead); s != OK {
+			v.addFinding(s, "The clock of replica %s is %s the clock of the store.", p.Name, text).setAdvice("Check the time service on both machines.", ntp)
 		}
 	}
 	measured := 0
@@ -79,25 +79,26 @@ func checkClocks(f *facts) verdict {
 			continue
 		}
 		measured++
-		if severity, text := offBy(*ahead); severity != OK {
+		if severity, text := rateClockSkew(*ahead); severity != OK {
 			// A node with a wrong clock harms only its own requests.
-			v.add(Warning, "The clock of node %s is %s the clock of the store.", s.Node, text).ofNode(s).next("Check the time service on the node.", ntp)
+			v.addFinding(Warning, "The clock of node %s is %s the clock of the store.", s.Node, text).withNode(s).setAdvice("Check the time service on the node.", ntp)
 		}
 	}
-	v.summary = fmt.Sprintf("Compared the clock of the store with %s and %s.", count(len(f.peers), "replica"), count(measured, "node"))
+	v.summary = fmt.Sprintf("Compared the clock of the store with %s and %s.", formatCount(len(f.peers), "replica"), formatCount(measured, "node"))
 	return v
 }
 
-// offBy judges a clock that is ahead of another one, or behind it if the duration is negative.
-func offBy(ahead time.Duration) (Severity, string) {
-	text := lasting(ahead) + " ahead of"
+// rateClockSkew returns the severity and a phrase such as "5s ahead of". A negative duration is
+// behind.
+func rateClockSkew(ahead time.Duration) (Severity, string) {
+	text := formatDuration(ahead) + " ahead of"
 	if ahead < 0 {
-		text = lasting(ahead) + " behind"
+		text = formatDuration(ahead) + " behind"
 	}
 	switch {
-	case ahead.Abs() >= refusedClock:
+	case ahead.Abs() >= clockSkewCritical:
 		return Critical, text
-	case ahead.Abs() >= wrongClock:
+	case ahead.Abs() >= clockSkewWarning:
 		return Warning, text
 	}
 	return OK, text
@@ -105,17 +106,17 @@ func offBy(ahead time.Duration) (Severity, string) {
 
 func checkCertificates(f *facts) verdict {
 	v := verdict{err: f.recordsErr}
-	looked := 0
+	checked := 0
 	for _, p := range f.peers {
 		for _, c := range p.Certificates {
-			looked++
+			checked++
 			if left := c.ExpiresAt.Sub(f.Now); left < f.limits.Certificate {
 				severity := Warning
 				if left < f.limits.Certificate/4 {
 					severity = Critical
 				}
-				v.add(severity, "The certificate in %s of replica %s %s.", c.Field, p.Name, expires(left)).
-					next("Replace it, then restart the replica.", c.Command)
+				v.addFinding(severity, "The certificate in %s of replica %s %s.", c.Field, p.Name, formatExpiry(left)).
+					setAdvice("Replace it, then restart the replica.", c.Command)
 			}
 		}
 	}
@@ -124,26 +125,26 @@ func checkCertificates(f *facts) verdict {
 		if s.End != lease.SessionOpen || c.ExpiresAt.IsZero() {
 			continue
 		}
-		looked++
-		if renewalMissed(f, s, c) {
-			v.add(Warning, "The certificate of node %s %s, and the node has not renewed it.", s.Node, expires(c.ExpiresAt.Sub(f.Now))).
-				ofNode(s).next("Run this on the node. With an expired certificate it needs a new join token.", sidecarStatus)
+		checked++
+		if hasMissedCertRenewal(f, s, c) {
+			v.addFinding(Warning, "The certificate of node %s %s, and the node has not renewed it.", s.Node, formatExpiry(c.ExpiresAt.Sub(f.Now))).
+				withNode(s).setAdvice("Run this on the node. With an expired certificate it needs a new join token.", sidecarStatus)
 		}
 	}
-	v.summary = fmt.Sprintf("Looked at %s.", count(looked, "certificate"))
+	v.summary = fmt.Sprintf("Looked at %s.", formatCount(checked, "certificate"))
 	return v
 }
 
-// renewalMissed reports whether a node was running when it should have renewed its certificate. A
+// hasMissedCertRenewal reports whether a node was running when it should have renewed its certificate. A
 // sidecar renews with a third of the life left. A node that has been gone for a day does not count.
-func renewalMissed(f *facts, s lease.Session, c store.Certificate) bool {
+func hasMissedCertRenewal(f *facts, s lease.Session, c store.Certificate) bool {
 	late := c.ExpiresAt.Add(-min(c.ExpiresAt.Sub(c.IssuedAt)/5, f.limits.Certificate))
 	return s.ExpiresAt.After(late) && f.Now.After(late) && f.Now.Sub(s.ExpiresAt) < 24*time.Hour
 }
 
-func expires(left time.Duration) string {
+func formatExpiry(left time.Duration) string {
 	if left < 0 {
-		return "expired " + lasting(left) + " ago"
+		return "expired " + formatDuration(left) + " ago"
 	}
-	return "expires in " + lasting(left)
+	return "expires in " + formatDuration(left)
 }

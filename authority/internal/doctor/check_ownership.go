@@ -12,38 +12,38 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-func checkOwners(f *facts) verdict {
+func checkSingleOwner(f *facts) verdict {
 	var v verdict
 	for s, leases := range f.held {
 		if len(leases) > 1 {
-			ownersOf(f, &v, s, leases)
+			checkConcurrentLeases(f, &v, s, leases)
 		}
 	}
 	for _, r := range f.Scopes {
-		if contradicted(r) {
-			v.add(Critical, "%s is quarantined, because its records contradict each other: %s.", r.Scope, r.Reason).ofScope(r.Scope).
-				next("Stop the source of the second history, then reconcile the scope.", evidence(r.Scope))
+		if hasContradictoryRecords(r) {
+			v.addFinding(Critical, "%s is quarantined, because its records contradict each other: %s.", r.Scope, r.Reason).withScope(r.Scope).
+				setAdvice("Stop the source of the second history, then reconcile the scope.", evidenceCommand(r.Scope))
 		}
 	}
 	var connected, answered int
 	for _, p := range f.peers {
 		connected, answered = connected+p.Connected, answered+p.Answered
 		for _, h := range p.Disputed {
-			found := v.add(Critical, "Node %s believes that it owns %s with epoch %d. The store has given the scope to another holder.", h.Node, h.Scope, h.Epoch)
+			found := v.addFinding(Critical, "Node %s believes that it owns %s with epoch %d. The store has given the scope to another holder.", h.Node, h.Scope, h.Epoch)
 			found.Node = h.Node
-			found.ofScope(h.Scope).next("Cut the node off, then check what both holders did.", cli+"nodes revoke "+h.Node+` --reason "owns a scope that is not its own"`)
+			found.withScope(h.Scope).setAdvice("Cut the node off, then check what both holders did.", cliPrefix+"nodes revoke "+h.Node+` --reason "owns a scope that is not its own"`)
 		}
 	}
-	v.summary = fmt.Sprintf("Looked at %s, and asked %d of %s.", count(len(f.Leases), "lease"), answered, count(connected, "connected node"))
+	v.summary = fmt.Sprintf("Looked at %s, and asked %d of %s.", formatCount(len(f.Leases), "lease"), answered, formatCount(connected, "connected node"))
 	return v
 }
 
-// ownersOf checks a scope that has several leases.
-func ownersOf(f *facts, v *verdict, s scope.Scope, leases []lease.Lease) {
+// checkConcurrentLeases checks a scope that has several leases.
+func checkConcurrentLeases(f *facts, v *verdict, s scope.Scope, leases []lease.Lease) {
 	// With the highest epoch, only the leases can contradict each other. checkEpochs has the rest.
 	if why := (lease.Case{Scope: lease.Record{Epoch: math.MaxInt64}, Leases: leases}).Contradiction(); why != "" {
-		v.add(Critical, "%s is held by %s: %s.", s, holders(leases), why).ofScope(s).
-			next("Stop both holders, and find out who changed the store.", explain(s))
+		v.addFinding(Critical, "%s is held by %s: %s.", s, formatHolders(leases), why).withScope(s).
+			setAdvice("Stop both holders, and find out who changed the store.", explainCommand(s))
 		return
 	}
 	units := 0
@@ -51,25 +51,26 @@ func ownersOf(f *facts, v *verdict, s scope.Scope, leases []lease.Lease) {
 		units += l.Units()
 	}
 	if slots := f.policy(s).Slots(); slots > 0 && units > slots {
-		v.add(Warning, "%s has a capacity of %d, and %s are held.", s, slots, count(units, "unit")).ofScope(s).
-			next("If the capacity was lowered, wait until holders have released.", explain(s))
+		v.addFinding(Warning, "%s has a capacity of %d, and %s are held.", s, slots, formatCount(units, "unit")).withScope(s).
+			setAdvice("If the capacity was lowered, wait until holders have released.", explainCommand(s))
 	}
 }
 
-// contradicted tells the two causes of a quarantine apart. The other one is a failed reset hook.
-func contradicted(r lease.Record) bool {
+// hasContradictoryRecords distinguishes the two causes of a quarantine. The other one is a failed
+// reset hook.
+func hasContradictoryRecords(r lease.Record) bool {
 	return r.State == lease.Quarantined && r.Forgotten && !strings.HasPrefix(r.Reason, "the reset hook ")
 }
 
 func checkEpochs(f *facts) verdict {
-	const raise = "forgeyard-authority recover" + config + ` --reason "an epoch fell"`
-	v := verdict{err: f.epochsErr, summary: fmt.Sprintf("Looked at %s and at the history of %s.", count(len(f.Leases), "lease"), count(f.epochsRead, "scope"))}
+	const raise = "forgeyard-authority recover" + configFlag + ` --reason "an epoch fell"`
+	v := verdict{err: f.epochsErr, summary: fmt.Sprintf("Looked at %s and at the history of %s.", formatCount(len(f.Leases), "lease"), formatCount(f.epochsRead, "scope"))}
 	reported := map[scope.Scope]bool{}
 	fell := func(s scope.Scope, stored, issued epoch.Epoch) {
 		if !reported[s] {
 			reported[s] = true
-			v.add(Critical, "%s has epoch %d, and the higher epoch %d was issued for it.", s, stored, issued).ofScope(s).
-				next("Find out who changed the store, then raise every epoch. This ends all leases.", raise)
+			v.addFinding(Critical, "%s has epoch %d, and the higher epoch %d was issued for it.", s, stored, issued).withScope(s).
+				setAdvice("Find out who changed the store, then raise every epoch. This ends all leases.", raise)
 		}
 	}
 	for _, l := range f.Leases {
@@ -77,7 +78,7 @@ func checkEpochs(f *facts) verdict {
 			fell(l.Scope, stored, l.Epoch)
 		}
 	}
-	for _, e := range f.fallen {
+	for _, e := range f.regressedEpochs {
 		if f.rules.Elsewhere(e.Scope) != nil { // this site gets it back only with a higher generation
 			continue
 		}
@@ -87,14 +88,14 @@ func checkEpochs(f *facts) verdict {
 		}
 	}
 	if seen := f.history.Generation; f.Generation < seen {
-		v.add(Critical, "The store has generation %d, and this replica has seen generation %d.", f.Generation, seen).
-			next("An older copy was restored. If the replica does not raise the generation within seconds, raise it.", raise)
+		v.addFinding(Critical, "The store has generation %d, and this replica has seen generation %d.", f.Generation, seen).
+			setAdvice("An older copy was restored. If the replica does not raise the generation within seconds, raise it.", raise)
 	}
 	return v
 }
 
 func checkUnreconciled(f *facts) verdict {
-	v := verdict{summary: fmt.Sprintf("Looked at %s and %s.", count(len(f.Leases), "lease"), count(len(f.Unsettled), "unclean end"))}
+	v := verdict{summary: fmt.Sprintf("Looked at %s and %s.", formatCount(len(f.Leases), "lease"), formatCount(len(f.Unsettled), "unclean end"))}
 	endedAt := map[scope.Scope]time.Time{}
 	for _, l := range f.Unsettled {
 		if l.EndedAt.After(endedAt[l.Scope]) {
@@ -106,86 +107,86 @@ func checkUnreconciled(f *facts) verdict {
 		if since.IsZero() {
 			since = r.ForgottenAt
 		}
-		if r.State == lease.Open || contradicted(r) || beingReset(f, r, since) || f.rules.Elsewhere(r.Scope) != nil {
+		if r.State == lease.Open || hasContradictoryRecords(r) || isBeingReset(f, r, since) || f.rules.Elsewhere(r.Scope) != nil {
 			continue
 		}
 		state := strings.TrimSuffix(string(r.State), "-for-reconciliation")
 		text := fmt.Sprintf("%s is %s", r.Scope, state)
 		if !since.IsZero() {
-			text = fmt.Sprintf("%s has been %s for %s", r.Scope, state, lasting(f.Now.Sub(since)))
+			text = fmt.Sprintf("%s has been %s for %s", r.Scope, state, formatDuration(f.Now.Sub(since)))
 		}
 		if n := len(f.queues[r.Scope]); n > 0 {
-			text += ", with " + count(n, "waiting request")
+			text += ", with " + formatCount(n, "waiting request")
 		}
-		v.add(Warning, "%s: %s.", text, strings.TrimSuffix(r.Reason, ".")).ofScope(r.Scope).
-			next("Show what the holder left behind, then reconcile the scope.", evidence(r.Scope))
+		v.addFinding(Warning, "%s: %s.", text, strings.TrimSuffix(r.Reason, ".")).withScope(r.Scope).
+			setAdvice("Show what the holder left behind, then reconcile the scope.", evidenceCommand(r.Scope))
 	}
-	addUnswept(f, &v)
+	addUnsweptLeaseFindings(f, &v)
 	return v
 }
 
-func addUnswept(f *facts, v *verdict) {
+func addUnsweptLeaseFindings(f *facts, v *verdict) {
 	for _, l := range f.Leases {
-		if why := unswept(f, l); why != "" {
-			v.add(Warning, "The lease of %s on %s has not ended, although %s.", l.Holder, l.Scope, why).ofScope(l.Scope).
-				next("End the lease, and look for sweep errors in the log of the replicas.",
-					fmt.Sprintf(`%sforce-release %s --epoch %d --reason "expired and not ended"`, cli, l.Scope, l.Epoch))
+		if why := unsweptLeaseReason(f, l); why != "" {
+			v.addFinding(Warning, "The lease of %s on %s has not ended, although %s.", l.Holder, l.Scope, why).withScope(l.Scope).
+				setAdvice("End the lease, and look for sweep errors in the log of the replicas.",
+					fmt.Sprintf(`%sforce-release %s --epoch %d --reason "expired and not ended"`, cliPrefix, l.Scope, l.Epoch))
 		}
 	}
 }
 
-// beingReset reports whether a reset hook runs on a blocked scope, or is still expected to.
-func beingReset(f *facts, r lease.Record, since time.Time) bool {
+// isBeingReset reports whether a reset hook runs on a blocked scope, or is still expected to.
+func isBeingReset(f *facts, r lease.Record, since time.Time) bool {
 	if r.State != lease.Blocked || f.policy(r.Scope).OnUncleanEnd != lease.CleanAfter {
 		return false
 	}
-	return len(f.held[r.Scope]) > 0 || !f.overdue(since)
+	return len(f.held[r.Scope]) > 0 || !f.isSweepOverdue(since)
 }
 
-// unswept says why the sweeper should have ended a lease. It is empty if it should not.
-func unswept(f *facts, l lease.Lease) string {
+// unsweptLeaseReason says why the sweeper should have ended a lease. It is empty if it should not.
+func unsweptLeaseReason(f *facts, l lease.Lease) string {
 	s, known := f.sessions[l.Session]
 	switch {
-	case l.Session == "": // of a person, or a keep
-		if f.overdue(l.MaxUntil) {
-			return "its time ended " + lasting(f.Now.Sub(l.MaxUntil)) + " ago"
+	case l.Session == "": // of an operator, or a keep
+		if f.isSweepOverdue(l.MaxUntil) {
+			return "its time ended " + formatDuration(f.Now.Sub(l.MaxUntil)) + " ago"
 		}
 	case !known:
 		return "its session does not exist"
-	case f.overdue(s.ExpiresAt) && f.overdue(s.ExpiresAt.Add(max(f.grace, s.LockDelay, f.policy(l.Scope).LockDelay))):
-		return "its session expired " + lasting(f.Now.Sub(s.ExpiresAt)) + " ago"
+	case f.isSweepOverdue(s.ExpiresAt) && f.isSweepOverdue(s.ExpiresAt.Add(max(f.grace, s.LockDelay, f.policy(l.Scope).LockDelay))):
+		return "its session expired " + formatDuration(f.Now.Sub(s.ExpiresAt)) + " ago"
 	}
 	return ""
 }
 
-func checkCalls(f *facts) verdict {
-	v := verdict{summary: fmt.Sprintf("Looked at %s, and at the running leases of the nodes that were asked.", count(len(f.Unsettled), "unclean end"))}
+func checkUnknownCalls(f *facts) verdict {
+	v := verdict{summary: fmt.Sprintf("Looked at %s, and at the running leases of the nodes that were asked.", formatCount(len(f.Unsettled), "unclean end"))}
 	for _, c := range f.Calls {
 		e := c.Effect
-		v.add(Warning, "The outcome of %s at %s is unknown. It is effect %s of %s, from node %s.", e.Operation, e.Provider, e.ID, e.Scope, c.Node).ofScope(e.Scope).
-			next("Check the provider, then record what you saw.", evidence(e.Scope))
+		v.addFinding(Warning, "The outcome of %s at %s is unknown. It is effect %s of %s, from node %s.", e.Operation, e.Provider, e.ID, e.Scope, c.Node).withScope(e.Scope).
+			setAdvice("Check the provider, then record what you saw.", evidenceCommand(e.Scope))
 	}
 	for _, p := range f.peers {
 		for _, h := range p.Doubtful {
-			v.add(Warning, "Node %s still holds %s, and has %s with an unknown outcome.", h.Node, h.Scope, count(h.Unknown, "call")).ofScope(h.Scope).
-				next("List the calls, and check the provider.", cli+"effects --state unknown --scope "+h.Scope.String())
+			v.addFinding(Warning, "Node %s still holds %s, and has %s with an unknown outcome.", h.Node, h.Scope, formatCount(h.Unknown, "call")).withScope(h.Scope).
+				setAdvice("List the calls, and check the provider.", cliPrefix+"effects --state unknown --scope "+h.Scope.String())
 		}
 	}
 	return v
 }
 
-func checkKeys(f *facts) verdict {
-	v := verdict{err: f.keysErr, summary: fmt.Sprintf("Looked at %s without an outcome.", count(len(f.keys), "key"))}
+func checkUnknownKeys(f *facts) verdict {
+	v := verdict{err: f.keysErr, summary: fmt.Sprintf("Looked at %s without an outcome.", formatCount(len(f.keys), "key"))}
 	for _, k := range f.keys {
 		// The store notices a lost owner only when somebody uses the key. A key that began
 		// after the survey has a session that the survey lacks.
-		lost := f.overdue(k.BegunAt) && idempotency.At(f.rules, k, f.sessions[k.Session]).State == idempotency.Unknown
+		lost := f.isSweepOverdue(k.BegunAt) && idempotency.At(f.rules, k, f.sessions[k.Session]).State == idempotency.Unknown
 		if k.State != idempotency.Unknown && !lost {
 			continue
 		}
-		found := v.add(Warning, "The outcome of %s is unknown. Attempt %s began %s ago on node %s.", k.Name, k.Attempt, lasting(f.Now.Sub(k.BegunAt)), k.Node)
+		found := v.addFinding(Warning, "The outcome of %s is unknown. Attempt %s began %s ago on node %s.", k.Name, k.Attempt, formatDuration(f.Now.Sub(k.BegunAt)), k.Node)
 		found.keysOf = k.Name.Tenant
-		found.next("Check the provider, then record what you saw with `idempotency resolve`.", cli+"idempotency --state unknown")
+		found.setAdvice("Check the provider, then record what you saw with `idempotency resolve`.", cliPrefix+"idempotency --state unknown")
 	}
 	return v
 }

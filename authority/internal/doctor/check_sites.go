@@ -10,20 +10,20 @@ import (
 	"github.com/forgeyard/concurrency/shared/domain"
 )
 
-// siteSilence is how long another site may be silent, or leave a domain unfetched. It is asked every
+// maxSiteSilence is how long another site may be silent, or leave a domain unfetched. It is asked every
 // ten seconds at least.
-const siteSilence = time.Minute
+const maxSiteSilence = time.Minute
 
 // siteFacts are what the replica knows of sites and domains. They are zero without other sites.
 type siteFacts struct {
 	domaincache.Records
-	sharedFor map[string]time.Duration // for how long this replica has seen each partner
-	ties      map[domain.Pattern]time.Duration
-	memoryErr error
-	err       error
+	sharedFor        map[string]time.Duration // for how long this replica has seen each partner
+	generationTies   map[domain.Pattern]time.Duration
+	restoreMarkerErr error
+	err              error
 }
 
-func onSites(run func(*facts) verdict) func(*facts) verdict {
+func requireSites(run func(*facts) verdict) func(*facts) verdict {
 	return func(f *facts) verdict {
 		switch {
 		case f.sites.err != nil:
@@ -35,94 +35,94 @@ func onSites(run func(*facts) verdict) func(*facts) verdict {
 	}
 }
 
-func lookedAtDomains(f *facts) verdict {
-	return verdict{summary: fmt.Sprintf("Looked at %s.", count(len(f.sites.State.Rows), "domain"))}
+func newDomainsVerdict(f *facts) verdict {
+	return verdict{summary: fmt.Sprintf("Looked at %s.", formatCount(len(f.sites.State.Rows), "domain"))}
 }
 
-// checkDomains leaves out the seconds after a start, in which the answer is on its way, and the pause
-// after a take-over, in which nobody can open the domain.
+// checkDomains ignores the seconds after a start, in which the other site's response is on its way,
+// and the pause after a takeover, in which nobody can open the domain.
 func checkDomains(f *facts) verdict {
-	v, s := lookedAtDomains(f), f.sites.State
+	v, s := newDomainsVerdict(f), f.sites.State
 	for _, r := range s.Rows {
 		switch {
 		case r.Site != s.Site:
 		case !r.Serves(s.Site) && r.Exit != domain.NoExit:
-			v.add(Critical, "Nothing is granted in %s: %s.", r.Pattern, s.Waits(r)).ofDomain(r.Pattern).
-				next("Repair the link to "+strings.Join(r.Awaits(), " and ")+". If that site is down, take the domain over here.", "forgeyard sites")
+			v.addFinding(Critical, "Nothing is granted in %s: %s.", r.Pattern, s.Waits(r)).withDomain(r.Pattern).
+				setAdvice("Repair the link to "+strings.Join(r.Awaits(), " and ")+". If that site is down, take the domain over here.", "forgeyard sites")
 		case r.Pause.For > 0:
 		case r.Unseen != 0:
-			v.add(Warning, "%s was taken over %s ago, and its scopes stay closed until somebody has looked.", r.Pattern, lasting(f.Now.Sub(r.Last.At))).ofDomain(r.Pattern).
-				next("Check at the providers what the other site has left, then open the domain.", openDomain(r.Pattern))
+			v.addFinding(Warning, "%s was taken over %s ago, and its scopes stay closed until somebody has looked.", r.Pattern, formatDuration(f.Now.Sub(r.Last.At))).withDomain(r.Pattern).
+				setAdvice("Check at the providers what the other site has left, then open the domain.", openDomainCommand(r.Pattern))
 		case r.UnseenKeys:
-			v.add(Warning, "%s was taken over %s ago, and its idempotency keys are refused until somebody has looked.", r.Pattern, lasting(f.Now.Sub(r.Last.At))).ofDomain(r.Pattern).
-				next("Make sure that no request of the other site is repeated here, then open the keys.", openDomain(r.Pattern)+" --keys")
+			v.addFinding(Warning, "%s was taken over %s ago, and its idempotency keys are refused until somebody has looked.", r.Pattern, formatDuration(f.Now.Sub(r.Last.At))).withDomain(r.Pattern).
+				setAdvice("Make sure that no request of the other site is repeated here, then open the keys.", openDomainCommand(r.Pattern)+" --keys")
 		}
 	}
 	return v
 }
 
 func checkHandovers(f *facts) verdict {
-	v := lookedAtDomains(f)
+	v := newDomainsVerdict(f)
 	for _, r := range f.sites.State.Rows {
-		if since := f.Now.Sub(r.Last.At); r.Unfetched && since > siteSilence {
-			v.add(Critical, "%s was handed over to %s %s ago. As far as this site knows, it was not fetched, and nobody grants there.", r.Pattern, r.Site, lasting(since)).ofDomain(r.Pattern).
-				next("Repair the link to "+r.Site+". If that site is down, take the domain over here.", showDomain(r.Pattern))
+		if since := f.Now.Sub(r.Last.At); r.Unfetched && since > maxSiteSilence {
+			v.addFinding(Critical, "%s was handed over to %s %s ago. As far as this site knows, it was not fetched, and nobody grants there.", r.Pattern, r.Site, formatDuration(since)).withDomain(r.Pattern).
+				setAdvice("Repair the link to "+r.Site+". If that site is down, take the domain over here.", showDomainCommand(r.Pattern))
 		}
 		if since := f.Now.Sub(r.Handover.Move.At); r.Handover.To != "" && since > f.limits.LongWait {
-			v.add(Warning, "The handover of %s to %s began %s ago, and has not ended.", r.Pattern, r.Handover.To, lasting(since)).ofDomain(r.Pattern).
-				next("Show what it waits for. End that, or cancel the handover.", showDomain(r.Pattern))
+			v.addFinding(Warning, "The handover of %s to %s began %s ago, and has not ended.", r.Pattern, r.Handover.To, formatDuration(since)).withDomain(r.Pattern).
+				setAdvice("Show what it waits for. End that, or cancel the handover.", showDomainCommand(r.Pattern))
 		}
 	}
 	return v
 }
 
-// checkPartners leaves out a site that shares no domain with this one: neither needs the other.
-func checkPartners(f *facts) verdict {
-	v := verdict{summary: fmt.Sprintf("This site shares domains with %d of %s.", len(f.sites.sharedFor), count(len(f.sites.State.Peers), "other site")), public: true}
+// checkPartnersHeard leaves out a site that shares no domain with this one: neither needs the other.
+func checkPartnersHeard(f *facts) verdict {
+	v := verdict{summary: fmt.Sprintf("This site shares domains with %d of %s.", len(f.sites.sharedFor), formatCount(len(f.sites.State.Peers), "other site")), public: true}
 	for name, silent := range f.sites.sharedFor {
 		text := "has never been heard"
 		if at, ok := f.sites.Heard[name]; ok {
 			silent = f.Now.Sub(at)
-			text = "was last heard " + lasting(silent) + " ago"
+			text = "was last heard " + formatDuration(silent) + " ago"
 		}
-		if silent > siteSilence {
-			v.add(Warning, "Site %s %s. If this site restarts now, it waits for an answer in the domains of which %s is the standby.", name, text, name).
-				next("Repair the link, or start that site. Before a long separation, let the standby go.", "forgeyard sites")
+		if silent > maxSiteSilence {
+			v.addFinding(Warning, "Site %s %s. If this site restarts now, it waits for an answer in the domains of which %s is the standby.", name, text, name).
+				setAdvice("Repair the link, or start that site. Before a long separation, let the standby go.", "forgeyard sites")
 		}
 	}
 	return v
 }
 
 func checkGenerations(f *facts) verdict {
-	v, s := lookedAtDomains(f), f.sites.State
+	v, s := newDomainsVerdict(f), f.sites.State
 	for _, r := range s.Rows {
-		if ago, tied := f.sites.ties[r.Pattern]; tied {
-			v.add(Critical, "Two sites claimed %s with the same generation %s ago. Site %s has it now.", r.Pattern, lasting(ago), r.Site).ofDomain(r.Pattern).
-				next("At the site that lost it, list what it granted meanwhile. Then correct the clocks.", "forgeyard domains overlap "+quoted(string(r.Pattern)))
+		if ago, tied := f.sites.generationTies[r.Pattern]; tied {
+			v.addFinding(Critical, "Two sites claimed %s with the same generation %s ago. Site %s has it now.", r.Pattern, formatDuration(ago), r.Site).withDomain(r.Pattern).
+				setAdvice("At the site that lost it, list what it granted meanwhile. Then correct the clocks.", "forgeyard domains overlap "+shellQuote(string(r.Pattern)))
 		}
 		if r.Involves(s.Site) && r.Ahead(f.Now) {
-			v.add(Warning, "Generation %d of %s lies more than a day ahead of the clock of the store, so the domain cannot be handed over or get a standby.", r.Generation, r.Pattern).ofDomain(r.Pattern).
-				next("Correct the clock that is or was wrong, here or at the other site.", showDomain(r.Pattern))
+			v.addFinding(Warning, "Generation %d of %s lies more than a day ahead of the clock of the store, so the domain cannot be handed over or get a standby.", r.Generation, r.Pattern).withDomain(r.Pattern).
+				setAdvice("Correct the clock that is or was wrong, here or at the other site.", showDomainCommand(r.Pattern))
 		}
 	}
 	return v
 }
 
-func checkSiteMemory(f *facts) verdict {
+func checkDomainRestoreMarker(f *facts) verdict {
 	const effect = "After a restore or a failover of the database, this site grants nothing until every other site has answered."
 	v := verdict{summary: "This replica keeps the domains outside the database too.", public: true}
-	switch err := f.sites.memoryErr; {
+	switch err := f.sites.restoreMarkerErr; {
 	case errors.Is(err, domaincache.ErrNoMarker):
-		v.add(Warning, "Replica %s has no outside memory of the domains. %s", f.peers[0].Name, effect).
-			next("Set store.memory_path, check the configuration, and restart the replica.", "forgeyard-authority check-config"+config)
+		v.addFinding(Warning, "Replica %s has no outside memory of the domains. %s", f.peers[0].Name, effect).
+			setAdvice("Set store.memory_path, check the configuration, and restart the replica.", "forgeyard-authority check-config"+configFlag)
 	case err != nil:
-		v.add(Warning, "Replica %s could not write its outside memory of the domains. %s", f.peers[0].Name, effect).because(err).
-			next("Make its directory writable, and restart the replica.", restart)
+		v.addFinding(Warning, "Replica %s could not write its outside memory of the domains. %s", f.peers[0].Name, effect).withCause(err).
+			setAdvice("Make its directory writable, and restart the replica.", restartCommand)
 	}
 	return v
 }
 
-func showDomain(p domain.Pattern) string { return "forgeyard domains " + quoted(string(p)) }
-func openDomain(p domain.Pattern) string {
-	return "forgeyard domains open " + quoted(string(p)) + ` --seen "what you checked"`
+func showDomainCommand(p domain.Pattern) string { return "forgeyard domains " + shellQuote(string(p)) }
+func openDomainCommand(p domain.Pattern) string {
+	return "forgeyard domains open " + shellQuote(string(p)) + ` --seen "what you checked"`
 }

@@ -13,62 +13,62 @@ import (
 
 // Bounds of the embedded store, in bytes.
 const (
-	hugeLog      = 256 << 20 // SQLite empties its log at 4 MB unless a reader keeps it
-	hardlyAny    = 64 << 20  // free: critical
-	plentyOfRoom = 10 << 30  // free: no finding, however large the disk is
+	maxWALBytes       = 256 << 20 // SQLite empties its log at 4 MB unless a reader keeps it
+	criticalFreeBytes = 64 << 20  // free: critical
+	ampleFreeBytes    = 10 << 30  // free: no finding, however large the disk is
 )
 
 const authorityLog = "journalctl -u forgeyard-authority --since -15min"
 
 func checkStore(f *facts) verdict {
-	v := verdict{public: true, summary: fmt.Sprintf("It answered in %s, and takes writes.", lasting(f.answered))}
+	v := verdict{public: true, summary: fmt.Sprintf("It answered in %s, and takes writes.", formatDuration(f.storeLatency))}
 	switch h := f.history; {
 	case errors.Is(h.Failure, store.ErrFull):
-		v.add(Critical, "The store takes no writes, because its disk is full.").next("Free space on the machine of the store.", "df -h")
+		v.addFinding(Critical, "The store takes no writes, because its disk is full.").setAdvice("Free space on the machine of the store.", "df -h")
 	case f.storeErr != nil:
-		v.add(Critical, "The store does not answer.").because(f.storeErr).
-			next("Check the database and the network to it. Leases end if nobody can renew them.", "forgeyard-authority check-config"+config)
+		v.addFinding(Critical, "The store does not answer.").withCause(f.storeErr).
+			setAdvice("Check the database and the network to it. Leases end if nobody can renew them.", "forgeyard-authority check-config"+configFlag)
 	case f.silent:
-		v.add(Critical, "The store answers reads, but has taken no write for %s.", lasting(h.Silent)).because(h.Failure).
-			next("Read the log of the replica. A commit may wait for a lock, for the disk or for a synchronous standby.", authorityLog)
-	case f.answered > f.limits.SlowStore:
-		v.add(Warning, "A small read took %s, in the best of three attempts.", lasting(f.answered)).
-			next("Check the load of the database, the network to it, and store.max_conns.", authorityLog)
+		v.addFinding(Critical, "The store answers reads, but has taken no write for %s.", formatDuration(h.Silent)).withCause(h.Failure).
+			setAdvice("Read the log of the replica. A commit may wait for a lock, for the disk or for a synchronous standby.", authorityLog)
+	case f.storeLatency > f.limits.SlowStore:
+		v.addFinding(Warning, "A small read took %s, in the best of three attempts.", formatDuration(f.storeLatency)).
+			setAdvice("Check the load of the database, the network to it, and store.max_conns.", authorityLog)
 	}
 	return v
 }
 
 func checkKeyStore(f *facts) verdict {
-	v := verdict{public: true, summary: fmt.Sprintf("It answered in %s.", lasting(f.probed))}
+	v := verdict{public: true, summary: fmt.Sprintf("It answered in %s.", formatDuration(f.keyStoreLatency))}
 	advice, command := "Read the log of the replica, and check the load of its disk.", authorityLog
 	if f.database.Path == "" {
-		advice, command = "Find out what locks the table.", psql("SELECT pid, mode, granted FROM pg_locks WHERE relation = 'idempotency'::regclass")
+		advice, command = "Find out what locks the table.", psqlCommand("SELECT pid, mode, granted FROM pg_locks WHERE relation = 'idempotency'::regclass")
 	}
 	switch {
 	case errors.Is(f.probeErr, errNoStore):
 		v.err = f.probeErr
 	case f.probeErr != nil:
-		v.add(Critical, "The table of idempotency keys does not answer.").because(f.probeErr).next(advice, command)
-	case f.probed > f.limits.SlowStore:
-		v.add(Warning, "The table of idempotency keys took %s to answer, in the best of three attempts.", lasting(f.probed)).next(advice, command)
+		v.addFinding(Critical, "The table of idempotency keys does not answer.").withCause(f.probeErr).setAdvice(advice, command)
+	case f.keyStoreLatency > f.limits.SlowStore:
+		v.addFinding(Warning, "The table of idempotency keys took %s to answer, in the best of three attempts.", formatDuration(f.keyStoreLatency)).setAdvice(advice, command)
 	}
 	return v
 }
 
-// checkAudit uses the verification that each replica repeats by itself.
-func checkAudit(f *facts) verdict {
+// checkAuditChain uses the verification that each replica repeats by itself.
+func checkAuditChain(f *facts) verdict {
 	v := verdict{err: f.auditErr, summary: "New lines are chained. This replica has not finished its first verification yet."}
 	last := f.audit.Verified
 	if last.Done {
-		v.summary = fmt.Sprintf("Verified %s, %s ago.", count(int(last.Lines), "line"), lasting(f.Now.Sub(last.At)))
+		v.summary = fmt.Sprintf("Verified %s, %s ago.", formatCount(int(last.Lines), "line"), formatDuration(f.Now.Sub(last.At)))
 	}
 	if last.Problems > 0 {
-		v.add(Critical, "The audit log differs from its chain in %s.", count(int(last.Problems), "place")).
-			next("Keep a copy of the store, and list the lines that differ.", cli+"audit verify")
+		v.addFinding(Critical, "The audit log differs from its chain in %s.", formatCount(int(last.Problems), "place")).
+			setAdvice("Keep a copy of the store, and list the lines that differ.", cliPrefix+"audit verify")
 	}
 	if f.audit.Lag > time.Minute {
-		v.add(Warning, "A line of the audit log is %s old and not chained, so a change of it would go unnoticed.", lasting(f.audit.Lag)).
-			next("Look for errors of the audit chain. After an upgrade, wait until the old lines are chained.", authorityLog)
+		v.addFinding(Warning, "A line of the audit log is %s old and not chained, so a change of it would go unnoticed.", formatDuration(f.audit.Lag)).
+			setAdvice("Look for errors of the audit chain. After an upgrade, wait until the old lines are chained.", authorityLog)
 	}
 	return v
 }
@@ -80,8 +80,8 @@ func checkDurability(f *facts) verdict {
 	d := f.database
 	for _, name := range []string{"fsync", "full_page_writes", "synchronous_commit"} {
 		if d.Settings[name] == "off" {
-			v.add(Critical, "Postgres has %s = off. After a crash, a granted lease can be lost and granted again.", name).
-				next("Switch it on, also where a role or database overrides it.", alterSystem(name, "on"))
+			v.addFinding(Critical, "Postgres has %s = off. After a crash, a granted lease can be lost and granted again.", name).
+				setAdvice("Switch it on, also where a role or database overrides it.", alterSystemCommand(name, "on"))
 		}
 	}
 	if d.Path == "" {
@@ -90,36 +90,36 @@ func checkDurability(f *facts) verdict {
 	v.summary = "Looked at journal_mode, synchronous and the file systems of SQLite."
 	const full = "2" // PRAGMA synchronous: 0 is OFF, 1 NORMAL, 2 FULL, 3 EXTRA
 	if d.Settings["journal_mode"] != "wal" || d.Settings["synchronous"] < full {
-		v.add(Critical, "SQLite has journal_mode %s and synchronous %s, and needs wal and %s.", d.Settings["journal_mode"], d.Settings["synchronous"], full).
-			next("The authority sets both when it starts. If they stay wrong, move the store to a local disk.", restart)
+		v.addFinding(Critical, "SQLite has journal_mode %s and synchronous %s, and needs wal and %s.", d.Settings["journal_mode"], d.Settings["synchronous"], full).
+			setAdvice("The authority sets both when it starts. If they stay wrong, move the store to a local disk.", restartCommand)
 	}
 	for _, disk := range d.Disks {
-		// A network disk suits the outside memory, which is replaced as a whole.
+		// A network disk suits the restore marker, which is replaced as a whole.
 		if disk.Kind == store.DiskMemory || (disk.Kind == store.DiskNetwork && disk == d.Disks[0]) {
-			v.add(Critical, "%s is on a %s file system, where the store is not safe.", disk.Folder, disk.Kind).
-				next("Stop the authority, and move the folder to a local disk.", "findmnt --target "+quoted(disk.Folder))
+			v.addFinding(Critical, "%s is on a %s file system, where the store is not safe.", disk.Folder, disk.Kind).
+				setAdvice("Stop the authority, and move the folder to a local disk.", "findmnt --target "+shellQuote(disk.Folder))
 		}
 	}
 	return v
 }
 
-// checkStandby follows the Postgres manual, "Synchronous Replication".
-func checkStandby(f *facts) verdict {
+// checkPostgresStandby follows the Postgres manual, "Synchronous Replication".
+func checkPostgresStandby(f *facts) verdict {
 	d := f.database
 	names, commit := d.Settings["synchronous_standby_names"], d.Settings["synchronous_commit"]
-	v := verdict{public: true, summary: fmt.Sprintf("Looked at %s.", count(d.Standbys, "standby"))}
+	v := verdict{public: true, summary: fmt.Sprintf("Looked at %s.", formatCount(d.Standbys, "standby"))}
 	const list = "SELECT application_name, state, sync_state FROM pg_stat_replication"
 	switch {
 	case d.Standbys == 0:
 		v.summary = "The store has no standby that streams, so there is no failover."
 	case names == "":
-		v.add(Warning, "Postgres has %s, and synchronous_standby_names is empty. A failover loses the last grants.", count(d.Standbys, "standby")).
-			next("Run two standbys, and set synchronous_standby_names to ANY 1 (a, b). This shows their names:", psql(list))
+		v.addFinding(Warning, "Postgres has %s, and synchronous_standby_names is empty. A failover loses the last grants.", formatCount(d.Standbys, "standby")).
+			setAdvice("Run two standbys, and set synchronous_standby_names to ANY 1 (a, b). This shows their names:", psqlCommand(list))
 	case commit == "local":
-		v.add(Warning, "Postgres has synchronous_commit = local, so commits wait for no standby. A failover loses the last grants.").
-			next("Switch it on, also where a role or database overrides it.", alterSystem("synchronous_commit", "on"))
+		v.addFinding(Warning, "Postgres has synchronous_commit = local, so commits wait for no standby. A failover loses the last grants.").
+			setAdvice("Switch it on, also where a role or database overrides it.", alterSystemCommand("synchronous_commit", "on"))
 	case d.Standbys == 1:
-		v.add(Warning, "Postgres has one standby, and it is synchronous. Every commit stops when it is down.").next("Start a second standby.", psql(list))
+		v.addFinding(Warning, "Postgres has one standby, and it is synchronous. Every commit stops when it is down.").setAdvice("Start a second standby.", psqlCommand(list))
 	}
 	return v
 }
@@ -128,27 +128,27 @@ func checkStandby(f *facts) verdict {
 // Logging", section "Avoiding Excessively Large WAL Files".
 func checkVacuum(f *facts) verdict {
 	d := f.database
-	v := verdict{public: true, summary: fmt.Sprintf("Looked at autovacuum and %s.", count(len(d.Transactions), "open transaction"))}
+	v := verdict{public: true, summary: fmt.Sprintf("Looked at autovacuum and %s.", formatCount(len(d.Transactions), "open transaction"))}
 	for _, name := range []string{"autovacuum", "track_counts"} {
 		if d.Settings[name] == "off" {
-			v.add(Warning, "Postgres has %s = off, so it removes no old rows, and grants get slower.", name).next("Switch it on.", alterSystem(name, "on"))
+			v.addFinding(Warning, "Postgres has %s = off, so it removes no old rows, and grants get slower.", name).setAdvice("Switch it on.", alterSystemCommand(name, "on"))
 		}
 	}
 	for _, table := range d.Unvacuumed {
-		v.add(Warning, "Autovacuum is switched off for the table %s.", table).next("Switch it on.", psql("ALTER TABLE "+table+" RESET (autovacuum_enabled)"))
+		v.addFinding(Warning, "Autovacuum is switched off for the table %s.", table).setAdvice("Switch it on.", psqlCommand("ALTER TABLE "+table+" RESET (autovacuum_enabled)"))
 	}
 	for _, t := range d.Transactions {
 		if t.Age > f.limits.LongTransaction {
-			v.add(Warning, "Process %d of Postgres has had a transaction open for %s. It keeps the old rows of every heartbeat.", t.Process, lasting(t.Age)).
-				next("Find its owner, and end it.", psql(fmt.Sprintf("SELECT usename, application_name, state, query FROM pg_stat_activity WHERE pid = %d", t.Process)))
+			v.addFinding(Warning, "Process %d of Postgres has had a transaction open for %s. It keeps the old rows of every heartbeat.", t.Process, formatDuration(t.Age)).
+				setAdvice("Find its owner, and end it.", psqlCommand(fmt.Sprintf("SELECT usename, application_name, state, query FROM pg_stat_activity WHERE pid = %d", t.Process)))
 		}
 	}
 	if d.Path != "" {
 		v.summary = fmt.Sprintf("The write-ahead log of SQLite has %s.", humanize.IBytes(uint64(d.LogBytes)))
 	}
-	if d.LogBytes > hugeLog {
-		v.add(Warning, "The write-ahead log of SQLite has grown to %s. A reader keeps it, or kept it, from being emptied.", humanize.IBytes(uint64(d.LogBytes))).
-			next("End other programs that read the file, then restart the authority.", "fuser -v "+quoted(d.Path))
+	if d.LogBytes > maxWALBytes {
+		v.addFinding(Warning, "The write-ahead log of SQLite has grown to %s. A reader keeps it, or kept it, from being emptied.", humanize.IBytes(uint64(d.LogBytes))).
+			setAdvice("End other programs that read the file, then restart the authority.", "fuser -v "+shellQuote(d.Path))
 	}
 	return v
 }
@@ -159,15 +159,15 @@ func checkDisks(f *facts) verdict {
 		if i == 0 {
 			v.summary = fmt.Sprintf("%s of %s are free.", humanize.IBytes(d.Free), humanize.IBytes(d.Size))
 		}
-		if d.Free >= d.Size/10 || d.Free >= plentyOfRoom {
+		if d.Free >= d.Size/10 || d.Free >= ampleFreeBytes {
 			continue
 		}
 		severity := Warning
-		if d.Free < hardlyAny {
+		if d.Free < criticalFreeBytes {
 			severity = Critical
 		}
-		v.add(severity, "The disk of %s has %s free, of %s.", d.Folder, humanize.IBytes(d.Free), humanize.IBytes(d.Size)).
-			next("Free space. On a full disk nobody can renew a lease.", "df -h "+quoted(d.Folder))
+		v.addFinding(severity, "The disk of %s has %s free, of %s.", d.Folder, humanize.IBytes(d.Free), humanize.IBytes(d.Size)).
+			setAdvice("Free space. On a full disk nobody can renew a lease.", "df -h "+shellQuote(d.Folder))
 	}
 	return v
 }
@@ -175,7 +175,7 @@ func checkDisks(f *facts) verdict {
 // checkNotifications finds LISTEN behind a pooler in transaction mode, which PgBouncer's page
 // "Features" lists as never working.
 func checkNotifications(f *facts) verdict {
-	v := verdict{public: true, err: f.echoErr, summary: fmt.Sprintf("Each of %s hears notifications.", count(len(f.peers), "replica"))}
+	v := verdict{public: true, err: f.echoErr, summary: fmt.Sprintf("Each of %s hears notifications.", formatCount(len(f.peers), "replica"))}
 	if len(f.peers) == 1 && f.storeErr == nil {
 		v.err = nil
 		v.summary = "There is one replica, which needs no notifications."
@@ -186,18 +186,18 @@ func checkNotifications(f *facts) verdict {
 	}
 	for _, p := range f.peers {
 		if p.Deaf {
-			v.add(Warning, "Replica %s hears no notifications, as behind a pooler in transaction mode. Its nodes learn of grants only with their next heartbeat.", p.Name).
-				next("Set store.listen_url to the Postgres server itself, then restart the replica.", restart)
+			v.addFinding(Warning, "Replica %s hears no notifications, as behind a pooler in transaction mode. Its nodes learn of grants only with their next heartbeat.", p.Name).
+				setAdvice("Set store.listen_url to the Postgres server itself, then restart the replica.", restartCommand)
 		}
 	}
 	return v
 }
 
-func psql(query string) string { return `psql forgeyard -c "` + query + `"` }
+func psqlCommand(query string) string { return `psql forgeyard -c "` + query + `"` }
 
-func alterSystem(name, value string) string {
-	return psql("ALTER SYSTEM SET "+name+" = "+value) + ` -c "SELECT pg_reload_conf()"`
+func alterSystemCommand(name, value string) string {
+	return psqlCommand("ALTER SYSTEM SET "+name+" = "+value) + ` -c "SELECT pg_reload_conf()"`
 }
 
-// quoted returns a path as one word of a shell.
-func quoted(path string) string { return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'" }
+// shellQuote returns a path as one word of a shell.
+func shellQuote(path string) string { return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'" }

@@ -24,17 +24,17 @@ func checkVersions(f *facts) verdict {
 	for _, p := range f.peers {
 		switch {
 		case p.Name == "":
-			v.add(Warning, "Replica %s is of a release without health checks, and replica %s runs %s.", p.id, this.Name, this.Software).
-				next("Finish the upgrade: install this release on the other replica, and restart it.", restart)
+			v.addFinding(Warning, "Replica %s is of a release without health checks, and replica %s runs %s.", p.id, this.Name, this.Software).
+				setAdvice("Finish the upgrade: install this release on the other replica, and restart it.", restartCommand)
 		case p.Schema < f.schema:
-			v.add(Warning, "The database has schema %d, and replica %s knows schema %d.", f.schema, p.Name, p.Schema).
-				next("Finish the upgrade: install the release that migrated the database, and restart the replica.", restart)
+			v.addFinding(Warning, "The database has schema %d, and replica %s knows schema %d.", f.schema, p.Name, p.Schema).
+				setAdvice("Finish the upgrade: install the release that migrated the database, and restart the replica.", restartCommand)
 		case p.Software != this.Software:
-			v.add(Warning, "Replica %s runs %s, and replica %s runs %s.", p.Name, p.Software, this.Name, this.Software).
-				next("Finish the upgrade. Compare what is installed on both machines:", authorityVersion)
+			v.addFinding(Warning, "Replica %s runs %s, and replica %s runs %s.", p.Name, p.Software, this.Name, this.Software).
+				setAdvice("Finish the upgrade. Compare what is installed on both machines:", authorityVersion)
 		case p.Policy != this.Policy:
-			v.add(Warning, "Replica %s has policy version %d, and replica %s has %d.", p.Name, p.Policy, this.Name, this.Policy).
-				next("Give both the same policies, and reload them.", "systemctl reload forgeyard-authority")
+			v.addFinding(Warning, "Replica %s has policy version %d, and replica %s has %d.", p.Name, p.Policy, this.Name, this.Policy).
+				setAdvice("Give both the same policies, and reload them.", "systemctl reload forgeyard-authority")
 		}
 	}
 	compared, unknown := 0, 0
@@ -43,27 +43,27 @@ func checkVersions(f *facts) verdict {
 			continue
 		}
 		software := f.nodeOf(s).Software
-		why, advice, known := misfit(software, this.Software)
+		why, advice, known := versionMismatch(software, this.Software)
 		if !known {
 			unknown++
 			continue
 		}
 		compared++
 		if why != "" {
-			v.add(Warning, "Node %s runs %s, which is %s.", s.Node, software, why).ofNode(s).next(advice, sidecarVersion)
+			v.addFinding(Warning, "Node %s runs %s, which is %s.", s.Node, software, why).withNode(s).setAdvice(advice, sidecarVersion)
 		}
 	}
-	v.summary = fmt.Sprintf("Compared schema %d, %s and %s.", f.schema, count(len(f.peers), "replica"), count(compared, "sidecar"))
+	v.summary = fmt.Sprintf("Compared schema %d, %s and %s.", f.schema, formatCount(len(f.peers), "replica"), formatCount(compared, "sidecar"))
 	if unknown > 0 {
-		v.summary = fmt.Sprintf("%s, but not %s: a build has no version.", strings.TrimSuffix(v.summary, "."), count(unknown, "more sidecar"))
+		v.summary = fmt.Sprintf("%s, but not %s: a build has no version.", strings.TrimSuffix(v.summary, "."), formatCount(unknown, "more sidecar"))
 	}
 	return v
 }
 
-// misfit says why a program does not fit an authority, and what to do. Both are empty if it fits.
+// versionMismatch says why a program does not fit an authority, and what to do. Both are empty if it fits.
 // known is false when one of the two builds has no version.
-func misfit(program, authority string) (why, advice string, known bool) {
-	theirs, ours := versionOf(program), versionOf(authority)
+func versionMismatch(program, authority string) (why, advice string, known bool) {
+	theirs, ours := parseSoftwareVersion(program), parseSoftwareVersion(authority)
 	switch {
 	case theirs == firstRelease:
 		return "the first release: it cannot report what it left after a failover", "Upgrade it.", true
@@ -71,21 +71,21 @@ func misfit(program, authority string) (why, advice string, known bool) {
 		return "", "", false
 	case semver.Compare(theirs, ours) > 0:
 		return "newer than " + authority, "Upgrade the authority first: it refuses what it does not know.", true
-	case releasesApart(theirs, ours):
+	case hasReleaseBetween(theirs, ours):
 		return "more than one release older than " + authority, "Upgrade it.", true
 	}
 	return "", "", true
 }
 
-// versionOf cuts v1.4.0 out of "forgeyard-sidecar/v1.4.0 (37d9ffe31a2b)".
-func versionOf(software string) string {
+// parseSoftwareVersion cuts v1.4.0 out of "forgeyard-sidecar/v1.4.0 (37d9ffe31a2b)".
+func parseSoftwareVersion(software string) string {
 	_, version, _ := strings.Cut(software, "/")
 	version, _, _ = strings.Cut(version, " ")
 	return version
 }
 
-// releasesApart reports whether a release is known to lie between two valid versions.
-func releasesApart(older, newer string) bool {
+// hasReleaseBetween reports whether a release is known to lie between two valid versions.
+func hasReleaseBetween(older, newer string) bool {
 	var a, b struct{ major, minor int }
 	_, _ = fmt.Sscanf(semver.MajorMinor(older), "v%d.%d", &a.major, &a.minor) // MajorMinor has this form
 	_, _ = fmt.Sscanf(semver.MajorMinor(newer), "v%d.%d", &b.major, &b.minor)
@@ -99,8 +99,8 @@ func releasesApart(older, newer string) bool {
 // names the program and its build; empty: it does not say.
 func (r Report) WithCommand(software string) Report {
 	for _, replica := range r.Replicas {
-		if why, advice, _ := misfit(software, replica.Software); replica.This && why != "" {
-			return r.with(versionsCheck, Finding{
+		if why, advice, _ := versionMismatch(software, replica.Software); replica.This && why != "" {
+			return r.withFinding(versionsCheck, Finding{
 				Severity: Warning, Evidence: fmt.Sprintf("This command is %s, which is %s.", software, why), Advice: advice, Command: "forgeyard --version",
 			})
 		}

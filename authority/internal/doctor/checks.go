@@ -16,48 +16,48 @@ type check struct {
 
 const versionsCheck = "versions"
 
-// checks lists all checks, in the order of a report.
-func checks() []check {
+// allChecks lists all checks, in the order of a report.
+func allChecks() []check {
 	return []check{
 		{"store", "The store answers", checkStore},
-		{"two-owners", "No scope has two owners", onRecords(checkOwners)},
-		{"epochs", "No epoch went backwards", onRecords(checkEpochs)},
-		{"unreconciled", "No expired lease waits for a person", onRecords(checkUnreconciled)},
-		{"unknown-calls", "Every call has a known outcome", onRecords(checkCalls)},
-		{"unknown-keys", "Every idempotency key has a known outcome", onRecords(checkKeys)},
-		{"audit-chain", "The audit log is unbroken", checkAudit},
-		{"orphaned-reservations", "No reservation is orphaned", onRecords(checkReservations)},
-		{"orphaned-waiters", "No waiting request is orphaned", onRecords(checkWaiters)},
-		{"long-wait", "No request has waited too long", onRecords(checkLongWaits)},
-		{"growing-queue", "No queue keeps growing", onRecords(checkGrowth)},
-		{"renewals", "Nodes renew in time", onRecords(checkRenewals)},
+		{"two-owners", "No scope has two owners", requireRecords(checkSingleOwner)},
+		{"epochs", "No epoch went backwards", requireRecords(checkEpochs)},
+		{"unreconciled", "No expired lease waits for a person", requireRecords(checkUnreconciled)},
+		{"unknown-calls", "Every call has a known outcome", requireRecords(checkUnknownCalls)},
+		{"unknown-keys", "Every idempotency key has a known outcome", requireRecords(checkUnknownKeys)},
+		{"audit-chain", "The audit log is unbroken", checkAuditChain},
+		{"orphaned-reservations", "No reservation is orphaned", requireRecords(checkOrphanedReservations)},
+		{"orphaned-waiters", "No waiting request is orphaned", requireRecords(checkOrphanedWaiters)},
+		{"long-wait", "No request has waited too long", requireRecords(checkLongWaits)},
+		{"growing-queue", "No queue keeps growing", requireRecords(checkQueueGrowth)},
+		{"renewals", "Nodes renew in time", requireRecords(checkNodeRenewals)},
 		{"clocks", "The clocks agree", checkClocks},
 		{"idempotency-store", "The idempotency store answers in time", checkKeyStore},
-		{"durability", "A commit survives a power loss", onDatabase(checkDurability)},
-		{"standby", "A commit survives a failover", onDatabase(checkStandby)},
-		{"vacuum", "The database removes old rows", onDatabase(checkVacuum)},
-		{"disk", "The store has room", onDatabase(checkDisks)},
+		{"durability", "A commit survives a power loss", requireDatabase(checkDurability)},
+		{"standby", "A commit survives a failover", requireDatabase(checkPostgresStandby)},
+		{"vacuum", "The database removes old rows", requireDatabase(checkVacuum)},
+		{"disk", "The store has room", requireDatabase(checkDisks)},
 		{"notifications", "Replicas hear each other", checkNotifications},
 		{versionsCheck, "The versions fit together", checkVersions},
 		{"certificates", "No certificate expires soon", checkCertificates},
-		{"domains", "The domains of this site are open", onSites(checkDomains)},
-		{"handovers", "No handover is stuck", onSites(checkHandovers)},
-		{"sites", "The sites that share domains are heard", onSites(checkPartners)},
-		{"generations", "The generations of the domains are in order", onSites(checkGenerations)},
-		{"site-memory", "The domains survive a restore", onSites(checkSiteMemory)},
+		{"domains", "The domains of this site are open", requireSites(checkDomains)},
+		{"handovers", "No handover is stuck", requireSites(checkHandovers)},
+		{"sites", "The sites that share domains are heard", requireSites(checkPartnersHeard)},
+		{"generations", "The generations of the domains are in order", requireSites(checkGenerations)},
+		{"site-memory", "The domains survive a restore", requireSites(checkDomainRestoreMarker)},
 	}
 }
 
 // IDs lists the ids of all checks.
 func IDs() []string {
 	var out []string
-	for _, c := range checks() {
+	for _, c := range allChecks() {
 		out = append(out, c.id)
 	}
 	return out
 }
 
-func onRecords(run func(*facts) verdict) func(*facts) verdict {
+func requireRecords(run func(*facts) verdict) func(*facts) verdict {
 	return func(f *facts) verdict {
 		if f.recordsErr != nil {
 			return verdict{err: f.recordsErr}
@@ -66,7 +66,7 @@ func onRecords(run func(*facts) verdict) func(*facts) verdict {
 	}
 }
 
-func onDatabase(run func(*facts) verdict) func(*facts) verdict {
+func requireDatabase(run func(*facts) verdict) func(*facts) verdict {
 	return func(f *facts) verdict {
 		if f.databaseErr != nil {
 			return verdict{err: f.databaseErr}
@@ -75,7 +75,7 @@ func onDatabase(run func(*facts) verdict) func(*facts) verdict {
 	}
 }
 
-// verdict is what a check found, before it is limited to what one person reads.
+// verdict is what a check found, before it is limited to what one user reads.
 type verdict struct {
 	findings []finding
 	summary  string // what the check looked at
@@ -87,47 +87,47 @@ type verdict struct {
 // about the authority itself, and every reader sees it.
 type finding struct {
 	Finding
-	on      scope.Scope
-	in      domain.Pattern // the reader needs a part of it
+	scope   scope.Scope
+	domain  domain.Pattern // the reader needs a part of it
 	tenants []string       // of a node: the reader needs a part of one of them
 	keysOf  string         // a tenant: the reader needs all of it
 	cause   error          // only a reader of every tenant sees it
 }
 
-// add notes a finding about the authority itself. The caller completes it with the methods of finding.
-func (v *verdict) add(s Severity, format string, args ...any) *finding {
+// addFinding notes a finding about the authority itself. The caller completes it with the methods of finding.
+func (v *verdict) addFinding(s Severity, format string, args ...any) *finding {
 	v.findings = append(v.findings, finding{Finding: Finding{Severity: s, Evidence: fmt.Sprintf(format, args...)}})
 	return &v.findings[len(v.findings)-1]
 }
 
-func (f *finding) ofScope(s scope.Scope) *finding {
-	f.on, f.Scope = s, s.String()
+func (f *finding) withScope(s scope.Scope) *finding {
+	f.scope, f.Scope = s, s.String()
 	return f
 }
 
-func (f *finding) ofDomain(p domain.Pattern) *finding {
-	f.in = p
+func (f *finding) withDomain(p domain.Pattern) *finding {
+	f.domain = p
 	return f
 }
 
-func (f *finding) ofNode(s lease.Session) *finding {
+func (f *finding) withNode(s lease.Session) *finding {
 	f.tenants, f.Node = s.Tenants, s.Node
 	return f
 }
 
-func (f *finding) because(err error) *finding {
+func (f *finding) withCause(err error) *finding {
 	f.cause = err
 	return f
 }
 
-func (f *finding) next(advice, command string) { f.Advice, f.Command = advice, command }
+func (f *finding) setAdvice(advice, command string) { f.Advice, f.Command = advice, command }
 
 // The commands that several checks name.
 const (
-	cli     = "forgeyard concurrency "
-	config  = " -c /etc/forgeyard/authority.yaml"
-	restart = "systemctl restart forgeyard-authority"
+	cliPrefix      = "forgeyard concurrency "
+	configFlag     = " -c /etc/forgeyard/authority.yaml"
+	restartCommand = "systemctl restart forgeyard-authority"
 )
 
-func explain(s scope.Scope) string  { return cli + "explain " + s.String() }
-func evidence(s scope.Scope) string { return cli + "evidence " + s.String() }
+func explainCommand(s scope.Scope) string  { return cliPrefix + "explain " + s.String() }
+func evidenceCommand(s scope.Scope) string { return cliPrefix + "evidence " + s.String() }

@@ -18,20 +18,20 @@ import (
 	"github.com/forgeyard/concurrency/shared/pgtest"
 )
 
-// until runs the checks until one has a severity, and calls meanwhile between the runs. Postgres
+// runChecksUntil runs the checks until one has a severity, and calls meanwhile between the runs. Postgres
 // applies a reload a moment later.
-func (b *bench) until(id string, want Severity, meanwhile ...func()) {
+func (b *bench) runChecksUntil(id string, want Severity, meanwhile ...func()) {
 	b.t.Helper()
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
-	patience := time.After(2 * time.Minute)
-	for resultOf(b.examine(), id).Severity != want {
+	timeout := time.After(2 * time.Minute)
+	for resultOf(b.runChecks(), id).Severity != want {
 		for _, f := range meanwhile {
 			f()
 		}
 		select {
 		case <-tick.C:
-		case <-patience:
+		case <-timeout:
 			b.t.Fatalf("%s does not become %s", id, want)
 		}
 	}
@@ -49,41 +49,41 @@ func TestUnsuitableSettingsOfPostgresAreFound(t *testing.T) {
 	db := replicatest.Migrated(t, fmt.Sprintf("postgres://plain@127.0.0.1:%d/plain?sslmode=disable", server.Port))
 	b := startOn(t, db, db.Open(t, clock.System()), replicatest.Config{})
 	b.doctor.cfg.Limits.Ignore = nil
-	b.quiet()
+	b.requireNoFindings()
 
 	for _, c := range []struct {
 		setting, check string
 		severity       Severity
 	}{{"fsync", "durability", Critical}, {"full_page_writes", "durability", Critical}, {"synchronous_commit", "durability", Critical}, {"autovacuum", "vacuum", Warning}} {
 		admin.sql(`ALTER SYSTEM SET `+c.setting+` = off`, `SELECT pg_reload_conf()`)
-		b.until(c.check, c.severity)
-		b.finds(c.check, c.severity, c.setting+" = off")
-		admin.follow(resultOf(b.examine(), c.check))
-		b.until(c.check, OK)
+		b.runChecksUntil(c.check, c.severity)
+		b.requireFinding(c.check, c.severity, c.setting+" = off")
+		admin.runAdvisedCommand(resultOf(b.runChecks(), c.check))
+		b.runChecksUntil(c.check, OK)
 	}
 	admin.sql(`ALTER TABLE session SET (autovacuum_enabled = off)`)
-	b.finds("vacuum", Warning, "for the table session")
-	admin.follow(resultOf(b.examine(), "vacuum"))
+	b.requireFinding("vacuum", Warning, "for the table session")
+	admin.runAdvisedCommand(resultOf(b.runChecks(), "vacuum"))
 
 	tx, err := admin.connect().BeginTx(t.Context(), nil)
 	require.NoError(t, err)
 	_, err = tx.ExecContext(t.Context(), `SELECT pg_current_xact_id()`)
 	require.NoError(t, err)
-	b.quiet()
+	b.requireNoFindings()
 	b.clock.boot.Add(int64(11 * time.Minute))
-	b.finds("vacuum", Warning, "has had a transaction open for 11m")
+	b.requireFinding("vacuum", Warning, "has had a transaction open for 11m")
 	require.NoError(t, tx.Rollback())
-	b.quiet()
+	b.requireNoFindings()
 
 	standby, err := pgtest.New(t.Context(), pgtest.Options{Basebackup: server})
 	require.NoError(t, err)
 	t.Cleanup(standby.Stop)
-	b.until("standby", Warning)
-	b.finds("standby", Warning, "synchronous_standby_names is empty")
+	b.runChecksUntil("standby", Warning)
+	b.requireFinding("standby", Warning, "synchronous_standby_names is empty")
 }
 
-// follow runs the statements in the command of the first finding.
-func (b *bench) follow(r Result) {
+// runAdvisedCommand runs the statements in the command of the first finding.
+func (b *bench) runAdvisedCommand(r Result) {
 	for _, statement := range strings.Split(r.Findings[0].Command, " -c ")[1:] {
 		b.sql(strings.Trim(statement, `"`))
 	}
@@ -96,26 +96,26 @@ func TestReplicasLearnOfEachOthersFaults(t *testing.T) {
 	one := newBench(t, db)
 	one.listen(url)
 	two := startOn(t, db, db.Open(t, clock.System()), replicatest.Config{Name: "replica-2", Software: "forgeyard-authority/v1.4.0"})
-	two.quiet()
-	one.quiet()
-	replicas := one.examine().Replicas
+	two.requireNoFindings()
+	one.requireNoFindings()
+	replicas := one.runChecks().Replicas
 	require.Len(t, replicas, 2)
 	require.Equal(t, []bool{true, false}, []bool{replicas[0].This, replicas[1].This})
 
 	two.doctor.core.Software = "forgeyard-authority/v1.5.0"
-	two.examine()
-	one.finds("versions", Warning, "Replica replica-2 runs forgeyard-authority/v1.5.0")
+	two.runChecks()
+	one.requireFinding("versions", Warning, "Replica replica-2 runs forgeyard-authority/v1.5.0")
 	two.doctor.core.Software = one.doctor.core.Software
 
 	var port uint16
 	require.NoError(t, one.connect().QueryRowContext(t.Context(), `SELECT inet_server_port()`).Scan(&port))
 	two.listen(strings.Replace(url, fmt.Sprint(":", port), fmt.Sprint(":", pgtest.Bouncer(t, port)), 1))
-	two.examine()
-	one.finds("notifications", Warning, "Replica replica-2 hears no notifications")
+	two.runChecks()
+	one.requireFinding("notifications", Warning, "Replica replica-2 hears no notifications")
 
 	released := ulid.MustNew(ulid.Timestamp(time.Now().Add(-time.Hour)), nil).String()
 	one.sql(`DELETE FROM replica_note`, `INSERT INTO incarnation (id, renewed_at) VALUES ('`+released+`', now())`)
-	one.finds("versions", Warning, "is of a release without health checks")
+	one.requireFinding("versions", Warning, "is of a release without health checks")
 }
 
 // listen gives the replica a feed that listens at url.
@@ -141,10 +141,10 @@ func TestUnsuitableFilesOfSQLiteAreFound(t *testing.T) {
 	db := replicatest.Database{Kind: "sqlite", Address: dir + "/store/authority.db"}
 	b := newBench(t, db)
 	require.NoError(t, os.Truncate(db.Address+"-wal", 300<<20)) // sparse
-	b.finds("vacuum", Warning, "has grown to 300 MiB")
+	b.requireFinding("vacuum", Warning, "has grown to 300 MiB")
 
 	b.doctor.cfg.Limits.Ignore = nil
-	found := resultOf(b.examine(), "durability")
+	found := resultOf(b.runChecks(), "durability")
 	require.Equal(t, Critical, found.Severity)
 	require.Len(t, found.Findings, 2, "the store and its outside memory, and no setting")
 	require.Contains(t, found.Findings[1].Evidence, dir+"/store is on a memory file system")
@@ -169,7 +169,7 @@ func TestTheRestOfTheDatabaseIsJudgedByItsNumbers(t *testing.T) {
 		want  Severity
 	}{
 		{checkDisks, disk(20*gib, 3*gib), OK}, {checkDisks, disk(20*gib, gib), Warning}, {checkDisks, disk(20*gib, 1<<20), Critical}, {checkDisks, disk(900*gib, 40*gib), OK},
-		{checkStandby, standbys(2, "on"), OK}, {checkStandby, standbys(1, "on"), Warning}, {checkStandby, standbys(2, "local"), Warning},
+		{checkPostgresStandby, standbys(2, "on"), OK}, {checkPostgresStandby, standbys(1, "on"), Warning}, {checkPostgresStandby, standbys(2, "local"), Warning},
 		{checkDurability, embedded("wal", "2"), OK}, {checkDurability, embedded("wal", "1"), Critical}, {checkDurability, embedded("delete", "2"), Critical},
 		{checkDurability, embedded("wal", "2", network), Critical}, {checkDurability, embedded("wal", "2", store.Disk{}, network), OK},
 	} {

@@ -1,10 +1,10 @@
 // Package doctor checks the health of an authority. A run gathers facts, passes them to the checks,
 // which are pure functions, and keeps the result. docs/doctor.md describes each check.
 //
-//   - doctor.go runs the checks on a timer and on request. gather.go, holds.go and memory.go do all I/O
+//   - doctor.go runs the checks on a timer and on request. gather.go, holds.go and carriedstate.go do all I/O
 //     and keep what must outlive a run.
 //   - facts.go is the input of the checks, and checks.go lists them. They are in the files check_*.go.
-//   - view.go makes the Report of one person, ops.go the routes of the ops port, metrics.go the gauges.
+//   - view.go makes the Report of one user, ops.go the routes of the ops port, metrics.go the gauges.
 //
 // # Guarantees
 //
@@ -13,7 +13,7 @@
 //     (TestAHealthyAuthorityIsQuiet).
 //   - A check that cannot run is Unknown, and so is every check of an outdated run. A report exists
 //     also when the store does not answer (TestTheDoctorAnswersWhenTheStoreDoesNot).
-//   - A person sees the findings and numbers of what they may read, and the ops port shows no name
+//   - A user sees the findings and numbers of what they may read, and the ops port shows no name
 //     (TestAPersonSeesOnlyWhatTheyRead).
 //   - Latest, the ops port and the gauges start no work. Calls of Fresh share one run
 //     (TestCallersShareOneRun).

@@ -24,27 +24,27 @@ type Config struct {
 	Timing       replica.Timing
 	Limits       Limits
 	Certificates []Certificate
-	Echo         func(context.Context) error // as feed.Feed.Echo; nil: the store has no notifications
+	Echo         func(context.Context) error // tests whether notifications arrive; nil: the store has none
 	Log          *zap.Logger                 // nil: no log
 }
 
 // Doctor runs the checks of one replica. It is safe for concurrent use.
 type Doctor struct {
-	cfg    Config
-	core   coordinator.Config
-	gauges gauges
-	memory memory
+	cfg     Config
+	core    coordinator.Config
+	gauges  gauges
+	carried carriedState
 
-	wanted  chan struct{} // of capacity 1: somebody waits for a run
-	stopped chan struct{} // closed when Run has returned
+	runRequested chan struct{} // of capacity 1: somebody waits for a run
+	stopped      chan struct{} // closed when Run has returned
 
 	mu     sync.Mutex
-	latest *run
+	latest *runResult
 	ended  chan struct{} // closed at the end of the next run
 }
 
-// run is the result of one run. It does not change.
-type run struct {
+// runResult is the result of one run. It does not change.
+type runResult struct {
 	at       time.Time // zero: there was no run yet
 	endedAt  boottime.Instant
 	records  int       // that it has read
@@ -56,8 +56,8 @@ type run struct {
 // New returns a Doctor. It starts nothing. Every check is Unknown until the first run has ended.
 func New(cfg Config) *Doctor {
 	cfg.Limits, cfg.Log = cfg.Limits.WithDefaults(), cmp.Or(cfg.Log, zap.NewNop())
-	d := &Doctor{cfg: cfg, core: cfg.Core.Config(), wanted: make(chan struct{}, 1), stopped: make(chan struct{}), ended: make(chan struct{})}
-	d.latest = run{replicas: replicasOf([]peer{d.self()}), store: StoreState{Kind: d.core.StoreKind}}.failed("the replica has just started")
+	d := &Doctor{cfg: cfg, core: cfg.Core.Config(), runRequested: make(chan struct{}, 1), stopped: make(chan struct{}), ended: make(chan struct{})}
+	d.latest = runResult{replicas: peersToReplicas([]peer{d.localPeer()}), store: StoreState{Kind: d.core.StoreKind}}.withAllChecksFailed("the replica has just started")
 	d.gauges = newGauges(d)
 	return d
 }
@@ -65,22 +65,22 @@ func New(cfg Config) *Doctor {
 // Run runs the checks at once, then on a timer and when Fresh asks, until ctx is done.
 func (d *Doctor) Run(ctx context.Context) {
 	defer close(d.stopped)
-	timer := d.core.Clock.NewTimer(d.period(0))
+	timer := d.core.Clock.NewTimer(d.runInterval(0))
 	defer timer.Stop()
 	for {
-		d.examine(ctx)
-		timer.Reset(d.period(d.current().records))
+		d.runChecks(ctx)
+		timer.Reset(d.runInterval(d.currentRun().records))
 		select {
 		case <-ctx.Done():
 			return
 		case <-timer.C():
-		case <-d.wanted:
+		case <-d.runRequested:
 		}
 	}
 }
 
-// period is the time between two runs: ten sweeps, or longer after a run that has read many records.
-func (d *Doctor) period(records int) time.Duration {
+// runInterval is the time between two runs: ten sweeps, or longer after a run that has read many records.
+func (d *Doctor) runInterval(records int) time.Duration {
 	return max(d.cfg.Timing.Live(), time.Second, time.Duration(records)*pausePerRecord)
 }
 
@@ -90,7 +90,7 @@ func (d *Doctor) Latest(p access.Person) (Report, error) {
 	if err := p.May(access.Read); err != nil {
 		return Report{}, err
 	}
-	return d.report(readerOf(p)), nil
+	return d.buildReport(readerForUser(p)), nil
 }
 
 // Fresh is Latest, but first runs the checks unless the latest report is only seconds old. It
@@ -99,13 +99,13 @@ func (d *Doctor) Fresh(ctx context.Context, p access.Person) (Report, error) {
 	if err := p.May(access.Read); err != nil {
 		return Report{}, err
 	}
-	if ended := d.ask(); ended != nil {
-		patience := d.core.Clock.NewTimer(longestWait)
-		defer patience.Stop()
+	if ended := d.requestRun(); ended != nil {
+		timeout := d.core.Clock.NewTimer(freshTimeout)
+		defer timeout.Stop()
 		select {
 		case <-ended:
-		case <-patience.C():
-			return Report{}, fmt.Errorf("the checks have not ended within %s: %w", longestWait, context.DeadlineExceeded)
+		case <-timeout.C():
+			return Report{}, fmt.Errorf("the checks have not ended within %s: %w", freshTimeout, context.DeadlineExceeded)
 		case <-d.stopped:
 			return Report{}, engine.ErrClosed
 		case <-ctx.Done():
@@ -115,46 +115,46 @@ func (d *Doctor) Fresh(ctx context.Context, p access.Person) (Report, error) {
 	return d.Latest(p)
 }
 
-// ask requests a run, and returns the channel that its end closes. It returns nil if the latest
+// requestRun requests a run, and returns the channel that its end closes. It returns nil if the latest
 // run is new enough.
-func (d *Doctor) ask() <-chan struct{} {
+func (d *Doctor) requestRun() <-chan struct{} {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if !d.latest.at.IsZero() && d.core.Clock.Boot().Sub(d.latest.endedAt) < reuseFor {
 		return nil
 	}
 	select {
-	case d.wanted <- struct{}{}:
+	case d.runRequested <- struct{}{}:
 	default:
 	}
 	return d.ended
 }
 
-// examine runs the checks once. Calls must not overlap.
-func (d *Doctor) examine(ctx context.Context) {
+// runChecks runs the checks once. Calls must not overlap.
+func (d *Doctor) runChecks(ctx context.Context) {
 	began := d.core.Clock.Now().UTC()
-	f := d.gather(ctx)
+	f := d.gatherFacts(ctx)
 	if ctx.Err() != nil {
 		return
 	}
-	r := &run{at: began, records: f.surveyed, replicas: replicasOf(f.peers), store: StoreState{
-		Kind: d.core.StoreKind, Version: f.database.Version, Answers: f.storeErr == nil, AnsweredIn: f.answered,
+	r := &runResult{at: began, records: f.surveyed, replicas: peersToReplicas(f.peers), store: StoreState{
+		Kind: d.core.StoreKind, Version: f.database.Version, Answers: f.storeErr == nil, AnsweredIn: f.storeLatency,
 		Generation: f.history.Generation, CutAt: f.CutAt, Pause: f.history.Pause, PauseCause: string(f.history.PauseCause),
 	}}
-	for _, c := range checks() {
+	for _, c := range allChecks() {
 		v := c.run(f)
 		slices.SortFunc(v.findings, func(a, b finding) int {
 			return cmp.Or(cmp.Compare(b.Severity, a.Severity), strings.Compare(a.Evidence, b.Evidence))
 		})
 		r.verdicts = append(r.verdicts, v)
 	}
-	d.gauges.set(f)
-	before := d.report(everything())
-	d.publish(r)
-	d.logChanges(before, d.report(everything()))
+	d.gauges.updateFromFacts(f)
+	before := d.buildReport(unrestrictedReader())
+	d.publishRun(r)
+	d.logChanges(before, d.buildReport(unrestrictedReader()))
 }
 
-func (d *Doctor) publish(r *run) {
+func (d *Doctor) publishRun(r *runResult) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	r.endedAt = d.core.Clock.Boot()
@@ -162,25 +162,24 @@ func (d *Doctor) publish(r *run) {
 	close(d.ended)
 	d.ended = make(chan struct{})
 	select {
-	case <-d.wanted: // this run has served them
+	case <-d.runRequested: // this run has served them
 	default:
 	}
 }
 
-// current returns the latest run. If the next one is long overdue, no check of it counts.
-func (d *Doctor) current() *run {
+// currentRun returns the latest run. If the next one is long overdue, no check of it counts.
+func (d *Doctor) currentRun() *runResult {
 	d.mu.Lock()
 	r := d.latest
 	d.mu.Unlock()
-	if age := d.core.Clock.Boot().Sub(r.endedAt); !r.at.IsZero() && age > d.period(r.records)+outdatedFrom {
-		return r.failed("the last run ended " + lasting(age) + " ago")
+	if age := d.core.Clock.Boot().Sub(r.endedAt); !r.at.IsZero() && age > d.runInterval(r.records)+outdatedFrom {
+		return r.withAllChecksFailed("the last run ended " + formatDuration(age) + " ago")
 	}
 	return r
 }
 
-// failed returns r with checks that could not run.
-func (r run) failed(why string) *run {
-	r.verdicts = slices.Repeat([]verdict{{err: plainError(why)}}, len(checks()))
+func (r runResult) withAllChecksFailed(why string) *runResult {
+	r.verdicts = slices.Repeat([]verdict{{err: plainError(why)}}, len(allChecks()))
 	return &r
 }
 

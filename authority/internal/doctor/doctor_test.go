@@ -36,7 +36,7 @@ func TestAHealthyAuthorityIsQuiet(t *testing.T) {
 	t.Parallel()
 	replicatest.OnBothStores(t, func(t *testing.T, db replicatest.Database) {
 		b := newBench(t, db)
-		b.says(b.node, b.held, 0)
+		b.connectOwner(b.node, b.held, 0)
 		b.node.BeginKey("still-runs", 1)
 		b.renewedAgo(b.Register("idle-and-gone", ""), time.Hour)
 		var load sync.WaitGroup
@@ -51,13 +51,13 @@ func TestAHealthyAuthorityIsQuiet(t *testing.T) {
 			})
 		}
 		for range 10 {
-			assert.Empty(t, failing(b.examine()))
+			assert.Empty(t, failingChecks(b.runChecks()))
 		}
 		stop.Store(true)
 		load.Wait()
 		require.EqualValues(t, 1, b.Sum("concurrency_requests_waiting", "scope_kind", "environment"))
 		require.Positive(t, b.Sum("concurrency_oldest_wait_seconds", "scope_kind", "environment"))
-		b.quiet()
+		b.requireNoFindings()
 		require.EqualValues(t, 1, b.Sum("concurrency_leases"))
 		require.EqualValues(t, []float64{1, 1}, []float64{b.Sum("forgeyard_nodes", "state", "alive"), b.Sum("forgeyard_nodes", "state", "expired")})
 
@@ -67,22 +67,22 @@ func TestAHealthyAuthorityIsQuiet(t *testing.T) {
 		require.NoError(t, b.store.Close())
 		next := startOn(t, db, db.Open(t, clock.System()), replicatest.Config{Software: "forgeyard-authority/v1.5.0"})
 		next.doctor.core.Engine = next.Engine
-		next.quiet()
-		require.Len(t, next.examine().Replicas, 1)
+		next.requireNoFindings()
+		require.Len(t, next.runChecks().Replicas, 1)
 
-		next.doctor.core.Engine, next.doctor.memory.pause = longUp{next.Engine}, span{} // and nothing changes after the pause
-		require.Equal(t, map[string]Severity{"unreconciled": Warning, "orphaned-waiters": Warning, "renewals": Warning}, failing(next.examine()))
+		next.doctor.core.Engine, next.doctor.carried.pause = longUp{next.Engine}, span{} // and nothing changes after the pause
+		require.Equal(t, map[string]Severity{"unreconciled": Warning, "orphaned-waiters": Warning, "renewals": Warning}, failingChecks(next.runChecks()))
 	})
 }
 
 func TestABurstThatIsServedIsNoGrowingQueue(t *testing.T) {
 	t.Parallel()
 	b := embedded(t)
-	b.quiet()
+	b.requireNoFindings()
 	b.queue(prod, 12)
 	for range 3 {
 		b.clock.boot.Add(int64(150 * time.Second))
-		b.quiet()
+		b.requireNoFindings()
 	}
 }
 
@@ -91,14 +91,14 @@ func TestTheDoctorAnswersWhenTheStoreDoesNot(t *testing.T) {
 	replicatest.OnBothStores(t, func(t *testing.T, db replicatest.Database) {
 		b := newBench(t, db)
 		require.Equal(t, http.StatusServiceUnavailable, b.get("/checks").Code, "before the first run")
-		b.quiet()
+		b.requireNoFindings()
 		require.Equal(t, http.StatusOK, b.get("/checks").Code)
 		b.clock.boot.Add(int64(time.Hour))
 		require.EqualValues(t, Unknown, b.Sum("forgeyard_doctor_severity", "check", "store"), "the run is outdated")
 
 		require.NoError(t, b.store.Close())
 		b.doctor.cfg.Limits.Ignore = nil
-		r := b.examine()
+		r := b.runChecks()
 		require.Equal(t, Critical, r.Checks[0].Severity)
 		require.Contains(t, r.Checks[0].Findings[0].Evidence, "The store does not answer. The error is")
 		some, err := b.doctor.Latest(access.Person{Roles: []access.Role{access.Read}, Tenants: []string{"acme"}})
@@ -127,7 +127,7 @@ func TestAPersonSeesOnlyWhatTheyRead(t *testing.T) {
 	gone.Close()
 	b.node.BeginKey("secret-key", 1)
 	b.renewedAgo(b.node, 50*time.Second)
-	all := resultOf(b.examine(), "unreconciled")
+	all := resultOf(b.runChecks(), "unreconciled")
 	require.Equal(t, []int{MaxFindings, 3}, []int{len(all.Findings), all.More})
 
 	read := []access.Role{access.Read}
@@ -137,11 +137,11 @@ func TestAPersonSeesOnlyWhatTheyRead(t *testing.T) {
 		return r
 	}
 	some := seenBy(access.Person{Grants: []access.Grant{{Roles: read, Scopes: []string{staging}}}})
-	require.Equal(t, map[string]Severity{"unreconciled": Warning, "renewals": Warning}, failing(some))
+	require.Equal(t, map[string]Severity{"unreconciled": Warning, "renewals": Warning}, failingChecks(some))
 	require.Equal(t, "Found 1 problem.", resultOf(some, "unreconciled").Summary)
 	require.Equal(t, "Found nothing in what you may read.", resultOf(some, "two-owners").Summary)
 	require.NotContains(t, fmt.Sprintf("%+v", some), "secret")
-	require.Contains(t, failing(seenBy(access.Person{Roles: read, Tenants: []string{"acme"}})), "unknown-keys")
+	require.Contains(t, failingChecks(seenBy(access.Person{Roles: read, Tenants: []string{"acme"}})), "unknown-keys")
 	require.Equal(t, OK, seenBy(access.Person{Roles: read, Tenants: []string{"initech"}}).Severity)
 	_, err := b.doctor.Latest(access.Person{Roles: []access.Role{access.Acquire}, Tenants: []string{"acme"}})
 	require.ErrorIs(t, err, access.ErrDenied)
@@ -158,16 +158,16 @@ func TestCallersShareOneRun(t *testing.T) {
 	t.Parallel()
 	b := embedded(t)
 	var runs atomic.Int64
-	b.doctor.core.Store = hooked{b.store, func(call string) error {
+	b.doctor.core.Store = hookedStore{b.store, func(call string) error {
 		if call == "Replicas" {
 			runs.Add(1)
 		}
 		return nil
 	}}
-	b.clock.Clock = standing{clock.System(), clock.System().Boot()}
+	b.clock.Clock = frozenBootClock{clock.System(), clock.System().Boot()}
 	ctx, stop := context.WithCancel(t.Context())
 	go b.doctor.Run(ctx)
-	ask := func() {
+	targets := func() {
 		var callers sync.WaitGroup
 		for range 20 {
 			callers.Go(func() {
@@ -179,11 +179,11 @@ func TestCallersShareOneRun(t *testing.T) {
 		}
 		callers.Wait()
 	}
-	ask()
-	ask()
+	targets()
+	targets()
 	require.EqualValues(t, 1, runs.Load())
 	b.clock.boot.Add(int64(reuseFor))
-	ask()
+	targets()
 	require.EqualValues(t, 2, runs.Load())
 
 	stop()
@@ -195,15 +195,15 @@ func TestCallersShareOneRun(t *testing.T) {
 
 func TestEveryNodeAndScopeGetsItsTurn(t *testing.T) {
 	t.Parallel()
-	var m memory
+	var m carriedState
 	var connected []connections.Node
 	for i := range 2*nodesPerRun + 1 {
 		connected = append(connected, connections.Node{Name: fmt.Sprintf("node-%03d", i)})
 	}
 	asked := map[string]int{}
-	m.noteSuspects(connected[:1])
+	m.recordSuspectNodes(connected[:1])
 	for range 3 {
-		for _, n := range m.nextNodes(connected) {
+		for _, n := range m.pickNodesToInspect(connected) {
 			asked[n.Name]++
 		}
 	}
@@ -215,12 +215,12 @@ func TestEveryNodeAndScopeGetsItsTurn(t *testing.T) {
 	if a.ID().Compare(z.ID()) > 0 {
 		a, z = z, a
 	}
-	m.noteEpochs([]store.Epochs{{Scope: a, Stored: 1, Issued: 2}}, false)
+	m.recordEpochsPage([]store.Epochs{{Scope: a, Stored: 1, Issued: 2}}, false)
 	require.Equal(t, a.ID(), m.epochsAfter)
-	m.noteEpochs([]store.Epochs{{Scope: z, Stored: 1, Issued: 2}}, true)
-	require.Len(t, m.fallen, 2, "a finding stays while other pages are read")
-	m.noteEpochs([]store.Epochs{{Scope: a, Stored: 2, Issued: 2}}, false)
-	require.Equal(t, []store.Epochs{{Scope: z, Stored: 1, Issued: 2}}, m.fallen)
+	m.recordEpochsPage([]store.Epochs{{Scope: z, Stored: 1, Issued: 2}}, true)
+	require.Len(t, m.regressedEpochs, 2, "a finding stays while other pages are read")
+	m.recordEpochsPage([]store.Epochs{{Scope: a, Stored: 2, Issued: 2}}, false)
+	require.Equal(t, []store.Epochs{{Scope: z, Stored: 1, Issued: 2}}, m.regressedEpochs)
 }
 
 func TestAProgramFitsTheReleaseOfItsAuthorityAndTheOneBefore(t *testing.T) {

@@ -27,34 +27,34 @@ func (e plainError) Error() string { return string(e) }
 type facts struct {
 	limits Limits
 	policy func(scope.Scope) lease.Policy
-	rules  lease.Facts   // at the time of the survey, without a time pause
+	rules  lease.Facts   // at the time of the survey, without an expiry pause
 	grace  time.Duration // after which the sweeper ends a lease that nobody waits for
 	slack  time.Duration // after which the sweeper has certainly done what is due
 
 	history engine.History
 	silent  bool // this replica has committed nothing for longer than its interval
-	pause   span // the last time pause, by the store's clock
+	pause   span // the last expiry pause, by the store's clock
 
-	peers    []peer // this replica first
-	schema   int64
-	answered time.Duration
-	storeErr error
+	peers        []peer // this replica first
+	schema       int64
+	storeLatency time.Duration
+	storeErr     error
 
 	records
 	recordsErr error
 	surveyed   int // leases, waiters and sessions that were read
 
-	fallen     []store.Epochs // of all pages so far
-	epochsRead int            // in this run
-	epochsErr  error
+	regressedEpochs []store.Epochs // of all pages so far
+	epochsRead      int            // in this run
+	epochsErr       error
 
 	queuesBefore, queuesHalfway map[scope.Scope]int // one and half a window ago; nil: not watched for so long
 
 	database    store.Database
 	databaseErr error
 
-	probed   time.Duration
-	probeErr error
+	keyStoreLatency time.Duration
+	probeErr        error
 
 	keys    []idempotency.Record // without an outcome, read after the survey
 	keysErr error
@@ -69,8 +69,8 @@ type facts struct {
 
 type span struct{ from, to time.Time }
 
-// overdue reports whether the sweeper must have acted on something that was due at the given time.
-func (f *facts) overdue(at time.Time) bool {
+// isSweepOverdue reports whether the sweeper must have acted on something that was due at the given time.
+func (f *facts) isSweepOverdue(at time.Time) bool {
 	return f.Now.Sub(at) > f.slack && f.Now.Sub(f.pause.to) > f.slack
 }
 
@@ -78,11 +78,11 @@ func (f *facts) overdue(at time.Time) bool {
 type peer struct {
 	id              string
 	started, seenAt time.Time
-	note
+	replicaNote
 }
 
-// note is what only a replica itself knows. Replicas of other versions read it: only add fields.
-type note struct {
+// replicaNote is what only a replica itself knows. Replicas of other versions read it: only add fields.
+type replicaNote struct {
 	Name         string        `json:"name"` // empty: the replica has stored no note
 	Software     string        `json:"software"`
 	Schema       int64         `json:"schema"` // the newest that it knows
@@ -122,7 +122,7 @@ type records struct {
 	queues   map[scope.Scope][]*waitqueue.Waiter // in the order in which they are served
 }
 
-func index(s store.Survey) records {
+func indexSurvey(s store.Survey) records {
 	r := records{
 		Survey: s, scopes: make(map[scope.Scope]lease.Record, len(s.Scopes)), sessions: make(map[string]lease.Session, len(s.Sessions)),
 		nodes: make(map[string]store.Node, len(s.Nodes)), held: make(map[scope.Scope][]lease.Lease, len(s.Leases)), queues: map[scope.Scope][]*waitqueue.Waiter{},

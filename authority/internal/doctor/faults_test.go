@@ -38,9 +38,9 @@ func TestEachPlantedFaultIsFoundExactly(t *testing.T) {
 				t.Parallel()
 				replicatest.OnBothStores(t, func(t *testing.T, db replicatest.Database) {
 					b := newBench(t, db)
-					b.quiet()
+					b.requireNoFindings()
 					f.plant(b)
-					b.finds(f.check, f.severity, f.evidence)
+					b.requireFinding(f.check, f.severity, f.evidence)
 				})
 			})
 		}
@@ -53,15 +53,15 @@ func TestTheNextStepEndsTheFinding(t *testing.T) {
 	replicatest.OnBothStores(t, func(t *testing.T, db replicatest.Database) {
 		b := newBench(t, db)
 		b.changeWaiter(func(w *waitqueue.Waiter) { w.Session = "gone" })
-		b.finds("orphaned-waiters", Warning, "does not exist")
+		b.requireFinding("orphaned-waiters", Warning, "does not exist")
 		b.Core.RecheckQueues()
 		require.NoError(t, sweeper.NewChores(b.Core).Sweep(t.Context()))
-		b.quiet()
+		b.requireNoFindings()
 
 		orphan := b.node.Hold(fleet, "orphan")
 		b.sql(`UPDATE lease SET session = 'gone' WHERE holder_id = 'orphan'`)
-		b.finds("unreconciled", Warning, "does not exist")
-		b.until("unreconciled", OK, func() { // it works when the time pause of the start is over
+		b.requireFinding("unreconciled", Warning, "does not exist")
+		b.runChecksUntil("unreconciled", OK, func() { // it works when the expiry pause of the start is over
 			_, _, err := b.People.ForceRelease(t.Context(), replicatest.Admin(), operator.ForceRelease{
 				CommandID: ulid.Make().String(), Scope: fleet, Epoch: orphan.Epoch, Reason: "expired and not ended",
 			})
@@ -69,10 +69,10 @@ func TestTheNextStepEndsTheFinding(t *testing.T) {
 		})
 
 		b.sql(`UPDATE scope SET epoch = 0 WHERE name = '` + fleet + `'`)
-		b.finds("epochs", Critical, fleet)
+		b.requireFinding("epochs", Critical, fleet)
 		_, err := b.Engine.Recover(t.Context(), "an epoch fell")
 		require.NoError(t, err)
-		require.NotContains(t, failing(b.examine()), "epochs")
+		require.NotContains(t, failingChecks(b.runChecks()), "epochs")
 	})
 }
 
@@ -100,7 +100,7 @@ func ownershipFaults() []fault {
 			former := other.Hold(staging, "former")
 			other.Release(former)
 			b.node.Hold(staging, "next")
-			b.says(other, former, 0)
+			b.connectOwner(other, former, 0)
 		}},
 		{"the epoch of a held scope", "epochs", Critical, prod + " has epoch", func(b *bench) { b.sql(`UPDATE scope SET epoch = epoch - 1`) }},
 		{"the epoch of an idle scope", "epochs", Critical, staging + " has epoch", func(b *bench) {
@@ -137,7 +137,7 @@ func outcomeFaults() []fault {
 			b.block(staging, true)
 			b.doctor.cfg.Limits.Ignore = append(b.doctor.cfg.Limits.Ignore, "unreconciled") // the scope is blocked too
 		}},
-		{"a call of a running lease", "unknown-calls", Warning, "has 2 calls with an unknown outcome", func(b *bench) { b.says(b.node, b.held, 2) }},
+		{"a call of a running lease", "unknown-calls", Warning, "has 2 calls with an unknown outcome", func(b *bench) { b.connectOwner(b.node, b.held, 2) }},
 		{"a key that is unknown", "unknown-keys", Warning, "deploy-42", func(b *bench) {
 			lostKey(b)
 			b.node.BeginKey("deploy-42", 1)
@@ -147,10 +147,10 @@ func outcomeFaults() []fault {
 			r.BegunAt = r.BegunAt.Add(-time.Hour)
 			b.write(store.Batch{Keys: []idempotency.Name{r.Name}}, func(store.Loaded) store.Changes { return store.Changes{Keys: []idempotency.Record{r}} })
 		}},
-		{"a slow idempotency store", "idempotency-store", Warning, "took 2m", func(b *bench) { b.slow("ProbeKeys") }},
+		{"a slow idempotency store", "idempotency-store", Warning, "took 2m", func(b *bench) { b.slowDownCall("ProbeKeys") }},
 		{"an idempotency store that fails", "idempotency-store", Critical, "does not answer", func(b *bench) {
 			b.sql(`ALTER TABLE idempotency RENAME TO elsewhere`)
-			require.Equal(b.t, Unknown, resultOf(b.examine(), "unknown-keys").Severity)
+			require.Equal(b.t, Unknown, resultOf(b.runChecks(), "unknown-keys").Severity)
 			b.doctor.cfg.Limits.Ignore = append(b.doctor.cfg.Limits.Ignore, "unknown-keys")
 		}},
 	}
@@ -169,7 +169,7 @@ func queueFaults() []fault {
 	return []fault{
 		{"a reservation that no longer fits", "orphaned-reservations", Warning, "needs 3 units of " + fleet + ", which now has 2", func(b *bench) {
 			b.reserve(fleet, 3)
-			b.quiet()
+			b.requireNoFindings()
 			require.Empty(b.t, b.Policies.Replace(policy.Config{Version: 1, Rules: rules(2)}))
 		}},
 		{"a reservation that nobody uses", "orphaned-reservations", Warning, "nobody has used it", func(b *bench) {
@@ -192,7 +192,7 @@ func queueFaults() []fault {
 		{"a growing queue", "growing-queue", Warning, "grew from 1 to 13 requests within 5m", func(b *bench) {
 			b.clock.boot.Add(int64(150 * time.Second))
 			b.queue(prod, 6)
-			b.quiet()
+			b.requireNoFindings()
 			b.clock.boot.Add(int64(150 * time.Second))
 			b.queue(prod, 6)
 		}},
@@ -205,7 +205,7 @@ func queueFaults() []fault {
 	}
 }
 
-func (b *bench) reports(r nodehealth.Report) {
+func (b *bench) storeHealthReport(r nodehealth.Report) {
 	r.Observed, r.UncertainAfter = time.Hour, 45*time.Second
 	require.NoError(b.t, b.store.ReportHealth(b.t.Context(), []store.HealthReport{{Node: b.node.Node, Tenants: b.node.Tenants, Report: r, At: time.Now()}}))
 }
@@ -220,16 +220,16 @@ func nodeFaults() []fault {
 	return []fault{
 		{"a silent node", "renewals", Warning, "Node node-a has leases, and has not renewed them", func(b *bench) { b.renewedAgo(b.node, 50*time.Second) }},
 		{"a slow node", "renewals", Warning, "usually takes 6s", func(b *bench) {
-			b.reports(nodehealth.Report{Renewal: nodehealth.Renewal{Usual: time.Millisecond, Slowest: 40 * time.Second}})
-			b.quiet()
-			b.reports(nodehealth.Report{Renewal: nodehealth.Renewal{Usual: 6 * time.Second}})
+			b.storeHealthReport(nodehealth.Report{Renewal: nodehealth.Renewal{Usual: time.Millisecond, Slowest: 40 * time.Second}})
+			b.requireNoFindings()
+			b.storeHealthReport(nodehealth.Report{Renewal: nodehealth.Renewal{Usual: 6 * time.Second}})
 		}},
 		{"a flapping node", "renewals", Warning, "was uncertain 2 times", func(b *bench) {
-			b.reports(nodehealth.Report{Uncertain: []nodehealth.Past{once}})
-			b.quiet()
-			b.reports(nodehealth.Report{Uncertain: []nodehealth.Past{once, {Ago: time.Minute, Lasted: time.Second, Cause: nodehealth.SlowDisk}}})
+			b.storeHealthReport(nodehealth.Report{Uncertain: []nodehealth.Past{once}})
+			b.requireNoFindings()
+			b.storeHealthReport(nodehealth.Report{Uncertain: []nodehealth.Past{once, {Ago: time.Minute, Lasted: time.Second, Cause: nodehealth.SlowDisk}}})
 		}},
-		{"the clock of a node", "clocks", Warning, "node node-a is 30s behind", func(b *bench) { b.reports(nodehealth.Report{ClockAhead: new(-30 * time.Second)}) }},
+		{"the clock of a node", "clocks", Warning, "node node-a is 30s behind", func(b *bench) { b.storeHealthReport(nodehealth.Report{ClockAhead: new(-30 * time.Second)}) }},
 		{"a sidecar that is too new", "versions", Warning, "newer than forgeyard-authority/v1.4.0", func(b *bench) {
 			visit(b, store.Visit{Software: "forgeyard-sidecar/v1.5.0 (37d9ffe31a2b)"})
 		}},
@@ -255,7 +255,7 @@ func replicaFaults() []fault {
 		}},
 		{"a changed line of the audit log", "audit-chain", Critical, "differs from its chain in 1 place", func(b *bench) {
 			b.reserve(fleet, 1)
-			b.quiet()
+			b.requireNoFindings()
 			b.sql(`UPDATE audit SET reason = 'nothing happened' WHERE seq = (SELECT min(seq) FROM audit)`)
 			_, err := b.People.VerifyAudit(b.t.Context(), replicatest.Admin(), "", "")
 			require.NoError(b.t, err)
@@ -266,6 +266,6 @@ func replicaFaults() []fault {
 				return store.Changes{Audit: []lease.Audit{{At: l.Now.Add(-time.Hour), Actor: "authority", Action: "lease-expired"}}}
 			})
 		}},
-		{"a slow store", "store", Warning, "A small read took 2m", func(b *bench) { b.slow("Replicas") }},
+		{"a slow store", "store", Warning, "A small read took 2m", func(b *bench) { b.slowDownCall("Replicas") }},
 	}
 }

@@ -20,13 +20,13 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// gather reads the facts. It has at most two calls of the store in progress.
-func (d *Doctor) gather(ctx context.Context) *facts {
+// gatherFacts reads the facts. It has at most two calls of the store in progress.
+func (d *Doctor) gatherFacts(ctx context.Context) *facts {
 	f := &facts{
 		limits: d.cfg.Limits, grace: d.core.SweepGrace, slack: 3 * d.cfg.Timing.Live(), history: d.core.Engine.History(),
 		policy: func(s scope.Scope) lease.Policy { return d.core.Policies.Find(s).Policy },
 	}
-	this := d.self()
+	this := d.localPeer()
 	others := d.readReplicas(ctx, f, &this)
 	if f.storeErr != nil {
 		f.Now = d.core.Clock.Now().UTC()
@@ -35,10 +35,10 @@ func (d *Doctor) gather(ctx context.Context) *facts {
 		return f
 	}
 	var echo sync.WaitGroup
-	echo.Go(func() { this.Deaf, f.echoErr = d.echo(ctx, len(others) == 0) })
+	echo.Go(func() { this.Deaf, f.echoErr = d.probeNotifications(ctx, len(others) == 0) })
 	if d.readRecords(ctx, f); f.recordsErr == nil {
 		d.readEpochs(ctx, f)
-		d.askNodes(ctx, f, &this.note)
+		d.inspectNodeHolds(ctx, f, &this.replicaNote)
 	}
 	d.readSites(ctx, &f.sites)
 	d.readDatabase(ctx, f)
@@ -46,21 +46,21 @@ func (d *Doctor) gather(ctx context.Context) *facts {
 	d.readAudit(ctx, f)
 	echo.Wait()
 	f.peers = append([]peer{this}, others...)
-	d.putNote(ctx, this.note)
+	d.storeReplicaNote(ctx, this.replicaNote)
 	d.awaitCommit(ctx, f)
 	return f
 }
 
-// self is this replica, as far as it is known without the store.
-func (d *Doctor) self() peer {
+// localPeer is this replica, as far as it is known without the store.
+func (d *Doctor) localPeer() peer {
 	return peer{
-		id: d.core.Incarnation, started: startOf(d.core.Incarnation), seenAt: d.core.Clock.Now().Add(-d.core.Engine.History().Silent).UTC(),
-		note: note{Name: d.core.Replica, Software: d.core.Software, Certificates: d.cfg.Certificates, Policy: d.core.Policies.Find(scope.Scope{}).Policy.Version},
+		id: d.core.Incarnation, started: incarnationStartTime(d.core.Incarnation), seenAt: d.core.Clock.Now().Add(-d.core.Engine.History().Silent).UTC(),
+		replicaNote: replicaNote{Name: d.core.Replica, Software: d.core.Software, Certificates: d.cfg.Certificates, Policy: d.core.Policies.Find(scope.Scope{}).Policy.Version},
 	}
 }
 
-// startOf reads the time in the id of an incarnation. It is zero if the id has none.
-func startOf(incarnation string) time.Time {
+// incarnationStartTime reads the time in the id of an incarnation. It is zero if the id has none.
+func incarnationStartTime(incarnation string) time.Time {
 	id, err := ulid.ParseStrict(incarnation)
 	if err != nil {
 		return time.Time{}
@@ -68,8 +68,9 @@ func startOf(incarnation string) time.Time {
 	return ulid.Time(id.Time()).UTC()
 }
 
-// twice gives a call a second attempt, so that a machine that stood still once causes no finding.
-func twice(ctx context.Context, timeout time.Duration, call func(context.Context) error) (err error) {
+// callWithOneRetry keeps a single pause of the machine from causing a finding. timeout applies to
+// each attempt.
+func callWithOneRetry(ctx context.Context, timeout time.Duration, call func(context.Context) error) (err error) {
 	for range 2 {
 		bounded, cancel := context.WithTimeout(ctx, timeout)
 		if err = call(bounded); errors.Is(err, context.DeadlineExceeded) {
@@ -83,10 +84,10 @@ func twice(ctx context.Context, timeout time.Duration, call func(context.Context
 	return err
 }
 
-// timed returns how long a small call takes. A slow one is repeated, and the best of three counts.
-func (d *Doctor) timed(ctx context.Context, call func(context.Context) error) (best time.Duration, err error) {
+// measureLatency retries a slow call, and returns the best of three.
+func (d *Doctor) measureLatency(ctx context.Context, call func(context.Context) error) (best time.Duration, err error) {
 	for i := 0; i < 3 && err == nil && (i == 0 || best > d.cfg.Limits.SlowStore); i++ {
-		err = twice(ctx, callTimeout, func(ctx context.Context) error {
+		err = callWithOneRetry(ctx, callTimeout, func(ctx context.Context) error {
 			began := d.core.Clock.Boot()
 			err := call(ctx)
 			if took := d.core.Clock.Boot().Sub(began); i == 0 || (err == nil && took < best) {
@@ -102,7 +103,7 @@ func (d *Doctor) timed(ctx context.Context, call func(context.Context) error) (b
 func (d *Doctor) readReplicas(ctx context.Context, f *facts, this *peer) []peer {
 	var all store.Replicas
 	var asked, answered time.Time
-	f.answered, f.storeErr = d.timed(ctx, func(ctx context.Context) (err error) {
+	f.storeLatency, f.storeErr = d.measureLatency(ctx, func(ctx context.Context) (err error) {
 		asked = d.core.Clock.Now()
 		all, err = d.core.Store.Replicas(ctx, d.cfg.Timing.Live())
 		answered = d.core.Clock.Now()
@@ -121,9 +122,9 @@ func (d *Doctor) readReplicas(ctx context.Context, f *facts, this *peer) []peer 
 func otherPeers(all store.Replicas, this peer, young time.Duration) []peer {
 	peers := []peer{this}
 	for _, r := range all.Live {
-		p := peer{id: r.ID, started: startOf(r.ID), seenAt: r.RenewedAt}
-		if json.Unmarshal([]byte(r.Note), &p.note) != nil {
-			p.note = note{}
+		p := peer{id: r.ID, started: incarnationStartTime(r.ID), seenAt: r.RenewedAt}
+		if json.Unmarshal([]byte(r.Note), &p.replicaNote) != nil {
+			p.replicaNote = replicaNote{}
 		}
 		if p.id != this.id && (p.Name != "" || all.Now.Sub(p.started) > young) {
 			peers = append(peers, p)
@@ -138,33 +139,33 @@ func otherPeers(all store.Replicas, this peer, young time.Duration) []peer {
 
 func (d *Doctor) readRecords(ctx context.Context, f *facts) {
 	var s store.Survey
-	f.recordsErr = twice(ctx, readTimeout, func(ctx context.Context) (err error) {
+	f.recordsErr = callWithOneRetry(ctx, readTimeout, func(ctx context.Context) (err error) {
 		s, err = d.core.Store.Survey(ctx, maxRows+1)
 		return err
 	})
 	f.surveyed = len(s.Leases) + len(s.Waiters) + len(s.Sessions)
 	if max(len(s.Leases), len(s.Unsettled), len(s.Calls), len(s.Waiters), len(s.Promises), len(s.Sessions)) > maxRows {
-		f.recordsErr = fmt.Errorf("the store has more than %s of one kind that have not ended", count(maxRows, "record"))
+		f.recordsErr = fmt.Errorf("the store has more than %s of one kind that have not ended", formatCount(maxRows, "record"))
 	}
 	if f.recordsErr != nil {
 		return
 	}
-	f.records, f.rules = index(s), d.cfg.Core.Facts(s.Now)
+	f.records, f.rules = indexSurvey(s), d.cfg.Core.Facts(s.Now)
 	f.rules.Generation = s.Generation
-	f.pause = d.memory.notePause(s.Now, d.core.Engine.History().Pause, d.core.MaxTTL+d.core.LockDelay)
-	f.queuesBefore, f.queuesHalfway = d.memory.noteQueues(d.core.Clock.Boot(), f.queues, d.cfg.Limits.QueueWindow)
+	f.pause = d.carried.trackExpiryPause(s.Now, d.core.Engine.History().Pause, d.core.MaxTTL+d.core.LockDelay)
+	f.queuesBefore, f.queuesHalfway = d.carried.sampleQueueLengths(d.core.Clock.Boot(), f.queues, d.cfg.Limits.QueueWindow)
 }
 
 func (d *Doctor) readEpochs(ctx context.Context, f *facts) {
 	var page []store.Epochs
-	f.epochsErr = twice(ctx, readTimeout, func(ctx context.Context) (err error) {
-		page, err = d.core.Store.Epochs(ctx, d.memory.epochsAfter, epochsPerRun)
+	f.epochsErr = callWithOneRetry(ctx, readTimeout, func(ctx context.Context) (err error) {
+		page, err = d.core.Store.Epochs(ctx, d.carried.epochsAfter, epochsPerRun)
 		return err
 	})
 	if f.epochsErr == nil {
-		d.memory.noteEpochs(page, len(page) < epochsPerRun)
+		d.carried.recordEpochsPage(page, len(page) < epochsPerRun)
 	}
-	f.fallen, f.epochsRead = d.memory.fallen, len(page)
+	f.regressedEpochs, f.epochsRead = d.carried.regressedEpochs, len(page)
 }
 
 // readSites reads nothing on an authority without other sites.
@@ -173,48 +174,48 @@ func (d *Doctor) readSites(ctx context.Context, f *siteFacts) {
 	if cache.Map() == nil {
 		return
 	}
-	f.err = twice(ctx, callTimeout, func(ctx context.Context) (err error) {
+	f.err = callWithOneRetry(ctx, callTimeout, func(ctx context.Context) (err error) {
 		f.Records, err = cache.Read(ctx)
 		return err
 	})
 	if f.err == nil {
-		f.sharedFor, f.ties, f.memoryErr = d.memory.agePartners(d.core.Clock.Boot(), f.State), cache.Ties(), cache.MarkerErr()
+		f.sharedFor, f.generationTies, f.restoreMarkerErr = d.carried.trackPartnerAges(d.core.Clock.Boot(), f.State), cache.Ties(), cache.MarkerErr()
 	}
 }
 
 func (d *Doctor) readDatabase(ctx context.Context, f *facts) {
-	f.databaseErr = twice(ctx, callTimeout, func(ctx context.Context) (err error) {
+	f.databaseErr = callWithOneRetry(ctx, callTimeout, func(ctx context.Context) (err error) {
 		f.database, err = d.core.Store.Database(ctx)
 		return err
 	})
 	if f.databaseErr == nil {
-		d.memory.ageTransactions(d.core.Clock.Boot(), f.database.Transactions)
+		d.carried.fillTransactionAges(d.core.Clock.Boot(), f.database.Transactions)
 	}
 }
 
 func (d *Doctor) readKeys(ctx context.Context, f *facts) {
-	if f.probed, f.probeErr = d.timed(ctx, d.core.Store.ProbeKeys); f.probeErr != nil {
+	if f.keyStoreLatency, f.probeErr = d.measureLatency(ctx, d.core.Store.ProbeKeys); f.probeErr != nil {
 		f.keysErr = plainError("the idempotency store does not answer")
 		return
 	}
-	f.keysErr = twice(ctx, readTimeout, func(ctx context.Context) (err error) {
+	f.keysErr = callWithOneRetry(ctx, readTimeout, func(ctx context.Context) (err error) {
 		f.keys, err = d.core.Store.Keys(ctx, store.KeyFilter{States: []idempotency.State{idempotency.InProgress, idempotency.Unknown}, Limit: maxRows + 1})
 		return err
 	})
 	if len(f.keys) > maxRows {
-		f.keysErr = fmt.Errorf("the store has more than %s without an outcome", count(maxRows, "key"))
+		f.keysErr = fmt.Errorf("the store has more than %s without an outcome", formatCount(maxRows, "key"))
 	}
 }
 
 func (d *Doctor) readAudit(ctx context.Context, f *facts) {
-	f.auditErr = twice(ctx, callTimeout, func(ctx context.Context) (err error) {
+	f.auditErr = callWithOneRetry(ctx, callTimeout, func(ctx context.Context) (err error) {
 		f.audit, err = d.cfg.Core.AuditLog().State(ctx)
 		return err
 	})
 }
 
-// echo waits only a moment on a replica that is alone, whose result is no finding.
-func (d *Doctor) echo(ctx context.Context, alone bool) (deaf bool, err error) {
+// probeNotifications uses a short timeout on a single replica, where the result is no finding.
+func (d *Doctor) probeNotifications(ctx context.Context, alone bool) (deaf bool, err error) {
 	if d.cfg.Echo == nil {
 		return false, nil
 	}
@@ -222,13 +223,13 @@ func (d *Doctor) echo(ctx context.Context, alone bool) (deaf bool, err error) {
 	if alone {
 		timeout /= 8
 	}
-	if err = twice(ctx, timeout, d.cfg.Echo); errors.Is(err, notify.ErrDeaf) {
+	if err = callWithOneRetry(ctx, timeout, d.cfg.Echo); errors.Is(err, notify.ErrDeaf) {
 		return true, nil
 	}
 	return false, err
 }
 
-func (d *Doctor) putNote(ctx context.Context, n note) {
+func (d *Doctor) storeReplicaNote(ctx context.Context, n replicaNote) {
 	text, err := json.Marshal(n)
 	if err == nil {
 		bounded, cancel := context.WithTimeout(ctx, callTimeout)
@@ -240,7 +241,7 @@ func (d *Doctor) putNote(ctx context.Context, n note) {
 	}
 }
 
-// awaitCommit gives a silent engine one more interval: a replica that stood still commits with
+// awaitCommit gives a silent engine one more interval: a replica that was paused commits with
 // its next sweep.
 func (d *Doctor) awaitCommit(ctx context.Context, f *facts) {
 	seen := f.history.Generation // only one from before the survey can be compared with it

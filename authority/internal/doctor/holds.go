@@ -14,13 +14,13 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// askAgainAfter is the time that a sidecar gets to notice a loss. One that has just continued after
-// standing still can call a hold owned although its gate is closed.
-const askAgainAfter = time.Second
+// recheckDelay is the time that a sidecar gets to notice a lost lease. One that has just resumed
+// after a pause can report a hold as owned although its gate is closed.
+const recheckDelay = time.Second
 
-// askNodes compares what some nodes of this replica own with the survey, and puts the result into n.
+// inspectNodeHolds compares what some nodes of this replica own with the survey, and puts the result into n.
 // The nodes answer after the survey, so a lease that had ended by then must not be owned.
-func (d *Doctor) askNodes(ctx context.Context, f *facts, n *note) {
+func (d *Doctor) inspectNodeHolds(ctx context.Context, f *facts, n *replicaNote) {
 	var connected []connections.Node
 	for _, s := range f.Sessions {
 		if who := (connections.Node{Name: s.Node, Tenants: s.Tenants}); s.End == lease.SessionOpen && d.core.Roster.Connected(who) {
@@ -28,14 +28,14 @@ func (d *Doctor) askNodes(ctx context.Context, f *facts, n *note) {
 		}
 	}
 	slices.SortFunc(connected, func(a, b connections.Node) int { return strings.Compare(nodeKey(a), nodeKey(b)) })
-	ask := d.memory.nextNodes(connected)
-	reports, _ := d.core.Roster.Inspect(ctx, ask, connections.Question{})
+	targets := d.carried.pickNodesToInspect(connected)
+	reports, _ := d.core.Roster.Inspect(ctx, targets, connections.Question{})
 	disputed, doubtful, suspects := compareHolds(&f.records, reports)
-	if len(disputed) > 0 && clock.Wait(ctx, d.core.Clock, askAgainAfter) == nil {
+	if len(disputed) > 0 && clock.Wait(ctx, d.core.Clock, recheckDelay) == nil {
 		again, _ := d.core.Roster.Inspect(ctx, suspects, connections.Question{})
 		disputed, _, _ = compareHolds(&f.records, again)
 	}
-	d.memory.noteSuspects(suspects)
+	d.carried.recordSuspectNodes(suspects)
 	n.Connected, n.Answered = len(connected), len(reports)
 	n.Disputed, n.Doubtful = disputed[:min(len(disputed), nodesPerRun)], doubtful[:min(len(doubtful), nodesPerRun)]
 }

@@ -35,10 +35,10 @@ func (l Limits) WithDefaults() Limits {
 
 // The work of one run is bounded by these. docs/limits.md lists them.
 const (
-	maxRows      = 100_000 // of each kind that has not ended; beyond: the checks are Unknown
-	epochsPerRun = 5_000   // scopes
-	nodesPerRun  = 64      // that are asked for their holds, and as many that had a finding before
-	maxKept      = 1_000   // fallen epochs that are remembered between runs
+	maxRows            = 100_000 // of each kind that has not ended; beyond: the checks are Unknown
+	epochsPerRun       = 5_000   // scopes
+	nodesPerRun        = 64      // that are asked for their holds, and as many that had a finding before
+	maxRegressedEpochs = 1_000   // regressed epochs that are kept between runs
 
 	callTimeout = 3 * time.Second // of a small call of the store; each call has two attempts
 	readTimeout = 6 * time.Second // of one that reads many rows
@@ -48,6 +48,6 @@ const (
 	pausePerRecord = 500 * time.Microsecond
 
 	reuseFor     = 3 * time.Second  // Fresh starts no run for so long after the last one
-	longestWait  = 45 * time.Second // of Fresh
+	freshTimeout = 45 * time.Second // of Fresh
 	outdatedFrom = time.Minute      // a result is outdated when the next one is so late
 )

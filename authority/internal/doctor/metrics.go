@@ -18,8 +18,8 @@ type gauges struct {
 
 func newGauges(d *Doctor) gauges {
 	f := promauto.With(d.core.Metrics)
-	for i, c := range checks() {
-		result := func() Result { return d.result(c, d.current().verdicts[i], everything()) }
+	for i, c := range allChecks() {
+		result := func() Result { return d.buildResult(c, d.currentRun().verdicts[i], unrestrictedReader()) }
 		f.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "forgeyard_doctor_severity", Help: "Result of a health check: 0 ok, 1 warning, 2 could not run, 3 critical.",
 			ConstLabels: prometheus.Labels{"check": c.id},
@@ -43,11 +43,11 @@ func newGauges(d *Doctor) gauges {
 			Name: "forgeyard_nodes", Help: "Nodes whose session has not ended, by whether it is alive or has expired.",
 		}, []string{"state"}),
 	}
-	g.set(&facts{})
+	g.updateFromFacts(&facts{})
 	return g
 }
 
-func (g gauges) set(f *facts) {
+func (g gauges) updateFromFacts(f *facts) {
 	if f.recordsErr != nil {
 		return
 	}

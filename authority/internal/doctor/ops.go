@@ -26,7 +26,7 @@ type opsCheck struct {
 	Ignored  bool   `json:"ignored,omitempty"`
 }
 
-// ServeHTTP answers from the latest run. The status is 200 for OK, 429 for Warning and 503 for the
+// ServeHTTP responds from the latest run. The status is 200 for OK, 429 for Warning and 503 for the
 // rest, which is how Consul's HTTP checks tell passing, warning and critical apart.
 func (d *Doctor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	id := strings.TrimPrefix(strings.TrimPrefix(r.URL.Path, OpsPath), "/")
@@ -34,7 +34,7 @@ func (d *Doctor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "no such check: must be one of "+strings.Join(IDs(), ", "), http.StatusNotFound)
 		return
 	}
-	report := d.report(everything())
+	report := d.buildReport(unrestrictedReader())
 	out, worst := opsReport{CheckedAt: report.At}, OK
 	for _, c := range report.Checks {
 		if id == "" || id == c.ID {

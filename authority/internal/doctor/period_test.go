@@ -10,11 +10,11 @@ import (
 func TestTheDoctorRunsLessOftenWhenMuchIsHeld(t *testing.T) {
 	t.Parallel()
 	b := embedded(t)
-	b.examine()
+	b.runChecks()
 	few := b.doctor.latest.records
 	b.node.Hold("acme/environment:one-more", "job")
-	b.examine()
+	b.runChecks()
 	require.Equal(t, few+1, b.doctor.latest.records)
-	require.Equal(t, b.doctor.period(0), b.doctor.period(few))
-	require.Equal(t, 100*time.Second, b.doctor.period(200_000))
+	require.Equal(t, b.doctor.runInterval(0), b.doctor.runInterval(few))
+	require.Equal(t, 100*time.Second, b.doctor.runInterval(200_000))
 }

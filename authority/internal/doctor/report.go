@@ -12,7 +12,7 @@ type Severity int
 // The severities. Their numbers are the values of the metric forgeyard_doctor_severity.
 const (
 	OK       Severity = iota // the check ran and found nothing
-	Warning                  // a person must act, during working hours
+	Warning                  // an operator must act, during working hours
 	Unknown                  // the check could not run
 	Critical                 // a guarantee is at risk, or the authority cannot work
 )
@@ -23,7 +23,7 @@ func (s Severity) String() string { return [...]string{"ok", "warning", "unknown
 // MaxFindings is how many findings of one check a report lists.
 const MaxFindings = 20
 
-// Report is the result of one run of all checks, as far as one person may read it.
+// Report is the result of one run of all checks, as far as one user may read it.
 type Report struct {
 	At       time.Time // when the run began, in UTC; zero: no run has ended yet
 	Severity Severity  // the highest of Checks
@@ -56,11 +56,11 @@ type Finding struct {
 // Replica is a process of the authority that has committed lately.
 type Replica struct {
 	ID        string // of the process; another one after each start
-	Name      string // host and port for people; empty: the replica is of a release that does not say
+	Name      string // host and port of the operator API; empty: the replica is of a release that does not say
 	Software  string // program and build; empty likewise
 	StartedAt time.Time
 	SeenAt    time.Time // its last commit, by the store's clock
-	Nodes     int       // nodes that are connected to it; 0 for a person who does not read every tenant
+	Nodes     int       // nodes that are connected to it; 0 for a user who does not read every tenant
 	This      bool      // it has made this report
 }
 
@@ -71,7 +71,7 @@ type StoreState struct {
 	Answers    bool          // it answered in this run
 	AnsweredIn time.Duration // a small read
 	Generation epoch.Generation
-	CutAt      time.Time     // the last failover or restore that lost history; zero: none
-	Pause      time.Duration // what was left of the time pause; 0: none
+	CutAt      time.Time     // the last failover or restore with data loss; zero: none
+	Pause      time.Duration // what was left of the expiry pause; 0: none
 	PauseCause string        // start, stalled, parted (a clock jumped) or history-cut
 }

@@ -27,9 +27,9 @@ func TestARunReadsALargeAuthority(t *testing.T) {
 		b.sql(`ANALYZE`)
 		for range 3 {
 			began := time.Now()
-			r := b.examine()
+			r := b.runChecks()
 			t.Logf("%s: %s %s", time.Since(began), resultOf(r, "epochs").Summary, resultOf(r, "long-wait").Summary)
-			require.NotContains(t, failing(r), "two-owners")
+			require.NotContains(t, failingChecks(r), "two-owners")
 		}
 	})
 }

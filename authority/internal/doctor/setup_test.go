@@ -28,16 +28,18 @@ const (
 	fleet = "acme/runner-fleet:big"
 )
 
-// shifted is the machine's clock, with both of its times moved at will.
-type shifted struct {
+// shiftedClock is the machine's clock, with both of its times moved at will.
+type shiftedClock struct {
 	clock.Clock
 	wall, boot atomic.Int64
 }
 
-func (c *shifted) Now() time.Time         { return c.Clock.Now().Add(time.Duration(c.wall.Load())) }
-func (c *shifted) Boot() boottime.Instant { return c.Clock.Boot().Add(time.Duration(c.boot.Load())) }
+func (c *shiftedClock) Now() time.Time { return c.Clock.Now().Add(time.Duration(c.wall.Load())) }
+func (c *shiftedClock) Boot() boottime.Instant {
+	return c.Clock.Boot().Add(time.Duration(c.boot.Load()))
+}
 
-// longUp is an engine whose time pause of the start is over.
+// longUp is an engine whose expiry pause of the start is over.
 type longUp struct{ coordinator.Engine }
 
 func (e longUp) History() engine.History {
@@ -55,13 +57,13 @@ type bench struct {
 	db     replicatest.Database
 	store  store.Store
 	doctor *Doctor
-	clock  *shifted // of the doctor
-	engine *shifted // of the engine
+	clock  *shiftedClock // of the doctor
+	engine *shiftedClock // of the engine
 	node   replicatest.Node
 	held   lease.Lease
 	waiter string
 
-	outside *outside // the memory of the domains
+	outside *fakeRestoreMarker // the memory of the domains
 
 	unchained bool // the audit chain is not extended before a run
 }
@@ -71,7 +73,7 @@ func rules(capacity int) []policy.Rule {
 }
 
 func newBench(t *testing.T, db replicatest.Database) *bench {
-	memory := &outside{}
+	memory := &fakeRestoreMarker{}
 	b := startOn(t, db, db.Open(t, clock.System()), replicatest.Config{Software: "forgeyard-authority/v1.4.0", Memory: memory})
 	b.outside = memory
 	b.node = b.Register("node-a", "forgeyard-sidecar/v1.4.0")
@@ -82,7 +84,7 @@ func newBench(t *testing.T, db replicatest.Database) *bench {
 
 // startOn ignores the checks of the machine that runs the test, and of its shared Postgres.
 func startOn(t *testing.T, db replicatest.Database, s store.Store, c replicatest.Config) *bench {
-	b := &bench{t: t, db: db, store: s, clock: &shifted{Clock: clock.System()}, engine: &shifted{Clock: clock.System()}}
+	b := &bench{t: t, db: db, store: s, clock: &shiftedClock{Clock: clock.System()}, engine: &shiftedClock{Clock: clock.System()}}
 	c.Store, c.Clock, c.Rules = s, b.engine, rules(3)
 	b.Replica = replicatest.Start(t, c)
 	timing := b.Timing
@@ -102,18 +104,18 @@ func (b *bench) queue(scope string, n int) (id string) {
 	return id
 }
 
-func (b *bench) examine() Report {
+func (b *bench) runChecks() Report {
 	if !b.unchained {
 		_ = b.Core.AuditLog().Extend(b.t.Context()) // it fails where a test has broken the store
 	}
-	b.doctor.examine(b.t.Context())
+	b.doctor.runChecks(b.t.Context())
 	r, err := b.doctor.Latest(replicatest.Admin())
 	require.NoError(b.t, err)
 	return r
 }
 
-// failing lists the checks that do not pass, with their severities.
-func failing(r Report) map[string]Severity {
+// failingChecks lists the checks that do not pass, with their severities.
+func failingChecks(r Report) map[string]Severity {
 	out := map[string]Severity{}
 	for _, c := range r.Checks {
 		if c.Severity != OK {
@@ -132,11 +134,11 @@ func resultOf(r Report, id string) (out Result) {
 	return out
 }
 
-// finds requires that a run finds one problem, in one check.
-func (b *bench) finds(id string, severity Severity, evidence string) {
+// requireFinding requires that a run finds one problem, in one check.
+func (b *bench) requireFinding(id string, severity Severity, evidence string) {
 	b.t.Helper()
-	r := b.examine()
-	require.Equal(b.t, map[string]Severity{id: severity}, failing(r), "%+v", r.Checks)
+	r := b.runChecks()
+	require.Equal(b.t, map[string]Severity{id: severity}, failingChecks(r), "%+v", r.Checks)
 	require.Equal(b.t, severity, r.Severity)
 	found := resultOf(r, id).Findings
 	require.Len(b.t, found, 1)
@@ -146,13 +148,13 @@ func (b *bench) finds(id string, severity Severity, evidence string) {
 	require.EqualValues(b.t, severity, b.Sum("forgeyard_doctor_severity", "check", id))
 }
 
-func (b *bench) quiet() {
+func (b *bench) requireNoFindings() {
 	b.t.Helper()
-	r := b.examine()
-	require.Empty(b.t, failing(r), "%+v", r.Checks)
+	r := b.runChecks()
+	require.Empty(b.t, failingChecks(r), "%+v", r.Checks)
 }
 
-// connect opens the database as a person with a SQL shell does.
+// connect opens the database as a user with a SQL shell does.
 func (b *bench) connect() *sql.DB {
 	driver, address := "pgx", b.db.Address
 	if b.db.Kind == "sqlite" {
@@ -205,35 +207,35 @@ func (s sidecar) Inspect(context.Context, connections.Question) (connections.Rep
 	return connections.Report{Holds: s.holds}, nil
 }
 
-// says connects a node that owns a lease.
-func (b *bench) says(n replicatest.Node, l lease.Lease, unknown int) {
+// connectOwner connects a node that owns a lease.
+func (b *bench) connectOwner(n replicatest.Node, l lease.Lease, unknown int) {
 	hold := connections.Hold{Lease: l.ID, Scope: l.Scope.String(), Epoch: l.Epoch, State: "owned", Unknown: unknown}
 	b.Core.Config().Roster.Join(connections.Node{Name: n.Node, Tenants: n.Tenants}, n.Session, sidecar{holds: []connections.Hold{hold}})
 }
 
-// hooked is a store that calls before ahead of the calls that a test disturbs.
-type hooked struct {
+// hookedStore is a store that calls before ahead of the calls that a test disturbs.
+type hookedStore struct {
 	store.Store
 	before func(call string) error
 }
 
-func (h hooked) ProbeKeys(ctx context.Context) error {
+func (h hookedStore) ProbeKeys(ctx context.Context) error {
 	if err := h.before("ProbeKeys"); err != nil {
 		return err
 	}
 	return h.Store.ProbeKeys(ctx)
 }
 
-func (h hooked) Replicas(ctx context.Context, live time.Duration) (store.Replicas, error) {
+func (h hookedStore) Replicas(ctx context.Context, live time.Duration) (store.Replicas, error) {
 	if err := h.before("Replicas"); err != nil {
 		return store.Replicas{}, err
 	}
 	return h.Store.Replicas(ctx, live)
 }
 
-// slow lets a call of the store take two minutes on the doctor's clock.
-func (b *bench) slow(name string) {
-	b.doctor.core.Store = hooked{b.store, func(call string) error {
+// slowDownCall lets a call of the store take two minutes on the doctor's clock.
+func (b *bench) slowDownCall(name string) {
+	b.doctor.core.Store = hookedStore{b.store, func(call string) error {
 		if call == name {
 			b.clock.boot.Add(int64(2 * time.Minute))
 		}
@@ -241,10 +243,10 @@ func (b *bench) slow(name string) {
 	}}
 }
 
-// standing is a clock whose boottime does not pass.
-type standing struct {
+// frozenBootClock is a clock whose boottime does not pass.
+type frozenBootClock struct {
 	clock.Clock
 	at boottime.Instant
 }
 
-func (c standing) Boot() boottime.Instant { return c.at }
+func (c frozenBootClock) Boot() boottime.Instant { return c.at }

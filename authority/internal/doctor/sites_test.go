@@ -19,11 +19,11 @@ import (
 
 const acme = "acme/*"
 
-// outside is an outside memory whose writes can fail.
-type outside struct{ err error }
+// fakeRestoreMarker is a restore marker whose writes can fail.
+type fakeRestoreMarker struct{ err error }
 
-func (*outside) Load() (domain.State, error) { return domain.State{}, nil }
-func (o *outside) Save(domain.State) error   { return o.err }
+func (*fakeRestoreMarker) Load() (domain.State, error) { return domain.State{}, nil }
+func (o *fakeRestoreMarker) Save(domain.State) error   { return o.err }
 
 // site makes the authority the site east, which owns acme/* with the standby west. change alters that
 // row, and it is stored past the rules. The generation of the domain lies above that of the authority.
@@ -64,12 +64,12 @@ func siteFaults() []fault {
 	return []fault{
 		{"a domain without an answer", "domains", Critical, "east came back and has no answer from west", func(b *bench) {
 			b.site(func(r *domain.Row, _ time.Time) { r.Unconfirmed = true }) // as after every start
-			b.quiet()
+			b.requireNoFindings()
 			b.site(unanswered)
 		}},
 		{"an unseen domain", "domains", Warning, "acme/* was taken over 1h ago, and its scopes stay closed", func(b *bench) {
 			b.site(func(r *domain.Row, _ time.Time) { r.Unseen, r.Pause.For = r.Generation, time.Minute })
-			b.quiet()
+			b.requireNoFindings()
 			b.site(func(r *domain.Row, now time.Time) { r.Unseen, r.Last.At = r.Generation, now.Add(-time.Hour) })
 		}},
 		{"unseen keys", "domains", Warning, "its idempotency keys are refused", func(b *bench) {
@@ -77,17 +77,17 @@ func siteFaults() []fault {
 		}},
 		{"a handover that is not fetched", "handovers", Critical, "acme/* was handed over to west 10m ago", func(b *bench) {
 			b.site(handedOver(0, false))
-			b.quiet()
+			b.requireNoFindings()
 			b.site(handedOver(10*time.Minute, false))
 		}},
 		{"a handover that stands", "handovers", Warning, "began 20m ago", func(b *bench) {
 			b.site(handingOver(10 * time.Minute))
-			b.quiet()
+			b.requireNoFindings()
 			b.site(handingOver(20 * time.Minute))
 		}},
 		{"a partner that was never heard", "sites", Warning, "Site west has never been heard", func(b *bench) {
 			b.site(asItIs)
-			b.quiet()
+			b.requireNoFindings()
 			b.clock.boot.Add(int64(2 * time.Minute))
 		}},
 		{"a tie", "generations", Critical, "Two sites claimed acme/* with the same generation", func(b *bench) {
@@ -96,7 +96,7 @@ func siteFaults() []fault {
 		}},
 		{"a generation of the future", "generations", Warning, "of acme/* lies more than a day ahead", func(b *bench) {
 			b.site(func(r *domain.Row, _ time.Time) { r.Generation += 270 })
-			b.quiet()
+			b.requireNoFindings()
 			b.site(func(r *domain.Row, _ time.Time) { r.Generation += 300 })
 		}},
 		{"an outside memory that fails", "site-memory", Warning, "no space left", func(b *bench) {
@@ -115,9 +115,9 @@ func TestASiteWithoutAnOutsideMemoryIsToldWhatThatCosts(t *testing.T) {
 	t.Parallel()
 	replicatest.OnBothStores(t, func(t *testing.T, db replicatest.Database) {
 		b := startOn(t, db, db.Open(t, clock.System()), replicatest.Config{})
-		b.quiet()
+		b.requireNoFindings()
 		b.site(asItIs)
-		b.finds("site-memory", Warning, "until every other site has answered")
+		b.requireFinding("site-memory", Warning, "until every other site has answered")
 	})
 }
 
@@ -130,8 +130,8 @@ func TestOnlyASiteThatSharesADomainIsMissed(t *testing.T) {
 		f.sites.State = domain.State{Site: "east", Peers: []domain.Peer{{Name: "west"}}, Rows: []domain.Row{
 			{Claim: domain.Claim{Pattern: acme, Site: "east", Standby: standby}}, {Claim: domain.Claim{Pattern: "globex/*", Site: "west"}},
 		}}
-		f.sites.sharedFor = new(memory).agePartners(0, f.sites.State)
-		return checkPartners(f).findings
+		f.sites.sharedFor = new(carriedState).trackPartnerAges(0, f.sites.State)
+		return checkPartnersHeard(f).findings
 	}
 	const months = 100 * 24 * time.Hour
 	require.Empty(t, missed("", months))
@@ -146,14 +146,14 @@ func TestADomainThatHasMovedCausesNoFinding(t *testing.T) {
 		b.site(asItIs)
 		last := b.node.Hold(staging, "a")
 		b.node.Release(last)
-		b.quiet()
+		b.requireNoFindings()
 		b.sql(`UPDATE scope SET epoch = 0 WHERE name = '` + staging + `'`)
-		b.finds("epochs", Critical, staging)
+		b.requireFinding("epochs", Critical, staging)
 
 		b.site(handedOver(time.Hour, true))
-		b.quiet()
+		b.requireNoFindings()
 		b.site(func(r *domain.Row, _ time.Time) { r.Generation = last.Epoch.Generation() + epoch.Generation(2) }) // it came back
-		b.quiet()
+		b.requireNoFindings()
 	})
 }
 
@@ -163,9 +163,9 @@ func TestARequestThatWaitsForItsDomainIsNeitherOrphanedNorLate(t *testing.T) {
 		b := newBench(t, db)
 		b.changeWaiter(func(w *waitqueue.Waiter) { w.EnqueuedAt = w.EnqueuedAt.Add(-20 * time.Minute) })
 		b.sql(`UPDATE lease SET state = 'ended'`)
-		require.Equal(t, map[string]Severity{"orphaned-waiters": Warning, "long-wait": Warning}, failing(b.examine()))
+		require.Equal(t, map[string]Severity{"orphaned-waiters": Warning, "long-wait": Warning}, failingChecks(b.runChecks()))
 		b.site(unanswered)
-		b.finds("domains", Critical, acme)
+		b.requireFinding("domains", Critical, acme)
 	})
 }
 
@@ -174,7 +174,7 @@ func TestI10_ADomainOfAnotherTenantIsNoFinding(t *testing.T) {
 	replicatest.OnBothStores(t, func(t *testing.T, db replicatest.Database) {
 		b := newBench(t, db)
 		b.site(unanswered)
-		b.examine()
+		b.runChecks()
 		for tenant, want := range map[string]Severity{"acme": Critical, "globex": OK} {
 			r, err := b.doctor.Latest(access.Person{Name: "developer", Roles: []access.Role{access.Read}, Tenants: []string{tenant}})
 			require.NoError(t, err)

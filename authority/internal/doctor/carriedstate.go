@@ -12,16 +12,16 @@ import (
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-// memory is what one run keeps for the next. Only the goroutine of the runs uses it.
-type memory struct {
-	pause        span
-	samples      []sample // oldest first
-	epochsAfter  scope.ID
-	fallen       []store.Epochs
-	lastAsked    string          // key of a node
-	suspects     map[string]bool // keys of the nodes that had a finding
-	transactions map[store.Transaction]boottime.Instant
-	partners     map[string]boottime.Instant
+// carriedState is what one run keeps for the next. Only the goroutine of the runs uses it.
+type carriedState struct {
+	pause           span
+	samples         []sample // oldest first
+	epochsAfter     scope.ID
+	regressedEpochs []store.Epochs
+	lastInspected   string          // key of a node
+	suspects        map[string]bool // keys of the nodes that had a finding
+	transactions    map[store.Transaction]boottime.Instant
+	partners        map[string]boottime.Instant
 }
 
 // sample is the length of every queue at one time.
@@ -30,17 +30,18 @@ type sample struct {
 	lengths map[scope.Scope]int
 }
 
-// notePause returns the last time pause that a run has seen. left of whole remains of it at now.
-func (m *memory) notePause(now time.Time, left, whole time.Duration) span {
+// trackExpiryPause returns the last expiry pause that a run has seen. whole is the length of a
+// pause, and left is what remains of it at now.
+func (m *carriedState) trackExpiryPause(now time.Time, left, whole time.Duration) span {
 	if left > 0 {
 		m.pause = span{from: now.Add(-max(whole-left, 0)), to: now.Add(left)}
 	}
 	return m.pause
 }
 
-// noteQueues keeps about ten samples of a window. It returns the lengths of one window ago and of
+// sampleQueueLengths keeps about ten samples of a window. It returns the lengths of one window ago and of
 // half a window ago, or nil while it has not watched for a whole window.
-func (m *memory) noteQueues(now boottime.Instant, queues map[scope.Scope][]*waitqueue.Waiter, window time.Duration) (before, halfway map[scope.Scope]int) {
+func (m *carriedState) sampleQueueLengths(now boottime.Instant, queues map[scope.Scope][]*waitqueue.Waiter, window time.Duration) (before, halfway map[scope.Scope]int) {
 	if len(m.samples) == 0 || now.Sub(m.samples[len(m.samples)-1].at) >= window/10 {
 		s := sample{at: now, lengths: make(map[scope.Scope]int, len(queues))}
 		for sc, queue := range queues {
@@ -62,33 +63,33 @@ func (m *memory) noteQueues(now boottime.Instant, queues map[scope.Scope][]*wait
 	return m.samples[0].lengths, halfway
 }
 
-// noteEpochs replaces what was known of the scopes of a page, and moves on to the next page.
-func (m *memory) noteEpochs(page []store.Epochs, last bool) {
+// recordEpochsPage replaces what was known of the scopes of a page, and moves on to the next page.
+func (m *carriedState) recordEpochsPage(page []store.Epochs, last bool) {
 	from, to := m.epochsAfter, scope.ID{}
 	if !last {
 		to = page[len(page)-1].Scope.ID()
 	}
-	m.fallen = slices.DeleteFunc(m.fallen, func(e store.Epochs) bool {
+	m.regressedEpochs = slices.DeleteFunc(m.regressedEpochs, func(e store.Epochs) bool {
 		id := e.Scope.ID()
 		return id.Compare(from) > 0 && (last || id.Compare(to) <= 0)
 	})
 	for _, e := range page {
 		if e.Stored < e.Issued {
-			m.fallen = append(m.fallen, e)
+			m.regressedEpochs = append(m.regressedEpochs, e)
 		}
 	}
-	m.fallen, m.epochsAfter = m.fallen[max(len(m.fallen)-maxKept, 0):], to
+	m.regressedEpochs, m.epochsAfter = m.regressedEpochs[max(len(m.regressedEpochs)-maxRegressedEpochs, 0):], to
 }
 
-// nextNodes picks the nodes to ask: the next ones in turn, and those that had a finding. connected
+// pickNodesToInspect picks the nodes to ask: the next ones in turn, and those that had a finding. connected
 // is sorted by key.
-func (m *memory) nextNodes(connected []connections.Node) []connections.Node {
-	start := max(slices.IndexFunc(connected, func(n connections.Node) bool { return nodeKey(n) > m.lastAsked }), 0)
+func (m *carriedState) pickNodesToInspect(connected []connections.Node) []connections.Node {
+	start := max(slices.IndexFunc(connected, func(n connections.Node) bool { return nodeKey(n) > m.lastInspected }), 0)
 	var out []connections.Node
 	for i := range connected {
 		n := connected[(start+i)%len(connected)]
 		if i < nodesPerRun {
-			out, m.lastAsked = append(out, n), nodeKey(n)
+			out, m.lastInspected = append(out, n), nodeKey(n)
 		} else if m.suspects[nodeKey(n)] {
 			out = append(out, n)
 		}
@@ -96,15 +97,16 @@ func (m *memory) nextNodes(connected []connections.Node) []connections.Node {
 	return out
 }
 
-func (m *memory) noteSuspects(nodes []connections.Node) {
+func (m *carriedState) recordSuspectNodes(nodes []connections.Node) {
 	m.suspects = map[string]bool{}
 	for _, n := range nodes[:min(len(nodes), nodesPerRun)] {
 		m.suspects[nodeKey(n)] = true
 	}
 }
 
-// ageTransactions gives a transaction whose start the server hides the time for which it has been seen.
-func (m *memory) ageTransactions(now boottime.Instant, open []store.Transaction) {
+// fillTransactionAges sets the age of a transaction whose start the server hides to the time since
+// a run first saw it.
+func (m *carriedState) fillTransactionAges(now boottime.Instant, open []store.Transaction) {
 	seen := make(map[store.Transaction]boottime.Instant, len(open))
 	for i, t := range open {
 		t.Age = 0
@@ -119,8 +121,8 @@ func (m *memory) ageTransactions(now boottime.Instant, open []store.Transaction)
 	m.transactions = seen
 }
 
-// agePartners returns for how long each site has been seen to share a domain with this one.
-func (m *memory) agePartners(now boottime.Instant, s domain.State) map[string]time.Duration {
+// trackPartnerAges returns for how long each site has been seen to share a domain with this one.
+func (m *carriedState) trackPartnerAges(now boottime.Instant, s domain.State) map[string]time.Duration {
 	seen, ages := map[string]boottime.Instant{}, map[string]time.Duration{}
 	for _, name := range s.PeerNames() {
 		if s.SharedWith(name) == 0 {

@@ -10,16 +10,16 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// count returns a number with its noun: "1 lease", "10,214 leases".
-func count(n int, noun string) string {
+// formatCount returns a number with its noun: "1 lease", "10,214 leases".
+func formatCount(n int, noun string) string {
 	if n != 1 {
 		noun += "s"
 	}
 	return humanize.Comma(int64(n)) + " " + noun
 }
 
-// lasting returns a duration as exactly as a reader needs it: 12ms, 45s, 21m, 3h5m, 12 days.
-func lasting(d time.Duration) string {
+// formatDuration returns a duration as exactly as a reader needs it: 12ms, 45s, 21m, 3h5m, 12 days.
+func formatDuration(d time.Duration) string {
 	switch d = d.Abs(); {
 	case d < time.Second:
 		return max(d.Round(time.Millisecond), time.Millisecond).String()
@@ -28,11 +28,11 @@ func lasting(d time.Duration) string {
 	case d < 48*time.Hour:
 		return strings.Replace(strings.TrimSuffix(d.Round(time.Minute).String(), "0s"), "h0m", "h", 1)
 	}
-	return count(int(d/(24*time.Hour)), "day")
+	return formatCount(int(d/(24*time.Hour)), "day")
 }
 
-// holders names the first holders of a scope.
-func holders(leases []lease.Lease) string {
+// formatHolders names the first holders of a scope.
+func formatHolders(leases []lease.Lease) string {
 	const most = 3
 	var out []string
 	for _, l := range leases[:min(len(leases), most)] {
