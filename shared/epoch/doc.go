@@ -15,6 +15,6 @@
 //   - A Receipt proves that an authority with the key has granted exactly this epoch
 //     (TestFC108_OnlyTheReceiptOfExactlyThisGrantVerifies).
 //
-// Not promised: order between two slots or two scopes; different generations after two
+// Not guaranteed: order between two slots or two scopes; different generations after two
 // restores of one dump within five minutes without a witness between them.
 package epoch

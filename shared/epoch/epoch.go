@@ -18,14 +18,13 @@ const (
 )
 
 // ErrExhausted says that a generation or counter would not fit any more. It is
-// an alarm, not a condition that passes (DESIGN 3, Epoch 3).
+// an alarm, not a transient condition (DESIGN 3, Epoch 3).
 var ErrExhausted = errors.New("epoch: exhausted")
 
 // Epoch is a fencing token. Zero means "never granted".
 type Epoch uint64
 
-// Generation counts the times that the authority's own history may have been
-// cut. It starts at 1.
+// Generation counts the times that the authority may have had a data loss. It starts at 1.
 type Generation uint32
 
 // Generation returns the high part.
@@ -64,7 +63,7 @@ func Next(e Epoch, g Generation) (Epoch, error) {
 
 var clockOrigin = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// Raise returns the generation to store when the history may have been cut:
+// Raise returns the generation to store after a possible data loss:
 // max(stored+1, witness+1, five-minute units of now since 2026-01-01), so that
 // a second restore of one dump still comes out higher (DESIGN 3, Epoch 3, FC-97).
 // witness is the highest verified generation seen outside the store, or 0.

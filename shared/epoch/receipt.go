@@ -9,7 +9,7 @@ import (
 // ReceiptKey is the secret that all replicas of one authority share; 32 bytes.
 type ReceiptKey [32]byte
 
-// Receipt is the authority's word, kept by the node, that it granted an epoch:
+// Receipt is the authority's proof, kept by the node, that it granted an epoch:
 // HMAC-SHA256 over authority id, scope id, epoch and node (DESIGN 5.8).
 type Receipt []byte
 

@@ -6,10 +6,10 @@ import (
 	"strings"
 )
 
-// Short returns the form for people, generation and counter: 101038·15.
+// Short returns the form for users, generation and counter: 101038·15.
 func (e Epoch) Short() string { return fmt.Sprintf("%d·%d", e.Generation(), e.Counter()) }
 
-// ParseTyped reads an epoch that a person has typed: the decimal form, the form of Short, or that
+// ParseTyped reads an epoch that a user has typed: the decimal form, the form of Short, or that
 // form with a plain dot. Programs and guards use Parse.
 func ParseTyped(s string) (Epoch, error) {
 	high, low, short := strings.Cut(strings.Replace(s, "·", ".", 1), ".")
