@@ -41,11 +41,11 @@ func (l *auditLog) prune(until time.Time, limit int) {
 	})
 }
 
-func (l *auditLog) head() store.AuditLink {
+func (l *auditLog) lastLink() store.AuditLink {
 	if len(l.links) == 0 {
 		return store.AuditLink{}
 	}
-	return detachLink(l.links[len(l.links)-1])
+	return cloneLink(l.links[len(l.links)-1])
 }
 
 func (l *auditLog) find(match func(store.AuditLine) bool) []store.AuditLine {
@@ -58,19 +58,18 @@ func (l *auditLog) find(match func(store.AuditLine) bool) []store.AuditLine {
 	return out
 }
 
-// upTo counts the lines up to a number.
-func (l *auditLog) upTo(seq int64) int {
+func (l *auditLog) countUpTo(seq int64) int {
 	return sort.Search(len(l.lines), func(i int) bool { return l.lines[i].Seq > seq })
 }
 
-func detachLink(l store.AuditLink) store.AuditLink {
+func cloneLink(l store.AuditLink) store.AuditLink {
 	l.Body, l.Hash = slices.Clone(l.Body), slices.Clone(l.Hash)
 	return l
 }
 
 // Audit implements store.Store, newest first.
 func (s *Store) Audit(ctx context.Context, of string, limit int) ([]lease.Audit, error) {
-	return read(ctx, s, "Audit", func(db *Database) (out []lease.Audit) {
+	return runRead(ctx, s, "Audit", func(db *Database) (out []lease.Audit) {
 		for _, line := range slices.Backward(db.audit.lines) {
 			if line.Scope == of && len(out) < limit {
 				out = append(out, line.Audit)
@@ -88,27 +87,27 @@ func (s *Store) FindAudit(ctx context.Context, f store.AuditFilter, after *store
 		}
 		return cmp.Or(b.At.Compare(a.At), cmp.Compare(b.Seq, a.Seq))
 	}
-	return read(ctx, s, "FindAudit", func(db *Database) []store.AuditLine {
+	return runRead(ctx, s, "FindAudit", func(db *Database) []store.AuditLine {
 		out := db.audit.find(func(l store.AuditLine) bool {
 			return f.Matches(l.Audit) && (after == nil || compare(*after, l.Key()) < 0)
 		})
 		slices.SortFunc(out, func(a, b store.AuditLine) int { return compare(a.Key(), b.Key()) })
-		return first(out, limit)
+		return firstN(out, limit)
 	})
 }
 
 // CountAudit implements store.Store.
 func (s *Store) CountAudit(ctx context.Context, f store.AuditFilter, most int) (int, error) {
-	return read(ctx, s, "CountAudit", func(db *Database) int {
+	return runRead(ctx, s, "CountAudit", func(db *Database) int {
 		return min(len(db.audit.find(func(l store.AuditLine) bool { return f.Matches(l.Audit) })), most)
 	})
 }
 
 // AuditLines implements store.Store.
 func (s *Store) AuditLines(ctx context.Context, after, through int64, limit int) ([]store.AuditLine, error) {
-	return read(ctx, s, "AuditLines", func(db *Database) []store.AuditLine {
-		from := db.audit.upTo(after)
-		return append([]store.AuditLine(nil), first(db.audit.lines[from:max(from, db.audit.upTo(through))], limit)...)
+	return runRead(ctx, s, "AuditLines", func(db *Database) []store.AuditLine {
+		from := db.audit.countUpTo(after)
+		return append([]store.AuditLine(nil), firstN(db.audit.lines[from:max(from, db.audit.countUpTo(through))], limit)...)
 	})
 }
 
@@ -119,15 +118,15 @@ func (s *Store) SettledAudit(ctx context.Context, after int64, limit int) ([]sto
 
 // AuditHead implements store.Store.
 func (s *Store) AuditHead(ctx context.Context) (store.AuditLink, error) {
-	return read(ctx, s, "AuditHead", func(db *Database) store.AuditLink { return db.audit.head() })
+	return runRead(ctx, s, "AuditHead", func(db *Database) store.AuditLink { return db.audit.lastLink() })
 }
 
 // AuditLinks implements store.Store.
 func (s *Store) AuditLinks(ctx context.Context, after int64, limit int) ([]store.AuditLink, error) {
-	return read(ctx, s, "AuditLinks", func(db *Database) (out []store.AuditLink) {
+	return runRead(ctx, s, "AuditLinks", func(db *Database) (out []store.AuditLink) {
 		for _, l := range db.audit.links {
 			if l.Number > after && len(out) < limit {
-				out = append(out, detachLink(l))
+				out = append(out, cloneLink(l))
 			}
 		}
 		return out
@@ -137,21 +136,21 @@ func (s *Store) AuditLinks(ctx context.Context, after int64, limit int) ([]store
 // AppendAuditLink implements store.Store.
 func (s *Store) AppendAuditLink(ctx context.Context, l store.AuditLink, previous []byte) (bool, error) {
 	var follows bool
-	err := s.write(ctx, "AppendAuditLink", func(c *call) error {
-		head := c.audit.head()
-		covers := l.Through == head.Through || c.audit.upTo(l.Through) > c.audit.upTo(l.Through-1)
+	err := s.runWrite(ctx, "AppendAuditLink", func(c *call) error {
+		head := c.audit.lastLink()
+		covers := l.Through == head.Through || c.audit.countUpTo(l.Through) > c.audit.countUpTo(l.Through-1)
 		if follows = covers && bytes.Equal(head.Hash, previous) && (head.Number == 0 || head.Number == l.Number-1); follows {
-			c.audit.links = append(c.audit.links, detachLink(l))
+			c.audit.links = append(c.audit.links, cloneLink(l))
 		}
 		return nil
 	})
-	return answer(follows, err)
+	return zeroOnError(follows, err)
 }
 
 // PruneAuditLinks implements store.Store.
 func (s *Store) PruneAuditLinks(ctx context.Context, before time.Time, limit int) (int, error) {
 	var n int
-	err := s.write(ctx, "PruneAuditLinks", func(c *call) error {
+	err := s.runWrite(ctx, "PruneAuditLinks", func(c *call) error {
 		links, lines := c.audit.links, c.audit.lines
 		for n < min(limit, len(links)-1) && links[n].Newest < before.Unix() && (len(lines) == 0 || links[n].Through < lines[0].Seq) {
 			n++
@@ -159,5 +158,5 @@ func (s *Store) PruneAuditLinks(ctx context.Context, before time.Time, limit int
 		c.audit.links = links[n:]
 		return nil
 	})
-	return answer(n, err)
+	return zeroOnError(n, err)
 }

@@ -15,8 +15,8 @@ var errDisconnected = errors.New("the connection to the database was closed")
 // for a lock. It writes nothing before its last step, so a rollback only releases its locks.
 type call struct {
 	*Database
-	from *Store
-	name string
+	store *Store
+	name  string
 
 	locked     []lockName
 	usesScopes bool // it has the shared lock on the table of scopes
@@ -24,56 +24,54 @@ type call struct {
 	aborted    bool
 }
 
-// run executes body as one transaction. lost is the error for an answer that does not arrive.
-func (s *Store) run(ctx context.Context, name string, lost error, body func(*call) error) error {
+// runTransaction executes body as one transaction. lost is the error for a lost response.
+func (s *Store) runTransaction(ctx context.Context, name string, lost error, body func(*call) error) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("%w: %w", store.ErrUnavailable, err)
 	}
 	s.db.mu.Lock()
 	defer s.db.mu.Unlock()
-	c := &call{Database: s.db, from: s, name: name, aborted: s.closed}
+	c := &call{Database: s.db, store: s, name: name, aborted: s.closed}
 	c.calls = append(c.calls, c)
-	defer c.end()
-	if err := c.pass(Point{Step: StepBegin}, store.ErrUnavailable); err != nil {
+	defer c.finish()
+	if err := c.runHook(Point{Step: StepBegin}, store.ErrUnavailable); err != nil {
 		return err
 	}
 	if err := body(c); err != nil {
 		return err
 	}
-	c.unlock()
-	return c.pass(Point{Step: StepAnswer}, lost)
+	c.releaseLocks()
+	return c.runHook(Point{Step: StepAnswer}, lost)
 }
 
-// write runs a transaction that changes records.
-func (s *Store) write(ctx context.Context, name string, body func(*call) error) error {
-	return s.run(ctx, name, store.ErrOutcomeUnknown, body)
+// runWrite runs a transaction that changes records.
+func (s *Store) runWrite(ctx context.Context, name string, body func(*call) error) error {
+	return s.runTransaction(ctx, name, store.ErrOutcomeUnknown, body)
 }
 
-// attempts bounds the tries of one transaction on conflicts.
-const attempts = 3
+// maxAttempts bounds the tries of one transaction on conflicts.
+const maxAttempts = 3
 
-// writeRetrying is write, and tries again after a conflict.
-func (s *Store) writeRetrying(ctx context.Context, name string, body func(*call) error) error {
+func (s *Store) runWriteWithRetries(ctx context.Context, name string, body func(*call) error) error {
 	for attempt := 1; ; attempt++ {
-		if err := s.write(ctx, name, body); attempt == attempts || !errors.Is(err, store.ErrConflict) {
+		if err := s.runWrite(ctx, name, body); attempt == maxAttempts || !errors.Is(err, store.ErrConflict) {
 			return err
 		}
 		ctx = context.WithoutCancel(ctx)
 	}
 }
 
-// read runs query on one snapshot of what was committed.
-func read[T any](ctx context.Context, s *Store, name string, query func(*Database) T) (T, error) {
+// runRead runs query on one snapshot of what was committed.
+func runRead[T any](ctx context.Context, s *Store, name string, query func(*Database) T) (T, error) {
 	var out T
-	err := s.run(ctx, name, store.ErrUnavailable, func(c *call) error {
+	err := s.runTransaction(ctx, name, store.ErrUnavailable, func(c *call) error {
 		out = query(c.Database)
 		return nil
 	})
-	return answer(out, err)
+	return zeroOnError(out, err)
 }
 
-// answer hides the result of a call that has failed.
-func answer[T any](result T, err error) (T, error) {
+func zeroOnError[T any](result T, err error) (T, error) {
 	if err != nil {
 		var zero T
 		return zero, err
@@ -81,12 +79,12 @@ func answer[T any](result T, err error) (T, error) {
 	return result, nil
 }
 
-// pass calls the hook. It wraps a failure in class.
-func (c *call) pass(p Point, class error) error {
+// runHook calls the hook. It wraps a failure in class.
+func (c *call) runHook(p Point, class error) error {
 	var err error
-	if hook := c.from.opts.Hook; hook != nil && !c.aborted {
+	if hook := c.store.opts.Hook; hook != nil && !c.aborted {
 		p.Call = c.name
-		c.aside(func() { err = hook(p) })
+		c.runUnlocked(func() { err = hook(p) })
 	}
 	if err == nil && c.aborted {
 		err = errDisconnected
@@ -97,8 +95,8 @@ func (c *call) pass(p Point, class error) error {
 	return nil
 }
 
-// aside runs f while other calls may run.
-func (c *call) aside(f func()) {
+// aside runs f without db.mu, so that other calls may run meanwhile.
+func (c *call) runUnlocked(f func()) {
 	c.mu.Unlock()
 	defer c.mu.Lock()
 	f()
@@ -107,10 +105,10 @@ func (c *call) aside(f func()) {
 // abort rolls the call back from outside. The call notices at its next step.
 func (c *call) abort() {
 	c.aborted = true
-	c.unlock()
+	c.releaseLocks()
 }
 
-func (c *call) end() {
-	c.unlock()
+func (c *call) finish() {
+	c.releaseLocks()
 	c.calls = slices.DeleteFunc(c.calls, func(other *call) bool { return other == c })
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// checkConstraints refuses what the unique indexes of the Postgres store refuse.
+// checkConstraints rejects what the unique indexes of the Postgres store reject.
 func (r *records) checkConstraints(l store.Loaded, c store.Changes) error {
 	for i := range c.Sessions {
 		if err := r.checkSession(l, c.Sessions, &c.Sessions[i]); err != nil {
@@ -35,7 +35,7 @@ func (r *records) checkSession(l store.Loaded, changed []lease.Session, s *lease
 	if r.sessions.rows[s.ID] != nil {
 		return fmt.Errorf("%w: session %s exists", store.ErrConflict, s.ID)
 	}
-	for _, other := range afterCommit(r.sessions, r.openSessions.of[s.Node], changed) {
+	for _, other := range rowsAfterCommit(r.sessions, r.openSessions.of[s.Node], changed) {
 		if other != s && isOpen(s) && isOpen(other) && other.Node == s.Node && slices.Equal(other.Tenants, s.Tenants) {
 			return fmt.Errorf("%w: node %s has session %s", store.ErrConflict, s.Node, other.ID)
 		}
@@ -51,8 +51,8 @@ func (r *records) checkLease(loaded store.Loaded, changed []lease.Lease, l *leas
 		}
 		return fmt.Errorf("%w: lease %s exists", store.ErrConflict, l.ID)
 	}
-	_, repeated := slices.BinarySearchFunc(r.leasesOfScope.of[l.Scope], l, byEpoch)
-	for _, other := range afterCommit(r.leases, r.heldOfScope.of[l.Scope], changed) {
+	_, repeated := slices.BinarySearchFunc(r.leasesOfScope.of[l.Scope], l, compareEpochs)
+	for _, other := range rowsAfterCommit(r.leases, r.heldOfScope.of[l.Scope], changed) {
 		if other == l || other.Scope != l.Scope {
 			continue
 		}
@@ -67,13 +67,13 @@ func (r *records) checkLease(loaded store.Loaded, changed []lease.Lease, l *leas
 	return nil
 }
 
-// afterCommit returns the changed rows, and those of the stored ones that stay as they are.
-func afterCommit[V any](t *table[string, V], stored []*V, changed []V) []*V {
+// rowsAfterCommit returns the changed rows, and those of the stored ones that stay as they are.
+func rowsAfterCommit[V any](t *table[string, V], stored []*V, changed []V) []*V {
 	out := make([]*V, len(changed))
 	for i := range changed {
 		out[i] = &changed[i]
 	}
-	return append(out, where(stored, func(old *V) bool {
+	return append(out, filterRows(stored, func(old *V) bool {
 		return !slices.ContainsFunc(out, func(row *V) bool { return t.key(row) == t.key(old) })
 	})...)
 }

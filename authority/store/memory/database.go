@@ -17,7 +17,7 @@ type Config struct {
 	Now       func() time.Time // the clock of the database
 	Authority string           // the identity of the authority, a ULID; empty: a fixed one
 
-	// Committed sees each transaction of the rules at its commit, also one whose answer is
+	// Committed sees each transaction of the rules at its commit, also one whose response is
 	// lost. It may be nil. It must not call the database, and must not change its argument.
 	Committed func(Commit)
 	// SitesSaved sees each state of the sites and domains at its commit, by the same rules.
@@ -69,7 +69,7 @@ func (db *Database) now() time.Time { return db.cfg.Now().UTC().Truncate(time.Mi
 // Options of a Store.
 type Options struct {
 	MaxTTL  time.Duration // the longest ttl of any session
-	Outside *Outside      // nil: the replica has no outside memory
+	Outside *Outside      // nil: the replica has no restore marker
 	Hook    Hook          // nil: calls run straight through, and block while they wait for a lock
 }
 
@@ -94,11 +94,11 @@ func (db *Database) Open(o Options) *Store {
 	return &Store{db: db, opts: o, number: db.opened}
 }
 
-// Number counts the stores of a database from 1. A restore does not repeat a number.
+// Number counts the stores of a database from 1. A restore does not reuse a number.
 func (s *Store) Number() int { return s.number }
 
 // Disconnect fails the calls of s that are in progress, and releases their locks at once.
-// Postgres does that to a process that stands still in a transaction. Later calls work.
+// Postgres does that to a process that is paused in a transaction. Later calls work.
 func (s *Store) Disconnect() {
 	s.db.mu.Lock()
 	defer s.db.mu.Unlock()
@@ -107,13 +107,13 @@ func (s *Store) Disconnect() {
 
 func (s *Store) disconnect() {
 	for _, c := range s.db.calls {
-		if c.from == s {
+		if c.store == s {
 			c.abort()
 		}
 	}
 }
 
-// Kill closes s as the death of its process does: the outside memory is not written again.
+// Kill closes s as the death of its process does: the restore marker is not written again.
 func (s *Store) Kill() {
 	s.db.mu.Lock()
 	defer s.db.mu.Unlock()
@@ -124,7 +124,7 @@ func (s *Store) Kill() {
 // Close implements store.Store. Calls that are in progress fail.
 func (s *Store) Close() error {
 	s.db.mu.Lock()
-	s.remember()
+	s.saveMarker()
 	s.db.mu.Unlock()
 	s.Kill()
 	return nil
@@ -132,5 +132,5 @@ func (s *Store) Close() error {
 
 // AuthorityID implements store.Store.
 func (s *Store) AuthorityID(ctx context.Context) (string, error) {
-	return read(ctx, s, "AuthorityID", func(db *Database) string { return db.AuthorityID() })
+	return runRead(ctx, s, "AuthorityID", func(db *Database) string { return db.AuthorityID() })
 }

@@ -1,5 +1,5 @@
-// Package memory is a store that keeps its records in memory, for tests and simulations. It may
-// change until its first release.
+// Package memory is a store that keeps its records in memory, for tests and simulations. It is
+// released and stays compatible.
 //
 // A Database stands for a Postgres server, and each Store on it for one replica. A transaction
 // takes the row locks of package postgres in the same order, and reads what is committed at each
@@ -16,7 +16,7 @@
 //   - A failure before the commit writes nothing (TestAFailedStepWritesAllOrNothing).
 //   - The rules of the Postgres store notice a restored Snapshot (TestARestoreIsACut,
 //     TestAFileCopyIsNoticedByARunningReplica).
-//   - Transact, Heartbeat, Set and Due do not scan records that are over.
+//   - Transact, Heartbeat, Set and Due do not scan records that have ended.
 //
 // Not promised: durability, the order in which waiting calls get a lock, or a lock timeout without
 // a Hook.

@@ -10,28 +10,28 @@ import (
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-// horizon compares deadlines with one reading of the clock.
-type horizon struct {
+// dueClock compares deadlines with one reading of the clock.
+type dueClock struct {
 	now    time.Time
 	maxTTL time.Duration
 }
 
-// passed reports whether a deadline is set and has come.
-func (h horizon) passed(at time.Time) bool { return !at.IsZero() && !at.After(h.now) }
+// hasPassed reports whether a deadline is set and has been reached.
+func (h dueClock) hasPassed(at time.Time) bool { return !at.IsZero() && !at.After(h.now) }
 
-// due is also true of a deadline that lies further ahead than it can have been set. The clock was
-// stepped back since.
-func (h horizon) due(at time.Time) bool { return h.passed(at) || at.After(h.now.Add(h.maxTTL)) }
+// due is also true of a deadline that is further ahead than any ttl allows, which shows that the
+// clock was stepped back.
+func (h dueClock) isDue(at time.Time) bool { return h.hasPassed(at) || at.After(h.now.Add(h.maxTTL)) }
 
-// silent reports whether a session has ended, or expired at least grace ago.
-func (h horizon) silent(s *lease.Session, grace time.Duration) bool {
-	return s != nil && (!isOpen(s) || h.passed(s.ExpiresAt.Add(grace)) || s.ExpiresAt.After(h.now.Add(max(h.maxTTL, s.TTL))))
+// isSessionOverdue reports whether a session has ended, or expired at least grace ago.
+func (h dueClock) isSessionOverdue(s *lease.Session, grace time.Duration) bool {
+	return s != nil && (!isOpen(s) || h.hasPassed(s.ExpiresAt.Add(grace)) || s.ExpiresAt.After(h.now.Add(max(h.maxTTL, s.TTL))))
 }
 
 // Due implements store.Store.
 func (s *Store) Due(ctx context.Context, grace time.Duration, limit int) ([]scope.Scope, error) {
-	return read(ctx, s, "Due", func(db *Database) []scope.Scope {
-		due := db.dueScopes(horizon{now: db.now(), maxTTL: s.opts.MaxTTL}, grace)
+	return runRead(ctx, s, "Due", func(db *Database) []scope.Scope {
+		due := db.dueScopes(dueClock{now: db.now(), maxTTL: s.opts.MaxTTL}, grace)
 		if len(due) <= limit {
 			return due
 		}
@@ -42,20 +42,20 @@ func (s *Store) Due(ctx context.Context, grace time.Duration, limit int) ([]scop
 	})
 }
 
-func (r *records) dueScopes(h horizon, grace time.Duration) []scope.Scope {
+func (r *records) dueScopes(h dueClock, grace time.Duration) []scope.Scope {
 	var due []scope.Scope
 	for _, l := range r.held.rows {
-		if r.leaseDue(h, l, grace) {
+		if r.isLeaseDue(h, l, grace) {
 			due = append(due, l.Scope)
 		}
 	}
 	for _, rec := range r.timedScopes.rows {
-		if h.passed(rec.DueAt) {
+		if h.hasPassed(rec.DueAt) {
 			due = append(due, rec.Scope)
 		}
 	}
 	for _, w := range r.waiting.rows {
-		if r.waiterDue(h, w) {
+		if r.isWaiterDue(h, w) {
 			due = append(due, w.Scopes()...)
 		}
 	}
@@ -63,19 +63,19 @@ func (r *records) dueScopes(h horizon, grace time.Duration) []scope.Scope {
 	return slices.Compact(due)
 }
 
-func (r *records) leaseDue(h horizon, l *lease.Lease, grace time.Duration) bool {
+func (r *records) isLeaseDue(h dueClock, l *lease.Lease, grace time.Duration) bool {
 	s := r.sessions.rows[l.Session]
 	switch {
-	case h.silent(s, grace), h.silent(s, 0) && r.record(l.Scope).Queued > 0:
+	case h.isSessionOverdue(s, grace), h.isSessionOverdue(s, 0) && r.scopeRecord(l.Scope).Queued > 0:
 		return true
 	case l.State == lease.Granted:
-		return h.due(l.ClaimBy)
+		return h.isDue(l.ClaimBy)
 	case l.State == lease.Draining:
-		return h.due(l.DrainUntil) || (s != nil && !s.Applied.Before(l.DrainVersion))
+		return h.isDue(l.DrainUntil) || (s != nil && !s.Applied.Before(l.DrainVersion))
 	}
-	return h.passed(l.MaxUntil) || h.due(l.SupersedeUntil)
+	return h.hasPassed(l.MaxUntil) || h.isDue(l.SupersedeUntil)
 }
 
-func (r *records) waiterDue(h horizon, w *waitqueue.Waiter) bool {
-	return !w.WaitUntil.After(h.now) || h.silent(r.sessions.rows[w.Session], 0)
+func (r *records) isWaiterDue(h dueClock, w *waitqueue.Waiter) bool {
+	return !w.WaitUntil.After(h.now) || h.isSessionOverdue(r.sessions.rows[w.Session], 0)
 }

@@ -20,7 +20,7 @@ func (db *Database) putEvidence(e lease.Evidence) {
 	said := e.Effect
 	row, exists := db.effects.get(said.ID)
 	if !exists {
-		row = startedUnder(l, said)
+		row = newStartedEvidence(l, said)
 	} else if row.Effect.Lease != l.ID || !e.Newer(row) {
 		return
 	}
@@ -29,8 +29,8 @@ func (db *Database) putEvidence(e lease.Evidence) {
 	db.effects.put(row)
 }
 
-// startedUnder returns what the stores keep of an effect before its outcome.
-func startedUnder(l *lease.Lease, e effect.Effect) lease.Evidence {
+// newStartedEvidence returns what the stores keep of an effect before its outcome.
+func newStartedEvidence(l *lease.Lease, e effect.Effect) lease.Evidence {
 	return lease.Evidence{Node: l.Node, Effect: effect.Effect{
 		ID: e.ID, Lease: l.ID, Scope: l.Scope, Epoch: l.Epoch, Provider: e.Provider, Operation: e.Operation,
 		Safety: e.Safety, Key: e.Key, Digest: e.Digest, State: effect.Started, StartedAt: e.StartedAt,
@@ -39,8 +39,8 @@ func startedUnder(l *lease.Lease, e effect.Effect) lease.Evidence {
 
 // Report implements store.Store.
 func (s *Store) Report(ctx context.Context, node string, effects []effect.Effect) error {
-	return s.write(ctx, "Report", func(c *call) error {
-		each(store.Reported(node, effects), c.putEvidence)
+	return s.runWrite(ctx, "Report", func(c *call) error {
+		forEach(store.Reported(node, effects), c.putEvidence)
 		return nil
 	})
 }
@@ -48,14 +48,14 @@ func (s *Store) Report(ctx context.Context, node string, effects []effect.Effect
 // Confirm implements store.Store.
 func (s *Store) Confirm(ctx context.Context, asked store.Confirmation) (bool, error) {
 	var confirmed bool
-	err := s.write(ctx, "Confirm", func(c *call) error {
-		confirmed = c.confirm(asked)
+	err := s.runWrite(ctx, "Confirm", func(c *call) error {
+		confirmed = c.confirmEffect(asked)
 		return nil
 	})
-	return answer(confirmed, err)
+	return zeroOnError(confirmed, err)
 }
 
-func (db *Database) confirm(c store.Confirmation) bool {
+func (db *Database) confirmEffect(c store.Confirmation) bool {
 	l, s, now := db.leases.rows[c.Ref.Lease], db.sessions.rows[c.Ref.Session], db.now()
 	alive := s != nil && isOpen(s) && s.Nonce == c.Ref.Nonce && s.ExpiresAt.After(now)
 	live := l != nil && l.State == lease.Live && l.Epoch == c.Ref.Epoch && l.Session == c.Ref.Session && l.Node == c.Node
@@ -64,7 +64,7 @@ func (db *Database) confirm(c store.Confirmation) bool {
 	}
 	row, exists := db.effects.get(c.Effect.ID)
 	if !exists {
-		row = startedUnder(l, c.Effect)
+		row = newStartedEvidence(l, c.Effect)
 	} else if row.Effect.Lease != l.ID || !row.Effect.Open() {
 		return false
 	}
@@ -75,43 +75,43 @@ func (db *Database) confirm(c store.Confirmation) bool {
 
 // Effects implements store.Store.
 func (s *Store) Effects(ctx context.Context, sc scope.Scope, limit int) ([]lease.Evidence, error) {
-	return read(ctx, s, "Effects", func(db *Database) []lease.Evidence {
-		rows := slices.Concat(db.settledEffects.of[sc], where(db.openEffects.of[sc], db.leaseCounts))
-		return db.effects.copies(first(reversed(rows), limit))
+	return runRead(ctx, s, "Effects", func(db *Database) []lease.Evidence {
+		rows := slices.Concat(db.settledEffects.of[sc], filterRows(db.openEffects.of[sc], db.hasHeldOrUnsettledLease))
+		return db.effects.cloneRows(firstN(reversed(rows), limit))
 	})
 }
 
-// leaseCounts reports whether the lease of an effect is held or unsettled.
-func (r *records) leaseCounts(e *lease.Evidence) bool {
+// hasHeldOrUnsettledLease reports whether the lease of an effect is held or unsettled.
+func (r *records) hasHeldOrUnsettledLease(e *lease.Evidence) bool {
 	l := r.leases.rows[e.Effect.Lease]
 	return l != nil && (isHeld(l) || l.Unsettled)
 }
 
 // Unsettled implements store.Store.
 func (s *Store) Unsettled(ctx context.Context, sc scope.Scope, limit int) ([]lease.Lease, error) {
-	return read(ctx, s, "Unsettled", func(db *Database) []lease.Lease { return db.leases.copies(first(db.unsettledOf(sc), limit)) })
+	return runRead(ctx, s, "Unsettled", func(db *Database) []lease.Lease { return db.leases.cloneRows(firstN(db.unsettledLeases(sc), limit)) })
 }
 
-func (r *records) unsettledOf(sc scope.Scope) []*lease.Lease {
-	return where(r.unsettled.rows, func(l *lease.Lease) bool { return selects(sc, l.Scope) })
+func (r *records) unsettledLeases(sc scope.Scope) []*lease.Lease {
+	return filterRows(r.unsettled.rows, func(l *lease.Lease) bool { return matchesField(sc, l.Scope) })
 }
 
-// loadLeftBehind loads the unsettled leases of the scopes, and their effects without an outcome.
-func (l *loader) loadLeftBehind() {
+// loadUnsettled loads the unsettled leases of the scopes, and their effects without an outcome.
+func (l *loader) loadUnsettled() {
 	if !l.batch.Evidence {
 		return
 	}
 	for i, sc := range l.batch.Scopes {
-		if unsettled := l.unsettledOf(sc); len(unsettled) > 0 {
-			slices.SortFunc(unsettled, byEpoch)
-			set(&l.out.Unsettled, l.ids[i], l.leases.copies(unsettled))
+		if unsettled := l.unsettledLeases(sc); len(unsettled) > 0 {
+			slices.SortFunc(unsettled, compareEpochs)
+			putInMap(&l.out.Unsettled, l.ids[i], l.leases.cloneRows(unsettled))
 		}
-		left := where(l.openEffects.of[sc], func(e *lease.Evidence) bool {
+		left := filterRows(l.openEffects.of[sc], func(e *lease.Evidence) bool {
 			of := l.leases.rows[e.Effect.Lease]
 			return of != nil && of.Unsettled
 		})
 		if len(left) > 0 {
-			set(&l.out.Evidence, l.ids[i], l.effects.copies(left))
+			putInMap(&l.out.Evidence, l.ids[i], l.effects.cloneRows(left))
 		}
 	}
 }

@@ -10,41 +10,41 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// noteRow is what an incarnation tells the others about itself.
+// noteRow is what an incarnation reports to the others about itself.
 type noteRow struct{ incarnation, note string }
 
 // Survey implements store.Health.
 func (s *Store) Survey(ctx context.Context, limit int) (store.Survey, error) {
-	return read(ctx, s, "Survey", func(db *Database) store.Survey {
+	return runRead(ctx, s, "Survey", func(db *Database) store.Survey {
 		v := store.Survey{
 			Now: db.now(), Generation: db.authority.generation,
-			Leases:    db.leases.copies(first(db.held.rows, limit)),
-			Unsettled: db.leases.copies(first(db.unsettled.rows, limit)),
-			Waiters:   db.waiters.copies(first(db.waiting.rows, limit)),
-			Promises:  db.promises.copies(first(db.alivePromises.rows, limit)),
-			Sessions:  db.sessions.copies(first(db.sessions.scan(isOpen), limit)),
-			Scopes:    db.scopes.copies(first(db.closedScopes.rows, limit)),
+			Leases:    db.leases.cloneRows(firstN(db.held.rows, limit)),
+			Unsettled: db.leases.cloneRows(firstN(db.unsettled.rows, limit)),
+			Waiters:   db.waiters.cloneRows(firstN(db.waiting.rows, limit)),
+			Promises:  db.reservations.cloneRows(firstN(db.aliveReservations.rows, limit)),
+			Sessions:  db.sessions.cloneRows(firstN(db.sessions.scan(isOpen), limit)),
+			Scopes:    db.scopes.cloneRows(firstN(db.closedScopes.rows, limit)),
 		}
 		if db.authority.cutAt.Unix() != 0 {
 			v.CutAt = db.authority.cutAt
 		}
 		for _, l := range v.Unsettled {
-			left := where(db.openEffects.of[l.Scope], func(e *lease.Evidence) bool { return e.Effect.Lease == l.ID })
-			v.Calls = first(append(v.Calls, db.effects.copies(left)...), limit)
+			left := filterRows(db.openEffects.of[l.Scope], func(e *lease.Evidence) bool { return e.Effect.Lease == l.ID })
+			v.Calls = firstN(append(v.Calls, db.effects.cloneRows(left)...), limit)
 		}
-		v.Sessions = append(v.Sessions, db.sessions.copies(db.sessions.lookup(v.MissingSessions()))...)
-		v.Nodes = mapped(db.nodes.copies(db.nodes.lookup(v.NodeKeys())), func(n nodeRow) store.Node { return n.Node })
-		v.Scopes = append(v.Scopes, db.scopes.copies(db.scopes.lookup(v.MissingScopes()))...)
+		v.Sessions = append(v.Sessions, db.sessions.cloneRows(db.sessions.lookup(v.MissingSessions()))...)
+		v.Nodes = mapSlice(db.nodes.cloneRows(db.nodes.lookup(v.NodeKeys())), func(n nodeRow) store.Node { return n.Node })
+		v.Scopes = append(v.Scopes, db.scopes.cloneRows(db.scopes.lookup(v.MissingScopes()))...)
 		return v
 	})
 }
 
 // Epochs implements store.Health.
 func (s *Store) Epochs(ctx context.Context, after scope.ID, limit int) ([]store.Epochs, error) {
-	return read(ctx, s, "Epochs", func(db *Database) []store.Epochs {
+	return runRead(ctx, s, "Epochs", func(db *Database) []store.Epochs {
 		rows := db.scopes.scan(func(r *lease.Record) bool { return compareHashes(r.Scope.ID(), after) > 0 })
 		slices.SortFunc(rows, func(a, b *lease.Record) int { return compareHashes(a.Scope.ID(), b.Scope.ID()) })
-		return mapped(first(rows, limit), func(r *lease.Record) store.Epochs {
+		return mapSlice(firstN(rows, limit), func(r *lease.Record) store.Epochs {
 			e := store.Epochs{Scope: r.Scope, Stored: r.Epoch}
 			for _, l := range db.leasesOfScope.of[r.Scope] {
 				e.Issued = max(e.Issued, l.Epoch)
@@ -56,10 +56,10 @@ func (s *Store) Epochs(ctx context.Context, after scope.ID, limit int) ([]store.
 
 // Replicas implements store.Health. This store has no versions of its schema.
 func (s *Store) Replicas(ctx context.Context, live time.Duration) (store.Replicas, error) {
-	return read(ctx, s, "Replicas", func(db *Database) store.Replicas {
+	return runRead(ctx, s, "Replicas", func(db *Database) store.Replicas {
 		now := db.now()
 		rows := db.replicas.scan(func(r *replicaRow) bool { return now.Sub(r.renewedAt).Abs() <= live })
-		return store.Replicas{Now: now, Live: mapped(rows, func(r *replicaRow) store.Replica {
+		return store.Replicas{Now: now, Live: mapSlice(rows, func(r *replicaRow) store.Replica {
 			n, _ := db.notes.get(r.id)
 			return store.Replica{ID: r.id, RenewedAt: r.renewedAt, Note: n.note}
 		})}
@@ -68,7 +68,7 @@ func (s *Store) Replicas(ctx context.Context, live time.Duration) (store.Replica
 
 // PutNote implements store.Health.
 func (s *Store) PutNote(ctx context.Context, incarnation, note string) error {
-	return s.write(ctx, "PutNote", func(c *call) error {
+	return s.runWrite(ctx, "PutNote", func(c *call) error {
 		c.notes.put(noteRow{incarnation, note})
 		c.notes.prune(len(c.notes.rows), func(n *noteRow) bool { return c.replicas.rows[n.incarnation] == nil })
 		return nil
@@ -77,10 +77,10 @@ func (s *Store) PutNote(ctx context.Context, incarnation, note string) error {
 
 // Database implements store.Health. This store has no settings and no disk.
 func (s *Store) Database(ctx context.Context) (store.Database, error) {
-	return read(ctx, s, "Database", func(*Database) store.Database { return store.Database{} })
+	return runRead(ctx, s, "Database", func(*Database) store.Database { return store.Database{} })
 }
 
 // ProbeKeys implements store.Health.
 func (s *Store) ProbeKeys(ctx context.Context) error {
-	return s.write(ctx, "ProbeKeys", func(*call) error { return nil })
+	return s.runWrite(ctx, "ProbeKeys", func(*call) error { return nil })
 }

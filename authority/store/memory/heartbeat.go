@@ -10,9 +10,9 @@ import (
 // Heartbeat implements store.Store.
 func (s *Store) Heartbeat(ctx context.Context, beats []lease.Beat, wait bool) (store.Beats, error) {
 	var out store.Beats
-	err := s.write(ctx, "Heartbeat", func(c *call) error {
+	err := s.runWrite(ctx, "Heartbeat", func(c *call) error {
 		if wait {
-			if err := c.lock(lockSession, mapped(beats, func(b lease.Beat) string { return b.Session })...); err != nil {
+			if err := c.lockRows(lockSession, mapSlice(beats, func(b lease.Beat) string { return b.Session })...); err != nil {
 				return err
 			}
 		}
@@ -20,20 +20,20 @@ func (s *Store) Heartbeat(ctx context.Context, beats []lease.Beat, wait bool) (s
 			return err
 		}
 		f := lease.Facts{Now: c.now(), Generation: c.authority.generation}
-		out = store.Beats{Now: f.Now, Identity: c.identity, Pulses: mapped(beats, func(b lease.Beat) store.Pulse { return c.renew(f, b) })}
+		out = store.Beats{Now: f.Now, Identity: c.identity, Pulses: mapSlice(beats, func(b lease.Beat) store.Pulse { return c.applyHeartbeat(f, b) })}
 		return nil
 	})
-	return answer(out, err)
+	return zeroOnError(out, err)
 }
 
-func (c *call) renew(f lease.Facts, b lease.Beat) store.Pulse {
+func (c *call) applyHeartbeat(f lease.Facts, b lease.Beat) store.Pulse {
 	stored := c.sessions.rows[b.Session]
 	if stored == nil {
 		return store.Pulse{Answer: lease.Answer{Code: lease.Rejected, Reason: lease.SessionUnknown, Detail: "session " + b.Session}}
 	}
 	renewed, a := lease.Heartbeat(f, *stored, b)
 	if a.Code == lease.Renewed {
-		if !c.free(lockName{lockSession, b.Session}) {
+		if !c.isLockFree(lockName{lockSession, b.Session}) {
 			return store.Pulse{Skipped: true}
 		}
 		c.sessions.put(renewed)

@@ -5,11 +5,11 @@ package memory
 // fails the call as the Step describes. A panic rolls the call back.
 type Hook func(Point) error
 
-// Point says where a call stands.
+// Point says where a call is when the hook runs.
 type Point struct {
 	Call  string // the method of store.Store
 	Step  Step
-	Ready func() bool // with StepWait: reports whether the wait is over
+	Ready func() bool // with StepWait: reports whether the wait has ended
 }
 
 // Step is a place at which a Hook is called.
@@ -33,7 +33,7 @@ const (
 	// StepCommit comes before the commit. An error loses the commit: nothing is written, and the
 	// caller gets store.ErrOutcomeUnknown.
 	StepCommit Step = "commit"
-	// StepAnswer comes after the commit, when the locks are released. An error loses the answer:
+	// StepAnswer comes after the commit, when the locks are released. An error loses the response:
 	// store.ErrOutcomeUnknown for a write, store.ErrUnavailable for a read.
 	StepAnswer Step = "answer"
 )

@@ -14,8 +14,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-// paged sorts rows in place by their cursors, and returns at most limit of those after a cursor.
-func paged[V any](rows []*V, cursor func(V) store.Cursor, order func(a, b store.Cursor) int, after *store.Cursor, limit int) []*V {
+// pageAfterCursor sorts rows in place by their cursors, and returns at most limit of those after a cursor.
+func pageAfterCursor[V any](rows []*V, cursor func(V) store.Cursor, order func(a, b store.Cursor) int, after *store.Cursor, limit int) []*V {
 	compare := func(a, b store.Cursor) int {
 		switch {
 		case a.Ended == b.Ended:
@@ -26,30 +26,30 @@ func paged[V any](rows []*V, cursor func(V) store.Cursor, order func(a, b store.
 		return -1
 	}
 	if after != nil {
-		rows = where(rows, func(row *V) bool { return compare(cursor(*row), *after) > 0 })
+		rows = filterRows(rows, func(row *V) bool { return compare(cursor(*row), *after) > 0 })
 	}
 	slices.SortFunc(rows, func(a, b *V) int { return compare(cursor(*a), cursor(*b)) })
-	return limited(rows, limit)
+	return applyLimit(rows, limit)
 }
 
-func newestFirst(a, b store.Cursor) int {
+func compareNewestFirst(a, b store.Cursor) int {
 	return cmp.Or(cmp.Compare(b.Epoch, a.Epoch), b.At.Compare(a.At), cmp.Compare(b.ID, a.ID), bytes.Compare(a.Hash, b.Hash))
 }
 
-func asServed(a, b store.Cursor) int {
+func compareQueueOrder(a, b store.Cursor) int {
 	if a.Ended {
-		return newestFirst(a, b)
+		return compareNewestFirst(a, b)
 	}
 	return cmp.Or(a.At.Compare(b.At), cmp.Compare(a.ID, b.ID))
 }
 
-// heldBy reports whether the holder of a filter selects h. Some ids begin with their kind.
-func heldBy(filter, h lease.Holder) bool {
-	return selects(filter.Kind, h.Kind) && (selects(filter.ID, h.ID) || h.ID == string(filter.Kind)+":"+filter.ID)
+// matchesHolder reports whether the holder of a filter selects h. Some ids begin with their kind.
+func matchesHolder(filter, h lease.Holder) bool {
+	return matchesField(filter.Kind, h.Kind) && (matchesField(filter.ID, h.ID) || h.ID == string(filter.Kind)+":"+filter.ID)
 }
 
-// finds reports whether the holder or one of the texts contains the text of a search.
-func finds(search string, h lease.Holder, texts ...string) bool {
+// matchesSearch reports whether the holder or one of the texts contains the text of a search.
+func matchesSearch(search string, h lease.Holder, texts ...string) bool {
 	return search == "" || slices.ContainsFunc(append(texts, string(h.Kind)+":"+h.ID), func(text string) bool {
 		return strings.Contains(store.Fold(text), store.Fold(search))
 	})
@@ -60,30 +60,30 @@ func (r *records) selectLeases(f store.LeaseFilter) []*lease.Lease {
 	if f.ByEpoch() {
 		rows = r.leasesOfScope.of[f.Scope]
 	} else if f.Ended {
-		rows = r.leases.scan(every)
+		rows = r.leases.scan(matchAll)
 	}
-	return where(rows, func(l *lease.Lease) bool {
-		return selects(f.Scope, l.Scope) && selects(f.Node, l.Node) && selects(f.State, l.State) && heldBy(f.Holder, l.Holder) &&
+	return filterRows(rows, func(l *lease.Lease) bool {
+		return matchesField(f.Scope, l.Scope) && matchesField(f.Node, l.Node) && matchesField(f.State, l.State) && matchesHolder(f.Holder, l.Holder) &&
 			(f.AliveAfter.IsZero() || isHeld(l) || l.EndedAt.UnixMicro() > f.AliveAfter.UnixMicro()) &&
-			l.ID >= f.FromID && scopes.Selects(l.Scope.String()) && finds(f.Search, l.Holder, l.Scope.String(), l.Node, l.ID)
+			l.ID >= f.FromID && scopes.Selects(l.Scope.String()) && matchesSearch(f.Search, l.Holder, l.Scope.String(), l.Node, l.ID)
 	})
 }
 
 // Leases implements store.Store.
 func (s *Store) Leases(ctx context.Context, f store.LeaseFilter) ([]lease.Lease, error) {
-	return read(ctx, s, "Leases", func(db *Database) []lease.Lease {
-		return db.leases.copies(paged(db.selectLeases(f), f.Cursor, newestFirst, f.After, f.Limit))
+	return runRead(ctx, s, "Leases", func(db *Database) []lease.Lease {
+		return db.leases.cloneRows(pageAfterCursor(db.selectLeases(f), f.Cursor, compareNewestFirst, f.After, f.Limit))
 	})
 }
 
 // CountLeases implements store.Store.
 func (s *Store) CountLeases(ctx context.Context, f store.LeaseFilter) (int, error) {
-	return read(ctx, s, "CountLeases", func(db *Database) int { return len(db.selectLeases(f)) })
+	return runRead(ctx, s, "CountLeases", func(db *Database) int { return len(db.selectLeases(f)) })
 }
 
 // HeldBySession implements store.Store.
 func (s *Store) HeldBySession(ctx context.Context, of store.Selection) (map[string]int, error) {
-	return read(ctx, s, "HeldBySession", func(db *Database) map[string]int {
+	return runRead(ctx, s, "HeldBySession", func(db *Database) map[string]int {
 		held := map[string]int{}
 		for _, l := range db.selectLeases(store.LeaseFilter{Scopes: of}) {
 			held[l.Session]++
@@ -94,8 +94,8 @@ func (s *Store) HeldBySession(ctx context.Context, of store.Selection) (map[stri
 
 // CountClosed implements store.Store.
 func (s *Store) CountClosed(ctx context.Context, of store.Selection) (int, error) {
-	return read(ctx, s, "CountClosed", func(db *Database) int {
-		return len(where(db.closedScopes.rows, func(r *lease.Record) bool { return of.Selects(r.Scope.String()) }))
+	return runRead(ctx, s, "CountClosed", func(db *Database) int {
+		return len(filterRows(db.closedScopes.rows, func(r *lease.Record) bool { return of.Selects(r.Scope.String()) }))
 	})
 }
 
@@ -104,37 +104,37 @@ func (r *records) selectWaiters(f store.WaiterFilter) []*waitqueue.Waiter {
 	if f.IDs != nil {
 		rows = r.waiters.lookup(f.IDs)
 	} else if f.Ended {
-		rows = r.waiters.scan(every)
+		rows = r.waiters.scan(matchAll)
 	}
-	return where(rows, func(w *waitqueue.Waiter) bool {
-		return (f.Ended || isWaiting(w)) && (f.Scope.IsZero() || asksFor(w, f.Scope)) && selects(f.Node, w.Node) && selects(f.State, w.State) &&
-			w.ID >= f.FromID && (!f.Parked || w.Parked != "") && heldBy(f.Holder, w.Holder) && slices.ContainsFunc(w.Asks, func(a waitqueue.Ask) bool {
-			return scopes.Selects(a.Scope.String()) && finds(f.Search, w.Holder, a.Scope.String(), w.Node, w.ID)
+	return filterRows(rows, func(w *waitqueue.Waiter) bool {
+		return (f.Ended || isWaiting(w)) && (f.Scope.IsZero() || requestsScope(w, f.Scope)) && matchesField(f.Node, w.Node) && matchesField(f.State, w.State) &&
+			w.ID >= f.FromID && (!f.Parked || w.Parked != "") && matchesHolder(f.Holder, w.Holder) && slices.ContainsFunc(w.Asks, func(a waitqueue.Ask) bool {
+			return scopes.Selects(a.Scope.String()) && matchesSearch(f.Search, w.Holder, a.Scope.String(), w.Node, w.ID)
 		})
 	})
 }
 
 // Waiters implements store.Store.
 func (s *Store) Waiters(ctx context.Context, f store.WaiterFilter) ([]waitqueue.Waiter, error) {
-	return read(ctx, s, "Waiters", func(db *Database) []waitqueue.Waiter {
-		return db.waiters.copies(paged(db.selectWaiters(f), f.Cursor, asServed, f.After, f.Limit))
+	return runRead(ctx, s, "Waiters", func(db *Database) []waitqueue.Waiter {
+		return db.waiters.cloneRows(pageAfterCursor(db.selectWaiters(f), f.Cursor, compareQueueOrder, f.After, f.Limit))
 	})
 }
 
 // CountWaiters implements store.Store.
 func (s *Store) CountWaiters(ctx context.Context, f store.WaiterFilter) (int, error) {
-	return read(ctx, s, "CountWaiters", func(db *Database) int { return len(db.selectWaiters(f)) })
+	return runRead(ctx, s, "CountWaiters", func(db *Database) int { return len(db.selectWaiters(f)) })
 }
 
 // Positions implements store.Store.
 func (s *Store) Positions(ctx context.Context, requests []string) (map[store.InQueue]int, error) {
-	return read(ctx, s, "Positions", func(db *Database) map[store.InQueue]int {
+	return runRead(ctx, s, "Positions", func(db *Database) map[store.InQueue]int {
 		positions := map[store.InQueue]int{}
-		for _, w := range where(db.waiters.lookup(requests), isWaiting) {
+		for _, w := range filterRows(db.waiters.lookup(requests), isWaiting) {
 			for _, sc := range w.Scopes() {
 				position := 1
-				for _, standing := range []store.Place{store.PlaceNext, store.PlaceParked, store.PlaceAside} {
-					ahead, _ := slices.BinarySearchFunc(db.waitingAt.of[place{sc, standing}], w, byTurn)
+				for _, part := range []store.Place{store.PlaceNext, store.PlaceParked, store.PlaceAside} {
+					ahead, _ := slices.BinarySearchFunc(db.waitingAt.of[queuePart{sc, part}], w, compareWaiterKeys)
 					position += ahead
 				}
 				positions[store.InQueue{Request: w.ID, Scope: sc.ID()}] = position
@@ -144,44 +144,44 @@ func (s *Store) Positions(ctx context.Context, requests []string) (map[store.InQ
 	})
 }
 
-func (r *records) selectPromises(f store.PromiseFilter) []*reservation.Reservation {
-	rows := r.alivePromises.rows
+func (r *records) selectReservations(f store.PromiseFilter) []*reservation.Reservation {
+	rows := r.aliveReservations.rows
 	if f.Ended {
-		rows = r.promises.scan(every)
+		rows = r.reservations.scan(matchAll)
 	}
-	return where(rows, func(p *reservation.Reservation) bool {
-		return (f.Ended || !f.Cursor(*p).Ended) && selects(f.ID, p.ID) && selects(f.Tenant, p.Tenant()) && selects(f.Kind, p.Kind) &&
-			selects(f.On, p.On) && f.Scopes.Selects(p.On)
+	return filterRows(rows, func(p *reservation.Reservation) bool {
+		return (f.Ended || !f.Cursor(*p).Ended) && matchesField(f.ID, p.ID) && matchesField(f.Tenant, p.Tenant()) && matchesField(f.Kind, p.Kind) &&
+			matchesField(f.On, p.On) && f.Scopes.Selects(p.On)
 	})
 }
 
 // Promises implements store.Store.
 func (s *Store) Promises(ctx context.Context, f store.PromiseFilter) ([]reservation.Reservation, error) {
-	return read(ctx, s, "Promises", func(db *Database) []reservation.Reservation {
-		return db.promises.copies(paged(db.selectPromises(f), f.Cursor, newestFirst, f.After, f.Limit))
+	return runRead(ctx, s, "Promises", func(db *Database) []reservation.Reservation {
+		return db.reservations.cloneRows(pageAfterCursor(db.selectReservations(f), f.Cursor, compareNewestFirst, f.After, f.Limit))
 	})
 }
 
 // CountPromises implements store.Store.
 func (s *Store) CountPromises(ctx context.Context, f store.PromiseFilter) (int, error) {
-	return read(ctx, s, "CountPromises", func(db *Database) int { return len(db.selectPromises(f)) })
+	return runRead(ctx, s, "CountPromises", func(db *Database) int { return len(db.selectReservations(f)) })
 }
 
 func (r *records) selectKeys(f store.KeyFilter) []*idempotency.Record {
 	return r.keys.scan(func(k *idempotency.Record) bool {
-		return selects(f.Tenant, k.Name.Tenant) && (f.Tenants == nil || slices.Contains(f.Tenants, k.Name.Tenant)) &&
-			selects(f.Operation, k.Name.Operation) && selects(f.Attempt, k.Attempt) && (len(f.States) == 0 || slices.Contains(f.States, k.State))
+		return matchesField(f.Tenant, k.Name.Tenant) && (f.Tenants == nil || slices.Contains(f.Tenants, k.Name.Tenant)) &&
+			matchesField(f.Operation, k.Name.Operation) && matchesField(f.Attempt, k.Attempt) && (len(f.States) == 0 || slices.Contains(f.States, k.State))
 	})
 }
 
 // Keys implements store.Store.
 func (s *Store) Keys(ctx context.Context, f store.KeyFilter) ([]idempotency.Record, error) {
-	return read(ctx, s, "Keys", func(db *Database) []idempotency.Record {
-		return db.keys.copies(paged(db.selectKeys(f), f.Cursor, newestFirst, f.After, f.Limit))
+	return runRead(ctx, s, "Keys", func(db *Database) []idempotency.Record {
+		return db.keys.cloneRows(pageAfterCursor(db.selectKeys(f), f.Cursor, compareNewestFirst, f.After, f.Limit))
 	})
 }
 
 // CountKeys implements store.Store.
 func (s *Store) CountKeys(ctx context.Context, f store.KeyFilter) (int, error) {
-	return read(ctx, s, "CountKeys", func(db *Database) int { return len(db.selectKeys(f)) })
+	return runRead(ctx, s, "CountKeys", func(db *Database) int { return len(db.selectKeys(f)) })
 }

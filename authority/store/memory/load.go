@@ -22,17 +22,17 @@ type loader struct {
 	mine replicaRow // with this transaction counted; zero before Enlist
 }
 
-func (l *loader) load() error {
+func (l *loader) loadBatch() error {
 	l.began = l.now()
-	for _, statement := range []func() error{l.loadCommands, l.loadScopes, l.loadKeys, l.loadSessions, l.loadFreezes, l.count} {
+	for _, statement := range []func() error{l.loadCommands, l.loadScopes, l.loadKeys, l.loadSessions, l.loadFreezes, l.countCommit} {
 		if err := statement(); err != nil {
 			return err
 		}
 	}
 	l.loadQueues()
-	l.loadLeftBehind()
-	l.loadPromises()
-	st := l.standing()
+	l.loadUnsettled()
+	l.loadReservations()
+	st := l.replicaStatus()
 	l.out.Now, l.out.Generation, l.out.Identity, l.out.Switchover = st.Now, st.Generation, st.Identity, st.Switchover
 	l.out.Domains = st.Domains
 	return nil
@@ -40,12 +40,12 @@ func (l *loader) load() error {
 
 // loadCommands waits for a transaction with the same ids, and then reads its results (FC-95).
 func (l *loader) loadCommands() error {
-	if err := l.lock(lockCommand, mapped(l.batch.Commands, commandKey)...); err != nil {
+	if err := l.lockRows(lockCommand, mapSlice(l.batch.Commands, commandKey)...); err != nil {
 		return err
 	}
 	for i, cmd := range l.batch.Commands {
 		if row, ok := l.commands.get(commandKey(cmd)); ok {
-			set(&l.out.Replayed, i, row.Stored)
+			putInMap(&l.out.Replayed, i, row.Stored)
 		}
 	}
 	return nil
@@ -58,18 +58,18 @@ func (l *loader) loadScopes() error {
 	for i, sc := range l.batch.Scopes {
 		l.loadScope(&l.out, l.ids[i], sc)
 	}
-	return l.pass(Point{Step: StepLocked}, store.ErrUnavailable)
+	return l.runHook(Point{Step: StepLocked}, store.ErrUnavailable)
 }
 
 func (r *records) loadScope(out *store.Loaded, id scope.ID, sc scope.Scope) {
-	set(&out.Scopes, id, r.record(sc))
+	putInMap(&out.Scopes, id, r.scopeRecord(sc))
 	if held := r.heldOfScope.of[sc]; len(held) > 0 {
-		set(&out.Leases, id, r.leases.copies(held))
+		putInMap(&out.Leases, id, r.leases.cloneRows(held))
 	}
 }
 
-// record returns the row of a scope. A scope without one is open with epoch 0.
-func (r *records) record(sc scope.Scope) lease.Record {
+// scopeRecord returns the row of a scope. A scope without one is open with epoch 0.
+func (r *records) scopeRecord(sc scope.Scope) lease.Record {
 	if rec, ok := r.scopes.get(sc); ok {
 		return rec
 	}
@@ -77,13 +77,13 @@ func (r *records) record(sc scope.Scope) lease.Record {
 }
 
 func (l *loader) loadKeys() error {
-	ids := mapped(l.batch.Keys, idempotency.Name.ID)
-	if err := l.lock(lockKey, mapped(ids, idempotency.ID.String)...); err != nil {
+	ids := mapSlice(l.batch.Keys, idempotency.Name.ID)
+	if err := l.lockRows(lockKey, mapSlice(ids, idempotency.ID.String)...); err != nil {
 		return err
 	}
 	for _, id := range ids {
 		if rec, ok := l.keys.get(id); ok {
-			set(&l.out.Keys, id, rec)
+			putInMap(&l.out.Keys, id, rec)
 		}
 	}
 	return nil
@@ -94,12 +94,12 @@ func (l *loader) loadKeys() error {
 func (l *loader) loadSessions() (err error) {
 	ids := slices.Clone(l.batch.Sessions)
 	for _, name := range l.batch.Nodes {
-		ids = append(ids, mapped(l.openSessions.of[name], l.sessions.key)...)
+		ids = append(ids, mapSlice(l.openSessions.of[name], l.sessions.key)...)
 	}
-	waiters := append(l.waiters.lookup(l.batch.Waiters), l.overdue()...)
+	waiters := append(l.waiters.lookup(l.batch.Waiters), l.overdueWaiters()...)
 	for _, sc := range l.batch.Scopes {
-		ids = append(ids, holders(l.heldOfScope.of[sc])...)
-		waiters = append(waiters, l.heads(sc)...)
+		ids = append(ids, holderSessions(l.heldOfScope.of[sc])...)
+		waiters = append(waiters, l.queueHeads(sc)...)
 	}
 	for _, w := range waiters {
 		ids = append(ids, w.Session)
@@ -115,8 +115,8 @@ func (l *loader) loadSessions() (err error) {
 
 // lockSessions locks those of the sessions that exist, and reads them afterwards.
 func (c *call) lockSessions(ids []string) (map[string]lease.Session, error) {
-	ids = mapped(c.sessions.lookup(ids), c.sessions.key)
-	if err := c.lock(lockSession, ids...); err != nil {
+	ids = mapSlice(c.sessions.lookup(ids), c.sessions.key)
+	if err := c.lockRows(lockSession, ids...); err != nil {
 		return nil, err
 	}
 	return c.sessionsByID(ids), nil
@@ -132,18 +132,19 @@ func (r *records) sessionsByID(ids []string) map[string]lease.Session {
 	return out
 }
 
-// holders lists the sessions of leases.
-func holders(leases []*lease.Lease) []string {
-	return mapped(leases, func(l *lease.Lease) string { return l.Session })
+// holderSessions lists the sessions of leases.
+func holderSessions(leases []*lease.Lease) []string {
+	return mapSlice(leases, func(l *lease.Lease) string { return l.Session })
 }
 
-// count fails when the database lacks commits that this process was acknowledged.
-func (l *loader) count() error {
-	id := l.from.own.Replica
+// count counts the transaction in the row of the replica. It fails if the database lacks commits
+// that were acknowledged to this process.
+func (l *loader) countCommit() error {
+	id := l.store.own.Replica
 	if id == "" {
 		return nil
 	}
-	mine, st, err := l.nextCommit(id)
+	mine, st, err := l.lockAndCountCommit(id)
 	if st.Missing || st.Behind {
 		return store.ErrBehind
 	}
@@ -151,8 +152,8 @@ func (l *loader) count() error {
 	return err
 }
 
-// set adds to a map that may be nil.
-func set[K comparable, V any](m *map[K]V, k K, v V) {
+// putInMap adds to a map that may be nil.
+func putInMap[K comparable, V any](m *map[K]V, k K, v V) {
 	if *m == nil {
 		*m = map[K]V{}
 	}

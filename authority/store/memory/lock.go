@@ -31,15 +31,15 @@ type lockName struct {
 func (db *Database) Waiting() int {
 	db.mu.Lock()
 	defer db.mu.Unlock()
-	return len(where(db.calls, func(c *call) bool { return c.waits }))
+	return len(filterRows(db.calls, func(c *call) bool { return c.waits }))
 }
 
-// lock takes row locks, one after the other. It sorts keys in place.
-func (c *call) lock(kind lockKind, keys ...string) error {
+// lockRows takes row locks, one after the other. It sorts keys in place.
+func (c *call) lockRows(kind lockKind, keys ...string) error {
 	slices.Sort(keys)
 	for _, key := range keys {
 		name := lockName{kind, key}
-		if err := c.awaitFree(name); err != nil {
+		if err := c.awaitLockFree(name); err != nil {
 			return err
 		}
 		c.locks[name], c.locked = c, append(c.locked, name)
@@ -47,46 +47,46 @@ func (c *call) lock(kind lockKind, keys ...string) error {
 	return nil
 }
 
-// free reports whether no other call has the lock.
-func (c *call) free(name lockName) bool {
+// isLockFree reports whether no other call has the lock.
+func (c *call) isLockFree(name lockName) bool {
 	owner := c.locks[name]
 	return owner == nil || owner == c
 }
 
-func (c *call) awaitFree(name lockName) error {
-	if c.free(name) {
+func (c *call) awaitLockFree(name lockName) error {
+	if c.isLockFree(name) {
 		return nil
 	}
-	return c.await(func() bool { return c.free(name) })
+	return c.awaitCondition(func() bool { return c.isLockFree(name) })
 }
 
 // lockScopes locks scopes by id. Even without any, it waits for a raise of the generation.
 func (c *call) lockScopes(ids []scope.ID) error {
-	if err := c.awaitFree(lockName{kind: lockAllScopes}); err != nil {
+	if err := c.awaitLockFree(lockName{kind: lockAllScopes}); err != nil {
 		return err
 	}
 	c.usesScopes = true
-	return c.lock(lockScope, mapped(ids, func(id scope.ID) string { return string(id[:]) })...)
+	return c.lockRows(lockScope, mapSlice(ids, func(id scope.ID) string { return string(id[:]) })...)
 }
 
 // lockEveryScope waits for all transactions that use scopes, and keeps new ones out (FC-94).
 func (c *call) lockEveryScope() error {
-	if err := c.lock(lockAllScopes, ""); err != nil {
+	if err := c.lockRows(lockAllScopes, ""); err != nil {
 		return err
 	}
-	return c.await(func() bool { return !slices.ContainsFunc(c.calls, func(other *call) bool { return other.usesScopes }) })
+	return c.awaitCondition(func() bool { return !slices.ContainsFunc(c.calls, func(other *call) bool { return other.usesScopes }) })
 }
 
-// await returns nil when ready is true.
-func (c *call) await(ready func() bool) error {
+// awaitCondition returns nil when ready is true.
+func (c *call) awaitCondition(ready func() bool) error {
 	if ready() {
 		return nil
 	}
 	c.waits = true
-	for c.from.opts.Hook == nil && !c.aborted && !ready() {
+	for c.store.opts.Hook == nil && !c.aborted && !ready() {
 		c.unlocked.Wait()
 	}
-	err := c.pass(Point{Step: StepWait, Ready: func() bool {
+	err := c.runHook(Point{Step: StepWait, Ready: func() bool {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		return c.aborted || ready()
@@ -98,8 +98,8 @@ func (c *call) await(ready func() bool) error {
 	return err
 }
 
-// unlock releases all locks of the call.
-func (c *call) unlock() {
+// releaseLocks releases all locks of the call.
+func (c *call) releaseLocks() {
 	for _, name := range c.locked {
 		delete(c.locks, name)
 	}

@@ -8,9 +8,9 @@ import (
 
 // ReportHealth implements store.Fleet.
 func (s *Store) ReportHealth(ctx context.Context, reports []store.HealthReport) error {
-	return s.write(ctx, "ReportHealth", func(c *call) error {
+	return s.runWrite(ctx, "ReportHealth", func(c *call) error {
 		for _, r := range reports {
-			if n, ok := c.nodeOf(r.Node, r.Tenants); ok {
+			if n, ok := c.findNode(r.Node, r.Tenants); ok {
 				n.Health = n.Health.Merge(r.Report, r.At)
 				c.nodes.put(n)
 			}

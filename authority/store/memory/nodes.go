@@ -18,18 +18,18 @@ type nodeRow struct {
 	key string
 }
 
-// nodeOf returns the node with exactly these tenants.
-func (r *records) nodeOf(name string, tenants []string) (nodeRow, bool) {
+// findNode returns the node with exactly these tenants.
+func (r *records) findNode(name string, tenants []string) (nodeRow, bool) {
 	if n, ok := r.nodes.get(name); ok && n.Of(tenants) {
 		return n, true
 	}
 	return r.nodes.get(store.NodeKey(name, tenants))
 }
 
-// visited returns the row of the visitor, a decision about any node of its name, or a new row.
-func (r *records) visited(v store.Visit) nodeRow {
+// rowForVisit returns the row of the visitor, a decision about any node of its name, or a new row.
+func (r *records) rowForVisit(v store.Visit) nodeRow {
 	for _, tenants := range [][]string{v.Tenants, nil} {
-		if n, ok := r.nodeOf(v.Node, tenants); ok {
+		if n, ok := r.findNode(v.Node, tenants); ok {
 			return n
 		}
 	}
@@ -43,8 +43,8 @@ func (r *records) visited(v store.Visit) nodeRow {
 // SeeNode implements store.Fleet.
 func (s *Store) SeeNode(ctx context.Context, v store.Visit) (store.Node, error) {
 	var n nodeRow
-	err := s.write(ctx, "SeeNode", func(c *call) error {
-		n = c.visited(v)
+	err := s.runWrite(ctx, "SeeNode", func(c *call) error {
+		n = c.rowForVisit(v)
 		if v.Enrolled && n.State == store.NodeRemoved {
 			n.State, n.AdmitFrom = store.NodeAdmitted, v.Certificate.IssuedAt
 		}
@@ -56,12 +56,12 @@ func (s *Store) SeeNode(ctx context.Context, v store.Visit) (store.Node, error) 
 		c.nodes.put(n)
 		return nil
 	})
-	return answer(n.Node, err)
+	return zeroOnError(n.Node, err)
 }
 
 // Nodes implements store.Fleet.
 func (s *Store) Nodes(ctx context.Context) ([]store.Node, error) {
-	return s.listNodes(ctx, "Nodes", every)
+	return s.listNodes(ctx, "Nodes", matchAll)
 }
 
 // Named implements store.Fleet.
@@ -75,19 +75,19 @@ func (s *Store) Refused(ctx context.Context) ([]store.Node, error) {
 }
 
 func (s *Store) listNodes(ctx context.Context, call string, match func(*nodeRow) bool) ([]store.Node, error) {
-	return read(ctx, s, call, func(db *Database) []store.Node {
+	return runRead(ctx, s, call, func(db *Database) []store.Node {
 		rows := db.nodes.scan(match)
 		slices.SortFunc(rows, func(a, b *nodeRow) int {
 			return cmp.Or(strings.Compare(a.Name, b.Name), slices.Compare(a.Tenants, b.Tenants))
 		})
-		return mapped(rows, func(n *nodeRow) store.Node { return detachNode(*n).Node })
+		return mapSlice(rows, func(n *nodeRow) store.Node { return cloneNode(*n).Node })
 	})
 }
 
 // NodeReported implements store.Fleet.
 func (s *Store) NodeReported(ctx context.Context, name string, tenants []string, at time.Time) error {
-	return s.write(ctx, "NodeReported", func(c *call) error {
-		if n, ok := c.nodeOf(name, tenants); ok {
+	return s.runWrite(ctx, "NodeReported", func(c *call) error {
+		if n, ok := c.findNode(name, tenants); ok {
 			n.ReportedAt = at
 			c.nodes.put(n)
 		}
@@ -95,8 +95,8 @@ func (s *Store) NodeReported(ctx context.Context, name string, tenants []string,
 	})
 }
 
-func (r *records) forgetReports() {
-	for _, row := range r.nodes.scan(every) {
+func (r *records) clearReportTimes() {
+	for _, row := range r.nodes.scan(matchAll) {
 		n := *row
 		n.ReportedAt = time.Time{}
 		r.nodes.put(n)
@@ -105,8 +105,8 @@ func (r *records) forgetReports() {
 
 // ChangeNode implements store.Fleet.
 func (s *Store) ChangeNode(ctx context.Context, ch store.NodeChange) error {
-	return s.write(ctx, "ChangeNode", func(c *call) error {
-		n, exists := c.nodeOf(ch.Name, ch.Tenants)
+	return s.runWrite(ctx, "ChangeNode", func(c *call) error {
+		n, exists := c.findNode(ch.Name, ch.Tenants)
 		if n.State != ch.From || (!exists && c.nodes.rows[ch.Name] != nil) {
 			return fmt.Errorf("%w: node %s is not %q any more", store.ErrConflict, ch.Name, ch.From)
 		}
@@ -125,7 +125,7 @@ func (s *Store) ChangeNode(ctx context.Context, ch store.NodeChange) error {
 
 // Record implements store.Fleet.
 func (s *Store) Record(ctx context.Context, a lease.Audit) error {
-	return s.write(ctx, "Record", func(c *call) error {
+	return s.runWrite(ctx, "Record", func(c *call) error {
 		a.At = c.now()
 		c.audit.add(a)
 		return nil

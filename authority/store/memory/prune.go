@@ -13,14 +13,14 @@ import (
 
 // Prune implements store.Store. It skips rows that are locked.
 func (s *Store) Prune(ctx context.Context, keep store.Retention, limit int) error {
-	return s.write(ctx, "Prune", func(c *call) error {
+	return s.runWrite(ctx, "Prune", func(c *call) error {
 		now := c.now()
-		if before(keep.Now, now) {
+		if isSetAndBefore(keep.Now, now) {
 			now = keep.Now
 		}
-		c.commands.prune(limit, func(cmd *commandRow) bool { return before(cmd.at, now.Add(-keep.Commands)) })
+		c.commands.prune(limit, func(cmd *commandRow) bool { return isSetAndBefore(cmd.at, now.Add(-keep.Commands)) })
 		c.keys.prune(limit, func(k *idempotency.Record) bool {
-			return before(k.KeepUntil, now) && c.free(lockName{lockKey, k.Name.ID().String()})
+			return isSetAndBefore(k.KeepUntil, now) && c.isLockFree(lockName{lockKey, k.Name.ID().String()})
 		})
 		c.pruneEnded(now.Add(-keep.Ended), limit)
 		c.pruneNodes(now, keep, limit)
@@ -30,15 +30,17 @@ func (s *Store) Prune(ctx context.Context, keep store.Retention, limit int) erro
 }
 
 func (c *call) pruneEnded(until time.Time, limit int) {
-	c.leases.prune(limit, func(l *lease.Lease) bool { return !isHeld(l) && !l.Unsettled && before(l.EndedAt, until) })
-	c.effects.prune(limit, func(e *lease.Evidence) bool { return before(e.ReportedAt, until) && !c.leaseCounts(e) })
+	c.leases.prune(limit, func(l *lease.Lease) bool { return !isHeld(l) && !l.Unsettled && isSetAndBefore(l.EndedAt, until) })
+	c.effects.prune(limit, func(e *lease.Evidence) bool {
+		return isSetAndBefore(e.ReportedAt, until) && !c.hasHeldOrUnsettledLease(e)
+	})
 	c.sessions.prune(limit, func(s *lease.Session) bool {
 		named := len(c.heldOfSession.of[s.ID])+len(c.waitingOfSession.of[s.ID]) > 0
-		return !isOpen(s) && before(s.EndedAt, until) && !named && c.free(lockName{lockSession, s.ID})
+		return !isOpen(s) && isSetAndBefore(s.EndedAt, until) && !named && c.isLockFree(lockName{lockSession, s.ID})
 	})
-	c.waiters.prune(limit, func(w *waitqueue.Waiter) bool { return before(w.EndedAt, until) })
-	c.promises.prune(limit, func(p *reservation.Reservation) bool { return before(p.EndedAt, until) })
-	c.tokens.prune(limit, func(t *store.JoinToken) bool { return before(t.ExpiresAt, until) })
+	c.waiters.prune(limit, func(w *waitqueue.Waiter) bool { return isSetAndBefore(w.EndedAt, until) })
+	c.reservations.prune(limit, func(p *reservation.Reservation) bool { return isSetAndBefore(p.EndedAt, until) })
+	c.tokens.prune(limit, func(t *store.JoinToken) bool { return isSetAndBefore(t.ExpiresAt, until) })
 }
 
 func (c *call) pruneNodes(now time.Time, keep store.Retention, limit int) {
@@ -51,9 +53,9 @@ func (c *call) pruneNodes(now time.Time, keep store.Retention, limit int) {
 		if !n.ReportedAt.IsZero() {
 			until = now.Add(-max(keep.Ended, keep.Transient))
 		}
-		return n.Transient() && !inSession[n.Name] && before(n.SeenAt, until) && n.ReportedAt.Before(until)
+		return n.Transient() && !inSession[n.Name] && isSetAndBefore(n.SeenAt, until) && n.ReportedAt.Before(until)
 	})
 }
 
-// before reports whether at is set and earlier than until.
-func before(at, until time.Time) bool { return !at.IsZero() && at.Before(until) }
+// isSetAndBefore reports whether at is set and earlier than until.
+func isSetAndBefore(at, until time.Time) bool { return !at.IsZero() && at.Before(until) }

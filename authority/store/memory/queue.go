@@ -10,20 +10,20 @@ import (
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-// place is one part of the queue of a scope.
-type place struct {
-	scope    scope.Scope
-	standing store.Place
+// queuePart is one part of the queue of a scope.
+type queuePart struct {
+	scope scope.Scope
+	kind  store.Place
 }
 
-func placesOf(w *waitqueue.Waiter) []place {
+func queuePartsOf(w *waitqueue.Waiter) []queuePart {
 	if !isWaiting(w) {
 		return nil
 	}
-	return mapped(w.Asks, func(a waitqueue.Ask) place { return place{a.Scope, store.PlaceOf(*w, a.Scope)} })
+	return mapSlice(w.Asks, func(a waitqueue.Ask) queuePart { return queuePart{a.Scope, store.PlaceOf(*w, a.Scope)} })
 }
 
-func asksFor(w *waitqueue.Waiter, sc scope.Scope) bool {
+func requestsScope(w *waitqueue.Waiter, sc scope.Scope) bool {
 	return slices.ContainsFunc(w.Asks, func(a waitqueue.Ask) bool { return a.Scope == sc })
 }
 
@@ -34,104 +34,104 @@ func (r *records) putWaiter(w waitqueue.Waiter) {
 	}
 }
 
-// heads returns the part of a queue that the batch wants, in order.
-func (l *loader) heads(sc scope.Scope) []*waitqueue.Waiter {
-	if l.record(sc).Queued == 0 {
+// queueHeads returns the part of a queue that the batch wants, in order.
+func (l *loader) queueHeads(sc scope.Scope) []*waitqueue.Waiter {
+	if l.scopeRecord(sc).Queued == 0 {
 		return nil
 	}
-	at := func(p store.Place) []*waitqueue.Waiter { return l.waitingAt.of[place{sc, p}] }
-	out := slices.Concat(first(at(store.PlaceNext), store.Heads), first(at(store.PlaceParked), store.Heads))
+	at := func(p store.Place) []*waitqueue.Waiter { return l.waitingAt.of[queuePart{sc, p}] }
+	out := slices.Concat(firstN(at(store.PlaceNext), store.Heads), firstN(at(store.PlaceParked), store.Heads))
 	if slices.Contains(l.batch.Whole, sc) {
 		out = slices.Concat(at(store.PlaceNext), at(store.PlaceParked), at(store.PlaceAside))
 	}
-	slices.SortFunc(out, byTurn)
+	slices.SortFunc(out, compareWaiterKeys)
 	return out
 }
 
-// overdue returns the waiters of the batch's scopes whose time or session was over when the
+// overdueWaiters returns the waiters of the batch's scopes whose wait or session had expired when the
 // transaction began.
-func (l *loader) overdue() []*waitqueue.Waiter {
+func (l *loader) overdueWaiters() []*waitqueue.Waiter {
 	if !l.batch.Overdue {
 		return nil
 	}
-	h := horizon{now: l.began, maxTTL: l.from.opts.MaxTTL}
-	return first(where(l.waiting.rows, func(w *waitqueue.Waiter) bool {
-		return l.waiterDue(h, w) && slices.ContainsFunc(l.batch.Scopes, func(sc scope.Scope) bool { return asksFor(w, sc) })
+	h := dueClock{now: l.began, maxTTL: l.store.opts.MaxTTL}
+	return firstN(filterRows(l.waiting.rows, func(w *waitqueue.Waiter) bool {
+		return l.isWaiterDue(h, w) && slices.ContainsFunc(l.batch.Scopes, func(sc scope.Scope) bool { return requestsScope(w, sc) })
 	}), store.OverdueLimit)
 }
 
 func (l *loader) loadQueues() {
-	overdue := l.overdue()
+	overdue := l.overdueWaiters()
 	for i, sc := range l.batch.Scopes {
 		if _, twice := l.out.Queues[l.ids[i]]; twice {
 			continue
 		}
-		for _, w := range l.heads(sc) {
-			l.out.Stand(l.ids[i], detachWaiter(*w), false)
+		for _, w := range l.queueHeads(sc) {
+			l.out.Stand(l.ids[i], cloneWaiter(*w), false)
 		}
 		for _, w := range overdue {
-			if _, locked := l.out.Sessions[w.Session]; locked && asksFor(w, sc) {
-				l.out.Stand(l.ids[i], detachWaiter(*w), true)
+			if _, locked := l.out.Sessions[w.Session]; locked && requestsScope(w, sc) {
+				l.out.Stand(l.ids[i], cloneWaiter(*w), true)
 			}
 		}
 	}
-	each(l.waiters.copies(l.waiters.lookup(l.batch.Waiters)), l.out.Know)
-	if l.batch.Rings || slices.ContainsFunc(l.batch.Lineages, l.holdsAny) {
-		l.out.Ring, l.out.Kin = l.ring(l.batch.Lineages)
+	forEach(l.waiters.cloneRows(l.waiters.lookup(l.batch.Waiters)), l.out.Know)
+	if l.batch.Rings || slices.ContainsFunc(l.batch.Lineages, l.holdsAnyLease) {
+		l.out.Ring, l.out.Kin = l.deadlockCandidates(l.batch.Lineages)
 	}
 }
 
-func (r *records) holdsAny(lineage string) bool { return len(r.heldOfLineage.of[lineage]) > 0 }
+func (r *records) holdsAnyLease(lineage string) bool { return len(r.heldOfLineage.of[lineage]) > 0 }
 
-// ring returns the waiters that could be part of a ring, and the leases of the operations that
-// wait or are named.
-func (r *records) ring(named []string) ([]waitqueue.Waiter, []lease.Lease) {
+// deadlockCandidates returns the waiters that could be part of a deadlock cycle, and the leases of
+// the operations that wait or are named.
+func (r *records) deadlockCandidates(named []string) ([]waitqueue.Waiter, []lease.Lease) {
 	var waiters []*waitqueue.Waiter
-	var kin []*lease.Lease
-	add := func(lineage string) { kin = append(kin, r.heldOfLineage.of[lineage]...) }
-	each(named, add)
+	var lineageLeases []*lease.Lease
+	add := func(lineage string) { lineageLeases = append(lineageLeases, r.heldOfLineage.of[lineage]...) }
+	forEach(named, add)
 	for _, w := range r.waiting.rows {
-		before := len(kin)
-		if each(lease.Wholes(w.Lineage), add); len(kin) > before || len(w.Asks) > 1 {
+		before := len(lineageLeases)
+		if forEach(lease.Wholes(w.Lineage), add); len(lineageLeases) > before || len(w.Asks) > 1 {
 			waiters = append(waiters, w)
 		}
 	}
-	return r.waiters.copies(waiters), r.leases.copies(r.leases.distinct(kin))
+	return r.waiters.cloneRows(waiters), r.leases.cloneRows(r.leases.sortDistinct(lineageLeases))
 }
 
 // Ring implements store.Store.
 func (s *Store) Ring(ctx context.Context) ([]waitqueue.Waiter, []lease.Lease, error) {
-	var kin []lease.Lease
-	waiters, err := read(ctx, s, "Ring", func(db *Database) (waiters []waitqueue.Waiter) {
-		waiters, kin = db.ring(nil)
+	var lineageLeases []lease.Lease
+	waiters, err := runRead(ctx, s, "Ring", func(db *Database) (waiters []waitqueue.Waiter) {
+		waiters, lineageLeases = db.deadlockCandidates(nil)
 		return waiters
 	})
-	return waiters, kin, err
+	return waiters, lineageLeases, err
 }
 
 // Ahead implements store.Store.
 func (s *Store) Ahead(ctx context.Context, sc scope.Scope, before waitqueue.Key, most, limit int) (int, []waitqueue.Waiter, error) {
 	var n int
-	nearest, err := read(ctx, s, "Ahead", func(db *Database) []waitqueue.Waiter {
-		next := db.waitingAt.of[place{sc, store.PlaceNext}]
+	nearest, err := runRead(ctx, s, "Ahead", func(db *Database) []waitqueue.Waiter {
+		next := db.waitingAt.of[queuePart{sc, store.PlaceNext}]
 		n, _ = slices.BinarySearchFunc(next, before, func(w *waitqueue.Waiter, k waitqueue.Key) int { return w.Key().Compare(k) })
-		return db.waiters.copies(reversed(next[max(n-limit, 0):n]))
+		return db.waiters.cloneRows(reversed(next[max(n-limit, 0):n]))
 	})
 	return min(n, most), nearest, err
 }
 
 // Rouse implements store.Store. It locks as every transaction does.
 func (s *Store) Rouse(ctx context.Context) error {
-	return s.write(ctx, "Rouse", func(c *call) error {
+	return s.runWrite(ctx, "Rouse", func(c *call) error {
 		var queued []scope.Scope
 		for p := range c.waitingAt.of {
 			queued = append(queued, p.scope)
 		}
-		if err := c.lockScopes(mapped(queued, scope.Scope.ID)); err != nil {
+		if err := c.lockScopes(mapSlice(queued, scope.Scope.ID)); err != nil {
 			return err
 		}
 		for _, sc := range queued {
-			rec := c.record(sc)
+			rec := c.scopeRecord(sc)
 			rec.DueAt = store.AtOnce()
 			c.scopes.put(rec)
 		}

@@ -45,8 +45,8 @@ func (l refusalLog) clone() refusalLog {
 	return refusalLog{records: maps.Clone(l.records), counts: maps.Clone(l.counts)}
 }
 
-// newest returns the records that match, newest first.
-func (l refusalLog) newest(match func(refusalRow) bool) []refusalRow {
+// findNewestFirst returns the records that match, newest first.
+func (l refusalLog) findNewestFirst(match func(refusalRow) bool) []refusalRow {
 	rows := slices.DeleteFunc(slices.Collect(maps.Values(l.records)), func(r refusalRow) bool { return !match(r) })
 	slices.SortFunc(rows, func(a, b refusalRow) int { return cmp.Or(b.at.Compare(a.at), cmp.Compare(b.id, a.id)) })
 	return rows
@@ -62,7 +62,7 @@ func (l refusalLog) put(r refusal.Record) {
 		count := l.counts[key]
 		l.counts[key] = refusalCount{at: slices.MaxFunc([]time.Time{count.at, r.At}, time.Time.Compare), requests: count.requests + 1}
 	}
-	ofNode := l.newest(func(row refusalRow) bool { return row.scope == r.Scope && row.node == r.Job.Node })
+	ofNode := l.findNewestFirst(func(row refusalRow) bool { return row.scope == r.Scope && row.node == r.Job.Node })
 	for _, row := range ofNode[min(len(ofNode), store.RefusalsOfNode):] {
 		delete(l.records, row.id)
 	}
@@ -70,15 +70,15 @@ func (l refusalLog) put(r refusal.Record) {
 
 // PutRefusals implements store.Store.
 func (s *Store) PutRefusals(ctx context.Context, records []refusal.Record) error {
-	return s.write(ctx, "PutRefusals", func(c *call) error {
-		each(records, c.refusals.put)
+	return s.runWrite(ctx, "PutRefusals", func(c *call) error {
+		forEach(records, c.refusals.put)
 		return nil
 	})
 }
 
 // Refusal implements store.Store.
 func (s *Store) Refusal(ctx context.Context, id string) (*refusal.Record, error) {
-	row, err := read(ctx, s, "Refusal", func(db *Database) refusalRow { return db.refusals.records[id] })
+	row, err := runRead(ctx, s, "Refusal", func(db *Database) refusalRow { return db.refusals.records[id] })
 	if err != nil || row.id == "" {
 		return nil, err
 	}
@@ -88,19 +88,19 @@ func (s *Store) Refusal(ctx context.Context, id string) (*refusal.Record, error)
 
 // TurnedAway implements store.Store.
 func (s *Store) TurnedAway(ctx context.Context, sc scope.Scope, since time.Time, limit int) ([]refusal.Record, error) {
-	rows, err := read(ctx, s, "TurnedAway", func(db *Database) []refusalRow {
-		return first(db.refusals.newest(func(r refusalRow) bool { return r.scope == sc && r.turnedAway && !r.at.Before(since) }), limit)
+	rows, err := runRead(ctx, s, "TurnedAway", func(db *Database) []refusalRow {
+		return firstN(db.refusals.findNewestFirst(func(r refusalRow) bool { return r.scope == sc && r.turnedAway && !r.at.Before(since) }), limit)
 	})
 	out := make([]refusal.Record, len(rows))
 	for i := 0; i < len(rows) && err == nil; i++ {
 		out[i], err = refusal.Decode(rows[i].body)
 	}
-	return answer(out, err)
+	return zeroOnError(out, err)
 }
 
 // CountTurnedAway implements store.Store.
 func (s *Store) CountTurnedAway(ctx context.Context, since map[scope.Scope]time.Time) (map[scope.Scope]int, error) {
-	return read(ctx, s, "CountTurnedAway", func(db *Database) map[scope.Scope]int {
+	return runRead(ctx, s, "CountTurnedAway", func(db *Database) map[scope.Scope]int {
 		out := map[scope.Scope]int{}
 		for key, count := range db.refusals.counts {
 			if from, wanted := since[key.scope]; wanted && !count.at.Before(from) {
@@ -114,12 +114,12 @@ func (s *Store) CountTurnedAway(ctx context.Context, since map[scope.Scope]time.
 // PruneRefusals implements store.Store.
 func (s *Store) PruneRefusals(ctx context.Context, before time.Time, keep, limit int) (bool, error) {
 	var most int
-	err := s.write(ctx, "PruneRefusals", func(c *call) error {
+	err := s.runWrite(ctx, "PruneRefusals", func(c *call) error {
 		most = max(pruneOldest(c.refusals.records, func(r refusalRow) time.Time { return r.at }, before, keep, limit),
 			pruneOldest(c.refusals.counts, func(c refusalCount) time.Time { return c.at }, before, keep, limit))
 		return nil
 	})
-	return answer(most == limit, err)
+	return zeroOnError(most == limit, err)
 }
 
 // pruneOldest deletes at most limit rows, and returns how many.
@@ -134,7 +134,7 @@ func pruneOldest[K comparable, V any](rows map[K]V, at func(V) time.Time, before
 
 // Lease implements store.Store.
 func (s *Store) Lease(ctx context.Context, id string) (*lease.Lease, error) {
-	return read(ctx, s, "Lease", func(db *Database) *lease.Lease {
+	return runRead(ctx, s, "Lease", func(db *Database) *lease.Lease {
 		if l, ok := db.leases.get(id); ok {
 			return &l
 		}

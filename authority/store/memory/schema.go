@@ -26,115 +26,115 @@ type records struct {
 	refusals  refusalLog
 
 	scopes       *table[scope.Scope, lease.Record]
-	closedScopes *list[lease.Record]
-	timedScopes  *list[lease.Record] // with a time at which they are due
+	closedScopes *partialIndex[lease.Record]
+	timedScopes  *partialIndex[lease.Record] // with a time at which they are due
 
 	sessions     *table[string, lease.Session]
-	openSessions *index[string, lease.Session] // by node
+	openSessions *groupIndex[string, lease.Session] // by node
 
 	leases        *table[string, lease.Lease]
-	leasesOfScope *index[scope.Scope, lease.Lease] // ended ones too
-	held          *list[lease.Lease]               // not ended
-	heldOfScope   *index[scope.Scope, lease.Lease]
-	heldOfSession *index[string, lease.Lease]
-	heldOfLineage *index[string, lease.Lease]
-	unsettled     *list[lease.Lease]
+	leasesOfScope *groupIndex[scope.Scope, lease.Lease] // ended ones too
+	held          *partialIndex[lease.Lease]            // not ended
+	heldOfScope   *groupIndex[scope.Scope, lease.Lease]
+	heldOfSession *groupIndex[string, lease.Lease]
+	heldOfLineage *groupIndex[string, lease.Lease]
+	unsettled     *partialIndex[lease.Lease]
 
 	waiters          *table[string, waitqueue.Waiter]
-	waiting          *list[waitqueue.Waiter]
-	waitingAt        *index[place, waitqueue.Waiter]
-	waitingOfSession *index[string, waitqueue.Waiter]
+	waiting          *partialIndex[waitqueue.Waiter]
+	waitingAt        *groupIndex[queuePart, waitqueue.Waiter]
+	waitingOfSession *groupIndex[string, waitqueue.Waiter]
 
 	effects        *table[string, lease.Evidence]
-	openEffects    *index[scope.Scope, lease.Evidence] // without an outcome
-	settledEffects *index[scope.Scope, lease.Evidence]
+	openEffects    *groupIndex[scope.Scope, lease.Evidence] // without an outcome
+	settledEffects *groupIndex[scope.Scope, lease.Evidence]
 
-	promises      *table[string, reservation.Reservation]
-	alivePromises *list[reservation.Reservation]
-	consumedBy    *index[string, reservation.Reservation] // by lease
+	reservations      *table[string, reservation.Reservation]
+	aliveReservations *partialIndex[reservation.Reservation]
+	consumedBy        *groupIndex[string, reservation.Reservation] // by lease
 }
 
 func newRecords(a authorityRow) *records {
 	r := &records{
 		authority: a,
 		refusals:  newRefusalLog(),
-		replicas:  newTable(func(r *replicaRow) string { return r.id }, strings.Compare, flat),
-		notes:     newTable(func(n *noteRow) string { return n.incarnation }, strings.Compare, flat),
-		commands:  newTable(func(c *commandRow) string { return c.key }, strings.Compare, detachCommand),
-		keys:      newTable(func(k *idempotency.Record) idempotency.ID { return k.Name.ID() }, compareHashes, detachKey),
-		nodes:     newTable(func(n *nodeRow) string { return n.key }, strings.Compare, detachNode),
-		tokens:    newTable(func(t *store.JoinToken) [32]byte { return t.Hash }, compareHashes, detachToken),
+		replicas:  newTable(func(r *replicaRow) string { return r.id }, strings.Compare, shallowCopy),
+		notes:     newTable(func(n *noteRow) string { return n.incarnation }, strings.Compare, shallowCopy),
+		commands:  newTable(func(c *commandRow) string { return c.key }, strings.Compare, cloneCommand),
+		keys:      newTable(func(k *idempotency.Record) idempotency.ID { return k.Name.ID() }, compareHashes, cloneKeyRecord),
+		nodes:     newTable(func(n *nodeRow) string { return n.key }, strings.Compare, cloneNode),
+		tokens:    newTable(func(t *store.JoinToken) [32]byte { return t.Hash }, compareHashes, cloneToken),
 	}
-	r.createScopes()
-	r.createSessions()
-	r.createLeases()
-	r.createWaiters()
-	r.createEffects()
-	r.createPromises()
+	r.createScopeTable()
+	r.createSessionTable()
+	r.createLeaseTable()
+	r.createWaiterTable()
+	r.createEffectTable()
+	r.createReservationTable()
 	return r
 }
 
-func (r *records) createScopes() {
-	t := newTable(func(s *lease.Record) scope.Scope { return s.Scope }, scope.Scope.Compare, flat)
+func (r *records) createScopeTable() {
+	t := newTable(func(s *lease.Record) scope.Scope { return s.Scope }, scope.Scope.Compare, shallowCopy)
 	r.scopes = t
-	r.closedScopes = newList(t, func(s *lease.Record) bool { return s.State != lease.Open }, t.order)
-	r.timedScopes = newList(t, func(s *lease.Record) bool { return !s.DueAt.IsZero() }, t.order)
+	r.closedScopes = newPartialIndex(t, func(s *lease.Record) bool { return s.State != lease.Open }, t.order)
+	r.timedScopes = newPartialIndex(t, func(s *lease.Record) bool { return !s.DueAt.IsZero() }, t.order)
 }
 
-func (r *records) createSessions() {
-	t := newTable(func(s *lease.Session) string { return s.ID }, strings.Compare, detachSession)
+func (r *records) createSessionTable() {
+	t := newTable(func(s *lease.Session) string { return s.ID }, strings.Compare, cloneSession)
 	r.sessions = t
-	r.openSessions = newIndex(t, t.order, func(s *lease.Session) []string { return when(isOpen(s), s.Node) })
+	r.openSessions = newGroupIndex(t, t.order, func(s *lease.Session) []string { return groupIf(isOpen(s), s.Node) })
 }
 
-func (r *records) createLeases() {
-	t := newTable(func(l *lease.Lease) string { return l.ID }, strings.Compare, detachLease)
+func (r *records) createLeaseTable() {
+	t := newTable(func(l *lease.Lease) string { return l.ID }, strings.Compare, cloneLease)
 	r.leases = t
-	r.leasesOfScope = newIndex(t, byEpoch, func(l *lease.Lease) []scope.Scope { return []scope.Scope{l.Scope} })
-	r.held = newList(t, isHeld, t.order)
-	r.heldOfScope = newIndex(t, byEpoch, func(l *lease.Lease) []scope.Scope { return when(isHeld(l), l.Scope) })
-	r.heldOfSession = newIndex(t, t.order, func(l *lease.Lease) []string { return when(isHeld(l), l.Session) })
-	r.heldOfLineage = newIndex(t, t.order, func(l *lease.Lease) []string { return when(isHeld(l) && l.Lineage != "", l.Lineage) })
-	r.unsettled = newList(t, func(l *lease.Lease) bool { return l.Unsettled }, t.order)
+	r.leasesOfScope = newGroupIndex(t, compareEpochs, func(l *lease.Lease) []scope.Scope { return []scope.Scope{l.Scope} })
+	r.held = newPartialIndex(t, isHeld, t.order)
+	r.heldOfScope = newGroupIndex(t, compareEpochs, func(l *lease.Lease) []scope.Scope { return groupIf(isHeld(l), l.Scope) })
+	r.heldOfSession = newGroupIndex(t, t.order, func(l *lease.Lease) []string { return groupIf(isHeld(l), l.Session) })
+	r.heldOfLineage = newGroupIndex(t, t.order, func(l *lease.Lease) []string { return groupIf(isHeld(l) && l.Lineage != "", l.Lineage) })
+	r.unsettled = newPartialIndex(t, func(l *lease.Lease) bool { return l.Unsettled }, t.order)
 }
 
-func (r *records) createWaiters() {
-	t := newTable(func(w *waitqueue.Waiter) string { return w.ID }, strings.Compare, detachWaiter)
+func (r *records) createWaiterTable() {
+	t := newTable(func(w *waitqueue.Waiter) string { return w.ID }, strings.Compare, cloneWaiter)
 	r.waiters = t
-	r.waiting = newList(t, isWaiting, byTurn)
-	r.waitingAt = newIndex(t, byTurn, placesOf)
-	r.waitingOfSession = newIndex(t, t.order, func(w *waitqueue.Waiter) []string { return when(isWaiting(w), w.Session) })
+	r.waiting = newPartialIndex(t, isWaiting, compareWaiterKeys)
+	r.waitingAt = newGroupIndex(t, compareWaiterKeys, queuePartsOf)
+	r.waitingOfSession = newGroupIndex(t, t.order, func(w *waitqueue.Waiter) []string { return groupIf(isWaiting(w), w.Session) })
 }
 
-func (r *records) createEffects() {
-	t := newTable(func(e *lease.Evidence) string { return e.Effect.ID }, strings.Compare, detachEvidence)
+func (r *records) createEffectTable() {
+	t := newTable(func(e *lease.Evidence) string { return e.Effect.ID }, strings.Compare, cloneEvidence)
 	r.effects = t
-	r.openEffects = newIndex(t, t.order, func(e *lease.Evidence) []scope.Scope { return when(e.Unresolved(), e.Effect.Scope) })
-	r.settledEffects = newIndex(t, t.order, func(e *lease.Evidence) []scope.Scope { return when(!e.Unresolved(), e.Effect.Scope) })
+	r.openEffects = newGroupIndex(t, t.order, func(e *lease.Evidence) []scope.Scope { return groupIf(e.Unresolved(), e.Effect.Scope) })
+	r.settledEffects = newGroupIndex(t, t.order, func(e *lease.Evidence) []scope.Scope { return groupIf(!e.Unresolved(), e.Effect.Scope) })
 }
 
-func (r *records) createPromises() {
-	t := newTable(func(p *reservation.Reservation) string { return p.ID }, strings.Compare, flat)
-	r.promises = t
-	r.alivePromises = newList(t, func(p *reservation.Reservation) bool { return p.State.Alive() }, t.order)
-	r.consumedBy = newIndex(t, t.order, func(p *reservation.Reservation) []string { return when(p.State == reservation.Consumed, p.Lease) })
+func (r *records) createReservationTable() {
+	t := newTable(func(p *reservation.Reservation) string { return p.ID }, strings.Compare, shallowCopy)
+	r.reservations = t
+	r.aliveReservations = newPartialIndex(t, func(p *reservation.Reservation) bool { return p.State.Alive() }, t.order)
+	r.consumedBy = newGroupIndex(t, t.order, func(p *reservation.Reservation) []string { return groupIf(p.State == reservation.Consumed, p.Lease) })
 }
 
 // clone returns records that later commits to r do not change.
 func (r *records) clone() *records {
 	c := newRecords(r.authority)
-	c.replicas.fill(r.replicas)
-	c.notes.fill(r.notes)
-	c.commands.fill(r.commands)
-	c.keys.fill(r.keys)
-	c.nodes.fill(r.nodes)
-	c.tokens.fill(r.tokens)
-	c.scopes.fill(r.scopes)
-	c.sessions.fill(r.sessions)
-	c.leases.fill(r.leases)
-	c.waiters.fill(r.waiters)
-	c.effects.fill(r.effects)
-	c.promises.fill(r.promises)
+	c.replicas.addAllFrom(r.replicas)
+	c.notes.addAllFrom(r.notes)
+	c.commands.addAllFrom(r.commands)
+	c.keys.addAllFrom(r.keys)
+	c.nodes.addAllFrom(r.nodes)
+	c.tokens.addAllFrom(r.tokens)
+	c.scopes.addAllFrom(r.scopes)
+	c.sessions.addAllFrom(r.sessions)
+	c.leases.addAllFrom(r.leases)
+	c.waiters.addAllFrom(r.waiters)
+	c.effects.addAllFrom(r.effects)
+	c.reservations.addAllFrom(r.reservations)
 	c.audit, c.refusals = r.audit.clone(), r.refusals.clone()
 	return c
 }
@@ -143,6 +143,6 @@ func isOpen(s *lease.Session) bool       { return s.End == lease.SessionOpen }
 func isHeld(l *lease.Lease) bool         { return l.State != lease.Ended }
 func isWaiting(w *waitqueue.Waiter) bool { return w.State == waitqueue.Waiting }
 
-func byEpoch(a, b *lease.Lease) int         { return cmp.Compare(a.Epoch, b.Epoch) }
-func byTurn(a, b *waitqueue.Waiter) int     { return a.Key().Compare(b.Key()) }
-func compareHashes[H ~[32]byte](a, b H) int { return bytes.Compare(a[:], b[:]) }
+func compareEpochs(a, b *lease.Lease) int          { return cmp.Compare(a.Epoch, b.Epoch) }
+func compareWaiterKeys(a, b *waitqueue.Waiter) int { return a.Key().Compare(b.Key()) }
+func compareHashes[H ~[32]byte](a, b H) int        { return bytes.Compare(a[:], b[:]) }

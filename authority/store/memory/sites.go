@@ -19,25 +19,25 @@ type sitesRow struct {
 // ReadSites implements store.Store.
 func (s *Store) ReadSites(ctx context.Context) (store.SiteRecords, error) {
 	var r store.SiteRecords
-	err := s.run(ctx, "ReadSites", store.ErrUnavailable, func(c *call) error {
+	err := s.runTransaction(ctx, "ReadSites", store.ErrUnavailable, func(c *call) error {
 		a := &c.authority
-		r = store.SiteRecords{Standing: c.standing(), State: a.sites.state, Heard: map[string]time.Time{}}
+		r = store.SiteRecords{Standing: c.replicaStatus(), State: a.sites.state, Heard: map[string]time.Time{}}
 		r.CutAt, r.Pausing = a.cutAt, a.pausing
 		maps.Copy(r.Heard, a.sites.heard)
 		return c.checkCommits()
 	})
-	return answer(r, err)
+	return zeroOnError(r, err)
 }
 
 // SaveSites implements store.Store.
 func (s *Store) SaveSites(ctx context.Context, change store.SiteChange) error {
 	var mine replicaRow
-	err := s.write(ctx, "SaveSites", func(c *call) (err error) {
+	err := s.runWrite(ctx, "SaveSites", func(c *call) (err error) {
 		if err := c.lockEveryScope(); err != nil {
 			return err
 		}
 		var st store.Standing
-		switch mine, st, err = c.nextCommit(s.own.Replica); {
+		switch mine, st, err = c.lockAndCountCommit(s.own.Replica); {
 		case err != nil:
 			return err
 		case mine.id == "" && s.own.Replica != "":
@@ -45,7 +45,7 @@ func (s *Store) SaveSites(ctx context.Context, change store.SiteChange) error {
 		case st.Domains != change.Read.Domains || st.Generation != change.Read.Generation || st.Identity != change.Read.Identity:
 			return store.ErrSitesChanged
 		}
-		if err := c.pass(Point{Step: StepCommit}, store.ErrOutcomeUnknown); err != nil {
+		if err := c.runHook(Point{Step: StepCommit}, store.ErrOutcomeUnknown); err != nil {
 			return err
 		}
 		c.authority.sites.version, c.authority.sites.state = change.Version, change.State
@@ -58,7 +58,7 @@ func (s *Store) SaveSites(ctx context.Context, change store.SiteChange) error {
 		return nil
 	})
 	if err == nil {
-		s.acknowledged(mine)
+		s.recordAckedCommit(mine)
 	}
 	return err
 }
@@ -66,8 +66,8 @@ func (s *Store) SaveSites(ctx context.Context, change store.SiteChange) error {
 // Attend implements store.Store.
 func (s *Store) Attend(ctx context.Context, replica string, m domain.Mark) (store.Attendance, error) {
 	var a store.Attendance
-	err := s.write(ctx, "Attend", func(c *call) error {
-		if err := c.lock(lockReplica, replica); err != nil {
+	err := s.runWrite(ctx, "Attend", func(c *call) error {
+		if err := c.lockRows(lockReplica, replica); err != nil {
 			return err
 		}
 		mine, ok := c.replicas.get(replica)
@@ -87,12 +87,12 @@ func (s *Store) Attend(ctx context.Context, replica string, m domain.Mark) (stor
 		}
 		return nil
 	})
-	return answer(a, err)
+	return zeroOnError(a, err)
 }
 
 // HeardFrom implements store.Store.
 func (s *Store) HeardFrom(ctx context.Context, site string) error {
-	return s.write(ctx, "HeardFrom", func(c *call) error {
+	return s.runWrite(ctx, "HeardFrom", func(c *call) error {
 		heard := map[string]time.Time{}
 		maps.Copy(heard, c.authority.sites.heard)
 		heard[site] = c.now()

@@ -19,7 +19,7 @@ type Method string
 const (
 	// Dump loads the records into a new database system.
 	Dump Method = "dump"
-	// FileCopy keeps the identity. Only the count of commits and the outside memory show it.
+	// FileCopy keeps the identity. Only the count of commits and the restore marker show it.
 	FileCopy Method = "file-copy"
 	// Failover promotes a standby: the same system on a new timeline.
 	Failover Method = "failover"
@@ -37,7 +37,7 @@ func (db *Database) Snapshot() Snapshot {
 func (db *Database) Restore(s Snapshot, how Method) {
 	db.mu.Lock()
 	defer db.mu.Unlock()
-	each(db.calls, (*call).abort)
+	forEach(db.calls, (*call).abort)
 	db.records, db.identity = s.records.clone(), s.identity
 	db.histories++
 	switch name := strconv.Itoa(db.histories); how {

@@ -12,11 +12,11 @@ import (
 
 // LastLeases implements store.Store.
 func (s *Store) LastLeases(ctx context.Context, scopes []scope.Scope, n int) (map[scope.Scope][]lease.Lease, error) {
-	return read(ctx, s, "LastLeases", func(db *Database) map[scope.Scope][]lease.Lease {
+	return runRead(ctx, s, "LastLeases", func(db *Database) map[scope.Scope][]lease.Lease {
 		out := make(map[scope.Scope][]lease.Lease, len(scopes))
 		for _, sc := range scopes {
 			all := db.leasesOfScope.of[sc]
-			out[sc] = db.leases.copies(reversed(all[max(len(all)-n, 0):]))
+			out[sc] = db.leases.cloneRows(reversed(all[max(len(all)-n, 0):]))
 		}
 		return out
 	})
@@ -24,37 +24,37 @@ func (s *Store) LastLeases(ctx context.Context, scopes []scope.Scope, n int) (ma
 
 // OpenEffects implements store.Store.
 func (s *Store) OpenEffects(ctx context.Context) ([]lease.Evidence, error) {
-	return read(ctx, s, "OpenEffects", func(db *Database) []lease.Evidence {
-		return db.effects.copies(db.effects.scan(func(e *lease.Evidence) bool { return e.Unresolved() && db.leaseCounts(e) }))
+	return runRead(ctx, s, "OpenEffects", func(db *Database) []lease.Evidence {
+		return db.effects.cloneRows(db.effects.scan(func(e *lease.Evidence) bool { return e.Unresolved() && db.hasHeldOrUnsettledLease(e) }))
 	})
 }
 
 // FindScopes implements store.Store.
 func (s *Store) FindScopes(ctx context.Context, of store.Selection, text string, limit int) ([]lease.Record, int, error) {
-	found, err := read(ctx, s, "FindScopes", func(db *Database) []lease.Record {
-		return db.scopes.copies(db.scopes.scan(func(r *lease.Record) bool {
+	found, err := runRead(ctx, s, "FindScopes", func(db *Database) []lease.Record {
+		return db.scopes.cloneRows(db.scopes.scan(func(r *lease.Record) bool {
 			return r.Epoch > 0 && of.Selects(r.Scope.String()) && strings.Contains(store.Fold(r.Scope.String()), store.Fold(text))
 		}))
 	})
 	slices.SortFunc(found, func(a, b lease.Record) int { return strings.Compare(a.Scope.String(), b.Scope.String()) })
-	return first(found, limit), len(found), err
+	return firstN(found, limit), len(found), err
 }
 
 // Ordinals implements store.Store.
 func (s *Store) Ordinals(ctx context.Context, of store.Selection, after scope.ID, limit int) ([]lease.Record, error) {
-	found, err := read(ctx, s, "Ordinals", func(db *Database) []lease.Record {
-		return db.scopes.copies(db.scopes.scan(func(r *lease.Record) bool {
+	found, err := runRead(ctx, s, "Ordinals", func(db *Database) []lease.Record {
+		return db.scopes.cloneRows(db.scopes.scan(func(r *lease.Record) bool {
 			return r.Ordinal != 0 && of.Selects(r.Scope.String()) && r.Scope.ID().Compare(after) > 0
 		}))
 	})
 	slices.SortFunc(found, func(a, b lease.Record) int { return a.Scope.ID().Compare(b.Scope.ID()) })
-	return first(found, limit), err
+	return firstN(found, limit), err
 }
 
 // EffectsUnder implements store.Store.
 func (s *Store) EffectsUnder(ctx context.Context, l lease.Lease, limit int) ([]lease.Evidence, error) {
-	return read(ctx, s, "EffectsUnder", func(db *Database) []lease.Evidence {
+	return runRead(ctx, s, "EffectsUnder", func(db *Database) []lease.Evidence {
 		all := slices.Concat(db.settledEffects.of[l.Scope], db.openEffects.of[l.Scope])
-		return db.effects.copies(first(reversed(where(all, func(e *lease.Evidence) bool { return e.Effect.Lease == l.ID })), limit))
+		return db.effects.cloneRows(firstN(reversed(filterRows(all, func(e *lease.Evidence) bool { return e.Effect.Lease == l.ID })), limit))
 	})
 }

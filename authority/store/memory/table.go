@@ -4,43 +4,43 @@ import "slices"
 
 // table holds rows by their key. A stored row never changes, so that snapshots can share it.
 type table[K comparable, V any] struct {
-	rows    map[K]*V
-	key     func(*V) K
-	order   func(a, b *V) int // by key
-	detach  func(V) V         // copies what a row points to
-	indexes []interface{ replace(old, row *V) }
+	rows     map[K]*V
+	key      func(*V) K
+	order    func(a, b *V) int // by key
+	cloneRow func(V) V         // copies what a row points to
+	indexes  []interface{ replaceRow(old, row *V) }
 }
 
-func newTable[K comparable, V any](key func(*V) K, compare func(a, b K) int, detach func(V) V) *table[K, V] {
+func newTable[K comparable, V any](key func(*V) K, compare func(a, b K) int, cloneRow func(V) V) *table[K, V] {
 	order := func(a, b *V) int { return compare(key(a), key(b)) }
-	return &table[K, V]{rows: map[K]*V{}, key: key, order: order, detach: detach}
+	return &table[K, V]{rows: map[K]*V{}, key: key, order: order, cloneRow: cloneRow}
 }
 
 // get returns a copy of a row, or the zero value.
 func (t *table[K, V]) get(k K) (v V, ok bool) {
 	if row := t.rows[k]; row != nil {
-		return t.detach(*row), true
+		return t.cloneRow(*row), true
 	}
 	return v, false
 }
 
 // put stores a copy of v.
 func (t *table[K, V]) put(v V) {
-	v = t.detach(v)
-	t.link(&v)
+	v = t.cloneRow(v)
+	t.storeAndIndex(&v)
 }
 
-func (t *table[K, V]) link(row *V) {
+func (t *table[K, V]) storeAndIndex(row *V) {
 	k := t.key(row)
 	for _, ix := range t.indexes {
-		ix.replace(t.rows[k], row)
+		ix.replaceRow(t.rows[k], row)
 	}
 	t.rows[k] = row
 }
 
 func (t *table[K, V]) delete(row *V) {
 	for _, ix := range t.indexes {
-		ix.replace(row, nil)
+		ix.replaceRow(row, nil)
 	}
 	delete(t.rows, t.key(row))
 }
@@ -65,39 +65,39 @@ func (t *table[K, V]) lookup(keys []K) []*V {
 			out = append(out, row)
 		}
 	}
-	return t.distinct(out)
+	return t.sortDistinct(out)
 }
 
-// distinct orders rows by key and drops repeated ones, in place.
-func (t *table[K, V]) distinct(rows []*V) []*V {
+// sortDistinct orders rows by key and drops duplicates, in place.
+func (t *table[K, V]) sortDistinct(rows []*V) []*V {
 	slices.SortFunc(rows, t.order)
 	return slices.Compact(rows)
 }
 
-// copies returns rows in a form that may leave the store.
-func (t *table[K, V]) copies(rows []*V) []V {
+// cloneRows returns rows in a form that may leave the store.
+func (t *table[K, V]) cloneRows(rows []*V) []V {
 	out := slices.Grow([]V(nil), len(rows))
 	for _, row := range rows {
-		out = append(out, t.detach(*row))
+		out = append(out, t.cloneRow(*row))
 	}
 	return out
 }
 
 // prune deletes at most limit rows that match.
 func (t *table[K, V]) prune(limit int, match func(*V) bool) {
-	for _, row := range first(t.scan(match), limit) {
+	for _, row := range firstN(t.scan(match), limit) {
 		t.delete(row)
 	}
 }
 
-// fill adds all rows of another table.
-func (t *table[K, V]) fill(from *table[K, V]) {
+// addAllFrom adds all rows of another table.
+func (t *table[K, V]) addAllFrom(from *table[K, V]) {
 	for _, row := range from.rows {
-		t.link(row)
+		t.storeAndIndex(row)
 	}
 }
 
-func where[V any](rows []*V, match func(*V) bool) []*V {
+func filterRows[V any](rows []*V, match func(*V) bool) []*V {
 	var out []*V
 	for _, row := range rows {
 		if match(row) {
@@ -107,16 +107,16 @@ func where[V any](rows []*V, match func(*V) bool) []*V {
 	return out
 }
 
-func every[V any](*V) bool { return true }
+func matchAll[V any](*V) bool { return true }
 
-func first[V any](rows []V, n int) []V { return rows[:min(len(rows), n)] }
+func firstN[V any](rows []V, n int) []V { return rows[:min(len(rows), n)] }
 
-// limited is first for the limit of a filter, where 0 means none.
-func limited[V any](rows []V, limit int) []V {
+// applyLimit is first for the limit of a filter, where 0 means none.
+func applyLimit[V any](rows []V, limit int) []V {
 	if limit <= 0 {
 		return rows
 	}
-	return first(rows, limit)
+	return firstN(rows, limit)
 }
 
 func reversed[V any](rows []V) []V {
@@ -125,13 +125,13 @@ func reversed[V any](rows []V) []V {
 	return rows
 }
 
-// selects reports whether a field of a filter admits a value. A zero field admits all.
-func selects[T comparable](field, value T) bool {
+// matchesField reports whether a field of a filter admits a value. A zero field admits all.
+func matchesField[T comparable](field, value T) bool {
 	var zero T
 	return field == zero || field == value
 }
 
-func mapped[V, T any](rows []V, f func(V) T) []T {
+func mapSlice[V, T any](rows []V, f func(V) T) []T {
 	out := make([]T, len(rows))
 	for i, row := range rows {
 		out[i] = f(row)

@@ -10,7 +10,7 @@ import (
 
 // PutJoinToken implements store.Fleet.
 func (s *Store) PutJoinToken(ctx context.Context, t store.JoinToken) error {
-	return s.write(ctx, "PutJoinToken", func(c *call) error {
+	return s.runWrite(ctx, "PutJoinToken", func(c *call) error {
 		if c.tokens.rows[t.Hash] != nil {
 			return fmt.Errorf("%w: join token %s exists", store.ErrConflict, t.Fingerprint())
 		}
@@ -23,7 +23,7 @@ func (s *Store) PutJoinToken(ctx context.Context, t store.JoinToken) error {
 // SpendJoinToken implements store.Fleet.
 func (s *Store) SpendJoinToken(ctx context.Context, hash [32]byte) (store.JoinToken, error) {
 	var t store.JoinToken
-	err := s.write(ctx, "SpendJoinToken", func(c *call) error {
+	err := s.runWrite(ctx, "SpendJoinToken", func(c *call) error {
 		if t, _ = c.tokens.get(hash); t.UsesLeft <= 0 || !t.ExpiresAt.After(c.now()) {
 			return store.ErrTokenRefused
 		}
@@ -31,21 +31,21 @@ func (s *Store) SpendJoinToken(ctx context.Context, hash [32]byte) (store.JoinTo
 		c.tokens.put(t)
 		return nil
 	})
-	return answer(t, err)
+	return zeroOnError(t, err)
 }
 
 // JoinTokens implements store.Fleet.
 func (s *Store) JoinTokens(ctx context.Context) ([]store.JoinToken, error) {
-	return read(ctx, s, "JoinTokens", func(db *Database) []store.JoinToken {
-		rows := db.tokens.scan(every)
+	return runRead(ctx, s, "JoinTokens", func(db *Database) []store.JoinToken {
+		rows := db.tokens.scan(matchAll)
 		slices.SortStableFunc(rows, func(a, b *store.JoinToken) int { return b.MadeAt.Compare(a.MadeAt) })
-		return db.tokens.copies(rows)
+		return db.tokens.cloneRows(rows)
 	})
 }
 
 // DropJoinToken implements store.Fleet.
 func (s *Store) DropJoinToken(ctx context.Context, hash [32]byte) error {
-	return s.write(ctx, "DropJoinToken", func(c *call) error {
+	return s.runWrite(ctx, "DropJoinToken", func(c *call) error {
 		t := c.tokens.rows[hash]
 		if t == nil {
 			return store.ErrTokenRefused

@@ -20,9 +20,9 @@ func commandKey(c store.Command) string { return c.Principal + "\x00" + c.ID }
 // Transact implements store.Store.
 func (s *Store) Transact(ctx context.Context, b store.Batch, decide func(store.Loaded) (store.Changes, error)) error {
 	var mine replicaRow
-	err := s.writeRetrying(ctx, "Transact", func(c *call) error {
-		l := loader{call: c, batch: b, ids: mapped(b.Scopes, scope.Scope.ID)}
-		if err := l.load(); err != nil {
+	err := s.runWriteWithRetries(ctx, "Transact", func(c *call) error {
+		l := loader{call: c, batch: b, ids: mapSlice(b.Scopes, scope.Scope.ID)}
+		if err := l.loadBatch(); err != nil {
 			return err
 		}
 		if err := c.decideAndCommit(b, l.out, decide); err != nil {
@@ -34,29 +34,29 @@ func (s *Store) Transact(ctx context.Context, b store.Batch, decide func(store.L
 		return nil
 	})
 	if err == nil {
-		s.acknowledged(mine)
+		s.recordAckedCommit(mine)
 	}
 	return err
 }
 
 // decideAndCommit runs the rules, and writes all of their changes or none.
 func (c *call) decideAndCommit(b store.Batch, l store.Loaded, decide func(store.Loaded) (store.Changes, error)) error {
-	err := c.pass(Point{Step: StepLoaded}, store.ErrUnavailable)
+	err := c.runHook(Point{Step: StepLoaded}, store.ErrUnavailable)
 	if err != nil {
 		return err
 	}
 	var changes store.Changes
-	if c.aside(func() { changes, err = decide(l) }); err != nil {
+	if c.runUnlocked(func() { changes, err = decide(l) }); err != nil {
 		return err
 	}
-	if err := c.pass(Point{Step: StepCommit}, store.ErrOutcomeUnknown); err != nil {
+	if err := c.runHook(Point{Step: StepCommit}, store.ErrOutcomeUnknown); err != nil {
 		return err
 	}
 	if err := c.checkConstraints(l, changes); err != nil {
 		return err
 	}
-	c.announce(changes)
-	c.save(changes)
+	c.notifyCommitted(changes)
+	c.saveChanges(changes)
 	for i, result := range changes.Results {
 		cmd := b.Commands[i]
 		c.commands.put(commandRow{Stored: store.Stored{Digest: cmd.Digest, Result: result}, key: commandKey(cmd), at: l.Now})
@@ -64,8 +64,8 @@ func (c *call) decideAndCommit(b store.Batch, l store.Loaded, decide func(store.
 	return nil
 }
 
-// announce calls Config.Committed. The records do not have the changes yet.
-func (db *Database) announce(changes store.Changes) {
+// notifyCommitted calls Config.Committed. The records do not have the changes yet.
+func (db *Database) notifyCommitted(changes store.Changes) {
 	if db.cfg.Committed == nil {
 		return
 	}
@@ -82,18 +82,18 @@ func (db *Database) announce(changes store.Changes) {
 	db.cfg.Committed(commit)
 }
 
-func (db *Database) save(c store.Changes) {
-	each(c.Scopes, db.scopes.put)
-	each(c.Sessions, db.sessions.put)
-	each(c.Leases, db.leases.put)
-	each(c.Evidence, db.putEvidence)
-	each(c.Promises, db.putPromise)
-	each(c.Waiters, db.putWaiter)
-	each(c.Keys, db.keys.put)
+func (db *Database) saveChanges(c store.Changes) {
+	forEach(c.Scopes, db.scopes.put)
+	forEach(c.Sessions, db.sessions.put)
+	forEach(c.Leases, db.leases.put)
+	forEach(c.Evidence, db.putEvidence)
+	forEach(c.Promises, db.putReservation)
+	forEach(c.Waiters, db.putWaiter)
+	forEach(c.Keys, db.keys.put)
 	db.audit.add(c.Audit...)
 }
 
-func each[V any](rows []V, put func(V)) {
+func forEach[V any](rows []V, put func(V)) {
 	for _, row := range rows {
 		put(row)
 	}

@@ -9,7 +9,7 @@ import (
 
 // Usage implements store.Usages.
 func (s *Store) Usage(ctx context.Context) ([]store.Use, error) {
-	return read(ctx, s, "Usage", func(db *Database) (out []store.Use) {
+	return runRead(ctx, s, "Usage", func(db *Database) (out []store.Use) {
 		for _, l := range db.leases.scan(func(l *lease.Lease) bool { return l.State != lease.Ended && l.Session != "" }) {
 			out = append(out, store.Use{ID: l.ID, Session: l.Session, Tenant: l.Scope.Tenant()})
 		}

@@ -8,13 +8,13 @@ import (
 	"github.com/forgeyard/concurrency/authority/store/enlist"
 )
 
-// Enlist implements store.Store.
+// Enlist implements store.Store: it registers the replica.
 func (s *Store) Enlist(ctx context.Context, inc store.Incarnation) (store.Standing, error) {
 	var st store.Standing
 	own := enlist.Record{Replica: inc.ID}
-	err := s.writeRetrying(ctx, "Enlist", func(c *call) (err error) {
-		own.Authority, own.Commits = c.AuthorityID(), s.commits(inc.ID)+1
-		st, err = c.enlist(inc, own.Commits)
+	err := s.runWriteWithRetries(ctx, "Enlist", func(c *call) (err error) {
+		own.Authority, own.Commits = c.AuthorityID(), s.ackedCommits(inc.ID)+1
+		st, err = c.registerReplica(inc, own.Commits)
 		return err
 	})
 	if err != nil {
@@ -24,37 +24,37 @@ func (s *Store) Enlist(ctx context.Context, inc store.Incarnation) (store.Standi
 	s.db.mu.Lock()
 	defer s.db.mu.Unlock()
 	s.own = own
-	s.remember()
+	s.saveMarker()
 	return st, nil
 }
 
-func (c *call) enlist(inc store.Incarnation, commits int64) (store.Standing, error) {
-	last, first := c.from.recall(), c.from.own.Replica == ""
+func (c *call) registerReplica(inc store.Incarnation, commits int64) (store.Standing, error) {
+	last, first := c.store.lastMarker(), c.store.own.Replica == ""
 	if err := c.lockEveryScope(); err != nil {
 		return store.Standing{}, err
 	}
-	if err := c.pass(Point{Step: StepLocked}, store.ErrUnavailable); err != nil {
+	if err := c.runHook(Point{Step: StepLocked}, store.ErrUnavailable); err != nil {
 		return store.Standing{}, err
 	}
-	d, err := enlist.Decide(c.found(inc, last.Replica), inc, last, first)
+	d, err := enlist.Decide(c.registrationFacts(inc, last.Replica), inc, last, first)
 	if err != nil {
 		return store.Standing{}, err
 	}
-	if err := c.commitCut(inc, d); err != nil {
+	if err := c.commitDataLoss(inc, d); err != nil {
 		return store.Standing{}, err
 	}
 	if d.Standing.Cut {
-		c.forgetReports()
+		c.clearReportTimes()
 	}
 	c.saveAuthority(d)
 	c.saveReplicas(inc, d.Standing, commits)
 	return d.Standing, nil
 }
 
-// found reads what the decision needs. former is the replica that the outside memory names.
-func (db *Database) found(inc store.Incarnation, former string) enlist.Found {
+// registrationFacts reads what the decision needs. former is the replica that the restore marker names.
+func (db *Database) registrationFacts(inc store.Incarnation, former string) enlist.Found {
 	a := db.authority
-	f := enlist.Found{Standing: db.standing(), Authority: db.AuthorityID(), Stored: a.enlistedWith, UnsureAt: a.unsureAt}
+	f := enlist.Found{Standing: db.replicaStatus(), Authority: db.AuthorityID(), Stored: a.registeredWith, UnsureAt: a.unsureAt}
 	f.CutAt, f.Pausing, f.Silence.Stored = a.cutAt, a.pausing, a.longest
 	for _, s := range db.sessions.rows {
 		f.Silence.Sessions = max(f.Silence.Sessions, s.TTL+max(s.LockDelay, inc.LockDelay))
@@ -73,8 +73,9 @@ func (db *Database) found(inc store.Incarnation, former string) enlist.Found {
 	return f
 }
 
-// commitCut commits what a cut does to the scopes and leases. Without a cut that is nothing.
-func (c *call) commitCut(inc store.Incarnation, d enlist.Decision) (err error) {
+// commitCut commits the changes that a data loss makes to the scopes and leases. Without a data
+// loss it commits no change.
+func (c *call) commitDataLoss(inc store.Incarnation, d enlist.Decision) (err error) {
 	st := d.Standing
 	l := store.Loaded{Now: st.Now, Generation: st.Generation, Identity: st.Identity}
 	if !st.Cut || inc.Forget == nil {
@@ -85,20 +86,20 @@ func (c *call) commitCut(inc store.Incarnation, d enlist.Decision) (err error) {
 			c.loadScope(&l, sc.ID(), sc)
 		}
 	}
-	if l.Sessions, err = c.lockSessions(holders(c.held.rows)); err != nil {
+	if l.Sessions, err = c.lockSessions(holderSessions(c.held.rows)); err != nil {
 		return err
 	}
 	since := l.OpenCut()
 	err = c.decideAndCommit(store.Batch{}, l, func(l store.Loaded) (store.Changes, error) { return inc.Forget(l, d.Why) })
 	if err == nil && !since.IsZero() {
-		c.moveEnds(since, st.Now)
+		c.postponeSessionEnds(since, st.Now)
 	}
 	return err
 }
 
-// moveEnds lets the sessions that have ended between two times end at the later one.
-func (r *records) moveEnds(since, to time.Time) {
-	for _, s := range r.sessions.copies(r.sessions.scan(every)) {
+// postponeSessionEnds lets the sessions that have ended between two times end at the later one.
+func (r *records) postponeSessionEnds(since, to time.Time) {
+	for _, s := range r.sessions.cloneRows(r.sessions.scan(matchAll)) {
 		if !s.EndedAt.Before(since) && s.EndedAt.Before(to) {
 			s.EndedAt = to
 			r.sessions.put(s)
@@ -108,7 +109,7 @@ func (r *records) moveEnds(since, to time.Time) {
 
 func (r *records) saveAuthority(d enlist.Decision) {
 	a, st := &r.authority, d.Standing
-	a.generation, a.enlistedWith, a.longest = st.Generation, st.Identity, st.Longest
+	a.generation, a.registeredWith, a.longest = st.Generation, st.Identity, st.Longest
 	a.cutAt, a.unsureAt, a.pausing = d.CutAt, d.UnsureAt, st.Pausing
 	if st.Switchover {
 		a.switchover = ""
@@ -117,7 +118,7 @@ func (r *records) saveAuthority(d enlist.Decision) {
 
 func (db *Database) saveReplicas(inc store.Incarnation, st store.Standing, commits int64) {
 	now := db.now()
-	for _, r := range db.replicas.scan(every) {
+	for _, r := range db.replicas.scan(matchAll) {
 		if r.id != inc.ID && (st.Cut || now.Sub(r.renewedAt) > enlist.Kept(inc)) {
 			db.replicas.delete(r)
 		} else if st.Switchover {

@@ -11,7 +11,7 @@ import (
 
 // These functions copy what a row points to, so that no caller shares memory with the store.
 
-func flat[V any](v V) V { return v }
+func shallowCopy[V any](v V) V { return v }
 
 func clonePointer[V any](p *V) *V {
 	if p == nil {
@@ -21,38 +21,38 @@ func clonePointer[V any](p *V) *V {
 	return &v
 }
 
-func detachCommand(c commandRow) commandRow {
+func cloneCommand(c commandRow) commandRow {
 	c.Result = slices.Clone(c.Result)
 	return c
 }
 
-func detachKey(k idempotency.Record) idempotency.Record {
+func cloneKeyRecord(k idempotency.Record) idempotency.Record {
 	k.Late, k.Resolution = clonePointer(k.Late), clonePointer(k.Resolution)
 	return k
 }
 
-func detachNode(n nodeRow) nodeRow {
+func cloneNode(n nodeRow) nodeRow {
 	n.Tenants = slices.Clone(n.Tenants)
 	n.Health.Uncertain, n.Health.ClockAhead = slices.Clone(n.Health.Uncertain), clonePointer(n.Health.ClockAhead)
 	return n
 }
 
-func detachToken(t store.JoinToken) store.JoinToken {
+func cloneToken(t store.JoinToken) store.JoinToken {
 	t.Tenants = slices.Clone(t.Tenants)
 	return t
 }
 
-func detachSession(s lease.Session) lease.Session {
+func cloneSession(s lease.Session) lease.Session {
 	s.Tenants = slices.Clone(s.Tenants)
 	return s
 }
 
-func detachLease(l lease.Lease) lease.Lease {
+func cloneLease(l lease.Lease) lease.Lease {
 	l.Slots = slices.Clone(l.Slots)
 	return l
 }
 
-func detachWaiter(w waitqueue.Waiter) waitqueue.Waiter {
+func cloneWaiter(w waitqueue.Waiter) waitqueue.Waiter {
 	w.Asks = slices.Clone(w.Asks)
 	for i := range w.Asks {
 		w.Asks[i].Expected = clonePointer(w.Asks[i].Expected)
@@ -60,7 +60,7 @@ func detachWaiter(w waitqueue.Waiter) waitqueue.Waiter {
 	return w
 }
 
-func detachEvidence(e lease.Evidence) lease.Evidence {
+func cloneEvidence(e lease.Evidence) lease.Evidence {
 	e.Observation = clonePointer(e.Observation)
 	return e
 }

@@ -10,13 +10,13 @@ import (
 	"github.com/forgeyard/concurrency/shared/epoch"
 )
 
-// switchoverLasts is how long PrepareSwitchover holds.
-const switchoverLasts = 10 * time.Minute
+// switchoverWindow is how long PrepareSwitchover holds.
+const switchoverWindow = 10 * time.Minute
 
 // authorityRow is what the database knows of its own history.
 type authorityRow struct {
 	generation      epoch.Generation
-	enlistedWith    store.Identity
+	registeredWith  store.Identity
 	cutAt, unsureAt time.Time
 	pausing         bool
 	longest         time.Duration
@@ -36,15 +36,15 @@ type replicaRow struct {
 	attendedAt time.Time
 }
 
-// Outside is the outside memory of a replica: the file that outlives its process. The zero value
+// Outside is the restore marker of a replica: the file that outlives its process. The zero value
 // is a missing file, and a copy of the value is a copy of the file.
 type Outside struct{ record enlist.Record }
 
-func (db *Database) standing() store.Standing {
+func (db *Database) replicaStatus() store.Standing {
 	a, now := &db.authority, db.now()
 	return store.Standing{
 		Now: now, Generation: a.generation, Domains: a.sites.version, Identity: db.identity, Longest: a.longest,
-		Switchover: a.switchover != "" && now.Sub(a.switchoverAt).Abs() < switchoverLasts,
+		Switchover: a.switchover != "" && now.Sub(a.switchoverAt).Abs() < switchoverWindow,
 	}
 }
 
@@ -52,32 +52,32 @@ func (db *Database) standing() store.Standing {
 func (s *Store) Renew(ctx context.Context, inc store.Incarnation) (store.Standing, error) {
 	var st store.Standing
 	var mine replicaRow
-	err := s.write(ctx, "Renew", func(c *call) (err error) {
-		if mine, st, err = c.nextCommit(inc.ID); mine.id != "" {
+	err := s.runWrite(ctx, "Renew", func(c *call) (err error) {
+		if mine, st, err = c.lockAndCountCommit(inc.ID); mine.id != "" {
 			c.replicas.put(mine)
 		}
 		return err
 	})
 	if err != nil || mine.id == "" {
-		return answer(st, err)
+		return zeroOnError(st, err)
 	}
-	s.acknowledged(mine)
+	s.recordAckedCommit(mine)
 	s.db.mu.Lock()
 	defer s.db.mu.Unlock()
 	s.own.Generation, s.own.At, s.own.Longest = st.Generation, st.Now, st.Longest
-	s.remember()
+	s.saveMarker()
 	return st, nil
 }
 
-// nextCommit locks the row of a replica, and returns it with one more commit. It returns a zero
-// row when the standing says Missing or Behind.
-func (c *call) nextCommit(replica string) (replicaRow, store.Standing, error) {
-	if err := c.lock(lockReplica, replica); err != nil {
+// lockAndCountCommit locks the row of a replica, and returns it with one more commit. It returns a zero
+// row when the replica status says Missing or Behind.
+func (c *call) lockAndCountCommit(replica string) (replicaRow, store.Standing, error) {
+	if err := c.lockRows(lockReplica, replica); err != nil {
 		return replicaRow{}, store.Standing{}, err
 	}
 	row, exists := c.replicas.get(replica)
-	st := c.standing()
-	st.Missing, st.Behind = !exists, exists && row.commits < c.from.commits(replica)
+	st := c.replicaStatus()
+	st.Missing, st.Behind = !exists, exists && row.commits < c.store.ackedCommits(replica)
 	if st.Missing || st.Behind {
 		return replicaRow{}, st, nil
 	}
@@ -85,24 +85,24 @@ func (c *call) nextCommit(replica string) (replicaRow, store.Standing, error) {
 	return row, st, nil
 }
 
-// checkCommits fails when the database lacks commits that this process was acknowledged. It counts none.
+// checkCommits fails if the database lacks commits that were acknowledged to this process. It
+// counts none.
 func (c *call) checkCommits() error {
-	if row, _ := c.replicas.get(c.from.own.Replica); row.commits < c.from.own.Commits {
+	if row, _ := c.replicas.get(c.store.own.Replica); row.commits < c.store.own.Commits {
 		return store.ErrBehind
 	}
 	return nil
 }
 
-// commits is how many commits of a replica were acknowledged to this process.
-func (s *Store) commits(replica string) int64 {
+// ackedCommits is how many commits of a replica were acknowledged to this process.
+func (s *Store) ackedCommits(replica string) int64 {
 	if s.own.Replica != replica {
 		return 0
 	}
 	return s.own.Commits
 }
 
-// acknowledged notes a commit whose answer has arrived.
-func (s *Store) acknowledged(mine replicaRow) {
+func (s *Store) recordAckedCommit(mine replicaRow) {
 	s.db.mu.Lock()
 	defer s.db.mu.Unlock()
 	if s.own.Replica == mine.id {
@@ -110,16 +110,15 @@ func (s *Store) acknowledged(mine replicaRow) {
 	}
 }
 
-// remember writes the outside memory.
-func (s *Store) remember() {
+func (s *Store) saveMarker() {
 	if s.opts.Outside != nil && s.own.Replica != "" && !s.closed {
 		s.opts.Outside.record = s.own
 	}
 }
 
-// recall returns what this process knows of the database or, before its first enlistment, what
-// the outside memory has.
-func (s *Store) recall() enlist.Record {
+// lastMarker returns what this process knows of the database or, before its first registration, what
+// the restore marker has.
+func (s *Store) lastMarker() enlist.Record {
 	if s.own.Replica == "" && s.opts.Outside != nil {
 		return s.opts.Outside.record
 	}
@@ -128,7 +127,7 @@ func (s *Store) recall() enlist.Record {
 
 // EndPause implements store.Store.
 func (s *Store) EndPause(ctx context.Context, g epoch.Generation) error {
-	return s.write(ctx, "EndPause", func(c *call) error {
+	return s.runWrite(ctx, "EndPause", func(c *call) error {
 		c.authority.pausing = c.authority.pausing && c.authority.generation != g
 		return nil
 	})
@@ -136,7 +135,7 @@ func (s *Store) EndPause(ctx context.Context, g epoch.Generation) error {
 
 // PrepareSwitchover implements store.Store.
 func (s *Store) PrepareSwitchover(ctx context.Context, nonce string) error {
-	return s.write(ctx, "PrepareSwitchover", func(c *call) error {
+	return s.runWrite(ctx, "PrepareSwitchover", func(c *call) error {
 		c.authority.switchover, c.authority.switchoverAt = nonce, c.now()
 		return nil
 	})
