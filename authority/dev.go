@@ -66,7 +66,7 @@ func NewDev(dir string, tenants []string, cfg *Config) (*Dev, error) {
 	if err != nil {
 		return nil, err
 	}
-	cfg.People.Tokens = append(cfg.People.Tokens, setup.Person("dev-admin", admin, access.Roles()...))
+	cfg.People.Tokens = append(cfg.People.Tokens, setup.TokenEntry("dev-admin", admin, access.Roles()...))
 	return d, nil
 }
 

@@ -34,16 +34,16 @@ var configTemplate string
 type file struct {
 	name    string
 	mode    fs.FileMode
-	service bool // belongs to the service's user; the others to whoever calls Make
+	service bool // belongs to the service's user; the others belong to the caller of Make
 }
 
-func files(site bool) []file {
+func listSetupFiles(site bool) []file {
 	all := []file{
 		{"ca.pem", 0o644, false}, {"ca-key.pem", 0o600, true},
 		{"server.pem", 0o644, false}, {"server-key.pem", 0o600, true},
 		{"receipt.key", 0o600, true}, {"signing.pem", 0o600, true},
-		// Who cannot read the token must not be led to it: the command takes the first
-		// operator.yaml that it can read.
+		// operator.yaml is as private as the token that it points to, because the command uses the
+		// first operator.yaml that it can read.
 		{"admin.token", 0o600, false}, {"operator.yaml", 0o600, false},
 	}
 	if site {
@@ -52,8 +52,8 @@ func files(site bool) []file {
 	return append(all, file{ConfigFile, 0o600, true})
 }
 
-// write makes the content of every file in the folder to.
-func (o Options) write(to string) error {
+// writeAllFiles makes the content of every file in the folder to.
+func (o Options) writeAllFiles(to string) error {
 	ca, err := identity.NewCA(o.Now, identity.DefaultTrustDomain)
 	if err != nil {
 		return err
@@ -71,7 +71,7 @@ func (o Options) write(to string) error {
 	if err != nil {
 		return err
 	}
-	config, err := o.config(Person(o.Admin, token, access.Admin))
+	config, err := o.renderConfig(TokenEntry(o.Admin, token, access.Admin))
 	if err != nil {
 		return err
 	}
@@ -88,12 +88,12 @@ func (o Options) write(to string) error {
 			return err
 		}
 	}
-	return o.finish(to)
+	return o.applyModesAndSync(to)
 }
 
-// finish gives the files their modes and owners, and waits for the disk.
-func (o Options) finish(dir string) error {
-	for _, want := range files(o.Site != "") {
+// applyModesAndSync gives the files their modes and owners, and waits for the disk.
+func (o Options) applyModesAndSync(dir string) error {
+	for _, want := range listSetupFiles(o.Site != "") {
 		f, err := os.Open(filepath.Join(dir, want.name))
 		if err != nil {
 			return err
@@ -109,27 +109,27 @@ func (o Options) finish(dir string) error {
 	return nil
 }
 
-// config renders the configuration file.
-func (o Options) config(admin access.Token) ([]byte, error) {
-	t, err := template.New(ConfigFile).Funcs(template.FuncMap{"text": scalar}).Parse(configTemplate)
+// renderConfig renders the configuration file.
+func (o Options) renderConfig(admin access.Token) ([]byte, error) {
+	t, err := template.New(ConfigFile).Funcs(template.FuncMap{"text": toYAMLScalar}).Parse(configTemplate)
 	if err != nil {
 		return nil, fmt.Errorf("write configuration: %w", err)
 	}
-	memory := "outside.db"
+	markerFile := "outside.db"
 	if o.StoreURL != "" {
-		memory = "postgres.json" // as without store.memory_path
+		markerFile = "postgres.json" // as without store.memory_path
 	}
 	var out bytes.Buffer
 	err = t.Execute(&out, struct {
 		Options
 		Person                      access.Token
 		File, StorePath, MemoryPath string
-	}{o, admin, o.In(ConfigFile), filepath.Join(o.DataDir, "store", "authority.db"), filepath.Join(o.DataDir, "memory", memory)})
+	}{o, admin, o.In(ConfigFile), filepath.Join(o.DataDir, "store", "authority.db"), filepath.Join(o.DataDir, "memory", markerFile)})
 	return out.Bytes(), err
 }
 
-// scalar writes a text as YAML, in quotes where it needs them.
-func scalar(text string) (string, error) {
+// toYAMLScalar writes a text as YAML, in quotes where it needs them.
+func toYAMLScalar(text string) (string, error) {
 	out, err := yaml.Marshal(text)
 	return strings.TrimSpace(string(out)), err
 }

@@ -33,7 +33,7 @@ func ParseHosts(hosts []string) (Hosts, error) {
 		case host == "" || strings.ContainsAny(host, ":/ \t\r\n"):
 			return Hosts{}, fmt.Errorf("%q: must be a name or an address, without a port", host)
 		default:
-			name, err := parseName(host)
+			name, err := parseHostName(host)
 			if err != nil {
 				return Hosts{}, fmt.Errorf("%q: %w", host, err)
 			}
@@ -51,9 +51,9 @@ var (
 	digits    = regexp.MustCompile(`^[0-9]+$`)
 )
 
-// parseName returns a name as a certificate has it: without the dot at its end, and in
+// parseHostName returns a name as a certificate has it: without the dot at its end, and in
 // ASCII.
-func parseName(host string) (string, error) {
+func parseHostName(host string) (string, error) {
 	name := strings.TrimSuffix(host, ".")
 	if strings.ContainsFunc(name, func(c rune) bool { return c > '~' }) {
 		ascii, err := idna.Lookup.ToASCII(name)

@@ -18,13 +18,13 @@ func NewReceiptKey() string {
 	return hex.EncodeToString(raw[:])
 }
 
-// Person returns the configuration entry of a person with rights in every tenant.
-func Person(name, token string, roles ...access.Role) access.Token {
+// TokenEntry returns the configuration entry of a user with these roles in every tenant.
+func TokenEntry(name, token string, roles ...access.Role) access.Token {
 	hash := access.Hash(token)
 	return access.Token{Name: name, SHA256: hex.EncodeToString(hash[:]), Roles: roles, Tenants: []string{access.AllTenants}}
 }
 
-// OperatorFile returns the file by which the command for people finds an authority.
+// OperatorFile returns the file that tells the command line how to reach an authority.
 func OperatorFile(address, ca, tokenFile string) ([]byte, error) {
 	return yaml.Marshal(struct {
 		Address   string `yaml:"address"`

@@ -16,7 +16,7 @@ import (
 // Options say what Make makes.
 type Options struct {
 	Dir      string // for configuration, certificates and keys; absolute
-	DataDir  string // for the embedded store and the outside memory; absolute
+	DataDir  string // for the embedded store and the restore marker; absolute
 	StoreURL string // of Postgres; empty: the embedded store
 	Hosts    Hosts  // of the server's certificate
 	Admin    string // name of the first administrator
@@ -44,41 +44,41 @@ func (e *ExistsError) Error() string {
 
 // Names inside Dir while Make works.
 const (
-	unfinished = ".init-unfinished"
-	complete   = ".init-complete"
+	stagingDir  = ".init-unfinished"
+	completeDir = ".init-complete"
 )
 
-// Make makes all files, or none. It fails with *ExistsError when one of them is there.
+// Make creates all files, or none. It fails with *ExistsError when one of them exists.
 //
-// The files are made in a folder beside their places. When that folder has its second
-// name they are complete, and whoever comes next puts them in place.
+// The files are written to a staging folder inside Dir. Renaming that folder commits them: this
+// call, or the next one after a crash, then installs them.
 func Make(o Options) (err error) {
-	folders := created{}
+	folders := createdDirs{}
 	defer func() {
 		if err != nil {
-			folders.remove()
+			folders.removeEmpty()
 		}
 	}()
-	if err := folders.make(o.Dir, 0o755, nil); err != nil {
+	if err := folders.mkdirAll(o.Dir, 0o755, nil); err != nil {
 		return err
 	}
-	unlock, err := lock(o.Dir)
+	unlock, err := lockDir(o.Dir)
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	if err := place(o.Dir); err != nil {
+	if err := installStagedFiles(o.Dir); err != nil {
 		return err
 	}
-	if there := o.existing(); len(there) > 0 {
+	if there := o.listExistingFiles(); len(there) > 0 {
 		return &ExistsError{Dir: o.Dir, Files: there}
 	}
-	staged := o.In(unfinished)
+	staged := o.In(stagingDir)
 	defer os.RemoveAll(staged) // has another name once complete
 	if err := errors.Join(os.RemoveAll(staged), os.Mkdir(staged, 0o700)); err != nil {
 		return err
 	}
-	if err := o.write(staged); err != nil {
+	if err := o.writeAllFiles(staged); err != nil {
 		return err
 	}
 	data := []string{o.DataDir, filepath.Join(o.DataDir, "memory")}
@@ -86,18 +86,18 @@ func Make(o Options) (err error) {
 		data = append(data, filepath.Join(o.DataDir, "store"))
 	}
 	for _, dir := range data {
-		if err := folders.make(dir, 0o700, o.Owner); err != nil {
+		if err := folders.mkdirAll(dir, 0o700, o.Owner); err != nil {
 			return err
 		}
 	}
-	if err := os.Rename(staged, o.In(complete)); err != nil {
+	if err := os.Rename(staged, o.In(completeDir)); err != nil {
 		return err
 	}
-	return place(o.Dir)
+	return installStagedFiles(o.Dir)
 }
 
-// lock keeps other calls away from the folder.
-func lock(dir string) (unlock func(), err error) {
+// lockDir fails at once if another call has the lock.
+func lockDir(dir string) (unlock func(), err error) {
 	f, err := os.Open(dir)
 	if err != nil {
 		return nil, err
@@ -109,10 +109,10 @@ func lock(dir string) (unlock func(), err error) {
 	return func() { f.Close() }, nil
 }
 
-// existing lists the files that Make would have to overwrite.
-func (o Options) existing() []string {
+// listExistingFiles lists the files that Make would have to overwrite.
+func (o Options) listExistingFiles() []string {
 	var out []string
-	for _, f := range files(o.Site != "") {
+	for _, f := range listSetupFiles(o.Site != "") {
 		if _, err := os.Lstat(o.In(f.name)); !errors.Is(err, fs.ErrNotExist) {
 			out = append(out, f.name)
 		}
@@ -120,17 +120,17 @@ func (o Options) existing() []string {
 	return out
 }
 
-// place moves complete files to their places, if there are any. When one place is
-// taken it takes all of them back.
-func place(dir string) error {
-	from := filepath.Join(dir, complete)
+// installStagedFiles links the files of a committed staging folder into dir, if there is one. If a
+// target exists, it rolls all of them back.
+func installStagedFiles(dir string) error {
+	from := filepath.Join(dir, completeDir)
 	if _, err := os.Stat(from); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	_, noSite := os.Lstat(filepath.Join(from, SiteKeyFile)) // the call that made them may have had other options
-	for _, f := range files(noSite == nil) {
-		if err := put(filepath.Join(from, f.name), filepath.Join(dir, f.name)); err != nil {
-			return errors.Join(err, takeBack(from, dir))
+	for _, f := range listSetupFiles(noSite == nil) {
+		if err := linkWithoutOverwrite(filepath.Join(from, f.name), filepath.Join(dir, f.name)); err != nil {
+			return errors.Join(err, rollBackInstall(from, dir))
 		}
 	}
 	d, err := os.Open(dir)
@@ -140,26 +140,26 @@ func place(dir string) error {
 	return errors.Join(d.Sync(), d.Close(), os.RemoveAll(from))
 }
 
-// put links a file to its place, which a rename would overwrite.
-func put(from, to string) error {
+// linkWithoutOverwrite uses a hard link, because a rename would overwrite the target.
+func linkWithoutOverwrite(from, to string) error {
 	err := os.Link(from, to)
-	if errors.Is(err, fs.ErrExist) && same(from, to) {
+	if errors.Is(err, fs.ErrExist) && isSameFile(from, to) {
 		return nil // by a call that was killed
 	}
 	return err
 }
 
-func takeBack(from, dir string) error {
+func rollBackInstall(from, dir string) error {
 	var errs []error
-	for _, f := range files(true) {
-		if to := filepath.Join(dir, f.name); same(filepath.Join(from, f.name), to) {
+	for _, f := range listSetupFiles(true) {
+		if to := filepath.Join(dir, f.name); isSameFile(filepath.Join(from, f.name), to) {
 			errs = append(errs, os.Remove(to))
 		}
 	}
 	return errors.Join(append(errs, os.RemoveAll(from))...)
 }
 
-func same(a, b string) bool {
+func isSameFile(a, b string) bool {
 	first, err := os.Lstat(a)
 	if err != nil {
 		return false
@@ -168,18 +168,18 @@ func same(a, b string) bool {
 	return err == nil && os.SameFile(first, second)
 }
 
-// created are folders that were not there before.
-type created []string
+// createdDirs are folders that were not there before.
+type createdDirs []string
 
-// make makes a folder with its parents. One that exists keeps its mode and owner.
-func (c *created) make(dir string, mode fs.FileMode, owner *Owner) error {
+// mkdirAll makes a folder with its parents. One that exists keeps its mode and owner.
+func (c *createdDirs) mkdirAll(dir string, mode fs.FileMode, owner *Owner) error {
 	if info, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
 		if err == nil && !info.IsDir() {
 			err = fmt.Errorf("%s is not a folder", dir)
 		}
 		return err
 	}
-	if err := c.make(filepath.Dir(dir), 0o755, nil); err != nil {
+	if err := c.mkdirAll(filepath.Dir(dir), 0o755, nil); err != nil {
 		return err
 	}
 	if err := os.Mkdir(dir, mode); err != nil {
@@ -192,8 +192,8 @@ func (c *created) make(dir string, mode fs.FileMode, owner *Owner) error {
 	return os.Lchown(dir, owner.UID, owner.GID)
 }
 
-// remove takes the folders back that are still empty.
-func (c created) remove() {
+// removeEmpty deletes the created folders that are still empty.
+func (c createdDirs) removeEmpty() {
 	for _, dir := range slices.Backward(c) {
 		_ = os.Remove(dir) // one that somebody uses by now stays
 	}

@@ -24,8 +24,8 @@ func options(t *testing.T) setup.Options {
 	return setup.Options{Dir: dir + "/etc", DataDir: dir + "/lib/forgeyard", Hosts: hosts, Admin: "admin", Now: time.Now()}
 }
 
-// content maps each file below dir to what it holds.
-func content(t *testing.T, dir string) map[string]string {
+// readTree maps each file below dir to what it holds.
+func readTree(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	out := map[string]string{}
 	require.NoError(t, filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
@@ -73,7 +73,7 @@ func TestNothingIsOverwritten(t *testing.T) {
 		var exists *setup.ExistsError
 		require.ErrorAs(t, err, &exists)
 		require.Equal(t, []string{name}, exists.Files)
-		require.Equal(t, map[string]string{name: "mine"}, content(t, filepath.Dir(o.Dir)), "and nothing is added")
+		require.Equal(t, map[string]string{name: "mine"}, readTree(t, filepath.Dir(o.Dir)), "and nothing is added")
 	}
 }
 
@@ -84,7 +84,7 @@ func TestAFailedCallLeavesNothing(t *testing.T) {
 	require.NoError(t, os.WriteFile(parent+"/lib", []byte("no folder"), 0o600))
 	require.Error(t, setup.Make(o))
 	require.NoDirExists(t, o.Dir)
-	require.Equal(t, map[string]string{"lib": "no folder"}, content(t, parent))
+	require.Equal(t, map[string]string{"lib": "no folder"}, readTree(t, parent))
 }
 
 // A call that is killed leaves either a folder that is not finished, or a finished one
@@ -95,7 +95,7 @@ func TestAKilledCallIsFinishedByTheNext(t *testing.T) {
 	require.NoError(t, os.MkdirAll(o.In(".init-unfinished"), 0o700))
 	require.NoError(t, os.WriteFile(o.In(".init-unfinished/ca.pem"), []byte("half"), 0o600))
 	require.NoError(t, setup.Make(o))
-	made := content(t, o.Dir)
+	made := readTree(t, o.Dir)
 	require.Len(t, made, 9)
 
 	require.NoError(t, os.Mkdir(o.In(".init-complete"), 0o700))
@@ -108,7 +108,7 @@ func TestAKilledCallIsFinishedByTheNext(t *testing.T) {
 	var exists *setup.ExistsError
 	require.ErrorAs(t, setup.Make(o), &exists, "the former call's files count, not new ones")
 	require.Len(t, exists.Files, 9)
-	require.Equal(t, made, content(t, o.Dir))
+	require.Equal(t, made, readTree(t, o.Dir))
 	require.NoDirExists(t, o.In(".init-complete"))
 }
 
@@ -133,7 +133,7 @@ func TestOneOfManyCallsMakesTheFiles(t *testing.T) {
 		}
 	}
 	require.Equal(t, 1, made, "%v", errs)
-	require.Len(t, content(t, o.Dir), 9)
+	require.Len(t, readTree(t, o.Dir), 9)
 }
 
 func TestHostsAreNamesThatACertificateCanHave(t *testing.T) {

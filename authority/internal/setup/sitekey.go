@@ -39,7 +39,7 @@ func MakeSiteKey(path string, owner *Owner) error {
 
 // RotateSiteKey puts a new key before the one in the file.
 func RotateSiteKey(path string) error {
-	former, keys, err := firstKey(path)
+	former, keys, err := readFirstKey(path)
 	if err != nil {
 		return err
 	}
@@ -50,16 +50,16 @@ func RotateSiteKey(path string) error {
 	if err != nil {
 		return err
 	}
-	return replaceKeys(path, append(text, former...))
+	return replaceKeyFile(path, append(text, former...))
 }
 
 // RetireSiteKeys keeps only the first key of the file.
 func RetireSiteKeys(path string) error {
-	first, _, err := firstKey(path)
+	first, _, err := readFirstKey(path)
 	if err != nil {
 		return err
 	}
-	return replaceKeys(path, first)
+	return replaceKeyFile(path, first)
 }
 
 // ReadSiteKey reads a key file.
@@ -71,7 +71,7 @@ func ReadSiteKey(path string) (signed.Signer, error) {
 	return signed.ParseSigner(text)
 }
 
-func firstKey(path string) (text []byte, keys int, err error) {
+func readFirstKey(path string) (text []byte, keys int, err error) {
 	signer, err := ReadSiteKey(path)
 	if err != nil {
 		return nil, 0, err
@@ -83,8 +83,8 @@ func firstKey(path string) (text []byte, keys int, err error) {
 	return pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), len(signer.Keys()), nil
 }
 
-// replaceKeys keeps the mode and the owner, so that the service can still read the file.
-func replaceKeys(path string, text []byte) error {
+// replaceKeyFile keeps the mode and the owner, so that the service can still read the file.
+func replaceKeyFile(path string, text []byte) error {
 	info, err := os.Stat(path)
 	if err != nil {
 		return err
