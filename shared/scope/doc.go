@@ -15,5 +15,5 @@
 //   - A Pattern matches scopes of a single tenant, and is refused when it cannot match any
 //     (TestPatternsNameOneTenantAndCanMatch).
 //
-// Not promised: that the named thing exists, or that the caller may act on it.
+// Not guaranteed: that the named thing exists, or that the caller may act on it.
 package scope

@@ -19,7 +19,7 @@ const (
 	Custom         Kind = "custom"
 )
 
-// Kinds lists every kind in the order in which people see them.
+// Kinds lists every kind in the order in which users see them.
 func Kinds() []Kind {
 	return []Kind{
 		Environment, InfraEnv, MergeTarget, ReleaseChannel, Device, RunnerFleet,
@@ -39,7 +39,7 @@ func (k Kind) Valid() bool {
 
 // CaseSensitive reports whether two names of this kind that differ in case
 // name two things. Git refs, paths and database names are case sensitive;
-// everything that people type by hand is folded to lower case.
+// everything that users type by hand is folded to lower case.
 func (k Kind) CaseSensitive() bool {
 	switch k {
 	case MergeTarget, Migration, Device, Custom:

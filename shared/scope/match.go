@@ -43,7 +43,7 @@ func ParsePattern(text string) (Pattern, error) {
 	}
 	literal, _, open := strings.Cut(rest, "*")
 	if open && !strings.Contains(literal, ":") {
-		return openKind(tenant, literal, rest)
+		return parseWildcardKindPattern(tenant, literal, rest)
 	}
 	kind, name, _ := strings.Cut(rest, ":")
 	if _, err := New(tenant, Kind(kind), strings.ReplaceAll(name, "*", "x")); err != nil {
@@ -55,14 +55,14 @@ func ParsePattern(text string) (Pattern, error) {
 	return Pattern{tenant: tenant, text: tenant + "/" + kind + ":" + name}, nil
 }
 
-// openKind takes a pattern whose first * is in the kind.
-func openKind(tenant, literal, rest string) (Pattern, error) {
+// parseWildcardKindPattern accepts a pattern whose first * is in the kind.
+func parseWildcardKindPattern(tenant, literal, rest string) (Pattern, error) {
 	for _, k := range Kinds() {
 		if strings.HasPrefix(string(k), literal) {
 			return Pattern{tenant: tenant, text: tenant + "/" + rest}, nil
 		}
 	}
-	return Pattern{}, &InvalidError{Field: "kind", Value: literal + "*", Allowed: "must begin like one of " + kindList()}
+	return Pattern{}, &InvalidError{Field: "kind", Value: literal + "*", Allowed: "must begin like one of " + formatKinds()}
 }
 
 // Tenant returns the tenant whose scopes p can match.
@@ -74,15 +74,15 @@ func (p Pattern) String() string { return p.text }
 // Matches reports whether p matches s.
 func (p Pattern) Matches(s Scope) bool { return !s.IsZero() && Match(p.text, s.String()) }
 
-// Patterns say which scopes something is for; without any, it is for all.
+// Patterns limit something to some scopes. An empty list means all scopes.
 type Patterns []Pattern
 
-// Admit reports whether it is for s.
+// Admit reports whether ps includes s.
 func (ps Patterns) Admit(s Scope) bool {
 	return len(ps) == 0 || slices.ContainsFunc(ps, func(p Pattern) bool { return p.Matches(s) })
 }
 
-// Overlap reports whether ps and others can both be for one scope.
+// Overlap reports whether ps and others can include the same scope.
 func (ps Patterns) Overlap(others Patterns) bool {
 	return len(ps) == 0 || len(others) == 0 || slices.ContainsFunc(ps, func(p Pattern) bool {
 		return slices.ContainsFunc(others, func(o Pattern) bool { return Overlap(p.text, o.text) })

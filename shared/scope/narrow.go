@@ -13,7 +13,7 @@ func Narrow(pattern, to string) []string {
 		return nil
 	}
 	var out []string
-	for _, rest := range after(pattern, prefix) {
+	for _, rest := range patternsAfterPrefix(pattern, prefix) {
 		if p, err := ParsePattern(prefix + rest); err == nil && p.text == prefix+rest {
 			out = append(out, p.text)
 		}
@@ -21,8 +21,8 @@ func Narrow(pattern, to string) []string {
 	return out
 }
 
-// after returns the patterns for what may follow prefix in a text that matches pattern.
-func after(pattern, prefix string) []string {
+// patternsAfterPrefix returns the patterns for what may follow prefix in a text that matches pattern.
+func patternsAfterPrefix(pattern, prefix string) []string {
 	if rest, ok := strings.CutPrefix(pattern, prefix); ok {
 		return []string{rest}
 	}

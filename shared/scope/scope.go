@@ -15,9 +15,9 @@ const (
 	MaxName   = 200
 )
 
-// shown bounds how much of a refused value an error repeats, in bytes: one that is
+// maxValueInError bounds how much of a refused value an error repeats, in bytes: one that is
 // too long is not repeated whole.
-const shown = MaxName
+const maxValueInError = MaxName
 
 // SystemTenant is reserved for the authority itself.
 const SystemTenant = "system"
@@ -42,8 +42,8 @@ type InvalidError struct {
 // Error implements error.
 func (e *InvalidError) Error() string {
 	value := e.Value
-	if len(value) > shown {
-		value = value[:shown] + "..."
+	if len(value) > maxValueInError {
+		value = value[:maxValueInError] + "..."
 	}
 	return fmt.Sprintf("scope: %s %q: %s", e.Field, value, e.Allowed)
 }
@@ -54,12 +54,12 @@ func New(tenant string, kind Kind, name string) (Scope, error) {
 		return Scope{}, err
 	}
 	if !kind.Valid() {
-		return Scope{}, &InvalidError{Field: "kind", Value: string(kind), Allowed: "must be one of " + kindList()}
+		return Scope{}, &InvalidError{Field: "kind", Value: string(kind), Allowed: "must be one of " + formatKinds()}
 	}
 	if !kind.CaseSensitive() {
 		name = strings.ToLower(name)
 	}
-	if err := validName(name); err != nil {
+	if err := checkName(name); err != nil {
 		return Scope{}, err
 	}
 	return Scope{tenant: tenant, kind: kind, name: name}, nil
@@ -69,11 +69,11 @@ func New(tenant string, kind Kind, name string) (Scope, error) {
 func Parse(text string) (Scope, error) {
 	tenant, rest, ok := strings.Cut(text, "/")
 	if !ok {
-		return Scope{}, malformed(text)
+		return Scope{}, malformedScopeError(text)
 	}
 	kind, name, ok := strings.Cut(rest, ":")
 	if !ok {
-		return Scope{}, malformed(text)
+		return Scope{}, malformedScopeError(text)
 	}
 	return New(tenant, Kind(kind), name)
 }
@@ -121,11 +121,11 @@ func (id ID) String() string { return hex.EncodeToString(id[:]) }
 // Compare orders IDs bytewise: the lock order of DESIGN 5.3.
 func (id ID) Compare(o ID) int { return strings.Compare(string(id[:]), string(o[:])) }
 
-func malformed(text string) error {
+func malformedScopeError(text string) error {
 	return &InvalidError{Field: "scope", Value: text, Allowed: "must read tenant/kind:name, for example acme/environment:prod"}
 }
 
-func kindList() string {
+func formatKinds() string {
 	names := make([]string, 0, len(Kinds()))
 	for _, k := range Kinds() {
 		names = append(names, string(k))
@@ -152,7 +152,7 @@ func CheckTenant(t string) error {
 	return nil
 }
 
-func validName(n string) error {
+func checkName(n string) error {
 	const allowed = "must be 1 to 200 of a-z, A-Z, 0-9 and ._-/@+:, without / at the start or the end, and without // or .."
 	bad := func() error { return &InvalidError{Field: "name", Value: n, Allowed: allowed} }
 	if n == "" || len(n) > MaxName || n[0] == '/' || n[len(n)-1] == '/' {
