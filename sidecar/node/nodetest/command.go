@@ -17,19 +17,19 @@ import (
 // Do sends a command once. A *node.MalformedError is final. After any other error the command may
 // have run: send it again.
 func (c *Conn) Do(ctx context.Context, cmd node.Command) (lease.Answer, error) {
-	if err := c.own(cmd.Session, cmd.Nonce); err != nil {
+	if err := c.checkSession(cmd.Session, cmd.Nonce); err != nil {
 		return lease.Answer{}, err
 	}
-	return receivedAnswer(c.act(ctx, cmd))
+	return roundTripAnswer(c.dispatchCommand(ctx, cmd))
 }
 
-func (c *Conn) act(ctx context.Context, cmd node.Command) (lease.Answer, bool, error) {
+func (c *Conn) dispatchCommand(ctx context.Context, cmd node.Command) (lease.Answer, bool, error) {
 	to, r := c.replica.Nodes, inmemory.Request{CommandID: cmd.ID, Session: cmd.Session, Nonce: cmd.Nonce}
 	switch {
 	case cmd.Acquire != nil:
 		return to.Acquire(ctx, c.caller, toAcquisition(r, cmd.Acquire))
 	case cmd.Cancel != nil:
-		return to.Cancel(ctx, c.caller, r, cmd.Cancel.Request, mapped(cmd.Cancel.Scopes, scope.Scope.String))
+		return to.Cancel(ctx, c.caller, r, cmd.Cancel.Request, mapSlice(cmd.Cancel.Scopes, scope.Scope.String))
 	case cmd.Claim != nil:
 		return to.Claim(ctx, c.caller, toRef(r, *cmd.Claim))
 	case cmd.Release != nil:
@@ -55,7 +55,7 @@ func toAcquisition(r inmemory.Request, c *node.AcquireCommand) inmemory.Acquisit
 		Wait: max(c.Wait, 0), Waited: c.Waited, Patient: c.Patient, Mode: c.Mode, Priority: c.Priority, Ordinal: c.Ordinal,
 		Lineage: c.Lineage, Operation: c.Operation, Heir: c.Heir, Live: c.Live, Override: strings.TrimSpace(c.Override), Origin: c.Origin,
 		KeepFor: c.KeepFor, IfKept: c.IfKept,
-		Asks: mapped(c.Asks, func(a node.LeaseAsk) inmemory.Ask {
+		Asks: mapSlice(c.Asks, func(a node.LeaseAsk) inmemory.Ask {
 			return inmemory.Ask{Scope: a.Scope.String(), Units: a.Units, Lease: a.Lease, Expected: a.Expected, Reservation: a.Reservation}
 		}),
 	}
@@ -69,15 +69,15 @@ func toEnding(c *node.ReleaseCommand) inmemory.Ending {
 	return inmemory.Ending{Why: c.Why, Quiescence: c.Quiescence, Succeeded: c.Succeeded, HandOnTo: c.HandOnTo, KeepFor: c.KeepFor}
 }
 
-// receivedAnswer returns what the wire carries of an answer.
-func receivedAnswer(a lease.Answer, replayed bool, err error) (lease.Answer, error) {
+// roundTripAnswer encodes and decodes a response, so that it loses what the wire does not carry.
+func roundTripAnswer(a lease.Answer, replayed bool, err error) (lease.Answer, error) {
 	if err != nil {
-		return lease.Answer{}, fault(err)
+		return lease.Answer{}, toNodeError(err)
 	}
 	return wire.FromAnswer(wire.ToAnswer(a, replayed, time.Time{}))
 }
 
-func mapped[V, T any](all []V, f func(V) T) (out []T) {
+func mapSlice[V, T any](all []V, f func(V) T) (out []T) {
 	for _, v := range all {
 		out = append(out, f(v))
 	}

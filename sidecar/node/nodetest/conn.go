@@ -14,7 +14,7 @@ import (
 // ErrClosed says that the connection has ended. The node must register on a new one.
 var ErrClosed = errors.New("nodetest: the connection has ended")
 
-// RefusedError is an answer to a registration that opens no session.
+// RefusedError is a response to a registration that opens no session.
 type RefusedError struct{ Answer lease.Answer }
 
 // Error implements error.
@@ -40,7 +40,7 @@ func Connect(ctx context.Context, to *inmemory.Replica, p Peer, r node.Registrat
 	caller := inmemory.Caller{Node: p.Node, Tenants: p.Tenants}
 	a, _, err := to.Nodes.Register(ctx, caller, toRegistration(to.NewID(), r))
 	if err != nil {
-		return nil, node.Registered{}, fault(err)
+		return nil, node.Registered{}, toNodeError(err)
 	}
 	if a.Code != lease.Registered && a.Code != lease.Resumed {
 		return nil, node.Registered{}, &RefusedError{a}
@@ -76,23 +76,23 @@ func (c *Conn) Closed() bool { return c.closed }
 
 // Heartbeat stores the effects and renews the session.
 func (c *Conn) Heartbeat(ctx context.Context, b node.Beat) (node.BeatAnswer, error) {
-	if err := c.own(b.Session, b.Nonce); err != nil {
+	if err := c.checkSession(b.Session, b.Nonce); err != nil {
 		return node.BeatAnswer{}, err
 	}
 	taken := len(b.Effects) > 0 && c.replica.Nodes.Report(ctx, c.caller, b.Effects) == nil
-	a, anew, err := c.replica.Nodes.Heartbeat(ctx, c.caller, b.Beat, c.joined)
+	a, reregister, err := c.replica.Nodes.Heartbeat(ctx, c.caller, b.Beat, c.joined)
 	if err != nil {
-		return node.BeatAnswer{}, fault(err)
+		return node.BeatAnswer{}, toNodeError(err)
 	}
-	if anew {
-		c.drop()
+	if reregister {
+		c.disconnect()
 		return node.BeatAnswer{}, ErrClosed
 	}
 	return node.BeatAnswer{Answer: a, Taken: taken}, nil
 }
 
-// own fails unless the connection is open, and the session is the one registered on it.
-func (c *Conn) own(session, nonce string) error {
+// checkSession fails unless the connection is open, and the session is the one registered on it.
+func (c *Conn) checkSession(session, nonce string) error {
 	if c.closed {
 		return ErrClosed
 	}
@@ -102,17 +102,16 @@ func (c *Conn) own(session, nonce string) error {
 	return nil
 }
 
-// ask calls the replica while the connection is open.
-func ask[Q, A any](ctx context.Context, c *Conn, call func(context.Context, inmemory.Caller, Q) (A, error), question Q) (answer A, err error) {
+func callIfOpen[Q, A any](ctx context.Context, c *Conn, call func(context.Context, inmemory.Caller, Q) (A, error), request Q) (answer A, err error) {
 	if c.closed {
 		return answer, ErrClosed
 	}
-	answer, err = call(ctx, c.caller, question)
-	return answer, fault(err)
+	answer, err = call(ctx, c.caller, request)
+	return answer, toNodeError(err)
 }
 
-// fault marks the errors that are final.
-func fault(err error) error {
+// toNodeError converts an error of the replica to the error types of package node.
+func toNodeError(err error) error {
 	if err != nil && inmemory.Malformed(err) {
 		return &node.MalformedError{Detail: err.Error()}
 	}

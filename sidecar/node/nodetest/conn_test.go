@@ -72,9 +72,9 @@ func TestAWaiterIsNudgedAndFindsItsGrantInTheSet(t *testing.T) {
 	holder, waiter := connect(t, start(t, cfg), "holder"), connect(t, far, "waiter")
 	held, request := holder.acquire(t, far.NewID()).Lease, far.NewID()
 	waiter.acquire(t, request)
-	standing, err := waiter.Waiting(t.Context(), request)
+	position, err := waiter.Waiting(t.Context(), request)
 	require.NoError(t, err)
-	require.Equal(t, "holder", standing.HeldBy.Node)
+	require.Equal(t, "holder", position.HeldBy.Node)
 
 	ref := node.LeaseRef{Scope: held.Scope, Lease: held.ID, Epoch: uint64(held.Epoch)}
 	holder.do(t, node.Command{Release: &node.ReleaseCommand{LeaseRef: ref, Why: lease.Released}})

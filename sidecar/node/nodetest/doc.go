@@ -1,5 +1,4 @@
-// Package nodetest connects a node to an authority in memory. It may change until its first
-// release.
+// Package nodetest connects a node to an authority in memory. It is released and stays compatible.
 //
 // A Conn stands for one stream between the uplink and a replica. Each call is one attempt. It runs
 // on the goroutine of the caller, and starts no goroutine and no timer. Delays, losses, retries
@@ -7,7 +6,7 @@
 //
 // # Guarantees
 //
-//   - Leases and answers lose the fields that the wire does not carry
+//   - Leases and responses lose the fields that the wire does not carry
 //     (TestAWaiterIsNudgedAndFindsItsGrantInTheSet).
 //   - A connection speaks only for the session that was registered on it
 //     (TestAConnectionSpeaksForItsOwnSessionOnly).

@@ -55,12 +55,12 @@ func (r remote) Inspect(_ context.Context, q inmemory.Question) (inmemory.Report
 }
 
 func (r remote) Disconnect() error {
-	r.drop()
+	r.disconnect()
 	return nil
 }
 
-// drop ends the connection from the side of the replica.
-func (c *Conn) drop() {
+// disconnect ends the connection from the side of the replica.
+func (c *Conn) disconnect() {
 	if c.closed {
 		return
 	}

@@ -16,35 +16,35 @@ import (
 // FetchSet reads the set of the session. known and requests are the leases and the waiting
 // requests that the node believes to be there.
 func (c *Conn) FetchSet(ctx context.Context, session, nonce string, known, requests []string) (node.Set, error) {
-	if err := c.own(session, nonce); err != nil {
+	if err := c.checkSession(session, nonce); err != nil {
 		return node.Set{}, err
 	}
 	got, err := c.replica.Nodes.FetchSet(ctx, c.caller, session, nonce, slices.Concat(known, requests))
 	if err != nil {
-		return node.Set{}, fault(err)
+		return node.Set{}, toNodeError(err)
 	}
 	set := node.Set{
 		Refused: got.Refused, Detail: got.Detail, Version: got.Version, Remaining: got.Remaining,
-		Leases:  mapped(got.Leases, func(l lease.Lease) node.SetLease { return toSetLease(l, got.Now) }),
-		Owed:    mapped(got.Owed, receivedLease),
-		Waiting: mapped(got.Waiters, func(w waitqueue.Waiter) node.Standing { return toStanding(inmemory.Place{Waiter: w}) }),
+		Leases:  mapSlice(got.Leases, func(l lease.Lease) node.SetLease { return toSetLease(l, got.Now) }),
+		Owed:    mapSlice(got.Owed, roundTripLease),
+		Waiting: mapSlice(got.Waiters, func(w waitqueue.Waiter) node.Standing { return toStanding(inmemory.Place{Waiter: w}) }),
 	}
 	for _, e := range got.Ended {
-		set.Ended = append(set.Ended, node.Ended{Lease: receivedLease(e.Lease), Successor: e.SuccessorSummary()})
+		set.Ended = append(set.Ended, node.Ended{Lease: roundTripLease(e.Lease), Successor: e.SuccessorSummary()})
 	}
 	return set, nil
 }
 
 func toSetLease(l lease.Lease, now time.Time) node.SetLease {
-	out := node.SetLease{Lease: receivedLease(l), OwnRemaining: -1, SupersededFor: max(l.SupersedeUntil.Sub(now), 0)}
+	out := node.SetLease{Lease: roundTripLease(l), OwnRemaining: -1, SupersededFor: max(l.SupersedeUntil.Sub(now), 0)}
 	if !l.MaxUntil.IsZero() {
 		out.OwnRemaining = max(l.MaxUntil.Sub(now), 0)
 	}
 	return out
 }
 
-// receivedLease returns what the wire carries of a lease.
-func receivedLease(l lease.Lease) lease.Lease {
+// roundTripLease encodes and decodes a lease, so that it loses what the wire does not carry.
+func roundTripLease(l lease.Lease) lease.Lease {
 	l, _ = wire.FromLease(wire.ToLease(l, time.Time{})) // the scope of a stored lease always parses
 	return l
 }

@@ -11,31 +11,31 @@ import (
 
 // Confirm asks whether one effect may be sent.
 func (c *Conn) Confirm(ctx context.Context, q node.Confirmation) (lease.Answer, error) {
-	if err := c.own(q.Session, q.Nonce); err != nil {
+	if err := c.checkSession(q.Session, q.Nonce); err != nil {
 		return lease.Answer{}, err
 	}
 	a, err := c.replica.Nodes.Confirm(ctx, c.caller, toRef(inmemory.Request{Session: q.Session, Nonce: q.Nonce}, q.Lease), q.Effect)
-	return receivedAnswer(a, false, err)
+	return roundTripAnswer(a, false, err)
 }
 
-// Waiting asks how a request stands in its queues.
+// Waiting returns the queue position of a request.
 func (c *Conn) Waiting(ctx context.Context, request string) (node.Standing, error) {
 	if c.closed {
 		return node.Standing{}, ErrClosed
 	}
 	p, err := c.replica.Nodes.Waiting(ctx, c.caller, c.session, request)
-	return toStanding(p), fault(err)
+	return toStanding(p), toNodeError(err)
 }
 
 // Evidence asks what the former holders of a scope left behind.
 func (c *Conn) Evidence(ctx context.Context, scope string) (node.Evidence, error) {
-	left, err := ask(ctx, c, c.replica.Nodes.Evidence, scope)
+	left, err := callIfOpen(ctx, c, c.replica.Nodes.Evidence, scope)
 	if err != nil {
 		return node.Evidence{}, err
 	}
-	out := node.Evidence{Record: left.Record, Unsettled: mapped(left.Unsettled, receivedLease), Effects: left.Effects, Complete: left.Complete()}
+	out := node.Evidence{Record: left.Record, Unsettled: mapSlice(left.Unsettled, roundTripLease), Effects: left.Effects, Complete: left.Complete()}
 	if left.Holder != nil {
-		holder := receivedLease(*left.Holder)
+		holder := roundTripLease(*left.Holder)
 		out.Holder = &holder
 	}
 	return out, nil
@@ -43,28 +43,28 @@ func (c *Conn) Evidence(ctx context.Context, scope string) (node.Evidence, error
 
 // Blocked asks which scopes of these kinds wait for a reconciler.
 func (c *Conn) Blocked(ctx context.Context, kinds []string) ([]lease.Record, error) {
-	return ask(ctx, c, c.replica.Nodes.BlockedFor, kinds)
+	return callIfOpen(ctx, c, c.replica.Nodes.BlockedFor, kinds)
 }
 
 // ToClean asks which scopes that match the patterns wait for a reset hook.
 func (c *Conn) ToClean(ctx context.Context, patterns []string) ([]lease.Record, error) {
-	return ask(ctx, c, c.replica.Nodes.ToClean, patterns)
+	return callIfOpen(ctx, c, c.replica.Nodes.ToClean, patterns)
 }
 
 // BeginKey begins an attempt under an idempotency key, for the session of the connection.
 func (c *Conn) BeginKey(ctx context.Context, r idempotency.BeginRequest) (idempotency.Answer, error) {
 	r.Session, r.Nonce = c.session, c.nonce
-	return ask(ctx, c, c.replica.Nodes.BeginKey, r)
+	return callIfOpen(ctx, c, c.replica.Nodes.BeginKey, r)
 }
 
 // CompleteKey records the outcome of an attempt.
 func (c *Conn) CompleteKey(ctx context.Context, r idempotency.CompleteRequest) (idempotency.Answer, error) {
 	r.Session, r.Nonce = c.session, c.nonce
-	return ask(ctx, c, c.replica.Nodes.CompleteKey, r)
+	return callIfOpen(ctx, c, c.replica.Nodes.CompleteKey, r)
 }
 
 // InspectKey reads the record of a key.
 func (c *Conn) InspectKey(ctx context.Context, r idempotency.Caller) (idempotency.Answer, error) {
 	r.Session, r.Nonce = c.session, c.nonce
-	return ask(ctx, c, c.replica.Nodes.InspectKey, r)
+	return callIfOpen(ctx, c, c.replica.Nodes.InspectKey, r)
 }
