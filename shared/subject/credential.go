@@ -8,9 +8,9 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// known matches credentials that say what they are: PEM, JSON web tokens,
+// knownCredential matches credentials that say what they are: PEM, JSON web tokens,
 // passwords in addresses, and tokens of providers with a prefix of their own.
-var known = regexp.MustCompile(strings.Join([]string{
+var knownCredential = regexp.MustCompile(strings.Join([]string{
 	`-----BEGIN `,
 	`eyJ[\w-]{8,}\.[\w-]{8,}`,
 	`://[^/\s]*:[^/\s]*@`,
@@ -22,42 +22,41 @@ var known = regexp.MustCompile(strings.Join([]string{
 	}, "|") + `)`,
 }, "|"))
 
-// run matches what a long random text could be, in any of the usual encodings.
-var run = regexp.MustCompile(`[\w-]{24,}`)
+// longToken matches what a long random text could be, in any of the usual encodings.
+var longToken = regexp.MustCompile(`[\w-]{24,}`)
 
-// credential reports whether a value looks like a secret.
-func credential(t Type, v string) bool {
-	return t.secret() || known.MatchString(v) || slices.ContainsFunc(run.FindAllString(v, -1), func(text string) bool {
-		return random(text) && !identifier(t, text)
+func looksLikeCredential(t Type, v string) bool {
+	return t.impliesSecret() || knownCredential.MatchString(v) || slices.ContainsFunc(longToken.FindAllString(v, -1), func(text string) bool {
+		return looksRandom(text) && !isPublicIdentifier(t, text)
 	})
 }
 
-// secret reports whether the type itself says that its values are secrets.
-func (t Type) secret() bool {
+// impliesSecret reports whether the type itself says that its values are secrets.
+func (t Type) impliesSecret() bool {
 	words := strings.Split(string(t), "-")
 	return slices.ContainsFunc([]string{"secret", "password", "passwd", "credential", "credentials", "token", "apikey"}, func(w string) bool {
 		return slices.Contains(words, w)
 	})
 }
 
-// random reports whether letters, capitals and digits change so often that
+// looksRandom reports whether letters, capitals and digits change so often that
 // nobody has written the text. Words change seldom, also joined and with a number
 // behind them.
-func random(text string) bool {
+func looksRandom(text string) bool {
 	changes, digits := 0, 0
 	for i := range len(text) {
-		c := class(text[i])
+		c := charClass(text[i])
 		if c == '0' {
 			digits++
 		}
-		if i > 0 && c != '-' && class(text[i-1]) != '-' && class(text[i-1]) != c {
+		if i > 0 && c != '-' && charClass(text[i-1]) != '-' && charClass(text[i-1]) != c {
 			changes++
 		}
 	}
 	return digits >= 2 && 10*changes >= 3*len(text)
 }
 
-func class(c byte) byte {
+func charClass(c byte) byte {
 	switch {
 	case c >= 'a' && c <= 'z':
 		return 'a'
@@ -69,19 +68,19 @@ func class(c byte) byte {
 	return '-'
 }
 
-// uuid is random by design, and no secret.
-var uuid = regexp.MustCompile(`^[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}$`)
+// uuidPattern is random by design, and no secret.
+var uuidPattern = regexp.MustCompile(`^[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}$`)
 
-// identifier reports whether a random text is one that is no secret: a ULID, a
+// isPublicIdentifier reports whether a random text is one that is no secret: a ULID, a
 // UUID, or a hash of git or an image where one is expected. Branches of merge
 // queues end in one.
-func identifier(t Type, text string) bool {
-	if _, err := ulid.ParseStrict(text); err == nil || uuid.MatchString(text) {
+func isPublicIdentifier(t Type, text string) bool {
+	if _, err := ulid.ParseStrict(text); err == nil || uuidPattern.MatchString(text) {
 		return true
 	}
 	at := strings.LastIndexByte(text, '-') + 1
 	digest := len(text[at:]) == 40 || len(text[at:]) == 64
 	return digest && (t == Branch || t == Commit || t == Digest) && !strings.ContainsFunc(text[at:], func(r rune) bool {
 		return !strings.ContainsRune("0123456789abcdefABCDEF", r)
-	}) && !random(text[:at])
+	}) && !looksRandom(text[:at])
 }

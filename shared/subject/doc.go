@@ -6,7 +6,7 @@
 //
 // # Guarantees, and the tests that prove them
 //
-//   - One subject has one name. The order of its parts, the case of what people type, and
+//   - One subject has one name. The order of its parts, the case of what users type, and
 //     refs/heads/ before a branch make no difference
 //     (TestFC17_FC33_CallerAndCalledNameOneGroup). Naming a name again changes nothing
 //     (TestNamingIsIdempotent, FuzzGroup).
@@ -15,6 +15,6 @@
 //   - A value that looks like a credential is refused, and the error does not repeat it
 //     (TestCredentialsAreRefusedAndNotRepeated).
 //
-// Not promised: that every credential is noticed, because a short password looks like any
+// Not guaranteed: that every credential is noticed, because a short password looks like any
 // word. Everyone in the tenant can read the names.
 package subject

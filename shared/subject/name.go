@@ -9,31 +9,31 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// hashed is the length of the hash at the end of a long name, in hexadecimal
+// hashLength is the length of the hash at the end of a long name, in hexadecimal
 // digits.
-const hashed = 40
+const hashLength = 40
 
-// name writes canonical parts within the characters of a scope's name, so that
+// encodeGroupName writes canonical parts within the characters of a scope's name, so that
 // it can be read back: type:value, joined by +. Within a value @ begins and ends
 // a run of capitals, since names of groups have no case, and :hh is any other
 // byte. "++" occurs only before the hash of a name that was too long.
-func name(parts []Part) string {
+func encodeGroupName(parts []Part) string {
 	var b strings.Builder
 	for i, p := range parts {
 		if i > 0 {
 			b.WriteByte('+')
 		}
-		b.WriteString(string(p.Type) + ":" + escape(p.Value))
+		b.WriteString(string(p.Type) + ":" + escapeValue(p.Value))
 	}
 	whole := b.String()
 	if len(whole) <= scope.MaxName {
 		return whole
 	}
 	sum := sha256.Sum256([]byte(whole))
-	return whole[:scope.MaxName-hashed-2] + "++" + hex.EncodeToString(sum[:])[:hashed]
+	return whole[:scope.MaxName-hashLength-2] + "++" + hex.EncodeToString(sum[:])[:hashLength]
 }
 
-func escape(v string) string {
+func escapeValue(v string) string {
 	var b strings.Builder
 	capitals := false
 	last := byte(0)
@@ -48,7 +48,7 @@ func escape(v string) string {
 		case upper:
 			c += 'a' - 'A'
 			b.WriteByte(c)
-		case plain(c, last, i == len(v)-1):
+		case needsNoEscape(c, last, i == len(v)-1):
 			b.WriteByte(c)
 		default:
 			fmt.Fprintf(&b, ":%02x", c)
@@ -62,9 +62,9 @@ func escape(v string) string {
 	return b.String()
 }
 
-// plain reports whether a byte stands for itself. A scope's name has neither ..
+// needsNoEscape reports whether a byte stands for itself. A scope's name has neither ..
 // nor //, and does not end in /.
-func plain(c, last byte, end bool) bool {
+func needsNoEscape(c, last byte, end bool) bool {
 	switch {
 	case c == '.':
 		return last != '.'

@@ -62,10 +62,10 @@ func Group(tenant string, parts ...Part) (scope.Scope, error) {
 	if err != nil {
 		return scope.Scope{}, err
 	}
-	return scope.New(tenant, scope.WorkflowGroup, name(parts))
+	return scope.New(tenant, scope.WorkflowGroup, encodeGroupName(parts))
 }
 
-// Canonical returns the parts as every spelling of them comes out. It fails with
+// Canonical returns the parts in the form that all their spellings share. It fails with
 // *InvalidError.
 func Canonical(parts []Part) ([]Part, error) {
 	if len(parts) == 0 || len(parts) > MaxParts {
@@ -73,13 +73,13 @@ func Canonical(parts []Part) ([]Part, error) {
 	}
 	out := make([]Part, 0, len(parts))
 	for _, p := range parts {
-		p, err := p.canonical()
+		p, err := p.canonicalize()
 		if err != nil {
 			return nil, err
 		}
 		out = append(out, p)
 	}
-	slices.SortFunc(out, func(a, b Part) int { return strings.Compare(rank(a.Type), rank(b.Type)) })
+	slices.SortFunc(out, func(a, b Part) int { return strings.Compare(typeSortKey(a.Type), typeSortKey(b.Type)) })
 	for i := range out[1:] {
 		if out[i].Type == out[i+1].Type {
 			return nil, &InvalidError{Type: out[i].Type, Problem: "is given twice"}
@@ -88,9 +88,9 @@ func Canonical(parts []Part) ([]Part, error) {
 	return out, nil
 }
 
-// rank orders types: from the whole to the detail, then by the alphabet. What is
+// typeSortKey orders types: from the whole to the detail, then by the alphabet. What is
 // long by nature comes late, where a name is cut.
-func rank(t Type) string {
+func typeSortKey(t Type) string {
 	at := slices.Index([]Type{Project, Environment, Component, Branch}, t)
 	if at < 0 {
 		return "~" + string(t)
@@ -98,15 +98,15 @@ func rank(t Type) string {
 	return fmt.Sprint(at)
 }
 
-func (p Part) canonical() (Part, error) {
+func (p Part) canonicalize() (Part, error) {
 	t := Type(strings.ToLower(string(p.Type)))
-	if !t.valid() {
+	if !t.isValid() {
 		return Part{}, &InvalidError{Problem: fmt.Sprintf("type of a part: must be 1 to %d of a-z, 0-9 and -, starting with a letter", MaxType)}
 	}
 	refuse := func(problem string) (Part, error) { return Part{}, &InvalidError{Type: t, Problem: problem} }
-	v := t.fold(p.Value)
+	v := t.normalizeValue(p.Value)
 	switch {
-	case credential(t, p.Value) || credential(t, v):
+	case looksLikeCredential(t, p.Value) || looksLikeCredential(t, v):
 		return refuse("the value looks like a credential, and names are shown to everybody: say what the work is about (a commit or digest has a type of its own)")
 	case v == "":
 		return refuse("the value is empty")
@@ -118,7 +118,7 @@ func (p Part) canonical() (Part, error) {
 	return Part{Type: t, Value: v}, nil
 }
 
-func (t Type) valid() bool {
+func (t Type) isValid() bool {
 	if t == "" || len(t) > MaxType || t[0] < 'a' || t[0] > 'z' {
 		return false
 	}
@@ -127,9 +127,9 @@ func (t Type) valid() bool {
 	})
 }
 
-// caseSensitive: git tells main from Main, and nobody knows what a team means by
+// isCaseSensitive: git distinguishes main from Main, and nobody knows what a team means by
 // its own words. The rest is typed by hand.
-func (t Type) caseSensitive() bool {
+func (t Type) isCaseSensitive() bool {
 	switch t {
 	case Project, Environment, Component, Commit, Digest:
 		return false
@@ -137,10 +137,10 @@ func (t Type) caseSensitive() bool {
 	return true
 }
 
-// fold returns what all spellings of a value have in common.
-func (t Type) fold(v string) string {
+// normalizeValue returns what all spellings of a value have in common.
+func (t Type) normalizeValue(v string) string {
 	v = norm.NFC.String(strings.TrimSpace(v))
-	if !t.caseSensitive() {
+	if !t.isCaseSensitive() {
 		v = norm.NFC.String(strings.ToLower(v))
 	}
 	for t == Branch && strings.HasPrefix(v, "refs/heads/") {
