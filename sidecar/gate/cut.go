@@ -6,30 +6,30 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// ends are functions that end something of a hold, by hold.
-type ends struct {
+// holdCallbacks are functions that run once, at one kind of event of a hold.
+type holdCallbacks struct {
 	mu   sync.Mutex
-	sets map[ownership.Key]*endset
+	sets map[ownership.Key]*callbackSet
 }
 
-type endset struct {
-	done bool
-	next int
-	fs   map[int]func()
+type callbackSet struct {
+	done  bool
+	next  int
+	funcs map[int]func()
 }
 
-func (e *ends) setLocked(key ownership.Key) *endset {
+func (e *holdCallbacks) getOrCreateLocked(key ownership.Key) *callbackSet {
 	s := e.sets[key]
 	if s == nil {
-		s = &endset{fs: map[int]func(){}}
+		s = &callbackSet{funcs: map[int]func(){}}
 		e.sets[key] = s
 	}
 	return s
 }
 
-func (e *ends) add(key ownership.Key, f func()) (cancel func()) {
+func (e *holdCallbacks) add(key ownership.Key, f func()) (cancel func()) {
 	e.mu.Lock()
-	s := e.setLocked(key)
+	s := e.getOrCreateLocked(key)
 	if s.done {
 		e.mu.Unlock()
 		f()
@@ -37,39 +37,39 @@ func (e *ends) add(key ownership.Key, f func()) (cancel func()) {
 	}
 	id := s.next
 	s.next++
-	s.fs[id] = f
+	s.funcs[id] = f
 	e.mu.Unlock()
 	return func() {
 		e.mu.Lock()
 		defer e.mu.Unlock()
-		delete(s.fs, id)
+		delete(s.funcs, id)
 	}
 }
 
-func (e *ends) run(key ownership.Key) {
+func (e *holdCallbacks) run(key ownership.Key) {
 	e.mu.Lock()
-	s := e.setLocked(key)
+	s := e.getOrCreateLocked(key)
 	s.done = true
-	fs := s.fs
-	s.fs = map[int]func(){}
+	fs := s.funcs
+	s.funcs = map[int]func(){}
 	e.mu.Unlock()
 	for _, f := range fs {
 		f()
 	}
 }
 
-func (e *ends) forget(key ownership.Key) {
+func (e *holdCallbacks) forget(key ownership.Key) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	delete(e.sets, key)
 }
 
 // runAndForget runs the functions of a hold and keeps nothing of it.
-func (e *ends) runAndForget(key ownership.Key) {
+func (e *holdCallbacks) runAndForget(key ownership.Key) {
 	e.mu.Lock()
 	var fs map[int]func()
 	if s := e.sets[key]; s != nil {
-		fs, s.fs = s.fs, nil
+		fs, s.funcs = s.funcs, nil
 		delete(e.sets, key)
 	}
 	e.mu.Unlock()
@@ -80,15 +80,15 @@ func (e *ends) runAndForget(key ownership.Key) {
 
 // OnCut registers f, which must end a connection, tunnel or stream and must
 // not block. When the hold was cut already f runs at once. The returned
-// function takes the registration back.
+// function cancels the registration.
 func (g *Gate) OnCut(key ownership.Key, f func()) (cancel func()) { return g.cuts.add(key, f) }
 
 // Cut ends everything of the hold, for good. It returns when every registered
 // function has run.
 func (g *Gate) Cut(key ownership.Key) { g.cuts.run(key) }
 
-// OnRelease is OnCut for what has no end of its own, such as a console: f asks
-// it to end when the holder gives the hold back, and what does not is cut later.
+// OnRelease is OnCut for open-ended calls, such as a console. f asks the call to end when the
+// holder releases the hold. A call that does not end is cut later.
 func (g *Gate) OnRelease(key ownership.Key, f func()) (cancel func()) {
 	return g.releases.add(key, f)
 }

@@ -20,15 +20,15 @@ type Gate struct {
 	mu      sync.Mutex
 	idle    map[ownership.Key][]chan struct{}
 
-	cuts, releases, forgets ends
+	cuts, releases, forgets holdCallbacks
 }
 
 // New returns a gate without holds: nothing is admitted.
 func New(c clock.Clock) *Gate {
 	g := &Gate{
 		clock: c, idle: map[ownership.Key][]chan struct{}{},
-		cuts: ends{sets: map[ownership.Key]*endset{}}, releases: ends{sets: map[ownership.Key]*endset{}},
-		forgets: ends{sets: map[ownership.Key]*endset{}},
+		cuts: holdCallbacks{sets: map[ownership.Key]*callbackSet{}}, releases: holdCallbacks{sets: map[ownership.Key]*callbackSet{}},
+		forgets: holdCallbacks{sets: map[ownership.Key]*callbackSet{}},
 	}
 	g.Trust(node.Trust{})
 	return g
@@ -45,11 +45,11 @@ type Permit struct {
 // Admit lets a mutation pass or says why not. A nil Refusal means that the
 // caller must call Done on the Permit, once.
 func (g *Gate) Admit(key ownership.Key) (Permit, *Refusal) {
-	h := g.find(key)
+	h := g.findHold(key)
 	if h == nil {
-		return Permit{}, noHold()
+		return Permit{}, noHoldRefusal()
 	}
-	h.inFlight.Add(1) // before the look that decides
+	h.inFlight.Add(1) // before the check that decides
 	p := Permit{gate: g, key: key, hold: h}
 	if r := p.Check(); r != nil {
 		p.Done()
@@ -61,88 +61,87 @@ func (g *Gate) Admit(key ownership.Key) (Permit, *Refusal) {
 // AdmitRead lets an operation pass that changes nothing: it needs a hold that
 // is known, in whatever state.
 func (g *Gate) AdmitRead(key ownership.Key) (ownership.Term, *Refusal) {
-	t, ok := g.term(g.find(key))
+	t, ok := g.currentTerm(g.findHold(key))
 	if !ok {
-		return t, noHold()
+		return t, noHoldRefusal()
 	}
 	return t, nil
 }
 
-// Check looks again, with the term and the boottime of this moment.
+// Check repeats the admission check with the current term and boottime.
 func (p Permit) Check() *Refusal {
-	t, ok := p.gate.term(p.hold)
+	t, ok := p.gate.currentTerm(p.hold)
 	if !ok {
-		return noHold()
+		return noHoldRefusal()
 	}
-	return judge(&t, p.gate.clock.Boot())
+	return checkAdmission(&t, p.gate.clock.Boot())
 }
 
 // CheckRunning reports whether a started request may continue. It may while the hold is Uncertain
 // or Releasing, but not after Lost or the hard deadline (DESIGN 4.7).
 func (p Permit) CheckRunning() *Refusal {
-	t, ok := p.gate.term(p.hold)
+	t, ok := p.gate.currentTerm(p.hold)
 	if !ok {
-		return noHold()
+		return noHoldRefusal()
 	}
 	if t.State == ownership.Lost || (t.Deadline != 0 && !p.gate.clock.Boot().Before(t.Deadline)) {
-		return lost(&t)
+		return lostRefusal(&t)
 	}
 	return nil
 }
 
-// Key is the hold's.
+// Key returns the key of the hold.
 func (p Permit) Key() ownership.Key { return p.key }
 
 // Term is the hold's term at this moment; zero when the hold is gone.
 func (p Permit) Term() ownership.Term {
-	t, _ := p.gate.term(p.hold)
+	t, _ := p.gate.currentTerm(p.hold)
 	return t
 }
 
 // Done ends the call.
 func (p Permit) Done() {
 	if p.hold.inFlight.Add(-1) == 0 && p.gate.waiting.Load() > 0 {
-		p.gate.wake(p.key)
+		p.gate.wakeIdleWaiters(p.key)
 	}
 }
 
-// judge is the rule of admission (DESIGN 6.5). Deadlines count even when the
+// checkAdmission is the rule of admission (DESIGN 6.5). Deadlines count even when the
 // term still says Owned.
-func judge(t *ownership.Term, now boottime.Instant) *Refusal {
+func checkAdmission(t *ownership.Term, now boottime.Instant) *Refusal {
 	switch t.State {
 	case ownership.Owned, ownership.Uncertain:
 		if !now.Before(t.Deadline) {
-			return lost(t)
+			return lostRefusal(t)
 		}
 		if t.SupersededBy != "" {
-			return superseded(t)
+			return supersededRefusal(t)
 		}
 		if t.State == ownership.Uncertain || !now.Before(t.UncertainAt) {
-			return uncertain(t)
+			return uncertainRefusal(t)
 		}
 		if t.Settling {
-			return settling(t)
+			return settlingRefusal(t)
 		}
 		return nil
 	case ownership.Lost:
-		return lost(t)
+		return lostRefusal(t)
 	case ownership.Unowned, ownership.Acquiring, ownership.Waiting, ownership.Reconciling, ownership.Releasing:
-		return notOwned(t)
+		return notOwnedRefusal(t)
 	}
-	return notOwned(t)
+	return notOwnedRefusal(t)
 }
 
 // InFlight is the number of permits of a hold.
 func (g *Gate) InFlight(key ownership.Key) int64 {
-	if h := g.find(key); h != nil {
+	if h := g.findHold(key); h != nil {
 		return h.inFlight.Load()
 	}
 	return 0
 }
 
 // Idle returns a channel that is closed once nothing is in flight under the
-// hold. Call it after Releasing, Lost or Settling was published: what is counted
-// in after that is refused.
+// hold. Call it after Releasing, Lost or Settling was published: any call that arrives after that is rejected.
 func (g *Gate) Idle(key ownership.Key) <-chan struct{} {
 	done := make(chan struct{})
 	g.mu.Lock()
@@ -150,12 +149,12 @@ func (g *Gate) Idle(key ownership.Key) <-chan struct{} {
 	g.waiting.Add(1)
 	g.mu.Unlock()
 	if g.InFlight(key) == 0 { // it may have fallen before Done could see the waiter
-		g.wake(key)
+		g.wakeIdleWaiters(key)
 	}
 	return done
 }
 
-func (g *Gate) wake(key ownership.Key) {
+func (g *Gate) wakeIdleWaiters(key ownership.Key) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, done := range g.idle[key] {

@@ -16,7 +16,7 @@ type hold struct {
 // Publish adds holds, or replaces their entries. Calls of Publish, Trust and Forget must not overlap.
 func (g *Gate) Publish(entries ...node.Entry) {
 	for _, e := range entries {
-		h := g.find(e.Term.Key)
+		h := g.findHold(e.Term.Key)
 		if h == nil {
 			h = &hold{}
 			g.holds.Store(e.Term.Key, h)
@@ -38,14 +38,14 @@ func (g *Gate) Forget(key ownership.Key) {
 	g.forgets.runAndForget(key)
 }
 
-func (g *Gate) find(key ownership.Key) *hold {
+func (g *Gate) findHold(key ownership.Key) *hold {
 	found, _ := g.holds.Load(key)
 	h, _ := found.(*hold)
 	return h
 }
 
-// term reads the trust before the entry, so that an old entry never meets a newer trust.
-func (g *Gate) term(h *hold) (ownership.Term, bool) {
+// currentTerm reads the trust before the entry, so that an old entry never meets a newer trust.
+func (g *Gate) currentTerm(h *hold) (ownership.Term, bool) {
 	if trust := g.trust.Load(); h != nil {
 		if e := h.entry.Load(); e != nil {
 			return e.Under(trust), true
@@ -56,7 +56,7 @@ func (g *Gate) term(h *hold) (ownership.Term, bool) {
 
 // Term returns the term of a hold at this moment. It is zero if there is no such hold.
 func (g *Gate) Term(key ownership.Key) ownership.Term {
-	t, _ := g.term(g.find(key))
+	t, _ := g.currentTerm(g.findHold(key))
 	return t
 }
 
@@ -65,7 +65,7 @@ func (g *Gate) View() *ownership.View {
 	v := &ownership.View{Holds: map[ownership.Key]ownership.Entry{}}
 	for _, found := range g.holds.Range {
 		h := found.(*hold)
-		if t, ok := g.term(h); ok {
+		if t, ok := g.currentTerm(h); ok {
 			v.Holds[t.Key] = ownership.Entry{Term: t, InFlight: &h.inFlight}
 		}
 	}

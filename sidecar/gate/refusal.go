@@ -10,7 +10,7 @@ import (
 // Code is a refusal in one word; the set is DESIGN 6.8's.
 type Code string
 
-// The codes that this package and the proxy answer with.
+// The codes that this package and the proxy respond with.
 const (
 	CodeUncertain           Code = "uncertain"
 	CodeLost                Code = "lost"
@@ -50,11 +50,11 @@ func (c Code) Status() int {
 	return http.StatusPreconditionFailed
 }
 
-// Refusal is why a call does not leave. Term is zero when no hold is named.
+// Refusal says why a call is not sent. Term is zero when no hold is named.
 type Refusal struct {
 	Code   Code
-	Title  string // for people; empty: the usual one of the code
-	Detail string // for people
+	Title  string // for users; empty: the usual one of the code
+	Detail string // for users
 	Term   ownership.Term
 	Effect string // id, where an intent was recorded
 }
@@ -63,11 +63,11 @@ type Refusal struct {
 // Write.
 func (r *Refusal) Error() string { return "gate: " + string(r.Code) + ": " + r.Detail }
 
-func noHold() *Refusal {
+func noHoldRefusal() *Refusal {
 	return &Refusal{Code: CodeNoHold, Detail: "this sidecar has no hold with this key: acquire the scope first"}
 }
 
-func uncertain(t *ownership.Term) *Refusal {
+func uncertainRefusal(t *ownership.Term) *Refusal {
 	why := t.Reason
 	if why == ownership.NoReason {
 		why = ownership.AuthorityUnreachable
@@ -78,7 +78,7 @@ func uncertain(t *ownership.Term) *Refusal {
 	}
 }
 
-func lost(t *ownership.Term) *Refusal {
+func lostRefusal(t *ownership.Term) *Refusal {
 	r := &Refusal{Code: CodeLost, Term: *t}
 	switch {
 	case t.Reason == ownership.Superseded || t.Successor != nil:
@@ -98,17 +98,17 @@ func lost(t *ownership.Term) *Refusal {
 	return r
 }
 
-func superseded(t *ownership.Term) *Refusal {
+func supersededRefusal(t *ownership.Term) *Refusal {
 	return &Refusal{
 		Code: CodeSuperseded, Term: *t,
 		Detail: "the hold on " + t.Scope.String() + " is superseded by " + lease.HolderOf(t.SupersededBy).String() + "; finish the current work and release it; nothing was sent",
 	}
 }
 
-func settling(t *ownership.Term) *Refusal {
+func settlingRefusal(t *ownership.Term) *Refusal {
 	return &Refusal{Code: CodeNoHold, Term: *t, Detail: "the hold on " + t.Scope.String() + " is settling: its holder allows no new effects; nothing was sent"}
 }
 
-func notOwned(t *ownership.Term) *Refusal {
+func notOwnedRefusal(t *ownership.Term) *Refusal {
 	return &Refusal{Code: CodeNoHold, Term: *t, Detail: "the hold on " + t.Scope.String() + " is " + t.Shown() + ", not owned; nothing was sent"}
 }

@@ -12,5 +12,5 @@ import (
 func TestARefusalNamesTheSuccessorAsTheFirstReleaseDid(t *testing.T) {
 	t.Parallel()
 	successor := &lease.Summary{Holder: lease.HolderOf("deployment:web-42"), Node: "node-b", Epoch: 2}
-	require.Contains(t, lost(&ownership.Term{Successor: successor}).Detail, "was lost: deployment web-42 on node-b holds it with epoch 2; nothing was sent")
+	require.Contains(t, lostRefusal(&ownership.Term{Successor: successor}).Detail, "was lost: deployment web-42 on node-b holds it with epoch 2; nothing was sent")
 }
