@@ -1,4 +1,4 @@
-// Package refusal describes a request that ended without a grant, with a picture of what it
+// Package refusal describes a request that ended without a grant, with a picture (a wait-for tree) of what it
 // waited for at that moment. The same picture describes a request that still waits. Everything
 // here is a function over values.
 //
@@ -10,5 +10,5 @@
 //   - A picture has at most MaxBlockers entries, and counts what it leaves out. An encoded
 //     record has at most MaxBytes bytes (TestARecordIsBounded).
 //
-// Not promised: that a cycle of more than MaxBlockers entries is drawn to its end.
+// Not guaranteed: that a cycle of more than MaxBlockers entries is drawn to its end.
 package refusal

@@ -8,7 +8,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-// MostOfScope is how many holders of one scope are drawn, and how many earlier requests.
+// MostOfScope is the most holders, and the most earlier requests, that a picture shows for one
+// scope.
 const MostOfScope = 4
 
 // View is what is known of leases and queues at one moment. Draw does not change what the
@@ -36,13 +37,13 @@ func Before(known []waitqueue.Waiter, s scope.Scope, w waitqueue.Waiter) []waitq
 	return out
 }
 
-// Draw returns what w waits for. The jobs of a scope appear once, where they are met first.
+// Draw builds the tree of what w waits for. The jobs of a scope appear once, where they are met first.
 func Draw(w waitqueue.Waiter, v View) Picture {
-	d := drawing{root: w, view: v, drawn: map[scope.Scope]bool{}, left: MaxBlockers}
-	return d.blockers([]waitqueue.Waiter{w})
+	d := pictureBuilder{root: w, view: v, drawn: map[scope.Scope]bool{}, left: MaxBlockers}
+	return d.buildPicture([]waitqueue.Waiter{w})
 }
 
-type drawing struct {
+type pictureBuilder struct {
 	root  waitqueue.Waiter
 	view  View
 	drawn map[scope.Scope]bool
@@ -55,8 +56,8 @@ type candidate struct {
 	waits []waitqueue.Waiter
 }
 
-// blockers draws the jobs that are in the way of the requests of one job.
-func (d *drawing) blockers(requests []waitqueue.Waiter) Picture {
+// buildPicture draws the jobs that are in the way of the requests of one job.
+func (d *pictureBuilder) buildPicture(requests []waitqueue.Waiter) Picture {
 	var p Picture
 	var found []candidate
 	for _, w := range requests {
@@ -68,8 +69,8 @@ func (d *drawing) blockers(requests []waitqueue.Waiter) Picture {
 			if len(found) >= d.left { // the scope is not read, so it may be free
 				continue
 			}
-			holders, held := d.holders(a.Scope)
-			ahead, queued := d.ahead(a.Scope, w)
+			holders, held := d.listHolders(a.Scope)
+			ahead, queued := d.listWaitersAhead(a.Scope, w)
 			found = slices.Concat(found, holders, ahead)
 			p.More += held + queued
 		}
@@ -79,15 +80,15 @@ func (d *drawing) blockers(requests []waitqueue.Waiter) Picture {
 	p.More -= len(found)
 	for _, c := range found {
 		if !c.Cycle {
-			c.WaitsFor = d.blockers(c.waits)
+			c.WaitsFor = d.buildPicture(c.waits)
 		}
 		p.Blockers = append(p.Blockers, c.Blocker)
 	}
 	return p
 }
 
-// holders returns some holders of a scope, and how many there are. Those that wait come first.
-func (d *drawing) holders(s scope.Scope) ([]candidate, int) {
+// listHolders returns some holders of a scope, and how many there are. Those that wait come first.
+func (d *pictureBuilder) listHolders(s scope.Scope) ([]candidate, int) {
 	var stuck, running []candidate
 	for _, l := range d.view.Held(s) {
 		if l.Units() == 0 || l.KeptFor(d.root.Lineage) {
@@ -108,8 +109,8 @@ func (d *drawing) holders(s scope.Scope) ([]candidate, int) {
 	return all[:min(len(all), MostOfScope)], len(all)
 }
 
-// ahead returns some requests that are served before w, and how many there are.
-func (d *drawing) ahead(s scope.Scope, w waitqueue.Waiter) ([]candidate, int) {
+// listWaitersAhead returns some requests that are served before w, and how many there are.
+func (d *pictureBuilder) listWaitersAhead(s scope.Scope, w waitqueue.Waiter) ([]candidate, int) {
 	before, count := d.view.Before(s, w)
 	var out []candidate
 	for _, other := range before[:min(len(before), MostOfScope)] {

@@ -59,16 +59,16 @@ func (p Picture) Hides() bool {
 	return slices.ContainsFunc(p.Blockers, func(b Blocker) bool { return b.Relation == Hidden || b.WaitsFor.Hides() })
 }
 
-// cut returns a copy with at most so many entries. A job keeps its own blockers before it keeps
+// truncate returns a copy with at most so many entries. A job keeps its own blockers before it keeps
 // what those wait for.
-func (p Picture) cut(most int) Picture { return p.within(&most) }
+func (p Picture) truncate(most int) Picture { return p.truncateToBudget(&most) }
 
-func (p Picture) within(left *int) Picture {
+func (p Picture) truncateToBudget(left *int) Picture {
 	kept := min(len(p.Blockers), *left)
 	*left -= kept
 	out := Picture{More: p.More + len(p.Blockers) - kept}
 	for _, b := range p.Blockers[:kept] {
-		b.WaitsFor = b.WaitsFor.within(left)
+		b.WaitsFor = b.WaitsFor.truncateToBudget(left)
 		out.Blockers = append(out.Blockers, b)
 	}
 	return out

@@ -20,7 +20,7 @@ const (
 // Busy is the reason of a request that found its scope held, and did not wait.
 const Busy lease.Reason = "busy"
 
-// Job is a request or a lease, as people know it.
+// Job is a request or a lease, as users know it.
 type Job struct {
 	Request  string       `json:"request,omitempty"` // of a request
 	Lease    string       `json:"lease,omitempty"`   // of a holder
@@ -69,7 +69,7 @@ func (r Record) Encode() string {
 		r.Detail = strings.ToValidUTF8(r.Detail[:maxDetail], "") + "..."
 	}
 	for most := MaxBlockers; ; most /= 2 {
-		r.Picture = r.Picture.cut(most)
+		r.Picture = r.Picture.truncate(most)
 		text, err := json.Marshal(r)
 		if err != nil {
 			panic("refusal: encode: " + err.Error()) // texts, numbers and times always encode
