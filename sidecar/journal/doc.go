@@ -7,7 +7,7 @@
 // transaction. Until then readers find them in memory.
 //
 // Outcomes are written with other records, or by a ticker when there are none. A crash may lose
-// them, also after the caller has seen the answer. The effect is then Unknown and has to be
+// them, also after the caller has seen the response. The effect is then Unknown and has to be
 // inspected, because its intent has no outcome. Its key stays taken.
 //
 // # Guarantees

@@ -13,38 +13,37 @@ import (
 )
 
 const (
-	keyID   = "id"
-	keyHeir = "heir" // of a compacted file: its inode, and the name of the one before it
+	keyID            = "id"
+	keyCompactedFrom = "heir" // of a compacted file: its inode, and the ID of the original
 )
 
-// identity is the file's own id, minted when it was made, with its inode: a
-// copy of the file, put back later, is another one. What compaction makes of it
-// is the same.
+// ensureJournalID returns the ID of the file, and generates one for a new file. The ID includes the
+// inode, so a restored copy is another journal. A compacted file keeps the ID.
 //
-// It must be asked before the bucket of effects is made.
-func identity(tx *bbolt.Tx, path string, fresh func() string) (id string, before bool, err error) {
+// Call it before the bucket of effects is created.
+func ensureJournalID(tx *bbolt.Tx, path string, newID func() string) (id string, before bool, err error) {
 	before = tx.Bucket([]byte(bucketEffects)) != nil && tx.Bucket([]byte(bucketMeta)) == nil
 	meta, err := tx.CreateBucketIfNotExists([]byte(bucketMeta))
 	if err != nil {
 		return "", false, err
 	}
 	if meta.Get([]byte(keyID)) == nil {
-		if err := meta.Put([]byte(keyID), []byte(fresh())); err != nil {
+		if err := meta.Put([]byte(keyID), []byte(newID())); err != nil {
 			return "", false, err
 		}
 	}
-	id, err = name(tx, path)
+	id, err = readJournalID(tx, path)
 	return id, before, err
 }
 
-// forgetIdentity makes identity mint a new id.
-func forgetIdentity(tx *bbolt.Tx) error {
+// deleteJournalID makes ensureJournalID generate a new ID.
+func deleteJournalID(tx *bbolt.Tx) error {
 	meta := tx.Bucket([]byte(bucketMeta))
-	return errors.Join(meta.Delete([]byte(keyID)), meta.Delete([]byte(keyHeir)))
+	return errors.Join(meta.Delete([]byte(keyID)), meta.Delete([]byte(keyCompactedFrom)))
 }
 
-// name reads it; empty: the file has none.
-func name(tx *bbolt.Tx, path string) (string, error) {
+// readJournalID returns "" if the file has no ID.
+func readJournalID(tx *bbolt.Tx, path string) (string, error) {
 	meta := tx.Bucket([]byte(bucketMeta))
 	if meta == nil || meta.Get([]byte(keyID)) == nil {
 		return "", nil
@@ -53,7 +52,7 @@ func name(tx *bbolt.Tx, path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if of, former, ok := strings.Cut(string(meta.Get([]byte(keyHeir))), " "); ok && of == inode {
+	if of, former, ok := strings.Cut(string(meta.Get([]byte(keyCompactedFrom))), " "); ok && of == inode {
 		return former, nil
 	}
 	return string(meta.Get([]byte(keyID))) + "-" + inode, nil
@@ -67,12 +66,11 @@ func inodeOf(path string) (string, error) {
 	return strconv.FormatUint(st.Ino, 10), nil
 }
 
-// inherit gives a compacted copy the name of the file that it was made from, and
-// its tally.
-func inherit(to *store, from *bbolt.DB, path, copied string) error {
+// copyIDAndTally gives a compacted copy the ID and the tally of its original.
+func copyIDAndTally(to *store, from *bbolt.DB, path, copied string) error {
 	var former string
 	err := from.View(func(tx *bbolt.Tx) (err error) {
-		if former, err = name(tx, path); err == nil && former != "" {
+		if former, err = readJournalID(tx, path); err == nil && former != "" {
 			to.tally = readTally(tx)
 		}
 		if to.tally.Commit != uint64(tx.ID()) {
@@ -87,18 +85,18 @@ func inherit(to *store, from *bbolt.DB, path, copied string) error {
 	if err != nil {
 		return err
 	}
-	heir := func(tx *bbolt.Tx) error {
-		return tx.Bucket([]byte(bucketMeta)).Put([]byte(keyHeir), []byte(inode+" "+former))
+	putCompactedFrom := func(tx *bbolt.Tx) error {
+		return tx.Bucket([]byte(bucketMeta)).Put([]byte(keyCompactedFrom), []byte(inode+" "+former))
 	}
 	if to.tally.Commit == 0 {
 		return to.db.Update(func(tx *bbolt.Tx) error {
-			return errors.Join(heir(tx), tx.Bucket([]byte(bucketMeta)).Delete([]byte(keyTally)))
+			return errors.Join(putCompactedFrom(tx), tx.Bucket([]byte(bucketMeta)).Delete([]byte(keyTally)))
 		})
 	}
-	return to.update(func(tx *bbolt.Tx, _ *tally) error { return heir(tx) })
+	return to.update(func(tx *bbolt.Tx, _ *tally) error { return putCompactedFrom(tx) })
 }
 
-func (j *Journal) mint() string {
+func (j *Journal) newID() string {
 	return clock.ULID(j.cfg.Clock)
 }
 

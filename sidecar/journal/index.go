@@ -4,16 +4,16 @@ import (
 	"github.com/forgeyard/concurrency/shared/effect"
 )
 
-// index is what is not over: effects without an outcome, and those with one that is
-// not in the store yet or that the authority has to hear of. The rest is in the store
-// alone, so that the memory does not grow with it. The journal's mutex guards it.
+// index keeps in memory the effects without an outcome, and those whose outcome is not in the store
+// yet or not reported to the authority. The rest is only in the store, so that memory does not grow
+// with it. The journal's mutex guards it.
 type index struct {
-	live    map[string]*record
-	byKey   map[callKey]string  // the latest live effect with a caller's key
-	unended map[string]*unended // by lease
-	waiters map[string][]chan struct{}
-	news    map[string]struct{} // effects whose state the authority has not acknowledged
-	told    map[string]struct{} // effects that were sent to it while they were not settled
+	live      map[string]*record
+	byKey     map[callKey]string           // the latest live effect with a caller's key
+	unsettled map[string]*unsettledEffects // by lease
+	waiters   map[string][]chan struct{}
+	unacked   map[string]struct{} // effects whose state the authority has not acknowledged
+	reported  map[string]struct{} // effects that were reported to it while they were not settled
 }
 
 // record is a live effect.
@@ -22,13 +22,13 @@ type record struct {
 	writes int // that are not in the store yet
 }
 
-// unended is what a lease has that is not settled.
-type unended struct {
+// unsettledEffects are the open and unknown effects of one lease.
+type unsettledEffects struct {
 	ids           map[string]struct{}
 	open, unknown int
 }
 
-func (u *unended) add(s effect.State, n int) {
+func (u *unsettledEffects) adjustCount(s effect.State, n int) {
 	switch {
 	case s == effect.Unknown:
 		u.unknown += n
@@ -43,12 +43,12 @@ type callKey struct{ scope, provider, key string }
 
 func newIndex() index {
 	return index{
-		live: map[string]*record{}, byKey: map[callKey]string{}, unended: map[string]*unended{},
-		waiters: map[string][]chan struct{}{}, news: map[string]struct{}{}, told: map[string]struct{}{},
+		live: map[string]*record{}, byKey: map[callKey]string{}, unsettled: map[string]*unsettledEffects{},
+		waiters: map[string][]chan struct{}{}, unacked: map[string]struct{}{}, reported: map[string]struct{}{},
 	}
 }
 
-func keyOf(e effect.Effect) callKey {
+func toCallKey(e effect.Effect) callKey {
 	return callKey{scope: e.Scope.String(), provider: e.Provider, key: e.Key}
 }
 
@@ -73,53 +73,53 @@ func (x *index) put(e effect.Effect) *record {
 	old := r.Effect
 	r.Effect = e
 	if e.Key != "" && !e.Refused {
-		x.byKey[keyOf(e)] = e.ID
+		x.byKey[toCallKey(e)] = e.ID
 	}
-	u := x.unended[e.Lease]
+	u := x.unsettled[e.Lease]
 	if u == nil {
-		u = &unended{ids: map[string]struct{}{}}
-		x.unended[e.Lease] = u
+		u = &unsettledEffects{ids: map[string]struct{}{}}
+		x.unsettled[e.Lease] = u
 	}
 	if old.ID != "" {
-		u.add(old.State, -1)
+		u.adjustCount(old.State, -1)
 	}
-	u.add(e.State, 1)
+	u.adjustCount(e.State, 1)
 	if isSettled(e.State) {
 		delete(u.ids, e.ID)
 	} else {
 		u.ids[e.ID] = struct{}{}
 	}
-	x.note(e)
-	x.wake(e.Lease, u)
+	x.markForReport(e)
+	x.wakeIfSettled(e.Lease, u)
 	return r
 }
 
-// letGo removes a settled effect from memory after it was written to the file.
-func (x *index) letGo(id string) {
+// evictIfDone removes a settled effect from memory once it is in the store and needs no report.
+func (x *index) evictIfDone(id string) {
 	r := x.live[id]
 	if r == nil || r.writes > 0 || !isSettled(r.State) {
 		return
 	}
-	if _, due := x.news[id]; due {
+	if _, due := x.unacked[id]; due {
 		return
 	}
 	delete(x.live, id)
-	if r.Key != "" && x.byKey[keyOf(r.Effect)] == id {
-		delete(x.byKey, keyOf(r.Effect))
+	if r.Key != "" && x.byKey[toCallKey(r.Effect)] == id {
+		delete(x.byKey, toCallKey(r.Effect))
 	}
 }
 
-// dropped forgets what the file does not have any more.
-func (x *index) dropped(ids []string) {
+// forgetDropped forgets what the file does not have any more.
+func (x *index) forgetDropped(ids []string) {
 	for _, id := range ids {
-		delete(x.news, id)
-		delete(x.told, id)
-		x.letGo(id)
+		delete(x.unacked, id)
+		delete(x.reported, id)
+		x.evictIfDone(id)
 	}
 }
 
-// wake notifies the callers that wait for a lease, when it has no open effect left.
-func (x *index) wake(lease string, u *unended) {
+// wakeIfSettled notifies the callers that wait for a lease, when it has no open effect left.
+func (x *index) wakeIfSettled(lease string, u *unsettledEffects) {
 	if u.open == 0 {
 		for _, w := range x.waiters[lease] {
 			close(w)
@@ -127,20 +127,20 @@ func (x *index) wake(lease string, u *unended) {
 		delete(x.waiters, lease)
 	}
 	if len(u.ids) == 0 {
-		delete(x.unended, lease)
+		delete(x.unsettled, lease)
 	}
 }
 
-func (x *index) counts(lease string) (open, unknown int) {
-	if u := x.unended[lease]; u != nil {
+func (x *index) countUnsettled(lease string) (open, unknown int) {
+	if u := x.unsettled[lease]; u != nil {
 		return u.open, u.unknown
 	}
 	return 0, 0
 }
 
-func (x *index) open() []effect.Effect {
+func (x *index) listOpenEffects() []effect.Effect {
 	var out []effect.Effect
-	for _, u := range x.unended {
+	for _, u := range x.unsettled {
 		for id := range u.ids {
 			if e, _ := x.get(id); e.Open() {
 				out = append(out, e)

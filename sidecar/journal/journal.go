@@ -20,7 +20,7 @@ var ErrFailed = errors.New("journal: a commit failed; no effect is admitted")
 // ErrFull says that the disk has no space: nothing is begun until it has some again.
 var ErrFull = errors.New("journal: the disk is full; no effect is admitted until there is space")
 
-// ErrSettled says that an effect cannot be repeated, since its outcome is known
+// ErrSettled says that an effect cannot be retried, since its outcome is known
 // by now or another attempt runs.
 var ErrSettled = errors.New("journal: the outcome of the effect is known already")
 
@@ -29,7 +29,7 @@ var ErrClosed = errors.New("journal: closed")
 
 // Config is what a Journal needs.
 type Config struct {
-	Path       string // of the store; the log has ".wal" behind it
+	Path       string // of the store; the log has the suffix ".wal"
 	Clock      clock.Clock
 	Log        *zap.Logger
 	FlushEvery time.Duration // of outcomes when nothing else is written, and of moves; default 200 ms
@@ -37,7 +37,7 @@ type Config struct {
 	Refusals   int           // of refused attempts; default 2,000
 	KeepFor    time.Duration // of both; default 24 h
 	// Commit is wrapped around every commit of a group of records, and Move around every move
-	// from the log to the store. They are places for faults in tests, and may be nil.
+	// from the log to the store. Tests inject faults with them. They may be nil.
 	Commit, Move func(commit func() error) error
 }
 
@@ -52,63 +52,62 @@ type Journal struct {
 
 	before bool // the id was given to a file of an older version
 
-	mu      sync.Mutex
-	index   index
-	former  []effect.Effect // settled, and the authority may believe them open: see Retell
-	pending []*write        // waits for the next commit
-	wake    chan struct{}
-	failed  chan struct{}
-	err     error
-	full    error // ErrFull with its cause, while the disk has no space
-	closing bool
-	stop    chan struct{}
-	done    chan struct{}
-	damage  Damage
+	mu            sync.Mutex
+	index         index
+	staleReported []effect.Effect // settled, and the authority may believe them open: see Retell
+	pending       []*write        // waits for the next commit
+	wake          chan struct{}
+	failed        chan struct{}
+	err           error
+	full          error // ErrFull with its cause, while the disk has no space
+	closing       bool
+	stop          chan struct{}
+	done          chan struct{}
+	damage        Damage
 }
 
-// Open opens or creates the journal. A damaged file is set aside: then what it
-// knew of open effects is lost, and Damage says so. A file that another process
-// has, or that the system does not let us read, is left alone.
+// Open opens or creates the journal. A damaged file is renamed: then its open effects are lost, and
+// Damage says so. A file that another process has, or that the system does not let us read, is left alone.
 func Open(cfg Config) (*Journal, error) {
-	orDefault(&cfg.FlushEvery, 200*time.Millisecond)
-	orDefault(&cfg.KeepFor, 24*time.Hour)
+	defaultDuration(&cfg.FlushEvery, 200*time.Millisecond)
+	defaultDuration(&cfg.KeepFor, 24*time.Hour)
 	if cfg.Keep == 0 {
 		cfg.Keep = 1_000_000
 	}
 	if cfg.Refusals == 0 {
 		cfg.Refusals = 2_000
 	}
-	orDirect(&cfg.Commit)
-	orDirect(&cfg.Move)
+	defaultToDirectCall(&cfg.Commit)
+	defaultToDirectCall(&cfg.Move)
 	j := &Journal{
 		cfg: cfg, wake: make(chan struct{}, 1), failed: make(chan struct{}),
 		stop: make(chan struct{}), done: make(chan struct{}), index: newIndex(),
 	}
-	k, err := j.open()
+	k, err := j.openOrReplaceStore()
 	if err != nil {
 		return nil, fmt.Errorf("open journal: %w", err)
 	}
-	if err := j.recover(k); err != nil {
+	if err := j.recoverFromRestart(k); err != nil {
 		return nil, fmt.Errorf("open journal: %w", errors.Join(err, j.store.close()))
 	}
 	j.steady.Now(cfg.Clock.Now(), cfg.Clock.Boot())
-	go j.run()
+	go j.runWriteLoop()
 	return j, nil
 }
 
-func orDirect(wrap *func(func() error) error) {
+func defaultToDirectCall(wrap *func(func() error) error) {
 	if *wrap == nil {
 		*wrap = func(commit func() error) error { return commit() }
 	}
 }
 
-func orDefault(d *time.Duration, v time.Duration) {
+func defaultDuration(d *time.Duration, v time.Duration) {
 	if *d == 0 {
 		*d = v
 	}
 }
 
-// Begin makes the intent durable: of a new effect, or of a repeat of one that is
+// Begin makes the intent durable: of a new effect, or of a retry of one that is
 // Unknown. It fails with ErrFailed, ErrFull, ErrClosed, ErrSettled or ctx's error; in the
 // last case the intent may still become durable, and Settle must be called for it.
 func (j *Journal) Begin(ctx context.Context, e effect.Effect) error {
@@ -125,8 +124,8 @@ func (j *Journal) Begin(ctx context.Context, e effect.Effect) error {
 	}
 }
 
-// Settle records the outcome of an attempt that was begun, and returns what it makes
-// of the effect. It rides along with the next commit.
+// Settle records the outcome of an attempt that was begun, and returns the resulting state and
+// reason of the effect. It is written with the next commit.
 func (j *Journal) Settle(id string, state effect.State, reason string, status int) (effect.State, string) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -140,7 +139,8 @@ func (j *Journal) Settle(id string, state effect.State, reason string, status in
 	return e.State, e.Reason
 }
 
-// Refuse records an attempt that was not let out. It rides along.
+// Refuse records an attempt that was rejected before it was sent. It is written with the next
+// commit.
 func (j *Journal) Refuse(e effect.Effect, code string) {
 	now := j.cfg.Clock.Now()
 	e.State, e.Reason, e.StartedAt, e.SettledAt, e.Refused = effect.Failed, code, now, now, true
@@ -148,7 +148,7 @@ func (j *Journal) Refuse(e effect.Effect, code string) {
 }
 
 // Leave records an effect that was not begun here, and whose outcome is unknown. An
-// effect that is known already stays as it is. It rides along.
+// effect that is known already stays as it is. It is written with the next commit.
 func (j *Journal) Leave(e effect.Effect, reason string) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -184,28 +184,28 @@ func (j *Journal) enqueueLocked(w *write) error {
 		return j.full
 	}
 	j.index.put(w.effect).writes++
-	j.pendLocked(w)
+	j.appendPendingLocked(w)
 	return nil
 }
 
-// pendLocked hands a record to the writer.
-func (j *Journal) pendLocked(w *write) {
+// appendPendingLocked hands a record to the writer.
+func (j *Journal) appendPendingLocked(w *write) {
 	j.pending = append(j.pending, w)
 	if w.done != nil || len(j.pending) > 1000 {
-		j.poke()
+		j.wakeWriter()
 	}
 }
 
-func (j *Journal) poke() {
+func (j *Journal) wakeWriter() {
 	select {
 	case j.wake <- struct{}{}:
 	default:
 	}
 }
 
-// fail ends admission. A damaged file is set aside at once: the next process would
-// not meet the damage at its start.
-func (j *Journal) fail(err error) {
+// markFailed ends admission. A damaged file is renamed at once: the next process would not detect
+// the damage at its start.
+func (j *Journal) markFailed(err error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.err != nil {
@@ -215,7 +215,7 @@ func (j *Journal) fail(err error) {
 	close(j.failed)
 	fields := []zap.Field{zap.Error(err)}
 	if errors.Is(err, errDamaged) {
-		as, err := j.setAsideBoth()
+		as, err := j.setAsideStoreAndLog()
 		fields = append(fields, zap.String("set_aside", as), zap.NamedError("rename", err))
 	}
 	j.cfg.Log.Error("the journal failed: restart the sidecar to allow effects again", fields...)
@@ -241,7 +241,7 @@ func (j *Journal) Flush(ctx context.Context) error {
 	}
 	j.pending = append(j.pending, &write{done: done})
 	j.mu.Unlock()
-	j.poke()
+	j.wakeWriter()
 	select {
 	case err := <-done:
 		return err

@@ -7,41 +7,41 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/storage/wal"
 )
 
-// moved is the result of a move of records from the log to the store.
-type moved struct {
+// moveResult is the result of a move of records from the log to the store.
+type moveResult struct {
 	writes []*write
 	upTo   wal.Position
 	err    error
 }
 
-// startMove moves the backlog to the store, beside the writer. One move runs at a time, and an
+// startLogMove moves the backlog to the store, in the background. One move runs at a time, and an
 // error of it ends admission at once.
-func (j *Journal) startMove() {
+func (j *Journal) startLogMove() {
 	if j.moving != nil || len(j.backlog) == 0 || j.Err() != nil {
 		return
 	}
-	m, result := moved{writes: j.backlog, upTo: j.log.End()}, make(chan moved, 1)
+	m, result := moveResult{writes: j.backlog, upTo: j.log.End()}, make(chan moveResult, 1)
 	j.backlog, j.moving = nil, result
 	go func() {
-		switch m.err = j.cfg.Move(func() error { return j.keep(m.writes, m.upTo) }); {
+		switch m.err = j.cfg.Move(func() error { return j.commitToStore(m.writes, m.upTo) }); {
 		case atomicfile.NoSpace(m.err):
-			_ = j.postpone(nil, m.err) // nobody waits
+			_ = j.postponeOnFullDisk(nil, m.err) // nobody waits
 		case m.err != nil:
-			j.fail(m.err)
+			j.markFailed(m.err)
 		}
 		result <- m
 	}()
 }
 
-// awaitMove blocks until no move runs, and returns the error of one that did.
-func (j *Journal) awaitMove() error {
+// awaitLogMove blocks until no move runs, and returns the error of one that did.
+func (j *Journal) awaitLogMove() error {
 	if j.moving == nil {
 		return nil
 	}
-	return j.endMove(<-j.moving)
+	return j.finishLogMove(<-j.moving)
 }
 
-func (j *Journal) endMove(m moved) error {
+func (j *Journal) finishLogMove(m moveResult) error {
 	j.moving = nil
 	if m.err != nil {
 		j.backlog = append(m.writes, j.backlog...)
@@ -51,22 +51,22 @@ func (j *Journal) endMove(m moved) error {
 	return nil
 }
 
-// surplus is how many effects a commit of the store drops at least, if so many are too many or
-// too old; beside them as many as it writes, twice.
-const surplus = 100
+// minPruneBatch is how many surplus or expired effects a commit of the store may delete, plus two
+// for each one that it writes.
+const minPruneBatch = 100
 
-// keep commits writes to the store, with the position up to which it then has the log. It drops
-// what is kept no longer, and frees the memory of settled effects.
-func (j *Journal) keep(writes []*write, upTo wal.Position) error {
+// commitToStore commits writes to the store, with the log position that they reach. It prunes old
+// effects, and frees the memory of settled ones.
+func (j *Journal) commitToStore(writes []*write, upTo wal.Position) error {
 	var dropped []string
 	err := j.store.update(func(tx *bbolt.Tx, t *tally) (err error) {
-		if err := apply(tx, t, writes); err != nil {
+		if err := applyWrites(tx, t, writes); err != nil {
 			return err
 		}
-		if err := putPosition(tx, upTo); err != nil {
+		if err := putLogPosition(tx, upTo); err != nil {
 			return err
 		}
-		dropped, err = j.drop(tx, t, surplus+2*len(writes))
+		dropped, err = j.pruneEffects(tx, t, minPruneBatch+2*len(writes))
 		return err
 	})
 	if err != nil {
@@ -75,21 +75,21 @@ func (j *Journal) keep(writes []*write, upTo wal.Position) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for _, w := range writes {
-		if r := j.index.live[w.effect.ID]; r != nil && w.told == unmarked {
+		if r := j.index.live[w.effect.ID]; r != nil && w.mark == unmarked {
 			r.writes--
-			j.index.letGo(w.effect.ID)
+			j.index.evictIfDone(w.effect.ID)
 		}
 	}
-	j.index.dropped(dropped)
+	j.index.forgetDropped(dropped)
 	return nil
 }
 
-func (j *Journal) drop(tx *bbolt.Tx, t *tally, most int) ([]string, error) {
+func (j *Journal) pruneEffects(tx *bbolt.Tx, t *tally, most int) ([]string, error) {
 	before := j.steady.Now(j.cfg.Clock.Now(), j.cfg.Clock.Boot()).Add(-j.cfg.KeepFor)
-	settled, err := drop(tx, bucketSettled, &t.Settled, j.cfg.Keep, before, most)
+	settled, err := pruneBucket(tx, bucketSettled, &t.Settled, j.cfg.Keep, before, most)
 	if err != nil {
 		return nil, err
 	}
-	refused, err := drop(tx, bucketRefused, &t.Refused, j.cfg.Refusals, before, most)
+	refused, err := pruneBucket(tx, bucketRefused, &t.Refused, j.cfg.Refusals, before, most)
 	return append(settled, refused...), err
 }

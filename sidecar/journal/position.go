@@ -17,37 +17,37 @@ const (
 
 func logPath(store string) string { return store + ".wal" }
 
-// barrier keeps a version without a log from running on a store that lacks the newest intents. That
+// oldVersionBarrier keeps a version without a log from running on a store that lacks the newest intents. That
 // version knows no format number, and would set a file aside that it cannot read. But it does not
 // start unless it can mark every started effect as unknown, and the id of this one is too long for
 // a key. It ends with "open journal: key too large", and leaves the effects as they are.
-func barrier() []byte {
+func oldVersionBarrier() []byte {
 	return []byte(`{"id":"` + strings.Repeat("0", bbolt.MaxKeySize+1) + `","state":"started"}`)
 }
 
-// putPosition records up to where the store has the log. The zero Position says that it needs none.
-func putPosition(tx *bbolt.Tx, p wal.Position) error {
+// putLogPosition records up to where the store has the log. The zero Position says that it needs none.
+func putLogPosition(tx *bbolt.Tx, p wal.Position) error {
 	meta, effects := tx.Bucket([]byte(bucketMeta)), tx.Bucket([]byte(bucketEffects))
 	if p == (wal.Position{}) {
 		return errors.Join(meta.Delete([]byte(keyPosition)), effects.Delete([]byte(keyBarrier)))
 	}
 	if meta.Get([]byte(keyPosition)) == nil {
-		if err := effects.Put([]byte(keyBarrier), barrier()); err != nil {
+		if err := effects.Put([]byte(keyBarrier), oldVersionBarrier()); err != nil {
 			return err
 		}
 	}
 	return meta.Put([]byte(keyPosition), p.Bytes())
 }
 
-// unmoved is what the last process has left in the log.
-type unmoved struct {
+// logContents is what the previous process has left in the log.
+type logContents struct {
 	inUse  bool
 	writes []*write
 	damage error // nil if these are all
 }
 
 // readLog reads the records that the store does not have.
-func readLog(tx *bbolt.Tx, path string) (u unmoved, err error) {
+func readLog(tx *bbolt.Tx, path string) (u logContents, err error) {
 	meta := tx.Bucket([]byte(bucketMeta))
 	if meta == nil {
 		return u, nil
@@ -63,7 +63,7 @@ func readLog(tx *bbolt.Tx, path string) (u unmoved, err error) {
 	}
 	u.damage = err
 	for _, record := range records {
-		w, ok := decode(record)
+		w, ok := decodeRecord(record)
 		if !ok {
 			u.damage = &wal.DamageError{Path: path, Problem: "a record is not one of a journal"}
 			break

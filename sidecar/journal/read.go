@@ -16,14 +16,14 @@ import (
 func (j *Journal) Counts(lease string) (open, unknown int) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return j.index.counts(lease)
+	return j.index.countUnsettled(lease)
 }
 
 // WaitSettled returns when no effect of the lease is open, or with ctx's error.
 func (j *Journal) WaitSettled(ctx context.Context, lease string) error {
 	done := make(chan struct{})
 	j.mu.Lock()
-	if open, _ := j.index.counts(lease); open == 0 {
+	if open, _ := j.index.countUnsettled(lease); open == 0 {
 		j.mu.Unlock()
 		return nil
 	}
@@ -39,7 +39,7 @@ func (j *Journal) WaitSettled(ctx context.Context, lease string) error {
 
 // Find returns the latest execution of a caller's key, refused attempts not
 // counted. When the file cannot be read it fails the journal: nothing is begun for
-// a key whose outcome may be there.
+// a key whose outcome may be stored.
 func (j *Journal) Find(scope, provider, key string) (effect.Effect, bool) {
 	k := callKey{scope, provider, key}
 	j.mu.Lock()
@@ -48,7 +48,7 @@ func (j *Journal) Find(scope, provider, key string) (effect.Effect, bool) {
 	if ok {
 		return e, true
 	}
-	return j.read(j.store.find(k))
+	return j.failOnReadError(j.store.findByKey(k))
 }
 
 // Get returns one effect.
@@ -59,12 +59,12 @@ func (j *Journal) Get(id string) (effect.Effect, bool) {
 	if ok {
 		return e, true
 	}
-	return j.read(j.store.get(id))
+	return j.failOnReadError(j.store.getEffect(id))
 }
 
-func (j *Journal) read(e effect.Effect, ok bool, err error) (effect.Effect, bool) {
+func (j *Journal) failOnReadError(e effect.Effect, ok bool, err error) (effect.Effect, bool) {
 	if err != nil && !errors.Is(err, bbolterrors.ErrDatabaseNotOpen) { // closed
-		j.fail(err)
+		j.markFailed(err)
 	}
 	return e, ok && err == nil
 }
@@ -77,12 +77,12 @@ type Filter struct {
 	Limit int
 }
 
-func (f Filter) admits(e effect.Effect) bool {
+func (f Filter) matches(e effect.Effect) bool {
 	return (f.Scope == "" || e.Scope.String() == f.Scope) && (f.State == "" || e.State == f.State) && (!f.Left || !isSettled(e.State))
 }
 
-// parts are in the JSON of every effect that f admits.
-func (f Filter) parts() (out [][]byte) {
+// jsonFragments returns the byte strings that the JSON of every matching effect contains.
+func (f Filter) jsonFragments() (out [][]byte) {
 	for field, value := range map[string]string{"scope": f.Scope, "state": string(f.State)} {
 		if text, err := json.Marshal(value); err == nil && value != "" {
 			out = append(out, fmt.Appendf(nil, "%q:%s", field, text))
@@ -98,13 +98,13 @@ func (j *Journal) List(f Filter) []effect.Effect {
 	j.mu.Lock()
 	for id, r := range j.index.live {
 		live[id] = true
-		if f.admits(r.Effect) {
+		if f.matches(r.Effect) {
 			out = append(out, r.Effect)
 		}
 	}
 	j.mu.Unlock()
 	if !f.Left && (f.State == "" || isSettled(f.State)) { // all others are live
-		out = append(out, j.stored(f, live)...)
+		out = append(out, j.listFromStore(f, live)...)
 	}
 	sort.Slice(out, func(a, b int) bool { // ids of one millisecond have no order
 		if !out[a].StartedAt.Equal(out[b].StartedAt) {
@@ -118,16 +118,16 @@ func (j *Journal) List(f Filter) []effect.Effect {
 	return out
 }
 
-// stored lists what is in the file alone, the newest up to the limit.
-func (j *Journal) stored(f Filter, live map[string]bool) (out []effect.Effect) {
-	parts := f.parts()
+// listFromStore lists the effects that are only in the store, newest first, up to the limit.
+func (j *Journal) listFromStore(f Filter, live map[string]bool) (out []effect.Effect) {
+	parts := f.jsonFragments()
 	for from := ""; ; {
-		found, next, err := j.store.before(from, parts, f.Limit)
-		if _, ok := j.read(effect.Effect{}, true, err); !ok {
+		found, next, err := j.store.listPageBefore(from, parts, f.Limit)
+		if _, ok := j.failOnReadError(effect.Effect{}, true, err); !ok {
 			return out
 		}
 		for _, e := range found {
-			if !live[e.ID] && f.admits(e) {
+			if !live[e.ID] && f.matches(e) {
 				out = append(out, e)
 			}
 		}

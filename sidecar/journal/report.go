@@ -6,45 +6,45 @@ import (
 	"github.com/forgeyard/concurrency/shared/effect"
 )
 
-// note keeps e for the next report, unless it began and settled between two.
-func (x *index) note(e effect.Effect) {
-	if _, told := x.told[e.ID]; isSettled(e.State) && !told {
-		delete(x.news, e.ID)
+// markForReport queues e for the next report, unless it began and settled between two reports.
+func (x *index) markForReport(e effect.Effect) {
+	if _, told := x.reported[e.ID]; isSettled(e.State) && !told {
+		delete(x.unacked, e.ID)
 		return
 	}
-	x.news[e.ID] = struct{}{}
+	x.unacked[e.ID] = struct{}{}
 }
 
 // Changes returns up to limit effects, oldest first, whose state differs from
 // the last one that was Acknowledged: open and unknown ones, and settled ones
 // that an earlier call returned before they were settled. What is not
-// acknowledged comes again.
+// acknowledged is returned again.
 func (j *Journal) Changes(limit int) []effect.Effect {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	ids := sortedKeys(j.index.news)
+	ids := sortedKeys(j.index.unacked)
 	ids = ids[:min(len(ids), limit)]
 	out := make([]effect.Effect, 0, len(ids))
 	for _, id := range ids {
-		j.tellLocked(id)
+		j.markReportedLocked(id)
 		e, _ := j.index.get(id)
 		out = append(out, e)
 	}
 	return out
 }
 
-// tellLocked notes that the authority was told of an effect. The mark is on disk
-// before, or with, the outcome: the next process knows what to tell.
-func (j *Journal) tellLocked(id string) {
-	if _, told := j.index.told[id]; !told {
-		j.index.told[id] = struct{}{}
-		j.markLocked(id, isTold)
+// markReportedLocked notes that an effect was reported to the authority. The mark is on disk
+// before, or with, the outcome, so the next process knows what to report.
+func (j *Journal) markReportedLocked(id string) {
+	if _, told := j.index.reported[id]; !told {
+		j.index.reported[id] = struct{}{}
+		j.writeMarkLocked(id, markReported)
 	}
 }
 
-func (j *Journal) markLocked(id string, m mark) {
+func (j *Journal) writeMarkLocked(id string, m reportMark) {
 	if j.err == nil && !j.closing {
-		j.pendLocked(&write{effect: effect.Effect{ID: id}, told: m})
+		j.appendPendingLocked(&write{effect: effect.Effect{ID: id}, mark: m})
 	}
 }
 
@@ -58,16 +58,16 @@ func (j *Journal) Acknowledge(sent []effect.Effect) {
 		if known && now.State != e.State {
 			continue
 		}
-		delete(j.index.news, e.ID)
+		delete(j.index.unacked, e.ID)
 		if isSettled(e.State) {
-			delete(j.index.told, e.ID)
-			j.markLocked(e.ID, notTold)
-			j.index.letGo(e.ID)
+			delete(j.index.reported, e.ID)
+			j.writeMarkLocked(e.ID, markAcked)
+			j.index.evictIfDone(e.ID)
 		}
 	}
 }
 
-// Reconcile settles an unknown effect with an outcome that a person or a reconciler has found.
+// Reconcile settles an unknown effect with an outcome that an operator or a reconciler has found.
 // Other effects are not changed.
 func (j *Journal) Reconcile(id string, outcome effect.State, seen string) {
 	j.mu.Lock()
@@ -77,8 +77,8 @@ func (j *Journal) Reconcile(id string, outcome effect.State, seen string) {
 	}
 }
 
-// Prove does the same by what was seen of the latest attempt of e. If there was
-// another one since, it proves nothing.
+// Prove is Reconcile with an observation of the latest attempt of e. If there was another attempt
+// since, it changes nothing.
 func (j *Journal) Prove(e effect.Effect, outcome effect.State, seen string) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -92,20 +92,19 @@ func (j *Journal) reconcileLocked(e effect.Effect, outcome effect.State, seen st
 		return
 	}
 	e.State, e.Observed, e.Reason, e.SettledAt = effect.Reconciled, outcome, string(outcome)+": "+seen, j.cfg.Clock.Now()
-	_ = j.enqueueLocked(&write{effect: e}) // lost, it is Unknown still, and can be resolved again
+	_ = j.enqueueLocked(&write{effect: e}) // if this write is lost, the effect stays Unknown and can be resolved again
 }
 
-// Told says that the authority was told of an effect outside Changes: its
-// outcome is due there.
+// Told records that an effect was reported to the authority outside Changes, so its outcome must be
+// reported too.
 func (j *Journal) Told(id string) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.tellLocked(id)
+	j.markReportedLocked(id)
 }
 
-// Retell makes effects due again that were settled under these leases after a
-// process before this one had told that they were open. What it told of others is
-// forgotten.
+// Retell queues the settled effects of these leases for a report, if a previous process had
+// reported them as open. The marks of other leases' effects are cleared.
 func (j *Journal) Retell(leases []string) {
 	of := make(map[string]bool, len(leases))
 	for _, l := range leases {
@@ -113,15 +112,15 @@ func (j *Journal) Retell(leases []string) {
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	for _, e := range j.former {
+	for _, e := range j.staleReported {
 		if !of[e.Lease] {
-			j.markLocked(e.ID, notTold)
+			j.writeMarkLocked(e.ID, markAcked)
 			continue
 		}
-		j.index.told[e.ID] = struct{}{}
+		j.index.reported[e.ID] = struct{}{}
 		j.index.put(e)
 	}
-	j.former = nil
+	j.staleReported = nil
 }
 
 // Left returns up to limit effects of a lease: those that are open or unknown,
@@ -130,10 +129,10 @@ func (j *Journal) Left(lease string, limit int) []effect.Effect {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	var ids []string
-	if u := j.index.unended[lease]; u != nil {
+	if u := j.index.unsettled[lease]; u != nil {
 		ids = sortedKeys(u.ids)
 	}
-	for _, id := range sortedKeys(j.index.news) {
+	for _, id := range sortedKeys(j.index.unacked) {
 		if e, _ := j.index.get(id); e.Lease == lease && isSettled(e.State) {
 			ids = append(ids, id)
 		}

@@ -59,7 +59,7 @@ func TestChangesAreBoundedAndTheOldestComeFirst(t *testing.T) {
 	require.Equal(t, map[string]effect.State{"02": effect.Started, "03": effect.Started, "04": effect.Started}, states(j.Changes(10)))
 }
 
-// What a former process told to be open, and settled, is told again: its
+// What a previous process told to be open, and settled, is told again: its
 // acknowledgement may be missing.
 func TestI6_ARestartTellsAgain(t *testing.T) {
 	t.Parallel()

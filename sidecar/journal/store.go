@@ -19,10 +19,10 @@ import (
 const (
 	bucketMeta    = "meta"
 	bucketEffects = "effects" // id: the effect as JSON
-	bucketSettled = "settled" // time of the outcome and id: the name of its key, or there
+	bucketSettled = "settled" // time of the outcome and id: the hash of its key, or presentValue
 	bucketRefused = "refused" // the same of refused attempts, so that many of them push no outcome out
-	bucketKeys    = "keys"    // name of a caller's key: id of its latest effect with an outcome
-	bucketTold    = "told"    // id, of those that the authority was told to have no outcome
+	bucketKeys    = "keys"    // hash of a caller's key: id of its latest effect with an outcome
+	bucketTold    = "told"    // id, of effects that were reported to the authority without an outcome
 )
 
 func indexBuckets() []string {
@@ -31,14 +31,14 @@ func indexBuckets() []string {
 
 const fillPercent = 0.9 // most keys are appended in order
 
-// there is the value of a key that says everything.
-var there = [...]byte{1}
+// presentValue is the value in buckets where only the key matters.
+var presentValue = [...]byte{1}
 
 // store is the file.
 type store struct {
 	db    *bbolt.DB
 	tally tally // as the last commit left it; one goroutine commits at a time
-	stuck bool  // bbolt met damage in a commit, and may not have given its lock back
+	stuck bool  // bbolt hit damage in a commit, and may not have released its lock
 }
 
 func (s *store) close() error {
@@ -48,15 +48,15 @@ func (s *store) close() error {
 	return s.db.Close()
 }
 
-// tally counts what a bucket would have to be walked for. It names the commit
-// that wrote it: after one of a version that knows no indexes they are made anew.
+// tally stores the sizes of buckets, so that they need not be walked. It names the commit that
+// wrote it: after a commit by a version without indexes, they are rebuilt.
 type tally struct{ Commit, Settled, Refused uint64 }
 
 const keyTally = "tally"
 
-// guarded runs f where bbolt may meet a damaged page, at which it panics or
-// faults. The process lives (FC-56).
-func guarded(f func() error) (err error) {
+// catchDamagePanic runs f, and turns the panic or fault of bbolt on a damaged page into an error.
+// The process survives (FC-56).
+func catchDamagePanic(f func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if p := recover(); p != nil {
@@ -69,7 +69,7 @@ func guarded(f func() error) (err error) {
 // update commits what f does.
 func (s *store) update(f func(*bbolt.Tx, *tally) error) error {
 	t := s.tally
-	err := guarded(func() error {
+	err := catchDamagePanic(func() error {
 		return s.db.Update(func(tx *bbolt.Tx) error {
 			if err := f(tx, &t); err != nil {
 				return err
@@ -88,26 +88,27 @@ func (s *store) update(f func(*bbolt.Tx, *tally) error) error {
 	return err
 }
 
-// put stores an effect, whose JSON is text, and what finds it.
-func put(tx *bbolt.Tx, t *tally, e effect.Effect, text []byte) error {
+// putEffect stores an effect, whose JSON is text, and its index entries.
+func putEffect(tx *bbolt.Tx, t *tally, e effect.Effect, text []byte) error {
 	b := tx.Bucket([]byte(bucketEffects))
 	b.FillPercent = fillPercent
 	if err := b.Put([]byte(e.ID), text); err != nil {
 		return err
 	}
-	return enter(tx, t, e)
+	return indexSettledEffect(tx, t, e)
 }
 
-// enter makes the entries of an effect. It gets an outcome once.
-func enter(tx *bbolt.Tx, t *tally, e effect.Effect) error {
+// indexSettledEffect adds the index entries of an effect that has an outcome. It gets an outcome
+// only once.
+func indexSettledEffect(tx *bbolt.Tx, t *tally, e effect.Effect) error {
 	if !isSettled(e.State) {
 		return nil
 	}
-	order, n, name := bucketSettled, &t.Settled, there[:]
+	order, n, name := bucketSettled, &t.Settled, presentValue[:]
 	if e.Refused {
 		order, n = bucketRefused, &t.Refused
 	} else if e.Key != "" {
-		name = keyOf(e).name()
+		name = toCallKey(e).hash()
 		if err := tx.Bucket([]byte(bucketKeys)).Put(name, []byte(e.ID)); err != nil {
 			return err
 		}
@@ -115,41 +116,40 @@ func enter(tx *bbolt.Tx, t *tally, e effect.Effect) error {
 	*n++
 	b := tx.Bucket([]byte(order))
 	b.FillPercent = fillPercent
-	return b.Put(append(moment(e.SettledAt), e.ID...), name)
+	return b.Put(append(timeKey(e.SettledAt), e.ID...), name)
 }
 
-// moment is a time that sorts as bytes.
-func moment(t time.Time) []byte {
+// timeKey encodes a time so that it sorts as bytes.
+func timeKey(t time.Time) []byte {
 	if t.Unix() < 0 { // of an edited file; before 1678 there are no nanoseconds
-		return make([]byte, momentBytes)
+		return make([]byte, timeKeyBytes)
 	}
 	return binary.BigEndian.AppendUint64(nil, uint64(t.UnixNano()))
 }
 
-const momentBytes = 8
+const timeKeyBytes = 8
 
-// name is short, and different for different keys.
-func (k callKey) name() []byte {
+func (k callKey) hash() []byte {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%s\x00%s\x00%s", k.scope, k.provider, k.key))
 	return sum[:16]
 }
 
-// drop deletes up to most of the oldest entries of an order that are above keep or
-// older than before, with their effects.
-func drop(tx *bbolt.Tx, order string, n *uint64, keep int, before time.Time, most int) (dropped []string, err error) {
+// pruneBucket deletes up to most of the oldest entries of a bucket, with their effects, while it
+// has more than keep entries or they are older than before.
+func pruneBucket(tx *bbolt.Tx, order string, n *uint64, keep int, before time.Time, most int) (dropped []string, err error) {
 	b := tx.Bucket([]byte(order))
-	limit := moment(before)
+	limit := timeKey(before)
 	var entries, names [][]byte
 	c := b.Cursor()
 	for k, v := c.First(); k != nil && len(entries) < most; k, v = c.Next() {
-		if int(*n)-len(entries) <= keep && bytes.Compare(k[:momentBytes], limit) >= 0 {
+		if int(*n)-len(entries) <= keep && bytes.Compare(k[:timeKeyBytes], limit) >= 0 {
 			break
 		}
 		entries, names = append(entries, bytes.Clone(k)), append(names, bytes.Clone(v))
 	}
 	keys := tx.Bucket([]byte(bucketKeys))
 	for i, k := range entries {
-		id := k[momentBytes:]
+		id := k[timeKeyBytes:]
 		if bytes.Equal(keys.Get(names[i]), id) {
 			err = keys.Delete(names[i])
 		}
@@ -171,8 +171,8 @@ func drop(tx *bbolt.Tx, order string, n *uint64, keep int, before time.Time, mos
 	return dropped, nil
 }
 
-// get reads one effect.
-func get(tx *bbolt.Tx, id []byte) (e effect.Effect, ok bool, err error) {
+// readEffect reads one effect.
+func readEffect(tx *bbolt.Tx, id []byte) (e effect.Effect, ok bool, err error) {
 	text := tx.Bucket([]byte(bucketEffects)).Get(id)
 	if text == nil {
 		return e, false, nil
@@ -183,41 +183,41 @@ func get(tx *bbolt.Tx, id []byte) (e effect.Effect, ok bool, err error) {
 	return e, true, nil
 }
 
-func (s *store) get(id string) (e effect.Effect, ok bool, err error) {
-	err = guarded(func() error {
+func (s *store) getEffect(id string) (e effect.Effect, ok bool, err error) {
+	err = catchDamagePanic(func() error {
 		return s.db.View(func(tx *bbolt.Tx) error {
-			e, ok, err = get(tx, []byte(id))
+			e, ok, err = readEffect(tx, []byte(id))
 			return err
 		})
 	})
 	return e, ok, err
 }
 
-// find returns the latest effect of a key that has an outcome.
-func (s *store) find(k callKey) (e effect.Effect, ok bool, err error) {
-	err = guarded(func() error {
+// findByKey returns the latest effect of a key that has an outcome.
+func (s *store) findByKey(k callKey) (e effect.Effect, ok bool, err error) {
+	err = catchDamagePanic(func() error {
 		return s.db.View(func(tx *bbolt.Tx) error {
-			id := tx.Bucket([]byte(bucketKeys)).Get(k.name())
+			id := tx.Bucket([]byte(bucketKeys)).Get(k.hash())
 			if id == nil {
 				return nil
 			}
-			e, ok, err = get(tx, id)
-			ok = ok && keyOf(e) == k
+			e, ok, err = readEffect(tx, id)
+			ok = ok && toCallKey(e) == k
 			return err
 		})
 	})
 	return e, ok, err
 }
 
-// page is how many effects are looked at in one transaction: a long one holds
-// back the writer when the file grows.
-const page = 2000
+// pageSize is how many effects one transaction scans: a long one blocks the writer when the file
+// grows.
+const pageSize = 2000
 
-// before returns up to most effects of a page (0: all) that have all these parts in
-// their JSON, newest first, from the one before an id on; empty: the newest. At the
-// end next is empty.
-func (s *store) before(id string, parts [][]byte, most int) (found []effect.Effect, next string, err error) {
-	err = guarded(func() error {
+// listPageBefore scans one page backwards from the effect before id, or from the newest if id is
+// empty. It returns up to most effects (0: all) whose JSON contains all parts. next is empty at the
+// end.
+func (s *store) listPageBefore(id string, parts [][]byte, most int) (found []effect.Effect, next string, err error) {
+	err = catchDamagePanic(func() error {
 		return s.db.View(func(tx *bbolt.Tx) error {
 			c := tx.Bucket([]byte(bucketEffects)).Cursor()
 			k, v := c.Last()
@@ -226,11 +226,11 @@ func (s *store) before(id string, parts [][]byte, most int) (found []effect.Effe
 				k, v = c.Prev()
 			}
 			for n := 0; k != nil; k, v = c.Prev() {
-				if n++; n > page || most > 0 && len(found) == most {
+				if n++; n > pageSize || most > 0 && len(found) == most {
 					break
 				}
 				next = string(k)
-				if next == keyBarrier || !hasAll(v, parts) {
+				if next == keyBarrier || !containsAll(v, parts) {
 					continue
 				}
 				var e effect.Effect
@@ -248,8 +248,8 @@ func (s *store) before(id string, parts [][]byte, most int) (found []effect.Effe
 	return found, next, err
 }
 
-// isOver reads the state from the JSON of an effect, without the rest of it.
-func isOver(text []byte) bool {
+// isSettledJSON reads the state from the JSON of an effect, without decoding the rest.
+func isSettledJSON(text []byte) bool {
 	field := []byte(`"state":"`) // in no string: there its quotes have a backslash
 	at := bytes.LastIndex(text, field)
 	if at < 0 {
@@ -259,7 +259,7 @@ func isOver(text []byte) bool {
 	return isSettled(effect.State(state))
 }
 
-func hasAll(text []byte, parts [][]byte) bool {
+func containsAll(text []byte, parts [][]byte) bool {
 	for _, part := range parts {
 		if !bytes.Contains(text, part) {
 			return false

@@ -19,14 +19,14 @@ const (
 
 // writer is the state of the one goroutine that writes.
 type writer struct {
-	log     *wal.Log   // nil until a record needs it
-	inUse   bool       // the store has a position in the log
-	backlog []*write   // in the log, and neither in the store nor on the way there
-	moving  chan moved // nil unless a move runs
+	log     *wal.Log        // nil until a record needs it
+	inUse   bool            // the store has a position in the log
+	backlog []*write        // in the log, and neither in the store nor on the way there
+	moving  chan moveResult // nil unless a move runs
 }
 
-// run is the one writer.
-func (j *Journal) run() {
+// runWriteLoop is the one writer.
+func (j *Journal) runWriteLoop() {
 	defer close(j.done)
 	tick := j.cfg.Clock.NewTimer(j.cfg.FlushEvery)
 	defer tick.Stop()
@@ -38,7 +38,7 @@ func (j *Journal) run() {
 			tick.Reset(j.cfg.FlushEvery)
 			due = true
 		case m := <-j.moving:
-			_ = j.endMove(m) // the mover has ended admission
+			_ = j.finishLogMove(m) // the mover has ended admission
 			continue
 		case <-j.stop:
 			j.writePending(true)
@@ -47,7 +47,7 @@ func (j *Journal) run() {
 		}
 		j.writePending(false)
 		if j.log != nil && (due || j.log.Used() > moveAbove) {
-			j.startMove()
+			j.startLogMove()
 		}
 	}
 }
@@ -64,15 +64,15 @@ func (j *Journal) writePending(last bool) {
 		return
 	}
 	if err == nil {
-		err = j.commit(batch, last || full != nil)
+		err = j.commitBatch(batch, last || full != nil)
 	}
 	switch {
 	case err == nil && full != nil:
-		j.resume()
+		j.clearDiskFull()
 	case atomicfile.NoSpace(err):
-		err = j.postpone(batch, err)
+		err = j.postponeOnFullDisk(batch, err)
 	case err != nil:
-		j.fail(err)
+		j.markFailed(err)
 		err = fmt.Errorf("%w: %w", ErrFailed, err)
 	}
 	for _, w := range batch {
@@ -82,10 +82,10 @@ func (j *Journal) writePending(last bool) {
 	}
 }
 
-// commit makes one group durable: in the log, or in the store if it is told so or the log has no
+// commitBatch makes one group durable: in the log, or in the store if it is told so or the log has no
 // room.
-func (j *Journal) commit(batch []*write, toStore bool) error {
-	writes, err := encode(batch)
+func (j *Journal) commitBatch(batch []*write, toStore bool) error {
+	writes, err := encodeWrites(batch)
 	if err != nil {
 		return err
 	}
@@ -95,7 +95,7 @@ func (j *Journal) commit(batch []*write, toStore bool) error {
 				return err
 			}
 		}
-		return j.emptyLog(writes)
+		return j.drainLogToStore(writes)
 	})
 }
 
@@ -113,7 +113,7 @@ func (j *Journal) appendLog(writes []*write) error {
 	}
 	err := j.log.Append(records...)
 	if errors.Is(err, wal.ErrFull) && j.moving != nil {
-		if err = j.awaitMove(); err == nil {
+		if err = j.awaitLogMove(); err == nil {
 			err = j.log.Append(records...)
 		}
 	}
@@ -132,7 +132,7 @@ func (j *Journal) openLog() error {
 		return nil
 	}
 	if j.inUse { // Create would drop records that the store does not have
-		if err := j.emptyLog(nil); err != nil {
+		if err := j.drainLogToStore(nil); err != nil {
 			return err
 		}
 	}
@@ -141,18 +141,18 @@ func (j *Journal) openLog() error {
 		return err
 	}
 	j.log, j.inUse = log, true
-	return j.keep(nil, log.End())
+	return j.commitToStore(nil, log.End())
 }
 
-// emptyLog puts the backlog and more writes into the store, which then needs the log no more.
-func (j *Journal) emptyLog(more []*write) error {
-	if err := j.awaitMove(); err != nil && !atomicfile.NoSpace(err) {
+// drainLogToStore puts the backlog and more writes into the store, which then needs the log no more.
+func (j *Journal) drainLogToStore(more []*write) error {
+	if err := j.awaitLogMove(); err != nil && !atomicfile.NoSpace(err) {
 		return err
 	}
 	if err := j.closeLog(); err != nil && !atomicfile.NoSpace(err) {
 		return err
 	}
-	if err := j.keep(slices.Concat(j.backlog, more), wal.Position{}); err != nil {
+	if err := j.commitToStore(slices.Concat(j.backlog, more), wal.Position{}); err != nil {
 		return err
 	}
 	j.backlog, j.inUse = nil, false
@@ -161,7 +161,7 @@ func (j *Journal) emptyLog(more []*write) error {
 
 // closeLog waits for a move that runs, and closes the file.
 func (j *Journal) closeLog() error {
-	_ = j.awaitMove() // the mover has ended admission
+	_ = j.awaitLogMove() // the mover has ended admission
 	log := j.log
 	if j.log = nil; log == nil {
 		return nil
@@ -169,9 +169,9 @@ func (j *Journal) closeLog() error {
 	return log.Close()
 }
 
-// postpone keeps a group for the next commit, for which the disk may have space. Those who wait for
-// it get the error that is returned.
-func (j *Journal) postpone(batch []*write, cause error) error {
+// postponeOnFullDisk keeps a group for the next commit, for which the disk may have space. Its
+// waiters get the error that is returned.
+func (j *Journal) postponeOnFullDisk(batch []*write, cause error) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.full == nil {
@@ -181,15 +181,15 @@ func (j *Journal) postpone(batch []*write, cause error) error {
 	var kept []*write
 	for _, w := range batch {
 		if w.effect.ID != "" {
-			kept = append(kept, &write{effect: w.effect, told: w.told})
+			kept = append(kept, &write{effect: w.effect, mark: w.mark})
 		}
 	}
 	j.pending = append(kept, j.pending...)
 	return j.full
 }
 
-// resume admits effects again.
-func (j *Journal) resume() {
+// clearDiskFull admits effects again.
+func (j *Journal) clearDiskFull() {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.full = nil
