@@ -1,5 +1,5 @@
 // Package nodehealth says how well a node renews its session. A sidecar sends a [Report], the
-// authority merges it into the node's [Health], and [Health.Assess] gives the [Status] that people
+// authority merges it into the node's [Health], and [Health.Assess] gives the [Status] that users
 // see. The functions are pure, and no decision about a lease reads their results.
 //
 // # Guarantees
@@ -10,7 +10,7 @@
 //     (TestARepeatedReportAddsNothing, TestThePeriodsOfAFormerProcessStay).
 //   - What is stored is bounded and printable, whatever a node sends (TestWhatANodeSendsIsBounded).
 //
-// # Not promised
+// # Not guaranteed
 //
 // That a period is known while it lasts: the node reports it when it renews again. Until then the
 // age of the last renewal shows it. A sidecar that is killed while it is uncertain never reports

@@ -29,13 +29,13 @@ type Period struct {
 // End returns when the node was certain again.
 func (p Period) End() time.Time { return p.Start.Add(p.Lasted) }
 
-// overtaken is how much older than the stored report another one can be that two replicas wrote
+// maxReportReordering is how much older than the stored report another one can be that two replicas wrote
 // in the wrong order. A larger difference means that the store's clock was set back.
-const overtaken = time.Minute
+const maxReportReordering = time.Minute
 
 // Merge returns h after a report that arrived at the given time. It drops what is invalid.
 func (h Health) Merge(r Report, at time.Time) Health {
-	if late := h.ReportedAt.Sub(at); late > 0 && late < overtaken {
+	if late := h.ReportedAt.Sub(at); late > 0 && late < maxReportReordering {
 		return h
 	}
 	next := Health{
@@ -56,15 +56,15 @@ func (h Health) Merge(r Report, at time.Time) Health {
 	}
 	for _, p := range r.Uncertain {
 		if p.Lasted >= 0 && p.Lasted <= p.Ago && p.Ago <= r.Observed {
-			next.Uncertain = append(next.Uncertain, Period{Start: at.Add(-p.Ago), Lasted: p.Lasted, Cause: p.Cause.known(), Lost: p.Lost})
+			next.Uncertain = append(next.Uncertain, Period{Start: at.Add(-p.Ago), Lasted: p.Lasted, Cause: p.Cause.knownOrOther(), Lost: p.Lost})
 		}
 	}
 	slices.SortStableFunc(next.Uncertain, func(a, b Period) int { return a.Start.Compare(b.Start) })
-	next.Uncertain = recent(next.Uncertain, at)
+	next.Uncertain = recentPeriods(next.Uncertain, at)
 	return next
 }
 
-func (c Cause) known() Cause {
+func (c Cause) knownOrOther() Cause {
 	switch c {
 	case StoodStill, Unreachable, SlowDisk, ClockEvent:
 		return c
@@ -72,8 +72,8 @@ func (c Cause) known() Cause {
 	return OtherCause
 }
 
-// recent returns the latest periods that ended within the Window, in a new slice.
-func recent(periods []Period, now time.Time) []Period {
+// recentPeriods returns the latest periods that ended within the Window, in a new slice.
+func recentPeriods(periods []Period, now time.Time) []Period {
 	var out []Period
 	for _, p := range periods {
 		if now.Sub(p.End()) <= Window {

@@ -11,7 +11,7 @@ type Cause string
 
 // The causes.
 const (
-	StoodStill  Cause = "stood-still"           // the sidecar did not run: it was stopped, or its machine was overloaded
+	StoodStill  Cause = "stood-still"           // the sidecar was paused: it was stopped, or its machine was overloaded
 	Unreachable Cause = "authority-unreachable" // the authority did not confirm the session in time
 	SlowDisk    Cause = "slow-disk"             // the write before the heartbeat was slow or failed
 	ClockEvent  Cause = "clock-event"           // the machine slept, or its wall clock was set

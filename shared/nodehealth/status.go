@@ -13,7 +13,7 @@ type Condition string
 
 // The conditions. The first one that applies counts.
 const (
-	Stopped   Condition = "stopped"   // it has no session: it was stopped in order, revoked, or never connected
+	Stopped   Condition = "stopped"   // it has no session: it was stopped cleanly, revoked, or never connected
 	Silent    Condition = "silent"    // its session has expired
 	Uncertain Condition = "uncertain" // its last renewal is so old that it lets no new call leave
 	Flapping  Condition = "flapping"  // it was uncertain more than once within the Window
@@ -32,7 +32,7 @@ func (c Condition) Compare(o Condition) int {
 	return cmp.Compare(slices.Index(Conditions(), c), slices.Index(Conditions(), o))
 }
 
-// Unwell reports whether somebody may want to look at the node.
+// Unwell reports whether an operator may want to check the node.
 func (c Condition) Unwell() bool { return c != Well && c != Stopped }
 
 // Status is the health of a node at one moment. Uncertain has only the periods of the Window, and
@@ -46,7 +46,7 @@ type Status struct {
 // Assess returns the status of a node at now, by the store's clock. s is its session, or the zero
 // value if it has none.
 func (h Health) Assess(s lease.Session, now time.Time) Status {
-	h.Uncertain = recent(h.Uncertain, now)
+	h.Uncertain = recentPeriods(h.Uncertain, now)
 	if s.ID == "" || s.End != lease.SessionOpen {
 		return Status{Health: h, Condition: Stopped}
 	}
