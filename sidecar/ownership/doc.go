@@ -6,7 +6,7 @@
 //
 //   - Key.String hides the key. Key.Secret returns its text.
 //   - The applied version never goes back. A hint is a delta only if it is exactly one version newer,
-//     and an answer for a newer set extends nothing (DESIGN 3, Session 5; FC-91, FC-92).
+//     and a response for a newer set extends nothing (DESIGN 3, Session 5; FC-91, FC-92).
 //
 // # The former state machine
 //

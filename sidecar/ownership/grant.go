@@ -26,7 +26,7 @@ type Grant struct {
 	Slots Slots
 }
 
-// GrantOf reads it off a lease.
+// GrantOf returns the Grant of a lease.
 func GrantOf(l lease.Lease) Grant {
 	switch {
 	case l.Exclusive:
@@ -49,18 +49,18 @@ type Slots string
 func (s Slots) List() []int {
 	var out []int
 	for text := range strings.SplitSeq(string(s), ",") {
-		if n, err := strconv.Atoi(text); err == nil { // fails for the one text of no slot
+		if n, err := strconv.Atoi(text); err == nil { // fails only for the empty text
 			out = append(out, n)
 		}
 	}
 	return out
 }
 
-// Place is how a request stands in the authority's queues.
+// Place is the queue position of a request at the authority.
 type Place struct {
 	Request  string  // its name there
 	Position int     // of the queue in which it is furthest back; 1 is next, 0 not known
-	Ahead    []Ahead // the next ones of those who go first
+	Ahead    []Ahead // the nearest requests that are served earlier
 	Parked   string  // why time and releases alone do not end the wait
 	// ParkedFor is the reason in Parked. It is empty when the authority does not send it.
 	ParkedFor lease.Reason

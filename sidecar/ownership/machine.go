@@ -18,7 +18,7 @@ type Timing struct {
 	Margin         time.Duration
 }
 
-// TimingOf takes it from a budget.
+// TimingOf returns the Timing of a budget.
 //
 // Deprecated: Use node.Config.Budget.
 func TimingOf(b lease.Budget) Timing {
@@ -29,10 +29,10 @@ func TimingOf(b lease.Budget) Timing {
 //
 // Deprecated: Use node.Node.
 type Machine struct {
-	Term    Term
-	Timing  Timing
-	Claimed bool             // the authority acknowledged the claim
-	notice  boottime.Instant // confirmations sent before this instant prove nothing
+	Term           Term
+	Timing         Timing
+	Claimed        bool             // the authority acknowledged the claim
+	distrustBefore boottime.Instant // confirmations sent before this instant prove nothing
 	// CallerLeft: the caller died; what remains is settling and releasing.
 	CallerLeft bool
 	cut        bool // Releasing: what had not settled by the hard deadline was cut
@@ -47,9 +47,9 @@ type EventKind string
 //
 // Deprecated: Use node.Event.
 const (
-	EvGranted    EventKind = "granted"     // an answer or a set names a lease for this hold
+	EvGranted    EventKind = "granted"     // a response or a set names a lease for this hold
 	EvBusy       EventKind = "busy"        // another holder has the scope
-	EvUndecided  EventKind = "undecided"   // the request came to nothing that ends it: ask again
+	EvUndecided  EventKind = "undecided"   // the attempt had no final result: retry
 	EvRetry      EventKind = "retry"       // it is time for the next attempt
 	EvRefused    EventKind = "refused"     // the request ended without a grant
 	EvConfirmed  EventKind = "confirmed"   // claim, heartbeat, set or renewal, with a duration
@@ -127,7 +127,7 @@ func New(t Term, timing Timing) Machine {
 	return Machine{Term: t, Timing: timing}
 }
 
-// Restore returns a hold of a former process of this node: Uncertain until the
+// Restore returns a hold of a previous process of this node: Uncertain until the
 // authority confirms it (DESIGN 6.3). Deadlines are those that were last
 // durable.
 //
@@ -135,7 +135,7 @@ func New(t Term, timing Timing) Machine {
 func Restore(t Term, timing Timing, now boottime.Instant) Machine {
 	t.State, t.Reason = Uncertain, Restarted
 	t.UncertainAt = 0
-	return Machine{Term: t, Timing: timing, Claimed: true, notice: now}
+	return Machine{Term: t, Timing: timing, Claimed: true, distrustBefore: now}
 }
 
 // Join returns another hold on the same lease, for its own operation (DESIGN 3,
@@ -145,10 +145,10 @@ func (m Machine) Join(key Key, holder lease.Holder) Machine {
 	return m
 }
 
-// confirm moves the deadlines of a claimed hold, never back. remaining is what the
+// extendDeadlines moves the deadlines of a claimed hold, never back. remaining is what the
 // authority still grants, counted from sentAt. An end of the lease's own is known
 // before: it bounds the deadline and makes nothing uncertain.
-func (m Machine) confirm(sentAt boottime.Instant, remaining time.Duration, ends boottime.Instant) Machine {
+func (m Machine) extendDeadlines(sentAt boottime.Instant, remaining time.Duration, ends boottime.Instant) Machine {
 	if remaining > m.Timing.TTL {
 		remaining = m.Timing.TTL
 	}

@@ -1,35 +1,35 @@
 package ownership
 
-// rule is one cell of the transition table.
-type rule func(Machine, Event) (Machine, []Action)
+// transition is one cell of the transition table.
+type transition func(Machine, Event) (Machine, []Action)
 
-// table says what each event does in each state. An event that a state does
+// transitionTable says what each event does in each state. An event that a state does
 // not list changes nothing there: late and repeated events are ordinary.
-func table() map[State]map[EventKind]rule {
-	return map[State]map[EventKind]rule{
+func transitionTable() map[State]map[EventKind]transition {
+	return map[State]map[EventKind]transition{
 		Unowned: {},
 		Acquiring: {
-			EvGranted: granted, EvConfirmed: claimed, EvBusy: busy, EvUndecided: undecided, EvRefused: refused,
-			EvDropped: droppedUnclaimed, EvRelease: giveBack, EvCallerGone: giveBack, EvClock: noticed, EvBounded: bounded,
+			EvGranted: onGranted, EvConfirmed: onClaimConfirmed, EvBusy: onBusy, EvUndecided: onUndecided, EvRefused: onRefused,
+			EvDropped: onDroppedUnclaimed, EvRelease: onRequestAbandoned, EvCallerGone: onRequestAbandoned, EvClock: onClockEventWhileAcquiring, EvBounded: onEndAnnounced,
 		},
 		Waiting: {
-			EvBusy: busy, EvRetry: retry, EvRefused: refused, EvRelease: giveBack, EvCallerGone: giveBack,
-			EvGranted: granted, EvUndecided: undecided, EvClock: noticed,
+			EvBusy: onBusy, EvRetry: onRetry, EvRefused: onRefused, EvRelease: onRequestAbandoned, EvCallerGone: onRequestAbandoned,
+			EvGranted: onGranted, EvUndecided: onUndecided, EvClock: onClockEventWhileAcquiring,
 		},
 		Owned: {
-			EvConfirmed: confirmed, EvTick: tick, EvClock: clockEvent, EvDropped: dropped,
-			EvBounded: bounded, EvSettle: settle, EvRelease: release, EvCallerGone: callerGone,
+			EvConfirmed: onConfirmed, EvTick: onTick, EvClock: onClockEvent, EvDropped: onDropped,
+			EvBounded: onEndAnnounced, EvSettle: onSettle, EvRelease: onRelease, EvCallerGone: onCallerGone,
 		},
 		Uncertain: {
-			EvConfirmed: confirmed, EvTick: tick, EvClock: clockEvent, EvDropped: dropped,
-			EvBounded: bounded, EvSettle: settle, EvRelease: release, EvCallerGone: callerGone,
+			EvConfirmed: onConfirmed, EvTick: onTick, EvClock: onClockEvent, EvDropped: onDropped,
+			EvBounded: onEndAnnounced, EvSettle: onSettle, EvRelease: onRelease, EvCallerGone: onCallerGone,
 		},
 		Reconciling: {},
 		Releasing: {
-			EvConfirmed: confirmedReleasing, EvTick: tickReleasing, EvReleased: released,
-			EvDropped: droppedReleasing, EvCallerGone: callerGoneReleasing, EvCleaning: cleaning,
+			EvConfirmed: onConfirmedWhileReleasing, EvTick: onTickWhileReleasing, EvReleased: onReleased,
+			EvDropped: onDroppedWhileReleasing, EvCallerGone: onCallerGoneWhileReleasing, EvCleaning: onCleaning,
 		},
-		Lost: {EvReleased: forgotten},
+		Lost: {EvReleased: onReleasedAfterLoss},
 	}
 }
 
@@ -38,16 +38,16 @@ func table() map[State]map[EventKind]rule {
 //
 // Deprecated: Use node.Node.Step.
 func Step(m Machine, e Event) (Machine, []Action) {
-	f, ok := table()[m.Term.State][e.Kind]
+	f, ok := transitionTable()[m.Term.State][e.Kind]
 	if !ok {
 		return m, nil
 	}
 	return f(m, e)
 }
 
-func granted(m Machine, e Event) (Machine, []Action) {
+func onGranted(m Machine, e Event) (Machine, []Action) {
 	if m.Term.Lease == e.Lease && m.Term.Epoch == e.Epoch {
-		return m, nil // the same grant, told twice
+		return m, nil // the same grant, reported twice
 	}
 	m.Term.State = Acquiring
 	m.Term.Lease, m.Term.Epoch, m.Term.Confirm, m.Term.Grant, m.Term.Detail = e.Lease, e.Epoch, e.Confirm, e.Grant, e.Detail
@@ -55,14 +55,14 @@ func granted(m Machine, e Event) (Machine, []Action) {
 	return m, []Action{DoClaim}
 }
 
-// claimed is the only way into Owned: a grant is Owned after its claim was
+// onClaimConfirmed is the only way into Owned: a grant is Owned after its claim was
 // acknowledged (DESIGN 3, Session 6).
-func claimed(m Machine, e Event) (Machine, []Action) {
-	if m.Term.Lease == "" || e.SentAt.Before(m.notice) {
+func onClaimConfirmed(m Machine, e Event) (Machine, []Action) {
+	if m.Term.Lease == "" || e.SentAt.Before(m.distrustBefore) {
 		return m, nil
 	}
 	m.Claimed = true
-	m = m.confirm(e.SentAt, e.Remaining, e.EndsAt)
+	m = m.extendDeadlines(e.SentAt, e.Remaining, e.EndsAt)
 	if !e.Now.Before(m.Term.UncertainAt) {
 		return m, nil // too late to be of use; the next heartbeat may confirm more
 	}
@@ -70,51 +70,51 @@ func claimed(m Machine, e Event) (Machine, []Action) {
 	return m, []Action{DoPublish}
 }
 
-func busy(m Machine, e Event) (Machine, []Action) {
+func onBusy(m Machine, e Event) (Machine, []Action) {
 	m.Term.State, m.Term.Successor, m.Term.Detail, m.Term.Place = Waiting, e.Successor, e.Detail, e.Place
 	return m, []Action{DoPublish}
 }
 
-// undecided discards a grant that has ended, or that the answer did not contain.
-func undecided(m Machine, _ Event) (Machine, []Action) {
+// onUndecided discards a grant that has ended, or that the response did not contain.
+func onUndecided(m Machine, _ Event) (Machine, []Action) {
 	m.Term.State, m.Term.Lease, m.Term.Epoch, m.Term.Place = Waiting, "", 0, nil
 	m.Claimed = false
 	return m, []Action{DoPublish}
 }
 
-func retry(m Machine, _ Event) (Machine, []Action) {
+func onRetry(m Machine, _ Event) (Machine, []Action) {
 	m.Term.State = Acquiring
 	return m, []Action{DoAcquire, DoPublish}
 }
 
-func refused(m Machine, e Event) (Machine, []Action) {
+func onRefused(m Machine, e Event) (Machine, []Action) {
 	m.Term.State, m.Term.Reason, m.Term.Detail, m.Term.Successor = Unowned, e.Reason, e.Detail, e.Successor
 	return m, []Action{DoPublish, DoForget}
 }
 
-// droppedUnclaimed: the claim came too late; nothing ran under it.
-func droppedUnclaimed(m Machine, e Event) (Machine, []Action) {
+// onDroppedUnclaimed: the claim came too late; nothing ran under it.
+func onDroppedUnclaimed(m Machine, e Event) (Machine, []Action) {
 	if m.Term.Lease == "" {
 		return m, nil
 	}
 	e.Reason = Expired
-	return refused(m, e)
+	return onRefused(m, e)
 }
 
-// giveBack ends a request. When it may have been granted the release finds the
+// onRequestAbandoned ends a request. When it may have been granted the release finds the
 // lease by its id, which the sidecar chose.
-func giveBack(m Machine, e Event) (Machine, []Action) {
+func onRequestAbandoned(m Machine, e Event) (Machine, []Action) {
 	m.CallerLeft = e.Kind == EvCallerGone
 	if m.CallerLeft {
-		m = m.releasing(e, CallerGone)
+		m = m.enterReleasing(e, CallerGone)
 	} else {
-		m = m.releasing(e, ReleasedByCaller)
+		m = m.enterReleasing(e, ReleasedByCaller)
 	}
 	return m, []Action{DoPublish, DoRetire}
 }
 
-// releasing enters that state for the event's reason, or the usual one.
-func (m Machine) releasing(e Event, usual Reason) Machine {
+// enterReleasing enters that state for the event's reason, or the usual one.
+func (m Machine) enterReleasing(e Event, usual Reason) Machine {
 	m.Term.State, m.Term.Reason, m.Term.Detail = Releasing, usual, e.Detail
 	if e.Reason != NoReason {
 		m.Term.Reason = e.Reason
@@ -122,21 +122,21 @@ func (m Machine) releasing(e Event, usual Reason) Machine {
 	return m
 }
 
-// noticed: an answer that was on its way during a clock event proves nothing.
-func noticed(m Machine, e Event) (Machine, []Action) {
-	m.notice = e.Now
+// onClockEventWhileAcquiring: a response that was on its way during a clock event proves nothing.
+func onClockEventWhileAcquiring(m Machine, e Event) (Machine, []Action) {
+	m.distrustBefore = e.Now
 	return m, nil
 }
 
-func confirmed(m Machine, e Event) (Machine, []Action) {
-	if e.SentAt.Before(m.notice) || !m.Claimed {
+func onConfirmed(m Machine, e Event) (Machine, []Action) {
+	if e.SentAt.Before(m.distrustBefore) || !m.Claimed {
 		return m, nil
 	}
 	if m.Term.Deadline != 0 && !e.Now.Before(m.Term.Deadline) {
-		return tick(m, Event{Kind: EvTick, Now: e.Now}) // final, whatever comes late
+		return onTick(m, Event{Kind: EvTick, Now: e.Now}) // final, whatever comes late
 	}
 	before := m.Term
-	m = m.confirm(e.SentAt, e.Remaining, e.EndsAt)
+	m = m.extendDeadlines(e.SentAt, e.Remaining, e.EndsAt)
 	if e.Now.Before(m.Term.UncertainAt) && m.Term.State == Uncertain {
 		m.Term.State, m.Term.Reason, m.Term.Detail = Owned, NoReason, ""
 		return m, []Action{DoPublish}
@@ -147,12 +147,12 @@ func confirmed(m Machine, e Event) (Machine, []Action) {
 	return m, []Action{DoPublish}
 }
 
-func tick(m Machine, e Event) (Machine, []Action) {
+func onTick(m Machine, e Event) (Machine, []Action) {
 	switch {
 	case !e.Now.Before(m.Term.Deadline):
 		switch ends := m.Term.EndsAt; {
 		case ends != 0 && !e.Now.Before(ends.Add(-m.Timing.Margin)):
-			m.Term.Detail = "its time is over" + because(m.Term.EndsWhy)
+			m.Term.Detail = "its time is over" + reasonSuffix(m.Term.EndsWhy)
 		case m.Term.Reason == NoReason || m.Term.Reason == AuthorityUnreachable:
 			m.Term.Detail = "not confirmed by the authority before the hard deadline"
 		}
@@ -166,32 +166,32 @@ func tick(m Machine, e Event) (Machine, []Action) {
 	return m, nil
 }
 
-// because adds a reason that is not always known.
-func because(why string) string {
+// reasonSuffix returns ": why", or nothing if why is empty.
+func reasonSuffix(why string) string {
 	if why == "" {
 		return ""
 	}
 	return ": " + why
 }
 
-// clockEvent distrusts everything that was confirmed before it (DESIGN 4.5).
-func clockEvent(m Machine, e Event) (Machine, []Action) {
-	m.notice = e.Now
+// onClockEvent distrusts everything that was confirmed before it (DESIGN 4.5).
+func onClockEvent(m Machine, e Event) (Machine, []Action) {
+	m.distrustBefore = e.Now
 	m.Term.State, m.Term.Reason, m.Term.Detail = Uncertain, ClockEvent, e.Detail
 	if !e.Now.Before(m.Term.Deadline) {
-		return tick(m, e)
+		return onTick(m, e)
 	}
 	return m, []Action{DoPublish}
 }
 
-func dropped(m Machine, e Event) (Machine, []Action) {
+func onDropped(m Machine, e Event) (Machine, []Action) {
 	m.Term.State, m.Term.Reason, m.Term.Detail, m.Term.Successor = Lost, e.Reason, e.Detail, e.Successor
 	return m, []Action{DoPublish, DoCut, DoRetire}
 }
 
-// bounded records the time at which the authority will end a live lease. A superseded
+// onEndAnnounced records the time at which the authority will end a live lease. A superseded
 // holder keeps the scope but cannot start new requests. That is final.
-func bounded(m Machine, e Event) (Machine, []Action) {
+func onEndAnnounced(m Machine, e Event) (Machine, []Action) {
 	m.Term.EndsAt, m.Term.EndsWhy = e.EndsAt, e.Detail
 	if e.By != "" {
 		m.Term.SupersededBy, m.Term.Settling = e.By, true
@@ -199,25 +199,25 @@ func bounded(m Machine, e Event) (Machine, []Action) {
 	return m, []Action{DoPublish}
 }
 
-// settle keeps the scope and closes the gate, for good.
-func settle(m Machine, _ Event) (Machine, []Action) {
+// onSettle keeps the scope and closes the gate, for good.
+func onSettle(m Machine, _ Event) (Machine, []Action) {
 	m.Term.Settling = true
 	return m, []Action{DoPublish}
 }
 
-func release(m Machine, e Event) (Machine, []Action) {
-	m = m.releasing(e, ReleasedByCaller)
+func onRelease(m Machine, e Event) (Machine, []Action) {
+	m = m.enterReleasing(e, ReleasedByCaller)
 	return m, []Action{DoPublish, DoRetire}
 }
 
-// callerGone is an unclean end, acted on at once (DESIGN 6.9; FC-12).
-func callerGone(m Machine, e Event) (Machine, []Action) {
+// onCallerGone is an unclean end, acted on at once (DESIGN 6.9; FC-12).
+func onCallerGone(m Machine, e Event) (Machine, []Action) {
 	m.CallerLeft = true
-	m = m.releasing(e, CallerGone)
+	m = m.enterReleasing(e, CallerGone)
 	return m, []Action{DoPublish, DoCut, DoRetire}
 }
 
-func callerGoneReleasing(m Machine, _ Event) (Machine, []Action) {
+func onCallerGoneWhileReleasing(m Machine, _ Event) (Machine, []Action) {
 	if m.CallerLeft {
 		return m, nil
 	}
@@ -225,19 +225,19 @@ func callerGoneReleasing(m Machine, _ Event) (Machine, []Action) {
 	return m, []Action{DoCut}
 }
 
-// confirmedReleasing gives what still runs the time to settle; the keeper
+// onConfirmedWhileReleasing gives what still runs the time to settle; the keeper
 // bounds it. Nothing new starts, and the state stays.
-func confirmedReleasing(m Machine, e Event) (Machine, []Action) {
-	if !m.Claimed || m.cut || e.SentAt.Before(m.notice) || !e.Now.Before(m.Term.Deadline) {
+func onConfirmedWhileReleasing(m Machine, e Event) (Machine, []Action) {
+	if !m.Claimed || m.cut || e.SentAt.Before(m.distrustBefore) || !e.Now.Before(m.Term.Deadline) {
 		return m, nil
 	}
-	return m.confirm(e.SentAt, e.Remaining, e.EndsAt), []Action{DoPublish}
+	return m.extendDeadlines(e.SentAt, e.Remaining, e.EndsAt), []Action{DoPublish}
 }
 
-// tickReleasing: what has not settled by the hard deadline is cut. The state
+// onTickWhileReleasing: what has not settled by the hard deadline is cut. The state
 // stays Releasing; the release itself is still owed. The deadline stays too:
-// a call that is about to write looks at it.
-func tickReleasing(m Machine, e Event) (Machine, []Action) {
+// a call that is about to write checks it.
+func onTickWhileReleasing(m Machine, e Event) (Machine, []Action) {
 	if m.cut || m.Term.Deadline == 0 || e.Now.Before(m.Term.Deadline) {
 		return m, nil
 	}
@@ -245,19 +245,19 @@ func tickReleasing(m Machine, e Event) (Machine, []Action) {
 	return m, []Action{DoCut}
 }
 
-// cleaning: the release waits for the reset hook.
-func cleaning(m Machine, _ Event) (Machine, []Action) {
+// onCleaning: the release waits for the reset hook.
+func onCleaning(m Machine, _ Event) (Machine, []Action) {
 	m.Term.Cleaning = true
 	return m, []Action{DoPublish}
 }
 
-// droppedReleasing: the authority ended the lease first.
-func droppedReleasing(m Machine, e Event) (Machine, []Action) {
+// onDroppedWhileReleasing: the authority ended the lease first.
+func onDroppedWhileReleasing(m Machine, e Event) (Machine, []Action) {
 	m.Term.Successor = e.Successor
 	return m, []Action{DoCut}
 }
 
-func released(m Machine, e Event) (Machine, []Action) {
+func onReleased(m Machine, e Event) (Machine, []Action) {
 	m.Term.State = Unowned
 	if e.Reason != NoReason {
 		m.Term.Reason, m.Term.Detail = e.Reason, e.Detail
@@ -265,4 +265,4 @@ func released(m Machine, e Event) (Machine, []Action) {
 	return m, []Action{DoPublish, DoForget}
 }
 
-func forgotten(m Machine, _ Event) (Machine, []Action) { return m, []Action{DoForget} }
+func onReleasedAfterLoss(m Machine, _ Event) (Machine, []Action) { return m, []Action{DoForget} }

@@ -12,7 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// State is where a hold stands, in the words that people see.
+// State is the state of a hold, as users see it.
 type State string
 
 // The states of DESIGN 6.1. Lost is final for the hold.
@@ -82,7 +82,7 @@ type Key [16]byte
 // ErrKey says that a text is not a hold key. It does not repeat the text.
 var ErrKey = errors.New("ownership: hold key: must be 32 hexadecimal digits")
 
-// NewKey draws a key.
+// NewKey returns a random key.
 func NewKey() Key {
 	var k Key
 	rand.Read(k[:]) // never fails (Go 1.24)
@@ -101,7 +101,7 @@ func ParseKey(text string) (Key, error) {
 	return k, nil
 }
 
-// Secret is the form that travels to the holder alone.
+// Secret returns the key as text. Only the holder may get it.
 func (k Key) Secret() string { return hex.EncodeToString(k[:]) }
 
 // String redacts.
@@ -120,7 +120,7 @@ type Term struct {
 	Epoch   epoch.Epoch
 	State   State
 	Reason  Reason
-	Detail  string // for people
+	Detail  string // for users
 	// Confirm: the authority is asked before each effect (policy confirm: per-effect).
 	Confirm bool
 	// Cleaning: nothing runs under the hold any more but the reset hook.
@@ -140,14 +140,14 @@ type Term struct {
 	EndsAt      boottime.Instant // the lease's own end, whatever is confirmed; zero: none
 	EndsWhy     string           // when known
 
-	RetryAt boottime.Instant // of a request that a quota or a rate has refused: asking before is useless
+	RetryAt boottime.Instant // of a request that a quota or a rate limit has rejected: an earlier retry is useless
 	Site    string           // with OtherSite: the one to ask
 
 	Successor *lease.Summary // the current holder, if it is another one and known
 	Place     *Place         // of a request that waits; immutable
 }
 
-// Shown is the state in one word for people.
+// Shown is the state in one word for users.
 func (t Term) Shown() string {
 	if t.State == Releasing && t.Cleaning {
 		return "cleaning"
