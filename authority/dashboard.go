@@ -108,7 +108,7 @@ func (a *Authority) newDashboard(core *coordinator.Core, uses *operator.Coordina
 		return nil, nil
 	}
 	cfg := dashboard.Config{
-		People: uses, Known: a.people, Overview: overview.New(core, uses), Doctor: checks, Sites: site.service, EmbedIn: c.EmbedIn,
+		Operator: uses, Users: a.people, Overview: overview.New(core, uses), Doctor: checks, Sites: site.service, EmbedIn: c.EmbedIn,
 		Clock: a.clock, Log: a.log.Named("dashboard"), Metrics: a.registry,
 	}
 	cfg.URL, _ = origin(c.URL)

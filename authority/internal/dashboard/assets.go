@@ -15,7 +15,7 @@ var files embed.FS
 // content, so browsers may keep them for ever.
 type assets map[string]string
 
-func readAssets() (assets, error) {
+func hashAssets() (assets, error) {
 	entries, err := files.ReadDir("assets")
 	out := assets{}
 	for _, e := range entries {
@@ -29,7 +29,7 @@ func readAssets() (assets, error) {
 	return out, err
 }
 
-func (a assets) address(name string) string { return "/assets/" + name + "?v=" + a[name] }
+func (a assets) versionedURL(name string) string { return "/assets/" + name + "?v=" + a[name] }
 
 // ServeHTTP implements http.Handler. During an upgrade, another replica may have written the address.
 func (a assets) ServeHTTP(w http.ResponseWriter, r *http.Request) {

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	usualSince = "yesterday 18:00"
+	defaultSince = "yesterday 18:00"
 	// auditLines is how many lines one page reads. One decision about many scopes has hundreds.
 	auditLines  = 500
 	reportLines = 10000
@@ -27,7 +27,7 @@ const (
 )
 
 type auditData struct {
-	By, What  choice
+	By, What  filterSelect
 	SinceText string
 	Since     time.Time
 	Rows      []auditRow
@@ -37,67 +37,67 @@ type auditData struct {
 	Chain     audit.State
 }
 
-func (d *Dashboard) audit(r *request) (view, error) {
+func (d *Dashboard) showAuditPage(r *request) (view, error) {
 	data := &auditData{
-		By: choose(r, "Done by", "by", "people", "nodes", everybody), What: choose(r, "What", "action", auditTopics()...),
-		SinceText: cmp.Or(r.Value("since"), usualSince),
+		By: newFilterSelect(r, "Done by", "by", "people", "nodes", everybody), What: newFilterSelect(r, "What", "action", auditTopicNames()...),
+		SinceText: cmp.Or(r.Value("since"), defaultSince),
 	}
-	q, err := data.query(r)
+	q, err := data.parseQuery(r)
 	if err != nil {
 		r.Problem = err.Error()
 		return view{Template: "audit", Nav: "audit", Status: http.StatusBadRequest, Data: data}, nil
 	}
-	lines, err := d.People.Audit(r.Context(), r.Person, q)
+	lines, err := d.Operator.Audit(r.Context(), r.Person, q)
 	if err != nil {
 		return view{}, err
 	}
-	if data.Rows = auditRows(lines.Rows); r.Value("as") == "text" {
-		return view{File: &file{Type: "text/plain; charset=utf-8", Write: func(w io.Writer) error { return writeReport(w, data.Rows, lines) }}}, nil
+	if data.Rows = buildAuditRows(lines.Rows); r.Value("as") == "text" {
+		return view{File: &file{Type: "text/plain; charset=utf-8", Write: func(w io.Writer) error { return writeAuditReport(w, data.Rows, lines) }}}, nil
 	}
-	data.Forced = len(keep(data.Rows, func(row auditRow) bool { return slices.Contains(auditActions(byForce), row.Action) }))
-	data.Pager, data.AtLeast = storedPager(r, lines), lines.Total >= operator.MaxAuditTotal
-	data.Chain, err = d.People.AuditChain(r.Context(), r.Person)
+	data.Forced = len(filterRows(data.Rows, func(row auditRow) bool { return slices.Contains(actionsOfTopic(forceReleaseTopic), row.Action) }))
+	data.Pager, data.AtLeast = newStorePager(r, lines), lines.Total >= operator.MaxAuditTotal
+	data.Chain, err = d.Operator.AuditChain(r.Context(), r.Person)
 	v := view{Template: "audit", Nav: "audit", Data: data}
-	if data.By.all() { // the lines of nodes come too fast to be followed
-		v.Shape = steady
+	if data.By.selectsAll() { // the lines of nodes come too fast to be followed
+		v.Shape = fixedShape
 	}
 	return v, err
 }
 
-func (a *auditData) query(r *request) (q operator.AuditQuery, err error) {
-	q = operator.AuditQuery{Scope: "*", Search: r.Value("q"), Actions: auditActions(a.What.Chosen), Page: page.Request{Token: r.Value("after"), Limit: auditLines}}
+func (a *auditData) parseQuery(r *request) (q operator.AuditQuery, err error) {
+	q = operator.AuditQuery{Scope: "*", Search: r.Value("q"), Actions: actionsOfTopic(a.What.Chosen), Page: page.Request{Token: r.Value("after"), Limit: auditLines}}
 	if _, err := scope.ParsePattern(q.Search); err == nil {
 		q.Scope, q.Search = q.Search, ""
 	}
 	if a.By.Chosen != everybody {
 		q.By = store.Actors(a.By.Chosen)
 	}
-	if !a.By.all() {
+	if !a.By.selectsAll() {
 		q.Page.Limit = 2 * pageRows
 	}
 	if r.Value("as") == "text" {
 		q.Page = page.Request{Limit: reportLines}
 	}
-	if q.Since, err = r.time("since", moment.Last); err == nil && q.Since.IsZero() {
-		q.Since, err = moment.Last(usualSince, r.Board.Now.UTC())
+	if q.Since, err = r.parseTimeField("since", moment.Last); err == nil && q.Since.IsZero() {
+		q.Since, err = moment.Last(defaultSince, r.Board.Now.UTC())
 	}
 	if a.Since = q.Since; err == nil {
-		q.Until, err = r.time("until", moment.Last)
+		q.Until, err = r.parseTimeField("until", moment.Last)
 	}
 	return q, err
 }
 
-// decisionsSince returns the latest decisions of people.
-func (d *Dashboard) decisionsSince(r *request, since time.Time) ([]auditRow, error) {
-	lines, err := d.People.Audit(r.Context(), r.Person, operator.AuditQuery{Scope: "*", By: store.People, Since: since, Page: page.Request{Limit: auditLines}})
-	return auditRows(lines.Rows), err
+// listDecisionsSince returns the latest decisions of users.
+func (d *Dashboard) listDecisionsSince(r *request, since time.Time) ([]auditRow, error) {
+	lines, err := d.Operator.Audit(r.Context(), r.Person, operator.AuditQuery{Scope: "*", By: store.People, Since: since, Page: page.Request{Limit: auditLines}})
+	return buildAuditRows(lines.Rows), err
 }
 
-func writeReport(w io.Writer, rows []auditRow, lines page.Of[store.AuditLine]) error {
+func writeAuditReport(w io.Writer, rows []auditRow, lines page.Of[store.AuditLine]) error {
 	var text strings.Builder
 	for _, row := range slices.Backward(rows) {
 		on := cmp.Or(strings.Join(row.Scopes, ", "), row.Key, row.Node)
-		line := fmt.Sprintf("%s UTC  %s %s %s: %s", row.At.UTC().Format(time.DateTime), actorName(row.Actor), row.Verb, on, row.Reason)
+		line := fmt.Sprintf("%s UTC  %s %s %s: %s", row.At.UTC().Format(time.DateTime), actorDisplayName(row.Actor), row.Verb, on, row.Reason)
 		text.WriteString(plaintext.Visible(line) + "\n")
 	}
 	if lines.Next != "" {

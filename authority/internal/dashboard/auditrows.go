@@ -11,8 +11,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// oneDecision is how far apart the entries of one decision about many scopes can be.
-const oneDecision = 30 * time.Second
+// maxDecisionGap is how far apart the entries of one decision about many scopes can be.
+const maxDecisionGap = 30 * time.Second
 
 // auditRow is an entry of the audit log, or the entries of one decision about many scopes.
 type auditRow struct {
@@ -22,23 +22,23 @@ type auditRow struct {
 	Key    string   // instead of Scopes
 }
 
-// auditRows takes lines, the newest first. It leaves out those that only repeat a person's decision.
-func auditRows(lines []store.AuditLine) (rows []auditRow) {
-	decided := decisionsOf(lines)
+// buildAuditRows takes lines, the newest first. It leaves out those that only repeat a user's decision.
+func buildAuditRows(lines []store.AuditLine) (rows []auditRow) {
+	decided := reasonsByStep(lines)
 	for _, line := range lines {
 		a := line.Audit
-		if repeats(a, decided) {
+		if isRedundantLine(a, decided) {
 			continue
 		}
-		if seen, ok := decided[stepOf(a, "reconcile-claimed")]; ok && a.Action == "scope-reopened" {
+		if seen, ok := decided[auditStepOf(a, "reconcile-claimed")]; ok && a.Action == "scope-reopened" {
 			a.Reason = seen // without the reason for which the scope was closed
 		}
-		if n := len(rows) - 1; n >= 0 && rows[n].continuedBy(a) {
+		if n := len(rows) - 1; n >= 0 && rows[n].isContinuedBy(a) {
 			rows[n].Scopes = append(rows[n].Scopes, a.Scope)
 			continue
 		}
-		a.Reason = withoutActor(a)
-		row := auditRow{Audit: a, Verb: cmp.Or(verb(a.Action), a.Action)}
+		a.Reason = reasonWithoutActor(a)
+		row := auditRow{Audit: a, Verb: cmp.Or(actionPhrase(a.Action), a.Action)}
 		if strings.HasPrefix(a.Action, "idempotency-") {
 			row.Key = a.Scope
 		} else if a.Scope != "" {
@@ -49,8 +49,8 @@ func auditRows(lines []store.AuditLine) (rows []auditRow) {
 	return rows
 }
 
-// withoutActor drops "frozen by NAME" and the like from the start of a reason, because the row says that.
-func withoutActor(a lease.Audit) string {
+// reasonWithoutActor drops "frozen by NAME" and the like from the start of a reason, because the row says that.
+func reasonWithoutActor(a lease.Audit) string {
 	for _, start := range []string{"frozen by ", "drained by ", "reserved for "} {
 		if rest, ok := strings.CutPrefix(a.Reason, start+a.Actor+" "); ok {
 			return rest
@@ -59,47 +59,49 @@ func withoutActor(a lease.Audit) string {
 	return a.Reason
 }
 
-func (row auditRow) continuedBy(a lease.Audit) bool {
-	return a.Action == "scope-reopened" && row.Action == a.Action && row.Actor == a.Actor && row.Reason == a.Reason && row.At.Sub(a.At) < oneDecision
+func (row auditRow) isContinuedBy(a lease.Audit) bool {
+	return a.Action == "scope-reopened" && row.Action == a.Action && row.Actor == a.Actor && row.Reason == a.Reason && row.At.Sub(a.At) < maxDecisionGap
 }
 
-// step is one action of one transaction on one scope.
-type step struct {
+// auditStep is one action of one transaction on one scope.
+type auditStep struct {
 	at            int64
 	scope, action string
 }
 
-func stepOf(a lease.Audit, action string) step { return step{a.At.UnixMicro(), a.Scope, action} }
+func auditStepOf(a lease.Audit, action string) auditStep {
+	return auditStep{a.At.UnixMicro(), a.Scope, action}
+}
 
-// decisionsOf returns the reasons of the lines, by their steps.
-func decisionsOf(lines []store.AuditLine) map[step]string {
-	out := make(map[step]string, len(lines))
+// reasonsByStep returns the reasons of the lines, by their steps.
+func reasonsByStep(lines []store.AuditLine) map[auditStep]string {
+	out := make(map[auditStep]string, len(lines))
 	for _, line := range lines {
-		out[stepOf(line.Audit, line.Action)] = line.Reason
+		out[auditStepOf(line.Audit, line.Action)] = line.Reason
 	}
 	return out
 }
 
-// repeats reports whether a line of a person only says what follows from another line.
-func repeats(a lease.Audit, decided map[step]string) bool {
+// isRedundantLine reports whether a line of a user only says what follows from another line.
+func isRedundantLine(a lease.Audit, decided map[auditStep]string) bool {
 	if !strings.HasPrefix(a.Actor, store.PersonPrefix) {
 		return false
 	}
-	_, reopened := decided[stepOf(a, "scope-reopened")]
+	_, reopened := decided[auditStepOf(a, "scope-reopened")]
 	return strings.HasPrefix(a.Action, "lease-") || a.Action == "session-revoked" || a.Action == "reconcile-claimed" && reopened
 }
 
-const byForce = "force-release"
+const forceReleaseTopic = "force-release"
 
-// topic is an option of the filter.
-type topic struct {
+// auditTopic is an option of the filter.
+type auditTopic struct {
 	name  string
 	verbs [][2]string // an action, and what a page says for it
 }
 
-func topics() []topic {
-	return []topic{
-		{byForce, [][2]string{
+func allAuditTopics() []auditTopic {
+	return []auditTopic{
+		{forceReleaseTopic, [][2]string{
 			{string(lease.ForceReleased), "force-released"}, {string(lease.ForcedUnreconciled), "force-released, without a check,"},
 			{"reopen-unreconciled", "opened, without a check,"}, {lease.ForceRequested, "asked for a force release of"},
 			{lease.ForceUnreconciledRequested, "asked for a force release, without a check, of"},
@@ -119,11 +121,11 @@ func topics() []topic {
 			{"node-revoked", "revoked the node"}, {"node-removed", "removed the node"}, {"node-admitted", "restored the node"},
 			{"node-enrolled", "enrolled the node"}, {"join-token-made", "made a join token"}, {"join-token-revoked", "revoked a join token"},
 		}},
-		{"sites and domains", siteVerbs()},
+		{"sites and domains", siteActionPhrases()},
 	}
 }
 
-func siteVerbs() [][2]string {
+func siteActionPhrases() [][2]string {
 	return [][2]string{
 		{string(domain.SiteAdded), "added a site"}, {string(domain.SiteJoined), "joined a site"},
 		{string(domain.SiteRemoved), "removed a site"}, {string(domain.CameBack), "came back"},
@@ -137,18 +139,18 @@ func siteVerbs() [][2]string {
 	}
 }
 
-func auditTopics() []string {
+func auditTopicNames() []string {
 	names := []string{"everything"}
-	for _, t := range topics() {
+	for _, t := range allAuditTopics() {
 		names = append(names, t.name)
 	}
 	return names
 }
 
-// auditActions returns the actions of a topic. Everything has none.
-func auditActions(name string) (actions []string) {
-	all := topics()
-	if at := slices.IndexFunc(all, func(t topic) bool { return t.name == name }); at >= 0 {
+// actionsOfTopic returns the actions of a topic. Everything has none.
+func actionsOfTopic(name string) (actions []string) {
+	all := allAuditTopics()
+	if at := slices.IndexFunc(all, func(t auditTopic) bool { return t.name == name }); at >= 0 {
 		for _, v := range all[at].verbs {
 			actions = append(actions, v[0])
 		}
@@ -156,9 +158,9 @@ func auditActions(name string) (actions []string) {
 	return actions
 }
 
-// verb returns what a page says for an action, or nothing.
-func verb(action string) string {
-	for _, t := range topics() {
+// actionPhrase returns what a page says for an action, or nothing.
+func actionPhrase(action string) string {
+	for _, t := range allAuditTopics() {
 		for _, v := range t.verbs {
 			if v[0] == action {
 				return v[1]

@@ -13,23 +13,23 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// mostSingle is how many scopes of one event are listed to be looked at one by one.
-const mostSingle = 100
+// maxSingleRows is how many scopes of one event are listed to be looked at one by one.
+const maxSingleRows = 100
 
-// event is a case with its scopes sorted into those that one decision can open, and the others.
-type event struct {
+// caseView is a case with its scopes sorted into those that one decision can open, and the others.
+type caseView struct {
 	overview.Case
 	Together []*overview.Scope // nothing was under way
 	Single   []*overview.Scope
-	Unknown  int    // of Single: a call has no answer
+	Unknown  int    // of Single: a call has an unknown outcome
 	Place    string // of all Nodes
 	Names    []string
 }
 
-func events(cases []overview.Case) []event {
-	out := make([]event, len(cases))
+func buildCaseViews(cases []overview.Case) []caseView {
+	out := make([]caseView, len(cases))
 	for i, c := range cases {
-		e := event{Case: c, Place: overview.Place(c.Nodes)}
+		e := caseView{Case: c, Place: overview.Place(c.Nodes)}
 		for _, n := range c.Nodes {
 			e.Names = append(e.Names, n.Name)
 		}
@@ -48,21 +48,21 @@ func events(cases []overview.Case) []event {
 	return out
 }
 
-// Shown returns the first of Single.
-func (e event) Shown() []*overview.Scope { return first(e.Single, mostSingle) }
+// Shown returns the first rows of Single.
+func (e caseView) Shown() []*overview.Scope { return firstN(e.Single, maxSingleRows) }
 
-// reopening is the form with which a person opens the clean scopes of an event.
-type reopening struct {
-	Scopes  []*overview.Scope // those that the person may open
+// reopenForm is the form with which a user opens the clean scopes of an event.
+type reopenForm struct {
+	Scopes  []*overview.Scope // those that the user may open
 	Waiting int               // requests that get them next
-	Silent  []string          // nodes whose reports after a cut of the history are missing
-	Lack    *lack             // if there are none
+	Silent  []string          // nodes whose reports after data loss are missing
+	Lack    *missingRole      // if there are none
 }
 
 // Reopening returns the form for an event.
-func (r *request) Reopening(e event) reopening {
-	may := keep(e.Together, func(s *overview.Scope) bool { return r.Person.MayOn(access.ForceRelease, s.Name) == nil })
-	out := reopening{Scopes: first(may, operator.MaxReopened)}
+func (r *request) Reopening(e caseView) reopenForm {
+	may := filterRows(e.Together, func(s *overview.Scope) bool { return r.Person.MayOn(access.ForceRelease, s.Name) == nil })
+	out := reopenForm{Scopes: firstN(may, operator.MaxReopened)}
 	if len(may) == 0 {
 		out.Lack = r.Lacks(access.ForceRelease, e.Together[0].Name)
 	}
@@ -81,18 +81,18 @@ func (r *request) Ticked(s *overview.Scope) bool {
 }
 
 // Checked returns the value of a scope's box: the epoch that the page shows, and the scope.
-func (*request) Checked(s *overview.Scope) exact {
-	return exact(s.Closure.Record.Epoch.String() + " " + s.Name)
+func (*request) Checked(s *overview.Scope) verbatim {
+	return verbatim(s.Closure.Record.Epoch.String() + " " + s.Name)
 }
 
 type blockedData struct {
-	Events   []event
+	Events   []caseView
 	Together int // the most that one decision can open
 	Unlisted int
 }
 
-func (d *Dashboard) blocked(r *request) (view, error) {
-	data := blockedData{Events: events(r.Board.Events()), Unlisted: r.Board.Blocked - len(r.Board.Closed)}
+func (d *Dashboard) showBlockedPage(r *request) (view, error) {
+	data := blockedData{Events: buildCaseViews(r.Board.Events()), Unlisted: r.Board.Blocked - len(r.Board.Closed)}
 	shape := fnv.New64a()
 	for _, e := range data.Events {
 		data.Together = max(data.Together, min(len(e.Together), operator.MaxReopened))
@@ -104,8 +104,8 @@ func (d *Dashboard) blocked(r *request) (view, error) {
 	return view{Template: "blocked", Nav: "blocked", Shape: fmt.Sprint(shape.Sum64()), Data: data}, nil
 }
 
-// reopen opens the ticked scopes.
-func (d *Dashboard) reopen(r *request) (view, error) {
+// submitReopen opens the ticked scopes.
+func (d *Dashboard) submitReopen(r *request) (view, error) {
 	var scopes []operator.Checked
 	for _, value := range r.PostForm["scope"] {
 		number, name, _ := strings.Cut(value, " ")
@@ -118,25 +118,25 @@ func (d *Dashboard) reopen(r *request) (view, error) {
 	if len(scopes) == 0 {
 		return view{}, &input.Error{Field: "scope", Problem: "tick at least one scope"}
 	}
-	answers, err := d.People.Reopen(r.Context(), r.Person, r.reopening(scopes...))
-	return reopened(answers), err
+	answers, err := d.Operator.Reopen(r.Context(), r.Person, r.buildReopenCommand(scopes...))
+	return reopenedView(answers), err
 }
 
-func (r *request) reopening(scopes ...operator.Checked) operator.Reopening {
+func (r *request) buildReopenCommand(scopes ...operator.Checked) operator.Reopening {
 	return operator.Reopening{CommandID: r.Value("command"), Scopes: scopes, Seen: r.Value("seen"), Without: strings.Fields(r.Value("without"))}
 }
 
 type reopenedData struct{ Open, Closed []operator.Reopened }
 
-func reopened(answers []operator.Reopened) view {
+func reopenedView(answers []operator.Reopened) view {
 	return view{Template: "reopened", Nav: "blocked", Data: reopenedData{
-		Open:   keep(answers, operator.Reopened.Open),
-		Closed: keep(answers, func(a operator.Reopened) bool { return !a.Open() }),
+		Open:   filterRows(answers, operator.Reopened.Open),
+		Closed: filterRows(answers, func(a operator.Reopened) bool { return !a.Open() }),
 	}}
 }
 
-// Standing returns what the Board knows of a scope that is given as text.
+// Standing returns the Board's entry for a scope that is given as text.
 func (r *request) Standing(text string) *overview.Scope {
-	s, _ := scope.Parse(text) // what is no scope is free
+	s, _ := scope.Parse(text) // an invalid name reads as a free scope
 	return r.Board.Scope(s)
 }

@@ -20,13 +20,13 @@ import (
 
 // Config of a Dashboard. A field is needed unless its comment says what nothing means.
 type Config struct {
-	People   *operator.Coordinator
-	Known    *access.Users
+	Operator *operator.Coordinator
+	Users    *access.Users
 	Overview *overview.Watcher
 	Doctor   *doctor.Doctor
 	Sites    *sites.Service
 	Sessions *signin.Sessions
-	OIDC     *signin.OIDC // nil: people sign in with tokens only
+	OIDC     *signin.OIDC // nil: users sign in with tokens only
 	URL      *url.URL     // at which browsers reach it; nil: no proxy changes the host
 	EmbedIn  []string     // origins whose pages may frame the page of a job
 	Clock    clock.Clock
@@ -51,78 +51,77 @@ const CallbackPath = "/sign-in/callback"
 func New(cfg Config) (d *Dashboard, err error) {
 	d = &Dashboard{Config: cfg}
 	d.metrics = newMetrics(cfg.Metrics, &d.streams)
-	if d.assets, err = readAssets(); err != nil {
+	if d.assets, err = hashAssets(); err != nil {
 		return nil, fmt.Errorf("dashboard: %w", err)
 	}
-	if d.templates, err = parseTemplates(d.functions()); err != nil {
+	if d.templates, err = parseTemplates(d.templateFuncs()); err != nil {
 		return nil, fmt.Errorf("dashboard: %w", err)
 	}
 	origins := http.NewCrossOriginProtection()
-	origins.SetDenyHandler(d.open("refused", d.foreignForm))
+	origins.SetDenyHandler(d.publicHandler("refused", d.rejectForeignForm))
 	if cfg.URL != nil {
 		if err := origins.AddTrustedOrigin(cfg.URL.Scheme + "://" + cfg.URL.Host); err != nil {
 			return nil, fmt.Errorf("dashboard: %w", err)
 		}
 	}
-	d.handler = origins.Handler(d.routes())
+	d.handler = origins.Handler(d.buildRouter())
 	return d, nil
 }
 
-func (d *Dashboard) routes() http.Handler {
+func (d *Dashboard) buildRouter() http.Handler {
 	mux := http.NewServeMux()
 	for path, show := range map[string]handler{
-		"{$}": d.home, "find": d.find, "scope": d.scope, "leases": d.leases, "waiting": d.waiting, "blocked": d.blocked,
-		"reservations": d.reservations, "calls": d.calls, "nodes": d.nodes, "node": d.node, "audit": d.audit,
-		"authority": d.authority, "job": d.job, "legend": d.legend, "sites": d.sites, "domain": d.domain, "overlap": d.overlap,
+		"{$}": d.showHomePage, "find": d.showFindPage, "scope": d.showScopePage, "leases": d.showLeasesPage, "waiting": d.showWaitingPage, "blocked": d.showBlockedPage,
+		"reservations": d.showReservationsPage, "calls": d.showCallsPage, "nodes": d.showNodesPage, "node": d.showNodePage, "audit": d.showAuditPage,
+		"authority": d.showHealthPage, "job": d.showJobPage, "legend": d.showLegendPage, "sites": d.showSitesPage, "domain": d.showDomainPage, "overlap": d.showOverlapPage,
 	} {
-		mux.Handle("GET /"+path, d.page(path, show))
+		mux.Handle("GET /"+path, d.signedInHandler(path, show))
 	}
 	for path, f := range map[string]form{
-		"force-release":  {d.askForceRelease, d.forceRelease},
-		"open-unchecked": {d.askOpenUnchecked, d.openUnchecked},
-		"freeze":         {d.askFreeze, d.freeze},
-		"reserve":        {d.askReserve, d.reserve},
-		"lift":           {d.askLift, d.lift},
-		"key":            {d.askKey, d.resolveKey},
-		"revoke":         {d.askRevoke, d.revoke},
-		"priority":       {d.askPriority, d.prioritize},
+		"force-release":  {d.showForceReleaseForm, d.submitForceRelease},
+		"open-unchecked": {d.showOpenUncheckedForm, d.submitOpenUnchecked},
+		"freeze":         {d.showFreezeForm, d.submitFreeze},
+		"reserve":        {d.showReserveForm, d.submitReservation},
+		"lift":           {d.showReleaseReservationForm, d.submitReleaseReservation},
+		"key":            {d.showResolveKeyForm, d.submitResolveKey},
+		"revoke":         {d.showRevokeNodeForm, d.submitRevokeNode},
+		"priority":       {d.showPriorityForm, d.submitPriority},
 
-		"handover":        {d.askHandover, d.handover},
-		"cancel-handover": {d.askAbout("cancel-handover"), d.cancelHandover},
-		"standby":         {d.askAbout("standby"), d.standby},
-		"take-over":       {d.askAbout("take-over"), d.takeOver},
-		"open-domain":     {d.askAbout("open-domain"), d.openDomain},
+		"handover":        {d.showHandoverForm, d.submitHandover},
+		"cancel-handover": {d.newDomainFormHandler("cancel-handover"), d.submitCancelHandover},
+		"standby":         {d.newDomainFormHandler("standby"), d.submitStandby},
+		"take-over":       {d.newDomainFormHandler("take-over"), d.submitTakeOver},
+		"open-domain":     {d.newDomainFormHandler("open-domain"), d.submitOpenDomain},
 	} {
-		mux.Handle("GET /"+path, d.page(path, f.ask))
-		mux.Handle("POST /"+path, d.page(path, f.submit))
+		mux.Handle("GET /"+path, d.signedInHandler(path, f.show))
+		mux.Handle("POST /"+path, d.signedInHandler(path, f.handleSubmit))
 	}
-	mux.Handle("POST /scope", d.page("scope", form{d.scope, d.settle}.submit))
-	mux.Handle("POST /blocked", d.page("blocked", form{d.blocked, d.reopen}.submit))
-	d.routeTheRest(mux)
+	mux.Handle("POST /scope", d.signedInHandler("scope", form{d.showScopePage, d.submitOutcomesAndReopen}.handleSubmit))
+	mux.Handle("POST /blocked", d.signedInHandler("blocked", form{d.showBlockedPage, d.submitReopen}.handleSubmit))
+	d.addSessionAndAssetRoutes(mux)
 	return mux
 }
 
-// routeTheRest adds what is neither a page with records nor a decision.
-func (d *Dashboard) routeTheRest(mux *http.ServeMux) {
-	mux.Handle("POST /theme", d.page("theme", d.theme))
-	mux.Handle("POST /sign-out", d.page("sign-in", d.signOut))
-	mux.Handle("GET /sign-in", d.open("sign-in", d.askSignIn))
-	mux.Handle("POST /sign-in", d.open("sign-in", d.signIn))
-	mux.Handle("GET /sign-in/oidc", d.open("sign-in", d.beginOIDC))
-	mux.Handle("GET "+CallbackPath, d.open("sign-in", d.finishOIDC))
-	mux.HandleFunc("GET /events", d.events)
+func (d *Dashboard) addSessionAndAssetRoutes(mux *http.ServeMux) {
+	mux.Handle("POST /theme", d.signedInHandler("theme", d.submitTheme))
+	mux.Handle("POST /sign-out", d.signedInHandler("sign-in", d.signOut))
+	mux.Handle("GET /sign-in", d.publicHandler("sign-in", d.showSignInForm))
+	mux.Handle("POST /sign-in", d.publicHandler("sign-in", d.submitTokenSignIn))
+	mux.Handle("GET /sign-in/oidc", d.publicHandler("sign-in", d.beginOIDC))
+	mux.Handle("GET "+CallbackPath, d.publicHandler("sign-in", d.finishOIDC))
+	mux.HandleFunc("GET /events", d.serveEventStream)
 	mux.Handle("GET /assets/{name}", d.assets)
-	mux.Handle("/", d.open("not-found", d.notFound))
+	mux.Handle("/", d.publicHandler("not-found", d.showNotFoundPage))
 }
 
-// policy allows nothing but this origin's own files. Its last directive lacks the value.
-const policy = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src 'self'; " +
+// contentSecurityPolicy allows nothing but this origin's own files. Its last directive lacks the value.
+const contentSecurityPolicy = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src 'self'; " +
 	"form-action 'self'; base-uri 'none'; frame-ancestors "
 
 // ServeHTTP implements http.Handler.
 func (d *Dashboard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
-	h.Set("Content-Security-Policy", policy+"'none'")
+	h.Set("Content-Security-Policy", contentSecurityPolicy+"'none'")
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Referrer-Policy", "same-origin") // addresses contain the names of scopes
 	h.Set("Cache-Control", "no-store")

@@ -1,9 +1,9 @@
-// Package dashboard serves the pages for people on call, and for developers whose job waits. The
+// Package dashboard serves the pages for operators on call, and for developers whose job waits. The
 // server renders them with html/template. They work without JavaScript; with it, server-sent events
 // keep them up to date. Lists come from package overview. A page of one scope, and every decision,
 // goes to the same use cases as the API.
 //
-// Each topic has a Go file with its handlers, and a file in templates with its words.
+// Each topic has a Go file with its handlers, and a file in templates with its texts.
 //
 // # Guarantees
 //

@@ -18,10 +18,10 @@ const (
 	writeTimeout = 30 * time.Second
 )
 
-// events tells a page when it must be loaded again (HTML Living Standard, 9.2). An event carries
+// serveEventStream tells a page when it must be loaded again (HTML Living Standard, 9.2). An event carries
 // only a version, so one template makes both the page and its updates.
-func (d *Dashboard) events(w http.ResponseWriter, r *http.Request) {
-	if _, ok := d.reader(r); !ok {
+func (d *Dashboard) serveEventStream(w http.ResponseWriter, r *http.Request) {
+	if _, ok := d.signedInReader(r); !ok {
 		http.Error(w, "sign in first", http.StatusForbidden)
 		return
 	}
@@ -35,17 +35,17 @@ func (d *Dashboard) events(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "text/event-stream")
 	w.Header().Set("X-Accel-Buffering", "no") // nginx would keep the events back
 	for sent, at := "", d.Clock.Boot(); r.Context().Err() == nil; {
-		p, ok := d.reader(r)
+		p, ok := d.signedInReader(r)
 		if !ok {
-			d.send(w, "event: ended\ndata: signed out\n\n")
+			d.writeEvent(w, "event: ended\ndata: signed out\n\n")
 			return
 		}
-		version := d.nextVersion(r, p)
+		version := d.awaitNextVersion(r, p)
 		switch {
 		case version != sent:
-			ok, at = d.send(w, "event: changed\ndata: "+version+"\n\n"), d.Clock.Boot()
+			ok, at = d.writeEvent(w, "event: changed\ndata: "+version+"\n\n"), d.Clock.Boot()
 		case d.Clock.Boot().Sub(at) >= keepAlive:
-			ok, at = d.send(w, ": still here\n\n"), d.Clock.Boot()
+			ok, at = d.writeEvent(w, ": still here\n\n"), d.Clock.Boot()
 		}
 		if sent = version; !ok {
 			return
@@ -53,13 +53,13 @@ func (d *Dashboard) events(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (d *Dashboard) reader(r *http.Request) (access.Person, bool) {
+func (d *Dashboard) signedInReader(r *http.Request) (access.Person, bool) {
 	s, ok := d.Sessions.Of(r)
 	return s.Person, ok && s.Person.May(access.Read) == nil
 }
 
-// nextVersion waits for the next read of the store.
-func (d *Dashboard) nextVersion(r *http.Request, p access.Person) string {
+// awaitNextVersion waits for the next read of the store.
+func (d *Dashboard) awaitNextVersion(r *http.Request, p access.Person) string {
 	b, err := d.Overview.Next(r.Context(), p)
 	if err != nil {
 		return "unavailable"
@@ -69,7 +69,7 @@ func (d *Dashboard) nextVersion(r *http.Request, p access.Person) string {
 	return fmt.Sprintf("%x-%s-%x-%t", b.Version, health.Severity, site.Serial, site.Waits == "")
 }
 
-func (d *Dashboard) send(w http.ResponseWriter, text string) bool {
+func (d *Dashboard) writeEvent(w http.ResponseWriter, text string) bool {
 	c := http.NewResponseController(w)
 	_ = c.SetWriteDeadline(d.Clock.Now().Add(writeTimeout)) // a closed connection needs none
 	_, err := fmt.Fprint(w, text)

@@ -32,10 +32,10 @@ type findData struct {
 	ScopeCount, JobCount, NodeCount int
 }
 
-func (d *Dashboard) find(r *request) (view, error) {
+func (d *Dashboard) showFindPage(r *request) (view, error) {
 	text, _ := typed.Unquote(r.Value("q"))
 	if id, err := ulid.ParseStrict(typed.Term(text)); err == nil {
-		return view{Redirect: link("/job", "id", id.String())}, nil
+		return view{Redirect: pageURL("/job", "id", id.String())}, nil
 	}
 	if holder := typed.Holder(text); !strings.Contains(text, ":") && slices.Contains(lease.HolderKinds(), lease.HolderOf(holder).Kind) {
 		text = holder // the pages show "deployment web-6"
@@ -43,15 +43,15 @@ func (d *Dashboard) find(r *request) (view, error) {
 	if text == "" {
 		return view{Redirect: "/leases"}, nil
 	}
-	data, err := d.search(r, text)
-	if err == nil && data.empty() && d.hasNewJob(r, text) {
-		r.refresh()
-		data, err = d.search(r, text)
+	data, err := d.findMatches(r, text)
+	if err == nil && data.isEmpty() && d.hasNewJob(r, text) {
+		r.refreshBoard()
+		data, err = d.findMatches(r, text)
 	}
 	if err != nil {
 		return view{}, err
 	}
-	return view{Template: "find", Data: data, Redirect: data.exact()}, nil
+	return view{Template: "find", Data: data, Redirect: data.exactMatchURL()}, nil
 }
 
 // hasNewJob reports whether the store has a holder or a waiter with the text that may be newer than
@@ -60,70 +60,70 @@ func (d *Dashboard) hasNewJob(r *request, text string) bool {
 	const clockError = 10 * time.Second // a job of a node whose clock is further behind shows with the next Board
 	since, _ := ulid.New(ulid.Timestamp(r.Board.Now.Add(-clockError)), nil)
 	q := operator.LeaseQuery{Search: text, FromID: since.String(), Page: page.Request{Limit: 1}}
-	if waiters, _ := d.People.Waiters(r.Context(), r.Person, operator.WaiterQuery(q)); len(waiters.Rows) > 0 {
+	if waiters, _ := d.Operator.Waiters(r.Context(), r.Person, operator.WaiterQuery(q)); len(waiters.Rows) > 0 {
 		return true
 	}
-	leases, _ := d.People.Leases(r.Context(), r.Person, q)
+	leases, _ := d.Operator.Leases(r.Context(), r.Person, q)
 	return len(leases.Rows) > 0
 }
 
-func (d *Dashboard) search(r *request, text string) (*findData, error) {
+func (d *Dashboard) findMatches(r *request, text string) (*findData, error) {
 	query := operator.ScopeQuery{Text: text, Limit: foundRows}
 	if strings.Contains(text, "*") {
 		query = operator.ScopeQuery{Pattern: "*" + text + "*", Limit: foundRows}
 	}
-	stored, err := d.People.FindScopes(r.Context(), r.Person, query)
+	stored, err := d.Operator.FindScopes(r.Context(), r.Person, query)
 	if err != nil {
 		return nil, err
 	}
 	b, q := r.Board, search(strings.ToLower(text))
 	data := &findData{
 		Text:    text,
-		Scopes:  keep(slices.Collect(b.Scopes), func(s *overview.Scope) bool { return q.finds(s.Name) }),
-		Holders: keep(b.Leases, func(h *overview.Held) bool { return q.findsHolder(h.Lease.Holder, h.Lease.Origin) }),
-		Waiters: keep(b.Waiters, func(w *waitqueue.Waiter) bool { return q.findsHolder(w.Holder, w.Origin) }),
-		Nodes:   keep(b.Nodes, func(n *overview.Node) bool { return q.finds(n.Name) }),
+		Scopes:  filterRows(slices.Collect(b.Scopes), func(s *overview.Scope) bool { return q.matchesAny(s.Name) }),
+		Holders: filterRows(b.Leases, func(h *overview.Held) bool { return q.matchesHolder(h.Lease.Holder, h.Lease.Origin) }),
+		Waiters: filterRows(b.Waiters, func(w *waitqueue.Waiter) bool { return q.matchesHolder(w.Holder, w.Origin) }),
+		Nodes:   filterRows(b.Nodes, func(n *overview.Node) bool { return q.matchesAny(n.Name) }),
 	}
 	slices.SortFunc(data.Scopes, (*overview.Scope).Compare)
 	for _, rec := range stored.Records {
 		if s := b.Scope(rec.Scope); s.State == overview.Free {
-			data.Scopes = append(data.Scopes, idle(s, rec))
+			data.Scopes = append(data.Scopes, withStoredState(s, rec))
 		}
 	}
 	data.ScopeCount, data.JobCount, data.NodeCount = max(stored.Total, len(data.Scopes)), len(data.Holders)+len(data.Waiters), len(data.Nodes)
-	if data.empty() {
-		data.Similar = similar(b, q)
+	if data.isEmpty() {
+		data.Similar = findSimilarScope(b, q)
 	}
 	return data, nil
 }
 
-func (f *findData) empty() bool { return f.ScopeCount+f.JobCount+f.NodeCount == 0 }
+func (f *findData) isEmpty() bool { return f.ScopeCount+f.JobCount+f.NodeCount == 0 }
 
-// idle gives its state to a scope that the Board does not have.
-func idle(s *overview.Scope, rec lease.Record) *overview.Scope {
+// withStoredState gives its state to a scope that the Board does not have.
+func withStoredState(s *overview.Scope, rec lease.Record) *overview.Scope {
 	if rec.State != lease.Open {
 		s.State = overview.ClosedState(operator.Closure{Record: rec})
 	}
 	return s
 }
 
-// exact returns the page of the one match whose name is the text, or nothing.
-func (f *findData) exact() template.URL {
+// exactMatchURL returns the page of the one match whose name is the text, or nothing.
+func (f *findData) exactMatchURL() template.URL {
 	var pages []template.URL
 	is := func(names ...string) bool {
 		return slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, f.Text) })
 	}
-	for _, s := range keep(f.Scopes, func(s *overview.Scope) bool { return is(s.Name, s.Scope.Name()) }) {
-		pages = append(pages, scopePage(s.Name))
+	for _, s := range filterRows(f.Scopes, func(s *overview.Scope) bool { return is(s.Name, s.Scope.Name()) }) {
+		pages = append(pages, scopePageURL(s.Name))
 	}
-	for _, h := range keep(f.Holders, func(h *overview.Held) bool { return is(h.Lease.Holder.ID, h.Lease.Holder.String()) }) {
-		pages = append(pages, scopePage(h.Of.Name))
+	for _, h := range filterRows(f.Holders, func(h *overview.Held) bool { return is(h.Lease.Holder.ID, h.Lease.Holder.String()) }) {
+		pages = append(pages, scopePageURL(h.Of.Name))
 	}
-	for _, w := range keep(f.Waiters, func(w *waitqueue.Waiter) bool { return is(w.Holder.ID, w.Holder.String()) }) {
-		pages = append(pages, link("/job", "id", w.ID))
+	for _, w := range filterRows(f.Waiters, func(w *waitqueue.Waiter) bool { return is(w.Holder.ID, w.Holder.String()) }) {
+		pages = append(pages, pageURL("/job", "id", w.ID))
 	}
-	for _, n := range keep(f.Nodes, func(n *overview.Node) bool { return is(n.Name) }) {
-		pages = append(pages, link("/node", "n", n.Name, "t", n.Tenant()))
+	for _, n := range filterRows(f.Nodes, func(n *overview.Node) bool { return is(n.Name) }) {
+		pages = append(pages, pageURL("/node", "n", n.Name, "t", n.Tenant()))
 	}
 	if len(pages) != 1 {
 		return ""
@@ -133,7 +133,7 @@ func (f *findData) exact() template.URL {
 
 // Shown returns the first matches of each kind.
 func (f *findData) Shown() findData {
-	return findData{Scopes: first(f.Scopes, foundRows), Holders: first(f.Holders, foundRows), Waiters: first(f.Waiters, foundRows), Nodes: first(f.Nodes, foundRows)}
+	return findData{Scopes: firstN(f.Scopes, foundRows), Holders: firstN(f.Holders, foundRows), Waiters: firstN(f.Waiters, foundRows), Nodes: firstN(f.Nodes, foundRows)}
 }
 
 // Cut reports whether Shown leaves any out.
@@ -141,7 +141,7 @@ func (f *findData) Cut() bool {
 	return max(f.ScopeCount, len(f.Holders), len(f.Waiters), f.NodeCount) > foundRows
 }
 
-// Place returns the first queue of a request that the person reads, and its position there.
+// Place returns the first queue of a request that the user reads, and its position there.
 func (r *request) Place(w *waitqueue.Waiter) (out struct {
 	Scope    *overview.Scope
 	Position int
@@ -153,19 +153,19 @@ func (r *request) Place(w *waitqueue.Waiter) (out struct {
 	return out
 }
 
-// similar returns a scope whose name begins like a search, but for a typing error or two.
-func similar(b *overview.Board, q search) (best *overview.Scope) {
+// findSimilarScope returns a scope whose name begins like a search, but for a typing error or two.
+func findSimilarScope(b *overview.Board, q search) (best *overview.Scope) {
 	const longest = 64
-	typed := string(q[strings.IndexByte(string(q), ':')+1:])
-	if len(typed) < 4 || len(typed) > longest {
+	wanted := string(q[strings.IndexByte(string(q), ':')+1:])
+	if len(wanted) < 4 || len(wanted) > longest {
 		return nil
 	}
-	least := min(len(typed)/4, 2) + 1
+	least := min(len(wanted)/4, 2) + 1
 	for s := range b.Scopes {
 		name := strings.ToLower(s.Scope.Name())
-		errors := words.Distance(typed, name[:min(len(name), len(typed))])
-		if errors < least || errors == least && best != nil && s.Compare(best) < 0 {
-			best, least = s, errors
+		distance := words.Distance(wanted, name[:min(len(name), len(wanted))])
+		if distance < least || distance == least && best != nil && s.Compare(best) < 0 {
+			best, least = s, distance
 		}
 	}
 	return best

@@ -14,29 +14,29 @@ import (
 	"github.com/forgeyard/concurrency/shared/typed"
 )
 
-// form is a decision: the page that asks for it, and what sending that page does.
-type form struct{ ask, decide handler }
+// form is a decision: show renders its page, and decide handles the POST.
+type form struct{ show, decide handler }
 
-// submit decides. If the input is wrong or a rule refuses, it shows the form again with the
+// handleSubmit decides. If the input is wrong or a rule refuses, it shows the form again with the
 // reason and with what was typed.
-func (f form) submit(r *request) (view, error) {
+func (f form) handleSubmit(r *request) (view, error) {
 	v, err := f.decide(r)
 	status := http.StatusBadRequest
 	if why, refused := errors.AsType[refusal](err); why.Reason == lease.KeyConflict { // as when "2h" has become another time
-		r.refresh()
-		return say(http.StatusConflict, "This form was sent before.", "its first answer stands, and nothing more was changed. The page Audit shows what it did"), nil
+		r.refreshBoard()
+		return messageView(http.StatusConflict, "This form was sent before.", "its first answer stands, and nothing more was changed. The page Audit shows what it did"), nil
 	} else if refused {
 		status = http.StatusConflict
 	} else if errors.Is(err, access.ErrDenied) {
 		status = http.StatusForbidden
 	} else if !input.IsError(err) {
-		r.refresh()
+		r.refreshBoard()
 		return v, err
 	}
 	r.Problem = r.Hide(err.Error())
-	v, err = f.ask(r)
+	v, err = f.show(r)
 	if errors.Is(err, coordinator.ErrNotFound) { // there is no form to show again
-		v, r.Problem = say(status, "Nothing was changed.", r.Problem), ""
+		v, r.Problem = messageView(status, "Nothing was changed.", r.Problem), ""
 		return v, nil
 	}
 	if err == nil && v.Redirect == "" {
@@ -45,8 +45,8 @@ func (f form) submit(r *request) (view, error) {
 	return v, err
 }
 
-// refresh makes the next page show what this request has changed.
-func (r *request) refresh() {
+// refreshBoard makes the next page show what this request has changed.
+func (r *request) refreshBoard() {
 	if b, err := r.d.Overview.Fresh(r.Context(), r.Person); err == nil {
 		r.Board = b
 	}
@@ -63,15 +63,15 @@ func (r refusal) Error() string {
 	return r.Detail
 }
 
-// decided turns the result of a use case into an error, unless the decision was made.
-func decided(a lease.Answer, _ bool, err error) error {
+// errorIfRejected returns err, or a refusal if the answer is rejected or busy.
+func errorIfRejected(a lease.Answer, _ bool, err error) error {
 	if err == nil && (a.Code == lease.Rejected || a.Code == lease.Busy) {
 		return refusal{a}
 	}
 	return err
 }
 
-func (r *request) epoch() (epoch.Epoch, error) { return parseEpoch(r.Value("epoch")) }
+func (r *request) parseEpochField() (epoch.Epoch, error) { return parseEpoch(r.Value("epoch")) }
 
 func parseEpoch(text string) (epoch.Epoch, error) {
 	e, err := epoch.ParseTyped(typed.Term(text))
@@ -81,21 +81,21 @@ func parseEpoch(text string) (epoch.Epoch, error) {
 	return e, nil
 }
 
-// confirm fails unless the person has typed the name of what the decision hits.
-func (r *request) confirm(field, name string) error {
-	if text := r.Value(field); typable(text) != typable(name) {
-		return &input.Error{Field: field, Value: input.Clip(text), Problem: "must be " + typable(name)}
+// checkTypedName fails unless the user has typed the name of what the decision hits.
+func (r *request) checkTypedName(field, name string) error {
+	if text := r.Value(field); normalizeVisibleName(text) != normalizeVisibleName(name) {
+		return &input.Error{Field: field, Value: input.Clip(text), Problem: "must be " + normalizeVisibleName(name)}
 	}
 	return nil
 }
 
-// time reads a field as the command line reads a time, in UTC. An empty field is the zero time.
-func (r *request) time(field string, parse func(string, time.Time) (time.Time, error)) (time.Time, error) {
+// parseTimeField reads a field as the command line reads a time, in UTC. An empty field is the zero time.
+func (r *request) parseTimeField(field string, parse func(string, time.Time) (time.Time, error)) (time.Time, error) {
 	text := r.Value(field)
 	if text == "" {
 		return time.Time{}, nil
 	}
-	t, err := parse(text, r.d.People.StoreNow().UTC())
+	t, err := parse(text, r.d.Operator.StoreNow().UTC())
 	if err != nil {
 		return t, &input.Error{Field: field, Value: input.Clip(text), Problem: moment.Problem(err)}
 	}

@@ -16,7 +16,7 @@ import (
 const homeRows = 6
 
 type homeData struct {
-	Cases    []event
+	Cases    []caseView
 	Waiting  int       // because of the cases
 	Oldest   time.Time // since when the longest waiter waits
 	Decided  []auditRow
@@ -24,12 +24,12 @@ type homeData struct {
 	Promises []reservation.Reservation
 }
 
-// dayPicture marks the decisions of people in the last 24 hours.
+// dayPicture marks the decisions of users in the last 24 hours.
 type dayPicture struct{ Axis, Lane template.HTML }
 
-func (d *Dashboard) home(r *request) (view, error) {
+func (d *Dashboard) showHomePage(r *request) (view, error) {
 	b := r.Board
-	data := homeData{Cases: events(b.Cases), Promises: first(b.Promises, homeRows), Oldest: b.Now}
+	data := homeData{Cases: buildCaseViews(b.Cases), Promises: firstN(b.Promises, homeRows), Oldest: b.Now}
 	var waitedFor []*overview.Scope
 	for _, c := range b.Cases {
 		waitedFor = append(waitedFor, c.Scopes...)
@@ -41,13 +41,13 @@ func (d *Dashboard) home(r *request) (view, error) {
 		}
 	}
 	day := picture.Last(b.Now, 24*time.Hour)
-	decided, err := d.decisionsSince(r, day.From)
+	decided, err := d.listDecisionsSince(r, day.From)
 	lane := day.Lane(26).Box("ok", 0, 100, -2, 4)
 	for _, row := range decided {
 		lane.Box("held", day.X(row.At), day.X(row.At), -7, 14)
 	}
-	data.Decided, data.Day = first(decided, homeRows), dayPicture{Axis: day.Axis(), Lane: lane.HTML()}
-	return view{Template: "home", Nav: "home", Shape: steady, Data: data}, err
+	data.Decided, data.Day = firstN(decided, homeRows), dayPicture{Axis: day.Axis(), Lane: lane.HTML()}
+	return view{Template: "home", Nav: "home", Shape: fixedShape, Data: data}, err
 }
 
 // Failing returns the checks of the doctor that need somebody now.
@@ -55,7 +55,7 @@ func (f frame) Failing() []doctor.Result {
 	return slices.DeleteFunc(slices.Clone(f.Health.Checks), func(c doctor.Result) bool { return c.Severity < doctor.Critical })
 }
 
-// Needs counts the lines of the first page.
+// Needs counts the items of the home page that need attention.
 func (f frame) Needs() int {
 	if f.Board == nil {
 		return len(f.Failing())
@@ -65,7 +65,7 @@ func (f frame) Needs() int {
 
 // Passing counts the checks that have found nothing.
 func (f frame) Passing() int {
-	return len(keep(f.Health.Checks, func(c doctor.Result) bool { return c.Severity == doctor.OK }))
+	return len(filterRows(f.Health.Checks, func(c doctor.Result) bool { return c.Severity == doctor.OK }))
 }
 
 // WorstFirst returns all checks.
@@ -73,25 +73,25 @@ func (f frame) WorstFirst() []doctor.Result {
 	return slices.SortedStableFunc(slices.Values(f.Health.Checks), func(a, b doctor.Result) int { return cmp.Compare(b.Severity, a.Severity) })
 }
 
-func (d *Dashboard) authority(r *request) (view, error) {
+func (d *Dashboard) showHealthPage(r *request) (view, error) {
 	if r.Value("run") == "" {
-		return view{Template: "authority", Shape: steady}, nil
+		return view{Template: "authority", Shape: fixedShape}, nil
 	}
 	_, err := d.Doctor.Fresh(r.Context(), r.Person)
 	return view{Redirect: "/authority"}, err
 }
 
-// Page returns the page on which a person takes the next step.
-func (e event) Page() template.URL {
+// Page returns the page on which a user takes the next step.
+func (e caseView) Page() template.URL {
 	switch {
 	case e.Kind == overview.UnknownKeys:
 		return "/calls?state=unknown#keys"
 	case e.Kind == overview.UnwellNodes && len(e.Nodes) == 1:
-		return link("/node", "n", e.Nodes[0].Name, "t", e.Nodes[0].Tenant())
+		return pageURL("/node", "n", e.Nodes[0].Name, "t", e.Nodes[0].Tenant())
 	case e.Kind == overview.UnwellNodes:
 		return "/nodes"
 	case len(e.Scopes) == 1:
-		return scopePage(e.Scopes[0].Name)
+		return scopePageURL(e.Scopes[0].Name)
 	case e.Kind == overview.SlowHolders:
 		return "/waiting"
 	}

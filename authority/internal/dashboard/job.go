@@ -27,11 +27,11 @@ type jobData struct {
 	Index int        // in that queue; beyond the end if it is far back
 }
 
-func (d *Dashboard) lookAtJob(r *request) (data jobData, err error) {
-	if data.Request, err = d.People.ExplainRequest(r.Context(), r.Person, r.Value("id")); err != nil || data.State != operator.RequestWaiting {
+func (d *Dashboard) loadJobData(r *request) (data jobData, err error) {
+	if data.Request, err = d.Operator.ExplainRequest(r.Context(), r.Person, r.Value("id")); err != nil || data.State != operator.RequestWaiting {
 		return data, err
 	}
-	if data.Of, err = d.look(r, data.holdUp().String()); err != nil {
+	if data.Of, err = d.loadScopeData(r, data.blockingScope().String()); err != nil {
 		return data, err
 	}
 	if data.Index = slices.IndexFunc(data.Of.Queue, func(w waitqueue.Waiter) bool { return w.ID == data.Job.Request }); data.Index < 0 {
@@ -40,9 +40,9 @@ func (d *Dashboard) lookAtJob(r *request) (data jobData, err error) {
 	return data, nil
 }
 
-// holdUp returns the scope that is closed to the job, or else the first one at which somebody is in
-// its way.
-func (j jobData) holdUp() scope.Scope {
+// blockingScope returns the scope that is closed to the job, or else the first one that has a
+// blocker.
+func (j jobData) blockingScope() scope.Scope {
 	if slices.Contains(j.Scopes, j.Scope) {
 		return j.Scope
 	}
@@ -54,9 +54,9 @@ func (j jobData) holdUp() scope.Scope {
 	return j.Scopes[0]
 }
 
-func (d *Dashboard) job(r *request) (view, error) {
-	data, err := d.lookAtJob(r)
-	v := view{Template: "job", Solo: true, Embedded: true, Shape: steady, Data: data}
+func (d *Dashboard) showJobPage(r *request) (view, error) {
+	data, err := d.loadJobData(r)
+	v := view{Template: "job", Solo: true, Embedded: true, Shape: fixedShape, Data: data}
 	if data.Of == nil {
 		v.Template = "job-ended"
 	}
@@ -72,14 +72,14 @@ func (j jobData) Shut() *reservation.Reservation {
 }
 
 // Ahead returns the first of those who are served before the job.
-func (j jobData) Ahead() []waitqueue.Waiter { return first(j.Of.Queue[:j.Index], shownAhead) }
+func (j jobData) Ahead() []waitqueue.Waiter { return firstN(j.Of.Queue[:j.Index], shownAhead) }
 
 // Between counts the others of them.
 func (j jobData) Between() int { return max(j.Index, j.Position-1) - len(j.Ahead()) }
 
 // Behind returns the first of those who are served after it.
 func (j jobData) Behind() []waitqueue.Waiter {
-	return first(j.Of.Queue[min(j.Index+1, len(j.Of.Queue)):], shownBehind)
+	return firstN(j.Of.Queue[min(j.Index+1, len(j.Of.Queue)):], shownBehind)
 }
 
 // Turns is how long those before the job usually take, after the present holder.
@@ -100,8 +100,8 @@ func (j jobData) Start() time.Time {
 	return free.Add(j.Turns())
 }
 
-// LacksToMove returns nil if the person may change the priority of the job.
-func (r *request) LacksToMove(j jobData) *lack {
+// LacksToMove returns nil if the user may change the priority of the job.
+func (r *request) LacksToMove(j jobData) *missingRole {
 	for _, s := range j.Scopes {
 		if !operator.MayPrioritize(r.Person, s) {
 			return r.Lacks(access.ManageReservation, s)
@@ -110,20 +110,20 @@ func (r *request) LacksToMove(j jobData) *lack {
 	return nil
 }
 
-func (d *Dashboard) askPriority(r *request) (view, error) {
-	data, err := d.lookAtJob(r)
+func (d *Dashboard) showPriorityForm(r *request) (view, error) {
+	data, err := d.loadJobData(r)
 	if err == nil && data.Of == nil {
-		return view{Redirect: link("/job", "id", r.Value("id"))}, nil
+		return view{Redirect: pageURL("/job", "id", r.Value("id"))}, nil
 	}
 	return view{Template: "priority", Nav: "waiting", Data: data}, err
 }
 
-func (d *Dashboard) prioritize(r *request) (view, error) {
+func (d *Dashboard) submitPriority(r *request) (view, error) {
 	priority, err := typed.Int(r.Value("priority"))
 	if err != nil {
 		return view{}, &input.Error{Field: "priority", Value: input.Clip(r.Value("priority")), Problem: "must be 0 to " + strconv.Itoa(waitqueue.MaxPriority)}
 	}
-	return view{Redirect: link("/job", "id", r.Value("id"))}, decided(d.People.Prioritize(r.Context(), r.Person, operator.NewPriority{
+	return view{Redirect: pageURL("/job", "id", r.Value("id"))}, errorIfRejected(d.Operator.Prioritize(r.Context(), r.Person, operator.NewPriority{
 		CommandID: r.Value("command"), Request: r.Value("id"), Priority: priority, Reason: r.Value("reason"),
 	}))
 }

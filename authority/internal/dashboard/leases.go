@@ -17,11 +17,11 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// ended is the state of the filter that lists former leases.
-const ended = "ended"
+// stateEnded is the state of the filter that lists former leases.
+const stateEnded = "ended"
 
 type leasesData struct {
-	Kind, State, Waited choice
+	Kind, State, Waited filterSelect
 
 	Rows    []*overview.Held
 	Ended   []lease.Lease // instead of Rows
@@ -31,60 +31,60 @@ type leasesData struct {
 	Similar *overview.Scope // to a search without a match
 }
 
-func (d *Dashboard) leases(r *request) (view, error) {
-	q, err := r.search()
+func (d *Dashboard) showLeasesPage(r *request) (view, error) {
+	q, err := r.parseSearch()
 	if err != nil {
 		return view{}, err
 	}
 	data := leasesData{
-		Kind:   choose(r, "Kind", "kind", append([]scope.Kind{"all"}, scope.Kinds()...)...),
-		Waited: choose(r, "Waiting", "waiting", "any", "somebody"),
-		State: choose(r, "State", "state", "all", overview.Owned, overview.Overdue, overview.Silent, overview.Uncertain, overview.Flapping,
-			overview.Draining, overview.Cleaning, overview.Claimed, ended),
+		Kind:   newFilterSelect(r, "Kind", "kind", append([]scope.Kind{"all"}, scope.Kinds()...)...),
+		Waited: newFilterSelect(r, "Waiting", "waiting", "any", "somebody"),
+		State: newFilterSelect(r, "State", "state", "all", overview.Owned, overview.Overdue, overview.Silent, overview.Uncertain, overview.Flapping,
+			overview.Draining, overview.Cleaning, overview.Claimed, stateEnded),
 	}
-	v := view{Template: "leases", Nav: "leases", Shape: steady, Data: &data}
-	if data.State.Chosen == ended {
+	v := view{Template: "leases", Nav: "leases", Shape: fixedShape, Data: &data}
+	if data.State.Chosen == stateEnded {
 		v.Shape = "" // counting them is too much work to repeat at every change
-		return v, d.endedLeases(r, &data)
+		return v, d.loadEndedLeases(r, &data)
 	}
-	rows := keep(r.Board.Leases, func(h *overview.Held) bool { return data.admits(h, q, r.Value("node")) })
-	sortBy(r, rows, leaseColumns())
+	rows := filterRows(r.Board.Leases, func(h *overview.Held) bool { return data.matchesFilter(h, q, r.Value("node")) })
+	sortByRequestedColumn(r, rows, leaseSortOrders())
 	if r.Value("as") == "csv" {
-		return view{File: &file{Type: "text/csv; charset=utf-8", Name: "leases.csv", Write: func(w io.Writer) error { return writeLeases(w, rows) }}}, nil
+		return view{File: &file{Type: "text/csv; charset=utf-8", Name: "leases.csv", Write: func(w io.Writer) error { return writeLeasesCSV(w, rows) }}}, nil
 	}
-	data.Overdue = len(keep(rows, func(h *overview.Held) bool { return h.State == overview.Overdue }))
-	if data.Rows, data.Pager = cut(r, rows); len(rows) == 0 {
-		data.Similar = similar(r.Board, q)
+	data.Overdue = len(filterRows(rows, func(h *overview.Held) bool { return h.State == overview.Overdue }))
+	if data.Rows, data.Pager = paginateRows(r, rows); len(rows) == 0 {
+		data.Similar = findSimilarScope(r.Board, q)
 	}
 	data.Usual, err = d.Overview.Usual(r.Context(), data.Rows)
 	return v, err
 }
 
-// endedLeases asks the store, which takes a search with * for a pattern of scopes.
-func (d *Dashboard) endedLeases(r *request, data *leasesData) error {
-	q := operator.LeaseQuery{State: ended, Node: r.Value("node"), Search: strings.Trim(r.Value("q"), "*"), Page: r.stored()}
+// loadEndedLeases asks the store, which takes a search with * for a pattern of scopes.
+func (d *Dashboard) loadEndedLeases(r *request, data *leasesData) error {
+	q := operator.LeaseQuery{State: stateEnded, Node: r.Value("node"), Search: strings.Trim(r.Value("q"), "*"), Page: r.storePageRequest()}
 	if _, err := scope.ParsePattern(r.Value("q")); err == nil {
 		q.Scope, q.Search = r.Value("q"), ""
 	}
-	found, err := d.People.Leases(r.Context(), r.Person, q)
+	found, err := d.Operator.Leases(r.Context(), r.Person, q)
 	for _, row := range found.Rows {
 		data.Ended = append(data.Ended, row.Lease)
 	}
-	data.Pager = storedPager(r, found)
+	data.Pager = newStorePager(r, found)
 	return err
 }
 
-func (f leasesData) admits(h *overview.Held, q search, node string) bool {
+func (f leasesData) matchesFilter(h *overview.Held, q search, node string) bool {
 	l := h.Lease
-	return f.Kind.admits(string(l.Scope.Kind())) && f.State.admits(string(h.State)) && (f.Waited.all() || len(h.Of.Queue) > 0) &&
-		(node == "" || l.Node == node) && (q == "" || q.finds(h.Of.Name, l.Node, l.ID) || q.findsHolder(l.Holder, l.Origin))
+	return f.Kind.matchesFilter(string(l.Scope.Kind())) && f.State.matchesFilter(string(h.State)) && (f.Waited.selectsAll() || len(h.Of.Queue) > 0) &&
+		(node == "" || l.Node == node) && (q == "" || q.matchesAny(h.Of.Name, l.Node, l.ID) || q.matchesHolder(l.Holder, l.Origin))
 }
 
-func (s search) findsHolder(h lease.Holder, o lease.Origin) bool {
-	return s.finds(h.String(), holderName(h), o.By, o.Link)
+func (s search) matchesHolder(h lease.Holder, o lease.Origin) bool {
+	return s.matchesAny(h.String(), formatHolder(h), o.By, o.Link)
 }
 
-func leaseColumns() map[string]func(a, b *overview.Held) int {
+func leaseSortOrders() map[string]func(a, b *overview.Held) int {
 	return map[string]func(a, b *overview.Held) int{
 		"scope":   func(a, b *overview.Held) int { return strings.Compare(a.Of.Name, b.Of.Name) },
 		"holder":  func(a, b *overview.Held) int { return compareHolders(a.Lease.Holder, b.Lease.Holder) },
@@ -98,14 +98,14 @@ func compareHolders(a, b lease.Holder) int {
 	return cmp.Or(cmp.Compare(a.Kind, b.Kind), strings.Compare(a.ID, b.ID))
 }
 
-func writeLeases(w io.Writer, rows []*overview.Held) error {
+func writeLeasesCSV(w io.Writer, rows []*overview.Held) error {
 	records := [][]string{{"state", "scope", "holder", "node", "epoch", "since", "waiting", "by", "link"}}
 	for _, h := range rows {
 		l := h.Lease
 		record := []string{string(h.State), h.Of.Name, l.Holder.String(), l.Node, l.Epoch.Short(),
 			l.AcquiredAt.UTC().Format(time.RFC3339), strconv.Itoa(len(h.Of.Queue)), l.Origin.By, l.Origin.Link}
 		for i, text := range record {
-			record[i] = cell(text)
+			record[i] = escapeCSVCell(text)
 		}
 		records = append(records, record)
 	}
@@ -115,8 +115,8 @@ func writeLeases(w io.Writer, rows []*overview.Held) error {
 	return csv.NewWriter(w).WriteAll(records)
 }
 
-// cell keeps a spreadsheet from running a text as a formula (OWASP, "CSV Injection").
-func cell(text string) string {
+// escapeCSVCell keeps a spreadsheet from running a text as a formula (OWASP, "CSV Injection").
+func escapeCSVCell(text string) string {
 	text = plaintext.Visible(text)
 	if text != "" && slices.Contains([]byte("=+-@"), text[0]) {
 		return "'" + text

@@ -20,8 +20,8 @@ type pager struct {
 	Previous, Next  template.URL
 }
 
-// cut returns the rows of this page, of a list that is in memory.
-func cut[T any](r *request, rows []T) ([]T, pager) {
+// paginateRows returns the rows of this page, of a list that is in memory.
+func paginateRows[T any](r *request, rows []T) ([]T, pager) {
 	from, _ := strconv.Atoi(r.Value("after")) // anything else is the first page
 	from = max(min(from, (len(rows)-1)/pageRows*pageRows), 0)
 	to := min(from+pageRows, len(rows))
@@ -35,12 +35,12 @@ func cut[T any](r *request, rows []T) ([]T, pager) {
 	return rows[from:to], p
 }
 
-// stored returns the request for this page of a list that the store has.
-func (r *request) stored() page.Request {
+// storePageRequest returns the request for this page of a list that the store has.
+func (r *request) storePageRequest() page.Request {
 	return page.Request{Token: r.Value("after"), Limit: pageRows}
 }
 
-func storedPager[T any](r *request, of page.Of[T]) pager {
+func newStorePager[T any](r *request, of page.Of[T]) pager {
 	p := pager{To: len(of.Rows), Total: of.Total}
 	if r.Value("after") == "" {
 		p.From = 1
@@ -53,16 +53,16 @@ func storedPager[T any](r *request, of page.Of[T]) pager {
 	return p
 }
 
-// search is what a person has typed into a search field. Case does not matter, and * stands for
+// search is what a user has typed into a search field. Case does not matter, and * stands for
 // any run of characters. The empty search finds everything.
 type search string
 
-func (r *request) search() (search, error) {
+func (r *request) parseSearch() (search, error) {
 	q := r.Value("q")
 	return search(strings.ToLower(q)), input.OptionalText("q", q, 2*scope.MaxName)
 }
 
-func (s search) finds(texts ...string) bool {
+func (s search) matchesAny(texts ...string) bool {
 	return s == "" || slices.ContainsFunc(texts, func(text string) bool {
 		if !strings.Contains(string(s), "*") {
 			return strings.Contains(strings.ToLower(text), string(s))
@@ -71,15 +71,15 @@ func (s search) finds(texts ...string) bool {
 	})
 }
 
-// choice is a select of a filter. Its first option selects everything.
-type choice struct {
+// filterSelect is a select of a filter. Its first option selects everything.
+type filterSelect struct {
 	Label, Name string
 	Options     []string
 	Chosen      string
 }
 
-func choose[T ~string](r *request, label, name string, options ...T) choice {
-	c := choice{Label: label, Name: name, Chosen: string(options[0])}
+func newFilterSelect[T ~string](r *request, label, name string, options ...T) filterSelect {
+	c := filterSelect{Label: label, Name: name, Chosen: string(options[0])}
 	for _, o := range options {
 		c.Options = append(c.Options, string(o))
 	}
@@ -89,12 +89,12 @@ func choose[T ~string](r *request, label, name string, options ...T) choice {
 	return c
 }
 
-func (c choice) all() bool { return c.Chosen == c.Options[0] }
+func (c filterSelect) selectsAll() bool { return c.Chosen == c.Options[0] }
 
-func (c choice) admits(value string) bool { return c.all() || c.Chosen == value }
+func (c filterSelect) matchesFilter(value string) bool { return c.selectsAll() || c.Chosen == value }
 
-// keep returns the rows that match, in a new slice.
-func keep[T any](rows []T, match func(T) bool) (out []T) {
+// filterRows returns the rows that match, in a new slice.
+func filterRows[T any](rows []T, match func(T) bool) (out []T) {
 	for _, row := range rows {
 		if match(row) {
 			out = append(out, row)
@@ -103,10 +103,11 @@ func keep[T any](rows []T, match func(T) bool) (out []T) {
 	return out
 }
 
-func first[T any](rows []T, n int) []T { return rows[:min(len(rows), n)] }
+func firstN[T any](rows []T, n int) []T { return rows[:min(len(rows), n)] }
 
-// sortBy sorts rows in place by the column that the request names. Without one they keep their order.
-func sortBy[T any](r *request, rows []T, columns map[string]func(a, b T) int) {
+// sortByRequestedColumn sorts rows in place by the column that the request names. Without one they
+// keep their order.
+func sortByRequestedColumn[T any](r *request, rows []T, columns map[string]func(a, b T) int) {
 	if compare := columns[r.Value("sort")]; compare != nil {
 		slices.SortStableFunc(rows, compare)
 	}

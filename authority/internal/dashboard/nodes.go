@@ -19,32 +19,32 @@ import (
 )
 
 const (
-	shownPlaces  = 24
-	certificates = 7 * 24 * time.Hour // the filter for those that end soon
-	// silentTogether is how far apart the last renewals of nodes can be that one event has silenced.
-	silentTogether = time.Minute
-	shaky          = "shaky"
+	shownLocations  = 24
+	certExpiresSoon = 7 * 24 * time.Hour // the filter for those that end soon
+	// maxSilentGroupGap is how far apart the last renewals of nodes can be that one event has silenced.
+	maxSilentGroupGap = time.Minute
+	shaky             = "shaky"
 )
 
 type nodesData struct {
-	State, Certificate choice
+	State, Certificate filterSelect
 
-	All         place
+	All         locationGroup
 	SilentPlace string
-	Places      []place
+	Places      []locationGroup
 	Rows        []nodeRow
 	Pager       pager
 	Window      picture.Window
 }
 
-// place counts the nodes of one place that have a session.
-type place struct {
+// locationGroup counts the nodes of one location (Health.Place) that have a session.
+type locationGroup struct {
 	Name          string
 	Nodes         int
 	Silent, Shaky []int // positions among Nodes
 }
 
-func (p *place) add(n *overview.Node) {
+func (p *locationGroup) countNode(n *overview.Node) {
 	if n.State == overview.Silent {
 		p.Silent = append(p.Silent, p.Nodes)
 	} else if n.Shaky() {
@@ -54,69 +54,69 @@ func (p *place) add(n *overview.Node) {
 }
 
 // Well counts the others.
-func (p place) Well() int { return p.Nodes - len(p.Silent) - len(p.Shaky) }
+func (p locationGroup) Well() int { return p.Nodes - len(p.Silent) - len(p.Shaky) }
 
 // Picture draws one square for each node.
-func (p place) Picture() template.HTML { return picture.Field(p.Nodes, p.Silent, p.Shaky) }
+func (p locationGroup) Picture() template.HTML { return picture.Field(p.Nodes, p.Silent, p.Shaky) }
 
-// nodeRow is one node, or several that went silent in one place at one time.
+// nodeRow is one node, or several that went silent in one location at one time.
 type nodeRow struct {
 	*overview.Node
 	More                    int
 	Leases, Closed, Waiters int
 }
 
-func (d *Dashboard) nodes(r *request) (view, error) {
-	q, err := r.search()
+func (d *Dashboard) showNodesPage(r *request) (view, error) {
+	q, err := r.parseSearch()
 	if err != nil {
 		return view{}, err
 	}
 	data := nodesData{
-		State:       choose(r, "State", "state", "all", "silent", shaky, "well", "stopped", "revoked"),
-		Certificate: choose(r, "Certificate ends within", "cert", "any time", "7 days"),
+		State:       newFilterSelect(r, "State", "state", "all", "silent", shaky, "well", "stopped", "revoked"),
+		Certificate: newFilterSelect(r, "Certificate ends within", "cert", "any time", "7 days"),
 		Window:      picture.Last(r.Board.Now, time.Hour),
 	}
-	data.countPlaces(r.Board.Nodes)
-	listed := keep(r.Board.Nodes, func(n *overview.Node) bool { return data.admits(n) && q.finds(n.Name, n.Health.Place) })
-	data.Rows, data.Pager = cut(r, nodeRows(listed, data.State.all() && q == ""))
-	return view{Template: "nodes", Nav: "nodes", Shape: steady, Data: data}, nil
+	data.groupByLocation(r.Board.Nodes)
+	listed := filterRows(r.Board.Nodes, func(n *overview.Node) bool { return data.matchesFilter(n) && q.matchesAny(n.Name, n.Health.Place) })
+	data.Rows, data.Pager = paginateRows(r, buildNodeRows(listed, data.State.selectsAll() && q == ""))
+	return view{Template: "nodes", Nav: "nodes", Shape: fixedShape, Data: data}, nil
 }
 
-func (d *nodesData) admits(n *overview.Node) bool {
+func (d *nodesData) matchesFilter(n *overview.Node) bool {
 	ends := n.Row.Standing.Certificate.ExpiresAt
-	return (d.State.admits(string(n.State)) || d.State.Chosen == shaky && n.Shaky()) &&
-		(d.Certificate.all() || !ends.IsZero() && ends.Sub(d.Window.Now) < certificates)
+	return (d.State.matchesFilter(string(n.State)) || d.State.Chosen == shaky && n.Shaky()) &&
+		(d.Certificate.selectsAll() || !ends.IsZero() && ends.Sub(d.Window.Now) < certExpiresSoon)
 }
 
-func (d *nodesData) countPlaces(nodes []*overview.Node) {
-	places := map[string]*place{}
-	running := keep(nodes, func(n *overview.Node) bool { return n.Health.Condition != nodehealth.Stopped })
+func (d *nodesData) groupByLocation(nodes []*overview.Node) {
+	groups := map[string]*locationGroup{}
+	running := filterRows(nodes, func(n *overview.Node) bool { return n.Health.Condition != nodehealth.Stopped })
 	slices.SortFunc(running, func(a, b *overview.Node) int { return strings.Compare(a.Name, b.Name) })
 	for _, n := range running {
-		if places[n.Health.Place] == nil {
-			places[n.Health.Place] = &place{Name: n.Health.Place}
+		if groups[n.Health.Place] == nil {
+			groups[n.Health.Place] = &locationGroup{Name: n.Health.Place}
 		}
-		places[n.Health.Place].add(n)
-		d.All.add(n)
+		groups[n.Health.Place].countNode(n)
+		d.All.countNode(n)
 	}
-	for _, name := range slices.Sorted(maps.Keys(places)) {
-		d.Places = append(d.Places, *places[name])
+	for _, name := range slices.Sorted(maps.Keys(groups)) {
+		d.Places = append(d.Places, *groups[name])
 	}
-	if len(d.Places) > shownPlaces {
-		slices.SortStableFunc(d.Places, func(a, b place) int { return cmp.Compare(b.Nodes-b.Well(), a.Nodes-a.Well()) })
-		d.Places = d.Places[:shownPlaces]
+	if len(d.Places) > shownLocations {
+		slices.SortStableFunc(d.Places, func(a, b locationGroup) int { return cmp.Compare(b.Nodes-b.Well(), a.Nodes-a.Well()) })
+		d.Places = d.Places[:shownLocations]
 	}
-	d.SilentPlace = overview.Place(keep(running, func(n *overview.Node) bool { return n.State == overview.Silent }))
+	d.SilentPlace = overview.Place(filterRows(running, func(n *overview.Node) bool { return n.State == overview.Silent }))
 }
 
-func nodeRows(nodes []*overview.Node, together bool) []nodeRow {
+func buildNodeRows(nodes []*overview.Node, together bool) []nodeRow {
 	var rows []nodeRow
-	events := map[string][]int{} // rows of silent nodes, by place
+	events := map[string][]int{} // rows of silent nodes, by location
 	for _, n := range nodes {
 		at := len(rows)
 		if together && n.State == overview.Silent {
 			known := events[n.Health.Place]
-			if i := slices.IndexFunc(known, func(i int) bool { return (rows[i].Health.RenewedAgo - n.Health.RenewedAgo).Abs() < silentTogether }); i >= 0 {
+			if i := slices.IndexFunc(known, func(i int) bool { return (rows[i].Health.RenewedAgo - n.Health.RenewedAgo).Abs() < maxSilentGroupGap }); i >= 0 {
 				at = known[i]
 				rows[at].More++
 			} else {
@@ -132,9 +132,11 @@ func nodeRows(nodes []*overview.Node, together bool) []nodeRow {
 }
 
 // Lane draws when a node was sure of its leases.
-func (d nodesData) Lane(n *overview.Node) template.HTML { return ownership(d.Window, n, "ok", 20) }
+func (d nodesData) Lane(n *overview.Node) template.HTML {
+	return drawOwnershipTimeline(d.Window, n, "ok", 20)
+}
 
-func ownership(w picture.Window, n *overview.Node, class string, height int) template.HTML {
+func drawOwnershipTimeline(w picture.Window, n *overview.Node, class string, height int) template.HTML {
 	c := w.Lane(height)
 	if n.Health.Condition == nodehealth.Stopped {
 		return c.HTML()
@@ -156,12 +158,12 @@ type nodeData struct {
 	*overview.Node
 	Namesakes  []*overview.Node // of other tenants
 	Window     picture.Window
-	Neighbours place // in its place, without it
-	Lack       *lack // to revoke it
+	Neighbours locationGroup // in its location, without it
+	Lack       *missingRole  // to revoke it
 }
 
-// lookAtNode finds the node that the request names. t tells nodes of one name apart.
-func (d *Dashboard) lookAtNode(r *request) (nodeData, error) {
+// loadNodeData finds the node that the request names. t tells nodes of one name apart.
+func (d *Dashboard) loadNodeData(r *request) (nodeData, error) {
 	named, tenant := r.Board.Named(r.Value("n")), r.Value("t")
 	at := slices.IndexFunc(named, func(n *overview.Node) bool { return tenant == "" || slices.Contains(n.Tenants, tenant) })
 	if at < 0 { // one that was revoked before it came has no tenants
@@ -171,7 +173,7 @@ func (d *Dashboard) lookAtNode(r *request) (nodeData, error) {
 		return nodeData{}, fmt.Errorf("node %s: %w: it has never connected, or you cannot see its tenant", input.Clip(r.Value("n")), coordinator.ErrNotFound)
 	}
 	n := named[at]
-	data := nodeData{Node: n, Namesakes: keep(named, func(o *overview.Node) bool { return o != n })}
+	data := nodeData{Node: n, Namesakes: filterRows(named, func(o *overview.Node) bool { return o != n })}
 	since := r.Board.Now.Add(-max(n.Health.RenewedAgo, 5*time.Minute))
 	if len(n.Health.Uncertain) > 0 && n.Health.Uncertain[0].Start.Before(since) {
 		since = n.Health.Uncertain[0].Start
@@ -179,7 +181,7 @@ func (d *Dashboard) lookAtNode(r *request) (nodeData, error) {
 	data.Window = picture.Before(r.Board.Now, since)
 	for _, o := range r.Board.Nodes {
 		if o != n && o.Health.Place == n.Health.Place && o.Health.Condition != nodehealth.Stopped {
-			data.Neighbours.add(o)
+			data.Neighbours.countNode(o)
 		}
 	}
 	for _, tenant := range n.Tenants {
@@ -188,13 +190,13 @@ func (d *Dashboard) lookAtNode(r *request) (nodeData, error) {
 	return data, nil
 }
 
-func (d *Dashboard) node(r *request) (view, error) {
-	data, err := d.lookAtNode(r)
-	return view{Template: "node", Nav: "nodes", Shape: steady, Data: data}, err
+func (d *Dashboard) showNodePage(r *request) (view, error) {
+	data, err := d.loadNodeData(r)
+	return view{Template: "node", Nav: "nodes", Shape: fixedShape, Data: data}, err
 }
 
 // Lane draws when the node was sure of its leases.
-func (n nodeData) Lane() template.HTML { return ownership(n.Window, n.Node, "own", 34) }
+func (n nodeData) Lane() template.HTML { return drawOwnershipTimeline(n.Window, n.Node, "own", 34) }
 
 // Renewals draws the usual and the slowest renewal, against the time after which it is uncertain.
 func (n nodeData) Renewals() template.HTML {
@@ -208,7 +210,7 @@ func (n nodeData) Renewals() template.HTML {
 
 // Shown returns the leases that get a line, the worst first.
 func (n nodeData) Shown() []*overview.Held {
-	return first(slices.SortedFunc(slices.Values(n.Held), (*overview.Held).Compare), pageRows)
+	return firstN(slices.SortedFunc(slices.Values(n.Held), (*overview.Held).Compare), pageRows)
 }
 
 // Lost reports whether the node was once uncertain for so long that it lost its leases.
@@ -236,19 +238,19 @@ func (n nodeData) Causes() (out []cause) {
 	return out
 }
 
-func (d *Dashboard) askRevoke(r *request) (view, error) {
-	data, err := d.lookAtNode(r)
+func (d *Dashboard) showRevokeNodeForm(r *request) (view, error) {
+	data, err := d.loadNodeData(r)
 	return view{Template: "revoke", Nav: "nodes", Data: data}, err
 }
 
-func (d *Dashboard) revoke(r *request) (view, error) {
-	n, err := d.lookAtNode(r)
+func (d *Dashboard) submitRevokeNode(r *request) (view, error) {
+	n, err := d.loadNodeData(r)
 	if err != nil {
 		return view{}, err
 	}
-	if err := r.confirm("name", n.Name); err != nil {
+	if err := r.checkTypedName("name", n.Name); err != nil {
 		return view{}, err
 	}
-	_, err = d.People.RevokeNode(r.Context(), r.Person, operator.NodeDecision{Node: n.Name, Tenants: n.Tenants, Reason: r.Value("reason")})
-	return view{Redirect: link("/node", "n", n.Name, "t", n.Tenant())}, err
+	_, err = d.Operator.RevokeNode(r.Context(), r.Person, operator.NodeDecision{Node: n.Name, Tenants: n.Tenants, Reason: r.Value("reason")})
+	return view{Redirect: pageURL("/node", "n", n.Name, "t", n.Tenant())}, err
 }

@@ -23,7 +23,7 @@ import (
 // pageTimeout bounds all that one page reads and decides.
 const pageTimeout = 20 * time.Second
 
-// handler answers a request with a view, or with an error that becomes a page of its own.
+// handler returns the view for a request, or an error that becomes a page of its own.
 type handler func(*request) (view, error)
 
 // request is what a handler and its template know of a request.
@@ -59,8 +59,8 @@ type file struct {
 	Write      func(io.Writer) error
 }
 
-// steady is the Shape of a page whose parts are always the same.
-const steady = "steady"
+// fixedShape is the Shape of a page whose parts are always the same.
+const fixedShape = "steady"
 
 // frame is the value of a template.
 type frame struct {
@@ -70,8 +70,8 @@ type frame struct {
 	Site   sites.Notice
 }
 
-// open serves a page that needs no session.
-func (d *Dashboard) open(name string, h handler) http.Handler {
+// publicHandler serves a page that needs no session.
+func (d *Dashboard) publicHandler(name string, h handler) http.Handler {
 	if name == "{$}" {
 		name = "home"
 	}
@@ -82,23 +82,23 @@ func (d *Dashboard) open(name string, h handler) http.Handler {
 		q := &request{Request: r.WithContext(ctx), d: d, out: w}
 		v, err := h(q)
 		if err != nil {
-			v = d.failure(q, err)
+			v = d.errorView(q, err)
 		}
-		send := d.prepare(w, q, v)
+		send := d.prepareResponse(w, q, v)
 		d.metrics.pages.WithLabelValues(name).Observe(d.Clock.Boot().Sub(began).Seconds())
 		send()
 	})
 }
 
-// page serves a page to a person who is signed in and may read.
-func (d *Dashboard) page(name string, h handler) http.Handler {
-	return d.open(name, func(r *request) (_ view, err error) {
+// signedInHandler serves a page to a user who is signed in and may read.
+func (d *Dashboard) signedInHandler(name string, h handler) http.Handler {
+	return d.publicHandler(name, func(r *request) (_ view, err error) {
 		var ok bool
 		if r.Session, ok = d.Sessions.Of(r.Request); !ok {
-			return view{Redirect: link("/sign-in", "next", r.back())}, nil
+			return view{Redirect: pageURL("/sign-in", "next", r.returnPath())}, nil
 		}
 		if r.Method == http.MethodPost && !r.Sent(r.PostFormValue("secret")) {
-			return d.foreignForm(r)
+			return d.rejectForeignForm(r)
 		}
 		if name == "sign-in" { // signing out needs neither a role nor the store
 			return h(r)
@@ -113,8 +113,8 @@ func (d *Dashboard) page(name string, h handler) http.Handler {
 	})
 }
 
-// prepare sets the headers, and returns the function that sends the answer.
-func (d *Dashboard) prepare(w http.ResponseWriter, r *request, v view) (send func()) {
+// prepareResponse sets the headers, and returns the function that sends the response.
+func (d *Dashboard) prepareResponse(w http.ResponseWriter, r *request, v view) (send func()) {
 	switch {
 	case v.Redirect != "":
 		return func() { http.Redirect(w, r.Request, string(v.Redirect), http.StatusSeeOther) }
@@ -125,7 +125,7 @@ func (d *Dashboard) prepare(w http.ResponseWriter, r *request, v view) (send fun
 		}
 		return func() { _ = v.File.Write(w) } // a browser that is gone reads nothing
 	case v.Embedded && len(d.EmbedIn) > 0:
-		w.Header().Set("Content-Security-Policy", policy+strings.Join(d.EmbedIn, " "))
+		w.Header().Set("Content-Security-Policy", contentSecurityPolicy+strings.Join(d.EmbedIn, " "))
 	}
 	f := frame{request: r, view: v}
 	if f.Solo = f.Solo || r.Secret == ""; !f.Solo {
@@ -153,18 +153,18 @@ func (r *request) Value(name string) string {
 }
 
 // Typed returns the value of a field for a form that is shown again.
-func (r *request) Typed(name string) exact { return exact(r.Value(name)) }
+func (r *request) Typed(name string) verbatim { return verbatim(r.Value(name)) }
 
 // With returns the address of this page with one parameter changed, from its first row on.
 func (r *request) With(name string, value any) template.URL {
 	q := r.URL.Query()
 	q.Del("after")
-	q.Set(name, string(exactOf(value)))
-	return address(r.URL.Path, q)
+	q.Set(name, string(toVerbatim(value)))
+	return encodeURL(r.URL.Path, q)
 }
 
-// back is the page to return to after a detour.
-func (r *request) back() string {
+// returnPath is the page to return to after signing in or changing the theme.
+func (r *request) returnPath() string {
 	if r.URL.Path == "/theme" || r.URL.Path == "/sign-out" {
 		return "/"
 	}
@@ -172,7 +172,7 @@ func (r *request) back() string {
 }
 
 // Here returns the address of this page.
-func (r *request) Here() template.URL { return template.URL(localPath(r.back())) }
+func (r *request) Here() template.URL { return template.URL(sanitizeRedirectPath(r.returnPath())) }
 
 // Command returns the id of the command that a form makes.
 func (*request) Command() string { return ulid.Make().String() }

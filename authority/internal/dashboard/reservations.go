@@ -21,10 +21,10 @@ import (
 )
 
 const (
-	week      = 7 * 24 * time.Hour
-	lastWeek  = 520 // that the calendar shows
-	calendar  = "/reservations"
-	shownRisk = 5
+	week             = 7 * 24 * time.Hour
+	lastWeek         = 520 // that the calendar shows
+	reservationsPath = "/reservations"
+	shownRisk        = 5
 )
 
 type reservationsData struct {
@@ -36,14 +36,14 @@ type reservationsData struct {
 	AtRisk []reservation.Reservation // of units of a scope that is closed
 }
 
-func (d *Dashboard) reservations(r *request) (view, error) {
+func (d *Dashboard) showReservationsPage(r *request) (view, error) {
 	b := r.Board
 	data := reservationsData{}
 	data.Week, _ = strconv.Atoi(r.Value("week")) // anything else is this week
 	data.Week = min(max(data.Week, 0), lastWeek)
 	from := b.Now.UTC().Truncate(24 * time.Hour).Add(time.Duration(data.Week) * week)
 	data.Window = picture.Window{From: from, To: from.Add(week), Now: b.Now}
-	data.Rows, data.Pager = cut(r, keep(b.Promises, func(p reservation.Reservation) bool { return p.ExpiresAt.IsZero() || p.ExpiresAt.After(from) }))
+	data.Rows, data.Pager = paginateRows(r, filterRows(b.Promises, func(p reservation.Reservation) bool { return p.ExpiresAt.IsZero() || p.ExpiresAt.After(from) }))
 	for i, p := range b.Promises {
 		if p.Kind == reservation.Freeze && p.State == reservation.Active && data.Freeze == nil {
 			data.Freeze = &b.Promises[i]
@@ -52,10 +52,10 @@ func (d *Dashboard) reservations(r *request) (view, error) {
 			data.AtRisk = append(data.AtRisk, p)
 		}
 	}
-	return view{Template: "reservations", Nav: "reservations", Shape: steady, Data: data}, nil
+	return view{Template: "reservations", Nav: "reservations", Shape: fixedShape, Data: data}, nil
 }
 
-// Lane draws the time of a promise.
+// Lane draws the time of a reservation.
 func (d reservationsData) Lane(p reservation.Reservation) template.HTML {
 	c, until, class := d.Window.Lane(34), cmp.Or(p.ExpiresAt, d.Window.To), "shutbar"
 	if p.Kind == reservation.Units {
@@ -74,39 +74,39 @@ type freezeData struct {
 	Held     int
 	Waiting  int
 	Overlaps []reservation.Reservation
-	Lack     *lack
+	Lack     *missingRole
 }
 
-func (d *Dashboard) askFreeze(r *request) (_ view, err error) {
+func (d *Dashboard) showFreezeForm(r *request) (_ view, err error) {
 	data := &freezeData{}
 	v := view{Template: "freeze", Nav: "reservations", Data: data}
-	pattern, err := scope.ParsePattern(r.on())
+	pattern, err := scope.ParsePattern(r.scopePatternField())
 	if err != nil {
-		if r.on() != "" {
-			r.Problem = cmp.Or(r.Problem, input.ScopeError("on", r.on(), err).Error())
+		if r.scopePatternField() != "" {
+			r.Problem = cmp.Or(r.Problem, input.ScopeError("on", r.scopePatternField(), err).Error())
 		}
 		return v, nil
 	}
 	data.Pattern, data.Lack = pattern.String(), r.Lacks(access.ManageReservation, pattern)
 	hit := func(s *overview.Scope) bool { return scope.Match(data.Pattern, s.Name) }
-	data.Held = len(keep(r.Board.Leases, func(h *overview.Held) bool { return hit(h.Of) }))
-	data.Waiting = overview.WaitingFor(keep(r.Board.Queues, hit))
-	data.Overlaps = first(keep(r.Board.Promises, func(p reservation.Reservation) bool { return scope.Overlap(p.On, data.Pattern) }), shownRisk)
-	data.Matches, err = d.People.FindScopes(r.Context(), r.Person, operator.ScopeQuery{Pattern: data.Pattern, Limit: 3})
+	data.Held = len(filterRows(r.Board.Leases, func(h *overview.Held) bool { return hit(h.Of) }))
+	data.Waiting = overview.WaitingFor(filterRows(r.Board.Queues, hit))
+	data.Overlaps = firstN(filterRows(r.Board.Promises, func(p reservation.Reservation) bool { return scope.Overlap(p.On, data.Pattern) }), shownRisk)
+	data.Matches, err = d.Operator.FindScopes(r.Context(), r.Person, operator.ScopeQuery{Pattern: data.Pattern, Limit: 3})
 	return v, err
 }
 
-// freeze first shows what the pattern hits, and freezes only the pattern that it has shown.
-func (d *Dashboard) freeze(r *request) (view, error) {
-	if r.Value("look") != "" || canonicalPattern(r.on()) != r.Value("shown") {
-		return d.askFreeze(r)
+// submitFreeze first shows what the pattern hits, and freezes only the pattern that it has shown.
+func (d *Dashboard) submitFreeze(r *request) (view, error) {
+	if r.Value("look") != "" || canonicalPattern(r.scopePatternField()) != r.Value("shown") {
+		return d.showFreezeForm(r)
 	}
-	from, until, err := r.period("until")
+	from, until, err := r.parsePeriodFields("until")
 	if err != nil {
 		return view{}, err
 	}
-	return view{Redirect: calendar}, decided(d.People.CreateReservation(r.Context(), r.Person, operator.Promise{
-		CommandID: r.Value("command"), Kind: reservation.Freeze, On: r.on(), Why: r.Value("reason"), StartsAt: from, ExpiresAt: until,
+	return view{Redirect: reservationsPath}, errorIfRejected(d.Operator.CreateReservation(r.Context(), r.Person, operator.Promise{
+		CommandID: r.Value("command"), Kind: reservation.Freeze, On: r.scopePatternField(), Why: r.Value("reason"), StartsAt: from, ExpiresAt: until,
 	}))
 }
 
@@ -117,26 +117,26 @@ func canonicalPattern(text string) string {
 	return text
 }
 
-// on reads the scope or pattern of a form.
-func (r *request) on() string { return typed.Word(r.Value("on")) }
+// scopePatternField reads the scope or pattern of a form.
+func (r *request) scopePatternField() string { return typed.Word(r.Value("on")) }
 
-// period reads the field "from", and an end that is counted from that start.
-func (r *request) period(end string) (from, until time.Time, err error) {
-	if from, err = r.time("from", moment.Next); err != nil {
+// parsePeriodFields reads the field "from", and an end that is counted from that start.
+func (r *request) parsePeriodFields(end string) (from, until time.Time, err error) {
+	if from, err = r.parseTimeField("from", moment.Next); err != nil {
 		return from, until, err
 	}
-	until, err = r.time(end, func(text string, now time.Time) (time.Time, error) { return moment.Next(text, cmp.Or(from, now)) })
+	until, err = r.parseTimeField(end, func(text string, now time.Time) (time.Time, error) { return moment.Next(text, cmp.Or(from, now)) })
 	return from, until, err
 }
 
-func (d *Dashboard) askReserve(r *request) (view, error) {
-	on := canonicalPattern(r.on())
-	around := keep(r.Board.Promises, func(p reservation.Reservation) bool { return on == "" || scope.Overlap(p.On, on) })
-	return view{Template: "reserve", Nav: "reservations", Data: first(around, pageRows/4)}, nil
+func (d *Dashboard) showReserveForm(r *request) (view, error) {
+	on := canonicalPattern(r.scopePatternField())
+	around := filterRows(r.Board.Promises, func(p reservation.Reservation) bool { return on == "" || scope.Overlap(p.On, on) })
+	return view{Template: "reserve", Nav: "reservations", Data: firstN(around, pageRows/4)}, nil
 }
 
-func (d *Dashboard) reserve(r *request) (view, error) {
-	from, until, err := r.period("for")
+func (d *Dashboard) submitReservation(r *request) (view, error) {
+	from, until, err := r.parsePeriodFields("for")
 	if err != nil {
 		return view{}, err
 	}
@@ -144,8 +144,8 @@ func (d *Dashboard) reserve(r *request) (view, error) {
 	if err != nil || units < 1 {
 		return view{}, &input.Error{Field: "units", Value: input.Clip(r.Value("units")), Problem: "must be a number above 0"}
 	}
-	return view{Redirect: calendar}, decided(d.People.CreateReservation(r.Context(), r.Person, operator.Promise{
-		CommandID: r.Value("command"), On: r.on(), Units: units, Owner: r.Value("owner"), Why: r.Value("reason"), StartsAt: from, ExpiresAt: until,
+	return view{Redirect: reservationsPath}, errorIfRejected(d.Operator.CreateReservation(r.Context(), r.Person, operator.Promise{
+		CommandID: r.Value("command"), On: r.scopePatternField(), Units: units, Owner: r.Value("owner"), Why: r.Value("reason"), StartsAt: from, ExpiresAt: until,
 	}))
 }
 
@@ -154,16 +154,16 @@ type liftData struct {
 	Waiting int
 }
 
-func (d *Dashboard) askLift(r *request) (view, error) {
+func (d *Dashboard) showReleaseReservationForm(r *request) (view, error) {
 	at := slices.IndexFunc(r.Board.Promises, func(p reservation.Reservation) bool { return p.ID == r.Value("id") })
 	if at < 0 {
 		return view{}, fmt.Errorf("reservation %s: %w: it is over, or you cannot see it", input.Clip(r.Value("id")), coordinator.ErrNotFound)
 	}
 	p := r.Board.Promises[at]
-	waiting := overview.WaitingFor(keep(r.Board.Queues, func(s *overview.Scope) bool { return s.Shut != nil && s.Shut.ID == p.ID }))
+	waiting := overview.WaitingFor(filterRows(r.Board.Queues, func(s *overview.Scope) bool { return s.Shut != nil && s.Shut.ID == p.ID }))
 	return view{Template: "lift", Nav: "reservations", Data: liftData{p, waiting}}, nil
 }
 
-func (d *Dashboard) lift(r *request) (view, error) {
-	return view{Redirect: calendar}, decided(d.People.ReleaseReservation(r.Context(), r.Person, r.Value("command"), r.Value("id"), r.Value("reason")))
+func (d *Dashboard) submitReleaseReservation(r *request) (view, error) {
+	return view{Redirect: reservationsPath}, errorIfRejected(d.Operator.ReleaseReservation(r.Context(), r.Person, r.Value("command"), r.Value("id"), r.Value("reason")))
 }

@@ -23,10 +23,10 @@ import (
 
 // How many rows of each kind the page of a scope shows.
 const (
-	shownHolders  = 20
-	shownWaiters  = 15
-	shownPast     = 10
-	shownPromises = 3
+	shownHolders      = 20
+	shownWaiters      = 15
+	shownPast         = 10
+	shownReservations = 3
 )
 
 // scopeData is one scope as it is now. The pages of the scope, of its jobs and of decisions about
@@ -34,7 +34,7 @@ const (
 type scopeData struct {
 	operator.Situation
 	Scope   scope.Scope
-	Holders []holding
+	Holders []liveLease
 	Shut    *reservation.Reservation // the freeze, drain or reservation that is active on it
 	Calls   operator.Calls           // of the only holder
 	Window  picture.Window
@@ -42,24 +42,24 @@ type scopeData struct {
 	r *request
 }
 
-// holding is a lease that has not ended.
-type holding struct {
+// liveLease is a lease that has not ended.
+type liveLease struct {
 	lease.Lease
 	Word overview.State
-	Host *overview.Node // nil: a person holds it, or the session has ended
+	Host *overview.Node // nil: a user holds it, or the session has ended
 	// FreeBy is when the scope is granted again at the latest, if the lease is ended now or drains.
 	FreeBy time.Time
 }
 
-func (d *Dashboard) look(r *request, text string) (*scopeData, error) {
-	s, err := d.People.Situation(r.Context(), r.Person, text)
+func (d *Dashboard) loadScopeData(r *request, text string) (*scopeData, error) {
+	s, err := d.Operator.Situation(r.Context(), r.Person, text)
 	if err != nil {
 		return nil, err
 	}
-	now := d.People.StoreNow()
+	now := d.Operator.StoreNow()
 	data := &scopeData{Situation: s, Scope: s.Record.Scope, r: r}
 	for _, l := range s.Held {
-		h := holding{Lease: l, Host: r.Board.NodeOf(l.Session), FreeBy: s.Sessions[l.Session].ExpiresAt.Add(s.Policy.LockDelay)}
+		h := liveLease{Lease: l, Host: r.Board.NodeOf(l.Session), FreeBy: s.Sessions[l.Session].ExpiresAt.Add(s.Policy.LockDelay)}
 		if h.Word = overview.StateOf(l, h.Host, s.Usual, now); l.State == lease.Draining {
 			h.FreeBy = l.DrainUntil.Add(s.Policy.LockDelay)
 		}
@@ -68,12 +68,12 @@ func (d *Dashboard) look(r *request, text string) (*scopeData, error) {
 	if at := slices.IndexFunc(s.Promises, func(p reservation.Reservation) bool { return p.State == reservation.Active }); at >= 0 {
 		data.Shut = &s.Promises[at]
 	}
-	data.Window = picture.Before(now, data.earliest(now))
+	data.Window = picture.Before(now, data.timelineStart(now))
 	return data, nil
 }
 
-// earliest is the first time that the pictures should show.
-func (s *scopeData) earliest(now time.Time) time.Time {
+// timelineStart is the first time that the pictures should show.
+func (s *scopeData) timelineStart(now time.Time) time.Time {
 	times := []time.Time{now}
 	for _, l := range s.Held {
 		times = append(times, l.AcquiredAt)
@@ -88,10 +88,10 @@ func (s *scopeData) earliest(now time.Time) time.Time {
 	return since.Add(-now.Sub(since) / 2) // with some of what was before
 }
 
-func (d *Dashboard) scope(r *request) (view, error) {
-	s, err := d.look(r, r.Value("s"))
+func (d *Dashboard) showScopePage(r *request) (view, error) {
+	s, err := d.loadScopeData(r, r.Value("s"))
 	if other, ok := errors.AsType[*domain.RefusedError](err); errors.Is(err, coordinator.ErrNotFound) || ok && other.Reason == domain.OtherSite {
-		similar, err := d.search(r, r.Value("s"))
+		similar, err := d.findMatches(r, r.Value("s"))
 		return view{Template: "find", Status: http.StatusNotFound, Data: similar}, err
 	}
 	if err != nil {
@@ -102,14 +102,14 @@ func (d *Dashboard) scope(r *request) (view, error) {
 		return view{Template: "scope-closed", Nav: "blocked", Shape: shape, Data: s}, nil
 	}
 	if h := s.Only(); h != nil {
-		s.Calls, err = d.People.CallsOf(r.Context(), h.Lease)
+		s.Calls, err = d.Operator.CallsOf(r.Context(), h.Lease)
 	}
-	return view{Template: "scope", Nav: "leases", Shape: steady, Data: s}, err
+	return view{Template: "scope", Nav: "leases", Shape: fixedShape, Data: s}, err
 }
 
-// settle records the outcomes of the calls of one scope, and reopens it.
-func (d *Dashboard) settle(r *request) (view, error) {
-	e, err := r.epoch()
+// submitOutcomesAndReopen records the outcomes of the calls of one scope, and reopens it.
+func (d *Dashboard) submitOutcomesAndReopen(r *request) (view, error) {
+	e, err := r.parseEpochField()
 	if err != nil {
 		return view{}, err
 	}
@@ -117,25 +117,25 @@ func (d *Dashboard) settle(r *request) (view, error) {
 	for _, id := range r.PostForm["call"] {
 		checked.Resolutions = append(checked.Resolutions, lease.Resolution{Effect: id, Outcome: effect.State(r.Value("outcome-" + id)), Seen: r.Value("seen")})
 	}
-	answers, err := d.People.Reopen(r.Context(), r.Person, r.reopening(checked))
+	answers, err := d.Operator.Reopen(r.Context(), r.Person, r.buildReopenCommand(checked))
 	if err == nil {
-		err = decided(answers[0].Answer, false, nil)
+		err = errorIfRejected(answers[0].Answer, false, nil)
 	}
-	return reopened(answers), err
+	return reopenedView(answers), err
 }
 
 // Only returns the holder of a scope that has exactly one, or nil.
-func (s *scopeData) Only() *holding {
+func (s *scopeData) Only() *liveLease {
 	if len(s.Holders) != 1 {
 		return nil
 	}
 	return &s.Holders[0]
 }
 
-// TwoPeople reports whether a force release needs a second person.
+// TwoPeople reports whether a force release needs a second operator.
 func (s *scopeData) TwoPeople() bool { return s.Policy.ForceReleasePeople > 1 }
 
-// Role returns what a person needs to reopen the scope.
+// Role returns what a user needs to reopen the scope.
 func (s *scopeData) Role() access.Role {
 	if s.Record.State == lease.Quarantined {
 		return access.Admin
@@ -147,15 +147,15 @@ func (s *scopeData) Role() access.Role {
 func (s *scopeData) ClosedState() overview.State { return overview.ClosedState(*s.Closure) }
 
 // Shown returns the holders that get a line.
-func (s *scopeData) Shown() []holding { return first(s.Holders, shownHolders) }
+func (s *scopeData) Shown() []liveLease { return firstN(s.Holders, shownHolders) }
 
-// Notes returns the promises that are in force, or begin first.
+// Notes returns the reservations that are in force, or begin first.
 func (s *scopeData) Notes() []reservation.Reservation {
-	return first(slices.SortedFunc(slices.Values(s.Promises), func(a, b reservation.Reservation) int { return a.StartsAt.Compare(b.StartsAt) }), shownPromises)
+	return firstN(slices.SortedFunc(slices.Values(s.Promises), func(a, b reservation.Reservation) int { return a.StartsAt.Compare(b.StartsAt) }), shownReservations)
 }
 
 // Former returns the former holders that get a line.
-func (s *scopeData) Former() []lease.Lease { return first(s.Past, shownPast) }
+func (s *scopeData) Former() []lease.Lease { return firstN(s.Past, shownPast) }
 
 // Next returns the request that is granted first when the scope is free, or nil.
 func (s *scopeData) Next() *waitqueue.Waiter {
@@ -165,27 +165,27 @@ func (s *scopeData) Next() *waitqueue.Waiter {
 	return nil
 }
 
-// queued is a request with its place in the queue of one scope.
-type queued struct {
+// queueRow is a request with its position in the queue of one scope.
+type queueRow struct {
 	waitqueue.Waiter
 	Position  int
-	Passed    []string          // holders that came earlier and stand behind it
+	Passed    []string          // holders that came earlier and are now behind it
 	PassUntil time.Time         // zero unless it is a set that others may pass now
-	Others    []*overview.Scope // that it needs too, and that the person may read
-	Hidden    int               // that the person may not
+	Others    []*overview.Scope // that it needs too, and that the user may read
+	Hidden    int               // that the user may not
 }
 
 // Waiters returns the requests that get a line.
-func (s *scopeData) Waiters() []queued {
-	out := make([]queued, min(len(s.Queue), shownWaiters))
+func (s *scopeData) Waiters() []queueRow {
+	out := make([]queueRow, min(len(s.Queue), shownWaiters))
 	for i := range out {
-		out[i] = s.queued(i)
+		out[i] = s.buildQueueRow(i)
 	}
 	return out
 }
 
-func (s *scopeData) queued(at int) queued {
-	q := queued{Waiter: s.Queue[at], Position: at + 1}
+func (s *scopeData) buildQueueRow(at int) queueRow {
+	q := queueRow{Waiter: s.Queue[at], Position: at + 1}
 	if q.LetsPass(s.Scope, s.r.Board.Now) {
 		q.PassUntil = q.Waiter.PassUntil(s.Scope)
 	}
@@ -207,7 +207,7 @@ func (s *scopeData) queued(at int) queued {
 }
 
 // Lane draws the former holders, and h if it is not nil.
-func (s *scopeData) Lane(h *holding) template.HTML {
+func (s *scopeData) Lane(h *liveLease) template.HTML {
 	w, c := s.Window, s.Window.Lane(34)
 	var posts []time.Time
 	for _, l := range s.Past {

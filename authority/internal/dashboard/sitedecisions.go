@@ -22,8 +22,9 @@ import (
 // noStandby is the value of the choice that lets a standby go. No site can have this name.
 const noStandby = "-"
 
-// ruled turns the refusal of a rule of the sites into that of a form.
-func ruled(err error) error {
+// siteErrorToRefusal makes a rejection by a rule of the sites show up in the form. Other errors
+// pass unchanged.
+func siteErrorToRefusal(err error) error {
 	if refused, ok := errors.AsType[*domain.RefusedError](err); ok {
 		return refusal{lease.Answer{Detail: refused.Detail}}
 	}
@@ -33,16 +34,17 @@ func ruled(err error) error {
 	return err
 }
 
-// askAbout returns the handler of a form that needs nothing but its domain.
-func (d *Dashboard) askAbout(template string) handler {
+// newDomainFormHandler returns the handler of a form that needs nothing but its domain.
+func (d *Dashboard) newDomainFormHandler(template string) handler {
 	return func(r *request) (view, error) {
-		data, err := d.lookUpDomain(r)
+		data, err := d.loadDomainData(r)
 		return view{Template: template, Nav: "sites", Data: data}, err
 	}
 }
 
-// administered returns the pattern of a form. It checks the role before the rest of the form is read.
-func (r *request) administered() (domain.Pattern, error) {
+// checkDomainAdmin returns the form's pattern, and fails unless the user administers it. Call it
+// before reading the rest of the form.
+func (r *request) checkDomainAdmin() (domain.Pattern, error) {
 	text := typed.Word(r.Value("d"))
 	p, err := domain.ParsePattern(text)
 	if err != nil {
@@ -51,16 +53,17 @@ func (r *request) administered() (domain.Pattern, error) {
 	return p, r.Person.MayOn(access.Admin, string(p))
 }
 
-// confirmed returns the pattern of a form in which the person has typed it again.
-func (r *request) confirmed() (domain.Pattern, error) {
-	p, err := r.administered()
+// checkDomainConfirmed is checkDomainAdmin for a form in which the user must type the pattern
+// again.
+func (r *request) checkDomainConfirmed() (domain.Pattern, error) {
+	p, err := r.checkDomainAdmin()
 	if err != nil {
 		return "", err
 	}
-	return p, r.confirm("name", string(p))
+	return p, r.checkTypedName("name", string(p))
 }
 
-func (r *request) wish(p domain.Pattern) sites.Wish {
+func (r *request) buildSiteRequest(p domain.Pattern) sites.Wish {
 	return sites.Wish{Pattern: string(p), Site: r.Value("site"), Reason: r.Value("reason"), Offline: r.Value("offline") != ""}
 }
 
@@ -70,8 +73,8 @@ type handoverData struct {
 	Held, Waiting int
 }
 
-func (d *Dashboard) askHandover(r *request) (view, error) {
-	of, err := d.lookUpDomain(r)
+func (d *Dashboard) showHandoverForm(r *request) (view, error) {
+	of, err := d.loadDomainData(r)
 	if err != nil {
 		return view{}, err
 	}
@@ -81,43 +84,43 @@ func (d *Dashboard) askHandover(r *request) (view, error) {
 		return of.Asked.Contains(name) && !slices.ContainsFunc(inside, func(p string) bool { return domain.Pattern(p).Contains(name) })
 	}
 	return view{Template: "handover", Nav: "sites", Data: handoverData{
-		domainData: of, Waiting: overview.WaitingFor(keep(r.Board.Queues, moves)),
-		Held: len(keep(r.Board.Leases, func(h *overview.Held) bool { return moves(h.Of) })),
+		domainData: of, Waiting: overview.WaitingFor(filterRows(r.Board.Queues, moves)),
+		Held: len(filterRows(r.Board.Leases, func(h *overview.Held) bool { return moves(h.Of) })),
 	}}, nil
 }
 
-func (d *Dashboard) handover(r *request) (view, error) {
-	p, err := r.confirmed()
+func (d *Dashboard) submitHandover(r *request) (view, error) {
+	p, err := r.checkDomainConfirmed()
 	if err == nil {
 		_, err = d.Sites.Handover(r.Context(), r.Person, sites.HandoverWish{
-			Wish: r.wish(p), IgnorePolicies: r.Value("ignore-policies") != "", DropReservations: r.Value("drop-reservations") != "",
+			Wish: r.buildSiteRequest(p), IgnorePolicies: r.Value("ignore-policies") != "", DropReservations: r.Value("drop-reservations") != "",
 		})
 	}
-	return view{Redirect: domainPage(p)}, ruled(err)
+	return view{Redirect: domainPageURL(p)}, siteErrorToRefusal(err)
 }
 
-func (d *Dashboard) cancelHandover(r *request) (view, error) {
-	p, err := r.administered()
+func (d *Dashboard) submitCancelHandover(r *request) (view, error) {
+	p, err := r.checkDomainAdmin()
 	if err == nil {
 		_, err = d.Sites.CancelHandover(r.Context(), r.Person, string(p))
 	}
-	return view{Redirect: domainPage(p)}, ruled(err)
+	return view{Redirect: domainPageURL(p)}, siteErrorToRefusal(err)
 }
 
-func (d *Dashboard) standby(r *request) (view, error) {
-	p, err := r.confirmed()
-	switch w := r.wish(p); {
+func (d *Dashboard) submitStandby(r *request) (view, error) {
+	p, err := r.checkDomainConfirmed()
+	switch w := r.buildSiteRequest(p); {
 	case err != nil:
 	case w.Site == noStandby:
 		_, err = d.Sites.DismissStandby(r.Context(), r.Person, w.Pattern, w.Reason)
 	default:
 		_, err = d.Sites.NameStandby(r.Context(), r.Person, w)
 	}
-	return view{Redirect: domainPage(p)}, ruled(err)
+	return view{Redirect: domainPageURL(p)}, siteErrorToRefusal(err)
 }
 
-func (d *Dashboard) openDomain(r *request) (view, error) {
-	p, err := r.confirmed()
+func (d *Dashboard) submitOpenDomain(r *request) (view, error) {
+	p, err := r.checkDomainConfirmed()
 	o := sites.Opening{Pattern: string(p), Scopes: r.Value("scopes") != "", Keys: r.Value("keys") != "", Seen: r.Value("seen")}
 	switch {
 	case err != nil:
@@ -126,23 +129,23 @@ func (d *Dashboard) openDomain(r *request) (view, error) {
 	default:
 		_, err = d.Sites.Open(r.Context(), r.Person, o)
 	}
-	return view{Redirect: domainPage(p)}, ruled(err)
+	return view{Redirect: domainPageURL(p)}, siteErrorToRefusal(err)
 }
 
-// takeOverData is the word of a person, with what its dry run has found.
+// takeOverData is the operator's takeover request, with what its dry run has found.
 type takeOverData struct {
 	sites.TakeOver
 	sites.Taken
 	Own string
 }
 
-// Down names the sites that are said to be down, as the person has to type them.
+// Down names the sites that are said to be down, as the user has to type them.
 func (t takeOverData) Down() string { return strings.Join(t.Taken.From, " ") }
 
 // Since is the time in a form that means the same when it is sent back.
 func (t takeOverData) Since() string { return t.DownSince.UTC().Format(time.RFC3339) }
 
-// Shown stands for all that the page of the dry run says.
+// Shown is a hash of all that the page of the dry run says.
 func (t takeOverData) Shown() string {
 	shown := []any{t.Since(), t.Down(), t.Destroyed}
 	for _, d := range t.Domains {
@@ -151,31 +154,31 @@ func (t takeOverData) Shown() string {
 	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendln(nil, shown...)))
 }
 
-// takeOver first answers with a dry run. It takes over only what that page has shown, and only when
-// the person has repeated which site is down.
-func (d *Dashboard) takeOver(r *request) (view, error) {
-	p, err := r.administered()
+// submitTakeOver first responds with a dry run. It takes over only what that page has shown, and
+// only when the operator has typed again which site is down.
+func (d *Dashboard) submitTakeOver(r *request) (view, error) {
+	p, err := r.checkDomainAdmin()
 	if err != nil {
 		return view{}, err
 	}
 	t := takeOverData{Own: d.Sites.Notice(r.Person).Site, TakeOver: sites.TakeOver{
 		Pattern: string(p), From: r.Value("from"), Destroyed: r.Value("destroyed") != "", Reason: r.Value("reason"), DryRun: true,
 	}}
-	if t.DownSince, err = r.time("down_since", moment.Last); err != nil {
+	if t.DownSince, err = r.parseTimeField("down_since", moment.Last); err != nil {
 		return view{}, err
 	}
 	switch t.Taken, err = d.Sites.TakeOver(r.Context(), r.Person, t.TakeOver); {
 	case err != nil:
-		return view{}, ruled(err)
+		return view{}, siteErrorToRefusal(err)
 	case len(t.Domains) == 0: // as when the form is sent again
-		return view{Redirect: domainPage(p)}, nil
+		return view{Redirect: domainPageURL(p)}, nil
 	case r.Value("shown") != t.Shown():
 		return view{Template: "take-over-confirm", Nav: "sites", Data: t}, nil
 	}
-	if err := r.confirm("name", t.Down()); err != nil {
+	if err := r.checkTypedName("name", t.Down()); err != nil {
 		return view{}, err
 	}
 	t.DryRun = false
 	_, err = d.Sites.TakeOver(r.Context(), r.Person, t.TakeOver)
-	return view{Redirect: domainPage(t.Domains[0].Pattern)}, ruled(err)
+	return view{Redirect: domainPageURL(t.Domains[0].Pattern)}, siteErrorToRefusal(err)
 }

@@ -19,22 +19,22 @@ import (
 
 type sitesData struct {
 	sites.Overview
-	Rows     []sites.Domain // those that need a look first
+	Rows     []sites.Domain // those that need attention first
 	Pager    pager
 	Own      int
 	Compared bool // the partners were asked for Warnings
 	Warnings []sites.Warning
 }
 
-// sites asks the other sites only on request, because one that is cut off answers late.
-func (d *Dashboard) sites(r *request) (view, error) {
+// showSitesPage asks the other sites only on request, because one that is cut off answers late.
+func (d *Dashboard) showSitesPage(r *request) (view, error) {
 	all, err := d.Sites.Overview(r.Context(), r.Person)
 	if err != nil {
 		return view{}, err
 	}
-	data := &sitesData{Overview: all, Own: len(keep(all.Domains, func(d sites.Domain) bool { return d.Site == all.Site }))}
-	data.Rows, data.Pager = cut(r, slices.SortedStableFunc(slices.Values(all.Domains), func(a, b sites.Domain) int {
-		return cmp.Compare(calmness(a), calmness(b))
+	data := &sitesData{Overview: all, Own: len(filterRows(all.Domains, func(d sites.Domain) bool { return d.Site == all.Site }))}
+	data.Rows, data.Pager = paginateRows(r, slices.SortedStableFunc(slices.Values(all.Domains), func(a, b sites.Domain) int {
+		return cmp.Compare(domainSortRank(a), domainSortRank(b))
 	}))
 	v := view{Template: "sites", Nav: "sites", Shape: fmt.Sprint(len(all.Sites)), Data: data}
 	if data.Compared = r.Value("compare") != "" && len(all.Sites) > 0; data.Compared {
@@ -44,7 +44,7 @@ func (d *Dashboard) sites(r *request) (view, error) {
 	return v, err
 }
 
-func calmness(d sites.Domain) int {
+func domainSortRank(d sites.Domain) int {
 	if d.Condition == sites.Serving || d.Condition == sites.Elsewhere {
 		return 1
 	}
@@ -59,7 +59,7 @@ type domainData struct {
 	All   sites.Overview
 }
 
-func (d *Dashboard) lookUpDomain(r *request) (*domainData, error) {
+func (d *Dashboard) loadDomainData(r *request) (*domainData, error) {
 	text := typed.Word(r.Value("d"))
 	asked, err := domain.ParsePattern(text)
 	if err != nil {
@@ -81,15 +81,15 @@ func (d *Dashboard) lookUpDomain(r *request) (*domainData, error) {
 	return data, nil
 }
 
-func (d *Dashboard) domain(r *request) (view, error) {
-	data, err := d.lookUpDomain(r)
+func (d *Dashboard) showDomainPage(r *request) (view, error) {
+	data, err := d.loadDomainData(r)
 	if err == nil && data.Handover.To != "" && r.Person.MayOn(access.Read, string(data.Pattern)) == nil {
 		data.Domain, err = d.Sites.Domain(r.Context(), r.Person, string(data.Pattern))
 	}
-	return view{Template: "domain", Nav: "sites", Shape: steady, Data: data}, err
+	return view{Template: "domain", Nav: "sites", Shape: fixedShape, Data: data}, err
 }
 
-func domainPage(p domain.Pattern) template.URL { return link("/domain", "d", p) }
+func domainPageURL(p domain.Pattern) template.URL { return pageURL("/domain", "d", p) }
 
 // Mine reports whether this site owns the domain.
 func (d *domainData) Mine() bool { return d.Site == d.All.Site }
@@ -101,7 +101,7 @@ func (d *domainData) Movable() bool { return d.Serves(d.All.Site) && d.Handover.
 // gets there from the form of the standby.
 func (d *domainData) Takeable() bool { return d.Involves(d.All.Site) && !d.Serves(d.All.Site) }
 
-// Openable reports whether a take-over has left something closed that a person can open now.
+// Openable reports whether a take-over has left something closed that a user can open now.
 func (d *domainData) Openable() bool { return d.Condition == sites.Unseen }
 
 // Lost reports whether another site has taken the domain over.
@@ -118,10 +118,10 @@ func (d *domainData) Inside() (out []string) {
 }
 
 // Holding returns the leases that a handover waits for, and that get a line.
-func (d *domainData) Holding() []lease.Lease { return first(d.Left.Leases, shownHolders) }
+func (d *domainData) Holding() []lease.Lease { return firstN(d.Left.Leases, shownHolders) }
 
 // InTheWay returns the obstacles of a handover that get a line.
-func (d *domainData) InTheWay() []sites.Obstacle { return first(d.Left.Obstacles, shownHolders) }
+func (d *domainData) InTheWay() []sites.Obstacle { return firstN(d.Left.Obstacles, shownHolders) }
 
 // Longest returns the lease of a handover that may end last. It is nil if one has no limit.
 func (d *domainData) Longest() *lease.Lease {
@@ -136,9 +136,9 @@ type overlapData struct {
 	Pattern string
 }
 
-func (d *Dashboard) overlap(r *request) (view, error) {
+func (d *Dashboard) showOverlapPage(r *request) (view, error) {
 	data := overlapData{Pattern: typed.Word(r.Value("d"))}
-	since, err := r.time("since", moment.Last)
+	since, err := r.parseTimeField("since", moment.Last)
 	if err == nil {
 		data.Overlap, err = d.Sites.Overlap(r.Context(), r.Person, data.Pattern, since)
 	}

@@ -17,7 +17,7 @@ import (
 type templates map[string]*template.Template
 
 func parseTemplates(functions template.FuncMap) (templates, error) {
-	functions["visible"] = visible
+	functions["visible"] = escapeInvisibleChars
 	names, err := fs.Glob(files, "templates/*.html")
 	out := templates{}
 	for _, name := range names {
@@ -30,20 +30,21 @@ func parseTemplates(functions template.FuncMap) (templates, error) {
 			return nil, err
 		}
 		for _, defined := range t.Templates() {
-			addVisible(defined.Tree.Root)
+			appendVisibleCalls(defined.Tree.Root)
 		}
 		out[page] = t
 	}
 	return out, err
 }
 
-// addVisible ends every action that prints with a call of visible, so that no template can forget it.
-func addVisible(n parse.Node) {
+// appendVisibleCalls ends every action that prints with the template function "visible", so that no
+// template can forget it.
+func appendVisibleCalls(n parse.Node) {
 	switch n := n.(type) {
 	case *parse.ListNode:
 		if n != nil {
 			for _, child := range n.Nodes {
-				addVisible(child)
+				appendVisibleCalls(child)
 			}
 		}
 	case *parse.ActionNode:
@@ -51,28 +52,28 @@ func addVisible(n parse.Node) {
 			n.Pipe.Cmds = append(n.Pipe.Cmds, &parse.CommandNode{NodeType: parse.NodeCommand, Args: []parse.Node{parse.NewIdentifier("visible")}})
 		}
 	case *parse.IfNode:
-		addVisibleToBranches(n.BranchNode)
+		appendVisibleCallsToBranches(n.BranchNode)
 	case *parse.RangeNode:
-		addVisibleToBranches(n.BranchNode)
+		appendVisibleCallsToBranches(n.BranchNode)
 	case *parse.WithNode:
-		addVisibleToBranches(n.BranchNode)
+		appendVisibleCallsToBranches(n.BranchNode)
 	}
 }
 
-func addVisibleToBranches(n parse.BranchNode) {
-	addVisible(n.List)
-	addVisible(n.ElseList)
+func appendVisibleCallsToBranches(n parse.BranchNode) {
+	appendVisibleCalls(n.List)
+	appendVisibleCalls(n.ElseList)
 }
 
-// exact is the value of a form's field. It is escaped as HTML only, because it is sent back.
-type exact string
+// verbatim is the value of a form's field. It is escaped as HTML only, because it is sent back.
+type verbatim string
 
-func exactOf(v any) exact { return exact(fmt.Sprint(v)) }
+func toVerbatim(v any) verbatim { return verbatim(fmt.Sprint(v)) }
 
-// visible shows line breaks, and characters that would hide or reorder the text around them.
-func visible(v any) any {
+// escapeInvisibleChars shows line breaks, and characters that would hide or reorder the text around them.
+func escapeInvisibleChars(v any) any {
 	switch v := v.(type) {
-	case template.HTML, template.URL, exact:
+	case template.HTML, template.URL, verbatim:
 		return v
 	case fmt.Stringer:
 		return plaintext.Visible(v.String())

@@ -36,7 +36,7 @@ func TestEveryBranchOfEveryTemplateFitsItsData(t *testing.T) {
 		"handover": typeChecked[handoverData]{}, "cancel-handover": typeChecked[*domainData]{}, "standby": typeChecked[*domainData]{},
 		"take-over": typeChecked[*domainData]{}, "take-over-confirm": typeChecked[takeOverData]{}, "open-domain": typeChecked[*domainData]{},
 	}
-	pages, err := parseTemplates((&Dashboard{}).functions())
+	pages, err := parseTemplates((&Dashboard{}).templateFuncs())
 	require.NoError(t, err)
 	require.ElementsMatch(t, slices.Collect(maps.Keys(pages)), slices.Collect(maps.Keys(data)))
 	for name, page := range pages {

@@ -23,24 +23,24 @@ type waitingData struct {
 	Lost    overview.Losses
 }
 
-func (d *Dashboard) waiting(r *request) (view, error) {
-	q, err := r.search()
+func (d *Dashboard) showWaitingPage(r *request) (view, error) {
+	q, err := r.parseSearch()
 	if err != nil {
 		return view{}, err
 	}
-	rows := keep(r.Board.Queues, func(s *overview.Scope) bool {
-		return q.finds(s.Name) || slices.ContainsFunc(s.Queue, func(w *waitqueue.Waiter) bool { return q.finds(w.Node) || q.findsHolder(w.Holder, w.Origin) })
+	rows := filterRows(r.Board.Queues, func(s *overview.Scope) bool {
+		return q.matchesAny(s.Name) || slices.ContainsFunc(s.Queue, func(w *waitqueue.Waiter) bool { return q.matchesAny(w.Node) || q.matchesHolder(w.Holder, w.Origin) })
 	})
-	sortBy(r, rows, map[string]func(a, b *overview.Scope) int{
+	sortByRequestedColumn(r, rows, map[string]func(a, b *overview.Scope) int{
 		"waiting": func(a, b *overview.Scope) int { return cmp.Compare(len(b.Queue), len(a.Queue)) },
 		"longest": func(a, b *overview.Scope) int { return a.Oldest.Compare(b.Oldest) },
 	})
 	data := waitingData{
-		Waiting: overview.WaitingFor(rows), Stuck: len(keep(rows, func(s *overview.Scope) bool { return s.State.NeedsPerson() })),
+		Waiting: overview.WaitingFor(rows), Stuck: len(filterRows(rows, func(s *overview.Scope) bool { return s.State.NeedsPerson() })),
 		Window: picture.Last(r.Board.Now, time.Hour), Chains: r.Board.Chains(shownChains), Lost: d.Overview.Losses(r.Context(), r.Person),
 	}
-	data.Rows, data.Pager = cut(r, rows)
-	return view{Template: "waiting", Nav: "waiting", Shape: steady, Data: data}, nil
+	data.Rows, data.Pager = paginateRows(r, rows)
+	return view{Template: "waiting", Nav: "waiting", Shape: fixedShape, Data: data}, nil
 }
 
 // Arrivals draws a queue as steps, one for each request, from its arrival until now. Of a long

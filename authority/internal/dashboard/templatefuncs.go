@@ -15,9 +15,9 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// functions are those that templates may call. Times are counted by the store's clock.
-func (d *Dashboard) functions() template.FuncMap {
-	now := d.People.StoreNow
+// templateFuncs are those that templates may call. Times are counted by the store's clock.
+func (d *Dashboard) templateFuncs() template.FuncMap {
+	now := d.Operator.StoreNow
 	stamp := func(say func(t, now time.Time) string) func(time.Time) template.HTML {
 		return func(t time.Time) template.HTML {
 			return template.HTML(fmt.Sprintf(`<time datetime="%s">%s</time>`, t.UTC().Format(time.RFC3339), say(t, now())))
@@ -31,32 +31,32 @@ func (d *Dashboard) functions() template.FuncMap {
 		"until": func(t time.Time) string { return words.Span(t.Sub(now())) },
 		"add":   func(a, b int) int { return a + b },
 		"sub":   func(a, b int) int { return a - b },
-		"asset": d.assets.address, "link": link, "mark": mark, "holder": holderName, "actor": actorName, "split": splitScope,
-		"nodeOf": nodeOf, "exact": exactOf, "typable": typable, "literally": literally,
+		"asset": d.assets.versionedURL, "link": pageURL, "mark": stateCSSClass, "holder": formatHolder, "actor": actorDisplayName, "split": splitScope,
+		"nodeOf": newNodeName, "exact": toVerbatim, "typable": normalizeVisibleName, "literally": exactInputPattern,
 	}
 }
 
-// link returns the address of a page. pairs are the names and values of its parameters; empty
+// pageURL returns the address of a page. pairs are the names and values of its parameters; empty
 // values are left out.
-func link(path string, pairs ...any) template.URL {
+func pageURL(path string, pairs ...any) template.URL {
 	q := url.Values{}
 	for i := 0; i+1 < len(pairs); i += 2 {
 		if value := fmt.Sprint(pairs[i+1]); value != "" {
 			q.Set(fmt.Sprint(pairs[i]), value)
 		}
 	}
-	return address(path, q)
+	return encodeURL(path, q)
 }
 
-func address(path string, q url.Values) template.URL {
+func encodeURL(path string, q url.Values) template.URL {
 	query := strings.NewReplacer("%2F", "/", "%3A", ":", "%2A", "*").Replace(q.Encode()) // allowed in a query, and easier to read
 	return template.URL((&url.URL{Path: path, RawQuery: query}).String())
 }
 
-func scopePage(s any) template.URL { return link("/scope", "s", s) }
+func scopePageURL(s any) template.URL { return pageURL("/scope", "s", s) }
 
-// mark returns the class that gives a state its shape. The page /legend explains the shapes.
-func mark(state any) string {
+// stateCSSClass gives a state its shape. The page /legend explains the shapes.
+func stateCSSClass(state any) string {
 	switch fmt.Sprint(state) {
 	case "blocked", "asked", "silent", "unknown", "critical", "unconfirmed", "unseen":
 		return "st closed"
@@ -76,15 +76,15 @@ func mark(state any) string {
 	return "st"
 }
 
-// holderName reads "deployment web-6". A person has only a name.
-func holderName(h lease.Holder) string {
+// formatHolder reads "deployment web-6". A user has only a name.
+func formatHolder(h lease.Holder) string {
 	if h.Kind == lease.HolderPerson {
-		return actorName(h.ID)
+		return actorDisplayName(h.ID)
 	}
 	return strings.TrimSpace(string(h.Kind) + " " + h.ID)
 }
 
-func actorName(actor string) string { return strings.TrimPrefix(actor, access.PersonPrefix) }
+func actorDisplayName(actor string) string { return strings.TrimPrefix(actor, access.PersonPrefix) }
 
 // scopeName is a scope or a pattern in the two parts that a page shows differently.
 type scopeName struct {
@@ -95,9 +95,9 @@ type scopeName struct {
 func splitScope(v any) scopeName {
 	text := fmt.Sprint(v)
 	at := strings.IndexByte(text, ':') + 1
-	out := scopeName{Prefix: text[:at], Name: text[at:], Page: scopePage(text)}
+	out := scopeName{Prefix: text[:at], Name: text[at:], Page: scopePageURL(text)}
 	if _, err := scope.Parse(text); err != nil || strings.Contains(text, "*") {
-		out.Page = link("/find", "q", text)
+		out.Page = pageURL("/find", "q", text)
 	}
 	return out
 }
@@ -105,16 +105,18 @@ func splitScope(v any) scopeName {
 // nodeName tells a node from its namesakes in other tenants.
 type nodeName struct{ Name, Tenant string }
 
-// nodeOf takes a tenant, or a scope of it.
-func nodeOf(name string, in any) nodeName {
+// newNodeName takes a tenant, or a scope of it.
+func newNodeName(name string, in any) nodeName {
 	tenant, _, _ := strings.Cut(fmt.Sprint(in), "/")
 	return nodeName{name, tenant}
 }
 
-// typable returns a name as a person reads it on a page: with escapes for what cannot be seen,
+// normalizeVisibleName returns a name as a user reads it on a page: with escapes for what cannot be seen,
 // and with single spaces.
-func typable(name string) string { return strings.Join(strings.Fields(plaintext.Visible(name)), " ") }
+func normalizeVisibleName(name string) string {
+	return strings.Join(strings.Fields(plaintext.Visible(name)), " ")
+}
 
-// literally returns the pattern attribute of a field that takes exactly this text. Browsers compile
+// exactInputPattern returns the pattern attribute of a field that takes exactly this text. Browsers compile
 // it with the flag v, which allows the escapes of QuoteMeta.
-func literally(text string) exact { return exact(regexp.QuoteMeta(text)) }
+func exactInputPattern(text string) verbatim { return verbatim(regexp.QuoteMeta(text)) }

@@ -17,21 +17,21 @@ import (
 // releaseData is what a force release of one lease would do.
 type releaseData struct {
 	*scopeData
-	Holder *holding    // nil: the lease has ended
+	Holder *liveLease  // nil: the lease has ended
 	Epoch  epoch.Epoch // that was asked for
 	Ended  lease.Lease // with that epoch, if it is among the latest
 }
 
-// lookAtRelease reads the scope and the lease that the request names. Without an epoch that is the
+// loadReleaseData reads the scope and the lease that the request names. Without an epoch that is the
 // only holder.
-func (d *Dashboard) lookAtRelease(r *request) (data releaseData, err error) {
-	if data.scopeData, err = d.look(r, r.Value("s")); err != nil {
+func (d *Dashboard) loadReleaseData(r *request) (data releaseData, err error) {
+	if data.scopeData, err = d.loadScopeData(r, r.Value("s")); err != nil {
 		return data, err
 	}
 	if data.Holder = data.Only(); r.Value("epoch") == "" && r.Method == http.MethodGet {
 		return data, nil
 	}
-	if data.Epoch, err = r.epoch(); err != nil {
+	if data.Epoch, err = r.parseEpochField(); err != nil {
 		return data, err
 	}
 	data.Holder = nil
@@ -44,56 +44,56 @@ func (d *Dashboard) lookAtRelease(r *request) (data releaseData, err error) {
 	return data, nil
 }
 
-func (d *Dashboard) askForceRelease(r *request) (view, error) {
-	data, err := d.lookAtRelease(r)
+func (d *Dashboard) showForceReleaseForm(r *request) (view, error) {
+	data, err := d.loadReleaseData(r)
 	switch {
 	case err != nil:
 		return view{}, err
 	case data.Holder == nil && data.Epoch != 0:
-		return tooLate(data), nil
+		return leaseAlreadyEndedView(data), nil
 	case data.Holder == nil || data.Holder.State == lease.Draining:
-		return view{Redirect: scopePage(data.Scope)}, nil
+		return view{Redirect: scopePageURL(data.Scope)}, nil
 	}
-	data.Calls, err = d.People.CallsOf(r.Context(), data.Holder.Lease)
+	data.Calls, err = d.Operator.CallsOf(r.Context(), data.Holder.Lease)
 	return view{Template: "force-release", Nav: "leases", Data: data}, err
 }
 
-func tooLate(data releaseData) view {
+func leaseAlreadyEndedView(data releaseData) view {
 	return view{Template: "force-release-late", Nav: "leases", Status: http.StatusConflict, Data: data}
 }
 
-func (d *Dashboard) forceRelease(r *request) (view, error) {
-	data, err := d.lookAtRelease(r)
+func (d *Dashboard) submitForceRelease(r *request) (view, error) {
+	data, err := d.loadReleaseData(r)
 	if err != nil {
 		return view{}, err
 	}
 	if data.Holder != nil {
-		if err := r.confirm("holder", actorName(data.Holder.Holder.ID)); err != nil {
+		if err := r.checkTypedName("holder", actorDisplayName(data.Holder.Holder.ID)); err != nil {
 			return view{}, err
 		}
 	}
-	a, replayed, err := d.People.ForceRelease(r.Context(), r.Person, operator.ForceRelease{
+	a, replayed, err := d.Operator.ForceRelease(r.Context(), r.Person, operator.ForceRelease{
 		CommandID: r.Value("command"), Scope: data.Scope.String(), Epoch: data.Epoch, Reason: r.Value("reason"),
 	})
 	if err == nil && (a.Reason == lease.WrongEpoch || a.Code == lease.AlreadyEnded && a.Lease == nil) {
-		data, err = d.lookAtRelease(r)
-		return tooLate(data), err
+		data, err = d.loadReleaseData(r)
+		return leaseAlreadyEndedView(data), err
 	}
-	return view{Redirect: scopePage(data.Scope)}, forced(a, replayed, err)
+	return view{Redirect: scopePageURL(data.Scope)}, errorIfForceReleaseRejected(a, replayed, err)
 }
 
 // Asked returns the requests that a form with these values would confirm.
 func (s *scopeData) Asked(e epoch.Epoch, unchecked bool) []lease.PendingForce {
-	return keep(s.Pending, func(f lease.PendingForce) bool { return f.Epoch == e && f.AcceptUnreconciled == unchecked })
+	return filterRows(s.Pending, func(f lease.PendingForce) bool { return f.Epoch == e && f.AcceptUnreconciled == unchecked })
 }
 
-// forced is decided for a force release. One that waits for a second person is no refusal: the page
-// of the scope shows it.
-func forced(a lease.Answer, replayed bool, err error) error {
+// errorIfForceReleaseRejected is errorIfRejected, except that waiting for a second operator is no
+// refusal: the page of the scope shows it.
+func errorIfForceReleaseRejected(a lease.Answer, replayed bool, err error) error {
 	if a.Reason == lease.SecondPersonNeeded {
 		return err
 	}
-	return decided(a, replayed, err)
+	return errorIfRejected(a, replayed, err)
 }
 
 // Risky reports whether an outcome will be unknown, unless the calls end first.
@@ -116,7 +116,7 @@ func (d releaseData) Waiting() []string { return holderIDs(d.Queue) }
 // Behind returns the names of those who go on waiting.
 func (d releaseData) Behind() []string {
 	next := d.Next()
-	return holderIDs(keep(d.Queue, func(w waitqueue.Waiter) bool { return next == nil || w.ID != next.ID }))
+	return holderIDs(filterRows(d.Queue, func(w waitqueue.Waiter) bool { return next == nil || w.ID != next.ID }))
 }
 
 func holderIDs(waiters []waitqueue.Waiter) (ids []string) {
@@ -129,7 +129,7 @@ func holderIDs(waiters []waitqueue.Waiter) (ids []string) {
 // Picture draws the holder, its end, and what follows.
 func (d releaseData) Picture() template.HTML {
 	const end, next = 52, 66
-	c := picture.New(44).Bar("held", 0, end, actorName(d.Holder.Holder.ID)+", "+words.Span(d.Window.Now.Sub(d.Holder.AcquiredAt))).Post(end)
+	c := picture.New(44).Bar("held", 0, end, actorDisplayName(d.Holder.Holder.ID)+", "+words.Span(d.Window.Now.Sub(d.Holder.AcquiredAt))).Post(end)
 	switch {
 	case d.Closes() || d.Closure != nil:
 		c.Box("bad", end, 100, -2, 4).Text(end+2, 16, "start", "closed until somebody has looked")
@@ -143,35 +143,35 @@ func (d releaseData) Picture() template.HTML {
 	return c.HTML()
 }
 
-func (d *Dashboard) askOpenUnchecked(r *request) (view, error) {
-	s, err := d.look(r, r.Value("s"))
+func (d *Dashboard) showOpenUncheckedForm(r *request) (view, error) {
+	s, err := d.loadScopeData(r, r.Value("s"))
 	if err != nil {
 		return view{}, err
 	}
 	if s.Record.State != lease.Blocked || len(s.Held) > 0 {
-		return view{Redirect: scopePage(s.Scope)}, nil
+		return view{Redirect: scopePageURL(s.Scope)}, nil
 	}
 	return view{Template: "open-unchecked", Nav: "blocked", Data: s}, nil
 }
 
-// openUnchecked reopens a scope although nobody has checked what its holder left. The same
+// submitOpenUnchecked reopens a scope although nobody has checked what its holder left. The same
 // decision would end a lease with that epoch, but the page shows only the epoch of a scope without one.
-func (d *Dashboard) openUnchecked(r *request) (view, error) {
+func (d *Dashboard) submitOpenUnchecked(r *request) (view, error) {
 	s, err := input.Scope("s", r.Value("s"))
 	if err != nil {
 		return view{}, err
 	}
-	e, err := r.epoch()
+	e, err := r.parseEpochField()
 	if err != nil {
 		return view{}, err
 	}
-	if err := r.confirm("name", s.Name()); err != nil {
+	if err := r.checkTypedName("name", s.Name()); err != nil {
 		return view{}, err
 	}
 	if r.Value("accept") == "" {
 		return view{}, &input.Error{Field: "accept", Problem: "tick the box to accept what may be half done"}
 	}
-	return view{Redirect: scopePage(s)}, forced(d.People.ForceRelease(r.Context(), r.Person, operator.ForceRelease{
+	return view{Redirect: scopePageURL(s)}, errorIfForceReleaseRejected(d.Operator.ForceRelease(r.Context(), r.Person, operator.ForceRelease{
 		CommandID: r.Value("command"), Scope: s.String(), Epoch: e, Reason: r.Value("reason"), AcceptUnreconciled: true,
 	}))
 }
