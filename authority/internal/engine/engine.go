@@ -90,7 +90,7 @@ func (o Options) withDefaults() Options {
 // Engine works from Start until Close. Without a Scheduler it is safe for concurrent use.
 type Engine struct {
 	store   store.Store
-	decider decide.Desk
+	decider decide.Decider
 	opts    Options
 	metrics *metrics
 	driver  driver
@@ -113,7 +113,7 @@ type Engine struct {
 func New(s store.Store, o Options) *Engine {
 	o = o.withDefaults()
 	e := &Engine{
-		store: s, decider: decide.Desk{Sealer: o.Sealer, Policies: o.Policies, Aging: o.Aging}, opts: o, metrics: newMetrics(o.Metrics),
+		store: s, decider: decide.Decider{Sealer: o.Sealer, Policies: o.Policies, Aging: o.Aging}, opts: o, metrics: newMetrics(o.Metrics),
 		commands:        make(chan *call, o.Queue),
 		domains:         domaincache.New(s, o.Clock, o.DomainMarker, o.Log),
 		queuedFollowUps: map[string]bool{},

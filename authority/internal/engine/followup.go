@@ -54,7 +54,7 @@ func (e *Engine) clearFollowUps(batch []*call) int {
 	return idle
 }
 
-func addMissingScopes(scopes []scope.Scope, err *decide.WiderError) []scope.Scope {
+func addMissingScopes(scopes []scope.Scope, err *decide.MoreLocksError) []scope.Scope {
 	for _, sc := range err.Scopes {
 		if !slices.Contains(scopes, sc) {
 			scopes = append(scopes, sc)

@@ -100,7 +100,7 @@ func (e *Engine) failBatch(batch []*call, attempt int, err error) {
 // it turns out that they concern more than they name.
 func (e *Engine) transact(commands []decide.Command) (decide.Outcome, error) {
 	needs := decide.Needs(commands)
-	var wider *decide.WiderError
+	var wider *decide.MoreLocksError
 	for range maxLockAttempts {
 		outcome, err := e.transactOnce(commands, needs)
 		if !errors.As(err, &wider) {
@@ -114,7 +114,7 @@ func (e *Engine) transact(commands []decide.Command) (decide.Outcome, error) {
 func (e *Engine) transactOnce(commands []decide.Command, needs store.Batch) (decide.Outcome, error) {
 	ctx, cancel := e.driver.txContext()
 	defer cancel()
-	needs.Ahead = e.decider.Ahead(needs.Scopes)
+	needs.Ahead = e.decider.MaxLeaseHorizon(needs.Scopes)
 	asked := e.opts.Clock.Boot()
 	needs.Earliest, needs.Slack = e.earliestStoreTime(asked), min(e.opts.LockDelay/4, maxSlack)
 	var outcome decide.Outcome

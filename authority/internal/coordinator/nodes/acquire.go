@@ -95,7 +95,7 @@ func (c *Coordinator) PlanAcquire(caller Caller, r Acquisition) Plan {
 		return answered(coordinator.RefuseCommand(err))
 	}
 	if unfit != nil { // answered as a command: a repeat gets its first answer, whatever the policies say by then (I7)
-		return Plan{command: &decide.Command{Command: id, Action: decide.Unfit(w, unfit.Error())}}
+		return Plan{command: &decide.Command{Command: id, Action: decide.RejectInvalid(w, unfit.Error())}}
 	}
 	s := decide.Submission{Waiter: w, Nonce: r.Nonce, Wait: wait, Waited: min(r.Waited, lease.MaxWait), Patient: r.Patient}
 	if s.GivesUp, err = givesUp(r.GivesUp); err != nil {

@@ -71,7 +71,7 @@ func (e Ending) keeping(r Ref, release decide.Action) decide.Action {
 	if e.KeepFor == 0 {
 		return release
 	}
-	return decide.Keeping(release, lease.KeepRequest{LeaseID: r.CommandID, For: e.KeepFor})
+	return decide.WithKeep(release, lease.KeepRequest{LeaseID: r.CommandID, For: e.KeepFor})
 }
 
 // GiveBack ends the keeps of a pipeline on a scope of the caller's tenants.

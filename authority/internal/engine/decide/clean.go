@@ -8,7 +8,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-// VerbCleaned is a session's word that it has run a reset hook.
+// VerbCleaned is the report of a session that it has run a reset hook.
 const VerbCleaned Verb = "cleaned"
 
 // Cleaned ends a lease under which the reset hook has run.
@@ -22,27 +22,27 @@ func Cleaned(s scope.Scope, r lease.CleanedRequest) Action {
 // Cleaning is the reason of a waiter that is parked until a reset hook has run.
 const Cleaning = string(lease.ScopeCleaning)
 
-// closedFor returns the reason for which w is parked. It differs from that of the
+// parkReason returns the reason for which w is parked. It differs from that of the
 // refusal when the scope opens by itself after a reset.
-func (s *state) closedFor(f lease.Facts, w waitqueue.Waiter, refusal lease.Answer) lease.Reason {
-	if s.dirty(f, w, refusal) {
+func (s *txState) parkReason(f lease.Facts, w waitqueue.Waiter, refusal lease.Answer) lease.Reason {
+	if s.isBlockedOnlyByReset(f, w, refusal) {
 		return lease.ScopeCleaning
 	}
 	return refusal.Reason
 }
 
-// dirty reports whether w is refused only for as long as a reset takes.
-func (s *state) dirty(f lease.Facts, w waitqueue.Waiter, refusal lease.Answer) bool {
-	return refusal.Reason == lease.ScopeBlocked && s.opensItself(f, w)
+// isBlockedOnlyByReset reports whether w is refused only for as long as a reset takes.
+func (s *txState) isBlockedOnlyByReset(f lease.Facts, w waitqueue.Waiter, refusal lease.Answer) bool {
+	return refusal.Reason == lease.ScopeBlocked && s.opensWithoutOperator(f, w)
 }
 
-// opensItself reports whether every scope that is closed to w opens without a person:
+// opensWithoutOperator reports whether every scope that is closed to w opens without an operator:
 // after its reset hook, or at the time of a reservation. A request that can wait at
 // all can wait for that.
-func (s *state) opensItself(f lease.Facts, w waitqueue.Waiter) bool {
+func (s *txState) opensWithoutOperator(f lease.Facts, w waitqueue.Waiter) bool {
 	return !slices.ContainsFunc(w.Asks, func(a waitqueue.Ask) bool {
-		rec := s.record(a.Scope)
+		rec := s.scopeRecord(a.Scope)
 		unseen := f.Seen(s.policy(a.Scope), rec).State != rec.State // no hook is woken for it
-		return s.shut(f, a) || unseen || rec.State == lease.Quarantined || (rec.State == lease.Blocked && s.policy(a.Scope).OnUncleanEnd != lease.CleanAfter)
+		return s.isDrainedOrFrozen(f, a) || unseen || rec.State == lease.Quarantined || (rec.State == lease.Blocked && s.policy(a.Scope).OnUncleanEnd != lease.CleanAfter)
 	})
 }

@@ -40,7 +40,7 @@ type Command struct {
 	Action Action
 }
 
-// Witness is a verified receipt that a node brought along.
+// Witness is a verified receipt that a node presented.
 type Witness struct {
 	Scope scope.Scope
 	lease.Witness
@@ -49,32 +49,32 @@ type Witness struct {
 // Action is what a command does and what it needs loaded. The constructors
 // below are the only source of valid ones.
 type Action struct {
-	Verb      Verb
-	Scope     scope.Scope // zero for what concerns a session alone
-	Session   string      // the session that speaks, or empty
-	Node      string      // register: whose open session is looked for
-	Holder    lease.HolderKind
-	Witnesses []Witness
-	evidence  bool   // what the scope's ended leases left behind is decided upon
-	freeze    string // that is changed, by id
-	calendar  bool   // every reservation of the scopes is decided upon
+	Verb            Verb
+	Scope           scope.Scope // zero for what concerns a session alone
+	Session         string      // the calling session, or empty
+	Node            string      // register, revoke: the node whose open session is loaded
+	Holder          lease.HolderKind
+	Witnesses       []Witness
+	evidence        bool   // load the evidence and the unsettled leases of the scope
+	freeze          string // id of the freeze that is changed
+	allReservations bool   // load every reservation of the scopes
 
-	others  []scope.Scope // beside Scope, when it is about several
-	waiter  string        // the request that is named
-	lineage string        // of a request that may wait
-	whole   bool          // everybody who waits is decided upon
-	rings   bool          // it can close a ring, whatever its operation holds
-	overdue bool          // and those whose time is over
+	others      []scope.Scope // beside Scope, when it is about several
+	waiter      string        // id of the request that the action is about
+	lineage     string        // of a request that may wait
+	wholeQueue  bool          // load the whole queue, not only its head
+	mayDeadlock bool          // it can cause a deadlock, whatever its operation holds
+	overdue     bool          // load the waiters whose wait has timed out
 
-	request *waitqueue.Waiter // that is noted if the answer refuses it
+	request *waitqueue.Waiter // recorded as refused if the response rejects it
 
-	key   idempotency.Name // of an action on a key, which has no scope
-	keyed keyRule
+	key     idempotency.Name // of an action on a key, which has no scope
+	keyRule keyRule
 
-	// Else one of the two: a rule over one scope, or something over several, with
-	// their queues.
-	rule func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer)
-	desk func(s *state, f lease.Facts) lease.Answer
+	// Without keyRule, exactly one of these is set: a rule over one scope, or one over several
+	// scopes and their queues.
+	rule      func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer)
+	queueRule func(s *txState, f lease.Facts) lease.Answer
 }
 
 // scopes lists everything that the action is about.
@@ -90,12 +90,12 @@ func (a Action) scopes() []scope.Scope {
 func Submit(r Submission) Action {
 	scopes := r.Waiter.Scopes()
 	a := Action{Verb: VerbAcquire, Session: r.Waiter.Session, Holder: r.Waiter.Holder.Kind, waiter: r.Waiter.ID,
-		whole: r.Waiter.Mode == lease.ModeCancelPrevious || r.Waiter.Replaceable, request: &r.Waiter,
-		desk: func(s *state, f lease.Facts) lease.Answer { return s.submit(f, r) }}
+		wholeQueue: r.Waiter.Mode == lease.ModeCancelPrevious || r.Waiter.Replaceable, request: &r.Waiter,
+		queueRule: func(s *txState, f lease.Facts) lease.Answer { return s.submitRequest(f, r) }}
 	if len(scopes) > 0 {
 		a.Scope, a.others = scopes[0], scopes[1:]
 	}
-	a.calendar = slices.ContainsFunc(r.Waiter.Asks, func(a waitqueue.Ask) bool { return a.Reservation != "" })
+	a.allReservations = slices.ContainsFunc(r.Waiter.Asks, func(a waitqueue.Ask) bool { return a.Reservation != "" })
 	for _, g := range r.GivesUp {
 		a.others = append(a.others, g.Scope)
 	}
@@ -105,30 +105,30 @@ func Submit(r Submission) Action {
 	return a
 }
 
-// Unfit refuses a request that its policies do not admit.
-func Unfit(w waitqueue.Waiter, why string) Action {
+// RejectInvalid rejects a request that its policies do not admit.
+func RejectInvalid(w waitqueue.Waiter, why string) Action {
 	return Action{Verb: VerbAcquire, Scope: w.Asks[0].Scope, Session: w.Session, Holder: w.Holder.Kind, request: &w,
-		desk: func(*state, lease.Facts) lease.Answer {
+		queueRule: func(*txState, lease.Facts) lease.Answer {
 			return lease.Answer{Code: lease.Rejected, Reason: lease.InvalidRequest, Detail: why}
 		}}
 }
 
-// Cancel ends the waiting of a request for these scopes.
+// Cancel removes a request for these scopes from its queues.
 func Cancel(scopes []scope.Scope, session, nonce, request string) Action {
 	return Action{Verb: VerbCancel, Scope: scopes[0], others: scopes[1:], Session: session, waiter: request,
-		desk: func(s *state, f lease.Facts) lease.Answer { return s.cancel(f, session, nonce, request) }}
+		queueRule: func(s *txState, f lease.Facts) lease.Answer { return s.cancelWaiter(f, session, nonce, request) }}
 }
 
-// Refuse ends the waiting of a request by the authority.
+// Refuse removes a request from its queues on the authority's own decision.
 func Refuse(w waitqueue.Waiter, why lease.Reason, detail string) Action {
 	scopes := w.Scopes()
-	return Action{Verb: VerbCancel, Scope: scopes[0], others: scopes[1:], waiter: w.ID, rings: why == lease.Deadlock,
-		desk: func(s *state, f lease.Facts) lease.Answer {
+	return Action{Verb: VerbCancel, Scope: scopes[0], others: scopes[1:], waiter: w.ID, mayDeadlock: why == lease.Deadlock,
+		queueRule: func(s *txState, f lease.Facts) lease.Answer {
 			now, ok := s.waiter(w.ID)
 			if !ok || now.State != waitqueue.Waiting {
 				return lease.Answer{Code: lease.AlreadyEnded}
 			}
-			s.leave(f, now, why, detail)
+			s.dequeueWaiter(f, now, why, detail)
 			return lease.Answer{Code: lease.Done}
 		}}
 }
@@ -137,15 +137,15 @@ func Refuse(w waitqueue.Waiter, why lease.Reason, detail string) Action {
 // one step: both or nothing.
 func HandOn(s scope.Scope, r lease.ReleaseRequest, to string) Action {
 	return Action{Verb: VerbHandOn, Scope: s, Session: r.Session, waiter: to,
-		desk: func(st *state, f lease.Facts) lease.Answer { return st.handOn(f, s, r, to) }}
+		queueRule: func(st *txState, f lease.Facts) lease.Answer { return st.handLeaseToWaiter(f, s, r, to) }}
 }
 
-// Serve looks at the queues of scopes with all of them locked.
+// Serve serves the queues of scopes with all of them locked.
 func Serve(scopes []scope.Scope) Action {
 	return Action{Verb: VerbSettle, Scope: scopes[0], others: scopes[1:], overdue: true,
-		desk: func(s *state, f lease.Facts) lease.Answer {
+		queueRule: func(s *txState, f lease.Facts) lease.Answer {
 			for _, sc := range scopes {
-				s.settled(f, sc, "")
+				s.settleScope(f, sc, "")
 			}
 			return lease.Answer{Code: lease.Done}
 		}}
@@ -175,7 +175,7 @@ func Release(s scope.Scope, r lease.ReleaseRequest) Action {
 		}}
 }
 
-// ForceRelease ends a lease by a person's decision.
+// ForceRelease ends a lease by an operator's decision.
 func ForceRelease(s scope.Scope, r lease.ForceReleaseRequest) Action {
 	return Action{Verb: VerbForceRelease, Scope: s, evidence: true,
 		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
@@ -191,7 +191,7 @@ func LowerOrdinal(s scope.Scope, r lease.LowerOrdinalRequest) Action {
 		}}
 }
 
-// Account is the word of a node on a lease of its own that has ended.
+// Account is the report of a node on a lease of its own that has ended.
 func Account(s scope.Scope, r lease.AccountRequest) Action {
 	return Action{Verb: VerbAccount, Scope: s, Session: r.Session, evidence: true,
 		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
@@ -199,7 +199,7 @@ func Account(s scope.Scope, r lease.AccountRequest) Action {
 		}}
 }
 
-// RestoreLease is the word of a node on a lease that the store may have lost.
+// RestoreLease is the report of a node on a lease that the store may have lost.
 func RestoreLease(s scope.Scope, r lease.LostLease) Action {
 	return Action{Verb: VerbRestoreLease, Scope: s, evidence: true,
 		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
@@ -207,7 +207,8 @@ func RestoreLease(s scope.Scope, r lease.LostLease) Action {
 		}}
 }
 
-// ReopenAfterCut opens a scope about which every node has spoken since the cut that rec tells of.
+// ReopenAfterCut opens a scope on which every node has reported since the data loss that rec
+// describes.
 func ReopenAfterCut(rec lease.Record) Action {
 	return Action{Verb: VerbRestoreLease, Scope: rec.Scope, evidence: true,
 		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
@@ -215,12 +216,12 @@ func ReopenAfterCut(rec lease.Record) Action {
 		}}
 }
 
-// Vacate ends what is over on a scope of another site, and opens it.
+// Vacate ends what has expired on a scope of another site, and opens it.
 func Vacate(s scope.Scope) Action {
 	return Action{Verb: VerbSettle, Scope: s, evidence: true, rule: lease.Vacate}
 }
 
-// Reconcile claims a scope for a person who reconciles it.
+// Reconcile claims a scope for an operator who reconciles it.
 func Reconcile(s scope.Scope, r lease.ReconcileRequest) Action {
 	return Action{Verb: VerbReconcile, Scope: s, Holder: lease.HolderPerson,
 		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
@@ -241,7 +242,7 @@ func Resolve(s scope.Scope, r lease.ResolveRequest) Action {
 func Register(r lease.RegisterRequest, witnesses []Witness) Action {
 	return Action{Verb: VerbRegister, Node: r.Node, Witnesses: witnesses,
 		rule: func(f lease.Facts, _ lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
-			return lease.Register(f, openOf(c, r.Node, r.Tenants), r)
+			return lease.Register(f, findOpenSession(c, r.Node, r.Tenants), r)
 		}}
 }
 
@@ -257,7 +258,7 @@ func Close(session, nonce string) Action {
 		}}
 }
 
-// Outdate ends a session that is ahead of the store.
+// Outdate ends a session whose sidecar has seen a newer state than the store has.
 func Outdate(session, nonce string) Action {
 	return Action{Verb: VerbClose, Session: session,
 		rule: func(f lease.Facts, _ lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
@@ -269,43 +270,43 @@ func Outdate(session, nonce string) Action {
 // ID appear in Batch.Commands in their order.
 func Needs(cmds []Command) store.Batch {
 	var b store.Batch
-	waiters, lineages, wholes := seen[string]{}, seen[string]{}, seen[scope.Scope]{}
-	scopes, sessions, nodes, freezes := seen[scope.Scope]{}, seen[string]{}, seen[string]{}, seen[string]{}
-	keys := seen[idempotency.Name]{}
+	waiters, lineages, wholes := uniqueSet[string]{}, uniqueSet[string]{}, uniqueSet[scope.Scope]{}
+	scopes, sessions, nodes, freezes := uniqueSet[scope.Scope]{}, uniqueSet[string]{}, uniqueSet[string]{}, uniqueSet[string]{}
+	keys := uniqueSet[idempotency.Name]{}
 	for _, c := range cmds {
 		if c.ID != "" {
 			b.Commands = append(b.Commands, c.Command)
 		}
 		for _, sc := range c.Action.scopes() {
-			scopes.add(&b.Scopes, sc)
+			scopes.appendIfNew(&b.Scopes, sc)
 		}
-		waiters.add(&b.Waiters, c.Action.waiter)
+		waiters.appendIfNew(&b.Waiters, c.Action.waiter)
 		for _, lineage := range lease.Wholes(c.Action.lineage) {
-			lineages.add(&b.Lineages, lineage)
+			lineages.appendIfNew(&b.Lineages, lineage)
 		}
-		if c.Action.whole {
+		if c.Action.wholeQueue {
 			for _, sc := range c.Action.scopes() {
-				wholes.add(&b.Whole, sc)
+				wholes.appendIfNew(&b.Whole, sc)
 			}
 		}
-		b.Overdue, b.Rings = b.Overdue || c.Action.overdue, b.Rings || c.Action.rings
-		sessions.add(&b.Sessions, c.Action.Session)
-		nodes.add(&b.Nodes, c.Action.Node)
-		freezes.add(&b.Freezes, c.Action.freeze)
-		keys.add(&b.Keys, c.Action.key)
+		b.Overdue, b.Rings = b.Overdue || c.Action.overdue, b.Rings || c.Action.mayDeadlock
+		sessions.appendIfNew(&b.Sessions, c.Action.Session)
+		nodes.appendIfNew(&b.Nodes, c.Action.Node)
+		freezes.appendIfNew(&b.Freezes, c.Action.freeze)
+		keys.appendIfNew(&b.Keys, c.Action.key)
 		b.Evidence = b.Evidence || c.Action.evidence
-		b.Calendar = b.Calendar || c.Action.calendar
+		b.Calendar = b.Calendar || c.Action.allReservations
 		for _, w := range c.Action.Witnesses {
-			scopes.add(&b.Scopes, w.Scope)
+			scopes.appendIfNew(&b.Scopes, w.Scope)
 		}
 	}
 	return b
 }
 
-// seen collects distinct values; the zero value of T is left out.
-type seen[T comparable] map[T]bool
+// uniqueSet collects distinct values; the zero value of T is left out.
+type uniqueSet[T comparable] map[T]bool
 
-func (s seen[T]) add(to *[]T, v T) {
+func (s uniqueSet[T]) appendIfNew(to *[]T, v T) {
 	var zero T
 	if v == zero || s[v] {
 		return

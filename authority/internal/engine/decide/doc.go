@@ -7,15 +7,15 @@
 //
 // # Guarantees
 //
-//   - A command id that the store knows writes nothing. The stored answer is returned as
+//   - A command id that the store knows writes nothing. The stored response is returned as
 //     replayed, without a duration that would extend anything (FC-92). The same id with
 //     another digest is a conflict.
 //   - lease.Validate checks every change of a rule before it counts. If the check fails, that
 //     command alone is refused as a defect, and nothing of it is written. A refusal harms no
 //     other command of the batch.
-//   - The answer to every grant carries the receipt of its epoch (DESIGN 5.8).
-//   - A verified receipt ahead of the store aborts the batch with *AheadError: the history
-//     was cut, and no lease is granted before the generation is raised.
+//   - The response to every grant carries the receipt of its epoch (DESIGN 5.8).
+//   - A verified receipt ahead of the store aborts the batch with *AheadError: the store has lost
+//     data, and no lease is granted before the generation is raised.
 //   - Two requests with one idempotency key in one batch are one execution
 //     (TestI7_TwoCallersOfOneBatchAreOneExecution).
 //
@@ -39,9 +39,9 @@
 //     (TestFC32_..., TestFC37_...). A request that would wait for itself is refused
 //     (TestFC33_..., TestFC107_...).
 //   - A new priority moves a request in all of its queues at once, and is refused if it would
-//     close a ring (TestI9_ANewPriorityFreesAScope..., TestFC107_APriority...).
+//     cause a deadlock (TestI9_ANewPriorityFreesAScope..., TestFC107_APriority...).
 //   - Every request that ends without a grant is reported once, with what was in its way
 //     (TestEveryRefusalIsReported...). Nothing is written for that.
 //
-// Not promised: an order between commands other than that of the batch.
+// Not guaranteed: an order between commands other than that of the batch.
 package decide

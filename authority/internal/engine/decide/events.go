@@ -13,7 +13,7 @@ import (
 // Events are what a transaction did for the first time, for metrics and logs. No event is in the
 // Events of two transactions.
 type Events struct {
-	Answers  []Answered         // without replays, and without repeats of a request that waits or has waited
+	Answers  []Answered         // without replays, and without retries of a request that waits or has waited
 	Queued   []Queued           // requests that began to wait
 	Served   []waitqueue.Waiter // requests that waited, and were granted or have left
 	Passed   []Passed
@@ -29,7 +29,7 @@ type Answered struct {
 	Result *Result
 }
 
-// Queued is a request that began to wait, with the answer that says for what.
+// Queued is a request that began to wait, with the response that says what it waits for.
 type Queued struct {
 	Waiter waitqueue.Waiter
 	Answer *lease.Answer
@@ -54,23 +54,23 @@ func EventsOf(cmds []Command, loaded store.Loaded, changes store.Changes, out Ou
 	}
 	for _, w := range changes.Waiters {
 		if answer := queued[w.ID]; answer != nil {
-			ev.Queued = append(ev.Queued, Queued{w, answer, holderFor(w, answer, loaded, changes)})
+			ev.Queued = append(ev.Queued, Queued{w, answer, findBlockingHolder(w, answer, loaded, changes)})
 		}
 	}
 	ev.Ended = newlyEnded(loaded, out.Ended)
-	ev.Closed, ev.Reopened = changedStates(loaded, changes.Scopes)
+	ev.Closed, ev.Reopened = closedAndReopenedScopes(loaded, changes.Scopes)
 	return ev
 }
 
-// holderFor also finds the holder for a request that queues behind others, whose answer names none.
-func holderFor(w waitqueue.Waiter, a *lease.Answer, loaded store.Loaded, changes store.Changes) *lease.Summary {
+// findBlockingHolder also finds the holder for a request that queues behind others, whose response names none.
+func findBlockingHolder(w waitqueue.Waiter, a *lease.Answer, loaded store.Loaded, changes store.Changes) *lease.Summary {
 	if a.Holder != nil {
 		return a.Holder
 	}
-	for _, ask := range w.Asks {
-		for _, leases := range [][]lease.Lease{loaded.Leases[ask.Scope.ID()], changes.Leases} {
-			if i := slices.IndexFunc(leases, func(l lease.Lease) bool { return l.Scope == ask.Scope && l.ID != ask.Lease }); i >= 0 {
-				return &lease.Summary{Scope: ask.Scope, Lease: leases[i].ID, Holder: leases[i].Holder, Node: leases[i].Node}
+	for _, wanted := range w.Asks {
+		for _, leases := range [][]lease.Lease{loaded.Leases[wanted.Scope.ID()], changes.Leases} {
+			if i := slices.IndexFunc(leases, func(l lease.Lease) bool { return l.Scope == wanted.Scope && l.ID != wanted.Lease }); i >= 0 {
+				return &lease.Summary{Scope: wanted.Scope, Lease: leases[i].ID, Holder: leases[i].Holder, Node: leases[i].Node}
 			}
 		}
 	}
@@ -87,7 +87,7 @@ func newlyEnded(loaded store.Loaded, written []lease.Lease) []lease.Lease {
 	})
 }
 
-func changedStates(loaded store.Loaded, written []lease.Record) (closed, reopened []lease.Record) {
+func closedAndReopenedScopes(loaded store.Loaded, written []lease.Record) (closed, reopened []lease.Record) {
 	wasClosed := map[scope.Scope]lease.ScopeState{}
 	for _, r := range loaded.Scopes {
 		if r.State != lease.Open {

@@ -14,47 +14,47 @@ import (
 // and running ones are asked to stop. If one of them cannot be replaced, the request is
 // refused and nothing changes (FC-32). The same is true of a request that could not run
 // itself. While the group is closed to the request, running ones continue.
-func (s *state) cancelPrevious(f lease.Facts, w waitqueue.Waiter, r Submission) *lease.Answer {
+func (s *txState) cancelPrevious(f lease.Facts, w waitqueue.Waiter, r Submission) *lease.Answer {
 	if r.Wait <= 0 {
 		return &lease.Answer{Code: lease.Rejected, Reason: lease.InvalidRequest, Detail: "wait 0: mode cancel-previous needs a wait, because the former holder must stop first"}
 	}
-	refusal, _, _ := s.admits(f, w)
+	refusal, _, _ := s.checkAllScopes(f, w)
 	switch {
-	case refusal.Closed() && !s.waitsClosed(f, w, r):
+	case refusal.Closed() && !s.waitsForClosedScopes(f, w, r):
 		return nil // it is refused as any other
 	case refusal.Code == lease.Rejected && !refusal.Closed():
 		return &refusal
 	}
-	waiting, refused := s.replaceable(f, w)
+	waiting, refused := s.listReplaceableWaiters(f, w)
 	if refused != nil {
 		return refused
 	}
-	by := fmt.Sprintf("%s %s", w.Holder.Kind, w.Holder.ID) // as lease.HolderOf reads it, and programs of the version before
+	by := fmt.Sprintf("%s %s", w.Holder.Kind, w.Holder.ID) // the format that lease.HolderOf and the previous version parse
 	s.replaceWaiting(f, w, waiting)
 	if refusal.Closed() {
 		return nil
 	}
 	for _, a := range w.Asks {
-		for _, l := range slices.Clone(s.leasesOf(s.id(a.Scope))) {
+		for _, l := range slices.Clone(s.leasesOf(s.scopeID(a.Scope))) {
 			if l.Units() == 0 {
 				continue
 			}
 			at := Action{Scope: a.Scope}
-			c := s.caseOf(at)
+			c := s.buildCase(at)
 			ch := f.Supersede(s.policy(a.Scope), c, l, by)
-			s.apply(at, ch, c.Apply(ch))
+			s.applyChange(at, ch, c.Apply(ch))
 		}
 	}
 	return nil
 }
 
-// replaceable lists the requests that wait for the scopes of w, or returns the refusal
+// listReplaceableWaiters lists the requests that wait for the scopes of w, or returns the refusal
 // when one of the group cannot be replaced.
-func (s *state) replaceable(f lease.Facts, w waitqueue.Waiter) ([]waitqueue.Waiter, *lease.Answer) {
-	waiting := s.waitingFor(w.Scopes())
+func (s *txState) listReplaceableWaiters(f lease.Facts, w waitqueue.Waiter) ([]waitqueue.Waiter, *lease.Answer) {
+	waiting := s.waitersFor(w.Scopes())
 	for _, other := range waiting {
-		if !s.locked(other) { // it waits for other scopes too, and has to leave their queues
-			s.wider = append(s.wider, other.Scopes()...)
+		if !s.areAllScopesLocked(other) { // it waits for other scopes too, and has to leave their queues
+			s.missingLocks = append(s.missingLocks, other.Scopes()...)
 		}
 		if !other.Supersedable {
 			return nil, &lease.Answer{
@@ -62,41 +62,41 @@ func (s *state) replaceable(f lease.Facts, w waitqueue.Waiter) ([]waitqueue.Wait
 				Detail: fmt.Sprintf("%s is waiting and cannot be replaced; use --mode queue to wait behind it", other.Holder),
 			}
 		}
-		if outdatedBy(w, other.Ordinal) {
-			return nil, notNewer(w, other.Holder, other.Ordinal, "waiting")
+		if isOlderThanOrdinal(w, other.Ordinal) {
+			return nil, outdatedRefusal(w, other.Holder, other.Ordinal, "waiting")
 		}
 	}
-	if len(s.wider) > 0 {
-		return nil, &lease.Answer{Code: lease.Busy} // for nobody: all of it runs again
+	if len(s.missingLocks) > 0 {
+		return nil, &lease.Answer{Code: lease.Busy} // never sent: the transaction runs again with more locks
 	}
 	for _, a := range w.Asks {
-		for _, l := range s.leasesOf(s.id(a.Scope)) {
+		for _, l := range s.leasesOf(s.scopeID(a.Scope)) {
 			switch {
-			case l.State == lease.Draining, l.Units() == 0: // it goes, or is in nobody's way
+			case l.State == lease.Draining, l.Units() == 0: // it is ending, or blocks no request
 			case !l.Supersedable:
-				return nil, s.mustNotStop(f, l)
-			case outdatedBy(w, l.Ordinal):
-				return nil, notNewer(w, l.Holder, l.Ordinal, "running")
+				return nil, s.notSupersedableRefusal(f, l)
+			case isOlderThanOrdinal(w, l.Ordinal):
+				return nil, outdatedRefusal(w, l.Holder, l.Ordinal, "running")
 			}
 		}
 	}
 	return waiting, nil
 }
 
-// outdatedBy reports whether w is older than work with this ordinal. A rollback goes back on purpose.
-func outdatedBy(w waitqueue.Waiter, ordinal uint64) bool {
+// isOlderThanOrdinal reports whether w is older than work with this ordinal. A rollback goes back on purpose.
+func isOlderThanOrdinal(w waitqueue.Waiter, ordinal uint64) bool {
 	return w.Ordinal != 0 && w.Ordinal < ordinal && !w.Rollback
 }
 
-// notNewer refuses a request that came late: by its ordinal it is the older one.
-func notNewer(w waitqueue.Waiter, other lease.Holder, ordinal uint64, does string) *lease.Answer {
+// outdatedRefusal rejects a request whose ordinal is lower than that of a waiting or running one.
+func outdatedRefusal(w waitqueue.Waiter, other lease.Holder, ordinal uint64, does string) *lease.Answer {
 	return &lease.Answer{
 		Code: lease.Rejected, Reason: lease.Outdated,
 		Detail: fmt.Sprintf("ordinal %d: %s with the higher ordinal %d is %s already", w.Ordinal, other, ordinal, does),
 	}
 }
 
-func (s *state) mustNotStop(f lease.Facts, l lease.Lease) *lease.Answer {
+func (s *txState) notSupersedableRefusal(f lease.Facts, l lease.Lease) *lease.Answer {
 	v, _ := s.session(l.Session)
 	return &lease.Answer{
 		Code: lease.Rejected, Reason: lease.NotSupersedable, Epoch: l.Epoch, Holder: f.Summarize(l, v),
@@ -104,14 +104,14 @@ func (s *state) mustNotStop(f lease.Facts, l lease.Lease) *lease.Answer {
 	}
 }
 
-// ownScope refuses a request for what its own operation holds elsewhere: it
+// checkSelfDeadlock refuses a request for what its own operation holds elsewhere: it
 // would wait for itself (FC-33).
-func (s *state) ownScope(f lease.Facts, w waitqueue.Waiter) *lease.Answer {
+func (s *txState) checkSelfDeadlock(f lease.Facts, w waitqueue.Waiter) *lease.Answer {
 	if w.Lineage == "" || w.Heir {
 		return nil
 	}
 	for _, a := range w.Asks {
-		for _, l := range s.leasesOf(s.id(a.Scope)) {
+		for _, l := range s.leasesOf(s.scopeID(a.Scope)) {
 			if lease.PartOf(w.Lineage, l.Lineage) && l.Units() > 0 && !l.IsKeep() {
 				v, _ := s.session(l.Session)
 				return &lease.Answer{
@@ -124,31 +124,31 @@ func (s *state) ownScope(f lease.Facts, w waitqueue.Waiter) *lease.Answer {
 	return nil
 }
 
-// ring refuses a wait that could only end when the waiter itself goes on
+// checkDeadlock refuses a wait that could only end when the waiter itself proceeds
 // (DESIGN 3, Request 5; FC-107).
-func (s *state) ring(w waitqueue.Waiter) *lease.Answer {
+func (s *txState) checkDeadlock(w waitqueue.Waiter) *lease.Answer {
 	if w.Lineage == "" { // no operation links it to what it may hold
 		return nil
 	}
-	kin, waiting := s.kin(), append(s.ringWaiters(), w)
-	if _, inherits := s.heir(w); inherits != "" || !waitedFor(w, waiting, kin) {
+	lineageLeases, waiting := s.lineageLeases(), append(s.deadlockCandidates(), w)
+	if _, inherits := s.findInheritedScope(w); inherits != "" || !isLineageWaitedFor(w, waiting, lineageLeases) {
 		return nil
 	}
-	ring := waitqueue.Ring(waiting, kin, func(sc scope.Scope) int { return s.policy(sc).Slots() }, w.Party())
-	if ring == nil {
+	cycle := waitqueue.Ring(waiting, lineageLeases, func(sc scope.Scope) int { return s.policy(sc).Slots() }, w.Party())
+	if cycle == nil {
 		return nil
 	}
 	return &lease.Answer{
 		Code: lease.Rejected, Reason: lease.Deadlock,
-		Detail: "each of these would wait for the next: " + strings.Join(append(ring, ring[0]), " -> "),
+		Detail: "each of these would wait for the next: " + strings.Join(append(cycle, cycle[0]), " -> "),
 	}
 }
 
-// waitedFor reports whether anybody wants what the operation of w holds: without
-// that w closes no ring. Looking for one takes longer.
-func waitedFor(w waitqueue.Waiter, waiting []waitqueue.Waiter, kin []lease.Lease) bool {
+// isLineageWaitedFor reports whether any request waits for what the operation of w holds. If none
+// does, w cannot deadlock, and the slower search for a cycle is skipped.
+func isLineageWaitedFor(w waitqueue.Waiter, waiting []waitqueue.Waiter, lineageLeases []lease.Lease) bool {
 	holds := map[scope.Scope]bool{}
-	for _, l := range kin {
+	for _, l := range lineageLeases {
 		if lease.PartOf(w.Lineage, l.Lineage) && l.Units() > 0 {
 			holds[l.Scope] = true
 		}
@@ -158,9 +158,9 @@ func waitedFor(w waitqueue.Waiter, waiting []waitqueue.Waiter, kin []lease.Lease
 	})
 }
 
-// ringWaiters are those who could be part of a ring, as the commands so far
-// have left them.
-func (s *state) ringWaiters() []waitqueue.Waiter {
+// deadlockCandidates returns the waiters that could be part of a deadlock, with the changes of the
+// commands so far.
+func (s *txState) deadlockCandidates() []waitqueue.Waiter {
 	var out []waitqueue.Waiter
 	seen := map[string]bool{}
 	add := func(w waitqueue.Waiter) {
@@ -182,8 +182,8 @@ func (s *state) ringWaiters() []waitqueue.Waiter {
 	return out
 }
 
-// kin are the leases of operations that may hold more than one.
-func (s *state) kin() []lease.Lease {
+// lineageLeases returns the leases of operations that may hold more than one.
+func (s *txState) lineageLeases() []lease.Lease {
 	var out []lease.Lease
 	for _, l := range s.loaded.Kin {
 		if _, changed := s.leases.rows[l.ID]; !changed {

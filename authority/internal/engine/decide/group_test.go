@@ -222,11 +222,11 @@ func TestAScopeIsHandedOnWithoutAGap(t *testing.T) {
 	prod := w.scope("prod", 1)
 	w.joins("a", "b", "c")
 	job := func(v *waitqueue.Waiter) { v.Lineage = "deploy-9" }
-	heir := func(v *waitqueue.Waiter) { v.Lineage, v.Heir = "deploy-9", true }
+	successor := func(v *waitqueue.Waiter) { v.Lineage, v.Heir = "deploy-9", true }
 	_, first := w.waits("a", job, prod)
 	w.claims(*first.Lease)
 	other, _ := w.waits("c", nil, prod)
-	next, a := w.waits("b", heir, prod)
+	next, a := w.waits("b", successor, prod)
 	require.Contains(t, a.Detail, "waits until run:run-1 hands acme/custom:prod over")
 	release := lease.ReleaseRequest{Ref: ref(*first.Lease), Why: lease.Released}
 	require.Equal(t, lease.NoSuccessor, w.do(decide.HandOn(prod, release, "R999999"))[0].Reason)

@@ -24,7 +24,7 @@ func runKeys(t *testing.T, records map[idempotency.ID]idempotency.Record, action
 	}
 	l := loaded(session("a"), session("b"))
 	l.Keys = records
-	changes, out, err := decide.Desk{}.Run(facts, cmds, l)
+	changes, out, err := decide.Decider{}.Run(facts, cmds, l)
 	require.NoError(t, err)
 	return changes, out
 }

@@ -25,7 +25,7 @@ func (w *world) plans(pipeline string, sc scope.Scope) lease.Lease {
 
 func (w *world) keeps(l lease.Lease, d time.Duration) lease.Answer {
 	release := decide.Release(l.Scope, lease.ReleaseRequest{Ref: ref(l), Why: lease.Released})
-	return w.do(decide.Keeping(release, lease.KeepRequest{LeaseID: "keep-" + l.ID, For: d}))[0]
+	return w.do(decide.WithKeep(release, lease.KeepRequest{LeaseID: "keep-" + l.ID, For: d}))[0]
 }
 
 // crowds adds more urgent requests than a transaction loads, and returns the first.
@@ -63,12 +63,12 @@ func TestAJobThatWaitsAlreadyGetsWhatItsPipelineKeeps(t *testing.T) {
 	prod, dns := w.scope("prod", 1), w.scope("dns", 1)
 	plan := w.plans("p77", prod)
 	first := w.crowds(prod)
-	heir, a := w.waits("b", func(v *waitqueue.Waiter) { v.Lineage, v.Heir = "p77", true }, prod, dns)
+	successor, a := w.waits("b", func(v *waitqueue.Waiter) { v.Lineage, v.Heir = "p77", true }, prod, dns)
 	require.Equal(t, lease.Queued, a.Code)
 
 	w.keeps(plan, time.Hour)
 	w.follow()
-	require.Equal(t, waitqueue.Granted, w.waiters[heir].State)
+	require.Equal(t, waitqueue.Granted, w.waiters[successor].State)
 	require.Equal(t, waitqueue.Waiting, w.waiters[first].State)
 }
 
@@ -96,11 +96,11 @@ func TestAJobThatWaitsForItsPipelineIsRefusedWhenNothingIsKept(t *testing.T) {
 	w.joins("a", "b")
 	prod := w.scope("prod", 1)
 	plan := w.plans("p77", prod)
-	heir, a := w.waits("b", func(v *waitqueue.Waiter) { v.Lineage, v.Heir, v.IfKept = "p77", true, true }, prod)
+	successor, a := w.waits("b", func(v *waitqueue.Waiter) { v.Lineage, v.Heir, v.IfKept = "p77", true, true }, prod)
 	require.Equal(t, lease.Queued, a.Code)
 
 	w.releases(plan)
-	require.Equal(t, lease.NotKept, w.waiters[heir].Reason)
+	require.Equal(t, lease.NotKept, w.waiters[successor].Reason)
 }
 
 func TestI9_AKeepThatRunsOutGoesToTheFirstWhoWaits(t *testing.T) {

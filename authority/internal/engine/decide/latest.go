@@ -8,22 +8,22 @@ import (
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-// latest works out which waiting requests a new one replaces, and changes none of them. It serves
+// planReplacement computes which waiting requests a new one replaces, and changes none of them. It serves
 // the queues first, so a request whose turn has come is granted and not replaced.
-func (s *state) latest(f lease.Facts, w waitqueue.Waiter, r Submission) waitqueue.Replacement {
+func (s *txState) planReplacement(f lease.Facts, w waitqueue.Waiter, r Submission) waitqueue.Replacement {
 	if !w.Replaceable || len(r.GivesUp) > 0 {
 		return waitqueue.Replacement{Waiter: w}
 	}
-	s.findHeads(f, w)
-	waiting := slices.DeleteFunc(s.waitingFor(w.Scopes()), func(other waitqueue.Waiter) bool {
-		why, _ := s.over(f, other)
+	s.ensureQueueHeads(f, w)
+	waiting := slices.DeleteFunc(s.waitersFor(w.Scopes()), func(other waitqueue.Waiter) bool {
+		why, _ := s.waitEndReason(f, other)
 		return why != lease.NoReason
 	})
-	return waitqueue.Latest(w, waiting, s.desk.Aging)
+	return waitqueue.Latest(w, waiting, s.decider.Aging)
 }
 
-// cameLate refuses a request that a waiting one would have replaced, had they arrived in order.
-func cameLate(w, newer waitqueue.Waiter) lease.Answer {
+// replacedByNewerRefusal refuses a request that a waiting one would have replaced, had they arrived in order.
+func replacedByNewerRefusal(w, newer waitqueue.Waiter) lease.Answer {
 	why := "which asked later and waits already"
 	if w.Ordinal != 0 && newer.Ordinal != 0 {
 		why = fmt.Sprintf("which waits with the higher ordinal %d", newer.Ordinal)
@@ -32,11 +32,11 @@ func cameLate(w, newer waitqueue.Waiter) lease.Answer {
 }
 
 // replaceWaiting takes requests out of their queues, because w has taken their place.
-func (s *state) replaceWaiting(f lease.Facts, w waitqueue.Waiter, replaced []waitqueue.Waiter) {
+func (s *txState) replaceWaiting(f lease.Facts, w waitqueue.Waiter, replaced []waitqueue.Waiter) {
 	for _, other := range replaced {
 		if other, _ = s.waiter(other.ID); other.State == waitqueue.Waiting {
-			s.noteReplaced(f, other, w)
-			s.leave(f, other, lease.ReplacedByNewer, "by "+w.Holder.String())
+			s.recordReplacement(f, other, w)
+			s.dequeueWaiter(f, other, lease.ReplacedByNewer, "by "+w.Holder.String())
 		}
 	}
 }

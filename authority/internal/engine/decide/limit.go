@@ -9,34 +9,34 @@ import (
 const VerbLimit Verb = "limit"
 
 // Limit answers a request with a refusal, and locks neither its scopes nor its session. It is a
-// command so that a repeat gets its first answer (I7). A request that has joined a queue under
+// command so that a retry gets the first response (I7). A request that has joined a queue under
 // another command id is not refused either.
 func Limit(w waitqueue.Waiter, refusal lease.Answer) Action {
 	return Action{Verb: VerbLimit, Holder: w.Holder.Kind, waiter: w.ID, request: &w,
-		desk: func(s *state, f lease.Facts) lease.Answer {
+		queueRule: func(s *txState, f lease.Facts) lease.Answer {
 			known, ok := s.waiter(w.ID)
 			switch {
 			case !ok || known.Session != w.Session:
 				return refusal
 			case known.State == waitqueue.Granted:
-				return granted(nil)
+				return grantedResponse(nil)
 			}
-			return s.standing(f, known)
+			return s.responseForWaiter(f, known)
 		}}
 }
 
 // SubmitUnqueued is Submit for a request that may not join a queue. It is granted if it can be
-// at once. Where it would have waited, the answer is refusal with the present holder.
+// at once. Where it would have waited, the response is refusal with the present holder.
 func SubmitUnqueued(r Submission, refusal lease.Answer) Action {
 	r.Wait = 0
 	if r.Waiter.Mode == lease.ModeCancelPrevious { // it must not stop a holder that it cannot wait for
 		r.Waiter.Mode = lease.ModeQueue
 	}
 	action := Submit(r)
-	submit := action.desk
-	action.desk = func(s *state, f lease.Facts) lease.Answer {
+	submit := action.queueRule
+	action.queueRule = func(s *txState, f lease.Facts) lease.Answer {
 		a := submit(s, f)
-		if a.Code != lease.Busy && !(a.Closed() && r.Waiter.Mode != lease.ModeRejectNew && s.waitsClosed(f, r.Waiter, r)) {
+		if a.Code != lease.Busy && !(a.Closed() && r.Waiter.Mode != lease.ModeRejectNew && s.waitsForClosedScopes(f, r.Waiter, r)) {
 			return a
 		}
 		a.Code, a.Reason, a.Detail, a.RetryAfter = refusal.Code, refusal.Reason, refusal.Detail, refusal.RetryAfter

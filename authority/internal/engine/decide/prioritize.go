@@ -10,13 +10,13 @@ import (
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-// VerbPrioritize is a person's decision about the order of a queue.
+// VerbPrioritize is an operator's decision about the order of a queue.
 const VerbPrioritize Verb = "prioritize"
 
 // ActionPriorityChanged is the action of its lines in the audit log.
 const ActionPriorityChanged = "priority-changed"
 
-// NewPriority is a person's decision to give a waiting request another priority.
+// NewPriority is an operator's decision to give a waiting request another priority.
 type NewPriority struct {
 	Request  string
 	Scopes   []scope.Scope // all that the request waits for
@@ -28,45 +28,45 @@ type NewPriority struct {
 // Prioritize moves a request in all of its queues at once. It loads those queues as a whole,
 // because the request can move behind others that are not at their head.
 func Prioritize(r NewPriority) Action {
-	return Action{Verb: VerbPrioritize, Scope: r.Scopes[0], others: r.Scopes[1:], waiter: r.Request, whole: true, rings: true,
-		desk: func(s *state, f lease.Facts) lease.Answer { return s.prioritize(f, r) }}
+	return Action{Verb: VerbPrioritize, Scope: r.Scopes[0], others: r.Scopes[1:], waiter: r.Request, wholeQueue: true, mayDeadlock: true,
+		queueRule: func(s *txState, f lease.Facts) lease.Answer { return s.changePriority(f, r) }}
 }
 
-// prioritize only changes the order. The end of the transaction serves the queues (I9).
-func (s *state) prioritize(f lease.Facts, r NewPriority) lease.Answer {
+// changePriority only changes the order. The end of the transaction serves the queues (I9).
+func (s *txState) changePriority(f lease.Facts, r NewPriority) lease.Answer {
 	w, ok := s.waiter(r.Request)
-	if ok && w.State == waitqueue.Waiting && s.locked(w) {
+	if ok && w.State == waitqueue.Waiting && s.areAllScopesLocked(w) {
 		w = s.expireOrPark(f, w)
 	}
-	moved := w.Prioritize(r.Priority, s.desk.Aging)
+	moved := w.Prioritize(r.Priority, s.decider.Aging)
 	switch {
 	case !ok || w.State != waitqueue.Waiting:
-		return lease.Answer{Code: lease.Rejected, Reason: lease.NotWaiting, Detail: notWaiting(r.Request, w)}
-	case !s.locked(w):
+		return lease.Answer{Code: lease.Rejected, Reason: lease.NotWaiting, Detail: describeNotWaiting(r.Request, w)}
+	case !s.areAllScopesLocked(w):
 		return lease.Answer{Code: lease.Rejected, Reason: lease.InvalidRequest, Detail: fmt.Sprintf("scopes: request %s waits for %v", w.ID, w.Scopes())}
 	case moved.Validate() != nil:
 		return lease.Answer{Code: lease.Rejected, Reason: lease.InvalidRequest, Detail: moved.Validate().Error()}
 	case w.Priority == r.Priority:
 		return lease.Answer{Code: lease.Done, Detail: fmt.Sprintf("request %s of %s has the priority %d already", w.ID, w.Holder, w.Priority)}
 	}
-	if ring := s.ringOf(moved); ring != nil && s.ringOf(w) == nil {
+	if cycle := s.findDeadlockCycle(moved); cycle != nil && s.findDeadlockCycle(w) == nil {
 		return lease.Answer{
 			Code: lease.Rejected, Reason: lease.Deadlock,
-			Detail: "with this priority each of these would wait for the next: " + strings.Join(append(ring, ring[0]), " -> "),
+			Detail: "with this priority each of these would wait for the next: " + strings.Join(append(cycle, cycle[0]), " -> "),
 		}
 	}
-	s.put(moved)
+	s.putWaiter(moved)
 	change := fmt.Sprintf("request %s of %s from priority %d to %d", w.ID, w.Holder, w.Priority, r.Priority)
 	for _, a := range w.Asks {
 		s.audit = append(s.audit, lease.Audit{
 			At: f.Stamp(), Actor: r.Actor, Action: ActionPriorityChanged, Scope: a.Scope.String(), Node: w.Node,
-			Epoch: s.record(a.Scope).Epoch, Reason: change + ": " + r.Reason,
+			Epoch: s.scopeRecord(a.Scope).Epoch, Reason: change + ": " + r.Reason,
 		})
 	}
 	return lease.Answer{Code: lease.Done, Detail: "moved " + change}
 }
 
-func notWaiting(id string, w waitqueue.Waiter) string {
+func describeNotWaiting(id string, w waitqueue.Waiter) string {
 	switch w.State {
 	case waitqueue.Granted:
 		return "request " + id + " was granted already"
@@ -77,8 +77,9 @@ func notWaiting(id string, w waitqueue.Waiter) string {
 	}
 }
 
-// ringOf returns the ring in which w would be stuck at its place, or nil (FC-107).
-func (s *state) ringOf(w waitqueue.Waiter) []string {
-	others := slices.DeleteFunc(s.ringWaiters(), func(other waitqueue.Waiter) bool { return other.ID == w.ID })
-	return waitqueue.Ring(append(others, w), s.kin(), func(sc scope.Scope) int { return s.policy(sc).Slots() }, w.Party())
+// findDeadlockCycle returns the cycle in which w would deadlock at its queue position, or nil
+// (FC-107).
+func (s *txState) findDeadlockCycle(w waitqueue.Waiter) []string {
+	others := slices.DeleteFunc(s.deadlockCandidates(), func(other waitqueue.Waiter) bool { return other.ID == w.ID })
+	return waitqueue.Ring(append(others, w), s.lineageLeases(), func(sc scope.Scope) int { return s.policy(sc).Slots() }, w.Party())
 }

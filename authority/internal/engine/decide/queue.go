@@ -13,26 +13,26 @@ import (
 // queues holds the waiters of a transaction: the loaded ones with the changes of the
 // commands so far, and newRequests, which are in no queue yet.
 type queues struct {
-	changed     overlay[string, waitqueue.Waiter]
-	newRequests map[string]bool
-	answers     map[string][]lease.Answer // by waiter: its grants, or what it waits for
-	again       map[scope.ID]bool         // queues that another transaction must serve
-	later       map[scope.ID]time.Time    // time alone changes how the queue stands
-	sets        [][]scope.Scope           // what to lock together for that
-	moved       map[scope.ID]bool         // something of the scope has changed that its waiters may have waited for
-	heads       map[scope.ID]head         // of the queues that were served, as long as nothing changes
-	undecided   map[string]bool           // sets that may be next, which a transaction with all of their locks decides
-	passed      []Passed
+	changed       overlay[string, waitqueue.Waiter]
+	newRequests   map[string]bool
+	answers       map[string][]lease.Answer // by waiter: its grants, or what it waits for
+	dueNow        map[scope.ID]bool         // queues that another transaction must serve
+	dueAt         map[scope.ID]time.Time    // when time alone changes the state of a queue
+	followUps     [][]scope.Scope           // the scopes that each follow-up transaction must lock together
+	changedScopes map[scope.ID]bool         // scopes with a change that their waiters may have waited for
+	heads         map[scope.ID]queueHead    // of the queues that were served, as long as nothing changes
+	undecided     map[string]bool           // sets that may be next, which a transaction with all of their locks decides
+	passed        []Passed
 }
 
 func newQueues() queues {
 	return queues{
-		newRequests: map[string]bool{}, answers: map[string][]lease.Answer{}, again: map[scope.ID]bool{}, later: map[scope.ID]time.Time{},
-		moved: map[scope.ID]bool{}, heads: map[scope.ID]head{}, undecided: map[string]bool{},
+		newRequests: map[string]bool{}, answers: map[string][]lease.Answer{}, dueNow: map[scope.ID]bool{}, dueAt: map[scope.ID]time.Time{},
+		changedScopes: map[scope.ID]bool{}, heads: map[scope.ID]queueHead{}, undecided: map[string]bool{},
 	}
 }
 
-func (s *state) waiter(id string) (waitqueue.Waiter, bool) {
+func (s *txState) waiter(id string) (waitqueue.Waiter, bool) {
 	if w, ok := s.queues.changed.rows[id]; ok {
 		return w, true
 	}
@@ -40,8 +40,8 @@ func (s *state) waiter(id string) (waitqueue.Waiter, bool) {
 	return w, ok
 }
 
-// waitingFor lists the loaded requests that wait for any of the scopes.
-func (s *state) waitingFor(scopes []scope.Scope) []waitqueue.Waiter {
+// waitersFor lists the loaded requests that wait for any of the scopes.
+func (s *txState) waitersFor(scopes []scope.Scope) []waitqueue.Waiter {
 	wanted := make(map[scope.Scope]bool, len(scopes))
 	for _, sc := range scopes {
 		wanted[sc] = true
@@ -62,7 +62,7 @@ func (s *state) waitingFor(scopes []scope.Scope) []waitqueue.Waiter {
 		}
 	}
 	for _, sc := range scopes {
-		q := s.loaded.Queues[s.id(sc)]
+		q := s.loaded.Queues[s.scopeID(sc)]
 		for _, id := range slices.Concat(q.Next, q.Parked) {
 			add(id)
 		}
@@ -73,68 +73,68 @@ func (s *state) waitingFor(scopes []scope.Scope) []waitqueue.Waiter {
 	return out
 }
 
-// put stores a changed waiter. The records of its scopes count the waiters in their
+// putWaiter stores a changed waiter. The records of its scopes count the waiters in their
 // queues.
-func (s *state) put(w waitqueue.Waiter) {
+func (s *txState) putWaiter(w waitqueue.Waiter) {
 	s.queues.changed.put(w.ID, w)
 	if s.queues.newRequests[w.ID] {
 		return
 	}
 	if w.State != waitqueue.Waiting {
-		s.count(w, -1)
+		s.addToQueuedCount(w, -1)
 	}
-	for _, a := range w.Asks { // parked or not: those behind it may go on, or not
-		s.markQueueChanged(s.id(a.Scope))
+	for _, a := range w.Asks { // parked or not, the change may affect the waiters behind it
+		s.markQueueChanged(s.scopeID(a.Scope))
 	}
 }
 
 // markQueueChanged notes that the queue of a scope must be served again.
-func (s *state) markQueueChanged(id scope.ID) {
-	s.queues.moved[id] = true
+func (s *txState) markQueueChanged(id scope.ID) {
+	s.queues.changedScopes[id] = true
 	delete(s.queues.heads, id)
 }
 
-// admit puts a new request into its queues.
-func (s *state) admit(f lease.Facts, w waitqueue.Waiter) {
+// enqueueWaiter puts a new request into its queues.
+func (s *txState) enqueueWaiter(f lease.Facts, w waitqueue.Waiter) {
 	delete(s.queues.newRequests, w.ID)
-	s.count(w, +1)
+	s.addToQueuedCount(w, +1)
 	s.queues.changed.put(w.ID, w)
-	s.goesFirst(f, w)
+	s.updateQueueHeads(f, w)
 }
 
-// goesFirst makes w the head of each queue in which no other request is served before it.
-func (s *state) goesFirst(f lease.Facts, w waitqueue.Waiter) {
+// updateQueueHeads makes w the head of each queue in which no other request is served before it.
+func (s *txState) updateQueueHeads(f lease.Facts, w waitqueue.Waiter) {
 	for _, a := range w.Asks {
-		if h, known := s.queues.heads[s.id(a.Scope)]; known && w.Parked == "" && w.Takes(a) {
-			s.queues.heads[s.id(a.Scope)] = h.with(w.Key(), s.letsPass(f, w, a.Scope))
+		if h, known := s.queues.heads[s.scopeID(a.Scope)]; known && w.Parked == "" && w.Takes(a) {
+			s.queues.heads[s.scopeID(a.Scope)] = h.withWaiter(w.Key(), s.letsOthersPass(f, w, a.Scope))
 		}
 	}
 }
 
-func (s *state) count(w waitqueue.Waiter, by int) {
+func (s *txState) addToQueuedCount(w waitqueue.Waiter, by int) {
 	for _, a := range w.Asks {
-		rec := s.record(a.Scope)
+		rec := s.scopeRecord(a.Scope)
 		rec.Queued = max(rec.Queued+by, 0)
-		s.scopes.put(s.id(a.Scope), rec)
+		s.scopes.put(s.scopeID(a.Scope), rec)
 	}
 }
 
-// endOverdue ends the wait of requests whose time has ended, wherever they are in a queue.
-func (s *state) endOverdue(f lease.Facts, scopes []scope.Scope) {
+// expireOverdueWaiters ends the wait of requests that have timed out, wherever they are in a queue.
+func (s *txState) expireOverdueWaiters(f lease.Facts, scopes []scope.Scope) {
 	for _, sc := range scopes {
-		for _, id := range s.loaded.Queues[s.id(sc)].Overdue {
+		for _, id := range s.loaded.Queues[s.scopeID(sc)].Overdue {
 			w, _ := s.waiter(id)
-			if why, _ := s.over(f, w); why != lease.NoReason && w.State == waitqueue.Waiting {
+			if why, _ := s.waitEndReason(f, w); why != lease.NoReason && w.State == waitqueue.Waiting {
 				s.expireOrPark(f, w)
 			}
 		}
 	}
 }
 
-// serve grants the scopes to the requests that wait for them, in order.
-func (s *state) serve(f lease.Facts, scopes []scope.Scope) {
+// serveQueues grants the scopes to the requests that wait for them, in order.
+func (s *txState) serveQueues(f lease.Facts, scopes []scope.Scope) {
 	var waiting []waitqueue.Waiter
-	for _, w := range s.waitingFor(scopes) {
+	for _, w := range s.waitersFor(scopes) {
 		if w = s.expireOrPark(f, w); w.State == waitqueue.Waiting {
 			waiting = append(waiting, w)
 			delete(s.queues.undecided, w.ID)
@@ -142,22 +142,22 @@ func (s *state) serve(f lease.Facts, scopes []scope.Scope) {
 	}
 	waitqueue.ServeAt(f.Now, waiting, func(w waitqueue.Waiter) waitqueue.Turn { return s.tryGrant(f, w) })
 	for _, sc := range scopes {
-		s.queues.heads[s.id(sc)] = head{}
+		s.queues.heads[s.scopeID(sc)] = queueHead{}
 	}
 	for _, w := range waiting {
 		if w, _ = s.waiter(w.ID); w.State == waitqueue.Waiting {
-			s.goesFirst(f, w)
+			s.updateQueueHeads(f, w)
 		}
 	}
 }
 
-// serveAll serves every queue of the transaction once more, so that a freed scope is
+// serveAllQueues serves every queue of the transaction once more, so that a freed scope is
 // granted or marked as due (I9).
-func (s *state) serveAll(f lease.Facts) {
+func (s *txState) serveAllQueues(f lease.Facts) {
 	var queued []scope.Scope
 	for id := range s.loaded.Scopes {
-		rec := s.record(s.loaded.Scopes[id].Scope)
-		if rec.Queued > 0 || !rec.DueAt.IsZero() || !s.turning(f, rec.Scope).IsZero() {
+		rec := s.scopeRecord(s.loaded.Scopes[id].Scope)
+		if rec.Queued > 0 || !rec.DueAt.IsZero() || !s.nextReservationChange(f, rec.Scope).IsZero() {
 			queued = append(queued, rec.Scope)
 		}
 	}
@@ -165,25 +165,25 @@ func (s *state) serveAll(f lease.Facts) {
 		return
 	}
 	slices.SortFunc(queued, scope.Scope.Compare)
-	clear(s.queues.later)
-	s.endOverdue(f, queued)
-	s.serve(f, queued)
+	clear(s.queues.dueAt)
+	s.expireOverdueWaiters(f, queued)
+	s.serveQueues(f, queued)
 	for _, sc := range queued {
-		s.mark(f, sc)
+		s.storeQueueDueTime(f, sc)
 	}
 }
 
-// mark stores the time at which the queue must be served again.
-func (s *state) mark(f lease.Facts, sc scope.Scope) {
-	id, rec := s.id(sc), s.record(sc)
-	if at := s.turning(f, sc); !at.IsZero() {
-		s.wake(sc, at)
+// storeQueueDueTime stores the time at which the queue must be served again.
+func (s *txState) storeQueueDueTime(f lease.Facts, sc scope.Scope) {
+	id, rec := s.scopeID(sc), s.scopeRecord(sc)
+	if at := s.nextReservationChange(f, sc); !at.IsZero() {
+		s.scheduleQueueCheck(sc, at)
 	}
-	due := s.queues.later[id]
-	if s.unseen(f, sc) {
-		s.lookAgain([]scope.Scope{sc})
+	due := s.queues.dueAt[id]
+	if s.mayUnloadedWaiterBeNext(f, sc) {
+		s.requestFollowUpTx([]scope.Scope{sc})
 	}
-	if s.queues.again[id] {
+	if s.queues.dueNow[id] {
 		due = store.AtOnce()
 	}
 	if !rec.DueAt.Equal(due) {
@@ -192,10 +192,10 @@ func (s *state) mark(f lease.Facts, sc scope.Scope) {
 	}
 }
 
-// unseen reports whether requests that were not loaded may be next: loaded ones have left the
+// mayUnloadedWaiterBeNext reports whether requests that were not loaded may be next: loaded ones have left the
 // queue and the rest lets others pass, or the parked ones are no longer parked.
-func (s *state) unseen(f lease.Facts, sc scope.Scope) bool {
-	q := s.loaded.Queues[s.id(sc)]
+func (s *txState) mayUnloadedWaiterBeNext(f lease.Facts, sc scope.Scope) bool {
+	q := s.loaded.Queues[s.scopeID(sc)]
 	parked := func(id string) bool {
 		w, _ := s.waiter(id)
 		return w.State == waitqueue.Waiting && w.ParkedBy == sc
@@ -216,10 +216,10 @@ func (s *state) unseen(f lease.Facts, sc scope.Scope) bool {
 	return len(q.Next) >= store.Heads && sets < store.Heads
 }
 
-// reached reports whether every request that is served before w was loaded.
-func (s *state) reached(w waitqueue.Waiter) bool {
+// areEarlierWaitersLoaded reports whether every request that is served before w was loaded.
+func (s *txState) areEarlierWaitersLoaded(w waitqueue.Waiter) bool {
 	for _, a := range w.Asks {
-		q := s.loaded.Queues[s.id(a.Scope)]
+		q := s.loaded.Queues[s.scopeID(a.Scope)]
 		if len(q.Next) < store.Heads || slices.Contains(q.Next, w.ID) || !w.Takes(a) {
 			continue
 		}
@@ -230,30 +230,30 @@ func (s *state) reached(w waitqueue.Waiter) bool {
 	return true
 }
 
-// wake sets the time at which the queue of a scope is due, unless it is due earlier.
-func (s *state) wake(sc scope.Scope, at time.Time) {
-	if was, ok := s.queues.later[s.id(sc)]; !ok || at.Before(was) {
-		s.queues.later[s.id(sc)] = at.Truncate(time.Microsecond)
+// scheduleQueueCheck sets the time at which the queue of a scope is due, unless it is due earlier.
+func (s *txState) scheduleQueueCheck(sc scope.Scope, at time.Time) {
+	if was, ok := s.queues.dueAt[s.scopeID(sc)]; !ok || at.Before(was) {
+		s.queues.dueAt[s.scopeID(sc)] = at.Truncate(time.Microsecond)
 	}
 }
 
-// queueChanged reports whether anything has changed for w since a transaction with all of
+// hasQueueChanged reports whether anything has changed for w since a transaction with all of
 // its locks. Without this check two waiters for sets would request transactions for each
 // other for ever.
-func (s *state) queueChanged(f lease.Facts, w waitqueue.Waiter) bool {
+func (s *txState) hasQueueChanged(f lease.Facts, w waitqueue.Waiter) bool {
 	return slices.ContainsFunc(w.Asks, func(a waitqueue.Ask) bool {
-		id := s.id(a.Scope)
+		id := s.scopeID(a.Scope)
 		due := s.loaded.Scopes[id].DueAt
-		return s.queues.moved[id] || (!due.IsZero() && !due.After(f.Now))
+		return s.queues.changedScopes[id] || (!due.IsZero() && !due.After(f.Now))
 	})
 }
 
-// lookAgain leaves scopes to a transaction that locks all of them.
-func (s *state) lookAgain(scopes []scope.Scope) {
+// requestFollowUpTx leaves the queues of scopes to another transaction that locks all of them.
+func (s *txState) requestFollowUpTx(scopes []scope.Scope) {
 	for _, sc := range scopes {
-		s.queues.again[s.id(sc)] = true
+		s.queues.dueNow[s.scopeID(sc)] = true
 	}
-	if !slices.ContainsFunc(s.queues.sets, func(known []scope.Scope) bool { return slices.Equal(known, scopes) }) {
-		s.queues.sets = append(s.queues.sets, scopes)
+	if !slices.ContainsFunc(s.queues.followUps, func(known []scope.Scope) bool { return slices.Equal(known, scopes) }) {
+		s.queues.followUps = append(s.queues.followUps, scopes)
 	}
 }

@@ -14,14 +14,14 @@ import (
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-// givesUpEarly is how long before the end of its wait a cancelled request counts as timed out. A
+// cancelAsTimeoutMargin is how long before the end of its wait a cancelled request counts as timed out. A
 // sidecar counts the wait from before it has sent the request, so it usually gives up first.
-const givesUpEarly = time.Second
+const cancelAsTimeoutMargin = time.Second
 
 // Refused is a request that ended without a grant, with what its transaction knew at that moment.
 // Nothing is written for it in the transaction.
 type Refused struct {
-	refusal.Record // with a picture only if a newer request has replaced it
+	refusal.Record // Picture is set only if a newer request has replaced it
 	Waiter         waitqueue.Waiter
 	Held           map[scope.Scope][]lease.Lease // of those of its scopes that were locked
 	Ahead          []waitqueue.Waiter            // the first requests of those scopes
@@ -31,63 +31,63 @@ type Refused struct {
 	Kin  []lease.Lease
 }
 
-// noteAnswer notes the refusal of a request that has not joined a queue. A refusal of its session
-// does not count, because its sidecar asks again.
-func (s *state) noteAnswer(f lease.Facts, w *waitqueue.Waiter, a lease.Answer) {
+// recordImmediateRefusal records the refusal of a request that has not joined a queue. A refusal of its session
+// does not count, because its sidecar retries.
+func (s *txState) recordImmediateRefusal(f lease.Facts, w *waitqueue.Waiter, a lease.Answer) {
 	ofSession := []lease.Reason{lease.SessionUnknown, lease.SessionExpired, lease.SessionEnded, lease.WrongNonce}
 	if w == nil || (a.Code != lease.Busy && a.Code != lease.Rejected) || len(w.Asks) == 0 || slices.Contains(ofSession, a.Reason) {
 		return
 	}
 	if _, queued := s.loaded.Waiters[w.ID]; !queued {
-		s.noteRefused(f, w.Enqueue(f.Stamp(), s.desk.Aging), cmp.Or(a.Reason, refusal.Busy), a.Detail)
+		s.recordRefusal(f, w.Enqueue(f.Stamp(), s.decider.Aging), cmp.Or(a.Reason, refusal.Busy), a.Detail)
 	}
 }
 
-// noteLeft notes that the authority has taken a request out of its queues.
-func (s *state) noteLeft(f lease.Facts, w waitqueue.Waiter, why lease.Reason, detail string) {
+// recordDequeueRefusal records that the authority has taken a request out of its queues.
+func (s *txState) recordDequeueRefusal(f lease.Facts, w waitqueue.Waiter, why lease.Reason, detail string) {
 	if why == lease.WaitOver {
-		detail = notGranted(w)
+		detail = describeWaitTimeout(w)
 	}
-	if why != lease.ReplacedByNewer { // noteReplaced knows by which request
-		s.noteRefused(f, w, why, detail)
+	if why != lease.ReplacedByNewer { // recordReplacement knows by which request
+		s.recordRefusal(f, w, why, detail)
 	}
 }
 
-// noteCancelled notes why a sidecar has taken a request out of its queues.
-func (s *state) noteCancelled(f lease.Facts, w waitqueue.Waiter) {
+// recordCancellation records why a sidecar has taken a request out of its queues.
+func (s *txState) recordCancellation(f lease.Facts, w waitqueue.Waiter) {
 	closed := []lease.Reason{lease.ScopeBlocked, lease.ScopeQuarantined, lease.ScopeFrozen, lease.ScopeDrained}
 	switch {
-	case w.WaitUntil.Sub(f.Now) <= givesUpEarly:
-		s.noteRefused(f, w, lease.WaitOver, notGranted(w))
+	case w.WaitUntil.Sub(f.Now) <= cancelAsTimeoutMargin:
+		s.recordRefusal(f, w, lease.WaitOver, describeWaitTimeout(w))
 	case slices.Contains(closed, w.ParkedFor):
-		s.noteRefused(f, w, w.ParkedFor, strings.TrimPrefix(w.Parked, string(w.ParkedFor)+": "))
+		s.recordRefusal(f, w, w.ParkedFor, strings.TrimPrefix(w.Parked, string(w.ParkedFor)+": "))
 	default:
-		s.noteRefused(f, w, lease.Cancelled, "its job stopped waiting")
+		s.recordRefusal(f, w, lease.Cancelled, "its job stopped waiting")
 	}
 }
 
-// notGranted says that the wait of w is over, and why w was parked if it was.
-func notGranted(w waitqueue.Waiter) string {
+// describeWaitTimeout says that the wait of w has timed out, and why w was parked if it was.
+func describeWaitTimeout(w waitqueue.Waiter) string {
 	return strings.TrimSuffix("not granted within "+w.WaitUntil.Sub(w.EnqueuedAt).Round(100*time.Millisecond).String()+"; "+w.Parked, "; ")
 }
 
-// noteReplaced notes that a newer request has taken the place of w.
-func (s *state) noteReplaced(f lease.Facts, w, by waitqueue.Waiter) {
+// recordReplacement records that a newer request has taken the place of w.
+func (s *txState) recordReplacement(f lease.Facts, w, by waitqueue.Waiter) {
 	shared := slices.IndexFunc(w.Asks, func(a waitqueue.Ask) bool { return slices.Contains(by.Scopes(), a.Scope) })
 	r := refusal.Record{Job: refusal.Requester(w), Scopes: w.Scopes(), Scope: w.Asks[shared].Scope, At: f.Stamp(), Reason: lease.ReplacedByNewer}
 	r.Picture.Blockers = []refusal.Blocker{{Scope: r.Scope, Relation: refusal.Replaces, Job: refusal.Requester(by)}}
-	s.refused = append(s.refused, Refused{Record: r, Waiter: w, Held: s.holders(w)})
+	s.refused = append(s.refused, Refused{Record: r, Waiter: w, Held: s.leasesByRequestedScope(w)})
 }
 
-func (s *state) noteRefused(f lease.Facts, w waitqueue.Waiter, why lease.Reason, detail string) {
-	r := Refused{Waiter: w, Held: s.holders(w), Record: refusal.Record{
-		Job: refusal.Requester(w), Scopes: w.Scopes(), Scope: s.obstacle(f, w), At: f.Stamp(), Reason: why, Detail: detail,
+func (s *txState) recordRefusal(f lease.Facts, w waitqueue.Waiter, why lease.Reason, detail string) {
+	r := Refused{Waiter: w, Held: s.leasesByRequestedScope(w), Record: refusal.Record{
+		Job: refusal.Requester(w), Scopes: w.Scopes(), Scope: s.findBlockingScope(f, w), At: f.Stamp(), Reason: why, Detail: detail,
 	}}
-	if r.Queued = s.record(r.Scope).Queued; r.Queued > 0 && s.queued(w.ID) {
+	if r.Queued = s.scopeRecord(r.Scope).Queued; r.Queued > 0 && s.isQueued(w.ID) {
 		r.Queued--
 	}
 	for _, a := range w.Asks {
-		before := refusal.Before(s.waitingFor([]scope.Scope{a.Scope}), a.Scope, w)
+		before := refusal.Before(s.waitersFor([]scope.Scope{a.Scope}), a.Scope, w)
 		for _, other := range before[:min(len(before), store.Heads)] {
 			if !slices.ContainsFunc(r.Ahead, func(known waitqueue.Waiter) bool { return known.ID == other.ID }) {
 				r.Ahead = append(r.Ahead, other)
@@ -95,35 +95,35 @@ func (s *state) noteRefused(f lease.Facts, w waitqueue.Waiter, why lease.Reason,
 		}
 	}
 	if why == lease.Deadlock {
-		r.Ring, r.Kin = s.ringWaiters(), s.kin()
+		r.Ring, r.Kin = s.deadlockCandidates(), s.lineageLeases()
 	}
 	s.refused = append(s.refused, r)
 }
 
-// queued reports whether a request counts in its queues.
-func (s *state) queued(id string) bool {
+// isQueued reports whether a request counts in its queues.
+func (s *txState) isQueued(id string) bool {
 	w, ok := s.waiter(id)
 	return ok && w.State == waitqueue.Waiting && !s.queues.newRequests[id]
 }
 
-func (s *state) holders(w waitqueue.Waiter) map[scope.Scope][]lease.Lease {
+func (s *txState) leasesByRequestedScope(w waitqueue.Waiter) map[scope.Scope][]lease.Lease {
 	held := map[scope.Scope][]lease.Lease{}
 	for _, a := range w.Asks {
-		if _, locked := s.loaded.Scopes[s.id(a.Scope)]; locked {
-			held[a.Scope] = s.leasesOf(s.id(a.Scope))
+		if _, locked := s.loaded.Scopes[s.scopeID(a.Scope)]; locked {
+			held[a.Scope] = s.leasesOf(s.scopeID(a.Scope))
 		}
 	}
 	return held
 }
 
-// obstacle returns the scope that keeps w from running: one that refuses it, else one that is
+// findBlockingScope returns the scope that keeps w from running: one that refuses it, else one that is
 // held, else one that others wait for. It changes nothing.
-func (s *state) obstacle(f lease.Facts, w waitqueue.Waiter) scope.Scope {
+func (s *txState) findBlockingScope(f lease.Facts, w waitqueue.Waiter) scope.Scope {
 	if len(w.Asks) == 1 {
 		return w.Asks[0].Scope
 	}
 	weight := func(a waitqueue.Ask) int {
-		c := s.caseOf(Action{Scope: a.Scope, Session: w.Session})
+		c := s.buildCase(Action{Scope: a.Scope, Session: w.Session})
 		switch answer, ok := f.Admit(s.policy(a.Scope), c, w.Request(a)); {
 		case !ok && (answer.Code != lease.Busy || answer.Closed()):
 			return math.MaxInt

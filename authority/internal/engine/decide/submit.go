@@ -16,16 +16,16 @@ import (
 type Submission struct {
 	Waiter waitqueue.Waiter
 	Nonce  string        // of the session that asks
-	Wait   time.Duration // 0: answer at once when it cannot be granted
+	Wait   time.Duration // 0: respond at once when it cannot be granted
 	Waited time.Duration // since its job first asked; 0 unless the request is sent again
-	// Patient: it also waits for a closed scope, until a person opens it.
+	// Patient: it also waits for a closed scope, until an operator opens it.
 	Patient bool
 	GivesUp []GiveUp // leases of the same session; such a request does not wait
 }
 
-// submit grants the request, queues it, or returns the refusal. A new request has its
+// submitRequest grants the request, queues it, or returns the refusal. A new request has its
 // place in the same order as those that wait already.
-func (s *state) submit(f lease.Facts, r Submission) lease.Answer {
+func (s *txState) submitRequest(f lease.Facts, r Submission) lease.Answer {
 	w := r.Waiter
 	v, _ := s.session(w.Session)
 	if refused := f.Speaks(v, w.Session, r.Nonce); refused != nil {
@@ -33,38 +33,38 @@ func (s *state) submit(f lease.Facts, r Submission) lease.Answer {
 	}
 	if known, ok := s.waiter(w.ID); ok { // asked before, under another command id
 		if known.State == waitqueue.Granted {
-			return granted(nil) // a second grant would hide from the sidecar what has changed between the two
+			return grantedResponse(nil) // a second grant would hide from the sidecar what has changed between the two
 		}
-		return s.standing(f, known)
+		return s.responseForWaiter(f, known)
 	}
 	if err := w.Validate(); err != nil {
 		return lease.Answer{Code: lease.Rejected, Reason: lease.InvalidRequest, Detail: err.Error()}
 	}
-	w = s.asNextJob(f, w.Enqueue(f.Stamp(), s.desk.Aging))
+	w = s.promoteIfNextJob(f, w.Enqueue(f.Stamp(), s.decider.Aging))
 	w.WaitUntil = w.EnqueuedAt.Add(r.Wait)
 	if r.Waited > 0 {
 		w.AskedAt = w.EnqueuedAt.Add(-r.Waited)
 	}
-	if refused := s.refuses(f, w); refused != nil {
+	if refused := s.checkAdmissible(f, w); refused != nil {
 		return *refused
 	}
-	a := s.arrive(f, w, r)
+	a := s.applyRequestMode(f, w, r)
 	if a.Code == lease.Queued {
 		a.Version = v.Version(f.Generation)
 	}
 	return a
 }
 
-// arrive applies the mode of a new request that its scopes admit. A request that may not wait can
+// applyRequestMode applies the mode of a new request that its scopes admit. A request that may not wait can
 // still pass a waiting set.
-func (s *state) arrive(f lease.Facts, w waitqueue.Waiter, r Submission) lease.Answer {
-	latest := s.latest(f, w, r)
+func (s *txState) applyRequestMode(f lease.Facts, w waitqueue.Waiter, r Submission) lease.Answer {
+	latest := s.planReplacement(f, w, r)
 	if w = latest.Waiter; latest.Newer != nil {
-		return cameLate(w, *latest.Newer)
+		return replacedByNewerRefusal(w, *latest.Newer)
 	}
-	noWait := s.refusesWait(w, r, len(latest.Replaced))
+	noWait := s.checkMayWait(w, r, len(latest.Replaced))
 	if noWait != nil {
-		if !s.mayPass(w) || w.Mode == lease.ModeCancelPrevious {
+		if !s.mayPassWaitingSets(w) || w.Mode == lease.ModeCancelPrevious {
 			return *noWait
 		}
 		r.Wait = 0
@@ -84,51 +84,51 @@ func (s *state) arrive(f lease.Facts, w waitqueue.Waiter, r Submission) lease.An
 	return a
 }
 
-// grantOrQueue answers a new request by the state of its scopes and their queues.
-func (s *state) grantOrQueue(f lease.Facts, w waitqueue.Waiter, r Submission) lease.Answer {
+// grantOrQueue decides a new request by the state of its scopes and their queues.
+func (s *txState) grantOrQueue(f lease.Facts, w waitqueue.Waiter, r Submission) lease.Answer {
 	s.queues.newRequests[w.ID] = true
 	if len(r.GivesUp) > 0 {
 		s.queues.changed.put(w.ID, w)
 		defer s.queues.changed.drop(w.ID)
-		return s.replace(f, w, r.GivesUp)
+		return s.swapLeases(f, w, r.GivesUp)
 	}
-	w = s.enter(f, w)
-	a := s.standing(f, w)
+	w = s.tryGrantNewRequest(f, w)
+	a := s.responseForWaiter(f, w)
 	if w.State != waitqueue.Waiting {
-		s.queues.changed.drop(w.ID) // it never waited: there is nothing to remember
+		s.queues.changed.drop(w.ID) // it never waited, so nothing is stored
 		return a
 	}
-	if r.Wait <= 0 || w.Mode == lease.ModeRejectNew || (a.Closed() && !s.waitsClosed(f, w, r)) {
+	if r.Wait <= 0 || w.Mode == lease.ModeRejectNew || (a.Closed() && !s.waitsForClosedScopes(f, w, r)) {
 		s.queues.changed.drop(w.ID)
 		s.lockSetsBefore(f, w)
-		if s.dirty(f, w, a) { // it opens by itself, and counts as busy
+		if s.isBlockedOnlyByReset(f, w, a) { // it opens by itself, and counts as busy
 			a.Reason, a.Detail = lease.NoReason, "it is reset first: "+a.Detail
 		}
-		return busy(w, a)
+		return noWaitRefusal(w, a)
 	}
-	s.admit(f, w)
+	s.enqueueWaiter(f, w)
 	return a
 }
 
-// waitsClosed reports whether a request waits for scopes that are closed to it.
-func (s *state) waitsClosed(f lease.Facts, w waitqueue.Waiter, r Submission) bool {
-	return r.Patient || s.opensItself(f, w)
+// waitsForClosedScopes reports whether a request waits for scopes that are closed to it.
+func (s *txState) waitsForClosedScopes(f lease.Facts, w waitqueue.Waiter, r Submission) bool {
+	return r.Patient || s.opensWithoutOperator(f, w)
 }
 
-// findHeads serves the queues of w, but only when they have changed, so that many simultaneous
+// ensureQueueHeads serves the queues of w, but only when they have changed, so that many simultaneous
 // requests cost no more than the same number in sequence.
-func (s *state) findHeads(f lease.Facts, w waitqueue.Waiter) {
-	if slices.ContainsFunc(w.Asks, func(a waitqueue.Ask) bool { _, known := s.queues.heads[s.id(a.Scope)]; return !known }) {
-		s.serve(f, w.Scopes())
+func (s *txState) ensureQueueHeads(f lease.Facts, w waitqueue.Waiter) {
+	if slices.ContainsFunc(w.Asks, func(a waitqueue.Ask) bool { _, known := s.queues.heads[s.scopeID(a.Scope)]; return !known }) {
+		s.serveQueues(f, w.Scopes())
 	}
 }
 
-// enter gives a new request its turn, after those that wait before it.
-func (s *state) enter(f lease.Facts, w waitqueue.Waiter) waitqueue.Waiter {
-	s.findHeads(f, w)
-	heads, held := map[scope.ID]head{}, false
+// tryGrantNewRequest grants a new request unless others wait before it, and returns its new state.
+func (s *txState) tryGrantNewRequest(f lease.Facts, w waitqueue.Waiter) waitqueue.Waiter {
+	s.ensureQueueHeads(f, w)
+	heads, held := map[scope.ID]queueHead{}, false
 	for _, a := range w.Asks {
-		id := s.id(a.Scope)
+		id := s.scopeID(a.Scope)
 		heads[id] = s.queues.heads[id]
 		held = held || (w.Takes(a) && heads[id].blocks(w))
 	}
@@ -143,20 +143,19 @@ func (s *state) enter(f lease.Facts, w waitqueue.Waiter) waitqueue.Waiter {
 	return w
 }
 
-// naming adds to the refusal of a request for several scopes which of them refuses.
-func naming(w waitqueue.Waiter, refuses scope.Scope, a lease.Answer) lease.Answer {
+// prefixScope adds the rejecting scope to the refusal of a request for several scopes.
+func prefixScope(w waitqueue.Waiter, refuses scope.Scope, a lease.Answer) lease.Answer {
 	if len(w.Asks) > 1 {
 		a.Detail = refuses.String() + ": " + a.Detail
 	}
 	return a
 }
 
-// standing answers for a waiter as it is now.
-func (s *state) standing(f lease.Facts, w waitqueue.Waiter) lease.Answer {
+func (s *txState) responseForWaiter(f lease.Facts, w waitqueue.Waiter) lease.Answer {
 	known := s.queues.answers[w.ID]
 	switch w.State {
 	case waitqueue.Granted:
-		return granted(known)
+		return grantedResponse(known)
 	case waitqueue.Left:
 		if len(known) > 0 {
 			return known[0]
@@ -164,7 +163,7 @@ func (s *state) standing(f lease.Facts, w waitqueue.Waiter) lease.Answer {
 		return lease.Answer{Code: lease.Rejected, Reason: w.Reason, Detail: w.Detail, Site: w.Site}
 	case waitqueue.Waiting:
 	}
-	a := lease.Answer{Detail: cmp.Or(s.behindSet(f, w), "other requests are served first"), Holder: s.keptFrom(f, w)}
+	a := lease.Answer{Detail: cmp.Or(s.describeBlockingSet(f, w), "other requests are served first"), Holder: s.findBlockingKeep(f, w)}
 	if w.Parked != "" {
 		a.Detail = w.Parked
 	}
@@ -175,16 +174,16 @@ func (s *state) standing(f lease.Facts, w waitqueue.Waiter) lease.Answer {
 	return a
 }
 
-// granted is one answer for all leases of a request.
-func granted(each []lease.Answer) lease.Answer {
+// grantedResponse returns one response for all leases of a request.
+func grantedResponse(each []lease.Answer) lease.Answer {
 	if len(each) == 0 { // by an earlier transaction: the session's set has them
 		return lease.Answer{Code: lease.Queued, Detail: "the request was granted in the meantime"}
 	}
-	return together(each)
+	return mergeGrants(each)
 }
 
-// together merges the answers for the leases of one grant. Their versions follow each other.
-func together(each []lease.Answer) lease.Answer {
+// mergeGrants merges the responses for the leases of one grant. Their versions follow each other.
+func mergeGrants(each []lease.Answer) lease.Answer {
 	a := each[0]
 	for _, other := range each[1:] {
 		a.More, a.Receipts, a.Version = append(a.More, *other.Lease), append(a.Receipts, other.Receipt), other.Version
@@ -192,8 +191,8 @@ func together(each []lease.Answer) lease.Answer {
 	return a
 }
 
-// busy refuses a request that does not wait, by how it would have waited.
-func busy(w waitqueue.Waiter, a lease.Answer) lease.Answer {
+// noWaitRefusal turns the response that a request would have got as a waiter into its refusal.
+func noWaitRefusal(w waitqueue.Waiter, a lease.Answer) lease.Answer {
 	switch {
 	case a.Closed():
 		a.Code = lease.Rejected
@@ -208,42 +207,42 @@ func busy(w waitqueue.Waiter, a lease.Answer) lease.Answer {
 	return a
 }
 
-// refuses returns the refusal of a request that no release can help.
-func (s *state) refuses(f lease.Facts, w waitqueue.Waiter) *lease.Answer {
+// checkAdmissible returns the refusal of a request that no release can help.
+func (s *txState) checkAdmissible(f lease.Facts, w waitqueue.Waiter) *lease.Answer {
 	for _, a := range w.Asks {
 		if refused := f.Elsewhere(a.Scope); refused != nil {
 			return refused
 		}
-		if refused := lease.Admissible(s.policy(a.Scope), s.settled(f, a.Scope, w.Session), w.Request(a)); refused != nil {
-			named := naming(w, a.Scope, *refused)
+		if refused := lease.Admissible(s.policy(a.Scope), s.settleScope(f, a.Scope, w.Session), w.Request(a)); refused != nil {
+			named := prefixScope(w, a.Scope, *refused)
 			return &named
 		}
 	}
-	return s.ownScope(f, w)
+	return s.checkSelfDeadlock(f, w)
 }
 
-// refusesWait returns the refusal of a request that wants to wait and may not. A request that
+// checkMayWait returns the refusal of a request that wants to wait and may not. A request that
 // replaces waiting ones does not make a full queue longer.
-func (s *state) refusesWait(w waitqueue.Waiter, r Submission, replaces int) *lease.Answer {
+func (s *txState) checkMayWait(w waitqueue.Waiter, r Submission, replaces int) *lease.Answer {
 	if r.Wait <= 0 {
 		return nil
 	}
 	if replaces == 0 && w.Mode != lease.ModeCancelPrevious {
-		if refused := s.full(w); refused != nil {
+		if refused := s.checkQueueLimit(w); refused != nil {
 			return refused
 		}
 	}
-	return s.ring(w)
+	return s.checkDeadlock(w)
 }
 
-// full refuses a request when one of its queues is at its limit.
-func (s *state) full(w waitqueue.Waiter) *lease.Answer {
+// checkQueueLimit refuses a request when one of its queues is at its limit.
+func (s *txState) checkQueueLimit(w waitqueue.Waiter) *lease.Answer {
 	if w.Continues { // the others wait for its pipeline
 		return nil
 	}
 	for _, a := range w.Asks {
 		limit := s.policy(a.Scope).QueueLimit
-		if rec := s.record(a.Scope); limit > 0 && rec.Queued >= limit {
+		if rec := s.scopeRecord(a.Scope); limit > 0 && rec.Queued >= limit {
 			return &lease.Answer{
 				Code: lease.Rejected, Reason: lease.QueueFull, Epoch: rec.Epoch,
 				Detail: fmt.Sprintf("the queue of %s is full: %d requests wait, and the limit is %d", a.Scope, rec.Queued, limit),
@@ -253,8 +252,8 @@ func (s *state) full(w waitqueue.Waiter) *lease.Answer {
 	return nil
 }
 
-// cancel ends the waiting of a request, unless it was granted first (FC-36).
-func (s *state) cancel(f lease.Facts, session, nonce, id string) lease.Answer {
+// cancelWaiter removes a request from its queues, unless it was granted first (FC-36).
+func (s *txState) cancelWaiter(f lease.Facts, session, nonce, id string) lease.Answer {
 	if v, ok := s.session(session); !ok || v.Nonce != nonce {
 		return lease.Answer{Code: lease.Rejected, Reason: lease.WrongNonce, Detail: "another process of the node has resumed session " + session}
 	}
@@ -266,10 +265,10 @@ func (s *state) cancel(f lease.Facts, session, nonce, id string) lease.Answer {
 		return lease.Answer{Code: lease.AlreadyEnded, Detail: "request " + id + " was granted already; release its leases"}
 	case w.State == waitqueue.Left:
 		return lease.Answer{Code: lease.AlreadyEnded, Reason: w.Reason, Detail: w.Detail}
-	case !s.locked(w):
+	case !s.areAllScopesLocked(w):
 		return lease.Answer{Code: lease.Rejected, Reason: lease.InvalidRequest, Detail: fmt.Sprintf("scopes: request %s waits for %v", id, w.Scopes())}
 	}
-	s.noteCancelled(f, w)
-	s.put(w.Leave(f.Stamp(), lease.Cancelled, "by its own sidecar"))
+	s.recordCancellation(f, w)
+	s.putWaiter(w.Leave(f.Stamp(), lease.Cancelled, "by its own sidecar"))
 	return lease.Answer{Code: lease.Done}
 }

@@ -30,7 +30,7 @@ func TestStories(t *testing.T) {
 			t.Parallel()
 			want, err := os.ReadFile(file)
 			require.NoError(t, err)
-			got := newStory().tell(string(want))
+			got := newStory().record(string(want))
 			if os.Getenv("UPDATE") != "" {
 				require.NoError(t, os.WriteFile(file, []byte(got), 0o644))
 				return
@@ -50,8 +50,8 @@ func newStory() *story {
 	return &story{world: newWorld(), scopes: map[string]scope.Scope{}, runs: map[string]waitqueue.Waiter{}}
 }
 
-// tell runs every step and writes what came of it below.
-func (s *story) tell(text string) string {
+// record runs every step and writes what came of it below.
+func (s *story) record(text string) string {
 	var out strings.Builder
 	for line := range strings.Lines(text) {
 		line = strings.TrimSuffix(line, "\n")
@@ -62,13 +62,13 @@ func (s *story) tell(text string) string {
 		if line == "" || strings.HasPrefix(line, "#") {
 			continue
 		}
-		before := s.standing()
+		before := s.describeQueues()
 		if said := s.step(strings.Fields(line)); said != "" {
 			fmt.Fprintf(&out, "  %s\n", said)
 		}
 		s.follow()
 		s.claimAll()
-		for _, change := range s.standing() {
+		for _, change := range s.describeQueues() {
 			if !slices.Contains(before, change) {
 				fmt.Fprintf(&out, "  %s\n", change)
 			}
@@ -193,8 +193,8 @@ func (s *story) of(name string) []lease.Lease {
 	return out
 }
 
-// standing says how everything stands, a line each.
-func (s *story) standing() []string {
+// describeQueues says how everything stands, a line each.
+func (s *story) describeQueues() []string {
 	var out []string
 	for name, sc := range s.scopes {
 		for _, l := range s.held(sc) {

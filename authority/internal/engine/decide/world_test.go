@@ -20,7 +20,7 @@ import (
 // transaction exactly what the contract says that it is shown.
 type world struct {
 	now      time.Time
-	desk     decide.Desk
+	desk     decide.Decider
 	policies map[scope.Scope]lease.Policy
 	records  map[scope.ID]lease.Record
 	leases   map[string]lease.Lease
@@ -38,7 +38,7 @@ func newWorld() *world {
 		now: now, policies: map[scope.Scope]lease.Policy{}, records: map[scope.ID]lease.Record{}, leases: map[string]lease.Lease{},
 		sessions: map[string]lease.Session{}, waiters: map[string]waitqueue.Waiter{},
 	}
-	w.desk = decide.Desk{Sealer: sealer, Aging: time.Minute, Policies: func(s scope.Scope) lease.Policy { return w.policies[s] }}
+	w.desk = decide.Decider{Sealer: sealer, Aging: time.Minute, Policies: func(s scope.Scope) lease.Policy { return w.policies[s] }}
 	return w
 }
 
@@ -83,7 +83,7 @@ func (w *world) do(actions ...decide.Action) []lease.Answer {
 	}
 	needs := decide.Needs(cmds)
 	changes, out, err := w.desk.Run(w.facts(), cmds, w.load(needs))
-	var wider *decide.WiderError
+	var wider *decide.MoreLocksError
 	if errors.As(err, &wider) {
 		needs.Scopes = append(needs.Scopes, wider.Scopes...)
 		changes, out, err = w.desk.Run(w.facts(), cmds, w.load(needs))
@@ -163,11 +163,11 @@ func (w *world) load(b store.Batch) store.Loaded {
 		}
 		l.Queues[id] = q
 	}
-	w.loadRing(b, &l)
+	w.loadDeadlockCandidates(b, &l)
 	return l
 }
 
-func (w *world) loadRing(b store.Batch, l *store.Loaded) {
+func (w *world) loadDeadlockCandidates(b store.Batch, l *store.Loaded) {
 	holds := map[string]bool{}
 	for _, h := range w.leases {
 		if h.State != lease.Ended && h.Lineage != "" {

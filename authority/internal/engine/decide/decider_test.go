@@ -22,7 +22,7 @@ var (
 		Requirement: lease.Exclusive, MinTTL: 2 * time.Second, MaxTTL: time.Minute,
 		LockDelay: time.Second, ClaimTimeout: 10 * time.Second, OnUncleanEnd: lease.FreeAfter,
 	}
-	desk  = decide.Desk{Sealer: sealer, Policies: func(scope.Scope) lease.Policy { return policy }, Aging: time.Minute}
+	desk  = decide.Decider{Sealer: sealer, Policies: func(scope.Scope) lease.Policy { return policy }, Aging: time.Minute}
 	facts = lease.Facts{Now: now, Generation: 3, Pause: lease.NoPause(), MaxTTL: time.Minute, LockDelay: time.Second}
 )
 

@@ -24,13 +24,13 @@ type Sealer struct {
 	Key       epoch.ReceiptKey
 }
 
-// receipt is the authority's word that it granted l.
-func (s Sealer) receipt(l lease.Lease) epoch.Receipt {
+// sealReceipt returns the authority's proof that it granted l.
+func (s Sealer) sealReceipt(l lease.Lease) epoch.Receipt {
 	return s.Key.Seal(s.Authority, l.Scope.ID(), l.Epoch, l.Node)
 }
 
-// Desk is what decides beside the records of a transaction.
-type Desk struct {
+// Decider applies a batch of commands to the records that one transaction has locked.
+type Decider struct {
 	Sealer
 	Policies func(scope.Scope) lease.Policy
 	Aging    time.Duration // per step of priority; one for all queues
@@ -40,11 +40,12 @@ type Desk struct {
 type Result struct {
 	Answer   lease.Answer
 	Key      idempotency.Answer // of an action on a key, instead
-	Replayed bool               // the answer was stored before, by this or another replica
+	Replayed bool               // the response was stored before, by this or another replica
 	Defect   error              // why the change was refused, when Answer.Reason is Defect
 }
 
-// Moved names a session whose set was changed by another one. Its sidecar gets a hint.
+// Moved names a session whose lease set was changed by another session's command. Its sidecar gets
+// a hint.
 type Moved struct {
 	Session string
 	Node    string
@@ -58,15 +59,15 @@ type Outcome struct {
 	Results []Result
 	Moved   []Moved
 	Ended   []lease.Lease        // leases that this transaction ended
-	Served  []waitqueue.Waiter   // who waited, and was granted or has left
+	Served  []waitqueue.Waiter   // requests that waited, and were granted or have left
 	Refused []Refused            // requests that ended without a grant
 	Passed  []Passed             // requests that were granted before a waiting set
 	Lost    []idempotency.Record // executions whose outcome became unknown
-	Again   [][]scope.Scope      // queues to be looked at with all of these locked
+	Again   [][]scope.Scope      // sets of scopes whose queues a follow-up transaction must lock and serve together
 }
 
-// AheadError says that a verified receipt is ahead of the store: its history
-// was cut. Witness is the highest generation seen, Stored the store's.
+// AheadError says that a verified receipt is ahead of the store: the store has lost data. Witness
+// is the highest generation seen, Stored the store's.
 type AheadError struct {
 	Witness epoch.Generation
 	Stored  epoch.Generation
@@ -76,16 +77,18 @@ type AheadError struct {
 // Error implements error.
 func (e *AheadError) Error() string { return "fold: a receipt is ahead of the store: " + e.Detail }
 
-// WiderError says that the transaction has to lock these scopes too.
-type WiderError struct{ Scopes []scope.Scope }
+// MoreLocksError says that the transaction has to lock these scopes too.
+type MoreLocksError struct{ Scopes []scope.Scope }
 
 // Error implements error.
-func (e *WiderError) Error() string { return fmt.Sprintf("fold: %v have to be locked too", e.Scopes) }
+func (e *MoreLocksError) Error() string {
+	return fmt.Sprintf("fold: %v have to be locked too", e.Scopes)
+}
 
-// Run folds cmds, in order, over what was loaded for Needs(cmds). Its errors are
-// *AheadError, *WiderError, and one that a defect of this program has.
-func (d Desk) Run(f lease.Facts, cmds []Command, loaded store.Loaded) (store.Changes, Outcome, error) {
-	if err := ahead(f, cmds, loaded); err != nil {
+// Run applies cmds, in order, to what was loaded for Needs(cmds). It fails with *AheadError or
+// *MoreLocksError. Any other error is a defect of this program.
+func (d Decider) Run(f lease.Facts, cmds []Command, loaded store.Loaded) (store.Changes, Outcome, error) {
+	if err := checkWitnessesNotAhead(f, cmds, loaded); err != nil {
 		return store.Changes{}, Outcome{}, err
 	}
 	st := newState(d, loaded)
@@ -94,116 +97,115 @@ func (d Desk) Run(f lease.Facts, cmds []Command, loaded store.Loaded) (store.Cha
 	index := 0
 	for i, c := range cmds {
 		if c.ID == "" {
-			out.Results[i] = st.run(f, c.Action)
+			out.Results[i] = st.runAction(f, c.Action)
 			continue
 		}
 		if earlier, ok := loaded.Replayed[index]; ok {
-			out.Results[i] = replay(c, earlier)
+			out.Results[i] = replayStoredResult(c, earlier)
 		} else {
-			out.Results[i], stored[index] = st.fresh(f, c)
+			out.Results[i], stored[index] = st.runAndEncode(f, c)
 		}
 		index++
 	}
-	if len(st.wider) > 0 {
-		return store.Changes{}, Outcome{}, &WiderError{Scopes: st.wider}
+	if len(st.missingLocks) > 0 {
+		return store.Changes{}, Outcome{}, &MoreLocksError{Scopes: st.missingLocks}
 	}
-	st.serveAll(f)
-	if sc, ok := st.unlocked(); ok {
+	st.serveAllQueues(f)
+	if sc, ok := st.findUnlockedChange(); ok {
 		return store.Changes{}, Outcome{}, fmt.Errorf("fold: %s would change without its lock", sc)
 	}
 	changes := st.changes()
 	changes.Results = stored
-	out.Moved, out.Ended = st.movedSessions(loaded.Generation), endedLeases(changes)
-	out.Served, out.Refused, out.Again, out.Lost = st.served(), st.refused, st.queues.sets, st.lost
+	out.Moved, out.Ended = st.listChangedSessions(loaded.Generation), endedLeases(changes)
+	out.Served, out.Refused, out.Again, out.Lost = st.dequeuedWaiters(), st.refused, st.queues.followUps, st.lostKeys
 	out.Passed = st.queues.passed
 	return changes, out, nil
 }
 
-// fresh runs a command and encodes its answer for the store.
-func (s *state) fresh(f lease.Facts, c Command) (Result, []byte) {
-	r := s.run(f, c.Action)
+// runAndEncode runs a new command and encodes its response for the store.
+func (s *txState) runAndEncode(f lease.Facts, c Command) (Result, []byte) {
+	r := s.runAction(f, c.Action)
 	text, err := json.Marshal(r.Answer)
-	if err != nil { // an Answer holds nothing that JSON cannot say
-		r = defect(fmt.Errorf("encode answer: %w", err))
+	if err != nil { // cannot happen: every field of an Answer can be encoded
+		r = defectResult(fmt.Errorf("encode answer: %w", err))
 		text, _ = json.Marshal(r.Answer)
 	}
 	return r, text
 }
 
-// run lets an action do what it is for.
-func (s *state) run(f lease.Facts, a Action) Result {
+func (s *txState) runAction(f lease.Facts, a Action) Result {
 	switch {
-	case a.keyed != nil:
-		return s.ofKey(f, a)
-	case a.desk == nil:
-		return s.one(f, a)
+	case a.keyRule != nil:
+		return s.runKeyRule(f, a)
+	case a.queueRule == nil:
+		return s.runScopeRule(f, a)
 	}
-	r := s.several(f, a)
-	s.noteAnswer(f, a.request, r.Answer)
+	r := s.runQueueRule(f, a)
+	s.recordImmediateRefusal(f, a.request, r.Answer)
 	return r
 }
 
-// several runs an action over scopes and their queues.
-func (s *state) several(f lease.Facts, a Action) Result {
+// runQueueRule runs an action over scopes and their queues.
+func (s *txState) runQueueRule(f lease.Facts, a Action) Result {
 	for _, sc := range a.scopes() {
-		records := lease.Case{Scope: s.record(sc), Leases: s.leasesOf(s.id(sc))}
+		records := lease.Case{Scope: s.scopeRecord(sc), Leases: s.leasesOf(s.scopeID(sc))}
 		if why := records.Contradiction(); why != "" {
 			at := Action{Scope: sc}
-			return s.quarantine(f, at, s.caseOf(at), why)
+			return s.quarantineScope(f, at, s.buildCase(at), why)
 		}
 	}
 	s.defect = nil
-	r := Result{Answer: a.desk(s, f)}
+	r := Result{Answer: a.queueRule(s, f)}
 	r.Defect = s.defect
 	return r
 }
 
-// one runs the rule of an action and takes over what it changed.
-func (s *state) one(f lease.Facts, a Action) Result {
-	c := s.caseOf(a)
+// runScopeRule runs the rule of an action, and validates and applies its change.
+func (s *txState) runScopeRule(f lease.Facts, a Action) Result {
+	c := s.buildCase(a)
 	if why := c.Contradiction(); why != "" {
-		return s.quarantine(f, a, c, why)
+		return s.quarantineScope(f, a, c, why)
 	}
 	ch, answer := a.rule(f, s.policy(a.Scope), c)
 	after := c
 	if !a.Scope.IsZero() {
 		var err error
 		if after, err = lease.Validate(c, ch); err != nil {
-			return defect(err)
+			return defectResult(err)
 		}
 	}
-	if answer.Code == lease.Acquired && !held(c, *answer.Lease) && s.knows(answer.Lease.ID) {
+	if answer.Code == lease.Acquired && !containsLease(c, *answer.Lease) && s.isLeaseIDTaken(answer.Lease.ID) {
 		return Result{Answer: lease.Answer{
 			Code: lease.Rejected, Reason: lease.InvalidRequest,
 			Detail: fmt.Sprintf("lease_id %s belongs to another lease; use a new ULID", answer.Lease.ID),
 		}}
 	}
-	s.apply(a, ch, after)
-	if err := s.checkWitnesses(f, a.Witnesses); err != nil {
-		return defect(err)
+	s.applyChange(a, ch, after)
+	if err := s.applyWitnesses(f, a.Witnesses); err != nil {
+		return defectResult(err)
 	}
 	// A waiter learns of its grant by the set of its session, and gets the receipt with the
-	// answer to its claim.
+	// response to its claim.
 	if (answer.Code == lease.Acquired || answer.Code == lease.Claimed) && answer.Lease != nil {
-		answer.Receipt = s.desk.receipt(*answer.Lease)
+		answer.Receipt = s.decider.sealReceipt(*answer.Lease)
 	}
 	return Result{Answer: answer}
 }
 
-// held reports whether a lease was there before: a claim that is repeated is
-// answered with the one that it made.
-func held(c lease.Case, l lease.Lease) bool {
+// containsLease reports whether l existed before the command: a retried claim gets the lease that
+// it made.
+func containsLease(c lease.Case, l lease.Lease) bool {
 	return slices.ContainsFunc(c.Leases, func(before lease.Lease) bool { return before.ID == l.ID && before.Epoch == l.Epoch })
 }
 
-func defect(err error) Result {
+func defectResult(err error) Result {
 	return Result{
 		Answer: lease.Answer{Code: lease.Rejected, Reason: Defect, Detail: "the authority's consistency check refused this change: " + err.Error()},
 		Defect: err,
 	}
 }
 
-func replay(c Command, earlier store.Stored) Result {
+func replayStoredResult(c Command, earlier store.Stored) Result {
 	if earlier.Digest != c.Digest {
 		return Result{Answer: lease.Answer{
 			Code: lease.Rejected, Reason: lease.KeyConflict,
@@ -212,15 +214,15 @@ func replay(c Command, earlier store.Stored) Result {
 	}
 	var a lease.Answer
 	if err := json.Unmarshal(earlier.Result, &a); err != nil {
-		return defect(fmt.Errorf("decode stored answer of %s: %w", c.ID, err))
+		return defectResult(fmt.Errorf("decode stored answer of %s: %w", c.ID, err))
 	}
 	return Result{Answer: a, Replayed: true}
 }
 
-// ahead compares the witnesses with the store. One whose generation lies below
-// the present one is no news: every later grant comes out above it. Neither is one in a domain
-// that the site does not serve, whose generation rises before it does.
-func ahead(f lease.Facts, cmds []Command, loaded store.Loaded) error {
+// checkWitnessesNotAhead fails with *AheadError if a witness is ahead of the store. A witness of an
+// older generation does not count, because every later grant is above it. Neither does one in a
+// domain that the site does not serve, whose generation is raised before the site serves it.
+func checkWitnessesNotAhead(f lease.Facts, cmds []Command, loaded store.Loaded) error {
 	var found *AheadError
 	for _, c := range cmds {
 		for _, w := range c.Action.Witnesses {
@@ -238,30 +240,29 @@ func ahead(f lease.Facts, cmds []Command, loaded store.Loaded) error {
 	return found
 }
 
-func (s *state) movedSessions(g epoch.Generation) []Moved {
+func (s *txState) listChangedSessions(g epoch.Generation) []Moved {
 	var out []Moved
 	grants := s.grantsToWaiters()
 	for _, v := range s.sessions.all() {
-		if s.moved[v.ID] && v.End == lease.SessionOpen {
+		if s.changedSessions[v.ID] && v.End == lease.SessionOpen {
 			out = append(out, Moved{Session: v.ID, Node: v.Node, Version: v.Version(g), Grants: grants[v.ID]})
 		}
 	}
 	return out
 }
 
-// grantsToWaiters returns, by session, the answers that waiting requests would have got at once.
-func (s *state) grantsToWaiters() map[string][]lease.Answer {
+// grantsToWaiters returns, by session, the responses that waiting requests would have got at once.
+func (s *txState) grantsToWaiters() map[string][]lease.Answer {
 	out := map[string][]lease.Answer{}
 	for _, id := range s.queues.changed.order {
 		if w, each := s.queues.changed.rows[id], s.queues.answers[id]; w.State == waitqueue.Granted && len(each) > 0 {
-			out[w.Session] = append(out[w.Session], together(each))
+			out[w.Session] = append(out[w.Session], mergeGrants(each))
 		}
 	}
 	return out
 }
 
-// served lists who has left the queues.
-func (s *state) served() []waitqueue.Waiter {
+func (s *txState) dequeuedWaiters() []waitqueue.Waiter {
 	var out []waitqueue.Waiter
 	for _, w := range s.queues.changed.all() {
 		if w.State != waitqueue.Waiting {

@@ -10,17 +10,17 @@ import (
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-// The verbs of promises.
+// The verbs of reservations.
 const (
 	VerbReserve   Verb = "reserve"
 	VerbProlong   Verb = "prolong"
 	VerbUnreserve Verb = "unreserve"
 )
 
-// Reserve promises units of a scope, or closes it. A freeze is on no scope: s is
+// Reserve reserves units of a scope, or closes it. A freeze is on no scope: s is
 // zero.
 func Reserve(s scope.Scope, r lease.ReserveRequest) Action {
-	return Action{Verb: VerbReserve, Scope: s, calendar: true,
+	return Action{Verb: VerbReserve, Scope: s, allReservations: true,
 		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
 			return lease.Reserve(f, p, c, r)
 		}}
@@ -28,51 +28,51 @@ func Reserve(s scope.Scope, r lease.ReserveRequest) Action {
 
 // Prolong moves the end of a reservation on s, or of a freeze when s is zero.
 func Prolong(s scope.Scope, r lease.PromiseRequest) Action {
-	return Action{Verb: VerbProlong, Scope: s, calendar: true, freeze: freezeID(s, r.Seen.ID),
+	return Action{Verb: VerbProlong, Scope: s, allReservations: true, freeze: freezeIDIfUnscoped(s, r.Seen.ID),
 		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
 			return lease.Prolong(f, p, c, r)
 		}}
 }
 
-// Unreserve gives a reservation on s back, or lifts a drain of s, or a freeze
+// Unreserve cancels a reservation on s, or lifts a drain of s, or a freeze
 // when s is zero.
 func Unreserve(s scope.Scope, r lease.PromiseRequest) Action {
-	return Action{Verb: VerbUnreserve, Scope: s, calendar: true, freeze: freezeID(s, r.Seen.ID),
+	return Action{Verb: VerbUnreserve, Scope: s, allReservations: true, freeze: freezeIDIfUnscoped(s, r.Seen.ID),
 		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
 			return lease.Unreserve(f, p, c, r)
 		}}
 }
 
-// SettleFreeze writes down what time has made of a freeze: it is on no scope
-// whose settling could do that.
+// SettleFreeze stores that a freeze has begun or ended. A freeze is on no scope, so no settling of
+// a scope does that.
 func SettleFreeze(id string) Action {
 	return Action{Verb: VerbSettle, freeze: id, rule: func(f lease.Facts, _ lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
 		return lease.SettleFreeze(f, c)
 	}}
 }
 
-// Unpack stores a part of what comes along with a domain: about s, or about freezes when s is zero.
+// Unpack stores a part of the handover state of a domain: about s, or about freezes when s is zero.
 func Unpack(s scope.Scope, p lease.Parcel) Action {
-	a := Action{Verb: VerbSettle, Scope: s, calendar: len(p.End) > 0,
+	a := Action{Verb: VerbSettle, Scope: s, allReservations: len(p.End) > 0,
 		rule: func(f lease.Facts, _ lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
 			return lease.Unpack(f, c, p)
 		}}
 	for _, r := range slices.Concat(p.Add, p.End) {
-		a.freeze = freezeID(s, r.ID)
+		a.freeze = freezeIDIfUnscoped(s, r.ID)
 	}
 	return a
 }
 
-func freezeID(s scope.Scope, id string) string {
+func freezeIDIfUnscoped(s scope.Scope, id string) string {
 	if s.IsZero() {
 		return id
 	}
 	return ""
 }
 
-// Ahead returns how far a lease may reach that one of the scopes grants now, with the time
-// that is kept free before a hard reservation; 0: without bound.
-func (d Desk) Ahead(scopes []scope.Scope) time.Duration {
+// MaxLeaseHorizon returns how far ahead a lease can end that one of the scopes grants now,
+// including the time that is kept free before a hard reservation. 0 means no bound.
+func (d Decider) MaxLeaseHorizon(scopes []scope.Scope) time.Duration {
 	var most time.Duration
 	for _, sc := range scopes {
 		p := d.Policies(sc)
@@ -84,17 +84,16 @@ func (d Desk) Ahead(scopes []scope.Scope) time.Duration {
 	return most
 }
 
-// promisesOf lists what the action's rule may look at: what is promised on its
-// scope, or the freeze that it names.
-func (s *state) promisesOf(a Action) []reservation.Reservation {
-	here := s.loaded.Promises[s.id(a.Scope)]
-	if len(here) == 0 && len(s.promises.order) == 0 && a.freeze == "" {
+// reservationsOf lists the reservations on the action's scope, or the freeze that it names.
+func (s *txState) reservationsOf(a Action) []reservation.Reservation {
+	here := s.loaded.Promises[s.scopeID(a.Scope)]
+	if len(here) == 0 && len(s.reservations.order) == 0 && a.freeze == "" {
 		return nil
 	}
 	var out []reservation.Reservation
 	seen := map[string]bool{}
 	add := func(r reservation.Reservation) {
-		if now, changed := s.promises.rows[r.ID]; changed {
+		if now, changed := s.reservations.rows[r.ID]; changed {
 			r = now
 		}
 		if !seen[r.ID] {
@@ -111,29 +110,30 @@ func (s *state) promisesOf(a Action) []reservation.Reservation {
 	for _, r := range here {
 		add(r)
 	}
-	for _, id := range s.promises.order {
-		if r := s.promises.rows[id]; r.Covers(a.Scope) {
+	for _, id := range s.reservations.order {
+		if r := s.reservations.rows[id]; r.Covers(a.Scope) {
 			add(r)
 		}
 	}
 	return out
 }
 
-// shut reports whether a drain, or a freeze that the request does not override,
+// isDrainedOrFrozen reports whether a drain, or a freeze that the request does not override,
 // closes the scope to it.
-func (s *state) shut(f lease.Facts, a waitqueue.Ask) bool {
-	return slices.ContainsFunc(s.promisesOf(Action{Scope: a.Scope}), func(r reservation.Reservation) bool {
+func (s *txState) isDrainedOrFrozen(f lease.Facts, a waitqueue.Ask) bool {
+	return slices.ContainsFunc(s.reservationsOf(Action{Scope: a.Scope}), func(r reservation.Reservation) bool {
 		overridden := r.Kind == reservation.Freeze && a.Override != ""
 		return r.Kind != reservation.Units && !overridden && r.At(f.Now).State == reservation.Active
 	})
 }
 
-// turning is when time alone changes what is promised on a scope.
-func (s *state) turning(f lease.Facts, sc scope.Scope) time.Time {
+// nextReservationChange returns when time alone next changes the reservations of a scope, or the
+// zero time.
+func (s *txState) nextReservationChange(f lease.Facts, sc scope.Scope) time.Time {
 	a := Action{Scope: sc}
-	promises := s.promisesOf(a)
-	if len(promises) == 0 {
+	reservations := s.reservationsOf(a)
+	if len(reservations) == 0 {
 		return time.Time{}
 	}
-	return f.Turning(s.policy(sc), lease.Case{Scope: s.record(sc), Promises: promises})
+	return f.Turning(s.policy(sc), lease.Case{Scope: s.scopeRecord(sc), Promises: reservations})
 }

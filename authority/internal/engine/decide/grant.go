@@ -1,0 +1,306 @@
+package decide
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
+)
+
+// silentSessionRecheck is the delay before a waiter with a silent session is checked again. A
+// heartbeat may renew that session, and heartbeats serve no queue.
+const silentSessionRecheck = time.Second
+
+// tryGrant grants everything that w asks for, or nothing (I8). It returns whether w has
+// left the queue, waits in it, or lets others pass.
+func (s *txState) tryGrant(f lease.Facts, w waitqueue.Waiter) waitqueue.Turn {
+	if !s.areAllScopesLocked(w) {
+		return s.checkPartlyLocked(f, w)
+	}
+	if v, _ := s.session(w.Session); !f.Alive(v) { // expiry may be paused
+		for _, a := range w.Asks {
+			s.scheduleQueueCheck(a.Scope, f.Now.Add(silentSessionRecheck))
+		}
+		return waitqueue.Stays
+	}
+	w, refusal, ok := s.parkOrUnpark(f, w)
+	switch {
+	case w.Parked != "":
+		return waitqueue.Passes
+	case ok && s.areEarlierWaitersLoaded(w):
+		s.grantAllScopes(f, w)
+		s.recordPassedSet(w)
+		return waitqueue.Done
+	case ok: // others go first
+		return waitqueue.Stays
+	case refusal.Code == lease.Rejected:
+		s.refuseWaiter(f, w, refusal)
+		return waitqueue.Done
+	}
+	s.queues.answers[w.ID] = []lease.Answer{refusal}
+	return waitqueue.Stays
+}
+
+// expireOrPark ends the wait of w when its time or its session has ended or a scope has
+// moved to another site, and parks w when a scope is closed to it. For a waiter whose
+// scopes are not all locked it only requests a transaction that locks them.
+func (s *txState) expireOrPark(f lease.Facts, w waitqueue.Waiter) waitqueue.Waiter {
+	why, detail := s.waitEndReason(f, w)
+	moved := s.checkOwnedHere(f, w)
+	switch {
+	case !s.areAllScopesLocked(w):
+		if why != lease.NoReason || moved != nil || (w.Parked != "" && !s.isStillParked(f, w)) {
+			s.requestFollowUpTx(w.Scopes())
+		}
+	case why != lease.NoReason:
+		s.dequeueWaiter(f, w, why, detail)
+	case moved != nil:
+		s.refuseWaiter(f, w, *moved)
+	default:
+		s.parkOrUnpark(f, w)
+	}
+	w, _ = s.waiter(w.ID)
+	return w
+}
+
+// checkOwnedHere returns the refusal of w if another site owns one of its scopes. During a handover it
+// keeps the queue due, because nothing else may serve that of a closed scope.
+func (s *txState) checkOwnedHere(f lease.Facts, w waitqueue.Waiter) *lease.Answer {
+	if f.Domains == nil {
+		return nil
+	}
+	for _, a := range w.Asks {
+		if refused := f.Elsewhere(a.Scope); refused != nil {
+			return refused
+		}
+		if barred := f.BarredForLong(a.Scope.String()); barred != nil && barred.Reason == lease.Handover {
+			s.scheduleQueueCheck(a.Scope, f.Now.Add(barred.RetryAfter))
+		}
+	}
+	return nil
+}
+
+// parkOrUnpark checks whether every scope of w would be granted. It parks w when neither time
+// nor a release can help, and unparks it when they can again. A parked waiter lets others
+// pass; any other one keeps its place in all of its queues.
+func (s *txState) parkOrUnpark(f lease.Facts, w waitqueue.Waiter) (waitqueue.Waiter, lease.Answer, bool) {
+	refusal, closed, ok := s.checkAllScopes(f, w)
+	parked := w.Park(s.findInheritedScope(w))
+	if parked.Parked == "" && !ok && refusal.Closed() {
+		s.queues.answers[w.ID] = []lease.Answer{prefixScope(w, closed, refusal)}
+		parked = w.ParkClosed(closed, s.parkReason(f, w, refusal), refusal.Detail)
+	}
+	if w.Parked == parked.Parked && w.ParkedBy == parked.ParkedBy {
+		return w, refusal, ok
+	}
+	w = parked
+	s.putWaiter(w)
+	if !s.queues.newRequests[w.ID] {
+		s.bumpSetVersion(w)
+	}
+	return w, refusal, ok
+}
+
+// checkPartlyLocked is tryGrant for a waiter whose scopes are not all locked. It requests
+// a transaction that locks them, but only when that could change something: otherwise two
+// waiters for sets would request transactions for each other for ever.
+func (s *txState) checkPartlyLocked(f lease.Facts, w waitqueue.Waiter) waitqueue.Turn {
+	if w.Parked != "" && s.isStillParked(f, w) {
+		return waitqueue.Passes
+	}
+	s.keepQueueDueTimes(f, w)
+	if s.hasQueueChanged(f, w) && !s.isAnyLockedScopeBusy(f, w) {
+		s.requestFollowUpTx(w.Scopes())
+		s.queues.undecided[w.ID] = true
+		return waitqueue.Undecided
+	}
+	return waitqueue.Stays
+}
+
+// keepQueueDueTimes keeps the times at which the queues of w are due. Without all locks it is
+// unknown what they are for.
+func (s *txState) keepQueueDueTimes(f lease.Facts, w waitqueue.Waiter) {
+	for _, a := range w.Asks {
+		if at := s.loaded.Scopes[s.scopeID(a.Scope)].DueAt; at.After(f.Now) {
+			s.scheduleQueueCheck(a.Scope, at)
+		}
+	}
+}
+
+// isStillParked reports whether the locked scopes give no reason to unpark w.
+func (s *txState) isStillParked(f lease.Facts, w waitqueue.Waiter) bool {
+	at := slices.IndexFunc(w.Asks, func(a waitqueue.Ask) bool { return a.Scope == w.ParkedBy })
+	if _, locked := s.loaded.Scopes[s.scopeID(w.ParkedBy)]; !locked || at < 0 {
+		return true
+	}
+	if by, _ := s.findInheritedScope(w); by == w.ParkedBy {
+		return true
+	}
+	answer, ok := f.Admit(s.policy(w.ParkedBy), s.settleScope(f, w.ParkedBy, w.Session), w.Request(w.Asks[at]))
+	return !ok && answer.Closed()
+}
+
+// areAllScopesLocked reports whether everything that w asks for was locked by this
+// transaction: only then may anything of it change.
+func (s *txState) areAllScopesLocked(w waitqueue.Waiter) bool {
+	for _, a := range w.Asks {
+		if _, ok := s.loaded.Scopes[s.scopeID(a.Scope)]; !ok {
+			return false
+		}
+	}
+	return true
+}
+
+// isAnyLockedScopeBusy reports whether w has to wait for what was locked, whatever becomes
+// of the rest.
+func (s *txState) isAnyLockedScopeBusy(f lease.Facts, w waitqueue.Waiter) bool {
+	for _, a := range w.Asks {
+		if _, ok := s.loaded.Scopes[s.scopeID(a.Scope)]; !ok {
+			continue
+		}
+		if answer, ok := s.checkScopeAdmits(f, w, a); !ok && answer.Code == lease.Busy {
+			return true
+		}
+	}
+	return false
+}
+
+// waitEndReason returns why the wait of w has ended without a grant: its session has ended, or it
+// has timed out. Nothing times out during an expiry pause (FC-01).
+func (s *txState) waitEndReason(f lease.Facts, w waitqueue.Waiter) (lease.Reason, string) {
+	v, ok := s.session(w.Session)
+	switch {
+	case !ok || v.End != lease.SessionOpen:
+		return lease.SessionEnded, "its session has ended"
+	case f.Gone(v):
+		return lease.SessionExpired, "its session expired while it waited"
+	case !s.queues.newRequests[w.ID] && f.Passed(v, w.WaitUntil):
+		return lease.WaitOver, fmt.Sprintf("not granted within %s", w.WaitUntil.Sub(w.EnqueuedAt))
+	}
+	return lease.NoReason, ""
+}
+
+// findInheritedScope returns the scope that the operation of w holds and will hand over to it, with a
+// text for users.
+func (s *txState) findInheritedScope(w waitqueue.Waiter) (scope.Scope, string) {
+	if !w.Heir {
+		return scope.Scope{}, ""
+	}
+	for _, a := range w.Asks {
+		for _, l := range s.leasesOf(s.scopeID(a.Scope)) {
+			if l.Lineage != "" && l.Lineage == w.Lineage && !l.IsKeep() {
+				return a.Scope, fmt.Sprintf("waits until %s hands %s over", l.Holder, a.Scope)
+			}
+		}
+	}
+	return scope.Scope{}, ""
+}
+
+// checkAllScopes checks every scope of w, and returns the refusal with the scope that refuses. A
+// closed scope outweighs a busy one.
+func (s *txState) checkAllScopes(f lease.Facts, w waitqueue.Waiter) (lease.Answer, scope.Scope, bool) {
+	var busy *lease.Answer
+	for _, a := range w.Asks {
+		answer, ok := s.checkScopeAdmits(f, w, a)
+		switch {
+		case ok:
+		case answer.Code == lease.Busy:
+			if busy == nil {
+				busy = &answer
+			}
+		default:
+			return answer, a.Scope, false
+		}
+	}
+	if busy != nil {
+		return *busy, scope.Scope{}, false
+	}
+	return lease.Answer{}, scope.Scope{}, true
+}
+
+// checkScopeAdmits checks whether one scope of w would be granted. It schedules another check when
+// the scope is busy for a reason that no release removes.
+func (s *txState) checkScopeAdmits(f lease.Facts, w waitqueue.Waiter, a waitqueue.Ask) (lease.Answer, bool) {
+	answer, ok := f.Admit(s.policy(a.Scope), s.settleScope(f, a.Scope, w.Session), w.Request(a))
+	if !ok && answer.Code == lease.Busy && answer.Reason != lease.NoReason {
+		s.scheduleQueueCheck(a.Scope, f.Now.Add(answer.RetryAfter))
+	}
+	return answer, ok
+}
+
+// settleScope ends the expired leases and reservations of a scope, and returns its case.
+func (s *txState) settleScope(f lease.Facts, sc scope.Scope, session string) lease.Case {
+	a := Action{Scope: sc, Session: session}
+	c := s.buildCase(a)
+	if ch := f.Settle(s.policy(sc), c); len(ch.Leases) > 0 || len(ch.Promises) > 0 {
+		s.applyChange(Action{Scope: sc}, ch, c.Apply(ch))
+		c = s.buildCase(a)
+	}
+	return c
+}
+
+// grantAllScopes grants everything that w asks for. Nothing is applied unless every grant is valid.
+func (s *txState) grantAllScopes(f lease.Facts, w waitqueue.Waiter) {
+	holder, _ := s.session(w.Session)
+	steps, answers := make([]validatedChange, len(w.Asks)), make([]lease.Answer, len(w.Asks))
+	for i, a := range w.Asks {
+		var refused *lease.Answer
+		if steps[i], refused = s.planGrant(f, a.Scope, holder, w.Request(a)); refused != nil {
+			s.refuseWaiter(f, w, *refused)
+			return
+		}
+		holder, answers[i] = steps[i].change.Sessions[0], steps[i].answer
+	}
+	requester := ""
+	if s.queues.newRequests[w.ID] {
+		requester = w.Session // the response notifies it
+	}
+	for _, st := range steps {
+		s.applyValidated(st, requester)
+	}
+	s.queues.answers[w.ID] = answers
+	s.putWaiter(w.Serve(f.Stamp()))
+}
+
+// planGrant computes the grant of one scope without applying it, or returns the refusal.
+func (s *txState) planGrant(f lease.Facts, sc scope.Scope, holder lease.Session, r lease.AcquireRequest) (validatedChange, *lease.Answer) {
+	c := s.buildCase(Action{Scope: sc})
+	c.Sessions[holder.ID] = holder
+	ch, a := f.Grant(s.policy(sc), c, holder, r)
+	if a.Code != lease.Acquired {
+		return validatedChange{}, &a
+	}
+	if s.isLeaseIDTaken(a.Lease.ID) {
+		return validatedChange{}, &lease.Answer{Code: lease.Rejected, Reason: lease.InvalidRequest, Detail: fmt.Sprintf("lease_id %s belongs to another lease; use a new ULID", a.Lease.ID)}
+	}
+	a.Receipt = s.decider.sealReceipt(*a.Lease)
+	return s.validateChange(sc, c, ch, a)
+}
+
+// refuseWaiter removes w from its queues with the refusal of a scope.
+func (s *txState) refuseWaiter(f lease.Facts, w waitqueue.Waiter, a lease.Answer) {
+	s.queues.answers[w.ID] = []lease.Answer{a}
+	w.Site = a.Site
+	s.dequeueWaiter(f, w, a.Reason, a.Detail)
+}
+
+// dequeueWaiter removes w from its queues. Its sidecar learns of it from the set version.
+func (s *txState) dequeueWaiter(f lease.Facts, w waitqueue.Waiter, why lease.Reason, detail string) {
+	if !s.queues.newRequests[w.ID] {
+		s.bumpSetVersion(w)
+		s.recordDequeueRefusal(f, w, why, detail)
+	}
+	s.putWaiter(w.Leave(f.Stamp(), why, detail))
+}
+
+// bumpSetVersion makes the sidecar of w fetch its lease set.
+func (s *txState) bumpSetVersion(w waitqueue.Waiter) {
+	if v, ok := s.session(w.Session); ok && v.End == lease.SessionOpen {
+		v.SetVersion++
+		s.sessions.put(v.ID, v)
+		s.changedSessions[v.ID] = true
+	}
+}
