@@ -35,18 +35,18 @@ func RulesFor(rules []Rule, patterns ...string) []Rule {
 // difference that shows only where three rules meet.
 func Compare(ours, theirs []Rule, pattern string, counts func(scope.Scope) bool) []Difference {
 	a, b := Config{Rules: RulesFor(ours, pattern)}, Config{Rules: RulesFor(theirs, pattern)}
-	if slices.EqualFunc(a.Rules, b.Rules, same) {
+	if slices.EqualFunc(a.Rules, b.Rules, areRulesEquivalent) {
 		return nil
 	}
 	var out []Difference
-	told := map[Difference]bool{}
-	for _, s := range examples(slices.Concat(a.Rules, b.Rules), pattern) {
+	reported := map[Difference]bool{}
+	for _, s := range exampleScopes(slices.Concat(a.Rules, b.Rules), pattern) {
 		if !counts(s) {
 			continue
 		}
-		for _, d := range differences(a.Find(s).Policy, b.Find(s).Policy) {
-			if !told[d] {
-				told[d], d.Scope = true, s
+		for _, d := range diffPolicies(a.Find(s).Policy, b.Find(s).Policy) {
+			if !reported[d] {
+				reported[d], d.Scope = true, s
 				out = append(out, d)
 			}
 		}
@@ -54,16 +54,16 @@ func Compare(ours, theirs []Rule, pattern string, counts func(scope.Scope) bool)
 	return out
 }
 
-// same reports whether two rules say the same about the same scopes.
-func same(a, b Rule) bool {
+// areRulesEquivalent reports whether two rules say the same about the same scopes.
+func areRulesEquivalent(a, b Rule) bool {
 	x, y := Found{From: map[string]string{}}, Found{From: map[string]string{}}
-	a.over(&x)
-	b.over(&y)
+	a.applyTo(&x)
+	b.applyTo(&y)
 	return a.Match == b.Match && x.Policy == y.Policy && maps.Equal(x.From, y.From)
 }
 
-func differences(ours, theirs lease.Policy) (out []Difference) {
-	a, b := byKey(ours), byKey(theirs)
+func diffPolicies(ours, theirs lease.Policy) (out []Difference) {
+	a, b := valuesByConfigKey(ours), valuesByConfigKey(theirs)
 	for _, key := range slices.Sorted(maps.Keys(a)) {
 		if a[key] != b[key] {
 			out = append(out, Difference{Key: key, Ours: fmt.Sprint(a[key]), Theirs: fmt.Sprint(b[key])})
@@ -72,8 +72,8 @@ func differences(ours, theirs lease.Policy) (out []Difference) {
 	return out
 }
 
-// byKey returns the values of a policy under the keys of a rule.
-func byKey(p lease.Policy) map[string]any {
+// valuesByConfigKey returns the values of a policy under the keys of a rule.
+func valuesByConfigKey(p lease.Policy) map[string]any {
 	confirm, reservations := Confirm("not set"), Soft
 	if p.ConfirmEach {
 		confirm = PerEffect
@@ -94,16 +94,16 @@ func byKey(p lease.Policy) map[string]any {
 // maxPairs bounds the examples for pairs of rules.
 const maxPairs = 2000
 
-func examples(rules []Rule, pattern string) []scope.Scope {
+func exampleScopes(rules []Rule, pattern string) []scope.Scope {
 	var texts []string
 	pairs := 0
-	for _, kind := range kindsIn(rules, pattern) {
-		parts := partsOf(rules, kind)
+	for _, kind := range splitByTenantAndKind(rules, pattern) {
+		parts := rulePatternsWithinKind(rules, kind)
 		texts = append(texts, parts...)
 		for i, a := range parts {
 			for _, b := range parts[:i] {
 				if pairs < maxPairs && strings.Contains(a, "*") && strings.Contains(b, "*") && scope.Overlap(a, b) {
-					texts, pairs = append(texts, both(a, b)), pairs+1
+					texts, pairs = append(texts, patternMatchingBoth(a, b)), pairs+1
 				}
 			}
 		}
@@ -117,9 +117,9 @@ func examples(rules []Rule, pattern string) []scope.Scope {
 	return out
 }
 
-// kindsIn splits a pattern into those of one tenant and one kind. Of all tenants it takes those that
-// the rules name, and one more.
-func kindsIn(rules []Rule, pattern string) []string {
+// splitByTenantAndKind splits a pattern into those of one tenant and one kind. Of all tenants it
+// takes those that the rules name, and one more.
+func splitByTenantAndKind(rules []Rule, pattern string) []string {
 	tenants := []string{pattern}
 	if pattern == "*" {
 		for _, r := range rules {
@@ -140,8 +140,8 @@ func kindsIn(rules []Rule, pattern string) []string {
 	return out
 }
 
-// partsOf returns what each rule matches of one kind. A name with a kind in it is no example.
-func partsOf(rules []Rule, kind string) []string {
+// rulePatternsWithinKind returns what each rule matches of one kind. A name with a kind in it is no example.
+func rulePatternsWithinKind(rules []Rule, kind string) []string {
 	var parts []string
 	for _, r := range rules {
 		parts = append(parts, scope.Narrow(r.Match, kind)...)
@@ -153,8 +153,8 @@ func partsOf(rules []Rule, kind string) []string {
 	})
 }
 
-// both returns a pattern inside two that overlap and have a *.
-func both(a, b string) string {
+// patternMatchingBoth returns a pattern inside two that overlap and have a *.
+func patternMatchingBoth(a, b string) string {
 	split := func(p string) (head, middle, tail string) {
 		first, last := strings.Index(p, "*"), strings.LastIndex(p, "*")
 		return p[:first], p[first : last+1], p[last+1:]

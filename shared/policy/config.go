@@ -17,7 +17,7 @@ type Config struct {
 	Operations []OperationRule `config:"operations"`
 }
 
-// DefaultConfig has no rules: the defaults of the kinds hold.
+// DefaultConfig has no rules: the defaults of the kinds apply.
 func DefaultConfig() Config { return Config{Version: 1} }
 
 // Defaults of DESIGN 3 and 4 that do not depend on the kind.
@@ -64,19 +64,19 @@ func (f Found) Of(key string, k scope.Kind) string {
 	if from, ok := f.From[key]; ok {
 		return from
 	}
-	return defaultOf(k)
+	return defaultSourceLabel(k)
 }
 
-func defaultOf(k scope.Kind) string { return "default of " + string(k) }
+func defaultSourceLabel(k scope.Kind) string { return "default of " + string(k) }
 
 // Find returns the policy of s with the origin of each value.
 func (c Config) Find(s scope.Scope) Found {
-	f := Found{Policy: Default(s.Kind()), Source: defaultOf(s.Kind()), From: map[string]string{}}
+	f := Found{Policy: Default(s.Kind()), Source: defaultSourceLabel(s.Kind()), From: map[string]string{}}
 	text := s.String()
 	for i, r := range c.Rules {
 		if scope.Match(r.Match, text) {
 			f.Source = RulePath(i)
-			r.over(&f)
+			r.applyTo(&f)
 		}
 	}
 	if f.Policy.ConfirmEach { // a later rule for more scopes must not take it away
@@ -93,12 +93,12 @@ func RulePath(i int) string { return fmt.Sprintf("policy.rules[%d]", i) }
 func (c Config) Problems() []Problem {
 	var out []Problem
 	for i, r := range c.Rules {
-		for _, p := range r.problems() {
+		for _, p := range r.findProblems() {
 			out = append(out, Problem{Path: fmt.Sprintf("rules[%d].%s", i, p.Path), Text: p.Text})
 		}
 	}
 	for i, r := range c.Operations {
-		for _, p := range r.problems() {
+		for _, p := range r.findProblems() {
 			out = append(out, Problem{Path: fmt.Sprintf("operations[%d].%s", i, p.Path), Text: p.Text})
 		}
 	}
@@ -126,7 +126,7 @@ func (c Config) All() []Entry {
 	var out []Entry
 	for i, r := range c.Rules {
 		f := Found{Policy: Default(scope.Environment), From: map[string]string{}}
-		r.over(&f)
+		r.applyTo(&f)
 		out = append(out, Entry{Path: fmt.Sprintf("rules[%d]", i), Policy: f.Policy})
 	}
 	return out

@@ -19,6 +19,6 @@
 //   - Every operation of a tenant has a policy for its idempotency keys
 //     (TestOperationsTreatTheirKeysByTheLaterRule).
 //
-// Not promised: that two replicas have read the same configuration. A resolution grants
+// Not guaranteed: that two replicas have read the same configuration. A resolution grants
 // nothing: the rules of package lease decide which scopes are free.
 package policy

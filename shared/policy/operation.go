@@ -12,25 +12,25 @@ import (
 // leave what was there.
 type OperationRule struct {
 	Match       string                `config:"match"`        // tenant/operation, with * for any run of characters
-	Why         string                `config:"why"`          // for people
-	Retention   time.Duration         `config:"retention"`    // how long an outcome answers for its key, at least
+	Why         string                `config:"why"`          // for users
+	Retention   time.Duration         `config:"retention"`    // how long an outcome is returned for its key, at least
 	RetryFailed *bool                 `config:"retry_failed"` // whether a failed request executes again; absent: only if the caller asks for it
 	OnDuplicate idempotency.Duplicate `config:"on_duplicate"` // attach or reject
 }
 
-// Operation is how an operation of a tenant treats its keys; later rules lie over
+// Operation is how an operation of a tenant treats its keys; later rules override
 // earlier ones.
 func (c Config) Operation(tenant, operation string) idempotency.Policy {
 	p := idempotency.DefaultPolicy()
 	for _, r := range c.Operations {
 		if scope.Match(r.Match, tenant+"/"+operation) {
-			p = r.over(p)
+			p = r.applyTo(p)
 		}
 	}
 	return p
 }
 
-func (r OperationRule) over(p idempotency.Policy) idempotency.Policy {
+func (r OperationRule) applyTo(p idempotency.Policy) idempotency.Policy {
 	if r.Retention != 0 {
 		p.Retention = r.Retention
 	}
@@ -43,12 +43,12 @@ func (r OperationRule) over(p idempotency.Policy) idempotency.Policy {
 	return p
 }
 
-func (r OperationRule) problems() []Problem {
-	var out problems
+func (r OperationRule) findProblems() []Problem {
+	var out problemList
 	_, operation, whole := strings.Cut(r.Match, "/")
-	out.demand(whole && operation != "" || strings.Contains(r.Match, "*"), "match", "%q: must read tenant/operation, with * for any run of characters", r.Match)
-	out.demand(r.Retention == 0 || r.Retention >= idempotency.MinRetention && r.Retention <= idempotency.MaxRetention,
+	out.addUnless(whole && operation != "" || strings.Contains(r.Match, "*"), "match", "%q: must read tenant/operation, with * for any run of characters", r.Match)
+	out.addUnless(r.Retention == 0 || r.Retention >= idempotency.MinRetention && r.Retention <= idempotency.MaxRetention,
 		"retention", "%s: must be %s to %s", r.Retention, idempotency.MinRetention, idempotency.MaxRetention)
-	oneOf(&out, "on_duplicate", r.OnDuplicate, idempotency.Attach, idempotency.Reject)
+	checkOneOf(&out, "on_duplicate", r.OnDuplicate, idempotency.Attach, idempotency.Reject)
 	return out
 }

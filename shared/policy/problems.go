@@ -19,31 +19,30 @@ type Problem struct {
 	Text string
 }
 
-// problems gathers what is wrong with one rule.
-type problems []Problem
+// problemList gathers what is wrong with one rule.
+type problemList []Problem
 
-func (r Rule) problems() []Problem {
-	var out problems
+func (r Rule) findProblems() []Problem {
+	var out problemList
 	r.checkMatch(&out)
 	r.checkRequirement(&out)
 	r.checkTimes(&out)
 	r.checkWaiting(&out)
-	r.checkPeople(&out)
-	oneOf(&out, "on_unclean_end", r.OnUncleanEnd, lease.ReconcileAfter, lease.FreeAfter, lease.CleanAfter)
-	oneOf(&out, "confirm", r.Confirm, PerEffect)
-	out.demand(r.Confirm == "" || r.OnUncleanEnd == lease.ReconcileAfter,
+	r.checkSecondOperator(&out)
+	checkOneOf(&out, "on_unclean_end", r.OnUncleanEnd, lease.ReconcileAfter, lease.FreeAfter, lease.CleanAfter)
+	checkOneOf(&out, "confirm", r.Confirm, PerEffect)
+	out.addUnless(r.Confirm == "" || r.OnUncleanEnd == lease.ReconcileAfter,
 		"confirm", "%q: needs on_unclean_end: %s beside it, not %q", r.Confirm, lease.ReconcileAfter, r.OnUncleanEnd)
 	return out
 }
 
-// checkMatch refuses a pattern that matches nothing: the default would hold
-// without a word.
-func (r Rule) checkMatch(out *problems) {
-	out.demand(r.Match != "", "match", "\"\": must be a pattern such as acme/environment:prod-*")
+// checkMatch refuses a pattern that matches nothing: the default would apply silently.
+func (r Rule) checkMatch(out *problemList) {
+	out.addUnless(r.Match != "", "match", "\"\": must be a pattern such as acme/environment:prod-*")
 	tenant, rest, named := strings.Cut(r.Match, "/")
 	kind, _, whole := strings.Cut(rest, ":")
 	if !named || !whole || strings.Contains(kind, "*") {
-		out.demand(r.Match == "" || strings.Contains(r.Match, "*"), "match", "%q: matches nothing: must read tenant/kind:name, with * for any run of characters", r.Match)
+		out.addUnless(r.Match == "" || strings.Contains(r.Match, "*"), "match", "%q: matches nothing: must read tenant/kind:name, with * for any run of characters", r.Match)
 		return
 	}
 	if strings.Contains(tenant, "*") {
@@ -51,34 +50,34 @@ func (r Rule) checkMatch(out *problems) {
 	}
 	p, err := scope.ParsePattern(tenant + "/" + rest)
 	if err != nil {
-		out.demand(false, "match", "%q: matches nothing: %v", r.Match, err)
+		out.addUnless(false, "match", "%q: matches nothing: %v", r.Match, err)
 		return
 	}
-	out.demand(p.String() == tenant+"/"+rest, "match", "%q: matches nothing: names of %s are lower case", r.Match, kind)
+	out.addUnless(p.String() == tenant+"/"+rest, "match", "%q: matches nothing: names of %s are lower case", r.Match, kind)
 }
 
-func (r Rule) checkRequirement(out *problems) {
-	oneOf(out, "requirement", r.Requirement, lease.None, lease.Optimistic, lease.Exclusive, lease.Capacity)
-	out.demand(r.Capacity == 0 || r.MaxParallel == 0,
+func (r Rule) checkRequirement(out *problemList) {
+	checkOneOf(out, "requirement", r.Requirement, lease.None, lease.Optimistic, lease.Exclusive, lease.Capacity)
+	out.addUnless(r.Capacity == 0 || r.MaxParallel == 0,
 		"max_parallel", "%d: has the same meaning as capacity, which is %d here; give only one of them", r.MaxParallel, r.Capacity)
-	n, path := r.capacity(), "capacity"
+	n, path := r.effectiveCapacity(), "capacity"
 	if r.Capacity == 0 {
 		path = "max_parallel"
 	}
-	out.demand(n >= 0 && n <= MaxCapacity, path, "%d: must be 1 to %d", n, MaxCapacity)
+	out.addUnless(n >= 0 && n <= MaxCapacity, path, "%d: must be 1 to %d", n, MaxCapacity)
 	switch r.Requirement {
 	case "":
 	case lease.Capacity:
-		out.demand(n != 0, "requirement", "%q: needs a capacity too, for example capacity: 2", r.Requirement)
+		out.addUnless(n != 0, "requirement", "%q: needs a capacity too, for example capacity: 2", r.Requirement)
 	default:
-		out.demand(n == 0, path, "%d: needs requirement: %s beside it, not %q", n, lease.Capacity, r.Requirement)
+		out.addUnless(n == 0, path, "%d: needs requirement: %s beside it, not %q", n, lease.Capacity, r.Requirement)
 	}
 }
 
-func (r Rule) checkTimes(out *problems) {
-	out.demand(r.MinTTL == 0 || r.MinTTL >= lease.TTLFloor, "min_ttl", "%s: must be at least %s", r.MinTTL, lease.TTLFloor)
+func (r Rule) checkTimes(out *problemList) {
+	out.addUnless(r.MinTTL == 0 || r.MinTTL >= lease.TTLFloor, "min_ttl", "%s: must be at least %s", r.MinTTL, lease.TTLFloor)
 	least := max(r.MinTTL, lease.TTLFloor)
-	out.demand(r.MaxTTL == 0 || r.MaxTTL >= least, "max_ttl", "%s: must be at least %s", r.MaxTTL, least)
+	out.addUnless(r.MaxTTL == 0 || r.MaxTTL >= least, "max_ttl", "%s: must be at least %s", r.MaxTTL, least)
 	for _, each := range []struct {
 		path string
 		d    time.Duration
@@ -86,42 +85,42 @@ func (r Rule) checkTimes(out *problems) {
 		{"lock_delay", r.LockDelay}, {"claim_timeout", r.ClaimTimeout}, {"max_hold", r.MaxHold}, {"max_keep", r.MaxKeep},
 		{"supersede_timeout", r.SupersedeTimeout}, {"wait_timeout", r.WaitTimeout}, {"max_reservation", r.MaxReservation},
 	} {
-		out.demand(each.d >= 0, each.path, "%s: must not be negative", each.d)
+		out.addUnless(each.d >= 0, each.path, "%s: must not be negative", each.d)
 	}
 }
 
-func (r Rule) checkWaiting(out *problems) {
-	out.demand(r.Mode == "" || slices.Contains(lease.Modes(), r.Mode), "mode", "%q: must be %s", r.Mode, lease.ModeNames())
-	out.demand(r.Mode != lease.ModeCancelPrevious || r.Supersedable == nil || *r.Supersedable,
+func (r Rule) checkWaiting(out *problemList) {
+	out.addUnless(r.Mode == "" || slices.Contains(lease.Modes(), r.Mode), "mode", "%q: must be %s", r.Mode, lease.ModeNames())
+	out.addUnless(r.Mode != lease.ModeCancelPrevious || r.Supersedable == nil || *r.Supersedable,
 		"mode", "%q: needs supersedable: true, because it replaces other requests", r.Mode)
-	out.demand(r.Mode != lease.ModeAllowParallel || r.Requirement != lease.Exclusive,
+	out.addUnless(r.Mode != lease.ModeAllowParallel || r.Requirement != lease.Exclusive,
 		"mode", "%q: cannot be used with requirement: %s", r.Mode, r.Requirement)
-	out.demand(r.QueueLimit >= 0, "queue_limit", "%d: must not be negative", r.QueueLimit)
-	passFor := value(r.PassFor)
-	out.demand(passFor >= 0, "pass_for", "%s: must not be negative", passFor)
-	out.demand(passFor <= 0 || r.MaxHold > 0,
+	out.addUnless(r.QueueLimit >= 0, "queue_limit", "%d: must not be negative", r.QueueLimit)
+	passFor := derefOrZero(r.PassFor)
+	out.addUnless(passFor >= 0, "pass_for", "%s: must not be negative", passFor)
+	out.addUnless(passFor <= 0 || r.MaxHold > 0,
 		"pass_for", "%s: needs max_hold beside it, which limits how long a job that has passed keeps the set waiting", passFor)
-	oneOf(out, "reservations", r.Reservations, Hard, Soft)
-	out.demand(r.MaxPriority == nil || value(r.MaxPriority) >= 0 && value(r.MaxPriority) <= DefaultMaxPriority,
-		"max_priority", "%d: must be 0 to %d", value(r.MaxPriority), DefaultMaxPriority)
-	out.demand(r.Overbook == nil || *r.Overbook >= 0, "overbook", "%d: must not be negative", value(r.Overbook))
+	checkOneOf(out, "reservations", r.Reservations, Hard, Soft)
+	out.addUnless(r.MaxPriority == nil || derefOrZero(r.MaxPriority) >= 0 && derefOrZero(r.MaxPriority) <= DefaultMaxPriority,
+		"max_priority", "%d: must be 0 to %d", derefOrZero(r.MaxPriority), DefaultMaxPriority)
+	out.addUnless(r.Overbook == nil || *r.Overbook >= 0, "overbook", "%d: must not be negative", derefOrZero(r.Overbook))
 }
 
-func (r Rule) checkPeople(out *problems) {
-	out.demand(r.ForceReleasePeople >= 0 && r.ForceReleasePeople <= 2, "force_release_people", "%d: must be 1 or 2", r.ForceReleasePeople)
+func (r Rule) checkSecondOperator(out *problemList) {
+	out.addUnless(r.ForceReleasePeople >= 0 && r.ForceReleasePeople <= 2, "force_release_people", "%d: must be 1 or 2", r.ForceReleasePeople)
 	within := r.SecondPersonWithin
-	out.demand(within == 0 || within >= time.Minute && within <= lease.MaxSecondPersonWithin,
+	out.addUnless(within == 0 || within >= time.Minute && within <= lease.MaxSecondPersonWithin,
 		"second_person_within", "%s: must be %s to %s", within, time.Minute, lease.MaxSecondPersonWithin)
 }
 
-func (p *problems) demand(ok bool, path, format string, args ...any) {
+func (p *problemList) addUnless(ok bool, path, format string, args ...any) {
 	if !ok {
 		*p = append(*p, Problem{Path: path, Text: fmt.Sprintf(format, args...)})
 	}
 }
 
-// oneOf demands that a value that was given is a known one.
-func oneOf[T ~string](p *problems, path string, v T, known ...T) {
+// checkOneOf accepts an empty value too.
+func checkOneOf[T ~string](p *problemList, path string, v T, known ...T) {
 	if v == "" || slices.Contains(known, v) {
 		return
 	}
@@ -129,10 +128,10 @@ func oneOf[T ~string](p *problems, path string, v T, known ...T) {
 	for _, k := range known {
 		names = append(names, string(k))
 	}
-	p.demand(false, path, "%q: must be %s", v, strings.Join(names, " or "))
+	p.addUnless(false, path, "%q: must be %s", v, strings.Join(names, " or "))
 }
 
-func value[T int | time.Duration](n *T) T {
+func derefOrZero[T int | time.Duration](n *T) T {
 	if n == nil {
 		return 0
 	}

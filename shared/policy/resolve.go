@@ -19,13 +19,13 @@ type Request struct {
 	Wait      *time.Duration // nil: as long as the policies let it; 0: not at all
 }
 
-// Ask is a number of units of one scope; 0 is 1.
+// Ask is a scope request: a number of units of one scope; 0 is 1.
 type Ask struct {
 	Scope scope.Scope
 	Units int
 }
 
-// Resolution is what holds for a request as a whole. It is decided once, before
+// Resolution is what applies to a request as a whole. It is decided once, before
 // the request is enqueued, and does not change when the policy does (FC-39).
 type Resolution struct {
 	Operation    lease.Operation `json:"operation,omitempty"`
@@ -75,25 +75,25 @@ func Resolve(find func(scope.Scope) Found, r Request) (Resolution, error) {
 	if len(r.Asks) == 0 {
 		return out, &InvalidError{"scopes", "", "must name at least one"}
 	}
-	for _, a := range once(r.Asks) {
+	for _, a := range mergeDuplicateScopes(r.Asks) {
 		f := find(a.Scope)
-		d := decide(f, a, r)
+		d := decideForScope(f, a, r)
 		out.Version = f.Policy.Version
 		out.Supersedable = out.Supersedable && d.Supersedable
 		out.Scopes = append(out.Scopes, d)
 	}
-	out.Mode = mostCareful(out.Scopes)
+	out.Mode = leastDisruptiveMode(out.Scopes)
 	out.Replaceable = out.Mode == lease.ModeLatest && !r.Operation.Final()
-	return out, out.limit(r)
+	return out, out.applyPriorityAndWaitLimits(r)
 }
 
-// once merges what an operation asks for twice: a workflow and the one that it
+// mergeDuplicateScopes merges what an operation requests twice: a workflow and the one that it
 // calls may name the same group (FC-33).
-func once(asks []Ask) []Ask {
-	asks = slices.Clone(asks)
-	slices.SortStableFunc(asks, func(a, b Ask) int { return a.Scope.ID().Compare(b.Scope.ID()) })
+func mergeDuplicateScopes(requests []Ask) []Ask {
+	requests = slices.Clone(requests)
+	slices.SortStableFunc(requests, func(a, b Ask) int { return a.Scope.ID().Compare(b.Scope.ID()) })
 	var out []Ask
-	for _, a := range asks {
+	for _, a := range requests {
 		if last := len(out) - 1; last >= 0 && out[last].Scope == a.Scope {
 			out[last].Units = max(out[last].Units, a.Units)
 			continue
@@ -103,7 +103,7 @@ func once(asks []Ask) []Ask {
 	return out
 }
 
-func decide(f Found, a Ask, r Request) Decision {
+func decideForScope(f Found, a Ask, r Request) Decision {
 	k := a.Scope.Kind()
 	d := Decision{
 		Scope: a.Scope, Requirement: f.Policy.Requirement, Mode: f.Policy.Mode, Supersedable: f.Policy.Supersedable,
@@ -122,7 +122,7 @@ func decide(f Found, a Ask, r Request) Decision {
 		d.Supersedable, d.Why["supersedable"] = false, fmt.Sprintf("%s is never superseded", r.Operation)
 	}
 	if d.Mode == lease.ModeAllowParallel {
-		d.parallel(f)
+		d.applyAllowParallel(f)
 	}
 	if d.Requirement == lease.Exclusive || d.Requirement == lease.Capacity {
 		d.Units, d.Of = max(a.Units, 1), f.Policy.Slots()
@@ -130,10 +130,10 @@ func decide(f Found, a Ask, r Request) Decision {
 	return d
 }
 
-// parallel lets the request run beside others where only a default forbids it. A limit in
+// applyAllowParallel lets the request run beside others where only a default forbids it. A limit in
 // the configuration stays in force, and requests above it wait. The mode of a request
 // lifts only the default of workflow groups.
-func (d *Decision) parallel(f Found) {
+func (d *Decision) applyAllowParallel(f Found) {
 	_, limited := f.From["requirement"]
 	asked := d.Why["mode"]
 	switch {
@@ -146,14 +146,14 @@ func (d *Decision) parallel(f Found) {
 	}
 }
 
-// carefulFirst orders lease.Modes, the one that disturbs others least first.
-func carefulFirst() []lease.Mode {
+// modesByDisruption orders lease.Modes, the one that disturbs others least first.
+func modesByDisruption() []lease.Mode {
 	return []lease.Mode{lease.ModeRejectNew, lease.ModeQueue, lease.ModeLatest, lease.ModeCancelPrevious, lease.ModeAllowParallel}
 }
 
-// mostCareful is the mode of a request for several scopes whose modes differ.
-func mostCareful(ds []Decision) lease.Mode {
-	for _, m := range carefulFirst() {
+// leastDisruptiveMode is the mode of a request for several scopes whose modes differ.
+func leastDisruptiveMode(ds []Decision) lease.Mode {
+	for _, m := range modesByDisruption() {
 		if slices.ContainsFunc(ds, func(d Decision) bool { return d.Mode == m }) {
 			return m
 		}
@@ -161,8 +161,9 @@ func mostCareful(ds []Decision) lease.Mode {
 	return lease.ModeQueue
 }
 
-// limit holds priority and wait to what every scope admits.
-func (out *Resolution) limit(r Request) error {
+// applyPriorityAndWaitLimits rejects a priority or wait that one of the scopes does not allow, and
+// sets the wait.
+func (out *Resolution) applyPriorityAndWaitLimits(r Request) error {
 	out.Wait = out.Scopes[0].MaxWait
 	for _, d := range out.Scopes {
 		out.Wait = min(out.Wait, d.MaxWait)

@@ -143,14 +143,14 @@ func TestWhatNoScopeAdmitsIsRefusedWithItsRule(t *testing.T) {
 	t.Parallel()
 	zero := 0
 	c := policy.Config{Rules: []policy.Rule{{Match: "acme/device:*", MaxPriority: &zero, WaitTimeout: time.Minute}}}
-	ask := []policy.Ask{{Scope: named(t, "acme/device:board")}}
+	scopeRequest := []policy.Ask{{Scope: named(t, "acme/device:board")}}
 	long, minus := time.Hour, -time.Second
 	for want, r := range map[string]policy.Request{
-		`priority "1": acme/device:board allows 0 to 0 (policy.rules[0])`:                   {Asks: ask, Priority: 1},
-		`priority "-1": acme/device:board allows 0 to 0 (policy.rules[0])`:                  {Asks: ask, Priority: -1},
-		`wait "1h0m0s": acme/device:board allows 0s to 1m0s (policy.rules[0])`:              {Asks: ask, Wait: &long},
-		`wait "-1s": acme/device:board allows 0s to 1m0s (policy.rules[0])`:                 {Asks: ask, Wait: &minus},
-		`mode "fifo": must be queue, cancel-previous, reject-new, allow-parallel or latest`: {Asks: ask, Mode: "fifo"},
+		`priority "1": acme/device:board allows 0 to 0 (policy.rules[0])`:                   {Asks: scopeRequest, Priority: 1},
+		`priority "-1": acme/device:board allows 0 to 0 (policy.rules[0])`:                  {Asks: scopeRequest, Priority: -1},
+		`wait "1h0m0s": acme/device:board allows 0s to 1m0s (policy.rules[0])`:              {Asks: scopeRequest, Wait: &long},
+		`wait "-1s": acme/device:board allows 0s to 1m0s (policy.rules[0])`:                 {Asks: scopeRequest, Wait: &minus},
+		`mode "fifo": must be queue, cancel-previous, reject-new, allow-parallel or latest`: {Asks: scopeRequest, Mode: "fifo"},
 		`scopes "": must name at least one`:                                                 {},
 	} {
 		_, err := policy.Resolve(c.Find, r)

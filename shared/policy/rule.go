@@ -11,7 +11,7 @@ import (
 // what was there.
 type Rule struct {
 	Match        string             `config:"match"` // tenant/kind:name, with * for any run of characters
-	Why          string             `config:"why"`   // for people
+	Why          string             `config:"why"`   // for users
 	Requirement  lease.Requirement  `config:"requirement"`
 	Capacity     int                `config:"capacity"`     // makes the requirement capacity
 	MaxParallel  int                `config:"max_parallel"` // the same, as workflow groups call it
@@ -30,7 +30,7 @@ type Rule struct {
 	QueueLimit       int            `config:"queue_limit"`
 	WaitTimeout      time.Duration  `config:"wait_timeout"`
 	MaxPriority      *int           `config:"max_priority"`
-	PassFor          *time.Duration `config:"pass_for"` // 0s takes back what an earlier rule has set
+	PassFor          *time.Duration `config:"pass_for"` // 0s unsets what an earlier rule has set
 
 	Reservations   Reservations  `config:"reservations"`
 	Overbook       *int          `config:"overbook"`
@@ -55,61 +55,61 @@ type Reservations string
 // The two kinds of reservations.
 const (
 	Hard Reservations = "hard" // leases end before it, or wait
-	Soft Reservations = "soft" // leases do not mind it
+	Soft Reservations = "soft" // leases may run into it
 )
 
-// over lays the rule over what was found so far. The source of f is the rule.
-func (r Rule) over(f *Found) {
+// applyTo overrides what was found so far with the rule. The source of f is the rule.
+func (r Rule) applyTo(f *Found) {
 	p := &f.Policy
-	lay(f, "min_ttl", &p.MinTTL, r.MinTTL)
-	lay(f, "max_ttl", &p.MaxTTL, r.MaxTTL)
-	lay(f, "lock_delay", &p.LockDelay, r.LockDelay)
-	lay(f, "claim_timeout", &p.ClaimTimeout, r.ClaimTimeout)
-	lay(f, "max_hold", &p.MaxHold, r.MaxHold)
-	lay(f, "max_keep", &p.MaxKeep, r.MaxKeep)
-	lay(f, "on_unclean_end", &p.OnUncleanEnd, r.OnUncleanEnd)
-	lay(f, "confirm", &p.ConfirmEach, r.Confirm == PerEffect)
-	lay(f, "mode", &p.Mode, r.Mode)
-	layAny(f, "supersedable", &p.Supersedable, r.Supersedable)
-	lay(f, "supersede_timeout", &p.SupersedeTimeout, r.SupersedeTimeout)
-	lay(f, "queue_limit", &p.QueueLimit, r.QueueLimit)
-	lay(f, "wait_timeout", &p.WaitTimeout, r.WaitTimeout)
-	layAny(f, "max_priority", &p.MaxPriority, r.MaxPriority)
-	layAny(f, "pass_for", &p.PassFor, r.PassFor)
-	layAny(f, "overbook", &p.Overbook, r.Overbook)
-	lay(f, "max_reservation", &p.MaxReservation, r.MaxReservation)
-	lay(f, "force_release_people", &p.ForceReleasePeople, r.ForceReleasePeople)
-	lay(f, "second_person_within", &p.SecondPersonWithin, r.SecondPersonWithin)
+	setIfNonZero(f, "min_ttl", &p.MinTTL, r.MinTTL)
+	setIfNonZero(f, "max_ttl", &p.MaxTTL, r.MaxTTL)
+	setIfNonZero(f, "lock_delay", &p.LockDelay, r.LockDelay)
+	setIfNonZero(f, "claim_timeout", &p.ClaimTimeout, r.ClaimTimeout)
+	setIfNonZero(f, "max_hold", &p.MaxHold, r.MaxHold)
+	setIfNonZero(f, "max_keep", &p.MaxKeep, r.MaxKeep)
+	setIfNonZero(f, "on_unclean_end", &p.OnUncleanEnd, r.OnUncleanEnd)
+	setIfNonZero(f, "confirm", &p.ConfirmEach, r.Confirm == PerEffect)
+	setIfNonZero(f, "mode", &p.Mode, r.Mode)
+	setIfNonNil(f, "supersedable", &p.Supersedable, r.Supersedable)
+	setIfNonZero(f, "supersede_timeout", &p.SupersedeTimeout, r.SupersedeTimeout)
+	setIfNonZero(f, "queue_limit", &p.QueueLimit, r.QueueLimit)
+	setIfNonZero(f, "wait_timeout", &p.WaitTimeout, r.WaitTimeout)
+	setIfNonNil(f, "max_priority", &p.MaxPriority, r.MaxPriority)
+	setIfNonNil(f, "pass_for", &p.PassFor, r.PassFor)
+	setIfNonNil(f, "overbook", &p.Overbook, r.Overbook)
+	setIfNonZero(f, "max_reservation", &p.MaxReservation, r.MaxReservation)
+	setIfNonZero(f, "force_release_people", &p.ForceReleasePeople, r.ForceReleasePeople)
+	setIfNonZero(f, "second_person_within", &p.SecondPersonWithin, r.SecondPersonWithin)
 	if r.Reservations != "" {
 		hard := r.Reservations == Hard
-		layAny(f, "reservations", &p.HardReservations, &hard)
+		setIfNonNil(f, "reservations", &p.HardReservations, &hard)
 	}
-	if need := r.requirement(); need != "" {
-		lay(f, "requirement", &p.Requirement, need)
-		p.Capacity = r.capacity()
+	if need := r.effectiveRequirement(); need != "" {
+		setIfNonZero(f, "requirement", &p.Requirement, need)
+		p.Capacity = r.effectiveCapacity()
 	}
 }
 
-// lay sets a value that was given, and notes where it comes from.
-func lay[T comparable](f *Found, key string, to *T, v T) {
+// setIfNonZero sets a value that was given, and notes where it comes from.
+func setIfNonZero[T comparable](f *Found, key string, to *T, v T) {
 	var empty T
 	if v != empty {
-		layAny(f, key, to, &v)
+		setIfNonNil(f, key, to, &v)
 	}
 }
 
-// layAny is lay for values whose zero means something.
-func layAny[T any](f *Found, key string, to, v *T) {
+// setIfNonNil is lay for values whose zero means something.
+func setIfNonNil[T any](f *Found, key string, to, v *T) {
 	if v != nil {
 		*to, f.From[key] = *v, f.Source
 	}
 }
 
-func (r Rule) capacity() int { return cmp.Or(r.Capacity, r.MaxParallel) }
+func (r Rule) effectiveCapacity() int { return cmp.Or(r.Capacity, r.MaxParallel) }
 
-// requirement is what the rule says, or what its capacity implies.
-func (r Rule) requirement() lease.Requirement {
-	if r.Requirement == "" && r.capacity() != 0 {
+// effectiveRequirement is what the rule says, or what its capacity implies.
+func (r Rule) effectiveRequirement() lease.Requirement {
+	if r.Requirement == "" && r.effectiveCapacity() != 0 {
 		return lease.Capacity
 	}
 	return r.Requirement

@@ -9,8 +9,7 @@ import (
 // Value is one value of a policy, by the key that sets it.
 type Value struct{ Key, Text, From string }
 
-// Values lists the policy of a scope of kind k, for people. What the requirement
-// comes to is for Resolve to say.
+// Values lists the policy of a scope of kind k, for users. Resolve decides the effective requirement.
 func (f Found) Values(k scope.Kind) []Value {
 	p := f.Policy
 	reservations := Soft
@@ -45,11 +44,11 @@ func (f Found) Values(k scope.Kind) []Value {
 	if from, set := f.From["pass_for"]; set {
 		out = append(out, Value{Key: "pass_for", Text: p.PassFor.String(), From: from})
 	}
-	return append(out, f.people(k)...)
+	return append(out, f.secondOperatorValues(k)...)
 }
 
-// people lists who must force a release, unless that is one person by default.
-func (f Found) people(k scope.Kind) []Value {
+// secondOperatorValues lists who must force a release, unless that is one operator by default.
+func (f Found) secondOperatorValues(k scope.Kind) []Value {
 	p := f.Policy
 	var out []Value
 	if p.ForceReleasePeople > 0 {
