@@ -8,34 +8,32 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// Start asks for a hold and returns at once: its key, and a channel that tells
-// every change, the latest wins, closed after the final one. A request with the
-// command id of an earlier one of the same user attaches to it; if it asks for
-// something else, that is a *node.CommandIDError. What the caller does not see through must
-// be Abandoned.
+// Start requests a hold and returns at once, with its key and a channel of notices. The channel
+// keeps only the latest notice, and is closed after the final one. A request with the command id of
+// an earlier one of the same user attaches to it; if it asks for something else, that is a
+// *node.CommandIDError. A caller that gives up must call Abandon.
 func (k *Keeper) Start(ctx context.Context, r node.Request) (key ownership.Key, notices <-chan node.Notice, err error) {
 	keys := make([]ownership.Key, 1+len(r.More))
 	for i := range keys {
 		keys[i] = ownership.NewKey()
 	}
-	err = k.do(ctx, func() error {
+	err = k.runOnLoop(ctx, func() error {
 		fresh := k.watchers.add(keys[0]) // the request may end in this step
-		a := k.step(node.Start{Request: r, Keys: keys})
+		a := k.stepNode(node.Start{Request: r, Keys: keys})
 		if key, notices = a.Hold, fresh; key == keys[0] {
 			return nil
 		}
 		k.watchers.remove(keys[0], fresh)
 		if a.Err == nil {
-			notices, a.Err = k.watchers.follow(k.core, key)
+			notices, a.Err = k.watchers.watchHold(k.core, key)
 		}
 		return a.Err
 	})
 	return key, notices, err
 }
 
-// Acquire is Start, seen through to ownership. When ctx ends first the request
-// is given up and what was granted goes back. Errors: *RefusedError,
-// ErrStopped, ctx's.
+// Acquire calls Start and waits for ownership. If ctx ends first, the request is abandoned and any
+// grant is released. Errors: *RefusedError, ErrStopped, ctx's.
 func (k *Keeper) Acquire(ctx context.Context, r node.Request) (last node.Notice, err error) {
 	key, notices, err := k.Start(ctx, r)
 	if err != nil {
@@ -60,8 +58,8 @@ func (k *Keeper) Acquire(ctx context.Context, r node.Request) (last node.Notice,
 // Claim says that the caller of a request with Claims is there to use what was granted.
 // It changes nothing for any other hold. Errors: ErrStopped, ctx's.
 func (k *Keeper) Claim(ctx context.Context, key ownership.Key) error {
-	return k.do(ctx, func() error {
-		k.step(node.Claim{Hold: key})
+	return k.runOnLoop(ctx, func() error {
+		k.stepNode(node.Claim{Hold: key})
 		return nil
 	})
 }
@@ -70,22 +68,22 @@ func (k *Keeper) Claim(ctx context.Context, key ownership.Key) error {
 // time. New work and a time are durable when it returns. Errors: node.ErrNoHold, ErrStopped, ctx's, the disk's.
 func (k *Keeper) Reattach(ctx context.Context, key ownership.Key, uid uint32, b node.Binding) error {
 	stored := make(result, 1)
-	err := k.do(ctx, func() error {
+	err := k.runOnLoop(ctx, func() error {
 		before, ok := k.core.Held(key)
 		if known := b.Work == "" || b.Work == before.Binding.Work && k.unstored[key] == nil; !ok || known && b.Detach == 0 {
 			stored <- nil
 		} else {
 			k.stored, k.unstored[key] = stored, stored
 		}
-		return k.step(node.Attach{Hold: key, UID: uid, Binding: b}).Err
+		return k.stepNode(node.Attach{Hold: key, UID: uid, Binding: b}).Err
 	})
 	if err != nil {
 		return err
 	}
-	if err := k.await(ctx, stored); err != nil {
+	if err := k.awaitResult(ctx, stored); err != nil {
 		return err
 	}
-	k.post(func() {
+	k.postToLoop(func() {
 		if k.unstored[key] == stored {
 			delete(k.unstored, key)
 		}
@@ -97,21 +95,21 @@ func (k *Keeper) Reattach(ctx context.Context, key ownership.Key, uid uint32, b 
 // final one or with ctx.
 func (k *Keeper) Watch(ctx context.Context, key ownership.Key) (<-chan node.Notice, error) {
 	var notices chan node.Notice
-	err := k.look(ctx, func() (err error) {
-		notices, err = k.watchers.follow(k.core, key)
+	err := k.tickAndRun(ctx, func() (err error) {
+		notices, err = k.watchers.watchHold(k.core, key)
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
-	context.AfterFunc(ctx, func() { k.post(func() { k.watchers.remove(key, notices) }) })
+	context.AfterFunc(ctx, func() { k.postToLoop(func() { k.watchers.remove(key, notices) }) })
 	return notices, nil
 }
 
 // Held returns one hold. Errors: node.ErrNoHold, ErrStopped, ctx's.
 func (k *Keeper) Held(ctx context.Context, key ownership.Key) (h node.Held, err error) {
-	err = k.look(ctx, func() (err error) {
-		h, err = k.held(key)
+	err = k.tickAndRun(ctx, func() (err error) {
+		h, err = k.findHeld(key)
 		return err
 	})
 	return h, err
@@ -119,9 +117,9 @@ func (k *Keeper) Held(ctx context.Context, key ownership.Key) (h node.Held, err 
 
 // Holds returns every hold, the oldest first.
 func (k *Keeper) Holds(ctx context.Context) (all []node.Held, err error) {
-	err = k.look(ctx, func() error {
+	err = k.tickAndRun(ctx, func() error {
 		for _, key := range k.core.Keys() {
-			h, _ := k.held(key)
+			h, _ := k.findHeld(key)
 			all = append(all, h)
 		}
 		return nil
@@ -132,7 +130,7 @@ func (k *Keeper) Holds(ctx context.Context) (all []node.Held, err error) {
 	return all, nil
 }
 
-func (k *Keeper) held(key ownership.Key) (node.Held, error) {
+func (k *Keeper) findHeld(key ownership.Key) (node.Held, error) {
 	h, ok := k.core.Held(key)
 	if !ok {
 		return h, node.ErrNoHold

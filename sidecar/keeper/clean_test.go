@@ -139,8 +139,8 @@ func TestFC82_NobodyElseIsCleanedFor(t *testing.T) {
 	require.Equal(t, lease.CallerGone, c.command.Release.Why)
 	b.done(c)
 	r.Purpose = lease.Reconcile
-	looked, _ := b.own(r)
-	b.releasing(looked)
+	probed, _ := b.own(r)
+	b.releasing(probed)
 	b.done(b.link.next(releases))
 	prod, _ := b.own(b.request())
 	b.releasing(prod)

@@ -34,7 +34,7 @@ func TestFC24_AStepIsUncertainAtOnceUntilConfirmed(t *testing.T) {
 }
 
 // TestFC22_AWakeUpIsUncertainAtOnceUntilConfirmed: boottime went on, the timers
-// stood still.
+// was paused.
 func TestFC22_AWakeUpIsUncertainAtOnceUntilConfirmed(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

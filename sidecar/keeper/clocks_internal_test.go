@@ -28,7 +28,7 @@ func (p *preempted) Mono() time.Duration {
 // and hides none.
 func TestBeingSetAsideBetweenTwoReadingsIsNoSleep(t *testing.T) {
 	t.Parallel()
-	for _, times := range []int{0, 1, mostReadings, 10 * mostReadings} {
+	for _, times := range []int{0, 1, maxClockReadings, 10 * maxClockReadings} {
 		p := &preempted{Manual: clocktest.New(time.Date(2026, 3, 4, 5, 6, 7, 0, time.UTC))}
 		now := readClocks(p)
 		compare := func() string {

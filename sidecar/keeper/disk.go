@@ -10,11 +10,12 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
-// disk does the writes of the node beside the loop, so that a stalled disk stalls no cut. All that
-// gathers during one transaction goes into the next one. It has no bound, or the loop would wait.
-type disk struct {
+// diskWriter does the writes of the node outside the loop, so that a stalled disk delays no cut.
+// Writes that arrive during one transaction go into the next one. The queue has no bound, or the
+// loop would block.
+type diskWriter struct {
 	write  func(node.Write) error
-	tell   func(node.Event)
+	notify func(node.Event)
 	more   chan struct{}
 	busy   sync.Mutex // during a transaction
 	failed bool       // the last one
@@ -24,12 +25,12 @@ type disk struct {
 	waiting []result // for the next transaction
 }
 
-func newDisk(write func(node.Write) error, tell func(node.Event)) *disk {
-	return &disk{write: write, tell: tell, more: make(chan struct{}, 1)}
+func newDiskWriter(write func(node.Write) error, notify func(node.Event)) *diskWriter {
+	return &diskWriter{write: write, notify: notify, more: make(chan struct{}, 1)}
 }
 
-// put adds a write to the next transaction. Its result goes to stored, if that is waited for.
-func (d *disk) put(w node.Write, stored *result) {
+// enqueueWrite adds a write to the next transaction. Its result goes to stored, if that is waited for.
+func (d *diskWriter) enqueueWrite(w node.Write, stored *result) {
 	if len(w.Changes) == 0 {
 		stored.deliver(&node.Result{})
 		return
@@ -46,20 +47,21 @@ func (d *disk) put(w node.Write, stored *result) {
 	}
 }
 
-// run works until stop. What has gathered then is still written: the next process starts from it.
-func (d *disk) run(stop <-chan struct{}) {
+// runWriteLoop commits until stop. It still writes what is pending then: the next process starts
+// from it.
+func (d *diskWriter) runWriteLoop(stop <-chan struct{}) {
 	for {
 		select {
 		case <-stop:
-			d.commit()
+			d.commitPending()
 			return
 		case <-d.more:
-			d.commit()
+			d.commitPending()
 		}
 	}
 }
 
-func (d *disk) commit() {
+func (d *diskWriter) commitPending() {
 	d.busy.Lock()
 	defer d.busy.Unlock()
 	d.mu.Lock()
@@ -71,7 +73,7 @@ func (d *disk) commit() {
 	}
 	err := d.write(w)
 	if w.Sync || err != nil || d.failed { // otherwise the node has nothing to learn
-		d.tell(node.Written{Number: w.Number, Err: err})
+		d.notify(node.Written{Number: w.Number, Err: err})
 	}
 	d.failed = err != nil
 	for _, r := range waiting {
@@ -79,10 +81,10 @@ func (d *disk) commit() {
 	}
 }
 
-// write is one transaction on the cache.
-func (k *Keeper) write(w node.Write) error {
+// writeCache is one transaction on the cache.
+func (k *Keeper) writeCache(w node.Write) error {
 	k.cfg.Health.Writing(k.cfg.Clock.Boot())
-	err := k.flushLeft()
+	err := k.flushKilledWork()
 	if err == nil {
 		err = k.cfg.Cache.Write(w)
 	}

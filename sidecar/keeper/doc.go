@@ -1,7 +1,7 @@
 // Package keeper runs package node in a sidecar. It decides nothing about leases.
 //
 // One goroutine hands events to the node and does its work: for the gate, the journal, processes, the
-// disk and the link to the authority, each in a file of that name. What can block runs beside that
+// disk and the link to the authority, each in a file of that name. What can block runs outside that
 // goroutine, and its result comes back as an event (DESIGN 6.2).
 //
 // # Guarantees
@@ -18,7 +18,7 @@
 //
 // # Cost
 //
-// A caller keeps its deadline by its own clock. So each heartbeat that is answered sends a notice for
+// A caller keeps its deadline by its own clock. So each successful heartbeat sends a notice for
 // every hold that is watched, and that cost grows with their number (BenchmarkBeside in e2e/suites/scale).
 //
 // Not promised: that a caller sees every notice. A slow one finds the latest.

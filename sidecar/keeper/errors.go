@@ -15,7 +15,7 @@ func (e *RefusedError) Error() string {
 	return "keeper: " + e.Term.Scope.String() + ": " + string(e.Term.Reason) + ": " + e.Term.Detail
 }
 
-// Errors that callers tell apart.
+// Errors that callers distinguish.
 var (
 	ErrUnreachable = errors.New("keeper: authority unreachable")
 	ErrStopped     = errors.New("keeper: stopped")

@@ -5,8 +5,8 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// forGate publishes, and only then cuts and looks at what is in flight (FC-103).
-func (k *Keeper) forGate(w *node.Work) {
+// applyGateWork publishes first, and only then cuts and checks what is in flight (FC-103).
+func (k *Keeper) applyGateWork(w *node.Work) {
 	g := k.cfg.Gate
 	g.Publish(w.Publish...)
 	if w.Trust != nil {
@@ -16,7 +16,7 @@ func (k *Keeper) forGate(w *node.Work) {
 		g.Cut(key)
 	}
 	for _, key := range w.Drain {
-		k.drain(key)
+		k.drainHold(key)
 	}
 	for _, key := range w.Forget {
 		g.Forget(key)
@@ -24,17 +24,17 @@ func (k *Keeper) forGate(w *node.Work) {
 	}
 }
 
-func (k *Keeper) drain(key ownership.Key) {
+func (k *Keeper) drainHold(key ownership.Key) {
 	k.cfg.Gate.HangUp(key)
 	if k.cfg.Gate.InFlight(key) == 0 {
-		k.answers = append(k.answers, node.Drained{Hold: key})
+		k.readyEvents = append(k.readyEvents, node.Drained{Hold: key})
 		return
 	}
 	idle := k.cfg.Gate.Idle(key)
 	go func() {
 		select {
 		case <-idle:
-			k.tell(node.Drained{Hold: key})
+			k.postEvent(node.Drained{Hold: key})
 		case <-k.stopped:
 		}
 	}()

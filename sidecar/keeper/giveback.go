@@ -9,8 +9,8 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
-// GiveBack asks the authority once to end the keep of a pipeline. A repeat does no harm.
-// For a scope of another site, the answer has the reason lease.OtherSite.
+// GiveBack asks the authority once to end the keep of a pipeline. A retry does no harm.
+// For a scope of another site, the response has the reason lease.OtherSite.
 // Errors: ErrUnreachable, *node.MalformedError, ctx's.
 func (k *Keeper) GiveBack(ctx context.Context, c node.GiveBackCommand) (lease.Answer, error) {
 	s := k.status.Load()

@@ -9,14 +9,14 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
-// mostLeft bounds the effects in one account or release. Their number is always told.
-const mostLeft = 200
+// maxLeftEffects bounds the effects in one account or release. Their number is always reported.
+const maxLeftEffects = 200
 
-func (k *Keeper) forJournal(w *node.Work) {
+func (k *Keeper) applyJournalWork(w *node.Work) {
 	journal := k.cfg.Effects
 	for _, e := range w.Leave {
 		journal.Leave(e, e.Reason)
-		k.left.Store(true)
+		k.hasUnflushedWork.Store(true)
 	}
 	for _, id := range w.Undo {
 		_, unknown := journal.Counts(id)
@@ -29,30 +29,30 @@ func (k *Keeper) forJournal(w *node.Work) {
 	}
 	for _, c := range w.Count {
 		if open, _ := journal.Counts(c.Lease); open == 0 || c.Until == 0 {
-			k.answers = append(k.answers, k.count(c))
+			k.readyEvents = append(k.readyEvents, k.countEffects(c))
 			continue
 		}
-		k.beside(c.Until, func(ctx context.Context) node.Event {
+		k.runInBackground(c.Until, func(ctx context.Context) node.Event {
 			_ = journal.WaitSettled(ctx, c.Lease) // what has not settled is counted
-			return k.count(c)
+			return k.countEffects(c)
 		})
 	}
 }
 
-// flushLeft comes before each write of the cache, which may delete the only other record of killed
+// flushKilledWork comes before each write of the cache, which may delete the only other record of killed
 // work. The next process would then account for its lease as clean (I6).
-func (k *Keeper) flushLeft() error {
-	if !k.left.Swap(false) {
+func (k *Keeper) flushKilledWork() error {
+	if !k.hasUnflushedWork.Swap(false) {
 		return nil
 	}
 	err := k.cfg.Effects.Flush(context.Background())
 	if atomicfile.NoSpace(err) { // after any other error the journal writes nothing any more
-		k.left.Store(true)
+		k.hasUnflushedWork.Store(true)
 	}
 	return err
 }
 
-func (k *Keeper) count(c node.Count) node.Counted {
+func (k *Keeper) countEffects(c node.Count) node.Counted {
 	open, unknown := k.cfg.Effects.Counts(c.Lease)
-	return node.Counted{Of: c, Unknown: open + unknown, Left: k.cfg.Effects.Left(c.Lease, mostLeft)}
+	return node.Counted{Of: c, Unknown: open + unknown, Left: k.cfg.Effects.Left(c.Lease, maxLeftEffects)}
 }

@@ -20,14 +20,14 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// fetchCost is about the processor time that one lease of a set takes, on both sides.
+// fetchCost is about the CPU time that one lease of a set takes, on both sides.
 const fetchCost = 20 * time.Microsecond
 
 // Config is what a Keeper needs.
 type Config struct {
 	Node          string
 	BootID        string
-	Budget        lease.Budget // LockDelay is the authority's, told at registration
+	Budget        lease.Budget // LockDelay is the authority's, received at registration
 	SettleTimeout time.Duration
 	FetchPause    time.Duration // as in node.Config
 	Cache         *cache.Cache
@@ -48,26 +48,26 @@ type Config struct {
 
 // Keeper runs a node. Use New, then Run.
 type Keeper struct {
-	cfg     Config
-	log     *zap.Logger
-	metrics metrics
-	events  chan func()
-	disk    *disk
-	stopped chan struct{}
-	status  atomic.Pointer[node.Status]
-	left    atomic.Bool // the journal has killed work that may not be durable
-	link    Link
+	cfg              Config
+	log              *zap.Logger
+	metrics          metrics
+	events           chan func()
+	disk             *diskWriter
+	stopped          chan struct{}
+	status           atomic.Pointer[node.Status]
+	hasUnflushedWork atomic.Bool // the journal has killed work that may not be durable
+	link             Link
 
 	// Everything below belongs to the loop.
 	core           *node.Node
 	wake           boottime.Instant
 	stepped        boottime.Instant // the time of the last step
 	planned        boottime.Instant // the latest time of the next step, if the process runs
-	answers        []node.Event     // of work that was done at once
+	readyEvents    []node.Event     // of work that was done at once
 	watchers       watchers
 	hooks          hooks
 	traces         beatTraces
-	session        context.Context // of what is asked under the present session
+	session        context.Context // of the messages of the current session
 	endSession     context.CancelFunc
 	joined, closed result
 	stored         result                   // of the next Write
@@ -86,24 +86,24 @@ func New(cfg Config, fresh string) (*Keeper, error) {
 		events: make(chan func(), 512), stopped: make(chan struct{}), watchers: watchers{},
 		hooks: hooks{stop: map[ownership.Key]context.CancelFunc{}}, unstored: map[ownership.Key]result{},
 	}
-	k.disk = newDisk(k.write, k.tell)
+	k.disk = newDiskWriter(k.writeCache, k.postEvent)
 	k.session, k.endSession = context.WithCancel(context.Background())
-	left.Running = k.running(left.Holds)
-	core, work := node.New(cfg.core(fresh), left, k.moment())
+	left.Running = k.findRunningCallers(left.Holds)
+	core, work := node.New(cfg.nodeConfig(fresh), left, k.readStepTime())
 	k.core = core
 	cfg.Effects.Retell(work.Retell)
 	first := work.Write
 	work.Write = node.Write{}
-	k.perform(&work)
-	if err := k.write(first); err != nil {
+	k.performWork(&work)
+	if err := k.writeCache(first); err != nil {
 		return nil, fmt.Errorf("write cache: %w", err)
 	}
-	k.step(node.Written{Number: first.Number})
-	k.registerAge()
+	k.stepNode(node.Written{Number: first.Number})
+	k.registerConfirmedAgeGauge()
 	return k, nil
 }
 
-func (cfg *Config) core(nonce string) node.Config {
+func (cfg *Config) nodeConfig(nonce string) node.Config {
 	c := node.Config{
 		Node: cfg.Node, BootID: cfg.BootID, LockFile: cfg.LockFile, Nonce: nonce, Budget: cfg.Budget, SettleTimeout: cfg.SettleTimeout,
 		FetchCost: fetchCost, FetchPause: cfg.FetchPause, Journal: cfg.Effects.ID(), JournalBefore: cfg.Effects.Before(),
@@ -124,8 +124,8 @@ type Status struct {
 	Version      lease.SetVersion
 }
 
-// Status tells what was last published, by the clock of this moment: it takes
-// no lock, and a loop that is dead does not keep it confirmed.
+// Status returns what was last published, judged by the current time. It takes no lock, and does
+// not stay confirmed if the loop is dead.
 func (k *Keeper) Status() Status {
 	v := k.status.Load()
 	s := Status{Session: v.Session, State: "registering", Detail: v.Detail, ConfirmedAgo: -1, Version: v.Version}

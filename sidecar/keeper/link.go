@@ -9,10 +9,10 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
-// mostChanges bounds the effects that one heartbeat carries.
-const mostChanges = 200
+// maxChanges bounds the effects that one heartbeat carries.
+const maxChanges = 200
 
-func (k *Keeper) forLink(w *node.Work) {
+func (k *Keeper) applyLinkWork(w *node.Work) {
 	if w.SessionEnded {
 		k.endSession()
 		k.session, k.endSession = context.WithCancel(context.Background())
@@ -23,20 +23,20 @@ func (k *Keeper) forLink(w *node.Work) {
 	k.joined.deliver(w.Joined)
 	k.closed.deliver(w.Closed)
 	for _, m := range w.Send {
-		parent := k.parentOf(m)
+		parent := k.traceParent(m)
 		if p, ok := k.link.(Pipeline); ok && m.Command != nil {
-			p.Send(tracing.Continue(k.session, parent), *m.Command, func(a lease.Answer, err error) { k.tell(node.Reply{To: m, Answer: a, Err: err}) })
+			p.Send(tracing.Continue(k.session, parent), *m.Command, func(a lease.Answer, err error) { k.postEvent(node.Reply{To: m, Answer: a, Err: err}) })
 			continue
 		}
-		k.beside(m.Until, func(ctx context.Context) node.Event { return k.send(tracing.Continue(ctx, parent), m) })
+		k.runInBackground(m.Until, func(ctx context.Context) node.Event { return k.sendMessage(tracing.Continue(ctx, parent), m) })
 	}
 }
 
-func (k *Keeper) send(ctx context.Context, m node.Message) node.Reply {
+func (k *Keeper) sendMessage(ctx context.Context, m node.Message) node.Reply {
 	r := node.Reply{To: m}
 	switch {
 	case m.Beat != nil:
-		r.Answer, r.Err = k.tracedBeat(ctx, *m.Beat)
+		r.Answer, r.Err = k.sendTracedHeartbeat(ctx, *m.Beat)
 	case m.Fetch != nil:
 		r.Set, r.Err = k.link.FetchSet(ctx, m.Session, m.Nonce, m.Fetch.Leases, m.Fetch.Requests)
 	case m.Command != nil:
@@ -50,9 +50,10 @@ func (k *Keeper) send(ctx context.Context, m node.Message) node.Reply {
 	return r
 }
 
-// beat carries the changes of effects and of health until the authority has taken them.
-func (k *Keeper) beat(ctx context.Context, b lease.Beat) (lease.Answer, error) {
-	changes := k.cfg.Effects.Changes(mostChanges)
+// sendHeartbeat includes the changes of effects and of health until the authority has accepted
+// them.
+func (k *Keeper) sendHeartbeat(ctx context.Context, b lease.Beat) (lease.Answer, error) {
+	changes := k.cfg.Effects.Changes(maxChanges)
 	sent := k.cfg.Clock.Boot()
 	health := k.cfg.Health.Pending(sent)
 	a, err := k.link.Heartbeat(ctx, node.Beat{Beat: b, Effects: changes, Health: health.Report})

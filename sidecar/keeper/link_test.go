@@ -107,12 +107,12 @@ func beats(c *call) bool { return c.beat != nil }
 func fetches(c *call) bool {
 	return c.beat == nil && c.command == nil && c.confirm == nil && c.learn == "" && c.place == ""
 }
-func learns(c *call) bool   { return c.learn != "" }
-func acquires(c *call) bool { return c.command != nil && c.command.Acquire != nil }
-func cancels(c *call) bool  { return c.command != nil && c.command.Cancel != nil }
-func looks(c *call) bool    { return c.place != "" }
-func claims(c *call) bool   { return c.command != nil && c.command.Claim != nil }
-func releases(c *call) bool { return c.command != nil && c.command.Release != nil }
+func learns(c *call) bool     { return c.learn != "" }
+func acquires(c *call) bool   { return c.command != nil && c.command.Acquire != nil }
+func cancels(c *call) bool    { return c.command != nil && c.command.Cancel != nil }
+func queuePolls(c *call) bool { return c.place != "" }
+func claims(c *call) bool     { return c.command != nil && c.command.Claim != nil }
+func releases(c *call) bool   { return c.command != nil && c.command.Release != nil }
 
 func accounts(c *call) bool { return c.command != nil && c.command.Account != nil }
 

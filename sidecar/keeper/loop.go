@@ -14,8 +14,8 @@ import (
 func (k *Keeper) Run(ctx context.Context, link Link) error {
 	k.link = link
 	var writer sync.WaitGroup
-	writer.Go(func() { k.disk.run(k.stopped) })
-	timer := k.cfg.Clock.NewTimer(k.untilWake())
+	writer.Go(func() { k.disk.runWriteLoop(k.stopped) })
+	timer := k.cfg.Clock.NewTimer(k.timeUntilWake())
 	defer timer.Stop()
 	for ctx.Err() == nil {
 		select {
@@ -23,11 +23,11 @@ func (k *Keeper) Run(ctx context.Context, link Link) error {
 		case f := <-k.events:
 			f()
 		case <-timer.C():
-			k.step(node.Tick{})
+			k.stepNode(node.Tick{})
 		}
-		timer.Reset(k.untilWake())
+		timer.Reset(k.timeUntilWake())
 	}
-	k.step(node.Stop{})
+	k.stepNode(node.Stop{})
 	k.endSession()
 	close(k.stopped)
 	k.hooks.running.Wait()
@@ -35,57 +35,58 @@ func (k *Keeper) Run(ctx context.Context, link Link) error {
 	return nil
 }
 
-// untilWake is how long nothing is due. The clocks are compared once in an interval at least.
-func (k *Keeper) untilWake() time.Duration {
+// timeUntilWake is the time until the next step. The clocks are compared at least once in an
+// interval.
+func (k *Keeper) timeUntilWake() time.Duration {
 	if k.wake == 0 {
 		return k.cfg.Budget.Interval
 	}
 	return min(max(k.wake.Sub(k.cfg.Clock.Boot()), 0), k.cfg.Budget.Interval)
 }
 
-// step hands an event to the node and does the work, on the loop.
-func (k *Keeper) step(e node.Event) node.Answer {
-	work := k.core.Step(k.moment(), e)
+// stepNode hands an event to the node and does the work, on the loop.
+func (k *Keeper) stepNode(e node.Event) node.Answer {
+	work := k.core.Step(k.readStepTime(), e)
 	answer := work.Answer
-	for k.perform(&work); len(k.answers) > 0; k.perform(&work) {
-		e, k.answers = k.answers[0], k.answers[1:]
-		work = k.core.Step(k.moment(), e)
+	for k.performWork(&work); len(k.readyEvents) > 0; k.performWork(&work) {
+		e, k.readyEvents = k.readyEvents[0], k.readyEvents[1:]
+		work = k.core.Step(k.readStepTime(), e)
 	}
 	return answer
 }
 
-// perform does the parts of some work in their order.
-func (k *Keeper) perform(w *node.Work) {
-	k.report(w.Reports)
-	k.forGate(w)
-	k.forJournal(w)
-	k.forProcesses(w)
-	k.disk.put(w.Write, &k.stored)
+// performWork does the parts of some work in their order.
+func (k *Keeper) performWork(w *node.Work) {
+	k.logReports(w.Reports)
+	k.applyGateWork(w)
+	k.applyJournalWork(w)
+	k.applyProcessWork(w)
+	k.disk.enqueueWrite(w.Write, &k.stored)
 	k.status.Store(new(k.core.Status()))
-	k.metrics.show(k.status.Load())
-	k.forLink(w)
-	k.watchers.tellAll(k.core, w)
+	k.metrics.updateGauges(k.status.Load())
+	k.applyLinkWork(w)
+	k.watchers.notifyAll(k.core, w)
 	k.wake = w.Wake
-	k.forHealth(w)
+	k.updateHealth(w)
 }
 
-// post hands f to the loop. It is dropped when the loop has ended.
-func (k *Keeper) post(f func()) {
+// postToLoop hands f to the loop. It is dropped when the loop has ended.
+func (k *Keeper) postToLoop(f func()) {
 	select {
 	case k.events <- f:
 	case <-k.stopped:
 	}
 }
 
-// tell does the same with an event.
-func (k *Keeper) tell(e node.Event) { k.post(func() { k.step(e) }) }
+// postEvent queues an event for the node.
+func (k *Keeper) postEvent(e node.Event) { k.postToLoop(func() { k.stepNode(e) }) }
 
-// do runs f on the loop and returns its error.
-func (k *Keeper) do(ctx context.Context, f func() error) error {
+// runOnLoop runs f on the loop and returns its error.
+func (k *Keeper) runOnLoop(ctx context.Context, f func() error) error {
 	done := make(result, 1)
 	select {
 	case k.events <- func() { done <- f() }:
-		return k.await(context.Background(), done)
+		return k.awaitResult(context.Background(), done)
 	case <-ctx.Done():
 		return ctx.Err()
 	case <-k.stopped:
@@ -93,10 +94,10 @@ func (k *Keeper) do(ctx context.Context, f func() error) error {
 	}
 }
 
-// look runs f on the loop, after the node has seen the time.
-func (k *Keeper) look(ctx context.Context, f func() error) error {
-	return k.do(ctx, func() error {
-		k.step(node.Tick{})
+// tickAndRun runs f on the loop, after the node has applied the current time.
+func (k *Keeper) tickAndRun(ctx context.Context, f func() error) error {
+	return k.runOnLoop(ctx, func() error {
+		k.stepNode(node.Tick{})
 		return f()
 	})
 }
@@ -112,7 +113,7 @@ func (r *result) deliver(from *node.Result) {
 	}
 }
 
-func (k *Keeper) await(ctx context.Context, r result) error {
+func (k *Keeper) awaitResult(ctx context.Context, r result) error {
 	select {
 	case err := <-r:
 		return err
@@ -123,9 +124,9 @@ func (k *Keeper) await(ctx context.Context, r result) error {
 	}
 }
 
-// beside runs f beside the loop, and hands its event to the node. The context of f ends with the
-// session, or at an instant that is not zero.
-func (k *Keeper) beside(until boottime.Instant, f func(context.Context) node.Event) {
+// runInBackground runs f on its own goroutine, and posts the event that it returns. The context of
+// f ends with the session, or at until if that is not zero.
+func (k *Keeper) runInBackground(until boottime.Instant, f func(context.Context) node.Event) {
 	ctx, cancel := context.WithCancel(k.session)
 	if until != 0 {
 		timer := k.cfg.Clock.NewTimer(until.Sub(k.cfg.Clock.Boot()))
@@ -140,6 +141,6 @@ func (k *Keeper) beside(until boottime.Instant, f func(context.Context) node.Eve
 	}
 	go func() {
 		defer cancel()
-		k.tell(f(ctx))
+		k.postEvent(f(ctx))
 	}()
 }

@@ -53,7 +53,7 @@ func newMetrics(reg prometheus.Registerer) metrics {
 	return m
 }
 
-func (m *metrics) count(r *node.Report) {
+func (m *metrics) countReport(r *node.Report) {
 	switch r.What {
 	case node.HoldChanged:
 		m.transitions.WithLabelValues(string(r.From), string(r.Term.State)).Inc()
@@ -77,15 +77,15 @@ func (m *metrics) count(r *node.Report) {
 	}
 }
 
-func (m *metrics) show(s *node.Status) {
+func (m *metrics) updateGauges(s *node.Status) {
 	m.holds.Set(float64(s.Holds))
 	m.owed.WithLabelValues("covers").Set(float64(s.Owed - s.Uncovered))
 	m.owed.WithLabelValues("does-not-cover").Set(float64(s.Uncovered))
 }
 
-// registerAge shows the time since the last confirmation, by the clock of the
-// scrape: it grows when the loop is dead, too.
-func (k *Keeper) registerAge() {
+// registerConfirmedAgeGauge exports the time since the last confirmation. It is computed at each
+// scrape, so it also grows when the loop is dead.
+func (k *Keeper) registerConfirmedAgeGauge() {
 	k.cfg.Registerer.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "forgeyard_sidecar_confirmed_seconds_ago", Help: "Seconds since the request was sent that last confirmed the session; -1: never.",
 	}, func() float64 {

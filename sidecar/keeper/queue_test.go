@@ -45,9 +45,9 @@ func (b *bench) queued(key ownership.Key) node.AcquireCommand {
 // grants are the leases that a request gets by the session's set.
 func grants(a node.AcquireCommand) []lease.Lease {
 	var out []lease.Lease
-	for _, ask := range a.Asks {
+	for _, request := range a.Asks {
 		out = append(out, lease.Lease{
-			ID: ask.Lease, Scope: ask.Scope, Holder: a.Holder, Session: session, Node: "node-a", Exclusive: true, Slots: []int{0}, Epoch: 7, State: lease.Granted,
+			ID: request.Lease, Scope: request.Scope, Holder: a.Holder, Session: session, Node: "node-a", Exclusive: true, Slots: []int{0}, Epoch: 7, State: lease.Granted,
 		})
 	}
 	return out
@@ -61,9 +61,9 @@ func (b *bench) news() *call {
 	return b.link.next(fetches)
 }
 
-func (b *bench) tells(c *call, leases []lease.Lease, standing ...node.Standing) {
+func (b *bench) tells(c *call, leases []lease.Lease, queueState ...node.Standing) {
 	b.t.Helper()
-	set := node.Set{Version: b.at(), Remaining: b.budget.TTL, Waiting: standing}
+	set := node.Set{Version: b.at(), Remaining: b.budget.TTL, Waiting: queueState}
 	for _, l := range leases {
 		set.Leases = append(set.Leases, node.SetLease{Lease: l, OwnRemaining: -1})
 	}
@@ -81,7 +81,7 @@ func (b *bench) over(c *call, id string, why lease.EndReason, held ...lease.Leas
 	c.set(set)
 }
 
-func stands(a node.AcquireCommand, s waitqueue.State) node.Standing {
+func queueStatus(a node.AcquireCommand, s waitqueue.State) node.Standing {
 	return node.Standing{Place: ownership.Place{Request: a.Request}, State: s}
 }
 
@@ -108,7 +108,7 @@ func TestAWaiterIsServedByTheSet(t *testing.T) {
 		b.beats()
 	}
 	require.Zero(t, b.link.asked(acquires), "a busy scope is asked for once")
-	b.tells(b.news(), grants(asked), stands(asked, waitqueue.Granted))
+	b.tells(b.news(), grants(asked), queueStatus(asked, waitqueue.Granted))
 	require.Equal(t, asked.Asks[0].Lease, b.claim().Lease)
 	require.Nil(t, b.until(key, ownership.Owned).Place)
 	b.eventually(func() bool {
@@ -123,13 +123,13 @@ func TestAWaiterIsToldWhoGoesFirst(t *testing.T) {
 	b := setup(t)
 	key, asked := b.enqueued(b.patiently())
 	for position := 2; position > 0; position-- {
-		b.eventually(func() bool { b.interval(); return b.link.asked(looks) > 0 }, "nobody asks")
-		c := b.link.next(looks)
+		b.eventually(func() bool { b.interval(); return b.link.asked(queuePolls) > 0 }, "nobody asks")
+		c := b.link.next(queuePolls)
 		require.Equal(t, asked.Request, c.place)
-		standing, now := stands(asked, waitqueue.Waiting), *neighbour
+		queueState, now := queueStatus(asked, waitqueue.Waiting), *neighbour
 		now.Lease = fmt.Sprint("N", position)
-		standing.Position, standing.HeldBy = position, &now
-		c.reply <- outcome{stands: standing}
+		queueState.Position, queueState.HeldBy = position, &now
+		c.reply <- outcome{stands: queueState}
 		told := b.untilTerm(key, func(t ownership.Term) bool { return t.Place.Position == position })
 		require.Equal(t, now.Lease, told.Successor.Lease)
 	}
@@ -148,7 +148,7 @@ func TestWhyAWaiterLeaves(t *testing.T) {
 			key, asked := b.enqueued(b.patiently())
 			terms, err := b.keeper.Watch(t.Context(), key)
 			require.NoError(t, err)
-			left := stands(asked, waitqueue.Left)
+			left := queueStatus(asked, waitqueue.Left)
 			left.Reason, left.Detail = why, "by run 8"
 			b.tells(b.news(), nil, left)
 			last := drain(terms)
@@ -176,7 +176,7 @@ func TestAWaiterOfAScopeThatIsClosedIsRefused(t *testing.T) {
 	key, asked := b.enqueued(b.patiently())
 	notices, err := b.keeper.Watch(t.Context(), key)
 	require.NoError(t, err)
-	parked := stands(asked, waitqueue.Waiting)
+	parked := queueStatus(asked, waitqueue.Waiting)
 	parked.Parked = why
 	b.tells(b.news(), nil, parked)
 	last := drain(notices)
@@ -206,7 +206,7 @@ func TestTheReasonOfAParkedWaiterDecides(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	key, asked := b.enqueued(b.patiently())
-	parked := stands(asked, waitqueue.Waiting)
+	parked := queueStatus(asked, waitqueue.Waiting)
 	parked.ParkedFor, parked.Parked = lease.ScopeCleaning, "blocked: a text that older programs would refuse"
 	b.tells(b.news(), nil, parked)
 	b.untilTerm(key, func(t ownership.Term) bool { return t.Place.ParkedFor == lease.ScopeCleaning })
@@ -236,7 +236,7 @@ func TestTheCallersPatienceEndsTheWait(t *testing.T) {
 	require.Equal(t, prod(t), c.Scopes[0])
 }
 
-// TestAGrantInTheLastMomentIsClaimed: the answer to the claim may come a little late.
+// TestAGrantInTheLastMomentIsClaimed: the response to the claim may come a little late.
 func TestAGrantInTheLastMomentIsClaimed(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -244,7 +244,7 @@ func TestAGrantInTheLastMomentIsClaimed(t *testing.T) {
 	r.Wait = 2 * time.Second
 	key, asked := b.enqueued(r)
 	b.advance(1900 * time.Millisecond)
-	b.tells(b.news(), grants(asked), stands(asked, waitqueue.Granted))
+	b.tells(b.news(), grants(asked), queueStatus(asked, waitqueue.Granted))
 	c := b.link.next(claims)
 	b.advance(time.Second)
 	l := grants(asked)[0]
@@ -265,7 +265,7 @@ func TestFC36_ACancelAgainstAGrantIsExactlyOneOfTheTwo(t *testing.T) {
 		withdrawn := b.link.next(cancels)
 		answers := []func(){
 			func() { withdrawn.answer(lease.Answer{Code: lease.AlreadyEnded, Version: b.at()}) },
-			func() { b.tells(set, leases, stands(asked, waitqueue.Granted)) },
+			func() { b.tells(set, leases, queueStatus(asked, waitqueue.Granted)) },
 		}
 		rng.Shuffle(len(answers), func(i, j int) { answers[i], answers[j] = answers[j], answers[i] })
 		for _, answer := range answers {
@@ -306,7 +306,7 @@ func TestFC01_AGrantOfAnExpiredSessionIsNotTold(t *testing.T) {
 	require.Zero(t, b.link.asked(claims))
 	require.Zero(t, b.link.asked(cancels), "it ended with its session")
 
-	left := stands(again, waitqueue.Left) // an expiry that was acted upon before the session came back
+	left := queueStatus(again, waitqueue.Left) // an expiry that was acted upon before the session came back
 	left.Reason = lease.SessionExpired
 	b.tells(b.link.next(fetches), nil) // from before it waited
 	b.tells(b.link.next(fetches), nil, left)
@@ -319,10 +319,10 @@ func TestFC15_AGrantThatEndedUnclaimedIsAskedForAgain(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	key, asked := b.enqueued(b.patiently())
-	b.tells(b.news(), nil, stands(asked, waitqueue.Granted))
+	b.tells(b.news(), nil, queueStatus(asked, waitqueue.Granted))
 	again := b.link.next(fetches)
 	require.Zero(t, b.link.asked(acquires))
-	b.tells(again, nil, stands(asked, waitqueue.Granted))
+	b.tells(again, nil, queueStatus(asked, waitqueue.Granted))
 	require.NotEqual(t, asked.Request, b.queued(key).Request)
 }
 
@@ -397,9 +397,9 @@ func TestARequestIsAskedAboutWhenASetWasOnItsWay(t *testing.T) {
 	require.Equal(t, []string{asked.Request}, late.waiting)
 	terms, err := b.keeper.Watch(t.Context(), key)
 	require.NoError(t, err)
-	standing := stands(asked, waitqueue.Left)
-	standing.Reason = lease.ReplacedByNewer
-	b.tells(late, nil, standing)
+	queueState := queueStatus(asked, waitqueue.Left)
+	queueState.Reason = lease.ReplacedByNewer
+	b.tells(late, nil, queueState)
 	require.Equal(t, ownership.Reason(lease.ReplacedByNewer), drain(terms).Reason)
 }
 
@@ -420,7 +420,7 @@ func TestWhatAFormerProcessWaitedForIsTakenBack(t *testing.T) {
 	}, "it is kept for the next process")
 }
 
-// TestAGrantThatTheSetBroughtFirstIsKept: the answer to the request comes late, on a
+// TestAGrantThatTheSetBroughtFirstIsKept: the response to the request comes late, on a
 // busy machine, and names what is held and claimed already.
 func TestAGrantThatTheSetBroughtFirstIsKept(t *testing.T) {
 	t.Parallel()
@@ -473,7 +473,7 @@ func TestAWaiterHearsThatTheAuthorityIsAway(t *testing.T) {
 	}, "the waiter was told nothing")
 
 	b.interval()
-	b.tells(b.link.next(fetches), nil, stands(asked, waitqueue.Waiting))
+	b.tells(b.link.next(fetches), nil, queueStatus(asked, waitqueue.Waiting))
 	b.untilTerm(key, func(t ownership.Term) bool { return parked(t) == "" })
 }
 
@@ -485,14 +485,14 @@ func TestFC15_AGrantIsNotClaimedForACallerThatStandsStill(t *testing.T) {
 	r := b.patiently()
 	r.Claims = true
 	key, asked := b.enqueued(r)
-	b.tells(b.news(), grants(asked), stands(asked, waitqueue.Granted))
+	b.tells(b.news(), grants(asked), queueStatus(asked, waitqueue.Granted))
 	b.untilTerm(key, func(t ownership.Term) bool { return t.State == ownership.Acquiring && t.Lease != "" })
 	require.Zero(t, b.link.asked(claims), "the caller has not said that it is there")
 	b.over(b.news(), asked.Asks[0].Lease, lease.Unclaimed)
 	b.until(key, ownership.Waiting)
 	b.advance(time.Second)
 	again := b.queued(key)
-	b.tells(b.news(), grants(again), stands(again, waitqueue.Granted))
+	b.tells(b.news(), grants(again), queueStatus(again, waitqueue.Granted))
 	b.untilTerm(key, func(t ownership.Term) bool { return t.Lease == again.Asks[0].Lease })
 	require.Zero(t, b.link.asked(claims))
 	require.NoError(t, b.keeper.Claim(t.Context(), key))

@@ -16,14 +16,14 @@ import (
 // makes it evidence for the next holder. Without nil nothing may be sent. Errors: ErrNotConfirmed,
 // ErrUnreachable, ctx's.
 func (k *Keeper) Confirm(ctx context.Context, t ownership.Term, e effect.Effect) error {
-	k.cfg.Effects.Told(e.ID) // also when the answer is lost
+	k.cfg.Effects.Told(e.ID) // also when the response is lost
 	s := k.status.Load()
 	a, err := k.link.Confirm(ctx, node.Confirmation{Session: s.Session, Nonce: s.Nonce, Effect: e, Lease: node.RefOf(t)})
 	if err != nil {
 		return fmt.Errorf("confirm effect: %w", err)
 	}
 	if a.Code != lease.Claimed {
-		k.tell(node.Denied{})
+		k.postEvent(node.Denied{})
 		return fmt.Errorf("%w: %s", ErrNotConfirmed, a.Detail)
 	}
 	return nil

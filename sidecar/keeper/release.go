@@ -10,31 +10,31 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// Release ends a hold in order: no new effect starts, what runs settles, the
-// authority gets the receipt. It returns the final notice, or, where the scope is
-// reset first, the one that says so: that goes on without the caller. It also returns
-// when the lease is over by its own time, which no authority has to confirm. Releasing a
-// Lost hold forgets it. The first key of a request for several scopes releases
-// all. With NoWait it returns when the release is written down and on its way.
+// Release ends a hold cleanly: no new effect starts, running ones settle, and the authority gets
+// the receipt. It returns the final notice. If the scope is reset first, it returns the notice that
+// says so, and the reset continues without the caller. It also returns when the lease has expired,
+// which no authority has to confirm. Releasing a Lost hold forgets it. The first key of a request
+// for several scopes releases all. With NoWait it returns when the release is stored and being
+// sent.
 func (k *Keeper) Release(ctx context.Context, key ownership.Key, e node.Ending) (node.Notice, error) {
 	var notices chan node.Notice
 	var written result
 	if e.NoWait = e.NoWait && e.HandOnTo == ""; e.NoWait {
 		written = make(result, 1)
 	}
-	err := k.do(ctx, func() (err error) {
-		notices, err = k.watchers.follow(k.core, key)
+	err := k.runOnLoop(ctx, func() (err error) {
+		notices, err = k.watchers.watchHold(k.core, key)
 		k.stored = written
-		k.step(node.Release{Hold: key, Ending: e})
+		k.stepNode(node.Release{Hold: key, Ending: e})
 		return err
 	})
 	if err == nil && e.NoWait {
-		e.NoWait = k.await(ctx, written) == nil // or the next process would not know of the release
+		e.NoWait = k.awaitResult(ctx, written) == nil // or the next process would not know of the release
 	}
 	if err != nil {
 		return node.Notice{}, err
 	}
-	return k.awaitGiven(ctx, notices, e)
+	return k.awaitReleased(ctx, notices, e)
 }
 
 // AwaitEnd returns when a hold that was released has reached its end.
@@ -53,7 +53,7 @@ func (k *Keeper) AwaitEnd(ctx context.Context, key ownership.Key) error {
 	return cmp.Or(err, ctx.Err())
 }
 
-// ReleaseAll gives every hold back, for a stop that is not followed by a start.
+// ReleaseAll releases every hold, for a stop that is not followed by a start.
 func (k *Keeper) ReleaseAll(ctx context.Context) error {
 	held, err := k.Holds(ctx)
 	if err != nil {
@@ -74,8 +74,8 @@ func (k *Keeper) ReleaseAll(ctx context.Context) error {
 
 // Abandon ends a hold whose caller is gone: the gate closes and what is in
 // flight is cut at once (FC-12).
-func (k *Keeper) Abandon(key ownership.Key) { k.tell(node.Abandon{Hold: key}) }
+func (k *Keeper) Abandon(key ownership.Key) { k.postEvent(node.Abandon{Hold: key}) }
 
-// Silence says that nothing is left of the work of a caller (Binding.Work). If its hold was lost, the
+// Silence reports that the work of a caller (Binding.Work) has stopped completely. If its hold was lost, the
 // end counts as applied from then on (DESIGN 3, Session 7).
-func (k *Keeper) Silence(key ownership.Key) { k.tell(node.Silent{Hold: key}) }
+func (k *Keeper) Silence(key ownership.Key) { k.postEvent(node.Silent{Hold: key}) }

@@ -320,8 +320,8 @@ func (b *bench) obliges() {
 			a = lease.Answer{Code: lease.Renewed, Remaining: b.budget.TTL}
 		case acquires(c):
 			at++
-			ask := c.command.Acquire.Asks[0]
-			held[ask.Lease] = lease.Lease{ID: ask.Lease, Scope: ask.Scope, Exclusive: true, Slots: []int{0}, Session: session, Node: "node-a", Epoch: epoch.Epoch(at), State: lease.Granted}
+			request := c.command.Acquire.Asks[0]
+			held[request.Lease] = lease.Lease{ID: request.Lease, Scope: request.Scope, Exclusive: true, Slots: []int{0}, Session: session, Node: "node-a", Epoch: epoch.Epoch(at), State: lease.Granted}
 			a = lease.Answer{Code: lease.Acquired}
 		case claims(c):
 			l := held[c.command.Claim.Lease]

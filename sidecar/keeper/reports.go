@@ -9,19 +9,19 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// report logs and counts what the node has to say.
-func (k *Keeper) report(reports []node.Report) {
+// logReports logs the reports of the node, and passes them to the metrics and traces.
+func (k *Keeper) logReports(reports []node.Report) {
 	for i := range reports {
 		r := &reports[i]
-		k.metrics.count(r)
-		k.traces.see(r)
-		if line := k.log.Check(levelOf(r), string(r.What)); line != nil {
-			line.Write(k.fields(r)...)
+		k.metrics.countReport(r)
+		k.traces.observeReport(r)
+		if line := k.log.Check(logLevel(r), string(r.What)); line != nil {
+			line.Write(k.logFields(r)...)
 		}
 	}
 }
 
-func levelOf(r *node.Report) zapcore.Level {
+func logLevel(r *node.Report) zapcore.Level {
 	switch r.What {
 	case node.HeartbeatRenewed, node.HeartbeatRefused:
 		return zap.DebugLevel
@@ -38,9 +38,9 @@ func levelOf(r *node.Report) zapcore.Level {
 	return zap.WarnLevel
 }
 
-func (k *Keeper) fields(r *node.Report) []zap.Field {
+func (k *Keeper) logFields(r *node.Report) []zap.Field {
 	if r.Term != nil {
-		return termFields(r.Term, r.From)
+		return termLogFields(r.Term, r.From)
 	}
 	fields := []zap.Field{zap.String("session", k.status.Load().Session)}
 	if l := r.Lease; l.Lease != "" {
@@ -61,7 +61,7 @@ func (k *Keeper) fields(r *node.Report) []zap.Field {
 	return fields
 }
 
-func termFields(t *ownership.Term, from ownership.State) []zap.Field {
+func termLogFields(t *ownership.Term, from ownership.State) []zap.Field {
 	fields := []zap.Field{
 		zap.Stringer("scope", t.Scope), zap.Stringer("epoch", t.Epoch), zap.String("state", string(t.State)),
 		zap.String("from", string(from)), zap.String("reason", string(t.Reason)), zap.String("detail", t.Detail), zap.String("lease", t.Lease),

@@ -165,7 +165,7 @@ func TestI9_ARequestWhoseAnswerDiedWithTheProcessIsCancelled(t *testing.T) {
 	b := setup(t)
 	_, _, err := b.keeper.Start(t.Context(), b.patiently())
 	require.NoError(t, err)
-	asked := b.link.next(acquires).command.Acquire // its answer is on its way when the process ends
+	asked := b.link.next(acquires).command.Acquire // its response is on its way when the process ends
 	b.restart()
 	b.register(true)
 	_, _, err = b.keeper.Start(t.Context(), b.patiently())
@@ -304,7 +304,7 @@ func TestI5_ARestartedHoldTrustsNoLongerThanTheFormerProcess(t *testing.T) {
 	b.link.next(fetches).set(node.Set{Version: b.at(), Remaining: b.budget.TTL / 3, Leases: []node.SetLease{{Lease: l, OwnRemaining: -1}}})
 	b.eventually(func() bool { return b.keeper.Status().Version == b.at() }, "the set was not applied")
 	b.advance(b.budget.Interval)
-	b.link.next(beats) // its write came first; the answer never does
+	b.link.next(beats) // its write came first; the response never does
 	b.restart()
 	after := b.term(key)
 	require.Equal(t, ownership.Restarted, after.Reason)

@@ -10,7 +10,7 @@ import (
 
 // Registration implements the uplink's Registrar.
 func (k *Keeper) Registration() (r node.Registration, err error) {
-	err = k.do(context.Background(), func() error {
+	err = k.runOnLoop(context.Background(), func() error {
 		var ok bool
 		if r, ok = k.core.Registration(); !ok {
 			return ErrStopped
@@ -24,7 +24,7 @@ func (k *Keeper) Registration() (r node.Registration, err error) {
 // Registered implements the uplink's Registrar. It returns when the session is durable.
 func (k *Keeper) Registered(ctx context.Context, r node.Registered) error {
 	k.cfg.Health.Connected()
-	return k.through(ctx, r, &k.joined)
+	return k.postEventAndWait(ctx, r, &k.joined)
 }
 
 // Waiting implements the uplink's Registrar.
@@ -32,38 +32,38 @@ func (k *Keeper) Waiting(a lease.Answer) {
 	if a.Reason == lease.NodeConflict {
 		k.metrics.conflicts.Inc()
 	}
-	k.tell(node.NotRegistered{Answer: a})
+	k.postEvent(node.NotRegistered{Answer: a})
 }
 
 // ConnectFailed implements the uplink's Registrar.
-func (k *Keeper) ConnectFailed(why string) { k.tell(node.ConnectFailed{Why: why}) }
+func (k *Keeper) ConnectFailed(why string) { k.postEvent(node.ConnectFailed{Why: why}) }
 
 // Disconnected implements the uplink's Registrar.
-func (k *Keeper) Disconnected() { k.tell(node.Disconnected{}) }
+func (k *Keeper) Disconnected() { k.postEvent(node.Disconnected{}) }
 
 // Nudged implements the uplink's Registrar.
-func (k *Keeper) Nudged(v lease.SetVersion) { k.tell(node.Nudged{Version: v}) }
+func (k *Keeper) Nudged(v lease.SetVersion) { k.postEvent(node.Nudged{Version: v}) }
 
-// News takes such a hint with grants.
-func (k *Keeper) News(news node.News) { k.tell(news) }
+// News handles a version hint that comes with pushed grants.
+func (k *Keeper) News(news node.News) { k.postEvent(news) }
 
 // Close ends the session if nothing is held under it. The node's next process then registers at
 // once, with another data directory or on another machine too. With holds it does nothing, and the
-// next process resumes the session. Close the doors before: afterwards nothing registers any more.
+// next process resumes the session. Close the listeners first: afterwards nothing registers any more.
 func (k *Keeper) Close(ctx context.Context) error {
-	err := k.through(ctx, node.Close{}, &k.closed)
+	err := k.postEventAndWait(ctx, node.Close{}, &k.closed)
 	if err != nil && ctx.Err() != nil {
 		return fmt.Errorf("close session: %w: %w", ErrUnreachable, err)
 	}
 	return err
 }
 
-// through hands an event to the node, and waits for the result that a later step delivers to slot.
-func (k *Keeper) through(ctx context.Context, e node.Event, slot *result) error {
+// postEventAndWait hands an event to the node, and waits for the result that a later step delivers to slot.
+func (k *Keeper) postEventAndWait(ctx context.Context, e node.Event, slot *result) error {
 	done := make(result, 1)
-	k.post(func() {
+	k.postToLoop(func() {
 		*slot = done
-		k.step(e)
+		k.stepNode(e)
 	})
-	return k.await(ctx, done)
+	return k.awaitResult(ctx, done)
 }

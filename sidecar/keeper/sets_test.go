@@ -38,7 +38,7 @@ func TestFC91_ANewerSetExtendsNothingAndIsReportedOnlyAfterTheCut(t *testing.T) 
 }
 
 // TestFC92_OldNewsInstallsNothing: a replayed claim, a late push, a grant that
-// was over before its answer came.
+// was over before its response came.
 func TestFC92_OldNewsInstallsNothing(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -189,14 +189,14 @@ func TestAWaitIsAsLongAsAsked(t *testing.T) {
 }
 
 // TestAHintOutlivesASetThatWasOvertaken: the fetch that it asked for is owed,
-// although the one under way then brings old news.
+// although the one in flight then brings old news.
 func TestAHintOutlivesASetThatWasOvertaken(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	before := b.at()
 	b.keeper.Nudged(lease.SetVersion{Generation: 1, Version: b.version + 7})
 	fetch := b.link.next(fetches)
-	key, l := b.own(b.request()) // a delta: the set under way is older now
+	key, l := b.own(b.request()) // a delta: the set in flight is older now
 	b.keeper.Nudged(lease.SetVersion{Generation: 1, Version: b.version + 7})
 	b.turn()
 	require.Zero(t, b.link.asked(fetches), "two fetches at once")

@@ -9,14 +9,14 @@ import (
 )
 
 // Settle is the first half of a release (DESIGN 3, Group modes). From now on no effect starts under
-// the hold, over a restart too. The call returns when those under way have an outcome, Unknown
+// the hold, over a restart too. The call returns when those in flight have an outcome, Unknown
 // included. The lease is kept, so that the caller can finish its own record before it calls Release.
 // With ctx's error something still runs. Errors: node.ErrNoHold when nothing is owned, ErrStopped, ctx's.
 func (k *Keeper) Settle(ctx context.Context, key ownership.Key) (node.Notice, error) {
 	var notices chan node.Notice
-	err := k.do(ctx, func() (err error) {
-		if err = k.step(node.Settle{Hold: key}).Err; err == nil {
-			notices, err = k.watchers.follow(k.core, key)
+	err := k.runOnLoop(ctx, func() (err error) {
+		if err = k.stepNode(node.Settle{Hold: key}).Err; err == nil {
+			notices, err = k.watchers.watchHold(k.core, key)
 		}
 		return err
 	})
@@ -24,8 +24,8 @@ func (k *Keeper) Settle(ctx context.Context, key ownership.Key) (node.Notice, er
 		return node.Notice{}, err
 	}
 	n := <-notices
-	err = k.settled(ctx, n)
-	if stopped := k.look(context.Background(), func() error { k.watchers.remove(key, notices); return nil }); stopped != nil {
+	err = k.awaitSettled(ctx, n)
+	if stopped := k.tickAndRun(context.Background(), func() error { k.watchers.remove(key, notices); return nil }); stopped != nil {
 		return n, stopped
 	}
 	if latest, changed := <-notices; changed {
@@ -34,8 +34,8 @@ func (k *Keeper) Settle(ctx context.Context, key ownership.Key) (node.Notice, er
 	return n, err
 }
 
-// settled waits until what ran under the holds of a notice has an outcome.
-func (k *Keeper) settled(ctx context.Context, n node.Notice) error {
+// awaitSettled waits until what ran under the holds of a notice has an outcome.
+func (k *Keeper) awaitSettled(ctx context.Context, n node.Notice) error {
 	for _, t := range append([]ownership.Term{n.Term}, n.More...) {
 		var err error
 		select {

@@ -101,7 +101,7 @@ func TestFC21_TheGateClosesWhenTheKeeperIsGone(t *testing.T) {
 }
 
 // TestFC22_ASleepingMachineDistrustsEverythingUntilConfirmed: boottime goes on
-// while every timer stands still.
+// while every timer is paused.
 func TestFC22_ASleepingMachineDistrustsEverythingUntilConfirmed(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -228,7 +228,7 @@ func (b *bench) refusedSession() {
 	b.turn()
 }
 
-// The session is refused while a grant waits for the answer to its claim. The grant ends with
+// The session is refused while a grant waits for the response to its claim. The grant ends with
 // the session, and the request is made again in the next one.
 func TestARefusedSessionWithAnUnclaimedGrantRegistersAnew(t *testing.T) {
 	t.Parallel()
@@ -254,11 +254,11 @@ func TestARefusedSessionAsksForNoPlaceInAQueue(t *testing.T) {
 	l := grants(asked)[0]
 	before.set(node.Set{Version: b.at(), Remaining: b.budget.TTL, Leases: []node.SetLease{{Lease: l, OwnRemaining: -1}}})
 	b.claimed(key, l)
-	b.link.next(looks)
+	b.link.next(queuePolls)
 	b.refusedSession()
 	b.advance(time.Minute)
 	b.advance(time.Minute)
-	require.Zero(t, b.link.asked(looks))
+	require.Zero(t, b.link.asked(queuePolls))
 }
 
 // A node that was revoked does not work on until its time is over: not when a
@@ -266,7 +266,7 @@ func TestARefusedSessionAsksForNoPlaceInAQueue(t *testing.T) {
 func TestARevokedNodeStopsAtOnceAndSaysWhy(t *testing.T) {
 	t.Parallel()
 	revoked := lease.Answer{Code: lease.Rejected, Reason: lease.NodeRevoked, Detail: "node node-a was revoked by person:sre: stolen"}
-	for name, tell := range map[string]func(*bench){
+	for name, notify := range map[string]func(*bench){
 		"by a heartbeat": func(b *bench) {
 			b.advance(b.budget.Interval)
 			b.link.next(beats).answer(revoked)
@@ -281,7 +281,7 @@ func TestARevokedNodeStopsAtOnceAndSaysWhy(t *testing.T) {
 			t.Parallel()
 			b := setup(t)
 			key, _ := b.own(b.request())
-			tell(b)
+			notify(b)
 			lost := b.until(key, ownership.Lost)
 			require.Equal(t, ownership.Revoked, lost.Reason)
 			require.Contains(t, lost.Detail, "by person:sre: stolen")

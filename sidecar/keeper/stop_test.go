@@ -42,7 +42,7 @@ func TestAStopWithoutHoldsClosesTheSession(t *testing.T) {
 	require.Empty(t, r.Resume, "there is nothing to resume")
 }
 
-// Nobody waits for what a former process asked for: others need not wait for that
+// Nobody waits for what a previous process asked for: others need not wait for that
 // to run out.
 func TestAStopWithWaitersAloneClosesTheSession(t *testing.T) {
 	t.Parallel()

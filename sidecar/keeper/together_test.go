@@ -172,7 +172,7 @@ func TestASetIsServedByOneSet(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	key, asked := b.enqueued(b.both())
-	b.tells(b.news(), grants(asked), stands(asked, waitqueue.Granted))
+	b.tells(b.news(), grants(asked), queueStatus(asked, waitqueue.Granted))
 	b.claim()
 	b.claim()
 	b.until(key, ownership.Owned)

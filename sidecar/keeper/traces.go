@@ -24,8 +24,8 @@ type beatTraces struct {
 	quietUntil boottime.Instant
 }
 
-// see follows the holds.
-func (b *beatTraces) see(r *node.Report) {
+// observeReport tracks which hold was granted last.
+func (b *beatTraces) observeReport(r *node.Report) {
 	if r.What != node.HoldChanged {
 		return
 	}
@@ -37,8 +37,8 @@ func (b *beatTraces) see(r *node.Report) {
 	}
 }
 
-// parentOf returns the traceparent of a message, or "" if it is not traced.
-func (k *Keeper) parentOf(m node.Message) string {
+// traceParent returns the traceparent of a message, or "" if it is not traced.
+func (k *Keeper) traceParent(m node.Message) string {
 	switch c := m.Command; {
 	case k.cfg.Tracer == nil:
 	case m.Beat != nil && k.traces.fresh:
@@ -55,33 +55,33 @@ func (k *Keeper) parentOf(m node.Message) string {
 	return ""
 }
 
-// tracedBeat sends a heartbeat in a span if ctx has a parent. Any other heartbeat gets a span only
+// sendTracedHeartbeat sends a heartbeat in a span if ctx has a parent. Any other heartbeat gets a span only
 // if it fails, and no other one has failed lately.
-func (k *Keeper) tracedBeat(ctx context.Context, b lease.Beat) (a lease.Answer, err error) {
+func (k *Keeper) sendTracedHeartbeat(ctx context.Context, b lease.Beat) (a lease.Answer, err error) {
 	if k.cfg.Tracer == nil {
-		return k.beat(ctx, b)
+		return k.sendHeartbeat(ctx, b)
 	}
 	began := k.cfg.Clock.Now()
 	if tracing.Parent(ctx) != "" {
 		ctx, span := k.cfg.Tracer.Call(ctx, tracing.Renew)
-		a, err = k.beat(ctx, b)
-		span.End(beatFacts(a, err))
+		a, err = k.sendHeartbeat(ctx, b)
+		span.End(heartbeatSpanFacts(a, err))
 		return a, err
 	}
-	if a, err = k.beat(ctx, b); a.Code != lease.Renewed {
-		k.post(func() { k.traceFailure(began, beatFacts(a, err)) })
+	if a, err = k.sendHeartbeat(ctx, b); a.Code != lease.Renewed {
+		k.postToLoop(func() { k.traceFailedHeartbeat(began, heartbeatSpanFacts(a, err)) })
 	}
 	return a, err
 }
 
-func (k *Keeper) traceFailure(began time.Time, facts func() tracing.Facts) {
+func (k *Keeper) traceFailedHeartbeat(began time.Time, facts func() tracing.Facts) {
 	if now := k.cfg.Clock.Boot(); !now.Before(k.traces.quietUntil) {
 		k.traces.quietUntil = now.Add(failedBeatsEvery)
 		k.cfg.Tracer.Called(tracing.Continue(context.Background(), k.traces.parent), tracing.Renew, began).End(facts)
 	}
 }
 
-func beatFacts(a lease.Answer, err error) func() tracing.Facts {
+func heartbeatSpanFacts(a lease.Answer, err error) func() tracing.Facts {
 	return func() tracing.Facts {
 		return tracing.Facts{Result: cmp.Or(string(a.Code), "error"), Reason: string(a.Reason), Failed: err != nil || a.Code != lease.Renewed}
 	}

@@ -28,8 +28,8 @@ func (ws watchers) remove(key ownership.Key, ch chan node.Notice) {
 	}
 }
 
-// follow returns a channel that begins with the present notice of a hold.
-func (ws watchers) follow(core *node.Node, key ownership.Key) (chan node.Notice, error) {
+// watchHold returns a channel that begins with the present notice of a hold.
+func (ws watchers) watchHold(core *node.Node, key ownership.Key) (chan node.Notice, error) {
 	n, ok := core.Notice(key)
 	if !ok {
 		return nil, node.ErrNoHold
@@ -41,22 +41,23 @@ func (ws watchers) follow(core *node.Node, key ownership.Key) (chan node.Notice,
 	return ch, nil
 }
 
-// tellAll tells what has changed. Callers keep deadlines by their own clock, so they hear of each renewal.
-func (ws watchers) tellAll(core *node.Node, w *node.Work) {
+// notifyAll sends the notices of a step. Callers keep deadlines by their own clock, so they are
+// notified of each renewal.
+func (ws watchers) notifyAll(core *node.Node, w *node.Work) {
 	for _, n := range w.Tell {
-		ws.tell(n)
+		ws.notify(n)
 	}
 	if w.Trust == nil {
 		return
 	}
 	for key := range ws {
 		if n, ok := core.Renewal(key); ok {
-			ws.tell(n)
+			ws.notify(n)
 		}
 	}
 }
 
-func (ws watchers) tell(n node.Notice) {
+func (ws watchers) notify(n node.Notice) {
 	for _, ch := range ws[n.Key] {
 		select {
 		case <-ch:

@@ -17,14 +17,14 @@ type Link interface {
 	// FetchSet names the leases and the waiting requests that are believed to be
 	// there.
 	FetchSet(ctx context.Context, session, nonce string, known, requests []string) (node.Set, error)
-	// Do sends a command again with the same id on every new stream until it is
-	// answered. A *MalformedError is final.
+	// Do retries a command with the same id on every new stream until it gets a response. A
+	// *MalformedError is final.
 	Do(ctx context.Context, c node.Command) (lease.Answer, error)
-	// Confirm asks once: without an answer nothing may be sent.
+	// Confirm asks once: without a response nothing may be sent.
 	Confirm(ctx context.Context, c node.Confirmation) (lease.Answer, error)
 	// Evidence asks once what is known of what a scope's former holders left.
 	Evidence(ctx context.Context, scope string) (node.Evidence, error)
-	// Waiting asks once how a request stands in the queues, and who goes first.
+	// Waiting polls the queue position of a request once, with the requests ahead of it.
 	Waiting(ctx context.Context, request string) (node.Standing, error)
 	// Reregister ends the present stream, so that the next one registers anew.
 	Reregister()
@@ -42,7 +42,7 @@ type Gate interface {
 	Trust(node.Trust)
 	InFlight(ownership.Key) int64
 	Cut(ownership.Key)
-	// HangUp asks what has no end of its own to end: the hold is given back.
+	// HangUp asks open-ended calls to end, because the hold is being released.
 	HangUp(ownership.Key)
 	Idle(ownership.Key) <-chan struct{}
 	Forget(ownership.Key)
@@ -59,14 +59,14 @@ type Effects interface {
 	// Changes are due to be reported until they are acknowledged.
 	Changes(limit int) []effect.Effect
 	Acknowledge(sent []effect.Effect)
-	// Told says that the authority was told of an effect outside Changes.
+	// Told records that an effect was reported to the authority outside Changes.
 	Told(id string)
 	// Leave records an effect whose outcome nobody will report. One that is known
 	// already stays as it is.
 	Leave(e effect.Effect, reason string)
 	// Flush makes durable what was recorded before.
 	Flush(ctx context.Context) error
-	// Reconcile settles an unknown effect by what somebody saw of it.
+	// Reconcile settles an unknown effect with an observed outcome.
 	Reconcile(id string, outcome effect.State, seen string)
 	// Retell makes the settled effects of these leases due again.
 	Retell(leases []string)

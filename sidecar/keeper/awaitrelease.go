@@ -10,13 +10,13 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// awaitGiven returns when nothing of a hold is its caller's any more.
-func (k *Keeper) awaitGiven(ctx context.Context, notices <-chan node.Notice, e node.Ending) (node.Notice, error) {
+// awaitReleased returns when the caller has released or lost all holds of a key.
+func (k *Keeper) awaitReleased(ctx context.Context, notices <-chan node.Notice, e node.Ending) (node.Notice, error) {
 	var last node.Notice
-	over := k.cfg.Clock.NewTimer(time.Hour) // until the first notice, which is there already
-	defer over.Stop()
+	expiry := k.cfg.Clock.NewTimer(time.Hour) // until the first notice, which is there already
+	defer expiry.Stop()
 	for {
-		if at := k.overAt(last); at != 0 && !k.cfg.Clock.Boot().Before(at) {
+		if at := k.sessionExpiry(last); at != 0 && !k.cfg.Clock.Boot().Before(at) {
 			last.Detail = "the authority has not confirmed the release, and the lease has ended by its own time"
 			return last, nil
 		}
@@ -25,7 +25,7 @@ func (k *Keeper) awaitGiven(ctx context.Context, notices <-chan node.Notice, e n
 			return last, ctx.Err()
 		case <-k.stopped:
 			return last, ErrStopped
-		case <-over.C():
+		case <-expiry.C():
 		case n, open := <-notices:
 			if !open {
 				return last, nil
@@ -38,12 +38,13 @@ func (k *Keeper) awaitGiven(ctx context.Context, notices <-chan node.Notice, e n
 			}
 			last = n
 		}
-		over.Reset(max(k.overAt(last).Sub(k.cfg.Clock.Boot()), time.Second))
+		expiry.Reset(max(k.sessionExpiry(last).Sub(k.cfg.Clock.Boot()), time.Second))
 	}
 }
 
-// overAt is when the session of a hold ends if nothing more is confirmed. Zero: nothing was.
-func (k *Keeper) overAt(n node.Notice) boottime.Instant {
+// sessionExpiry is when the session of a hold expires if nothing more is confirmed. It is zero if
+// nothing was.
+func (k *Keeper) sessionExpiry(n node.Notice) boottime.Instant {
 	last := n.Deadline
 	for _, t := range n.More {
 		last = max(last, t.Deadline)
