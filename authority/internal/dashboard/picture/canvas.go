@@ -9,8 +9,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/plaintext"
 )
 
-// letter is the width of one letter of a label, in percent of a picture that is 760 px wide.
-const letter = 100 * 6.2 / 760
+// charWidth is the width of one character of a label, in percent of a picture that is 760 px wide.
+const charWidth = 100 * 6.2 / 760
 
 // Canvas is one picture of the full width. x and width are in percent, y and height in pixels
 // from its middle line.
@@ -39,7 +39,7 @@ func (c *Canvas) Box(class string, from, to float64, y, height int) *Canvas {
 // Bar draws a rectangle on the middle line, with its label if that fits.
 func (c *Canvas) Bar(class string, from, to float64, label string) *Canvas {
 	label = plaintext.Visible(label)
-	if label == "" || float64(utf8.RuneCountInString(label)+2)*letter > to-from {
+	if label == "" || float64(utf8.RuneCountInString(label)+2)*charWidth > to-from {
 		return c.Box(class, from, to, -11, 22)
 	}
 	fmt.Fprintf(&c.front, `<svg class="%s" x="%.2f%%" y="-11" width="%.2f%%" height="22"><rect width="100%%" height="100%%"/><text x="5" y="15">%s</text></svg>`,

@@ -39,8 +39,8 @@ func (w Window) X(t time.Time) float64 {
 // Shows reports whether any time between from and to is in the window.
 func (w Window) Shows(from, to time.Time) bool { return !to.Before(w.From) && !from.After(w.To) }
 
-// step is the time between two lines of the grid.
-func (w Window) step() time.Duration {
+// gridStep is the time between two lines of the grid.
+func (w Window) gridStep() time.Duration {
 	const most = 7
 	for _, s := range []time.Duration{time.Minute, 2 * time.Minute, 5 * time.Minute, 15 * time.Minute, time.Hour, 3 * time.Hour, 6 * time.Hour, day} {
 		if w.To.Sub(w.From) <= most*s {
@@ -50,8 +50,8 @@ func (w Window) step() time.Duration {
 	return 7 * day
 }
 
-func (w Window) ticks() (out []time.Time) {
-	step := w.step()
+func (w Window) gridTimes() (out []time.Time) {
+	step := w.gridStep()
 	for t := w.From.UTC().Add(step - 1).Truncate(step); t.Before(w.To); t = t.Add(step) {
 		out = append(out, t)
 	}
@@ -61,7 +61,7 @@ func (w Window) ticks() (out []time.Time) {
 // Lane returns a picture with the grid of the window.
 func (w Window) Lane(height int) *Canvas {
 	c := New(height)
-	for _, t := range w.ticks() {
+	for _, t := range w.gridTimes() {
 		c.Rule("grid", w.X(t))
 	}
 	if w.Now.After(w.From) && w.Now.Before(w.To) {
@@ -73,11 +73,11 @@ func (w Window) Lane(height int) *Canvas {
 // Axis returns the labels of the grid. It leaves out those that would be cut or cover "now".
 func (w Window) Axis() template.HTML {
 	c := New(20)
-	for _, t := range w.ticks() {
+	for _, t := range w.gridTimes() {
 		switch x := w.X(t); {
-		case w.step() >= day && x < 88:
+		case w.gridStep() >= day && x < 88:
 			c.Text(x+0.5, 4, "start", t.Format("Mon 2"))
-		case w.step() < day && x > 5 && x < 87:
+		case w.gridStep() < day && x > 5 && x < 87:
 			c.Text(x, 4, "middle", t.Format("15:04"))
 		}
 	}
