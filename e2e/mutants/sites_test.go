@@ -25,10 +25,10 @@ func searched(name string) string { return siteSearch + strings.ReplaceAll(name,
 func siteRules() []mutant {
 	return []mutant{
 		{"S3: a site asks after its start", "shared/domain/comeback.go", `r.Unconfirmed = r.Site == e.Site && r.Standby != ""`, "", transcript("s3-asks-after-its-start")},
-		{"S4: every start is noticed", "authority/internal/sites/attend.go", "if err != nil || (!down && !r.Stale()) {", "if err != nil || !r.Stale() {\ns.cache.SetPresence(s.cache.Presence().CameBack(asked))", transcript("s4-every-start-is-noticed")},
+		{"S4: every start is noticed", "authority/internal/sites/presence.go", "if err != nil || (!down && !r.Stale()) {", "if err != nil || !r.Stale() {\ns.cache.SetPresence(s.cache.Presence().CameBack(asked))", transcript("s4-every-start-is-noticed")},
 		{"S3: no renewals before the answer", "shared/domain/lookup.go", " || (r.Exit == NoExit && !r.Serves(s.Site))", "", transcript("s3-no-renewals-before-the-answer")},
 		{"S2: a generation rises by the other site's word only", "shared/lease/domain.go", "return d.Generation", "return max(d.Generation, f.Generation)", transcript("s2-rises-by-the-other-sites-word")},
-		{"S5: write before answering", "authority/internal/sites/letter.go", "\tif err != nil {\n\t\treturn Letter{}, err\n\t}\n\ts.heard(ctx, q.From)", "\tif err != nil && !a.Answers {\n\t\treturn Letter{}, err\n\t}\n\ts.heard(ctx, q.From)", transcript("s5-write-before-answering")},
+		{"S5: write before answering", "authority/internal/sites/message.go", "\tif err != nil {\n\t\treturn Letter{}, err\n\t}\n\ts.recordHeardFrom(ctx, q.From)", "\tif err != nil && !a.Answers {\n\t\treturn Letter{}, err\n\t}\n\ts.recordHeardFrom(ctx, q.From)", transcript("s5-write-before-answering")},
 		// The commit of a handover also notes that no lease is left, so this removes the check of S5 too.
 		{"S5 and S7: own holders first", "shared/domain/handover.go", "case empty && r.Handover.Sealed:", "case true:", transcript("s7-own-holders-first")},
 		{"S5: forgotten holders first", "shared/domain/answer.go", " || e.f.Pausing:", ":", transcript("s5-forgotten-holders-first")},
@@ -41,7 +41,7 @@ func siteRules() []mutant {
 		{"S8: the other site's ttl in that pause", "shared/domain/takeover.go", "max(r.Pause.For, p.Silence)", "min(e.f.Silence, p.Silence)", transcript("s8-the-other-sites-ttl")},
 		{"S8: only the standby takes over", "shared/domain/takeover.go", "|| !r.Involves(s.Site) ||", "||", transcript("s8-only-the-standby")},
 		{"S9: a restored standby hears first", "shared/domain/takeover.go", `(r.Restored.Has(other) || other == "")`, `other == ""`, transcript("s9-a-restored-standby-hears-first")},
-		{"S4: a row says whether its replica is in", "authority/internal/sites/attend.go", "s.replica.Incarnation, mark)", "s.replica.Incarnation, domain.Mark{In: true, Renewals: uint64(asked)})", transcript("s4-a-row-says-whether-it-is-in")},
+		{"S4: a row says whether its replica is in", "authority/internal/sites/presence.go", "s.replica.Incarnation, mark)", "s.replica.Incarnation, domain.Mark{In: true, Renewals: uint64(asked)})", transcript("s4-a-row-says-whether-it-is-in")},
 		{"S4: the row moves twice", "shared/domain/presence.go", "w.moves >= 2", "w.moves >= 1", transcript("s4-the-row-moves-twice")},
 		// Both guards: the look has no end, and the replica is in from its last renewal.
 		{"S4: while the replica looks", "shared/domain/presence.go", "next.began = p.began", "", transcript("s4-while-the-replica-looks")},

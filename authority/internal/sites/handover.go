@@ -15,28 +15,28 @@ import (
 // InTheWay is the reason of a handover that has obstacles.
 const InTheWay domain.Reason = "in-the-way"
 
-// Wish is what a person wants of a domain and another site. A repeat changes nothing.
+// Wish is an operator's request about a domain and another site. A retry changes nothing.
 type Wish struct {
 	Pattern, Site, Reason string
 	// Offline: the other site is not asked first, because messages travel as files.
 	Offline bool
 }
 
-// HandoverWish asks for a handover.
+// HandoverWish is the request for a handover.
 type HandoverWish struct {
 	Wish
 	IgnorePolicies   bool // the other site may have other policies for the domain
 	DropReservations bool
 }
 
-// parsePattern reads a domain as a person has typed it.
+// parsePattern reads a domain as an operator has typed it.
 func parsePattern(text string) (domain.Pattern, error) {
 	pattern, err := domain.ParsePattern(strings.TrimSpace(text))
 	return pattern, input.ScopeError("domain", text, err)
 }
 
-// administered returns a pattern on all of which the person has the role Admin.
-func administered(p access.Person, text string) (domain.Pattern, error) {
+// parseAdminPattern parses a pattern, and checks that the operator has the role Admin on all of it.
+func parseAdminPattern(p access.Person, text string) (domain.Pattern, error) {
 	if err := p.May(access.Admin); err != nil {
 		return "", err
 	}
@@ -52,21 +52,21 @@ func checkReason(field string, text *string) error {
 	return input.Text(field, *text, input.MaxReason)
 }
 
-// wanted checks a wish, and reads the clock of the other site (S13).
-func (s *Service) wanted(ctx context.Context, p access.Person, w Wish) (domain.Wanted, error) {
-	pattern, err := administered(p, w.Pattern)
-	if err = cmp.Or(err, checkSite("site", w.Site), checkReason("reason", &w.Reason)); err != nil {
+// checkDomainRequest validates a request, and reads the clock of the other site (S13).
+func (s *Service) checkDomainRequest(ctx context.Context, p access.Person, w Wish) (domain.Wanted, error) {
+	pattern, err := parseAdminPattern(p, w.Pattern)
+	if err = cmp.Or(err, checkSiteName("site", w.Site), checkReason("reason", &w.Reason)); err != nil {
 		return domain.Wanted{}, err
 	}
 	out := domain.Wanted{Pattern: pattern, Site: w.Site, By: p.Principal(), Why: w.Reason}
-	r, err := s.read(ctx)
+	r, err := s.readTrustedRecords(ctx)
 	if peer, known := r.State.Peer(w.Site); err == nil && known && !w.Offline && r.State.Covering(pattern).Site == r.State.Site {
-		out.Clock, err = s.clockOf(ctx, peer)
+		out.Clock, err = s.fetchPeerClock(ctx, peer)
 	}
 	return out, err
 }
 
-func (s *Service) clockOf(ctx context.Context, peer domain.Peer) (time.Time, error) {
+func (s *Service) fetchPeerClock(ctx context.Context, peer domain.Peer) (time.Time, error) {
 	card, err := s.cfg.Link.Hello(ctx, peer.Address)
 	if err == nil && card.Name != peer.Name {
 		err = fmt.Errorf("%.64q answers at its address", card.Name)
@@ -77,22 +77,22 @@ func (s *Service) clockOf(ctx context.Context, peer domain.Peer) (time.Time, err
 	return card.Now, nil
 }
 
-// Handover begins to move a domain, and returns how it stands. The replicas go on by themselves.
+// Handover begins to move a domain, and returns its state. The replicas continue by themselves.
 func (s *Service) Handover(ctx context.Context, p access.Person, w HandoverWish) (Domain, error) {
-	want, err := s.wanted(ctx, p, w.Wish)
+	want, err := s.checkDomainRequest(ctx, p, w.Wish)
 	if err != nil {
 		return Domain{}, err
 	}
 	want.IgnorePolicies = w.IgnorePolicies || w.Offline
 	note := ""
-	state, err := s.change(ctx, func(state domain.State, f domain.Facts) (domain.Change, error) {
+	state, err := s.changeState(ctx, func(state domain.State, f domain.Facts) (domain.Change, error) {
 		r, _ := state.Row(want.Pattern)
 		if r.Site == want.Site && r.Standby == state.Site && r.Last.Action == domain.HandedOver {
 			return domain.Change{State: state}, nil
 		}
 		ch, err := state.BeginHandover(f, want)
 		if err == nil && r.Handover.To == "" {
-			note, err = s.mayBegin(ctx, state.Index(), f, want, w.DropReservations)
+			note, err = s.checkHandoverMayBegin(ctx, state.Index(), f, want, w.DropReservations)
 		}
 		return ch, err
 	})
@@ -102,28 +102,28 @@ func (s *Service) Handover(ctx context.Context, p access.Person, w HandoverWish)
 	if err != nil {
 		return Domain{}, err
 	}
-	d, err := s.domain(ctx, p, want.Pattern)
+	d, err := s.loadCoveringDomain(ctx, p, want.Pattern)
 	d.State += note
 	return d, err
 }
 
-// mayBegin refuses a handover that would keep requests waiting until a person acts. The note says what
-// it could not check.
-func (s *Service) mayBegin(ctx context.Context, m *domain.Map, f domain.Facts, w domain.Wanted, drop bool) (note string, err error) {
-	looks := []lookFor{s.closedScopes, s.keys, s.tooMuch}
+// checkHandoverMayBegin refuses a handover that would keep requests waiting until an operator acts.
+// The note says what it could not check.
+func (s *Service) checkHandoverMayBegin(ctx context.Context, m *domain.Map, f domain.Facts, w domain.Wanted, drop bool) (note string, err error) {
+	finders := []obstacleFinder{s.closedScopeObstacles, s.idempotencyKeyObstacles, s.sizeLimitObstacles}
 	if !drop {
-		looks = append(looks, s.reservations)
+		finders = append(finders, s.reservationObstacles)
 	}
-	found, err := obstacles(ctx, m, w.Pattern, looks...)
+	found, err := collectObstacles(ctx, m, w.Pattern, finders...)
 	if err != nil {
 		return "", err
 	}
 	if !w.IgnorePolicies {
-		theirs, err := s.survey(ctx, m.State, f, w.Site, Survey{Patterns: []string{string(w.Pattern)}})
+		theirs, err := s.requestReport(ctx, m.State, f, w.Site, Survey{Patterns: []string{string(w.Pattern)}})
 		switch {
 		case err == nil:
-			found = append(s.policies(m, w.Pattern, w.Site, theirs), found...)
-		case s.joinsLater(ctx, m.State, w.Site):
+			found = append(s.policyObstacles(m, w.Pattern, w.Site, theirs), found...)
+		case s.isUpButNotJoined(ctx, m.State, w.Site):
 			note = fmt.Sprintf("; the policies could not be compared, because %s has not joined yet", w.Site)
 		default:
 			return "", domain.Refuse(Unreachable, "the policies of site %s could not be compared; try again, or add --ignore-policies: %s", w.Site, err)
@@ -136,11 +136,11 @@ func (s *Service) mayBegin(ctx context.Context, m *domain.Map, f domain.Facts, w
 	for i, o := range found {
 		lines[i] = o.Name + " (" + o.Detail + ")"
 	}
-	return "", domain.Refuse(InTheWay, "%s cannot be handed over yet: %s", w.Pattern, some(lines, 10, "; "))
+	return "", domain.Refuse(InTheWay, "%s cannot be handed over yet: %s", w.Pattern, joinFirstN(lines, 10, "; "))
 }
 
-// joinsLater reports whether a site is up and has not joined yet. It answers no question until then.
-func (s *Service) joinsLater(ctx context.Context, state domain.State, site string) bool {
+// isUpButNotJoined reports whether a site is up and has not joined yet. It answers no question until then.
+func (s *Service) isUpButNotJoined(ctx context.Context, state domain.State, site string) bool {
 	peer, _ := state.Peer(site)
 	card, err := s.cfg.Link.Hello(ctx, peer.Address)
 	return err == nil && card.Name == site && card.Founder != state.Founder
@@ -148,41 +148,43 @@ func (s *Service) joinsLater(ctx context.Context, state domain.State, site strin
 
 // CancelHandover lets the owner grant again, unless the domain has moved already.
 func (s *Service) CancelHandover(ctx context.Context, p access.Person, text string) (Domain, error) {
-	pattern, err := administered(p, text)
+	pattern, err := parseAdminPattern(p, text)
 	if err != nil {
 		return Domain{}, err
 	}
-	return s.decide(ctx, p, pattern, func(state domain.State, f domain.Facts) (domain.Change, error) {
+	return s.changeAndDescribeDomain(ctx, p, pattern, func(state domain.State, f domain.Facts) (domain.Change, error) {
 		return state.CancelHandover(f, pattern, p.Principal())
 	})
 }
 
 // NameStandby gives a domain a standby, and makes the domain if it is none yet.
 func (s *Service) NameStandby(ctx context.Context, p access.Person, w Wish) (Domain, error) {
-	want, err := s.wanted(ctx, p, w)
+	want, err := s.checkDomainRequest(ctx, p, w)
 	if err != nil {
 		return Domain{}, err
 	}
-	return s.decide(ctx, p, want.Pattern, func(state domain.State, f domain.Facts) (domain.Change, error) {
+	return s.changeAndDescribeDomain(ctx, p, want.Pattern, func(state domain.State, f domain.Facts) (domain.Change, error) {
 		return state.NameStandby(f, want)
 	})
 }
 
-// DismissStandby begins to let the standby of a domain go. It is the standby until it has answered.
+// DismissStandby begins to remove the standby of a domain. That site stays the standby until it has
+// answered.
 func (s *Service) DismissStandby(ctx context.Context, p access.Person, text, reason string) (Domain, error) {
-	pattern, err := administered(p, text)
+	pattern, err := parseAdminPattern(p, text)
 	if err = cmp.Or(err, checkReason("reason", &reason)); err != nil {
 		return Domain{}, err
 	}
-	return s.decide(ctx, p, pattern, func(state domain.State, f domain.Facts) (domain.Change, error) {
+	return s.changeAndDescribeDomain(ctx, p, pattern, func(state domain.State, f domain.Facts) (domain.Change, error) {
 		return state.Dismiss(f, pattern, p.Principal(), reason)
 	})
 }
 
-// decide runs a rule for a person, and returns the domain that covers the pattern afterwards.
-func (s *Service) decide(ctx context.Context, p access.Person, pattern domain.Pattern, r rule) (Domain, error) {
-	if _, err := s.change(ctx, r); err != nil {
+// changeAndDescribeDomain runs a rule for an operator, and returns the domain that covers the
+// pattern afterwards.
+func (s *Service) changeAndDescribeDomain(ctx context.Context, p access.Person, pattern domain.Pattern, r rule) (Domain, error) {
+	if _, err := s.changeState(ctx, r); err != nil {
 		return Domain{}, err
 	}
-	return s.domain(ctx, p, pattern)
+	return s.loadCoveringDomain(ctx, p, pattern)
 }

@@ -84,7 +84,7 @@ func (g gauges) Collect(out chan<- prometheus.Metric) {
 	set(g.starts, float64(r.State.Starts))
 	counts := map[Condition]float64{}
 	for _, row := range r.State.Rows {
-		counts[s.describe(r, row).Condition]++
+		counts[s.describeDomain(r, row).Condition]++
 	}
 	for _, c := range Conditions() {
 		set(g.domains, counts[c], string(c))

@@ -12,43 +12,43 @@ type Notice struct {
 	Site   string   // of the configuration; empty: this authority is no site
 	Serial uint64   // changes with the domains
 	Waits  string   // why this replica serves no node; empty: it does
-	Closed []Domain // of this site: they wait for an answer, for a pause or for a person
+	Closed []Domain // of this site: they wait for an answer, for a pause or for an operator
 }
 
-// Notice answers from what the replica has read last, without I/O. It is empty for a person who may not read.
+// Notice uses what the replica has read last, without I/O. It is empty for a user who may not read.
 func (s *Service) Notice(p access.Person) Notice {
 	if p.May(access.Read) != nil {
 		return Notice{}
 	}
 	r := s.cache.Last()
-	out := Notice{Site: s.cfg.Name, Serial: r.State.Serial, Waits: s.servesNot(p)}
+	out := Notice{Site: s.cfg.Name, Serial: r.State.Serial, Waits: s.notServingReason(p)}
 	for _, row := range r.State.Rows {
 		closed := !row.Serves(row.Site) || row.Pause.For > 0 || row.Unseen != 0 || row.UnseenKeys
-		if row.Site == r.State.Site && closed && sees(p, row.Pattern) {
-			out.Closed = append(out.Closed, s.describe(r, row))
+		if row.Site == r.State.Site && closed && maySeeDomain(p, row.Pattern) {
+			out.Closed = append(out.Closed, s.describeDomain(r, row))
 		}
 	}
 	return out
 }
 
 // Covering returns the domain of a scope as the replica has read it last, without I/O. It is nil
-// without other sites, and for a person who may not read the scope.
+// without other sites, and for a user who may not read the scope.
 func (s *Service) Covering(p access.Person, sc scope.Scope) *Domain {
 	r := s.cache.Last()
 	if !r.State.InUse() || !p.Reads(sc) {
 		return nil
 	}
-	return new(s.describe(r, r.State.Covering(domain.Pattern(sc.String()))))
+	return new(s.describeDomain(r, r.State.Covering(domain.Pattern(sc.String()))))
 }
 
-// sees reports whether a person who may read is shown a domain (I10).
-func sees(p access.Person, d domain.Pattern) bool {
+// maySeeDomain reports whether a user who may read is shown a domain (I10).
+func maySeeDomain(p access.Person, d domain.Pattern) bool {
 	return d == domain.Rest || p.MayOnPart(access.Read, string(d))
 }
 
-// servesNot says why this replica serves no node, or nothing. The exact reason names a domain, which
+// notServingReason says why this replica serves no node, or nothing. The exact reason names a domain, which
 // can be that of another tenant.
-func (s *Service) servesNot(p access.Person) string {
+func (s *Service) notServingReason(p access.Person) string {
 	err := s.replica.Engine.CheckRenewalsAllowed()
 	switch {
 	case err == nil:

@@ -16,15 +16,15 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// keysAtOnce is how many idempotency records are read with one query.
-const keysAtOnce = 1000
+// keyPageSize is how many idempotency records are read with one query.
+const keyPageSize = 1000
 
-// lookFor finds the obstacles of one kind. p need not be a domain yet.
-type lookFor func(ctx context.Context, m *domain.Map, p domain.Pattern) ([]Obstacle, error)
+// obstacleFinder lists the obstacles of one kind. p need not be a domain yet.
+type obstacleFinder func(ctx context.Context, m *domain.Map, p domain.Pattern) ([]Obstacle, error)
 
-func obstacles(ctx context.Context, m *domain.Map, p domain.Pattern, looks ...lookFor) (all []Obstacle, err error) {
-	for _, look := range looks {
-		found, err := look(ctx, m, p)
+func collectObstacles(ctx context.Context, m *domain.Map, p domain.Pattern, finders ...obstacleFinder) (all []Obstacle, err error) {
+	for _, find := range finders {
+		found, err := find(ctx, m, p)
 		if err != nil {
 			return nil, err
 		}
@@ -33,33 +33,33 @@ func obstacles(ctx context.Context, m *domain.Map, p domain.Pattern, looks ...lo
 	return all, nil
 }
 
-func (s *Service) closedScopes(ctx context.Context, m *domain.Map, p domain.Pattern) (out []Obstacle, _ error) {
-	closed, err := s.closedIn(ctx, m, p)
+func (s *Service) closedScopeObstacles(ctx context.Context, m *domain.Map, p domain.Pattern) (out []Obstacle, _ error) {
+	closed, err := s.listClosedScopes(ctx, m, p)
 	for _, r := range closed {
 		out = append(out, Obstacle{Kind: ClosedScope, Name: r.Scope.String(), Detail: string(r.State) + ": " + r.Reason})
 	}
 	return out, err
 }
 
-// reservedIn lists the reservations of units in a domain that are alive.
-func (s *Service) reservedIn(ctx context.Context, m *domain.Map, p domain.Pattern) ([]reservation.Reservation, error) {
-	alive, err := s.promisesIn(ctx, p, s.replica.Engine.StoreNow())
+// listUnitReservations lists the reservations of units in a domain that are alive.
+func (s *Service) listUnitReservations(ctx context.Context, m *domain.Map, p domain.Pattern) ([]reservation.Reservation, error) {
+	alive, err := s.listLiveReservations(ctx, p, s.replica.Engine.StoreNow())
 	return slices.DeleteFunc(alive, func(r reservation.Reservation) bool {
 		return r.Kind != reservation.Units || !m.Of(r.On).Pattern.Contains(p)
 	}), err
 }
 
-func (s *Service) reservations(ctx context.Context, m *domain.Map, p domain.Pattern) (out []Obstacle, _ error) {
-	reserved, err := s.reservedIn(ctx, m, p)
+func (s *Service) reservationObstacles(ctx context.Context, m *domain.Map, p domain.Pattern) (out []Obstacle, _ error) {
+	reserved, err := s.listUnitReservations(ctx, m, p)
 	for _, r := range reserved {
 		out = append(out, Obstacle{Kind: Reservation, Name: r.On, Detail: fmt.Sprintf("%s; release %s, or add --drop-reservations", r, r.ID)})
 	}
 	return out, err
 }
 
-// dropReservations releases those of a domain whose handover has begun, so that none follows.
+// dropReservations releases the reservations of a domain whose handover has begun, so that none follows.
 func (s *Service) dropReservations(ctx context.Context, m *domain.Map, w domain.Wanted) error {
-	reserved, err := s.reservedIn(ctx, m, w.Pattern)
+	reserved, err := s.listUnitReservations(ctx, m, w.Pattern)
 	if err != nil {
 		return err
 	}
@@ -69,25 +69,25 @@ func (s *Service) dropReservations(ctx context.Context, m *domain.Map, w domain.
 		why := fmt.Sprintf("dropped for the handover of %s to site %s: %s", w.Pattern, w.Site, w.Why)
 		commands = append(commands, decide.Command{Action: decide.Unreserve(on, lease.PromiseRequest{Seen: r, Actor: w.By, Why: why})})
 	}
-	return s.runAll(ctx, commands)
+	return s.runCommands(ctx, commands)
 }
 
-// kept is what a tenant has of idempotency records that still answer for their keys.
-type kept struct {
+// keyStats counts a tenant's idempotency records that are still in force.
+type keyStats struct {
 	all, open int
 	until     time.Time
 }
 
-// keys finds the tenants whose idempotency keys would have to move with p. It stops after the first
-// page that has any, the newest ones.
-func (s *Service) keys(ctx context.Context, m *domain.Map, p domain.Pattern) (out []Obstacle, _ error) {
-	f := store.KeyFilter{Limit: keysAtOnce}
+// idempotencyKeyObstacles finds the tenants whose idempotency keys would have to move with p. It
+// stops after the first page that has any, the newest ones.
+func (s *Service) idempotencyKeyObstacles(ctx context.Context, m *domain.Map, p domain.Pattern) (out []Obstacle, _ error) {
+	f := store.KeyFilter{Limit: keyPageSize}
 	if p != domain.Rest {
 		if f.Tenant, _, _ = strings.Cut(string(p), "/"); p != domain.OfTenant(f.Tenant) {
 			return nil, nil
 		}
 	}
-	now, of, more := s.replica.Engine.StoreNow(), map[string]kept{}, true
+	now, of, more := s.replica.Engine.StoreNow(), map[string]keyStats{}, true
 	for more && len(of) == 0 {
 		page, err := s.replica.Store.Keys(ctx, f)
 		if err != nil {
@@ -95,7 +95,7 @@ func (s *Service) keys(ctx context.Context, m *domain.Map, p domain.Pattern) (ou
 		}
 		for _, r := range page {
 			if f.After = new(f.Cursor(r)); m.Of(string(domain.OfTenant(r.Name.Tenant))).Pattern.Contains(p) && (r.KeepUntil.IsZero() || r.KeepUntil.After(now)) {
-				of[r.Name.Tenant] = of[r.Name.Tenant].with(r.KeepUntil)
+				of[r.Name.Tenant] = of[r.Name.Tenant].addKey(r.KeepUntil)
 			}
 		}
 		more = len(page) == f.Limit
@@ -106,7 +106,7 @@ func (s *Service) keys(ctx context.Context, m *domain.Map, p domain.Pattern) (ou
 	return out, nil
 }
 
-func (k kept) with(until time.Time) kept {
+func (k keyStats) addKey(until time.Time) keyStats {
 	if k.all++; until.IsZero() {
 		k.open++
 	} else if until.After(k.until) {
@@ -115,7 +115,7 @@ func (k kept) with(until time.Time) kept {
 	return k
 }
 
-func (k kept) describe(more bool) string {
+func (k keyStats) describe(more bool) string {
 	atLeast := ""
 	if more {
 		atLeast = "at least "
@@ -130,46 +130,46 @@ func (k kept) describe(more bool) string {
 	return text + "; keys do not move, so wait, or hand over parts of the tenant"
 }
 
-// tooMuch refuses a domain whose luggage would not fit into an answer.
-func (s *Service) tooMuch(ctx context.Context, m *domain.Map, p domain.Pattern) (out []Obstacle, _ error) {
+// sizeLimitObstacles reports a domain whose handover state would not fit into an answer.
+func (s *Service) sizeLimitObstacles(ctx context.Context, m *domain.Map, p domain.Pattern) (out []Obstacle, _ error) {
 	over := func(limit int, what string) {
 		out = append(out, Obstacle{Kind: TooMuch, Name: string(p), Detail: fmt.Sprintf("it has more than %d %s, and no more go along; hand it over in parts", limit, what)})
 	}
-	alive, err := s.promisesIn(ctx, p, s.replica.Engine.StoreNow())
+	alive, err := s.listLiveReservations(ctx, p, s.replica.Engine.StoreNow())
 	if err != nil {
 		return nil, err
 	}
-	if len(closingsIn(m, p, alive)) > MaxClosings {
+	if len(freezesAndDrainsIn(m, p, alive)) > MaxClosings {
 		over(MaxClosings, "freezes and drains")
 	}
-	ordinals, err := s.ordinalsIn(ctx, m, p)
+	ordinals, err := s.listDomainOrdinals(ctx, m, p)
 	if len(ordinals) > MaxOrdinals {
 		over(MaxOrdinals, "scopes with an ordinal")
 	}
 	return out, err
 }
 
-func (s *Service) policies(m *domain.Map, p domain.Pattern, site string, theirs *Report) []Obstacle {
-	how := s.otherPolicies(m, p, site, theirs)
+func (s *Service) policyObstacles(m *domain.Map, p domain.Pattern, site string, theirs *Report) []Obstacle {
+	how := s.describePolicyDiff(m, p, site, theirs)
 	if how == "" {
 		return nil
 	}
 	return []Obstacle{{Kind: OtherPolicies, Name: string(p), Detail: "the policies differ: " + how + "; make them the same, or add --ignore-policies"}}
 }
 
-// policiesHeard compares with what the target of a handover has told this replica last. So a handover
-// notices a change while holders finish, and never waits for the link.
-func (s *Service) policiesHeard(_ context.Context, m *domain.Map, p domain.Pattern) ([]Obstacle, error) {
+// lastReportPolicyObstacles compares with what the target of a handover has last reported to this
+// replica. So a handover notices a change while holders finish, and never waits for the link.
+func (s *Service) lastReportPolicyObstacles(_ context.Context, m *domain.Map, p domain.Pattern) ([]Obstacle, error) {
 	r, _ := m.Row(p)
-	heard := s.talks.of(r.Handover.To)
+	heard := s.polls.forSite(r.Handover.To)
 	if r.Handover.IgnorePolicies || heard.report == nil || !slices.Contains(heard.surveyed, string(p)) {
 		return nil, nil
 	}
-	return s.policies(m, p, r.Handover.To, heard.report), nil
+	return s.policyObstacles(m, p, r.Handover.To, heard.report), nil
 }
 
-// comparing returns the survey for the handovers to a site, or nil.
-func comparing(m *domain.Map, site string) *Survey {
+// handoverSurvey returns the survey for the handovers to a site, or nil.
+func handoverSurvey(m *domain.Map, site string) *Survey {
 	var what Survey
 	for _, r := range m.Rows {
 		if r.Handover.To == site && !r.Handover.IgnorePolicies {

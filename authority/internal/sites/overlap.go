@@ -34,7 +34,7 @@ type OverlapLease struct {
 	Effects []lease.Evidence
 }
 
-// Overlap lists the leases in a pattern that had not ended at a time. Without since it looks only at
+// Overlap lists the leases in a pattern that had not ended at a time. Without since it covers only
 // domains that another site has taken over, from the time since which this site was said to be down.
 func (s *Service) Overlap(ctx context.Context, p access.Person, text string, since time.Time) (Overlap, error) {
 	if err := p.May(access.Read); err != nil {
@@ -57,22 +57,22 @@ func (s *Service) Overlap(ctx context.Context, p access.Person, text string, sin
 	}
 	counts := func(lease.Lease) bool { return true }
 	if since.IsZero() {
-		if out.Since, err = firstLoss(m, pattern); err != nil {
+		if out.Since, err = earliestTakeover(m, pattern); err != nil {
 			return Overlap{}, err
 		}
 		counts = func(l lease.Lease) bool {
-			at, lost := lostAt(m.Site, *m.Of(l.Scope.String()))
+			at, lost := takenOverSince(m.Site, *m.Of(l.Scope.String()))
 			return lost && (l.State != lease.Ended || l.EndedAt.After(at))
 		}
 	}
-	if err := s.addLeases(ctx, &out, pattern, operator.ViewOf(p), counts); err != nil {
+	if err := s.addOverlapLeases(ctx, &out, pattern, operator.ViewOf(p), counts); err != nil {
 		return Overlap{}, err
 	}
-	return out, s.addEffects(ctx, &out)
+	return out, s.addOverlapEffects(ctx, &out)
 }
 
-// lostAt says since when the site counts as down, if another one has taken the domain over.
-func lostAt(site string, r domain.Row) (time.Time, bool) {
+// takenOverSince says since when the site counts as down, if another one has taken the domain over.
+func takenOverSince(site string, r domain.Row) (time.Time, bool) {
 	at := r.Last.At
 	if down := r.Last.DownSince; !down.IsZero() && down.Before(at) {
 		at = down
@@ -80,11 +80,11 @@ func lostAt(site string, r domain.Row) (time.Time, bool) {
 	return at, r.Site != site && r.Last.Action == domain.TakenOver
 }
 
-// firstLoss is the earliest lostAt of the domains that have scopes of p.
-func firstLoss(m *domain.Map, p domain.Pattern) (first time.Time, err error) {
+// earliestTakeover is the earliest takenOverSince of the domains that have scopes of p.
+func earliestTakeover(m *domain.Map, p domain.Pattern) (first time.Time, err error) {
 	covering := m.Covering(p).Pattern
 	for _, r := range m.Rows {
-		if at, lost := lostAt(m.Site, r); lost && (r.Pattern == covering || p.Contains(r.Pattern)) && (first.IsZero() || at.Before(first)) {
+		if at, lost := takenOverSince(m.Site, r); lost && (r.Pattern == covering || p.Contains(r.Pattern)) && (first.IsZero() || at.Before(first)) {
 			first = at
 		}
 	}
@@ -94,8 +94,8 @@ func firstLoss(m *domain.Map, p domain.Pattern) (first time.Time, err error) {
 	return first, err
 }
 
-func (s *Service) addLeases(ctx context.Context, to *Overlap, p domain.Pattern, view operator.View, counts func(lease.Lease) bool) error {
-	f := store.LeaseFilter{Scopes: selection(p), Ended: true, AliveAfter: to.Since, Limit: 5 * MaxOverlapLeases}
+func (s *Service) addOverlapLeases(ctx context.Context, to *Overlap, p domain.Pattern, view operator.View, counts func(lease.Lease) bool) error {
+	f := store.LeaseFilter{Scopes: patternToSelection(p), Ended: true, AliveAfter: to.Since, Limit: 5 * MaxOverlapLeases}
 	for {
 		page, err := s.replica.Store.Leases(ctx, f)
 		if err != nil {
@@ -118,8 +118,8 @@ func (s *Service) addLeases(ctx context.Context, to *Overlap, p domain.Pattern, 
 	}
 }
 
-// addEffects leaves out a report of a call in flight if the node has said more since.
-func (s *Service) addEffects(ctx context.Context, to *Overlap) error {
+// addOverlapEffects leaves out a report of a call in flight if the node has reported more since.
+func (s *Service) addOverlapEffects(ctx context.Context, to *Overlap) error {
 	for i, l := range to.Leases {
 		all, err := s.replica.Store.EffectsUnder(ctx, l.Lease, MaxOverlapEffects+1)
 		if err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/domain"
 )
 
-// Overview is what a person sees of sites and domains.
+// Overview is what an operator sees of sites and domains.
 type Overview struct {
 	Now     time.Time
 	Site    string // of the configuration; empty: this authority is no site
@@ -31,7 +31,7 @@ type Site struct {
 	Failure             string    // of the last question of this replica; only for admins of all tenants
 }
 
-// Condition says in a word how a domain stands.
+// Condition is the state of a domain in one word.
 type Condition string
 
 // The conditions. The first that applies is that of a domain.
@@ -40,10 +40,10 @@ const (
 	Unfetched   Condition = "unfetched"   // it was handed over, and the new owner does not grant yet
 	Arriving    Condition = "arriving"    // it was handed to this site, which asks for it
 	Unconfirmed Condition = "unconfirmed" // the owner waits for an answer
-	Pausing     Condition = "pausing"     // after a take-over
+	Pausing     Condition = "pausing"     // after a takeover
 	HandingOver Condition = "handing-over"
 	LettingGo   Condition = "letting-go"
-	Unseen      Condition = "unseen" // nobody has opened it since its take-over
+	Unseen      Condition = "unseen" // nobody has opened it since its takeover
 	Serving     Condition = "ok"
 )
 
@@ -52,13 +52,13 @@ func Conditions() []Condition {
 	return []Condition{Elsewhere, Unfetched, Arriving, Unconfirmed, Pausing, HandingOver, LettingGo, Unseen, Serving}
 }
 
-// Domain is a row with how it stands.
+// Domain is a row with its condition.
 type Domain struct {
 	domain.Row
 	Condition Condition
-	State     string // for people
+	State     string // for display
 	Address   string // of its owner, if that is another site
-	Left      *Left  // during a handover, in the answer about one domain
+	Left      *Left  // during a handover, in the response about one domain
 }
 
 // Away reports whether another site owns the domain.
@@ -66,7 +66,7 @@ func (d Domain) Away() bool {
 	return d.Condition == Elsewhere || d.Condition == Unfetched || d.Condition == Arriving
 }
 
-// Overview lists the sites, and the domains in which the person reads any scope (I10).
+// Overview lists the sites, and the domains in which the user reads any scope (I10).
 func (s *Service) Overview(ctx context.Context, p access.Person) (Overview, error) {
 	if err := p.May(access.Read); err != nil {
 		return Overview{}, err
@@ -77,13 +77,13 @@ func (s *Service) Overview(ctx context.Context, p access.Person) (Overview, erro
 	}
 	out := Overview{Now: r.Now, Site: s.cfg.Name, Code: Code(s.cfg.Credentials), Starts: r.State.Starts}
 	admin := p.MayOn(access.Admin, access.AllTenants) == nil
-	out.Waits = s.servesNot(p)
+	out.Waits = s.notServingReason(p)
 	for _, peer := range r.State.Peers {
-		out.Sites = append(out.Sites, s.site(r, peer, admin))
+		out.Sites = append(out.Sites, s.describeSite(r, peer, admin))
 	}
 	for _, row := range r.State.Rows {
-		if sees(p, row.Pattern) {
-			out.Domains = append(out.Domains, s.describe(r, row))
+		if maySeeDomain(p, row.Pattern) {
+			out.Domains = append(out.Domains, s.describeDomain(r, row))
 		}
 	}
 	return out, nil
@@ -92,12 +92,12 @@ func (s *Service) Overview(ctx context.Context, p access.Person) (Overview, erro
 // missedQuestions is how many questions in a row a site may miss before it counts as silent.
 const missedQuestions = 3
 
-func (s *Service) site(r domaincache.Records, peer domain.Peer, admin bool) Site {
+func (s *Service) describeSite(r domaincache.Records, peer domain.Peer, admin bool) Site {
 	out := Site{Name: peer.Name, Address: peer.Address, Code: Code(peer.Credentials), HeardAt: r.Heard[peer.Name]}
-	out.Silent = out.HeardAt.IsZero() || r.Now.Sub(out.HeardAt) > missedQuestions*askAtLeast
+	out.Silent = out.HeardAt.IsZero() || r.Now.Sub(out.HeardAt) > missedQuestions*maxPollInterval
 	out.Partner = r.State.SharedWith(peer.Name) > 0
 	if admin {
-		out.Failure = s.talks.of(peer.Name).failure
+		out.Failure = s.polls.forSite(peer.Name).failure
 	}
 	return out
 }
@@ -111,10 +111,10 @@ func (s *Service) Domain(ctx context.Context, p access.Person, text string) (Dom
 	if err := p.MayOn(access.Read, string(pattern)); err != nil {
 		return Domain{}, err
 	}
-	return s.domain(ctx, p, pattern)
+	return s.loadCoveringDomain(ctx, p, pattern)
 }
 
-func (s *Service) domain(ctx context.Context, p access.Person, pattern domain.Pattern) (Domain, error) {
+func (s *Service) loadCoveringDomain(ctx context.Context, p access.Person, pattern domain.Pattern) (Domain, error) {
 	r, err := s.cache.Read(ctx)
 	if err != nil {
 		return Domain{}, err
@@ -122,9 +122,9 @@ func (s *Service) domain(ctx context.Context, p access.Person, pattern domain.Pa
 	if !r.State.InUse() {
 		return Domain{}, domain.Refuse(domain.NoSites, "this authority has no other site, and owns every scope")
 	}
-	out := s.describe(r, r.State.Covering(pattern))
+	out := s.describeDomain(r, r.State.Covering(pattern))
 	if out.Handover.To != "" && p.MayOn(access.Read, string(out.Pattern)) == nil {
-		left, err := s.left(ctx, r.State.Index(), out.Pattern)
+		left, err := s.findHandoverBlockers(ctx, r.State.Index(), out.Pattern)
 		if err != nil {
 			return Domain{}, err
 		}
@@ -133,21 +133,21 @@ func (s *Service) domain(ctx context.Context, p access.Person, pattern domain.Pa
 	return out, nil
 }
 
-func (s *Service) describe(r domaincache.Records, row domain.Row) Domain {
+func (s *Service) describeDomain(r domaincache.Records, row domain.Row) Domain {
 	owner, _ := r.State.Peer(row.Site)
 	d := Domain{Row: row, Address: owner.Address}
 	if row.Site == r.State.Site {
-		d.Condition, d.State = ownState(r, row)
+		d.Condition, d.State = ownDomainCondition(r, row)
 	} else {
-		d.Condition, d.State = otherState(row)
+		d.Condition, d.State = remoteDomainCondition(row)
 	}
-	if why := s.talks.of(row.Partner(r.State.Site)).waits[row.Pattern]; why != "" {
+	if why := s.polls.forSite(row.Partner(r.State.Site)).waits[row.Pattern]; why != "" {
 		d.State += "; " + why
 	}
 	return d
 }
 
-func otherState(r domain.Row) (Condition, string) {
+func remoteDomainCondition(r domain.Row) (Condition, string) {
 	switch {
 	case r.Unfetched:
 		return Unfetched, r.Site + " has not fetched it yet"
@@ -159,7 +159,7 @@ func otherState(r domain.Row) (Condition, string) {
 	return Elsewhere, "ok"
 }
 
-func ownState(records domaincache.Records, r domain.Row) (Condition, string) {
+func ownDomainCondition(records domaincache.Records, r domain.Row) (Condition, string) {
 	switch waits := records.State.Waits(r); {
 	case !r.Serves(r.Site):
 		return Unconfirmed, waits

@@ -20,7 +20,7 @@ import (
 // Unreachable is the reason for a site that had to be asked, and has not answered.
 const Unreachable domain.Reason = "unreachable"
 
-// Code is the fingerprint of the key with which a site signs, for people to compare: 120 bits.
+// Code is the fingerprint of the key with which a site signs, for operators to compare: 120 bits.
 func Code(c domain.Credentials) string {
 	if len(c.Keys) == 0 {
 		return ""
@@ -39,7 +39,7 @@ type Introduction struct {
 	Code          string // as that site shows it; empty: only fetch it
 }
 
-// Met is the answer to an Introduction.
+// Met is the response to an Introduction.
 type Met struct {
 	Stored  bool
 	Code    string // of the other site
@@ -50,12 +50,12 @@ type Met struct {
 
 // AddSite stores another site, or its new address or key. Without a code it stores nothing.
 func (s *Service) AddSite(ctx context.Context, p access.Person, in Introduction) (Met, error) {
-	m, met, err := s.meet(ctx, p, in)
+	m, met, err := s.fetchAndVerifyCard(ctx, p, in)
 	if err != nil || in.Code == "" {
 		return met, err
 	}
-	_, err = s.change(ctx, func(state domain.State, f domain.Facts) (domain.Change, error) {
-		if err := s.hasNoNamesake(ctx, state, m); err != nil {
+	_, err = s.changeState(ctx, func(state domain.State, f domain.Facts) (domain.Change, error) {
+		if err := s.checkNoNamesake(ctx, state, m); err != nil {
 			return domain.Change{}, err
 		}
 		return state.AddSite(f, m)
@@ -64,8 +64,8 @@ func (s *Service) AddSite(ctx context.Context, p access.Person, in Introduction)
 	return met, err
 }
 
-// hasNoNamesake fails if a known site still answers, and another authority is to take its name.
-func (s *Service) hasNoNamesake(ctx context.Context, state domain.State, m domain.Meeting) error {
+// checkNoNamesake fails if a known site still answers, and another authority is to take its name.
+func (s *Service) checkNoNamesake(ctx context.Context, state domain.State, m domain.Meeting) error {
 	known, ok := state.Peer(m.Card.Name)
 	if !ok || known.Address == m.Address {
 		return nil
@@ -80,15 +80,15 @@ func (s *Service) hasNoNamesake(ctx context.Context, state domain.State, m domai
 // JoinSite makes this authority one of the sites of another, which has added it. It is refused while
 // this one has leases or closed scopes outside the domains that it was given.
 func (s *Service) JoinSite(ctx context.Context, p access.Person, in Introduction) (Met, error) {
-	m, met, err := s.meet(ctx, p, in)
+	m, met, err := s.fetchAndVerifyCard(ctx, p, in)
 	if err != nil || in.Code == "" {
 		return met, err
 	}
-	r, err := s.read(ctx)
+	r, err := s.readTrustedRecords(ctx)
 	if err != nil {
 		return met, err
 	}
-	f, peer := s.facts(r), domain.Peer{Name: in.Name, Address: m.Address, Credentials: m.Card.Credentials}
+	f, peer := s.buildFacts(r), domain.Peer{Name: in.Name, Address: m.Address, Credentials: m.Card.Credentials}
 	a, err := s.cfg.Link.Ask(ctx, peer, Letter{ID: f.Nonce, Message: domain.Greeting(f, m), Credentials: s.cfg.Credentials})
 	if err == nil && a.ID != f.Nonce {
 		err = errOtherQuestion
@@ -96,10 +96,10 @@ func (s *Service) JoinSite(ctx context.Context, p access.Person, in Introduction
 	if err != nil {
 		return met, domain.Refuse(Unreachable, "%s has not answered; has it added %s? %s", in.Name, s.cfg.Name, err)
 	}
-	_, err = s.change(ctx, func(state domain.State, f domain.Facts) (domain.Change, error) {
+	_, err = s.changeState(ctx, func(state domain.State, f domain.Facts) (domain.Change, error) {
 		ch, err := state.Join(f, m, a.Message)
 		if err == nil && ch.State.Founder != state.Founder {
-			err = s.holdsOnlyOwn(ctx, ch.State.Index())
+			err = s.checkHoldsOnlyOwnScopes(ctx, ch.State.Index())
 		}
 		return ch, err
 	})
@@ -107,7 +107,7 @@ func (s *Service) JoinSite(ctx context.Context, p access.Person, in Introduction
 	return met, err
 }
 
-func (s *Service) holdsOnlyOwn(ctx context.Context, m *domain.Map) error {
+func (s *Service) checkHoldsOnlyOwnScopes(ctx context.Context, m *domain.Map) error {
 	held, err := s.replica.Store.Leases(ctx, store.LeaseFilter{})
 	if err != nil {
 		return fmt.Errorf("list leases: %w", err)
@@ -121,7 +121,7 @@ func (s *Service) holdsOnlyOwn(ctx context.Context, m *domain.Map) error {
 		if r.Site == m.Site {
 			continue
 		}
-		closed, err := s.closedIn(ctx, m, r.Pattern)
+		closed, err := s.listClosedScopes(ctx, m, r.Pattern)
 		if err != nil {
 			return err
 		}
@@ -132,18 +132,18 @@ func (s *Service) holdsOnlyOwn(ctx context.Context, m *domain.Map) error {
 	return nil
 }
 
-// meet fetches the card of a site, and compares it with what the person says.
-func (s *Service) meet(ctx context.Context, p access.Person, in Introduction) (domain.Meeting, Met, error) {
+// fetchAndVerifyCard fetches the card of a site, and compares it with what the operator has entered.
+func (s *Service) fetchAndVerifyCard(ctx context.Context, p access.Person, in Introduction) (domain.Meeting, Met, error) {
 	m := domain.Meeting{Own: s.cfg.Name, By: p.Principal()}
 	err := p.MayOn(access.Admin, access.AllTenants)
 	if err == nil {
-		err = checkSite("name", in.Name)
+		err = checkSiteName("name", in.Name)
 	}
 	if err == nil {
 		m.Address, err = canonicalAddress(in.Address)
 	}
 	if err == nil {
-		err = s.allAttend(ctx)
+		err = s.checkAllReplicasAttend(ctx)
 	}
 	if err != nil {
 		return m, Met{}, err
@@ -159,10 +159,10 @@ func (s *Service) meet(ctx context.Context, p access.Person, in Introduction) (d
 	case in.Code != "" && !strings.EqualFold(plain.Replace(strings.TrimSpace(in.Code)), plain.Replace(met.Code)):
 		return m, met, domain.Refuse(domain.WrongKey, "the site at %s has another code; `forgeyard sites` at %s shows the right one", m.Address, in.Name)
 	}
-	return m, met, s.reach(ctx, m)
+	return m, met, s.checkReachable(ctx, m)
 }
 
-func (s *Service) reach(ctx context.Context, m domain.Meeting) error {
+func (s *Service) checkReachable(ctx context.Context, m domain.Meeting) error {
 	if s.cfg.Reach == nil {
 		return nil
 	}
@@ -182,12 +182,12 @@ func (s *Service) KnownPeer(_ context.Context, name string) (domain.Peer, error)
 	return domain.Peer{}, domain.Refuse(domain.UnknownSite, "site %s does not know a site %.64q; use `forgeyard sites add` there", s.cfg.Name, name)
 }
 
-// allAttend fails while a replica lives that would not notice that its site came back.
-func (s *Service) allAttend(ctx context.Context) error {
-	if _, err := s.read(ctx); err != nil {
+// checkAllReplicasAttend fails while a replica lives that would not notice that its site came back.
+func (s *Service) checkAllReplicasAttend(ctx context.Context) error {
+	if _, err := s.readTrustedRecords(ctx); err != nil {
 		return err
 	}
-	a, err := s.replica.Store.Attend(ctx, s.replica.Incarnation, domain.Mark{In: true}) // without a renewal it vouches for nobody
+	a, err := s.replica.Store.Attend(ctx, s.replica.Incarnation, domain.Mark{In: true}) // without a renewal the row proves nothing to other replicas
 	if err != nil {
 		return fmt.Errorf("list replicas: %w", err)
 	}
@@ -206,26 +206,26 @@ func canonicalAddress(text string) (string, error) {
 	}
 	u, err := url.Parse(full)
 	if err != nil || len(full) > longest || u.Scheme != "https" || u.Hostname() == "" || u.User != nil || strings.Trim(u.Path, "/")+u.RawQuery+u.Fragment != "" {
-		return "", &input.Error{Field: "address", Value: input.Clip(withoutUser(text)), Problem: "must be that of the listener for people, such as https://west.example:7401"}
+		return "", &input.Error{Field: "address", Value: input.Clip(stripUserinfo(text)), Problem: "must be that of the listener for people, such as https://west.example:7401"}
 	}
 	return "https://" + u.Host, nil
 }
 
-// withoutUser keeps a password out of a message.
-func withoutUser(address string) string { return address[strings.LastIndex(address, "@")+1:] }
+// stripUserinfo keeps a password out of a message.
+func stripUserinfo(address string) string { return address[strings.LastIndex(address, "@")+1:] }
 
 // RemoveSite forgets a site that has no part in any domain.
 func (s *Service) RemoveSite(ctx context.Context, p access.Person, name string) error {
 	if err := p.MayOn(access.Admin, access.AllTenants); err != nil {
 		return err
 	}
-	_, err := s.change(ctx, func(state domain.State, f domain.Facts) (domain.Change, error) {
+	_, err := s.changeState(ctx, func(state domain.State, f domain.Facts) (domain.Change, error) {
 		return state.RemoveSite(f, name, p.Principal())
 	})
 	return err
 }
 
-func checkSite(field, name string) error {
+func checkSiteName(field, name string) error {
 	if err := domain.CheckName(name); err != nil {
 		return input.ScopeError(field, name, err)
 	}

@@ -25,10 +25,10 @@ func (s *Service) Run(ctx context.Context) {
 	}
 	var all sync.WaitGroup
 	tend, talk := make(chan struct{}, 1), make(chan struct{}, 1)
-	all.Go(func() { s.repeat(ctx, "attend", nil, s.Attend) })
-	all.Go(func() { s.repeat(ctx, "tend", tend, s.Tend) })
+	all.Go(func() { s.runPeriodically(ctx, "attend", nil, s.Attend) })
+	all.Go(func() { s.runPeriodically(ctx, "tend", tend, s.Tend) })
 	all.Go(func() {
-		s.repeat(ctx, "talk", talk, func(context.Context) error {
+		s.runPeriodically(ctx, "talk", talk, func(context.Context) error {
 			for _, site := range s.Peers() {
 				all.Go(func() { s.Talk(ctx, site) })
 			}
@@ -39,8 +39,8 @@ func (s *Service) Run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 		case <-s.changed:
-			wake(tend)
-			wake(talk)
+			signalNonBlocking(tend)
+			signalNonBlocking(talk)
 		}
 	}
 	all.Wait()
@@ -51,15 +51,16 @@ func (s *Service) Run(ctx context.Context) {
 	}
 }
 
-func wake(c chan<- struct{}) {
+func signalNonBlocking(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:
 	default:
 	}
 }
 
-// repeat runs a round now and then, and when it is woken. It logs the first of the failures in a row.
-func (s *Service) repeat(ctx context.Context, what string, woken <-chan struct{}, round func(context.Context) error) {
+// runPeriodically runs a round every domain.AttendEvery, and when it is woken. It logs the first of
+// the failures in a row.
+func (s *Service) runPeriodically(ctx context.Context, what string, woken <-chan struct{}, round func(context.Context) error) {
 	timer := s.replica.Clock.NewTimer(0)
 	defer timer.Stop()
 	for failed := false; ; timer.Reset(domain.AttendEvery) {

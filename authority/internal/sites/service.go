@@ -17,7 +17,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// DefaultDownFor is how long a site must have been down before a take-over (S8).
+// DefaultDownFor is how long a site must have been down before a takeover (S8).
 const DefaultDownFor = time.Minute
 
 // Config of a Service.
@@ -28,7 +28,7 @@ type Config struct {
 	// Reach fails if Link could fetch the card of a site, but not ask it. It may be nil.
 	Reach func(context.Context, domain.Peer) error
 
-	Live    time.Duration // a replica counts as live after its last commit; also between two questions without a wish
+	Live    time.Duration // how long a replica counts as live after its last commit; also the interval between routine questions
 	DownFor time.Duration // 0: DefaultDownFor
 }
 
@@ -41,8 +41,8 @@ type Service struct {
 	log     *zap.Logger
 	metrics *metrics
 
-	waits   waits // of Tend
-	talks   talks
+	timers  conditionTimers // of Tend
+	polls   peerPolls
 	changed chan struct{} // wakes Run
 }
 
@@ -61,7 +61,7 @@ func (s *Service) Name() string { return s.cfg.Name }
 // Check fails if the store belongs to a site of another name. Call it after the engine has started.
 func (s *Service) Check(ctx context.Context) error {
 	r, err := s.cache.Read(ctx)
-	return cmp.Or(err, s.isNamed(cmp.Or(r.State.Site, r.NewestSeen.Site)))
+	return cmp.Or(err, s.checkStoredName(cmp.Or(r.State.Site, r.NewestSeen.Site)))
 }
 
 // CheckStore is Check for the time before the engine starts, so that a replica which is refused again
@@ -71,18 +71,19 @@ func (s *Service) CheckStore(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("read sites: %w", err)
 	}
-	return s.isNamed(r.State.Site)
+	return s.checkStoredName(r.State.Site)
 }
 
-func (s *Service) isNamed(stored string) error {
+func (s *Service) checkStoredName(stored string) error {
 	if stored != "" && stored != s.cfg.Name {
 		return fmt.Errorf("site.name %q: must be %q, because the database belongs to that site", s.cfg.Name, stored)
 	}
 	return nil
 }
 
-// records reads the state of the history that the engine knows.
-func (s *Service) records(ctx context.Context) (domaincache.Records, error) {
+// readRecords reads the stored sites. It fails unless the store has the identity and generation
+// that the engine knows.
+func (s *Service) readRecords(ctx context.Context) (domaincache.Records, error) {
 	r, err := s.cache.Read(ctx)
 	h := s.replica.Engine.History()
 	if errors.Is(err, store.ErrBehind) || (err == nil && (r.Generation != h.Generation || r.Identity != h.Identity)) {
@@ -91,21 +92,21 @@ func (s *Service) records(ctx context.Context) (domaincache.Records, error) {
 	return r, err
 }
 
-// read returns a state that may be decided on. The replica is in before the read, so the state has
-// every time that the site came back (S4).
-func (s *Service) read(ctx context.Context) (domaincache.Records, error) {
+// readTrustedRecords returns a state that may be decided on. The replica is in before the read, so
+// the state has every time that the site came back (S4).
+func (s *Service) readTrustedRecords(ctx context.Context) (domaincache.Records, error) {
 	if s.cfg.Name == "" {
 		return domaincache.Records{}, domain.Refuse(domain.NoSites, "this authority is no site; set site.name and site.key_file in its configuration")
 	}
 	in := s.cache.Presence().In(s.replica.Clock.Boot())
-	r, err := s.records(ctx)
+	r, err := s.readRecords(ctx)
 	if err == nil && (!in || r.Stale()) {
 		err = fmt.Errorf("%w: this replica of %s does not know yet whether its site was down", domaincache.ErrWaits, s.cfg.Name)
 	}
 	return r, err
 }
 
-func (s *Service) facts(r domaincache.Records) domain.Facts {
+func (s *Service) buildFacts(r domaincache.Records) domain.Facts {
 	return domain.Facts{
 		Now: r.Now.UTC(), Nonce: s.replica.NewID(), Generation: r.Generation, CutAt: r.CutAt, Pausing: r.Pausing,
 		Silence: max(r.Longest, s.replica.MaxTTL+s.replica.Policies.LongestDelay()),
@@ -115,15 +116,15 @@ func (s *Service) facts(r domaincache.Records) domain.Facts {
 // rule is a rule of package domain with its request.
 type rule func(domain.State, domain.Facts) (domain.Change, error)
 
-// attempts bounds the tries of one change that meets others.
-const attempts = 5
+// maxChangeAttempts bounds the attempts of one change that conflicts with others.
+const maxChangeAttempts = 5
 
-// change runs a rule on the present state, and stores the result.
-func (s *Service) change(ctx context.Context, decide rule) (state domain.State, err error) {
-	for range attempts {
+// changeState runs a rule on the present state, and stores the result.
+func (s *Service) changeState(ctx context.Context, decide rule) (state domain.State, err error) {
+	for range maxChangeAttempts {
 		var r domaincache.Records
-		if r, err = s.read(ctx); err == nil {
-			state, err = s.apply(ctx, r, decide)
+		if r, err = s.readTrustedRecords(ctx); err == nil {
+			state, err = s.applyRule(ctx, r, decide)
 		}
 		if !errors.Is(err, store.ErrConflict) {
 			break
@@ -132,28 +133,28 @@ func (s *Service) change(ctx context.Context, decide rule) (state domain.State, 
 	return state, err
 }
 
-// apply runs a rule on a state that was read. It fails with store.ErrConflict if that has changed since.
-func (s *Service) apply(ctx context.Context, r domaincache.Records, decide rule) (domain.State, error) {
-	f := s.facts(r)
+// applyRule runs a rule on a state that was read. It fails with store.ErrConflict if that has changed since.
+func (s *Service) applyRule(ctx context.Context, r domaincache.Records, decide rule) (domain.State, error) {
+	f := s.buildFacts(r)
 	ch, err := decide(r.State, f)
 	if err != nil {
 		return domain.State{}, err
 	}
 	if ch.Changed {
-		if err := s.save(ctx, r, f, ch); err != nil {
+		if err := s.saveChange(ctx, r, f, ch); err != nil {
 			return domain.State{}, err
 		}
 	}
 	for _, e := range ch.Events {
-		s.happened(e)
+		s.recordEvent(e)
 	}
 	return ch.State, nil
 }
 
-func (s *Service) save(ctx context.Context, r domaincache.Records, f domain.Facts, ch domain.Change) error {
+func (s *Service) saveChange(ctx context.Context, r domaincache.Records, f domain.Facts, ch domain.Change) error {
 	c := store.SiteChange{Read: r.Standing, Version: f.Nonce, State: ch.State}
 	for _, e := range ch.Events {
-		c.Audit = append(c.Audit, auditLine(f.Now, e))
+		c.Audit = append(c.Audit, eventToAuditLine(f.Now, e))
 	}
 	if err := s.replica.Store.SaveSites(ctx, c); err != nil {
 		return fmt.Errorf("save sites: %w", err)
@@ -166,12 +167,12 @@ func (s *Service) save(ctx context.Context, r domaincache.Records, f domain.Fact
 	if slices.ContainsFunc(ch.Events, func(e domain.Event) bool { return e.Action != domain.CameBack }) {
 		s.core.RecheckQueues()
 	}
-	wake(s.changed)
+	signalNonBlocking(s.changed)
 	return nil
 }
 
-// auditLine has no scope for Rest, which belongs to no tenant.
-func auditLine(at time.Time, e domain.Event) lease.Audit {
+// eventToAuditLine has no scope for Rest, which belongs to no tenant.
+func eventToAuditLine(at time.Time, e domain.Event) lease.Audit {
 	line := lease.Audit{At: at.Truncate(time.Microsecond), Actor: cmp.Or(e.By, lease.Authority), Action: string(e.Action), Scope: string(e.Pattern), Reason: e.Detail}
 	if e.Pattern == domain.Rest {
 		line.Scope, line.Reason = "", "domain *: "+e.Detail
@@ -179,7 +180,7 @@ func auditLine(at time.Time, e domain.Event) lease.Audit {
 	return line
 }
 
-func (s *Service) happened(e domain.Event) {
+func (s *Service) recordEvent(e domain.Event) {
 	s.metrics.events.WithLabelValues(string(e.Action)).Inc()
 	if e.Action == domain.Tied {
 		s.cache.RecordTie(e.Pattern)

@@ -16,8 +16,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// surveyPatience is how long Warnings waits for the reports of other sites.
-const surveyPatience = 2 * time.Second
+// surveyTimeout is how long Warnings waits for the reports of other sites.
+const surveyTimeout = 2 * time.Second
 
 // Survey asks another site how it is prepared for some domains.
 type Survey struct {
@@ -31,8 +31,8 @@ type Report struct {
 	Nodes map[string][]string `json:"nodes,omitempty"` // by tenant: admitted, and not for one job
 }
 
-// report answers a survey, which may be nil.
-func (s *Service) report(ctx context.Context, q *Survey) (*Report, error) {
+// buildReport answers a survey, which may be nil.
+func (s *Service) buildReport(ctx context.Context, q *Survey) (*Report, error) {
 	if q == nil {
 		return nil, nil
 	}
@@ -55,8 +55,8 @@ func (s *Service) report(ctx context.Context, q *Survey) (*Report, error) {
 	return out, nil
 }
 
-// survey asks a question that is about no domain, so that nothing follows from its answer.
-func (s *Service) survey(ctx context.Context, state domain.State, f domain.Facts, site string, what Survey) (*Report, error) {
+// requestReport asks a question that is about no domain, so that nothing follows from its answer.
+func (s *Service) requestReport(ctx context.Context, state domain.State, f domain.Facts, site string, what Survey) (*Report, error) {
 	m, err := state.Ask(f, site, false)
 	if err != nil {
 		return nil, err
@@ -73,31 +73,31 @@ func (s *Service) survey(ctx context.Context, state domain.State, f domain.Facts
 	return a.Report, nil
 }
 
-// otherPolicies says how the policies of another site differ in a domain, or nothing.
-func (s *Service) otherPolicies(m *domain.Map, p domain.Pattern, site string, theirs *Report) string {
+// describePolicyDiff says how the policies of another site differ in a domain, or nothing.
+func (s *Service) describePolicyDiff(m *domain.Map, p domain.Pattern, site string, theirs *Report) string {
 	var lines []string
-	for _, d := range policy.Compare(s.replica.Policies.Rules(), theirs.Rules, string(p), func(sc scope.Scope) bool { return inside(m, p, sc) }) {
+	for _, d := range policy.Compare(s.replica.Policies.Rules(), theirs.Rules, string(p), func(sc scope.Scope) bool { return isScopeInDomain(m, p, sc) }) {
 		lines = append(lines, fmt.Sprintf("%s of %s is %s at %s and %s at %s", d.Key, d.Scope, d.Ours, m.Site, d.Theirs, site))
 	}
-	return some(lines, 5, ", ")
+	return joinFirstN(lines, 5, ", ")
 }
 
-// some joins the first n lines, and counts the others.
-func some(lines []string, n int, between string) string {
+// joinFirstN joins the first n lines, and counts the others.
+func joinFirstN(lines []string, n int, between string) string {
 	if more := len(lines) - n; more > 0 {
 		lines = append(lines[:n:n], fmt.Sprintf("and %d more", more))
 	}
 	return strings.Join(lines, between)
 }
 
-// Warning is something that would surprise people after a take-over of a domain.
+// Warning is something that would surprise operators after a takeover of a domain.
 type Warning struct {
 	Pattern domain.Pattern
 	Text    string
 }
 
 // Warnings compares this site with the other one of each domain that has a standby, and of which the
-// person reads all (I10). It asks all sites at once, and waits at most two seconds for them.
+// user reads all (I10). It asks all sites at once, and waits at most two seconds for them.
 func (s *Service) Warnings(ctx context.Context, p access.Person) ([]Warning, error) {
 	if err := p.May(access.Read); err != nil {
 		return nil, err
@@ -112,14 +112,14 @@ func (s *Service) Warnings(ctx context.Context, p access.Person) ([]Warning, err
 	if len(rows) == 0 {
 		return nil, nil
 	}
-	ours, err := s.report(ctx, &Survey{Patterns: []string{string(domain.Rest)}, Nodes: true})
+	ours, err := s.buildReport(ctx, &Survey{Patterns: []string{string(domain.Rest)}, Nodes: true})
 	if err != nil {
 		return nil, err
 	}
 	var out []Warning
 	m, reports := r.State.Index(), s.surveyPartners(ctx, r, rows)
 	for _, row := range rows {
-		for _, text := range s.compare(m, row, ours, reports[row.Partner(m.Site)]) {
+		for _, text := range s.partnerWarnings(m, row, ours, reports[row.Partner(m.Site)]) {
 			out = append(out, Warning{Pattern: row.Pattern, Text: text})
 		}
 	}
@@ -133,15 +133,15 @@ func (s *Service) surveyPartners(ctx context.Context, r domaincache.Records, row
 		site := row.Partner(r.State.Site)
 		asked[site] = append(asked[site], string(row.Pattern))
 	}
-	ctx, cancel := context.WithTimeout(ctx, surveyPatience)
+	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
 	var all sync.WaitGroup
 	var mu sync.Mutex
 	reports := map[string]*Report{}
 	for site, patterns := range asked {
-		f := s.facts(r)
+		f := s.buildFacts(r)
 		all.Go(func() {
-			report, _ := s.survey(ctx, r.State, f, site, Survey{Patterns: patterns, Nodes: true}) // Talk logs why a site is silent
+			report, _ := s.requestReport(ctx, r.State, f, site, Survey{Patterns: patterns, Nodes: true}) // Talk logs why a site is silent
 			mu.Lock()
 			defer mu.Unlock()
 			reports[site] = report
@@ -151,27 +151,27 @@ func (s *Service) surveyPartners(ctx context.Context, r domaincache.Records, row
 	return reports
 }
 
-func (s *Service) compare(m *domain.Map, row domain.Row, ours, theirs *Report) (out []string) {
+func (s *Service) partnerWarnings(m *domain.Map, row domain.Row, ours, theirs *Report) (out []string) {
 	other := row.Partner(m.Site)
 	if theirs == nil {
 		return []string{fmt.Sprintf("policies and nodes could not be compared, because %s does not answer", other)}
 	}
-	if how := s.otherPolicies(m, row.Pattern, other, theirs); how != "" {
+	if how := s.describePolicyDiff(m, row.Pattern, other, theirs); how != "" {
 		out = append(out, "the policies differ: "+how)
 	}
 	owner, standby := ours, theirs
 	if row.Site == other {
 		owner, standby = theirs, ours
 	}
-	if unknown, all := strangers(m, row.Pattern, owner, standby); unknown > 0 {
+	if unknown, all := countNodesUnknownToStandby(m, row.Pattern, owner, standby); unknown > 0 {
 		out = append(out, fmt.Sprintf("the standby %s does not know %d of the %d nodes that %s has for it; enrol them at both sites", row.Standby, unknown, all, row.Site))
 	}
 	return out
 }
 
-// strangers counts the owner's nodes for the tenants of a domain, and those that the standby does not
-// know for one of them.
-func strangers(m *domain.Map, p domain.Pattern, owner, standby *Report) (unknown, all int) {
+// countNodesUnknownToStandby counts the owner's nodes for the tenants of a domain, and those that
+// the standby does not know for one of them.
+func countNodesUnknownToStandby(m *domain.Map, p domain.Pattern, owner, standby *Report) (unknown, all int) {
 	nodes, missing := map[string]bool{}, map[string]bool{}
 	for tenant, names := range owner.Nodes {
 		whole := domain.OfTenant(tenant)

@@ -12,7 +12,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/domain"
 )
 
-// TakeOver is the word of a person that no replica of another site has reached its database since a time.
+// TakeOver is an operator's statement that no replica of another site has reached its database
+// since a time.
 type TakeOver struct {
 	Pattern   string // all domains inside it that can be taken
 	From      string // the site that is down; may be empty if there is only one
@@ -22,21 +23,21 @@ type TakeOver struct {
 	DryRun    bool // check everything, and store nothing
 }
 
-// Taken is the answer to a TakeOver. Without domains, this site serves all that it could take.
+// Taken is the response to a TakeOver. Without domains, this site serves all that it could take.
 type Taken struct {
 	From    []string      // the sites that are said to be down
-	Pause   time.Duration // until their holders are silent
+	Pause   time.Duration // until their holders have stopped
 	Domains []Domain
 }
 
 // TakeOver makes this site the owner of domains whose other site is down (S8). It is refused while that
 // site answers, and if it was heard since.
 func (s *Service) TakeOver(ctx context.Context, p access.Person, t TakeOver) (Taken, error) {
-	pattern, err := administered(p, t.Pattern)
+	pattern, err := parseAdminPattern(p, t.Pattern)
 	if err = cmp.Or(err, checkReason("reason", &t.Reason)); err != nil {
 		return Taken{}, err
 	}
-	r, err := s.read(ctx)
+	r, err := s.readTrustedRecords(ctx)
 	if err != nil {
 		return Taken{}, err
 	}
@@ -44,8 +45,8 @@ func (s *Service) TakeOver(ctx context.Context, p access.Person, t TakeOver) (Ta
 	if err != nil || len(rows) == 0 {
 		return Taken{}, err
 	}
-	out := Taken{From: missed(r.State.Site, rows)}
-	if err := s.areDown(ctx, r, out.From, t); err != nil {
+	out := Taken{From: otherSitesOf(r.State.Site, rows)}
+	if err := s.checkSitesAreDown(ctx, r, out.From, t); err != nil {
 		return Taken{}, err
 	}
 	take := func(state domain.State, f domain.Facts) (domain.Change, error) {
@@ -53,23 +54,22 @@ func (s *Service) TakeOver(ctx context.Context, p access.Person, t TakeOver) (Ta
 	}
 	if t.DryRun {
 		var ch domain.Change
-		ch, err = take(r.State, s.facts(r))
+		ch, err = take(r.State, s.buildFacts(r))
 		r.State = ch.State
 	} else {
-		r.State, err = s.change(ctx, take)
+		r.State, err = s.changeState(ctx, take)
 	}
 	if err != nil {
 		return Taken{}, err
 	}
 	for _, was := range rows {
 		row, _ := r.State.Row(was.Pattern)
-		out.Pause, out.Domains = max(out.Pause, row.Pause.For), append(out.Domains, s.describe(r, row))
+		out.Pause, out.Domains = max(out.Pause, row.Pause.For), append(out.Domains, s.describeDomain(r, row))
 	}
 	return out, nil
 }
 
-// missed lists the other sites of these rows.
-func missed(site string, rows []domain.Row) []string {
+func otherSitesOf(site string, rows []domain.Row) []string {
 	var names []string
 	for _, r := range rows {
 		names = append(append(names, r.Partner(site)), r.Missed(site)...)
@@ -78,8 +78,8 @@ func missed(site string, rows []domain.Row) []string {
 	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return name == "" })
 }
 
-// areDown checks the word of the person as far as this site can.
-func (s *Service) areDown(ctx context.Context, r domaincache.Records, names []string, t TakeOver) error {
+// checkSitesAreDown verifies the operator's statement as far as this site can.
+func (s *Service) checkSitesAreDown(ctx context.Context, r domaincache.Records, names []string, t TakeOver) error {
 	if t.DownSince.IsZero() {
 		return &input.Error{Field: "down_since", Problem: "must say since when no replica of the other site has reached its database"}
 	}
@@ -100,20 +100,20 @@ func (s *Service) areDown(ctx context.Context, r domaincache.Records, names []st
 	return nil
 }
 
-// Opening is the word of a person who has looked at domains after their take-over.
+// Opening is the request of an operator who has inspected domains after their takeover.
 type Opening struct {
 	Pattern      string
 	Scopes, Keys bool // what opens
 	Seen         string
 }
 
-// Open opens all at once what a take-over has closed (S10), and returns the domains inside the pattern.
+// Open opens all at once what a takeover has closed (S10), and returns the domains inside the pattern.
 func (s *Service) Open(ctx context.Context, p access.Person, o Opening) ([]Domain, error) {
-	pattern, err := administered(p, o.Pattern)
+	pattern, err := parseAdminPattern(p, o.Pattern)
 	if err = cmp.Or(err, checkReason("seen", &o.Seen)); err != nil {
 		return nil, err
 	}
-	_, err = s.change(ctx, func(state domain.State, f domain.Facts) (domain.Change, error) {
+	_, err = s.changeState(ctx, func(state domain.State, f domain.Facts) (domain.Change, error) {
 		return state.Open(f, domain.Opening{Pattern: pattern, Scopes: o.Scopes, Keys: o.Keys, By: p.Principal(), Seen: o.Seen})
 	})
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/domain"
 )
 
-// Letter is a question or an answer as it travels between sites, in JSON.
+// Letter is a message between sites, in JSON: a question or an answer.
 type Letter struct {
 	ID string `json:"id"` // an answer has that of its question
 	domain.Message
@@ -21,25 +21,25 @@ type Letter struct {
 	Survey *Survey `json:"survey,omitempty"` // in a question
 	Report *Report `json:"report,omitempty"` // in the answer to that
 
-	Luggage []Luggage `json:"luggage,omitempty"` // in an answer by which the asker gains domains
+	Luggage []Luggage `json:"luggage,omitempty"` // the handover state, in an answer by which the asker gains domains
 }
 
-// Link carries letters. It signs what it sends, and returns only what the other site has signed.
+// Link carries messages. It signs what it sends, and returns only what the other site has signed.
 type Link interface {
-	// Hello returns the card of whoever listens at an address, signed with the first key of that card.
+	// Hello returns the card of the site that listens at an address, signed with the first key of that card.
 	Hello(ctx context.Context, address string) (domain.Card, error)
 	// Ask returns the answer to a question, signed with one of the keys of the peer.
 	Ask(ctx context.Context, to domain.Peer, question Letter) (Letter, error)
 }
 
-// Hello returns the card of this site. It fails while the database is away, so an answer shows that
+// Hello returns the card of this site. It fails while the database is unavailable, so an answer shows that
 // the site is not down.
 func (s *Service) Hello(ctx context.Context) (domain.Card, error) {
 	r, err := s.cache.Read(ctx)
 	if err != nil {
 		return domain.Card{}, err
 	}
-	f := s.facts(r)
+	f := s.buildFacts(r)
 	return domain.Card{Name: s.cfg.Name, Founder: r.State.Founder, Credentials: s.cfg.Credentials, Generation: f.Generation, Silence: f.Silence, Now: f.Now}, nil
 }
 
@@ -55,11 +55,11 @@ func (s *Service) Peer(ctx context.Context, name string) (domain.Peer, error) {
 
 // Question returns the question for another site. all is for one that travels as a file.
 func (s *Service) Question(ctx context.Context, to string, all bool) (Letter, error) {
-	r, err := s.read(ctx)
+	r, err := s.readTrustedRecords(ctx)
 	if err != nil {
 		return Letter{}, err
 	}
-	f := s.facts(r)
+	f := s.buildFacts(r)
 	m, err := r.State.Ask(f, to, all)
 	return Letter{ID: f.Nonce, Message: m, Credentials: s.cfg.Credentials}, err
 }
@@ -67,36 +67,37 @@ func (s *Service) Question(ctx context.Context, to string, all bool) (Letter, er
 // Answer answers a question whose signature was checked.
 func (s *Service) Answer(ctx context.Context, q Letter) (Letter, error) {
 	a := Letter{ID: q.ID, Credentials: s.cfg.Credentials}
-	state, err := s.change(ctx, func(state domain.State, f domain.Facts) (ch domain.Change, err error) {
+	state, err := s.changeState(ctx, func(state domain.State, f domain.Facts) (ch domain.Change, err error) {
 		ch, a.Message, err = state.Answer(f, q.Message)
 		return ch, err
 	})
 	if err != nil {
 		return Letter{}, err
 	}
-	s.heard(ctx, q.From)
-	a.Report, err = s.report(ctx, q.Survey)
-	if err = cmp.Or(err, s.pack(ctx, state, q, &a)); err != nil {
+	s.recordHeardFrom(ctx, q.From)
+	a.Report, err = s.buildReport(ctx, q.Survey)
+	if err = cmp.Or(err, s.attachHandoverState(ctx, state, q, &a)); err != nil {
 		return Letter{}, err
 	}
 	return a, nil
 }
 
-// Learnt is what became of an answer.
+// Learnt is the result of applying an answer.
 type Learnt struct {
 	Counted, Ignored []domain.Pattern          // answers to an open question, and to one that is not open
 	Waits            map[domain.Pattern]string // why the other site has not answered
 }
 
-// Learn takes over an answer whose signature was checked. What comes along with a domain is stored first.
+// Learn applies an answer whose signature was checked. The handover state of a domain is stored
+// first.
 func (s *Service) Learn(ctx context.Context, a Letter) (Learnt, error) {
 	var out Learnt
 	unpacked := map[domain.Pattern]string{}
-	_, err := s.change(ctx, func(state domain.State, f domain.Facts) (domain.Change, error) {
-		out = learnt(state, a.Message)
+	_, err := s.changeState(ctx, func(state domain.State, f domain.Facts) (domain.Change, error) {
+		out = classifyAnswer(state, a.Message)
 		ch, err := state.Learn(f, a.Message)
 		if err == nil {
-			err = s.unpack(ctx, state, ch.State, f.Now, a, unpacked)
+			err = s.storeHandoverState(ctx, state, ch.State, f.Now, a, unpacked)
 		}
 		return ch, err
 	})
@@ -107,11 +108,11 @@ func (s *Service) Learn(ctx context.Context, a Letter) (Learnt, error) {
 		s.metrics.ignored.Inc()
 		s.log.Info("an answer is for a question that is not open", zap.String("site", a.From), zap.Int("domains", len(out.Ignored)))
 	}
-	s.heard(ctx, a.From)
+	s.recordHeardFrom(ctx, a.From)
 	return out, nil
 }
 
-func learnt(state domain.State, a domain.Message) Learnt {
+func classifyAnswer(state domain.State, a domain.Message) Learnt {
 	out := Learnt{Waits: map[domain.Pattern]string{}}
 	for _, d := range a.Domains {
 		switch {
@@ -126,7 +127,7 @@ func learnt(state domain.State, a domain.Message) Learnt {
 	return out
 }
 
-func (s *Service) heard(ctx context.Context, site string) {
+func (s *Service) recordHeardFrom(ctx context.Context, site string) {
 	if err := s.replica.Store.HeardFrom(ctx, site); err != nil {
 		s.log.Warn("store when a site was heard", zap.String("site", site), zap.Error(err))
 	}
@@ -135,13 +136,14 @@ func (s *Service) heard(ctx context.Context, site string) {
 // errOtherQuestion is for an answer that was made earlier, or by another site.
 var errOtherQuestion = errors.New("the answer is not for this question")
 
-// exchange asks another site and takes over its answer, and the keys that it has signed just now.
-func (s *Service) exchange(ctx context.Context, to domain.Peer) (Learnt, error) {
+// syncWithPeer asks another site, applies its answer, and stores the keys that it has signed just
+// now.
+func (s *Service) syncWithPeer(ctx context.Context, to domain.Peer) (Learnt, error) {
 	q, err := s.Question(ctx, to.Name, false)
 	if err != nil {
 		return Learnt{}, err
 	}
-	q.Survey = comparing(s.cache.Map(), to.Name)
+	q.Survey = handoverSurvey(s.cache.Map(), to.Name)
 	a, err := s.cfg.Link.Ask(ctx, to, q)
 	if err == nil && (a.ID != q.ID || a.From != to.Name) {
 		s.metrics.ignored.Inc()
@@ -150,10 +152,10 @@ func (s *Service) exchange(ctx context.Context, to domain.Peer) (Learnt, error) 
 	if err != nil {
 		return Learnt{}, fmt.Errorf("ask site %s: %w", to.Name, err)
 	}
-	s.talks.told(to.Name, q.Survey, a.Report)
+	s.polls.storeReport(to.Name, q.Survey, a.Report)
 	out, err := s.Learn(ctx, a)
 	if err == nil && (a.Credentials.Trust != to.Trust || !slices.Equal(a.Credentials.Keys, to.Keys)) {
-		_, err = s.change(ctx, func(state domain.State, f domain.Facts) (domain.Change, error) {
+		_, err = s.changeState(ctx, func(state domain.State, f domain.Facts) (domain.Change, error) {
 			return state.TrustSite(f, to.Name, a.Credentials), nil
 		})
 	}

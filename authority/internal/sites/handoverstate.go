@@ -14,14 +14,14 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// Limits of what goes along with one domain, and with one answer.
+// Limits of the handover state of one domain, and of one answer.
 const (
 	MaxOrdinals = 10_000
 	MaxClosings = 1000 // freezes and drains
 )
 
-// Luggage is what goes along with a domain. Without it a frozen or outdated deployment would pass at
-// the new site.
+// Luggage is the handover state of a domain. Without it the new site would admit a frozen or
+// outdated deployment.
 type Luggage struct {
 	Pattern domain.Pattern `json:"pattern"`
 	// Closings are all freezes and drains that are alive, cut down to the domain.
@@ -30,17 +30,17 @@ type Luggage struct {
 	Ordinals map[string]uint64 `json:"ordinals,omitempty"`
 }
 
-// pack adds the luggage of each domain that the asker gains by an answer. Nothing of it changes once
-// the domain is another site's, so a repeat gets the same. A domain whose luggage does not fit beside
-// the others comes with the next answer.
-func (s *Service) pack(ctx context.Context, state domain.State, q Letter, a *Letter) error {
+// attachHandoverState adds the handover state of each domain that the asker gains by an answer.
+// That state does not change once the domain is another site's, so a retry gets the same. A domain
+// whose state does not fit beside the others comes with the next answer.
+func (s *Service) attachHandoverState(ctx context.Context, state domain.State, q Letter, a *Letter) error {
 	ordinals, closings := 0, 0
 	for i, d := range a.Domains {
 		hadIt := func(asked domain.Entry) bool { return asked.Pattern == d.Pattern && asked.Site == q.From }
 		if d.Nonce == "" || d.Site != q.From || slices.ContainsFunc(q.Domains, hadIt) {
 			continue
 		}
-		l, err := s.luggage(ctx, state.Index(), d.Pattern, a.Now)
+		l, err := s.buildHandoverState(ctx, state.Index(), d.Pattern, a.Now)
 		if err != nil {
 			return err
 		}
@@ -53,18 +53,18 @@ func (s *Service) pack(ctx context.Context, state domain.State, q Letter, a *Let
 	return nil
 }
 
-// luggage stays within the limits. A handover never passes them, but a site that was restored can gain
-// a domain without one.
-func (s *Service) luggage(ctx context.Context, m *domain.Map, p domain.Pattern, now time.Time) (l Luggage, err error) {
+// buildHandoverState truncates to the limits. A handover never exceeds them, but a site that was
+// restored can gain a domain without one.
+func (s *Service) buildHandoverState(ctx context.Context, m *domain.Map, p domain.Pattern, now time.Time) (l Luggage, err error) {
 	l.Pattern = p
-	alive, err := s.promisesIn(ctx, p, now)
+	alive, err := s.listLiveReservations(ctx, p, now)
 	if err != nil {
 		return l, err
 	}
-	if l.Ordinals, err = s.ordinalsIn(ctx, m, p); err != nil {
+	if l.Ordinals, err = s.listDomainOrdinals(ctx, m, p); err != nil {
 		return l, err
 	}
-	if l.Closings = closingsIn(m, p, alive); len(l.Closings) > MaxClosings || len(l.Ordinals) > MaxOrdinals {
+	if l.Closings = freezesAndDrainsIn(m, p, alive); len(l.Closings) > MaxClosings || len(l.Ordinals) > MaxOrdinals {
 		s.log.Warn("only a part of the freezes, drains and ordinals of a domain goes along", zap.String("domain", string(p)))
 		l.Closings = l.Closings[:min(len(l.Closings), MaxClosings)]
 		for name := range l.Ordinals {
@@ -73,20 +73,20 @@ func (s *Service) luggage(ctx context.Context, m *domain.Map, p domain.Pattern, 
 			}
 		}
 	}
-	return l, s.addLowered(ctx, m, &l)
+	return l, s.addLoweredOrdinals(ctx, m, &l)
 }
 
-// promisesIn lists what is alive and overlaps p, also in the domains inside it.
-func (s *Service) promisesIn(ctx context.Context, p domain.Pattern, now time.Time) ([]reservation.Reservation, error) {
-	alive, err := s.replica.Store.Promises(ctx, store.PromiseFilter{Scopes: selection(p), AsOf: now})
+// listLiveReservations lists the live reservations that overlap p, also in the domains inside it.
+func (s *Service) listLiveReservations(ctx context.Context, p domain.Pattern, now time.Time) ([]reservation.Reservation, error) {
+	alive, err := s.replica.Store.Promises(ctx, store.PromiseFilter{Scopes: patternToSelection(p), AsOf: now})
 	if err != nil {
 		return nil, fmt.Errorf("list the reservations of %s: %w", p, err)
 	}
 	return alive, nil
 }
 
-// closingsIn returns what the freezes and drains say about a domain.
-func closingsIn(m *domain.Map, p domain.Pattern, alive []reservation.Reservation) (parts []reservation.Reservation) {
+// freezesAndDrainsIn returns the parts of the freezes and drains that apply to a domain.
+func freezesAndDrainsIn(m *domain.Map, p domain.Pattern, alive []reservation.Reservation) (parts []reservation.Reservation) {
 	others := m.Inside(p)
 	for _, r := range alive {
 		if r.Kind != reservation.Units {
@@ -96,16 +96,16 @@ func closingsIn(m *domain.Map, p domain.Pattern, alive []reservation.Reservation
 	return parts
 }
 
-// ordinalsIn stops soon after MaxOrdinals.
-func (s *Service) ordinalsIn(ctx context.Context, m *domain.Map, p domain.Pattern) (map[string]uint64, error) {
+// listDomainOrdinals stops soon after MaxOrdinals.
+func (s *Service) listDomainOrdinals(ctx context.Context, m *domain.Map, p domain.Pattern) (map[string]uint64, error) {
 	out := map[string]uint64{}
 	for after := (scope.ID{}); len(out) <= MaxOrdinals; {
-		page, err := s.replica.Store.Ordinals(ctx, selection(p), after, MaxOrdinals+1)
+		page, err := s.replica.Store.Ordinals(ctx, patternToSelection(p), after, MaxOrdinals+1)
 		if err != nil {
 			return nil, fmt.Errorf("list the ordinals of %s: %w", p, err)
 		}
 		for _, r := range page {
-			if after = r.Scope.ID(); inside(m, p, r.Scope) {
+			if after = r.Scope.ID(); isScopeInDomain(m, p, r.Scope) {
 				out[r.Scope.String()] = r.Ordinal
 			}
 		}
@@ -116,17 +116,17 @@ func (s *Service) ordinalsIn(ctx context.Context, m *domain.Map, p domain.Patter
 	return out, nil
 }
 
-// addLowered lists the ordinals that a person has lowered to none, as far as the audit log has that.
+// addLoweredOrdinals lists the ordinals that an operator has lowered to none, as far as the audit log has that.
 // The other site may still have the mistake from an earlier time.
-func (s *Service) addLowered(ctx context.Context, m *domain.Map, l *Luggage) error {
-	f := store.AuditFilter{By: store.People, Actions: []string{"ordinal-lowered"}, Within: selection(l.Pattern)}
+func (s *Service) addLoweredOrdinals(ctx context.Context, m *domain.Map, l *Luggage) error {
+	f := store.AuditFilter{By: store.People, Actions: []string{"ordinal-lowered"}, Within: patternToSelection(l.Pattern)}
 	lines, err := s.replica.Store.FindAudit(ctx, f, nil, MaxOrdinals)
 	if err != nil {
 		return fmt.Errorf("list the lowered ordinals of %s: %w", l.Pattern, err)
 	}
 	for _, line := range lines {
 		sc, err := scope.Parse(line.Scope)
-		if _, listed := l.Ordinals[line.Scope]; err == nil && !listed && inside(m, l.Pattern, sc) && len(l.Ordinals) < MaxOrdinals {
+		if _, listed := l.Ordinals[line.Scope]; err == nil && !listed && isScopeInDomain(m, l.Pattern, sc) && len(l.Ordinals) < MaxOrdinals {
 			l.Ordinals[line.Scope] = 0
 		}
 	}

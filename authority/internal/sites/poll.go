@@ -15,64 +15,64 @@ import (
 
 // The times between two questions to one site.
 const (
-	askAgain   = time.Second // after one that failed, or while a wish is open
-	askAtLeast = 10 * time.Second
+	pollRetryInterval = time.Second // after one that failed, or while a request is open
+	maxPollInterval   = 10 * time.Second
 )
 
-// talks is how the questions of this replica have gone.
-type talks struct {
+// peerPolls records this replica's last question to each other site.
+type peerPolls struct {
 	mu     sync.Mutex
-	bySite map[string]talk
+	bySite map[string]peerPoll
 }
 
-type talk struct {
-	asking  bool
-	at      boottime.Instant
-	serial  uint64 // of the state that was sent
-	failure string
-	waits   map[domain.Pattern]string
+type peerPoll struct {
+	inFlight bool
+	at       boottime.Instant
+	serial   uint64 // of the state that was sent
+	failure  string
+	waits    map[domain.Pattern]string
 
 	surveyed []string // the patterns of report
 	report   *Report  // in the last answer
 }
 
-func (t *talks) of(site string) talk {
+func (t *peerPolls) forSite(site string) peerPoll {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.bySite[site]
 }
 
-// begin reports whether a question is due, and notes that it is under way.
-func (t *talks) begin(site string, serial uint64, at boottime.Instant, every time.Duration) bool {
+// beginIfDue reports whether a question is due, and notes that it is under way.
+func (t *peerPolls) beginIfDue(site string, serial uint64, at boottime.Instant, every time.Duration) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	last := t.bySite[site]
 	if last.failure != "" {
-		every = askAgain
+		every = pollRetryInterval
 	}
-	if last.asking || (last.serial == serial && at.Sub(last.at) < every) {
+	if last.inFlight || (last.serial == serial && at.Sub(last.at) < every) {
 		return false
 	}
 	if t.bySite == nil {
-		t.bySite = map[string]talk{}
+		t.bySite = map[string]peerPoll{}
 	}
-	last.asking, last.at, last.serial = true, at, serial
+	last.inFlight, last.at, last.serial = true, at, serial
 	t.bySite[site] = last
 	return true
 }
 
-// end stores the result of a question, and returns the failure before it.
-func (t *talks) end(site, failure string, waits map[domain.Pattern]string) (before string) {
+// finishPoll stores the result of a question, and returns the failure before it.
+func (t *peerPolls) finishPoll(site, failure string, waits map[domain.Pattern]string) (before string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	last := t.bySite[site]
-	before, last.asking, last.failure, last.waits = last.failure, false, failure, waits
+	before, last.inFlight, last.failure, last.waits = last.failure, false, failure, waits
 	t.bySite[site] = last
 	return before
 }
 
-// told stores the report of an answer. Survey and report may be nil.
-func (t *talks) told(site string, asked *Survey, report *Report) {
+// storeReport stores the report of an answer. Survey and report may be nil.
+func (t *peerPolls) storeReport(site string, asked *Survey, report *Report) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	last, known := t.bySite[site]
@@ -98,31 +98,32 @@ func (s *Service) Wishes(site string) bool {
 	return m != nil && m.Wishes(site)
 }
 
-// Talk asks another site if that is due: after a change, while a wish is open, and now and then. Call
-// it every domain.AttendEvery for each of Peers. It logs a failure, and the end of it.
+// Talk polls another site if that is due: after a change, while a request is open, and
+// periodically. Call it every domain.AttendEvery for each of Peers. It logs a failure, and the
+// recovery.
 func (s *Service) Talk(ctx context.Context, site string) {
 	m, at := s.cache.Map(), s.replica.Clock.Boot()
 	if m == nil || !s.cache.Presence().In(at) {
 		return
 	}
-	every := min(s.cfg.Live, askAtLeast)
+	every := min(s.cfg.Live, maxPollInterval)
 	if m.Wishes(site) {
-		every = askAgain
+		every = pollRetryInterval
 	}
 	peer, known := m.Peer(site)
-	if !known || !s.talks.begin(site, m.Serial, at, every) {
+	if !known || !s.polls.beginIfDue(site, m.Serial, at, every) {
 		return
 	}
-	got, err := s.exchange(ctx, peer)
+	got, err := s.syncWithPeer(ctx, peer)
 	if err == nil {
 		s.metrics.questions.WithLabelValues("answered").Inc()
-		if s.talks.end(site, "", got.Waits) != "" {
+		if s.polls.finishPoll(site, "", got.Waits) != "" {
 			s.log.Info("a site answers again", zap.String("site", site))
 		}
 		return
 	}
 	s.metrics.questions.WithLabelValues("failed").Inc()
-	if s.talks.end(site, err.Error(), nil) == "" && !errors.Is(err, domaincache.ErrWaits) && ctx.Err() != context.Canceled {
+	if s.polls.finishPoll(site, err.Error(), nil) == "" && !errors.Is(err, domaincache.ErrWaits) && ctx.Err() != context.Canceled {
 		s.log.Warn("a site does not answer", zap.String("site", site), zap.Error(err))
 	}
 }

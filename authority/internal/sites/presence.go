@@ -9,8 +9,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/domain"
 )
 
-// Attend renews the row of this replica, and lets the site come back if it may have been down (S4).
-// Call it every domain.AttendEvery, one call at a time.
+// Attend renews the presence row of this replica, and records the site's return if it may have been
+// down (S4). Call it every domain.AttendEvery, one call at a time.
 func (s *Service) Attend(ctx context.Context) error {
 	asked := s.replica.Clock.Boot()
 	before := s.cache.Presence()
@@ -28,15 +28,16 @@ func (s *Service) Attend(ctx context.Context) error {
 	}
 	s.cache.SetPresence(next)
 	if comeBack || s.cache.Stale(a.Generation) {
-		return s.comeBack(ctx, comeBack)
+		return s.recordSiteReturn(ctx, comeBack)
 	}
 	return nil
 }
 
-// comeBack stores that the site came back. Unless it may have been down, another replica can have done that.
-func (s *Service) comeBack(ctx context.Context, down bool) error {
+// recordSiteReturn stores that the site is back. Unless it may have been down, another replica can
+// have done that already.
+func (s *Service) recordSiteReturn(ctx context.Context, down bool) error {
 	asked := s.replica.Clock.Boot()
-	r, err := s.records(ctx)
+	r, err := s.readRecords(ctx)
 	if err != nil || (!down && !r.Stale()) {
 		return err
 	}
@@ -44,11 +45,11 @@ func (s *Service) comeBack(ctx context.Context, down bool) error {
 		if err := s.replica.Engine.Cut(ctx, "the database has lost a change of the domains"); err != nil {
 			return err
 		}
-		if r, err = s.records(ctx); err != nil {
+		if r, err = s.readRecords(ctx); err != nil {
 			return err
 		}
 	}
-	_, err = s.apply(ctx, r, func(state domain.State, f domain.Facts) (domain.Change, error) {
+	_, err = s.applyRule(ctx, r, func(state domain.State, f domain.Facts) (domain.Change, error) {
 		return state.ComeBack(f, r.NewestSeen)
 	})
 	if err == nil {
@@ -57,7 +58,7 @@ func (s *Service) comeBack(ctx context.Context, down bool) error {
 	return err
 }
 
-// Leave says in the row of this replica that it stops, so that the next one does not wait for it.
+// Leave records in the row of this replica that it stops, so that the next one does not wait for it.
 // Call it after the last Attend.
 func (s *Service) Leave(ctx context.Context) error {
 	s.cache.SetPresence(domain.Presence{})
