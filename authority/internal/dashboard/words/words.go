@@ -52,12 +52,12 @@ func Span(d time.Duration) string {
 
 // Clock says when something happens: the time alone on the day of now, with the weekday within
 // six days, and with the date otherwise.
-func Clock(t, now time.Time) string { return day(t, now) + t.UTC().Format("15:04") }
+func Clock(t, now time.Time) string { return dayPrefix(t, now) + t.UTC().Format("15:04") }
 
 // Second is Clock with seconds.
-func Second(t, now time.Time) string { return day(t, now) + t.UTC().Format(time.TimeOnly) }
+func Second(t, now time.Time) string { return dayPrefix(t, now) + t.UTC().Format(time.TimeOnly) }
 
-func day(t, now time.Time) string {
+func dayPrefix(t, now time.Time) string {
 	const whole = 24 * time.Hour
 	t, now = t.UTC(), now.UTC()
 	switch apart := t.Truncate(whole).Sub(now.Truncate(whole)).Abs(); {
@@ -71,7 +71,7 @@ func day(t, now time.Time) string {
 	return t.Format("2 Jan 2006 ")
 }
 
-// Ordinal writes a place in a queue: 1st, 2nd, 11th.
+// Ordinal writes a position in a queue: 1st, 2nd, 11th.
 func Ordinal(n int) string {
 	suffix := "th"
 	if tens := n % 100 / 10; tens != 1 && n%10 >= 1 && n%10 <= 3 {
