@@ -21,9 +21,9 @@ import (
 )
 
 const (
-	stepTimeout   = 3 * time.Second  // each of: connect, shake hands, begin to answer
-	cardTimeout   = 5 * time.Second  // the whole call
-	letterTimeout = 30 * time.Second // the whole call; a long answer on a slow link needs it
+	stepTimeout    = 3 * time.Second  // each of: connect, TLS handshake, response headers
+	cardTimeout    = 5 * time.Second  // the whole call
+	messageTimeout = 30 * time.Second // the whole call; a long answer on a slow link needs it
 
 	maxRefusal = 4 << 10
 )
@@ -34,28 +34,28 @@ type card struct {
 	Nonce string `json:"nonce"` // of the request
 }
 
-// Hello implements sites.Link. It takes any certificate: the card proves its key, and a person
+// Hello implements sites.Link. It takes any certificate: the card proves its key, and an operator
 // compares that.
 func (l *Link) Hello(ctx context.Context, address string) (domain.Card, error) {
-	c, _, err := fetchCard(ctx, address, anyCertificate())
+	c, _, err := fetchCard(ctx, address, skipVerifyTLSConfig())
 	return c, err
 }
 
-func anyCertificate() *tls.Config {
+func skipVerifyTLSConfig() *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: true}
 }
 
-func fetchCard(ctx context.Context, address string, security *tls.Config) (domain.Card, envelope, error) {
+func fetchCard(ctx context.Context, address string, tlsConfig *tls.Config) (domain.Card, envelope, error) {
 	ctx, cancel := context.WithTimeout(ctx, cardTimeout)
 	defer cancel()
 	nonce := rand.Text()
-	text, err := call(ctx, security, request{method: http.MethodGet, address: address + cardPath + "?nonce=" + nonce, limit: maxCard})
+	text, err := doRequest(ctx, tlsConfig, request{method: http.MethodGet, address: address + cardPath + "?nonce=" + nonce, limit: maxCard})
 	if err != nil {
 		return domain.Card{}, envelope{}, err
 	}
 	var c card
-	e, err := split(cardType, text)
-	if err != nil || !decode(e.payload, &c) || c.Name != e.site || !storable(c.Credentials) || e.verify(domain.Credentials{Keys: c.Keys[:1]}) != nil {
+	e, err := parseEnvelope(cardType, text)
+	if err != nil || !decodeSegment(e.payload, &c) || c.Name != e.site || !areCredentialsWellFormed(c.Credentials) || e.verifySignature(domain.Credentials{Keys: c.Keys[:1]}) != nil {
 		return domain.Card{}, envelope{}, errors.New("the answer is not the signed card of a site")
 	}
 	if c.Nonce != nonce {
@@ -66,27 +66,27 @@ func fetchCard(ctx context.Context, address string, security *tls.Config) (domai
 
 // Reach fails if Ask would fail for the certificate of a site, and says what to do.
 func (l *Link) Reach(ctx context.Context, to domain.Peer) error {
-	_, _, err := fetchCard(ctx, to.Address, l.security(to.Trust))
-	return advise(to, err)
+	_, _, err := fetchCard(ctx, to.Address, l.tlsConfigTrusting(to.Trust))
+	return addCertificateHint(to, err)
 }
 
-// Ask implements sites.Link. If the certificate is of an unknown CA, it looks whether a known key of
+// Ask implements sites.Link. If the certificate is of an unknown CA, it checks whether a known key of
 // the site has signed that CA just now.
 func (l *Link) Ask(ctx context.Context, to domain.Peer, question sites.Letter) (sites.Letter, error) {
-	ctx, cancel := context.WithTimeout(ctx, letterTimeout)
+	ctx, cancel := context.WithTimeout(ctx, messageTimeout)
 	defer cancel()
-	r, err := l.post(to, question)
+	r, err := l.buildQuestionRequest(to, question)
 	if err != nil {
 		return sites.Letter{}, err
 	}
-	text, err := call(ctx, l.security(to.Trust), r)
+	text, err := doRequest(ctx, l.tlsConfigTrusting(to.Trust), r)
 	if errors.As(err, new(x509.UnknownAuthorityError)) {
-		if c, e, failed := fetchCard(ctx, to.Address, anyCertificate()); failed == nil && c.Name == to.Name && e.verify(to.Credentials) == nil {
-			text, err = call(ctx, l.security(c.Trust), r)
+		if c, e, failed := fetchCard(ctx, to.Address, skipVerifyTLSConfig()); failed == nil && c.Name == to.Name && e.verifySignature(to.Credentials) == nil {
+			text, err = doRequest(ctx, l.tlsConfigTrusting(c.Trust), r)
 		}
 	}
 	if err != nil {
-		return sites.Letter{}, advise(to, err)
+		return sites.Letter{}, addCertificateHint(to, err)
 	}
 	return l.Open(ctx, text, func(_ context.Context, name string) (domain.Peer, error) {
 		if name != to.Name {
@@ -99,19 +99,19 @@ func (l *Link) Ask(ctx context.Context, to domain.Peer, question sites.Letter) (
 type request struct {
 	method, address string
 	pass, body      []byte
-	limit           int64 // of the answer
+	limit           int64 // of the response
 }
 
-func (l *Link) post(to domain.Peer, question sites.Letter) (r request, err error) {
-	r = request{method: http.MethodPost, address: to.Address + questionsPath, limit: MaxLetter}
-	if r.body, err = l.Seal(question); err == nil && len(r.body) > maxUnknown {
-		r.pass, err = l.seal(passType, question.From, struct{}{})
+func (l *Link) buildQuestionRequest(to domain.Peer, question sites.Letter) (r request, err error) {
+	r = request{method: http.MethodPost, address: to.Address + questionsPath, limit: MaxMessage}
+	if r.body, err = l.Seal(question); err == nil && len(r.body) > maxUnauthenticated {
+		r.pass, err = l.signJWS(passType, question.From, struct{}{})
 	}
 	return r, err
 }
 
-// security trusts the CA of another site for calls to that site only.
-func (l *Link) security(trust string) *tls.Config {
+// tlsConfigTrusting trusts the CA of another site for calls to that site only.
+func (l *Link) tlsConfigTrusting(trust string) *tls.Config {
 	pool, err := x509.SystemCertPool()
 	if err != nil {
 		pool = x509.NewCertPool()
@@ -123,7 +123,7 @@ func (l *Link) security(trust string) *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: pool}
 }
 
-func advise(to domain.Peer, err error) error {
+func addCertificateHint(to domain.Peer, err error) error {
 	switch {
 	case errors.As(err, new(x509.HostnameError)):
 		return fmt.Errorf("%w; use an address that the certificate names, or make another one at %s with `forgeyard-authority ca renew-server --host`", err, to.Name)
@@ -133,9 +133,9 @@ func advise(to domain.Peer, err error) error {
 	return err
 }
 
-// call uses a connection of its own: calls are rare, and one that a cut link has left behind would
+// doRequest uses a connection of its own: calls are rare, and one that a broken link has left behind would
 // delay the next question.
-func call(ctx context.Context, security *tls.Config, q request) ([]byte, error) {
+func doRequest(ctx context.Context, tlsConfig *tls.Config, q request) ([]byte, error) {
 	r, err := http.NewRequestWithContext(ctx, q.method, q.address, bytes.NewReader(q.body))
 	if err != nil || r.URL.Scheme != "https" {
 		return nil, errors.New("the address must begin with https://")
@@ -147,7 +147,7 @@ func call(ctx context.Context, security *tls.Config, q request) ([]byte, error) 
 	client := http.Client{
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Transport: &http.Transport{
-			DialContext: (&net.Dialer{Timeout: stepTimeout}).DialContext, TLSClientConfig: security, TLSHandshakeTimeout: stepTimeout,
+			DialContext: (&net.Dialer{Timeout: stepTimeout}).DialContext, TLSClientConfig: tlsConfig, TLSHandshakeTimeout: stepTimeout,
 			ResponseHeaderTimeout: stepTimeout, MaxResponseHeaderBytes: 64 << 10, DisableKeepAlives: true, DisableCompression: true,
 		},
 	}
@@ -159,12 +159,12 @@ func call(ctx context.Context, security *tls.Config, q request) ([]byte, error) 
 		return nil, err
 	}
 	defer response.Body.Close()
-	return answerOf(response, q.limit)
+	return readResponseBody(response, q.limit)
 }
 
-func answerOf(response *http.Response, limit int64) ([]byte, error) {
+func readResponseBody(response *http.Response, limit int64) ([]byte, error) {
 	if response.StatusCode != http.StatusOK {
-		return nil, refusalOf(response)
+		return nil, refusalToError(response)
 	}
 	text, err := io.ReadAll(io.LimitReader(response.Body, limit+1))
 	if err != nil {
@@ -176,8 +176,8 @@ func answerOf(response *http.Response, limit int64) ([]byte, error) {
 	return text, nil
 }
 
-// refusalOf returns text only. A refusal is not signed, and must not pass for one of this site.
-func refusalOf(response *http.Response) error {
+// refusalToError returns text only. A refusal is not signed, and must not pass for one of this site.
+func refusalToError(response *http.Response) error {
 	var r refusal
 	if json.NewDecoder(io.LimitReader(response.Body, maxRefusal)).Decode(&r) != nil || r.Refusal == "" {
 		return fmt.Errorf("HTTP status %d: this is not the listener for people of an authority that knows sites", response.StatusCode)

@@ -50,7 +50,7 @@ func card(by byte, c domain.Credentials, nonce string) string {
 func TestAskSaysWhatIsWrongWithAResponse(t *testing.T) {
 	t.Parallel()
 	west, stranger := link(t, 2), link(t, 3)
-	forged := seal(t, stranger, letter(stranger))
+	forged := seal(t, stranger, newMessage(stranger))
 	for want, respond := range map[string]http.HandlerFunc{
 		"HTTP status 307": func(w http.ResponseWriter, r *http.Request) {
 			http.Redirect(w, r, "/elsewhere", http.StatusTemporaryRedirect)
@@ -62,12 +62,12 @@ func TestAskSaysWhatIsWrongWithAResponse(t *testing.T) {
 		"no question or answer": func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<html>") },
 		"no key that is stored": func(w http.ResponseWriter, _ *http.Request) { w.Write(forged) },
 		"longer than the limit": func(w http.ResponseWriter, _ *http.Request) {
-			fmt.Fprint(w, strings.Repeat("x", transport.MaxLetter+1))
+			fmt.Fprint(w, strings.Repeat("x", transport.MaxMessage+1))
 		},
 	} {
 		east := serve(t, respond)
 		eventually(t, func(c *assert.CollectT) {
-			_, err := west.Ask(t.Context(), east, letter(west))
+			_, err := west.Ask(t.Context(), east, newMessage(west))
 			require.ErrorContains(c, err, want)
 		})
 	}
@@ -77,7 +77,7 @@ func TestAskGivesUpOnASiteThatIsSilent(t *testing.T) {
 	t.Parallel()
 	west := link(t, 2)
 	east := serve(t, func(http.ResponseWriter, *http.Request) { <-t.Context().Done() })
-	_, err := west.Ask(t.Context(), east, letter(west))
+	_, err := west.Ask(t.Context(), east, newMessage(west))
 	require.ErrorContains(t, err, "timeout")
 }
 
@@ -114,7 +114,7 @@ func TestANewCAIsBelievedOnlyIfAKnownKeySignsIt(t *testing.T) {
 		published.Store(domain.Credentials{Keys: link(t, by).Credentials().Keys, Trust: east.Trust})
 		east.Trust = ""
 		eventually(t, func(c *assert.CollectT) {
-			_, err := west.Ask(t.Context(), east, letter(west))
+			_, err := west.Ask(t.Context(), east, newMessage(west))
 			require.ErrorContains(c, err, want)
 		})
 		require.Equal(t, by == 1, asked.Load())

@@ -16,12 +16,12 @@ import (
 
 // Limits of sealed texts, in bytes.
 const (
-	MaxLetter   = 16 << 20 // 1,000 domains and 10,000 ordinals
+	MaxMessage  = 16 << 20 // 1,000 domains and 10,000 ordinals
 	MaxQuestion = 4 << 20  // 1,000 domains; for one that comes over the network
 
-	maxUnknown = 64 << 10 // a question that is read before its sender is known
-	maxCard    = 256 << 10
-	maxTrust   = 64 << 10
+	maxUnauthenticated = 64 << 10 // a question that is read before its sender is known
+	maxCard            = 256 << 10
+	maxTrust           = 64 << 10
 )
 
 // MaxKeys is how many keys a site can have at a time.
@@ -69,8 +69,8 @@ func New(cfg Config) (*Link, error) {
 // Credentials returns what this site publishes.
 func (l *Link) Credentials() domain.Credentials { return l.own }
 
-// publicKeys passes over what is no key.
-func publicKeys(c domain.Credentials) map[string]ed25519.PublicKey {
+// publicKeysByID skips entries that are not valid keys.
+func publicKeysByID(c domain.Credentials) map[string]ed25519.PublicKey {
 	byID := map[string]ed25519.PublicKey{}
 	for _, text := range c.Keys {
 		if key, err := base64.StdEncoding.DecodeString(text); err == nil && len(key) == ed25519.PublicKeySize {
@@ -80,13 +80,13 @@ func publicKeys(c domain.Credentials) map[string]ed25519.PublicKey {
 	return byID
 }
 
-// storable reports whether credentials are of a size and form that a site can have published.
-func storable(c domain.Credentials) bool {
+// areCredentialsWellFormed reports whether credentials are of a size and form that a site can have published.
+func areCredentialsWellFormed(c domain.Credentials) bool {
 	if len(c.Keys) == 0 || len(c.Keys) > MaxKeys || len(c.Trust) > maxTrust {
 		return false
 	}
 	for _, key := range c.Keys {
-		if len(publicKeys(domain.Credentials{Keys: []string{key}})) == 0 {
+		if len(publicKeysByID(domain.Credentials{Keys: []string{key}})) == 0 {
 			return false
 		}
 	}

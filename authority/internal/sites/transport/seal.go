@@ -22,14 +22,14 @@ const Malformed domain.Reason = "malformed"
 
 // The types of sealed texts.
 const (
-	letterType = "site-letter+jws"
-	passType   = "site-pass+jws" // says only who sends a request
-	cardType   = "site-card+jws"
+	messageType = "site-letter+jws"
+	passType    = "site-pass+jws" // says only who sends a request
+	cardType    = "site-card+jws"
 )
 
 const maxHeader = 1 << 10 // encoded
 
-func segment() *base64.Encoding { return base64.RawURLEncoding.Strict() }
+func segmentEncoding() *base64.Encoding { return base64.RawURLEncoding.Strict() }
 
 // header names the sender, so that its keys are found without reading the payload.
 type header struct {
@@ -39,29 +39,29 @@ type header struct {
 	Site      string `json:"iss"`
 }
 
-// envelope is a sealed text in its parts. Nothing of it is believed yet.
+// envelope is a sealed text in its parts. Nothing of it is verified yet.
 type envelope struct {
 	site    string
 	payload string // encoded
-	seals   []seal
+	seals   []jwsSignature
 }
 
-type seal struct {
+type jwsSignature struct {
 	header    string // encoded
 	key       string
 	signature []byte
 }
 
-// Seal signs a letter. The result is one line of ASCII.
-func (l *Link) Seal(letter sites.Letter) ([]byte, error) {
-	text, err := l.seal(letterType, letter.From, letter)
-	if len(text) > MaxLetter {
-		return nil, domain.Refuse(domain.TooMany, "the letter has %d bytes, and the limit is %d", len(text), MaxLetter)
+// Seal signs a message. The result is one line of ASCII.
+func (l *Link) Seal(message sites.Letter) ([]byte, error) {
+	text, err := l.signJWS(messageType, message.From, message)
+	if len(text) > MaxMessage {
+		return nil, domain.Refuse(domain.TooMany, "the letter has %d bytes, and the limit is %d", len(text), MaxMessage)
 	}
 	return text, err
 }
 
-func (l *Link) seal(kind, site string, content any) ([]byte, error) {
+func (l *Link) signJWS(kind, site string, content any) ([]byte, error) {
 	if len(l.keys) == 0 {
 		return nil, domain.Refuse(domain.NoSites, "this authority is no site; set site.name and site.key_file in its configuration")
 	}
@@ -69,7 +69,7 @@ func (l *Link) seal(kind, site string, content any) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("seal: %w", err)
 	}
-	payload := segment().EncodeToString(plain)
+	payload := segmentEncoding().EncodeToString(plain)
 	var parts []string
 	shown := payload
 	for _, key := range l.keys {
@@ -77,51 +77,51 @@ func (l *Link) seal(kind, site string, content any) ([]byte, error) {
 		if err != nil {
 			return nil, fmt.Errorf("seal: %w", err)
 		}
-		head := segment().EncodeToString(h)
+		head := segmentEncoding().EncodeToString(h)
 		signature, err := jwt.SigningMethodEdDSA.Sign(head+"."+payload, key)
 		if err != nil {
 			return nil, fmt.Errorf("seal: %w", err)
 		}
-		parts, shown = append(parts, head+"."+shown+"."+segment().EncodeToString(signature)), ""
+		parts, shown = append(parts, head+"."+shown+"."+segmentEncoding().EncodeToString(signature)), ""
 	}
 	return []byte(strings.Join(parts, "~") + "\n"), nil
 }
 
-// Open returns a letter that a known key of its sender has signed. It takes the text as editors and
+// Open returns a message that a known key of its sender has signed. It takes the text as editors and
 // shells save it, also with its line broken. It fails with the error of peer, or with a
 // *domain.RefusedError for Malformed or domain.WrongKey.
 func (l *Link) Open(ctx context.Context, sealed []byte, peer func(context.Context, string) (domain.Peer, error)) (sites.Letter, error) {
-	e, err := split(letterType, sealed)
+	e, err := parseEnvelope(messageType, sealed)
 	if err == nil {
-		err = e.check(ctx, peer)
+		err = e.verifySender(ctx, peer)
 	}
 	if err != nil {
 		return sites.Letter{}, err
 	}
-	return e.letter()
+	return e.decodeMessage()
 }
 
-func (e envelope) check(ctx context.Context, peer func(context.Context, string) (domain.Peer, error)) error {
+func (e envelope) verifySender(ctx context.Context, peer func(context.Context, string) (domain.Peer, error)) error {
 	from, err := peer(ctx, e.site)
 	if err != nil {
 		return err
 	}
-	return e.verify(from.Credentials)
+	return e.verifySignature(from.Credentials)
 }
 
-// letter is for an envelope that was checked.
-func (e envelope) letter() (sites.Letter, error) {
-	var letter sites.Letter
-	if !decode(e.payload, &letter) || letter.From != e.site || !storable(letter.Credentials) {
+// decodeMessage must be called only after the signature was verified.
+func (e envelope) decodeMessage() (sites.Letter, error) {
+	var message sites.Letter
+	if !decodeSegment(e.payload, &message) || message.From != e.site || !areCredentialsWellFormed(message.Credentials) {
 		return sites.Letter{}, domain.Refuse(Malformed, "site %s has signed something that is no letter of its own", e.site)
 	}
-	return letter, nil
+	return message, nil
 }
 
-func split(kind string, sealed []byte) (envelope, error) {
+func parseEnvelope(kind string, sealed []byte) (envelope, error) {
 	const saved = 3 // UTF-16, and line breaks
-	if len(sealed) > saved*MaxLetter {
-		return envelope{}, domain.Refuse(Malformed, "the text has %d bytes, and the limit is %d", len(sealed), MaxLetter)
+	if len(sealed) > saved*MaxMessage {
+		return envelope{}, domain.Refuse(Malformed, "the text has %d bytes, and the limit is %d", len(sealed), MaxMessage)
 	}
 	malformed := domain.Refuse(Malformed, "the text is no question or answer of a site, or a part of it is missing")
 	text, err := textfile.Text(sealed)
@@ -134,17 +134,17 @@ func split(kind string, sealed []byte) (envelope, error) {
 		head, rest, _ := strings.Cut(part, ".")
 		payload, signature, _ := strings.Cut(rest, ".")
 		var h header
-		if i == MaxKeys || len(head) > maxHeader || len(signature) != segment().EncodedLen(ed25519.SignatureSize) || !decode(head, &h) {
+		if i == MaxKeys || len(head) > maxHeader || len(signature) != segmentEncoding().EncodedLen(ed25519.SignatureSize) || !decodeSegment(head, &h) {
 			return envelope{}, malformed
 		}
 		if i == 0 {
 			e.site, e.payload, payload = h.Site, payload, ""
 		}
-		raw, err := segment().DecodeString(signature)
+		raw, err := segmentEncoding().DecodeString(signature)
 		if err != nil || payload != "" || h.Algorithm != jwt.SigningMethodEdDSA.Alg() || h.Type != kind || h.Site != e.site || domain.CheckName(h.Site) != nil {
 			return envelope{}, malformed
 		}
-		e.seals = append(e.seals, seal{head, h.Key, raw})
+		e.seals = append(e.seals, jwsSignature{head, h.Key, raw})
 	}
 	return e, nil
 }
@@ -156,14 +156,14 @@ func dropSpace(c rune) rune {
 	return c
 }
 
-func decode(encoded string, into any) bool {
-	text, err := segment().DecodeString(encoded)
+func decodeSegment(encoded string, into any) bool {
+	text, err := segmentEncoding().DecodeString(encoded)
 	return err == nil && json.Unmarshal(text, into) == nil
 }
 
-// verify checks one signature: the first that names a known key.
-func (e envelope) verify(known domain.Credentials) error {
-	keys := publicKeys(known)
+// verifySignature checks one signature: the first that names a known key.
+func (e envelope) verifySignature(known domain.Credentials) error {
+	keys := publicKeysByID(known)
 	for _, s := range e.seals {
 		key, ok := keys[s.key]
 		if !ok {

@@ -47,7 +47,7 @@ func link(t testing.TB, keys ...byte) *transport.Link {
 	return l
 }
 
-func letter(from *transport.Link) sites.Letter {
+func newMessage(from *transport.Link) sites.Letter {
 	return sites.Letter{ID: "Q1", Credentials: from.Credentials(), Message: domain.Message{
 		From: "east", To: "west", Domains: []domain.Entry{{Claim: domain.Claim{Pattern: "acme/*", Site: "east", Generation: 7}}},
 	}}
@@ -77,20 +77,20 @@ func reason(t testing.TB, err error) domain.Reason {
 func TestALetterOpensHoweverItWasSaved(t *testing.T) {
 	t.Parallel()
 	east := link(t, 1, 2)
-	text := seal(t, east, letter(east))
+	text := seal(t, east, newMessage(east))
 	ways := savedtest.Ways(t, string(text))
 	ways["broken into lines"] = bytes.Join(slices.Collect(slices.Chunk(text, 76)), []byte("\r\n  "))
 	for way, saved := range ways {
 		got, err := open(east, saved)
 		require.NoError(t, err, way)
-		require.Equal(t, letter(east), got, way)
+		require.Equal(t, newMessage(east), got, way)
 	}
 }
 
 func TestALetterIsAPlainJWS(t *testing.T) {
 	t.Parallel()
 	east := link(t, 1)
-	token, err := jwt.Parse(strings.TrimSpace(string(seal(t, east, letter(east)))), func(*jwt.Token) (any, error) { return key(1).Public(), nil })
+	token, err := jwt.Parse(strings.TrimSpace(string(seal(t, east, newMessage(east)))), func(*jwt.Token) (any, error) { return key(1).Public(), nil })
 	require.NoError(t, err)
 	require.Equal(t, "east", token.Claims.(jwt.MapClaims)["from"])
 }
@@ -98,7 +98,7 @@ func TestALetterIsAPlainJWS(t *testing.T) {
 func TestNoChangedOrShortenedLetterOpens(t *testing.T) {
 	t.Parallel()
 	east := link(t, 1)
-	text := bytes.TrimSpace(seal(t, east, letter(east)))
+	text := bytes.TrimSpace(seal(t, east, newMessage(east)))
 	for i := range text {
 		changed := bytes.Clone(text)
 		changed[i] ^= 1
@@ -112,7 +112,7 @@ func TestNoChangedOrShortenedLetterOpens(t *testing.T) {
 func TestOneKnownKeyIsEnough(t *testing.T) {
 	t.Parallel()
 	rotated := link(t, 2, 1)
-	text := seal(t, rotated, letter(rotated))
+	text := seal(t, rotated, newMessage(rotated))
 	for _, known := range []byte{1, 2} {
 		_, err := open(link(t, known), text)
 		require.NoError(t, err)
@@ -142,14 +142,14 @@ func TestOnlyALetterOfTheSignerOpens(t *testing.T) {
 		_, err := open(east, text)
 		require.Equal(t, transport.Malformed, reason(t, err), name)
 	}
-	_, err = signer(t, 1).Public().Verify(time.Time{}, strings.TrimSpace(string(seal(t, east, letter(east)))))
+	_, err = signer(t, 1).Public().Verify(time.Time{}, strings.TrimSpace(string(seal(t, east, newMessage(east)))))
 	require.ErrorIs(t, err, signed.ErrMalformed, "and a letter is no fencing token")
 }
 
 func TestTheMostDomainsFitIntoAQuestion(t *testing.T) {
 	t.Parallel()
 	east, name, words := link(t, 1, 2, 3, 4), strings.Repeat("s", 63), strings.Repeat("w", 1024)
-	q := letter(east)
+	q := newMessage(east)
 	for i := range domain.MaxDomains {
 		pattern := domain.Pattern(fmt.Sprintf("%s/environment:%0200d", name, i))
 		q.Domains = append(q.Domains, domain.Entry{Wish: domain.LetGo, Nonce: name, Claim: domain.Claim{
@@ -158,14 +158,14 @@ func TestTheMostDomainsFitIntoAQuestion(t *testing.T) {
 	}
 	require.Less(t, len(seal(t, east, q)), transport.MaxQuestion)
 
-	q.ID = strings.Repeat("x", transport.MaxLetter)
+	q.ID = strings.Repeat("x", transport.MaxMessage)
 	_, err := east.Seal(q)
 	require.Equal(t, domain.TooMany, reason(t, err))
 }
 
 func FuzzOpen(f *testing.F) {
 	east := link(f, 1, 2)
-	for _, saved := range savedtest.Ways(f, string(seal(f, east, letter(east)))) {
+	for _, saved := range savedtest.Ways(f, string(seal(f, east, newMessage(east)))) {
 		f.Add(saved)
 	}
 	f.Add([]byte("..~..~"))
@@ -175,6 +175,6 @@ func FuzzOpen(f *testing.F) {
 			require.Contains(t, []domain.Reason{transport.Malformed, domain.WrongKey}, reason(t, err))
 			return
 		}
-		require.Equal(t, letter(east), got, "nothing else was signed")
+		require.Equal(t, newMessage(east), got, "nothing else was signed")
 	})
 }

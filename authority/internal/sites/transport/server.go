@@ -38,68 +38,68 @@ type refusal struct {
 type server struct {
 	link  *Link
 	site  *sites.Service
-	reads *pacer
+	reads *cardReader
 	log   *zap.Logger
 }
 
 // Handler serves the paths below Prefix. It needs no bearer token.
 func (l *Link) Handler(site *sites.Service, log *zap.Logger) http.Handler {
-	s := &server{link: l, site: site, reads: newPacer(l.clock, site.Hello), log: log}
+	s := &server{link: l, site: site, reads: newCardReader(l.clock, site.Hello), log: log}
 	routes := http.NewServeMux()
-	routes.HandleFunc("GET "+cardPath, s.card)
-	routes.HandleFunc("POST "+questionsPath, s.question)
+	routes.HandleFunc("GET "+cardPath, s.handleCard)
+	routes.HandleFunc("POST "+questionsPath, s.handleQuestion)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Cache-Control", "no-store")
 		w.Header().Set("X-Content-Type-Options", "nosniff")
 		r = door.Limits{Bytes: MaxQuestion, Within: door.BodyTimeout}.Bound(w, r)
 		if site.Name() == "" {
-			refuse(w, http.StatusNotFound, "that authority is no site; set site.name and site.key_file in its configuration")
+			writeRefusal(w, http.StatusNotFound, "that authority is no site; set site.name and site.key_file in its configuration")
 			return
 		}
 		routes.ServeHTTP(w, r)
 	})
 }
 
-func (s *server) card(w http.ResponseWriter, r *http.Request) {
+func (s *server) handleCard(w http.ResponseWriter, r *http.Request) {
 	nonce := r.URL.Query().Get("nonce")
 	if len(nonce) > maxNonce {
-		refuse(w, http.StatusBadRequest, fmt.Sprintf("the nonce must have at most %d bytes", maxNonce))
+		writeRefusal(w, http.StatusBadRequest, fmt.Sprintf("the nonce must have at most %d bytes", maxNonce))
 		return
 	}
 	var text []byte
-	c, err := s.reads.card(r.Context())
+	c, err := s.reads.awaitFreshCard(r.Context())
 	if err == nil {
-		text, err = s.link.seal(cardType, c.Name, card{c, nonce})
+		text, err = s.link.signJWS(cardType, c.Name, card{c, nonce})
 	}
-	s.reply(w, text, err, zap.DebugLevel)
+	s.writeSealedOrError(w, text, err, zap.DebugLevel)
 }
 
-func (s *server) question(w http.ResponseWriter, r *http.Request) {
-	q, err := s.read(w, r)
+func (s *server) handleQuestion(w http.ResponseWriter, r *http.Request) {
+	q, err := s.readSignedQuestion(w, r)
 	var refused *domain.RefusedError
 	switch {
 	case errors.As(err, new(*http.MaxBytesError)):
-		refuse(w, http.StatusRequestEntityTooLarge, fmt.Sprintf("a question must have at most %d bytes, and %d without the header %s", MaxQuestion, maxUnknown, passHeader))
+		writeRefusal(w, http.StatusRequestEntityTooLarge, fmt.Sprintf("a question must have at most %d bytes, and %d without the header %s", MaxQuestion, maxUnauthenticated, passHeader))
 	case errors.As(err, &refused):
 		s.log.Debug("a question is not believed", zap.String("from", r.RemoteAddr), zap.Error(err))
-		refuse(w, http.StatusForbidden, refused.Detail)
+		writeRefusal(w, http.StatusForbidden, refused.Detail)
 	case err != nil:
-		s.reply(w, nil, err, zap.DebugLevel)
+		s.writeSealedOrError(w, nil, err, zap.DebugLevel)
 	default:
 		var text []byte
 		a, err := s.site.Answer(r.Context(), q)
 		if err == nil {
 			text, err = s.link.Seal(a)
 		}
-		s.reply(w, text, err, zap.InfoLevel)
+		s.writeSealedOrError(w, text, err, zap.InfoLevel)
 	}
 }
 
-// read takes a long body only from a known site, so that strangers cannot fill the memory.
-func (s *server) read(w http.ResponseWriter, r *http.Request) (sites.Letter, error) {
-	body := http.MaxBytesReader(w, r.Body, maxUnknown)
+// readSignedQuestion takes a long body only from a known site, so that unknown callers cannot fill the memory.
+func (s *server) readSignedQuestion(w http.ResponseWriter, r *http.Request) (sites.Letter, error) {
+	body := http.MaxBytesReader(w, r.Body, maxUnauthenticated)
 	if pass := r.Header.Get(passHeader); pass != "" {
-		if _, err := s.believe(r.Context(), passType, []byte(pass)); err != nil {
+		if _, err := s.authenticateEnvelope(r.Context(), passType, []byte(pass)); err != nil {
 			return sites.Letter{}, err
 		}
 		body = r.Body
@@ -108,45 +108,45 @@ func (s *server) read(w http.ResponseWriter, r *http.Request) (sites.Letter, err
 	if err != nil {
 		return sites.Letter{}, errors.Join(err, domain.Refuse(Malformed, "the question has not arrived whole"))
 	}
-	e, err := s.believe(r.Context(), letterType, text)
+	e, err := s.authenticateEnvelope(r.Context(), messageType, text)
 	if err != nil {
 		return sites.Letter{}, err
 	}
-	return e.letter()
+	return e.decodeMessage()
 }
 
-// believe uses the keys that the replica has at hand. It reads the store only if they do not fit,
+// authenticateEnvelope uses the cached keys. It reads the store only if they do not fit,
 // because another replica may have stored the site a moment ago.
-func (s *server) believe(ctx context.Context, kind string, text []byte) (envelope, error) {
-	e, err := split(kind, text)
-	if err != nil || e.check(ctx, s.site.KnownPeer) == nil {
+func (s *server) authenticateEnvelope(ctx context.Context, kind string, text []byte) (envelope, error) {
+	e, err := parseEnvelope(kind, text)
+	if err != nil || e.verifySender(ctx, s.site.KnownPeer) == nil {
 		return e, err
 	}
-	if _, err := s.reads.card(ctx); err != nil {
+	if _, err := s.reads.awaitFreshCard(ctx); err != nil {
 		return envelope{}, err
 	}
-	return e, e.check(ctx, s.site.KnownPeer)
+	return e, e.verifySender(ctx, s.site.KnownPeer)
 }
 
-// reply keeps the text of an internal error in the log.
-func (s *server) reply(w http.ResponseWriter, sealed []byte, err error, level zapcore.Level) {
+// writeSealedOrError keeps the text of an internal error in the log.
+func (s *server) writeSealedOrError(w http.ResponseWriter, sealed []byte, err error, level zapcore.Level) {
 	var refused *domain.RefusedError
 	switch {
 	case err == nil:
 		w.Header().Set("Content-Type", sealedMedia)
-		_, _ = w.Write(sealed) // the caller asks again
+		_, _ = w.Write(sealed) // the caller retries
 	case errors.As(err, &refused):
-		refuse(w, http.StatusConflict, refused.Detail)
+		writeRefusal(w, http.StatusConflict, refused.Detail)
 	case errors.Is(err, domaincache.ErrWaits):
-		refuse(w, http.StatusServiceUnavailable, err.Error())
+		writeRefusal(w, http.StatusServiceUnavailable, err.Error())
 	default:
 		s.log.Log(level, "answer another site", zap.Error(err))
-		refuse(w, http.StatusServiceUnavailable, "that site cannot use its database now")
+		writeRefusal(w, http.StatusServiceUnavailable, "that site cannot use its database now")
 	}
 }
 
-func refuse(w http.ResponseWriter, status int, why string) {
+func writeRefusal(w http.ResponseWriter, status int, why string) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(refusal{why}) // the caller asks again
+	_ = json.NewEncoder(w).Encode(refusal{why}) // the caller retries
 }

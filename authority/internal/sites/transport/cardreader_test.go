@@ -21,11 +21,11 @@ func TestAllWhoComeDuringAReadShareTheNextOne(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		results := make(chan string)
-		p := newPacer(clock.System(), func(context.Context) (domain.Card, error) { return domain.Card{Name: <-results}, nil })
+		p := newCardReader(clock.System(), func(context.Context) (domain.Card, error) { return domain.Card{Name: <-results}, nil })
 		var callers sync.WaitGroup
 		come := func(want string) {
 			callers.Go(func() {
-				c, _ := p.card(t.Context())
+				c, _ := p.awaitFreshCard(t.Context())
 				assert.Equal(t, want, c.Name)
 			})
 			synctest.Wait()
@@ -38,18 +38,18 @@ func TestAllWhoComeDuringAReadShareTheNextOne(t *testing.T) {
 		results <- "second"
 		callers.Wait()
 		<-clock.System().NewTimer(2 * readPause).C()
-		require.Nil(t, p.take(), "no third read is due")
+		require.Nil(t, p.takePendingRead(), "no third read is due")
 	})
 }
 
 func TestAnInternalErrorStaysInTheLog(t *testing.T) {
 	t.Parallel()
 	core, logs := observer.New(zap.DebugLevel)
-	s := &server{log: zap.New(core), reads: newPacer(clock.System(), func(context.Context) (domain.Card, error) {
+	s := &server{log: zap.New(core), reads: newCardReader(clock.System(), func(context.Context) (domain.Card, error) {
 		return domain.Card{}, errors.New("connect to db.internal")
 	})}
 	w := httptest.NewRecorder()
-	s.card(w, httptest.NewRequest("GET", cardPath, nil))
+	s.handleCard(w, httptest.NewRequest("GET", cardPath, nil))
 	require.Equal(t, 503, w.Code)
 	require.JSONEq(t, `{"refusal": "that site cannot use its database now"}`, w.Body.String())
 	require.Equal(t, "connect to db.internal", logs.All()[0].ContextMap()["error"])

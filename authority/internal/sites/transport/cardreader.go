@@ -12,35 +12,36 @@ import (
 // readPause lies between two reads of the store for callers that are not known.
 const readPause = 50 * time.Millisecond
 
-// pacer lets all who wait share the next read. No caller gets one that began before its call.
-type pacer struct {
+// cardReader limits the rate of store reads: all waiting callers share the next one. No caller gets
+// a read that began before its call.
+type cardReader struct {
 	clock clock.Clock
 	read  func(context.Context) (domain.Card, error)
 
 	mu      sync.Mutex
-	next    *reading // nil: nobody waits
+	next    *pendingRead // nil: nobody waits
 	running bool
 }
 
-type reading struct {
+type pendingRead struct {
 	done chan struct{}
 	card domain.Card
 	err  error
 }
 
-func newPacer(c clock.Clock, read func(context.Context) (domain.Card, error)) *pacer {
-	return &pacer{clock: c, read: read}
+func newCardReader(c clock.Clock, read func(context.Context) (domain.Card, error)) *cardReader {
+	return &cardReader{clock: c, read: read}
 }
 
-func (p *pacer) card(ctx context.Context) (domain.Card, error) {
+func (p *cardReader) awaitFreshCard(ctx context.Context) (domain.Card, error) {
 	p.mu.Lock()
 	if p.next == nil {
-		p.next = &reading{done: make(chan struct{})}
+		p.next = &pendingRead{done: make(chan struct{})}
 	}
 	r := p.next
 	if !p.running {
 		p.running = true
-		go p.run()
+		go p.runReadLoop()
 	}
 	p.mu.Unlock()
 	select {
@@ -51,9 +52,9 @@ func (p *pacer) card(ctx context.Context) (domain.Card, error) {
 	}
 }
 
-// run ends when nobody waits.
-func (p *pacer) run() {
-	for r := p.take(); r != nil; r = p.take() {
+// runReadLoop ends when nobody waits.
+func (p *cardReader) runReadLoop() {
+	for r := p.takePendingRead(); r != nil; r = p.takePendingRead() {
 		ctx, cancel := context.WithTimeout(context.Background(), stepTimeout)
 		r.card, r.err = p.read(ctx)
 		cancel()
@@ -62,7 +63,7 @@ func (p *pacer) run() {
 	}
 }
 
-func (p *pacer) take() *reading {
+func (p *cardReader) takePendingRead() *pendingRead {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	r := p.next
