@@ -1,5 +1,5 @@
 // Package profile describes known kinds of providers. Each kind has a file in providers/
-// that lists its operations, how safe they are to repeat, and the source of each fact.
+// that lists its operations, how safe they are to retry, and the source of each fact.
 //
 // # Guarantees
 //
@@ -24,6 +24,6 @@
 // between them: "source: pulls, client". A token, precondition or probe without a source has
 // that of its route. `forgeyard-sidecar check-config --explain` prints them.
 //
-// Not promised: that an installation behaves as its documentation says. The routes of the
+// Not guaranteed: that an installation behaves as its documentation says. The routes of the
 // sidecar's configuration take precedence over those of a profile.
 package profile

@@ -15,8 +15,8 @@ type Prefixes struct {
 	Source string   `config:"source"`
 }
 
-// extend returns the routes, and after them a copy for each prefix.
-func (p Prefixes) extend(routes []route.Route) ([]route.Route, error) {
+// addPrefixedRoutes returns the routes, and after them a copy for each prefix.
+func (p Prefixes) addPrefixedRoutes(routes []route.Route) ([]route.Route, error) {
 	all := slices.Clone(routes)
 	for _, prefix := range p.Paths {
 		if !strings.HasPrefix(prefix, "/") || strings.HasSuffix(prefix, "/") || strings.ContainsAny(prefix, "{}*") {

@@ -24,14 +24,13 @@ type Profile struct {
 	Routes  []route.Route     `config:"routes"`
 
 	Prefixes Prefixes       `config:"prefixes"` // Routes has a copy of each route for each of them
-	Outcomes route.Outcomes `config:"outcomes"` // rules for the answers to all mutations, see route.Outcome
+	Outcomes route.Outcomes `config:"outcomes"` // rules for the responses to all mutations, see route.Outcome
 	Refusals errorform.Form `config:"refusals"` // how its clients expect an error, see package errorform
 }
 
-// Limits is how a provider says that it has too much to do, where that is another
-// status than 429.
+// Limits is how a provider reports a rate limit or overload, if not with 429.
 type Limits struct {
-	Status int    `config:"status"` // of an answer to a request that was not begun; 0: none is sure
+	Status int    `config:"status"` // of a response to a request that was not begun; 0: none is sure
 	Source string `config:"source"`
 }
 
@@ -48,8 +47,8 @@ func Names() []string {
 	return out
 }
 
-// Load returns a profile, its sources written out. Its error names those that
-// there are.
+// Load returns a profile with its source names expanded. The error for an unknown name lists the
+// known ones.
 func Load(name string) (Profile, error) {
 	if !slices.Contains(Names(), name) {
 		return Profile{}, fmt.Errorf("profile %q: must be one of %s", name, strings.Join(Names(), ", "))
@@ -80,19 +79,19 @@ func Parse(text []byte) (Profile, error) {
 	var problems conffile.Problems
 	p.checkSources(&problems)
 	for i := range p.Signed {
-		problems.Add(fmt.Sprintf("signed[%d].source", i), p.cite(&p.Signed[i].Source, ""))
+		problems.Add(fmt.Sprintf("signed[%d].source", i), p.expandSourceNames(&p.Signed[i].Source, ""))
 	}
 	if p.Limits.Status != 0 {
-		problems.Add("limits.source", p.cite(&p.Limits.Source, ""))
+		problems.Add("limits.source", p.expandSourceNames(&p.Limits.Source, ""))
 	}
-	p.citeOutcomes(&problems, "", p.Outcomes, "")
+	p.expandOutcomeSources(&problems, "", p.Outcomes, "")
 	for i := range p.Routes {
-		p.citeRoute(&problems, fmt.Sprintf("routes[%d].", i), &p.Routes[i])
+		p.expandRouteSources(&problems, fmt.Sprintf("routes[%d].", i), &p.Routes[i])
 	}
 	if len(p.Prefixes.Paths) > 0 {
-		problems.Add("prefixes.source", p.cite(&p.Prefixes.Source, ""))
+		problems.Add("prefixes.source", p.expandSourceNames(&p.Prefixes.Source, ""))
 		var err error
-		p.Routes, err = p.Prefixes.extend(p.Routes)
+		p.Routes, err = p.Prefixes.addPrefixedRoutes(p.Routes)
 		problems.Add("prefixes.paths", err)
 	}
 	return p, problems.Err()
