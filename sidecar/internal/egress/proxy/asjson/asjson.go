@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// largest is the size of the longest body that is converted, in bytes.
-const largest = 3 << 20
+// maxBodySize is the size of the longest body that is converted, in bytes.
+const maxBodySize = 3 << 20
 
 // Read returns the body as JSON. It does not read a body that needs no conversion.
 func Read(contentType string, body io.Reader) (io.Reader, error) {
@@ -17,18 +17,18 @@ func Read(contentType string, body io.Reader) (io.Reader, error) {
 	var decode func([]byte) (any, error)
 	switch media = strings.TrimSpace(media); {
 	case media == "application/vnd.kubernetes.protobuf":
-		decode = fromKubernetes
+		decode = decodeKubernetesProtobuf
 	case media == "application/yaml" || strings.HasSuffix(media, "+yaml"): // RFC 9512
-		decode = fromYAML
+		decode = decodeYAML
 	default:
 		return body, nil
 	}
-	text, err := io.ReadAll(io.LimitReader(body, largest+1))
+	text, err := io.ReadAll(io.LimitReader(body, maxBodySize+1))
 	if err != nil {
 		return nil, err
 	}
-	if len(text) > largest {
-		return nil, fmt.Errorf("%s: must have at most %d bytes", media, largest)
+	if len(text) > maxBodySize {
+		return nil, fmt.Errorf("%s: must have at most %d bytes", media, maxBodySize)
 	}
 	value, err := decode(text)
 	if err == nil {

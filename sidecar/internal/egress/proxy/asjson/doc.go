@@ -10,6 +10,6 @@
 //     (TestABodyWithTwoReadingsIsAnError).
 //   - A body of any other media type is returned as it is (TestOtherBodiesStayAsTheyAre).
 //
-// Not promised: other members of a protobuf message, CBOR, and bodies in protobuf or YAML above
+// Not guaranteed: other members of a protobuf message, CBOR, and bodies in protobuf or YAML above
 // 3 MiB, which is also the limit of the Kubernetes API server.
 package asjson

@@ -8,62 +8,62 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// message names the fields of a protobuf message that are shown. The numbers are those of
+// messageSchema names the fields of a protobuf message that are shown. The numbers are those of
 // kubernetes/apimachinery pkg/runtime/generated.proto and pkg/apis/meta/v1/generated.proto, and of
 // kubernetes/api policy/v1/generated.proto.
-type message map[protowire.Number]field
+type messageSchema map[protowire.Number]field
 
 type field struct {
 	name   string // in JSON
-	of     message
+	of     messageSchema
 	number bool // a varint; otherwise a message if of is set, or a text
 	list   bool // the field can be given several times
 }
 
-// envelope is runtime.Unknown, which wraps every object.
-func envelope() message {
-	return message{1: {name: "typeMeta", of: message{2: {name: "kind"}}}, 2: {name: "raw"}}
+// envelopeSchema is runtime.Unknown, which wraps every object.
+func envelopeSchema() messageSchema {
+	return messageSchema{1: {name: "typeMeta", of: messageSchema{2: {name: "kind"}}}, 2: {name: "raw"}}
 }
 
-// messageOf returns the fields of a kind. Every object has its metadata in field 1.
-func messageOf(kind string) message {
-	metadata := field{name: "metadata", of: message{
+// schemaForKind returns the fields of a kind. Every object has its metadata in field 1.
+func schemaForKind(kind string) messageSchema {
+	metadata := field{name: "metadata", of: messageSchema{
 		1: {name: "name"}, 2: {name: "generateName"}, 3: {name: "namespace"}, 5: {name: "uid"}, 6: {name: "resourceVersion"},
-		13: {name: "ownerReferences", list: true, of: message{4: {name: "uid"}}},
+		13: {name: "ownerReferences", list: true, of: messageSchema{4: {name: "uid"}}},
 	}}
-	deleteOptions := message{
+	deleteOptions := messageSchema{
 		1: {name: "gracePeriodSeconds", number: true},
-		2: {name: "preconditions", of: message{1: {name: "uid"}, 2: {name: "resourceVersion"}}},
+		2: {name: "preconditions", of: messageSchema{1: {name: "uid"}, 2: {name: "resourceVersion"}}},
 		5: {name: "dryRun", list: true},
 	}
 	switch kind {
 	case "DeleteOptions":
 		return deleteOptions
 	case "Eviction":
-		return message{1: metadata, 2: {name: "deleteOptions", of: deleteOptions}}
+		return messageSchema{1: metadata, 2: {name: "deleteOptions", of: deleteOptions}}
 	}
-	return message{1: metadata}
+	return messageSchema{1: metadata}
 }
 
-// fromKubernetes decodes the encoding that
+// decodeKubernetesProtobuf decodes the encoding that
 // https://kubernetes.io/docs/reference/using-api/api-concepts/#protobuf-encoding describes.
-func fromKubernetes(text []byte) (any, error) {
+func decodeKubernetesProtobuf(text []byte) (any, error) {
 	text, ok := bytes.CutPrefix(text, []byte("k8s\x00"))
 	if !ok {
 		return nil, errors.New(`the body must start with "k8s\x00"`)
 	}
-	outer, err := envelope().decode(text)
+	outer, err := envelopeSchema().decode(text)
 	if err != nil {
 		return nil, err
 	}
 	typeMeta, _ := outer["typeMeta"].(map[string]any)
 	kind, _ := typeMeta["kind"].(string)
 	raw, _ := outer["raw"].(string)
-	return messageOf(kind).decode([]byte(raw))
+	return schemaForKind(kind).decode([]byte(raw))
 }
 
 // decode returns the named fields. It leaves out empty texts, as the JSON encoding does.
-func (m message) decode(text []byte) (map[string]any, error) {
+func (m messageSchema) decode(text []byte) (map[string]any, error) {
 	out, seen := map[string]any{}, map[protowire.Number]bool{}
 	for len(text) > 0 {
 		number, wire, n := protowire.ConsumeField(text)

@@ -15,8 +15,8 @@ var (
 	errLateMerge = errors.New("a merge key (<<) follows other keys, which parsers read differently")
 )
 
-// fromYAML decodes the first document of a text.
-func fromYAML(text []byte) (any, error) {
+// decodeYAML decodes the first document of a text.
+func decodeYAML(text []byte) (any, error) {
 	if json.Valid(text) { // kubectl sends server-side apply like this
 		return json.RawMessage(text), nil
 	}
@@ -24,43 +24,43 @@ func fromYAML(text []byte) (any, error) {
 	if yaml.Unmarshal(text, &document) != nil {
 		return nil, errYAML
 	}
-	if mergesLate(&document) {
+	if hasLateMergeKey(&document) {
 		return nil, errLateMerge
 	}
 	var value any
 	if document.Decode(&value) != nil {
 		return nil, errYAML
 	}
-	return withTextKeys(value), nil
+	return withStringKeys(value), nil
 }
 
-// mergesLate reports whether a merge key follows another key. The parser of Kubernetes lets it
+// hasLateMergeKey reports whether a merge key follows another key. The parser of Kubernetes lets it
 // replace that key, and the one here does not.
-func mergesLate(n *yaml.Node) bool {
+func hasLateMergeKey(n *yaml.Node) bool {
 	for i := 2; n.Kind == yaml.MappingNode && i < len(n.Content); i += 2 {
 		if n.Content[i].ShortTag() == "!!merge" {
 			return true
 		}
 	}
-	return slices.ContainsFunc(n.Content, mergesLate)
+	return slices.ContainsFunc(n.Content, hasLateMergeKey)
 }
 
-// withTextKeys turns keys such as numbers into texts, as JSON requires.
-func withTextKeys(value any) any {
+// withStringKeys converts keys such as numbers, as JSON requires.
+func withStringKeys(value any) any {
 	switch v := value.(type) {
 	case map[any]any:
 		out := make(map[string]any, len(v))
 		for key, member := range v {
-			out[fmt.Sprint(key)] = withTextKeys(member)
+			out[fmt.Sprint(key)] = withStringKeys(member)
 		}
 		return out
 	case map[string]any:
 		for key, member := range v {
-			v[key] = withTextKeys(member)
+			v[key] = withStringKeys(member)
 		}
 	case []any:
 		for i, element := range v {
-			v[i] = withTextKeys(element)
+			v[i] = withStringKeys(element)
 		}
 	}
 	return value
