@@ -17,7 +17,7 @@ func TestAConnectionThatStaysIdleIsClosed(t *testing.T) {
 	m := clocktest.New(time.Unix(0, 0))
 	p := &pool{clock: m}
 	ours, theirs := net.Pipe()
-	require.True(t, p.push(&pooledConn{client: (&http1.Client{Clock: m}).Over(ours, nil)}))
+	require.True(t, p.push(&pooledConn{client: (&http1.Client{Clock: m}).NewConn(ours, nil)}))
 	m.Advance(sweepInterval)
 	_, err := theirs.Read(make([]byte, 1))
 	require.ErrorIs(t, err, io.EOF)

@@ -43,7 +43,7 @@ func (p *Proxy) forwardSimpleRead(w http.ResponseWriter, r *http.Request, c call
 func (u *upstream) roundTripRead(req *http.Request) (*pooledConn, *http.Response, error) {
 	if l := u.idleReads.takeIdle(); l != nil {
 		resp, err := u.roundTripWithTimeout(l, req)
-		if err == nil || l.client.Heard() || req.Context().Err() != nil || errors.Is(err, os.ErrDeadlineExceeded) {
+		if err == nil || l.client.ReceivedAnyByte() || req.Context().Err() != nil || errors.Is(err, os.ErrDeadlineExceeded) {
 			return l, resp, err
 		}
 	}
@@ -51,7 +51,7 @@ func (u *upstream) roundTripRead(req *http.Request) (*pooledConn, *http.Response
 	if err != nil {
 		return nil, nil, err
 	}
-	l := &pooledConn{client: u.client.Over(conn, raw)}
+	l := &pooledConn{client: u.client.NewConn(conn, raw)}
 	resp, err := u.roundTripWithTimeout(l, req)
 	return l, resp, err
 }

@@ -62,7 +62,7 @@ func (u *upstream) getConn(ctx context.Context, safety effect.Safety) (*pooledCo
 		return nil, fmt.Errorf("connect to %s: %w", u.provider.Name, err)
 	}
 	f := &fencedConn{Conn: conn, raw: raw}
-	return &pooledConn{client: u.client.Over(f, raw), conn: f}, nil
+	return &pooledConn{client: u.client.NewConn(f, raw), conn: f}, nil
 }
 
 // closeIdle closes the connections that no call uses.

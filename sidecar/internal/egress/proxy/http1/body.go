@@ -7,12 +7,12 @@ import (
 	"net/http"
 )
 
-// body is the body of an answer. Its end is the end of the call.
+// body is the body of a response. Its end is the end of the call.
 type body struct {
 	conn *Conn
 	from io.Reader
 	ctx  context.Context
-	keep bool  // the answer leaves the connection open
+	keep bool  // the response leaves the connection open
 	err  error // that has ended the call
 }
 
@@ -25,11 +25,11 @@ func (b *body) Read(p []byte) (n int, err error) {
 	case nil:
 	case io.EOF:
 		b.err = err
-		b.conn.end(b.keep)
+		b.conn.finishCall(b.keep)
 	default:
-		b.err = blame(b.ctx, err)
+		b.err = preferContextError(b.ctx, err)
 		b.conn.Abort()
-		b.conn.end(false)
+		b.conn.finishCall(false)
 	}
 	return n, b.err
 }
@@ -39,7 +39,7 @@ func (b *body) Close() error {
 	if b.err == nil {
 		b.err = http.ErrBodyReadAfterClose
 		b.conn.Abort()
-		b.conn.end(false)
+		b.conn.finishCall(false)
 	}
 	return nil
 }

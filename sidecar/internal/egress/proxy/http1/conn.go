@@ -20,8 +20,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 )
 
-// mostHead is the size of the heads of one answer, in bytes, as in net/http.
-const mostHead = 10 << 20
+// maxHeaderBytes is the size of the heads of one answer, in bytes, as in net/http.
+const maxHeaderBytes = 10 << 20
 
 var errLongHead = errors.New("the head of the answer is larger than 10 MiB")
 
@@ -43,54 +43,54 @@ type Conn struct {
 	client *Client
 	conn   net.Conn
 	socket Socket
-	source source
+	source limitedReader
 	in     *bufio.Reader
 
 	uploaded chan error  // the result of a write that runs beside the read; nil if there is none
 	unwatch  func() bool // takes the connection from the context of the call
-	reusable bool        // the last call has ended in order
+	reusable bool        // the last call has ended cleanly
 }
 
-// Over returns a Conn that reads and writes conn. socket is the connection below it, or conn itself.
-func (cl *Client) Over(conn net.Conn, socket Socket) *Conn {
-	c := &Conn{client: cl, conn: conn, socket: socket, source: source{from: conn}}
+// NewConn returns a Conn that reads and writes conn. socket is the connection below it, or conn itself.
+func (cl *Client) NewConn(conn net.Conn, socket Socket) *Conn {
+	c := &Conn{client: cl, conn: conn, socket: socket, source: limitedReader{from: conn}}
 	c.in = bufio.NewReader(&c.source)
 	return c
 }
 
-// RoundTrip sends req, and blocks until the head of the answer has arrived. The caller must read the
+// RoundTrip sends req, and blocks until the head of the response has arrived. The caller must read the
 // body to its end or close it. After 101 Switching Protocols the body is the connection. written
 // may be nil. It is called when the whole request was written, possibly on another goroutine.
 func (c *Conn) RoundTrip(req *http.Request, written func()) (*http.Response, error) {
 	ctx := req.Context()
-	c.reusable, c.uploaded, c.source = false, nil, source{from: c.conn, left: mostHead}
+	c.reusable, c.uploaded, c.source = false, nil, limitedReader{from: c.conn, left: maxHeaderBytes}
 	c.unwatch = context.AfterFunc(ctx, c.Abort)
-	resp, err := c.exchange(req, written)
+	resp, err := c.sendAndReadHeaders(req, written)
 	if err != nil {
 		c.Abort()
 		c.unwatch()
-		return nil, blame(ctx, err)
+		return nil, preferContextError(ctx, err)
 	}
 	c.source.left = math.MaxInt64
 	switch keep := !resp.Close && resp.StatusCode != http.StatusSwitchingProtocols; {
-	case switches(resp):
+	case isUpgradeResponse(resp):
 		resp.Body = tunnel{c}
 	case resp.Body == http.NoBody:
-		c.end(keep)
+		c.finishCall(keep)
 	default:
 		resp.Body = &body{conn: c, from: resp.Body, ctx: ctx, keep: keep}
 	}
 	return resp, nil
 }
 
-func (c *Conn) exchange(req *http.Request, written func()) (*http.Response, error) {
-	if err := c.send(req, written); err != nil {
+func (c *Conn) sendAndReadHeaders(req *http.Request, written func()) (*http.Response, error) {
+	if err := c.startRequest(req, written); err != nil {
 		return nil, err
 	}
 	for {
 		resp, err := http.ReadResponse(c.in, req)
 		if err != nil {
-			return nil, c.readError(err)
+			return nil, c.explainReadError(err)
 		}
 		if resp.StatusCode/100 != 1 || resp.StatusCode == http.StatusSwitchingProtocols {
 			return resp, CheckStatus(resp.StatusCode)
@@ -98,7 +98,7 @@ func (c *Conn) exchange(req *http.Request, written func()) (*http.Response, erro
 	}
 }
 
-// CheckStatus refuses a status that the parsers of net/http take, and at which its server panics.
+// CheckStatus rejects a status that the parsers of net/http accept, and at which its server panics.
 func CheckStatus(status int) error {
 	if status < 100 || status > 999 {
 		return fmt.Errorf("status %d: must be from 100 to 999", status)
@@ -106,9 +106,9 @@ func CheckStatus(status int) error {
 	return nil
 }
 
-// readError returns why the head of an answer could not be read. The parser takes a head that broke
+// explainReadError returns why the head of a response could not be read. The parser takes a head that broke
 // off for a malformed one, and a failed upload closes the connection under it.
-func (c *Conn) readError(err error) error {
+func (c *Conn) explainReadError(err error) error {
 	if c.source.err != nil && !errors.Is(c.source.err, io.EOF) {
 		err = c.source.err
 	}
@@ -118,22 +118,22 @@ func (c *Conn) readError(err error) error {
 	return err
 }
 
-// blame returns the cause of the end of ctx, which closes the connection, or else err.
-func blame(ctx context.Context, err error) error {
+// preferContextError returns the cause of the end of ctx, which closes the connection, or else err.
+func preferContextError(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
 	return err
 }
 
-func switches(resp *http.Response) bool {
+func isUpgradeResponse(resp *http.Response) bool {
 	return resp.StatusCode == http.StatusSwitchingProtocols && resp.Header.Get("Upgrade") != "" &&
 		httpguts.HeaderValuesContainsToken(resp.Header["Connection"], "Upgrade")
 }
 
-// end ends a call. It closes the connection, unless keep is set and the request was written whole.
-func (c *Conn) end(keep bool) {
-	sent := c.uploaded == nil || keep && c.uploadEnds()
+// finishCall closes the connection, unless keep is set and the whole request was written.
+func (c *Conn) finishCall(keep bool) {
+	sent := c.uploaded == nil || keep && c.waitForUpload()
 	if alive := c.unwatch(); !alive || !sent {
 		c.Abort()
 	} else if c.reusable = keep; !keep {
@@ -147,13 +147,13 @@ func (c *Conn) Abort() { c.socket.Close() }
 // Close closes the connection, and ends a call that runs.
 func (c *Conn) Close() error { return c.conn.Close() }
 
-// Heard reports whether a byte of an answer has arrived in the last call.
-func (c *Conn) Heard() bool { return c.source.heard }
+// ReceivedAnyByte reports whether a byte of a response has arrived in the last call.
+func (c *Conn) ReceivedAnyByte() bool { return c.source.received }
 
-// Buffered reports whether the body of the answer can be read without waiting for the server.
+// Buffered reports whether the body of the response can be read without waiting for the server.
 func (c *Conn) Buffered() bool { return c.in.Buffered() > 0 }
 
-// Reusable reports whether the last call has ended in order, and has left the connection open.
+// Reusable reports whether the last call has ended cleanly, and has left the connection open.
 func (c *Conn) Reusable() bool { return c.reusable }
 
 // Idle reports whether the connection can carry the next call now: it is Reusable, and the server
@@ -180,22 +180,22 @@ func (c *Conn) Idle() bool {
 	return err == nil && silent
 }
 
-// source is the connection as one call reads it.
-type source struct {
-	from  io.Reader
-	left  int64 // bytes that the call may still read
-	heard bool
-	err   error // of the last read
+// limitedReader is the connection as one call reads it.
+type limitedReader struct {
+	from     io.Reader
+	left     int64 // bytes that the call may still read
+	received bool
+	err      error // of the last read
 }
 
 // Read implements io.Reader.
-func (s *source) Read(b []byte) (n int, err error) {
+func (s *limitedReader) Read(b []byte) (n int, err error) {
 	if s.left <= 0 {
 		s.err = errLongHead
 		return 0, s.err
 	}
 	n, s.err = s.from.Read(b)
 	s.left -= int64(n)
-	s.heard = s.heard || n > 0
+	s.received = s.received || n > 0
 	return n, s.err
 }

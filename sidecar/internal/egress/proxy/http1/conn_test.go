@@ -33,13 +33,13 @@ func connect(t *testing.T, secure bool) (*http1.Conn, net.Conn) {
 	t.Cleanup(func() { socket.Close(); server.Close() })
 	client := &http1.Client{Clock: clock.System()}
 	if !secure {
-		return client.Over(socket, socket.(http1.Socket)), server
+		return client.NewConn(socket, socket.(http1.Socket)), server
 	}
 	keys := httptest.NewTLSServer(nil)
 	keys.Close()
 	trust := keys.Client().Transport.(*http.Transport).TLSClientConfig.Clone()
 	trust.ServerName = "127.0.0.1"
-	return client.Over(tls.Client(socket, trust), socket.(http1.Socket)), tls.Server(server, keys.TLS)
+	return client.NewConn(tls.Client(socket, trust), socket.(http1.Socket)), tls.Server(server, keys.TLS)
 }
 
 // answer writes text when the head of a request has arrived.
@@ -120,7 +120,7 @@ func TestTheContextEndsTheCall(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	_, err := c.RoundTrip(request(t, ctx, nil), cancel)
 	require.ErrorIs(t, err, context.Canceled)
-	require.False(t, c.Heard())
+	require.False(t, c.ReceivedAnyByte())
 
 	c, server := connect(t, false)
 	answer(server, strings.TrimSuffix(ok("half"), "lf"))
@@ -130,7 +130,7 @@ func TestTheContextEndsTheCall(t *testing.T) {
 	cancel()
 	_, err = io.ReadAll(resp.Body)
 	require.ErrorIs(t, err, context.Canceled)
-	require.True(t, c.Heard())
+	require.True(t, c.ReceivedAnyByte())
 	require.False(t, c.Reusable())
 }
 

@@ -9,27 +9,27 @@ import (
 	"golang.org/x/net/http/httpguts"
 )
 
-// small is the size of a request, in bytes, that the kernel takes without waiting for the server.
+// maxInlineRequest is the size of a request, in bytes, that the kernel takes without waiting for the server.
 // A socket has 16 KiB for this by default (tcp(7), tcp_wmem).
-const small = 8 << 10
+const maxInlineRequest = 8 << 10
 
-// lastBytes is how long an upload may go on after the end of its answer, as in net/http.
-const lastBytes = 50 * time.Millisecond
+// uploadGrace is how long an upload may go on after the end of its response, as in net/http.
+const uploadGrace = 50 * time.Millisecond
 
-// send writes a small request. It writes a large one on another goroutine, because the server may
-// answer before it has read everything.
-func (c *Conn) send(req *http.Request, written func()) error {
-	size, err := measure(req)
+// startRequest writes a small request. It writes a large one on another goroutine, because the
+// server may respond before it has read everything.
+func (c *Conn) startRequest(req *http.Request, written func()) error {
+	size, err := checkAndSizeHeaders(req)
 	if err != nil {
 		return err
 	}
-	if req.ContentLength >= 0 && size+req.ContentLength <= small {
-		return c.write(req, written)
+	if req.ContentLength >= 0 && size+req.ContentLength <= maxInlineRequest {
+		return c.writeRequest(req, written)
 	}
 	uploaded := make(chan error, 1)
 	c.uploaded = uploaded
 	go func() {
-		err := c.write(req, written)
+		err := c.writeRequest(req, written)
 		if uploaded <- err; err != nil {
 			c.Abort()
 		}
@@ -37,8 +37,8 @@ func (c *Conn) send(req *http.Request, written func()) error {
 	return nil
 }
 
-// measure checks the head of req, and returns about how many bytes it has.
-func measure(req *http.Request) (int64, error) {
+// checkAndSizeHeaders checks the head of req, and returns about how many bytes it has.
+func checkAndSizeHeaders(req *http.Request) (int64, error) {
 	if !httpguts.ValidHeaderFieldName(req.Method) { // both are tokens
 		return 0, fmt.Errorf("method %q: must be a token", req.Method)
 	}
@@ -54,7 +54,7 @@ func measure(req *http.Request) (int64, error) {
 	return int64(size), nil
 }
 
-func (c *Conn) write(req *http.Request, written func()) error {
+func (c *Conn) writeRequest(req *http.Request, written func()) error {
 	out, ok := c.client.writers.Get().(*bufio.Writer)
 	if !ok {
 		out = bufio.NewWriterSize(nil, 32<<10)
@@ -72,9 +72,9 @@ func (c *Conn) write(req *http.Request, written func()) error {
 	return err
 }
 
-// uploadEnds waits for a moment, and reports whether the request was written whole.
-func (c *Conn) uploadEnds() bool {
-	late := c.client.Clock.NewTimer(lastBytes)
+// waitForUpload waits for a moment, and reports whether the request was written whole.
+func (c *Conn) waitForUpload() bool {
+	late := c.client.Clock.NewTimer(uploadGrace)
 	defer late.Stop()
 	select {
 	case err := <-c.uploaded:
