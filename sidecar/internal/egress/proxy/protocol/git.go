@@ -13,11 +13,11 @@ const (
 	bandProgress = 2
 )
 
-// JudgePush reads the answer of git-receive-pack, with or without side bands. Its form is in
+// JudgePush reads the response of git-receive-pack, with or without side bands. Its form is in
 // "Report Status" of gitprotocol-pack(5).
 func JudgePush(body []byte) Judgement {
 	unclear := Judgement{effect.VerdictUnknown, "the answer has no complete report of the refs; compare `git ls-remote` with what was pushed"}
-	lines, whole := report(string(body))
+	lines, whole := parsePushReport(string(body))
 	if !whole || len(lines) < 2 || !strings.HasPrefix(lines[0], "unpack ") {
 		return unclear
 	}
@@ -28,18 +28,18 @@ func JudgePush(body []byte) Judgement {
 			refs.done++
 		case word == "ng":
 			ref, why, _ := strings.Cut(rest, " ")
-			refs.reject(quote(ref) + " with " + quote(why))
+			refs.addRejected(quoteTruncated(ref) + " with " + quoteTruncated(why))
 		case word != "option" || refs.done == 0: // in report-status-v2, options follow an "ok"
 			return unclear
 		}
 	}
-	return refs.judge("refs")
+	return refs.toJudgement("refs")
 }
 
-// report returns the lines of the report, and whether it is whole. A side band carries the packets
+// parsePushReport returns the lines of the report, and whether it is whole. A side band carries the packets
 // of the report inside its own.
-func report(body string) ([]string, bool) {
-	outer, whole := packets(body)
+func parsePushReport(body string) ([]string, bool) {
+	outer, whole := splitPktLines(body)
 	if len(outer) == 0 || outer[0][0] > bandProgress {
 		return outer, whole
 	}
@@ -51,12 +51,12 @@ func report(body string) ([]string, bool) {
 			break
 		}
 	}
-	return packets(data.String())
+	return splitPktLines(data.String())
 }
 
-// packets returns the pkt-lines before the first flush, except empty ones, and whether it found
+// splitPktLines returns the pkt-lines before the first flush, except empty ones, and whether it found
 // the flush. See gitprotocol-common(5).
-func packets(text string) (lines []string, flushed bool) {
+func splitPktLines(text string) (lines []string, flushed bool) {
 	const head = 4 // hexadecimal digits, which count themselves
 	for len(text) >= head {
 		size, err := strconv.ParseUint(text[:head], 16, 16)

@@ -15,16 +15,16 @@ import (
 // It returns false for whatever a server could read in another way. Rails, for example, prefers
 // the parameters of the URL to those of the body.
 func OnlyQueries(header http.Header, rawQuery string, body []byte) bool {
-	if rawQuery != "" || !plainJSON(header, body) {
+	if rawQuery != "" || !isUnambiguousJSON(header, body) {
 		return false
 	}
-	requests, ok := batch(body)
-	return ok && !slices.ContainsFunc(requests, func(r json.RawMessage) bool { return !queries(document(r)) })
+	requests, ok := splitJSONBatch(body)
+	return ok && !slices.ContainsFunc(requests, func(r json.RawMessage) bool { return !hasOnlyQueries(extractQueryDocument(r)) })
 }
 
-// plainJSON reports whether a server can read the body only as JSON. curl calls every body a form
+// isUnambiguousJSON reports whether a server can read the body only as JSON. curl calls every body a form
 // unless it is told otherwise, and GitHub's examples leave it so.
-func plainJSON(header http.Header, body []byte) bool {
+func isUnambiguousJSON(header http.Header, body []byte) bool {
 	if len(header.Values("Content-Type")) > 1 || len(header.Values("Content-Encoding")) > 0 {
 		return false
 	}
@@ -35,9 +35,9 @@ func plainJSON(header http.Header, body []byte) bool {
 	return kind == "application/json"
 }
 
-// batch returns the members of a JSON list, or else the one JSON value. It returns false for an
+// splitJSONBatch returns the members of a JSON list, or else the one JSON value. It returns false for an
 // empty list and for what is no JSON.
-func batch(text []byte) ([]json.RawMessage, bool) {
+func splitJSONBatch(text []byte) ([]json.RawMessage, bool) {
 	var list []json.RawMessage
 	if json.Unmarshal(text, &list) == nil {
 		return list, len(list) > 0
@@ -45,9 +45,9 @@ func batch(text []byte) ([]json.RawMessage, bool) {
 	return []json.RawMessage{text}, json.Valid(text)
 }
 
-// document returns the member "query" of a request. It returns "" if the request has it twice, or
+// extractQueryDocument returns the member "query" of a request. It returns "" if the request has it twice, or
 // has a member that could name another document, such as the hash of a stored one.
-func document(request json.RawMessage) string {
+func extractQueryDocument(request json.RawMessage) string {
 	from := json.NewDecoder(bytes.NewReader(request))
 	if open, err := from.Token(); err != nil || open != json.Delim('{') {
 		return ""
@@ -70,8 +70,8 @@ func document(request json.RawMessage) string {
 	return text
 }
 
-// queries reports whether every operation of a document is a query, whichever the request selects.
-func queries(text string) bool {
+// hasOnlyQueries reports whether every operation of a document is a query, whichever the request selects.
+func hasOnlyQueries(text string) bool {
 	doc, err := parser.ParseQuery(&ast.Source{Input: text})
 	return err == nil && len(doc.Operations) > 0 &&
 		!slices.ContainsFunc(doc.Operations, func(op *ast.OperationDefinition) bool { return op.Operation != ast.Query })

@@ -7,7 +7,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/effect"
 )
 
-// Judgement is what an answer says of a change, with the reason for people.
+// Judgement is what a response says of a change, with the reason for users.
 type Judgement struct {
 	Says effect.Verdict
 	Why  string // empty if the change was done
@@ -19,14 +19,14 @@ type tally struct {
 	first          string // the first rejected part and the provider's reason
 }
 
-func (t *tally) reject(what string) {
+func (t *tally) addRejected(what string) {
 	if t.rejected++; t.rejected == 1 {
 		t.first = what
 	}
 }
 
-// judge says how many parts were rejected, and how many were done all the same.
-func (t tally) judge(parts string) Judgement {
+// toJudgement says how many parts were rejected, and how many were done all the same.
+func (t tally) toJudgement(parts string) Judgement {
 	switch {
 	case t.rejected == 0:
 		return Judgement{Says: effect.VerdictDone}
@@ -38,8 +38,8 @@ func (t tally) judge(parts string) Judgement {
 	return Judgement{effect.VerdictFailed, "the provider rejected " + t.first}
 }
 
-// mostQuoted is how many characters of a provider's text go into a reason.
-const mostQuoted = 120
+// maxQuoted is how many characters of a provider's text go into a reason.
+const maxQuoted = 120
 
-// quote makes a provider's text short and printable.
-func quote(text string) string { return strconv.Quote(fmt.Sprintf("%.*s", mostQuoted, text)) }
+// quoteTruncated makes a provider's text short and printable.
+func quoteTruncated(text string) string { return strconv.Quote(fmt.Sprintf("%.*s", maxQuoted, text)) }

@@ -14,16 +14,16 @@ import (
 // an error, its extensions.code, or the beginning of its message.
 type GraphQLErrors struct {
 	Rejected []string // the mutation at which the error stands changed nothing
-	NotBegun []string // in an answer without data: nothing was executed
+	NotBegun []string // in a response without data: nothing was executed
 }
 
-// answer is a GraphQL response: https://spec.graphql.org/October2021/#sec-Response-Format
-type answer struct {
+// graphQLResponse is a GraphQL response: https://spec.graphql.org/October2021/#sec-Response-Format
+type graphQLResponse struct {
 	Data   map[string]json.RawMessage `json:"data"`
-	Errors []answerError              `json:"errors"`
+	Errors []graphQLError             `json:"errors"`
 }
 
-type answerError struct {
+type graphQLError struct {
 	Message    string            `json:"message"`
 	Type       string            `json:"type"`
 	Path       []any             `json:"path"`
@@ -33,58 +33,58 @@ type answerError struct {
 	} `json:"extensions"`
 }
 
-func (e answerError) among(known []string) bool {
+func (e graphQLError) matchesAny(known []string) bool {
 	return slices.ContainsFunc(known, func(k string) bool {
 		return e.Type == k || e.Extensions.Code == k || strings.HasPrefix(e.Message, k)
 	})
 }
 
-// name is the type of the error. The message is left out, because it can repeat a secret input.
-func (e answerError) name() string {
+// describeType is the type of the error. The message is left out, because it can repeat a secret input.
+func (e graphQLError) describeType() string {
 	code, _ := e.Extensions.Code.(string)
 	if name := cmp.Or(e.Type, code); name != "" {
-		return "the error " + quote(name)
+		return "the error " + quoteTruncated(name)
 	}
 	return "an error"
 }
 
-// Judge reads the body of a 2xx answer to a mutation, or to a list of requests.
+// Judge reads the body of a 2xx response to a mutation, or to a list of requests.
 func (known GraphQLErrors) Judge(body []byte) Judgement {
 	unreadable := Judgement{effect.VerdictUnknown, "the answer is no complete GraphQL response; query what the mutation changes"}
-	answers, ok := batch(body)
+	responses, ok := splitJSONBatch(body)
 	if !ok {
 		return unreadable
 	}
 	var fields tally
 	unbegun := 0
-	for _, text := range answers {
-		var a answer
+	for _, text := range responses {
+		var a graphQLResponse
 		var members map[string]json.RawMessage
 		if json.Unmarshal(text, &a) != nil || json.Unmarshal(text, &members) != nil || len(a.Data)+len(a.Errors) == 0 {
 			return unreadable
 		}
-		if _, executed := members["data"]; !executed && known.refusedWhole(a.Errors) {
+		if _, executed := members["data"]; !executed && known.failedBeforeExecution(a.Errors) {
 			unbegun++
-			fields.reject("a request with " + a.Errors[0].name())
-		} else if e := known.count(a, &fields); e != nil {
-			return Judgement{effect.VerdictUnknown, "the answer has " + e.name() + " that does not say whether the provider acted; query what the mutation changes"}
+			fields.addRejected("a request with " + a.Errors[0].describeType())
+		} else if e := known.tallyFields(a, &fields); e != nil {
+			return Judgement{effect.VerdictUnknown, "the answer has " + e.describeType() + " that does not say whether the provider acted; query what the mutation changes"}
 		}
 	}
-	if unbegun == len(answers) {
+	if unbegun == len(responses) {
 		return Judgement{effect.VerdictNotBegun, fields.first}
 	}
-	return fields.judge("mutations")
+	return fields.toJudgement("mutations")
 }
 
-// refusedWhole reports whether the errors of an answer without data came before the execution. The
+// failedBeforeExecution reports whether the errors of a response without data came before the execution. The
 // specification says that of all such errors, but GitHub reports its own crashes in this way too.
 // Errors of syntax and validation differ from those: they point into the document.
-func (known GraphQLErrors) refusedWhole(errs []answerError) bool {
-	return !slices.ContainsFunc(errs, func(e answerError) bool { return len(e.Locations) == 0 && !e.among(known.NotBegun) })
+func (known GraphQLErrors) failedBeforeExecution(errs []graphQLError) bool {
+	return !slices.ContainsFunc(errs, func(e graphQLError) bool { return len(e.Locations) == 0 && !e.matchesAny(known.NotBegun) })
 }
 
-// count adds the fields of an answer to t. It returns the first error that leaves one in doubt.
-func (known GraphQLErrors) count(a answer, t *tally) *answerError {
+// tallyFields adds the fields of a response to t. It returns the first error that leaves one in doubt.
+func (known GraphQLErrors) tallyFields(a graphQLResponse, t *tally) *graphQLError {
 	rejected := map[string]string{}
 	for _, e := range a.Errors {
 		field := ""
@@ -93,8 +93,8 @@ func (known GraphQLErrors) count(a answer, t *tally) *answerError {
 		}
 		value, answered := a.Data[field]
 		switch {
-		case answered && len(e.Path) == 1 && e.among(known.Rejected):
-			rejected[field] = e.name()
+		case answered && len(e.Path) == 1 && e.matchesAny(known.Rejected):
+			rejected[field] = e.describeType()
 		case answered && len(e.Path) > 1 && string(value) != "null": // it was done, and a part of its result cannot be shown
 		default:
 			return &e
@@ -106,9 +106,9 @@ func (known GraphQLErrors) count(a answer, t *tally) *answerError {
 		}
 		switch {
 		case rejected[field] != "":
-			t.reject(quote(field) + " with " + rejected[field])
+			t.addRejected(quoteTruncated(field) + " with " + rejected[field])
 		case json.Unmarshal(a.Data[field], &payload) == nil && len(payload.Errors) > 0: // GitLab's errors for users
-			t.reject(quote(field) + " with errors in its payload")
+			t.addRejected(quoteTruncated(field) + " with errors in its payload")
 		default:
 			t.done++
 		}
