@@ -10,6 +10,6 @@
 //     change or the CA is about to expire (TestTheCAOutlivesARestart).
 //   - Serial numbers are random, and each certificate has its own key.
 //
-// Not promised: that a client trusts the CA. Connections of clients that pin certificates,
+// Not guaranteed: that a client trusts the CA. Connections of clients that pin certificates,
 // or use client certificates, cannot be read.
 package intercept

@@ -22,12 +22,12 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 )
 
-// How long certificates are good for. A part of it, one in so many, is not used.
+// Lifetimes of certificates. One is replaced when 1/renewalDivisor of its lifetime is left.
 const (
-	lifeOfCA   = 365 * 24 * time.Hour
-	lifeOfLeaf = 7 * 24 * time.Hour
-	unused     = 4
-	skew       = time.Hour // clients' clocks may be behind
+	caLifetime     = 365 * 24 * time.Hour
+	leafLifetime   = 7 * 24 * time.Hour
+	renewalDivisor = 4
+	skew           = time.Hour // clients' clocks may be behind
 )
 
 // Authority is the local CA. Use Open.
@@ -49,22 +49,21 @@ func Open(file string, hosts []string, c clock.Clock) (*Authority, error) {
 		return nil, fmt.Errorf("read interception CA: %w", err)
 	}
 	hosts = slices.Compact(slices.Sorted(slices.Values(hosts)))
-	if a.read(text) && slices.Equal(a.cert.Subject.OrganizationalUnit, hosts) && a.fresh(a.cert) {
+	if a.parseCAFromPEM(text) && slices.Equal(a.cert.Subject.OrganizationalUnit, hosts) && a.isFarFromExpiry(a.cert) {
 		return a, nil
 	}
-	if err := a.make(hosts); err != nil {
+	if err := a.generateCA(hosts); err != nil {
 		return nil, fmt.Errorf("make interception CA: %w", err)
 	}
-	return a, a.save(file)
+	return a, a.saveCA(file)
 }
 
-// fresh reports whether a certificate is good for a while.
-func (a *Authority) fresh(c *x509.Certificate) bool {
-	return a.clock.Now().Before(c.NotAfter.Add(-c.NotAfter.Sub(c.NotBefore) / unused))
+func (a *Authority) isFarFromExpiry(c *x509.Certificate) bool {
+	return a.clock.Now().Before(c.NotAfter.Add(-c.NotAfter.Sub(c.NotBefore) / renewalDivisor))
 }
 
-// read takes what save wrote; false: it is something else.
-func (a *Authority) read(text []byte) bool {
+// parseCAFromPEM returns false unless text is what saveCA wrote.
+func (a *Authority) parseCAFromPEM(text []byte) bool {
 	cert, rest := pem.Decode(text)
 	key, _ := pem.Decode(rest)
 	if cert == nil || key == nil {
@@ -76,7 +75,7 @@ func (a *Authority) read(text []byte) bool {
 	return certErr == nil && keyErr == nil && a.key.PublicKey.Equal(a.cert.PublicKey)
 }
 
-func (a *Authority) save(file string) error {
+func (a *Authority) saveCA(file string) error {
 	der, err := x509.MarshalECPrivateKey(a.key)
 	if err != nil {
 		return fmt.Errorf("write interception CA: %w", err)
@@ -101,21 +100,21 @@ func (a *Authority) Certificate() []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: a.cert.Raw})
 }
 
-// make makes a CA that is good for these hosts alone.
-func (a *Authority) make(hosts []string) error {
-	template := a.template("Forgeyard interception, this machine only", lifeOfCA)
+// generateCA constrains the CA to these hosts.
+func (a *Authority) generateCA(hosts []string) error {
+	template := a.newCertTemplate("Forgeyard interception, this machine only", caLifetime)
 	template.Subject.OrganizationalUnit = hosts
 	template.IsCA, template.BasicConstraintsValid, template.MaxPathLenZero = true, true, true
 	template.KeyUsage = x509.KeyUsageCertSign
 	template.PermittedDNSDomainsCritical = true
 	for _, host := range hosts {
 		if ip := net.ParseIP(host); ip != nil {
-			template.PermittedIPRanges = append(template.PermittedIPRanges, only(ip))
+			template.PermittedIPRanges = append(template.PermittedIPRanges, singleAddressRange(ip))
 		} else {
 			template.PermittedDNSDomains = append(template.PermittedDNSDomains, host)
 		}
 	}
-	// A kind of name that no constraint is about would be free.
+	// A type of name without a constraint would be unrestricted.
 	if len(template.PermittedDNSDomains) == 0 {
 		template.PermittedDNSDomains = []string{"invalid"}
 	}
@@ -135,15 +134,14 @@ func (a *Authority) make(hosts []string) error {
 	return err
 }
 
-// only is the range of one address.
-func only(ip net.IP) *net.IPNet {
+func singleAddressRange(ip net.IP) *net.IPNet {
 	if v4 := ip.To4(); v4 != nil {
 		ip = v4
 	}
 	return &net.IPNet{IP: ip, Mask: net.CIDRMask(8*len(ip), 8*len(ip))}
 }
 
-func (a *Authority) template(name string, life time.Duration) *x509.Certificate {
+func (a *Authority) newCertTemplate(name string, life time.Duration) *x509.Certificate {
 	serial := make([]byte, 16)
 	rand.Read(serial) // never fails (Go 1.24)
 	now := a.clock.Now()
@@ -152,23 +150,23 @@ func (a *Authority) template(name string, life time.Duration) *x509.Certificate 
 	}
 }
 
-// TLS is for connections of clients that believe to speak to host.
+// TLS returns the server configuration that intercepts connections to host.
 func (a *Authority) TLS(host string) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS12, NextProtos: []string{"h2", "http/1.1"},
-		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return a.leaf(host) },
+		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return a.getOrIssueLeaf(host) },
 	}
 }
 
-func (a *Authority) leaf(host string) (*tls.Certificate, error) {
+func (a *Authority) getOrIssueLeaf(host string) (*tls.Certificate, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if known := a.leaves[host]; known != nil && a.fresh(known.Leaf) {
+	if known := a.leaves[host]; known != nil && a.isFarFromExpiry(known.Leaf) {
 		return known, nil
 	}
 	// The subject must not look like a host: OpenSSL would hold an address there
 	// against the constraints on names.
-	template := a.template("Forgeyard interception for "+host, lifeOfLeaf)
+	template := a.newCertTemplate("Forgeyard interception for "+host, leafLifetime)
 	template.KeyUsage, template.ExtKeyUsage = x509.KeyUsageDigitalSignature, []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
 	if ip := net.ParseIP(host); ip != nil {
 		template.IPAddresses = []net.IP{ip}
