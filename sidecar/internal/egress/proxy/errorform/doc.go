@@ -23,6 +23,6 @@
 //     clients. A request that accepts application/problem+json gets the plain document
 //     (TestAScriptStillReadsTheProblem).
 //
-// Not promised: that a client prints what it gets. Most print nothing of the answer to HEAD, git
+// Not guaranteed: that a client prints what it gets. Most print nothing of the response to HEAD, git
 // prints only that to its first request, and Terraform only that to a lock with status 423.
 package errorform

@@ -52,37 +52,37 @@ const (
 
 type object = map[string]any
 
-// Write returns the answer to a refused request that had this header.
+// Write returns the response to a refused request that had this header.
 func (f Form) Write(r Refusal, request http.Header) (contentType string, body []byte) {
 	accept := strings.Join(request.Values("Accept"), ",")
 	text := "forgeyard: " + r.Code + ": " + plaintext.Visible(r.Detail)
 	switch {
 	case strings.Contains(accept, problemType):
-		return problemType, encode(r.Problem)
+		return problemType, mustEncodeJSON(r.Problem)
 	case f == Kubernetes && (strings.Contains(accept, "application/") || request.Get("Upgrade") != ""):
 		// k8s.io/client-go rest/request.go, transformResponse: it decodes by Content-Type, also after it asked for protobuf.
-		return jsonType, encode(object{"kind": "Status", "apiVersion": "v1", "metadata": object{}, "status": "Failure", "message": text, "code": r.Status})
-	case f == S3 && fromAWS(request):
-		return "application/xml", s3Error(r.Code, text)
+		return jsonType, mustEncodeJSON(object{"kind": "Status", "apiVersion": "v1", "metadata": object{}, "status": "Failure", "message": text, "code": r.Status})
+	case f == S3 && isFromS3Client(request):
+		return "application/xml", encodeS3Error(r.Code, text)
 	case f == Git && strings.HasPrefix(request.Get("User-Agent"), "git/"):
 		// git/git remote-curl.c, show_http_message: it prints text/plain only.
 		return "text/plain; charset=utf-8", []byte(text + "\n")
 	}
-	more := f.members(r, text)
+	more := f.extraJSONMembers(r, text)
 	if more == nil {
-		return problemType, encode(r.Problem)
+		return problemType, mustEncodeJSON(r.Problem)
 	}
-	problem := encode(r.Problem)
-	return jsonType, slices.Concat(problem[:len(problem)-len("}\n")], []byte(","), encode(more)[len("{"):])
+	problem := mustEncodeJSON(r.Problem)
+	return jsonType, slices.Concat(problem[:len(problem)-len("}\n")], []byte(","), mustEncodeJSON(more)[len("{"):])
 }
 
-// members returns what a form adds to the problem document, or nil.
-func (f Form) members(r Refusal, text string) object {
+// extraJSONMembers returns what a form adds to the problem document, or nil.
+func (f Form) extraJSONMembers(r Refusal, text string) object {
 	switch f {
 	case Message, Git:
 		return object{"message": text}
 	case OCI:
-		return object{"errors": []object{{"code": registryCode(r.Status), "message": text}}}
+		return object{"errors": []object{{"code": ociErrorCode(r.Status), "message": text}}}
 	case Vault:
 		return object{"errors": []string{text}}
 	case NPM:
@@ -91,15 +91,15 @@ func (f Form) members(r Refusal, text string) object {
 		return object{"error": object{"type": "api_error", "code": r.Code, "message": text}}
 	case Google:
 		return object{"error": object{"code": r.Status, "message": text, "errors": []object{{"domain": "forgeyard", "reason": r.Code, "message": text}}}}
-	case Terraform: // without this a person reads "already locked: ID=", and reaches for force-unlock
+	case Terraform: // without this a user reads "already locked: ID=", and runs force-unlock
 		return object{"ID": text}
 	default:
 		return nil
 	}
 }
 
-// fromAWS reports whether a request has a header that only clients of S3 send.
-func fromAWS(request http.Header) bool {
+// isFromS3Client reports whether a request has a header that only clients of S3 send.
+func isFromS3Client(request http.Header) bool {
 	for name := range request {
 		if strings.HasPrefix(name, "X-Amz-") || strings.HasPrefix(name, "Amz-Sdk-") {
 			return true
@@ -108,7 +108,7 @@ func fromAWS(request http.Header) bool {
 	return strings.HasPrefix(request.Get("Authorization"), "AWS")
 }
 
-func s3Error(code, text string) []byte {
+func encodeS3Error(code, text string) []byte {
 	body, err := xml.Marshal(struct {
 		XMLName       xml.Name `xml:"Error"`
 		Code, Message string
@@ -119,7 +119,7 @@ func s3Error(code, text string) []byte {
 	return slices.Concat([]byte(xml.Header), body, []byte("\n"))
 }
 
-func encode(v any) []byte {
+func mustEncodeJSON(v any) []byte {
 	text, err := json.Marshal(v)
 	if err != nil {
 		panic("errorform: encode JSON: " + err.Error()) // texts and numbers always encode
@@ -127,10 +127,10 @@ func encode(v any) []byte {
 	return append(plaintext.JSON(text), '\n')
 }
 
-// registryCode returns DENIED, a code of the OCI specification, unless a retry can help. Clients
+// ociErrorCode returns DENIED, a code of the OCI specification, unless a retry can help. Clients
 // such as crane retry UNKNOWN, the code of docker's registry for other errors, whatever the status
 // is (google/go-containerregistry, pkg/v1/remote/transport/error.go).
-func registryCode(status int) string {
+func ociErrorCode(status int) string {
 	if status >= http.StatusInternalServerError {
 		return "UNKNOWN"
 	}
