@@ -15,8 +15,8 @@ import (
 
 // Declared is what the door needs for effects that no proxy sees.
 type Declared interface {
-	Begin(a declared.Ask) (effect.Effect, error)
-	Finish(f declared.Finding) (effect.Effect, error)
+	Begin(a declared.Declaration) (effect.Effect, error)
+	Finish(f declared.OutcomeReport) (effect.Effect, error)
 	Abandon(id string)
 }
 
@@ -34,7 +34,7 @@ func (v *service) BeginEffect(ctx context.Context, r *pb.BeginEffectRequest) (*p
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	e, err := v.s.cfg.Declared.Begin(declared.Ask{
+	e, err := v.s.cfg.Declared.Begin(declared.Declaration{
 		Hold: key, UID: held.UID, Provider: r.GetProvider(), Operation: r.GetOperation(), Key: r.GetKey(),
 		Safety: effect.Safety(r.GetRetrySafety()), Content: r.GetContent(), Trace: tracing.Parent(ctx),
 	})
@@ -57,7 +57,7 @@ func (v *service) FinishEffect(ctx context.Context, r *pb.FinishEffectRequest) (
 	if err != nil && !errors.Is(err, node.ErrNoHold) {
 		return nil, toStatus(err)
 	}
-	e, err := v.s.cfg.Declared.Finish(declared.Finding{
+	e, err := v.s.cfg.Declared.Finish(declared.OutcomeReport{
 		Effect: r.GetEffect(), UID: peer.UID, Lease: held.Term.Lease, Outcome: effect.State(r.GetOutcome()), Reason: r.GetReason(),
 	})
 	if err != nil {

@@ -41,29 +41,29 @@ type Config struct {
 
 // Effects are those that are under way. Use New.
 type Effects struct {
-	cfg   Config
-	lives egress.Effects
+	cfg       Config
+	lifecycle egress.Effects
 
 	mu      sync.Mutex
-	running map[string]*running // by id, until the outcome is reported
+	running map[string]*runningEffect // by id, until the outcome is reported
 }
 
-// running is an effect whose caller has not said how it ended.
-type running struct {
+// runningEffect is an effect whose caller has not said how it ended.
+type runningEffect struct {
 	uid  uint32
 	once sync.Once
-	end  func(effect.State, string) // settles it and lets go of its hold
+	end  func(effect.State, string) // records the outcome and releases the permit
 }
 
-// New returns Effects before this gate.
+// New returns Effects with none running.
 func New(cfg Config) *Effects {
-	return &Effects{cfg: cfg, running: map[string]*running{}, lives: egress.Effects{
+	return &Effects{cfg: cfg, running: map[string]*runningEffect{}, lifecycle: egress.Effects{
 		Intents: cfg.Intents, Clock: cfg.Clock, Keys: egress.NewKeys(cfg.Journal, cfg.Clock), Metrics: egress.NewMetrics(cfg.Registerer),
 	}}
 }
 
-// Ask is the declaration of an effect by its caller.
-type Ask struct {
+// Declaration is how a caller announces an effect before it begins.
+type Declaration struct {
 	Hold      ownership.Key
 	UID       uint32 // of the caller
 	Provider  string
@@ -74,18 +74,18 @@ type Ask struct {
 	Trace     string        // the traceparent of the caller; empty: that of the hold
 }
 
-// InputError names what cannot be taken as it is.
+// InputError describes an invalid field.
 type InputError struct{ Field, Value, Allowed string }
 
 // Error implements error.
 func (e *InputError) Error() string { return fmt.Sprintf("%s %q: %s", e.Field, e.Value, e.Allowed) }
 
-const longestName = 200
+const maxNameLength = 200
 
-func (a Ask) validate() error {
+func (a Declaration) validate() error {
 	for field, value := range map[string]string{"provider": a.Provider, "operation": a.Operation} {
-		if value == "" || len(value) > longestName || strings.ContainsFunc(value, unicode.IsControl) {
-			return &InputError{field, value, fmt.Sprintf("must have 1 to %d characters, none of them a control character", longestName)}
+		if value == "" || len(value) > maxNameLength || strings.ContainsFunc(value, unicode.IsControl) {
+			return &InputError{field, value, fmt.Sprintf("must have 1 to %d characters, none of them a control character", maxNameLength)}
 		}
 	}
 	if a.Key != "" {
@@ -102,7 +102,7 @@ func (a Ask) validate() error {
 // Begin makes the intent durable. An effect in another state than Started is the
 // stored outcome of its key, and is not to be done. Errors: *InputError,
 // *idempotency.InvalidError, *gate.Refusal.
-func (d *Effects) Begin(a Ask) (effect.Effect, error) {
+func (d *Effects) Begin(a Declaration) (effect.Effect, error) {
 	if a.Safety == "" {
 		a.Safety = effect.ManualOnly
 	}
@@ -111,31 +111,31 @@ func (d *Effects) Begin(a Ask) (effect.Effect, error) {
 	}
 	permit, refused := d.cfg.Gate.Admit(a.Hold)
 	if refused != nil {
-		d.lives.WithTraceParent(a.Trace).Refuse(a.effect(), refused)
+		d.lifecycle.WithTraceParent(a.Trace).Refuse(a.toEffect(), refused)
 		return effect.Effect{}, refused
 	}
-	life, stands, refused := d.lives.WithTraceParent(a.Trace).Begin(permit, a.effect(), egress.RetryPolicy{Terms: effect.Terms{Safety: a.Safety}})
+	life, prior, refused := d.lifecycle.WithTraceParent(a.Trace).Begin(permit, a.toEffect(), egress.RetryPolicy{Terms: effect.Terms{Safety: a.Safety}})
 	switch {
 	case refused != nil:
 		return effect.Effect{}, refused
-	case stands != nil:
-		return *stands, nil
+	case prior != nil:
+		return *prior, nil
 	}
-	d.keep(a, life)
+	d.trackRunning(a, life)
 	return life.Effect, nil
 }
 
-func (a Ask) effect() effect.Effect {
+func (a Declaration) toEffect() effect.Effect {
 	return effect.Effect{
 		Provider: a.Provider, Operation: a.Operation, Safety: a.Safety, Key: a.Key, Declared: true,
 		Digest: sha256.Sum256(fmt.Appendf(nil, "%s\x00%s\x00%s", a.Provider, a.Operation, a.Content)),
 	}
 }
 
-// keep holds the permit until the effect has ended, or its hold was cut.
-func (d *Effects) keep(a Ask, life *egress.RunningEffect) {
+// trackRunning holds the permit until the effect has ended, or its hold was cut.
+func (d *Effects) trackRunning(a Declaration, life *egress.RunningEffect) {
 	ctx, ended := context.WithCancel(context.Background())
-	r := &running{uid: a.UID}
+	r := &runningEffect{uid: a.UID}
 	r.end = func(state effect.State, reason string) {
 		r.once.Do(func() {
 			ended()
@@ -155,17 +155,17 @@ func (d *Effects) keep(a Ask, life *egress.RunningEffect) {
 // ErrNoEffect says that no declared effect of the caller's has that id.
 var ErrNoEffect = errors.New("declared: you have no effect with this id")
 
-// Finding is how an effect ended, as its caller says.
-type Finding struct {
+// OutcomeReport is how an effect ended, as its caller says.
+type OutcomeReport struct {
 	Effect  string
 	UID     uint32 // of the caller
 	Lease   string // of a hold of the caller; it identifies the caller after a restart
 	Outcome effect.State
-	Reason  string // for people
+	Reason  string // for users
 }
 
 // Finish settles an effect. Errors: *InputError, ErrNoEffect.
-func (d *Effects) Finish(f Finding) (effect.Effect, error) {
+func (d *Effects) Finish(f OutcomeReport) (effect.Effect, error) {
 	if !slices.Contains([]effect.State{effect.Succeeded, effect.Failed, effect.Unknown}, f.Outcome) {
 		return effect.Effect{}, &InputError{"outcome", string(f.Outcome), "must be succeeded, failed (nothing was done) or unknown"}
 	}
@@ -189,11 +189,11 @@ func (d *Effects) Finish(f Finding) (effect.Effect, error) {
 	return e, nil
 }
 
-func (f Finding) mayFinish(e effect.Effect, r *running) bool {
+func (f OutcomeReport) mayFinish(e effect.Effect, r *runningEffect) bool {
 	return (r != nil && r.uid == f.UID) || (f.Lease != "" && f.Lease == e.Lease)
 }
 
-// Abandon ends an effect whose process ended without a word.
+// Abandon marks an effect unknown whose process exited without reporting an outcome.
 func (d *Effects) Abandon(id string) {
 	d.mu.Lock()
 	r := d.running[id]

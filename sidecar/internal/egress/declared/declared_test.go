@@ -74,11 +74,11 @@ func (b *bench) publish(change func(*ownership.Term)) {
 	b.gate.Publish(e)
 }
 
-func (b *bench) push(key string, safety effect.Safety) declared.Ask {
-	return declared.Ask{Hold: b.hold.Term.Key, UID: 7, Provider: "git", Operation: "push", Key: key, Safety: safety, Content: "main"}
+func (b *bench) push(key string, safety effect.Safety) declared.Declaration {
+	return declared.Declaration{Hold: b.hold.Term.Key, UID: 7, Provider: "git", Operation: "push", Key: key, Safety: safety, Content: "main"}
 }
 
-func (b *bench) begin(a declared.Ask) effect.Effect {
+func (b *bench) begin(a declared.Declaration) effect.Effect {
 	b.t.Helper()
 	e, err := b.effects.Begin(a)
 	require.NoError(b.t, err)
@@ -87,7 +87,7 @@ func (b *bench) begin(a declared.Ask) effect.Effect {
 
 func (b *bench) finish(id string, outcome effect.State) effect.Effect {
 	b.t.Helper()
-	e, err := b.effects.Finish(declared.Finding{Effect: id, UID: 7, Outcome: outcome, Reason: "exit code"})
+	e, err := b.effects.Finish(declared.OutcomeReport{Effect: id, UID: 7, Outcome: outcome, Reason: "exit code"})
 	require.NoError(b.t, err)
 	return e
 }
@@ -184,9 +184,9 @@ func TestI7_WhatSucceededUnderAKeyStands(t *testing.T) {
 	refused(t, err, gate.CodeKeyConflict)
 
 	for safety, again := range map[effect.Safety]bool{effect.ManualOnly: false, effect.InspectBeforeRetry: false, effect.Idempotent: true} {
-		ask := b.push(string(safety), safety)
-		b.finish(b.begin(ask).ID, effect.Unknown)
-		e, err := b.effects.Begin(ask)
+		declaration := b.push(string(safety), safety)
+		b.finish(b.begin(declaration).ID, effect.Unknown)
+		e, err := b.effects.Begin(declaration)
 		if !again {
 			refused(t, err, gate.CodeEffectUnknown)
 			continue
@@ -223,7 +223,7 @@ func TestItsCallerKnowsBetterThanACut(t *testing.T) {
 	b := setup(t, nil)
 	cut := b.begin(b.push("", ""))
 	b.gate.Cut(b.hold.Term.Key)
-	_, err := b.effects.Finish(declared.Finding{Effect: cut.ID, UID: 8, Outcome: effect.Succeeded})
+	_, err := b.effects.Finish(declared.OutcomeReport{Effect: cut.ID, UID: 8, Outcome: effect.Succeeded})
 	require.ErrorIs(t, err, declared.ErrNoEffect, "another user's")
 	e := b.finish(cut.ID, effect.Succeeded)
 	require.Equal(t, effect.Reconciled, e.State)
@@ -235,15 +235,15 @@ func TestItsCallerKnowsBetterThanACut(t *testing.T) {
 	b.start()
 	now, _ := b.journal.Get(over.ID)
 	require.Equal(t, "restarted", now.Reason)
-	_, err = b.effects.Finish(declared.Finding{Effect: over.ID, UID: 7, Outcome: effect.Failed})
+	_, err = b.effects.Finish(declared.OutcomeReport{Effect: over.ID, UID: 7, Outcome: effect.Failed})
 	require.ErrorIs(t, err, declared.ErrNoEffect, "nobody remembers whose it was")
-	e, err = b.effects.Finish(declared.Finding{Effect: over.ID, UID: 7, Lease: "L1", Outcome: effect.Failed, Reason: "exit code 1"})
+	e, err = b.effects.Finish(declared.OutcomeReport{Effect: over.ID, UID: 7, Lease: "L1", Outcome: effect.Failed, Reason: "exit code 1"})
 	require.NoError(t, err)
 	require.Equal(t, effect.Reconciled, e.State)
 	require.Equal(t, effect.Failed, e.Observed)
 
 	sent := effect.Effect{ID: "01JF8Z6M000000000000000000", Lease: "L1", Scope: b.hold.Term.Scope, Provider: "p"}
 	require.NoError(t, b.journal.Begin(t.Context(), sent))
-	_, err = b.effects.Finish(declared.Finding{Effect: sent.ID, Lease: "L1", Outcome: effect.Succeeded})
+	_, err = b.effects.Finish(declared.OutcomeReport{Effect: sent.ID, Lease: "L1", Outcome: effect.Succeeded})
 	require.ErrorIs(t, err, declared.ErrNoEffect, "what the proxy sent is not for its caller to settle")
 }

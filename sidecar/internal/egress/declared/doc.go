@@ -15,7 +15,7 @@
 //   - After a cut or a restart of the sidecar, the caller can still report the outcome.
 //     The report is proof, and settles the effect (TestItsCallerKnowsBetterThanACut).
 //
-// Not promised: that a caller reports the truth, or that it stops when its hold is
+// Not guaranteed: that a caller reports the truth, or that it stops when its hold is
 // lost; `forgeyard effect` does. When the proxy and this package get the same key at
 // the same instant, both may begin an effect.
 package declared
