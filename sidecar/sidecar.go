@@ -118,7 +118,7 @@ func (s *Sidecar) build() error {
 	}
 	s.forward, err = forward.New(forward.Config{
 		Node: s.cfg.Node, Providers: slices.Concat(to.raw, s.ownAddresses(to.own), read), Gate: s.gate, Journal: s.journal, Confirmer: s.keeper, Clock: s.clock, Log: s.log, Registerer: s.reg,
-		Standstill: s.still, TTL: s.cfg.Session.TTL, Dir: s.cfg.socketDir(), Listen: s.sockets.Listen, Tracer: s.traces.Tracer(),
+		Watchdog: s.still, TTL: s.cfg.Session.TTL, Dir: s.cfg.socketDir(), Listen: s.sockets.Listen, Tracer: s.traces.Tracer(),
 	})
 	return err
 }

@@ -18,113 +18,110 @@ import (
 
 const dialTimeout = 10 * time.Second
 
-// conn is what TCP and unix sockets have in common.
-type conn interface {
+// socketConn is what TCP and unix sockets have in common.
+type socketConn interface {
 	net.Conn
 	syscall.Conn
 	CloseRead() error
 	CloseWrite() error
 }
 
-// abrupt makes the other end see an error when c is closed, also by the kernel
-// after this process was killed: a clean end would look like an answer. A unix
+// enableResetOnClose makes the other end see an error when c is closed, also by the kernel
+// after this process was killed: a clean end would look like a response. A unix
 // socket has no such thing.
-func abrupt(c conn) { egress.SetLinger(c, 0) }
+func enableResetOnClose(c socketConn) { egress.SetLinger(c, 0) }
 
-// orderly takes that back.
-func orderly(c conn) { egress.SetLinger(c, -1) }
+func disableResetOnClose(c socketConn) { egress.SetLinger(c, -1) }
 
-// parting is a caller that sees the end of the provider's half in order.
-type parting struct{ conn }
+// cleanCloseConn passes the provider's EOF to the caller without a reset.
+type cleanCloseConn struct{ socketConn }
 
 // CloseWrite implements egress.Duplex.
-func (p parting) CloseWrite() error {
-	orderly(p.conn)
-	return p.conn.CloseWrite()
+func (p cleanCloseConn) CloseWrite() error {
+	disableResetOnClose(p.socketConn)
+	return p.socketConn.CloseWrite()
 }
 
-// reset closes a connection that did not end in order.
-func reset(c conn) {
-	abrupt(c)
+func resetConn(c socketConn) {
+	enableResetOnClose(c)
 	c.Close()
 }
 
-// connection is one of a holder to a provider: one effect, from the dial to the
-// end of both halves.
+// connection links a holder to a provider. It is one effect, from the dial to the end of both
+// halves.
 type connection struct {
 	f      *Forwarder
-	way    way
+	dest   destination
 	permit gate.Permit
-	caller conn
+	caller socketConn
 	ctx    context.Context // ends with the connection
 	cancel context.CancelFunc
 
 	written int64 // to the provider
 
 	mu       sync.Mutex
-	provider conn // nil before the dial has ended
+	provider socketConn // nil before the dial has ended
 }
 
-// serve carries one connection: whose is it, admission, intent, dial, both
-// halves, outcome.
-func (f *Forwarder) serve(caller conn, w way) {
+// serveConn checks the user, admits the connection, records the intent, dials, copies both
+// directions and records the outcome.
+func (f *Forwarder) serveConn(caller socketConn, w destination) {
 	if len(w.targets) > 0 {
-		asked, to, refused := w.target(caller.(*net.TCPConn), f.cfg.Clock.Now())
+		asked, to, refused := w.readConnectRequest(caller.(*net.TCPConn), f.cfg.Clock.Now())
 		if caller, w = asked, to; refused != nil {
-			f.refuse(w, refused)
-			w.deny(caller, refused)
+			f.recordRefusal(w, refused)
+			w.rejectCaller(caller, refused)
 			return
 		}
 	}
 	if w.take != nil {
-		f.hand(caller, w)
+		f.passToHandler(caller, w)
 		return
 	}
 	defer caller.Close()
-	abrupt(caller)
-	permit, refused := f.admit(caller, w)
+	enableResetOnClose(caller)
+	permit, refused := f.checkUserAndAdmit(caller, w)
 	if refused != nil {
-		f.refuse(w, refused)
-		w.deny(caller, refused)
+		f.recordRefusal(w, refused)
+		w.rejectCaller(caller, refused)
 		return
 	}
-	life, _, refused := f.effects.Begin(permit, w.effect(), egress.RetryPolicy{})
+	life, _, refused := f.effects.Begin(permit, w.newConnectEffect(), egress.RetryPolicy{})
 	if refused != nil {
-		w.deny(caller, refused)
+		w.rejectCaller(caller, refused)
 		return
 	}
 	defer life.Done()
-	c := &connection{f: f, way: w, permit: permit, caller: caller}
-	state, reason := c.outcome(c.run())
+	c := &connection{f: f, dest: w, permit: permit, caller: caller}
+	state, reason := c.classifyOutcome(c.dialAndForward())
 	life.End(state, reason, 0, zap.Int64("sent_bytes", c.written))
 }
 
-// effect is a connection as it is recorded.
-func (w way) effect() effect.Effect {
+func (w destination) newConnectEffect() effect.Effect {
 	return effect.Effect{Provider: w.provider, Operation: "connect", Safety: effect.ManualOnly, Digest: sha256.Sum256([]byte(w.address))}
 }
 
-// hand passes a connection of the holder's user to the Take function of the provider.
-func (f *Forwarder) hand(caller conn, w way) {
-	if refused := w.known(caller); refused != nil {
-		f.refuse(w, refused)
-		w.deny(caller, refused)
+// passToHandler passes a connection of the holder's user to the Take function of the provider.
+func (f *Forwarder) passToHandler(caller socketConn, w destination) {
+	if refused := w.checkCallerUser(caller); refused != nil {
+		f.recordRefusal(w, refused)
+		w.rejectCaller(caller, refused)
 		return
 	}
-	w.welcome(caller)
+	w.acknowledgeConnect(caller)
 	w.take(w.key, caller)
 }
 
-// admit lets the holder's own user in, while the hold is owned.
-func (f *Forwarder) admit(caller conn, w way) (gate.Permit, *gate.Refusal) {
-	if refused := w.known(caller); refused != nil {
+// checkUserAndAdmit admits only the holder's user, and only while the hold is owned.
+func (f *Forwarder) checkUserAndAdmit(caller socketConn, w destination) (gate.Permit, *gate.Refusal) {
+	if refused := w.checkCallerUser(caller); refused != nil {
 		return gate.Permit{}, refused
 	}
 	return f.cfg.Gate.Admit(w.key)
 }
 
-// known refuses everybody but the holder's user, and root.
-func (w way) known(caller conn) *gate.Refusal {
+// checkCallerUser rejects all but the holder's user and root.
+func (w destination) checkCallerUser(caller socketConn) *gate.Refusal {
 	uid, err := egress.CallerUID(caller)
 	if err != nil {
 		return &gate.Refusal{Code: gate.CodeRouteDenied, Detail: err.Error()}
@@ -135,53 +132,52 @@ func (w way) known(caller conn) *gate.Refusal {
 	return nil
 }
 
-// refuse records a connection that was not let through: its caller gets a reset, which says
-// nothing.
-func (f *Forwarder) refuse(w way, why *gate.Refusal) {
+// recordRefusal matters because a reset does not tell the caller the reason.
+func (f *Forwarder) recordRefusal(w destination, why *gate.Refusal) {
 	if why.Term.Scope.IsZero() {
 		why.Term = f.cfg.Gate.Term(w.key)
 	}
-	f.effects.Refuse(w.effect(), why)
+	f.effects.Refuse(w.newConnectEffect(), why)
 }
 
-// run returns when both halves have ended, nil when they did in order.
-func (c *connection) run() error {
+// dialAndForward returns when both halves have ended, with nil if they ended cleanly.
+func (c *connection) dialAndForward() error {
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	defer c.cancel()
-	defer egress.DeadlineGuard{Gate: c.f.cfg.Gate, Clock: c.f.cfg.Clock, Switch: c.f.cfg.Standstill}.Guard(c.permit, c.cut).Release()
-	defer c.f.cfg.Gate.OnRelease(c.way.key, c.hangUp)()
-	defer context.AfterFunc(c.f.ending, c.hangUp)()
-	if err := c.dial(); err != nil {
-		c.way.deny(c.caller, c.way.unreachable(err))
+	defer egress.DeadlineGuard{Gate: c.f.cfg.Gate, Clock: c.f.cfg.Clock, Switch: c.f.cfg.Watchdog}.Guard(c.permit, c.resetBothSides).Release()
+	defer c.f.cfg.Gate.OnRelease(c.dest.key, c.startGracefulClose)()
+	defer context.AfterFunc(c.f.ending, c.startGracefulClose)()
+	if err := c.dialProvider(); err != nil {
+		c.dest.rejectCaller(c.caller, c.dest.dialRefusal(err))
 		return err
 	}
 	defer c.provider.Close()
-	c.way.welcome(c.caller)
-	return c.carry()
+	c.dest.acknowledgeConnect(c.caller)
+	return c.copyUntilDelivered()
 }
 
-// dial connects once; the third look is in it, as close to the kernel as it
-// can be.
-func (c *connection) dial() error {
+// dialProvider connects once. It makes the third check of the permit, as close to the kernel as
+// possible.
+func (c *connection) dialProvider() error {
 	control := egress.ResetOnClose(c.f.cfg.TTL)
 	d := net.Dialer{Timeout: dialTimeout, FallbackDelay: -1, Control: func(network, address string, raw syscall.RawConn) error {
 		if refused := c.permit.Check(); refused != nil {
 			return refused
 		}
-		if len(c.way.targets) > 0 { // the name was allowed; what it leads to, its owner says
-			if err := c.way.reachable(address); err != nil {
+		if len(c.dest.targets) > 0 { // the name is allowed, but its owner decides what it resolves to
+			if err := c.dest.checkResolvedAddress(address); err != nil {
 				return &gate.Refusal{Code: gate.CodeRouteDenied, Detail: err.Error()}
 			}
 		}
 		return control(network, address, raw)
 	}}
-	up, err := d.DialContext(c.ctx, c.way.network, c.way.address)
+	up, err := d.DialContext(c.ctx, c.dest.network, c.dest.address)
 	if err != nil {
 		return err
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.provider = up.(conn)
+	c.provider = up.(socketConn)
 	if c.ctx.Err() != nil { // cut meanwhile
 		c.provider.Close()
 		return net.ErrClosed
@@ -189,30 +185,28 @@ func (c *connection) dial() error {
 	return nil
 }
 
-// cut ends both halves at once. The provider gets a reset, and nothing that the
-// kernel had buffered (FC-102).
-func (c *connection) cut() {
+// resetBothSides sends the provider nothing that the kernel had buffered (FC-102).
+func (c *connection) resetBothSides() {
 	c.cancel()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.provider != nil {
 		c.provider.Close()
 	}
-	reset(c.caller)
+	resetConn(c.caller)
 }
 
-// hangUp asks both sides to end.
-func (c *connection) hangUp() { egress.HangUp(c.ctx, c.f.cfg.Clock, c.caller, c.cut) }
+func (c *connection) startGracefulClose() {
+	egress.HangUp(c.ctx, c.f.cfg.Clock, c.caller, c.resetBothSides)
+}
 
-// carry moves bytes both ways, to the end of both halves.
-func (c *connection) carry() error {
-	written, err := egress.CopyDuplex(c.ctx, c.f.cfg.Clock, parting{c.caller}, c.provider, c.permit, c.cut)
+func (c *connection) copyUntilDelivered() error {
+	written, err := egress.CopyDuplex(c.ctx, c.f.cfg.Clock, cleanCloseConn{c.caller}, c.provider, c.permit, c.resetBothSides)
 	c.written = written
 	return egress.WaitDelivered(c.ctx, c.f.cfg.Clock, c.provider, err)
 }
 
-// outcome judges the end of a connection.
-func (c *connection) outcome(err error) (effect.State, string) {
+func (c *connection) classifyOutcome(err error) (effect.State, string) {
 	var refused *gate.Refusal
 	switch {
 	case errors.Is(err, egress.ErrClosedWithoutResponse):

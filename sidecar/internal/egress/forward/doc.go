@@ -2,8 +2,7 @@
 // provider without HTTP: the console of a device, adb, ssh, a database.
 //
 // Each hold has its own listener for each such provider. A byte stream does not show
-// where one command ends, so a whole connection is one effect, which only a person may
-// repeat (manual-only).
+// where one command ends, so a whole connection is one effect, which only an operator may retry (manual-only).
 //
 // # Guarantees
 //
@@ -25,12 +24,11 @@
 //     TestFC81_AConsoleThatDoesNotEndIsCutSoonAfterTheRelease).
 //   - The two halves of a connection end independently (TestBothHalvesEndByThemselves,
 //     TestADeviceThatEndsItsHalfFirstGetsTheRest).
-//   - The outcome of a connection is succeeded when the provider ended it in order, also
+//   - The outcome of a connection is succeeded when the provider ended it cleanly, also
 //     if the caller died (TestFC64_ACallerThatDiesCancelsNothing). It is unknown when the
-//     connection broke, and when the provider closed it before the caller did without an
-//     answer to the last data: a provider that crashed looks the same
-//     (TestFC62_AProviderThatEndsWithoutAnAnswerIsUnknown). It is failed when nothing was
-//     sent.
+//     connection broke, and when the provider closed it before the caller did without a response to
+//     the last data: a provider that crashed looks the same
+//     (TestFC62_AProviderThatEndsWithoutAnAnswerIsUnknown). It is failed when nothing was sent.
 //   - What a provider sent before it closed the connection reaches the caller, also in the
 //     middle of an upload (TestFC62_AnAnswerThatComesBeforeTheUploadEndsArrives).
 //   - After a loss the addresses for HTTP stay open until the sidecar forgets the hold, so that
@@ -48,10 +46,10 @@
 // proxy then admits each request on them
 // (sidecar/internal/egress/proxy: TestAnImagePushStaysBehindTheGate).
 //
-// # Not promised
+// # Not guaranteed
 //
-// That the work behind a connection succeeded, or that an answer was complete: a stream
-// does not show where an answer ends.
+// That the work behind a connection succeeded, or that a response was complete: a stream
+// does not show where a response ends.
 //
 // A reset of unix sockets: the caller sees an ordinary end of the stream, and a provider
 // can still read what its kernel received before the cut.

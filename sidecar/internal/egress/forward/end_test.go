@@ -166,7 +166,7 @@ func TestServeReturnsWhenEveryConnectionHasItsOutcome(t *testing.T) {
 }
 
 // TestFC62_AProviderThatEndsWithoutAnAnswerIsUnknown: the kernel ends the
-// connections of a database that was killed in the middle of a commit in order.
+// connections of a database that was killed in the middle of a commit cleanly.
 func TestFC62_AProviderThatEndsWithoutAnAnswerIsUnknown(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
@@ -200,7 +200,7 @@ func TestFC62_AProviderThatEndsWithoutAnAnswerIsUnknown(t *testing.T) {
 }
 
 // TestACallerWhoEndsWithTheProviderHasFinished: a session whose last word needs
-// no answer. Which end is seen first is chance.
+// no response. Which end is seen first is chance.
 func TestACallerWhoEndsWithTheProviderHasFinished(t *testing.T) {
 	t.Parallel()
 	url, conns := device(t)

@@ -39,7 +39,7 @@ type Config struct {
 	Log        *zap.Logger
 	Tracer     *tracing.Tracer // nil: off
 	Registerer prometheus.Registerer
-	Standstill *watchdog.Switch // nil: none
+	Watchdog   *watchdog.Switch // nil: none
 	TTL        time.Duration    // of the session: the wait for a confirmation stays below it
 	Dir        string           // private; for the sockets of unix providers
 
@@ -54,15 +54,15 @@ type Forwarder struct {
 	ending  context.Context // connections are asked to end
 	end     context.CancelFunc
 
-	mu       sync.Mutex
-	doors    map[ownership.Key]doors
-	stopping bool // no connection is taken any more
+	mu        sync.Mutex
+	listeners map[ownership.Key]holdListeners
+	stopping  bool // no connection is taken any more
 }
 
-// doors are the listeners of one hold.
-type doors struct {
+// holdListeners are the listeners of one hold.
+type holdListeners struct {
 	raw       []net.Listener    // whose callers cannot be told why they are refused
-	answering []net.Listener    // whose callers speak HTTP
+	http      []net.Listener    // whose callers speak HTTP
 	addresses map[string]string // by provider; nil after the cut
 }
 
@@ -75,7 +75,7 @@ func New(cfg Config) (*Forwarder, error) {
 		}
 	}
 	f := &Forwarder{
-		cfg: cfg, doors: map[ownership.Key]doors{}, effects: egress.Effects{
+		cfg: cfg, listeners: map[ownership.Key]holdListeners{}, effects: egress.Effects{
 			Intents: egress.Intents{Node: cfg.Node, Journal: cfg.Journal, Confirmer: cfg.Confirmer, Log: cfg.Log, Tracer: cfg.Tracer, TTL: cfg.TTL},
 			Clock:   cfg.Clock, Metrics: newMetrics(cfg.Registerer),
 		},
@@ -90,7 +90,7 @@ func New(cfg Config) (*Forwarder, error) {
 	return f, errors.Join(errs...)
 }
 
-// Serve answers until ctx ends; then it asks the connections to end, cuts
+// Serve runs until ctx ends; then it asks the connections to end, cuts
 // those that do not, and returns when each has its outcome.
 func (f *Forwarder) Serve(ctx context.Context) error {
 	for key := range f.cfg.Gate.View().Holds { // of the process before this one
@@ -99,8 +99,8 @@ func (f *Forwarder) Serve(ctx context.Context) error {
 	<-ctx.Done()
 	f.mu.Lock()
 	f.stopping = true
-	open := f.doors
-	f.doors = map[ownership.Key]doors{}
+	open := f.listeners
+	f.listeners = map[ownership.Key]holdListeners{}
 	f.mu.Unlock()
 	for _, d := range open {
 		d.close()
@@ -118,128 +118,127 @@ func (f *Forwarder) Addresses(key ownership.Key) map[string]string {
 		return nil
 	}
 	f.mu.Lock()
-	d, known := f.doors[key]
-	t, held := f.held(key)
+	d, known := f.listeners[key]
+	t, held := f.heldTerm(key)
 	if known || !held || f.stopping {
 		f.mu.Unlock()
 		return maps.Clone(d.addresses)
 	}
-	d = f.open(t)
-	f.doors[key] = d
+	d = f.openListeners(t)
+	f.listeners[key] = d
 	f.mu.Unlock()
-	f.cfg.Gate.OnForget(key, func() { f.shut(key) })
-	f.cfg.Gate.OnCut(key, func() { f.cut(key) })
-	if _, held := f.held(key); !held { // it may have been cut and forgotten before
-		f.cut(key)
+	f.cfg.Gate.OnForget(key, func() { f.closeAllListeners(key) })
+	f.cfg.Gate.OnCut(key, func() { f.closeListenersOnCut(key) })
+	if _, held := f.heldTerm(key); !held { // it may have been cut and forgotten before
+		f.closeListenersOnCut(key)
 	}
 	return maps.Clone(d.addresses)
 }
 
-func (f *Forwarder) held(key ownership.Key) (ownership.Term, bool) {
+func (f *Forwarder) heldTerm(key ownership.Key) (ownership.Term, bool) {
 	t := f.cfg.Gate.Term(key)
 	return t, t.State == ownership.Owned || t.State == ownership.Uncertain
 }
 
-// cut closes the listeners of a hold that has ended. After a loss those for HTTP stay open until
-// the gate forgets the hold, so that a client can print why its change is refused.
-func (f *Forwarder) cut(key ownership.Key) {
+// closeListenersOnCut closes the listeners of a hold that has ended. After a loss those for HTTP
+// stay open until the gate forgets the hold, so that a client can print why its change is refused.
+func (f *Forwarder) closeListenersOnCut(key ownership.Key) {
 	if f.cfg.Gate.Term(key).State != ownership.Lost {
-		f.shut(key)
+		f.closeAllListeners(key)
 		return
 	}
 	f.mu.Lock()
-	d, known := f.doors[key]
+	d, known := f.listeners[key]
 	if known {
-		f.doors[key] = doors{answering: d.answering}
+		f.listeners[key] = holdListeners{http: d.http}
 	}
 	f.mu.Unlock()
-	doors{raw: d.raw}.close()
+	holdListeners{raw: d.raw}.close()
 }
 
-// shut closes the listeners of a hold; connections end by themselves.
-func (f *Forwarder) shut(key ownership.Key) {
+// closeAllListeners leaves the hold's connections open.
+func (f *Forwarder) closeAllListeners(key ownership.Key) {
 	f.mu.Lock()
-	d := f.doors[key]
-	delete(f.doors, key)
+	d := f.listeners[key]
+	delete(f.listeners, key)
 	f.mu.Unlock()
 	d.close()
 }
 
-func (d doors) close() {
-	for _, l := range slices.Concat(d.raw, d.answering) {
+func (d holdListeners) close() {
+	for _, l := range slices.Concat(d.raw, d.http) {
 		l.Close()
 	}
 }
 
-// open listens for every provider that the scope may use. Those for CONNECT
+// openListeners listens for every provider that the scope may use. Those for CONNECT
 // requests have one listener together.
-func (f *Forwarder) open(t ownership.Term) doors {
-	d := doors{addresses: map[string]string{}}
-	proxy := way{provider: ProxyName, network: "tcp"}
+func (f *Forwarder) openListeners(t ownership.Term) holdListeners {
+	d := holdListeners{addresses: map[string]string{}}
+	proxy := destination{provider: ProxyName, network: "tcp"}
 	for _, p := range f.cfg.Providers {
 		if !p.Scopes.Admit(t.Scope) {
 			continue
 		}
-		if p.connects() {
+		if p.isForConnect() {
 			proxy.targets = append(proxy.targets, p)
 			continue
 		}
-		network, address, err := p.address(t.Scope.Name())
+		network, address, err := p.dialAddress(t.Scope.Name())
 		if err != nil {
-			f.noWay(t, p.Name, err)
+			f.logListenFailure(t, p.Name, err)
 			continue
 		}
-		f.door(&d, t, way{provider: p.Name, network: network, address: address, take: p.Take})
+		f.addListener(&d, t, destination{provider: p.Name, network: network, address: address, take: p.Take})
 	}
 	if len(proxy.targets) > 0 {
-		f.door(&d, t, proxy)
+		f.addListener(&d, t, proxy)
 	}
 	return d
 }
 
-// door adds one listener.
-func (f *Forwarder) door(d *doors, t ownership.Term, w way) {
-	l, err := f.listen(w.network, t.Key, w.provider)
+func (f *Forwarder) addListener(d *holdListeners, t ownership.Term, w destination) {
+	l, err := f.listenOnDerivedAddress(w.network, t.Key, w.provider)
 	if err != nil {
-		f.noWay(t, w.provider, err)
+		f.logListenFailure(t, w.provider, err)
 		return
 	}
 	if w.take != nil || len(w.targets) > 0 {
-		d.answering = append(d.answering, l)
+		d.http = append(d.http, l)
 	} else {
 		d.raw = append(d.raw, l)
 	}
 	d.addresses[w.provider] = l.Addr().String()
 	w.key, w.uid = t.Key, t.UID
-	go f.accept(l, w)
+	go f.acceptLoop(l, w)
 }
 
-func (f *Forwarder) noWay(t ownership.Term, provider string, err error) {
+func (f *Forwarder) logListenFailure(t ownership.Term, provider string, err error) {
 	f.cfg.Log.Error("no way to a provider", zap.Stringer("scope", t.Scope), zap.String("node", f.cfg.Node), zap.String("provider", provider), zap.Error(err))
 }
 
-// way is the target of one listener's connections, and the user that may use it.
-type way struct {
+// destination is the target of one listener's connections, and the user that may use it.
+type destination struct {
 	key              ownership.Key
 	uid              uint32
 	provider         string
 	network, address string
-	take             func(ownership.Key, net.Conn) // instead of them
+	take             func(ownership.Key, net.Conn) // handles connections in place of a dial
 
-	targets  []Provider // each caller says which one, by CONNECT
-	networks []netip.Prefix
-	answers  bool // the caller waits for an HTTP answer
+	targets   []Provider // each caller says which one, by CONNECT
+	networks  []netip.Prefix
+	isConnect bool // the caller waits for an HTTP response
 }
 
 // acceptPause is between two attempts when this process has no descriptor left.
 const acceptPause = 50 * time.Millisecond
 
-func (f *Forwarder) accept(l net.Listener, w way) {
+func (f *Forwarder) acceptLoop(l net.Listener, w destination) {
 	for {
 		c, err := l.Accept()
 		switch {
 		case err == nil:
-			f.start(c.(conn), w)
+			f.serveInBackground(c.(socketConn), w)
 		case errors.Is(err, net.ErrClosed):
 			return
 		default:
@@ -249,13 +248,13 @@ func (f *Forwarder) accept(l net.Listener, w way) {
 	}
 }
 
-// start serves a connection beside the listener, unless the sidecar stops.
-func (f *Forwarder) start(c conn, w way) {
+// serveInBackground resets the connection if the sidecar is stopping.
+func (f *Forwarder) serveInBackground(c socketConn, w destination) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.stopping {
-		reset(c)
+		resetConn(c)
 		return
 	}
-	f.running.Go(func() { f.serve(c, w) })
+	f.running.Go(func() { f.serveConn(c, w) })
 }

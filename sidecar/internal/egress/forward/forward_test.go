@@ -98,7 +98,7 @@ func TestADeviceThatRefusesIsNoEffect(t *testing.T) {
 }
 
 // TestFC64_ACallerThatDiesCancelsNothing: the device gets the end of his half
-// in order, and its own end is the outcome.
+// cleanly, and its own end is the outcome.
 func TestFC64_ACallerThatDiesCancelsNothing(t *testing.T) {
 	t.Parallel()
 	url, conns := device(t)

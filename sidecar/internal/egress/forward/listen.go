@@ -18,25 +18,25 @@ const (
 	ports     = 20000
 )
 
-// attempts is how many addresses are tried: a service that listens on every
+// listenAttempts is how many addresses are tried: a service that listens on every
 // address may have the port of one.
-const attempts = 8
+const listenAttempts = 8
 
 // SocketName is how many bytes the name of a socket adds to Config.Dir.
 const SocketName = 1 + 2*socketDigits
 
 const socketDigits = 8
 
-// listen makes a loopback port for a tcp provider and a socket for a unix one.
+// listenOnDerivedAddress makes a loopback port for a tcp provider and a socket for a unix one.
 // Both are derived from the secret key of the hold, so they are the same after a restart of the
 // sidecar.
-func (f *Forwarder) listen(network string, key ownership.Key, provider string) (net.Listener, error) {
+func (f *Forwarder) listenOnDerivedAddress(network string, key ownership.Key, provider string) (net.Listener, error) {
 	var errs []error
-	for n := range attempts {
+	for n := range listenAttempts {
 		sum := sha256.Sum256(fmt.Appendf(nil, "forgeyard-listener-v1\x00%s\x00%s\x00%d", key.Secret(), provider, n))
 		address := filepath.Join(f.cfg.Dir, hex.EncodeToString(sum[:socketDigits]))
 		if network == "tcp" {
-			address = loopback(sum)
+			address = loopbackAddressFromHash(sum)
 		}
 		l, err := f.cfg.Listen(network, address)
 		if err == nil {
@@ -47,9 +47,9 @@ func (f *Forwarder) listen(network string, key ownership.Key, provider string) (
 	return nil, errors.Join(errs...)
 }
 
-// loopback is one of the sixteen million addresses of this machine alone, so
-// that two holds hardly meet.
-func loopback(sum [sha256.Size]byte) string {
+// loopbackAddressFromHash picks one of sixteen million loopback addresses, so that two holds rarely
+// collide.
+func loopbackAddressFromHash(sum [sha256.Size]byte) string {
 	port := firstPort + int(binary.BigEndian.Uint16(sum[4:]))%ports
 	return fmt.Sprintf("127.%d.%d.%d:%d", 1+sum[0]%254, sum[1], 1+sum[2]%254, port)
 }

@@ -22,8 +22,8 @@ type Provider struct {
 	// Networks are where the names of a connect:// provider may lead to; empty:
 	// anywhere but to this machine and its link.
 	Networks []netip.Prefix
-	// Take has the connections of a hold instead of an upstream at URL: what comes
-	// over them is admitted one by one there.
+	// Take handles the connections of a hold in place of an upstream at URL. It admits each request
+	// on them itself.
 	Take func(key ownership.Key, c net.Conn)
 	// Socket makes the address of one with a Take a unix socket.
 	Socket bool
@@ -35,8 +35,8 @@ func Schemes() []string { return []string{"tcp://", "unix://", connectScheme} }
 // placeholder is what the name of the scope takes the place of.
 const placeholder = "{name}"
 
-// inAddress are names that are one host, or one element of a path.
-var inAddress = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*$`)
+// addressSafeName matches names that are one host, or one element of a path.
+var addressSafeName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*$`)
 
 // Validate checks every field.
 func (p Provider) Validate() error {
@@ -46,7 +46,7 @@ func (p Provider) Validate() error {
 	if p.Name == ProxyName {
 		return fmt.Errorf("name %q: is reserved for the address of all connect:// providers", p.Name)
 	}
-	if p.connects() {
+	if p.isForConnect() {
 		return p.checkTarget()
 	}
 	if len(p.Networks) > 0 {
@@ -55,7 +55,7 @@ func (p Provider) Validate() error {
 	if p.Take != nil {
 		return nil
 	}
-	if _, _, err := p.address("name"); err != nil {
+	if _, _, err := p.dialAddress("name"); err != nil {
 		return err
 	}
 	if !strings.Contains(p.URL, placeholder) {
@@ -76,15 +76,15 @@ func (p Provider) Validate() error {
 	return nil
 }
 
-// address is where the connections of a scope of this name go.
-func (p Provider) address(name string) (network, address string, err error) {
+// dialAddress is where the connections of a scope of this name go.
+func (p Provider) dialAddress(name string) (network, address string, err error) {
 	switch {
 	case p.Take != nil && p.Socket:
 		return "unix", "", nil
 	case p.Take != nil:
 		return "tcp", "", nil
 	}
-	if strings.Contains(p.URL, placeholder) && !inAddress.MatchString(name) {
+	if strings.Contains(p.URL, placeholder) && !addressSafeName.MatchString(name) {
 		return "", "", fmt.Errorf("scope name %q: cannot be part of an address", name)
 	}
 	full := strings.ReplaceAll(p.URL, placeholder, name)

@@ -14,12 +14,12 @@ import (
 // connectScheme begins the URL of a provider that CONNECT requests go to.
 const connectScheme = "connect://"
 
-// inHost is what a name may have that is asked for; others are written in Punycode.
-var inHost = regexp.MustCompile(`^[a-z0-9_]([a-z0-9_-]*[a-z0-9_])?(\.[a-z0-9_]([a-z0-9_-]*[a-z0-9_])?)*$`)
+// hostNamePattern matches the host names that CONNECT may have. Others are written in Punycode.
+var hostNamePattern = regexp.MustCompile(`^[a-z0-9_]([a-z0-9_-]*[a-z0-9_])?(\.[a-z0-9_]([a-z0-9_-]*[a-z0-9_])?)*$`)
 
-// canonical reads the target of a CONNECT request. Its result is both compared with the allowed
+// parseConnectTarget reads the target of a CONNECT request. Its result is both compared with the allowed
 // hosts and dialled, so there is no second reading (CVE-2022-24825, CVE-2022-29188).
-func canonical(authority string) (host string, port int, err error) {
+func parseConnectTarget(authority string) (host string, port int, err error) {
 	host, text, err := net.SplitHostPort(authority)
 	if err != nil {
 		return "", 0, errors.New("must read host:port")
@@ -39,17 +39,17 @@ func canonical(authority string) (host string, port int, err error) {
 	}
 	host = strings.TrimSuffix(strings.ToLower(host), ".")
 	last := host[strings.LastIndexByte(host, '.')+1:]
-	if !inHost.MatchString(host) || strings.Trim(last, "0123456789") == "" || strings.HasPrefix(last, "0x") {
+	if !hostNamePattern.MatchString(host) || strings.Trim(last, "0123456789") == "" || strings.HasPrefix(last, "0x") {
 		return "", 0, errors.New("must be a host name or a dotted address")
 	}
 	return host, port, nil
 }
 
-// connects reports whether the provider is for CONNECT requests.
-func (p Provider) connects() bool { return strings.HasPrefix(p.URL, connectScheme) }
+// isForConnect reports whether the provider is for CONNECT requests.
+func (p Provider) isForConnect() bool { return strings.HasPrefix(p.URL, connectScheme) }
 
-// takes reports whether CONNECT requests to a canonical target are this provider's.
-func (p Provider) takes(host string, port int) bool {
+// matchesConnectTarget reports whether CONNECT requests to a canonical target are this provider's.
+func (p Provider) matchesConnectTarget(host string, port int) bool {
 	want, text, err := net.SplitHostPort(strings.TrimPrefix(p.URL, connectScheme))
 	if err != nil || text != strconv.Itoa(port) {
 		return false
@@ -64,7 +64,7 @@ func (p Provider) takes(host string, port int) bool {
 func (p Provider) checkTarget() error {
 	of := strings.TrimPrefix(p.URL, connectScheme)
 	plain := strings.TrimPrefix(of, "*.")
-	host, port, err := canonical(plain)
+	host, port, err := parseConnectTarget(plain)
 	if err != nil {
 		return fmt.Errorf("url %q: %w", p.URL, err)
 	}
@@ -75,9 +75,9 @@ func (p Provider) checkTarget() error {
 	return nil
 }
 
-// reachable refuses addresses that no name may resolve to: this machine, its neighbours on the
+// checkResolvedAddress rejects addresses that no name may resolve to: this machine, its neighbours on the
 // link, and the metadata services of clouds.
-func (w way) reachable(address string) error {
+func (w destination) checkResolvedAddress(address string) error {
 	to, err := netip.ParseAddrPort(address)
 	if err != nil {
 		return err
@@ -100,13 +100,13 @@ func (w way) reachable(address string) error {
 	if err != nil {
 		return fmt.Errorf("list the addresses of this machine: %w", err)
 	}
-	if slices.ContainsFunc(own, func(a net.Addr) bool { return isAddress(a, ip) }) {
+	if slices.ContainsFunc(own, func(a net.Addr) bool { return hasIP(a, ip) }) {
 		return fmt.Errorf("%s leads to %s, which is this machine", w.address, ip)
 	}
 	return nil
 }
 
-func isAddress(a net.Addr, ip netip.Addr) bool {
+func hasIP(a net.Addr, ip netip.Addr) bool {
 	prefix, err := netip.ParsePrefix(a.String())
 	return err == nil && prefix.Addr().Unmap() == ip
 }

@@ -16,8 +16,8 @@ func TestTrap19_NoNameLeadsToThisMachine(t *testing.T) {
 	for _, a := range own {
 		ip := netip.MustParsePrefix(a.String()).Addr()
 		to := netip.AddrPortFrom(ip, 443).String()
-		require.Error(t, way{address: "wild.example.com:443"}.reachable(to), to)
-		require.NoError(t, way{address: to}.reachable(to), "the configuration names it")
+		require.Error(t, destination{address: "wild.example.com:443"}.checkResolvedAddress(to), to)
+		require.NoError(t, destination{address: to}.checkResolvedAddress(to), "the configuration names it")
 	}
-	require.NoError(t, way{address: "wild.example.com:443"}.reachable("203.0.113.9:443"))
+	require.NoError(t, destination{address: "wild.example.com:443"}.checkResolvedAddress("203.0.113.9:443"))
 }
