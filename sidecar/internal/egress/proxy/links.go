@@ -96,7 +96,7 @@ func (l linkRewriter) rewriteJSONBody(resp *http.Response) {
 	}
 	changed := text
 	if err == nil && len(text) <= maxRewrittenBody {
-		changed, err = route.Members(text, l.call.op.Links, l.toProxyURL)
+		changed, err = route.ReplaceJSONMembers(text, l.call.op.Links, l.toProxyURL)
 	} else if err == nil {
 		err = errTooLarge
 	}

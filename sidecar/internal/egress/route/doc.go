@@ -1,6 +1,6 @@
 // Package route classifies requests to providers: whether a request is a read or a mutation,
-// and how safe it is to repeat. A route can also name the token by which the provider
-// recognises a repeat, a required precondition, and a probe that finds the outcome.
+// and how safe it is to retry. A route can also name the token by which the provider
+// recognises a retry, a required precondition, and a probe that finds the outcome.
 //
 // # Guarantees
 //
@@ -21,5 +21,5 @@
 //
 // The package is pure.
 //
-// Not promised: that a provider treats a safe method as safe. A route can say otherwise.
+// Not guaranteed: that a provider treats a safe method as safe. A route can say otherwise.
 package route

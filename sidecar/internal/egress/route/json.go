@@ -12,34 +12,33 @@ import (
 // one that was asked for.
 var ErrAmbiguous = errors.New("the JSON text can be read in two ways")
 
-// Find reads one JSON text to its end and returns what stands at an OfJSON or
-// OfKey place: a text as it is, a number or truth value as written, an empty
-// text for an object or a list. What is null is not there. It fails with
-// ErrAmbiguous or the decoder's error.
+// Find reads one JSON text to its end and returns the value at an OfJSON or OfKey place: a string
+// as it is, a number or boolean as written, "" for an object or array. A null counts as missing. It
+// fails with ErrAmbiguous or the decoder's error.
 func (p Place) Find(from *json.Decoder) (value string, found bool, err error) {
 	from.UseNumber()
 	path := strings.Split(p.Name, "/")[1:]
 	for i, name := range path {
 		path[i] = strings.NewReplacer("~1", "/", "~0", "~").Replace(name)
 	}
-	s := search{from: from}
+	s := jsonSearch{from: from}
 	if p.Of == OfKey {
 		s.name, path = true, append(path, anyValue)
 	}
-	value, found, err = s.value(path)
+	value, found, err = s.findInValue(path)
 	if err == nil && from.More() {
 		return "", false, ErrAmbiguous
 	}
 	return value, found, err
 }
 
-type search struct {
+type jsonSearch struct {
 	from *json.Decoder
 	name bool // the last member's name is wanted, not its value
 }
 
-// value reads one value, whole, and returns what stands at path in it.
-func (s search) value(path []string) (string, bool, error) {
+// findInValue consumes one whole value.
+func (s jsonSearch) findInValue(path []string) (string, bool, error) {
 	token, err := s.from.Token()
 	if err != nil {
 		return "", false, err
@@ -47,19 +46,19 @@ func (s search) value(path []string) (string, bool, error) {
 	open, compound := token.(json.Delim)
 	switch {
 	case compound && len(path) > 0 && open == '{':
-		return s.member(path)
+		return s.findInObject(path)
 	case compound && len(path) > 0:
-		return s.element(path)
+		return s.findInArray(path)
 	case compound:
-		return "", true, s.skip()
+		return "", true, s.skipToClose()
 	case len(path) > 0 || token == nil:
 		return "", false, nil
 	}
 	return fmt.Sprint(token), true, nil
 }
 
-// member reads the members of an object up to its end.
-func (s search) member(path []string) (value string, found bool, err error) {
+// findInObject consumes the object up to its closing brace.
+func (s jsonSearch) findInObject(path []string) (value string, found bool, err error) {
 	seen := false
 	for s.from.More() {
 		name, err := s.from.Token()
@@ -67,7 +66,7 @@ func (s search) member(path []string) (value string, found bool, err error) {
 			return "", false, err
 		}
 		if path[0] != anyValue && path[0] != name {
-			if _, _, err := s.value(nil); err != nil {
+			if _, _, err := s.findInValue(nil); err != nil {
 				return "", false, err
 			}
 			continue
@@ -76,7 +75,7 @@ func (s search) member(path []string) (value string, found bool, err error) {
 			return "", false, ErrAmbiguous
 		}
 		seen = true
-		if value, found, err = s.value(path[1:]); err != nil {
+		if value, found, err = s.findInValue(path[1:]); err != nil {
 			return "", false, err
 		}
 		if s.name && len(path) == 1 {
@@ -87,13 +86,13 @@ func (s search) member(path []string) (value string, found bool, err error) {
 	return value, found, err
 }
 
-// element reads the elements of a list up to its end.
-func (s search) element(path []string) (value string, found bool, err error) {
+// findInArray consumes the array up to its closing bracket.
+func (s jsonSearch) findInArray(path []string) (value string, found bool, err error) {
 	for i := 0; s.from.More() && err == nil; i++ {
 		if strconv.Itoa(i) == path[0] {
-			value, found, err = s.value(path[1:])
+			value, found, err = s.findInValue(path[1:])
 		} else {
-			_, _, err = s.value(nil)
+			_, _, err = s.findInValue(nil)
 		}
 	}
 	if err == nil {
@@ -102,8 +101,8 @@ func (s search) element(path []string) (value string, found bool, err error) {
 	return value, found && err == nil, err
 }
 
-// skip reads on to the end of the object or list that was just opened.
-func (s search) skip() error {
+// skipToClose reads on to the end of the object or list that was just opened.
+func (s jsonSearch) skipToClose() error {
 	for depth := 1; depth > 0; {
 		token, err := s.from.Token()
 		if err != nil {

@@ -7,30 +7,29 @@ import (
 	"strings"
 )
 
-// Members replaces texts in a JSON text: those of the members that names lists,
-// at any depth. Everything else stays byte for byte. replace says false where a
-// text stays as it is. It fails with the decoder's error, and then nothing is
-// replaced.
-func Members(text []byte, names []string, replace func(string) (string, bool)) ([]byte, error) {
+// ReplaceJSONMembers replaces the string values of the named members, at any depth. Everything else
+// stays byte for byte, and so does a value for which replace returns false. After an error of the
+// decoder nothing is replaced.
+func ReplaceJSONMembers(text []byte, names []string, replace func(string) (string, bool)) ([]byte, error) {
 	var out bytes.Buffer
-	done := 0 // of text, that out has
+	done := 0 // bytes of text that were copied to out
 	from := json.NewDecoder(bytes.NewReader(text))
 	from.UseNumber()
-	var open nesting
+	var open jsonStack
 	for len(open) > 0 || from.More() {
 		before := from.InputOffset()
 		token, err := from.Token()
 		if err != nil {
 			return text, err
 		}
-		name, isValue := open.next(token)
+		name, isValue := open.trackToken(token)
 		value, isText := token.(string)
 		if !isText || !isValue || !slices.Contains(names, name) {
 			continue
 		}
 		if other, ok := replace(value); ok {
 			out.Write(text[done : int(before)+bytes.IndexByte(text[before:], '"')])
-			out.WriteString(quote(other))
+			out.WriteString(quoteJSON(other))
 			done = int(from.InputOffset())
 		}
 	}
@@ -38,8 +37,8 @@ func Members(text []byte, names []string, replace func(string) (string, bool)) (
 	return out.Bytes(), nil
 }
 
-// quote writes a text as JSON, with & and the like as they are.
-func quote(text string) string {
+// quoteJSON does not escape HTML characters such as &.
+func quoteJSON(text string) string {
 	var b strings.Builder
 	e := json.NewEncoder(&b)
 	e.SetEscapeHTML(false)
@@ -49,8 +48,8 @@ func quote(text string) string {
 	return strings.TrimSuffix(b.String(), "\n")
 }
 
-// nesting knows the names of the members that are being read, outermost first.
-type nesting []level
+// jsonStack has the open objects and arrays, outermost first.
+type jsonStack []level
 
 type level struct {
 	object bool
@@ -58,8 +57,8 @@ type level struct {
 	named  bool
 }
 
-// next takes a token, and returns the name of the member whose value it is.
-func (n *nesting) next(token json.Token) (name string, isValue bool) {
+// trackToken updates the stack, and returns the name of the member whose value the token is.
+func (n *jsonStack) trackToken(token json.Token) (name string, isValue bool) {
 	top := len(*n) - 1
 	if token == json.Delim('}') || token == json.Delim(']') {
 		*n = (*n)[:top]

@@ -22,12 +22,12 @@ func TestMembersChangesNothingElse(t *testing.T) {
 		`"url"`:                                                             `"url"`,
 		``:                                                                  ``,
 	} {
-		got, err := route.Members([]byte(text), []string{"url"}, shout)
+		got, err := route.ReplaceJSONMembers([]byte(text), []string{"url"}, shout)
 		require.NoError(t, err)
 		require.Equal(t, want, string(got))
 	}
 	broken := []byte(`{"url":"a","b":`)
-	got, err := route.Members(broken, []string{"url"}, shout)
+	got, err := route.ReplaceJSONMembers(broken, []string{"url"}, shout)
 	require.Error(t, err)
 	require.Equal(t, string(broken), string(got))
 }
@@ -39,7 +39,7 @@ func TestMembersKeepsEveryOtherText(t *testing.T) {
 		value := drawJSON(t, 3)
 		text, err := json.Marshal(value)
 		require.NoError(t, err)
-		got, err := route.Members(text, []string{"a"}, func(s string) (string, bool) { return s + "!", true })
+		got, err := route.ReplaceJSONMembers(text, []string{"a"}, func(s string) (string, bool) { return s + "!", true })
 		require.NoError(t, err)
 		want, err := json.Marshal(shouted(value, false))
 		require.NoError(t, err)

@@ -10,12 +10,12 @@ import (
 	"github.com/forgeyard/concurrency/shared/effect"
 )
 
-// Outcome is a rule for an answer to a mutation whose status alone would be misread. All that it
-// names must be so.
+// Outcome is a rule for a response to a mutation whose status alone would be misread. All its
+// conditions must match.
 //
 //	outcomes:
 //	  - {status: 403, at: 'header:Retry-After', says: not-begun, why: a rate limit}
-//	  - {status: 200, at: 'json:/errors', says: unknown, why: the answer lists errors}
+//	  - {status: 200, at: 'json:/errors', says: unknown, why: the response lists errors}
 //	  - {status: 423, at: 'json:/ID', is: '{json:/ID}', says: done}
 //	  - {status: 202, says: failed, why: the branch was merged instead}
 //
@@ -23,11 +23,11 @@ import (
 // come first, and the first rule that fits decides.
 type Outcome struct {
 	Status int            `config:"status"`
-	At     Place          `config:"at"`   // of the answer; it must be there
-	Is     Template       `config:"is"`   // what stands there, with places of the request in braces; empty: anything
+	At     Place          `config:"at"`   // of the response; it must be there
+	Is     Template       `config:"is"`   // the value there, with places of the request in braces; empty: any
 	Has    string         `config:"has"`  // in place of Is: the text of at least one of the XML elements there
 	Says   effect.Verdict `config:"says"` // done, not-begun, failed or unknown
-	Why    string         `config:"why"`  // for people: the reason that the journal keeps
+	Why    string         `config:"why"`  // the reason for users, which the journal keeps
 	Source string         `config:"source"`
 }
 
@@ -63,25 +63,25 @@ func (o Outcome) check() error {
 	return nil
 }
 
-func (o Outcome) inBody() bool { return o.At.Of != "" && o.At.Of != OfHeader }
+func (o Outcome) inspectsBody() bool { return o.At.Of != "" && o.At.Of != OfHeader }
 
-// ReadBody reports whether a rule looks into the body of an answer with this status.
+// ReadBody reports whether a rule inspects the body of a response with this status.
 func (rules Outcomes) ReadBody(status int) bool {
-	return slices.ContainsFunc(rules, func(o Outcome) bool { return o.Status == status && o.inBody() })
+	return slices.ContainsFunc(rules, func(o Outcome) bool { return o.Status == status && o.inspectsBody() })
 }
 
-// Lookup returns what stands at a place of a message, and whether something does. It fails if that
+// Lookup returns the value at a place of a message, and whether there is one. It fails if that
 // part of the message cannot be read.
 type Lookup func(Place) (value string, there bool, err error)
 
-// Judge returns the first rule that an answer fits, or false. A rule that cannot read its place
-// does not fit. If such a rule could have taken the success from a 2xx, the outcome is unknown.
-func (rules Outcomes) Judge(status int, answer, request Lookup) (Outcome, bool) {
+// Judge returns the first rule that matches a response, or false. A rule that cannot read its place
+// does not match. If such a rule could have turned a 2xx into a failure, the outcome is unknown.
+func (rules Outcomes) Judge(status int, response, request Lookup) (Outcome, bool) {
 	for _, o := range rules {
 		if o.Status != status {
 			continue
 		}
-		fits, err := o.fits(answer, request)
+		fits, err := o.matches(response, request)
 		if err != nil && status < http.StatusMultipleChoices && o.Says != effect.VerdictDone {
 			return Outcome{Status: status, Says: effect.VerdictUnknown, Why: "the answer may contain an error, and could not be read"}, true
 		}
@@ -92,11 +92,11 @@ func (rules Outcomes) Judge(status int, answer, request Lookup) (Outcome, bool) 
 	return Outcome{}, false
 }
 
-func (o Outcome) fits(answer, request Lookup) (bool, error) {
+func (o Outcome) matches(response, request Lookup) (bool, error) {
 	if o.At.Of == "" {
 		return true, nil
 	}
-	got, there, err := answer(o.At)
+	got, there, err := response(o.At)
 	if err == nil && o.Has != "" {
 		return slices.Contains(strings.Split(got, Separator), o.Has), nil
 	}

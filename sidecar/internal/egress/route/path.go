@@ -17,36 +17,36 @@ type PathError struct {
 // Error implements error.
 func (e *PathError) Error() string { return fmt.Sprintf("path %q: %s", e.Path, e.Problem) }
 
-// reading is a path as a server splits it.
-type reading []string
+// decodedPath is the segments of a path as one kind of server reads it.
+type decodedPath []string
 
-// mostReadings bounds the work for one path.
-const mostReadings = 64
+// maxPathVariants bounds the work for one path.
+const maxPathVariants = 64
 
-// read decodes a path in every way that servers do. The first reading is that of most APIs, and
-// for most paths the only one.
-func read(escaped string) ([]reading, error) {
+// decodePathVariants decodes a path in every way that servers do. The first variant is that of most
+// APIs, and for most paths the only one.
+func decodePathVariants(escaped string) ([]decodedPath, error) {
 	texts := []string{escaped}
-	var out []reading
+	var out []decodedPath
 	for i := 0; i < len(texts); i++ {
 		text := texts[i]
-		if why := flaw(text); why != "" {
+		if why := describeInvalidPath(text); why != "" {
 			return nil, &PathError{Path: escaped, Problem: why}
 		}
-		out = append(out, segments(text))
+		out = append(out, splitAndUnescape(text))
 		if !strings.ContainsAny(text, `%;\`) && !strings.Contains(text, "//") {
 			continue
 		}
 		if dotted := encodedDot.ReplaceAllString(text, "%252$1"); dotted != text { // some servers leave it encoded
-			out = append(out, segments(dotted))
+			out = append(out, splitAndUnescape(dotted))
 		}
-		for _, other := range rewritten(text) {
+		for _, other := range listPathRewrites(text) {
 			if !slices.Contains(texts, other) {
 				texts = append(texts, other)
 			}
 		}
-		if len(texts) > mostReadings {
-			return nil, &PathError{Path: escaped, Problem: fmt.Sprintf("can be read in more than %d ways", mostReadings)}
+		if len(texts) > maxPathVariants {
+			return nil, &PathError{Path: escaped, Problem: fmt.Sprintf("can be read in more than %d ways", maxPathVariants)}
 		}
 	}
 	return out, nil
@@ -63,8 +63,8 @@ var (
 	slashes      = regexp.MustCompile(`//+`)
 )
 
-// rewritten lists what a server, or a gateway in front of it, may make of a path in one step.
-func rewritten(escaped string) []string {
+// listPathRewrites lists what a server, or a gateway in front of it, may make of a path in one step.
+func listPathRewrites(escaped string) []string {
 	out := []string{
 		encodedSlash.ReplaceAllString(escaped, "/"),
 		backslash.ReplaceAllString(escaped, "/"),
@@ -74,7 +74,7 @@ func rewritten(escaped string) []string {
 	if !encodedMark.MatchString(escaped) {
 		return out
 	}
-	decoded, _ := url.PathUnescape(escaped) // flaw has checked it
+	decoded, _ := url.PathUnescape(escaped) // describeInvalidPath has checked it
 	return append(out, percent.ReplaceAllStringFunc(decoded, func(escape string) string {
 		if escape == "%" {
 			return "%25"
@@ -83,9 +83,9 @@ func rewritten(escaped string) []string {
 	}))
 }
 
-// flaw says why no route may take a path, or returns "". A dot segment could lead out of the path
-// of the provider's URL.
-func flaw(escaped string) string {
+// describeInvalidPath says why no route may take a path, or returns "". A dot segment could lead
+// out of the path of the provider's URL.
+func describeInvalidPath(escaped string) string {
 	path, err := url.PathUnescape(escaped)
 	switch {
 	case !strings.HasPrefix(escaped, "/"):
@@ -105,18 +105,18 @@ func flaw(escaped string) string {
 	return ""
 }
 
-// segments splits a path that can be unescaped, then decodes.
-func segments(escaped string) reading {
-	var out reading
+// splitAndUnescape requires a path with valid escapes.
+func splitAndUnescape(escaped string) decodedPath {
+	var out decodedPath
 	for s := range strings.SplitSeq(escaped[1:], "/") {
 		s, _ = url.PathUnescape(s)
 		out = append(out, s)
 	}
-	return trim(out)
+	return trimTrailingSlash(out)
 }
 
-// trim drops the empty segment behind a last slash, which makes no difference.
-func trim(segments reading) reading {
+// trimTrailingSlash drops the empty segment behind a last slash, which makes no difference.
+func trimTrailingSlash(segments decodedPath) decodedPath {
 	if n := len(segments); n > 1 && segments[n-1] == "" {
 		return segments[:n-1]
 	}

@@ -11,8 +11,8 @@ type pattern []segment
 
 // segment matches one segment of a path, or several.
 type segment struct {
-	text string // that it is, or starts with
-	name string // under which what it matched is known
+	text string // the literal, or the prefix if wild is set
+	name string // of the path parameter
 	wild bool   // more follows text
 	many bool   // one or more segments
 	rest bool   // any number of segments; the last one only
@@ -22,7 +22,7 @@ func parsePattern(path string) (pattern, error) {
 	if !strings.HasPrefix(path, "/") {
 		return nil, fmt.Errorf("path %q: must start with /", path)
 	}
-	parts := trim(strings.Split(path[1:], "/"))
+	parts := trimTrailingSlash(strings.Split(path[1:], "/"))
 	out := make(pattern, 0, len(parts))
 	for i, part := range parts {
 		s, err := parseSegment(part)
@@ -32,7 +32,7 @@ func parsePattern(path string) (pattern, error) {
 		if s.rest && i != len(parts)-1 {
 			return nil, fmt.Errorf("path %q: ** must come last", path)
 		}
-		if s.name != "" && out.names(s.name) {
+		if s.name != "" && out.hasParameter(s.name) {
 			return nil, fmt.Errorf("path %q: {%s} is given twice", path, s.name)
 		}
 		out = append(out, s)
@@ -59,7 +59,7 @@ func parseSegment(part string) (segment, error) {
 	return segment{text: text, name: name, wild: true, many: many}, nil
 }
 
-func (p pattern) names(name string) bool {
+func (p pattern) hasParameter(name string) bool {
 	for _, s := range p {
 		if s.name == name {
 			return true
@@ -68,9 +68,8 @@ func (p pattern) names(name string) bool {
 	return false
 }
 
-// match reports whether the pattern takes the path, and notes in found, unless
-// it is nil, what each name stands for, escaped as in a path.
-func (p pattern) match(path reading, found map[string]string) bool {
+// match stores the escaped path parameters in found, unless that is nil.
+func (p pattern) match(path decodedPath, found map[string]string) bool {
 	if len(p) == 0 {
 		return len(path) == 0
 	}
@@ -83,10 +82,10 @@ func (p pattern) match(path reading, found map[string]string) bool {
 		most = len(path)
 	}
 	gaps := s.many && len(path) > 1 // the name of a stored object can have empty segments
-	for n := 1; n <= min(most, len(path)) && (gaps || s.takes(path[n-1])); n++ {
+	for n := 1; n <= min(most, len(path)) && (gaps || s.matches(path[n-1])); n++ {
 		if p[1:].match(path[n:], found) {
 			if found != nil && s.name != "" {
-				found[s.name] = escape(path[:n], s.text)
+				found[s.name] = joinEscaped(path[:n], s.text)
 			}
 			return true
 		}
@@ -94,9 +93,9 @@ func (p pattern) match(path reading, found map[string]string) bool {
 	return false
 }
 
-// segments says what each name stands for in a path that matches, escaped, and
-// with the slash at its end: in an object store that is part of a name.
-func (p pattern) segments(path reading, escaped string) map[string]string {
+// extractParameters returns the escaped parameters of a path that matches. A trailing slash stays,
+// because in an object store it is part of the name.
+func (p pattern) extractParameters(path decodedPath, escaped string) map[string]string {
 	found := map[string]string{}
 	p.match(path, found)
 	if last := p[len(p)-1].name; last != "" && strings.HasSuffix(escaped, "/") {
@@ -105,14 +104,14 @@ func (p pattern) segments(path reading, escaped string) map[string]string {
 	return found
 }
 
-func (s segment) takes(part string) bool {
+func (s segment) matches(part string) bool {
 	if !s.wild {
 		return part == s.text
 	}
 	return len(part) > len(s.text) && strings.HasPrefix(part, s.text)
 }
 
-func escape(path reading, prefix string) string {
+func joinEscaped(path decodedPath, prefix string) string {
 	out := make([]string, 0, len(path))
 	for _, s := range path {
 		out = append(out, url.PathEscape(strings.TrimPrefix(s, prefix)))

@@ -73,8 +73,8 @@ func (p Place) check() error {
 	return fmt.Errorf("place %q: must be header:NAME, query:KEY, form:KEY, json:/POINTER, key:/POINTER, xml:/PATH, graphql:operation or body:sha256, md5, md5-base64 or size", p)
 }
 
-// Template is a text with places of a request in braces: "{name}" is what that
-// name of the route's path stands for, all others are written like a Place.
+// Template is a text with places of a request in braces. "{name}" is a parameter of the route's
+// path. All others are written like a Place.
 type Template struct {
 	text  string
 	parts []part
@@ -128,7 +128,7 @@ func (t Template) Places() []Place {
 	return out
 }
 
-// Fill puts values in; false: one of them is not there.
+// Fill substitutes the values. It returns false if one is missing.
 func (t Template) Fill(value func(Place) (string, bool)) (string, bool) {
 	var b strings.Builder
 	for _, p := range t.parts {

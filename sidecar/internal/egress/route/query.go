@@ -24,8 +24,7 @@ func (e *QueryError) Error() string {
 // anyValue in a route's query takes every value, none included.
 const anyValue = "*"
 
-// asked reports whether a query has what a route wants.
-func asked(want map[string]string, raw string) (bool, error) {
+func matchesQuery(want map[string]string, raw string) (bool, error) {
 	if len(want) == 0 {
 		return true, nil
 	}
@@ -35,7 +34,7 @@ func asked(want map[string]string, raw string) (bool, error) {
 	}
 	all := true
 	for key, value := range want {
-		got, err := one(query, key, value == anyValue)
+		got, err := uniqueQueryValue(query, key, value == anyValue)
 		if err != nil {
 			return false, err
 		}
@@ -44,10 +43,10 @@ func asked(want map[string]string, raw string) (bool, error) {
 	return all, nil
 }
 
-// one returns the value of a key, nil when it is not there. Some servers fold
-// case, and of two values some take the first and some the last. That makes no
-// difference if any value will do.
-func one(query url.Values, key string, several bool) (*string, error) {
+// uniqueQueryValue returns nil for a missing key. It rejects other spellings, because some servers
+// ignore case. It rejects duplicates unless several is set, because some servers take the first and
+// some the last.
+func uniqueQueryValue(query url.Values, key string, several bool) (*string, error) {
 	var found *string
 	for k, values := range query {
 		if !strings.EqualFold(k, key) {

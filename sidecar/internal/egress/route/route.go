@@ -42,21 +42,21 @@ type Route struct {
 	Large     bool `config:"large"`      // its body can be far above the usual limit
 	QuotesURL bool `config:"quotes_url"` // the client writes the URL that it calls into the body
 
-	Links        []string     `config:"links"`    // members of a JSON answer, at any depth, with addresses that the client will call
+	Links        []string     `config:"links"`    // members of a JSON response, at any depth, with addresses that the client will call
 	Done         []int        `config:"done"`     // statuses by which the provider says that it was done, where that is not plain: 202, 308
 	Outcomes     Outcomes     `config:"outcomes"` // rules for answers whose status alone would be misread
 	Report       Report       `config:"report"`   // the format in which the body of a 2xx says what was done
 	Token        Token        `config:"token"`
 	Precondition Precondition `config:"precondition"`
 	Probe        Probe        `config:"probe"`
-	Note         string       `config:"note"`   // for people: what else there is to know
-	Source       string       `config:"source"` // of what is said here
+	Note         string       `config:"note"`   // additional advice for users
+	Source       string       `config:"source"` // the documents that support this route
 }
 
 // Operation is what a request was found to be.
 type Operation struct {
 	Route                          // with the name "METHOD /path" where none matched
-	Segments     map[string]string // what the names in the path stand for, escaped; only where a probe may ask
+	Segments     map[string]string // the escaped path parameters; only if the route has a probe
 	Unrecognised bool              // no route named it
 }
 
@@ -65,10 +65,10 @@ func (o Operation) Fenced() bool { return o.Kind == Mutation || o.Gate == GateAl
 
 // Table is a compiled list of routes; the first match wins.
 type Table struct {
-	routes []compiled
+	routes []compiledRoute
 }
 
-type compiled struct {
+type compiledRoute struct {
 	Route
 	pattern pattern
 }
@@ -87,7 +87,7 @@ func Compile(routes []Route) (Table, error) {
 		if r.Kind == Mutation && r.Safety == "" {
 			r.Safety = effect.ManualOnly
 		}
-		t.routes = append(t.routes, compiled{Route: r, pattern: p})
+		t.routes = append(t.routes, compiledRoute{Route: r, pattern: p})
 	}
 	if len(errs) == 1 {
 		return Table{}, errs[0]
@@ -106,7 +106,7 @@ func (r Route) compile() (pattern, error) {
 	if r.Kind != Read && r.Kind != Mutation {
 		return nil, fmt.Errorf("kind %q: must be read or mutation", r.Kind)
 	}
-	if r.Safety != "" && !slices.Contains(safeties(), r.Safety) {
+	if r.Safety != "" && !slices.Contains(allRetrySafeties(), r.Safety) {
 		return nil, fmt.Errorf("retry_safety %q: must be idempotent, provider-idempotent, inspect-before-retry or manual-only", r.Safety)
 	}
 	if r.Gate != "" && r.Gate != GateAll {
@@ -126,10 +126,10 @@ func (r Route) compile() (pattern, error) {
 	if err := r.checkConditions(p); err != nil {
 		return nil, err
 	}
-	return p, r.checkFacts(p)
+	return p, r.checkRetryRules(p)
 }
 
-func safeties() []effect.Safety {
+func allRetrySafeties() []effect.Safety {
 	return []effect.Safety{effect.Idempotent, effect.ProviderIdempotent, effect.InspectBeforeRetry, effect.ManualOnly}
 }
 
@@ -140,66 +140,66 @@ func (t Table) Match(method, escapedPath, rawQuery string) (Operation, error) {
 
 // Classify finds the operation of a request. It fails with *PathError or *QueryError.
 func (t Table) Classify(req Request) (Operation, error) {
-	readings, err := read(req.Path)
+	readings, err := decodePathVariants(req.Path)
 	if err != nil {
 		return Operation{}, err
 	}
-	found, err := t.find(req, readings[0])
+	found, err := t.findRouteIndex(req, readings[0])
 	if err != nil {
 		return Operation{}, err
 	}
-	op := t.operation(found, req)
+	op := t.operationAt(found, req)
 	for _, r := range readings[1:] {
-		i, err := t.find(req, r)
+		i, err := t.findRouteIndex(req, r)
 		if err != nil {
 			return Operation{}, err
 		}
-		if other := t.operation(i, req); i != found && (op.Fenced() || other.Fenced()) {
+		if other := t.operationAt(i, req); i != found && (op.Fenced() || other.Fenced()) {
 			return Operation{}, &PathError{Path: req.Path, Problem: fmt.Sprintf(
-				"is %s for some servers and %s for others, because they differ about encoded characters, //, ; and \\", op.title(), other.title())}
+				"is %s for some servers and %s for others, because they differ about encoded characters, //, ; and \\", op.describe(), other.describe())}
 		}
 	}
-	if op.Probe.there() {
-		op.Segments = t.routes[found].pattern.segments(readings[0], req.Path)
+	if op.Probe.isSet() {
+		op.Segments = t.routes[found].pattern.extractParameters(readings[0], req.Path)
 	}
 	return op, nil
 }
 
-// operation is that of the route with an index that find has returned.
-func (t Table) operation(i int, req Request) Operation {
+// operationAt takes a result of findRouteIndex.
+func (t Table) operationAt(i int, req Request) Operation {
 	if i < 0 {
-		return unnamed(req.Method, req.Path)
+		return defaultOperation(req.Method, req.Path)
 	}
 	return Operation{Route: t.routes[i].Route}
 }
 
-func (o Operation) title() string {
+func (o Operation) describe() string {
 	if o.Unrecognised {
 		return "without a route"
 	}
 	return fmt.Sprintf("operation %q", o.Name)
 }
 
-// find returns the index of the first route that takes the request, or -1.
-func (t Table) find(req Request, path reading) (int, error) {
+// findRouteIndex returns the first route that matches, or -1.
+func (t Table) findRouteIndex(req Request, path decodedPath) (int, error) {
 	for i := range t.routes {
 		r := &t.routes[i]
-		if !r.takes(req.Method) || !r.pattern.match(path, nil) {
+		if !r.matchesMethod(req.Method) || !r.pattern.match(path, nil) {
 			continue
 		}
-		ok, err := asked(r.Query, req.Query)
+		ok, err := matchesQuery(r.Query, req.Query)
 		if err != nil {
 			return -1, err
 		}
-		if ok && r.holds(req, path) {
+		if ok && r.matchesConditions(req, path) {
 			return i, nil
 		}
 	}
 	return -1, nil
 }
 
-func unnamed(method, escapedPath string) Operation {
-	path, _ := url.PathUnescape(escapedPath) // it was read
+func defaultOperation(method, escapedPath string) Operation {
+	path, _ := url.PathUnescape(escapedPath) // decodePathVariants has checked it
 	op := Operation{Unrecognised: true, Route: Route{Name: method + " " + path, Kind: Mutation, Safety: effect.ManualOnly}}
 	switch method {
 	case "GET", "HEAD", "OPTIONS", "TRACE":
@@ -208,6 +208,6 @@ func unnamed(method, escapedPath string) Operation {
 	return op
 }
 
-func (r *compiled) takes(method string) bool {
+func (r *compiledRoute) matchesMethod(method string) bool {
 	return len(r.Methods) == 0 || slices.Contains(r.Methods, method) || (method == "HEAD" && slices.Contains(r.Methods, "GET"))
 }

@@ -50,18 +50,18 @@ func body(t testing.TB, text string) func(route.Place) (string, bool) {
 func TestFC62_AProbeSaysWhatItsRulesName(t *testing.T) {
 	t.Parallel()
 	probe := publish(t).Probe
-	asked := body(t, `{"versions":{"1.0/rc~1":{"integrity":"sha512-a"}}}`)
-	for answer, want := range map[string]effect.Sight{
+	requestValue := body(t, `{"versions":{"1.0/rc~1":{"integrity":"sha512-a"}}}`)
+	for response, want := range map[string]effect.Sight{
 		`{"versions":{"1.0/rc~1":{"integrity":"sha512-a"},"2":{}}}`: effect.Applied,
 		`{"versions":{"1.0/rc~1":{"integrity":"sha512-b"}}}`:        effect.Differs,
 		`{"versions":{"2":{"integrity":"sha512-a"}}}`:               effect.Absent,
 		`{"versions":null}`: effect.Absent,
 	} {
-		require.Equal(t, want, probe.Read(route.Reply{Status: 200, Value: body(t, answer)}, asked), answer)
+		require.Equal(t, want, probe.Read(route.Reply{Status: 200, Value: body(t, response)}, requestValue), response)
 	}
 	nothing := func(route.Place) (string, bool) { return "", false }
-	require.Equal(t, effect.Absent, probe.Read(route.Reply{Status: 404, Value: nothing}, asked))
-	require.Equal(t, effect.Unclear, probe.Read(route.Reply{Status: 503, Value: nothing}, asked))
+	require.Equal(t, effect.Absent, probe.Read(route.Reply{Status: 404, Value: nothing}, requestValue))
+	require.Equal(t, effect.Unclear, probe.Read(route.Reply{Status: 503, Value: nothing}, requestValue))
 	require.Equal(t, effect.Unclear, probe.Read(route.Reply{Status: 200, Value: nothing}, nothing), "what is not known of the request is not guessed")
 }
 

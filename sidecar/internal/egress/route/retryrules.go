@@ -10,12 +10,12 @@ import (
 	"github.com/forgeyard/concurrency/shared/effect"
 )
 
-// Token is how a provider recognises a repeat. The zero value: it does not.
+// Token is how a provider recognises a retry. The zero value: it does not.
 type Token struct {
 	Header    string        `config:"header"`
 	MaxLength int           `config:"max_length"` // in characters
 	Lifetime  time.Duration `config:"lifetime"`   // how long the provider knows it
-	Replays   bool          `config:"replays"`    // the provider answers a repeat with its first answer
+	Replays   bool          `config:"replays"`    // the provider answers a retry with its first answer
 	Account   []string      `config:"account"`    // headers that name the account: each account has its own tokens
 	Source    string        `config:"source"`
 }
@@ -33,40 +33,39 @@ type Precondition struct {
 	Source  string   `config:"source"`
 }
 
-// Probe is how to find out what became of a request whose answer is missing.
-// The zero value: a person must.
+// Probe is how to find out what became of a request whose response is missing.
+// The zero value: an operator must.
 type Probe struct {
 	Method    string              `config:"method"`     // GET, the default, or HEAD
 	Path      Template            `config:"path"`       // below the provider's name
 	SameQuery bool                `config:"same_query"` // the query of the request is part of the address
 	Headers   map[string]Template `config:"headers"`
-	Answers   []Answer            `config:"answers"` // the first that fits decides
+	Answers   []Answer            `config:"answers"` // the first match decides
 	Window    time.Duration       `config:"window"`  // see effect.Terms
 	Source    string              `config:"source"`
 }
 
-// Answer is one rule of how to read a probe's answer. All that it names must
-// be so.
+// Answer is one rule for interpreting the response to a probe. All its conditions must match.
 type Answer struct {
 	Status int          `config:"status"`
-	At     Template     `config:"at"` // a Place of the answer, which must be there
-	Is     Template     `config:"is"` // what stands at that place; empty: anything
+	At     Template     `config:"at"` // a Place of the response, which must be there
+	Is     Template     `config:"is"` // the value at that place; empty: any
 	Says   effect.Sight `config:"says"`
 }
 
-func (t Token) there() bool {
+func (t Token) isSet() bool {
 	return t.Header != "" || t.MaxLength != 0 || t.Lifetime != 0 || t.Replays || len(t.Account) > 0 || t.Source != ""
 }
 
-func (p Probe) there() bool { return p.Path.text != "" }
+func (p Probe) isSet() bool { return p.Path.text != "" }
 
-// Terms is what the operation promises about being repeated.
+// Terms returns what the operation guarantees about retries.
 func (r Route) Terms() effect.Terms {
 	return effect.Terms{Safety: r.Safety, KeyLifetime: r.Token.Lifetime, Window: r.Probe.Window}
 }
 
-func (r Route) checkFacts(p pattern) error {
-	if r.Kind == Read && (r.Safety != "" || len(r.Done) > 0 || r.Token.there() || len(r.Precondition.OneOf) > 0 || r.Probe.there()) {
+func (r Route) checkRetryRules(p pattern) error {
+	if r.Kind == Read && (r.Safety != "" || len(r.Done) > 0 || r.Token.isSet() || len(r.Precondition.OneOf) > 0 || r.Probe.isSet()) {
 		return errors.New("kind read: a read has no retry_safety, done, token, precondition or probe")
 	}
 	if r.Kind == Read && len(r.Outcomes) > 0 {
@@ -81,13 +80,13 @@ func (r Route) checkFacts(p pattern) error {
 	if err := r.checkToken(); err != nil {
 		return fmt.Errorf("token.%w", err)
 	}
-	if m := r.Precondition.Missing; m != "" && m != Refuse && !slices.Contains(safeties(), effect.Safety(m)) {
+	if m := r.Precondition.Missing; m != "" && m != Refuse && !slices.Contains(allRetrySafeties(), effect.Safety(m)) {
 		return fmt.Errorf("precondition.missing %q: must be refuse or a retry_safety", m)
 	}
 	if len(r.Precondition.OneOf) == 0 && (r.Precondition.Missing != "" || r.Precondition.Source != "") {
 		return errors.New("precondition.one_of: must name a place, such as header:If-Match")
 	}
-	if !r.Probe.there() {
+	if !r.Probe.isSet() {
 		if r.Probe.Window != 0 || len(r.Probe.Answers) > 0 {
 			return errors.New("probe.path: must not be empty")
 		}
@@ -105,9 +104,9 @@ func (r Route) checkFacts(p pattern) error {
 func (r Route) checkToken() error {
 	t := r.Token
 	switch {
-	case !t.there() && r.Safety == effect.ProviderIdempotent:
+	case !t.isSet() && r.Safety == effect.ProviderIdempotent:
 		return errors.New("header: must name the header by which a provider-idempotent operation is recognised")
-	case !t.there():
+	case !t.isSet():
 		return nil
 	case t.Header == "":
 		return errors.New("header: must not be empty")
@@ -140,13 +139,13 @@ func (p Probe) check(named pattern) error {
 			return fmt.Errorf("answers[%d].says %q: must be applied, absent or differs", i, a.Says)
 		}
 		if a.At.text != "" {
-			if _, err := a.place(func(Place) (string, bool) { return "x", true }); err != nil {
+			if _, err := a.resolvePlace(func(Place) (string, bool) { return "x", true }); err != nil {
 				return fmt.Errorf("answers[%d].at: %w", i, err)
 			}
 		}
 	}
 	for _, place := range p.Needs() {
-		if place.Of == OfPath && !named.names(place.Name) {
+		if place.Of == OfPath && !named.hasParameter(place.Name) {
 			return fmt.Errorf("path: {%s}: the route's path has no such name", place.Name)
 		}
 	}
@@ -165,16 +164,16 @@ func (p Probe) Needs() []Place {
 	return out
 }
 
-// Reply is what a provider answered to a probe.
+// Reply is the provider's response to a probe.
 type Reply struct {
 	Status int
-	Value  func(Place) (string, bool) // what stands at a place of it
+	Value  func(Place) (string, bool) // the value at a place of the response
 }
 
-// Read says what a probe has seen. asked gives what stood at a place of the
-// request that is looked for. The first rule that needs what is not known of it
-// ends the search: a later one may hold for requests that it would have caught.
-func (p Probe) Read(r Reply, asked func(Place) (string, bool)) effect.Sight {
+// Read returns what the response to a probe shows. requestValue returns the values of the original
+// request. The first rule that needs a missing value ends the search, because a later rule may
+// match requests that this one would have caught.
+func (p Probe) Read(r Reply, requestValue func(Place) (string, bool)) effect.Sight {
 	for _, a := range p.Answers {
 		if a.Status != 0 && a.Status != r.Status {
 			continue
@@ -182,11 +181,11 @@ func (p Probe) Read(r Reply, asked func(Place) (string, bool)) effect.Sight {
 		if a.At.text == "" {
 			return a.Says
 		}
-		at, err := a.place(asked)
+		at, err := a.resolvePlace(requestValue)
 		if err != nil {
 			return effect.Unclear
 		}
-		want, known := a.Is.Fill(asked)
+		want, known := a.Is.Fill(requestValue)
 		if !known {
 			return effect.Unclear
 		}
@@ -197,10 +196,10 @@ func (p Probe) Read(r Reply, asked func(Place) (string, bool)) effect.Sight {
 	return effect.Unclear
 }
 
-func (a Answer) place(asked func(Place) (string, bool)) (Place, error) {
+func (a Answer) resolvePlace(requestValue func(Place) (string, bool)) (Place, error) {
 	var p Place
 	text, ok := a.At.Fill(func(at Place) (string, bool) {
-		v, ok := asked(at)
+		v, ok := requestValue(at)
 		return pointerEscapes.Replace(v), ok
 	})
 	if !ok {
@@ -209,7 +208,7 @@ func (a Answer) place(asked func(Place) (string, bool)) (Place, error) {
 	return p, p.UnmarshalText([]byte(text))
 }
 
-// pointerEscapes writes a name as a JSON Pointer has it.
+// pointerEscapes escapes a name for a JSON Pointer.
 var pointerEscapes = strings.NewReplacer("~", "~0", "/", "~1")
 
 // Signature marks signed requests. Nothing may be added to them, because only the signer knows what

@@ -13,12 +13,12 @@ type Request struct {
 	Method string
 	Path   string // as it was sent, escapes included
 	Query  string // as it was sent
-	// Value returns what stands at a place of the header or the body. It is called only for
+	// Value returns the value at a place of the header or the body. It is called only for
 	// routes with conditions. Nil means that the request has neither.
 	Value func(Place) (value string, there bool, err error)
 }
 
-func (r Request) value(at Place) (string, bool, error) {
+func (r Request) valueAt(at Place) (string, bool, error) {
 	switch {
 	case r.Value != nil:
 		return r.Value(at)
@@ -37,7 +37,7 @@ type Condition struct {
 	IsNot   []string `config:"is_not"`  // the values that are not
 }
 
-// String describes the condition for people.
+// String describes the condition for users.
 func (c Condition) String() string {
 	text := c.At.String()
 	if c.Segment != "" {
@@ -58,7 +58,7 @@ func (c Condition) check(p pattern) error {
 	switch {
 	case (c.Segment == "") == (c.At == Place{}):
 		return errors.New("must have either at or segment")
-	case c.Segment != "" && !p.names(c.Segment):
+	case c.Segment != "" && !p.hasParameter(c.Segment):
 		return fmt.Errorf("segment %q: the route's path has no such name", c.Segment)
 	case c.At.Of == OfQuery:
 		return fmt.Errorf("at %q: must be in the header or the body; use the route's key query", c.At)
@@ -81,12 +81,12 @@ func (c Condition) accepts(value string) bool {
 	return (len(c.Is) == 0 || slices.Contains(c.Is, value)) && !slices.Contains(c.IsNot, value)
 }
 
-// holds reports whether a request fulfils all conditions of a route whose path it matches.
-func (r *compiled) holds(req Request, path reading) bool {
+// matchesConditions reports whether a request fulfils all conditions of a route whose path it matches.
+func (r *compiledRoute) matchesConditions(req Request, path decodedPath) bool {
 	for _, c := range r.When {
 		value, there, err := "", true, error(nil)
 		if c.Segment == "" {
-			value, there, err = req.value(c.At)
+			value, there, err = req.valueAt(c.At)
 		} else {
 			found := map[string]string{}
 			r.pattern.match(path, found)
