@@ -2,8 +2,6 @@ package coordinator
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -59,16 +57,6 @@ func (c *Core) Do(ctx context.Context, cmd decide.Command) (lease.Answer, bool, 
 	return r.Answer, r.Replayed, nil
 }
 
-// Digest is the canonical digest of a request: what two requests with one
-// command id must have in common. Nonces and fresh identifiers stay out of it.
-func Digest(verb string, request any) [sha256.Size]byte {
-	text, err := json.Marshal(request)
-	if err != nil { // requests are plain values
-		text = []byte(err.Error())
-	}
-	return sha256.Sum256(append([]byte("forgeyard-command-v1\x00"+verb+"\x00"), text...))
-}
-
 // Refuse is an answer that was never stored: the request could not become a
 // command.
 func Refuse(r lease.Reason, detail string) (lease.Answer, bool, error) {
@@ -86,13 +74,14 @@ func RefuseCommand(err error) (lease.Answer, bool, error) {
 	return lease.Answer{}, false, err
 }
 
-// Identify makes a command's identity of what the caller sent.
-func (c *Core) Identify(principal, id string, sum [32]byte) (store.Command, error) {
+// Identify returns the command for what the caller sent, without its action.
+func (c *Core) Identify(principal, id string, sum Digests) (decide.Command, error) {
+	cmd := decide.Command{Command: store.Command{ID: id, Principal: principal, Digest: sum.current}, FormerDigest: sum.former}
 	if key, ok := strings.CutPrefix(id, keyPrefix); ok && strings.HasPrefix(principal, access.PersonPrefix) {
-		return store.Command{ID: id, Principal: principal, Digest: sum}, input.Text("idempotency key", key, 4*idempotency.MaxKey)
+		return cmd, input.Text("idempotency key", key, 4*idempotency.MaxKey)
 	}
 	if err := checkCommandID(id, c.cfg.Clock.Now(), c.cfg.Retention.Commands); err != nil {
-		return store.Command{}, err
+		return decide.Command{}, err
 	}
-	return store.Command{ID: id, Principal: principal, Digest: sum}, nil
+	return cmd, nil
 }

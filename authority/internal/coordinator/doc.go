@@ -12,6 +12,7 @@
 //     same answer from every replica, for as long as results are kept (I7, FC-55).
 //     Decisions about nodes and idempotency keys need no id, because a repeat changes
 //     nothing. Each request for a join token makes another one.
+//   - That also holds across an upgrade (TestARetryAcrossAnUpgradeGetsOnlyItsOwnStoredResponse).
 //
 // A use case returns an error when the request was not decided, was malformed (*input.Error),
 // was denied, or names something that was not found. A refusal by the rules is an Answer.

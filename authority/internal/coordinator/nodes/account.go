@@ -75,6 +75,9 @@ func (c *Coordinator) Resolve(ctx context.Context, caller Caller, r Ref, found c
 		return lease.Answer{}, false, err
 	}
 	sum := coordinator.Digest("resolve", []any{r.Session, r.Scope, r.Lease, r.Epoch, found.Resolutions, found.Reopen, found.Seen})
+	if former, ok := coordinator.ToFormerFinding(found); ok {
+		sum = sum.WithFormer([]any{r.Session, r.Scope, r.Lease, r.Epoch, former})
+	}
 	said := lease.ResolveRequest{Ref: r.lease(), Resolutions: found.Resolutions, Reopen: found.Reopen, Seen: found.Seen}
 	if s, err := scope.Parse(r.Scope); err == nil && access.NodeMay(caller.Node, caller.Tenants, s) == nil {
 		if err := c.core.AddSilent(ctx, s, &said); err != nil {

@@ -86,16 +86,12 @@ func (c *Coordinator) PlanAcquire(caller Caller, r Acquisition) Plan {
 	case err != nil && !errors.As(err, &unfit):
 		return failed(err)
 	}
-	asked := []any{r.Session, r.Asks, r.Holder, r.Purpose, r.ID, r.Mode, r.Priority, r.Ordinal, r.Lineage, r.Operation, r.Heir, r.Override, r.GivesUp}
-	if r.inPipeline() { // any other request has the digest that the previous version gives it
-		asked = append(asked, r.KeepFor, r.IfKept)
-	}
-	id, err := c.core.Identify(caller.principal(), r.CommandID, coordinator.Digest("acquire", asked))
+	id, err := c.core.Identify(caller.principal(), r.CommandID, r.digests())
 	if err != nil {
 		return answered(coordinator.RefuseCommand(err))
 	}
 	if unfit != nil { // answered as a command: a repeat gets its first answer, whatever the policies say by then (I7)
-		return Plan{command: &decide.Command{Command: id, Action: decide.RejectInvalid(w, unfit.Error())}}
+		return Plan{command: new(id.WithAction(decide.RejectInvalid(w, unfit.Error())))}
 	}
 	s := decide.Submission{Waiter: w, Nonce: r.Nonce, Wait: wait, Waited: min(r.Waited, lease.MaxWait), Patient: r.Patient}
 	if s.GivesUp, err = givesUp(r.GivesUp); err != nil {
@@ -229,5 +225,5 @@ func (c *Coordinator) Cancel(ctx context.Context, caller Caller, r Request, requ
 	if err != nil {
 		return coordinator.RefuseCommand(err)
 	}
-	return c.core.Do(ctx, decide.Command{Command: id, Action: decide.Cancel(scopes, r.Session, r.Nonce, request)})
+	return c.core.Do(ctx, id.WithAction(decide.Cancel(scopes, r.Session, r.Nonce, request)))
 }

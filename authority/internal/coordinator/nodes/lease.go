@@ -96,13 +96,13 @@ func (c *Coordinator) PlanRelease(caller Caller, r Ref, e Ending) Plan {
 
 // onScope checks what all commands of a session on one scope have in common,
 // and runs the action.
-func (c *Coordinator) onScope(ctx context.Context, caller Caller, r Request, text string, sum [32]byte,
+func (c *Coordinator) onScope(ctx context.Context, caller Caller, r Request, text string, sum coordinator.Digests,
 	action func(scope.Scope) decide.Action,
 ) (lease.Answer, bool, error) {
 	return c.Run(ctx, c.planOnScope(caller, r, text, sum, action))
 }
 
-func (c *Coordinator) planOnScope(caller Caller, r Request, text string, sum [32]byte, action func(scope.Scope) decide.Action) Plan {
+func (c *Coordinator) planOnScope(caller Caller, r Request, text string, sum coordinator.Digests, action func(scope.Scope) decide.Action) Plan {
 	s, err := input.Scope("scope", text)
 	if err != nil {
 		return failed(err)
@@ -114,5 +114,5 @@ func (c *Coordinator) planOnScope(caller Caller, r Request, text string, sum [32
 	if err != nil {
 		return answered(coordinator.RefuseCommand(err))
 	}
-	return Plan{command: &decide.Command{Command: id, Action: action(s)}}
+	return Plan{command: new(id.WithAction(action(s)))}
 }

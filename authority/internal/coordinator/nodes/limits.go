@@ -5,13 +5,12 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/quota"
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
-	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
 // submit plans a request within the grants, quotas and rates of its node and tenants. Their
 // refusals are commands too, so that a repeat gets its first answer from any replica (I7).
-func (c *Coordinator) submit(caller Caller, id store.Command, s decide.Submission) Plan {
+func (c *Coordinator) submit(caller Caller, id decide.Command, s decide.Submission) Plan {
 	for _, ask := range s.Waiter.Asks {
 		if denied := c.cfg.NodeGrants.MayAcquire(caller.Node, ask.Scope); denied != nil {
 			return c.deny(id, s, denied)
@@ -21,7 +20,7 @@ func (c *Coordinator) submit(caller Caller, id store.Command, s decide.Submissio
 	for _, g := range s.GivesUp {
 		r.GivesUp = append(r.GivesUp, g.Scope.Tenant())
 	}
-	ticket, cmd := c.cfg.Quotas.Admit(r), decide.Command{Command: id}
+	ticket, cmd := c.cfg.Quotas.Admit(r), id
 	switch {
 	case ticket.Refusal == nil:
 		cmd.Action = decide.Submit(s)
@@ -34,9 +33,9 @@ func (c *Coordinator) submit(caller Caller, id store.Command, s decide.Submissio
 }
 
 // deny refuses a request for a scope that no grant of its node covers.
-func (c *Coordinator) deny(id store.Command, s decide.Submission, why error) Plan {
+func (c *Coordinator) deny(id decide.Command, s decide.Submission, why error) Plan {
 	refusal := lease.Answer{Code: lease.Rejected, Reason: lease.NotAllowed, Detail: why.Error()}
-	return Plan{command: &decide.Command{Command: id, Action: decide.Limit(s.Waiter, refusal)}, after: func(a lease.Answer, replayed bool, _ error) {
+	return Plan{command: new(id.WithAction(decide.Limit(s.Waiter, refusal))), after: func(a lease.Answer, replayed bool, _ error) {
 		if a.Reason == lease.NotAllowed && !replayed {
 			c.metrics.denied.Inc()
 			c.cfg.Log.Warn("request denied", zap.String("node", s.Waiter.Node), zap.Stringer("holder", s.Waiter.Holder), zap.String("reason", a.Detail))

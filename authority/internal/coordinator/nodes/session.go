@@ -68,11 +68,11 @@ func (c *Coordinator) Register(ctx context.Context, caller Caller, r Registratio
 	if refusal, err := c.admit(ctx, caller, r); err != nil || refusal != "" {
 		return c.refuseNode(caller, refusal, err)
 	}
-	a, replayed, err := c.core.Do(ctx, decide.Command{Command: id, Action: decide.Register(lease.RegisterRequest{
+	a, replayed, err := c.core.Do(ctx, id.WithAction(decide.Register(lease.RegisterRequest{
 		Session: c.cfg.NewID(), Node: caller.Node, Tenants: caller.Tenants,
 		Nonce: r.Nonce, BootID: r.BootID, LockFile: r.LockFile, TTL: r.TTL,
 		Resume: r.Resume, ResumeNonce: r.ResumeNonce,
-	}, witnesses)})
+	}, witnesses)))
 	switch {
 	case err != nil:
 		return a, replayed, err
@@ -157,7 +157,7 @@ func (c *Coordinator) Close(ctx context.Context, caller Caller, commandID, sessi
 	if err != nil {
 		return coordinator.RefuseCommand(err)
 	}
-	a, replayed, err := c.core.Do(ctx, decide.Command{Command: id, Action: decide.Close(session, nonce)})
+	a, replayed, err := c.core.Do(ctx, id.WithAction(decide.Close(session, nonce)))
 	if err != nil || a.Code != lease.Done || replayed {
 		return a, replayed, err
 	}

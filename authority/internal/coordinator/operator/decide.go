@@ -71,7 +71,7 @@ func (c *Coordinator) LowerOrdinal(ctx context.Context, p access.Person, r Lower
 
 // byPerson runs a decision about a scope on which the person has the role ForceRelease. The
 // log line has the epoch of the answer, unless named has the one that the person gave.
-func (c *Coordinator) byPerson(ctx context.Context, p access.Person, commandID, text string, sum [32]byte, why string,
+func (c *Coordinator) byPerson(ctx context.Context, p access.Person, commandID, text string, sum coordinator.Digests, why string,
 	action func(scope.Scope) decide.Action, named ...zap.Field,
 ) (lease.Answer, bool, error) {
 	view, err := c.permitted(ctx, p, access.ForceRelease, text)
@@ -83,7 +83,7 @@ func (c *Coordinator) byPerson(ctx context.Context, p access.Person, commandID, 
 	if err != nil {
 		return coordinator.RefuseCommand(err)
 	}
-	cmd := decide.Command{Command: id, Action: action(s)}
+	cmd := id.WithAction(action(s))
 	a, replayed, err := c.core.Do(ctx, cmd)
 	if err == nil && !replayed {
 		if len(named) == 0 {

@@ -44,9 +44,9 @@ func (c *Coordinator) Prioritize(ctx context.Context, p access.Person, r NewPrio
 	if err != nil {
 		return coordinator.RefuseCommand(err)
 	}
-	a, replayed, err := c.core.Do(ctx, decide.Command{Command: id, Action: decide.Prioritize(decide.NewPriority{
+	a, replayed, err := c.core.Do(ctx, id.WithAction(decide.Prioritize(decide.NewPriority{
 		Request: w.ID, Scopes: w.Scopes(), Priority: r.Priority, Actor: p.Principal(), Reason: r.Reason,
-	})})
+	})))
 	if err == nil && !replayed {
 		c.cfg.Log.Warn("decided by a person", zap.String("action", string(decide.VerbPrioritize)), zap.Stringer("scope", w.Asks[0].Scope), zap.String("request", w.ID),
 			zap.String("actor", p.Principal()), zap.String("reason", r.Reason), zap.String("state", string(a.Code)), zap.String("detail", a.Detail))

@@ -99,5 +99,8 @@ func (c *Coordinator) Resolve(ctx context.Context, p access.Person, commandID, t
 		return lease.Answer{}, false, err
 	}
 	sum := coordinator.Digest("resolve", []any{text, found})
+	if former, ok := coordinator.ToFormerFinding(found); ok {
+		sum = sum.WithFormer([]any{text, former})
+	}
 	return c.byPerson(ctx, p, commandID, text, sum, found.Seen, func(s scope.Scope) decide.Action { return decide.Resolve(s, said) })
 }

@@ -117,9 +117,9 @@ func (c *Coordinator) reopening(ctx context.Context, p access.Person, r Reopenin
 	if found.Silent, err = silent.of(ctx, c.core, view.Record); len(found.Silent) > 0 {
 		found.Without, found.Reason = r.Without, "they are not waited for"
 	}
-	return decide.Command{Command: id, Action: decide.Reopen(s, lease.ReopenRequest{
+	return id.WithAction(decide.Reopen(s, lease.ReopenRequest{
 		Epoch: one.Epoch, LeaseID: c.cfg.NewID(), Quarantined: p.MayOn(access.Admin, s.String()) == nil, Finding: found,
-	})}, refusal, err
+	})), refusal, err
 }
 
 func (c *Coordinator) logReopened(p access.Person, seen string, r Reopened) {

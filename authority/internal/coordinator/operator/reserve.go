@@ -223,12 +223,12 @@ func canonical(text string) string {
 	return text
 }
 
-func (c *Coordinator) promise(ctx context.Context, p access.Person, commandID string, sum [32]byte, action decide.Action) (lease.Answer, bool, error) {
+func (c *Coordinator) promise(ctx context.Context, p access.Person, commandID string, sum coordinator.Digests, action decide.Action) (lease.Answer, bool, error) {
 	id, err := c.core.Identify(p.Principal(), commandID, sum)
 	if err != nil {
 		return coordinator.RefuseCommand(err)
 	}
-	a, replayed, err := c.core.Do(ctx, decide.Command{Command: id, Action: action})
+	a, replayed, err := c.core.Do(ctx, id.WithAction(action))
 	if r := a.Reservation; err == nil && !replayed && a.Code == lease.Done && r != nil {
 		c.cfg.Log.Info("reservation "+string(r.State), zap.String("id", r.ID), zap.String("on", r.On), zap.Stringer("what", r), zap.String("actor", p.Principal()))
 	}

@@ -37,7 +37,19 @@ const (
 // has no ID: it is idempotent by its nature and nothing is stored for it.
 type Command struct {
 	store.Command
-	Action Action
+	FormerDigest *[32]byte // that an earlier release stored for the same request; nil: it is Digest
+	Action       Action
+}
+
+// WithAction returns the command with its action.
+func (c Command) WithAction(a Action) Command {
+	c.Action = a
+	return c
+}
+
+// matchesDigest reports whether a stored digest belongs to the same request.
+func (c Command) matchesDigest(stored [32]byte) bool {
+	return stored == c.Digest || c.FormerDigest != nil && stored == *c.FormerDigest
 }
 
 // Witness is a verified receipt that a node presented.

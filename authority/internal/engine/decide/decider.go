@@ -206,7 +206,7 @@ func defectResult(err error) Result {
 }
 
 func replayStoredResult(c Command, earlier store.Stored) Result {
-	if earlier.Digest != c.Digest {
+	if !c.matchesDigest(earlier.Digest) {
 		return Result{Answer: lease.Answer{
 			Code: lease.Rejected, Reason: lease.KeyConflict,
 			Detail: fmt.Sprintf("command_id %s was used for another request", c.ID),
