@@ -6,75 +6,78 @@ import (
 	"github.com/forgeyard/concurrency/shared/epoch"
 )
 
-// clocksDiffer is how far the clock of an answer may put a generation ahead of the asker's clock (S13).
-const clocksDiffer = time.Hour
+// maxClockSkew is how far the clock of a response may put a generation ahead of the requester's clock (S13).
+const maxClockSkew = time.Hour
 
-// Answer hears a question (S5). The answer may leave only after the change is stored.
+// Answer handles the request of another site (S5). The response may be sent only after the change
+// is stored.
 func (s State) Answer(f Facts, q Message) (Change, Message, error) {
-	if err := s.accepts(q, false); err != nil {
+	if err := s.checkMessage(q, false); err != nil {
 		return Change{}, Message{}, err
 	}
-	e := s.edit(f)
-	e.receive(q)
-	e.outgrow(q)
+	e := s.beginEdit(f)
+	e.recordPeerAndNewDomains(q)
+	e.raiseGenerationsAboveJoiner(q)
 	nonces, waits := map[Pattern]string{}, map[Pattern]string{}
 	for _, d := range q.Domains {
-		if e.hear(q.From, d); d.Wish == Keep {
+		if e.mergePeerClaim(q.From, d); d.Wish == Keep {
 			continue
 		}
-		if why := e.answer(q, d); why != "" {
+		if why := e.decideDomainRequest(q, d); why != "" {
 			waits[d.Pattern] = why
 		} else {
 			nonces[d.Pattern] = d.Nonce
 		}
 	}
-	a := e.message(f, q.From)
+	a := e.buildMessage(f, q.From)
 	a.Answers = true
 	for i, d := range a.Domains {
 		a.Domains[i].Nonce, a.Domains[i].Waits = nonces[d.Pattern], waits[d.Pattern]
 	}
-	return e.done(), a, nil
+	return e.toChange(), a, nil
 }
 
-// answer makes the row the answer to a wish, or says why there is none yet.
-func (e *edit) answer(q Message, d Entry) (waits string) {
+// decideDomainRequest updates the row so that it is the response to the request for one domain, or
+// says why there is none yet.
+func (e *stateEdit) decideDomainRequest(q Message, d Entry) (waits string) {
 	r, _ := e.Row(d.Pattern)
 	question := q.From + " " + string(d.Wish) + " " + d.Nonce
 	switch {
 	case r.Site == e.Site && !r.Serves(e.Site):
-		return e.unanswered(r)
+		return e.describeMissingResponse(r)
 	case r.Answered == question:
 		return ""
 	case r.Site == e.Site:
 		if r.Standby == q.From || r.Standby == "" {
 			r.Generation = max(r.Generation, d.Generation) // it may have given this site one that got lost
 		}
-		e.put(r)
+		e.putRow(r)
 	case r.Site != q.From || (d.Site != q.From && d.Site != e.Site): // a third site owns it
 	case r.Standby != e.Site && r.Standby != "": // only that one can cede it
 	default:
-		if waits = e.cede(q, r, d); waits != "" {
+		if waits = e.cedeToRequester(q, r, d); waits != "" {
 			return waits
 		}
 	}
 	r, _ = e.Row(d.Pattern)
-	r = e.wary(q.From, r, d)
-	r.Nonce, r.Answered = e.f.Nonce, question // an answer to its own question could cross this one (S6)
-	e.put(r)
+	r = e.markToAskRestoredOwner(q.From, r, d)
+	r.Nonce, r.Answered = e.f.Nonce, question // a response to its own request could cross this one (S6)
+	e.putRow(r)
 	return ""
 }
 
-// wary makes a site without a part in the domain ask back, if the owner has lost its history. A message
-// from the lost time may still arrive, and name this site as a standby of which the owner knows nothing.
-func (e *edit) wary(from string, r Row, d Entry) Row {
+// markToAskRestoredOwner makes a site without a part in the domain send a request of its own, if
+// the owner has had a data loss. A message from the lost time may still arrive, and name this site
+// as a standby of which the owner knows nothing.
+func (e *stateEdit) markToAskRestoredOwner(from string, r Row, d Entry) Row {
 	if owner := r.Site == from || d.Site == from; owner && d.Restored && !d.Serves && !r.Involves(e.Site) && !r.Restored.Has(from) {
-		r.Restored = namesOf(append(r.Restored.List(), from))
+		r.Restored = joinNames(append(r.Restored.List(), from))
 	}
 	return r
 }
 
-// cede writes the generation under which the asker owns the domain, or says why it has to wait.
-func (e *edit) cede(q Message, r Row, d Entry) (waits string) {
+// cedeToRequester writes the generation under which the requester owns the domain, or says why it has to wait.
+func (e *stateEdit) cedeToRequester(q Message, r Row, d Entry) (waits string) {
 	switch {
 	case r.Generation < d.Generation:
 		return e.Site + " has just heard that the domain is its own, and asks first"
@@ -85,10 +88,10 @@ func (e *edit) cede(q Message, r Row, d Entry) (waits string) {
 	case d.Site == q.From && d.Standby != e.Site && r.Standby != e.Site:
 		return "" // this site has no part in the domain
 	case r.Standby != e.Site && d.Generation < r.Generation:
-		return "" // it was let go since, and cannot know whether the asker still owns the domain
+		return "" // it was let go since, and cannot know whether the requester still owns the domain
 	}
 	now := e.f.Now
-	if latest := q.Now.Add(clocksDiffer); latest.Before(now) {
+	if latest := q.Now.Add(maxClockSkew); latest.Before(now) {
 		now = latest
 	}
 	g, err := epoch.Raise(r.Generation, 0, now)
@@ -98,6 +101,6 @@ func (e *edit) cede(q Message, r Row, d Entry) (waits string) {
 	if r.Generation, r.Standby = g, e.Site; d.Wish == LetGo || d.Standby == "" && d.Site == q.From {
 		r.Standby = ""
 	}
-	e.write(r)
+	e.putRowWithNewNonce(r)
 	return ""
 }

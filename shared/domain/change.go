@@ -26,7 +26,7 @@ const (
 	Tied              Action = "domain-tied"
 	Opened            Action = "domain-opened"
 	StandbyNamed      Action = "standby-named"
-	StandbyDismissed  Action = "standby-dismissed" // the person's wish
+	StandbyDismissed  Action = "standby-dismissed" // at an operator's request
 	StandbyLetGo      Action = "standby-let-go"
 	HandoverBegun     Action = "handover-begun"
 	HandoverCancelled Action = "handover-cancelled"
@@ -38,7 +38,7 @@ const (
 type Event struct {
 	Action  Action
 	Pattern Pattern // empty: it is about a site
-	By      string  // a person; empty: the site itself
+	By      string  // an operator; empty: the site itself
 	Detail  string
 }
 
@@ -82,21 +82,21 @@ func Refuse(r Reason, format string, args ...any) error {
 	return &RefusedError{Reason: r, Detail: fmt.Sprintf(format, args...)}
 }
 
-// edit is a State while a rule changes it.
-type edit struct {
+// stateEdit is a State while a rule changes it.
+type stateEdit struct {
 	State
 	before State
 	f      Facts
 	events []Event
 }
 
-func (s State) edit(f Facts) *edit {
-	e := &edit{State: s, before: s, f: f}
+func (s State) beginEdit(f Facts) *stateEdit {
+	e := &stateEdit{State: s, before: s, f: f}
 	e.Rows, e.Peers = slices.Clone(s.Rows), slices.Clone(s.Peers)
 	return e
 }
 
-func (e *edit) done() Change {
+func (e *stateEdit) toChange() Change {
 	b := &e.before
 	changed := e.Site != b.Site || e.Starts != b.Starts || !slices.Equal(e.Rows, b.Rows) || !slices.EqualFunc(e.Peers, b.Peers, Peer.equal)
 	if changed {
@@ -105,26 +105,26 @@ func (e *edit) done() Change {
 	return Change{State: e.State, Changed: changed, Events: e.events}
 }
 
-func (e *edit) note(a Action, p Pattern, by, format string, args ...any) {
+func (e *stateEdit) addEvent(a Action, p Pattern, by, format string, args ...any) {
 	e.events = append(e.events, Event{Action: a, Pattern: p, By: by, Detail: fmt.Sprintf(format, args...)})
 }
 
-// put stores a row whose claim is the same, so that its open question stays open.
-func (e *edit) put(r Row) {
-	if i, ok := e.index(r.Pattern); ok {
+// putRow stores a row whose claim is the same, so that its open request stays open.
+func (e *stateEdit) putRow(r Row) {
+	if i, ok := e.findRowIndex(r.Pattern); ok {
 		e.Rows[i] = r
 	} else {
 		e.Rows = slices.Insert(e.Rows, i, r)
 	}
 }
 
-// write stores a row with another claim, and forgets what was asked about it (S6).
-func (e *edit) write(r Row) {
+// putRowWithNewNonce stores a row with another claim, and invalidates the open request about it (S6).
+func (e *stateEdit) putRowWithNewNonce(r Row) {
 	r.Nonce, r.Answered, r.Offered = e.f.Nonce, "", false
-	e.put(r)
+	e.putRow(r)
 }
 
-func (e *edit) putPeer(p Peer) {
+func (e *stateEdit) putPeer(p Peer) {
 	if i, ok := slices.BinarySearchFunc(e.Peers, p.Name, func(p Peer, name string) int { return strings.Compare(p.Name, name) }); ok {
 		e.Peers[i] = p
 	} else {
@@ -132,11 +132,11 @@ func (e *edit) putPeer(p Peer) {
 	}
 }
 
-// furthestAhead is how far a generation may lie ahead of a clock (S13).
-const furthestAhead = 24 * time.Hour
+// maxGenerationLead is how far a generation may lie ahead of a clock (S13).
+const maxGenerationLead = 24 * time.Hour
 
-// ahead reports whether g lies more than a day ahead of a clock.
-func ahead(g epoch.Generation, now time.Time) bool {
-	limit, err := epoch.Raise(0, 0, now.Add(furthestAhead))
+// isTooFarAheadOfClock reports whether g lies more than a day ahead of a clock.
+func isTooFarAheadOfClock(g epoch.Generation, now time.Time) bool {
+	limit, err := epoch.Raise(0, 0, now.Add(maxGenerationLead))
 	return err == nil && g > limit
 }

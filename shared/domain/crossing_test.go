@@ -9,7 +9,7 @@ import (
 )
 
 // East has handed over to north, has answered it, and is restored from before. North tells it that
-// nothing has changed, so the first answer must not make north the owner afterwards.
+// nothing has changed, so the first response must not make north the owner afterwards.
 func TestS6_ASiteWithoutAPartForgetsWhatItAskedWhenItAnswers(t *testing.T) {
 	before := domain.Claim{Pattern: domain.Rest, Site: "east", Standby: "west", Generation: 3}
 	north := domain.State{

@@ -6,19 +6,19 @@
 //
 //	owner                                        standby
 //	ComeBack: grants and renews nothing
-//	Ask ------------- question, wish "new" ----> Answer: stores a higher generation
-//	Learn <---------- answer ------------------- after that is stored
+//	Ask ------------- request, wish "new" ----> Answer: stores a higher generation
+//	Learn <---------- response ------------------- after that is stored
 //
 // # Guarantees
 //
-//   - Two sites never grant in one domain, if a take-over follows a true word that the other site is
-//     down (S3 to S9).
-//   - A generation that an owner uses is known to its standby, so the epochs after a take-over are
+//   - Two sites never grant in one domain, if a takeover follows a true statement of the operator
+//     that the other site is down (S3 to S9).
+//   - A generation that an owner uses is known to its standby, so the epochs after a takeover are
 //     higher whatever the clock of the old site says (S2).
 //   - Messages may be lost, late or repeated (S6).
 //
-// Package e2e/sitemodel searches the rules exhaustively, and has a story for the loss of each.
+// Package e2e/sitemodel searches the rules exhaustively, and has a scenario that fails without each.
 //
-// Not promised: the order of epochs after two take-overs in quick succession, between which the
+// Not guaranteed: the order of epochs after two takeovers in quick succession, between which the
 // sites never talked.
 package domain

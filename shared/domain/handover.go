@@ -6,7 +6,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/epoch"
 )
 
-// Wanted is what a person wants of a domain and another site.
+// Wanted is an operator's request to share a domain with another site.
 type Wanted struct {
 	Pattern Pattern
 	Site    string
@@ -16,11 +16,11 @@ type Wanted struct {
 	IgnorePolicies bool // of a handover
 }
 
-// carve returns the row of a domain that this site serves. It makes one out of the domain that covers
-// the pattern, so two sites never make overlapping domains (S1).
-func (e *edit) carve(p Pattern, by string) (Row, error) {
+// findOrSplitOffDomain returns the row of a domain that this site serves. It makes one out of the
+// domain that covers the pattern, so two sites never make overlapping domains (S1).
+func (e *stateEdit) findOrSplitOffDomain(p Pattern, by string) (Row, error) {
 	r := e.Covering(p)
-	switch err := e.serving(p, r); {
+	switch err := e.checkServesDomain(p, r); {
 	case err != nil:
 		return r, err
 	case r.Pattern == p:
@@ -30,29 +30,29 @@ func (e *edit) carve(p Pattern, by string) (Row, error) {
 	case len(e.Rows) >= MaxDomains:
 		return r, Refuse(TooMany, "there are %d domains, and the limit is %d", len(e.Rows), MaxDomains)
 	}
-	e.note(Made, p, by, "out of %s", r.Pattern)
+	e.addEvent(Made, p, by, "out of %s", r.Pattern)
 	r.Pattern, r.LetGo = p, false
-	e.write(r)
+	e.putRowWithNewNonce(r)
 	r, _ = e.Row(p)
 	return r, nil
 }
 
-// serving fails unless the site serves r, which covers p.
-func (s State) serving(p Pattern, r Row) error {
+// checkServesDomain fails unless the site serves r, which covers p.
+func (s State) checkServesDomain(p Pattern, r Row) error {
 	switch {
 	case !s.InUse():
-		return s.knows("")
+		return s.checkKnownPeer("")
 	case r.Site != s.Site:
 		return &RefusedError{Reason: OtherSite, Detail: s.Elsewhere(string(p), r), Site: r.Site}
 	case !r.Serves(s.Site):
-		return Refuse(NotNow, "%s", s.unanswered(r))
+		return Refuse(NotNow, "%s", s.describeMissingResponse(r))
 	}
 	return nil
 }
 
-// fit fails if a domain may not be shared with the site (S9, S13).
-func (e *edit) fit(r Row, w Wanted) error {
-	if err := e.knows(w.Site); err != nil {
+// checkCanShareDomain fails if a domain may not be shared with the site (S9, S13).
+func (e *stateEdit) checkCanShareDomain(r Row, w Wanted) error {
+	if err := e.checkKnownPeer(w.Site); err != nil {
 		return err
 	}
 	if r.Restored.Has(w.Site) {
@@ -62,11 +62,11 @@ func (e *edit) fit(r Row, w Wanted) error {
 	switch {
 	case err != nil:
 		return err
-	case r.Pause.For > 0: // after a further take-over that site would not wait for them
+	case r.Pause.For > 0: // after a further takeover that site would not wait for them
 		return Refuse(NotNow, "holders of the former site may still act in %s, for up to %s after the take-over; try again after that", r.Pattern, r.Pause.For)
-	case ahead(g, e.f.Now):
+	case isTooFarAheadOfClock(g, e.f.Now):
 		return Refuse(ClockAhead, "generation %d of %s lies more than a day ahead of the clock of %s", g, r.Pattern, e.Site)
-	case !w.Clock.IsZero() && ahead(g, w.Clock):
+	case !w.Clock.IsZero() && isTooFarAheadOfClock(g, w.Clock):
 		return Refuse(ClockAhead, "generation %d of %s would lie more than a day ahead of the clock of %s; correct the clock that is wrong", g, r.Pattern, w.Site)
 	}
 	return nil
@@ -74,127 +74,128 @@ func (e *edit) fit(r Row, w Wanted) error {
 
 // NameStandby writes another site as the standby of a domain that has none (S11).
 func (s State) NameStandby(f Facts, w Wanted) (Change, error) {
-	e := s.edit(f)
-	r, err := e.carve(w.Pattern, w.By)
+	e := s.beginEdit(f)
+	r, err := e.findOrSplitOffDomain(w.Pattern, w.By)
 	switch {
 	case err != nil:
 		return Change{}, err
 	case r.Standby == w.Site:
 		r.LetGo = false
-		e.put(r)
-		return e.done(), nil
+		e.putRow(r)
+		return e.toChange(), nil
 	case r.Standby != "":
 		return Change{}, Refuse(NotNow, "%s has the standby %s; let it go first", r.Pattern, r.Standby)
 	case r.Handover.To != "":
 		return Change{}, Refuse(NotNow, "%s is being handed over to %s", r.Pattern, r.Handover.To)
 	}
-	if err := e.fit(r, w); err != nil {
+	if err := e.checkCanShareDomain(r, w); err != nil {
 		return Change{}, err
 	}
-	err = e.name(r, w.Site, Move{By: w.By, Why: w.Why})
-	return e.done(), err
+	err = e.setStandby(r, w.Site, Move{By: w.By, Why: w.Why})
+	return e.toChange(), err
 }
 
-func (e *edit) name(r Row, site string, m Move) error {
+func (e *stateEdit) setStandby(r Row, site string, m Move) error {
 	g, err := epoch.Raise(r.Generation, 0, e.f.Now)
 	if err != nil {
 		return err
 	}
 	r.Standby, r.Generation, r.LetGo = site, g, false
-	e.write(r)
-	e.note(StandbyNamed, r.Pattern, m.By, "site %s: %s", site, m.Why)
+	e.putRowWithNewNonce(r)
+	e.addEvent(StandbyNamed, r.Pattern, m.By, "site %s: %s", site, m.Why)
 	return nil
 }
 
-// Dismiss makes the owner ask its standby to let go. The domain has a standby until that has answered (S11).
+// Dismiss makes the owner ask its standby to give up that role. The domain has a standby until that
+// has answered (S11).
 func (s State) Dismiss(f Facts, p Pattern, by, why string) (Change, error) {
-	e := s.edit(f)
-	r, err := e.carve(p, by)
+	e := s.beginEdit(f)
+	r, err := e.findOrSplitOffDomain(p, by)
 	switch {
 	case err != nil:
 		return Change{}, err
 	case r.Handover.To != "":
 		return Change{}, Refuse(NotNow, "%s is being handed over to %s; cancel that first", p, r.Handover.To)
 	case r.Standby == "":
-		return s.edit(f).done(), nil
+		return s.beginEdit(f).toChange(), nil
 	case !r.LetGo:
 		r.LetGo = true
-		e.put(r)
-		e.note(StandbyDismissed, p, by, "site %s: %s", r.Standby, why)
+		e.putRow(r)
+		e.addEvent(StandbyDismissed, p, by, "site %s: %s", r.Standby, why)
 	}
-	return e.done(), nil
+	return e.toChange(), nil
 }
 
-// BeginHandover stores the wish to move a domain. Another standby is let go first, then the new owner
+// BeginHandover stores the request to move a domain. Another standby is let go first, then the new owner
 // is named as the standby, and then holders finish (S7, S11).
 func (s State) BeginHandover(f Facts, w Wanted) (Change, error) {
-	e := s.edit(f)
-	r, err := e.carve(w.Pattern, w.By)
+	e := s.beginEdit(f)
+	r, err := e.findOrSplitOffDomain(w.Pattern, w.By)
 	switch {
 	case err != nil:
 		return Change{}, err
 	case r.Handover.To == w.Site:
 		r.Handover.IgnorePolicies = r.Handover.IgnorePolicies || w.IgnorePolicies
-		e.put(r)
-		return e.done(), nil
+		e.putRow(r)
+		return e.toChange(), nil
 	case r.Handover.To != "":
 		return Change{}, Refuse(NotNow, "%s is being handed over to %s; cancel that first", r.Pattern, r.Handover.To)
 	case r.Unseen != 0 || r.UnseenKeys:
 		return Change{}, Refuse(NotNow, "nobody has opened %s since its take-over; use `forgeyard domains open`", r.Pattern)
 	}
-	if err := e.fit(r, w); err != nil {
+	if err := e.checkCanShareDomain(r, w); err != nil {
 		return Change{}, err
 	}
 	r.Handover, r.LetGo = Handover{To: w.Site, Move: Move{Action: HandedOver, By: w.By, Why: w.Why, At: f.Now}, IgnorePolicies: w.IgnorePolicies}, false
-	e.put(r)
-	e.note(HandoverBegun, r.Pattern, w.By, "to site %s: %s", w.Site, w.Why)
-	return e.done(), nil
+	e.putRow(r)
+	e.addEvent(HandoverBegun, r.Pattern, w.By, "to site %s: %s", w.Site, w.Why)
+	return e.toChange(), nil
 }
 
 // CancelHandover lets the owner grant again. A standby that was named stays.
 func (s State) CancelHandover(f Facts, p Pattern, by string) (Change, error) {
-	e, r := s.edit(f), s.Covering(p)
+	e, r := s.beginEdit(f), s.Covering(p)
 	if r.Site != s.Site || !s.InUse() {
-		return Change{}, s.serving(p, r)
+		return Change{}, s.checkServesDomain(p, r)
 	}
 	if r.Pattern == p && r.Handover.To != "" {
-		e.note(HandoverCancelled, p, by, "to site %s", r.Handover.To)
+		e.addEvent(HandoverCancelled, p, by, "to site %s", r.Handover.To)
 		r.Handover = Handover{}
-		e.put(r)
+		e.putRow(r)
 	}
-	return e.done(), nil
+	return e.toChange(), nil
 }
 
 // ContinueHandover takes the next step. empty says that the domain had no lease, and after that nothing
-// else in the way, when it was looked at after s was read. Only the second such look in a row counts,
+// else in the way, when it was checked after s was read. Only the second such check in a row counts,
 // because until the first one a closed scope can get a lease.
 func (s State) ContinueHandover(f Facts, p Pattern, empty bool) (Change, error) {
-	e := s.edit(f)
+	e := s.beginEdit(f)
 	r, _ := s.Row(p)
 	var err error
 	switch {
 	case r.Handover.To == "" || !r.Serves(s.Site):
 	case r.Standby == "":
-		err = e.name(r, r.Handover.To, r.Handover.Move)
+		err = e.setStandby(r, r.Handover.To, r.Handover.Move)
 	case !r.Draining():
 	case empty && r.Handover.Sealed:
-		err = e.handOver(r)
+		err = e.commitHandover(r)
 	default:
 		r.Handover.Sealed = empty
-		e.put(r)
+		e.putRow(r)
 	}
-	return e.done(), err
+	return e.toChange(), err
 }
 
-// handOver is the one commit that moves a domain.
-func (e *edit) handOver(r Row) error {
+// commitHandover is the one commit that moves a domain.
+func (e *stateEdit) commitHandover(r Row) error {
 	g, err := epoch.Raise(r.Generation, 0, e.f.Now)
 	if err != nil {
 		return err
 	}
 	r.Site, r.Standby, r.Generation, r.Last = r.Standby, e.Site, g, r.Handover.Move
 	r.Last.At, r.Handover, r.Exit, r.Unfetched = e.f.Now, Handover{}, ExitDone, true
-	e.write(r)
-	e.note(HandedOver, r.Pattern, r.Last.By, "to site %s with generation %d: %s", r.Site, g, r.Last.Why)
+	e.putRowWithNewNonce(r)
+	e.addEvent(HandedOver, r.Pattern, r.Last.By, "to site %s with generation %d: %s", r.Site, g, r.Last.Why)
 	return nil
 }

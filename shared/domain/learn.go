@@ -1,63 +1,65 @@
 package domain
 
-// Counts reports whether an entry of an answer is for the question that is open (S6).
+// Counts reports whether an entry of a response is for the open request (S6).
 func (s State) Counts(d Entry) bool {
 	r, ok := s.Row(d.Pattern)
 	return ok && d.Nonce != "" && d.Nonce == r.Nonce
 }
 
-// Gains reports whether an entry of an answer makes this site the owner of another site's domain.
+// Gains reports whether an entry of a response makes this site the owner of another site's domain.
 func (s State) Gains(from string, d Entry) bool {
 	r, _ := s.Row(d.Pattern)
 	return s.Counts(d) && r.Site == from && d.Site == s.Site && d.Generation > r.Generation
 }
 
-// Learn takes an answer over. What it says about a question that is not open is only news.
+// Learn applies a response. What it says about a request that is not open is only merged as a
+// claim.
 func (s State) Learn(f Facts, a Message) (Change, error) {
-	if err := s.accepts(a, true); err != nil {
+	if err := s.checkMessage(a, true); err != nil {
 		return Change{}, err
 	}
-	e := s.edit(f)
-	e.receive(a)
+	e := s.beginEdit(f)
+	e.recordPeerAndNewDomains(a)
 	for _, d := range a.Domains {
 		if !s.Counts(d) {
-			e.hear(a.From, d)
+			e.mergePeerClaim(a.From, d)
 			continue
 		}
-		e.learn(a.From, d)
-		if err := e.resume(d.Pattern); err != nil {
+		e.applyResponseEntry(a.From, d)
+		if err := e.resumeServing(d.Pattern); err != nil {
 			return Change{}, err
 		}
 	}
-	return e.done(), nil
+	return e.toChange(), nil
 }
 
-func (e *edit) learn(from string, d Entry) {
+func (e *stateEdit) applyResponseEntry(from string, d Entry) {
 	r, _ := e.Row(d.Pattern)
 	partner := r.Partner(e.Site) == from
 	switch {
-	case d.Site == from, d.Site != e.Site && (e.outranks(from, r, d) || partner && d.Generation >= r.Generation):
-		e.yield(r.heard(from), d.Claim)
+	case d.Site == from, d.Site != e.Site && (e.claimOutranksRow(from, r, d) || partner && d.Generation >= r.Generation):
+		e.yieldOwnership(r.afterResponseFrom(from), d.Claim)
 	case d.Site == e.Site && d.Standby != from && d.Standby != "":
-		e.write(e.referred(from, r, d))
-	case (partner || r.forgot(e.Site, d)) && d.Site == e.Site && d.Generation > r.Generation:
-		e.own(from, r, d.Claim)
+		e.putRowWithNewNonce(e.rowAfterReferralToStandby(from, r, d))
+	case (partner || r.hasLostStandbyInRestore(e.Site, d)) && d.Site == e.Site && d.Generation > r.Generation:
+		e.acceptOwnership(from, r, d.Claim)
 	case !partner:
-		if r.alone(e.Site) && d.Site == e.Site && d.Generation > r.Generation {
+		if r.isOwnedWithoutStandby(e.Site) && d.Site == e.Site && d.Generation > r.Generation {
 			r.Generation = d.Generation + 1 // it has forgotten generations that it has used
 		}
-		e.write(r.heard(from))
+		e.putRowWithNewNonce(r.afterResponseFrom(from))
 	}
 }
 
-// forgot reports whether the owner has lost, in a restore, that the site which answers became its standby.
-func (r Row) forgot(site string, d Entry) bool {
+// hasLostStandbyInRestore reports whether the owner has lost, in a restore, that the responding
+// site became its standby.
+func (r Row) hasLostStandbyInRestore(site string, d Entry) bool {
 	return r.Site == site && r.Blind && r.Unconfirmed && d.Standby != "" && !d.Restored
 }
 
-// referred returns r after the answer that the domain is this site's, with a third site as its standby.
-// Only that one can confirm it.
-func (e *edit) referred(from string, r Row, d Entry) Row {
+// rowAfterReferralToStandby returns r after the response that the domain is this site's, with a
+// third site as its standby. Only that one can confirm it.
+func (e *stateEdit) rowAfterReferralToStandby(from string, r Row, d Entry) Row {
 	switch {
 	case d.Generation <= r.Generation || r.Serves(e.Site):
 	case r.Site == e.Site || r.Blind:
@@ -65,39 +67,40 @@ func (e *edit) referred(from string, r Row, d Entry) Row {
 	default:
 		r.Site, r.Standby = d.Standby, ""
 	}
-	return r.heard(from)
+	return r.afterResponseFrom(from)
 }
 
-// own writes what the partner has ceded.
-func (e *edit) own(from string, r Row, c Claim) {
+// acceptOwnership writes what the partner has ceded.
+func (e *stateEdit) acceptOwnership(from string, r Row, c Claim) {
 	switch {
 	case r.Site != e.Site:
-		e.note(Gained, r.Pattern, "", "from site %s, with generation %d", from, c.Generation)
+		e.addEvent(Gained, r.Pattern, "", "from site %s, with generation %d", from, c.Generation)
 	case r.Unconfirmed:
-		e.note(Confirmed, r.Pattern, "", "by site %s, with generation %d", from, c.Generation)
+		e.addEvent(Confirmed, r.Pattern, "", "by site %s, with generation %d", from, c.Generation)
 	}
 	if r.Site == e.Site && c.Standby == "" {
-		e.note(StandbyLetGo, r.Pattern, "", "site %s", from)
+		e.addEvent(StandbyLetGo, r.Pattern, "", "site %s", from)
 	}
-	// An owner knows best who has looked. After a restore it still knows of a take-over that the other site has missed.
-	if r.Site == e.Site && (!r.Restored.Has(from) || r.missedBy(c)) {
+	// An owner knows best who has checked the domain. After a restore it still knows of a takeover that
+	// the other site has missed.
+	if r.Site == e.Site && (!r.Restored.Has(from) || r.isTakeoverUnknownTo(c)) {
 		c.Unseen, c.UnseenKeys, c.Last = r.Unseen, r.UnseenKeys, r.Last
 	}
 	r.Claim, r.Unconfirmed, r.Unfetched, r.LetGo = c, false, false, r.LetGo && c.Standby != ""
-	e.write(r.heard(from))
+	e.putRowWithNewNonce(r.afterResponseFrom(from))
 }
 
-// resume lets the site grant and renew in a domain that an answer has made it serve.
-func (e *edit) resume(p Pattern) (err error) {
+// resumeServing lets the site grant and renew in a domain that a response has made it serve.
+func (e *stateEdit) resumeServing(p Pattern) (err error) {
 	was, _ := e.before.Row(p)
 	if r, _ := e.Row(p); r.Serves(e.Site) && !was.Serves(e.Site) {
-		r.Generation, err = e.risen(r)
-		e.put(r.staying())
+		r.Generation, err = e.generationForServing(r)
+		e.putRow(r.withExitCleared())
 	}
 	return err
 }
 
-// missedBy reports whether another site's claim knows nothing of the take-over that keeps r closed.
-func (r Row) missedBy(c Claim) bool {
+// isTakeoverUnknownTo reports whether another site's claim knows nothing of the takeover that keeps r closed.
+func (r Row) isTakeoverUnknownTo(c Claim) bool {
 	return (r.Unseen != 0 || r.UnseenKeys) && r.Last != c.Last && r.Unseen >= c.Unseen
 }

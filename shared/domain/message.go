@@ -7,23 +7,23 @@ import (
 	"github.com/forgeyard/concurrency/shared/epoch"
 )
 
-// Wish is what a question asks about one domain.
+// Wish is the kind of request about one domain.
 type Wish string
 
-// The wishes.
+// The kinds of request.
 const (
 	Keep  Wish = ""       // raises and confirms nothing
 	New   Wish = "new"    // asks who owns the domain, and for a new generation
 	LetGo Wish = "let-go" // the same, and the site that is asked is no standby afterwards
 )
 
-// Message is a question or an answer. It lists every domain that its sender knows, because the
+// Message is a request or a response. It lists every domain that its sender knows, because the
 // receiver must not take a part of a domain for the whole.
 type Message struct {
 	From    string    `json:"from"`
 	To      string    `json:"to"`
 	Founder string    `json:"founder"`
-	Answers bool      `json:"answers,omitempty"` // it is an answer
+	Answers bool      `json:"answers,omitempty"` // it is a response
 	Now     time.Time `json:"now"`
 
 	Silence time.Duration `json:"silence"` // of the sender
@@ -38,38 +38,38 @@ type Message struct {
 type Entry struct {
 	Claim
 	Serves    bool `json:"serves,omitempty"`    // the sender does
-	Restored  bool `json:"restored,omitempty"`  // the sender was, and has had no answer from the receiver since
+	Restored  bool `json:"restored,omitempty"`  // the sender was, and has had no response from the receiver since
 	Unfetched bool `json:"unfetched,omitempty"` // the sender has handed it over, and nobody has granted since
 
 	Tied epoch.Generation `json:"tied,omitempty"` // Row.Tied, so that both sites alarm
 
-	Wish  Wish   `json:"wish,omitempty"`  // in a question
-	Nonce string `json:"nonce,omitempty"` // of a question with a wish, and of the answer to it
-	Waits string `json:"waits,omitempty"` // why a wish has no answer yet
+	Wish  Wish   `json:"wish,omitempty"`  // in a request
+	Nonce string `json:"nonce,omitempty"` // of a request with a Wish, and of the response to it
+	Waits string `json:"waits,omitempty"` // why a Wish has no response yet
 }
 
-// Ask returns the question for another site. Asking stores nothing. With all, it also asks anew for
-// the domains of that site, because one of them may have been handed over: a question in a file has
+// Ask returns the request for another site. Asking stores nothing. With all, it also asks anew for
+// the domains of that site, because one of them may have been handed over: a request in a file has
 // no second try.
 func (s State) Ask(f Facts, to string, all bool) (Message, error) {
-	if err := s.knows(to); err != nil {
+	if err := s.checkKnownPeer(to); err != nil {
 		return Message{}, err
 	}
-	m := s.message(f, to)
+	m := s.buildMessage(f, to)
 	for i, r := range s.Rows {
-		if w := s.wish(r, to, all); w != Keep {
+		if w := s.requestKindFor(r, to, all); w != Keep {
 			m.Domains[i].Wish, m.Domains[i].Nonce = w, r.Nonce
 		}
 	}
 	return m, nil
 }
 
-// Wishes reports whether the site has more to ask of another one than news.
+// Wishes reports whether the site has a request for another one, beyond exchanging claims.
 func (s State) Wishes(to string) bool {
-	return slices.ContainsFunc(s.Rows, func(r Row) bool { return s.wish(r, to, false) != Keep })
+	return slices.ContainsFunc(s.Rows, func(r Row) bool { return s.requestKindFor(r, to, false) != Keep })
 }
 
-func (s State) wish(r Row, to string, all bool) Wish {
+func (s State) requestKindFor(r Row, to string, all bool) Wish {
 	partner := r.Partner(s.Site) == to
 	switch {
 	case r.Restored.Has(to), partner && (r.Unconfirmed || r.Offered || (all && r.Site == to)):
@@ -80,7 +80,7 @@ func (s State) wish(r Row, to string, all bool) Wish {
 	return Keep
 }
 
-func (s State) message(f Facts, to string) Message {
+func (s State) buildMessage(f Facts, to string) Message {
 	p, _ := s.Peer(to)
 	m := Message{From: s.Site, To: to, Founder: s.Founder, Now: f.Now, Silence: max(f.Silence, p.Told), Knows: p.Silence}
 	for _, r := range s.Rows {
@@ -89,8 +89,7 @@ func (s State) message(f Facts, to string) Message {
 	return m
 }
 
-// knows fails unless the site is a peer.
-func (s State) knows(site string) error {
+func (s State) checkKnownPeer(site string) error {
 	if !s.InUse() {
 		return Refuse(NoSites, "this authority has no other site; begin with `forgeyard sites add`")
 	}
@@ -103,9 +102,9 @@ func (s State) knows(site string) error {
 	return nil
 }
 
-// accepts fails for a message that is not for this site, or that no site can have sent.
-func (s State) accepts(m Message, answer bool) error {
-	if err := s.knows(m.From); err != nil {
+// checkMessage fails for a message that is not for this site, or that no site can have sent.
+func (s State) checkMessage(m Message, answer bool) error {
+	if err := s.checkKnownPeer(m.From); err != nil {
 		return err
 	}
 	switch {
@@ -118,10 +117,10 @@ func (s State) accepts(m Message, answer bool) error {
 	case m.Founder != s.Founder:
 		return Refuse(Strangers, "%s belongs to the sites of %.64s, and %s to those of %s; one of them must use `forgeyard sites join`", m.From, m.Founder, s.Site, s.Founder)
 	}
-	return m.validate()
+	return m.validateDomains()
 }
 
-func (m Message) validate() error {
+func (m Message) validateDomains() error {
 	for _, d := range m.Domains {
 		if p, err := ParsePattern(string(d.Pattern)); err != nil || p != d.Pattern || CheckName(d.Site) != nil || d.Site == d.Standby {
 			return Refuse(NotNow, "the message has a malformed domain %.200q of site %.64q", d.Pattern, d.Site)

@@ -34,8 +34,8 @@ func (p Pattern) Contains(q Pattern) bool {
 	return p == q || (open && strings.HasPrefix(string(q), prefix))
 }
 
-// wholeTenants reports whether p covers all scopes of a tenant, and so its idempotency keys.
-func (p Pattern) wholeTenants() bool {
+// coversWholeTenants reports whether p covers all scopes of a tenant, and so its idempotency keys.
+func (p Pattern) coversWholeTenants() bool {
 	_, rest, _ := strings.Cut(string(p), "/")
 	return p == Rest || rest == "*"
 }

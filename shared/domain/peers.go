@@ -30,7 +30,7 @@ func CheckName(name string) error {
 	return nil
 }
 
-// Meeting is another site whose key a person has compared.
+// Meeting introduces another site, whose key an operator has compared.
 type Meeting struct {
 	Own     string // the name of this site
 	Card    Card
@@ -41,7 +41,7 @@ type Meeting struct {
 // AddSite stores another site, or its new address and keys. With the first one this site begins to own
 // Rest, above the generations of both authorities (S2).
 func (s State) AddSite(f Facts, m Meeting) (Change, error) {
-	e := s.edit(f)
+	e := s.beginEdit(f)
 	if founder := m.Card.Founder; founder != "" && founder != cmp.Or(s.Founder, m.Own) || founder != "" && !s.InUse() {
 		return Change{}, Refuse(Strangers, "%s belongs to the sites of %s already; add this site there, and use `forgeyard sites join` here", m.Card.Name, founder)
 	}
@@ -50,20 +50,20 @@ func (s State) AddSite(f Facts, m Meeting) (Change, error) {
 		if err != nil {
 			return Change{}, err
 		}
-		if ahead(g, f.Now) || ahead(g, m.Card.Now) {
+		if isTooFarAheadOfClock(g, f.Now) || isTooFarAheadOfClock(g, m.Card.Now) {
 			return Change{}, Refuse(ClockAhead, "generation %d lies more than a day ahead of the clock of %s or %s", g, m.Own, m.Card.Name)
 		}
 		e.Site, e.Founder, e.Generation, e.CutAt = m.Own, m.Own, f.Generation, f.CutAt
-		e.write(Row{Claim: Claim{Pattern: Rest, Site: m.Own, Generation: g}})
+		e.putRowWithNewNonce(Row{Claim: Claim{Pattern: Rest, Site: m.Own, Generation: g}})
 	}
-	if err := e.meet(m); err != nil {
+	if err := e.addOrUpdatePeer(m); err != nil {
 		return Change{}, err
 	}
-	e.note(SiteAdded, "", m.By, "%s at %s", m.Card.Name, m.Address)
-	return e.done(), nil
+	e.addEvent(SiteAdded, "", m.By, "%s at %s", m.Card.Name, m.Address)
+	return e.toChange(), nil
 }
 
-func (e *edit) meet(m Meeting) error {
+func (e *stateEdit) addOrUpdatePeer(m Meeting) error {
 	p, known := e.Peer(m.Card.Name)
 	switch {
 	case m.Card.Name == m.Own:
@@ -78,112 +78,111 @@ func (e *edit) meet(m Meeting) error {
 	return nil
 }
 
-// Greeting is the question of a site that is about to join. Its answer lists the domains.
+// Greeting is the request of a site that is about to join. Its response lists the domains.
 func Greeting(f Facts, m Meeting) Message {
 	return Message{From: m.Own, To: m.Card.Name, Founder: m.Card.Founder, Now: f.Now, Silence: f.Silence, Used: f.Generation}
 }
 
-// outgrow raises the domains above the generations of a site that is about to join (S2). Its first question
-// would come too late for a domain that is made before it.
-func (e *edit) outgrow(q Message) {
-	if q.Used >= epoch.MaxGeneration || ahead(q.Used, e.f.Now) { // Join refuses that (S13)
+// raiseGenerationsAboveJoiner raises the domains above the generations of a site that is about to
+// join (S2). Its first request would come too late for a domain that is made before it.
+func (e *stateEdit) raiseGenerationsAboveJoiner(q Message) {
+	if q.Used >= epoch.MaxGeneration || isTooFarAheadOfClock(q.Used, e.f.Now) { // Join refuses that (S13)
 		return
 	}
 	for _, r := range e.Rows {
 		if r.Serves(e.Site) && (r.Standby == "" || r.Standby == q.From) && r.Generation <= q.Used {
 			r.Generation = q.Used + 1
-			e.put(r)
+			e.putRow(r)
 		}
 	}
 }
 
-// Join takes over the domains of the answer to a Greeting. From then on this site owns only what it was
+// Join adopts the domains of the response to a Greeting. From then on this site owns only what it was
 // given, and asks before it grants there. A site that has added others may still join, as long as it
 // shares no domain.
 func (s State) Join(f Facts, m Meeting, a Message) (Change, error) {
 	if s.InUse() && s.Founder == m.Card.Founder {
 		return s.AddSite(f, m)
 	}
-	if slices.ContainsFunc(s.Rows, func(r Row) bool { return !r.alone(s.Site) }) {
+	if slices.ContainsFunc(s.Rows, func(r Row) bool { return !r.isOwnedWithoutStandby(s.Site) }) {
 		return Change{}, Refuse(Strangers, "%s shares domains with the sites of %s, and cannot join others", s.Site, s.Founder)
 	}
-	e := s.edit(f)
+	e := s.beginEdit(f)
 	e.Site, e.Founder, e.Generation, e.CutAt, e.Peers, e.Rows = m.Own, m.Card.Founder, f.Generation, f.CutAt, nil, nil
-	if err := cmp.Or(e.meet(m), e.accepts(a, true)); err != nil {
+	if err := cmp.Or(e.addOrUpdatePeer(m), e.checkMessage(a, true)); err != nil {
 		return Change{}, err
 	}
 	used := f.Generation
 	for _, r := range s.Rows {
 		used = max(used, r.Generation)
 	}
-	if ahead(used, a.Now) {
+	if isTooFarAheadOfClock(used, a.Now) {
 		return Change{}, Refuse(ClockAhead, "generation %d of %s lies more than a day ahead of the clock of %s", used, m.Own, a.From)
 	}
 	for _, d := range a.Domains {
-		r := e.joined(a.From, d.Claim, used)
+		r := e.initialRowAfterJoin(a.From, d.Claim, used)
 		if r.Site == e.Site && !d.Unfetched {
-			if err := e.inherit(&r, a.Knows, m.By); err != nil {
+			if err := e.markTakenOverAfterRebuild(&r, a.Knows, m.By); err != nil {
 				return Change{}, err
 			}
 		}
-		e.write(r)
+		e.putRowWithNewNonce(r)
 	}
 	if _, ok := e.Row(Rest); !ok {
 		return Change{}, Refuse(NotNow, "the answer of %s lacks the domain %s", a.From, Rest)
 	}
-	e.receive(a)
-	e.note(SiteJoined, "", m.By, "%s at %s", m.Card.Name, m.Address)
-	return e.done(), nil
+	e.recordPeerAndNewDomains(a)
+	e.addEvent(SiteJoined, "", m.By, "%s at %s", m.Card.Name, m.Address)
+	return e.toChange(), nil
 }
 
-// joined is the first row of a site that has granted up to a generation. Its first question raises the
-// owner above that (S2).
-func (e *edit) joined(from string, c Claim, used epoch.Generation) Row {
+// initialRowAfterJoin is the first row of a site that has granted up to a generation. Its first
+// request raises the owner above that (S2).
+func (e *stateEdit) initialRowAfterJoin(from string, c Claim, used epoch.Generation) Row {
 	r := Row{Claim: c, Restored: Names(from)}
 	if c.Site == from || c.Site == e.Site {
 		r.Generation = max(c.Generation, used+1)
 	}
 	if c.Site != e.Site {
-		return r.leaving()
+		return r.withExitDue()
 	}
 	r.Unconfirmed, r.Blind = c.Standby != "", c.Standby == ""
 	return r
 }
 
-// inherit treats a domain as taken over in which an earlier authority of this name may have granted:
-// the site was destroyed, and is built anew.
-func (e *edit) inherit(r *Row, silence time.Duration, by string) (err error) {
+// markTakenOverAfterRebuild treats a domain as taken over in which an earlier authority of this
+// name may have granted: the site was destroyed, and is built anew.
+func (e *stateEdit) markTakenOverAfterRebuild(r *Row, silence time.Duration, by string) (err error) {
 	r.Generation, err = epoch.Raise(r.Generation, 0, e.f.Now)
-	r.Pause, r.Unseen, r.UnseenKeys = Pause{ID: e.f.Nonce, For: silence}, r.Generation, r.Pattern.wholeTenants()
+	r.Pause, r.Unseen, r.UnseenKeys = Pause{ID: e.f.Nonce, For: silence}, r.Generation, r.Pattern.coversWholeTenants()
 	r.Last = Move{Action: TakenOver, By: by, Why: "the site was built anew", At: e.f.Now}
-	e.note(TakenOver, r.Pattern, by, "with generation %d: %s", r.Generation, r.Last.Why)
+	e.addEvent(TakenOver, r.Pattern, by, "with generation %d: %s", r.Generation, r.Last.Why)
 	return err
 }
 
-// TrustSite stores the credentials that a site has signed with a known key, in the answer to a question
-// of this moment.
+// TrustSite stores the credentials that a site has signed with a known key, in the response to a fresh request.
 func (s State) TrustSite(f Facts, name string, c Credentials) Change {
-	e := s.edit(f)
+	e := s.beginEdit(f)
 	if p, ok := s.Peer(name); ok && len(c.Keys) > 0 {
 		p.Credentials = c
 		e.putPeer(p)
 	}
-	return e.done()
+	return e.toChange()
 }
 
 // RemoveSite forgets a site that has no part in any domain.
 func (s State) RemoveSite(f Facts, name, by string) (Change, error) {
-	if err := s.knows(name); err != nil {
+	if err := s.checkKnownPeer(name); err != nil {
 		return Change{}, err
 	}
-	e := s.edit(f)
+	e := s.beginEdit(f)
 	for _, r := range s.Rows {
 		if r.Involves(name) || r.Handover.To == name || slices.Contains(r.Awaits(), name) {
 			return Change{}, Refuse(NotNow, "%s has a part in the domain %s, or its answer is awaited there", name, r.Pattern)
 		}
-		e.put(r.heard(name))
+		e.putRow(r.afterResponseFrom(name))
 	}
 	e.Peers = slices.DeleteFunc(e.Peers, func(p Peer) bool { return p.Name == name })
-	e.note(SiteRemoved, "", by, "%s", name)
-	return e.done(), nil
+	e.addEvent(SiteRemoved, "", by, "%s", name)
+	return e.toChange(), nil
 }

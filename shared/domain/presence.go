@@ -12,12 +12,12 @@ const (
 	AttendEvery = 500 * time.Millisecond // it renews its row
 	AnswerIn    = 5 * time.Second        // or the site ends the leases of the domain, and renews the others
 
-	// worthALook is the age of a row beyond which nobody waits for its next renewal.
-	worthALook = 2 * time.Second
+	// staleRowAge is the age of a row beyond which nobody waits for its next renewal.
+	staleRowAge = 2 * time.Second
 )
 
 // Mark is what a replica writes into its row. Renewals counts those that it sent while it was in. It
-// rises only after an answer, so renewals that arrive late together count once.
+// rises only after a response, so renewals that arrive late together count once.
 type Mark struct {
 	In       bool
 	Renewals uint64
@@ -27,24 +27,24 @@ type Mark struct {
 type Other struct {
 	ID string
 	Mark
-	Age time.Duration // by the clock of the store; it only ends a look early
+	Age time.Duration // by the clock of the store; it only ends a probe early
 }
 
 // Presence says whether a replica is in: whether it knows that its site was not down since the site
-// last came back (S4). Only then does it grant, renew and answer. The zero value is out.
+// last came back (S4). Only then does it grant, renew and respond. The zero value is out.
 type Presence struct {
 	in       bool
 	since    boottime.Instant
 	renewals uint64
 
-	looking bool
+	probing bool
 	began   boottime.Instant
-	seen    map[string]watched
+	seen    map[string]observedReplica
 }
 
-type watched struct {
-	renewals uint64
-	moves    int
+type observedReplica struct {
+	renewals  uint64
+	increases int
 }
 
 // In reports whether the replica is in at that time.
@@ -52,7 +52,7 @@ func (p Presence) In(at boottime.Instant) bool { return p.in && at.Sub(p.since) 
 
 // Unanswered reports whether the replica is out because no renewal of its row was answered in time.
 func (p Presence) Unanswered(at boottime.Instant) bool {
-	return (p.in && !p.In(at)) || (p.looking && at.Sub(p.began) >= InFor)
+	return (p.in && !p.In(at)) || (p.probing && at.Sub(p.began) >= InFor)
 }
 
 // Mark returns what a renewal writes that is sent at that time.
@@ -63,15 +63,15 @@ func (p Presence) Mark(at boottime.Instant) Mark {
 	return Mark{In: true, Renewals: p.renewals + 1}
 }
 
-// Renewed takes in the answer to a renewal. A replica that is out looks at the others. If one that is
-// in renews twice while it looks, it is in as well. If none will, comeBack is true: it must store
-// State.ComeBack.
+// Renewed handles the response to a renewal. A replica that is out probes the others. If one that
+// is in renews twice during the probe, this one is in as well. If none will, comeBack is true: it
+// must store State.ComeBack.
 func (p Presence) Renewed(wrote Mark, asked, answered boottime.Instant, others []Other) (next Presence, comeBack bool) {
 	if wrote.In {
 		return Presence{in: true, since: asked, renewals: wrote.Renewals}, false
 	}
-	next = Presence{renewals: wrote.Renewals, looking: true, began: asked, seen: map[string]watched{}}
-	if p.looking {
+	next = Presence{renewals: wrote.Renewals, probing: true, began: asked, seen: map[string]observedReplica{}}
+	if p.probing {
 		next.began = p.began
 	}
 	if answered.Sub(next.began) >= InFor {
@@ -81,13 +81,13 @@ func (p Presence) Renewed(wrote Mark, asked, answered boottime.Instant, others [
 	for _, o := range others {
 		w, known := p.seen[o.ID]
 		if known && o.Renewals > w.renewals {
-			w.moves++
+			w.increases++
 		}
-		if w.moves >= 2 {
+		if w.increases >= 2 {
 			return Presence{in: true, since: next.began, renewals: wrote.Renewals}, false
 		}
-		next.seen[o.ID] = watched{o.Renewals, w.moves}
-		comeBack = comeBack && (!o.In || o.Age > worthALook)
+		next.seen[o.ID] = observedReplica{o.Renewals, w.increases}
+		comeBack = comeBack && (!o.In || o.Age > staleRowAge)
 	}
 	return next, comeBack
 }

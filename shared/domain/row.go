@@ -16,20 +16,20 @@ type Claim struct {
 	// Generation is the high part of the epochs that are granted in the domain. It is 0 while a site
 	// has heard no more of the domain than its pattern.
 	Generation epoch.Generation `json:"generation"`
-	// Unseen is the generation of a take-over after which nobody has opened the domain. Scopes with a
+	// Unseen is the generation of a takeover after which nobody has opened the domain. Scopes with a
 	// lower one are closed (S10).
 	Unseen     epoch.Generation `json:"unseen,omitempty"`
 	UnseenKeys bool             `json:"unseen_keys,omitempty"` // likewise the idempotency keys of its tenants
 	Last       Move             `json:"last,omitzero"`
 }
 
-// Move is a decision of a person about the owner of a domain.
+// Move is a decision of an operator about the owner of a domain.
 type Move struct {
 	Action    Action    `json:"action"`
 	By        string    `json:"by"`
 	Why       string    `json:"why"`
 	At        time.Time `json:"at"`
-	DownSince time.Time `json:"down_since,omitzero"` // of a take-over: what the person said of the other site
+	DownSince time.Time `json:"down_since,omitzero"` // of a takeover: what the operator said of the other site
 }
 
 // Exit says how far a site has ended its leases in a domain in which it may not renew them.
@@ -47,29 +47,29 @@ const (
 type Row struct {
 	Claim
 
-	// Nonce is that of the open question: only an answer with it counts (S6).
+	// Nonce is that of the open request: only a response with it counts (S6).
 	Nonce string `json:"nonce"`
-	// Answered names the question that was answered last. Its repeat gets the same answer.
+	// Answered names the request that got the last response. Its retry gets the same one.
 	Answered string `json:"answered,omitempty"`
 	Offered  bool   `json:"offered,omitempty"` // the other site says that the domain is this one's
 
 	Unconfirmed bool  `json:"unconfirmed,omitempty"` // the standby has not answered since the site came back (S3)
-	Restored    Names `json:"restored,omitempty"`    // sites that have not answered since a cut of the history (S9)
-	Blind       bool  `json:"blind,omitempty"`       // nothing shows what that cut has lost: the owner waits for all of them
+	Restored    Names `json:"restored,omitempty"`    // sites that have not answered since a data loss of the history (S9)
+	Blind       bool  `json:"blind,omitempty"`       // nothing shows what that data loss has lost: the owner waits for all of them
 	Exit        Exit  `json:"exit,omitempty"`
 	Pause       Pause `json:"pause,omitzero"`
 
 	Tied epoch.Generation `json:"tied,omitempty"` // the last one with which two sites owned it (S12)
 
 	Handover  Handover `json:"handover,omitzero"`
-	LetGo     bool     `json:"let_go,omitempty"`    // a person wants the standby let go (S11)
+	LetGo     bool     `json:"let_go,omitempty"`    // an operator wants the standby let go (S11)
 	Unfetched bool     `json:"unfetched,omitempty"` // it was handed over, and the new owner does not grant yet
 }
 
 // Names are names of sites with spaces between them, so that rows can be compared.
 type Names string
 
-func namesOf(sites []string) Names { return Names(strings.Join(sites, " ")) }
+func joinNames(sites []string) Names { return Names(strings.Join(sites, " ")) }
 
 // List returns the names.
 func (n Names) List() []string { return strings.Fields(string(n)) }
@@ -77,7 +77,7 @@ func (n Names) List() []string { return strings.Fields(string(n)) }
 // Has reports whether the site is one of them.
 func (n Names) Has(site string) bool { return n != "" && slices.Contains(n.List(), site) }
 
-// Pause is the time after a take-over in which holders of the other site may still act (S8). A
+// Pause is the time after a takeover in which holders of the other site may still act (S8). A
 // replica waits it out by its own clock, and then removes it.
 type Pause struct {
 	ID  string        `json:"id"`
@@ -88,12 +88,12 @@ type Pause struct {
 type Handover struct {
 	To     string `json:"to"`
 	Move   Move   `json:"move"`
-	Sealed bool   `json:"sealed,omitempty"` // nothing at all is granted, so that the last look stays true
+	Sealed bool   `json:"sealed,omitempty"` // nothing at all is granted, so that the last check stays true
 
 	IgnorePolicies bool `json:"ignore_policies,omitempty"` // those of the two sites need not agree
 }
 
-// Awaits lists the sites without whose answer the owner neither grants nor renews (S3).
+// Awaits lists the sites without whose response the owner neither grants nor renews (S3).
 func (r Row) Awaits() []string {
 	var sites []string
 	if r.Blind {
@@ -120,33 +120,32 @@ func (r Row) Partner(site string) string {
 func (c Claim) Involves(site string) bool { return c.Site == site || c.Standby == site }
 
 // Ahead reports whether the generation lies more than a day ahead of a clock (S13).
-func (c Claim) Ahead(now time.Time) bool { return ahead(c.Generation, now) }
+func (c Claim) Ahead(now time.Time) bool { return isTooFarAheadOfClock(c.Generation, now) }
 
 // Draining reports whether the owner lets holders finish before a handover.
 func (r Row) Draining() bool { return r.Handover.To != "" && r.Handover.To == r.Standby }
 
-// alone reports whether the site owns the domain without a standby.
-func (r Row) alone(site string) bool { return r.Site == site && r.Standby == "" }
+// isOwnedWithoutStandby reports whether the site owns the domain without a standby.
+func (r Row) isOwnedWithoutStandby(site string) bool { return r.Site == site && r.Standby == "" }
 
-// leaving returns r with its leases to be ended, unless that has begun.
-func (r Row) leaving() Row {
+// withExitDue returns r with its leases to be ended, unless that has begun.
+func (r Row) withExitDue() Row {
 	if r.Exit == NoExit {
 		r.Exit = ExitDue
 	}
 	return r
 }
 
-// staying returns r as that of a domain whose leases are renewed. Ending them is not stopped halfway.
-func (r Row) staying() Row {
+// withExitCleared returns r as that of a domain whose leases are renewed. Ending them is not stopped halfway.
+func (r Row) withExitCleared() Row {
 	if r.Exit != ExitDue {
 		r.Exit = NoExit
 	}
 	return r
 }
 
-// heard returns r after an answer of a site.
-func (r Row) heard(site string) Row {
-	r.Restored = namesOf(slices.DeleteFunc(r.Restored.List(), func(s string) bool { return s == site }))
+func (r Row) afterResponseFrom(site string) Row {
+	r.Restored = joinNames(slices.DeleteFunc(r.Restored.List(), func(s string) bool { return s == site }))
 	r.Blind = r.Blind && r.Restored != ""
 	return r
 }

@@ -56,7 +56,7 @@ func (s *site) answer(q domain.Message) domain.Message {
 	return a
 }
 
-func (s *site) ask(other *site) { s.store(s.Learn(s.facts(), other.answer(s.question(other)))) }
+func (s *site) exchange(other *site) { s.store(s.Learn(s.facts(), other.answer(s.question(other)))) }
 
 func (s *site) comeBack() { s.store(s.ComeBack(s.facts(), s.State)) }
 
@@ -77,9 +77,9 @@ func pair(t *testing.T) (east, west *site) {
 	west.store(west.Join(west.facts(), m, east.answer(domain.Greeting(west.facts(), m))))
 	west.store(west.Evicted(west.facts(), domain.Rest), nil)
 	west.store(west.Emptied(west.facts(), domain.Rest), nil)
-	west.ask(east)
+	west.exchange(east)
 	east.store(east.NameStandby(east.facts(), domain.Wanted{Pattern: acme, Site: "west"}))
-	east.ask(west)
+	east.exchange(west)
 	return east, west
 }
 
@@ -109,26 +109,26 @@ func TestS8_ATakeOverIsRefusedIfTheOwnerHasAskedMeanwhile(t *testing.T) {
 	rows, err := west.Takeable(acme, "", false)
 	require.NoError(t, err)
 	east.comeBack()
-	east.ask(west)
+	east.exchange(west)
 	_, err = west.TakeOver(west.facts(), domain.TakeOver{Rows: rows})
 	require.Equal(t, domain.NotNow, reason(t, err))
 }
 
 func TestS12_OfTwoOwnersWithOneGenerationTheLastNameStays(t *testing.T) {
-	for _, eastAsks := range []bool{true, false} {
+	for _, eastRequest := range []bool{true, false} {
 		east, west := pair(t)
 		east.comeBack()
 		east.takeOver()
 		west.takeOver()
 		require.Equal(t, east.row().Generation, west.row().Generation)
-		if eastAsks {
-			east.ask(west)
+		if eastRequest {
+			east.exchange(west)
 		} else {
-			west.ask(east)
+			west.exchange(east)
 		}
 		require.Equal(t, []string{"west", "west"}, []string{east.row().Site, west.row().Site})
 		for range 2 {
-			east.ask(west)
+			east.exchange(west)
 		}
 		for _, s := range []*site{east, west} {
 			require.Len(t, slices.DeleteFunc(s.events, func(a domain.Action) bool { return a != domain.Tied }), 1, s.name)
@@ -140,7 +140,7 @@ func TestS13_AWrongClockUsesUpNoGenerationsOfAnotherSite(t *testing.T) {
 	east, west := pair(t)
 	west.now = west.now.AddDate(70, 0, 0)
 	east.comeBack()
-	east.ask(west)
+	east.exchange(west)
 	soon, err := epoch.Raise(0, 0, east.now.Add(2*time.Hour))
 	require.NoError(t, err)
 	require.True(t, east.row().Serves("east"))

@@ -26,7 +26,7 @@ type State struct {
 	// has to come back again.
 	Generation epoch.Generation `json:"generation"`
 	CutAt      time.Time        `json:"cut_at"`
-	// Resumed is the Serial from which the site went on after that cut.
+	// Resumed is the Serial from which the site went on after that data loss.
 	Resumed uint64 `json:"resumed,omitempty"`
 
 	Peers []Peer `json:"peers"`   // by name
@@ -36,7 +36,7 @@ type State struct {
 // Peer is another site.
 type Peer struct {
 	Name    string `json:"name"`
-	Address string `json:"address"` // of its listener for people
+	Address string `json:"address"` // of its listener for operators
 	Credentials
 
 	// Silence is the longest that one of its holders can act after its last heartbeat. Told is what it
@@ -60,8 +60,8 @@ type Facts struct {
 	Now        time.Time
 	Nonce      string           // never used before
 	Generation epoch.Generation // of the authority
-	CutAt      time.Time        // when its history was cut last
-	Pausing    bool             // holders that a cut has lost may still act
+	CutAt      time.Time        // of its last data loss
+	Pausing    bool             // holders that a data loss has lost may still act
 	Silence    time.Duration    // the longest that a holder of this site can act after its last heartbeat
 }
 
@@ -98,13 +98,13 @@ func (s State) SharedWith(site string) (n int) {
 
 // Row finds the row with exactly this pattern.
 func (s State) Row(p Pattern) (Row, bool) {
-	if i, ok := s.index(p); ok {
+	if i, ok := s.findRowIndex(p); ok {
 		return s.Rows[i], true
 	}
 	return Row{}, false
 }
 
-func (s State) index(p Pattern) (int, bool) {
+func (s State) findRowIndex(p Pattern) (int, bool) {
 	return slices.BinarySearchFunc(s.Rows, p, func(r Row, p Pattern) int { return cmp.Compare(r.Pattern, p) })
 }
 

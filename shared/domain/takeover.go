@@ -6,9 +6,9 @@ import (
 	"github.com/forgeyard/concurrency/shared/epoch"
 )
 
-// TakeOver is the word of a person that another site is down (S8).
+// TakeOver is an operator's statement that another site is down (S8).
 type TakeOver struct {
-	// Rows are those of Takeable, from before the other site was asked in vain.
+	// Rows are those of Takeable, from before the other site failed to respond.
 	Rows      []Row
 	DownSince time.Time
 	// Destroyed: the other site will never grant in these domains again. They get no standby (S9).
@@ -28,11 +28,11 @@ func (r Row) Missed(site string) []string {
 }
 
 // Takeable lists the domains inside p that the site can take over: those whose standby it is, and its
-// own that wait for an answer. With destroyed, also its own that have a standby. from selects one other
+// own that wait for a response. With destroyed, also its own that have a standby. from selects one other
 // site, and may be empty if there is only one.
 func (s State) Takeable(p Pattern, from string, destroyed bool) ([]Row, error) {
 	if !s.InUse() || from != "" {
-		if err := s.knows(from); err != nil {
+		if err := s.checkKnownPeer(from); err != nil {
 			return nil, err
 		}
 	}
@@ -57,9 +57,9 @@ func (s State) Takeable(p Pattern, from string, destroyed bool) ([]Row, error) {
 }
 
 // TakeOver makes this site the owner. It grants when the holders of the other site are silent, and
-// keeps scopes closed until a person has looked (S8 to S10).
+// keeps scopes closed until an operator has checked them (S8 to S10).
 func (s State) TakeOver(f Facts, t TakeOver) (Change, error) {
-	e := s.edit(f)
+	e := s.beginEdit(f)
 	for _, seen := range t.Rows {
 		r, _ := s.Row(seen.Pattern)
 		other := r.Partner(s.Site)
@@ -69,18 +69,18 @@ func (s State) TakeOver(f Facts, t TakeOver) (Change, error) {
 		case (r.Restored.Has(other) || other == "") && !t.Destroyed:
 			return Change{}, Refuse(WasRestored, "%s was restored, and another site may own %s alone by now; if none will ever grant there, add --destroyed", s.Site, r.Pattern)
 		}
-		if err := e.take(r, t); err != nil {
+		if err := e.takeOverDomain(r, t); err != nil {
 			return Change{}, err
 		}
 	}
-	return e.done(), nil
+	return e.toChange(), nil
 }
 
-func (e *edit) take(r Row, t TakeOver) error {
+func (e *stateEdit) takeOverDomain(r Row, t TakeOver) error {
 	if r.Serves(e.Site) { // nobody else has granted
-		e.note(StandbyLetGo, r.Pattern, t.By, "site %s is destroyed: %s", r.Standby, t.Why)
+		e.addEvent(StandbyLetGo, r.Pattern, t.By, "site %s is destroyed: %s", r.Standby, t.Why)
 	} else {
-		r = e.seized(r, t)
+		r = e.rowAfterTakeover(r, t)
 	}
 	g, err := epoch.Raise(r.Generation, 0, e.f.Now)
 	if err != nil {
@@ -88,17 +88,17 @@ func (e *edit) take(r Row, t TakeOver) error {
 	}
 	if r.Pause.ID == e.f.Nonce {
 		r.Unseen = g
-		e.note(TakenOver, r.Pattern, t.By, "with generation %d, the other site is down since %s: %s", g, t.DownSince.UTC().Format(time.RFC3339), t.Why)
+		e.addEvent(TakenOver, r.Pattern, t.By, "with generation %d, the other site is down since %s: %s", g, t.DownSince.UTC().Format(time.RFC3339), t.Why)
 	}
 	if r.Generation, r.Handover, r.LetGo = g, (Handover{}), false; t.Destroyed {
 		r.Standby = ""
 	}
-	e.write(r)
+	e.putRowWithNewNonce(r)
 	return nil
 }
 
-// seized returns the row of a domain in which another site may have granted.
-func (e *edit) seized(r Row, t TakeOver) Row {
+// rowAfterTakeover returns the row of a domain in which another site may have granted.
+func (e *stateEdit) rowAfterTakeover(r Row, t TakeOver) Row {
 	r.Pause.ID = e.f.Nonce
 	for _, name := range r.Missed(e.Site) {
 		p, _ := e.Peer(name)
@@ -106,31 +106,32 @@ func (e *edit) seized(r Row, t TakeOver) Row {
 	}
 	r.Site, r.Standby = e.Site, r.Partner(e.Site)
 	r.Unconfirmed, r.Restored, r.Blind, r.Unfetched = false, "", false, false
-	r.UnseenKeys = r.Pattern.wholeTenants()
+	r.UnseenKeys = r.Pattern.coversWholeTenants()
 	r.Last = Move{Action: TakenOver, By: t.By, Why: t.Why, At: e.f.Now, DownSince: t.DownSince}
-	return r.leaving().staying()
+	return r.withExitDue().withExitCleared()
 }
 
 // EndPause records that a replica has waited out this pause of a domain, by its own clock.
 func (s State) EndPause(f Facts, p Pattern, waited Pause) Change {
-	e := s.edit(f)
+	e := s.beginEdit(f)
 	if r, ok := s.Row(p); ok && r.Pause == waited {
 		r.Pause = Pause{}
-		e.put(r)
+		e.putRow(r)
 	}
-	return e.done()
+	return e.toChange()
 }
 
-// Opening is the word of a person who has looked at the domains inside a pattern after a take-over.
+// Opening is the statement of an operator who has checked the domains inside a pattern after a
+// takeover.
 type Opening struct {
 	Pattern      Pattern
 	Scopes, Keys bool
 	By, Seen     string
 }
 
-// Open opens all at once what a take-over has closed (S10).
+// Open opens all at once what a takeover has closed (S10).
 func (s State) Open(f Facts, o Opening) (Change, error) {
-	e, found := s.edit(f), false
+	e, found := s.beginEdit(f), false
 	for _, r := range s.Rows {
 		if !o.Pattern.Contains(r.Pattern) || !r.Serves(s.Site) {
 			continue
@@ -140,19 +141,19 @@ func (s State) Open(f Facts, o Opening) (Change, error) {
 		}
 		if o.Scopes && r.Unseen != 0 {
 			r.Unseen = 0
-			e.note(Opened, r.Pattern, o.By, "scopes: %s", o.Seen)
+			e.addEvent(Opened, r.Pattern, o.By, "scopes: %s", o.Seen)
 		}
 		if o.Keys && r.UnseenKeys {
 			r.UnseenKeys = false
-			e.note(Opened, r.Pattern, o.By, "idempotency keys: %s", o.Seen)
+			e.addEvent(Opened, r.Pattern, o.By, "idempotency keys: %s", o.Seen)
 		}
-		e.put(r)
+		e.putRow(r)
 	}
 	if r := s.Covering(o.Pattern); !found {
-		if err := s.serving(o.Pattern, r); err != nil {
+		if err := s.checkServesDomain(o.Pattern, r); err != nil {
 			return Change{}, err
 		}
 		return Change{}, Refuse(NotNow, "%s belongs to the domain %s; open a whole domain, or reconcile single scopes", o.Pattern, r.Pattern)
 	}
-	return e.done(), nil
+	return e.toChange(), nil
 }

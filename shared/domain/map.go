@@ -10,9 +10,9 @@ import (
 // of an authority without sites.
 type Map struct {
 	State
-	exact, open map[string]*Row // by scope, and by the text before the *
-	lengths     []int           // of those texts, the longest first
-	holdsUp     *Row
+	exact, open    map[string]*Row // by scope, and by the text before the *
+	lengths        []int           // of those texts, the longest first
+	blocksRenewals *Row
 }
 
 // Index returns the Map of s.
@@ -29,7 +29,7 @@ func (s State) Index() *Map {
 			m.exact[prefix] = r
 		}
 		if r.Exit == ExitDue || (r.Exit == NoExit && !r.Serves(s.Site)) {
-			m.holdsUp = r
+			m.blocksRenewals = r
 		}
 	}
 	slices.Sort(m.lengths)
@@ -59,30 +59,30 @@ func (m *Map) Of(text string) *Row {
 // node, so none may be live in a domain that the site does not serve (S3).
 func (m *Map) RenewsNot() string {
 	switch {
-	case m == nil || m.holdsUp == nil:
+	case m == nil || m.blocksRenewals == nil:
 		return ""
-	case m.holdsUp.Exit == ExitDue:
-		return fmt.Sprintf("%s is ending its leases in %s", m.Site, m.holdsUp.Pattern)
+	case m.blocksRenewals.Exit == ExitDue:
+		return fmt.Sprintf("%s is ending its leases in %s", m.Site, m.blocksRenewals.Pattern)
 	}
-	return m.unanswered(*m.holdsUp)
+	return m.describeMissingResponse(*m.blocksRenewals)
 }
 
 // RenewsNotBriefly is RenewsNot without the domain, which can be that of another tenant (I10).
 func (m *Map) RenewsNotBriefly() string {
 	switch {
-	case m == nil || m.holdsUp == nil:
+	case m == nil || m.blocksRenewals == nil:
 		return ""
-	case m.holdsUp.Exit == ExitDue:
+	case m.blocksRenewals.Exit == ExitDue:
 		return m.Site + " is ending its leases in a domain that it does not serve"
 	}
-	return fmt.Sprintf("%s came back and has no answer from %s", m.Site, strings.Join(m.holdsUp.Awaits(), " or "))
+	return fmt.Sprintf("%s came back and has no answer from %s", m.Site, strings.Join(m.blocksRenewals.Awaits(), " or "))
 }
 
 // Waits says why the site grants nothing in a domain of its own for now, or nothing.
 func (s State) Waits(r Row) string {
 	switch {
 	case !r.Serves(s.Site):
-		return s.unanswered(r)
+		return s.describeMissingResponse(r)
 	case r.Pause.For > 0:
 		return fmt.Sprintf("%s has taken %s over, and holders of the other site may act for up to %s", s.Site, r.Pattern, r.Pause.For)
 	case r.Exit == ExitDue:
@@ -91,7 +91,7 @@ func (s State) Waits(r Row) string {
 	return ""
 }
 
-func (s State) unanswered(r Row) string {
+func (s State) describeMissingResponse(r Row) string {
 	return fmt.Sprintf("%s came back and has no answer from %s, which may own %s now", s.Site, strings.Join(r.Awaits(), " or "), r.Pattern)
 }
 

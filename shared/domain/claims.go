@@ -1,0 +1,83 @@
+package domain
+
+// recordPeerAndNewDomains records what every message says beside its claims. A domain that is new
+// to this site begins as a part of the one that covered it before the message (S1).
+func (e *stateEdit) recordPeerAndNewDomains(m Message) {
+	p, _ := e.Peer(m.From)
+	p.Silence, p.Told = max(p.Silence, m.Silence), max(p.Told, m.Knows)
+	e.putPeer(p)
+	for _, d := range m.Domains {
+		if _, known := e.Row(d.Pattern); known {
+			continue
+		}
+		r := e.before.Covering(d.Pattern)
+		if r.Pattern = d.Pattern; !r.Involves(e.Site) {
+			r.Generation = 0 // that of the whole may have risen alone since the part was made
+		}
+		e.putRowWithNewNonce(r)
+	}
+}
+
+// mergePeerClaim adopts what a claim of another site shows, however old the message is. This never makes
+// a site an owner.
+func (e *stateEdit) mergePeerClaim(from string, d Entry) {
+	r := e.recordOwnershipConflict(from, d)
+	switch {
+	case d.Site == e.Site:
+		e.recordDomainOffer(from, r, d)
+	case e.claimOutranksRow(from, r, d):
+		e.yieldOwnership(r, d.Claim)
+	case d.Site == from && r.Site == from && d.Generation >= r.Generation:
+		r.Unseen, r.UnseenKeys = min(r.Unseen, d.Unseen), r.UnseenKeys && d.UnseenKeys
+		r.Unfetched = r.Unfetched && !d.Serves
+		e.putRow(r)
+	}
+}
+
+// recordOwnershipConflict returns the row of an entry. It records once that two sites own the
+// domain with one generation, also if only the other site has seen that (S12).
+func (e *stateEdit) recordOwnershipConflict(from string, d Entry) Row {
+	r, _ := e.Row(d.Pattern)
+	if d.Site == from && r.Site == e.Site && d.Generation == r.Generation {
+		d.Tied = r.Generation
+	}
+	if d.Tied > r.Tied && r.Partner(e.Site) == from {
+		r.Tied = d.Tied
+		e.putRow(r)
+		e.addEvent(Tied, r.Pattern, "", "%s and %s both owned it with generation %d; one of them yields", from, e.Site, r.Tied)
+	}
+	return r
+}
+
+// recordDomainOffer notes that the site should ask: the other one has written more in its favour than it knows.
+func (e *stateEdit) recordDomainOffer(from string, r Row, d Entry) {
+	news := d.Generation > r.Generation || (d.Generation == r.Generation && r.Site != e.Site)
+	if news && d.Standby == from && !r.Involves(e.Site) && r.Site != from {
+		r.Site, r.Standby = from, "" // the domain has moved to that site, and this one was not informed
+	}
+	r.Offered = r.Offered || (news && r.Partner(e.Site) == from)
+	e.putRow(r)
+}
+
+// claimOutranksRow reports whether a claim for another site is newer than the row (S5, S12).
+func (e *stateEdit) claimOutranksRow(from string, r Row, d Entry) bool {
+	serves := r.Serves(e.Site)
+	switch {
+	case d.Site != from: // a claim about a third site
+		return d.Generation > r.Generation && d.Standby != e.Site && (!serves || r.Standby == from)
+	case serves && d.Restored && d.Standby == "": // it may have forgotten that it gave the domain away
+		return false
+	case d.Generation != r.Generation:
+		return d.Generation > r.Generation
+	}
+	return r.Site != from && from > e.Site && (!serves || d.Serves)
+}
+
+// yieldOwnership writes that the domain is another site's.
+func (e *stateEdit) yieldOwnership(r Row, c Claim) {
+	if r.Site == e.Site {
+		e.addEvent(Lost, r.Pattern, "", "site %s owns it with generation %d", c.Site, c.Generation)
+	}
+	r.Claim, r.Unconfirmed, r.Handover, r.LetGo, r.Unfetched = c, false, Handover{}, false, false
+	e.putRowWithNewNonce(r.withExitDue())
+}
