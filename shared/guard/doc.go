@@ -19,9 +19,9 @@
 //     continues after that.
 //
 // Every guard passes the suite of package guardtest (TestConformance). TestHandler shows the
-// answers of the handler.
+// responses of the handler.
 //
-// # Not promised
+// # Not guaranteed
 //
 //   - That the token is genuine. A client that reaches the service without the sidecar can send
 //     any token. Prevent such access, or accept signed tokens only (package signed).

@@ -21,11 +21,10 @@ var _ Marks = (*File)(nil)
 
 // Open opens or creates the file. It fails when another process has it, and on
 // a damaged one: a guard that forgot its marks would admit a stale holder, so
-// that is for a person to decide.
+// that is for an operator to decide.
 func Open(path string) (*File, error) { return OpenWithin(path, lockWait) }
 
-// OpenWithin is Open for processes that have the file in turns, each for a
-// moment: it waits that long for the others.
+// OpenWithin is Open for processes that take turns to open the file briefly: it waits that long for the others.
 func OpenWithin(path string, wait time.Duration) (*File, error) {
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: wait})
 	if err != nil {
@@ -37,7 +36,7 @@ func OpenWithin(path string, wait time.Duration) (*File, error) {
 // Load implements Marks.
 func (f *File) Load(k Key) (m Mark, err error) {
 	err = f.db.View(func(tx *bbolt.Tx) error {
-		m, err = load(tx, k)
+		m, err = loadMark(tx, k)
 		return err
 	})
 	return m, err
@@ -47,7 +46,7 @@ func (f *File) Load(k Key) (m Mark, err error) {
 func (f *File) Store(keys []Key, m Mark) error {
 	return f.db.Update(func(tx *bbolt.Tx) error {
 		for _, k := range keys {
-			if err := store(tx, k, m); err != nil {
+			if err := storeMark(tx, k, m); err != nil {
 				return err
 			}
 		}
@@ -60,7 +59,7 @@ func (f *File) Close() error { return f.db.Close() }
 
 // CompareTx compares the offered mark with the stored one, and changes nothing. It fails like Judge.
 func CompareTx(tx *bbolt.Tx, k Key, offered Mark) error {
-	seen, err := load(tx, k)
+	seen, err := loadMark(tx, k)
 	if err == nil {
 		_, err = Judge(k, seen, offered)
 	}
@@ -71,7 +70,7 @@ func CompareTx(tx *bbolt.Tx, k Key, offered Mark) error {
 // own bbolt file, together with the write that it protects. It fails like
 // Judge; the caller must roll back then.
 func CheckTx(tx *bbolt.Tx, k Key, offered Mark) error {
-	seen, err := load(tx, k)
+	seen, err := loadMark(tx, k)
 	if err != nil {
 		return err
 	}
@@ -79,10 +78,10 @@ func CheckTx(tx *bbolt.Tx, k Key, offered Mark) error {
 	if err != nil || !higher {
 		return err
 	}
-	return store(tx, k, offered)
+	return storeMark(tx, k, offered)
 }
 
-func load(tx *bbolt.Tx, k Key) (m Mark, err error) {
+func loadMark(tx *bbolt.Tx, k Key) (m Mark, err error) {
 	b := tx.Bucket([]byte(bucket))
 	if b == nil {
 		return m, nil
@@ -97,7 +96,7 @@ func load(tx *bbolt.Tx, k Key) (m Mark, err error) {
 	return m, nil
 }
 
-func store(tx *bbolt.Tx, k Key, m Mark) error {
+func storeMark(tx *bbolt.Tx, k Key, m Mark) error {
 	b, err := tx.CreateBucketIfNotExists([]byte(bucket))
 	if err != nil {
 		return fmt.Errorf("store mark of %s: %w", k, err)

@@ -21,18 +21,18 @@ type Guard struct {
 	marks Marks
 
 	mu   sync.Mutex
-	busy map[Key]*turn
+	busy map[Key]*keyLock
 }
 
 // New makes a guard over marks.
-func New(m Marks) *Guard { return &Guard{marks: m, busy: map[Key]*turn{}} }
+func New(m Marks) *Guard { return &Guard{marks: m, busy: map[Key]*keyLock{}} }
 
 // Do is DoAll under one key.
 func (g *Guard) Do(ctx context.Context, k Key, offered Mark, write func() error) error {
 	return g.DoAll(ctx, []Key{k}, offered, write)
 }
 
-// DoAll runs write between Hold and its leave. It fails like Hold, and write
+// DoAll runs write between Hold and the call of its leave function. It fails like Hold, and write
 // was not called then, or with write's own error.
 func (g *Guard) DoAll(ctx context.Context, keys []Key, offered Mark, write func() error) error {
 	_, leave, err := g.Hold(ctx, keys, offered)
@@ -60,28 +60,28 @@ func (g *Guard) Hold(ctx context.Context, keys []Key, offered Mark) (held contex
 	keys = slices.Compact(keys)
 	var taken []func()
 	leave = func() {
-		for _, give := range slices.Backward(taken) {
-			give()
+		for _, unlock := range slices.Backward(taken) {
+			unlock()
 		}
 		end(nil)
 	}
 	for _, k := range keys {
-		give, err := g.take(ctx, k, w)
+		unlock, err := g.lockKey(ctx, k, w)
 		if err != nil {
 			leave()
 			return nil, nil, err
 		}
-		taken = append(taken, give)
+		taken = append(taken, unlock)
 	}
-	if err := g.raise(keys, offered); err != nil {
+	if err := g.checkAndRaiseMarks(keys, offered); err != nil {
 		leave()
 		return nil, nil, err
 	}
 	return held, leave, nil
 }
 
-// raise judges under every key before it stores anything.
-func (g *Guard) raise(keys []Key, offered Mark) error {
+// checkAndRaiseMarks checks every key before it stores anything.
+func (g *Guard) checkAndRaiseMarks(keys []Key, offered Mark) error {
 	var higher []Key
 	for _, k := range keys {
 		seen, err := g.marks.Load(k)

@@ -25,20 +25,20 @@ const (
 	HeaderLease = "Fencing-Lease"
 	HeaderSlot  = "Fencing-Slot" // of a scope with a capacity: the slots of the lease, "0,3"
 
-	// HeaderSignature is the authority's word on the others, for who asks for it:
+	// HeaderSignature is the authority's signature of the others, for services that require it: see
 	// package signed.
 	HeaderSignature = "Fencing-Signature"
 )
 
 // Handler lets safe methods (RFC 9110 section 9.2.1) pass and every other
 // request only in the order of its token: 412 for a stale or conflicting one,
-// 428 without a token, 400 for a malformed one, 403 for one that a check does
-// not believe, 500 when the marks cannot be kept. Report, when not nil, hears of
+// 428 without a token, 400 for a malformed one, 403 for one that a check
+// rejects, 500 when the marks cannot be kept. Report, when not nil, is called with
 // every *ConflictError.
 //
-// A request that is under way when a newer holder comes ends like that of a client who
-// is gone: its context is over, no more of its body is read, and its answer must be taken
-// within two seconds.
+// A request that is under way when a newer holder comes ends as if its client had
+// disconnected: its context is cancelled, no more of its body is read, and its response must
+// be read within two seconds.
 func Handler(g *Guard, next http.Handler, report func(error), checks ...Check) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.Method {
@@ -55,7 +55,7 @@ func Handler(g *Guard, next http.Handler, report func(error), checks ...Check) h
 		if err == nil {
 			defer leave()
 			r = r.WithContext(held)
-			defer cutAt(held, w, r)()
+			defer abortRequestOnCancel(held, w, r)()
 			next.ServeHTTP(w, r)
 			return
 		}
@@ -66,23 +66,23 @@ func Handler(g *Guard, next http.Handler, report func(error), checks ...Check) h
 	})
 }
 
-// timeToAnswer is how long the client of a write that was cut has to read the answer.
-const timeToAnswer = 2 * time.Second
+// responseGrace is how long the client of a write that was aborted has to read the response.
+const responseGrace = 2 * time.Second
 
-// cutAt ends a conversation with ctx: a client who stands still would keep its handler
-// in the middle of a body or an answer. Nothing of w is touched after stop.
-func cutAt(ctx context.Context, w http.ResponseWriter, r *http.Request) (stop func()) {
-	body := &upload{ReadCloser: r.Body}
-	body.whole.Store(r.Body == http.NoBody)
+// abortRequestOnCancel sets deadlines on the connection when ctx ends: a paused client would keep
+// its handler in the middle of a body or a response. Nothing of w is touched after stop.
+func abortRequestOnCancel(ctx context.Context, w http.ResponseWriter, r *http.Request) (stop func()) {
+	body := &trackedBody{ReadCloser: r.Body}
+	body.fullyRead.Store(r.Body == http.NoBody)
 	r.Body = body
 	done, unread := make(chan struct{}), false
 	c := http.NewResponseController(w) // where w has no deadlines its client is waited for
 	cancel := context.AfterFunc(ctx, func() {
 		defer close(done)
-		if unread = !body.whole.Load(); unread {
+		if unread = !body.fullyRead.Load(); unread {
 			_ = c.SetReadDeadline(time.Unix(1, 0)) // long ago
 		}
-		_ = c.SetWriteDeadline(clock.System().Now().Add(timeToAnswer))
+		_ = c.SetWriteDeadline(clock.System().Now().Add(responseGrace))
 	})
 	return func() {
 		if cancel() {
@@ -90,33 +90,34 @@ func cutAt(ctx context.Context, w http.ResponseWriter, r *http.Request) (stop fu
 		}
 		<-done
 		_ = c.SetWriteDeadline(time.Time{}) // the next request of this connection has its own
-		if unread {                         // net/http would begin that one as if it were over
+		if unread {                         // net/http would start the next request with a cancelled context
 			w.Header().Set("Connection", "close")
 		}
 	}
 }
 
-// upload is a request's body that knows when it was read. After that net/http reads from
+// trackedBody is a request's body that knows when it was read. After that net/http reads from
 // the connection itself, to notice the client's end: it must have no deadline then.
-type upload struct {
+type trackedBody struct {
 	io.ReadCloser
-	whole atomic.Bool
+	fullyRead atomic.Bool
 }
 
 // Read implements io.Reader.
-func (u *upload) Read(b []byte) (int, error) {
+func (u *trackedBody) Read(b []byte) (int, error) {
 	n, err := u.ReadCloser.Read(b)
 	if err == io.EOF {
-		u.whole.Store(true)
+		u.fullyRead.Store(true)
 	}
 	return n, err
 }
 
-// Check looks further into what a write shows, for example whether it is signed
-// (signed.Verifier). Its error is the reason not to believe it.
+// Check is a further check of the token of a write, for example whether it is signed
+// (signed.Verifier). Its error is the reason not to trust it.
 type Check func(h http.Header, keys []Key, m Mark) error
 
-// Believe is FromHeader, and then the checks. It fails with ErrUntrusted too.
+// Believe parses and verifies a token: it calls FromHeader, and then the checks. It fails with
+// ErrUntrusted too.
 func Believe(h http.Header, checks ...Check) ([]Key, Mark, error) {
 	keys, m, err := FromHeader(h)
 	if err != nil {
@@ -202,20 +203,20 @@ func FromHeader(h http.Header) ([]Key, Mark, error) {
 	if err != nil {
 		return nil, Mark{}, err
 	}
-	keys, err := keysOf(s, h.Values(HeaderSlot))
+	keys, err := parseSlotKeys(s, h.Values(HeaderSlot))
 	return keys, Mark{Epoch: e, Lease: lease}, err
 }
 
-// mostSlots is how many one scope can have: policy.MaxCapacity.
-const mostSlots = 10_000
+// maxSlots is how many one scope can have: policy.MaxCapacity.
+const maxSlots = 10_000
 
-// keysOf reads the slots, which are in ascending order; without any it is slot 0.
-func keysOf(s scope.Scope, slots []string) ([]Key, error) {
+// parseSlotKeys reads the slots, which are in ascending order; without any it is slot 0.
+func parseSlotKeys(s scope.Scope, slots []string) ([]Key, error) {
 	if len(slots) == 0 {
 		return []Key{{Scope: s}}, nil
 	}
-	if n := 1 + strings.Count(strings.Join(slots, ","), ","); n > mostSlots {
-		return nil, &HeaderError{Name: HeaderSlot, Problem: fmt.Sprintf("has %d numbers, must have at most %d", n, mostSlots)}
+	if n := 1 + strings.Count(strings.Join(slots, ","), ","); n > maxSlots {
+		return nil, &HeaderError{Name: HeaderSlot, Problem: fmt.Sprintf("has %d numbers, must have at most %d", n, maxSlots)}
 	}
 	var keys []Key
 	for text := range strings.SplitSeq(strings.Join(slots, ","), ",") {
@@ -228,11 +229,11 @@ func keysOf(s scope.Scope, slots []string) ([]Key, error) {
 	return keys, nil
 }
 
-// Refuse answers with the status of a refusal, or 500 when the guard itself
+// Refuse responds with the status of a refusal, or 500 when the guard itself
 // failed.
 func Refuse(w http.ResponseWriter, err error) {
 	status, code := http.StatusInternalServerError, "guard-failed"
-	for _, r := range refusals() {
+	for _, r := range refusalMappings() {
 		if errors.Is(err, r.err) {
 			status, code = r.status, r.code
 			break

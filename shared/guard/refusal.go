@@ -18,15 +18,15 @@ var (
 // ErrOvertaken is the cause of a cancelled context: a newer holder waits for this write.
 var ErrOvertaken = errors.New("guard: a newer holder waits")
 
-// refusal is how one of them travels.
-type refusal struct {
+// refusalMapping is the code and HTTP status of one of them.
+type refusalMapping struct {
 	err    error
 	code   string
-	status int // of HTTP: none that client libraries repeat by themselves
+	status int // of HTTP: none that client libraries retry by themselves
 }
 
-func refusals() []refusal {
-	return []refusal{
+func refusalMappings() []refusalMapping {
+	return []refusalMapping{
 		{ErrStale, "stale-epoch", http.StatusPreconditionFailed},
 		{ErrConflict, "epoch-conflict", http.StatusPreconditionFailed},
 		{ErrNoToken, "no-token", http.StatusPreconditionRequired},
@@ -35,10 +35,10 @@ func refusals() []refusal {
 	}
 }
 
-// Code is the word for a refusal in answers, or "" when err is none: then the
+// Code is the word for a refusal in responses, or "" when err is none: then the
 // guard itself failed.
 func Code(err error) string {
-	for _, r := range refusals() {
+	for _, r := range refusalMappings() {
 		if errors.Is(err, r.err) {
 			return r.code
 		}
@@ -46,10 +46,10 @@ func Code(err error) string {
 	return ""
 }
 
-// Refused is what a client makes of an answer with that code; errors.Is finds
-// the refusal in it.
+// Refused is the error that a client makes of a response with that code; errors.Is finds the
+// refusal in it.
 func Refused(code, detail string) error {
-	for _, r := range refusals() {
+	for _, r := range refusalMappings() {
 		if r.code == code {
 			return fmt.Errorf("%w: %s", r.err, detail)
 		}
