@@ -14,7 +14,7 @@
 //     scope therefore belongs to one ref only
 //     (TestAnAdmittedPushThatStoodStillDoesNotLand, TestRulesGiveEachRefAScopeOfItsOwn).
 //
-// # Not promised
+// # Not guaranteed
 //
 //   - The second guarantee, when the ref was changed and changed back while the server itself was paused
 //     between hook and update.

@@ -12,9 +12,9 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// turnWait bounds the wait for the hooks of other pushes; each has the marks for
+// marksLockTimeout bounds the wait for the hooks of other pushes; each has the marks for
 // some milliseconds.
-const turnWait = 30 * time.Second
+const marksLockTimeout = 30 * time.Second
 
 // Push is one run of the hook.
 type Push struct {
@@ -28,11 +28,11 @@ type Push struct {
 // guard.ErrConflict, guard.ErrNoToken or guard.ErrMalformed, or when the marks
 // cannot be kept. Marks are raised before it returns.
 func (p Push) Check(ctx context.Context) error {
-	needed, err := p.scopes()
+	needed, err := p.readUpdatedScopes()
 	if err != nil || len(needed) == 0 {
 		return err
 	}
-	tokens, err := parseEnvironment(p.Environ).tokens()
+	tokens, err := parseEnvironment(p.Environ).parseTokens()
 	if err != nil {
 		return err
 	}
@@ -41,7 +41,7 @@ func (p Push) Check(ctx context.Context) error {
 			return fmt.Errorf("%w of %s, which %s needs; push through the sidecar of the holder, or without a sidecar add -o fence=scope,token,lease", guard.ErrNoToken, s, ref)
 		}
 	}
-	marks, err := guard.OpenWithin(p.Marks, turnWait)
+	marks, err := guard.OpenWithin(p.Marks, marksLockTimeout)
 	if err != nil {
 		return err
 	}
@@ -55,8 +55,8 @@ func (p Push) Check(ctx context.Context) error {
 	return nil
 }
 
-// scopes are those of the refs that the push changes, each with its ref.
-func (p Push) scopes() (map[scope.Scope]string, error) {
+// readUpdatedScopes are those of the refs that the push changes, each with its ref.
+func (p Push) readUpdatedScopes() (map[scope.Scope]string, error) {
 	out := map[scope.Scope]string{}
 	lines := bufio.NewScanner(p.Updates)
 	for lines.Scan() {
@@ -65,7 +65,7 @@ func (p Push) scopes() (map[scope.Scope]string, error) {
 			return nil, fmt.Errorf("read updates: %.100q: must read <old> <new> <ref>, as git tells a pre-receive hook", lines.Text())
 		}
 		for _, r := range p.Rules {
-			s, named, err := r.match(fields[2])
+			s, named, err := r.scopeForRef(fields[2])
 			if err != nil {
 				return nil, err
 			}

@@ -13,7 +13,7 @@ import (
 type Rule struct {
 	text       string
 	ref, scope [2]string // before and after the *
-	open       bool      // there is one
+	wildcard   bool      // it has a *
 }
 
 // RuleError says what is wrong with a rule.
@@ -53,17 +53,17 @@ func parseRule(text string) (Rule, error) {
 	if stars != [2]int{0, 0} && stars != [2]int{1, 1} {
 		return Rule{}, &RuleError{text, "must have one * on each side or none: a scope belongs to one ref, because git keeps the order of pushes only within a ref"}
 	}
-	r := Rule{text: text, open: stars[0] == 1}
+	r := Rule{text: text, wildcard: stars[0] == 1}
 	r.ref[0], r.ref[1], _ = strings.Cut(ref, "*")
 	s, err := scope.Parse(strings.Replace(name, "*", "x", 1))
 	if err != nil {
 		return Rule{}, &RuleError{text, err.Error()}
 	}
-	if r.open && !s.Kind().CaseSensitive() {
+	if r.wildcard && !s.Kind().CaseSensitive() {
 		return Rule{}, &RuleError{text, fmt.Sprintf("names of kind %s ignore case, and refs do not; use the kind merge-target or custom", s.Kind())}
 	}
 	r.scope[0] = s.String()
-	if r.open {
+	if r.wildcard {
 		r.scope[0], r.scope[1], _ = strings.Cut(name, "*")
 	}
 	return r, nil
@@ -72,11 +72,11 @@ func parseRule(text string) (Rule, error) {
 // sharesScope reports whether some scope could come from both rules.
 func (r Rule) sharesScope(o Rule) bool {
 	switch {
-	case !r.open && !o.open:
+	case !r.wildcard && !o.wildcard:
 		return r.scope == o.scope
-	case !r.open:
+	case !r.wildcard:
 		return scope.Match(o.scope[0]+"*"+o.scope[1], r.scope[0])
-	case !o.open:
+	case !o.wildcard:
 		return o.sharesScope(r)
 	}
 	begins := strings.HasPrefix(r.scope[0], o.scope[0]) || strings.HasPrefix(o.scope[0], r.scope[0])
@@ -84,14 +84,14 @@ func (r Rule) sharesScope(o Rule) bool {
 	return begins && ends
 }
 
-// match returns the scope of a ref, and whether the rule names it at all.
-func (r Rule) match(ref string) (s scope.Scope, named bool, err error) {
+// scopeForRef returns the scope of a ref, and whether the rule names it at all.
+func (r Rule) scopeForRef(ref string) (s scope.Scope, named bool, err error) {
 	rest, ok := strings.CutPrefix(ref, r.ref[0])
 	if !ok {
 		return scope.Scope{}, false, nil
 	}
 	star, ok := strings.CutSuffix(rest, r.ref[1])
-	if !ok || (star != "") != r.open {
+	if !ok || (star != "") != r.wildcard {
 		return scope.Scope{}, false, nil
 	}
 	s, err = scope.Parse(r.scope[0] + star + r.scope[1])

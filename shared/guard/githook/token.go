@@ -10,8 +10,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// shown is one token that came with a push.
-type shown struct {
+// pushToken is one token that came with a push.
+type pushToken struct {
 	keys []guard.Key
 	mark guard.Mark
 }
@@ -28,32 +28,32 @@ func parseEnvironment(lines []string) environment {
 	return env
 }
 
-// tokens lists what a push shows. What a sidecar said counts alone: the client
+// parseTokens returns the tokens of a push. If a sidecar has set one, only that counts: the client
 // could not choose it.
-func (env environment) tokens() (map[scope.Scope]shown, error) {
+func (env environment) parseTokens() (map[scope.Scope]pushToken, error) {
 	all := []http.Header{}
 	if env["HTTP_FENCING_TOKEN"] != "" {
-		all = append(all, env.fromSidecar())
+		all = append(all, env.tokenHeaderFromCGI())
 	} else {
-		options, err := env.fromOptions()
+		options, err := env.tokenHeadersFromPushOptions()
 		if err != nil {
 			return nil, err
 		}
-		all = append(env.fromRun(), options...) // an option is said for this push: it counts more
+		all = append(env.tokenHeadersFromRunEnv(), options...) // an option is given for this push, so it wins
 	}
-	out := map[scope.Scope]shown{}
+	out := map[scope.Scope]pushToken{}
 	for _, h := range all {
 		keys, m, err := guard.FromHeader(h)
 		if err != nil {
 			return nil, err
 		}
-		out[keys[0].Scope] = shown{keys, m}
+		out[keys[0].Scope] = pushToken{keys, m}
 	}
 	return out, nil
 }
 
-// fromSidecar reads the headers as CGI passes them on (RFC 3875, 4.1.18).
-func (env environment) fromSidecar() http.Header {
+// tokenHeaderFromCGI reads the headers as CGI passes them on (RFC 3875, 4.1.18).
+func (env environment) tokenHeaderFromCGI() http.Header {
 	h := http.Header{}
 	for _, name := range []string{guard.HeaderToken, guard.HeaderScope, guard.HeaderLease, guard.HeaderSlot} {
 		if v := env["HTTP_"+strings.ToUpper(strings.ReplaceAll(name, "-", "_"))]; v != "" {
@@ -66,7 +66,7 @@ func (env environment) fromSidecar() http.Header {
 // optionPrefix begins the push option.
 const optionPrefix = "fence="
 
-func (env environment) fromOptions() ([]http.Header, error) {
+func (env environment) tokenHeadersFromPushOptions() ([]http.Header, error) {
 	var out []http.Header
 	for i := 0; ; i++ {
 		option, ok := env[fmt.Sprint("GIT_PUSH_OPTION_", i)]
@@ -84,23 +84,23 @@ func (env environment) fromOptions() ([]http.Header, error) {
 		if slices.ContainsFunc(out, func(h http.Header) bool { return h.Get(guard.HeaderScope) == parts[0] }) {
 			return nil, fmt.Errorf("%w: push option %.300q: is the second one for its scope", guard.ErrMalformed, option)
 		}
-		out = append(out, header(parts[0], parts[1], parts[2]))
+		out = append(out, newTokenHeader(parts[0], parts[1], parts[2]))
 	}
 }
 
-// fromRun reads what `forgeyard run` gives to its command, for each of its scopes.
-func (env environment) fromRun() []http.Header {
+// tokenHeadersFromRunEnv reads what `forgeyard run` gives to its command, for each of its scopes.
+func (env environment) tokenHeadersFromRunEnv() []http.Header {
 	var out []http.Header
 	prefix := "FORGEYARD_"
 	for i := 2; env[prefix+"SCOPE"] != ""; i++ {
 		if env[prefix+"FENCE"] != "none" {
-			out = append(out, header(env[prefix+"SCOPE"], env[prefix+"EPOCH"], env[prefix+"LEASE"]))
+			out = append(out, newTokenHeader(env[prefix+"SCOPE"], env[prefix+"EPOCH"], env[prefix+"LEASE"]))
 		}
 		prefix = fmt.Sprintf("FORGEYARD_%d_", i)
 	}
 	return out
 }
 
-func header(scope, token, lease string) http.Header {
+func newTokenHeader(scope, token, lease string) http.Header {
 	return http.Header{guard.HeaderScope: {scope}, guard.HeaderToken: {token}, guard.HeaderLease: {lease}}
 }
