@@ -15,10 +15,10 @@
 //     until the handler asks for the next message. An idle stream blocks nobody
 //     (TestAnIdleStreamBlocksNobodyAndIsRefusedLater).
 //
-// # Not promised
+// # Not guaranteed
 //
 //   - Order for what a handler does in its own goroutines, or after an error of Recv.
-//   - A short wait behind a call that answers with a stream: newer holders wait until its client
+//   - A short wait behind a call that responds with a stream: newer holders wait until its client
 //     has read the stream. Declare a call that only watches as a read, and give all others a
 //     deadline.
 package grpcguard

@@ -17,7 +17,7 @@ import (
 type Interceptor struct {
 	Guard  *guard.Guard
 	Reads  []string      // full names of methods that change nothing, as in "/plans.Plans/Get"
-	Report func(error)   // hears of every conflict; may be nil
+	Report func(error)   // is called with every conflict; may be nil
 	Checks []guard.Check // for example that of a signed.Verifier
 }
 
@@ -26,7 +26,7 @@ func (i *Interceptor) Unary(ctx context.Context, req any, info *grpc.UnaryServer
 	if slices.Contains(i.Reads, info.FullMethod) {
 		return handler(ctx, req)
 	}
-	held, leave, err := i.admit(ctx)
+	held, leave, err := i.admitCall(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -39,17 +39,17 @@ func (i *Interceptor) Stream(srv any, ss grpc.ServerStream, info *grpc.StreamSer
 	if slices.Contains(i.Reads, info.FullMethod) {
 		return handler(srv, ss)
 	}
-	f := &fenced{ServerStream: ss, admit: i.admit}
-	defer f.release()
+	f := &fencedStream{ServerStream: ss, admit: i.admitCall}
+	defer f.releaseSlots()
 	if err := handler(srv, f); err != nil {
 		return err
 	}
 	return f.refused // a handler that took a refusal for the end has not succeeded
 }
 
-// admit holds the slots that the call is under, as guard.Hold does.
-func (i *Interceptor) admit(ctx context.Context) (held context.Context, leave func(), err error) {
-	keys, m, err := guard.Believe(headers(ctx), i.Checks...)
+// admitCall holds the slots that the call is under, as guard.Hold does.
+func (i *Interceptor) admitCall(ctx context.Context) (held context.Context, leave func(), err error) {
+	keys, m, err := guard.Believe(incomingMetadataToHeader(ctx), i.Checks...)
 	if err == nil {
 		held, leave, err = i.Guard.Hold(ctx, keys, m)
 	}
@@ -62,7 +62,7 @@ func (i *Interceptor) admit(ctx context.Context) (held context.Context, leave fu
 	return nil, nil, toStatus(err)
 }
 
-func headers(ctx context.Context) http.Header {
+func incomingMetadataToHeader(ctx context.Context) http.Header {
 	md, _ := metadata.FromIncomingContext(ctx)
 	h := http.Header{}
 	for name, values := range md {
@@ -81,8 +81,8 @@ func Outgoing(ctx context.Context, keys []guard.Key, m guard.Mark) context.Conte
 	return ctx
 }
 
-// fenced holds the slots while its handler works on a message.
-type fenced struct {
+// fencedStream holds the slots while its handler works on a message.
+type fencedStream struct {
 	grpc.ServerStream
 	admit   func(context.Context) (context.Context, func(), error)
 	leave   func()
@@ -90,8 +90,8 @@ type fenced struct {
 }
 
 // RecvMsg implements grpc.ServerStream.
-func (f *fenced) RecvMsg(m any) error {
-	f.release()
+func (f *fencedStream) RecvMsg(m any) error {
+	f.releaseSlots()
 	if f.refused != nil {
 		return f.refused
 	}
@@ -106,7 +106,7 @@ func (f *fenced) RecvMsg(m any) error {
 	return received
 }
 
-func (f *fenced) release() {
+func (f *fencedStream) releaseSlots() {
 	if f.leave != nil {
 		f.leave()
 		f.leave = nil

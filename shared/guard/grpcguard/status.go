@@ -11,10 +11,10 @@ import (
 	"github.com/forgeyard/concurrency/shared/guard"
 )
 
-// domain marks our reasons among those of others.
-const domain = "guard.forgeyard"
+// errorDomain marks our reasons among those of others.
+const errorDomain = "guard.forgeyard"
 
-// toStatus never says UNAVAILABLE, whatever failed: clients repeat that.
+// toStatus never says UNAVAILABLE, whatever failed: clients retry that.
 func toStatus(err error) error {
 	code := codes.Internal
 	switch {
@@ -29,7 +29,7 @@ func toStatus(err error) error {
 	}
 	s := status.New(code, err.Error())
 	if reason := guard.Code(err); reason != "" {
-		if detailed, err := s.WithDetails(&errdetails.ErrorInfo{Reason: reason, Domain: domain}); err == nil {
+		if detailed, err := s.WithDetails(&errdetails.ErrorInfo{Reason: reason, Domain: errorDomain}); err == nil {
 			s = detailed
 		}
 	}
@@ -40,7 +40,7 @@ func toStatus(err error) error {
 // finds. Other errors, and nil, come back as they are.
 func Refusal(err error) error {
 	for _, d := range status.Convert(err).Details() {
-		if info, ok := d.(*errdetails.ErrorInfo); ok && info.GetDomain() == domain {
+		if info, ok := d.(*errdetails.ErrorInfo); ok && info.GetDomain() == errorDomain {
 			return guard.Refused(info.GetReason(), status.Convert(err).Message())
 		}
 	}
