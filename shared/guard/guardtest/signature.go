@@ -18,27 +18,27 @@ type Authority struct {
 	t     testing.TB
 	clock *clocktest.Manual
 
-	mu      sync.Mutex
-	signer  signed.Signer
-	known   signed.Keys // as the guard has read them
-	instead *string     // what a write shows that is not its own
+	mu                sync.Mutex
+	signer            signed.Signer
+	known             signed.Keys // as the guard has read them
+	overrideSignature *string     // what a write sends in place of its own signature
 }
 
 // NewAuthority has one key, which the guard knows.
 func NewAuthority(t testing.TB) *Authority {
 	a := &Authority{t: t, clock: clocktest.New(time.Date(2026, 12, 1, 12, 0, 0, 0, time.UTC))}
-	a.rotate(a.key())
+	a.rotateKeys(a.newKeyFile())
 	return a
 }
 
-func (a *Authority) key() []byte {
+func (a *Authority) newKeyFile() []byte {
 	file, err := signed.NewKeyFile()
 	require.NoError(a.t, err)
 	return file
 }
 
-// rotate makes the first of these keys the one that signs; the guard reads them all.
-func (a *Authority) rotate(files ...[]byte) {
+// rotateKeys makes the first of these keys the one that signs; the guard reads them all.
+func (a *Authority) rotateKeys(files ...[]byte) {
 	var all []byte
 	for _, f := range files {
 		all = append(all, f...)
@@ -59,12 +59,12 @@ func (a *Authority) Check(h http.Header, keys []guard.Key, m guard.Mark) error {
 	}}.Check(h, keys, m)
 }
 
-// Vouch is what the client of a write shows as guard.HeaderSignature.
+// Vouch signs a token, which the client of a write sends as guard.HeaderSignature.
 func (a *Authority) Vouch(keys []guard.Key, m guard.Mark) string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.instead != nil {
-		return *a.instead
+	if a.overrideSignature != nil {
+		return *a.overrideSignature
 	}
 	g := signed.Grant{Authority: "eu-1", Scope: keys[0].Scope, Epoch: m.Epoch, Lease: m.Lease, Node: "node-a", Expires: a.clock.Now().Add(time.Hour)}
 	for _, k := range keys {
@@ -75,36 +75,36 @@ func (a *Authority) Vouch(keys []guard.Key, m guard.Mark) string {
 	return text
 }
 
-// signatures: what no authority vouches for neither writes nor leaves a mark, and a key
+// testSignedTokensRequired: a token that no authority has signed neither writes nor leaves a mark, and a key
 // is changed without a refusal.
-func signatures(t *testing.T, b *bench) {
+func testSignedTokensRequired(t *testing.T, b *bench) {
 	a := b.Authority
 	if a == nil {
 		t.Skip("it believes any token")
 	}
-	k, m := keys("big", 0), mark(9, "B")
-	former, next := a.key(), a.key()
-	a.rotate(former)
+	k, m := slotKeys("big", 0), newMark(9, "B")
+	former, next := a.newKeyFile(), a.newKeyFile()
+	a.rotateKeys(former)
 	good := a.Vouch(k, m)
 	show := func(token string) string {
-		a.instead = &token
-		defer func() { a.instead = nil }()
-		return b.offer(t, k, m)
+		a.overrideSignature = &token
+		defer func() { a.overrideSignature = nil }()
+		return b.tryWrite(t, k, m)
 	}
 	for what, token := range map[string]string{
 		"none": "", "no token": "x", "a wrong signature": good[:len(good)-8] + "AAAAAAAA",
-		"of a lower token": a.Vouch(k, mark(8, "B")), "of another lease": a.Vouch(k, mark(9, "C")), "of another slot": a.Vouch(keys("big", 1), m),
+		"of a lower token": a.Vouch(k, newMark(8, "B")), "of another lease": a.Vouch(k, newMark(9, "C")), "of another slot": a.Vouch(slotKeys("big", 1), m),
 		"of somebody else": NewAuthority(t).Vouch(k, m),
 	} {
 		require.Equal(t, "untrusted", show(token), what)
 	}
-	require.Equal(t, "written", b.offer(t, k, mark(7, "A")), "a refusal leaves no mark")
+	require.Equal(t, "written", b.tryWrite(t, k, newMark(7, "A")), "a refusal leaves no mark")
 
-	a.rotate(next, former)
+	a.rotateKeys(next, former)
 	require.Equal(t, "written", show(good), "both keys count")
-	require.Equal(t, "written", b.offer(t, k, m))
+	require.Equal(t, "written", b.tryWrite(t, k, m))
 	fresh := a.Vouch(k, m)
-	a.rotate(next)
+	a.rotateKeys(next)
 	require.Equal(t, "untrusted", show(good), "its key was removed")
 	require.Equal(t, "written", show(fresh))
 	a.clock.Advance(time.Hour)

@@ -24,12 +24,12 @@ type Subject struct {
 	// Reported counts the conflicts that were reported to the service's owner.
 	Reported func() int
 	// OneWriter says that the service itself lets one write in at a time,
-	// whatever it is under, and whoever waits for that cannot give up.
+	// whatever it is under, and a waiting writer cannot give up.
 	OneWriter bool
-	// Before says that the check is over before the write begins, and that the
+	// Before says that the check ends before the write begins, and that the
 	// service itself keeps the order: it has tests of its own for that.
 	Before bool
-	// Authority has to vouch for each write; nil: the guard believes any token.
+	// Authority has to sign the token of each write; nil: the guard trusts any token.
 	Authority *Authority
 }
 
@@ -43,15 +43,15 @@ func Run(t *testing.T, h Harness) {
 		run    func(*testing.T, *bench)
 		within bool // it needs check and write to be one step
 	}{
-		{"I3/a lower token is refused, after a restart too", lower, false},
-		{"I3/whatever is asked, the answer is that of Judge", walk, false},
-		{"FC05/an equal token of another lease is refused and reported", equalFC05, false},
-		{"FC105/slots are apart", apartFC105, false},
-		{"FC105/a lease of several slots is compared in each of them", severalFC105, false},
-		{"I3/a slow older write never lands after a newer one", slow, true},
-		{"I3/many at once land in the order of their tokens", crowd, true},
-		{"whoever waits can give up", impatient, true},
-		{"only what an authority vouches for is believed, until it expires or its key is removed", signatures, false},
+		{"I3/a lower token is refused, after a restart too", testLowerTokenRejected, false},
+		{"I3/whatever is asked, the answer is that of Judge", testRandomOffersMatchJudge, false},
+		{"FC05/an equal token of another lease is refused and reported", testEqualTokenOfOtherLeaseRejected, false},
+		{"FC105/slots are apart", testSlotsAreIndependent, false},
+		{"FC105/a lease of several slots is compared in each of them", testMultiSlotLeaseChecksEachSlot, false},
+		{"I3/a slow older write never lands after a newer one", testNewerWaitsForSlowWrite, true},
+		{"I3/many at once land in the order of their tokens", testConcurrentWritesKeepOrder, true},
+		{"whoever waits can give up", testWaitingWriterCanCancel, true},
+		{"only what an authority vouches for is believed, until it expires or its key is removed", testSignedTokensRequired, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -67,8 +67,8 @@ func Run(t *testing.T, h Harness) {
 // bench is a subject and the shorthands of the cases.
 type bench struct{ Subject }
 
-// keys are slots of one scope.
-func keys(name string, slots ...uint32) []guard.Key {
+// slotKeys are slots of one scope.
+func slotKeys(name string, slots ...uint32) []guard.Key {
 	s, err := scope.New("acme", scope.RunnerFleet, name)
 	if err != nil {
 		panic(err) // the names are this package's own
@@ -80,13 +80,13 @@ func keys(name string, slots ...uint32) []guard.Key {
 	return out
 }
 
-func mark(e epoch.Epoch, lease string) guard.Mark { return guard.Mark{Epoch: e, Lease: lease} }
+func newMark(e epoch.Epoch, lease string) guard.Mark { return guard.Mark{Epoch: e, Lease: lease} }
 
-// offer writes and says how that went: written, stale or conflict.
-func (b *bench) offer(t require.TestingT, ks []guard.Key, m guard.Mark) string {
+// tryWrite writes and says how that went: written, stale or conflict.
+func (b *bench) tryWrite(t require.TestingT, ks []guard.Key, m guard.Mark) string {
 	written := false
 	err := b.Write(context.Background(), ks, m, func() error { written = true; return nil })
-	answer := verdict(err)
+	answer := verdictFromError(err)
 	require.Equal(t, answer == "written", written, "answer %v", err)
 	if answer == "stale" {
 		require.Contains(t, err.Error(), m.Epoch.String(), "a refusal names the token")
@@ -94,7 +94,7 @@ func (b *bench) offer(t require.TestingT, ks []guard.Key, m guard.Mark) string {
 	return answer
 }
 
-func verdict(err error) string {
+func verdictFromError(err error) string {
 	switch {
 	case err == nil:
 		return "written"
@@ -108,42 +108,42 @@ func verdict(err error) string {
 	return fmt.Sprintf("failed: %v", err)
 }
 
-func lower(t *testing.T, b *bench) {
-	k := keys("big", 0)
-	require.Equal(t, "written", b.offer(t, k, mark(7, "A")))
-	require.Equal(t, "written", b.offer(t, k, mark(7, "A")), "one lease writes more than once")
-	require.Equal(t, "written", b.offer(t, k, mark(9, "B")))
-	require.Equal(t, "stale", b.offer(t, k, mark(7, "A")))
+func testLowerTokenRejected(t *testing.T, b *bench) {
+	k := slotKeys("big", 0)
+	require.Equal(t, "written", b.tryWrite(t, k, newMark(7, "A")))
+	require.Equal(t, "written", b.tryWrite(t, k, newMark(7, "A")), "one lease writes more than once")
+	require.Equal(t, "written", b.tryWrite(t, k, newMark(9, "B")))
+	require.Equal(t, "stale", b.tryWrite(t, k, newMark(7, "A")))
 	b.Restart()
-	require.Equal(t, "stale", b.offer(t, k, mark(8, "A")))
-	require.Equal(t, "written", b.offer(t, k, mark(9, "B")))
-	require.Equal(t, "written", b.offer(t, k, mark(1<<62, "C")), "a token may have 63 bits")
-	require.Equal(t, "stale", b.offer(t, k, mark(1<<62-1, "D")), "and no bit is lost")
-	require.Equal(t, "written", b.offer(t, keys("small", 0), mark(1, "E")), "another scope has marks of its own")
+	require.Equal(t, "stale", b.tryWrite(t, k, newMark(8, "A")))
+	require.Equal(t, "written", b.tryWrite(t, k, newMark(9, "B")))
+	require.Equal(t, "written", b.tryWrite(t, k, newMark(1<<62, "C")), "a token may have 63 bits")
+	require.Equal(t, "stale", b.tryWrite(t, k, newMark(1<<62-1, "D")), "and no bit is lost")
+	require.Equal(t, "written", b.tryWrite(t, slotKeys("small", 0), newMark(1, "E")), "another scope has marks of its own")
 }
 
-func equalFC05(t *testing.T, b *bench) {
-	k := keys("big", 0)
-	require.Equal(t, "written", b.offer(t, k, mark(7, "A")))
+func testEqualTokenOfOtherLeaseRejected(t *testing.T, b *bench) {
+	k := slotKeys("big", 0)
+	require.Equal(t, "written", b.tryWrite(t, k, newMark(7, "A")))
 	require.Zero(t, b.Reported())
-	require.Equal(t, "conflict", b.offer(t, k, mark(7, "B")))
+	require.Equal(t, "conflict", b.tryWrite(t, k, newMark(7, "B")))
 	require.Equal(t, 1, b.Reported())
 	b.Restart()
-	require.Equal(t, "conflict", b.offer(t, k, mark(7, strings.ToLower("A"))), "leases are compared exactly")
-	require.Equal(t, "written", b.offer(t, k, mark(7, "A")))
+	require.Equal(t, "conflict", b.tryWrite(t, k, newMark(7, strings.ToLower("A"))), "leases are compared exactly")
+	require.Equal(t, "written", b.tryWrite(t, k, newMark(7, "A")))
 }
 
-func apartFC105(t *testing.T, b *bench) {
-	require.Equal(t, "written", b.offer(t, keys("big", 1), mark(9, "B")))
-	require.Equal(t, "written", b.offer(t, keys("big", 2), mark(8, "A")), "the older of two live permits has another slot")
-	require.Equal(t, "written", b.offer(t, keys("big", 1), mark(9, "B")))
+func testSlotsAreIndependent(t *testing.T, b *bench) {
+	require.Equal(t, "written", b.tryWrite(t, slotKeys("big", 1), newMark(9, "B")))
+	require.Equal(t, "written", b.tryWrite(t, slotKeys("big", 2), newMark(8, "A")), "the older of two live permits has another slot")
+	require.Equal(t, "written", b.tryWrite(t, slotKeys("big", 1), newMark(9, "B")))
 }
 
-func severalFC105(t *testing.T, b *bench) {
-	require.Equal(t, "written", b.offer(t, keys("big", 0, 1), mark(5, "A")))
-	require.Equal(t, "written", b.offer(t, keys("big", 2), mark(6, "B")))
-	require.Equal(t, "written", b.offer(t, keys("big", 1, 4), mark(8, "D")))
-	require.Equal(t, "stale", b.offer(t, keys("big", 0, 1), mark(5, "A")), "one of its slots was given on")
-	require.Equal(t, "written", b.offer(t, keys("big", 0), mark(6, "C")), "a refusal leaves no mark")
-	require.Equal(t, "written", b.offer(t, keys("big", 1, 4), mark(8, "D")))
+func testMultiSlotLeaseChecksEachSlot(t *testing.T, b *bench) {
+	require.Equal(t, "written", b.tryWrite(t, slotKeys("big", 0, 1), newMark(5, "A")))
+	require.Equal(t, "written", b.tryWrite(t, slotKeys("big", 2), newMark(6, "B")))
+	require.Equal(t, "written", b.tryWrite(t, slotKeys("big", 1, 4), newMark(8, "D")))
+	require.Equal(t, "stale", b.tryWrite(t, slotKeys("big", 0, 1), newMark(5, "A")), "one of its slots was given on")
+	require.Equal(t, "written", b.tryWrite(t, slotKeys("big", 0), newMark(6, "C")), "a refusal leaves no mark")
+	require.Equal(t, "written", b.tryWrite(t, slotKeys("big", 1, 4), newMark(8, "D")))
 }
