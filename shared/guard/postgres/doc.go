@@ -31,7 +31,7 @@
 //   - A restored dump refuses old leases, in another cluster too
 //     (TestARestoredDumpKeepsItsMarksUntilItsOwnerDeletesThem).
 //
-// # Not promised
+// # Not guaranteed
 //
 //   - That a token is genuine. A role that may connect can show any token, even one that is so high
 //     that no later holder passes. The owner of the schema can delete that row.

@@ -33,7 +33,7 @@ func Install(ctx context.Context, db Execer) error {
 }
 
 // The refusals of the SQL functions. They are in no class that a driver or a
-// framework repeats by itself.
+// framework retries by itself.
 const (
 	StateStale    = "YF001"
 	StateConflict = "YF002"
