@@ -286,14 +286,14 @@ func (s *Sidecar) newUplink(ctx context.Context) (*uplink.Uplink, *credential.Cr
 	proof, err := credential.Open(ctx, credential.Config{
 		Node: s.cfg.Node, Dir: s.cfg.DataDir, CAFile: a.CAFile, CertificateFile: a.CertificateFile, KeyFile: a.KeyFile,
 		Clock: s.clock, Log: s.log, Metrics: s.reg,
-	}, uplink.Enrolment{Node: s.cfg.Node, CAFile: a.CAFile, PeopleAddress: a.PeopleAddress, TokenFile: a.JoinTokenFile, OneJob: s.cfg.Job.Enabled, Site: a.Site})
+	}, uplink.Enrolment{Node: s.cfg.Node, CAFile: a.CAFile, OperatorAddress: a.PeopleAddress, TokenFile: a.JoinTokenFile, OneJob: s.cfg.Job.Enabled, Site: a.Site})
 	if err != nil {
 		return nil, nil, err
 	}
 	return uplink.New(uplink.Config{
 		Addresses: shuffled(a.Addresses), Credential: proof, Node: s.cfg.Node, Software: buildinfo.Software(Software), OneJob: s.cfg.Job.Enabled,
 		Registrar: s.keeper, Inspector: inspector{s}, Woken: s.woken.wake, Clock: s.clock, Log: s.log, Tunnel: tunnelOptions(s.cfg.Session, s.log),
-		MaxPause: min(s.cfg.Session.Interval, 3*time.Second), Patience: patience(s.cfg.Session), Site: a.Site, WrongSite: s.countWrongSites(),
+		MaxPause: min(s.cfg.Session.Interval, 3*time.Second), HeartbeatTimeout: patience(s.cfg.Session), Site: a.Site, WrongSite: s.countWrongSites(),
 	}), proof, nil
 }
 

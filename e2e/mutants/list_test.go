@@ -119,7 +119,7 @@ func all() []mutant {
 		{"I8: no gate of a set opens before the others", "sidecar/node/claims.go", "!slices.ContainsFunc(h.request.sent, lacks)", "!lacks(h)", keeper + " -run=I8"},
 		{"I7: a command id means one request", "sidecar/node/requests.go", "if !known.matchesRetry(e.Request) {", "if false {", "./sidecar/internal/localapi -run=I7"},
 		{"a request is understood in full", "authority/internal/rpc/nodeapi/session.go", "if err := ability.Receive(ability.Authority, f); err != nil {", "if err := ability.Receive(ability.Authority, f); err != nil && false {", "./authority/internal/rpc -run=TestACommandOfANewer"},
-		{"an older authority gets nothing that it would ignore", "sidecar/internal/uplink/conn.go", "cmp.Or(c.understood(f), ctx.Err())", "ctx.Err()", "./sidecar/internal/uplink -run=TestWhatAnOlder"},
+		{"an older authority gets nothing that it would ignore", "sidecar/internal/uplink/conn.go", "cmp.Or(c.checkAuthoritySupports(f), ctx.Err())", "ctx.Err()", "./sidecar/internal/uplink -run=TestWhatAnOlder"},
 		{"I7: only the same process goes on with an attempt", "shared/idempotency/begin.go", "before.Nonce == now.Nonce &&", "", "./shared/idempotency"},
 		{"FC51: after a cut nobody begins what a node may execute", "shared/idempotency/begin.go", "!r.Running && f.Forgotten() > 0", "false", "./shared/idempotency"},
 		{"one grant is answered once (FC-90)", "authority/internal/engine/decide/submit.go", "if known.State == waitqueue.Granted {", "if known.State == \"\" {", "./authority/internal/engine/decide -run=FC90"},

@@ -12,8 +12,8 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
-// toCommand refuses a command without an action that it knows. Sent as anything else, it would
-// change something that nobody has asked for.
+// toCommand rejects a command without a known action. Sent as anything else, it would make a change
+// that nobody has requested.
 func (u *Uplink) toCommand(c node.Command) (*pb.Command, error) {
 	out := &pb.Command{CommandId: c.ID, Session: c.Session, Nonce: c.Nonce}
 	switch {
@@ -50,7 +50,7 @@ func (u *Uplink) toRelease(r node.ReleaseCommand) *pb.Release {
 	return &pb.Release{
 		Lease: toRef(r.LeaseRef), Why: string(r.Why), UnknownEffects: int32(r.Unknown),
 		Left: wire.ToEffects(r.Left, u.cfg.Node), Partial: r.Partial, Succeeded: r.Succeeded, HandOnTo: r.HandOnTo,
-		KeepFor: ifSet(r.KeepFor),
+		KeepFor: optionalDuration(r.KeepFor),
 	}
 }
 
@@ -62,7 +62,7 @@ func toAcquire(c node.AcquireCommand) *pb.Acquire {
 		Patient: c.Patient, Mode: string(c.Mode), Priority: int32(c.Priority), Ordinal: c.Ordinal,
 		Lineage: c.Lineage, Operation: string(c.Operation), Heir: c.Heir, Live: c.Live,
 		Reservation: first.Reservation, OverrideFreeze: c.Override, Link: c.Origin.Link, By: c.Origin.By,
-		Wait: ifSet(c.Wait), KeepFor: ifSet(c.KeepFor), IfKept: c.IfKept,
+		Wait: optionalDuration(c.Wait), KeepFor: optionalDuration(c.KeepFor), IfKept: c.IfKept,
 	}
 	if c.Waited > 0 {
 		out.Waited = durationpb.New(c.Waited)
@@ -75,8 +75,9 @@ func toAcquire(c node.AcquireCommand) *pb.Acquire {
 	return out
 }
 
-// ifSet leaves out a duration of 0. A field that is present needs its ability, whatever its value.
-func ifSet(d time.Duration) *durationpb.Duration {
+// optionalDuration omits a duration of 0. A field that is present needs its ability, whatever its
+// value.
+func optionalDuration(d time.Duration) *durationpb.Duration {
 	if d <= 0 {
 		return nil
 	}

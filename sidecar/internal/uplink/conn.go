@@ -22,8 +22,8 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
-// Bounds of one message. The authority takes 2 MiB, and ends the stream of a node that sends more:
-// with it would go the heartbeats of everybody on the node.
+// Limits of one message. The authority accepts 2 MiB, and ends the stream of a node that sends
+// more. That would stop the heartbeats for all holds of the node.
 const (
 	maxBatch = 256     // frames
 	maxBytes = 1 << 20 // beyond it a message has one frame only
@@ -43,18 +43,18 @@ type conn struct {
 	news   func(node.News)
 	done   chan struct{}
 
-	session, nonce string   // registered on it, before anybody asks
-	abilities      []string // of the authority, as session
+	session, nonce string   // registered on it, before any other request
+	abilities      []string // of the authority; set together with session
 	needed         ability.Fields
 
-	mu      sync.Mutex
-	seq     uint64
-	served  boottime.Instant // when it last answered a heartbeat, or registered
-	waiting map[uint64]func(*pb.DownFrame)
-	err     error
+	mu          sync.Mutex
+	seq         uint64
+	lastRenewed boottime.Instant // when it last renewed the session, or registered
+	waiting     map[uint64]func(*pb.DownFrame)
+	err         error
 }
 
-func open(ctx context.Context, t *tunnel.Tunnel, addr string) (*conn, error) {
+func openSessionStream(ctx context.Context, t *tunnel.Tunnel, addr string) (*conn, error) {
 	cc, err := t.ClientConn()
 	if err != nil {
 		return nil, err
@@ -73,10 +73,10 @@ func open(ctx context.Context, t *tunnel.Tunnel, addr string) (*conn, error) {
 	}, nil
 }
 
-// ask sends one frame and waits for its answer.
-func (c *conn) ask(ctx context.Context, f *pb.UpFrame) (*pb.DownFrame, error) {
+// roundTrip sends one frame and waits for its response.
+func (c *conn) roundTrip(ctx context.Context, f *pb.UpFrame) (*pb.DownFrame, error) {
 	reply := make(chan *pb.DownFrame, 1)
-	if err := c.send(ctx, f, func(down *pb.DownFrame) { reply <- down }); err != nil {
+	if err := c.enqueueFrame(ctx, f, func(down *pb.DownFrame) { reply <- down }); err != nil {
 		return nil, err
 	}
 	select {
@@ -86,15 +86,15 @@ func (c *conn) ask(ctx context.Context, f *pb.UpFrame) (*pb.DownFrame, error) {
 		}
 		return down, nil
 	case <-ctx.Done():
-		c.answerFor(f.GetSeq())
+		c.takeResponseHandler(f.GetSeq())
 		return nil, ctx.Err()
 	}
 }
 
-// send does not block. Unless it fails, it calls done once: with the answer, or with nil when the
+// enqueueFrame does not block. Unless it fails, it calls done once: with the response, or with nil when the
 // stream ends. A frame that the authority would not understand in full is not sent.
-func (c *conn) send(ctx context.Context, f *pb.UpFrame, done func(*pb.DownFrame)) error {
-	if err := cmp.Or(c.understood(f), ctx.Err()); err != nil {
+func (c *conn) enqueueFrame(ctx context.Context, f *pb.UpFrame, done func(*pb.DownFrame)) error {
+	if err := cmp.Or(c.checkAuthoritySupports(f), ctx.Err()); err != nil {
 		return err
 	}
 	f.Traceparent = tracing.Parent(ctx)
@@ -109,8 +109,9 @@ func (c *conn) send(ctx context.Context, f *pb.UpFrame, done func(*pb.DownFrame)
 	return nil
 }
 
-// answerFor returns who waits for an answer, at most once. It is nil if the call has given up.
-func (c *conn) answerFor(seq uint64) func(*pb.DownFrame) {
+// takeResponseHandler removes and returns the handler of a response. It is nil if the call has
+// given up.
+func (c *conn) takeResponseHandler(seq uint64) func(*pb.DownFrame) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	done := c.waiting[seq]
@@ -118,13 +119,13 @@ func (c *conn) answerFor(seq uint64) func(*pb.DownFrame) {
 	return done
 }
 
-// write is the one sender: what waits goes together.
-func (c *conn) write() {
+// runWriteLoop is the only sender. It batches the frames that wait.
+func (c *conn) runWriteLoop() {
 	for batch := c.out.Take(nil); len(batch) > 0; batch = c.out.Take(batch) {
 		for rest := batch; len(rest) > 0; {
-			n := fitting(rest)
+			n := countFramesInMessage(rest)
 			if err := c.stream.Send(&pb.OpenRequest{Frames: rest[:n]}); err != nil {
-				c.end(fmt.Errorf("send: %w", err))
+				c.closeWithError(fmt.Errorf("send: %w", err))
 				return
 			}
 			rest = rest[n:]
@@ -132,8 +133,8 @@ func (c *conn) write() {
 	}
 }
 
-// fitting returns how many of the frames go into one message. The first one always does.
-func fitting(frames []*pb.UpFrame) int {
+// countFramesInMessage returns how many of the frames go into one message. The first one always fits.
+func countFramesInMessage(frames []*pb.UpFrame) int {
 	if len(frames) == 1 {
 		return 1
 	}
@@ -146,18 +147,18 @@ func fitting(frames []*pb.UpFrame) int {
 	return len(frames)
 }
 
-// read delivers answers and news in their order.
-func (c *conn) read() {
+// runReadLoop delivers responses and pushed grants in their order.
+func (c *conn) runReadLoop() {
 	for {
 		msg, err := c.stream.Recv()
 		if err != nil {
-			c.end(fmt.Errorf("receive: %w", err))
+			c.closeWithError(fmt.Errorf("receive: %w", err))
 			return
 		}
 		for _, f := range msg.GetFrames() {
 			if f.GetNews() != nil {
 				c.news(fromNews(f.GetNews()))
-			} else if done := c.answerFor(f.GetSeq()); done != nil {
+			} else if done := c.takeResponseHandler(f.GetSeq()); done != nil {
 				done(f)
 			}
 		}
@@ -175,8 +176,8 @@ func fromNews(m *pb.News) node.News {
 	return news
 }
 
-// end closes the connection once, with the first cause.
-func (c *conn) end(err error) {
+// closeWithError closes the connection once, with the first cause.
+func (c *conn) closeWithError(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.err != nil {
@@ -192,8 +193,7 @@ func (c *conn) end(err error) {
 	clear(c.waiting)
 }
 
-// over reports whether it was ended.
-func (c *conn) over() bool {
+func (c *conn) isClosed() bool {
 	select {
 	case <-c.done:
 		return true
@@ -202,7 +202,7 @@ func (c *conn) over() bool {
 	}
 }
 
-func (c *conn) cause() error {
+func (c *conn) closeReason() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.err

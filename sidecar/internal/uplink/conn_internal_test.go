@@ -24,9 +24,9 @@ func TestLongTextsOfSomeCallersEndNoStream(t *testing.T) {
 	for n := range 2 * maxBatch {
 		short = append(short, frame(uint64(n), 20))
 	}
-	for rest := long; len(rest) > 0; rest = rest[fitting(rest):] {
-		require.Positive(t, fitting(rest))
-		require.Less(t, proto.Size(&pb.OpenRequest{Frames: rest[:fitting(rest)]}), 2<<20)
+	for rest := long; len(rest) > 0; rest = rest[countFramesInMessage(rest):] {
+		require.Positive(t, countFramesInMessage(rest))
+		require.Less(t, proto.Size(&pb.OpenRequest{Frames: rest[:countFramesInMessage(rest)]}), 2<<20)
 	}
-	require.Equal(t, maxBatch, fitting(short), "short ones go together")
+	require.Equal(t, maxBatch, countFramesInMessage(short), "short ones go together")
 }

@@ -2,7 +2,7 @@
 // and carries the requests of the keeper.
 //
 // Requests are batched: those that arrive while a message is written go with the next one.
-// Answers are matched by sequence number. When the stream ends, commands are sent again with
+// Responses are matched by sequence number. When the stream ends, commands are sent again with
 // the same ids on the next stream. Heartbeats and fetches fail, and package node decides what
 // to do.
 //
@@ -11,21 +11,21 @@
 //     (TestACommandIsSentAgainWithTheSameIDOnTheNextStream).
 //   - Only the command for it closes the session. A command of a kind that is not known here is
 //     refused, and nothing is sent (TestOnlyItsOwnCommandClosesTheSession).
-//   - A question about an idempotency key names the same attempt until it is answered, under
+//   - A request about an idempotency key names the same attempt until it is answered, under
 //     the session of the stream that carries it
 //     (TestI7_AKeyIsAskedForAgainAsTheSameAttempt).
 //   - A request for several scopes is one command. A set contains the state of waiting
 //     requests (TestARequestForSeveralScopesIsOneCommand,
 //     TestASetSaysHowRequestsStand).
-//   - An answer reaches only the attempt that asked, and only once
+//   - A response reaches only the attempt that asked, and only once
 //     (TestFC57_LateRepliesAreDropped).
-//   - An answer of an unknown kind decides nothing
+//   - A response of an unknown kind decides nothing
 //     (TestAnAnswerOfAnotherKindDecidesNothing).
 //   - A request that the connected authority would not understand in full is refused here at once,
-//     and so is the answer of a newer authority. The reason names the side to upgrade
+//     and so is the response of a newer authority. The reason names the side to upgrade
 //     (TestWhatAnOlderAuthorityWouldIgnoreIsNotSent,
 //     TestAnAnswerOfANewerAuthorityNamesTheSidecarAsTheOlderSide).
-//   - Effects are sent with heartbeats, and count as accepted only when the answer says so
+//   - Effects are sent with heartbeats, and count as accepted only when the response says so
 //     (TestI6_EffectsAreTakenOnlyWhenTheAnswerSaysSo).
 //   - The uplink moves to another replica when the current one does not answer a heartbeat, or
 //     renews nothing for too long. After a slow replica, it waits longer for the next one, so
@@ -40,7 +40,7 @@
 //     TestAttemptsToConnectBackOffUpToTheLimit, TestAWaitAnswerIsRespected).
 //   - The keeper gets the reason for every failed attempt to connect
 //     (TestWhyNoConnectionCameAboutIsTold).
-//   - With a site, no answer of another one counts, and its address is left for the next
+//   - With a site, no response of another one counts, and its address is left for the next
 //     (TestAnotherSiteIsLeftForTheNextAddress).
 //   - A site that waits is asked again soon, for about as long as a session lasts
 //     (TestASiteThatWaitsIsAskedAgainSoonAndNotForEver).
@@ -50,5 +50,5 @@
 //     reason (TestTheNextConnectionShowsTheRenewedCertificate,
 //     TestAnExpiredCertificateIsTold).
 //
-// Not promised: that the authority has received a request whose answer is missing.
+// Not promised: that the authority has received a request whose response is missing.
 package uplink

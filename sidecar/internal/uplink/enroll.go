@@ -18,34 +18,34 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/uplink/credential"
 )
 
-// issueTimeout bounds one question for a certificate.
+// issueTimeout bounds one request for a certificate.
 const issueTimeout = 10 * time.Second
 
 // Enrolment asks for a node's first certificate with a join token.
 type Enrolment struct {
-	Node          string
-	CAFile        string // trusted for the authority's certificate
-	PeopleAddress string // of the authority
-	TokenFile     string // holds the join token
-	OneJob        bool   // as in Config
-	Site          string // as in Config
+	Node            string
+	CAFile          string // trusted for the authority's certificate
+	OperatorAddress string // of the authority's operator API
+	TokenFile       string // holds the join token
+	OneJob          bool   // as in Config
+	Site            string // as in Config
 }
 
 var _ credential.Issuer = Enrolment{}
 
 // Issue implements credential.Issuer.
 func (e Enrolment) Issue(ctx context.Context, csrDER []byte) (credential.Issued, error) {
-	answer, err := e.ask(ctx, csrDER)
+	answer, err := e.callEnroll(ctx, csrDER)
 	if err == nil && e.Site != "" && answer.GetSite() != e.Site { // of an authority that knows no sites
 		err = errors.New(lease.WrongSiteDetail(e.Site, answer.GetSite()))
 	}
 	if err != nil {
-		return credential.Issued{}, fmt.Errorf("enrol node %s at %s: %w", e.Node, e.PeopleAddress, err)
+		return credential.Issued{}, fmt.Errorf("enrol node %s at %s: %w", e.Node, e.OperatorAddress, err)
 	}
 	return credential.Issued{Chain: answer.GetCertificateChainDer(), Roots: answer.GetCaDer()}, nil
 }
 
-func (e Enrolment) ask(ctx context.Context, csr []byte) (*pb.EnrollResponse, error) {
+func (e Enrolment) callEnroll(ctx context.Context, csr []byte) (*pb.EnrollResponse, error) {
 	token, err := conffile.ReadSecret(e.TokenFile)
 	if err != nil {
 		return nil, fmt.Errorf("read join token: %w", err)
@@ -54,7 +54,7 @@ func (e Enrolment) ask(ctx context.Context, csr []byte) (*pb.EnrollResponse, err
 	if err != nil {
 		return nil, err
 	}
-	cc, err := grpc.NewClient(e.PeopleAddress, grpc.WithTransportCredentials(credentials.NewTLS(identity.ClientTLS(nil, pool, ""))))
+	cc, err := grpc.NewClient(e.OperatorAddress, grpc.WithTransportCredentials(credentials.NewTLS(identity.ClientTLS(nil, pool, ""))))
 	if err != nil {
 		return nil, err
 	}
@@ -73,7 +73,7 @@ var errNoRenewal = errors.New("renew certificate: the authority issues none, bec
 // Issue implements credential.Issuer: it renews over the present connection,
 // waiting for one when there is none.
 func (u *Uplink) Issue(ctx context.Context, csrDER []byte) (credential.Issued, error) {
-	c, err := u.connection(ctx, true)
+	c, err := u.awaitConn(ctx, true)
 	if err != nil {
 		return credential.Issued{}, err
 	}

@@ -68,7 +68,7 @@ func serveEnrolment(t *testing.T, token string) (*enroller, enrolment) {
 	ca, join := filepath.Join(trusted, "ca.pem"), filepath.Join(trusted, "join-token")
 	require.NoError(t, os.WriteFile(ca, identity.EncodeCertificates([][]byte{pki.CA.DER()}), 0o644))
 	require.NoError(t, os.WriteFile(join, []byte(token+"\n"), 0o600))
-	return e, enrolment{dir: dir, Enrolment: uplink.Enrolment{Node: nodeName, CAFile: ca, PeopleAddress: l.Addr().String(), TokenFile: join}}
+	return e, enrolment{dir: dir, Enrolment: uplink.Enrolment{Node: nodeName, CAFile: ca, OperatorAddress: l.Addr().String(), TokenFile: join}}
 }
 
 func TestANodeEnrolsOnceAndItsKeyIsItsOwn(t *testing.T) {
@@ -107,7 +107,7 @@ func TestARefusedEnrolmentLeavesNoFiles(t *testing.T) {
 	t.Parallel()
 	_, enrolment := serveEnrolment(t, "another")
 	_, err := enrolment.open(t)
-	require.ErrorContains(t, err, "enrol node node-a at "+enrolment.PeopleAddress)
+	require.ErrorContains(t, err, "enrol node node-a at "+enrolment.OperatorAddress)
 	require.ErrorContains(t, err, "no such token")
 	require.NotContains(t, err.Error(), "another", "a token is never in a text")
 	files, err := os.ReadDir(enrolment.dir)

@@ -20,7 +20,7 @@ var _ once.Authority = (*Uplink)(nil)
 
 // Connected implements once.Authority.
 func (u *Uplink) Connected(ctx context.Context) error {
-	_, err := u.connection(ctx, true)
+	_, err := u.awaitConn(ctx, true)
 	return err
 }
 
@@ -41,26 +41,26 @@ func (u *Uplink) Raised(ctx context.Context, above epoch.Generation) (epoch.Gene
 	}
 }
 
-// heard notes the generation that came with an answer.
-func (u *Uplink) heard(v *pb.SetVersion) {
+// recordGeneration notes the generation that came with a response.
+func (u *Uplink) recordGeneration(v *pb.SetVersion) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if g := epoch.Generation(v.GetGeneration()); g > u.generation {
 		u.generation = g
-		u.wakeLocked()
+		u.notifyChangedLocked()
 	}
 }
 
 // BeginKey implements once.Authority.
 func (u *Uplink) BeginKey(ctx context.Context, r idempotency.BeginRequest) (idempotency.Answer, error) {
-	return u.onKey(ctx, r.Caller, func(m *pb.IdempotencyRequest) {
+	return u.sendKeyRequestWithRetry(ctx, r.Caller, func(m *pb.IdempotencyRequest) {
 		m.Action = &pb.IdempotencyRequest_Begin{Begin: &pb.BeginAttempt{Attempt: r.Attempt, Running: r.Running, RetryFailed: r.RetryFailed}}
 	})
 }
 
 // CompleteKey implements once.Authority.
 func (u *Uplink) CompleteKey(ctx context.Context, r idempotency.CompleteRequest) (idempotency.Answer, error) {
-	return u.onKey(ctx, r.Caller, func(m *pb.IdempotencyRequest) {
+	return u.sendKeyRequestWithRetry(ctx, r.Caller, func(m *pb.IdempotencyRequest) {
 		m.Action = &pb.IdempotencyRequest_Complete{Complete: &pb.CompleteAttempt{
 			Attempt: r.Attempt, State: string(r.Outcome.State), Ref: r.Outcome.Ref, Rerun: r.Rerun, ExitCode: int32(r.Outcome.ExitCode),
 		}}
@@ -69,23 +69,23 @@ func (u *Uplink) CompleteKey(ctx context.Context, r idempotency.CompleteRequest)
 
 // InspectKey implements once.Authority.
 func (u *Uplink) InspectKey(ctx context.Context, r idempotency.Caller) (idempotency.Answer, error) {
-	return u.onKey(ctx, r, func(m *pb.IdempotencyRequest) {
+	return u.sendKeyRequestWithRetry(ctx, r, func(m *pb.IdempotencyRequest) {
 		m.Action = &pb.IdempotencyRequest_Inspect{Inspect: &pb.InspectAttempt{}}
 	})
 }
 
-// onKey asks until there is an answer: who misses one asks the same again, and nothing
-// happens twice. The session is that of the connection which carries the question.
-func (u *Uplink) onKey(ctx context.Context, r idempotency.Caller, action func(*pb.IdempotencyRequest)) (idempotency.Answer, error) {
+// sendKeyRequestWithRetry retries until it gets a response. A retry names the same attempt, so
+// nothing happens twice. The session is that of the connection which carries the request.
+func (u *Uplink) sendKeyRequestWithRetry(ctx context.Context, r idempotency.Caller, action func(*pb.IdempotencyRequest)) (idempotency.Answer, error) {
 	pause := backoff.NewExponentialBackOff(backoff.WithInitialInterval(firstPause), backoff.WithMaxInterval(u.cfg.MaxPause), backoff.WithMaxElapsedTime(0))
 	for {
-		c, err := u.connection(ctx, true)
+		c, err := u.awaitConn(ctx, true)
 		if err != nil {
 			return idempotency.Answer{}, fmt.Errorf("ask about a key: %w", err)
 		}
 		m := &pb.IdempotencyRequest{Session: c.session, Nonce: c.nonce, Name: wire.ToKey(r.Name), Digest: r.Digest.String()}
 		action(m)
-		answer, err := askOnce(ctx, c, m)
+		answer, err := sendKeyRequest(ctx, c, m)
 		var malformed *node.MalformedError
 		switch {
 		case err == nil, errors.As(err, &malformed):
@@ -93,18 +93,18 @@ func (u *Uplink) onKey(ctx context.Context, r idempotency.Caller, action func(*p
 		case ctx.Err() != nil:
 			return answer, fmt.Errorf("ask about a key: %w: %w", keeper.ErrUnreachable, ctx.Err())
 		}
-		u.pause(ctx, afterOverload(err, pause.NextBackOff()))
+		u.sleep(ctx, overloadBackoff(err, pause.NextBackOff()))
 	}
 }
 
-// askOnce fails with anything that decides nothing about the key.
-func askOnce(ctx context.Context, c *conn, m *pb.IdempotencyRequest) (idempotency.Answer, error) {
-	down, err := c.ask(ctx, &pb.UpFrame{Body: &pb.UpFrame_Idempotency{Idempotency: m}})
+// sendKeyRequest makes one attempt. It fails for any response that decides nothing about the key.
+func sendKeyRequest(ctx context.Context, c *conn, m *pb.IdempotencyRequest) (idempotency.Answer, error) {
+	down, err := c.roundTrip(ctx, &pb.UpFrame{Body: &pb.UpFrame_Idempotency{Idempotency: m}})
 	if err != nil {
 		return idempotency.Answer{}, err
 	}
 	if down.GetIdempotency() == nil {
-		return idempotency.Answer{}, undecided(down)
+		return idempotency.Answer{}, undecidedError(down)
 	}
 	a, err := wire.FromKeyAnswer(down.GetIdempotency())
 	if err == nil && a.RefusesSession() {

@@ -44,8 +44,8 @@ type nodeServer struct {
 
 var _ pb.NodeServiceServer = (*nodeServer)(nil)
 
-// serveNode answers the authority on the tunnel until stop.
-func serveNode(t *tunnel.Tunnel, cfg Config) (stop func()) {
+// serveNodeService answers the authority on the tunnel until stop.
+func serveNodeService(t *tunnel.Tunnel, cfg Config) (stop func()) {
 	srv := grpc.NewServer(tunnel.ServerOptions()...)
 	pb.RegisterNodeServiceServer(srv, &nodeServer{cfg: cfg})
 	go srv.Serve(t.Listener()) // ends with the tunnel

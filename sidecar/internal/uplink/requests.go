@@ -28,19 +28,19 @@ const (
 // included.
 const registerTimeout = 10 * time.Second
 
-// registerIn bounds one registration of a sidecar that has patience: the next
-// replica must still be reached in time.
-func (u *Uplink) registerIn() time.Duration {
-	if u.cfg.Patience <= 0 {
+// registrationTimeout is shorter when HeartbeatTimeout is set: the next replica must still be
+// reached in time.
+func (u *Uplink) registrationTimeout() time.Duration {
+	if u.cfg.HeartbeatTimeout <= 0 {
 		return registerTimeout
 	}
-	return min(max(u.stretched(u.cfg.Patience*3/2), time.Second), registerTimeout)
+	return min(max(u.scaleTimeout(u.cfg.HeartbeatTimeout*3/2), time.Second), registerTimeout)
 }
 
-// register opens or resumes the session on a fresh stream. A replica that does
-// not come to an answer in time is given up for the next one.
-func (u *Uplink) register(ctx context.Context, c *conn) error {
-	ctx, cancel := context.WithTimeout(ctx, u.registerIn())
+// registerSession opens or resumes the session on a new stream. A replica that does not respond in
+// time is abandoned for the next one.
+func (u *Uplink) registerSession(ctx context.Context, c *conn) error {
+	ctx, cancel := context.WithTimeout(ctx, u.registrationTimeout())
 	defer cancel()
 	r, err := u.cfg.Registrar.Registration()
 	if err != nil {
@@ -52,46 +52,46 @@ func (u *Uplink) register(ctx context.Context, c *conn) error {
 		ResumeSession: r.Resume, ResumeNonce: r.ResumeNonce, Software: u.cfg.Software,
 		CommandId: clock.ULID(u.cfg.Clock), Abilities: ability.List(), OneJob: u.cfg.OneJob,
 	}
-	msg.ProtocolMin, msg.ProtocolMax = u.protocols()
+	msg.ProtocolMin, msg.ProtocolMax = u.protocolRange()
 	for _, have := range r.Receipts {
 		msg.Receipts = append(msg.Receipts, &pb.Receipt{Scope: have.Scope, Epoch: uint64(have.Epoch), Seal: have.Seal})
 	}
 	sentAt := u.cfg.Clock.Boot()
-	a, err := u.accepted(ctx, c, msg)
+	a, err := u.sendRegistration(ctx, c, msg)
 	if err != nil {
 		return err
 	}
-	u.named(a.GetSite())
+	u.setSite(a.GetSite())
 	if a.GetRenewCertificate() {
 		u.cfg.Credential.RenewSoon()
 	}
 	c.session, c.nonce, c.abilities = a.GetSession(), r.Nonce, a.GetAbilities()
 	c.needed = c.needed.Beyond(c.abilities)
-	u.join()
-	u.heard(a.GetVersion())
+	u.markJoining()
+	u.recordGeneration(a.GetVersion())
 	return u.cfg.Registrar.Registered(ctx, node.Registered{
 		Session: a.GetSession(), Resumed: lease.Code(a.GetCode()) == lease.Resumed, AuthorityID: a.GetAuthorityId(),
 		LockDelay: a.GetLockDelay().AsDuration(), SentAt: sentAt,
 	})
 }
 
-// accepted sends a registration, and returns the answer if it gives a session.
-func (u *Uplink) accepted(ctx context.Context, c *conn, msg *pb.Register) (*pb.Registered, error) {
-	down, err := c.ask(ctx, &pb.UpFrame{Body: &pb.UpFrame_Register{Register: msg}})
+// sendRegistration sends a registration, and returns the response if it gives a session.
+func (u *Uplink) sendRegistration(ctx context.Context, c *conn, msg *pb.Register) (*pb.Registered, error) {
+	down, err := c.roundTrip(ctx, &pb.UpFrame{Body: &pb.UpFrame_Register{Register: msg}})
 	if err != nil {
-		return nil, u.notAnswered(c, cmp.Or(c.cause(), err)) // why the stream ended says more than that it did
+		return nil, u.registrationError(c, cmp.Or(c.closeReason(), err)) // why the stream ended says more than that it did
 	}
 	if f := down.GetFault(); f != nil {
-		return nil, fmt.Errorf("register: %w", faultError(f))
+		return nil, fmt.Errorf("register: %w", faultToError(f))
 	}
 	a := down.GetRegistered()
 	switch code := lease.Code(a.GetCode()); {
 	case a == nil:
-		return nil, fmt.Errorf("register: %w", otherAnswer(down))
-	case u.cfg.Site != "" && a.GetSite() != u.cfg.Site: // no other word of it counts, not even a revocation
-		return nil, u.wrongSite(c, a.GetSite(), lease.WrongSiteDetail(u.cfg.Site, a.GetSite()))
+		return nil, fmt.Errorf("register: %w", unexpectedResponseError(down))
+	case u.cfg.Site != "" && a.GetSite() != u.cfg.Site: // nothing else in its response counts, not even a revocation
+		return nil, u.reportWrongSite(c, a.GetSite(), lease.WrongSiteDetail(u.cfg.Site, a.GetSite()))
 	case code != lease.Registered && code != lease.Resumed:
-		return nil, &waitError{lease.Answer{
+		return nil, &registrationRefusedError{lease.Answer{
 			Code: code, Reason: lease.Reason(a.GetReason()), Detail: a.GetDetail(), RetryAfter: a.GetRetryAfter().AsDuration(),
 		}}
 	}
@@ -100,12 +100,12 @@ func (u *Uplink) accepted(ctx context.Context, c *conn, msg *pb.Register) (*pb.R
 
 // Heartbeat implements keeper.Link.
 func (u *Uplink) Heartbeat(ctx context.Context, b node.Beat) (node.BeatAnswer, error) {
-	c, err := u.connection(ctx, false)
+	c, err := u.awaitConn(ctx, false)
 	if err != nil {
 		return node.BeatAnswer{}, err
 	}
-	answered := u.impatient(c)
-	down, err := c.ask(ctx, &pb.UpFrame{Body: &pb.UpFrame_Heartbeat{Heartbeat: &pb.Heartbeat{
+	answered := u.startHeartbeatTimer(c)
+	down, err := c.roundTrip(ctx, &pb.UpFrame{Body: &pb.UpFrame_Heartbeat{Heartbeat: &pb.Heartbeat{
 		Session: b.Session, Nonce: b.Nonce, Applied: wire.ToVersion(b.Applied), Effects: wire.ToEffects(b.Effects, u.cfg.Node),
 		Health: wire.ToHealthReport(b.Health),
 	}}})
@@ -114,14 +114,14 @@ func (u *Uplink) Heartbeat(ctx context.Context, b node.Beat) (node.BeatAnswer, e
 		return node.BeatAnswer{}, fmt.Errorf("send heartbeat: %w", err)
 	}
 	h := down.GetHeartbeat()
-	u.judge(c, h != nil)
+	u.failOverIfNotRenewing(c, h != nil)
 	if f := down.GetFault(); f != nil {
-		return node.BeatAnswer{}, fmt.Errorf("send heartbeat: %w", faultError(f))
+		return node.BeatAnswer{}, fmt.Errorf("send heartbeat: %w", faultToError(f))
 	}
 	if h == nil {
-		return node.BeatAnswer{}, fmt.Errorf("send heartbeat: %w", errOtherAnswer)
+		return node.BeatAnswer{}, fmt.Errorf("send heartbeat: %w", errUnexpectedResponse)
 	}
-	u.heard(h.GetVersion())
+	u.recordGeneration(h.GetVersion())
 	return node.BeatAnswer{Taken: h.GetEffectsTaken(), StoreTime: wire.FromTime(h.GetStoreTime()), Answer: lease.Answer{
 		Code: lease.Code(h.GetCode()), Reason: lease.Reason(h.GetReason()), Detail: h.GetDetail(),
 		Version: wire.FromVersion(h.GetVersion()), Remaining: h.GetRemaining().AsDuration(),
@@ -135,7 +135,7 @@ func (u *Uplink) Do(ctx context.Context, cmd node.Command) (lease.Answer, error)
 	if err != nil {
 		return lease.Answer{}, err
 	}
-	return u.persist(ctx, command, nil)
+	return u.retryCommand(ctx, command, nil)
 }
 
 // Send implements keeper.Pipeline. Only the first attempt keeps its order.
@@ -150,42 +150,42 @@ func (u *Uplink) Send(ctx context.Context, cmd node.Command, done func(lease.Ans
 			done(wire.FromAnswer(a))
 			return
 		}
-		go func() { done(u.persist(ctx, command, down)) }()
+		go func() { done(u.retryCommand(ctx, command, down)) }()
 	}
 	u.mu.Lock()
 	c := u.current
 	u.mu.Unlock()
-	if c == nil || c.send(ctx, &pb.UpFrame{Body: &pb.UpFrame_Command{Command: command}}, answered) != nil {
+	if c == nil || c.enqueueFrame(ctx, &pb.UpFrame{Body: &pb.UpFrame_Command{Command: command}}, answered) != nil {
 		answered(nil)
 	}
 }
 
-// persist sends a command until it is decided. first is the answer to an attempt before, or nil.
-func (u *Uplink) persist(ctx context.Context, command *pb.Command, first *pb.DownFrame) (lease.Answer, error) {
+// retryCommand sends a command until it is decided. first is the response to an attempt before, or nil.
+func (u *Uplink) retryCommand(ctx context.Context, command *pb.Command, first *pb.DownFrame) (lease.Answer, error) {
 	pause := backoff.NewExponentialBackOff(backoff.WithInitialInterval(firstPause), backoff.WithMaxInterval(u.cfg.MaxPause), backoff.WithMaxElapsedTime(0))
-	var hurried hurry
+	var fast fastRetries
 	for down := first; ; down = nil {
 		var err error
 		if down == nil {
-			c, unreachable := u.connection(ctx, true)
+			c, unreachable := u.awaitConn(ctx, true)
 			if unreachable != nil {
 				return lease.Answer{}, unreachable
 			}
-			down, err = c.ask(ctx, &pb.UpFrame{Body: &pb.UpFrame_Command{Command: command}})
+			down, err = c.roundTrip(ctx, &pb.UpFrame{Body: &pb.UpFrame_Command{Command: command}})
 		}
 		if err == nil && down.GetAnswer() != nil {
 			return wire.FromAnswer(down.GetAnswer())
 		}
 		if err == nil {
-			err = undecided(down)
-			if command.GetAcquire() != nil && errors.Is(err, errOtherAnswer) { // what it granted is in the next set, and goes back
-				err = otherAnswer(down)
+			err = undecidedError(down)
+			if command.GetAcquire() != nil && errors.Is(err, errUnexpectedResponse) { // what it granted is in the next set, and is then released
+				err = unexpectedResponseError(down)
 			}
 		}
 		var malformed *node.MalformedError
 		if errors.As(err, &malformed) || ctx.Err() != nil {
 			return lease.Answer{}, err
 		}
-		u.pause(ctx, afterOverload(err, hurried.shorten(err, pause.NextBackOff(), u.cfg.MaxPause)))
+		u.sleep(ctx, overloadBackoff(err, fast.shortenIfSiteWaits(err, pause.NextBackOff(), u.cfg.MaxPause)))
 	}
 }

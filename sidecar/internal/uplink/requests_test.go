@@ -153,7 +153,7 @@ func TestAHeartbeatInFlightEndsWithItsStreamAndIsNotSentAgain(t *testing.T) {
 	f.connected(second) // its first frame is the probe, not the heartbeat
 }
 
-// FC-57: an answer that comes after its attempt was given up, twice, or to
+// FC-57: a response that comes after its attempt was given up, twice, or to
 // nothing at all reaches nobody; the attempts after it get their own answers.
 func TestFC57_LateRepliesAreDropped(t *testing.T) {
 	t.Parallel()

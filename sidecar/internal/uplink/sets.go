@@ -16,24 +16,23 @@ import (
 
 // FetchSet implements keeper.Link.
 func (u *Uplink) FetchSet(ctx context.Context, session, nonce string, known, requests []string) (node.Set, error) {
-	c, err := u.connection(ctx, false)
+	c, err := u.awaitConn(ctx, false)
 	if err != nil {
 		return node.Set{}, err
 	}
-	down, err := c.ask(ctx, &pb.UpFrame{Body: &pb.UpFrame_FetchSet{FetchSet: &pb.FetchSet{
+	down, err := c.roundTrip(ctx, &pb.UpFrame{Body: &pb.UpFrame_FetchSet{FetchSet: &pb.FetchSet{
 		Session: session, Nonce: nonce, Known: known, Requests: requests,
 	}}})
 	if err != nil {
 		return node.Set{}, fmt.Errorf("fetch set: %w", err)
 	}
 	if f := down.GetFault(); f != nil {
-		return node.Set{}, fmt.Errorf("fetch set: %w", faultError(f))
+		return node.Set{}, fmt.Errorf("fetch set: %w", faultToError(f))
 	}
 	return fromSet(down.GetSet())
 }
 
-// fromSet takes nothing for an empty set but a set: an empty one ends every
-// hold.
+// fromSet never treats another response as an empty set: an empty set ends every hold.
 func fromSet(m *pb.LeaseSet) (node.Set, error) {
 	set := node.Set{Version: wire.FromVersion(m.GetVersion()), Remaining: m.GetRemaining().AsDuration()}
 	if lease.Code(m.GetCode()) == lease.Rejected {
@@ -41,7 +40,7 @@ func fromSet(m *pb.LeaseSet) (node.Set, error) {
 		return set, nil
 	}
 	if lease.Code(m.GetCode()) != lease.Done {
-		return set, fmt.Errorf("fetch set: %w", errOtherAnswer)
+		return set, fmt.Errorf("fetch set: %w", errUnexpectedResponse)
 	}
 	for _, l := range m.GetLeases() {
 		parsed, err := wire.FromLease(l)
@@ -73,23 +72,23 @@ func fromSet(m *pb.LeaseSet) (node.Set, error) {
 		set.Owed = append(set.Owed, parsed)
 	}
 	for _, w := range m.GetWaiting() {
-		standing, err := fromWaiting(w)
+		position, err := fromWaiting(w)
 		if err != nil {
 			return set, fmt.Errorf("fetch set: %w", err)
 		}
-		set.Waiting = append(set.Waiting, standing)
+		set.Waiting = append(set.Waiting, position)
 	}
 	return set, nil
 }
 
 // Waiting implements keeper.Link.
 func (u *Uplink) Waiting(ctx context.Context, request string) (node.Standing, error) {
-	down, err := u.ask(ctx, &pb.UpFrame{Body: &pb.UpFrame_Waiting{Waiting: &pb.WaitingQuery{Request: request}}})
+	down, err := u.sendQuery(ctx, &pb.UpFrame{Body: &pb.UpFrame_Waiting{Waiting: &pb.WaitingQuery{Request: request}}})
 	if err != nil {
 		return node.Standing{}, fmt.Errorf("ask who goes first: %w", err)
 	}
 	if down.GetWaiting() == nil {
-		return node.Standing{}, fmt.Errorf("ask who goes first: %w", otherAnswer(down))
+		return node.Standing{}, fmt.Errorf("ask who goes first: %w", unexpectedResponseError(down))
 	}
 	return fromWaiting(down.GetWaiting())
 }

@@ -17,8 +17,8 @@ import (
 // older one would open a session and read the receipts.
 const protocolOfSites = 2
 
-// protocols returns the versions that this sidecar offers.
-func (u *Uplink) protocols() (least, most uint32) {
+// protocolRange returns the versions that this sidecar offers.
+func (u *Uplink) protocolRange() (least, most uint32) {
 	if u.cfg.Site != "" {
 		return protocolOfSites, protocolMax
 	}
@@ -35,39 +35,39 @@ func (u *Uplink) Site() string {
 	return u.site
 }
 
-func (u *Uplink) named(site string) {
+func (u *Uplink) setSite(site string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.site = site
 }
 
-// wrongSite is the error of a connection to another site than the configured one.
-func (u *Uplink) wrongSite(c *conn, found, detail string) error {
+// reportWrongSite calls Config.WrongSite, and returns the error of a connection to another site.
+func (u *Uplink) reportWrongSite(c *conn, found, detail string) error {
 	if u.cfg.WrongSite != nil {
 		u.cfg.WrongSite(found)
 	}
-	return &waitError{lease.Answer{Code: lease.Rejected, Reason: lease.WrongSite, Detail: fmt.Sprintf("at %s: %s", c.addr, detail)}}
+	return &registrationRefusedError{lease.Answer{Code: lease.Rejected, Reason: lease.WrongSite, Detail: fmt.Sprintf("at %s: %s", c.addr, detail)}}
 }
 
-// notAnswered is the error of a registration whose stream has ended. An authority that knows no
+// registrationError is the error of a registration whose stream has ended. An authority that knows no
 // sites ends it for the lack of a common protocol.
-func (u *Uplink) notAnswered(c *conn, err error) error {
+func (u *Uplink) registrationError(c *conn, err error) error {
 	if u.cfg.Site != "" && status.Code(err) == codes.FailedPrecondition {
-		return u.wrongSite(c, "", fmt.Sprintf("authority.site is %q, and the authority names no site (%s)", u.cfg.Site, plainReason(err)))
+		return u.reportWrongSite(c, "", fmt.Sprintf("authority.site is %q, and the authority names no site (%s)", u.cfg.Site, plainReason(err)))
 	}
 	return fmt.Errorf("register: %w", err)
 }
 
-// mostHurried short pauses last about as long as a session. After them no lease is left to save.
-const mostHurried = 40
+// maxFastRetries short pauses last about as long as a session. After them no lease is left to save.
+const maxFastRetries = 40
 
-// hurry counts the pauses that were shortened.
-type hurry int
+// fastRetries counts the pauses that were shortened.
+type fastRetries int
 
-// shorten cuts the pause after a site has said that it serves no node yet. That usually passes within
-// seconds, and holds become uncertain meanwhile.
-func (h *hurry) shorten(err error, pause, longest time.Duration) time.Duration {
-	if _, waits := errors.AsType[*node.SiteWaitsError](err); !waits || *h >= mostHurried {
+// shortenIfSiteWaits cuts the pause after a site has said that it serves no node yet. That usually
+// passes within seconds, and holds become uncertain meanwhile.
+func (h *fastRetries) shortenIfSiteWaits(err error, pause, longest time.Duration) time.Duration {
+	if _, waits := errors.AsType[*node.SiteWaitsError](err); !waits || *h >= maxFastRetries {
 		return pause
 	}
 	*h++

@@ -24,16 +24,15 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
-// Registrar gives the registration of a new stream and hears of its answer.
+// Registrar supplies the registration of a new stream and receives its result.
 type Registrar interface {
 	Registration() (node.Registration, error)
 	// Registered is called before any other request goes out on the stream.
 	Registered(context.Context, node.Registered) error
-	// Waiting receives the answer with which the authority refused this node, or
+	// Waiting receives the response with which the authority refused this node, or
 	// told it to wait.
 	Waiting(lease.Answer)
-	// ConnectFailed receives every other reason for which a connection to the
-	// authority did not come about, in words for people.
+	// ConnectFailed receives every other reason why connecting failed, as text for users.
 	ConnectFailed(why string)
 	Disconnected()
 	Nudged(lease.SetVersion)
@@ -49,14 +48,14 @@ type Inspector interface {
 type Credential interface {
 	// ClientTLS is asked for every connection.
 	ClientTLS(serverName string) *tls.Config
-	// Problem says what is wrong with the certificate, for people; empty: nothing.
+	// Problem says what is wrong with the certificate, for users; empty: nothing.
 	Problem() string
 	// RenewSoon is called when the authority asks for a renewal.
 	RenewSoon()
 }
 
-// CertificateExpired is the reason that Waiting is told when the node's own
-// certificate has run out.
+// CertificateExpired is the reason that Waiting receives when the node's own certificate has
+// expired.
 const CertificateExpired lease.Reason = "certificate-expired"
 
 // Config is what an Uplink needs.
@@ -75,17 +74,17 @@ type Config struct {
 	Log        *zap.Logger
 	Tunnel     tunnel.Options
 	MaxPause   time.Duration // longest pause between two attempts to connect
-	// Patience is how long a replica may leave a heartbeat without an answer, and
-	// half of how long it may answer all of them with faults while there are
-	// other replicas, before it is left for the next one; 0: for ever.
-	Patience time.Duration
+	// HeartbeatTimeout is how long a replica may take to respond to a heartbeat before the next one
+	// is tried. If there are other replicas, one that returns only faults is left after twice this
+	// time. 0: no timeout.
+	HeartbeatTimeout time.Duration
 }
 
 // Uplink is the connection to the authority. Use New, then Run.
 type Uplink struct {
-	cfg     Config
-	needed  ability.Fields // what an authority must be able to do for a request with these fields
-	patient atomic.Int64   // how many times the patience is waited at present; 0: once
+	cfg           Config
+	needed        ability.Fields // what an authority must be able to do for a request with these fields
+	timeoutFactor atomic.Int64   // multiplies the timeouts at present; 0 is 1
 
 	mu      sync.Mutex
 	current *conn
@@ -115,25 +114,25 @@ func (u *Uplink) Run(ctx context.Context) error {
 		backoff.WithInitialInterval(firstPause), backoff.WithMaxInterval(u.cfg.MaxPause),
 		backoff.WithMaxElapsedTime(0), backoff.WithRandomizationFactor(0.5),
 	)
-	var hurried hurry
+	var fast fastRetries
 	for n := 0; ctx.Err() == nil; n++ {
 		addr := u.cfg.Addresses[n%len(u.cfg.Addresses)]
 		wait := pause.NextBackOff()
-		registered, err := u.connect(ctx, addr)
+		registered, err := u.runConnection(ctx, addr)
 		if registered {
 			pause.Reset()
-			hurried = 0
+			fast = 0
 			wait = firstPause + rand.N(u.cfg.MaxPause/4+1) // not every node of a replica that stopped at the same moment
 		}
-		if refused, ok := errors.AsType[*waitError](err); ok && refused.answer.RetryAfter > 0 { // else it is refused for good, as after a revocation
+		if refused, ok := errors.AsType[*registrationRefusedError](err); ok && refused.answer.RetryAfter > 0 { // else it is refused for good, as after a revocation
 			wait = min(max(refused.answer.RetryAfter, firstPause), u.cfg.MaxPause)
 		}
 		if err != nil && !registered && ctx.Err() == nil {
-			u.tellWhyNot(err)
+			u.reportConnectFailure(err)
 		}
-		wait = afterOverload(err, hurried.shorten(err, wait, u.cfg.MaxPause))
-		if !registered && slow(err) {
-			u.moreTime()
+		wait = overloadBackoff(err, fast.shortenIfSiteWaits(err, wait, u.cfg.MaxPause))
+		if !registered && isTimeout(err) {
+			u.doubleTimeoutFactor()
 		}
 		if problem := u.cfg.Credential.Problem(); err != nil && problem != "" {
 			err = fmt.Errorf("%s: %w", problem, err)
@@ -142,14 +141,14 @@ func (u *Uplink) Run(ctx context.Context) error {
 		if ctx.Err() == nil {
 			u.cfg.Log.Warn("no uplink", zap.String("node", u.cfg.Node), zap.String("address", addr), zap.Duration("retry_in", wait), zap.Error(err))
 		}
-		u.pause(ctx, wait)
+		u.sleep(ctx, wait)
 	}
 	return nil
 }
 
-// tellWhyNot gives the keeper the reason for which no session came about.
-func (u *Uplink) tellWhyNot(err error) {
-	if refused, ok := errors.AsType[*waitError](err); ok {
+// reportConnectFailure gives the keeper the reason why there is no session.
+func (u *Uplink) reportConnectFailure(err error) {
+	if refused, ok := errors.AsType[*registrationRefusedError](err); ok {
 		u.cfg.Registrar.Waiting(refused.answer)
 	} else if waits, ok := errors.AsType[*node.SiteWaitsError](err); ok {
 		u.cfg.Registrar.Waiting(lease.Answer{Code: lease.Busy, Reason: lease.SiteWaits, Detail: waits.Why})
@@ -158,7 +157,7 @@ func (u *Uplink) tellWhyNot(err error) {
 	}
 }
 
-func (u *Uplink) pause(ctx context.Context, d time.Duration) {
+func (u *Uplink) sleep(ctx context.Context, d time.Duration) {
 	t := u.cfg.Clock.NewTimer(d)
 	defer t.Stop()
 	select {
@@ -167,8 +166,7 @@ func (u *Uplink) pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-// plainReason returns the words of the authority where err carries them, without
-// those of gRPC, and else all of err.
+// plainReason returns the authority's message without the gRPC prefix, or else the text of err.
 func plainReason(err error) string {
 	var answered interface{ GRPCStatus() *status.Status }
 	if errors.As(err, &answered) {
@@ -179,43 +177,43 @@ func plainReason(err error) string {
 	return err.Error()
 }
 
-// waitError is the authority's word that this node has to wait.
-type waitError struct{ answer lease.Answer }
+// registrationRefusedError says that the authority has rejected this node, or told it to wait.
+type registrationRefusedError struct{ answer lease.Answer }
 
 // Error implements error.
-func (e *waitError) Error() string {
+func (e *registrationRefusedError) Error() string {
 	return fmt.Sprintf("register: %s (%s): %s", e.answer.Code, e.answer.Reason, e.answer.Detail)
 }
 
-// connect runs one connection from dialling to its end; registered says how
-// far it came.
-func (u *Uplink) connect(ctx context.Context, addr string) (registered bool, err error) {
+// runConnection runs one connection from dialling to its end. registered says whether it got a
+// session.
+func (u *Uplink) runConnection(ctx context.Context, addr string) (registered bool, err error) {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
 		return false, fmt.Errorf("address %q: %w", addr, err)
 	}
-	t, err := tunnel.Dial(ctx, addr, u.cfg.Credential.ClientTLS(host), u.tunnel())
+	t, err := tunnel.Dial(ctx, addr, u.cfg.Credential.ClientTLS(host), u.tunnelOptions())
 	if err != nil {
 		return false, err
 	}
 	defer t.Close()
-	stop := serveNode(t, u.cfg)
+	stop := serveNodeService(t, u.cfg)
 	defer stop()
-	c, err := open(ctx, t, addr)
+	c, err := openSessionStream(ctx, t, addr)
 	if err != nil {
 		return false, err
 	}
 	c.needed, c.news = u.needed, u.cfg.Registrar.News
-	defer c.end(errStreamEnded)
-	go c.read()
-	go c.write()
-	if err := u.register(ctx, c); err != nil {
-		u.attach(nil)
+	defer c.closeWithError(errStreamEnded)
+	go c.runReadLoop()
+	go c.runWriteLoop()
+	if err := u.registerSession(ctx, c); err != nil {
+		u.setCurrentConn(nil)
 		return false, err
 	}
-	u.judge(c, true)
-	u.attach(c)
-	defer u.attach(nil)
+	u.failOverIfNotRenewing(c, true)
+	u.setCurrentConn(c)
+	defer u.setCurrentConn(nil)
 	defer u.cfg.Registrar.Disconnected()
 	u.cfg.Log.Info("uplink registered", zap.String("node", u.cfg.Node), zap.String("address", addr),
 		zap.Strings("authority_lacks", ability.Lacking(c.abilities)))
@@ -224,24 +222,24 @@ func (u *Uplink) connect(ctx context.Context, addr string) (registered bool, err
 	case <-t.Done():
 	case <-c.done:
 	}
-	return true, c.cause()
+	return true, c.closeReason()
 }
 
-func (u *Uplink) attach(c *conn) {
+func (u *Uplink) setCurrentConn(c *conn) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.current, u.joining = c, false
-	u.wakeLocked()
+	u.notifyChangedLocked()
 }
 
-func (u *Uplink) wakeLocked() {
+func (u *Uplink) notifyChangedLocked() {
 	close(u.changed)
 	u.changed = make(chan struct{})
 }
 
-// join makes requests wait for attach instead of failing: the keeper asks the
-// moment that it has taken a session over.
-func (u *Uplink) join() {
+// markJoining makes requests wait for setCurrentConn instead of failing: the keeper sends as soon
+// as it has the session.
+func (u *Uplink) markJoining() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.joining = true
@@ -254,7 +252,7 @@ func (u *Uplink) Reregister() {
 	c := u.current
 	u.mu.Unlock()
 	if c != nil {
-		c.end(errStreamEnded)
+		c.closeWithError(errStreamEnded)
 	}
 }
 
@@ -268,14 +266,14 @@ func (u *Uplink) Address() string {
 	return u.current.addr
 }
 
-// connection returns the registered connection, waiting for one when wait is
-// set, or when there is one in a moment.
-func (u *Uplink) connection(ctx context.Context, wait bool) (*conn, error) {
+// awaitConn returns the registered connection. It waits for one if wait is set, or if a
+// registration is about to complete.
+func (u *Uplink) awaitConn(ctx context.Context, wait bool) (*conn, error) {
 	for {
 		u.mu.Lock()
 		c, changed, joining := u.current, u.changed, u.joining
 		u.mu.Unlock()
-		if c != nil && !c.over() { // one that has ended is still there until Run has seen it
+		if c != nil && !c.isClosed() { // one that has ended is still there until Run has seen it
 			return c, nil
 		}
 		if !wait && !joining {

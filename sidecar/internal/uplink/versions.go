@@ -12,10 +12,10 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// understood refuses a frame with a part that the connected authority would ignore, and on which its
-// decision depends. What keeps leases alive is always sent: an older authority can do without what
-// is new there.
-func (c *conn) understood(f *pb.UpFrame) error {
+// checkAuthoritySupports rejects a frame with a field that the connected authority would ignore,
+// and on which its decision depends. Frames that keep leases alive are always sent: an older
+// authority can do without their new fields.
+func (c *conn) checkAuthoritySupports(f *pb.UpFrame) error {
 	switch f.GetBody().(type) {
 	case *pb.UpFrame_Register, *pb.UpFrame_Heartbeat, *pb.UpFrame_FetchSet:
 		return nil
@@ -23,11 +23,11 @@ func (c *conn) understood(f *pb.UpFrame) error {
 	if len(c.needed) == 0 {
 		return nil
 	}
-	return tooOld(ability.Send(ability.Authority, c.abilities, c.needed, f))
+	return toUpgradeError(ability.Send(ability.Authority, c.abilities, c.needed, f))
 }
 
-// tooOld turns an *ability.OutdatedError into an error that is final.
-func tooOld(err error) error {
+// toUpgradeError turns an *ability.OutdatedError into an error that is final.
+func toUpgradeError(err error) error {
 	var outdated *ability.OutdatedError
 	if errors.As(err, &outdated) {
 		return &node.MalformedError{Detail: err.Error(), Reason: ownership.UpgradeNeeded}
@@ -35,28 +35,27 @@ func tooOld(err error) error {
 	return err
 }
 
-// errOtherAnswer is an answer of another kind than was asked for. It decides nothing.
-var errOtherAnswer = fmt.Errorf("%w: authority: unexpected kind of answer", keeper.ErrUnreachable)
+// errUnexpectedResponse is a response of another kind than was asked for. It decides nothing.
+var errUnexpectedResponse = fmt.Errorf("%w: authority: unexpected kind of answer", keeper.ErrUnreachable)
 
-// otherAnswer is the error for an answer of another kind than was asked for. A kind that is not known
-// here comes from a newer authority.
-func otherAnswer(f *pb.DownFrame) error {
+// unexpectedResponseError is the error for a response of another kind than was asked for. A kind
+// that is not known here comes from a newer authority.
+func unexpectedResponseError(f *pb.DownFrame) error {
 	if f.GetBody() == nil && len(f.ProtoReflect().GetUnknown()) > 0 {
-		return tooOld(&ability.OutdatedError{Side: ability.Sidecar, Unknown: "the answer of the authority"})
+		return toUpgradeError(&ability.OutdatedError{Side: ability.Sidecar, Unknown: "the answer of the authority"})
 	}
-	return errOtherAnswer
+	return errUnexpectedResponse
 }
 
-// undecided is why an answer does not decide a command.
-func undecided(f *pb.DownFrame) error {
+// undecidedError is why a response does not decide a command.
+func undecidedError(f *pb.DownFrame) error {
 	if f.GetFault() == nil {
-		return errOtherAnswer
+		return errUnexpectedResponse
 	}
-	return faultError(f.GetFault())
+	return faultToError(f.GetFault())
 }
 
-// faultError turns an undecided answer into an error.
-func faultError(f *pb.Fault) error {
+func faultToError(f *pb.Fault) error {
 	if f.GetMalformed() {
 		return &node.MalformedError{Detail: f.GetMessage(), Reason: ownership.Reason(f.GetReason())}
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
-// TestARequestForSeveralScopesIsOneCommand, with all that it says; its answer has
+// TestARequestForSeveralScopesIsOneCommand, with all that it says; its response has
 // every lease.
 func TestARequestForSeveralScopesIsOneCommand(t *testing.T) {
 	t.Parallel()
@@ -92,9 +92,9 @@ func TestASetSaysHowRequestsStand(t *testing.T) {
 		Request: "r2", State: "waiting", Position: 2, HeldBy: &pb.Summary{Scope: target, Lease: "l9"},
 		Ahead: []*pb.Ahead{{Scope: target, Holder: &pb.Holder{Kind: "run", Id: "7"}, Why: "came earlier"}},
 	}}})
-	standing := receive(t, look)
-	require.NoError(t, standing.err)
-	require.Equal(t, 2, standing.got.Position)
-	require.Equal(t, "came earlier", standing.got.Ahead[0].Why)
-	require.Equal(t, "l9", standing.got.HeldBy.Lease)
+	position := receive(t, look)
+	require.NoError(t, position.err)
+	require.Equal(t, 2, position.got.Position)
+	require.Equal(t, "came earlier", position.got.Ahead[0].Why)
+	require.Equal(t, "l9", position.got.HeldBy.Lease)
 }

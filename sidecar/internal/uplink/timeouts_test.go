@@ -15,8 +15,8 @@ import (
 
 const patience = 20 * time.Second
 
-func impatient(addresses ...string) func(*uplink.Config) {
-	return func(c *uplink.Config) { c.Addresses, c.Patience = addresses, patience }
+func withHeartbeatTimeout(addresses ...string) func(*uplink.Config) {
+	return func(c *uplink.Config) { c.Addresses, c.HeartbeatTimeout = addresses, patience }
 }
 
 // A replica that was stopped takes heartbeats and answers nothing.
@@ -24,7 +24,7 @@ func TestFC07_AReplicaThatLeavesAHeartbeatWithoutAnswerIsLeft(t *testing.T) {
 	t.Parallel()
 	pki := tunneltest.NewPKI(t)
 	first, second := serveReplica(t, pki), serveReplica(t, pki)
-	f := runWith(t, pki, newRegistrar(), impatient(first.addr, second.addr))
+	f := runWith(t, pki, newRegistrar(), withHeartbeatTimeout(first.addr, second.addr))
 	s := first.register(t, "s1")
 	f.connected(s)
 	sent := f.beat(t.Context())
@@ -50,7 +50,7 @@ func TestAReplicaThatRenewsNothingIsLeftForAnother(t *testing.T) {
 			if alone {
 				addresses = addresses[:1]
 			}
-			f := runWith(t, pki, newRegistrar(), impatient(addresses...))
+			f := runWith(t, pki, newRegistrar(), withHeartbeatTimeout(addresses...))
 			s := first.register(t, "s1")
 			f.connected(s)
 			for range 2 {

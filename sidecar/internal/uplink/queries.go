@@ -12,67 +12,67 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// ask sends a question once, when there is a connection within ctx; without an
-// answer nothing is known.
-func (u *Uplink) ask(ctx context.Context, f *pb.UpFrame) (*pb.DownFrame, error) {
-	c, err := u.connection(ctx, true)
+// sendQuery sends a query once, if there is a connection within ctx. Without a response nothing is
+// known.
+func (u *Uplink) sendQuery(ctx context.Context, f *pb.UpFrame) (*pb.DownFrame, error) {
+	c, err := u.awaitConn(ctx, true)
 	if err != nil {
 		return nil, err
 	}
-	down, err := c.ask(ctx, f)
+	down, err := c.roundTrip(ctx, f)
 	if err != nil {
 		return nil, err
 	}
 	if f := down.GetFault(); f != nil {
-		return nil, faultError(f)
+		return nil, faultToError(f)
 	}
 	return down, nil
 }
 
 // Confirm implements keeper.Link.
 func (u *Uplink) Confirm(ctx context.Context, c node.Confirmation) (lease.Answer, error) {
-	down, err := u.ask(ctx, &pb.UpFrame{Body: &pb.UpFrame_Confirm{Confirm: &pb.Confirm{
+	down, err := u.sendQuery(ctx, &pb.UpFrame{Body: &pb.UpFrame_Confirm{Confirm: &pb.Confirm{
 		Session: c.Session, Nonce: c.Nonce, Lease: toRef(c.Lease), Effect: wire.ToEffect(c.Effect, u.cfg.Node),
 	}}})
 	if err != nil {
 		return lease.Answer{}, fmt.Errorf("ask for a confirmation: %w", err)
 	}
 	if down.GetAnswer() == nil {
-		return lease.Answer{}, fmt.Errorf("ask for a confirmation: %w", otherAnswer(down))
+		return lease.Answer{}, fmt.Errorf("ask for a confirmation: %w", unexpectedResponseError(down))
 	}
 	return wire.FromAnswer(down.GetAnswer())
 }
 
 // Evidence asks what the former holders of a scope left behind.
 func (u *Uplink) Evidence(ctx context.Context, scope string) (node.Evidence, error) {
-	down, err := u.ask(ctx, &pb.UpFrame{Body: &pb.UpFrame_Evidence{Evidence: &pb.EvidenceQuery{Scope: scope}}})
+	down, err := u.sendQuery(ctx, &pb.UpFrame{Body: &pb.UpFrame_Evidence{Evidence: &pb.EvidenceQuery{Scope: scope}}})
 	if err != nil {
 		return node.Evidence{}, fmt.Errorf("ask for evidence: %w", err)
 	}
 	if down.GetEvidence() == nil {
-		return node.Evidence{}, fmt.Errorf("ask for evidence: %w", otherAnswer(down))
+		return node.Evidence{}, fmt.Errorf("ask for evidence: %w", unexpectedResponseError(down))
 	}
 	return fromEvidence(down.GetEvidence())
 }
 
 // Blocked asks which scopes of these kinds wait for a reconciler.
 func (u *Uplink) Blocked(ctx context.Context, kinds []string) ([]lease.Record, error) {
-	return u.blocked(ctx, &pb.BlockedQuery{Kinds: kinds})
+	return u.queryBlockedScopes(ctx, &pb.BlockedQuery{Kinds: kinds})
 }
 
 // ToClean asks which of the scopes that this node has reset hooks for wait for
 // one.
 func (u *Uplink) ToClean(ctx context.Context, patterns []string) ([]lease.Record, error) {
-	return u.blocked(ctx, &pb.BlockedQuery{Cleaning: patterns})
+	return u.queryBlockedScopes(ctx, &pb.BlockedQuery{Cleaning: patterns})
 }
 
-func (u *Uplink) blocked(ctx context.Context, q *pb.BlockedQuery) ([]lease.Record, error) {
-	down, err := u.ask(ctx, &pb.UpFrame{Body: &pb.UpFrame_Blocked{Blocked: q}})
+func (u *Uplink) queryBlockedScopes(ctx context.Context, q *pb.BlockedQuery) ([]lease.Record, error) {
+	down, err := u.sendQuery(ctx, &pb.UpFrame{Body: &pb.UpFrame_Blocked{Blocked: q}})
 	if err != nil {
 		return nil, fmt.Errorf("ask for blocked scopes: %w", err)
 	}
 	if down.GetBlocked() == nil {
-		return nil, fmt.Errorf("ask for blocked scopes: %w", otherAnswer(down))
+		return nil, fmt.Errorf("ask for blocked scopes: %w", unexpectedResponseError(down))
 	}
 	var out []lease.Record
 	for _, m := range down.GetBlocked().GetScopes() {
@@ -117,7 +117,7 @@ func fromEvidence(m *pb.Evidence) (node.Evidence, error) {
 
 // Vouch implements proxy.TokenSigner: a signed token for a lease of this node.
 func (u *Uplink) Vouch(ctx context.Context, t ownership.Term) (string, time.Duration, error) {
-	c, err := u.connection(ctx, true)
+	c, err := u.awaitConn(ctx, true)
 	if err != nil {
 		return "", 0, fmt.Errorf("ask for a signed token: %w", err)
 	}

@@ -1,0 +1,126 @@
+package uplink
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"net"
+	"time"
+
+	"github.com/forgeyard/concurrency/shared/tunnel"
+)
+
+var (
+	// errHeartbeatTimeout abandons a replica that is connected and does not respond: it is paused,
+	// or its store does not respond.
+	errHeartbeatTimeout = errors.New("a heartbeat was not answered in time")
+	// errNoRenewals abandons a replica that responds, but renews nothing.
+	errNoRenewals = errors.New("no heartbeat was renewed for too long")
+)
+
+// maxTimeoutFactor bounds how much the timeouts grow after replicas were too slow. When all are
+// slow, failing over makes them slower (FC-41).
+const maxTimeoutFactor = 8
+
+// scaleTimeout multiplies d by the current timeout factor.
+func (u *Uplink) scaleTimeout(d time.Duration) time.Duration {
+	return d * time.Duration(max(u.timeoutFactor.Load(), 1))
+}
+
+// doubleTimeoutFactor gives the next replica more time, after one was too slow.
+func (u *Uplink) doubleTimeoutFactor() {
+	u.timeoutFactor.Store(min(2*max(u.timeoutFactor.Load(), 1), maxTimeoutFactor))
+}
+
+// abandonReplica closes the connection, so that the next replica is tried.
+func (u *Uplink) abandonReplica(c *conn, why error) {
+	u.doubleTimeoutFactor()
+	c.closeWithError(why)
+}
+
+func isTimeout(err error) bool {
+	var timeout net.Error
+	return errors.Is(err, context.DeadlineExceeded) || (errors.As(err, &timeout) && timeout.Timeout())
+}
+
+// maxHandshakeTimeout bounds the scaled timeouts of a tunnel.
+const maxHandshakeTimeout = 5 * time.Second
+
+func (u *Uplink) tunnelOptions() tunnel.Options {
+	o := u.cfg.Tunnel
+	for _, d := range []*time.Duration{&o.HandshakeTimeout, &o.WriteTimeout} {
+		*d = max(*d, min(u.scaleTimeout(*d), maxHandshakeTimeout))
+	}
+	return o
+}
+
+// startHeartbeatTimer abandons the replica unless the returned function is called in time.
+func (u *Uplink) startHeartbeatTimer(c *conn) (answered func(renewed bool)) {
+	if u.cfg.HeartbeatTimeout <= 0 {
+		return func(bool) {}
+	}
+	began := u.cfg.Clock.Boot()
+	timer := u.cfg.Clock.NewTimer(u.scaleTimeout(u.cfg.HeartbeatTimeout))
+	done := make(chan struct{})
+	go func() {
+		defer timer.Stop()
+		select {
+		case <-timer.C():
+			select {
+			case <-done: // it has answered, and this goroutine came late
+			default:
+				u.abandonReplica(c, errHeartbeatTimeout)
+			}
+		case <-done:
+		case <-c.done:
+		}
+	}()
+	return func(renewed bool) {
+		close(done)
+		if renewed && u.cfg.Clock.Boot().Sub(began) < u.cfg.HeartbeatTimeout {
+			u.timeoutFactor.Store(1)
+		}
+	}
+}
+
+// failOverIfNotRenewing abandons a replica that has renewed nothing for too long, if there is
+// another one to try. The replica does respond, so the next heartbeat may succeed: after a Postgres
+// outage of a few seconds, staying is faster.
+func (u *Uplink) failOverIfNotRenewing(c *conn, served bool) {
+	now := u.cfg.Clock.Boot()
+	c.mu.Lock()
+	if served {
+		c.lastRenewed = now
+	}
+	silent := now.Sub(c.lastRenewed)
+	c.mu.Unlock()
+	if u.cfg.HeartbeatTimeout > 0 && len(u.cfg.Addresses) > 1 && silent >= u.scaleTimeout(2*u.cfg.HeartbeatTimeout) {
+		u.abandonReplica(c, errNoRenewals)
+	}
+}
+
+// overloadError says that a replica is overloaded.
+type overloadError struct {
+	cause      error
+	retryAfter time.Duration
+}
+
+// Error implements error.
+func (e *overloadError) Error() string { return e.cause.Error() }
+
+// Unwrap implements errors.
+func (e *overloadError) Unwrap() error { return e.cause }
+
+// maxRetryAfter bounds the delay that a replica may ask for.
+const maxRetryAfter = 30 * time.Second
+
+// overloadBackoff returns the pause before the next attempt: what the replica asked for, plus up to
+// as much jitter, so that rejected nodes do not all retry together (FC-41).
+func overloadBackoff(err error, pause time.Duration) time.Duration {
+	var overload *overloadError
+	if !errors.As(err, &overload) || overload.retryAfter <= 0 {
+		return pause
+	}
+	asked := min(overload.retryAfter, maxRetryAfter)
+	return max(pause, asked+rand.N(asked))
+}
