@@ -15,7 +15,7 @@
 //   - A store that ignores If-Match or If-None-Match is refused before the pointer is moved
 //     (TestAStoreThatIgnoresAConditionIsRefused).
 //
-// # Not promised
+// # Not guaranteed
 //
 //   - Protection of objects that are written by other means. An ETag of S3 depends on the content
 //     only, so that If-Match on a plain object admits an outdated write when the same content is

@@ -18,8 +18,8 @@ import (
 // maxText bounds the text of a pointer, in bytes.
 const maxText = 1 << 20
 
-// attempts bounds how often Point begins anew because others wrote meanwhile.
-const attempts = 20
+// maxAttempts bounds how often Point begins anew because others wrote meanwhile.
+const maxAttempts = 20
 
 // ErrContended says that others wrote all the time. Nothing was changed.
 var ErrContended = errors.New("s3pointer: too many writers at once")
@@ -54,7 +54,7 @@ type mark struct {
 
 // Target returns where the pointer leads, or "" when it was never moved.
 func (p Pointer) Target(ctx context.Context) (string, error) {
-	v, _, err := p.read(ctx)
+	v, _, err := p.readVersion(ctx)
 	return v.Target, err
 }
 
@@ -70,36 +70,36 @@ func (p Pointer) Point(ctx context.Context, keys []guard.Key, m guard.Mark, targ
 	if err != nil {
 		return fmt.Errorf("move %s: %w", p.URL, err)
 	}
-	for range attempts {
-		now, etag, err := p.read(ctx)
+	for range maxAttempts {
+		now, etag, err := p.readVersion(ctx)
 		if err != nil {
 			return err
 		}
-		next, err := now.raised(keys, m)
+		next, err := now.withRaisedMarks(keys, m)
 		if err != nil {
 			return err
 		}
 		if etag == "" { // the tests need an object: begin with a pointer that leads nowhere
-			if _, err := p.write(ctx, version{Writes: 1, Marks: now.Marks}, ""); err != nil {
+			if _, err := p.writeIfMatch(ctx, version{Writes: 1, Marks: now.Marks}, ""); err != nil {
 				return err
 			}
 			continue
 		}
 		if now.Tested != at.Host {
-			if err := p.test(ctx, now); err != nil {
+			if err := p.checkConditionalWrites(ctx, now); err != nil {
 				return err
 			}
 		}
 		next.Target, next.Writes, next.Tested = target, now.Writes+1, at.Host
-		if written, err := p.write(ctx, next, etag); written || err != nil {
+		if written, err := p.writeIfMatch(ctx, next, etag); written || err != nil {
 			return err
 		}
 	}
 	return fmt.Errorf("%w: %s", ErrContended, p.URL)
 }
 
-// raised judges the offered mark under every key, and returns the version with it.
-func (v version) raised(keys []guard.Key, offered guard.Mark) (version, error) {
+// withRaisedMarks checks the offered mark under every key, and returns the version with it.
+func (v version) withRaisedMarks(keys []guard.Key, offered guard.Mark) (version, error) {
 	v.Marks = maps.Clone(v.Marks)
 	for _, k := range keys {
 		var seen guard.Mark
@@ -121,11 +121,11 @@ func (v version) raised(keys []guard.Key, offered guard.Mark) (version, error) {
 // noVersion is an ETag that no version has.
 const noVersion = `"00000000000000000000000000000000"`
 
-// test sends two writes that the store must refuse: one for a version that there is not, and one
-// for a new object. If the store does not refuse them, it has the same version as before.
-func (p Pointer) test(ctx context.Context, now version) error {
+// checkConditionalWrites sends two writes that the store must refuse: one for a version that there
+// is not, and one for a new object. If the store does not refuse them, it has the same version as before.
+func (p Pointer) checkConditionalWrites(ctx context.Context, now version) error {
 	for _, c := range []struct{ header, etag string }{{"If-Match", noVersion}, {"If-None-Match", ""}} {
-		written, err := p.write(ctx, now, c.etag)
+		written, err := p.writeIfMatch(ctx, now, c.etag)
 		if err != nil {
 			return err
 		}
@@ -136,10 +136,10 @@ func (p Pointer) test(ctx context.Context, now version) error {
 	return nil
 }
 
-// read returns the present version and its ETag, which is "" when there is none.
-func (p Pointer) read(ctx context.Context) (v version, etag string, err error) {
+// readVersion returns the present version and its ETag, which is "" when there is none.
+func (p Pointer) readVersion(ctx context.Context) (v version, etag string, err error) {
 	v.Marks = map[string]mark{}
-	resp, err := p.send(ctx, http.MethodGet, nil, nil)
+	resp, err := p.sendRequest(ctx, http.MethodGet, nil, nil)
 	if err != nil {
 		return v, "", err
 	}
@@ -159,8 +159,8 @@ func (p Pointer) read(ctx context.Context) (v version, etag string, err error) {
 	return v, resp.Header.Get("ETag"), nil
 }
 
-// write reports whether the version took the place of the one with that ETag.
-func (p Pointer) write(ctx context.Context, v version, etag string) (bool, error) {
+// writeIfMatch reports whether the version took the place of the one with that ETag.
+func (p Pointer) writeIfMatch(ctx context.Context, v version, etag string) (bool, error) {
 	text, err := json.Marshal(v)
 	if err != nil {
 		return false, fmt.Errorf("write %s: %w", p.URL, err)
@@ -169,7 +169,7 @@ func (p Pointer) write(ctx context.Context, v version, etag string) (bool, error
 	if etag == "" {
 		only = http.Header{"If-None-Match": {"*"}}
 	}
-	resp, err := p.send(ctx, http.MethodPut, only, text)
+	resp, err := p.sendRequest(ctx, http.MethodPut, only, text)
 	if err != nil {
 		return false, err
 	}
@@ -186,7 +186,7 @@ func (p Pointer) write(ctx context.Context, v version, etag string) (bool, error
 	return false, fmt.Errorf("write %s: status %d: %s", p.URL, resp.StatusCode, why)
 }
 
-func (p Pointer) send(ctx context.Context, method string, header http.Header, text []byte) (*http.Response, error) {
+func (p Pointer) sendRequest(ctx context.Context, method string, header http.Header, text []byte) (*http.Response, error) {
 	r, err := http.NewRequestWithContext(ctx, method, p.URL, bytes.NewReader(text))
 	if err != nil {
 		return nil, fmt.Errorf("%s %s: %w", method, p.URL, err)
