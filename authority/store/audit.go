@@ -13,7 +13,7 @@ import (
 // AuditLog is the part of the contract that searches the audit log and keeps its chain of
 // hashes. No method takes a lock that Transact needs, except the one writer of an embedded store.
 type AuditLog interface {
-	// FindAudit lists the lines that match, newest first, from behind after on if that is not nil.
+	// FindAudit lists the lines that match, newest first, starting after the key after if that is not nil.
 	FindAudit(ctx context.Context, f AuditFilter, after *AuditKey, limit int) ([]AuditLine, error)
 	// CountAudit counts the lines that match, up to most.
 	CountAudit(ctx context.Context, f AuditFilter, most int) (int, error)
@@ -68,11 +68,11 @@ type Actors string
 // The kinds of actors.
 const (
 	Everybody Actors = ""
-	People    Actors = "people" // and jobs that override a freeze, because a person told them to
+	People    Actors = "people" // operators, and jobs that override a freeze because an operator told them to
 	Nodes     Actors = "nodes"  // all others, the authority too
 )
 
-// What marks the lines of people. The partial indexes of the SQL stores repeat both.
+// What marks the lines of operators. The partial indexes of the SQL stores contain both texts.
 const (
 	PersonPrefix     = "person:"
 	FreezeOverridden = "freeze-overridden"
@@ -102,7 +102,7 @@ func WholeTenants(pattern string) bool {
 	return pattern == "*" || rest == "*"
 }
 
-// OfPeople reports whether only lines of people can match. A store finds those without reading
+// OfPeople reports whether only lines of operators can match. A store finds those without reading
 // the others.
 func (f AuditFilter) OfPeople() bool {
 	return f.By == People || strings.HasPrefix(f.Actor, PersonPrefix)
@@ -117,12 +117,12 @@ func (f AuditFilter) Matches(a lease.Audit) bool {
 	on := func(pattern string) bool {
 		return a.Scope != "" && scope.Match(pattern, a.Scope) && (WholeTenants(pattern) || !strings.Contains(a.Scope, " "))
 	}
-	byPerson := strings.HasPrefix(a.Actor, PersonPrefix) || a.Action == FreezeOverridden
+	byOperator := strings.HasPrefix(a.Actor, PersonPrefix) || a.Action == FreezeOverridden
 	has := func(text string) bool { return strings.Contains(strings.ToLower(text), strings.ToLower(f.Text)) }
 	return (f.On == nil || *f.On == a.Scope) &&
 		!slices.ContainsFunc(f.Within, func(patterns []string) bool { return !slices.ContainsFunc(patterns, on) }) &&
 		!a.At.Before(f.Since) && (f.Until.IsZero() || a.At.Before(f.Until)) &&
-		(f.By == Everybody || byPerson == (f.By == People)) && (f.Actor == "" || f.Actor == a.Actor) &&
+		(f.By == Everybody || byOperator == (f.By == People)) && (f.Actor == "" || f.Actor == a.Actor) &&
 		(len(f.Actions) == 0 || slices.Contains(f.Actions, a.Action)) && (f.Node == "" || f.Node == a.Node) &&
 		(has(a.Scope) || has(a.Node) || has(a.Actor))
 }

@@ -18,8 +18,7 @@
 //     locked (FC-93). The cost does not grow with the queue, and is zero for a scope without
 //     waiters.
 //   - An idempotency record is locked by its name, even before it exists, and loaded with the
-//     session of its owner. It is deleted only when it has an outcome and its retention is
-//     over (FC-66).
+//     session of its owner. It is deleted only when it has an outcome and its retention has passed (FC-66).
 //   - One row for each key is written (FC-96). Epochs are columns, never a sequence (FC-50).
 //   - The context of a caller never cancels a commit (FC-55). An error that leaves the outcome
 //     open is ErrOutcomeUnknown: the same command ids may be sent again, and run once.

@@ -13,60 +13,58 @@ import (
 	"github.com/forgeyard/concurrency/shared/nodehealth"
 )
 
-// NodeState says whether a node may come.
+// NodeState says whether a node may connect.
 type NodeState string
 
-// The states of a node. One that nobody decided about is admitted: its
-// certificate was enough.
+// The states of a node. Without a decision of an operator, its certificate is enough to admit it.
 const (
 	NodeAdmitted NodeState = "admitted"
-	NodeRevoked  NodeState = "revoked" // refused, its certificates and its enrolment, until it is restored
-	NodeRemoved  NodeState = "removed" // refused with the certificates that it has; a new enrolment admits it
+	NodeRevoked  NodeState = "revoked" // its certificates and its enrolment are rejected until it is restored
+	NodeRemoved  NodeState = "removed" // its present certificates are rejected; a new enrolment admits it
 )
 
-// Certificate is what a node proved itself with.
+// Certificate describes the certificate that a node has authenticated with.
 type Certificate struct {
 	Issuer    string // key that signed it
 	IssuedAt  time.Time
 	ExpiresAt time.Time
 }
 
-// Node is what the authority knows of a node beside its sessions. A node that
-// never came and about which nobody decided has an empty Name. A name with other tenants
-// is another node.
+// Node is what the authority knows of a node beside its sessions. A node that has never connected
+// and has no decision of an operator has an empty Name. A name with other tenants is another node.
 type Node struct {
 	Name        string
-	Tenants     []string // none: a decision about any node that comes with that name
+	Tenants     []string // none: a decision about any node with that name
 	State       NodeState
 	Reason      string
 	ChangedBy   string
 	ChangedAt   time.Time // zero: never
-	AdmitFrom   time.Time // certificates issued earlier are refused
+	AdmitFrom   time.Time // certificates issued earlier are rejected
 	Certificate Certificate
 	SeenAt      time.Time
-	ReportedAt  time.Time // when it said last which of its effects have no outcome; zero: never
-	Via         string    // the replica that it came to last
-	Software    string    // program and build that it came with last
+	ReportedAt  time.Time // when it last reported which of its effects have no outcome; zero: never
+	Via         string    // the replica that it last connected to
+	Software    string    // program and build at its last connection
 	Health      nodehealth.Health
-	OneJob      bool // its sidecar ends with its job, as it said at its last visit
+	OneJob      bool // its sidecar ends with its job, as reported at its last connection
 }
 
-// Visit is a node that comes with a certificate.
+// Visit is a connection or an enrolment of a node, with its certificate.
 type Visit struct {
 	Node        string
 	Tenants     []string
 	Certificate Certificate
 	Enrolled    bool   // the certificate was made just now
-	Via         string // the replica; empty: leaves what is known
-	Software    string // program and build; empty: leaves what is known
+	Via         string // the replica; empty: keeps the stored value
+	Software    string // program and build; empty: keeps the stored value
 	OneJob      bool
 }
 
 // Transient reports whether the node may be forgotten when it has no session: it serves one job, and
-// no person has decided about it.
+// no operator has decided about it.
 func (n Node) Transient() bool { return n.OneJob && n.State == NodeAdmitted && n.ChangedAt.IsZero() }
 
-// Refuses says why a certificate of the node is not taken; empty: it is.
+// Refuses returns why a certificate of the node is rejected, or "" if it is accepted.
 func (n Node) Refuses(c Certificate) string {
 	switch {
 	case n.State == NodeRevoked || n.State == NodeRemoved:
@@ -80,9 +78,10 @@ func (n Node) Refuses(c Certificate) string {
 // Of reports whether the node has exactly these tenants.
 func (n Node) Of(tenants []string) bool { return slices.Equal(Ordered(n.Tenants), Ordered(tenants)) }
 
-// Refusal says why a node of these tenants is not taken with a certificate; empty: it is.
-// named are all nodes of its name. A node that never came for exactly these tenants may be
-// one that was refused, with an older certificate: each of them that shares a tenant counts.
+// Refusal returns why a node of these tenants is rejected with a certificate, or "" if it is
+// accepted. named are all nodes of its name. A node that has never connected with exactly these
+// tenants may be a rejected one with an older certificate, so each of them that shares a tenant
+// counts.
 func Refusal(named []Node, tenants []string, c Certificate) string {
 	if own := slices.IndexFunc(named, func(n Node) bool { return n.Of(tenants) }); own >= 0 {
 		return named[own].Refuses(c)
@@ -98,27 +97,27 @@ func Refusal(named []Node, tenants []string, c Certificate) string {
 // NodeKey is the key of a node whose name was taken by a node of other tenants. The first
 // one has its name alone as its key, as in the version before, whose programs read it.
 func NodeKey(name string, tenants []string) string {
-	return name + keySign + strings.Join(Ordered(tenants), "+")
+	return name + keySeparator + strings.Join(Ordered(tenants), "+")
 }
 
 // NodeNamed is the name in a key.
 func NodeNamed(key string) string {
-	name, _, _ := strings.Cut(key, keySign)
+	name, _, _ := strings.Cut(key, keySeparator)
 	return name
 }
 
-const keySign = "@" // in no name
+const keySeparator = "@" // in no name
 
 // Ordered is how a store writes the tenants of a node.
 func Ordered(tenants []string) []string {
 	return append([]string{}, slices.Compact(slices.Sorted(slices.Values(tenants)))...) // none is an empty list
 }
 
-// NodeChange is a person's decision about a node.
+// NodeChange is an operator's decision about a node.
 type NodeChange struct {
 	Name    string
 	Tenants []string  // all that it has
-	From    NodeState // the state that the decision was made upon; empty: none was known
+	From    NodeState // the state that the decision is based on; empty: none was known
 	To      NodeState
 	By      string
 	Reason  string
@@ -144,23 +143,24 @@ func (t JoinToken) Fingerprint() string { return hex.EncodeToString(t.Hash[:8]) 
 
 // Fleet is the part of the contract about nodes and their enrolment.
 type Fleet interface {
-	// SeeNode records a visit and returns what is known of the node. After an enrolment a removed node is admitted again, with
-	// certificates from that one on. A decision about any node that comes with that name is returned instead.
+	// SeeNode records a visit and returns what is known of the node. An enrolment admits a removed
+	// node again, with certificates from that one on. If there is a decision about any node with
+	// that name, it is returned instead.
 	SeeNode(ctx context.Context, v Visit) (Node, error)
 	// Nodes lists them by name; Named only those of one name, Refused only those that are
 	// not admitted.
 	Nodes(ctx context.Context) ([]Node, error)
 	Named(ctx context.Context, name string) ([]Node, error)
 	Refused(ctx context.Context) ([]Node, error)
-	// NodeReported notes that a node has said which of its effects have no outcome. A cut of the
-	// history deletes these notes, because the clock may have been set back since.
+	// NodeReported records that a node has reported which of its effects have no outcome. A data
+	// loss deletes these times, because the clock may have been set back since.
 	NodeReported(ctx context.Context, name string, tenants []string, at time.Time) error
 	// ReportHealth merges each report into the Health of its node. It skips nodes that were never seen.
 	// There is at most one report for a node.
 	ReportHealth(ctx context.Context, reports []HealthReport) error
-	// ChangeNode writes a decision and its audit line, both or none. A removed
-	// node that is admitted is so with certificates issued from now on. It fails
-	// with ErrConflict when the node's state is not c.From any more.
+	// ChangeNode writes a decision and its audit line, both or none. A removed node that is admitted
+	// again needs a certificate issued from now on. It fails with ErrConflict when the node's state is
+	// not c.From any more.
 	ChangeNode(ctx context.Context, c NodeChange) error
 
 	PutJoinToken(ctx context.Context, t JoinToken) error
@@ -175,10 +175,10 @@ type Fleet interface {
 	Record(ctx context.Context, a lease.Audit) error
 }
 
-// OpenCut returns the time of the earliest cut of the history that still keeps a scope closed, or zero.
+// OpenCut returns the time of the earliest data loss that still keeps a scope closed, or zero.
 //
-// A node whose session has ended since then may not have reported yet. A further cut therefore sets
-// the end of such a session to its own time, so that the node is still waited for.
+// A node whose session has ended since then may not have reported yet. A further data loss therefore
+// sets the end of such a session to its own time, so that the node is still waited for.
 func (l Loaded) OpenCut() (first time.Time) {
 	for _, r := range l.Scopes {
 		if at := r.ForgottenAt; !at.IsZero() && (first.IsZero() || at.Before(first)) {

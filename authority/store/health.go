@@ -27,7 +27,7 @@ type Health interface {
 	// Replicas lists the incarnations that have renewed their rows within live, by id.
 	Replicas(ctx context.Context, live time.Duration) (Replicas, error)
 
-	// PutNote stores what an incarnation tells the others about itself. It also deletes the notes
+	// PutNote stores what an incarnation reports to the others about itself. It also deletes the notes
 	// of incarnations that have no row any more.
 	PutNote(ctx context.Context, incarnation, note string) error
 
@@ -43,7 +43,7 @@ type Health interface {
 type Survey struct {
 	Now        time.Time
 	Generation epoch.Generation
-	CutAt      time.Time // of the last cut of the history; zero: none
+	CutAt      time.Time // of the last data loss; zero: none
 
 	Leases    []lease.Lease // not ended
 	Unsettled []lease.Lease
@@ -52,21 +52,21 @@ type Survey struct {
 	Promises  []reservation.Reservation // stored as pending or active
 	Sessions  []lease.Session           // not ended, and those that Leases and Waiters name
 	Scopes    []lease.Record            // not open, and those that Leases, Waiters and Promises name
-	Nodes     []Node                    // those that Sessions name, and their namesakes
+	Nodes     []Node                    // those that Sessions name, and others of the same names
 }
 
 // MissingSessions lists the sessions that Leases and Waiters name and Sessions lacks.
 func (s Survey) MissingSessions() []string {
-	seen := map[string]bool{"": true} // a person's lease has no session
+	seen := map[string]bool{"": true} // an operator's lease has no session
 	for _, v := range s.Sessions {
 		seen[v.ID] = true
 	}
 	out := []string{}
 	for _, l := range s.Leases {
-		out = addNew(out, seen, l.Session)
+		out = appendIfUnseen(out, seen, l.Session)
 	}
 	for _, w := range s.Waiters {
-		out = addNew(out, seen, w.Session)
+		out = appendIfUnseen(out, seen, w.Session)
 	}
 	return out
 }
@@ -88,22 +88,22 @@ func (s Survey) MissingScopes() []scope.Scope {
 	}
 	var out []scope.Scope
 	for _, l := range s.Leases {
-		out = addNew(out, seen, l.Scope)
+		out = appendIfUnseen(out, seen, l.Scope)
 	}
 	for _, w := range s.Waiters {
 		for _, a := range w.Asks {
-			out = addNew(out, seen, a.Scope)
+			out = appendIfUnseen(out, seen, a.Scope)
 		}
 	}
 	for _, r := range s.Promises {
 		if on, err := scope.Parse(r.On); err == nil && r.Kind != reservation.Freeze {
-			out = addNew(out, seen, on)
+			out = appendIfUnseen(out, seen, on)
 		}
 	}
 	return out
 }
 
-func addNew[T comparable](list []T, seen map[T]bool, v T) []T {
+func appendIfUnseen[T comparable](list []T, seen map[T]bool, v T) []T {
 	if seen[v] {
 		return list
 	}
@@ -144,7 +144,7 @@ type Database struct {
 
 	Path     string // of an embedded database
 	LogBytes int64  // size of its write-ahead log
-	Disks    []Disk // that hold it and its outside memory
+	Disks    []Disk // that hold it and its restore marker
 }
 
 // Transaction is an open transaction of a database server.

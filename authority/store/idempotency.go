@@ -10,11 +10,10 @@ import (
 	"github.com/forgeyard/concurrency/shared/idempotency"
 )
 
-// Keys are idempotency records as people see them. What a transaction needs of them
-// it finds in Loaded.
+// Keys lists idempotency records for operators. A transaction finds those that it needs in Loaded.
 type Keys interface {
 	// Keys lists them, those without an outcome first, then the newest first. Their
-	// states are the stored ones: idempotency.At says what time has made of them.
+	// states are the stored ones: idempotency.At returns the state at a given time.
 	Keys(ctx context.Context, f KeyFilter) ([]idempotency.Record, error)
 }
 
@@ -31,7 +30,7 @@ type KeyFilter struct {
 }
 
 // Open reports whether f selects only records without an outcome: few, and the ones that
-// people look for.
+// operators look for.
 func (f KeyFilter) Open() bool {
 	return len(f.States) > 0 && !slices.ContainsFunc(f.States, idempotency.State.Terminal)
 }
@@ -45,7 +44,7 @@ func EncodeKey(r idempotency.Record) string {
 	return string(text)
 }
 
-// DecodeKey reads it.
+// DecodeKey reverses EncodeKey.
 func DecodeKey(text string) (idempotency.Record, error) {
 	var r idempotency.Record
 	if err := json.Unmarshal([]byte(text), &r); err != nil {

@@ -6,9 +6,9 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// The SQL stores write a keep as the lease of a person with the purpose work, which no person has.
-// The previous version knows no other lease without a session. It honours this row until its limit,
-// and would take any other for the lease of a dead node.
+// The SQL stores write a keep as the lease of an operator with the purpose work, which no operator
+// has. The previous version knows no other lease without a session. It honours this row until its
+// limit, and would take any other for the lease of a dead node.
 
 const keepPrefix = string(lease.HolderPipeline) + ":"
 
@@ -23,7 +23,7 @@ func EncodeHolder(h lease.Holder) lease.Holder {
 	return h
 }
 
-// DecodeHolder reads it.
+// DecodeHolder reverses EncodeHolder.
 func DecodeHolder(h lease.Holder, p lease.Purpose) lease.Holder {
 	if h.Kind == lease.HolderPerson && p == lease.Work {
 		return lease.Holder{Kind: lease.HolderPipeline, ID: strings.TrimPrefix(h.ID, keepPrefix)}

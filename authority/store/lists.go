@@ -13,7 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-// Counts are the totals of the lists for people. A count loads no record, and ignores the
+// Counts are the totals of the lists for operators. A count loads no record, and ignores the
 // fields After and Limit of its filter.
 type Counts interface {
 	CountLeases(ctx context.Context, f LeaseFilter) (int, error)
@@ -24,8 +24,8 @@ type Counts interface {
 	CountClosed(ctx context.Context, of Selection) (int, error)
 	// HeldBySession counts the leases that have not ended, by the id of their session.
 	HeldBySession(ctx context.Context, of Selection) (map[string]int, error)
-	// Positions tells where these requests stand in each of their queues. Parked requests count,
-	// and a request that waits no more has no position.
+	// Positions returns the position of these requests in each of their queues. Parked requests
+	// count, and a request that no longer waits has no position.
 	Positions(ctx context.Context, requests []string) (map[InQueue]int, error)
 }
 
@@ -67,7 +67,7 @@ func (s Selection) Selects(text string) bool {
 // Cursor is the place of a row in its list. A filter with a cursor in After selects the rows that
 // follow it, whether or not that row still exists.
 //
-// Requests, promises and idempotency records are listed in two parts: first those that are open,
+// Requests, reservations and idempotency records are listed in two parts: first those that are open,
 // then those that have ended. The field AsOf of their filters keeps a row in the first part if it
 // ended after that time. With the same AsOf for all pages no row is listed twice.
 type Cursor struct {
@@ -103,7 +103,7 @@ func (f WaiterFilter) Cursor(w waitqueue.Waiter) Cursor {
 	return Cursor{Ended: true, ID: w.ID}
 }
 
-// Cursor returns the place of a stored promise in the list of f.
+// Cursor returns the place of a stored reservation in the list of f.
 func (f PromiseFilter) Cursor(r reservation.Reservation) Cursor {
 	alive := r.State.Alive() && (f.AsOf.IsZero() || r.ExpiresAt.IsZero() || endedAfter(r.ExpiresAt, f.AsOf))
 	return Cursor{Ended: !alive && !endedAfter(r.EndedAt, f.AsOf), ID: r.ID}

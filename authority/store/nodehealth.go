@@ -7,7 +7,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/nodehealth"
 )
 
-// HealthReport is what a node has said about itself.
+// HealthReport is what a node has reported about itself.
 type HealthReport struct {
 	Node    string
 	Tenants []string

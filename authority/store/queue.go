@@ -13,24 +13,21 @@ import (
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-// Queues are the reads of who waits, beside what Transact loads, and the one
-// write that concerns all of them.
+// Queues has the reads of waiters outside Transact, and the one write that concerns all queues.
 type Queues interface {
 	// Waiters lists requests: those that wait in the order in which they are
 	// served, then the others, newest first.
 	Waiters(ctx context.Context, f WaiterFilter) ([]waitqueue.Waiter, error)
 
-	// Ahead counts who waits for s and is served before that key, up to most, and
-	// lists the last limit of them, the nearest first. Parked ones hold up nobody
-	// and do not count.
+	// Ahead counts the waiters for s that are served before that key, up to most, and lists the
+	// last limit of them, the nearest first. Parked ones block no request and do not count.
 	Ahead(ctx context.Context, s scope.Scope, before waitqueue.Key, most, limit int) (int, []waitqueue.Waiter, error)
 
-	// Ring reads everybody who could be part of a ring of waiters, with the leases
-	// of their operations, in one snapshot.
+	// Ring reads the candidates for a deadlock cycle, with the leases of their operations, in one
+	// snapshot.
 	Ring(ctx context.Context) ([]waitqueue.Waiter, []lease.Lease, error)
 
-	// Rouse makes every scope due that somebody waits for: what holds for them may
-	// have changed.
+	// Rouse marks every scope that has waiters as due, because their policy may have changed.
 	Rouse(ctx context.Context) error
 }
 
@@ -46,32 +43,32 @@ type WaiterFilter struct {
 	Holder lease.Holder // without an id: all of its kind
 	Search string       // in scope, holder, node or id; see Fold
 	FromID string       // only this id and higher ones
-	Ended  bool         // those that wait no more, too
+	Ended  bool         // also those that no longer wait
 	AsOf   time.Time    // see Cursor
 	After  *Cursor
 	Limit  int
 }
 
-// AtOnce is when a scope is due at once: a time that has come by every clock, also
-// by one that is set back afterwards.
+// AtOnce is the time for a scope that is due immediately. It is in the past by every clock, also by
+// one that is set back afterwards.
 func AtOnce() time.Time { return time.Unix(1, 0).UTC() }
 
-// OverdueLimit is how many waiters whose time or session is over are loaded
+// OverdueLimit is how many waiters whose wait or session has expired are loaded
 // beside the first ones.
 const OverdueLimit = 256
 
-// Place is where a request stands in the queues of its scopes.
+// Place is the part of a scope's queue that a request is in.
 type Place string
 
 // The places.
 const (
-	PlaceNext   Place = "next"   // in order
-	PlaceParked Place = "parked" // in order too, but passed over until this scope lets it go on
-	PlaceAside  Place = "aside"  // until another one does
-	PlacePast   Place = "past"   // it waits no more
+	PlaceNext   Place = "next"   // served in queue order
+	PlaceParked Place = "parked" // keeps its position, but is skipped until this scope unparks it
+	PlaceAside  Place = "aside"  // skipped until another scope unparks it
+	PlacePast   Place = "past"   // it no longer waits
 )
 
-// PlaceOf says where w stands in the queue of one of its scopes.
+// PlaceOf returns the part that w is in, of the queue of one of its scopes.
 func PlaceOf(w waitqueue.Waiter, of scope.Scope) Place {
 	switch {
 	case w.State != waitqueue.Waiting:
@@ -84,8 +81,7 @@ func PlaceOf(w waitqueue.Waiter, of scope.Scope) Place {
 	return PlaceAside
 }
 
-// Stand puts w, of whom was loaded that it waits for a scope, behind those that
-// were put there before.
+// Stand appends a loaded waiter to the queue of a scope.
 func (l *Loaded) Stand(id scope.ID, w waitqueue.Waiter, overdue bool) {
 	if l.Queues == nil {
 		l.Queues = map[scope.ID]Queue{}
@@ -112,7 +108,7 @@ func (l *Loaded) Know(w waitqueue.Waiter) {
 	l.Waiters[w.ID] = w
 }
 
-// Queued reports whether anybody waits for a scope that was locked.
+// Queued reports whether one of the locked scopes has waiters.
 func (l *Loaded) Queued() bool {
 	for _, r := range l.Scopes {
 		if r.Queued > 0 {
@@ -131,7 +127,7 @@ func EncodeWaiter(w waitqueue.Waiter) string {
 	return string(text)
 }
 
-// DecodeWaiter reads it.
+// DecodeWaiter reverses EncodeWaiter.
 func DecodeWaiter(text string) (waitqueue.Waiter, error) {
 	var w waitqueue.Waiter
 	if err := json.Unmarshal([]byte(text), &w); err != nil {

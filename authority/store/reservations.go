@@ -8,36 +8,35 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// Promises are reservations, freezes and drains as people see them. What a
-// transaction needs of them it finds in Loaded.
+// Promises lists reservations, freezes and drains for operators. A transaction finds those that it
+// needs in Loaded.
 type Promises interface {
 	// Promises lists them, those that are alive first, then newest first. Their
-	// states are the stored ones: reservation.At says what time has made of them.
+	// states are the stored ones: reservation.At returns the state at a given time.
 	Promises(ctx context.Context, f PromiseFilter) ([]reservation.Reservation, error)
 }
 
-// PromiseFilter selects promises. Zero fields select everything.
+// PromiseFilter selects reservations, freezes and drains. Zero fields select everything.
 type PromiseFilter struct {
 	ID     string
 	Tenant string
 	Kind   reservation.Kind
 	On     string    // a scope, or the pattern of a freeze
 	Scopes Selection // with the freezes that overlap it
-	Ended  bool      // those that are over too
-	AsOf   time.Time // see Cursor; one that has expired by then is over
+	Ended  bool      // also those that have ended
+	AsOf   time.Time // see Cursor; one that has expired by then counts as ended
 	After  *Cursor
 	Limit  int
 }
 
-// Soon is how far reservations are loaded in any case. Their time may come while the
-// transaction runs.
+// Soon is how far ahead reservations are always loaded. They may start while the transaction runs.
 const Soon = time.Minute
 
-// PromisedOn sorts promises by the scopes that they cover. A freeze is on each
-// scope that its pattern matches.
-func PromisedOn(scopes []scope.Scope, promises []reservation.Reservation) map[scope.ID][]reservation.Reservation {
+// PromisedOn groups reservations by the scopes that they cover. A freeze is on each scope that its
+// pattern matches.
+func PromisedOn(scopes []scope.Scope, reservations []reservation.Reservation) map[scope.ID][]reservation.Reservation {
 	out := map[scope.ID][]reservation.Reservation{}
-	if len(promises) == 0 {
+	if len(reservations) == 0 {
 		return out
 	}
 	for _, s := range scopes {
@@ -45,7 +44,7 @@ func PromisedOn(scopes []scope.Scope, promises []reservation.Reservation) map[sc
 		if _, twice := out[id]; twice {
 			continue
 		}
-		for _, r := range promises {
+		for _, r := range reservations {
 			if r.Covers(s) {
 				out[id] = append(out[id], r)
 			}

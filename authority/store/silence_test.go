@@ -53,7 +53,7 @@ type opened struct {
 type yard struct {
 	now      time.Time
 	db, copy file
-	outside  time.Duration // the outside memory
+	outside  time.Duration // the restore marker
 	inc      store.Incarnation
 	sessions []opened
 }

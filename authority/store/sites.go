@@ -11,8 +11,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// Sites keeps the sites and domains as one value with a version (DESIGN 5.10). A version never
-// repeats, and each transaction reads it with the generation, so a replica may keep the value.
+// Sites keeps the sites and domains as one value with a version (DESIGN 5.10). A version is never
+// reused, and each transaction reads it with the generation, so a replica may keep the value.
 type Sites interface {
 	// ReadSites reads one snapshot. It fails with ErrBehind on an older copy of the database.
 	ReadSites(ctx context.Context) (SiteRecords, error)
@@ -41,7 +41,7 @@ type SiteChange struct {
 	Audit   []lease.Audit
 }
 
-// Attendance is the answer to Attend.
+// Attendance is the result of Attend.
 type Attendance struct {
 	Generation epoch.Generation
 	Domains    string         // the version
@@ -74,7 +74,7 @@ func DecodeSites(version, text string) (s domain.State, err error) {
 	return s, nil
 }
 
-// Add takes in the row of another replica.
+// Add adds the row of another replica to Others or to Absent.
 func (a *Attendance) Add(o domain.Other, attended bool) {
 	if attended {
 		a.Others = append(a.Others, o)

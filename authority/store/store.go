@@ -21,13 +21,14 @@ var (
 	// ErrConflict: serialization failure, deadlock, lock timeout or a lock set
 	// that kept growing; nothing was done.
 	ErrConflict = errors.New("store: conflict")
-	// ErrOutcomeUnknown: the commit was sent and not answered, or answered with
-	// a warning; only the command ids tell.
+	// ErrOutcomeUnknown: the commit was sent and got no response, or a warning. Only a retry with
+	// the same command ids shows the outcome.
 	ErrOutcomeUnknown = errors.New("store: commit outcome unknown")
 	// ErrLocked: another process has the embedded file.
 	ErrLocked = errors.New("store: in use by another process")
-	// ErrBehind: the store has less than this replica was acknowledged, so an older copy was
-	// restored, or another replica has seen a cut; nothing was done. Renew says what it is.
+	// ErrBehind: the store lacks commits that were acknowledged to this replica, so an older copy
+	// was restored, or another replica has detected a data loss. Nothing was done. Renew says which
+	// it is.
 	ErrBehind = errors.New("store: acknowledged commits are missing")
 	// ErrSchema: the schema is older or newer than this program.
 	ErrSchema = errors.New("store: schema version")
@@ -36,7 +37,7 @@ var (
 // Command identifies one mutating request (DESIGN 3, Command).
 type Command struct {
 	ID        string // ULID
-	Principal string // node or person
+	Principal string // node or operator
 	Digest    [32]byte
 }
 
@@ -52,27 +53,27 @@ type Batch struct {
 	Scopes   []scope.Scope // created when missing
 	Sessions []string      // by id
 	Nodes    []string      // the session of the node that has not ended
-	Evidence bool          // what Scopes' ended leases left behind is decided upon
+	Evidence bool          // load the unsettled leases of Scopes, and their evidence
 	Freezes  []string      // by id, to be changed; those that cover Scopes are loaded anyway
-	Calendar bool          // everything that is promised on Scopes is decided upon
+	Calendar bool          // load every reservation on Scopes
 	Ahead    time.Duration // how far a lease that is granted now may reach; 0: without bound
 	Keys     []idempotency.Name
 
 	Waiters  []string      // by id, beside the first of the Scopes' queues
-	Lineages []string      // operations whose requests could close a ring of waiters
+	Lineages []string      // operations whose requests could close a deadlock cycle
 	Rings    bool          // any request could close one, because the order changes
 	Whole    []scope.Scope // those of Scopes whose queues are wanted as a whole
-	Overdue  bool          // and those in it whose time or session is over
+	Overdue  bool          // also load the waiters whose wait or session has expired
 
 	// Earliest is a time that the store's clock has reached, as far as the caller knows. With it a
-	// store may load from its memory. It then commits only if its records are still the same, and
+	// store may load from its record cache. It then commits only if its records are still the same, and
 	// its clock is at most Slack ahead of Loaded.Now. Otherwise it reads, and calls decide again.
 	Earliest time.Time
 	Slack    time.Duration
 }
 
 // Heads is how many waiters of a scope are loaded, of those that can be served
-// and of those that are parked: more are seldom out of the way at once.
+// and of those that are parked: one transaction seldom serves more.
 const Heads = 8
 
 // Queue is the beginning of a scope's queue, by the ids of its waiters.
@@ -89,7 +90,7 @@ type Loaded struct {
 	Generation epoch.Generation
 	Domains    string // the version of the sites and domains, read with Generation; empty: there are none
 	Identity   Identity
-	Remembered bool // nothing was read, not even the clock (Batch.Earliest)
+	Remembered bool // from the record cache: nothing was read, not even the clock (Batch.Earliest)
 	// Replayed holds, by index into Batch.Commands, what is stored for ids that
 	// were there before. decide must write nothing for those.
 	Replayed map[int]Stored
@@ -102,11 +103,11 @@ type Loaded struct {
 	Unsettled map[scope.ID][]lease.Lease
 	Evidence  map[scope.ID][]lease.Evidence
 
-	// Promises are those on a scope that are alive or became a lease that has not
-	// ended, with the freezes that cover it. Those freezes are not locked: only who
-	// names one in Batch.Freezes may change it. Without Batch.Calendar and with an empty
-	// queue, most reservations of units that start later are left out: all soft ones but
-	// the next, and the hard ones beyond Batch.Ahead.
+	// Promises are the reservations on a scope that are alive or became a lease that has not
+	// ended, with the freezes that cover it. Those freezes are not locked: only a transaction that
+	// names one in Batch.Freezes may change it. Without Batch.Calendar and with an empty queue, most
+	// reservations of units that start later are left out: all soft ones but the next, and the hard
+	// ones beyond Batch.Ahead.
 	Promises map[scope.ID][]reservation.Reservation
 	Freezes  map[string]reservation.Reservation
 	Keys     map[idempotency.ID]idempotency.Record // that somebody has used; Sessions has the owners of those in progress
@@ -114,7 +115,7 @@ type Loaded struct {
 	Queues   map[scope.ID]Queue
 
 	// With Batch.Rings, or if one of Batch.Lineages holds anything: waiters that could
-	// be part of a ring, and the leases of their operations.
+	// be part of a deadlock cycle, and the leases of their operations.
 	Ring []waitqueue.Waiter
 	Kin  []lease.Lease
 
@@ -135,20 +136,20 @@ type Changes struct {
 }
 
 // Identity names the history that a transaction saw: a new system or timeline
-// means that it may have been cut (DESIGN 5.8, FC-98). On the embedded store
+// means a possible data loss (DESIGN 5.8, FC-98). On the embedded store
 // System is the file's own identity and Timeline counts its incarnations.
 type Identity struct {
 	System   string
 	Timeline string
 }
 
-// Pulse is the store's answer to one heartbeat.
+// Pulse is the store's response to one heartbeat.
 type Pulse struct {
 	Answer  lease.Answer
 	Skipped bool // its row was locked; send it again with wait
 }
 
-// Beats is the answer to a batch of heartbeats.
+// Beats is the response to a batch of heartbeats.
 type Beats struct {
 	Now      time.Time
 	Identity Identity
@@ -184,7 +185,7 @@ func (e EndedLease) SuccessorSummary() *lease.Summary {
 	return &lease.Summary{Scope: n.Scope, Lease: n.ID, Holder: n.Holder, Origin: n.Origin, Node: n.Node, Epoch: n.Epoch, State: n.State, Since: n.AcquiredAt}
 }
 
-// LeaseFilter selects leases for people, newest first. Zero fields select all that have not ended.
+// LeaseFilter selects leases for operators, newest first. Zero fields select all that have not ended.
 type LeaseFilter struct {
 	Tenant string
 	Scope  scope.Scope
@@ -201,7 +202,7 @@ type LeaseFilter struct {
 	Limit      int
 }
 
-// ScopeView is a scope with its record, as people see it.
+// ScopeView is a scope with its record, as operators see it.
 type ScopeView struct {
 	Record   lease.Record
 	Leases   []lease.Lease
@@ -221,41 +222,40 @@ type Incarnation struct {
 	MaxTTL    time.Duration
 	LockDelay time.Duration
 
-	// Recover says why the history is to be treated as cut although nothing
-	// shows it; empty: it is not (Enlist only).
+	// Recover is the reason to assume a data loss although nothing shows one; empty: do not assume
+	// one (Enlist only).
 	Recover string
-	// Forget decides what a cut does to everything that the store still has;
-	// it runs in the transaction of the raise, which nothing else can run
-	// beside. nil: nothing (Enlist only).
+	// Forget decides what a data loss does to everything that the store still has. It runs in the
+	// transaction of the raise, which excludes all others. nil: nothing (Enlist only).
 	Forget func(l Loaded, why string) (Changes, error)
 }
 
 // Silence is how long a session of this process can act after its last heartbeat.
 func (i Incarnation) Silence() time.Duration { return i.MaxTTL + i.LockDelay }
 
-// IncarnationKept is how long the row of an incarnation that is not renewed
-// stays. A replica that was stalled, or cut off, for less than that finds its
-// row again: a missing one is a witness of a cut (FC-07).
+// IncarnationKept is how long the row of an incarnation that is not renewed stays. A replica that
+// was paused or partitioned for less than that finds its row again, so a missing row proves a data
+// loss (FC-07).
 const IncarnationKept = 24 * time.Hour
 
-// Standing is what the store says of an incarnation.
+// Standing is the replica status: what the store reports to an incarnation.
 type Standing struct {
 	Now        time.Time
 	Generation epoch.Generation
 	Domains    string // Loaded.Domains
 	Identity   Identity
-	Raised     bool          // the generation rose: nobody else was live, or the history may have been cut
-	Cut        bool          // the history may have been cut since the store was last in use (Enlist only)
-	CutAt      time.Time     // when it was cut last, whichever replica saw it; long ago: never (Enlist only)
+	Raised     bool          // the generation rose: no other replica was live, or data may have been lost
+	Cut        bool          // data may have been lost since the store was last in use (Enlist only)
+	CutAt      time.Time     // time of the last data loss, whichever replica saw it; long ago: never (Enlist only)
 	Pausing    bool          // no replica has called EndPause since then (Enlist only)
-	Longest    time.Duration // any session can act for so long after its last heartbeat, also one that was forgotten (Enlist only)
-	Missing    bool          // this incarnation's row is gone: the history was cut (Renew only)
-	Behind     bool          // the row lacks commits that were acknowledged: the history was cut (Renew only)
-	Switchover bool          // the timeline changed as PrepareSwitchover had announced: nothing was forgotten (Enlist only)
-	// Doubt says why nobody knows whether an older copy was restored. The store counts this as a
-	// cut that has forgotten nothing which it still has: CutAt is now (Enlist only).
+	Longest    time.Duration // any session can act for so long after its last heartbeat, also a lost one (Enlist only)
+	Missing    bool          // this incarnation's row is gone: data was lost (Renew only)
+	Behind     bool          // the row lacks commits that were acknowledged: data was lost (Renew only)
+	Switchover bool          // the timeline changed as PrepareSwitchover had announced: nothing was lost (Enlist only)
+	// Doubt says why it is unknown whether an older copy was restored. The store counts this as a
+	// data loss that leaves its records as they are: CutAt is now (Enlist only).
 	Doubt  string
-	Memory error // the outside memory could not be read or written, and the store works without
+	Memory error // the restore marker could not be read or written, and the store works without it
 }
 
 // Store is the contract. Implementations are safe for concurrent use.
@@ -275,11 +275,10 @@ type Store interface {
 	// session has an empty Session.ID. It fails with ErrBehind on an older copy.
 	Set(ctx context.Context, session string, known []string) (Set, error)
 
-	// Due lists scopes that have something for Serve to do by the store's own
-	// clock: sessions silent for longer than grace, or for any time when somebody
-	// waits; grants unclaimed, drains over, holds too long; waiters whose time or
-	// session is over; what a transaction marked as due. It may list too many,
-	// never for ever too few.
+	// Due lists scopes that have something for Serve to do by the store's own clock: sessions
+	// expired for longer than grace, or for any time if the scope has waiters; claims, drains and
+	// holds past their deadline; waiters whose wait or session has expired; scopes that a
+	// transaction marked as due. It may list too many, but misses no scope for ever.
 	Due(ctx context.Context, grace time.Duration, limit int) ([]scope.Scope, error)
 
 	// Enlist registers this process and raises the generation when no other
@@ -288,14 +287,14 @@ type Store interface {
 	Enlist(ctx context.Context, inc Incarnation) (Standing, error)
 	Renew(ctx context.Context, inc Incarnation) (Standing, error)
 
-	// EndPause records that a replica has waited out the pause after a cut, by its own clock.
+	// EndPause records that a replica has waited out the pause after a data loss, by its own clock.
 	// CutAt cannot show that, because the clock of the store may be stepped. EndPause changes
-	// nothing unless g is still the generation: a later cut has raised it.
+	// nothing unless g is still the generation: a later data loss has raised it.
 	EndPause(ctx context.Context, g epoch.Generation) error
 
 	// PrepareSwitchover stops grants for ten minutes and leaves a nonce: a new
 	// timeline that holds it, once and within that time, keeps its leases
-	// (DESIGN 5.8). An empty nonce takes it back. ErrUnsupported on a store
+	// (DESIGN 5.8). An empty nonce cancels it. ErrUnsupported on a store
 	// without timelines.
 	PrepareSwitchover(ctx context.Context, nonce string) error
 
@@ -307,7 +306,7 @@ type Store interface {
 	Counts
 	Summaries
 
-	// Leases, Scope, Closed, Sessions and Audit are reads for people. Closed
+	// Leases, Scope, Closed, Sessions and Audit are reads for operators. Closed
 	// lists the scopes that are not open. Audit is of a scope or of the pattern of
 	// a freeze, as text; "" lists what is about neither.
 	Leases(ctx context.Context, f LeaseFilter) ([]lease.Lease, error)
@@ -343,7 +342,7 @@ type Retention struct {
 	Ended    time.Duration
 	Audit    time.Duration
 	// Transient is for Transient nodes without an open session, from their last visit. One that has
-	// reported after a cut of the history is kept for Ended, because closed scopes need that report.
+	// reported after a data loss is kept for Ended, because closed scopes need that report.
 	Transient time.Duration
 
 	// Now is the latest time that ages are counted up to. The store's own clock counts

@@ -13,6 +13,6 @@ type Use struct {
 // Usages is the read that quotas need. Every store of this module implements it.
 type Usages interface {
 	// Usage lists, from one snapshot and in no order, each lease that has not ended and each
-	// scope of each request that waits. It leaves out the leases of people, which have no session.
+	// scope of each request that waits. It leaves out the leases of operators, which have no session.
 	Usage(ctx context.Context) ([]Use, error)
 }

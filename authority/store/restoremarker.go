@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// CheckMemory fails unless the text of the file is a record of an outside memory, or what a power
-// loss can leave of one: its beginning, and zeros. A store replaces no other file.
+// CheckMemory checks a restore marker. It fails unless the text of the file is a marker, or what a
+// power loss can leave of one: its beginning, and zeros. A store replaces no other file.
 func CheckMemory(file string, text []byte) error {
 	const begins = `{"authority":`
 	text = bytes.TrimRight(text, "\x00")
