@@ -63,40 +63,40 @@ type Credential struct {
 // none yet, or when the one that is there has expired.
 func Open(ctx context.Context, cfg Config, enrol Issuer) (*Credential, error) {
 	c := &Credential{cfg: cfg, soon: make(chan struct{}, 1)}
-	if err := c.load(); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := c.loadFromDisk(); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	if !c.given() {
+	if !c.hasConfiguredCertificate() {
 		if err := c.enrolIfNeeded(ctx, enrol); err != nil {
 			return nil, err
 		}
 	} else if c.pair.Leaf == nil {
 		return nil, fmt.Errorf("load certificate %s: %w", cfg.CertificateFile, fs.ErrNotExist)
 	}
-	c.metrics = newMetrics(cfg.Metrics, c.left)
+	c.metrics = newMetrics(cfg.Metrics, c.remainingValidity)
 	return c, nil
 }
 
-func (c *Credential) given() bool { return c.cfg.CertificateFile != "" }
+func (c *Credential) hasConfiguredCertificate() bool { return c.cfg.CertificateFile != "" }
 
-func (c *Credential) file() string { return filepath.Join(c.cfg.Dir, "node.pem") }
+func (c *Credential) certificatePath() string { return filepath.Join(c.cfg.Dir, "node.pem") }
 
-func (c *Credential) rootsFile() string { return filepath.Join(c.cfg.Dir, "authority-ca.pem") }
+func (c *Credential) rootsPath() string { return filepath.Join(c.cfg.Dir, "authority-ca.pem") }
 
 func (c *Credential) enrolIfNeeded(ctx context.Context, enrol Issuer) error {
 	expired := c.Problem()
 	if c.pair.Leaf != nil && expired == "" {
 		return nil
 	}
-	err := c.obtain(ctx, enrol)
+	err := c.obtainCertificate(ctx, enrol)
 	if err != nil && expired != "" {
 		return fmt.Errorf("%s; enrol again with a fresh join token: %w", expired, err)
 	}
 	return err
 }
 
-// load reads what is there; fs.ErrNotExist when there is no certificate.
-func (c *Credential) load() error {
+// loadFromDisk reads what is there; fs.ErrNotExist when there is no certificate.
+func (c *Credential) loadFromDisk() error {
 	pair, err := c.loadPair()
 	if err != nil {
 		return err
@@ -108,7 +108,7 @@ func (c *Credential) load() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.pair.Leaf == nil || !c.pair.Leaf.Equal(pair.Leaf) {
-		c.dueAt = dueAt(pair.Leaf)
+		c.dueAt = renewalTime(pair.Leaf)
 	}
 	c.pair, c.roots = pair, roots
 	return nil
@@ -118,14 +118,14 @@ func (c *Credential) load() error {
 // are none. It also trusts a ca_file that is newer than the sent roots, so that an operator can
 // move to another PKI.
 func (c *Credential) loadRoots() (*x509.CertPool, error) {
-	named, err := os.Stat(c.rootsFile())
-	if c.given() || errors.Is(err, fs.ErrNotExist) {
+	named, err := os.Stat(c.rootsPath())
+	if c.hasConfiguredCertificate() || errors.Is(err, fs.ErrNotExist) {
 		return identity.LoadPool(c.cfg.CAFile)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("load roots: %w", err)
 	}
-	files := []string{c.rootsFile()}
+	files := []string{c.rootsPath()}
 	if configured, err := os.Stat(c.cfg.CAFile); err == nil && configured.ModTime().After(named.ModTime()) {
 		files = append(files, c.cfg.CAFile)
 	}
@@ -145,17 +145,17 @@ func (c *Credential) loadRoots() (*x509.CertPool, error) {
 // loadPair reads the given pair, or the node's own. Earlier versions kept the
 // key in a file beside it.
 func (c *Credential) loadPair() (tls.Certificate, error) {
-	if c.given() {
+	if c.hasConfiguredCertificate() {
 		return identity.LoadPair(c.cfg.CertificateFile, c.cfg.KeyFile)
 	}
-	if _, err := os.Stat(c.file()); err != nil {
+	if _, err := os.Stat(c.certificatePath()); err != nil {
 		return tls.Certificate{}, fmt.Errorf("load certificate: %w", err)
 	}
-	pair, err := identity.LoadPair(c.file(), c.file())
+	pair, err := identity.LoadPair(c.certificatePath(), c.certificatePath())
 	if err == nil {
 		return pair, nil
 	}
-	if older, olderErr := identity.LoadPair(c.file(), filepath.Join(c.cfg.Dir, "node-key.pem")); olderErr == nil {
+	if older, olderErr := identity.LoadPair(c.certificatePath(), filepath.Join(c.cfg.Dir, "node-key.pem")); olderErr == nil {
 		return older, nil
 	}
 	return tls.Certificate{}, err
@@ -164,7 +164,7 @@ func (c *Credential) loadPair() (tls.Certificate, error) {
 // ClientTLS is the configuration of the next connection, from the files as they
 // are now.
 func (c *Credential) ClientTLS(serverName string) *tls.Config {
-	if err := c.load(); err != nil { // what was read before may still do
+	if err := c.loadFromDisk(); err != nil { // what was read before may still do
 		c.cfg.Log.Warn("node certificate cannot be read", zap.String("node", c.cfg.Node), zap.Error(err))
 	}
 	c.mu.Lock()
@@ -184,16 +184,16 @@ func (c *Credential) Problem() string {
 	return fmt.Sprintf("the certificate of node %s expired on %s", c.cfg.Node, c.pair.Leaf.NotAfter.UTC().Format(time.RFC3339))
 }
 
-// left is how long the certificate is still valid; negative when it is not.
-func (c *Credential) left() time.Duration {
+// remainingValidity is how long the certificate is still valid; negative when it is not.
+func (c *Credential) remainingValidity() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.pair.Leaf.NotAfter.Sub(c.cfg.Clock.Now())
 }
 
-// obtain makes a key, gets its certificate, and keeps both. Roots come first:
-// they trust the authority of before as well.
-func (c *Credential) obtain(ctx context.Context, from Issuer) error {
+// obtainCertificate generates a key, gets its certificate, and stores both. The roots are stored
+// first: they also trust the previous authority.
+func (c *Credential) obtainCertificate(ctx context.Context, from Issuer) error {
 	key, csr, err := identity.NewNodeKey(c.cfg.Node)
 	if err != nil {
 		return err
@@ -202,23 +202,23 @@ func (c *Credential) obtain(ctx context.Context, from Issuer) error {
 	if err != nil {
 		return err
 	}
-	if err := c.check(got, key); err != nil {
+	if err := c.checkIssued(got, key); err != nil {
 		return fmt.Errorf("check certificate: %w", err)
 	}
-	if err := c.keepRoots(got); err != nil {
+	if err := c.storeRoots(got); err != nil {
 		return err
 	}
-	if err := identity.WriteIdentity(c.file(), got.Chain, key); err != nil {
+	if err := identity.WriteIdentity(c.certificatePath(), got.Chain, key); err != nil {
 		return err
 	}
 	if err := os.Remove(filepath.Join(c.cfg.Dir, "node-key.pem")); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove former key: %w", err)
 	}
-	return c.load()
+	return c.loadFromDisk()
 }
 
-// check takes nothing that this node did not ask for.
-func (c *Credential) check(got Issued, key crypto.Signer) error {
+// checkIssued rejects a certificate that this node did not request.
+func (c *Credential) checkIssued(got Issued, key crypto.Signer) error {
 	if len(got.Chain) == 0 {
 		return errors.New("the answer holds none")
 	}
@@ -235,14 +235,13 @@ func (c *Credential) check(got Issued, key crypto.Signer) error {
 	c.mu.Lock()
 	former := c.pair.Leaf
 	c.mu.Unlock()
-	if former != nil && !sameNames(former, leaf) {
+	if former != nil && !haveSameURIs(former, leaf) {
 		return fmt.Errorf("it is for %v, this node is %v", leaf.URIs, former.URIs)
 	}
 	return nil
 }
 
-// sameNames compares the identities of two certificates.
-func sameNames(a, b *x509.Certificate) bool {
+func haveSameURIs(a, b *x509.Certificate) bool {
 	if len(a.URIs) != len(b.URIs) {
 		return false
 	}
@@ -258,9 +257,9 @@ func sameNames(a, b *x509.Certificate) bool {
 	return true
 }
 
-// keepRoots stores the roots that the authority named. Those that would refuse
+// storeRoots stores the roots that the authority named. Those that would refuse
 // the very authority that sent them are left out: they would lock the node out.
-func (c *Credential) keepRoots(got Issued) error {
+func (c *Credential) storeRoots(got Issued) error {
 	if len(got.Roots) == 0 {
 		return nil
 	}
@@ -279,5 +278,5 @@ func (c *Credential) keepRoots(got Issued) error {
 			return nil
 		}
 	}
-	return identity.WriteRoots(c.rootsFile(), got.Roots)
+	return identity.WriteRoots(c.rootsPath(), got.Roots)
 }

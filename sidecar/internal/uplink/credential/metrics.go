@@ -10,7 +10,7 @@ type metrics struct {
 	renewals *prometheus.CounterVec
 }
 
-// newMetrics shows how long the certificate lasts by the clock of the scrape.
+// newMetrics computes the remaining validity of the certificate at each scrape.
 func newMetrics(reg prometheus.Registerer, left func() time.Duration) metrics {
 	m := metrics{renewals: prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "forgeyard_sidecar_certificate_renewals_total", Help: "Renewals of the node's certificate by result: renewed or failed.",

@@ -13,24 +13,24 @@ import (
 )
 
 const (
-	// lookEvery bounds the sleep of the loop: its timer stands still while the
-	// machine sleeps, the certificate does not.
-	lookEvery = time.Hour
-	// soonWithin spreads the renewals that the authority asks a fleet for.
-	soonWithin = 30 * time.Second
-	// apart keeps a node whose replicas issue by different CAs for a while from
+	// maxCheckInterval bounds the sleep of the loop. Its timer does not advance while the machine
+	// sleeps, but the certificate keeps aging.
+	maxCheckInterval = time.Hour
+	// earlyRenewalJitter spreads the renewals that the authority asks a fleet for.
+	earlyRenewalJitter = 30 * time.Second
+	// minRenewalGap keeps a node whose replicas issue by different CAs for a while from
 	// renewing at each of them in turn.
-	apart = time.Minute
-	// askTimeout bounds one attempt, the wait for a connection included.
-	askTimeout = time.Minute
+	minRenewalGap = time.Minute
+	// renewTimeout bounds one attempt, the wait for a connection included.
+	renewTimeout = time.Minute
 
 	firstRetry   = 5 * time.Second
 	longestRetry = 10 * time.Minute
 )
 
-// dueAt is when a certificate is renewed: at two thirds of its life, plus up to
-// a tenth of the rest, so that nodes enrolled together do not come together.
-func dueAt(leaf *x509.Certificate) time.Time {
+// renewalTime is when a certificate is renewed: at two thirds of its life, plus up to
+// a tenth of the rest, so that nodes enrolled together do not renew together.
+func renewalTime(leaf *x509.Certificate) time.Time {
 	at := identity.RenewAt(leaf)
 	return at.Add(rand.N(leaf.NotAfter.Sub(at)/10 + 1))
 }
@@ -38,8 +38,8 @@ func dueAt(leaf *x509.Certificate) time.Time {
 // RenewSoon asks for a renewal before its time: the authority has a new CA.
 func (c *Credential) RenewSoon() {
 	c.mu.Lock()
-	at := c.cfg.Clock.Now().Add(rand.N(soonWithin))
-	if earliest := identity.IssuedAt(c.pair.Leaf).Add(apart); at.Before(earliest) {
+	at := c.cfg.Clock.Now().Add(rand.N(earlyRenewalJitter))
+	if earliest := identity.IssuedAt(c.pair.Leaf).Add(minRenewalGap); at.Before(earliest) {
 		at = earliest
 	}
 	if at.Before(c.dueAt) {
@@ -55,14 +55,14 @@ func (c *Credential) RenewSoon() {
 // Run renews the certificate until ctx ends. After each renewal it calls
 // redial, so that the next connection shows the new one.
 func (c *Credential) Run(ctx context.Context, from Issuer, redial func()) error {
-	if c.given() {
+	if c.hasConfiguredCertificate() {
 		return nil
 	}
 	pause := backoff.NewExponentialBackOff(
 		backoff.WithInitialInterval(firstRetry), backoff.WithMaxInterval(longestRetry),
 		backoff.WithMaxElapsedTime(0), backoff.WithRandomizationFactor(0.5),
 	)
-	timer := c.cfg.Clock.NewTimer(c.untilDue())
+	timer := c.cfg.Clock.NewTimer(c.timeUntilRenewal())
 	defer timer.Stop()
 	for {
 		select {
@@ -71,44 +71,43 @@ func (c *Credential) Run(ctx context.Context, from Issuer, redial func()) error 
 		case <-timer.C():
 		case <-c.soon:
 		}
-		wait := c.untilDue()
+		wait := c.timeUntilRenewal()
 		if wait <= 0 {
-			wait = c.attempt(ctx, from, redial, pause)
+			wait = c.tryRenew(ctx, from, redial, pause)
 		}
-		timer.Reset(min(wait, lookEvery))
+		timer.Reset(min(wait, maxCheckInterval))
 	}
 }
 
-func (c *Credential) untilDue() time.Duration {
+func (c *Credential) timeUntilRenewal() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return min(c.dueAt.Sub(c.cfg.Clock.Now()), lookEvery)
+	return min(c.dueAt.Sub(c.cfg.Clock.Now()), maxCheckInterval)
 }
 
-// attempt renews once and returns how long to wait for the next look.
-func (c *Credential) attempt(ctx context.Context, from Issuer, redial func(), pause *backoff.ExponentialBackOff) time.Duration {
-	bounded, cancel := context.WithTimeout(ctx, askTimeout)
+// tryRenew makes one attempt and returns how long to wait for the next check.
+func (c *Credential) tryRenew(ctx context.Context, from Issuer, redial func(), pause *backoff.ExponentialBackOff) time.Duration {
+	bounded, cancel := context.WithTimeout(ctx, renewTimeout)
 	defer cancel()
-	if err := c.obtain(bounded, from); err != nil {
+	if err := c.obtainCertificate(bounded, from); err != nil {
 		if ctx.Err() != nil {
 			return 0
 		}
 		wait := pause.NextBackOff()
 		c.metrics.renewals.WithLabelValues("failed").Inc()
 		c.cfg.Log.Warn("node certificate not renewed", zap.String("node", c.cfg.Node),
-			zap.Duration("expires_in", c.left().Round(time.Second)), zap.Duration("retry_in", wait), zap.Error(err))
-		c.postpone(wait)
+			zap.Duration("expires_in", c.remainingValidity().Round(time.Second)), zap.Duration("retry_in", wait), zap.Error(err))
+		c.postponeRenewal(wait)
 		return wait
 	}
 	pause.Reset()
 	c.metrics.renewals.WithLabelValues("renewed").Inc()
-	c.cfg.Log.Info("node certificate renewed", zap.String("node", c.cfg.Node), zap.Duration("expires_in", c.left().Round(time.Second)))
+	c.cfg.Log.Info("node certificate renewed", zap.String("node", c.cfg.Node), zap.Duration("expires_in", c.remainingValidity().Round(time.Second)))
 	redial()
-	return c.untilDue()
+	return c.timeUntilRenewal()
 }
 
-// postpone puts the next attempt off.
-func (c *Credential) postpone(d time.Duration) {
+func (c *Credential) postponeRenewal(d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.dueAt = c.cfg.Clock.Now().Add(d)
