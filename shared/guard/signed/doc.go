@@ -16,13 +16,13 @@
 //
 // # Guarantees
 //
-//   - A token is refused when its signature is wrong, its key unknown, its time over, or when it
+//   - A token is refused when its signature is wrong, its key unknown, it has expired, or when it
 //     is of another type or for another grant. Each case has an error of its own
 //     (TestEachRefusalSaysWhy). EdDSA is the only accepted algorithm.
 //   - A client that reaches a service without the sidecar can only show tokens that were granted
 //     to a holder (TestOnlyASignedTokenReachesTheGuard).
 //
-// # Not promised
+// # Not guaranteed
 //
 //   - That the lease is still held. exp is the end of the statement, and an outdated token has a
 //     valid signature too. The marks of the guard refuse it, so that both checks are needed.

@@ -57,14 +57,14 @@ func (g Grant) validate() error {
 	return errors.Join(problems...)
 }
 
-func (g Grant) claims() claims {
+func (g Grant) toClaims() claims {
 	return claims{
 		Scope: g.Scope.String(), Slots: g.Slots, Epoch: g.Epoch.String(), Lease: g.Lease, Node: g.Node,
 		RegisteredClaims: jwt.RegisteredClaims{Issuer: g.Authority, ExpiresAt: jwt.NewNumericDate(g.Expires)},
 	}
 }
 
-func (c claims) grant() (Grant, error) {
+func (c claims) toGrant() (Grant, error) {
 	g := Grant{Authority: c.Issuer, Slots: c.Slots, Lease: c.Lease, Node: c.Node}
 	if c.ExpiresAt != nil {
 		g.Expires = c.ExpiresAt.UTC()
@@ -80,7 +80,7 @@ func (c claims) grant() (Grant, error) {
 
 // Covers reports by its error whether the grant is the one that a write names:
 // the same lease with the same token, under all of its slots, since one that was
-// given on must not be left out. It fails with ErrOtherGrant.
+// granted again must not be left out. It fails with ErrOtherGrant.
 func (g Grant) Covers(keys []guard.Key, m guard.Mark) error {
 	var named []uint32
 	for _, k := range keys {

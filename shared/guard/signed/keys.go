@@ -23,7 +23,7 @@ import (
 // same key.
 const tokenType = "fence+jwt"
 
-// The reasons for which a token is not believed.
+// The reasons for which a token is rejected.
 var (
 	ErrMalformed    = errors.New("signed: not a fencing token")
 	ErrUnknownKey   = errors.New("signed: signed by a key that is not in the set")
@@ -33,7 +33,7 @@ var (
 )
 
 // Keys are the public keys of an authority by their key id. The zero value
-// believes nobody. It is not changed once made: a rotation makes another one.
+// trusts no token. It is not changed once made: a rotation makes another one.
 type Keys struct{ byID map[string]ed25519.PublicKey }
 
 // KeyID is the thumbprint of RFC 7638: nobody has to think of names.
@@ -49,7 +49,7 @@ func (k Keys) Verify(now time.Time, token string) (Grant, error) {
 	var c claims
 	parser := jwt.NewParser(jwt.WithValidMethods([]string{jwt.SigningMethodEdDSA.Alg()}), jwt.WithStrictDecoding(),
 		jwt.WithExpirationRequired(), jwt.WithTimeFunc(func() time.Time { return now }))
-	_, err := parser.ParseWithClaims(token, &c, k.find)
+	_, err := parser.ParseWithClaims(token, &c, k.findVerificationKey)
 	switch {
 	case errors.Is(err, ErrUnknownKey), errors.Is(err, ErrMalformed):
 		return Grant{}, err
@@ -60,15 +60,15 @@ func (k Keys) Verify(now time.Time, token string) (Grant, error) {
 	case err != nil:
 		return Grant{}, fmt.Errorf("%w: %w", ErrMalformed, err)
 	}
-	g, err := c.grant()
+	g, err := c.toGrant()
 	if err != nil {
 		return Grant{}, fmt.Errorf("%w: %w", ErrMalformed, err)
 	}
 	return g, nil
 }
 
-// find is asked before the signature is checked: it believes nothing yet.
-func (k Keys) find(t *jwt.Token) (any, error) {
+// findVerificationKey is called before the signature is checked, so nothing of t is trusted yet.
+func (k Keys) findVerificationKey(t *jwt.Token) (any, error) {
 	if typ := t.Header["typ"]; typ != tokenType {
 		return nil, fmt.Errorf("%w: its type is %.40q, not %q", ErrMalformed, fmt.Sprint(typ), tokenType)
 	}
@@ -186,8 +186,7 @@ func (s Signer) Keys() []crypto.Signer {
 	return keys
 }
 
-// Sign states a grant. One grant gives one text. It fails when the grant is not
-// whole.
+// Sign signs a grant. One grant gives one text. It fails when the grant is incomplete.
 func (s Signer) Sign(g Grant) (string, error) {
 	if len(s.keys) == 0 {
 		return "", errors.New("signed: sign: no key")
@@ -195,7 +194,7 @@ func (s Signer) Sign(g Grant) (string, error) {
 	if err := g.validate(); err != nil {
 		return "", fmt.Errorf("signed: sign: %w", err)
 	}
-	t := jwt.NewWithClaims(jwt.SigningMethodEdDSA, g.claims())
+	t := jwt.NewWithClaims(jwt.SigningMethodEdDSA, g.toClaims())
 	t.Header["typ"], t.Header["kid"] = tokenType, KeyID(s.keys[0].Public().(ed25519.PublicKey))
 	text, err := t.SignedString(s.keys[0])
 	if err != nil {

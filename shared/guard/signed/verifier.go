@@ -14,7 +14,7 @@ const Header = guard.HeaderSignature
 // ErrNoSignature says that a write came without a signed token.
 var ErrNoSignature = errors.New("signed: no signed token")
 
-// Verifier believes only writes that an authority vouches for.
+// Verifier accepts only writes whose token an authority has signed.
 type Verifier struct {
 	Keys  func() Keys // of now; called for each write
 	Clock clock.Clock
