@@ -12,7 +12,7 @@ import (
 // lose renewals. No replica commits more than that between two of them.
 const Skipped = 1 << 40
 
-// Kept is how long the start of inc keeps the row of a replica that is not renewed.
+// Kept returns how long the start of inc keeps the row of a replica that is not renewed.
 func Kept(inc store.Incarnation) time.Duration { return max(store.IncarnationKept, 10*inc.Live) }
 
 // Found is what a database holds when a replica starts.
@@ -24,45 +24,45 @@ type Found struct {
 	Silence        store.Silence  // without LostAt, Pausing and Outside
 
 	Others  int        // live replicas beside this one
-	Commits *int64     // of the replica that the outside memory names; nil: its row is gone
+	Commits *int64     // of the replica that the restore marker names; nil: its row is gone
 	Newest  *time.Time // last commit of any other replica
 }
 
-// used reports whether an authority has worked with the database.
-func (f Found) used() bool { return f.Stored.System != "" }
+// wasUsed reports whether an authority has ever worked with the database.
+func (f Found) wasUsed() bool { return f.Stored.System != "" }
 
-// Decision is what the store answers, and what it writes.
+// Decision is what the store returns, and what it writes.
 type Decision struct {
 	Standing store.Standing
-	Why      string // what shows that the history was cut, for people
+	Why      string // what shows the data loss, for operators
 
 	// The store keeps both times. Standing.CutAt is the later one.
 	CutAt, UnsureAt time.Time
 }
 
-// Decide raises the generation when the history may have been cut, and at every start that sees
-// no other live replica (DESIGN 3, Epoch 3). last is the outside memory. first says that this
-// process has not enlisted before.
+// Decide raises the generation when data may have been lost, and at every start that sees no other
+// live replica (DESIGN 3, Epoch 3). last is the restore marker. first says that this process has
+// not registered before.
 func Decide(f Found, inc store.Incarnation, last Record, first bool) (Decision, error) {
-	var c comparison
-	// A replica has no witness if it only stood still for long, or has seen another identity.
-	if first || inc.Witness != 0 || (inc.Used != 0 && last.reissued(f)) {
-		c = last.compare(f, inc.Live)
+	var c markerComparison
+	// A replica has no witness if it was only paused for long, or has seen another identity.
+	if first || inc.Witness != 0 || (inc.Used != 0 && last.isGenerationReissued(f)) {
+		c = last.compareWithDatabase(f, inc.Live)
 	}
 	st, d := f.Standing, Decision{CutAt: f.CutAt, UnsureAt: f.UnsureAt}
 	st.Now = st.Now.UTC()
 	announced := st.Switchover && f.Stored.System == st.Identity.System && f.Stored.Timeline != st.Identity.Timeline
 	ahead := (inc.Witness != 0 && inc.Witness >= st.Generation) || max(inc.Used, c.former) > st.Generation
 	cut := f.Stored != st.Identity || ahead || inc.Recover != "" || c.older != ""
-	st.Cut = (f.used() || c.older != "") && cut && (!announced || ahead || inc.Recover != "")
-	st.Longest = f.silence(last).Longest(inc, st.Now, st.Cut || c.doubt != "")
+	st.Cut = (f.wasUsed() || c.older != "") && cut && (!announced || ahead || inc.Recover != "")
+	st.Longest = f.silenceWithMarker(last).Longest(inc, st.Now, st.Cut || c.doubt != "")
 	switch {
 	case st.Cut:
-		d.CutAt, d.Why = st.Now, f.why(inc, c)
+		d.CutAt, d.Why = st.Now, f.dataLossReason(inc, c)
 	case c.doubt != "" && f.Others == 0:
 		d.UnsureAt, st.Doubt = st.Now, c.doubt // this replica waits, and each that starts meanwhile
 	}
-	st.Switchover, st.CutAt = announced, later(d.CutAt, d.UnsureAt)
+	st.Switchover, st.CutAt = announced, laterOf(d.CutAt, d.UnsureAt)
 	st.Pausing = st.Pausing || st.Cut || st.Doubt != ""
 	if f.Others == 0 || cut {
 		raised, err := epoch.Raise(st.Generation, max(inc.Witness, inc.Used, c.former), st.Now)
@@ -75,16 +75,16 @@ func Decide(f Found, inc store.Incarnation, last Record, first bool) (Decision, 
 	return d, nil
 }
 
-func (f Found) silence(last Record) store.Silence {
+func (f Found) silenceWithMarker(last Record) store.Silence {
 	s := f.Silence
-	s.LostAt, s.Pausing = later(f.CutAt, f.UnsureAt), f.Pausing
+	s.LostAt, s.Pausing = laterOf(f.CutAt, f.UnsureAt), f.Pausing
 	if last.Authority == f.Authority {
 		s.Outside = last.Longest
 	}
 	return s
 }
 
-func (f Found) why(inc store.Incarnation, c comparison) string {
+func (f Found) dataLossReason(inc store.Incarnation, c markerComparison) string {
 	switch {
 	case inc.Recover != "":
 		return "recovery was asked for: " + inc.Recover
@@ -98,7 +98,7 @@ func (f Found) why(inc store.Incarnation, c comparison) string {
 	return fmt.Sprintf("generation %d was seen, the database had %d", max(inc.Witness, inc.Used), f.Generation)
 }
 
-func later(a, b time.Time) time.Time {
+func laterOf(a, b time.Time) time.Time {
 	if b.After(a) {
 		return b
 	}

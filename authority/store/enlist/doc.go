@@ -1,7 +1,7 @@
-// Package enlist decides what the start of a replica means for a database that several replicas
-// share: whether its history was cut, and whether the generation rises (DESIGN 5.8). It is pure.
+// Package enlist decides what the registration of a replica means for a database that several
+// replicas share: whether data was lost, and whether the generation rises (DESIGN 5.8). It is pure.
 // The stores postgres and memory load its input and write its result, so a simulation runs the
 // rules of Postgres. The tests of both stores about restored databases are its tests.
 //
-// The package may change until its first release.
+// The package is released and stays compatible.
 package enlist
