@@ -8,30 +8,30 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// lostTime is the time that this machine has cost the renewal that is due.
-type lostTime struct {
+// localDelays is the time that this machine has cost the renewal that is due.
+type localDelays struct {
 	due          boottime.Instant
-	stoodStill   time.Duration
+	paused       time.Duration
 	longestWrite time.Duration
-	writeBegan   boottime.Instant // zero: no write is under way
+	writeBegan   boottime.Instant // zero: no write is in flight
 	lastWrite    time.Duration
 	writeFailed  bool
 }
 
-// restart begins to count for the renewal that is due next.
-func (l *lostTime) restart(due boottime.Instant) {
-	l.due, l.stoodStill, l.longestWrite, l.writeFailed = due, 0, 0, false
+// reset begins to count for the renewal that is due next.
+func (l *localDelays) reset(due boottime.Instant) {
+	l.due, l.paused, l.longestWrite, l.writeFailed = due, 0, 0, false
 }
 
-// cause blames this machine if it has cost a third of the time since the renewal was due. A
-// standstill counts first, because it also makes writes and answers look slow.
-func (l *lostTime) cause(now boottime.Instant) nodehealth.Cause {
+// likelyCause blames this machine if it has cost a third of the time since the renewal was due. A
+// pause of the process counts first, because it also makes writes and responses look slow.
+func (l *localDelays) likelyCause(now boottime.Instant) nodehealth.Cause {
 	share, write := max(now.Sub(l.due)/3, 1), l.longestWrite
 	if l.writeBegan != 0 {
 		write = max(write, now.Sub(l.writeBegan))
 	}
 	switch {
-	case l.stoodStill >= share:
+	case l.paused >= share:
 		return nodehealth.StoodStill
 	case write >= share, l.writeFailed:
 		return nodehealth.SlowDisk
@@ -48,9 +48,9 @@ func (m *Monitor) Woke(planned, now boottime.Instant) ownership.Reason {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if planned != 0 {
-		m.lost.stoodStill += max(now.Sub(planned), 0)
+		m.lost.paused += max(now.Sub(planned), 0)
 	}
-	switch m.lost.cause(now) {
+	switch m.lost.likelyCause(now) {
 	case nodehealth.StoodStill:
 		return ownership.StoodStill
 	case nodehealth.SlowDisk:

@@ -6,7 +6,7 @@
 //
 //   - A healthy sidecar reports twice for each connection, and then no more
 //     (TestAHealthyNodeFallsSilent).
-//   - A report is repeated until a heartbeat with it was answered (TestAReportIsRepeatedUntilItArrives).
+//   - A report is resent until a heartbeat with it succeeds (TestAReportIsRepeatedUntilItArrives).
 //   - An uncertain period is reported with the next heartbeat after its end, with the cause that took
 //     much of its time (TestAnUncertainPeriodNamesItsCause).
 //   - A node that becomes slow says so with the next heartbeat. Other changes of the delay are

@@ -31,20 +31,20 @@ type Monitor struct {
 	delays  prometheus.Histogram
 	periods *prometheus.CounterVec
 
-	mu       sync.Mutex
-	trust    node.Trust
-	lost     lostTime
-	open     *period  // nil: the session is certain, or was never confirmed
-	past     []period // the latest ones, oldest first
-	samples  []time.Duration
-	due      boottime.Instant // of the next heartbeat; zero: unknown
-	ahead    *time.Duration
-	reported Delivery // the last one that was answered
-	news     uint64   // counts what must be reported at once
+	mu            sync.Mutex
+	trust         node.Trust
+	lost          localDelays
+	open          *uncertainPeriod  // nil: the session is certain, or was never confirmed
+	past          []uncertainPeriod // the latest ones, oldest first
+	samples       []time.Duration
+	due           boottime.Instant // of the next heartbeat; zero: unknown
+	ahead         *time.Duration
+	reported      Delivery // the last one that was answered
+	urgentChanges uint64   // counts what must be reported at once
 }
 
-// period is a time in which the session was uncertain.
-type period struct {
+// uncertainPeriod is a time in which the session was uncertain.
+type uncertainPeriod struct {
 	start, end boottime.Instant
 	cause      nodehealth.Cause
 	lost       bool
@@ -54,7 +54,7 @@ type period struct {
 func New(cfg Config, now boottime.Instant) *Monitor {
 	metrics := promauto.With(cfg.Metrics)
 	m := &Monitor{
-		cfg: cfg, started: now, trust: node.Trust{Doubt: ownership.Restarted}, news: 1,
+		cfg: cfg, started: now, trust: node.Trust{Doubt: ownership.Restarted}, urgentChanges: 1,
 		delays: metrics.NewHistogram(prometheus.HistogramOpts{
 			Name: "forgeyard_sidecar_renewal_delay_seconds", Help: "Time from when a renewal was due to its confirmation.",
 			Buckets: []float64{.005, .025, .1, .25, .5, 1, 3, 6},
@@ -80,7 +80,7 @@ func (m *Monitor) Trusted(next node.Trust, ended bool, now boottime.Instant) {
 	before, certain := m.trust, next.Doubt == ownership.NoReason
 	overdue := !now.Before(before.UncertainAt)
 	if before.Doubt == ownership.NoReason && (overdue || !certain && !ended) {
-		m.open = &period{start: min(before.UncertainAt, now)}
+		m.open = &uncertainPeriod{start: min(before.UncertainAt, now)}
 		if next.Doubt == ownership.ClockEvent {
 			m.open.cause = nodehealth.ClockEvent
 		}
@@ -89,22 +89,21 @@ func (m *Monitor) Trusted(next node.Trust, ended bool, now boottime.Instant) {
 		m.open.lost = true
 	}
 	if m.open != nil && certain {
-		m.close(now)
+		m.endUncertainPeriod(now)
 	}
 	if m.trust = next; certain {
-		m.lost.restart(next.UncertainAt.Add(m.cfg.Budget.Interval - m.cfg.Budget.UncertainAfter))
+		m.lost.reset(next.UncertainAt.Add(m.cfg.Budget.Interval - m.cfg.Budget.UncertainAfter))
 	}
 }
 
-// close ends the open period.
-func (m *Monitor) close(now boottime.Instant) {
+func (m *Monitor) endUncertainPeriod(now boottime.Instant) {
 	p := *m.open
 	if p.end = now; p.cause == "" {
-		p.cause = m.lost.cause(now)
+		p.cause = m.lost.likelyCause(now)
 	}
 	m.past = append(m.past[max(len(m.past)+1-nodehealth.MaxPeriods, 0):], p)
 	m.open, m.due = nil, 0
-	m.news++
+	m.urgentChanges++
 	m.periods.WithLabelValues(string(p.cause)).Inc()
 	m.cfg.Log.Warn("the session was uncertain, and is confirmed again", zap.Duration("lasted", p.end.Sub(p.start)),
 		zap.String("cause", string(p.cause)), zap.Bool("past_hard_deadline", p.lost))
@@ -117,5 +116,5 @@ func (m *Monitor) Connected() {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.news++
+	m.urgentChanges++
 }

@@ -20,9 +20,9 @@ const (
 type Delivery struct {
 	Report *nodehealth.Report
 
-	at      boottime.Instant
-	news    uint64
-	samples int
+	at            boottime.Instant
+	urgentChanges uint64
+	samples       int
 }
 
 // Renewal is a heartbeat that the authority has confirmed.
@@ -30,7 +30,7 @@ type Renewal struct {
 	Carried          Delivery
 	SentAt, Answered boottime.Instant
 	Wall             time.Time // of this machine, at Answered
-	StoreTime        time.Time // in the answer; zero: the authority sends none
+	StoreTime        time.Time // in the response; zero: the authority sends none
 }
 
 // Renewed takes a confirmed heartbeat. Its delay counts from when it was due, so that it includes
@@ -71,7 +71,7 @@ func (m *Monitor) Pending(now boottime.Instant) Delivery {
 	}
 	sorted := slices.Sorted(slices.Values(m.samples))
 	renewal := nodehealth.Renewal{Usual: sorted[(len(sorted)-1)/2], Slowest: sorted[len(sorted)-1]}
-	if !m.changed(renewal, now) {
+	if !m.isReportDue(renewal, now) {
 		return Delivery{}
 	}
 	r := &nodehealth.Report{
@@ -81,13 +81,13 @@ func (m *Monitor) Pending(now boottime.Instant) Delivery {
 	for _, p := range m.past {
 		r.Uncertain = append(r.Uncertain, nodehealth.Past{Ago: now.Sub(p.start), Lasted: p.end.Sub(p.start), Cause: p.cause, Lost: p.lost})
 	}
-	return Delivery{Report: r, at: now, news: m.news, samples: len(m.samples)}
+	return Delivery{Report: r, at: now, urgentChanges: m.urgentChanges, samples: len(m.samples)}
 }
 
-// changed reports whether the authority's picture is so outdated that it is worth a write.
-func (m *Monitor) changed(is nodehealth.Renewal, now boottime.Instant) bool {
+// isReportDue reports whether the last report is so outdated that a new one is worth a write.
+func (m *Monitor) isReportDue(is nodehealth.Renewal, now boottime.Instant) bool {
 	last, limit := m.reported, m.cfg.Budget.UncertainAfter
-	if last.news != m.news || (last.samples < window && len(m.samples) == window) {
+	if last.urgentChanges != m.urgentChanges || (last.samples < window && len(m.samples) == window) {
 		return true
 	}
 	was := last.Report.Renewal
@@ -99,8 +99,10 @@ func (m *Monitor) changed(is nodehealth.Renewal, now boottime.Instant) bool {
 	}
 	told := last.Report.ClockAhead
 	clock := m.ahead != nil && (told == nil || (*m.ahead-*told).Abs() >= clockTolerance)
-	return clock || is.Slow(limit) != was.Slow(limit) || differ(is.Usual, was.Usual, limit/90) || differ(is.Slowest, was.Slowest, limit/9)
+	return clock || is.Slow(limit) != was.Slow(limit) || differSignificantly(is.Usual, was.Usual, limit/90) || differSignificantly(is.Slowest, was.Slowest, limit/9)
 }
 
-// differ reports whether one is twice the other, and they are at least least apart.
-func differ(a, b, least time.Duration) bool { return (a - b).Abs() >= max(min(a, b), least) }
+// differSignificantly reports whether one is twice the other, and they are at least least apart.
+func differSignificantly(a, b, least time.Duration) bool {
+	return (a - b).Abs() >= max(min(a, b), least)
+}
