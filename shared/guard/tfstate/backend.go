@@ -21,7 +21,7 @@ import (
 // maxState bounds a state, in bytes.
 const maxState = 64 << 20
 
-// maxInfo bounds what Terraform tells of a lock, in bytes. Each refusal of another run repeats it.
+// maxInfo bounds what Terraform sends about a lock, in bytes. Each refusal of another run repeats it.
 const maxInfo = 64 << 10
 
 // lockWait bounds the wait for another process that has the file.
@@ -29,8 +29,8 @@ const lockWait = time.Second
 
 // The buckets; those of the marks are the guard's.
 const (
-	states = "terraform-state"
-	locks  = "terraform-lock"
+	stateBucket = "terraform-state"
+	lockBucket  = "terraform-lock"
 )
 
 // Backend serves states from a file. It implements http.Handler.
@@ -41,15 +41,15 @@ type Backend struct {
 }
 
 // Open opens or creates the file, which one process can have. Report, when not
-// nil, hears of every guard.ErrConflict; checks look further into tokens.
+// nil, is called with every guard.ErrConflict; checks verify tokens further.
 func Open(path string, report func(error), checks ...guard.Check) (*Backend, error) {
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: lockWait})
 	if err != nil {
 		return nil, fmt.Errorf("open states %s: %w", path, err)
 	}
 	err = db.Update(func(tx *bbolt.Tx) error {
-		_, forStates := tx.CreateBucketIfNotExists([]byte(states))
-		_, forLocks := tx.CreateBucketIfNotExists([]byte(locks))
+		_, forStates := tx.CreateBucketIfNotExists([]byte(stateBucket))
+		_, forLocks := tx.CreateBucketIfNotExists([]byte(lockBucket))
 		return errors.Join(forStates, forLocks)
 	})
 	if err != nil {
@@ -66,43 +66,43 @@ func (b *Backend) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s, err := scope.Parse(strings.TrimPrefix(r.URL.Path, "/"))
 	switch {
 	case err != nil:
-		refuse(w, &refusedError{http.StatusNotFound, "the path of a state must be its scope: " + err.Error(), nil})
+		writeError(w, &refusedError{http.StatusNotFound, "the path of a state must be its scope: " + err.Error(), nil})
 	case r.Method == http.MethodGet || r.Method == http.MethodHead:
-		b.get(w, s)
+		b.serveState(w, s)
 	case !slices.Contains([]string{http.MethodPost, http.MethodPut, http.MethodDelete, "LOCK", "UNLOCK"}, r.Method):
-		refuse(w, &refusedError{http.StatusMethodNotAllowed, r.Method + ": must be GET, POST, DELETE, LOCK or UNLOCK", nil})
+		writeError(w, &refusedError{http.StatusMethodNotAllowed, r.Method + ": must be GET, POST, DELETE, LOCK or UNLOCK", nil})
 	default:
-		err := b.change(w, r, s)
+		err := b.handleWriteRequest(w, r, s)
 		if errors.Is(err, guard.ErrConflict) && b.report != nil {
 			b.report(err)
 		}
 		if err != nil {
-			refuse(w, err)
+			writeError(w, err)
 		}
 	}
 }
 
-func (b *Backend) get(w http.ResponseWriter, s scope.Scope) {
+func (b *Backend) serveState(w http.ResponseWriter, s scope.Scope) {
 	var state []byte
 	err := b.db.View(func(tx *bbolt.Tx) error {
-		state = slices.Clone(tx.Bucket([]byte(states)).Get([]byte(s.String())))
+		state = slices.Clone(tx.Bucket([]byte(stateBucket)).Get([]byte(s.String())))
 		return nil
 	})
 	switch {
 	case err != nil:
-		refuse(w, fmt.Errorf("read state: %w", err))
+		writeError(w, fmt.Errorf("read state: %w", err))
 	case state == nil:
 		w.WriteHeader(http.StatusNoContent)
 	default:
 		w.Header().Set("Content-Type", "application/json")
-		w.Header().Set("Content-MD5", sum(state))
+		w.Header().Set("Content-MD5", contentMD5(state))
 		_, _ = w.Write(state) // a caller that is gone reads nothing
 	}
 }
 
-// change reads the whole request before it takes the one transaction that can
+// handleWriteRequest reads the whole request before it takes the one transaction that can
 // write. An outdated token is refused before that, without the upload.
-func (b *Backend) change(w http.ResponseWriter, r *http.Request, s scope.Scope) error {
+func (b *Backend) handleWriteRequest(w http.ResponseWriter, r *http.Request, s scope.Scope) error {
 	keys, m, err := guard.Believe(r.Header, b.checks...)
 	if err != nil {
 		return err
@@ -110,10 +110,10 @@ func (b *Backend) change(w http.ResponseWriter, r *http.Request, s scope.Scope) 
 	if keys[0].Scope != s {
 		return fmt.Errorf("%w of %s: this one is of %s", guard.ErrNoToken, s, keys[0].Scope)
 	}
-	if err := b.compare(keys, m); err != nil {
+	if err := b.checkTokenNotStale(keys, m); err != nil {
 		return err
 	}
-	body, err := bodyOf(w, r)
+	body, err := readBody(w, r)
 	if err != nil {
 		return err
 	}
@@ -124,7 +124,7 @@ func (b *Backend) change(w http.ResponseWriter, r *http.Request, s scope.Scope) 
 				return err
 			}
 		}
-		err := record{tx, []byte(s.String()), m}.apply(r.Method, r.URL.Query().Get("ID"), body)
+		err := stateTx{tx, []byte(s.String()), m}.applyRequest(r.Method, r.URL.Query().Get("ID"), body)
 		if errors.As(err, &refused) {
 			return nil // nothing was changed, but the token was seen: that stays
 		}
@@ -136,8 +136,8 @@ func (b *Backend) change(w http.ResponseWriter, r *http.Request, s scope.Scope) 
 	return err
 }
 
-// compare refuses an outdated token. It changes nothing.
-func (b *Backend) compare(keys []guard.Key, m guard.Mark) error {
+// checkTokenNotStale refuses an outdated token. It changes nothing.
+func (b *Backend) checkTokenNotStale(keys []guard.Key, m guard.Mark) error {
 	return b.db.View(func(tx *bbolt.Tx) error {
 		for _, k := range keys {
 			if err := guard.CompareTx(tx, k, m); err != nil {
@@ -148,8 +148,8 @@ func (b *Backend) compare(keys []guard.Key, m guard.Mark) error {
 	})
 }
 
-// bodyOf reads a state, or what Terraform tells of a lock.
-func bodyOf(w http.ResponseWriter, r *http.Request) ([]byte, error) {
+// readBody reads a state, or what Terraform sends about a lock.
+func readBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 	limit := int64(maxInfo)
 	if r.Method == http.MethodPost || r.Method == http.MethodPut {
 		limit = maxState
@@ -162,60 +162,60 @@ func bodyOf(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 		return nil, &refusedError{http.StatusRequestEntityTooLarge, fmt.Sprintf("body: must have at most %d bytes", limit), nil}
 	case err != nil:
 		return nil, &refusedError{http.StatusBadRequest, "read body: " + err.Error(), nil}
-	case want != "" && want != sum(body):
+	case want != "" && want != contentMD5(body):
 		return nil, &refusedError{http.StatusBadRequest, "body: does not match its Content-MD5", nil}
 	}
 	return body, nil
 }
 
-func sum(body []byte) string {
+func contentMD5(body []byte) string {
 	digest := md5.Sum(body)
 	return base64.StdEncoding.EncodeToString(digest[:])
 }
 
-// record is a state and its lock in a transaction of somebody who was admitted.
-type record struct {
+// stateTx is a state and its lock in a transaction of somebody who was admitted.
+type stateTx struct {
 	tx   *bbolt.Tx
 	key  []byte
 	mark guard.Mark
 }
 
-// apply decides before it changes anything: *refusedError means that it has not.
-func (r record) apply(method, id string, body []byte) error {
-	l, err := r.lock()
+// applyRequest decides before it changes anything: *refusedError means that it has not.
+func (r stateTx) applyRequest(method, id string, body []byte) error {
+	l, err := r.loadLock()
 	if err != nil {
 		return err
 	}
 	info := &lock{Info: body, Mark: r.mark}
 	switch method {
 	case "LOCK":
-		if err := mayLock(l, info.id()); err != nil {
+		if err := checkLock(l, info.id()); err != nil {
 			return err
 		}
 		text, err := json.Marshal(info)
 		if err != nil {
 			return fmt.Errorf("store lock: %w", err)
 		}
-		return r.tx.Bucket([]byte(locks)).Put(r.key, text)
+		return r.tx.Bucket([]byte(lockBucket)).Put(r.key, text)
 	case "UNLOCK":
-		if err := mayUnlock(l, info.id()); err != nil {
+		if err := checkUnlock(l, info.id()); err != nil {
 			return err
 		}
-		return r.tx.Bucket([]byte(locks)).Delete(r.key)
+		return r.tx.Bucket([]byte(lockBucket)).Delete(r.key)
 	case http.MethodDelete:
-		if err := mayWrite(l, id); err != nil {
+		if err := checkWrite(l, id); err != nil {
 			return err
 		}
-		return r.tx.Bucket([]byte(states)).Delete(r.key)
+		return r.tx.Bucket([]byte(stateBucket)).Delete(r.key)
 	}
-	if err := errors.Join(mayWrite(l, id), mayReplace(r.tx.Bucket([]byte(states)).Get(r.key), body)); err != nil {
+	if err := errors.Join(checkWrite(l, id), checkSerialRises(r.tx.Bucket([]byte(stateBucket)).Get(r.key), body)); err != nil {
 		return err
 	}
-	return r.tx.Bucket([]byte(states)).Put(r.key, body)
+	return r.tx.Bucket([]byte(stateBucket)).Put(r.key, body)
 }
 
-func (r record) lock() (*lock, error) {
-	text := r.tx.Bucket([]byte(locks)).Get(r.key)
+func (r stateTx) loadLock() (*lock, error) {
+	text := r.tx.Bucket([]byte(lockBucket)).Get(r.key)
 	if text == nil {
 		return nil, nil
 	}
@@ -223,11 +223,11 @@ func (r record) lock() (*lock, error) {
 	if err := json.Unmarshal(text, l); err != nil {
 		return nil, fmt.Errorf("read lock of %s: %w", r.key, err)
 	}
-	return standing(l, r.mark), nil
+	return lockIfSameLease(l, r.mark), nil
 }
 
-// refuse answers with what Terraform shows to people: of a lock, who holds it.
-func refuse(w http.ResponseWriter, err error) {
+// writeError responds with what Terraform shows to users: for a lock, who holds it.
+func writeError(w http.ResponseWriter, err error) {
 	var own *refusedError
 	switch {
 	case !errors.As(err, &own):

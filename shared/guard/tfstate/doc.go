@@ -7,7 +7,7 @@
 // # Guarantees
 //
 //   - Token, lock and state are compared and written in one transaction, and are durable before the
-//     answer (TestConformance, TestFC60_APausedApplyCannotOverwriteTheState).
+//     response (TestConformance, TestFC60_APausedApplyCannotOverwriteTheState).
 //   - A lock ends with the lease under which it was taken. A newer lease replaces it, so that nobody
 //     needs `terraform force-unlock` (TestALockThatWasLeftBehindOpensForTheNextLease). Within one
 //     lease the lock separates two runs.
@@ -15,7 +15,7 @@
 //     a lineage (TestADelayedUploadBringsNothingBack).
 //   - The requests of Terraform work (TestRealTerraform, where it is installed).
 //
-// # Not promised
+// # Not guaranteed
 //
 //   - Control of who may read. A state holds secrets, and reading needs no token. Put authentication
 //     in front of this handler.

@@ -24,7 +24,7 @@ func (l *lock) id() string {
 	return info.ID
 }
 
-// refusedError is an answer to Terraform that the guard knows nothing of.
+// refusedError is a response to Terraform that the guard knows nothing of.
 type refusedError struct {
 	status int
 	detail string
@@ -34,17 +34,17 @@ type refusedError struct {
 // Error implements error.
 func (e *refusedError) Error() string { return e.detail }
 
-// standing is the lock as far as it counts for m, which the guard has admitted:
-// one of a former lease was left behind.
-func standing(l *lock, m guard.Mark) *lock {
+// lockIfSameLease returns l if it was taken under m, which the guard has admitted. A lock of a
+// former lease was left behind, and does not count.
+func lockIfSameLease(l *lock, m guard.Mark) *lock {
 	if l == nil || l.Mark != m {
 		return nil
 	}
 	return l
 }
 
-// mayLock decides on a lock that is asked for while l stands.
-func mayLock(l *lock, id string) error {
+// checkLock decides on a request for a lock; l is the present one, or nil.
+func checkLock(l *lock, id string) error {
 	switch {
 	case id == "":
 		return &refusedError{http.StatusBadRequest, "lock info: ID must not be empty", nil}
@@ -54,16 +54,16 @@ func mayLock(l *lock, id string) error {
 	return nil
 }
 
-// mayUnlock decides on the end of a lock; one that is gone already has ended.
-func mayUnlock(l *lock, id string) error {
+// checkUnlock decides on the end of a lock; one that is gone already has ended.
+func checkUnlock(l *lock, id string) error {
 	if l != nil && l.id() != id {
 		return &refusedError{http.StatusConflict, fmt.Sprintf("lock %q does not exist; the state is locked by %s", id, l.id()), l.Info}
 	}
 	return nil
 }
 
-// mayWrite decides on a write that names the lock id, or none.
-func mayWrite(l *lock, id string) error {
+// checkWrite decides on a write that names the lock id, or none.
+func checkWrite(l *lock, id string) error {
 	switch {
 	case l != nil && l.id() != id:
 		return &refusedError{http.StatusLocked, "the state is locked by " + l.id(), l.Info}
@@ -73,8 +73,8 @@ func mayWrite(l *lock, id string) error {
 	return nil
 }
 
-// mayReplace keeps a delayed upload from bringing an older state back.
-func mayReplace(old, state []byte) error {
+// checkSerialRises keeps a delayed upload from bringing an older state back.
+func checkSerialRises(old, state []byte) error {
 	var was, is struct {
 		Serial  uint64
 		Lineage string
