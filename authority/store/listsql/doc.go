@@ -1,4 +1,4 @@
-// Package listsql writes the queries of the lists for people, once for both SQL stores. It runs
+// Package listsql writes the queries of the lists for operators, once for both SQL stores. It runs
 // nothing: each store passes its Dialect, and runs the queries itself.
 //
 // # Guarantees

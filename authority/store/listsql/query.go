@@ -69,22 +69,21 @@ type condition struct {
 	args []any
 }
 
-func is(text string, args ...any) condition { return condition{text, args} }
+func sqlCondition(text string, args ...any) condition { return condition{text, args} }
 
-// when returns c if it applies.
-func when(applies bool, c condition) condition {
+func onlyIf(applies bool, c condition) condition {
 	if !applies {
 		return condition{}
 	}
 	return c
 }
 
-// equal compares a column with a field of a filter, unless that is empty.
-func equal[T ~string](column string, value T) condition {
-	return when(value != "", is(column+` = ?`, string(value)))
+// equalIfSet compares a column with a field of a filter, unless that is empty.
+func equalIfSet[T ~string](column string, value T) condition {
+	return onlyIf(value != "", sqlCondition(column+` = ?`, string(value)))
 }
 
-func join(operator string, parts []condition) condition {
+func joinConditions(operator string, parts []condition) condition {
 	var texts []string
 	var args []any
 	for _, c := range parts {
@@ -93,23 +92,23 @@ func join(operator string, parts []condition) condition {
 	return condition{`(` + strings.Join(texts, operator) + `)`, args}
 }
 
-func all(parts ...condition) condition {
+func allOf(parts ...condition) condition {
 	parts = slices.DeleteFunc(parts, func(c condition) bool { return c.text == "" })
-	return when(len(parts) > 0, join(` AND `, parts))
+	return onlyIf(len(parts) > 0, joinConditions(` AND `, parts))
 }
 
 func anyOf(parts ...condition) condition {
 	if len(parts) == 0 {
-		return is(`false`)
+		return sqlCondition(`false`)
 	}
-	return when(!slices.ContainsFunc(parts, func(c condition) bool { return c.text == "" }), join(` OR `, parts))
+	return onlyIf(!slices.ContainsFunc(parts, func(c condition) bool { return c.text == "" }), joinConditions(` OR `, parts))
 }
 
-// not is also true where c is NULL.
-func not(c condition) condition { return is(`(`+c.text+`) IS NOT TRUE`, c.args...) }
+// notTrue is also true where c is NULL.
+func notTrue(c condition) condition { return sqlCondition(`(`+c.text+`) IS NOT TRUE`, c.args...) }
 
-// query puts a condition between two texts, and numbers the arguments.
-func (d Dialect) query(head string, c condition, tail string) Query {
+// buildQuery puts a condition between two texts, and numbers the arguments.
+func (d Dialect) buildQuery(head string, c condition, tail string) Query {
 	if c.text != "" {
 		head += ` WHERE ` + c.text
 	}
@@ -123,47 +122,47 @@ func (d Dialect) query(head string, c condition, tail string) Query {
 	return Query{Text: text.String(), Args: c.args}
 }
 
-func (d Dialect) in(column string, texts []string) condition {
-	return is(fmt.Sprintf(d.In, column), d.Texts(texts))
+func (d Dialect) inList(column string, texts []string) condition {
+	return sqlCondition(fmt.Sprintf(d.In, column), d.Texts(texts))
 }
 
-// selected holds where the column names a scope of the selection.
-func (d Dialect) selected(column string, s store.Selection) condition {
+// matchesSelection holds where the column names a scope of the selection.
+func (d Dialect) matchesSelection(column string, s store.Selection) condition {
 	var groups []condition
 	for _, patterns := range s {
 		var matches []condition
 		for _, p := range patterns {
-			matches = append(matches, is(fmt.Sprintf(d.Match, column), d.Pattern(p)))
+			matches = append(matches, sqlCondition(fmt.Sprintf(d.Match, column), d.Pattern(p)))
 		}
 		groups = append(groups, anyOf(matches...))
 	}
-	return all(groups...)
+	return allOf(groups...)
 }
 
-// search holds where one of the expressions contains the text.
-func (d Dialect) search(text string, in ...string) condition {
+// containsText holds where one of the expressions contains the text.
+func (d Dialect) containsText(text string, in ...string) condition {
 	var found []condition
 	for _, expression := range in {
-		found = append(found, is(fmt.Sprintf(d.Contains, expression), store.Fold(text)))
+		found = append(found, sqlCondition(fmt.Sprintf(d.Contains, expression), store.Fold(text)))
 	}
-	return when(text != "", anyOf(found...))
+	return onlyIf(text != "", anyOf(found...))
 }
 
-// heldBy holds where two expressions are this holder. Some ids begin with their kind.
-func heldBy(kind, id string, h lease.Holder) condition {
-	return all(equal(kind, h.Kind), when(h.ID != "", is(id+` IN (?, ?)`, h.ID, string(h.Kind)+":"+h.ID)))
+// matchesHolder holds where two expressions are this holder. Some ids begin with their kind.
+func matchesHolder(kind, id string, h lease.Holder) condition {
+	return allOf(equalIfSet(kind, h.Kind), onlyIf(h.ID != "", sqlCondition(id+` IN (?, ?)`, h.ID, string(h.Kind)+":"+h.ID)))
 }
 
-// twoParts returns the list of what is open and then of what has ended, from a cursor on. Each
+// newOpenThenEndedList returns the list of what is open and then of what has ended, from a cursor on. Each
 // function makes the query of its part, from a cursor in that part or from nil. Without ended the
 // list has one part.
-func twoParts(after *store.Cursor, limit int, ended bool, open, over func(*store.Cursor) Query) List {
+func newOpenThenEndedList(after *store.Cursor, limit int, ended bool, open, endedPart func(*store.Cursor) Query) List {
 	l := List{limit: limit}
 	if after == nil || !after.Ended {
 		l.parts, after = append(l.parts, open(after)), nil
 	}
 	if ended {
-		l.parts = append(l.parts, over(after))
+		l.parts = append(l.parts, endedPart(after))
 	}
 	return l
 }

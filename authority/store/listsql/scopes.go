@@ -10,13 +10,13 @@ import (
 // Scopes returns the query for these columns of the first scopes by name that were ever granted,
 // and the query for the number of all of them.
 func (d Dialect) Scopes(columns string, of store.Selection, text string, limit int) (List, Query) {
-	where := all(is(`epoch > 0`), d.selected(`name`, of), d.search(text, `name`))
-	rows := d.query(`SELECT `+columns+` FROM scope`, where, ` ORDER BY `+fmt.Sprintf(d.Unsorted, `name`))
-	return List{parts: []Query{rows}, limit: limit}, d.query(`SELECT count(*) FROM scope`, where, ``)
+	where := allOf(sqlCondition(`epoch > 0`), d.matchesSelection(`name`, of), d.containsText(text, `name`))
+	rows := d.buildQuery(`SELECT `+columns+` FROM scope`, where, ` ORDER BY `+fmt.Sprintf(d.Unsorted, `name`))
+	return List{parts: []Query{rows}, limit: limit}, d.buildQuery(`SELECT count(*) FROM scope`, where, ``)
 }
 
 // Ordinals returns the query for one page of the scopes that have an ordinal.
 func (d Dialect) Ordinals(columns string, of store.Selection, after scope.ID, limit int) List {
-	where := all(is(`ordinal <> 0`), is(`id > ?`, after[:]), d.selected(`name`, of))
-	return List{parts: []Query{d.query(`SELECT `+columns+` FROM scope`, where, ` ORDER BY id`)}, limit: limit}
+	where := allOf(sqlCondition(`ordinal <> 0`), sqlCondition(`id > ?`, after[:]), d.matchesSelection(`name`, of))
+	return List{parts: []Query{d.buildQuery(`SELECT `+columns+` FROM scope`, where, ` ORDER BY id`)}, limit: limit}
 }
