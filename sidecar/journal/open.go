@@ -160,7 +160,7 @@ func verifyAndCompact(path string, log *zap.Logger) (unsettled []effect.Effect, 
 // session expires.
 func newPageVerifier(unsettled *[]effect.Effect) func(*bbolt.Tx) error {
 	return func(tx *bbolt.Tx) error {
-		if err := cache.Whole(tx); err != nil {
+		if err := cache.CheckIntact(tx); err != nil {
 			return fmt.Errorf("%w: %w", errDamaged, err)
 		}
 		return tx.ForEach(func(name []byte, b *bbolt.Bucket) error {

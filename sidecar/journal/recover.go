@@ -23,7 +23,7 @@ func (j *Journal) Damage() Damage { return j.damage }
 // openOrReplaceStore opens the store, or a new one in the place of a damaged one.
 func (j *Journal) openOrReplaceStore() (k recoveredState, err error) {
 	j.store, k, err = openStore(j.cfg.Path, j.newID, j.cfg.Log)
-	if err == nil || !cache.Damaged(err) {
+	if err == nil || !cache.IsDamaged(err) {
 		return k, err
 	}
 	j.damage.Cause = err

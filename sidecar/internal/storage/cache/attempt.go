@@ -14,8 +14,8 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
-// Attempt is an execution of a request with an idempotency key, of which the
-// authority has not heard yet how it ended. It outlives the session.
+// Attempt is an execution of a request with an idempotency key whose outcome the authority does not
+// have yet. It outlives the session.
 type Attempt struct {
 	ID      string             `json:"id"`
 	Name    idempotency.Name   `json:"name"`
@@ -41,11 +41,11 @@ func (c *Cache) DeleteAttempt(id string) error {
 
 // Attempts returns every attempt.
 func (c *Cache) Attempts() ([]Attempt, error) {
-	return all[Attempt](c, bucketAttempts, "attempt")
+	return readBucket[Attempt](c, bucketAttempts, "attempt")
 }
 
-// Reported is an attempt whose outcome the authority has. It is kept because the authority can
-// lose that with a part of its history.
+// Reported is an attempt whose outcome the authority has. It is kept because the authority can lose
+// it in a restore or failover.
 type Reported struct {
 	Attempt
 	At        time.Time `json:"at"`
@@ -74,7 +74,7 @@ func (c *Cache) Report(r Reported, forget []string) error {
 
 // Reported returns the reported outcomes, the oldest first.
 func (c *Cache) Reported() ([]Reported, error) {
-	out, err := all[Reported](c, bucketReported, "reported outcome")
+	out, err := readBucket[Reported](c, bucketReported, "reported outcome")
 	slices.SortStableFunc(out, func(a, b Reported) int { return cmp.Or(a.At.Compare(b.At), cmp.Compare(a.ID, b.ID)) })
 	return out, err
 }

@@ -17,7 +17,7 @@ import (
 	bbolterrors "go.etcd.io/bbolt/errors"
 )
 
-// The buckets, and the keys of what there is one of.
+// The buckets, and the keys of single values.
 const (
 	bucketState    = "state"
 	bucketHolds    = "holds"
@@ -46,12 +46,12 @@ type Cache struct {
 
 	receipts atomic.Pointer[receipts] // as in the file and its log
 
-	mu      sync.Mutex
-	log     *wal.Log         // nil: every write goes to the file
-	unmoved map[place][]byte // what is only in the log
-	closed  bool
-	record  []byte    // space for the next one
-	copied  *receipts // as in the second file
+	mu        sync.Mutex
+	log       *wal.Log             // nil: every write goes to the file
+	onlyInLog map[bucketKey][]byte // what is only in the log
+	closed    bool
+	record    []byte    // space for the next one
+	copied    *receipts // as in the second file
 }
 
 // Damage says what Open had to set aside; empty when nothing.
@@ -63,9 +63,9 @@ type Damage struct {
 // lockTimeout is how long Open waits for a process that has locked the file, such as a backup.
 const lockTimeout = 3 * time.Second
 
-// Damaged reports whether err, of opening a file of the sidecar, is about what is in the
+// IsDamaged reports whether err, of opening a file of the sidecar, is about what is in the
 // file. A lock, a missing permission and a full or broken disk are not.
-func Damaged(err error) bool {
+func IsDamaged(err error) bool {
 	var errno syscall.Errno
 	return !errors.Is(err, bbolterrors.ErrTimeout) && !errors.As(err, &errno)
 }
@@ -74,10 +74,10 @@ func Damaged(err error) bool {
 // the receipts of the second file.
 func Open(cfg Config) (*Cache, Damage, error) {
 	path := filepath.Join(cfg.Dir, "cache.db")
-	c := &Cache{dir: cfg.Dir, onLog: cfg.OnLog, unmoved: map[place][]byte{}}
+	c := &Cache{dir: cfg.Dir, onLog: cfg.OnLog, onlyInLog: map[bucketKey][]byte{}}
 	var damage Damage
 	db, err := openChecked(path)
-	if err != nil && !Damaged(err) {
+	if err != nil && !IsDamaged(err) {
 		return nil, damage, fmt.Errorf("open cache: %w", err)
 	}
 	if err != nil {
@@ -94,13 +94,13 @@ func Open(cfg Config) (*Cache, Damage, error) {
 		db.Close()
 		return nil, damage, fmt.Errorf("open cache: %w", err)
 	}
-	c.beginLog()
+	c.startLog()
 	return c, damage, nil
 }
 
 // openChecked opens the file and reads every key: bbolt panics on some kinds
 // of damage, at the first touch or later, and faults on a file that is shorter
-// than its own account of it (FC-56). Everything runs on this goroutine, so
+// than its header says (FC-56). Everything runs on this goroutine, so
 // that both are caught.
 func openChecked(path string) (db *bbolt.DB, err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
@@ -116,7 +116,7 @@ func openChecked(path string) (db *bbolt.DB, err error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, step := range []func(*bbolt.DB) error{readAll, prepare, replay} {
+	for _, step := range []func(*bbolt.DB) error{verifyAllPages, ensureBuckets, replayLog} {
 		if err := step(db); err != nil {
 			db.Close()
 			return nil, err
@@ -125,9 +125,9 @@ func openChecked(path string) (db *bbolt.DB, err error) {
 	return db, nil
 }
 
-func readAll(db *bbolt.DB) error {
+func verifyAllPages(db *bbolt.DB) error {
 	return db.View(func(tx *bbolt.Tx) error {
-		if err := Whole(tx); err != nil {
+		if err := CheckIntact(tx); err != nil {
 			return fmt.Errorf("damaged: %w", err)
 		}
 		return tx.ForEach(func(_ []byte, b *bbolt.Bucket) error {
@@ -141,9 +141,9 @@ func readAll(db *bbolt.DB) error {
 	})
 }
 
-func prepare(db *bbolt.DB) error {
+func ensureBuckets(db *bbolt.DB) error {
 	return db.Update(func(tx *bbolt.Tx) error {
-		if err := adoptHolds(tx); err != nil {
+		if err := createMissingCovers(tx); err != nil {
 			return err
 		}
 		for _, name := range []string{bucketState, bucketHolds, bucketReceipts, bucketCovers, bucketWaiting, bucketAttempts, bucketReported} {
@@ -161,16 +161,16 @@ func (c *Cache) Close() (err error) {
 	defer c.mu.Unlock()
 	if !c.closed {
 		c.closed = true
-		c.dropLog()
-		if err = c.commit(nil); err == nil {
+		c.closeLog()
+		if err = c.commitWithLog(nil); err == nil {
 			_ = c.copyReceipts() // the next start copies them
 		}
 	}
 	return errors.Join(err, c.db.Close())
 }
 
-// all reads every value of a bucket; what names one in an error.
-func all[T any](c *Cache, bucket, what string) ([]T, error) {
+// readBucket decodes every value of a bucket. what names a value in errors.
+func readBucket[T any](c *Cache, bucket, what string) ([]T, error) {
 	var out []T
 	err := c.db.View(func(tx *bbolt.Tx) error {
 		return tx.Bucket([]byte(bucket)).ForEach(func(_, v []byte) error {
@@ -186,7 +186,7 @@ func all[T any](c *Cache, bucket, what string) ([]T, error) {
 }
 
 func (c *Cache) remove(bucket, key string) error {
-	return c.db.Update(func(tx *bbolt.Tx) error { return remove(tx, bucket, key) })
+	return c.db.Update(func(tx *bbolt.Tx) error { return deleteKey(tx, bucket, key) })
 }
 
 // get leaves into as it is if there is no such key.
@@ -205,13 +205,13 @@ func (c *Cache) get(bucket, key string, into any) error {
 }
 
 func (c *Cache) put(bucket, key string, v any) error {
-	if err := c.db.Update(func(tx *bbolt.Tx) error { return put(tx, bucket, key, v) }); err != nil {
+	if err := c.db.Update(func(tx *bbolt.Tx) error { return putJSON(tx, bucket, key, v) }); err != nil {
 		return fmt.Errorf("store in bucket %s: %w", bucket, err)
 	}
 	return nil
 }
 
-func put(tx *bbolt.Tx, bucket, key string, v any) error {
+func putJSON(tx *bbolt.Tx, bucket, key string, v any) error {
 	text, err := json.Marshal(v)
 	if err != nil {
 		return err
@@ -219,6 +219,6 @@ func put(tx *bbolt.Tx, bucket, key string, v any) error {
 	return tx.Bucket([]byte(bucket)).Put([]byte(key), text)
 }
 
-func remove(tx *bbolt.Tx, bucket, key string) error {
+func deleteKey(tx *bbolt.Tx, bucket, key string) error {
 	return tx.Bucket([]byte(bucket)).Delete([]byte(key))
 }

@@ -11,67 +11,67 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
-// Load returns what the former process has stored for the node.
+// Load returns what the previous process has stored for the node.
 func (c *Cache) Load() (node.Stored, error) {
 	var s node.Stored
 	var errs [6]error
-	errs[5] = c.moveLog()
+	errs[5] = c.flushLogToFile()
 	errs[0] = c.get(bucketState, keyNonce, &s.Nonce)
 	errs[1] = c.get(bucketState, keySession, &s.Session)
-	s.Holds, errs[2] = all[node.HoldRecord](c, bucketHolds, "hold")
-	s.Waiting, errs[3] = all[node.WaitingRecord](c, bucketWaiting, "request")
+	s.Holds, errs[2] = readBucket[node.HoldRecord](c, bucketHolds, "hold")
+	s.Waiting, errs[3] = readBucket[node.WaitingRecord](c, bucketWaiting, "request")
 	s.Covers, errs[4] = c.Covers()
 	return s, errors.Join(errs[:]...)
 }
 
-// Apply makes changes durable, all of them or none. With ErrNoCopy they are.
-func (c *Cache) Apply(changes ...node.Change) error { return c.write(changes, true, true) }
+// Apply makes changes durable, all of them or none. They are durable also if it returns ErrNoCopy.
+func (c *Cache) Apply(changes ...node.Change) error { return c.writeChanges(changes, true, true) }
 
-// Write does a write of the node in the same way. Holds come and go in the log. What concerns the
-// session goes to the file, and takes the log with it: so does every heartbeat.
-func (c *Cache) Write(w node.Write) error { return c.write(w.Changes, w.Sync, false) }
+// Write does a write of the node in the same way. Changes of holds go to the log. A change of the
+// session goes to the file and flushes the log, and so does every heartbeat.
+func (c *Cache) Write(w node.Write) error { return c.writeChanges(w.Changes, w.Sync, false) }
 
-func (c *Cache) write(changes []node.Change, sync, toFile bool) (err error) {
+func (c *Cache) writeChanges(changes []node.Change, sync, toFile bool) (err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	b := batch{receipts: c.receipts.Load()}
 	for _, change := range changes {
-		if err := b.add(change); err != nil {
+		if err := b.addChange(change); err != nil {
 			return err
 		}
 	}
-	if !toFile && !b.ofSession && c.append(b.edits, sync) {
+	if !toFile && !b.touchesSession && c.tryAppendToLog(b.edits, sync) {
 		for _, e := range b.edits {
-			c.unmoved[e.place] = e.value
+			c.onlyInLog[e.bucketKey] = e.value
 		}
 		c.receipts.Store(b.receipts)
 		return nil
 	}
-	if err := c.commit(b.apply); err != nil {
+	if err := c.commitWithLog(b.applyEdits); err != nil {
 		return err
 	}
 	c.receipts.Store(b.receipts)
-	if c.log == nil && b.ofSession { // the disk may have room again, and the file needs no former log now
-		c.beginLog()
+	if c.log == nil && b.touchesSession { // the disk may have room again, and the file needs no former log now
+		c.startLog()
 	}
 	return c.copyReceipts()
 }
 
 // batch is changes as edits.
 type batch struct {
-	edits     []edit
-	receipts  *receipts
-	ofSession bool
-	emptied   []int // before which edits the holds and requests are deleted
+	edits          []edit
+	receipts       *receipts
+	touchesSession bool
+	emptied        []int // before which edits the holds and requests are deleted
 }
 
-func (b *batch) add(change node.Change) error {
+func (b *batch) addChange(change node.Change) error {
 	switch c := change.(type) {
 	case node.Nonce:
-		b.ofSession = true
+		b.touchesSession = true
 		return b.put(bucketState, keyNonce, c)
 	case node.SessionRecord:
-		b.ofSession = true
+		b.touchesSession = true
 		return b.put(bucketState, keySession, c)
 	case node.HoldRecord:
 		return b.put(bucketHolds, c.ID(), c)
@@ -88,7 +88,7 @@ func (b *batch) add(change node.Change) error {
 	case node.DeleteCover:
 		b.delete(bucketCovers, string(c))
 	case node.DeleteSession:
-		b.ofSession, b.emptied = true, append(b.emptied, len(b.edits))
+		b.touchesSession, b.emptied = true, append(b.emptied, len(b.edits))
 		b.delete(bucketState, keySession)
 		b.delete(bucketState, keyNonce)
 	default:
@@ -102,25 +102,25 @@ func (b *batch) put(bucket, key string, v any) error {
 	if err == nil && key == "" {
 		err = fmt.Errorf("cache: a %T has no key", v)
 	}
-	b.edits = append(b.edits, edit{place{bucket, key}, text})
+	b.edits = append(b.edits, edit{bucketKey{bucket, key}, text})
 	return err
 }
 
 func (b *batch) delete(bucket, key string) {
-	b.edits = append(b.edits, edit{place: place{bucket, key}})
+	b.edits = append(b.edits, edit{bucketKey: bucketKey{bucket, key}})
 }
 
-func (b *batch) apply(tx *bbolt.Tx) (err error) {
+func (b *batch) applyEdits(tx *bbolt.Tx) (err error) {
 	for i, e := range b.edits {
 		if slices.Contains(b.emptied, i) {
-			err = errors.Join(err, empty(tx, bucketHolds), empty(tx, bucketWaiting))
+			err = errors.Join(err, clearBucket(tx, bucketHolds), clearBucket(tx, bucketWaiting))
 		}
 		err = errors.Join(err, e.apply(tx))
 	}
 	return err
 }
 
-func empty(tx *bbolt.Tx, bucket string) error {
+func clearBucket(tx *bbolt.Tx, bucket string) error {
 	if err := tx.DeleteBucket([]byte(bucket)); err != nil {
 		return err
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
-// adoptHolds makes covers for the holds of a file from a version that wrote none.
-func adoptHolds(tx *bbolt.Tx) error {
+// createMissingCovers makes covers for the holds of a file from a version that wrote none.
+func createMissingCovers(tx *bbolt.Tx) error {
 	holds := tx.Bucket([]byte(bucketHolds))
 	if holds == nil || tx.Bucket([]byte(bucketCovers)) != nil {
 		return nil
@@ -34,8 +34,8 @@ func adoptHolds(tx *bbolt.Tx) error {
 
 // Covers returns every cover.
 func (c *Cache) Covers() ([]node.Cover, error) {
-	if err := c.moveLog(); err != nil {
+	if err := c.flushLogToFile(); err != nil {
 		return nil, err
 	}
-	return all[node.Cover](c, bucketCovers, "cover")
+	return readBucket[node.Cover](c, bucketCovers, "cover")
 }

@@ -5,7 +5,7 @@
 //
 //   - A write survives the end of the process when the call returns, and with Sync a power loss
 //     too (TestAKilledProcessKeepsEveryWrite). DESIGN 6.2 lists what waits for a write.
-//   - Holds come and go in a log, which each heartbeat moves into bbolt. A version without the log
+//   - Changes of holds go to a log, which each heartbeat moves into bbolt. A version without the log
 //     never uses a file that lacks some of it (TestAFileWithALogIsNotForOlderVersions).
 //   - If the log cannot be written, writes go to bbolt until a heartbeat can begin a new one
 //     (TestAHeartbeatBringsTheLogBack).

@@ -11,7 +11,7 @@ import (
 // ErrInUse says that another process has the directory.
 var ErrInUse = errors.New("cache: directory is in use by another sidecar")
 
-// Lock is the flock that proves the former process of this directory dead.
+// Lock is the flock that proves the previous process of this directory dead.
 type Lock struct {
 	*filelock.Lock
 	id lease.LockFile

@@ -20,12 +20,11 @@ const (
 	logPrefix = "log at "
 )
 
-// place is a key in a bucket.
-type place struct{ bucket, key string }
+type bucketKey struct{ bucket, key string }
 
 // edit stores a value, or deletes it if that is empty.
 type edit struct {
-	place
+	bucketKey
 	value []byte
 }
 
@@ -60,15 +59,15 @@ func decodeEdits(record []byte) (edits []edit, err error) {
 			}
 			parts[i], record = record[n:n+int(size)], record[n+int(size):]
 		}
-		edits = append(edits, edit{place{string(parts[0]), string(parts[1])}, parts[2]})
+		edits = append(edits, edit{bucketKey{string(parts[0]), string(parts[1])}, parts[2]})
 	}
 	return edits, nil
 }
 
 func logPath(db *bbolt.DB) string { return filepath.Join(filepath.Dir(db.Path()), "cache.log") }
 
-// replay moves what a killed process has left in its log into the file.
-func replay(db *bbolt.DB) error {
+// replayLog moves what a killed process has left in its log into the file.
+func replayLog(db *bbolt.DB) error {
 	return db.Update(func(tx *bbolt.Tx) error {
 		from, err := wal.ParsePosition(bytes.TrimPrefix(tx.Bucket([]byte(bucketState)).Get([]byte(keyLog)), []byte(logPrefix)))
 		if err != nil {
@@ -82,37 +81,37 @@ func replay(db *bbolt.DB) error {
 				err = edits[j].apply(tx)
 			}
 		}
-		return errors.Join(err, remove(tx, bucketState, keyLog))
+		return errors.Join(err, deleteKey(tx, bucketState, keyLog))
 	})
 }
 
-// beginLog leaves the cache without a log if the disk has no room for one.
-func (c *Cache) beginLog() {
+// startLog leaves the cache without a log if the disk has no room for one.
+func (c *Cache) startLog() {
 	var err error
 	if c.log, err = wal.Create(logPath(c.db), logSize); err != nil {
 		c.log = nil
-	} else if err = c.commit(nil); err != nil {
-		c.dropLog()
+	} else if err = c.commitWithLog(nil); err != nil {
+		c.closeLog()
 	}
-	c.tellOfLog(err)
+	c.reportLogState(err)
 }
 
-func (c *Cache) tellOfLog(problem error) {
+func (c *Cache) reportLogState(problem error) {
 	if c.onLog != nil {
 		c.onLog(problem)
 	}
 }
 
-// dropLog goes on without the log. The next commit takes its position out of the file.
-func (c *Cache) dropLog() {
+// closeLog goes on without the log. The next commit takes its position out of the file.
+func (c *Cache) closeLog() {
 	if c.log != nil {
 		_ = c.log.Close() // what it has is in unmoved too
 		c.log = nil
 	}
 }
 
-// append reports whether the log has taken the edits.
-func (c *Cache) append(edits []edit, sync bool) bool {
+// tryAppendToLog reports whether the log has taken the edits.
+func (c *Cache) tryAppendToLog(edits []edit, sync bool) bool {
 	if c.log == nil {
 		return false
 	}
@@ -122,30 +121,30 @@ func (c *Cache) append(edits []edit, sync bool) bool {
 		err = c.log.Sync()
 	}
 	if err != nil && !errors.Is(err, wal.ErrFull) {
-		c.dropLog()
-		c.tellOfLog(err)
+		c.closeLog()
+		c.reportLogState(err)
 	}
 	return err == nil
 }
 
-// moveLog comes before a read.
-func (c *Cache) moveLog() error {
+// flushLogToFile must precede a read.
+func (c *Cache) flushLogToFile() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.unmoved) == 0 {
+	if len(c.onlyInLog) == 0 {
 		return nil
 	}
-	return c.commit(nil)
+	return c.commitWithLog(nil)
 }
 
-// commit moves the log into the file, in one transaction with more.
-func (c *Cache) commit(more func(*bbolt.Tx) error) error {
-	position := edit{place: place{bucketState, keyLog}}
+// commitWithLog moves the log into the file, in one transaction with more.
+func (c *Cache) commitWithLog(more func(*bbolt.Tx) error) error {
+	position := edit{bucketKey: bucketKey{bucketState, keyLog}}
 	if c.log != nil {
 		position.value = append([]byte(logPrefix), c.log.End().Bytes()...)
 	}
 	err := c.db.Update(func(tx *bbolt.Tx) (err error) {
-		for at, value := range c.unmoved {
+		for at, value := range c.onlyInLog {
 			err = errors.Join(err, edit{at, value}.apply(tx))
 		}
 		if err = errors.Join(err, position.apply(tx)); more != nil && err == nil {
@@ -156,7 +155,7 @@ func (c *Cache) commit(more func(*bbolt.Tx) error) error {
 	if err != nil {
 		return err
 	}
-	c.unmoved = map[place][]byte{}
+	c.onlyInLog = map[bucketKey][]byte{}
 	if c.log != nil {
 		c.log.Release(c.log.End())
 	}

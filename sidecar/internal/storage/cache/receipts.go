@@ -50,7 +50,7 @@ func (c *Cache) receiptsPath() string { return filepath.Join(c.dir, "receipts.js
 
 // mergeReceipts keeps the highest receipts of both files.
 func (c *Cache) mergeReceipts() error {
-	stored, err := all[node.Receipt](c, bucketReceipts, "receipt")
+	stored, err := readBucket[node.Receipt](c, bucketReceipts, "receipt")
 	if err != nil {
 		return err
 	}
@@ -72,7 +72,7 @@ func (c *Cache) mergeReceipts() error {
 	if c.copied = b.receipts; slices.ContainsFunc(*b.receipts, copied.lacks) {
 		c.copied = nil
 	}
-	return errors.Join(err, c.db.Update(func(tx *bbolt.Tx) error { return errors.Join(empty(tx, bucketReceipts), b.apply(tx)) }))
+	return errors.Join(err, c.db.Update(func(tx *bbolt.Tx) error { return errors.Join(clearBucket(tx, bucketReceipts), b.applyEdits(tx)) }))
 }
 
 func (rs receipts) lacks(r node.Receipt) bool {

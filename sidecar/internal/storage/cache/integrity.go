@@ -16,10 +16,10 @@ const (
 	headerFields = 56
 )
 
-// Whole returns an error if a file of the sidecar is cut short, or one of its two headers is damaged.
-// bbolt would use the other header without a word. That loses the last commit, and after a kill it
+// CheckIntact returns an error if a file of the sidecar is truncated, or one of its two headers is damaged.
+// bbolt would use the other header silently. That loses the last commit, and after a kill it
 // leads to overwritten pages, which bbolt can read for ever.
-func Whole(tx *bbolt.Tx) error {
+func CheckIntact(tx *bbolt.Tx) error {
 	f, err := os.Open(tx.DB().Path())
 	if err != nil {
 		return err
