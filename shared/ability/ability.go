@@ -12,7 +12,7 @@ import (
 type Name string
 
 // What changed the meaning of requests since the first release. A request that needs an ability
-// is refused when the other side lacks it; fields says which.
+// is refused when the other side lacks it; Needed says which.
 const (
 	// NodeTenants: decisions about nodes name the tenants. An older authority has one node of a
 	// name for all tenants, and would decide about that of another one.
@@ -32,7 +32,7 @@ const (
 	// would return lines that do not match.
 	AuditFilters Name = "audit-filters"
 	// Keeps: a pipeline keeps a scope between its jobs. An older side would free the scope after the
-	// first job, and start the next one whoever was in between.
+	// first job, and start the next one even if others held the scope in between.
 	Keeps Name = "keeps"
 )
 
@@ -43,16 +43,16 @@ const (
 	// granted goes back.
 	AllWaiting Name = "all-waiting"
 	// NextSession: an attempt for an idempotency key continues in the next session of its process.
-	// Without it the repeat is told that the request runs already, and executes nothing.
+	// Without it the retry is told that the request runs already, and executes nothing.
 	NextSession Name = "next-session"
 	// ExitCodes: an outcome has the exit code as a number. Without it the text of the outcome has
 	// it, and is read instead.
 	ExitCodes Name = "exit-codes"
-	// Left: a node reports what it left after a cut of the history. Without it the node counts as
-	// one that has not reported, so its scopes stay closed until a person decides.
+	// Left: a node reports what it left after a data loss. Without it the node counts as
+	// one that has not reported, so its scopes stay closed until an operator decides.
 	Left Name = "left"
 	// Claims: the caller takes a grant with a call. Without it the sidecar takes it at once: a
-	// caller that stands still then keeps others waiting, and no scope has two owners.
+	// paused caller then keeps others waiting, and no scope has two owners.
 	Claims Name = "claims"
 	// News: the authority sends grants on the stream of the session. Without it the sidecar gets a
 	// hint, and fetches its set.
@@ -77,7 +77,7 @@ func Lacking(theirs []string) []string {
 type Fields map[protoreflect.FullName]Name
 
 // Needed returns the fields of this version that need an ability.
-func Needed() Fields { return fields }
+func Needed() Fields { return neededAbilities }
 
 // Beyond returns the fields that a side with these abilities would ignore.
 func (f Fields) Beyond(theirs []string) Fields {
@@ -86,51 +86,51 @@ func (f Fields) Beyond(theirs []string) Fields {
 	return rest
 }
 
-const wire = "forgeyard.concurrency.v1."
+const protoPackagePrefix = "forgeyard.concurrency.v1."
 
-var fields = Fields{
-	wire + "RevokeNodeRequest.tenants":          NodeTenants,
-	wire + "RestoreNodeRequest.tenants":         NodeTenants,
-	wire + "RemoveNodeRequest.tenants":          NodeTenants,
-	wire + "ResolveScopeRequest.without_nodes":  SilentNodes,
-	wire + "ResolveScopeRequest.without_reason": SilentNodes,
+var neededAbilities = Fields{
+	protoPackagePrefix + "RevokeNodeRequest.tenants":          NodeTenants,
+	protoPackagePrefix + "RestoreNodeRequest.tenants":         NodeTenants,
+	protoPackagePrefix + "RemoveNodeRequest.tenants":          NodeTenants,
+	protoPackagePrefix + "ResolveScopeRequest.without_nodes":  SilentNodes,
+	protoPackagePrefix + "ResolveScopeRequest.without_reason": SilentNodes,
 
-	wire + "HoldRequest.keep_for": Keeps,
-	wire + "HoldRequest.if_kept":  Keeps,
-	wire + "Acquire.keep_for":     Keeps,
-	wire + "Acquire.if_kept":      Keeps,
-	wire + "Command.give_back":    Keeps,
+	protoPackagePrefix + "HoldRequest.keep_for": Keeps,
+	protoPackagePrefix + "HoldRequest.if_kept":  Keeps,
+	protoPackagePrefix + "Acquire.keep_for":     Keeps,
+	protoPackagePrefix + "Acquire.if_kept":      Keeps,
+	protoPackagePrefix + "Command.give_back":    Keeps,
 
-	wire + "ListLeasesRequest.page_token":       Pages,
-	wire + "ListWaitersRequest.page_token":      Pages,
-	wire + "ListNodesRequest.page_token":        Pages,
-	wire + "ListEffectsRequest.page_token":      Pages,
-	wire + "ListReservationsRequest.page_token": Pages,
-	wire + "ListIdempotencyRequest.page_token":  Pages,
-	wire + "ListJoinTokensRequest.page_token":   Pages,
-	wire + "ListBlockedRequest.page_token":      Pages,
-	wire + "ListAuditRequest.page_token":        Pages,
+	protoPackagePrefix + "ListLeasesRequest.page_token":       Pages,
+	protoPackagePrefix + "ListWaitersRequest.page_token":      Pages,
+	protoPackagePrefix + "ListNodesRequest.page_token":        Pages,
+	protoPackagePrefix + "ListEffectsRequest.page_token":      Pages,
+	protoPackagePrefix + "ListReservationsRequest.page_token": Pages,
+	protoPackagePrefix + "ListIdempotencyRequest.page_token":  Pages,
+	protoPackagePrefix + "ListJoinTokensRequest.page_token":   Pages,
+	protoPackagePrefix + "ListBlockedRequest.page_token":      Pages,
+	protoPackagePrefix + "ListAuditRequest.page_token":        Pages,
 
-	wire + "ListLeasesRequest.tenant":       ListFilters,
-	wire + "ListLeasesRequest.state":        ListFilters,
-	wire + "ListLeasesRequest.holder":       ListFilters,
-	wire + "ListLeasesRequest.q":            ListFilters,
-	wire + "ListWaitersRequest.tenant":      ListFilters,
-	wire + "ListWaitersRequest.state":       ListFilters,
-	wire + "ListWaitersRequest.holder":      ListFilters,
-	wire + "ListWaitersRequest.q":           ListFilters,
-	wire + "ListNodesRequest.q":             ListFilters,
-	wire + "ListReservationsRequest.tenant": ListFilters,
-	wire + "ListIdempotencyRequest.tenant":  ListFilters,
+	protoPackagePrefix + "ListLeasesRequest.tenant":       ListFilters,
+	protoPackagePrefix + "ListLeasesRequest.state":        ListFilters,
+	protoPackagePrefix + "ListLeasesRequest.holder":       ListFilters,
+	protoPackagePrefix + "ListLeasesRequest.q":            ListFilters,
+	protoPackagePrefix + "ListWaitersRequest.tenant":      ListFilters,
+	protoPackagePrefix + "ListWaitersRequest.state":       ListFilters,
+	protoPackagePrefix + "ListWaitersRequest.holder":      ListFilters,
+	protoPackagePrefix + "ListWaitersRequest.q":           ListFilters,
+	protoPackagePrefix + "ListNodesRequest.q":             ListFilters,
+	protoPackagePrefix + "ListReservationsRequest.tenant": ListFilters,
+	protoPackagePrefix + "ListIdempotencyRequest.tenant":  ListFilters,
 
-	wire + "ListAuditRequest.since":   AuditFilters,
-	wire + "ListAuditRequest.until":   AuditFilters,
-	wire + "ListAuditRequest.by":      AuditFilters,
-	wire + "ListAuditRequest.actor":   AuditFilters,
-	wire + "ListAuditRequest.action":  AuditFilters,
-	wire + "ListAuditRequest.node":    AuditFilters,
-	wire + "ListAuditRequest.q":       AuditFilters,
-	wire + "ListBlockedRequest.scope": ListFilters,
+	protoPackagePrefix + "ListAuditRequest.since":   AuditFilters,
+	protoPackagePrefix + "ListAuditRequest.until":   AuditFilters,
+	protoPackagePrefix + "ListAuditRequest.by":      AuditFilters,
+	protoPackagePrefix + "ListAuditRequest.actor":   AuditFilters,
+	protoPackagePrefix + "ListAuditRequest.action":  AuditFilters,
+	protoPackagePrefix + "ListAuditRequest.node":    AuditFilters,
+	protoPackagePrefix + "ListAuditRequest.q":       AuditFilters,
+	protoPackagePrefix + "ListBlockedRequest.scope": ListFilters,
 }
 
 // Side is one of the programs that serve requests.
@@ -142,7 +142,7 @@ const (
 	Sidecar   Side = "sidecar"
 )
 
-// OutdatedError says that one side is too old for a request, or for an answer.
+// OutdatedError says that one side is too old for a request, or for a response.
 type OutdatedError struct {
 	Side    Side   // the one to upgrade
 	Unknown string // what it does not know

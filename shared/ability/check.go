@@ -9,13 +9,13 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// firstFree is the lowest number of a field that an older receiver may ignore.
-const firstFree = 1000
+// firstIgnorableField is the lowest number of a field that an older receiver may ignore.
+const firstIgnorableField = 1000
 
 // Send checks a request before it is sent to a side with these abilities. It returns an
 // *OutdatedError for the first field in needed whose ability the side lacks.
 func Send(to Side, theirs []string, needed Fields, m proto.Message) error {
-	return walk(m.ProtoReflect(), func(in protoreflect.Message) (err error) {
+	return walkMessages(m.ProtoReflect(), func(in protoreflect.Message) (err error) {
 		in.Range(func(f protoreflect.FieldDescriptor, _ protoreflect.Value) bool {
 			if need, ok := needed[f.FullName()]; ok && !slices.Contains(theirs, string(need)) {
 				err = &OutdatedError{Side: to, Unknown: fmt.Sprintf("%s in %s (%s)", f.Name(), in.Descriptor().Name(), need)}
@@ -29,13 +29,13 @@ func Send(to Side, theirs []string, needed Fields, m proto.Message) error {
 // Receive checks a request that this side has received. It returns an *OutdatedError for a field
 // that is not known here and must not be ignored.
 func Receive(here Side, m proto.Message) error {
-	return walk(m.ProtoReflect(), func(in protoreflect.Message) error {
+	return walkMessages(m.ProtoReflect(), func(in protoreflect.Message) error {
 		for rest := in.GetUnknown(); len(rest) > 0; {
 			number, _, n := protowire.ConsumeField(rest)
 			if n < 0 {
 				return fmt.Errorf("read %s: %w", in.Descriptor().Name(), protowire.ParseError(n))
 			}
-			if number < firstFree {
+			if number < firstIgnorableField {
 				return &OutdatedError{Side: here, Unknown: fmt.Sprintf("field %d of %s", number, in.Descriptor().Name())}
 			}
 			rest = rest[n:]
@@ -44,8 +44,8 @@ func Receive(here Side, m proto.Message) error {
 	})
 }
 
-// walk calls f with m and every message in it, until one fails.
-func walk(m protoreflect.Message, f func(protoreflect.Message) error) error {
+// walkMessages calls f with m and every message in it, until one fails.
+func walkMessages(m protoreflect.Message, f func(protoreflect.Message) error) error {
 	err := f(m)
 	if err != nil {
 		return err
@@ -55,10 +55,10 @@ func walk(m protoreflect.Message, f func(protoreflect.Message) error) error {
 		case d.Message() == nil || d.IsMap(): // no request has a map
 		case d.IsList():
 			for i := 0; err == nil && i < v.List().Len(); i++ {
-				err = walk(v.List().Get(i).Message(), f)
+				err = walkMessages(v.List().Get(i).Message(), f)
 			}
 		default:
-			err = walk(v.Message(), f)
+			err = walkMessages(v.Message(), f)
 		}
 		return err == nil
 	})

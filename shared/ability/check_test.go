@@ -40,12 +40,12 @@ func future(m proto.Message, number protowire.Number) {
 
 func TestARequestWithAFieldOfTheFutureIsRefused(t *testing.T) {
 	t.Parallel()
-	ask := &pb.Ask{Scope: "acme/a:c"}
-	set := &pb.Command{Action: &pb.Command_Acquire{Acquire: &pb.Acquire{Scope: "acme/a:b", More: []*pb.Ask{ask}}}}
+	fetchAbilities := &pb.Ask{Scope: "acme/a:c"}
+	set := &pb.Command{Action: &pb.Command_Acquire{Acquire: &pb.Acquire{Scope: "acme/a:b", More: []*pb.Ask{fetchAbilities}}}}
 	require.NoError(t, ability.Receive(ability.Authority, set))
-	future(ask, 1000)
+	future(fetchAbilities, 1000)
 	require.NoError(t, ability.Receive(ability.Authority, set), "it changes no decision")
-	future(ask, 999)
+	future(fetchAbilities, 999)
 	err := ability.Receive(ability.Authority, set)
 	require.EqualError(t, err, "this authority is too old: it does not know field 999 of Ask; upgrade the authority")
 }

@@ -14,5 +14,5 @@
 //   - Each field of a request that is newer than the first release has a number from 1000 on, or
 //     an ability (TestEachNewFieldSaysWhatItMeansToAnOlderReceiver).
 //
-// Not promised: that new values of an old field are noticed. Add a field instead.
+// Not guaranteed: that new values of an old field are noticed. Add a field instead.
 package ability

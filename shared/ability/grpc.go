@@ -25,44 +25,44 @@ func (e *OutdatedError) GRPCStatus() *status.Status {
 func ServerOptions(here Side) []grpc.ServerOption {
 	return []grpc.ServerOption{
 		grpc.ChainUnaryInterceptor(func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
-			if err := receive(here, req); err != nil {
+			if err := checkReceivedRequest(here, req); err != nil {
 				return nil, err
 			}
 			return next(ctx, req)
 		}),
 		grpc.ChainStreamInterceptor(func(srv any, s grpc.ServerStream, _ *grpc.StreamServerInfo, next grpc.StreamHandler) error {
-			return next(srv, &checked{s, here})
+			return next(srv, &checkedStream{s, here})
 		}),
 	}
 }
 
-func receive(here Side, req any) error {
+func checkReceivedRequest(here Side, req any) error {
 	if m, ok := req.(proto.Message); ok {
 		return Receive(here, m)
 	}
 	return nil
 }
 
-// checked is the stream of a request.
-type checked struct {
+// checkedStream is the stream of a request.
+type checkedStream struct {
 	grpc.ServerStream
 	here Side
 }
 
 // RecvMsg implements grpc.ServerStream.
-func (c *checked) RecvMsg(m any) error {
+func (c *checkedStream) RecvMsg(m any) error {
 	if err := c.ServerStream.RecvMsg(m); err != nil {
 		return err
 	}
-	return receive(c.here, m)
+	return checkReceivedRequest(c.here, m)
 }
 
 // DialOption makes a client check its requests before it sends them. It calls ask for the abilities
 // of the server, and only for a request that needs one.
-func DialOption(to Side, ask func(context.Context, grpc.ClientConnInterface) ([]string, error)) grpc.DialOption {
+func DialOption(to Side, fetchAbilities func(context.Context, grpc.ClientConnInterface) ([]string, error)) grpc.DialOption {
 	return grpc.WithChainUnaryInterceptor(func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, call grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 		if m, ok := req.(proto.Message); ok && Send(to, nil, Needed(), m) != nil {
-			theirs, err := ask(ctx, cc)
+			theirs, err := fetchAbilities(ctx, cc)
 			if err != nil {
 				return err
 			}
