@@ -12,7 +12,7 @@ func ScanNode(r Row) (n store.Node, err error) {
 	err = r.Decode(&n.Name, &n.Tenants, &n.State, &n.Reason, &n.ChangedBy, &n.ChangedAt, &n.AdmitFrom,
 		&n.Certificate.Issuer, &n.Certificate.IssuedAt, &n.Certificate.ExpiresAt, &n.SeenAt, &n.Via, &n.Software, &n.ReportedAt, &health, &n.OneJob)
 	if err != nil {
-		return store.Node{}, nameRow("node", n.Name, err)
+		return store.Node{}, wrapWithRowKey("node", n.Name, err)
 	}
 	n.Name, n.Health = store.NodeNamed(n.Name), store.DecodeHealth(health)
 	return n, nil

@@ -19,7 +19,7 @@ func ScanSession(r Row) (s lease.Session, err error) {
 	err = r.Decode(&s.ID, &s.Node, &s.Tenants, &s.Nonce, &s.BootID, &device, &inode, &s.TTL, &s.Registered,
 		&s.ExpiresAt, &s.SetVersion, &s.Applied.Generation, &s.Applied.Version, &s.EndedAt, &s.End, &s.LockDelay)
 	s.LockFile = lease.LockFile{Device: uint64(device), Inode: uint64(inode)}
-	return s, nameRow("session", s.ID, err)
+	return s, wrapWithRowKey("session", s.ID, err)
 }
 
 // LeaseColumns are the columns that ScanLease reads, of the table lease named l.
@@ -40,7 +40,7 @@ func ScanLease(r Row) (l lease.Lease, err error) {
 		l.Holder, l.Epoch, l.Ordinal = store.DecodeHolder(l.Holder, l.Purpose), epoch.Epoch(e), uint64(ordinal)
 		l.Scope, err = scope.Parse(name)
 	}
-	return l, nameRow("lease", l.ID, err)
+	return l, wrapWithRowKey("lease", l.ID, err)
 }
 
 // ScanHeldCount reads a row of listsql.Dialect.HeldBySession.
@@ -71,7 +71,7 @@ func ScanRecordAnd(r Row, more ...any) (rec lease.Record, err error) {
 }
 
 // ScanScope reads the name of a scope.
-func ScanScope(r Row) (scope.Scope, error) { return scanBody(r, scope.Parse) }
+func ScanScope(r Row) (scope.Scope, error) { return scanAndParse(r, scope.Parse) }
 
 // ScanEpochs reads the name of a scope, its stored epoch and the highest epoch of its leases.
 func ScanEpochs(r Row) (e store.Epochs, err error) {

@@ -8,10 +8,10 @@ import (
 )
 
 // ScanWaiter reads the column body of the table waiter.
-func ScanWaiter(r Row) (waitqueue.Waiter, error) { return scanBody(r, store.DecodeWaiter) }
+func ScanWaiter(r Row) (waitqueue.Waiter, error) { return scanAndParse(r, store.DecodeWaiter) }
 
 // ScanRefusal reads the column body of the table refusal.
-func ScanRefusal(r Row) (refusal.Record, error) { return scanBody(r, refusal.Decode) }
+func ScanRefusal(r Row) (refusal.Record, error) { return scanAndParse(r, refusal.Decode) }
 
 // ScanPosition reads a row of listsql.Dialect.Positions.
 func ScanPosition(r Row) (c Count[store.InQueue], err error) {

@@ -19,8 +19,8 @@ func ScanValue[T any](r Row) (v T, err error) {
 	return v, err
 }
 
-// scanBody reads a row whose only column is an encoded record.
-func scanBody[T any](r Row, decode func(string) (T, error)) (T, error) {
+// scanBody reads a row whose only column is a text, and decodes it.
+func scanAndParse[T any](r Row, decode func(string) (T, error)) (T, error) {
 	body, err := ScanValue[string](r)
 	if err != nil {
 		var zero T
@@ -29,9 +29,9 @@ func scanBody[T any](r Row, decode func(string) (T, error)) (T, error) {
 	return decode(body)
 }
 
-// nameRow adds the key of a row to its error, so that an operator can find a corrupt row. The key is
+// wrapWithRowKey adds the key of a row to its error, so that an operator can find a corrupt row. The key is
 // empty if the query itself has failed.
-func nameRow(kind, key string, err error) error {
+func wrapWithRowKey(kind, key string, err error) error {
 	if err == nil || key == "" {
 		return err
 	}
