@@ -59,7 +59,7 @@ func (d *disk) afterPowerLoss(r *rand.Rand) []byte {
 
 func onDisk(t testing.TB, size uint64) (*Log, *disk) {
 	d := &disk{versions: map[int][][]byte{}, step: func() error { return nil }}
-	l, err := create(d, 0, size)
+	l, err := initLog(d, 0, size)
 	require.NoError(t, err)
 	return l, d
 }
@@ -73,7 +73,7 @@ type history struct {
 
 // check demands that a file has at least the first n records, and only records of the history.
 func (h *history) check(t *testing.T, text []byte, n int) {
-	got, err := replay("log", text, h.stored)
+	got, err := replayBytes("log", text, h.stored)
 	require.NoError(t, err)
 	rest := h.records[h.stored.records:]
 	require.GreaterOrEqual(t, int(h.stored.records)+len(got), n)
@@ -155,10 +155,10 @@ func FuzzReplay(f *testing.F) {
 	f.Add([]byte{0xff}, uint16(pageBytes+140), uint16(0))
 	f.Add(header{run: from.run, size: 1 << 63, synced: 9}.appendTo(nil), uint16(0), uint16(7))
 	f.Fuzz(func(t *testing.T, garbage []byte, at, cut uint16) {
-		_, _ = replay("log", garbage, from)
+		_, _ = replayBytes("log", garbage, from)
 		text := bytes.Clone(d.cached)
 		copy(text[int(at)%len(text):], garbage)
-		got, err := replay("log", text[:len(text)-int(cut)%len(text)], from)
+		got, err := replayBytes("log", text[:len(text)-int(cut)%len(text)], from)
 		require.True(t, len(got) <= len(records) && slices.EqualFunc(got, records[:len(got)], bytes.Equal))
 		require.True(t, err != nil || len(got) == len(records))
 	})

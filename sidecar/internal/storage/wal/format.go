@@ -61,8 +61,8 @@ func (p *Position) appendRecord(text, content []byte) []byte {
 	return text
 }
 
-// cutRecord returns the record that follows p, if text begins with it, and moves p behind it.
-func (p *Position) cutRecord(text []byte) (content, rest []byte, ok bool) {
+// parseNextRecord returns the record that follows p, if text begins with it, and moves p behind it.
+func (p *Position) parseNextRecord(text []byte) (content, rest []byte, ok bool) {
 	if len(text) < Overhead {
 		return nil, nil, false
 	}

@@ -51,7 +51,7 @@ func Create(path string, size int) (*Log, error) {
 	var l *Log
 	info, err := f.Stat()
 	if err == nil {
-		l, err = create(osFile{f}, uint64(info.Size()), uint64(size))
+		l, err = initLog(osFile{f}, uint64(info.Size()), uint64(size))
 	}
 	if err == nil {
 		err = atomicfile.SyncDir(filepath.Dir(path))
@@ -62,7 +62,7 @@ func Create(path string, size int) (*Log, error) {
 	return l, nil
 }
 
-func create(f file, length, size uint64) (*Log, error) {
+func initLog(f file, length, size uint64) (*Log, error) {
 	var random [8]byte
 	rand.Read(random[:])
 	first := Position{run: binary.BigEndian.Uint64(random[:]) | 1<<63}
@@ -91,17 +91,17 @@ func (l *Log) Append(records ...[]byte) error {
 	for _, r := range records {
 		l.buffer = end.appendRecord(l.buffer, r)
 	}
-	if l.err = l.write(l.buffer, l.end.offset%l.header.size); l.err == nil {
+	if l.err = l.writeToRing(l.buffer, l.end.offset%l.header.size); l.err == nil {
 		l.end = end
 	}
 	return l.err
 }
 
-// write puts text into the ring, from the offset at on.
-func (l *Log) write(text []byte, at uint64) error {
+// writeToRing puts text into the ring, from the offset at on.
+func (l *Log) writeToRing(text []byte, at uint64) error {
 	for len(text) > 0 {
 		n := min(uint64(len(text)), l.header.size-at)
-		if err := l.fill(at + n); err != nil {
+		if err := l.growWithZeros(at + n); err != nil {
 			return err
 		}
 		if _, err := l.file.WriteAt(text[:n], int64(pageBytes+at)); err != nil {
@@ -112,10 +112,10 @@ func (l *Log) write(text []byte, at uint64) error {
 	return nil
 }
 
-// fill grows the file with zeros, until it has at least this many bytes of the ring. It writes
+// growWithZeros grows the file with zeros, until it has at least this many bytes of the ring. It writes
 // single pages: after a large write the kernel keeps the pages in large units, and each sync of a
 // small record costs more.
-func (l *Log) fill(least uint64) error {
+func (l *Log) growWithZeros(least uint64) error {
 	if l.filled >= least {
 		return nil
 	}

@@ -30,10 +30,10 @@ func Replay(path string, from Position) ([][]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read log: %w", err)
 	}
-	return replay(path, text, from)
+	return replayBytes(path, text, from)
 }
 
-func replay(path string, text []byte, at Position) (records [][]byte, err error) {
+func replayBytes(path string, text []byte, at Position) (records [][]byte, err error) {
 	h, ok := parseHeader(text)
 	if !ok {
 		return nil, &DamageError{Path: path, Problem: "its header is unreadable"}
@@ -41,10 +41,10 @@ func replay(path string, text []byte, at Position) (records [][]byte, err error)
 	if h.run != at.run {
 		return nil, &DamageError{Path: path, Problem: "it belongs to another copy of the store"}
 	}
-	rest := unroll(text[min(len(text), pageBytes):], h.size, at.offset%h.size)
+	rest := unrollRing(text[min(len(text), pageBytes):], h.size, at.offset%h.size)
 	for {
 		var content []byte
-		if content, rest, ok = at.cutRecord(rest); !ok {
+		if content, rest, ok = at.parseNextRecord(rest); !ok {
 			break
 		}
 		records = append(records, content)
@@ -55,8 +55,8 @@ func replay(path string, text []byte, at Position) (records [][]byte, err error)
 	return records, nil
 }
 
-// unroll returns one round of a ring, from start on. In its first round a ring is shorter than its size.
-func unroll(ring []byte, size, start uint64) []byte {
+// unrollRing returns one round of a ring, from start on. In its first round a ring is shorter than its size.
+func unrollRing(ring []byte, size, start uint64) []byte {
 	if have := uint64(len(ring)); have < size {
 		return ring[min(start, have):]
 	}
