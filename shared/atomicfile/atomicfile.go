@@ -13,7 +13,7 @@ import (
 // mode, and the owner of the former file. If this process may not give the file away, Write
 // fails, unless everybody may read the file.
 func Write(path string, text []byte, mode fs.FileMode) error {
-	return WriteAs(path, text, mode, func(f *os.File) error { return keepOwner(f, path, mode) })
+	return WriteAs(path, text, mode, func(f *os.File) error { return copyOwnerFromOldFile(f, path, mode) })
 }
 
 // WriteAs is Write for a file whose owner is set by the function own.
@@ -22,7 +22,7 @@ func WriteAs(path string, text []byte, mode fs.FileMode, own func(*os.File) erro
 		// Without Sync, XFS and others leave an empty file after a power loss: ext4(5), auto_da_alloc.
 		return errors.Join(f.Chmod(mode), own(f), f.Sync())
 	}
-	if err := replace(path, text, mode, finish); err != nil {
+	if err := writeTempAndRename(path, text, mode, finish); err != nil {
 		return err
 	}
 	return SyncDir(filepath.Dir(path))
@@ -31,11 +31,11 @@ func WriteAs(path string, text []byte, mode fs.FileMode, own func(*os.File) erro
 // WriteUnsynced replaces the file at path without waiting for the disk. The mode is subject to
 // the umask, and the file belongs to the user of this process.
 func WriteUnsynced(path string, text []byte, mode fs.FileMode) error {
-	return replace(path, text, mode, func(*os.File) error { return nil })
+	return writeTempAndRename(path, text, mode, func(*os.File) error { return nil })
 }
 
-// replace writes a file beside its place, and renames it after finish.
-func replace(path string, text []byte, mode fs.FileMode, finish func(*os.File) error) error {
+// writeTempAndRename writes a file beside its place, and renames it after finish.
+func writeTempAndRename(path string, text []byte, mode fs.FileMode, finish func(*os.File) error) error {
 	fresh := filepath.Join(filepath.Dir(path), ".new-"+rand.Text())
 	f, err := os.OpenFile(fresh, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if err != nil {

@@ -7,6 +7,6 @@
 //   - Write keeps the owner of the former file, so that root can replace what a daemon reads
 //     (TestRootReplacesTheFileOfADaemon).
 //
-// Not promised: that a file of WriteUnsynced survives a power loss. It can be empty then. Use it
+// Not guaranteed: that a file of WriteUnsynced survives a power loss. It can be empty then. Use it
 // for files that the next start writes anew.
 package atomicfile

@@ -9,9 +9,9 @@ import (
 	"syscall"
 )
 
-// keepOwner gives f to the owner of the former file. If this process may not do so, that is an
+// copyOwnerFromOldFile gives f to the owner of the former file. If this process may not do so, that is an
 // error only for a file that others cannot read.
-func keepOwner(f *os.File, former string, mode fs.FileMode) error {
+func copyOwnerFromOldFile(f *os.File, former string, mode fs.FileMode) error {
 	info, err := os.Stat(former)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

@@ -6,7 +6,7 @@ import (
 )
 
 // keepOwner does nothing: no daemon of ours runs on Windows, whose files it would read.
-func keepOwner(*os.File, string, fs.FileMode) error { return nil }
+func copyOwnerFromOldFile(*os.File, string, fs.FileMode) error { return nil }
 
 // SyncDir does nothing: Windows cannot sync a directory.
 func SyncDir(string) error { return nil }
