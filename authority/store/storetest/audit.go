@@ -13,14 +13,14 @@ import (
 
 func auditCases() []Case {
 	return []Case{
-		{"audit/every filter, page by page, with a count", auditFiltered},
-		{"audit/a link is stored only after the head that it was made for", auditLinked},
-		{"audit/links outlive their lines, and no number is reused", auditPruned},
+		{"audit/every filter, page by page, with a count", testAuditFiltersAndPages},
+		{"audit/a link is stored only after the head that it was made for", testAuditLinkNeedsItsHead},
+		{"audit/links outlive their lines, and no number is reused", testAuditLinksOutliveLines},
 	}
 }
 
-// write stores lines, and returns the whole log.
-func (b *Bench) write(t testing.TB, lines ...lease.Audit) []store.AuditLine {
+// writeAuditLines stores lines, and returns the whole log.
+func (b *Bench) writeAuditLines(t testing.TB, lines ...lease.Audit) []store.AuditLine {
 	t.Helper()
 	require.NoError(t, b.Store.Transact(t.Context(), store.Batch{}, func(store.Loaded) (store.Changes, error) {
 		return store.Changes{Audit: lines}, nil
@@ -30,9 +30,9 @@ func (b *Bench) write(t testing.TB, lines ...lease.Audit) []store.AuditLine {
 	return all
 }
 
-func auditFiltered(t *testing.T, b *Bench) {
+func testAuditFiltersAndPages(t *testing.T, b *Bench) {
 	at := b.Start.Now.Truncate(time.Second)
-	all := b.write(t,
+	all := b.writeAuditLines(t,
 		lease.Audit{At: at, Actor: "person:oncall-1", Action: "force-released", Scope: "acme/custom:a_b", Node: "n1", Lease: "L", Epoch: 7, Reason: "stuck"},
 		lease.Audit{At: at, Actor: "node n1", Action: "lease-released", Scope: "acme/custom:aXb", Node: "n1"},
 		lease.Audit{At: at.Add(time.Hour), Actor: "run:web-7", Action: store.FreezeOverridden, Scope: "acme/custom:a_b", Node: "n2"},
@@ -67,14 +67,14 @@ func auditFiltered(t *testing.T, b *Bench) {
 		for _, i := range c.want {
 			want = append(want, all[i])
 		}
-		require.Equal(t, want, b.auditPages(t, c.filter), name)
+		require.Equal(t, want, b.readAllAuditPages(t, c.filter), name)
 		n, err := b.Store.CountAudit(t.Context(), c.filter, 5)
 		require.NoError(t, err, name)
 		require.Equal(t, min(len(want), 5), n, name)
 	}
 }
 
-func (b *Bench) auditPages(t testing.TB, f store.AuditFilter) (out []store.AuditLine) {
+func (b *Bench) readAllAuditPages(t testing.TB, f store.AuditFilter) (out []store.AuditLine) {
 	t.Helper()
 	for after := (*store.AuditKey)(nil); ; after = new(out[len(out)-1].Key()) {
 		page, err := b.Store.FindAudit(t.Context(), f, after, 2)
@@ -85,12 +85,12 @@ func (b *Bench) auditPages(t testing.TB, f store.AuditFilter) (out []store.Audit
 	}
 }
 
-func link(number, through int64, newest time.Time) store.AuditLink {
+func newAuditLink(number, through int64, newest time.Time) store.AuditLink {
 	return store.AuditLink{Number: number, Through: through, Newest: newest.Unix(), Body: []byte{0, byte(number)}, Hash: []byte{byte(number)}}
 }
 
-func auditLinked(t *testing.T, b *Bench) {
-	lines := b.write(t, lease.Audit{At: b.Start.Now}, lease.Audit{At: b.Start.Now}, lease.Audit{At: b.Start.Now})
+func testAuditLinkNeedsItsHead(t *testing.T, b *Bench) {
+	lines := b.writeAuditLines(t, lease.Audit{At: b.Start.Now}, lease.Audit{At: b.Start.Now}, lease.Audit{At: b.Start.Now})
 	between, err := b.Store.AuditLines(t.Context(), lines[0].Seq, lines[1].Seq, 10)
 	require.NoError(t, err)
 	require.Equal(t, lines[1:2], between)
@@ -104,12 +104,12 @@ func auditLinked(t *testing.T, b *Bench) {
 		require.NoError(t, err)
 		return done
 	}
-	first, second := link(1, lines[0].Seq, b.Start.Now), link(2, lines[2].Seq, b.Start.Now)
+	first, second := newAuditLink(1, lines[0].Seq, b.Start.Now), newAuditLink(2, lines[2].Seq, b.Start.Now)
 	require.False(t, appended(second, first.Hash), "its head was lost")
 	require.True(t, appended(first, nil))
 	require.False(t, appended(first, nil), "another replica was faster")
 	require.False(t, appended(second, []byte{9}), "it follows another first link")
-	require.False(t, appended(link(2, lines[2].Seq+1, b.Start.Now), first.Hash), "its last line was lost")
+	require.False(t, appended(newAuditLink(2, lines[2].Seq+1, b.Start.Now), first.Hash), "its last line was lost")
 	require.True(t, appended(second, first.Hash))
 
 	head, err = b.Store.AuditHead(t.Context())
@@ -120,9 +120,9 @@ func auditLinked(t *testing.T, b *Bench) {
 	require.Equal(t, []store.AuditLink{first}, links)
 }
 
-func auditPruned(t *testing.T, b *Bench) {
+func testAuditLinksOutliveLines(t *testing.T, b *Bench) {
 	old := b.Start.Now.Add(-2 * time.Hour)
-	lines := b.write(t, lease.Audit{At: old}, lease.Audit{At: old})
+	lines := b.writeAuditLines(t, lease.Audit{At: old}, lease.Audit{At: old})
 	extend := func(l store.AuditLink, previous ...byte) {
 		done, err := b.Store.AppendAuditLink(t.Context(), l, previous)
 		require.NoError(t, err)
@@ -133,11 +133,11 @@ func auditPruned(t *testing.T, b *Bench) {
 		require.NoError(t, err)
 		return n
 	}
-	extend(link(1, lines[0].Seq, old))
-	extend(link(2, lines[1].Seq, old), 1)
+	extend(newAuditLink(1, lines[0].Seq, old))
+	extend(newAuditLink(2, lines[1].Seq, old), 1)
 	require.Zero(t, pruned(b.Start.Now), "their lines are still there")
 	require.NoError(t, b.Store.Prune(t.Context(), store.Retention{Commands: time.Hour, Ended: time.Hour, Audit: time.Hour}, 100))
-	extend(link(3, lines[1].Seq, old), 2) // without lines
+	extend(newAuditLink(3, lines[1].Seq, old), 2) // without lines
 	require.Zero(t, pruned(old), "they are too young")
 	require.Equal(t, 2, pruned(b.Start.Now), "the head stays")
 

@@ -11,17 +11,17 @@ import (
 
 func commandCases() []Case {
 	return []Case{
-		{"command/result is stored with its digest and replayed", commandReplayed},
-		{"command/survives a reopen of the store (FC55)", commandSurvivesReopen},
-		{"command/one id of two principals is two commands", commandPerPrincipal},
-		{"command/FC95 a twin waits and is shown the first result", commandTwinWaits},
-		{"command/a rolled back id is free again", commandRolledBack},
+		{"command/result is stored with its digest and replayed", testCommandResultIsReplayed},
+		{"command/survives a reopen of the store (FC55)", testCommandSurvivesReopen},
+		{"command/one id of two principals is two commands", testCommandIDIsPerPrincipal},
+		{"command/FC95 a twin waits and is shown the first result", testDuplicateCommandWaits},
+		{"command/a rolled back id is free again", testRolledBackCommandIDIsFree},
 	}
 }
 
-// result runs one command that answers with text, and returns what it was
-// shown as replayed.
-func result(t testing.TB, s store.Store, c store.Command, text string) (replayed *store.Stored) {
+// result runs one command whose result is text. It returns the stored result if the command was
+// replayed.
+func runCommandOrReplay(t testing.TB, s store.Store, c store.Command, text string) (replayed *store.Stored) {
 	t.Helper()
 	err := s.Transact(t.Context(), store.Batch{Commands: []store.Command{c}}, func(l store.Loaded) (store.Changes, error) {
 		if old, ok := l.Replayed[0]; ok {
@@ -34,35 +34,35 @@ func result(t testing.TB, s store.Store, c store.Command, text string) (replayed
 	return replayed
 }
 
-func commandReplayed(t *testing.T, b *Bench) {
-	c := b.command()
-	require.Nil(t, result(t, b.Store, c, "one"))
-	again := result(t, b.Store, c, "two")
+func testCommandResultIsReplayed(t *testing.T, b *Bench) {
+	c := b.newCommand()
+	require.Nil(t, runCommandOrReplay(t, b.Store, c, "one"))
+	again := runCommandOrReplay(t, b.Store, c, "two")
 	require.NotNil(t, again)
 	require.Equal(t, "one", string(again.Result))
 	require.Equal(t, c.Digest, again.Digest)
 }
 
-func commandSurvivesReopen(t *testing.T, b *Bench) {
-	c := b.command()
-	require.Nil(t, result(t, b.Store, c, "one"))
-	again := result(t, b.DB.Open(t), c, "two")
+func testCommandSurvivesReopen(t *testing.T, b *Bench) {
+	c := b.newCommand()
+	require.Nil(t, runCommandOrReplay(t, b.Store, c, "one"))
+	again := runCommandOrReplay(t, b.DB.Open(t), c, "two")
 	require.NotNil(t, again)
 	require.Equal(t, "one", string(again.Result))
 }
 
-func commandPerPrincipal(t *testing.T, b *Bench) {
-	c := b.command()
-	require.Nil(t, result(t, b.Store, c, "one"))
+func testCommandIDIsPerPrincipal(t *testing.T, b *Bench) {
+	c := b.newCommand()
+	require.Nil(t, runCommandOrReplay(t, b.Store, c, "one"))
 	c.Principal = "somebody else"
-	require.Nil(t, result(t, b.Store, c, "two"))
+	require.Nil(t, runCommandOrReplay(t, b.Store, c, "two"))
 }
 
-func commandTwinWaits(t *testing.T, b *Bench) {
-	c := b.command()
+func testDuplicateCommandWaits(t *testing.T, b *Bench) {
+	c := b.newCommand()
 	batch := store.Batch{Commands: []store.Command{c}}
 	var shown *store.Stored
-	b.pair(t, batch, batch,
+	b.runContendingTransactions(t, batch, batch,
 		func(store.Loaded) (store.Changes, error) {
 			return store.Changes{Results: map[int][]byte{0: []byte("first")}}, nil
 		},
@@ -76,12 +76,12 @@ func commandTwinWaits(t *testing.T, b *Bench) {
 	require.Equal(t, "first", string(shown.Result))
 }
 
-func commandRolledBack(t *testing.T, b *Bench) {
-	c := b.command()
+func testRolledBackCommandIDIsFree(t *testing.T, b *Bench) {
+	c := b.newCommand()
 	no := errors.New("no")
 	err := b.Store.Transact(t.Context(), store.Batch{Commands: []store.Command{c}}, func(store.Loaded) (store.Changes, error) {
 		return store.Changes{}, no
 	})
 	require.ErrorIs(t, err, no)
-	require.Nil(t, result(t, b.Store, c, "one"))
+	require.Nil(t, runCommandOrReplay(t, b.Store, c, "one"))
 }

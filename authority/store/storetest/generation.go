@@ -15,18 +15,18 @@ import (
 
 func generationCases() []Case {
 	return []Case{
-		{"generation/a start that sees nobody raises it by the clock rule", generationRaised},
-		{"generation/a witness is outdone", generationWitness},
-		{"generation/FC98 a cut is remembered for those who start after it", cutRemembered},
-		{"generation/FC98 the pause after a cut lasts until a replica ends it", pauseEnded},
-		{"generation/FC98 the longest time that any replica allowed counts after a cut", longestAllowed},
-		{"generation/FC94 a raise waits for a granting transaction, the next grant has it", generationWaits},
-		{"generation/an incarnation that was never enlisted is missing", incarnationMissing},
-		{"identity/every transaction and heartbeat shows it", identityShown},
+		{"generation/a start that sees nobody raises it by the clock rule", testFirstStartRaisesGeneration},
+		{"generation/a witness is outdone", testGenerationExceedsWitness},
+		{"generation/FC98 a cut is remembered for those who start after it", testLaterStartsSeeDataLoss},
+		{"generation/FC98 the pause after a cut lasts until a replica ends it", testPauseLastsUntilEndPause},
+		{"generation/FC98 the longest time that any replica allowed counts after a cut", testLongestTTLCountsAfterDataLoss},
+		{"generation/FC94 a raise waits for a granting transaction, the next grant has it", testGenerationRaiseWaitsForGrant},
+		{"generation/an incarnation that was never enlisted is missing", testUnregisteredReplicaIsMissing},
+		{"identity/every transaction and heartbeat shows it", testTransactionLoadsIdentity},
 	}
 }
 
-func generationRaised(t *testing.T, b *Bench) {
+func testFirstStartRaisesGeneration(t *testing.T, b *Bench) {
 	require.True(t, b.Start.Raised)
 	least, err := epoch.Raise(0, 0, b.Start.Now)
 	require.NoError(t, err)
@@ -34,24 +34,24 @@ func generationRaised(t *testing.T, b *Bench) {
 	require.False(t, b.Start.Identity == store.Identity{})
 }
 
-func generationWitness(t *testing.T, b *Bench) {
+func testGenerationExceedsWitness(t *testing.T, b *Bench) {
 	st, err := b.Store.Enlist(t.Context(), store.Incarnation{ID: "I1", Live: time.Minute, Witness: b.Start.Generation + 100})
 	require.NoError(t, err)
 	require.Equal(t, b.Start.Generation+101, st.Generation)
-	s := b.open(t, "n1", MaxTTL)
-	l := b.hold(t, named(t, "after"), s)
+	s := b.openSession(t, "n1", MaxTTL)
+	l := b.acquireAndClaim(t, scopeNamed(t, "after"), s)
 	require.Equal(t, st.Generation, l.Epoch.Generation())
 }
 
-func cutRemembered(t *testing.T, b *Bench) {
+func testLaterStartsSeeDataLoss(t *testing.T, b *Bench) {
 	require.Greater(t, b.Start.Now.Sub(b.Start.CutAt), 24*time.Hour, "never")
 	cut, err := b.Store.Enlist(t.Context(), store.Incarnation{ID: "I1", Live: time.Minute, Witness: b.Start.Generation})
 	require.NoError(t, err)
 	require.True(t, cut.Cut)
 	require.True(t, cut.Now.Equal(cut.CutAt))
 	require.Zero(t, cut.Longest)
-	b.open(t, "n1", MaxTTL/2)
-	b.open(t, "n2", MaxTTL)
+	b.openSession(t, "n1", MaxTTL/2)
+	b.openSession(t, "n2", MaxTTL)
 	for _, id := range []string{"I2", "I3"} {
 		later, err := b.DB.Open(t).Enlist(t.Context(), store.Incarnation{ID: id, Live: time.Minute})
 		require.NoError(t, err)
@@ -61,49 +61,49 @@ func cutRemembered(t *testing.T, b *Bench) {
 	}
 }
 
-func pauseEnded(t *testing.T, b *Bench) {
-	enlist := func(id string, witness epoch.Generation) store.Standing {
+func testPauseLastsUntilEndPause(t *testing.T, b *Bench) {
+	register := func(id string, witness epoch.Generation) store.Standing {
 		st, err := b.Store.Enlist(t.Context(), store.Incarnation{ID: id, Live: time.Minute, Witness: witness})
 		require.NoError(t, err)
 		return st
 	}
 	require.False(t, b.Start.Pausing)
-	first := enlist("I1", b.Start.Generation)
+	first := register("I1", b.Start.Generation)
 	require.True(t, first.Pausing)
-	enlist("I1", first.Generation)
+	register("I1", first.Generation)
 	require.NoError(t, b.Store.EndPause(t.Context(), first.Generation))
-	later := enlist("I2", 0)
+	later := register("I2", 0)
 	require.True(t, later.Pausing, "the pause after the first cut does not count for the second")
 	require.NoError(t, b.Store.EndPause(t.Context(), later.Generation))
-	require.False(t, enlist("I3", 0).Pausing)
+	require.False(t, register("I3", 0).Pausing)
 }
 
-// A session that a cut has forgotten may have had the ttl that another replica allows, or allowed.
-func longestAllowed(t *testing.T, b *Bench) {
-	enlist := func(id string, maxTTL, lockDelay time.Duration, witness epoch.Generation) store.Standing {
+// A session that was lost in a data loss may have had the ttl that another replica allows, or
+// allowed.
+func testLongestTTLCountsAfterDataLoss(t *testing.T, b *Bench) {
+	register := func(id string, maxTTL, lockDelay time.Duration, witness epoch.Generation) store.Standing {
 		st, err := b.Store.Enlist(t.Context(), store.Incarnation{ID: id, Live: time.Minute, MaxTTL: maxTTL, LockDelay: lockDelay, Witness: witness})
 		require.NoError(t, err)
 		return st
 	}
 	const longest = 10*time.Minute + 5*time.Second
-	require.Equal(t, longest, enlist("I2", 10*time.Minute, 5*time.Second, 0).Longest)
-	lower := enlist("I3", time.Minute, time.Second, 0)
+	require.Equal(t, longest, register("I2", 10*time.Minute, 5*time.Second, 0).Longest)
+	lower := register("I3", time.Minute, time.Second, 0)
 	require.Equal(t, longest, lower.Longest)
-	cut := enlist("I3", time.Minute, time.Second, lower.Generation)
+	cut := register("I3", time.Minute, time.Second, lower.Generation)
 	require.True(t, cut.Cut)
 	require.Equal(t, longest, cut.Longest)
-	require.Equal(t, longest, enlist("I4", time.Minute, time.Second, 0).Longest, "who starts next waits as long")
+	require.Equal(t, longest, register("I4", time.Minute, time.Second, 0).Longest, "who starts next waits as long")
 
-	b.open(t, "n1", time.Hour)
-	require.Equal(t, time.Hour+time.Second, enlist("I5", time.Minute, time.Second, 0).Longest, "a stored session counts with today's lock delay")
+	b.openSession(t, "n1", time.Hour)
+	require.Equal(t, time.Hour+time.Second, register("I5", time.Minute, time.Second, 0).Longest, "a stored session counts with today's lock delay")
 }
 
-// generationWaits: the raise may not slip between the locks of a grant and its
-// look at the generation.
-func generationWaits(t *testing.T, b *Bench) {
-	sc := named(t, "granting")
-	s := b.open(t, "n1", MaxTTL)
-	require.NoError(t, b.Store.Transact(t.Context(), store.Batch{Scopes: []scope.Scope{sc}}, setEpoch(sc, 0)))
+// The raise must not come between the locks of a grant and its read of the generation.
+func testGenerationRaiseWaitsForGrant(t *testing.T, b *Bench) {
+	sc := scopeNamed(t, "granting")
+	s := b.openSession(t, "n1", MaxTTL)
+	require.NoError(t, b.Store.Transact(t.Context(), store.Batch{Scopes: []scope.Scope{sc}}, setEpochDecision(sc, 0)))
 	other := b.DB.Open(t)
 	before := b.DB.Waiting(t)
 	raised, granted := make(chan store.Standing, 1), make(chan error, 1)
@@ -117,9 +117,9 @@ func generationWaits(t *testing.T, b *Bench) {
 				close(inside)
 				<-release
 			}
-			ch, a := lease.Acquire(facts(l), policy(), caseOf(l, sc), lease.AcquireRequest{Session: s.ID, Nonce: s.Nonce, LeaseID: "L-first", Holder: lease.Holder{Kind: lease.HolderRun, ID: "r"}, Purpose: lease.Work})
+			ch, a := lease.Acquire(leaseFacts(l), exclusivePolicy(), leaseCaseOf(l, sc), lease.AcquireRequest{Session: s.ID, Nonce: s.Nonce, LeaseID: "L-first", Holder: lease.Holder{Kind: lease.HolderRun, ID: "r"}, Purpose: lease.Work})
 			first = a
-			return written(ch), nil
+			return toStoreChanges(ch), nil
 		})
 	}()
 	<-inside
@@ -130,16 +130,16 @@ func generationWaits(t *testing.T, b *Bench) {
 		}
 		raised <- st
 	}()
-	await(t, "the raise waits", func() bool { return b.DB.Waiting(t) > before })
+	pollUntil(t, "the raise waits", func() bool { return b.DB.Waiting(t) > before })
 	close(release)
 	require.NoError(t, <-granted)
 	st := <-raised
 	require.Greater(t, st.Generation, first.Epoch.Generation(), "the grant came before the raise")
-	next := b.hold(t, named(t, "next"), s)
+	next := b.acquireAndClaim(t, scopeNamed(t, "next"), s)
 	require.Equal(t, st.Generation, next.Epoch.Generation())
 }
 
-func incarnationMissing(t *testing.T, b *Bench) {
+func testUnregisteredReplicaIsMissing(t *testing.T, b *Bench) {
 	st, err := b.Store.Renew(t.Context(), store.Incarnation{ID: "I1"})
 	require.NoError(t, err)
 	require.False(t, st.Missing)
@@ -149,7 +149,7 @@ func incarnationMissing(t *testing.T, b *Bench) {
 	require.True(t, st.Missing)
 }
 
-func identityShown(t *testing.T, b *Bench) {
+func testTransactionLoadsIdentity(t *testing.T, b *Bench) {
 	err := b.Store.Transact(t.Context(), store.Batch{}, func(l store.Loaded) (store.Changes, error) {
 		require.Equal(t, b.Start.Identity, l.Identity)
 		require.Equal(t, b.Start.Generation, l.Generation)

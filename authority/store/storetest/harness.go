@@ -90,39 +90,39 @@ func newBench(t *testing.T, db DB) *Bench {
 	return b
 }
 
-// policy is that of every scope of the suite.
-func policy() lease.Policy {
+// exclusivePolicy is that of every scope of the suite.
+func exclusivePolicy() lease.Policy {
 	return lease.Policy{
 		Requirement: lease.Exclusive, MinTTL: lease.TTLFloor, MaxTTL: MaxTTL, LockDelay: time.Second,
 		ClaimTimeout: 10 * time.Second, OnUncleanEnd: lease.FreeAfter,
 	}
 }
 
-func facts(l store.Loaded) lease.Facts {
+func leaseFacts(l store.Loaded) lease.Facts {
 	return lease.Facts{Now: l.Now, Generation: l.Generation, Pause: lease.NoPause(), MaxTTL: MaxTTL, LockDelay: time.Second}
 }
 
-// id is a name that is new in this case.
-func (b *Bench) id(prefix string) string { return fmt.Sprintf("%s%06d", prefix, b.seq.Add(1)) }
+// nextID is a name that is new in this case.
+func (b *Bench) nextID(prefix string) string { return fmt.Sprintf("%s%06d", prefix, b.seq.Add(1)) }
 
-func named(t testing.TB, name string) scope.Scope {
+func scopeNamed(t testing.TB, name string) scope.Scope {
 	t.Helper()
 	s, err := scope.New("acme", scope.Environment, name)
 	require.NoError(t, err)
 	return s
 }
 
-// command is a fresh command of one principal.
-func (b *Bench) command() store.Command {
-	return store.Command{ID: b.id("C"), Principal: "node n", Digest: sha256.Sum256([]byte("request"))}
+// newCommand is a fresh command of one principal.
+func (b *Bench) newCommand() store.Command {
+	return store.Command{ID: b.nextID("C"), Principal: "node n", Digest: sha256.Sum256([]byte("request"))}
 }
 
-// open inserts a session that is alive for ttl.
-func (b *Bench) open(t testing.TB, node string, ttl time.Duration) lease.Session {
+// openSession inserts a session that is alive for ttl.
+func (b *Bench) openSession(t testing.TB, node string, ttl time.Duration) lease.Session {
 	t.Helper()
 	var s lease.Session
 	err := b.Store.Transact(t.Context(), store.Batch{Nodes: []string{node}}, func(l store.Loaded) (store.Changes, error) {
-		ch, a := lease.Register(facts(l), nil, lease.RegisterRequest{
+		ch, a := lease.Register(leaseFacts(l), nil, lease.RegisterRequest{
 			Session: "S-" + node, Node: node, Tenants: []string{"acme"}, Nonce: "nonce-" + node, BootID: "boot",
 			LockFile: lease.LockFile{Device: 1, Inode: 1<<63 + 7}, TTL: ttl,
 		})
@@ -133,13 +133,12 @@ func (b *Bench) open(t testing.TB, node string, ttl time.Duration) lease.Session
 	return s
 }
 
-// caseOf cuts one scope out of what was loaded.
-func caseOf(l store.Loaded, s scope.Scope) lease.Case {
+// caseOf returns the loaded records of one scope.
+func leaseCaseOf(l store.Loaded, s scope.Scope) lease.Case {
 	return lease.Case{Scope: l.Scopes[s.ID()], Leases: l.Leases[s.ID()], Sessions: l.Sessions}
 }
 
-// written is what a rule's change writes.
-func written(ch lease.Change) store.Changes {
+func toStoreChanges(ch lease.Change) store.Changes {
 	c := store.Changes{Leases: ch.Leases, Sessions: ch.Sessions, Audit: ch.Audit, Evidence: ch.Evidence}
 	if ch.Scope != nil {
 		c.Scopes = []lease.Record{*ch.Scope}
@@ -147,45 +146,44 @@ func written(ch lease.Change) store.Changes {
 	return c
 }
 
-// acquire runs the rule in one transaction of st.
-func (b *Bench) acquire(ctx context.Context, st store.Store, sc scope.Scope, s lease.Session) (lease.Answer, error) {
+// acquireLease runs the rule in one transaction of st.
+func (b *Bench) acquireLease(ctx context.Context, st store.Store, sc scope.Scope, s lease.Session) (lease.Answer, error) {
 	var a lease.Answer
-	id := b.id("L")
+	id := b.nextID("L")
 	err := st.Transact(ctx, store.Batch{Scopes: []scope.Scope{sc}, Sessions: []string{s.ID}}, func(l store.Loaded) (store.Changes, error) {
 		var ch lease.Change
-		ch, a = lease.Acquire(facts(l), policy(), caseOf(l, sc), lease.AcquireRequest{
+		ch, a = lease.Acquire(leaseFacts(l), exclusivePolicy(), leaseCaseOf(l, sc), lease.AcquireRequest{
 			Session: s.ID, Nonce: s.Nonce, LeaseID: id, Holder: lease.Holder{Kind: lease.HolderRun, ID: s.Node}, Purpose: lease.Work,
 		})
-		return written(ch), nil
+		return toStoreChanges(ch), nil
 	})
 	return a, err
 }
 
-// hold acquires and claims.
-func (b *Bench) hold(t testing.TB, sc scope.Scope, s lease.Session) lease.Lease {
+func (b *Bench) acquireAndClaim(t testing.TB, sc scope.Scope, s lease.Session) lease.Lease {
 	t.Helper()
-	a, err := b.acquire(t.Context(), b.Store, sc, s)
+	a, err := b.acquireLease(t.Context(), b.Store, sc, s)
 	require.NoError(t, err)
 	require.Equal(t, lease.Acquired, a.Code, a.Detail)
-	return b.claim(t, *a.Lease, s)
+	return b.claimLease(t, *a.Lease, s)
 }
 
-func (b *Bench) claim(t testing.TB, l lease.Lease, s lease.Session) lease.Lease {
+func (b *Bench) claimLease(t testing.TB, l lease.Lease, s lease.Session) lease.Lease {
 	t.Helper()
 	var a lease.Answer
 	err := b.Store.Transact(t.Context(), store.Batch{Scopes: []scope.Scope{l.Scope}, Sessions: []string{s.ID}}, func(ld store.Loaded) (store.Changes, error) {
 		var ch lease.Change
-		ch, a = lease.Claim(facts(ld), policy(), caseOf(ld, l.Scope), lease.Ref{Session: s.ID, Nonce: s.Nonce, Lease: l.ID, Epoch: l.Epoch})
-		return written(ch), nil
+		ch, a = lease.Claim(leaseFacts(ld), exclusivePolicy(), leaseCaseOf(ld, l.Scope), lease.Ref{Session: s.ID, Nonce: s.Nonce, Lease: l.ID, Epoch: l.Epoch})
+		return toStoreChanges(ch), nil
 	})
 	require.NoError(t, err)
 	require.Equal(t, lease.Claimed, a.Code, a.Detail)
 	return *a.Lease
 }
 
-// pair runs first, and second once first is inside its transaction; first
-// commits when second provably waits. What second was shown is what counts.
-func (b *Bench) pair(t *testing.T, firstBatch, secondBatch store.Batch, first, second func(store.Loaded) (store.Changes, error)) {
+// pair starts first, and then second once first is inside its transaction. first commits only when
+// second is seen to wait for a lock. Tests check what second has loaded.
+func (b *Bench) runContendingTransactions(t *testing.T, firstBatch, secondBatch store.Batch, first, second func(store.Loaded) (store.Changes, error)) {
 	t.Helper()
 	other := b.DB.Open(t)
 	before := b.DB.Waiting(t)
@@ -212,16 +210,16 @@ func (b *Bench) pair(t *testing.T, firstBatch, secondBatch store.Batch, first, s
 			return second(l)
 		})
 	}()
-	await(t, "the second transaction waits", func() bool { return b.DB.Waiting(t) > before })
+	pollUntil(t, "the second transaction waits", func() bool { return b.DB.Waiting(t) > before })
 	done.Store(true)
 	close(release)
 	require.NoError(t, <-errs)
 	require.NoError(t, <-errs)
 }
 
-// await polls: whether somebody waits for a lock can only be asked for. It is
-// the one place of the suite that does.
-func await(t testing.TB, what string, cond func() bool) {
+// await is the only place of the suite that polls: a database gives no signal when a transaction
+// waits for a lock.
+func pollUntil(t testing.TB, what string, cond func() bool) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()

@@ -17,33 +17,33 @@ import (
 
 func healthCases() []Case {
 	return []Case{
-		{"health/a survey has what has not ended, with the scopes and sessions that it names", surveyReads},
-		{"health/epochs are read page by page, beside those of ended leases", epochPages},
-		{"health/a live replica is listed with its latest note", replicaNotes},
-		{"health/the database describes itself, and a probe of the keys changes nothing", databaseAnswers},
+		{"health/a survey has what has not ended, with the scopes and sessions that it names", testSurveyReadsLiveRecords},
+		{"health/epochs are read page by page, beside those of ended leases", testEpochsArePaged},
+		{"health/a live replica is listed with its latest note", testReplicaListedWithLatestNote},
+		{"health/the database describes itself, and a probe of the keys changes nothing", testDatabaseInfoAndKeyProbe},
 	}
 }
 
-// put writes rows as they are, whatever the rules would say.
-func (b *Bench) put(t *testing.T, batch store.Batch, ch store.Changes) {
+// writeChanges writes rows as they are, whatever the rules would say.
+func (b *Bench) writeChanges(t *testing.T, batch store.Batch, ch store.Changes) {
 	t.Helper()
 	require.NoError(t, b.Store.Transact(t.Context(), batch, func(store.Loaded) (store.Changes, error) { return ch, nil }))
 }
 
-func (b *Bench) ended(l lease.Lease, unsettled bool) lease.Lease {
+func (b *Bench) asExpired(l lease.Lease, unsettled bool) lease.Lease {
 	l.State, l.EndReason, l.EndedAt, l.Unsettled = lease.Ended, lease.Expired, b.Start.Now, unsettled
 	return l
 }
 
-func surveyReads(t *testing.T, b *Bench) {
-	open, closed, idle := b.open(t, "n1", MaxTTL), b.open(t, "n2", MaxTTL), b.open(t, "n3", MaxTTL)
-	held, left, over := b.hold(t, named(t, "held"), closed), b.hold(t, named(t, "left"), open), b.hold(t, named(t, "over"), open)
-	call := reported(left, effect.Unknown)
-	require.NoError(t, b.Store.Report(t.Context(), "n1", []effect.Effect{call, reported(left, effect.Succeeded), reported(over, effect.Unknown)}))
+func testSurveyReadsLiveRecords(t *testing.T, b *Bench) {
+	open, closed, idle := b.openSession(t, "n1", MaxTTL), b.openSession(t, "n2", MaxTTL), b.openSession(t, "n3", MaxTTL)
+	held, left, over := b.acquireAndClaim(t, scopeNamed(t, "held"), closed), b.acquireAndClaim(t, scopeNamed(t, "left"), open), b.acquireAndClaim(t, scopeNamed(t, "over"), open)
+	call := newEffect(left, effect.Unknown)
+	require.NoError(t, b.Store.Report(t.Context(), "n1", []effect.Effect{call, newEffect(left, effect.Succeeded), newEffect(over, effect.Unknown)}))
 	closed.End, closed.EndedAt, idle.End, idle.EndedAt = lease.SessionClosed, b.Start.Now, lease.SessionClosed, b.Start.Now
 	blocked := lease.Record{Scope: left.Scope, Epoch: left.Epoch, State: lease.Blocked, Reason: "expired"}
-	b.put(t, store.Batch{Scopes: []scope.Scope{left.Scope, over.Scope}, Sessions: []string{closed.ID, idle.ID}}, store.Changes{
-		Scopes: []lease.Record{blocked}, Leases: []lease.Lease{b.ended(left, true), b.ended(over, false)}, Sessions: []lease.Session{closed, idle},
+	b.writeChanges(t, store.Batch{Scopes: []scope.Scope{left.Scope, over.Scope}, Sessions: []string{closed.ID, idle.ID}}, store.Changes{
+		Scopes: []lease.Record{blocked}, Leases: []lease.Lease{b.asExpired(left, true), b.asExpired(over, false)}, Sessions: []lease.Session{closed, idle},
 	})
 	for _, node := range []string{"n1", "n3"} {
 		_, err := b.Store.SeeNode(t.Context(), store.Visit{Node: node, Tenants: []string{"acme"}})
@@ -55,7 +55,7 @@ func surveyReads(t *testing.T, b *Bench) {
 	require.Equal(t, b.Start.Generation, v.Generation)
 	require.False(t, v.Now.Before(b.Start.Now))
 	require.Equal(t, []lease.Lease{held}, v.Leases)
-	require.Equal(t, []lease.Lease{b.ended(left, true)}, v.Unsettled)
+	require.Equal(t, []lease.Lease{b.asExpired(left, true)}, v.Unsettled)
 	require.Len(t, v.Calls, 1)
 	require.Equal(t, call.ID, v.Calls[0].Effect.ID)
 	require.Len(t, v.Nodes, 1)
@@ -64,20 +64,20 @@ func surveyReads(t *testing.T, b *Bench) {
 	require.Equal(t, []string{open.ID, closed.ID}, []string{v.Sessions[0].ID, v.Sessions[1].ID})
 	require.Equal(t, []lease.Record{blocked, {Scope: held.Scope, Epoch: held.Epoch, State: lease.Open}}, v.Scopes)
 
-	b.hold(t, named(t, "one-more"), open)
+	b.acquireAndClaim(t, scopeNamed(t, "one-more"), open)
 	v, err = b.Store.Survey(t.Context(), 1)
 	require.NoError(t, err)
 	require.Len(t, v.Leases, 1)
 }
 
-func epochPages(t *testing.T, b *Bench) {
-	s := b.open(t, "n1", MaxTTL)
+func testEpochsArePaged(t *testing.T, b *Bench) {
+	s := b.openSession(t, "n1", MaxTTL)
 	want := map[scope.Scope]store.Epochs{}
 	for i := range 5 {
-		l := b.hold(t, named(t, fmt.Sprint("s", i)), s)
+		l := b.acquireAndClaim(t, scopeNamed(t, fmt.Sprint("s", i)), s)
 		fallen := l.Epoch - epoch.Epoch(i)
-		b.put(t, store.Batch{Scopes: []scope.Scope{l.Scope}}, store.Changes{
-			Scopes: []lease.Record{{Scope: l.Scope, Epoch: fallen, State: lease.Open}}, Leases: []lease.Lease{b.ended(l, false)},
+		b.writeChanges(t, store.Batch{Scopes: []scope.Scope{l.Scope}}, store.Changes{
+			Scopes: []lease.Record{{Scope: l.Scope, Epoch: fallen, State: lease.Open}}, Leases: []lease.Lease{b.asExpired(l, false)},
 		})
 		want[l.Scope] = store.Epochs{Scope: l.Scope, Stored: fallen, Issued: l.Epoch}
 	}
@@ -96,7 +96,7 @@ func epochPages(t *testing.T, b *Bench) {
 	require.Equal(t, want, got)
 }
 
-func replicaNotes(t *testing.T, b *Bench) {
+func testReplicaListedWithLatestNote(t *testing.T, b *Bench) {
 	live := func(within time.Duration) []store.Replica {
 		all, err := b.Store.Replicas(t.Context(), within)
 		require.NoError(t, err)
@@ -112,10 +112,10 @@ func replicaNotes(t *testing.T, b *Bench) {
 	require.Len(t, got, 1)
 	require.Equal(t, store.Replica{ID: "I1", RenewedAt: got[0].RenewedAt, Note: "second"}, got[0])
 	require.WithinDuration(t, b.Start.Now, got[0].RenewedAt, time.Minute)
-	await(t, "a replica that does not renew is left out", func() bool { return len(live(time.Millisecond)) == 0 })
+	pollUntil(t, "a replica that does not renew is left out", func() bool { return len(live(time.Millisecond)) == 0 })
 }
 
-func databaseAnswers(t *testing.T, b *Bench) {
+func testDatabaseInfoAndKeyProbe(t *testing.T, b *Bench) {
 	_, err := b.Store.Database(t.Context())
 	require.NoError(t, err)
 	require.NoError(t, b.Store.ProbeKeys(t.Context()))

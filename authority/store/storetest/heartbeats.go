@@ -15,17 +15,17 @@ import (
 
 func heartbeatCases() []Case {
 	return []Case{
-		{"heartbeat/FC02 renews exactly the process that it names, and creates nothing", beatExact},
-		{"heartbeat/FC03 repeated ten times it changes no epoch and no version", beatIdempotent},
-		{"heartbeat/does what the pure rule does, in random cases", beatLikeTheRule},
-		{"heartbeat/FC106 a locked row is skipped, or waited for", beatLocked},
-		{"heartbeat/a thousand at once", beatMany},
+		{"heartbeat/FC02 renews exactly the process that it names, and creates nothing", testHeartbeatRenewsOnlyNamedSession},
+		{"heartbeat/FC03 repeated ten times it changes no epoch and no version", testHeartbeatIsIdempotent},
+		{"heartbeat/does what the pure rule does, in random cases", testHeartbeatMatchesPureRule},
+		{"heartbeat/FC106 a locked row is skipped, or waited for", testHeartbeatSkipsLockedRow},
+		{"heartbeat/a thousand at once", testLargeHeartbeatBatch},
 	}
 }
 
-func beatExact(t *testing.T, b *Bench) {
-	s := b.open(t, "n1", MaxTTL)
-	ended := b.open(t, "n2", MaxTTL)
+func testHeartbeatRenewsOnlyNamedSession(t *testing.T, b *Bench) {
+	s := b.openSession(t, "n1", MaxTTL)
+	ended := b.openSession(t, "n2", MaxTTL)
 	ended.End, ended.EndedAt = lease.SessionClosed, ended.Registered
 	putSession(t, b, ended)
 	beats, err := b.Store.Heartbeat(t.Context(), []lease.Beat{
@@ -46,12 +46,12 @@ func beatExact(t *testing.T, b *Bench) {
 	require.Equal(t, b.Start.Identity, beats.Identity)
 }
 
-func beatIdempotent(t *testing.T, b *Bench) {
-	s := b.open(t, "n1", MaxTTL)
-	sc := named(t, "renewed")
-	l := b.hold(t, sc, s)
+func testHeartbeatIsIdempotent(t *testing.T, b *Bench) {
+	s := b.openSession(t, "n1", MaxTTL)
+	sc := scopeNamed(t, "renewed")
+	l := b.acquireAndClaim(t, sc, s)
 	before := loadSession(t, b.Store, s.ID)
-	for range 10 { // ten replies in a row are lost
+	for range 10 { // ten responses in a row are lost
 		_, err := b.Store.Heartbeat(t.Context(), []lease.Beat{{Session: s.ID, Nonce: s.Nonce}}, false)
 		require.NoError(t, err)
 	}
@@ -64,13 +64,13 @@ func beatIdempotent(t *testing.T, b *Bench) {
 	require.Equal(t, []lease.Lease{l}, v.Leases)
 }
 
-// beatLikeTheRule compares the statement of the store with lease.Heartbeat.
-func beatLikeTheRule(t *testing.T, b *Bench) {
+// testHeartbeatMatchesPureRule compares the statement of the store with lease.Heartbeat.
+func testHeartbeatMatchesPureRule(t *testing.T, b *Bench) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	near := func(g epoch.Generation, v uint64) lease.SetVersion {
 		return lease.SetVersion{Generation: g + epoch.Generation(rng.IntN(3)) - 1, Version: v + uint64(rng.IntN(5)) - 2}
 	}
-	s := b.open(t, "n1", MaxTTL)
+	s := b.openSession(t, "n1", MaxTTL)
 	for range 60 {
 		s = loadSession(t, b.Store, s.ID)
 		s.SetVersion, s.Applied = uint64(10+rng.IntN(5)), near(b.Start.Generation, 12)
@@ -87,9 +87,9 @@ func beatLikeTheRule(t *testing.T, b *Bench) {
 	}
 }
 
-// beatLocked holds one row in a transaction and renews it with another.
-func beatLocked(t *testing.T, b *Bench) {
-	held, free := b.open(t, "n1", MaxTTL), b.open(t, "n2", MaxTTL)
+// testHeartbeatSkipsLockedRow holds one row in a transaction and renews it with another.
+func testHeartbeatSkipsLockedRow(t *testing.T, b *Bench) {
+	held, free := b.openSession(t, "n1", MaxTTL), b.openSession(t, "n2", MaxTTL)
 	other := b.DB.Open(t)
 	inside, release, ended := make(chan struct{}), make(chan struct{}), make(chan error, 1)
 	go func() {
@@ -118,7 +118,7 @@ func beatLocked(t *testing.T, b *Bench) {
 	// Either the other row is renewed while the first is locked, or, on a store
 	// with one writer, the heartbeat waits as a whole and loses nothing.
 	var got answer
-	await(t, "the heartbeat is answered, or waits for the one writer", func() bool {
+	pollUntil(t, "the heartbeat is answered, or waits for the one writer", func() bool {
 		select {
 		case got = <-answers:
 			return true
@@ -141,10 +141,10 @@ func beatLocked(t *testing.T, b *Bench) {
 	require.Equal(t, lease.Renewed, again.Pulses[0].Answer.Code)
 }
 
-func beatMany(t *testing.T, b *Bench) {
+func testLargeHeartbeatBatch(t *testing.T, b *Bench) {
 	var beats []lease.Beat
 	for range 1000 {
-		s := b.open(t, b.id("n"), MaxTTL)
+		s := b.openSession(t, b.nextID("n"), MaxTTL)
 		beats = append(beats, lease.Beat{Session: s.ID, Nonce: s.Nonce})
 	}
 	got, err := b.Store.Heartbeat(t.Context(), beats, false)

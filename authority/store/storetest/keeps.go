@@ -12,14 +12,14 @@ import (
 )
 
 func keepCases() []Case {
-	return []Case{{Name: "a keep is stored with its release, listed by its pipeline, and due only when it has run out", Run: keepsStored}}
+	return []Case{{Name: "a keep is stored with its release, listed by its pipeline, and due only when it has run out", Run: testKeepIsStoredAndListed}}
 }
 
-func keepsStored(t *testing.T, b *Bench) {
-	s := b.open(t, "n1", MaxTTL)
-	long, short := named(t, "long"), named(t, "short")
-	kept := b.keep(t, b.holdFor(t, long, s, "pipeline:77"), s, time.Hour)
-	b.keep(t, b.holdFor(t, short, s, "run 78"), s, -time.Second)
+func testKeepIsStoredAndListed(t *testing.T, b *Bench) {
+	s := b.openSession(t, "n1", MaxTTL)
+	long, short := scopeNamed(t, "long"), scopeNamed(t, "short")
+	kept := b.releaseAndKeep(t, b.acquireForLineage(t, long, s, "pipeline:77"), s, time.Hour)
+	b.releaseAndKeep(t, b.acquireForLineage(t, short, s, "run 78"), s, -time.Second)
 
 	found, err := b.Store.Leases(t.Context(), store.LeaseFilter{Holder: kept.Holder, Ended: true, Limit: 10})
 	require.NoError(t, err)
@@ -29,21 +29,21 @@ func keepsStored(t *testing.T, b *Bench) {
 		require.NoError(t, err)
 		require.Len(t, found, want, kind)
 	}
-	require.Equal(t, []scope.Scope{short}, due(t, b))
+	require.Equal(t, []scope.Scope{short}, listDueScopes(t, b))
 }
 
-// keep releases a lease and keeps its scope.
-func (b *Bench) keep(t *testing.T, held lease.Lease, s lease.Session, d time.Duration) (kept lease.Lease) {
+// releaseAndKeep releases a lease and keeps its scope.
+func (b *Bench) releaseAndKeep(t *testing.T, held lease.Lease, s lease.Session, d time.Duration) (kept lease.Lease) {
 	t.Helper()
-	b.claim(t, held, s)
+	b.claimLease(t, held, s)
 	require.NoError(t, b.Store.Transact(t.Context(), store.Batch{Scopes: []scope.Scope{held.Scope}, Sessions: []string{s.ID}}, func(l store.Loaded) (store.Changes, error) {
-		c := caseOf(l, held.Scope)
-		ch, a := lease.Release(facts(l), policy(), c, lease.ReleaseRequest{
+		c := leaseCaseOf(l, held.Scope)
+		ch, a := lease.Release(leaseFacts(l), exclusivePolicy(), c, lease.ReleaseRequest{
 			Ref: lease.Ref{Session: s.ID, Nonce: s.Nonce, Lease: held.ID, Epoch: held.Epoch}, Why: lease.Released,
 		})
-		ch, _ = lease.Keep(facts(l), policy(), c, ch, a, lease.KeepRequest{LeaseID: b.id("L"), For: d})
+		ch, _ = lease.Keep(leaseFacts(l), exclusivePolicy(), c, ch, a, lease.KeepRequest{LeaseID: b.nextID("L"), For: d})
 		kept = c.Apply(ch).Leases[0]
-		return written(ch), nil
+		return toStoreChanges(ch), nil
 	}))
 	return kept
 }

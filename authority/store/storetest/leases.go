@@ -13,18 +13,18 @@ import (
 
 func leaseCases() []Case {
 	return []Case{
-		{"lease/every field comes back", leaseRoundTrip},
-		{"lease/FC93 a waiting acquirer is shown the lease that was granted meanwhile", leaseWaits},
-		{"lease/I1 a second exclusive lease is refused by the schema itself", leaseExclusive},
-		{"lease/I2 an epoch given twice is refused by the schema itself", leaseEpochTwice},
-		{"lease/an ended one is not loaded", leaseEnded},
+		{"lease/every field comes back", testLeaseRoundTrip},
+		{"lease/FC93 a waiting acquirer is shown the lease that was granted meanwhile", testWaitingAcquireSeesNewLease},
+		{"lease/I1 a second exclusive lease is refused by the schema itself", testSecondExclusiveLeaseIsRejected},
+		{"lease/I2 an epoch given twice is refused by the schema itself", testDuplicateEpochIsRejected},
+		{"lease/an ended one is not loaded", testEndedLeaseIsNotLoaded},
 	}
 }
 
-func leaseRoundTrip(t *testing.T, b *Bench) {
-	sc := named(t, "full")
-	s := b.open(t, "n1", MaxTTL)
-	l := b.hold(t, sc, s)
+func testLeaseRoundTrip(t *testing.T, b *Bench) {
+	sc := scopeNamed(t, "full")
+	s := b.openSession(t, "n1", MaxTTL)
+	l := b.acquireAndClaim(t, sc, s)
 	l.State, l.EndReason, l.EndedBy, l.EndDetail, l.Unknown = lease.Draining, lease.ForceReleased, "ann", "stuck", 2
 	l.DrainUntil, l.MaxUntil = l.AcquiredAt.Add(time.Second), l.AcquiredAt.Add(time.Hour)
 	l.DrainVersion = lease.SetVersion{Generation: 7, Version: 1 << 40}
@@ -36,57 +36,57 @@ func leaseRoundTrip(t *testing.T, b *Bench) {
 	require.Equal(t, []lease.Lease{l}, v.Leases)
 }
 
-// leaseWaits: a load joined with the lock would have a snapshot from before
-// the wait, and a full scope would look free.
-func leaseWaits(t *testing.T, b *Bench) {
-	sc := named(t, "contended")
-	one, two := b.open(t, "n1", MaxTTL), b.open(t, "n2", MaxTTL)
-	require.NoError(t, b.Store.Transact(t.Context(), store.Batch{Scopes: []scope.Scope{sc}}, setEpoch(sc, 0)))
+// A load joined with the lock would have a snapshot from before the wait, and a full scope would
+// look free.
+func testWaitingAcquireSeesNewLease(t *testing.T, b *Bench) {
+	sc := scopeNamed(t, "contended")
+	one, two := b.openSession(t, "n1", MaxTTL), b.openSession(t, "n2", MaxTTL)
+	require.NoError(t, b.Store.Transact(t.Context(), store.Batch{Scopes: []scope.Scope{sc}}, setEpochDecision(sc, 0)))
 	acquire := func(s lease.Session, out *lease.Answer) func(store.Loaded) (store.Changes, error) {
-		id := b.id("L")
+		id := b.nextID("L")
 		return func(l store.Loaded) (store.Changes, error) {
-			ch, a := lease.Acquire(facts(l), policy(), caseOf(l, sc), lease.AcquireRequest{Session: s.ID, Nonce: s.Nonce, LeaseID: id, Holder: lease.Holder{Kind: lease.HolderRun, ID: s.Node}, Purpose: lease.Work})
+			ch, a := lease.Acquire(leaseFacts(l), exclusivePolicy(), leaseCaseOf(l, sc), lease.AcquireRequest{Session: s.ID, Nonce: s.Nonce, LeaseID: id, Holder: lease.Holder{Kind: lease.HolderRun, ID: s.Node}, Purpose: lease.Work})
 			*out = a
-			return written(ch), nil
+			return toStoreChanges(ch), nil
 		}
 	}
 	var first, second lease.Answer
-	b.pair(t, store.Batch{Scopes: []scope.Scope{sc}, Sessions: []string{one.ID}}, store.Batch{Scopes: []scope.Scope{sc}, Sessions: []string{two.ID}},
+	b.runContendingTransactions(t, store.Batch{Scopes: []scope.Scope{sc}, Sessions: []string{one.ID}}, store.Batch{Scopes: []scope.Scope{sc}, Sessions: []string{two.ID}},
 		acquire(one, &first), acquire(two, &second))
 	require.Equal(t, lease.Acquired, first.Code)
 	require.Equal(t, lease.Busy, second.Code)
 	require.Equal(t, "n1", second.Holder.Node)
 }
 
-func leaseExclusive(t *testing.T, b *Bench) {
-	sc := named(t, "once")
-	s := b.open(t, "n1", MaxTTL)
-	l := b.hold(t, sc, s)
-	l.ID, l.Epoch = b.id("L"), l.Epoch+1
+func testSecondExclusiveLeaseIsRejected(t *testing.T, b *Bench) {
+	sc := scopeNamed(t, "once")
+	s := b.openSession(t, "n1", MaxTTL)
+	l := b.acquireAndClaim(t, sc, s)
+	l.ID, l.Epoch = b.nextID("L"), l.Epoch+1
 	err := b.Store.Transact(t.Context(), store.Batch{Scopes: []scope.Scope{sc}}, func(store.Loaded) (store.Changes, error) {
 		return store.Changes{Leases: []lease.Lease{l}}, nil
 	})
 	require.ErrorIs(t, err, store.ErrConflict)
 }
 
-func leaseEpochTwice(t *testing.T, b *Bench) {
-	sc := named(t, "twice")
-	s := b.open(t, "n1", MaxTTL)
-	l := b.hold(t, sc, s)
+func testDuplicateEpochIsRejected(t *testing.T, b *Bench) {
+	sc := scopeNamed(t, "twice")
+	s := b.openSession(t, "n1", MaxTTL)
+	l := b.acquireAndClaim(t, sc, s)
 	ended := l
 	ended.State, ended.EndedAt = lease.Ended, l.AcquiredAt
 	again := l
-	again.ID = b.id("L")
+	again.ID = b.nextID("L")
 	err := b.Store.Transact(t.Context(), store.Batch{Scopes: []scope.Scope{sc}}, func(store.Loaded) (store.Changes, error) {
 		return store.Changes{Leases: []lease.Lease{ended, again}}, nil
 	})
 	require.ErrorIs(t, err, store.ErrConflict)
 }
 
-func leaseEnded(t *testing.T, b *Bench) {
-	sc := named(t, "over")
-	s := b.open(t, "n1", MaxTTL)
-	l := b.hold(t, sc, s)
+func testEndedLeaseIsNotLoaded(t *testing.T, b *Bench) {
+	sc := scopeNamed(t, "over")
+	s := b.openSession(t, "n1", MaxTTL)
+	l := b.acquireAndClaim(t, sc, s)
 	l.State, l.EndReason, l.EndedAt = lease.Ended, lease.Released, l.AcquiredAt.Add(time.Second)
 	require.NoError(t, b.Store.Transact(t.Context(), store.Batch{Scopes: []scope.Scope{sc}}, func(store.Loaded) (store.Changes, error) {
 		return store.Changes{Leases: []lease.Lease{l}}, nil
@@ -97,6 +97,6 @@ func leaseEnded(t *testing.T, b *Bench) {
 		return store.Changes{}, nil
 	})
 	require.NoError(t, err)
-	again := b.hold(t, sc, s)
+	again := b.acquireAndClaim(t, sc, s)
 	require.Greater(t, again.Epoch, l.Epoch)
 }

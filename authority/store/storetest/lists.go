@@ -17,27 +17,28 @@ import (
 
 func listCases() []Case {
 	return []Case{
-		{"list/leases by pattern, state, holder and text, with their count", listLeases},
-		{"list/requests by pattern, state, holder and text, with their count", listWaiters},
-		{"list/promises by pattern, with the freezes that overlap it", listPromises},
-		{"list/leases of sessions and closed scopes are counted", listCounts},
-		{"list/positions in each queue", listPositions},
-		{"list/pages of leases that come and end", pagedLeases},
-		{"list/pages of requests that come and end", pagedWaiters},
-		{"list/pages of promises that come and end", pagedPromises},
-		{"list/pages of idempotency records that come and end", pagedKeys},
+		{"list/leases by pattern, state, holder and text, with their count", testLeaseFilters},
+		{"list/requests by pattern, state, holder and text, with their count", testWaiterFilters},
+		{"list/promises by pattern, with the freezes that overlap it", testReservationFilters},
+		{"list/leases of sessions and closed scopes are counted", testHeldAndClosedCounts},
+		{"list/positions in each queue", testQueuePositions},
+		{"list/pages of leases that come and end", testLeasePaging},
+		{"list/pages of requests that come and end", testWaiterPaging},
+		{"list/pages of promises that come and end", testReservationPaging},
+		{"list/pages of idempotency records that come and end", testKeyPaging},
 	}
 }
 
-func parsed(t testing.TB, text string) scope.Scope {
+func mustParseScope(t testing.TB, text string) scope.Scope {
 	t.Helper()
 	s, err := scope.Parse(text)
 	require.NoError(t, err)
 	return s
 }
 
-// selects requires that a filter lists these rows in this order, and counts as many.
-func selects[F, T any](t *testing.T, list func(context.Context, F) ([]T, error), count func(context.Context, F) (int, error)) func(F, ...T) {
+// selects returns a function which requires that a filter lists these rows in this order, and
+// counts as many.
+func newListChecker[F, T any](t *testing.T, list func(context.Context, F) ([]T, error), count func(context.Context, F) (int, error)) func(F, ...T) {
 	return func(f F, want ...T) {
 		t.Helper()
 		got, err := list(t.Context(), f)
@@ -49,8 +50,8 @@ func selects[F, T any](t *testing.T, list func(context.Context, F) ([]T, error),
 	}
 }
 
-// putLease puts a lease into a state, unless it has that state.
-func (b *Bench) putLease(t testing.TB, l lease.Lease, state lease.State) lease.Lease {
+// setLeaseState puts a lease into a state, unless it has that state.
+func (b *Bench) setLeaseState(t testing.TB, l lease.Lease, state lease.State) lease.Lease {
 	t.Helper()
 	if l.State == state {
 		return l
@@ -58,19 +59,19 @@ func (b *Bench) putLease(t testing.TB, l lease.Lease, state lease.State) lease.L
 	if l.State = state; state == lease.Ended {
 		l.EndedAt, l.EndReason = b.Start.Now.Truncate(time.Microsecond), lease.Released
 	}
-	require.NoError(t, b.Store.Transact(t.Context(), on(l.Scope), func(store.Loaded) (store.Changes, error) {
+	require.NoError(t, b.Store.Transact(t.Context(), batchOn(l.Scope), func(store.Loaded) (store.Changes, error) {
 		return store.Changes{Leases: []lease.Lease{l}}, nil
 	}))
 	return l
 }
 
-func listLeases(t *testing.T, b *Bench) {
-	one, two := b.open(t, "n1", MaxTTL), b.open(t, "n2", MaxTTL)
-	over := b.putLease(t, b.hold(t, named(t, "eu-0"), one), lease.Ended)
-	eu, us := b.hold(t, named(t, "eu_1"), one), b.putLease(t, b.hold(t, named(t, "us-1"), two), lease.Draining)
-	board := b.hold(t, parsed(t, "beta/device:Board"), two)
+func testLeaseFilters(t *testing.T, b *Bench) {
+	one, two := b.openSession(t, "n1", MaxTTL), b.openSession(t, "n2", MaxTTL)
+	over := b.setLeaseState(t, b.acquireAndClaim(t, scopeNamed(t, "eu-0"), one), lease.Ended)
+	eu, us := b.acquireAndClaim(t, scopeNamed(t, "eu_1"), one), b.setLeaseState(t, b.acquireAndClaim(t, scopeNamed(t, "us-1"), two), lease.Draining)
+	board := b.acquireAndClaim(t, mustParseScope(t, "beta/device:Board"), two)
 	type f = store.LeaseFilter
-	want := selects(t, b.Store.Leases, b.Store.CountLeases)
+	want := newListChecker(t, b.Store.Leases, b.Store.CountLeases)
 	want(f{}, board, us, eu)
 	want(f{Scopes: store.Selection{{}}})
 	want(f{Scopes: store.Selection{{"acme/environment:eu*", "beta/*"}}, Ended: true}, board, eu, over)
@@ -90,18 +91,18 @@ func listLeases(t *testing.T, b *Bench) {
 	want(f{FromID: us.ID}, board, us)
 }
 
-func listWaiters(t *testing.T, b *Bench) {
-	one, two := b.open(t, "n1", MaxTTL), b.open(t, "n2", MaxTTL)
-	prod, secret := named(t, "prod"), parsed(t, "beta/environment:secret")
-	gone, both, own, urgent := b.request(one, 0, prod), b.request(one, 0, prod, secret), b.request(two, 0, secret), b.request(two, 9, prod)
+func testWaiterFilters(t *testing.T, b *Bench) {
+	one, two := b.openSession(t, "n1", MaxTTL), b.openSession(t, "n2", MaxTTL)
+	prod, secret := scopeNamed(t, "prod"), mustParseScope(t, "beta/environment:secret")
+	gone, both, own, urgent := b.newWaiter(one, 0, prod), b.newWaiter(one, 0, prod, secret), b.newWaiter(two, 0, secret), b.newWaiter(two, 9, prod)
 	both = both.Park(secret, "frozen")
 	own.Holder = lease.Holder{Kind: lease.HolderRelease, ID: `release:Größe "7"`}
-	b.enqueue(t, gone, both, own, urgent)
+	b.writeWaiters(t, gone, both, own, urgent)
 	gone = gone.Leave(b.Start.Now, lease.Cancelled, "")
-	b.enqueue(t, gone)
+	b.writeWaiters(t, gone)
 	type f = store.WaiterFilter
 	acme := store.Selection{{"acme/*"}}
-	want := selects(t, b.Store.Waiters, b.Store.CountWaiters)
+	want := newListChecker(t, b.Store.Waiters, b.Store.CountWaiters)
 	want(f{}, urgent, both, own)
 	want(f{Scopes: store.Selection{{}}})
 	want(f{Scopes: acme, Ended: true}, urgent, both, gone)
@@ -120,14 +121,14 @@ func listWaiters(t *testing.T, b *Bench) {
 	want(f{Tenant: "beta", Scopes: acme})
 }
 
-func listPromises(t *testing.T, b *Bench) {
-	eu, us := named(t, "eu-1"), named(t, "us-1")
-	inEU, inUS := b.promise(eu.String(), reservation.Units), b.promise(us.String(), reservation.Drain)
-	all, ofUS, foreign := b.promise("acme/*", reservation.Freeze), b.promise("acme/environment:us-*", reservation.Freeze), b.promise("beta/*", reservation.Freeze)
+func testReservationFilters(t *testing.T, b *Bench) {
+	eu, us := scopeNamed(t, "eu-1"), scopeNamed(t, "us-1")
+	inEU, inUS := b.newReservation(eu.String(), reservation.Units), b.newReservation(us.String(), reservation.Drain)
+	all, ofUS, foreign := b.newReservation("acme/*", reservation.Freeze), b.newReservation("acme/environment:us-*", reservation.Freeze), b.newReservation("beta/*", reservation.Freeze)
 	inUS.ExpiresAt = time.Time{}
-	require.NoError(t, b.Store.Transact(t.Context(), on(eu, us), promises(inEU, inUS, all, ofUS, foreign)))
+	require.NoError(t, b.Store.Transact(t.Context(), batchOn(eu, us), writeReservationsDecision(inEU, inUS, all, ofUS, foreign)))
 	type f = store.PromiseFilter
-	want := selects(t, b.Store.Promises, b.Store.CountPromises)
+	want := newListChecker(t, b.Store.Promises, b.Store.CountPromises)
 	want(f{Scopes: store.Selection{{}}})
 	want(f{Scopes: store.Selection{{"acme/environment:eu-*"}}}, all, inEU)
 	want(f{Scopes: store.Selection{{us.String()}}}, ofUS, all, inUS)
@@ -136,14 +137,14 @@ func listPromises(t *testing.T, b *Bench) {
 	want(f{AsOf: inEU.ExpiresAt, Ended: true}, inUS, foreign, ofUS, all, inEU)
 }
 
-func listCounts(t *testing.T, b *Bench) {
-	one, two := b.open(t, "n1", MaxTTL), b.open(t, "n2", MaxTTL)
-	b.putLease(t, b.hold(t, named(t, "over"), one), lease.Ended)
+func testHeldAndClosedCounts(t *testing.T, b *Bench) {
+	one, two := b.openSession(t, "n1", MaxTTL), b.openSession(t, "n2", MaxTTL)
+	b.setLeaseState(t, b.acquireAndClaim(t, scopeNamed(t, "over"), one), lease.Ended)
 	for i, s := range []lease.Session{one, one, two} {
-		b.hold(t, named(t, fmt.Sprint("eu-", i)), s)
+		b.acquireAndClaim(t, scopeNamed(t, fmt.Sprint("eu-", i)), s)
 	}
-	b.hold(t, named(t, "us"), two)
-	require.NoError(t, b.Store.Transact(t.Context(), on(named(t, "eu-closed"), named(t, "us-closed")), func(l store.Loaded) (c store.Changes, _ error) {
+	b.acquireAndClaim(t, scopeNamed(t, "us"), two)
+	require.NoError(t, b.Store.Transact(t.Context(), batchOn(scopeNamed(t, "eu-closed"), scopeNamed(t, "us-closed")), func(l store.Loaded) (c store.Changes, _ error) {
 		for _, rec := range l.Scopes {
 			rec.State = lease.Blocked
 			c.Scopes = append(c.Scopes, rec)
@@ -165,12 +166,12 @@ func listCounts(t *testing.T, b *Bench) {
 		closed, err := b.Store.CountClosed(t.Context(), tc.of)
 		require.NoError(t, err)
 		require.Equal(t, tc.closed, closed)
-		require.Len(t, closedByPages(t, b, tc.of), tc.closed)
+		require.Len(t, readAllClosedPages(t, b, tc.of), tc.closed)
 	}
 }
 
-// closedByPages reads the closed scopes one at a time, and checks their order.
-func closedByPages(t *testing.T, b *Bench, of store.Selection) (all []lease.Record) {
+// readAllClosedPages reads the closed scopes one at a time, and checks their order.
+func readAllClosedPages(t *testing.T, b *Bench, of store.Selection) (all []lease.Record) {
 	for after := (scope.ID{}); ; after = all[len(all)-1].Scope.ID() {
 		page, err := b.Store.ClosedAfter(t.Context(), of, after, 1)
 		require.NoError(t, err)
@@ -184,12 +185,12 @@ func closedByPages(t *testing.T, b *Bench, of store.Selection) (all []lease.Reco
 	}
 }
 
-func listPositions(t *testing.T, b *Bench) {
-	s, one, two := b.open(t, "n1", MaxTTL), named(t, "one"), named(t, "two")
-	gone, parked, both, urgent := b.request(s, 0, one), b.request(s, 0, one).Park(one, "frozen"), b.request(s, 0, one, two), b.request(s, 9, one)
-	b.enqueue(t, gone, parked, both, urgent)
-	b.enqueue(t, gone.Serve(b.Start.Now))
-	got, err := b.Store.Positions(t.Context(), append(ids(gone, parked, both), "unknown"))
+func testQueuePositions(t *testing.T, b *Bench) {
+	s, one, two := b.openSession(t, "n1", MaxTTL), scopeNamed(t, "one"), scopeNamed(t, "two")
+	gone, parked, both, urgent := b.newWaiter(s, 0, one), b.newWaiter(s, 0, one).Park(one, "frozen"), b.newWaiter(s, 0, one, two), b.newWaiter(s, 9, one)
+	b.writeWaiters(t, gone, parked, both, urgent)
+	b.writeWaiters(t, gone.Serve(b.Start.Now))
+	got, err := b.Store.Positions(t.Context(), append(waiterIDs(gone, parked, both), "unknown"))
 	require.NoError(t, err)
 	require.Equal(t, map[store.InQueue]int{
 		{Request: parked.ID, Scope: one.ID()}: 2, {Request: both.ID, Scope: one.ID()}: 3, {Request: both.ID, Scope: two.ID()}: 1,

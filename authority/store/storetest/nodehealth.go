@@ -10,9 +10,9 @@ import (
 	"github.com/forgeyard/concurrency/shared/nodehealth"
 )
 
-func nodeHealth(t *testing.T, b *Bench) {
+func testNodeHealthIsMerged(t *testing.T, b *Bench) {
 	visit := func(tenant string) store.Node {
-		n, err := b.Store.SeeNode(t.Context(), store.Visit{Node: "n1", Tenants: []string{tenant}, Certificate: b.certificate("ca", 0)})
+		n, err := b.Store.SeeNode(t.Context(), store.Visit{Node: "n1", Tenants: []string{tenant}, Certificate: b.newCertificate("ca", 0)})
 		require.NoError(t, err)
 		return n
 	}

@@ -15,27 +15,27 @@ import (
 
 func nodeCases() []Case {
 	return []Case{
-		{"node/what it came with comes back, its state stays", nodeSeen},
-		{"node/a decision and its audit line, once", nodeChanged},
-		{"node/an enrolment admits a removed node from that certificate on, and no revoked one", nodeEnrolled},
-		{"node/a removed node that is admitted again needs another certificate", nodeReadmitted},
-		{"node/tenants have nodes of one name, each with its own state", nodeNamesakes},
-		{"node/its reports are merged into its health, which every replica reads", nodeHealth},
-		{"node/one of a job is pruned, unless a session, a decision or a report needs it", nodePruned},
-		{"join token/listed without its secret and dropped", tokenListed},
-		{"join token/pruned when it has expired for long", tokenPruned},
-		{"audit/a line of its own", auditRecorded},
+		{"node/what it came with comes back, its state stays", testSeeNodeKeepsState},
+		{"node/a decision and its audit line, once", testNodeChangeIsAuditedOnce},
+		{"node/an enrolment admits a removed node from that certificate on, and no revoked one", testEnrolmentAdmitsRemovedNode},
+		{"node/a removed node that is admitted again needs another certificate", testReadmittedNodeNeedsNewCertificate},
+		{"node/tenants have nodes of one name, each with its own state", testSameNodeNameAcrossTenants},
+		{"node/its reports are merged into its health, which every replica reads", testNodeHealthIsMerged},
+		{"node/one of a job is pruned, unless a session, a decision or a report needs it", testTransientNodesArePruned},
+		{"join token/listed without its secret and dropped", testJoinTokenIsListedAndDropped},
+		{"join token/pruned when it has expired for long", testExpiredJoinTokenIsPruned},
+		{"audit/a line of its own", testRecordWritesAuditLine},
 	}
 }
 
-// certificate is one that was issued at minute n of the case.
-func (b *Bench) certificate(issuer string, n int) store.Certificate {
+// newCertificate is one that was issued at minute n of the case.
+func (b *Bench) newCertificate(issuer string, n int) store.Certificate {
 	at := b.Start.Now.Truncate(time.Second).Add(time.Duration(n) * time.Minute)
 	return store.Certificate{Issuer: issuer, IssuedAt: at, ExpiresAt: at.Add(time.Hour)}
 }
 
-// node is what the store knows of the only node of that name.
-func (b *Bench) node(t *testing.T, name string) store.Node {
+// loadOnlyNode is what the store knows of the only node of that name.
+func (b *Bench) loadOnlyNode(t *testing.T, name string) store.Node {
 	t.Helper()
 	named, err := b.Store.Named(t.Context(), name)
 	require.NoError(t, err)
@@ -43,11 +43,11 @@ func (b *Bench) node(t *testing.T, name string) store.Node {
 	return named[0]
 }
 
-func nodeSeen(t *testing.T, b *Bench) {
+func testSeeNodeKeepsState(t *testing.T, b *Bench) {
 	named, err := b.Store.Named(t.Context(), "n1")
 	require.NoError(t, err)
 	require.Empty(t, named, "never seen")
-	first, err := b.Store.SeeNode(t.Context(), store.Visit{Node: "n1", Tenants: []string{"acme", "beta"}, Certificate: b.certificate("old", 0), Via: "first", Software: "sidecar/1"})
+	first, err := b.Store.SeeNode(t.Context(), store.Visit{Node: "n1", Tenants: []string{"acme", "beta"}, Certificate: b.newCertificate("old", 0), Via: "first", Software: "sidecar/1"})
 	require.NoError(t, err)
 	require.Equal(t, store.NodeAdmitted, first.State)
 	require.Equal(t, "first", first.Via)
@@ -55,11 +55,11 @@ func nodeSeen(t *testing.T, b *Bench) {
 	require.False(t, first.SeenAt.Before(b.Start.Now))
 	require.NoError(t, b.Store.ChangeNode(t.Context(), store.NodeChange{Name: "n1", Tenants: []string{"acme", "beta"}, From: store.NodeAdmitted, To: store.NodeRevoked, By: "person:sre", Reason: "stolen"}))
 	other := b.DB.Open(t)
-	n, err := other.SeeNode(t.Context(), store.Visit{Node: "n1", Tenants: []string{"beta", "acme"}, Certificate: b.certificate("new", 1)})
+	n, err := other.SeeNode(t.Context(), store.Visit{Node: "n1", Tenants: []string{"beta", "acme"}, Certificate: b.newCertificate("new", 1)})
 	require.NoError(t, err)
 	require.Equal(t, "first", n.Via, "a visit to no replica leaves what is known")
 	require.Equal(t, "sidecar/1", n.Software, "an enrolment does not tell the software")
-	n, err = b.Store.SeeNode(t.Context(), store.Visit{Node: "n1", Tenants: []string{"acme", "beta"}, Certificate: b.certificate("new", 1), Via: "second", Software: "sidecar/2"})
+	n, err = b.Store.SeeNode(t.Context(), store.Visit{Node: "n1", Tenants: []string{"acme", "beta"}, Certificate: b.newCertificate("new", 1), Via: "second", Software: "sidecar/2"})
 	require.NoError(t, err)
 	require.Equal(t, "second", n.Via)
 	require.Equal(t, "sidecar/2", n.Software)
@@ -68,10 +68,10 @@ func nodeSeen(t *testing.T, b *Bench) {
 	require.Equal(t, "person:sre", n.ChangedBy)
 	require.False(t, n.ChangedAt.Before(b.Start.Now))
 	require.Equal(t, []string{"acme", "beta"}, n.Tenants)
-	require.Equal(t, b.certificate("new", 1), n.Certificate)
+	require.Equal(t, b.newCertificate("new", 1), n.Certificate)
 	require.Zero(t, n.AdmitFrom)
-	require.Equal(t, n, b.node(t, "n1"))
-	_, err = b.Store.SeeNode(t.Context(), store.Visit{Node: "n0", Tenants: []string{"acme"}, Certificate: b.certificate("new", 1)})
+	require.Equal(t, n, b.loadOnlyNode(t, "n1"))
+	_, err = b.Store.SeeNode(t.Context(), store.Visit{Node: "n0", Tenants: []string{"acme"}, Certificate: b.newCertificate("new", 1)})
 	require.NoError(t, err)
 	all, err := other.Nodes(t.Context())
 	require.NoError(t, err)
@@ -80,7 +80,7 @@ func nodeSeen(t *testing.T, b *Bench) {
 	require.Equal(t, n, all[1])
 }
 
-func nodeChanged(t *testing.T, b *Bench) {
+func testNodeChangeIsAuditedOnce(t *testing.T, b *Bench) {
 	change := store.NodeChange{Name: "n1", To: store.NodeRevoked, By: "person:sre", Reason: "stolen"}
 	require.NoError(t, b.Store.ChangeNode(t.Context(), change), "a node that never came")
 	require.ErrorIs(t, b.Store.ChangeNode(t.Context(), change), store.ErrConflict)
@@ -88,7 +88,7 @@ func nodeChanged(t *testing.T, b *Bench) {
 	require.NoError(t, err)
 	require.Len(t, refused, 1)
 	require.Equal(t, "n1", refused[0].Name)
-	n, err := b.Store.SeeNode(t.Context(), store.Visit{Node: "n1", Tenants: []string{"acme"}, Certificate: b.certificate("ca", 0)})
+	n, err := b.Store.SeeNode(t.Context(), store.Visit{Node: "n1", Tenants: []string{"acme"}, Certificate: b.newCertificate("ca", 0)})
 	require.NoError(t, err)
 	require.Equal(t, store.NodeRevoked, n.State, "any node that comes with that name")
 	require.Empty(t, n.Tenants)
@@ -96,7 +96,7 @@ func nodeChanged(t *testing.T, b *Bench) {
 	require.ErrorIs(t, b.Store.ChangeNode(t.Context(), change), store.ErrConflict)
 	change.From, change.To, change.Reason = store.NodeRevoked, store.NodeAdmitted, "found again"
 	require.NoError(t, b.Store.ChangeNode(t.Context(), change))
-	require.Equal(t, store.NodeAdmitted, b.node(t, "n1").State)
+	require.Equal(t, store.NodeAdmitted, b.loadOnlyNode(t, "n1").State)
 	refused, err = b.Store.Refused(t.Context())
 	require.NoError(t, err)
 	require.Empty(t, refused)
@@ -109,9 +109,9 @@ func nodeChanged(t *testing.T, b *Bench) {
 	require.Equal(t, "stolen", lines[1].Reason)
 }
 
-func nodeNamesakes(t *testing.T, b *Bench) {
+func testSameNodeNameAcrossTenants(t *testing.T, b *Bench) {
 	visit := func(at store.Store, tenants ...string) store.Node {
-		n, err := at.SeeNode(t.Context(), store.Visit{Node: "n1", Tenants: tenants, Certificate: b.certificate("ca", 0)})
+		n, err := at.SeeNode(t.Context(), store.Visit{Node: "n1", Tenants: tenants, Certificate: b.newCertificate("ca", 0)})
 		require.NoError(t, err)
 		require.Equal(t, "n1", n.Name)
 		return n
@@ -123,7 +123,7 @@ func nodeNamesakes(t *testing.T, b *Bench) {
 		both.Go(func() { visit(at, tenant) })
 	}
 	both.Wait()
-	_, err := b.Store.SeeNode(t.Context(), store.Visit{Node: "n10", Tenants: []string{"t0"}, Certificate: b.certificate("ca", 0)})
+	_, err := b.Store.SeeNode(t.Context(), store.Visit{Node: "n10", Tenants: []string{"t0"}, Certificate: b.newCertificate("ca", 0)})
 	require.NoError(t, err)
 	for _, tenant := range []string{"t1", "t2"} {
 		require.NoError(t, b.Store.ChangeNode(t.Context(), store.NodeChange{
@@ -155,46 +155,46 @@ func nodeNamesakes(t *testing.T, b *Bench) {
 	require.Len(t, all, 5)
 }
 
-func nodeEnrolled(t *testing.T, b *Bench) {
+func testEnrolmentAdmitsRemovedNode(t *testing.T, b *Bench) {
 	for _, state := range []store.NodeState{store.NodeRemoved, store.NodeRevoked} {
 		name := "n-" + string(state)
-		_, err := b.Store.SeeNode(t.Context(), store.Visit{Node: name, Tenants: []string{"acme"}, Certificate: b.certificate("ca", 0), Enrolled: true})
+		_, err := b.Store.SeeNode(t.Context(), store.Visit{Node: name, Tenants: []string{"acme"}, Certificate: b.newCertificate("ca", 0), Enrolled: true})
 		require.NoError(t, err)
 		require.NoError(t, b.Store.ChangeNode(t.Context(), store.NodeChange{Name: name, Tenants: []string{"acme"}, From: store.NodeAdmitted, To: state, By: "p", Reason: "r"}))
-		n, err := b.Store.SeeNode(t.Context(), store.Visit{Node: name, Tenants: []string{"acme"}, Certificate: b.certificate("ca", 1)})
+		n, err := b.Store.SeeNode(t.Context(), store.Visit{Node: name, Tenants: []string{"acme"}, Certificate: b.newCertificate("ca", 1)})
 		require.NoError(t, err)
 		require.Equal(t, state, n.State, "coming is not enrolling")
-		n, err = b.Store.SeeNode(t.Context(), store.Visit{Node: name, Tenants: []string{"acme"}, Certificate: b.certificate("ca", 2), Enrolled: true})
+		n, err = b.Store.SeeNode(t.Context(), store.Visit{Node: name, Tenants: []string{"acme"}, Certificate: b.newCertificate("ca", 2), Enrolled: true})
 		require.NoError(t, err)
 		if state == store.NodeRevoked {
 			require.Equal(t, state, n.State)
 			continue
 		}
 		require.Equal(t, store.NodeAdmitted, n.State)
-		require.Equal(t, b.certificate("ca", 2).IssuedAt, n.AdmitFrom)
+		require.Equal(t, b.newCertificate("ca", 2).IssuedAt, n.AdmitFrom)
 	}
 }
 
-func nodeReadmitted(t *testing.T, b *Bench) {
-	old := b.certificate("ca", -10)
+func testReadmittedNodeNeedsNewCertificate(t *testing.T, b *Bench) {
+	old := b.newCertificate("ca", -10)
 	_, err := b.Store.SeeNode(t.Context(), store.Visit{Node: "n1", Tenants: []string{"acme"}, Certificate: old})
 	require.NoError(t, err)
 	for _, to := range []store.NodeState{store.NodeRevoked, store.NodeAdmitted} {
-		require.NoError(t, b.Store.ChangeNode(t.Context(), store.NodeChange{Name: "n1", Tenants: []string{"acme"}, From: b.node(t, "n1").State, To: to, By: "p", Reason: "r"}))
+		require.NoError(t, b.Store.ChangeNode(t.Context(), store.NodeChange{Name: "n1", Tenants: []string{"acme"}, From: b.loadOnlyNode(t, "n1").State, To: to, By: "p", Reason: "r"}))
 	}
-	n := b.node(t, "n1")
+	n := b.loadOnlyNode(t, "n1")
 	require.Empty(t, n.Refuses(old), "a restored node keeps its certificate")
 	for _, to := range []store.NodeState{store.NodeRemoved, store.NodeAdmitted} {
 		require.NoError(t, b.Store.ChangeNode(t.Context(), store.NodeChange{Name: "n1", Tenants: []string{"acme"}, From: n.State, To: to, By: "p", Reason: "r"}))
-		if n = b.node(t, "n1"); to == store.NodeRemoved {
-			require.NotEmpty(t, n.Refuses(b.certificate("ca", 10)))
+		if n = b.loadOnlyNode(t, "n1"); to == store.NodeRemoved {
+			require.NotEmpty(t, n.Refuses(b.newCertificate("ca", 10)))
 		}
 	}
 	require.NotEmpty(t, n.Refuses(old), "a removed one does not")
-	require.Empty(t, n.Refuses(b.certificate("ca", 10)))
+	require.Empty(t, n.Refuses(b.newCertificate("ca", 10)))
 }
 
-func tokenListed(t *testing.T, b *Bench) {
+func testJoinTokenIsListedAndDropped(t *testing.T, b *Bench) {
 	hash := sha256.Sum256([]byte("secret"))
 	put := store.JoinToken{Hash: hash, Tenants: []string{"acme"}, UsesLeft: 3, ExpiresAt: b.Start.Now.Add(time.Hour), MadeBy: "person:sre"}
 	require.NoError(t, b.Store.PutJoinToken(t.Context(), put))
@@ -214,14 +214,14 @@ func tokenListed(t *testing.T, b *Bench) {
 	require.ErrorIs(t, err, store.ErrTokenRefused)
 }
 
-func nodePruned(t *testing.T, b *Bench) {
+func testTransientNodesArePruned(t *testing.T, b *Bench) {
 	acme := []string{"acme"}
 	for _, name := range []string{"ended", "machine", "reported", "revoked", "running"} {
-		n, err := b.Store.SeeNode(t.Context(), store.Visit{Node: name, Tenants: acme, Certificate: b.certificate("ca", 0), OneJob: name != "machine"})
+		n, err := b.Store.SeeNode(t.Context(), store.Visit{Node: name, Tenants: acme, Certificate: b.newCertificate("ca", 0), OneJob: name != "machine"})
 		require.NoError(t, err)
 		require.Equal(t, name != "machine", n.Transient())
 	}
-	b.open(t, "running", MaxTTL)
+	b.openSession(t, "running", MaxTTL)
 	require.NoError(t, b.Store.NodeReported(t.Context(), "reported", acme, b.Start.Now))
 	require.NoError(t, b.Store.ChangeNode(t.Context(), store.NodeChange{Name: "revoked", Tenants: acme, From: store.NodeAdmitted, To: store.NodeRevoked, By: "person:sre", Reason: "stolen"}))
 	left := func(transient, ended time.Duration) (names []string) {
@@ -238,7 +238,7 @@ func nodePruned(t *testing.T, b *Bench) {
 	require.Equal(t, []string{"machine", "revoked", "running"}, left(-time.Hour, -time.Hour))
 }
 
-func tokenPruned(t *testing.T, b *Bench) {
+func testExpiredJoinTokenIsPruned(t *testing.T, b *Bench) {
 	for name, ago := range map[string]time.Duration{"old": 3 * time.Hour, "lately": time.Minute} {
 		require.NoError(t, b.Store.PutJoinToken(t.Context(), store.JoinToken{
 			Hash: sha256.Sum256([]byte(name)), Tenants: []string{name}, UsesLeft: 1, ExpiresAt: b.Start.Now.Add(-ago),
@@ -251,7 +251,7 @@ func tokenPruned(t *testing.T, b *Bench) {
 	require.Equal(t, []string{"lately"}, all[0].Tenants)
 }
 
-func auditRecorded(t *testing.T, b *Bench) {
+func testRecordWritesAuditLine(t *testing.T, b *Bench) {
 	require.NoError(t, b.Store.Record(t.Context(), lease.Audit{Actor: "token:abc", Action: "node-enrolled", Node: "n1", Reason: "acme"}))
 	lines, err := b.Store.Audit(t.Context(), "", 10)
 	require.NoError(t, err)

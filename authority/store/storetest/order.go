@@ -12,56 +12,56 @@ import (
 
 func orderCases() []Case {
 	return []Case{
-		{"order/a new priority moves a request in each of its queues", orderChanged},
-		{"order/a transaction that waits for the lock sees the new order", orderAfterLock},
-		{"order/FC107 rings are loaded for a change of order, although no operation is named", orderRings},
+		{"order/a new priority moves a request in each of its queues", testPriorityReordersQueues},
+		{"order/a transaction that waits for the lock sees the new order", testWaitingTransactionSeesNewOrder},
+		{"order/FC107 rings are loaded for a change of order, although no operation is named", testReorderLoadsDeadlockCandidates},
 	}
 }
 
-func orderChanged(t *testing.T, b *Bench) {
-	one, two := named(t, "one"), named(t, "two")
-	s := b.open(t, "n1", MaxTTL)
+func testPriorityReordersQueues(t *testing.T, b *Bench) {
+	one, two := scopeNamed(t, "one"), scopeNamed(t, "two")
+	s := b.openSession(t, "n1", MaxTTL)
 	var earlier []waitqueue.Waiter
 	for range store.Heads {
-		earlier = append(earlier, b.request(s, 0, one, two))
+		earlier = append(earlier, b.newWaiter(s, 0, one, two))
 	}
-	last := b.request(s, 0, one, two)
-	b.enqueue(t, append(earlier, last)...)
+	last := b.newWaiter(s, 0, one, two)
+	b.writeWaiters(t, append(earlier, last)...)
 
 	raised := last.Prioritize(1, aging)
-	b.enqueue(t, raised)
+	b.writeWaiters(t, raised)
 	for _, sc := range []scope.Scope{one, two, {}} {
 		listed, err := b.Store.Waiters(t.Context(), store.WaiterFilter{Scope: sc, Limit: 2})
 		require.NoError(t, err)
 		require.Equal(t, []waitqueue.Waiter{raised, earlier[0]}, listed, sc)
 	}
-	require.Equal(t, raised.ID, b.loaded(t, on(two)).Queues[two.ID()].Next[0])
+	require.Equal(t, raised.ID, b.loadBatch(t, batchOn(two)).Queues[two.ID()].Next[0])
 
-	b.enqueue(t, raised.Prioritize(0, aging))
-	require.Equal(t, ids(earlier...), b.loaded(t, on(one)).Queues[one.ID()].Next)
+	b.writeWaiters(t, raised.Prioritize(0, aging))
+	require.Equal(t, waiterIDs(earlier...), b.loadBatch(t, batchOn(one)).Queues[one.ID()].Next)
 	ahead, _, err := b.Store.Ahead(t.Context(), two, last.Key(), 100, 1)
 	require.NoError(t, err)
 	require.Equal(t, store.Heads, ahead)
 }
 
-func orderAfterLock(t *testing.T, b *Bench) {
-	one, two := named(t, "one"), named(t, "two")
-	s := b.open(t, "n1", MaxTTL)
-	first, both := b.request(s, 0, two), b.request(s, 0, one, two)
-	b.enqueue(t, first, both)
+func testWaitingTransactionSeesNewOrder(t *testing.T, b *Bench) {
+	one, two := scopeNamed(t, "one"), scopeNamed(t, "two")
+	s := b.openSession(t, "n1", MaxTTL)
+	first, both := b.newWaiter(s, 0, two), b.newWaiter(s, 0, one, two)
+	b.writeWaiters(t, first, both)
 	var seen store.Loaded
 	change := store.Batch{Scopes: both.Scopes(), Waiters: []string{both.ID}}
-	b.pair(t, change, on(two), waiters(both.Prioritize(5, aging)), func(l store.Loaded) (store.Changes, error) {
+	b.runContendingTransactions(t, change, batchOn(two), writeWaitersDecision(both.Prioritize(5, aging)), func(l store.Loaded) (store.Changes, error) {
 		seen = l
 		return store.Changes{}, nil
 	})
-	require.Equal(t, ids(both, first), seen.Queues[two.ID()].Next)
+	require.Equal(t, waiterIDs(both, first), seen.Queues[two.ID()].Next)
 }
 
-func orderRings(t *testing.T, b *Bench) {
-	one, two := named(t, "one"), named(t, "two")
-	both := b.request(b.open(t, "n1", MaxTTL), 0, one, two)
-	b.enqueue(t, both)
-	require.Empty(t, b.loaded(t, on(one)).Ring)
-	require.Equal(t, ids(both), ids(b.loaded(t, store.Batch{Scopes: []scope.Scope{one}, Rings: true}).Ring...))
+func testReorderLoadsDeadlockCandidates(t *testing.T, b *Bench) {
+	one, two := scopeNamed(t, "one"), scopeNamed(t, "two")
+	both := b.newWaiter(b.openSession(t, "n1", MaxTTL), 0, one, two)
+	b.writeWaiters(t, both)
+	require.Empty(t, b.loadBatch(t, batchOn(one)).Ring)
+	require.Equal(t, waiterIDs(both), waiterIDs(b.loadBatch(t, store.Batch{Scopes: []scope.Scope{one}, Rings: true}).Ring...))
 }

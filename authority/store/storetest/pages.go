@@ -15,8 +15,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-// changing is a list with rows that come and end.
-type changing[T any] struct {
+// changing is a list whose rows are added and end while it is read.
+type changingList[T any] struct {
 	add    func() T
 	end    func(row T, at time.Time)
 	id     func(T) string
@@ -24,11 +24,11 @@ type changing[T any] struct {
 	read   func(after *store.Cursor, limit int) ([]T, error)
 }
 
-// readOnce reads a list of seven open and three ended rows in pages of two. After each page a row
-// comes. After the first one two rows end: one that was read, and one that was not. Each of the ten
-// must be read once, in the order of the start. A list without ended rows loses those that end
-// before they are read.
-func (c changing[T]) readOnce(t *testing.T, asOf time.Time, withEnded bool) {
+// requireEachRowPagedOnce reads a list of seven open and three ended rows in pages of two. After
+// each page a row is added. After the first one two rows end: one that was read, and one that was
+// not. Each of the ten must be read once, in the order of the start. A list without ended rows
+// loses those that end before they are read.
+func (c changingList[T]) requireEachRowPagedOnce(t *testing.T, asOf time.Time, withEnded bool) {
 	t.Helper()
 	for i := range 10 {
 		if row := c.add(); i%3 == 1 {
@@ -64,59 +64,59 @@ func (c changing[T]) readOnce(t *testing.T, asOf time.Time, withEnded bool) {
 	require.Equal(t, want, slices.DeleteFunc(got, func(id string) bool { return !slices.Contains(want, id) }))
 }
 
-func pagedLeases(t *testing.T, b *Bench) {
-	for _, f := range []store.LeaseFilter{{Node: "n1"}, {Node: "n2", Ended: true}, {Node: "n3", Ended: true, Scope: named(t, "history")}} {
-		s := b.open(t, f.Node, MaxTTL)
-		changing[lease.Lease]{
+func testLeasePaging(t *testing.T, b *Bench) {
+	for _, f := range []store.LeaseFilter{{Node: "n1"}, {Node: "n2", Ended: true}, {Node: "n3", Ended: true, Scope: scopeNamed(t, "history")}} {
+		s := b.openSession(t, f.Node, MaxTTL)
+		changingList[lease.Lease]{
 			add: func() lease.Lease {
 				if f.Scope.IsZero() {
-					return b.hold(t, named(t, b.id("s")), s)
+					return b.acquireAndClaim(t, scopeNamed(t, b.nextID("s")), s)
 				}
-				return b.putLease(t, b.hold(t, f.Scope, s), lease.Ended)
+				return b.setLeaseState(t, b.acquireAndClaim(t, f.Scope, s), lease.Ended)
 			},
-			end: func(l lease.Lease, _ time.Time) { b.putLease(t, l, lease.Ended) },
+			end: func(l lease.Lease, _ time.Time) { b.setLeaseState(t, l, lease.Ended) },
 			id:  func(l lease.Lease) string { return l.ID }, cursor: f.Cursor,
 			read: func(after *store.Cursor, limit int) ([]lease.Lease, error) {
 				f.After, f.Limit = after, limit
 				return b.Store.Leases(t.Context(), f)
 			},
-		}.readOnce(t, b.Start.Now, f.Ended)
+		}.requireEachRowPagedOnce(t, b.Start.Now, f.Ended)
 	}
 }
 
-func pagedWaiters(t *testing.T, b *Bench) {
-	asOf, sc := b.Start.Now.Truncate(time.Microsecond), named(t, "queue")
+func testWaiterPaging(t *testing.T, b *Bench) {
+	asOf, sc := b.Start.Now.Truncate(time.Microsecond), scopeNamed(t, "queue")
 	for _, f := range []store.WaiterFilter{{}, {Ended: true}, {Scope: sc}, {Scope: sc, Ended: true}} {
-		f.AsOf, f.Node = asOf, b.id("n")
-		s := b.open(t, f.Node, MaxTTL)
-		changing[waitqueue.Waiter]{
+		f.AsOf, f.Node = asOf, b.nextID("n")
+		s := b.openSession(t, f.Node, MaxTTL)
+		changingList[waitqueue.Waiter]{
 			add: func() waitqueue.Waiter {
-				w := b.request(s, 0, sc)
+				w := b.newWaiter(s, 0, sc)
 				w.OrderAt = asOf.Add(time.Duration(b.seq.Load()%3) * time.Second) // several share a time
-				b.enqueue(t, w)
+				b.writeWaiters(t, w)
 				return w
 			},
-			end: func(w waitqueue.Waiter, at time.Time) { b.enqueue(t, w.Serve(at)) },
+			end: func(w waitqueue.Waiter, at time.Time) { b.writeWaiters(t, w.Serve(at)) },
 			id:  func(w waitqueue.Waiter) string { return w.ID }, cursor: f.Cursor,
 			read: func(after *store.Cursor, limit int) ([]waitqueue.Waiter, error) {
 				f.After, f.Limit = after, limit
 				return b.Store.Waiters(t.Context(), f)
 			},
-		}.readOnce(t, asOf, f.Ended)
+		}.requireEachRowPagedOnce(t, asOf, f.Ended)
 	}
 }
 
-func pagedPromises(t *testing.T, b *Bench) {
+func testReservationPaging(t *testing.T, b *Bench) {
 	asOf := b.Start.Now.Truncate(time.Microsecond)
 	for _, ended := range []bool{false, true} {
-		sc := named(t, b.id("s"))
+		sc := scopeNamed(t, b.nextID("s"))
 		f := store.PromiseFilter{On: sc.String(), Ended: ended, AsOf: asOf}
 		put := func(sc scope.Scope, r reservation.Reservation) reservation.Reservation {
-			require.NoError(t, b.Store.Transact(t.Context(), on(sc), promises(r)))
+			require.NoError(t, b.Store.Transact(t.Context(), batchOn(sc), writeReservationsDecision(r)))
 			return r
 		}
-		changing[reservation.Reservation]{
-			add: func() reservation.Reservation { return put(sc, b.promise(sc.String(), reservation.Units)) },
+		changingList[reservation.Reservation]{
+			add: func() reservation.Reservation { return put(sc, b.newReservation(sc.String(), reservation.Units)) },
 			end: func(r reservation.Reservation, at time.Time) {
 				r.State, r.EndedAt = reservation.Released, at
 				put(sc, r)
@@ -126,11 +126,11 @@ func pagedPromises(t *testing.T, b *Bench) {
 				f.After, f.Limit = after, limit
 				return b.Store.Promises(t.Context(), f)
 			},
-		}.readOnce(t, asOf, ended)
+		}.requireEachRowPagedOnce(t, asOf, ended)
 	}
 }
 
-func pagedKeys(t *testing.T, b *Bench) {
+func testKeyPaging(t *testing.T, b *Bench) {
 	f := store.KeyFilter{Tenants: []string{"acme", "beta"}, AsOf: b.Start.Now.Truncate(time.Microsecond)}
 	put := func(r idempotency.Record) idempotency.Record {
 		require.NoError(t, b.Store.Transact(t.Context(), store.Batch{Keys: []idempotency.Name{r.Name}}, func(store.Loaded) (store.Changes, error) {
@@ -138,9 +138,9 @@ func pagedKeys(t *testing.T, b *Bench) {
 		}))
 		return r
 	}
-	changing[idempotency.Record]{
+	changingList[idempotency.Record]{
 		add: func() idempotency.Record { // several share a time
-			return put(idempotency.Record{Name: key(b.id("k")), State: idempotency.InProgress, BegunAt: f.AsOf.Add(time.Duration(b.seq.Load()/4-99) * time.Second)})
+			return put(idempotency.Record{Name: keyNamed(b.nextID("k")), State: idempotency.InProgress, BegunAt: f.AsOf.Add(time.Duration(b.seq.Load()/4-99) * time.Second)})
 		},
 		end: func(r idempotency.Record, at time.Time) {
 			r.State, r.EndedAt = idempotency.Succeeded, at
@@ -151,11 +151,11 @@ func pagedKeys(t *testing.T, b *Bench) {
 			f.After, f.Limit = after, limit
 			return b.Store.Keys(t.Context(), f)
 		},
-	}.readOnce(t, f.AsOf, true)
+	}.requireEachRowPagedOnce(t, f.AsOf, true)
 	done, err := b.Store.CountKeys(t.Context(), store.KeyFilter{States: []idempotency.State{idempotency.Succeeded}, Limit: 1})
 	require.NoError(t, err)
 	require.Equal(t, 5, done)
-	want := selects(t, b.Store.Keys, b.Store.CountKeys)
+	want := newListChecker(t, b.Store.Keys, b.Store.CountKeys)
 	want(store.KeyFilter{Tenants: []string{}})
 	want(store.KeyFilter{Tenants: []string{"beta"}})
 }

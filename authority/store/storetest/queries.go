@@ -25,11 +25,11 @@ func QueriesOfWhatIsAlive(d listsql.Dialect) []listsql.Query {
 		out = append(append(out, d.CountWaiters(f)), d.Waiters(f).Parts()...)
 	}
 	for _, f := range []store.PromiseFilter{{}, {Scopes: of, After: after, AsOf: at}} {
-		promises, _ := d.Promises(f, func(q listsql.Query) ([]string, error) {
+		reservations, _ := d.Promises(f, func(q listsql.Query) ([]string, error) {
 			out = append(out, q)
 			return nil, nil
 		})
-		out = append(append(out, promises.Count()), promises.List(`r.id, r.why`).Parts()...)
+		out = append(append(out, reservations.Count()), reservations.List(`r.id, r.why`).Parts()...)
 	}
 	open := store.KeyFilter{States: []idempotency.State{idempotency.Unknown}}
 	return append(append(out, d.CountKeys(open)), d.Keys(`i.body`, open).Parts()...)

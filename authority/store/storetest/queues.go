@@ -16,36 +16,36 @@ import (
 
 func queueCases() []Case {
 	return []Case{
-		{"queue/every field comes back", queueRoundTrip},
-		{"queue/in order of the key, and only its beginning", queueHeads},
-		{"queue/parked ones are apart, and keep their place", queueParked},
-		{"queue/who has left stands in no queue, and stays so", queueLeft},
-		{"queue/a request for several scopes is one waiter in each of their queues", queueSeveral},
-		{"queue/FC93 a waiting transaction is shown the waiter that came meanwhile, and his session", queueWaits},
-		{"queue/the id of another request is refused", queueTaken},
-		{"queue/those whose time or session is over are loaded for whoever sweeps", queueOverdue},
-		{"queue/a set names the requests of its own session", queueOfSession},
+		{"queue/every field comes back", testWaiterRoundTrip},
+		{"queue/in order of the key, and only its beginning", testOnlyQueueHeadsAreLoaded},
+		{"queue/parked ones are apart, and keep their place", testParkedWaitersKeepPosition},
+		{"queue/who has left stands in no queue, and stays so", testEndedWaiterStaysOutOfQueue},
+		{"queue/a request for several scopes is one waiter in each of their queues", testMultiScopeWaiterIsInEachQueue},
+		{"queue/FC93 a waiting transaction is shown the waiter that came meanwhile, and his session", testWaitingTransactionSeesNewWaiter},
+		{"queue/the id of another request is refused", testDuplicateWaiterIDIsRejected},
+		{"queue/those whose time or session is over are loaded for whoever sweeps", testOverdueWaitersAreLoaded},
+		{"queue/a set names the requests of its own session", testSetListsOnlyOwnRequests},
 	}
 }
 
 const aging = time.Minute
 
-// request is one that came after all the others of this case.
-func (b *Bench) request(s lease.Session, priority int, scopes ...scope.Scope) waitqueue.Waiter {
+// request returns a request that has arrived after all the others of this case.
+func (b *Bench) newWaiter(s lease.Session, priority int, scopes ...scope.Scope) waitqueue.Waiter {
 	w := waitqueue.Waiter{
-		ID: b.id("W"), Session: s.ID, Node: s.Node, Holder: lease.Holder{Kind: lease.HolderRun, ID: b.id("run-")},
+		ID: b.nextID("W"), Session: s.ID, Node: s.Node, Holder: lease.Holder{Kind: lease.HolderRun, ID: b.nextID("run-")},
 		Purpose: lease.Work, Mode: lease.ModeQueue, Priority: priority,
 	}
 	for _, sc := range scopes {
-		w.Asks = append(w.Asks, waitqueue.Ask{Scope: sc, Units: 1, Lease: b.id("L")})
+		w.Asks = append(w.Asks, waitqueue.Ask{Scope: sc, Units: 1, Lease: b.nextID("L")})
 	}
 	w = w.Enqueue(b.Start.Now.Add(time.Duration(b.seq.Add(1))*time.Microsecond), aging)
 	w.WaitUntil = w.EnqueuedAt.Add(time.Hour)
 	return w
 }
 
-// waiters writes requests, with the counts of their scopes.
-func waiters(ws ...waitqueue.Waiter) func(store.Loaded) (store.Changes, error) {
+// writeWaitersDecision writes requests, with the counts of their scopes.
+func writeWaitersDecision(ws ...waitqueue.Waiter) func(store.Loaded) (store.Changes, error) {
 	return func(l store.Loaded) (store.Changes, error) {
 		c := store.Changes{Waiters: ws}
 		for _, rec := range l.Scopes {
@@ -67,18 +67,18 @@ func waiters(ws ...waitqueue.Waiter) func(store.Loaded) (store.Changes, error) {
 	}
 }
 
-// enqueue lets requests wait, or changes them.
-func (b *Bench) enqueue(t testing.TB, ws ...waitqueue.Waiter) {
+// enqueue adds requests to their queues, or changes them.
+func (b *Bench) writeWaiters(t testing.TB, ws ...waitqueue.Waiter) {
 	t.Helper()
 	var batch store.Batch
 	for _, w := range ws {
 		batch.Waiters, batch.Scopes = append(batch.Waiters, w.ID), append(batch.Scopes, w.Scopes()...)
 	}
-	require.NoError(t, b.Store.Transact(t.Context(), batch, waiters(ws...)))
+	require.NoError(t, b.Store.Transact(t.Context(), batch, writeWaitersDecision(ws...)))
 }
 
-// loaded is what a transaction is shown.
-func (b *Bench) loaded(t testing.TB, batch store.Batch) (out store.Loaded) {
+// loaded returns what a transaction loads for the batch.
+func (b *Bench) loadBatch(t testing.TB, batch store.Batch) (out store.Loaded) {
 	t.Helper()
 	require.NoError(t, b.Store.Transact(t.Context(), batch, func(l store.Loaded) (store.Changes, error) {
 		out = l
@@ -87,7 +87,7 @@ func (b *Bench) loaded(t testing.TB, batch store.Batch) (out store.Loaded) {
 	return out
 }
 
-func ids(ws ...waitqueue.Waiter) []string {
+func waiterIDs(ws ...waitqueue.Waiter) []string {
 	out := make([]string, len(ws))
 	for i, w := range ws {
 		out[i] = w.ID
@@ -95,17 +95,17 @@ func ids(ws ...waitqueue.Waiter) []string {
 	return out
 }
 
-func queueRoundTrip(t *testing.T, b *Bench) {
-	one, two := named(t, "one"), named(t, "two")
-	s := b.open(t, "n1", MaxTTL)
-	w := b.request(s, 7, one, two)
+func testWaiterRoundTrip(t *testing.T, b *Bench) {
+	one, two := scopeNamed(t, "one"), scopeNamed(t, "two")
+	s := b.openSession(t, "n1", MaxTTL)
+	w := b.newWaiter(s, 7, one, two)
 	expected := epoch.Epoch(1) << 41
 	w.Asks[0].Expected, w.Asks[1].Units = &expected, 3
 	w.Purpose, w.Mode, w.Lineage, w.Ordinal, w.Supersedable, w.Heir = lease.Reconcile, lease.ModeCancelPrevious, "run 7", 1<<63+5, true, true
 	w.Origin = lease.Origin{Link: "https://ci.example.com/runs/7", By: "oncall-1"}
 	w.Replaceable, w.Rollback, w.Asks[0].PassFor = true, true, time.Minute
 	w.AskedAt, w.PlacedAt = w.EnqueuedAt.Add(-time.Minute), w.EnqueuedAt.Add(-time.Hour)
-	b.enqueue(t, w)
+	b.writeWaiters(t, w)
 	read := func(f store.WaiterFilter) []waitqueue.Waiter {
 		out, err := b.DB.Open(t).Waiters(t.Context(), f)
 		require.NoError(t, err)
@@ -113,101 +113,101 @@ func queueRoundTrip(t *testing.T, b *Bench) {
 	}
 	require.Equal(t, []waitqueue.Waiter{w}, read(store.WaiterFilter{}))
 	w = w.ParkClosed(two, lease.ScopeBlocked, "nobody has looked")
-	b.enqueue(t, w)
+	b.writeWaiters(t, w)
 	require.Equal(t, []waitqueue.Waiter{w}, read(store.WaiterFilter{Tenant: "acme", Node: "n1", Scope: two, IDs: []string{w.ID}, Limit: 3}))
-	require.Equal(t, w, b.loaded(t, store.Batch{Waiters: []string{w.ID}}).Waiters[w.ID])
+	require.Equal(t, w, b.loadBatch(t, store.Batch{Waiters: []string{w.ID}}).Waiters[w.ID])
 	w = w.Leave(w.EnqueuedAt.Add(time.Second), lease.WaitOver, "not granted in time")
-	b.enqueue(t, w)
+	b.writeWaiters(t, w)
 	require.Equal(t, []waitqueue.Waiter{w}, read(store.WaiterFilter{Ended: true}))
-	for _, f := range []store.WaiterFilter{{}, {Tenant: "acm", Ended: true}, {Node: "n", Ended: true}, {IDs: []string{}, Ended: true}, {Scope: named(t, "on"), Ended: true}} {
+	for _, f := range []store.WaiterFilter{{}, {Tenant: "acm", Ended: true}, {Node: "n", Ended: true}, {IDs: []string{}, Ended: true}, {Scope: scopeNamed(t, "on"), Ended: true}} {
 		require.Empty(t, read(f), "%+v", f)
 	}
 
-	rec := b.loaded(t, on(one)).Scopes[one.ID()]
+	rec := b.loadBatch(t, batchOn(one)).Scopes[one.ID()]
 	rec.Ordinal, rec.Queued, rec.DueAt = 1<<63+9, 12, b.Start.Now.Add(time.Hour)
-	require.NoError(t, b.Store.Transact(t.Context(), on(one), func(store.Loaded) (store.Changes, error) {
+	require.NoError(t, b.Store.Transact(t.Context(), batchOn(one), func(store.Loaded) (store.Changes, error) {
 		return store.Changes{Scopes: []lease.Record{rec}}, nil
 	}))
-	require.Equal(t, rec, b.loaded(t, on(one)).Scopes[one.ID()])
+	require.Equal(t, rec, b.loadBatch(t, batchOn(one)).Scopes[one.ID()])
 }
 
-func queueHeads(t *testing.T, b *Bench) {
-	sc := named(t, "long")
-	s := b.open(t, "n1", MaxTTL)
+func testOnlyQueueHeadsAreLoaded(t *testing.T, b *Bench) {
+	sc := scopeNamed(t, "long")
+	s := b.openSession(t, "n1", MaxTTL)
 	var all []waitqueue.Waiter
 	for range 2 * store.Heads {
-		all = append(all, b.request(s, 0, sc))
+		all = append(all, b.newWaiter(s, 0, sc))
 	}
-	urgent, soon := b.request(s, 2, sc), b.request(s, 1, sc)
-	b.enqueue(t, append(all, soon, urgent)...)
-	order := append(ids(urgent, soon), ids(all...)...)
+	urgent, soon := b.newWaiter(s, 2, sc), b.newWaiter(s, 1, sc)
+	b.writeWaiters(t, append(all, soon, urgent)...)
+	order := append(waiterIDs(urgent, soon), waiterIDs(all...)...)
 
-	l := b.loaded(t, on(sc))
+	l := b.loadBatch(t, batchOn(sc))
 	require.Equal(t, map[scope.ID]store.Queue{sc.ID(): {Next: order[:store.Heads]}}, l.Queues)
 	require.Len(t, l.Waiters, store.Heads)
 	require.Equal(t, len(order), l.Scopes[sc.ID()].Queued)
-	require.Equal(t, order, b.loaded(t, store.Batch{Scopes: on(sc).Scopes, Whole: on(sc).Scopes}).Queues[sc.ID()].Next)
+	require.Equal(t, order, b.loadBatch(t, store.Batch{Scopes: batchOn(sc).Scopes, Whole: batchOn(sc).Scopes}).Queues[sc.ID()].Next)
 	listed, err := b.Store.Waiters(t.Context(), store.WaiterFilter{Scope: sc})
 	require.NoError(t, err)
-	require.Equal(t, order, ids(listed...))
+	require.Equal(t, order, waiterIDs(listed...))
 	listed, err = b.Store.Waiters(t.Context(), store.WaiterFilter{Limit: 3})
 	require.NoError(t, err)
-	require.Equal(t, order[:3], ids(listed...))
+	require.Equal(t, order[:3], waiterIDs(listed...))
 }
 
-func queueParked(t *testing.T, b *Bench) {
-	sc, idle, other := named(t, "mixed"), named(t, "idle"), named(t, "other")
-	s := b.open(t, "n1", MaxTTL)
-	one, two, three, set := b.request(s, 0, sc), b.request(s, 0, sc), b.request(s, 0, sc), b.request(s, 0, sc, other)
+func testParkedWaitersKeepPosition(t *testing.T, b *Bench) {
+	sc, idle, other := scopeNamed(t, "mixed"), scopeNamed(t, "idle"), scopeNamed(t, "other")
+	s := b.openSession(t, "n1", MaxTTL)
+	one, two, three, set := b.newWaiter(s, 0, sc), b.newWaiter(s, 0, sc), b.newWaiter(s, 0, sc), b.newWaiter(s, 0, sc, other)
 	one, two, set = one.Park(sc, "blocked"), two.Park(sc, "blocked"), set.Park(other, "blocked")
-	b.enqueue(t, three, two, one, set)
-	l := b.loaded(t, on(idle, sc, other))
-	require.Equal(t, map[scope.ID]store.Queue{sc.ID(): {Next: ids(three), Parked: ids(one, two)}, other.ID(): {Parked: ids(set)}}, l.Queues)
-	l = b.loaded(t, store.Batch{Scopes: []scope.Scope{sc, other}, Whole: []scope.Scope{sc}})
-	require.Equal(t, map[scope.ID]store.Queue{sc.ID(): {Next: ids(three), Parked: ids(one, two, set)}, other.ID(): {Parked: ids(set)}}, l.Queues)
+	b.writeWaiters(t, three, two, one, set)
+	l := b.loadBatch(t, batchOn(idle, sc, other))
+	require.Equal(t, map[scope.ID]store.Queue{sc.ID(): {Next: waiterIDs(three), Parked: waiterIDs(one, two)}, other.ID(): {Parked: waiterIDs(set)}}, l.Queues)
+	l = b.loadBatch(t, store.Batch{Scopes: []scope.Scope{sc, other}, Whole: []scope.Scope{sc}})
+	require.Equal(t, map[scope.ID]store.Queue{sc.ID(): {Next: waiterIDs(three), Parked: waiterIDs(one, two, set)}, other.ID(): {Parked: waiterIDs(set)}}, l.Queues)
 	one = one.Unpark()
-	b.enqueue(t, one)
-	require.Equal(t, store.Queue{Next: ids(one, three), Parked: ids(two)}, b.loaded(t, on(sc)).Queues[sc.ID()])
+	b.writeWaiters(t, one)
+	require.Equal(t, store.Queue{Next: waiterIDs(one, three), Parked: waiterIDs(two)}, b.loadBatch(t, batchOn(sc)).Queues[sc.ID()])
 }
 
-func queueLeft(t *testing.T, b *Bench) {
-	sc := named(t, "left")
-	s := b.open(t, "n1", MaxTTL)
-	granted, gone, waits := b.request(s, 0, sc), b.request(s, 0, sc), b.request(s, 0, sc)
-	b.enqueue(t, granted, gone, waits)
-	b.enqueue(t, granted.Serve(granted.EnqueuedAt), gone.Leave(gone.EnqueuedAt, lease.Cancelled, ""))
-	b.enqueue(t, gone) // decided upon what was there before
-	l := b.loaded(t, on(sc))
-	require.Equal(t, store.Queue{Next: ids(waits)}, l.Queues[sc.ID()])
+func testEndedWaiterStaysOutOfQueue(t *testing.T, b *Bench) {
+	sc := scopeNamed(t, "left")
+	s := b.openSession(t, "n1", MaxTTL)
+	granted, gone, waits := b.newWaiter(s, 0, sc), b.newWaiter(s, 0, sc), b.newWaiter(s, 0, sc)
+	b.writeWaiters(t, granted, gone, waits)
+	b.writeWaiters(t, granted.Serve(granted.EnqueuedAt), gone.Leave(gone.EnqueuedAt, lease.Cancelled, ""))
+	b.writeWaiters(t, gone) // decided upon what was there before
+	l := b.loadBatch(t, batchOn(sc))
+	require.Equal(t, store.Queue{Next: waiterIDs(waits)}, l.Queues[sc.ID()])
 	require.Equal(t, 1, l.Scopes[sc.ID()].Queued)
 	all, err := b.Store.Waiters(t.Context(), store.WaiterFilter{Scope: sc, Ended: true})
 	require.NoError(t, err)
-	require.Equal(t, ids(waits, gone, granted), ids(all...), "who waits, then the newest")
+	require.Equal(t, waiterIDs(waits, gone, granted), waiterIDs(all...), "who waits, then the newest")
 	require.Equal(t, waitqueue.Left, all[1].State)
 }
 
-func queueSeveral(t *testing.T, b *Bench) {
-	one, two, three := named(t, "one"), named(t, "two"), named(t, "three")
-	s := b.open(t, "n1", MaxTTL)
-	both, last := b.request(s, 0, one, two), b.request(s, 0, two, three)
-	b.enqueue(t, both, last)
-	l := b.loaded(t, on(one, two))
-	require.Equal(t, map[scope.ID]store.Queue{one.ID(): {Next: ids(both)}, two.ID(): {Next: ids(both, last)}}, l.Queues)
+func testMultiScopeWaiterIsInEachQueue(t *testing.T, b *Bench) {
+	one, two, three := scopeNamed(t, "one"), scopeNamed(t, "two"), scopeNamed(t, "three")
+	s := b.openSession(t, "n1", MaxTTL)
+	both, last := b.newWaiter(s, 0, one, two), b.newWaiter(s, 0, two, three)
+	b.writeWaiters(t, both, last)
+	l := b.loadBatch(t, batchOn(one, two))
+	require.Equal(t, map[scope.ID]store.Queue{one.ID(): {Next: waiterIDs(both)}, two.ID(): {Next: waiterIDs(both, last)}}, l.Queues)
 	require.Equal(t, map[string]waitqueue.Waiter{both.ID: both, last.ID: last}, l.Waiters)
-	b.enqueue(t, both.Serve(both.EnqueuedAt))
-	l = b.loaded(t, on(one, two, three))
-	require.Equal(t, map[scope.ID]store.Queue{two.ID(): {Next: ids(last)}, three.ID(): {Next: ids(last)}}, l.Queues)
+	b.writeWaiters(t, both.Serve(both.EnqueuedAt))
+	l = b.loadBatch(t, batchOn(one, two, three))
+	require.Equal(t, map[scope.ID]store.Queue{two.ID(): {Next: waiterIDs(last)}, three.ID(): {Next: waiterIDs(last)}}, l.Queues)
 }
 
-// queueWaits: the second transaction has begun when the waiter came; that it
-// waited for the scope is what has to show him.
-func queueWaits(t *testing.T, b *Bench) {
-	sc := named(t, "contended")
-	s := b.open(t, "n1", MaxTTL)
-	require.NoError(t, b.Store.Transact(t.Context(), on(sc), setEpoch(sc, 0)))
-	w := b.request(s, 0, sc)
+// The second transaction has begun before the waiter is committed. It must see the waiter because
+// it has waited for the scope.
+func testWaitingTransactionSeesNewWaiter(t *testing.T, b *Bench) {
+	sc := scopeNamed(t, "contended")
+	s := b.openSession(t, "n1", MaxTTL)
+	require.NoError(t, b.Store.Transact(t.Context(), batchOn(sc), setEpochDecision(sc, 0)))
+	w := b.newWaiter(s, 0, sc)
 	var seen store.Loaded
-	b.pair(t, store.Batch{Scopes: []scope.Scope{sc}, Waiters: []string{w.ID}}, on(sc), waiters(w), func(l store.Loaded) (store.Changes, error) {
+	b.runContendingTransactions(t, store.Batch{Scopes: []scope.Scope{sc}, Waiters: []string{w.ID}}, batchOn(sc), writeWaitersDecision(w), func(l store.Loaded) (store.Changes, error) {
 		seen = l
 		return store.Changes{}, nil
 	})
@@ -216,23 +216,23 @@ func queueWaits(t *testing.T, b *Bench) {
 	require.Equal(t, s, seen.Sessions[s.ID])
 }
 
-func queueTaken(t *testing.T, b *Bench) {
-	s := b.open(t, "n1", MaxTTL)
-	first, second := b.request(s, 0, named(t, "one")), b.request(s, 0, named(t, "two"))
-	b.enqueue(t, first)
+func testDuplicateWaiterIDIsRejected(t *testing.T, b *Bench) {
+	s := b.openSession(t, "n1", MaxTTL)
+	first, second := b.newWaiter(s, 0, scopeNamed(t, "one")), b.newWaiter(s, 0, scopeNamed(t, "two"))
+	b.writeWaiters(t, first)
 	second.ID = first.ID
-	require.ErrorIs(t, b.Store.Transact(t.Context(), on(named(t, "two")), waiters(second)), store.ErrConflict)
+	require.ErrorIs(t, b.Store.Transact(t.Context(), batchOn(scopeNamed(t, "two")), writeWaitersDecision(second)), store.ErrConflict)
 	all, err := b.Store.Waiters(t.Context(), store.WaiterFilter{})
 	require.NoError(t, err)
 	require.Equal(t, []waitqueue.Waiter{first}, all)
 }
 
-func queueOverdue(t *testing.T, b *Bench) {
-	sc, other := named(t, "swept"), named(t, "other")
-	s, silent := b.open(t, "n1", MaxTTL), b.open(t, "n2", MaxTTL)
+func testOverdueWaitersAreLoaded(t *testing.T, b *Bench) {
+	sc, other := scopeNamed(t, "swept"), scopeNamed(t, "other")
+	s, silent := b.openSession(t, "n1", MaxTTL), b.openSession(t, "n2", MaxTTL)
 	var all []waitqueue.Waiter
 	for i := range 2*store.Heads + 3 {
-		w := b.request(s, 0, sc)
+		w := b.newWaiter(s, 0, sc)
 		switch i {
 		case 1, store.Heads + 1:
 			w.WaitUntil = b.Start.Now.Add(-time.Second)
@@ -241,26 +241,26 @@ func queueOverdue(t *testing.T, b *Bench) {
 		}
 		all = append(all, w)
 	}
-	b.enqueue(t, append(all, b.request(silent, 0, other))...)
+	b.writeWaiters(t, append(all, b.newWaiter(silent, 0, other))...)
 	silent.ExpiresAt = b.Start.Now.Add(-time.Hour)
 	putSession(t, b, silent)
-	require.Empty(t, b.loaded(t, on(sc)).Queues[sc.ID()].Overdue)
-	l := b.loaded(t, store.Batch{Scopes: on(sc).Scopes, Overdue: true})
-	late := ids(all[store.Heads+1], all[store.Heads+3])
-	require.Equal(t, store.Queue{Next: ids(all[:store.Heads]...), Overdue: late}, l.Queues[sc.ID()])
+	require.Empty(t, b.loadBatch(t, batchOn(sc)).Queues[sc.ID()].Overdue)
+	l := b.loadBatch(t, store.Batch{Scopes: batchOn(sc).Scopes, Overdue: true})
+	late := waiterIDs(all[store.Heads+1], all[store.Heads+3])
+	require.Equal(t, store.Queue{Next: waiterIDs(all[:store.Heads]...), Overdue: late}, l.Queues[sc.ID()])
 	for _, id := range late {
 		require.Contains(t, l.Sessions, l.Waiters[id].Session, fmt.Sprint("of ", id))
 	}
 }
 
-func queueOfSession(t *testing.T, b *Bench) {
-	s, other := b.open(t, "n1", MaxTTL), b.open(t, "n2", MaxTTL)
-	sc := named(t, "asked")
-	waits, left, foreign := b.request(s, 0, sc), b.request(s, 0, sc), b.request(other, 0, sc)
-	b.enqueue(t, waits, left, foreign)
+func testSetListsOnlyOwnRequests(t *testing.T, b *Bench) {
+	s, other := b.openSession(t, "n1", MaxTTL), b.openSession(t, "n2", MaxTTL)
+	sc := scopeNamed(t, "asked")
+	waits, left, foreign := b.newWaiter(s, 0, sc), b.newWaiter(s, 0, sc), b.newWaiter(other, 0, sc)
+	b.writeWaiters(t, waits, left, foreign)
 	left = left.Leave(left.EnqueuedAt, lease.WaitOver, "late")
-	b.enqueue(t, left)
-	set, err := b.Store.Set(t.Context(), s.ID, append(ids(waits, left, foreign), "unknown"))
+	b.writeWaiters(t, left)
+	set, err := b.Store.Set(t.Context(), s.ID, append(waiterIDs(waits, left, foreign), "unknown"))
 	require.NoError(t, err)
 	require.Equal(t, []waitqueue.Waiter{waits, left}, set.Waiters)
 	set, err = b.Store.Set(t.Context(), s.ID, nil)

@@ -13,17 +13,17 @@ import (
 
 func readCases() []Case {
 	return []Case{
-		{"read/leases by tenant, scope, node, newest first", readLeases},
-		{"read/audit lines of a scope, newest first", readAudit},
-		{"read/a scope with its holder and session", readScope},
+		{"read/leases by tenant, scope, node, newest first", testLeasesByTenantScopeAndNode},
+		{"read/audit lines of a scope, newest first", testAuditOfScopeNewestFirst},
+		{"read/a scope with its holder and session", testScopeViewHasHolder},
 	}
 }
 
-func readLeases(t *testing.T, b *Bench) {
-	one, two := b.open(t, "n1", MaxTTL), b.open(t, "n2", MaxTTL)
+func testLeasesByTenantScopeAndNode(t *testing.T, b *Bench) {
+	one, two := b.openSession(t, "n1", MaxTTL), b.openSession(t, "n2", MaxTTL)
 	foreign, err := scope.New("acme-2", scope.Device, "d_1")
 	require.NoError(t, err)
-	first, second, third := b.hold(t, named(t, "a"), one), b.hold(t, named(t, "b"), two), b.hold(t, foreign, two)
+	first, second, third := b.acquireAndClaim(t, scopeNamed(t, "a"), one), b.acquireAndClaim(t, scopeNamed(t, "b"), two), b.acquireAndClaim(t, foreign, two)
 	for name, tc := range map[string]struct {
 		filter store.LeaseFilter
 		want   []lease.Lease
@@ -44,8 +44,8 @@ func readLeases(t *testing.T, b *Bench) {
 	}
 }
 
-func readAudit(t *testing.T, b *Bench) {
-	sc := named(t, "audited")
+func testAuditOfScopeNewestFirst(t *testing.T, b *Bench) {
+	sc := scopeNamed(t, "audited")
 	at := b.Start.Now.Truncate(time.Microsecond)
 	lines := []lease.Audit{
 		{At: at, Actor: "ann", Action: "force-release", Scope: sc.String(), Lease: "L1", Node: "n1", Epoch: 7, Reason: "stuck"},
@@ -62,10 +62,10 @@ func readAudit(t *testing.T, b *Bench) {
 	require.Equal(t, lines[1:], got)
 }
 
-func readScope(t *testing.T, b *Bench) {
-	sc := named(t, "seen")
-	s := b.open(t, "n1", MaxTTL)
-	l := b.hold(t, sc, s)
+func testScopeViewHasHolder(t *testing.T, b *Bench) {
+	sc := scopeNamed(t, "seen")
+	s := b.openSession(t, "n1", MaxTTL)
+	l := b.acquireAndClaim(t, sc, s)
 	v, err := b.Store.Scope(t.Context(), sc)
 	require.NoError(t, err)
 	require.Equal(t, []lease.Lease{l}, v.Leases)

@@ -15,17 +15,17 @@ import (
 
 func scopeCases() []Case {
 	return []Case{
-		{"scope/an unknown one is open with epoch 0", scopeUnknown},
-		{"scope/epoch, state and reason are kept", scopeKept},
-		{"scope/a second transaction waits and sees the first epoch", scopeWaits},
-		{"scope/new scopes from two replicas at once", scopesCreatedTwice},
-		{"scope/FC96 one folded row of a batch raises the epoch for each grant", scopeFolded},
-		{"scope/many of one batch in any order", scopesMany},
+		{"scope/an unknown one is open with epoch 0", testUnknownScopeIsOpen},
+		{"scope/epoch, state and reason are kept", testScopeRoundTrip},
+		{"scope/a second transaction waits and sees the first epoch", testWaitingTransactionSeesNewEpoch},
+		{"scope/new scopes from two replicas at once", testConcurrentScopeCreation},
+		{"scope/FC96 one folded row of a batch raises the epoch for each grant", testSeveralGrantsInOneBatch},
+		{"scope/many of one batch in any order", testManyScopesInOneBatch},
 	}
 }
 
-func scopeUnknown(t *testing.T, b *Bench) {
-	s := named(t, "fresh")
+func testUnknownScopeIsOpen(t *testing.T, b *Bench) {
+	s := scopeNamed(t, "fresh")
 	v, err := b.Store.Scope(t.Context(), s)
 	require.NoError(t, err)
 	require.Equal(t, lease.Record{Scope: s, State: lease.Open}, v.Record)
@@ -36,14 +36,14 @@ func scopeUnknown(t *testing.T, b *Bench) {
 	require.NoError(t, err)
 }
 
-func setEpoch(s scope.Scope, e epoch.Epoch) func(store.Loaded) (store.Changes, error) {
+func setEpochDecision(s scope.Scope, e epoch.Epoch) func(store.Loaded) (store.Changes, error) {
 	return func(store.Loaded) (store.Changes, error) {
 		return store.Changes{Scopes: []lease.Record{{Scope: s, Epoch: e, State: lease.Open}}}, nil
 	}
 }
 
-func scopeKept(t *testing.T, b *Bench) {
-	s := named(t, "kept")
+func testScopeRoundTrip(t *testing.T, b *Bench) {
+	s := scopeNamed(t, "kept")
 	want := lease.Record{Scope: s, Epoch: 1<<62 + 5, State: lease.Blocked, Reason: "lease L of run r ended: expired"}
 	require.NoError(t, b.Store.Transact(t.Context(), store.Batch{Scopes: []scope.Scope{s}}, func(store.Loaded) (store.Changes, error) {
 		return store.Changes{Scopes: []lease.Record{want}}, nil
@@ -53,14 +53,14 @@ func scopeKept(t *testing.T, b *Bench) {
 	require.Equal(t, want, v.Record)
 }
 
-func scopeWaits(t *testing.T, b *Bench) {
-	s := named(t, "hot")
+func testWaitingTransactionSeesNewEpoch(t *testing.T, b *Bench) {
+	s := scopeNamed(t, "hot")
 	batch := store.Batch{Scopes: []scope.Scope{s}}
-	require.NoError(t, b.Store.Transact(t.Context(), batch, setEpoch(s, 1)))
+	require.NoError(t, b.Store.Transact(t.Context(), batch, setEpochDecision(s, 1)))
 	var seen epoch.Epoch
-	b.pair(t, batch, batch, setEpoch(s, 41), func(l store.Loaded) (store.Changes, error) {
+	b.runContendingTransactions(t, batch, batch, setEpochDecision(s, 41), func(l store.Loaded) (store.Changes, error) {
 		seen = l.Scopes[s.ID()].Epoch
-		return setEpoch(s, seen+1)(l)
+		return setEpochDecision(s, seen+1)(l)
 	})
 	require.EqualValues(t, 41, seen)
 	v, err := b.Store.Scope(t.Context(), s)
@@ -68,11 +68,11 @@ func scopeWaits(t *testing.T, b *Bench) {
 	require.EqualValues(t, 42, v.Record.Epoch)
 }
 
-func scopesCreatedTwice(t *testing.T, b *Bench) {
+func testConcurrentScopeCreation(t *testing.T, b *Bench) {
 	stores := []store.Store{b.Store, b.DB.Open(t)}
 	var scopes []scope.Scope
 	for range 20 {
-		scopes = append(scopes, named(t, b.id("new-")))
+		scopes = append(scopes, scopeNamed(t, b.nextID("new-")))
 	}
 	var wg sync.WaitGroup
 	errs := make([]error, 4)
@@ -99,23 +99,23 @@ func scopesCreatedTwice(t *testing.T, b *Bench) {
 	}
 }
 
-// scopeFolded grants, releases and grants again in one batch, as the engine
-// folds it: the row is written once, with the last epoch.
-func scopeFolded(t *testing.T, b *Bench) {
-	sc := named(t, "folded")
-	s := b.open(t, "n1", MaxTTL)
+// A batch grants, releases and grants again, as the engine does: the row is written once, with the
+// last epoch.
+func testSeveralGrantsInOneBatch(t *testing.T, b *Bench) {
+	sc := scopeNamed(t, "folded")
+	s := b.openSession(t, "n1", MaxTTL)
 	err := b.Store.Transact(t.Context(), store.Batch{Scopes: []scope.Scope{sc}, Sessions: []string{s.ID}}, func(l store.Loaded) (store.Changes, error) {
-		f, c := facts(l), caseOf(l, sc)
+		f, c := leaseFacts(l), leaseCaseOf(l, sc)
 		var all lease.Change
 		var leases []lease.Lease
 		for i := range 3 {
-			ch, a := lease.Acquire(f, policy(), c, lease.AcquireRequest{Session: s.ID, Nonce: s.Nonce, LeaseID: b.id("L"), Holder: lease.Holder{Kind: lease.HolderRun, ID: "r"}, Purpose: lease.Work})
+			ch, a := lease.Acquire(f, exclusivePolicy(), c, lease.AcquireRequest{Session: s.ID, Nonce: s.Nonce, LeaseID: b.nextID("L"), Holder: lease.Holder{Kind: lease.HolderRun, ID: "r"}, Purpose: lease.Work})
 			require.Equal(t, lease.Acquired, a.Code)
 			c = c.Apply(ch)
 			all.Scope, all.Sessions = ch.Scope, ch.Sessions
 			granted := *a.Lease
 			if i < 2 {
-				ch, a = lease.Release(f, policy(), c, lease.ReleaseRequest{Ref: lease.Ref{Session: s.ID, Nonce: s.Nonce, Lease: granted.ID, Epoch: granted.Epoch}, Why: lease.Released})
+				ch, a = lease.Release(f, exclusivePolicy(), c, lease.ReleaseRequest{Ref: lease.Ref{Session: s.ID, Nonce: s.Nonce, Lease: granted.ID, Epoch: granted.Epoch}, Why: lease.Released})
 				require.Equal(t, lease.Done, a.Code)
 				c = c.Apply(ch)
 				all.Sessions = ch.Sessions
@@ -124,7 +124,7 @@ func scopeFolded(t *testing.T, b *Bench) {
 			leases = append(leases, granted)
 		}
 		all.Leases = leases
-		return written(all), nil
+		return toStoreChanges(all), nil
 	})
 	require.NoError(t, err)
 	v, err := b.Store.Scope(t.Context(), sc)
@@ -137,14 +137,14 @@ func scopeFolded(t *testing.T, b *Bench) {
 	require.Len(t, all, 3)
 }
 
-func scopesMany(t *testing.T, b *Bench) {
-	s := b.open(t, "n1", MaxTTL)
+func testManyScopesInOneBatch(t *testing.T, b *Bench) {
+	s := b.openSession(t, "n1", MaxTTL)
 	var scopes []scope.Scope
 	for range 100 {
-		scopes = append(scopes, named(t, b.id("many-")))
+		scopes = append(scopes, scopeNamed(t, b.nextID("many-")))
 	}
 	for _, sc := range scopes {
-		b.hold(t, sc, s)
+		b.acquireAndClaim(t, sc, s)
 	}
 	err := b.Store.Transact(t.Context(), store.Batch{Scopes: append(scopes[50:], scopes[:50]...)}, func(l store.Loaded) (store.Changes, error) {
 		require.Len(t, l.Scopes, 100)

@@ -15,14 +15,14 @@ import (
 
 func sessionCases() []Case {
 	return []Case{
-		{"session/every field comes back", sessionRoundTrip},
-		{"session/found by its node until it has ended", sessionByNode},
-		{"session/a second transaction waits and sees the first version", sessionWaits},
-		{"session/a heartbeat that was acknowledged is seen by a waiting takeover (FC93)", sessionBeatSeen},
-		{"session/one node registers twice at once: one session", sessionOnce},
-		{"session/replaced within one transaction", sessionReplaced},
-		{"session/nodes of one name and of other tenants have one each", sessionNamesakes},
-		{"session/FC100 who acts on an expiry ends it; the late heartbeat revives nothing", sessionExpiryWritten},
+		{"session/every field comes back", testSessionRoundTrip},
+		{"session/found by its node until it has ended", testOpenSessionIsFoundByNode},
+		{"session/a second transaction waits and sees the first version", testWaitingTransactionSeesNewSetVersion},
+		{"session/a heartbeat that was acknowledged is seen by a waiting takeover (FC93)", testWaitingTakeoverSeesHeartbeat},
+		{"session/one node registers twice at once: one session", testConcurrentRegisterOpensOneSession},
+		{"session/replaced within one transaction", testSessionReplacedInOneTransaction},
+		{"session/nodes of one name and of other tenants have one each", testSameNodeNameHasSessionPerTenant},
+		{"session/FC100 who acts on an expiry ends it; the late heartbeat revives nothing", testLateHeartbeatRevivesNoLease},
 	}
 }
 
@@ -43,8 +43,8 @@ func loadSession(t testing.TB, s store.Store, id string) lease.Session {
 	return out
 }
 
-func sessionRoundTrip(t *testing.T, b *Bench) {
-	s := b.open(t, "n1", 12345*time.Millisecond)
+func testSessionRoundTrip(t *testing.T, b *Bench) {
+	s := b.openSession(t, "n1", 12345*time.Millisecond)
 	s.Tenants = []string{"acme"}
 	s.Nonce, s.SetVersion, s.Applied = "other", 1<<40, lease.SetVersion{Generation: 1 << 22, Version: 1 << 41}
 	s.ExpiresAt = s.ExpiresAt.Add(time.Minute)
@@ -55,7 +55,7 @@ func sessionRoundTrip(t *testing.T, b *Bench) {
 	require.Equal(t, s, loadSession(t, b.Store, s.ID))
 }
 
-func byNode(t testing.TB, b *Bench, node string) map[string]lease.Session {
+func loadSessionsOfNode(t testing.TB, b *Bench, node string) map[string]lease.Session {
 	t.Helper()
 	var out map[string]lease.Session
 	require.NoError(t, b.Store.Transact(t.Context(), store.Batch{Nodes: []string{node}}, func(l store.Loaded) (store.Changes, error) {
@@ -65,18 +65,18 @@ func byNode(t testing.TB, b *Bench, node string) map[string]lease.Session {
 	return out
 }
 
-func sessionByNode(t *testing.T, b *Bench) {
-	require.Empty(t, byNode(t, b, "n1"))
-	s := b.open(t, "n1", MaxTTL)
-	b.open(t, "n2", MaxTTL)
-	require.Equal(t, map[string]lease.Session{s.ID: s}, byNode(t, b, "n1"))
+func testOpenSessionIsFoundByNode(t *testing.T, b *Bench) {
+	require.Empty(t, loadSessionsOfNode(t, b, "n1"))
+	s := b.openSession(t, "n1", MaxTTL)
+	b.openSession(t, "n2", MaxTTL)
+	require.Equal(t, map[string]lease.Session{s.ID: s}, loadSessionsOfNode(t, b, "n1"))
 	s.End, s.EndedAt = lease.SessionReplaced, s.Registered
 	putSession(t, b, s)
-	require.Empty(t, byNode(t, b, "n1"))
+	require.Empty(t, loadSessionsOfNode(t, b, "n1"))
 }
 
-func sessionWaits(t *testing.T, b *Bench) {
-	s := b.open(t, "n1", MaxTTL)
+func testWaitingTransactionSeesNewSetVersion(t *testing.T, b *Bench) {
+	s := b.openSession(t, "n1", MaxTTL)
 	batch := store.Batch{Sessions: []string{s.ID}}
 	bump := func(l store.Loaded) (store.Changes, error) {
 		was := l.Sessions[s.ID]
@@ -84,7 +84,7 @@ func sessionWaits(t *testing.T, b *Bench) {
 		return store.Changes{Sessions: []lease.Session{was}}, nil
 	}
 	var seen uint64
-	b.pair(t, batch, batch, bump, func(l store.Loaded) (store.Changes, error) {
+	b.runContendingTransactions(t, batch, batch, bump, func(l store.Loaded) (store.Changes, error) {
 		seen = l.Sessions[s.ID].SetVersion
 		return bump(l)
 	})
@@ -92,17 +92,17 @@ func sessionWaits(t *testing.T, b *Bench) {
 	require.Equal(t, s.SetVersion+2, loadSession(t, b.Store, s.ID).SetVersion)
 }
 
-// sessionBeatSeen: the takeover waits behind a transaction; a heartbeat is
-// acknowledged meanwhile; the takeover must be shown the renewed row.
-func sessionBeatSeen(t *testing.T, b *Bench) {
-	sc := named(t, "alive")
-	s := b.open(t, "n1", MaxTTL)
-	b.hold(t, sc, s)
+// The takeover waits behind a transaction, and a heartbeat is acknowledged meanwhile. The takeover
+// must load the renewed row.
+func testWaitingTakeoverSeesHeartbeat(t *testing.T, b *Bench) {
+	sc := scopeNamed(t, "alive")
+	s := b.openSession(t, "n1", MaxTTL)
+	b.acquireAndClaim(t, sc, s)
 	renewed := s
 	renewed.ExpiresAt = s.ExpiresAt.Add(30 * time.Second)
 	renewed.SetVersion = loadSession(t, b.Store, s.ID).SetVersion
 	var seen time.Time
-	b.pair(t, store.Batch{Sessions: []string{s.ID}}, store.Batch{Scopes: []scope.Scope{sc}},
+	b.runContendingTransactions(t, store.Batch{Sessions: []string{s.ID}}, store.Batch{Scopes: []scope.Scope{sc}},
 		func(store.Loaded) (store.Changes, error) {
 			return store.Changes{Sessions: []lease.Session{renewed}}, nil
 		},
@@ -113,21 +113,21 @@ func sessionBeatSeen(t *testing.T, b *Bench) {
 	require.Equal(t, renewed.ExpiresAt, seen)
 }
 
-func sessionOnce(t *testing.T, b *Bench) {
+func testConcurrentRegisterOpensOneSession(t *testing.T, b *Bench) {
 	stores := []store.Store{b.Store, b.DB.Open(t)}
 	answers := make([]lease.Answer, 6)
 	var wg sync.WaitGroup
 	for i := range answers {
-		id := b.id("S")
+		id := b.nextID("S")
 		wg.Go(func() {
 			err := stores[i%2].Transact(context.Background(), store.Batch{Nodes: []string{"n1"}}, func(l store.Loaded) (store.Changes, error) {
 				var open *lease.Session
 				for _, s := range l.Sessions {
 					open = &s
 				}
-				ch, a := lease.Register(facts(l), open, lease.RegisterRequest{Session: id, Node: "n1", Nonce: id, BootID: "b", TTL: MaxTTL, Tenants: []string{"acme"}})
+				ch, a := lease.Register(leaseFacts(l), open, lease.RegisterRequest{Session: id, Node: "n1", Nonce: id, BootID: "b", TTL: MaxTTL, Tenants: []string{"acme"}})
 				answers[i] = a
-				return written(ch), nil
+				return toStoreChanges(ch), nil
 			})
 			if err != nil {
 				t.Errorf("register: %v", err)
@@ -142,27 +142,26 @@ func sessionOnce(t *testing.T, b *Bench) {
 		}
 	}
 	require.Equal(t, 1, registered)
-	require.Len(t, byNode(t, b, "n1"), 1)
+	require.Len(t, loadSessionsOfNode(t, b, "n1"), 1)
 }
 
-// sessionNamesakes: each tenant's node has a session of its own.
-func sessionNamesakes(t *testing.T, b *Bench) {
+func testSameNodeNameHasSessionPerTenant(t *testing.T, b *Bench) {
 	for _, tenant := range []string{"acme", "beta"} {
-		s := lease.Session{ID: b.id("S"), Node: "n1", Tenants: []string{tenant}, Nonce: "n", TTL: MaxTTL, Registered: b.Start.Now, ExpiresAt: b.Start.Now.Add(MaxTTL), SetVersion: 1}
+		s := lease.Session{ID: b.nextID("S"), Node: "n1", Tenants: []string{tenant}, Nonce: "n", TTL: MaxTTL, Registered: b.Start.Now, ExpiresAt: b.Start.Now.Add(MaxTTL), SetVersion: 1}
 		putSession(t, b, s)
 	}
-	require.Len(t, byNode(t, b, "n1"), 2)
+	require.Len(t, loadSessionsOfNode(t, b, "n1"), 2)
 }
 
-func sessionReplaced(t *testing.T, b *Bench) {
-	s := b.open(t, "n1", MaxTTL)
+func testSessionReplacedInOneTransaction(t *testing.T, b *Bench) {
+	s := b.openSession(t, "n1", MaxTTL)
 	fresh := s
 	fresh.ID, fresh.Nonce = "S-fresh", "fresh"
 	s.End, s.EndedAt = lease.SessionReplaced, s.Registered
 	require.NoError(t, b.Store.Transact(t.Context(), store.Batch{Nodes: []string{"n1"}}, func(store.Loaded) (store.Changes, error) {
-		return store.Changes{Sessions: []lease.Session{fresh, s}}, nil // in the order that a unique index dislikes
+		return store.Changes{Sessions: []lease.Session{fresh, s}}, nil // in the order that would violate a unique index
 	}))
-	require.Equal(t, map[string]lease.Session{fresh.ID: fresh}, byNode(t, b, "n1"))
+	require.Equal(t, map[string]lease.Session{fresh.ID: fresh}, loadSessionsOfNode(t, b, "n1"))
 	for at, want := range map[time.Time]int{s.EndedAt: 2, s.EndedAt.Add(time.Second): 1} {
 		since, err := b.Store.SessionsSince(t.Context(), at)
 		require.NoError(t, err)
@@ -170,14 +169,14 @@ func sessionReplaced(t *testing.T, b *Bench) {
 	}
 }
 
-func sessionExpiryWritten(t *testing.T, b *Bench) {
-	sc := named(t, "expired")
-	dead, next := b.open(t, "n1", MaxTTL), b.open(t, "n2", MaxTTL)
-	l := b.hold(t, sc, dead)
+func testLateHeartbeatRevivesNoLease(t *testing.T, b *Bench) {
+	sc := scopeNamed(t, "expired")
+	dead, next := b.openSession(t, "n1", MaxTTL), b.openSession(t, "n2", MaxTTL)
+	l := b.acquireAndClaim(t, sc, dead)
 	silent := loadSession(t, b.Store, dead.ID)
 	silent.ExpiresAt = silent.Registered.Add(-time.Hour)
 	putSession(t, b, silent)
-	a, err := b.acquire(t.Context(), b.Store, sc, next)
+	a, err := b.acquireLease(t.Context(), b.Store, sc, next)
 	require.NoError(t, err)
 	require.Equal(t, lease.Acquired, a.Code)
 	beats, err := b.Store.Heartbeat(t.Context(), []lease.Beat{{Session: dead.ID, Nonce: dead.Nonce}}, true)

@@ -16,26 +16,26 @@ import (
 
 func siteCases() []Case {
 	return []Case{
-		{"sites/a state is stored whole, and everything reads its version", sitesStored},
-		{"sites/a change of an older version or generation is refused", sitesOutdated},
-		{"sites/FC94 a change waits for a granting transaction", sitesWait},
-		{"sites/S4 a replica without a row cannot attend", sitesAttend},
-		{"sites/the last time that a site was heard", sitesHeard},
+		{"sites/a state is stored whole, and everything reads its version", testSitesRoundTrip},
+		{"sites/a change of an older version or generation is refused", testOutdatedSiteChangeIsRejected},
+		{"sites/FC94 a change waits for a granting transaction", testSiteChangeWaitsForGrant},
+		{"sites/S4 a replica without a row cannot attend", testAttendNeedsReplicaRow},
+		{"sites/the last time that a site was heard", testHeardFromStoresLatestTime},
 	}
 }
 
-func (b *Bench) siteChange(t *testing.T) store.SiteChange {
+func (b *Bench) newSiteChange(t *testing.T) store.SiteChange {
 	read, err := b.Store.ReadSites(t.Context())
 	require.NoError(t, err)
-	return store.SiteChange{Read: read.Standing, Version: b.id("V"), State: domain.State{
+	return store.SiteChange{Read: read.Standing, Version: b.nextID("V"), State: domain.State{
 		Site: "east", Serial: read.State.Serial + 1, CutAt: read.CutAt,
 		Peers: []domain.Peer{{Name: "west", Credentials: domain.Credentials{Keys: []string{"key"}}, Silence: time.Minute}},
 		Rows:  []domain.Row{{Claim: domain.Claim{Pattern: domain.Rest, Site: "east", Generation: 7, Last: domain.Move{Why: `"größer"`}}, Restored: "west"}},
 	}}
 }
 
-func sitesStored(t *testing.T, b *Bench) {
-	c := b.siteChange(t)
+func testSitesRoundTrip(t *testing.T, b *Bench) {
+	c := b.newSiteChange(t)
 	require.Empty(t, c.Read.Domains)
 	require.Equal(t, b.Start.Identity, c.Read.Identity)
 	c.Audit = []lease.Audit{{At: b.Start.Now, Actor: "authority", Action: "domain-made", Scope: "acme/*"}}
@@ -45,11 +45,11 @@ func sitesStored(t *testing.T, b *Bench) {
 	require.Equal(t, c.State, read.State)
 	renewed, err := b.Store.Renew(t.Context(), store.Incarnation{ID: "I1"})
 	require.NoError(t, err)
-	enlisted, err := b.Store.Enlist(t.Context(), store.Incarnation{ID: "I1", Live: time.Minute})
+	registered, err := b.Store.Enlist(t.Context(), store.Incarnation{ID: "I1", Live: time.Minute})
 	require.NoError(t, err)
 	attended, err := b.Store.Attend(t.Context(), "I1", domain.Mark{})
 	require.NoError(t, err)
-	versions := []string{read.Domains, renewed.Domains, enlisted.Domains, attended.Domains}
+	versions := []string{read.Domains, renewed.Domains, registered.Domains, attended.Domains}
 	require.NoError(t, b.Store.Transact(t.Context(), store.Batch{}, func(l store.Loaded) (store.Changes, error) {
 		versions = append(versions, l.Domains)
 		return store.Changes{}, nil
@@ -60,11 +60,11 @@ func sitesStored(t *testing.T, b *Bench) {
 	require.Len(t, lines, 1)
 }
 
-func sitesOutdated(t *testing.T, b *Bench) {
-	first, second := b.siteChange(t), b.siteChange(t)
+func testOutdatedSiteChangeIsRejected(t *testing.T, b *Bench) {
+	first, second := b.newSiteChange(t), b.newSiteChange(t)
 	require.NoError(t, b.Store.SaveSites(t.Context(), first))
 	require.ErrorIs(t, b.Store.SaveSites(t.Context(), second), store.ErrConflict)
-	third := b.siteChange(t)
+	third := b.newSiteChange(t)
 	cut, err := b.Store.Enlist(t.Context(), store.Incarnation{ID: "I1", Live: time.Minute, Recover: "test"})
 	require.NoError(t, err)
 	require.ErrorIs(t, b.Store.SaveSites(t.Context(), third), store.ErrConflict)
@@ -75,25 +75,25 @@ func sitesOutdated(t *testing.T, b *Bench) {
 	require.WithinDuration(t, cut.Now, read.CutAt, time.Millisecond)
 }
 
-func sitesWait(t *testing.T, b *Bench) {
-	c, other, before := b.siteChange(t), b.DB.Open(t), b.DB.Waiting(t)
+func testSiteChangeWaitsForGrant(t *testing.T, b *Bench) {
+	c, other, before := b.newSiteChange(t), b.DB.Open(t), b.DB.Waiting(t)
 	var saved atomic.Bool
 	errs := make(chan error, 1)
-	batch := store.Batch{Scopes: []scope.Scope{named(t, "granting")}}
+	batch := store.Batch{Scopes: []scope.Scope{scopeNamed(t, "granting")}}
 	require.NoError(t, b.Store.Transact(t.Context(), batch, func(store.Loaded) (store.Changes, error) {
 		go func() {
 			err := other.SaveSites(context.Background(), c)
 			saved.Store(true)
 			errs <- err
 		}()
-		await(t, "the change waits", func() bool { return saved.Load() || b.DB.Waiting(t) > before })
+		pollUntil(t, "the change waits", func() bool { return saved.Load() || b.DB.Waiting(t) > before })
 		require.False(t, saved.Load(), "the domains changed under a transaction that decides on them")
 		return store.Changes{}, nil
 	}))
 	require.NoError(t, <-errs)
 }
 
-func sitesAttend(t *testing.T, b *Bench) {
+func testAttendNeedsReplicaRow(t *testing.T, b *Bench) {
 	a, err := b.Store.Attend(t.Context(), "I1", domain.Mark{In: true, Renewals: 1})
 	require.NoError(t, err)
 	require.Equal(t, store.Attendance{Generation: b.Start.Generation}, a)
@@ -101,7 +101,7 @@ func sitesAttend(t *testing.T, b *Bench) {
 	require.ErrorIs(t, err, store.ErrBehind)
 }
 
-func sitesHeard(t *testing.T, b *Bench) {
+func testHeardFromStoresLatestTime(t *testing.T, b *Bench) {
 	for _, site := range []string{"west", "north", "west"} {
 		require.NoError(t, b.Store.HeardFrom(t.Context(), site))
 	}

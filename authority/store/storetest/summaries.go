@@ -15,26 +15,26 @@ import (
 
 func summaryCases() []Case {
 	return []Case{
-		{"summaries: the last leases of each scope, the newest first", lastLeasesRead},
-		{"summaries: open effects are those of leases that still count", openEffectsRead},
-		{"summaries: scopes are found by pattern and text, and counted", scopesFound},
-		{"summaries: the scopes with an ordinal come in pages", ordinalsRead},
-		{"summaries: leases that had ended by a time are left out", aliveAfterRead},
-		{"summaries: the effects of a lease can be read when it is settled", effectsUnderRead},
-		{"summaries: a freeze keeps its exceptions", exceptionsKept},
+		{"summaries: the last leases of each scope, the newest first", testLastLeasesNewestFirst},
+		{"summaries: open effects are those of leases that still count", testOpenEffectsSkipSettledLeases},
+		{"summaries: scopes are found by pattern and text, and counted", testFindScopesByPatternAndText},
+		{"summaries: the scopes with an ordinal come in pages", testOrdinalsArePaged},
+		{"summaries: leases that had ended by a time are left out", testAliveAfterFilter},
+		{"summaries: the effects of a lease can be read when it is settled", testEffectsUnderSettledLease},
+		{"summaries: a freeze keeps its exceptions", testFreezeKeepsExceptions},
 	}
 }
 
-func lastLeasesRead(t *testing.T, b *Bench) {
-	busy, once, never := named(t, "busy"), named(t, "once"), named(t, "never")
-	s := b.open(t, "n1", MaxTTL)
+func testLastLeasesNewestFirst(t *testing.T, b *Bench) {
+	busy, once, never := scopeNamed(t, "busy"), scopeNamed(t, "once"), scopeNamed(t, "never")
+	s := b.openSession(t, "n1", MaxTTL)
 	var ids []string
 	for range 3 {
-		l := b.hold(t, busy, s)
-		b.end(t, l, s, true)
+		l := b.acquireAndClaim(t, busy, s)
+		b.endLease(t, l, s, true)
 		ids = append(ids, l.ID)
 	}
-	held, only := b.hold(t, busy, s), b.hold(t, once, s)
+	held, only := b.acquireAndClaim(t, busy, s), b.acquireAndClaim(t, once, s)
 
 	last, err := b.Store.LastLeases(t.Context(), []scope.Scope{once, never, busy}, 3)
 	require.NoError(t, err)
@@ -46,14 +46,14 @@ func lastLeasesRead(t *testing.T, b *Bench) {
 	require.Empty(t, last[never])
 }
 
-func openEffectsRead(t *testing.T, b *Bench) {
-	s := b.open(t, "n1", MaxTTL)
-	held, settled, unsettled := b.hold(t, named(t, "held"), s), b.hold(t, named(t, "settled"), s), b.hold(t, named(t, "unsettled"), s)
+func testOpenEffectsSkipSettledLeases(t *testing.T, b *Bench) {
+	s := b.openSession(t, "n1", MaxTTL)
+	held, settled, unsettled := b.acquireAndClaim(t, scopeNamed(t, "held"), s), b.acquireAndClaim(t, scopeNamed(t, "settled"), s), b.acquireAndClaim(t, scopeNamed(t, "unsettled"), s)
 	require.NoError(t, b.Store.Report(t.Context(), "n1", []effect.Effect{
-		reported(held, effect.Started), reported(held, effect.Succeeded), reported(settled, effect.Started),
+		newEffect(held, effect.Started), newEffect(held, effect.Succeeded), newEffect(settled, effect.Started),
 	}))
-	b.end(t, settled, s, true)
-	b.end(t, unsettled, s, false)
+	b.endLease(t, settled, s, true)
+	b.endLease(t, unsettled, s, false)
 
 	open, err := b.Store.OpenEffects(t.Context())
 	require.NoError(t, err)
@@ -64,10 +64,10 @@ func openEffectsRead(t *testing.T, b *Bench) {
 	require.ElementsMatch(t, []string{"held started", "unsettled unknown"}, got)
 }
 
-func scopesFound(t *testing.T, b *Bench) {
-	s := b.open(t, "n1", MaxTTL)
+func testFindScopesByPatternAndText(t *testing.T, b *Bench) {
+	s := b.openSession(t, "n1", MaxTTL)
 	for _, name := range []string{"eu-shop", "us-shop", "eu-basket", "eu-search"} {
-		b.end(t, b.hold(t, named(t, name), s), s, true)
+		b.endLease(t, b.acquireAndClaim(t, scopeNamed(t, name), s), s, true)
 	}
 	found, total, err := b.Store.FindScopes(t.Context(), store.Selection{{"acme/environment:eu-*"}}, "", 2)
 	require.NoError(t, err)
@@ -80,10 +80,10 @@ func scopesFound(t *testing.T, b *Bench) {
 	require.Equal(t, 2, total)
 }
 
-func ordinalsRead(t *testing.T, b *Bench) {
+func testOrdinalsArePaged(t *testing.T, b *Bench) {
 	for name, ordinal := range map[string]uint64{"eu-1": 7, "eu-2": 1<<63 + 9, "eu-3": 0, "us-1": 5} {
-		sc := named(t, name)
-		require.NoError(t, b.Store.Transact(t.Context(), on(sc), func(l store.Loaded) (store.Changes, error) {
+		sc := scopeNamed(t, name)
+		require.NoError(t, b.Store.Transact(t.Context(), batchOn(sc), func(l store.Loaded) (store.Changes, error) {
 			rec := l.Scopes[sc.ID()]
 			rec.Ordinal = ordinal
 			return store.Changes{Scopes: []lease.Record{rec}}, nil
@@ -101,10 +101,10 @@ func ordinalsRead(t *testing.T, b *Bench) {
 	require.Equal(t, map[string]uint64{"eu-1": 7, "eu-2": 1<<63 + 9}, got)
 }
 
-func aliveAfterRead(t *testing.T, b *Bench) {
-	s := b.open(t, "n1", MaxTTL)
-	over, held := b.hold(t, named(t, "over"), s), b.hold(t, named(t, "held"), s)
-	b.end(t, over, s, true)
+func testAliveAfterFilter(t *testing.T, b *Bench) {
+	s := b.openSession(t, "n1", MaxTTL)
+	over, held := b.acquireAndClaim(t, scopeNamed(t, "over"), s), b.acquireAndClaim(t, scopeNamed(t, "held"), s)
+	b.endLease(t, over, s, true)
 	read := func(after time.Time) []lease.Lease {
 		found, err := b.Store.Leases(t.Context(), store.LeaseFilter{Ended: true, AliveAfter: after})
 		require.NoError(t, err)
@@ -116,29 +116,29 @@ func aliveAfterRead(t *testing.T, b *Bench) {
 	require.Equal(t, held.ID, read(ended.Add(time.Hour))[0].ID)
 }
 
-func effectsUnderRead(t *testing.T, b *Bench) {
-	s := b.open(t, "n1", MaxTTL)
-	l, other := b.hold(t, named(t, "settled"), s), b.hold(t, named(t, "other"), s)
-	effects := []effect.Effect{reported(l, effect.Started), reported(l, effect.Failed), reported(l, effect.Succeeded), reported(other, effect.Started)}
+func testEffectsUnderSettledLease(t *testing.T, b *Bench) {
+	s := b.openSession(t, "n1", MaxTTL)
+	l, other := b.acquireAndClaim(t, scopeNamed(t, "settled"), s), b.acquireAndClaim(t, scopeNamed(t, "other"), s)
+	effects := []effect.Effect{newEffect(l, effect.Started), newEffect(l, effect.Failed), newEffect(l, effect.Succeeded), newEffect(other, effect.Started)}
 	for i := range effects {
-		effects[i].ID = b.id("E")
+		effects[i].ID = b.nextID("E")
 	}
 	require.NoError(t, b.Store.Report(t.Context(), "n1", effects))
-	b.end(t, l, s, true)
+	b.endLease(t, l, s, true)
 	got, err := b.Store.EffectsUnder(t.Context(), l, 2)
 	require.NoError(t, err)
 	require.Len(t, got, 2)
 	require.Equal(t, []string{effects[0].ID, effects[2].ID}, []string{got[0].Effect.ID, got[1].Effect.ID})
 }
 
-func exceptionsKept(t *testing.T, b *Bench) {
-	frozen, spared := named(t, "us-1"), named(t, "eu-1")
+func testFreezeKeepsExceptions(t *testing.T, b *Bench) {
+	frozen, spared := scopeNamed(t, "us-1"), scopeNamed(t, "eu-1")
 	freeze := reservation.Reservation{
-		ID: b.id("R"), Kind: reservation.Freeze, On: "acme/*", Except: "acme/device:* acme/environment:eu-*", State: reservation.Active, StartsAt: b.Start.Now,
+		ID: b.nextID("R"), Kind: reservation.Freeze, On: "acme/*", Except: "acme/device:* acme/environment:eu-*", State: reservation.Active, StartsAt: b.Start.Now,
 	}
 	require.NoError(t, b.Store.Transact(t.Context(), store.Batch{}, func(store.Loaded) (store.Changes, error) {
 		return store.Changes{Promises: []reservation.Reservation{freeze}}, nil
 	}))
-	got := b.loaded(t, store.Batch{Scopes: []scope.Scope{frozen, spared}}).Promises
+	got := b.loadBatch(t, store.Batch{Scopes: []scope.Scope{frozen, spared}}).Promises
 	require.Equal(t, map[scope.ID][]reservation.Reservation{frozen.ID(): {freeze}}, got)
 }

@@ -15,12 +15,12 @@ import (
 
 func tokenCases() []Case {
 	return []Case{
-		{"join token/spent as often as allowed, by many at once", tokenSpent},
-		{"join token/unknown or expired is refused", tokenRefused},
+		{"join token/spent as often as allowed, by many at once", testJoinTokenUsesAreLimited},
+		{"join token/unknown or expired is refused", testBadJoinTokenIsRejected},
 	}
 }
 
-func tokenSpent(t *testing.T, b *Bench) {
+func testJoinTokenUsesAreLimited(t *testing.T, b *Bench) {
 	hash := sha256.Sum256([]byte("secret"))
 	require.NoError(t, b.Store.PutJoinToken(t.Context(), store.JoinToken{
 		Hash: hash, Tenants: []string{"acme", "beta"}, UsesLeft: 3, ExpiresAt: b.Start.Now.Add(time.Hour),
@@ -46,7 +46,7 @@ func tokenSpent(t *testing.T, b *Bench) {
 	require.EqualValues(t, 7, refused.Load())
 }
 
-func tokenRefused(t *testing.T, b *Bench) {
+func testBadJoinTokenIsRejected(t *testing.T, b *Bench) {
 	hash := sha256.Sum256([]byte("old"))
 	require.NoError(t, b.Store.PutJoinToken(t.Context(), store.JoinToken{
 		Hash: hash, Tenants: []string{"acme"}, UsesLeft: 3, ExpiresAt: b.Start.Now.Add(-time.Second),

@@ -11,19 +11,19 @@ import (
 )
 
 func usageCases() []Case {
-	return []Case{{"usage/what is held or waited for, and nothing that has ended", usageListed}}
+	return []Case{{"usage/what is held or waited for, and nothing that has ended", testUsageListsHeldAndWaiting}}
 }
 
-func usageListed(t *testing.T, b *Bench) {
-	holder, waiter := b.open(t, "n1", MaxTTL), b.open(t, "n2", MaxTTL)
+func testUsageListsHeldAndWaiting(t *testing.T, b *Bench) {
+	holder, waiter := b.openSession(t, "n1", MaxTTL), b.openSession(t, "n2", MaxTTL)
 	foreign, err := scope.Parse("umbrella/merge-target:repo/main")
 	require.NoError(t, err)
-	own := named(t, "held")
-	held := b.hold(t, foreign, holder)
-	b.end(t, b.hold(t, named(t, "ended"), holder), holder, true)
-	both, gone := b.request(waiter, 0, own, foreign), b.request(waiter, 0, own)
-	b.enqueue(t, both, gone)
-	b.enqueue(t, gone.Leave(b.Start.Now, lease.Cancelled, ""))
+	own := scopeNamed(t, "held")
+	held := b.acquireAndClaim(t, foreign, holder)
+	b.endLease(t, b.acquireAndClaim(t, scopeNamed(t, "ended"), holder), holder, true)
+	both, gone := b.newWaiter(waiter, 0, own, foreign), b.newWaiter(waiter, 0, own)
+	b.writeWaiters(t, both, gone)
+	b.writeWaiters(t, gone.Leave(b.Start.Now, lease.Cancelled, ""))
 
 	usages, ok := b.Store.(store.Usages)
 	require.True(t, ok, "quotas need store.Usages")
