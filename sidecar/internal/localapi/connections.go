@@ -19,26 +19,26 @@ type connections struct {
 
 type endKey struct{}
 
-// accept adds the caller and the end of a fresh connection to its context.
-func (c *connections) accept(ctx context.Context, conn net.Conn) context.Context {
+// newConnContext adds the caller and the end of a fresh connection to its context.
+func (c *connections) newConnContext(ctx context.Context, conn net.Conn) context.Context {
 	end := make(chan struct{})
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.open[conn] = end
 	if _, ok := conn.(*pipe.Conn); ok {
-		ctx = context.WithValue(ctx, peerKey{}, ownProcess())
+		ctx = context.WithValue(ctx, peerKey{}, selfPeer())
 	}
-	return context.WithValue(connContext(ctx, conn), endKey{}, end)
+	return context.WithValue(withPeerCredentials(ctx, conn), endKey{}, end)
 }
 
-// ownProcess is the caller at the other end of a pipe.
-func ownProcess() Peer {
+// selfPeer is the caller at the other end of a pipe.
+func selfPeer() Peer {
 	started, _ := StartTime(os.Getpid()) // 0 without /proc, as for any caller
 	return Peer{PID: os.Getpid(), UID: uint32(os.Geteuid()), StartTime: started, Name: processName(os.Getpid())}
 }
 
-// changed is the server's hook for the state of a connection.
-func (c *connections) changed(conn net.Conn, state http.ConnState) {
+// onConnState is the server's hook for the state of a connection.
+func (c *connections) onConnState(conn net.Conn, state http.ConnState) {
 	if state != http.StateClosed {
 		return
 	}
@@ -50,10 +50,10 @@ func (c *connections) changed(conn net.Conn, state http.ConnState) {
 	}
 }
 
-// silenceWith says that nothing is left of the work under a lost hold when the connection of its
-// caller has ended. `forgeyard run` shares that connection with all processes that end what its
-// command has started.
-func (s *Server) silenceWith(ctx context.Context, key ownership.Key) {
+// reportWorkStoppedOnClose tells the keeper that the work under a lost hold has stopped, once the
+// caller's connection closes. `forgeyard run` shares that connection with all processes that end
+// what its command has started.
+func (s *Server) reportWorkStoppedOnClose(ctx context.Context, key ownership.Key) {
 	end, ok := ctx.Value(endKey{}).(chan struct{})
 	if !ok {
 		return

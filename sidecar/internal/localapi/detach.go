@@ -12,14 +12,14 @@ import (
 
 // Detach implements pb.HoldServiceServer.
 func (v *service) Detach(ctx context.Context, r *pb.DetachRequest) (*pb.DetachResponse, error) {
-	key, held, err := v.own(ctx, r.GetHoldKey())
+	key, held, err := v.findCallerHold(ctx, r.GetHoldKey())
 	if err != nil {
 		return nil, toStatus(err)
 	}
 	if b := held.Binding; b.Work != "" || b.PID != 0 {
 		return nil, toStatus(&inputError{"hold_key", "", "must be of a hold that is bound to a stream or a time, and that has no work"})
 	}
-	b, err := binding(Peer{}, &pb.HoldRequest{Detach: durationpb.New(r.GetDetach().AsDuration())})
+	b, err := parseBinding(Peer{}, &pb.HoldRequest{Detach: durationpb.New(r.GetDetach().AsDuration())})
 	if err == nil {
 		err = v.s.cfg.Keeper.Reattach(ctx, key, held.UID, b)
 	}
@@ -29,16 +29,16 @@ func (v *service) Detach(ctx context.Context, r *pb.DetachRequest) (*pb.DetachRe
 	return &pb.DetachResponse{}, nil
 }
 
-// detached reports whether a hold is bound to a time, so that the end of its stream does not end it.
-func (s *Server) detached(key ownership.Key) bool {
+// isDetached reports whether a hold is bound to a time, so that the end of its stream does not end it.
+func (s *Server) isDetached(key ownership.Key) bool {
 	held, err := s.cfg.Keeper.Held(s.root, key)
 	return err == nil && held.Binding.Detach > 0
 }
 
-// detachedFor returns the time that a binding has left, or nil if it is not one to a time.
-func (v *service) detachedFor(b node.Binding) *durationpb.Duration {
+// remainingDetachTime returns the time that a binding has left, or nil if it is not one to a time.
+func (v *service) remainingDetachTime(b node.Binding) *durationpb.Duration {
 	if b.Until == 0 {
 		return nil
 	}
-	return left(b.Until, v.s.cfg.Clock.Boot())
+	return remainingDuration(b.Until, v.s.cfg.Clock.Boot())
 }

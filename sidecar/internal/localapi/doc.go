@@ -8,7 +8,7 @@
 // # Guarantees
 //
 //   - The socket has mode 0600. The sidecar replaces a stale socket, but not one on which
-//     another process answers.
+//     another process listens.
 //   - A caller sees and uses only the keys of holds of its own user. Root sees every hold,
 //     but only its own keys.
 //   - A process is identified by pid and start time, so a reused pid keeps no hold alive

@@ -13,7 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
-// Declared is what the door needs for effects that no proxy sees.
+// Declared is what the server needs for effects that no proxy sees.
 type Declared interface {
 	Begin(a declared.Declaration) (effect.Effect, error)
 	Finish(f declared.OutcomeReport) (effect.Effect, error)
@@ -22,15 +22,15 @@ type Declared interface {
 
 // BeginEffect implements pb.LocalServiceServer.
 func (v *service) BeginEffect(ctx context.Context, r *pb.BeginEffectRequest) (*pb.BeginEffectResponse, error) {
-	key, held, err := v.own(ctx, r.GetHoldKey())
+	key, held, err := v.findCallerHold(ctx, r.GetHoldKey())
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	peer, err := peerOf(ctx)
+	peer, err := peerFromContext(ctx)
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	by, err := binding(peer, &pb.HoldRequest{Pid: r.GetPid()})
+	by, err := parseBinding(peer, &pb.HoldRequest{Pid: r.GetPid()})
 	if err != nil {
 		return nil, toStatus(err)
 	}
@@ -42,18 +42,18 @@ func (v *service) BeginEffect(ctx context.Context, r *pb.BeginEffectRequest) (*p
 		return nil, toStatus(err)
 	}
 	if e.State == effect.Started {
-		v.s.whenEnded(by, func() { v.s.cfg.Declared.Abandon(e.ID) })
+		v.s.onProcessExit(by, func() { v.s.cfg.Declared.Abandon(e.ID) })
 	}
 	return &pb.BeginEffectResponse{Effect: wire.ToEffect(e, v.s.cfg.Node), Token: effect.Token(e.ID, effect.TokenLength)}, nil
 }
 
-// FinishEffect implements pb.LocalServiceServer. The hold may be over by now.
+// FinishEffect implements pb.LocalServiceServer. The hold may have ended by now.
 func (v *service) FinishEffect(ctx context.Context, r *pb.FinishEffectRequest) (*pb.FinishEffectResponse, error) {
-	peer, err := peerOf(ctx)
+	peer, err := peerFromContext(ctx)
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	_, held, err := v.own(ctx, r.GetHoldKey())
+	_, held, err := v.findCallerHold(ctx, r.GetHoldKey())
 	if err != nil && !errors.Is(err, node.ErrNoHold) {
 		return nil, toStatus(err)
 	}
@@ -66,8 +66,8 @@ func (v *service) FinishEffect(ctx context.Context, r *pb.FinishEffectRequest) (
 	return &pb.FinishEffectResponse{Effect: wire.ToEffect(e, v.s.cfg.Node)}, nil
 }
 
-// toRefusal is a refusal of the gate as the last event of a request tells it.
-func toRefusal(r *gate.Refusal) *pb.HoldEvent {
+// refusalToEvent converts a rejection by the gate to the last event of a request.
+func refusalToEvent(r *gate.Refusal) *pb.HoldEvent {
 	out := &pb.HoldEvent{Lease: r.Term.Lease, Epoch: uint64(r.Term.Epoch), State: string(r.Term.State), Reason: string(r.Code), Detail: r.Detail}
 	if !r.Term.Scope.IsZero() {
 		out.Scope = r.Term.Scope.String()

@@ -38,8 +38,8 @@ func TestAnEffectWithCurl(t *testing.T) {
 	t.Parallel()
 	s := sidecartest.Start(t, slow())
 	held := acquire(t, s, fmt.Sprintf(`{"scope":"acme/environment:prod","pid":%d}`, os.Getpid()))
-	ask := func(rest string) string { return `{"hold_key":"` + held.HoldKey + `",` + rest + `}` }
-	code, text := call(t, s, "/v1/effects/begin", ask(`"provider":"git","operation":"push","key":"v1"`))
+	request := func(rest string) string { return `{"hold_key":"` + held.HoldKey + `",` + rest + `}` }
+	code, text := call(t, s, "/v1/effects/begin", request(`"provider":"git","operation":"push","key":"v1"`))
 	b := readBegun(t, code, text)
 	require.Equal(t, "started", b.Effect.State)
 	require.Equal(t, held.Epoch, b.Effect.Epoch)
@@ -47,9 +47,9 @@ func TestAnEffectWithCurl(t *testing.T) {
 	on, _ := s.Journal.Get(b.Effect.ID)
 	require.Equal(t, effect.Started, on.State)
 
-	code, text = call(t, s, "/v1/effects/finish", ask(`"effect":"`+b.Effect.ID+`","outcome":"succeeded","reason":"exit code 0"`))
+	code, text = call(t, s, "/v1/effects/finish", request(`"effect":"`+b.Effect.ID+`","outcome":"succeeded","reason":"exit code 0"`))
 	require.Equal(t, "succeeded", readBegun(t, code, text).Effect.State)
-	code, text = call(t, s, "/v1/effects/begin", ask(`"provider":"git","operation":"push","key":"v1"`))
+	code, text = call(t, s, "/v1/effects/begin", request(`"provider":"git","operation":"push","key":"v1"`))
 	require.Equal(t, b.Effect.ID, readBegun(t, code, text).Effect.ID)
 
 	for rest, want := range map[string]string{
@@ -59,11 +59,11 @@ func TestAnEffectWithCurl(t *testing.T) {
 		`"provider":"git","operation":"push","key":"v1","content":"another"`: `key-conflict: `,
 		`"provider":"git","operation":"push","pid":999999999`:                `pid \"999999999\": no such process`,
 	} {
-		code, text := call(t, s, "/v1/effects/begin", ask(rest))
+		code, text := call(t, s, "/v1/effects/begin", request(rest))
 		require.Equal(t, http.StatusBadRequest, code, text)
 		require.Contains(t, text, want)
 	}
-	code, text = call(t, s, "/v1/effects/finish", ask(`"effect":"01JF8Z6M000000000000000000","outcome":"succeeded"`))
+	code, text = call(t, s, "/v1/effects/finish", request(`"effect":"01JF8Z6M000000000000000000","outcome":"succeeded"`))
 	require.Equal(t, http.StatusNotFound, code, text)
 }
 

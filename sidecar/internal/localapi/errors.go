@@ -58,17 +58,17 @@ func toStatus(err error) error {
 	var malformed *node.MalformedError
 	switch {
 	case errors.As(err, &refused):
-		return withEvent(err.Error(), refused.event)
+		return statusWithEvent(err.Error(), refused.event)
 	case errors.As(err, &blocked):
-		return withEvent(string(blocked.Code)+": "+blocked.Detail, toRefusal(blocked))
+		return statusWithEvent(string(blocked.Code)+": "+blocked.Detail, refusalToEvent(blocked))
 	case errors.As(err, &malformed) && malformed.Reason != ownership.NoReason:
-		return withEvent(malformed.Detail, &pb.HoldEvent{Reason: string(malformed.Reason), Detail: malformed.Detail})
+		return statusWithEvent(malformed.Detail, &pb.HoldEvent{Reason: string(malformed.Reason), Detail: malformed.Detail})
 	}
-	return status.Error(codeOf(err), plaintext.Visible(err.Error()))
+	return status.Error(grpcCode(err), plaintext.Visible(err.Error()))
 }
 
-// withEvent is a refusal that says more to programs.
-func withEvent(text string, event *pb.HoldEvent) error {
+// statusWithEvent returns a FailedPrecondition error that carries event as a detail for programs.
+func statusWithEvent(text string, event *pb.HoldEvent) error {
 	text = plaintext.Visible(text)
 	st, err := status.New(codes.FailedPrecondition, text).WithDetails(protoadapt.MessageV1Of(event))
 	if err != nil {
@@ -77,10 +77,10 @@ func withEvent(text string, event *pb.HoldEvent) error {
 	return st.Err()
 }
 
-func codeOf(err error) codes.Code {
+func grpcCode(err error) codes.Code {
 	var malformedEffect *declared.InputError
 	var malformedKey *idempotency.InvalidError
-	var foreign *foreignError
+	var foreign *notAttemptOwnerError
 	var input *inputError
 	var badScope *scope.InvalidError
 	var unresolved *unresolvedError

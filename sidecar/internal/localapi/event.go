@@ -16,21 +16,20 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// notice is what the caller of a hold gets: its event, with those of the others
-// that were asked for with it. It is final when all of them are.
-func (v *service) notice(n node.Notice) *pb.HoldEvent {
-	e := v.event(n.Term, true)
+// noticeToEvent returns the event of a hold, with those of the other holds of its request. It is
+// final when all of them are.
+func (v *service) noticeToEvent(n node.Notice) *pb.HoldEvent {
+	e := v.termToEvent(n.Term, true)
 	for _, t := range n.More {
-		more := v.event(t, true)
+		more := v.termToEvent(t, true)
 		e.Final = e.Final && more.GetFinal()
 		e.More = append(e.More, more)
 	}
 	return e
 }
 
-// event is a term as its holder gets it: instants become durations from now.
-// The secret goes to the holder alone.
-func (v *service) event(t ownership.Term, own bool) *pb.HoldEvent {
+// termToEvent converts instants to durations from now. Only the holder gets the key.
+func (v *service) termToEvent(t ownership.Term, own bool) *pb.HoldEvent {
 	now := v.s.cfg.Clock.Boot()
 	_, unknown := v.s.cfg.Effects.Counts(t.Lease)
 	e := &pb.HoldEvent{
@@ -40,20 +39,20 @@ func (v *service) event(t ownership.Term, own bool) *pb.HoldEvent {
 		Site: t.Site, Purpose: string(t.Purpose), SupersededBy: t.SupersededBy, SupersededByHolder: wire.ToSuperseding(t.SupersededBy),
 	}
 	if now.Before(t.RetryAt) {
-		e.RetryAfter = left(t.RetryAt, now)
+		e.RetryAfter = remainingDuration(t.RetryAt, now)
 	}
 	if t.Place != nil {
-		place(e, *t.Place)
+		setQueuePosition(e, *t.Place)
 	}
 	if t.State == ownership.Owned || t.State == ownership.Uncertain || t.State == ownership.Releasing {
-		e.UncertainIn, e.KillIn, e.DeadlineIn = left(t.UncertainAt, now), left(t.KillAt, now), left(t.Deadline, now)
+		e.UncertainIn, e.KillIn, e.DeadlineIn = remainingDuration(t.UncertainAt, now), remainingDuration(t.KillAt, now), remainingDuration(t.Deadline, now)
 		e.KillAtBoottime, e.DeadlineAtBoottime = int64(t.KillAt), int64(t.Deadline)
 		e.Fence = string(t.Grant.Fence)
 		for _, slot := range t.Grant.Slots.List() {
 			e.Slots = append(e.Slots, int32(slot))
 		}
 		if t.EndsAt != 0 {
-			e.EndsIn, e.EndsWhy = left(t.EndsAt, now), t.EndsWhy
+			e.EndsIn, e.EndsWhy = remainingDuration(t.EndsAt, now), t.EndsWhy
 		}
 	}
 	if own {
@@ -65,8 +64,7 @@ func (v *service) event(t ownership.Term, own bool) *pb.HoldEvent {
 	return e
 }
 
-// place says how a request stands in the authority's queues.
-func place(e *pb.HoldEvent, p ownership.Place) {
+func setQueuePosition(e *pb.HoldEvent, p ownership.Place) {
 	e.Request, e.Position, e.Parked = p.Request, int32(p.Position), p.Parked
 	e.ParkedReason = string(p.ParkedFor)
 	if p.Usual > 0 {
@@ -80,12 +78,12 @@ func place(e *pb.HoldEvent, p ownership.Place) {
 	}
 }
 
-func left(at, now boottime.Instant) *durationpb.Duration {
+func remainingDuration(at, now boottime.Instant) *durationpb.Duration {
 	return durationpb.New(max(at.Sub(now), 0))
 }
 
-// status is what the peer may know of this sidecar.
-func (v *service) status(peer Peer, held []node.Held) *pb.StatusResponse {
+// buildStatus includes only the holds that the peer may see.
+func (v *service) buildStatus(peer Peer, held []node.Held) *pb.StatusResponse {
 	s := v.s.cfg.Keeper.Status()
 	out := &pb.StatusResponse{
 		Node: v.s.cfg.Node, Session: s.Session, Authority: v.s.cfg.Uplink(), Connected: v.s.cfg.Uplink() != "",
@@ -102,11 +100,11 @@ func (v *service) status(peer Peer, held []node.Held) *pb.StatusResponse {
 		out.ConfirmedAgo = durationpb.New(s.ConfirmedAgo.Round(time.Millisecond))
 	}
 	for _, h := range held {
-		if peer.maySee(h.UID) {
-			e := v.event(h.Term, peer.mayUse(h.UID))
+		if peer.canSeeHoldOf(h.UID) {
+			e := v.termToEvent(h.Term, peer.canUseHoldOf(h.UID))
 			e.InFlight = int32(h.InFlight)
-			if peer.mayUse(h.UID) {
-				e.Lineage, e.DetachedFor = h.Lineage, v.detachedFor(h.Binding)
+			if peer.canUseHoldOf(h.UID) {
+				e.Lineage, e.DetachedFor = h.Lineage, v.remainingDetachTime(h.Binding)
 			}
 			out.Holds = append(out.Holds, e)
 		}
@@ -115,7 +113,7 @@ func (v *service) status(peer Peer, held []node.Held) *pb.StatusResponse {
 	return out
 }
 
-func ownerOf(info os.FileInfo) uint32 {
+func fileOwnerUID(info os.FileInfo) uint32 {
 	if st, ok := info.Sys().(*syscall.Stat_t); ok {
 		return st.Uid
 	}

@@ -30,7 +30,7 @@ func (v *service) GiveBack(ctx context.Context, r *pb.GiveBackRequest) (*pb.Give
 	if r.GetLineage() == "" {
 		return nil, toStatus(&inputError{"lineage", "", "must name the pipeline"})
 	}
-	if err := withinLimits(text{"lineage", r.GetLineage(), lease.MaxName}); err != nil {
+	if err := checkLengths(textField{"lineage", r.GetLineage(), lease.MaxName}); err != nil {
 		return nil, toStatus(err)
 	}
 	a, err := v.s.cfg.Keeper.GiveBack(ctx, node.GiveBackCommand{Scope: s, Lineage: r.GetLineage()})
@@ -38,7 +38,7 @@ func (v *service) GiveBack(ctx context.Context, r *pb.GiveBackRequest) (*pb.Give
 		return nil, toStatus(err)
 	}
 	if a.Reason == lease.OtherSite {
-		return nil, withEvent(a.Detail, &pb.HoldEvent{Scope: s.String(), Reason: string(a.Reason), Detail: a.Detail, Site: a.Site})
+		return nil, statusWithEvent(a.Detail, &pb.HoldEvent{Scope: s.String(), Reason: string(a.Reason), Detail: a.Detail, Site: a.Site})
 	}
 	return &pb.GiveBackResponse{GivenBack: a.Code == lease.Done}, nil
 }

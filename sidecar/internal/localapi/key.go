@@ -18,7 +18,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// Keys is what the door needs for requests with an idempotency key.
+// Keys is what the server needs for requests with an idempotency key.
 type Keys interface {
 	Begin(ctx context.Context, a once.Ask) (idempotency.Answer, error)
 	Complete(ctx context.Context, f once.Finding) (idempotency.Answer, error)
@@ -28,15 +28,14 @@ type Keys interface {
 	Running() []once.Bound
 }
 
-// keyed is what every question about a key has.
-type keyed interface {
+// keyRequest is what all requests about an idempotency key have.
+type keyRequest interface {
 	GetName() *pb.IdempotencyKey
 	GetDigest() string
 	GetContent() string
 }
 
-// requestOf reads which request a question is about.
-func requestOf(m keyed) (idempotency.Name, idempotency.Digest, error) {
+func parseKeyAndDigest(m keyRequest) (idempotency.Name, idempotency.Digest, error) {
 	name := wire.FromKey(m.GetName())
 	if err := name.Check(); err != nil {
 		return name, idempotency.Digest{}, err
@@ -53,7 +52,7 @@ func requestOf(m keyed) (idempotency.Name, idempotency.Digest, error) {
 
 // BeginKey implements pb.LocalServiceServer.
 func (v *service) BeginKey(ctx context.Context, r *pb.BeginKeyRequest) (*pb.BeginKeyResponse, error) {
-	a, err := v.aboutKey(ctx, tracing.IdempotencyCheck, r, func(ctx context.Context) (idempotency.Answer, error) { return v.beginKey(ctx, r) })
+	a, err := v.traceKeyCall(ctx, tracing.IdempotencyCheck, r, func(ctx context.Context) (idempotency.Answer, error) { return v.beginKey(ctx, r) })
 	if err != nil {
 		return nil, toStatus(err)
 	}
@@ -61,25 +60,25 @@ func (v *service) BeginKey(ctx context.Context, r *pb.BeginKeyRequest) (*pb.Begi
 }
 
 func (v *service) beginKey(ctx context.Context, r *pb.BeginKeyRequest) (idempotency.Answer, error) {
-	ask, err := v.askOf(ctx, r)
+	request, err := v.parseBeginKeyRequest(ctx, r)
 	if err != nil {
 		return idempotency.Answer{}, err
 	}
-	a, err := v.s.cfg.Keys.Begin(ctx, ask)
+	a, err := v.s.cfg.Keys.Begin(ctx, request)
 	if err == nil && a.Code == idempotency.Begun {
-		v.s.watchAttempt(once.Bound{Attempt: a.Record.Attempt, Binding: ask.Binding, HoldKey: ask.HoldKey})
+		v.s.watchAttempt(once.Bound{Attempt: a.Record.Attempt, Binding: request.Binding, HoldKey: request.HoldKey})
 	}
 	return a, err
 }
 
-// askOf reads the request, and the process or hold that is to execute it.
-func (v *service) askOf(ctx context.Context, r *pb.BeginKeyRequest) (once.Ask, error) {
+// parseBeginKeyRequest reads the request, and the process or hold that is to execute it.
+func (v *service) parseBeginKeyRequest(ctx context.Context, r *pb.BeginKeyRequest) (once.Ask, error) {
 	out := once.Ask{RetryFailed: r.GetRetryFailed()}
-	peer, err := peerOf(ctx)
+	peer, err := peerFromContext(ctx)
 	if err != nil {
 		return out, err
 	}
-	if out.Name, out.Digest, err = requestOf(r); err != nil {
+	if out.Name, out.Digest, err = parseKeyAndDigest(r); err != nil {
 		return out, err
 	}
 	if out.Attempt = r.GetAttempt(); out.Attempt != "" {
@@ -88,13 +87,13 @@ func (v *service) askOf(ctx context.Context, r *pb.BeginKeyRequest) (once.Ask, e
 		}
 	}
 	if r.GetHoldKey() == "" {
-		out.Binding, err = binding(peer, &pb.HoldRequest{Pid: r.GetPid()})
+		out.Binding, err = parseBinding(peer, &pb.HoldRequest{Pid: r.GetPid()})
 		return out, err
 	}
 	if r.GetPid() != 0 {
 		return out, &inputError{"pid", fmt.Sprint(r.GetPid()), "must be absent beside hold_key"}
 	}
-	key, held, err := v.own(ctx, r.GetHoldKey())
+	key, held, err := v.findCallerHold(ctx, r.GetHoldKey())
 	if err != nil {
 		return out, err
 	}
@@ -108,11 +107,11 @@ func (v *service) askOf(ctx context.Context, r *pb.BeginKeyRequest) (once.Ask, e
 // watchAttempt makes an attempt unknown when what it is bound to ends before it.
 func (s *Server) watchAttempt(b once.Bound) {
 	if b.HoldKey == "" {
-		s.whenEnded(b.Binding, func() { s.cfg.Keys.Abandon(b.Attempt, "its process ended and did not say how it went") })
+		s.onProcessExit(b.Binding, func() { s.cfg.Keys.Abandon(b.Attempt, "its process ended and did not say how it went") })
 		return
 	}
 	go func() {
-		if err := s.awaitHold(b.HoldKey); err != nil {
+		if err := s.awaitHoldEnd(b.HoldKey); err != nil {
 			if s.root.Err() == nil {
 				s.cfg.Log.Error("watch hold", zap.String("node", s.cfg.Node), zap.String("attempt", b.Attempt), zap.Error(err))
 			}
@@ -122,8 +121,8 @@ func (s *Server) watchAttempt(b once.Bound) {
 	}()
 }
 
-// awaitHold blocks until a hold has ended. It returns an error if that cannot be known.
-func (s *Server) awaitHold(secret string) error {
+// awaitHoldEnd blocks until a hold has ended. It returns an error if that cannot be known.
+func (s *Server) awaitHoldEnd(secret string) error {
 	key, err := ownership.ParseKey(secret)
 	if err != nil {
 		return err
@@ -148,7 +147,7 @@ func (s *Server) awaitHold(secret string) error {
 
 // CompleteKey implements pb.LocalServiceServer.
 func (v *service) CompleteKey(ctx context.Context, r *pb.CompleteKeyRequest) (*pb.CompleteKeyResponse, error) {
-	a, err := v.aboutKey(ctx, tracing.IdempotencyRecord, r, func(ctx context.Context) (idempotency.Answer, error) { return v.completeKey(ctx, r) })
+	a, err := v.traceKeyCall(ctx, tracing.IdempotencyRecord, r, func(ctx context.Context) (idempotency.Answer, error) { return v.completeKey(ctx, r) })
 	if err != nil {
 		return nil, toStatus(err)
 	}
@@ -156,16 +155,16 @@ func (v *service) CompleteKey(ctx context.Context, r *pb.CompleteKeyRequest) (*p
 }
 
 func (v *service) completeKey(ctx context.Context, r *pb.CompleteKeyRequest) (idempotency.Answer, error) {
-	peer, err := peerOf(ctx)
+	peer, err := peerFromContext(ctx)
 	if err != nil {
 		return idempotency.Answer{}, err
 	}
-	name, digest, err := requestOf(r)
+	name, digest, err := parseKeyAndDigest(r)
 	if err != nil {
 		return idempotency.Answer{}, err
 	}
 	if b, runs := v.s.cfg.Keys.Find(r.GetAttempt()); runs {
-		if err := mayComplete(peer, b, r.GetHoldKey()); err != nil {
+		if err := checkMayComplete(peer, b, r.GetHoldKey()); err != nil {
 			return idempotency.Answer{}, err
 		}
 	}
@@ -175,33 +174,33 @@ func (v *service) completeKey(ctx context.Context, r *pb.CompleteKeyRequest) (id
 	})
 }
 
-// foreignError says whose word an attempt waits for.
-type foreignError struct{ attempt, whose string }
+// notAttemptOwnerError says who may complete an attempt.
+type notAttemptOwnerError struct{ attempt, whose string }
 
 // Error implements error.
-func (e *foreignError) Error() string {
+func (e *notAttemptOwnerError) Error() string {
 	return "attempt " + e.attempt + " is completed by " + e.whose
 }
 
-// mayComplete lets in the process that has begun, and what it started: a shell has
-// curl say how it went.
-func mayComplete(p Peer, b once.Bound, holdKey string) error {
+// checkMayComplete admits the process that began the attempt, and its descendants: a shell script
+// reports the outcome with curl.
+func checkMayComplete(p Peer, b once.Bound, holdKey string) error {
 	switch {
 	case b.HoldKey != "" && b.HoldKey != holdKey:
-		return &foreignError{b.Attempt, "whoever shows the key of its hold (hold_key)"}
-	case b.HoldKey == "" && !p.descends(b.Binding):
-		return &foreignError{b.Attempt, fmt.Sprintf("process %d, or one that it started", b.Binding.PID)}
+		return &notAttemptOwnerError{b.Attempt, "whoever shows the key of its hold (hold_key)"}
+	case b.HoldKey == "" && !p.isSelfOrDescendantOf(b.Binding):
+		return &notAttemptOwnerError{b.Attempt, fmt.Sprintf("process %d, or one that it started", b.Binding.PID)}
 	}
 	return nil
 }
 
 // InspectKey implements pb.LocalServiceServer.
 func (v *service) InspectKey(ctx context.Context, r *pb.InspectKeyRequest) (*pb.InspectKeyResponse, error) {
-	name, digest, err := requestOf(r)
+	name, digest, err := parseKeyAndDigest(r)
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	a, err := v.aboutKey(ctx, tracing.IdempotencyCheck, r, func(ctx context.Context) (idempotency.Answer, error) {
+	a, err := v.traceKeyCall(ctx, tracing.IdempotencyCheck, r, func(ctx context.Context) (idempotency.Answer, error) {
 		return v.s.cfg.Keys.Inspect(ctx, name, digest)
 	})
 	if err != nil {

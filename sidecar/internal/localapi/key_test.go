@@ -120,7 +120,7 @@ func TestFC66_AnAttemptThatWasBegunInAContainerEndsWithItsProcess(t *testing.T) 
 	p := startController(t, s, "/v1/keys/begin", keyed("k", `,"pid":1`), contained)
 	require.True(t, p.out.Scan())
 	readAnswer(t, p.out.Text(), "begun")
-	awaitUnknown(t, s, "k") // it ends after its answer
+	awaitUnknown(t, s, "k") // it ends after its response
 }
 
 // TestAnotherProcessInspectsAndDoesNotComplete: the one that has begun does, and what

@@ -11,7 +11,7 @@ import (
 
 // A controller that can be killed is a process of its own: this binary again,
 // told by the environment what to send to which socket. It prints what it
-// gets, line by line, and ends with the answer.
+// gets, line by line, and ends with the response.
 const (
 	asController   = "FORGEYARD_TEST_SOCKET"
 	controllerPath = "FORGEYARD_TEST_PATH"

@@ -24,9 +24,9 @@ type Peer struct {
 
 type peerKey struct{}
 
-// connContext notes the peer of a fresh connection.
-func connContext(ctx context.Context, c net.Conn) context.Context {
-	u, ok := c.(readable)
+// withPeerCredentials notes the peer of a fresh connection.
+func withPeerCredentials(ctx context.Context, c net.Conn) context.Context {
+	u, ok := c.(epipeIgnoringConn)
 	if !ok {
 		return ctx
 	}
@@ -56,7 +56,7 @@ func readPeer(fd int) (Peer, error) {
 	p := Peer{PID: int(cred.Pid), UID: cred.Uid, Name: processName(int(cred.Pid))}
 	started, err := StartTime(p.PID)
 	if err != nil {
-		return p, nil // gone: it can still be told its user's affairs, which it does not read
+		return p, nil // the process is gone: its user is still known
 	}
 	pidfd, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, soPeerPidfd)
 	switch {
@@ -65,7 +65,7 @@ func readPeer(fd int) (Peer, error) {
 		return p, nil // gone
 	default:
 		defer unix.Close(pidfd)
-		if ended(pidfd) {
+		if hasExited(pidfd) {
 			return p, nil
 		}
 	}
@@ -81,8 +81,7 @@ func processName(pid int) string {
 	return string(text[:len(text)-1])
 }
 
-// ended reports whether the process of a pidfd has ended.
-func ended(pidfd int) bool {
+func hasExited(pidfd int) bool {
 	n, err := unix.Poll([]unix.PollFd{{Fd: int32(pidfd), Events: unix.POLLIN}}, 0)
 	return err != nil || n > 0
 }
@@ -90,7 +89,7 @@ func ended(pidfd int) bool {
 // errNoPeer says that the kernel did not name the caller.
 var errNoPeer = errors.New("localapi: caller has no peer credentials")
 
-func peerOf(ctx context.Context) (Peer, error) {
+func peerFromContext(ctx context.Context) (Peer, error) {
 	p, ok := ctx.Value(peerKey{}).(Peer)
 	if !ok {
 		return Peer{}, errNoPeer
@@ -98,18 +97,18 @@ func peerOf(ctx context.Context) (Peer, error) {
 	return p, nil
 }
 
-// mayUse reports whether the peer may act on a hold of this user.
-func (p Peer) mayUse(uid uint32) bool { return p.UID == uid }
+// canUseHoldOf reports whether the peer may act on a hold of this user.
+func (p Peer) canUseHoldOf(uid uint32) bool { return p.UID == uid }
 
-// maySee reports whether the peer may know of a hold of this user.
-func (p Peer) maySee(uid uint32) bool { return p.UID == uid || p.UID == 0 }
+// canSeeHoldOf reports whether the peer may know of a hold of this user.
+func (p Peer) canSeeHoldOf(uid uint32) bool { return p.UID == uid || p.UID == 0 }
 
 // StartTime reads a process' start time, in clock ticks since boot; with the
 // pid it names a process for good.
-func StartTime(pid int) (uint64, error) { return statField(pid, 22) }
+func StartTime(pid int) (uint64, error) { return readProcStatField(pid, 22) }
 
-// statField reads a number from /proc/pid/stat, by its place in proc(5).
-func statField(pid, field int) (uint64, error) {
+// readProcStatField reads a number from /proc/pid/stat, by its place in proc(5).
+func readProcStatField(pid, field int) (uint64, error) {
 	text, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	if err != nil {
 		return 0, fmt.Errorf("process %d: %w", pid, err)
@@ -123,9 +122,9 @@ func statField(pid, field int) (uint64, error) {
 	return strconv.ParseUint(fields[field-3], 10, 64)
 }
 
-// descends reports whether the peer is the process of a binding, or was started by it
+// isSelfOrDescendantOf reports whether the peer is the process of a binding, or was started by it
 // or by what that has started.
-func (p Peer) descends(b node.Binding) bool {
+func (p Peer) isSelfOrDescendantOf(b node.Binding) bool {
 	if p.StartTime == 0 || !Alive(b.PID, b.StartTime) {
 		return false
 	}
@@ -133,7 +132,7 @@ func (p Peer) descends(b node.Binding) bool {
 		if pid == b.PID {
 			return true
 		}
-		parent, err := statField(pid, 4)
+		parent, err := readProcStatField(pid, 4)
 		if err != nil {
 			return false
 		}
@@ -153,7 +152,7 @@ func Alive(pid int, startTime uint64) bool {
 		return false
 	}
 	defer unix.Close(fd)
-	return !ended(fd)
+	return !hasExited(fd)
 }
 
 // awaitExit returns when the process has ended, or with ctx's error.

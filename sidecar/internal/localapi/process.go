@@ -11,16 +11,16 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
-// bindingTo returns the binding to the process that the caller calls pid; 0 is the caller
-// itself. In a container that number is not the one that this process knows it by.
-func bindingTo(peer Peer, pid int) (node.Binding, error) {
+// newProcessBinding binds to the process with this pid in the caller's namespace; 0 is the caller
+// itself. In a container that pid differs from the one that the sidecar sees.
+func newProcessBinding(peer Peer, pid int) (node.Binding, error) {
 	refuse := func(why string) (node.Binding, error) {
 		return node.Binding{}, &inputError{"pid", fmt.Sprint(pid), why}
 	}
 	if peer.StartTime == 0 {
-		return refuse(unseen)
+		return refuse(callerNotVisible)
 	}
-	named, why := translate(peer.PID, pid)
+	named, why := translateCallerPID(peer.PID, pid)
 	if why != "" {
 		return refuse(why)
 	}
@@ -31,7 +31,7 @@ func bindingTo(peer Peer, pid int) (node.Binding, error) {
 	if err != nil {
 		return refuse("no such process")
 	}
-	if uid := ownerOf(info); uid != peer.UID && peer.UID != 0 {
+	if uid := fileOwnerUID(info); uid != peer.UID && peer.UID != 0 {
 		return refuse("must be a process of the same user")
 	}
 	started, err := StartTime(named)
@@ -41,27 +41,26 @@ func bindingTo(peer Peer, pid int) (node.Binding, error) {
 	return node.Binding{PID: named, StartTime: started}, nil
 }
 
-// unseen is why a hold cannot be bound to a caller that this process does not find.
-const unseen = "the calling process has ended, or it is in a container whose processes the sidecar cannot see"
+// callerNotVisible is why a hold cannot be bound to a caller that this process does not find.
+const callerNotVisible = "the calling process has ended, or it is in a container whose processes the sidecar cannot see"
 
-// translate returns the number by which this process knows the one that the caller calls pid,
-// or why there is none. For a caller in a container it must be the caller itself, or a process
-// there that started it.
-func translate(caller, pid int) (named int, why string) {
-	own := namesOf(caller)
+// translateCallerPID converts a pid of the caller's namespace to the sidecar's, or says why it
+// cannot. For a caller in a container it must be the caller itself, or one of its ancestors there.
+func translateCallerPID(caller, pid int) (named int, why string) {
+	own := namespacePIDs(caller)
 	switch {
 	case len(own) == 0:
-		return 0, unseen
+		return 0, callerNotVisible
 	case pid == 0:
 		return caller, ""
 	case len(own) == 1: // it has the same numbers as this process
 		return pid, ""
 	}
-	for at, names := caller, own; len(names) == len(own); names = namesOf(at) {
+	for at, names := caller, own; len(names) == len(own); names = namespacePIDs(at) {
 		if names[len(names)-1] == pid {
 			return at, ""
 		}
-		parent, err := statField(at, 4)
+		parent, err := readProcStatField(at, 4)
 		if err != nil {
 			break
 		}
@@ -89,9 +88,9 @@ func Children(pid int) []node.Binding {
 	return out
 }
 
-// namesOf returns the numbers of a process: the one in this namespace first, the one that it has
-// for itself last. There are none for a process that has ended.
-func namesOf(pid int) []int {
+// namespacePIDs returns the pids of a process, from this namespace to its innermost one. There are
+// none for a process that has ended.
+func namespacePIDs(pid int) []int {
 	text, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/status")
 	if err != nil {
 		return nil

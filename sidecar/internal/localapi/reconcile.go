@@ -18,22 +18,22 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
-// Pacing of questions to the authority. Its hint only shortens the wait for the
-// next one about blocked scopes.
+// Timing of queries to the authority. Its hint only shortens the wait for the next poll of blocked
+// scopes.
 const (
-	blockedEvery  = 5 * time.Second
-	answerTimeout = 5 * time.Second // for the authority to say anything at all
+	blockedPollInterval = 5 * time.Second
+	authorityTimeout    = 5 * time.Second // for any response of the authority
 )
 
 // Evidence implements pb.LocalServiceServer.
 func (v *service) Evidence(ctx context.Context, r *pb.EvidenceRequest) (*pb.EvidenceResponse, error) {
-	if _, err := peerOf(ctx); err != nil {
+	if _, err := peerFromContext(ctx); err != nil {
 		return nil, toStatus(err)
 	}
 	if _, err := scope.Parse(r.GetScope()); err != nil {
 		return nil, toStatus(err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, authorityTimeout)
 	defer cancel()
 	e, err := v.s.cfg.Authority.Evidence(ctx, r.GetScope())
 	if err != nil {
@@ -60,7 +60,7 @@ func toEvidence(e node.Evidence) *pb.Evidence {
 // this node's journal too, where it has the effect: its idempotency key is
 // answered from there.
 func (v *service) Resolve(ctx context.Context, r *pb.LocalResolveRequest) (*pb.LocalResolveResponse, error) {
-	key, held, err := v.own(ctx, r.GetHoldKey())
+	key, held, err := v.findCallerHold(ctx, r.GetHoldKey())
 	if err != nil {
 		return nil, toStatus(err)
 	}
@@ -98,21 +98,21 @@ func (v *service) WatchBlocked(r *pb.WatchBlockedRequest, stream grpc.ServerStre
 	return toStatus(v.watchBlocked(stream.Context(), r.GetKinds(), stream.Send))
 }
 
-// watchBlocked asks on an interval, and at once when it was hinted to; while
-// the authority is away it says nothing.
+// watchBlocked polls on an interval, and at once after a hint. It sends nothing while the authority
+// is unreachable.
 func (v *service) watchBlocked(ctx context.Context, kinds []string, send func(*pb.WatchBlockedResponse) error) error {
-	if _, err := peerOf(ctx); err != nil {
+	if _, err := peerFromContext(ctx); err != nil {
 		return err
 	}
 	if err := checkKinds(kinds); err != nil {
 		return err
 	}
-	timer := v.s.cfg.Clock.NewTimer(blockedEvery)
+	timer := v.s.cfg.Clock.NewTimer(blockedPollInterval)
 	defer timer.Stop()
 	var last *pb.WatchBlockedResponse
 	for {
-		hinted := v.s.hint.next()
-		if now, err := v.blocked(ctx, kinds); err == nil && (last == nil || !proto.Equal(now, last)) {
+		hinted := v.s.hint.wait()
+		if now, err := v.fetchBlockedScopes(ctx, kinds); err == nil && (last == nil || !proto.Equal(now, last)) {
 			if err := send(now); err != nil {
 				return err
 			}
@@ -126,12 +126,12 @@ func (v *service) watchBlocked(ctx context.Context, kinds []string, send func(*p
 		case <-hinted:
 		case <-timer.C():
 		}
-		timer.Reset(blockedEvery)
+		timer.Reset(blockedPollInterval)
 	}
 }
 
-func (v *service) blocked(ctx context.Context, kinds []string) (*pb.WatchBlockedResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+func (v *service) fetchBlockedScopes(ctx context.Context, kinds []string) (*pb.WatchBlockedResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, authorityTimeout)
 	defer cancel()
 	scopes, err := v.s.cfg.Authority.Blocked(ctx, kinds)
 	if err != nil {
@@ -156,17 +156,17 @@ func checkKinds(kinds []string) error {
 	return nil
 }
 
-// Wake tells every WatchBlocked to ask now.
-func (s *Server) Wake() { s.hint.give() }
+// Wake makes every WatchBlocked poll now.
+func (s *Server) Wake() { s.hint.wakeAll() }
 
-// hint wakes all callers that wait for it. It carries no data.
-type hint struct {
+// broadcast wakes all callers that wait for it. It carries no data.
+type broadcast struct {
 	mu      sync.Mutex
 	waiting chan struct{}
 }
 
-// next is closed by the next hint.
-func (h *hint) next() <-chan struct{} {
+// wait is closed by the next hint.
+func (h *broadcast) wait() <-chan struct{} {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.waiting == nil {
@@ -175,7 +175,7 @@ func (h *hint) next() <-chan struct{} {
 	return h.waiting
 }
 
-func (h *hint) give() {
+func (h *broadcast) wakeAll() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.waiting != nil {

@@ -20,13 +20,13 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// longestWait bounds the wait of a request. What a scope admits, the authority's policies say.
-const longestWait = lease.MaxWait
+// maxWait bounds the wait of a request. What a scope admits, the authority's policies say.
+const maxWait = lease.MaxWait
 
-// request reads what every form of asking has.
-func (v *service) request(ctx context.Context, peer Peer, r *pb.HoldRequest) (node.Request, error) {
+// parseHoldRequest validates the fields that Hold and Acquire share.
+func (v *service) parseHoldRequest(ctx context.Context, peer Peer, r *pb.HoldRequest) (node.Request, error) {
 	out := node.Request{Wait: r.GetWait().AsDuration(), CommandID: r.GetCommandId(), UID: peer.UID}
-	if out.Wait < 0 || out.Wait > longestWait {
+	if out.Wait < 0 || out.Wait > maxWait {
 		return out, &inputError{"wait", out.Wait.String(), "must be between 0 and 168h"}
 	}
 	if out.CommandID != "" {
@@ -38,26 +38,26 @@ func (v *service) request(ctx context.Context, peer Peer, r *pb.HoldRequest) (no
 	if out.Purpose != lease.Work && out.Purpose != lease.Reconcile {
 		return out, &inputError{"purpose", r.GetPurpose(), "must be work or reconcile"}
 	}
-	if err := checkTexts(r); err != nil {
+	if err := checkTextLengths(r); err != nil {
 		return out, err
 	}
-	asks, err := asksOf(r)
+	scopes, err := parseScopes(r)
 	if err != nil {
 		return out, err
 	}
-	out.Ask, out.More = asks[0], asks[1:]
-	if out.Holder, err = holderOf(peer, r.GetHolder()); err != nil {
+	out.Ask, out.More = scopes[0], scopes[1:]
+	if out.Holder, err = parseHolder(peer, r.GetHolder()); err != nil {
 		return out, err
 	}
-	if out.Manner, err = mannerOf(r); err != nil {
+	if out.Manner, err = parseOptions(r); err != nil {
 		return out, err
 	}
-	out.Parent, err = v.parent(ctx, r.GetParent())
+	out.Parent, err = v.findParentKey(ctx, r.GetParent())
 	return out, err
 }
 
-// asksOf reads the scopes, the first of which stands for all.
-func asksOf(r *pb.HoldRequest) ([]node.Ask, error) {
+// parseScopes reads the scopes, the first of which stands for all.
+func parseScopes(r *pb.HoldRequest) ([]node.Ask, error) {
 	var out []node.Ask
 	all := append([]*pb.HoldAsk{{
 		Scope: r.GetScope(), Units: r.GetUnits(), ExpectedVersion: r.ExpectedVersion, Reservation: r.GetReservation(),
@@ -85,7 +85,7 @@ func asksOf(r *pb.HoldRequest) ([]node.Ask, error) {
 	return out, nil
 }
 
-func mannerOf(r *pb.HoldRequest) (node.Manner, error) {
+func parseOptions(r *pb.HoldRequest) (node.Manner, error) {
 	out := node.Manner{
 		Patient: r.GetPatient(), Mode: lease.Mode(r.GetMode()), Priority: int(r.GetPriority()), Ordinal: r.GetOrdinal(),
 		Lineage: r.GetLineage(), Operation: lease.Operation(r.GetOperation()), Heir: r.GetHeir(), Waited: r.GetWaited().AsDuration(),
@@ -95,7 +95,7 @@ func mannerOf(r *pb.HoldRequest) (node.Manner, error) {
 	if invalid, ok := errors.AsType[*lease.OriginError](out.Origin.Validate()); ok {
 		return out, &inputError{invalid.Field, "(not shown)", invalid.Problem}
 	}
-	if out.Waited < 0 || out.Waited > longestWait {
+	if out.Waited < 0 || out.Waited > maxWait {
 		return out, &inputError{"waited", out.Waited.String(), "must be between 0 and 168h"}
 	}
 	if out.Mode != "" && !slices.Contains(lease.Modes(), out.Mode) {
@@ -107,19 +107,19 @@ func mannerOf(r *pb.HoldRequest) (node.Manner, error) {
 	return out, checkKeep(out)
 }
 
-// parent finds the hold that a request belongs to the operation of.
-func (v *service) parent(ctx context.Context, text string) (ownership.Key, error) {
+// findParentKey finds the hold to whose operation a request belongs.
+func (v *service) findParentKey(ctx context.Context, text string) (ownership.Key, error) {
 	if text == "" {
 		return ownership.Key{}, nil
 	}
-	key, _, err := v.own(ctx, text)
+	key, _, err := v.findCallerHold(ctx, text)
 	if errors.Is(err, node.ErrNoHold) {
 		return key, &inputError{"parent", "", "must be the key of a hold of yours that has not ended"}
 	}
 	return key, err
 }
 
-func holderOf(peer Peer, m *pb.Holder) (lease.Holder, error) {
+func parseHolder(peer Peer, m *pb.Holder) (lease.Holder, error) {
 	h := wire.FromHolder(m)
 	if h == (lease.Holder{}) {
 		h = lease.Holder{Kind: lease.HolderController, ID: fmt.Sprintf("%s-%d", peer.Name, peer.PID)}
@@ -133,8 +133,8 @@ func holderOf(peer Peer, m *pb.Holder) (lease.Holder, error) {
 	return h, nil
 }
 
-// binding says what an acquired hold is bound to.
-func binding(peer Peer, r *pb.HoldRequest) (node.Binding, error) {
+// parseBinding says what an acquired hold is bound to.
+func parseBinding(peer Peer, r *pb.HoldRequest) (node.Binding, error) {
 	if d := r.GetDetach(); d != nil {
 		if r.GetPid() != 0 {
 			return node.Binding{}, &inputError{"pid", fmt.Sprint(r.GetPid()), "must be absent beside detach"}
@@ -144,5 +144,5 @@ func binding(peer Peer, r *pb.HoldRequest) (node.Binding, error) {
 		}
 		return node.Binding{Detach: d.AsDuration()}, nil
 	}
-	return bindingTo(peer, int(r.GetPid()))
+	return newProcessBinding(peer, int(r.GetPid()))
 }

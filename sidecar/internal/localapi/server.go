@@ -34,7 +34,7 @@ const maxStreams = 1 << 20
 // maxBody bounds a request, in bytes.
 const maxBody = 1 << 20
 
-// Keeper is what the door needs of the keeper.
+// Keeper is what the server needs of the keeper.
 type Keeper interface {
 	Start(ctx context.Context, r node.Request) (ownership.Key, <-chan node.Notice, error)
 	Release(ctx context.Context, key ownership.Key, e node.Ending) (node.Notice, error)
@@ -51,13 +51,13 @@ type Keeper interface {
 	GiveBack(ctx context.Context, c node.GiveBackCommand) (lease.Answer, error)
 }
 
-// Authority is what reconcilers ask through the door.
+// Authority is what reconcilers ask through the server.
 type Authority interface {
 	Evidence(ctx context.Context, scope string) (node.Evidence, error)
 	Blocked(ctx context.Context, kinds []string) ([]lease.Record, error)
 }
 
-// Effects is what the door needs of the journal.
+// Effects is what the server needs of the journal.
 type Effects interface {
 	Effects(scope, state string, limit int) []effect.Effect
 	Counts(lease string) (open, unknown int)
@@ -78,24 +78,24 @@ type Config struct {
 	Proxy     func() string                         // address of the base-URL listener
 	Uplink    func() string                         // address of the connected replica, or empty
 	Site      func() string                         // of the authority; may be nil
-	Warning   func() string                         // what people must know of this sidecar, or empty; may be nil
+	Warning   func() string                         // what operators must know about this sidecar, or empty; may be nil
 	Authority Authority
 	Tracer    *tracing.Tracer // nil: off
 	Clock     clock.Clock
 	Log       *zap.Logger
 }
 
-// Server is the door. Use New, then Serve.
+// Server serves the local API. Use New, then Serve.
 type Server struct {
 	cfg  Config
 	root context.Context // ends with Serve: watches of processes live as long
-	hint hint
+	hint broadcast
 }
 
 // New returns a Server.
 func New(cfg Config) *Server { return &Server{cfg: cfg} }
 
-// Listen makes the socket with mode 0600. A socket that nobody answers is
+// Listen makes the socket with mode 0600. A stale socket is
 // removed; a live one is an error.
 func Listen(path string) (net.Listener, error) {
 	if _, err := os.Readlink(path); err != nil {
@@ -146,7 +146,7 @@ func dirOf(path string) string {
 	return "."
 }
 
-// Serve answers until ctx ends.
+// Serve handles requests until ctx ends.
 func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	s.root = ctx
 	if err := s.watchRestored(ctx); ctx.Err() != nil {
@@ -158,7 +158,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	svc := &service{s: s}
 	pb.RegisterLocalServiceServer(calls, svc)
 	pb.RegisterHoldServiceServer(calls, svc)
-	json, err := s.json(ctx, svc)
+	json, err := s.newJSONHandler(ctx, svc)
 	if err != nil {
 		return fmt.Errorf("serve local API: %w", err)
 	}
@@ -167,8 +167,8 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	protocols.SetHTTP1(true)
 	protocols.SetUnencryptedHTTP2(true)
 	srv := &http.Server{
-		Handler:     s.withLine(svc, callers, s.cfg.Tracer.Handler(door.New(releasing(calls), json, door.Limits{Bytes: maxBody, Within: door.BodyTimeout}))),
-		ConnContext: callers.accept, ConnState: callers.changed, ReadHeaderTimeout: 10 * time.Second, MaxHeaderBytes: 64 << 10, Protocols: protocols,
+		Handler:     s.withLocalRPC(svc, callers, s.cfg.Tracer.Handler(door.New(withUncancellableRelease(calls), json, door.Limits{Bytes: maxBody, Within: door.BodyTimeout}))),
+		ConnContext: callers.newConnContext, ConnState: callers.onConnState, ReadHeaderTimeout: 10 * time.Second, MaxHeaderBytes: 64 << 10, Protocols: protocols,
 		HTTP2:    &http.HTTP2Config{MaxConcurrentStreams: maxStreams},
 		ErrorLog: zap.NewStdLog(s.cfg.Log.Named("localapi")),
 	}
@@ -180,8 +180,8 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	return nil
 }
 
-// json is the same service for curl.
-func (s *Server) json(ctx context.Context, svc *service) (http.Handler, error) {
+// newJSONHandler is the same service for curl.
+func (s *Server) newJSONHandler(ctx context.Context, svc *service) (http.Handler, error) {
 	mux := runtime.NewServeMux(runtime.WithMarshalerOption(runtime.MIMEWildcard, &door.JSON{JSONPb: runtime.JSONPb{
 		MarshalOptions: protojson.MarshalOptions{UseProtoNames: true},
 	}}))
@@ -190,10 +190,10 @@ func (s *Server) json(ctx context.Context, svc *service) (http.Handler, error) {
 	}
 	top := http.NewServeMux()
 	top.Handle("/", mux)
-	top.HandleFunc("GET /v1/watch", svc.watchJSON) // streams are not the gateway's in-process form
-	top.HandleFunc("POST /v1/hold", svc.holdJSON)
-	top.HandleFunc("GET /v1/blocked", svc.blockedJSON)
-	return sized(top), nil
+	top.HandleFunc("GET /v1/watch", svc.handleWatchJSON) // streams are not the gateway's in-process form
+	top.HandleFunc("POST /v1/hold", svc.handleHoldJSON)
+	top.HandleFunc("GET /v1/blocked", svc.handleBlockedJSON)
+	return withBodyLimit(top), nil
 }
 
 // watchRestored watches the processes of holds that a former sidecar granted, and what
@@ -216,11 +216,11 @@ func (s *Server) watchRestored(ctx context.Context) error {
 
 // watchProcess abandons a hold when its process ends.
 func (s *Server) watchProcess(key ownership.Key, b node.Binding) {
-	s.whenEnded(b, func() { s.cfg.Keeper.Abandon(key) })
+	s.onProcessExit(b, func() { s.cfg.Keeper.Abandon(key) })
 }
 
-// whenEnded calls f when a process has ended, unless this one ends before.
-func (s *Server) whenEnded(b node.Binding, f func()) {
+// onProcessExit calls f when a process has ended, unless this one ends before.
+func (s *Server) onProcessExit(b node.Binding, f func()) {
 	go func() {
 		if err := awaitExit(s.root, b.PID, b.StartTime); err != nil {
 			if s.root.Err() == nil {

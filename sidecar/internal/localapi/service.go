@@ -28,16 +28,16 @@ var _ pb.LocalServiceServer = (*service)(nil)
 
 // Hold implements pb.LocalServiceServer: the hold lives as long as the stream.
 func (v *service) Hold(r *pb.HoldRequest, stream grpc.ServerStreamingServer[pb.HoldEvent]) error {
-	return toStatus(v.hold(stream.Context(), r, stream.Send))
+	return toStatus(v.serveHoldStream(stream.Context(), r, stream.Send))
 }
 
-// hold serves a hold that is bound to a stream. send delivers its events, over gRPC or JSON.
-func (v *service) hold(ctx context.Context, r *pb.HoldRequest, send func(*pb.HoldEvent) error) error {
-	peer, err := peerOf(ctx)
+// serveHoldStream serves a hold that is bound to a stream. send delivers its events, over gRPC or JSON.
+func (v *service) serveHoldStream(ctx context.Context, r *pb.HoldRequest, send func(*pb.HoldEvent) error) error {
+	peer, err := peerFromContext(ctx)
 	if err != nil {
 		return err
 	}
-	key, notices, spans, err := v.openStream(ctx, peer, r)
+	key, notices, spans, err := v.startOrReattach(ctx, peer, r)
 	if err != nil {
 		return err
 	}
@@ -45,9 +45,9 @@ func (v *service) hold(ctx context.Context, r *pb.HoldRequest, send func(*pb.Hol
 	var last node.Notice
 	defer func() {
 		if last.Lost() {
-			v.s.silenceWith(ctx, key)
+			v.s.reportWorkStoppedOnClose(ctx, key)
 		}
-		if released := last.Final && !last.Lost(); !released && v.s.root.Err() == nil && !v.s.detached(key) { // after a stop of the sidecar, the caller attaches to the next one
+		if released := last.Final && !last.Lost(); !released && v.s.root.Err() == nil && !v.s.isDetached(key) { // after a stop of the sidecar, the caller attaches to the next one
 			v.s.cfg.Keeper.Abandon(key)
 		}
 	}()
@@ -62,31 +62,31 @@ func (v *service) hold(ctx context.Context, r *pb.HoldRequest, send func(*pb.Hol
 				return nil
 			}
 			last = n
-			spans.see(n)
+			spans.observeNotice(n)
 			if r.GetClaims() && n.State == ownership.Acquiring && !n.Offer {
 				continue // it would claim what needs no claim
 			}
-			if err := send(v.notice(n)); err != nil {
+			if err := send(v.noticeToEvent(n)); err != nil {
 				return err
 			}
 		}
 	}
 }
 
-// openStream starts a request, or attaches to a hold that survived a restart.
-func (v *service) openStream(ctx context.Context, peer Peer, r *pb.HoldRequest) (ownership.Key, <-chan node.Notice, *acquisition, error) {
+// startOrReattach starts a request, or attaches to a hold that survived a restart.
+func (v *service) startOrReattach(ctx context.Context, peer Peer, r *pb.HoldRequest) (ownership.Key, <-chan node.Notice, *acquireSpans, error) {
 	if r.GetHoldKey() != "" {
-		key, held, err := v.own(ctx, r.GetHoldKey())
+		key, held, err := v.findCallerHold(ctx, r.GetHoldKey())
 		if err != nil {
 			return key, nil, nil, err
 		}
-		if err := v.s.cfg.Keeper.Reattach(ctx, key, peer.UID, streamOf(peer, held.Binding.Work)); err != nil {
+		if err := v.s.cfg.Keeper.Reattach(ctx, key, peer.UID, newStreamBinding(peer, held.Binding.Work)); err != nil {
 			return key, nil, nil, err
 		}
 		notices, err := v.s.cfg.Keeper.Watch(ctx, key)
 		return key, notices, nil, err
 	}
-	req, err := v.request(ctx, peer, r)
+	req, err := v.parseHoldRequest(ctx, peer, r)
 	if err != nil {
 		return ownership.Key{}, nil, nil, err
 	}
@@ -94,7 +94,7 @@ func (v *service) openStream(ctx context.Context, peer Peer, r *pb.HoldRequest) 
 		return ownership.Key{}, nil, nil, &inputError{"pid, detach", "", "belong to acquire: this hold is bound to its stream"}
 	}
 	req.Binding, req.Claims = node.Binding{Stream: true}, r.GetClaims()
-	return v.start(ctx, req)
+	return v.startTracedRequest(ctx, req)
 }
 
 // Acquire implements pb.LocalServiceServer: the hold lives as long as a
@@ -105,39 +105,39 @@ func (v *service) Acquire(ctx context.Context, r *pb.HoldRequest) (*pb.HoldEvent
 }
 
 func (v *service) acquire(ctx context.Context, r *pb.HoldRequest) (*pb.HoldEvent, error) {
-	peer, err := peerOf(ctx)
+	peer, err := peerFromContext(ctx)
 	if err != nil {
 		return nil, err
 	}
-	req, err := v.request(ctx, peer, r)
+	req, err := v.parseHoldRequest(ctx, peer, r)
 	if err != nil {
 		return nil, err
 	}
-	if req.Binding, err = binding(peer, r); err != nil {
+	if req.Binding, err = parseBinding(peer, r); err != nil {
 		return nil, err
 	}
-	key, notices, spans, err := v.start(ctx, req)
+	key, notices, spans, err := v.startTracedRequest(ctx, req)
 	if err != nil {
 		return nil, err
 	}
 	defer spans.end()
-	n, err := seeThrough(ctx, notices, spans)
+	n, err := awaitGrantOrEnd(ctx, notices, spans)
 	if err != nil {
 		v.s.cfg.Keeper.Abandon(key)
 		return nil, err
 	}
 	if n.State != ownership.Owned {
-		return nil, &refusedError{event: v.notice(n)}
+		return nil, &refusedError{event: v.noticeToEvent(n)}
 	}
 	if req.Binding.PID != 0 {
 		v.s.watchProcess(key, req.Binding)
 	}
-	return v.notice(n), nil
+	return v.noticeToEvent(n), nil
 }
 
-// seeThrough blocks until the request is granted, has ended, or ctx is done. It returns the
+// awaitGrantOrEnd blocks until the request is granted, has ended, or ctx is done. It returns the
 // last notice.
-func seeThrough(ctx context.Context, notices <-chan node.Notice, spans *acquisition) (node.Notice, error) {
+func awaitGrantOrEnd(ctx context.Context, notices <-chan node.Notice, spans *acquireSpans) (node.Notice, error) {
 	var last node.Notice
 	for {
 		select {
@@ -147,7 +147,7 @@ func seeThrough(ctx context.Context, notices <-chan node.Notice, spans *acquisit
 			if !open {
 				return last, nil
 			}
-			spans.see(n)
+			spans.observeNotice(n)
 			if last = n; n.State == ownership.Owned {
 				return n, nil
 			}
@@ -155,9 +155,9 @@ func seeThrough(ctx context.Context, notices <-chan node.Notice, spans *acquisit
 	}
 }
 
-// own finds a hold by its key, for its user.
-func (v *service) own(ctx context.Context, text string) (ownership.Key, node.Held, error) {
-	peer, err := peerOf(ctx)
+// findCallerHold finds a hold by its key, if it belongs to the caller's user.
+func (v *service) findCallerHold(ctx context.Context, text string) (ownership.Key, node.Held, error) {
+	peer, err := peerFromContext(ctx)
 	if err != nil {
 		return ownership.Key{}, node.Held{}, err
 	}
@@ -166,15 +166,15 @@ func (v *service) own(ctx context.Context, text string) (ownership.Key, node.Hel
 		return key, node.Held{}, err
 	}
 	held, err := v.s.cfg.Keeper.Held(ctx, key)
-	if err == nil && !peer.mayUse(held.UID) {
-		return key, node.Held{}, node.ErrNoHold // a key of another user gets the same answer as a wrong one
+	if err == nil && !peer.canUseHoldOf(held.UID) {
+		return key, node.Held{}, node.ErrNoHold // a key of another user gets the same response as a wrong one
 	}
 	return key, held, err
 }
 
 // Release implements pb.LocalServiceServer.
 func (v *service) Release(ctx context.Context, r *pb.LocalReleaseRequest) (*pb.HoldEvent, error) {
-	_, held, err := v.own(ctx, r.GetHoldKey())
+	_, held, err := v.findCallerHold(ctx, r.GetHoldKey())
 	if err != nil {
 		return nil, toStatus(err)
 	}
@@ -183,16 +183,16 @@ func (v *service) Release(ctx context.Context, r *pb.LocalReleaseRequest) (*pb.H
 			return nil, toStatus(&inputError{"hand_on_to", id, "must be the ULID of a request that waits"})
 		}
 	}
-	n, err := v.release(ctx, held.Term, node.Ending{Succeeded: r.GetSucceeded(), HandOnTo: r.GetHandOnTo(), NoWait: r.GetNoWait()})
+	n, err := v.releaseTraced(ctx, held.Term, node.Ending{Succeeded: r.GetSucceeded(), HandOnTo: r.GetHandOnTo(), NoWait: r.GetNoWait()})
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	return v.notice(n), nil
+	return v.noticeToEvent(n), nil
 }
 
 // Claim implements pb.HoldServiceServer.
 func (v *service) Claim(ctx context.Context, r *pb.LocalClaimRequest) (*pb.LocalClaimResponse, error) {
-	key, _, err := v.own(ctx, r.GetHoldKey())
+	key, _, err := v.findCallerHold(ctx, r.GetHoldKey())
 	if err == nil {
 		err = v.s.cfg.Keeper.Claim(ctx, key)
 	}
@@ -204,7 +204,7 @@ func (v *service) Claim(ctx context.Context, r *pb.LocalClaimRequest) (*pb.Local
 
 // Settle implements pb.LocalServiceServer.
 func (v *service) Settle(ctx context.Context, r *pb.LocalSettleRequest) (*pb.HoldEvent, error) {
-	key, _, err := v.own(ctx, r.GetHoldKey())
+	key, _, err := v.findCallerHold(ctx, r.GetHoldKey())
 	if err != nil {
 		return nil, toStatus(err)
 	}
@@ -212,12 +212,12 @@ func (v *service) Settle(ctx context.Context, r *pb.LocalSettleRequest) (*pb.Hol
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	return v.notice(n), nil
+	return v.noticeToEvent(n), nil
 }
 
 // Status implements pb.LocalServiceServer.
 func (v *service) Status(ctx context.Context, _ *pb.StatusRequest) (*pb.StatusResponse, error) {
-	peer, err := peerOf(ctx)
+	peer, err := peerFromContext(ctx)
 	if err != nil {
 		return nil, toStatus(err)
 	}
@@ -225,16 +225,16 @@ func (v *service) Status(ctx context.Context, _ *pb.StatusRequest) (*pb.StatusRe
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	return v.status(peer, held), nil
+	return v.buildStatus(peer, held), nil
 }
 
 // Watch implements pb.LocalServiceServer.
 func (v *service) Watch(r *pb.WatchRequest, stream grpc.ServerStreamingServer[pb.HoldEvent]) error {
-	return toStatus(v.watch(stream.Context(), r.GetHoldKey(), stream.Send))
+	return toStatus(v.streamHoldEvents(stream.Context(), r.GetHoldKey(), stream.Send))
 }
 
-func (v *service) watch(ctx context.Context, text string, send func(*pb.HoldEvent) error) error {
-	key, _, err := v.own(ctx, text)
+func (v *service) streamHoldEvents(ctx context.Context, text string, send func(*pb.HoldEvent) error) error {
+	key, _, err := v.findCallerHold(ctx, text)
 	if err != nil {
 		return err
 	}
@@ -243,7 +243,7 @@ func (v *service) watch(ctx context.Context, text string, send func(*pb.HoldEven
 		return err
 	}
 	for n := range notices {
-		if err := send(v.notice(n)); err != nil {
+		if err := send(v.noticeToEvent(n)); err != nil {
 			return err
 		}
 	}
@@ -252,10 +252,10 @@ func (v *service) watch(ctx context.Context, text string, send func(*pb.HoldEven
 
 // Effects implements pb.LocalServiceServer.
 func (v *service) Effects(ctx context.Context, r *pb.EffectsRequest) (*pb.EffectsResponse, error) {
-	if _, err := peerOf(ctx); err != nil {
+	if _, err := peerFromContext(ctx); err != nil {
 		return nil, toStatus(err)
 	}
-	limit, err := effectsFilter(r)
+	limit, err := checkEffectsRequest(r)
 	if err != nil {
 		return nil, toStatus(err)
 	}
@@ -269,11 +269,11 @@ func (v *service) Effects(ctx context.Context, r *pb.EffectsRequest) (*pb.Effect
 // Effects listed when the caller names no limit, and at most.
 const (
 	defaultEffects = 100
-	mostEffects    = 10000
+	maxEffects     = 10000
 )
 
-// effectsFilter checks what a caller wants to see and returns the limit.
-func effectsFilter(r *pb.EffectsRequest) (int, error) {
+// checkEffectsRequest checks what a caller wants to see and returns the limit.
+func checkEffectsRequest(r *pb.EffectsRequest) (int, error) {
 	if r.GetScope() != "" {
 		if _, err := scope.Parse(r.GetScope()); err != nil {
 			return 0, err
@@ -284,8 +284,8 @@ func effectsFilter(r *pb.EffectsRequest) (int, error) {
 		return 0, &inputError{"state", r.GetState(), fmt.Sprintf("must be one of %v", states)}
 	}
 	limit := int(r.GetLimit())
-	if limit < 0 || limit > mostEffects {
-		return 0, &inputError{"limit", fmt.Sprint(limit), fmt.Sprintf("must be between 0 and %d", mostEffects)}
+	if limit < 0 || limit > maxEffects {
+		return 0, &inputError{"limit", fmt.Sprint(limit), fmt.Sprintf("must be between 0 and %d", maxEffects)}
 	}
 	if limit == 0 {
 		limit = defaultEffects

@@ -15,8 +15,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/plaintext"
 )
 
-// lines writes events as newline-delimited JSON, each at once.
-func lines[M proto.Message](w http.ResponseWriter) func(M) error {
+// newNDJSONWriter writes events as newline-delimited JSON, each at once.
+func newNDJSONWriter[M proto.Message](w http.ResponseWriter) func(M) error {
 	started := false
 	return func(e M) error {
 		if !started {
@@ -34,33 +34,33 @@ func lines[M proto.Message](w http.ResponseWriter) func(M) error {
 	}
 }
 
-// watchJSON is Watch for curl.
-func (v *service) watchJSON(w http.ResponseWriter, r *http.Request) {
-	endJSON(w, v.watch(r.Context(), r.URL.Query().Get("hold_key"), lines[*pb.HoldEvent](w)))
+// handleWatchJSON is Watch for curl.
+func (v *service) handleWatchJSON(w http.ResponseWriter, r *http.Request) {
+	writeErrorIfUnstarted(w, v.streamHoldEvents(r.Context(), r.URL.Query().Get("hold_key"), newNDJSONWriter[*pb.HoldEvent](w)))
 }
 
-// holdJSON is Hold for curl: the hold lives as long as the request.
-func (v *service) holdJSON(w http.ResponseWriter, r *http.Request) {
+// handleHoldJSON is Hold for curl: the hold lives as long as the request.
+func (v *service) handleHoldJSON(w http.ResponseWriter, r *http.Request) {
 	text, err := io.ReadAll(r.Body)
 	if err != nil {
-		endJSON(w, &inputError{"body", "", err.Error()})
+		writeErrorIfUnstarted(w, &inputError{"body", "", err.Error()})
 		return
 	}
 	var req pb.HoldRequest
 	if err := door.Unmarshal(text, &req); err != nil {
-		endJSON(w, &inputError{"body", "", err.Error()})
+		writeErrorIfUnstarted(w, &inputError{"body", "", err.Error()})
 		return
 	}
-	endJSON(w, v.hold(r.Context(), &req, lines[*pb.HoldEvent](w)))
+	writeErrorIfUnstarted(w, v.serveHoldStream(r.Context(), &req, newNDJSONWriter[*pb.HoldEvent](w)))
 }
 
-// blockedJSON is WatchBlocked for curl.
-func (v *service) blockedJSON(w http.ResponseWriter, r *http.Request) {
-	endJSON(w, v.watchBlocked(r.Context(), r.URL.Query()["kinds"], lines[*pb.WatchBlockedResponse](w)))
+// handleBlockedJSON is WatchBlocked for curl.
+func (v *service) handleBlockedJSON(w http.ResponseWriter, r *http.Request) {
+	writeErrorIfUnstarted(w, v.watchBlocked(r.Context(), r.URL.Query()["kinds"], newNDJSONWriter[*pb.WatchBlockedResponse](w)))
 }
 
-// endJSON writes an error that came before the first event.
-func endJSON(w http.ResponseWriter, err error) {
+// writeErrorIfUnstarted writes an error that came before the first event.
+func writeErrorIfUnstarted(w http.ResponseWriter, err error) {
 	if err == nil || w.Header().Get("Content-Type") != "" {
 		return
 	}
@@ -68,8 +68,8 @@ func endJSON(w http.ResponseWriter, err error) {
 	writeStatus(w, runtime.HTTPStatusFromCode(st.Code()), st)
 }
 
-// sized refuses a body that is too large, with the limit.
-func sized(next http.Handler) http.Handler {
+// withBodyLimit refuses a body that is too large, with the limit.
+func withBodyLimit(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if door.TooLarge(r) {
 			writeStatus(w, http.StatusRequestEntityTooLarge, status.New(codes.InvalidArgument, door.TooLargeText(maxBody)))

@@ -8,33 +8,33 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// text is one of a request, with the authority's limit for it. A longer one is refused here: on its
-// way it would only delay the heartbeats of the node.
-type text struct {
+// textField is a text of a request, with the authority's limit for it. A longer one is rejected
+// here: sending it would only delay the heartbeats of the node.
+type textField struct {
 	field, value string
 	limit        int
 }
 
-func checkTexts(r *pb.HoldRequest) error {
-	texts := []text{
+func checkTextLengths(r *pb.HoldRequest) error {
+	texts := []textField{
 		{"lineage", r.GetLineage(), lease.MaxName}, {"operation", r.GetOperation(), lease.MaxName},
 		{"override_freeze", r.GetOverrideFreeze(), lease.MaxReason}, {"reservation", r.GetReservation(), 2 * scope.MaxName},
 	}
 	for i, m := range r.GetMore() {
-		texts = append(texts, text{fmt.Sprintf("more[%d].reservation", i), m.GetReservation(), 2 * scope.MaxName})
+		texts = append(texts, textField{fmt.Sprintf("more[%d].reservation", i), m.GetReservation(), 2 * scope.MaxName})
 	}
-	return withinLimits(texts...)
+	return checkLengths(texts...)
 }
 
 func checkFinding(r *pb.LocalResolveRequest) error {
-	texts := []text{{"seen", r.GetSeen(), lease.MaxReason}}
+	texts := []textField{{"seen", r.GetSeen(), lease.MaxReason}}
 	for i, m := range r.GetResolutions() {
-		texts = append(texts, text{fmt.Sprintf("resolutions[%d].seen", i), m.GetSeen(), lease.MaxReason})
+		texts = append(texts, textField{fmt.Sprintf("resolutions[%d].seen", i), m.GetSeen(), lease.MaxReason})
 	}
-	return withinLimits(texts...)
+	return checkLengths(texts...)
 }
 
-func withinLimits(texts ...text) error {
+func checkLengths(texts ...textField) error {
 	for _, t := range texts {
 		if len(t.value) > t.limit {
 			return &inputError{t.field, t.value[:lease.MaxName] + "...", fmt.Sprintf("must be at most %d bytes", t.limit)}

@@ -10,9 +10,9 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// acquisition holds the spans of one request for a hold, until it is granted or has ended. A nil
+// acquireSpans holds the spans of one request for a hold, until it is granted or has ended. A nil
 // acquisition does nothing.
-type acquisition struct {
+type acquireSpans struct {
 	tracer        *tracing.Tracer
 	ctx           context.Context
 	acquire, wait tracing.Span
@@ -21,12 +21,12 @@ type acquisition struct {
 	heldBy        string
 }
 
-// start hands a request to the keeper, in a span if tracing is on. The caller shows each notice to
-// the acquisition, and ends it.
-func (v *service) start(ctx context.Context, r node.Request) (ownership.Key, <-chan node.Notice, *acquisition, error) {
-	var a *acquisition
+// startTracedRequest hands a request to the keeper, in a span if tracing is on. The caller passes
+// each notice to the returned spans, and ends them.
+func (v *service) startTracedRequest(ctx context.Context, r node.Request) (ownership.Key, <-chan node.Notice, *acquireSpans, error) {
+	var a *acquireSpans
 	if t := v.s.cfg.Tracer; t != nil {
-		a = &acquisition{tracer: t, last: ownership.Term{Scope: r.Scope, Holder: r.Holder}}
+		a = &acquireSpans{tracer: t, last: ownership.Term{Scope: r.Scope, Holder: r.Holder}}
 		a.ctx, a.acquire = t.Serve(ctx, tracing.Acquire)
 		r.Trace = tracing.Parent(a.ctx)
 	}
@@ -37,8 +37,8 @@ func (v *service) start(ctx context.Context, r node.Request) (ownership.Key, <-c
 	return key, notices, a, err
 }
 
-// see takes the latest notice.
-func (a *acquisition) see(n node.Notice) {
+// observeNotice starts or ends spans according to the latest notice.
+func (a *acquireSpans) observeNotice(n node.Notice) {
 	if a == nil || a.ended {
 		return
 	}
@@ -55,13 +55,13 @@ func (a *acquisition) see(n node.Notice) {
 }
 
 // end ends the spans, unless they have ended.
-func (a *acquisition) end() {
+func (a *acquireSpans) end() {
 	if a == nil || a.ended {
 		return
 	}
 	a.ended = true
 	facts := func() tracing.Facts {
-		f := termFacts(a.last)
+		f := termSpanFacts(a.last)
 		if f.HeldBy = a.heldBy; a.last.State == ownership.Waiting || a.last.State == ownership.Acquiring {
 			f.Result = "cancelled"
 		}
@@ -71,7 +71,7 @@ func (a *acquisition) end() {
 	a.acquire.End(facts)
 }
 
-func termFacts(t ownership.Term) tracing.Facts {
+func termSpanFacts(t ownership.Term) tracing.Facts {
 	f := tracing.Facts{
 		Result: string(t.State), Reason: string(t.Reason), Failed: t.State == ownership.Lost || t.Reason == ownership.AuthorityUnreachable,
 		Scope: t.Scope.String(), Holder: t.Holder.String(), Lease: t.Lease, Epoch: uint64(t.Epoch),
@@ -82,8 +82,8 @@ func termFacts(t ownership.Term) tracing.Facts {
 	return f
 }
 
-// release releases a hold, in the trace of the caller or else in that of the hold.
-func (v *service) release(ctx context.Context, t ownership.Term, e node.Ending) (node.Notice, error) {
+// releaseTraced releases a hold, in the trace of the caller or else in that of the hold.
+func (v *service) releaseTraced(ctx context.Context, t ownership.Term, e node.Ending) (node.Notice, error) {
 	var span tracing.Span
 	if v.s.cfg.Tracer != nil {
 		ctx, span = v.s.cfg.Tracer.Serve(tracing.Continue(ctx, t.Trace), tracing.Release)
@@ -92,17 +92,17 @@ func (v *service) release(ctx context.Context, t ownership.Term, e node.Ending) 
 	n, err := v.s.cfg.Keeper.Release(ctx, t.Key, e)
 	span.End(func() tracing.Facts {
 		if err != nil {
-			return termFacts(t).Unanswered()
+			return termSpanFacts(t).Unanswered()
 		}
-		return termFacts(n.Term)
+		return termSpanFacts(n.Term)
 	})
 	return n, err
 }
 
-// aboutKey answers a question about an idempotency key within a span.
-func (v *service) aboutKey(ctx context.Context, name tracing.Name, r keyed, ask func(context.Context) (idempotency.Answer, error)) (idempotency.Answer, error) {
+// traceKeyCall runs a call about an idempotency key within a span.
+func (v *service) traceKeyCall(ctx context.Context, name tracing.Name, r keyRequest, request func(context.Context) (idempotency.Answer, error)) (idempotency.Answer, error) {
 	ctx, span := v.s.cfg.Tracer.Serve(ctx, name)
-	a, err := ask(ctx)
+	a, err := request(ctx)
 	span.End(func() tracing.Facts {
 		if err != nil {
 			return wire.KeyFacts(r.GetName().GetOperation(), nil)

@@ -13,7 +13,7 @@ import (
 // Work implements pb.HoldServiceServer. The binding of the hold carries the work, also over a
 // restart of the sidecar.
 func (v *service) Work(ctx context.Context, r *pb.WorkRequest) (*pb.WorkResponse, error) {
-	key, held, err := v.own(ctx, r.GetHoldKey())
+	key, held, err := v.findCallerHold(ctx, r.GetHoldKey())
 	if err != nil {
 		return nil, toStatus(err)
 	}
@@ -26,11 +26,11 @@ func (v *service) Work(ctx context.Context, r *pb.WorkRequest) (*pb.WorkResponse
 	b := held.Binding
 	b.Work = r.GetWork()
 	if b.Stream {
-		peer, err := peerOf(ctx)
+		peer, err := peerFromContext(ctx)
 		if err != nil {
 			return nil, toStatus(err)
 		}
-		b = streamOf(peer, b.Work)
+		b = newStreamBinding(peer, b.Work)
 	}
 	if err := v.s.cfg.Keeper.Reattach(ctx, key, held.UID, b); err != nil {
 		return nil, toStatus(err)
@@ -38,9 +38,9 @@ func (v *service) Work(ctx context.Context, r *pb.WorkRequest) (*pb.WorkResponse
 	return &pb.WorkResponse{}, nil
 }
 
-// streamOf returns the binding to a stream. Work names its caller, which may stand still while the
+// newStreamBinding returns the binding to a stream. Work names its caller, which may be paused while the
 // sidecar restarts.
-func streamOf(peer Peer, work string) node.Binding {
+func newStreamBinding(peer Peer, work string) node.Binding {
 	b := node.Binding{Stream: true, Work: work}
 	if work != "" && peer.StartTime != 0 {
 		b.PID, b.StartTime = peer.PID, peer.StartTime

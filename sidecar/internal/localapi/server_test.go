@@ -189,7 +189,7 @@ func TestFC27_LossTellsByWhomAndWhy(t *testing.T) {
 }
 
 // Root can open everybody's socket, so what another user may do is decided by
-// the door.
+// the server.
 func TestHoldsOfAnotherUserAreSeenByRootAndUsedByNobodyElse(t *testing.T) {
 	t.Parallel()
 	if os.Getuid() != 0 {

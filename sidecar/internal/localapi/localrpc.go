@@ -12,8 +12,9 @@ import (
 	"github.com/forgeyard/concurrency/shared/tracing"
 )
 
-// withLine serves the Go client, which sends all of its calls over one line.
-func (s *Server) withLine(svc *service, callers *connections, others http.Handler) http.Handler {
+// withLocalRPC serves the Go client, which sends all of its calls over one connection of package
+// line.
+func (s *Server) withLocalRPC(svc *service, callers *connections, others http.Handler) http.Handler {
 	calls := &line.Server{MaxRequest: maxBody, Context: s.callContext, Check: func(m proto.Message) error { return ability.Receive(ability.Sidecar, m) }}
 	pb.RegisterLocalServiceServer(calls, svc)
 	pb.RegisterHoldServiceServer(calls, svc)
@@ -26,13 +27,13 @@ func (s *Server) withLine(svc *service, callers *connections, others http.Handle
 		if err != nil {
 			return
 		}
-		defer callers.changed(conn, http.StateClosed)
+		defer callers.onConnState(conn, http.StateClosed)
 		defer context.AfterFunc(s.root, func() { conn.Close() })()
 		calls.Serve(context.WithoutCancel(r.Context()), conn, in)
 	})
 }
 
-// callContext does for a line what releasing and the tracer do for gRPC.
+// callContext does for local RPC what withUncancellableRelease and the tracer do for gRPC.
 func (s *Server) callContext(ctx context.Context, method, traceparent string) context.Context {
 	if method == pb.LocalService_Release_FullMethodName {
 		ctx = context.WithoutCancel(ctx)
