@@ -30,13 +30,13 @@ func New(t *testing.T) Disk {
 	d := Disk{Root: t.TempDir(), t: t, image: filepath.Join(t.TempDir(), "image")}
 	require.NoError(t, os.WriteFile(d.image, nil, 0o600))
 	require.NoError(t, os.Truncate(d.image, 16<<20))
-	d.run("mkfs.ext4", "-q", d.image)
+	d.runCommand("mkfs.ext4", "-q", d.image)
 	d.mount()
-	t.Cleanup(func() { d.run("umount", d.Root) })
+	t.Cleanup(func() { d.runCommand("umount", d.Root) })
 	return d
 }
 
-func (d Disk) run(name string, args ...string) {
+func (d Disk) runCommand(name string, args ...string) {
 	d.t.Helper()
 	out, err := exec.Command(name, args...).CombinedOutput()
 	require.NoError(d.t, err, "%s: %s", name, out)
@@ -44,7 +44,7 @@ func (d Disk) run(name string, args ...string) {
 
 func (d Disk) mount() {
 	d.t.Helper()
-	d.run("mount", "-o", "loop,noauto_da_alloc", d.image, d.Root)
+	d.runCommand("mount", "-o", "loop,noauto_da_alloc", d.image, d.Root)
 }
 
 // LosePower drops what the disk does not have.
@@ -56,10 +56,10 @@ func (d Disk) LosePower() {
 	require.NoError(d.t, err)
 	require.NoError(d.t, unix.IoctlSetPointerInt(int(root.Fd()), shutdown, noLogFlush))
 	require.NoError(d.t, root.Close())
-	d.run("umount", d.Root)
+	d.runCommand("umount", d.Root)
 	// The mount namespace of another test can keep the dead file system alive, and mount(8) would
 	// reuse its loop device. A new file gets a new one.
-	d.run("cp", d.image, d.image+".new")
+	d.runCommand("cp", d.image, d.image+".new")
 	require.NoError(d.t, os.Rename(d.image+".new", d.image))
 	d.mount()
 }
