@@ -13,7 +13,7 @@ import (
 func TestNoLineIsSettledBeforeTheEarlierNumbersAre(t *testing.T) {
 	t.Parallel()
 	for end, want := range map[string][]string{"COMMIT": {"first", "slow", "fast"}, "ROLLBACK": {"first", "fast"}} {
-		url := migrated(t)
+		url := newMigratedDatabase(t)
 		s := open(t, url)
 		settled := func() (actions []string) {
 			lines, err := s.SettledAudit(t.Context(), 0, 10)

@@ -29,7 +29,7 @@ type cacheFixture struct {
 
 func newCacheFixture(t *testing.T) *cacheFixture {
 	t.Helper()
-	url := migrated(t)
+	url := newMigratedDatabase(t)
 	r := &cacheFixture{t: t, s: open(t, url), other: open(t, url)}
 	var err error
 	r.sql, err = pgx.Connect(t.Context(), url)
@@ -95,14 +95,14 @@ func (r *cacheFixture) try(s *postgres.Store, b store.Batch, decide func(store.L
 	return last, err
 }
 
-func nothing(store.Loaded) store.Changes { return store.Changes{} }
+func noChanges(store.Loaded) store.Changes { return store.Changes{} }
 
-const promise = `INSERT INTO reservation (id, kind, tenant, scope_id, covers, owner, why, cause, units, hard, starts_at, state, lease, ended_by, end_detail) `
+const insertReservation = `INSERT INTO reservation (id, kind, tenant, scope_id, covers, owner, why, cause, units, hard, starts_at, state, lease, ended_by, end_detail) `
 
 // The statements stand for a replica of the version before, which knows no revision.
 func TestI1_ADecisionOnMemoryIsNotCommittedAfterAnyChange(t *testing.T) {
 	t.Parallel()
-	freeze := promise + `VALUES ('F', 'freeze', 'acme', NULL, 'acme/*', '', '', '', 0, false, now(), 'active', '', '', '')`
+	freeze := insertReservation + `VALUES ('F', 'freeze', 'acme', NULL, 'acme/*', '', '', '', 0, false, now(), 'active', '', '', '')`
 	for name, c := range map[string]struct {
 		known, sql string
 		batch      store.Batch
@@ -122,7 +122,7 @@ func TestI1_ADecisionOnMemoryIsNotCommittedAfterAnyChange(t *testing.T) {
 		"resumed":          {sql: `UPDATE session SET nonce = 'other'`},
 		"lock delay":       {sql: `UPDATE session SET lock_delay = '9s'`},
 		"ended session":    {sql: `UPDATE session SET ended = 'revoked'`},
-		"reservation":      {sql: promise + `SELECT 'R', 'units', 'acme', id, name, '', '', '', 1, true, now() + '30 days', 'pending', '', '', '' FROM scope`},
+		"reservation":      {sql: insertReservation + `SELECT 'R', 'units', 'acme', id, name, '', '', '', 1, true, now() + '30 days', 'pending', '', '', '' FROM scope`},
 		"new freeze":       {sql: freeze},
 		"longer freeze":    {known: freeze, sql: `UPDATE reservation SET expires_at = now()`},
 		"lifted freeze":    {known: freeze, sql: `UPDATE reservation SET state = 'released'`},
@@ -139,11 +139,11 @@ func TestI1_ADecisionOnMemoryIsNotCommittedAfterAnyChange(t *testing.T) {
 			r := newCacheFixture(t)
 			_, err := r.sql.Exec(t.Context(), c.known)
 			require.NoError(t, err)
-			r.run(r.s, store.Batch{}, nothing)
-			require.True(t, r.run(r.s, store.Batch{Commands: []store.Command{{Principal: "p", ID: "B"}}, Waiters: []string{"V"}}, nothing).Remembered)
+			r.run(r.s, store.Batch{}, noChanges)
+			require.True(t, r.run(r.s, store.Batch{Commands: []store.Command{{Principal: "p", ID: "B"}}, Waiters: []string{"V"}}, noChanges).Remembered)
 			_, err = r.sql.Exec(t.Context(), c.sql)
 			require.NoError(t, err)
-			require.False(t, r.run(r.s, c.batch, nothing).Remembered)
+			require.False(t, r.run(r.s, c.batch, noChanges).Remembered)
 		})
 	}
 }
@@ -157,11 +157,11 @@ func TestFC97_ARevisionThatRepeatsAfterARestoreProvesNothing(t *testing.T) {
 	require.NoError(t, err)
 	_, err = r.try(r.s, store.Batch{}, r.grant)
 	require.ErrorIs(t, err, store.ErrBehind)
-	require.EqualValues(t, 2, r.run(r.other, store.Batch{}, nothing).Scopes[r.scope.ID()].Epoch, "nothing was written")
+	require.EqualValues(t, 2, r.run(r.other, store.Batch{}, noChanges).Scopes[r.scope.ID()].Epoch, "nothing was written")
 }
 
-// change is a random step of a queue that grows in the first half of a run, and shrinks in the second.
-func (r *cacheFixture) change(random *rand.Rand, grows bool) func(store.Loaded) store.Changes {
+// randomChange is a random step of a queue that grows in the first half of a run, and shrinks in the second.
+func (r *cacheFixture) randomChange(random *rand.Rand, grows bool) func(store.Loaded) store.Changes {
 	kind, pick, early := random.IntN(10), random.IntN(store.Heads), time.Duration(random.IntN(50))*time.Millisecond
 	return func(l store.Loaded) store.Changes {
 		rec, q := l.Scopes[r.scope.ID()], l.Queues[r.scope.ID()]
@@ -190,22 +190,22 @@ func (r *cacheFixture) change(random *rand.Rand, grows bool) func(store.Loaded) 
 func TestWhatIsRememberedIsWhatALoadFinds(t *testing.T) {
 	t.Parallel()
 	const steps = 400
-	r, random, remembered := newCacheFixture(t), rand.New(rand.NewPCG(1, 2)), 0
+	r, random, cacheHits := newCacheFixture(t), rand.New(rand.NewPCG(1, 2)), 0
 	for step := range steps {
 		if random.IntN(40) == 0 {
-			r.run(r.other, store.Batch{}, r.change(random, true))
+			r.run(r.other, store.Batch{}, r.randomChange(random, true))
 		}
-		want := r.run(r.other, store.Batch{}, nothing) // it has not enlisted, so it reads
-		got := r.run(r.s, store.Batch{}, r.change(random, step < steps/2))
+		want := r.run(r.other, store.Batch{}, noChanges) // it has not enlisted, so it reads
+		got := r.run(r.s, store.Batch{}, r.randomChange(random, step < steps/2))
 		if !got.Remembered {
 			continue
 		}
-		remembered++
+		cacheHits++
 		require.Equal(t, want.Scopes, got.Scopes, step)
 		require.Equal(t, want.Leases, got.Leases, step)
 		require.Equal(t, want.Queues, got.Queues, step)
 		require.Equal(t, want.Waiters, got.Waiters, step)
 		require.Equal(t, want.Sessions, got.Sessions, step)
 	}
-	require.Greater(t, remembered, steps*3/4)
+	require.Greater(t, cacheHits, steps*3/4)
 }

@@ -17,7 +17,7 @@ import (
 // first start, and not by it.
 func TestAServerThatHidesItsHistoryIsRefused(t *testing.T) {
 	t.Parallel()
-	pg := server(t, pgtest.Options{})
+	pg := startServer(t, pgtest.Options{})
 	url := pg.Database(t)
 	require.NoError(t, postgres.Check(t.Context(), url))
 	conn, err := pgx.Connect(t.Context(), url)
@@ -35,7 +35,7 @@ func TestAServerThatHidesItsHistoryIsRefused(t *testing.T) {
 	require.NotErrorIs(t, err, store.ErrUnavailable)
 	require.ErrorContains(t, postgres.Migrate(t.Context(), limited), "pg_control_system", "no schema is made there")
 
-	standby := server(t, pgtest.Options{Basebackup: pg})
+	standby := startServer(t, pgtest.Options{Basebackup: pg})
 	require.ErrorIs(t, postgres.Check(t.Context(), standby.URL("postgres")), store.ErrUnavailable)
 	standby.Stop()
 	require.ErrorIs(t, postgres.Check(t.Context(), standby.URL("postgres")), store.ErrUnavailable)

@@ -49,8 +49,8 @@ func (r records) Waiting(t testing.TB) int64 {
 	return n
 }
 
-// migrated makes a fresh database with the schema.
-func migrated(t testing.TB) string {
+// newMigratedDatabase makes a fresh database with the schema.
+func newMigratedDatabase(t testing.TB) string {
 	t.Helper()
 	url := pgtest.Database(t)
 	require.NoError(t, postgres.Migrate(context.Background(), url))
@@ -62,7 +62,7 @@ func TestConformance(t *testing.T) {
 	storetest.Run(t, harness)
 }
 
-func harness(t testing.TB) storetest.DB { return recordsOf(t, migrated(t)) }
+func harness(t testing.TB) storetest.DB { return recordsOf(t, newMigratedDatabase(t)) }
 
 // The two cases that only a store with many writers can fail are named here as
 // well, so that a search for the field case finds them.

@@ -15,8 +15,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/pgtest"
 )
 
-// sessions opens n sessions and returns their heartbeats.
-func sessions(t testing.TB, s store.Store, n int) []lease.Beat {
+// openSessions opens n sessions and returns their heartbeats.
+func openSessions(t testing.TB, s store.Store, n int) []lease.Beat {
 	t.Helper()
 	var beats []lease.Beat
 	now := time.Now().UTC().Truncate(time.Microsecond)
@@ -41,10 +41,10 @@ func TestFC54_RenewalsAreHOTUpdates(t *testing.T) {
 	t.Parallel()
 	// Its own server: a snapshot that autovacuum holds while everything else runs
 	// here would keep pages from being pruned, which says nothing of the schema.
-	db := server(t, pgtest.Options{Settings: map[string]string{"autovacuum": "off"}}).Database(t)
+	db := startServer(t, pgtest.Options{Settings: map[string]string{"autovacuum": "off"}}).Database(t)
 	require.NoError(t, postgres.Migrate(t.Context(), db))
 	s := open(t, db)
-	beats := sessions(t, s, 500)
+	beats := openSessions(t, s, 500)
 	for range 80 {
 		_, err := s.Heartbeat(t.Context(), beats, false)
 		require.NoError(t, err)
@@ -69,8 +69,8 @@ func TestFC54_RenewalsAreHOTUpdates(t *testing.T) {
 func BenchmarkHeartbeat(b *testing.B) {
 	for _, n := range []int{1, 128, 1000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
-			s := open(b, migrated(b))
-			beats := sessions(b, s, n)
+			s := open(b, newMigratedDatabase(b))
+			beats := openSessions(b, s, n)
 			b.ResetTimer()
 			for b.Loop() {
 				if _, err := s.Heartbeat(context.Background(), beats, false); err != nil {

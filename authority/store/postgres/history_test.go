@@ -18,7 +18,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-func server(t *testing.T, opts pgtest.Options) *pgtest.Server {
+func startServer(t *testing.T, opts pgtest.Options) *pgtest.Server {
 	t.Helper()
 	s, err := pgtest.New(t.Context(), opts)
 	require.NoError(t, err)
@@ -26,8 +26,8 @@ func server(t *testing.T, opts pgtest.Options) *pgtest.Server {
 	return s
 }
 
-// raise gives scope the next epoch in one acknowledged transaction.
-func raise(ctx context.Context, s store.Store, sc scope.Scope) (epoch.Epoch, error) {
+// raiseEpoch gives scope the next epoch in one acknowledged transaction.
+func raiseEpoch(ctx context.Context, s store.Store, sc scope.Scope) (epoch.Epoch, error) {
 	var got epoch.Epoch
 	err := s.Transact(ctx, store.Batch{Scopes: []scope.Scope{sc}}, func(l store.Loaded) (store.Changes, error) {
 		rec := l.Scopes[sc.ID()]
@@ -43,7 +43,7 @@ func raise(ctx context.Context, s store.Store, sc scope.Scope) (epoch.Epoch, err
 // handed out; a column may not.
 func TestFC50_NoEpochIsIssuedTwiceAcrossAKillOfPostgres(t *testing.T) {
 	t.Parallel()
-	pg := server(t, pgtest.Options{})
+	pg := startServer(t, pgtest.Options{})
 	url := pg.Database(t)
 	require.NoError(t, postgres.Migrate(t.Context(), url))
 	sc, err := scope.Parse("acme/environment:prod")
@@ -53,14 +53,14 @@ func TestFC50_NoEpochIsIssuedTwiceAcrossAKillOfPostgres(t *testing.T) {
 	for round := range 3 {
 		s := open(t, url)
 		for range 20 {
-			e, err := raise(t.Context(), s, sc)
+			e, err := raiseEpoch(t.Context(), s, sc)
 			require.NoError(t, err)
 			require.False(t, seen[e], "round %d: epoch %d twice", round, e)
 			require.Greater(t, e, last)
 			seen[e], last = true, e
 		}
 		pg.Kill()
-		_, err := raise(t.Context(), s, sc)
+		_, err := raiseEpoch(t.Context(), s, sc)
 		require.Error(t, err)
 		require.True(t, errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrOutcomeUnknown), "%v", err)
 		require.NoError(t, pg.Start(t.Context()))
@@ -74,14 +74,14 @@ func TestFC50_NoEpochIsIssuedTwiceAcrossAKillOfPostgres(t *testing.T) {
 // pg_control_checkpoint says at that moment is still the old timeline.
 func TestFC98_APromotionIsSeenByTheNextTransaction(t *testing.T) {
 	t.Parallel()
-	primary := server(t, pgtest.Options{})
+	primary := startServer(t, pgtest.Options{})
 	db := primary.Database(t)
 	require.NoError(t, postgres.Migrate(t.Context(), db))
 	before, err := open(t, db).Enlist(t.Context(), store.Incarnation{ID: "I1", Live: time.Minute})
 	require.NoError(t, err)
 
-	standby := server(t, pgtest.Options{Basebackup: primary})
-	followed := standby.URL(databaseOf(t, db))
+	standby := startServer(t, pgtest.Options{Basebackup: primary})
+	followed := standby.URL(databaseName(t, db))
 	s, err := postgres.Open(t.Context(), postgres.Config{URL: followed, MaxTTL: time.Minute})
 	require.NoError(t, err)
 	defer s.Close()
@@ -104,8 +104,8 @@ func TestFC98_APromotionIsSeenByTheNextTransaction(t *testing.T) {
 	require.Greater(t, after.Generation, before.Generation)
 }
 
-// databaseOf is the name of the database in one of pgtest's URLs.
-func databaseOf(t *testing.T, text string) string {
+// databaseName is the name of the database in one of pgtest's URLs.
+func databaseName(t *testing.T, text string) string {
 	t.Helper()
 	u, err := url.Parse(text)
 	require.NoError(t, err)
@@ -125,7 +125,7 @@ func TestSchemaOlderThanTheProgramIsRefusedByName(t *testing.T) {
 // before that one.
 func TestSchemaWithoutTheNewestMigrationIsRefused(t *testing.T) {
 	t.Parallel()
-	db := recordsOf(t, migrated(t))
+	db := recordsOf(t, newMigratedDatabase(t))
 	_, err := db.watch.Exec(t.Context(), `DELETE FROM goose_db_version WHERE version_id = (SELECT max(version_id) FROM goose_db_version)`)
 	require.NoError(t, err)
 	_, err = postgres.Open(t.Context(), postgres.Config{URL: db.url, MaxTTL: time.Minute})

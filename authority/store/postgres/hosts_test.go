@@ -21,10 +21,10 @@ import (
 // is a standby are passed over.
 func TestOfSeveralHostsThePrimaryIsUsed(t *testing.T) {
 	t.Parallel()
-	primary := server(t, pgtest.Options{})
+	primary := startServer(t, pgtest.Options{})
 	url := primary.Database(t)
 	require.NoError(t, postgres.Migrate(t.Context(), url))
-	standby := server(t, pgtest.Options{Basebackup: primary})
+	standby := startServer(t, pgtest.Options{Basebackup: primary})
 	mute, err := net.Listen("tcp", "127.0.0.1:0") // nobody accepts: the kernel connects, and no answer comes
 	require.NoError(t, err)
 	defer mute.Close()
@@ -43,7 +43,7 @@ func TestOfSeveralHostsThePrimaryIsUsed(t *testing.T) {
 	defer s.Close()
 	sc, err := scope.Parse("acme/environment:prod")
 	require.NoError(t, err)
-	_, err = raise(t.Context(), s, sc)
+	_, err = raiseEpoch(t.Context(), s, sc)
 	require.NoError(t, err)
 }
 
@@ -51,12 +51,12 @@ func TestOfSeveralHostsThePrimaryIsUsed(t *testing.T) {
 // another server may be the primary now.
 func TestNoConnectionToAFormerPrimaryIsKept(t *testing.T) {
 	t.Parallel()
-	pg := server(t, pgtest.Options{})
+	pg := startServer(t, pgtest.Options{})
 	url := pg.Database(t)
 	require.NoError(t, postgres.Migrate(t.Context(), url))
 	s := open(t, url)
 	inside := make(chan struct{})
-	ended := occupy(t, s, inside) // one connection each
+	ended := occupyPool(t, s, inside) // one connection each
 	close(inside)
 	for range cap(ended) {
 		require.NoError(t, <-ended)
@@ -83,7 +83,7 @@ func TestNoConnectionToAFormerPrimaryIsKept(t *testing.T) {
 	defer tick.Stop()
 	for err == nil { // until the server has read its configuration
 		<-tick.C
-		_, err = raise(t.Context(), s, sc)
+		_, err = raiseEpoch(t.Context(), s, sc)
 	}
 	require.ErrorIs(t, err, store.ErrUnavailable)
 	kept := func(pid int32) bool { return slices.Contains(former, pid) }

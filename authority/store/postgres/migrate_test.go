@@ -15,7 +15,7 @@ import (
 func TestAnOlderDumpThatWasRestoredOverANewerSchemaIsMigrated(t *testing.T) {
 	t.Parallel()
 	const releasedSchema = 9
-	url := migrated(t)
+	url := newMigratedDatabase(t)
 	db, err := sql.Open("pgx", url)
 	require.NoError(t, err)
 	defer db.Close()

@@ -40,7 +40,7 @@ func BenchmarkNotify(b *testing.B) {
 	}
 	for _, w := range ways {
 		b.Run(w.name, func(b *testing.B) {
-			cfg, err := pgxpool.ParseConfig(migrated(b))
+			cfg, err := pgxpool.ParseConfig(newMigratedDatabase(b))
 			require.NoError(b, err)
 			cfg.MaxConns = writers
 			pool, err := pgxpool.NewWithConfig(context.Background(), cfg)

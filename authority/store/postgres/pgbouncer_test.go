@@ -41,11 +41,11 @@ func TestPgBouncerInSessionModeWorksToo(t *testing.T) {
 
 func harnessBehind(t *testing.T, start func(testing.TB, uint16) int) func(testing.TB) storetest.DB {
 	t.Helper()
-	cfg, err := pgx.ParseConfig(migrated(t))
+	cfg, err := pgx.ParseConfig(newMigratedDatabase(t))
 	require.NoError(t, err)
 	port := start(t, cfg.Port)
 	return func(t testing.TB) storetest.DB {
-		db := migrated(t)
+		db := newMigratedDatabase(t)
 		behind := strings.Replace(db, fmt.Sprintf(":%d/", cfg.Port), fmt.Sprintf(":%d/", port), 1)
 		return pooled{direct: recordsOf(t, db), pooler: behind}
 	}

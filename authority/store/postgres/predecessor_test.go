@@ -21,7 +21,7 @@ func TestEpoch3_EachQuickRestartOfTheOnlyReplicaRaisesTheGeneration(t *testing.T
 	}
 }
 
-// A replica that lives would take a raise for a cut of the history.
+// A replica that lives would take a raise for a data loss.
 func TestEpoch3_NoStartRaisesTheGenerationBesideALiveReplica(t *testing.T) {
 	t.Parallel()
 	elsewhere := func(r restorable) restorable {

@@ -26,7 +26,7 @@ type restorable struct {
 
 func newRestorable(t *testing.T) restorable {
 	t.Helper()
-	r := restorable{t: t, url: migrated(t), markerPath: filepath.Join(t.TempDir(), "memory", "postgres.json")}
+	r := restorable{t: t, url: newMigratedDatabase(t), markerPath: filepath.Join(t.TempDir(), "memory", "postgres.json")}
 	var err error
 	r.conn, err = pgx.Connect(t.Context(), r.url)
 	require.NoError(t, err)
@@ -55,7 +55,7 @@ func (r restorable) grant(s store.Store) error {
 	r.t.Helper()
 	sc, err := scope.Parse("acme/environment:prod")
 	require.NoError(r.t, err)
-	_, err = raise(r.t.Context(), s, sc)
+	_, err = raiseEpoch(r.t.Context(), s, sc)
 	return err
 }
 

@@ -55,7 +55,7 @@ func (w *wire) carry(client net.Conn) {
 // behindWire opens a store over a wire to a fresh database.
 func behindWire(t *testing.T) (*postgres.Store, *wire) {
 	t.Helper()
-	url := migrated(t)
+	url := newMigratedDatabase(t)
 	cfg, err := pgx.ParseConfig(url)
 	require.NoError(t, err)
 	w := &wire{target: fmt.Sprintf("127.0.0.1:%d", cfg.Port)}
@@ -78,9 +78,9 @@ func behindWire(t *testing.T) (*postgres.Store, *wire) {
 	return s, w
 }
 
-// occupy begins a transaction on every connection of the pool but one, and returns when
+// occupyPool begins a transaction on every connection of the pool but one, and returns when
 // all of them are inside. Each goes on when inside is closed, and reports its error.
-func occupy(t *testing.T, s *postgres.Store, inside <-chan struct{}) <-chan error {
+func occupyPool(t *testing.T, s *postgres.Store, inside <-chan struct{}) <-chan error {
 	t.Helper()
 	entered, ended := make(chan struct{}), make(chan error, 3)
 	for i := range cap(ended) {
@@ -106,9 +106,9 @@ func TestFC20_AHeartbeatSurvivesConnectionsThatDiedSilently(t *testing.T) {
 	t.Parallel()
 	s, w := behindWire(t)
 	defer s.Close()
-	beats := sessions(t, s, 3)
+	beats := openSessions(t, s, 3)
 	inside := make(chan struct{})
-	ended := occupy(t, s, inside)
+	ended := occupyPool(t, s, inside)
 	_, err := s.Heartbeat(t.Context(), beats, false) // on the one that is left
 	require.NoError(t, err)
 	w.Forget()
@@ -135,7 +135,7 @@ func TestFC20_ATransactionSurvivesConnectionsThatDiedSilently(t *testing.T) {
 	s, w := behindWire(t)
 	defer s.Close()
 	inside := make(chan struct{})
-	ended := occupy(t, s, inside)
+	ended := occupyPool(t, s, inside)
 	close(inside)
 	for range cap(ended) {
 		require.NoError(t, <-ended)
@@ -143,7 +143,7 @@ func TestFC20_ATransactionSurvivesConnectionsThatDiedSilently(t *testing.T) {
 	w.Forget()
 	sc, err := scope.Parse("acme/environment:prod")
 	require.NoError(t, err)
-	_, err = raise(t.Context(), s, sc)
+	_, err = raiseEpoch(t.Context(), s, sc)
 	require.NoError(t, err)
 }
 
@@ -152,7 +152,7 @@ func TestAStoreClosesOverConnectionsThatDiedSilently(t *testing.T) {
 	t.Parallel()
 	s, w := behindWire(t)
 	inside := make(chan struct{})
-	ended := occupy(t, s, inside)
+	ended := occupyPool(t, s, inside)
 	w.Forget()
 	close(inside)
 	read := make(chan error, 1)
