@@ -169,9 +169,9 @@ func statusCommand(environ []string) *cobra.Command {
 			if err != nil {
 				return fmt.Errorf("ask sidecar: %w", err)
 			}
-			return redact.Print(cmd.Flags(), cmd.OutOrStdout(), text)
+			return redact.PrintStatus(cmd.Flags(), cmd.OutOrStdout(), text)
 		}}
-	redact.Declare(cmd.Flags())
+	redact.AddFlag(cmd.Flags())
 	cmd.Flags().StringVar(&socket, "socket", places.StatusSocket,
 		"the sidecar's socket. Otherwise FORGEYARD_SOCKET, the socket of the packaged unit, this one or that of your own sidecar, in this order")
 	return cmd

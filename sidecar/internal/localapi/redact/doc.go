@@ -1,4 +1,4 @@
-// Package redact keeps hold keys out of a status that a person reads, and may paste into a ticket.
+// Package redact keeps hold keys out of a status that an operator reads, and may paste into a ticket.
 //
 // Guarantees: on a terminal, or with --hold-keys=false, no key is printed, neither by itself nor in
 // a base URL (TestStatusHidesKeysOnATerminalAndOnRequest of the command).

@@ -37,10 +37,10 @@ func Command(a *cli.App) *cobra.Command {
 			if err := a.Local(func(c pb.LocalServiceClient) error { return printStatus(cmd.Context(), &buffered, c) }); err != nil {
 				return err
 			}
-			return redact.Print(cmd.Flags(), a.Out, text.Bytes())
+			return redact.PrintStatus(cmd.Flags(), a.Out, text.Bytes())
 		}}
 	shown.Flags().Var(&wait, "wait", "how long to wait for a sidecar that starts, until the authority has confirmed its session (default: not at all)")
-	redact.Declare(shown.Flags())
+	redact.AddFlag(shown.Flags())
 	cmd.AddCommand(shown)
 	return cmd
 }
