@@ -20,7 +20,7 @@ type Info struct {
 	Modified bool   // the checkout differed from Revision
 }
 
-// recorded is read once: the answer cannot change while the program runs.
+// recorded is read once: the result cannot change while the program runs.
 var recorded = sync.OnceValue(func() Info {
 	read, ok := debug.ReadBuildInfo()
 	if !ok {
@@ -47,14 +47,14 @@ func From(b *debug.BuildInfo) Info {
 		}
 	}
 	if i.Revision == Unknown {
-		i.Revision = fromPseudoVersion(i.Version)
+		i.Revision = revisionFromPseudoVersion(i.Version)
 	}
 	return i
 }
 
-// fromPseudoVersion is the revision that ends a version without a tag, which is
+// revisionFromPseudoVersion is the revision that ends a version without a tag, which is
 // all that `go install module@revision` records.
-func fromPseudoVersion(version string) string {
+func revisionFromPseudoVersion(version string) string {
 	version, _, _ = strings.Cut(version, "+")
 	last := version[strings.LastIndexByte(version, '-')+1:]
 	if len(last) != shortRevision || strings.Trim(last, "0123456789abcdef") != "" {
@@ -74,6 +74,6 @@ func (i Info) String() string {
 	return i.Version + " (" + i.Revision + ")"
 }
 
-// Software names a program and its build, as peers and people see it:
+// Software names a program and its build, as peers and users see it:
 // forgeyard-sidecar/v1.4.0 (37d9ffe31a2b).
 func Software(program string) string { return program + "/" + Read().String() }

@@ -1,4 +1,4 @@
-// Package buildinfo tells which build a program is.
+// Package buildinfo reports which build a program is.
 //
 // The go command records the version of the module, the revision and whether
 // the checkout had other changes. No variable is set at link time, so every way
