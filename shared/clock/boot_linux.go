@@ -11,13 +11,13 @@ import (
 	"github.com/forgeyard/concurrency/shared/boottime"
 )
 
-func (system) Boot() boottime.Instant { return boottime.Instant(read(unix.CLOCK_BOOTTIME)) }
+func (system) Boot() boottime.Instant { return boottime.Instant(readClockNanos(unix.CLOCK_BOOTTIME)) }
 
-func (system) Mono() time.Duration { return time.Duration(read(unix.CLOCK_MONOTONIC)) }
+func (system) Mono() time.Duration { return time.Duration(readClockNanos(unix.CLOCK_MONOTONIC)) }
 
-// read returns nanoseconds. The call fails only for a clock that the kernel
+// readClockNanos returns nanoseconds. The call fails only for a clock that the kernel
 // lacks; then zero makes every deadline look far, so it must not be hidden.
-func read(id int32) int64 {
+func readClockNanos(id int32) int64 {
 	var ts unix.Timespec
 	if err := unix.ClockGettime(id, &ts); err != nil {
 		panic("clock: read clock " + fmt.Sprint(id) + ": " + err.Error())

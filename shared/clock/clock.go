@@ -8,7 +8,7 @@ import (
 
 // Clock reads time. Implementations are safe for concurrent use.
 type Clock interface {
-	// Now is the wall clock: for people, and for the embedded store.
+	// Now is the wall clock: for users, and for the embedded store.
 	Now() time.Time
 	// Boot is CLOCK_BOOTTIME. It allocates nothing.
 	Boot() boottime.Instant

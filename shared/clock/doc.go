@@ -9,11 +9,11 @@
 // WatchSteps says at once that the wall clock was set or the machine woke up, so
 // that nobody waits for a timer to compare the clocks (TestFC24_AStepOfTheWallClockIsNoticedAtOnce).
 //
-// Elsewhere than on Linux the package has what the command for people needs, the
+// Elsewhere than on Linux the package has what the command for users needs, the
 // wall clock and timers. Boot and Mono panic there.
 //
 // Steady is the time for deleting old records. It follows a wall clock that was put ahead
 // only after a day (TestAStepAheadMakesNothingOldForADay).
 //
-// Not promised: that boottime counts a pause of the hypervisor.
+// Not guaranteed: that boottime counts a pause of the hypervisor.
 package clock

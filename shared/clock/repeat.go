@@ -5,34 +5,34 @@ import (
 	"time"
 )
 
-// Repeat calls look after first, and again after each pause that look returns, until it returns 0.
-// With the system's clock no goroutine waits meanwhile, so a look that is stopped in time costs
-// little. stop blocks while look runs, and look must not call it.
-func Repeat(c Clock, first time.Duration, look func() time.Duration) (stop func()) {
-	r := &repeater{clock: c, look: look}
+// Repeat calls poll after first, and again after each pause that poll returns, until it returns 0.
+// With the system's clock no goroutine waits meanwhile, so a poll that is stopped in time costs
+// little. stop blocks while poll runs, and poll must not call it.
+func Repeat(c Clock, first time.Duration, poll func() time.Duration) (stop func()) {
+	r := &repeater{clock: c, poll: poll}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.cancel = after(c, first, r.run)
+	r.cancel = afterFunc(c, first, r.pollAndReschedule)
 	return r.stop
 }
 
 type repeater struct {
 	clock Clock
-	look  func() time.Duration
+	poll  func() time.Duration
 
 	mu     sync.Mutex
 	cancel func() bool // nil after the end
 }
 
-func (r *repeater) run() {
+func (r *repeater) pollAndReschedule() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.cancel == nil {
 		return
 	}
 	r.cancel = nil
-	if pause := r.look(); pause > 0 {
-		r.cancel = after(r.clock, pause, r.run)
+	if pause := r.poll(); pause > 0 {
+		r.cancel = afterFunc(r.clock, pause, r.pollAndReschedule)
 	}
 }
 
@@ -45,8 +45,8 @@ func (r *repeater) stop() {
 	}
 }
 
-// after is time.AfterFunc for any Clock. Call cancel at most once.
-func after(c Clock, d time.Duration, f func()) (cancel func() bool) {
+// afterFunc is time.AfterFunc for any Clock. Call cancel at most once.
+func afterFunc(c Clock, d time.Duration, f func()) (cancel func() bool) {
 	if _, ok := c.(system); ok {
 		return time.AfterFunc(d, f).Stop
 	}

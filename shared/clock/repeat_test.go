@@ -15,17 +15,17 @@ func TestRepeatLooksUntilItEndsOrIsStopped(t *testing.T) {
 	type other struct{ clock.Clock }
 	for _, c := range []clock.Clock{clock.System(), other{clock.System()}} {
 		synctest.Test(t, func(t *testing.T) {
-			start, looks := time.Now(), make(chan time.Duration, 10)
-			look := func() time.Duration {
-				looks <- time.Since(start)
+			start, polls := time.Now(), make(chan time.Duration, 10)
+			poll := func() time.Duration {
+				polls <- time.Since(start)
 				return 3*time.Second - time.Since(start)
 			}
-			clock.Repeat(c, time.Minute, look)()
-			stop := clock.Repeat(c, time.Second, look)
+			clock.Repeat(c, time.Minute, poll)()
+			stop := clock.Repeat(c, time.Second, poll)
 			<-time.After(time.Hour)
 			stop()
-			require.Len(t, looks, 2)
-			require.Equal(t, []time.Duration{time.Second, 3 * time.Second}, []time.Duration{<-looks, <-looks})
+			require.Len(t, polls, 2)
+			require.Equal(t, []time.Duration{time.Second, 3 * time.Second}, []time.Duration{<-polls, <-polls})
 		})
 	}
 }

@@ -24,7 +24,7 @@ func WatchSteps(ctx context.Context, f func()) error {
 	}
 	timer := os.NewFile(uintptr(fd), "timerfd")
 	defer timer.Close()
-	if err := armStep(timer); err != nil {
+	if err := armClockStepTimer(timer); err != nil {
 		return fmt.Errorf("watch wall clock: %w", err)
 	}
 	stop := context.AfterFunc(ctx, func() { timer.Close() })
@@ -39,16 +39,16 @@ func WatchSteps(ctx context.Context, f func()) error {
 			return fmt.Errorf("watch wall clock: %w", err)
 		}
 		// Armed first: a step after this one is not missed.
-		if err := armStep(timer); err != nil && ctx.Err() == nil {
+		if err := armClockStepTimer(timer); err != nil && ctx.Err() == nil {
 			return fmt.Errorf("watch wall clock: %w", err)
 		}
 		f()
 	}
 }
 
-// armStep makes the next read fail with ECANCELED when the clock is set
+// armClockStepTimer makes the next read fail with ECANCELED when the clock is set
 // (timerfd_create(2), TFD_TIMER_CANCEL_ON_SET).
-func armStep(timer *os.File) error {
+func armClockStepTimer(timer *os.File) error {
 	raw, err := timer.SyscallConn()
 	if err != nil {
 		return err
