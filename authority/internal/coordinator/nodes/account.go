@@ -16,9 +16,9 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// Report stores what a node says of effects that are or were open. What names
-// no lease of that node is left out, and what is under a scope of another tenant or
-// one whose policy asks nobody what an unclean end left.
+// Report stores a node's report of effects that are or were open. It skips those that name no lease
+// of that node, and those under a scope of another tenant or of one whose policy ignores what an
+// unclean end left.
 func (c *Coordinator) Report(ctx context.Context, caller Caller, effects []effect.Effect) error {
 	if err := input.Effects(effects); err != nil {
 		return err
@@ -30,7 +30,7 @@ func (c *Coordinator) Report(ctx context.Context, caller Caller, effects []effec
 }
 
 // Confirm records an effect that is about to be sent; without Claimed as the
-// answer's code it must not be sent (policy confirm: per-effect).
+// response's code it must not be sent (policy confirm: per-effect).
 func (c *Coordinator) Confirm(ctx context.Context, caller Caller, r Ref, e effect.Effect) (lease.Answer, error) {
 	if err := input.Effects([]effect.Effect{e}); err != nil {
 		return lease.Answer{}, err
@@ -38,7 +38,7 @@ func (c *Coordinator) Confirm(ctx context.Context, caller Caller, r Ref, e effec
 	if err := c.cfg.Engine.CheckRenewalsAllowed(); err != nil {
 		return lease.Answer{}, err
 	}
-	ok, err := c.cfg.Store.Confirm(ctx, store.Confirmation{Ref: r.lease(), Node: caller.Node, Effect: e})
+	ok, err := c.cfg.Store.Confirm(ctx, store.Confirmation{Ref: r.toLeaseRef(), Node: caller.Node, Effect: e})
 	if err != nil {
 		return lease.Answer{}, fmt.Errorf("confirm effect: %w", err)
 	}
@@ -51,7 +51,7 @@ func (c *Coordinator) Confirm(ctx context.Context, caller Caller, r Ref, e effec
 	return lease.Answer{Code: lease.Claimed, Epoch: r.Epoch}, nil
 }
 
-// Account is the word of a node on a lease of its own that ended without a
+// Account is the report of a node on a lease of its own that ended without a
 // receipt; it may reopen the scope.
 func (c *Coordinator) Account(ctx context.Context, caller Caller, r Ref, q lease.Quiescence) (lease.Answer, bool, error) {
 	if err := input.Quiescence(q); err != nil {
@@ -61,7 +61,7 @@ func (c *Coordinator) Account(ctx context.Context, caller Caller, r Ref, q lease
 	for i, e := range q.Left {
 		ids[i] = e.ID
 	}
-	return c.onScope(ctx, caller, r.Request, r.Scope, coordinator.Digest("account", []any{r.Session, r.Scope, r.Lease, r.Epoch, q.Unknown, ids}),
+	return c.runScopeCommand(ctx, caller, r.Request, r.Scope, coordinator.Digest("account", []any{r.Session, r.Scope, r.Lease, r.Epoch, q.Unknown, ids}),
 		func(s scope.Scope) decide.Action {
 			return decide.Account(s, lease.AccountRequest{
 				Session: r.Session, Nonce: r.Nonce, Lease: r.Lease, Epoch: r.Epoch, Quiescence: q,
@@ -78,13 +78,13 @@ func (c *Coordinator) Resolve(ctx context.Context, caller Caller, r Ref, found c
 	if former, ok := coordinator.ToFormerFinding(found); ok {
 		sum = sum.WithFormer([]any{r.Session, r.Scope, r.Lease, r.Epoch, former})
 	}
-	said := lease.ResolveRequest{Ref: r.lease(), Resolutions: found.Resolutions, Reopen: found.Reopen, Seen: found.Seen}
+	request := lease.ResolveRequest{Ref: r.toLeaseRef(), Resolutions: found.Resolutions, Reopen: found.Reopen, Seen: found.Seen}
 	if s, err := scope.Parse(r.Scope); err == nil && access.NodeMay(caller.Node, caller.Tenants, s) == nil {
-		if err := c.core.AddSilent(ctx, s, &said); err != nil {
+		if err := c.core.AddSilent(ctx, s, &request); err != nil {
 			return lease.Answer{}, false, err
 		}
 	}
-	return c.onScope(ctx, caller, r.Request, r.Scope, sum, func(s scope.Scope) decide.Action { return decide.Resolve(s, said) })
+	return c.runScopeCommand(ctx, caller, r.Request, r.Scope, sum, func(s scope.Scope) decide.Action { return decide.Resolve(s, request) })
 }
 
 // Evidence is what a node's controller needs to reconcile a scope.
@@ -115,13 +115,13 @@ func (c *Coordinator) BlockedFor(ctx context.Context, caller Caller, kinds []str
 			patterns = append(patterns, "*/"+string(kind)+":*")
 		}
 	}
-	return c.blockedWhere(ctx, caller, lease.Reconcile, store.Selection{patterns}, func(s scope.Scope) bool { return slices.Contains(kinds, string(s.Kind())) })
+	return c.listAndWatchBlocked(ctx, caller, lease.Reconcile, store.Selection{patterns}, func(s scope.Scope) bool { return slices.Contains(kinds, string(s.Kind())) })
 }
 
-// blockedWhere lists up to MaxRows blocked scopes that the caller looks after, and wakes it for such
-// scopes from now on. Closed scopes that are not its business do not count. within narrows what is
+// listAndWatchBlocked lists up to MaxRows blocked scopes that the caller handles, and wakes it for such
+// scopes from now on. Closed scopes that it does not handle do not count. within narrows what is
 // read, and must select every scope that of accepts.
-func (c *Coordinator) blockedWhere(ctx context.Context, caller Caller, purpose lease.Purpose, within store.Selection, of func(scope.Scope) bool) (found []lease.Record, err error) {
+func (c *Coordinator) listAndWatchBlocked(ctx context.Context, caller Caller, purpose lease.Purpose, within store.Selection, of func(scope.Scope) bool) (found []lease.Record, err error) {
 	wants := func(s scope.Scope) bool {
 		return of(s) && access.NodeMay(caller.Node, caller.Tenants, s) == nil && c.cfg.NodeGrants.MayAcquire(caller.Node, s) == nil
 	}

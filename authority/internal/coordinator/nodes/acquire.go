@@ -25,13 +25,13 @@ const MaxAsks = lease.MaxScopes
 // Acquisition asks for a scope, or for several at once.
 type Acquisition struct {
 	Request
-	ID      string // ULID; one that is known already asks nothing twice
+	ID      string // ULID; a request with a known id is not made twice
 	Asks    []Ask
 	Holder  lease.Holder
 	Origin  lease.Origin  // not part of the command's digest
 	Purpose lease.Purpose // empty: work
 
-	Wait      time.Duration // 0: answered at once
+	Wait      time.Duration // 0: it does not wait
 	Waited    time.Duration // since its job first asked; not part of the digest
 	Patient   bool          // it waits for a closed scope too
 	Mode      lease.Mode    // empty: the policy's
@@ -43,7 +43,7 @@ type Acquisition struct {
 	KeepFor   time.Duration // that its release will ask for; checked here, and not stored
 	IfKept    bool          // refused unless each scope is kept for Lineage
 	Live      bool          // a grant may be live without a claim; not part of the digest
-	Override  string        // why no freeze holds for it; empty: they do
+	Override  string        // the reason for overriding freezes; empty: they apply
 	GivesUp   []GiveUp      // ended when, and only when, the request is granted
 }
 
@@ -74,37 +74,37 @@ func (c *Coordinator) PlanAcquire(caller Caller, r Acquisition) Plan {
 	if r.Purpose == "" {
 		r.Purpose = lease.Work
 	}
-	if err := r.check(); err != nil {
-		return failed(err)
+	if err := r.validate(); err != nil {
+		return errorPlan(err)
 	}
-	w, wait, err := c.resolve(caller, r)
+	w, wait, err := c.buildWaiter(caller, r)
 	var foreign *access.ForeignTenantError
-	var unfit *policy.InvalidError
+	var invalid *policy.InvalidError
 	switch {
 	case errors.As(err, &foreign):
-		return answered(coordinator.Refuse(ForeignTenant, err.Error()))
-	case err != nil && !errors.As(err, &unfit):
-		return failed(err)
+		return resultPlan(coordinator.Refuse(ForeignTenant, err.Error()))
+	case err != nil && !errors.As(err, &invalid):
+		return errorPlan(err)
 	}
 	id, err := c.core.Identify(caller.principal(), r.CommandID, r.digests())
 	if err != nil {
-		return answered(coordinator.RefuseCommand(err))
+		return resultPlan(coordinator.RefuseCommand(err))
 	}
-	if unfit != nil { // answered as a command: a repeat gets its first answer, whatever the policies say by then (I7)
-		return Plan{command: new(id.WithAction(decide.RejectInvalid(w, unfit.Error())))}
+	if invalid != nil { // rejected as a command, so that a retry gets the first response, whatever the policies say by then (I7)
+		return Plan{command: new(id.WithAction(decide.RejectInvalid(w, invalid.Error())))}
 	}
 	s := decide.Submission{Waiter: w, Nonce: r.Nonce, Wait: wait, Waited: min(r.Waited, lease.MaxWait), Patient: r.Patient}
-	if s.GivesUp, err = givesUp(r.GivesUp); err != nil {
-		return failed(err)
+	if s.GivesUp, err = parseGiveUps(r.GivesUp); err != nil {
+		return errorPlan(err)
 	}
-	p := c.submit(caller, id, s)
+	p := c.planWithinQuotas(caller, id, s)
 	if r.IfKept {
 		p.ifKept = new(w)
 	}
 	return p
 }
 
-func givesUp(all []GiveUp) ([]decide.GiveUp, error) {
+func parseGiveUps(all []GiveUp) ([]decide.GiveUp, error) {
 	var out []decide.GiveUp
 	for i, g := range all {
 		sc, err := input.Scope(fmt.Sprintf("gives_up[%d].scope", i), g.Scope)
@@ -112,30 +112,31 @@ func givesUp(all []GiveUp) ([]decide.GiveUp, error) {
 			return nil, err
 		}
 		out = append(out, decide.GiveUp{Scope: sc, ReleaseRequest: lease.ReleaseRequest{
-			Ref: g.lease(), Why: lease.Released, Quiescence: g.Quiescence, Succeeded: g.Succeeded,
+			Ref: g.toLeaseRef(), Why: lease.Released, Quiescence: g.Quiescence, Succeeded: g.Succeeded,
 		}})
 	}
 	return out, nil
 }
 
-// resolve freezes what holds for the request from here on (FC-39).
-func (c *Coordinator) resolve(caller Caller, r Acquisition) (waitqueue.Waiter, time.Duration, error) {
+// buildWaiter resolves the policies of the request. Later changes of the policies do not affect the
+// result (FC-39).
+func (c *Coordinator) buildWaiter(caller Caller, r Acquisition) (waitqueue.Waiter, time.Duration, error) {
 	w := waitqueue.Waiter{
 		ID: r.ID, Session: r.Session, Node: caller.Node, Holder: r.Holder, Origin: r.Origin, Purpose: r.Purpose,
 		Lineage: r.Lineage, Ordinal: r.Ordinal, Heir: r.Heir, Live: r.Live, Rollback: r.Operation.RollsBack(), IfKept: r.IfKept,
 	}
 	wanted := policy.Request{Operation: r.Operation, Mode: r.Mode, Priority: r.Priority, Wait: &r.Wait}
 	asks := map[scope.Scope]Ask{}
-	for i, ask := range r.Asks {
-		s, err := input.Scope(askField(i), ask.Scope)
+	for i, wantedScope := range r.Asks {
+		s, err := input.Scope(scopeFieldName(i), wantedScope.Scope)
 		if err != nil {
 			return w, 0, err
 		}
 		if err := access.NodeMay(caller.Node, caller.Tenants, s); err != nil {
 			return w, 0, err
 		}
-		asks[s] = ask
-		wanted.Asks = append(wanted.Asks, policy.Ask{Scope: s, Units: ask.Units})
+		asks[s] = wantedScope
+		wanted.Asks = append(wanted.Asks, policy.Ask{Scope: s, Units: wantedScope.Units})
 	}
 	found, err := policy.Resolve(c.cfg.Policies.Find, wanted)
 	if err != nil {
@@ -144,24 +145,24 @@ func (c *Coordinator) resolve(caller Caller, r Acquisition) (waitqueue.Waiter, t
 	}
 	w.Mode, w.Priority, w.Supersedable, w.Replaceable = found.Mode, found.Priority, found.Supersedable, found.Replaceable
 	for _, d := range found.Scopes {
-		ask := asks[d.Scope]
+		wantedScope := asks[d.Scope]
 		w.Asks = append(w.Asks, waitqueue.Ask{
-			Scope: d.Scope, Units: d.Units, Lease: ask.Lease, Expected: ask.Expected, Reservation: ask.Reservation, Override: r.Override,
+			Scope: d.Scope, Units: d.Units, Lease: wantedScope.Lease, Expected: wantedScope.Expected, Reservation: wantedScope.Reservation, Override: r.Override,
 			PassFor: d.PassFor,
 		})
 	}
-	return w, found.Wait, c.keepable(r, w)
+	return w, found.Wait, c.checkKeepAllowed(r, w)
 }
 
-func askField(i int) string {
+func scopeFieldName(i int) string {
 	if i == 0 {
 		return "scope"
 	}
 	return fmt.Sprintf("more[%d].scope", i-1)
 }
 
-// check says what is wrong with the request before anything is looked up.
-func (r Acquisition) check() error {
+// validate checks the fields that need no lookup.
+func (r Acquisition) validate() error {
 	if !slices.Contains([]lease.Purpose{lease.Work, lease.Reconcile, lease.Clean}, r.Purpose) {
 		return &input.Error{Field: "purpose", Value: input.Clip(string(r.Purpose)), Problem: "must be work, reconcile or clean"}
 	}
@@ -203,7 +204,7 @@ func (r Acquisition) check() error {
 	return cmp.Or(input.Holder(r.Holder), input.Origin(r.Origin), r.checkKeep())
 }
 
-// Cancel ends the waiting of a request of the caller's session.
+// Cancel removes a request of the caller's session from its queues.
 func (c *Coordinator) Cancel(ctx context.Context, caller Caller, r Request, request string, texts []string) (lease.Answer, bool, error) {
 	if err := input.ULID("request", request); err != nil {
 		return lease.Answer{}, false, err

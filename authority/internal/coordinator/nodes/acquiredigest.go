@@ -31,7 +31,7 @@ func (r Acquisition) digests() coordinator.Digests {
 
 func (r Acquisition) digestFields(givesUp any) []any {
 	fields := []any{r.Session, r.Asks, r.Holder, r.Purpose, r.ID, r.Mode, r.Priority, r.Ordinal, r.Lineage, r.Operation, r.Heir, r.Override, givesUp}
-	if r.inPipeline() { // any other request keeps the digest that it had without these fields
+	if r.usesKeep() { // any other request keeps the digest that it had without these fields
 		fields = append(fields, r.KeepFor, r.IfKept)
 	}
 	return fields

@@ -13,16 +13,16 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// ErrNodeRevoked says that a person has decided that the node may not act.
+// ErrNodeRevoked says that an operator has revoked or removed the node.
 var ErrNodeRevoked = errors.New(string(lease.NodeRevoked))
 
-// admit records the visit of a node. It returns why the node is refused, or "".
-func (c *Coordinator) admit(ctx context.Context, caller Caller, r Registration) (refusal string, err error) {
+// admitAndRecordVisit records the visit of a node. It returns why the node is refused, or "".
+func (c *Coordinator) admitAndRecordVisit(ctx context.Context, caller Caller, r Registration) (refusal string, err error) {
 	software := r.Software
 	if input.OptionalName("software", software) != nil {
-		software = "unreadable" // for people only, so no reason to refuse the node
+		software = "unreadable" // only displayed, so no reason to reject the node
 	}
-	if refusal, err := c.refusal(ctx, caller); err != nil || refusal != "" {
+	if refusal, err := c.nodeRefusalReason(ctx, caller); err != nil || refusal != "" {
 		return refusal, err
 	}
 	n, err := c.cfg.Store.SeeNode(ctx, store.Visit{
@@ -35,8 +35,8 @@ func (c *Coordinator) admit(ctx context.Context, caller Caller, r Registration) 
 	return n.Refuses(caller.Certificate), nil
 }
 
-// refusal says why the caller is not served; empty: it is.
-func (c *Coordinator) refusal(ctx context.Context, caller Caller) (string, error) {
+// nodeRefusalReason returns why the caller is not served, or "" if it is.
+func (c *Coordinator) nodeRefusalReason(ctx context.Context, caller Caller) (string, error) {
 	named, err := c.cfg.Store.Named(ctx, caller.Node)
 	if err != nil {
 		return "", fmt.Errorf("admit node: %w", err)
@@ -44,10 +44,10 @@ func (c *Coordinator) refusal(ctx context.Context, caller Caller) (string, error
 	return store.Refusal(named, caller.Tenants, caller.Certificate), nil
 }
 
-// admitted checks the node again after its session was created. A revocation that
+// endSessionIfRevoked checks the node again after its session was created. A revocation that
 // came in between is either found here, or finds the session and ends it.
-func (c *Coordinator) admitted(ctx context.Context, caller Caller) (refusal string, err error) {
-	refusal, err = c.refusal(ctx, caller)
+func (c *Coordinator) endSessionIfRevoked(ctx context.Context, caller Caller) (refusal string, err error) {
+	refusal, err = c.nodeRefusalReason(ctx, caller)
 	if err != nil || refusal == "" {
 		return "", err
 	}
@@ -55,9 +55,9 @@ func (c *Coordinator) admitted(ctx context.Context, caller Caller) (refusal stri
 	return refusal, err
 }
 
-// whyRevoked says who revoked the node, and why; as far as that can be read.
-func (c *Coordinator) whyRevoked(ctx context.Context, caller Caller) string {
-	why, err := c.refusal(ctx, caller)
+// revocationReason says who revoked the node and why, as far as that can be read.
+func (c *Coordinator) revocationReason(ctx context.Context, caller Caller) string {
+	why, err := c.nodeRefusalReason(ctx, caller)
 	if err != nil {
 		return err.Error()
 	}

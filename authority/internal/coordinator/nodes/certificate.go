@@ -22,14 +22,14 @@ import (
 var ErrNoIssuer = errors.New("this authority cannot enrol nodes: tls.node_ca_key is not set")
 
 // CertificateExpired is why a node is not served any more on the connection
-// that it opened with a certificate whose time is over.
+// that it opened with a certificate that has expired since.
 const CertificateExpired = "certificate-expired"
 
 // ErrCertificateExpired says the same of a request.
 var ErrCertificateExpired = errors.New(CertificateExpired)
 
-// Expired reports whether the node's certificate has run out since it
-// connected: a connection is worth no longer than what opened it.
+// Expired fails if the node's certificate has expired since it connected. A connection is valid no
+// longer than the certificate that opened it.
 func (c *Coordinator) Expired(caller Caller) error {
 	end := caller.Certificate.ExpiresAt
 	if end.IsZero() || c.cfg.Clock.Now().Before(end) {
@@ -63,7 +63,7 @@ func (c *Coordinator) Enroll(ctx context.Context, token, node string, csrDER []b
 	if err := c.cfg.Issuer.Check(csrDER, node); err != nil {
 		return Enrolment{}, &input.Error{Field: "csr_der", Value: input.Clip(node), Problem: err.Error()}
 	}
-	before, err := c.enrollable(ctx, access.Hash(token), node)
+	before, err := c.checkNodeMayEnrol(ctx, access.Hash(token), node)
 	if err != nil {
 		return Enrolment{}, err
 	}
@@ -72,7 +72,7 @@ func (c *Coordinator) Enroll(ctx context.Context, token, node string, csrDER []b
 		c.metrics.enrolRefused.Inc()
 		return Enrolment{}, err
 	}
-	got, issued, err := c.issue(csrDER, node, spent.Tenants)
+	got, issued, err := c.issueCertificate(csrDER, node, spent.Tenants)
 	if err != nil {
 		return Enrolment{}, err
 	}
@@ -80,15 +80,15 @@ func (c *Coordinator) Enroll(ctx context.Context, token, node string, csrDER []b
 	if err != nil {
 		return Enrolment{}, fmt.Errorf("record enrolment: %w", err)
 	}
-	if refusal := n.Refuses(issued); refusal != "" { // decided meanwhile
+	if refusal := n.Refuses(issued); refusal != "" { // revoked in the meantime
 		return Enrolment{}, fmt.Errorf("%w: %s", ErrNodeRevoked, refusal)
 	}
 	return got, c.recordEnrolment(ctx, spent, before, node)
 }
 
-// enrollable is what is known of a node that wants to enrol. Within a tenant a name means one
+// checkNodeMayEnrol returns the record of a node that wants to enrol. Within a tenant a name means one
 // node: a token for other tenants than it has makes no second one, and does not take its place.
-func (c *Coordinator) enrollable(ctx context.Context, token [32]byte, name string) (store.Node, error) {
+func (c *Coordinator) checkNodeMayEnrol(ctx context.Context, token [32]byte, name string) (store.Node, error) {
 	tokens, err := c.cfg.Store.JoinTokens(ctx)
 	if err != nil {
 		return store.Node{}, err
@@ -129,7 +129,7 @@ func (c *Coordinator) recordEnrolment(ctx context.Context, spent store.JoinToken
 	return nil
 }
 
-func (c *Coordinator) issue(csrDER []byte, node string, tenants []string) (Enrolment, store.Certificate, error) {
+func (c *Coordinator) issueCertificate(csrDER []byte, node string, tenants []string) (Enrolment, store.Certificate, error) {
 	now := c.cfg.Clock.Now()
 	chain, err := c.cfg.Issuer.Issue(csrDER, node, tenants, now)
 	if err != nil {
@@ -142,7 +142,7 @@ func (c *Coordinator) issue(csrDER []byte, node string, tenants []string) (Enrol
 	return Enrolment{Chain: chain, Roots: c.cfg.Issuer.Roots()}, CertificateOf(leaf), nil
 }
 
-// CertificateOf is what is remembered of a node's certificate.
+// CertificateOf is what is stored of a node's certificate.
 func CertificateOf(leaf *x509.Certificate) store.Certificate {
 	return store.Certificate{Issuer: identity.IssuerOf(leaf), IssuedAt: identity.IssuedAt(leaf), ExpiresAt: leaf.NotAfter}
 }
@@ -159,15 +159,15 @@ func (c *Coordinator) RenewCertificate(ctx context.Context, caller Caller, csrDE
 	if err := c.cfg.Issuer.Check(csrDER, caller.Node); err != nil {
 		return Enrolment{}, &input.Error{Field: "csr_der", Value: input.Clip(caller.Node), Problem: err.Error()}
 	}
-	if err := c.mayRenew(ctx, caller); err != nil {
+	if err := c.checkMayRenewCertificate(ctx, caller); err != nil {
 		return Enrolment{}, err
 	}
-	got, issued, err := c.issue(csrDER, caller.Node, caller.Tenants)
+	got, issued, err := c.issueCertificate(csrDER, caller.Node, caller.Tenants)
 	if err != nil {
 		return Enrolment{}, err
 	}
 	// A node that was removed and enrolled anew in the meantime admits what was issued since.
-	if err := c.mayRenew(ctx, caller); err != nil {
+	if err := c.checkMayRenewCertificate(ctx, caller); err != nil {
 		return Enrolment{}, err
 	}
 	c.metrics.renewals.Inc()
@@ -176,8 +176,8 @@ func (c *Coordinator) RenewCertificate(ctx context.Context, caller Caller, csrDE
 	return got, nil
 }
 
-func (c *Coordinator) mayRenew(ctx context.Context, caller Caller) error {
-	refusal, err := c.refusal(ctx, caller)
+func (c *Coordinator) checkMayRenewCertificate(ctx context.Context, caller Caller) error {
+	refusal, err := c.nodeRefusalReason(ctx, caller)
 	if err == nil && refusal != "" {
 		err = fmt.Errorf("%w: %s", ErrNodeRevoked, refusal)
 	}

@@ -22,18 +22,18 @@ func (c *Coordinator) Cleaned(ctx context.Context, caller Caller, r Ref, e Endin
 	if err := input.OptionalText("failed", failed, input.MaxReason); err != nil {
 		return lease.Answer{}, false, err
 	}
-	sum := coordinator.Digest("cleaned", e.digested(r.Session, r.Scope, r.Lease, r.Epoch, e.Quiescence.Unknown, e.Succeeded, failed))
-	return c.onScope(ctx, caller, r.Request, r.Scope, sum, func(s scope.Scope) decide.Action {
-		release := lease.ReleaseRequest{Ref: r.lease(), Why: lease.Released, Quiescence: e.Quiescence, Succeeded: e.Succeeded}
-		return e.keeping(r, decide.Cleaned(s, lease.CleanedRequest{ReleaseRequest: release, Failed: failed}))
+	sum := coordinator.Digest("cleaned", e.digestFields(r.Session, r.Scope, r.Lease, r.Epoch, e.Quiescence.Unknown, e.Succeeded, failed))
+	return c.runScopeCommand(ctx, caller, r.Request, r.Scope, sum, func(s scope.Scope) decide.Action {
+		release := lease.ReleaseRequest{Ref: r.toLeaseRef(), Why: lease.Released, Quiescence: e.Quiescence, Succeeded: e.Succeeded}
+		return e.addKeepToRelease(r, decide.Cleaned(s, lease.CleanedRequest{ReleaseRequest: release, Failed: failed}))
 	})
 }
 
 // MaxPatterns bounds the reset hooks of one node.
 const MaxPatterns = 1000
 
-// mostPatternsOfQuery keeps a query below the depth that SQLite allows an expression.
-const mostPatternsOfQuery = 100
+// maxPatternsPerQuery keeps a query below the depth that SQLite allows an expression.
+const maxPatternsPerQuery = 100
 
 // ToClean lists the blocked scopes that may be opened by a reset hook and that
 // the caller has one for; patterns say of which scopes.
@@ -50,10 +50,10 @@ func (c *Coordinator) ToClean(ctx context.Context, caller Caller, patterns []str
 		canonical[i] = hooks[i].String()
 	}
 	var within store.Selection
-	if 0 < len(hooks) && len(hooks) <= mostPatternsOfQuery {
+	if 0 < len(hooks) && len(hooks) <= maxPatternsPerQuery {
 		within = store.Selection{canonical}
 	}
-	return c.blockedWhere(ctx, caller, lease.Clean, within, func(s scope.Scope) bool {
+	return c.listAndWatchBlocked(ctx, caller, lease.Clean, within, func(s scope.Scope) bool {
 		return c.cfg.Policies.Find(s).Policy.OnUncleanEnd == lease.CleanAfter && hooks.Admit(s)
 	})
 }

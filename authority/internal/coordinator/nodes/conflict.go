@@ -5,9 +5,9 @@ import (
 	"fmt"
 )
 
-// whereabouts tells the two processes of a node conflict apart, by what the one with the session
+// describeConflictHosts tells the two processes of a node conflict apart, by what the one with the session
 // has reported. It returns "" if that is not known.
-func (c *Coordinator) whereabouts(ctx context.Context, caller Caller, address string) string {
+func (c *Coordinator) describeConflictHosts(ctx context.Context, caller Caller, address string) string {
 	named, err := c.cfg.Store.Named(ctx, caller.Node)
 	if err != nil { // the refusal is complete without it
 		return ""

@@ -9,10 +9,10 @@ import (
 
 // Coordinator carries out the requests of nodes. It is safe for concurrent use.
 type Coordinator struct {
-	core    *coordinator.Core
-	cfg     coordinator.Config
-	metrics metrics
-	usuals  usuals
+	core           *coordinator.Core
+	cfg            coordinator.Config
+	metrics        metrics
+	usualDurations usualDurationCache
 }
 
 // New returns the Coordinator of the replica of core. It starts nothing.
@@ -20,7 +20,7 @@ func New(core *coordinator.Core) *Coordinator {
 	return &Coordinator{core: core, cfg: core.Config(), metrics: newMetrics(core.Config().Metrics)}
 }
 
-// StoreNow estimates the store's clock, for people.
+// StoreNow estimates the store's clock, for display.
 func (c *Coordinator) StoreNow() time.Time { return c.cfg.Engine.StoreNow() }
 
 // Caller is a connected node, as its certificate names it.

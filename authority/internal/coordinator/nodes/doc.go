@@ -4,12 +4,12 @@
 //
 // # Guarantees
 //
-//   - Every replica refuses a node that a person has revoked or removed. A registration
+//   - Every replica refuses a node that an operator has revoked or removed. A registration
 //     checks the node before and after its session is created, and so misses no decision.
 //     Heartbeats read the row of the session, renewals and enrolments the row of the node.
 //   - A node can act only within the tenants of its certificate and for its own sessions (I10).
-//   - The usual duration of a scope is read only for requests that wait, and remembered
+//   - The usual duration of a scope is read only for requests that wait, and cached
 //     (TestTheUsualDurationIsReadOnceForEachHolder).
 //
-// Not promised: that a Caller is who it says. The door checks the certificate.
+// Not guaranteed: that a Caller is who it says. The node API checks the certificate.
 package nodes

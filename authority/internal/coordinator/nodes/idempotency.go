@@ -16,21 +16,21 @@ func (c *Coordinator) BeginKey(ctx context.Context, caller Caller, r idempotency
 	if err := input.ULID("attempt", r.Attempt); err != nil {
 		return idempotency.Answer{}, err
 	}
-	return c.onKey(ctx, caller, r.Name, decide.BeginKey(c.core.KeyPolicy(r.Name), r))
+	return c.runKeyAction(ctx, caller, r.Name, decide.BeginKey(c.core.KeyPolicy(r.Name), r))
 }
 
-// CompleteKey tells how an attempt of a node ended.
+// CompleteKey reports how an attempt of a node ended.
 func (c *Coordinator) CompleteKey(ctx context.Context, caller Caller, r idempotency.CompleteRequest) (idempotency.Answer, error) {
-	return c.onKey(ctx, caller, r.Name, decide.CompleteKey(c.core.KeyPolicy(r.Name), r))
+	return c.runKeyAction(ctx, caller, r.Name, decide.CompleteKey(c.core.KeyPolicy(r.Name), r))
 }
 
-// InspectKey tells a node what has become of a request.
+// InspectKey returns the state of a request to a node.
 func (c *Coordinator) InspectKey(ctx context.Context, caller Caller, r idempotency.Caller) (idempotency.Answer, error) {
-	return c.onKey(ctx, caller, r.Name, decide.InspectKey(r))
+	return c.runKeyAction(ctx, caller, r.Name, decide.InspectKey(r))
 }
 
-// onKey runs an action of a node within its tenants (I10).
-func (c *Coordinator) onKey(ctx context.Context, caller Caller, n idempotency.Name, action decide.Action) (idempotency.Answer, error) {
+// runKeyAction runs an action of a node within its tenants (I10).
+func (c *Coordinator) runKeyAction(ctx context.Context, caller Caller, n idempotency.Name, action decide.Action) (idempotency.Answer, error) {
 	if err := n.Check(); err != nil {
 		return idempotency.Answer{}, &input.Error{Field: "name", Value: input.Clip(n.String()), Problem: err.Error()}
 	}

@@ -15,28 +15,28 @@ import (
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-// lookUpWithin bounds the search for the end of a keep. The refusal goes out without it then.
-const lookUpWithin = 2 * time.Second
+// keepLookupTimeout bounds the search for the end of a keep. The refusal goes out without it then.
+const keepLookupTimeout = 2 * time.Second
 
-// inPipeline reports whether the request makes or demands a keep.
-func (r Acquisition) inPipeline() bool { return r.KeepFor != 0 || r.IfKept }
+// usesKeep reports whether the request makes or demands a keep.
+func (r Acquisition) usesKeep() bool { return r.KeepFor != 0 || r.IfKept }
 
-// checkKeep says what is wrong with these two fields before anything is looked up.
+// checkKeep validates KeepFor and IfKept without any lookup.
 func (r Acquisition) checkKeep() error {
 	switch {
 	case r.KeepFor < 0:
 		return &input.Error{Field: "keep_for", Value: r.KeepFor.String(), Problem: "must not be negative"}
-	case r.inPipeline() && r.Lineage == "":
+	case r.usesKeep() && r.Lineage == "":
 		return &input.Error{Field: "lineage", Problem: "must name the pipeline, because keep_for or if_kept is given"}
-	case r.inPipeline() && r.Purpose != lease.Work:
+	case r.usesKeep() && r.Purpose != lease.Work:
 		return &input.Error{Field: "purpose", Value: string(r.Purpose), Problem: "must be work, because keep_for or if_kept is given"}
 	}
 	return nil
 }
 
-// keepable refuses a keep that the policies do not allow, before the job has begun its work.
-func (c *Coordinator) keepable(r Acquisition, w waitqueue.Waiter) error {
-	if !r.inPipeline() {
+// checkKeepAllowed refuses a keep that the policies do not allow, before the job has begun its work.
+func (c *Coordinator) checkKeepAllowed(r Acquisition, w waitqueue.Waiter) error {
+	if !r.usesKeep() {
 		return nil
 	}
 	for _, a := range w.Asks {
@@ -50,7 +50,7 @@ func (c *Coordinator) keepable(r Acquisition, w waitqueue.Waiter) error {
 	return nil
 }
 
-// checkKeep says what is wrong with the keep that an ending asks for.
+// checkKeep validates the keep that a release asks for.
 func (e Ending) checkKeep() error {
 	if e.KeepFor < 0 || e.KeepFor > 0 && e.HandOnTo != "" {
 		return &input.Error{Field: "keep_for", Value: e.KeepFor.String(), Problem: "must not be negative, and must be absent beside hand_on_to"}
@@ -58,16 +58,17 @@ func (e Ending) checkKeep() error {
 	return nil
 }
 
-// digested adds the keep to what names a release. Without one the digest is that of the previous version.
-func (e Ending) digested(fields ...any) []any {
+// digestFields adds the keep to the digested fields of a release. Without one the digest is that of
+// the previous version.
+func (e Ending) digestFields(fields ...any) []any {
 	if e.KeepFor != 0 {
 		return append(fields, e.KeepFor)
 	}
 	return fields
 }
 
-// keeping adds the keep to a release, if it asks for one. The keep gets the id of the command.
-func (e Ending) keeping(r Ref, release decide.Action) decide.Action {
+// addKeepToRelease adds the keep to a release, if it asks for one. The keep gets the id of the command.
+func (e Ending) addKeepToRelease(r Ref, release decide.Action) decide.Action {
 	if e.KeepFor == 0 {
 		return release
 	}
@@ -79,18 +80,18 @@ func (c *Coordinator) GiveBack(ctx context.Context, caller Caller, r Request, te
 	if err := input.Name("lineage", lineage); err != nil {
 		return lease.Answer{}, false, err
 	}
-	return c.onScope(ctx, caller, r, text, coordinator.Digest("give-back", []any{r.Session, text, lineage}), func(s scope.Scope) decide.Action {
+	return c.runScopeCommand(ctx, caller, r, text, coordinator.Digest("give-back", []any{r.Session, text, lineage}), func(s scope.Scope) decide.Action {
 		return decide.GiveBack(s, lease.GiveBackRequest{Session: r.Session, Nonce: r.Nonce, Lineage: lineage})
 	})
 }
 
-// whyNotKept adds to a refusal what has become of the pipeline's keep. No transaction loads ended
+// explainMissingKeep adds to a refusal what has become of the pipeline's keep. No transaction loads ended
 // leases, so it reads them afterwards.
-func (c *Coordinator) whyNotKept(ctx context.Context, w *waitqueue.Waiter, a lease.Answer) lease.Answer {
-	ctx, cancel := context.WithTimeout(ctx, lookUpWithin)
+func (c *Coordinator) explainMissingKeep(ctx context.Context, w *waitqueue.Waiter, a lease.Answer) lease.Answer {
+	ctx, cancel := context.WithTimeout(ctx, keepLookupTimeout)
 	defer cancel()
-	for _, ask := range w.Asks {
-		k, err := c.lastKeep(ctx, ask.Scope, w.Lineage)
+	for _, wantedScope := range w.Asks {
+		k, err := c.findLastKeep(ctx, wantedScope.Scope, w.Lineage)
 		switch {
 		case err != nil:
 			return a
@@ -105,8 +106,8 @@ func (c *Coordinator) whyNotKept(ctx context.Context, w *waitqueue.Waiter, a lea
 	return a
 }
 
-// lastKeep returns the newest keep that a request of this lineage could continue, or the zero lease.
-func (c *Coordinator) lastKeep(ctx context.Context, s scope.Scope, lineage string) (last lease.Lease, err error) {
+// findLastKeep returns the newest keep that a request of this lineage could continue, or the zero lease.
+func (c *Coordinator) findLastKeep(ctx context.Context, s scope.Scope, lineage string) (last lease.Lease, err error) {
 	for _, whole := range lease.Wholes(lineage) {
 		found, err := c.cfg.Store.Leases(ctx, store.LeaseFilter{Scope: s, Holder: lease.Holder{Kind: lease.HolderPipeline, ID: whole}, Ended: true, Limit: 1})
 		if err != nil {

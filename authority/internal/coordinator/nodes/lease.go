@@ -33,7 +33,7 @@ type Ref struct {
 	Epoch epoch.Epoch
 }
 
-func (r Ref) lease() lease.Ref {
+func (r Ref) toLeaseRef() lease.Ref {
 	return lease.Ref{Session: r.Session, Nonce: r.Nonce, Lease: r.Lease, Epoch: r.Epoch}
 }
 
@@ -44,8 +44,8 @@ func (c *Coordinator) Claim(ctx context.Context, caller Caller, r Ref) (lease.An
 
 // PlanClaim prepares Claim.
 func (c *Coordinator) PlanClaim(caller Caller, r Ref) Plan {
-	return c.planOnScope(caller, r.Request, r.Scope, coordinator.Digest("claim", []any{r.Session, r.Scope, r.Lease, r.Epoch}),
-		func(s scope.Scope) decide.Action { return decide.Claim(s, r.lease()) })
+	return c.planScopeCommand(caller, r.Request, r.Scope, coordinator.Digest("claim", []any{r.Session, r.Scope, r.Lease, r.Epoch}),
+		func(s scope.Scope) decide.Action { return decide.Claim(s, r.toLeaseRef()) })
 }
 
 // Renew moves the lease's own limit to extend from now.
@@ -53,8 +53,8 @@ func (c *Coordinator) Renew(ctx context.Context, caller Caller, r Ref, extend ti
 	if extend <= 0 {
 		return lease.Answer{}, false, &input.Error{Field: "extend", Value: extend.String(), Problem: "must be above 0"}
 	}
-	return c.onScope(ctx, caller, r.Request, r.Scope, coordinator.Digest("renew", []any{r.Session, r.Scope, r.Lease, r.Epoch, extend}),
-		func(s scope.Scope) decide.Action { return decide.Renew(s, r.lease(), extend) })
+	return c.runScopeCommand(ctx, caller, r.Request, r.Scope, coordinator.Digest("renew", []any{r.Session, r.Scope, r.Lease, r.Epoch, extend}),
+		func(s scope.Scope) decide.Action { return decide.Renew(s, r.toLeaseRef(), extend) })
 }
 
 // Ending is how a holder ends a lease.
@@ -74,45 +74,45 @@ func (c *Coordinator) Release(ctx context.Context, caller Caller, r Ref, e Endin
 // PlanRelease prepares Release.
 func (c *Coordinator) PlanRelease(caller Caller, r Ref, e Ending) Plan {
 	if e.Why != lease.Released && e.Why != lease.CallerGone {
-		return failed(&input.Error{Field: "why", Value: input.Clip(string(e.Why)), Problem: "must be released or caller-gone"})
+		return errorPlan(&input.Error{Field: "why", Value: input.Clip(string(e.Why)), Problem: "must be released or caller-gone"})
 	}
 	if err := cmp.Or(input.Quiescence(e.Quiescence), e.checkKeep()); err != nil {
-		return failed(err)
+		return errorPlan(err)
 	}
 	if e.HandOnTo != "" {
 		if err := input.ULID("hand_on_to", e.HandOnTo); err != nil {
-			return failed(err)
+			return errorPlan(err)
 		}
 	}
-	sum := coordinator.Digest("release", e.digested(r.Session, r.Scope, r.Lease, r.Epoch, e.Why, e.Quiescence.Unknown, e.Succeeded, e.HandOnTo))
-	return c.planOnScope(caller, r.Request, r.Scope, sum, func(s scope.Scope) decide.Action {
-		release := lease.ReleaseRequest{Ref: r.lease(), Why: e.Why, Quiescence: e.Quiescence, Succeeded: e.Succeeded}
+	sum := coordinator.Digest("release", e.digestFields(r.Session, r.Scope, r.Lease, r.Epoch, e.Why, e.Quiescence.Unknown, e.Succeeded, e.HandOnTo))
+	return c.planScopeCommand(caller, r.Request, r.Scope, sum, func(s scope.Scope) decide.Action {
+		release := lease.ReleaseRequest{Ref: r.toLeaseRef(), Why: e.Why, Quiescence: e.Quiescence, Succeeded: e.Succeeded}
 		if e.HandOnTo != "" {
 			return decide.HandOn(s, release, e.HandOnTo)
 		}
-		return e.keeping(r, decide.Release(s, release))
+		return e.addKeepToRelease(r, decide.Release(s, release))
 	})
 }
 
-// onScope checks what all commands of a session on one scope have in common,
+// runScopeCommand checks what all commands of a session on one scope have in common,
 // and runs the action.
-func (c *Coordinator) onScope(ctx context.Context, caller Caller, r Request, text string, sum coordinator.Digests,
+func (c *Coordinator) runScopeCommand(ctx context.Context, caller Caller, r Request, text string, sum coordinator.Digests,
 	action func(scope.Scope) decide.Action,
 ) (lease.Answer, bool, error) {
-	return c.Run(ctx, c.planOnScope(caller, r, text, sum, action))
+	return c.Run(ctx, c.planScopeCommand(caller, r, text, sum, action))
 }
 
-func (c *Coordinator) planOnScope(caller Caller, r Request, text string, sum coordinator.Digests, action func(scope.Scope) decide.Action) Plan {
+func (c *Coordinator) planScopeCommand(caller Caller, r Request, text string, sum coordinator.Digests, action func(scope.Scope) decide.Action) Plan {
 	s, err := input.Scope("scope", text)
 	if err != nil {
-		return failed(err)
+		return errorPlan(err)
 	}
 	if err := access.NodeMay(caller.Node, caller.Tenants, s); err != nil {
-		return answered(coordinator.Refuse(ForeignTenant, err.Error()))
+		return resultPlan(coordinator.Refuse(ForeignTenant, err.Error()))
 	}
 	id, err := c.core.Identify(caller.principal(), r.CommandID, sum)
 	if err != nil {
-		return answered(coordinator.RefuseCommand(err))
+		return resultPlan(coordinator.RefuseCommand(err))
 	}
 	return Plan{command: new(id.WithAction(action(s)))}
 }

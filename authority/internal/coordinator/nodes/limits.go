@@ -8,12 +8,12 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// submit plans a request within the grants, quotas and rates of its node and tenants. Their
-// refusals are commands too, so that a repeat gets its first answer from any replica (I7).
-func (c *Coordinator) submit(caller Caller, id decide.Command, s decide.Submission) Plan {
-	for _, ask := range s.Waiter.Asks {
-		if denied := c.cfg.NodeGrants.MayAcquire(caller.Node, ask.Scope); denied != nil {
-			return c.deny(id, s, denied)
+// planWithinQuotas plans a request within the grants, quotas and rates of its node and tenants. Their
+// refusals are commands too, so that a retry gets the first response from any replica (I7).
+func (c *Coordinator) planWithinQuotas(caller Caller, id decide.Command, s decide.Submission) Plan {
+	for _, wantedScope := range s.Waiter.Asks {
+		if denied := c.cfg.NodeGrants.MayAcquire(caller.Node, wantedScope.Scope); denied != nil {
+			return c.planDenial(id, s, denied)
 		}
 	}
 	r := quota.Request{Waiter: s.Waiter, NodeTenants: caller.Tenants, Waits: s.Wait > 0 && s.Waiter.Mode != lease.ModeRejectNew}
@@ -32,8 +32,8 @@ func (c *Coordinator) submit(caller Caller, id decide.Command, s decide.Submissi
 	return Plan{command: &cmd, after: func(a lease.Answer, replayed bool, err error) { c.cfg.Quotas.Settle(ticket, a, replayed, err) }}
 }
 
-// deny refuses a request for a scope that no grant of its node covers.
-func (c *Coordinator) deny(id decide.Command, s decide.Submission, why error) Plan {
+// planDenial refuses a request for a scope that no grant of its node covers.
+func (c *Coordinator) planDenial(id decide.Command, s decide.Submission, why error) Plan {
 	refusal := lease.Answer{Code: lease.Rejected, Reason: lease.NotAllowed, Detail: why.Error()}
 	return Plan{command: new(id.WithAction(decide.Limit(s.Waiter, refusal))), after: func(a lease.Answer, replayed bool, _ error) {
 		if a.Reason == lease.NotAllowed && !replayed {

@@ -73,7 +73,7 @@ func (b *limited) request(name string) nodes.Acquisition {
 	}
 }
 
-func (b *limited) asks(r nodes.Acquisition, want lease.Code, why lease.Reason) lease.Answer {
+func (b *limited) acquires(r nodes.Acquisition, want lease.Code, why lease.Reason) lease.Answer {
 	b.t.Helper()
 	a, _, err := b.Acquire(b.t.Context(), b.caller, r)
 	require.NoError(b.t, err)
@@ -105,21 +105,21 @@ func TestI7_NoLimitRefusesARepeatOrTheEndOfALease(t *testing.T) {
 		lease.NotAllowed:    {lease.Rejected, func(b *limited) { b.grants.Replace([]access.NodeGrant{{Match: "n*"}}) }},
 		lease.RateLimited: {lease.Busy, func(b *limited) {
 			b.limit(quota.Rule{Rate: new(1.0)})
-			b.asks(b.request("uses-the-burst"), lease.Acquired, lease.NoReason)
+			b.acquires(b.request("uses-the-burst"), lease.Acquired, lease.NoReason)
 		}},
 	} {
 		t.Run(string(why), func(t *testing.T) {
 			t.Parallel()
 			b := newLimited(t)
 			holder, waiter := b.request("a"), b.request("a")
-			first := b.asks(holder, lease.Acquired, lease.NoReason)
-			b.asks(waiter, lease.Queued, lease.NoReason)
+			first := b.acquires(holder, lease.Acquired, lease.NoReason)
+			b.acquires(waiter, lease.Queued, lease.NoReason)
 			c.limit(b)
-			b.asks(b.request("b"), c.code, why)
+			b.acquires(b.request("b"), c.code, why)
 
-			require.Equal(t, first.Lease.Epoch, b.asks(holder, lease.Acquired, lease.NoReason).Lease.Epoch)
+			require.Equal(t, first.Lease.Epoch, b.acquires(holder, lease.Acquired, lease.NoReason).Lease.Epoch)
 			waiter.CommandID = newID()
-			b.asks(waiter, lease.Queued, lease.NoReason)
+			b.acquires(waiter, lease.Queued, lease.NoReason)
 			b.finishes(first.Lease)
 		})
 	}
@@ -130,8 +130,8 @@ func TestAReleaseMakesRoomInAQuotaAtOnce(t *testing.T) {
 	b := newLimited(t)
 	b.limit(quota.Rule{MaxLeases: new(1)})
 	for range 3 {
-		held := b.asks(b.request("a"), lease.Acquired, lease.NoReason)
-		require.Equal(t, time.Second, b.asks(b.request("b"), lease.Busy, lease.QuotaExceeded).RetryAfter)
+		held := b.acquires(b.request("a"), lease.Acquired, lease.NoReason)
+		require.Equal(t, time.Second, b.acquires(b.request("b"), lease.Busy, lease.QuotaExceeded).RetryAfter)
 		b.finishes(held.Lease)
 	}
 }
@@ -140,14 +140,14 @@ func TestAFullQuotaOfWaitersRefusesOnlyWhatWouldWait(t *testing.T) {
 	t.Parallel()
 	b := newLimited(t)
 	b.limit(quota.Rule{MaxWaiting: new(1)})
-	a, other := b.asks(b.request("a"), lease.Acquired, lease.NoReason), b.asks(b.request("b"), lease.Acquired, lease.NoReason)
-	b.asks(b.request("a"), lease.Queued, lease.NoReason)
+	a, other := b.acquires(b.request("a"), lease.Acquired, lease.NoReason), b.acquires(b.request("b"), lease.Acquired, lease.NoReason)
+	b.acquires(b.request("a"), lease.Queued, lease.NoReason)
 	for _, mode := range []lease.Mode{lease.ModeQueue, lease.ModeCancelPrevious} {
 		busy, free := b.request("b"), b.request(string(mode))
 		busy.Mode, free.Mode = mode, mode
-		require.Equal(t, other.Lease.ID, b.asks(busy, lease.Busy, lease.QuotaExceeded).Holder.Lease)
-		b.asks(free, lease.Acquired, lease.NoReason)
+		require.Equal(t, other.Lease.ID, b.acquires(busy, lease.Busy, lease.QuotaExceeded).Holder.Lease)
+		b.acquires(free, lease.Acquired, lease.NoReason)
 	}
 	b.finishes(a.Lease) // its waiter is granted
-	b.asks(b.request("b"), lease.Queued, lease.NoReason)
+	b.acquires(b.request("b"), lease.Queued, lease.NoReason)
 }

@@ -19,11 +19,13 @@ type Plan struct {
 	err     error
 }
 
-func failed(err error) Plan { return Plan{err: err} }
+func errorPlan(err error) Plan { return Plan{err: err} }
 
-func answered(a lease.Answer, _ bool, err error) Plan { return Plan{answer: a, err: err} }
+func resultPlan(a lease.Answer, _ bool, err error) Plan { return Plan{answer: a, err: err} }
 
-func (p Plan) missesKeep(a lease.Answer) bool { return p.ifKept != nil && a.Reason == lease.NotKept }
+func (p Plan) isRefusedAsNotKept(a lease.Answer) bool {
+	return p.ifKept != nil && a.Reason == lease.NotKept
+}
 
 // Run blocks until the request is decided.
 func (c *Coordinator) Run(ctx context.Context, p Plan) (a lease.Answer, replayed bool, err error) {
@@ -33,8 +35,8 @@ func (c *Coordinator) Run(ctx context.Context, p Plan) (a lease.Answer, replayed
 	if a, replayed, err = c.core.Do(ctx, *p.command); p.after != nil {
 		p.after(a, replayed, err)
 	}
-	if p.missesKeep(a) {
-		a = c.whyNotKept(ctx, p.ifKept, a)
+	if p.isRefusedAsNotKept(a) {
+		a = c.explainMissingKeep(ctx, p.ifKept, a)
 	}
 	return a, replayed, err
 }
@@ -49,8 +51,8 @@ func (c *Coordinator) Send(ctx context.Context, p Plan, done func(a lease.Answer
 		if p.after != nil {
 			p.after(r.Result.Answer, r.Result.Replayed, r.Err)
 		}
-		if p.missesKeep(r.Result.Answer) { // the engine must not wait for a read
-			go func() { done(c.whyNotKept(ctx, p.ifKept, r.Result.Answer), r.Result.Replayed, r.Err) }()
+		if p.isRefusedAsNotKept(r.Result.Answer) { // the engine must not wait for a read
+			go func() { done(c.explainMissingKeep(ctx, p.ifKept, r.Result.Answer), r.Result.Replayed, r.Err) }()
 			return
 		}
 		done(r.Result.Answer, r.Result.Replayed, r.Err)

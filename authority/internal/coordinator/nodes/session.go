@@ -16,13 +16,13 @@ import (
 )
 
 // ReceiptInvalid is the reason of a registration whose receipts this authority
-// never issued to this node: it is not what it says, or its memory is damaged.
+// never issued to this node: it is not what it says, or its stored state is damaged.
 const ReceiptInvalid lease.Reason = "receipt-invalid"
 
 // MaxReceipts bounds the receipts of one registration.
 const MaxReceipts = 1024
 
-// Receipt is what a node brings along of an earlier grant.
+// Receipt is a node's proof of an earlier grant.
 type Receipt struct {
 	Scope string
 	Epoch epoch.Epoch
@@ -40,7 +40,7 @@ type Registration struct {
 	ResumeNonce string
 	Receipts    []Receipt
 	Software    string // program and build of the sidecar
-	Address     string // that it connects from, for people
+	Address     string // that it connects from, for display
 	OneJob      bool   // the sidecar ends with its job
 }
 
@@ -53,7 +53,7 @@ func (c *Coordinator) Register(ctx context.Context, caller Caller, r Registratio
 	if r.TTL < lease.TTLFloor || r.TTL > c.cfg.MaxTTL {
 		return coordinator.Refuse(lease.TTLOutOfBounds, fmt.Sprintf("session ttl %s: must be %s to %s with this authority", r.TTL, lease.TTLFloor, c.cfg.MaxTTL))
 	}
-	witnesses, err := c.verify(caller, r.Receipts)
+	witnesses, err := c.verifyReceipts(caller, r.Receipts)
 	if err != nil {
 		c.metrics.invalidReceipts.Inc()
 		c.cfg.Log.Error("node refused: a receipt was not issued by this authority", zap.String("node", caller.Node), zap.Error(err))
@@ -65,7 +65,7 @@ func (c *Coordinator) Register(ctx context.Context, caller Caller, r Registratio
 	if err != nil {
 		return coordinator.RefuseCommand(err)
 	}
-	if refusal, err := c.admit(ctx, caller, r); err != nil || refusal != "" {
+	if refusal, err := c.admitAndRecordVisit(ctx, caller, r); err != nil || refusal != "" {
 		return c.refuseNode(caller, refusal, err)
 	}
 	a, replayed, err := c.core.Do(ctx, id.WithAction(decide.Register(lease.RegisterRequest{
@@ -77,11 +77,11 @@ func (c *Coordinator) Register(ctx context.Context, caller Caller, r Registratio
 	case err != nil:
 		return a, replayed, err
 	case a.Code == lease.Wait:
-		a.Detail += c.whereabouts(ctx, caller, r.Address)
+		a.Detail += c.describeConflictHosts(ctx, caller, r.Address)
 		c.metrics.nodeConflicts.Inc()
 		c.cfg.Log.Warn("node conflict", zap.String("node", caller.Node), zap.String("detail", a.Detail))
 	case a.Session != nil:
-		if refusal, err := c.admitted(ctx, caller); err != nil || refusal != "" {
+		if refusal, err := c.endSessionIfRevoked(ctx, caller); err != nil || refusal != "" {
 			return c.refuseNode(caller, refusal, err)
 		}
 	}
@@ -101,8 +101,8 @@ func (c *Coordinator) checkRegistration(r Registration) error {
 	return nil
 }
 
-// verify turns receipts into witnesses; only the authority's own word counts.
-func (c *Coordinator) verify(caller Caller, receipts []Receipt) ([]decide.Witness, error) {
+// verifyReceipts turns receipts into witnesses. Only receipts that this authority has sealed count.
+func (c *Coordinator) verifyReceipts(caller Caller, receipts []Receipt) ([]decide.Witness, error) {
 	out := make([]decide.Witness, 0, len(receipts))
 	for i, r := range receipts {
 		s, err := input.Scope(fmt.Sprintf("receipts[%d].scope", i), r.Scope)
@@ -121,28 +121,29 @@ func (c *Coordinator) verify(caller Caller, receipts []Receipt) ([]decide.Witnes
 // Heartbeat renews a session. anew says that the node must register again, with
 // its receipts (DESIGN 5.8): it has applied a set that the store has never had,
 // or the generation has risen since it joined, so that what it was granted may
-// have been forgotten.
+// have been lost.
 func (c *Coordinator) Heartbeat(ctx context.Context, caller Caller, b lease.Beat, joined epoch.Generation) (a lease.Answer, anew bool, err error) {
 	a, err = c.cfg.Engine.Beat(ctx, b)
 	if err != nil {
 		return lease.Answer{}, false, err
 	}
 	if a.Reason == lease.NodeRevoked {
-		a.Detail = c.whyRevoked(ctx, caller)
+		a.Detail = c.revocationReason(ctx, caller)
 		return a, false, nil
 	}
 	if a.Code == lease.Renewed && a.Version.Before(b.Applied) {
 		c.metrics.ahead.Inc()
 		c.cfg.Log.Error("node reports a set ahead of the store", zap.String("node", caller.Node),
 			zap.Uint64("applied", b.Applied.Version), zap.Uint64("stored", a.Version.Version))
-		return lease.Answer{}, true, c.outdate(ctx, b)
+		return lease.Answer{}, true, c.endSessionAheadOfStore(ctx, b)
 	}
 	return a, a.Code == lease.Renewed && a.Version.Generation > joined, nil
 }
 
-// outdate ends a session that is ahead of the store of a site. Receipts have the generations of domains
-// there, so they may never raise that of the sets, and the node would stay ahead for ever.
-func (c *Coordinator) outdate(ctx context.Context, b lease.Beat) error {
+// endSessionAheadOfStore ends a session that is ahead of the store of a site. Receipts have the
+// generations of domains there, so they may never raise that of the sets, and the node would stay
+// ahead for ever.
+func (c *Coordinator) endSessionAheadOfStore(ctx context.Context, b lease.Beat) error {
 	if c.cfg.Engine.Domains().Map() == nil {
 		return nil
 	}

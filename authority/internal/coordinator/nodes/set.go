@@ -40,21 +40,22 @@ func (c *Coordinator) FetchSet(ctx context.Context, caller Caller, session, nonc
 	case s.ID == "" || s.Node != caller.Node || !lease.SameNode(s.Tenants, caller.Tenants):
 		return Set{Refused: lease.SessionUnknown}, nil
 	case s.End == lease.SessionRevoked:
-		return Set{Refused: lease.NodeRevoked, Detail: c.whyRevoked(ctx, caller)}, nil
+		return Set{Refused: lease.NodeRevoked, Detail: c.revocationReason(ctx, caller)}, nil
 	case s.End != lease.SessionOpen:
 		return Set{Refused: lease.SessionEnded}, nil
 	case s.Nonce != nonce:
 		return Set{Refused: lease.WrongNonce}, nil
 	}
 	if known := c.cfg.Engine.History(); got.Version.Generation < known.Generation || got.Identity != known.Identity {
-		// Read before a raise, or from a history that was cut: not to be applied.
-		return Set{}, fmt.Errorf("fetch set: %w", engineStale(c.cfg.Engine.Renew(ctx)))
+		// Read before a raise of the generation, or from a store that has lost data: it must not be
+		// applied.
+		return Set{}, fmt.Errorf("fetch set: %w", orStaleSetError(c.cfg.Engine.Renew(ctx)))
 	}
-	got.Owed = slices.DeleteFunc(got.Owed, func(l lease.Lease) bool { return !access.NodeOf(caller.Tenants, l.Scope.Tenant()) }) // a namesake's
+	got.Owed = slices.DeleteFunc(got.Owed, func(l lease.Lease) bool { return !access.NodeOf(caller.Tenants, l.Scope.Tenant()) }) // of another node with the same name
 	return Set{Set: got, Remaining: c.core.Facts(got.Now).Remaining(s)}, nil
 }
 
-func engineStale(err error) error {
+func orStaleSetError(err error) error {
 	if err != nil {
 		return err
 	}

@@ -14,7 +14,7 @@ import (
 // shownAhead is how many of the requests that go first are named.
 const shownAhead = 3
 
-// Waiting tells a node how a request of its session stands (FC-85).
+// Waiting returns the queue position of a request of the node's session (FC-85).
 func (c *Coordinator) Waiting(ctx context.Context, caller Caller, session, request string) (coordinator.Place, error) {
 	if err := input.ULID("request", request); err != nil {
 		return coordinator.Place{}, err
@@ -26,13 +26,13 @@ func (c *Coordinator) Waiting(ctx context.Context, caller Caller, session, reque
 	if len(found) == 0 || found[0].Session != session || found[0].Node != caller.Node {
 		return coordinator.Place{}, fmt.Errorf("request %s: %w", request, coordinator.ErrNotFound)
 	}
-	return c.place(ctx, c.withDomain(ctx, found[0]))
+	return c.findQueuePosition(ctx, c.parkIfDomainBarred(ctx, found[0]))
 }
 
-// withDomain shows a request as parked while its domain grants nothing. That is not stored, because a
-// sidecar gives up a request that its set lists as parked. A request for a scope that has moved is sent
-// away here: no release may come that serves its queue.
-func (c *Coordinator) withDomain(ctx context.Context, w waitqueue.Waiter) waitqueue.Waiter {
+// parkIfDomainBarred shows a request as parked while its domain grants nothing. That is not stored, because a
+// sidecar gives up a request that its set lists as parked. A request for a scope that has moved is
+// rejected from here: no release may come that serves its queue.
+func (c *Coordinator) parkIfDomainBarred(ctx context.Context, w waitqueue.Waiter) waitqueue.Waiter {
 	f := c.core.Facts(c.cfg.Engine.StoreNow())
 	for _, a := range w.Asks {
 		barred := f.Barred(a.Scope.String(), w.Continues || w.Purpose != lease.Work)
@@ -49,8 +49,8 @@ func (c *Coordinator) withDomain(ctx context.Context, w waitqueue.Waiter) waitqu
 	return w
 }
 
-// place finds the queue that keeps w waiting for longest.
-func (c *Coordinator) place(ctx context.Context, w waitqueue.Waiter) (coordinator.Place, error) {
+// findQueuePosition finds the queue that keeps w waiting for longest.
+func (c *Coordinator) findQueuePosition(ctx context.Context, w waitqueue.Waiter) (coordinator.Place, error) {
 	p := coordinator.Place{Waiter: w}
 	if w.State != waitqueue.Waiting {
 		return p, nil
@@ -65,18 +65,18 @@ func (c *Coordinator) place(ctx context.Context, w waitqueue.Waiter) (coordinato
 		}
 		p.Position, p.Ahead = ahead+1, nil
 		for _, first := range nearest {
-			why := whyFirst(first, w)
+			why := explainServedFirst(first, w)
 			if first.IsSet() && !w.IsSet() && !first.LetsPass(a.Scope, c.cfg.Engine.StoreNow()) {
 				why += ", for a set; see the policy key pass_for"
 			}
 			p.Ahead = append(p.Ahead, coordinator.Ahead{Waiter: first, Scope: a.Scope, Why: why})
 		}
 	}
-	return p, c.heldBy(ctx, &p)
+	return p, c.addHolderInfo(ctx, &p)
 }
 
-// heldBy describes the holder of the first scope that is held, and how long that usually takes.
-func (c *Coordinator) heldBy(ctx context.Context, p *coordinator.Place) error {
+// addHolderInfo sets in p the holder of the first scope that is held, and how long that usually takes.
+func (c *Coordinator) addHolderInfo(ctx context.Context, p *coordinator.Place) error {
 	f := c.core.Facts(c.cfg.Engine.StoreNow())
 	for _, a := range p.Waiter.Asks {
 		view, err := c.cfg.Store.Scope(ctx, a.Scope)
@@ -89,7 +89,7 @@ func (c *Coordinator) heldBy(ctx context.Context, p *coordinator.Place) error {
 				if l.IsKeep() { // how long jobs take says nothing about it
 					return nil
 				}
-				p.Usual, err = c.usuals.of(ctx, c.cfg.Store, &l, len(view.Leases), f.Now)
+				p.Usual, err = c.usualDurations.medianHoldTime(ctx, c.cfg.Store, &l, len(view.Leases), f.Now)
 				return err
 			}
 		}
@@ -97,8 +97,8 @@ func (c *Coordinator) heldBy(ctx context.Context, p *coordinator.Place) error {
 	return nil
 }
 
-// whyFirst says why one is served before another one that waits.
-func whyFirst(first, w waitqueue.Waiter) string {
+// explainServedFirst says why one is served before another one that waits.
+func explainServedFirst(first, w waitqueue.Waiter) string {
 	if first.Continues && !w.Continues {
 		return "a scope was kept for its pipeline"
 	}

@@ -26,21 +26,21 @@ func (p *pastLeases) LastLeases(_ context.Context, scopes []scope.Scope, _ int) 
 
 func TestTheUsualDurationIsReadOnceForEachHolder(t *testing.T) {
 	t.Parallel()
-	var u usuals
+	var u usualDurationCache
 	began := time.Unix(1e9, 0)
 	took := lease.Lease{State: lease.Ended, Purpose: lease.Work, EndReason: lease.Released, AcquiredAt: began, EndedAt: began.Add(time.Hour)}
 	past := &pastLeases{leases: []lease.Lease{took, took}}
-	ask := func(holder string, after, want time.Duration, reads int) {
+	wantedScope := func(holder string, after, want time.Duration, reads int) {
 		t.Helper()
-		got, err := u.of(t.Context(), past, &lease.Lease{ID: holder}, 1, began.Add(after))
+		got, err := u.medianHoldTime(t.Context(), past, &lease.Lease{ID: holder}, 1, began.Add(after))
 		require.NoError(t, err)
 		require.Equal(t, want, got)
 		require.Equal(t, reads, past.reads)
 	}
-	ask("first", 0, 0, 1)
-	ask("first", time.Hour, 0, 1)
+	wantedScope("first", 0, 0, 1)
+	wantedScope("first", time.Hour, 0, 1)
 	past.leases = append(past.leases, took)
-	ask("second", time.Hour, time.Hour, 2)
-	ask("third", time.Hour+usualKept/2, time.Hour, 2)
-	ask("third", time.Hour+usualKept, time.Hour, 3)
+	wantedScope("second", time.Hour, time.Hour, 2)
+	wantedScope("third", time.Hour+usualCacheTTL/2, time.Hour, 2)
+	wantedScope("third", time.Hour+usualCacheTTL, time.Hour, 3)
 }
