@@ -53,7 +53,7 @@ func (m *Manual) Advance(d time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.wall, m.boot, m.mono = m.wall.Add(d), m.boot.Add(d), m.mono+d
-	m.fireLocked()
+	m.fireDueTimersLocked()
 }
 
 // Sleep suspends the machine for d: wall and boottime go on, timers do not.
@@ -63,7 +63,7 @@ func (m *Manual) Sleep(d time.Duration) {
 	m.wall, m.boot = m.wall.Add(d), m.boot.Add(d)
 }
 
-// StepWall sets the wall clock by d, as a person or NTP does.
+// StepWall sets the wall clock by d, as an operator or NTP does.
 func (m *Manual) StepWall(d time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -86,7 +86,7 @@ func (m *Manual) NewTimer(d time.Duration) clock.Timer {
 	return t
 }
 
-func (m *Manual) fireLocked() {
+func (m *Manual) fireDueTimersLocked() {
 	for t := range m.timers {
 		if t.due <= m.mono {
 			delete(m.timers, t)
@@ -117,7 +117,7 @@ func (t *timer) Reset(d time.Duration) {
 	}
 	t.due = t.m.mono + d
 	t.m.timers[t] = true
-	t.m.fireLocked()
+	t.m.fireDueTimersLocked()
 	t.m.armed.Broadcast()
 }
 
