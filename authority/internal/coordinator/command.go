@@ -78,7 +78,7 @@ func RefuseCommand(err error) (lease.Answer, bool, error) {
 func (c *Core) Identify(principal, id string, sum Digests) (decide.Command, error) {
 	cmd := decide.Command{Command: store.Command{ID: id, Principal: principal, Digest: sum.current}, FormerDigest: sum.former}
 	if key, ok := strings.CutPrefix(id, keyPrefix); ok && strings.HasPrefix(principal, access.PersonPrefix) {
-		return cmd, input.Text("idempotency key", key, 4*idempotency.MaxKey)
+		return cmd, input.CheckText("idempotency key", key, 4*idempotency.MaxKey)
 	}
 	if err := checkCommandID(id, c.cfg.Clock.Now(), c.cfg.Retention.Commands); err != nil {
 		return decide.Command{}, err

@@ -76,17 +76,17 @@ func CheckFinding(f Finding) error {
 		return &input.Error{Field: "resolutions", Value: fmt.Sprint(len(f.Resolutions)), Problem: fmt.Sprintf("must be at most %d", input.MaxEffects)}
 	}
 	for i, r := range f.Resolutions {
-		if err := input.Text(fmt.Sprintf("resolutions[%d].seen", i), r.Seen, input.MaxReason); err != nil {
+		if err := input.CheckText(fmt.Sprintf("resolutions[%d].seen", i), r.Seen, input.MaxReason); err != nil {
 			return err
 		}
 	}
 	if len(f.Without) > 0 {
-		if err := input.Text("without_reason", f.Reason, input.MaxReason); err != nil {
+		if err := input.CheckText("without_reason", f.Reason, input.MaxReason); err != nil {
 			return err
 		}
 	}
 	if f.Reopen {
-		return input.Text("seen", f.Seen, input.MaxReason)
+		return input.CheckText("seen", f.Seen, input.MaxReason)
 	}
 	return nil
 }

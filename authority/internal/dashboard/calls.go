@@ -55,7 +55,7 @@ func (d *Dashboard) showResolveKeyForm(r *request) (view, error) {
 func (d *Dashboard) submitResolveKey(r *request) (view, error) {
 	const rerun = "rerun"
 	outcome := r.Value("outcome")
-	if err := input.OneOf("outcome", outcome, []string{"succeeded", "failed", rerun}); err != nil {
+	if err := input.CheckOneOf("outcome", outcome, []string{"succeeded", "failed", rerun}); err != nil {
 		return view{}, err
 	}
 	found := operator.KeyFinding{

@@ -157,7 +157,7 @@ func (d *Dashboard) showOpenUncheckedForm(r *request) (view, error) {
 // submitOpenUnchecked reopens a scope although nobody has checked what its holder left. The same
 // decision would end a lease with that epoch, but the page shows only the epoch of a scope without one.
 func (d *Dashboard) submitOpenUnchecked(r *request) (view, error) {
-	s, err := input.Scope("s", r.Value("s"))
+	s, err := input.ParseScope("s", r.Value("s"))
 	if err != nil {
 		return view{}, err
 	}

@@ -59,7 +59,7 @@ type search string
 
 func (r *request) parseSearch() (search, error) {
 	q := r.Value("q")
-	return search(strings.ToLower(q)), input.OptionalText("q", q, 2*scope.MaxName)
+	return search(strings.ToLower(q)), input.CheckOptionalText("q", q, 2*scope.MaxName)
 }
 
 func (s search) matchesAny(texts ...string) bool {

@@ -49,7 +49,7 @@ func parseAdminPattern(p access.Person, text string) (domain.Pattern, error) {
 
 func checkReason(field string, text *string) error {
 	*text = strings.TrimSpace(*text)
-	return input.Text(field, *text, input.MaxReason)
+	return input.CheckText(field, *text, input.MaxReason)
 }
 
 // checkDomainRequest validates a request, and reads the clock of the other site (S13).

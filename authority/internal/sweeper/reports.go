@@ -113,11 +113,11 @@ func (c *Chores) takeReport(ctx context.Context, r connections.Report, asked tim
 
 // restoreLease writes down the lease of these effects, unless the store has it.
 func (c *Chores) restoreLease(ctx context.Context, node string, left []effect.Effect) error {
-	if err := input.Effects(left); err != nil {
+	if err := input.CheckEffects(left); err != nil {
 		return err
 	}
 	of := left[0]
-	if err := input.ULID("lease", of.Lease); err != nil {
+	if err := input.CheckULID("lease", of.Lease); err != nil {
 		return err
 	}
 	stored, err := c.cfg.Store.Leases(ctx, store.LeaseFilter{Scope: of.Scope, Ended: true})

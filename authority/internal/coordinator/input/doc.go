@@ -3,5 +3,5 @@
 // Guarantees: a refusal is an *Error that names the field, the value and what is allowed.
 // Every store can hold a text that has passed.
 //
-// Not promised: that the caller has the right to name the value.
+// Not guaranteed: that the caller has the right to name the value.
 package input

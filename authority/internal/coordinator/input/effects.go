@@ -10,22 +10,22 @@ import (
 // MaxEffects bounds the effects of one message.
 const MaxEffects = 1000
 
-// Quiescence refuses a malformed statement of what a holder left.
-func Quiescence(q lease.Quiescence) error {
+// CheckQuiescence rejects a malformed statement of what a holder left.
+func CheckQuiescence(q lease.Quiescence) error {
 	if q.Unknown < 0 {
 		return &Error{Field: "unknown_effects", Value: fmt.Sprint(q.Unknown), Problem: "must not be negative"}
 	}
-	return Effects(q.Left)
+	return CheckEffects(q.Left)
 }
 
-// Effects refuses too many effects, and malformed ones.
-func Effects(effects []effect.Effect) error {
+// CheckEffects rejects too many effects, and malformed ones.
+func CheckEffects(effects []effect.Effect) error {
 	if len(effects) > MaxEffects {
 		return &Error{Field: "effects", Value: fmt.Sprint(len(effects)), Problem: fmt.Sprintf("must be at most %d", MaxEffects)}
 	}
 	for i, e := range effects {
 		field := fmt.Sprintf("effects[%d].", i)
-		if err := ULID(field+"id", e.ID); err != nil {
+		if err := CheckULID(field+"id", e.ID); err != nil {
 			return err
 		}
 		if lease.Certainty(e.State) < 0 {
@@ -34,7 +34,7 @@ func Effects(effects []effect.Effect) error {
 		for name, text := range map[string]string{
 			"provider": e.Provider, "operation": e.Operation, "retry_safety": string(e.Safety), "idempotency_key": e.Key, "reason": e.Reason,
 		} {
-			if err := OptionalText(field+name, text, MaxReason); err != nil {
+			if err := CheckOptionalText(field+name, text, MaxReason); err != nil {
 				return err
 			}
 		}

@@ -20,7 +20,7 @@ import (
 // of that node, and those under a scope of another tenant or of one whose policy ignores what an
 // unclean end left.
 func (c *Coordinator) Report(ctx context.Context, caller Caller, effects []effect.Effect) error {
-	if err := input.Effects(effects); err != nil {
+	if err := input.CheckEffects(effects); err != nil {
 		return err
 	}
 	asked := slices.DeleteFunc(slices.Clone(effects), func(e effect.Effect) bool {
@@ -32,7 +32,7 @@ func (c *Coordinator) Report(ctx context.Context, caller Caller, effects []effec
 // Confirm records an effect that is about to be sent; without Claimed as the
 // response's code it must not be sent (policy confirm: per-effect).
 func (c *Coordinator) Confirm(ctx context.Context, caller Caller, r Ref, e effect.Effect) (lease.Answer, error) {
-	if err := input.Effects([]effect.Effect{e}); err != nil {
+	if err := input.CheckEffects([]effect.Effect{e}); err != nil {
 		return lease.Answer{}, err
 	}
 	if err := c.cfg.Engine.CheckRenewalsAllowed(); err != nil {
@@ -43,7 +43,7 @@ func (c *Coordinator) Confirm(ctx context.Context, caller Caller, r Ref, e effec
 		return lease.Answer{}, fmt.Errorf("confirm effect: %w", err)
 	}
 	if !ok {
-		if s, err := input.Scope("scope", r.Scope); err == nil {
+		if s, err := input.ParseScope("scope", r.Scope); err == nil {
 			c.core.CountStaleEffect(s)
 		}
 		return lease.Answer{Code: lease.Lost, Reason: lease.NoLease, Detail: fmt.Sprintf("this session does not hold lease %s with epoch %d", r.Lease, r.Epoch)}, nil
@@ -54,7 +54,7 @@ func (c *Coordinator) Confirm(ctx context.Context, caller Caller, r Ref, e effec
 // Account is the report of a node on a lease of its own that ended without a
 // receipt; it may reopen the scope.
 func (c *Coordinator) Account(ctx context.Context, caller Caller, r Ref, q lease.Quiescence) (lease.Answer, bool, error) {
-	if err := input.Quiescence(q); err != nil {
+	if err := input.CheckQuiescence(q); err != nil {
 		return lease.Answer{}, false, err
 	}
 	ids := make([]string, len(q.Left))
@@ -89,7 +89,7 @@ func (c *Coordinator) Resolve(ctx context.Context, caller Caller, r Ref, found c
 
 // Evidence is what a node's controller needs to reconcile a scope.
 func (c *Coordinator) Evidence(ctx context.Context, caller Caller, text string) (coordinator.Left, error) {
-	s, err := input.Scope("scope", text)
+	s, err := input.ParseScope("scope", text)
 	if err != nil {
 		return coordinator.Left{}, err
 	}

@@ -107,7 +107,7 @@ func (c *Coordinator) PlanAcquire(caller Caller, r Acquisition) Plan {
 func parseGiveUps(all []GiveUp) ([]decide.GiveUp, error) {
 	var out []decide.GiveUp
 	for i, g := range all {
-		sc, err := input.Scope(fmt.Sprintf("gives_up[%d].scope", i), g.Scope)
+		sc, err := input.ParseScope(fmt.Sprintf("gives_up[%d].scope", i), g.Scope)
 		if err != nil {
 			return nil, err
 		}
@@ -128,7 +128,7 @@ func (c *Coordinator) buildWaiter(caller Caller, r Acquisition) (waitqueue.Waite
 	wanted := policy.Request{Operation: r.Operation, Mode: r.Mode, Priority: r.Priority, Wait: &r.Wait}
 	asks := map[scope.Scope]Ask{}
 	for i, wantedScope := range r.Asks {
-		s, err := input.Scope(scopeFieldName(i), wantedScope.Scope)
+		s, err := input.ParseScope(scopeFieldName(i), wantedScope.Scope)
 		if err != nil {
 			return w, 0, err
 		}
@@ -172,25 +172,25 @@ func (r Acquisition) validate() error {
 	for _, word := range []struct{ field, text string }{
 		{"lineage", r.Lineage}, {"operation", string(r.Operation)}, {"mode", string(r.Mode)},
 	} {
-		if err := input.OptionalName(word.field, word.text); err != nil {
+		if err := input.CheckOptionalName(word.field, word.text); err != nil {
 			return err
 		}
 	}
 	if len(r.GivesUp) > MaxAsks || (len(r.GivesUp) > 0 && r.Wait > 0) {
 		return &input.Error{Field: "gives_up", Value: fmt.Sprint(len(r.GivesUp)), Problem: fmt.Sprintf("must be at most %d leases, and needs a wait of 0, because leases are only given up for an immediate grant", MaxAsks)}
 	}
-	if err := input.OptionalText("override_freeze", r.Override, input.MaxReason); err != nil {
+	if err := input.CheckOptionalText("override_freeze", r.Override, input.MaxReason); err != nil {
 		return err
 	}
 	if len(r.Asks) == 0 || len(r.Asks) > MaxAsks {
 		return &input.Error{Field: "more", Value: fmt.Sprint(len(r.Asks)), Problem: fmt.Sprintf("must name 1 to %d scopes", MaxAsks)}
 	}
 	for _, a := range r.Asks {
-		if err := input.ULID("lease_id", a.Lease); err != nil {
+		if err := input.CheckULID("lease_id", a.Lease); err != nil {
 			return err
 		}
 		if a.Reservation != "" {
-			if err := input.ULID("reservation", a.Reservation); err != nil {
+			if err := input.CheckULID("reservation", a.Reservation); err != nil {
 				return err
 			}
 		}
@@ -198,15 +198,15 @@ func (r Acquisition) validate() error {
 			return &input.Error{Field: "units", Value: fmt.Sprint(a.Units), Problem: "must be above 0"}
 		}
 	}
-	if err := input.ULID("request", r.ID); err != nil {
+	if err := input.CheckULID("request", r.ID); err != nil {
 		return err
 	}
-	return cmp.Or(input.Holder(r.Holder), input.Origin(r.Origin), r.checkKeep())
+	return cmp.Or(input.CheckHolder(r.Holder), input.CheckOrigin(r.Origin), r.checkKeep())
 }
 
 // Cancel removes a request of the caller's session from its queues.
 func (c *Coordinator) Cancel(ctx context.Context, caller Caller, r Request, request string, texts []string) (lease.Answer, bool, error) {
-	if err := input.ULID("request", request); err != nil {
+	if err := input.CheckULID("request", request); err != nil {
 		return lease.Answer{}, false, err
 	}
 	if len(texts) == 0 || len(texts) > MaxAsks {
@@ -215,7 +215,7 @@ func (c *Coordinator) Cancel(ctx context.Context, caller Caller, r Request, requ
 	scopes := make([]scope.Scope, len(texts))
 	for i, text := range texts {
 		var err error
-		if scopes[i], err = input.Scope(fmt.Sprintf("scopes[%d]", i), text); err != nil {
+		if scopes[i], err = input.ParseScope(fmt.Sprintf("scopes[%d]", i), text); err != nil {
 			return lease.Answer{}, false, err
 		}
 		if err := access.NodeMay(caller.Node, caller.Tenants, scopes[i]); err != nil {

@@ -19,7 +19,7 @@ var ErrNodeRevoked = errors.New(string(lease.NodeRevoked))
 // admitAndRecordVisit records the visit of a node. It returns why the node is refused, or "".
 func (c *Coordinator) admitAndRecordVisit(ctx context.Context, caller Caller, r Registration) (refusal string, err error) {
 	software := r.Software
-	if input.OptionalName("software", software) != nil {
+	if input.CheckOptionalName("software", software) != nil {
 		software = "unreadable" // only displayed, so no reason to reject the node
 	}
 	if refusal, err := c.nodeRefusalReason(ctx, caller); err != nil || refusal != "" {

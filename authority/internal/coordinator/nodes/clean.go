@@ -16,10 +16,10 @@ import (
 // Cleaned ends a lease under which the caller's reset hook has run; failed says
 // why it did not clean.
 func (c *Coordinator) Cleaned(ctx context.Context, caller Caller, r Ref, e Ending, failed string) (lease.Answer, bool, error) {
-	if err := cmp.Or(input.Quiescence(e.Quiescence), e.checkKeep()); err != nil {
+	if err := cmp.Or(input.CheckQuiescence(e.Quiescence), e.checkKeep()); err != nil {
 		return lease.Answer{}, false, err
 	}
-	if err := input.OptionalText("failed", failed, input.MaxReason); err != nil {
+	if err := input.CheckOptionalText("failed", failed, input.MaxReason); err != nil {
 		return lease.Answer{}, false, err
 	}
 	sum := coordinator.Digest("cleaned", e.digestFields(r.Session, r.Scope, r.Lease, r.Epoch, e.Quiescence.Unknown, e.Succeeded, failed))

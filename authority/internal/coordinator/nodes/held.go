@@ -14,7 +14,7 @@ import (
 // Held returns a live lease that the caller's node holds with exactly this epoch. For any
 // other lease it returns ErrNotFound.
 func (c *Coordinator) Held(ctx context.Context, caller Caller, text, id string, e epoch.Epoch) (lease.Lease, error) {
-	s, err := input.Scope("scope", text)
+	s, err := input.ParseScope("scope", text)
 	if err != nil {
 		return lease.Lease{}, err
 	}

@@ -13,7 +13,7 @@ import (
 
 // BeginKey asks for a node whether it may execute a request.
 func (c *Coordinator) BeginKey(ctx context.Context, caller Caller, r idempotency.BeginRequest) (idempotency.Answer, error) {
-	if err := input.ULID("attempt", r.Attempt); err != nil {
+	if err := input.CheckULID("attempt", r.Attempt); err != nil {
 		return idempotency.Answer{}, err
 	}
 	return c.runKeyAction(ctx, caller, r.Name, decide.BeginKey(c.core.KeyPolicy(r.Name), r))

@@ -77,7 +77,7 @@ func (e Ending) addKeepToRelease(r Ref, release decide.Action) decide.Action {
 
 // GiveBack ends the keeps of a pipeline on a scope of the caller's tenants.
 func (c *Coordinator) GiveBack(ctx context.Context, caller Caller, r Request, text, lineage string) (lease.Answer, bool, error) {
-	if err := input.Name("lineage", lineage); err != nil {
+	if err := input.CheckName("lineage", lineage); err != nil {
 		return lease.Answer{}, false, err
 	}
 	return c.runScopeCommand(ctx, caller, r, text, coordinator.Digest("give-back", []any{r.Session, text, lineage}), func(s scope.Scope) decide.Action {

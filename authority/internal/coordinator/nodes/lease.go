@@ -76,11 +76,11 @@ func (c *Coordinator) PlanRelease(caller Caller, r Ref, e Ending) Plan {
 	if e.Why != lease.Released && e.Why != lease.CallerGone {
 		return errorPlan(&input.Error{Field: "why", Value: input.Clip(string(e.Why)), Problem: "must be released or caller-gone"})
 	}
-	if err := cmp.Or(input.Quiescence(e.Quiescence), e.checkKeep()); err != nil {
+	if err := cmp.Or(input.CheckQuiescence(e.Quiescence), e.checkKeep()); err != nil {
 		return errorPlan(err)
 	}
 	if e.HandOnTo != "" {
-		if err := input.ULID("hand_on_to", e.HandOnTo); err != nil {
+		if err := input.CheckULID("hand_on_to", e.HandOnTo); err != nil {
 			return errorPlan(err)
 		}
 	}
@@ -103,7 +103,7 @@ func (c *Coordinator) runScopeCommand(ctx context.Context, caller Caller, r Requ
 }
 
 func (c *Coordinator) planScopeCommand(caller Caller, r Request, text string, sum coordinator.Digests, action func(scope.Scope) decide.Action) Plan {
-	s, err := input.Scope("scope", text)
+	s, err := input.ParseScope("scope", text)
 	if err != nil {
 		return errorPlan(err)
 	}

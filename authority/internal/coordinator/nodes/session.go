@@ -89,10 +89,10 @@ func (c *Coordinator) Register(ctx context.Context, caller Caller, r Registratio
 }
 
 func (c *Coordinator) checkRegistration(r Registration) error {
-	if err := input.Text("nonce", r.Nonce, input.MaxText); err != nil {
+	if err := input.CheckText("nonce", r.Nonce, input.MaxText); err != nil {
 		return err
 	}
-	if err := input.Text("boot_id", r.BootID, input.MaxText); err != nil {
+	if err := input.CheckText("boot_id", r.BootID, input.MaxText); err != nil {
 		return err
 	}
 	if len(r.Receipts) > MaxReceipts {
@@ -105,7 +105,7 @@ func (c *Coordinator) checkRegistration(r Registration) error {
 func (c *Coordinator) verifyReceipts(caller Caller, receipts []Receipt) ([]decide.Witness, error) {
 	out := make([]decide.Witness, 0, len(receipts))
 	for i, r := range receipts {
-		s, err := input.Scope(fmt.Sprintf("receipts[%d].scope", i), r.Scope)
+		s, err := input.ParseScope(fmt.Sprintf("receipts[%d].scope", i), r.Scope)
 		if err != nil {
 			return nil, err
 		}

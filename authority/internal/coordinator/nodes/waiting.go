@@ -16,7 +16,7 @@ const shownAhead = 3
 
 // Waiting returns the queue position of a request of the node's session (FC-85).
 func (c *Coordinator) Waiting(ctx context.Context, caller Caller, session, request string) (coordinator.Place, error) {
-	if err := input.ULID("request", request); err != nil {
+	if err := input.CheckULID("request", request); err != nil {
 		return coordinator.Place{}, err
 	}
 	found, err := c.cfg.Store.Waiters(ctx, store.WaiterFilter{IDs: []string{request}, Ended: true, Limit: 1})

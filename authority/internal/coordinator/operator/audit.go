@@ -98,7 +98,7 @@ func (c *Coordinator) auditFilter(ctx context.Context, p access.Person, q AuditQ
 	}
 	pattern, err := scope.ParsePattern(q.Scope)
 	f.Within = append(f.Within, []string{pattern.String()})
-	return f, cmp.Or(input.ScopeError("scope", q.Scope, err), input.OptionalText("scope", q.Scope, input.MaxReason))
+	return f, cmp.Or(input.ScopeError("scope", q.Scope, err), input.CheckOptionalText("scope", q.Scope, input.MaxReason))
 }
 
 // audited returns the text under which the log has a scope or the key of an attempt.
@@ -126,13 +126,13 @@ func (q AuditQuery) check() error {
 	if len(q.Actions) > maxActions {
 		return &input.Error{Field: "action", Value: fmt.Sprint(len(q.Actions)), Problem: fmt.Sprintf("must be given at most %d times", maxActions)}
 	}
-	err := cmp.Or(input.Filter("by", q.By, []store.Actors{store.People, store.Nodes}),
-		input.OptionalText("actor", q.Actor, input.MaxReason), input.OptionalName("q", q.Search))
+	err := cmp.Or(input.CheckFilter("by", q.By, []store.Actors{store.People, store.Nodes}),
+		input.CheckOptionalText("actor", q.Actor, input.MaxReason), input.CheckOptionalName("q", q.Search))
 	if q.Node != "" {
-		err = cmp.Or(err, input.Node(q.Node))
+		err = cmp.Or(err, input.CheckNode(q.Node))
 	}
 	for _, action := range q.Actions {
-		err = cmp.Or(err, input.Name("action", action))
+		err = cmp.Or(err, input.CheckName("action", action))
 	}
 	return err
 }

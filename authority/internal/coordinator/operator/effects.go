@@ -48,7 +48,7 @@ type EffectList struct {
 // newest first.
 func (c *Coordinator) Effects(ctx context.Context, p access.Person, q EffectQuery) (EffectList, error) {
 	s, err := listed(p, q.Scope, q.Node)
-	if err := cmp.Or(err, input.Filter("state", effect.State(q.State), effect.States())); err != nil {
+	if err := cmp.Or(err, input.CheckFilter("state", effect.State(q.State), effect.States())); err != nil {
 		return EffectList{}, err
 	}
 	var out EffectList

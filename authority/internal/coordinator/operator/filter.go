@@ -36,9 +36,9 @@ func selection(p access.Person, scopeOrPattern, tenant string) (of store.Selecti
 		return of, one, nil
 	case strings.Contains(scopeOrPattern, "*"):
 		pattern, err := scope.ParsePattern(scopeOrPattern)
-		return of.And(pattern.String()), one, cmp.Or(input.ScopeError("scope", scopeOrPattern, err), input.Name("scope", scopeOrPattern))
+		return of.And(pattern.String()), one, cmp.Or(input.ScopeError("scope", scopeOrPattern, err), input.CheckName("scope", scopeOrPattern))
 	}
-	if one, err = input.Scope("scope", scopeOrPattern); err != nil || !of.Selects(one.String()) {
+	if one, err = input.ParseScope("scope", scopeOrPattern); err != nil || !of.Selects(one.String()) {
 		return of.And(), one, err
 	}
 	return store.Selection{{one.String()}}, one, nil
@@ -58,7 +58,7 @@ func holderFilter(text string) (lease.Holder, error) {
 	if text != "" && !slices.Contains(kinds, h.Kind) {
 		return h, &input.Error{Field: "holder", Value: input.Clip(text), Problem: "must read kind:id, for example deployment:web-42, or be a kind alone; use the search for a part of an id"}
 	}
-	return h, input.OptionalName("holder", id)
+	return h, input.CheckOptionalName("holder", id)
 }
 
 // bookmark is what the token of a stored list holds.

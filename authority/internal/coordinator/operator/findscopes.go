@@ -25,7 +25,7 @@ type Found struct {
 
 // FindScopes searches the scopes that a person reads.
 func (c *Coordinator) FindScopes(ctx context.Context, p access.Person, q ScopeQuery) (found Found, err error) {
-	if err := cmp.Or(mayRead(p), input.OptionalText("q", q.Pattern+q.Text, 2*scope.MaxName)); err != nil {
+	if err := cmp.Or(mayRead(p), input.CheckOptionalText("q", q.Pattern+q.Text, 2*scope.MaxName)); err != nil {
 		return found, err
 	}
 	found.Records, found.Total, err = c.cfg.Store.FindScopes(ctx, Readable(p).And(cmp.Or(q.Pattern, "*")), q.Text, q.Limit)

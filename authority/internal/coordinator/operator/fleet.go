@@ -74,11 +74,11 @@ func (c *Coordinator) decidable(ctx context.Context, p access.Person, d *NodeDec
 	if err := mayAdministerSome(p); err != nil {
 		return store.Node{}, err
 	}
-	if err := input.Node(d.Node); err != nil {
+	if err := input.CheckNode(d.Node); err != nil {
 		return store.Node{}, err
 	}
 	d.Reason = strings.TrimSpace(d.Reason)
-	if err := input.Text("reason", d.Reason, input.MaxReason); err != nil {
+	if err := input.CheckText("reason", d.Reason, input.MaxReason); err != nil {
 		return store.Node{}, err
 	}
 	named, err := c.cfg.Store.Named(ctx, d.Node)

@@ -34,7 +34,7 @@ type KeyQuery struct {
 func (c *Coordinator) Keys(ctx context.Context, p access.Person, q KeyQuery) (none page.Of[idempotency.Record], _ error) {
 	states, err := storedStates(q.State)
 	pg, errPage := c.paging(page.Named("idempotency", q), q.Page)
-	if err := cmp.Or(mayRead(p), err, input.OptionalName("operation", q.Operation), optionalTenant(q.Tenant), errPage); err != nil {
+	if err := cmp.Or(mayRead(p), err, input.CheckOptionalName("operation", q.Operation), optionalTenant(q.Tenant), errPage); err != nil {
 		return none, err
 	}
 	current, err := c.currentKeys(ctx)
@@ -99,7 +99,7 @@ func storedStates(s idempotency.State) ([]idempotency.State, error) {
 	case idempotency.Unknown:
 		return []idempotency.State{idempotency.InProgress, idempotency.Unknown}, nil
 	}
-	return []idempotency.State{s}, input.OneOf("state", s, known)
+	return []idempotency.State{s}, input.CheckOneOf("state", s, known)
 }
 
 // KeyFinding is what a person saw of an execution whose outcome is unknown.
@@ -116,7 +116,7 @@ func (c *Coordinator) ResolveKey(ctx context.Context, p access.Person, found Key
 		return idempotency.Answer{}, err
 	}
 	found.Seen = strings.TrimSpace(found.Seen)
-	if err := input.Text("seen", found.Seen, input.MaxReason); err != nil {
+	if err := input.CheckText("seen", found.Seen, input.MaxReason); err != nil {
 		return idempotency.Answer{}, err
 	}
 	rec, err := c.attemptFor(ctx, p, access.ForceRelease, found.Attempt)
@@ -141,7 +141,7 @@ func (c *Coordinator) attempt(ctx context.Context, p access.Person, id string) (
 // attemptFor finds the record of an attempt for a person with the role on its whole tenant. One
 // that the person can neither read nor act on looks like none.
 func (c *Coordinator) attemptFor(ctx context.Context, p access.Person, role access.Role, id string) (idempotency.Record, error) {
-	if err := input.ULID("attempt", id); err != nil {
+	if err := input.CheckULID("attempt", id); err != nil {
 		return idempotency.Record{}, err
 	}
 	found, err := c.cfg.Store.Keys(ctx, store.KeyFilter{Attempt: id})

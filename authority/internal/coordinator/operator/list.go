@@ -31,10 +31,10 @@ func (q LeaseQuery) filter(p access.Person) (store.LeaseFilter, error) {
 	of, one, err := selection(p, q.Scope, q.Tenant)
 	holder, errHolder := holderFilter(q.Holder)
 	if err == nil && q.Node != "" {
-		err = input.Node(q.Node)
+		err = input.CheckNode(q.Node)
 	}
 	f := store.LeaseFilter{Scope: one, Scopes: of, Node: q.Node, Holder: holder, Search: q.Search, FromID: q.FromID, Ended: q.Ended}
-	return f, cmp.Or(err, errHolder, input.OptionalName("q", q.Search))
+	return f, cmp.Or(err, errHolder, input.CheckOptionalName("q", q.Search))
 }
 
 // LeaseRow is a lease with the liveness of its session. The claim of a
@@ -51,7 +51,7 @@ func (c *Coordinator) Leases(ctx context.Context, p access.Person, q LeaseQuery)
 	pg, errPage := c.paging(page.Named("leases", q), q.Page)
 	pg.asOf = time.Time{} // a lease keeps its place when it ends
 	f.State, f.After, f.Limit = lease.State(q.State), pg.after, pg.wanted()
-	if err := cmp.Or(err, input.Filter("state", f.State, []lease.State{lease.Granted, lease.Live, lease.Draining, lease.Ended}), errPage); err != nil {
+	if err := cmp.Or(err, input.CheckFilter("state", f.State, []lease.State{lease.Granted, lease.Live, lease.Draining, lease.Ended}), errPage); err != nil {
 		return none, err
 	}
 	if f.State != "" {

@@ -35,7 +35,7 @@ func (k nodeKey) compare(o nodeKey) int {
 
 // FleetPage returns a page of Fleet.
 func (c *Coordinator) FleetPage(ctx context.Context, p access.Person, q NodeQuery) (none page.Of[NodeRow], _ error) {
-	if err := cmp.Or(mayRead(p), input.OptionalName("q", q.Search)); err != nil {
+	if err := cmp.Or(mayRead(p), input.CheckOptionalName("q", q.Search)); err != nil {
 		return none, err
 	}
 	rows, err := c.Fleet(ctx, p)

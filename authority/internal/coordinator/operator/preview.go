@@ -26,12 +26,12 @@ func (c *Coordinator) Preview(_ context.Context, p access.Person, r Preview) (po
 	if err := mayRead(p); err != nil {
 		return policy.Resolution{}, err
 	}
-	if err := input.OptionalName("operation", string(r.Operation)); err != nil {
+	if err := input.CheckOptionalName("operation", string(r.Operation)); err != nil {
 		return policy.Resolution{}, err
 	}
 	wanted := policy.Request{Operation: r.Operation, Mode: r.Mode, Priority: r.Priority}
 	for i, text := range r.Scopes {
-		s, err := input.Scope(fmt.Sprintf("scopes[%d]", i), text)
+		s, err := input.ParseScope(fmt.Sprintf("scopes[%d]", i), text)
 		if err != nil {
 			return policy.Resolution{}, err
 		}

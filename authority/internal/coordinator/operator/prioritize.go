@@ -62,7 +62,7 @@ func (c *Coordinator) movable(ctx context.Context, p access.Person, r NewPriorit
 	if r.Priority < 0 || r.Priority > waitqueue.MaxPriority {
 		return w, &input.Error{Field: "priority", Value: fmt.Sprint(r.Priority), Problem: fmt.Sprintf("must be 0 to %d", waitqueue.MaxPriority)}
 	}
-	if err := cmp.Or(input.ULID("id", r.Request), input.Text("reason", r.Reason, input.MaxReason)); err != nil {
+	if err := cmp.Or(input.CheckULID("id", r.Request), input.CheckText("reason", r.Reason, input.MaxReason)); err != nil {
 		return w, err
 	}
 	if w, err = c.waiter(ctx, r.Request); err != nil {

@@ -138,14 +138,14 @@ func (r Reopening) check(p access.Person) ([]scope.Scope, error) {
 		return nil, &input.Error{Field: "scopes", Value: fmt.Sprint(len(r.Scopes)), Problem: fmt.Sprintf("must name 1 to %d scopes", MaxReopened)}
 	}
 	for _, node := range r.Without {
-		if err := input.Node(node); err != nil {
+		if err := input.CheckNode(node); err != nil {
 			return nil, err
 		}
 	}
 	scopes, named := make([]scope.Scope, len(r.Scopes)), map[scope.Scope]bool{}
 	for i, one := range r.Scopes {
 		field := fmt.Sprintf("scopes[%d].scope", i)
-		s, err := input.Scope(field, one.Scope)
+		s, err := input.ParseScope(field, one.Scope)
 		if err != nil {
 			return nil, err
 		}

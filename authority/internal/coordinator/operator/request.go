@@ -56,7 +56,7 @@ func (c *Coordinator) ExplainRequest(ctx context.Context, p access.Person, id st
 		return Request{}, err
 	}
 	id = strings.ToUpper(id)
-	if err := input.ULID("id", id); err != nil {
+	if err := input.CheckULID("id", id); err != nil {
 		return Request{}, err
 	}
 	r, err := c.findRequest(ctx, id)

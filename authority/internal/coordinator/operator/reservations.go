@@ -27,7 +27,7 @@ type PromiseQuery struct {
 func (c *Coordinator) Reservations(ctx context.Context, p access.Person, q PromiseQuery) (none page.Of[reservation.Reservation], _ error) {
 	of, _, err := selection(p, q.Scope, q.Tenant)
 	pg, errPage := c.paging(page.Named("reservations", q), q.Page)
-	if err := cmp.Or(err, input.Filter("kind", q.Kind, reservation.Kinds()), errPage); err != nil {
+	if err := cmp.Or(err, input.CheckFilter("kind", q.Kind, reservation.Kinds()), errPage); err != nil {
 		return none, err
 	}
 	now, view := c.cfg.Engine.StoreNow(), ViewOf(p)

@@ -66,10 +66,10 @@ func (r Promise) reservation(p access.Person) (reservation.Reservation, error) {
 	if out.Kind == "" {
 		out.Kind = reservation.Units
 	}
-	if err := input.OneOf("kind", out.Kind, reservation.Kinds()); err != nil {
+	if err := input.CheckOneOf("kind", out.Kind, reservation.Kinds()); err != nil {
 		return out, err
 	}
-	if err := input.OptionalName("cause", string(out.Cause)); err != nil {
+	if err := input.CheckOptionalName("cause", string(out.Cause)); err != nil {
 		return out, err
 	}
 	if out.Kind == reservation.Units && out.Units == 0 {
@@ -84,11 +84,11 @@ func (r Promise) reservation(p access.Person) (reservation.Reservation, error) {
 	if r.For < 0 || r.For > 0 && !r.ExpiresAt.IsZero() {
 		return out, &input.Error{Field: "last", Value: r.For.String(), Problem: "must be above 0, and replaces expires_at; give one of them"}
 	}
-	if err := input.Name("owner", out.Owner); err != nil {
+	if err := input.CheckName("owner", out.Owner); err != nil {
 		return out, err
 	}
 	if out.Why != "" || out.Kind != reservation.Units {
-		return out, input.Text("why", out.Why, input.MaxReason)
+		return out, input.CheckText("why", out.Why, input.MaxReason)
 	}
 	return out, nil
 }
@@ -104,7 +104,7 @@ func promisable(r *reservation.Reservation) (scope.Scope, error) {
 		r.On = pattern.String()
 		return scope.Scope{}, nil
 	}
-	s, err := input.Scope("on", r.On)
+	s, err := input.ParseScope("on", r.On)
 	if err != nil {
 		return scope.Scope{}, err
 	}
@@ -167,7 +167,7 @@ func (c *Coordinator) ReleaseReservation(ctx context.Context, p access.Person, c
 	}
 	why = strings.TrimSpace(why)
 	if why != "" || found.Kind != reservation.Units {
-		if err := input.Text("why", why, input.MaxReason); err != nil {
+		if err := input.CheckText("why", why, input.MaxReason); err != nil {
 			return lease.Answer{}, false, err
 		}
 	}
@@ -181,7 +181,7 @@ func (c *Coordinator) promised(ctx context.Context, p access.Person, name string
 	if err := mayReserveSome(p); err != nil {
 		return none, scope.Scope{}, err
 	}
-	if err := input.Text("reservation", name, 2*scope.MaxName); err != nil {
+	if err := input.CheckText("reservation", name, 2*scope.MaxName); err != nil {
 		return none, scope.Scope{}, err
 	}
 	filter := store.PromiseFilter{ID: name, Ended: true}

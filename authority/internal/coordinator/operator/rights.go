@@ -21,14 +21,14 @@ func listed(p access.Person, text, node string) (scope.Scope, error) {
 		return scope.Scope{}, err
 	}
 	if node != "" {
-		if err := input.Node(node); err != nil {
+		if err := input.CheckNode(node); err != nil {
 			return scope.Scope{}, err
 		}
 	}
 	if text == "" {
 		return scope.Scope{}, nil
 	}
-	return input.Scope("scope", text)
+	return input.ParseScope("scope", text)
 }
 
 // visible reads a scope for a person with the role Read on it.
@@ -40,7 +40,7 @@ func (c *Coordinator) visible(ctx context.Context, p access.Person, text string)
 // one that the person can neither read nor act on, are both ErrNotFound with the same words.
 // Of another site's scope it has what this site still has, or else it fails with the name of that site.
 func (c *Coordinator) permitted(ctx context.Context, p access.Person, role access.Role, text string) (store.ScopeView, error) {
-	s, err := input.Scope("scope", text)
+	s, err := input.ParseScope("scope", text)
 	if err != nil {
 		return store.ScopeView{}, err
 	}
@@ -117,7 +117,7 @@ func mayDecide(p access.Person, reason *string) error {
 		return err
 	}
 	*reason = strings.TrimSpace(*reason)
-	return input.Text("reason", *reason, input.MaxReason)
+	return input.CheckText("reason", *reason, input.MaxReason)
 }
 
 // mayRead is the check of every read for people.

@@ -55,7 +55,7 @@ func (q WaiterQuery) filter(p access.Person) (store.WaiterFilter, error) {
 	case waitqueue.Granted, waitqueue.Left:
 		f.Ended, f.State = true, state
 	}
-	return f, cmp.Or(err, input.Filter("state", state, []waitqueue.State{waitqueue.Waiting, parked, waitqueue.Granted, waitqueue.Left}))
+	return f, cmp.Or(err, input.CheckFilter("state", state, []waitqueue.State{waitqueue.Waiting, parked, waitqueue.Granted, waitqueue.Left}))
 }
 
 // addPositions gives each waiting request its position in the queue of one scope. Without a scope

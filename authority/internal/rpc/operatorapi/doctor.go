@@ -23,7 +23,7 @@ type DoctorService struct {
 func (s *DoctorService) RunChecks(ctx context.Context, r *pb.RunChecksRequest) (*pb.RunChecksResponse, error) {
 	p, err := access.PersonOf(ctx)
 	if err == nil {
-		err = input.OptionalName("software", r.GetSoftware())
+		err = input.CheckOptionalName("software", r.GetSoftware())
 	}
 	if err != nil {
 		return nil, rpc.ToStatus(err)
