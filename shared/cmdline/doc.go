@@ -1,4 +1,4 @@
-// Package cmdline reads a command line as people type it, or paste it from a document. All three
+// Package cmdline reads a command line as users type it, or paste it from a document. All three
 // programs use it.
 //
 // Guarantees:
@@ -7,5 +7,5 @@
 //   - Every flag of a type for durations or whole numbers reads them as packages moment and typed do
 //     (TestFlagsReadDurationsAndNumbersAsTyped).
 //
-// Not promised: typographic quotes around several words. The shell has split them, so they are refused.
+// Not guaranteed: typographic quotes around several words. The shell has split them, so they are refused.
 package cmdline

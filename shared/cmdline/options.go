@@ -20,10 +20,10 @@ const WrapperAnnotation = "wrapper"
 func Straighten(root *cobra.Command, args []string) ([]string, error) {
 	args = slices.Clone(args)
 	for cmd, i := root, 0; i < len(args) && !cmd.DisableFlagParsing; i++ {
-		word := option(args[i])
+		word := normalizeOptionDashes(args[i])
 		if word == "" {
-			if sub := subcommand(cmd, hyphens(args[i])); sub != nil {
-				cmd, args[i] = sub, hyphens(args[i])
+			if sub := findSubcommand(cmd, dashesToHyphens(args[i])); sub != nil {
+				cmd, args[i] = sub, dashesToHyphens(args[i])
 			} else if cmd.Annotations[WrapperAnnotation] != "" || args[i] == cobra.ShellCompRequestCmd {
 				break
 			}
@@ -47,9 +47,9 @@ func Straighten(root *cobra.Command, args []string) ([]string, error) {
 	return args, nil
 }
 
-// option returns an option with its hyphens, or nothing if arg is no option. One long dash stands for
-// two hyphens, except before a single letter.
-func option(arg string) string {
+// normalizeOptionDashes returns an option with its hyphens, or nothing if arg is no option. One
+// long dash stands for two hyphens, except before a single letter.
+func normalizeOptionDashes(arg string) string {
 	bare := strings.TrimLeftFunc(arg, func(r rune) bool { return r == '-' || typed.IsDash(r) })
 	name, _, _ := strings.Cut(bare, "=")
 	switch dashes := arg[:len(arg)-len(bare)]; {
@@ -62,10 +62,10 @@ func option(arg string) string {
 	case strings.HasPrefix(dashes, "---"):
 		return arg
 	}
-	return "--" + hyphens(name) + bare[len(name):]
+	return "--" + dashesToHyphens(name) + bare[len(name):]
 }
 
-func hyphens(word string) string {
+func dashesToHyphens(word string) string {
 	return strings.Map(func(r rune) rune {
 		if typed.IsDash(r) {
 			return '-'
@@ -74,7 +74,7 @@ func hyphens(word string) string {
 	}, word)
 }
 
-func subcommand(cmd *cobra.Command, name string) *cobra.Command {
+func findSubcommand(cmd *cobra.Command, name string) *cobra.Command {
 	for _, sub := range cmd.Commands() {
 		if sub.Name() == name || sub.HasAlias(name) {
 			return sub
@@ -88,11 +88,11 @@ func subcommand(cmd *cobra.Command, name string) *cobra.Command {
 func takesValue(cmd *cobra.Command, option string) bool {
 	name, long := strings.CutPrefix(option, "--")
 	if long {
-		f := lookup(cmd, func(set *pflag.FlagSet) *pflag.Flag { return set.Lookup(name) })
+		f := lookupFlag(cmd, func(set *pflag.FlagSet) *pflag.Flag { return set.Lookup(name) })
 		return f == nil || f.NoOptDefVal == ""
 	}
 	for i := 1; i < len(option); i++ { // -vo json
-		f := lookup(cmd, func(set *pflag.FlagSet) *pflag.Flag { return set.ShorthandLookup(option[i : i+1]) })
+		f := lookupFlag(cmd, func(set *pflag.FlagSet) *pflag.Flag { return set.ShorthandLookup(option[i : i+1]) })
 		if f == nil || f.NoOptDefVal == "" {
 			return i == len(option)-1
 		}
@@ -100,7 +100,7 @@ func takesValue(cmd *cobra.Command, option string) bool {
 	return false
 }
 
-func lookup(cmd *cobra.Command, in func(*pflag.FlagSet) *pflag.Flag) *pflag.Flag {
+func lookupFlag(cmd *cobra.Command, in func(*pflag.FlagSet) *pflag.Flag) *pflag.Flag {
 	f := in(cmd.Flags())
 	for ; f == nil && cmd != nil; cmd = cmd.Parent() {
 		f = in(cmd.PersistentFlags())

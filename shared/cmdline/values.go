@@ -13,17 +13,17 @@ import (
 	"github.com/forgeyard/concurrency/shared/typed"
 )
 
-// Reader turns what a person typed into what a flag parses. Its error does not repeat the text.
+// Reader turns what a user typed into what a flag parses. Its error does not repeat the text.
 type Reader func(text string) (string, error)
 
-// reading is a flag whose text passes a Reader first.
-type reading struct {
+// normalizingValue is a flag whose text passes a Reader first.
+type normalizingValue struct {
 	pflag.Value
 	read Reader
 }
 
 // Set implements pflag.Value.
-func (r reading) Set(text string) error {
+func (r normalizingValue) Set(text string) error {
 	text, err := r.read(text)
 	if err != nil {
 		return err
@@ -35,9 +35,9 @@ func (r reading) Set(text string) error {
 // it. A flag with a nil Reader, or with one from before, stays as it is.
 func ReadFlags(c *cobra.Command, choose func(*pflag.Flag) Reader) {
 	wrap := func(f *pflag.Flag) {
-		if _, wrapped := f.Value.(reading); !wrapped {
+		if _, wrapped := f.Value.(normalizingValue); !wrapped {
 			if read := choose(f); read != nil {
-				f.Value = reading{f.Value, read}
+				f.Value = normalizingValue{f.Value, read}
 			}
 		}
 	}
@@ -52,21 +52,21 @@ func ReadFlags(c *cobra.Command, choose func(*pflag.Flag) Reader) {
 func ByType(f *pflag.Flag) Reader {
 	switch f.Value.Type() {
 	case "duration":
-		return duration
+		return normalizeDuration
 	case "int32":
-		return whole(math.MinInt32, math.MaxInt32)
+		return newIntRangeReader(math.MinInt32, math.MaxInt32)
 	case "int", "int64":
-		return whole(math.MinInt64, math.MaxInt64)
+		return newIntRangeReader(math.MinInt64, math.MaxInt64)
 	case "uint32":
-		return whole(0, math.MaxUint32)
+		return newIntRangeReader(0, math.MaxUint32)
 	case "uint", "uint64":
-		return whole(0, math.MaxUint64)
+		return newIntRangeReader(0, math.MaxUint64)
 	}
 	return nil
 }
 
-// whole reads a number in a range. pflag would read 010 as 8.
-func whole(least int64, most uint64) Reader {
+// newIntRangeReader reads a number in a range. pflag would read 010 as 8.
+func newIntRangeReader(least int64, most uint64) Reader {
 	return func(text string) (string, error) {
 		digits, err := typed.Digits(text)
 		if err != nil {
@@ -82,7 +82,7 @@ func whole(least int64, most uint64) Reader {
 	}
 }
 
-func duration(text string) (string, error) {
+func normalizeDuration(text string) (string, error) {
 	d, err := moment.Duration(text)
 	if err != nil {
 		return "", errors.New(moment.Problem(err))
