@@ -15,9 +15,9 @@ import (
 type DeadlineGuard struct {
 	Gate  *gate.Gate
 	Clock clock.Clock
-	// Switch kills this process if it is paused beyond the deadline. If it is nil, the
+	// Watchdog kills this process if it is paused beyond the deadline. If it is nil, the
 	// kernel continues to send what a paused process has written.
-	Switch *watchdog.Switch
+	Watchdog *watchdog.Switch
 }
 
 // GuardedConn is one connection under a DeadlineGuard.
@@ -34,7 +34,7 @@ type GuardedConn struct {
 // Guard calls cut when the hold of permit is lost or reaches its hard deadline, whichever comes
 // first. It arms the watchdog before anything is written.
 func (l DeadlineGuard) Guard(permit gate.Permit, cut func()) *GuardedConn {
-	t := &GuardedConn{clock: l.Clock, unwatch: l.Switch.Watch(permit.Key(), func() boottime.Instant { return permit.Term().Deadline })}
+	t := &GuardedConn{clock: l.Clock, unwatch: l.Watchdog.Watch(permit.Key(), func() boottime.Instant { return permit.Term().Deadline })}
 	all := func() {
 		cut()
 		t.disarmWatchdog()

@@ -144,7 +144,7 @@ func (f *Forwarder) recordRefusal(w destination, why *gate.Refusal) {
 func (c *connection) dialAndForward() error {
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	defer c.cancel()
-	defer egress.DeadlineGuard{Gate: c.f.cfg.Gate, Clock: c.f.cfg.Clock, Switch: c.f.cfg.Watchdog}.Guard(c.permit, c.resetBothSides).Release()
+	defer egress.DeadlineGuard{Gate: c.f.cfg.Gate, Clock: c.f.cfg.Clock, Watchdog: c.f.cfg.Watchdog}.Guard(c.permit, c.resetBothSides).Release()
 	defer c.f.cfg.Gate.OnRelease(c.dest.key, c.startGracefulClose)()
 	defer context.AfterFunc(c.f.ending, c.startGracefulClose)()
 	if err := c.dialProvider(); err != nil {

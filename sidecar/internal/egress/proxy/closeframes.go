@@ -10,7 +10,7 @@ import (
 )
 
 // closeFrameWatcher is the provider's side of a tunnel. It notices the closing message of WebSocket and
-// SPDY. The client answers it, often after the provider has closed its socket: every
+// SPDY. The client replies to it, often after the provider has closed its socket: every
 // `kubectl exec` ends like this. Such a response is lost, but the outcome is known.
 type closeFrameWatcher struct {
 	egress.Duplex
@@ -76,7 +76,7 @@ func (f *closeFrameWatcher) withCloseWriteError(carried error) error {
 }
 
 // ignoreErrorAfterClose takes the error of a tunnel that has ended. It returns nil if only the
-// client's answer to the closing message was lost.
+// client's reply to the closing message was lost.
 func (f *closeFrameWatcher) ignoreErrorAfterClose(err error) error {
 	if f.closed && (isPeerClosed(err) || errors.Is(err, egress.ErrClosedWithoutResponse)) {
 		return nil

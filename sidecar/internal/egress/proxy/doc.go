@@ -87,7 +87,7 @@
 //   - A caller that does not read its response does not keep the hold in flight
 //     (TestFC65_ACallerThatReadsNothingKeepsNoHoldInFlight).
 //   - A refusal never has a status that client libraries retry, and never has Retry-After.
-//   - The proxy's own headers are removed from requests and answers. Names are compared without
+//   - The proxy's own headers are removed from requests and responses. Names are compared without
 //     regard to case, '_' and '-'.
 //
 // A gRPC call with a key is read completely before it is sent, so that its content can be

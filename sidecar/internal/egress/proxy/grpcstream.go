@@ -76,7 +76,7 @@ func (s *mutation) relayGRPCResponse(w http.ResponseWriter, resp *http.Response)
 	return s.classifyGRPCResponse(resp, status)
 }
 
-// writeInterruptedTrailers reports to a caller with a partial answer why the rest is missing.
+// writeInterruptedTrailers reports to a caller with a partial response why the rest is missing.
 func (s *mutation) writeInterruptedTrailers(h http.Header, err error) {
 	cause := egress.Cause(err)
 	if why := s.life.Permit.CheckRunning(); why != nil {

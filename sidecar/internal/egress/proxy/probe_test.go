@@ -32,12 +32,12 @@ type shop struct {
 	does      bool
 	packument atomic.Value // a text
 	publishes atomic.Int64
-	looks     chan http.Header
+	probes    chan http.Header
 }
 
 func (s *shop) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Method == http.MethodGet {
-		s.looks <- r.Header
+		s.probes <- r.Header
 		fmt.Fprint(w, s.packument.Load())
 		return
 	}
@@ -54,7 +54,7 @@ func (s *shop) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 const version = `{"versions":{"1.0.0":{"dist":{"integrity":"sha512-a"}}}}`
 
 func publish(t *testing.T, s *shop, window time.Duration) *bench {
-	s.looks = make(chan http.Header, 64)
+	s.probes = make(chan http.Header, 64)
 	s.packument.CompareAndSwap(nil, `{"versions":{"0.9.0":{}}}`)
 	up := record(t, s.ServeHTTP)
 	o := quick(known(t, "npm"), window)
@@ -85,9 +85,9 @@ func TestFC62_APublishThatLandedIsFoundByItsDigest(t *testing.T) {
 	s := &shop{does: true}
 	b := publish(t, s, time.Second)
 	require.Equal(t, effect.Succeeded, b.reconciled().Observed)
-	look := <-s.looks
-	require.Equal(t, "Bearer ann", look.Get("Authorization"), "with the caller's credentials")
-	require.Empty(t, look.Get("Idempotency-Key")+look.Get("Content-Type")+look.Get("Fencing-Token"))
+	probe := <-s.probes
+	require.Equal(t, "Bearer ann", probe.Get("Authorization"), "with the caller's credentials")
+	require.Empty(t, probe.Get("Idempotency-Key")+probe.Get("Content-Type")+probe.Get("Fencing-Token"))
 	resp, _ := b.send("PUT", "/@acme%2fshop", version, "Idempotency-Key", "k")
 	require.Equal(t, "true", resp.Header.Get("Idempotent-Replayed"))
 	require.EqualValues(t, 1, s.publishes.Load())
@@ -102,7 +102,7 @@ func TestFC70_NothingFoundInsideTheWindowFreesNoKey(t *testing.T) {
 	const window = 800 * time.Millisecond
 	s := &shop{}
 	b := publish(t, s, window)
-	<-s.looks
+	<-s.probes
 	resp, text := b.send("PUT", "/@acme%2fshop", version, "Idempotency-Key", "k")
 	b.refused(resp, text, "effect-unknown")
 	e := b.reconciled()
@@ -120,9 +120,9 @@ func TestAnAnswerThatCannotBeReadProvesNothing(t *testing.T) {
 	s := &shop{}
 	s.packument.Store("<html>try again</html>")
 	b := publish(t, s, 16*time.Millisecond)
-	looks := func() *observer.ObservedLogs { return b.logs.FilterMessage("looked for the outcome of an effect") }
-	require.Eventually(t, func() bool { return looks().Len() == 7 }, 20*time.Second, 5*time.Millisecond)
-	for _, line := range looks().All() {
+	probes := func() *observer.ObservedLogs { return b.logs.FilterMessage("looked for the outcome of an effect") }
+	require.Eventually(t, func() bool { return probes().Len() == 7 }, 20*time.Second, 5*time.Millisecond)
+	for _, line := range probes().All() {
 		require.Equal(t, "unclear", line.ContextMap()["seen"])
 	}
 	require.Equal(t, effect.Unknown, b.settled().State)

@@ -177,20 +177,20 @@ func TestOnlyTheSameRequestSettlesAnAttemptWithoutAKey(t *testing.T) {
 // deleted what the lost request made.
 func TestFC70_WhatWasThereAndIsGoneIsNotAbsent(t *testing.T) {
 	t.Parallel()
-	const looked = "looked for the outcome of an effect"
+	const probeLog = "looked for the outcome of an effect"
 	for _, how := range []string{"seen", "deleted", "never there"} {
 		t.Run(how, func(t *testing.T) {
 			t.Parallel()
-			var looks atomic.Int64
+			var probes atomic.Int64
 			var bench atomic.Pointer[bench]
 			up := record(t, func(w http.ResponseWriter, r *http.Request) {
 				switch {
 				case r.Method == http.MethodPut:
 					panic(http.ErrAbortHandler)
 				case r.Method == http.MethodDelete:
-				case looks.Add(1) > 1 || how == "never there":
+				case probes.Add(1) > 1 || how == "never there":
 					w.WriteHeader(http.StatusNotFound)
-				case how == "deleted": // while the first look is under way
+				case how == "deleted": // while the first probe is under way
 					bench.Load().send("DELETE", "/a", "")
 					w.WriteHeader(http.StatusNotFound)
 				}
@@ -202,7 +202,7 @@ func TestFC70_WhatWasThereAndIsGoneIsNotAbsent(t *testing.T) {
 				require.Equal(t, effect.Failed, b.reconciled().Observed)
 				return
 			}
-			b.logged(looked, 7)
+			b.logged(probeLog, 7)
 			require.Equal(t, 1, b.unknown())
 		})
 	}

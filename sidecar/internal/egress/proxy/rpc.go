@@ -37,7 +37,7 @@ func isGRPC(r *http.Request) bool {
 	return r.ProtoMajor == 2 && (kind == rpcType || strings.HasPrefix(kind, rpcType+"+"))
 }
 
-// checkNotKeylessRetry rejects the retry of a call without a key, because the effect that it repeats is not
+// checkNotKeylessRetry rejects the retry of a call without a key, because the effect that it retries is not
 // known.
 func (c call) checkNotKeylessRetry(r *http.Request) *gate.Refusal {
 	n := r.Header.Get(rpcAttempts)

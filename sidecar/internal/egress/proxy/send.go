@@ -152,7 +152,7 @@ func (s *mutation) buildRequest(r *http.Request) *http.Request {
 // guardConn has the connection reset when the hold ends.
 func (s *mutation) guardConn(conn *fencedConn) {
 	s.conn = conn
-	s.guard = egress.DeadlineGuard{Gate: s.p.cfg.Gate, Clock: s.p.cfg.Clock, Switch: s.p.cfg.Watchdog}.Guard(s.life.Permit, conn.reset)
+	s.guard = egress.DeadlineGuard{Gate: s.p.cfg.Gate, Clock: s.p.cfg.Clock, Watchdog: s.p.cfg.Watchdog}.Guard(s.life.Permit, conn.reset)
 }
 
 // sendOnce dials, binds the connection to the permit and sends once.

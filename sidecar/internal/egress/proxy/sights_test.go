@@ -45,9 +45,9 @@ func (s sight) test(t *testing.T, profile string) {
 	require.Equal(t, http.StatusGatewayTimeout, resp.StatusCode, text)
 	require.Equal(t, method, (<-up.got).method)
 	require.Equal(t, s.probe, (<-up.got).uri)
-	const looked = "looked for the outcome of an effect"
-	require.Eventually(t, func() bool { return b.logs.FilterMessage(looked).Len() > 0 }, time.Minute, 5*time.Millisecond)
-	require.EqualValues(t, s.want, b.logs.FilterMessage(looked).All()[0].ContextMap()["seen"])
+	const probeLog = "looked for the outcome of an effect"
+	require.Eventually(t, func() bool { return b.logs.FilterMessage(probeLog).Len() > 0 }, time.Minute, 5*time.Millisecond)
+	require.EqualValues(t, s.want, b.logs.FilterMessage(probeLog).All()[0].ContextMap()["seen"])
 }
 
 // An object of the same name can be there, or be gone, for another reason than the request.

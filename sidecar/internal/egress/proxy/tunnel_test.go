@@ -200,11 +200,11 @@ func TestI7_TheRepeatOfATunnelIsNone(t *testing.T) {
 		}
 	})
 	b := setup(t, up.addr, tunnels())
-	lookUpUID := []string{"Connection", "Upgrade", "Upgrade", "tcp", "Idempotency-Key", "drop-1"}
-	resp, _ := b.send("POST", "/exec/1", "", lookUpUID...)
+	headers := []string{"Connection", "Upgrade", "Upgrade", "tcp", "Idempotency-Key", "drop-1"}
+	resp, _ := b.send("POST", "/exec/1", "", headers...)
 	require.Equal(t, http.StatusSwitchingProtocols, resp.StatusCode)
 	require.Equal(t, effect.Succeeded, b.settled().State)
-	resp, _ = b.send("POST", "/exec/1", "", lookUpUID...)
+	resp, _ = b.send("POST", "/exec/1", "", headers...)
 	require.Equal(t, http.StatusOK, resp.StatusCode)
 	require.Equal(t, "true", resp.Header.Get("Idempotent-Replayed"))
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // upstream sends to one provider. Each mutation is a single attempt on a
-// connection that has no retry in it; net/http.Transport would repeat a
+// connection that has no retry in it; net/http.Transport would retry a
 // request with an Idempotency-Key on a fresh connection (FC-63).
 type upstream struct {
 	provider    Provider

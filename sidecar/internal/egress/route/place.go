@@ -9,7 +9,7 @@ import (
 // Of is the part of a message that a place is in.
 type Of string
 
-// The parts of requests and answers. A path has its segments by the names that
+// The parts of requests and responses. A path has its segments by the names that
 // the route gives them.
 const (
 	OfPath    Of = "path"

@@ -13,7 +13,7 @@ const (
 	Batch   = "batch"
 )
 
-// Report says that the body of a 2xx answer tells what was done, in a format that package protocol
+// Report says that the body of a 2xx response tells what was done, in a format that package protocol
 // reads. The zero value: the status tells it.
 type Report struct {
 	Format string `config:"format"`

@@ -15,7 +15,7 @@ type Token struct {
 	Header    string        `config:"header"`
 	MaxLength int           `config:"max_length"` // in characters
 	Lifetime  time.Duration `config:"lifetime"`   // how long the provider knows it
-	Replays   bool          `config:"replays"`    // the provider answers a retry with its first answer
+	Replays   bool          `config:"replays"`    // the provider replays its first response to a retry
 	Account   []string      `config:"account"`    // headers that name the account: each account has its own tokens
 	Source    string        `config:"source"`
 }

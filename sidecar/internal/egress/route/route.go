@@ -44,7 +44,7 @@ type Route struct {
 
 	Links        []string     `config:"links"`    // members of a JSON response, at any depth, with addresses that the client will call
 	Done         []int        `config:"done"`     // statuses by which the provider says that it was done, where that is not plain: 202, 308
-	Outcomes     Outcomes     `config:"outcomes"` // rules for answers whose status alone would be misread
+	Outcomes     Outcomes     `config:"outcomes"` // rules for responses whose status alone would be misread
 	Report       Report       `config:"report"`   // the format in which the body of a 2xx says what was done
 	Token        Token        `config:"token"`
 	Precondition Precondition `config:"precondition"`

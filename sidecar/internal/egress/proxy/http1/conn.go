@@ -20,7 +20,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 )
 
-// maxHeaderBytes is the size of the heads of one answer, in bytes, as in net/http.
+// maxHeaderBytes is the size of the heads of one response, in bytes, as in net/http.
 const maxHeaderBytes = 10 << 20
 
 var errLongHead = errors.New("the head of the answer is larger than 10 MiB")
