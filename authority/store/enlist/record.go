@@ -52,8 +52,9 @@ func (r Record) compareWithDatabase(f Found, live time.Duration) markerCompariso
 	return c
 }
 
-// reissued reports whether the row of the replica is gone although the generation is the same. A
-// data loss that deletes the row raises the generation, so it has raised that of an older copy.
+// isGenerationReissued reports whether the row of the replica is gone although the generation is
+// the same. A data loss that deletes the row raises the generation, so it has raised that of an
+// older copy.
 func (r Record) isGenerationReissued(f Found) bool {
 	return f.Commits == nil && f.Generation == r.Generation && r.isTooRecentToPrune(f)
 }

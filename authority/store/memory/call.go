@@ -95,7 +95,7 @@ func (c *call) runHook(p Point, class error) error {
 	return nil
 }
 
-// aside runs f without db.mu, so that other calls may run meanwhile.
+// runUnlocked runs f without db.mu, so that other calls may run meanwhile.
 func (c *call) runUnlocked(f func()) {
 	c.mu.Unlock()
 	defer c.mu.Lock()

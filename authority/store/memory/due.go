@@ -19,7 +19,7 @@ type dueClock struct {
 // hasPassed reports whether a deadline is set and has been reached.
 func (h dueClock) hasPassed(at time.Time) bool { return !at.IsZero() && !at.After(h.now) }
 
-// due is also true of a deadline that is further ahead than any ttl allows, which shows that the
+// isDue is also true of a deadline that is further ahead than any ttl allows, which shows that the
 // clock was stepped back.
 func (h dueClock) isDue(at time.Time) bool { return h.hasPassed(at) || at.After(h.now.Add(h.maxTTL)) }
 

@@ -137,8 +137,8 @@ func holderSessions(leases []*lease.Lease) []string {
 	return mapSlice(leases, func(l *lease.Lease) string { return l.Session })
 }
 
-// count counts the transaction in the row of the replica. It fails if the database lacks commits
-// that were acknowledged to this process.
+// countCommit counts the transaction in the row of the replica. It fails if the database lacks
+// commits that were acknowledged to this process.
 func (l *loader) countCommit() error {
 	id := l.store.own.Replica
 	if id == "" {

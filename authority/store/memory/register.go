@@ -73,8 +73,8 @@ func (db *Database) registrationFacts(inc store.Incarnation, former string) enli
 	return f
 }
 
-// commitCut commits the changes that a data loss makes to the scopes and leases. Without a data
-// loss it commits no change.
+// commitDataLoss commits the changes that a data loss makes to the scopes and leases. Without a
+// data loss it commits no change.
 func (c *call) commitDataLoss(inc store.Incarnation, d enlist.Decision) (err error) {
 	st := d.Standing
 	l := store.Loaded{Now: st.Now, Generation: st.Generation, Identity: st.Identity}

@@ -8,7 +8,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// putPromise inserts a reservation, or updates its mutable fields. One that has ended is never
+// putReservation inserts a reservation, or updates its mutable fields. One that has ended is never
 // changed.
 func (r *records) putReservation(p reservation.Reservation) {
 	row, exists := r.reservations.get(p.ID)

@@ -16,7 +16,7 @@ import (
 const (
 	// deepHeads is how many waiters are loaded when the cached ones have been served.
 	deepHeads = 64
-	// mostWaiters is the limit for one queue.
+	// maxCachedWaiters is the limit for one queue.
 	maxCachedWaiters = 256
 )
 
@@ -53,7 +53,7 @@ type snapshot struct {
 	freezes []reservation.Reservation // of the tenants
 }
 
-// recallable reports whether a batch needs only the kinds of records that the cache has.
+// canUseCache reports whether a batch needs only the kinds of records that the cache has.
 func canUseCache(b store.Batch) bool {
 	return !b.Earliest.IsZero() && !b.Evidence && !b.Calendar && !b.Rings && !b.Overdue &&
 		len(b.Nodes)+len(b.Freezes)+len(b.Keys)+len(b.Lineages)+len(b.Whole) == 0
@@ -138,7 +138,7 @@ func (m *recordCache) waitersToLoad(b store.Batch) int {
 	return store.Heads
 }
 
-// commit stores the records as an acknowledged transaction has left them.
+// applyCommit stores the records as an acknowledged transaction has left them.
 func (m *recordCache) applyCommit(s snapshot, c store.Changes) {
 	after := applyScopeChanges(s, c)
 	m.mu.Lock()
@@ -243,8 +243,8 @@ func (s *scopeState) putWaiter(w *waitqueue.Waiter, place store.Place) {
 	}
 }
 
-// loaded returns the state of a scope from a load that has read up to heads waiters, or nil if it
-// cannot be cached.
+// cacheableState returns the state of a scope from a load that has read up to heads waiters, or nil
+// if it cannot be cached.
 func (s *snapshot) cacheableState(id scope.ID, revision int64, heads int) *scopeState {
 	q := s.Queues[id]
 	if len(q.Parked) > 0 || slices.ContainsFunc(s.Promises[id], func(r reservation.Reservation) bool { return r.Kind != reservation.Freeze }) {

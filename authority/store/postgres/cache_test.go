@@ -148,7 +148,7 @@ func TestI1_ADecisionOnMemoryIsNotCommittedAfterAnyChange(t *testing.T) {
 	}
 }
 
-// After a restore, another replica brings the scope to the revision that this one remembers.
+// After a restore, another replica brings the scope to the revision that this one has cached.
 func TestFC97_ARevisionThatRepeatsAfterARestoreProvesNothing(t *testing.T) {
 	t.Parallel()
 	r := newCacheFixture(t)
@@ -195,7 +195,7 @@ func TestWhatIsRememberedIsWhatALoadFinds(t *testing.T) {
 		if random.IntN(40) == 0 {
 			r.run(r.other, store.Batch{}, r.randomChange(random, true))
 		}
-		want := r.run(r.other, store.Batch{}, noChanges) // it has not enlisted, so it reads
+		want := r.run(r.other, store.Batch{}, noChanges) // it has not registered, so it reads
 		got := r.run(r.s, store.Batch{}, r.randomChange(random, step < steps/2))
 		if !got.Remembered {
 			continue

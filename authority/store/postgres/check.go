@@ -45,8 +45,8 @@ func Check(ctx context.Context, url string) error {
 	return nil
 }
 
-// unfit returns the error of Check for a query that has failed: ErrUnavailable if the connection
-// broke, and a permanent error if the server rejected the query.
+// wrapCheckError returns the error of Check for a query that has failed: ErrUnavailable if the
+// connection broke, and a permanent error if the server rejected the query.
 func wrapCheckError(what string, err error) error {
 	var refused *pgconn.PgError
 	if !errors.As(err, &refused) {

@@ -17,7 +17,7 @@ import (
 // records is one database; every Open is a replica with a pool of its own.
 type records struct {
 	url string
-	// watch is connected already: a transaction stands still until somebody was seen to
+	// watch is connected already: a transaction is paused until another one is seen to
 	// wait for it.
 	watch *pgx.Conn
 }

@@ -11,12 +11,12 @@ import (
 	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 )
 
-// forgetTimeout bounds the handling of a data loss. It reads every scope that was ever granted and
-// every lease that has not ended, under a lock that blocks grants.
+// dataLossTimeout bounds the handling of a data loss. It reads every scope that was ever granted
+// and every lease that has not ended, under a lock that blocks grants.
 const dataLossTimeout = time.Minute
 
-// queueForget adds the changes that a data loss makes to all scopes, leases and sessions. The
-// caller holds the lock on the scopes. Sessions are locked in the usual order.
+// queueDataLossWrites adds the changes that a data loss makes to all scopes, leases and sessions.
+// The caller holds the lock on the scopes. Sessions are locked in the usual order.
 func (s *Store) queueDataLossWrites(ctx context.Context, conn *pgxpool.Conn, writes *pgx.Batch, st store.Standing, inc store.Incarnation, why string) error {
 	p := &pgx.Batch{}
 	p.Queue(`SELECT set_config('idle_in_transaction_session_timeout', '60s', true)`)

@@ -29,7 +29,7 @@ func sqlState(err error) string {
 	return ""
 }
 
-// translate wraps an error of the driver in one of package store. Call it once per error.
+// translateError wraps an error of the driver in one of package store. Call it once per error.
 func translateError(err error) error {
 	if err == nil {
 		return nil
@@ -44,8 +44,8 @@ func translateError(err error) error {
 	}
 }
 
-// commitError translates an error of the pipeline that ends in COMMIT. If the server rejected a
-// statement, nothing was committed. If the connection failed, the outcome is unknown.
+// translateCommitError translates an error of the pipeline that ends in COMMIT. If the server
+// rejected a statement, nothing was committed. If the connection failed, the outcome is unknown.
 func translateCommitError(err error) error {
 	if sqlState(err) != "" {
 		return translateError(err)

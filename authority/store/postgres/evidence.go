@@ -135,7 +135,7 @@ func (s *Store) Unsettled(ctx context.Context, sc scope.Scope, limit int) ([]lea
 	return queryRows(ctx, s.pool, sqlread.ScanLease, query, args...)
 }
 
-// queueLeftBehind asks for the unsettled leases of the scopes, and for their effects without an
+// queueUnsettledReads asks for the unsettled leases of the scopes, and for their effects without an
 // outcome.
 func queueUnsettledReads(p *pgx.Batch, ids [][]byte) {
 	p.Queue(`SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.scope_id = ANY($1::bytea[]) AND l.unsettled ORDER BY l.epoch`, ids)

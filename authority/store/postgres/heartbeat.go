@@ -92,7 +92,7 @@ func (s *Store) renewOnPooledConn(ctx context.Context, beats []lease.Beat, wait 
 	return s.renewSessions(ctx, conn.Conn(), beats, wait)
 }
 
-// renewAnew bypasses the pool, which may be full of silent connections.
+// renewOnNewConn bypasses the pool, which may be full of silent connections.
 func (s *Store) renewOnNewConn(ctx context.Context, beats []lease.Beat, wait bool) heartbeatResult {
 	conn, err := pgx.ConnectConfig(ctx, s.pool.Config().ConnConfig)
 	if err != nil {
@@ -165,8 +165,8 @@ func (s *Store) readHeartbeatResults(r pgx.BatchResults, beats []lease.Beat) (st
 	return out, nil
 }
 
-// fillPulses sets the response to each heartbeat: renewed by the statement, rejected by the rule,
-// or skipped because its row was locked although the rule would have renewed it.
+// fillHeartbeatResponses sets the response to each heartbeat: renewed by the statement, rejected by
+// the rule, or skipped because its row was locked although the rule would have renewed it.
 func fillHeartbeatResponses(out *store.Beats, beats []lease.Beat, done []renewedSession, sessions []lease.Session, f lease.Facts) {
 	renewedBy := make(map[string]renewedSession, len(done))
 	for _, v := range done {

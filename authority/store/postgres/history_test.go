@@ -112,7 +112,7 @@ func databaseName(t *testing.T, text string) string {
 	return strings.TrimPrefix(u.Path, "/")
 }
 
-// TestSchemaOlderThanTheProgramIsRefusedByName is what a person sees who
+// TestSchemaOlderThanTheProgramIsRefusedByName is what an operator sees who
 // forgot to migrate.
 func TestSchemaOlderThanTheProgramIsRefusedByName(t *testing.T) {
 	t.Parallel()

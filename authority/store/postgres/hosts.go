@@ -28,8 +28,8 @@ func preferPrimary(c *pgconn.Config) {
 	}
 }
 
-// leaveStandby closes a connection whose server rejects a write as read-only, and calls reset.
-// Otherwise the pool would keep using a former primary that came back as a standby.
+// resetOnReadOnlyError closes a connection whose server rejects a write as read-only, and calls
+// reset. Otherwise the pool would keep using a former primary that came back as a standby.
 func resetOnReadOnlyError(c *pgconn.Config, reset func()) {
 	before := c.OnPgError
 	c.OnPgError = func(conn *pgconn.PgConn, err *pgconn.PgError) bool {

@@ -25,7 +25,7 @@ func TestOfSeveralHostsThePrimaryIsUsed(t *testing.T) {
 	url := primary.Database(t)
 	require.NoError(t, postgres.Migrate(t.Context(), url))
 	standby := startServer(t, pgtest.Options{Basebackup: primary})
-	mute, err := net.Listen("tcp", "127.0.0.1:0") // nobody accepts: the kernel connects, and no answer comes
+	mute, err := net.Listen("tcp", "127.0.0.1:0") // nobody accepts: the kernel connects, and no response comes
 	require.NoError(t, err)
 	defer mute.Close()
 
@@ -34,7 +34,7 @@ func TestOfSeveralHostsThePrimaryIsUsed(t *testing.T) {
 	require.NoError(t, err)
 	url = fmt.Sprintf("postgres://postgres@%s,127.0.0.1:%d,127.0.0.1:%d/%s", mute.Addr(), standby.Port, primary.Port, name)
 	var s *postgres.Store
-	for range 5 { // a machine that stands still for a moment uses up the time of a host
+	for range 5 { // a short pause of the machine uses up the timeout of a host
 		if s, err = postgres.Open(t.Context(), postgres.Config{URL: url, MaxConns: 4, MaxTTL: time.Minute}); err == nil {
 			break
 		}

@@ -27,7 +27,7 @@ func queueKeyLocks(p *pgx.Batch, names []idempotency.Name) {
 	p.Queue(`SELECT i.state, i.body FROM idempotency i WHERE i.id = ANY($1::bytea[]) ORDER BY i.id FOR UPDATE`, ids)
 }
 
-// owners adds the sessions of running executions, whose state the rules need.
+// keyOwnerSessions adds the sessions of running executions, whose state the rules need.
 const keyOwnerSessions = ` UNION ALL SELECT i.session FROM idempotency i WHERE i.id = ANY(@keys::bytea[]) AND i.state = 'in-progress'`
 
 func readKeys(r pgx.BatchResults, l *store.Loaded, names []idempotency.Name) error {

@@ -77,8 +77,8 @@ func (n *Notices) Listen(ctx context.Context, ready func(), heard func(text stri
 	}
 }
 
-// next returns the payload of the next notification. If the connection stays idle, it sends a ping
-// and returns an empty text.
+// awaitNotification returns the payload of the next notification. If the connection stays idle, it
+// sends a ping and returns an empty text.
 func awaitNotification(ctx context.Context, conn *pgx.Conn) (string, error) {
 	idle, cancel := context.WithTimeout(ctx, probeEvery)
 	defer cancel()

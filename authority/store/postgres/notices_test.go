@@ -20,7 +20,7 @@ func BenchmarkNotify(b *testing.B) {
 	}
 	ways := []struct {
 		name string
-		ask  func(ctx context.Context, p *pgxpool.Pool, i int) error
+		run  func(ctx context.Context, p *pgxpool.Pool, i int) error
 	}{
 		{"none", func(ctx context.Context, p *pgxpool.Pool, i int) error {
 			_, err := p.Exec(ctx, row(i))
@@ -53,7 +53,7 @@ func BenchmarkNotify(b *testing.B) {
 			for i := range writers {
 				all.Go(func() error {
 					for range max(b.N/writers, 1) {
-						if err := w.ask(context.Background(), pool, i); err != nil {
+						if err := w.run(context.Background(), pool, i); err != nil {
 							return err
 						}
 					}

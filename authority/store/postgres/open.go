@@ -108,7 +108,7 @@ func newPoolConfig(cfg Config) (*pgxpool.Config, error) {
 	preferPrimary(&pc.ConnConfig.Config)
 	pc.ConnConfig.ConnectTimeout = cmp.Or(pc.ConnConfig.ConnectTimeout, callTimeout)
 	// Unnamed statements with cached descriptions: nothing stays in the server's session, as a
-	// pooler in transaction mode demands. Only prepare makes exceptions.
+	// pooler in transaction mode demands. Only prepareIfDirect makes exceptions.
 	pc.ConnConfig.DefaultQueryExecMode = pgx.QueryExecModeCacheDescribe
 	pc.ConnConfig.OnNotice = func(c *pgconn.PgConn, n *pgconn.Notice) {
 		if n.SeverityUnlocalized == "WARNING" {

@@ -16,7 +16,7 @@ import (
 // crashes every second must not use the generations up.
 const maxGenerationLead = 4 * time.Hour
 
-// kept is the content of the restore marker file.
+// restoreMarker is the content of the restore marker file.
 type restoreMarker struct {
 	enlist.Record
 	// Lock names the lock that the replica holds for as long as it lives; empty: it holds none. The name
@@ -24,9 +24,9 @@ type restoreMarker struct {
 	Lock string `json:"lock,omitempty"`
 }
 
-// hold takes the lock beside the restore marker, if it can. Without the lock, a start judges its
-// predecessor only by the age of its row. Call it before loadLastMarker, so that the predecessor
-// has written its last record.
+// tryLockMarker takes the lock beside the restore marker, if it can. Without the lock, a start
+// judges its predecessor only by the age of its row. Call it before loadLastMarker, so that the
+// predecessor has written its last record.
 func (o *replicaState) tryLockMarker() {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -6,10 +6,10 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// linkKey is where a connection keeps its directConn.
+// directConnKey is where a connection keeps its directConn.
 const directConnKey = "link"
 
-// link marks a connection without a pooler: it stays with one server process.
+// directConn marks a connection without a pooler: it stays with one server process.
 type directConn struct{ loads int }
 
 // detectPooler finds out whether a new connection may keep prepared statements. A pooler handles
@@ -34,7 +34,8 @@ func prepareIfDirect(ctx context.Context, conn *pgx.Conn, sql string) error {
 	return err
 }
 
-// prepareAll calls prepareIfDirect for each statement of a pipeline that runs under txSettings.
+// preparePipeline calls prepareIfDirect for each statement of a pipeline that runs under
+// txSettings.
 func preparePipeline(ctx context.Context, conn *pgx.Conn, p *pgx.Batch) error {
 	for _, q := range p.QueuedQueries {
 		var err error

@@ -22,7 +22,7 @@ import (
 // errCacheMiss says that a transaction has to read its records. Nothing was done.
 var errCacheMiss = errors.New("not remembered")
 
-// fromMemory decides on cached records, and commits in one round trip.
+// transactFromCache decides on cached records, and commits in one round trip.
 func (s *Store) transactFromCache(ctx context.Context, b store.Batch, decide func(store.Loaded) (store.Changes, error)) error {
 	mine := s.self.currentRow()
 	if !canUseCache(b) || mine.replica == "" || s.backoff.takeSkip() {
@@ -113,8 +113,8 @@ func (s *snapshot) proofArgs(b store.Batch, mine replicaRow) []any {
 	}
 }
 
-// misses skips the cache after proofs have failed in a row, as they do when several replicas work
-// on one scope.
+// proofBackoff skips the cache after proofs have failed in a row, as they do when several replicas
+// work on one scope.
 type proofBackoff struct{ inARow, toSkip atomic.Int32 }
 
 func (m *proofBackoff) recordResult(missed bool) {

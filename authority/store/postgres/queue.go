@@ -26,12 +26,12 @@ const (
 		UNION ALL SELECT l.session FROM lease l WHERE l.scope_id = ANY(@scopes::bytea[]) AND l.state <> 'ended'`
 	lockSortedByID = ` ORDER BY s.id FOR UPDATE OF s`
 
-	// unqueued locks none of them if a scope has a queue. The second pipeline then locks them.
+	// unlessQueued locks none of them if a scope has a queue. The second pipeline then locks them.
 	unlessQueued = `)) AND NOT EXISTS (SELECT 1 FROM scope q WHERE q.id = ANY(@scopes::bytea[]) AND q.queued > 0)` + lockSortedByID
 )
 
-// places selects the first @first entries of each kind in each queue, so its cost does not grow
-// with the queue. It selects the queues of b.Whole completely.
+// queueEntriesQuery selects the first @first entries of each kind in each queue, so its cost does
+// not grow with the queue. It selects the queues of b.Whole completely.
 func queueEntriesQuery(b store.Batch) string {
 	first := func(kind store.Place, limit string) string {
 		return `(SELECT * FROM place WHERE scope_id = s.id AND standing <> 'past' AND standing = '` + string(kind) + `' ORDER BY order_at, waiter LIMIT ` + limit + `)`
@@ -50,7 +50,7 @@ func queueEntriesQuery(b store.Batch) string {
 	return all
 }
 
-// overdue adds the entries whose wait or session has expired. It uses the start time of the
+// overdueEntries adds the entries whose wait or session has expired. It uses the start time of the
 // transaction, because two statements must find the same entries.
 const overdueEntries = ` UNION ALL (SELECT o.scope_id, o.waiter, o.session, o.order_at, true FROM (
 		SELECT * FROM place WHERE standing <> 'past' AND wait_until <= now()
@@ -67,8 +67,8 @@ func (s *Store) loadQueryArgs(l *pendingLoad) pgx.NamedArgs {
 	}
 }
 
-// queueNamed asks for the requests that the batch names, and for the leases of its lineages, which
-// could close a deadlock cycle.
+// queueNamedWaiterReads asks for the requests that the batch names, and for the leases of its
+// lineages, which could close a deadlock cycle.
 func queueNamedWaiterReads(p *pgx.Batch, b store.Batch) {
 	if len(b.Waiters) > 0 {
 		p.Queue(`SELECT w.body FROM waiter w WHERE w.id = ANY($1::text[])`, b.Waiters)
@@ -97,8 +97,8 @@ func readNamedWaiters(r pgx.BatchResults, l *store.Loaded, b store.Batch) error 
 	return err
 }
 
-// queueSessions locks the sessions. With queues, it also locks those of the waiters and reads the
-// queues. Without, it locks nothing if a scope has a queue.
+// queueSessionLocks locks the sessions. With queues, it also locks those of the waiters and reads
+// the queues. Without, it locks nothing if a scope has a queue.
 func (s *Store) queueSessionLocks(p *pgx.Batch, l *pendingLoad, queues bool) {
 	b, args := l.batch, s.loadQueryArgs(l)
 	wanted := sessionsQueryHead
@@ -115,8 +115,8 @@ func (s *Store) queueSessionLocks(p *pgx.Batch, l *pendingLoad, queues bool) {
 		ORDER BY h.overdue, h.order_at, h.waiter`, args)
 }
 
-// loadRest loads what the first pipeline could not, if anything: the sessions with the queues, the
-// candidates for a deadlock cycle, and the clock once more.
+// runSecondLoadPipeline loads what the first pipeline could not, if anything: the sessions with the
+// queues, the candidates for a deadlock cycle, and the clock once more.
 func (s *Store) runSecondLoadPipeline(ctx context.Context, conn *pgxpool.Conn, l *pendingLoad) error {
 	b := l.batch
 	queues, cycles := l.Queued() && !l.withQueues, b.Rings || len(l.Kin) > 0

@@ -92,12 +92,12 @@ func readEndedLeases(ctx context.Context, tx pgx.Tx, session string, known []str
 	return out, nil
 }
 
-// due finds work for the sweeper by indexes: sessions first, since they are few, then the leases
-// with a deadline of their own, then the queues. A deadline that is further ahead than any ttl
-// allows shows that the clock was stepped back. An expired session has a grace period for scopes
-// without waiters. The order is random, so that many scopes which stay due for a while cannot hide
-// another one behind the limit. The clock is read once, because a volatile value cannot bound an
-// index scan.
+// dueScopesQuery finds work for the sweeper by indexes: sessions first, since they are few, then
+// the leases with a deadline of their own, then the queues. A deadline that is further ahead than
+// any ttl allows shows that the clock was stepped back. An expired session has a grace period for
+// scopes without waiters. The order is random, so that many scopes which stay due for a while
+// cannot hide another one behind the limit. The clock is read once, because a volatile value cannot
+// bound an index scan.
 const dueScopesQuery = `
 	SELECT scope FROM (
 	SELECT l.scope FROM session s JOIN lease l ON l.session = s.id AND l.state <> 'ended'

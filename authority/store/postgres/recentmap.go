@@ -3,7 +3,7 @@ package postgres
 // recentMapSize is how many entries a recent keeps at least. It keeps twice as many at most.
 const recentMapSize = 1 << 15
 
-// recent is a map that evicts the entries that were least recently put. The zero value is empty.
+// recentMap is a map that evicts the entries that were least recently put. The zero value is empty.
 type recentMap[K comparable, V any] struct{ young, old map[K]V }
 
 func (r *recentMap[K, V]) get(k K) (V, bool) {

@@ -20,7 +20,7 @@ import (
 // (FC-98). On a standby this fails, as it must.
 const identityColumns = `(pg_control_system()).system_identifier::text, left(pg_walfile_name(pg_current_wal_lsn()), 8)`
 
-// prepared is true while a planned switchover of the database is under way.
+// switchoverPending is true while a planned switchover of the database is under way.
 const switchoverPending = `(a.switchover <> '' AND a.switchover_at > clock_timestamp() - interval '10 minutes' AND a.switchover_at <= clock_timestamp() + interval '10 minutes')`
 
 const statusColumns = `a.generation, ` + identityColumns + `, clock_timestamp(), a.longest, a.domains, ` + switchoverPending
@@ -65,7 +65,7 @@ func scanStatus(r sqlread.Row) (store.Standing, error) {
 	return st, err
 }
 
-// counted is the replica status with the commits of the replica; 0: none were counted.
+// countedStatus is the replica status with the commits of the replica; 0: none were counted.
 type countedStatus struct {
 	store.Standing
 	commits int64
@@ -139,8 +139,8 @@ func (s *Store) Enlist(ctx context.Context, inc store.Incarnation) (store.Standi
 	return st, nil
 }
 
-// findEnlistment does not count a predecessor as live that is known to have ended. It returns its
-// id as ended.
+// loadRegistrationFacts does not count a predecessor as live that is known to have ended. It
+// returns its id as ended.
 func (s *Store) loadRegistrationFacts(ctx context.Context, conn *pgxpool.Conn, inc store.Incarnation, last restoreMarker) (e enlist.Found, ended string, err error) {
 	e, live, err := s.lockAndReadReplicas(ctx, conn, inc, last.Replica)
 	e.Others = len(live)
@@ -150,8 +150,8 @@ func (s *Store) loadRegistrationFacts(ctx context.Context, conn *pgxpool.Conn, i
 	return e, ended, err
 }
 
-// readEnlistment begins the transaction of a registration. live lists the other replicas that have
-// renewed their rows recently.
+// lockAndReadReplicas begins the transaction of a registration. live lists the other replicas that
+// have renewed their rows recently.
 func (s *Store) lockAndReadReplicas(ctx context.Context, conn *pgxpool.Conn, inc store.Incarnation, former string) (e enlist.Found, live []string, err error) {
 	p := &pgx.Batch{}
 	p.Queue(`BEGIN`)

@@ -51,8 +51,8 @@ func readReservations(r pgx.BatchResults, l *snapshot, b store.Batch) error {
 	return err
 }
 
-// queuePromiseWrites inserts reservations, or updates their mutable columns. One that has ended is
-// never changed, whatever the transaction has read.
+// queueReservationWrites inserts reservations, or updates their mutable columns. One that has ended
+// is never changed, whatever the transaction has read.
 func queueReservationWrites(p *pgx.Batch, rs []reservation.Reservation) {
 	for _, r := range rs { // few, and seldom: no arrays
 		p.Queue(`INSERT INTO reservation AS r (id, kind, tenant, scope_id, covers, owner, why, cause, units, hard, starts_at, expires_at, state,

@@ -40,7 +40,7 @@ func (r restorable) sql(statement string) {
 	require.NoError(r.t, err)
 }
 
-// start is one process that enlists.
+// start is one process that registers.
 func (r restorable) start(id string) (*postgres.Store, store.Standing) {
 	r.t.Helper()
 	s, err := postgres.Open(r.t.Context(), postgres.Config{URL: r.url, MaxTTL: time.Minute, MaxPause: time.Minute, MemoryPath: r.markerPath})
@@ -223,7 +223,7 @@ func TestAReplicaOfTheReleasedVersionEnlistsAndRenews(t *testing.T) {
 	require.Equal(t, first.Generation, st.Generation)
 }
 
-// The first replica that comes to the restored copy remembers nothing. The next one has seen
+// The first replica that comes to the restored copy has no restore marker. The next one has seen
 // what was lost.
 func TestFC97_ADoubtHidesNoCutFromTheNextReplica(t *testing.T) {
 	t.Parallel()

@@ -28,8 +28,8 @@ type replicaState struct {
 	lockName string
 }
 
-// last returns the last known state of the database: from this process or, before its first
-// registration, from the restore marker.
+// loadLastMarker returns the last known state of the database: from this process or, before its
+// first registration, from the restore marker.
 func (o *replicaState) loadLastMarker() (r restoreMarker, first bool, problem error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -53,14 +53,14 @@ func (o *replicaState) loadLastMarker() (r restoreMarker, first bool, problem er
 	return r, true, nil
 }
 
-// row is the row of a replica in the table incarnation.
+// replicaRow is the row of a replica in the table incarnation.
 type replicaRow struct {
 	replica string
 	commits int64
 }
 
-// row returns the row of this process with its acknowledged commits, or the zero value before
-// Enlist.
+// currentRow returns the row of this process with its acknowledged commits, or the zero value
+// before Enlist.
 func (o *replicaState) currentRow() replicaRow {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -83,7 +83,7 @@ func (o *replicaState) recordCommit(mine replicaRow) {
 	}
 }
 
-// enlisted starts a new record, and writes it to the restore marker.
+// recordRegistration starts a new record, and writes it to the restore marker.
 func (o *replicaState) recordRegistration(r enlist.Record) error {
 	o.mu.Lock()
 	o.record = r
@@ -91,7 +91,7 @@ func (o *replicaState) recordRegistration(r enlist.Record) error {
 	return o.saveMarker()
 }
 
-// renewed writes the progress of the database to the restore marker.
+// recordRenewal writes the progress of the database to the restore marker.
 func (o *replicaState) recordRenewal(st store.Standing) error {
 	o.mu.Lock()
 	o.record.Generation, o.record.At, o.record.Longest = st.Generation, st.Now, st.Longest
@@ -99,7 +99,7 @@ func (o *replicaState) recordRenewal(st store.Standing) error {
 	return o.saveMarker()
 }
 
-// save writes the restore marker. The marker is never ahead of the database.
+// saveMarker writes the restore marker. The marker is never ahead of the database.
 func (o *replicaState) saveMarker() error {
 	o.writing.Lock()
 	defer o.writing.Unlock()

@@ -101,7 +101,7 @@ func occupyPool(t *testing.T, s *postgres.Store, inside <-chan struct{}) <-chan 
 }
 
 // Each connection is dead, idle or in a transaction, and none is closed. A heartbeat is
-// answered over a new one, and whatever waits on the others ends.
+// retried on a new one, and whatever waits on the others ends.
 func TestFC20_AHeartbeatSurvivesConnectionsThatDiedSilently(t *testing.T) {
 	t.Parallel()
 	s, w := behindWire(t)
@@ -114,7 +114,7 @@ func TestFC20_AHeartbeatSurvivesConnectionsThatDiedSilently(t *testing.T) {
 	w.Forget()
 	close(inside)
 
-	for range 2 { // a machine that stands still for a moment uses up the time of one
+	for range 2 { // a short pause of the machine uses up the timeout of one
 		var got store.Beats
 		if got, err = s.Heartbeat(t.Context(), beats, false); err == nil {
 			require.Len(t, got.Pulses, len(beats))

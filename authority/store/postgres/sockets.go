@@ -102,8 +102,8 @@ func (c *socket) Close() error {
 	return c.Conn.Close()
 }
 
-// cut closes every connection that has received nothing since that turn began. Calls that wait on
-// them fail.
+// closeSilentSince closes every connection that has received nothing since that turn began. Calls
+// that wait on them fail.
 func (s *sockets) closeSilentSince(turn int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -126,7 +126,7 @@ func (s *sockets) closeAll() {
 // each lock.
 const loadTimeout = 3 * time.Second
 
-// errSilent says that the load has timed out: the connection may be dead.
+// errLoadTimeout says that the load has timed out: the connection may be dead.
 var errLoadTimeout = errors.New("no answer in time")
 
 func (s *Store) loadWithTimeout(ctx context.Context, conn *pgxpool.Conn, b store.Batch, mine *replicaRow) (snapshot, error) {

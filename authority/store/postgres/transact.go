@@ -102,8 +102,8 @@ func (s *Store) inTransaction(ctx context.Context, f func(*pgxpool.Conn) (*pgx.B
 	return nil
 }
 
-// commit sends the writes with COMMIT. It checks the command tag, and whether the server warned
-// that a standby lacks the commit.
+// commitWrites sends the writes with COMMIT. It checks the command tag, and whether the server
+// warned that a standby lacks the commit.
 func commitWrites(ctx context.Context, conn *pgxpool.Conn, writes *pgx.Batch) error {
 	results := conn.SendBatch(ctx, writes)
 	for range writes.Len() - 1 {
@@ -227,7 +227,7 @@ func emptyIfNil[T any](values []T) []T {
 	return values
 }
 
-// queueCommands inserts the ids first, so a concurrent duplicate waits here (FC-95). The next
+// queueCommandInserts inserts the ids first, so a concurrent duplicate waits here (FC-95). The next
 // statement reads the result of the other transaction, because its snapshot sees that commit.
 func queueCommandInserts(p *pgx.Batch, cmds []store.Command) {
 	if len(cmds) == 0 {

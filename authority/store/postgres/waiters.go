@@ -13,7 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-// place is one row of the table place: a waiter in the queue of one scope.
+// queueEntry is one row of the table place: a waiter in the queue of one scope.
 type queueEntry struct {
 	waitqueue.Waiter
 	scope scope.Scope

@@ -9,7 +9,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// forget writes the changes that a data loss makes to all scopes, leases and sessions.
+// applyDataLoss writes the changes that a data loss makes to all scopes, leases and sessions.
 func (s *Store) applyDataLoss(ctx context.Context, tx writeTx, st store.Standing, inc store.Incarnation, why string) error {
 	l := store.Loaded{
 		Now: st.Now, Generation: st.Generation, Identity: st.Identity,

@@ -12,7 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 )
 
-// translate wraps an error of the driver in one of package store. Call it once per error.
+// translateError wraps an error of the driver in one of package store. Call it once per error.
 func translateError(err error) error {
 	var coded *sqlite.Error
 	switch {

@@ -103,7 +103,7 @@ func (s *Store) Unsettled(ctx context.Context, sc scope.Scope, limit int) ([]lea
 	return queryRows(ctx, s.read, sqlread.ScanLease, unsettledByID, id[:], limit)
 }
 
-// loadLeftBehind reads the unsettled leases of the scopes, and their effects without an outcome.
+// loadUnsettled reads the unsettled leases of the scopes, and their effects without an outcome.
 func loadUnsettled(ctx context.Context, tx querier, scopes []scope.Scope, l *store.Loaded) error {
 	l.Unsettled, l.Evidence = map[scope.ID][]lease.Lease{}, map[scope.ID][]lease.Evidence{}
 	for _, sc := range scopes {

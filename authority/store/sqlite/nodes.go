@@ -45,7 +45,7 @@ func (s *Store) SeeNode(ctx context.Context, v store.Visit) (store.Node, error) 
 	return n, err
 }
 
-// keyOf returns the named arguments that find the row of a node.
+// nodeKeyArgs returns the named arguments that find the row of a node.
 func nodeKeyArgs(name string, tenants []string) []any {
 	return []any{sql.Named("name", name), sql.Named("key", store.NodeKey(name, tenants)), sql.Named("tenants", toJSON(store.Ordered(tenants)))}
 }

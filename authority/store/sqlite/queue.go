@@ -20,7 +20,7 @@ const (
 		WHERE p.scope_id = ? AND p.standing <> 'past' ORDER BY p.order_at, p.waiter`
 )
 
-// overdue selects the waiters of one queue whose wait or session has expired.
+// overdueWaiters selects the waiters of one queue whose wait or session has expired.
 const overdueWaiters = `SELECT w.body FROM (
 		SELECT p.waiter, p.order_at FROM place p WHERE p.standing <> 'past' AND p.wait_until <= :now AND p.scope_id = :scope
 		UNION SELECT p.waiter, p.order_at FROM session s JOIN place p ON p.session = s.id AND p.standing <> 'past'

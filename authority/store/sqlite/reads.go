@@ -83,11 +83,11 @@ func readEndedLeases(ctx context.Context, q querier, session string, known []str
 	return out, nil
 }
 
-// due finds work for the sweeper by indexes: sessions first, since they are few, then the leases
-// with a deadline of their own, then the queues. A deadline that is further ahead than any ttl
-// allows shows that the clock was stepped back. An expired session has a grace period for scopes
-// without waiters. The order is random, so that many scopes which stay due for a while cannot hide
-// another one behind the limit.
+// dueScopesQuery finds work for the sweeper by indexes: sessions first, since they are few, then
+// the leases with a deadline of their own, then the queues. A deadline that is further ahead than
+// any ttl allows shows that the clock was stepped back. An expired session has a grace period for
+// scopes without waiters. The order is random, so that many scopes which stay due for a while
+// cannot hide another one behind the limit.
 const dueScopesQuery = `
 	SELECT scope FROM (
 	SELECT l.scope FROM session s JOIN lease l ON l.session = s.id AND l.state <> 'ended'

@@ -79,7 +79,7 @@ func (s *Store) Enlist(ctx context.Context, inc store.Incarnation) (store.Standi
 	return st, s.saveMarker(written, written.Renewals)
 }
 
-// past is what the file has recorded before this start.
+// previousRun is what the file has recorded before this start.
 type previousRun struct {
 	incarnation, renewals int64
 	silence               store.Silence
@@ -97,7 +97,7 @@ func readPreviousRun(ctx context.Context, tx writeTx, lockDelay time.Duration) (
 	return p, translateError(err)
 }
 
-// remember writes the progress of the database to the restore marker.
+// saveMarker writes the progress of the database to the restore marker.
 func (s *Store) saveMarker(r restoreMarker, renewals int64) error {
 	r.Renewals, r.Starting = renewals, false
 	s.lastMarker.Store(&r)
@@ -107,7 +107,7 @@ func (s *Store) saveMarker(r restoreMarker, renewals int64) error {
 	return nil
 }
 
-// cutReason explains to the operator what shows a data loss, or returns "".
+// dataLossReason explains to the operator what shows a data loss, or returns "".
 func dataLossReason(inc store.Incarnation, behind string, stored epoch.Generation) string {
 	switch {
 	case inc.Recover != "":

@@ -54,7 +54,7 @@ func (s *Store) loadReservations(ctx context.Context, tx querier, b store.Batch,
 	return nil
 }
 
-// putPromise inserts a reservation, or updates its mutable columns. One that has ended is never
+// putReservation inserts a reservation, or updates its mutable columns. One that has ended is never
 // changed.
 const putReservation = `INSERT INTO reservation (id, kind, tenant, scope_id, covers, owner, why, cause, units, hard, starts_at, expires_at, state,
 	lease, ended_at, ended_by, end_detail, spares)

@@ -14,7 +14,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/epoch"
 )
 
-// memory is the file of the restore marker. A database that is behind the marker was restored.
+// markerFile is the file of the restore marker. A database that is behind the marker was restored.
 type markerFile struct {
 	path string
 }
@@ -31,9 +31,9 @@ type restoreMarker struct {
 	lost string // why the marker could not be read
 }
 
-// cut explains to the operator what shows that the database file is older than the marker, or
-// returns "". An interrupted start leaves the marker one start ahead of a file that has not changed
-// since. Without a marker, a file that was in use counts as older.
+// staleFileReason explains to the operator what shows that the database file is older than the
+// marker, or returns "". An interrupted start leaves the marker one start ahead of a file that has
+// not changed since. Without a marker, a file that was in use counts as older.
 func (m restoreMarker) staleFileReason(incarnation, renewals int64) string {
 	interrupted := m.Starting && m.Incarnation == incarnation+1
 	switch {

@@ -12,7 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/epoch"
 )
 
-// Nobody knows then whether an older copy of the file was put back. An empty memory, or one with
+// Nobody knows then whether an older copy of the file was put back. An empty marker, or one with
 // zeros or half a text, is what a power loss could leave of one that was not written to the disk.
 func TestAStartWithoutOutsideMemoryCountsAsACut(t *testing.T) {
 	for name, c := range map[string]struct {

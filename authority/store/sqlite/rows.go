@@ -12,7 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// micros converts a time for a column. The zero time becomes 0.
+// toMicros converts a time for a column. The zero time becomes 0.
 func toMicros(t time.Time) int64 {
 	if t.IsZero() {
 		return 0

@@ -19,8 +19,8 @@ func commandCases() []Case {
 	}
 }
 
-// result runs one command whose result is text. It returns the stored result if the command was
-// replayed.
+// runCommandOrReplay runs one command whose result is text. It returns the stored result if the
+// command was replayed.
 func runCommandOrReplay(t testing.TB, s store.Store, c store.Command, text string) (replayed *store.Stored) {
 	t.Helper()
 	err := s.Transact(t.Context(), store.Batch{Commands: []store.Command{c}}, func(l store.Loaded) (store.Changes, error) {

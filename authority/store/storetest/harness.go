@@ -133,7 +133,7 @@ func (b *Bench) openSession(t testing.TB, node string, ttl time.Duration) lease.
 	return s
 }
 
-// caseOf returns the loaded records of one scope.
+// leaseCaseOf returns the loaded records of one scope.
 func leaseCaseOf(l store.Loaded, s scope.Scope) lease.Case {
 	return lease.Case{Scope: l.Scopes[s.ID()], Leases: l.Leases[s.ID()], Sessions: l.Sessions}
 }
@@ -181,8 +181,8 @@ func (b *Bench) claimLease(t testing.TB, l lease.Lease, s lease.Session) lease.L
 	return *a.Lease
 }
 
-// pair starts first, and then second once first is inside its transaction. first commits only when
-// second is seen to wait for a lock. Tests check what second has loaded.
+// runContendingTransactions starts first, and then second once first is inside its transaction.
+// first commits only when second is seen to wait for a lock. Tests check what second has loaded.
 func (b *Bench) runContendingTransactions(t *testing.T, firstBatch, secondBatch store.Batch, first, second func(store.Loaded) (store.Changes, error)) {
 	t.Helper()
 	other := b.DB.Open(t)
@@ -217,8 +217,8 @@ func (b *Bench) runContendingTransactions(t *testing.T, firstBatch, secondBatch 
 	require.NoError(t, <-errs)
 }
 
-// await is the only place of the suite that polls: a database gives no signal when a transaction
-// waits for a lock.
+// pollUntil is the only place of the suite that polls: a database gives no signal when a
+// transaction waits for a lock.
 func pollUntil(t testing.TB, what string, cond func() bool) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)

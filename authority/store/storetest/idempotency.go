@@ -83,7 +83,7 @@ func (b *Bench) applyKeyRule(t testing.TB, s lease.Session, n idempotency.Name, 
 	return a
 }
 
-// stored returns the record of a key as a transaction loads it.
+// loadKeyRecord returns the record of a key as a transaction loads it.
 func (b *Bench) loadKeyRecord(t testing.TB, n idempotency.Name) (idempotency.Record, bool) {
 	t.Helper()
 	rec, ok := b.loadBatch(t, store.Batch{Keys: []idempotency.Name{n}}).Keys[n.ID()]
@@ -272,7 +272,7 @@ func (b *Bench) pruneOlderThanAnHour(ctx context.Context) error {
 	return b.Store.Prune(ctx, store.Retention{Commands: time.Hour, Ended: time.Hour, Audit: time.Hour}, 100)
 }
 
-// over stores a failure whose retention has passed.
+// storeExpiredKey stores a failure whose retention has passed.
 func (b *Bench) storeExpiredKey(t testing.TB, s lease.Session, n idempotency.Name) {
 	t.Helper()
 	b.applyKeyRule(t, s, n, beginRule(s, n, "A1"))

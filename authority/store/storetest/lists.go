@@ -36,8 +36,8 @@ func mustParseScope(t testing.TB, text string) scope.Scope {
 	return s
 }
 
-// selects returns a function which requires that a filter lists these rows in this order, and
-// counts as many.
+// newListChecker returns a function which requires that a filter lists these rows in this order,
+// and counts as many.
 func newListChecker[F, T any](t *testing.T, list func(context.Context, F) ([]T, error), count func(context.Context, F) (int, error)) func(F, ...T) {
 	return func(f F, want ...T) {
 		t.Helper()

@@ -15,7 +15,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-// changing is a list whose rows are added and end while it is read.
+// changingList is a list whose rows are added and end while it is read.
 type changingList[T any] struct {
 	add    func() T
 	end    func(row T, at time.Time)

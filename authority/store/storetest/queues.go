@@ -30,7 +30,7 @@ func queueCases() []Case {
 
 const aging = time.Minute
 
-// request returns a request that has arrived after all the others of this case.
+// newWaiter returns a request that has arrived after all the others of this case.
 func (b *Bench) newWaiter(s lease.Session, priority int, scopes ...scope.Scope) waitqueue.Waiter {
 	w := waitqueue.Waiter{
 		ID: b.nextID("W"), Session: s.ID, Node: s.Node, Holder: lease.Holder{Kind: lease.HolderRun, ID: b.nextID("run-")},
@@ -67,7 +67,7 @@ func writeWaitersDecision(ws ...waitqueue.Waiter) func(store.Loaded) (store.Chan
 	}
 }
 
-// enqueue adds requests to their queues, or changes them.
+// writeWaiters adds requests to their queues, or changes them.
 func (b *Bench) writeWaiters(t testing.TB, ws ...waitqueue.Waiter) {
 	t.Helper()
 	var batch store.Batch
@@ -77,7 +77,7 @@ func (b *Bench) writeWaiters(t testing.TB, ws ...waitqueue.Waiter) {
 	require.NoError(t, b.Store.Transact(t.Context(), batch, writeWaitersDecision(ws...)))
 }
 
-// loaded returns what a transaction loads for the batch.
+// loadBatch returns what a transaction loads for the batch.
 func (b *Bench) loadBatch(t testing.TB, batch store.Batch) (out store.Loaded) {
 	t.Helper()
 	require.NoError(t, b.Store.Transact(t.Context(), batch, func(l store.Loaded) (store.Changes, error) {

@@ -40,7 +40,7 @@ func writeReservationsDecision(rs ...reservation.Reservation) func(store.Loaded)
 
 func batchOn(scopes ...scope.Scope) store.Batch { return store.Batch{Scopes: scopes} }
 
-// promised returns the reservations that a transaction on sc loads.
+// loadReservations returns the reservations that a transaction on sc loads.
 func (b *Bench) loadReservations(t *testing.T, sc scope.Scope) (out []reservation.Reservation) {
 	t.Helper()
 	require.NoError(t, b.Store.Transact(t.Context(), batchOn(sc), func(l store.Loaded) (store.Changes, error) {

@@ -19,7 +19,7 @@ func ScanValue[T any](r Row) (v T, err error) {
 	return v, err
 }
 
-// scanBody reads a row whose only column is a text, and decodes it.
+// scanAndParse reads a row whose only column is a text, and decodes it.
 func scanAndParse[T any](r Row, decode func(string) (T, error)) (T, error) {
 	body, err := ScanValue[string](r)
 	if err != nil {
