@@ -11,6 +11,6 @@
 //   - A token is valid only for the list and the filters that it was made for. Any other text is
 //     refused with an *input.Error (TestATokenIsBoundToItsListAndFilters, FuzzToken).
 //
-// Not promised: that the pages show one moment, or that a token is secret or cannot be forged.
+// Not guaranteed: that the pages show one moment, or that a token is secret or cannot be forged.
 // A token grants nothing: the rights of the caller are checked for every page.
 package page

@@ -20,13 +20,13 @@ type List struct{ sum [sumLength]byte }
 // Named returns the list of this name with these filters. The filters must be the same for each
 // page, so leave out the limit and the present time. They must encode as JSON.
 func Named(name string, filters ...any) List {
-	return List{sum: checksum(encode(append([]any{name}, filters...)))}
+	return List{sum: checksum(mustEncodeJSON(append([]any{name}, filters...)))}
 }
 
 // Token returns the token of the page that starts after key. The key must encode as JSON. The
 // caller can decode it, so it must hold nothing that the caller may not see.
 func (l List) Token(key any) string {
-	body := append(l.sum[:], encode(key)...)
+	body := append(l.sum[:], mustEncodeJSON(key)...)
 	sum := checksum(body)
 	return base64.RawURLEncoding.EncodeToString(append(sum[:], body...))
 }
@@ -60,7 +60,7 @@ func checksum(data []byte) [sumLength]byte {
 	return [sumLength]byte(sum[:])
 }
 
-func encode(v any) []byte {
+func mustEncodeJSON(v any) []byte {
 	text, err := json.Marshal(v)
 	if err != nil {
 		panic("page: encode: " + err.Error()) // texts, numbers and times always encode
