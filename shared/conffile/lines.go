@@ -12,7 +12,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// source is a file as people see it: it finds the line of a field.
+// source is a file as users see it: it finds the line of a field.
 type source struct {
 	name     string // of the file; may be empty
 	fields   map[string]field
@@ -31,9 +31,9 @@ type problem struct {
 	err  error
 }
 
-// read notes the fields below n, a value for type t, and the keys that t does not have.
+// indexFields notes the fields below n, a value for type t, and the keys that t does not have.
 // The path is that of the decoder.
-func (s *source) read(n *yaml.Node, t reflect.Type, path string, line int) {
+func (s *source) indexFields(n *yaml.Node, t reflect.Type, path string, line int) {
 	for t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
@@ -44,31 +44,31 @@ func (s *source) read(n *yaml.Node, t reflect.Type, path string, line int) {
 		s.fields[path] = field{line: line, value: n, want: t}
 	}
 	switch {
-	case isText(t) || n.Kind != kindFor(t):
+	case isTextType(t) || n.Kind != yamlKindFor(t):
 	case t.Kind() == reflect.Slice:
 		for i, element := range n.Content {
-			s.read(element, t.Elem(), fmt.Sprintf("%s[%d]", path, i), element.Line)
+			s.indexFields(element, t.Elem(), fmt.Sprintf("%s[%d]", path, i), element.Line)
 		}
 	case t.Kind() == reflect.Map:
 		for i := 1; i < len(n.Content); i += 2 {
-			s.read(n.Content[i], t.Elem(), fmt.Sprintf("%s[%s]", path, n.Content[i-1].Value), n.Content[i-1].Line)
+			s.indexFields(n.Content[i], t.Elem(), fmt.Sprintf("%s[%s]", path, n.Content[i-1].Value), n.Content[i-1].Line)
 		}
 	case t.Kind() == reflect.Struct:
-		s.readKeys(n, t, path)
+		s.indexStructKeys(n, t, path)
 	}
 }
 
-// readKeys reads the keys of a struct, and after them those that `<<` merges into it.
-func (s *source) readKeys(n *yaml.Node, t reflect.Type, path string) {
+// indexStructKeys reads the keys of a struct, and after them those that `<<` merges into it.
+func (s *source) indexStructKeys(n *yaml.Node, t reflect.Type, path string) {
 	var merged []*yaml.Node
 	for i := 1; i < len(n.Content); i += 2 {
 		key, value := n.Content[i-1], n.Content[i]
 		if key.ShortTag() == "!!merge" {
 			merged = append(merged, value)
-		} else if want, ok := fieldOf(t, key.Value); ok {
-			s.read(value, want, join(path, key.Value), key.Line)
+		} else if want, ok := fieldTypeByKey(t, key.Value); ok {
+			s.indexFields(value, want, joinPath(path, key.Value), key.Line)
 		} else {
-			s.add(key.Line, path, fmt.Errorf("unknown key: %s; %s", key.Value, suggest(key.Value, keysOf(t))))
+			s.addProblem(key.Line, path, fmt.Errorf("unknown key: %s; %s", key.Value, suggestKey(key.Value, structConfigKeys(t))))
 		}
 	}
 	for _, m := range merged {
@@ -83,20 +83,20 @@ func (s *source) readKeys(n *yaml.Node, t reflect.Type, path string) {
 			if from.Kind == yaml.AliasNode {
 				from = from.Alias
 			}
-			s.readKeys(from, t, path)
+			s.indexStructKeys(from, t, path)
 		}
 	}
 }
 
-func join(path, key string) string {
+func joinPath(path, key string) string {
 	if path == "" {
 		return key
 	}
 	return path + "." + key
 }
 
-// add notes a problem of the field at path.
-func (s *source) add(line int, path string, err error) {
+// addProblem notes a problem of the field at path.
+func (s *source) addProblem(line int, path string, err error) {
 	where := "configuration: "
 	switch {
 	case line > 0 && s.name != "":
@@ -110,31 +110,31 @@ func (s *source) add(line int, path string, err error) {
 	s.problems = append(s.problems, problem{line, fmt.Errorf("%s%w", where, err)})
 }
 
-// addDecoded notes the problems that the decoder has found.
-func (s *source) addDecoded(path string, err error) {
+// addDecodeErrors notes the problems that the decoder has found.
+func (s *source) addDecodeErrors(path string, err error) {
 	switch e := err.(type) { // errors.As would skip the names in between
 	case nil:
 	case interface{ Unwrap() []error }:
 		for _, one := range e.Unwrap() {
-			s.addDecoded(path, one)
+			s.addDecodeErrors(path, one)
 		}
 	case *mapstructure.DecodeError:
-		s.addDecoded(e.Name(), e.Unwrap())
+		s.addDecodeErrors(e.Name(), e.Unwrap())
 	default:
 		f, ok := s.fields[path]
 		var unconvertible *mapstructure.UnconvertibleTypeError
 		switch {
-		case ok && f.value.Kind != kindFor(f.want):
-			err = fmt.Errorf("must be %s, not %s", describe(f.want), describeNode(f.value))
+		case ok && f.value.Kind != yamlKindFor(f.want):
+			err = fmt.Errorf("must be %s, not %s", describeType(f.want), describeNode(f.value))
 		case ok && errors.As(err, &unconvertible):
-			err = fmt.Errorf("%s: must be %s", f.value.Value, describe(f.want))
+			err = fmt.Errorf("%s: must be %s", f.value.Value, describeType(f.want))
 		}
-		s.add(f.line, path, err)
+		s.addProblem(f.line, path, err)
 	}
 }
 
-// err returns all problems in the order of their lines.
-func (s *source) err() error {
+// joinedProblems returns all problems in the order of their lines.
+func (s *source) joinedProblems() error {
 	slices.SortStableFunc(s.problems, func(a, b problem) int { return cmp.Compare(a.line, b.line) })
 	var errs []error
 	for _, p := range s.problems {
@@ -143,10 +143,10 @@ func (s *source) err() error {
 	return errors.Join(errs...)
 }
 
-// kindFor is the kind of YAML value that a type is written as.
-func kindFor(t reflect.Type) yaml.Kind {
+// yamlKindFor is the kind of YAML value that a type is written as.
+func yamlKindFor(t reflect.Type) yaml.Kind {
 	switch {
-	case isText(t):
+	case isTextType(t):
 	case t.Kind() == reflect.Slice:
 		return yaml.SequenceNode
 	case t.Kind() == reflect.Struct || t.Kind() == reflect.Map:
@@ -155,10 +155,10 @@ func kindFor(t reflect.Type) yaml.Kind {
 	return yaml.ScalarNode
 }
 
-// describe says what may be written for a type.
-func describe(t reflect.Type) string {
+// describeType says what may be written for a type.
+func describeType(t reflect.Type) string {
 	switch {
-	case isText(t):
+	case isTextType(t):
 		return "a text"
 	case t == durationType:
 		return "a duration with a unit, such as 15s"
@@ -167,7 +167,7 @@ func describe(t reflect.Type) string {
 	case t.Kind() == reflect.Slice:
 		return "a list"
 	case t.Kind() == reflect.Struct:
-		return "a section with the keys " + strings.Join(keysOf(t), ", ")
+		return "a section with the keys " + strings.Join(structConfigKeys(t), ", ")
 	case t.Kind() == reflect.Map:
 		return "a section with keys"
 	case t.Kind() == reflect.Float64:

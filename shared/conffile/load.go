@@ -23,7 +23,7 @@ type Sources struct {
 	Flags     *pflag.FlagSet // flags that were set and are named like a path, with - for _
 }
 
-// Load lays the sources over target, a pointer to a struct that holds the
+// Load applies the sources to target, a pointer to a struct that holds the
 // defaults.
 func Load(target any, src Sources) error {
 	k, file := koanf.New("."), &source{name: src.Path}
@@ -32,7 +32,7 @@ func Load(target any, src Sources) error {
 		if err != nil {
 			return fmt.Errorf("read configuration: %w", err)
 		}
-		raw, err := file.parse(text, reflect.TypeOf(target).Elem())
+		raw, err := file.parseYAML(text, reflect.TypeOf(target).Elem())
 		if err == nil {
 			err = k.Load(confmap.Provider(raw, ""), nil)
 		}
@@ -40,12 +40,12 @@ func Load(target any, src Sources) error {
 			return fmt.Errorf("read configuration %s: %w", src.Path, err)
 		}
 	}
-	known := paths(reflect.TypeOf(target).Elem(), "")
-	fromEnv, err := environment(known, src)
+	known := leafTypesByPath(reflect.TypeOf(target).Elem(), "")
+	fromEnv, err := valuesFromEnv(known, src)
 	if err != nil {
 		return err
 	}
-	for _, layer := range []map[string]any{fromEnv, flags(known, src.Flags)} {
+	for _, layer := range []map[string]any{fromEnv, valuesFromFlags(known, src.Flags)} {
 		if err := k.Load(confmap.Provider(layer, "."), nil); err != nil {
 			return fmt.Errorf("read configuration: %w", err)
 		}
@@ -53,28 +53,28 @@ func Load(target any, src Sources) error {
 			delete(file.fields, path) // the value is no longer that of the file
 		}
 	}
-	return file.decode(target, k.Raw())
+	return file.decodeInto(target, k.Raw())
 }
 
 // Parse reads a YAML text over target, a pointer to a struct, by the rules of
 // Load.
 func Parse(target any, text []byte) error {
 	var read source
-	raw, err := read.parse(text, reflect.TypeOf(target).Elem())
+	raw, err := read.parseYAML(text, reflect.TypeOf(target).Elem())
 	if err != nil {
 		return fmt.Errorf("read YAML: %w", err)
 	}
-	return read.decode(target, raw)
+	return read.decodeInto(target, raw)
 }
 
-// decode sets the fields of target. It reports what is wrong with them and with the
+// decodeInto sets the fields of target. It reports what is wrong with them and with the
 // keys of the file.
-func (s *source) decode(target any, raw map[string]any) error {
+func (s *source) decodeInto(target any, raw map[string]any) error {
 	d, err := mapstructure.NewDecoder(&mapstructure.DecoderConfig{
 		Result: target, TagName: tag, WeaklyTypedInput: false, ZeroFields: false,
 		MatchName: func(key, field string) bool { return key == field },
 		DecodeHook: mapstructure.ComposeDecodeHookFunc(
-			wholeLists, durations, mapstructure.TextUnmarshallerHookFunc(), quotedValues,
+			clearDefaultListHook, decodeDurationHook, mapstructure.TextUnmarshallerHookFunc(), rejectQuotedValuesHook,
 		),
 	})
 	if err != nil {
@@ -84,13 +84,13 @@ func (s *source) decode(target any, raw map[string]any) error {
 	if _, single := err.(*mapstructure.DecodeError); !single {
 		err = errors.Unwrap(err) // several have a headline
 	}
-	s.addDecoded("", err)
-	return s.err()
+	s.addDecodeErrors("", err)
+	return s.joinedProblems()
 }
 
-// environment returns the values of variables with the prefix, and refuses one
+// valuesFromEnv returns the values of variables with the prefix, and refuses one
 // that names no field.
-func environment(known map[string]reflect.Type, src Sources) (map[string]any, error) {
+func valuesFromEnv(known map[string]reflect.Type, src Sources) (map[string]any, error) {
 	if src.EnvPrefix == "" {
 		return nil, nil
 	}
@@ -110,7 +110,7 @@ func environment(known map[string]reflect.Type, src Sources) (map[string]any, er
 			errs = append(errs, fmt.Errorf("configuration: environment variable %s: names no field", name))
 			continue
 		}
-		value, err := parse(known[path], text)
+		value, err := parseEnvOrFlagValue(known[path], text)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("configuration: environment variable %s (%s): %w", name, path, err))
 			continue
@@ -120,7 +120,7 @@ func environment(known map[string]reflect.Type, src Sources) (map[string]any, er
 	return values, errors.Join(errs...)
 }
 
-func flags(known map[string]reflect.Type, set *pflag.FlagSet) map[string]any {
+func valuesFromFlags(known map[string]reflect.Type, set *pflag.FlagSet) map[string]any {
 	values := map[string]any{}
 	if set == nil {
 		return values
@@ -131,7 +131,7 @@ func flags(known map[string]reflect.Type, set *pflag.FlagSet) map[string]any {
 		if !ok {
 			return // a flag of the command, not of the configuration
 		}
-		if value, err := parse(t, f.Value.String()); err == nil {
+		if value, err := parseEnvOrFlagValue(t, f.Value.String()); err == nil {
 			values[path] = value
 		} else {
 			values[path] = f.Value.String() // the decoder refuses it by its path
@@ -140,8 +140,8 @@ func flags(known map[string]reflect.Type, set *pflag.FlagSet) map[string]any {
 	return values
 }
 
-// paths lists the leaves of a configuration struct.
-func paths(t reflect.Type, prefix string) map[string]reflect.Type {
+// leafTypesByPath lists the leaves of a configuration struct.
+func leafTypesByPath(t reflect.Type, prefix string) map[string]reflect.Type {
 	out := map[string]reflect.Type{}
 	for i := range t.NumField() {
 		f := t.Field(i)
@@ -150,7 +150,7 @@ func paths(t reflect.Type, prefix string) map[string]reflect.Type {
 			continue
 		}
 		if f.Type.Kind() == reflect.Struct {
-			for p, leaf := range paths(f.Type, prefix+name+".") {
+			for p, leaf := range leafTypesByPath(f.Type, prefix+name+".") {
 				out[p] = leaf
 			}
 			continue

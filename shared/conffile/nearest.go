@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// keysOf lists the keys of a struct in the order of its fields.
-func keysOf(t reflect.Type) []string {
+// structConfigKeys lists the keys of a struct in the order of its fields.
+func structConfigKeys(t reflect.Type) []string {
 	var out []string
 	for i := range t.NumField() {
 		if name := t.Field(i).Tag.Get(tag); name != "" && name != "-" {
@@ -16,12 +16,12 @@ func keysOf(t reflect.Type) []string {
 	return out
 }
 
-// suggest names the key that was probably meant, or else all of them.
-func suggest(typed string, keys []string) string {
-	typed = strings.ReplaceAll(strings.ToLower(typed), "-", "_")
-	best, least := "", 1+len(typed)/3 // a third of the letters may be wrong
+// suggestKey names the key that was probably meant, or else all of them.
+func suggestKey(given string, keys []string) string {
+	given = strings.ReplaceAll(strings.ToLower(given), "-", "_")
+	best, least := "", 1+len(given)/3 // a third of the letters may be wrong
 	for _, key := range keys {
-		if d := distance(typed, key); d <= least && (best == "" || d < least) {
+		if d := editDistance(given, key); d <= least && (best == "" || d < least) {
 			best, least = key, d
 		}
 	}
@@ -31,8 +31,8 @@ func suggest(typed string, keys []string) string {
 	return "did you mean " + best + "?"
 }
 
-// distance counts the letters to insert, remove or replace between two texts.
-func distance(a, b string) int {
+// editDistance counts the letters to insert, remove or replace between two texts.
+func editDistance(a, b string) int {
 	row := make([]int, len(b)+1)
 	for j := range row {
 		row[j] = j

@@ -23,29 +23,29 @@ func PlainYAML(raw []byte) ([]byte, error) {
 		return nil, err
 	}
 	if bytes.ContainsFunc(text, func(r rune) bool { return r > '~' }) {
-		text = []byte(straighten(string(text)))
+		text = []byte(normalizeTypography(string(text)))
 	}
-	return withoutTabs(text)
+	return replaceIndentTabs(text)
 }
 
 var tabIndent = regexp.MustCompile(`(?m)^[ \t-]*\t`)
 
-// withoutTabs replaces tabs that indent, which YAML forbids. The editor may have shown a tab 2, 4 or
+// replaceIndentTabs replaces tabs that indent, which YAML forbids. The editor may have shown a tab 2, 4 or
 // 8 columns wide, so all widths that give valid YAML must give the same.
-func withoutTabs(text []byte) ([]byte, error) {
+func replaceIndentTabs(text []byte) ([]byte, error) {
 	first := tabIndent.FindIndex(text)
 	if first == nil {
 		return text, nil
 	}
-	if _, valid := treeOf(text); valid {
+	if _, valid := decodeAllDocuments(text); valid {
 		return text, nil
 	}
 	line := 1 + bytes.Count(text[:first[0]], []byte("\n"))
 	var chosen []byte
 	var meaning []any
 	for _, width := range []int{2, 4, 8} {
-		spaced := withSpaces(text, width)
-		switch tree, valid := treeOf(spaced); {
+		spaced := expandIndentTabs(text, width)
+		switch tree, valid := decodeAllDocuments(spaced); {
 		case !valid:
 		case chosen == nil:
 			chosen, meaning = spaced, tree
@@ -56,15 +56,15 @@ func withoutTabs(text []byte) ([]byte, error) {
 	if chosen != nil {
 		return chosen, nil
 	}
-	chosen = withSpaces(text, 2)
-	if _, err := oneDocument(chosen); err != nil {
+	chosen = expandIndentTabs(text, 2)
+	if _, err := parseSingleDocument(chosen); err != nil {
 		return nil, fmt.Errorf("%w (line %d is indented with a tab: use spaces)", err, line)
 	}
 	return chosen, nil // what is wrong with it is not its syntax
 }
 
-// treeOf returns the values of all documents.
-func treeOf(text []byte) (documents []any, valid bool) {
+// decodeAllDocuments returns the values of all documents.
+func decodeAllDocuments(text []byte) (documents []any, valid bool) {
 	for d := yaml.NewDecoder(bytes.NewReader(text)); ; {
 		var tree any
 		if err := d.Decode(&tree); err != nil {
@@ -74,7 +74,7 @@ func treeOf(text []byte) (documents []any, valid bool) {
 	}
 }
 
-func withSpaces(text []byte, width int) []byte {
+func expandIndentTabs(text []byte, width int) []byte {
 	return tabIndent.ReplaceAllFunc(text, func(indent []byte) (out []byte) {
 		for _, c := range indent {
 			if c == '\t' {

@@ -15,23 +15,23 @@ import (
 	"github.com/forgeyard/concurrency/shared/typed"
 )
 
-// parse reads a document for a target of type t. A plain scalar that belongs to
+// parseYAML reads a document for a target of type t. A plain scalar that belongs to
 // a text field stays as it was typed: YAML would read 0042 as the number 34.
-func (s *source) parse(text []byte, t reflect.Type) (map[string]any, error) {
+func (s *source) parseYAML(text []byte, t reflect.Type) (map[string]any, error) {
 	text, err := PlainYAML(text)
 	if err != nil {
 		return nil, err
 	}
-	document, err := oneDocument(text)
+	document, err := parseSingleDocument(text)
 	if err != nil {
-		return nil, explain(err, text)
+		return nil, addSyntaxErrorHint(err, text)
 	}
 	for _, root := range document.Content {
 		if root.Kind != yaml.MappingNode {
-			return nil, fmt.Errorf("line %d: must be %s, not %s", root.Line, describe(t), describeNode(root))
+			return nil, fmt.Errorf("line %d: must be %s, not %s", root.Line, describeType(t), describeNode(root))
 		}
-		copyScalars(root)
-		keepTexts(root, t, optional)
+		inlineScalarAliases(root)
+		retagScalars(root, t, optional)
 	}
 	var raw map[string]any
 	if err := document.Decode(&raw); err != nil {
@@ -39,14 +39,14 @@ func (s *source) parse(text []byte, t reflect.Type) (map[string]any, error) {
 	}
 	s.fields = map[string]field{}
 	for _, root := range document.Content { // Decode has refused aliases that contain themselves
-		s.read(root, t, "", root.Line)
+		s.indexFields(root, t, "", root.Line)
 	}
 	return raw, nil
 }
 
-// oneDocument returns the only document of text. It refuses a second one, which would
+// parseSingleDocument returns the only document of text. It refuses a second one, which would
 // have no effect. Empty documents count for nothing.
-func oneDocument(text []byte) (yaml.Node, error) {
+func parseSingleDocument(text []byte) (yaml.Node, error) {
 	var found yaml.Node
 	for d := yaml.NewDecoder(bytes.NewReader(text)); ; {
 		var next yaml.Node
@@ -64,20 +64,20 @@ func oneDocument(text []byte) (yaml.Node, error) {
 	}
 }
 
-// copyScalars replaces each alias of a scalar by a copy, because the value may be a
+// inlineScalarAliases replaces each alias of a scalar by a copy, because the value may be a
 // text in one place and a number in another.
-func copyScalars(n *yaml.Node) {
+func inlineScalarAliases(n *yaml.Node) {
 	if n.Kind == yaml.AliasNode && n.Alias.Kind == yaml.ScalarNode {
 		*n = yaml.Node{Kind: yaml.ScalarNode, Tag: n.Alias.Tag, Value: n.Alias.Value, Style: n.Alias.Style, Line: n.Line, Column: n.Column}
 	}
 	for _, below := range n.Content {
-		copyScalars(below)
+		inlineScalarAliases(below)
 	}
 }
 
-// keepTexts marks the scalars below n as texts if t reads them from their text. It
+// retagScalars marks the scalars below n as texts if t reads them from their text. It
 // ends where t ends, so that an alias to itself does no harm.
-func keepTexts(n *yaml.Node, t reflect.Type, place place) {
+func retagScalars(n *yaml.Node, t reflect.Type, presence presence) {
 	for t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
@@ -86,56 +86,56 @@ func keepTexts(n *yaml.Node, t reflect.Type, place place) {
 	}
 	switch {
 	case n.Kind == yaml.ScalarNode:
-		retag(n, t, place)
+		retagScalar(n, t, presence)
 	case n.Kind == yaml.SequenceNode && t.Kind() == reflect.Slice:
 		for _, element := range n.Content {
-			keepTexts(element, t.Elem(), needed)
+			retagScalars(element, t.Elem(), needed)
 		}
 	case n.Kind == yaml.MappingNode && (t.Kind() == reflect.Map || t.Kind() == reflect.Struct):
 		for i := 1; i < len(n.Content); i += 2 {
-			keepEntry(n.Content[i-1], n.Content[i], t)
+			retagMapEntry(n.Content[i-1], n.Content[i], t)
 		}
 	}
 }
 
-// keepEntry is keepTexts for one key of a map or struct of type t.
-func keepEntry(key, value *yaml.Node, t reflect.Type) {
+// retagMapEntry is retagScalars for one key of a map or struct of type t.
+func retagMapEntry(key, value *yaml.Node, t reflect.Type) {
 	if key.ShortTag() == "!!merge" {
 		for _, merged := range append([]*yaml.Node{value}, value.Content...) {
 			if merged.Kind == yaml.MappingNode && (merged == value || value.Kind == yaml.SequenceNode) { // an alias is marked at its anchor
-				keepTexts(merged, t, optional)
+				retagScalars(merged, t, optional)
 			}
 		}
 		return
 	}
 	if t.Kind() == reflect.Map {
-		keepTexts(key, t.Key(), needed)
-		keepTexts(value, t.Elem(), needed)
-	} else if field, ok := fieldOf(t, key.Value); ok {
-		keepTexts(value, field, place(key.Value == "name" || key.Value == "node"))
+		retagScalars(key, t.Key(), needed)
+		retagScalars(value, t.Elem(), needed)
+	} else if field, ok := fieldTypeByKey(t, key.Value); ok {
+		retagScalars(value, field, presence(key.Value == "name" || key.Value == "node"))
 	}
 }
 
-// place says whether a value can be left out. Only there the word null means "not set", as tools
+// presence says whether a value can be left out. Only there the word null means "not set", as tools
 // that write YAML use it.
-type place bool
+type presence bool
 
 const (
-	needed   place = true
-	optional place = false
+	needed   presence = true
+	optional presence = false
 )
 
-// retag makes YAML read a scalar as its field does.
-func retag(n *yaml.Node, t reflect.Type, place place) {
+// retagScalar makes YAML read a scalar as its field does.
+func retagScalar(n *yaml.Node, t reflect.Type, presence presence) {
 	switch {
 	case n.ShortTag() == "!!null":
-		if place == needed && isText(t) && n.Value != "" {
+		if presence == needed && isTextType(t) && n.Value != "" {
 			n.Tag = "!!str"
 		}
-	case isText(t) || t == durationType:
+	case isTextType(t) || t == durationType:
 		n.Tag = "!!str"
 	case n.Style != 0:
-	case isWhole(t):
+	case isIntegerType(t):
 		if digits, err := typed.Digits(n.Value); err == nil {
 			n.Tag, n.Value = "", digits // YAML would read 010 as 8
 		} else if n.ShortTag() == "!!float" && !exponent.MatchString(n.Value) {
@@ -151,15 +151,15 @@ func retag(n *yaml.Node, t reflect.Type, place place) {
 // exponent matches a whole number such as 1e6, or 1.048576e+06 as Helm writes it.
 var exponent = regexp.MustCompile(`^\d+(\.\d+)?[eE]\+?\d+$`)
 
-func isWhole(t reflect.Type) bool {
+func isIntegerType(t reflect.Type) bool {
 	return t != durationType && reflect.Int <= t.Kind() && t.Kind() <= reflect.Uint64
 }
 
-func isText(t reflect.Type) bool {
+func isTextType(t reflect.Type) bool {
 	return t.Kind() == reflect.String || reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
 }
 
-func fieldOf(t reflect.Type, name string) (reflect.Type, bool) {
+func fieldTypeByKey(t reflect.Type, name string) (reflect.Type, bool) {
 	for i := range t.NumField() {
 		if f := t.Field(i); f.Tag.Get(tag) == name && name != "" && name != "-" {
 			return f.Type, true

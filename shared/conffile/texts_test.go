@@ -11,13 +11,13 @@ import (
 // YAML reads 0042 as the number 34, 1.10 as 1.1 and 2026-12-01 as a time.
 func TestATextStaysAsItWasTyped(t *testing.T) {
 	t.Parallel()
-	for _, typed := range []string{"0042", "1.10", "1e3", "0x1F", "12_000", "true", "2026-12-01", "'0042'", `"1"`, ".inf"} {
+	for _, given := range []string{"0042", "1.10", "1e3", "0x1F", "12_000", "true", "2026-12-01", "'0042'", `"1"`, ".inf"} {
 		var c config
-		text := "node: " + typed + "\naddresses: [" + typed + "]\nproviders: [{name: " + typed + "}]\nmax: 0042\n"
+		text := "node: " + given + "\naddresses: [" + given + "]\nproviders: [{name: " + given + "}]\nmax: 0042\n"
 		require.NoError(t, conffile.Load(&c, conffile.Sources{Path: file(t, text)}))
-		want := typed
-		if typed[0] == '\'' || typed[0] == '"' {
-			want = typed[1 : len(typed)-1]
+		want := given
+		if given[0] == '\'' || given[0] == '"' {
+			want = given[1 : len(given)-1]
 		}
 		require.Equal(t, config{Node: want, Addresses: []string{want}, Providers: []provider{{Name: want}}, Max: 42}, c)
 	}

@@ -13,8 +13,8 @@ import (
 
 var durationType = reflect.TypeFor[time.Duration]()
 
-// parse turns a text of the environment or a flag into what the decoder wants.
-func parse(t reflect.Type, text string) (any, error) {
+// parseEnvOrFlagValue turns a text of the environment or a flag into what the decoder wants.
+func parseEnvOrFlagValue(t reflect.Type, text string) (any, error) {
 	text = strings.TrimSuffix(text, "\r") // of a file of variables that Windows has saved
 	if t == durationType {
 		return text, nil
@@ -52,8 +52,8 @@ func parse(t reflect.Type, text string) (any, error) {
 	}
 }
 
-// durations reads "15s" or "2 hours", and keeps `ttl: 15` from meaning 15 nanoseconds.
-func durations(from, to reflect.Type, value any) (any, error) {
+// decodeDurationHook reads "15s" or "2 hours", and keeps `ttl: 15` from meaning 15 nanoseconds.
+func decodeDurationHook(from, to reflect.Type, value any) (any, error) {
 	if to != durationType || from == durationType {
 		return value, nil
 	}
@@ -64,9 +64,9 @@ func durations(from, to reflect.Type, value any) (any, error) {
 	return moment.Duration(text)
 }
 
-// quotedValues says what to write for a number or a truth value that YAML reads as a
+// rejectQuotedValuesHook says what to write for a number or a truth value that YAML reads as a
 // text: one in quotes, and the words yes and no of YAML 1.1.
-func quotedValues(from, to reflect.Type, value any) (any, error) {
+func rejectQuotedValuesHook(from, to reflect.Type, value any) (any, error) {
 	text, ok := value.(string)
 	if !ok || from.Kind() != reflect.String {
 		return value, nil
@@ -92,9 +92,9 @@ func quotedValues(from, to reflect.Type, value any) (any, error) {
 	return value, nil
 }
 
-// wholeLists makes a list replace the default as a whole: otherwise its
+// clearDefaultListHook makes a list replace the default as a whole: otherwise its
 // elements would take what they leave out from the default at their place.
-func wholeLists(from, to reflect.Value) (any, error) {
+func clearDefaultListHook(from, to reflect.Value) (any, error) {
 	if to.Kind() == reflect.Slice && to.CanSet() {
 		to.SetZero()
 	}
