@@ -30,7 +30,7 @@ type sockets struct {
 
 // KeepSockets makes calls wait while the next sidecar replaces this one. Without it they are
 // refused. The environment says what systemd has passed to this process. The program must call
-// hotrestart.Keep when its first argument is hotrestart.KeepArgument.
+// hotrestart.RunHolder when its first argument is hotrestart.HolderArgument.
 func (s *Sidecar) KeepSockets(environ []string) { s.sockets.environ, s.sockets.on = environ, true }
 
 // inherit takes the sockets of the process before this one, which left them at the door.
@@ -38,11 +38,11 @@ func (s *sockets) inherit(door string) {
 	if !s.on {
 		return
 	}
-	left, err := hotrestart.Take(door)
+	left, err := hotrestart.TakeSockets(door)
 	if err != nil {
 		s.log.Warn("calls that came during the restart are refused", zap.Error(err))
 	}
-	for _, f := range append(hotrestart.Passed(s.environ), left...) {
+	for _, f := range append(hotrestart.SystemdSockets(s.environ), left...) {
 		l, err := net.FileListener(f)
 		f.Close()
 		if err != nil {
@@ -98,7 +98,7 @@ func (s *sockets) keep(l *net.TCPListener) error {
 	s.mu.Lock()
 	s.kept[l.Addr().String()] = f
 	s.mu.Unlock()
-	if err := hotrestart.Store(s.environ, f, l.Addr().String()); err != nil {
+	if err := hotrestart.StoreInSystemd(s.environ, f, l.Addr().String()); err != nil {
 		s.log.Warn("calls can be refused while this sidecar is restarted", zap.Error(err))
 	}
 	return nil
@@ -115,7 +115,7 @@ func (s *sockets) closed(address string) {
 	delete(s.kept, address)
 	s.mu.Unlock()
 	f.Close()
-	if err := hotrestart.Forget(s.environ, address); err != nil {
+	if err := hotrestart.RemoveFromSystemd(s.environ, address); err != nil {
 		s.log.Warn("a socket stays open at systemd", zap.Error(err))
 	}
 }
@@ -128,7 +128,7 @@ func (s *sockets) dropRest() {
 	s.mu.Unlock()
 	for _, l := range rest {
 		l.Close()
-		if err := hotrestart.Forget(s.environ, l.Addr().String()); err != nil {
+		if err := hotrestart.RemoveFromSystemd(s.environ, l.Addr().String()); err != nil {
 			s.log.Warn("a socket stays open at systemd", zap.Error(err))
 		}
 	}
@@ -147,7 +147,7 @@ func (s *sockets) leave(door string, limit time.Duration) {
 	if limit == 0 || len(all) == 0 {
 		return
 	}
-	if err := hotrestart.Leave(door, all, limit); err != nil {
+	if err := hotrestart.StartHolder(door, all, limit); err != nil {
 		s.log.Warn("calls are refused until the next sidecar serves", zap.Error(err))
 	}
 }

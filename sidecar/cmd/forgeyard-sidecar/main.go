@@ -17,8 +17,8 @@ func main() {
 	if slices.Equal(os.Args[1:], []string{watchdog.TrialArgument}) {
 		end(watchdog.Expire())
 	}
-	if len(os.Args) > 1 && os.Args[1] == hotrestart.KeepArgument {
-		end(hotrestart.Keep(os.Args[2:]))
+	if len(os.Args) > 1 && os.Args[1] == hotrestart.HolderArgument {
+		end(hotrestart.RunHolder(os.Args[2:]))
 	}
 	if pid1.Is() { // of a container: the kernel would not kill this process when it is frozen
 		code, err := pid1.RunChild(os.Args, os.Environ())

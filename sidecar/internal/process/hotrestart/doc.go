@@ -9,7 +9,7 @@
 //
 //   - A connection that is made between the two processes is served by the second one
 //     (TestAConnectionWaitsForTheNextProcess).
-//   - What was left behind ends after its time limit (TestNobodyComes).
+//   - That process exits after its timeout (TestNobodyComes).
 //
-// Not promised: a socket that survives kill -9 without systemd, or the end of a container.
+// Not guaranteed: a socket that survives kill -9 without systemd, or the end of a container.
 package hotrestart

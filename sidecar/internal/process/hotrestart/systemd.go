@@ -10,34 +10,34 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// firstPassed is SD_LISTEN_FDS_START.
-const firstPassed = 3
+// listenFDsStart is SD_LISTEN_FDS_START.
+const listenFDsStart = 3
 
-// Passed returns the sockets that systemd has passed to this process (sd_listen_fds(3)).
-func Passed(environ []string) []*os.File {
+// SystemdSockets returns the sockets that systemd has passed to this process (sd_listen_fds(3)).
+func SystemdSockets(environ []string) []*os.File {
 	var out []*os.File
-	for n := range passed(environ, os.Getpid(), os.Getppid()) {
-		unix.CloseOnExec(firstPassed + n)
-		out = append(out, os.NewFile(uintptr(firstPassed+n), "socket"))
+	for n := range countListenFDs(environ, os.Getpid(), os.Getppid()) {
+		unix.CloseOnExec(listenFDsStart + n)
+		out = append(out, os.NewFile(uintptr(listenFDsStart+n), "socket"))
 	}
 	return out
 }
 
-// passed returns how many descriptors were passed to the process pid. In a container they are
+// countListenFDs returns how many descriptors were passed to the process pid. In a container they are
 // for process 1, which has started this process with them.
-func passed(environ []string, pid, parent int) int {
-	to, err := strconv.Atoi(variable(environ, "LISTEN_PID"))
+func countListenFDs(environ []string, pid, parent int) int {
+	to, err := strconv.Atoi(lookupEnv(environ, "LISTEN_PID"))
 	if err != nil || to != pid && (to != 1 || parent != 1) {
 		return 0
 	}
-	n, err := strconv.Atoi(variable(environ, "LISTEN_FDS"))
+	n, err := strconv.Atoi(lookupEnv(environ, "LISTEN_FDS"))
 	if err != nil {
 		return 0
 	}
 	return max(n, 0)
 }
 
-func variable(environ []string, name string) string {
+func lookupEnv(environ []string, name string) string {
 	for _, v := range environ {
 		if value, ok := strings.CutPrefix(v, name+"="); ok {
 			return value
@@ -46,34 +46,36 @@ func variable(environ []string, name string) string {
 	return ""
 }
 
-// Store gives the socket that listens at the address to systemd, which passes it to the next
+// StoreInSystemd gives the socket that listens at the address to systemd, which passes it to the next
 // process of the unit. Without systemd it does nothing.
-func Store(environ []string, socket *os.File, address string) error {
+func StoreInSystemd(environ []string, socket *os.File, address string) error {
 	raw, err := socket.SyscallConn()
 	if err != nil {
 		return fmt.Errorf("store socket: %w", err)
 	}
-	ctl := raw.Control(func(fd uintptr) { err = notify(environ, "FDSTORE=1\nFDNAME="+name(address), unix.UnixRights(int(fd))) })
+	ctl := raw.Control(func(fd uintptr) {
+		err = notifySystemd(environ, "FDSTORE=1\nFDNAME="+systemdFDName(address), unix.UnixRights(int(fd)))
+	})
 	if err := errors.Join(ctl, err); err != nil {
 		return fmt.Errorf("store socket: %w", err)
 	}
 	return nil
 }
 
-// Forget takes back what Store did.
-func Forget(environ []string, address string) error {
-	if err := notify(environ, "FDSTOREREMOVE=1\nFDNAME="+name(address), nil); err != nil {
+// RemoveFromSystemd undoes StoreInSystemd.
+func RemoveFromSystemd(environ []string, address string) error {
+	if err := notifySystemd(environ, "FDSTOREREMOVE=1\nFDNAME="+systemdFDName(address), nil); err != nil {
 		return fmt.Errorf("forget socket: %w", err)
 	}
 	return nil
 }
 
-// name is the address as systemd allows it, without a colon.
-func name(address string) string { return strings.ReplaceAll(address, ":", "-") }
+// systemdFDName replaces colons, which systemd does not allow.
+func systemdFDName(address string) string { return strings.ReplaceAll(address, ":", "-") }
 
-// notify sends a message to the service manager (sd_notify(3)).
-func notify(environ []string, text string, rights []byte) error {
-	address := variable(environ, "NOTIFY_SOCKET")
+// notifySystemd sends a message to the service manager (sd_notify(3)).
+func notifySystemd(environ []string, text string, rights []byte) error {
+	address := lookupEnv(environ, "NOTIFY_SOCKET")
 	if address == "" {
 		return nil
 	}

@@ -18,40 +18,41 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 )
 
-// KeepArgument is the first argument of the process that Leave starts. A program that calls
-// Leave must call Keep with the other arguments.
-const KeepArgument = "--keep-socket"
+// HolderArgument is the first argument of the process that StartHolder starts. A program that calls
+// StartHolder must call RunHolder with the other arguments.
+const HolderArgument = "--keep-socket"
 
-// Descriptors of the process that keeps sockets: the one where the next process asks for them,
-// and then the sockets.
-const doorDescriptor = 3
+// controlFD is the holder process's listener, where the next process asks for the sockets. The
+// sockets follow it.
+const controlFD = 3
 
 const (
 	// takeTimeout bounds the wait for a process that keeps sockets.
 	takeTimeout = 5 * time.Second
-	// batch is how many sockets go into one message. Linux allows 253 (SCM_MAX_FD).
-	batch = 200
+	// socketsPerMessage is how many sockets go into one message. Linux allows 253 (SCM_MAX_FD).
+	socketsPerMessage = 200
 )
 
-// Leave starts a process that keeps the sockets open until Take is called with the same path, at
-// most for the time limit. The path must be in a private directory.
-func Leave(path string, sockets []*os.File, limit time.Duration) error {
+// StartHolder starts a process that keeps the sockets open until TakeSockets is called with the
+// same path, or limit has passed. The path must be in a private directory.
+func StartHolder(path string, sockets []*os.File, limit time.Duration) error {
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("leave sockets: %w", err)
 	}
-	// The door is made here, so that the next process finds it whenever it starts.
-	door, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
+	// Listen here and not in the child, so that the next process finds the listener whenever it
+	// starts.
+	control, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
 	if err != nil {
 		return fmt.Errorf("leave sockets: %w", err)
 	}
-	defer door.Close()
-	door.SetUnlinkOnClose(false)
-	passed, err := door.File()
+	defer control.Close()
+	control.SetUnlinkOnClose(false)
+	passed, err := control.File()
 	if err != nil {
 		return fmt.Errorf("leave sockets: %w", err)
 	}
 	defer passed.Close()
-	cmd := exec.Command("/proc/self/exe", KeepArgument, limit.String(), strconv.Itoa(len(sockets)))
+	cmd := exec.Command("/proc/self/exe", HolderArgument, limit.String(), strconv.Itoa(len(sockets)))
 	cmd.ExtraFiles = append([]*os.File{passed}, sockets...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // Ctrl-C is not for it
 	if err := cmd.Start(); err != nil {
@@ -60,9 +61,9 @@ func Leave(path string, sockets []*os.File, limit time.Duration) error {
 	return cmd.Process.Release()
 }
 
-// Keep is the work of the process that Leave starts. It returns when the sockets were taken, or
-// after the time limit.
-func Keep(args []string) error {
+// RunHolder is the main function of the process that StartHolder starts. It returns when the
+// sockets were taken, or after the timeout.
+func RunHolder(args []string) error {
 	if len(args) != 2 {
 		return errors.New("keep sockets: needs a time limit and a number")
 	}
@@ -74,7 +75,7 @@ func Keep(args []string) error {
 	if err != nil {
 		return fmt.Errorf("keep sockets: %w", err)
 	}
-	l, err := net.FileListener(os.NewFile(doorDescriptor, "door"))
+	l, err := net.FileListener(os.NewFile(controlFD, "door"))
 	if err != nil {
 		return fmt.Errorf("keep sockets: %w", err)
 	}
@@ -92,16 +93,16 @@ func Keep(args []string) error {
 		return fmt.Errorf("keep sockets: %w", err)
 	}
 	defer next.Close()
-	return pass(next.(*net.UnixConn), n)
+	return sendSockets(next.(*net.UnixConn), n)
 }
 
-// pass sends the sockets of this process.
-func pass(to *net.UnixConn, n int) error {
+// sendSockets sends the sockets of this process.
+func sendSockets(to *net.UnixConn, n int) error {
 	var all []int
 	for i := range n {
-		all = append(all, doorDescriptor+1+i)
+		all = append(all, controlFD+1+i)
 	}
-	for some := range slices.Chunk(all, batch) {
+	for some := range slices.Chunk(all, socketsPerMessage) {
 		if _, _, err := to.WriteMsgUnix([]byte{0}, unix.UnixRights(some...), nil); err != nil {
 			return fmt.Errorf("keep sockets: %w", err)
 		}
@@ -109,8 +110,8 @@ func pass(to *net.UnixConn, n int) error {
 	return nil
 }
 
-// Take returns the sockets that a former process left at path, if any.
-func Take(path string) ([]*os.File, error) {
+// TakeSockets returns the sockets that a former process left at path, if any.
+func TakeSockets(path string) ([]*os.File, error) {
 	c, err := net.DialTimeout("unix", path, takeTimeout)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED) {
 		return nil, nil
@@ -124,7 +125,7 @@ func Take(path string) ([]*os.File, error) {
 	}
 	var out []*os.File
 	for {
-		some, err := receive(c.(*net.UnixConn))
+		some, err := receiveSockets(c.(*net.UnixConn))
 		if errors.Is(err, io.EOF) {
 			return out, nil
 		}
@@ -135,8 +136,8 @@ func Take(path string) ([]*os.File, error) {
 	}
 }
 
-func receive(from *net.UnixConn) ([]*os.File, error) {
-	text, rights := make([]byte, 1), make([]byte, unix.CmsgSpace(4*batch))
+func receiveSockets(from *net.UnixConn) ([]*os.File, error) {
+	text, rights := make([]byte, 1), make([]byte, unix.CmsgSpace(4*socketsPerMessage))
 	read, n, _, _, err := from.ReadMsgUnix(text, rights)
 	if err != nil {
 		return nil, err

@@ -17,15 +17,15 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	if len(os.Args) > 1 && os.Args[1] == hotrestart.KeepArgument {
-		if err := hotrestart.Keep(os.Args[2:]); err != nil {
+	if len(os.Args) > 1 && os.Args[1] == hotrestart.HolderArgument {
+		if err := hotrestart.RunHolder(os.Args[2:]); err != nil {
 			panic(err)
 		}
 		return
 	}
 	if os.Getenv("HANDOVER_PASSED") != "" {
 		os.Setenv("LISTEN_PID", os.Getenv("HANDOVER_PASSED"))
-		for _, f := range hotrestart.Passed(os.Environ()) {
+		for _, f := range hotrestart.SystemdSockets(os.Environ()) {
 			l, err := net.FileListener(f)
 			if err != nil {
 				panic(err)
@@ -51,20 +51,20 @@ func listen(t *testing.T) (*os.File, string) {
 
 func TestAConnectionWaitsForTheNextProcess(t *testing.T) {
 	t.Parallel()
-	door := filepath.Join(t.TempDir(), "door")
-	none, err := hotrestart.Take(door)
+	control := filepath.Join(t.TempDir(), "door")
+	none, err := hotrestart.TakeSockets(control)
 	require.NoError(t, err)
 	require.Empty(t, none)
 
 	other, _ := listen(t)
 	socket, address := listen(t)
-	require.NoError(t, hotrestart.Leave(door, []*os.File{other, socket}, time.Minute))
+	require.NoError(t, hotrestart.StartHolder(control, []*os.File{other, socket}, time.Minute))
 	require.NoError(t, socket.Close()) // as at the end of this process
 	caller, err := net.Dial("tcp", address)
 	require.NoError(t, err)
 	defer caller.Close()
 
-	taken, err := hotrestart.Take(door)
+	taken, err := hotrestart.TakeSockets(control)
 	require.NoError(t, err)
 	require.Len(t, taken, 2)
 	l, err := net.FileListener(taken[1])
@@ -82,9 +82,9 @@ func TestAConnectionWaitsForTheNextProcess(t *testing.T) {
 
 func TestNobodyComes(t *testing.T) {
 	t.Parallel()
-	door := filepath.Join(t.TempDir(), "door")
+	control := filepath.Join(t.TempDir(), "door")
 	socket, address := listen(t)
-	require.NoError(t, hotrestart.Leave(door, []*os.File{socket}, time.Millisecond))
+	require.NoError(t, hotrestart.StartHolder(control, []*os.File{socket}, time.Millisecond))
 	require.NoError(t, socket.Close())
 	require.Eventually(t, func() bool {
 		c, err := net.Dial("tcp", address)
@@ -93,7 +93,7 @@ func TestNobodyComes(t *testing.T) {
 		}
 		return errors.Is(err, unix.ECONNREFUSED)
 	}, time.Minute, time.Millisecond)
-	none, err := hotrestart.Take(door)
+	none, err := hotrestart.TakeSockets(control)
 	require.NoError(t, err)
 	require.Empty(t, none)
 }
@@ -114,7 +114,7 @@ func TestSystemdPassesSockets(t *testing.T) {
 func TestSystemdStoresSockets(t *testing.T) {
 	t.Parallel()
 	socket, _ := listen(t)
-	require.NoError(t, hotrestart.Store(nil, socket, "127.0.0.1:80"), "there is no systemd")
+	require.NoError(t, hotrestart.StoreInSystemd(nil, socket, "127.0.0.1:80"), "there is no systemd")
 	notify := filepath.Join(t.TempDir(), "notify")
 	manager, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: notify, Net: "unixgram"})
 	require.NoError(t, err)
@@ -127,8 +127,8 @@ func TestSystemdStoresSockets(t *testing.T) {
 		require.Equal(t, sockets, passed > 0)
 	}
 	environ := []string{"NOTIFY_SOCKET=" + notify}
-	require.NoError(t, hotrestart.Store(environ, socket, "127.0.0.1:80"))
+	require.NoError(t, hotrestart.StoreInSystemd(environ, socket, "127.0.0.1:80"))
 	hear("FDSTORE=1\nFDNAME=127.0.0.1-80", true)
-	require.NoError(t, hotrestart.Forget(environ, "127.0.0.1:80"))
+	require.NoError(t, hotrestart.RemoveFromSystemd(environ, "127.0.0.1:80"))
 	hear("FDSTOREREMOVE=1\nFDNAME=127.0.0.1-80", false)
 }
