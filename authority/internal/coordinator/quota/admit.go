@@ -52,7 +52,7 @@ type subject struct {
 func (s subject) String() string { return s.kind + " " + s.name }
 
 // Admit decides about a request, and sets aside what it may use. Pass the ticket to Settle with
-// the answer. Requests to reconcile or to clean are counted, and never refused.
+// the response. Requests to reconcile or to clean are counted, and never refused.
 func (l *Limiter) Admit(r Request) Ticket {
 	if l == nil {
 		return Ticket{}
@@ -67,45 +67,45 @@ func (l *Limiter) Admit(r Request) Ticket {
 	}
 	var limited []subject
 	if r.Waiter.Purpose == lease.Work {
-		limited = rules.subjects(r, e.tenants)
+		limited = rules.quotaSubjects(r, e.tenants)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := l.clock.Mono()
-	t := l.decide(limited, r.Waits, now)
+	t := l.checkLimits(limited, r.Waits, now)
 	if t.Refusal != nil && !t.OnlyWaiting {
 		return t
 	}
 	for _, s := range limited {
-		l.buckets.take(s.bucket, s.rule, now)
+		l.buckets.takeToken(s.bucket, s.rule, now)
 	}
 	if rules.counted {
 		t.waiter, t.pending, t.waits = r.Waiter, &e, r.Waits && !t.OnlyWaiting
-		l.pending.add(e, t.waits, 1)
+		l.pending.addEntry(e, t.waits, 1)
 	}
 	return t
 }
 
-// subjects lists the node and the tenants of a request.
-func (c Config) subjects(r Request, tenants []string) []subject {
+// quotaSubjects lists the node and the tenants of a request.
+func (c Config) quotaSubjects(r Request, tenants []string) []subject {
 	node := r.Waiter.Node
 	out := []subject{{
 		kind: "node", name: node, bucket: "node " + store.NodeKey(node, r.NodeTenants), account: account{session: r.Waiter.Session},
-		rule: find(c.Nodes, node), leases: len(tenants) - len(r.GivesUp),
+		rule: lastMatchingRule(c.Nodes, node), leases: len(tenants) - len(r.GivesUp),
 	}}
 	for i, t := range tenants {
 		if slices.Index(tenants, t) == i {
 			out = append(out, subject{
 				kind: "tenant", name: t, bucket: "tenant " + t, account: account{tenant: t},
-				rule: find(c.Tenants, t), leases: occurrences(tenants, t) - occurrences(r.GivesUp, t),
+				rule: lastMatchingRule(c.Tenants, t), leases: countTenant(tenants, t) - countTenant(r.GivesUp, t),
 			})
 		}
 	}
 	return out
 }
 
-// decide returns the ticket of the limit that is in the way for longest.
-func (l *Limiter) decide(subjects []subject, waits bool, now time.Duration) Ticket {
+// checkLimits returns the ticket of the limit that blocks the request for longest.
+func (l *Limiter) checkLimits(subjects []subject, waits bool, now time.Duration) Ticket {
 	var refused, unqueued Ticket
 	longest := func(t Ticket) {
 		if refused.Refusal == nil || t.Refusal.RetryAfter > refused.Refusal.RetryAfter {
@@ -120,13 +120,13 @@ func (l *Limiter) decide(subjects []subject, waits bool, now time.Duration) Tick
 				Code: lease.Rejected, Reason: lease.NeverFits, Detail: fmt.Sprintf("%s may hold %d leases (max_leases), and the request needs %d", s, *most, s.leases),
 			}}
 		} else if most != nil && s.leases > 0 && leases+s.leases > *most {
-			longest(s.busy("max_leases", lease.QuotaExceeded, quotaRetry, fmt.Sprintf("holds or waits for %d leases, and its quota is %d", leases, *most)))
+			longest(s.busyTicket("max_leases", lease.QuotaExceeded, quotaRetry, fmt.Sprintf("holds or waits for %d leases, and its quota is %d", leases, *most)))
 		}
-		if wait := l.buckets.wait(s.bucket, s.rule, now); wait > 0 {
-			longest(s.busy("rate", lease.RateLimited, wait, fmt.Sprintf("may send %g requests a second, and %d at once", *s.rule.Rate, s.rule.burst())))
+		if wait := l.buckets.timeUntilToken(s.bucket, s.rule, now); wait > 0 {
+			longest(s.busyTicket("rate", lease.RateLimited, wait, fmt.Sprintf("may send %g requests a second, and %d at once", *s.rule.Rate, s.rule.burst())))
 		}
 		if most := s.rule.MaxWaiting; most != nil && waits && waiting >= *most {
-			unqueued = s.busy("max_waiting", lease.QuotaExceeded, quotaRetry, fmt.Sprintf("has %d waiting requests, and its quota is %d", waiting, *most))
+			unqueued = s.busyTicket("max_waiting", lease.QuotaExceeded, quotaRetry, fmt.Sprintf("has %d waiting requests, and its quota is %d", waiting, *most))
 			unqueued.OnlyWaiting = true
 		}
 	}
@@ -136,17 +136,17 @@ func (l *Limiter) decide(subjects []subject, waits bool, now time.Duration) Tick
 	return unqueued
 }
 
-// busy returns the ticket of a refusal that time cures. Its code is Busy, so that a sidecar which
-// does not know the reason asks again for as long as its caller waits. The time to retry is not in the
+// busyTicket returns the ticket of a refusal that is temporary. Its code is Busy, so that a sidecar which
+// does not know the reason retries for as long as its caller waits. The time to retry is not in the
 // detail, because a waiting run prints each new detail.
-func (s subject) busy(limit string, why lease.Reason, retry time.Duration, what string) Ticket {
+func (s subject) busyTicket(limit string, why lease.Reason, retry time.Duration, what string) Ticket {
 	retry = (retry + time.Millisecond - 1).Truncate(time.Millisecond)
 	return Ticket{by: s, limit: limit, Refusal: &lease.Answer{
 		Code: lease.Busy, Reason: why, RetryAfter: retry, Detail: fmt.Sprintf("%s %s (%s)", s, what, limit),
 	}}
 }
 
-// Settle takes note of what became of a request. After an error the command may still be
+// Settle records the result of a request. After an error the command may still be
 // granted, so its leases count until the next read of the store.
 func (l *Limiter) Settle(t Ticket, a lease.Answer, replayed bool, err error) {
 	if t.Refusal == nil && t.pending == nil {
@@ -155,20 +155,20 @@ func (l *Limiter) Settle(t Ticket, a lease.Answer, replayed bool, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if t.pending != nil {
-		l.pending.add(*t.pending, t.waits, -1)
+		l.pending.addEntry(*t.pending, t.waits, -1)
 	}
 	switch {
 	case replayed:
 	case t.pending != nil && (err != nil || a.Code == lease.Acquired):
-		l.putLeases(t.waiter)
+		l.recordLeases(t.waiter)
 	case t.pending != nil && a.Code == lease.Queued:
 		l.ledger.put(entryID{id: t.waiter.ID, waits: true}, *t.pending)
 	case t.Refusal != nil && a.Reason == t.Refusal.Reason:
-		l.refused(t)
+		l.recordRefusal(t)
 	}
 }
 
-func (l *Limiter) refused(t Ticket) {
+func (l *Limiter) recordRefusal(t Ticket) {
 	l.refusals.WithLabelValues(t.by.kind, t.limit).Inc()
 	key, now := t.by.bucket+" "+t.limit, l.clock.Mono()
 	if now < l.quiet[key] {

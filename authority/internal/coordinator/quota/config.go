@@ -44,7 +44,7 @@ func (c Config) Problems() []access.Problem {
 				}
 			}
 			add("match", checkMatch(r.Match))
-			add(r.check())
+			add(r.firstInvalidField())
 		}
 	}
 	check("tenants", c.Tenants, checkTenantPattern)
@@ -59,8 +59,7 @@ func checkTenantPattern(pattern string) (problem string) {
 	return ""
 }
 
-// check reports the first figure that is wrong.
-func (r Rule) check() (field, problem string) {
+func (r Rule) firstInvalidField() (field, problem string) {
 	switch {
 	case r.MaxLeases != nil && *r.MaxLeases < 0:
 		return "max_leases", fmt.Sprintf("%d: must not be negative", *r.MaxLeases)
@@ -83,13 +82,13 @@ func (r Rule) burst() int {
 	return int(math.Ceil(*r.Rate))
 }
 
-// counts reports whether any rule needs to know what is held.
-func (c Config) counts() bool {
+// hasCountQuotas reports whether any rule needs to know what is held.
+func (c Config) hasCountQuotas() bool {
 	return slices.ContainsFunc(slices.Concat(c.Tenants, c.Nodes), func(r Rule) bool { return r.MaxLeases != nil || r.MaxWaiting != nil })
 }
 
-// find returns the last rule that matches, or one without limits.
-func find(rules []Rule, name string) Rule {
+// lastMatchingRule returns the last rule that matches, or one without limits.
+func lastMatchingRule(rules []Rule, name string) Rule {
 	for _, r := range slices.Backward(rules) {
 		if scope.Match(r.Match, name) {
 			return r

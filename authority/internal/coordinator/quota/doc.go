@@ -12,6 +12,6 @@
 //     lock, and the store is never read (TestWithoutQuotasTheStoreIsNeverRead).
 //   - A refused request uses up no rate (TestARefusedRequestUsesUpNoRate).
 //
-// Not promised: an exact quota or rate for a tenant whose nodes use several replicas.
+// Not guaranteed: an exact quota or rate for a tenant whose nodes use several replicas.
 // docs/roles.md gives the bounds.
 package quota

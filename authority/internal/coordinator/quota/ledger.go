@@ -27,28 +27,28 @@ type entry struct {
 // totals are the sums of entries.
 type totals map[account]usage
 
-// add counts an entry sign times.
-func (t totals) add(e entry, waits bool, sign int) {
+// addEntry counts an entry sign times.
+func (t totals) addEntry(e entry, waits bool, sign int) {
 	waiting := 0
 	if waits {
 		waiting = sign
 	}
-	t.change(account{session: e.session}, sign*len(e.tenants), waiting)
+	t.adjustUsage(account{session: e.session}, sign*len(e.tenants), waiting)
 	for i, tenant := range e.tenants {
 		if slices.Index(e.tenants, tenant) == i {
-			t.change(account{tenant: tenant}, sign*occurrences(e.tenants, tenant), waiting)
+			t.adjustUsage(account{tenant: tenant}, sign*countTenant(e.tenants, tenant), waiting)
 		}
 	}
 }
 
-func (t totals) change(a account, leases, waiting int) {
+func (t totals) adjustUsage(a account, leases, waiting int) {
 	t[a] = usage{leases: t[a].leases + leases, waiting: t[a].waiting + waiting}
 	if t[a] == (usage{}) {
 		delete(t, a)
 	}
 }
 
-func occurrences(tenants []string, tenant string) (n int) {
+func countTenant(tenants []string, tenant string) (n int) {
 	for _, t := range tenants {
 		if t == tenant {
 			n++
@@ -58,7 +58,7 @@ func occurrences(tenants []string, tenant string) (n int) {
 }
 
 // ledger knows each lease and waiting request by its id, so that a change counts once however
-// often it is told. It is not safe for concurrent use.
+// often it is reported. It is not safe for concurrent use.
 type ledger struct {
 	entries map[entryID]entry
 	totals  totals
@@ -73,34 +73,34 @@ func newLedger(uses []store.Use) *ledger {
 		l.entries[id] = entry{session: u.Session, tenants: append(l.entries[id].tenants, u.Tenant)}
 	}
 	for id, e := range l.entries {
-		l.totals.add(e, id.waits, 1)
+		l.totals.addEntry(e, id.waits, 1)
 	}
 	return l
 }
 
-// put adds an entry, unless its end was told first.
+// put adds an entry, unless its end was reported first.
 func (l *ledger) put(id entryID, e entry) {
 	if last, known := l.changed[id]; known && last == nil {
 		return
 	}
 	l.remove(id)
 	l.entries[id], l.changed[id] = e, &e
-	l.totals.add(e, id.waits, 1)
+	l.totals.addEntry(e, id.waits, 1)
 }
 
 func (l *ledger) remove(id entryID) {
 	if e, ok := l.entries[id]; ok {
-		l.totals.add(e, id.waits, -1)
+		l.totals.addEntry(e, id.waits, -1)
 		delete(l.entries, id)
 	}
 	l.changed[id] = nil
 }
 
-// beginRead forgets the changes so far: a read that begins now finds them in the store.
-func (l *ledger) beginRead() { l.changed = map[entryID]*entry{} }
+// prepareRecount forgets the changes so far: a read that begins now finds them in the store.
+func (l *ledger) resetChanges() { l.changed = map[entryID]*entry{} }
 
-// catchUp repeats the changes that former has seen since beginRead.
-func (l *ledger) catchUp(former *ledger) {
+// replayChanges applies the changes that former has seen since prepareRecount.
+func (l *ledger) replayChanges(former *ledger) {
 	for id, e := range former.changed {
 		if e == nil {
 			l.remove(id)

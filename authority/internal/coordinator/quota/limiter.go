@@ -44,7 +44,7 @@ type Limiter struct {
 
 type rules struct {
 	Config
-	counted bool // Config.counts
+	counted bool // Config.hasCountQuotas
 }
 
 // New returns a Limiter without rules. It starts nothing.
@@ -66,7 +66,7 @@ func New(s store.Usages, c clock.Clock, log *zap.Logger, reg prometheus.Register
 func (l *Limiter) Replace(ctx context.Context, c Config) {
 	var next *rules
 	if len(c.Tenants)+len(c.Nodes) > 0 {
-		next = &rules{Config: c, counted: c.counts()}
+		next = &rules{Config: c, counted: c.hasCountQuotas()}
 	}
 	l.mu.Lock()
 	l.rules.Store(next)
@@ -75,15 +75,15 @@ func (l *Limiter) Replace(ctx context.Context, c Config) {
 	l.Recount(ctx)
 }
 
-func (l *Limiter) counts() bool {
+func (l *Limiter) hasCountQuotas() bool {
 	r := l.rules.Load()
 	return r != nil && r.counted
 }
 
-// Committed takes note of the leases that a transaction of this replica has ended, and of the
-// requests that have left their queues in it.
+// Committed records the leases that a transaction of this replica has ended, and the requests that
+// have left their queues in it.
 func (l *Limiter) Committed(ended []lease.Lease, served []waitqueue.Waiter) {
-	if l == nil || !l.counts() {
+	if l == nil || !l.hasCountQuotas() {
 		return
 	}
 	l.mu.Lock()
@@ -91,7 +91,7 @@ func (l *Limiter) Committed(ended []lease.Lease, served []waitqueue.Waiter) {
 	for _, w := range served {
 		l.ledger.remove(entryID{id: w.ID, waits: true})
 		if w.State == waitqueue.Granted {
-			l.putLeases(w)
+			l.recordLeases(w)
 		}
 	}
 	for _, e := range ended {
@@ -99,7 +99,7 @@ func (l *Limiter) Committed(ended []lease.Lease, served []waitqueue.Waiter) {
 	}
 }
 
-func (l *Limiter) putLeases(w waitqueue.Waiter) {
+func (l *Limiter) recordLeases(w waitqueue.Waiter) {
 	for _, a := range w.Asks {
 		l.ledger.put(entryID{id: a.Lease}, entry{session: w.Session, tenants: []string{a.Scope.Tenant()}})
 	}
@@ -126,7 +126,7 @@ func (l *Limiter) Run(ctx context.Context) {
 func (l *Limiter) Recount(ctx context.Context) {
 	l.reading.Lock()
 	defer l.reading.Unlock()
-	if !l.beginRead() {
+	if !l.prepareRecount() {
 		return
 	}
 	read, cancel := context.WithTimeout(ctx, recountTimeout)
@@ -142,22 +142,22 @@ func (l *Limiter) Recount(ctx context.Context) {
 	next := newLedger(uses)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	next.catchUp(l.ledger)
+	next.replayChanges(l.ledger)
 	l.ledger = next
 }
 
-// beginRead drops what is no longer needed, and reports whether the store is to be read.
-func (l *Limiter) beginRead() bool {
+// prepareRecount drops what is no longer needed, and reports whether the store is to be read.
+func (l *Limiter) prepareRecount() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := l.clock.Mono()
 	passed := func(_ string, at time.Duration) bool { return at <= now }
 	maps.DeleteFunc(l.buckets, passed)
 	maps.DeleteFunc(l.quiet, passed)
-	if !l.counts() {
+	if !l.hasCountQuotas() {
 		l.ledger = newLedger(nil)
 		return false
 	}
-	l.ledger.beginRead()
+	l.ledger.resetChanges()
 	return true
 }

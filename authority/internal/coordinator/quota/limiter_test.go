@@ -54,8 +54,8 @@ func request(node string, tenants ...string) quota.Request {
 	return quota.Request{Waiter: w, Waits: true}
 }
 
-// ask answers an admitted request with code, and returns the answer.
-func (b *bench) ask(r quota.Request, code lease.Code) lease.Answer {
+// acquire answers an admitted request with code, and returns the answer.
+func (b *bench) acquire(r quota.Request, code lease.Code) lease.Answer {
 	ticket, a := b.Admit(r), lease.Answer{Code: code}
 	if ticket.Refusal != nil && (!ticket.OnlyWaiting || code == lease.Queued) {
 		a = *ticket.Refusal
@@ -86,7 +86,7 @@ func TestSimultaneousRequestsNeverExceedAQuota(t *testing.T) {
 	var all sync.WaitGroup
 	for i := range 200 {
 		all.Go(func() {
-			if b.ask(request(fmt.Sprint("n", i), "acme"), lease.Acquired).Code == lease.Acquired {
+			if b.acquire(request(fmt.Sprint("n", i), "acme"), lease.Acquired).Code == lease.Acquired {
 				granted.Add(1)
 			}
 		})
@@ -96,8 +96,8 @@ func TestSimultaneousRequestsNeverExceedAQuota(t *testing.T) {
 	require.Equal(t, lease.Answer{
 		Code: lease.Busy, Reason: lease.QuotaExceeded, RetryAfter: time.Second,
 		Detail: "tenant acme holds or waits for 7 leases, and its quota is 7 (max_leases)",
-	}, b.ask(request("n", "acme"), lease.Acquired))
-	require.Equal(t, lease.Acquired, b.ask(request("n", "beta"), lease.Acquired).Code, "each tenant has a quota of its own")
+	}, b.acquire(request("n", "acme"), lease.Acquired))
+	require.Equal(t, lease.Acquired, b.acquire(request("n", "beta"), lease.Acquired).Code, "each tenant has a quota of its own")
 	require.Equal(t, 1, b.logs.Len(), "one line for many refusals")
 }
 
@@ -105,7 +105,7 @@ func TestAWaitingRequestCountsOnceUntilItsLeaseEnds(t *testing.T) {
 	t.Parallel()
 	b := setup(t, tenants(quota.Rule{Match: "acme", MaxLeases: new(3)}))
 	r := request("n", "acme", "acme", "beta")
-	b.ask(r, lease.Queued)
+	b.acquire(r, lease.Queued)
 	require.Equal(t, 1, b.room())
 	r.Waiter.State = waitqueue.Granted
 	b.Committed(nil, []waitqueue.Waiter{r.Waiter})
@@ -127,12 +127,12 @@ func TestARecountKeepsWhatChangedWhileItRead(t *testing.T) {
 	b := setup(t, tenants(quota.Rule{Match: "acme", MaxLeases: new(10)}))
 	use := func(r quota.Request) store.Use { return store.Use{ID: r.Waiter.Asks[0].Lease, Tenant: "acme"} }
 	ends, endedElsewhere, seen, unseen := request("n", "acme"), request("n", "acme"), request("n", "acme"), request("n", "acme")
-	b.ask(ends, lease.Acquired)
-	b.ask(endedElsewhere, lease.Acquired)
+	b.acquire(ends, lease.Acquired)
+	b.acquire(endedElsewhere, lease.Acquired)
 	b.read = func() ([]store.Use, error) {
-		b.ask(seen, lease.Acquired)
+		b.acquire(seen, lease.Acquired)
 		snapshot := []store.Use{use(ends), use(seen), {ID: "of another replica", Tenant: "acme"}}
-		b.ask(unseen, lease.Acquired)
+		b.acquire(unseen, lease.Acquired)
 		b.release(ends)
 		return snapshot, nil
 	}
@@ -157,17 +157,17 @@ func TestARequestOfUnknownOutcomeCountsUntilTheNextRead(t *testing.T) {
 func TestWhatAFullQuotaAdmitsAndWhatNoQuotaCan(t *testing.T) {
 	t.Parallel()
 	b := setup(t, quota.Config{Nodes: []quota.Rule{{Match: "*", MaxLeases: new(1)}, {Match: "big-*"}}})
-	require.Equal(t, lease.NeverFits, b.ask(request("n", "acme", "beta"), lease.Acquired).Reason)
-	require.Equal(t, lease.Acquired, b.ask(request("big-1", "acme", "beta"), lease.Acquired).Code, "the last rule decides alone")
-	b.ask(request("n", "acme"), lease.Acquired)
-	require.Contains(t, b.ask(request("n", "beta"), lease.Acquired).Detail, "node n holds")
+	require.Equal(t, lease.NeverFits, b.acquire(request("n", "acme", "beta"), lease.Acquired).Reason)
+	require.Equal(t, lease.Acquired, b.acquire(request("big-1", "acme", "beta"), lease.Acquired).Code, "the last rule decides alone")
+	b.acquire(request("n", "acme"), lease.Acquired)
+	require.Contains(t, b.acquire(request("n", "beta"), lease.Acquired).Detail, "node n holds")
 	exchange := request("n", "acme")
 	exchange.GivesUp = []string{"acme"}
-	require.Equal(t, lease.Acquired, b.ask(exchange, lease.Acquired).Code)
+	require.Equal(t, lease.Acquired, b.acquire(exchange, lease.Acquired).Code)
 	for _, purpose := range []lease.Purpose{lease.Reconcile, lease.Clean} {
 		r := request("n", "acme")
 		r.Waiter.Purpose = purpose
-		require.Equal(t, lease.Queued, b.ask(r, lease.Queued).Code)
+		require.Equal(t, lease.Queued, b.acquire(r, lease.Queued).Code)
 	}
 }
 
@@ -177,15 +177,15 @@ func TestARefusedRequestUsesUpNoRate(t *testing.T) {
 		Tenants: []quota.Rule{{Match: "acme", Rate: new(4.0), Burst: new(3)}},
 		Nodes:   []quota.Rule{{Match: "slow", Rate: new(0.5)}},
 	})
-	require.Equal(t, lease.Acquired, b.ask(request("slow", "acme"), lease.Acquired).Code)
+	require.Equal(t, lease.Acquired, b.acquire(request("slow", "acme"), lease.Acquired).Code)
 	for range 10 {
-		require.Equal(t, 2*time.Second, b.ask(request("slow", "acme"), lease.Acquired).RetryAfter)
+		require.Equal(t, 2*time.Second, b.acquire(request("slow", "acme"), lease.Acquired).RetryAfter)
 	}
 	namesake := request("slow", "beta")
 	namesake.NodeTenants = []string{"beta"}
-	require.Equal(t, lease.Acquired, b.ask(namesake, lease.Acquired).Code)
+	require.Equal(t, lease.Acquired, b.acquire(namesake, lease.Acquired).Code)
 	require.Equal(t, 2, b.room(), "the rest of the burst")
-	a := b.ask(request("n", "acme"), lease.Acquired)
+	a := b.acquire(request("n", "acme"), lease.Acquired)
 	require.Equal(t, lease.RateLimited, a.Reason)
 	require.Equal(t, "tenant acme may send 4 requests a second, and 3 at once (rate)", a.Detail)
 	require.Equal(t, 250*time.Millisecond, a.RetryAfter)
@@ -204,7 +204,7 @@ func TestWithoutQuotasTheStoreIsNeverRead(t *testing.T) {
 	for _, c := range []quota.Config{tenants(quota.Rule{Match: "*", Rate: new(1.0)}), {}} {
 		b.Replace(t.Context(), c)
 		b.Recount(t.Context())
-		require.Equal(t, lease.Acquired, b.ask(request("n", "acme"), lease.Acquired).Code)
+		require.Equal(t, lease.Acquired, b.acquire(request("n", "acme"), lease.Acquired).Code)
 	}
 }
 
@@ -230,11 +230,11 @@ func BenchmarkAdmit(b *testing.B) {
 		b.Run(fmt.Sprint(held, " held"), func(b *testing.B) {
 			l := setup(b, tenants(quota.Rule{Match: "*", MaxLeases: new(held + 1)}))
 			for range held {
-				l.ask(request("n", "acme"), lease.Acquired)
+				l.acquire(request("n", "acme"), lease.Acquired)
 			}
 			r := request("n", "acme")
 			for b.Loop() {
-				l.ask(r, lease.Busy)
+				l.acquire(r, lease.Busy)
 			}
 		})
 	}
