@@ -2,12 +2,12 @@
 //
 // # Guarantees
 //
-//   - The job is over when its process has ended, however that happened and whatever it has held
+//   - The job ends when its process has ended, however that happened and whatever it has held
 //     (TestTheJobIsOverWithItsProcess).
-//   - After a request to stop, the job has until a time limit to end
+//   - After a request to stop, the job has until a timeout to end
 //     (TestAStopWaitsForTheJob, TestAStopWaitsNoLongerThanItsLimit).
-//   - A job that never names its process keeps the sidecar for a limited time, unless it is at work
+//   - A job that never names its process keeps the sidecar for a limited time, unless it is busy
 //     (TestAJobThatNeverStartsIsAnError).
 //
-// Not promised: anything about a process of another PID namespace. It counts as ended.
+// Not guaranteed: anything about a process of another PID namespace. It counts as ended.
 package onejob

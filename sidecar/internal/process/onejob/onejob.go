@@ -16,8 +16,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 )
 
-// Pause is the time between two checks of the job.
-const Pause = 100 * time.Millisecond
+// PollInterval is the time between two checks of the job.
+const PollInterval = 100 * time.Millisecond
 
 // ErrStillAtWork says that the job has not ended within its StopTimeout.
 var ErrStillAtWork = errors.New("the job is still at work after job.stop_timeout")
@@ -34,54 +34,54 @@ type Job struct {
 	Log    *zap.Logger
 }
 
-// watch is what is known of a Job.
-type watch struct {
+// jobWatch is what is known of a Job.
+type jobWatch struct {
 	Job
-	began    boottime.Instant
-	runs     func() bool // nil until the job has named its process
-	unread   error       // why it has not
-	ending   bool
-	deadline boottime.Instant // of an ending job
+	began      boottime.Instant
+	runs       func() bool // nil until the job has named its process
+	pidFileErr error       // why it has not
+	ending     bool
+	deadline   boottime.Instant // of an ending job
 }
 
-// Await blocks until the job is over, or until ctx ends. stop is closed when the sidecar is asked to
+// Await blocks until the job has ended, or until ctx ends. stop is closed when the sidecar is asked to
 // stop. Errors: ErrStillAtWork, or one that says that the job never started.
 func (j Job) Await(ctx context.Context, stop <-chan struct{}) error {
-	w := &watch{Job: j, began: j.Clock.Boot()}
+	w := &jobWatch{Job: j, began: j.Clock.Boot()}
 	for {
 		select {
 		case <-stop:
-			w.end("the sidecar was asked to stop")
+			w.startStopTimeout("the sidecar was asked to stop")
 		default:
 		}
-		if over, err := w.check(); over {
+		if over, err := w.pollJob(); over {
 			return err
 		}
-		if clock.Wait(ctx, j.Clock, Pause) != nil {
+		if clock.Wait(ctx, j.Clock, PollInterval) != nil {
 			return nil
 		}
 	}
 }
 
-func (w *watch) check() (over bool, err error) {
+func (w *jobWatch) pollJob() (over bool, err error) {
 	w.findProcess()
 	running, now := w.runs != nil && w.runs(), w.Clock.Boot()
 	if w.runs != nil && !running {
-		w.end("the process of the job has ended")
+		w.startStopTimeout("the process of the job has ended")
 	}
 	switch {
 	case w.ending && !running && !w.Busy():
 		return true, nil
 	case w.ending && !now.Before(w.deadline):
 		return true, ErrStillAtWork
-	case w.unread != nil && now.Sub(w.began) >= w.StartTimeout && !w.Busy():
-		return true, fmt.Errorf("job.pid_file: no job has written the id of its process within job.start_timeout (%s): %w", w.StartTimeout, w.unread)
+	case w.pidFileErr != nil && now.Sub(w.began) >= w.StartTimeout && !w.Busy():
+		return true, fmt.Errorf("job.pid_file: no job has written the id of its process within job.start_timeout (%s): %w", w.StartTimeout, w.pidFileErr)
 	}
 	return false, nil
 }
 
-// end gives the job StopTimeout from now on, unless it is ending already.
-func (w *watch) end(why string) {
+// startStopTimeout does nothing if the timeout runs already.
+func (w *jobWatch) startStopTimeout(why string) {
 	if !w.ending {
 		w.ending, w.deadline = true, w.Clock.Boot().Add(w.StopTimeout)
 		w.Log.Info("the sidecar ends when its job needs it no more", zap.String("reason", why), zap.Duration("at_most", w.StopTimeout))
@@ -89,18 +89,18 @@ func (w *watch) end(why string) {
 }
 
 // findProcess reads PIDFile until it names a process. A shell makes the file before it writes it.
-func (w *watch) findProcess() {
+func (w *jobWatch) findProcess() {
 	if w.PIDFile == "" || w.runs != nil {
 		return
 	}
-	before := w.unread
+	before := w.pidFileErr
 	var pid int
-	switch pid, w.unread = readPID(w.PIDFile); {
-	case w.unread == nil:
+	switch pid, w.pidFileErr = readPID(w.PIDFile); {
+	case w.pidFileErr == nil:
 		w.runs = w.Follow(pid)
 		w.Log.Info("the job has started", zap.Int("pid", pid))
-	case !errors.Is(w.unread, fs.ErrNotExist) && !errors.Is(w.unread, errEmpty) && fmt.Sprint(before) != w.unread.Error():
-		w.Log.Warn("job.pid_file names no process", zap.Error(w.unread))
+	case !errors.Is(w.pidFileErr, fs.ErrNotExist) && !errors.Is(w.pidFileErr, errEmpty) && fmt.Sprint(before) != w.pidFileErr.Error():
+		w.Log.Warn("job.pid_file names no process", zap.Error(w.pidFileErr))
 	}
 }
 

@@ -61,7 +61,7 @@ func TestTheJobIsOverWithItsProcess(t *testing.T) {
 	b.busy.Store(true) // a run in the background
 	b.stays(time.Second)
 	b.busy.Store(false)
-	require.NoError(t, b.endsAfter(onejob.Pause))
+	require.NoError(t, b.endsAfter(onejob.PollInterval))
 }
 
 func TestAStopWaitsForTheJob(t *testing.T) {
@@ -70,7 +70,7 @@ func TestAStopWaitsForTheJob(t *testing.T) {
 	close(b.stop)
 	b.stays(time.Second)
 	b.runs.Store(false)
-	require.NoError(t, b.endsAfter(onejob.Pause))
+	require.NoError(t, b.endsAfter(onejob.PollInterval))
 }
 
 func TestAStopWaitsNoLongerThanItsLimit(t *testing.T) {
@@ -89,5 +89,5 @@ func TestAJobThatNeverStartsIsAnError(t *testing.T) {
 	b.busy.Store(true)
 	b.stays(time.Hour)
 	b.busy.Store(false)
-	require.ErrorContains(t, b.endsAfter(onejob.Pause), `"$": must be the id of a process`)
+	require.ErrorContains(t, b.endsAfter(onejob.PollInterval), `"$": must be the id of a process`)
 }
