@@ -12,6 +12,6 @@
 //     (TestAFullRecorderDropsAndCounts).
 //   - Records that the store did not take are written later (TestRecordsSurviveAnOutage).
 //
-// Not promised: the records of the last moment before a replica is killed. Nor that the part of a
+// Not guaranteed: the records of the last moment before a replica is killed. Nor that the part of a
 // picture beyond the request's own scopes shows exactly the moment of the refusal.
 package refusals

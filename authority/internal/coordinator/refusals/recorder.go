@@ -31,15 +31,15 @@ const (
 
 // The pace of the writes.
 const (
-	WriteEvery   = 250 * time.Millisecond
-	writeAgain   = 2 * time.Second // after a failure
-	writeTimeout = 10 * time.Second
-	lastWrite    = time.Second // at the stop
-	rowsOfWrite  = 256         // an embedded store grants nothing meanwhile
-	pruneEvery   = 10 * time.Minute
-	pruneAfter   = MaxStored / 10 // records
-	// ringShare limits the time that is spent reading all stuck requests to one part in so many.
-	ringShare = 20
+	WriteEvery        = 250 * time.Millisecond
+	writeRetryDelay   = 2 * time.Second // after a failure
+	writeTimeout      = 10 * time.Second
+	finalWriteTimeout = time.Second // at the stop
+	rowsPerWrite      = 256         // an embedded store grants nothing meanwhile
+	pruneEvery        = 10 * time.Minute
+	pruneAfter        = MaxStored / 10 // records
+	// stuckReadShare limits the time that is spent reading all stuck requests to one part in so many.
+	stuckReadShare = 20
 )
 
 // Config of a Recorder.
@@ -59,12 +59,12 @@ type Recorder struct {
 	noted   chan struct{}
 	writing chan struct{} // held by Flush
 
-	mu        sync.Mutex
-	pending   []decide.Refused
-	dropped   int // since the last log line
-	unpruned  int // records that were written since the last prune
-	stuck     []waitqueue.Waiter
-	stuckEnds boottime.Instant // stuck is read again from then on
+	mu           sync.Mutex
+	pending      []decide.Refused
+	dropped      int // since the last log line
+	unpruned     int // records that were written since the last prune
+	stuck        []waitqueue.Waiter
+	stuckExpires boottime.Instant // stuck is read again from then on
 }
 
 // New returns a Recorder. It starts nothing.
@@ -88,10 +88,10 @@ func (r *Recorder) Note(refused []decide.Refused) {
 	r.pending, r.dropped = append(r.pending, refused[:taken]...), r.dropped+len(refused)-taken
 	r.mu.Unlock()
 	r.records.WithLabelValues("dropped").Add(float64(len(refused) - taken))
-	r.wake()
+	r.wakeWriter()
 }
 
-func (r *Recorder) wake() {
+func (r *Recorder) wakeWriter() {
 	select {
 	case r.noted <- struct{}{}:
 	default:
@@ -109,11 +109,11 @@ func (r *Recorder) Flush(ctx context.Context) error {
 	r.mu.Lock()
 	noted := r.pending
 	r.mu.Unlock()
-	read := r.reader(ctx)
-	for part := range slices.Chunk(noted, rowsOfWrite) {
+	read := r.newReader(ctx)
+	for part := range slices.Chunk(noted, rowsPerWrite) {
 		records := make([]refusal.Record, len(part))
 		for i, refused := range part {
-			records[i] = read.record(refused)
+			records[i] = read.buildRecord(refused)
 		}
 		if err := cmp.Or(read.err, ctx.Err()); err != nil {
 			return fmt.Errorf("read what refused requests waited for: %w", err)
@@ -121,29 +121,29 @@ func (r *Recorder) Flush(ctx context.Context) error {
 		if err := r.cfg.Store.PutRefusals(ctx, records); err != nil {
 			return fmt.Errorf("store refusals: %w", err)
 		}
-		r.stored(len(part))
+		r.dropStoredFromPending(len(part))
 	}
 	return nil
 }
 
-func (r *Recorder) stored(n int) {
+func (r *Recorder) dropStoredFromPending(n int) {
 	r.records.WithLabelValues("stored").Add(float64(n))
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.pending, r.unpruned = slices.Clone(r.pending[n:]), r.unpruned+n
 }
 
-func (r *Recorder) reader(ctx context.Context) *reader {
+func (r *Recorder) newReader(ctx context.Context) *reader {
 	return &reader{ctx: ctx, store: r.cfg.Store, held: map[scope.Scope][]lease.Lease{},
-		ring: sync.OnceValues(func() ([]waitqueue.Waiter, error) { return r.readStuck(ctx) })}
+		readCandidates: sync.OnceValues(func() ([]waitqueue.Waiter, error) { return r.readDeadlockCandidates(ctx) })}
 }
 
-// readStuck reads the requests that can be part of a ring. It reuses an answer that took long,
-// for a second at most.
-func (r *Recorder) readStuck(ctx context.Context) ([]waitqueue.Waiter, error) {
+// readDeadlockCandidates reads the requests that can be part of a deadlock. It reuses the result of
+// a slow read, for a second at most.
+func (r *Recorder) readDeadlockCandidates(ctx context.Context) ([]waitqueue.Waiter, error) {
 	began := r.cfg.Clock.Boot()
 	r.mu.Lock()
-	stuck, fresh := r.stuck, began.Sub(r.stuckEnds) < 0
+	stuck, fresh := r.stuck, began.Sub(r.stuckExpires) < 0
 	r.mu.Unlock()
 	if fresh {
 		return stuck, nil
@@ -154,6 +154,6 @@ func (r *Recorder) readStuck(ctx context.Context) ([]waitqueue.Waiter, error) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.stuck, r.stuckEnds = stuck, began.Add(min(ringShare*r.cfg.Clock.Boot().Sub(began), time.Second))
+	r.stuck, r.stuckExpires = stuck, began.Add(min(stuckReadShare*r.cfg.Clock.Boot().Sub(began), time.Second))
 	return stuck, nil
 }

@@ -11,7 +11,7 @@ import (
 
 // Run stores what is noted and deletes old records, until ctx is done.
 func (r *Recorder) Run(ctx context.Context) {
-	defer r.round(context.WithoutCancel(ctx), lastWrite, r.Flush)
+	defer r.runWithTimeout(context.WithoutCancel(ctx), finalWriteTimeout, r.Flush)
 	prune := r.cfg.Clock.NewTimer(pruneEvery)
 	defer prune.Stop()
 	for pause := time.Duration(0); clock.Wait(ctx, r.cfg.Clock, pause) == nil; {
@@ -20,19 +20,19 @@ func (r *Recorder) Run(ctx context.Context) {
 			return
 		case <-r.noted:
 		case <-prune.C():
-			r.round(ctx, writeTimeout, r.Prune)
+			r.runWithTimeout(ctx, writeTimeout, r.Prune)
 			prune.Reset(pruneEvery)
 		}
-		if pause = WriteEvery; !r.round(ctx, writeTimeout, r.Flush) {
-			pause = writeAgain
-			r.wake()
+		if pause = WriteEvery; !r.runWithTimeout(ctx, writeTimeout, r.Flush) {
+			pause = writeRetryDelay
+			r.wakeWriter()
 		}
-		r.tidy(ctx)
+		r.logDropsAndPrune(ctx)
 	}
 }
 
-// tidy logs what was dropped, and prunes after many writes.
-func (r *Recorder) tidy(ctx context.Context) {
+// logDropsAndPrune logs what was dropped, and prunes after many writes.
+func (r *Recorder) logDropsAndPrune(ctx context.Context) {
 	r.mu.Lock()
 	dropped, due := r.dropped, r.unpruned >= pruneAfter
 	if r.dropped = 0; due {
@@ -43,22 +43,22 @@ func (r *Recorder) tidy(ctx context.Context) {
 		r.cfg.Log.Warn("refusals were not recorded: too many waited to be stored", zap.Int("refusals", dropped))
 	}
 	if due {
-		r.round(ctx, writeTimeout, r.Prune)
+		r.runWithTimeout(ctx, writeTimeout, r.Prune)
 	}
 }
 
-// Prune deletes the records whose retention is over, and the oldest ones beyond MaxStored.
+// Prune deletes the records whose retention has ended, and the oldest ones beyond MaxStored.
 func (r *Recorder) Prune(ctx context.Context) error {
 	before := r.cfg.Now().Add(-min(r.cfg.Retention, Longest))
 	for {
-		if more, err := r.cfg.Store.PruneRefusals(ctx, before, MaxStored, 4*rowsOfWrite); err != nil || !more {
+		if more, err := r.cfg.Store.PruneRefusals(ctx, before, MaxStored, 4*rowsPerWrite); err != nil || !more {
 			return err
 		}
 	}
 }
 
-// round runs one piece of work, and reports whether it has succeeded.
-func (r *Recorder) round(ctx context.Context, timeout time.Duration, work func(context.Context) error) bool {
+// runWithTimeout runs one piece of work, and reports whether it has succeeded.
+func (r *Recorder) runWithTimeout(ctx context.Context, timeout time.Duration, work func(context.Context) error) bool {
 	bounded, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	err := work(bounded)

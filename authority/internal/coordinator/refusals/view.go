@@ -13,21 +13,21 @@ import (
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-// mostScopes is how many scopes one reader asks the store for. Others are drawn without holders.
-const mostScopes = 128
+// maxScopeReads is how many scopes one reader asks the store for. Others are drawn without holders.
+const maxScopeReads = 128
 
 // reader reads from the store what transactions have not loaded, each thing once. After an error it
 // reads nothing more.
 type reader struct {
-	ctx   context.Context
-	store store.Store
-	held  map[scope.Scope][]lease.Lease
-	ring  func() ([]waitqueue.Waiter, error)
-	err   error
+	ctx            context.Context
+	store          store.Store
+	held           map[scope.Scope][]lease.Lease
+	readCandidates func() ([]waitqueue.Waiter, error)
+	err            error
 }
 
-func (r *reader) leases(s scope.Scope) []lease.Lease {
-	if _, known := r.held[s]; !known && r.err == nil && len(r.held) < mostScopes {
+func (r *reader) leasesOf(s scope.Scope) []lease.Lease {
+	if _, known := r.held[s]; !known && r.err == nil && len(r.held) < maxScopeReads {
 		var v store.ScopeView
 		v, r.err = r.store.Scope(r.ctx, s)
 		r.held[s] = v.Leases
@@ -35,10 +35,10 @@ func (r *reader) leases(s scope.Scope) []lease.Lease {
 	return r.held[s]
 }
 
-// stuck returns the requests that wait for several scopes, or while their operation holds one.
-func (r *reader) stuck() (waiting []waitqueue.Waiter) {
+// deadlockCandidates returns the requests that wait for several scopes, or while their operation holds one.
+func (r *reader) deadlockCandidates() (waiting []waitqueue.Waiter) {
 	if r.err == nil {
-		waiting, r.err = r.ring()
+		waiting, r.err = r.readCandidates()
 	}
 	return waiting
 }
@@ -56,10 +56,10 @@ func (v view) Held(s scope.Scope) []lease.Lease {
 	if held, known := v.Refused.Held[s]; known {
 		return held
 	}
-	if kin := where(v.Kin, func(l lease.Lease) bool { return l.Scope == s }); len(kin) > 0 {
-		return kin
+	if lineageLeases := filter(v.Kin, func(l lease.Lease) bool { return l.Scope == s }); len(lineageLeases) > 0 {
+		return lineageLeases
 	}
-	return where(v.later.leases(s), func(l lease.Lease) bool { return !v.after(l.AcquiredAt) })
+	return filter(v.later.leasesOf(s), func(l lease.Lease) bool { return !v.isAfterRefusal(l.AcquiredAt) })
 }
 
 // Before implements refusal.View.
@@ -67,26 +67,28 @@ func (v view) Before(s scope.Scope, w waitqueue.Waiter) ([]waitqueue.Waiter, int
 	if w.ID == v.Waiter.ID {
 		return refusal.Before(v.Ahead, s, w), v.ahead[s]
 	}
-	return refusal.Before(v.others(), s, w), 0
+	return refusal.Before(v.otherWaiters(), s, w), 0
 }
 
 // Waiting implements refusal.View.
 func (v view) Waiting(lineage string) []waitqueue.Waiter {
-	return where(v.others(), func(w waitqueue.Waiter) bool { return lease.PartOf(w.Lineage, lineage) && !v.after(w.EnqueuedAt) })
+	return filter(v.otherWaiters(), func(w waitqueue.Waiter) bool {
+		return lease.PartOf(w.Lineage, lineage) && !v.isAfterRefusal(w.EnqueuedAt)
+	})
 }
 
-func (v view) others() []waitqueue.Waiter {
+func (v view) otherWaiters() []waitqueue.Waiter {
 	if v.Reason == lease.Deadlock {
 		return v.Ring
 	}
-	return v.later.stuck()
+	return v.later.deadlockCandidates()
 }
 
-func (v view) after(t time.Time) bool {
+func (v view) isAfterRefusal(t time.Time) bool {
 	return !v.At.IsZero() && t.Truncate(time.Microsecond).After(v.At)
 }
 
-func where[T any](all []T, wanted func(T) bool) (out []T) {
+func filter[T any](all []T, wanted func(T) bool) (out []T) {
 	for _, v := range all {
 		if wanted(v) {
 			out = append(out, v)
@@ -95,8 +97,8 @@ func where[T any](all []T, wanted func(T) bool) (out []T) {
 	return out
 }
 
-// record returns the record of a refusal with its picture.
-func (r *reader) record(refused decide.Refused) refusal.Record {
+// buildRecord returns the record of a refusal with its picture.
+func (r *reader) buildRecord(refused decide.Refused) refusal.Record {
 	rec, drawn := refused.Record, refusal.Draw(refused.Waiter, view{Refused: refused, later: r})
 	rec.Picture = refusal.Picture{Blockers: slices.Concat(rec.Picture.Blockers, drawn.Blockers), More: drawn.More}
 	return rec
@@ -105,14 +107,14 @@ func (r *reader) record(refused decide.Refused) refusal.Record {
 // Draw returns what a request waits for now, and its position in the queue in which it is
 // furthest back. The position stops counting at most.
 func (r *Recorder) Draw(ctx context.Context, w waitqueue.Waiter, most int) (refusal.Picture, int, error) {
-	v, position := view{Refused: decide.Refused{Waiter: w}, later: r.reader(ctx), ahead: map[scope.Scope]int{}}, 0
+	v, position := view{Refused: decide.Refused{Waiter: w}, later: r.newReader(ctx), ahead: map[scope.Scope]int{}}, 0
 	for _, a := range w.Asks {
 		count, nearest, err := r.cfg.Store.Ahead(ctx, a.Scope, w.Key(), most, refusal.MostOfScope)
 		if err != nil {
 			return refusal.Picture{}, 0, err
 		}
 		v.ahead[a.Scope], position = count, max(position, count+1)
-		v.Ahead = append(v.Ahead, where(nearest, func(first waitqueue.Waiter) bool {
+		v.Ahead = append(v.Ahead, filter(nearest, func(first waitqueue.Waiter) bool {
 			return !slices.ContainsFunc(v.Ahead, func(known waitqueue.Waiter) bool { return known.ID == first.ID })
 		})...)
 	}
