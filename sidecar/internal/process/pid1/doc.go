@@ -2,7 +2,7 @@
 //
 // The kernel drops every signal that the first process of a PID namespace, such as a
 // container, gets from inside the namespace and has no handler for (pid_namespaces(7)). That
-// includes the SIGKILL with which package standstill ends a frozen sidecar. A child of the
+// includes the SIGKILL with which package watchdog ends a frozen sidecar. A child of the
 // first process is killed like any other process.
 //
 // # Guarantees
@@ -12,6 +12,6 @@
 //     (TestTheInitEndsLikeItsChild).
 //   - Orphans of the namespace are reaped (TestTheInitReapsOrphans).
 //
-// Not promised: that orphans are ended in order. The kernel kills them when the first process
+// Not guaranteed: that orphans are ended cleanly. The kernel kills them when the first process
 // ends.
 package pid1

@@ -22,13 +22,13 @@ func RunChild(args, environ []string) (int, error) {
 	if err != nil {
 		return 0, fmt.Errorf("start %s as a child of process 1: %w", args[0], err)
 	}
-	go forward(signals, child)
-	return reap(child)
+	go forwardSignals(signals, child)
+	return reapUntilChildExits(child)
 }
 
-// forward sends the signals of this process to the child, except those that are about this
+// forwardSignals sends the signals of this process to the child, except those that are about this
 // process itself. The Go runtime interrupts its own threads with SIGURG.
-func forward(signals <-chan os.Signal, child int) {
+func forwardSignals(signals <-chan os.Signal, child int) {
 	own := []os.Signal{syscall.SIGCHLD, syscall.SIGURG, syscall.SIGPIPE, syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU}
 	for s := range signals {
 		if number, ok := s.(syscall.Signal); ok && !slices.Contains(own, s) {
@@ -37,8 +37,8 @@ func forward(signals <-chan os.Signal, child int) {
 	}
 }
 
-// reap waits for every process that ends, until the child has ended.
-func reap(child int) (int, error) {
+// reapUntilChildExits also reaps orphans, and returns the child's exit code.
+func reapUntilChildExits(child int) (int, error) {
 	for {
 		var status syscall.WaitStatus
 		pid, err := syscall.Wait4(-1, &status, 0, nil)
