@@ -11,9 +11,9 @@ import (
 	"github.com/forgeyard/concurrency/shared/reservation"
 )
 
-// advise returns sentences for people: the state of the scope, and what the reader can do.
-func advise(x Explanation) []string {
-	return slices.Concat(adviseSite(x), advisePromises(x), adviseHolder(x), adviseSecondPerson(x), adviseQueue(x), adviseOrdinal(x))
+// buildAdvice returns sentences for the operator: the state of the scope, and what the reader can do.
+func buildAdvice(x Explanation) []string {
+	return slices.Concat(adviseSiteState(x), adviseReservations(x), adviseHolder(x), adviseApproval(x), adviseQueue(x), adviseOrdinal(x))
 }
 
 // adviseOrdinal names the ordinal below which runs are refused (FC-38).
@@ -34,7 +34,7 @@ func adviseQueue(x Explanation) []string {
 	}
 	next := x.Queue[0].Waiter
 	out := []string{fmt.Sprintf("Waiting requests: %d. The next one is %s on node %s, since %s. List them: forgeyard concurrency waiters --scope %s",
-		x.Queued, next.Holder, next.Node, at(next.EnqueuedAt), x.Scope)}
+		x.Queued, next.Holder, next.Node, formatTime(next.EnqueuedAt), x.Scope)}
 	if next.Parked != "" {
 		out = append(out, "That request cannot be granted yet, and lets others pass: "+next.Parked+".")
 	}
@@ -46,9 +46,9 @@ func adviseHolder(x Explanation) []string {
 	case x.Drain != nil:
 		return adviseDraining(x)
 	case x.Holder != nil && x.Holder.Holder.Kind == lease.HolderPerson:
-		return advisePerson(x)
+		return adviseManualReconcile(x)
 	case x.Holder != nil && x.Holder.Holder.Kind == lease.HolderPipeline:
-		return advisePipeline(x)
+		return advisePipelineKeep(x)
 	case x.State == StateCleaning && x.Holder.Alive:
 		return adviseCleaning(x)
 	case x.Holder != nil && x.Holder.Alive:
@@ -56,55 +56,55 @@ func adviseHolder(x Explanation) []string {
 	case x.Holder != nil:
 		return adviseExpired(x)
 	case x.Site.Unseen:
-		return adviseUnseen(x)
+		return adviseAfterTakeover(x)
 	case x.State == string(lease.Blocked) && x.Policy.OnUncleanEnd == lease.CleanAfter:
-		return adviseDirty(x)
+		return adviseAwaitingReset(x)
 	case x.State == string(lease.Blocked):
 		return adviseBlocked(x)
 	case x.State == string(lease.Quarantined):
 		return []string{
 			"The scope is quarantined: " + x.Reason + ".",
-			"A person with the role concurrency.admin must check it before it can be granted again: " + reconcileLine(x),
+			"A person with the role concurrency.admin must check it before it can be granted again: " + reconcileCommandLine(x),
 		}
 	}
 	return adviseFree(x)
 }
 
-// advisePerson is for a scope that somebody reconciles by hand.
-func advisePerson(x Explanation) []string {
+// adviseManualReconcile is for a scope that somebody reconciles by hand.
+func adviseManualReconcile(x Explanation) []string {
 	h := x.Holder
-	claimed := fmt.Sprintf("%s claimed the scope for reconciliation at %s, with epoch %d", h.Holder, at(h.Since), h.Epoch)
+	claimed := fmt.Sprintf("%s claimed the scope for reconciliation at %s, with epoch %d", h.Holder, formatTime(h.Since), h.Epoch)
 	if !h.Alive {
-		return []string{claimed + ". That claim has expired. To continue, claim the scope: " + reconcileLine(x)}
+		return []string{claimed + ". That claim has expired. To continue, claim the scope: " + reconcileCommandLine(x)}
 	}
 	return []string{
 		fmt.Sprintf("%s. The claim expires in %s.", claimed, coordinator.Round(h.ExpiresIn)),
-		"Wait until that person has resolved the scope. To end the claim: " + forceReleaseLine(x, h.Epoch, false),
+		"Wait until that person has resolved the scope. To end the claim: " + forceReleaseCommandLine(x, h.Epoch, false),
 	}
 }
 
 func adviseOwned(x Explanation) []string {
 	h := x.Holder
 	out := []string{fmt.Sprintf("%s on node %s has held the scope since %s, with epoch %d. Its node is alive and keeps renewing the lease, which expires only if the node goes silent.",
-		h.Holder, h.Node, at(h.Since), h.Epoch)}
+		h.Holder, h.Node, formatTime(h.Since), h.Epoch)}
 	if u := x.Usual; u.Known() {
 		out = append(out, fmt.Sprintf("A holder usually keeps the scope for %s. The last %d took between %s and %s.",
 			coordinator.Round(u.Median), u.Of, coordinator.Round(u.Shortest), coordinator.Round(u.Longest)))
 	}
 	if !x.HeldUntil.IsZero() {
-		out = append(out, "The lease has a limit, and ends at "+at(x.HeldUntil)+" at the latest.")
+		out = append(out, "The lease has a limit, and ends at "+formatTime(x.HeldUntil)+" at the latest.")
 	}
 	if h.State == lease.Granted {
 		out = append(out, "The holder has not claimed the grant yet, so nothing runs under it. An unclaimed grant ends after "+x.Policy.ClaimTimeout.String()+".")
 	}
-	out = append(out, sidecarSays(x)...)
+	out = append(out, describeSidecarReport(x)...)
 	return append(out,
 		"Wait until the holder releases the scope.",
-		"If the holder is stuck, end its lease: "+forceReleaseLine(x, h.Epoch, false),
-		"After that the scope is granted again when the holder's sidecar has stopped its requests, or when its session has expired."+blockedInstead(x))
+		"If the holder is stuck, end its lease: "+forceReleaseCommandLine(x, h.Epoch, false),
+		"After that the scope is granted again when the holder's sidecar has stopped its requests, or when its session has expired."+mayBlockWarning(x))
 }
 
-func sidecarSays(x Explanation) []string {
+func describeSidecarReport(x Explanation) []string {
 	if !x.Reached && x.Via != "" {
 		return []string{"Its sidecar is connected to the replica " + x.Via + ": ask there for its present state."}
 	}
@@ -121,7 +121,7 @@ func sidecarSays(x Explanation) []string {
 func adviseExpired(x Explanation) []string {
 	h := x.Holder
 	out := []string{fmt.Sprintf("%s on node %s has held the scope since %s, with epoch %d, but its session has gone silent.",
-		h.Holder, h.Node, at(h.Since), h.Epoch)}
+		h.Holder, h.Node, formatTime(h.Since), h.Epoch)}
 	if x.TimePause > 0 {
 		out = append(out, fmt.Sprintf("The authority is in a time pause: no lease expires for up to %s, so that holders which could not renew can do so.", coordinator.Round(x.TimePause)))
 	}
@@ -141,22 +141,22 @@ func adviseDraining(x Explanation) []string {
 	return []string{
 		fmt.Sprintf("%s on node %s holds the scope with epoch %d, and its lease is ending (%s by %s: %s).",
 			h.Holder, h.Node, h.Epoch, x.Drain.Reason, x.Drain.By, x.Drain.Detail),
-		fmt.Sprintf("The scope is granted again when the holder's sidecar has stopped its requests, or in %s at the latest.", coordinator.Round(x.Drain.In)) + blockedInstead(x),
+		fmt.Sprintf("The scope is granted again when the holder's sidecar has stopped its requests, or in %s at the latest.", coordinator.Round(x.Drain.In)) + mayBlockWarning(x),
 		"To get the scope then, use a request with --wait.",
 	}
 }
 
-// blockedInstead is the sentence that warns that the early end of a lease may close the
-// scope. It is empty if the policy or a person has ruled that out.
-func blockedInstead(x Explanation) string {
+// mayBlockWarning is the sentence that warns that the early end of a lease may close the
+// scope. It is empty if the policy or an operator has ruled that out.
+func mayBlockWarning(x Explanation) string {
 	if x.Policy.OnUncleanEnd != lease.ReconcileAfter || x.Drain != nil && x.Drain.Reason == lease.ForcedUnreconciled {
 		return ""
 	}
 	return " If a command is killed or an outcome stays unknown, the scope is blocked instead, until a person resolves it."
 }
 
-// whatReopens says whether it is worth waiting for the nodes of these leases.
-func whatReopens(unsettled []lease.Lease) string {
+// describeHowScopeReopens says whether it is worth waiting for the nodes of these leases.
+func describeHowScopeReopens(unsettled []lease.Lease) string {
 	for _, l := range unsettled {
 		if l.Accounted && l.Unknown > 0 {
 			return fmt.Sprintf("Node %s has reported effects with an unknown outcome: %d. "+
@@ -170,22 +170,22 @@ func whatReopens(unsettled []lease.Lease) string {
 func adviseBlocked(x Explanation) []string {
 	return []string{
 		"The scope is blocked for reconciliation: " + x.Reason + ".",
-		whatReopens(x.Unsettled),
+		describeHowScopeReopens(x.Unsettled),
 		"See what was left behind: forgeyard concurrency evidence " + x.Scope.String(),
-		"Claim it, look at the provider, say what you saw: " + reconcileLine(x),
-		"Only if nobody can look any more: " + forceReleaseLine(x, x.Epoch, true),
+		"Claim it, look at the provider, say what you saw: " + reconcileCommandLine(x),
+		"Only if nobody can look any more: " + forceReleaseCommandLine(x, x.Epoch, true),
 	}
 }
 
 // adviseCleaning is for a scope whose reset hook is running.
 func adviseCleaning(x Explanation) []string {
 	h := x.Holder
-	return append([]string{fmt.Sprintf("Node %s has been resetting the scope since %s, with epoch %d, because the former holder did not release it.", h.Node, at(h.Since), h.Epoch)},
-		append(sidecarSays(x), "Wait for the reset hook: the scope is free if the hook succeeds, and quarantined if it fails.")...)
+	return append([]string{fmt.Sprintf("Node %s has been resetting the scope since %s, with epoch %d, because the former holder did not release it.", h.Node, formatTime(h.Since), h.Epoch)},
+		append(describeSidecarReport(x), "Wait for the reset hook: the scope is free if the hook succeeds, and quarantined if it fails.")...)
 }
 
-// adviseDirty is for a scope that waits for its reset hook.
-func adviseDirty(x Explanation) []string {
+// adviseAwaitingReset is for a scope that waits for its reset hook.
+func adviseAwaitingReset(x Explanation) []string {
 	out := []string{"The scope is blocked until it has been reset: " + x.Reason + "."}
 	if len(x.Cleaners) > 0 {
 		out = append(out, "These nodes have a reset hook for it, and the next free one runs it: "+strings.Join(x.Cleaners, ", ")+".")
@@ -193,28 +193,28 @@ func adviseDirty(x Explanation) []string {
 		out = append(out, "No node that is connected to this replica has a reset hook for it. Configure one where the device can be reached: `cleaning` in the sidecar's configuration.")
 	}
 	return append(out,
-		"You can also claim the scope and reset it by hand: "+reconcileLine(x),
-		"If the scope needs no reset, give it the policy on_unclean_end: free. To open it as it is: "+forceReleaseLine(x, x.Epoch, true))
+		"You can also claim the scope and reset it by hand: "+reconcileCommandLine(x),
+		"If the scope needs no reset, give it the policy on_unclean_end: free. To open it as it is: "+forceReleaseCommandLine(x, x.Epoch, true))
 }
 
-func reconcileLine(x Explanation) string {
+func reconcileCommandLine(x Explanation) string {
 	return fmt.Sprintf("forgeyard concurrency reconcile %s --reason \"<why>\"", x.Scope)
 }
 
 func adviseFree(x Explanation) []string {
 	out := []string{fmt.Sprintf("Nobody holds it; its last epoch is %d.", x.Epoch)}
 	if x.First != nil {
-		out = append(out, adviseKept(x, *x.First))
-	} else if !x.Site.matters() && !slices.ContainsFunc(x.Promises, func(r reservation.Reservation) bool { return r.State == reservation.Active }) {
+		out = append(out, adviseFirstWaiter(x, *x.First))
+	} else if !x.Site.isWorthReporting() && !slices.ContainsFunc(x.Promises, func(r reservation.Reservation) bool { return r.State == reservation.Active }) {
 		out[0] += fmt.Sprintf(" Acquire it with: forgeyard run --scope %s -- <command>", x.Scope)
 	}
 	if len(x.Recent) > 0 {
 		l := x.Recent[0]
 		where := ""
-		if l.Node != "" { // a person has none
+		if l.Node != "" { // an operator has none
 			where = " on node " + l.Node
 		}
-		last := fmt.Sprintf("The last holder was %s %q%s: %s at %s", l.Holder.Kind, l.Holder.ID, where, l.EndReason, at(l.EndedAt))
+		last := fmt.Sprintf("The last holder was %s %q%s: %s at %s", l.Holder.Kind, l.Holder.ID, where, l.EndReason, formatTime(l.EndedAt))
 		if l.EndDetail != "" {
 			last += " (" + l.EndDetail + ")"
 		}
@@ -223,17 +223,17 @@ func adviseFree(x Explanation) []string {
 	return out
 }
 
-// adviseKept names the request that is served first, and the other scopes that it needs.
-func adviseKept(x Explanation, place coordinator.Place) string {
+// adviseFirstWaiter names the request that is served first, and the other scopes that it needs.
+func adviseFirstWaiter(x Explanation, place coordinator.Place) string {
 	first := place.Waiter
-	text := fmt.Sprintf("The scope is kept for %s on node %s, which has waited since %s and is served first", first.Holder, first.Node, at(first.EnqueuedAt))
+	text := fmt.Sprintf("The scope is kept for %s on node %s, which has waited since %s and is served first", first.Holder, first.Node, formatTime(first.EnqueuedAt))
 	others := slices.DeleteFunc(ScopesOf(place), func(name string) bool { return name == x.Scope.String() })
 	if len(others) > 0 {
 		text += " when these are free too: " + strings.Join(others, ", ")
 	}
 	run := fmt.Sprintf("forgeyard run --wait 10m --scope %s -- <command>", x.Scope)
 	if first.LetsPass(x.Scope, x.Now) {
-		return text + fmt.Sprintf(". Until %s, a job that needs only this scope can pass it (pass_for): %s", at(first.PassUntil(x.Scope)), run)
+		return text + fmt.Sprintf(". Until %s, a job that needs only this scope can pass it (pass_for): %s", formatTime(first.PassUntil(x.Scope)), run)
 	}
 	if why := first.WhyKept(x.Scope, x.Now); why != "" {
 		text += ". It " + why
@@ -241,8 +241,7 @@ func adviseKept(x Explanation, place coordinator.Place) string {
 	return text + ". Your request would wait behind it: " + run
 }
 
-// forceReleaseLine is the exact command.
-func forceReleaseLine(x Explanation, epoch fmt.Stringer, accept bool) string {
+func forceReleaseCommandLine(x Explanation, epoch fmt.Stringer, accept bool) string {
 	line := fmt.Sprintf("forgeyard concurrency force-release %s --epoch %s --reason \"<why>\"", x.Scope, epoch)
 	if accept {
 		line += " --accept-unreconciled"
@@ -250,4 +249,4 @@ func forceReleaseLine(x Explanation, epoch fmt.Stringer, accept bool) string {
 	return line
 }
 
-func at(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }

@@ -31,12 +31,12 @@ const (
 // AuditQuery selects lines of the audit log.
 type AuditQuery struct {
 	// Scope is a scope, a pattern, or the attempt that has an idempotency key. "*" is everything
-	// that the person may see. Empty is the same with any other filter. Without one it is the
+	// that the user may see. Empty is the same with any other filter. Without one it is the
 	// lines about nodes, join tokens and sites, which are for administrators of all tenants.
 	Scope        string
 	Since, Until time.Time // Since <= time < Until; zero: no bound
 	By           store.Actors
-	Actor        string   // as in the log, or the name of a person
+	Actor        string   // as in the log, or the name of a user
 	Actions      []string // any of them
 	Node         string
 	Search       string // a part of scope, node or actor
@@ -46,19 +46,19 @@ type AuditQuery struct {
 // Audit lists who did what, newest first. A page has 100 lines unless the query names a limit.
 func (c *Coordinator) Audit(ctx context.Context, p access.Person, q AuditQuery) (page.Of[store.AuditLine], error) {
 	var none page.Of[store.AuditLine]
-	f, err := c.auditFilter(ctx, p, q)
+	f, err := c.buildAuditFilter(ctx, p, q)
 	if err != nil {
 		return none, err
 	}
 	// The times are no part of the name: "2h ago" is another time for each page.
-	list, limit := page.Named("audit", q.Scope, q.By, q.Actor, q.Actions, q.Node, q.Search, q.filtered()), q.Page.Within(defaultAudit, coordinator.MaxRows).Limit
+	list, limit := page.Named("audit", q.Scope, q.By, q.Actor, q.Actions, q.Node, q.Search, q.hasFilters()), q.Page.Within(defaultAudit, coordinator.MaxRows).Limit
 	after, err := page.After[store.AuditKey](list, q.Page.Token)
 	if err != nil {
 		return none, err
 	}
 	lines, total, err := c.core.AuditLog().Search(ctx, f, after, limit+1)
 	if errors.Is(err, audit.ErrTooSlow) {
-		return none, &input.Error{Field: "since", Value: timeText(q.Since), Problem: fmt.Sprintf(
+		return none, &input.Error{Field: "since", Value: formatOptionalTime(q.Since), Problem: fmt.Sprintf(
 			"the search took more than %s; give a later time, one scope, or ask for the lines of people", audit.SearchTimeout)}
 	}
 	view := ViewOf(p)
@@ -68,29 +68,29 @@ func (c *Coordinator) Audit(ctx context.Context, p access.Person, q AuditQuery) 
 	return page.Cut(list, lines, limit, total, store.AuditLine.Key), err
 }
 
-func (q AuditQuery) filtered() bool {
+func (q AuditQuery) hasFilters() bool {
 	return !q.Since.IsZero() || !q.Until.IsZero() || len(q.Actions) > 0 || string(q.By)+q.Actor+q.Node+q.Search != ""
 }
 
-// auditFilter checks the query and the rights of the person.
-func (c *Coordinator) auditFilter(ctx context.Context, p access.Person, q AuditQuery) (store.AuditFilter, error) {
+// buildAuditFilter checks the query and the rights of the user.
+func (c *Coordinator) buildAuditFilter(ctx context.Context, p access.Person, q AuditQuery) (store.AuditFilter, error) {
 	f := store.AuditFilter{Since: q.Since, Until: q.Until, By: q.By, Actor: q.Actor, Actions: q.Actions, Node: q.Node, Text: q.Search}
 	if f.Actor != "" && f.Actor != lease.Authority && !strings.ContainsAny(f.Actor, ": ") {
 		f.Actor = access.PersonPrefix + f.Actor
 	}
-	if q.Scope == "" && !q.filtered() {
+	if q.Scope == "" && !q.hasFilters() {
 		f.On = new("")
-		return f, mayAdminister(p, nil)
+		return f, checkAdminOfTenants(p, nil)
 	}
-	if err := cmp.Or(mayRead(p), q.check()); err != nil {
+	if err := cmp.Or(checkReadRole(p), q.validate()); err != nil {
 		return f, err
 	}
 	if q.Scope != "" && !strings.Contains(q.Scope, "*") {
-		on, err := c.audited(ctx, p, q.Scope)
+		on, err := c.resolveAuditSubject(ctx, p, q.Scope)
 		f.On = &on
 		return f, err
 	}
-	if mayAdminister(p, nil) != nil {
+	if checkAdminOfTenants(p, nil) != nil {
 		f.Within = [][]string{p.Patterns(access.Read)}
 	}
 	if q.Scope == "" || q.Scope == access.AllTenants {
@@ -101,16 +101,16 @@ func (c *Coordinator) auditFilter(ctx context.Context, p access.Person, q AuditQ
 	return f, cmp.Or(input.ScopeError("scope", q.Scope, err), input.CheckOptionalText("scope", q.Scope, input.MaxReason))
 }
 
-// audited returns the text under which the log has a scope or the key of an attempt.
-func (c *Coordinator) audited(ctx context.Context, p access.Person, of string) (string, error) {
+// resolveAuditSubject returns the text under which the log has a scope or the key of an attempt.
+func (c *Coordinator) resolveAuditSubject(ctx context.Context, p access.Person, of string) (string, error) {
 	if _, err := ulid.ParseStrict(of); err == nil {
-		rec, err := c.attempt(ctx, p, of)
+		rec, err := c.findReadableAttempt(ctx, p, of)
 		return rec.Name.String(), err
 	}
 	if s, err := scope.Parse(of); err == nil && p.Reads(s) && c.isDomain(s) { // it has lines before its first lease
 		return s.String(), nil
 	}
-	view, err := c.visible(ctx, p, of)
+	view, err := c.loadReadableScope(ctx, p, of)
 	return view.Record.Scope.String(), err
 }
 
@@ -119,9 +119,9 @@ func (c *Coordinator) isDomain(s scope.Scope) bool {
 	return r != nil && string(r.Pattern) == s.String()
 }
 
-func (q AuditQuery) check() error {
+func (q AuditQuery) validate() error {
 	if !q.Until.IsZero() && !q.Since.Before(q.Until) {
-		return &input.Error{Field: "until", Value: timeText(q.Until), Problem: "must be after since, which is " + timeText(q.Since)}
+		return &input.Error{Field: "until", Value: formatOptionalTime(q.Until), Problem: "must be after since, which is " + formatOptionalTime(q.Since)}
 	}
 	if len(q.Actions) > maxActions {
 		return &input.Error{Field: "action", Value: fmt.Sprint(len(q.Actions)), Problem: fmt.Sprintf("must be given at most %d times", maxActions)}
@@ -137,7 +137,7 @@ func (q AuditQuery) check() error {
 	return err
 }
 
-func timeText(t time.Time) string {
+func formatOptionalTime(t time.Time) string {
 	if t.IsZero() {
 		return ""
 	}

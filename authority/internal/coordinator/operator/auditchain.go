@@ -14,7 +14,7 @@ import (
 // AuditChain tells how far the audit log is chained, and what the last verification of this
 // replica has found. It reads two rows. Nothing in it names a scope.
 func (c *Coordinator) AuditChain(ctx context.Context, p access.Person) (audit.State, error) {
-	if err := mayRead(p); err != nil {
+	if err := checkReadRole(p); err != nil {
 		return audit.State{}, err
 	}
 	return c.core.AuditLog().State(ctx)
@@ -28,7 +28,7 @@ type Verified struct {
 }
 
 // VerifyAudit compares the next part of the audit log with its chain. token is empty at the start.
-// head is one that the person has kept, or empty. It reads the lines of all tenants, so it needs
+// head is one that the user has kept, or empty. It reads the lines of all tenants, so it needs
 // the role Read on all of them.
 func (c *Coordinator) VerifyAudit(ctx context.Context, p access.Person, head, token string) (Verified, error) {
 	if err := p.MayOn(access.Read, access.AllTenants); err != nil {

@@ -15,8 +15,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// everything is the limit of a read that has none.
-const everything = math.MaxInt32
+// noLimit is the limit of a read that has none.
+const noLimit = math.MaxInt32
 
 // closureLeases is how far back the last holder is looked for, past reconcilers and resets.
 const closureLeases = 4
@@ -24,11 +24,11 @@ const closureLeases = 4
 // Blocked lists the scopes that are not open, by name. on is a scope or a pattern; empty: all.
 func (c *Coordinator) Blocked(ctx context.Context, p access.Person, on string, r page.Request) (page.Of[Closure], error) {
 	var none page.Of[Closure]
-	of, _, err := selection(p, on, "")
+	of, _, err := parseScopeSelection(p, on, "")
 	if err != nil {
 		return none, err
 	}
-	closed, err := c.cfg.Store.Closed(ctx, everything)
+	closed, err := c.cfg.Store.Closed(ctx, noLimit)
 	if err != nil {
 		return none, err
 	}
@@ -39,10 +39,10 @@ func (c *Coordinator) Blocked(ctx context.Context, p access.Person, on string, r
 		return none, err
 	}
 	rows, err := c.Closures(ctx, records.Rows)
-	return page.Map(page.Of[Closure]{Rows: rows, Next: records.Next, Total: records.Total}, ViewOf(p).closure), err
+	return page.Map(page.Of[Closure]{Rows: rows, Next: records.Next, Total: records.Total}, ViewOf(p).redactClosure), err
 }
 
-func (v View) closure(c Closure) Closure {
+func (v View) redactClosure(c Closure) Closure {
 	c.Record.Reason, c.Last, c.Present = v.Text(c.Record.Reason), v.Lease(c.Last), v.Lease(c.Present)
 	return c
 }
@@ -58,31 +58,31 @@ func (c *Coordinator) Closures(ctx context.Context, closed []lease.Record) ([]Cl
 	for i, rec := range closed {
 		out[i].Record, of[rec.Scope], scopes[i] = rec, &out[i], rec.Scope
 	}
-	if err := c.addLeftBehind(ctx, of); err != nil {
+	if err := c.addUnsettledAndEffects(ctx, of); err != nil {
 		return nil, err
 	}
 	latest, err := c.cfg.Store.LastLeases(ctx, scopes, closureLeases)
 	if err != nil {
 		return nil, fmt.Errorf("read the last holders: %w", err)
 	}
-	silent := silence{}
+	silent := silentNodeCache{}
 	for i, rec := range closed {
-		if err := c.describe(ctx, &out[i], latest[rec.Scope]); err != nil {
+		if err := c.completeClosure(ctx, &out[i], latest[rec.Scope]); err != nil {
 			return nil, err
 		}
-		if out[i].Silent, err = silent.of(ctx, c.core, rec); err != nil {
+		if out[i].Silent, err = silent.silentNodes(ctx, c.core, rec); err != nil {
 			return nil, err
 		}
 	}
-	return out, c.addTurnedAway(ctx, of)
+	return out, c.addRefusalCounts(ctx, of)
 }
 
-// describe also finds a holder that is older than the latest leases. Only a scope with several
-// holders can have one, and none outlives a cut of the history.
-func (c *Coordinator) describe(ctx context.Context, closure *Closure, latest []lease.Lease) error {
+// completeClosure also finds a holder that is older than the latest leases. Only a scope with several
+// holders can have one, and none outlives a data loss.
+func (c *Coordinator) completeClosure(ctx context.Context, closure *Closure, latest []lease.Lease) error {
 	rec := closure.Record
 	p := c.cfg.Policies.Find(rec.Scope).Policy
-	closure.describe(p, latest)
+	closure.deriveFields(p, latest)
 	if site := c.siteState(rec); site.Unseen { // no hook is woken for it
 		closure.Cause, closure.Since = CauseOther, site.MovedAt
 	}
@@ -96,7 +96,7 @@ func (c *Coordinator) describe(ctx context.Context, closure *Closure, latest []l
 	return err
 }
 
-func (c *Coordinator) addTurnedAway(ctx context.Context, of map[scope.Scope]*Closure) error {
+func (c *Coordinator) addRefusalCounts(ctx context.Context, of map[scope.Scope]*Closure) error {
 	since := make(map[scope.Scope]time.Time, len(of))
 	for s, closure := range of {
 		since[s] = closure.Since
@@ -108,8 +108,8 @@ func (c *Coordinator) addTurnedAway(ctx context.Context, of map[scope.Scope]*Clo
 	return err
 }
 
-func (c *Coordinator) addLeftBehind(ctx context.Context, of map[scope.Scope]*Closure) error {
-	unsettled, err := c.cfg.Store.Unsettled(ctx, scope.Scope{}, everything)
+func (c *Coordinator) addUnsettledAndEffects(ctx context.Context, of map[scope.Scope]*Closure) error {
+	unsettled, err := c.cfg.Store.Unsettled(ctx, scope.Scope{}, noLimit)
 	if err != nil {
 		return fmt.Errorf("read unsettled leases: %w", err)
 	}
@@ -131,20 +131,20 @@ func (c *Coordinator) addLeftBehind(ctx context.Context, of map[scope.Scope]*Clo
 	return nil
 }
 
-// silence remembers which nodes have not reported since a cut of the history. They are the same
-// for all scopes of a tenant that the cut has closed.
-type silence map[cutOfTenant][]string
+// silentNodeCache caches which nodes have not reported since a data loss. They are the same for all
+// scopes of a tenant that the loss has closed.
+type silentNodeCache map[tenantDataLoss][]string
 
-type cutOfTenant struct {
+type tenantDataLoss struct {
 	tenant string
 	at     time.Time
 }
 
-func (s silence) of(ctx context.Context, core *coordinator.Core, rec lease.Record) (nodes []string, err error) {
+func (s silentNodeCache) silentNodes(ctx context.Context, core *coordinator.Core, rec lease.Record) (nodes []string, err error) {
 	if !rec.Forgotten {
 		return nil, nil
 	}
-	key := cutOfTenant{rec.Scope.Tenant(), rec.ForgottenAt.UTC()}
+	key := tenantDataLoss{rec.Scope.Tenant(), rec.ForgottenAt.UTC()}
 	if _, known := s[key]; !known {
 		if s[key], err = core.Silent(ctx, rec); err != nil {
 			delete(s, key)

@@ -13,14 +13,14 @@ type Cause string
 // The causes. They travel as their text.
 const (
 	CauseHistoryCut Cause = "history-cut"     // the database was restored, or failed over
-	CauseSilentNode Cause = "silent-node"     // the node of the last holder has not said what it left
-	CauseUnknown    Cause = "unknown-outcome" // it has, and a call has no answer
+	CauseSilentNode Cause = "silent-node"     // the node of the last holder has not reported what it left
+	CauseUnknown    Cause = "unknown-outcome" // it has, and a call got no response
 	CauseReset      Cause = "awaits-reset"    // a reset hook must run
 	CauseQuarantine Cause = "quarantined"     // a reset failed, or the records contradict each other
 	CauseOther      Cause = "other"           // the record has the reason
 )
 
-// Closure is a scope that is not open, with what a person needs to decide about it.
+// Closure is a scope that is not open, with what an operator needs to decide about it.
 type Closure struct {
 	Record     lease.Record
 	Cause      Cause
@@ -29,11 +29,11 @@ type Closure struct {
 	Present    lease.Lease      // of a reconciler, of a reset, or of a holder that is still there; zero: none
 	Unsettled  []lease.Lease    // that ended uncleanly
 	Calls      []lease.Evidence // of those, without an outcome
-	Silent     []string         // nodes that have not reported since the history was cut
+	Silent     []string         // nodes that have not reported since a data loss
 	TurnedAway int              // requests that were refused since it closed
 }
 
-// Clean reports whether nothing is known that could have been under way. A person may reopen such
+// Clean reports whether nothing is known that could have been under way. An operator may reopen such
 // scopes together.
 func (c Closure) Clean() bool {
 	unknown := slices.ContainsFunc(c.Unsettled, func(l lease.Lease) bool { return l.Unknown > 0 })
@@ -52,8 +52,8 @@ func (c Closure) Unreported() []string {
 	return slices.Compact(out)
 }
 
-// describe fills in what follows from the other fields, the policy and the latest leases.
-func (c *Closure) describe(p lease.Policy, latest []lease.Lease) {
+// deriveFields fills in what follows from the other fields, the policy and the latest leases.
+func (c *Closure) deriveFields(p lease.Policy, latest []lease.Lease) {
 	for _, l := range slices.Backward(latest) {
 		if l.State != lease.Ended {
 			c.Present = l
@@ -76,10 +76,10 @@ func (c *Closure) describe(p lease.Policy, latest []lease.Lease) {
 	if c.Since.IsZero() && len(latest) > 0 {
 		c.Since = latest[0].EndedAt
 	}
-	c.Cause = c.cause(p)
+	c.Cause = c.deriveCause(p)
 }
 
-func (c Closure) cause(p lease.Policy) Cause {
+func (c Closure) deriveCause(p lease.Policy) Cause {
 	switch {
 	case c.Record.State == lease.Quarantined:
 		return CauseQuarantine

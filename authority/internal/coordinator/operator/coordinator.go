@@ -6,7 +6,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 )
 
-// Coordinator carries out the requests of people. It is safe for concurrent use.
+// Coordinator carries out the requests of operators. It is safe for concurrent use.
 type Coordinator struct {
 	core *coordinator.Core
 	cfg  coordinator.Config
@@ -17,5 +17,5 @@ func New(core *coordinator.Core) *Coordinator {
 	return &Coordinator{core: core, cfg: core.Config()}
 }
 
-// StoreNow estimates the store's clock, for people.
+// StoreNow estimates the store's clock, for display.
 func (c *Coordinator) StoreNow() time.Time { return c.cfg.Engine.StoreNow() }

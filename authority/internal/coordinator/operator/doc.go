@@ -1,19 +1,19 @@
-// Package operator carries out the requests of people: lists, explanations, reservations, and
+// Package operator carries out the requests of operators: lists, explanations, reservations, and
 // decisions about scopes and nodes. It checks rights and limits, and passes each change to
 // the engine or the store.
 //
 // # Guarantees
 //
-//   - A person can act only within roles and tenants. For a scope of another tenant a person
-//     gets the same answer as for a scope that does not exist (I10).
+//   - A user can act only within roles and tenants. For a scope of another tenant a user
+//     gets the same response as for a scope that does not exist (I10).
 //   - A list is refused, and not empty, when a filter has an unknown word or a text that a
 //     store cannot take (authority/internal/coordinator: TestFiltersAreTheSameOverEveryStore;
 //     authority/internal/rpc: TestEveryFilterOfEveryReadRefusesWhatNoStoreTakes).
-//   - Every list has pages, and a total of the rows that the person sees. No count stops at the
+//   - Every list has pages, and a total of the rows that the user sees. No count stops at the
 //     size of a page (authority/internal/rpc: TestEveryListHasPagesAndATotalOfWhatTheCallerSees,
 //     TestCountsAreExactBeyondTheLargestPage).
-//   - No row names a scope that the person does not read, and no filter matches such a scope
+//   - No row names a scope that the user does not read, and no filter matches such a scope
 //     (authority/internal/rpc: TestFC86_NoRowNamesAScopeThatTheCallerDoesNotRead).
 //
-// Not promised: that a list or an explanation shows one moment. It is made of several reads.
+// Not guaranteed: that a list or an explanation shows one moment. It is made of several reads.
 package operator

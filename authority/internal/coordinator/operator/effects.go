@@ -47,36 +47,36 @@ type EffectList struct {
 // Effects asks the connected sidecars for their newest effects, and returns a page of them,
 // newest first.
 func (c *Coordinator) Effects(ctx context.Context, p access.Person, q EffectQuery) (EffectList, error) {
-	s, err := listed(p, q.Scope, q.Node)
+	s, err := checkListFilters(p, q.Scope, q.Node)
 	if err := cmp.Or(err, input.CheckFilter("state", effect.State(q.State), effect.States())); err != nil {
 		return EffectList{}, err
 	}
 	var out EffectList
 	if s.IsZero() || p.Reads(s) {
-		if out, err = c.askForEffects(ctx, p, s, q); err != nil {
+		if out, err = c.fetchSidecarEffects(ctx, p, s, q); err != nil {
 			return EffectList{}, err
 		}
 	}
 	key := func(r EffectRow) store.Cursor { return store.Cursor{At: r.Effect.StartedAt, ID: r.Effect.ID} }
-	out.Of, err = page.Slice(page.Named("effects", q), q.Page.Within(0, coordinator.MaxRows), out.Rows, key, newestFirst)
+	out.Of, err = page.Slice(page.Named("effects", q), q.Page.Within(0, coordinator.MaxRows), out.Rows, key, compareNewestFirst)
 	return out, err
 }
 
-// askForEffects returns all rows of the list, in no order.
-func (c *Coordinator) askForEffects(ctx context.Context, p access.Person, s scope.Scope, q EffectQuery) (out EffectList, err error) {
+// fetchSidecarEffects returns all rows of the list, in no order.
+func (c *Coordinator) fetchSidecarEffects(ctx context.Context, p access.Person, s scope.Scope, q EffectQuery) (out EffectList, err error) {
 	nodes, err := c.nodesInSession(ctx, p)
 	if err != nil {
 		return out, err
 	}
-	var ask []connections.Node
+	var targets []connections.Node
 	for _, n := range nodes {
 		if q.Node == "" || q.Node == n.Name {
-			ask = append(ask, n.who())
+			targets = append(targets, n.toConnectionNode())
 		}
 	}
 	limit := page.Request{Limit: q.Limit}.Within(defaultEffects, maxEffects).Limit
-	reports, missing := c.cfg.Roster.Inspect(ctx, ask, connections.Question{Effects: true, Limit: limit + 1, Scope: s.String(), State: q.State})
-	out.Unreachable = c.addReplicaNames(missing, nodes)
+	reports, missing := c.cfg.Roster.Inspect(ctx, targets, connections.Question{Effects: true, Limit: limit + 1, Scope: s.String(), State: q.State})
+	out.Unreachable = c.namesWithReplicaHint(missing, nodes)
 	for _, r := range reports {
 		if len(r.Effects) > limit {
 			r.Effects, out.Cut = r.Effects[:limit], append(out.Cut, r.Node)
@@ -88,14 +88,14 @@ func (c *Coordinator) askForEffects(ctx context.Context, p access.Person, s scop
 		}
 	}
 	if !s.IsZero() {
-		err = c.addReported(ctx, &out, s, q)
+		err = c.addStoredEffects(ctx, &out, s, q)
 	}
 	return out, err
 }
 
-// addReported adds what nodes have reported of a scope, as its evidence has it: some of
-// them may be away.
-func (c *Coordinator) addReported(ctx context.Context, to *EffectList, s scope.Scope, q EffectQuery) error {
+// addStoredEffects adds what nodes have reported of a scope, as its evidence has it: some of
+// them may be disconnected.
+func (c *Coordinator) addStoredEffects(ctx context.Context, to *EffectList, s scope.Scope, q EffectQuery) error {
 	reported, err := c.cfg.Store.Effects(ctx, s, maxEffects+1)
 	listed := make(map[string]bool, len(to.Rows))
 	for _, r := range to.Rows {

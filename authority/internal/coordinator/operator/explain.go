@@ -24,7 +24,7 @@ const (
 	lastGranted = 1000
 )
 
-// Explanation answers what a person wants to know of a scope (FC-85).
+// Explanation is the state of a scope, with advice for the operator (FC-85).
 type Explanation struct {
 	Scope      scope.Scope
 	Now        time.Time // by the clock of the store
@@ -50,7 +50,7 @@ type Explanation struct {
 	PolicyFrom string
 	TimePause  time.Duration
 	Cleaners   []string             // connected nodes that have a reset hook for it, where the policy wants one
-	Forces     []lease.PendingForce // force releases that wait for a second person
+	Forces     []lease.PendingForce // force releases that wait for a second operator
 	Site       SiteState
 	Advice     []string
 }
@@ -72,13 +72,13 @@ const (
 	StateCleaning = "cleaning"
 )
 
-// Explain tells holder, since, liveness, and what the reader can do. It refuses a scope of another site
-// in which this one has no lease left.
+// Explain returns the holder, since when it holds, whether it is alive, and what the reader can do.
+// It refuses a scope of another site in which this one has no lease left.
 func (c *Coordinator) Explain(ctx context.Context, p access.Person, text string) (Explanation, error) {
-	if err := mayRead(p); err != nil {
+	if err := checkReadRole(p); err != nil {
 		return Explanation{}, err
 	}
-	view, err := c.visible(ctx, p, text)
+	view, err := c.loadReadableScope(ctx, p, text)
 	if err != nil {
 		return Explanation{}, err
 	}
@@ -94,17 +94,17 @@ func (c *Coordinator) Explain(ctx context.Context, p access.Person, text string)
 		x.State = string(view.Record.State)
 	}
 	c.explainHolder(ctx, view, &x)
-	if err := errors.Join(c.explainQueue(ctx, ViewOf(p), &x), c.explainPromises(ctx, ViewOf(p), &x), c.explainPast(ctx, &x)); err != nil {
+	if err := errors.Join(c.explainQueue(ctx, ViewOf(p), &x), c.explainReservations(ctx, ViewOf(p), &x), c.explainHistory(ctx, &x)); err != nil {
 		return Explanation{}, err
 	}
-	if x.Forces, err = c.pendingOn(ctx, p, view); err != nil {
+	if x.Forces, err = c.loadPendingForces(ctx, p, view); err != nil {
 		return Explanation{}, err
 	}
 	if x.State == StateFree && x.First != nil {
 		x.State = StateKept
 	}
-	ViewOf(p).explanation(&x)
-	x.Advice = advise(x)
+	ViewOf(p).redactExplanation(&x)
+	x.Advice = buildAdvice(x)
 	return x, nil
 }
 
@@ -121,7 +121,7 @@ func (c *Coordinator) explainHolder(ctx context.Context, view store.ScopeView, x
 	}
 	x.Holder, x.HeldUntil = f.Summarize(l, s), l.MaxUntil
 	if l.Session == "" {
-		return // a person or a keep has no sidecar that knows more
+		return // an operator's claim or a keep has no sidecar that knows more
 	}
 	if l.State == lease.Draining {
 		x.State = StateDraining
@@ -130,7 +130,7 @@ func (c *Coordinator) explainHolder(ctx context.Context, view store.ScopeView, x
 	}
 	reports, _ := c.cfg.Roster.Inspect(ctx, []connections.Node{{Name: l.Node, Tenants: []string{l.Scope.Tenant()}}}, connections.Question{})
 	if len(reports) == 0 {
-		x.Via = c.elsewhere(ctx, s, x.Holder.Alive)
+		x.Via = c.findOtherReplica(ctx, s, x.Holder.Alive)
 	}
 	for _, r := range reports {
 		x.Reached = true
@@ -142,19 +142,19 @@ func (c *Coordinator) explainHolder(ctx context.Context, view store.ScopeView, x
 	}
 }
 
-// elsewhere is the other replica that the node of a session is connected to.
-func (c *Coordinator) elsewhere(ctx context.Context, s lease.Session, alive bool) string {
+// findOtherReplica is the other replica that the node of a session is connected to.
+func (c *Coordinator) findOtherReplica(ctx context.Context, s lease.Session, alive bool) string {
 	named, err := c.cfg.Store.Named(ctx, s.Node)
 	if err != nil {
-		return "" // it is a hint for people
+		return "" // it is only a hint
 	}
-	if connected, via := c.connected(NodeRow{Name: s.Node, Session: s, Standing: coordinator.Standings(named)[store.NodeKey(s.Node, s.Tenants)], Alive: alive}); connected && via != c.cfg.Replica {
+	if connected, via := c.connectedReplica(NodeRow{Name: s.Node, Session: s, Standing: coordinator.Standings(named)[store.NodeKey(s.Node, s.Tenants)], Alive: alive}); connected && via != c.cfg.Replica {
 		return via
 	}
 	return ""
 }
 
-func (c *Coordinator) explainPast(ctx context.Context, x *Explanation) error {
+func (c *Coordinator) explainHistory(ctx context.Context, x *Explanation) error {
 	past, err := c.cfg.Store.Leases(ctx, store.LeaseFilter{Scope: x.Scope, Ended: true, State: lease.Ended, Limit: lastGranted})
 	if err != nil {
 		return err

@@ -16,18 +16,18 @@ import (
 	"github.com/forgeyard/concurrency/shared/typed"
 )
 
-// usualPage is the size of a page of a stored list, when the caller names none.
-const usualPage = 1000
+// defaultPageSize is the size of a page of a stored list, when the caller names none.
+const defaultPageSize = 1000
 
-// Readable selects the scopes that a person reads, for the filters of the store.
+// Readable selects the scopes that a user reads, for the filters of the store.
 func Readable(p access.Person) store.Selection {
 	return store.Selection{}.And(p.Patterns(access.Read)...)
 }
 
-// selection checks the filters scope and tenant of a list, and the role Read. It returns the scopes
-// that match both and that the person reads. one is set if the filter is a scope and no pattern.
-func selection(p access.Person, scopeOrPattern, tenant string) (of store.Selection, one scope.Scope, err error) {
-	if err := cmp.Or(mayRead(p), optionalTenant(tenant)); err != nil {
+// parseScopeSelection checks the filters scope and tenant of a list, and the role Read. It returns the scopes
+// that match both and that the user reads. one is set if the filter is a scope and no pattern.
+func parseScopeSelection(p access.Person, scopeOrPattern, tenant string) (of store.Selection, one scope.Scope, err error) {
+	if err := cmp.Or(checkReadRole(p), checkOptionalTenant(tenant)); err != nil {
 		return nil, one, err
 	}
 	of = Readable(p).OfTenant(tenant)
@@ -44,15 +44,15 @@ func selection(p access.Person, scopeOrPattern, tenant string) (of store.Selecti
 	return store.Selection{{one.String()}}, one, nil
 }
 
-func optionalTenant(tenant string) error {
+func checkOptionalTenant(tenant string) error {
 	if tenant == "" {
 		return nil
 	}
 	return input.ScopeError("tenant", tenant, scope.CheckTenant(tenant))
 }
 
-// holderFilter reads a holder as any message prints it, or a kind alone.
-func holderFilter(text string) (lease.Holder, error) {
+// parseHolderFilter reads a holder as any message prints it, or a kind alone.
+func parseHolderFilter(text string) (lease.Holder, error) {
 	kind, id, _ := strings.Cut(typed.Holder(text), ":")
 	h, kinds := lease.Holder{Kind: lease.HolderKind(kind), ID: id}, append(lease.HolderKinds(), lease.HolderPerson, lease.HolderPipeline)
 	if text != "" && !slices.Contains(kinds, h.Kind) {
@@ -75,8 +75,8 @@ type paging struct {
 	after *store.Cursor // nil: the first page
 }
 
-func (c *Coordinator) paging(list page.List, r page.Request) (paging, error) {
-	pg := paging{list: list, limit: r.Within(usualPage, coordinator.MaxRows).Limit, asOf: c.cfg.Engine.StoreNow()}
+func (c *Coordinator) parsePageRequest(list page.List, r page.Request) (paging, error) {
+	pg := paging{list: list, limit: r.Within(defaultPageSize, coordinator.MaxRows).Limit, asOf: c.cfg.Engine.StoreNow()}
 	mark, err := page.After[bookmark](list, r.Token)
 	if mark != nil {
 		pg.asOf, pg.after = mark.AsOf, &mark.After
@@ -84,12 +84,12 @@ func (c *Coordinator) paging(list page.List, r page.Request) (paging, error) {
 	return pg, err
 }
 
-// wanted is the limit for the store: one more row shows whether there is a next page.
-func (pg paging) wanted() int { return pg.limit + 1 }
+// storeLimit is the limit for the store: one more row shows whether there is a next page.
+func (pg paging) storeLimit() int { return pg.limit + 1 }
 
-// cut makes the page from the rows that the store returned. It counts only if they are not the
+// buildPage makes the page from the rows that the store returned. It counts only if they are not the
 // whole list.
-func cut[T any](pg paging, rows []T, cursor func(T) store.Cursor, count func() (int, error)) (page.Of[T], error) {
+func buildPage[T any](pg paging, rows []T, cursor func(T) store.Cursor, count func() (int, error)) (page.Of[T], error) {
 	total := len(rows)
 	if pg.after != nil || len(rows) > pg.limit {
 		counted, err := count()

@@ -23,9 +23,9 @@ type Found struct {
 	Total   int
 }
 
-// FindScopes searches the scopes that a person reads.
+// FindScopes searches the scopes that a user reads.
 func (c *Coordinator) FindScopes(ctx context.Context, p access.Person, q ScopeQuery) (found Found, err error) {
-	if err := cmp.Or(mayRead(p), input.CheckOptionalText("q", q.Pattern+q.Text, 2*scope.MaxName)); err != nil {
+	if err := cmp.Or(checkReadRole(p), input.CheckOptionalText("q", q.Pattern+q.Text, 2*scope.MaxName)); err != nil {
 		return found, err
 	}
 	found.Records, found.Total, err = c.cfg.Store.FindScopes(ctx, Readable(p).And(cmp.Or(q.Pattern, "*")), q.Text, q.Limit)

@@ -16,7 +16,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// NodeDecision is what a person has decided about a node.
+// NodeDecision is an operator's decision about a node.
 type NodeDecision struct {
 	Node    string
 	Tenants []string // of the node; needed when several tenants have one of that name
@@ -25,39 +25,39 @@ type NodeDecision struct {
 
 // RevokeNode refuses a node from now on. Its session is ended, so that no
 // replica renews it; its leases drain until the time that its process trusts
-// has passed. It is told at once, so that it stops by itself; each replica
+// has passed. It is notified at once, so that it stops by itself; each replica
 // closes its connections with its next sweep, whether or not it has heard.
 func (c *Coordinator) RevokeNode(ctx context.Context, p access.Person, d NodeDecision) (coordinator.Parting, error) {
-	n, err := c.decidable(ctx, p, &d)
-	if errors.Is(err, coordinator.ErrNotFound) && mayAdminister(p, nil) == nil && len(d.Tenants) == 0 {
+	n, err := c.checkNodeDecision(ctx, p, &d)
+	if errors.Is(err, coordinator.ErrNotFound) && checkAdminOfTenants(p, nil) == nil && len(d.Tenants) == 0 {
 		n, err = store.Node{Name: d.Node}, nil // any node that comes with that name
 	}
 	if err != nil {
 		return coordinator.Parting{}, err
 	}
-	return c.decideAndPart(ctx, p, n, store.NodeRevoked, d.Reason)
+	return c.setStateAndEndSession(ctx, p, n, store.NodeRevoked, d.Reason)
 }
 
-// RestoreNode lets a revoked node come again with the certificate that it has,
+// RestoreNode lets a revoked node connect again with the certificate that it has,
 // and a removed one with a certificate that is made from now on.
 func (c *Coordinator) RestoreNode(ctx context.Context, p access.Person, d NodeDecision) error {
-	n, err := c.decidable(ctx, p, &d)
+	n, err := c.checkNodeDecision(ctx, p, &d)
 	if err != nil || n.State == store.NodeAdmitted {
 		return err
 	}
-	_, err = c.decide(ctx, p, n, store.NodeAdmitted, d.Reason)
+	_, err = c.setNodeState(ctx, p, n, store.NodeAdmitted, d.Reason)
 	return err
 }
 
 // RemoveNode refuses the certificates that a node has. Its name is free for a
 // new enrolment. A node that is alive must be revoked, or stopped, first.
 func (c *Coordinator) RemoveNode(ctx context.Context, p access.Person, d NodeDecision) (coordinator.Parting, error) {
-	n, err := c.decidable(ctx, p, &d)
+	n, err := c.checkNodeDecision(ctx, p, &d)
 	if err != nil {
 		return coordinator.Parting{}, err
 	}
 	if n.State == store.NodeAdmitted {
-		alive, err := c.alive(ctx, n)
+		alive, err := c.hasLiveSession(ctx, n)
 		if err != nil {
 			return coordinator.Parting{}, err
 		}
@@ -65,13 +65,13 @@ func (c *Coordinator) RemoveNode(ctx context.Context, p access.Person, d NodeDec
 			return coordinator.Parting{}, &input.Error{Field: "node", Value: n.Name, Problem: "has a live session; stop its sidecar or revoke the node first"}
 		}
 	}
-	return c.decideAndPart(ctx, p, n, store.NodeRemoved, d.Reason)
+	return c.setStateAndEndSession(ctx, p, n, store.NodeRemoved, d.Reason)
 }
 
-// decidable checks rights and words, and finds the node. One with a tenant that
-// is not the person's, and one that nobody knows, are alike to the person.
-func (c *Coordinator) decidable(ctx context.Context, p access.Person, d *NodeDecision) (store.Node, error) {
-	if err := mayAdministerSome(p); err != nil {
+// checkNodeDecision checks rights and input, and finds the node. A node with a tenant that is not
+// the user's looks like an unknown one.
+func (c *Coordinator) checkNodeDecision(ctx context.Context, p access.Person, d *NodeDecision) (store.Node, error) {
+	if err := checkAdminOfAnyTenant(p); err != nil {
 		return store.Node{}, err
 	}
 	if err := input.CheckNode(d.Node); err != nil {
@@ -85,16 +85,16 @@ func (c *Coordinator) decidable(ctx context.Context, p access.Person, d *NodeDec
 	if err != nil {
 		return store.Node{}, err
 	}
-	return choose(p, named, *d)
+	return selectNamedNode(p, named, *d)
 }
 
-// choose finds the node that a person means among those of its name. People decide
+// selectNamedNode finds the node that a user means among those of its name. Users decide
 // only about a node all of whose tenants they administer.
-func choose(p access.Person, named []store.Node, d NodeDecision) (store.Node, error) {
+func selectNamedNode(p access.Person, named []store.Node, d NodeDecision) (store.Node, error) {
 	var meant []store.Node
 	var whose []string
 	for _, n := range named {
-		all := mayAdminister(p, n.Tenants) == nil
+		all := checkAdminOfTenants(p, n.Tenants) == nil
 		if all && n.Of(d.Tenants) {
 			return n, nil
 		}
@@ -104,7 +104,7 @@ func choose(p access.Person, named []store.Node, d NodeDecision) (store.Node, er
 	}
 	switch len(meant) {
 	case 0:
-		return store.Node{}, noNode(p, named, d.Node)
+		return store.Node{}, nodeNotFoundError(p, named, d.Node)
 	case 1:
 		return meant[0], nil
 	}
@@ -113,31 +113,30 @@ func choose(p access.Person, named []store.Node, d NodeDecision) (store.Node, er
 	}
 }
 
-// noNode names the missing role to a person who reads in all tenants of such a node. To
+// nodeNotFoundError names the missing role to a user who reads in all tenants of such a node. To
 // anybody else the node does not exist.
-func noNode(p access.Person, named []store.Node, name string) error {
+func nodeNotFoundError(p access.Person, named []store.Node, name string) error {
 	reads := p.TenantsWith(access.Read)
 	foreign := func(t string) bool { return !slices.Contains(reads, t) && !slices.Contains(reads, access.AllTenants) }
 	for _, n := range named {
-		if err := mayAdminister(p, n.Tenants); err != nil && len(n.Tenants) > 0 && !slices.ContainsFunc(n.Tenants, foreign) {
+		if err := checkAdminOfTenants(p, n.Tenants); err != nil && len(n.Tenants) > 0 && !slices.ContainsFunc(n.Tenants, foreign) {
 			return fmt.Errorf("node %s: %w", name, err)
 		}
 	}
 	return fmt.Errorf("node %s: %w: it has never connected, or you cannot see all of its tenants", name, coordinator.ErrNotFound)
 }
 
-func (c *Coordinator) decideAndPart(ctx context.Context, p access.Person, n store.Node, to store.NodeState, reason string) (coordinator.Parting, error) {
-	n, err := c.decide(ctx, p, n, to, reason)
+func (c *Coordinator) setStateAndEndSession(ctx context.Context, p access.Person, n store.Node, to store.NodeState, reason string) (coordinator.Parting, error) {
+	n, err := c.setNodeState(ctx, p, n, to, reason)
 	if err != nil {
 		return coordinator.Parting{}, err
 	}
 	return c.core.EndSession(ctx, lease.RevokeRequest{Node: n.Name, Tenants: n.Tenants, Actor: p.Principal(), Reason: reason})
 }
 
-// decide writes a decision that was made upon a state. When that has changed,
-// as it does when the node comes for the first time, the decision stands: it is
-// the last one.
-func (c *Coordinator) decide(ctx context.Context, p access.Person, n store.Node, to store.NodeState, reason string) (store.Node, error) {
+// setNodeState stores a decision. If the node's state has changed since it was read, as it does
+// when the node first connects, it retries: the last decision wins.
+func (c *Coordinator) setNodeState(ctx context.Context, p access.Person, n store.Node, to store.NodeState, reason string) (store.Node, error) {
 	const attempts = 3
 	for tried := 1; n.State != to; tried++ {
 		change := store.NodeChange{Name: n.Name, Tenants: n.Tenants, From: n.State, To: to, By: p.Principal(), Reason: reason}
@@ -153,14 +152,14 @@ func (c *Coordinator) decide(ctx context.Context, p access.Person, n store.Node,
 		if err != nil {
 			return n, fmt.Errorf("change node: %w", err)
 		}
-		if n, err = choose(p, named, NodeDecision{Node: n.Name, Tenants: n.Tenants}); err != nil {
+		if n, err = selectNamedNode(p, named, NodeDecision{Node: n.Name, Tenants: n.Tenants}); err != nil {
 			return n, err
 		}
 	}
 	return n, nil
 }
 
-func (c *Coordinator) alive(ctx context.Context, n store.Node) (bool, error) {
+func (c *Coordinator) hasLiveSession(ctx context.Context, n store.Node) (bool, error) {
 	sessions, err := c.cfg.Store.Sessions(ctx)
 	if err != nil {
 		return false, err

@@ -28,35 +28,35 @@ type KeyQuery struct {
 	Page page.Request `json:"-"` // 1000 rows unless it names a limit; at most 10000
 }
 
-// Keys returns a page of idempotency records, as time has made them. Those without an outcome come
+// Keys returns a page of idempotency records, in their present state. Those without an outcome come
 // first, and each part starts with the newest. A record belongs to a tenant and to no scope, so the
-// person must read its whole tenant.
+// user must read its whole tenant.
 func (c *Coordinator) Keys(ctx context.Context, p access.Person, q KeyQuery) (none page.Of[idempotency.Record], _ error) {
-	states, err := storedStates(q.State)
-	pg, errPage := c.paging(page.Named("idempotency", q), q.Page)
-	if err := cmp.Or(mayRead(p), err, input.CheckOptionalName("operation", q.Operation), optionalTenant(q.Tenant), errPage); err != nil {
+	states, err := storedStatesFor(q.State)
+	pg, errPage := c.parsePageRequest(page.Named("idempotency", q), q.Page)
+	if err := cmp.Or(checkReadRole(p), err, input.CheckOptionalName("operation", q.Operation), checkOptionalTenant(q.Tenant), errPage); err != nil {
 		return none, err
 	}
-	current, err := c.currentKeys(ctx)
+	current, err := c.newKeyStateResolver(ctx)
 	if err != nil {
 		return none, err
 	}
-	f := store.KeyFilter{Tenant: q.Tenant, Tenants: wholeTenants(p), Operation: q.Operation, States: states}
+	f := store.KeyFilter{Tenant: q.Tenant, Tenants: fullyReadableTenants(p), Operation: q.Operation, States: states}
 	if f.Open() {
-		return c.openKeys(ctx, f, q, current)
+		return c.listOpenKeys(ctx, f, q, current)
 	}
-	f.AsOf, f.After, f.Limit = pg.asOf, pg.after, pg.wanted()
+	f.AsOf, f.After, f.Limit = pg.asOf, pg.after, pg.storeLimit()
 	rows, err := c.cfg.Store.Keys(ctx, f)
 	if err != nil {
 		return none, err
 	}
-	found, err := cut(pg, rows, f.Cursor, func() (int, error) { return c.cfg.Store.CountKeys(ctx, f) })
+	found, err := buildPage(pg, rows, f.Cursor, func() (int, error) { return c.cfg.Store.CountKeys(ctx, f) })
 	return page.Map(found, current), err
 }
 
-// openKeys pages the records in progress, or the unknown ones. Only the sessions of their owners
+// listOpenKeys pages the records in progress, or the unknown ones. Only the sessions of their owners
 // tell these apart, so it reads all records without an outcome.
-func (c *Coordinator) openKeys(ctx context.Context, f store.KeyFilter, q KeyQuery, current func(idempotency.Record) idempotency.Record) (page.Of[idempotency.Record], error) {
+func (c *Coordinator) listOpenKeys(ctx context.Context, f store.KeyFilter, q KeyQuery, current func(idempotency.Record) idempotency.Record) (page.Of[idempotency.Record], error) {
 	rows, err := c.cfg.Store.Keys(ctx, f)
 	if err != nil {
 		return page.Of[idempotency.Record]{}, err
@@ -68,30 +68,31 @@ func (c *Coordinator) openKeys(ctx context.Context, f store.KeyFilter, q KeyQuer
 	key := func(rec idempotency.Record) store.Cursor {
 		return store.Cursor{At: rec.BegunAt, ID: rec.Attempt + rec.Name.String()}
 	}
-	return page.Slice(page.Named("idempotency", q), q.Page.Within(usualPage, coordinator.MaxRows), rows, key, newestFirst)
+	return page.Slice(page.Named("idempotency", q), q.Page.Within(defaultPageSize, coordinator.MaxRows), rows, key, compareNewestFirst)
 }
 
-// currentKeys returns a function that makes of a stored record what the next caller would find.
-func (c *Coordinator) currentKeys(ctx context.Context) (func(idempotency.Record) idempotency.Record, error) {
-	owners, err := c.sessions(ctx)
+// newKeyStateResolver returns a function that brings a stored record up to date, as the next caller
+// would find it.
+func (c *Coordinator) newKeyStateResolver(ctx context.Context) (func(idempotency.Record) idempotency.Record, error) {
+	owners, err := c.sessionsByID(ctx)
 	f := c.core.Facts(c.cfg.Engine.StoreNow())
-	if left := c.cfg.Engine.History().Pause; left > 0 { // of a time pause, in which nobody counts as lost too early
+	if left := c.cfg.Engine.History().Pause; left > 0 { // of an expiry pause, during which no owner counts as lost too early
 		f.Pause = lease.Pause{Elapsed: c.cfg.MaxTTL + c.cfg.LockDelay - left}
 	}
 	return func(rec idempotency.Record) idempotency.Record { return idempotency.At(f, rec, owners[rec.Session]) }, err
 }
 
-// wholeTenants lists the tenants of which the person reads every scope. It is nil for all tenants.
-func wholeTenants(p access.Person) []string {
+// fullyReadableTenants lists the tenants of which the user reads every scope. It is nil for all tenants.
+func fullyReadableTenants(p access.Person) []string {
 	if p.MayOn(access.Read, access.AllTenants) == nil {
 		return nil
 	}
 	return append([]string{}, slices.DeleteFunc(p.TenantsWith(access.Read), func(t string) bool { return p.MayOn(access.Read, access.WholeTenant(t)) != nil })...)
 }
 
-// storedStates are those in which records can be stored that are in state s: that an
-// owner is lost is written down by the next one who asks.
-func storedStates(s idempotency.State) ([]idempotency.State, error) {
+// storedStatesFor returns the stored states of records that are in state s now. The loss of an
+// owner is stored only by the next request for the key.
+func storedStatesFor(s idempotency.State) ([]idempotency.State, error) {
 	known := []idempotency.State{idempotency.InProgress, idempotency.Succeeded, idempotency.FailedTerminal, idempotency.Unknown}
 	switch s {
 	case "":
@@ -102,15 +103,15 @@ func storedStates(s idempotency.State) ([]idempotency.State, error) {
 	return []idempotency.State{s}, input.CheckOneOf("state", s, known)
 }
 
-// KeyFinding is what a person saw of an execution whose outcome is unknown.
+// KeyFinding is what a user saw of an execution whose outcome is unknown.
 type KeyFinding struct {
 	Attempt string
 	Outcome idempotency.Outcome
 	Seen    string
-	Rerun   bool // nothing has happened, and a repeat may execute
+	Rerun   bool // nothing has happened, and a retry may execute
 }
 
-// ResolveKey makes what a person saw the outcome. It needs the right to reconcile.
+// ResolveKey records the outcome that an operator has observed. It needs the right to reconcile.
 func (c *Coordinator) ResolveKey(ctx context.Context, p access.Person, found KeyFinding) (idempotency.Answer, error) {
 	if err := p.May(access.ForceRelease); err != nil {
 		return idempotency.Answer{}, err
@@ -119,7 +120,7 @@ func (c *Coordinator) ResolveKey(ctx context.Context, p access.Person, found Key
 	if err := input.CheckText("seen", found.Seen, input.MaxReason); err != nil {
 		return idempotency.Answer{}, err
 	}
-	rec, err := c.attemptFor(ctx, p, access.ForceRelease, found.Attempt)
+	rec, err := c.findAttemptWithRole(ctx, p, access.ForceRelease, found.Attempt)
 	if err != nil {
 		return idempotency.Answer{}, err
 	}
@@ -133,14 +134,14 @@ func (c *Coordinator) ResolveKey(ctx context.Context, p access.Person, found Key
 	return r.Key, err
 }
 
-// attempt finds the record of an attempt for a person who reads its tenant.
-func (c *Coordinator) attempt(ctx context.Context, p access.Person, id string) (idempotency.Record, error) {
-	return c.attemptFor(ctx, p, access.Read, id)
+// findReadableAttempt finds the record of an attempt for a user who reads its tenant.
+func (c *Coordinator) findReadableAttempt(ctx context.Context, p access.Person, id string) (idempotency.Record, error) {
+	return c.findAttemptWithRole(ctx, p, access.Read, id)
 }
 
-// attemptFor finds the record of an attempt for a person with the role on its whole tenant. One
-// that the person can neither read nor act on looks like none.
-func (c *Coordinator) attemptFor(ctx context.Context, p access.Person, role access.Role, id string) (idempotency.Record, error) {
+// findAttemptWithRole finds the record of an attempt for a user with the role on its whole tenant. One
+// that the user can neither read nor act on looks like none.
+func (c *Coordinator) findAttemptWithRole(ctx context.Context, p access.Person, role access.Role, id string) (idempotency.Record, error) {
 	if err := input.CheckULID("attempt", id); err != nil {
 		return idempotency.Record{}, err
 	}
@@ -153,7 +154,7 @@ func (c *Coordinator) attemptFor(ctx context.Context, p access.Person, role acce
 	}
 	refusal := fmt.Errorf("attempt %s: %w: a newer attempt replaced it, it was deleted, or you cannot see its tenant", id, coordinator.ErrNotFound)
 	for _, rec := range found {
-		if refusal = mayOn(p, role, access.WholeTenant(rec.Name.Tenant), refusal); refusal == nil {
+		if refusal = checkRoleOrHide(p, role, access.WholeTenant(rec.Name.Tenant), refusal); refusal == nil {
 			return rec, nil
 		}
 	}

@@ -27,7 +27,7 @@ const (
 // CreateJoinToken makes a token with which nodes enrol for tenants. Its text is
 // returned once and stored as a hash only.
 func (c *Coordinator) CreateJoinToken(ctx context.Context, p access.Person, tenants []string, uses int, valid time.Duration) (text, fingerprint string, err error) {
-	if err := mayAdministerSome(p); err != nil {
+	if err := checkAdminOfAnyTenant(p); err != nil {
 		return "", "", err
 	}
 	if uses == 0 {
@@ -36,7 +36,7 @@ func (c *Coordinator) CreateJoinToken(ctx context.Context, p access.Person, tena
 	if valid == 0 {
 		valid = defaultValid
 	}
-	if err := checkToken(p, tenants, uses, valid); err != nil {
+	if err := checkJoinTokenRequest(p, tenants, uses, valid); err != nil {
 		return "", "", err
 	}
 	text = access.NewSecret()
@@ -47,10 +47,10 @@ func (c *Coordinator) CreateJoinToken(ctx context.Context, p access.Person, tena
 		return "", "", fmt.Errorf("store join token: %w", err)
 	}
 	detail := fmt.Sprintf("token %s for %s, %d uses, valid for %s", t.Fingerprint(), strings.Join(tenants, ", "), uses, valid)
-	return text, t.Fingerprint(), c.recordToken(ctx, p, "join-token-made", detail)
+	return text, t.Fingerprint(), c.auditJoinToken(ctx, p, "join-token-made", detail)
 }
 
-func (c *Coordinator) recordToken(ctx context.Context, p access.Person, action, detail string) error {
+func (c *Coordinator) auditJoinToken(ctx context.Context, p access.Person, action, detail string) error {
 	if err := c.cfg.Store.Record(ctx, lease.Audit{Actor: p.Principal(), Action: action, Reason: detail}); err != nil {
 		return fmt.Errorf("record: %w", err)
 	}
@@ -58,20 +58,20 @@ func (c *Coordinator) recordToken(ctx context.Context, p access.Person, action, 
 	return nil
 }
 
-// JoinTokens lists the tokens for the tenants that the person administers, newest first.
+// JoinTokens lists the tokens for the tenants that the user administers, newest first.
 // Those that are spent or expired are kept for a while.
 func (c *Coordinator) JoinTokens(ctx context.Context, p access.Person) ([]store.JoinToken, error) {
-	if err := mayAdministerSome(p); err != nil {
+	if err := checkAdminOfAnyTenant(p); err != nil {
 		return nil, err
 	}
 	all, err := c.cfg.Store.JoinTokens(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc(all, func(t store.JoinToken) bool { return mayAdminister(p, t.Tenants) != nil }), nil
+	return slices.DeleteFunc(all, func(t store.JoinToken) bool { return checkAdminOfTenants(p, t.Tenants) != nil }), nil
 }
 
-// RevokeJoinToken makes a token worthless. The nodes that joined with it stay.
+// RevokeJoinToken invalidates a token. The nodes that joined with it stay.
 func (c *Coordinator) RevokeJoinToken(ctx context.Context, p access.Person, fingerprint string) error {
 	mine, err := c.JoinTokens(ctx, p)
 	if err != nil {
@@ -84,12 +84,12 @@ func (c *Coordinator) RevokeJoinToken(ctx context.Context, p access.Person, fing
 		if err := c.cfg.Store.DropJoinToken(ctx, t.Hash); err != nil {
 			return err
 		}
-		return c.recordToken(ctx, p, "join-token-revoked", "token "+fingerprint)
+		return c.auditJoinToken(ctx, p, "join-token-revoked", "token "+fingerprint)
 	}
 	return fmt.Errorf("join token %s: %w", input.Clip(fingerprint), coordinator.ErrNotFound)
 }
 
-func checkToken(p access.Person, tenants []string, uses int, valid time.Duration) error {
+func checkJoinTokenRequest(p access.Person, tenants []string, uses int, valid time.Duration) error {
 	if len(tenants) == 0 {
 		return &input.Error{Field: "tenants", Problem: "must name at least one tenant"}
 	}
@@ -101,7 +101,7 @@ func checkToken(p access.Person, tenants []string, uses int, valid time.Duration
 			return &input.Error{Field: "tenants", Value: input.Clip(t), Problem: "must be a tenant that you can see"}
 		}
 	}
-	if err := mayAdminister(p, tenants); err != nil {
+	if err := checkAdminOfTenants(p, tenants); err != nil {
 		return err
 	}
 	if uses < 1 || uses > maxTokenUses {

@@ -17,7 +17,9 @@ func (c *Coordinator) JoinTokenPage(ctx context.Context, p access.Person, r page
 		return page.Of[store.JoinToken]{}, err
 	}
 	key := func(t store.JoinToken) store.Cursor { return store.Cursor{At: t.MadeAt, ID: t.Fingerprint()} }
-	return page.Slice(page.Named("join-tokens"), r.Within(0, coordinator.MaxRows), all, key, newestFirst)
+	return page.Slice(page.Named("join-tokens"), r.Within(0, coordinator.MaxRows), all, key, compareNewestFirst)
 }
 
-func newestFirst(a, b store.Cursor) int { return cmp.Or(b.At.Compare(a.At), cmp.Compare(b.ID, a.ID)) }
+func compareNewestFirst(a, b store.Cursor) int {
+	return cmp.Or(b.At.Compare(a.At), cmp.Compare(b.ID, a.ID))
+}

@@ -26,10 +26,10 @@ type LeaseQuery struct {
 	Page page.Request `json:"-"` // 1000 rows unless it names a limit; at most 10000
 }
 
-// filter checks every field but State and Page.
-func (q LeaseQuery) filter(p access.Person) (store.LeaseFilter, error) {
-	of, one, err := selection(p, q.Scope, q.Tenant)
-	holder, errHolder := holderFilter(q.Holder)
+// toStoreFilter checks every field but State and Page.
+func (q LeaseQuery) toStoreFilter(p access.Person) (store.LeaseFilter, error) {
+	of, one, err := parseScopeSelection(p, q.Scope, q.Tenant)
+	holder, errHolder := parseHolderFilter(q.Holder)
 	if err == nil && q.Node != "" {
 		err = input.CheckNode(q.Node)
 	}
@@ -37,20 +37,20 @@ func (q LeaseQuery) filter(p access.Person) (store.LeaseFilter, error) {
 	return f, cmp.Or(err, errHolder, input.CheckOptionalName("q", q.Search))
 }
 
-// LeaseRow is a lease with the liveness of its session. The claim of a
-// person has no session, and is alive until it expires.
+// LeaseRow is a lease with the liveness of its session. The claim of an operator has no session,
+// and is alive until it expires.
 type LeaseRow struct {
 	Lease     lease.Lease
 	Alive     bool
 	ExpiresIn time.Duration
 }
 
-// Leases returns a page of the leases that the person reads, newest first.
+// Leases returns a page of the leases that the user reads, newest first.
 func (c *Coordinator) Leases(ctx context.Context, p access.Person, q LeaseQuery) (none page.Of[LeaseRow], _ error) {
-	f, err := q.filter(p)
-	pg, errPage := c.paging(page.Named("leases", q), q.Page)
+	f, err := q.toStoreFilter(p)
+	pg, errPage := c.parsePageRequest(page.Named("leases", q), q.Page)
 	pg.asOf = time.Time{} // a lease keeps its place when it ends
-	f.State, f.After, f.Limit = lease.State(q.State), pg.after, pg.wanted()
+	f.State, f.After, f.Limit = lease.State(q.State), pg.after, pg.storeLimit()
 	if err := cmp.Or(err, input.CheckFilter("state", f.State, []lease.State{lease.Granted, lease.Live, lease.Draining, lease.Ended}), errPage); err != nil {
 		return none, err
 	}
@@ -61,11 +61,11 @@ func (c *Coordinator) Leases(ctx context.Context, p access.Person, q LeaseQuery)
 	if err != nil {
 		return none, err
 	}
-	found, err := cut(pg, rows, f.Cursor, func() (int, error) { return c.cfg.Store.CountLeases(ctx, f) })
+	found, err := buildPage(pg, rows, f.Cursor, func() (int, error) { return c.cfg.Store.CountLeases(ctx, f) })
 	if err != nil || len(rows) == 0 {
 		return page.Of[LeaseRow]{Total: found.Total}, err
 	}
-	sessions, err := c.sessions(ctx)
+	sessions, err := c.sessionsByID(ctx)
 	if err != nil {
 		return none, err
 	}
@@ -80,7 +80,7 @@ func (c *Coordinator) Leases(ctx context.Context, p access.Person, q LeaseQuery)
 	}), nil
 }
 
-func (c *Coordinator) sessions(ctx context.Context) (map[string]lease.Session, error) {
+func (c *Coordinator) sessionsByID(ctx context.Context) (map[string]lease.Session, error) {
 	all, err := c.cfg.Store.Sessions(ctx)
 	if err != nil {
 		return nil, err

@@ -35,7 +35,7 @@ func (k nodeKey) compare(o nodeKey) int {
 
 // FleetPage returns a page of Fleet.
 func (c *Coordinator) FleetPage(ctx context.Context, p access.Person, q NodeQuery) (none page.Of[NodeRow], _ error) {
-	if err := cmp.Or(mayRead(p), input.CheckOptionalName("q", q.Search)); err != nil {
+	if err := cmp.Or(checkReadRole(p), input.CheckOptionalName("q", q.Search)); err != nil {
 		return none, err
 	}
 	rows, err := c.Fleet(ctx, p)
@@ -57,14 +57,14 @@ func (c *Coordinator) FleetPage(ctx context.Context, p access.Person, q NodeQuer
 	return page.Map(keys, func(k nodeKey) NodeRow { return byKey[k] }), err
 }
 
-// Fleet lists the nodes by name: those with a session, and those that came before or
+// Fleet lists the nodes by name: those with a session, and those that connected before or
 // that were decided about. The node of one job is listed only while it has a session.
 func (c *Coordinator) Fleet(ctx context.Context, p access.Person) ([]NodeRow, error) {
 	rows, absent, err := c.knownNodes(ctx, p)
 	if err != nil {
 		return nil, err
 	}
-	if err := c.countLeases(ctx, p, rows); err != nil {
+	if err := c.addLeaseCounts(ctx, p, rows); err != nil {
 		return nil, err
 	}
 	rows = append(rows, absent...)
@@ -74,10 +74,10 @@ func (c *Coordinator) Fleet(ctx context.Context, p access.Person) ([]NodeRow, er
 	return rows, nil
 }
 
-// NodeRow is a node with its session, as people see it.
+// NodeRow is a node with its session, as operators see it.
 type NodeRow struct {
 	Name      string
-	Standing  store.Node    // what is known of it beside its sessions
+	Standing  store.Node    // the node's stored record
 	Session   lease.Session // empty: it has none
 	Tenants   []string      // those the caller may see
 	Connected bool          // to this replica, or, as far as this one knows, to Via
@@ -88,8 +88,7 @@ type NodeRow struct {
 	Version   lease.SetVersion
 }
 
-// who is the node, to the roster.
-func (n NodeRow) who() connections.Node {
+func (n NodeRow) toConnectionNode() connections.Node {
 	return connections.Node{Name: n.Name, Tenants: n.Session.Tenants}
 }
 
@@ -99,7 +98,7 @@ func (c *Coordinator) Nodes(ctx context.Context, p access.Person) ([]NodeRow, er
 	if err != nil {
 		return nil, err
 	}
-	return rows, c.countLeases(ctx, p, rows)
+	return rows, c.addLeaseCounts(ctx, p, rows)
 }
 
 // nodesInSession is Nodes without the numbers of leases.
@@ -108,10 +107,10 @@ func (c *Coordinator) nodesInSession(ctx context.Context, p access.Person) ([]No
 	return rows, err
 }
 
-// knownNodes reads the nodes of the tenants in which the person reads a scope: those with a
+// knownNodes reads the nodes of the tenants in which the user reads a scope: those with a
 // session by name, and the others.
 func (c *Coordinator) knownNodes(ctx context.Context, p access.Person) (present, absent []NodeRow, _ error) {
-	if err := mayRead(p); err != nil {
+	if err := checkReadRole(p); err != nil {
 		return nil, nil, err
 	}
 	sessions, err := c.cfg.Store.Sessions(ctx)
@@ -131,7 +130,7 @@ func (c *Coordinator) knownNodes(ctx context.Context, p access.Person) (present,
 		key, tenants := store.NodeKey(s.Node, s.Tenants), view.Tenants(s.Tenants)
 		if inSession[key] = true; len(tenants) > 0 {
 			row := NodeRow{Name: s.Node, Standing: of[key], Session: s, Tenants: tenants, Alive: f.Alive(s), ExpiresIn: f.Remaining(s), Version: s.Version(f.Generation)}
-			row.Connected, row.Via = c.connected(row)
+			row.Connected, row.Via = c.connectedReplica(row)
 			present = append(present, row)
 		}
 	}
@@ -144,12 +143,12 @@ func (c *Coordinator) knownNodes(ctx context.Context, p access.Person) (present,
 	return present, absent, nil
 }
 
-// connected says to which replica a node is connected. Of its own connections a
-// replica knows; of another's it knows where the node came last, and that it
+// connectedReplica says to which replica a node is connected. Of its own connections a
+// replica knows; of another's it knows where the node connected last, and that it
 // has renewed since.
-func (c *Coordinator) connected(n NodeRow) (connected bool, via string) {
+func (c *Coordinator) connectedReplica(n NodeRow) (connected bool, via string) {
 	switch {
-	case c.cfg.Roster.Connected(n.who()):
+	case c.cfg.Roster.Connected(n.toConnectionNode()):
 		return true, c.cfg.Replica
 	case n.Alive && n.Standing.Via != "" && n.Standing.Via != c.cfg.Replica:
 		return true, n.Standing.Via
@@ -157,8 +156,8 @@ func (c *Coordinator) connected(n NodeRow) (connected bool, via string) {
 	return false, ""
 }
 
-// countLeases gives each row the number of its leases that the person reads.
-func (c *Coordinator) countLeases(ctx context.Context, p access.Person, rows []NodeRow) error {
+// addLeaseCounts gives each row the number of its leases that the user reads.
+func (c *Coordinator) addLeaseCounts(ctx context.Context, p access.Person, rows []NodeRow) error {
 	held, err := c.cfg.Store.HeldBySession(ctx, Readable(p))
 	for i, n := range rows {
 		rows[i].Leases = held[n.Session.ID]
@@ -166,9 +165,9 @@ func (c *Coordinator) countLeases(ctx context.Context, p access.Person, rows []N
 	return err
 }
 
-// addReplicaNames is the names of nodes, with the replica to ask for those that are connected to
+// namesWithReplicaHint is the names of nodes, with the replica to ask for those that are connected to
 // another one.
-func (c *Coordinator) addReplicaNames(nodes []connections.Node, rows []NodeRow) []string {
+func (c *Coordinator) namesWithReplicaHint(nodes []connections.Node, rows []NodeRow) []string {
 	var out []string
 	for _, n := range nodes {
 		name := n.Name

@@ -12,7 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/policy"
 )
 
-// Preview is a request for which a person wants to see the decision.
+// Preview is a request for which a user wants to see the decision.
 type Preview struct {
 	Scopes    []string
 	Operation lease.Operation
@@ -23,7 +23,7 @@ type Preview struct {
 // Preview decides what the request would get, and why, and asks for nothing. The
 // scopes need not have been used.
 func (c *Coordinator) Preview(_ context.Context, p access.Person, r Preview) (policy.Resolution, error) {
-	if err := mayRead(p); err != nil {
+	if err := checkReadRole(p); err != nil {
 		return policy.Resolution{}, err
 	}
 	if err := input.CheckOptionalName("operation", string(r.Operation)); err != nil {

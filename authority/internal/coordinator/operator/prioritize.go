@@ -18,7 +18,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-// NewPriority is a person's decision to move a waiting request.
+// NewPriority is an operator's decision to move a waiting request.
 type NewPriority struct {
 	CommandID string
 	Request   string
@@ -26,17 +26,17 @@ type NewPriority struct {
 	Reason    string
 }
 
-// MayPrioritize reports whether a person may change the order of the queue of a scope. That ends
+// MayPrioritize reports whether a user may change the order of the queue of a scope. That ends
 // nobody's work, so the role for reservations is enough. The role to force a release allows it too.
 func MayPrioritize(p access.Person, s scope.Scope) bool {
 	return p.MayOn(access.ManageReservation, s.String()) == nil || p.MayOn(access.ForceRelease, s.String()) == nil
 }
 
 // Prioritize gives a waiting request the place that it would have if it had come with that
-// priority. The person needs MayPrioritize on each of its scopes.
+// priority. The user needs MayPrioritize on each of its scopes.
 func (c *Coordinator) Prioritize(ctx context.Context, p access.Person, r NewPriority) (lease.Answer, bool, error) {
 	r.Request, r.Reason = strings.ToUpper(r.Request), strings.TrimSpace(r.Reason)
-	w, err := c.movable(ctx, p, r)
+	w, err := c.checkPriorityChange(ctx, p, r)
 	if err != nil {
 		return lease.Answer{}, false, err
 	}
@@ -54,8 +54,8 @@ func (c *Coordinator) Prioritize(ctx context.Context, p access.Person, r NewPrio
 	return a, replayed, err
 }
 
-// movable checks rights and values, and finds the request.
-func (c *Coordinator) movable(ctx context.Context, p access.Person, r NewPriority) (w waitqueue.Waiter, err error) {
+// checkPriorityChange checks rights and values, and finds the request.
+func (c *Coordinator) checkPriorityChange(ctx context.Context, p access.Person, r NewPriority) (w waitqueue.Waiter, err error) {
 	if denied := p.May(access.ManageReservation); denied != nil && p.May(access.ForceRelease) != nil {
 		return w, denied
 	}
@@ -65,7 +65,7 @@ func (c *Coordinator) movable(ctx context.Context, p access.Person, r NewPriorit
 	if err := cmp.Or(input.CheckULID("id", r.Request), input.CheckText("reason", r.Reason, input.MaxReason)); err != nil {
 		return w, err
 	}
-	if w, err = c.waiter(ctx, r.Request); err != nil {
+	if w, err = c.findWaiter(ctx, r.Request); err != nil {
 		return w, err
 	}
 	if !slices.ContainsFunc(w.Scopes(), func(s scope.Scope) bool { return p.Reads(s) || MayPrioritize(p, s) }) {

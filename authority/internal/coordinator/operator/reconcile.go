@@ -11,13 +11,13 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// Evidence is what a person needs to reconcile a scope. It refuses one of another site, unless this
+// Evidence is what an operator needs to reconcile a scope. It refuses one of another site, unless this
 // site still has a lease there that is not settled.
 func (c *Coordinator) Evidence(ctx context.Context, p access.Person, text string) (coordinator.Left, error) {
-	if err := mayRead(p); err != nil {
+	if err := checkReadRole(p); err != nil {
 		return coordinator.Left{}, err
 	}
-	view, err := c.visible(ctx, p, text)
+	view, err := c.loadReadableScope(ctx, p, text)
 	if err != nil {
 		return coordinator.Left{}, err
 	}
@@ -31,10 +31,10 @@ func (c *Coordinator) Evidence(ctx context.Context, p access.Person, text string
 		}
 		left.Record.Reason = site.Elsewhere + ", and this is what was left here"
 	}
-	return ViewOf(p).left(left), nil
+	return ViewOf(p).redactLeft(left), nil
 }
 
-func (v View) left(l coordinator.Left) coordinator.Left {
+func (v View) redactLeft(l coordinator.Left) coordinator.Left {
 	l.Record.Reason = v.Text(l.Record.Reason)
 	if l.Holder != nil {
 		l.Holder = new(v.Lease(*l.Holder))
@@ -50,7 +50,7 @@ func (v View) left(l coordinator.Left) coordinator.Left {
 	return l
 }
 
-// PersonClaim is a person's wish to reconcile a scope that is not open.
+// PersonClaim is an operator's request to reconcile a scope that is not open.
 type PersonClaim struct {
 	CommandID string
 	Scope     string
@@ -58,10 +58,10 @@ type PersonClaim struct {
 	For       time.Duration // 0: lease.DefaultReconcileFor
 }
 
-// Reconcile gives the person the lease to reconcile. A quarantined scope needs
+// Reconcile gives the user the lease to reconcile. A quarantined scope needs
 // the right to administer.
 func (c *Coordinator) Reconcile(ctx context.Context, p access.Person, r PersonClaim) (lease.Answer, bool, error) {
-	if err := mayDecide(p, &r.Reason); err != nil {
+	if err := checkForceRoleAndReason(p, &r.Reason); err != nil {
 		return lease.Answer{}, false, err
 	}
 	if r.For == 0 {
@@ -69,7 +69,7 @@ func (c *Coordinator) Reconcile(ctx context.Context, p access.Person, r PersonCl
 	}
 	sum := coordinator.Digest("reconcile", []any{r.Scope, r.Reason, r.For})
 	notAdmin := p.MayOn(access.Admin, r.Scope)
-	a, replayed, err := c.byPerson(ctx, p, r.CommandID, r.Scope, sum, r.Reason, func(s scope.Scope) decide.Action {
+	a, replayed, err := c.runOperatorDecision(ctx, p, r.CommandID, r.Scope, sum, r.Reason, func(s scope.Scope) decide.Action {
 		return decide.Reconcile(s, lease.ReconcileRequest{
 			Actor: p.Principal(), LeaseID: c.cfg.NewID(), Reason: r.Reason, For: r.For, Quarantined: notAdmin == nil,
 		})
@@ -80,7 +80,7 @@ func (c *Coordinator) Reconcile(ctx context.Context, p access.Person, r PersonCl
 	return a, replayed, err
 }
 
-// Resolve records what a person found, and reopens the scope.
+// Resolve records what an operator found, and reopens the scope.
 func (c *Coordinator) Resolve(ctx context.Context, p access.Person, commandID, text string, found coordinator.Finding) (lease.Answer, bool, error) {
 	if err := p.May(access.ForceRelease); err != nil {
 		return lease.Answer{}, false, err
@@ -88,19 +88,19 @@ func (c *Coordinator) Resolve(ctx context.Context, p access.Person, commandID, t
 	if err := coordinator.CheckFinding(found); err != nil {
 		return lease.Answer{}, false, err
 	}
-	view, err := c.permitted(ctx, p, access.ForceRelease, text)
+	view, err := c.loadScopeWithRole(ctx, p, access.ForceRelease, text)
 	if err != nil {
 		return lease.Answer{}, false, err
 	}
-	said := lease.ResolveRequest{
+	request := lease.ResolveRequest{
 		Actor: p.Principal(), Resolutions: found.Resolutions, Reopen: found.Reopen, Seen: found.Seen, Without: found.Without, Reason: found.Reason,
 	}
-	if err := c.core.AddSilent(ctx, view.Record.Scope, &said); err != nil {
+	if err := c.core.AddSilent(ctx, view.Record.Scope, &request); err != nil {
 		return lease.Answer{}, false, err
 	}
 	sum := coordinator.Digest("resolve", []any{text, found})
 	if former, ok := coordinator.ToFormerFinding(found); ok {
 		sum = sum.WithFormer([]any{text, former})
 	}
-	return c.byPerson(ctx, p, commandID, text, sum, found.Seen, func(s scope.Scope) decide.Action { return decide.Resolve(s, said) })
+	return c.runOperatorDecision(ctx, p, commandID, text, sum, found.Seen, func(s scope.Scope) decide.Action { return decide.Resolve(s, request) })
 }

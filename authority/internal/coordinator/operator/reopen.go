@@ -19,25 +19,25 @@ import (
 // MaxReopened is how many scopes one decision may name.
 const MaxReopened = 1000
 
-// Denied is the reason for a scope that the person may not reopen, or cannot see.
+// Denied is the reason for a scope that the user may not reopen, or cannot see.
 const Denied lease.Reason = "denied"
 
-// Reopening is one decision of a person about closed scopes.
+// Reopening is one decision of an operator about closed scopes.
 type Reopening struct {
 	CommandID string
 	Scopes    []Checked
-	Seen      string   // what the person has checked
-	Without   []string // nodes whose reports are not waited for, after a cut of the history
+	Seen      string   // what the user has checked
+	Without   []string // nodes whose reports are not waited for, after a data loss
 }
 
-// Checked is a closed scope as the person saw it.
+// Checked is a closed scope as the user saw it.
 type Checked struct {
 	Scope       string
 	Epoch       epoch.Epoch
 	Resolutions []lease.Resolution // for all of its effects without an outcome
 }
 
-// Reopened is the answer for one scope.
+// Reopened is the response for one scope.
 type Reopened struct {
 	Scope    string
 	Answer   lease.Answer
@@ -49,22 +49,22 @@ func (r Reopened) Open() bool {
 	return r.Answer.Code == lease.Done || r.Answer.Code == lease.AlreadyEnded
 }
 
-// Reopen decides each scope by itself, and answers in the order of the request. A scope that is
+// Reopen decides each scope by itself, and responds in the order of the request. A scope that is
 // refused stays as it was. After an error some scopes may be open: the same request with the same
 // command id finishes the others.
 func (c *Coordinator) Reopen(ctx context.Context, p access.Person, r Reopening) ([]Reopened, error) {
 	r.Seen = strings.TrimSpace(r.Seen)
-	scopes, err := r.check(p)
+	scopes, err := r.validateAndParseScopes(p)
 	if err != nil {
 		return nil, err
 	}
 	out := make([]Reopened, len(scopes))
 	var commands []decide.Command
 	var answers []*Reopened
-	silent := silence{}
+	silent := silentNodeCache{}
 	for i, s := range scopes {
 		out[i].Scope = s.String()
-		cmd, refusal, err := c.reopening(ctx, p, r, r.Scopes[i], s, silent)
+		cmd, refusal, err := c.buildReopenCommand(ctx, p, r, r.Scopes[i], s, silent)
 		switch {
 		case err != nil:
 			return nil, err
@@ -88,8 +88,8 @@ func (c *Coordinator) Reopen(ctx context.Context, p access.Person, r Reopening) 
 	return out, err
 }
 
-// reopening returns the command for one scope, or its refusal.
-func (c *Coordinator) reopening(ctx context.Context, p access.Person, r Reopening, one Checked, s scope.Scope, silent silence) (cmd decide.Command, refusal lease.Answer, err error) {
+// buildReopenCommand returns the command for one scope, or its refusal.
+func (c *Coordinator) buildReopenCommand(ctx context.Context, p access.Person, r Reopening, one Checked, s scope.Scope, silent silentNodeCache) (cmd decide.Command, refusal lease.Answer, err error) {
 	if err := p.MayOn(access.ForceRelease, s.String()); err != nil {
 		return cmd, lease.Answer{Code: lease.Rejected, Reason: Denied, Detail: err.Error()}, nil
 	}
@@ -107,14 +107,14 @@ func (c *Coordinator) reopening(ctx context.Context, p access.Person, r Reopenin
 		return cmd, refusal, err
 	}
 	unseen := c.siteState(view.Record).Unseen
-	if unseen && one.Epoch == 0 { // no list has it, so the person has seen no epoch
+	if unseen && one.Epoch == 0 { // no list has it, so the user has seen no epoch
 		one.Epoch = view.Record.Epoch
 	}
 	if view.Record.Epoch == 0 && !unseen {
 		return cmd, lease.Answer{Code: lease.Rejected, Reason: lease.NotBlocked, Detail: "the scope was never used"}, nil
 	}
 	found := lease.ResolveRequest{Actor: p.Principal(), Resolutions: one.Resolutions, Seen: r.Seen, ForgottenAt: view.Record.ForgottenAt}
-	if found.Silent, err = silent.of(ctx, c.core, view.Record); len(found.Silent) > 0 {
+	if found.Silent, err = silent.silentNodes(ctx, c.core, view.Record); len(found.Silent) > 0 {
 		found.Without, found.Reason = r.Without, "they are not waited for"
 	}
 	return id.WithAction(decide.Reopen(s, lease.ReopenRequest{
@@ -129,8 +129,8 @@ func (c *Coordinator) logReopened(p access.Person, seen string, r Reopened) {
 	}
 }
 
-// check returns the scopes of a request that is well formed.
-func (r Reopening) check(p access.Person) ([]scope.Scope, error) {
+// validateAndParseScopes returns the scopes of a request that is well formed.
+func (r Reopening) validateAndParseScopes(p access.Person) ([]scope.Scope, error) {
 	if err := p.May(access.ForceRelease); err != nil {
 		return nil, err
 	}

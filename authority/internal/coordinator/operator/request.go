@@ -33,26 +33,26 @@ const (
 	RequestLease     RequestState = "lease" // the id is that of a lease
 )
 
-// Request is what has become of one request, as far as a person may see it.
+// Request is what has become of one request, as far as a user may see it.
 type Request struct {
 	State RequestState
 	// Record has the job and its scopes in every state. Scope and Queued are set for a request
 	// that has ended without a grant. At is zero while it waits, and Reason and Detail then say why
 	// it is parked.
 	refusal.Record
-	Hidden    int  // scopes that are missing from Scopes, because the person does not read them
+	Hidden    int  // scopes that are missing from Scopes, because the user does not read them
 	Pictured  bool // Picture says what it waits or waited for
 	Position  int  // while it waits; 1 is next
 	WaitUntil time.Time
 	Leases    []lease.Lease // of a granted request, or the one with the id
 }
 
-// justRefused is the age up to which another replica may not have stored a refusal yet.
-const justRefused = 5 * time.Second
+// refusalStoreDelay is the age up to which another replica may not have stored a refusal yet.
+const refusalStoreDelay = 5 * time.Second
 
 // ExplainRequest says what has become of the request or the lease with an id.
 func (c *Coordinator) ExplainRequest(ctx context.Context, p access.Person, id string) (Request, error) {
-	if err := mayRead(p); err != nil {
+	if err := checkReadRole(p); err != nil {
 		return Request{}, err
 	}
 	id = strings.ToUpper(id)
@@ -60,7 +60,7 @@ func (c *Coordinator) ExplainRequest(ctx context.Context, p access.Person, id st
 		return Request{}, err
 	}
 	r, err := c.findRequest(ctx, id)
-	if err == nil && c.mayStillCome(id, r) {
+	if err == nil && c.mayRefusalBePending(id, r) {
 		if err = clock.Wait(ctx, c.cfg.Clock, 2*refusals.WriteEvery); err == nil {
 			r, err = c.findRequest(ctx, id)
 		}
@@ -68,32 +68,32 @@ func (c *Coordinator) ExplainRequest(ctx context.Context, p access.Person, id st
 	if err != nil {
 		return Request{}, err
 	}
-	if r = ViewOf(p).request(r); len(r.Scopes) == 0 {
+	if r = ViewOf(p).redactRequest(r); len(r.Scopes) == 0 {
 		return Request{}, fmt.Errorf("request %s: %w: no refusal, request or lease that you can see has this id. Refusals are kept for up to %d days, and the last %d of each node and scope",
 			id, coordinator.ErrNotFound, refusals.Longest/(24*time.Hour), store.RefusalsOfNode)
 	}
 	return r, nil
 }
 
-// mayStillCome reports whether another replica may be about to store the record of r.
-func (c *Coordinator) mayStillCome(id string, r Request) bool {
+// mayRefusalBePending reports whether another replica may be about to store the record of r.
+func (c *Coordinator) mayRefusalBePending(id string, r Request) bool {
 	if r.State == "" {
 		r.At = ulid.Time(ulid.MustParseStrict(id).Time())
 	}
 	missing := r.State == "" || (!r.Pictured && r.Reason != lease.NoReason)
-	return missing && c.cfg.StoreKind == "postgres" && c.cfg.Engine.StoreNow().Sub(r.At).Abs() < justRefused
+	return missing && c.cfg.StoreKind == "postgres" && c.cfg.Engine.StoreNow().Sub(r.At).Abs() < refusalStoreDelay
 }
 
 // findRequest returns the zero Request for an unknown id.
 func (c *Coordinator) findRequest(ctx context.Context, id string) (Request, error) {
-	w, err := c.waiter(ctx, id)
+	w, err := c.findWaiter(ctx, id)
 	switch {
 	case err != nil:
 		return Request{}, err
 	case w.State == waitqueue.Waiting:
-		return c.waitingRequest(ctx, w)
+		return c.describeWaitingRequest(ctx, w)
 	case w.State == waitqueue.Granted:
-		return c.grantedRequest(ctx, w)
+		return c.describeGrantedRequest(ctx, w)
 	}
 	_ = c.core.Refusals().Flush(ctx) // the recorder tries again and logs it; older records can still be read
 	rec, err := c.cfg.Store.Refusal(ctx, id)
@@ -101,9 +101,9 @@ func (c *Coordinator) findRequest(ctx context.Context, id string) (Request, erro
 	case err != nil:
 		return Request{}, err
 	case rec != nil:
-		return refused(*rec, true), nil
+		return refusalToRequest(*rec, true), nil
 	case w.State == waitqueue.Left:
-		return refused(refusal.Record{Job: refusal.Requester(w), Scopes: w.Scopes(), Scope: w.Asks[0].Scope, At: w.EndedAt, Reason: w.Reason, Detail: w.Detail}, false), nil
+		return refusalToRequest(refusal.Record{Job: refusal.Requester(w), Scopes: w.Scopes(), Scope: w.Asks[0].Scope, At: w.EndedAt, Reason: w.Reason, Detail: w.Detail}, false), nil
 	}
 	l, err := c.cfg.Store.Lease(ctx, id)
 	if l == nil {
@@ -112,8 +112,8 @@ func (c *Coordinator) findRequest(ctx context.Context, id string) (Request, erro
 	return Request{State: RequestLease, Record: refusal.Record{Job: refusal.HolderOf(*l), Scopes: []scope.Scope{l.Scope}, At: l.AcquiredAt}, Leases: []lease.Lease{*l}}, nil
 }
 
-// waiter returns the request with an id if it has ever waited, or else the zero one.
-func (c *Coordinator) waiter(ctx context.Context, id string) (waitqueue.Waiter, error) {
+// findWaiter returns the request with an id if it has ever waited, or else the zero one.
+func (c *Coordinator) findWaiter(ctx context.Context, id string) (waitqueue.Waiter, error) {
 	found, err := c.cfg.Store.Waiters(ctx, store.WaiterFilter{IDs: []string{id}, Ended: true, Limit: 1})
 	if len(found) == 0 {
 		return waitqueue.Waiter{}, err
@@ -121,14 +121,14 @@ func (c *Coordinator) waiter(ctx context.Context, id string) (waitqueue.Waiter, 
 	return found[0], err
 }
 
-func refused(rec refusal.Record, pictured bool) Request {
+func refusalToRequest(rec refusal.Record, pictured bool) Request {
 	if !rec.TurnedAway() {
 		return Request{State: RequestCancelled, Record: rec, Pictured: pictured}
 	}
 	return Request{State: RequestRefused, Record: rec, Pictured: pictured}
 }
 
-func (c *Coordinator) waitingRequest(ctx context.Context, w waitqueue.Waiter) (Request, error) {
+func (c *Coordinator) describeWaitingRequest(ctx context.Context, w waitqueue.Waiter) (Request, error) {
 	r := Request{State: RequestWaiting, Pictured: true, WaitUntil: w.WaitUntil, Record: refusal.Record{
 		Job: refusal.Requester(w), Scopes: w.Scopes(), Scope: w.ParkedBy, Reason: w.ParkedFor, Detail: strings.TrimPrefix(w.Parked, string(w.ParkedFor)+": "),
 	}}
@@ -137,7 +137,7 @@ func (c *Coordinator) waitingRequest(ctx context.Context, w waitqueue.Waiter) (R
 	return r, err
 }
 
-func (c *Coordinator) grantedRequest(ctx context.Context, w waitqueue.Waiter) (Request, error) {
+func (c *Coordinator) describeGrantedRequest(ctx context.Context, w waitqueue.Waiter) (Request, error) {
 	r := Request{State: RequestGranted, Record: refusal.Record{Job: refusal.Requester(w), Scopes: w.Scopes(), At: w.EndedAt}}
 	for _, a := range w.Asks {
 		l, err := c.cfg.Store.Lease(ctx, a.Lease)
@@ -151,9 +151,9 @@ func (c *Coordinator) grantedRequest(ctx context.Context, w waitqueue.Waiter) (R
 	return r, nil
 }
 
-// request removes what the person may not see. A detail that can be about a hidden scope is
-// replaced as a whole, because it names holders and quotes people.
-func (v View) request(r Request) Request {
+// redactRequest removes what the user may not see. A detail that can be about a hidden scope is
+// replaced as a whole, because it names holders and quotes users.
+func (v View) redactRequest(r Request) Request {
 	asked := len(r.Scopes)
 	r.Scopes = slices.DeleteFunc(r.Scopes, func(s scope.Scope) bool { return !v.Reads(s) })
 	r.Hidden, r.Detail = asked-len(r.Scopes), v.Text(r.Detail)

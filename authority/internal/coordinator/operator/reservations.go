@@ -12,7 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/reservation"
 )
 
-// PromiseQuery selects promises. Zero fields select all that are alive.
+// PromiseQuery selects reservations. Zero fields select all that are alive.
 type PromiseQuery struct {
 	Scope  string // a scope or a pattern, with the freezes that cover it
 	Tenant string
@@ -22,16 +22,16 @@ type PromiseQuery struct {
 	Page page.Request `json:"-"` // 1000 rows unless it names a limit; at most 10000
 }
 
-// Reservations returns a page of the promises on scopes that the person reads, as time has made
-// them. Those that are alive come first, and each part starts with the newest.
+// Reservations returns a page of the reservations on scopes that the user reads, in their present
+// state. Those that are alive come first, and each part starts with the newest.
 func (c *Coordinator) Reservations(ctx context.Context, p access.Person, q PromiseQuery) (none page.Of[reservation.Reservation], _ error) {
-	of, _, err := selection(p, q.Scope, q.Tenant)
-	pg, errPage := c.paging(page.Named("reservations", q), q.Page)
+	of, _, err := parseScopeSelection(p, q.Scope, q.Tenant)
+	pg, errPage := c.parsePageRequest(page.Named("reservations", q), q.Page)
 	if err := cmp.Or(err, input.CheckFilter("kind", q.Kind, reservation.Kinds()), errPage); err != nil {
 		return none, err
 	}
 	now, view := c.cfg.Engine.StoreNow(), ViewOf(p)
-	f := store.PromiseFilter{Scopes: of, Kind: q.Kind, Ended: q.Ended, AsOf: now, After: pg.after, Limit: pg.wanted()}
+	f := store.PromiseFilter{Scopes: of, Kind: q.Kind, Ended: q.Ended, AsOf: now, After: pg.after, Limit: pg.storeLimit()}
 	if q.Ended {
 		f.AsOf = pg.asOf
 	}
@@ -39,22 +39,22 @@ func (c *Coordinator) Reservations(ctx context.Context, p access.Person, q Promi
 	if err != nil {
 		return none, err
 	}
-	found, err := cut(pg, rows, f.Cursor, func() (int, error) { return c.cfg.Store.CountPromises(ctx, f) })
-	return page.Map(found, func(r reservation.Reservation) reservation.Reservation { return view.Promise(r.At(now)) }), err
+	found, err := buildPage(pg, rows, f.Cursor, func() (int, error) { return c.cfg.Store.CountPromises(ctx, f) })
+	return page.Map(found, func(r reservation.Reservation) reservation.Reservation { return view.Reservation(r.At(now)) }), err
 }
 
-func (c *Coordinator) explainPromises(ctx context.Context, view View, x *Explanation) error {
+func (c *Coordinator) explainReservations(ctx context.Context, view View, x *Explanation) error {
 	now := c.cfg.Engine.StoreNow()
 	alive, err := c.cfg.Store.Promises(ctx, store.PromiseFilter{Scopes: store.Selection{{x.Scope.String()}}, AsOf: now})
 	for _, r := range alive {
-		x.Promises = append(x.Promises, view.Promise(r.At(now)))
+		x.Promises = append(x.Promises, view.Reservation(r.At(now)))
 	}
 	return err
 }
 
-// advisePromises names the reservations, freezes and drains of the scope, with the commands
+// adviseReservations names the reservations, freezes and drains of the scope, with the commands
 // that use or lift them.
-func advisePromises(x Explanation) []string {
+func adviseReservations(x Explanation) []string {
 	var out []string
 	for _, r := range x.Promises {
 		if r.State != reservation.Active {

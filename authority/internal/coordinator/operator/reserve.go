@@ -20,14 +20,13 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// Promise is the request of a person to reserve units of a scope, or to close scopes to new
-// leases.
+// Promise is a reservation request: to reserve units of a scope, or to close scopes to new leases.
 type Promise struct {
 	CommandID string
 	Kind      reservation.Kind // "": units
 	On        string           // a scope; of a freeze a pattern of scopes of one tenant
 	Units     int              // 0: 1
-	Owner     string           // "": the person
+	Owner     string           // "": the user
 	Why       string
 	Cause     reservation.Cause
 	StartsAt  time.Time // zero: now
@@ -37,28 +36,28 @@ type Promise struct {
 
 // CreateReservation makes the reservation, freeze or drain, or says what is in the way.
 func (c *Coordinator) CreateReservation(ctx context.Context, p access.Person, r Promise) (lease.Answer, bool, error) {
-	if err := mayReserveSome(p); err != nil {
+	if err := checkAnyReserveRole(p); err != nil {
 		return lease.Answer{}, false, err
 	}
-	want, err := r.reservation(p)
+	want, err := r.toReservation(p)
 	if err != nil {
 		return lease.Answer{}, false, err
 	}
-	on, err := promisable(&want)
+	on, err := normalizeReservationTarget(&want)
 	if err != nil {
 		return lease.Answer{}, false, err
 	}
 	hidden := fmt.Errorf("%s of tenant %s: %w: you cannot see it", want.On, want.Tenant(), coordinator.ErrNotFound)
-	if err := mayReserve(p, want, hidden); err != nil {
+	if err := checkMayReserve(p, want, hidden); err != nil {
 		return lease.Answer{}, false, err
 	}
 	sum := coordinator.Digest("promise", []any{want, r.For})
 	want.ID = c.cfg.NewID()
-	return c.promise(ctx, p, r.CommandID, sum,
+	return c.runReservationCommand(ctx, p, r.CommandID, sum,
 		decide.Reserve(on, lease.ReserveRequest{Reservation: want, For: r.For, Actor: p.Principal()}))
 }
 
-func (r Promise) reservation(p access.Person) (reservation.Reservation, error) {
+func (r Promise) toReservation(p access.Person) (reservation.Reservation, error) {
 	out := reservation.Reservation{
 		Kind: r.Kind, On: r.On, Owner: strings.TrimSpace(r.Owner), Why: strings.TrimSpace(r.Why), Cause: r.Cause, Units: r.Units,
 		StartsAt: r.StartsAt.UTC().Truncate(time.Microsecond), ExpiresAt: r.ExpiresAt.UTC().Truncate(time.Microsecond),
@@ -93,9 +92,9 @@ func (r Promise) reservation(p access.Person) (reservation.Reservation, error) {
 	return out, nil
 }
 
-// promisable checks what r is on, and makes it canonical. The scope of a freeze
+// normalizeReservationTarget checks what r is on, and makes it canonical. The scope of a freeze
 // is zero.
-func promisable(r *reservation.Reservation) (scope.Scope, error) {
+func normalizeReservationTarget(r *reservation.Reservation) (scope.Scope, error) {
 	if r.Kind == reservation.Freeze {
 		pattern, err := scope.ParsePattern(r.On)
 		if err != nil {
@@ -112,18 +111,18 @@ func promisable(r *reservation.Reservation) (scope.Scope, error) {
 	return s, nil
 }
 
-// mayReserveSome is the first check of every change of a reservation.
-func mayReserveSome(p access.Person) error {
+// checkAnyReserveRole is the first check of every change of a reservation.
+func checkAnyReserveRole(p access.Person) error {
 	if p.May(access.Acquire) == nil {
 		return nil
 	}
 	return p.May(access.ManageReservation)
 }
 
-// mayReserve checks that the person may make or change r. The role Acquire is enough for
-// units that are reserved for the person. A person who sees nothing of what r is on gets the
+// checkMayReserve checks that the user may make or change r. The role Acquire is enough for
+// units that are reserved for the user. A user who sees nothing of what r is on gets the
 // error hidden.
-func mayReserve(p access.Person, r reservation.Reservation, hidden error) error {
+func checkMayReserve(p access.Person, r reservation.Reservation, hidden error) error {
 	own := r.Kind == reservation.Units && r.Owner == p.Principal()
 	if own && p.MayOn(access.Acquire, r.On) == nil {
 		return nil
@@ -144,24 +143,24 @@ type Extension struct {
 	By        time.Duration // instead of ExpiresAt
 }
 
-// ExtendReservation keeps a promise for longer, if there is room.
+// ExtendReservation keeps a reservation for longer, if there is room.
 func (c *Coordinator) ExtendReservation(ctx context.Context, p access.Person, r Extension) (lease.Answer, bool, error) {
 	if (r.By > 0) != r.ExpiresAt.IsZero() || r.By < 0 {
 		return lease.Answer{}, false, &input.Error{Field: "extend", Value: r.By.String(), Problem: "must be above 0, or replaced by expires_at; give one of them"}
 	}
-	found, on, err := c.promised(ctx, p, r.ID)
+	found, on, err := c.findReservationToChange(ctx, p, r.ID)
 	if err != nil {
 		return lease.Answer{}, false, err
 	}
 	until := r.ExpiresAt.UTC().Truncate(time.Microsecond)
-	return c.promise(ctx, p, r.CommandID, coordinator.Digest("prolong", []any{found.ID, until, r.By}),
+	return c.runReservationCommand(ctx, p, r.CommandID, coordinator.Digest("prolong", []any{found.ID, until, r.By}),
 		decide.Prolong(on, lease.PromiseRequest{Seen: found, Until: until, For: r.By, Actor: p.Principal()}))
 }
 
-// ReleaseReservation gives a reservation back, or lifts a freeze or drain. It is named by
-// its id; the only freeze or drain on something also by that.
+// ReleaseReservation cancels a reservation, or lifts a freeze or drain. name is its id. The only
+// freeze or drain on a scope or pattern can also be named by that scope or pattern.
 func (c *Coordinator) ReleaseReservation(ctx context.Context, p access.Person, commandID, name, why string) (lease.Answer, bool, error) {
-	found, on, err := c.promised(ctx, p, name)
+	found, on, err := c.findReservationToChange(ctx, p, name)
 	if err != nil {
 		return lease.Answer{}, false, err
 	}
@@ -171,14 +170,15 @@ func (c *Coordinator) ReleaseReservation(ctx context.Context, p access.Person, c
 			return lease.Answer{}, false, err
 		}
 	}
-	return c.promise(ctx, p, commandID, coordinator.Digest("unpromise", []any{found.ID, why}),
+	return c.runReservationCommand(ctx, p, commandID, coordinator.Digest("unpromise", []any{found.ID, why}),
 		decide.Unreserve(on, lease.PromiseRequest{Seen: found, Actor: p.Principal(), Why: why}))
 }
 
-// promised finds what a person may change.
-func (c *Coordinator) promised(ctx context.Context, p access.Person, name string) (reservation.Reservation, scope.Scope, error) {
+// findReservationToChange finds a reservation by id or target, and checks that the user may change
+// it.
+func (c *Coordinator) findReservationToChange(ctx context.Context, p access.Person, name string) (reservation.Reservation, scope.Scope, error) {
 	var none reservation.Reservation
-	if err := mayReserveSome(p); err != nil {
+	if err := checkAnyReserveRole(p); err != nil {
 		return none, scope.Scope{}, err
 	}
 	if err := input.CheckText("reservation", name, 2*scope.MaxName); err != nil {
@@ -186,8 +186,8 @@ func (c *Coordinator) promised(ctx context.Context, p access.Person, name string
 	}
 	filter := store.PromiseFilter{ID: name, Ended: true}
 	if strings.Contains(name, "/") {
-		filter = store.PromiseFilter{On: canonical(name)}
-		if err := c.ownPromise(filter.On); err != nil && p.MayOn(access.ManageReservation, filter.On) == nil {
+		filter = store.PromiseFilter{On: canonicalPattern(name)}
+		if err := c.checkPatternOwnedHere(filter.On); err != nil && p.MayOn(access.ManageReservation, filter.On) == nil {
 			return none, scope.Scope{}, err
 		}
 	}
@@ -196,7 +196,7 @@ func (c *Coordinator) promised(ctx context.Context, p access.Person, name string
 		return none, scope.Scope{}, err
 	}
 	found = slices.DeleteFunc(found, func(r reservation.Reservation) bool {
-		return errors.Is(mayReserve(p, r, coordinator.ErrNotFound), coordinator.ErrNotFound) || filter.ID == "" && r.Kind == reservation.Units
+		return errors.Is(checkMayReserve(p, r, coordinator.ErrNotFound), coordinator.ErrNotFound) || filter.ID == "" && r.Kind == reservation.Units
 	})
 	switch len(found) {
 	case 0:
@@ -205,7 +205,7 @@ func (c *Coordinator) promised(ctx context.Context, p access.Person, name string
 	default:
 		return none, scope.Scope{}, &input.Error{Field: "reservation", Value: name, Problem: fmt.Sprintf("matches several reservations; use an id, for example %s or %s", found[0].ID, found[1].ID)}
 	}
-	if err := mayReserve(p, found[0], coordinator.ErrNotFound); err != nil {
+	if err := checkMayReserve(p, found[0], coordinator.ErrNotFound); err != nil {
 		return none, scope.Scope{}, err
 	}
 	if found[0].Kind == reservation.Freeze {
@@ -215,15 +215,15 @@ func (c *Coordinator) promised(ctx context.Context, p access.Person, name string
 	return found[0], on, err
 }
 
-// canonical is the one spelling of a scope or pattern.
-func canonical(text string) string {
+// canonicalPattern is the one spelling of a scope or pattern.
+func canonicalPattern(text string) string {
 	if pattern, err := scope.ParsePattern(text); err == nil {
 		return pattern.String()
 	}
 	return text
 }
 
-func (c *Coordinator) promise(ctx context.Context, p access.Person, commandID string, sum coordinator.Digests, action decide.Action) (lease.Answer, bool, error) {
+func (c *Coordinator) runReservationCommand(ctx context.Context, p access.Person, commandID string, sum coordinator.Digests, action decide.Action) (lease.Answer, bool, error) {
 	id, err := c.core.Identify(p.Principal(), commandID, sum)
 	if err != nil {
 		return coordinator.RefuseCommand(err)

@@ -14,10 +14,10 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// listed is the scope that a list is of, for a person who may read lists. Without
-// text it is the zero one; without node the list is of every node.
-func listed(p access.Person, text, node string) (scope.Scope, error) {
-	if err := mayRead(p); err != nil {
+// checkListFilters checks the role Read and the filters of a list, and returns the scope of text.
+// That is zero for an empty text. An empty node selects every node.
+func checkListFilters(p access.Person, text, node string) (scope.Scope, error) {
+	if err := checkReadRole(p); err != nil {
 		return scope.Scope{}, err
 	}
 	if node != "" {
@@ -31,42 +31,42 @@ func listed(p access.Person, text, node string) (scope.Scope, error) {
 	return input.ParseScope("scope", text)
 }
 
-// visible reads a scope for a person with the role Read on it.
-func (c *Coordinator) visible(ctx context.Context, p access.Person, text string) (store.ScopeView, error) {
-	return c.permitted(ctx, p, access.Read, text)
+// loadReadableScope reads a scope for a user with the role Read on it.
+func (c *Coordinator) loadReadableScope(ctx context.Context, p access.Person, text string) (store.ScopeView, error) {
+	return c.loadScopeWithRole(ctx, p, access.Read, text)
 }
 
-// permitted reads a scope for a person with the role on it. One that was never used, and
-// one that the person can neither read nor act on, are both ErrNotFound with the same words.
+// loadScopeWithRole reads a scope for a user with the role on it. One that was never used, and
+// one that the user can neither read nor act on, are both ErrNotFound with the same words.
 // Of another site's scope it has what this site still has, or else it fails with the name of that site.
-func (c *Coordinator) permitted(ctx context.Context, p access.Person, role access.Role, text string) (store.ScopeView, error) {
+func (c *Coordinator) loadScopeWithRole(ctx context.Context, p access.Person, role access.Role, text string) (store.ScopeView, error) {
 	s, err := input.ParseScope("scope", text)
 	if err != nil {
 		return store.ScopeView{}, err
 	}
-	notFound := notFoundFor(p, s)
-	if err := mayOn(p, role, s.String(), notFound); err != nil {
+	notFound := scopeNotFoundError(p, s)
+	if err := checkRoleOrHide(p, role, s.String(), notFound); err != nil {
 		return store.ScopeView{}, err
 	}
 	view, err := c.core.Scope(ctx, s)
 	if err != nil {
 		return store.ScopeView{}, err
 	}
-	if view.Record.Epoch == 0 && len(view.Leases) == 0 && view.Record.Queued == 0 && view.Record.Ordinal == 0 && !c.siteState(view.Record).matters() {
-		promised, err := c.cfg.Store.Promises(ctx, store.PromiseFilter{On: s.String(), Ended: true, Limit: 1})
+	if view.Record.Epoch == 0 && len(view.Leases) == 0 && view.Record.Queued == 0 && view.Record.Ordinal == 0 && !c.siteState(view.Record).isWorthReporting() {
+		reservations, err := c.cfg.Store.Promises(ctx, store.PromiseFilter{On: s.String(), Ended: true, Limit: 1})
 		if err != nil {
 			return store.ScopeView{}, err
 		}
-		if len(promised) == 0 {
+		if len(reservations) == 0 {
 			return store.ScopeView{}, cmp.Or(c.core.Owns(s), notFound)
 		}
 	}
 	return view, nil
 }
 
-// notFoundFor is the error for a scope that was never used or is hidden. Its words depend on
-// the person's rights alone, so they do not tell the two apart.
-func notFoundFor(p access.Person, s scope.Scope) error {
+// scopeNotFoundError is the error for a scope that was never used or is hidden. Its words depend on
+// the user's rights alone, so they do not tell the two apart.
+func scopeNotFoundError(p access.Person, s scope.Scope) error {
 	or := "its tenant is not one of yours"
 	if tenant := access.WholeTenant(s.Tenant()); p.MayOnPart(access.Read, tenant) && p.MayOn(access.Read, tenant) != nil {
 		or = "none of your patterns matches it"
@@ -74,9 +74,9 @@ func notFoundFor(p access.Person, s scope.Scope) error {
 	return fmt.Errorf("scope %s: %w: it was never used, or %s", s, coordinator.ErrNotFound, or)
 }
 
-// mayOn checks a role on a scope or pattern. A person who may read there is told which role
+// checkRoleOrHide checks a role on a scope or pattern. A user who may read there is told which role
 // is missing. Anybody else gets the error hidden (I10).
-func mayOn(p access.Person, role access.Role, scopeOrPattern string, hidden error) error {
+func checkRoleOrHide(p access.Person, role access.Role, scopeOrPattern string, hidden error) error {
 	err := p.MayOn(role, scopeOrPattern)
 	if err != nil && p.MayOn(access.Read, scopeOrPattern) != nil {
 		return hidden
@@ -84,9 +84,9 @@ func mayOn(p access.Person, role access.Role, scopeOrPattern string, hidden erro
 	return err
 }
 
-// mayAdminister fails unless the person has the role Admin on all of each tenant. An empty
+// checkAdminOfTenants fails unless the user has the role Admin on all of each tenant. An empty
 // list stands for all tenants.
-func mayAdminister(p access.Person, tenants []string) error {
+func checkAdminOfTenants(p access.Person, tenants []string) error {
 	if len(tenants) == 0 {
 		return p.MayOn(access.Admin, access.AllTenants)
 	}
@@ -98,21 +98,21 @@ func mayAdminister(p access.Person, tenants []string) error {
 	return nil
 }
 
-// mayAdministerSome is the first check of every request about nodes and join tokens. A node
+// checkAdminOfAnyTenant is the first check of every request about nodes and join tokens. A node
 // can take any scope of its tenants, so the role Admin on a pattern is not enough.
-func mayAdministerSome(p access.Person) error {
+func checkAdminOfAnyTenant(p access.Person) error {
 	if err := p.May(access.Admin); err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(p.TenantsWith(access.Admin), func(t string) bool { return mayAdminister(p, []string{t}) == nil }) {
+	if !slices.ContainsFunc(p.TenantsWith(access.Admin), func(t string) bool { return checkAdminOfTenants(p, []string{t}) == nil }) {
 		return &access.DeniedError{Person: p.Name, Role: access.Admin, On: "a whole tenant"}
 	}
 	return nil
 }
 
-// mayDecide is the first check of every decision about a scope that needs a reason, which it
-// frees of surrounding blanks. byPerson checks the role on the scope itself.
-func mayDecide(p access.Person, reason *string) error {
+// checkForceRoleAndReason is the first check of every decision about a scope that needs a reason, which it
+// trims. runOperatorDecision checks the role on the scope itself.
+func checkForceRoleAndReason(p access.Person, reason *string) error {
 	if err := p.May(access.ForceRelease); err != nil {
 		return err
 	}
@@ -120,5 +120,4 @@ func mayDecide(p access.Person, reason *string) error {
 	return input.CheckText("reason", *reason, input.MaxReason)
 }
 
-// mayRead is the check of every read for people.
-func mayRead(p access.Person) error { return p.May(access.Read) }
+func checkReadRole(p access.Person) error { return p.May(access.Read) }

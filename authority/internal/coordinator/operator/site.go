@@ -15,12 +15,12 @@ type SiteState struct {
 	Elsewhere string // names the other site that owns it
 	Waits     string // why this site grants nothing for now
 	Handover  string // the site that gets it
-	Unseen    bool   // a take-over has closed it, and no record says so
+	Unseen    bool   // a takeover has closed it, and no record says so
 	MovedAt   time.Time
 }
 
-// matters reports whether there is something to tell even of a scope that was never used here.
-func (s SiteState) matters() bool { return s.Unseen || s.Waits != "" || s.Handover != "" }
+// isWorthReporting reports whether there is something to report even of a scope that was never used here.
+func (s SiteState) isWorthReporting() bool { return s.Unseen || s.Waits != "" || s.Handover != "" }
 
 // siteState takes a record of Core.Scope.
 func (c *Coordinator) siteState(rec lease.Record) SiteState {
@@ -39,8 +39,8 @@ func (c *Coordinator) siteState(rec lease.Record) SiteState {
 	return s
 }
 
-// adviseSite says why the site grants nothing in the domain of the scope.
-func adviseSite(x Explanation) []string {
+// adviseSiteState says why the site grants nothing in the domain of the scope.
+func adviseSiteState(x Explanation) []string {
 	switch s := x.Site; {
 	case s.Elsewhere != "":
 		return []string{s.Elsewhere + ": ask there. This site only ends the leases that it still has."}
@@ -52,18 +52,18 @@ func adviseSite(x Explanation) []string {
 	return nil
 }
 
-// adviseUnseen is for a scope that a take-over has closed.
-func adviseUnseen(x Explanation) []string {
+// adviseAfterTakeover is for a scope that a takeover has closed.
+func adviseAfterTakeover(x Explanation) []string {
 	return []string{
 		"The scope is blocked for reconciliation: " + x.Reason + ".",
 		fmt.Sprintf("Look at the providers, and make the freezes again that the other site had. Then open the whole domain: forgeyard domains open '%s' --seen \"<what you saw>\"", x.Site.Domain),
-		"Or claim this scope alone, look at the provider, say what you saw: " + reconcileLine(x),
+		"Or claim this scope alone, look at the provider, say what you saw: " + reconcileCommandLine(x),
 	}
 }
 
-// ownPromise refuses the name of a freeze or drain that lies wholly in the domains of other sites. What
-// this site still has of it is not the one that counts.
-func (c *Coordinator) ownPromise(pattern string) error {
+// checkPatternOwnedHere refuses the name of a freeze or drain that lies wholly in the domains of
+// other sites. What this site still has of it is not the one that counts.
+func (c *Coordinator) checkPatternOwnedHere(pattern string) error {
 	refused, _ := c.core.Facts(c.StoreNow()).Foreign(pattern)
 	return coordinator.SiteError(refused)
 }

@@ -19,8 +19,8 @@ import (
 
 const (
 	situationCalls = 50
-	// askPatience is how long a sidecar may take before its last report is used instead.
-	askPatience = 150 * time.Millisecond
+	// sidecarQueryTimeout is how long a sidecar may take before its last report is used instead.
+	sidecarQueryTimeout = 150 * time.Millisecond
 )
 
 // Situation is the records of one scope as they are now, for a page that shows the scope or a
@@ -34,27 +34,27 @@ type Situation struct {
 	Past     []lease.Lease      // the latest ones that have ended, the newest first
 	Usual    coordinator.Usual
 	Promises []reservation.Reservation // alive, with the freezes that cover it
-	Pending  []lease.PendingForce      // wait for a second person
+	Pending  []lease.PendingForce      // wait for a second operator
 	Closure  *Closure                  // nil: it is open
 }
 
-// Situation reads a scope for a person.
+// Situation reads a scope for a user.
 func (c *Coordinator) Situation(ctx context.Context, p access.Person, text string) (Situation, error) {
-	if err := mayRead(p); err != nil {
+	if err := checkReadRole(p); err != nil {
 		return Situation{}, err
 	}
-	view, err := c.visible(ctx, p, text)
+	view, err := c.loadReadableScope(ctx, p, text)
 	if err != nil {
 		return Situation{}, err
 	}
 	sc := view.Record.Scope
 	s := Situation{Record: view.Record, Policy: c.cfg.Policies.Find(sc).Policy, Held: view.Leases, Sessions: view.Sessions}
 	x := Explanation{Scope: sc}
-	if err := errors.Join(c.explainPromises(ctx, ViewOf(p), &x), c.addPast(ctx, &s), c.addClosure(ctx, &s)); err != nil {
+	if err := errors.Join(c.explainReservations(ctx, ViewOf(p), &x), c.addEndedLeases(ctx, &s), c.addClosure(ctx, &s)); err != nil {
 		return Situation{}, err
 	}
 	s.Promises = x.Promises
-	if s.Pending, err = c.pendingOn(ctx, p, view); err != nil {
+	if s.Pending, err = c.loadPendingForces(ctx, p, view); err != nil {
 		return Situation{}, err
 	}
 	if s.Record.Queued > 0 {
@@ -63,7 +63,7 @@ func (c *Coordinator) Situation(ctx context.Context, p access.Person, text strin
 	return s, err
 }
 
-func (c *Coordinator) addPast(ctx context.Context, s *Situation) error {
+func (c *Coordinator) addEndedLeases(ctx context.Context, s *Situation) error {
 	sc := s.Record.Scope
 	latest, err := c.cfg.Store.LastLeases(ctx, []scope.Scope{sc}, len(s.Held)+2*coordinator.UsualOf)
 	s.Past = slices.DeleteFunc(latest[sc], func(l lease.Lease) bool { return l.State != lease.Ended })
@@ -94,11 +94,11 @@ type Calls struct {
 
 // CallsOf asks the holder's sidecar for the calls under a lease of a Situation.
 func (c *Coordinator) CallsOf(ctx context.Context, l lease.Lease) (Calls, error) {
-	asking, cancel := context.WithTimeout(ctx, askPatience)
+	asking, cancel := context.WithTimeout(ctx, sidecarQueryTimeout)
 	defer cancel()
 	who := []connections.Node{{Name: l.Node, Tenants: []string{l.Scope.Tenant()}}}
 	if reports, _ := c.cfg.Roster.Inspect(asking, who, connections.Question{Effects: true, Limit: situationCalls, Scope: l.Scope.String()}); len(reports) > 0 {
-		calls := sortCalls(l, reports[0].Effects)
+		calls := groupCallsByState(l, reports[0].Effects)
 		calls.Asked = true
 		return calls, nil
 	}
@@ -107,10 +107,10 @@ func (c *Coordinator) CallsOf(ctx context.Context, l lease.Lease) (Calls, error)
 	for i, e := range reported {
 		effects[i] = e.Effect
 	}
-	return sortCalls(l, effects), err
+	return groupCallsByState(l, effects), err
 }
 
-func sortCalls(l lease.Lease, effects []effect.Effect) (calls Calls) {
+func groupCallsByState(l lease.Lease, effects []effect.Effect) (calls Calls) {
 	slices.SortStableFunc(effects, func(a, b effect.Effect) int { return b.StartedAt.Compare(a.StartedAt) })
 	for _, e := range effects {
 		switch {

@@ -24,7 +24,7 @@ type Status struct {
 	LeasesLive     int
 	LeasesDraining int
 	ScopesBlocked  int
-	Pause          time.Duration // what is left of the time pause for the longest session
+	Pause          time.Duration // what is left of the expiry pause for the longest session
 }
 
 // Status counts nodes, leases and closed scopes. It loads no lease.

@@ -21,16 +21,16 @@ const HiddenScope = "a scope that you cannot see"
 // to the sentence.
 var scopeInText = regexp.MustCompile(`[a-z][a-z0-9-]*/([a-z-]+):[\w.@+:/*-]*[\w@+*-]`)
 
-// View removes from a row what a person may not see: the names of other scopes, and what the row
-// says about them. Which rows the person sees is a matter of Readable.
+// View removes from a row what a user may not see: the names of other scopes, and what the row
+// says about them. Which rows the user sees is a matter of Readable.
 type View struct{ reads store.Selection }
 
-// ViewOf returns the view of a person.
+// ViewOf returns the view of a user.
 func ViewOf(p access.Person) View { return View{Readable(p)} }
 
 func (v View) readsAll() bool { return len(v.reads) == 0 }
 
-// Reads reports whether the person reads s.
+// Reads reports whether the user reads s.
 func (v View) Reads(s scope.Scope) bool { return v.readsAll() || v.reads.Selects(s.String()) }
 
 // Scope returns the name of s, or HiddenScope.
@@ -41,12 +41,12 @@ func (v View) Scope(s scope.Scope) string {
 	return HiddenScope
 }
 
-// Tenants returns those of the tenants in which the person reads a scope.
+// Tenants returns those of the tenants in which the user reads a scope.
 func (v View) Tenants(tenants []string) []string {
 	return slices.DeleteFunc(slices.Clone(tenants), func(t string) bool { return !v.reads.Selects(access.WholeTenant(t)) })
 }
 
-// Text replaces each name of a scope that the person does not read with HiddenScope.
+// Text replaces each name of a scope that the user does not read with HiddenScope.
 func (v View) Text(text string) string {
 	if v.readsAll() || !strings.Contains(text, "/") {
 		return text
@@ -71,15 +71,15 @@ func (v View) Audit(a lease.Audit) lease.Audit {
 	return a
 }
 
-// Promise returns r without hidden names in its reasons.
-func (v View) Promise(r reservation.Reservation) reservation.Reservation {
+// Reservation returns r without hidden names in its reasons.
+func (v View) Reservation(r reservation.Reservation) reservation.Reservation {
 	r.Why, r.EndDetail = v.Text(r.Why), v.Text(r.EndDetail)
 	return r
 }
 
-// Place returns a request with only those of its scopes that the person reads, and the number of
+// Place returns a request with only those of its scopes that the user reads, and the number of
 // the others. A reason that can be about one of those is replaced as a whole, because it names
-// holders and quotes people.
+// holders and quotes users.
 func (v View) Place(w waitqueue.Waiter) coordinator.Place {
 	if v.readsAll() {
 		return coordinator.Place{Waiter: w}
@@ -97,8 +97,8 @@ func (v View) Place(w waitqueue.Waiter) coordinator.Place {
 	return coordinator.Place{Waiter: w, Hidden: hidden}
 }
 
-// explanation removes hidden names from the texts of x. Its queue and its promises have none.
-func (v View) explanation(x *Explanation) {
+// redactExplanation removes hidden names from the texts of x. Its queue and its reservations have none.
+func (v View) redactExplanation(x *Explanation) {
 	x.Reason = v.Text(x.Reason)
 	if x.Drain != nil {
 		x.Drain.Detail = v.Text(x.Drain.Detail)

@@ -23,21 +23,21 @@ const parked waitqueue.State = "parked"
 // WaiterQuery selects requests. Zero fields select all that wait.
 type WaiterQuery LeaseQuery
 
-// Waiters returns a page of the requests for scopes that the person reads. Those that wait come
+// Waiters returns a page of the requests for scopes that the user reads. Those that wait come
 // first, in the order in which they are served, each with its position. The others follow, newest
 // first.
 func (c *Coordinator) Waiters(ctx context.Context, p access.Person, q WaiterQuery) (none page.Of[coordinator.Place], _ error) {
-	f, err := q.filter(p)
-	pg, errPage := c.paging(page.Named("waiters", q), q.Page)
+	f, err := q.toStoreFilter(p)
+	pg, errPage := c.parsePageRequest(page.Named("waiters", q), q.Page)
 	if err := cmp.Or(err, errPage); err != nil {
 		return none, err
 	}
-	f.AsOf, f.After, f.Limit = pg.asOf, pg.after, pg.wanted()
+	f.AsOf, f.After, f.Limit = pg.asOf, pg.after, pg.storeLimit()
 	rows, err := c.cfg.Store.Waiters(ctx, f)
 	if err != nil {
 		return none, err
 	}
-	found, err := cut(pg, rows, f.Cursor, func() (int, error) { return c.cfg.Store.CountWaiters(ctx, f) })
+	found, err := buildPage(pg, rows, f.Cursor, func() (int, error) { return c.cfg.Store.CountWaiters(ctx, f) })
 	if err != nil {
 		return none, err
 	}
@@ -45,8 +45,8 @@ func (c *Coordinator) Waiters(ctx context.Context, p access.Person, q WaiterQuer
 	return places, c.addPositions(ctx, places.Rows, f.Scope)
 }
 
-func (q WaiterQuery) filter(p access.Person) (store.WaiterFilter, error) {
-	l, err := LeaseQuery(q).filter(p)
+func (q WaiterQuery) toStoreFilter(p access.Person) (store.WaiterFilter, error) {
+	l, err := LeaseQuery(q).toStoreFilter(p)
 	state := waitqueue.State(q.State)
 	f := store.WaiterFilter{Scope: l.Scope, Scopes: l.Scopes, Node: l.Node, Holder: l.Holder, Search: l.Search, FromID: l.FromID, Ended: l.Ended}
 	switch state {
@@ -91,15 +91,15 @@ func (c *Coordinator) explainQueue(ctx context.Context, view View, x *Explanatio
 		x.Queue = append(x.Queue, view.Place(w))
 		x.Queue[i].Position = i + 1
 	}
-	if i := slices.IndexFunc(waiting, func(w waitqueue.Waiter) bool { return keeps(w, x.Scope) }); i >= 0 {
+	if i := slices.IndexFunc(waiting, func(w waitqueue.Waiter) bool { return blocksLaterRequests(w, x.Scope) }); i >= 0 {
 		first := view.Place(waiting[i])
 		x.First = &first
 	}
 	return err
 }
 
-// keeps reports whether later requests for s must wait for w, even when s is free: w waits
+// blocksLaterRequests reports whether later requests for s must wait for w, even when s is free: w waits
 // for all of its scopes together. A parked request lets others pass.
-func keeps(w waitqueue.Waiter, s scope.Scope) bool {
+func blocksLaterRequests(w waitqueue.Waiter, s scope.Scope) bool {
 	return w.Parked == "" && slices.ContainsFunc(w.Asks, func(a waitqueue.Ask) bool { return a.Scope == s && w.Takes(a) })
 }

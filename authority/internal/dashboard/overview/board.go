@@ -203,7 +203,7 @@ func (b *Board) addReservations(all []reservation.Reservation, p access.Person) 
 	readable, view := operator.Readable(p), operator.ViewOf(p)
 	for _, r := range all {
 		if r = r.At(b.Now); r.State.Alive() && readable.Selects(r.On) {
-			b.Promises = append(b.Promises, view.Promise(r))
+			b.Promises = append(b.Promises, view.Reservation(r))
 		}
 	}
 	slices.SortFunc(b.Promises, func(x, y reservation.Reservation) int {

@@ -14,20 +14,20 @@ import (
 // maxForceRequests is how many of the newest requests are read, of one scope or of all.
 const maxForceRequests = 1000
 
-// PendingForceReleases lists the force releases that wait for a second person, the oldest first.
-// Without the text of a scope it lists those of every scope that the person may read.
+// PendingForceReleases lists the force releases that wait for a second operator, the oldest first.
+// Without the text of a scope it lists those of every scope that the user may read.
 func (c *Coordinator) PendingForceReleases(ctx context.Context, p access.Person, text string) ([]lease.PendingForce, error) {
-	if err := mayRead(p); err != nil {
+	if err := checkReadRole(p); err != nil {
 		return nil, err
 	}
 	if text != "" {
-		view, err := c.visible(ctx, p, text)
+		view, err := c.loadReadableScope(ctx, p, text)
 		if err != nil {
 			return nil, err
 		}
-		return c.pendingOn(ctx, p, view)
+		return c.loadPendingForces(ctx, p, view)
 	}
-	lines, err := c.forceRequests(ctx, store.AuditFilter{Within: [][]string{p.Patterns(access.Read)}})
+	lines, err := c.readForceRequests(ctx, store.AuditFilter{Within: [][]string{p.Patterns(access.Read)}})
 	if err != nil {
 		return nil, err
 	}
@@ -43,18 +43,18 @@ func (c *Coordinator) PendingForceReleases(ctx context.Context, p access.Person,
 		if err != nil {
 			return nil, err
 		}
-		out = append(out, c.pending(p, view, lines)...)
+		out = append(out, c.pendingForcesFromAudit(p, view, lines)...)
 	}
 	slices.SortFunc(out, func(a, b lease.PendingForce) int { return a.At.Compare(b.At) })
 	return out, nil
 }
 
-func (c *Coordinator) pendingOn(ctx context.Context, p access.Person, view store.ScopeView) ([]lease.PendingForce, error) {
-	lines, err := c.forceRequestsOn(ctx, view.Record.Scope)
-	return c.pending(p, view, lines), err
+func (c *Coordinator) loadPendingForces(ctx context.Context, p access.Person, view store.ScopeView) ([]lease.PendingForce, error) {
+	lines, err := c.readScopeForceRequests(ctx, view.Record.Scope)
+	return c.pendingForcesFromAudit(p, view, lines), err
 }
 
-func (c *Coordinator) pending(p access.Person, view store.ScopeView, lines []lease.Audit) []lease.PendingForce {
+func (c *Coordinator) pendingForcesFromAudit(p access.Person, view store.ScopeView, lines []lease.Audit) []lease.PendingForce {
 	of := lease.Case{Scope: view.Record, Leases: view.Leases, Sessions: view.Sessions}
 	out := c.core.Facts(c.StoreNow()).PendingForces(c.cfg.Policies.Find(of.Scope.Scope).Policy, of, lines)
 	for i, r := range out {
@@ -63,16 +63,16 @@ func (c *Coordinator) pending(p access.Person, view store.ScopeView, lines []lea
 	return out
 }
 
-// forceRequestsOn reads nothing for a scope that one person may release.
-func (c *Coordinator) forceRequestsOn(ctx context.Context, s scope.Scope) ([]lease.Audit, error) {
+// readScopeForceRequests reads nothing for a scope that one user may release.
+func (c *Coordinator) readScopeForceRequests(ctx context.Context, s scope.Scope) ([]lease.Audit, error) {
 	if c.cfg.Policies.Find(s).Policy.ForceReleasePeople < 2 {
 		return nil, nil
 	}
-	return c.forceRequests(ctx, store.AuditFilter{On: new(s.String())})
+	return c.readForceRequests(ctx, store.AuditFilter{On: new(s.String())})
 }
 
-// forceRequests reads the audit lines of the requests that may not have lapsed yet.
-func (c *Coordinator) forceRequests(ctx context.Context, f store.AuditFilter) ([]lease.Audit, error) {
+// readForceRequests reads the audit lines of the requests that may not have lapsed yet.
+func (c *Coordinator) readForceRequests(ctx context.Context, f store.AuditFilter) ([]lease.Audit, error) {
 	f.By, f.Since = store.People, c.StoreNow().Add(-lease.MaxSecondPersonWithin)
 	f.Actions = []string{lease.ForceRequested, lease.ForceUnreconciledRequested}
 	found, err := c.cfg.Store.FindAudit(ctx, f, nil, maxForceRequests)
@@ -86,15 +86,15 @@ func (c *Coordinator) forceRequests(ctx context.Context, f store.AuditFilter) ([
 	return lines, nil
 }
 
-// adviseSecondPerson says that a force release needs two people, and which ones are requested.
-func adviseSecondPerson(x Explanation) []string {
+// adviseApproval says that a force release needs two operators, and which ones are requested.
+func adviseApproval(x Explanation) []string {
 	if x.Policy.ForceReleasePeople < 2 || x.Holder == nil && len(x.Forces) == 0 {
 		return nil
 	}
 	out := []string{"A force release of this scope needs two people."}
 	for _, r := range x.Forces {
 		out = append(out, fmt.Sprintf("%s has requested a force release at %s: %q. Until %s another person can confirm it: %s",
-			r.Actor, at(r.At), r.Reason, at(r.Until), r.Command()))
+			r.Actor, formatTime(r.At), r.Reason, formatTime(r.Until), r.Command()))
 	}
 	return out
 }

@@ -11,10 +11,10 @@ import (
 )
 
 // CountTurnedAway counts for each scope the requests that it has turned away since its time, in
-// one call of the store. The result has no entry for a count of 0, nor for a scope that the person
+// one call of the store. The result has no entry for a count of 0, nor for a scope that the user
 // does not read. A count can include requests with the same reason from the minute before.
 func (c *Coordinator) CountTurnedAway(ctx context.Context, p access.Person, since map[scope.Scope]time.Time) (map[scope.Scope]int, error) {
-	if err := mayRead(p); err != nil {
+	if err := checkReadRole(p); err != nil {
 		return nil, err
 	}
 	since = maps.Clone(since)
@@ -24,13 +24,13 @@ func (c *Coordinator) CountTurnedAway(ctx context.Context, p access.Person, sinc
 
 // TurnedAway lists the latest requests that a scope has turned away since a time, newest first.
 func (c *Coordinator) TurnedAway(ctx context.Context, p access.Person, s scope.Scope, since time.Time, limit int) ([]Request, error) {
-	if err := mayOn(p, access.Read, s.String(), notFoundFor(p, s)); err != nil {
+	if err := checkRoleOrHide(p, access.Read, s.String(), scopeNotFoundError(p, s)); err != nil {
 		return nil, err
 	}
 	records, err := c.cfg.Store.TurnedAway(ctx, s, since, min(max(limit, 1), store.RefusalsOfNode))
 	view, out := ViewOf(p), make([]Request, len(records))
 	for i, rec := range records {
-		out[i] = view.request(refused(rec, true))
+		out[i] = view.redactRequest(refusalToRequest(rec, true))
 	}
 	return out, err
 }

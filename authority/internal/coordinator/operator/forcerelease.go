@@ -14,8 +14,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// ForceRelease is a person's decision to end a lease: exact scope, the epoch
-// that the person saw, and a reason (FC-84).
+// ForceRelease is an operator's decision to end a lease: exact scope, the epoch that the operator
+// saw, and a reason (FC-84).
 type ForceRelease struct {
 	CommandID          string
 	Scope              string
@@ -25,31 +25,31 @@ type ForceRelease struct {
 }
 
 // ForceRelease ends the lease that p names. A live holder drains first; the
-// answer says so and how long it can take (FC-90). Where the policy needs two people,
+// response says so and how long it can take (FC-90). Where the policy needs two operators,
 // the first call is refused with lease.SecondPersonNeeded and records the request.
 func (c *Coordinator) ForceRelease(ctx context.Context, p access.Person, r ForceRelease) (lease.Answer, bool, error) {
-	if err := mayDecide(p, &r.Reason); err != nil {
+	if err := checkForceRoleAndReason(p, &r.Reason); err != nil {
 		return lease.Answer{}, false, err
 	}
-	if r.Epoch == 0 && (!r.AcceptUnreconciled || c.cfg.Engine.Domains().Map() == nil) { // a take-over closes scopes without an epoch
+	if r.Epoch == 0 && (!r.AcceptUnreconciled || c.cfg.Engine.Domains().Map() == nil) { // a takeover closes scopes without an epoch
 		return lease.Answer{}, false, &input.Error{Field: "epoch", Value: "0", Problem: "must be the epoch of the holder that you saw; `forgeyard concurrency explain` shows it"}
 	}
 	var requests []lease.Audit
-	if s, err := scope.Parse(r.Scope); err == nil && p.MayOn(access.ForceRelease, r.Scope) == nil { // else byPerson refuses
-		if requests, err = c.forceRequestsOn(ctx, s); err != nil {
+	if s, err := scope.Parse(r.Scope); err == nil && p.MayOn(access.ForceRelease, r.Scope) == nil { // else runOperatorDecision refuses
+		if requests, err = c.readScopeForceRequests(ctx, s); err != nil {
 			return lease.Answer{}, false, err
 		}
 	}
 	sum := coordinator.Digest("force-release", []any{r.Scope, r.Epoch, r.Reason, r.AcceptUnreconciled})
-	return c.byPerson(ctx, p, r.CommandID, r.Scope, sum, r.Reason, func(s scope.Scope) decide.Action {
+	return c.runOperatorDecision(ctx, p, r.CommandID, r.Scope, sum, r.Reason, func(s scope.Scope) decide.Action {
 		return decide.ForceReleaseWithApproval(s, lease.ForceReleaseRequest{
 			Epoch: r.Epoch, Actor: p.Principal(), Reason: r.Reason, AcceptUnreconciled: r.AcceptUnreconciled,
 		}, requests)
 	}, zap.Stringer("epoch", r.Epoch))
 }
 
-// LowerOrdinal is a person's decision that the highest ordinal of a scope was a mistake:
-// exact scope, the ordinal that the person saw, and a reason.
+// LowerOrdinal is an operator's decision that the highest ordinal of a scope was a mistake: exact
+// scope, the ordinal that the operator saw, and a reason.
 type LowerOrdinal struct {
 	CommandID string
 	Scope     string
@@ -60,21 +60,21 @@ type LowerOrdinal struct {
 // LowerOrdinal lowers the highest successful ordinal of a scope, so that runs with smaller
 // ordinals are accepted again.
 func (c *Coordinator) LowerOrdinal(ctx context.Context, p access.Person, r LowerOrdinal) (lease.Answer, bool, error) {
-	if err := mayDecide(p, &r.Reason); err != nil {
+	if err := checkForceRoleAndReason(p, &r.Reason); err != nil {
 		return lease.Answer{}, false, err
 	}
 	sum := coordinator.Digest("lower-ordinal", []any{r.Scope, r.From, r.To, r.Reason})
-	return c.byPerson(ctx, p, r.CommandID, r.Scope, sum, r.Reason, func(s scope.Scope) decide.Action {
+	return c.runOperatorDecision(ctx, p, r.CommandID, r.Scope, sum, r.Reason, func(s scope.Scope) decide.Action {
 		return decide.LowerOrdinal(s, lease.LowerOrdinalRequest{From: r.From, To: r.To, Actor: p.Principal(), Reason: r.Reason})
 	})
 }
 
-// byPerson runs a decision about a scope on which the person has the role ForceRelease. The
-// log line has the epoch of the answer, unless named has the one that the person gave.
-func (c *Coordinator) byPerson(ctx context.Context, p access.Person, commandID, text string, sum coordinator.Digests, why string,
+// runOperatorDecision runs a decision about a scope on which the user has the role ForceRelease. The
+// log line has the epoch of the response, unless named has the one that the user gave.
+func (c *Coordinator) runOperatorDecision(ctx context.Context, p access.Person, commandID, text string, sum coordinator.Digests, why string,
 	action func(scope.Scope) decide.Action, named ...zap.Field,
 ) (lease.Answer, bool, error) {
-	view, err := c.permitted(ctx, p, access.ForceRelease, text)
+	view, err := c.loadScopeWithRole(ctx, p, access.ForceRelease, text)
 	if err != nil {
 		return lease.Answer{}, false, err
 	}
