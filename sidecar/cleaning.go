@@ -35,7 +35,7 @@ func (c Config) hooks() ([]resethook.Hook, error) {
 	return out, p.Err()
 }
 
-func (s *Sidecar) newCleaner() (*resethook.Cleaner, error) {
+func (s *Sidecar) newCleaner() (*resethook.Runner, error) {
 	hooks, err := s.cfg.hooks()
 	if err != nil {
 		return nil, err
@@ -46,7 +46,7 @@ func (s *Sidecar) newCleaner() (*resethook.Cleaner, error) {
 	}
 	return resethook.New(resethook.Config{
 		Node: s.cfg.Node, Hooks: hooks, Self: node.Binding{PID: os.Getpid(), StartTime: started},
-		Clock: s.clock, Log: s.log, Registerer: s.reg, Leash: s.leash,
+		Clock: s.clock, Log: s.log, Registerer: s.reg, ArmWatchdog: s.leash,
 	}), nil
 }
 

@@ -55,7 +55,7 @@ type Sidecar struct {
 	sockets sockets
 	proxy   *proxy.Proxy
 	forward *forward.Forwarder
-	cleaner *resethook.Cleaner
+	cleaner *resethook.Runner
 	once    *once.Attempts
 	woken   relay
 	notary  notary

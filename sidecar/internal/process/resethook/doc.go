@@ -2,7 +2,7 @@
 // scope, for its next holder (DESIGN 3, ScopePolicy 3).
 //
 // The keeper calls Clean before it releases a scope. Watch resets scopes that were
-// not released in order, each under a lease of its own.
+// not released cleanly, each under a lease of its own.
 //
 // # Guarantees
 //
@@ -15,9 +15,9 @@
 //     that a successful hook leaves behind are ended too.
 //   - While a hook runs, no other holder reaches the device through the sidecar, and
 //     neither does the former one (TestFC82_ADelayedCommandDuringTheResetIsRefused).
-//   - A scope that was not released in order is reset under a new epoch before it is
+//   - A scope that was not released cleanly is reset under a new epoch before it is
 //     granted again (TestFC82_WhatWasLeftDirtyIsResetUnderALeaseOfItsOwn).
 //
-// Not promised: that a hook which reports success has cleaned the scope, and that a
+// Not guaranteed: that a hook which reports success has cleaned the scope, and that a
 // hook runs only once. After a crash of the sidecar it may run again.
 package resethook

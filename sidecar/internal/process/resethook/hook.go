@@ -31,8 +31,8 @@ func (h Hook) Validate() error {
 	return nil
 }
 
-// find returns the first hook for a scope.
-func (c *Cleaner) find(s scope.Scope) (Hook, bool) {
+// findHook returns the first hook for a scope.
+func (c *Runner) findHook(s scope.Scope) (Hook, bool) {
 	i := slices.IndexFunc(c.cfg.Hooks, func(h Hook) bool { return h.Match.Matches(s) })
 	if i < 0 {
 		return Hook{}, false
@@ -40,8 +40,7 @@ func (c *Cleaner) find(s scope.Scope) (Hook, bool) {
 	return c.cfg.Hooks[i], true
 }
 
-// patterns are what the hooks are for.
-func (c *Cleaner) patterns() []string {
+func (c *Runner) hookPatterns() []string {
 	out := make([]string, len(c.cfg.Hooks))
 	for i, h := range c.cfg.Hooks {
 		out[i] = h.Match.String()

@@ -13,14 +13,14 @@ const (
 	maxLine   = 200
 )
 
-// tail keeps the end of what is written to it.
-type tail struct {
+// tailBuffer keeps the end of what is written to it.
+type tailBuffer struct {
 	mu   sync.Mutex
 	text []byte
 }
 
 // Write implements io.Writer.
-func (t *tail) Write(b []byte) (int, error) {
+func (t *tailBuffer) Write(b []byte) (int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.text = append(t.text, b...)
@@ -31,7 +31,7 @@ func (t *tail) Write(b []byte) (int, error) {
 }
 
 // String is what was kept, as text that is safe to show.
-func (t *tail) String() string {
+func (t *tailBuffer) String() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return strings.Map(func(r rune) rune {
@@ -42,8 +42,8 @@ func (t *tail) String() string {
 	}, strings.ToValidUTF8(string(t.text), " "))
 }
 
-// last is the last line that says something.
-func (t *tail) last() string {
+// lastLine returns the last line that is not blank.
+func (t *tailBuffer) lastLine() string {
 	lines := strings.Split(strings.TrimSpace(t.String()), "\n")
 	line := strings.TrimSpace(lines[len(lines)-1])
 	if len(line) > maxLine {

@@ -14,10 +14,10 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// Pacing of questions to the authority. Its hint only shortens the wait.
+// Timing of the polls of the authority. Its hint only shortens the wait.
 const (
-	askEvery      = 5 * time.Second
-	answerTimeout = 5 * time.Second
+	pollInterval = 5 * time.Second
+	pollTimeout  = 5 * time.Second
 )
 
 // Authority says which scopes wait for a reset.
@@ -25,39 +25,39 @@ type Authority interface {
 	ToClean(ctx context.Context, patterns []string) ([]lease.Record, error)
 }
 
-// Keeper takes them and gives them back; that is when it calls Clean.
+// Keeper acquires and releases scopes. It calls Clean during the release.
 type Keeper interface {
 	Acquire(ctx context.Context, r node.Request) (node.Notice, error)
 	Release(ctx context.Context, key ownership.Key, e node.Ending) (node.Notice, error)
 	AwaitEnd(ctx context.Context, key ownership.Key) error
 }
 
-// Wake makes Watch ask now.
-func (c *Cleaner) Wake() {
+// Wake makes Watch poll now.
+func (c *Runner) Wake() {
 	select {
 	case c.wake <- struct{}{}:
 	default:
 	}
 }
 
-// Watch resets scopes that were not released in order, each under a lease of its own with a
+// Watch resets scopes that were not released cleanly, each under a lease of its own with a
 // new epoch. It blocks until ctx ends.
-func (c *Cleaner) Watch(ctx context.Context, authority Authority, k Keeper) error {
+func (c *Runner) Watch(ctx context.Context, authority Authority, k Keeper) error {
 	if len(c.cfg.Hooks) == 0 {
 		<-ctx.Done()
 		return nil
 	}
 	var running sync.WaitGroup
 	defer running.Wait()
-	taken := newSet()
-	timer := c.cfg.Clock.NewTimer(askEvery)
+	taken := newScopeSet()
+	timer := c.cfg.Clock.NewTimer(pollInterval)
 	defer timer.Stop()
 	for {
-		for _, s := range c.dirty(ctx, authority) {
+		for _, s := range c.listDirtyScopes(ctx, authority) {
 			if taken.add(s) {
 				running.Go(func() {
 					defer taken.remove(s)
-					c.take(ctx, k, s)
+					c.acquireAndReset(ctx, k, s)
 				})
 			}
 		}
@@ -67,16 +67,16 @@ func (c *Cleaner) Watch(ctx context.Context, authority Authority, k Keeper) erro
 		case <-c.wake:
 		case <-timer.C():
 		}
-		timer.Reset(askEvery)
+		timer.Reset(pollInterval)
 	}
 }
 
-// dirty asks for the scopes that wait; while the authority is away there are
-// none.
-func (c *Cleaner) dirty(ctx context.Context, authority Authority) []scope.Scope {
-	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+// listDirtyScopes returns the scopes that wait for a reset, or none if the authority is
+// unreachable.
+func (c *Runner) listDirtyScopes(ctx context.Context, authority Authority) []scope.Scope {
+	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
-	records, err := authority.ToClean(ctx, c.patterns())
+	records, err := authority.ToClean(ctx, c.hookPatterns())
 	if err != nil {
 		c.cfg.Log.Debug("ask for scopes to clean", zap.String("node", c.cfg.Node), zap.Error(err))
 	}
@@ -87,9 +87,9 @@ func (c *Cleaner) dirty(ctx context.Context, authority Authority) []scope.Scope 
 	return out
 }
 
-// take acquires the scope and releases it, which runs the hook. Another node may have been
+// acquireAndReset acquires the scope and releases it, which runs the hook. Another node may have been
 // faster.
-func (c *Cleaner) take(ctx context.Context, k Keeper, s scope.Scope) {
+func (c *Runner) acquireAndReset(ctx context.Context, k Keeper, s scope.Scope) {
 	t, err := k.Acquire(ctx, node.Request{
 		Ask: node.Ask{Scope: s}, Purpose: lease.Clean, UID: uint32(os.Getuid()), Binding: c.cfg.Self, Holder: lease.Holder{Kind: lease.HolderController, ID: "reset-hook"},
 	})
@@ -104,16 +104,16 @@ func (c *Cleaner) take(ctx context.Context, k Keeper, s scope.Scope) {
 	}
 }
 
-// set are the scopes that are being taken.
-type set struct {
+// scopeSet has the scopes that are being reset.
+type scopeSet struct {
 	mu  sync.Mutex
 	has map[scope.Scope]bool
 }
 
-func newSet() *set { return &set{has: map[scope.Scope]bool{}} }
+func newScopeSet() *scopeSet { return &scopeSet{has: map[scope.Scope]bool{}} }
 
 // add reports whether s is new.
-func (t *set) add(s scope.Scope) bool {
+func (t *scopeSet) add(s scope.Scope) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.has[s] {
@@ -123,7 +123,7 @@ func (t *set) add(s scope.Scope) bool {
 	return true
 }
 
-func (t *set) remove(s scope.Scope) {
+func (t *scopeSet) remove(s scope.Scope) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.has, s)

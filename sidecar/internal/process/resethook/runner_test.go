@@ -34,7 +34,7 @@ func pixel(t *testing.T) scope.Scope {
 }
 
 // hooked is a cleaner whose hook for devices is a script.
-func hooked(t *testing.T, timeout time.Duration, script string, args ...string) *resethook.Cleaner {
+func hooked(t *testing.T, timeout time.Duration, script string, args ...string) *resethook.Runner {
 	t.Helper()
 	match, err := scope.ParsePattern("acme/device:*")
 	require.NoError(t, err)
@@ -66,18 +66,18 @@ func TestI5_AHookRunsOnALeash(t *testing.T) {
 	t.Parallel()
 	match, err := scope.ParsePattern("acme/device:*")
 	require.NoError(t, err)
-	term, leash := ownership.Term{Key: ownership.NewKey(), Scope: pixel(t)}, t.TempDir()+"/leash"
+	term, watchdog := ownership.Term{Key: ownership.NewKey(), Scope: pixel(t)}, t.TempDir()+"/leash"
 	c := resethook.New(resethook.Config{
-		Hooks: []resethook.Hook{{Match: match, Command: []string{"/usr/bin/test", "-e", leash}, Timeout: patience}},
+		Hooks: []resethook.Hook{{Match: match, Command: []string{"/usr/bin/test", "-e", watchdog}, Timeout: patience}},
 		Clock: clock.System(), Log: zaptest.NewLogger(t), Registerer: prometheus.NewRegistry(),
-		Leash: func(key ownership.Key) func() {
+		ArmWatchdog: func(key ownership.Key) func() {
 			require.Equal(t, term.Key, key)
-			require.NoError(t, os.WriteFile(leash, nil, 0o600))
-			return func() { require.NoError(t, os.Remove(leash)) }
+			require.NoError(t, os.WriteFile(watchdog, nil, 0o600))
+			return func() { require.NoError(t, os.Remove(watchdog)) }
 		},
 	})
 	require.Equal(t, node.ResetDone, c.Clean(t.Context(), term).Result)
-	require.NoFileExists(t, leash)
+	require.NoFileExists(t, watchdog)
 }
 
 // family is a script of processes that hear no TERM, one of them in a session

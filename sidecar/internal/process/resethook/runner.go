@@ -21,8 +21,8 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// Config is what a Cleaner needs. Its program must call Supervise when its first
-// argument is SuperviseCommand.
+// Config is what a Runner needs. Its program must call Supervise when its first argument is
+// SuperviseCommand.
 type Config struct {
 	Node       string
 	Hooks      []Hook       // the first that matches counts
@@ -30,23 +30,23 @@ type Config struct {
 	Clock      clock.Clock
 	Log        *zap.Logger
 	Registerer prometheus.Registerer
-	// Leash has this process killed, and its hooks with it, if it stands still past the deadline of a
-	// hold (DESIGN 6.7). It may be nil.
-	Leash func(ownership.Key) (stop func())
+	// ArmWatchdog has this process killed, and its hooks with it, if it is paused past the deadline
+	// of a hold (DESIGN 6.7). It may be nil.
+	ArmWatchdog func(ownership.Key) (stop func())
 }
 
-// Cleaner runs reset hooks. Use New.
-type Cleaner struct {
+// Runner runs reset hooks. Use New.
+type Runner struct {
 	cfg  Config
 	runs *prometheus.CounterVec
 	wake chan struct{}
 }
 
-var _ keeper.Cleaner = (*Cleaner)(nil)
+var _ keeper.Cleaner = (*Runner)(nil)
 
-// New returns a Cleaner; its hooks must be valid.
-func New(cfg Config) *Cleaner {
-	c := &Cleaner{cfg: cfg, wake: make(chan struct{}, 1), runs: prometheus.NewCounterVec(prometheus.CounterOpts{
+// New returns a Runner. Its hooks must be valid.
+func New(cfg Config) *Runner {
+	c := &Runner{cfg: cfg, wake: make(chan struct{}, 1), runs: prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "forgeyard_sidecar_reset_hooks_total", Help: "Reset hooks that were run, by result.",
 	}, []string{"result"})}
 	cfg.Registerer.MustRegister(c.runs)
@@ -54,34 +54,34 @@ func New(cfg Config) *Cleaner {
 }
 
 // Cleans implements keeper.Cleaner.
-func (c *Cleaner) Cleans(s scope.Scope) bool {
-	_, ok := c.find(s)
+func (c *Runner) Cleans(s scope.Scope) bool {
+	_, ok := c.findHook(s)
 	return ok
 }
 
-// errTimeout is the cause of a context whose hook has had its time.
+// errTimeout is the cause of a context whose hook has timed out.
 var errTimeout = errors.New("timed out")
 
-// killPatience is how long a supervisor may take to end everything before it is
+// killTimeout is how long a supervisor may take to end everything before it is
 // killed itself.
-const killPatience = 5 * time.Second
+const killTimeout = 5 * time.Second
 
 // Clean implements keeper.Cleaner: it returns when nothing of the hook runs any
 // more.
-func (c *Cleaner) Clean(ctx context.Context, t ownership.Term) node.Reset {
-	h, ok := c.find(t.Scope)
+func (c *Runner) Clean(ctx context.Context, t ownership.Term) node.Reset {
+	h, ok := c.findHook(t.Scope)
 	if !ok {
 		return node.Reset{Result: node.ResetFailed, Note: "no reset hook is configured"}
 	}
-	if c.cfg.Leash != nil {
-		defer c.cfg.Leash(t.Key)()
+	if c.cfg.ArmWatchdog != nil {
+		defer c.cfg.ArmWatchdog(t.Key)()
 	}
 	began := c.cfg.Clock.Boot()
 	timed, cancel := context.WithTimeoutCause(ctx, h.Timeout, errTimeout)
 	defer cancel()
-	var out tail
-	err := c.run(timed, h, t, &out)
-	done := verdict(ctx, timed, h, err, out.last())
+	var out tailBuffer
+	err := c.runHook(timed, h, t, &out)
+	done := toResetResult(ctx, timed, h, err, out.lastLine())
 	c.runs.WithLabelValues(string(done.Result)).Inc()
 	level := zap.InfoLevel
 	if done.Result != node.ResetDone {
@@ -93,8 +93,9 @@ func (c *Cleaner) Clean(ctx context.Context, t ownership.Term) node.Reset {
 	return done
 }
 
-// verdict says what became of a run; ctx is that of the lease.
-func verdict(ctx, timed context.Context, h Hook, err error, last string) node.Reset {
+// toResetResult classifies the end of a hook. ctx is that of the lease, and timed adds the hook's
+// timeout.
+func toResetResult(ctx, timed context.Context, h Hook, err error, last string) node.Reset {
 	var exit *exec.ExitError
 	r := node.Reset{Result: node.ResetFailed}
 	switch {
@@ -115,16 +116,16 @@ func verdict(ctx, timed context.Context, h Hook, err error, last string) node.Re
 	return r
 }
 
-// run starts the hook below a supervisor, which ends it as a whole: when it is
+// runHook starts the hook below a supervisor, which ends it as a whole: when it is
 // told to, and when this process dies.
-func (c *Cleaner) run(ctx context.Context, h Hook, t ownership.Term, out *tail) error {
-	cmd := exec.CommandContext(ctx, self, append([]string{SuperviseCommand, strconv.Itoa(os.Getpid())}, h.Command...)...)
+func (c *Runner) runHook(ctx context.Context, h Hook, t ownership.Term, out *tailBuffer) error {
+	cmd := exec.CommandContext(ctx, selfExe, append([]string{SuperviseCommand, strconv.Itoa(os.Getpid())}, h.Command...)...)
 	cmd.Args[0] = os.Args[0]
 	cmd.Env = append(os.Environ(), "FORGEYARD_SCOPE="+t.Scope.String(), "FORGEYARD_LEASE="+t.Lease, "FORGEYARD_EPOCH="+t.Epoch.String())
 	cmd.Stdout, cmd.Stderr = out, out
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
-	cmd.WaitDelay = killPatience
+	cmd.WaitDelay = killTimeout
 	ended := make(chan error, 1)
 	go func() {
 		runtime.LockOSThread() // the death signal fires when the thread that forked ends
