@@ -85,4 +85,4 @@ func Admin(name string) Person {
 }
 
 // Malformed reports whether err is a fault of the request, which a retry cannot cure.
-func Malformed(err error) bool { return coordinator.Malformed(err) }
+func Malformed(err error) bool { return coordinator.IsMalformed(err) }

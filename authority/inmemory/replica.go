@@ -53,7 +53,7 @@ func New(cfg Config) (*Replica, error) {
 		Policies: replica.NewPolicies(cfg.Policy, cfg.Timing), Retention: replica.DefaultRetention(),
 		Scheduler: cfg.Scheduler, Committed: cfg.Committed, Memory: domains,
 		Core: coordinator.Config{
-			Store: r.store, Roster: r.roster, Moved: r.moved, Clock: cfg.Clock, Log: cfg.Log, NewID: r.NewID,
+			Store: r.store, Connections: r.roster, NotifyMoved: r.moved, Clock: cfg.Clock, Log: cfg.Log, NewID: r.NewID,
 			Sealer:  decide.Sealer{Authority: r.AuthorityID(), Key: epoch.ReceiptKey{1}},
 			Replica: fmt.Sprint("replica-", r.store.Number()), Incarnation: r.NewID(), StoreKind: "memory",
 		},

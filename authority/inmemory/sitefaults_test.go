@@ -133,7 +133,7 @@ func TestI10_ANodeIsNotToldTheDomainThatHoldsItsSiteUp(t *testing.T) {
 	east.down()
 	east.up()
 	c.pass(4 * time.Second)
-	told := coordinator.Public(n.beat())
+	told := coordinator.PublicErrorText(n.beat())
 	require.Contains(t, told, "east came back and has no answer from west")
 	require.NotContains(t, told, "globex")
 }

@@ -17,30 +17,28 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// commandSkew is how far a caller's clock may run ahead of the authority's.
-const commandSkew = 10 * time.Minute
+// maxCommandClockSkew is how far a caller's clock may run ahead of the authority's.
+const maxCommandClockSkew = 10 * time.Minute
 
-// keyPrefix begins the ids of commands that a person names by an idempotency key.
+// keyPrefix begins the ids of commands that an operator names by an idempotency key.
 const keyPrefix = "key:"
 
-// KeyCommand is the id of the command that a person names by an idempotency key.
-// Unlike a ULID it does not tell its age: once the result is forgotten, a repeat runs
-// anew.
-func KeyCommand(key string) string { return keyPrefix + key }
+// KeyCommandID is the id of the command that an operator names by an idempotency key. Unlike a ULID
+// it does not show its age: once the result is deleted, a retry runs again.
+func KeyCommandID(key string) string { return keyPrefix + key }
 
-// checkCommandID refuses ids that are malformed, and those whose own time
-// stamp is older than results are kept: what they did may be forgotten. One
-// from further ahead than clocks differ would outlive the retention.
+// checkCommandID rejects a malformed id, and one so old that its result may have been deleted. It
+// also rejects one from too far in the future, which would outlive the retention.
 func checkCommandID(id string, now time.Time, keep time.Duration) error {
 	parsed, err := ulid.ParseStrict(id)
 	if err != nil {
 		return &input.Error{Field: "command_id", Value: input.Clip(id), Problem: "must be a ULID"}
 	}
 	made := ulid.Time(parsed.Time())
-	if made.After(now.Add(commandSkew)) {
+	if made.After(now.Add(maxCommandClockSkew)) {
 		return &input.Error{Field: "command_id", Value: id, Problem: fmt.Sprintf("was made in the future, at %s; check the clock of the caller", made.UTC().Format(time.RFC3339))}
 	}
-	// Half of the retention is left as distance, so that a result is never
+	// Half of the retention is left as a margin, so that a result is never
 	// deleted while its id still passes.
 	if now.Sub(made) > keep/2 {
 		return fmt.Errorf("%w: %s is from %s, and results are kept for %s; use a new one", errTooOld, id, made.UTC().Format(time.RFC3339), keep)
@@ -57,8 +55,7 @@ func (c *Core) Do(ctx context.Context, cmd decide.Command) (lease.Answer, bool, 
 	return r.Answer, r.Replayed, nil
 }
 
-// Refuse is an answer that was never stored: the request could not become a
-// command.
+// Refuse returns a refusal that is not stored, because the request could not become a command.
 func Refuse(r lease.Reason, detail string) (lease.Answer, bool, error) {
 	return lease.Answer{Code: lease.Rejected, Reason: r, Detail: detail}, false, nil
 }
@@ -74,8 +71,8 @@ func RefuseCommand(err error) (lease.Answer, bool, error) {
 	return lease.Answer{}, false, err
 }
 
-// Identify returns the command for what the caller sent, without its action.
-func (c *Core) Identify(principal, id string, sum Digests) (decide.Command, error) {
+// IdentifyCommand returns the command for what the caller sent, without its action.
+func (c *Core) IdentifyCommand(principal, id string, sum Digests) (decide.Command, error) {
 	cmd := decide.Command{Command: store.Command{ID: id, Principal: principal, Digest: sum.current}, FormerDigest: sum.former}
 	if key, ok := strings.CutPrefix(id, keyPrefix); ok && strings.HasPrefix(principal, access.PersonPrefix) {
 		return cmd, input.CheckText("idempotency key", key, 4*idempotency.MaxKey)

@@ -10,9 +10,9 @@ import (
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-// Committed tells the nodes what a transaction did, and logs its defects. The engine calls it
+// HandleCommit notifies the nodes of what a transaction did, and logs its defects. The engine calls it
 // after each commit.
-func (c *Core) Committed(commands []decide.Command, out decide.Outcome) {
+func (c *Core) HandleCommit(commands []decide.Command, out decide.Outcome) {
 	for i, r := range out.Results {
 		if r.Defect != nil {
 			c.metrics.defects.Inc()
@@ -22,13 +22,13 @@ func (c *Core) Committed(commands []decide.Command, out decide.Outcome) {
 	}
 	c.cfg.Quotas.Committed(out.Ended, out.Served)
 	c.refusals.Note(out.Refused)
-	c.cfg.Moved(out.Moved)
+	c.cfg.NotifyMoved(out.Moved)
 }
 
-// Happened counts and logs the events of a transaction. The engine calls it after each commit.
-func (c *Core) Happened(ev decide.Events) {
-	c.metrics.count(ev)
-	c.noteKeeps(ev)
+// RecordEvents counts and logs the events of a transaction. The engine calls it after each commit.
+func (c *Core) RecordEvents(ev decide.Events) {
+	c.metrics.countEvents(ev)
+	c.recordKeeps(ev)
 	for _, q := range ev.Queued {
 		c.logWait(q)
 	}
@@ -49,7 +49,7 @@ func (c *Core) Happened(ev decide.Events) {
 	}
 	for _, w := range ev.Served {
 		c.cfg.Log.Info("request left the queue", zap.Stringer("scope", w.Asks[0].Scope), zap.String("node", w.Node), zap.String("request", w.ID),
-			zap.String("state", string(w.State)), zap.String("reason", string(w.Reason)), zap.Duration("waited", waited(w)))
+			zap.String("state", string(w.State)), zap.String("reason", string(w.Reason)), zap.Duration("waited", timeInQueue(w)))
 	}
 	for _, r := range ev.Lost {
 		c.cfg.Log.Warn("the outcome of an execution is unknown: a person must resolve it", zap.Stringer("key", r.Name), zap.String("node", r.Node), zap.String("attempt", r.Attempt))
@@ -75,5 +75,5 @@ func (c *Core) CountStaleEffect(s scope.Scope) {
 	c.metrics.stale.WithLabelValues(string(s.Kind()), "effect-not-confirmed").Inc()
 }
 
-// waited is how long a request was in the queues.
-func waited(w waitqueue.Waiter) time.Duration { return max(w.EndedAt.Sub(w.EnqueuedAt), 0) }
+// timeInQueue is how long a request was in the queues.
+func timeInQueue(w waitqueue.Waiter) time.Duration { return max(w.EndedAt.Sub(w.EnqueuedAt), 0) }

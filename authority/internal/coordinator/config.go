@@ -48,30 +48,30 @@ type Engine interface {
 
 // Config of a Core. A field is needed unless its comment says what nil means.
 type Config struct {
-	Store      store.Store
-	Engine     Engine
-	Roster     *connections.Roster
-	Moved      func([]decide.Moved) // tells the nodes of these sessions; must not block
-	Policies   Policies
-	Sealer     decide.Sealer
-	Clock      clock.Clock
-	Log        *zap.Logger
-	Metrics    prometheus.Registerer // nil: no metric is exported
-	Issuer     Issuer                // nil: nodes cannot enrol here
-	NewID      func() string         // returns a new ULID; nil: a random one
-	NodeGrants *access.Nodes         // nil: a node may acquire in all of its tenants
-	Quotas     *quota.Limiter        // nil: none
+	Store       store.Store
+	Engine      Engine
+	Connections *connections.Roster
+	NotifyMoved func([]decide.Moved) // notifies the nodes of these sessions; must not block
+	Policies    Policies
+	Sealer      decide.Sealer
+	Clock       clock.Clock
+	Log         *zap.Logger
+	Metrics     prometheus.Registerer // nil: no metric is exported
+	Issuer      Issuer                // nil: nodes cannot enrol here
+	NewID       func() string         // returns a new ULID; nil: a random one
+	NodeGrants  *access.Nodes         // nil: a node may acquire in all of its tenants
+	Quotas      *quota.Limiter        // nil: none
 	// Serial makes SettleLater block. It is for an engine that is not safe for concurrent use.
 	Serial bool
 
 	MaxTTL     time.Duration // of any session
 	LockDelay  time.Duration
-	SweepGrace time.Duration // an expired lease that nobody asks for is ended after it
+	SweepGrace time.Duration // an expired lease that nobody requests is ended after it
 	Retention  store.Retention
 
-	Replica     string // the name of this one, for people
+	Replica     string // the name of this replica, for display
 	Incarnation string
-	StoreKind   string // for people
+	StoreKind   string // for display
 	Software    string
 }
 

@@ -20,7 +20,7 @@ const MaxRows = 10000
 type Core struct {
 	cfg     Config
 	metrics *metrics
-	wakers  wakers
+	wakers  wakeRegistry
 
 	auditLog *audit.Log
 	refusals *refusals.Recorder
@@ -41,8 +41,8 @@ func (c *Core) Config() Config { return c.cfg }
 // tenant which the caller cannot see. The caller cannot tell the two apart.
 var ErrNotFound = errors.New("not found")
 
-// Malformed reports whether err is a fault of the request, which a retry cannot cure.
-func Malformed(err error) bool { return input.IsError(err) || errors.Is(err, ErrNotFound) }
+// IsMalformed reports whether err is a fault of the request, which a retry cannot cure.
+func IsMalformed(err error) bool { return input.IsError(err) || errors.Is(err, ErrNotFound) }
 
 // KeyPolicy returns how the operation of a key treats its keys.
 func (c *Core) KeyPolicy(n idempotency.Name) idempotency.Policy {

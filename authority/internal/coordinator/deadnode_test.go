@@ -76,7 +76,7 @@ func newBench(t *testing.T, s store.Store) *bench {
 		OnCommit: func([]decide.Command, decide.Outcome) { b.commits.Add(1) },
 	})
 	b.core = coordinator.New(coordinator.Config{
-		Store: s, Engine: b.engine, Roster: connections.New(time.Second, prometheus.NewRegistry()), Moved: func([]decide.Moved) {},
+		Store: s, Engine: b.engine, Connections: connections.New(time.Second, prometheus.NewRegistry()), NotifyMoved: func([]decide.Moved) {},
 		Policies: policies{}, Sealer: sealer, Clock: clock.System(), Log: zap.NewNop(), Metrics: prometheus.NewRegistry(),
 		MaxTTL: time.Minute, LockDelay: lockDelay,
 	})

@@ -12,21 +12,21 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// Parting is what the end of a node's session leaves to wait for.
+// Parting describes the leases that still drain after a node's session has ended.
 type Parting struct {
 	Leases   int           // of the node, which drain
 	SilentIn time.Duration // when the last of them can be granted to others
 }
 
 // EndSession ends the node's session, if it has one, and lets its leases drain. The
-// sweeper does what is left when this replica dies on the way.
+// sweeper does what is left when this replica dies in between.
 func (c *Core) EndSession(ctx context.Context, r lease.RevokeRequest) (Parting, error) {
 	a, _, err := c.Do(ctx, decide.Command{Action: decide.Revoke(r)})
 	if err != nil {
 		return Parting{}, fmt.Errorf("end session: %w", err)
 	}
-	if s := a.Session; s != nil { // it looks, is refused, and stops, on whichever replica it is
-		c.cfg.Moved([]decide.Moved{{Session: s.ID, Node: s.Node, Version: s.Version(c.cfg.Engine.History().Generation)}})
+	if s := a.Session; s != nil { // the sidecar fetches its set, is rejected and stops, whichever replica it uses
+		c.cfg.NotifyMoved([]decide.Moved{{Session: s.ID, Node: s.Node, Version: s.Version(c.cfg.Engine.History().Generation)}})
 	}
 	held, err := c.cfg.Store.Leases(ctx, store.LeaseFilter{Node: r.Node})
 	if err != nil {

@@ -16,12 +16,12 @@ type Finding struct {
 	Resolutions []lease.Resolution
 	Reopen      bool
 	Seen        string   // of the whole, with Reopen
-	Without     []string // silent nodes that a person does not wait for, with Reopen
+	Without     []string // silent nodes that an operator does not wait for, with Reopen
 	Reason      string   // for Without
 }
 
-// AddSilent adds what a reopening depends on after a cut of the history.
-func (c *Core) AddSilent(ctx context.Context, s scope.Scope, r *lease.ResolveRequest) error {
+// AddSilentNodes adds to a reopening the nodes that have not reported since a data loss.
+func (c *Core) AddSilentNodes(ctx context.Context, s scope.Scope, r *lease.ResolveRequest) error {
 	if !r.Reopen {
 		return nil
 	}
@@ -30,20 +30,20 @@ func (c *Core) AddSilent(ctx context.Context, s scope.Scope, r *lease.ResolveReq
 		return err
 	}
 	r.ForgottenAt = view.Record.ForgottenAt
-	r.Silent, err = c.Silent(ctx, view.Record)
+	r.Silent, err = c.SilentNodes(ctx, view.Record)
 	return err
 }
 
 // Left is what a scope's former holders left behind.
 type Left struct {
 	Record    lease.Record
-	Holder    *lease.Lease // who has it now, the reconciler for example
+	Holder    *lease.Lease // its present holder, for example the reconciler
 	Unsettled []lease.Lease
 	Effects   []lease.Evidence // open and unknown ones of Unsettled first
-	Silent    []string         // nodes that have not said what they left since the history was cut
+	Silent    []string         // nodes that have not reported what they left since a data loss
 }
 
-// Complete reports whether every node has told all that it left.
+// Complete reports whether every node has reported all that it left.
 func (l Left) Complete() bool {
 	return len(l.Silent) == 0 && !slices.ContainsFunc(l.Unsettled, func(u lease.Lease) bool { return !u.Accounted && !u.Confirm })
 }
@@ -61,7 +61,7 @@ func (c *Core) Left(ctx context.Context, view store.ScopeView) (Left, error) {
 	if l.Effects, err = c.cfg.Store.Effects(ctx, view.Record.Scope, input.MaxEffects); err != nil {
 		return Left{}, fmt.Errorf("read effects: %w", err)
 	}
-	if l.Silent, err = c.Silent(ctx, l.Record); err != nil {
+	if l.Silent, err = c.SilentNodes(ctx, l.Record); err != nil {
 		return Left{}, err
 	}
 	return l, nil

@@ -21,20 +21,20 @@ func TestFiltersAreTheSameOverEveryStore(t *testing.T) {
 			s := open()
 			t.Cleanup(func() { s.Close() })
 			c := operator.New(newBench(t, s).core)
-			ask := func(node, operation, kind string) []error {
+			request := func(node, operation, kind string) []error {
 				_, leases := c.Leases(t.Context(), p, operator.LeaseQuery{Node: node})
 				_, waiters := c.Waiters(t.Context(), p, operator.WaiterQuery{Node: node})
 				_, effects := c.Effects(t.Context(), p, operator.EffectQuery{Node: node})
 				_, keys := c.Keys(t.Context(), p, operator.KeyQuery{Operation: operation})
-				_, promises := c.Reservations(t.Context(), p, operator.PromiseQuery{Kind: reservation.Kind(kind)})
-				return []error{leases, waiters, effects, keys, promises}
+				_, reservations := c.Reservations(t.Context(), p, operator.PromiseQuery{Kind: reservation.Kind(kind)})
+				return []error{leases, waiters, effects, keys, reservations}
 			}
 			for _, bad := range []string{"\x00", "a\x00b", "\xff", "a\nb"} {
-				for i, err := range ask(bad, bad, bad) {
+				for i, err := range request(bad, bad, bad) {
 					require.True(t, input.IsError(err), "%d %q: %v", i, bad, err)
 				}
 			}
-			for i, err := range ask("node-a", "d\u00e9ploy 'x' %_\\", "freeze") {
+			for i, err := range request("node-a", "d\u00e9ploy 'x' %_\\", "freeze") {
 				require.NoError(t, err, i)
 			}
 		})

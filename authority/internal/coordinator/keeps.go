@@ -15,8 +15,8 @@ func newKeepCounter(f promauto.Factory) *prometheus.CounterVec {
 	}, []string{"scope_kind", "result"})
 }
 
-// noteKeeps counts and logs the releases that asked for a keep, and counts the keeps that have ended.
-func (c *Core) noteKeeps(ev decide.Events) {
+// recordKeeps counts and logs the releases that asked for a keep, and counts the keeps that have ended.
+func (c *Core) recordKeeps(ev decide.Events) {
 	for _, each := range ev.Answers {
 		s, a := each.Action.Scope, &each.Result.Answer
 		switch {

@@ -61,13 +61,13 @@ func newMetrics(r prometheus.Registerer) *metrics {
 		defects: one("concurrency_rule_defects_total", "Changes refused by the consistency check of the authority. Above 0 is a defect."),
 	}
 	if r != nil {
-		m.start()
+		m.initSeriesAtZero()
 	}
 	return m
 }
 
-// start makes series begin at 0. An alert on the rise of a series misses the event that creates it.
-func (m *metrics) start() {
+// initSeriesAtZero makes series begin at 0. An alert on the rise of a series misses the event that creates it.
+func (m *metrics) initSeriesAtZero() {
 	for _, k := range scope.Kinds() {
 		kind := string(k)
 		for _, h := range lease.HolderKinds() {
@@ -84,42 +84,42 @@ func (m *metrics) start() {
 	}
 }
 
-func (m *metrics) count(ev decide.Events) {
+func (m *metrics) countEvents(ev decide.Events) {
 	for _, a := range ev.Answers {
 		if a.Result.Key.Code == idempotency.Conflict {
 			m.keyConflicts.Inc()
 		}
-		m.command(a.Action, &a.Result.Answer)
+		m.countCommand(a.Action, &a.Result.Answer)
 	}
 	m.keysLost.Add(float64(len(ev.Lost)))
 	for _, w := range ev.Served {
-		m.served(w)
+		m.countDequeued(w)
 	}
 	for _, p := range ev.Passed {
 		m.passed.WithLabelValues(string(p.Waiter.Asks[0].Scope.Kind())).Inc()
 	}
 	for _, l := range ev.Ended {
-		if l.EndReason == lease.Expired && l.Holder.Kind != lease.HolderPerson { // a person has no session
+		if l.EndReason == lease.Expired && l.Holder.Kind != lease.HolderPerson { // an operator has no session
 			m.expired.WithLabelValues(string(l.Scope.Kind()), string(l.Holder.Kind)).Inc()
 		}
 	}
 }
 
-// served counts the outcome of a request that was counted as queued before.
-func (m *metrics) served(w waitqueue.Waiter) {
+// countDequeued counts the outcome of a request that was counted as queued before.
+func (m *metrics) countDequeued(w waitqueue.Waiter) {
 	kind, holder := string(w.Asks[0].Scope.Kind()), string(w.Holder.Kind)
 	end, result := string(w.State), string(lease.Acquired)
 	if w.State != waitqueue.Granted {
 		end = cmp.Or(string(w.Reason), end)
 		result = string(lease.Rejected) + ":" + end
 	}
-	m.wait.WithLabelValues(kind, end, holder).Observe(waited(w).Seconds())
+	m.wait.WithLabelValues(kind, end, holder).Observe(timeInQueue(w).Seconds())
 	m.acquire.WithLabelValues(kind, result, holder).Inc()
 }
 
-// foundHeld reports whether a request met a holder, or other requests that go first. A scope that
+// isContention reports whether a request met a holder, or other requests that go first. A scope that
 // is closed, or that nobody is granted for a while, is not held.
-func foundHeld(a *lease.Answer) bool {
+func isContention(a *lease.Answer) bool {
 	switch a.Reason {
 	case lease.NoReason, lease.ScopeCleaning:
 		return a.Code == lease.Busy || a.Code == lease.Queued
@@ -130,7 +130,7 @@ func foundHeld(a *lease.Answer) bool {
 	}
 }
 
-func (m *metrics) command(a *decide.Action, answer *lease.Answer) {
+func (m *metrics) countCommand(a *decide.Action, answer *lease.Answer) {
 	kind, result := string(a.Scope.Kind()), string(answer.Code)
 	if answer.Reason != lease.NoReason {
 		result += ":" + string(answer.Reason)
@@ -138,7 +138,7 @@ func (m *metrics) command(a *decide.Action, answer *lease.Answer) {
 	switch a.Verb {
 	case decide.VerbAcquire:
 		m.acquire.WithLabelValues(kind, result, string(a.Holder)).Inc()
-		if foundHeld(answer) {
+		if isContention(answer) {
 			m.contention.WithLabelValues(kind, string(a.Holder)).Inc()
 		}
 		if answer.Reason == lease.VersionConflict {

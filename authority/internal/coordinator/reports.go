@@ -11,26 +11,26 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// Reporter is a node that may have held what the store has forgotten.
+// Reporter is a node that may have held leases that the store has lost.
 type Reporter struct {
 	lease.Session
 	Transient  bool      // its node serves one job, and is deleted after its session
-	reportedAt time.Time // when it said last which of its effects have no outcome
+	reportedAt time.Time // when it last reported which of its effects have no outcome
 }
 
-// silentFor is how long a node can have been away when the stored history ended, and still be
+// maxAwaitedSilence is how long a node can have been away when the stored history ended, and still be
 // waited for. Sidecars remember their leases for as long.
-const silentFor = 7 * 24 * time.Hour
+const maxAwaitedSilence = 7 * 24 * time.Hour
 
-// reported reports whether the node has said what it left in the scope. Only what it says when
-// nothing runs any more under a lease that the store has lost is final.
-func (w Reporter) reported(r lease.Record, longest time.Duration) bool {
+// hasReported reports whether the node has reported what it left in the scope. A report is final
+// only if it was made when nothing could run any more under a lease that the store has lost.
+func (w Reporter) hasReported(r lease.Record, longest time.Duration) bool {
 	return access.NodeOf(w.Tenants, r.Scope.Tenant()) && !w.reportedAt.IsZero() && !w.reportedAt.Before(r.ForgottenAt.Add(longest))
 }
 
-// Awaited lists the nodes that must still report what they left in the scope. A restored
-// history can have ended long before the cut was noticed: its last session shows when.
-func Awaited(all []Reporter, r lease.Record, longest time.Duration) []Reporter {
+// AwaitedReporters lists the nodes that must still report what they left in the scope. A restored
+// history can have ended long before the data loss was noticed: its last session shows when.
+func AwaitedReporters(all []Reporter, r lease.Record, longest time.Duration) []Reporter {
 	var last time.Time
 	for _, w := range all {
 		if !w.ExpiresAt.After(r.ForgottenAt) && w.ExpiresAt.After(last) {
@@ -39,20 +39,20 @@ func Awaited(all []Reporter, r lease.Record, longest time.Duration) []Reporter {
 	}
 	return slices.DeleteFunc(slices.Clone(all), func(w Reporter) bool {
 		there := w.End == lease.SessionOpen || (!r.ForgottenAt.IsZero() && !w.EndedAt.Before(r.ForgottenAt))
-		there = there && !w.ExpiresAt.Before(last.Add(-silentFor))
-		return !r.Forgotten || !access.NodeOf(w.Tenants, r.Scope.Tenant()) || !there || w.reported(r, longest)
+		there = there && !w.ExpiresAt.Before(last.Add(-maxAwaitedSilence))
+		return !r.Forgotten || !access.NodeOf(w.Tenants, r.Scope.Tenant()) || !there || w.hasReported(r, longest)
 	})
 }
 
 // AllReported reports whether no report on the scope is missing. Without any report, nobody has
 // said that nothing was left.
 func AllReported(all []Reporter, r lease.Record, longest time.Duration) bool {
-	some := slices.ContainsFunc(all, func(w Reporter) bool { return w.reported(r, longest) })
-	return some && len(Awaited(all, r, longest)) == 0
+	some := slices.ContainsFunc(all, func(w Reporter) bool { return w.hasReported(r, longest) })
+	return some && len(AwaitedReporters(all, r, longest)) == 0
 }
 
-// Reporters are the nodes that had a session when the history was cut, or had one since. One
-// that a person has removed is not waited for.
+// Reporters lists the nodes that had a session at the time of a data loss, or had one since. One
+// that an operator has removed is not waited for.
 func (c *Core) Reporters(ctx context.Context, since time.Time) ([]Reporter, error) {
 	sessions, err := c.cfg.Store.SessionsSince(ctx, since)
 	if err != nil {
@@ -62,7 +62,7 @@ func (c *Core) Reporters(ctx context.Context, since time.Time) ([]Reporter, erro
 	if err != nil {
 		return nil, fmt.Errorf("list nodes: %w", err)
 	}
-	of := Standings(known)
+	of := NodesByKey(known)
 	out := make([]Reporter, 0, len(sessions))
 	for _, s := range sessions {
 		if n := of[store.NodeKey(s.Node, s.Tenants)]; n.State != store.NodeRemoved {
@@ -72,11 +72,11 @@ func (c *Core) Reporters(ctx context.Context, since time.Time) ([]Reporter, erro
 	return out, nil
 }
 
-// Longest is how long a lease can run that the store has lost.
-func (c *Core) Longest() time.Duration { return c.cfg.Engine.History().Longest }
+// LongestLostLease is how long a lease can run that the store has lost.
+func (c *Core) LongestLostLease() time.Duration { return c.cfg.Engine.History().Longest }
 
-// Silent names the nodes that must still report what they left in a scope.
-func (c *Core) Silent(ctx context.Context, r lease.Record) ([]string, error) {
+// SilentNodes names the nodes that must still report what they left in a scope.
+func (c *Core) SilentNodes(ctx context.Context, r lease.Record) ([]string, error) {
 	if !r.Forgotten {
 		return nil, nil
 	}
@@ -85,15 +85,15 @@ func (c *Core) Silent(ctx context.Context, r lease.Record) ([]string, error) {
 		return nil, err
 	}
 	var out []string
-	for _, w := range Awaited(all, r, c.Longest()) {
+	for _, w := range AwaitedReporters(all, r, c.LongestLostLease()) {
 		out = append(out, w.Node)
 	}
 	slices.Sort(out)
 	return slices.Compact(out), nil
 }
 
-// Standings are what is known of nodes beside their sessions, by key.
-func Standings(known []store.Node) map[string]store.Node {
+// NodesByKey indexes node records by store.NodeKey.
+func NodesByKey(known []store.Node) map[string]store.Node {
 	out := make(map[string]store.Node, len(known))
 	for _, n := range known {
 		out[store.NodeKey(n.Name, n.Tenants)] = n

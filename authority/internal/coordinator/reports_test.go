@@ -44,7 +44,7 @@ func TestFC51_WhoseReportIsWaitedFor(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var names []string
-			for _, w := range Awaited(test.all, r, longest) {
+			for _, w := range AwaitedReporters(test.all, r, longest) {
 				names = append(names, w.Node)
 			}
 			require.Equal(t, test.awaited, names)

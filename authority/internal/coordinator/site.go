@@ -9,7 +9,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// Scope reads a scope as it counts: a take-over closes it without a word in its record (S10).
+// Scope reads a scope in its effective state: a takeover closes it without changing its record
+// (S10).
 func (c *Core) Scope(ctx context.Context, s scope.Scope) (store.ScopeView, error) {
 	view, err := c.cfg.Store.Scope(ctx, s)
 	if err != nil {
@@ -25,9 +26,9 @@ func (c *Core) Scope(ctx context.Context, s scope.Scope) (store.ScopeView, error
 	return view, nil
 }
 
-// Owns fails with a *domain.RefusedError that names the owner of another site's scope. Check the
+// CheckOwnedHere fails with a *domain.RefusedError that names the owner of another site's scope. Check the
 // rights of the caller first.
-func (c *Core) Owns(s scope.Scope) error {
+func (c *Core) CheckOwnedHere(s scope.Scope) error {
 	return SiteError(c.Facts(c.cfg.Engine.StoreNow()).Elsewhere(s))
 }
 

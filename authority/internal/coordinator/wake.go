@@ -16,17 +16,17 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// interestLasts is the time after which a node is no longer woken. Reconcilers and cleaners
+// interestTTL is the time after which a node is no longer woken. Reconcilers and cleaners
 // ask for work more often than that.
-const interestLasts = 10 * time.Minute
+const interestTTL = 10 * time.Minute
 
-// wakers remembers which connected nodes look after blocked scopes, and what
-// they were woken for. Each replica has its own: nothing depends on a wake.
-type wakers struct {
+// wakeRegistry records which connected nodes handle blocked scopes, and what they were woken for.
+// Each replica has its own: nothing depends on a wake-up.
+type wakeRegistry struct {
 	mu       sync.Mutex
 	interest map[wakeKey]interest
 	// The blocked scopes of the last walk over all closed ones, and of the walk in progress.
-	told, still map[scope.ID]bool
+	notified, stillBlocked map[scope.ID]bool
 }
 
 // wakeKey is a node, and the purpose for which it asks for blocked scopes.
@@ -36,7 +36,7 @@ type wakeKey struct {
 	purpose lease.Purpose // reconcile or clean
 }
 
-func (e wakeKey) who() connections.Node {
+func (e wakeKey) toNode() connections.Node {
 	return connections.Node{Name: e.node, Tenants: strings.Split(e.tenants, ",")}
 }
 
@@ -45,16 +45,16 @@ type interest struct {
 	until boottime.Instant
 }
 
-// Interested notes that a node looks after blocked scopes. What of them is
-// its business is what it got as an answer too.
-func (c *Core) Interested(n connections.Node, purpose lease.Purpose, wants func(scope.Scope) bool) {
+// RegisterInterest records that a node handles the blocked scopes that wants accepts, so that Wake
+// notifies it of new ones. These are the scopes that its request has listed too.
+func (c *Core) RegisterInterest(n connections.Node, purpose lease.Purpose, wants func(scope.Scope) bool) {
 	w := &c.wakers
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.interest == nil {
 		w.interest = map[wakeKey]interest{}
 	}
-	w.interest[wakeKey{n.Name, strings.Join(n.Tenants, ","), purpose}] = interest{wants: wants, until: c.cfg.Clock.Boot().Add(interestLasts)}
+	w.interest[wakeKey{n.Name, strings.Join(n.Tenants, ","), purpose}] = interest{wants: wants, until: c.cfg.Clock.Boot().Add(interestTTL)}
 }
 
 // Cleaners lists the nodes that have a reset hook for a scope and have asked
@@ -73,12 +73,12 @@ func (c *Core) Cleaners(s scope.Scope) []string {
 	return out
 }
 
-// toWake lists, by who asked, the newly blocked scopes that it looks after.
-func (w *wakers) toWake(closed []lease.Record, last bool, now boottime.Instant) map[wakeKey][]string {
+// collectWakeups lists, by node, the newly blocked scopes that it handles.
+func (w *wakeRegistry) collectWakeups(closed []lease.Record, last bool, now boottime.Instant) map[wakeKey][]string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.still == nil {
-		w.still = make(map[scope.ID]bool, len(closed))
+	if w.stillBlocked == nil {
+		w.stillBlocked = make(map[scope.ID]bool, len(closed))
 	}
 	out := map[wakeKey][]string{}
 	for _, r := range closed {
@@ -86,8 +86,8 @@ func (w *wakers) toWake(closed []lease.Record, last bool, now boottime.Instant) 
 			continue
 		}
 		id := r.Scope.ID()
-		w.still[id] = true
-		if w.told[id] {
+		w.stillBlocked[id] = true
+		if w.notified[id] {
 			continue
 		}
 		for e, i := range w.interest {
@@ -98,19 +98,19 @@ func (w *wakers) toWake(closed []lease.Record, last bool, now boottime.Instant) 
 		}
 	}
 	if last {
-		w.told, w.still = w.still, nil
+		w.notified, w.stillBlocked = w.stillBlocked, nil
 	}
 	return out
 }
 
-// Wake wakes the nodes that look after those closed scopes that have become blocked since the
+// Wake wakes the nodes that handle those closed scopes that have become blocked since the
 // last walk. closed is one page of a walk over all closed scopes, and last says that it ends the walk.
 func (c *Core) Wake(closed []lease.Record, last bool) {
-	due := c.wakers.toWake(closed, last, c.cfg.Clock.Boot())
+	due := c.wakers.collectWakeups(closed, last, c.cfg.Clock.Boot())
 	byNode := func(a, b wakeKey) int { return cmp.Or(cmp.Compare(a.node, b.node), cmp.Compare(a.tenants, b.tenants)) }
 	for _, e := range slices.SortedFunc(maps.Keys(due), byNode) {
 		scopes := due[e]
 		c.cfg.Log.Info("waking a reconciler", zap.String("node", e.node), zap.Strings("scopes", scopes))
-		c.cfg.Roster.Wake(e.who(), scopes)
+		c.cfg.Connections.Wake(e.toNode(), scopes)
 	}
 }

@@ -121,7 +121,7 @@ func TestReplicasLearnOfEachOthersFaults(t *testing.T) {
 // listen gives the replica a feed that listens at url.
 func (b *bench) listen(url string) {
 	cfg := b.Core.Config()
-	f := notify.New(notify.Config{Notices: b.store.(*postgres.Store).Notices(url), Nudger: cfg.Roster, Clock: clock.System(), Log: cfg.Log})
+	f := notify.New(notify.Config{Notices: b.store.(*postgres.Store).Notices(url), Nudger: cfg.Connections, Clock: clock.System(), Log: cfg.Log})
 	done := make(chan struct{})
 	go func() {
 		defer close(done)

@@ -23,16 +23,16 @@ const recheckDelay = time.Second
 func (d *Doctor) inspectNodeHolds(ctx context.Context, f *facts, n *replicaNote) {
 	var connected []connections.Node
 	for _, s := range f.Sessions {
-		if who := (connections.Node{Name: s.Node, Tenants: s.Tenants}); s.End == lease.SessionOpen && d.core.Roster.Connected(who) {
+		if who := (connections.Node{Name: s.Node, Tenants: s.Tenants}); s.End == lease.SessionOpen && d.core.Connections.Connected(who) {
 			connected = append(connected, who)
 		}
 	}
 	slices.SortFunc(connected, func(a, b connections.Node) int { return strings.Compare(nodeKey(a), nodeKey(b)) })
 	targets := d.carried.pickNodesToInspect(connected)
-	reports, _ := d.core.Roster.Inspect(ctx, targets, connections.Question{})
+	reports, _ := d.core.Connections.Inspect(ctx, targets, connections.Question{})
 	disputed, doubtful, suspects := compareHolds(&f.records, reports)
 	if len(disputed) > 0 && clock.Wait(ctx, d.core.Clock, recheckDelay) == nil {
-		again, _ := d.core.Roster.Inspect(ctx, suspects, connections.Question{})
+		again, _ := d.core.Connections.Inspect(ctx, suspects, connections.Question{})
 		disputed, _, _ = compareHolds(&f.records, again)
 	}
 	d.carried.recordSuspectNodes(suspects)

@@ -210,7 +210,7 @@ func (s sidecar) Inspect(context.Context, connections.Question) (connections.Rep
 // connectOwner connects a node that owns a lease.
 func (b *bench) connectOwner(n replicatest.Node, l lease.Lease, unknown int) {
 	hold := connections.Hold{Lease: l.ID, Scope: l.Scope.String(), Epoch: l.Epoch, State: "owned", Unknown: unknown}
-	b.Core.Config().Roster.Join(connections.Node{Name: n.Node, Tenants: n.Tenants}, n.Session, sidecar{holds: []connections.Hold{hold}})
+	b.Core.Config().Connections.Join(connections.Node{Name: n.Node, Tenants: n.Tenants}, n.Session, sidecar{holds: []connections.Hold{hold}})
 }
 
 // hookedStore is a store that calls before ahead of the calls that a test disturbs.

@@ -28,12 +28,12 @@ func Assemble(cfg Config) (*engine.Engine, *coordinator.Core) {
 		Policies: cfg.Policies.Of, MaxTTL: t.MaxTTL, LockDelay: t.LockDelay, Interval: t.Interval, Aging: t.Aging, Live: t.Live(),
 		Clock: c.Clock, Sealer: c.Sealer, Incarnation: c.Incarnation, Scheduler: cfg.Scheduler, DomainMarker: cfg.Memory,
 		Log: c.Log.Named("engine"), Metrics: c.Metrics,
-		OnEvents: func(ev decide.Events) { core.Happened(ev) },
+		OnEvents: func(ev decide.Events) { core.RecordEvents(ev) },
 		OnCommit: func(commands []decide.Command, out decide.Outcome) {
 			if cfg.Committed != nil {
 				cfg.Committed(out)
 			}
-			core.Committed(commands, out)
+			core.HandleCommit(commands, out)
 		},
 	})
 	c.Engine, c.Policies, c.Serial, c.Log = e, cfg.Policies, cfg.Scheduler != nil, c.Log.Named("coordinator")

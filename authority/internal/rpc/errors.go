@@ -34,7 +34,7 @@ func ToStatus(err error) error {
 		a := lease.Answer{Code: lease.Rejected, Reason: lease.Reason(no.Reason), Detail: no.Detail, Site: no.Site}
 		return Refusal("", a, wire.ToAnswer(a, false, time.Time{}))
 	}
-	return &statusError{status.New(grpcCodeOf(err), coordinator.Public(err)), err}
+	return &statusError{status.New(grpcCodeOf(err), coordinator.PublicErrorText(err)), err}
 }
 
 // statusError is a status for the caller, and its cause for the log.

@@ -161,12 +161,12 @@ func (b *bench) assemble() {
 		Clock: b.clock, Sealer: b.sealer, MaxTTL: maxTTL, LockDelay: lockDelay, Interval: 3 * time.Second,
 		Incarnation: ulid.Make().String(), Metrics: reg, Timeout: time.Minute,
 		Policies: func(s scope.Scope) lease.Policy { return policies.Find(s).Policy },
-		OnEvents: func(ev decide.Events) { b.core.Happened(ev) },
-		OnCommit: func(cmds []decide.Command, out decide.Outcome) { b.core.Committed(cmds, out) },
+		OnEvents: func(ev decide.Events) { b.core.RecordEvents(ev) },
+		OnCommit: func(cmds []decide.Command, out decide.Outcome) { b.core.HandleCommit(cmds, out) },
 	})
 	connected := connections.New(time.Minute, reg)
 	b.core = coordinator.New(coordinator.Config{
-		Store: b.store, Engine: b.engine, Roster: connected, Moved: func(m []decide.Moved) { connected.Nudge(m) }, Sealer: b.sealer, Clock: b.clock, Log: zap.NewNop(), Metrics: reg,
+		Store: b.store, Engine: b.engine, Connections: connected, NotifyMoved: func(m []decide.Moved) { connected.Nudge(m) }, Sealer: b.sealer, Clock: b.clock, Log: zap.NewNop(), Metrics: reg,
 		Policies: fixedPolicies{policies},
 		MaxTTL:   maxTTL, LockDelay: lockDelay, SweepGrace: ttl,
 		Retention: store.Retention{Commands: 24 * time.Hour, Ended: 48 * time.Hour, Audit: 96 * time.Hour},

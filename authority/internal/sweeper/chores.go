@@ -96,7 +96,7 @@ func (c *Chores) dropRefused(ctx context.Context) error {
 		return fmt.Errorf("list refused nodes: %w", err)
 	}
 	for _, n := range refused {
-		c.cfg.Roster.Drop(connections.Node{Name: n.Name, Tenants: n.Tenants})
+		c.cfg.Connections.Drop(connections.Node{Name: n.Name, Tenants: n.Tenants})
 	}
 	return nil
 }

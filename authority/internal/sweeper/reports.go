@@ -41,7 +41,7 @@ func (c *Chores) CollectReports(ctx context.Context) error {
 	}
 	ask := c.toAsk(all, closed)
 	asked := c.cfg.Engine.StoreNow()
-	reports, _ := c.cfg.Roster.Inspect(ctx, ask, connections.Question{Effects: true, Left: true, Limit: input.MaxEffects})
+	reports, _ := c.cfg.Connections.Inspect(ctx, ask, connections.Question{Effects: true, Left: true, Limit: input.MaxEffects})
 	for _, r := range reports {
 		if err := c.takeReport(ctx, r, asked); err != nil {
 			c.cfg.Log.Warn("store what a node has left", zap.String("node", r.Node), zap.Error(err))
@@ -69,9 +69,9 @@ func (c *Chores) toAsk(all []coordinator.Reporter, closed []lease.Record) []conn
 	seen := map[string]bool{}
 	last := byTenant(closed)
 	for _, tenant := range slices.Sorted(maps.Keys(last)) {
-		for _, w := range coordinator.Awaited(all, last[tenant], c.core.Longest()) {
+		for _, w := range coordinator.AwaitedReporters(all, last[tenant], c.core.LongestLostLease()) {
 			who := connections.Node{Name: w.Node, Tenants: w.Tenants}
-			if !seen[w.ID] && w.End == lease.SessionOpen && c.cfg.Roster.Connected(who) {
+			if !seen[w.ID] && w.End == lease.SessionOpen && c.cfg.Connections.Connected(who) {
 				out = append(out, who)
 			}
 			seen[w.ID] = true
@@ -154,7 +154,7 @@ func (c *Chores) reopenSettled(ctx context.Context, closed []lease.Record, since
 	for _, r := range closed {
 		of := cutOf(r)
 		if _, known := complete[of]; !known {
-			complete[of] = coordinator.AllReported(all, r, c.core.Longest())
+			complete[of] = coordinator.AllReported(all, r, c.core.LongestLostLease())
 		}
 		if r.State == lease.Blocked && complete[of] && !owed[r.Scope] {
 			settled = append(settled, r)

@@ -47,7 +47,7 @@ func (c *Chores) awaitsJob(ctx context.Context) (bool, error) {
 			return false
 		}
 		checked[cutOf(r)] = true
-		return slices.ContainsFunc(coordinator.Awaited(all, r, c.core.Longest()), func(w coordinator.Reporter) bool { return w.Transient })
+		return slices.ContainsFunc(coordinator.AwaitedReporters(all, r, c.core.LongestLostLease()), func(w coordinator.Reporter) bool { return w.Transient })
 	}), nil
 }
 
@@ -86,6 +86,6 @@ func (c *Chores) silentJobs(ctx context.Context) ([]lease.Session, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list nodes: %w", err)
 	}
-	of := coordinator.Standings(known)
+	of := coordinator.NodesByKey(known)
 	return slices.DeleteFunc(open, func(s lease.Session) bool { return !of[store.NodeKey(s.Node, s.Tenants)].Transient() }), nil
 }

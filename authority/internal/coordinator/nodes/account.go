@@ -80,7 +80,7 @@ func (c *Coordinator) Resolve(ctx context.Context, caller Caller, r Ref, found c
 	}
 	request := lease.ResolveRequest{Ref: r.toLeaseRef(), Resolutions: found.Resolutions, Reopen: found.Reopen, Seen: found.Seen}
 	if s, err := scope.Parse(r.Scope); err == nil && access.NodeMay(caller.Node, caller.Tenants, s) == nil {
-		if err := c.core.AddSilent(ctx, s, &request); err != nil {
+		if err := c.core.AddSilentNodes(ctx, s, &request); err != nil {
 			return lease.Answer{}, false, err
 		}
 	}
@@ -96,7 +96,7 @@ func (c *Coordinator) Evidence(ctx context.Context, caller Caller, text string) 
 	if err := access.NodeMay(caller.Node, caller.Tenants, s); err != nil {
 		return coordinator.Left{}, fmt.Errorf("scope %s: %w", s, coordinator.ErrNotFound)
 	}
-	if err := c.core.Owns(s); err != nil {
+	if err := c.core.CheckOwnedHere(s); err != nil {
 		return coordinator.Left{}, err
 	}
 	view, err := c.core.Scope(ctx, s)
@@ -125,7 +125,7 @@ func (c *Coordinator) listAndWatchBlocked(ctx context.Context, caller Caller, pu
 	wants := func(s scope.Scope) bool {
 		return of(s) && access.NodeMay(caller.Node, caller.Tenants, s) == nil && c.cfg.NodeGrants.MayAcquire(caller.Node, s) == nil
 	}
-	c.core.Interested(connections.Node{Name: caller.Node, Tenants: caller.Tenants}, purpose, wants)
+	c.core.RegisterInterest(connections.Node{Name: caller.Node, Tenants: caller.Tenants}, purpose, wants)
 	var tenants []string
 	for _, tenant := range caller.Tenants {
 		tenants = append(tenants, tenant+"/*")

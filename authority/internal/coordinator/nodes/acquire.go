@@ -86,7 +86,7 @@ func (c *Coordinator) PlanAcquire(caller Caller, r Acquisition) Plan {
 	case err != nil && !errors.As(err, &invalid):
 		return errorPlan(err)
 	}
-	id, err := c.core.Identify(caller.principal(), r.CommandID, r.digests())
+	id, err := c.core.IdentifyCommand(caller.principal(), r.CommandID, r.digests())
 	if err != nil {
 		return resultPlan(coordinator.RefuseCommand(err))
 	}
@@ -222,7 +222,7 @@ func (c *Coordinator) Cancel(ctx context.Context, caller Caller, r Request, requ
 			return coordinator.Refuse(ForeignTenant, err.Error())
 		}
 	}
-	id, err := c.core.Identify(caller.principal(), r.CommandID, coordinator.Digest("cancel", []any{r.Session, request, texts}))
+	id, err := c.core.IdentifyCommand(caller.principal(), r.CommandID, coordinator.Digest("cancel", []any{r.Session, request, texts}))
 	if err != nil {
 		return coordinator.RefuseCommand(err)
 	}

@@ -110,7 +110,7 @@ func (c *Coordinator) planScopeCommand(caller Caller, r Request, text string, su
 	if err := access.NodeMay(caller.Node, caller.Tenants, s); err != nil {
 		return resultPlan(coordinator.Refuse(ForeignTenant, err.Error()))
 	}
-	id, err := c.core.Identify(caller.principal(), r.CommandID, sum)
+	id, err := c.core.IdentifyCommand(caller.principal(), r.CommandID, sum)
 	if err != nil {
 		return resultPlan(coordinator.RefuseCommand(err))
 	}

@@ -42,7 +42,7 @@ func newLimited(t *testing.T) *limited {
 	b := &limited{t: t, grants: &access.Nodes{}, quotas: quota.New(s, clock, zap.NewNop(), nil), caller: nodes.Caller{Node: "n1", Tenants: []string{"acme"}}}
 	reg := prometheus.NewRegistry()
 	e, core := replica.Assemble(replica.Config{Policies: replica.NewPolicies(policy.DefaultConfig(), timing), Retention: replica.DefaultRetention(), Core: coordinator.Config{
-		Store: s, Roster: connections.New(time.Minute, reg), Moved: func([]decide.Moved) {}, Clock: clock, Log: zap.NewNop(), Metrics: reg,
+		Store: s, Connections: connections.New(time.Minute, reg), NotifyMoved: func([]decide.Moved) {}, Clock: clock, Log: zap.NewNop(), Metrics: reg,
 		Sealer: decide.Sealer{Authority: "a", Key: epoch.ReceiptKey{1}}, Incarnation: newID(), NodeGrants: b.grants, Quotas: b.quotas,
 	}})
 	require.NoError(t, e.Start(t.Context()))

@@ -59,7 +59,7 @@ func (c *Coordinator) Register(ctx context.Context, caller Caller, r Registratio
 		c.cfg.Log.Error("node refused: a receipt was not issued by this authority", zap.String("node", caller.Node), zap.Error(err))
 		return coordinator.Refuse(ReceiptInvalid, err.Error())
 	}
-	id, err := c.core.Identify(caller.principal(), r.CommandID, coordinator.Digest("register", []any{
+	id, err := c.core.IdentifyCommand(caller.principal(), r.CommandID, coordinator.Digest("register", []any{
 		r.Nonce, r.BootID, r.LockFile, r.TTL, r.Resume, r.ResumeNonce,
 	}))
 	if err != nil {
@@ -154,7 +154,7 @@ func (c *Coordinator) endSessionAheadOfStore(ctx context.Context, b lease.Beat) 
 // Close ends the caller's session: its process closed its gates and cut its
 // connections before. What it held is settled at once.
 func (c *Coordinator) Close(ctx context.Context, caller Caller, commandID, session, nonce string) (lease.Answer, bool, error) {
-	id, err := c.core.Identify(caller.principal(), commandID, coordinator.Digest("close", session))
+	id, err := c.core.IdentifyCommand(caller.principal(), commandID, coordinator.Digest("close", session))
 	if err != nil {
 		return coordinator.RefuseCommand(err)
 	}

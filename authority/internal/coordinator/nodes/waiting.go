@@ -103,10 +103,10 @@ func explainServedFirst(first, w waitqueue.Waiter) string {
 		return "a scope was kept for its pipeline"
 	}
 	if first.Priority > w.Priority && first.EnqueuedAt.After(w.EnqueuedAt) {
-		return fmt.Sprintf("came %s later with priority %d, yours is %d", coordinator.Round(first.EnqueuedAt.Sub(w.EnqueuedAt)), first.Priority, w.Priority)
+		return fmt.Sprintf("came %s later with priority %d, yours is %d", coordinator.RoundForDisplay(first.EnqueuedAt.Sub(w.EnqueuedAt)), first.Priority, w.Priority)
 	}
 	if first.EnqueuedAt.After(w.EnqueuedAt) && !first.PlacedAt.IsZero() {
 		return "has the place of an earlier request that it replaced"
 	}
-	return fmt.Sprintf("came %s earlier", coordinator.Round(w.EnqueuedAt.Sub(first.EnqueuedAt)))
+	return fmt.Sprintf("came %s earlier", coordinator.RoundForDisplay(w.EnqueuedAt.Sub(first.EnqueuedAt)))
 }

@@ -78,7 +78,7 @@ func adviseManualReconcile(x Explanation) []string {
 		return []string{claimed + ". That claim has expired. To continue, claim the scope: " + reconcileCommandLine(x)}
 	}
 	return []string{
-		fmt.Sprintf("%s. The claim expires in %s.", claimed, coordinator.Round(h.ExpiresIn)),
+		fmt.Sprintf("%s. The claim expires in %s.", claimed, coordinator.RoundForDisplay(h.ExpiresIn)),
 		"Wait until that person has resolved the scope. To end the claim: " + forceReleaseCommandLine(x, h.Epoch, false),
 	}
 }
@@ -89,7 +89,7 @@ func adviseOwned(x Explanation) []string {
 		h.Holder, h.Node, formatTime(h.Since), h.Epoch)}
 	if u := x.Usual; u.Known() {
 		out = append(out, fmt.Sprintf("A holder usually keeps the scope for %s. The last %d took between %s and %s.",
-			coordinator.Round(u.Median), u.Of, coordinator.Round(u.Shortest), coordinator.Round(u.Longest)))
+			coordinator.RoundForDisplay(u.Median), u.Of, coordinator.RoundForDisplay(u.Shortest), coordinator.RoundForDisplay(u.Longest)))
 	}
 	if !x.HeldUntil.IsZero() {
 		out = append(out, "The lease has a limit, and ends at "+formatTime(x.HeldUntil)+" at the latest.")
@@ -123,7 +123,7 @@ func adviseExpired(x Explanation) []string {
 	out := []string{fmt.Sprintf("%s on node %s has held the scope since %s, with epoch %d, but its session has gone silent.",
 		h.Holder, h.Node, formatTime(h.Since), h.Epoch)}
 	if x.TimePause > 0 {
-		out = append(out, fmt.Sprintf("The authority is in a time pause: no lease expires for up to %s, so that holders which could not renew can do so.", coordinator.Round(x.TimePause)))
+		out = append(out, fmt.Sprintf("The authority is in a time pause: no lease expires for up to %s, so that holders which could not renew can do so.", coordinator.RoundForDisplay(x.TimePause)))
 	}
 	switch x.Policy.OnUncleanEnd {
 	case lease.FreeAfter:
@@ -141,7 +141,7 @@ func adviseDraining(x Explanation) []string {
 	return []string{
 		fmt.Sprintf("%s on node %s holds the scope with epoch %d, and its lease is ending (%s by %s: %s).",
 			h.Holder, h.Node, h.Epoch, x.Drain.Reason, x.Drain.By, x.Drain.Detail),
-		fmt.Sprintf("The scope is granted again when the holder's sidecar has stopped its requests, or in %s at the latest.", coordinator.Round(x.Drain.In)) + mayBlockWarning(x),
+		fmt.Sprintf("The scope is granted again when the holder's sidecar has stopped its requests, or in %s at the latest.", coordinator.RoundForDisplay(x.Drain.In)) + mayBlockWarning(x),
 		"To get the scope then, use a request with --wait.",
 	}
 }

@@ -146,7 +146,7 @@ func (s silentNodeCache) silentNodes(ctx context.Context, core *coordinator.Core
 	}
 	key := tenantDataLoss{rec.Scope.Tenant(), rec.ForgottenAt.UTC()}
 	if _, known := s[key]; !known {
-		if s[key], err = core.Silent(ctx, rec); err != nil {
+		if s[key], err = core.SilentNodes(ctx, rec); err != nil {
 			delete(s, key)
 		}
 	}

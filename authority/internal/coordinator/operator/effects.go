@@ -75,7 +75,7 @@ func (c *Coordinator) fetchSidecarEffects(ctx context.Context, p access.Person, 
 		}
 	}
 	limit := page.Request{Limit: q.Limit}.Within(defaultEffects, maxEffects).Limit
-	reports, missing := c.cfg.Roster.Inspect(ctx, targets, connections.Question{Effects: true, Limit: limit + 1, Scope: s.String(), State: q.State})
+	reports, missing := c.cfg.Connections.Inspect(ctx, targets, connections.Question{Effects: true, Limit: limit + 1, Scope: s.String(), State: q.State})
 	out.Unreachable = c.namesWithReplicaHint(missing, nodes)
 	for _, r := range reports {
 		if len(r.Effects) > limit {

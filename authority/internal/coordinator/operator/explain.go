@@ -82,7 +82,7 @@ func (c *Coordinator) Explain(ctx context.Context, p access.Person, text string)
 	if err != nil {
 		return Explanation{}, err
 	}
-	if err := c.core.Owns(view.Record.Scope); err != nil && len(view.Leases) == 0 {
+	if err := c.core.CheckOwnedHere(view.Record.Scope); err != nil && len(view.Leases) == 0 {
 		return Explanation{}, err
 	}
 	x := Explanation{Scope: view.Record.Scope, Epoch: view.Record.Epoch, Ordinal: view.Record.Ordinal, Reason: view.Record.Reason, State: StateFree, Queued: view.Record.Queued}
@@ -128,7 +128,7 @@ func (c *Coordinator) explainHolder(ctx context.Context, view store.ScopeView, x
 		left := l.DrainUntil.Add(x.Policy.LockDelay).Sub(f.Now)
 		x.Drain = &Drain{Reason: l.EndReason, By: l.EndedBy, Detail: l.EndDetail, In: max(left, 0)}
 	}
-	reports, _ := c.cfg.Roster.Inspect(ctx, []connections.Node{{Name: l.Node, Tenants: []string{l.Scope.Tenant()}}}, connections.Question{})
+	reports, _ := c.cfg.Connections.Inspect(ctx, []connections.Node{{Name: l.Node, Tenants: []string{l.Scope.Tenant()}}}, connections.Question{})
 	if len(reports) == 0 {
 		x.Via = c.findOtherReplica(ctx, s, x.Holder.Alive)
 	}
@@ -148,7 +148,7 @@ func (c *Coordinator) findOtherReplica(ctx context.Context, s lease.Session, ali
 	if err != nil {
 		return "" // it is only a hint
 	}
-	if connected, via := c.connectedReplica(NodeRow{Name: s.Node, Session: s, Standing: coordinator.Standings(named)[store.NodeKey(s.Node, s.Tenants)], Alive: alive}); connected && via != c.cfg.Replica {
+	if connected, via := c.connectedReplica(NodeRow{Name: s.Node, Session: s, Standing: coordinator.NodesByKey(named)[store.NodeKey(s.Node, s.Tenants)], Alive: alive}); connected && via != c.cfg.Replica {
 		return via
 	}
 	return ""

@@ -79,7 +79,7 @@ func (c *Coordinator) runOperatorDecision(ctx context.Context, p access.Person, 
 		return lease.Answer{}, false, err
 	}
 	s := view.Record.Scope
-	id, err := c.core.Identify(p.Principal(), commandID, sum)
+	id, err := c.core.IdentifyCommand(p.Principal(), commandID, sum)
 	if err != nil {
 		return coordinator.RefuseCommand(err)
 	}

@@ -125,7 +125,7 @@ func (c *Coordinator) knownNodes(ctx context.Context, p access.Person) (present,
 	for i, n := range known {
 		known[i].Reason = view.Text(n.Reason)
 	}
-	of, inSession := coordinator.Standings(known), make(map[string]bool, len(sessions))
+	of, inSession := coordinator.NodesByKey(known), make(map[string]bool, len(sessions))
 	for _, s := range sessions {
 		key, tenants := store.NodeKey(s.Node, s.Tenants), view.Tenants(s.Tenants)
 		if inSession[key] = true; len(tenants) > 0 {
@@ -148,7 +148,7 @@ func (c *Coordinator) knownNodes(ctx context.Context, p access.Person) (present,
 // has renewed since.
 func (c *Coordinator) connectedReplica(n NodeRow) (connected bool, via string) {
 	switch {
-	case c.cfg.Roster.Connected(n.toConnectionNode()):
+	case c.cfg.Connections.Connected(n.toConnectionNode()):
 		return true, c.cfg.Replica
 	case n.Alive && n.Standing.Via != "" && n.Standing.Via != c.cfg.Replica:
 		return true, n.Standing.Via

@@ -38,7 +38,7 @@ func (c *Coordinator) Preview(_ context.Context, p access.Person, r Preview) (po
 		if !p.Reads(s) {
 			return policy.Resolution{}, fmt.Errorf("scope %s: %w: you cannot see it", s, coordinator.ErrNotFound)
 		}
-		if err := c.core.Owns(s); err != nil {
+		if err := c.core.CheckOwnedHere(s); err != nil {
 			return policy.Resolution{}, err
 		}
 		wanted.Asks = append(wanted.Asks, policy.Ask{Scope: s})

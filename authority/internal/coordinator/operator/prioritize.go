@@ -40,7 +40,7 @@ func (c *Coordinator) Prioritize(ctx context.Context, p access.Person, r NewPrio
 	if err != nil {
 		return lease.Answer{}, false, err
 	}
-	id, err := c.core.Identify(p.Principal(), r.CommandID, coordinator.Digest("prioritize", []any{r.Request, r.Priority, r.Reason}))
+	id, err := c.core.IdentifyCommand(p.Principal(), r.CommandID, coordinator.Digest("prioritize", []any{r.Request, r.Priority, r.Reason}))
 	if err != nil {
 		return coordinator.RefuseCommand(err)
 	}

@@ -27,7 +27,7 @@ func (c *Coordinator) Evidence(ctx context.Context, p access.Person, text string
 	}
 	if site := c.siteState(view.Record); site.Elsewhere != "" {
 		if left.Holder == nil && len(left.Unsettled) == 0 {
-			return coordinator.Left{}, c.core.Owns(view.Record.Scope)
+			return coordinator.Left{}, c.core.CheckOwnedHere(view.Record.Scope)
 		}
 		left.Record.Reason = site.Elsewhere + ", and this is what was left here"
 	}
@@ -95,7 +95,7 @@ func (c *Coordinator) Resolve(ctx context.Context, p access.Person, commandID, t
 	request := lease.ResolveRequest{
 		Actor: p.Principal(), Resolutions: found.Resolutions, Reopen: found.Reopen, Seen: found.Seen, Without: found.Without, Reason: found.Reason,
 	}
-	if err := c.core.AddSilent(ctx, view.Record.Scope, &request); err != nil {
+	if err := c.core.AddSilentNodes(ctx, view.Record.Scope, &request); err != nil {
 		return lease.Answer{}, false, err
 	}
 	sum := coordinator.Digest("resolve", []any{text, found})

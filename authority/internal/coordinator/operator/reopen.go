@@ -93,7 +93,7 @@ func (c *Coordinator) buildReopenCommand(ctx context.Context, p access.Person, r
 	if err := p.MayOn(access.ForceRelease, s.String()); err != nil {
 		return cmd, lease.Answer{Code: lease.Rejected, Reason: Denied, Detail: err.Error()}, nil
 	}
-	id, err := c.core.Identify(p.Principal(), r.CommandID, coordinator.Digest("reopen", []any{s, one.Epoch, one.Resolutions, r.Seen, r.Without}))
+	id, err := c.core.IdentifyCommand(p.Principal(), r.CommandID, coordinator.Digest("reopen", []any{s, one.Epoch, one.Resolutions, r.Seen, r.Without}))
 	if err != nil {
 		refusal, _, err = coordinator.RefuseCommand(err)
 		return cmd, refusal, err

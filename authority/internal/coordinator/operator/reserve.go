@@ -224,7 +224,7 @@ func canonicalPattern(text string) string {
 }
 
 func (c *Coordinator) runReservationCommand(ctx context.Context, p access.Person, commandID string, sum coordinator.Digests, action decide.Action) (lease.Answer, bool, error) {
-	id, err := c.core.Identify(p.Principal(), commandID, sum)
+	id, err := c.core.IdentifyCommand(p.Principal(), commandID, sum)
 	if err != nil {
 		return coordinator.RefuseCommand(err)
 	}

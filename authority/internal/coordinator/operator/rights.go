@@ -58,7 +58,7 @@ func (c *Coordinator) loadScopeWithRole(ctx context.Context, p access.Person, ro
 			return store.ScopeView{}, err
 		}
 		if len(reservations) == 0 {
-			return store.ScopeView{}, cmp.Or(c.core.Owns(s), notFound)
+			return store.ScopeView{}, cmp.Or(c.core.CheckOwnedHere(s), notFound)
 		}
 	}
 	return view, nil

@@ -43,7 +43,7 @@ func newGuarded(t *testing.T) guarded {
 	log, logs := observer.New(zap.WarnLevel)
 	policies := replica.NewPolicies(policy.Config{Rules: []policy.Rule{{Match: "acme/device:*", ForceReleasePeople: 2}}}, timing)
 	e, core := replica.Assemble(replica.Config{Policies: policies, Retention: replica.DefaultRetention(), Core: coordinator.Config{
-		Store: s, Roster: connections.New(time.Minute, reg), Moved: func([]decide.Moved) {}, Clock: clock, Log: zap.New(log), Metrics: reg,
+		Store: s, Connections: connections.New(time.Minute, reg), NotifyMoved: func([]decide.Moved) {}, Clock: clock, Log: zap.New(log), Metrics: reg,
 		Sealer: decide.Sealer{Authority: "a", Key: epoch.ReceiptKey{1}}, Incarnation: commandID(),
 	}})
 	require.NoError(t, e.Start(t.Context()))

@@ -97,7 +97,7 @@ func (c *Coordinator) CallsOf(ctx context.Context, l lease.Lease) (Calls, error)
 	asking, cancel := context.WithTimeout(ctx, sidecarQueryTimeout)
 	defer cancel()
 	who := []connections.Node{{Name: l.Node, Tenants: []string{l.Scope.Tenant()}}}
-	if reports, _ := c.cfg.Roster.Inspect(asking, who, connections.Question{Effects: true, Limit: situationCalls, Scope: l.Scope.String()}); len(reports) > 0 {
+	if reports, _ := c.cfg.Connections.Inspect(asking, who, connections.Question{Effects: true, Limit: situationCalls, Scope: l.Scope.String()}); len(reports) > 0 {
 		calls := groupCallsByState(l, reports[0].Effects)
 		calls.Asked = true
 		return calls, nil

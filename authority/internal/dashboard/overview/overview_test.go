@@ -58,7 +58,7 @@ func setup(t *testing.T) *bench {
 	b.store = &counted{Store: memory.New(memory.Config{Now: b.clock.Now}).Open(memory.Options{MaxTTL: timing.MaxTTL + timing.LockDelay})}
 	e, core := replica.Assemble(replica.Config{
 		Policies: replica.NewPolicies(policy.DefaultConfig(), timing), Retention: replica.DefaultRetention(),
-		Core: coordinator.Config{Store: b.store, Roster: connections.NewSerial(), Moved: func([]decide.Moved) {}, Clock: b.clock, Log: zap.NewNop(), Incarnation: "one"},
+		Core: coordinator.Config{Store: b.store, Connections: connections.NewSerial(), NotifyMoved: func([]decide.Moved) {}, Clock: b.clock, Log: zap.NewNop(), Incarnation: "one"},
 	})
 	require.NoError(t, e.Start(t.Context()))
 	t.Cleanup(e.Close)

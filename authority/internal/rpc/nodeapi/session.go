@@ -252,7 +252,7 @@ func toFault(err error) *pb.DownFrame_Fault {
 	if errors.As(err, &outdated) {
 		reason = lease.UpgradeNeeded
 	}
-	malformed := reason != lease.NoReason || coordinator.Malformed(err)
+	malformed := reason != lease.NoReason || coordinator.IsMalformed(err)
 	if errors.Is(err, domaincache.ErrWaits) {
 		reason = lease.SiteWaits
 	}
@@ -261,7 +261,7 @@ func toFault(err error) *pb.DownFrame_Fault {
 	}
 	return &pb.DownFrame_Fault{Fault: &pb.Fault{
 		RetryAfter:     wait,
-		Message:        coordinator.Public(err),
+		Message:        coordinator.PublicErrorText(err),
 		Reason:         string(reason),
 		Malformed:      malformed,
 		OutcomeUnknown: errors.Is(err, store.ErrOutcomeUnknown) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled),

@@ -98,12 +98,12 @@ func toStreamStatus(err error) error {
 	case errors.Is(err, nodes.ErrCertificateExpired):
 		return status.Error(codes.PermissionDenied, err.Error())
 	case errors.Is(err, errStopping), errors.Is(err, context.Canceled):
-		return status.Error(codes.Unavailable, coordinator.Public(err))
+		return status.Error(codes.Unavailable, coordinator.PublicErrorText(err))
 	}
 	if _, ok := status.FromError(err); ok {
 		return err
 	}
-	return status.Error(codes.Unknown, coordinator.Public(err))
+	return status.Error(codes.Unknown, coordinator.PublicErrorText(err))
 }
 
 // tryAdmitRequest counts a request as in flight, unless the stream is finishing.

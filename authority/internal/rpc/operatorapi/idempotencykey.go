@@ -89,7 +89,7 @@ func resolveCommandID(ctx context.Context, given string) (string, error) {
 	case key != "" && given != "":
 		return "", rpc.ToStatus(&input.Error{Field: "command_id", Value: given, Problem: "must be absent when the header " + idempotency.Header + " is given"})
 	case key != "":
-		return coordinator.KeyCommand(key), nil
+		return coordinator.KeyCommandID(key), nil
 	case given != "":
 		return given, nil
 	}

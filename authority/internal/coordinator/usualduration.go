@@ -9,10 +9,10 @@ import (
 
 // What counts as usual, and as overdue.
 const (
-	UsualOf      = 20          // the latest leases of a scope
-	usualFrom    = 3           // released ones among them, at least
-	overdueAfter = 3           // times the usual duration
-	OverdueFrom  = time.Minute // no shorter lease is overdue
+	UsualOf         = 20          // the latest leases of a scope
+	minUsualSamples = 3           // released ones among them, at least
+	overdueFactor   = 3           // times the usual duration
+	OverdueFrom     = time.Minute // no shorter lease is overdue
 )
 
 // Usual is how long the holders of a scope keep it. The zero value says that nobody knows yet.
@@ -22,7 +22,7 @@ type Usual struct {
 	Of                int // leases that it is taken from
 }
 
-// UsualDuration takes the latest leases of a scope, the newest first. It counts only work that its
+// UsualDuration is computed from the latest leases of a scope, the newest first. It counts only work that its
 // holder has released, because every other end says nothing about how long the work takes.
 func UsualDuration(latest []lease.Lease) Usual {
 	var spans []time.Duration
@@ -32,7 +32,7 @@ func UsualDuration(latest []lease.Lease) Usual {
 			spans = append(spans, max(l.EndedAt.Sub(l.AcquiredAt), 0))
 		}
 	}
-	if len(spans) < usualFrom {
+	if len(spans) < minUsualSamples {
 		return Usual{}
 	}
 	slices.Sort(spans)
@@ -44,5 +44,5 @@ func (u Usual) Known() bool { return u.Of > 0 }
 
 // Overdue reports whether a lease that is held for so long takes far longer than usual.
 func (u Usual) Overdue(held time.Duration) bool {
-	return u.Known() && held >= OverdueFrom && held > overdueAfter*u.Median
+	return u.Known() && held >= OverdueFrom && held > overdueFactor*u.Median
 }

@@ -8,9 +8,9 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 )
 
-// Public returns the text of an error for a caller. The error of a store may name the user, the
-// host and the database, so only its kind is told. The whole error belongs in the log.
-func Public(err error) string {
+// PublicErrorText returns the text of an error for a caller. The error of a store may name the user, the
+// host and the database, so only its kind is shown. The whole error belongs in the log.
+func PublicErrorText(err error) string {
 	for _, kind := range []struct {
 		err    error
 		advice string
