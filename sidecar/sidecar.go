@@ -50,7 +50,7 @@ type Sidecar struct {
 	journal *journal.Journal
 	gate    *gate.Gate
 	keeper  *keeper.Keeper
-	still   *watchdog.Switch
+	still   *watchdog.Watchdog
 	trial   trial
 	sockets sockets
 	proxy   *proxy.Proxy

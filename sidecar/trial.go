@@ -19,9 +19,9 @@ type trial struct{ warning atomic.Value }
 
 // TrySwitch tries the kernel timer that ends a frozen sidecar. If the timer does not work, the
 // log, the status and a metric say so. TrySwitch blocks until the result is known. The program
-// must call watchdog.Expire when its argument is watchdog.TrialArgument.
+// must call watchdog.RunSelfTestChild when its argument is watchdog.SelfTestArgument.
 func (s *Sidecar) TrySwitch(ctx context.Context) {
-	err := watchdog.Try(ctx, trialLimit)
+	err := watchdog.SelfTest(ctx, trialLimit)
 	if ctx.Err() != nil {
 		return
 	}

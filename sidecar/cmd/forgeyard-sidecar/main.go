@@ -14,8 +14,8 @@ import (
 )
 
 func main() {
-	if slices.Equal(os.Args[1:], []string{watchdog.TrialArgument}) {
-		end(watchdog.Expire())
+	if slices.Equal(os.Args[1:], []string{watchdog.SelfTestArgument}) {
+		end(watchdog.RunSelfTestChild())
 	}
 	if len(os.Args) > 1 && os.Args[1] == hotrestart.HolderArgument {
 		end(hotrestart.RunHolder(os.Args[2:]))

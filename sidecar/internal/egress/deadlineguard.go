@@ -17,7 +17,7 @@ type DeadlineGuard struct {
 	Clock clock.Clock
 	// Watchdog kills this process if it is paused beyond the deadline. If it is nil, the
 	// kernel continues to send what a paused process has written.
-	Watchdog *watchdog.Switch
+	Watchdog *watchdog.Watchdog
 }
 
 // GuardedConn is one connection under a DeadlineGuard.

@@ -39,9 +39,9 @@ type Config struct {
 	Log        *zap.Logger
 	Tracer     *tracing.Tracer // nil: off
 	Registerer prometheus.Registerer
-	Watchdog   *watchdog.Switch // nil: none
-	TTL        time.Duration    // of the session: the wait for a confirmation stays below it
-	Dir        string           // private; for the sockets of unix providers
+	Watchdog   *watchdog.Watchdog // nil: none
+	TTL        time.Duration      // of the session: the wait for a confirmation stays below it
+	Dir        string             // private; for the sockets of unix providers
 
 	Listen func(network, address string) (net.Listener, error) // nil: net.Listen
 }

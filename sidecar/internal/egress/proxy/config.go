@@ -101,11 +101,11 @@ type Config struct {
 	Log        *zap.Logger
 	Tracer     *tracing.Tracer // nil: off
 	Registerer prometheus.Registerer
-	Watchdog   *watchdog.Switch // nil: none
-	TTL        time.Duration    // of the session: the wait for a confirmation stays below it
-	CallLimit  time.Duration    // timeout for a whole response, or for the start of a stream; default 15 min
-	BodyLimit  int64            // largest body of a mutation, in bytes; default 1 GiB
-	SpoolDir   string           // for bodies above 1 MiB; default the system's
+	Watchdog   *watchdog.Watchdog // nil: none
+	TTL        time.Duration      // of the session: the wait for a confirmation stays below it
+	CallLimit  time.Duration      // timeout for a whole response, or for the start of a stream; default 15 min
+	BodyLimit  int64              // largest body of a mutation, in bytes; default 1 GiB
+	SpoolDir   string             // for bodies above 1 MiB; default the system's
 	// Free returns the free space in SpoolDir, in bytes. Tests inject faults here. Nil asks the
 	// kernel.
 	Free func(f *os.File) (int64, error)

@@ -10,12 +10,12 @@
 //     (TestI5_AProcessThatStandsStillIsKilledByTheKernel).
 //   - A deadline that is renewed or removed in time kills nothing
 //     (TestARenewedDeadlineKillsNobody).
-//   - Try finds out whether the timer works for this process, and says what to do if not
+//   - SelfTest finds out whether the timer works for this process, and says what to do if not
 //     (TestTheSwitchIsTriedOnAChild, TestProcess1OfAContainerIsNotKilled).
 //
-// # Not promised
+// # Not guaranteed
 //
-// A kill of process 1 of a container (see package firstprocess), or of a process that a
+// A kill of process 1 of a container (see package pid1), or of a process that a
 // freezer of cgroup version 1 has stopped.
 //
 // Anything about a machine that is paused as a whole: its kernel continues to send when it

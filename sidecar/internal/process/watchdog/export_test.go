@@ -1,4 +1,4 @@
 package watchdog
 
 // InFreezer is for the tests.
-func InFreezer(groups string, initial bool) bool { return inFreezer(groups, initial) }
+func InFreezer(groups string, initial bool) bool { return isInV1Freezer(groups, initial) }

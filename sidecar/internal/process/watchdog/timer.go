@@ -8,21 +8,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// timer is one of the kernel's, which kills this process when it fires (timer_create(2)).
+// killTimer is one of the kernel's, which kills this process when it fires (timer_create(2)).
 // It counts while the machine is awake: after a sleep the process has a chance first.
-type timer struct{ id int32 }
+type killTimer struct{ id int32 }
 
-// event is struct sigevent.
-type event struct {
+// sigevent is struct sigevent.
+type sigevent struct {
 	value  uint64
 	signal int32
 	notify int32 // 0, SIGEV_SIGNAL: to the whole process
 	_      [48]byte
 }
 
-func newTimer() (timer, error) {
-	var t timer
-	e := event{signal: int32(unix.SIGKILL)}
+func newKillTimer() (killTimer, error) {
+	var t killTimer
+	e := sigevent{signal: int32(unix.SIGKILL)}
 	_, _, errno := unix.Syscall(unix.SYS_TIMER_CREATE, unix.CLOCK_MONOTONIC, uintptr(unsafe.Pointer(&e)), uintptr(unsafe.Pointer(&t.id)))
 	if errno != 0 {
 		return t, fmt.Errorf("create timer: %w", errno)
@@ -30,8 +30,8 @@ func newTimer() (timer, error) {
 	return t, nil
 }
 
-// set makes it fire in d; 0: not at all.
-func (t timer) set(d time.Duration) error {
+// armIn disarms the timer if d is 0.
+func (t killTimer) armIn(d time.Duration) error {
 	spec := [2]unix.Timespec{1: unix.NsecToTimespec(int64(d))}
 	if _, _, errno := unix.Syscall6(unix.SYS_TIMER_SETTIME, uintptr(t.id), 0, uintptr(unsafe.Pointer(&spec)), 0, 0, 0); errno != 0 {
 		return fmt.Errorf("set timer: %w", errno)

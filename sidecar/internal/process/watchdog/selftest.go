@@ -14,9 +14,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TrialArgument is the only argument of the process that Try starts. A program that calls Try
-// must call Expire when it gets this argument.
-const TrialArgument = "--standstill-trial"
+// SelfTestArgument is the only argument of the process that SelfTest starts. A program that calls
+// SelfTest must call RunSelfTestChild when it gets this argument.
+const SelfTestArgument = "--standstill-trial"
 
 // Reasons why the kernel does not kill this process when it is frozen. Each says what to do.
 var (
@@ -28,16 +28,16 @@ var (
 		"run the sidecar under a container runtime that has the timers of Linux, and protect the services with guards")
 )
 
-// trialTime is when the timer of the trial expires.
-const trialTime = 10 * time.Millisecond
+// selfTestDelay is when the timer of the self-test expires.
+const selfTestDelay = 10 * time.Millisecond
 
-// Expire stops this process and lets the kernel kill it. It returns only if that fails.
-func Expire() error {
-	t, err := newTimer()
+// RunSelfTestChild stops this process and lets the kernel kill it. It returns only if that fails.
+func RunSelfTestChild() error {
+	t, err := newKillTimer()
 	if err != nil {
 		return err
 	}
-	if err := t.set(trialTime); err != nil {
+	if err := t.armIn(selfTestDelay); err != nil {
 		return err
 	}
 	for { // this thread may run for a moment before it is stopped
@@ -47,20 +47,20 @@ func Expire() error {
 	}
 }
 
-// Try reports why the kernel would not kill this process when it is frozen, or nil. It starts
-// this program with TrialArgument, and blocks until the kernel has killed it, at most for the
-// time limit.
-func Try(ctx context.Context, limit time.Duration) error {
+// SelfTest reports why the kernel would not kill this process when it is frozen, or nil. It starts
+// this program with SelfTestArgument, and blocks until the kernel has killed it or limit has
+// passed.
+func SelfTest(ctx context.Context, limit time.Duration) error {
 	if os.Getpid() == 1 {
 		return ErrFirstProcess
 	}
-	if frozen, err := freezable(); err != nil || frozen {
+	if frozen, err := canBeFrozenByCgroupV1(); err != nil || frozen {
 		return errors.Join(err, ErrFreezer)
 	}
 	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	var said bytes.Buffer
-	cmd := exec.CommandContext(limited, "/proc/self/exe", TrialArgument)
+	cmd := exec.CommandContext(limited, "/proc/self/exe", SelfTestArgument)
 	cmd.Stderr = &said
 	err := cmd.Run()
 	switch {
@@ -68,19 +68,19 @@ func Try(ctx context.Context, limit time.Duration) error {
 		return ctx.Err()
 	case limited.Err() != nil:
 		return ErrNotKilled
-	case killed(err):
+	case wasKilledBySIGKILL(err):
 		return nil
 	}
 	return fmt.Errorf("%w (%v: %s)", ErrNotKilled, err, strings.TrimSpace(said.String()))
 }
 
-func killed(err error) bool {
+func wasKilledBySIGKILL(err error) bool {
 	var end *exec.ExitError
 	return errors.As(err, &end) && end.Sys().(syscall.WaitStatus).Signal() == syscall.SIGKILL
 }
 
-// freezable reports whether a freezer of cgroup version 1 may be used on this process.
-func freezable() (bool, error) {
+// canBeFrozenByCgroupV1 reports whether a freezer of cgroup version 1 may be used on this process.
+func canBeFrozenByCgroupV1() (bool, error) {
 	groups, err := os.ReadFile("/proc/self/cgroup")
 	if err != nil {
 		return false, fmt.Errorf("read cgroups: %w", err)
@@ -89,16 +89,16 @@ func freezable() (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("read cgroup namespace: %w", err)
 	}
-	return inFreezer(string(groups), space == initialNamespace), nil
+	return isInV1Freezer(string(groups), space == initialNamespace), nil
 }
 
 // initialNamespace is the cgroup namespace of the machine (PROC_CGROUP_INIT_INO in
 // include/linux/proc_ns.h). Other namespaces hide where a cgroup is.
 const initialNamespace = "cgroup:[4026531835]"
 
-// inFreezer reads /proc/self/cgroup. A process in the root cgroup cannot be frozen: the root
+// isInV1Freezer reads /proc/self/cgroup. A process in the root cgroup cannot be frozen: the root
 // has no freezer.state (Documentation/admin-guide/cgroup-v1/freezer-subsystem.rst).
-func inFreezer(groups string, initial bool) bool {
+func isInV1Freezer(groups string, initial bool) bool {
 	for line := range strings.Lines(groups) {
 		fields := strings.SplitN(strings.TrimSpace(line), ":", 3)
 		if len(fields) == 3 && strings.Contains(","+fields[1]+",", ",freezer,") {

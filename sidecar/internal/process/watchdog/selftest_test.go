@@ -59,7 +59,7 @@ func TestAFreezerOfTheFirstVersionIsFound(t *testing.T) {
 
 // try is the work of the child of tried.
 func try() {
-	err := watchdog.Try(context.Background(), limit())
+	err := watchdog.SelfTest(context.Background(), limit())
 	if err != nil {
 		os.Stdout.WriteString(err.Error())
 		return

@@ -25,14 +25,14 @@ const broken = "STANDSTILL_BROKEN"
 
 func TestMain(m *testing.M) {
 	switch {
-	case len(os.Args) == 2 && os.Args[1] == watchdog.TrialArgument:
+	case len(os.Args) == 2 && os.Args[1] == watchdog.SelfTestArgument:
 		switch os.Getenv(broken) {
 		case "awake":
 			<-time.After(time.Hour)
 		case "exit":
 			os.Exit(3)
 		}
-		panic(watchdog.Expire())
+		panic(watchdog.RunSelfTestChild())
 	case os.Getenv(job) == "":
 		os.Exit(m.Run())
 	case os.Getenv(job) == "try":

@@ -11,7 +11,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 )
 
-// Config is what a Switch needs.
+// Config is what a Watchdog needs.
 type Config struct {
 	Clock clock.Clock
 	Log   *zap.Logger
@@ -20,14 +20,14 @@ type Config struct {
 	Grace time.Duration
 }
 
-// Switch kills this process when a watched deadline passes. At most one Switch may run in a
-// process. A nil Switch watches nothing.
-type Switch struct {
+// Watchdog kills this process when a watched deadline passes. At most one may run in a process. A
+// nil Watchdog watches nothing.
+type Watchdog struct {
 	cfg   Config
-	timer timer
+	timer killTimer
 
 	mu      sync.Mutex
-	watched map[any]*watched
+	watched map[any]*watchedDeadline
 	armed   boottime.Instant // the deadline that the timer is for; 0: none
 }
 
@@ -35,22 +35,22 @@ type Switch struct {
 // repeatedly.
 type Deadline func() boottime.Instant
 
-// watched is a deadline with the number of its users.
-type watched struct {
+// watchedDeadline is a deadline with the number of its users.
+type watchedDeadline struct {
 	until Deadline
 	users int
 }
 
-// New returns a Switch without deadlines.
-func New(cfg Config) (*Switch, error) {
-	t, err := newTimer()
-	return &Switch{cfg: cfg, timer: t, watched: map[any]*watched{}}, err
+// New returns a Watchdog without deadlines.
+func New(cfg Config) (*Watchdog, error) {
+	t, err := newKillTimer()
+	return &Watchdog{cfg: cfg, timer: t, watched: map[any]*watchedDeadline{}}, err
 }
 
 // Watch arms a kernel timer that kills this process a grace period after until(). Callers
 // that share a deadline pass the same name. The timer is set when Watch returns. Call stop to
 // remove the deadline.
-func (s *Switch) Watch(name any, until Deadline) (stop func()) {
+func (s *Watchdog) Watch(name any, until Deadline) (stop func()) {
 	if s == nil {
 		return func() {}
 	}
@@ -58,7 +58,7 @@ func (s *Switch) Watch(name any, until Deadline) (stop func()) {
 	defer s.mu.Unlock()
 	w := s.watched[name]
 	if w == nil {
-		w = &watched{until: until}
+		w = &watchedDeadline{until: until}
 		s.watched[name] = w
 		defer s.armLocked()
 	}
@@ -74,7 +74,7 @@ func (s *Switch) Watch(name any, until Deadline) (stop func()) {
 }
 
 // armLocked sets the timer for the first deadline.
-func (s *Switch) armLocked() {
+func (s *Watchdog) armLocked() {
 	var first boottime.Instant
 	for _, w := range s.watched {
 		if at := w.until(); at != 0 && (first == 0 || at.Before(first)) {
@@ -88,7 +88,7 @@ func (s *Switch) armLocked() {
 	if first != 0 { // the machine may have slept past the deadline: the grace begins when it wakes up
 		in = max(first.Sub(s.cfg.Clock.Boot()), 0) + s.cfg.Grace
 	}
-	if err := s.timer.set(in); err != nil {
+	if err := s.timer.armIn(in); err != nil {
 		s.cfg.Log.Error("cannot set the kernel timer: if this process is paused, its requests may outlive their lease", zap.Error(err))
 		return
 	}
@@ -96,9 +96,9 @@ func (s *Switch) armLocked() {
 }
 
 // Run updates the timer when deadlines are renewed. It blocks until ctx ends.
-func (s *Switch) Run(ctx context.Context) {
-	look := s.cfg.Grace / 4
-	timer := s.cfg.Clock.NewTimer(look)
+func (s *Watchdog) Run(ctx context.Context) {
+	interval := s.cfg.Grace / 4
+	timer := s.cfg.Clock.NewTimer(interval)
 	defer timer.Stop()
 	for {
 		select {
@@ -109,6 +109,6 @@ func (s *Switch) Run(ctx context.Context) {
 		s.mu.Lock()
 		s.armLocked()
 		s.mu.Unlock()
-		timer.Reset(look)
+		timer.Reset(interval)
 	}
 }
