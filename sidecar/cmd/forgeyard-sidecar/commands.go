@@ -24,15 +24,15 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/process/resethook"
 )
 
-// run is the program without the process around it.
-func run(ctx context.Context, args, environ []string, out io.Writer) error {
+// runCLI is the program without the process around it.
+func runCLI(ctx context.Context, args, environ []string, out io.Writer) error {
 	ctx, stop := signal.NotifyContext(ctx, syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	root := &cobra.Command{
 		Use: "forgeyard-sidecar", Short: "Keeps leases beside controllers and fences what they send",
 		SilenceUsage: true, SilenceErrors: true, Version: buildinfo.Software(sidecar.Software),
 	}
-	root.AddCommand(runCommand(environ), devCommand(environ), checkCommand(environ), statusCommand(environ), hookCommand(environ))
+	root.AddCommand(newRunCommand(environ), newDevCommand(environ), newCheckConfigCommand(environ), newStatusCommand(environ), newSuperviseHookCommand(environ))
 	if err := cmdline.SetArgs(root, args); err != nil {
 		return err
 	}
@@ -40,11 +40,11 @@ func run(ctx context.Context, args, environ []string, out io.Writer) error {
 	return root.ExecuteContext(ctx)
 }
 
-func load(cmd *cobra.Command, environ []string) (sidecar.Config, error) {
-	return loadOver(sidecar.DefaultConfig(), cmd, environ)
+func loadConfig(cmd *cobra.Command, environ []string) (sidecar.Config, error) {
+	return loadConfigOver(sidecar.DefaultConfig(), cmd, environ)
 }
 
-func loadOver(cfg sidecar.Config, cmd *cobra.Command, environ []string) (sidecar.Config, error) {
+func loadConfigOver(cfg sidecar.Config, cmd *cobra.Command, environ []string) (sidecar.Config, error) {
 	path, err := cmd.Flags().GetString("config")
 	if err != nil {
 		return sidecar.Config{}, err
@@ -53,26 +53,26 @@ func loadOver(cfg sidecar.Config, cmd *cobra.Command, environ []string) (sidecar
 	return cfg, err
 }
 
-func configFlags(cmd *cobra.Command) *cobra.Command {
+func addConfigFlags(cmd *cobra.Command) *cobra.Command {
 	cmd.Flags().StringP("config", "c", "", "YAML file of the configuration")
 	cmd.Flags().String("log.level", "info", "debug, info, warn or error")
 	cmd.Flags().String("log.format", "json", "json or console")
 	return cmd
 }
 
-func runCommand(environ []string) *cobra.Command {
-	return configFlags(&cobra.Command{Use: "run", Short: "Serve controllers until SIGTERM, or until the end of one job", Args: cobra.NoArgs,
+func newRunCommand(environ []string) *cobra.Command {
+	return addConfigFlags(&cobra.Command{Use: "run", Short: "Serve controllers until SIGTERM, or until the end of one job", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			cfg, err := load(cmd, environ)
+			cfg, err := loadConfig(cmd, environ)
 			if err != nil {
 				return err
 			}
-			return serve(cmd.Context(), cfg, environ, func(sidecar.Ready) {})
+			return runSidecar(cmd.Context(), cfg, environ, func(sidecar.Ready) {})
 		}})
 }
 
-// serve runs a sidecar until ctx is done. announced is called once it serves.
-func serve(ctx context.Context, cfg sidecar.Config, environ []string, announced func(sidecar.Ready)) error {
+// runSidecar runs a sidecar until ctx is done. announced is called once it serves.
+func runSidecar(ctx context.Context, cfg sidecar.Config, environ []string, announced func(sidecar.Ready)) error {
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // a closed log must not end the leases
 	log, err := telemetry.NewLogger(cfg.Log.Level, cfg.Log.Format)
 	if err != nil {
@@ -83,7 +83,7 @@ func serve(ctx context.Context, cfg sidecar.Config, environ []string, announced 
 		return err
 	}
 	if cfg.Local.Socket == "" {
-		defer publish(cfg.Socket(), environ, log)()
+		defer publishSocketPath(cfg.Socket(), environ, log)()
 	}
 	s.KeepSockets(environ)
 	go s.TrySwitch(ctx)
@@ -97,9 +97,8 @@ func serve(ctx context.Context, cfg sidecar.Config, environ []string, announced 
 	return s.Run(ctx)
 }
 
-// publish lets callers find a sidecar whose socket nobody has configured. It returns
-// what takes that back.
-func publish(socket string, environ []string, log *zap.Logger) (withdraw func()) {
+// publishSocketPath lets callers find a sidecar whose socket is not configured.
+func publishSocketPath(socket string, environ []string, log *zap.Logger) (withdraw func()) {
 	back, err := places.Of(environ).Publish(socket)
 	if err != nil {
 		log.Warn("other programs cannot find this sidecar by themselves: give them its socket with --socket or FORGEYARD_SOCKET", zap.String("socket", socket), zap.Error(err))
@@ -112,14 +111,14 @@ func publish(socket string, environ []string, log *zap.Logger) (withdraw func())
 	}
 }
 
-func checkCommand(environ []string) *cobra.Command {
+func newCheckConfigCommand(environ []string) *cobra.Command {
 	explain := ""
-	cmd := configFlags(&cobra.Command{Use: "check-config", Short: "Check the configuration and print OK or every problem", Args: cobra.NoArgs,
+	cmd := addConfigFlags(&cobra.Command{Use: "check-config", Short: "Check the configuration and print OK or every problem", Args: cobra.NoArgs,
 		Long: "Check the configuration, and that this user can read and write the files that it\n" +
 			"names. Run it as the user of the service. It changes nothing.",
 		Example: `  forgeyard-sidecar check-config -c sidecar.yaml --explain "PUT kubernetes /api/v1/namespaces/x/configmaps/y"`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			cfg, err := load(cmd, environ)
+			cfg, err := loadConfig(cmd, environ)
 			if err != nil {
 				return err
 			}
@@ -142,8 +141,8 @@ func checkCommand(environ []string) *cobra.Command {
 	return cmd
 }
 
-// statusCommand asks a running sidecar over its socket.
-func statusCommand(environ []string) *cobra.Command {
+// newStatusCommand asks a running sidecar over its socket.
+func newStatusCommand(environ []string) *cobra.Command {
 	socket := ""
 	cmd := &cobra.Command{Use: "status", Short: "Print what a running sidecar knows, as JSON", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -177,14 +176,14 @@ func statusCommand(environ []string) *cobra.Command {
 	return cmd
 }
 
-// exitCode is how a program ends that has nothing to say itself.
+// exitCode is an error that sets the exit code and prints nothing.
 type exitCode int
 
 // Error implements error.
 func (c exitCode) Error() string { return fmt.Sprintf("exit code %d", int(c)) }
 
-// hookCommand is the parent of a reset hook, started by a running sidecar.
-func hookCommand(environ []string) *cobra.Command {
+// newSuperviseHookCommand is the parent of a reset hook, started by a running sidecar.
+func newSuperviseHookCommand(environ []string) *cobra.Command {
 	return &cobra.Command{
 		Use: resethook.SuperviseCommand + " PID COMMAND [ARG ...]", Hidden: true, DisableFlagParsing: true,
 		RunE: func(_ *cobra.Command, args []string) error {

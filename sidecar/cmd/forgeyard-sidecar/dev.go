@@ -21,26 +21,26 @@ file.
 Ports, leases and the node's name are kept when it is started again. Its files are
 in the directory of the authority, so that removing that one starts afresh.`
 
-func devCommand(environ []string) *cobra.Command {
+func newDevCommand(environ []string) *cobra.Command {
 	var o sidecar.DevOptions
-	cmd := configFlags(&cobra.Command{
+	cmd := addConfigFlags(&cobra.Command{
 		Use: "dev", Short: "Serve controllers for the dev authority of this machine", Long: devLong, Args: cobra.NoArgs,
 		Example: "  forgeyard-sidecar dev --provider plans=http://127.0.0.1:8080",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg := sidecar.DefaultConfig()
 			cfg.Log.Format = telemetry.Format()
-			cfg, err := loadOver(cfg, cmd, environ)
+			cfg, err := loadConfigOver(cfg, cmd, environ)
 			if err != nil {
 				return err
 			}
-			d := dev{out: cmd.OutOrStdout(), environ: environ, cfg: cfg}
-			if err := d.connect(o); err != nil {
+			d := devSidecar{out: cmd.OutOrStdout(), environ: environ, cfg: cfg}
+			if err := d.findDevAuthority(o); err != nil {
 				return err
 			}
-			if err := d.checkName(cmd.Context()); err != nil {
+			if err := d.checkNodeNameFree(cmd.Context()); err != nil {
 				return err
 			}
-			return d.advise(serve(cmd.Context(), d.cfg, environ, d.announce))
+			return d.addDataDirAdvice(runSidecar(cmd.Context(), d.cfg, environ, d.printNextSteps))
 		},
 	})
 	f := cmd.Flags()
@@ -51,8 +51,8 @@ func devCommand(environ []string) *cobra.Command {
 	return cmd
 }
 
-// dev is a sidecar for the dev authority.
-type dev struct {
+// devSidecar is a sidecar for the dev authority.
+type devSidecar struct {
 	out       io.Writer
 	environ   []string
 	cfg       sidecar.Config
@@ -61,9 +61,9 @@ type dev struct {
 	authorityDir string
 }
 
-// connect finds the authority. When there is none, the error has the command that
+// findDevAuthority finds the authority. When there is none, the error has the command that
 // starts it.
-func (d *dev) connect(o sidecar.DevOptions) error {
+func (d *devSidecar) findDevAuthority(o sidecar.DevOptions) error {
 	start := []string{"forgeyard-authority", "dev"}
 	dir, err := places.Of(d.environ).Dev()
 	if o.Authority != "" {
@@ -81,23 +81,23 @@ func (d *dev) connect(o sidecar.DevOptions) error {
 	return places.Foreign(err, "start an authority of your own with `forgeyard-authority dev --data-dir DIR`")
 }
 
-// advise adds to an error what helps when the data directory is not this process's to use.
-func (d *dev) advise(err error) error {
+// addDataDirAdvice adds to an error what helps when the data directory is not this process's to use.
+func (d *devSidecar) addDataDirAdvice(err error) error {
 	if errors.Is(err, cache.ErrInUse) {
 		return fmt.Errorf("a sidecar serves from %s already. To start a second one beside it, add %s",
-			d.cfg.DataDir, places.CommandLine(d.second()...))
+			d.cfg.DataDir, places.CommandLine(d.secondSidecarFlags()...))
 	}
 	return places.Foreign(err, "keep the files elsewhere with --data-dir DIR")
 }
 
-// announce prints what to do next.
-func (d *dev) announce(ready sidecar.Ready) {
+// printNextSteps prints what to do next.
+func (d *devSidecar) printNextSteps(ready sidecar.Ready) {
 	find := places.Of(d.environ)
 	run := []string{"forgeyard", "run"}
-	if !same(find.Socket(""), ready.Socket) {
+	if !isSameFile(find.Socket(""), ready.Socket) {
 		run = append(run, "--socket", ready.Socket)
 	}
-	tenant, other := d.tenants()
+	tenant, other := d.pickAllowedAndDeniedTenant()
 	run = append(run, "--scope", tenant+"/environment:prod", "--", "sh", "-c", d.cfg.FirstCommand())
 	leases := []string{"forgeyard", "concurrency", "leases"}
 	if find.OperatorConfig() != d.authority.OperatorConfig {
@@ -114,11 +114,11 @@ List the leases with:
 
 %sCtrl-C stops the sidecar.
 
-`, ready.Node, places.CommandLine(run...), places.CommandLine(leases...), d.forOthers(tenant, other))
+`, ready.Node, places.CommandLine(run...), places.CommandLine(leases...), d.otherTenantAdvice(tenant, other))
 }
 
-// same reports whether two paths lead to one socket.
-func same(a, b string) bool {
+// isSameFile reports whether two paths lead to one socket.
+func isSameFile(a, b string) bool {
 	one, err := os.Stat(a)
 	if err != nil {
 		return false

@@ -28,7 +28,7 @@ func TestDevNamesTheCommandThatStartsAnAuthority(t *testing.T) {
 		{[]string{"--authority", dir}, nil, "no dev authority serves from " + dir + ". Start one first, in another terminal: forgeyard-authority dev --data-dir " + dir},
 		{nil, nil, `--authority "": must name the data directory of the dev authority: neither XDG_STATE_HOME nor HOME is set to an absolute path`},
 	} {
-		require.EqualError(t, run(t.Context(), append([]string{"dev"}, c.args...), c.environ, io.Discard), c.want)
+		require.EqualError(t, runCLI(t.Context(), append([]string{"dev"}, c.args...), c.environ, io.Discard), c.want)
 	}
 }
 
@@ -65,7 +65,7 @@ func TestASidecarWithoutAConfiguredSocketIsFound(t *testing.T) {
 	require.NoError(t, conffile.Load(&cfg, conffile.Sources{Path: certified(t, dir)}))
 	ctx, stop := context.WithCancel(t.Context())
 	served, ended := make(chan sidecar.Ready, 1), make(chan error, 1)
-	go func() { ended <- serve(ctx, cfg, environ, func(r sidecar.Ready) { served <- r }) }()
+	go func() { ended <- runSidecar(ctx, cfg, environ, func(r sidecar.Ready) { served <- r }) }()
 	select {
 	case r := <-served:
 		require.Equal(t, filepath.Join(dir, "data", "sidecar.sock"), r.Socket)
@@ -74,7 +74,7 @@ func TestASidecarWithoutAConfiguredSocketIsFound(t *testing.T) {
 	}
 	for _, args := range [][]string{{"status"}, {"status", "--socket", filepath.Join(dir, "data", "sidecar.sock")}} {
 		var out bytes.Buffer
-		require.NoError(t, run(t.Context(), args, environ, &out))
+		require.NoError(t, runCLI(t.Context(), args, environ, &out))
 		require.Contains(t, out.String(), `"node":"n1"`)
 	}
 	stop()

@@ -12,21 +12,19 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/client/operator"
 )
 
-// second returns the flags of another sidecar beside this one.
-func (d *dev) second() []string {
+func (d *devSidecar) secondSidecarFlags() []string {
 	return []string{"--node", d.cfg.Node + "-2", "--data-dir", d.cfg.DataDir + "-2"}
 }
 
-// certificate is the file with the certificate of this node.
-func (d *dev) certificate() string { return filepath.Join(d.cfg.DataDir, "node.pem") }
+func (d *devSidecar) certificatePath() string { return filepath.Join(d.cfg.DataDir, "node.pem") }
 
-// patienceOfNames is how long the authority may take to list its nodes.
-const patienceOfNames = 5 * time.Second
+// nodeListTimeout is how long the authority may take to list its nodes.
+const nodeListTimeout = 5 * time.Second
 
-// checkName refuses a new node whose name another sidecar uses: the authority would never
+// checkNodeNameFree refuses a new node whose name another sidecar uses: the authority would never
 // accept its session. An earlier start from the same directory may keep its name.
-func (d *dev) checkName(ctx context.Context) error {
-	if _, err := os.Stat(d.certificate()); err == nil {
+func (d *devSidecar) checkNodeNameFree(ctx context.Context) error {
+	if _, err := os.Stat(d.certificatePath()); err == nil {
 		return nil
 	}
 	a, err := operator.Connect(d.authority.OperatorConfig)
@@ -34,7 +32,7 @@ func (d *dev) checkName(ctx context.Context) error {
 		return nil // the sidecar itself needs no operator's file
 	}
 	defer a.Close()
-	ctx, giveUp := context.WithTimeout(ctx, patienceOfNames)
+	ctx, giveUp := context.WithTimeout(ctx, nodeListTimeout)
 	defer giveUp()
 	if alive, err := a.NodeAlive(ctx, d.cfg.Node); err == nil && alive {
 		return fmt.Errorf("another sidecar is connected as node %s. Give this one a name of its own, for example --node %s-2", d.cfg.Node, d.cfg.Node)
@@ -42,11 +40,11 @@ func (d *dev) checkName(ctx context.Context) error {
 	return nil
 }
 
-// tenants returns a tenant whose scopes this node may hold, and one of the authority for which
-// its certificate is not valid, if there is one.
-func (d *dev) tenants() (own, other string) {
+// pickAllowedAndDeniedTenant returns a tenant whose scopes this node may hold, and one of the
+// authority for which its certificate is not valid, if there is one.
+func (d *devSidecar) pickAllowedAndDeniedTenant() (own, other string) {
 	own = d.authority.Tenants[0]
-	chain, err := identity.LoadCertificates(d.certificate())
+	chain, err := identity.LoadCertificates(d.certificatePath())
 	if err != nil {
 		return own, ""
 	}
@@ -65,11 +63,11 @@ func (d *dev) tenants() (own, other string) {
 	return own, other
 }
 
-// forOthers says how to use the scopes of a tenant that this node may not hold.
-func (d *dev) forOthers(own, other string) string {
+// otherTenantAdvice says how to use the scopes of a tenant that this node may not hold.
+func (d *devSidecar) otherTenantAdvice(own, other string) string {
 	if other == "" {
 		return ""
 	}
-	start := append([]string{"forgeyard-sidecar", "dev", "--authority", d.authorityDir}, d.second()...)
+	start := append([]string{"forgeyard-sidecar", "dev", "--authority", d.authorityDir}, d.secondSidecarFlags()...)
 	return fmt.Sprintf("This node enrolled for %s, not for %s. For scopes of %s, start another sidecar:\n\n  %s\n\n", own, other, other, places.CommandLine(start...))
 }

@@ -29,7 +29,7 @@ func TestTheExampleConfigurationPassesCheckConfig(t *testing.T) {
 	}
 	require.NoError(t, os.WriteFile(path, text, 0o600))
 	var out bytes.Buffer
-	require.NoError(t, run(t.Context(), []string{"check-config", "-c", path}, nil, &out))
+	require.NoError(t, runCLI(t.Context(), []string{"check-config", "-c", path}, nil, &out))
 	require.Equal(t, "OK\n", out.String())
 }
 
@@ -44,7 +44,7 @@ func TestCheckConfigTriesTheFiles(t *testing.T) {
 	check := func(data string) error {
 		text := "node: a\ndata_dir: " + data + "\nauthority: {addresses: ['h:1'], people_address: 'h:2', ca_file: " + dir + "/ca.pem, join_token_file: " + dir + "/join.token}\n"
 		require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
-		return run(t.Context(), []string{"check-config", "-c", path}, nil, &bytes.Buffer{})
+		return runCLI(t.Context(), []string{"check-config", "-c", path}, nil, &bytes.Buffer{})
 	}
 	err = check(dir + "/ca.pem")
 	require.ErrorContains(t, err, "authority.join_token_file: open "+dir+"/join.token: no such file")

@@ -31,7 +31,7 @@ func explain(t *testing.T, request string) (string, error) {
 	path := filepath.Join(t.TempDir(), "sidecar.yaml")
 	require.NoError(t, os.WriteFile(path, []byte(explained), 0o600))
 	var out bytes.Buffer
-	err := run(t.Context(), []string{"check-config", "-c", path, "--explain", request}, nil, &out)
+	err := runCLI(t.Context(), []string{"check-config", "-c", path, "--explain", request}, nil, &out)
 	return out.String(), err
 }
 

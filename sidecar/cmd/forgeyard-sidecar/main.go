@@ -15,10 +15,10 @@ import (
 
 func main() {
 	if slices.Equal(os.Args[1:], []string{watchdog.SelfTestArgument}) {
-		end(watchdog.RunSelfTestChild())
+		exitWithError(watchdog.RunSelfTestChild())
 	}
 	if len(os.Args) > 1 && os.Args[1] == hotrestart.HolderArgument {
-		end(hotrestart.RunHolder(os.Args[2:]))
+		exitWithError(hotrestart.RunHolder(os.Args[2:]))
 	}
 	if pid1.Is() { // of a container: the kernel would not kill this process when it is frozen
 		code, err := pid1.RunChild(os.Args, os.Environ())
@@ -27,11 +27,11 @@ func main() {
 		}
 		fmt.Fprintln(os.Stderr, "forgeyard-sidecar:", err) // it serves, and says what does not work
 	}
-	end(run(context.Background(), os.Args[1:], os.Environ(), os.Stdout))
+	exitWithError(runCLI(context.Background(), os.Args[1:], os.Environ(), os.Stdout))
 }
 
-// end ends the process with the exit code for err.
-func end(err error) {
+// exitWithError exits with 0 if err is nil.
+func exitWithError(err error) {
 	var code exitCode
 	switch {
 	case errors.As(err, &code):

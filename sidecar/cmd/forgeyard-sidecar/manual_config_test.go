@@ -29,7 +29,7 @@ func TestTheConfigurationInTheManualPassesCheckConfig(t *testing.T) {
 		path := filepath.Join(dir, "sidecar.yaml")
 		require.NoError(t, os.WriteFile(path, []byte(strings.ReplaceAll(part+inEveryFile, "/etc/forgeyard", dir)), 0o600))
 		var out bytes.Buffer
-		require.NoError(t, run(t.Context(), []string{"check-config", "-c", path}, nil, &out), "%s:\n%s", page, part)
+		require.NoError(t, runCLI(t.Context(), []string{"check-config", "-c", path}, nil, &out), "%s:\n%s", page, part)
 		require.Equal(t, "OK\n", out.String())
 	}
 }
