@@ -40,7 +40,7 @@ type Client struct {
 func Dial(socket string) (*Client, error) {
 	return DialFunc(func(ctx context.Context) (net.Conn, error) {
 		at := socket
-		if at == "" { // looked for with each connection: it may have been started since
+		if at == "" { // resolved for each connection: the sidecar may have been started since
 			at = places.Of(os.Environ()).Socket(places.UnitSocket)
 		}
 		return (&net.Dialer{}).DialContext(ctx, "unix", at)
@@ -62,7 +62,7 @@ type Dialer struct {
 
 // Dial prepares a client. It connects with the first call.
 func (d Dialer) Dial() (*Client, error) {
-	conn := line.NewClient(line.Config{Dial: d.Sidecar, MaxAnswer: wire.MaxAnswer, Traceparent: tracing.Sent, Fallback: d.overGRPC})
+	conn := line.NewClient(line.Config{Dial: d.Sidecar, MaxAnswer: wire.MaxAnswer, Traceparent: tracing.Sent, Fallback: d.dialGRPCFallback})
 	c := &Client{conn: conn, api: pb.NewLocalServiceClient(conn), holds: pb.NewHoldServiceClient(conn), clock: cmp.Or(d.Clock, clock.System())}
 	if d.Proxy != nil {
 		c.proxy = func(ctx context.Context, _, _ string) (net.Conn, error) { return d.Proxy(ctx) }
@@ -70,8 +70,8 @@ func (d Dialer) Dial() (*Client, error) {
 	return c, nil
 }
 
-// overGRPC reaches a sidecar of an earlier release.
-func (d Dialer) overGRPC() (*grpc.ClientConn, error) {
+// dialGRPCFallback reaches a sidecar of an earlier release.
+func (d Dialer) dialGRPCFallback() (*grpc.ClientConn, error) {
 	return grpc.NewClient("passthrough:///sidecar",
 		grpc.WithTransportCredentials(insecure.NewCredentials()), // a unix socket of the same machine
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return d.Sidecar(ctx) }),
@@ -80,7 +80,7 @@ func (d Dialer) overGRPC() (*grpc.ClientConn, error) {
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(wire.MaxAnswer)),
 		grpc.WithConnectParams(grpc.ConnectParams{
 			// A restarted sidecar is found well before uncertain_after.
-			Backoff: backoff.Config{BaseDelay: firstPause, Multiplier: 2, Jitter: 0.2, MaxDelay: longestPause},
+			Backoff: backoff.Config{BaseDelay: firstPause, Multiplier: 2, Jitter: 0.2, MaxDelay: maxPause},
 			// One that is dead refuses at once; this is for one that a busy machine keeps waiting.
 			MinConnectTimeout: 20 * time.Second,
 		}),
@@ -100,7 +100,7 @@ func (c *Client) API() pb.LocalServiceClient { return c.api }
 func (c *Client) Acquire(ctx context.Context, s scope.Scope, opts ...Option) (*Hold, error) {
 	ctx, span := tracing.Of(ctx).Call(ctx, tracing.Acquire)
 	h, err := c.acquire(ctx, s, opts)
-	span.End(func() tracing.Facts { return acquireFacts(s, h, err) })
+	span.End(func() tracing.Facts { return acquireSpanFacts(s, h, err) })
 	return h, err
 }
 
@@ -109,45 +109,45 @@ func (c *Client) acquire(ctx context.Context, s scope.Scope, opts []Option) (*Ho
 	for _, opt := range opts {
 		opt(&o)
 	}
-	if err := c.understands(ctx, o.request); err != nil {
+	if err := c.checkSidecarSupportsKeep(ctx, o.request); err != nil {
 		return nil, err
 	}
 	trace := tracing.Parent(ctx)
 	life, cancel := context.WithCancel(tracing.Sending(context.Background(), trace))
-	opened := context.AfterFunc(ctx, cancel) // a sidecar that stands still accepts, and says nothing
+	opened := context.AfterFunc(ctx, cancel) // a paused sidecar accepts the connection and never responds
 	stream, err := c.api.Hold(life, o.request)
 	if !opened() {
 		return nil, ctx.Err()
 	}
 	if err != nil {
 		cancel()
-		return nil, translate(err)
+		return nil, toClientError(err)
 	}
 	h := newHold(c, s, o.request, cancel)
 	h.trace = trace
-	go h.follow(life, stream, o.onEvent)
+	go h.followEvents(life, stream, o.onEvent)
 	select {
 	case <-h.ready:
 	case <-ctx.Done():
-		h.end(ownership.CallerGone, "given up", nil)
+		h.endHold(ownership.CallerGone, "given up", nil)
 		cancel()
-		<-h.ended
+		<-h.followerDone
 		return nil, ctx.Err()
 	}
-	if err := h.refused(); err != nil {
+	if err := h.acquireError(); err != nil {
 		cancel()
 		return nil, err
 	}
 	return h, nil
 }
 
-// translate turns what the sidecar or the connection said into domain errors.
-func translate(err error) error {
+// toClientError converts a gRPC or connection error to the errors of this package.
+func toClientError(err error) error {
 	switch status.Code(err) {
 	case codes.Unavailable, codes.Canceled:
 		return fmt.Errorf("%w: %w", ErrUnreachable, err)
 	case codes.InvalidArgument, codes.FailedPrecondition, codes.NotFound, codes.PermissionDenied:
-		return (&RefusedError{Reason: reasonIn(err), Detail: status.Convert(err).Message()}).at(siteIn(err))
+		return (&RefusedError{Reason: refusalReason(err), Detail: status.Convert(err).Message()}).withSite(siteFromStatus(err))
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
 		return err
@@ -155,8 +155,8 @@ func translate(err error) error {
 	return fmt.Errorf("%w: %w", ErrUnreachable, err)
 }
 
-// reasonIn returns upgrade-needed when one side is too old for the request, and else refused.
-func reasonIn(err error) string {
+// refusalReason returns upgrade-needed when one side is too old for the request, and else refused.
+func refusalReason(err error) string {
 	for _, detail := range status.Convert(err).Details() {
 		if d, ok := detail.(interface{ GetReason() string }); ok && d.GetReason() == string(ownership.UpgradeNeeded) {
 			return d.GetReason()

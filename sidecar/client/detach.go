@@ -26,10 +26,10 @@ func (h *Hold) Detach(ctx context.Context, d time.Duration) error {
 	h.released = true // the stream is not opened again, which would bind the hold to it
 	r, deadline := &pb.DetachRequest{HoldKey: h.last.GetHoldKey(), Detach: durationpb.New(d)}, h.event.Deadline
 	h.mu.Unlock()
-	h.lose(nil)
-	h.close()
+	h.cancelContext(nil)
+	h.markEnded()
 	defer h.cancel()
-	for pause := firstPause; ; pause = min(2*pause, longestPause) {
+	for pause := firstPause; ; pause = min(2*pause, maxPause) {
 		_, err := h.c.holds.Detach(ctx, r)
 		switch code := status.Code(err); {
 		case err == nil:
@@ -37,7 +37,7 @@ func (h *Hold) Detach(ctx context.Context, d time.Duration) error {
 		case code == codes.Unimplemented:
 			return &RefusedError{Reason: string(ownership.UpgradeNeeded), Detail: "this sidecar is too old: it cannot detach a hold; upgrade the sidecar"}
 		case code != codes.Unavailable || !h.c.clock.Boot().Before(deadline):
-			return fmt.Errorf("detach %s: %w", h.scope, translate(err))
+			return fmt.Errorf("detach %s: %w", h.scope, toClientError(err))
 		}
 		if clock.Wait(ctx, h.c.clock, pause) != nil {
 			return fmt.Errorf("detach %s: %w", h.scope, ctx.Err())

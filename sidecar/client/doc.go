@@ -24,7 +24,7 @@
 // *SupersededError. The sidecar sends no new request under the hold, current requests
 // may finish, and the newer request is granted after Release.
 //
-// To end a cancelled operation in order, call Settle, write your last record, then
+// To end a cancelled operation cleanly, call Settle, write your last record, then
 // call Release. A controller that knows its provider can resolve what others left
 // behind: WatchBlocked, Acquire with ToReconcile, Evidence, Resolve, Reopen.
 //

@@ -13,7 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/wire"
 )
 
-// Undertaking is an effect that no proxy sees, such as a git push.
+// Undertaking is a declared effect: one that no proxy sees, such as a git push.
 type Undertaking struct {
 	Provider  string // name of the provider: git, adb, helm
 	Operation string
@@ -25,7 +25,7 @@ type Undertaking struct {
 // Effect is an Undertaking whose intent is on disk.
 type Effect struct {
 	effect.Effect        // if its state is not Started, it is the stored outcome for the key: do nothing
-	Token         string // the same for every attempt, for providers that recognise repeats
+	Token         string // the same for every attempt, for providers that recognise retries
 
 	c   *Client
 	key string
@@ -43,7 +43,7 @@ func (c *Client) BeginUnder(ctx context.Context, holdKey string, u Undertaking) 
 		HoldKey: holdKey, Provider: u.Provider, Operation: u.Operation, Key: u.Key, RetrySafety: string(u.Safety), Content: u.Content,
 	})
 	if err != nil {
-		return nil, fmt.Errorf("begin %q of %q: %w", u.Operation, u.Provider, refusal(err))
+		return nil, fmt.Errorf("begin %q of %q: %w", u.Operation, u.Provider, toRefusalError(err))
 	}
 	e, err := wire.FromEffect(m.GetEffect())
 	if err != nil {
@@ -52,14 +52,14 @@ func (c *Client) BeginUnder(ctx context.Context, holdKey string, u Undertaking) 
 	return &Effect{Effect: e, Token: m.GetToken(), c: c, key: holdKey}, nil
 }
 
-// refusal is translate with the code that the gate gave.
-func refusal(err error) error {
+// toRefusalError is translate with the code that the gate gave.
+func toRefusalError(err error) error {
 	for _, detail := range status.Convert(err).Details() {
 		if e, ok := detail.(*pb.HoldEvent); ok {
 			return &RefusedError{Reason: e.GetReason(), Detail: e.GetDetail(), Scope: e.GetScope()}
 		}
 	}
-	return translate(err)
+	return toClientError(err)
 }
 
 // Finish records the outcome of the effect: Succeeded, Failed if nothing was done, or
@@ -67,21 +67,20 @@ func refusal(err error) error {
 // retries until ctx ends. Errors: *RefusedError, ctx's.
 func (e *Effect) Finish(ctx context.Context, outcome effect.State, reason string) error {
 	r := &pb.FinishEffectRequest{HoldKey: e.key, Effect: e.ID, Outcome: string(outcome), Reason: reason}
-	return e.c.insist(ctx, func() error {
+	return e.c.retryWhileUnavailable(ctx, func() error {
 		_, err := e.c.api.FinishEffect(ctx, r)
 		return err
 	})
 }
 
-// insist repeats a call while the sidecar is away.
-func (c *Client) insist(ctx context.Context, call func() error) error {
-	for pause := firstPause; ; pause = min(2*pause, longestPause) {
+func (c *Client) retryWhileUnavailable(ctx context.Context, call func() error) error {
+	for pause := firstPause; ; pause = min(2*pause, maxPause) {
 		err := call()
 		if err == nil {
 			return nil
 		}
 		if status.Code(err) != codes.Unavailable && ctx.Err() == nil {
-			return translate(err)
+			return toClientError(err)
 		}
 		if err := clock.Wait(ctx, c.clock, pause); err != nil {
 			return err
@@ -93,12 +92,12 @@ func (c *Client) insist(ctx context.Context, call func() error) error {
 // also after a restart of the sidecar. It blocks until the hold has ended, and then returns
 // nil. Errors: ctx's.
 func (c *Client) Follow(ctx context.Context, holdKey string, f func(Event)) error {
-	for pause := firstPause; ; pause = min(2*pause, longestPause) {
+	for pause := firstPause; ; pause = min(2*pause, maxPause) {
 		stream, err := c.api.Watch(ctx, &pb.WatchRequest{HoldKey: holdKey})
 		for err == nil {
 			var m *pb.HoldEvent
 			if m, err = stream.Recv(); err == nil {
-				f(c.read(m))
+				f(c.eventFromProto(m))
 				pause = firstPause
 				if m.GetFinal() {
 					return nil

@@ -123,7 +123,7 @@ func (e *ConflictError) Error() string {
 }
 
 // UnknownError is returned when the outcome of a request is unknown. The request is
-// not executed again before a person has resolved the attempt.
+// not executed again before an operator has resolved the attempt.
 type UnknownError struct {
 	Key     idempotency.Name
 	Node    string // that has executed it
@@ -138,14 +138,14 @@ func (e *UnknownError) Error() string {
 }
 
 // FailedError is the outcome of a request that has failed for good. The function given
-// to Once returns it, and every repeat of the request then gets the same error.
+// to Once returns it, and every retry of the request then gets the same error.
 type FailedError struct{ Ref string }
 
 // Error implements error.
 func (e *FailedError) Error() string { return plaintext.Visible("it failed: " + e.Ref) }
 
 // NothingDoneError is returned by the function given to Once when it has changed
-// nothing. A repeat may then execute the request.
+// nothing. A retry may then execute the request.
 type NothingDoneError struct{ Cause error }
 
 // Error implements error.

@@ -37,17 +37,17 @@ type Event struct {
 	EndsWhy      string           // when known
 }
 
-// read turns one event of the sidecar into ours, without those of other scopes.
-func (c *Client) read(m *pb.HoldEvent) Event {
+// eventFromProto converts one event of the sidecar, without those of other scopes.
+func (c *Client) eventFromProto(m *pb.HoldEvent) Event {
 	now := c.clock.Boot()
 	e := Event{
 		State: ownership.State(m.GetState()), Reason: ownership.Reason(m.GetReason()), Detail: m.GetDetail(), Unknown: int(m.GetUnknownEffects()),
-		SupersededBy: wire.FromSuperseding(m.GetSupersededByHolder(), m.GetSupersededBy()), EndsWhy: m.GetEndsWhy(), Place: readPlace(m),
+		SupersededBy: wire.FromSuperseding(m.GetSupersededByHolder(), m.GetSupersededBy()), EndsWhy: m.GetEndsWhy(), Place: queuePositionFromProto(m),
 		RetryAfter: m.GetRetryAfter().AsDuration(),
 	}
 	if m.GetDeadlineIn() != nil {
-		e.KillAt = earlier(now.Add(m.GetKillIn().AsDuration()), m.GetKillAtBoottime())
-		e.Deadline = earlier(now.Add(m.GetDeadlineIn().AsDuration()), m.GetDeadlineAtBoottime())
+		e.KillAt = earlierOfReadings(now.Add(m.GetKillIn().AsDuration()), m.GetKillAtBoottime())
+		e.Deadline = earlierOfReadings(now.Add(m.GetDeadlineIn().AsDuration()), m.GetDeadlineAtBoottime())
 		e.UncertainAt = e.Deadline.Add(m.GetUncertainIn().AsDuration() - m.GetDeadlineIn().AsDuration())
 	}
 	if m.GetEndsIn() != nil {
@@ -62,9 +62,9 @@ func (c *Client) read(m *pb.HoldEvent) Event {
 	return e
 }
 
-// overdue returns why a hold has ended whose deadline has passed. A lease that was renewed in
+// describeExpiry returns why a hold has ended whose deadline has passed. A lease that was renewed in
 // time has reached a limit of its own.
-func (e Event) overdue(now boottime.Instant) string {
+func (e Event) describeExpiry(now boottime.Instant) string {
 	if now.Before(e.UncertainAt) {
 		return "its time is over: " + cmp.Or(e.EndsWhy, "held for as long as the policy allows")
 	}
@@ -74,7 +74,7 @@ func (e Event) overdue(now boottime.Instant) string {
 	return "the hard deadline passed without a confirmation"
 }
 
-func readPlace(m *pb.HoldEvent) ownership.Place {
+func queuePositionFromProto(m *pb.HoldEvent) ownership.Place {
 	p := ownership.Place{Request: m.GetRequest(), Position: int(m.GetPosition()), Parked: m.GetParked(), ParkedFor: lease.Reason(m.GetParkedReason())}
 	p.Usual = m.GetUsualDuration().AsDuration()
 	for _, a := range m.GetAhead() {
@@ -88,15 +88,15 @@ func readPlace(m *pb.HoldEvent) ownership.Place {
 	return p
 }
 
-// with adds what is true of another scope of the same hold.
-func (e Event) with(o Event) Event {
+// mergeWorst combines e with the event of another scope of the same hold.
+func (e Event) mergeWorst(o Event) Event {
 	worst := e
 	if severity(o) > severity(e) {
 		worst = o
 	}
 	worst.Unknown = e.Unknown + o.Unknown
-	worst.UncertainAt, worst.KillAt, worst.Deadline = first(e.UncertainAt, o.UncertainAt), first(e.KillAt, o.KillAt), first(e.Deadline, o.Deadline)
-	if worst.EndsAt = first(e.EndsAt, o.EndsAt); worst.EndsAt == o.EndsAt {
+	worst.UncertainAt, worst.KillAt, worst.Deadline = earliestNonZero(e.UncertainAt, o.UncertainAt), earliestNonZero(e.KillAt, o.KillAt), earliestNonZero(e.Deadline, o.Deadline)
+	if worst.EndsAt = earliestNonZero(e.EndsAt, o.EndsAt); worst.EndsAt == o.EndsAt {
 		worst.EndsWhy = o.EndsWhy
 	}
 	return worst
@@ -114,18 +114,16 @@ func severity(e Event) int {
 	return 0
 }
 
-// first is the earlier of two instants; zero is none.
-func first(a, b boottime.Instant) boottime.Instant {
+func earliestNonZero(a, b boottime.Instant) boottime.Instant {
 	if a == 0 || (b != 0 && b.Before(a)) {
 		return b
 	}
 	return a
 }
 
-// earlier is the earlier of two forms of one instant: the duration is too long
-// when the event was read late, and the reading of the clock means something
-// else in another time namespace.
-func earlier(at boottime.Instant, reading int64) boottime.Instant {
+// earlierOfReadings picks the earlier of two forms of one instant. The duration is too long when
+// the event was read late, and the clock reading means something else in another time namespace.
+func earlierOfReadings(at boottime.Instant, reading int64) boottime.Instant {
 	if reading != 0 && boottime.Instant(reading).Before(at) {
 		return boottime.Instant(reading)
 	}

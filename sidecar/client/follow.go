@@ -18,58 +18,58 @@ import (
 
 // Pauses between attempts to find the sidecar again.
 const (
-	firstPause   = 20 * time.Millisecond
-	longestPause = 200 * time.Millisecond
+	firstPause = 20 * time.Millisecond
+	maxPause   = 200 * time.Millisecond
 )
 
-// absence is how long a waiting request looks for the next sidecar.
-const absence = 30 * time.Second
+// reconnectTimeout is how long a waiting request tries to reach the next sidecar.
+const reconnectTimeout = 30 * time.Second
 
-// events is a stream of a hold's events.
-type events = grpc.ServerStreamingClient[pb.HoldEvent]
+// eventStream is a stream of a hold's events.
+type eventStream = grpc.ServerStreamingClient[pb.HoldEvent]
 
-// follow reads events until the hold has ended. When the sidecar stops, follow connects to
+// followEvents reads events until the hold has ended. When the sidecar stops, follow connects to
 // the next one, until the hard deadline. A restart of the sidecar therefore ends neither the
 // work (DESIGN 6.9) nor the wait for a scope.
-func (h *Hold) follow(life context.Context, stream events, onEvent func(Event)) {
-	defer close(h.ended)
-	defer h.settle()
-	guard := newGuard(h)
+func (h *Hold) followEvents(life context.Context, stream eventStream, onEvent func(Event)) {
+	defer close(h.followerDone)
+	defer h.unblockAcquire()
+	guard := newDeadlineGuard(h)
 	defer guard.stop()
-	tell := func(e Event) {
-		guard.arm(e.Deadline)
+	notify := func(e Event) {
+		guard.setDeadline(e.Deadline)
 		if onEvent != nil {
 			onEvent(e)
 		}
 	}
 	for {
-		err := h.read(life, stream, tell)
+		err := h.readStream(life, stream, notify)
 		if !h.shouldReopen() {
-			h.fail(err)
+			h.endWithStreamError(err)
 			return
 		}
-		tell(h.doubt())
-		if stream = h.attach(life, tell); stream == nil {
+		notify(h.markSidecarUnreachable())
+		if stream = h.reconnect(life, notify); stream == nil {
 			return
 		}
 	}
 }
 
-// read delivers what a stream says until it ends.
-func (h *Hold) read(life context.Context, stream events, tell func(Event)) error {
+// readStream delivers what a stream says until it ends.
+func (h *Hold) readStream(life context.Context, stream eventStream, notify func(Event)) error {
 	for {
 		m, err := stream.Recv()
 		if err != nil {
 			return err
 		}
-		h.deliver(m, tell)
-		h.claim(life, m)
+		h.handleEvent(m, notify)
+		h.claimGrant(life, m)
 	}
 }
 
-// claim answers a grant, which shows the sidecar that this process does not stand still. If that
+// claimGrant responds to a grant, which shows the sidecar that this process is not paused. If that
 // fails, the next event says what became of the grant.
-func (h *Hold) claim(life context.Context, m *pb.HoldEvent) {
+func (h *Hold) claimGrant(life context.Context, m *pb.HoldEvent) {
 	granted := ""
 	for _, part := range append([]*pb.HoldEvent{m}, m.GetMore()...) { // the first one may share what its operation holds
 		if part.GetState() == string(ownership.Acquiring) {
@@ -82,15 +82,15 @@ func (h *Hold) claim(life context.Context, m *pb.HoldEvent) {
 	}
 }
 
-func (h *Hold) deliver(m *pb.HoldEvent, tell func(Event)) {
-	e := h.take(m)
-	tell(e)
-	h.warn(e)
+func (h *Hold) handleEvent(m *pb.HoldEvent, notify func(Event)) {
+	e := h.recordEvent(m)
+	notify(e)
+	h.cancelIfLostOrSuperseded(e)
 	switch {
 	case m.GetFinal():
-		h.end(e.Reason, e.Detail, e.Successor)
+		h.endHold(e.Reason, e.Detail, e.Successor)
 	case e.State == ownership.Owned:
-		h.settle()
+		h.unblockAcquire()
 	}
 }
 
@@ -98,21 +98,21 @@ func (h *Hold) deliver(m *pb.HoldEvent, tell func(Event)) {
 func (h *Hold) shouldReopen() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return (h.owned || h.event.State == ownership.Waiting) && !h.released && !h.gone()
+	return (h.owned || h.event.State == ownership.Waiting) && !h.released && !h.hasEnded()
 }
 
-// gone reports whether no scope is held any more.
-func (h *Hold) gone() bool {
+// hasEnded reports whether no scope is held any more.
+func (h *Hold) hasEnded() bool {
 	select {
-	case <-h.over:
+	case <-h.done:
 		return true
 	default:
 		return false
 	}
 }
 
-// doubt returns the event for a sidecar that does not answer.
-func (h *Hold) doubt() Event {
+// markSidecarUnreachable returns the event for a sidecar that does not answer.
+func (h *Hold) markSidecarUnreachable() Event {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.event.Reason, h.event.Detail, h.event.Place = ownership.AuthorityUnreachable, "the sidecar does not answer", ownership.Place{}
@@ -122,9 +122,9 @@ func (h *Hold) doubt() Event {
 	return h.event
 }
 
-// again is the request for the next sidecar: for what is owned, or for what was
-// waited for, with the patience that is left.
-func (h *Hold) again() (r *pb.HoldRequest, waits bool) {
+// buildReconnectRequest returns the request for the next sidecar: for what is owned, or for what
+// was waited for, with the remaining wait.
+func (h *Hold) buildReconnectRequest() (r *pb.HoldRequest, waits bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.owned {
@@ -132,56 +132,56 @@ func (h *Hold) again() (r *pb.HoldRequest, waits bool) {
 	}
 	r = proto.CloneOf(h.request)
 	wait := r.GetWait().AsDuration()
-	waited := min(h.c.clock.Boot().Sub(h.askedAt), wait)
+	waited := min(h.c.clock.Boot().Sub(h.startedAt), wait)
 	r.Wait, r.Waited = durationpb.New(max(wait-waited, time.Millisecond)), durationpb.New(r.GetWaited().AsDuration()+waited)
 	return r, true
 }
 
-// attach finds the sidecar again. Without a stream the hold has ended.
-func (h *Hold) attach(life context.Context, tell func(Event)) events {
+// reconnect opens a new event stream. It returns nil if the hold has ended.
+func (h *Hold) reconnect(life context.Context, notify func(Event)) eventStream {
 	since := h.c.clock.Boot()
-	for pause := firstPause; ; pause = min(2*pause, longestPause) {
-		request, waits := h.again()
+	for pause := firstPause; ; pause = min(2*pause, maxPause) {
+		request, waits := h.buildReconnectRequest()
 		stream, err := h.c.api.Hold(life, request)
 		if err == nil {
 			var m *pb.HoldEvent
 			if m, err = stream.Recv(); err == nil {
-				h.deliver(m, tell)
-				h.claim(life, m)
+				h.handleEvent(m, notify)
+				h.claimGrant(life, m)
 				return stream
 			}
 		}
-		if waits && (status.Code(err) != codes.Unavailable || h.c.clock.Boot().Sub(since) > absence) {
-			h.fail(err)
+		if waits && (status.Code(err) != codes.Unavailable || h.c.clock.Boot().Sub(since) > reconnectTimeout) {
+			h.endWithStreamError(err)
 			return nil
 		}
 		if h.c.conn.Closed() {
-			h.end(ownership.CallerGone, "the client was closed", nil)
+			h.endHold(ownership.CallerGone, "the client was closed", nil)
 			return nil
 		}
 		if status.Code(err) == codes.NotFound {
-			h.end(ownership.Restarted, "the sidecar does not know the hold any more", nil)
+			h.endHold(ownership.Restarted, "the sidecar does not know the hold any more", nil)
 			return nil
 		}
 		timer := h.c.clock.NewTimer(pause)
 		select {
 		case <-timer.C():
-		case <-h.over:
+		case <-h.done:
 			timer.Stop()
 			return nil
 		}
 	}
 }
 
-// fail ends the hold with its stream, unless an event did already.
-func (h *Hold) fail(err error) {
-	if h.gone() {
+// endWithStreamError ends the hold with its stream, unless an event did already.
+func (h *Hold) endWithStreamError(err error) {
+	if h.hasEnded() {
 		return
 	}
 	h.mu.Lock()
 	if h.err == nil && !errors.Is(err, io.EOF) {
-		h.err = translate(err)
+		h.err = toClientError(err)
 	}
 	h.mu.Unlock()
-	h.end(ownership.AuthorityUnreachable, "the sidecar ended the connection", nil)
+	h.endHold(ownership.AuthorityUnreachable, "the sidecar ended the connection", nil)
 }

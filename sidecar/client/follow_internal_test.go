@@ -18,7 +18,7 @@ func TestARequestForTheNextSidecarSaysHowLongItHasWaited(t *testing.T) {
 	h := newHold(&Client{clock: c}, scope.Scope{}, &pb.HoldRequest{Wait: durationpb.New(time.Hour)}, func() {})
 	for _, waited := range []time.Duration{time.Minute, 2 * time.Minute} {
 		c.Advance(time.Minute)
-		r, _ := h.again()
+		r, _ := h.buildReconnectRequest()
 		require.Equal(t, waited, r.GetWaited().AsDuration())
 		require.Equal(t, time.Hour-waited, r.GetWait().AsDuration())
 	}

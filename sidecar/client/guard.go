@@ -7,22 +7,22 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// guard ends the hold at its deadline by this process' own clock: the sidecar
+// deadlineGuard ends the hold at its deadline by this process' own clock: the sidecar
 // may be dead, or we may have been stopped.
-type guard struct {
+type deadlineGuard struct {
 	h      *Hold
 	wake   chan boottime.Instant
 	ending chan struct{}
 }
 
-func newGuard(h *Hold) *guard {
-	g := &guard{h: h, wake: make(chan boottime.Instant, 1), ending: make(chan struct{})}
-	go g.run()
+func newDeadlineGuard(h *Hold) *deadlineGuard {
+	g := &deadlineGuard{h: h, wake: make(chan boottime.Instant, 1), ending: make(chan struct{})}
+	go g.enforceDeadline()
 	return g
 }
 
-// arm tells the guard a deadline; the latest counts.
-func (g *guard) arm(at boottime.Instant) {
+// setDeadline tells the guard a deadline; the latest counts.
+func (g *deadlineGuard) setDeadline(at boottime.Instant) {
 	select {
 	case <-g.wake:
 	default:
@@ -30,9 +30,9 @@ func (g *guard) arm(at boottime.Instant) {
 	g.wake <- at
 }
 
-func (g *guard) stop() { close(g.ending) }
+func (g *deadlineGuard) stop() { close(g.ending) }
 
-func (g *guard) run() {
+func (g *deadlineGuard) enforceDeadline() {
 	var deadline boottime.Instant
 	timer := g.h.c.clock.NewTimer(time.Hour)
 	defer timer.Stop()
@@ -47,7 +47,7 @@ func (g *guard) run() {
 		if deadline != 0 && !now.Before(deadline) {
 			latest := g.h.Current()
 			if deadline = latest.Deadline; !now.Before(deadline) { // else a renewal was read just now
-				g.h.end(ownership.Expired, latest.overdue(now), nil)
+				g.h.endHold(ownership.Expired, latest.describeExpiry(now), nil)
 				deadline = 0
 			}
 		}

@@ -19,14 +19,14 @@ func TestARenewedHoldOutlivesTheTimerOfItsFormerDeadline(t *testing.T) {
 	h := newHold(&Client{clock: c}, scope.Scope{}, &pb.HoldRequest{}, func() {})
 	former := c.Boot().Add(time.Second)
 	h.event.Deadline = former.Add(time.Second)
-	g := newGuard(h)
+	g := newDeadlineGuard(h)
 	defer g.stop()
 	c.Advance(time.Second)
 	for range 2 { // the first is dealt with when the second is taken
-		g.arm(former)
+		g.setDeadline(former)
 		require.Eventually(t, func() bool { return len(g.wake) == 0 }, time.Minute, time.Millisecond)
 	}
-	require.False(t, h.gone())
+	require.False(t, h.hasEnded())
 	c.Advance(time.Second)
-	<-h.over
+	<-h.done
 }

@@ -27,35 +27,35 @@ import (
 // scope, with its Token, BaseURLs and HTTPClient. Of returns the others.
 type Hold struct {
 	Part
-	c       *Client
-	request *pb.HoldRequest
-	askedAt boottime.Instant
-	cancel  context.CancelFunc
-	ctx     context.Context
-	lose    context.CancelCauseFunc
-	ready   chan struct{} // owned, or refused
-	over    chan struct{} // lost or released: nothing of it is ours any more
-	ended   chan struct{} // no further event
-	trace   string        // the traceparent of its acquisition, or ""
-	claimed string        // the last leases that were claimed; of follow alone
+	c             *Client
+	request       *pb.HoldRequest
+	startedAt     boottime.Instant
+	cancel        context.CancelFunc
+	ctx           context.Context
+	cancelContext context.CancelCauseFunc
+	ready         chan struct{} // owned, or refused
+	done          chan struct{} // lost or released: nothing of it is ours any more
+	followerDone  chan struct{} // no further event
+	trace         string        // the traceparent of its acquisition, or ""
+	claimed       string        // the last leases that were claimed; only followEvents uses it
 
-	mu       sync.Mutex
-	last     *pb.HoldEvent
-	event    Event
-	owned    bool
-	released bool
-	kept     time.Time // the end of the keep that its release has made
-	err      error
-	once     sync.Once
-	onceOver sync.Once
+	mu        sync.Mutex
+	last      *pb.HoldEvent
+	event     Event
+	owned     bool
+	released  bool
+	kept      time.Time // the end of the keep that its release has made
+	err       error
+	readyOnce sync.Once
+	doneOnce  sync.Once
 
-	lostBefore atomic.Pointer[LostError] // from the answer to Release
+	lostBefore atomic.Pointer[LostError] // from the response to Release
 }
 
 func newHold(c *Client, s scope.Scope, r *pb.HoldRequest, cancel context.CancelFunc) *Hold {
 	ctx, lose := context.WithCancelCause(context.Background())
 	h := &Hold{
-		c: c, request: r, askedAt: c.clock.Boot(), cancel: cancel, ctx: ctx, lose: lose, ready: make(chan struct{}), over: make(chan struct{}), ended: make(chan struct{}),
+		c: c, request: r, startedAt: c.clock.Boot(), cancel: cancel, ctx: ctx, cancelContext: lose, ready: make(chan struct{}), done: make(chan struct{}), followerDone: make(chan struct{}),
 	}
 	h.Part = Part{hold: h, scope: s}
 	return h
@@ -73,10 +73,10 @@ func (h *Hold) Current() Event {
 // has no such cause.
 func (h *Hold) Context() context.Context { return h.ctx }
 
-func (h *Hold) take(m *pb.HoldEvent) Event {
-	e := h.c.read(m)
+func (h *Hold) recordEvent(m *pb.HoldEvent) Event {
+	e := h.c.eventFromProto(m)
 	for _, other := range m.GetMore() {
-		e = e.with(h.c.read(other))
+		e = e.mergeWorst(h.c.eventFromProto(other))
 	}
 	if e.Scope.IsZero() {
 		e.Scope = h.scope
@@ -88,46 +88,46 @@ func (h *Hold) take(m *pb.HoldEvent) Event {
 	return e
 }
 
-// settle lets Acquire return.
-func (h *Hold) settle() { h.once.Do(func() { close(h.ready) }) }
+// unblockAcquire lets Acquire return.
+func (h *Hold) unblockAcquire() { h.readyOnce.Do(func() { close(h.ready) }) }
 
-// end ends the context, with the loss as its cause unless it was released.
-func (h *Hold) end(reason ownership.Reason, detail string, successor *lease.Summary) {
-	h.close()
+// endHold ends the context, with the loss as its cause unless it was released.
+func (h *Hold) endHold(reason ownership.Reason, detail string, successor *lease.Summary) {
+	h.markEnded()
 	h.mu.Lock()
 	released, e := h.released, h.last.GetEpoch()
 	h.mu.Unlock()
 	if released {
-		h.lose(nil)
+		h.cancelContext(nil)
 		return
 	}
 	defer h.cancel() // nothing is waited for any more
-	h.lose(&LostError{Scope: h.scope.String(), Epoch: e, Reason: string(reason), Detail: detail, Successor: successor})
+	h.cancelContext(&LostError{Scope: h.scope.String(), Epoch: e, Reason: string(reason), Detail: detail, Successor: successor})
 }
 
-func (h *Hold) close() { h.onceOver.Do(func() { close(h.over) }) }
+func (h *Hold) markEnded() { h.doneOnce.Do(func() { close(h.done) }) }
 
 // Ended returns a channel that is closed when no scope is held any more. The context may
 // end earlier; then call Release for the scopes that are left.
-func (h *Hold) Ended() <-chan struct{} { return h.over }
+func (h *Hold) Ended() <-chan struct{} { return h.done }
 
-// warn ends the context as soon as something of the hold is lost, or is to be
-// given back; what is left of it stays until it is released.
-func (h *Hold) warn(e Event) {
+// cancelIfLostOrSuperseded ends the context as soon as one scope is lost or has to be released. The
+// other scopes stay held until Release.
+func (h *Hold) cancelIfLostOrSuperseded(e Event) {
 	if e.State == ownership.Lost {
-		h.lose(h.loss(e))
+		h.cancelContext(h.newLostError(e))
 	} else if e.SupersededBy != "" {
-		h.lose(&SupersededError{Scope: e.Scope.String(), By: e.SupersededBy, Until: e.EndsAt})
+		h.cancelContext(&SupersededError{Scope: e.Scope.String(), By: e.SupersededBy, Until: e.EndsAt})
 	}
 }
 
-func (h *Hold) loss(e Event) *LostError {
+func (h *Hold) newLostError(e Event) *LostError {
 	p := Part{hold: h, scope: e.Scope}
 	return &LostError{Scope: e.Scope.String(), Epoch: uint64(p.Token()), Reason: string(e.Reason), Detail: e.Detail, Successor: e.Successor}
 }
 
 // LostBeforeRelease returns a *LostError if a scope was lost before Release, or else nil. It also
-// knows a loss that a paused process has learned of only from the answer to Release.
+// knows a loss that a paused process has learned of only from the response to Release.
 func (h *Hold) LostBeforeRelease() error {
 	if lost := h.lostBefore.Load(); errors.As(context.Cause(h.ctx), &lost) || lost != nil {
 		return lost
@@ -135,8 +135,8 @@ func (h *Hold) LostBeforeRelease() error {
 	return nil
 }
 
-// refused returns the reason for which the scope was not granted, or nil if it was.
-func (h *Hold) refused() error {
+// acquireError returns the reason for which the scope was not granted, or nil if it was.
+func (h *Hold) acquireError() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	switch {
@@ -152,7 +152,7 @@ func (h *Hold) refused() error {
 	}
 	refusal := &RefusedError{Reason: string(h.event.Reason), Detail: h.event.Detail, Scope: h.scope.String(), Holder: h.event.Successor, Request: h.event.Place.Request,
 		RetryAfter: h.event.RetryAfter}
-	return refusal.at(h.last.GetSite())
+	return refusal.withSite(h.last.GetSite())
 }
 
 // Work tells the sidecar what the caller does under the hold that no proxy sees, such as the name of
@@ -164,7 +164,7 @@ func (h *Hold) Work(ctx context.Context, what string) error {
 	h.mu.Lock()
 	r := &pb.WorkRequest{HoldKey: h.last.GetHoldKey(), Work: what}
 	h.mu.Unlock()
-	for pause := firstPause; ; pause = min(2*pause, longestPause) {
+	for pause := firstPause; ; pause = min(2*pause, maxPause) {
 		_, err := h.c.holds.Work(ctx, r)
 		if err == nil {
 			return nil
@@ -176,7 +176,7 @@ func (h *Hold) Work(ctx context.Context, what string) error {
 			err = &ability.OutdatedError{Side: ability.Sidecar, Unknown: "the work of a holder (" + string(ability.Work) + ")"}
 		}
 		if status.Code(err) != codes.Unavailable || clock.Wait(ctx, h.c.clock, pause) != nil {
-			return fmt.Errorf("name the work under %s: %w", h.scope, translate(err))
+			return fmt.Errorf("name the work under %s: %w", h.scope, toClientError(err))
 		}
 	}
 }
@@ -188,7 +188,7 @@ func (h *Hold) Work(ctx context.Context, what string) error {
 func (h *Hold) Release(ctx context.Context, how ...Ending) (unknown int, err error) {
 	ctx, span := tracing.Of(ctx).Call(tracing.Continue(ctx, h.trace), tracing.Release)
 	unknown, err = h.release(ctx, how)
-	span.End(func() tracing.Facts { return h.releaseFacts(err) })
+	span.End(func() tracing.Facts { return h.releaseSpanFacts(err) })
 	return unknown, err
 }
 
@@ -201,20 +201,20 @@ func (h *Hold) release(ctx context.Context, how []Ending) (unknown int, err erro
 	for _, say := range how {
 		say(r)
 	}
-	h.lose(nil)
-	h.close()
+	h.cancelContext(nil)
+	h.markEnded()
 	defer h.cancel()
-	for pause := firstPause; ; pause = min(2*pause, longestPause) {
+	for pause := firstPause; ; pause = min(2*pause, maxPause) {
 		m, err := h.c.api.Release(ctx, r)
 		if err == nil {
-			unknown, err = h.outcome(m)
-			return unknown, cmp.Or(err, h.noteKeep(r, m))
+			unknown, err = h.readReleaseResult(m)
+			return unknown, cmp.Or(err, h.recordKeepResult(r, m))
 		}
 		if status.Code(err) == codes.NotFound && !repeat && pause == firstPause { // no earlier attempt has ended it
-			h.lostBefore.Store(h.loss(h.forgotten()))
+			h.lostBefore.Store(h.newLostError(h.unknownHoldEvent()))
 		}
 		if status.Code(err) != codes.Unavailable || !h.c.clock.Boot().Before(deadline) {
-			return 0, fmt.Errorf("release %s: %w", h.scope, translate(err))
+			return 0, fmt.Errorf("release %s: %w", h.scope, toClientError(err))
 		}
 		if clock.Wait(ctx, h.c.clock, pause) != nil {
 			return 0, fmt.Errorf("release %s: %w", h.scope, ctx.Err())
@@ -222,21 +222,21 @@ func (h *Hold) release(ctx context.Context, how []Ending) (unknown int, err erro
 	}
 }
 
-// forgotten returns the loss of a hold that the sidecar no longer knows, with its reason if that
+// unknownHoldEvent returns the loss of a hold that the sidecar no longer knows, with its reason if that
 // has been read.
-func (h *Hold) forgotten() Event {
+func (h *Hold) unknownHoldEvent() Event {
 	if e := h.Current(); e.State == ownership.Lost {
 		return e
 	}
 	return Event{Scope: h.scope, Reason: "lost", Detail: "the sidecar had ended the hold before its release"}
 }
 
-// outcome reads the last event of a release.
-func (h *Hold) outcome(m *pb.HoldEvent) (unknown int, err error) {
+// readReleaseResult reads the last event of a release.
+func (h *Hold) readReleaseResult(m *pb.HoldEvent) (unknown int, err error) {
 	for _, part := range append([]*pb.HoldEvent{m}, m.GetMore()...) {
 		unknown += int(part.GetUnknownEffects())
 		if part.GetState() == string(ownership.Lost) {
-			h.lostBefore.CompareAndSwap(nil, h.loss(h.c.read(part)))
+			h.lostBefore.CompareAndSwap(nil, h.newLostError(h.c.eventFromProto(part)))
 		}
 	}
 	if m.GetReason() == string(ownership.NoSuccessor) {

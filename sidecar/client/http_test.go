@@ -63,8 +63,8 @@ func TestHTTPClientFollowsNoRedirect(t *testing.T) {
 	require.EqualValues(t, 1, calls.Load())
 }
 
-// net/http repeats a request by itself when a kept connection breaks before the
-// answer: the provider may have got it twice then.
+// net/http repeats a request by itself when a kept connection breaks before the response: the
+// provider may have got it twice then.
 func TestHTTPClientSendsOnce(t *testing.T) {
 	t.Parallel()
 	for _, method := range []string{http.MethodGet, http.MethodPut, http.MethodDelete} {

@@ -39,20 +39,21 @@ func (h *Hold) KeptUntil() time.Time {
 }
 
 // GiveBack ends the keep of a pipeline that will not go on, and those of its parts. It reports
-// whether there was one. A repeat does no harm. Errors: *RefusedError, ErrUnreachable, ctx's.
+// whether there was one. A retry does no harm. Errors: *RefusedError, ErrUnreachable, ctx's.
 func (c *Client) GiveBack(ctx context.Context, s scope.Scope, lineage string) (bool, error) {
 	m, err := c.holds.GiveBack(ctx, &pb.GiveBackRequest{Scope: s.String(), Lineage: lineage})
 	if status.Code(err) == codes.Unimplemented {
 		err = &ability.OutdatedError{Side: ability.Sidecar, Unknown: "how to give a scope back (" + string(ability.Keeps) + ")"}
 	}
 	if err != nil {
-		return false, translate(err)
+		return false, toClientError(err)
 	}
 	return m.GetGivenBack(), nil
 }
 
-// understands refuses a request for a keep that the sidecar would ignore. Other requests cost no call.
-func (c *Client) understands(ctx context.Context, r *pb.HoldRequest) error {
+// checkSidecarSupportsKeep refuses a request for a keep that the sidecar would ignore. Other
+// requests cost no call.
+func (c *Client) checkSidecarSupportsKeep(ctx context.Context, r *pb.HoldRequest) error {
 	if r.GetKeepFor() == nil && !r.GetIfKept() {
 		return nil
 	}
@@ -61,13 +62,13 @@ func (c *Client) understands(ctx context.Context, r *pb.HoldRequest) error {
 		err = ability.Send(ability.Sidecar, st.GetAbilities(), ability.Needed(), r)
 	}
 	if err != nil {
-		return cmp.Or(ctx.Err(), translate(err))
+		return cmp.Or(ctx.Err(), toClientError(err))
 	}
 	return nil
 }
 
-// noteKeep reads from the last event of a release whether each scope is kept.
-func (h *Hold) noteKeep(r *pb.LocalReleaseRequest, last *pb.HoldEvent) error {
+// recordKeepResult reads from the last event of a release whether each scope is kept.
+func (h *Hold) recordKeepResult(r *pb.LocalReleaseRequest, last *pb.HoldEvent) error {
 	if h.request.GetKeepFor() == nil || !r.GetSucceeded() || r.GetNoWait() || r.GetHandOnTo() != "" {
 		return nil
 	}

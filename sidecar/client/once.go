@@ -19,8 +19,8 @@ import (
 // says where to find the work. The same key with another request is a conflict.
 //
 // The return values of do are the outcome. After an error the outcome is unknown, and the
-// request is not repeated before a person has resolved it. There are two exceptions: a
-// *FailedError is returned to all later callers, and after a *NothingDoneError a repeat
+// request is not repeated before an operator has resolved it. There are two exceptions: a
+// *FailedError is returned to all later callers, and after a *NothingDoneError a retry
 // executes the request. The outcome is also unknown when the process dies.
 //
 // Errors: *RunningError, *UnknownError, *ConflictError, *FailedError, *RefusedError,
@@ -32,7 +32,7 @@ func (c *Client) Once(ctx context.Context, key idempotency.Name, request idempot
 	if err != nil {
 		return "", err
 	}
-	return e.run(ctx, do)
+	return e.executeOrReplay(ctx, do)
 }
 
 // OnceRetryFailed is Once, except that it calls do again if the stored outcome is a failure. It
@@ -43,11 +43,11 @@ func (c *Client) OnceRetryFailed(ctx context.Context, key idempotency.Name, requ
 	if err != nil {
 		return "", err
 	}
-	return e.run(ctx, do)
+	return e.executeOrReplay(ctx, do)
 }
 
-// run returns the stored outcome, or calls do and records its outcome.
-func (e *Execution) run(ctx context.Context, do func(context.Context) (ref string, err error)) (ref string, err error) {
+// executeOrReplay returns the stored outcome, or calls do and records its outcome.
+func (e *Execution) executeOrReplay(ctx context.Context, do func(context.Context) (ref string, err error)) (ref string, err error) {
 	switch e.State {
 	case idempotency.Succeeded:
 		return e.Ref, nil
@@ -56,23 +56,23 @@ func (e *Execution) run(ctx context.Context, do func(context.Context) (ref strin
 	}
 	outcome, rerun := idempotency.Outcome{State: idempotency.Unknown, Ref: "it panicked"}, false
 	defer func() {
-		ctx, giveUp := context.WithTimeout(context.WithoutCancel(ctx), patienceOfOutcome)
+		ctx, giveUp := context.WithTimeout(context.WithoutCancel(ctx), completeTimeout)
 		defer giveUp()
 		if said := e.Complete(ctx, outcome, rerun); err == nil {
 			err = said
 		}
 	}()
 	ref, err = do(ctx)
-	outcome, rerun = outcomeOf(ref, err)
+	outcome, rerun = toOutcome(ref, err)
 	return ref, err
 }
 
-// patienceOfOutcome is how long Once tries to report an outcome to a sidecar that does not
+// completeTimeout is how long Once tries to report an outcome to a sidecar that does not
 // answer. The outcome is unknown if the process ends before that.
-const patienceOfOutcome = time.Minute
+const completeTimeout = time.Minute
 
-// outcomeOf returns the outcome for the return values of a function. It never guesses.
-func outcomeOf(ref string, err error) (o idempotency.Outcome, rerun bool) {
+// toOutcome returns the outcome for the return values of a function. It never guesses.
+func toOutcome(ref string, err error) (o idempotency.Outcome, rerun bool) {
 	var failed *FailedError
 	var nothing *NothingDoneError
 	switch {
@@ -110,12 +110,12 @@ func (c *Client) BeginKeyRetryFailed(ctx context.Context, key idempotency.Name, 
 
 func (c *Client) beginKey(ctx context.Context, key idempotency.Name, request idempotency.Digest, retryFailed bool) (*Execution, error) {
 	attempt := clock.ULID(c.clock)
-	m, err := askAboutKey(ctx, tracing.IdempotencyCheck, key, func(ctx context.Context) (*pb.BeginKeyResponse, error) {
+	m, err := traceKeyCall(ctx, tracing.IdempotencyCheck, key, func(ctx context.Context) (*pb.BeginKeyResponse, error) {
 		return c.api.BeginKey(ctx, &pb.BeginKeyRequest{Name: wire.ToKey(key), Digest: request.String(), Attempt: attempt, RetryFailed: retryFailed})
 	})
 	if err != nil {
-		if err = cmp.Or(ctx.Err(), translate(err)); !errors.As(err, new(*RefusedError)) {
-			go c.takeBack(&Execution{c: c, Record: idempotency.Record{Name: key, Digest: request, Attempt: attempt}, trace: tracing.Parent(ctx)})
+		if err = cmp.Or(ctx.Err(), toClientError(err)); !errors.As(err, new(*RefusedError)) {
+			go c.withdrawExecution(&Execution{c: c, Record: idempotency.Record{Name: key, Digest: request, Attempt: attempt}, trace: tracing.Parent(ctx)})
 		}
 		return nil, err
 	}
@@ -124,38 +124,38 @@ func (c *Client) beginKey(ctx context.Context, key idempotency.Name, request ide
 		return nil, err
 	}
 	if a.Code != idempotency.Begun && a.Code != idempotency.Replayed {
-		return nil, notBegun(key, a)
+		return nil, notBegunError(key, a)
 	}
 	return &Execution{Record: *a.Record, NoRetry: a.Detail, c: c, trace: tracing.Parent(ctx)}, nil
 }
 
-// patienceOfTakingBack is long enough for a restart of the sidecar.
-const patienceOfTakingBack = 10 * time.Second
+// withdrawTimeout is long enough for a restart of the sidecar.
+const withdrawTimeout = 10 * time.Second
 
-// takeBack withdraws an execution whose answer this process has not received. Otherwise it
+// withdrawExecution withdraws an execution whose response this process has not received. Otherwise it
 // would count as running for as long as this process lives.
-func (c *Client) takeBack(e *Execution) {
-	ctx, giveUp := context.WithTimeout(context.Background(), patienceOfTakingBack)
+func (c *Client) withdrawExecution(e *Execution) {
+	ctx, giveUp := context.WithTimeout(context.Background(), withdrawTimeout)
 	defer giveUp()
 	missed := idempotency.Outcome{State: idempotency.FailedTerminal, Ref: "it was never executed: its caller missed the answer"}
-	_ = e.Complete(ctx, missed, true) // mostly there is nothing to take back
+	_ = e.Complete(ctx, missed, true) // usually there is nothing to withdraw
 }
 
 // InspectKey returns the state of a request without beginning it. Errors: *RefusedError,
 // ErrUnreachable, ctx's.
 func (c *Client) InspectKey(ctx context.Context, key idempotency.Name, request idempotency.Digest) (idempotency.Answer, error) {
-	m, err := askAboutKey(ctx, tracing.IdempotencyCheck, key, func(ctx context.Context) (*pb.InspectKeyResponse, error) {
+	m, err := traceKeyCall(ctx, tracing.IdempotencyCheck, key, func(ctx context.Context) (*pb.InspectKeyResponse, error) {
 		return c.api.InspectKey(ctx, &pb.InspectKeyRequest{Name: wire.ToKey(key), Digest: request.String()})
 	})
 	if err != nil {
-		return idempotency.Answer{}, cmp.Or(ctx.Err(), translate(err))
+		return idempotency.Answer{}, cmp.Or(ctx.Err(), toClientError(err))
 	}
 	return wire.FromKeyAnswer(m.GetAnswer())
 }
 
-// notBegun returns the error for a caller that neither executes the request nor gets its
+// notBegunError returns the error for a caller that neither executes the request nor gets its
 // result.
-func notBegun(key idempotency.Name, a idempotency.Answer) error {
+func notBegunError(key idempotency.Name, a idempotency.Answer) error {
 	switch {
 	case a.Code == idempotency.Conflict:
 		return &ConflictError{Key: key, Detail: a.Detail}
@@ -166,18 +166,18 @@ func notBegun(key idempotency.Name, a idempotency.Answer) error {
 	case a.Reason == lease.HistoryCut, a.Reason == lease.SiteWaits, a.Reason == lease.Handover, a.Reason == idempotency.KeysUnseen: // a retry may begin it later
 		return &RefusedError{Reason: string(a.Reason), Detail: a.Detail}
 	}
-	return (&RefusedError{Reason: string(a.Code), Detail: a.Detail}).at(a.Site)
+	return (&RefusedError{Reason: string(a.Code), Detail: a.Detail}).withSite(a.Site)
 }
 
 // Complete records the outcome of the execution: Succeeded, FailedTerminal or Unknown. With
-// FailedTerminal, rerun means that nothing was done and a repeat may execute the request. If
+// FailedTerminal, rerun means that nothing was done and a retry may execute the request. If
 // the sidecar does not answer, Complete retries until ctx ends. If the authority does not
 // answer, the sidecar reports the outcome later. Errors: *UnknownError if the call came too
 // late to decide the outcome, *RefusedError, ctx's.
 func (e *Execution) Complete(ctx context.Context, o idempotency.Outcome, rerun bool) error {
 	ctx, span := tracing.Of(ctx).Call(tracing.Continue(ctx, e.trace), tracing.IdempotencyRecord)
 	var m *pb.CompleteKeyResponse
-	err := e.c.insist(ctx, func() (err error) {
+	err := e.c.retryWhileUnavailable(ctx, func() (err error) {
 		m, err = e.c.api.CompleteKey(ctx, &pb.CompleteKeyRequest{
 			Name: wire.ToKey(e.Name), Digest: e.Digest.String(), Attempt: e.Attempt, State: string(o.State), Ref: o.Ref, Rerun: rerun, ExitCode: int32(o.ExitCode),
 		})

@@ -110,7 +110,7 @@ func Lineage(name string) Option { return func(o *options) { o.request.Lineage =
 // which must belong to the same user.
 func Parent(key string) Option { return func(o *options) { o.request.Parent = key } }
 
-// Patient makes Acquire also wait while the scope is closed.
+// Patient makes Acquire also wait while the scope is closed: blocked or quarantined, for example.
 func Patient() Option { return func(o *options) { o.request.Patient = true } }
 
 // Heir waits until a holder of the same lineage hands the scope over. Pass the id in

@@ -7,7 +7,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// Origin tells people where the holder comes from: the page of its job, and who started the job.
+// Origin tells users where the holder comes from: the page of its job, and who started the job.
 // Requests that wait for the scope get it too. Acquire refuses an invalid one with a *RefusedError.
 func Origin(o lease.Origin) Option {
 	return func(opts *options) { opts.request.Link, opts.request.By = o.Link, o.By }
@@ -24,11 +24,11 @@ const (
 // out invalid values. Pass os.Getenv.
 func OriginOfJob(getenv func(string) string) lease.Origin {
 	own := lease.Origin{Link: getenv(LinkVariable), By: getenv(ByVariable)}.Valid()
-	ci := originInCI(getenv).Valid()
+	ci := originFromCIEnv(getenv).Valid()
 	return lease.Origin{Link: cmp.Or(own.Link, ci.Link), By: cmp.Or(own.By, ci.By)}
 }
 
-// originInCI follows these pages:
+// originFromCIEnv follows these pages:
 //
 //	https://docs.github.com/en/actions/reference/variables-reference
 //	https://docs.gitlab.com/ci/variables/predefined_variables/
@@ -36,7 +36,7 @@ func OriginOfJob(getenv func(string) string) lease.Origin {
 //	https://buildkite.com/docs/pipelines/configure/environment-variables
 //	https://www.jenkins.io/doc/book/pipeline/jenkinsfile/#using-environment-variables
 //	https://plugins.jenkins.io/build-user-vars-plugin/
-func originInCI(env func(string) string) (o lease.Origin) {
+func originFromCIEnv(env func(string) string) (o lease.Origin) {
 	switch {
 	case env("GITHUB_ACTIONS") == "true":
 		o.By = cmp.Or(env("GITHUB_TRIGGERING_ACTOR"), env("GITHUB_ACTOR")) // they differ in a re-run

@@ -19,14 +19,14 @@ type Part struct {
 // Of returns the part for a scope that was acquired with With.
 func (h *Hold) Of(s scope.Scope) (Part, error) {
 	p := Part{hold: h, scope: s}
-	if p.last() == nil {
+	if p.lastEvent() == nil {
 		return p, fmt.Errorf("%s was not asked for with %s", s, h.scope)
 	}
 	return p, nil
 }
 
-// last is what the sidecar said last of the scope; nil when it said nothing.
-func (p Part) last() *pb.HoldEvent {
+// lastEvent is what the sidecar said last of the scope; nil when it said nothing.
+func (p Part) lastEvent() *pb.HoldEvent {
 	p.hold.mu.Lock()
 	defer p.hold.mu.Unlock()
 	if p.scope == p.hold.scope {
@@ -45,31 +45,31 @@ func (p Part) Scope() scope.Scope { return p.scope }
 
 // Token returns the fencing token. Send it with every write that does not go through the
 // proxy. Fence says how the target has to compare it.
-func (p Part) Token() epoch.Epoch { return epoch.Epoch(p.last().GetEpoch()) }
+func (p Part) Token() epoch.Epoch { return epoch.Epoch(p.lastEvent().GetEpoch()) }
 
 // Fence returns how the token protects a target: by itself, separately for each of the
 // Slots, or not at all, because others hold the scope too.
-func (p Part) Fence() ownership.Fence { return ownership.Fence(p.last().GetFence()) }
+func (p Part) Fence() ownership.Fence { return ownership.Fence(p.lastEvent().GetFence()) }
 
 // Slots returns the numbers of the granted units, for a scope with a capacity.
 func (p Part) Slots() []int {
 	var out []int
-	for _, slot := range p.last().GetSlots() {
+	for _, slot := range p.lastEvent().GetSlots() {
 		out = append(out, int(slot))
 	}
 	return out
 }
 
 // Lease returns the id of the lease.
-func (p Part) Lease() string { return p.last().GetLease() }
+func (p Part) Lease() string { return p.lastEvent().GetLease() }
 
 // Key returns the secret that identifies the hold in base URLs. Pass it to Parent to make
 // another request a part of the same operation.
-func (p Part) Key() string { return p.last().GetHoldKey() }
+func (p Part) Key() string { return p.lastEvent().GetHoldKey() }
 
 // BaseURLs returns the fenced URL of each provider.
-func (p Part) BaseURLs() map[string]string { return p.last().GetBaseUrls() }
+func (p Part) BaseURLs() map[string]string { return p.lastEvent().GetBaseUrls() }
 
 // Addresses returns the address of each provider without HTTP: host:port, or the path of a
 // socket.
-func (p Part) Addresses() map[string]string { return p.last().GetAddresses() }
+func (p Part) Addresses() map[string]string { return p.lastEvent().GetAddresses() }

@@ -11,7 +11,7 @@ import (
 // outcome. Use it when an operation is cancelled. The scope stays owned and the context
 // continues, so that you can write your last record before you call Release. Settle returns
 // the number of effects with an unknown outcome. With such effects, the policy of the scope
-// may block it until a person resolves them. Errors: *RefusedError when the scope is no
+// may block it until an operator resolves them. Errors: *RefusedError when the scope is no
 // longer owned, ErrUnreachable, ctx's.
 func (h *Hold) Settle(ctx context.Context) (unknown int, err error) {
 	m, err := h.c.api.Settle(ctx, &pb.LocalSettleRequest{HoldKey: h.Key()})
@@ -19,7 +19,7 @@ func (h *Hold) Settle(ctx context.Context) (unknown int, err error) {
 		if ctx.Err() != nil {
 			return 0, fmt.Errorf("settle %s: %w", h.scope, ctx.Err())
 		}
-		return 0, fmt.Errorf("settle %s: %w", h.scope, translate(err))
+		return 0, fmt.Errorf("settle %s: %w", h.scope, toClientError(err))
 	}
 	return int(m.GetUnknownEffects()), nil
 }

@@ -24,8 +24,8 @@ func (e *OtherSiteError) Error() string { return plaintext.Visible(e.Refusal.Det
 // Unwrap implements errors.
 func (e *OtherSiteError) Unwrap() error { return e.Refusal }
 
-// at returns the refusal, as an *OtherSiteError if it has come with the name of a site.
-func (e *RefusedError) at(site string) error {
+// withSite returns the refusal, as an *OtherSiteError if it has come with the name of a site.
+func (e *RefusedError) withSite(site string) error {
 	if site == "" {
 		return e
 	}
@@ -33,8 +33,8 @@ func (e *RefusedError) at(site string) error {
 	return &OtherSiteError{Site: site, Refusal: e}
 }
 
-// siteIn returns the site to which a status sends the caller, or nothing.
-func siteIn(err error) string {
+// siteFromStatus returns the site to which a status sends the caller, or nothing.
+func siteFromStatus(err error) string {
 	for _, detail := range status.Convert(err).Details() {
 		if e, ok := detail.(*pb.HoldEvent); ok {
 			return e.GetSite()

@@ -11,14 +11,14 @@ import (
 	"github.com/forgeyard/concurrency/shared/wire"
 )
 
-// acquireFacts says how Acquire has ended.
-func acquireFacts(s scope.Scope, h *Hold, err error) tracing.Facts {
+// acquireSpanFacts says how Acquire has ended.
+func acquireSpanFacts(s scope.Scope, h *Hold, err error) tracing.Facts {
 	f := tracing.Facts{Scope: s.String()}
 	var busy *BusyError
 	var refused *RefusedError
 	switch {
 	case err == nil:
-		f = h.facts()
+		f = h.spanFacts()
 		f.Result = "owned"
 	case errors.As(err, &busy):
 		f.Result, f.HeldBy = "busy", busy.Holder.Holder.String()
@@ -32,15 +32,15 @@ func acquireFacts(s scope.Scope, h *Hold, err error) tracing.Facts {
 	return f
 }
 
-func (h *Hold) facts() tracing.Facts {
+func (h *Hold) spanFacts() tracing.Facts {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return tracing.Facts{Scope: h.scope.String(), Holder: wire.FromHolder(h.last.GetOwner()).String(), Lease: h.last.GetLease(), Epoch: h.last.GetEpoch()}
 }
 
-// releaseFacts says how Release has ended.
-func (h *Hold) releaseFacts(err error) tracing.Facts {
-	f := h.facts()
+// releaseSpanFacts says how Release has ended.
+func (h *Hold) releaseSpanFacts(err error) tracing.Facts {
+	f := h.spanFacts()
 	if refused, ok := errors.AsType[*RefusedError](err); ok {
 		f.Result, f.Reason = "refused", refused.Reason
 		return f
@@ -51,11 +51,11 @@ func (h *Hold) releaseFacts(err error) tracing.Facts {
 	return f
 }
 
-// keyAnswer is a response to a question about an idempotency key.
+// keyAnswer is a response to a request about an idempotency key.
 type keyAnswer interface{ GetAnswer() *pb.IdempotencyAnswer }
 
-// askAboutKey makes a call of the local API within a span.
-func askAboutKey[M keyAnswer](ctx context.Context, name tracing.Name, key idempotency.Name, call func(context.Context) (M, error)) (M, error) {
+// traceKeyCall makes a call of the local API within a span.
+func traceKeyCall[M keyAnswer](ctx context.Context, name tracing.Name, key idempotency.Name, call func(context.Context) (M, error)) (M, error) {
 	ctx, span := tracing.Of(ctx).Call(ctx, name)
 	m, err := call(ctx)
 	span.End(func() tracing.Facts { return wire.KeyFacts(key.Operation, m.GetAnswer()) })
