@@ -64,8 +64,8 @@ func (c *Cluster) startAuthority() {
 	c.replica, err = inmemory.New(inmemory.Config{Database: db, Clock: c.clock, Policy: c.cfg.Policy})
 	require.NoError(c.t, err)
 	require.NoError(c.t, c.replica.Start(c.t.Context()))
-	background(c.t, func(ctx context.Context) error {
-		for c.clock.pause(ctx, c.replica.Timing().Sweep) {
+	runUntilCleanup(c.t, func(ctx context.Context) error {
+		for c.clock.sleep(ctx, c.replica.Timing().Sweep) {
 			c.mu.Lock()
 			c.replica.Sweep(ctx)
 			c.mu.Unlock()
@@ -74,8 +74,8 @@ func (c *Cluster) startAuthority() {
 	})
 }
 
-// background runs loop until the cleanup of the test. Loops end in the reverse order of their start.
-func background(t *testing.T, loop func(context.Context) error) {
+// runUntilCleanup runs loop until the cleanup of the test. Loops end in the reverse order of their start.
+func runUntilCleanup(t *testing.T, loop func(context.Context) error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- loop(ctx) }()
@@ -89,7 +89,7 @@ func background(t *testing.T, loop func(context.Context) error) {
 
 // Advance lets d pass.
 func (c *Cluster) Advance(d time.Duration) {
-	c.clock.pause(context.Background(), d)
+	c.clock.sleep(context.Background(), d)
 	synctest.Wait()
 }
 

@@ -32,7 +32,7 @@ func withPlans(handler http.HandlerFunc) clienttest.Config {
 	return clienttest.Config{Providers: map[string]http.Handler{"plans": handler}}
 }
 
-// send returns the status of one request to the provider plans, or 0 without an answer.
+// send returns the status of one request to the provider plans, or 0 without a response.
 func send(hold *client.Hold, method string) int {
 	plans, err := hold.HTTPClient("plans")
 	if err != nil {

@@ -1,5 +1,5 @@
-// Package clienttest tests a controller without processes, sockets or waiting. It may change until
-// its first release.
+// Package clienttest tests a controller without processes, sockets or waiting. It is released and
+// stays compatible.
 //
 // Run starts an authority in memory. Each Node has the local API, keeper, gate, journal and proxy of
 // a real sidecar, and hands out a real *client.Client. The test runs in a bubble of package
@@ -17,7 +17,7 @@
 //     TestAnUnknownOutcomeBlocksTheScope).
 //
 // Not promised: raw connections, gRPC providers, profiles of providers, reset hooks or restarts of a
-// sidecar. Virtual time stands still while a goroutine waits for a real socket or process. A test
+// sidecar. Virtual time does not advance while a goroutine waits for a real socket or process. A test
 // that waits for something that never happens runs until the timeout of go test, because
 // heartbeats go on.
 package clienttest

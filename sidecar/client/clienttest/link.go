@@ -21,10 +21,10 @@ type link struct {
 	machine *machine
 
 	// Under cluster.mu.
-	conn    *nodetest.Conn // of the latest registration; may be nil
-	joining bool           // the keeper has not taken the session of conn over yet
-	cut     bool
-	changed sync.Cond
+	conn        *nodetest.Conn // of the latest registration; may be nil
+	joining     bool           // the keeper has not taken the session of conn over yet
+	partitioned bool
+	changed     sync.Cond
 }
 
 func newLink(c *Cluster, m *machine) *link {
@@ -33,24 +33,24 @@ func newLink(c *Cluster, m *machine) *link {
 	return l
 }
 
-// run registers, and registers again, until ctx ends.
-func (l *link) run(ctx context.Context, k *keeper.Keeper, p nodetest.Peer) error {
+// keepRegistered registers, and registers again, until ctx ends.
+func (l *link) keepRegistered(ctx context.Context, k *keeper.Keeper, p nodetest.Peer) error {
 	nudged, woken := p.Nudged, p.Woken
-	p.Nudged = func(v lease.SetVersion) { l.deliver(func() { nudged(v) }) }
-	p.Woken = func() { l.deliver(woken) }
+	p.Nudged = func(v lease.SetVersion) { l.deliverHint(func() { nudged(v) }) }
+	p.Woken = func() { l.deliverHint(woken) }
 	p.Dropped = l.changed.Broadcast
-	for l.await(ctx, func() bool { return !l.cut }) == nil {
+	for l.waitUntil(ctx, func() bool { return !l.partitioned }) == nil {
 		if err := l.register(ctx, k, p); err != nil {
-			reportFailure(k, err)
-			l.machine.pause(ctx, retryPause)
-		} else if l.await(ctx, func() bool { return !l.connected() }) == nil {
+			reportConnectFailure(k, err)
+			l.machine.sleep(ctx, retryPause)
+		} else if l.waitUntil(ctx, func() bool { return !l.isConnected() }) == nil {
 			k.Disconnected()
 		}
 	}
 	return nil
 }
 
-func reportFailure(k *keeper.Keeper, err error) {
+func reportConnectFailure(k *keeper.Keeper, err error) {
 	if refused, ok := errors.AsType[*nodetest.RefusedError](err); ok {
 		k.Waiting(refused.Answer)
 	} else {
@@ -58,8 +58,8 @@ func reportFailure(k *keeper.Keeper, err error) {
 	}
 }
 
-// deliver passes a hint of the replica to the node, and does not block.
-func (l *link) deliver(hint func()) {
+// deliverHint passes a hint of the replica to the node, and does not block.
+func (l *link) deliverHint(hint func()) {
 	go func() {
 		l.machine.awaitThaw()
 		hint()
@@ -72,11 +72,11 @@ func (l *link) register(ctx context.Context, k *keeper.Keeper, p nodetest.Peer) 
 		return err
 	}
 	var answer node.Registered
-	l.change(func() {
+	l.updateAndBroadcast(func() {
 		l.conn, answer, err = nodetest.Connect(ctx, l.cluster.replica, p, r)
 		l.joining, answer.SentAt = true, l.machine.Boot()
 	})
-	defer l.change(func() { l.joining = false })
+	defer l.updateAndBroadcast(func() { l.joining = false })
 	if err != nil {
 		return err
 	}
@@ -86,35 +86,35 @@ func (l *link) register(ctx context.Context, k *keeper.Keeper, p nodetest.Peer) 
 	return err
 }
 
-func (l *link) connected() bool { return l.conn != nil && !l.conn.Closed() && !l.joining }
+func (l *link) isConnected() bool { return l.conn != nil && !l.conn.Closed() && !l.joining }
 
 // Reregister implements keeper.Link.
 func (l *link) Reregister() {
-	l.change(func() {
+	l.updateAndBroadcast(func() {
 		if l.conn != nil {
 			l.conn.Close()
 		}
 	})
 }
 
-func (l *link) setCut(cut bool) {
-	if l.change(func() { l.cut = cut }); cut {
+func (l *link) setPartitioned(cut bool) {
+	if l.updateAndBroadcast(func() { l.partitioned = cut }); cut {
 		l.Reregister()
 	}
 }
 
-// change runs f under the lock, and wakes every await.
-func (l *link) change(f func()) {
+// updateAndBroadcast runs f under the lock, and wakes every await.
+func (l *link) updateAndBroadcast(f func()) {
 	l.cluster.mu.Lock()
 	defer l.cluster.mu.Unlock()
 	f()
 	l.changed.Broadcast()
 }
 
-// await blocks until ready is true under the lock, or ctx ends. It also waits for a frozen machine.
-func (l *link) await(ctx context.Context, ready func() bool) error {
+// waitUntil blocks until ready is true under the lock, or ctx ends. It also waits for a frozen machine.
+func (l *link) waitUntil(ctx context.Context, ready func() bool) error {
 	defer l.machine.awaitThaw()
-	defer context.AfterFunc(ctx, func() { l.change(func() {}) })()
+	defer context.AfterFunc(ctx, func() { l.updateAndBroadcast(func() {}) })()
 	l.cluster.mu.Lock()
 	defer l.cluster.mu.Unlock()
 	for ctx.Err() == nil && !ready() {

@@ -51,8 +51,8 @@ func (m *machine) awaitThaw() {
 	}
 }
 
-// pause waits for d. It returns false if ctx ends first.
-func (m *machine) pause(ctx context.Context, d time.Duration) bool {
+// sleep waits for d. It returns false if ctx ends first.
+func (m *machine) sleep(ctx context.Context, d time.Duration) bool {
 	t := m.NewTimer(d)
 	defer t.Stop()
 	select {

@@ -40,11 +40,11 @@ func (c *Cluster) Node(name string) *Node {
 	m := newMachine()
 	n := &Node{t: c.t, machine: m, link: newLink(c, m), local: pipe.Listen(m.awaitThaw), web: pipe.Listen(m.awaitThaw)}
 	c.nodes[name] = n
-	n.start(name, c)
+	n.startSidecar(name, c)
 	return n
 }
 
-func (n *Node) start(name string, c *Cluster) {
+func (n *Node) startSidecar(name string, c *Cluster) {
 	t, budget := n.t, lease.DefaultBudget()
 	log := zaptest.NewLogger(t, zaptest.Level(zap.WarnLevel)).Named(name)
 	parts := sidecartest.Open(t, sidecartest.Machine{
@@ -56,14 +56,14 @@ func (n *Node) start(name string, c *Cluster) {
 		Clock: n.machine, Log: log, Registerer: prometheus.NewRegistry(), TTL: budget.TTL,
 	})
 	require.NoError(t, err)
-	door := parts.Door(web.BaseURLs, func(ownership.Key) map[string]string { return nil })
-	peer := nodetest.Peer{Node: name, Tenants: c.cfg.Tenants, Nudged: parts.Keeper.Nudged, Woken: door.Wake}
+	api := parts.Door(web.BaseURLs, func(ownership.Key) map[string]string { return nil })
+	peer := nodetest.Peer{Node: name, Tenants: c.cfg.Tenants, Nudged: parts.Keeper.Nudged, Woken: api.Wake}
 
-	background(t, func(ctx context.Context) error { return parts.Keeper.Run(ctx, n.link) })
-	background(t, func(ctx context.Context) error { return n.link.run(ctx, parts.Keeper, peer) })
-	background(t, parts.Attempts.Run)
-	background(t, func(ctx context.Context) error { return web.Serve(ctx, n.web) })
-	background(t, func(ctx context.Context) error { return door.Serve(ctx, n.local) })
+	runUntilCleanup(t, func(ctx context.Context) error { return parts.Keeper.Run(ctx, n.link) })
+	runUntilCleanup(t, func(ctx context.Context) error { return n.link.keepRegistered(ctx, parts.Keeper, peer) })
+	runUntilCleanup(t, parts.Attempts.Run)
+	runUntilCleanup(t, func(ctx context.Context) error { return web.Serve(ctx, n.web) })
+	runUntilCleanup(t, func(ctx context.Context) error { return api.Serve(ctx, n.local) })
 	t.Cleanup(n.Thaw)
 	synctest.Wait()
 }
@@ -83,21 +83,21 @@ func (n *Node) Client() *client.Client {
 
 // Disconnect cuts the node off from the authority. Its holds become uncertain, and are lost at their
 // deadline.
-func (n *Node) Disconnect() { settled(func() { n.link.setCut(true) }) }
+func (n *Node) Disconnect() { runWhenIdle(func() { n.link.setPartitioned(true) }) }
 
 // Reconnect ends a Disconnect.
-func (n *Node) Reconnect() { settled(func() { n.link.setCut(false) }) }
+func (n *Node) Reconnect() { runWhenIdle(func() { n.link.setPartitioned(false) }) }
 
 // Freeze stops the sidecar and the client library, as a paused machine does. The context of a hold
 // does not end, and calls of a client block. The goroutines of the controller go on, so they act
 // like one that has not noticed the pause yet.
-func (n *Node) Freeze() { settled(func() { n.machine.setFrozen(true) }) }
+func (n *Node) Freeze() { runWhenIdle(func() { n.machine.setFrozen(true) }) }
 
 // Thaw ends a Freeze.
-func (n *Node) Thaw() { settled(func() { n.machine.setFrozen(false) }) }
+func (n *Node) Thaw() { runWhenIdle(func() { n.machine.setFrozen(false) }) }
 
-// settled makes a change while all other goroutines are blocked, and waits for their reaction.
-func settled(change func()) {
+// runWhenIdle makes a change while all other goroutines are blocked, and waits for their reaction.
+func runWhenIdle(change func()) {
 	synctest.Wait()
 	change()
 	synctest.Wait()
