@@ -1,4 +1,4 @@
-// Package operator connects a program to the authority's API for people. It reads the
+// Package operator connects a program to the authority's operator API. It reads the
 // file that the forgeyard command uses, with the address of the authority, its CA, and
 // the file of a bearer token.
 //

@@ -20,7 +20,7 @@ import (
 
 // config is the file that says how to reach the authority.
 type config struct {
-	Address   string `config:"address"`    // host:port for people
+	Address   string `config:"address"`    // host:port of the operator API
 	CA        string `config:"ca"`         // PEM
 	TokenFile string `config:"token_file"` // holds the bearer token
 
@@ -42,7 +42,7 @@ func Connect(file string) (*Authority, error) {
 	if file == "" {
 		file = places.Of(os.Environ()).OperatorConfig()
 	}
-	c, err := read(file)
+	c, err := loadConfig(file)
 	if err != nil {
 		return nil, err
 	}
@@ -50,7 +50,7 @@ func Connect(file string) (*Authority, error) {
 }
 
 func (c config) connect(file string) (*Authority, error) {
-	if err := c.check(file); err != nil {
+	if err := c.checkRequiredFields(file); err != nil {
 		return nil, err
 	}
 	pool, err := identity.LoadPool(c.CA)
@@ -68,8 +68,8 @@ func (c config) connect(file string) (*Authority, error) {
 	conn, err := grpc.NewClient("passthrough:///"+c.Address,
 		grpc.WithTransportCredentials(credentials.NewTLS(identity.ClientTLS(nil, pool, host))),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(wire.MaxAnswer)),
-		grpc.WithChainUnaryInterceptor(traced),
-		grpc.WithPerRPCCredentials(bearer(token)), ability.DialOption(ability.Authority, abilities))
+		grpc.WithChainUnaryInterceptor(traceReservationCall),
+		grpc.WithPerRPCCredentials(bearer(token)), ability.DialOption(ability.Authority, fetchAbilities))
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", c.Address, err)
 	}
@@ -79,8 +79,8 @@ func (c config) connect(file string) (*Authority, error) {
 // Conn returns the connection, for the clients of the authority's other services.
 func (a *Authority) Conn() grpc.ClientConnInterface { return a.conn }
 
-// abilities asks the authority what it can do.
-func abilities(ctx context.Context, conn grpc.ClientConnInterface) ([]string, error) {
+// fetchAbilities asks the authority what it can do.
+func fetchAbilities(ctx context.Context, conn grpc.ClientConnInterface) ([]string, error) {
 	st, err := pb.NewConcurrencyServiceClient(conn).GetStatus(ctx, &pb.GetStatusRequest{})
 	return st.GetAbilities(), err
 }
@@ -94,7 +94,7 @@ func (a *Authority) NodeAlive(ctx context.Context, name string) (bool, error) {
 	return slices.ContainsFunc(list.GetNodes(), func(n *pb.Node) bool { return n.GetName() == name && n.GetAlive() }), err
 }
 
-func (c config) check(file string) error {
+func (c config) checkRequiredFields(file string) error {
 	var p conffile.Problems
 	for path, value := range map[string]string{"address": c.Address, "ca": c.CA, "token_file": c.TokenFile} {
 		if value == "" {

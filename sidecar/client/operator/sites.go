@@ -17,7 +17,7 @@ var ErrUnknownSite = errors.New("no such site")
 // Site is what the operator's file of one site says. Use FindSite.
 type Site struct {
 	File    string
-	Address string // of its authority, for people; may be empty
+	Address string // of its authority's operator API; may be empty
 	Socket  string // of its sidecar on this machine; may be empty
 
 	config config
@@ -27,7 +27,7 @@ type Site struct {
 // counts from the directory of its file, so that no token of the working directory goes to another
 // site. Errors: ErrUnknownSite, and those of reading.
 func FindSite(file, name string) (Site, error) {
-	first, err := read(file)
+	first, err := loadConfig(file)
 	if err != nil {
 		return Site{}, err
 	}
@@ -38,32 +38,32 @@ func FindSite(file, name string) (Site, error) {
 		}
 		return Site{}, fmt.Errorf("%w: under sites, %s has %s", ErrUnknownSite, file, known)
 	}
-	own := beside(file, first.Sites[name])
-	c, err := read(own)
+	own := resolveRelativeTo(file, first.Sites[name])
+	c, err := loadConfig(own)
 	if err != nil {
 		return Site{}, fmt.Errorf("sites.%s in %s: %w", name, file, err)
 	}
-	c.CA, c.TokenFile = beside(own, c.CA), beside(own, c.TokenFile)
-	return Site{File: own, Address: c.Address, Socket: beside(own, c.Socket), config: c}, nil
+	c.CA, c.TokenFile = resolveRelativeTo(own, c.CA), resolveRelativeTo(own, c.TokenFile)
+	return Site{File: own, Address: c.Address, Socket: resolveRelativeTo(own, c.Socket), config: c}, nil
 }
 
 // SiteNames returns the sites that an operator's file names. A file that cannot be read names none.
 func SiteNames(file string) []string {
-	c, _ := read(file)
+	c, _ := loadConfig(file)
 	return slices.Sorted(maps.Keys(c.Sites))
 }
 
 // Connect prepares a client for the authority of the site, with the token of its own file.
 func (s Site) Connect() (*Authority, error) { return s.config.connect(s.File) }
 
-func read(file string) (config, error) {
+func loadConfig(file string) (config, error) {
 	var c config
 	err := conffile.Load(&c, conffile.Sources{Path: file})
 	return c, err
 }
 
-// beside returns the path that a file means.
-func beside(file, path string) string {
+// resolveRelativeTo resolves a relative path against the directory of file.
+func resolveRelativeTo(file, path string) string {
 	if path == "" || filepath.IsAbs(path) {
 		return path
 	}

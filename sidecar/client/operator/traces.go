@@ -11,8 +11,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/wire"
 )
 
-// traced is a grpc.UnaryClientInterceptor that gives the request for a reservation a span.
-func traced(ctx context.Context, method string, in, out any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+// traceReservationCall is a grpc.UnaryClientInterceptor that gives the request for a reservation a span.
+func traceReservationCall(ctx context.Context, method string, in, out any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 	request, reserves := in.(*pb.CreateReservationRequest)
 	if !reserves {
 		return invoke(ctx, method, in, out, conn, opts...)
