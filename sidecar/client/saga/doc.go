@@ -1,5 +1,5 @@
 // Package saga acquires scopes of several sites together. Each site has its own
-// authority, API for people, and sidecar. Scopes of a single site need no saga;
+// authority, operator API, and sidecar. Scopes of a single site need no saga;
 // use client.With.
 //
 // What this package calls a Domain is a site, and not one of the domains that a site
@@ -24,7 +24,7 @@
 //   - Sagas over the same scopes do not deadlock, because all of them reserve by the
 //     name of the site, then by ScopeID
 //     (TestFC35_SagasOverTheSameScopesNeverDeadlock).
-//   - A lost answer leaves no reservation behind
+//   - A lost response leaves no reservation behind
 //     (TestALostAnswerLeavesNoPromise).
 //   - The context ends when any part is lost, and its cause names the part
 //     (TestFC27_TheLossOfOnePartEndsTheContextOfAll).
@@ -38,10 +38,10 @@
 // Order among sagas: the first saga that finds a scope without a reservation gets it.
 //
 // Consistent names: callers that give one site different names can wait for each
-// other until their time limit.
+// other until their timeout.
 //
 // A reservation that cannot be released, or whose caller died, blocks others until it
 // expires. That is Request.Within after the authority has received it. It takes longer
-// when the authority has just started, because nothing expires during its time pause.
+// when the authority has just started, because nothing expires during its expiry pause.
 // A hold that cannot be released ends with its connection to the sidecar.
 package saga

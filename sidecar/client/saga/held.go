@@ -42,7 +42,7 @@ func (h *Held) Of(p Place) (*client.Hold, error) {
 // other parts stay held until Release.
 func (h *Held) Context() context.Context { return h.ctx }
 
-// Release gives back at once whatever is still held, and returns how many effects
+// Release releases everything that is still held, in parallel, and returns how many effects
 // have an unknown outcome. Its errors name the places.
 func (h *Held) Release(ctx context.Context) (unknown int, err error) {
 	h.lose(nil)
@@ -53,7 +53,7 @@ func (h *Held) Release(ctx context.Context) (unknown int, err error) {
 	)
 	for place, hold := range h.holds {
 		if lost := new(client.LostError); errors.As(context.Cause(hold.Context()), &lost) {
-			continue // there is nothing to give back
+			continue // there is nothing to release
 		}
 		all.Go(func() {
 			n, err := hold.Release(ctx)

@@ -16,56 +16,56 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/client"
 )
 
-// part is one place on its way from a promise to a hold.
+// part is one place on its way from a reservation to a hold.
 type part struct {
 	domain Domain
 	scope  scope.Scope
 	holder lease.Holder
-	until  boottime.Instant // the promise lasts
+	until  boottime.Instant // the end of the reservation
 	clock  clock.Clock
 
-	asked       *pb.CreateReservationRequest // that may have been heard; nil: none
+	request     *pb.CreateReservationRequest // that the authority may have received; nil: none
 	reservation string                       // that was made of it, once that is known
 	hold        *client.Hold
 }
 
-// do executes one step. Steps that undo others have their own time limit, because they are
+// runStep executes one step. Steps that undo others have their own timeout, because they are
 // necessary after ctx has ended.
-func (p *part) do(ctx context.Context, a Action) error {
+func (p *part) runStep(ctx context.Context, a Action) error {
 	if a == Cancel || a == Release {
-		undoing, cancel := bound(context.WithoutCancel(ctx), undoWithin)
+		undoing, cancel := withNamedTimeout(context.WithoutCancel(ctx), undoTimeout)
 		defer cancel()
 		ctx = undoing
 	}
 	switch a {
 	case Reserve:
-		return p.patiently(ctx, p.reserve)
+		return p.retryTransient(ctx, p.reserve)
 	case Await:
-		return p.patiently(ctx, p.free)
+		return p.retryTransient(ctx, p.checkScopeFree)
 	case Hold:
-		return p.take(ctx)
+		return p.acquireHold(ctx)
 	case Cancel:
-		return p.patiently(ctx, p.cancel)
+		return p.retryTransient(ctx, p.cancelReservation)
 	case Release:
-		return p.release(ctx)
+		return p.releaseHold(ctx)
 	}
 	return fmt.Errorf("%s is no action", a)
 }
 
-// reserve asks once. A question without an answer is repeated as it was, so that
-// it makes one promise.
+// reserve makes one attempt. A request without a response is retried unchanged, so that it makes
+// one reservation.
 func (p *part) reserve(ctx context.Context) error {
-	if p.asked == nil {
-		p.asked = &pb.CreateReservationRequest{
-			CommandId: ulid.Make().String(), On: p.scope.String(), Owner: p.owner(), Why: "taken together with scopes of other domains",
+	if p.request == nil {
+		p.request = &pb.CreateReservationRequest{
+			CommandId: ulid.Make().String(), On: p.scope.String(), Owner: p.reservationOwner(), Why: "taken together with scopes of other domains",
 			Last: durationpb.New(max(p.until.Sub(p.clock.Boot()), 1)), // on the authority's clock, whatever that says
 		}
 	}
-	made, err := p.domain.Authority.CreateReservation(ctx, p.asked)
+	made, err := p.domain.Authority.CreateReservation(ctx, p.request)
 	if err != nil {
-		err = translate(err)
-		if answered(err) {
-			p.asked = nil
+		err = toClientError(err)
+		if isDefiniteResponse(err) {
+			p.request = nil
 		}
 		return err
 	}
@@ -73,23 +73,23 @@ func (p *part) reserve(ctx context.Context) error {
 	return nil
 }
 
-// owner returns the name that refused callers see. If it is empty, the authority uses the owner
+// reservationOwner returns the name that refused callers see. If it is empty, the authority uses the owner
 // of the token.
-func (p *part) owner() string {
+func (p *part) reservationOwner() string {
 	if p.holder == (lease.Holder{}) {
 		return ""
 	}
 	return string(p.holder.Kind) + ":" + p.holder.ID
 }
 
-// cancel releases the reservation. If its id was lost, the same question returns it.
-func (p *part) cancel(ctx context.Context) error {
-	if p.asked == nil {
+// cancelReservation releases the reservation. If its id was lost, a retry of its request returns it.
+func (p *part) cancelReservation(ctx context.Context) error {
+	if p.request == nil {
 		return nil
 	}
 	if p.reservation == "" {
 		if err := p.reserve(ctx); err != nil {
-			if answered(err) {
+			if isDefiniteResponse(err) {
 				return nil
 			}
 			return err
@@ -98,19 +98,19 @@ func (p *part) cancel(ctx context.Context) error {
 	_, err := p.domain.Authority.ReleaseReservation(ctx, &pb.ReleaseReservationRequest{
 		CommandId: ulid.Make().String(), Reservation: p.reservation, Why: "not all could be taken together",
 	})
-	return translate(err)
+	return toClientError(err)
 }
 
-// free returns a passingError while another holder has the scope.
-func (p *part) free(ctx context.Context) error {
+// checkScopeFree returns a transientError while another holder has the scope.
+func (p *part) checkScopeFree(ctx context.Context) error {
 	held, err := p.domain.Authority.ListLeases(ctx, &pb.ListLeasesRequest{Scope: p.scope.String()})
 	if err != nil {
-		return translate(err)
+		return toClientError(err)
 	}
 	taken := 0
 	for _, row := range held.GetLeases() {
 		if row.GetLease().GetExclusive() {
-			return p.busy(row)
+			return p.newBusyError(row)
 		}
 		taken += len(row.GetLease().GetSlots())
 	}
@@ -119,29 +119,29 @@ func (p *part) free(ctx context.Context) error {
 	}
 	policy, err := p.domain.Authority.Preview(ctx, &pb.PreviewRequest{Scopes: []string{p.scope.String()}})
 	if err != nil {
-		return translate(err)
+		return toClientError(err)
 	}
 	for _, need := range policy.GetDecisions() {
 		if taken+int(need.GetUnits()) > int(need.GetOf()) {
-			return p.busy(held.GetLeases()[0])
+			return p.newBusyError(held.GetLeases()[0])
 		}
 	}
 	return nil
 }
 
-func (p *part) busy(row *pb.LeaseRow) error {
+func (p *part) newBusyError(row *pb.LeaseRow) error {
 	l, err := wire.FromLease(row.GetLease())
 	if err != nil {
 		return err
 	}
-	return &passingError{&client.BusyError{Scope: p.scope.String(), Waited: true, Holder: lease.Summary{
+	return &transientError{&client.BusyError{Scope: p.scope.String(), Waited: true, Holder: lease.Summary{
 		Scope: l.Scope, Lease: l.ID, Holder: l.Holder, Node: l.Node, Epoch: l.Epoch, State: l.State, Since: l.AcquiredAt,
 		Alive: row.GetAlive(), ExpiresIn: row.GetExpiresIn().AsDuration(),
 	}}}
 }
 
-// take never waits: others would be held meanwhile.
-func (p *part) take(ctx context.Context) error {
+// acquireHold never waits: other scopes would be held meanwhile.
+func (p *part) acquireHold(ctx context.Context) error {
 	opts := []client.Option{client.Reserved(p.reservation)}
 	if p.holder != (lease.Holder{}) {
 		opts = append(opts, client.As(p.holder.Kind, p.holder.ID))
@@ -151,7 +151,7 @@ func (p *part) take(ctx context.Context) error {
 	return err
 }
 
-func (p *part) release(ctx context.Context) error {
+func (p *part) releaseHold(ctx context.Context) error {
 	if p.hold == nil {
 		return nil
 	}

@@ -19,8 +19,8 @@ type Place struct {
 // String names the scope and its site.
 func (p Place) String() string { return fmt.Sprintf("%s in %s", p.Scope, p.Domain) }
 
-// before is the order in which every saga takes its places.
-func (p Place) before(o Place) int {
+// compare is the order in which every saga takes its places.
+func (p Place) compare(o Place) int {
 	return cmp.Or(strings.Compare(p.Domain, o.Domain), p.Scope.ID().Compare(o.Scope.ID()))
 }
 
@@ -30,11 +30,11 @@ type Action string
 // The actions. Reserve and Hold leave something behind, which Cancel and Release
 // take away.
 const (
-	Reserve Action = "reserve" // get it promised, as soon as it is promised to nobody else
-	Await   Action = "await"   // wait until its holder of before has left
-	Hold    Action = "hold"    // turn the promise into a hold
-	Cancel  Action = "cancel"  // give the promise back
-	Release Action = "release" // give the hold back
+	Reserve Action = "reserve" // reserve it, as soon as nobody else has it reserved
+	Await   Action = "await"   // wait until its current holder has released it
+	Hold    Action = "hold"    // turn the reservation into a hold
+	Cancel  Action = "cancel"  // release the reservation
+	Release Action = "release" // release the hold
 )
 
 // Step is one action at one place.
@@ -47,7 +47,7 @@ type Step struct {
 func (s Step) String() string { return fmt.Sprintf("%s %s", s.Action, s.Place) }
 
 // Plan is the steps of a saga, in order. Nothing is held before everything is
-// promised and free.
+// reserved and free.
 type Plan []Step
 
 // NewPlan orders the places. It refuses none at all, and one that is named twice.
@@ -55,7 +55,7 @@ func NewPlan(places []Place) (Plan, error) {
 	if len(places) == 0 {
 		return nil, errors.New("no place is named")
 	}
-	places = slices.SortedFunc(slices.Values(places), Place.before)
+	places = slices.SortedFunc(slices.Values(places), Place.compare)
 	for i, p := range places[1:] {
 		if p == places[i] {
 			return nil, fmt.Errorf("%s is named twice", p)
@@ -70,8 +70,7 @@ func NewPlan(places []Place) (Plan, error) {
 	return plan, nil
 }
 
-// Undo is what takes away all that the steps may have left behind, the last
-// first.
+// Undo returns the steps that compensate for p, in reverse order.
 func (p Plan) Undo() Plan {
 	var undo Plan
 	for _, s := range slices.Backward(p) {

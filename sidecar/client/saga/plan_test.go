@@ -52,19 +52,19 @@ func TestAPlanIsInOneOrderWhateverItWasAskedIn(t *testing.T) {
 
 // traces is what one saga has left in all domains.
 type traces struct {
-	promised, held map[saga.Place]bool
+	reserved, held map[saga.Place]bool
 }
 
 // leave does a step as the authorities would.
 func (w traces) leave(s saga.Step) {
 	switch s.Action {
 	case saga.Reserve:
-		w.promised[s.Place] = true
+		w.reserved[s.Place] = true
 	case saga.Hold:
-		delete(w.promised, s.Place)
+		delete(w.reserved, s.Place)
 		w.held[s.Place] = true
 	case saga.Cancel:
-		delete(w.promised, s.Place)
+		delete(w.reserved, s.Place)
 	case saga.Release:
 		delete(w.held, s.Place)
 	case saga.Await:
@@ -100,14 +100,14 @@ func TestFC35_RandomFailuresLeaveAllOrNothing(t *testing.T) {
 		})
 		if err == nil {
 			require.Len(t, w.held, len(places))
-			require.Empty(t, w.promised)
+			require.Empty(t, w.reserved)
 			return
 		}
 		require.ErrorIs(t, err, errStep)
 		var failed *saga.FailedError
 		require.ErrorAs(t, err, &failed)
 		require.Len(t, failed.Left, len(stuck), "what may be left is told")
-		for p := range w.promised { // until it expires
+		for p := range w.reserved { // until it expires
 			require.Contains(t, stuck, fmt.Sprintf("cancel %s", p))
 		}
 		for p := range w.held { // until the sidecar notices that nobody follows it

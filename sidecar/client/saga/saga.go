@@ -12,13 +12,13 @@ import (
 )
 
 const (
-	defaultWithin = time.Minute
-	undoWithin    = 5 * time.Second // for each step: what is not undone by then ends by itself
+	defaultTimeout = time.Minute
+	undoTimeout    = 5 * time.Second // for each step: what is not undone by then ends by itself
 )
 
 // Domain is one site: the authority that owns some scopes, with a sidecar.
 type Domain struct {
-	// Authority is its API for people, as package operator connects to it. The
+	// Authority is its operator API, as package operator connects to it. The
 	// token needs concurrency.read and concurrency.reservation.manage.
 	Authority pb.ConcurrencyServiceClient
 	Sidecar   *client.Client // this machine's
@@ -32,7 +32,7 @@ type Domains map[string]Domain
 type Request struct {
 	Places []Place
 	// Within is how long it may take until everything is held, and how long the
-	// promises last when the caller dies; the default is a minute.
+	// reservations last when the caller dies; the default is a minute.
 	Within time.Duration
 	Holder lease.Holder // the default is the process
 }
@@ -46,7 +46,7 @@ func (d Domains) Acquire(ctx context.Context, r Request) (*Held, error) {
 		return nil, fmt.Errorf("acquire: %w", err)
 	}
 	if r.Within <= 0 {
-		r.Within = defaultWithin
+		r.Within = defaultTimeout
 	}
 	system := clock.System()
 	until := system.Boot().Add(r.Within)
@@ -58,14 +58,14 @@ func (d Domains) Acquire(ctx context.Context, r Request) (*Held, error) {
 		}
 		parts[p] = &part{domain: domain, scope: p.Scope, holder: r.Holder, until: until, clock: system}
 	}
-	ctx, cancel := bound(ctx, r.Within)
+	ctx, cancel := withNamedTimeout(ctx, r.Within)
 	defer cancel()
-	if err := plan.Run(func(s Step) error { return parts[s.Place].do(ctx, s.Action) }); err != nil {
+	if err := plan.Run(func(s Step) error { return parts[s.Place].runStep(ctx, s.Action) }); err != nil {
 		return nil, err
 	}
 	return newHeld(parts), nil
 }
 
-func bound(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+func withNamedTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
 	return context.WithTimeoutCause(ctx, d, fmt.Errorf("not within %s", d))
 }

@@ -24,30 +24,30 @@ import (
 // patience bounds every wait of these tests.
 const patience = time.Minute
 
-// people is an authority's API for people: the real rules of reservations over
+// operatorAPI is an authority's API for users: the real rules of reservations over
 // one exclusive scope.
-type people struct {
+type operatorAPI struct {
 	pb.ConcurrencyServiceClient // what a saga does not call
 
-	mu       sync.Mutex
-	promises []reservation.Reservation
-	answers  map[string]*pb.Reservation // by command
-	holder   *pb.LeaseRow               // who has the scope; nil: nobody
-	loses    func()                     // called instead of answering what was done; nil: it answers
-	asked    chan struct{}              // a question who has the scope
+	mu           sync.Mutex
+	reservations []reservation.Reservation
+	answers      map[string]*pb.Reservation // by command
+	holder       *pb.LeaseRow               // who has the scope; nil: nobody
+	loses        func()                     // called instead of answering what was done; nil: it answers
+	asked        chan struct{}              // a question who has the scope
 }
 
-func newPeople() *people {
-	return &people{answers: map[string]*pb.Reservation{}, asked: make(chan struct{}, 64)}
+func newOperatorAPI() *operatorAPI {
+	return &operatorAPI{answers: map[string]*pb.Reservation{}, asked: make(chan struct{}, 64)}
 }
 
 // CreateReservation implements pb.ConcurrencyServiceClient.
-func (p *people) CreateReservation(_ context.Context, r *pb.CreateReservationRequest, _ ...grpc.CallOption) (*pb.CreateReservationResponse, error) {
+func (p *operatorAPI) CreateReservation(_ context.Context, r *pb.CreateReservationRequest, _ ...grpc.CallOption) (*pb.CreateReservationResponse, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.answers[r.GetCommandId()] == nil {
 		now := time.Now()
-		made, err := reservation.Calendar{Capacity: 1, Promises: p.promises}.Reserve(reservation.Reservation{
+		made, err := reservation.Calendar{Capacity: 1, Promises: p.reservations}.Reserve(reservation.Reservation{
 			ID: ulid.Make().String(), Kind: reservation.Units, On: r.GetOn(), Owner: r.GetOwner(), Units: 1,
 			StartsAt: now, ExpiresAt: now.Add(r.GetLast().AsDuration()),
 		}, now)
@@ -55,7 +55,7 @@ func (p *people) CreateReservation(_ context.Context, r *pb.CreateReservationReq
 			refused, _ := status.New(codes.Aborted, "conflict").WithDetails(&pb.Answer{Reason: string(lease.ReservationConflict), Detail: err.Error()})
 			return nil, refused.Err()
 		}
-		p.promises = append(p.promises, made)
+		p.reservations = append(p.reservations, made)
 		p.answers[r.GetCommandId()] = &pb.Reservation{Id: made.ID}
 	}
 	if p.loses != nil {
@@ -66,15 +66,15 @@ func (p *people) CreateReservation(_ context.Context, r *pb.CreateReservationReq
 }
 
 // ReleaseReservation implements pb.ConcurrencyServiceClient.
-func (p *people) ReleaseReservation(_ context.Context, r *pb.ReleaseReservationRequest, _ ...grpc.CallOption) (*pb.ReleaseReservationResponse, error) {
+func (p *operatorAPI) ReleaseReservation(_ context.Context, r *pb.ReleaseReservationRequest, _ ...grpc.CallOption) (*pb.ReleaseReservationResponse, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.promises = slices.DeleteFunc(p.promises, func(made reservation.Reservation) bool { return made.ID == r.GetReservation() })
+	p.reservations = slices.DeleteFunc(p.reservations, func(made reservation.Reservation) bool { return made.ID == r.GetReservation() })
 	return &pb.ReleaseReservationResponse{}, nil
 }
 
 // ListLeases implements pb.ConcurrencyServiceClient.
-func (p *people) ListLeases(context.Context, *pb.ListLeasesRequest, ...grpc.CallOption) (*pb.ListLeasesResponse, error) {
+func (p *operatorAPI) ListLeases(context.Context, *pb.ListLeasesRequest, ...grpc.CallOption) (*pb.ListLeasesResponse, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.asked <- struct{}{}
@@ -85,28 +85,28 @@ func (p *people) ListLeases(context.Context, *pb.ListLeasesRequest, ...grpc.Call
 }
 
 // change changes what it says from now on.
-func (p *people) change(f func(*people)) {
+func (p *operatorAPI) change(f func(*operatorAPI)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	f(p)
 }
 
-func (p *people) promised() int {
+func (p *operatorAPI) reserved() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return len(p.promises)
+	return len(p.reservations)
 }
 
 // domain is one with the real sidecar.
 type domain struct {
-	people  *people
+	people  *operatorAPI
 	sidecar *sidecartest.Sidecar
 	saga.Domain
 }
 
 func newDomain(t sidecartest.T) domain {
 	t.Helper()
-	d := domain{people: newPeople(), sidecar: sidecartest.Start(t, slow())}
+	d := domain{people: newOperatorAPI(), sidecar: sidecartest.Start(t, slow())}
 	c, err := client.Dial(d.sidecar.Socket)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, c.Close()) })
