@@ -20,7 +20,7 @@ import (
 
 // Keys is what the server needs for requests with an idempotency key.
 type Keys interface {
-	Begin(ctx context.Context, a once.Ask) (idempotency.Answer, error)
+	Begin(ctx context.Context, a once.Request) (idempotency.Answer, error)
 	Complete(ctx context.Context, f once.Finding) (idempotency.Answer, error)
 	Inspect(ctx context.Context, n idempotency.Name, d idempotency.Digest) (idempotency.Answer, error)
 	Abandon(attempt, why string)
@@ -72,8 +72,8 @@ func (v *service) beginKey(ctx context.Context, r *pb.BeginKeyRequest) (idempote
 }
 
 // parseBeginKeyRequest reads the request, and the process or hold that is to execute it.
-func (v *service) parseBeginKeyRequest(ctx context.Context, r *pb.BeginKeyRequest) (once.Ask, error) {
-	out := once.Ask{RetryFailed: r.GetRetryFailed()}
+func (v *service) parseBeginKeyRequest(ctx context.Context, r *pb.BeginKeyRequest) (once.Request, error) {
+	out := once.Request{RetryFailed: r.GetRetryFailed()}
 	peer, err := peerFromContext(ctx)
 	if err != nil {
 		return out, err

@@ -1,5 +1,5 @@
 // Package once tracks the requests with an idempotency key that processes of this node
-// execute, from the question to the authority until the authority has the outcome.
+// execute, from the request to the authority until the authority has the outcome.
 //
 //	Begin:    durable here -> ask the authority -> begun -> durable -> answer the caller
 //	Complete: durable here -> tell the authority, at once or when it answers again
@@ -15,7 +15,7 @@
 //     unknown at once, and not only after the session of this node has ended
 //     (TestFC66_AnAttemptThatIsAbandonedIsUnknownAtOnce).
 //   - Executions survive a restart of the sidecar. A running one can still report its
-//     outcome. One that ended with the former process or the machine is reported as unknown
+//     outcome. One that ended with the previous process or the machine is reported as unknown
 //     (TestI11_ARestartForgetsNoAttempt).
 //   - An outcome that the authority cannot receive is stored and sent later
 //     (TestAnOutcomeIsKeptUntilTheAuthorityIsBack).
@@ -25,13 +25,12 @@
 //     ended, unless somebody was told before that the outcome is unknown, or the data directory
 //     can be an older copy, such as after a restart of the machine
 //     (TestWhatNobodyWasToldOfIsTakenBackInTheNextSession).
-//   - The authority records an outcome even if it has lost the beginning of the execution with
-//     a part of its history (TestFC51_AnOutcomeSurvivesACutOfHistory).
-//   - After a cut of its history, the authority hears again what runs on this node, before it
-//     lets another node begin that (TestFC51_WhatRunsIsNotBegunElsewhereAfterACut).
-//     It also hears the latest outcomes again that it has lost
-//     (TestFC51_AnOutcomeThatTheAuthorityHadIsReportedAgain).
-//   - A repeated outcome gets the same answer as the first one
+//   - The authority records an outcome even if it has lost the beginning of the execution in a
+//     restore or failover (TestFC51_AnOutcomeSurvivesACutOfHistory).
+//   - After data loss, the node reports again what runs on it, before the authority lets another
+//     node begin that (TestFC51_WhatRunsIsNotBegunElsewhereAfterACut). It also resends the latest
+//     outcomes that the authority has lost (TestFC51_AnOutcomeThatTheAuthorityHadIsReportedAgain).
+//   - A repeated outcome gets the same response as the first one
 //     (TestI7_ARepeatedOutcomeIsAnsweredLikeTheFirst).
 //
 // Not promised: that an execution stops when the session has ended and its outcome counts as

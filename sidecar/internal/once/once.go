@@ -19,8 +19,8 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
-// Authority has the records. Each question is asked again, on every new connection,
-// until it is answered or ctx ends; a *node.MalformedError is final.
+// Authority has the records. Each call is retried on every new connection until it gets a response
+// or ctx ends. A *node.MalformedError is final.
 type Authority interface {
 	// Connected returns when there is a connection, or with ctx.
 	Connected(ctx context.Context) error
@@ -28,7 +28,7 @@ type Authority interface {
 	CompleteKey(ctx context.Context, r idempotency.CompleteRequest) (idempotency.Answer, error)
 	InspectKey(ctx context.Context, r idempotency.Caller) (idempotency.Answer, error)
 	// Raised returns the generation of the authority once it is above this one, or ctx's error.
-	// Each cut of the authority's history raises it.
+	// Each data loss at the authority raises it.
 	Raised(ctx context.Context, above epoch.Generation) (epoch.Generation, error)
 }
 
@@ -41,18 +41,18 @@ type Config struct {
 	Cache     *cache.Cache
 	Clock     clock.Clock
 	Log       *zap.Logger
-	// Patience is how long a caller waits for the authority; 0: ten seconds.
-	Patience time.Duration
+	// Timeout is how long a caller waits for the authority; 0: ten seconds.
+	Timeout time.Duration
 }
 
-const defaultPatience = 10 * time.Second
+const defaultTimeout = 10 * time.Second
 
 // Attempts are the executions of this node. Use New, then Run.
 type Attempts struct {
-	cfg     Config
-	due     chan *attempt // whose outcome the authority is to hear
-	former  []*attempt    // the same, of the process before this one
-	stopped chan struct{}
+	cfg       Config
+	due       chan *attempt // whose outcome has to be reported
+	recovered []*attempt    // the same, of the process before this one
+	stopped   chan struct{}
 
 	// mu is held while an attempt is written, because all its users need the disk too.
 	mu   sync.Mutex
@@ -69,8 +69,8 @@ type attempt struct {
 	answer idempotency.Answer
 }
 
-// Ask is a request that its caller wants to execute.
-type Ask struct {
+// Request is a request that its caller wants to execute.
+type Request struct {
 	Name    idempotency.Name
 	Digest  idempotency.Digest
 	Binding node.Binding // to a process, unless HoldKey says to which hold
@@ -82,7 +82,7 @@ type Ask struct {
 
 // New takes over the attempts of the process before this one.
 func New(cfg Config) (*Attempts, error) {
-	cfg.Patience = cmp.Or(cfg.Patience, defaultPatience)
+	cfg.Timeout = cmp.Or(cfg.Timeout, defaultTimeout)
 	a := &Attempts{cfg: cfg, due: make(chan *attempt), stopped: make(chan struct{}), open: map[string]*attempt{}}
 	former, err := cfg.Cache.Attempts()
 	if err != nil {
@@ -95,78 +95,78 @@ func New(cfg Config) (*Attempts, error) {
 		at := &attempt{Attempt: record, done: make(chan struct{})}
 		a.open[record.ID] = at
 		switch {
-		case at.ended():
+		case at.hasEnded():
 		case !record.Told:
-			at.Outcome, at.Rerun = neverTold()
+			at.Outcome, at.Rerun = notExecutedOutcome()
 		case record.BootID != cfg.BootID:
-			at.Outcome = lost("the machine was restarted")
+			at.Outcome = unknownOutcome("the machine was restarted")
 		default:
 			continue
 		}
-		a.former = append(a.former, at)
+		a.recovered = append(a.recovered, at)
 	}
 	return a, nil
 }
 
-func (at *attempt) ended() bool { return at.Outcome.State != "" }
+func (at *attempt) hasEnded() bool { return at.Outcome.State != "" }
 
-// neverTold returns the outcome of an attempt that no caller was told to execute.
-func neverTold() (o idempotency.Outcome, rerun bool) {
+// notExecutedOutcome returns the outcome of an attempt that no caller was told to execute.
+func notExecutedOutcome() (o idempotency.Outcome, rerun bool) {
 	return idempotency.Outcome{State: idempotency.FailedTerminal, Ref: "it was never executed: its caller was gone before the answer"}, true
 }
 
-func lost(why string) idempotency.Outcome {
+func unknownOutcome(why string) idempotency.Outcome {
 	return idempotency.Outcome{State: idempotency.Unknown, Ref: why}
 }
 
 // Begin asks the authority whether the caller may execute its request. It may if the code is Begun.
 // The attempt is then on disk, and Complete or Abandon must follow. After an error nothing was begun.
 // Errors: *idempotency.InvalidError, *node.MalformedError, keeper.ErrUnreachable, ctx's.
-func (a *Attempts) Begin(ctx context.Context, ask Ask) (idempotency.Answer, error) {
-	if err := ask.Name.Check(); err != nil {
+func (a *Attempts) Begin(ctx context.Context, req Request) (idempotency.Answer, error) {
+	if err := req.Name.Check(); err != nil {
 		return idempotency.Answer{}, err
 	}
-	ctx, giveUp := context.WithTimeout(ctx, a.cfg.Patience)
+	ctx, giveUp := context.WithTimeout(ctx, a.cfg.Timeout)
 	defer giveUp()
-	if err := a.awaitEnded(ctx, ask.Name); err != nil {
+	if err := a.awaitOutcomesReported(ctx, req.Name); err != nil {
 		return idempotency.Answer{}, err
 	}
 	if err := a.cfg.Authority.Connected(ctx); err != nil {
 		return idempotency.Answer{}, fmt.Errorf("nothing was begun: %w", err)
 	}
-	at, err := a.prepare(ask)
+	at, err := a.storeNewAttempt(req)
 	if err != nil {
 		return idempotency.Answer{}, err
 	}
-	begin := at.begin()
-	begin.RetryFailed = ask.RetryFailed
+	begin := at.toBeginRequest()
+	begin.RetryFailed = req.RetryFailed
 	answer, err := a.cfg.Authority.BeginKey(ctx, begin)
 	var malformed *node.MalformedError
 	switch {
 	case errors.As(err, &malformed), err == nil && answer.Code != idempotency.Begun:
-		a.forget(at)
+		a.deleteAttempt(at)
 		return answer, err
 	case err == nil:
-		err = a.tell(at)
+		err = a.markToldToExecute(at)
 	}
 	if err == nil && ctx.Err() != nil { // the caller has gone
 		err = fmt.Errorf("%w: %w", keeper.ErrUnreachable, ctx.Err())
 	}
 	if err != nil { // it may have been begun
-		o, rerun := neverTold()
-		a.end(at, o, rerun)
+		o, rerun := notExecutedOutcome()
+		a.recordOutcome(at, o, rerun)
 		return idempotency.Answer{}, fmt.Errorf("nothing was begun: %w", err)
 	}
 	return answer, nil
 }
 
-// awaitEnded waits for attempts at the same request that are over, until the
-// authority has heard of that: else it would say that they run.
-func (a *Attempts) awaitEnded(ctx context.Context, n idempotency.Name) error {
+// awaitOutcomesReported waits until the authority has the outcomes of ended attempts with the same
+// key. Otherwise it would say that they run.
+func (a *Attempts) awaitOutcomesReported(ctx context.Context, n idempotency.Name) error {
 	a.mu.Lock()
 	var ended []*attempt
 	for _, at := range a.open {
-		if at.Name == n && at.ended() {
+		if at.Name == n && at.hasEnded() {
 			ended = append(ended, at)
 		}
 	}
@@ -181,14 +181,14 @@ func (a *Attempts) awaitEnded(ctx context.Context, n idempotency.Name) error {
 	return nil
 }
 
-// prepare makes an attempt durable before the authority hears of it: whatever
-// happens then, this node knows what it has to take back.
-func (a *Attempts) prepare(ask Ask) (*attempt, error) {
-	if ask.Attempt == "" {
-		ask.Attempt = clock.ULID(a.cfg.Clock)
+// storeNewAttempt makes an attempt durable before it is sent to the authority, so that this node
+// always knows what it has to withdraw.
+func (a *Attempts) storeNewAttempt(req Request) (*attempt, error) {
+	if req.Attempt == "" {
+		req.Attempt = clock.ULID(a.cfg.Clock)
 	}
 	at := &attempt{done: make(chan struct{}), Attempt: cache.Attempt{
-		ID: ask.Attempt, Name: ask.Name, Digest: ask.Digest, BootID: a.cfg.BootID, Lock: a.cfg.Lock, Binding: ask.Binding, HoldKey: ask.HoldKey,
+		ID: req.Attempt, Name: req.Name, Digest: req.Digest, BootID: a.cfg.BootID, Lock: a.cfg.Lock, Binding: req.Binding, HoldKey: req.HoldKey,
 	}}
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -202,8 +202,8 @@ func (a *Attempts) prepare(ask Ask) (*attempt, error) {
 	return at, nil
 }
 
-// tell makes it durable that the caller is told to execute.
-func (a *Attempts) tell(at *attempt) error {
+// markToldToExecute makes it durable that the caller is told to execute.
+func (a *Attempts) markToldToExecute(at *attempt) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	at.Told = true
@@ -212,12 +212,12 @@ func (a *Attempts) tell(at *attempt) error {
 	return err
 }
 
-func (at *attempt) caller() idempotency.Caller {
+func (at *attempt) toCaller() idempotency.Caller {
 	return idempotency.Caller{Name: at.Name, Digest: at.Digest}
 }
 
-func (at *attempt) begin() idempotency.BeginRequest {
-	return idempotency.BeginRequest{Caller: at.caller(), Attempt: at.ID}
+func (at *attempt) toBeginRequest() idempotency.BeginRequest {
+	return idempotency.BeginRequest{Caller: at.toCaller(), Attempt: at.ID}
 }
 
 // Inspect tells what has become of a request. Errors as of Begin.
@@ -225,7 +225,7 @@ func (a *Attempts) Inspect(ctx context.Context, n idempotency.Name, d idempotenc
 	if err := n.Check(); err != nil {
 		return idempotency.Answer{}, err
 	}
-	ctx, giveUp := context.WithTimeout(ctx, a.cfg.Patience)
+	ctx, giveUp := context.WithTimeout(ctx, a.cfg.Timeout)
 	defer giveUp()
 	return a.cfg.Authority.InspectKey(ctx, idempotency.Caller{Name: n, Digest: d})
 }
@@ -240,7 +240,7 @@ type Bound struct {
 // Running returns the attempts that have no outcome yet.
 func (a *Attempts) Running() []Bound {
 	var out []Bound
-	for _, at := range a.running() {
+	for _, at := range a.listRunning() {
 		out = append(out, Bound{Attempt: at.ID, Binding: at.Binding, HoldKey: at.HoldKey})
 	}
 	return out
@@ -249,15 +249,15 @@ func (a *Attempts) Running() []Bound {
 // Find returns the process or hold that an attempt is bound to. It returns false if there is no such
 // attempt, or if the authority has its outcome.
 func (a *Attempts) Find(id string) (Bound, bool) {
-	at := a.told(id)
+	at := a.findStartedAttempt(id)
 	if at == nil {
 		return Bound{}, false
 	}
 	return Bound{Attempt: id, Binding: at.Binding, HoldKey: at.HoldKey}, true
 }
 
-// told finds an attempt whose caller was told to execute; nil: there is none.
-func (a *Attempts) told(id string) *attempt {
+// findStartedAttempt finds an attempt whose caller was told to execute; nil: there is none.
+func (a *Attempts) findStartedAttempt(id string) *attempt {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if at := a.open[id]; at != nil && at.Told {
@@ -266,8 +266,8 @@ func (a *Attempts) told(id string) *attempt {
 	return nil
 }
 
-// Busy reports whether the authority has something to hear from this node: its
-// session must not be closed then.
+// Busy reports whether this node has attempts whose outcome the authority lacks. Its session must
+// not be closed then.
 func (a *Attempts) Busy() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()

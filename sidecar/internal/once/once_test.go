@@ -47,7 +47,7 @@ func (b *bench) run(bootID string) {
 	b.cache, _, err = cache.Open(cache.Config{Dir: b.dir, Now: time.Unix(1, 0)})
 	require.NoError(b.t, err)
 	b.Attempts, err = once.New(once.Config{
-		Node: "node-a", BootID: bootID, Lock: b.lock, Authority: b.authority, Cache: b.cache, Clock: clock.System(), Log: zaptest.NewLogger(b.t), Patience: b.patience,
+		Node: "node-a", BootID: bootID, Lock: b.lock, Authority: b.authority, Cache: b.cache, Clock: clock.System(), Log: zaptest.NewLogger(b.t), Timeout: b.patience,
 	})
 	require.NoError(b.t, err)
 	ctx, cancel := context.WithCancel(context.Background())
@@ -76,7 +76,7 @@ var digest = idempotency.Request{Method: "POST"}.Digest()
 
 // begin asks to execute. It waits until the authority has heard of what was before.
 func (b *bench) begin(key string) (idempotency.Answer, error) {
-	return b.Begin(b.t.Context(), once.Ask{Name: name(key), Digest: digest, Binding: node.Binding{PID: 7, StartTime: 8}})
+	return b.Begin(b.t.Context(), once.Request{Name: name(key), Digest: digest, Binding: node.Binding{PID: 7, StartTime: 8}})
 }
 
 func (b *bench) begins(key string, want idempotency.Code) idempotency.Record {
@@ -158,7 +158,7 @@ func TestI11_ARestartForgetsNoAttempt(t *testing.T) {
 }
 
 // TestAnOutcomeIsKeptUntilTheAuthorityIsBack: when its session was over meanwhile, it
-// decides nothing, and is there for a person to read.
+// decides nothing, and is there for an operator to read.
 func TestAnOutcomeIsKeptUntilTheAuthorityIsBack(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -177,8 +177,8 @@ func TestAnOutcomeIsKeptUntilTheAuthorityIsBack(t *testing.T) {
 	}
 }
 
-// TestWhatNobodyWasToldOfIsTakenBack: the authority has recorded an execution, and its
-// answer was lost, or its caller, or the sidecar.
+// TestWhatNobodyWasToldOfIsTakenBack: the authority has recorded an execution, and its response was
+// lost, or its caller, or the sidecar.
 func TestWhatNobodyWasToldOfIsTakenBack(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

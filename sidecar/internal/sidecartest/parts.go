@@ -66,7 +66,7 @@ func Open(t T, m Machine) *Parts {
 		Clock: m.Clock, Log: m.Log, Registerer: prometheus.NewRegistry(), Alive: localapi.Alive, Children: localapi.Children, Cleaner: m.Cleaner,
 	}, rand.Text())
 	require.NoError(t, err)
-	p.Attempts, err = once.New(once.Config{Node: m.Node, BootID: boot, Authority: m.Authority, Cache: p.cache, Clock: m.Clock, Log: m.Log, Patience: m.Patience})
+	p.Attempts, err = once.New(once.Config{Node: m.Node, BootID: boot, Authority: m.Authority, Cache: p.cache, Clock: m.Clock, Log: m.Log, Timeout: m.Patience})
 	require.NoError(t, err)
 	return p
 }

@@ -14,14 +14,14 @@ import (
 
 // Bounds of the outcomes that are kept in case the authority loses them.
 const (
-	mostReported = 500
-	keepReported = 24 * time.Hour
+	maxReported       = 500
+	reportedRetention = 24 * time.Hour
 )
 
-// remind repeats to the authority what this node executes and has executed, each time that a part of its history
-// may be lost. The authority lets nobody begin a request that it does not know before every
-// node had the time for that.
-func (a *Attempts) remind(ctx context.Context) {
+// resendAfterDataLoss reports again what this node executes and has executed, each time that the
+// authority may have lost data. The authority lets nobody begin an unknown request before every
+// node has had time for that.
+func (a *Attempts) resendAfterDataLoss(ctx context.Context) {
 	var known epoch.Generation
 	for {
 		next, err := a.cfg.Authority.Raised(ctx, known)
@@ -29,28 +29,28 @@ func (a *Attempts) remind(ctx context.Context) {
 			return
 		}
 		known = next
-		for _, at := range a.running() {
-			a.repeatBegin(ctx, at)
+		for _, at := range a.listRunning() {
+			a.resendBegin(ctx, at)
 		}
-		a.repeatOutcomes(ctx)
+		a.resendLostOutcomes(ctx)
 	}
 }
 
-// running returns the attempts that have no outcome yet.
-func (a *Attempts) running() []*attempt {
+// listRunning returns the attempts that have no outcome yet.
+func (a *Attempts) listRunning() []*attempt {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	var out []*attempt
 	for _, at := range a.open {
-		if at.Told && !at.ended() {
+		if at.Told && !at.hasEnded() {
 			out = append(out, at)
 		}
 	}
 	return out
 }
 
-func (a *Attempts) repeatBegin(ctx context.Context, at *attempt) {
-	begin := at.begin()
+func (a *Attempts) resendBegin(ctx context.Context, at *attempt) {
+	begin := at.toBeginRequest()
 	begin.Running = true
 	answer, err := a.cfg.Authority.BeginKey(ctx, begin)
 	if ctx.Err() != nil || (err == nil && answer.Record != nil && answer.Record.Attempt == at.ID) {
@@ -61,11 +61,11 @@ func (a *Attempts) repeatBegin(ctx context.Context, at *attempt) {
 		zap.String("answer", string(answer.Code)), zap.String("detail", answer.Detail), zap.Error(err))
 }
 
-// reportedTo keeps the outcome of an attempt that the authority has answered, if a repeat of its
-// request is not to execute.
-func (a *Attempts) reportedTo(at *attempt, answer idempotency.Answer) {
+// markReported keeps the outcome of an attempt that the authority has accepted, unless a retry may
+// execute its request.
+func (a *Attempts) markReported(at *attempt, answer idempotency.Answer) {
 	if at.Rerun || answer.Record == nil || (answer.Code != idempotency.Completed && answer.Code != idempotency.Observed) {
-		a.forget(at)
+		a.deleteAttempt(at)
 		return
 	}
 	now := a.cfg.Clock.Now()
@@ -76,18 +76,19 @@ func (a *Attempts) reportedTo(at *attempt, answer idempotency.Answer) {
 	delete(a.open, at.ID)
 	a.reported = append(a.reported, r)
 	var old []string
-	for len(a.reported) > mostReported || a.reported[0].At.Before(now.Add(-keepReported)) {
+	for len(a.reported) > maxReported || a.reported[0].At.Before(now.Add(-reportedRetention)) {
 		old, a.reported = append(old, a.reported[0].ID), a.reported[1:]
 	}
-	if err := a.cfg.Cache.Report(r, old); err != nil { // it is told again after a restart, which changes nothing
+	if err := a.cfg.Cache.Report(r, old); err != nil { // it is reported again after a restart, which changes nothing
 		a.cfg.Log.Error("keep reported outcome", zap.String("node", a.cfg.Node), zap.String("attempt", at.ID), zap.Error(err))
 	}
 }
 
-// repeatOutcomes reports the outcomes again that the authority has lost. It takes them only during
-// the pause after a cut. The oldest goes first, so that after an interruption lost does not stop early.
-func (a *Attempts) repeatOutcomes(ctx context.Context) {
-	for _, r := range slices.Backward(a.lost(ctx)) {
+// resendLostOutcomes reports the outcomes that the authority has lost. It accepts them only during
+// the pause after data loss. The oldest goes first, so that after an interruption findLostOutcomes
+// does not stop early.
+func (a *Attempts) resendLostOutcomes(ctx context.Context) {
+	for _, r := range slices.Backward(a.findLostOutcomes(ctx)) {
 		answer, err := a.cfg.Authority.CompleteKey(ctx, idempotency.CompleteRequest{
 			Caller: idempotency.Caller{Name: r.Name, Digest: r.Digest}, Attempt: r.ID, Outcome: r.Outcome,
 		})
@@ -99,9 +100,9 @@ func (a *Attempts) repeatOutcomes(ctx context.Context) {
 	}
 }
 
-// lost returns the outcomes that the authority has no more, the latest first. A cut takes the end of
-// its history, so all that are older than a known one are known.
-func (a *Attempts) lost(ctx context.Context) []cache.Reported {
+// findLostOutcomes returns the outcomes that the authority no longer has, the latest first. Data
+// loss removes the newest records, so all that are older than a known one are known.
+func (a *Attempts) findLostOutcomes(ctx context.Context) []cache.Reported {
 	a.mu.Lock()
 	reported := slices.Clone(a.reported)
 	a.mu.Unlock()
@@ -118,7 +119,7 @@ func (a *Attempts) lost(ctx context.Context) []cache.Reported {
 		case err != nil:
 		case mine && answer.Code != idempotency.Running:
 			return out
-		case mine, answer.Code == idempotency.NotFound, answer.Record != nil && answer.Record.Attempt < r.ID: // a failure of before
+		case mine, answer.Code == idempotency.NotFound, answer.Record != nil && answer.Record.Attempt < r.ID: // an earlier failure
 			out = append(out, r)
 		}
 	}
