@@ -5,7 +5,7 @@ import (
 	"os"
 )
 
-// keepOwner does nothing: no daemon of ours runs on Windows, whose files it would read.
+// copyOwnerFromOldFile does nothing: no daemon of ours runs on Windows, whose files it would read.
 func copyOwnerFromOldFile(*os.File, string, fs.FileMode) error { return nil }
 
 // SyncDir does nothing: Windows cannot sync a directory.
