@@ -1,7 +1,7 @@
 // Package pipe connects two parts of one process without a socket. The test kit of the Go client
-// serves the doors of a sidecar over it, because virtual time cannot pass while a socket is read.
+// runs the servers of a sidecar over it, because virtual time cannot pass while a socket is read.
 //
-// Guarantee: no other process can be at the end of a Conn. A door therefore takes its own process
+// Guarantee: no other process can be at the end of a Conn. A server therefore takes its own process
 // for the caller, and does not ask the kernel. The tests of package clienttest are its tests.
 //
 // Not promised: a buffer, or that one direction can be closed alone.

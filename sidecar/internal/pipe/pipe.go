@@ -30,7 +30,7 @@ func (c *Conn) Write(b []byte) (int, error) {
 }
 
 // LocalAddr implements net.Conn.
-func (*Conn) LocalAddr() net.Addr { return address() }
+func (*Conn) LocalAddr() net.Addr { return loopbackAddr() }
 
 // SyscallConn implements syscall.Conn. It always fails.
 func (*Conn) SyscallConn() (syscall.RawConn, error) { return nil, errors.ErrUnsupported }
@@ -83,7 +83,7 @@ func (l *Listener) Close() error {
 }
 
 // Addr implements net.Listener.
-func (*Listener) Addr() net.Addr { return address() }
+func (*Listener) Addr() net.Addr { return loopbackAddr() }
 
-// address is on the loopback interface, as the doors require. No socket can listen on its port 0.
-func address() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)} }
+// loopbackAddr is on the loopback interface, as the servers require. No socket can listen on its port 0.
+func loopbackAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)} }
