@@ -33,7 +33,7 @@ func (j *JSON) NewDecoder(r io.Reader) runtime.Decoder {
 		if err != nil {
 			return err
 		}
-		text, err := oneValue(body)
+		text, err := parseSingleJSONValue(body)
 		if err != nil {
 			return err // io.EOF says that there is no body
 		}
@@ -41,28 +41,28 @@ func (j *JSON) NewDecoder(r io.Reader) runtime.Decoder {
 		if !ok {
 			return j.Unmarshal(text, v)
 		}
-		return unmarshal(text, m)
+		return unmarshalLenient(text, m)
 	})
 }
 
 // Unmarshal reads a body as a message: in any encoding of package textfile, and with the values that
 // AsTyped takes. The error about an unknown field names those that are allowed.
 func Unmarshal(body []byte, m proto.Message) error {
-	text, err := oneValue(body)
+	text, err := parseSingleJSONValue(body)
 	if errors.Is(err, io.EOF) {
 		return errors.New("must be a JSON object")
 	} else if err != nil {
 		return err
 	}
-	return unmarshal(text, m)
+	return unmarshalLenient(text, m)
 }
 
-func unmarshal(text []byte, m proto.Message) error {
+func unmarshalLenient(text []byte, m proto.Message) error {
 	err := protojson.Unmarshal(text, m)
 	if err == nil {
 		return nil
 	}
-	read, refusal := membersAsTyped(m.ProtoReflect(), text, clock.System().Now())
+	read, refusal := normalizeObjectMembers(m.ProtoReflect(), text, clock.System().Now())
 	if refusal != nil {
 		return refusal
 	}
@@ -85,7 +85,7 @@ func withAllowedFields(err error, text []byte, m proto.Message) error {
 	if json.Unmarshal([]byte(found[1]), &name) != nil {
 		return err
 	}
-	in := messageWith(m.ProtoReflect().Descriptor(), text, name)
+	in := findMessageWithUnknownField(m.ProtoReflect().Descriptor(), text, name)
 	if in == nil {
 		return err
 	}
@@ -102,12 +102,13 @@ func withAllowedFields(err error, text []byte, m proto.Message) error {
 // unknownField finds the name in an error of protojson, which has no type for it.
 var unknownField = regexp.MustCompile(`unknown field ("(?:[^"\\]|\\.)*")`)
 
-// messageWith returns the message, m or one in it, whose text has a field that it does not know.
-func messageWith(m protoreflect.MessageDescriptor, text []byte, name string) protoreflect.MessageDescriptor {
+// findMessageWithUnknownField returns the message, m or one in it, whose text has a field that it
+// does not know.
+func findMessageWithUnknownField(m protoreflect.MessageDescriptor, text []byte, name string) protoreflect.MessageDescriptor {
 	var items []json.RawMessage
 	if json.Unmarshal(text, &items) == nil { // a repeated field
 		for _, item := range items {
-			if in := messageWith(m, item, name); in != nil {
+			if in := findMessageWithUnknownField(m, item, name); in != nil {
 				return in
 			}
 		}
@@ -118,12 +119,12 @@ func messageWith(m protoreflect.MessageDescriptor, text []byte, name string) pro
 		return nil
 	}
 	for key, value := range object {
-		field := fieldOf(m, key)
+		field := findFieldByName(m, key)
 		if field == nil && key == name {
 			return m
 		}
 		if field != nil && field.Message() != nil && !field.IsMap() {
-			if in := messageWith(field.Message(), value, name); in != nil {
+			if in := findMessageWithUnknownField(field.Message(), value, name); in != nil {
 				return in
 			}
 		}

@@ -19,23 +19,23 @@ type Limits struct {
 	Within time.Duration
 }
 
-// BodyTimeout is how long a body may take at the doors of both daemons.
+// BodyTimeout is how long a body may take at the API listeners of both daemons.
 const BodyTimeout = 30 * time.Second
 
-// refusedTimeout is how long the rest of a body may take that nobody reads. Its connection can be
+// discardBodyTimeout is how long the rest of a body may take that nobody reads. Its connection can be
 // used again after that.
-const refusedTimeout = time.Second
+const discardBodyTimeout = time.Second
 
 // New sends gRPC to the one handler and everything else to the other.
 func New(calls, json http.Handler, l Limits) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if IsCall(r) {
-			within(w, l.Within)
+			setReadTimeout(w, l.Within)
 			calls.ServeHTTP(w, r)
 			return
 		}
 		if r.Body != http.NoBody {
-			r.Body = l.whole(w, r)
+			r.Body = l.bufferBody(w, r)
 		}
 		json.ServeHTTP(w, r)
 	})
@@ -51,8 +51,8 @@ func WithoutBody(w http.ResponseWriter, r *http.Request) *http.Request {
 	if r.Body == http.NoBody {
 		return r
 	}
-	within(w, refusedTimeout)
-	out := r.WithContext(r.Context()) // the server looks at the body of r itself
+	setReadTimeout(w, discardBodyTimeout)
+	out := r.WithContext(r.Context()) // the server reads the body of r itself
 	out.Body = http.NoBody
 	return out
 }
@@ -63,45 +63,45 @@ func (l Limits) Bound(w http.ResponseWriter, r *http.Request) *http.Request {
 	if r.ContentLength == 0 {
 		return r
 	}
-	within(w, l.Within)
+	setReadTimeout(w, l.Within)
 	out := r.WithContext(r.Context())
 	out.Body = http.MaxBytesReader(w, r.Body, l.Bytes)
 	return out
 }
 
-// whole reads a body, and returns it with the error that it ended with. After an error the time
-// limit stays: net/http reads on before it closes the connection.
-func (l Limits) whole(w http.ResponseWriter, r *http.Request) io.ReadCloser {
-	within(w, l.Within)
+// bufferBody reads a body, and returns it with the error that it ended with. After an error the
+// timeout stays: net/http reads on before it closes the connection.
+func (l Limits) bufferBody(w http.ResponseWriter, r *http.Request) io.ReadCloser {
+	setReadTimeout(w, l.Within)
 	text, err := io.ReadAll(http.MaxBytesReader(w, r.Body, l.Bytes))
 	switch {
 	case err == nil:
-		_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // as within
+		_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // as in setReadTimeout
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		err = fmt.Errorf("the body of the request did not arrive within %s", l.Within)
 	}
-	return &body{Reader: io.MultiReader(bytes.NewReader(text), ending{err}), text: text, err: err}
+	return &bufferedBody{Reader: io.MultiReader(bytes.NewReader(text), errorReader{err}), text: text, err: err}
 }
 
-// within bounds the time until the body of a request has been read.
-func within(w http.ResponseWriter, d time.Duration) {
+// setReadTimeout bounds the time until the body of a request has been read.
+func setReadTimeout(w http.ResponseWriter, d time.Duration) {
 	_ = http.NewResponseController(w).SetReadDeadline(clock.System().Now().Add(d)) // a closed connection needs none
 }
 
-// body is one that was read.
-type body struct {
+// bufferedBody is a request body that was read into memory.
+type bufferedBody struct {
 	io.Reader
 	text []byte
 	err  error // that it ended with
 }
 
 // Close implements io.Closer.
-func (*body) Close() error { return nil }
+func (*bufferedBody) Close() error { return nil }
 
 // Body returns the JSON value of a request without consuming it, or nil if it has none.
 func Body(r *http.Request) []byte {
-	if b, ok := r.Body.(*body); ok {
-		value, _ := oneValue(b.text) // the decoder reports a malformed body
+	if b, ok := r.Body.(*bufferedBody); ok {
+		value, _ := parseSingleJSONValue(b.text) // the decoder reports a malformed body
 		return value
 	}
 	return nil
@@ -110,7 +110,7 @@ func Body(r *http.Request) []byte {
 // TooLarge reports whether the body of a request was larger than Limits.Bytes. Of the error itself
 // the gateway keeps only the text.
 func TooLarge(r *http.Request) bool {
-	b, ok := r.Body.(*body)
+	b, ok := r.Body.(*bufferedBody)
 	if !ok {
 		return false
 	}
@@ -123,11 +123,11 @@ func TooLargeText(limit int64) string {
 	return fmt.Sprintf("the request is too large: at most %d bytes", limit)
 }
 
-// ending is the end of a body.
-type ending struct{ err error }
+// errorReader returns the error that ended a body, or io.EOF.
+type errorReader struct{ err error }
 
 // Read implements io.Reader.
-func (e ending) Read([]byte) (int, error) {
+func (e errorReader) Read([]byte) (int, error) {
 	if e.err == nil {
 		return 0, io.EOF
 	}

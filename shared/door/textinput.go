@@ -20,10 +20,10 @@ import (
 	"github.com/forgeyard/concurrency/shared/typed"
 )
 
-// oneValue returns the JSON value of a body in UTF-8, or io.EOF if it has none. Stray brackets after
-// the value do no harm. Words after it are refused, because they would have no effect. A client
+// parseSingleJSONValue returns the JSON value of a body in UTF-8, or io.EOF if it has none. Stray
+// brackets after the value do no harm. Words after it are refused, because they would have no effect. A client
 // in C may send the zero byte that ends its string.
-func oneValue(body []byte) (json.RawMessage, error) {
+func parseSingleJSONValue(body []byte) (json.RawMessage, error) {
 	if value, zeros, _ := bytes.Cut(body, []byte{0}); len(value) > 1 && len(bytes.Trim(zeros, "\x00")) == 0 && utf8.Valid(value) {
 		body = value
 	}
@@ -34,19 +34,19 @@ func oneValue(body []byte) (json.RawMessage, error) {
 	var value json.RawMessage
 	from := json.NewDecoder(bytes.NewReader(text))
 	if err := from.Decode(&value); err != nil {
-		return nil, withPlace(err, text)
+		return nil, explainSyntaxError(err, text)
 	}
 	end := int(from.InputOffset())
 	if at := bytes.IndexFunc(text[end:], func(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) }); at >= 0 {
-		return nil, fmt.Errorf("line %d: more follows after the end of the JSON value: must be one object", lineAt(text, end+at))
+		return nil, fmt.Errorf("line %d: more follows after the end of the JSON value: must be one object", lineNumberAt(text, end+at))
 	}
 	return value, nil
 }
 
-func lineAt(text []byte, offset int) int { return 1 + bytes.Count(text[:offset], []byte("\n")) }
+func lineNumberAt(text []byte, offset int) int { return 1 + bytes.Count(text[:offset], []byte("\n")) }
 
-// withPlace adds the line to an error of syntax, and names what a shell or an editor has done.
-func withPlace(err error, text []byte) error {
+// explainSyntaxError adds the line to an error of syntax, and names what a shell or an editor has done.
+func explainSyntaxError(err error, text []byte) error {
 	syntax, ok := errors.AsType[*json.SyntaxError](err)
 	if !ok {
 		return err
@@ -54,18 +54,18 @@ func withPlace(err error, text []byte) error {
 	at := max(0, int(syntax.Offset)-1)
 	switch found, _ := utf8.DecodeRune(text[at:]); {
 	case typed.Closers(found) != "" && found != '"':
-		return fmt.Errorf(`line %d: found the quote %c: JSON has only the quote "`, lineAt(text, at), found)
+		return fmt.Errorf(`line %d: found the quote %c: JSON has only the quote "`, lineNumberAt(text, at), found)
 	case found >= utf8.RuneSelf:
-		return fmt.Errorf("line %d: found %#U: JSON has only ASCII outside of its texts", lineAt(text, at), found)
+		return fmt.Errorf("line %d: found %#U: JSON has only ASCII outside of its texts", lineNumberAt(text, at), found)
 	case !bytes.ContainsRune(text, '"') && bytes.ContainsRune(text, ':'):
-		return fmt.Errorf("line %d: %w: if the shell has removed the quotes, send the JSON from a file", lineAt(text, at), err)
+		return fmt.Errorf("line %d: %w: if the shell has removed the quotes, send the JSON from a file", lineNumberAt(text, at), err)
 	}
-	return fmt.Errorf("line %d: %w", lineAt(text, at), err)
+	return fmt.Errorf("line %d: %w", lineNumberAt(text, at), err)
 }
 
-// AsTyped turns a time, duration or number that a person has typed into the form that protobuf has
-// for the field. A time without a zone is in UTC. Texts for other fields stay. The error does not
-// repeat the text.
+// AsTyped normalizes text input: it turns a time, duration or number that a user has typed into the
+// form that protobuf has for the field. A time without a zone is in UTC. Texts for other fields
+// stay. The error does not repeat the text.
 func AsTyped(f protoreflect.FieldDescriptor, text string, now time.Time) (string, error) {
 	switch {
 	case f.IsList():
@@ -97,9 +97,9 @@ func AsTyped(f protoreflect.FieldDescriptor, text string, now time.Time) (string
 	return text, nil
 }
 
-// membersAsTyped applies AsTyped to those members of an object that protojson cannot read. It
+// normalizeObjectMembers applies AsTyped to those members of an object that protojson cannot read. It
 // returns nil if that changes nothing.
-func membersAsTyped(m protoreflect.Message, text []byte, now time.Time) ([]byte, error) {
+func normalizeObjectMembers(m protoreflect.Message, text []byte, now time.Time) ([]byte, error) {
 	members := json.NewDecoder(bytes.NewReader(text))
 	if open, _ := members.Token(); open != json.Delim('{') {
 		return nil, nil
@@ -115,7 +115,7 @@ func membersAsTyped(m protoreflect.Message, text []byte, now time.Time) ([]byte,
 			}
 			return out, nil
 		}
-		read, err := memberAsTyped(m, name, value, now)
+		read, err := normalizeMemberValue(m, name, value, now)
 		if err != nil {
 			return nil, err
 		}
@@ -125,9 +125,9 @@ func membersAsTyped(m protoreflect.Message, text []byte, now time.Time) ([]byte,
 	}
 }
 
-// memberAsTyped returns nil for a value that stays.
-func memberAsTyped(m protoreflect.Message, name string, value json.RawMessage, now time.Time) ([]byte, error) {
-	f, text := fieldOf(m.Descriptor(), name), string(value)
+// normalizeMemberValue returns nil for a value that stays.
+func normalizeMemberValue(m protoreflect.Message, name string, value json.RawMessage, now time.Time) ([]byte, error) {
+	f, text := findFieldByName(m.Descriptor(), name), string(value)
 	if f == nil || json.Unmarshal(value, &text) != nil && f.Message() == nil { // a number as a duration is told its unit
 		return nil, nil
 	}
@@ -144,7 +144,7 @@ func memberAsTyped(m protoreflect.Message, name string, value json.RawMessage, n
 	return json.Marshal(read)
 }
 
-func fieldOf(m protoreflect.MessageDescriptor, name string) protoreflect.FieldDescriptor {
+func findFieldByName(m protoreflect.MessageDescriptor, name string) protoreflect.FieldDescriptor {
 	if f := m.Fields().ByJSONName(name); f != nil {
 		return f
 	}
