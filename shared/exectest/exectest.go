@@ -30,7 +30,7 @@ func CopyForAll(t testing.TB, path string, mode os.FileMode) (copied string) {
 	return copied
 }
 
-// Open gives a directory the mode, and lets every user come there.
+// Open gives a directory the mode, and lets every user reach it.
 func Open(t testing.TB, dir string, mode os.FileMode) {
 	t.Helper()
 	require.NoError(t, os.Chmod(dir, mode))
