@@ -4,6 +4,6 @@
 // ends. Closing releases the lock at once, even when a child that is just being started still
 // has a copy of the descriptor (TestAChildThatStartsDoesNotKeepTheLock).
 //
-// Not promised: anything between machines, on NFS, or against a process that does not ask
+// Not guaranteed: anything between machines, on NFS, or against a process that does not ask
 // for the lock.
 package filelock

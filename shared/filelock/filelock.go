@@ -14,8 +14,7 @@ var ErrHeld = errors.New("the file is locked")
 // Lock is a file that is locked.
 type Lock struct{ file *os.File }
 
-// Acquire locks a file, which it creates, without waiting. It fails with ErrHeld where
-// somebody has it.
+// Acquire locks a file, which it creates, without waiting. It fails with ErrHeld if it is locked already.
 func Acquire(path string) (*Lock, error) {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
@@ -31,7 +30,7 @@ func Acquire(path string) (*Lock, error) {
 	return &Lock{file: f}, nil
 }
 
-// Identity is what tells the locked file from any other of this machine, whatever its
+// Identity distinguishes the locked file from any other of this machine, whatever its
 // name is by now.
 func (l *Lock) Identity() (device, inode uint64, err error) {
 	var st unix.Stat_t
@@ -41,8 +40,8 @@ func (l *Lock) Identity() (device, inode uint64, err error) {
 	return st.Dev, st.Ino, nil
 }
 
-// Close gives the lock back. It says so in so many words: without that the lock would
-// last for as long as any copy of the descriptor.
+// Close releases the lock. It unlocks explicitly: otherwise the lock would last for as long as any
+// copy of the descriptor.
 func (l *Lock) Close() error {
 	return errors.Join(unix.Flock(int(l.file.Fd()), unix.LOCK_UN), l.file.Close())
 }
