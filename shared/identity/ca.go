@@ -42,7 +42,7 @@ func NewCA(now time.Time, trustDomain string) (*CA, error) {
 		return nil, fmt.Errorf("make CA key: %w", err)
 	}
 	template := &x509.Certificate{
-		SerialNumber: serial(), Subject: pkix.Name{CommonName: trustDomain + " node CA"},
+		SerialNumber: randomSerialNumber(), Subject: pkix.Name{CommonName: trustDomain + " node CA"},
 		NotBefore: now.Add(-backdate), NotAfter: now.Add(caValidity),
 		IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true,
 		KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
@@ -72,8 +72,8 @@ func (ca *CA) SaveFiles(certFile, keyFile string) error {
 	return writeKey(keyFile, ca.key)
 }
 
-// Follow makes the CA that comes after this one: it issues, and what this one
-// has issued stays trusted until Retire.
+// Follow makes the successor of this CA: it issues, and what this one has issued stays trusted
+// until Retire.
 func (ca *CA) Follow(now time.Time) (*CA, error) {
 	next, err := NewCA(now, ca.trustDomain)
 	if err != nil {
@@ -157,7 +157,7 @@ func (ca *CA) KeyID() string { return KeyIDOf(ca.cert) }
 func (ca *CA) DER() []byte { return ca.cert.Raw }
 
 // IssueNode signs the request's key for n; nothing else of the request is
-// taken over. It returns the chain, leaf first.
+// copied. It returns the chain, leaf first.
 func (ca *CA) IssueNode(csrDER []byte, n Node, now time.Time, validity time.Duration) ([][]byte, error) {
 	if err := n.Validate(); err != nil {
 		return nil, err
@@ -173,11 +173,11 @@ func (ca *CA) IssueNode(csrDER []byte, n Node, now time.Time, validity time.Dura
 		return nil, fmt.Errorf("identity: certificate request: key must be ECDSA P-256")
 	}
 	template := &x509.Certificate{
-		SerialNumber: serial(), Subject: pkix.Name{CommonName: n.Name}, URIs: n.uris(ca.trustDomain),
+		SerialNumber: randomSerialNumber(), Subject: pkix.Name{CommonName: n.Name}, URIs: n.spiffeURIs(ca.trustDomain),
 		NotBefore: now.Add(-backdate), NotAfter: now.Add(validity),
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	}
-	return ca.sign(template, csr.PublicKey)
+	return ca.signCertificate(template, csr.PublicKey)
 }
 
 // IssueServer makes a key and certificate for a server of these names and
@@ -188,21 +188,21 @@ func (ca *CA) IssueServer(names []string, ips []net.IP, now time.Time, validity 
 		return tls.Certificate{}, fmt.Errorf("make server key: %w", err)
 	}
 	template := &x509.Certificate{
-		SerialNumber: serial(), Subject: pkix.Name{CommonName: "forgeyard-authority"},
+		SerialNumber: randomSerialNumber(), Subject: pkix.Name{CommonName: "forgeyard-authority"},
 		DNSNames: names, IPAddresses: ips,
 		NotBefore: now.Add(-backdate), NotAfter: now.Add(validity),
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 	}
-	chain, err := ca.sign(template, key.Public())
+	chain, err := ca.signCertificate(template, key.Public())
 	if err != nil {
 		return tls.Certificate{}, err
 	}
 	return tls.Certificate{Certificate: chain, PrivateKey: key}, nil
 }
 
-// sign never lets a certificate outlive the CA: it would look valid in its
+// signCertificate never lets a certificate outlive the CA: it would look valid in its
 // own dates and be refused by everybody.
-func (ca *CA) sign(template *x509.Certificate, public crypto.PublicKey) ([][]byte, error) {
+func (ca *CA) signCertificate(template *x509.Certificate, public crypto.PublicKey) ([][]byte, error) {
 	if !template.NotAfter.After(template.NotBefore.Add(backdate)) {
 		return nil, fmt.Errorf("sign certificate: validity must be above zero")
 	}
@@ -219,7 +219,7 @@ func (ca *CA) sign(template *x509.Certificate, public crypto.PublicKey) ([][]byt
 	return [][]byte{der, ca.cert.Raw}, nil
 }
 
-func serial() *big.Int {
+func randomSerialNumber() *big.Int {
 	b := make([]byte, 16)
 	rand.Read(b) // never fails (Go 1.24)
 	b[0] &= 0x7f // positive, as RFC 5280 demands

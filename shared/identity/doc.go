@@ -18,5 +18,5 @@
 //     and the one with the configured key issues
 //     (TestTheCAOfTheKeyIssuesAndAllOfTheFileAreTrusted).
 //
-// Not promised: revocation before expiry. The authority knows which nodes are revoked.
+// Not guaranteed: revocation before expiry. The authority knows which nodes are revoked.
 package identity

@@ -64,8 +64,8 @@ func ValidName(n string) bool {
 	return true
 }
 
-// uris returns the SANs of n.
-func (n Node) uris(trustDomain string) []*url.URL {
+// spiffeURIs returns the SANs of n.
+func (n Node) spiffeURIs(trustDomain string) []*url.URL {
 	out := []*url.URL{{Scheme: "spiffe", Host: trustDomain, Path: "/node/" + n.Name}}
 	for _, t := range n.Tenants {
 		out = append(out, &url.URL{Scheme: "spiffe", Host: trustDomain, Path: "/tenant/" + t})

@@ -16,7 +16,7 @@ func IssuedAt(cert *x509.Certificate) time.Time {
 }
 
 // RenewAt is two thirds into a certificate's life (DESIGN 7.4): the last third
-// is left for an authority that is away.
+// is left for an authority that is unreachable.
 func RenewAt(cert *x509.Certificate) time.Time {
 	issued := IssuedAt(cert)
 	return issued.Add(cert.NotAfter.Sub(issued) / 3 * 2)
