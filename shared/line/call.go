@@ -21,35 +21,35 @@ type clientConn struct {
 
 	mu    sync.Mutex // of the calls too
 	last  uint32
-	calls map[uint32]*call
+	calls map[uint32]*clientCall
 	err   error // why it has ended
 }
 
 func newClientConn(conn net.Conn, in *bufio.Reader, limit int) *clientConn {
-	c := &clientConn{conn: conn, out: newSender(conn), calls: map[uint32]*call{}}
-	go c.read(in, limit)
+	c := &clientConn{conn: conn, out: newSender(conn), calls: map[uint32]*clientCall{}}
+	go c.readLoop(in, limit)
 	return c
 }
 
-func (c *clientConn) read(in *bufio.Reader, limit int) {
+func (c *clientConn) readLoop(in *bufio.Reader, limit int) {
 	for {
 		f, err := readFrame(in, limit)
 		_, large := errors.AsType[errTooLarge](err)
 		if err != nil && !large {
-			c.end(status.Errorf(codes.Unavailable, "the connection has ended: %v", err))
+			c.closeWithError(status.Errorf(codes.Unavailable, "the connection has ended: %v", err))
 			return
 		}
 		c.mu.Lock()
 		if call := c.calls[f.call]; call != nil && large {
-			call.giveUp(status.Error(codes.ResourceExhausted, err.Error()))
+			call.cancelLocked(status.Error(codes.ResourceExhausted, err.Error()))
 		} else if call != nil {
-			call.take(f)
+			call.handleFrameLocked(f)
 		}
 		c.mu.Unlock()
 	}
 }
 
-func (c *clientConn) end(why error) {
+func (c *clientConn) closeWithError(why error) {
 	c.conn.Close()
 	c.out.frames.Close()
 	c.mu.Lock()
@@ -58,23 +58,23 @@ func (c *clientConn) end(why error) {
 		c.err = why
 	}
 	for _, call := range c.calls {
-		call.finish(c.err)
+		call.finishLocked(c.err)
 	}
 }
 
-func (c *clientConn) ended() bool {
+func (c *clientConn) isClosed() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.err != nil
 }
 
-// mostUnread is how many messages of a stream wait for their caller. Older ones are dropped.
-const mostUnread = 16
+// maxUnread is how many messages of a stream wait for their caller. Older ones are dropped.
+const maxUnread = 16
 
-// call implements grpc.ClientStream.
-type call struct {
+// clientCall implements grpc.ClientStream.
+type clientCall struct {
 	noMetadata
-	of             *clientConn
+	conn           *clientConn
 	ctx            context.Context
 	method, parent string
 	number         uint32
@@ -82,60 +82,60 @@ type call struct {
 	unwatch        func() bool // of a stream
 
 	unread [][]byte
-	err    error // why it has ended; io.EOF: in order
+	err    error // why it has ended; io.EOF: cleanly
 }
 
-func (c *clientConn) newCall(ctx context.Context, method, traceparent string) *call {
-	return &call{of: c, ctx: ctx, method: method, parent: traceparent, changed: make(chan struct{}, 1)}
+func (c *clientConn) newCall(ctx context.Context, method, traceparent string) *clientCall {
+	return &clientCall{conn: c, ctx: ctx, method: method, parent: traceparent, changed: make(chan struct{}, 1)}
 }
 
-func (c *call) start(request any) error {
-	c.of.mu.Lock()
-	defer c.of.mu.Unlock()
-	if c.err = c.of.err; c.err != nil {
+func (c *clientCall) sendOpenFrame(request any) error {
+	c.conn.mu.Lock()
+	defer c.conn.mu.Unlock()
+	if c.err = c.conn.err; c.err != nil {
 		return c.err
 	}
 	if c.ctx.Err() != nil {
 		c.err = status.FromContextError(c.ctx.Err()).Err()
 		return c.err
 	}
-	for c.of.last++; c.of.calls[c.of.last] != nil; { // the numbers have come round
-		c.of.last++
+	for c.conn.last++; c.conn.calls[c.conn.last] != nil; { // the numbers have wrapped around
+		c.conn.last++
 	}
-	f, err := encode(c.of.last, open, request.(proto.Message), c.method, c.parent)
+	f, err := encodeFrame(c.conn.last, frameOpen, request.(proto.Message), c.method, c.parent)
 	if err != nil {
 		c.err = status.Errorf(codes.Internal, "write the request: %v", err)
 		return c.err
 	}
-	c.number, c.of.calls[c.of.last] = c.of.last, c
-	c.of.out.put(f)
+	c.number, c.conn.calls[c.conn.last] = c.conn.last, c
+	c.conn.out.enqueueFrame(f)
 	return nil
 }
 
 // SendMsg implements grpc.ClientStream. The server learns that the context has ended also if nobody
 // reads the stream.
-func (c *call) SendMsg(request any) error {
-	if c.start(request) != nil {
+func (c *clientCall) SendMsg(request any) error {
+	if c.sendOpenFrame(request) != nil {
 		return nil // RecvMsg says why
 	}
-	c.of.mu.Lock()
-	defer c.of.mu.Unlock()
+	c.conn.mu.Lock()
+	defer c.conn.mu.Unlock()
 	if c.err == nil {
-		c.unwatch = context.AfterFunc(c.ctx, c.abandon)
+		c.unwatch = context.AfterFunc(c.ctx, c.cancelWithContextError)
 	}
 	return nil
 }
 
 // CloseSend implements grpc.ClientStream.
-func (*call) CloseSend() error { return nil }
+func (*clientCall) CloseSend() error { return nil }
 
 // Context implements grpc.ClientStream.
-func (c *call) Context() context.Context { return c.ctx }
+func (c *clientCall) Context() context.Context { return c.ctx }
 
 // RecvMsg implements grpc.ClientStream.
-func (c *call) RecvMsg(into any) error {
+func (c *clientCall) RecvMsg(into any) error {
 	for {
-		body, err := c.next()
+		body, err := c.popMessage()
 		if body != nil {
 			if err := proto.Unmarshal(body, into.(proto.Message)); err != nil {
 				return status.Errorf(codes.Internal, "read a message: %v", err)
@@ -148,49 +148,48 @@ func (c *call) RecvMsg(into any) error {
 		select {
 		case <-c.changed:
 		case <-c.ctx.Done():
-			c.abandon()
+			c.cancelWithContextError()
 		}
 	}
 }
 
-func (c *call) next() (body []byte, err error) {
-	c.of.mu.Lock()
-	defer c.of.mu.Unlock()
+func (c *clientCall) popMessage() (body []byte, err error) {
+	c.conn.mu.Lock()
+	defer c.conn.mu.Unlock()
 	if len(c.unread) > 0 {
 		body, c.unread = c.unread[0], c.unread[1:]
 	}
 	return body, c.err
 }
 
-func (c *call) abandon() {
-	c.of.mu.Lock()
-	defer c.of.mu.Unlock()
+func (c *clientCall) cancelWithContextError() {
+	c.conn.mu.Lock()
+	defer c.conn.mu.Unlock()
 	if c.err == nil {
-		c.giveUp(status.FromContextError(c.ctx.Err()).Err())
+		c.cancelLocked(status.FromContextError(c.ctx.Err()).Err())
 	}
 }
 
-// giveUp, take and finish need the lock.
-func (c *call) giveUp(why error) {
-	f, _ := encode(c.number, cancel, nil)
-	c.of.out.put(f)
+func (c *clientCall) cancelLocked(why error) {
+	f, _ := encodeFrame(c.number, frameCancel, nil)
+	c.conn.out.enqueueFrame(f)
 	c.unread = nil
-	c.finish(why)
+	c.finishLocked(why)
 }
 
-func (c *call) take(f frame) {
-	if f.kind == end {
-		c.finish(endOf(f.body))
+func (c *clientCall) handleFrameLocked(f frame) {
+	if f.kind == frameEnd {
+		c.finishLocked(endFrameToError(f.body))
 		return
 	}
-	c.unread = append(c.unread[max(len(c.unread)+1-mostUnread, 0):], append([]byte{}, f.body...))
-	if f.kind == result {
-		c.finish(io.EOF)
+	c.unread = append(c.unread[max(len(c.unread)+1-maxUnread, 0):], append([]byte{}, f.body...))
+	if f.kind == frameResult {
+		c.finishLocked(io.EOF)
 	}
-	c.signal()
+	c.wakeReceiver()
 }
 
-func endOf(body []byte) error {
+func endFrameToError(body []byte) error {
 	if len(body) == 0 {
 		return io.EOF
 	}
@@ -201,16 +200,16 @@ func endOf(body []byte) error {
 	return status.ErrorProto(&s)
 }
 
-func (c *call) finish(why error) {
+func (c *clientCall) finishLocked(why error) {
 	c.err = why
-	delete(c.of.calls, c.number)
+	delete(c.conn.calls, c.number)
 	if c.unwatch != nil {
 		c.unwatch()
 	}
-	c.signal()
+	c.wakeReceiver()
 }
 
-func (c *call) signal() {
+func (c *clientCall) wakeReceiver() {
 	select {
 	case c.changed <- struct{}{}:
 	default:

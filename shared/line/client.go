@@ -30,14 +30,14 @@ type Client struct {
 	stop context.CancelFunc
 
 	mu       sync.Mutex
-	current  *attempt
+	current  *connectAttempt
 	fallback *grpc.ClientConn
 }
 
 var _ grpc.ClientConnInterface = (*Client)(nil)
 
-// attempt is one time that a Client connects.
-type attempt struct {
+// connectAttempt is one time that a Client connects.
+type connectAttempt struct {
 	done chan struct{}
 	conn *clientConn
 	err  error
@@ -63,7 +63,7 @@ func (c *Client) Close() error {
 	c.mu.Unlock()
 	if a != nil {
 		if <-a.done; a.conn != nil {
-			a.conn.end(closedError())
+			a.conn.closeWithError(closedError())
 		}
 	}
 	if fallback != nil {
@@ -73,24 +73,24 @@ func (c *Client) Close() error {
 }
 
 // Invoke implements grpc.ClientConnInterface.
-func (c *Client) Invoke(ctx context.Context, method string, request, answer any, opts ...grpc.CallOption) error {
-	conn, fallback, err := c.choose(ctx, opts)
+func (c *Client) Invoke(ctx context.Context, method string, request, response any, opts ...grpc.CallOption) error {
+	conn, fallback, err := c.chooseConnOrFallback(ctx, opts)
 	switch {
 	case err != nil:
 		return err
 	case fallback != nil:
-		return fallback.Invoke(ctx, method, request, answer, opts...)
+		return fallback.Invoke(ctx, method, request, response, opts...)
 	}
 	call := conn.newCall(ctx, method, c.cfg.Traceparent(ctx))
-	if err := call.start(request); err != nil {
+	if err := call.sendOpenFrame(request); err != nil {
 		return err
 	}
-	return call.RecvMsg(answer)
+	return call.RecvMsg(response)
 }
 
 // NewStream implements grpc.ClientConnInterface.
 func (c *Client) NewStream(ctx context.Context, d *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
-	conn, fallback, err := c.choose(ctx, opts)
+	conn, fallback, err := c.chooseConnOrFallback(ctx, opts)
 	switch {
 	case err != nil:
 		return nil, err
@@ -100,10 +100,10 @@ func (c *Client) NewStream(ctx context.Context, d *grpc.StreamDesc, method strin
 	return conn.newCall(ctx, method, c.cfg.Traceparent(ctx)), nil
 }
 
-// choose returns one of the two connections. Generated code gives every call one option.
-func (c *Client) choose(ctx context.Context, opts []grpc.CallOption) (conn *clientConn, _ *grpc.ClientConn, err error) {
+// chooseConnOrFallback returns one of the two connections. Generated code gives every call one option.
+func (c *Client) chooseConnOrFallback(ctx context.Context, opts []grpc.CallOption) (conn *clientConn, _ *grpc.ClientConn, err error) {
 	if len(opts) <= 1 {
-		if conn, err = c.connection(ctx); !errors.Is(err, errOlderServer) {
+		if conn, err = c.getOrDialConn(ctx); !errors.Is(err, errOlderServer) {
 			return conn, nil, err
 		}
 	}
@@ -120,14 +120,14 @@ func (c *Client) choose(ctx context.Context, opts []grpc.CallOption) (conn *clie
 	return nil, c.fallback, nil
 }
 
-func (c *Client) connection(ctx context.Context) (*clientConn, error) {
+func (c *Client) getOrDialConn(ctx context.Context) (*clientConn, error) {
 	c.mu.Lock()
 	if c.Closed() {
 		c.mu.Unlock()
 		return nil, closedError()
 	}
-	if c.current == nil || c.current.over() {
-		c.current = &attempt{done: make(chan struct{})}
+	if c.current == nil || c.current.needsReconnect() {
+		c.current = &connectAttempt{done: make(chan struct{})}
 		go c.connect(c.current)
 	}
 	a := c.current
@@ -140,12 +140,12 @@ func (c *Client) connection(ctx context.Context) (*clientConn, error) {
 	}
 }
 
-// over reports whether the next call has to connect. A client stays with the fallback, which can
+// needsReconnect reports whether the next call has to connect. A client stays with the fallback, which can
 // reach a newer server too.
-func (a *attempt) over() bool {
+func (a *connectAttempt) needsReconnect() bool {
 	select {
 	case <-a.done:
-		return a.err != errOlderServer && (a.err != nil || a.conn.ended())
+		return a.err != errOlderServer && (a.err != nil || a.conn.isClosed())
 	default:
 		return false
 	}
@@ -154,11 +154,11 @@ func (a *attempt) over() bool {
 // connectTimeout is for a server that a busy machine keeps waiting. One that is dead refuses at once.
 const connectTimeout = 20 * time.Second
 
-func (c *Client) connect(a *attempt) {
+func (c *Client) connect(a *connectAttempt) {
 	defer close(a.done)
 	ctx, cancel := context.WithTimeout(c.life, connectTimeout)
 	defer cancel()
-	conn, in, err := c.upgrade(ctx)
+	conn, in, err := c.dialAndUpgrade(ctx)
 	switch {
 	case err == nil:
 		a.conn = newClientConn(conn, in, c.cfg.MaxAnswer)

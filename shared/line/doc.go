@@ -1,6 +1,6 @@
-// Package line carries the calls of gRPC services over one connection between two processes of a
-// machine, without HTTP/2. It takes generated clients and servers as they are. A call costs a
-// fraction of the processor time, because it has no headers, windows or pings.
+// Package line is the local RPC transport. It carries the calls of gRPC services over one
+// connection between two processes of a machine, without HTTP/2. It takes generated clients and
+// servers as they are. A call costs a fraction of the CPU time, because it has no headers, windows or pings.
 //
 // The connection begins as an HTTP/1.1 upgrade (RFC 9110, 7.8), so it shares its socket with gRPC and
 // JSON, and an older server says that it lacks it. Then both ends send frames: a length, the number
@@ -21,7 +21,7 @@
 //   - No input makes a server panic (FuzzServe). It skips a frame above its limit
 //     (TestErrorsKeepTheirCodes).
 //
-// # Not promised
+// # Not guaranteed
 //
 // Calls that send more than one message. Nor that a slow caller gets every message of a stream: it
 // finds the latest ones, so each must carry the whole state. Nor a bound on the open calls of a

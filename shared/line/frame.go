@@ -19,15 +19,15 @@ const (
 	protocol = "forgeyard-line/1"
 )
 
-// kind says what a frame means for its call.
-type kind byte
+// frameKind says what a frame means for its call.
+type frameKind byte
 
 const (
-	open    kind = iota + 1 // method, traceparent and request
-	cancel                  // the caller has given up
-	message                 // one of a stream
-	result                  // the answer of a call that has only one
-	end                     // a google.rpc.Status, which is OK at the end of a stream
+	frameOpen    frameKind = iota + 1 // method, traceparent and request
+	frameCancel                       // the caller has given up
+	frameMessage                      // one of a stream
+	frameResult                       // the response of a call that has only one
+	frameEnd                          // a google.rpc.Status, which is OK at the end of a stream
 )
 
 // headerSize counts the length of the body, the call and the kind.
@@ -36,7 +36,7 @@ const headerSize = 4 + 4 + 1
 // frame is one that was read. Its body is valid until the next read.
 type frame struct {
 	call uint32
-	kind kind
+	kind frameKind
 	body []byte
 }
 
@@ -54,7 +54,7 @@ func readFrame(r *bufio.Reader, limit int) (f frame, err error) {
 		return f, err
 	}
 	size := int(binary.BigEndian.Uint32(header))
-	f.call, f.kind = binary.BigEndian.Uint32(header[4:]), kind(header[8])
+	f.call, f.kind = binary.BigEndian.Uint32(header[4:]), frameKind(header[8])
 	_, _ = r.Discard(headerSize) // they are in the buffer
 	switch {
 	case size > limit:
@@ -71,8 +71,8 @@ func readFrame(r *bufio.Reader, limit int) (f frame, err error) {
 	return f, err
 }
 
-// encode returns a whole frame. texts go before the message, each with its length.
-func encode(call uint32, k kind, m proto.Message, texts ...string) (out []byte, err error) {
+// encodeFrame returns a whole frame. texts go before the message, each with its length.
+func encodeFrame(call uint32, k frameKind, m proto.Message, texts ...string) (out []byte, err error) {
 	size := headerSize + proto.Size(m)
 	for _, text := range texts {
 		size += binary.MaxVarintLen32 + len(text)
@@ -88,8 +88,8 @@ func encode(call uint32, k kind, m proto.Message, texts ...string) (out []byte, 
 	return out, err
 }
 
-// cutText takes one of those texts from a body.
-func cutText(body []byte) (text, rest []byte, ok bool) {
+// cutLengthPrefixed takes one of those texts from a body.
+func cutLengthPrefixed(body []byte) (text, rest []byte, ok bool) {
 	size, n := binary.Uvarint(body)
 	if n <= 0 || size > uint64(len(body)-n) {
 		return nil, nil, false
@@ -97,8 +97,8 @@ func cutText(body []byte) (text, rest []byte, ok bool) {
 	return body[n : n+int(size)], body[n+int(size):], true
 }
 
-// mostUnsent is how many bytes may wait for a peer that does not read, before streams wait too.
-const mostUnsent = 256 << 10
+// maxUnsent is how many bytes may wait for a peer that does not read, before streams wait too.
+const maxUnsent = 256 << 10
 
 // sender writes the frames that have gathered with one system call.
 type sender struct {
@@ -112,15 +112,15 @@ type sender struct {
 func newSender(conn net.Conn) *sender {
 	s := &sender{frames: outbox.New[[]byte]()}
 	s.room.L = &s.mu
-	go s.run(conn)
+	go s.writeLoop(conn)
 	return s
 }
 
-// run ignores errors: the reader finds the end of the connection, after what the peer has sent.
-func (s *sender) run(conn net.Conn) {
+// writeLoop ignores errors: the reader finds the end of the connection, after what the peer has sent.
+func (s *sender) writeLoop(conn net.Conn) {
 	var joined []byte
 	for batch := s.frames.Take(nil); len(batch) > 0; batch = s.frames.Take(batch) {
-		if cap(joined) > mostUnsent {
+		if cap(joined) > maxUnsent {
 			joined = nil
 		}
 		joined = joined[:0]
@@ -128,28 +128,28 @@ func (s *sender) run(conn net.Conn) {
 			joined = append(joined, f...)
 		}
 		_, _ = conn.Write(joined)
-		s.count(-len(joined))
+		s.addUnsentBytes(-len(joined))
 		s.room.Broadcast()
 	}
 }
 
-func (s *sender) count(bytes int) {
+func (s *sender) addUnsentBytes(bytes int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.unsent += bytes
 }
 
-func (s *sender) put(f []byte) {
-	if s.count(len(f)); !s.frames.Put(f) {
-		s.count(-len(f))
+func (s *sender) enqueueFrame(f []byte) {
+	if s.addUnsentBytes(len(f)); !s.frames.Put(f) {
+		s.addUnsentBytes(-len(f))
 	}
 }
 
-// awaitRoom blocks while the peer does not read, until the connection is closed.
-func (s *sender) awaitRoom() {
+// waitForBufferSpace blocks while the peer does not read, until the connection is closed.
+func (s *sender) waitForBufferSpace() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for s.unsent > mostUnsent {
+	for s.unsent > maxUnsent {
 		s.room.Wait()
 	}
 }

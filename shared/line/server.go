@@ -31,7 +31,7 @@ type Server struct {
 
 type method struct {
 	name  string
-	serve func(*serverCall) (answer any, err error)
+	serve func(*serverCall) (response any, err error)
 }
 
 var _ grpc.ServiceRegistrar = (*Server)(nil)
@@ -52,7 +52,7 @@ func (s *Server) RegisterService(d *grpc.ServiceDesc, service any) {
 	}
 }
 
-// Upgrade takes over the connection of a request for Path. It has answered any other request itself.
+// Upgrade takes over the connection of a request for Path. To any other request it responds itself.
 func Upgrade(w http.ResponseWriter, r *http.Request) (conn net.Conn, unread io.Reader, err error) {
 	if r.Header.Get("Upgrade") != protocol {
 		w.Header().Set("Upgrade", protocol)
@@ -71,7 +71,7 @@ func Upgrade(w http.ResponseWriter, r *http.Request) (conn net.Conn, unread io.R
 	return conn, io.MultiReader(bytes.NewReader(early), conn), nil
 }
 
-// Serve answers calls until the connection ends, and closes it. It does not wait for the handlers.
+// Serve handles calls until the connection ends, and closes it. It does not wait for the handlers.
 func (s *Server) Serve(ctx context.Context, conn net.Conn, in io.Reader) {
 	ctx, stop := context.WithCancel(ctx)
 	c := &serverConn{Server: s, ctx: ctx, out: newSender(conn), cancels: map[uint32]context.CancelFunc{}, idle: make(chan func())}
@@ -81,11 +81,11 @@ func (s *Server) Serve(ctx context.Context, conn net.Conn, in io.Reader) {
 	for r := bufio.NewReaderSize(in, readBuffer); ; {
 		f, err := readFrame(r, s.MaxRequest)
 		if _, large := errors.AsType[errTooLarge](err); large {
-			c.finish(f.call, nil, status.Error(codes.ResourceExhausted, err.Error()))
-		} else if err != nil || !c.take(f) {
+			c.finishCall(f.call, nil, status.Error(codes.ResourceExhausted, err.Error()))
+		} else if err != nil || !c.handleFrame(f) {
 			return
 		}
-		c.out.awaitRoom()
+		c.out.waitForBufferSpace()
 	}
 }
 
@@ -99,28 +99,28 @@ type serverConn struct {
 	out  *sender
 	idle chan func() // to a worker without a call
 
-	mu      sync.Mutex
-	cancels map[uint32]context.CancelFunc
-	resting int // workers
+	mu          sync.Mutex
+	cancels     map[uint32]context.CancelFunc
+	idleWorkers int // workers
 }
 
-// take returns false for a frame that breaks the protocol.
-func (c *serverConn) take(f frame) bool {
+// handleFrame returns false for a frame that breaks the protocol.
+func (c *serverConn) handleFrame(f frame) bool {
 	c.mu.Lock()
 	giveUp, running := c.cancels[f.call]
 	c.mu.Unlock()
-	if f.kind == cancel && running {
+	if f.kind == frameCancel && running {
 		giveUp()
 	}
-	return f.kind == cancel || f.kind == open && !running && c.begin(f)
+	return f.kind == frameCancel || f.kind == frameOpen && !running && c.startCall(f)
 }
 
-func (c *serverConn) begin(f frame) bool {
-	name, rest, named := cutText(f.body)
-	parent, request, whole := cutText(rest)
+func (c *serverConn) startCall(f frame) bool {
+	name, rest, named := cutLengthPrefixed(f.body)
+	parent, request, whole := cutLengthPrefixed(rest)
 	m, known := c.methods[string(name)]
 	if !named || !whole || !known {
-		c.finish(f.call, nil, status.Errorf(codes.Unimplemented, "unknown method %.200q", name))
+		c.finishCall(f.call, nil, status.Errorf(codes.Unimplemented, "unknown method %.200q", name))
 		return named && whole
 	}
 	ctx, giveUp := context.WithCancel(c.ctx)
@@ -130,32 +130,32 @@ func (c *serverConn) begin(f frame) bool {
 	call := &serverCall{conn: c, number: f.call, ctx: c.Context(ctx, m.name, string(parent)), request: bytes.Clone(request)}
 	job := func() {
 		defer giveUp()
-		answer, err := m.serve(call)
-		c.finish(call.number, answer, err)
+		response, err := m.serve(call)
+		c.finishCall(call.number, response, err)
 	}
 	select {
 	case c.idle <- job:
 	default:
-		go c.work(job)
+		go c.runWorker(job)
 	}
 	return true
 }
 
-// mostResting bounds the workers that wait for the next call. A new goroutine has to grow its stack,
+// maxIdleWorkers bounds the workers that wait for the next call. A new goroutine has to grow its stack,
 // which costs as much as a call.
-const mostResting = 64
+const maxIdleWorkers = 64
 
-func (c *serverConn) work(job func()) {
+func (c *serverConn) runWorker(job func()) {
 	for job != nil {
 		job()
-		job = c.rest()
+		job = c.waitForNextJob()
 	}
 }
 
-func (c *serverConn) rest() (job func()) {
+func (c *serverConn) waitForNextJob() (job func()) {
 	c.mu.Lock()
-	c.resting++
-	wanted := c.resting <= mostResting
+	c.idleWorkers++
+	wanted := c.idleWorkers <= maxIdleWorkers
 	c.mu.Unlock()
 	if wanted {
 		select {
@@ -164,30 +164,30 @@ func (c *serverConn) rest() (job func()) {
 		}
 	}
 	c.mu.Lock()
-	c.resting--
+	c.idleWorkers--
 	c.mu.Unlock()
 	return job
 }
 
-// finish sends the last frame of a call. A stream has no answer.
-func (c *serverConn) finish(call uint32, answer any, err error) {
+// finishCall sends the last frame of a call. A stream has no response.
+func (c *serverConn) finishCall(call uint32, response any, err error) {
 	c.mu.Lock()
 	delete(c.cancels, call)
 	c.mu.Unlock()
 	var last []byte
-	if m, ok := answer.(proto.Message); ok && err == nil {
-		last, err = encode(call, result, m)
+	if m, ok := response.(proto.Message); ok && err == nil {
+		last, err = encodeFrame(call, frameResult, m)
 	}
 	if last == nil || err != nil {
 		s, ok := status.FromError(err)
 		if !ok {
 			s = status.FromContextError(err)
 		}
-		if last, err = encode(call, end, s.Proto()); err != nil { // its text is no UTF-8
-			last, _ = encode(call, end, status.New(s.Code(), err.Error()).Proto())
+		if last, err = encodeFrame(call, frameEnd, s.Proto()); err != nil { // its text is no UTF-8
+			last, _ = encodeFrame(call, frameEnd, status.New(s.Code(), err.Error()).Proto())
 		}
 	}
-	c.out.put(last)
+	c.out.enqueueFrame(last)
 }
 
 // serverCall implements grpc.ServerStream.
@@ -217,16 +217,16 @@ func (c *serverCall) RecvMsg(into any) error {
 
 // SendMsg implements grpc.ServerStream.
 func (c *serverCall) SendMsg(m any) error {
-	c.conn.out.awaitRoom()
-	f, err := encode(c.number, message, m.(proto.Message))
+	c.conn.out.waitForBufferSpace()
+	f, err := encodeFrame(c.number, frameMessage, m.(proto.Message))
 	if err != nil {
 		return status.Errorf(codes.Internal, "write a message: %v", err)
 	}
-	c.conn.out.put(f)
+	c.conn.out.enqueueFrame(f)
 	return nil
 }
 
-// noMetadata has the methods of gRPC's streams for headers and trailers, which a line lacks.
+// noMetadata has the methods of gRPC's streams for headers and trailers, which this transport lacks.
 type noMetadata struct{}
 
 func (noMetadata) SetHeader(metadata.MD) error  { return nil }

@@ -12,7 +12,7 @@ import (
 
 var (
 	errOlderServer = errors.New("the server does not know the protocol")
-	errNoAnswer    = errors.New("the connection has ended without an answer")
+	errNoResponse  = errors.New("the connection has ended without an answer")
 )
 
 // The first bytes of a connection.
@@ -22,27 +22,27 @@ const (
 	http2Preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + "\x00\x00\x00\x04\x00\x00\x00\x00\x00"
 )
 
-// upgrade returns a connection that carries frames, or errOlderServer.
+// dialAndUpgrade returns a connection that carries frames, or errOlderServer.
 //
-// A server that speaks only HTTP/2 may close the connection without an answer, and so does one that
-// is killed. It counts as older only if it then answers HTTP/2, and still does not answer the upgrade.
-func (c *Client) upgrade(ctx context.Context) (net.Conn, *bufio.Reader, error) {
-	conn, in, err := c.greet(ctx, upgradeRequest, switched)
-	if !errors.Is(err, errNoAnswer) {
+// A server that speaks only HTTP/2 may close the connection without a response, and so does one that
+// is killed. It counts as older only if it then responds to HTTP/2, and still not to the upgrade.
+func (c *Client) dialAndUpgrade(ctx context.Context) (net.Conn, *bufio.Reader, error) {
+	conn, in, err := c.dialAndSend(ctx, upgradeRequest, readUpgradeResponse)
+	if !errors.Is(err, errNoResponse) {
 		return conn, in, err
 	}
-	if conn, _, err = c.greet(ctx, http2Preface, func(*bufio.Reader) error { return nil }); err != nil {
+	if conn, _, err = c.dialAndSend(ctx, http2Preface, func(*bufio.Reader) error { return nil }); err != nil {
 		return nil, nil, err
 	}
 	conn.Close()
-	if conn, in, err = c.greet(ctx, upgradeRequest, switched); errors.Is(err, errNoAnswer) {
+	if conn, in, err = c.dialAndSend(ctx, upgradeRequest, readUpgradeResponse); errors.Is(err, errNoResponse) {
 		err = errOlderServer
 	}
 	return conn, in, err
 }
 
-// greet sends text on a new connection, and calls read when an answer has begun.
-func (c *Client) greet(ctx context.Context, text string, read func(*bufio.Reader) error) (net.Conn, *bufio.Reader, error) {
+// dialAndSend sends text on a new connection, and calls read when a response has begun.
+func (c *Client) dialAndSend(ctx context.Context, text string, read func(*bufio.Reader) error) (net.Conn, *bufio.Reader, error) {
 	conn, err := c.cfg.Dial(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -53,7 +53,7 @@ func (c *Client) greet(ctx context.Context, text string, read func(*bufio.Reader
 		_, err = in.Peek(1)
 	}
 	if err != nil {
-		err = fmt.Errorf("%w: %w", errNoAnswer, err)
+		err = fmt.Errorf("%w: %w", errNoResponse, err)
 	} else {
 		err = read(in)
 	}
@@ -67,13 +67,14 @@ func (c *Client) greet(ctx context.Context, text string, read func(*bufio.Reader
 	return conn, in, nil
 }
 
-// switched reads the answer to the upgrade. A server of gRPC alone begins with its settings instead.
-func switched(in *bufio.Reader) error {
-	if first, _ := in.Peek(1); first[0] != 'H' { // greet has waited for this byte
+// readUpgradeResponse reads the response to the upgrade. A server of gRPC alone begins with its
+// settings instead.
+func readUpgradeResponse(in *bufio.Reader) error {
+	if first, _ := in.Peek(1); first[0] != 'H' { // dialAndSend has waited for this byte
 		return errOlderServer
 	}
-	answer, err := http.ReadResponse(in, nil)
-	if err == nil && answer.StatusCode != http.StatusSwitchingProtocols {
+	response, err := http.ReadResponse(in, nil)
+	if err == nil && response.StatusCode != http.StatusSwitchingProtocols {
 		return errOlderServer
 	}
 	return err
