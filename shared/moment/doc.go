@@ -1,7 +1,7 @@
-// Package moment reads times and durations as people type them: "1h30", "6pm", "yesterday 18:00",
-// "24 Dec noon Europe/Berlin". Next reads the start or end of something planned, Last the bound of
-// a search in the past, and Duration a length of time. The caller provides the present time, and
-// its location is that of a text without a zone.
+// Package moment parses time input. It reads times and durations as users type them: "1h30", "6pm",
+// "yesterday 18:00", "24 Dec noon Europe/Berlin". Next reads the start or end of something planned,
+// Last the bound of a search in the past, and Duration a length of time. The caller provides the
+// present time, and its location is that of a text without a zone.
 //
 // Guarantees:
 //   - Every word counts, or the text is refused (TestTimesToCome, TestTimesThatHavePassed, TestDurations).
@@ -9,6 +9,6 @@
 //     time that a change of the clocks repeats or skips (TestChangesOfTheClocks).
 //   - What the programs print is read as the same time (TestWhatIsPrintedCanBeTyped).
 //
-// Not promised: other languages than English. A day is 24 hours in a duration, also when the clocks
+// Not guaranteed: other languages than English. A day is 24 hours in a duration, also when the clocks
 // change. Names of zones need the zone database of the machine, or time/tzdata in the program.
 package moment

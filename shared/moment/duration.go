@@ -30,17 +30,17 @@ func Duration(text string) (time.Duration, error) {
 	if d, err := time.ParseDuration(text); err == nil {
 		return d, nil
 	}
-	phrase := phraseOf(text)
-	d, err := span(phrase)
+	phrase := normalizePhrase(text)
+	d, err := parseDurationPhrase(phrase)
 	switch clock := stopwatch.FindStringSubmatch(phrase); {
-	case len(phrase) > longest:
+	case len(phrase) > maxTextLength:
 		err = errNoDuration
 	case err != nil && bareNumber.MatchString(phrase):
 		err = fmt.Errorf("must be a duration with a unit, such as %[1]ss, %[1]sm or %[1]sh", phrase)
 	case clock != nil && clock[3] == "":
 		err = fmt.Errorf("can mean %[1]sh%[2]sm or %[1]sm%[2]ss: write one of them", clock[1], clock[2])
 	case clock != nil:
-		d, err = span(clock[1] + "h" + clock[2] + "m" + clock[3] + "s")
+		d, err = parseDurationPhrase(clock[1] + "h" + clock[2] + "m" + clock[3] + "s")
 	}
 	if err != nil {
 		return 0, &Error{Text: text, Problem: err.Error()}
@@ -48,8 +48,8 @@ func Duration(text string) (time.Duration, error) {
 	return d, nil
 }
 
-// span reads amounts with their units, from the largest to the smallest.
-func span(phrase string) (time.Duration, error) {
+// parseDurationPhrase reads amounts with their units, from the largest to the smallest.
+func parseDurationPhrase(phrase string) (time.Duration, error) {
 	if d, err := time.ParseDuration(phrase); err == nil {
 		return d, nil
 	}
@@ -63,8 +63,8 @@ func span(phrase string) (time.Duration, error) {
 			return 0, errNoDuration
 		}
 		rest = rest[len(found[0]):]
-		unit, err := unitOf(found[2])
-		if found[2] == "" && rest == "" && belowSixty(found[1]) && (former == time.Hour || former == time.Minute) {
+		unit, err := parseUnit(found[2])
+		if found[2] == "" && rest == "" && isBelowSixty(found[1]) && (former == time.Hour || former == time.Minute) {
 			unit, err = former/60, nil // 1h30
 		}
 		if err != nil {
@@ -73,7 +73,7 @@ func span(phrase string) (time.Duration, error) {
 		if former != 0 && unit >= former {
 			return 0, errNoDuration
 		}
-		part, err := times(strings.Replace(found[1], ",", ".", 1), unit)
+		part, err := multiplyByUnit(strings.Replace(found[1], ",", ".", 1), unit)
 		if sum, former = sum+part, unit; err != nil || sum < 0 {
 			return 0, errTooLong
 		}
@@ -81,13 +81,13 @@ func span(phrase string) (time.Duration, error) {
 	return sum, nil
 }
 
-func belowSixty(number string) bool {
+func isBelowSixty(number string) bool {
 	n, err := strconv.Atoi(number)
 	return err == nil && n < 60
 }
 
-// times multiplies without the rounding errors of floating point.
-func times(number string, unit time.Duration) (time.Duration, error) {
+// multiplyByUnit multiplies without the rounding errors of floating point.
+func multiplyByUnit(number string, unit time.Duration) (time.Duration, error) {
 	if unit < time.Second {
 		return time.ParseDuration(number + "ms")
 	}
@@ -99,7 +99,7 @@ func times(number string, unit time.Duration) (time.Duration, error) {
 	return d * seconds, nil
 }
 
-func unitOf(name string) (time.Duration, error) {
+func parseUnit(name string) (time.Duration, error) {
 	if name == "M" {
 		return 0, errors.New("the unit M can mean minutes or months: write min for minutes, or a number of days such as 30d")
 	}

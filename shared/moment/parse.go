@@ -15,8 +15,8 @@ const (
 	LastHelp = `a time such as "2h ago", "18:00", "yesterday 18:00", "monday", "18:00 UTC" or "2026-12-24 08:00"`
 )
 
-// longest is the most bytes of a text that is read.
-const longest = 100
+// maxTextLength is the most bytes of a text that is read.
+const maxTextLength = 100
 
 // Error refuses a text. Problem says what was not understood and what is allowed.
 type Error struct {
@@ -27,7 +27,7 @@ type Error struct {
 }
 
 // Error implements error.
-func (e *Error) Error() string { return fmt.Sprintf("%.*q: %s", longest, e.Text, e.Problem) }
+func (e *Error) Error() string { return fmt.Sprintf("%.*q: %s", maxTextLength, e.Text, e.Problem) }
 
 // Problem returns what is wrong without the text, for a caller that names the text itself.
 func Problem(err error) string {
@@ -45,8 +45,8 @@ const (
 	backward direction = -1
 )
 
-// refuse adds the forms of this direction to the cause, which may be empty.
-func (way direction) refuse(cause string, args ...any) error {
+// errorWithHelp adds the forms of this direction to the cause, which may be empty.
+func (way direction) errorWithHelp(cause string, args ...any) error {
 	help := NextHelp
 	if way == backward {
 		help = LastHelp
@@ -56,51 +56,51 @@ func (way direction) refuse(cause string, args ...any) error {
 
 // Next returns the time that lies so long after now, or the next time that clock and calendar
 // show the text. It fails with *Error.
-func Next(text string, now time.Time) (time.Time, error) { return parse(text, now, forward) }
+func Next(text string, now time.Time) (time.Time, error) { return parseTime(text, now, forward) }
 
 // Last returns the time that lies so long before now, or the last time that clock and calendar
 // showed the text. A day without a time of day means its beginning. It fails with *Error.
-func Last(text string, now time.Time) (time.Time, error) { return parse(text, now, backward) }
+func Last(text string, now time.Time) (time.Time, error) { return parseTime(text, now, backward) }
 
-func parse(text string, now time.Time, way direction) (time.Time, error) {
-	t, err := read(phraseOf(text), now, way)
+func parseTime(text string, now time.Time, way direction) (time.Time, error) {
+	t, err := parseTimePhrase(normalizePhrase(text), now, way)
 	if err != nil {
-		change, _ := errors.AsType[clockChange](err)
+		change, _ := errors.AsType[clockChangeError](err)
 		return time.Time{}, &Error{Text: text, Problem: err.Error(), Guess: change.guess}
 	}
 	return t, nil
 }
 
-// phraseOf returns the words of a text with one space between them.
-func phraseOf(text string) string { return strings.Join(strings.Fields(typed.Term(text)), " ") }
+// normalizePhrase returns the words of a text with one space between them.
+func normalizePhrase(text string) string { return strings.Join(strings.Fields(typed.Term(text)), " ") }
 
-func read(phrase string, now time.Time, way direction) (time.Time, error) {
+func parseTimePhrase(phrase string, now time.Time, way direction) (time.Time, error) {
 	if t, err := time.Parse(time.RFC3339, phrase); err == nil {
 		return t, nil
 	}
-	if len(phrase) > longest || phrase == "" {
-		return time.Time{}, way.refuse("")
+	if len(phrase) > maxTextLength || phrase == "" {
+		return time.Time{}, way.errorWithHelp("")
 	}
 	if strings.EqualFold(phrase, "now") {
 		return now, nil
 	}
-	length := way.withoutDirection(phrase)
-	if d, err := span(length); err == nil && d > 0 {
+	length := way.trimDirectionWords(phrase)
+	if d, err := parseDurationPhrase(length); err == nil && d > 0 {
 		return now.Add(time.Duration(way) * d), nil
 	} else if bareNumber.MatchString(length) {
-		return time.Time{}, way.refuse("a number needs a unit, as in %[1]sm or %[1]sh", length)
+		return time.Time{}, way.errorWithHelp("a number needs a unit, as in %[1]sm or %[1]sh", length)
 	} else if err != nil && !errors.Is(err, errNoDuration) {
 		return time.Time{}, err
 	}
-	s := saying{way: way}
-	if err := s.take(phrase); err != nil {
+	s := timeParts{way: way}
+	if err := s.parseParts(phrase); err != nil {
 		return time.Time{}, err
 	}
-	return s.time(now)
+	return s.resolveInstant(now)
 }
 
-// withoutDirection removes the words around a length of time that say the direction.
-func (way direction) withoutDirection(phrase string) string {
+// trimDirectionWords removes the words around a length of time that say the direction.
+func (way direction) trimDirectionWords(phrase string) string {
 	before, after := "in ", " from now"
 	if way == backward {
 		before, after = "last ", " ago"
