@@ -5,5 +5,5 @@
 //   - Put never blocks, and Take returns the items in the order of Put (TestItemsLeaveInOrder).
 //   - Items that were put before Close are still taken (TestCloseKeepsWhatWasPut).
 //
-// Not promised: a limit. The caller bounds what it puts.
+// Not guaranteed: a limit. The caller bounds what it puts.
 package outbox

@@ -25,7 +25,7 @@ func (b *Box[T]) Put(item T) bool {
 		return false
 	}
 	if b.items = append(b.items, item); len(b.items) == 1 {
-		b.signal()
+		b.wakeConsumer()
 	}
 	return true
 }
@@ -42,10 +42,10 @@ func (b *Box[T]) Close() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.closed = true
-	b.signal()
+	b.wakeConsumer()
 }
 
-func (b *Box[T]) signal() {
+func (b *Box[T]) wakeConsumer() {
 	select {
 	case b.ready <- struct{}{}:
 	default:
