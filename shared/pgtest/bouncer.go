@@ -23,16 +23,16 @@ import (
 // test is skipped, but not in CI.
 func Bouncer(t testing.TB, server uint16) int {
 	t.Helper()
-	return bouncer(t, server, "transaction", 6)
+	return startPgBouncer(t, server, "transaction", 6)
 }
 
 // SessionBouncer is Bouncer in session mode: a client keeps its server connection.
 func SessionBouncer(t testing.TB, server uint16) int {
 	t.Helper()
-	return bouncer(t, server, "session", 50)
+	return startPgBouncer(t, server, "session", 50)
 }
 
-func bouncer(t testing.TB, server uint16, mode string, size int) int {
+func startPgBouncer(t testing.TB, server uint16, mode string, size int) int {
 	t.Helper()
 	bin, err := exec.LookPath("pgbouncer")
 	if err != nil {
@@ -42,15 +42,15 @@ func bouncer(t testing.TB, server uint16, mode string, size int) int {
 		t.Skip("pgbouncer is not installed: `make deps` installs it")
 	}
 	dir, err := os.MkdirTemp("", "forgeyard-bouncer-")
-	must(t, err)
+	failOnError(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	must(t, os.Chmod(dir, 0o755))
+	failOnError(t, os.Chmod(dir, 0o755))
 	port, kept, err := freePort()
-	must(t, err)
+	failOnError(t, err)
 	t.Cleanup(func() { kept.Close() })
 	ini, users := filepath.Join(dir, "pgbouncer.ini"), filepath.Join(dir, "users.txt")
-	must(t, os.WriteFile(users, []byte("\"postgres\" \"\"\n"), 0o644))
-	must(t, os.WriteFile(ini, []byte(strings.Join([]string{
+	failOnError(t, os.WriteFile(users, []byte("\"postgres\" \"\"\n"), 0o644))
+	failOnError(t, os.WriteFile(ini, []byte(strings.Join([]string{
 		"[databases]", fmt.Sprintf("* = host=127.0.0.1 port=%d", server), "[pgbouncer]", "listen_addr = 127.0.0.1",
 		fmt.Sprintf("listen_port = %d", port), "unix_socket_dir =", "auth_type = trust", "auth_file = " + users, "pool_mode = " + mode,
 		fmt.Sprintf("default_pool_size = %d", size), "max_client_conn = 500", "",
@@ -58,8 +58,8 @@ func bouncer(t testing.TB, server uint16, mode string, size int) int {
 	cmd := exec.Command(bin, ini)
 	log := &bytes.Buffer{}
 	cmd.Stdout, cmd.Stderr = log, log
-	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: unprivileged(t)}
-	must(t, cmd.Start())
+	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: nonRootCredential(t)}
+	failOnError(t, cmd.Start())
 	t.Cleanup(func() {
 		cmd.Process.Kill()
 		cmd.Wait()
@@ -67,12 +67,12 @@ func bouncer(t testing.TB, server uint16, mode string, size int) int {
 			t.Logf("pgbouncer: %s", log)
 		}
 	})
-	accepting(t, fmt.Sprintf("postgres://postgres@127.0.0.1:%d/postgres?sslmode=disable", port))
+	waitUntilAccepting(t, fmt.Sprintf("postgres://postgres@127.0.0.1:%d/postgres?sslmode=disable", port))
 	return port
 }
 
-// accepting polls until the pooler answers: it has no other sign of readiness.
-func accepting(t testing.TB, url string) {
+// waitUntilAccepting polls until the pooler responds: it has no other sign of readiness.
+func waitUntilAccepting(t testing.TB, url string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
@@ -92,22 +92,22 @@ func accepting(t testing.TB, url string) {
 	}
 }
 
-// unprivileged is whom PgBouncer runs as: it refuses root.
-func unprivileged(t testing.TB) *syscall.Credential {
+// nonRootCredential is whom PgBouncer runs as: it refuses root.
+func nonRootCredential(t testing.TB) *syscall.Credential {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		return nil
 	}
 	u, err := user.Lookup("postgres")
-	must(t, err)
+	failOnError(t, err)
 	uid, err := strconv.Atoi(u.Uid)
-	must(t, err)
+	failOnError(t, err)
 	gid, err := strconv.Atoi(u.Gid)
-	must(t, err)
+	failOnError(t, err)
 	return &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}
 }
 
-func must(t testing.TB, err error) {
+func failOnError(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatalf("pgtest: %v", err)

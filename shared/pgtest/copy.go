@@ -14,7 +14,7 @@ import (
 // those of the server.
 type Copy struct{ dir string }
 
-// Snapshot copies the files while the server stands still, as a snapshot of its disk does.
+// Snapshot copies the files while the server is paused, as a snapshot of its disk does.
 func (s *Server) Snapshot(ctx context.Context) (Copy, error) {
 	c, err := s.newCopy()
 	if err != nil {
@@ -22,7 +22,7 @@ func (s *Server) Snapshot(ctx context.Context) (Copy, error) {
 	}
 	s.Signal(syscall.SIGSTOP)
 	defer s.Signal(syscall.SIGCONT)
-	return c, s.copyFiles(ctx, s.data(), c.dir)
+	return c, s.copyFiles(ctx, s.dataDir(), c.dir)
 }
 
 // Backup takes a base backup with all the WAL that it needs.
@@ -31,34 +31,34 @@ func (s *Server) Backup(ctx context.Context) (Copy, error) {
 	if err != nil {
 		return c, err
 	}
-	return c, s.run(ctx, "pg_basebackup", "-D", c.dir, "-h", s.Dir, "-p", strconv.Itoa(s.Port), "-U", "postgres", "-X", "stream", "-c", "fast", "--no-sync")
+	return c, s.runPostgresCommand(ctx, "pg_basebackup", "-D", c.dir, "-h", s.Dir, "-p", strconv.Itoa(s.Port), "-U", "postgres", "-X", "stream", "-c", "fast", "--no-sync")
 }
 
-// PutBack kills the server and starts it on a copy of before. With archive it recovers as
+// PutBack restores a copy: it kills the server and starts it on a copy of before. With archive it recovers as
 // from an archive, which has nothing more: the file recovery.signal is there.
 func (s *Server) PutBack(ctx context.Context, c Copy, archive bool) error {
 	s.Kill()
-	if err := errors.Join(os.RemoveAll(s.data()), s.copyFiles(ctx, c.dir, s.data())); err != nil {
+	if err := errors.Join(os.RemoveAll(s.dataDir()), s.copyFiles(ctx, c.dir, s.dataDir())); err != nil {
 		return fmt.Errorf("pgtest: put back: %w", err)
 	}
-	if err := os.Remove(filepath.Join(s.data(), "postmaster.pid")); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err := os.Remove(filepath.Join(s.dataDir(), "postmaster.pid")); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("pgtest: put back: %w", err)
 	}
 	if archive {
-		if err := s.recoverFromArchive(); err != nil {
+		if err := s.configureArchiveRecovery(); err != nil {
 			return fmt.Errorf("pgtest: put back: %w", err)
 		}
 	}
 	return s.Start(ctx)
 }
 
-func (s *Server) recoverFromArchive() error {
-	f, err := os.OpenFile(filepath.Join(s.data(), "postgresql.conf"), os.O_APPEND|os.O_WRONLY, 0)
+func (s *Server) configureArchiveRecovery() error {
+	f, err := os.OpenFile(filepath.Join(s.dataDir(), "postgresql.conf"), os.O_APPEND|os.O_WRONLY, 0)
 	if err != nil {
 		return err
 	}
 	_, err = f.WriteString("restore_command = 'false'\n")
-	return errors.Join(err, f.Close(), os.WriteFile(filepath.Join(s.data(), "recovery.signal"), nil, 0o644))
+	return errors.Join(err, f.Close(), os.WriteFile(filepath.Join(s.dataDir(), "recovery.signal"), nil, 0o644))
 }
 
 func (s *Server) newCopy() (Copy, error) {
@@ -66,11 +66,11 @@ func (s *Server) newCopy() (Copy, error) {
 	if err != nil {
 		return Copy{}, fmt.Errorf("pgtest: copy: %w", err)
 	}
-	return Copy{dir: filepath.Join(dir, "data")}, s.give(dir)
+	return Copy{dir: filepath.Join(dir, "data")}, s.chownToServerUser(dir)
 }
 
-// give passes a directory to the user that the server runs as.
-func (s *Server) give(dir string) error {
+// chownToServerUser passes a directory to the user that the server runs as.
+func (s *Server) chownToServerUser(dir string) error {
 	if s.cred == nil {
 		return nil
 	}
@@ -78,7 +78,7 @@ func (s *Server) give(dir string) error {
 }
 
 func (s *Server) copyFiles(ctx context.Context, from, to string) error {
-	cmd := s.command(ctx, "cp", "-a", from, to)
+	cmd := s.newPostgresCommand(ctx, "cp", "-a", from, to)
 	cmd.Path = "/bin/cp"
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("copy %s: %w: %s", from, err, out)

@@ -13,7 +13,7 @@ import (
 
 // Dump returns what a database holds now, as pg_dump writes it.
 func (s *Server) Dump(ctx context.Context, database string) ([]byte, error) {
-	text, err := s.command(ctx, append([]string{"pg_dump"}, s.local(database)...)...).Output()
+	text, err := s.newPostgresCommand(ctx, append([]string{"pg_dump"}, s.clientArgs(database)...)...).Output()
 	if err != nil {
 		return nil, fmt.Errorf("pgtest: pg_dump: %w", err)
 	}
@@ -26,10 +26,10 @@ func (s *Server) Restore(ctx context.Context, database string, dump []byte) erro
 	if err := os.WriteFile(file, dump, 0o644); err != nil {
 		return fmt.Errorf("pgtest: restore: %w", err)
 	}
-	if err := s.run(ctx, append([]string{"createdb"}, s.local(database)...)...); err != nil {
+	if err := s.runPostgresCommand(ctx, append([]string{"createdb"}, s.clientArgs(database)...)...); err != nil {
 		return fmt.Errorf("pgtest: restore: %w", err)
 	}
-	if err := s.run(ctx, append([]string{"psql", "-q", "-v", "ON_ERROR_STOP=1", "-f", file}, s.local(database)...)...); err != nil {
+	if err := s.runPostgresCommand(ctx, append([]string{"psql", "-q", "-v", "ON_ERROR_STOP=1", "-f", file}, s.clientArgs(database)...)...); err != nil {
 		return fmt.Errorf("pgtest: restore: %w", err)
 	}
 	return nil
@@ -37,20 +37,20 @@ func (s *Server) Restore(ctx context.Context, database string, dump []byte) erro
 
 // Drop removes a database with everybody who is connected to it.
 func (s *Server) Drop(ctx context.Context, database string) error {
-	if err := s.run(ctx, append([]string{"dropdb", "--force"}, s.local(database)...)...); err != nil {
+	if err := s.runPostgresCommand(ctx, append([]string{"dropdb", "--force"}, s.clientArgs(database)...)...); err != nil {
 		return fmt.Errorf("pgtest: drop: %w", err)
 	}
 	return nil
 }
 
-// local are the arguments that lead a client program to a database.
-func (s *Server) local(database string) []string {
+// clientArgs are the arguments that lead a client program to a database.
+func (s *Server) clientArgs(database string) []string {
 	return []string{"-h", s.Dir, "-p", strconv.Itoa(s.Port), "-U", "postgres", database}
 }
 
 // CaughtUp returns when this standby has replayed what primary has written.
 func (s *Server) CaughtUp(ctx context.Context, primary *Server) error {
-	ask := func(of *Server, query string) (string, error) {
+	queryText := func(of *Server, query string) (string, error) {
 		conn, err := pgx.Connect(ctx, of.URL("postgres"))
 		if err != nil {
 			return "", err
@@ -59,14 +59,14 @@ func (s *Server) CaughtUp(ctx context.Context, primary *Server) error {
 		var text string
 		return text, conn.QueryRow(ctx, query).Scan(&text)
 	}
-	at, err := ask(primary, `SELECT pg_current_wal_lsn()::text`)
+	at, err := queryText(primary, `SELECT pg_current_wal_lsn()::text`)
 	if err != nil {
 		return fmt.Errorf("pgtest: position of the primary: %w", err)
 	}
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		behind, err := ask(s, `SELECT (pg_last_wal_replay_lsn() < '`+at+`')::text`)
+		behind, err := queryText(s, `SELECT (pg_last_wal_replay_lsn() < '`+at+`')::text`)
 		if err == nil && behind == "false" {
 			return nil
 		}

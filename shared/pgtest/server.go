@@ -99,13 +99,13 @@ func New(ctx context.Context, opts Options) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("pgtest: %w", err)
 	}
-	sweep, err := sweepAfter(dir)
+	sweep, err := removeDirOnExit(dir)
 	if err != nil {
 		os.RemoveAll(dir)
 		return nil, err
 	}
 	s := &Server{Dir: dir, bin: bin, log: &logBuffer{}, env: opts.Env, sweep: sweep}
-	if err := s.create(ctx, opts); err != nil {
+	if err := s.initDataDir(ctx, opts); err != nil {
 		os.RemoveAll(dir)
 		return nil, fmt.Errorf("pgtest: %w", err)
 	}
@@ -116,31 +116,31 @@ func New(ctx context.Context, opts Options) (*Server, error) {
 	return s, nil
 }
 
-func (s *Server) create(ctx context.Context, opts Options) error {
-	if err := s.dropRoot(); err != nil {
+func (s *Server) initDataDir(ctx context.Context, opts Options) error {
+	if err := s.usePostgresUserIfRoot(); err != nil {
 		return err
 	}
 	var err error
 	if s.Port, s.port, err = freePort(); err != nil {
 		return err
 	}
-	args := []string{"initdb", "-D", s.data(), "-U", "postgres", "-A", "trust", "--no-sync", "-E", "UTF8", "--locale=C"}
+	args := []string{"initdb", "-D", s.dataDir(), "-U", "postgres", "-A", "trust", "--no-sync", "-E", "UTF8", "--locale=C"}
 	if p := opts.Basebackup; p != nil {
-		args = []string{"pg_basebackup", "-D", s.data(), "-h", p.Dir, "-p", strconv.Itoa(p.Port), "-U", "postgres", "-R", "-X", "stream", "-c", "fast", "--no-sync"}
+		args = []string{"pg_basebackup", "-D", s.dataDir(), "-h", p.Dir, "-p", strconv.Itoa(p.Port), "-U", "postgres", "-R", "-X", "stream", "-c", "fast", "--no-sync"}
 	}
-	if err := s.run(ctx, args...); err != nil {
+	if err := s.runPostgresCommand(ctx, args...); err != nil {
 		return err
 	}
 	conf := fmt.Sprintf("\nport = %d\nlisten_addresses = '127.0.0.1'\nunix_socket_directories = '%s'\nmax_connections = 200\nshared_buffers = 32MB\nlog_min_messages = warning\n", s.Port, s.Dir)
 	if opts.Basebackup != nil {
-		// A standby whose primary has died rests for this long before it looks
-		// again, and a promotion may have to wait for that: by default 5 s.
+		// A standby whose primary has died waits this long before it retries, and a promotion may have to
+		// wait for that: by default 5 s.
 		conf += "wal_retrieve_retry_interval = '50ms'\n"
 	}
 	for k, v := range opts.Settings {
 		conf += fmt.Sprintf("%s = '%s'\n", k, v)
 	}
-	f, err := os.OpenFile(filepath.Join(s.data(), "postgresql.conf"), os.O_APPEND|os.O_WRONLY, 0)
+	f, err := os.OpenFile(filepath.Join(s.dataDir(), "postgresql.conf"), os.O_APPEND|os.O_WRONLY, 0)
 	if err != nil {
 		return err
 	}
@@ -168,8 +168,8 @@ func freePort() (port int, kept io.Closer, err error) {
 	return 0, nil, fmt.Errorf("find a free port: %w", err)
 }
 
-// dropRoot prepares to run as the user postgres when we are root.
-func (s *Server) dropRoot() error {
+// usePostgresUserIfRoot prepares to run as the user postgres when we are root.
+func (s *Server) usePostgresUserIfRoot() error {
 	if os.Geteuid() != 0 {
 		return nil
 	}
@@ -183,9 +183,9 @@ func (s *Server) dropRoot() error {
 	return os.Chown(s.Dir, uid, gid)
 }
 
-func (s *Server) data() string { return filepath.Join(s.Dir, "data") }
+func (s *Server) dataDir() string { return filepath.Join(s.Dir, "data") }
 
-func (s *Server) command(ctx context.Context, args ...string) *exec.Cmd {
+func (s *Server) newPostgresCommand(ctx context.Context, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, filepath.Join(s.bin, args[0]), args[1:]...)
 	cmd.Dir = s.Dir
 	cmd.Env = append(os.Environ(), s.env...)
@@ -193,8 +193,8 @@ func (s *Server) command(ctx context.Context, args ...string) *exec.Cmd {
 	return cmd
 }
 
-func (s *Server) run(ctx context.Context, args ...string) error {
-	if out, err := s.command(ctx, args...).CombinedOutput(); err != nil {
+func (s *Server) runPostgresCommand(ctx context.Context, args ...string) error {
+	if out, err := s.newPostgresCommand(ctx, args...).CombinedOutput(); err != nil {
 		return fmt.Errorf("%s: %w: %s", args[0], err, out)
 	}
 	return nil
@@ -209,7 +209,7 @@ func (s *Server) Start(ctx context.Context) error {
 		// The kernel kills the server when this thread ends, which is when the
 		// test process does: the thread is kept for the server alone.
 		runtime.LockOSThread()
-		cmd := s.command(context.Background(), "postgres", "-D", s.data())
+		cmd := s.newPostgresCommand(context.Background(), "postgres", "-D", s.dataDir())
 		cmd.SysProcAttr.Pdeathsig = syscall.SIGQUIT
 		cmd.Stdout, cmd.Stderr = io.Discard, s.log
 		s.cmd = cmd
@@ -258,18 +258,18 @@ func (s *Server) Kill() {
 	default:
 	}
 	syscall.Kill(s.cmd.Process.Pid, syscall.SIGSTOP) // it must not start another one meanwhile
-	pids := s.processes()
+	pids := s.listPIDs()
 	signalAll(pids, syscall.SIGKILL)
-	awaitGone(pids)
+	waitForExit(pids)
 	<-s.reaped
 }
 
 // Signal sends a signal to every process of the server.
-func (s *Server) Signal(sig syscall.Signal) { signalAll(s.processes(), sig) }
+func (s *Server) Signal(sig syscall.Signal) { signalAll(s.listPIDs(), sig) }
 
-// processes are the postmaster and its children. They are in no common group:
+// listPIDs are the postmaster and its children. They are in no common group:
 // every child of a postmaster begins a session of its own.
-func (s *Server) processes() []int {
+func (s *Server) listPIDs() []int {
 	pid := s.cmd.Process.Pid
 	pids := []int{pid}
 	lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", pid)) // the pattern is well formed
@@ -294,19 +294,19 @@ func signalAll(pids []int, sig syscall.Signal) {
 	}
 }
 
-// awaitGone waits until none of the processes runs; one that nobody reaped is
+// waitForExit waits until none of the processes runs; one that nobody reaped is
 // as good as gone.
-func awaitGone(pids []int) {
+func waitForExit(pids []int) {
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
 	for _, pid := range pids {
-		for running(pid) {
+		for isRunning(pid) {
 			<-tick.C
 		}
 	}
 }
 
-func running(pid int) bool {
+func isRunning(pid int) bool {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
 		return false
@@ -317,7 +317,7 @@ func running(pid int) bool {
 
 // Promote makes a standby a primary and waits until it is one.
 func (s *Server) Promote(ctx context.Context) error {
-	return s.run(ctx, "pg_ctl", "promote", "-D", s.data(), "-w")
+	return s.runPostgresCommand(ctx, "pg_ctl", "promote", "-D", s.dataDir(), "-w")
 }
 
 // Stop ends the server and removes its files.
