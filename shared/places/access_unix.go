@@ -12,16 +12,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// What access asks for.
+// The modes of canAccess.
 const (
 	mayRead  = unix.R_OK
 	mayWrite = unix.W_OK
 )
 
-func access(path string, mode uint32) bool { return unix.Access(path, mode) == nil }
+func canAccess(path string, mode uint32) bool { return unix.Access(path, mode) == nil }
 
-// otherUser returns the owner of a file, unless that is the user of this process.
-func otherUser(info fs.FileInfo) string {
+// ownerIfOtherUser returns the owner of a file, unless that is the user of this process.
+func ownerIfOtherUser(info fs.FileInfo) string {
 	stat, ok := info.Sys().(*syscall.Stat_t)
 	if !ok || int(stat.Uid) == os.Geteuid() {
 		return ""

@@ -12,10 +12,10 @@ const (
 )
 
 // access reports whether the file is there. Who may use it turns out when it is opened.
-func access(path string, _ uint32) bool {
+func canAccess(path string, _ uint32) bool {
 	_, err := os.Stat(path)
 	return err == nil
 }
 
 // otherUser names nobody: the files have no owner that os knows of.
-func otherUser(fs.FileInfo) string { return "" }
+func ownerIfOtherUser(fs.FileInfo) string { return "" }

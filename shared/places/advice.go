@@ -8,14 +8,14 @@ import (
 	"path/filepath"
 )
 
-// startSidecar is how a person starts a sidecar of their own.
+// startSidecar is how a user starts a sidecar of their own.
 const startSidecar = "`forgeyard-sidecar dev --provider NAME=URL`"
 
-// NoSidecar says why nothing answers at a socket, and which command helps. err is that
+// NoSidecar says why nothing responds at a socket, and which command helps. err is that
 // of the attempt to connect.
 func NoSidecar(socket string, err error) string {
 	text := "no sidecar answers (--socket or FORGEYARD_SOCKET names it): " + err.Error()
-	if owner := ownerOf(socket); owner != "" && errors.Is(err, fs.ErrPermission) {
+	if owner := foreignOwnerOfPath(socket); owner != "" && errors.Is(err, fs.ErrPermission) {
 		return fmt.Sprintf("%s. It belongs to user %s, and serves no other: run this as %[2]s, or start a sidecar of your own with %s", text, owner, startSidecar)
 	}
 	return text + ". Start one with " + startSidecar + ", or the service forgeyard-sidecar of this machine"
@@ -28,7 +28,7 @@ func Foreign(err error, instead string) error {
 	if !errors.Is(err, fs.ErrPermission) || !errors.As(err, &denied) {
 		return err
 	}
-	owner := ownerOf(denied.Path)
+	owner := foreignOwnerOfPath(denied.Path)
 	if owner == "" {
 		return err
 	}
@@ -55,13 +55,13 @@ func (p Places) StartAuthority(operatorFile string) string {
 	return CommandLine("forgeyard-authority", "dev", "--data-dir", dir)
 }
 
-// mostLinks is how many symbolic links ownerOf follows.
-const mostLinks = 40
+// maxSymlinks is how many symbolic links foreignOwnerOfPath follows.
+const maxSymlinks = 40
 
-// ownerOf returns the user who owns a file, or the closest directory above it that this
+// foreignOwnerOfPath returns the user who owns a file, or the closest directory above it that this
 // process can see. It is empty when that is the user of this process.
-func ownerOf(path string) string {
-	for links := 0; links < mostLinks; {
+func foreignOwnerOfPath(path string) string {
+	for links := 0; links < maxSymlinks; {
 		info, err := os.Lstat(path)
 		if err != nil {
 			if above := filepath.Dir(path); above != path {
@@ -72,7 +72,7 @@ func ownerOf(path string) string {
 		}
 		to, err := os.Readlink(path)
 		if err != nil {
-			return otherUser(info)
+			return ownerIfOtherUser(info)
 		}
 		if links++; !filepath.IsAbs(to) {
 			to = filepath.Join(filepath.Dir(path), to)

@@ -40,8 +40,8 @@ const DevTenant = "acme"
 // ErrNotServing says that no dev authority serves from a directory.
 var ErrNotServing = errors.New("no dev authority serves")
 
-// answerTime is how long a dev authority on this machine may take to accept.
-const answerTime = 5 * time.Second
+// dialTimeout is how long a dev authority on this machine may take to accept.
+const dialTimeout = 5 * time.Second
 
 // FindDev returns the dev authority that serves from dir. It fails with
 // ErrNotServing when there is none, also when one was killed and has left its file.
@@ -60,7 +60,7 @@ func FindDev(dir string) (DevAuthority, error) {
 	if len(a.Tenants) == 0 { // one that does not write them yet
 		a.Tenants = []string{DevTenant}
 	}
-	conn, err := net.DialTimeout("tcp", a.Ops, answerTime)
+	conn, err := net.DialTimeout("tcp", a.Ops, dialTimeout)
 	if err != nil {
 		return a, fmt.Errorf("%w: %w", ErrNotServing, err)
 	}

@@ -20,25 +20,25 @@ func (e *TakenError) Error() string {
 	return fmt.Sprintf("%s belongs to another sidecar", e.Path)
 }
 
-// Publish links socket at every place where callers of this user look and where this
+// Publish links socket at every path where callers of this user look and where this
 // process may write: su, cron and `docker exec` set no XDG_RUNTIME_DIR. Call withdraw
 // when the sidecar has stopped. It fails with a TakenError when another sidecar has the
-// first of these places.
+// first of these paths.
 func (p Places) Publish(socket string) (withdraw func() error, err error) {
 	if socket, err = filepath.Abs(socket); err != nil {
 		return nil, err
 	}
-	places := []string{p.env(SocketVariable)}
-	if places[0] == "" {
-		places = append(p.userSockets(), UnitSocket)
+	paths := []string{p.getenv(SocketVariable)}
+	if paths[0] == "" {
+		paths = append(p.userSocketPaths(), UnitSocket)
 	}
 	var linked []string
 	var problems []error
-	for _, path := range places {
+	for _, path := range paths {
 		if path == UnitSocket && len(linked) > 0 {
-			break // that one is for a user without places
+			break // that one is for a user without paths
 		}
-		err := link(socket, path)
+		err := symlinkSocket(socket, path)
 		if taken := (*TakenError)(nil); errors.As(err, &taken) && len(linked) == 0 {
 			return nil, err
 		}
@@ -50,11 +50,11 @@ func (p Places) Publish(socket string) (withdraw func() error, err error) {
 	if len(linked) == 0 {
 		return nil, errors.Join(problems...)
 	}
-	return func() error { return unlink(socket, linked) }, nil
+	return func() error { return removeSocketLinks(socket, linked) }, nil
 }
 
-// link makes path lead to socket.
-func link(socket, path string) error {
+// symlinkSocket makes path lead to socket.
+func symlinkSocket(socket, path string) error {
 	if path == socket {
 		return nil
 	}
@@ -65,7 +65,7 @@ func link(socket, path string) error {
 	switch {
 	case err == nil && there == socket:
 		return nil
-	case errors.Is(err, syscall.EINVAL), err == nil && answers(path): // EINVAL: it is no link, so no sidecar published it
+	case errors.Is(err, syscall.EINVAL), err == nil && acceptsConnections(path): // EINVAL: it is no link, so no sidecar published it
 		return &TakenError{path}
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return err
@@ -80,9 +80,9 @@ func link(socket, path string) error {
 	return nil
 }
 
-// unlink removes the paths that still lead to socket. Another sidecar may have taken
+// removeSocketLinks removes the paths that still lead to socket. Another sidecar may have taken
 // the others.
-func unlink(socket string, paths []string) error {
+func removeSocketLinks(socket string, paths []string) error {
 	var problems []error
 	for _, path := range paths {
 		if there, err := os.Readlink(path); err == nil && there == socket {
@@ -92,7 +92,7 @@ func unlink(socket string, paths []string) error {
 	return errors.Join(problems...)
 }
 
-func answers(socket string) bool {
+func acceptsConnections(socket string) bool {
 	conn, err := net.DialTimeout("unix", socket, time.Second)
 	if err != nil {
 		return false

@@ -6,13 +6,13 @@ import (
 	"strings"
 )
 
-// The variables that name a place for all programs.
+// The variables that name a path for all programs.
 const (
 	SocketVariable = "FORGEYARD_SOCKET"
 	ConfigVariable = "FORGEYARD_CONFIG"
 )
 
-// The places of an installation for the whole machine.
+// The paths of an installation for the whole machine.
 const (
 	UnitSocket   = "/run/forgeyard-sidecar/local.sock" // of the packaged unit
 	StatusSocket = "/run/forgeyard/sidecar.sock"       // where `forgeyard-sidecar status` has always looked
@@ -22,25 +22,25 @@ const (
 // ErrNoHome says that the environment names no directory for the user's files.
 var ErrNoHome = errors.New("neither XDG_STATE_HOME nor HOME is set to an absolute path")
 
-// Places are those of the user whose environment it is. Use Of.
+// Places are the default paths of the user whose environment it is. Use Of.
 type Places struct {
 	environ []string
 	usable  func(path string, mode uint32) bool
 }
 
-// Of returns the places for an environment, in the form of os.Environ.
+// Of returns the paths for an environment, in the form of os.Environ.
 func Of(environ []string) Places {
-	return Places{environ: environ, usable: access}
+	return Places{environ: environ, usable: canAccess}
 }
 
 // Socket returns the socket of this machine's sidecar: what FORGEYARD_SOCKET names,
 // or else the first that is there and that this user may connect to, of the packaged
 // unit's and the user's own. When there is none it returns otherwise.
 func (p Places) Socket(otherwise string) string {
-	if named := p.env(SocketVariable); named != "" {
+	if named := p.getenv(SocketVariable); named != "" {
 		return named
 	}
-	for _, path := range append([]string{UnitSocket, StatusSocket}, p.userSockets()...) {
+	for _, path := range append([]string{UnitSocket, StatusSocket}, p.userSocketPaths()...) {
 		if p.usable(path, mayWrite) {
 			return path
 		}
@@ -48,24 +48,24 @@ func (p Places) Socket(otherwise string) string {
 	return otherwise
 }
 
-// userSockets are in the user's runtime directory and, for a user who has none, such
+// userSocketPaths are in the user's runtime directory and, for a user who has none, such
 // as one in a container, in the state directory.
-func (p Places) userSockets() []string {
+func (p Places) userSocketPaths() []string {
 	var out []string
-	if dir := p.directory("XDG_RUNTIME_DIR"); dir != "" {
+	if dir := p.absDirFromEnv("XDG_RUNTIME_DIR"); dir != "" {
 		out = append(out, filepath.Join(dir, "forgeyard", "sidecar.sock"))
 	}
-	if dir, err := p.state(); err == nil {
+	if dir, err := p.stateDir(); err == nil {
 		out = append(out, filepath.Join(dir, "sidecar.sock"))
 	}
 	return out
 }
 
-// OperatorConfig returns the file that says how people reach the authority: what
+// OperatorConfig returns the file that says how operators reach the authority: what
 // FORGEYARD_CONFIG names, or else the first that is there and readable, of
 // SystemConfig and the dev authority's. It is empty when there is none.
 func (p Places) OperatorConfig() string {
-	if named := p.env(ConfigVariable); named != "" {
+	if named := p.getenv(ConfigVariable); named != "" {
 		return named
 	}
 	candidates := []string{SystemConfig}
@@ -82,34 +82,34 @@ func (p Places) OperatorConfig() string {
 
 // Dev returns the directory of the user's dev authority. It fails with ErrNoHome.
 func (p Places) Dev() (string, error) {
-	dir, err := p.state()
+	dir, err := p.stateDir()
 	if err != nil {
 		return "", err
 	}
 	return filepath.Join(dir, "dev"), nil
 }
 
-// state is for files that outlast a restart (XDG Base Directory Specification).
-func (p Places) state() (string, error) {
-	if dir := p.directory("XDG_STATE_HOME"); dir != "" {
+// stateDir is for files that outlast a restart (XDG Base Directory Specification).
+func (p Places) stateDir() (string, error) {
+	if dir := p.absDirFromEnv("XDG_STATE_HOME"); dir != "" {
 		return filepath.Join(dir, "forgeyard"), nil
 	}
-	if dir := p.directory("HOME"); dir != "" {
+	if dir := p.absDirFromEnv("HOME"); dir != "" {
 		return filepath.Join(dir, ".local", "state", "forgeyard"), nil
 	}
 	return "", ErrNoHome
 }
 
-// directory is the value of a variable that names one. A relative path is ignored,
+// absDirFromEnv is the value of a variable that names one. A relative path is ignored,
 // as the XDG specification wants it.
-func (p Places) directory(name string) string {
-	if dir := p.env(name); filepath.IsAbs(dir) {
+func (p Places) absDirFromEnv(name string) string {
+	if dir := p.getenv(name); filepath.IsAbs(dir) {
 		return dir
 	}
 	return ""
 }
 
-func (p Places) env(name string) string {
+func (p Places) getenv(name string) string {
 	for _, line := range p.environ {
 		if value, ok := strings.CutPrefix(line, name+"="); ok && value != "" {
 			return value
