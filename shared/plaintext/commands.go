@@ -16,11 +16,11 @@ import (
 //   - GitLab: "section_start:" anywhere, but only before a carriage return and an escape sequence
 //     (lib/gitlab/regex.rb). Both are hidden characters.
 
-// lineCommand returns the index of a command that would act if text began a line, or -1.
-func lineCommand(text string) int {
+// indexOfCICommand returns the index of a command that would act if text began a line, or -1.
+func indexOfCICommand(text string) int {
 	rest := strings.TrimLeftFunc(text, unicode.IsSpace)
 	at := len(text) - len(rest)
-	if name, ok := strings.CutPrefix(rest, "::"); ok && name != "" && letter(rune(name[0])) {
+	if name, ok := strings.CutPrefix(rest, "::"); ok && name != "" && isASCIILetter(rune(name[0])) {
 		return at
 	}
 	switch word, _, _ := strings.Cut(rest, " "); word {
@@ -30,9 +30,9 @@ func lineCommand(text string) int {
 	return -1
 }
 
-// opensCommand reports whether a bracket after this text would open a command.
-func opensCommand(before string) bool {
-	return strings.HasSuffix(strings.TrimRightFunc(before, letter), "##")
+// endsWithCICommandPrefix reports whether a bracket after this text would open a command.
+func endsWithCICommandPrefix(before string) bool {
+	return strings.HasSuffix(strings.TrimRightFunc(before, isASCIILetter), "##")
 }
 
-func letter(r rune) bool { return 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' }
+func isASCIILetter(r rune) bool { return 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' }

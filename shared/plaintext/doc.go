@@ -10,7 +10,7 @@
 //     layers may call it (TestVisibleEscapesOnlyWhatCouldAct, FuzzVisible).
 //   - JSON keeps the value of a JSON text, and gives it the same safety (FuzzJSON).
 //
-// # Not promised
+// # Not guaranteed
 //
 // That the escapes can be reversed: a backslash stays as it is. Escaping for HTML, SQL or a shell.
 // Protection from letters that look alike, or from patterns that a pipeline itself looks for in

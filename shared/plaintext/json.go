@@ -8,7 +8,7 @@ import (
 // JSON returns a JSON text with the same value that is safe to print. What Visible would escape in
 // its strings is written as \uXXXX. An invalid byte becomes U+FFFD.
 func JSON(text []byte) []byte {
-	return []byte(rewrite(string(text), func(r rune, raw string) string {
+	return []byte(escapeUnsafeRunes(string(text), func(r rune, raw string) string {
 		if r == '\n' || r == '\r' || r == '\t' { // in valid JSON these stand between values only
 			return raw
 		}

@@ -12,7 +12,7 @@ import (
 // and invalid bytes as Go's escapes, such as \n, \x1b and \u202e. It also escapes one character of
 // each command of a CI system: "##[error]" becomes "##\x5berror]".
 func Visible(text string) string {
-	return rewrite(text, func(r rune, raw string) string {
+	return escapeUnsafeRunes(text, func(r rune, raw string) string {
 		if len(raw) == 1 && unicode.IsGraphic(r) { // the mark of a command, or an invalid byte
 			return fmt.Sprintf(`\x%02x`, raw[0])
 		}
@@ -41,16 +41,16 @@ func Hidden(r rune) bool {
 		unicode.In(r, unicode.Other_Default_Ignorable_Code_Point, unicode.Variation_Selector)
 }
 
-// rewrite replaces each character that could act with the result of escape. It allocates nothing
+// escapeUnsafeRunes replaces each character that could act with the result of escape. It allocates nothing
 // for a text without one.
-func rewrite(text string, escape func(r rune, raw string) string) string {
+func escapeUnsafeRunes(text string, escape func(r rune, raw string) string) string {
 	var out strings.Builder
 	var last rune
-	copied, first := 0, lineCommand(text)
+	copied, first := 0, indexOfCICommand(text)
 	for i := 0; i < len(text); {
 		r, size := utf8.DecodeRuneInString(text[i:])
 		invalid := r == utf8.RuneError && size == 1
-		if invalid || Hidden(r) && !emoji(last, r) || i == first || r == '[' && opensCommand(text[:i]) {
+		if invalid || Hidden(r) && !isEmojiSelector(last, r) || i == first || r == '[' && endsWithCICommandPrefix(text[:i]) {
 			out.WriteString(text[copied:i])
 			out.WriteString(escape(r, text[i:i+size]))
 			copied = i + size
@@ -63,8 +63,8 @@ func rewrite(text string, escape func(r rune, raw string) string) string {
 	return out.String() + text[copied:]
 }
 
-// emoji reports whether r only asks for the coloured form of the symbol before it, as in a warning
+// isEmojiSelector reports whether r only asks for the coloured form of the symbol before it, as in a warning
 // sign.
-func emoji(symbol, r rune) bool {
+func isEmojiSelector(symbol, r rune) bool {
 	return r == '\ufe0f' && unicode.Is(unicode.So, symbol) && symbol != utf8.RuneError && !Hidden(symbol)
 }
