@@ -2,5 +2,5 @@
 // operators: /metrics, /healthz and /readyz. A daemon never waits for a log that nobody reads
 // (TestNobodyWaitsForAStalledLog).
 //
-// Not promised: authentication. Serve these routes on loopback or in a management network.
+// Not guaranteed: authentication. Serve these routes on loopback or in a management network.
 package telemetry

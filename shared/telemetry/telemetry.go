@@ -42,13 +42,13 @@ func NewLogger(level, format string) (*zap.Logger, error) {
 		cfg.EncoderConfig.EncodeTime = zapcore.TimeEncoderOfLayout(time.TimeOnly)
 		cfg.DisableCaller = true
 	}
-	out := newLines(os.Stderr, encoder(cfg), clock.System())
+	out := newLogWriter(os.Stderr, newEncoder(cfg), clock.System())
 	return cfg.Build(zap.WrapCore(func(zapcore.Core) zapcore.Core {
-		return zapcore.NewCore(encoder(cfg), zapcore.AddSync(out), cfg.Level)
+		return zapcore.NewCore(newEncoder(cfg), zapcore.AddSync(out), cfg.Level)
 	}))
 }
 
-func encoder(cfg zap.Config) zapcore.Encoder {
+func newEncoder(cfg zap.Config) zapcore.Encoder {
 	if cfg.Encoding == "console" {
 		return zapcore.NewConsoleEncoder(cfg.EncoderConfig)
 	}
@@ -73,13 +73,13 @@ func isTerminal(f *os.File) bool {
 // with forgeyard_build_info.
 func NewRegistry() *prometheus.Registry {
 	reg := prometheus.NewRegistry()
-	reg.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), buildInfo())
+	reg.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), newBuildInfoGauge())
 	return reg
 }
 
-// buildInfo is always 1. Its labels say which build runs, and can be joined to
+// newBuildInfoGauge is always 1. Its labels say which build runs, and can be joined to
 // other metrics of the same target.
-func buildInfo() prometheus.Collector {
+func newBuildInfoGauge() prometheus.Collector {
 	build := buildinfo.Read()
 	info := prometheus.NewGauge(prometheus.GaugeOpts{
 		Name: "forgeyard_build_info", Help: "Always 1. The labels are the module version, the revision and whether the checkout had other changes.",

@@ -15,15 +15,15 @@ import (
 )
 
 const (
-	// stall is how long a line may take before the log counts as stalled.
-	stall = 100 * time.Millisecond
-	// kept is how many lines a stalled log keeps. Later ones are lost.
-	kept = 1000
+	// stallTimeout is how long a line may take before the log counts as stalled.
+	stallTimeout = 100 * time.Millisecond
+	// maxQueuedLines is how many lines a stalled log keeps. Later ones are lost.
+	maxQueuedLines = 1000
 )
 
-// lines writes to a log that may stand still, such as a pipe that nobody reads. A caller waits
+// logWriter writes to a log that may block, such as a pipe that nobody reads. A caller waits
 // for its line, but not for a stalled log.
-type lines struct {
+type logWriter struct {
 	out     io.Writer
 	encoder zapcore.Encoder // of the line that says how many are missing
 	clock   clock.Clock
@@ -38,14 +38,14 @@ type line struct {
 	written chan struct{}
 }
 
-func newLines(out io.Writer, e zapcore.Encoder, c clock.Clock) *lines {
-	return &lines{out: out, encoder: e, clock: c, queue: make(chan line, kept)}
+func newLogWriter(out io.Writer, e zapcore.Encoder, c clock.Clock) *logWriter {
+	return &logWriter{out: out, encoder: e, clock: c, queue: make(chan line, maxQueuedLines)}
 }
 
 // Write implements io.Writer. It never fails.
-func (w *lines) Write(text []byte) (int, error) {
-	w.start.Do(func() { go w.run() })
-	l := line{text: oneLine(text), written: make(chan struct{})}
+func (w *logWriter) Write(text []byte) (int, error) {
+	w.start.Do(func() { go w.writeLoop() })
+	l := line{text: sanitizeLogEntry(text), written: make(chan struct{})}
 	select {
 	case w.queue <- l:
 	default:
@@ -55,7 +55,7 @@ func (w *lines) Write(text []byte) (int, error) {
 	if w.stalled.Load() {
 		return len(text), nil
 	}
-	late := w.clock.NewTimer(stall)
+	late := w.clock.NewTimer(stallTimeout)
 	defer late.Stop()
 	select {
 	case <-l.written:
@@ -65,9 +65,9 @@ func (w *lines) Write(text []byte) (int, error) {
 	return len(text), nil
 }
 
-// oneLine returns a copy of an entry that is safe to show. Both formats write their fields as JSON,
+// sanitizeLogEntry returns a copy of an entry that is safe to show. Both formats write their fields as JSON,
 // but the console format writes its message as it is.
-func oneLine(entry []byte) []byte {
+func sanitizeLogEntry(entry []byte) []byte {
 	text, ended := bytes.CutSuffix(entry, []byte("\n"))
 	text = bytes.ReplaceAll(plaintext.JSON(text), []byte("\n"), []byte(`\n`))
 	text = bytes.ReplaceAll(text, []byte("\r"), []byte(`\r`))
@@ -77,8 +77,8 @@ func oneLine(entry []byte) []byte {
 	return text
 }
 
-// run writes the lines. It ends with the process.
-func (w *lines) run() {
+// writeLoop writes the lines. It ends with the process.
+func (w *logWriter) writeLoop() {
 	for l := range w.queue {
 		_, _ = w.out.Write(l.text) // there is nowhere to report it
 		close(l.written)
@@ -87,13 +87,12 @@ func (w *lines) run() {
 		}
 		w.stalled.Store(false)
 		if n := w.lost.Swap(0); n > 0 {
-			w.tell(n)
+			w.reportLostLines(n)
 		}
 	}
 }
 
-// tell writes that lines were lost.
-func (w *lines) tell(n int64) {
+func (w *logWriter) reportLostLines(n int64) {
 	text, err := w.encoder.EncodeEntry(
 		zapcore.Entry{Level: zapcore.WarnLevel, Time: w.clock.Now(), Message: "lines of the log are missing here, because nobody read it"},
 		[]zapcore.Field{zap.Int64("lines", n)},

@@ -22,7 +22,7 @@ func TestMain(m *testing.M) {
 	if err != nil {
 		panic(err)
 	}
-	for n := range 3 * kept {
+	for n := range 3 * maxQueuedLines {
 		log.Info("effect", zap.Int("n", n), zap.String("text", strings.Repeat("x", 100)))
 	}
 	os.Stdout.WriteString("done\n")
