@@ -10,32 +10,32 @@ import (
 	"golang.org/x/text/encoding/charmap"
 )
 
-// mark is the byte-order mark.
-const mark = "\ufeff"
+// byteOrderMark is the byte-order mark.
+const byteOrderMark = "\ufeff"
 
 // Decode returns raw as UTF-8 without a byte-order mark. It leaves line ends as they are, and does
 // not copy a text that is UTF-8 already. It fails with *Error.
 func Decode(raw []byte) (text []byte, err error) {
-	switch size, order := unitsOf(raw); {
+	switch size, order := detectCodeUnits(raw); {
 	case size > 1:
-		text, err = fromUnits(raw, size, order)
+		text, err = decodeUTF16Or32(raw, size, order)
 	case utf8.Valid(raw) || bytes.IndexByte(raw, 0) >= 0: // a zero byte is refused below
 		text = raw
 	default:
-		text, err = fromWindows1252(raw)
+		text, err = decodeWindows1252(raw)
 	}
 	if err != nil {
 		return nil, err
 	}
 	if at := bytes.IndexByte(text, 0); at >= 0 {
-		return nil, errorAfter(text[:at], "has a zero byte, which comes from binary data, or from UTF-16 that `>>` of PowerShell has added")
+		return nil, newLineError(text[:at], "has a zero byte, which comes from binary data, or from UTF-16 that `>>` of PowerShell has added")
 	}
-	return bytes.TrimLeft(text, mark), nil
+	return bytes.TrimLeft(text, byteOrderMark), nil
 }
 
-// unitsOf returns the size of a code unit in bytes, and their order. Without a mark, the zero bytes
+// detectCodeUnits returns the size of a code unit in bytes, and their order. Without a mark, the zero bytes
 // of the first character show both (RFC 4627, section 3).
-func unitsOf(raw []byte) (int, binary.ByteOrder) {
+func detectCodeUnits(raw []byte) (int, binary.ByteOrder) {
 	starts := func(prefix string) bool { return bytes.HasPrefix(raw, []byte(prefix)) }
 	ascii := func(b byte) bool { return 0 < b && b < utf8.RuneSelf }
 	switch {
@@ -51,9 +51,9 @@ func unitsOf(raw []byte) (int, binary.ByteOrder) {
 	return 1, nil
 }
 
-// fromUnits reads UTF-16 or UTF-32. The decoders of x/text would replace a broken character in
+// decodeUTF16Or32 reads UTF-16 or UTF-32. The decoders of x/text would replace a broken character in
 // silence.
-func fromUnits(raw []byte, size int, order binary.ByteOrder) ([]byte, error) {
+func decodeUTF16Or32(raw []byte, size int, order binary.ByteOrder) ([]byte, error) {
 	text := make([]byte, 0, len(raw)/size)
 	for ; len(raw) >= size; raw = raw[size:] {
 		r := rune(order.Uint16(raw))
@@ -70,7 +70,7 @@ func fromUnits(raw []byte, size int, order binary.ByteOrder) ([]byte, error) {
 		text = utf8.AppendRune(text, r)
 	}
 	if len(bytes.Trim(raw, "\n\x1a")) > 0 { // a program that knows no UTF-16 may have ended the file
-		return nil, errorAfter(text, "has a broken character of UTF-%d", 8*size)
+		return nil, newLineError(text, "has a broken character of UTF-%d", 8*size)
 	}
 	return text, nil
 }
@@ -78,8 +78,8 @@ func fromUnits(raw []byte, size int, order binary.ByteOrder) ([]byte, error) {
 // foreignWord is a number of letters outside ASCII in a row that no word of Western Europe has.
 const foreignWord = 4
 
-// fromWindows1252 reads what is not UTF-8. It refuses a text that shows signs of another encoding.
-func fromWindows1252(raw []byte) ([]byte, error) {
+// decodeWindows1252 reads what is not UTF-8. It refuses a text that shows signs of another encoding.
+func decodeWindows1252(raw []byte) ([]byte, error) {
 	var text []byte
 	letters := 0
 	for i, b := range raw {
@@ -88,30 +88,30 @@ func fromWindows1252(raw []byte) ([]byte, error) {
 			letters = 0
 		}
 		switch {
-		case startsUTF8(raw[i:]):
-			return nil, brokenUTF8(raw)
+		case startsWithMultibyteUTF8(raw[i:]):
+			return nil, invalidUTF8Error(raw)
 		case letters >= foreignWord || r == unicode.ReplacementChar || b >= utf8.RuneSelf && unicode.IsControl(r):
-			return nil, errorAfter(text, "is neither UTF-8, UTF-16 nor Windows-1252")
+			return nil, newLineError(text, "is neither UTF-8, UTF-16 nor Windows-1252")
 		}
 		text = utf8.AppendRune(text, r)
 	}
 	return text, nil
 }
 
-// startsUTF8 reports whether raw begins with a character of UTF-8 outside ASCII. Two bytes count
+// startsWithMultibyteUTF8 reports whether raw begins with a character of UTF-8 outside ASCII. Two bytes count
 // only below U+0180: Windows-1252 has pairs such as ß” that read as a later character.
-func startsUTF8(raw []byte) bool {
+func startsWithMultibyteUTF8(raw []byte) bool {
 	r, size := utf8.DecodeRune(raw)
 	return size > 2 || size == 2 && r < 0x180
 }
 
-// brokenUTF8 names the first byte that is not UTF-8.
-func brokenUTF8(raw []byte) error {
+// invalidUTF8Error names the first byte that is not UTF-8.
+func invalidUTF8Error(raw []byte) error {
 	at := 0
 	for {
 		r, size := utf8.DecodeRune(raw[at:])
 		if r == utf8.RuneError && size <= 1 {
-			return errorAfter(raw[:at], "is not UTF-8, although other parts of the text are")
+			return newLineError(raw[:at], "is not UTF-8, although other parts of the text are")
 		}
 		at += size
 	}

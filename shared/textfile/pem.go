@@ -18,24 +18,24 @@ var boundary = regexp.MustCompile(`(?m)^\p{Pd}+ ?((?:BEGIN|END) [A-Z0-9 ]*[A-Z0-
 func PEM(raw []byte) []byte {
 	text, err := Text(raw)
 	if err != nil {
-		text, _ = Text(bytes.Map(onlyASCII, raw)) // it is UTF-8 without zero bytes now
+		text, _ = Text(bytes.Map(dropNonASCII, raw)) // it is UTF-8 without zero bytes now
 	}
-	lines := bytes.Split(bytes.Map(plainSpace, text), []byte("\n"))
+	lines := bytes.Split(bytes.Map(normalizeSpace, text), []byte("\n"))
 	for i, line := range lines {
 		lines[i] = bytes.TrimSpace(line)
 	}
 	return boundary.ReplaceAll(bytes.Join(lines, []byte("\n")), []byte("-----$1-----"))
 }
 
-func onlyASCII(r rune) rune {
+func dropNonASCII(r rune) rune {
 	if r == 0 || r > '~' {
 		return -1
 	}
 	return r
 }
 
-// plainSpace maps the spaces of typesetting to U+0020, and drops those without width.
-func plainSpace(r rune) rune {
+// normalizeSpace maps the spaces of typesetting to U+0020, and drops those without width.
+func normalizeSpace(r rune) rune {
 	switch {
 	case r == '\u200b' || r == '\u2060' || r == '\ufeff':
 		return -1

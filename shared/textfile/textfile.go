@@ -18,8 +18,8 @@ func (e *Error) Error() string {
 	return fmt.Sprintf("line %d %s: save the text as UTF-8", e.Line, e.Found)
 }
 
-// errorAfter returns the error of the line in which the readable text ends.
-func errorAfter(readable []byte, format string, args ...any) *Error {
+// newLineError returns the error of the line in which the readable text ends.
+func newLineError(readable []byte, format string, args ...any) *Error {
 	return &Error{Line: 1 + strings.Count(lineEnds.Replace(string(readable)), "\n"), Found: fmt.Sprintf(format, args...)}
 }
 
@@ -47,5 +47,5 @@ func Text(raw []byte) ([]byte, error) {
 		return nil, err
 	}
 	lines := lineEnds.Replace(string(bytes.TrimSuffix(text, []byte("\x1a"))))
-	return []byte(strings.ReplaceAll(lines, "\n"+mark, "\n")), nil
+	return []byte(strings.ReplaceAll(lines, "\n"+byteOrderMark, "\n")), nil
 }
