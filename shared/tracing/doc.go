@@ -10,5 +10,5 @@
 //     and idempotency keys have no field there (TestASpanHasOnlyItsFacts).
 //   - An invalid traceparent is ignored (TestAParentTravelsAsText).
 //
-// Not promised: that tracestate and baggage are carried.
+// Not guaranteed: that tracestate and baggage are carried.
 package tracing

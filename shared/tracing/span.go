@@ -13,9 +13,9 @@ type Span struct{ span trace.Span }
 
 // Facts is all that a span can say. Empty fields are left out.
 type Facts struct {
-	Result string // one word: a state, or the code of an answer
+	Result string // one word: a state, or the code of a response
 	Reason string // one word that refines Result
-	Failed bool   // the status of the span is Error. A busy scope is an answer, and no failure
+	Failed bool   // the status of the span is Error. A busy scope is a response, and no failure
 
 	Scope  string // the first one of a request
 	Holder string
@@ -38,7 +38,7 @@ func (s Span) End(facts func() Facts) {
 	}
 	if s.span.IsRecording() {
 		f := facts()
-		s.span.SetAttributes(f.attributes()...)
+		s.span.SetAttributes(f.toAttributes()...)
 		if f.Failed {
 			s.span.SetStatus(codes.Error, f.Result)
 		}
@@ -46,8 +46,8 @@ func (s Span) End(facts func() Facts) {
 	s.span.End()
 }
 
-// attributes writes the epoch as text, because it is too large for the numbers of JavaScript.
-func (f Facts) attributes() (out []attribute.KeyValue) {
+// toAttributes writes the epoch as text, because it is too large for the numbers of JavaScript.
+func (f Facts) toAttributes() (out []attribute.KeyValue) {
 	add := func(key, value string) {
 		if value != "" {
 			out = append(out, attribute.String("concurrency."+key, value))
@@ -71,7 +71,7 @@ func (f Facts) attributes() (out []attribute.KeyValue) {
 	return out
 }
 
-// Unanswered returns f for a request that ended with an error instead of an answer.
+// Unanswered returns f for a request that ended with an error instead of a response.
 func (f Facts) Unanswered() Facts {
 	f.Result, f.Failed = "error", true
 	return f

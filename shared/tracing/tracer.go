@@ -43,27 +43,27 @@ func Of(ctx context.Context) *Tracer {
 
 // Serve starts the span of a request from another process.
 func (t *Tracer) Serve(ctx context.Context, name Name) (context.Context, Span) {
-	return t.start(ctx, name, trace.SpanKindServer, time.Time{})
+	return t.startSpan(ctx, name, trace.SpanKindServer, time.Time{})
 }
 
 // Call starts the span of a request to another process.
 func (t *Tracer) Call(ctx context.Context, name Name) (context.Context, Span) {
-	return t.start(ctx, name, trace.SpanKindClient, time.Time{})
+	return t.startSpan(ctx, name, trace.SpanKindClient, time.Time{})
 }
 
 // Called is Call for a request that began at an earlier time.
 func (t *Tracer) Called(ctx context.Context, name Name, at time.Time) Span {
-	_, span := t.start(ctx, name, trace.SpanKindClient, at)
+	_, span := t.startSpan(ctx, name, trace.SpanKindClient, at)
 	return span
 }
 
 // Begin starts the span of work within this process.
 func (t *Tracer) Begin(ctx context.Context, name Name) (context.Context, Span) {
-	return t.start(ctx, name, trace.SpanKindInternal, time.Time{})
+	return t.startSpan(ctx, name, trace.SpanKindInternal, time.Time{})
 }
 
-// start takes the zero time for now.
-func (t *Tracer) start(ctx context.Context, name Name, kind trace.SpanKind, at time.Time) (context.Context, Span) {
+// startSpan takes the zero time for now.
+func (t *Tracer) startSpan(ctx context.Context, name Name, kind trace.SpanKind, at time.Time) (context.Context, Span) {
 	if t == nil {
 		return ctx, Span{}
 	}
