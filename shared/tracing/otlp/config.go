@@ -27,10 +27,10 @@ type Config struct {
 func DefaultConfig() Config { return Config{SamplePercent: 100} }
 
 // Validate adds every problem to p.
-func (c Config) Validate(p *conffile.Problems) { c.options(p) }
+func (c Config) Validate(p *conffile.Problems) { c.buildExporterOptions(p) }
 
-// options returns the settings of the exporter. They are complete if it adds no problem.
-func (c Config) options(p *conffile.Problems) (out []otlptracehttp.Option) {
+// buildExporterOptions returns the settings of the exporter. They are complete if it adds no problem.
+func (c Config) buildExporterOptions(p *conffile.Problems) (out []otlptracehttp.Option) {
 	if c.SamplePercent < 0 || c.SamplePercent > 100 {
 		p.Addf("tracing.sample_percent", "%d: must be 0 to 100", c.SamplePercent)
 	}

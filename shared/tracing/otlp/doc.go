@@ -10,5 +10,5 @@
 //   - No problem of the configuration shows a header or a password
 //     (TestAProblemOfTheConfigurationShowsNoSecret).
 //
-// Not promised: that every span arrives. OTLP over gRPC.
+// Not guaranteed: that every span arrives. OTLP over gRPC.
 package otlp

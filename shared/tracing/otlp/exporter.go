@@ -31,7 +31,7 @@ func (e *exporter) ExportSpans(ctx context.Context, spans []sdk.ReadOnlySpan) er
 	}
 	if now := e.service.Clock.Boot(); err != nil && !now.Before(e.quietUntil) {
 		e.quietUntil = now.Add(reportEvery)
-		e.service.Failed(fmt.Errorf("%.300s", err.Error())) // it has the body of the answer
+		e.service.Failed(fmt.Errorf("%.300s", err.Error())) // it has the body of the response
 	}
 	return nil
 }

@@ -36,8 +36,8 @@ type Service struct {
 	Name     string
 	Instance string // the node or the replica; may be empty
 	Clock    clock.Clock
-	Failed   func(error)                // hears of spans that were not exported
-	Counted  func(result string, n int) // hears of each batch: exported or failed; may be nil
+	Failed   func(error)                // is notified of spans that were not exported
+	Counted  func(result string, n int) // is notified of each batch: exported or failed; may be nil
 }
 
 // Provider sends spans in the background. A nil Provider is off.
@@ -49,11 +49,11 @@ type Provider struct {
 // Start returns the Provider of a daemon, or nil if c has no endpoint. It does not connect yet.
 func Start(c Config, s Service) (*Provider, error) {
 	var p conffile.Problems
-	options := c.options(&p)
+	options := c.buildExporterOptions(&p)
 	if err := p.Err(); err != nil || c.Endpoint == "" {
 		return nil, err
 	}
-	return start(s, options, sdk.WithSampler(sdk.ParentBased(sdk.TraceIDRatioBased(float64(c.SamplePercent)/100))))
+	return newProvider(s, options, sdk.WithSampler(sdk.ParentBased(sdk.TraceIDRatioBased(float64(c.SamplePercent)/100))))
 }
 
 // FromEnvironment returns the Provider that the OTEL_ variables ask for, or nil if they name no
@@ -77,10 +77,10 @@ func FromEnvironment(getenv func(string) string, s Service) (*Provider, error) {
 	if getenv("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT") == "" {
 		u = u.JoinPath("v1", "traces")
 	}
-	return start(s, []otlptracehttp.Option{otlptracehttp.WithEndpointURL(u.String())})
+	return newProvider(s, []otlptracehttp.Option{otlptracehttp.WithEndpointURL(u.String())})
 }
 
-func start(s Service, options []otlptracehttp.Option, more ...sdk.TracerProviderOption) (*Provider, error) {
+func newProvider(s Service, options []otlptracehttp.Option, more ...sdk.TracerProviderOption) (*Provider, error) {
 	otel.SetLogger(logr.Discard()) // the SDK would print headers that it cannot parse
 	inner, err := otlptracehttp.New(context.Background(), options...)
 	if err != nil {
@@ -89,11 +89,11 @@ func start(s Service, options []otlptracehttp.Option, more ...sdk.TracerProvider
 	limits := sdk.NewSpanLimits()
 	limits.AttributeValueLengthLimit = maxAttribute
 	batches := sdk.WithBatcher(&exporter{SpanExporter: inner, service: s}, sdk.WithMaxQueueSize(MaxQueue), sdk.WithBatchTimeout(batchEvery))
-	return &Provider{failed: s.Failed, sdk: sdk.NewTracerProvider(append(more, batches, sdk.WithRawSpanLimits(limits), sdk.WithResource(s.resource()))...)}, nil
+	return &Provider{failed: s.Failed, sdk: sdk.NewTracerProvider(append(more, batches, sdk.WithRawSpanLimits(limits), sdk.WithResource(s.buildResource()))...)}, nil
 }
 
-// resource describes the program. OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES take precedence.
-func (s Service) resource() *resource.Resource {
+// buildResource describes the program. OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES take precedence.
+func (s Service) buildResource() *resource.Resource {
 	own := []attribute.KeyValue{attribute.String("service.name", s.Name), attribute.String("service.version", buildinfo.Software(s.Name))}
 	if s.Instance != "" {
 		own = append(own, attribute.String("service.instance.id", s.Instance))
