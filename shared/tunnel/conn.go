@@ -27,8 +27,8 @@ var frames = sync.OnceValue(func() *sync.Pool { return &sync.Pool{New: func() an
 // also notes when it has last read.
 type framedConn struct {
 	net.Conn
-	clock clock.Clock
-	heard atomic.Int64 // a boottime.Instant
+	clock    clock.Clock
+	lastRead atomic.Int64 // a boottime.Instant
 
 	// Only the sending goroutine of yamux uses these.
 	frame   *[]byte // the part of a frame that was written so far; nil between frames
@@ -37,20 +37,20 @@ type framedConn struct {
 
 func newFramedConn(conn net.Conn, c clock.Clock) *framedConn {
 	f := &framedConn{Conn: conn, clock: c}
-	f.heard.Store(int64(c.Boot()))
+	f.lastRead.Store(int64(c.Boot()))
 	return f
 }
 
 // Read implements io.Reader.
 func (c *framedConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	c.heard.Store(int64(c.clock.Boot()))
+	c.lastRead.Store(int64(c.clock.Boot()))
 	return n, err
 }
 
-// silence returns the time since the last read.
-func (c *framedConn) silence() time.Duration {
-	return c.clock.Boot().Sub(boottime.Instant(c.heard.Load()))
+// timeSinceLastRead returns the time since the last read.
+func (c *framedConn) timeSinceLastRead() time.Duration {
+	return c.clock.Boot().Sub(boottime.Instant(c.lastRead.Load()))
 }
 
 // Write sends each frame when its last byte is written, however the frames are divided among calls.

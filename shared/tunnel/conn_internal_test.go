@@ -54,13 +54,13 @@ func TestOnlyASilentPeerIsProbed(t *testing.T) {
 	ours, theirs := net.Pipe()
 	manual, opts := clocktest.New(time.Unix(0, 0)), Options{KeepAlive: 5 * time.Second, WriteTimeout: time.Hour, Logger: zap.NewNop()}
 	conn := newFramedConn(ours, manual)
-	session, err := yamux.Client(conn, sessionConfig(opts))
+	session, err := yamux.Client(conn, newYamuxConfig(opts))
 	require.NoError(t, err)
 	tun := &Tunnel{session: session}
 	defer tun.Close()
 
 	manual.Advance(4 * time.Second)
-	require.Equal(t, time.Second, tun.probe(conn, opts), "a probe would block: the peer does not read")
+	require.Equal(t, time.Second, tun.pingIfSilent(conn, opts), "a probe would block: the peer does not read")
 
 	manual.Advance(time.Second)
 	go func() { // the peer answers one probe
@@ -69,9 +69,9 @@ func TestOnlyASilentPeerIsProbed(t *testing.T) {
 		ping[3] = 2 // the flag ACK
 		theirs.Write(ping)
 	}()
-	require.Equal(t, 5*time.Second, tun.probe(conn, opts))
-	require.Zero(t, conn.silence(), "the answer was read")
+	require.Equal(t, 5*time.Second, tun.pingIfSilent(conn, opts))
+	require.Zero(t, conn.timeSinceLastRead(), "the answer was read")
 
 	require.NoError(t, tun.Close())
-	require.Zero(t, tun.probe(conn, opts), "the probes end with the tunnel")
+	require.Zero(t, tun.pingIfSilent(conn, opts), "the probes end with the tunnel")
 }

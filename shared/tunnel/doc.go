@@ -6,8 +6,8 @@
 // package uses it.
 //
 // Guarantees: a Tunnel exists only after the certificate of the peer was verified. A peer that
-// sends nothing more is noticed within Options.KeepAlive plus Options.WriteTimeout, and one that is
-// heard is not probed (TestOnlyASilentPeerIsProbed). Close may be called again, and ends every stream.
+// sends nothing more is noticed within Options.KeepAlive plus Options.WriteTimeout, and one that
+// sends is not probed (TestOnlyASilentPeerIsProbed). Close may be called again, and ends every stream.
 //
-// Not promised: that the peer has read a frame that was written.
+// Not guaranteed: that the peer has read a frame that was written.
 package tunnel

@@ -164,7 +164,7 @@ func TestManyStreamsShareOneTunnel(t *testing.T) {
 		require.NoError(t, err)
 		t.Cleanup(func() { cc.Close() })
 		for range 32 {
-			calls.Go(func() { results <- ask(t.Context(), cc) })
+			calls.Go(func() { results <- requestHealth(t.Context(), cc) })
 		}
 	}
 	calls.Wait()
@@ -173,7 +173,7 @@ func TestManyStreamsShareOneTunnel(t *testing.T) {
 	}
 }
 
-func ask(ctx context.Context, cc *grpc.ClientConn) error {
+func requestHealth(ctx context.Context, cc *grpc.ClientConn) error {
 	_, err := healthpb.NewHealthClient(cc).Check(ctx, &healthpb.HealthCheckRequest{})
 	return err
 }

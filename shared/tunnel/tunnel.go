@@ -69,7 +69,7 @@ func Dial(ctx context.Context, addr string, tlsConfig *tls.Config, opts Options)
 		raw.Close()
 		return nil, fmt.Errorf("dial authority %s: %w", addr, err)
 	}
-	return assemble(conn, yamux.Client, peer, opts)
+	return newMultiplexedTunnel(conn, yamux.Client, peer, opts)
 }
 
 // Accept takes a connection of a TLS listener whose handshake has not run yet.
@@ -88,7 +88,7 @@ func Accept(ctx context.Context, raw net.Conn, opts Options) (*Tunnel, error) {
 		raw.Close()
 		return nil, fmt.Errorf("accept tunnel from %s: %w", raw.RemoteAddr(), err)
 	}
-	return assemble(conn, yamux.Server, peer, opts)
+	return newMultiplexedTunnel(conn, yamux.Server, peer, opts)
 }
 
 func handshake(ctx context.Context, conn *tls.Conn) (*x509.Certificate, error) {
@@ -102,25 +102,26 @@ func handshake(ctx context.Context, conn *tls.Conn) (*x509.Certificate, error) {
 	return chain[0], nil
 }
 
-func assemble(conn net.Conn, start func(io.ReadWriteCloser, *yamux.Config) (*yamux.Session, error), peer *x509.Certificate, opts Options) (*Tunnel, error) {
+func newMultiplexedTunnel(conn net.Conn, start func(io.ReadWriteCloser, *yamux.Config) (*yamux.Session, error), peer *x509.Certificate, opts Options) (*Tunnel, error) {
 	framed := newFramedConn(conn, clock.System())
-	session, err := start(framed, sessionConfig(opts))
+	session, err := start(framed, newYamuxConfig(opts))
 	if err != nil {
 		conn.Close()
 		return nil, fmt.Errorf("start multiplexer: %w", err)
 	}
 	t := &Tunnel{session: session, peer: peer, remote: conn.RemoteAddr()}
-	clock.Repeat(framed.clock, opts.KeepAlive, func() time.Duration { return t.probe(framed, opts) })
+	clock.Repeat(framed.clock, opts.KeepAlive, func() time.Duration { return t.pingIfSilent(framed, opts) })
 	return t, nil
 }
 
-// probe closes the tunnel if the peer has been silent and does not answer a ping. It returns the time
-// until the next probe, or zero when the tunnel has ended. yamux would ping a peer that is heard too.
-func (t *Tunnel) probe(conn *framedConn, opts Options) time.Duration {
+// pingIfSilent closes the tunnel if the peer has been silent and does not respond to a ping. It
+// returns the time until the next probe, or zero when the tunnel has ended. yamux would ping an
+// active peer too.
+func (t *Tunnel) pingIfSilent(conn *framedConn, opts Options) time.Duration {
 	if t.session.IsClosed() {
 		return 0
 	}
-	if left := opts.KeepAlive - conn.silence(); left > 0 {
+	if left := opts.KeepAlive - conn.timeSinceLastRead(); left > 0 {
 		return left
 	}
 	if _, err := t.session.Ping(); err != nil {
@@ -133,12 +134,12 @@ func (t *Tunnel) probe(conn *framedConn, opts Options) time.Duration {
 	return opts.KeepAlive
 }
 
-// sessionConfig keeps the memory of an idle tunnel small: there are thousands
+// newYamuxConfig keeps the memory of an idle tunnel small: there are thousands
 // of them on one authority, each with a few short streams.
-func sessionConfig(opts Options) *yamux.Config {
+func newYamuxConfig(opts Options) *yamux.Config {
 	cfg := yamux.DefaultConfig()
 	cfg.AcceptBacklog = 16
-	cfg.EnableKeepAlive = false // probe does that
+	cfg.EnableKeepAlive = false // pingIfSilent does that
 	cfg.MaxStreamWindowSize = window
 	cfg.ConnectionWriteTimeout = opts.WriteTimeout
 	cfg.StreamOpenTimeout = opts.WriteTimeout
