@@ -1,5 +1,5 @@
-// Package typed reads names and numbers that people type, or copy from a sentence, a table or a
-// document.
+// Package typed parses text input. It reads names and numbers that users type, or copy from a
+// sentence, a table or a document.
 //
 // Guarantees:
 //   - What surrounds a copied word is removed, and a name that is valid as it stands is not changed
@@ -7,5 +7,5 @@
 //   - A number is decimal, also with leading zeros. One with two readings is refused with both
 //     (TestNumbers).
 //
-// Not promised: that the result is valid. The caller checks it as it checks any other text.
+// Not guaranteed: that the result is valid. The caller checks it as it checks any other text.
 package typed

@@ -58,10 +58,10 @@ const punctuation = ".,;:!?"
 // spaces, and removes a comma or semicolon at the end. A full stop stays, because a name can have one.
 func Word(text string) string {
 	text, _ = Unquote(text)
-	return strings.TrimRight(strings.Map(plain, text), ",;")
+	return strings.TrimRight(strings.Map(normalizeTypographicRune, text), ",;")
 }
 
-func plain(r rune) rune {
+func normalizeTypographicRune(r rune) rune {
 	switch {
 	case IsDash(r):
 		return '-'
@@ -101,7 +101,7 @@ func Holder(text string) string {
 		id = strings.TrimRight(id, ".,;:")
 	}
 	kind := strings.ToLower(Word(text[:at]))
-	if text[at] != ':' && strings.HasPrefix(id, kind+":") { // the id of a person begins with its kind
+	if text[at] != ':' && strings.HasPrefix(id, kind+":") { // the id of an operator begins with its kind
 		return id
 	}
 	return kind + ":" + id
