@@ -5,9 +5,9 @@ import (
 	"github.com/forgeyard/concurrency/shared/tracing"
 )
 
-// KeyFacts returns what a span says of an answer about an idempotency key; nil is no answer.
+// KeyFacts returns what a span says of a response about an idempotency key; nil is no response.
 func KeyFacts(operation string, a *pb.IdempotencyAnswer) tracing.Facts {
-	f := tracing.Facts{Operation: plain(operation), Result: a.GetCode(), Reason: a.GetReason(), Attempt: a.GetRecord().GetAttempt()}
+	f := tracing.Facts{Operation: sanitizeText(operation), Result: a.GetCode(), Reason: a.GetReason(), Attempt: a.GetRecord().GetAttempt()}
 	if a == nil {
 		return f.Unanswered()
 	}
@@ -17,7 +17,7 @@ func KeyFacts(operation string, a *pb.IdempotencyAnswer) tracing.Facts {
 // ReservationFacts returns what a span says of a request for a reservation. code is the name of its
 // gRPC status.
 func ReservationFacts(r *pb.CreateReservationRequest, made *pb.Reservation, code string) tracing.Facts {
-	f := tracing.Facts{Scope: plain(r.GetOn()), Reservation: made.GetId(), Result: made.GetState()}
+	f := tracing.Facts{Scope: sanitizeText(r.GetOn()), Reservation: made.GetId(), Result: made.GetState()}
 	if made == nil {
 		f.Reason = code
 		return f.Unanswered()

@@ -15,8 +15,8 @@ func ToHealthReport(r *nodehealth.Report) *pb.HealthReport {
 		return nil
 	}
 	out := &pb.HealthReport{
-		Place: r.Place, Host: plain(r.Host), Observed: durationpb.New(r.Observed), UncertainAfter: durationpb.New(r.UncertainAfter),
-		RenewalUsual: durationpb.New(r.Renewal.Usual), RenewalSlowest: durationpb.New(r.Renewal.Slowest), ClockAhead: toMeasured(r.ClockAhead),
+		Place: r.Place, Host: sanitizeText(r.Host), Observed: durationpb.New(r.Observed), UncertainAfter: durationpb.New(r.UncertainAfter),
+		RenewalUsual: durationpb.New(r.Renewal.Usual), RenewalSlowest: durationpb.New(r.Renewal.Slowest), ClockAhead: optionalDurationToProto(r.ClockAhead),
 	}
 	for _, p := range r.Uncertain {
 		out.Uncertain = append(out.Uncertain, &pb.ReportedUncertainty{
@@ -46,7 +46,7 @@ func FromHealthReport(m *pb.HealthReport) nodehealth.Report {
 
 // ToNodeHealth converts.
 func ToNodeHealth(s nodehealth.Status) *pb.NodeHealth {
-	out := &pb.NodeHealth{Condition: string(s.Condition), Place: s.Place, Host: s.Host, Address: s.Address, ClockAhead: toMeasured(s.ClockAhead)}
+	out := &pb.NodeHealth{Condition: string(s.Condition), Place: s.Place, Host: s.Host, Address: s.Address, ClockAhead: optionalDurationToProto(s.ClockAhead)}
 	if s.Condition != nodehealth.Stopped {
 		out.RenewedAgo = durationpb.New(s.RenewedAgo)
 	}
@@ -61,7 +61,7 @@ func ToNodeHealth(s nodehealth.Status) *pb.NodeHealth {
 	return out
 }
 
-func toMeasured(d *time.Duration) *durationpb.Duration {
+func optionalDurationToProto(d *time.Duration) *durationpb.Duration {
 	if d == nil {
 		return nil
 	}

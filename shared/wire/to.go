@@ -75,7 +75,7 @@ func ToSummary(s *lease.Summary) *pb.Summary {
 	}
 }
 
-// ToAnswer carries durations of a fresh answer only. now is the store's clock.
+// ToAnswer carries durations of a fresh response only. now is the store's clock.
 func ToAnswer(a lease.Answer, replayed bool, now time.Time) *pb.Answer {
 	out := &pb.Answer{
 		Code: string(a.Code), Reason: string(a.Reason), Detail: a.Detail, Site: a.Site, Version: ToVersion(a.Version),
@@ -104,33 +104,33 @@ func ToAnswer(a lease.Answer, replayed bool, now time.Time) *pb.Answer {
 }
 
 // ToEffect converts; node is where the effect was journalled. What callers and
-// providers wrote into it is made plain: a message with other bytes could not be
+// providers wrote into it is sanitized: a message with other bytes could not be
 // sent at all.
 func ToEffect(e effect.Effect, node string) *pb.Effect {
 	return &pb.Effect{
 		Id: e.ID, Lease: e.Lease, Scope: e.Scope.String(), Epoch: uint64(e.Epoch), Node: node,
-		Provider: plain(e.Provider), Operation: plain(e.Operation), RetrySafety: string(e.Safety), IdempotencyKey: plain(e.Key),
-		State: string(e.State), Reason: plain(e.Reason), Status: int32(e.Status),
+		Provider: sanitizeText(e.Provider), Operation: sanitizeText(e.Operation), RetrySafety: string(e.Safety), IdempotencyKey: sanitizeText(e.Key),
+		State: string(e.State), Reason: sanitizeText(e.Reason), Status: int32(e.Status),
 		StartedAt: ToTime(e.StartedAt), SettledAt: ToTime(e.SettledAt), RequestDigest: e.Digest[:],
 	}
 }
 
-// mostText bounds a text that is not ours, in bytes.
-const mostText = 480
+// maxTextLength bounds a text that is not ours, in bytes.
+const maxTextLength = 480
 
-// plain is text that every message, store and terminal can be given: UTF-8 that can be
+// sanitizeText is text that every message, store and terminal can be given: UTF-8 that can be
 // seen, not too long.
-func plain(text string) string {
+func sanitizeText(text string) string {
 	text = strings.Map(func(r rune) rune {
 		if plaintext.Hidden(r) {
 			return utf8.RuneError
 		}
 		return r
 	}, text) // which makes the same of what is no UTF-8
-	if len(text) <= mostText {
+	if len(text) <= maxTextLength {
 		return text
 	}
-	cut := mostText
+	cut := maxTextLength
 	for !utf8.RuneStart(text[cut]) {
 		cut--
 	}
