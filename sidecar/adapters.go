@@ -35,15 +35,15 @@ func (i inspector) Inspect(q uplink.Question) uplink.Report {
 	}
 	if q.Effects {
 		final := !q.Left || i.s.keeper.KnowsWhatIsLeft()
-		r.Effects, r.Complete = selected(i.s.journal, i.s.cache, q)
+		r.Effects, r.Complete = listRequestedEffects(i.s.journal, i.s.cache, q)
 		r.Complete = r.Complete && final
 	}
 	return r
 }
 
-// selected lists the effects that the authority asks for. The list is complete if it was not cut
+// listRequestedEffects lists the effects that the authority asks for. The list is complete if it was not cut
 // off, and this journal knows the effects of every lease for which this node has not accounted.
-func selected(j *journal.Journal, c *cache.Cache, q uplink.Question) (found []effect.Effect, complete bool) {
+func listRequestedEffects(j *journal.Journal, c *cache.Cache, q uplink.Question) (found []effect.Effect, complete bool) {
 	covers, err := c.Covers()
 	found = j.List(journal.Filter{Scope: q.Scope, State: q.State, Left: q.Left, Limit: q.Limit + 1})
 	complete = err == nil && j.Err() == nil && len(found) <= q.Limit &&
@@ -51,59 +51,62 @@ func selected(j *journal.Journal, c *cache.Cache, q uplink.Question) (found []ef
 	return found[:min(len(found), q.Limit)], complete
 }
 
-// effects is the journal as the local API asks it.
-type effects struct{ *journal.Journal }
+// journalAdapter implements localapi.Effects with the journal.
+type journalAdapter struct{ *journal.Journal }
 
 // Effects lists by scope and state, newest first.
-func (e effects) Effects(scope, state string, limit int) []effect.Effect {
+func (e journalAdapter) Effects(scope, state string, limit int) []effect.Effect {
 	return e.List(journal.Filter{Scope: scope, State: effect.State(state), Limit: limit})
 }
 
 // Reconcile implements localapi.Effects.
-func (e effects) Reconcile(r lease.Resolution) { e.Journal.Reconcile(r.Effect, r.Outcome, r.Seen) }
+func (e journalAdapter) Reconcile(r lease.Resolution) {
+	e.Journal.Reconcile(r.Effect, r.Outcome, r.Seen)
+}
 
-// notary asks over the uplink, which is made later than the proxy.
-type notary struct{ up atomic.Pointer[uplink.Uplink] }
+// uplinkSigner requests signed tokens over the uplink, which is created after the proxy.
+type uplinkSigner struct{ up atomic.Pointer[uplink.Uplink] }
 
-var _ proxy.TokenSigner = (*notary)(nil)
+var _ proxy.TokenSigner = (*uplinkSigner)(nil)
 
 var errStarting = errors.New("the sidecar is starting")
 
 // Vouch implements proxy.TokenSigner.
-func (n *notary) Vouch(ctx context.Context, t ownership.Term) (string, time.Duration, error) {
+func (n *uplinkSigner) Vouch(ctx context.Context, t ownership.Term) (string, time.Duration, error) {
 	if up := n.up.Load(); up != nil {
 		return up.Vouch(ctx, t)
 	}
 	return "", 0, errStarting
 }
 
-// relay hands the authority's hint on to the door, which is made later than the
-// uplink that hears it.
-type relay struct{ to atomic.Pointer[func()] }
+// wakeRelay passes the authority's hint to the local API, which is created after the uplink that
+// receives it.
+type wakeRelay struct{ to atomic.Pointer[func()] }
 
-func (r *relay) tell(f func()) { r.to.Store(&f) }
+func (r *wakeRelay) setCallback(f func()) { r.to.Store(&f) }
 
-func (r *relay) wake() {
+func (r *wakeRelay) runCallback() {
 	if f := r.to.Load(); f != nil {
 		(*f)()
 	}
 }
 
-// patience is how long a replica may be silent: two of them can be left within
-// uncertain_after.
-func patience(s SessionConfig) time.Duration { return max(s.UncertainAfter/3, 200*time.Millisecond) }
+// replicaTimeout is how long a replica may be unresponsive: two failovers fit into uncertain_after.
+func replicaTimeout(s SessionConfig) time.Duration {
+	return max(s.UncertainAfter/3, 200*time.Millisecond)
+}
 
 // tunnelOptions notice a dead peer early enough to try another replica while
 // the session can still be saved.
 func tunnelOptions(s SessionConfig, log *zap.Logger) tunnel.Options {
 	return tunnel.Options{
-		KeepAlive: max(s.Interval, 200*time.Millisecond), WriteTimeout: patience(s), HandshakeTimeout: patience(s), Logger: log,
+		KeepAlive: max(s.Interval, 200*time.Millisecond), WriteTimeout: replicaTimeout(s), HandshakeTimeout: replicaTimeout(s), Logger: log,
 	}
 }
 
-// shuffled is an order of this process's own: replicas share the nodes, and
-// the nodes of one that stopped spread over all others.
-func shuffled(addresses []string) []string {
+// shuffledCopy gives each process its own order of replicas. That balances the nodes, and those of
+// a stopped replica spread over all others.
+func shuffledCopy(addresses []string) []string {
 	out := slices.Clone(addresses)
 	rand.Shuffle(len(out), func(i, j int) { out[i], out[j] = out[j], out[i] })
 	return out

@@ -39,20 +39,20 @@ func TestTheAuthorityFindsOldEffectsWithoutAnOutcome(t *testing.T) {
 			j.Settle(id, effect.Succeeded, "", 201)
 		}
 	}
-	all, complete := selected(j, c, uplink.Question{Limit: 5})
+	all, complete := listRequestedEffects(j, c, uplink.Question{Limit: 5})
 	require.Len(t, all, 5)
 	require.False(t, complete)
-	unknown, complete := selected(j, c, uplink.Question{Limit: 5, State: effect.Unknown})
+	unknown, complete := listRequestedEffects(j, c, uplink.Question{Limit: 5, State: effect.Unknown})
 	require.Len(t, unknown, 1)
 	require.Equal(t, "00", unknown[0].ID)
 	require.True(t, complete)
-	left, complete := selected(j, c, uplink.Question{Limit: 5, Left: true})
+	left, complete := listRequestedEffects(j, c, uplink.Question{Limit: 5, Left: true})
 	require.Len(t, left, 2)
 	require.True(t, complete)
-	other, _ := selected(j, c, uplink.Question{Limit: 5, Scope: "acme/environment:test"})
+	other, _ := listRequestedEffects(j, c, uplink.Question{Limit: 5, Scope: "acme/environment:test"})
 	require.Empty(t, other)
 
 	require.NoError(t, c.Apply(node.Cover{Lease: "L0", Scope: prod, Epoch: 6, Journal: "one that was lost", At: time.Now()}))
-	_, complete = selected(j, c, uplink.Question{Limit: 5, Left: true})
+	_, complete = listRequestedEffects(j, c, uplink.Question{Limit: 5, Left: true})
 	require.False(t, complete, "this journal does not know what was done under that lease")
 }

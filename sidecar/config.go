@@ -20,7 +20,7 @@ import (
 // EnvPrefix starts the environment variables of the configuration.
 const EnvPrefix = "FORGEYARD_SIDECAR"
 
-// Software is the name of this program. People and peers see it with the build:
+// Software is the name of this program. Users and peers see it with the build:
 // buildinfo.Software(Software).
 const Software = "forgeyard-sidecar"
 
@@ -28,7 +28,7 @@ const Software = "forgeyard-sidecar"
 // it.
 type Config struct {
 	Node          string           `config:"node"`
-	Place         string           `config:"place"`    // for people: the zone, rack or lab; optional
+	Place         string           `config:"place"`    // for users: the zone, rack or lab; optional
 	DataDir       string           `config:"data_dir"` // private; one sidecar has it
 	Authority     AuthorityConfig  `config:"authority"`
 	Session       SessionConfig    `config:"session"`
@@ -48,7 +48,7 @@ type Config struct {
 // AuthorityConfig says where the authority is and how this node proves itself.
 type AuthorityConfig struct {
 	Addresses       []string `config:"addresses"`        // host:port of the node listeners of all replicas, tried in turn, in a random order
-	PeopleAddress   string   `config:"people_address"`   // host:port, for enrolment
+	PeopleAddress   string   `config:"people_address"`   // host:port of the operator API, for enrolment
 	Site            string   `config:"site"`             // the only one to work with; empty: any
 	CAFile          string   `config:"ca_file"`          // trusted for the authority
 	JoinTokenFile   string   `config:"join_token_file"`  // for enrolment
@@ -65,7 +65,7 @@ type SessionConfig struct {
 	Margin         time.Duration `config:"margin"`
 }
 
-// LocalConfig is the controllers' door.
+// LocalConfig is the local API, which controllers call.
 type LocalConfig struct {
 	Socket string `config:"socket"` // default: sidecar.sock in data_dir, which callers of the same user find by themselves
 }
@@ -80,7 +80,7 @@ type ProxyConfig struct {
 	CAFile string `config:"ca_file"`
 }
 
-// OpsConfig is the operators' surface; empty: none.
+// OpsConfig is the listener for metrics and readiness; empty: none.
 type OpsConfig struct {
 	Listen string `config:"listen"`
 }
@@ -96,19 +96,19 @@ type LogConfig struct {
 type ProviderConfig struct {
 	Name    string   `config:"name"`
 	URL     string   `config:"url"`
-	Aliases []string `config:"aliases"` // what it calls itself in its answers, where that is not url
+	Aliases []string `config:"aliases"` // what it calls itself in its responses, where that is not url
 	Scopes  []string `config:"scopes"`  // patterns of those that may use it; empty: all
 	// Each hold gets an address of its own for it, with nothing in front of the
 	// provider's paths: for clients that take a host and no URL.
 	OwnAddress bool          `config:"own_address"`
 	OwnSocket  bool          `config:"own_socket"` // the same as a unix socket
-	Intercept  bool          `config:"intercept"`  // also what comes over HTTPS_PROXY for its hosts is read, with a certificate of this machine
+	Intercept  bool          `config:"intercept"`  // also intercept TLS that comes over HTTPS_PROXY for its hosts, with a certificate of this machine
 	Networks   []string      `config:"networks"`   // of a connect:// provider: where its names may lead to
 	CAFile     string        `config:"ca_file"`    // empty: the system's roots
 	Profile    string        `config:"profile"`    // of package profile: what is known of its operations
-	Routes     []route.Route `config:"routes"`     // looked at before the profile's
+	Routes     []route.Route `config:"routes"`     // matched before the profile's
 
-	FencingSignature bool `config:"fencing_signature"` // it believes tokens only that the authority signed
+	FencingSignature bool `config:"fencing_signature"` // it accepts only tokens that the authority has signed
 }
 
 // DefaultConfig holds the defaults of DESIGN 4.
@@ -126,9 +126,9 @@ func DefaultConfig() Config {
 	}
 }
 
-// budget is the session's, with the least lock delay that the budget needs:
-// the authority's own is checked when it is told.
-func (c Config) budget() lease.Budget {
+// sessionBudget uses the least lock delay that the budget needs. The authority's own is checked at
+// registration.
+func (c Config) sessionBudget() lease.Budget {
 	b := lease.Budget{
 		TTL: c.Session.TTL, Interval: c.Session.Interval, UncertainAfter: c.Session.UncertainAfter,
 		KillGrace: c.Session.KillGrace, Margin: c.Session.Margin,
@@ -149,7 +149,7 @@ func (c Config) Validate() error {
 	if c.DataDir == "" {
 		p.Addf("data_dir", "must name a private directory")
 	}
-	p.Add("session", c.budget().Validate())
+	p.Add("session", c.sessionBudget().Validate())
 	if c.SettleTimeout <= 0 {
 		p.Addf("settle_timeout", "%s: must be above 0", c.SettleTimeout)
 	}
@@ -157,9 +157,9 @@ func (c Config) Validate() error {
 	c.Job.validate(&p)
 	c.Tracing.Validate(&p)
 	c.validateListeners(&p)
-	_, err := c.providers()
+	_, err := c.buildProviders()
 	p.Add("providers", err)
-	_, err = c.hooks()
+	_, err = c.parseResetHooks()
 	p.Add("cleaning", err)
 	return p.Err()
 }

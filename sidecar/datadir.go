@@ -10,10 +10,10 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/journal"
 )
 
-func (s *Sidecar) openFiles() error {
+func (s *Sidecar) openCacheAndJournal() error {
 	var damage cache.Damage
 	var err error
-	if s.cache, damage, err = cache.Open(cache.Config{Dir: s.cfg.DataDir, Now: s.clock.Now(), OnLog: s.watchCacheLog()}); err != nil {
+	if s.cache, damage, err = cache.Open(cache.Config{Dir: s.cfg.DataDir, Now: s.clock.Now(), OnLog: s.newCacheLogReporter()}); err != nil {
 		return err
 	}
 	if damage.SetAside != "" {
@@ -28,8 +28,8 @@ func (s *Sidecar) openFiles() error {
 	return nil
 }
 
-// watchCacheLog returns the function that reports when the cache loses its log, and has one again.
-func (s *Sidecar) watchCacheLog() func(error) {
+// newCacheLogReporter returns the function that reports when the cache loses its log, and has one again.
+func (s *Sidecar) newCacheLogReporter() func(error) {
 	works := prometheus.NewGauge(prometheus.GaugeOpts{
 		Name: "forgeyard_sidecar_cache_log_works", Help: "1 if the cache has its log, 0 if each write goes to the file, which is slower.",
 	})

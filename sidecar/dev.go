@@ -12,7 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/places"
 )
 
-// DevOptions say what a sidecar for the dev authority of this machine is told.
+// DevOptions configure a sidecar for the dev authority of this machine.
 type DevOptions struct {
 	Authority string   // directory of the dev authority
 	DataDir   string   // empty: the directory sidecar in Authority, so that both are removed together
@@ -23,7 +23,7 @@ type DevOptions struct {
 // Dev completes cfg for the authority that serves from o.Authority. It fails with
 // places.ErrNotServing when none does.
 func Dev(o DevOptions, cfg *Config) (places.DevAuthority, error) {
-	if err := devProviders(o.Providers, cfg); err != nil {
+	if err := addDevProviders(o.Providers, cfg); err != nil {
 		return places.DevAuthority{}, err
 	}
 	dir, err := filepath.Abs(o.Authority)
@@ -41,20 +41,20 @@ func Dev(o DevOptions, cfg *Config) (places.DevAuthority, error) {
 		return a, fmt.Errorf("--data-dir %q: is too long for the socket in it, which must have at most %d characters: name a shorter directory", cfg.DataDir, maxSocket)
 	}
 	cfg.Authority = AuthorityConfig{Addresses: []string{a.Nodes}, PeopleAddress: a.People, CAFile: a.CA, JoinTokenFile: a.JoinTokenFile}
-	cfg.Node = cmp.Or(o.Node, cfg.Node, devNode(cfg.DataDir))
+	cfg.Node = cmp.Or(o.Node, cfg.Node, defaultDevNodeName(cfg.DataDir))
 	return a, nil
 }
 
-// devProviders adds the providers of the command line, each checked by itself so that
+// addDevProviders adds the providers of the command line, each checked by itself so that
 // a problem names what was typed.
-func devProviders(texts []string, cfg *Config) error {
+func addDevProviders(texts []string, cfg *Config) error {
 	for _, text := range texts {
 		name, url, ok := strings.Cut(text, "=")
 		if !ok || name == "" || !strings.Contains(url, "://") {
 			return fmt.Errorf("--provider %q: must read NAME=URL with a URL that starts with http://, https://, tcp:// or unix://, for example plans=http://127.0.0.1:8080", text)
 		}
 		p := ProviderConfig{Name: name, URL: url}
-		if _, err := (Config{DataDir: cfg.DataDir, Providers: []ProviderConfig{p}}).providers(); err != nil {
+		if _, err := (Config{DataDir: cfg.DataDir, Providers: []ProviderConfig{p}}).buildProviders(); err != nil {
 			return fmt.Errorf("--provider %q: %s", text, strings.TrimLeft(strings.TrimPrefix(err.Error(), "[0]"), ".: "))
 		}
 		for _, other := range cfg.Providers {
@@ -62,7 +62,7 @@ func devProviders(texts []string, cfg *Config) error {
 				return fmt.Errorf("--provider %q: there is a provider %s already, with the URL %s", text, name, other.URL)
 			}
 		}
-		if err := p.checkVariables(cfg.Providers); err != nil {
+		if err := p.checkEnvVarConflicts(cfg.Providers); err != nil {
 			return fmt.Errorf("--provider %q: name %w", text, err)
 		}
 		cfg.Providers = append(cfg.Providers, p)
@@ -70,9 +70,9 @@ func devProviders(texts []string, cfg *Config) error {
 	return nil
 }
 
-// devNode is the name of the last start, since the certificate in dir is for that
+// defaultDevNodeName is the name of the last start, since the certificate in dir is for that
 // one, or else the first label of the machine's name.
-func devNode(dir string) string {
+func defaultDevNodeName(dir string) string {
 	var last Ready
 	if text, err := os.ReadFile(filepath.Join(dir, readyFile)); err == nil && json.Unmarshal(text, &last) == nil && last.Node != "" {
 		return last.Node
@@ -94,7 +94,7 @@ func (c Config) FirstCommand() string {
 		return `echo "epoch $FORGEYARD_EPOCH"`
 	}
 	p := c.Providers[0]
-	if p.raw() {
+	if p.isRaw() {
 		return `echo "$FORGEYARD_ADDR_` + places.Variable(p.Name) + `"`
 	}
 	return `curl --fail-with-body -X PUT -d v41 "$FORGEYARD_URL_` + places.Variable(p.Name) + `/prod"`

@@ -15,8 +15,8 @@ import (
 // retryPause is the time between two attempts to write a file to a full disk.
 const retryPause = 5 * time.Second
 
-// retryFull writes a file until there is space for it, or ctx ends.
-func (s *Sidecar) retryFull(ctx context.Context, write func() error) {
+// retryWhileDiskFull writes a file until there is space for it, or ctx ends.
+func (s *Sidecar) retryWhileDiskFull(ctx context.Context, write func() error) {
 	pause := s.clock.NewTimer(retryPause)
 	defer pause.Stop()
 	for {
@@ -38,17 +38,17 @@ func (s *Sidecar) retryFull(ctx context.Context, write func() error) {
 	}
 }
 
-// diskErr returns an error if the disk of data_dir has no space left. The files there can have some
+// checkDiskSpace returns an error if the disk of data_dir has no space left. The files there can have some
 // inside, so that leases and changes may still work.
-func (s *Sidecar) diskErr() error {
+func (s *Sidecar) checkDiskSpace() error {
 	if s.space == nil || s.space(s.cfg.DataDir) {
 		return nil
 	}
 	return fmt.Errorf("the disk of %s is full: changes can be refused until there is space", s.cfg.DataDir)
 }
 
-// hasSpace reports whether this user can write more to the file system of dir.
-func hasSpace(dir string) bool {
+// hasDiskSpace reports whether this user can write more to the file system of dir.
+func hasDiskSpace(dir string) bool {
 	var s unix.Statfs_t
 	if err := unix.Statfs(dir, &s); err != nil || s.Blocks == 0 { // some file systems do not count
 		return true

@@ -29,7 +29,7 @@ func TestASidecarServesWhileTheDiskIsFull(t *testing.T) {
 	var full atomic.Bool
 	full.Store(true)
 	tried := make(chan struct{}, 1)
-	later, err := s.announce(listeners{proxy: l}, func(path string, text []byte, mode fs.FileMode) error {
+	later, err := s.writeReadyFile(listeners{proxy: l}, func(path string, text []byte, mode fs.FileMode) error {
 		defer func() { tried <- struct{}{} }()
 		if full.Load() {
 			return &fs.PathError{Op: "write", Path: path, Err: syscall.ENOSPC}
@@ -50,7 +50,7 @@ func TestASidecarServesWhileTheDiskIsFull(t *testing.T) {
 	<-done
 	require.FileExists(t, filepath.Join(s.cfg.DataDir, readyFile))
 
-	_, err = s.announce(listeners{proxy: l}, func(string, []byte, fs.FileMode) error { return fs.ErrPermission })
+	_, err = s.writeReadyFile(listeners{proxy: l}, func(string, []byte, fs.FileMode) error { return fs.ErrPermission })
 	require.ErrorIs(t, err, fs.ErrPermission)
 }
 
@@ -62,8 +62,8 @@ func TestAFullDiskIsReportedBeforeAWriteFails(t *testing.T) {
 	defer j.Close()
 	s := &Sidecar{cfg: Config{DataDir: dir}, journal: j, space: func(string) bool { return false }}
 	const want = " is full: changes can be refused until there is space"
-	require.Equal(t, "the disk of "+dir+want, s.warnings())
-	require.EqualError(t, s.ready(), "the disk of "+dir+want)
-	s.space = hasSpace
-	require.Empty(t, s.warnings())
+	require.Equal(t, "the disk of "+dir+want, s.formatWarnings())
+	require.EqualError(t, s.checkReady(), "the disk of "+dir+want)
+	s.space = hasDiskSpace
+	require.Empty(t, s.formatWarnings())
 }

@@ -17,19 +17,19 @@ func (c Config) CheckFiles() error {
 	if a.CertificateFile != "" {
 		_, err := identity.LoadPair(a.CertificateFile, a.KeyFile)
 		p.Add("authority.certificate_file", err)
-	} else if !c.keeps("node.pem") { // enrolled: a join token is spent, and may be gone
+	} else if !c.hasDataFile("node.pem") { // enrolled: a join token is spent, and may be gone
 		_, err := conffile.ReadSecret(a.JoinTokenFile)
 		p.Add("authority.join_token_file", err)
 	}
-	if a.CertificateFile != "" || !c.keeps("authority-ca.pem") {
+	if a.CertificateFile != "" || !c.hasDataFile("authority-ca.pem") {
 		_, err := identity.LoadPool(a.CAFile)
 		p.Add("authority.ca_file", err)
 	}
 	return p.Err()
 }
 
-// keeps reports whether the node has a file of its own from an earlier start.
-func (c Config) keeps(name string) bool {
+// hasDataFile reports whether an earlier start has left this file in the data directory.
+func (c Config) hasDataFile(name string) bool {
 	_, err := os.Stat(filepath.Join(c.DataDir, name))
 	return err == nil
 }

@@ -8,9 +8,9 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/uplink/renewals"
 )
 
-func (s *Sidecar) newMonitor() *renewals.Monitor {
-	host, _ := os.Hostname() // for people only, so it may be missing
+func (s *Sidecar) newRenewalMonitor() *renewals.Monitor {
+	host, _ := os.Hostname() // for users only, so it may be missing
 	return renewals.New(renewals.Config{
-		Place: s.cfg.Place, Host: host, Budget: s.cfg.budget(), Log: s.log.With(zap.String("node", s.cfg.Node)), Metrics: s.reg,
+		Place: s.cfg.Place, Host: host, Budget: s.cfg.sessionBudget(), Log: s.log.With(zap.String("node", s.cfg.Node)), Metrics: s.reg,
 	}, s.clock.Boot())
 }

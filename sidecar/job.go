@@ -40,13 +40,14 @@ func (j JobConfig) validate(p *conffile.Problems) {
 	}
 }
 
-// Run serves until ctx ends, then stops in order: doors, keeper, files. The sidecar of one job
-// (JobConfig) serves until that job is over, and ends its holds before it stops.
+// Run serves until ctx ends, then stops the servers, the keeper and the files, in that order. The
+// sidecar of one job (JobConfig) serves until that job has ended, and ends its holds before it
+// stops.
 func (s *Sidecar) Run(ctx context.Context) error {
 	if !s.cfg.Job.Enabled {
 		return s.serve(ctx)
 	}
-	if s.cfg.Job.PIDFile != "" && aloneInContainer() {
+	if s.cfg.Job.PIDFile != "" && isPID1() {
 		s.close()
 		return errors.New("job.pid_file: the sidecar cannot see the processes of other containers; in Kubernetes, set shareProcessNamespace: true for the pod")
 	}
@@ -57,7 +58,7 @@ func (s *Sidecar) Run(ctx context.Context) error {
 		awaited <- s.awaitJob(life, ctx.Done())
 	}()
 	err := s.serve(life)
-	if life.Err() != nil && !s.serves.Load() { // the job was over before the node had enrolled
+	if life.Err() != nil && !s.isServing.Load() { // the job was over before the node had enrolled
 		s.log.Warn("the job is over, and the sidecar has not served it", zap.Error(err))
 		err = nil
 	}
@@ -65,34 +66,34 @@ func (s *Sidecar) Run(ctx context.Context) error {
 	return errors.Join(<-awaited, err)
 }
 
-// aloneInContainer reports whether this program is the first process of its PID namespace.
-func aloneInContainer() bool {
+// isPID1 reports whether this program is the first process of its PID namespace.
+func isPID1() bool {
 	first, err := os.Stat("/proc/1/exe")
 	own, ownErr := os.Stat("/proc/self/exe")
 	return err == nil && ownErr == nil && os.SameFile(first, own)
 }
 
-// awaitJob blocks until the job is over and its holds have ended. A job that is still at work keeps its
+// awaitJob blocks until the job has ended and its holds have ended. A job that is still at work keeps its
 // leases until they expire, because only then is its command known to have stopped.
 func (s *Sidecar) awaitJob(ctx context.Context, stop <-chan struct{}) error {
-	err := s.job(ctx).Await(ctx, stop)
+	err := s.newJob(ctx).Await(ctx, stop)
 	if errors.Is(err, onejob.ErrStillAtWork) {
 		s.log.Warn("the sidecar ends, and the leases of the job expire by their own time", zap.Error(err))
 		return nil
 	}
-	if s.serves.Load() && ctx.Err() == nil {
-		if err := s.endHolds(ctx); err != nil {
+	if s.isServing.Load() && ctx.Err() == nil {
+		if err := s.endDetachedHolds(ctx); err != nil {
 			s.log.Warn("the authority has not confirmed the end of the job, and its leases expire by their own time", zap.Error(err))
 		}
 	}
 	return err
 }
 
-func (s *Sidecar) job(ctx context.Context) onejob.Job {
+func (s *Sidecar) newJob(ctx context.Context) onejob.Job {
 	c := s.cfg.Job
 	return onejob.Job{
 		PIDFile: c.PIDFile, StartTimeout: c.StartTimeout, StopTimeout: c.StopTimeout, Clock: s.clock, Log: s.log,
-		Busy: func() bool { return s.busy(ctx) },
+		Busy: func() bool { return s.hasActiveCallers(ctx) },
 		Follow: func(pid int) func() bool {
 			started, err := localapi.StartTime(pid)
 			return func() bool { return err == nil && localapi.Alive(pid, started) }
@@ -100,10 +101,10 @@ func (s *Sidecar) job(ctx context.Context) onejob.Job {
 	}
 }
 
-// busy reports whether a caller holds, waits for or executes something. A detached hold has no
+// hasActiveCallers reports whether a caller holds, waits for or executes something. A detached hold has no
 // caller, and counts only while a request runs under it.
-func (s *Sidecar) busy(ctx context.Context) bool {
-	if !s.serves.Load() {
+func (s *Sidecar) hasActiveCallers(ctx context.Context) bool {
+	if !s.isServing.Load() {
 		return false
 	}
 	held, _ := s.keeper.Holds(ctx) // it fails only when the sidecar stops
@@ -113,9 +114,9 @@ func (s *Sidecar) busy(ctx context.Context) bool {
 	})
 }
 
-// endHolds ends the detached holds, as the end of their time would. It blocks until the authority has
+// endDetachedHolds ends the detached holds, as the end of their time would. It blocks until the authority has
 // every release and every outcome, for at most settle_timeout. A lease that has expired needs no release.
-func (s *Sidecar) endHolds(ctx context.Context) error {
+func (s *Sidecar) endDetachedHolds(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.SettleTimeout)
 	defer cancel()
 	for {

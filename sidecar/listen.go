@@ -20,7 +20,7 @@ type listeners struct {
 	proxy, local, ops net.Listener
 }
 
-func (s *Sidecar) listen() (l listeners, err error) {
+func (s *Sidecar) openListeners() (l listeners, err error) {
 	if l.proxy, err = s.listenProxy(); err != nil {
 		return l, fmt.Errorf("listen for the proxy: %w", err)
 	}
@@ -35,10 +35,10 @@ func (s *Sidecar) listen() (l listeners, err error) {
 	return l, nil
 }
 
-// listenProxy uses the port of the former process if none is configured. Controllers can then
+// listenProxy uses the port of the previous process if none is configured. Controllers can then
 // continue with the base URLs that they have.
 func (s *Sidecar) listenProxy() (net.Listener, error) {
-	former := s.formerProxy()
+	former := s.previousProxyAddress()
 	if former == "" {
 		return s.sockets.Listen("tcp", s.cfg.Proxy.Listen)
 	}
@@ -50,9 +50,9 @@ func (s *Sidecar) listenProxy() (net.Listener, error) {
 	return s.sockets.Listen("tcp", s.cfg.Proxy.Listen)
 }
 
-// formerProxy is the address that the process before this one announced; empty
+// previousProxyAddress is the address that the process before this one announced; empty
 // when a port is configured, or nothing was announced for that host.
-func (s *Sidecar) formerProxy() string {
+func (s *Sidecar) previousProxyAddress() string {
 	host, port, err := net.SplitHostPort(s.cfg.Proxy.Listen)
 	if err != nil || port != "0" {
 		return ""
@@ -87,9 +87,9 @@ type Ready struct {
 // Serving yields what ready.json says, once, when everything is served.
 func (s *Sidecar) Serving() <-chan Ready { return s.serving }
 
-// announce writes ready.json. If the disk is full, everything else serves all the same, and
+// writeReadyFile writes ready.json. If the disk is full, everything else serves all the same, and
 // writeLater is not nil: it returns when the file is written, or with ctx.
-func (s *Sidecar) announce(l listeners, writeFile func(path string, text []byte, mode fs.FileMode) error) (writeLater func(ctx context.Context), err error) {
+func (s *Sidecar) writeReadyFile(l listeners, writeFile func(path string, text []byte, mode fs.FileMode) error) (writeLater func(ctx context.Context), err error) {
 	r := Ready{Node: s.cfg.Node, PID: os.Getpid(), Socket: s.cfg.Socket(), Proxy: l.proxy.Addr().String()}
 	if l.ops != nil {
 		r.Ops = l.ops.Addr().String()
@@ -103,7 +103,7 @@ func (s *Sidecar) announce(l listeners, writeFile func(path string, text []byte,
 	switch err := write(); {
 	case atomicfile.NoSpace(err):
 		s.log.Error("the disk is full: the sidecar serves, and writes this file when there is space", zap.String("file", path), zap.Error(err))
-		writeLater = func(ctx context.Context) { s.retryFull(ctx, write) }
+		writeLater = func(ctx context.Context) { s.retryWhileDiskFull(ctx, write) }
 	case err != nil:
 		return nil, fmt.Errorf("announce: %w", err)
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 func (s *Sidecar) serveOps(ctx context.Context, l net.Listener) error {
-	srv := &http.Server{Handler: telemetry.WithProfiles(telemetry.Handler(s.reg, s.ready), s.cfg.Profiling), ReadHeaderTimeout: 5 * time.Second}
+	srv := &http.Server{Handler: telemetry.WithProfiles(telemetry.Handler(s.reg, s.checkReady), s.cfg.Profiling), ReadHeaderTimeout: 5 * time.Second}
 	stopped := context.AfterFunc(ctx, func() { srv.Close() })
 	defer stopped()
 	if err := srv.Serve(l); !errors.Is(err, http.ErrServerClosed) {
@@ -22,9 +22,10 @@ func (s *Sidecar) serveOps(ctx context.Context, l net.Listener) error {
 	return nil
 }
 
-// ready says whether the authority has confirmed this node lately.
-func (s *Sidecar) ready() error {
-	if err := cmp.Or(s.journal.Err(), s.diskErr()); err != nil {
+// checkReady fails unless the journal and the disk work, and the authority has confirmed this node
+// lately.
+func (s *Sidecar) checkReady() error {
+	if err := cmp.Or(s.journal.Err(), s.checkDiskSpace()); err != nil {
 		return err
 	}
 	if st := s.keeper.Status(); st.State != "confirmed" {

@@ -22,14 +22,14 @@ import (
 
 // upstreams are the configured providers, by how they are reached.
 type upstreams struct {
-	http []proxy.Provider
-	own  []ownDoor        // of them, those for which each hold has an address of its own
-	read []proxy.Provider // of them, those that are intercepted
-	raw  []forward.Provider
+	http        []proxy.Provider
+	perHold     []perHoldProvider // of them, those for which each hold has an address of its own
+	intercepted []proxy.Provider  // of them, those that are intercepted
+	raw         []forward.Provider
 }
 
-// providers compiles routes and patterns and loads the roots.
-func (c Config) providers() (upstreams, error) {
+// buildProviders compiles routes and patterns and loads the roots.
+func (c Config) buildProviders() (upstreams, error) {
 	var p conffile.Problems
 	var out upstreams
 	names := map[string]bool{}
@@ -39,43 +39,43 @@ func (c Config) providers() (upstreams, error) {
 			p.Addf(at+".name", "%q: is given twice", conf.Name)
 		}
 		names[conf.Name] = true
-		p.Add(at+".name", conf.checkVariables(c.Providers[:i]))
-		scopes, err := patterns(conf.Scopes)
+		p.Add(at+".name", conf.checkEnvVarConflicts(c.Providers[:i]))
+		scopes, err := parseScopePatterns(conf.Scopes)
 		p.Add(at+".scopes", err)
-		if conf.raw() {
-			out.raw = append(out.raw, c.rawProvider(&p, at, conf, scopes))
+		if conf.isRaw() {
+			out.raw = append(out.raw, c.buildRawProvider(&p, at, conf, scopes))
 			continue
 		}
-		provider := httpProvider(&p, at, conf, scopes)
+		provider := buildHTTPProvider(&p, at, conf, scopes)
 		out.http = append(out.http, provider)
 		if conf.OwnAddress || conf.OwnSocket {
-			out.own = append(out.own, ownDoor{provider, conf.OwnSocket})
+			out.perHold = append(out.perHold, perHoldProvider{provider, conf.OwnSocket})
 		}
 		if conf.OwnAddress && conf.OwnSocket {
 			p.Addf(at+".own_socket", "and own_address: a hold has one of them")
 		}
 		if conf.Intercept {
-			out.read = append(out.read, provider)
+			out.intercepted = append(out.intercepted, provider)
 			c.checkInterception(&p, at, provider)
 		}
 	}
 	return out, p.Err()
 }
 
-// checkVariables refuses a name that leads a command to a variable of another provider: the
+// checkEnvVarConflicts refuses a name that leads a command to a variable of another provider: the
 // command would find one of the two there.
-func (c ProviderConfig) checkVariables(others []ProviderConfig) error {
-	scopes, err := patterns(c.Scopes)
+func (c ProviderConfig) checkEnvVarConflicts(others []ProviderConfig) error {
+	scopes, err := parseScopePatterns(c.Scopes)
 	if err != nil {
 		return nil // it is reported as a problem of the scopes
 	}
 	for _, other := range others {
-		theirs, err := patterns(other.Scopes)
+		theirs, err := parseScopePatterns(other.Scopes)
 		if err != nil || other.Name == c.Name || !scopes.Overlap(theirs) {
 			continue
 		}
-		for _, variable := range c.variables() {
-			if slices.Contains(other.variables(), variable) {
+		for _, variable := range c.envVarNames() {
+			if slices.Contains(other.envVarNames(), variable) {
 				return fmt.Errorf("%q: must be changed, because provider %q has the same variable %s", c.Name, other.Name, variable)
 			}
 		}
@@ -83,14 +83,14 @@ func (c ProviderConfig) checkVariables(others []ProviderConfig) error {
 	return nil
 }
 
-// variables are those in which `forgeyard run` names the provider. All connect:// providers share
+// envVarNames are those in which `forgeyard run` names the provider. All connect:// providers share
 // the one of forward.ProxyName.
-func (c ProviderConfig) variables() []string {
+func (c ProviderConfig) envVarNames() []string {
 	address, url := "FORGEYARD_ADDR_"+places.Variable(c.Name), "FORGEYARD_URL_"+places.Variable(c.Name)
 	switch {
 	case strings.HasPrefix(c.URL, "connect://"):
 		return nil
-	case c.raw():
+	case c.isRaw():
 		return []string{address}
 	case c.OwnAddress || c.OwnSocket:
 		return []string{url, address}
@@ -98,8 +98,8 @@ func (c ProviderConfig) variables() []string {
 	return []string{url}
 }
 
-// ownDoor is a provider to which each hold has an address of its own.
-type ownDoor struct {
+// perHoldProvider is a provider to which each hold has an address of its own.
+type perHoldProvider struct {
 	proxy.Provider
 	socket bool // a unix socket
 }
@@ -113,22 +113,22 @@ func (c Config) checkInterception(p *conffile.Problems, at string, provider prox
 			p.Addf(at+".intercept", "is for https:// providers, and their aliases")
 			return
 		}
-		p.Add(at+".intercept", connectTo(provider, own).Validate())
+		p.Add(at+".intercept", newConnectProvider(provider, own).Validate())
 	}
 }
 
-// connectTo has the CONNECT requests to one of a provider's names.
-func connectTo(provider proxy.Provider, own *url.URL) forward.Provider {
+// newConnectProvider returns the provider for CONNECT requests to one of a provider's names.
+func newConnectProvider(provider proxy.Provider, own *url.URL) forward.Provider {
 	port := cmp.Or(own.Port(), "443")
 	return forward.Provider{Name: provider.Name, Scopes: provider.Scopes, URL: "connect://" + net.JoinHostPort(own.Hostname(), port)}
 }
 
-// raw reports whether a provider takes connections, not requests.
-func (c ProviderConfig) raw() bool {
+// isRaw reports whether a provider takes connections, not requests.
+func (c ProviderConfig) isRaw() bool {
 	return slices.ContainsFunc(forward.Schemes(), func(s string) bool { return strings.HasPrefix(c.URL, s) })
 }
 
-func httpProvider(p *conffile.Problems, at string, conf ProviderConfig, scopes scope.Patterns) proxy.Provider {
+func buildHTTPProvider(p *conffile.Problems, at string, conf ProviderConfig, scopes scope.Patterns) proxy.Provider {
 	provider := proxy.Provider{Name: conf.Name, Scopes: scopes, FencingSignature: conf.FencingSignature}
 	if len(conf.Networks) > 0 {
 		p.Addf(at+".networks", "%q: are for connect:// providers", conf.Networks)
@@ -146,7 +146,7 @@ func httpProvider(p *conffile.Problems, at string, conf ProviderConfig, scopes s
 		}
 		provider.Aliases = append(provider.Aliases, u)
 	}
-	p.Add(at, conf.operations(&provider))
+	p.Add(at, conf.applyRoutesAndProfile(&provider))
 	if conf.CAFile != "" {
 		if provider.Roots, err = identity.LoadPool(conf.CAFile); err != nil {
 			p.Add(at+".ca_file", err)
@@ -156,9 +156,9 @@ func httpProvider(p *conffile.Problems, at string, conf ProviderConfig, scopes s
 	return provider
 }
 
-// operations says what requests to a provider are: by its own routes, then by
+// applyRoutesAndProfile sets how requests to a provider are classified: by its own routes, then by
 // those of its profile.
-func (c ProviderConfig) operations(provider *proxy.Provider) error {
+func (c ProviderConfig) applyRoutesAndProfile(provider *proxy.Provider) error {
 	if _, err := route.Compile(c.Routes); err != nil {
 		return err // before the profile's, so that an index is the configuration's
 	}
@@ -176,10 +176,10 @@ func (c ProviderConfig) operations(provider *proxy.Provider) error {
 	return err
 }
 
-// longestSocket is how long the path of a unix socket may be, in bytes.
-const longestSocket = 107
+// maxSocketPath is how long the path of a unix socket may be, in bytes.
+const maxSocketPath = 107
 
-func (c Config) rawProvider(p *conffile.Problems, at string, conf ProviderConfig, scopes scope.Patterns) forward.Provider {
+func (c Config) buildRawProvider(p *conffile.Problems, at string, conf ProviderConfig, scopes scope.Patterns) forward.Provider {
 	provider := forward.Provider{Name: conf.Name, URL: conf.URL, Scopes: scopes}
 	if len(conf.Routes) > 0 || conf.CAFile != "" || conf.Profile != "" || len(conf.Aliases) > 0 || conf.OwnAddress || conf.OwnSocket || conf.Intercept || conf.FencingSignature {
 		p.Addf(at+".url", "%q: profile, routes, aliases, own_address, own_socket, intercept, fencing_signature and ca_file are for http:// and https://", conf.URL)
@@ -191,7 +191,7 @@ func (c Config) rawProvider(p *conffile.Problems, at string, conf ProviderConfig
 		}
 		provider.Networks = append(provider.Networks, network)
 	}
-	if dir := c.socketDir(); strings.HasPrefix(conf.URL, "unix://") && len(dir)+forward.SocketName > longestSocket {
+	if dir := c.socketDir(); strings.HasPrefix(conf.URL, "unix://") && len(dir)+forward.SocketName > maxSocketPath {
 		p.Addf(at+".url", "%q: data_dir %q is too long for the sockets that holders would get", conf.URL, c.DataDir)
 	}
 	p.Add(at, provider.Validate())
@@ -201,7 +201,7 @@ func (c Config) rawProvider(p *conffile.Problems, at string, conf ProviderConfig
 // socketDir has the sockets that holders reach unix:// providers by.
 func (c Config) socketDir() string { return filepath.Join(c.DataDir, "holds") }
 
-func patterns(texts []string) (scope.Patterns, error) {
+func parseScopePatterns(texts []string) (scope.Patterns, error) {
 	out := make(scope.Patterns, 0, len(texts))
 	for _, text := range texts {
 		p, err := scope.ParsePattern(text)

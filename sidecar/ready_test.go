@@ -37,7 +37,7 @@ func TestReadyzSaysWhyThereIsNoConnection(t *testing.T) {
 		require.NoError(t, err)
 	}
 	got := httptest.NewRecorder()
-	telemetry.Handler(s.reg, s.ready).ServeHTTP(got, httptest.NewRequest(http.MethodGet, "/readyz", nil))
+	telemetry.Handler(s.reg, s.checkReady).ServeHTTP(got, httptest.NewRequest(http.MethodGet, "/readyz", nil))
 	require.Equal(t, http.StatusServiceUnavailable, got.Code)
 	require.Equal(t, "not ready: no connection to the authority: "+why+"\n", got.Body.String())
 }

@@ -40,28 +40,28 @@ import (
 
 // Sidecar is the assembled agent. Use New, then Run.
 type Sidecar struct {
-	cfg     Config
-	log     *zap.Logger
-	clock   clock.Clock
-	reg     *prometheus.Registry
-	traces  *otlp.Provider
-	lock    *cache.Lock
-	cache   *cache.Cache
-	journal *journal.Journal
-	gate    *gate.Gate
-	keeper  *keeper.Keeper
-	still   *watchdog.Watchdog
-	trial   trial
-	sockets sockets
-	proxy   *proxy.Proxy
-	forward *forward.Forwarder
-	cleaner *resethook.Runner
-	once    *once.Attempts
-	woken   relay
-	notary  notary
-	serving chan Ready
-	serves  atomic.Bool           // the keeper and the doors have been started
-	space   func(dir string) bool // reports whether the disk has some
+	cfg           Config
+	log           *zap.Logger
+	clock         clock.Clock
+	reg           *prometheus.Registry
+	traces        *otlp.Provider
+	lock          *cache.Lock
+	cache         *cache.Cache
+	journal       *journal.Journal
+	gate          *gate.Gate
+	keeper        *keeper.Keeper
+	watchdog      *watchdog.Watchdog
+	watchdogCheck watchdogCheck
+	sockets       sockets
+	proxy         *proxy.Proxy
+	forward       *forward.Forwarder
+	resetHooks    *resethook.Runner
+	once          *once.Attempts
+	woken         wakeRelay
+	signer        uplinkSigner
+	serving       chan Ready
+	isServing     atomic.Bool           // the keeper and the servers have been started
+	space         func(dir string) bool // reports whether the disk has some
 }
 
 // New checks the configuration and opens everything that is on disk.
@@ -69,16 +69,16 @@ func New(cfg Config, log *zap.Logger) (*Sidecar, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	s := &Sidecar{cfg: cfg, log: log, clock: clock.System(), reg: telemetry.NewRegistry(), serving: make(chan Ready, 1), space: hasSpace}
+	s := &Sidecar{cfg: cfg, log: log, clock: clock.System(), reg: telemetry.NewRegistry(), serving: make(chan Ready, 1), space: hasDiskSpace}
 	s.sockets.log, s.sockets.kept = log, map[string]*os.File{}
-	if err := s.build(); err != nil {
+	if err := s.buildComponents(); err != nil {
 		s.close()
 		return nil, err
 	}
 	return s, nil
 }
 
-func (s *Sidecar) build() error {
+func (s *Sidecar) buildComponents() error {
 	if err := os.MkdirAll(s.cfg.DataDir, 0o700); err != nil {
 		return fmt.Errorf("make data directory: %w", err)
 	}
@@ -89,42 +89,42 @@ func (s *Sidecar) build() error {
 	if s.lock, err = cache.Acquire(filepath.Join(s.cfg.DataDir, "lock")); err != nil {
 		return err
 	}
-	if err := s.openFiles(); err != nil {
+	if err := s.openCacheAndJournal(); err != nil {
 		return err
 	}
 	s.gate = gate.New(s.clock)
-	if s.cleaner, err = s.newCleaner(); err != nil {
+	if s.resetHooks, err = s.newResetHookRunner(); err != nil {
 		return err
 	}
 	if s.keeper, err = s.newKeeper(); err != nil {
 		return err
 	}
-	budget := s.cfg.budget()
-	if s.still, err = watchdog.New(watchdog.Config{
-		Clock: s.clock, Log: s.log, Grace: (budget.Margin + budget.LockDelay) / 2, // the other half is for clocks that part
+	budget := s.cfg.sessionBudget()
+	if s.watchdog, err = watchdog.New(watchdog.Config{
+		Clock: s.clock, Log: s.log, Grace: (budget.Margin + budget.LockDelay) / 2, // the other half is for clock drift
 	}); err != nil {
 		return err
 	}
-	to, err := s.cfg.providers()
+	to, err := s.cfg.buildProviders()
 	if err != nil {
 		return err
 	}
 	if s.proxy, err = s.newProxy(to.http); err != nil {
 		return err
 	}
-	read, err := s.intercepted(to.read)
+	read, err := s.setUpInterception(to.intercepted)
 	if err != nil {
 		return err
 	}
 	s.forward, err = forward.New(forward.Config{
-		Node: s.cfg.Node, Providers: slices.Concat(to.raw, s.ownAddresses(to.own), read), Gate: s.gate, Journal: s.journal, Confirmer: s.keeper, Clock: s.clock, Log: s.log, Registerer: s.reg,
-		Watchdog: s.still, TTL: s.cfg.Session.TTL, Dir: s.cfg.socketDir(), Listen: s.sockets.Listen, Tracer: s.traces.Tracer(),
+		Node: s.cfg.Node, Providers: slices.Concat(to.raw, s.buildPerHoldProviders(to.perHold), read), Gate: s.gate, Journal: s.journal, Confirmer: s.keeper, Clock: s.clock, Log: s.log, Registerer: s.reg,
+		Watchdog: s.watchdog, TTL: s.cfg.Session.TTL, Dir: s.cfg.socketDir(), Listen: s.sockets.Listen, Tracer: s.traces.Tracer(),
 	})
 	return err
 }
 
-// ownAddresses are the HTTP providers for which each hold has a listener.
-func (s *Sidecar) ownAddresses(providers []ownDoor) []forward.Provider {
+// buildPerHoldProviders are the HTTP providers for which each hold has a listener.
+func (s *Sidecar) buildPerHoldProviders(providers []perHoldProvider) []forward.Provider {
 	var out []forward.Provider
 	for _, p := range providers {
 		out = append(out, forward.Provider{Name: p.Name, Scopes: p.Scopes, Take: s.proxy.ConnHandler(p.Name), Socket: p.socket})
@@ -132,9 +132,9 @@ func (s *Sidecar) ownAddresses(providers []ownDoor) []forward.Provider {
 	return out
 }
 
-// intercepted are the HTTP providers for which clients that have no base URL are
-// read: each of their names.
-func (s *Sidecar) intercepted(providers []proxy.Provider) ([]forward.Provider, error) {
+// setUpInterception publishes the interception CA, and returns a provider for each name of the
+// intercepted HTTP providers. They serve clients that have no base URL.
+func (s *Sidecar) setUpInterception(providers []proxy.Provider) ([]forward.Provider, error) {
 	if len(providers) == 0 {
 		return nil, nil
 	}
@@ -154,7 +154,7 @@ func (s *Sidecar) intercepted(providers []proxy.Provider) ([]forward.Provider, e
 	var out []forward.Provider
 	for _, p := range providers {
 		for _, own := range p.Names() {
-			to := connectTo(p, own)
+			to := newConnectProvider(p, own)
 			to.Take = s.proxy.InterceptHandler(p.Name, ca.TLS(own.Hostname()))
 			out = append(out, to)
 		}
@@ -162,7 +162,7 @@ func (s *Sidecar) intercepted(providers []proxy.Provider) ([]forward.Provider, e
 	return out, nil
 }
 
-// fetchPause is about the time in which the answers of one transaction are read.
+// fetchPause is about the time in which the responses of one transaction are read.
 const fetchPause = 3 * time.Millisecond
 
 func (s *Sidecar) newKeeper() (*keeper.Keeper, error) {
@@ -171,80 +171,80 @@ func (s *Sidecar) newKeeper() (*keeper.Keeper, error) {
 		return nil, err
 	}
 	return keeper.New(keeper.Config{
-		Node: s.cfg.Node, BootID: boot, Budget: s.cfg.budget(), SettleTimeout: s.cfg.SettleTimeout, FetchPause: fetchPause, Cache: s.cache,
-		LockFile: s.lock.ID(), Gate: s.gate, Effects: s.journal, Clock: s.clock, Log: s.log, Registerer: s.reg, Alive: localapi.Alive, Children: localapi.Children, Cleaner: s.cleaner,
-		Health: s.newMonitor(), Tracer: s.traces.Tracer(),
+		Node: s.cfg.Node, BootID: boot, Budget: s.cfg.sessionBudget(), SettleTimeout: s.cfg.SettleTimeout, FetchPause: fetchPause, Cache: s.cache,
+		LockFile: s.lock.ID(), Gate: s.gate, Effects: s.journal, Clock: s.clock, Log: s.log, Registerer: s.reg, Alive: localapi.Alive, Children: localapi.Children, Cleaner: s.resetHooks,
+		Health: s.newRenewalMonitor(), Tracer: s.traces.Tracer(),
 	}, rand.Text())
 }
 
 func (s *Sidecar) newProxy(providers []proxy.Provider) (*proxy.Proxy, error) {
 	return proxy.New(proxy.Config{
-		Node: s.cfg.Node, Providers: providers, Gate: s.gate, Journal: s.journal, Confirmer: s.keeper, Signer: &s.notary, Clock: s.clock, Log: s.log, Registerer: s.reg,
-		Watchdog: s.still, TTL: s.cfg.Session.TTL, CallLimit: s.cfg.Proxy.CallLimit, BodyLimit: s.cfg.Proxy.BodyLimit, SpoolDir: s.cfg.DataDir, Tracer: s.traces.Tracer(),
+		Node: s.cfg.Node, Providers: providers, Gate: s.gate, Journal: s.journal, Confirmer: s.keeper, Signer: &s.signer, Clock: s.clock, Log: s.log, Registerer: s.reg,
+		Watchdog: s.watchdog, TTL: s.cfg.Session.TTL, CallLimit: s.cfg.Proxy.CallLimit, BodyLimit: s.cfg.Proxy.BodyLimit, SpoolDir: s.cfg.DataDir, Tracer: s.traces.Tracer(),
 	})
 }
 
-// serve serves until ctx ends, then stops in order: doors, keeper, files.
+// serve runs until ctx ends, then stops the servers, the keeper and the files, in that order.
 func (s *Sidecar) serve(ctx context.Context) error {
 	defer s.close()
 	s.log.Info("starting", zap.String("software", buildinfo.Software(Software)))
-	up, proof, err := s.newUplink(ctx)
+	up, cred, err := s.newUplink(ctx)
 	if err != nil {
 		return err
 	}
-	s.notary.up.Store(up)
-	if s.once, err = s.newOnce(up); err != nil {
+	s.signer.up.Store(up)
+	if s.once, err = s.newAttemptTracker(up); err != nil {
 		return err
 	}
-	s.sockets.over = func() bool { return ctx.Err() != nil }
-	s.sockets.ready = sync.OnceFunc(func() { s.awaitConfirmation(ctx) })
-	s.sockets.inherit(s.socketDoor())
-	l, err := s.listen()
+	s.sockets.isStopping = func() bool { return ctx.Err() != nil }
+	s.sockets.awaitReady = sync.OnceFunc(func() { s.awaitHoldsConfirmed(ctx) })
+	s.sockets.inheritListeners(s.hotRestartSocketPath())
+	l, err := s.openListeners()
 	if err != nil {
 		return err
 	}
-	s.reopen()
-	// The keeper and its uplink outlive the doors: what ends there is released.
+	s.reopenHoldListeners()
+	// The keeper and its uplink outlive the servers: holds that end with those are still released.
 	inner, stopInner := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopInner()
-	var core, doors errgroup.Group
+	var core, servers errgroup.Group
 	core.Go(func() error { return s.keeper.Run(inner, up) })
 	core.Go(func() error { return up.Run(inner) })
 	core.Go(func() error { return s.once.Run(inner) })
-	core.Go(func() error { s.watchClock(inner); return nil })
-	core.Go(func() error { s.still.Run(inner); return nil })
-	core.Go(func() error { return proof.Run(inner, up, up.Reregister) })
+	core.Go(func() error { s.watchClockSteps(inner); return nil })
+	core.Go(func() error { s.watchdog.Run(inner); return nil })
+	core.Go(func() error { return cred.Run(inner, up, up.Reregister) })
 	outer, stopOuter := context.WithCancel(ctx)
 	defer stopOuter()
-	door := func(serve func(context.Context) error) {
-		doors.Go(func() error {
-			defer stopOuter() // one door that fails ends the others
+	startServer := func(serve func(context.Context) error) {
+		servers.Go(func() error {
+			defer stopOuter() // one server that fails stops the others
 			return serve(outer)
 		})
 	}
-	door(func(ctx context.Context) error { return s.proxy.Serve(ctx, l.proxy) })
-	door(s.forward.Serve)
-	door(func(ctx context.Context) error { return s.cleaner.Watch(ctx, up, s.keeper) })
-	door(func(ctx context.Context) error { return s.localAPI(up).Serve(ctx, l.local) })
+	startServer(func(ctx context.Context) error { return s.proxy.Serve(ctx, l.proxy) })
+	startServer(s.forward.Serve)
+	startServer(func(ctx context.Context) error { return s.resetHooks.Watch(ctx, up, s.keeper) })
+	startServer(func(ctx context.Context) error { return s.newLocalAPI(up).Serve(ctx, l.local) })
 	if l.ops != nil {
-		door(func(ctx context.Context) error { return s.serveOps(ctx, l.ops) })
+		startServer(func(ctx context.Context) error { return s.serveOps(ctx, l.ops) })
 	}
-	writeLater, err := s.announce(l, atomicfile.WriteUnsynced)
+	writeLater, err := s.writeReadyFile(l, atomicfile.WriteUnsynced)
 	if err != nil {
 		stopOuter()
-		return errors.Join(err, doors.Wait())
+		return errors.Join(err, servers.Wait())
 	}
 	if writeLater != nil {
 		core.Go(func() error { writeLater(inner); return nil })
 	}
-	s.serves.Store(true)
+	s.isServing.Store(true)
 	s.log.Info("sidecar serves", zap.String("node", s.cfg.Node), zap.String("socket", s.cfg.Socket()), zap.Stringer("proxy", l.proxy.Addr()))
 	<-outer.Done()
 	if s.cfg.ReleaseOnStop {
 		s.releaseAll(inner)
 	}
-	err = doors.Wait()
-	s.leaveSockets()
+	err = servers.Wait()
+	s.passSocketsToNextProcess()
 	s.closeSession(inner)
 	stopInner()
 	return errors.Join(err, core.Wait())
@@ -258,16 +258,15 @@ func (s *Sidecar) releaseAll(ctx context.Context) {
 	}
 }
 
-// watchClock wakes the keeper when the wall clock was set or the machine woke
+// watchClockSteps wakes the keeper when the wall clock was set or the machine woke
 // up. Without it the keeper compares the clocks at each of its timers.
-func (s *Sidecar) watchClock(ctx context.Context) {
+func (s *Sidecar) watchClockSteps(ctx context.Context) {
 	if err := clock.WatchSteps(ctx, s.keeper.CompareClocks); err != nil {
 		s.log.Warn("steps of the wall clock are noticed only at the next timer", zap.String("node", s.cfg.Node), zap.Error(err))
 	}
 }
 
-// closeTimeout bounds the last word to the authority; unheard, the session runs
-// out by itself.
+// closeTimeout bounds the closing of the session. If that fails, the session expires by itself.
 const closeTimeout = 2 * time.Second
 
 func (s *Sidecar) closeSession(ctx context.Context) {
@@ -283,7 +282,7 @@ func (s *Sidecar) closeSession(ctx context.Context) {
 
 func (s *Sidecar) newUplink(ctx context.Context) (*uplink.Uplink, *credential.Credential, error) {
 	a := s.cfg.Authority
-	proof, err := credential.Open(ctx, credential.Config{
+	cred, err := credential.Open(ctx, credential.Config{
 		Node: s.cfg.Node, Dir: s.cfg.DataDir, CAFile: a.CAFile, CertificateFile: a.CertificateFile, KeyFile: a.KeyFile,
 		Clock: s.clock, Log: s.log, Metrics: s.reg,
 	}, uplink.Enrolment{Node: s.cfg.Node, CAFile: a.CAFile, OperatorAddress: a.PeopleAddress, TokenFile: a.JoinTokenFile, OneJob: s.cfg.Job.Enabled, Site: a.Site})
@@ -291,25 +290,25 @@ func (s *Sidecar) newUplink(ctx context.Context) (*uplink.Uplink, *credential.Cr
 		return nil, nil, err
 	}
 	return uplink.New(uplink.Config{
-		Addresses: shuffled(a.Addresses), Credential: proof, Node: s.cfg.Node, Software: buildinfo.Software(Software), OneJob: s.cfg.Job.Enabled,
-		Registrar: s.keeper, Inspector: inspector{s}, Woken: s.woken.wake, Clock: s.clock, Log: s.log, Tunnel: tunnelOptions(s.cfg.Session, s.log),
-		MaxPause: min(s.cfg.Session.Interval, 3*time.Second), HeartbeatTimeout: patience(s.cfg.Session), Site: a.Site, WrongSite: s.countWrongSites(),
-	}), proof, nil
+		Addresses: shuffledCopy(a.Addresses), Credential: cred, Node: s.cfg.Node, Software: buildinfo.Software(Software), OneJob: s.cfg.Job.Enabled,
+		Registrar: s.keeper, Inspector: inspector{s}, Woken: s.woken.runCallback, Clock: s.clock, Log: s.log, Tunnel: tunnelOptions(s.cfg.Session, s.log),
+		MaxPause: min(s.cfg.Session.Interval, 3*time.Second), HeartbeatTimeout: replicaTimeout(s.cfg.Session), Site: a.Site, WrongSite: s.newWrongSiteCounter(),
+	}), cred, nil
 }
 
-func (s *Sidecar) localAPI(up *uplink.Uplink) *localapi.Server {
-	door := localapi.New(localapi.Config{
-		Node: s.cfg.Node, Software: buildinfo.Software(Software), Keeper: s.keeper, Effects: effects{s.journal}, Declared: s.newDeclared(), Keys: s.once, BaseURLs: s.proxy.BaseURLs, Addresses: s.forward.Addresses,
-		Proxy: s.proxy.Address, Uplink: up.Address, Site: up.Site, Warning: s.warnings, Authority: up, Clock: s.clock, Log: s.log, Tracer: s.traces.Tracer(),
+func (s *Sidecar) newLocalAPI(up *uplink.Uplink) *localapi.Server {
+	server := localapi.New(localapi.Config{
+		Node: s.cfg.Node, Software: buildinfo.Software(Software), Keeper: s.keeper, Effects: journalAdapter{s.journal}, Declared: s.newDeclaredEffects(), Keys: s.once, BaseURLs: s.proxy.BaseURLs, Addresses: s.forward.Addresses,
+		Proxy: s.proxy.Address, Uplink: up.Address, Site: up.Site, Warning: s.formatWarnings, Authority: up, Clock: s.clock, Log: s.log, Tracer: s.traces.Tracer(),
 	})
-	s.woken.tell(func() {
-		door.Wake()
-		s.cleaner.Wake()
+	s.woken.setCallback(func() {
+		server.Wake()
+		s.resetHooks.Wake()
 	})
-	return door
+	return server
 }
 
-func (s *Sidecar) newOnce(up *uplink.Uplink) (*once.Attempts, error) {
+func (s *Sidecar) newAttemptTracker(up *uplink.Uplink) (*once.Attempts, error) {
 	boot, err := clock.BootID()
 	if err != nil {
 		return nil, err
@@ -317,7 +316,7 @@ func (s *Sidecar) newOnce(up *uplink.Uplink) (*once.Attempts, error) {
 	return once.New(once.Config{Node: s.cfg.Node, BootID: boot, Lock: s.lock.ID(), Authority: up, Cache: s.cache, Clock: s.clock, Log: s.log})
 }
 
-func (s *Sidecar) newDeclared() *declared.Effects {
+func (s *Sidecar) newDeclaredEffects() *declared.Effects {
 	return declared.New(declared.Config{
 		Gate: s.gate, Journal: s.journal, Clock: s.clock, Log: s.log, Registerer: s.reg,
 		Intents: egress.Intents{Node: s.cfg.Node, Journal: s.journal, Confirmer: s.keeper, Log: s.log, Tracer: s.traces.Tracer(), TTL: s.cfg.Session.TTL},

@@ -6,8 +6,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/domain"
 )
 
-// countWrongSites returns the function that counts a connection to another site than authority.site.
-func (s *Sidecar) countWrongSites() func(found string) {
+// newWrongSiteCounter returns the function that counts a connection to another site than authority.site.
+func (s *Sidecar) newWrongSiteCounter() func(found string) {
 	own := s.cfg.Authority.Site
 	refused := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "forgeyard_sidecar_wrong_site_total",

@@ -17,11 +17,11 @@ import (
 
 // sockets are the listening sockets for calls to providers. The next sidecar takes them over.
 type sockets struct {
-	log     *zap.Logger
-	on      bool
-	environ []string
-	ready   func()      // blocks until calls can be answered
-	over    func() bool // this process stops: what is closed from now on is for the next one
+	log        *zap.Logger
+	enabled    bool
+	environ    []string
+	awaitReady func()      // blocks until calls can be answered
+	isStopping func() bool // this process stops: what is closed from now on is for the next one
 
 	mu        sync.Mutex
 	inherited []net.Listener      // not yet in use
@@ -31,14 +31,15 @@ type sockets struct {
 // KeepSockets makes calls wait while the next sidecar replaces this one. Without it they are
 // refused. The environment says what systemd has passed to this process. The program must call
 // hotrestart.RunHolder when its first argument is hotrestart.HolderArgument.
-func (s *Sidecar) KeepSockets(environ []string) { s.sockets.environ, s.sockets.on = environ, true }
+func (s *Sidecar) KeepSockets(environ []string) { s.sockets.environ, s.sockets.enabled = environ, true }
 
-// inherit takes the sockets of the process before this one, which left them at the door.
-func (s *sockets) inherit(door string) {
-	if !s.on {
+// inheritListeners takes over the sockets of the previous process, from the unix socket at path or
+// from systemd.
+func (s *sockets) inheritListeners(path string) {
+	if !s.enabled {
 		return
 	}
-	left, err := hotrestart.TakeSockets(door)
+	left, err := hotrestart.TakeSockets(path)
 	if err != nil {
 		s.log.Warn("calls that came during the restart are refused", zap.Error(err))
 	}
@@ -56,7 +57,7 @@ func (s *sockets) inherit(door string) {
 // Listen returns an inherited listener with this address, or a new one. Port 0 stands for any
 // port.
 func (s *sockets) Listen(network, address string) (net.Listener, error) {
-	l := s.find(address)
+	l := s.takeInherited(address)
 	if l == nil {
 		var err error
 		if l, err = net.Listen(network, address); err != nil {
@@ -64,17 +65,17 @@ func (s *sockets) Listen(network, address string) (net.Listener, error) {
 		}
 	}
 	t, ok := l.(*net.TCPListener)
-	if !ok || !s.on {
+	if !ok || !s.enabled {
 		return l, nil
 	}
-	return &keptListener{Listener: l, sockets: s}, s.keep(t)
+	return &keptListener{Listener: l, sockets: s}, s.keepForNextProcess(t)
 }
 
-func (s *sockets) find(address string) net.Listener {
+func (s *sockets) takeInherited(address string) net.Listener {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i, l := range s.inherited {
-		if fits(address, l.Addr()) {
+		if addressMatches(address, l.Addr()) {
 			s.inherited = append(s.inherited[:i:i], s.inherited[i+1:]...)
 			return l
 		}
@@ -82,15 +83,15 @@ func (s *sockets) find(address string) net.Listener {
 	return nil
 }
 
-// fits reports whether an address is the configured one.
-func fits(configured string, at net.Addr) bool {
+// addressMatches reports whether an address is the configured one.
+func addressMatches(configured string, at net.Addr) bool {
 	want, err := net.ResolveTCPAddr("tcp", configured)
 	have, ok := at.(*net.TCPAddr)
 	return err == nil && ok && want.IP.Equal(have.IP) && (want.Port == 0 || want.Port == have.Port)
 }
 
-// keep makes a copy of a socket for the next process.
-func (s *sockets) keep(l *net.TCPListener) error {
+// keepForNextProcess makes a copy of a socket for the next process.
+func (s *sockets) keepForNextProcess(l *net.TCPListener) error {
 	f, err := l.File()
 	if err != nil {
 		return errors.Join(err, l.Close())
@@ -104,11 +105,11 @@ func (s *sockets) keep(l *net.TCPListener) error {
 	return nil
 }
 
-// closed forgets a socket whose listener was closed, unless this process stops.
-func (s *sockets) closed(address string) {
+// onListenerClosed forgets a socket whose listener was closed, unless this process stops.
+func (s *sockets) onListenerClosed(address string) {
 	s.mu.Lock()
 	f := s.kept[address]
-	if f == nil || s.over() {
+	if f == nil || s.isStopping() {
 		s.mu.Unlock()
 		return
 	}
@@ -120,8 +121,8 @@ func (s *sockets) closed(address string) {
 	}
 }
 
-// dropRest closes the inherited sockets that nothing uses any more.
-func (s *sockets) dropRest() {
+// closeUnusedInherited closes the inherited sockets that nothing uses any more.
+func (s *sockets) closeUnusedInherited() {
 	s.mu.Lock()
 	rest := s.inherited
 	s.inherited = nil
@@ -134,8 +135,8 @@ func (s *sockets) dropRest() {
 	}
 }
 
-// leave keeps the sockets open for the next process, at most for the time limit; 0: not at all.
-func (s *sockets) leave(door string, limit time.Duration) {
+// passToNextProcess keeps the sockets open for the next process, at most for limit; 0: not at all.
+func (s *sockets) passToNextProcess(path string, limit time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var all []*os.File
@@ -147,7 +148,7 @@ func (s *sockets) leave(door string, limit time.Duration) {
 	if limit == 0 || len(all) == 0 {
 		return
 	}
-	if err := hotrestart.StartHolder(door, all, limit); err != nil {
+	if err := hotrestart.StartHolder(path, all, limit); err != nil {
 		s.log.Warn("calls are refused until the next sidecar serves", zap.Error(err))
 	}
 }
@@ -160,47 +161,47 @@ type keptListener struct {
 
 // Accept implements net.Listener.
 func (l *keptListener) Accept() (net.Conn, error) {
-	l.sockets.ready()
+	l.sockets.awaitReady()
 	return l.Listener.Accept()
 }
 
 // Close implements net.Listener.
 func (l *keptListener) Close() error {
-	l.sockets.closed(l.Addr().String())
+	l.sockets.onListenerClosed(l.Addr().String())
 	return l.Listener.Close()
 }
 
-func (s *Sidecar) socketDoor() string { return filepath.Join(s.cfg.DataDir, "next.sock") }
+func (s *Sidecar) hotRestartSocketPath() string { return filepath.Join(s.cfg.DataDir, "next.sock") }
 
-// leaveSockets hands the sockets over if there are holds, which the next process resumes. No process
+// passSocketsToNextProcess passes the sockets on if there are holds, which the next process resumes. No process
 // follows the sidecar of one job.
-func (s *Sidecar) leaveSockets() {
+func (s *Sidecar) passSocketsToNextProcess() {
 	limit := s.cfg.Session.UncertainAfter
 	if len(s.gate.View().Holds) == 0 || s.cfg.Job.Enabled {
 		limit = 0
 	}
-	s.sockets.leave(s.socketDoor(), limit)
+	s.sockets.passToNextProcess(s.hotRestartSocketPath(), limit)
 }
 
-// reopen listens for the holds of the former process, and closes its other sockets.
-func (s *Sidecar) reopen() {
+// reopenHoldListeners listens for the holds of the previous process, and closes its other sockets.
+func (s *Sidecar) reopenHoldListeners() {
 	for key := range s.gate.View().Holds {
 		s.forward.Addresses(key)
 	}
-	s.sockets.dropRest()
+	s.sockets.closeUnusedInherited()
 }
 
 // confirmationPause is how often the holds are checked.
 const confirmationPause = 10 * time.Millisecond
 
-// awaitConfirmation blocks until the authority has confirmed the holds of the former process, at
+// awaitHoldsConfirmed blocks until the authority has confirmed the holds of the previous process, at
 // most for uncertain_after. Calls under them would be refused before.
-func (s *Sidecar) awaitConfirmation(ctx context.Context) {
+func (s *Sidecar) awaitHoldsConfirmed(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.Session.UncertainAfter)
 	defer cancel()
 	timer := s.clock.NewTimer(confirmationPause)
 	defer timer.Stop()
-	for s.uncertain() {
+	for s.hasUncertainHold() {
 		select {
 		case <-ctx.Done():
 			return
@@ -210,8 +211,8 @@ func (s *Sidecar) awaitConfirmation(ctx context.Context) {
 	}
 }
 
-// uncertain reports whether a hold waits for the authority to confirm it.
-func (s *Sidecar) uncertain() bool {
+// hasUncertainHold reports whether a hold waits for the authority to confirm it.
+func (s *Sidecar) hasUncertainHold() bool {
 	for _, h := range s.gate.View().Holds {
 		if h.Term.State == ownership.Uncertain {
 			return true

@@ -13,7 +13,7 @@ func TestASocketOfAnotherConfigurationIsNotUsed(t *testing.T) {
 	for configured, want := range map[string]bool{
 		"127.0.0.1:0": true, "127.0.0.1:7411": true, "127.0.0.1:7412": false, "127.0.0.2:7411": false, "[::1]:7411": false, "nonsense": false,
 	} {
-		require.Equal(t, want, fits(configured, at), configured)
+		require.Equal(t, want, addressMatches(configured, at), configured)
 	}
-	require.False(t, fits("127.0.0.1:0", &net.UnixAddr{Name: "/x"}))
+	require.False(t, addressMatches("127.0.0.1:0", &net.UnixAddr{Name: "/x"}))
 }

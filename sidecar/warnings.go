@@ -8,8 +8,8 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/journal"
 )
 
-// warnings returns what people must know of this sidecar, or an empty string.
-func (s *Sidecar) warnings() string {
+// formatWarnings returns what operators must know about this sidecar, or an empty string.
+func (s *Sidecar) formatWarnings() string {
 	var all []string
 	switch err := s.journal.Err(); {
 	case errors.Is(err, journal.ErrFull):
@@ -17,11 +17,11 @@ func (s *Sidecar) warnings() string {
 	case err != nil:
 		all = append(all, fmt.Sprintf("every change is refused until the sidecar is restarted: %v", err))
 	default:
-		if err := s.diskErr(); err != nil {
+		if err := s.checkDiskSpace(); err != nil {
 			all = append(all, err.Error())
 		}
 	}
-	if text := s.trial.text(); text != "" {
+	if text := s.watchdogCheck.warningText(); text != "" {
 		all = append(all, text)
 	}
 	return strings.Join(all, "; ")

@@ -14,15 +14,15 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// CleaningConfig is a reset hook: what brings scopes back to the state in which
-// their next holder wants them.
+// CleaningConfig is a reset hook: a command that returns a scope to the state that its next holder
+// expects.
 type CleaningConfig struct {
 	Match   string        `config:"match"`   // pattern of scopes; the first that matches counts
 	Command []string      `config:"command"` // program and arguments
 	Timeout time.Duration `config:"timeout"` // then it has failed, and the scope is quarantined
 }
 
-func (c Config) hooks() ([]resethook.Hook, error) {
+func (c Config) parseResetHooks() ([]resethook.Hook, error) {
 	var p conffile.Problems
 	out := make([]resethook.Hook, len(c.Cleaning))
 	for i, conf := range c.Cleaning {
@@ -35,8 +35,8 @@ func (c Config) hooks() ([]resethook.Hook, error) {
 	return out, p.Err()
 }
 
-func (s *Sidecar) newCleaner() (*resethook.Runner, error) {
-	hooks, err := s.cfg.hooks()
+func (s *Sidecar) newResetHookRunner() (*resethook.Runner, error) {
+	hooks, err := s.cfg.parseResetHooks()
 	if err != nil {
 		return nil, err
 	}
@@ -46,10 +46,10 @@ func (s *Sidecar) newCleaner() (*resethook.Runner, error) {
 	}
 	return resethook.New(resethook.Config{
 		Node: s.cfg.Node, Hooks: hooks, Self: node.Binding{PID: os.Getpid(), StartTime: started},
-		Clock: s.clock, Log: s.log, Registerer: s.reg, ArmWatchdog: s.leash,
+		Clock: s.clock, Log: s.log, Registerer: s.reg, ArmWatchdog: s.watchHoldDeadline,
 	}), nil
 }
 
-func (s *Sidecar) leash(key ownership.Key) (stop func()) {
-	return s.still.Watch(key, func() boottime.Instant { return s.gate.Term(key).Deadline })
+func (s *Sidecar) watchHoldDeadline(key ownership.Key) (stop func()) {
+	return s.watchdog.Watch(key, func() boottime.Instant { return s.gate.Term(key).Deadline })
 }

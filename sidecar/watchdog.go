@@ -11,17 +11,17 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/process/watchdog"
 )
 
-// trialLimit is how long a busy machine may take to kill the process of a trial.
-const trialLimit = 30 * time.Second
+// watchdogCheckTimeout is how long a busy machine may take to kill the test process.
+const watchdogCheckTimeout = 30 * time.Second
 
-// trial is the result of TrySwitch.
-type trial struct{ warning atomic.Value }
+// watchdogCheck is the result of TrySwitch.
+type watchdogCheck struct{ warning atomic.Value }
 
 // TrySwitch tries the kernel timer that ends a frozen sidecar. If the timer does not work, the
 // log, the status and a metric say so. TrySwitch blocks until the result is known. The program
 // must call watchdog.RunSelfTestChild when its argument is watchdog.SelfTestArgument.
 func (s *Sidecar) TrySwitch(ctx context.Context) {
-	err := watchdog.SelfTest(ctx, trialLimit)
+	err := watchdog.SelfTest(ctx, watchdogCheckTimeout)
 	if ctx.Err() != nil {
 		return
 	}
@@ -33,12 +33,12 @@ func (s *Sidecar) TrySwitch(ctx context.Context) {
 		works.Set(1)
 		return
 	}
-	s.trial.warning.Store("if this sidecar is frozen, its requests can outlive their lease: " + err.Error())
+	s.watchdogCheck.warning.Store("if this sidecar is frozen, its requests can outlive their lease: " + err.Error())
 	s.log.Error("the kernel does not end this sidecar when it is frozen, and its requests can then outlive their lease", zap.String("node", s.cfg.Node), zap.Error(err))
 }
 
-// text returns what people must know, or an empty string.
-func (t *trial) text() string {
+// warningText is empty if the watchdog works.
+func (t *watchdogCheck) warningText() string {
 	text, _ := t.warning.Load().(string)
 	return text
 }
