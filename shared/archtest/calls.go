@@ -12,9 +12,9 @@ func clockFunctions() []string {
 	return []string{"Now", "Since", "Until", "After", "AfterFunc", "NewTimer", "NewTicker", "Tick", "Sleep"}
 }
 
-// timeUses finds uses of the given functions of package time, called or passed
+// findTimeFuncUses finds uses of the given functions of package time, called or passed
 // on as values.
-func (t *Tree) timeUses(f *File, functions []string) []string {
+func (t *Tree) findTimeFuncUses(f *File, functions []string) []string {
 	name := importName(f.Syntax, "time")
 	if name == "" {
 		return nil
@@ -26,7 +26,7 @@ func (t *Tree) timeUses(f *File, functions []string) []string {
 			return true
 		}
 		if id, ok := sel.X.(*ast.Ident); ok && id.Name == name && slices.Contains(functions, sel.Sel.Name) {
-			out = append(out, fmt.Sprintf("%s: time.%s", t.at(f, n), sel.Sel.Name))
+			out = append(out, fmt.Sprintf("%s: time.%s", t.formatPosition(f, n), sel.Sel.Name))
 		}
 		return true
 	})
@@ -47,17 +47,17 @@ func importName(f *ast.File, path string) string {
 	return ""
 }
 
-func pureCalls(t *Tree) []string {
+func checkPureCalls(t *Tree) []string {
 	var out []string
 	for _, p := range t.Packages {
 		if !slices.Contains(purePackages(), p.Path) {
 			continue
 		}
-		for f := range p.code {
-			out = append(out, t.timeUses(f, clockFunctions())...)
+		for f := range p.eachSourceFile {
+			out = append(out, t.findTimeFuncUses(f, clockFunctions())...)
 			ast.Inspect(f.Syntax, func(n ast.Node) bool {
 				if g, ok := n.(*ast.GoStmt); ok {
-					out = append(out, t.at(f, g)+": starts a goroutine")
+					out = append(out, t.formatPosition(f, g)+": starts a goroutine")
 				}
 				return true
 			})
@@ -66,8 +66,8 @@ func pureCalls(t *Tree) []string {
 	return out
 }
 
-// clockReaders may read the machine's clock themselves, each for a reason.
-func clockReaders() map[string]string {
+// allowedClockReaders may read the machine's clock themselves, each for a reason.
+func allowedClockReaders() map[string]string {
 	return map[string]string{
 		"shared/clock": "it is the clock",
 		"sidecar/internal/process/supervise/group.go": "polls whether a process group is empty, for which the kernel has no event; it decides nothing by time",
@@ -75,27 +75,27 @@ func clockReaders() map[string]string {
 	}
 }
 
-func clockCalls(t *Tree) []string {
+func checkClockIsInjected(t *Tree) []string {
 	var out []string
 	for _, p := range t.Packages {
-		if p.harness() || strings.Contains(p.Path, "/cmd/") || clockReaders()[p.Path] != "" {
+		if p.isTestHarness() || strings.Contains(p.Path, "/cmd/") || allowedClockReaders()[p.Path] != "" {
 			continue
 		}
-		for f := range p.code {
-			if clockReaders()[f.Path] == "" {
-				out = append(out, t.timeUses(f, clockFunctions())...)
+		for f := range p.eachSourceFile {
+			if allowedClockReaders()[f.Path] == "" {
+				out = append(out, t.findTimeFuncUses(f, clockFunctions())...)
 			}
 		}
 	}
 	return out
 }
 
-func sleeps(t *Tree) []string {
+func checkNoSleepInTests(t *Tree) []string {
 	var out []string
 	for _, p := range t.Packages {
 		for _, f := range p.Files {
-			if f.Test || p.harness() {
-				out = append(out, t.timeUses(f, []string{"Sleep"})...)
+			if f.Test || p.isTestHarness() {
+				out = append(out, t.findTimeFuncUses(f, []string{"Sleep"})...)
 			}
 		}
 	}

@@ -12,8 +12,8 @@ import (
 // caseInName matches the numbers in TestFC02_Late... and TestFC50_FC97_...
 var caseInName = regexp.MustCompile(`FC(\d+)`)
 
-// functions yields the functions and methods that f declares, by name.
-func (f *File) functions(yield func(string, *ast.FuncDecl) bool) {
+// eachFunction yields the functions and methods that f declares, by name.
+func (f *File) eachFunction(yield func(string, *ast.FuncDecl) bool) {
 	for _, d := range f.Syntax.Decls {
 		if fn, ok := d.(*ast.FuncDecl); ok && !yield(fn.Name.Name, fn) {
 			return
@@ -26,12 +26,12 @@ func FieldCases(t *Tree) map[string][]string {
 	out := map[string][]string{}
 	for _, p := range t.Packages {
 		for _, f := range p.Files {
-			if !f.Test && !p.harness() {
+			if !f.Test && !p.isTestHarness() {
 				continue
 			}
-			for name, fn := range f.functions {
+			for name, fn := range f.eachFunction {
 				for _, m := range caseInName.FindAllStringSubmatch(name, -1) {
-					out[m[1]] = append(out[m[1]], t.at(f, fn)+" "+name)
+					out[m[1]] = append(out[m[1]], t.formatPosition(f, fn)+" "+name)
 				}
 			}
 		}
@@ -41,13 +41,13 @@ func FieldCases(t *Tree) map[string][]string {
 
 // MissingCases lists the cases of docs/field-cases.md that no test names.
 func MissingCases(t *Tree) []string {
-	book, err := t.laws()
+	index, err := t.loadCitationIndex()
 	if err != nil {
 		return []string{err.Error()}
 	}
 	found := FieldCases(t)
 	var out []string
-	for _, id := range slices.SortedFunc(maps.Keys(book.cases), byNumber) {
+	for _, id := range slices.SortedFunc(maps.Keys(index.cases), compareNumerically) {
 		if len(found[id]) == 0 {
 			out = append(out, fmt.Sprintf("FC-%s: no test names it", id))
 		}
@@ -55,7 +55,7 @@ func MissingCases(t *Tree) []string {
 	return out
 }
 
-func byNumber(a, b string) int {
+func compareNumerically(a, b string) int {
 	x, _ := strconv.Atoi(a) // they are digits
 	y, _ := strconv.Atoi(b)
 	return x - y

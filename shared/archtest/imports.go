@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// layers: shared imports neither side, the sides not each other. Only a harness of the sidecar
+// checkLayerImports: shared imports neither side, the sides not each other. Only a harness of the sidecar
 // may run the authority in memory.
-func layers(t *Tree) []string {
+func checkLayerImports(t *Tree) []string {
 	forbidden := map[string][]string{
 		"shared": {"authority", "sidecar", "e2e"}, "authority": {"sidecar", "e2e"},
 		"sidecar": {"authority", "e2e"}, "proto": {"shared", "authority", "sidecar", "e2e"},
@@ -16,11 +16,11 @@ func layers(t *Tree) []string {
 	var out []string
 	for _, p := range t.Packages {
 		for side, others := range forbidden {
-			if !under(p.Path, side) {
+			if !isUnderDir(p.Path, side) {
 				continue
 			}
 			for _, imp := range append(slices.Clone(p.Imports), p.TestImports...) {
-				if underAny(imp, others) && !(side == "sidecar" && p.harness() && imp == "authority/inmemory") {
+				if isUnderAnyDir(imp, others) && !(side == "sidecar" && p.isTestHarness() && imp == "authority/inmemory") {
 					out = append(out, fmt.Sprintf("%s imports %s", p.Path, imp))
 				}
 			}
@@ -29,9 +29,9 @@ func layers(t *Tree) []string {
 	return out
 }
 
-// drivers: a library that ties to a technology is imported in its place only.
-func drivers(t *Tree) []string {
-	places := []struct {
+// checkDriverImports: a library that ties to a technology is imported in its place only.
+func checkDriverImports(t *Tree) []string {
+	restrictions := []struct {
 		library string
 		allowed []string
 	}{
@@ -42,9 +42,9 @@ func drivers(t *Tree) []string {
 	}
 	var out []string
 	for _, p := range t.Packages {
-		for _, place := range places {
+		for _, place := range restrictions {
 			for _, imp := range p.Imports {
-				if under(imp, place.library) && !underAny(p.Path, place.allowed) {
+				if isUnderDir(imp, place.library) && !isUnderAnyDir(p.Path, place.allowed) {
 					out = append(out, fmt.Sprintf("%s imports %s, which belongs in %s", p.Path, imp, strings.Join(place.allowed, ", ")))
 				}
 			}
@@ -53,19 +53,19 @@ func drivers(t *Tree) []string {
 	return out
 }
 
-// doorPackages speak the wire. wire converts for them.
-func doorPackages() []string {
+// apiPackages may use the generated messages. Package wire converts for them.
+func apiPackages() []string {
 	return []string{
 		"authority/internal/rpc", "sidecar/internal/localapi", "sidecar/internal/uplink",
 		"sidecar/client", "sidecar/cmd/forgeyard", "shared/wire", "shared/ability", "proto", "e2e",
 	}
 }
 
-func generated(t *Tree) []string {
+func checkProtoImports(t *Tree) []string {
 	var out []string
 	for _, p := range t.Packages {
 		for _, imp := range p.Imports {
-			if under(imp, "proto") && !underAny(p.Path, doorPackages()) {
+			if isUnderDir(imp, "proto") && !isUnderAnyDir(p.Path, apiPackages()) {
 				out = append(out, fmt.Sprintf("%s imports %s", p.Path, imp))
 			}
 		}
@@ -73,16 +73,17 @@ func generated(t *Tree) []string {
 	return out
 }
 
-// doors may name the contract's records and errors, never an implementation.
-func doors(t *Tree) []string {
+// checkAPIImportsNoStore: an API package may name the records and errors of the store contract,
+// never an implementation.
+func checkAPIImportsNoStore(t *Tree) []string {
 	stores := []string{"authority/store/postgres", "authority/store/sqlite", "authority/store/memory", "sidecar/internal/storage/cache"}
 	var out []string
 	for _, p := range t.Packages {
-		if !underAny(p.Path, doorPackages()) || under(p.Path, "e2e") {
+		if !isUnderAnyDir(p.Path, apiPackages()) || isUnderDir(p.Path, "e2e") {
 			continue
 		}
 		for _, imp := range p.Imports {
-			if underAny(imp, stores) {
+			if isUnderAnyDir(imp, stores) {
 				out = append(out, fmt.Sprintf("%s imports %s", p.Path, imp))
 			}
 		}
@@ -90,21 +91,21 @@ func doors(t *Tree) []string {
 	return out
 }
 
-func harnesses(t *Tree) []string {
+func checkNoHarnessInProductCode(t *Tree) []string {
 	byPath := map[string]*Package{}
 	for _, p := range t.Packages {
 		byPath[p.Path] = p
 	}
 	var out []string
 	for _, p := range t.Packages {
-		if p.harness() {
+		if p.isTestHarness() {
 			continue
 		}
 		for _, imp := range p.Imports {
-			if q := byPath[imp]; q != nil && q.harness() {
+			if q := byPath[imp]; q != nil && q.isTestHarness() {
 				out = append(out, fmt.Sprintf("%s imports %s outside its tests", p.Path, imp))
 			}
-			if imp == "testing" || under(imp, "github.com/stretchr/testify") || imp == "pgregory.net/rapid" {
+			if imp == "testing" || isUnderDir(imp, "github.com/stretchr/testify") || imp == "pgregory.net/rapid" {
 				out = append(out, fmt.Sprintf("%s imports %s outside its tests", p.Path, imp))
 			}
 		}
@@ -122,10 +123,10 @@ func purePackages() []string {
 	}
 }
 
-// pureImports: each other, the store contract's records, ULIDs, Unicode's one
+// checkPureImports: each other, the store contract's records, ULIDs, Unicode's one
 // spelling, JSON's canonical form, and the part of the standard library that has no
 // effects.
-func pureImports(t *Tree) []string {
+func checkPureImports(t *Tree) []string {
 	std := []string{
 		"bytes", "cmp", "container/heap", "crypto/hmac", "crypto/rand", "crypto/sha256", "crypto/subtle", "encoding", "encoding/base64",
 		"encoding/binary", "encoding/hex", "encoding/json", "errors", "fmt", "hash", "iter", "maps", "math", "math/bits",

@@ -14,7 +14,7 @@ const (
 	maxFunctionLines = 80
 )
 
-func names(t *Tree) []string {
+func checkPackageNames(t *Tree) []string {
 	empty := []string{"util", "utils", "common", "helper", "helpers", "misc", "types", "models", "lib", "base"}
 	var out []string
 	for _, p := range t.Packages {
@@ -25,12 +25,12 @@ func names(t *Tree) []string {
 	return out
 }
 
-// docs: a doc.go with the package comment, in every package that has code.
-func docs(t *Tree) []string {
+// checkPackageDocs: a doc.go with the package comment, in every package that has code.
+func checkPackageDocs(t *Tree) []string {
 	var out []string
 	for _, p := range t.Packages {
 		written, documented := false, false
-		for f := range p.code {
+		for f := range p.eachSourceFile {
 			written = true
 			if path.Base(f.Path) != "doc.go" || f.Syntax.Doc == nil {
 				continue
@@ -45,9 +45,9 @@ func docs(t *Tree) []string {
 	return out
 }
 
-// sizes counts lines of files and of function bodies; a test function whose
+// checkFileAndFunctionSizes counts lines of files and of function bodies; a test function whose
 // length is its table is excepted.
-func sizes(t *Tree) []string {
+func checkFileAndFunctionSizes(t *Tree) []string {
 	var out []string
 	for _, p := range t.Packages {
 		for _, f := range p.Files {
@@ -59,7 +59,7 @@ func sizes(t *Tree) []string {
 			}
 			for _, d := range f.Syntax.Decls {
 				if fn, ok := d.(*ast.FuncDecl); ok && fn.Body != nil {
-					out = append(out, t.tooLong(f, fn)...)
+					out = append(out, t.checkFunctionLength(f, fn)...)
 				}
 			}
 		}
@@ -67,12 +67,12 @@ func sizes(t *Tree) []string {
 	return out
 }
 
-func (t *Tree) tooLong(f *File, fn *ast.FuncDecl) []string {
-	lines := t.lines(fn.Body)
+func (t *Tree) checkFunctionLength(f *File, fn *ast.FuncDecl) []string {
+	lines := t.countLines(fn.Body)
 	if f.Test {
 		ast.Inspect(fn.Body, func(n ast.Node) bool {
 			if lit, ok := n.(*ast.CompositeLit); ok {
-				lines -= t.lines(lit) - 1
+				lines -= t.countLines(lit) - 1
 				return false
 			}
 			return true
@@ -81,9 +81,9 @@ func (t *Tree) tooLong(f *File, fn *ast.FuncDecl) []string {
 	if lines <= maxFunctionLines {
 		return nil
 	}
-	return []string{fmt.Sprintf("%s: %s has %d lines, at most %d", t.at(f, fn), fn.Name.Name, lines, maxFunctionLines)}
+	return []string{fmt.Sprintf("%s: %s has %d lines, at most %d", t.formatPosition(f, fn), fn.Name.Name, lines, maxFunctionLines)}
 }
 
-func (t *Tree) lines(n ast.Node) int {
+func (t *Tree) countLines(n ast.Node) int {
 	return t.fset.Position(n.End()).Line - t.fset.Position(n.Pos()).Line + 1
 }

@@ -8,13 +8,13 @@ import (
 	"strings"
 )
 
-func inits(t *Tree) []string {
+func checkNoInitFuncs(t *Tree) []string {
 	var out []string
 	for _, p := range t.Packages {
-		for f := range p.code {
+		for f := range p.eachSourceFile {
 			for _, d := range f.Syntax.Decls {
 				if fn, ok := d.(*ast.FuncDecl); ok && fn.Recv == nil && fn.Name.Name == "init" {
-					out = append(out, t.at(f, fn)+": init()")
+					out = append(out, t.formatPosition(f, fn)+": init()")
 				}
 			}
 		}
@@ -22,14 +22,14 @@ func inits(t *Tree) []string {
 	return out
 }
 
-// mutableState: a package variable is an interface guard, a sentinel error, an
+// checkNoMutableGlobals: a package variable is an interface guard, a sentinel error, an
 // embedded file, the result of a call that makes a constant thing, or an
 // unexported table that nothing in its package writes to.
-func mutableState(t *Tree) []string {
+func checkNoMutableGlobals(t *Tree) []string {
 	var out []string
 	for _, p := range t.Packages {
-		written := p.writtenNames()
-		for f := range p.code {
+		written := p.writtenIdentifiers()
+		for f := range p.eachSourceFile {
 			for _, d := range f.Syntax.Decls {
 				gen, ok := d.(*ast.GenDecl)
 				if !ok || gen.Tok != token.VAR {
@@ -37,8 +37,8 @@ func mutableState(t *Tree) []string {
 				}
 				for _, s := range gen.Specs {
 					spec := s.(*ast.ValueSpec)
-					if !embeds(gen, spec) {
-						out = append(out, t.mutableNames(f, spec, written)...)
+					if !hasEmbedDirective(gen, spec) {
+						out = append(out, t.findMutableVars(f, spec, written)...)
 					}
 				}
 			}
@@ -47,34 +47,34 @@ func mutableState(t *Tree) []string {
 	return out
 }
 
-func (t *Tree) mutableNames(f *File, spec *ast.ValueSpec, written map[string]bool) []string {
+func (t *Tree) findMutableVars(f *File, spec *ast.ValueSpec, written map[string]bool) []string {
 	var out []string
 	for i, name := range spec.Names {
 		var value ast.Expr
 		if i < len(spec.Values) {
 			value = spec.Values[i]
 		}
-		if name.Name != "_" && (written[name.Name] || !constant(name, value)) {
-			out = append(out, fmt.Sprintf("%s: package variable %s can change", t.at(f, name), name.Name))
+		if name.Name != "_" && (written[name.Name] || !isEffectivelyConstant(name, value)) {
+			out = append(out, fmt.Sprintf("%s: package variable %s can change", t.formatPosition(f, name), name.Name))
 		}
 	}
 	return out
 }
 
-func constant(name *ast.Ident, value ast.Expr) bool {
+func isEffectivelyConstant(name *ast.Ident, value ast.Expr) bool {
 	switch v := value.(type) {
 	case *ast.CompositeLit:
 		return !name.IsExported()
 	case *ast.CallExpr:
 		made := []string{"errors.New", "fmt.Errorf", "regexp.MustCompile", "time.Date", "reflect.TypeFor", "sync.OnceValue", "sync.OnceValues", "strings.NewReplacer"}
-		return slices.Contains(made, callee(v.Fun))
+		return slices.Contains(made, qualifiedCalleeName(v.Fun))
 	default:
 		return false
 	}
 }
 
-// callee names pkg.Function, without type arguments.
-func callee(e ast.Expr) string {
+// qualifiedCalleeName names pkg.Function, without type arguments.
+func qualifiedCalleeName(e ast.Expr) string {
 	if ix, ok := e.(*ast.IndexExpr); ok {
 		e = ix.X
 	}
@@ -89,7 +89,7 @@ func callee(e ast.Expr) string {
 	return pkg.Name + "." + sel.Sel.Name
 }
 
-func embeds(gen *ast.GenDecl, spec *ast.ValueSpec) bool {
+func hasEmbedDirective(gen *ast.GenDecl, spec *ast.ValueSpec) bool {
 	for _, doc := range []*ast.CommentGroup{gen.Doc, spec.Doc} {
 		if doc == nil {
 			continue
@@ -103,15 +103,15 @@ func embeds(gen *ast.GenDecl, spec *ast.ValueSpec) bool {
 	return false
 }
 
-// writtenNames are the identifiers that some code of the package assigns to,
+// writtenIdentifiers are the identifiers that some code of the package assigns to,
 // takes the address of, or deletes from. Locals that shadow count too: a name
 // for both is worth changing anyway.
-func (p *Package) writtenNames() map[string]bool {
+func (p *Package) writtenIdentifiers() map[string]bool {
 	out := map[string]bool{}
-	for f := range p.code {
+	for f := range p.eachSourceFile {
 		ast.Inspect(f.Syntax, func(n ast.Node) bool {
-			for _, e := range writes(n) {
-				if id := root(e); id != nil {
+			for _, e := range writtenExprs(n) {
+				if id := rootIdent(e); id != nil {
 					out[id.Name] = true
 				}
 			}
@@ -121,7 +121,7 @@ func (p *Package) writtenNames() map[string]bool {
 	return out
 }
 
-func writes(n ast.Node) []ast.Expr {
+func writtenExprs(n ast.Node) []ast.Expr {
 	switch s := n.(type) {
 	case *ast.AssignStmt:
 		if s.Tok != token.DEFINE {
@@ -141,8 +141,8 @@ func writes(n ast.Node) []ast.Expr {
 	return nil
 }
 
-// root is the variable that an expression such as a.b[i].c is part of.
-func root(e ast.Expr) *ast.Ident {
+// rootIdent is the variable that an expression such as a.b[i].c is part of.
+func rootIdent(e ast.Expr) *ast.Ident {
 	for {
 		switch v := e.(type) {
 		case *ast.Ident:

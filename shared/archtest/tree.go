@@ -69,7 +69,7 @@ func Load(dir string) (*Tree, error) {
 			return nil, fmt.Errorf("list packages: %w", err)
 		}
 		t.root, t.module = l.Module.Dir, l.Module.Path
-		p, err := t.read(l)
+		p, err := t.parsePackage(l)
 		if err != nil {
 			return nil, err
 		}
@@ -77,10 +77,10 @@ func Load(dir string) (*Tree, error) {
 	}
 }
 
-func (t *Tree) read(l listed) (*Package, error) {
+func (t *Tree) parsePackage(l listed) (*Package, error) {
 	p := &Package{
-		Path: t.inside(l.ImportPath), Name: l.Name, Imports: t.insides(l.Imports),
-		TestImports: append(t.insides(l.TestImports), t.insides(l.XTestImports)...),
+		Path: t.trimModulePrefix(l.ImportPath), Name: l.Name, Imports: t.trimModulePrefixes(l.Imports),
+		TestImports: append(t.trimModulePrefixes(l.TestImports), t.trimModulePrefixes(l.XTestImports)...),
 	}
 	names := append(append(l.GoFiles, l.TestGoFiles...), l.XTestGoFiles...)
 	for _, name := range names {
@@ -101,36 +101,36 @@ func (t *Tree) read(l listed) (*Package, error) {
 	return p, nil
 }
 
-// inside shortens an import path of the module; others stay as they are.
-func (t *Tree) inside(path string) string { return strings.TrimPrefix(path, t.module+"/") }
+// trimModulePrefix shortens an import path of the module; others stay as they are.
+func (t *Tree) trimModulePrefix(path string) string { return strings.TrimPrefix(path, t.module+"/") }
 
-func (t *Tree) insides(paths []string) []string {
+func (t *Tree) trimModulePrefixes(paths []string) []string {
 	out := make([]string, 0, len(paths))
 	for _, p := range paths {
-		out = append(out, t.inside(p))
+		out = append(out, t.trimModulePrefix(p))
 	}
 	return out
 }
 
-// under reports whether path is dir or inside it.
-func under(path, dir string) bool { return path == dir || strings.HasPrefix(path, dir+"/") }
+// isUnderDir reports whether path is dir or inside it.
+func isUnderDir(path, dir string) bool { return path == dir || strings.HasPrefix(path, dir+"/") }
 
-func underAny(path string, dirs []string) bool {
+func isUnderAnyDir(path string, dirs []string) bool {
 	for _, d := range dirs {
-		if under(path, d) {
+		if isUnderDir(path, d) {
 			return true
 		}
 	}
 	return false
 }
 
-// at names a place as file:line.
-func (t *Tree) at(f *File, n ast.Node) string {
+// formatPosition names a place as file:line.
+func (t *Tree) formatPosition(f *File, n ast.Node) string {
 	return fmt.Sprintf("%s:%d", f.Path, t.fset.Position(n.Pos()).Line)
 }
 
-// code yields the files that people wrote and that are no tests.
-func (p *Package) code(yield func(*File) bool) {
+// eachSourceFile yields the files that people wrote and that are no tests.
+func (p *Package) eachSourceFile(yield func(*File) bool) {
 	for _, f := range p.Files {
 		if !f.Test && !f.Generated && !yield(f) {
 			return
@@ -138,8 +138,8 @@ func (p *Package) code(yield func(*File) bool) {
 	}
 }
 
-// harness reports whether a package exists for tests only.
-func (p *Package) harness() bool {
+// isTestHarness reports whether a package exists for tests only.
+func (p *Package) isTestHarness() bool {
 	last := p.Path[strings.LastIndex(p.Path, "/")+1:]
-	return strings.HasSuffix(last, "test") || under(p.Path, "e2e")
+	return strings.HasSuffix(last, "test") || isUnderDir(p.Path, "e2e")
 }

@@ -35,11 +35,11 @@ var (
 	number    = regexp.MustCompile(`\d+(?:\.\d+)?`)
 )
 
-// lawBook holds the numbers that the three documents have.
-type lawBook struct{ design, cases, traps map[string]bool }
+// citationIndex holds the numbers that the three documents have.
+type citationIndex struct{ design, cases, traps map[string]bool }
 
-func (t *Tree) laws() (lawBook, error) {
-	var out lawBook
+func (t *Tree) loadCitationIndex() (citationIndex, error) {
+	var out citationIndex
 	for _, part := range []struct {
 		file  string
 		entry *regexp.Regexp
@@ -60,16 +60,16 @@ func (t *Tree) laws() (lawBook, error) {
 	return out, nil
 }
 
-// citations: whatever a file cites by number has an entry in its document.
-func citations(t *Tree) []string {
-	book, err := t.laws()
+// checkCitations: whatever a file cites by number has an entry in its document.
+func checkCitations(t *Tree) []string {
+	index, err := t.loadCitationIndex()
 	if err != nil {
 		return []string{err.Error()}
 	}
 	var out []string
-	err = t.texts(func(path, text string) {
+	err = t.walkTextFiles(func(path, text string) {
 		text = commentMark.ReplaceAllString(text, "\n")
-		for _, c := range book.broken(text) {
+		for _, c := range index.findBrokenCitations(text) {
 			out = append(out, fmt.Sprintf("%s:%d: cites %s", path, 1+strings.Count(text[:c.at], "\n"), c.what))
 		}
 	})
@@ -85,7 +85,7 @@ type citation struct {
 	what string
 }
 
-func (b lawBook) broken(text string) []citation {
+func (b citationIndex) findBrokenCitations(text string) []citation {
 	var out []citation
 	miss := func(at int, known map[string]bool, label, file, name string) {
 		if !known[label] {
@@ -97,7 +97,7 @@ func (b lawBook) broken(text string) []citation {
 			out = append(out, citation{m[0], "the design without a number: " + strconv.Quote(text[m[0]:m[1]])})
 			continue
 		}
-		for _, label := range b.labels(text, m) {
+		for _, label := range b.citedDesignHeadings(text, m) {
 			miss(m[0], b.design, label, designFile, "DESIGN "+label)
 		}
 	}
@@ -114,8 +114,8 @@ func (b lawBook) broken(text string) []citation {
 	return out
 }
 
-// labels are the headings that one match of citedDesign stands for.
-func (b lawBook) labels(text string, m []int) []string {
+// citedDesignHeadings are the headings that one match of citedDesign stands for.
+func (b citationIndex) citedDesignHeadings(text string, m []int) []string {
 	sections := number.FindAllString(text[m[4]:m[5]], -1)
 	last := sections[len(sections)-1]
 	if m[6] < 0 || strings.HasPrefix(text[m[6]:], "FC-") || strings.HasPrefix(text[m[6]:], "Trap ") {
@@ -134,8 +134,8 @@ func (b lawBook) labels(text string, m []int) []string {
 	return sections
 }
 
-// texts calls f with every text file of the module that people write.
-func (t *Tree) texts(f func(path, text string)) error {
+// walkTextFiles calls f with every text file of the module that is not generated.
+func (t *Tree) walkTextFiles(f func(path, text string)) error {
 	skipped := []string{".git", ".run", "bin", "shared/archtest/testdata"}
 	const longest = 1 << 20
 	return filepath.WalkDir(t.root, func(full string, d fs.DirEntry, err error) error {
