@@ -11,11 +11,11 @@ const (
 	mayWrite
 )
 
-// access reports whether the file is there. Who may use it turns out when it is opened.
+// canAccess reports whether the file is there. Who may use it turns out when it is opened.
 func canAccess(path string, _ uint32) bool {
 	_, err := os.Stat(path)
 	return err == nil
 }
 
-// otherUser names nobody: the files have no owner that os knows of.
+// ownerIfOtherUser names nobody: the files have no owner that os knows of.
 func ownerIfOtherUser(fs.FileInfo) string { return "" }

@@ -1,4 +1,4 @@
-// Package paths has the default paths at which the programs of one machine find each other when
+// Package places has the default paths at which the programs of one machine find each other when
 // nobody names one: the socket of the sidecar, the file that says how to reach the authority, and
 // the directory of the dev authority.
 //
