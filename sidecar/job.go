@@ -58,7 +58,7 @@ func (s *Sidecar) Run(ctx context.Context) error {
 		awaited <- s.awaitJob(life, ctx.Done())
 	}()
 	err := s.serve(life)
-	if life.Err() != nil && !s.isServing.Load() { // the job was over before the node had enrolled
+	if life.Err() != nil && !s.isServing.Load() { // the job ended before the node had enrolled
 		s.log.Warn("the job is over, and the sidecar has not served it", zap.Error(err))
 		err = nil
 	}

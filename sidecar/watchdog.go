@@ -17,7 +17,7 @@ const watchdogCheckTimeout = 30 * time.Second
 // watchdogCheck is the result of TrySwitch.
 type watchdogCheck struct{ warning atomic.Value }
 
-// TrySwitch tries the kernel timer that ends a frozen sidecar. If the timer does not work, the
+// TrySwitch tests the watchdog: the kernel timer that ends a frozen sidecar. If it does not work, the
 // log, the status and a metric say so. TrySwitch blocks until the result is known. The program
 // must call watchdog.RunSelfTestChild when its argument is watchdog.SelfTestArgument.
 func (s *Sidecar) TrySwitch(ctx context.Context) {

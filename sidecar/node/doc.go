@@ -7,16 +7,16 @@
 //
 // # Where things are
 //
-//	event.go, work.go        what goes in and what comes out
-//	stage.go                 the stages of a hold, in one table
-//	requests.go, queue.go    a request is sent, and waits in the authority's queue
-//	claims.go                a grant is stored and claimed, and its gate opens
-//	heartbeat.go, trust.go   the session is renewed, and relied on for a time
-//	sets.go, versions.go     the holds follow the authority's set
-//	losses.go                a lease counts as lost
-//	sites.go                 what callers are told of other sites, and of a site that waits
-//	releases.go, quiescence.go  a lease goes back when nothing acts under it
-//	records.go, restart.go   what is on disk before what is sent, and what the next process makes of it
+//	event.go, work.go           what goes in and what comes out
+//	stage.go                    the stages of a hold, in one table
+//	requests.go, queue.go       a request is sent, and waits in the authority's queue
+//	claims.go                   a grant is stored and claimed, and its gate opens
+//	heartbeat.go, trust.go      the session is renewed, and relied on for a time
+//	sets.go, versions.go        the holds follow the authority's set
+//	losses.go                   a lease counts as lost
+//	sites.go                    what callers are told of other sites, and of a site that waits
+//	releases.go, quiescence.go  a lease is released when nothing acts under it
+//	records.go, restart.go      what is on disk before what is sent, and what the next process makes of it
 //
 // The requests of a job to providers do not pass through the node. Package sidecar/internal/egress
 // records them in the journal before they are sent.
