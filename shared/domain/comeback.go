@@ -7,8 +7,8 @@ import (
 // ComeBack is what a site stores when it may have been down, and after each raise of the authority's
 // generation (S3, S4). It then grants only where it has no standby, or has asked it.
 //
-// lastSeen is the newest State that the replica has seen, also before its restart. After a data loss of
-// the history it puts back what was lost: a site that has forgotten a standby would ask nobody.
+// lastSeen is the newest State that the replica has seen, also before its restart. After a data
+// loss it puts back what was lost: a site that has forgotten a standby would ask nobody.
 func (s State) ComeBack(f Facts, lastSeen State) (Change, error) {
 	e := s.beginEdit(f)
 	lost := s.Lacks(lastSeen, f.Pausing)
@@ -60,7 +60,7 @@ func (e *stateEdit) generationForServing(r Row) (epoch.Generation, error) {
 	return epoch.Raise(r.Generation, e.f.Generation-1, e.f.Now)
 }
 
-// markRowAfterDataLoss marks a row after a data loss of the history (S9). The leases in the store
+// markRowAfterDataLoss marks a row after a data loss (S9). The leases in the store
 // may be older than it.
 func (e *stateEdit) markRowAfterDataLoss(r Row, blind bool) Row {
 	r.Restored = joinNames(e.PeerNames())

@@ -6,8 +6,8 @@
 //
 //	owner                                        standby
 //	ComeBack: grants and renews nothing
-//	Ask ------------- request, wish "new" ----> Answer: stores a higher generation
-//	Learn <---------- response ------------------- after that is stored
+//	Ask ------------- request of kind "new" ---> Answer: stores a higher generation
+//	Learn <---------- response ----------------- after that is stored
 //
 // # Guarantees
 //

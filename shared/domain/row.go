@@ -54,8 +54,8 @@ type Row struct {
 	Offered  bool   `json:"offered,omitempty"` // the other site says that the domain is this one's
 
 	Unconfirmed bool  `json:"unconfirmed,omitempty"` // the standby has not answered since the site came back (S3)
-	Restored    Names `json:"restored,omitempty"`    // sites that have not answered since a data loss of the history (S9)
-	Blind       bool  `json:"blind,omitempty"`       // nothing shows what that data loss has lost: the owner waits for all of them
+	Restored    Names `json:"restored,omitempty"`    // sites that have not answered since a data loss (S9)
+	Blind       bool  `json:"blind,omitempty"`       // nothing shows what was lost: the owner waits for all of them
 	Exit        Exit  `json:"exit,omitempty"`
 	Pause       Pause `json:"pause,omitzero"`
 

@@ -61,7 +61,7 @@ type Facts struct {
 	Nonce      string           // never used before
 	Generation epoch.Generation // of the authority
 	CutAt      time.Time        // of its last data loss
-	Pausing    bool             // holders that a data loss has lost may still act
+	Pausing    bool             // holders that the store forgot in a data loss may still act
 	Silence    time.Duration    // the longest that a holder of this site can act after its last heartbeat
 }
 
