@@ -30,7 +30,7 @@ type doors struct {
 	doctor *doctor.Doctor       // its reports are served by the people's door and on the ops port
 }
 
-func (a *Authority) newDoors(core *coordinator.Core, site site, checks *doctor.Doctor, connected *connections.Roster, authorityID string) (doors, error) {
+func (a *Authority) newDoors(core *coordinator.Core, site site, checks *doctor.Doctor, connected *connections.Registry, authorityID string) (doors, error) {
 	cert, err := identity.LoadPair(a.cfg.TLS.Certificate, a.cfg.TLS.Key)
 	if err != nil {
 		return doors{}, err

@@ -32,7 +32,7 @@ type Replica struct {
 	cfg     Config
 	store   *memory.Store
 	engine  *engine.Engine
-	roster  *connections.Roster
+	roster  *connections.Registry
 	sweeper *sweeper.Sweeper
 	ids     uint64 // made so far
 }

@@ -50,7 +50,7 @@ type Engine interface {
 type Config struct {
 	Store       store.Store
 	Engine      Engine
-	Connections *connections.Roster
+	Connections *connections.Registry
 	NotifyMoved func([]decide.Moved) // notifies the nodes of these sessions; must not block
 	Policies    Policies
 	Sealer      decide.Sealer

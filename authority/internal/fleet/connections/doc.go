@@ -3,8 +3,8 @@
 //
 // Guarantees: Nudge never blocks, and keeps only the newest version for each connection.
 // Inspect asks all nodes in parallel, each with its own deadline, and names the nodes that
-// did not answer.
+// did not respond.
 //
-// Not promised: that a nudge arrives. Nothing depends on it, because the next heartbeat
-// tells the same (DESIGN 3, Session 5).
+// Not guaranteed: that a nudge arrives. Nothing depends on it, because the next heartbeat
+// carries the same version (DESIGN 3, Session 5).
 package connections

@@ -35,7 +35,7 @@ type Sessions struct {
 	pb.UnsafeSessionServiceServer
 
 	Coordinator *nodes.Coordinator
-	Connections *connections.Roster
+	Connections *connections.Registry
 	AuthorityID string
 	Site        string // empty: the authority has no name
 	LockDelay   time.Duration

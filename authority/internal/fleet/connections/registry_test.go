@@ -47,22 +47,22 @@ func moved(version uint64) []decide.Moved {
 func TestNudgeTellsTheNewestVersionOnly(t *testing.T) {
 	t.Parallel()
 	r := connections.New(time.Minute, prometheus.NewRegistry())
-	told := remote{nudged: make(chan lease.SetVersion)} // holds the teller until it is read
-	leave := r.Join(connections.Node{Name: "n1"}, "s1", told)
+	sent := remote{nudged: make(chan lease.SetVersion)} // holds the teller until it is read
+	leave := r.Join(connections.Node{Name: "n1"}, "s1", sent)
 	other := remote{nudged: make(chan lease.SetVersion, 1)}
 	defer r.Join(connections.Node{Name: "n1"}, "s0", other)()
 
 	for v := uint64(2); v <= 50; v++ {
 		r.Nudge(moved(v)) // never blocks
 	}
-	first := <-told.nudged
+	first := <-sent.nudged
 	if first.Version != 50 { // the teller may have looked before the last one came
-		require.Equal(t, uint64(50), (<-told.nudged).Version)
+		require.Equal(t, uint64(50), (<-sent.nudged).Version)
 	}
 	require.Empty(t, other.nudged, "another session of the node is not meant")
 	elsewhere := append(moved(51), decide.Moved{Session: "s1", Node: "n2"}, decide.Moved{Session: "s2", Node: "n1"})
 	require.Equal(t, elsewhere[1:], r.Nudge(elsewhere), "neither another node nor another session is connected here")
-	require.Equal(t, uint64(51), (<-told.nudged).Version)
+	require.Equal(t, uint64(51), (<-sent.nudged).Version)
 	leave()
 	leave()
 	require.True(t, r.Connected(connections.Node{Name: "n1"}))
@@ -90,16 +90,16 @@ func TestInspectNamesWhoDidNotAnswer(t *testing.T) {
 func TestDropEndsEveryConnectionOfTheNodeAndNoOther(t *testing.T) {
 	t.Parallel()
 	r := connections.New(time.Minute, prometheus.NewRegistry())
-	links := make([]remote, 3)
+	conns := make([]remote, 3)
 	for i, node := range []string{"n1", "n1", "n2"} {
-		links[i] = remote{dropped: make(chan struct{}, 2)}
-		t.Cleanup(r.Join(connections.Node{Name: node}, "s", links[i]))
+		conns[i] = remote{dropped: make(chan struct{}, 2)}
+		t.Cleanup(r.Join(connections.Node{Name: node}, "s", conns[i]))
 	}
 	r.Drop(connections.Node{Name: "n1"})
 	r.Drop(connections.Node{Name: "nobody"})
-	require.Len(t, links[0].dropped, 1)
-	require.Len(t, links[1].dropped, 1)
-	require.Empty(t, links[2].dropped)
+	require.Len(t, conns[0].dropped, 1)
+	require.Len(t, conns[1].dropped, 1)
+	require.Empty(t, conns[2].dropped)
 }
 
 func TestWakeReachesTheNewestConnectionAndNobodyElse(t *testing.T) {

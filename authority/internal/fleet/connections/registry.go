@@ -14,11 +14,11 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// Remote is a connected sidecar, as the door that accepted it speaks to it.
+// Remote is a connected sidecar, as the server that accepted it calls it.
 type Remote interface {
 	Nudge(ctx context.Context, session string, v lease.SetVersion) error
 	Inspect(ctx context.Context, q Question) (Report, error)
-	// Wake tells it that scopes wait for a reconciler.
+	// Wake notifies it that scopes wait for a reconciler.
 	Wake(ctx context.Context, scopes []string) error
 	// Disconnect ends the connection, whatever runs on it.
 	Disconnect() error
@@ -69,60 +69,60 @@ type Node struct {
 	Tenants []string // empty: every node of that name
 }
 
-// Roster is safe for concurrent use.
-type Roster struct {
-	spawn func(func())                                                // runs a call of a node
-	limit func(context.Context) (context.Context, context.CancelFunc) // bounds it
-	count prometheus.Gauge
+// Registry holds the connections of nodes to this replica. It is safe for concurrent use.
+type Registry struct {
+	spawn       func(func())                                                // runs a call of a node
+	withTimeout func(context.Context) (context.Context, context.CancelFunc) // bounds it
+	count       prometheus.Gauge
 
 	mu    sync.Mutex
-	nodes map[string][]*link // by name, newest last
+	nodes map[string][]*connection // by name, newest last
 }
 
-// link is one connection of a node with its session.
-type link struct {
+// connection is one connection of a node with its session.
+type connection struct {
 	tenants []string
 	session string
 	remote  Remote
 
-	pending  lease.SetVersion // the newest version to tell; under Roster.mu
-	nudging  bool             // a goroutine tells it
+	pending  lease.SetVersion // the newest version to send; under Registry.mu
+	nudging  bool             // a goroutine is sending it
 	departed bool
 }
 
-// New makes a roster whose questions and hints take at most timeout per node.
-func New(timeout time.Duration, reg prometheus.Registerer) *Roster {
-	return &Roster{
+// New makes a registry whose questions and hints take at most timeout per node.
+func New(timeout time.Duration, reg prometheus.Registerer) *Registry {
+	return &Registry{
 		spawn: func(f func()) { go f() },
-		limit: func(ctx context.Context) (context.Context, context.CancelFunc) {
+		withTimeout: func(ctx context.Context) (context.Context, context.CancelFunc) {
 			return context.WithTimeout(ctx, timeout)
 		},
-		nodes: map[string][]*link{},
+		nodes: map[string][]*connection{},
 		count: promauto.With(reg).NewGauge(prometheus.GaugeOpts{
 			Name: "forgeyard_nodes_connected", Help: "Sessions connected to this replica.",
 		}),
 	}
 }
 
-// NewSerial makes a roster without goroutines and timers. It calls the nodes on the goroutine of
+// NewSerial makes a registry without goroutines and timers. It calls the nodes on the goroutine of
 // its caller, in order.
-func NewSerial() *Roster {
+func NewSerial() *Registry {
 	r := New(0, nil)
-	r.spawn, r.limit = func(f func()) { f() }, context.WithCancel
+	r.spawn, r.withTimeout = func(f func()) { f() }, context.WithCancel
 	return r
 }
 
 // Join adds a connection; leave takes it out again and is idempotent.
-func (r *Roster) Join(node Node, session string, remote Remote) (leave func()) {
-	l := &link{tenants: node.Tenants, session: session, remote: remote}
+func (r *Registry) Join(node Node, session string, remote Remote) (leave func()) {
+	l := &connection{tenants: node.Tenants, session: session, remote: remote}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.nodes[node.Name] = append(r.nodes[node.Name], l)
 	r.count.Inc()
-	return func() { r.leave(node.Name, l) }
+	return func() { r.removeConnection(node.Name, l) }
 }
 
-func (r *Roster) leave(node string, l *link) {
+func (r *Registry) removeConnection(node string, l *connection) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if l.departed {
@@ -130,10 +130,10 @@ func (r *Roster) leave(node string, l *link) {
 	}
 	l.departed = true
 	r.count.Dec()
-	links := r.nodes[node]
-	for i := range links {
-		if links[i] == l {
-			r.nodes[node] = append(links[:i:i], links[i+1:]...)
+	conns := r.nodes[node]
+	for i := range conns {
+		if conns[i] == l {
+			r.nodes[node] = append(conns[:i:i], conns[i+1:]...)
 			break
 		}
 	}
@@ -142,11 +142,11 @@ func (r *Roster) leave(node string, l *link) {
 	}
 }
 
-// linksOf lists the connections of a node, newest last.
-func (r *Roster) linksOf(node Node) []*link {
+// connectionsOf lists the connections of a node, newest last.
+func (r *Registry) connectionsOf(node Node) []*connection {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	var out []*link
+	var out []*connection
 	for _, l := range r.nodes[node.Name] {
 		if lease.SameNode(node.Tenants, l.tenants) {
 			out = append(out, l)
@@ -156,30 +156,30 @@ func (r *Roster) linksOf(node Node) []*link {
 }
 
 // Connected reports whether the node has a connection to this replica.
-func (r *Roster) Connected(node Node) bool { return len(r.linksOf(node)) > 0 }
+func (r *Registry) Connected(node Node) bool { return len(r.connectionsOf(node)) > 0 }
 
 // Drop ends every connection of a node to this replica.
-func (r *Roster) Drop(node Node) {
-	for _, l := range r.linksOf(node) {
+func (r *Registry) Drop(node Node) {
+	for _, l := range r.connectionsOf(node) {
 		_ = l.remote.Disconnect() // it is gone, or going
 	}
 }
 
-// Nudge tells the sidecars of these sessions that their sets have moved, and
+// Nudge notifies the sidecars of these sessions that their sets have changed, and
 // returns the sessions that are not connected to this replica.
-func (r *Roster) Nudge(moved []decide.Moved) (elsewhere []decide.Moved) {
-	idle, elsewhere := r.markPending(r.push(moved))
+func (r *Registry) Nudge(moved []decide.Moved) (elsewhere []decide.Moved) {
+	idle, elsewhere := r.markPending(r.pushGrants(moved))
 	for _, l := range idle {
-		r.spawn(func() { r.tell(l) })
+		r.spawn(func() { r.sendPendingVersions(l) })
 	}
 	return elsewhere
 }
 
-// push returns what no connection has taken.
-func (r *Roster) push(moved []decide.Moved) (left []decide.Moved) {
+// pushGrants offers each change to a Pusher, and returns those that none has taken.
+func (r *Registry) pushGrants(moved []decide.Moved) (left []decide.Moved) {
 	for _, m := range moved {
 		taken := false
-		for _, l := range r.linksOf(Node{Name: m.Node}) {
+		for _, l := range r.connectionsOf(Node{Name: m.Node}) {
 			if p, ok := l.remote.(Pusher); ok && l.session == m.Session {
 				taken = p.Push(m)
 			}
@@ -191,8 +191,8 @@ func (r *Roster) push(moved []decide.Moved) (left []decide.Moved) {
 	return left
 }
 
-// markPending notes the versions to tell, and returns the links that are not being told yet.
-func (r *Roster) markPending(moved []decide.Moved) (idle []*link, elsewhere []decide.Moved) {
+// markPending records the versions to send. idle are the connections that have no sender yet.
+func (r *Registry) markPending(moved []decide.Moved) (idle []*connection, elsewhere []decide.Moved) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, m := range moved {
@@ -217,34 +217,34 @@ func (r *Roster) markPending(moved []decide.Moved) (idle []*link, elsewhere []de
 	return idle, elsewhere
 }
 
-// tell carries the newest version until there is no newer one.
-func (r *Roster) tell(l *link) {
-	var told lease.SetVersion
+// sendPendingVersions sends the newest version until there is no newer one.
+func (r *Registry) sendPendingVersions(l *connection) {
+	var sent lease.SetVersion
 	for {
 		r.mu.Lock()
 		next := l.pending
-		if l.departed || !told.Before(next) {
+		if l.departed || !sent.Before(next) {
 			l.nudging = false
 			r.mu.Unlock()
 			return
 		}
 		r.mu.Unlock()
-		ctx, cancel := r.limit(context.Background())
-		_ = l.remote.Nudge(ctx, l.session, next) // a hint: the next heartbeat tells the same
+		ctx, cancel := r.withTimeout(context.Background())
+		_ = l.remote.Nudge(ctx, l.session, next) // a hint: the next heartbeat carries the same version
 		cancel()
-		told = next
+		sent = next
 	}
 }
 
-// Wake tells a node, in the background, that scopes wait for its reconcilers.
-// It is a hint: they ask on a timer too.
-func (r *Roster) Wake(node Node, scopes []string) {
-	remote := r.newest(node)
+// Wake notifies a node, in the background, that scopes wait for its reconcilers.
+// It is a hint: they also poll.
+func (r *Registry) Wake(node Node, scopes []string) {
+	remote := r.newestRemote(node)
 	if remote == nil {
 		return
 	}
 	r.spawn(func() {
-		ctx, cancel := r.limit(context.Background())
+		ctx, cancel := r.withTimeout(context.Background())
 		defer cancel()
 		_ = remote.Wake(ctx, scopes)
 	})
@@ -252,21 +252,21 @@ func (r *Roster) Wake(node Node, scopes []string) {
 
 // Inspect asks each of these nodes, in parallel, and names those that are not
 // connected to this replica or did not answer in time.
-func (r *Roster) Inspect(ctx context.Context, nodes []Node, q Question) (reports []Report, unreachable []Node) {
+func (r *Registry) Inspect(ctx context.Context, nodes []Node, q Question) (reports []Report, unreachable []Node) {
 	answers := make([]*Report, len(nodes))
 	var wait sync.WaitGroup
 	for i, node := range nodes {
-		remote := r.newest(node)
+		remote := r.newestRemote(node)
 		if remote == nil {
 			continue
 		}
 		wait.Add(1)
 		r.spawn(func() {
 			defer wait.Done()
-			ctx, cancel := r.limit(ctx)
+			ctx, cancel := r.withTimeout(ctx)
 			defer cancel()
 			if got, err := remote.Inspect(ctx, q); err == nil {
-				got.Node, got.Tenants = node.Name, node.Tenants // the certificate's word, not the message's
+				got.Node, got.Tenants = node.Name, node.Tenants // from the certificate, not from the message
 				answers[i] = &got
 			}
 		})
@@ -282,10 +282,10 @@ func (r *Roster) Inspect(ctx context.Context, nodes []Node, q Question) (reports
 	return reports, unreachable
 }
 
-func (r *Roster) newest(node Node) Remote {
-	links := r.linksOf(node)
-	if len(links) == 0 {
+func (r *Registry) newestRemote(node Node) Remote {
+	conns := r.connectionsOf(node)
+	if len(conns) == 0 {
 		return nil
 	}
-	return links[len(links)-1].remote
+	return conns[len(conns)-1].remote
 }
