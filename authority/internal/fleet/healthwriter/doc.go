@@ -8,5 +8,5 @@
 //   - A replica writes at most one transaction in a second, and none without a report. A batch that
 //     fails is written again (TestReportsAreWrittenInBatchesUntilTheyAreStored).
 //
-// Not promised: that a report survives its replica. The node reports again on its next connection.
+// Not guaranteed: that a report survives its replica. The node reports again on its next connection.
 package healthwriter

@@ -54,10 +54,10 @@ func (w *Writer) Note(r store.HealthReport) {
 	w.mu.Lock()
 	w.pending[store.NodeKey(r.Node, r.Tenants)] = r
 	w.mu.Unlock()
-	w.wake()
+	w.wakeRunLoop()
 }
 
-func (w *Writer) wake() {
+func (w *Writer) wakeRunLoop() {
 	select {
 	case w.noted <- struct{}{}:
 	default:
@@ -72,20 +72,20 @@ func (w *Writer) Run(ctx context.Context) {
 			return
 		case <-w.noted:
 		}
-		if batch := w.take(); len(batch) > 0 {
-			w.write(ctx, batch)
+		if batch := w.takeBatch(); len(batch) > 0 {
+			w.writeBatch(ctx, batch)
 			_ = clock.Wait(ctx, w.clock, Pause) // the loop sees the end of ctx
 		}
 	}
 }
 
-// take removes a batch from the pending reports.
-func (w *Writer) take() (batch []store.HealthReport) {
+// takeBatch removes a batch from the pending reports.
+func (w *Writer) takeBatch() (batch []store.HealthReport) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for key, r := range w.pending {
 		if len(batch) == MaxBatch {
-			w.wake()
+			w.wakeRunLoop()
 			break
 		}
 		batch = append(batch, r)
@@ -94,8 +94,8 @@ func (w *Writer) take() (batch []store.HealthReport) {
 	return batch
 }
 
-// write stores a batch. After a failure it puts back the reports that no newer one has replaced.
-func (w *Writer) write(ctx context.Context, batch []store.HealthReport) {
+// writeBatch stores a batch. After a failure it puts back the reports that no newer one has replaced.
+func (w *Writer) writeBatch(ctx context.Context, batch []store.HealthReport) {
 	limited, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
 	err := w.store.ReportHealth(limited, batch)
@@ -116,5 +116,5 @@ func (w *Writer) write(ctx context.Context, batch []store.HealthReport) {
 			w.pending[key] = r
 		}
 	}
-	w.wake()
+	w.wakeRunLoop()
 }
