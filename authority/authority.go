@@ -132,7 +132,7 @@ func (a *Authority) Run(ctx context.Context) error {
 type parts struct {
 	engine   *engine.Engine
 	core     *coordinator.Core
-	feed     *notify.Feed
+	feed     *notify.Notifier
 	sweeper  *sweeper.Sweeper
 	reloader *reloader
 	site     site

@@ -30,7 +30,7 @@ func validateDoctor(c DoctorConfig, p *conffile.Problems) {
 }
 
 // newDoctor also gives the doctor to the ops port.
-func (a *Authority) newDoctor(core *coordinator.Core, f *notify.Feed) (*doctor.Doctor, error) {
+func (a *Authority) newDoctor(core *coordinator.Core, f *notify.Notifier) (*doctor.Doctor, error) {
 	cfg := doctor.Config{Core: core, Timing: a.cfg.Timing, Limits: a.cfg.Doctor, Echo: f.Echo, Log: a.log.Named("doctor")}
 	for _, load := range []func() (lasting, error){a.cfg.TLS.serverCertificate, a.cfg.TLS.lastCA} {
 		l, err := load()

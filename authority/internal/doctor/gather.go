@@ -223,7 +223,7 @@ func (d *Doctor) probeNotifications(ctx context.Context, alone bool) (deaf bool,
 	if alone {
 		timeout /= 8
 	}
-	if err = callWithOneRetry(ctx, timeout, d.cfg.Echo); errors.Is(err, notify.ErrDeaf) {
+	if err = callWithOneRetry(ctx, timeout, d.cfg.Echo); errors.Is(err, notify.ErrNoEcho) {
 		return true, nil
 	}
 	return false, err

@@ -6,8 +6,8 @@
 // (TestHintsAreGatheredIntoTextsThatFit). Run restores a lost listening connection with
 // backoff and jitter (TestALostListeningConnectionIsMadeAgain).
 //
-// Not promised: that a hint arrives. Nothing depends on it, because the next heartbeat tells
-// the same (DESIGN 3, Session 5).
+// Not guaranteed: that a hint arrives. Nothing depends on it, because the next heartbeat carries
+// the same version (DESIGN 3, Session 5).
 //
 // A notice is sent after the commit, and not within it: NOTIFY holds a lock of the whole
 // server until the end of its transaction, which for a grant is an fsync (BenchmarkNotify of

@@ -12,13 +12,13 @@ const echoText = "[]"
 // echoEvery is how often Echo sends again: the listening connection may be just starting.
 const echoEvery = 250 * time.Millisecond
 
-// ErrDeaf says that notices were sent and none was heard.
-var ErrDeaf = errors.New("notices are sent and none arrives")
+// ErrNoEcho says that notices were sent and none was heard.
+var ErrNoEcho = errors.New("notices are sent and none arrives")
 
-// Echo sends empty notices until this replica hears one. When ctx ends first, it returns ErrDeaf,
+// Echo sends empty notices until this replica hears one. When ctx ends first, it returns ErrNoEcho,
 // or the error of sending if no notice was sent. It returns nil where there are no notices.
 // Calls must not overlap.
-func (f *Feed) Echo(ctx context.Context) error {
+func (f *Notifier) Echo(ctx context.Context) error {
 	if f.cfg.Notices == nil {
 		return nil
 	}
@@ -31,7 +31,7 @@ func (f *Feed) Echo(ctx context.Context) error {
 	var failure error
 	for {
 		if err := f.cfg.Notices.Notify(ctx, []string{echoText}); err == nil {
-			failure = ErrDeaf
+			failure = ErrNoEcho
 		} else if failure == nil {
 			failure = err
 		}
@@ -46,8 +46,8 @@ func (f *Feed) Echo(ctx context.Context) error {
 	}
 }
 
-// noteEcho never blocks.
-func (f *Feed) noteEcho() {
+// signalEcho never blocks.
+func (f *Notifier) signalEcho() {
 	select {
 	case f.echoes <- struct{}{}:
 	default:

@@ -67,7 +67,7 @@ func (w watched) Listen(ctx context.Context, ready func(), heard func(string)) e
 }
 
 // replica runs a feed with a store of its own until the test ends.
-func replica(t *testing.T, url, listenURL string, n nodes) (*notify.Feed, chan struct{}) {
+func replica(t *testing.T, url, listenURL string, n nodes) (*notify.Notifier, chan struct{}) {
 	t.Helper()
 	s, err := postgres.Open(t.Context(), postgres.Config{URL: url, MaxConns: 2, MaxTTL: time.Minute})
 	require.NoError(t, err)

@@ -9,9 +9,9 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// mostSessions of one text: a notice of Postgres has at most 8000 bytes, and a
+// maxSessionsPerNotice of one text: a notice of Postgres has at most 8000 bytes, and a
 // node's name at most 63 characters.
-const mostSessions = 40
+const maxSessionsPerNotice = 40
 
 // line is one session in a text. Replicas of the version before and after must
 // understand it: fields are only added.
@@ -22,19 +22,19 @@ type line struct {
 	Version    uint64           `json:"v"`
 }
 
-func encode(moved map[string]decide.Moved) []string {
+func encodeNotices(moved map[string]decide.Moved) []string {
 	var texts []string
-	lines := make([]line, 0, mostSessions)
+	lines := make([]line, 0, maxSessionsPerNotice)
 	flush := func() {
 		text, err := json.Marshal(lines)
 		if err != nil {
-			return // texts and numbers can always be said
+			return // cannot happen: strings and numbers always encode
 		}
 		texts, lines = append(texts, string(text)), lines[:0]
 	}
 	for _, m := range moved {
 		lines = append(lines, line{m.Session, m.Node, m.Version.Generation, m.Version.Version})
-		if len(lines) == mostSessions {
+		if len(lines) == maxSessionsPerNotice {
 			flush()
 		}
 	}
@@ -44,7 +44,7 @@ func encode(moved map[string]decide.Moved) []string {
 	return texts
 }
 
-func decode(text string) ([]decide.Moved, error) {
+func decodeNotice(text string) ([]decide.Moved, error) {
 	var lines []line
 	if err := json.Unmarshal([]byte(text), &lines); err != nil {
 		return nil, fmt.Errorf("decode notice: %w", err)

@@ -22,13 +22,13 @@ type Notices interface {
 	Listen(ctx context.Context, ready func(), heard func(text string)) error
 }
 
-// Nudger tells connected nodes.
+// Nudger notifies connected nodes.
 type Nudger interface {
 	// Nudge returns those whose session is not connected to this replica.
 	Nudge([]decide.Moved) (elsewhere []decide.Moved)
 }
 
-// Config of a Feed.
+// Config of a Notifier.
 type Config struct {
 	Notices Notices // nil: there is one replica only, as with the embedded store
 	Nudger  Nudger
@@ -38,15 +38,15 @@ type Config struct {
 }
 
 const (
-	gap          = 20 * time.Millisecond // between two sendings
-	sendTimeout  = 2 * time.Second
-	mostPending  = 16384 // sessions; beyond: heartbeats tell
-	firstBackoff = 100 * time.Millisecond
-	maxBackoff   = 5 * time.Second
+	minSendInterval = 20 * time.Millisecond
+	sendTimeout     = 2 * time.Second
+	maxPending      = 16384 // sessions; the others learn of the change with a heartbeat
+	firstBackoff    = 100 * time.Millisecond
+	maxBackoff      = 5 * time.Second
 )
 
-// Feed is safe for concurrent use.
-type Feed struct {
+// Notifier sends and receives the hints of one replica. It is safe for concurrent use.
+type Notifier struct {
 	cfg     Config
 	metrics *metrics
 	echoes  chan struct{} // of capacity 1: the text of Echo was heard
@@ -56,14 +56,14 @@ type Feed struct {
 	due     chan struct{}           // of capacity 1: something is pending
 }
 
-// New makes a feed; Run works.
-func New(cfg Config) *Feed {
-	return &Feed{cfg: cfg, metrics: newMetrics(cfg.Metrics), pending: map[string]decide.Moved{}, due: make(chan struct{}, 1), echoes: make(chan struct{}, 1)}
+// New returns a Notifier. It does nothing until Run is called.
+func New(cfg Config) *Notifier {
+	return &Notifier{cfg: cfg, metrics: newMetrics(cfg.Metrics), pending: map[string]decide.Moved{}, due: make(chan struct{}, 1), echoes: make(chan struct{}, 1)}
 }
 
-// Moved tells the nodes that are connected here, and other replicas of the
-// rest.
-func (f *Feed) Moved(moved []decide.Moved) {
+// Moved notifies the nodes that are connected here, and queues a notice to the other replicas for
+// the rest.
+func (f *Notifier) Moved(moved []decide.Moved) {
 	elsewhere := f.cfg.Nudger.Nudge(moved)
 	if f.cfg.Notices == nil || len(elsewhere) == 0 {
 		return
@@ -72,7 +72,7 @@ func (f *Feed) Moved(moved []decide.Moved) {
 	for _, m := range elsewhere {
 		was, known := f.pending[m.Session]
 		switch {
-		case !known && len(f.pending) >= mostPending:
+		case !known && len(f.pending) >= maxPending:
 			f.metrics.dropped.Inc()
 		case !known || was.Version.Before(m.Version):
 			f.pending[m.Session] = decide.Moved{Session: m.Session, Node: m.Node, Version: m.Version}
@@ -86,12 +86,12 @@ func (f *Feed) Moved(moved []decide.Moved) {
 }
 
 // Run sends and listens until ctx is done.
-func (f *Feed) Run(ctx context.Context) {
+func (f *Notifier) Run(ctx context.Context) {
 	if f.cfg.Notices == nil {
 		return
 	}
 	var listening sync.WaitGroup
-	listening.Go(func() { f.listen(ctx) })
+	listening.Go(func() { f.listenWithRetry(ctx) })
 	defer listening.Wait()
 	for {
 		select {
@@ -99,12 +99,12 @@ func (f *Feed) Run(ctx context.Context) {
 			return
 		case <-f.due:
 		}
-		f.send(ctx)
-		_ = clock.Wait(ctx, f.cfg.Clock, gap) // the loop ends with ctx
+		f.sendPending(ctx)
+		_ = clock.Wait(ctx, f.cfg.Clock, minSendInterval) // the loop ends with ctx
 	}
 }
 
-func (f *Feed) send(ctx context.Context) {
+func (f *Notifier) sendPending(ctx context.Context) {
 	f.mu.Lock()
 	moved := f.pending
 	f.pending = map[string]decide.Moved{}
@@ -114,7 +114,7 @@ func (f *Feed) send(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
-	if err := f.cfg.Notices.Notify(ctx, encode(moved)); err != nil {
+	if err := f.cfg.Notices.Notify(ctx, encodeNotices(moved)); err != nil {
 		f.metrics.sent.WithLabelValues("failed").Add(float64(len(moved)))
 		f.cfg.Log.Info("notice not sent: nodes learn of the change with their next heartbeat", zap.Int("sessions", len(moved)), zap.Error(err))
 		return
@@ -122,14 +122,14 @@ func (f *Feed) send(ctx context.Context) {
 	f.metrics.sent.WithLabelValues("sent").Add(float64(len(moved)))
 }
 
-func (f *Feed) listen(ctx context.Context) {
+func (f *Notifier) listenWithRetry(ctx context.Context) {
 	pause := backoff.NewExponentialBackOff(backoff.WithInitialInterval(firstBackoff),
 		backoff.WithMaxInterval(maxBackoff), backoff.WithMaxElapsedTime(0), backoff.WithRandomizationFactor(0.5))
 	for ctx.Err() == nil {
 		err := f.cfg.Notices.Listen(ctx, func() {
 			pause.Reset()
 			f.metrics.listening.Set(1)
-		}, f.hear)
+		}, f.handleNotice)
 		f.metrics.listening.Set(0)
 		if ctx.Err() != nil {
 			return
@@ -141,12 +141,12 @@ func (f *Feed) listen(ctx context.Context) {
 	}
 }
 
-func (f *Feed) hear(text string) {
+func (f *Notifier) handleNotice(text string) {
 	if text == echoText {
-		f.noteEcho()
+		f.signalEcho()
 		return
 	}
-	moved, err := decode(text)
+	moved, err := decodeNotice(text)
 	if err != nil {
 		f.metrics.heard.WithLabelValues("malformed").Inc()
 		f.cfg.Log.Warn("notice not understood", zap.Error(err))
