@@ -1,8 +1,8 @@
 // Package audit searches the audit log of one replica's store, extends its chain of hashes,
-// and verifies it (DESIGN 5.11). Package auditchain has the rules.
+// and verifies it (DESIGN 5.11). Package chain has the rules.
 //
 // Every replica extends the chain, and the store admits one link for each number. No replica
-// holds a lock between two statements, so one that stands still delays no other.
+// holds a lock between two statements, so one that is paused delays no other.
 //
 // # Guarantees
 //
@@ -14,6 +14,6 @@
 //     (TestAVerificationContinuesInSteps).
 //   - The retention leaves a chain that verifies (TestTheRetentionKeepsTheChainIntact).
 //
-// Not promised: to notice a tail that was removed while no replica ran, unless the caller brings
+// Not guaranteed: to notice a tail that was removed while no replica ran, unless the caller brings
 // a head that it has kept.
 package audit

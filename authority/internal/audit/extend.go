@@ -16,25 +16,25 @@ import (
 
 // Sizes of one round, in links.
 const (
-	linksOfRound = 32
-	linksOfPrune = 1024
+	linksPerRound = 32
+	linksPerPrune = 1024
 )
 
-// Extend chains the lines that were committed since the head, at most linksOfRound links.
+// Extend chains the lines that were committed since the head, at most linksPerRound links.
 func (l *Log) Extend(ctx context.Context) error {
-	leave, err := enter(ctx, l.extending)
+	release, err := acquireSlot(ctx, l.extending)
 	if err != nil {
 		return err
 	}
-	defer leave()
+	defer release()
 	head, err := l.readHead(ctx)
-	for n, more := 0, true; err == nil && more && n < linksOfRound; n++ {
+	for n, more := 0, true; err == nil && more && n < linksPerRound; n++ {
 		head, more, err = l.addLink(ctx, head)
 	}
 	if err != nil {
 		return err
 	}
-	lag, err := l.lag(ctx, head)
+	lag, err := l.unchainedLineAge(ctx, head)
 	if err == nil {
 		l.metrics.lag.Set(lag.Seconds())
 	}
@@ -47,7 +47,7 @@ func (l *Log) addLink(ctx context.Context, head store.AuditLink) (store.AuditLin
 	if err != nil {
 		return head, false, fmt.Errorf("read the lines after %d: %w", head.Through, err)
 	}
-	if len(lines) == 0 && !l.stale(head) {
+	if len(lines) == 0 && !l.needsRetentionLink(head) {
 		return head, false, nil
 	}
 	earliest := time.Unix(head.Newest, 0).Add(-chain.MaxBackdating)
@@ -56,7 +56,7 @@ func (l *Log) addLink(ctx context.Context, head store.AuditLink) (store.AuditLin
 			return head, false, err
 		}
 	}
-	next := l.cfg.Key.Seal(head, lines, chain.Times{Sealed: l.cfg.Engine.StoreNow(), Lapsed: l.lapsed(2)})
+	next := l.cfg.Key.Seal(head, lines, chain.Times{Sealed: l.cfg.Engine.StoreNow(), Lapsed: l.retentionCutoff(2)})
 	stored, err := l.cfg.Store.AppendAuditLink(ctx, next, head.Hash)
 	if err != nil {
 		return head, false, fmt.Errorf("store link %d: %w", next.Number, err)
@@ -66,35 +66,35 @@ func (l *Log) addLink(ctx context.Context, head store.AuditLink) (store.AuditLin
 		return head, false, err
 	}
 	l.metrics.chained.Add(float64(len(lines)))
-	l.see(next)
+	l.setLastSeenHead(next)
 	return next, len(lines) == chain.MaxLines, nil
 }
 
-// lapsed is the time before which the retention of lines is over, or will be within so many
+// retentionCutoff is the time before which the retention of lines has ended, or will have within so many
 // margins. A margin covers the clocks of other replicas. The replica's own clock bounds the time,
 // because somebody who controls the database controls its clock.
-func (l *Log) lapsed(margins int) time.Time {
+func (l *Log) retentionCutoff(margins int) time.Time {
 	now := slices.MinFunc([]time.Time{l.cfg.Clock.Now(), l.cfg.Engine.KeptUntil()}, time.Time.Compare)
 	return now.Add(time.Duration(margins)*min(l.cfg.Retention/100, time.Hour) - l.cfg.Retention)
 }
 
-// stale reports whether the retention may soon delete lines that the head does not call lapsed. A
+// needsRetentionLink reports whether the retention may soon delete lines that the head does not call lapsed. A
 // link without lines then records that, for a verification under a longer retention.
-func (l *Log) stale(head store.AuditLink) bool {
-	return head.Number != 0 && l.cfg.Key.Times(head).Lapsed.Unix() < l.lapsed(1).Unix()
+func (l *Log) needsRetentionLink(head store.AuditLink) bool {
+	return head.Number != 0 && l.cfg.Key.Times(head).Lapsed.Unix() < l.retentionCutoff(1).Unix()
 }
 
 // readHead reads the head, and records it if the last one that this replica saw is gone.
 func (l *Log) readHead(ctx context.Context) (store.AuditLink, error) {
-	generation, seen := l.cfg.Engine.History().Generation, l.lastSeen()
+	generation, seen := l.cfg.Engine.History().Generation, l.lastSeenHead()
 	head, err := l.cfg.Store.AuditHead(ctx)
 	if err != nil {
 		return head, fmt.Errorf("read the head: %w", err)
 	}
 	if seen.Number != 0 {
-		gone, err := l.gone(ctx, chain.HeadOf(seen), head)
+		gone, err := l.isKnownLinkGone(ctx, chain.HeadOf(seen), head)
 		if err == nil && gone {
-			err = l.recordLoss(ctx, seen, head)
+			err = l.recordTailLoss(ctx, seen, head)
 			generation = l.cfg.Engine.History().Generation
 		}
 		if err != nil {
@@ -102,13 +102,13 @@ func (l *Log) readHead(ctx context.Context) (store.AuditLink, error) {
 		}
 	}
 	l.generation = generation
-	l.see(head)
+	l.setLastSeenHead(head)
 	return head, nil
 }
 
-// gone reports whether the chain that ends in head has another link in the place of known, or
+// isKnownLinkGone reports whether the chain that ends in head has another link in the place of known, or
 // ends before it.
-func (l *Log) gone(ctx context.Context, known chain.Head, head store.AuditLink) (bool, error) {
+func (l *Log) isKnownLinkGone(ctx context.Context, known chain.Head, head store.AuditLink) (bool, error) {
 	if head.Number <= known.Number {
 		return !known.Names(head), nil
 	}
@@ -119,8 +119,8 @@ func (l *Log) gone(ctx context.Context, known chain.Head, head store.AuditLink) 
 	return len(links) == 1 && links[0].Number == known.Number && !known.Names(links[0]), nil
 }
 
-// recordLoss writes into the log that its end is gone. A restore raises the generation.
-func (l *Log) recordLoss(ctx context.Context, seen, head store.AuditLink) error {
+// recordTailLoss writes into the log that its end is gone. A restore raises the generation.
+func (l *Log) recordTailLoss(ctx context.Context, seen, head store.AuditLink) error {
 	if err := l.cfg.Engine.Renew(ctx); err != nil {
 		return err
 	}
@@ -139,14 +139,14 @@ func (l *Log) recordLoss(ctx context.Context, seen, head store.AuditLink) error 
 	return nil
 }
 
-func (l *Log) see(head store.AuditLink) {
+func (l *Log) setLastSeenHead(head store.AuditLink) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.seen = head
 }
 
-// lag returns the age of the first line after head.
-func (l *Log) lag(ctx context.Context, head store.AuditLink) (time.Duration, error) {
+// unchainedLineAge returns the age of the first line after head.
+func (l *Log) unchainedLineAge(ctx context.Context, head store.AuditLink) (time.Duration, error) {
 	next, err := l.cfg.Store.AuditLines(ctx, head.Through, math.MaxInt64, 1)
 	if err != nil || len(next) == 0 {
 		return 0, err
@@ -157,8 +157,8 @@ func (l *Log) lag(ctx context.Context, head store.AuditLink) (time.Duration, err
 // Prune deletes the links whose lines the retention has deleted.
 func (l *Log) Prune(ctx context.Context) error {
 	for {
-		n, err := l.cfg.Store.PruneAuditLinks(ctx, l.lapsed(0), linksOfPrune)
-		if err != nil || n < linksOfPrune {
+		n, err := l.cfg.Store.PruneAuditLinks(ctx, l.retentionCutoff(0), linksPerPrune)
+		if err != nil || n < linksPerPrune {
 			return err
 		}
 	}

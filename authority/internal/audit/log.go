@@ -16,9 +16,9 @@ import (
 	"github.com/forgeyard/concurrency/shared/epoch"
 )
 
-// longReads is how many long searches and verifications of one replica read at once. They must
+// maxLongReads is how many long searches and verifications of one replica read at once. They must
 // leave connections of the store to the sidecars.
-const longReads = 2
+const maxLongReads = 2
 
 // Engine knows the history and the clock of the store. *engine.Engine documents the methods.
 type Engine interface {
@@ -56,12 +56,12 @@ type Log struct {
 
 // New returns a Log. It starts nothing.
 func New(cfg Config) *Log {
-	l := &Log{cfg: cfg, reads: make(chan struct{}, longReads), recheck: make(chan struct{}, 1), extending: make(chan struct{}, 1)}
-	l.metrics = newMetrics(cfg.Metrics, l.lastSeen)
+	l := &Log{cfg: cfg, reads: make(chan struct{}, maxLongReads), recheck: make(chan struct{}, 1), extending: make(chan struct{}, 1)}
+	l.metrics = newMetrics(cfg.Metrics, l.lastSeenHead)
 	return l
 }
 
-// State is how the chain stands.
+// State is the status of the chain.
 type State struct {
 	Head      chain.Head    // zero: there is no link yet
 	Through   int64         // the last line that is chained
@@ -76,23 +76,23 @@ func (l *Log) State(ctx context.Context) (State, error) {
 	if err != nil {
 		return State{}, fmt.Errorf("read the head of the audit chain: %w", err)
 	}
-	lag, err := l.lag(ctx, head)
+	lag, err := l.unchainedLineAge(ctx, head)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return State{Head: chain.HeadOf(head), Through: head.Through, ChainedAt: l.cfg.Key.Times(head).Sealed, Lag: lag, Verified: l.verified}, err
 }
 
-func (l *Log) lastSeen() store.AuditLink {
+func (l *Log) lastSeenHead() store.AuditLink {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.seen
 }
 
-// enter takes a place of a semaphore. Call leave to give it back.
-func enter(ctx context.Context, places chan struct{}) (leave func(), err error) {
+// acquireSlot takes a slot of a semaphore. Call release to free it.
+func acquireSlot(ctx context.Context, slots chan struct{}) (release func(), err error) {
 	select {
-	case places <- struct{}{}:
-		return func() { <-places }, nil
+	case slots <- struct{}{}:
+		return func() { <-slots }, nil
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}

@@ -13,15 +13,15 @@ import (
 
 // The pace of Run.
 const (
-	extendEvery  = 400 * time.Millisecond
-	extendAgain  = 2 * time.Second // after a failure
-	roundTimeout = 10 * time.Second
-	lastRound    = time.Second // at the stop
-	publishEvery = time.Minute
+	extendEvery       = 400 * time.Millisecond
+	extendRetryDelay  = 2 * time.Second // after a failure
+	roundTimeout      = 10 * time.Second
+	finalRoundTimeout = time.Second // at the stop
+	publishEvery      = time.Minute
 
-	verifyEvery = 10 * time.Minute // from the end of one verification to the start of the next
-	stepEvery   = time.Second
-	linesOfPace = 10_000 // of one such step
+	verifyEvery      = 10 * time.Minute // from the end of one verification to the start of the next
+	stepEvery        = time.Second
+	linesPerSlowStep = 10_000 // of one such step
 )
 
 // Run extends the chain, verifies it again and again, and prunes it, until ctx is done.
@@ -36,28 +36,28 @@ func (l *Log) Run(ctx context.Context) {
 func (l *Log) keepExtending(ctx context.Context) {
 	var published chain.Head
 	publish := func() {
-		if seen := l.lastSeen(); chain.HeadOf(seen) != published {
+		if seen := l.lastSeenHead(); chain.HeadOf(seen) != published {
 			published = chain.HeadOf(seen)
 			l.cfg.Log.Info("head of the audit chain", zap.Stringer("head", published), zap.Int64("line", seen.Through))
 		}
 	}
 	next := l.cfg.Clock.Boot().Add(publishEvery)
 	for pause := time.Duration(0); clock.Wait(ctx, l.cfg.Clock, pause) == nil; {
-		if pause = extendEvery; !l.round(ctx, "extend", roundTimeout, l.Extend) {
-			pause = extendAgain
+		if pause = extendEvery; !l.runRound(ctx, "extend", roundTimeout, l.Extend) {
+			pause = extendRetryDelay
 		}
 		if now := l.cfg.Clock.Boot(); now.Sub(next) >= 0 {
 			next = now.Add(publishEvery)
 			publish()
 		}
 	}
-	l.round(context.WithoutCancel(ctx), "extend", lastRound, l.Extend)
+	l.runRound(context.WithoutCancel(ctx), "extend", finalRoundTimeout, l.Extend)
 	publish()
 }
 
 func (l *Log) keepVerifying(ctx context.Context) {
 	for l.verifyAll(ctx) {
-		l.round(ctx, "prune", roundTimeout, l.Prune)
+		l.runRound(ctx, "prune", roundTimeout, l.Prune)
 		timer := l.cfg.Clock.NewTimer(verifyEvery)
 		select {
 		case <-ctx.Done():
@@ -76,15 +76,15 @@ func (l *Log) verifyAll(ctx context.Context) bool {
 			return false
 		}
 		pause = roundTimeout
-		l.round(ctx, "verify", roundTimeout, func(ctx context.Context) error {
-			v, err := l.step(ctx, all.Position, linesOfPace, chain.Head{})
+		l.runRound(ctx, "verify", roundTimeout, func(ctx context.Context) error {
+			v, err := l.verifyStep(ctx, all.Position, linesPerSlowStep, chain.Head{})
 			if err != nil {
 				return err
 			}
 			found := append(all.Found, v.Found...)
 			v.Found = found[:min(len(found), chain.MaxProblems)]
 			if v.Done || v.Problems > max(all.Problems, l.knownProblems()) {
-				l.remember(v)
+				l.recordVerification(v)
 			}
 			all, pause = v, stepEvery
 			return nil
@@ -99,8 +99,8 @@ func (l *Log) knownProblems() int64 {
 	return l.verified.Problems
 }
 
-// round runs one piece of work, and reports whether it has succeeded.
-func (l *Log) round(ctx context.Context, what string, timeout time.Duration, work func(context.Context) error) bool {
+// runRound runs one piece of work with a timeout, and reports whether it has succeeded.
+func (l *Log) runRound(ctx context.Context, what string, timeout time.Duration, work func(context.Context) error) bool {
 	bounded, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	err := work(bounded)

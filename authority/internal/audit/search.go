@@ -23,20 +23,20 @@ var ErrTooSlow = errors.New("the search of the audit log took too long")
 func (l *Log) Search(ctx context.Context, f store.AuditFilter, after *store.AuditKey, limit int) ([]store.AuditLine, int, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, SearchTimeout, ErrTooSlow)
 	defer cancel()
-	lines, total, err := l.search(ctx, f, after, limit)
+	lines, total, err := l.findAndCount(ctx, f, after, limit)
 	if err != nil && errors.Is(context.Cause(ctx), ErrTooSlow) {
 		err = ErrTooSlow
 	}
 	return lines, total, err
 }
 
-func (l *Log) search(ctx context.Context, f store.AuditFilter, after *store.AuditKey, limit int) ([]store.AuditLine, int, error) {
+func (l *Log) findAndCount(ctx context.Context, f store.AuditFilter, after *store.AuditKey, limit int) ([]store.AuditLine, int, error) {
 	if f.On == nil && !f.OfPeople() { // no index has only these lines
-		leave, err := enter(ctx, l.reads)
+		release, err := acquireSlot(ctx, l.reads)
 		if err != nil {
 			return nil, 0, err
 		}
-		defer leave()
+		defer release()
 	}
 	lines, err := l.cfg.Store.FindAudit(ctx, f, after, limit)
 	if err != nil || (after == nil && len(lines) < limit) {

@@ -17,9 +17,9 @@ import (
 // Sizes of a verification.
 const (
 	// LinesOfStep is about how many lines one call of Verify checks.
-	LinesOfStep = 100_000
-	linksOfRead = 128
-	linesOfRead = 2048
+	LinesOfStep  = 100_000
+	linksPerRead = 128
+	linesPerRead = 2048
 )
 
 // ErrHeadLapsed is returned for a kept head whose link is no longer stored.
@@ -36,15 +36,15 @@ type Verification struct {
 // Intact reports whether the whole chain was checked, and no problem was found.
 func (v Verification) Intact() bool { return v.Done && v.Problems == 0 }
 
-// Verify checks the next part of the chain for a person. from is nil at the start, and then the
+// Verify checks the next part of the chain for an operator. from is nil at the start, and then the
 // Position of the step before. Found has the problems of this step. kept is a head that the caller
 // has kept, or zero.
 func (l *Log) Verify(ctx context.Context, from *chain.Position, kept chain.Head) (Verification, error) {
 	if from != nil {
-		v, err := l.step(ctx, *from, LinesOfStep, kept)
+		v, err := l.verifyStep(ctx, *from, LinesOfStep, kept)
 		// The caller could have made the position up. Only what does not depend on it counts.
 		if slices.ContainsFunc(v.Found, func(p chain.Problem) bool { return p.Kind == chain.Changed || p.Kind == chain.Deleted }) {
-			l.remember(v)
+			l.recordVerification(v)
 		}
 		if v.Done {
 			l.verifySoon()
@@ -54,28 +54,28 @@ func (l *Log) Verify(ctx context.Context, from *chain.Position, kept chain.Head)
 	if err := l.Extend(ctx); err != nil { // what can be read is checked all the same
 		l.cfg.Log.Warn("extend the audit chain", zap.Error(err))
 	}
-	v, err := l.step(ctx, chain.Start(), LinesOfStep, kept)
+	v, err := l.verifyStep(ctx, chain.Start(), LinesOfStep, kept)
 	if err == nil && kept == (chain.Head{}) && (v.Done || v.Problems > 0) {
-		l.remember(v)
+		l.recordVerification(v)
 	}
 	return v, err
 }
 
-// step checks links until it has passed about so many lines.
-func (l *Log) step(ctx context.Context, from chain.Position, lines int, kept chain.Head) (Verification, error) {
-	leave, err := enter(ctx, l.reads)
+// verifyStep checks links until it has passed about so many lines.
+func (l *Log) verifyStep(ctx context.Context, from chain.Position, lines int, kept chain.Head) (Verification, error) {
+	release, err := acquireSlot(ctx, l.reads)
 	if err != nil {
 		return Verification{}, err
 	}
-	defer leave()
+	defer release()
 	head, err := l.cfg.Store.AuditHead(ctx)
 	if err != nil {
 		return Verification{}, fmt.Errorf("read the head: %w", err)
 	}
-	w := l.cfg.Key.NewWalk(from, slices.MaxFunc([]time.Time{l.lapsed(1), l.cfg.Key.Times(head).Lapsed}, time.Time.Compare))
-	done, err := l.walk(ctx, w, lines)
+	w := l.cfg.Key.NewWalk(from, slices.MaxFunc([]time.Time{l.retentionCutoff(1), l.cfg.Key.Times(head).Lapsed}, time.Time.Compare))
+	done, err := l.walkLinks(ctx, w, lines)
 	if err == nil && done && kept != (chain.Head{}) {
-		err = l.checkKept(ctx, w, kept)
+		err = l.checkKeptHead(ctx, w, kept)
 	}
 	if err != nil {
 		return Verification{}, err
@@ -83,14 +83,14 @@ func (l *Log) step(ctx context.Context, from chain.Position, lines int, kept cha
 	return Verification{At: l.cfg.Engine.StoreNow(), Done: done, Position: w.Position, Found: w.Found}, nil
 }
 
-// walk reports whether it has reached the head. A link counts as a line too.
-func (l *Log) walk(ctx context.Context, w *chain.Walk, lines int) (bool, error) {
+// walkLinks reports whether it has reached the head. A link counts as a line too.
+func (l *Log) walkLinks(ctx context.Context, w *chain.Walk, lines int) (bool, error) {
 	for lines > 0 {
-		links, err := l.cfg.Store.AuditLinks(ctx, w.Link, linksOfRead)
+		links, err := l.cfg.Store.AuditLinks(ctx, w.Link, linksPerRead)
 		if err != nil {
 			return false, fmt.Errorf("read links: %w", err)
 		}
-		r := lineReader{ctx: ctx, store: l.cfg.Store, through: slices.MaxFunc(append(links, store.AuditLink{}), byThrough).Through}
+		r := lineReader{ctx: ctx, store: l.cfg.Store, through: slices.MaxFunc(append(links, store.AuditLink{}), compareByThrough).Through}
 		for _, link := range links {
 			if lines <= 0 {
 				return false, nil
@@ -101,15 +101,15 @@ func (l *Log) walk(ctx context.Context, w *chain.Walk, lines int) (bool, error) 
 			}
 			lines -= 1 + int(w.Lines+w.Problems-before)
 		}
-		if len(links) < linksOfRead {
+		if len(links) < linksPerRead {
 			return true, nil
 		}
 	}
 	return false, nil
 }
 
-// checkKept looks for a head that the caller has kept.
-func (l *Log) checkKept(ctx context.Context, w *chain.Walk, kept chain.Head) error {
+// checkKeptHead looks for a head that the caller has kept.
+func (l *Log) checkKeptHead(ctx context.Context, w *chain.Walk, kept chain.Head) error {
 	links, err := l.cfg.Store.AuditLinks(ctx, kept.Number-1, 1)
 	switch {
 	case err != nil:
@@ -124,8 +124,8 @@ func (l *Log) checkKept(ctx context.Context, w *chain.Walk, kept chain.Head) err
 	return nil
 }
 
-// remember keeps v as the last verification of this replica.
-func (l *Log) remember(v Verification) {
+// recordVerification keeps v as the last verification of this replica.
+func (l *Log) recordVerification(v Verification) {
 	l.mu.Lock()
 	l.verified = v
 	l.mu.Unlock()
@@ -159,8 +159,8 @@ func (r *lineReader) next(after, through int64) (store.AuditLine, bool) {
 		r.lines = r.lines[1:]
 	}
 	if len(r.lines) == 0 && !r.ended {
-		r.lines, r.err = r.store.AuditLines(r.ctx, after, r.through, linesOfRead)
-		r.ended = len(r.lines) < linesOfRead
+		r.lines, r.err = r.store.AuditLines(r.ctx, after, r.through, linesPerRead)
+		r.ended = len(r.lines) < linesPerRead
 	}
 	if len(r.lines) == 0 || r.lines[0].Seq > through {
 		return store.AuditLine{}, false
@@ -168,4 +168,4 @@ func (r *lineReader) next(after, through int64) (store.AuditLine, bool) {
 	return r.lines[0], true
 }
 
-func byThrough(a, b store.AuditLink) int { return cmp.Compare(a.Through, b.Through) }
+func compareByThrough(a, b store.AuditLink) int { return cmp.Compare(a.Through, b.Through) }
