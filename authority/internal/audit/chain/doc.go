@@ -10,9 +10,9 @@
 //     lines (TestEveryKindOfTamperingIsFound, TestAnyChangedByteOfALinkIsFound).
 //   - Links that were computed without the key are found, and a later link does not make them
 //     good (TestALinkDoesNotInheritFromAForgedOne).
-//   - Lines and links may be deleted in any order once their retention is over, also if the
+//   - Lines and links may be deleted in any order once their retention has ended, also if the
 //     retention is raised later (TestWhatHasLapsedMayBeMissing).
 //
-// Not promised: to notice a line that is appended with the present time, or that the last links
-// were deleted together with their lines. Package auditlog notices the latter.
+// Not guaranteed: to notice a line that is appended with the present time, or that the last links
+// were deleted together with their lines. Package audit notices the latter.
 package chain

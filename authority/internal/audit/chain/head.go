@@ -15,7 +15,7 @@ const (
 	printedHash  = 32
 )
 
-// Head names a link. It vouches for every line up to that link, if it is kept outside the database.
+// Head names a link. It authenticates every line up to that link, if it is kept outside the database.
 type Head struct {
 	Number int64
 	Hash   string // the first hexadecimal digits

@@ -43,7 +43,7 @@ type header struct {
 	Before   int64             // no line of an earlier link is newer
 	Earliest int64             // an older line of this link was backdated
 	Sealed   int64
-	Lapsed   int64 // the retention of older lines was over by then
+	Lapsed   int64 // the retention of older lines had ended by then
 }
 
 // entry is what a link knows of one line.
@@ -58,9 +58,9 @@ type hasher struct {
 	buf []byte
 }
 
-func (k Key) hasher() *hasher { return &hasher{mac: hmac.New(sha256.New, k[:])} }
+func (k Key) newHasher() *hasher { return &hasher{mac: hmac.New(sha256.New, k[:])} }
 
-func (h *hasher) sum(kind byte, numbers []int64, texts ...string) []byte {
+func (h *hasher) macOfFields(kind byte, numbers []int64, texts ...string) []byte {
 	h.buf = append(h.buf[:0], kind)
 	for _, n := range numbers {
 		h.buf = binary.BigEndian.AppendUint64(h.buf, uint64(n))
@@ -73,30 +73,30 @@ func (h *hasher) sum(kind byte, numbers []int64, texts ...string) []byte {
 	return h.mac.Sum(nil)
 }
 
-func (h *hasher) line(l store.AuditLine) [digestLength]byte {
-	return [digestLength]byte(h.sum('a', []int64{l.Seq, l.At.UnixMicro(), int64(l.Epoch)}, l.Actor, l.Action, l.Scope, l.Lease, l.Node, l.Reason))
+func (h *hasher) hashLine(l store.AuditLine) [digestLength]byte {
+	return [digestLength]byte(h.macOfFields('a', []int64{l.Seq, l.At.UnixMicro(), int64(l.Epoch)}, l.Actor, l.Action, l.Scope, l.Lease, l.Node, l.Reason))
 }
 
-func (h *hasher) link(l store.AuditLink) []byte {
-	return h.sum('l', []int64{l.Number, l.Through, l.Newest}, string(l.Body))
+func (h *hasher) hashLink(l store.AuditLink) []byte {
+	return h.macOfFields('l', []int64{l.Number, l.Through, l.Newest}, string(l.Body))
 }
 
-// open returns the header of a link and the rest of its body, if the link was made with the key.
-func (h *hasher) open(l store.AuditLink) (head header, entries []byte, ok bool) {
-	if !hmac.Equal(l.Hash, h.link(l)) {
+// verifyAndDecodeLink returns the header of a link and the rest of its body, if the link was made with the key.
+func (h *hasher) verifyAndDecodeLink(l store.AuditLink) (head header, entries []byte, ok bool) {
+	if !hmac.Equal(l.Hash, h.hashLink(l)) {
 		return head, nil, false
 	}
 	n, err := binary.Decode(l.Body, binary.BigEndian, &head)
 	return head, l.Body[n:], err == nil && head.Format == format
 }
 
-// appendTo writes e as its distance from the entry before it.
-func (e entry) appendTo(body []byte, before entry) []byte {
+// appendDeltaEncoded writes e as its distance from the entry before it.
+func (e entry) appendDeltaEncoded(body []byte, before entry) []byte {
 	return append(binary.AppendVarint(binary.AppendVarint(body, e.seq-before.seq), e.at-before.at), e.digest[:]...)
 }
 
-// next reads the entry after e from a body that open has returned.
-func (e entry) next(body []byte) (entry, []byte) {
+// decodeNext reads the entry after e from a body that verifyAndDecodeLink has returned.
+func (e entry) decodeNext(body []byte) (entry, []byte) {
 	seq, n := binary.Varint(body)
 	at, m := binary.Varint(body[n:])
 	body = body[n+m:]
@@ -106,12 +106,12 @@ func (e entry) next(body []byte) (entry, []byte) {
 // Times are the two times that a link records.
 type Times struct {
 	Sealed time.Time
-	Lapsed time.Time // the retention of older lines is over
+	Lapsed time.Time // the retention of older lines has ended
 }
 
 // Times returns the times of a link. They are zero unless the link was made with the key.
 func (k Key) Times(l store.AuditLink) Times {
-	head, _, ok := k.hasher().open(l)
+	head, _, ok := k.newHasher().verifyAndDecodeLink(l)
 	if !ok {
 		return Times{}
 	}
@@ -121,13 +121,13 @@ func (k Key) Times(l store.AuditLink) Times {
 // Seal returns the link that follows last, which is the zero link for the first one. lines are the
 // next lines of the log. Fewer than MaxLines mean that there are no more for now.
 func (k Key) Seal(last store.AuditLink, lines []store.AuditLine, t Times) store.AuditLink {
-	h := k.hasher()
+	h := k.newHasher()
 	head := header{
 		Format: format, Complete: len(lines) < MaxLines, After: last.Through, Before: last.Newest,
 		Earliest: math.MinInt64, Sealed: t.Sealed.Unix(), Lapsed: t.Lapsed.Unix(),
 	}
 	copy(head.Previous[:], last.Hash)
-	switch before, _, genuine := h.open(last); {
+	switch before, _, genuine := h.verifyAndDecodeLink(last); {
 	case genuine && before.Complete:
 		head.Earliest = min(last.Newest, head.Sealed) - int64(MaxBackdating/time.Second)
 		fallthrough
@@ -140,10 +140,10 @@ func (k Key) Seal(last store.AuditLink, lines []store.AuditLine, t Times) store.
 	l.Body, _ = binary.Append(nil, binary.BigEndian, head) // all fields have a fixed size
 	before := entry{seq: head.After, at: head.Sealed}
 	for _, line := range lines {
-		e := entry{seq: line.Seq, at: line.At.Unix(), digest: h.line(line)}
-		l.Body, before = e.appendTo(l.Body, before), e
+		e := entry{seq: line.Seq, at: line.At.Unix(), digest: h.hashLine(line)}
+		l.Body, before = e.appendDeltaEncoded(l.Body, before), e
 		l.Through, l.Newest = e.seq, max(l.Newest, e.at)
 	}
-	l.Hash = h.link(l)
+	l.Hash = h.hashLink(l)
 	return l
 }

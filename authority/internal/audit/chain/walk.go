@@ -38,7 +38,7 @@ const (
 type Problem struct {
 	Kind   Kind
 	Line   int64  // the first line that it concerns
-	Detail string // a sentence for people
+	Detail string // a sentence for the operator
 }
 
 // Position is how far a walk has come, with its totals. It encodes as JSON.
@@ -56,7 +56,7 @@ type Totals struct {
 	Problems int64     // all that were found
 	Late     int64     // lines that were chained more than a minute after their time
 	LateAt   time.Time // when the last of them was chained
-	LostTail int64     // the last line that tells of a tail that a restore has lost; 0: none
+	LostTail int64     // the last line that reports a tail that a restore has lost; 0: none
 }
 
 // Start returns the position before the first link.
@@ -76,7 +76,7 @@ type Walk struct {
 
 // NewWalk continues at a position. Lines that are older than lapsed may be missing.
 func (k Key) NewWalk(from Position, lapsed time.Time) *Walk {
-	return &Walk{Position: from, hasher: k.hasher(), lapsed: lapsed.Unix()}
+	return &Walk{Position: from, hasher: k.newHasher(), lapsed: lapsed.Unix()}
 }
 
 // Report adds a problem.
@@ -88,47 +88,47 @@ func (w *Walk) Report(kind Kind, line int64, format string, args ...any) {
 
 // Check compares the next link with the lines that it covers.
 func (w *Walk) Check(l store.AuditLink, lines Lines) {
-	head, entries, genuine := w.hasher.open(l)
+	head, entries, genuine := w.hasher.verifyAndDecodeLink(l)
 	if !genuine {
-		w.Report(LinkChanged, w.firstUnchecked(), "link %d was changed, or made with another receipt key; its lines from %d on cannot be checked", l.Number, w.firstUnchecked())
+		w.Report(LinkChanged, w.firstUncheckedLine(), "link %d was changed, or made with another receipt key; its lines from %d on cannot be checked", l.Number, w.firstUncheckedLine())
 		w.Link, w.Hash, w.Forged = l.Number, nil, true
 		return
 	}
 	after := w.Through
-	if !w.follows(l, head) {
+	if !w.checkFollowsPrevious(l, head) {
 		after = head.After
 	}
 	for e := (entry{seq: head.After, at: head.Sealed}); len(entries) > 0; after = e.seq {
-		e, entries = e.next(entries)
-		w.checkLine(e, head, w.reach(after, e.seq, lines))
+		e, entries = e.decodeNext(entries)
+		w.checkLine(e, head, w.advanceToLine(after, e.seq, lines))
 	}
-	if line := w.reach(after, l.Through, lines); line != nil { // a link without lines
-		w.inserted(*line)
+	if line := w.advanceToLine(after, l.Through, lines); line != nil { // a link without lines
+		w.reportInserted(*line)
 	}
 	w.Link, w.Through, w.Hash, w.Forged = l.Number, l.Through, l.Hash, false
 }
 
-func (w *Walk) firstUnchecked() int64 { return max(w.Through, 0) + 1 }
+func (w *Walk) firstUncheckedLine() int64 { return max(w.Through, 0) + 1 }
 
-// follows checks the step from the link before. It is false if the lines between the two cannot
+// checkFollowsPrevious checks the step from the link before. It is false if the lines between the two cannot
 // be checked.
-func (w *Walk) follows(l store.AuditLink, head header) bool {
+func (w *Walk) checkFollowsPrevious(l store.AuditLink, head header) bool {
 	next := max(w.Link, 0) + 1
 	switch {
 	case l.Number > next && head.Before >= w.lapsed:
-		w.Report(LinksDeleted, w.firstUnchecked(), "links %d to %d were deleted before their retention was over; lines %d to %d cannot be checked",
-			next, l.Number-1, w.firstUnchecked(), head.After)
+		w.Report(LinksDeleted, w.firstUncheckedLine(), "links %d to %d were deleted before their retention was over; lines %d to %d cannot be checked",
+			next, l.Number-1, w.firstUncheckedLine(), head.After)
 		return false
 	case l.Number == next && w.Hash != nil && !bytes.Equal(w.Hash, head.Previous[:]):
-		w.Report(LinkChanged, w.firstUnchecked(), "link %d does not follow link %d: the lines before %d come from another copy of the database",
-			l.Number, w.Link, w.firstUnchecked())
+		w.Report(LinkChanged, w.firstUncheckedLine(), "link %d does not follow link %d: the lines before %d come from another copy of the database",
+			l.Number, w.Link, w.firstUncheckedLine())
 		return false
 	}
 	return !w.Forged
 }
 
-// reach returns the line with a number, or nil. It reports the lines between after and that number.
-func (w *Walk) reach(after, seq int64, lines Lines) *store.AuditLine {
+// advanceToLine returns the line with a number, or nil. It reports the lines between after and that number.
+func (w *Walk) advanceToLine(after, seq int64, lines Lines) *store.AuditLine {
 	for {
 		line, ok := lines(after, seq)
 		if !ok {
@@ -137,12 +137,12 @@ func (w *Walk) reach(after, seq int64, lines Lines) *store.AuditLine {
 		if line.Seq == seq {
 			return &line
 		}
-		w.inserted(line)
+		w.reportInserted(line)
 		after = line.Seq
 	}
 }
 
-func (w *Walk) inserted(line store.AuditLine) {
+func (w *Walk) reportInserted(line store.AuditLine) {
 	w.Report(Inserted, line.Seq, "line %d was inserted: the chain has no such line", line.Seq)
 }
 
@@ -152,16 +152,16 @@ func (w *Walk) checkLine(e entry, head header, line *store.AuditLine) {
 	case line == nil && e.at < w.lapsed:
 	case line == nil:
 		w.Report(Deleted, e.seq, "line %d of %s was deleted", e.seq, at())
-	case w.hasher.line(*line) != e.digest:
+	case w.hasher.hashLine(*line) != e.digest:
 		w.Report(Changed, e.seq, "line %d of %s was changed", e.seq, at())
 	case e.at < head.Earliest:
 		w.Report(Inserted, e.seq, "line %d was inserted: it is dated %s, long before the lines that precede it", e.seq, at())
 	default:
-		w.intact(*line, head)
+		w.countIntactLine(*line, head)
 	}
 }
 
-func (w *Walk) intact(line store.AuditLine, head header) {
+func (w *Walk) countIntactLine(line store.AuditLine, head header) {
 	w.Lines++
 	if sealed := time.Unix(head.Sealed, 0).UTC(); sealed.Sub(line.At) > lateAfter {
 		w.Late, w.LateAt = w.Late+1, sealed
