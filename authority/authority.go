@@ -177,7 +177,7 @@ func (a *Authority) assemble(ctx context.Context, s store.Store, name string) (p
 	}
 	reloads := &reloader{running: a.cfg, policies: policies, rights: rights, reloaded: c.RecheckQueues, log: a.log.Named("policy"), metrics: newReloadMetrics(a.registry)}
 	return parts{engine: e, core: c, site: site, doors: doors, feed: f, reloader: reloads, sweeper: sweeper.New(sweeper.Config{
-		Tidier: sweeper.NewChores(c), Clock: a.clock, Every: t.Sweep, PruneEvery: pruneEvery, Timeout: sweepTimeout,
+		Maintainer: sweeper.NewMaintenance(c), Clock: a.clock, Every: t.Sweep, PruneEvery: pruneEvery, Timeout: sweepTimeout,
 		Log: a.log.Named("sweeper"), Metrics: a.registry,
 	})}, nil
 }

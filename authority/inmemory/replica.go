@@ -60,7 +60,7 @@ func New(cfg Config) (*Replica, error) {
 	})
 	r.engine, r.Nodes, r.People = e, nodes.New(core), operator.New(core)
 	r.Sites = sites.New(core, sites.Config{Name: cfg.Site, Credentials: domain.Credentials{Keys: []string{cfg.Site}}, Link: cfg.Link, Live: cfg.Timing.Live()})
-	r.sweeper = sweeper.New(sweeper.Config{Tidier: sweeper.NewChores(core), Clock: cfg.Clock, PruneEvery: 10 * time.Minute, Log: cfg.Log})
+	r.sweeper = sweeper.New(sweeper.Config{Maintainer: sweeper.NewMaintenance(core), Clock: cfg.Clock, PruneEvery: 10 * time.Minute, Log: cfg.Log})
 	return r, nil
 }
 

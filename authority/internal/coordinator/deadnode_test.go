@@ -60,7 +60,7 @@ type bench struct {
 	t       *testing.T
 	engine  *engine.Engine
 	core    *coordinator.Core
-	chores  *sweeper.Chores
+	chores  *sweeper.Maintenance
 	store   store.Store
 	commits atomic.Int64
 }
@@ -80,7 +80,7 @@ func newBench(t *testing.T, s store.Store) *bench {
 		Policies: policies{}, Sealer: sealer, Clock: clock.System(), Log: zap.NewNop(), Metrics: prometheus.NewRegistry(),
 		MaxTTL: time.Minute, LockDelay: lockDelay,
 	})
-	b.chores = sweeper.NewChores(b.core)
+	b.chores = sweeper.NewMaintenance(b.core)
 	require.NoError(t, b.engine.Start(t.Context()))
 	t.Cleanup(b.engine.Close)
 	return b

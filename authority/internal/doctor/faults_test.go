@@ -55,7 +55,7 @@ func TestTheNextStepEndsTheFinding(t *testing.T) {
 		b.changeWaiter(func(w *waitqueue.Waiter) { w.Session = "gone" })
 		b.requireFinding("orphaned-waiters", Warning, "does not exist")
 		b.Core.RecheckQueues()
-		require.NoError(t, sweeper.NewChores(b.Core).Sweep(t.Context()))
+		require.NoError(t, sweeper.NewMaintenance(b.Core).Sweep(t.Context()))
 		b.requireNoFindings()
 
 		orphan := b.node.Hold(fleet, "orphan")

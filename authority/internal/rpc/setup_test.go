@@ -56,7 +56,7 @@ type bench struct {
 	core         *coordinator.Core
 	forNodes     *nodes.Coordinator
 	forOperators *operator.Coordinator
-	chores       *sweeper.Chores
+	chores       *sweeper.Maintenance
 	nodes        string // addresses
 	operatorAddr string
 	server       *nodeapi.Server
@@ -174,7 +174,7 @@ func (b *bench) assemble() {
 	})
 	require.NoError(t, b.engine.Start(t.Context()))
 	t.Cleanup(b.engine.Close)
-	b.forNodes, b.forOperators, b.chores = nodes.New(b.core), operator.New(b.core), sweeper.NewChores(b.core)
+	b.forNodes, b.forOperators, b.chores = nodes.New(b.core), operator.New(b.core), sweeper.NewMaintenance(b.core)
 	b.serveNodes(connected)
 	b.serveOperators()
 }

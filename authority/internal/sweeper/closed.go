@@ -9,16 +9,16 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// closedWalk reads the closed scopes one page at a time. After the last page it begins again, so the
+// closedScopePager reads the closed scopes one page at a time. After the last page it begins again, so the
 // cost of a round is bounded and every scope has its turn.
-type closedWalk struct {
+type closedScopePager struct {
 	store store.Store
 	size  int
 	after scope.ID
 }
 
-// next returns a page, and whether it is the last one.
-func (w *closedWalk) next(ctx context.Context) (page []lease.Record, last bool, err error) {
+// nextPage returns a page, and whether it is the last one.
+func (w *closedScopePager) nextPage(ctx context.Context) (page []lease.Record, last bool, err error) {
 	if page, err = w.store.ClosedAfter(ctx, nil, w.after, w.size); err != nil {
 		return nil, false, fmt.Errorf("list closed scopes: %w", err)
 	}
@@ -28,10 +28,10 @@ func (w *closedWalk) next(ctx context.Context) (page []lease.Record, last bool, 
 	return page, len(page) < w.size, nil
 }
 
-// watchClosed wakes reconcilers for the scopes of one page that have become blocked. After the last page
+// scanClosedScopes wakes reconcilers for the scopes of one page that have become blocked. After the last page
 // it sets the gauges.
-func (c *Chores) watchClosed(ctx context.Context) error {
-	closed, last, err := c.watched.next(ctx)
+func (c *Maintenance) scanClosedScopes(ctx context.Context) error {
+	closed, last, err := c.watched.nextPage(ctx)
 	if err != nil {
 		return err
 	}

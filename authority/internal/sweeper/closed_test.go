@@ -47,7 +47,7 @@ func TestEveryClosedScopeHasItsTurn(t *testing.T) {
 	t.Parallel()
 	ctx, s := t.Context(), inmemory.NewDatabase(inmemory.DatabaseConfig{Now: time.Now}).Open(memory.Options{})
 	r := replicatest.Start(t, replicatest.Config{Store: s, Clock: clock.System()})
-	chores, scopes := sweeper.NewChores(r.Core), block(ctx, t, s)
+	chores, scopes := sweeper.NewMaintenance(r.Core), block(ctx, t, s)
 	last := scopes[len(scopes)-1]
 	reconciler := r.Register("reconciler", "")
 	require.NoError(t, s.NodeReported(ctx, reconciler.Node, reconciler.Tenants, time.Now()))

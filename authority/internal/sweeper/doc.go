@@ -1,12 +1,12 @@
 // Package sweeper does the work that no request asks for. It ends expired leases, breaks
-// deadlocks, collects the reports of nodes after a cut of history, and deletes old records.
-// Chores is the work, and Sweeper the timer that starts it.
+// deadlocks, collects the reports of nodes after a data loss, and deletes old records.
+// Maintenance is the work, and Sweeper the timer that starts it.
 //
 // Guarantees: the loop never stops because of an error, and each round has its own deadline.
 // However many scopes are closed, each has its turn (TestEveryClosedScopeHasItsTurn). The node of a
-// job is forgotten also if its sidecar was killed (TestTheNodeOfAKilledJobIsForgotten), but not while a
+// job is deleted also if its sidecar was killed (TestTheNodeOfAKilledJobIsForgotten), but not while a
 // scope waits for its report (TestFC51_TheNodeOfAJobStaysWhileAScopeWaitsForItsReport).
 //
-// Not promised: when an expired lease is ended. Without a sweeper the next request for its
+// Not guaranteed: when an expired lease is ended. Without a sweeper the next request for its
 // scope ends the old lease itself (FC-08).
 package sweeper

@@ -22,11 +22,11 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// CollectReports asks the nodes of this replica, after a cut of the history, which of their
+// CollectReports asks the nodes of this replica, after a data loss, which of their
 // effects have no outcome, and opens the scopes that no node has left anything in. Each call
 // takes the next page of the closed scopes.
-func (c *Chores) CollectReports(ctx context.Context) error {
-	closed, _, err := c.reported.next(ctx)
+func (c *Maintenance) CollectReports(ctx context.Context) error {
+	closed, _, err := c.reported.nextPage(ctx)
 	if err != nil {
 		return err
 	}
@@ -34,40 +34,42 @@ func (c *Chores) CollectReports(ctx context.Context) error {
 	if len(closed) == 0 {
 		return nil
 	}
-	first := firstCut(closed)
+	first := earliestDataLoss(closed)
 	all, err := c.core.Reporters(ctx, first)
 	if err != nil {
 		return err
 	}
-	ask := c.toAsk(all, closed)
+	targets := c.listNodesToQuery(all, closed)
 	asked := c.cfg.Engine.StoreNow()
-	reports, _ := c.cfg.Connections.Inspect(ctx, ask, connections.Question{Effects: true, Left: true, Limit: input.MaxEffects})
+	reports, _ := c.cfg.Connections.Inspect(ctx, targets, connections.Question{Effects: true, Left: true, Limit: input.MaxEffects})
 	for _, r := range reports {
-		if err := c.takeReport(ctx, r, asked); err != nil {
+		if err := c.storeNodeReport(ctx, r, asked); err != nil {
 			c.cfg.Log.Warn("store what a node has left", zap.String("node", r.Node), zap.Error(err))
 		}
 	}
 	return c.reopenSettled(ctx, closed, first)
 }
 
-// firstCut returns when the first of these scopes was closed by a cut of the history.
-func firstCut(closed []lease.Record) time.Time {
+// earliestDataLoss returns when the first of these scopes was closed by a data loss.
+func earliestDataLoss(closed []lease.Record) time.Time {
 	return slices.MinFunc(closed, func(a, b lease.Record) int { return a.ForgottenAt.Compare(b.ForgottenAt) }).ForgottenAt
 }
 
-// cutOfTenant stands for the scopes that wait for the same nodes. One cut closes many scopes.
-type cutOfTenant struct {
+// tenantDataLoss stands for the scopes that wait for the same nodes. One data loss closes many scopes.
+type tenantDataLoss struct {
 	tenant string
 	at     time.Time
 }
 
-func cutOf(r lease.Record) cutOfTenant { return cutOfTenant{r.Scope.Tenant(), r.ForgottenAt} }
+func dataLossOf(r lease.Record) tenantDataLoss {
+	return tenantDataLoss{r.Scope.Tenant(), r.ForgottenAt}
+}
 
-// toAsk lists the nodes of this replica that must still report on one of the scopes.
-func (c *Chores) toAsk(all []coordinator.Reporter, closed []lease.Record) []connections.Node {
+// listNodesToQuery lists the nodes of this replica that must still report on one of the scopes.
+func (c *Maintenance) listNodesToQuery(all []coordinator.Reporter, closed []lease.Record) []connections.Node {
 	var out []connections.Node
 	seen := map[string]bool{}
-	last := byTenant(closed)
+	last := lastClosedByTenant(closed)
 	for _, tenant := range slices.Sorted(maps.Keys(last)) {
 		for _, w := range coordinator.AwaitedReporters(all, last[tenant], c.core.LongestLostLease()) {
 			who := connections.Node{Name: w.Node, Tenants: w.Tenants}
@@ -80,9 +82,9 @@ func (c *Chores) toAsk(all []coordinator.Reporter, closed []lease.Record) []conn
 	return out
 }
 
-// byTenant keeps, of each tenant, the scope that was closed last: a node that has reported on it has
+// lastClosedByTenant keeps, of each tenant, the scope that was closed last: a node that has reported on it has
 // reported on the others.
-func byTenant(closed []lease.Record) map[string]lease.Record {
+func lastClosedByTenant(closed []lease.Record) map[string]lease.Record {
 	out := map[string]lease.Record{}
 	for _, r := range closed {
 		if have, ok := out[r.Scope.Tenant()]; !ok || have.ForgottenAt.Before(r.ForgottenAt) {
@@ -92,9 +94,9 @@ func byTenant(closed []lease.Record) map[string]lease.Record {
 	return out
 }
 
-// takeReport stores what one node has left. Only a complete report is final, and none during a
-// time pause: a holder that the store has forgotten may still act.
-func (c *Chores) takeReport(ctx context.Context, r connections.Report, asked time.Time) error {
+// storeNodeReport stores what one node has left. Only a complete report is final, and none during a
+// expiry pause: a holder that the store has lost may still act.
+func (c *Maintenance) storeNodeReport(ctx context.Context, r connections.Report, asked time.Time) error {
 	left := map[string][]effect.Effect{}
 	for _, e := range r.Effects {
 		if access.NodeOf(r.Tenants, e.Scope.Tenant()) {
@@ -103,7 +105,7 @@ func (c *Chores) takeReport(ctx context.Context, r connections.Report, asked tim
 	}
 	var errs []error
 	for _, id := range slices.Sorted(maps.Keys(left)) {
-		errs = append(errs, c.restoreLease(ctx, r.Node, left[id]))
+		errs = append(errs, c.restoreLostLease(ctx, r.Node, left[id]))
 	}
 	if err := errors.Join(errs...); err != nil || !r.Complete || c.cfg.Engine.History().Pause > 0 {
 		return err
@@ -111,8 +113,8 @@ func (c *Chores) takeReport(ctx context.Context, r connections.Report, asked tim
 	return c.cfg.Store.NodeReported(ctx, r.Node, r.Tenants, asked)
 }
 
-// restoreLease writes down the lease of these effects, unless the store has it.
-func (c *Chores) restoreLease(ctx context.Context, node string, left []effect.Effect) error {
+// restoreLostLease stores the lease of these effects, unless the store has it.
+func (c *Maintenance) restoreLostLease(ctx context.Context, node string, left []effect.Effect) error {
 	if err := input.CheckEffects(left); err != nil {
 		return err
 	}
@@ -136,7 +138,7 @@ func (c *Chores) restoreLease(ctx context.Context, node string, left []effect.Ef
 }
 
 // reopenSettled opens the scopes that nothing keeps closed any more.
-func (c *Chores) reopenSettled(ctx context.Context, closed []lease.Record, since time.Time) error {
+func (c *Maintenance) reopenSettled(ctx context.Context, closed []lease.Record, since time.Time) error {
 	all, err := c.core.Reporters(ctx, since)
 	if err != nil {
 		return err
@@ -150,9 +152,9 @@ func (c *Chores) reopenSettled(ctx context.Context, closed []lease.Record, since
 		owed[l.Scope] = true
 	}
 	var settled []lease.Record
-	complete := map[cutOfTenant]bool{}
+	complete := map[tenantDataLoss]bool{}
 	for _, r := range closed {
-		of := cutOf(r)
+		of := dataLossOf(r)
 		if _, known := complete[of]; !known {
 			complete[of] = coordinator.AllReported(all, r, c.core.LongestLostLease())
 		}
@@ -160,11 +162,11 @@ func (c *Chores) reopenSettled(ctx context.Context, closed []lease.Record, since
 			settled = append(settled, r)
 		}
 	}
-	return c.reopen(ctx, settled)
+	return c.reopenAndServe(ctx, settled)
 }
 
-// reopen opens scopes, and serves their queues. It returns the first error.
-func (c *Chores) reopen(ctx context.Context, settled []lease.Record) (err error) {
+// reopenAndServe opens scopes, and serves their queues. It returns the first error.
+func (c *Maintenance) reopenAndServe(ctx context.Context, settled []lease.Record) (err error) {
 	commands := make([]decide.Command, len(settled))
 	for i, r := range settled {
 		commands[i].Action = decide.ReopenAfterCut(r)

@@ -12,8 +12,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 )
 
-// Tidier is what the sweeper calls.
-type Tidier interface {
+// Maintainer is what the sweeper calls.
+type Maintainer interface {
 	Sweep(ctx context.Context) error
 	Prune(ctx context.Context) error
 	CollectReports(ctx context.Context) error
@@ -24,7 +24,7 @@ const collectEvery = 5
 
 // Config of a Sweeper.
 type Config struct {
-	Tidier     Tidier
+	Maintainer Maintainer
 	Clock      clock.Clock
 	Every      time.Duration
 	PruneEvery time.Duration
@@ -41,7 +41,7 @@ type Sweeper struct {
 	pruned boottime.Instant
 }
 
-// New makes a sweeper; Run works.
+// New returns a Sweeper. It does nothing until Run or Tick is called.
 func New(cfg Config) *Sweeper {
 	s := &Sweeper{cfg: cfg, pruned: cfg.Clock.Boot(), rounds: promauto.With(cfg.Metrics).NewCounterVec(prometheus.CounterOpts{
 		Name: "forgeyard_sweeps_total", Help: "Rounds of the sweeper, by result.",
@@ -69,17 +69,17 @@ func (s *Sweeper) Run(ctx context.Context) {
 
 // Tick runs one sweep, and the rarer rounds that are due. Call it instead of Run, one at a time.
 func (s *Sweeper) Tick(ctx context.Context) {
-	s.round(ctx, "sweep", s.cfg.Tidier.Sweep)
+	s.runRound(ctx, "sweep", s.cfg.Maintainer.Sweep)
 	if s.ticks++; s.ticks%collectEvery == 0 {
-		s.round(ctx, "collect-reports", s.cfg.Tidier.CollectReports)
+		s.runRound(ctx, "collect-reports", s.cfg.Maintainer.CollectReports)
 	}
 	if at := s.cfg.Clock.Boot(); at.Sub(s.pruned) >= s.cfg.PruneEvery {
 		s.pruned = at
-		s.round(ctx, "prune", s.cfg.Tidier.Prune)
+		s.runRound(ctx, "prune", s.cfg.Maintainer.Prune)
 	}
 }
 
-func (s *Sweeper) round(ctx context.Context, what string, do func(context.Context) error) {
+func (s *Sweeper) runRound(ctx context.Context, what string, do func(context.Context) error) {
 	if s.cfg.Timeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, s.cfg.Timeout)

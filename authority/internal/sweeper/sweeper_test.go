@@ -14,31 +14,31 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock/clocktest"
 )
 
-// tidier tells each call and answers as it is told.
-type tidier struct {
+// fakeMaintainer tells each call and answers as it is told.
+type fakeMaintainer struct {
 	sweeps, prunes chan struct{}
 	answer         chan error
 }
 
-func (t tidier) Sweep(context.Context) error {
+func (t fakeMaintainer) Sweep(context.Context) error {
 	t.sweeps <- struct{}{}
 	return <-t.answer
 }
 
-func (t tidier) Prune(context.Context) error {
+func (t fakeMaintainer) Prune(context.Context) error {
 	t.prunes <- struct{}{}
 	return nil
 }
 
-func (t tidier) CollectReports(context.Context) error { return nil }
+func (t fakeMaintainer) CollectReports(context.Context) error { return nil }
 
 func TestSweeperGoesOnAfterAnError(t *testing.T) {
 	t.Parallel()
 	clk := clocktest.New(time.Now())
 	reg := prometheus.NewRegistry()
-	does := tidier{sweeps: make(chan struct{}), prunes: make(chan struct{}), answer: make(chan error, 1)}
+	does := fakeMaintainer{sweeps: make(chan struct{}), prunes: make(chan struct{}), answer: make(chan error, 1)}
 	s := sweeper.New(sweeper.Config{
-		Tidier: does, Clock: clk, Every: time.Second, PruneEvery: 3 * time.Second, Timeout: time.Minute, Log: zap.NewNop(), Metrics: reg,
+		Maintainer: does, Clock: clk, Every: time.Second, PruneEvery: 3 * time.Second, Timeout: time.Minute, Log: zap.NewNop(), Metrics: reg,
 	})
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
@@ -68,8 +68,8 @@ func TestSweeperGoesOnAfterAnError(t *testing.T) {
 func TestALongSweepIsFollowedByTheNextOneSoon(t *testing.T) {
 	t.Parallel()
 	clk := clocktest.New(time.Now())
-	does := tidier{sweeps: make(chan struct{}), answer: make(chan error)}
-	s := sweeper.New(sweeper.Config{Tidier: does, Clock: clk, Every: time.Second, PruneEvery: time.Hour, Log: zap.NewNop(), Metrics: prometheus.NewRegistry()})
+	does := fakeMaintainer{sweeps: make(chan struct{}), answer: make(chan error)}
+	s := sweeper.New(sweeper.Config{Maintainer: does, Clock: clk, Every: time.Second, PruneEvery: time.Hour, Log: zap.NewNop(), Metrics: prometheus.NewRegistry()})
 	go s.Run(t.Context())
 	for _, rest := range []time.Duration{time.Second, time.Second / 10} {
 		clk.WaitForTimers(1)

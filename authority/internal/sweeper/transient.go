@@ -14,21 +14,21 @@ import (
 )
 
 // keepTransient is how long the node of one job is kept after its last visit, and its session after it
-// has expired. lookForSilentJobs is the time between two searches for such sessions.
+// has expired. silentJobCheckInterval is the time between two searches for such sessions.
 const (
-	keepTransient     = time.Hour
-	lookForSilentJobs = 10 * time.Minute
+	keepTransient          = time.Hour
+	silentJobCheckInterval = 10 * time.Minute
 )
 
 // keepAwaited replaces keepTransient while no such node may be deleted.
 const keepAwaited = 10 * 365 * 24 * time.Hour
 
-// awaitsJob reports whether a scope waits for the report of a job's node after a cut of the history.
-// Only a person may give that report up, by removing the node. So the node and its session must stay.
-func (c *Chores) awaitsJob(ctx context.Context) (bool, error) {
+// isJobReportAwaited reports whether a scope waits for the report of a job's node after a data loss.
+// Only an operator may give that report up, by removing the node. So the node and its session must stay.
+func (c *Maintenance) isJobReportAwaited(ctx context.Context) (bool, error) {
 	var closed []lease.Record
-	for walk, last := (closedWalk{store: c.cfg.Store, size: sweepLimit}), false; !last; {
-		page, end, err := walk.next(ctx)
+	for walk, last := (closedScopePager{store: c.cfg.Store, size: sweepLimit}), false; !last; {
+		page, end, err := walk.nextPage(ctx)
 		if err != nil {
 			return false, err
 		}
@@ -37,43 +37,43 @@ func (c *Chores) awaitsJob(ctx context.Context) (bool, error) {
 	if len(closed) == 0 {
 		return false, nil
 	}
-	all, err := c.core.Reporters(ctx, firstCut(closed))
+	all, err := c.core.Reporters(ctx, earliestDataLoss(closed))
 	if err != nil {
 		return false, err
 	}
-	checked := map[cutOfTenant]bool{}
+	checked := map[tenantDataLoss]bool{}
 	return slices.ContainsFunc(closed, func(r lease.Record) bool {
-		if checked[cutOf(r)] {
+		if checked[dataLossOf(r)] {
 			return false
 		}
-		checked[cutOf(r)] = true
+		checked[dataLossOf(r)] = true
 		return slices.ContainsFunc(coordinator.AwaitedReporters(all, r, c.core.LongestLostLease()), func(w coordinator.Reporter) bool { return w.Transient })
 	}), nil
 }
 
-// endSilentJobs ends the sessions that killed sidecars of one job have left open. No process resumes
+// endSilentJobSessions ends the sessions that killed sidecars of one job have left open. No process resumes
 // them, and their nodes cannot be deleted before. A node that does come back registers again.
-func (c *Chores) endSilentJobs(ctx context.Context) error {
+func (c *Maintenance) endSilentJobSessions(ctx context.Context) error {
 	if c.cfg.Clock.Boot().Before(c.nextSilentJobs) || c.cfg.Engine.History().Pause != 0 {
 		return nil
 	}
-	silent, err := c.silentJobs(ctx)
+	silent, err := c.listSilentJobSessions(ctx)
 	if err != nil {
 		return err
 	}
 	for _, s := range silent {
 		const why = "the sidecar of one job has not renewed it for an hour"
 		if _, err := c.core.EndSession(ctx, lease.RevokeRequest{Node: s.Node, Tenants: s.Tenants, Actor: lease.Authority, Reason: why}); err != nil {
-			return fmt.Errorf("node %s: %w", s.Node, err) // the next round goes on
+			return fmt.Errorf("node %s: %w", s.Node, err) // the next round continues
 		}
 		c.cfg.Log.Info("session of a job ended", zap.String("node", s.Node), zap.String("reason", why))
 	}
-	c.nextSilentJobs = c.cfg.Clock.Boot().Add(lookForSilentJobs)
+	c.nextSilentJobs = c.cfg.Clock.Boot().Add(silentJobCheckInterval)
 	return nil
 }
 
-// silentJobs lists the open sessions of transient nodes that expired keepTransient ago.
-func (c *Chores) silentJobs(ctx context.Context) ([]lease.Session, error) {
+// listSilentJobSessions lists the open sessions of transient nodes that expired keepTransient ago.
+func (c *Maintenance) listSilentJobSessions(ctx context.Context) ([]lease.Session, error) {
 	open, err := c.cfg.Store.Sessions(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("list sessions: %w", err)

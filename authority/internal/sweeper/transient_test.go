@@ -23,14 +23,14 @@ type fleet struct {
 	t      *testing.T
 	clock  *clocktest.Manual
 	store  store.Store
-	chores *sweeper.Chores
+	chores *sweeper.Maintenance
 }
 
 func newFleet(t *testing.T) *fleet {
 	c := clocktest.New(time.Now())
 	s := inmemory.NewDatabase(inmemory.DatabaseConfig{Now: c.Now}).Open(memory.Options{})
 	r := replicatest.Start(t, replicatest.Config{Store: s, Clock: c})
-	return &fleet{Replica: r, t: t, clock: c, store: s, chores: sweeper.NewChores(r.Core)}
+	return &fleet{Replica: r, t: t, clock: c, store: s, chores: sweeper.NewMaintenance(r.Core)}
 }
 
 func (f *fleet) join(name string, oneJob bool) replicatest.Node {

@@ -20,38 +20,37 @@ import (
 // sweepLimit bounds the scopes of one sweep; the next one takes the rest.
 const sweepLimit = 4096
 
-// Chores is the work of one replica that no request asks for. It implements Tidier. Call one
-// method at a time.
-type Chores struct {
+// Maintenance is the background work of one replica. It implements Maintainer. Call one method at a
+// time.
+type Maintenance struct {
 	core *coordinator.Core
 	cfg  coordinator.Config
 
-	watched, reported closedWalk               // of Sweep, and of CollectReports
+	watched, reported closedScopePager         // of Sweep, and of CollectReports
 	counted           map[lease.ScopeState]int // in the pages of watched so far
-	nextSilentJobs    boottime.Instant         // when endSilentJobs looks again
+	nextSilentJobs    boottime.Instant         // when endSilentJobSessions checks again
 
 	blocked     prometheus.Gauge
 	quarantined prometheus.Gauge
 }
 
-// NewChores returns the chores of the replica of core. It starts nothing.
-func NewChores(core *coordinator.Core) *Chores {
+// NewMaintenance returns the maintenance of the replica of core. It starts nothing.
+func NewMaintenance(core *coordinator.Core) *Maintenance {
 	cfg := core.Config()
 	gauge := func(name, help string) prometheus.Gauge {
 		return promauto.With(cfg.Metrics).NewGauge(prometheus.GaugeOpts{Name: name, Help: help})
 	}
-	return &Chores{
+	return &Maintenance{
 		core: core, cfg: cfg, counted: map[lease.ScopeState]int{},
-		watched: closedWalk{store: cfg.Store, size: sweepLimit}, reported: closedWalk{store: cfg.Store, size: coordinator.MaxRows},
+		watched: closedScopePager{store: cfg.Store, size: sweepLimit}, reported: closedScopePager{store: cfg.Store, size: coordinator.MaxRows},
 		blocked:     gauge("concurrency_scopes_blocked", "Scopes that wait for reconciliation."),
 		quarantined: gauge("concurrency_scopes_quarantined", "Scopes with contradicting records or a failed reset hook. Above 0 a person must check them."),
 	}
 }
 
-// Sweep ends what is over although nobody asked for it, and keeps this
-// process's incarnation alive. It decides nothing that the rules would not
-// decide for anybody who asks (FC-08).
-func (c *Chores) Sweep(ctx context.Context) error {
+// Sweep ends what has expired although no request touches it, and keeps this process's incarnation
+// alive. It decides nothing that the rules would not decide for a request (FC-08).
+func (c *Maintenance) Sweep(ctx context.Context) error {
 	if err := c.cfg.Engine.Renew(ctx); err != nil {
 		return err
 	}
@@ -60,17 +59,17 @@ func (c *Chores) Sweep(ctx context.Context) error {
 		return fmt.Errorf("list due scopes: %w", err)
 	}
 	c.core.SettleAll(ctx, due)
-	return errors.Join(c.dropRefused(ctx), c.watchClosed(ctx), c.breakRings(ctx))
+	return errors.Join(c.disconnectRefusedNodes(ctx), c.scanClosedScopes(ctx), c.breakDeadlock(ctx))
 }
 
 // Prune deletes rows that were kept long enough, a bounded number at a time, and
-// ends the freezes that are over. It deletes nothing during a time pause, when the store's
+// ends the freezes that have expired. It deletes nothing during an expiry pause, when the store's
 // clock may be wrong.
-func (c *Chores) Prune(ctx context.Context) error {
+func (c *Maintenance) Prune(ctx context.Context) error {
 	if c.cfg.Engine.History().Pause != 0 {
-		return c.settleFreezes(ctx)
+		return c.endExpiredFreezes(ctx)
 	}
-	awaited, err := c.awaitsJob(ctx)
+	awaited, err := c.isJobReportAwaited(ctx)
 	if err != nil {
 		return err
 	}
@@ -82,15 +81,15 @@ func (c *Chores) Prune(ctx context.Context) error {
 	if err := c.cfg.Store.Prune(ctx, keep, sweepLimit); err != nil {
 		return fmt.Errorf("prune: %w", err)
 	}
-	if err = c.settleFreezes(ctx); awaited {
+	if err = c.endExpiredFreezes(ctx); awaited {
 		return err
 	}
-	return errors.Join(err, c.endSilentJobs(ctx))
+	return errors.Join(err, c.endSilentJobSessions(ctx))
 }
 
-// dropRefused closes the connections of nodes that were refused, by a decision
+// disconnectRefusedNodes closes the connections of nodes that were refused, by a decision
 // on whichever replica.
-func (c *Chores) dropRefused(ctx context.Context) error {
+func (c *Maintenance) disconnectRefusedNodes(ctx context.Context) error {
 	refused, err := c.cfg.Store.Refused(ctx)
 	if err != nil {
 		return fmt.Errorf("list refused nodes: %w", err)
@@ -101,9 +100,9 @@ func (c *Chores) dropRefused(ctx context.Context) error {
 	return nil
 }
 
-// settleFreezes ends the freezes whose time is over: until then every grant of
-// their tenant looks at them.
-func (c *Chores) settleFreezes(ctx context.Context) error {
+// endExpiredFreezes stores the end of expired freezes. Until then every grant of their tenant loads
+// them.
+func (c *Maintenance) endExpiredFreezes(ctx context.Context) error {
 	alive, err := c.cfg.Store.Promises(ctx, store.PromiseFilter{Kind: reservation.Freeze})
 	if err != nil {
 		return fmt.Errorf("list freezes: %w", err)

@@ -1,0 +1,36 @@
+package sweeper
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
+)
+
+// breakDeadlock rejects the youngest request of a deadlock cycle. A new request that would deadlock
+// is rejected at once. This finds two that closed a cycle at the same moment, on two replicas
+// (DESIGN 3, Request 5).
+func (c *Maintenance) breakDeadlock(ctx context.Context) error {
+	waiting, lineageLeases, err := c.cfg.Store.Ring(ctx)
+	if err != nil {
+		return fmt.Errorf("look for rings of waiters: %w", err)
+	}
+	cycle := waitqueue.Ring(waiting, lineageLeases, func(s scope.Scope) int { return c.cfg.Policies.Find(s).Policy.Slots() }, "")
+	if len(cycle) == 0 {
+		return nil
+	}
+	youngest := slices.MaxFunc(slices.DeleteFunc(waiting, func(w waitqueue.Waiter) bool { return !w.In(cycle) }),
+		func(a, b waitqueue.Waiter) int { return a.EnqueuedAt.Compare(b.EnqueuedAt) })
+	detail := "each of these waits for the next: " + strings.Join(append(cycle, cycle[0]), " -> ")
+	c.cfg.Log.Warn("deadlock between waiters: the youngest request is refused", zap.String("request", youngest.ID),
+		zap.String("node", youngest.Node), zap.Strings("ring", cycle))
+	_, err = c.cfg.Engine.Do(ctx, decide.Command{Action: decide.Refuse(youngest, lease.Deadlock, detail)})
+	return err
+}
