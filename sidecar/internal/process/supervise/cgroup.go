@@ -27,11 +27,11 @@ const (
 // newCgroup creates a cgroup below that of this process. The error says why this is not possible: no
 // version 2, a kernel before 5.14, a group of another user, or a read-only file system.
 func newCgroup() (*cgroup, error) {
-	parent, err := ownCgroup()
+	parent, err := ownCgroupDir()
 	if err != nil {
 		return nil, fmt.Errorf("make cgroup: %w", err)
 	}
-	endAbandoned(parent)
+	killAbandonedCgroups(parent)
 	for range cgroupTries {
 		var c *cgroup
 		if c, err = newCgroupIn(parent); err == nil {
@@ -50,7 +50,7 @@ func newCgroupIn(parent string) (*cgroup, error) {
 	if err != nil { // another run took it for an abandoned one
 		return nil, errors.Join(err, os.Remove(dir))
 	}
-	for _, needed := range []string{c.file("cgroup.kill"), filepath.Join(parent, "cgroup.procs")} {
+	for _, needed := range []string{c.filePath("cgroup.kill"), filepath.Join(parent, "cgroup.procs")} {
 		if err := unix.Access(needed, unix.W_OK); err != nil {
 			c.remove()
 			return nil, &fs.PathError{Op: "write", Path: needed, Err: err}
@@ -76,8 +76,8 @@ func openCgroup(dir string, how int) (*cgroup, error) {
 	return &cgroup{dir: dir, locked: f}, nil
 }
 
-// endAbandoned ends what runs left behind whose supervisors were all killed.
-func endAbandoned(parent string) {
+// killAbandonedCgroups ends what runs left behind whose supervisors were all killed.
+func killAbandonedCgroups(parent string) {
 	dirs, _ := filepath.Glob(filepath.Join(parent, cgroupPattern)) // the pattern is well formed
 	for _, dir := range dirs {
 		if c, err := openCgroup(dir, unix.LOCK_EX|unix.LOCK_NB); err == nil {
@@ -87,8 +87,8 @@ func endAbandoned(parent string) {
 	}
 }
 
-// ownCgroup is the directory of the group that this process is in.
-func ownCgroup() (string, error) {
+// ownCgroupDir is the directory of the group that this process is in.
+func ownCgroupDir() (string, error) {
 	mounts, err := os.ReadFile("/proc/self/mountinfo")
 	if err != nil {
 		return "", err
@@ -97,15 +97,15 @@ func ownCgroup() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return cgroupDir(string(mounts), string(groups))
+	return findCgroupDir(string(mounts), string(groups))
 }
 
 // errNoCgroup says that version 2 is not there, or not for this process.
 var errNoCgroup = errors.New("no mounted cgroup2 file system contains the cgroup of this process")
 
-// cgroupDir finds a process' group of version 2 from its mounts and groups, as
+// findCgroupDir finds a process' group of version 2 from its mounts and groups, as
 // /proc shows them. In the hybrid layout it is beside those of version 1.
-func cgroupDir(mounts, groups string) (string, error) {
+func findCgroupDir(mounts, groups string) (string, error) {
 	for group := range strings.Lines(groups) {
 		path, ok := strings.CutPrefix(strings.TrimSuffix(group, "\n"), "0::")
 		if !ok || strings.HasPrefix(path, "/..") { // above what this process may see
@@ -125,25 +125,24 @@ func cgroupDir(mounts, groups string) (string, error) {
 	return "", errNoCgroup
 }
 
-func (c *cgroup) file(name string) string { return filepath.Join(c.dir, name) }
+func (c *cgroup) filePath(name string) string { return filepath.Join(c.dir, name) }
 
-// write sets a file of the group. A group that is gone has nothing left to be
-// told.
-func (c *cgroup) write(name, value string) {
-	_ = os.WriteFile(c.file(name), []byte(value), 0)
+// writeControlFile ignores errors, because the group may be gone.
+func (c *cgroup) writeControlFile(name, value string) {
+	_ = os.WriteFile(c.filePath(name), []byte(value), 0)
 }
 
 // kill ends every process in the group and below, frozen ones and those of
 // other users too, and lets none fork away.
-func (c *cgroup) kill() { c.write("cgroup.kill", "1") }
+func (c *cgroup) kill() { c.writeControlFile("cgroup.kill", "1") }
 
-func (c *cgroup) freeze() { c.write("cgroup.freeze", "1") }
+func (c *cgroup) freeze() { c.writeControlFile("cgroup.freeze", "1") }
 
-func (c *cgroup) thaw() { c.write("cgroup.freeze", "0") }
+func (c *cgroup) thaw() { c.writeControlFile("cgroup.freeze", "0") }
 
 // awaitEmpty returns when no process is left in the group and below.
 func (c *cgroup) awaitEmpty() {
-	events, err := os.Open(c.file("cgroup.events"))
+	events, err := os.Open(c.filePath("cgroup.events"))
 	if err != nil {
 		return // it is gone
 	}
@@ -154,12 +153,11 @@ func (c *cgroup) awaitEmpty() {
 		if n == 0 && err != nil || strings.Contains(string(text[:n]), "populated 0") {
 			return
 		}
-		_, _ = unix.Poll([]unix.PollFd{{Fd: int32(events.Fd()), Events: unix.POLLPRI}}, -1) // it changed, or a signal came: look again
+		_, _ = unix.Poll([]unix.PollFd{{Fd: int32(events.Fd()), Events: unix.POLLPRI}}, -1) // it changed, or a signal came: check again
 	}
 }
 
-// remove takes the group away with those that the command made in it, and lets
-// go of the lock.
+// remove deletes the group and those that the command made in it, and releases the lock.
 func (c *cgroup) remove() {
 	removeCgroups(c.dir)
 	c.locked.Close()

@@ -26,7 +26,7 @@ func TestCgroupDirIsFoundInEveryLayout(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			dir, err := cgroupDir(c.mounts, c.groups)
+			dir, err := findCgroupDir(c.mounts, c.groups)
 			require.Equal(t, c.dir, dir)
 			if c.dir == "" {
 				require.ErrorIs(t, err, errNoCgroup)

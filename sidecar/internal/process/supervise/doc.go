@@ -31,7 +31,7 @@
 //     with a cgroup, also when both die at once. Keep stays open until then.
 //   - With a cgroup, the next Start ends processes that are left after kill -9 of all three.
 //
-// Not promised: that without a cgroup descendants end when both supervisors are killed by
+// Not guaranteed: that without a cgroup descendants end when both supervisors are killed by
 // kill -9 at once. The proxy refuses their requests (DESIGN 6.9). Nor that processes end which
 // a daemon of the machine starts for the command: docker, systemd-run, at.
 package supervise

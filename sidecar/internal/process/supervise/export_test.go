@@ -3,7 +3,7 @@ package supervise
 import "os"
 
 // OwnCgroup is the directory of this process' cgroup.
-func OwnCgroup() (string, error) { return ownCgroup() }
+func OwnCgroup() (string, error) { return ownCgroupDir() }
 
 // InnerAfter is Inner after signals that came before it could start the command.
 func InnerAfter(outer int, s Spec, early ...os.Signal) (int, error) {
@@ -11,5 +11,5 @@ func InnerAfter(outer int, s Spec, early ...os.Signal) (int, error) {
 	for _, one := range early {
 		signals <- one
 	}
-	return inner(outer, s, signals)
+	return runInner(outer, s, signals)
 }

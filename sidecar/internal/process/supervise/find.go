@@ -18,7 +18,7 @@ const defaultPath = "/bin:/usr/bin"
 // exec.LookPath, it accepts relative and empty entries of PATH, and works without PATH.
 func Find(name string) (string, error) {
 	if strings.Contains(name, "/") {
-		return name, startable(name)
+		return name, checkExecutable(name)
 	}
 	list, set := os.LookupEnv("PATH")
 	if !set {
@@ -33,7 +33,7 @@ func Find(name string) (string, error) {
 		if info, err := os.Stat(path); err != nil || info.IsDir() {
 			continue
 		}
-		err := startable(path)
+		err := checkExecutable(path)
 		if err == nil {
 			return path, nil
 		}
@@ -42,8 +42,8 @@ func Find(name string) (string, error) {
 	return "", why
 }
 
-// startable says why the kernel would not start a file.
-func startable(path string) error {
+// checkExecutable says why the kernel would not start a file.
+func checkExecutable(path string) error {
 	info, err := os.Stat(path)
 	if failed, ok := errors.AsType[*fs.PathError](err); ok {
 		return failed.Err
@@ -54,7 +54,7 @@ func startable(path string) error {
 	case !info.Mode().IsRegular() || errors.Is(unix.Faccessat(unix.AT_FDCWD, path, unix.X_OK, unix.AT_EACCESS), unix.EACCES):
 		return errors.New("permission denied: the file is not executable")
 	}
-	if program := interpreter(path); program != "" {
+	if program := readShebangInterpreter(path); program != "" {
 		if _, err := os.Stat(program); errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("its first line names the interpreter %q, which does not exist", program)
 		}
@@ -62,9 +62,9 @@ func startable(path string) error {
 	return nil
 }
 
-// interpreter returns the program that a script names after "#!". The kernel reads 256 bytes, and
+// readShebangInterpreter returns the program that a script names after "#!". The kernel reads 256 bytes, and
 // takes a carriage return as a part of the name (execve(2)).
-func interpreter(path string) string {
+func readShebangInterpreter(path string) string {
 	f, err := os.Open(path)
 	if err != nil {
 		return "" // a program need not be readable

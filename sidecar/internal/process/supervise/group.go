@@ -29,8 +29,8 @@ type Spec struct {
 	SameGroup bool
 	// Terminal lends the terminal of this process to the command, and keeps it from stopping either.
 	Terminal bool
-	// Inner says that the command is an Inner supervisor: it hears TERM when
-	// this process dies, and is awake while what it runs is frozen.
+	// Inner says that the command is an Inner supervisor: it gets TERM when this process dies, and
+	// keeps running while its command is frozen.
 	Inner bool
 	// Watcher is a program with arguments that make it call Watch; a directory is
 	// added to them. It is found as the command is. With it the command runs in a
@@ -48,7 +48,7 @@ type Group struct {
 	reaped     chan struct{}
 	done       chan struct{}
 	background chan struct{}
-	told       map[int]string // the programs that Terminate has reached, by pid
+	terminated map[int]string // the programs that Terminate has reached, by pid
 
 	mu       sync.Mutex
 	watcher  int   // pid of the process that watches over the cgroup
@@ -79,22 +79,22 @@ func Start(s Spec) (*Group, error) {
 		return nil, fmt.Errorf("become reaper: %w", err)
 	}
 	g := &Group{inner: s.Inner, reaped: make(chan struct{}, 1), done: make(chan struct{}), exited: make(chan struct{})}
-	g.earlier = earlierChildren()
+	g.earlier = listExistingChildren()
 	g.terminal, g.background = openTerminal(s), make(chan struct{}, 1)
 	started := make(chan error, 1)
-	go g.run(path, s, started)
+	go g.startAndReap(path, s, started)
 	if err := <-started; err != nil {
 		return nil, fmt.Errorf("start %s: %w", s.Args[0], err)
 	}
 	return g, nil
 }
 
-// run starts the command and reaps until nothing is left. It keeps its thread:
+// startAndReap starts the command and reaps until nothing is left. It keeps its thread:
 // the kernel's death signal fires when the thread that forked ends.
-func (g *Group) run(path string, s Spec, started chan<- error) {
+func (g *Group) startAndReap(path string, s Spec, started chan<- error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	attr := &syscall.ProcAttr{Env: s.Env, Sys: g.attributes(s)}
+	attr := &syscall.ProcAttr{Env: s.Env, Sys: g.buildSysProcAttr(s)}
 	for _, f := range s.Files {
 		attr.Files = append(attr.Files, f.Fd())
 	}
@@ -108,21 +108,21 @@ func (g *Group) run(path string, s Spec, started chan<- error) {
 		g.pid, err = syscall.ForkExec(path, s.Args, attr)
 	}
 	if err != nil { // also when the group cannot be entered: threaded, or no clone3 here
-		g.leaveCgroup(err)
+		g.continueWithoutCgroup(err)
 		attr.Sys.UseCgroupFD = false
 		g.pid, err = syscall.ForkExec(path, s.Args, attr)
 	}
 	g.group = cmp.Or(g.group, g.pid)
 	if s.Terminal && err == nil {
-		g.followTerminal()
+		g.handleTerminalSignals()
 	}
 	started <- err
 	if err == nil {
-		g.reap()
+		g.reapAll()
 	}
 }
 
-func (g *Group) attributes(s Spec) *syscall.SysProcAttr {
+func (g *Group) buildSysProcAttr(s Spec) *syscall.SysProcAttr {
 	attr := &syscall.SysProcAttr{Setpgid: !s.SameGroup, Pdeathsig: syscall.SIGKILL}
 	if s.Inner {
 		attr.Pdeathsig = syscall.SIGTERM
@@ -135,7 +135,7 @@ func (g *Group) attributes(s Spec) *syscall.SysProcAttr {
 	return attr
 }
 
-func (g *Group) reap() {
+func (g *Group) reapAll() {
 	defer close(g.done)
 	for g.reapOne() {
 	}
@@ -153,33 +153,33 @@ func (g *Group) reapOne() bool {
 	case err != nil:
 		return errors.Is(err, unix.EINTR) // else ECHILD
 	case status.Stopped():
-		g.stopped(pid, status.StopSignal())
+		g.handleChildStop(pid, status.StopSignal())
 		return true
 	}
-	g.ended(pid, status)
+	g.handleChildExit(pid, status)
 	select {
 	case g.reaped <- struct{}{}:
 	default:
 	}
-	return !g.onlyEarlier()
+	return !g.hasOnlyEarlierChildren()
 }
 
-// onlyEarlier reports whether all children are from before the command. The answer is exact: each process
-// of the command is below a child, which stays in /proc until the caller reaps it.
-func (g *Group) onlyEarlier() bool {
+// hasOnlyEarlierChildren reports whether all children are from before the command. The result is
+// exact: each process of the command is below a child, which stays in /proc until the caller reaps it.
+func (g *Group) hasOnlyEarlierChildren() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	select {
 	case <-g.exited:
-		return len(g.earlier) > 0 && g.watcher == 0 && len(g.leftLocked()) == 0
+		return len(g.earlier) > 0 && g.watcher == 0 && len(g.remainingPIDsLocked()) == 0
 	default:
 		return false
 	}
 }
 
-// ended notes the end of a child. When the command has ended and the watcher is
+// handleChildExit notes the end of a child. When the command has ended and the watcher is
 // the last one, it has nothing left to watch over.
-func (g *Group) ended(pid int, status unix.WaitStatus) {
+func (g *Group) handleChildExit(pid int, status unix.WaitStatus) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.earlier = slices.DeleteFunc(g.earlier, func(child int) bool { return child == pid }) // its number is free again
@@ -193,15 +193,15 @@ func (g *Group) ended(pid int, status unix.WaitStatus) {
 	}
 	select {
 	case <-g.exited:
-		if g.watcher != 0 && (onlyChild(g.watcher) || len(g.leftLocked()) == 0) {
+		if g.watcher != 0 && (isOnlyChild(g.watcher) || len(g.remainingPIDsLocked()) == 0) {
 			_ = unix.Kill(g.watcher, unix.SIGKILL) // it may have ended
 		}
 	default:
 	}
 }
 
-func (g *Group) leftLocked() []int {
-	return slices.DeleteFunc(descendants(os.Getpid(), g.earlier), func(pid int) bool { return pid == g.watcher })
+func (g *Group) remainingPIDsLocked() []int {
+	return slices.DeleteFunc(listDescendants(os.Getpid(), g.earlier), func(pid int) bool { return pid == g.watcher })
 }
 
 // Exited is closed when the command itself has ended.
@@ -230,7 +230,7 @@ func (g *Group) Interrupted() bool {
 
 // Signal sends sig to every descendant.
 func (g *Group) Signal(sig syscall.Signal) {
-	for _, pid := range g.Left() {
+	for _, pid := range g.RemainingPIDs() {
 		_ = unix.Kill(pid, sig) // it may have ended in between
 	}
 }
@@ -243,7 +243,7 @@ func (g *Group) Forward(sig syscall.Signal) {
 	g.mu.Unlock()
 	_ = unix.Kill(-g.group, sig) // it may have ended
 	if sig != syscall.SIGWINCH {
-		g.wake()
+		g.resumeIfAwaitingTerminal()
 	}
 }
 
@@ -261,7 +261,7 @@ func (g *Group) Freeze() {
 	}
 	for again := true; again; {
 		again = false
-		for _, pid := range g.Left() {
+		for _, pid := range g.RemainingPIDs() {
 			if !stopped[pid] {
 				stopped[pid], again = true, true
 				_ = unix.Kill(pid, syscall.SIGSTOP) // it may have ended in between
@@ -286,11 +286,11 @@ func (g *Group) setFrozen(frozen bool) {
 	g.frozen = frozen
 }
 
-// Left lists the processes that are still there, the command too.
-func (g *Group) Left() []int {
+// RemainingPIDs lists the processes that are still there, the command too.
+func (g *Group) RemainingPIDs() []int {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.leftLocked()
+	return g.remainingPIDsLocked()
 }
 
 // Kill ends everything and returns when nothing is left. Without a cgroup it
@@ -299,8 +299,8 @@ func (g *Group) Kill() (names string) {
 	if g.cgroup != nil {
 		g.cgroup.freeze() // nothing acts or ends while the names are read
 	}
-	left := g.Left()
-	names = g.names(left)
+	left := g.RemainingPIDs()
+	names = g.formatProcessNames(left)
 	for _, pid := range left {
 		_ = unix.Kill(pid, syscall.SIGKILL) // it may have ended in between
 	}

@@ -25,12 +25,12 @@ func Inner(outer int, s Spec) (int, error) {
 	signals := make(chan os.Signal, 16)
 	signal.Notify(signals, append(Signals(), syscall.SIGTERM)...) // TERM also tells of the outer one's death
 	defer signal.Stop(signals)
-	return inner(outer, s, signals)
+	return runInner(outer, s, signals)
 }
 
-// inner is Inner with its signals. One that comes before the command has started ends the start; one
+// runInner is Inner with its signals. One that comes before the command has started ends the start; one
 // that comes during the start is handed on, because the command may have missed it.
-func inner(outer int, s Spec, signals <-chan os.Signal) (int, error) {
+func runInner(outer int, s Spec, signals <-chan os.Signal) (int, error) {
 	if os.Getppid() != outer {
 		return 0, ErrOrphaned
 	}
@@ -43,7 +43,7 @@ func inner(outer int, s Spec, signals <-chan os.Signal) (int, error) {
 		unix.CloseOnExec(int(s.Keep))
 	}
 	s.SameGroup = true
-	g, err := startAsShellsDo(s)
+	g, err := startWithShellFallback(s)
 	if err != nil {
 		return 0, err
 	}
@@ -66,9 +66,9 @@ func inner(outer int, s Spec, signals <-chan os.Signal) (int, error) {
 	}
 }
 
-// startAsShellsDo finds and starts the command. As with execvp(3), a file that is no program and does
+// startWithShellFallback finds and starts the command. As with execvp(3), a file that is no program and does
 // not begin with "#!" is a script for /bin/sh.
-func startAsShellsDo(s Spec) (g *Group, err error) {
+func startWithShellFallback(s Spec) (g *Group, err error) {
 	if s.Path, err = Find(s.Args[0]); err != nil {
 		return nil, fmt.Errorf("start %s: %w", s.Args[0], err)
 	}

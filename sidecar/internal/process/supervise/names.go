@@ -6,17 +6,17 @@ import (
 	"strings"
 )
 
-// mostNamed is how many processes a message names.
-const mostNamed = 10
+// maxNamed is how many processes a message names.
+const maxNamed = 10
 
-// Names lists the processes of the command for people: "sh (4711), sleep (4712)". It is empty if none
+// Names lists the processes of the command for users: "sh (4711), sleep (4712)". It is empty if none
 // is left.
-func (g *Group) Names() string { return g.names(g.Left()) }
+func (g *Group) Names() string { return g.formatProcessNames(g.RemainingPIDs()) }
 
-func (g *Group) names(pids []int) string {
+func (g *Group) formatProcessNames(pids []int) string {
 	var names []string
 	for i, pid := range pids {
-		if len(names) == mostNamed {
+		if len(names) == maxNamed {
 			return fmt.Sprintf("%s and %d more", strings.Join(names, ", "), len(pids)-i)
 		}
 		name, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", pid))

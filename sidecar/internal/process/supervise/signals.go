@@ -10,9 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Signals are those to hand on to a command: what a person or a runner sends,
-// unless it was ignored when this process started. Then it is for the command
-// to ignore too, as nohup and shells want it.
+// Signals lists the signals to forward to a command: those that a user or a runner sends. It omits
+// those that were ignored when this process started, so that the command ignores them too, as nohup
+// and shells expect.
 func Signals() []os.Signal {
 	// A script ignores INT and QUIT for what it starts with "&" (POSIX, Shell Command Language,
 	// "Signals and Error Handling"). Go's runtime keeps that for HUP and INT only (package os/signal).

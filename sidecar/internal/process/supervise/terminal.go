@@ -25,9 +25,9 @@ type terminal struct {
 	forwarded bool // an INT came from this process, and not from the keyboard
 }
 
-// lookForForeground is the time between two looks while the command wants the terminal. A shell sends
+// foregroundPollInterval is the time between two polls while the command wants the terminal. A shell sends
 // no signal when it brings a running job to the foreground.
-const lookForForeground = 100 * time.Millisecond
+const foregroundPollInterval = 100 * time.Millisecond
 
 // openTerminal decides whether the command gets the terminal from its start. Otherwise it gets it
 // when it uses it, because others of this process group may need it: a pager behind a pipe, or the
@@ -42,12 +42,12 @@ func openTerminal(s Spec) terminal {
 	}
 	out, err := s.Files[1].Stat()
 	piped := err == nil && out.Mode()&(os.ModeNamedPipe|os.ModeSocket) != 0
-	return terminal{fd: fd, outer: supervisorAbove(s), lent: InForeground(s.Files[0]) && !piped}
+	return terminal{fd: fd, outer: findEnclosingSupervisor(s), lent: InForeground(s.Files[0]) && !piped}
 }
 
-// supervisorAbove returns the leader of this process group if it was started as the inner supervisor
+// findEnclosingSupervisor returns the leader of this process group if it was started as the inner supervisor
 // of s will be. This process is then a part of another supervised command.
-func supervisorAbove(s Spec) int {
+func findEnclosingSupervisor(s Spec) int {
 	line, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", unix.Getpgrp())) // the leader may have ended
 	if s.Inner && strings.HasPrefix(string(line), strings.Join(s.Args[:2], "\x00")+"\x00") {
 		return unix.Getpgrp()
@@ -57,10 +57,10 @@ func supervisorAbove(s Spec) int {
 
 // InForeground reports whether f is the terminal of this process, with this process in its
 // foreground.
-func InForeground(f *os.File) bool { return foreground(int(f.Fd())) == unix.Getpgrp() }
+func InForeground(f *os.File) bool { return foregroundGroup(int(f.Fd())) == unix.Getpgrp() }
 
-// foreground returns the foreground group of a terminal, or 0.
-func foreground(fd int) int {
+// foregroundGroup returns the foreground group of a terminal, or 0.
+func foregroundGroup(fd int) int {
 	group, err := unix.IoctlGetUint32(fd, unix.TIOCGPGRP)
 	if err != nil {
 		return 0
@@ -68,9 +68,9 @@ func foreground(fd int) int {
 	return int(group)
 }
 
-// followTerminal keeps the terminal from stopping this process, which has to end the command in time.
+// handleTerminalSignals keeps the terminal from stopping this process, which has to end the command in time.
 // Call it after the start of the command, which would inherit ignored signals.
-func (g *Group) followTerminal() {
+func (g *Group) handleTerminalSignals() {
 	signal.Ignore(syscall.SIGTTIN, syscall.SIGTTOU)
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, syscall.SIGWINCH, syscall.SIGTSTP)
@@ -91,32 +91,32 @@ func (g *Group) followTerminal() {
 	}()
 }
 
-// stopped handles a child that a signal has stopped. Ctrl-Z is undone: a shell that waits for this
+// handleChildStop handles a child that a signal has stopped. Ctrl-Z is undone: a shell that waits for this
 // process would not get the terminal back, and a suspended command keeps a scope from everybody.
-func (g *Group) stopped(pid int, by syscall.Signal) {
+func (g *Group) handleChildStop(pid int, by syscall.Signal) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch {
 	case pid != g.pid || g.terminal.fd < 0:
 	case by == syscall.SIGTSTP:
 		g.resumeLocked()
-		go g.resumeAgain()
+		go g.resumeRepeatedly()
 	case (by == syscall.SIGTTIN || by == syscall.SIGTTOU) && !g.terminal.wanted:
 		g.terminal.wanted = true
-		if !g.lendLocked() {
+		if !g.lendTerminalLocked() {
 			go g.awaitForeground()
 		}
 	}
 }
 
-// lendLocked gives the terminal to a command that wants it. It returns false while this process is in
+// lendTerminalLocked gives the terminal to a command that wants it. It returns false while this process is in
 // the background.
-func (g *Group) lendLocked() bool {
+func (g *Group) lendTerminalLocked() bool {
 	t := &g.terminal
 	if !t.wanted {
 		return true
 	}
-	switch foreground(t.fd) {
+	switch foregroundGroup(t.fd) {
 	case unix.Getpgrp():
 		t.lent = unix.IoctlSetPointerInt(t.fd, unix.TIOCSPGRP, g.group) == nil
 	case g.group, 0: // it has it already, or the terminal is gone
@@ -124,15 +124,15 @@ func (g *Group) lendLocked() bool {
 		return false
 	}
 	g.resumeLocked()
-	go g.resumeAgain()
+	go g.resumeRepeatedly()
 	return true
 }
 
-// resumeAgain continues a program that has handled the signal first and stopped itself later, as ssh
+// resumeRepeatedly continues a program that has handled the signal first and stopped itself later, as ssh
 // and less do. If it is no child of a supervisor, nothing reports that.
-func (g *Group) resumeAgain() {
+func (g *Group) resumeRepeatedly() {
 	for pause := 50 * time.Millisecond; pause < 30*time.Second; pause *= 4 {
-		if !g.runsAfter(pause) {
+		if !g.isRunningAfter(pause) {
 			return
 		}
 		g.mu.Lock()
@@ -153,9 +153,9 @@ func (g *Group) awaitForeground() {
 		default:
 		}
 	}
-	for g.runsAfter(lookForForeground) {
+	for g.isRunningAfter(foregroundPollInterval) {
 		g.mu.Lock()
-		lent := g.lendLocked()
+		lent := g.lendTerminalLocked()
 		g.mu.Unlock()
 		if lent {
 			return
@@ -163,8 +163,8 @@ func (g *Group) awaitForeground() {
 	}
 }
 
-// runsAfter waits, and returns false as soon as the command has ended.
-func (g *Group) runsAfter(pause time.Duration) bool {
+// isRunningAfter waits, and returns false as soon as the command has ended.
+func (g *Group) isRunningAfter(pause time.Duration) bool {
 	timer := clock.System().NewTimer(pause)
 	defer timer.Stop()
 	select {
@@ -190,8 +190,8 @@ func (g *Group) resumeLocked() {
 	}
 }
 
-// wake lets a command that waits for the terminal handle a signal.
-func (g *Group) wake() {
+// resumeIfAwaitingTerminal lets a command that waits for the terminal handle a signal.
+func (g *Group) resumeIfAwaitingTerminal() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.terminal.wanted {
@@ -211,19 +211,19 @@ func (g *Group) takeTerminalLocked() {
 		return
 	}
 	// Another group is of the command too, unless a shell has taken the terminal meanwhile.
-	if now := foreground(t.fd); now != g.group && unix.Kill(-now, 0) == nil && !slices.Contains(g.leftLocked(), now) {
+	if now := foregroundGroup(t.fd); now != g.group && unix.Kill(-now, 0) == nil && !slices.Contains(g.remainingPIDsLocked(), now) {
 		return
 	}
 	_ = unix.IoctlSetPointerInt(t.fd, unix.TIOCSPGRP, unix.Getpgrp()) // the terminal may be gone
 	_ = unix.Kill(0, syscall.SIGCONT)                                 // for a pager that has read it meanwhile
 	if g.status.Signal() == syscall.SIGINT && !t.forwarded {
-		interruptOthers()
+		interruptRestOfGroup()
 	}
 }
 
-// interruptOthers sends INT to this process group, without this process.
-func interruptOthers() {
-	for _, pid := range numbered("/proc") {
+// interruptRestOfGroup sends INT to this process group, without this process.
+func interruptRestOfGroup() {
+	for _, pid := range listProcIDs("/proc") {
 		if group, err := unix.Getpgid(pid); err == nil && group == unix.Getpgrp() && pid != os.Getpid() {
 			_ = unix.Kill(pid, syscall.SIGINT) // it may have ended in between
 		}

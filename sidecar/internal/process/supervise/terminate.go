@@ -16,19 +16,19 @@ import (
 // stop without tidying up.
 func (g *Group) Terminate() {
 	told := map[int]string{}
-	for _, pid := range g.Left() {
-		program, handles := handlesTerm(pid)
-		if !handles || g.told[pid] != program {
+	for _, pid := range g.RemainingPIDs() {
+		program, handles := inspectTermHandler(pid)
+		if !handles || g.terminated[pid] != program {
 			_ = unix.Kill(pid, unix.SIGTERM) // it may have ended in between
 		}
 		told[pid] = program
 	}
-	g.told = told
-	g.wake()
+	g.terminated = told
+	g.resumeIfAwaitingTerminal()
 }
 
-// handlesTerm returns the program that a process runs, and whether it has a handler for TERM.
-func handlesTerm(pid int) (program string, handles bool) {
+// inspectTermHandler returns the program that a process runs, and whether it has a handler for TERM.
+func inspectTermHandler(pid int) (program string, handles bool) {
 	program, _ = os.Readlink(fmt.Sprintf("/proc/%d/exe", pid)) // it may have ended, or belong to another user
 	status, err := os.Open(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {

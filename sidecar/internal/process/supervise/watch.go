@@ -13,13 +13,13 @@ import (
 )
 
 // Watch ends what is left in a cgroup, given by its directory, when the process
-// that made it has died. It is the work of a process of its own, which is
+// that made it has died. It is the main function of a separate process, which is
 // neither in the group nor an ancestor of what is.
 func Watch(dir string) error {
 	signal.Ignore(syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT)
 	c, err := openCgroup(dir, unix.LOCK_EX)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil // it was over before we came
+		return nil // the cgroup is gone already
 	}
 	if err != nil {
 		return err
@@ -63,8 +63,9 @@ func startWatcher(s Spec, dir string) (pid int, err error) {
 	})
 }
 
-// leaveCgroup does without.
-func (g *Group) leaveCgroup(why error) {
+// continueWithoutCgroup removes a cgroup and its watcher, and records why the command runs without
+// them.
+func (g *Group) continueWithoutCgroup(why error) {
 	g.noCgroup = why
 	if g.watcher != 0 {
 		_ = unix.Kill(g.watcher, unix.SIGKILL) // it may have ended

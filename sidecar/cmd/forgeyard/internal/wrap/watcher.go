@@ -213,7 +213,7 @@ const patienceOfKill = 5 * time.Second
 // cgroup it cannot end those of other users, and waits for them.
 func (w *Watcher) kill(now boottime.Instant) {
 	late := time.AfterFunc(patienceOfKill, func() {
-		if left := w.Group.Left(); len(left) > 0 {
+		if left := w.Group.RemainingPIDs(); len(left) > 0 {
 			w.say("processes %v have not ended %s after KILL; end them by hand if they run as another user. %s is released when they are gone", left, patienceOfKill, w.Hold.Scopes)
 		}
 	})

@@ -15,12 +15,12 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
 )
 
-// nobody is a person without rights on this machine.
+// nobody is an operator without rights on this machine.
 const nobody = 65534
 
-// asPerson is this program as nobody runs it, in a cgroup of his session. A
+// asUser is this program as nobody runs it, in a cgroup of his session. A
 // delegated one is his, as systemd does it with Delegate=yes.
-func asPerson(t *testing.T, delegated bool, args ...string) *exec.Cmd {
+func asUser(t *testing.T, delegated bool, args ...string) *exec.Cmd {
 	t.Helper()
 	exectest.NeedCgroups(t)
 	own, err := supervise.OwnCgroup()
@@ -54,7 +54,7 @@ func program(t *testing.T, mode os.FileMode) string {
 func TestFC25_PersonWithADelegatedCgroupEndsWhatSudoStarted(t *testing.T) {
 	t.Parallel()
 	root := program(t, 0o755|os.ModeSetuid)
-	s := startAs(t, asPerson(t, true, "sh", "-c", asStubborn+`=flasher "$0" & wait`, root), byCgroup)
+	s := startAs(t, asUser(t, true, "sh", "-c", asStubborn+`=flasher "$0" & wait`, root), byCgroup)
 	flasher := s.hearPID("flasher")
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", flasher))
 	require.NoError(t, err)
@@ -68,7 +68,7 @@ func TestPersonWithoutADelegatedCgroupDoesWithout(t *testing.T) {
 	t.Parallel()
 	args := family(t)
 	args[len(args)-1] = program(t, 0o755)
-	s := startAs(t, asPerson(t, false, args...), bySubreaperAfterAll)
+	s := startAs(t, asUser(t, false, args...), bySubreaperAfterAll)
 	heard(s)
 	s.tell("kill")
 	require.Equal(t, "killed", s.hear())
