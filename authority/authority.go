@@ -158,7 +158,7 @@ func (a *Authority) assemble(ctx context.Context, s store.Store, name string) (p
 	f := notify.New(notify.Config{
 		Notices: notices(a.cfg.Store, s), Nudger: nodes, Clock: a.clock, Log: a.log.Named("feed"), Metrics: a.registry,
 	})
-	e, c := replica.Assemble(replica.Config{Policies: policies, Retention: a.cfg.Retention, Memory: a.cfg.Store.domainMemory(sealer.Authority), Core: coordinator.Config{
+	e, c := replica.Assemble(replica.Config{Policies: policies, Retention: a.cfg.Retention, DomainMarker: a.cfg.Store.domainMemory(sealer.Authority), Core: coordinator.Config{
 		Store: s, Connections: nodes, NotifyMoved: f.Moved, Sealer: sealer, Issuer: issuer, Clock: a.clock, Log: a.log, Metrics: a.registry,
 		Replica: name, Incarnation: ulid.Make().String(), StoreKind: a.cfg.Store.Kind, Software: buildinfo.Software(Software),
 		NodeGrants: rights.nodes, Quotas: rights.limiter,

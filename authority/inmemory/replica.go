@@ -51,7 +51,7 @@ func New(cfg Config) (*Replica, error) {
 	}
 	e, core := replica.Assemble(replica.Config{
 		Policies: replica.NewPolicies(cfg.Policy, cfg.Timing), Retention: replica.DefaultRetention(),
-		Scheduler: cfg.Scheduler, Committed: cfg.Committed, Memory: domains,
+		Scheduler: cfg.Scheduler, Committed: cfg.Committed, DomainMarker: domains,
 		Core: coordinator.Config{
 			Store: r.store, Connections: r.roster, NotifyMoved: r.moved, Clock: cfg.Clock, Log: cfg.Log, NewID: r.NewID,
 			Sealer:  decide.Sealer{Authority: r.AuthorityID(), Key: epoch.ReceiptKey{1}},

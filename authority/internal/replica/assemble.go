@@ -11,13 +11,13 @@ import (
 // Config of a replica.
 type Config struct {
 	// Core lacks the fields that Assemble fills in: the engine, the policies and the figures.
-	Core      coordinator.Config
-	Policies  *Policies
-	Retention Retention
-	Memory    domaincache.RestoreMarker // of the domains; may be nil
+	Core         coordinator.Config
+	Policies     *Policies
+	Retention    Retention
+	DomainMarker domaincache.RestoreMarker // the restore marker of the domains; may be nil
 
 	Scheduler engine.Scheduler     // nil: the replica has goroutines
-	Committed func(decide.Outcome) // called after each commit that was answered; may be nil
+	Committed func(decide.Outcome) // called after each acknowledged commit; may be nil
 }
 
 // Assemble connects an engine and a coordinator. It starts nothing.
@@ -26,7 +26,7 @@ func Assemble(cfg Config) (*engine.Engine, *coordinator.Core) {
 	c, t, keep := cfg.Core, cfg.Policies.timing, cfg.Retention
 	e := engine.New(c.Store, engine.Options{
 		Policies: cfg.Policies.Of, MaxTTL: t.MaxTTL, LockDelay: t.LockDelay, Interval: t.Interval, Aging: t.Aging, Live: t.Live(),
-		Clock: c.Clock, Sealer: c.Sealer, Incarnation: c.Incarnation, Scheduler: cfg.Scheduler, DomainMarker: cfg.Memory,
+		Clock: c.Clock, Sealer: c.Sealer, Incarnation: c.Incarnation, Scheduler: cfg.Scheduler, DomainMarker: cfg.DomainMarker,
 		Log: c.Log.Named("engine"), Metrics: c.Metrics,
 		OnEvents: func(ev decide.Events) { core.RecordEvents(ev) },
 		OnCommit: func(commands []decide.Command, out decide.Outcome) {

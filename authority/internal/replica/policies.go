@@ -14,20 +14,20 @@ import (
 // Policies are those in force, within the timing: sidecars build their budget on its lock delay,
 // and no session lives longer than its longest ttl. They are safe for concurrent use.
 type Policies struct {
-	now    atomic.Pointer[policy.Config]
-	timing Timing
+	current atomic.Pointer[policy.Config]
+	timing  Timing
 }
 
 // NewPolicies does not check c: PolicyProblems does.
 func NewPolicies(c policy.Config, t Timing) *Policies {
 	p := &Policies{timing: t}
-	p.now.Store(&c)
+	p.current.Store(&c)
 	return p
 }
 
 // Find implements coordinator.Policies.
 func (p *Policies) Find(s scope.Scope) policy.Found {
-	f := p.now.Load().Find(s)
+	f := p.current.Load().Find(s)
 	if f.Policy.LockDelay < p.timing.LockDelay {
 		f.Policy.LockDelay, f.From["lock_delay"] = p.timing.LockDelay, "timing.lock_delay"
 	}
@@ -39,16 +39,16 @@ func (p *Policies) Find(s scope.Scope) policy.Found {
 
 // Operation implements coordinator.Policies.
 func (p *Policies) Operation(tenant, operation string) idempotency.Policy {
-	return p.now.Load().Operation(tenant, operation)
+	return p.current.Load().Operation(tenant, operation)
 }
 
 // Rules implements coordinator.Policies. The caller must not change them.
-func (p *Policies) Rules() []policy.Rule { return p.now.Load().Rules }
+func (p *Policies) Rules() []policy.Rule { return p.current.Load().Rules }
 
 // LongestDelay implements coordinator.Policies.
 func (p *Policies) LongestDelay() time.Duration {
 	longest := p.timing.LockDelay
-	for _, r := range p.now.Load().Rules {
+	for _, r := range p.current.Load().Rules {
 		longest = max(longest, r.LockDelay)
 	}
 	return longest
@@ -58,12 +58,12 @@ func (p *Policies) LongestDelay() time.Duration {
 func (p *Policies) Of(s scope.Scope) lease.Policy { return p.Find(s).Policy }
 
 // Replace puts c in force unless something is wrong with it. The timing stays:
-// sidecars were told of it when they connected.
+// sidecars received it when they connected.
 func (p *Policies) Replace(c policy.Config) []policy.Problem {
 	if wrong := PolicyProblems(c, p.timing); len(wrong) > 0 {
 		return wrong
 	}
-	p.now.Store(&c)
+	p.current.Store(&c)
 	return nil
 }
 

@@ -10,9 +10,9 @@ import (
 type Timing struct {
 	MaxTTL     time.Duration `config:"max_ttl"`    // of any session
 	LockDelay  time.Duration `config:"lock_delay"` // after an expiry, for sessions as such
-	Interval   time.Duration `config:"interval"`   // without a commit for longer: time pause
+	Interval   time.Duration `config:"interval"`   // without a commit for longer, an expiry pause begins
 	Sweep      time.Duration `config:"sweep"`
-	SweepGrace time.Duration `config:"sweep_grace"` // before an expiry is written that nobody asks for
+	SweepGrace time.Duration `config:"sweep_grace"` // before the sweeper stores an expiry that no request has met
 	Aging      time.Duration `config:"aging"`       // how much earlier a step of priority counts in the queues
 }
 

@@ -101,7 +101,7 @@ func Start(t testing.TB, c Config) *Replica {
 	if c.Name == "" {
 		c.Name = "replica-1"
 	}
-	r.Engine, r.Core = replica.Assemble(replica.Config{Policies: r.Policies, Retention: replica.DefaultRetention(), Memory: c.Memory, Core: coordinator.Config{
+	r.Engine, r.Core = replica.Assemble(replica.Config{Policies: r.Policies, Retention: replica.DefaultRetention(), DomainMarker: c.Memory, Core: coordinator.Config{
 		Store: c.Store, Clock: c.Clock, Connections: connections.New(time.Minute, r.Metrics), NotifyMoved: func([]decide.Moved) {}, Log: zap.New(logs), Metrics: r.Metrics,
 		Sealer:  decide.Sealer{Authority: "authority", Key: epoch.ReceiptKey{7}},
 		Replica: c.Name, Software: c.Software, Incarnation: ulid.Make().String(),
