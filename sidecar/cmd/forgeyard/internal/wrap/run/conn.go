@@ -12,24 +12,24 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lifeline is the run's connection to the sidecar, which takes its end for the
-// end of the run. The other processes of the run have it open too: when the run
-// itself is killed, they end what it started, and then the scope is given on
-// (DESIGN 6.9). A connection to a restarted sidecar is the run's alone.
-type lifeline struct {
+// sharedDialer makes the run's connection to the sidecar, which treats its close as the end of the
+// run. The other processes of the run have it open too: when the run itself is killed, they end
+// what it started, and only then is the scope granted to the next holder (DESIGN 6.9). A connection
+// to a restarted sidecar is not shared.
+type sharedDialer struct {
 	socket string
 
 	mu     sync.Mutex
 	shared uintptr // a duplicate of the connection; zero before there is one
 }
 
-func (l *lifeline) connect(ctx context.Context) (net.Conn, error) {
+func (l *sharedDialer) dialAndShare(ctx context.Context) (net.Conn, error) {
 	conn, err := (&net.Dialer{}).DialContext(ctx, "unix", l.socket)
 	if err != nil {
 		return nil, err
 	}
 	c := sharedConn{conn.(*net.UnixConn)}
-	fd, err := c.duplicate()
+	fd, err := c.dupFD()
 	if err != nil {
 		conn.Close()
 		return nil, fmt.Errorf("share connection: %w", err)
@@ -37,14 +37,14 @@ func (l *lifeline) connect(ctx context.Context) (net.Conn, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.shared != 0 {
-		_ = unix.Close(int(l.shared)) // the connection before is over
+		_ = unix.Close(int(l.shared)) // the previous connection has ended
 	}
 	l.shared = fd
 	return c, nil
 }
 
-// forget closes the duplicate of a connection that is over.
-func (l *lifeline) forget() {
+// closeSharedFD is for a connection that has ended.
+func (l *sharedDialer) closeSharedFD() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.shared != 0 {
@@ -53,8 +53,8 @@ func (l *lifeline) forget() {
 	l.shared = 0
 }
 
-// descriptor is for the run's other processes.
-func (l *lifeline) descriptor() uintptr {
+// sharedFD is for the run's other processes.
+func (l *sharedDialer) sharedFD() uintptr {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.shared
@@ -70,9 +70,9 @@ func (c sharedConn) Close() error {
 	return c.UnixConn.Close()
 }
 
-// duplicate is a descriptor for other processes. It stays out of package os,
+// dupFD is a descriptor for other processes. It stays out of package os,
 // which would make the connection a blocking one.
-func (c sharedConn) duplicate() (uintptr, error) {
+func (c sharedConn) dupFD() (uintptr, error) {
 	raw, err := c.SyscallConn()
 	if err != nil {
 		return 0, err

@@ -18,6 +18,6 @@
 // its lease, and start nothing once that has ended (TestStepsShareOneLeaseOverARestartOfTheSidecar,
 // TestStepsFailOnceTheirLeaseHasEnded).
 //
-// Not promised: that a killed run ends its processes before the scope is released if the
+// Not guaranteed: that a killed run ends its processes before the scope is released if the
 // sidecar was restarted since the run began. They end a moment later.
 package run

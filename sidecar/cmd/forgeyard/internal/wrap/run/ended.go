@@ -12,29 +12,29 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 )
 
-// invalid ends a run whose arguments are wrong. The status file must not keep the result of an earlier
-// run.
-func invalid(f runFlags, err error) error {
+// finishInvalidArguments ends a run whose arguments are wrong. The status file must not keep the
+// result of an earlier run.
+func finishInvalidArguments(f runFlags, err error) error {
 	r := scopeRun{flags: f, status: Status{ExitCode: new(cli.ExitUsage), Reason: "invalid-argument", Detail: err.Error()}}
-	_ = r.writeStatus() // the file itself may be what is wrong
+	_ = r.writeStatusFile() // the file itself may be what is wrong
 	return &cli.ExitError{Code: cli.ExitUsage, Text: err.Error()}
 }
 
-// ended ends a run with the code of its command. It names a signal that nobody asked for, because the
-// shell sees only an exit code, and prints neither "Killed" nor "Segmentation fault".
-func (r *scopeRun) ended(code int) error {
-	_ = r.finish(code, "ended", bySignal(code))
+// finishWithCommandCode names an unexpected signal, because the shell sees only an exit code, and
+// prints neither "Killed" nor "Segmentation fault".
+func (r *scopeRun) finishWithCommandCode(code int) error {
+	_ = r.finishWithStatus(code, "ended", describeSignalExit(code))
 	switch {
 	case code == 0:
 		return nil
-	case killed(code):
-		return &cli.ExitError{Code: code, Text: bySignal(code)}
+	case isKilledExitCode(code):
+		return &cli.ExitError{Code: code, Text: describeSignalExit(code)}
 	}
 	return &cli.ExitError{Code: code}
 }
 
-// bySignal says which signal an exit code stands for. It is empty for any other code.
-func bySignal(code int) string {
+// describeSignalExit says which signal an exit code stands for. It is empty for any other code.
+func describeSignalExit(code int) string {
 	name := unix.SignalName(syscall.Signal(code - wrap.ExitOfSignal))
 	if name == "" {
 		return ""

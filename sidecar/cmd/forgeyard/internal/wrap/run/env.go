@@ -13,15 +13,15 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 )
 
-// environ is the command's environment. What a run around this one set is
+// buildCommandEnv is the command's environment. What a run around this one set is
 // replaced: most programs take the first of two.
-func (r *scopeRun) environ(h *client.Hold, parts []client.Part) []string {
-	own := r.variables(parts)
+func (r *scopeRun) buildCommandEnv(h *client.Hold, parts []client.Part) []string {
+	own := r.holdVariables(parts)
 	own[cli.OwnPrefix+"DEADLINE_IN_MS"] = strconv.FormatInt(h.Current().Deadline.Sub(r.clock.Boot()).Milliseconds(), 10)
 	env := slices.DeleteFunc(slices.Clone(r.app.Environ), func(line string) bool {
 		name, _, _ := strings.Cut(line, "=")
 		_, replaced := own[name]
-		return replaced || ofFurtherScope(name)
+		return replaced || isExtraScopeVariable(name)
 	})
 	for name, value := range own {
 		env = append(env, name+"="+value)
@@ -29,22 +29,21 @@ func (r *scopeRun) environ(h *client.Hold, parts []client.Part) []string {
 	return env
 }
 
-// variables describes the operation and its scopes.
-func (r *scopeRun) variables(parts []client.Part) map[string]string {
-	own := map[string]string{wrap.LineageVariable: r.ask.lineage}
-	r.flags.from.passOn(own)
+// holdVariables describes the operation and its scopes.
+func (r *scopeRun) holdVariables(parts []client.Part) map[string]string {
+	own := map[string]string{wrap.LineageVariable: r.request.lineage}
+	r.flags.from.addToEnv(own)
 	for i, part := range parts {
 		prefix := cli.OwnPrefix
 		if i > 0 {
 			prefix += strconv.Itoa(i+1) + "_"
 		}
-		describe(own, prefix, part)
+		addScopeVariables(own, prefix, part)
 	}
 	return own
 }
 
-// describe says what the command has of one scope.
-func describe(own map[string]string, prefix string, p client.Part) {
+func addScopeVariables(own map[string]string, prefix string, p client.Part) {
 	own[prefix+"SCOPE"], own[prefix+"LEASE"], own[prefix+"EPOCH"] = p.Scope().String(), p.Lease(), p.Token().String()
 	own[prefix+"HOLD_KEY"], own[prefix+"FENCE"] = p.Key(), string(p.Fence())
 	var slots []string
@@ -60,9 +59,9 @@ func describe(own map[string]string, prefix string, p client.Part) {
 	}
 }
 
-// ofFurtherScope reports whether a variable is about another scope than the first
+// isExtraScopeVariable reports whether a variable is about another scope than the first
 // of a run.
-func ofFurtherScope(name string) bool {
+func isExtraScopeVariable(name string) bool {
 	rest, ok := strings.CutPrefix(name, cli.OwnPrefix)
 	return ok && rest != "" && rest[0] >= '0' && rest[0] <= '9'
 }

@@ -36,7 +36,7 @@ type exportFlags struct {
 	withKey bool
 }
 
-func (f *exportFlags) declare(set *pflag.FlagSet) {
+func (f *exportFlags) addFlags(set *pflag.FlagSet) {
 	set.Func("format", "`form` of the variables: shell, github, dotenv or json (default shell)", func(text string) error {
 		if !slices.Contains([]string{shellFormat, githubFormat, dotenvFormat, jsonFormat}, text) {
 			return errors.New("must be shell, github, dotenv or json")
@@ -47,8 +47,8 @@ func (f *exportFlags) declare(set *pflag.FlagSet) {
 	set.BoolVar(&f.withKey, "with-key", false, "also give the secret hold key and the base URLs, for steps without forgeyard run")
 }
 
-// form returns --format, or what -o says.
-func (f *exportFlags) form(a *cli.App) string {
+// effectiveFormat returns --format, or what -o says.
+func (f *exportFlags) effectiveFormat(a *cli.App) string {
 	switch {
 	case f.format != "":
 		return f.format
@@ -59,7 +59,7 @@ func (f *exportFlags) form(a *cli.App) string {
 }
 
 func (f *exportFlags) check(a *cli.App) error {
-	switch form := f.form(a); {
+	switch form := f.effectiveFormat(a); {
 	case form == githubFormat && a.Env(githubFile, "") == "":
 		return errors.New("--format github: needs the variable " + githubFile + ", which GitHub Actions sets")
 	case form == dotenvFormat && f.withKey:
@@ -70,22 +70,22 @@ func (f *exportFlags) check(a *cli.App) error {
 	return nil
 }
 
-// failed makes `eval "$(forgeyard acquire ...)"` fail with the code of err. The status of the command
-// is lost there, and eval of nothing succeeds (POSIX, "eval").
-func (f *exportFlags) failed(a *cli.App, out io.Writer, err error) error {
-	if err != nil && f.form(a) == shellFormat {
+// printShellFailure makes `eval "$(forgeyard acquire ...)"` fail with the code of err. The status
+// of the command is lost there, and eval of nothing succeeds (POSIX, "eval").
+func (f *exportFlags) printShellFailure(a *cli.App, out io.Writer, err error) error {
+	if err != nil && f.effectiveFormat(a) == shellFormat {
 		fmt.Fprintf(out, "(exit %d)\n", cli.CodeOf(err))
 	}
 	return err
 }
 
-// variables returns what the following steps get. It empties what an earlier hold has left. before are
+// variablesToExport returns what the following steps get. It empties what an earlier hold has left. before are
 // the leases of earlier steps.
-func (f *exportFlags) variables(r *scopeRun, parts []client.Part, before map[string]string) map[string]string {
-	own := r.variables(parts)
-	maps.DeleteFunc(own, func(name, value string) bool { return value == "" || secret(name) && !f.withKey })
+func (f *exportFlags) variablesToExport(r *scopeRun, parts []client.Part, before map[string]string) map[string]string {
+	own := r.holdVariables(parts)
+	maps.DeleteFunc(own, func(name, value string) bool { return value == "" || isSecretVariable(name) && !f.withKey })
 	for _, line := range r.app.Environ {
-		if name, _, _ := strings.Cut(line, "="); own[name] == "" && ofHold(name) {
+		if name, _, _ := strings.Cut(line, "="); own[name] == "" && isOptionalHoldVariable(name) {
 			own[name] = ""
 		}
 	}
@@ -102,9 +102,9 @@ func (f *exportFlags) variables(r *scopeRun, parts []client.Part, before map[str
 	return own
 }
 
-// ofPart returns the name of a variable without its prefix and the number of its scope. It is empty for
-// a variable of others, and for a name that a shell would not take.
-func ofPart(name string) string {
+// trimVariablePrefix returns the name of a variable without its prefix and the number of its scope.
+// It is empty for a variable of others, and for a name that a shell would not take.
+func trimVariablePrefix(name string) string {
 	rest, ours := strings.CutPrefix(name, cli.OwnPrefix)
 	if !ours || strings.Trim(rest, "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_") != "" {
 		return ""
@@ -112,20 +112,19 @@ func ofPart(name string) string {
 	return strings.TrimLeft(rest, "0123456789_")
 }
 
-// secret reports whether a variable contains a hold key.
-func secret(name string) bool {
-	return ofPart(name) == "HOLD_KEY" || strings.HasPrefix(ofPart(name), "URL_")
+// isSecretVariable reports whether a variable contains a hold key.
+func isSecretVariable(name string) bool {
+	return trimVariablePrefix(name) == "HOLD_KEY" || strings.HasPrefix(trimVariablePrefix(name), "URL_")
 }
 
-// ofHold reports whether a variable describes a hold, and may be absent for another one.
-func ofHold(name string) bool {
-	part := ofPart(name)
-	return secret(name) || part == "SLOTS" || strings.HasPrefix(part, "ADDR_") || part != "" && ofFurtherScope(name)
+// isOptionalHoldVariable reports whether a variable describes a hold, and may be absent for another one.
+func isOptionalHoldVariable(name string) bool {
+	part := trimVariablePrefix(name)
+	return isSecretVariable(name) || part == "SLOTS" || strings.HasPrefix(part, "ADDR_") || part != "" && isExtraScopeVariable(name)
 }
 
-// write hands the variables on.
-func (f *exportFlags) write(a *cli.App, variables map[string]string, parts []client.Part) error {
-	form := f.form(a)
+func (f *exportFlags) writeVariables(a *cli.App, variables map[string]string, parts []client.Part) error {
+	form := f.effectiveFormat(a)
 	if form == jsonFormat {
 		out := json.NewEncoder(a.Out)
 		out.SetIndent("", "  ")
@@ -143,15 +142,15 @@ func (f *exportFlags) write(a *cli.App, variables map[string]string, parts []cli
 		}
 	}
 	if form == githubFormat {
-		return f.toGitHub(a, text.String(), parts)
+		return f.appendToGitHubEnv(a, text.String(), parts)
 	}
 	_, err := io.WriteString(a.Out, text.String())
 	return err
 }
 
-// toGitHub masks the keys first, because the log of each step lists its variables
+// appendToGitHubEnv masks the keys first, because the log of each step lists its variables
 // (https://docs.github.com/en/actions/reference/workflows-and-actions/workflow-commands).
-func (f *exportFlags) toGitHub(a *cli.App, lines string, parts []client.Part) error {
+func (f *exportFlags) appendToGitHubEnv(a *cli.App, lines string, parts []client.Part) error {
 	if f.withKey {
 		for _, p := range parts {
 			if _, err := fmt.Fprintf(a.Out, "::add-mask::%s\n", p.Key()); err != nil {

@@ -24,9 +24,9 @@ import (
 
 // runFlags holds the flags of `forgeyard run`.
 type runFlags struct {
-	wants []want
-	wait  cli.Period
-	skip  skipFlags
+	scopes []scopeArg
+	wait   cli.Period
+	skip   skipFlags
 
 	mode     lease.Mode
 	priority int
@@ -48,18 +48,18 @@ type runFlags struct {
 	verbose    bool
 }
 
-// declare adds the flags, in the order in which people look for them.
-func (f *runFlags) declare(set *pflag.FlagSet) {
+// addFlags adds the flags, in the order in which users look for them.
+func (f *runFlags) addFlags(set *pflag.FlagSet) {
 	set.SortFlags = false
-	flagGroup(set, "What to hold", f.whatToHold)
-	flagGroup(set, "How to wait", f.howToWait)
-	flagGroup(set, "Identity of the run", f.whoAsks)
-	flagGroup(set, "Jobs of a pipeline", f.keep.declare)
-	flagGroup(set, "The command", f.theCommand)
+	addFlagGroup(set, "What to hold", f.addScopeFlags)
+	addFlagGroup(set, "How to wait", f.addWaitFlags)
+	addFlagGroup(set, "Identity of the run", f.addIdentityFlags)
+	addFlagGroup(set, "Jobs of a pipeline", f.keep.addFlags)
+	addFlagGroup(set, "The command", f.addCommandFlags)
 }
 
-// flagGroup shows the flags that it adds under a title of their own.
-func flagGroup(set *pflag.FlagSet, title string, add func(*pflag.FlagSet)) {
+// addFlagGroup shows the flags that it adds under a title of their own.
+func addFlagGroup(set *pflag.FlagSet, title string, add func(*pflag.FlagSet)) {
 	own := pflag.NewFlagSet(title, pflag.ContinueOnError)
 	own.SortFlags = false
 	add(own)
@@ -67,17 +67,17 @@ func flagGroup(set *pflag.FlagSet, title string, add func(*pflag.FlagSet)) {
 	set.AddFlagSet(own)
 }
 
-func (f *runFlags) whatToHold(set *pflag.FlagSet) {
+func (f *runFlags) addScopeFlags(set *pflag.FlagSet) {
 	set.Func("scope", "scope to hold, as `tenant/kind:name` (required); several scopes are granted together or not at all", f.addScope)
 	set.Func("units", "`number` of units of the preceding --scope, if it has a capacity (default 1)", f.setUnits)
 	set.Func("reservation", "`id` of the reservation to use for the preceding --scope", f.setReservation)
-	set.Func("expected-version", "last known `epoch` of the preceding --scope; the run is refused if the scope was held since", f.setExpected)
+	set.Func("expected-version", "last known `epoch` of the preceding --scope; the run is refused if the scope was held since", f.setExpectedEpoch)
 }
 
-func (f *runFlags) howToWait(set *pflag.FlagSet) {
+func (f *runFlags) addWaitFlags(set *pflag.FlagSet) {
 	f.wait = cli.Period{Longest: lease.MaxWait}
 	set.Var(&f.wait, "wait", "how long to wait for a busy scope (default: not at all)")
-	f.skip.declare(set)
+	f.skip.addFlags(set)
 	set.Func("mode", lease.ModeNames()+" (default: as the policy says)", f.setMode)
 	set.Func("priority", fmt.Sprintf("0 to %d; higher priorities are served earlier (default 0)", waitqueue.MaxPriority), f.setPriority)
 	set.Func("ordinal", "`number` of this run; it is refused if a run with a higher number has succeeded on the scope, unless it is a rollback", f.setOrdinal)
@@ -85,16 +85,16 @@ func (f *runFlags) howToWait(set *pflag.FlagSet) {
 	set.StringVar(&f.override, "override-freeze", "", "ignore a freeze of the scope; the `reason` is written to the audit log")
 }
 
-func (f *runFlags) whoAsks(set *pflag.FlagSet) {
+func (f *runFlags) addIdentityFlags(set *pflag.FlagSet) {
 	set.StringVar(&f.holder, "holder", "", "name of the holder, as `kind:id` (default run:<command>-<pid>)")
-	f.from.declare(set)
+	f.from.addFlags(set)
 	set.StringVar(&f.operation, "operation", "", "kind of operation; rollback, destroy, publish and migration are never superseded")
 	set.StringVar(&f.lineage, "lineage", "", "`name` shared by the runs of one operation (default: a part of $"+wrap.LineageVariable+", which the outer run sets)")
 	set.BoolVar(&f.heir, "heir", false, "wait until a run with the same --lineage hands the scope over")
 	set.Func("hand-on-to", "`request` that gets the first scope after the command has succeeded; @file reads its id from a file at that time", f.setHandOnTo)
 }
 
-func (f *runFlags) theCommand(set *pflag.FlagSet) {
+func (f *runFlags) addCommandFlags(set *pflag.FlagSet) {
 	f.killGrace = cli.Period{Longest: time.Hour}
 	set.Var(&f.killGrace, "kill-grace", "time between TERM and KILL (default: kill_grace of the sidecar)")
 	set.BoolVar(&f.freeze, "freeze-on-uncertain", false, "pause the command while the lease cannot be confirmed")
@@ -102,28 +102,28 @@ func (f *runFlags) theCommand(set *pflag.FlagSet) {
 	set.BoolVarP(&f.verbose, "verbose", "v", false, "report the epoch and the cgroup of the command on standard error")
 }
 
-// want is one --scope with the flags that follow it.
-type want struct {
+// scopeArg is one --scope with the flags that follow it.
+type scopeArg struct {
 	scope       string
 	units       int
 	reservation string
 	expected    *uint64
 }
 
-// latest returns the --scope that a flag belongs to: the preceding one, or the first
+// currentScopeArg returns the --scope that a flag belongs to: the preceding one, or the first
 // if there is none yet.
-func (f *runFlags) latest() *want {
-	if len(f.wants) == 0 {
-		f.wants = append(f.wants, want{})
+func (f *runFlags) currentScopeArg() *scopeArg {
+	if len(f.scopes) == 0 {
+		f.scopes = append(f.scopes, scopeArg{})
 	}
-	return &f.wants[len(f.wants)-1]
+	return &f.scopes[len(f.scopes)-1]
 }
 
 func (f *runFlags) addScope(text string) error {
-	if len(f.wants) != 1 || f.wants[0].scope != "" {
-		f.wants = append(f.wants, want{})
+	if len(f.scopes) != 1 || f.scopes[0].scope != "" {
+		f.scopes = append(f.scopes, scopeArg{})
 	}
-	f.latest().scope = text
+	f.currentScopeArg().scope = text
 	return nil
 }
 
@@ -135,33 +135,33 @@ func (f *runFlags) setUnits(text string) error {
 	if err != nil || n <= 0 {
 		return errors.New("must be a whole number above 0")
 	}
-	if f.latest().units != 0 {
+	if f.currentScopeArg().units != 0 {
 		return errTwice
 	}
-	f.latest().units = int(n)
+	f.currentScopeArg().units = int(n)
 	return nil
 }
 
 func (f *runFlags) setReservation(text string) error {
-	if f.latest().reservation != "" {
+	if f.currentScopeArg().reservation != "" {
 		return errTwice
 	}
 	if _, err := ulid.ParseStrict(text); err != nil {
 		return errors.New("must be the id of a reservation, as `forgeyard concurrency reservations` shows it")
 	}
-	f.latest().reservation = text
+	f.currentScopeArg().reservation = text
 	return nil
 }
 
-func (f *runFlags) setExpected(text string) error {
+func (f *runFlags) setExpectedEpoch(text string) error {
 	seen, err := cli.ParseEpoch(text)
 	if err != nil {
 		return err
 	}
-	if f.latest().expected != nil {
+	if f.currentScopeArg().expected != nil {
 		return errTwice
 	}
-	f.latest().expected = &seen
+	f.currentScopeArg().expected = &seen
 	return nil
 }
 
@@ -197,19 +197,19 @@ func (f *runFlags) setHandOnTo(text string) error {
 		return nil
 	}
 	f.handOnTo = typed.Term(text)
-	return checkRequest(f.handOnTo)
+	return checkRequestID(f.handOnTo)
 }
 
-func checkRequest(id string) error {
+func checkRequestID(id string) error {
 	if _, err := ulid.ParseStrict(id); err != nil {
 		return errors.New("must be the id of a request that waits, as `forgeyard concurrency waiters` shows it, or @file")
 	}
 	return nil
 }
 
-// heirOf returns the request that gets the scope next. It returns an empty string if
+// resolveHandOnTarget returns the request that gets the scope next. It returns an empty string if
 // --hand-on-to names a file that is empty or missing.
-func (f *runFlags) heirOf() (string, error) {
+func (f *runFlags) resolveHandOnTarget() (string, error) {
 	file, ok := strings.CutPrefix(f.handOnTo, "@")
 	if !ok {
 		return f.handOnTo, nil
@@ -222,7 +222,7 @@ func (f *runFlags) heirOf() (string, error) {
 	if id == "" {
 		return "", nil
 	}
-	if err := checkRequest(id); err != nil {
+	if err := checkRequestID(id); err != nil {
 		return "", fmt.Errorf("--hand-on-to %s: %q: %w", f.handOnTo, id, err)
 	}
 	return id, nil

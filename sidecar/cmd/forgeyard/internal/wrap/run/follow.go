@@ -16,75 +16,75 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 )
 
-// leastRest is the wait at the next site if none is left. Some modes need one.
-const leastRest = time.Second
+// minRemainingWait is the wait at the next site if none is left. Some modes need one.
+const minRemainingWait = time.Second
 
-// patienceOfSet is how long sites may name each other for a request with several scopes. They do so for
-// ever if each owns some of them. A new owner fetches its domain within ten seconds.
-const patienceOfSet = 15 * time.Second
+// multiScopeRedirectTimeout is how long sites may name each other for a request with several
+// scopes. They do so for ever if each owns some of them. A new owner fetches its domain within ten seconds.
+const multiScopeRedirectTimeout = 15 * time.Second
 
-// asking is a request at one sidecar.
-type asking struct {
+// sidecarConn is the connection for a request at one sidecar.
+type sidecarConn struct {
 	*client.Client
-	line   *lifeline
+	dialer *sharedDialer
 	events chan client.Event
 }
 
-// connect prepares a request at the sidecar that is in use. It connects with the first call.
-func (r *scopeRun) connect() (*asking, error) {
-	at := &asking{line: &lifeline{socket: r.app.Socket}, events: make(chan client.Event, 1)}
+// newSidecarConn prepares a request at the sidecar that is in use. It connects with the first call.
+func (r *scopeRun) newSidecarConn() (*sidecarConn, error) {
+	at := &sidecarConn{dialer: &sharedDialer{socket: r.app.Socket}, events: make(chan client.Event, 1)}
 	var err error
-	at.Client, err = client.DialFunc(at.line.connect)
+	at.Client, err = client.DialFunc(at.dialer.dialAndShare)
 	return at, err
 }
 
-// acquireAtOwner is acquire, repeated at the sidecar of the site that a refusal names. It replaces at
-// then, and the command finds that sidecar in its environment.
-func (r *scopeRun) acquireAtOwner(ctx context.Context, at *asking, signals <-chan os.Signal) (*client.Hold, error) {
-	first, began := r.ask, r.clock.Boot()
+// acquireAtOwningSite retries at the sidecar of the site that a refusal names. It replaces at then,
+// and the command finds that sidecar in its environment.
+func (r *scopeRun) acquireAtOwningSite(ctx context.Context, at *sidecarConn, signals <-chan os.Signal) (*client.Hold, error) {
+	first, began := r.request, r.clock.Boot()
 	follower := wrap.Follower{App: r.app, Clock: r.clock, Until: began.Add(first.wait), Quiet: r.flags.skip.ifBusy}
 	if len(first.scopes) > 1 {
-		follower.Most = patienceOfSet
+		follower.Most = multiScopeRedirectTimeout
 	}
 	for {
-		hold, err := r.acquire(ctx, at.Client, signals, at.events)
+		hold, err := r.acquireOrInterrupt(ctx, at.Client, signals, at.events)
 		socket, ok := follower.Next(ctx, err)
 		if !ok {
 			return hold, err
 		}
 		r.app.UseSidecar(socket)
-		next, err := r.connect()
+		next, err := r.newSidecarConn()
 		if err != nil {
 			return nil, err
 		}
 		at.Close()
-		at.line.forget()
-		*at, r.ask, r.status.Request = *next, first.rest(began, r.clock.Boot()), ""
+		at.dialer.closeSharedFD()
+		*at, r.request, r.status.Request = *next, first.withRemainingWait(began, r.clock.Boot()), ""
 	}
 }
 
-// rest returns the request with what is left of its wait.
-func (a ask) rest(began, now boottime.Instant) ask {
+// withRemainingWait returns the request with what is left of its wait.
+func (a scopeRequest) withRemainingWait(began, now boottime.Instant) scopeRequest {
 	if a.wait > 0 {
 		waited := now.Sub(began)
-		a.wait = max(a.wait-waited, leastRest)
+		a.wait = max(a.wait-waited, minRemainingWait)
 		a.options = append(slices.Clip(a.options), client.Wait(a.wait), client.Waited(waited))
 	}
 	return a
 }
 
-// acquireBeside is acquireAtOwner for `forgeyard acquire`. The following steps know one sidecar, so it
-// stays with the one at which a lease of an earlier step lives.
-func (r *scopeRun) acquireBeside(ctx context.Context, at *asking, signals <-chan os.Signal, before map[string]string) (*client.Hold, error) {
+// acquireAtSiteOfEarlierSteps is acquireAtOwningSite for `forgeyard acquire`. The following steps
+// know one sidecar, so it stays with the one at which a lease of an earlier step lives.
+func (r *scopeRun) acquireAtSiteOfEarlierSteps(ctx context.Context, at *sidecarConn, signals <-chan os.Signal, before map[string]string) (*client.Hold, error) {
 	for _, scope := range slices.Sorted(maps.Keys(before)) {
 		if strings.HasSuffix(before[scope], wrap.EndedMark) {
 			continue
 		}
-		hold, err := r.acquire(ctx, at.Client, signals, at.events)
+		hold, err := r.acquireOrInterrupt(ctx, at.Client, signals, at.events)
 		if other, ok := errors.AsType[*client.OtherSiteError](err); ok {
 			r.app.Say("not following to site %s: an earlier step holds %s here. Release that first, or use `forgeyard run`", other.Site, scope)
 		}
 		return hold, err
 	}
-	return r.acquireAtOwner(ctx, at, signals)
+	return r.acquireAtOwningSite(ctx, at, signals)
 }

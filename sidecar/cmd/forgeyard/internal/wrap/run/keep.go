@@ -14,8 +14,8 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// longestKeep bounds the flag. The policy of each scope allows less.
-const longestKeep = 365 * 24 * time.Hour
+// maxKeep bounds the flag. The policy of each scope allows less.
+const maxKeep = 365 * 24 * time.Hour
 
 // keepFlags holds --keep-for and --if-kept.
 type keepFlags struct {
@@ -23,8 +23,8 @@ type keepFlags struct {
 	ifKept bool
 }
 
-func (f *keepFlags) declare(set *pflag.FlagSet) {
-	f.period = cli.Period{Longest: longestKeep}
+func (f *keepFlags) addFlags(set *pflag.FlagSet) {
+	f.period = cli.Period{Longest: maxKeep}
 	set.Var(&f.period, "keep-for", "after the command has succeeded, keep the scopes this long for the next run of --lineage, on any machine")
 	set.BoolVar(&f.ifKept, "if-kept", false, "refuse the run unless its scopes are still kept for --lineage, so that nobody was in between")
 }
@@ -53,17 +53,17 @@ func (r *scopeRun) finishKept(h *client.Hold) error {
 	until := h.KeptUntil()
 	if !until.IsZero() {
 		r.status.KeptUntil = until
-		r.app.Say("%s is kept for the next job of %s until %s", r.ask, r.ask.lineage, until.Format("2006-01-02 15:04:05 MST"))
-		return r.finish(0, "ended", "")
+		r.app.Say("%s is kept for the next job of %s until %s", r.request, r.request.lineage, until.Format("2006-01-02 15:04:05 MST"))
+		return r.finishWithStatus(0, "ended", "")
 	}
 	if refused, ok := errors.AsType[*client.RefusedError](r.unkept); ok {
-		return r.finish(cli.ExitRefused, refused.Reason, "the command has succeeded, but "+refused.Detail)
+		return r.finishWithStatus(cli.ExitRefused, refused.Reason, "the command has succeeded, but "+refused.Detail)
 	}
-	return r.finish(cli.ExitRefused, string(ownership.NotKept), fmt.Sprintf("the command has succeeded, but the authority has not confirmed that %s is kept", r.ask))
+	return r.finishWithStatus(cli.ExitRefused, string(ownership.NotKept), fmt.Sprintf("the command has succeeded, but the authority has not confirmed that %s is kept", r.request))
 }
 
-// notKept reports whether a release has worked and made no keep.
-func notKept(err error) bool {
+// isNotKeptError reports whether a release has worked and made no keep.
+func isNotKeptError(err error) bool {
 	refused, ok := errors.AsType[*client.RefusedError](err)
 	return ok && refused.Reason == string(ownership.NotKept)
 }

@@ -14,20 +14,20 @@ import (
 // lastSignal is the highest number of a signal on Linux.
 const lastSignal = 64
 
-// killed reports whether an exit code says that a signal ended the command, or a program that it waited
-// for: a shell, docker and kubectl exit with 128+n then. A command that was asked to end, by whomever,
-// could tidy up, and counts as ended by itself.
-func killed(code int) bool {
+// isKilledExitCode reports whether an exit code says that a signal ended the command, or a program
+// that it waited for: a shell, docker and kubectl exit with 128+n then. A command that was asked to
+// end could clean up, and counts as ended by itself.
+func isKilledExitCode(code int) bool {
 	n := code - wrap.ExitOfSignal
 	_, asked := wrap.ToldBy(syscall.Signal(n))
 	return 0 < n && n <= lastSignal && !asked
 }
 
-// leaveUnknown records for each scope that the outcome of a killed command is unknown. If it returns
+// recordUnknownOutcome records for each scope that the outcome of a killed command is unknown. If it returns
 // false, the scopes must not be released: then the end of this process says the same.
-func (r *scopeRun) leaveUnknown(ctx context.Context, c *client.Client, parts []client.Part, code int) bool {
-	ctx, giveUp := context.WithTimeout(context.WithoutCancel(ctx), wrap.PatienceOfOutcome)
-	defer giveUp()
+func (r *scopeRun) recordUnknownOutcome(ctx context.Context, c *client.Client, parts []client.Part, code int) bool {
+	ctx, cancelWait := context.WithTimeout(context.WithoutCancel(ctx), wrap.PatienceOfOutcome)
+	defer cancelWait()
 	for _, p := range parts {
 		e, err := c.BeginUnder(ctx, p.Key(), client.Undertaking{Provider: "command", Operation: commandName(r.args[0])})
 		if err == nil {

@@ -15,9 +15,9 @@ import (
 // originFlags holds --link and --by. A flag that was not given is nil.
 type originFlags struct{ link, by *string }
 
-// declare adds the flags. They are checked later, because an error of the flag parser repeats the
+// addFlags adds the flags. They are checked later, because an error of the flag parser repeats the
 // value, and a link may contain a password.
-func (f *originFlags) declare(set *pflag.FlagSet) {
+func (f *originFlags) addFlags(set *pflag.FlagSet) {
 	into := func(to **string) func(string) error {
 		return func(text string) error {
 			*to = &text
@@ -29,8 +29,8 @@ func (f *originFlags) declare(set *pflag.FlagSet) {
 	set.Func("by", "`name` of who started the job, shown to others (default: $"+client.ByVariable+otherwise, into(&f.by))
 }
 
-// origin returns what the flags say, and for the others what the environment says.
-func (f *originFlags) origin(p cli.Process) (lease.Origin, error) {
+// resolveOrigin returns what the flags say, and for the others what the environment says.
+func (f *originFlags) resolveOrigin(p cli.Process) (lease.Origin, error) {
 	o := client.OriginOfJob(func(name string) string { return p.Env(name, "") })
 	if f.link != nil {
 		o.Link = *f.link
@@ -44,8 +44,8 @@ func (f *originFlags) origin(p cli.Process) (lease.Origin, error) {
 	return o, nil
 }
 
-// passOn gives the flags to the runs inside the command.
-func (f *originFlags) passOn(env map[string]string) {
+// addToEnv gives the flags to the runs inside the command.
+func (f *originFlags) addToEnv(env map[string]string) {
 	if f.link != nil {
 		env[client.LinkVariable] = *f.link
 	}

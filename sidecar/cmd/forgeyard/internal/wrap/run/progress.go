@@ -21,28 +21,28 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// progress reports what a run waits for. It prints one line, and another one when the
+// waitProgress reports what a run waits for. It prints one line, and another one when the
 // reason changes. On a terminal it also keeps two status lines up to date. Elsewhere it
-// prints a line when the place in the queue changes, and every few minutes.
-type progress struct {
-	out      io.Writer
-	ask      ask
-	live     bool // out is a terminal, and ours
-	log      joblog.Log
-	group    *joblog.Group // that the first line has begun; nil: none
-	clock    clock.Clock
-	timer    clock.Timer
-	began    boottime.Instant
-	event    client.Event     // the latest one with a reason for the wait
-	told     string           // the last reason that was printed
-	position int              // in the queue, as the last line has it
-	repeatAt boottime.Instant // the next line is due, whatever it says
-	drawn    int              // number of status lines on the terminal
+// prints a line when the queue position changes, and every few minutes.
+type waitProgress struct {
+	out        io.Writer
+	request    scopeRequest
+	live       bool // out is a terminal, and ours
+	log        joblog.Log
+	group      *joblog.Group // that the first line has begun; nil: none
+	clock      clock.Clock
+	timer      clock.Timer
+	began      boottime.Instant
+	event      client.Event     // the latest one with a reason for the wait
+	lastReason string           // the last reason that was printed
+	position   int              // in the queue, as the last line has it
+	repeatAt   boottime.Instant // the next line is due, whatever it says
+	drawn      int              // number of status lines on the terminal
 }
 
-// redraw is the time between two updates of the status lines. The first line waits as
-// long for the place in the queue.
-const redraw = time.Second
+// redrawInterval is the time between two updates of the status lines. The first line waits as
+// long for the queue position.
+const redrawInterval = time.Second
 
 // clearLine erases the line of the cursor, lineAbove the one above it.
 const (
@@ -50,21 +50,21 @@ const (
 	lineAbove = "\x1b[A" + clearLine
 )
 
-func (r *scopeRun) newProgress() *progress {
+func (r *scopeRun) newProgress() *waitProgress {
 	began := r.clock.Boot()
 	out, log := r.app.Err, joblog.Of(r.app.Process)
-	if r.flags.skip.ifBusy { // a slow answer must not make cron send a mail
+	if r.flags.skip.ifBusy { // a slow response must not make cron send a mail
 		out, log = io.Discard, joblog.Log{}
 	}
-	return &progress{
-		out: out, log: log, ask: r.ask, live: r.app.Env("TERM", "dumb") != "dumb" && ownTerminal(out),
-		clock: r.clock, timer: r.clock.NewTimer(redraw), began: began, repeatAt: began.Add(wrap.LongestSilence),
+	return &waitProgress{
+		out: out, log: log, request: r.request, live: r.app.Env("TERM", "dumb") != "dumb" && isForegroundTerminal(out),
+		clock: r.clock, timer: r.clock.NewTimer(redrawInterval), began: began, repeatAt: began.Add(wrap.LongestSilence),
 	}
 }
 
-// ownTerminal reports whether w is a terminal with this process in the foreground. A
+// isForegroundTerminal reports whether w is a terminal with this process in the foreground. A
 // background job must not overwrite the output of its shell.
-func ownTerminal(w io.Writer) bool {
+func isForegroundTerminal(w io.Writer) bool {
 	f, ok := w.(*os.File)
 	if !ok {
 		return false
@@ -73,55 +73,54 @@ func ownTerminal(w io.Writer) bool {
 	return err == nil && group == unix.Getpgrp()
 }
 
-// see takes the latest event of the request. A later change is printed at the next
-// tick, because most changes come just before the grant.
-func (p *progress) see(e client.Event) {
+// handleEvent prints a later change only at the next tick, because most changes come just before
+// the grant.
+func (p *waitProgress) handleEvent(e client.Event) {
 	if e.Successor == nil && e.Place.Request == "" && (e.Detail == "" || e.Reason != ownership.NoReason) {
 		return // the request was just sent, or the sidecar is restarted
 	}
 	p.event = e
-	if p.told == "" && e.Place.Position > 0 {
-		p.tell()
+	if p.lastReason == "" && e.Place.Position > 0 {
+		p.printReasonIfChanged()
 	}
 }
 
-// tell prints the reason for the wait when it has changed.
-func (p *progress) tell() {
-	text := obstacle(p.event, p.ask)
-	if text == p.told {
+func (p *waitProgress) printReasonIfChanged() {
+	text := describeWaitReason(p.event, p.request)
+	if text == p.lastReason {
 		return
 	}
-	first := p.told == ""
-	p.told = text
-	what := "still trying" // without --wait, a run waits only for an answer
-	if p.ask.wait > 0 {
-		what = "waiting up to " + show.InWords(p.ask.wait)
+	first := p.lastReason == ""
+	p.lastReason = text
+	what := "still trying" // without --wait, a run waits only for a response
+	if p.request.wait > 0 {
+		what = "waiting up to " + show.InWords(p.request.wait)
 	}
-	p.clear()
-	p.print(what)
+	p.clearStatusLines()
+	p.printWaitLine(what)
 	if p.live {
 		if first {
-			fmt.Fprintf(p.out, "forgeyard: the command has not been started; press Ctrl-C to give up, or see `forgeyard concurrency explain %s`\n", p.ask.scopes[0])
+			fmt.Fprintf(p.out, "forgeyard: the command has not been started; press Ctrl-C to give up, or see `forgeyard concurrency explain %s`\n", p.request.scopes[0])
 		}
-		p.draw()
+		p.drawStatusLines()
 	}
 }
 
-// repeat prints the reason again when the place in the queue has changed, or after a long silence.
-func (p *progress) repeat(now boottime.Instant) {
+// reprintIfDue prints the reason again when the queue position has changed, or after a long silence.
+func (p *waitProgress) reprintIfDue(now boottime.Instant) {
 	moved := p.event.Place.Position != 0 && p.event.Place.Position != p.position
 	if p.live || !moved && now.Before(p.repeatAt) {
 		return
 	}
 	p.repeatAt = now.Add(wrap.LongestSilence)
-	p.print(fmt.Sprintf("waited %s of %s", show.InWords(now.Sub(p.began)), show.InWords(p.ask.wait)))
+	p.printWaitLine(fmt.Sprintf("waited %s of %s", show.InWords(now.Sub(p.began)), show.InWords(p.request.wait)))
 }
 
-// print writes one line with the reason and, without status lines, the time of the holder and the place
-// in the queue. In the log of a CI job the first line is the title of a group.
-func (p *progress) print(what string) {
-	line := fmt.Sprintf("forgeyard: %s: %s", what, p.told)
-	for _, more := range []string{p.heldFor(), inQueue(p.event.Place)} {
+// printWaitLine writes one line with the reason and, without status lines, the time of the holder
+// and the queue position. In the log of a CI job the first line is the title of a group.
+func (p *waitProgress) printWaitLine(what string) {
+	line := fmt.Sprintf("forgeyard: %s: %s", what, p.lastReason)
+	for _, more := range []string{p.formatHeldDuration(), formatQueuePosition(p.event.Place)} {
 		if !p.live && more != "" {
 			line += "; " + more
 		}
@@ -135,8 +134,8 @@ func (p *progress) print(what string) {
 	fmt.Fprintln(p.out, plaintext.Visible(line))
 }
 
-// heldFor says how long the holder has had the scope, and how long that usually takes.
-func (p *progress) heldFor() string {
+// formatHeldDuration says how long the holder has had the scope, and how long that usually takes.
+func (p *waitProgress) formatHeldDuration() string {
 	holder := p.event.Successor
 	if holder == nil || holder.Since.IsZero() || p.event.Place.Parked != "" {
 		return ""
@@ -148,11 +147,11 @@ func (p *progress) heldFor() string {
 	return text
 }
 
-// obstacle returns the reason for which a request waits.
-func obstacle(e client.Event, a ask) string {
+// describeWaitReason returns the reason for which a request waits.
+func describeWaitReason(e client.Event, a scopeRequest) string {
 	switch {
 	case e.Place.Parked != "":
-		return a.String() + " cannot be granted yet: " + inOnePhrase.Replace(e.Place.Parked)
+		return a.String() + " cannot be granted yet: " + reasonToPhrase.Replace(e.Place.Parked)
 	case e.Successor != nil:
 		return (&client.BusyError{Scope: e.Successor.Scope.String(), Holder: *e.Successor}).Error()
 	case e.Detail != "":
@@ -161,8 +160,8 @@ func obstacle(e client.Event, a ask) string {
 	return a.String() + " is granted to other requests first"
 }
 
-// inQueue returns the position of a request, and the requests before it.
-func inQueue(p ownership.Place) string {
+// formatQueuePosition returns the position of a request, and the requests before it.
+func formatQueuePosition(p ownership.Place) string {
 	switch {
 	case p.Parked != "" || p.Position == 0:
 		return ""
@@ -179,43 +178,43 @@ func inQueue(p ownership.Place) string {
 	return fmt.Sprintf("number %d in the queue, after %s", p.Position, strings.Join(names, ", "))
 }
 
-// tick updates the output. It is called every second.
-func (p *progress) tick() {
-	p.timer.Reset(redraw)
+// handleTick updates the output. It is called every second.
+func (p *waitProgress) handleTick() {
+	p.timer.Reset(redrawInterval)
 	if p.event.Scope.IsZero() {
 		return
 	}
-	p.tell()
-	p.repeat(p.clock.Boot())
+	p.printReasonIfChanged()
+	p.reprintIfDue(p.clock.Boot())
 	if p.live {
-		p.draw()
+		p.drawStatusLines()
 	}
 }
 
-// draw rewrites the status lines. It cuts them to the width of the terminal, because a
+// drawStatusLines rewrites the status lines. It cuts them to the width of the terminal, because a
 // wrapped line cannot be erased.
-func (p *progress) draw() {
-	times := fmt.Sprintf("forgeyard: waited %s of %s", show.InWords(p.clock.Boot().Sub(p.began)), show.InWords(p.ask.wait))
-	if held := p.heldFor(); held != "" {
+func (p *waitProgress) drawStatusLines() {
+	times := fmt.Sprintf("forgeyard: waited %s of %s", show.InWords(p.clock.Boot().Sub(p.began)), show.InWords(p.request.wait))
+	if held := p.formatHeldDuration(); held != "" {
 		times += ", " + held
 	}
 	lines := []string{times}
-	if place := inQueue(p.event.Place); place != "" {
+	if place := formatQueuePosition(p.event.Place); place != "" {
 		lines = []string{"forgeyard: " + plaintext.Visible(place), times}
 	}
-	width := p.width()
+	width := p.terminalWidth()
 	for i, text := range lines {
 		if fits := []rune(text); width > 0 && len(fits) >= width {
 			lines[i] = string(fits[:width-1])
 		}
 	}
-	p.clear()
+	p.clearStatusLines()
 	p.drawn = len(lines)
 	fmt.Fprint(p.out, strings.Join(lines, "\n"))
 }
 
-// width returns the width of the terminal, or 0 if it is unknown.
-func (p *progress) width() int {
+// terminalWidth returns the width of the terminal, or 0 if it is unknown.
+func (p *waitProgress) terminalWidth() int {
 	size, err := unix.IoctlGetWinsize(int(p.out.(*os.File).Fd()), unix.TIOCGWINSZ)
 	if err != nil {
 		return 0
@@ -223,22 +222,22 @@ func (p *progress) width() int {
 	return int(size.Col)
 }
 
-func (p *progress) clear() {
+func (p *waitProgress) clearStatusLines() {
 	if p.drawn > 0 {
 		fmt.Fprint(p.out, clearLine+strings.Repeat(lineAbove, p.drawn-1))
 	}
 	p.drawn = 0
 }
 
-// end removes the status lines, and ends the group. Its title would leave open how the wait has ended.
-func (p *progress) end(granted bool) {
+// finishOutput removes the status lines, and ends the group. Its title would leave open how the wait has ended.
+func (p *waitProgress) finishOutput(granted bool) {
 	p.timer.Stop()
-	p.clear()
+	p.clearStatusLines()
 	if p.group == nil {
 		return
 	}
 	p.group.End(p.clock.Now())
 	if granted {
-		fmt.Fprintf(p.out, "forgeyard: acquired %s after %s\n", p.ask, show.InWords(p.clock.Boot().Sub(p.began)))
+		fmt.Fprintf(p.out, "forgeyard: acquired %s after %s\n", p.request, show.InWords(p.clock.Boot().Sub(p.began)))
 	}
 }

@@ -34,8 +34,8 @@ func second(seconds float64) boottime.Instant {
 func TestARunWithoutWaitSaysThatItStillTries(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
-	p := &progress{out: &out, clock: clock.System(), ask: ask{scopes: []scope.Scope{parse(t, prod)}}, event: client.Event{Detail: "no connection"}}
-	p.tell()
+	p := &waitProgress{out: &out, clock: clock.System(), request: scopeRequest{scopes: []scope.Scope{parse(t, prod)}}, event: client.Event{Detail: "no connection"}}
+	p.printReasonIfChanged()
 	require.Equal(t, "forgeyard: still trying: "+prod+": no connection\n", out.String())
 }
 
@@ -45,14 +45,14 @@ func TestARunThatWaitsForLongIsNeverSilentInALog(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
 	busy := client.Event{Scope: parse(t, prod), Detail: "busy", Place: ownership.Place{Request: "R", Position: 3}}
-	p := &progress{out: &out, clock: clock.System(), ask: ask{scopes: []scope.Scope{parse(t, prod)}, wait: time.Hour}, began: second(0), repeatAt: second(180), event: busy}
-	p.tell()
+	p := &waitProgress{out: &out, clock: clock.System(), request: scopeRequest{scopes: []scope.Scope{parse(t, prod)}, wait: time.Hour}, began: second(0), repeatAt: second(180), event: busy}
+	p.printReasonIfChanged()
 	for n := 1.0; n <= 380; n++ {
 		if n == 30 {
 			p.event.Place.Position = 1
 		}
-		p.tell()
-		p.repeat(second(n))
+		p.printReasonIfChanged()
+		p.reprintIfDue(second(n))
 	}
 	require.Equal(t, "forgeyard: waiting up to 1h: "+prod+": busy; number 3 in the queue, after 2 more\n"+
 		"forgeyard: waited 30s of 1h: "+prod+": busy; next in the queue\n"+
@@ -62,8 +62,8 @@ func TestARunThatWaitsForLongIsNeverSilentInALog(t *testing.T) {
 func TestTheReasonOfAWaitStaysInItsLine(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
-	p := &progress{out: &out, clock: clock.System(), ask: ask{scopes: []scope.Scope{parse(t, prod)}}, event: client.Event{Detail: "frozen\n::error::stolen"}}
-	p.tell()
+	p := &waitProgress{out: &out, clock: clock.System(), request: scopeRequest{scopes: []scope.Scope{parse(t, prod)}}, event: client.Event{Detail: "frozen\n::error::stolen"}}
+	p.printReasonIfChanged()
 	require.Equal(t, "forgeyard: still trying: "+prod+`: frozen\n::error::stolen`+"\n", out.String())
 }
 
@@ -83,8 +83,8 @@ func TestAWaitingRunSaysWhoHoldsTheScopeAndForHowLong(t *testing.T) {
 	}
 	for usual, want := range map[time.Duration]string{0: "held for 3m", 5 * time.Minute: "held for 3m, usually 5m", time.Millisecond: "held for 3m, usually 1s"} {
 		var out bytes.Buffer
-		p := &progress{out: &out, clock: stoppedClock{now: holder.Since.Add(3 * time.Minute)}, ask: ask{wait: time.Hour}}
-		p.see(client.Event{Successor: holder, Place: ownership.Place{Request: "R", Position: 1, Usual: usual}})
+		p := &waitProgress{out: &out, clock: stoppedClock{now: holder.Since.Add(3 * time.Minute)}, request: scopeRequest{wait: time.Hour}}
+		p.handleEvent(client.Event{Successor: holder, Place: ownership.Place{Request: "R", Position: 1, Usual: usual}})
 		require.Equal(t, "forgeyard: waiting up to 1h: "+prod+" is held by run:7 on node node-b with epoch 4 since 09:00:00 UTC; its node is alive; "+
 			"started by dev-1, https://ci.example.com/7; "+want+"; next in the queue\n", out.String())
 	}

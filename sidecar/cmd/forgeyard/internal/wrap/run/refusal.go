@@ -12,43 +12,43 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// inOnePhrase writes why a scope is closed as people say it: "frozen by person:ann". The
-// authority puts a colon after the reason, for programs.
-var inOnePhrase = strings.NewReplacer("frozen: by ", "frozen by ", "drained: by ", "drained by ",
+// reasonToPhrase turns why a scope is closed into a phrase: "frozen by person:ann". The authority
+// puts a colon after the reason, for programs.
+var reasonToPhrase = strings.NewReplacer("frozen: by ", "frozen by ", "drained: by ", "drained by ",
 	"reserved: for ", "reserved for ", string(lease.ReservationNotDue)+": ", "")
 
 // foreignTenant begins the authority's refusal of a scope whose tenant this node may not
 // use. The rest names those that it may.
 const foreignTenant = string(lease.ForeignTenant) + ": "
 
-// heldBy says where the holder comes from, if that is known.
-func heldBy(h *lease.Summary) string {
+// formatHolderOrigin says where the holder comes from, if that is known.
+func formatHolderOrigin(h *lease.Summary) string {
 	if h == nil || h.Origin == (lease.Origin{}) {
 		return ""
 	}
 	return fmt.Sprintf("; the holder is %s; %s", h.Holder, h.Origin)
 }
 
-// refusal says what was refused, why, and which command helps.
-func refusal(a ask, err *client.RefusedError) string {
+// formatRefusal says what was refused, why, and which command helps.
+func formatRefusal(a scopeRequest, err *client.RefusedError) string {
 	switch {
 	case err.Scope == "": // the request itself was malformed
 		return err.Detail
 	case err.Reason == string(ownership.OtherSite):
 		return err.Detail
-	case strings.HasPrefix(err.Detail, foreignTenant): // people who look for the scope would not find it
+	case strings.HasPrefix(err.Detail, foreignTenant): // `explain` would not find the scope
 		return fmt.Sprintf("%s was not granted: %s", a, strings.TrimPrefix(err.Detail, foreignTenant))
 	case err.Reason != string(ownership.Blocked):
-		return fmt.Sprintf("%s was not granted: %s. See `forgeyard concurrency explain %s`", a, inOnePhrase.Replace(err.Detail)+heldBy(err.Holder), cmp.Or(err.Request, err.Scope))
-	case len(a.scopes) > 1: // the answer does not say which of them is closed
-		return fmt.Sprintf("%s was not granted: %s. `forgeyard concurrency blocked` lists the closed scopes%s", a, err.Detail, record(err))
+		return fmt.Sprintf("%s was not granted: %s. See `forgeyard concurrency explain %s`", a, reasonToPhrase.Replace(err.Detail)+formatHolderOrigin(err.Holder), cmp.Or(err.Request, err.Scope))
+	case len(a.scopes) > 1: // the response does not say which of them is closed
+		return fmt.Sprintf("%s was not granted: %s. `forgeyard concurrency blocked` lists the closed scopes%s", a, err.Detail, formatExplainHint(err))
 	}
 	return fmt.Sprintf("%s is %s. See why with `forgeyard concurrency evidence %[1]s`. "+
-		"To reopen the scope, begin with `forgeyard concurrency reconcile %[1]s --reason TEXT`%[3]s", err.Scope, err.Detail, record(err))
+		"To reopen the scope, begin with `forgeyard concurrency reconcile %[1]s --reason TEXT`%[3]s", err.Scope, err.Detail, formatExplainHint(err))
 }
 
-// record names the command that shows this refusal later.
-func record(err *client.RefusedError) string {
+// formatExplainHint names the command that shows this refusal later.
+func formatExplainHint(err *client.RefusedError) string {
 	if err.Request == "" {
 		return ""
 	}

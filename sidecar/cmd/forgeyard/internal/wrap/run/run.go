@@ -23,8 +23,8 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// Command returns `forgeyard run`.
-func Command(a *cli.App) *cobra.Command {
+// NewCommand returns `forgeyard run`.
+func NewCommand(a *cli.App) *cobra.Command {
 	var f runFlags
 	cmd := &cobra.Command{
 		Use: "run --scope SCOPE [flags] -- COMMAND [ARG ...]", Short: "Run a command while holding a scope", Long: runHelp, Example: runExamples,
@@ -32,26 +32,26 @@ func Command(a *cli.App) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r, err := newRun(a, f, args)
 			if err != nil {
-				return invalid(f, err)
+				return finishInvalidArguments(f, err)
 			}
-			return r.do(cmd.Context())
+			return r.acquireRunRelease(cmd.Context())
 		},
 	}
-	f.declare(cmd.Flags())
+	f.addFlags(cmd.Flags())
 	wrap.EndFlagsAtCommand(cmd)
 	return cmd
 }
 
 // scopeRun is one run: a checked request and its command.
 type scopeRun struct {
-	app    *cli.App
-	flags  runFlags
-	ask    ask
-	args   []string
-	clock  clock.Clock
-	status Status
-	killed bool  // the command, because the hold had ended
-	unkept error // why the release has made no keep, if the sidecar has said so
+	app     *cli.App
+	flags   runFlags
+	request scopeRequest
+	args    []string
+	clock   clock.Clock
+	status  Status
+	killed  bool  // the command, because the hold had ended
+	unkept  error // why the release has made no keep, if the sidecar has said so
 }
 
 // newRun checks everything that can be checked without the sidecar.
@@ -59,82 +59,82 @@ func newRun(a *cli.App, f runFlags, args []string) (*scopeRun, error) {
 	if len(args) == 0 {
 		return nil, errors.New("no command: give it after the flags")
 	}
-	asked, err := f.ask(args[0], a.Env(wrap.LineageVariable, ""))
+	asked, err := f.buildRequest(args[0], a.Env(wrap.LineageVariable, ""))
 	if err != nil {
 		return nil, err
 	}
-	origin, err := f.from.origin(a.Process)
+	origin, err := f.from.resolveOrigin(a.Process)
 	if err != nil {
 		return nil, err
 	}
 	asked.options = append(asked.options, client.Origin(origin))
-	r := &scopeRun{app: a, flags: f, ask: asked, args: args, clock: clock.System()}
+	r := &scopeRun{app: a, flags: f, request: asked, args: args, clock: clock.System()}
 	r.status = Status{Scope: asked.scopes[0].String(), Reason: "waiting"}
-	if err := r.writeStatus(); err != nil {
+	if err := r.writeStatusFile(); err != nil {
 		return nil, fmt.Errorf("--status-file %q: must be a file that can be written: %w", f.statusFile, err)
 	}
 	return r, nil
 }
 
-// do acquires the scope, runs the command, and releases the scope.
-func (r *scopeRun) do(ctx context.Context) error {
+// acquireRunRelease acquires the scope, runs the command, and releases the scope.
+func (r *scopeRun) acquireRunRelease(ctx context.Context) error {
 	signals := make(chan os.Signal, 8)
 	signal.Notify(signals, supervise.Signals()...)
 	defer signal.Stop(signals)
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // a closed log must not end the hold
-	at, err := r.connect()
+	at, err := r.newSidecarConn()
 	if err != nil {
-		return r.finish(cli.ExitUnreachable, "unreachable", err.Error())
+		return r.finishWithStatus(cli.ExitUnreachable, "unreachable", err.Error())
 	}
 	defer func() { at.Close() }()
-	if err := r.stillAcquired(ctx, at.Client); err != nil {
+	if err := r.checkInheritedLeasesHeld(ctx, at.Client); err != nil {
 		return err
 	}
-	hold, err := r.acquireAtOwner(ctx, at, signals)
+	hold, err := r.acquireAtOwningSite(ctx, at, signals)
 	if err != nil {
-		return r.refused(err)
+		return r.finishRefused(err)
 	}
-	parts, err := r.owned(hold)
-	if err = cmp.Or(err, r.sharesAcquired(parts)); err != nil {
-		r.release(ctx, hold, signals)
-		return r.notAcquired(err)
+	parts, err := r.collectGrantedScopes(hold)
+	if err = cmp.Or(err, r.checkSharesInheritedLeases(parts)); err != nil {
+		r.releaseHold(ctx, hold, signals)
+		return r.finishNotAcquired(err)
 	}
-	group, err := r.start(hold, parts, at.line, signals)
+	group, err := r.startCommand(hold, parts, at.dialer, signals)
 	if err != nil {
-		r.release(ctx, hold, signals)
-		return r.notStarted(err)
+		r.releaseHold(ctx, hold, signals)
+		return r.finishNotStarted(err)
 	}
-	err = r.watch(group, hold, signals, at.events)
+	err = r.watchCommand(group, hold, signals, at.events)
 	r.status.CommandExitCode = new(group.Code())
 	var unconfirmed *wrap.UnconfirmedError
 	var superseded *client.SupersededError
 	if err != nil && !errors.As(err, &unconfirmed) && !errors.As(err, &superseded) {
 		if !r.killed { // else the end of this process tells the sidecar that the outcome is unknown
-			r.release(ctx, hold, signals)
+			r.releaseHold(ctx, hold, signals)
 		}
-		return r.lost(err)
+		return r.finishLost(err)
 	}
-	if !killed(group.Code()) || r.leaveUnknown(ctx, at.Client, parts, group.Code()) {
-		r.release(ctx, hold, signals, r.ending(err, group.Code())...)
+	if !isKilledExitCode(group.Code()) || r.recordUnknownOutcome(ctx, at.Client, parts, group.Code()) {
+		r.releaseHold(ctx, hold, signals, r.releaseOptions(err, group.Code())...)
 	}
 	switch {
 	case unconfirmed != nil:
-		return r.finish(cli.ExitLost, unconfirmed.Reason, unconfirmed.Error())
+		return r.finishWithStatus(cli.ExitLost, unconfirmed.Reason, unconfirmed.Error())
 	case superseded != nil:
-		return r.superseded(superseded, ": the command got TERM, and has ended")
+		return r.finishSuperseded(superseded, ": the command got TERM, and has ended")
 	case hold.LostBeforeRelease() != nil:
-		return r.lost(hold.LostBeforeRelease())
+		return r.finishLost(hold.LostBeforeRelease())
 	case r.flags.keep.period.Given && group.Code() == 0:
 		return r.finishKept(hold)
 	}
-	return r.ended(group.Code())
+	return r.finishWithCommandCode(group.Code())
 }
 
-// watch blocks until no process of the command is left. It returns the verdict of the watcher.
-func (r *scopeRun) watch(g *supervise.Group, h *client.Hold, signals <-chan os.Signal, events <-chan client.Event) error {
+// watchCommand blocks until no process of the command is left. It returns the verdict of the watcher.
+func (r *scopeRun) watchCommand(g *supervise.Group, h *client.Hold, signals <-chan os.Signal, events <-chan client.Event) error {
 	w := &wrap.Watcher{
 		Group: g, Clock: r.clock, Say: r.app.Say, Signals: signals,
-		Hold: wrap.Holding{Scopes: r.ask.String(), Scope: h.Scope().String(), Epoch: h.Token(), Events: events, Ctx: h.Context(), Ended: h.Ended()},
+		Hold: wrap.Holding{Scopes: r.request.String(), Scope: h.Scope().String(), Epoch: h.Token(), Events: events, Ctx: h.Context(), Ended: h.Ended()},
 		Line: wrap.Timeline{Hold: h.Current(), Grace: r.flags.killGrace, Freeze: r.flags.freeze},
 	}
 	w.Watch()
@@ -142,12 +142,12 @@ func (r *scopeRun) watch(g *supervise.Group, h *client.Hold, signals <-chan os.S
 	return w.Verdict()
 }
 
-// name tells the sidecar that a command works under the hold. If the hold ends from then on and is
+// registerCommand tells the sidecar that a command works under the hold. If the hold ends from then on and is
 // not released, the outcome is unknown. The command must not start before the sidecar has noted
 // that. A signal and the end of the hold end this wait.
-func (r *scopeRun) name(h *client.Hold, signals <-chan os.Signal) error {
-	ctx, giveUp := context.WithCancel(h.Context())
-	defer giveUp()
+func (r *scopeRun) registerCommand(h *client.Hold, signals <-chan os.Signal) error {
+	ctx, cancelWait := context.WithCancel(h.Context())
+	defer cancelWait()
 	named := make(chan error, 1)
 	go func() { named <- h.Work(ctx, commandName(r.args[0])) }()
 	select {
@@ -156,7 +156,7 @@ func (r *scopeRun) name(h *client.Hold, signals <-chan os.Signal) error {
 	case err := <-named:
 		if old := (*client.RefusedError)(nil); errors.As(err, &old) && old.Reason == string(ownership.UpgradeNeeded) {
 			// Commands run all the same, as with the first release: else an upgrade would stop all of them.
-			r.app.Say("%s: the sidecar is older than this program. If this run is killed, the scope reopens at once, whatever its policy says. Upgrade the sidecar, and restart it", r.ask)
+			r.app.Say("%s: the sidecar is older than this program. If this run is killed, the scope reopens at once, whatever its policy says. Upgrade the sidecar, and restart it", r.request)
 			return nil
 		}
 		if err != nil && ctx.Err() != nil {
@@ -166,10 +166,10 @@ func (r *scopeRun) name(h *client.Hold, signals <-chan os.Signal) error {
 	}
 }
 
-// owned records the lease and the epoch of each scope.
-func (r *scopeRun) owned(h *client.Hold) ([]client.Part, error) {
+// collectGrantedScopes records the lease and the epoch of each scope.
+func (r *scopeRun) collectGrantedScopes(h *client.Hold) ([]client.Part, error) {
 	var parts []client.Part
-	for i, s := range r.ask.scopes {
+	for i, s := range r.request.scopes {
 		part, err := h.Of(s)
 		if err != nil {
 			return nil, fmt.Errorf("the sidecar of this machine granted only %s: its version supports one scope at a time", h.Scope())
@@ -183,14 +183,14 @@ func (r *scopeRun) owned(h *client.Hold) ([]client.Part, error) {
 		}
 	}
 	if limit := h.Current().Detail; limit != "" {
-		r.app.Say("%s: %s", r.ask, limit)
+		r.app.Say("%s: %s", r.request, limit)
 	}
 	return parts, nil
 }
 
-// ending returns the options for the release: whether the work has succeeded, and
+// releaseOptions returns the options for the release: whether the work has succeeded, and
 // which request is next. There are none after a command that failed.
-func (r *scopeRun) ending(err error, code int) []client.Ending {
+func (r *scopeRun) releaseOptions(err error, code int) []client.Ending {
 	var out []client.Ending
 	if err != nil || code != 0 {
 		return nil
@@ -198,20 +198,20 @@ func (r *scopeRun) ending(err error, code int) []client.Ending {
 	if r.flags.ordinal > 0 || r.flags.keep.period.Given {
 		out = append(out, client.Succeeded())
 	}
-	heir, err := r.flags.heirOf()
+	heir, err := r.flags.resolveHandOnTarget()
 	if err != nil {
-		r.app.Say("%v; %s goes to the next request in the queue", err, r.ask.scopes[0])
+		r.app.Say("%v; %s goes to the next request in the queue", err, r.request.scopes[0])
 	} else if heir != "" {
 		out = append(out, client.HandOnTo(heir))
 	}
 	return out
 }
 
-// release releases the scope and reports unknown outcomes. It waits for the effects
+// releaseHold releases the scope and reports unknown outcomes. It waits for the effects
 // that are under way, but not for longer than the lease lives. A signal ends this wait.
-func (r *scopeRun) release(ctx context.Context, h *client.Hold, signals <-chan os.Signal, how ...client.Ending) {
-	ctx, giveUp := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
-	defer giveUp()
+func (r *scopeRun) releaseHold(ctx context.Context, h *client.Hold, signals <-chan os.Signal, how ...client.Ending) {
+	ctx, cancelWait := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
+	defer cancelWait()
 	released := make(chan error, 1)
 	go func() {
 		unknown, err := h.Release(ctx, how...)
@@ -228,43 +228,42 @@ func (r *scopeRun) release(ctx context.Context, h *client.Hold, signals <-chan o
 			if h.LostBeforeRelease() != nil { // the last line tells that
 				err = nil
 			}
-			r.tellRelease(err, left() <= 0)
+			r.reportRelease(err, left() <= 0)
 			return
 		case <-signals:
-			giveUp()
+			cancelWait()
 		case <-timer.C():
 			if left() <= 0 {
-				giveUp()
+				cancelWait()
 			}
 			timer.Reset(max(left(), time.Second))
 		}
 	}
 }
 
-// tellRelease reports how the release went. over says that the lease has ended by its own time.
-func (r *scopeRun) tellRelease(err error, over bool) {
+// reportRelease prints failures and unknown outcomes. over says that the lease has expired.
+func (r *scopeRun) reportRelease(err error, over bool) {
 	switch {
-	case notKept(err):
+	case isNotKeptError(err):
 		r.unkept = err
 	case err != nil && over:
-		r.app.Say("%s: the authority did not confirm the release, and the lease has ended by its own time; see `forgeyard sidecar status`", r.ask)
+		r.app.Say("%s: the authority did not confirm the release, and the lease has ended by its own time; see `forgeyard sidecar status`", r.request)
 	case err != nil:
 		r.app.Say("%v", err)
 	}
 	if r.status.Unknown > 0 {
-		r.app.Say("%s: unknown outcomes: %d. List them with `forgeyard concurrency effects --state unknown`", r.ask, r.status.Unknown)
+		r.app.Say("%s: unknown outcomes: %d. List them with `forgeyard concurrency effects --state unknown`", r.request, r.status.Unknown)
 	}
 }
 
-// start starts the command of a run.
-func (r *scopeRun) start(h *client.Hold, parts []client.Part, line *lifeline, signals <-chan os.Signal) (*supervise.Group, error) {
-	if err := r.name(h, signals); err != nil {
+func (r *scopeRun) startCommand(h *client.Hold, parts []client.Part, line *sharedDialer, signals <-chan os.Signal) (*supervise.Group, error) {
+	if err := r.registerCommand(h, signals); err != nil {
 		return nil, err
 	}
-	group, err := wrap.StartBelow(r.args, r.environ(h, parts), line.descriptor())
+	group, err := wrap.StartBelow(r.args, r.buildCommandEnv(h, parts), line.sharedFD())
 	if err != nil {
 		return nil, err
 	}
-	r.running(group)
+	r.reportRunning(group)
 	return group, nil
 }

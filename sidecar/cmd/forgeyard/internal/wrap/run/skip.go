@@ -20,7 +20,7 @@ type skipFlags struct {
 	code   *int // nil: not given
 }
 
-func (f *skipFlags) declare(set *pflag.FlagSet) {
+func (f *skipFlags) addFlags(set *pflag.FlagSet) {
 	set.BoolVar(&f.ifBusy, "skip-if-busy", false, "exit at once and print nothing if the scope is busy; for cron")
 	set.Func("busy-exit-code", "exit `code` of a run that --skip-if-busy skips, 0 to 255 (default 113)", func(text string) error {
 		code, err := strconv.ParseUint(text, 10, 8)
@@ -43,8 +43,8 @@ func (f *skipFlags) check(waits bool) error {
 	return nil
 }
 
-// skip ends a run whose scope is busy. Only the status file says why.
-func (r *scopeRun) skip(why error) error {
+// finishSkipped ends a run whose scope is busy. Only the status file says why.
+func (r *scopeRun) finishSkipped(why error) error {
 	code := cli.ExitWaitTimeout
 	if given := r.flags.skip.code; given != nil {
 		code = *given
@@ -52,7 +52,7 @@ func (r *scopeRun) skip(why error) error {
 	if busy, ok := errors.AsType[*client.BusyError](why); ok {
 		r.status.Holder, r.status.Request = busy.Holder.Holder.String(), busy.Request
 	}
-	if r.finish(code, "skipped", why.Error()) == nil {
+	if r.finishWithStatus(code, "skipped", why.Error()) == nil {
 		return nil
 	}
 	return &cli.ExitError{Code: code}
@@ -61,10 +61,10 @@ func (r *scopeRun) skip(why error) error {
 // scopeIsBusy begins the sidecar's text for a scope that is open and in use.
 const scopeIsBusy = "the scope is busy"
 
-// onlyBusy reports whether a request that does not wait was refused only because others use the
+// isPlainBusyError reports whether a request that does not wait was refused only because others use the
 // scope. The type of the error does not tell: any refusal may name a holder, and a full quota has
 // the same reason as a queue.
-func onlyBusy(err error) bool {
+func isPlainBusyError(err error) bool {
 	if busy, ok := errors.AsType[*client.BusyError](err); ok {
 		return strings.HasPrefix(busy.Message, scopeIsBusy)
 	}

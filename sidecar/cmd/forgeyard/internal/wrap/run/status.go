@@ -45,40 +45,39 @@ type HeldScope struct {
 	Epoch string `json:"epoch"`
 }
 
-// running is the status of a command that has started, and how it is kept
-// together.
-func (r *scopeRun) running(g *supervise.Group) {
+// reportRunning writes to the status file that the command has started, and in which cgroup.
+func (r *scopeRun) reportRunning(g *supervise.Group) {
 	r.status.Reason = "running"
 	dir, err := g.Cgroup()
 	r.status.Cgroup = dir
 	if err != nil {
 		r.status.NoCgroup = err.Error()
 	}
-	r.tellStatus()
+	r.writeStatusOrWarn()
 	if r.flags.verbose {
-		r.app.Say("%s is owned with epoch %s; %s runs in %s", r.ask, r.status.Epoch, r.args[0],
+		r.app.Say("%s is owned with epoch %s; %s runs in %s", r.request, r.status.Epoch, r.args[0],
 			cmp.Or(dir, "no cgroup ("+r.status.NoCgroup+"), and is kept together by its parent"))
 	}
 }
 
-// finish writes the status file and makes the exit code. Our own codes come
+// finishWithStatus writes the status file and makes the exit code. Our own codes come
 // with a line on standard error.
-func (r *scopeRun) finish(code int, reason, detail string) error {
+func (r *scopeRun) finishWithStatus(code int, reason, detail string) error {
 	r.status.ExitCode, r.status.Reason, r.status.Detail = &code, reason, detail
-	r.tellStatus()
+	r.writeStatusOrWarn()
 	if code == 0 {
 		return nil
 	}
 	return &cli.ExitError{Code: code, Text: detail}
 }
 
-func (r *scopeRun) tellStatus() {
-	if err := r.writeStatus(); err != nil {
+func (r *scopeRun) writeStatusOrWarn() {
+	if err := r.writeStatusFile(); err != nil {
 		r.app.Say("%v", err)
 	}
 }
 
-func (r *scopeRun) writeStatus() error {
+func (r *scopeRun) writeStatusFile() error {
 	if r.flags.statusFile == "" {
 		return nil
 	}
@@ -92,8 +91,8 @@ func (r *scopeRun) writeStatus() error {
 	return nil
 }
 
-// refused maps the end of a request to its code.
-func (r *scopeRun) refused(err error) error {
+// finishRefused maps the end of a request to its code.
+func (r *scopeRun) finishRefused(err error) error {
 	var busy *client.BusyError
 	var refused *client.RefusedError
 	if errors.As(err, &refused) {
@@ -104,68 +103,68 @@ func (r *scopeRun) refused(err error) error {
 	}
 	switch {
 	case errors.Is(err, errInterrupted):
-		return r.finish(cli.ExitInterrupted, "interrupted", err.Error())
-	case r.flags.skip.ifBusy && onlyBusy(err):
-		return r.skip(err)
+		return r.finishWithStatus(cli.ExitInterrupted, "interrupted", err.Error())
+	case r.flags.skip.ifBusy && isPlainBusyError(err):
+		return r.finishSkipped(err)
 	case errors.As(err, &busy):
 		r.status.Holder, r.status.Request = busy.Holder.Holder.String(), busy.Request
-		return r.tooLong(err, busy.Scope)
+		return r.finishWaitTimeout(err, busy.Scope)
 	case errors.As(err, &refused) && refused.Reason == string(ownership.WaitTimeout):
-		return r.tooLong(err, r.ask.scopes[0].String())
+		return r.finishWaitTimeout(err, r.request.scopes[0].String())
 	case errors.As(err, &refused) && refused.Reason == string(ownership.Blocked):
-		return r.finish(cli.ExitBlocked, refused.Reason, refusal(r.ask, refused))
+		return r.finishWithStatus(cli.ExitBlocked, refused.Reason, formatRefusal(r.request, refused))
 	case errors.As(err, &refused) && refused.Reason == string(ownership.Superseded):
-		return r.finish(cli.ExitSuperseded, refused.Reason, refusal(r.ask, refused))
+		return r.finishWithStatus(cli.ExitSuperseded, refused.Reason, formatRefusal(r.request, refused))
 	case errors.As(err, &refused):
-		return r.finish(cli.ExitRefused, refused.Reason, refusal(r.ask, refused))
+		return r.finishWithStatus(cli.ExitRefused, refused.Reason, formatRefusal(r.request, refused))
 	case errors.Is(err, client.ErrUnreachable):
-		return r.finish(cli.ExitUnreachable, "unreachable", fmt.Sprintf("%s was not granted: %s", r.ask, wrap.Unanswered(r.app.Socket, err)))
+		return r.finishWithStatus(cli.ExitUnreachable, "unreachable", fmt.Sprintf("%s was not granted: %s", r.request, wrap.Unanswered(r.app.Socket, err)))
 	}
-	return r.finish(cli.ExitUnreachable, "unreachable", err.Error())
+	return r.finishWithStatus(cli.ExitUnreachable, "unreachable", err.Error())
 }
 
-// tooLong ends a run that has waited for as long as --wait allows.
-func (r *scopeRun) tooLong(err error, scope string) error {
+// finishWaitTimeout ends a run that has waited for as long as --wait allows.
+func (r *scopeRun) finishWaitTimeout(err error, scope string) error {
 	text := err.Error()
 	var refused *client.RefusedError
 	if errors.As(err, &refused) {
-		text = scope + " was not granted: " + inOnePhrase.Replace(refused.Detail)
+		text = scope + " was not granted: " + reasonToPhrase.Replace(refused.Detail)
 	}
-	return r.finish(cli.ExitWaitTimeout, "wait-timeout", fmt.Sprintf("%s. Wait longer (--wait), or see `forgeyard concurrency explain %s`", text, cmp.Or(r.status.Request, scope)))
+	return r.finishWithStatus(cli.ExitWaitTimeout, "wait-timeout", fmt.Sprintf("%s. Wait longer (--wait), or see `forgeyard concurrency explain %s`", text, cmp.Or(r.status.Request, scope)))
 }
 
-// notStarted maps what happened between the grant and the start of the command to its code.
-func (r *scopeRun) notStarted(err error) error {
+// finishNotStarted maps what happened between the grant and the start of the command to its code.
+func (r *scopeRun) finishNotStarted(err error) error {
 	var lost *client.LostError
 	var superseded *client.SupersededError
 	switch {
 	case errors.Is(err, errInterrupted):
-		return r.refused(err)
+		return r.finishRefused(err)
 	case errors.As(err, &lost):
-		return r.lost(err)
+		return r.finishLost(err)
 	case errors.As(err, &superseded):
-		return r.superseded(superseded, "; the command was not started")
+		return r.finishSuperseded(superseded, "; the command was not started")
 	}
-	return r.finish(cli.ExitNotStarted, "not-started", err.Error())
+	return r.finishWithStatus(cli.ExitNotStarted, "not-started", err.Error())
 }
 
-// superseded ends a run that a newer one has replaced. fate is what became of its command.
-func (r *scopeRun) superseded(s *client.SupersededError, fate string) error {
+// finishSuperseded ends a run that a newer one has replaced. fate is what became of its command.
+func (r *scopeRun) finishSuperseded(s *client.SupersededError, fate string) error {
 	r.status.Holder = lease.HolderOf(s.By).String()
-	return r.finish(cli.ExitSuperseded, string(ownership.Superseded), fmt.Sprintf("%s was superseded by %s%s", s.Scope, r.status.Holder, fate))
+	return r.finishWithStatus(cli.ExitSuperseded, string(ownership.Superseded), fmt.Sprintf("%s was superseded by %s%s", s.Scope, r.status.Holder, fate))
 }
 
-// lost maps the loss of a hold to its code.
-func (r *scopeRun) lost(err error) error {
+// finishLost maps the loss of a hold to its code.
+func (r *scopeRun) finishLost(err error) error {
 	var lost *client.LostError
 	if errors.As(err, &lost) {
 		if s := lost.Successor; s != nil {
 			r.status.Holder = s.Holder.String()
 		}
 		if lost.Reason == string(ownership.Superseded) {
-			return r.finish(cli.ExitSuperseded, lost.Reason, err.Error())
+			return r.finishWithStatus(cli.ExitSuperseded, lost.Reason, err.Error())
 		}
-		return r.finish(cli.ExitLost, lost.Reason, err.Error())
+		return r.finishWithStatus(cli.ExitLost, lost.Reason, err.Error())
 	}
-	return r.finish(cli.ExitLost, "lost", err.Error())
+	return r.finishWithStatus(cli.ExitLost, "lost", err.Error())
 }

@@ -10,11 +10,11 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 )
 
-// longestCommand leaves room for a process id in a name.
-const longestCommand = lease.MaxName - 20
+// maxCommandName leaves room for a process id in a name.
+const maxCommandName = lease.MaxName - 20
 
-// texts checks the flags whose text goes to the authority as it is.
-func (f *runFlags) texts() error {
+// checkTextFlags checks the flags whose text goes to the authority as it is.
+func (f *runFlags) checkTextFlags() error {
 	if len(f.override) > lease.MaxReason {
 		return fmt.Errorf("--override-freeze %.50q...: must have at most %d characters", f.override, lease.MaxReason)
 	}
@@ -30,5 +30,5 @@ func commandName(path string) string {
 		}
 		return r
 	}, name)
-	return strings.ToValidUTF8(name[:min(len(name), longestCommand)], "")
+	return strings.ToValidUTF8(name[:min(len(name), maxCommandName)], "")
 }

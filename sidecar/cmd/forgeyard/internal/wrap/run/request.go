@@ -22,8 +22,8 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 )
 
-// ask is a request to the authority, read from the flags.
-type ask struct {
+// scopeRequest is a request to the authority, read from the flags.
+type scopeRequest struct {
 	scopes  []scope.Scope // the first stands for all
 	wait    time.Duration
 	lineage string
@@ -31,7 +31,7 @@ type ask struct {
 }
 
 // String returns the names of all scopes.
-func (a ask) String() string {
+func (a scopeRequest) String() string {
 	texts := make([]string, len(a.scopes))
 	for i, s := range a.scopes {
 		texts[i] = s.String()
@@ -39,23 +39,23 @@ func (a ask) String() string {
 	return strings.Join(texts, " + ")
 }
 
-// ask checks the flags. outer is the lineage of the run around this one.
-func (f *runFlags) ask(command, outer string) (ask, error) {
-	a := ask{wait: f.wait.Time}
-	if err := f.wanted(&a); err != nil {
+// buildRequest checks the flags. outer is the lineage of the run around this one.
+func (f *runFlags) buildRequest(command, outer string) (scopeRequest, error) {
+	a := scopeRequest{wait: f.wait.Time}
+	if err := f.parseScopes(&a); err != nil {
 		return a, err
 	}
-	if err := f.texts(); err != nil {
+	if err := f.checkTextFlags(); err != nil {
 		return a, err
 	}
-	holder, err := f.holds(command)
+	holder, err := f.parseHolder(command)
 	if err != nil {
 		return a, err
 	}
-	if a.lineage, err = f.belongsTo(outer); err != nil {
+	if a.lineage, err = f.chooseLineage(outer); err != nil {
 		return a, err
 	}
-	if err := cmp.Or(f.skip.check(a.wait > 0), f.waits()); err != nil {
+	if err := cmp.Or(f.skip.check(a.wait > 0), f.checkWaitFlags()); err != nil {
 		return a, err
 	}
 	a.options = append(a.options,
@@ -76,15 +76,15 @@ func (f *runFlags) ask(command, outer string) (ask, error) {
 	return a, nil
 }
 
-// wanted reads the scopes with the flags of each.
-func (f *runFlags) wanted(a *ask) error {
-	if len(f.wants) == 0 || f.wants[0].scope == "" {
+// parseScopes reads the scopes with the flags of each.
+func (f *runFlags) parseScopes(a *scopeRequest) error {
+	if len(f.scopes) == 0 || f.scopes[0].scope == "" {
 		return errors.New("--scope: must be given before the command, as tenant/kind:name, for example acme/environment:prod")
 	}
-	if len(f.wants) > lease.MaxScopes {
-		return fmt.Errorf("--scope: is given %d times, must be given at most %d times", len(f.wants), lease.MaxScopes)
+	if len(f.scopes) > lease.MaxScopes {
+		return fmt.Errorf("--scope: is given %d times, must be given at most %d times", len(f.scopes), lease.MaxScopes)
 	}
-	for i, w := range f.wants {
+	for i, w := range f.scopes {
 		s, err := scope.Parse(w.scope)
 		if err != nil {
 			return fmt.Errorf("--scope: %w", err)
@@ -106,7 +106,7 @@ func (f *runFlags) wanted(a *ask) error {
 	return nil
 }
 
-func (f *runFlags) holds(command string) (lease.Holder, error) {
+func (f *runFlags) parseHolder(command string) (lease.Holder, error) {
 	if f.holder == "" {
 		return lease.Holder{Kind: lease.HolderRun, ID: fmt.Sprintf("%s-%d", commandName(command), os.Getpid())}, nil
 	}
@@ -123,10 +123,9 @@ func (f *runFlags) holds(command string) (lease.Holder, error) {
 	return lease.Holder{Kind: lease.HolderKind(kind), ID: id}, wrap.CheckName("--holder", id)
 }
 
-// belongsTo names the operation. A run inside another one is a part of that: it
-// shares what the outer one holds and never waits for it, while two runs side by
-// side exclude each other (FC-33).
-func (f *runFlags) belongsTo(outer string) (string, error) {
+// chooseLineage makes a run inside another one a part of its lineage: it shares what the outer one
+// holds and never waits for it, while two runs side by side exclude each other (FC-33).
+func (f *runFlags) chooseLineage(outer string) (string, error) {
 	name, from := f.lineage, "--lineage"
 	if name == "" {
 		name, from = "run-"+rand.Text()[:10], wrap.LineageVariable
@@ -140,8 +139,8 @@ func (f *runFlags) belongsTo(outer string) (string, error) {
 	return name, wrap.CheckName(from, name)
 }
 
-// waits refuses flags that have no effect without --wait.
-func (f *runFlags) waits() error {
+// checkWaitFlags refuses flags that have no effect without --wait.
+func (f *runFlags) checkWaitFlags() error {
 	switch {
 	case f.heir && f.lineage == "":
 		return errors.New("--heir: needs the --lineage of the run that holds the scope")
