@@ -94,7 +94,7 @@ func operatorResolveWith(edit func(*coordinator.Finding)) sendCommand {
 	return func(ctx context.Context, r *replicatest.Replica, id string) (lease.Answer, bool, error) {
 		f := pinnedFinding()
 		edit(&f)
-		return r.People.Resolve(ctx, replicatest.Admin(), id, pinnedScope, f)
+		return r.Operator.Resolve(ctx, replicatest.Admin(), id, pinnedScope, f)
 	}
 }
 
@@ -105,14 +105,14 @@ func reserveWith(edit func(*operator.Promise)) sendCommand {
 			StartsAt: pinnedTime(3), ExpiresAt: pinnedTime(4),
 		}
 		edit(&p)
-		return r.People.CreateReservation(ctx, replicatest.Admin(), p)
+		return r.Operator.CreateReservation(ctx, replicatest.Admin(), p)
 	}
 }
 
 func extendWith(e operator.Extension) sendCommand {
 	return func(ctx context.Context, r *replicatest.Replica, id string) (lease.Answer, bool, error) {
 		e.CommandID, e.ID = id, pinnedReservation
-		return r.People.ExtendReservation(ctx, replicatest.Admin(), e)
+		return r.Operator.ExtendReservation(ctx, replicatest.Admin(), e)
 	}
 }
 
@@ -169,16 +169,16 @@ func operatorCommands() map[string]sendCommand {
 	admin := replicatest.Admin()
 	return map[string]sendCommand{
 		"force-release": func(ctx context.Context, r *replicatest.Replica, id string) (lease.Answer, bool, error) {
-			return r.People.ForceRelease(ctx, admin, operator.ForceRelease{CommandID: id, Scope: pinnedScope, Epoch: 7, Reason: "stuck", AcceptUnreconciled: true})
+			return r.Operator.ForceRelease(ctx, admin, operator.ForceRelease{CommandID: id, Scope: pinnedScope, Epoch: 7, Reason: "stuck", AcceptUnreconciled: true})
 		},
 		"lower-ordinal": func(ctx context.Context, r *replicatest.Replica, id string) (lease.Answer, bool, error) {
-			return r.People.LowerOrdinal(ctx, admin, operator.LowerOrdinal{CommandID: id, Scope: pinnedScope, From: 420, To: 42, Reason: "typo"})
+			return r.Operator.LowerOrdinal(ctx, admin, operator.LowerOrdinal{CommandID: id, Scope: pinnedScope, From: 420, To: 42, Reason: "typo"})
 		},
 		"prioritize": func(ctx context.Context, r *replicatest.Replica, id string) (lease.Answer, bool, error) {
-			return r.People.Prioritize(ctx, admin, operator.NewPriority{CommandID: id, Request: pinnedRequest, Priority: 2, Reason: "urgent"})
+			return r.Operator.Prioritize(ctx, admin, operator.NewPriority{CommandID: id, Request: pinnedRequest, Priority: 2, Reason: "urgent"})
 		},
 		"reconcile": func(ctx context.Context, r *replicatest.Replica, id string) (lease.Answer, bool, error) {
-			return r.People.Reconcile(ctx, admin, operator.PersonClaim{CommandID: id, Scope: pinnedScope, Reason: "check", For: time.Minute})
+			return r.Operator.Reconcile(ctx, admin, operator.PersonClaim{CommandID: id, Scope: pinnedScope, Reason: "check", For: time.Minute})
 		},
 		"resolve/operator":             operatorResolveWith(unchanged),
 		"resolve/operator-only-reopen": operatorResolveWith(func(f *coordinator.Finding) { f.Resolutions = nil }),
@@ -186,7 +186,7 @@ func operatorCommands() map[string]sendCommand {
 		"resolve/operator-reason":      operatorResolveWith(func(f *coordinator.Finding) { f.Reason = "retired" }),
 		"reopen": func(ctx context.Context, r *replicatest.Replica, id string) (lease.Answer, bool, error) {
 			checked := operator.Checked{Scope: pinnedScope, Epoch: 7, Resolutions: pinnedFinding().Resolutions}
-			all, err := r.People.Reopen(ctx, admin, operator.Reopening{CommandID: id, Scopes: []operator.Checked{checked}, Seen: "plan 7", Without: []string{"node-b"}})
+			all, err := r.Operator.Reopen(ctx, admin, operator.Reopening{CommandID: id, Scopes: []operator.Checked{checked}, Seen: "plan 7", Without: []string{"node-b"}})
 			if err != nil {
 				return lease.Answer{}, false, err
 			}
@@ -198,7 +198,7 @@ func operatorCommands() map[string]sendCommand {
 		"prolong/until":  extendWith(operator.Extension{ExpiresAt: pinnedTime(5)}),
 		"prolong/by":     extendWith(operator.Extension{By: time.Hour}),
 		"unpromise": func(ctx context.Context, r *replicatest.Replica, id string) (lease.Answer, bool, error) {
-			return r.People.ReleaseReservation(ctx, admin, id, pinnedReservation, "done")
+			return r.Operator.ReleaseReservation(ctx, admin, id, pinnedReservation, "done")
 		},
 	}
 }

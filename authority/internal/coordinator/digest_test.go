@@ -53,7 +53,7 @@ func newDigestFixture(t *testing.T, db replicatest.Database) digestFixture {
 	n.Hold(pinnedScope, "holder")
 	waiter := n.Acquisition(pinnedScope, "waiter", time.Hour)
 	waiter.ID = pinnedRequest
-	n.Ask(waiter, lease.Queued)
+	n.Acquire(waiter, lease.Queued)
 
 	freeze := reservation.Reservation{ID: pinnedReservation, Kind: reservation.Freeze, On: "acme/custom:*", Owner: "person:kim", Why: "holiday"}
 	got, err := r.Engine.Do(t.Context(), decide.Command{Action: decide.Reserve(scope.Scope{}, lease.ReserveRequest{Reservation: freeze, For: time.Hour, Actor: freeze.Owner})})

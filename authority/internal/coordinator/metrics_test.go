@@ -97,15 +97,15 @@ func TestAnUncleanEndIsCountedAndLoggedOnce(t *testing.T) {
 
 		patient := other.Acquisition(contended, "patient", time.Hour)
 		patient.Patient = true
-		other.Ask(patient, lease.Queued)
-		other.Ask(other.Acquisition(contended, "refused", 0), lease.Rejected)
+		other.Acquire(patient, lease.Queued)
+		other.Acquire(other.Acquisition(contended, "refused", 0), lease.Rejected)
 		stale, force := other.Ref(held), operator.ForceRelease{
 			CommandID: ulid.Make().String(), Scope: contended, Epoch: held.Epoch, Reason: "checked", AcceptUnreconciled: true,
 		}
 		for range 2 { // the second ones are replayed
 			_, _, err := r.Nodes.Claim(t.Context(), other.Caller, stale)
 			require.NoError(t, err)
-			a, _, err := r.People.ForceRelease(t.Context(), replicatest.Admin(), force)
+			a, _, err := r.Operator.ForceRelease(t.Context(), replicatest.Admin(), force)
 			require.NoError(t, err)
 			require.Equal(t, lease.Done, a.Code, a.Detail)
 		}

@@ -62,7 +62,7 @@ func TestTheNextStepEndsTheFinding(t *testing.T) {
 		b.sql(`UPDATE lease SET session = 'gone' WHERE holder_id = 'orphan'`)
 		b.requireFinding("unreconciled", Warning, "does not exist")
 		b.runChecksUntil("unreconciled", OK, func() { // it works when the expiry pause of the start is over
-			_, _, err := b.People.ForceRelease(t.Context(), replicatest.Admin(), operator.ForceRelease{
+			_, _, err := b.Operator.ForceRelease(t.Context(), replicatest.Admin(), operator.ForceRelease{
 				CommandID: ulid.Make().String(), Scope: fleet, Epoch: orphan.Epoch, Reason: "expired and not ended",
 			})
 			require.NoError(t, err)
@@ -157,7 +157,7 @@ func outcomeFaults() []fault {
 }
 
 func (b *bench) reserve(on string, units int) reservation.Reservation {
-	a, _, err := b.People.CreateReservation(b.t.Context(), replicatest.Admin(), operator.Promise{
+	a, _, err := b.Operator.CreateReservation(b.t.Context(), replicatest.Admin(), operator.Promise{
 		CommandID: ulid.Make().String(), On: on, Units: units, Owner: "nightly", Why: "load test", For: 2 * time.Hour,
 	})
 	require.NoError(b.t, err)
@@ -257,7 +257,7 @@ func replicaFaults() []fault {
 			b.reserve(fleet, 1)
 			b.requireNoFindings()
 			b.sql(`UPDATE audit SET reason = 'nothing happened' WHERE seq = (SELECT min(seq) FROM audit)`)
-			_, err := b.People.VerifyAudit(b.t.Context(), replicatest.Admin(), "", "")
+			_, err := b.Operator.VerifyAudit(b.t.Context(), replicatest.Admin(), "", "")
 			require.NoError(b.t, err)
 		}},
 		{"an audit chain that lags", "audit-chain", Warning, "is 1h old and not chained", func(b *bench) {

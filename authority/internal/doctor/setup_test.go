@@ -74,7 +74,7 @@ func rules(capacity int) []policy.Rule {
 
 func newBench(t *testing.T, db replicatest.Database) *bench {
 	memory := &fakeRestoreMarker{}
-	b := startOn(t, db, db.Open(t, clock.System()), replicatest.Config{Software: "forgeyard-authority/v1.4.0", Memory: memory})
+	b := startOn(t, db, db.Open(t, clock.System()), replicatest.Config{Software: "forgeyard-authority/v1.4.0", DomainMarker: memory})
 	b.outside = memory
 	b.node = b.Register("node-a", "forgeyard-sidecar/v1.4.0")
 	b.held = b.node.Hold(prod, "first")
@@ -98,7 +98,7 @@ func startOn(t *testing.T, db replicatest.Database, s store.Store, c replicatest
 func (b *bench) queue(scope string, n int) (id string) {
 	for range n {
 		request := b.node.Acquisition(scope, "next", time.Hour)
-		b.node.Ask(request, lease.Queued)
+		b.node.Acquire(request, lease.Queued)
 		id = request.ID
 	}
 	return id

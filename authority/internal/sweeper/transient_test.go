@@ -87,7 +87,7 @@ func TestFC51_TheNodeOfAJobStaysWhileAScopeWaitsForItsReport(t *testing.T) {
 	require.Len(t, open, 2, "an ended session is deleted some day, and the scope would open without its report")
 
 	for _, name := range []string{"killed", "stopped"} {
-		_, err := f.People.RemoveNode(ctx, replicatest.Admin(), operator.NodeDecision{Node: name, Reason: "the pod is gone"})
+		_, err := f.Operator.RemoveNode(ctx, replicatest.Admin(), operator.NodeDecision{Node: name, Reason: "the pod is gone"})
 		require.NoError(t, err)
 	}
 	later := f.join("later", true)

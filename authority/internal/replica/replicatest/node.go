@@ -43,8 +43,8 @@ func (n Node) Acquisition(scope, holder string, wait time.Duration) nodes.Acquis
 	}
 }
 
-// Ask sends a request, and requires the code of its answer.
-func (n Node) Ask(request nodes.Acquisition, want lease.Code) lease.Answer {
+// Acquire sends a request, and requires the code of its response.
+func (n Node) Acquire(request nodes.Acquisition, want lease.Code) lease.Answer {
 	a, _, err := n.r.Nodes.Acquire(n.r.t.Context(), n.Caller, request)
 	require.NoError(n.r.t, err)
 	require.Equal(n.r.t, want, a.Code, a.Detail)
@@ -53,7 +53,7 @@ func (n Node) Ask(request nodes.Acquisition, want lease.Code) lease.Answer {
 
 // Hold acquires a scope and claims it.
 func (n Node) Hold(scope, holder string) lease.Lease {
-	return n.Claim(*n.Ask(n.Acquisition(scope, holder, 0), lease.Acquired).Lease)
+	return n.Claim(*n.Acquire(n.Acquisition(scope, holder, 0), lease.Acquired).Lease)
 }
 
 // Ref begins a new command about a lease.

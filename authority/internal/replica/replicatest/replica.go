@@ -58,8 +58,8 @@ func (d Database) Open(t testing.TB, c clock.Clock) store.Store {
 	if d.Kind == "postgres" {
 		s, err = postgres.Open(t.Context(), postgres.Config{URL: d.Address, MaxConns: 4, MaxTTL: time.Hour, MaxPause: time.Minute})
 	} else {
-		memory := filepath.Join(filepath.Dir(d.Address), "..", "memory", "memory.json")
-		s, err = sqlite.Open(t.Context(), sqlite.Config{Path: d.Address, MemoryPath: memory, Clock: c, MaxTTL: time.Hour})
+		markerPath := filepath.Join(filepath.Dir(d.Address), "..", "memory", "memory.json")
+		s, err = sqlite.Open(t.Context(), sqlite.Config{Path: d.Address, MemoryPath: markerPath, Clock: c, MaxTTL: time.Hour})
 	}
 	require.NoError(t, err)
 	t.Cleanup(func() { s.Close() })
@@ -68,13 +68,13 @@ func (d Database) Open(t testing.TB, c clock.Clock) store.Store {
 
 // Config of a Replica. Only Store and Clock are needed.
 type Config struct {
-	Store    store.Store
-	Clock    clock.Clock
-	Rules    []policy.Rule
-	Version  uint64 // of the policies; 0: 1
-	Name     string // empty: replica-1
-	Software string
-	Memory   domaincache.RestoreMarker // of the domains
+	Store        store.Store
+	Clock        clock.Clock
+	Rules        []policy.Rule
+	Version      uint64 // of the policies; 0: 1
+	Name         string // empty: replica-1
+	Software     string
+	DomainMarker domaincache.RestoreMarker // the restore marker of the domains
 }
 
 // Replica is a started engine with its use cases.
@@ -84,15 +84,15 @@ type Replica struct {
 	Engine   *engine.Engine
 	Core     *coordinator.Core
 	Nodes    *nodes.Coordinator
-	People   *operator.Coordinator
+	Operator *operator.Coordinator
 	Metrics  *prometheus.Registry
 	Logs     *observer.ObservedLogs
 
 	t testing.TB
 }
 
-// Start starts a replica. The end of the test stops it. Its interval is so long that a machine
-// which stands still begins no time pause.
+// Start starts a replica. The end of the test stops it. Its interval is so long that a paused
+// machine begins no expiry pause.
 func Start(t testing.TB, c Config) *Replica {
 	r := &Replica{t: t, Timing: replica.DefaultTiming(), Metrics: prometheus.NewRegistry()}
 	r.Timing.Interval = 1000 * time.Hour
@@ -101,18 +101,18 @@ func Start(t testing.TB, c Config) *Replica {
 	if c.Name == "" {
 		c.Name = "replica-1"
 	}
-	r.Engine, r.Core = replica.Assemble(replica.Config{Policies: r.Policies, Retention: replica.DefaultRetention(), DomainMarker: c.Memory, Core: coordinator.Config{
+	r.Engine, r.Core = replica.Assemble(replica.Config{Policies: r.Policies, Retention: replica.DefaultRetention(), DomainMarker: c.DomainMarker, Core: coordinator.Config{
 		Store: c.Store, Clock: c.Clock, Connections: connections.New(time.Minute, r.Metrics), NotifyMoved: func([]decide.Moved) {}, Log: zap.New(logs), Metrics: r.Metrics,
 		Sealer:  decide.Sealer{Authority: "authority", Key: epoch.ReceiptKey{7}},
 		Replica: c.Name, Software: c.Software, Incarnation: ulid.Make().String(),
 	}})
-	r.Nodes, r.People = nodes.New(r.Core), operator.New(r.Core)
+	r.Nodes, r.Operator = nodes.New(r.Core), operator.New(r.Core)
 	require.NoError(t, r.Engine.Start(t.Context()))
 	t.Cleanup(r.Engine.Close)
 	return r
 }
 
-// Admin is a person who may do everything.
+// Admin is an operator who may do everything.
 func Admin() access.Person {
 	return access.Person{Name: "oncall-1", Roles: []access.Role{access.Admin}, Tenants: []string{access.AllTenants}}
 }
