@@ -6,5 +6,5 @@
 // ends with the hold (TestFC25_ALossEndsTheCommandOfAnEffect). An outcome is never guessed
 // (TestAnEffectEndsWithTheCommandsCode).
 //
-// Not promised: that the command has stopped in the moment after its scope was taken by force.
+// Not guaranteed: that the command has stopped in the moment after its scope was taken by force.
 package effect

@@ -35,26 +35,26 @@ type effectFlags struct {
 	failed wrap.CodeRanges
 }
 
-// Command returns `forgeyard effect`.
-func Command(a *cli.App) *cobra.Command {
+// NewCommand returns `forgeyard effect`.
+func NewCommand(a *cli.App) *cobra.Command {
 	var f effectFlags
 	cmd := &cobra.Command{
 		Use: "effect --provider NAME --operation NAME [flags] -- COMMAND [ARG ...]", Short: "Run a command and record it as one effect",
 		Long: effectHelp, Example: effectExamples, DisableFlagsInUseLine: true, Annotations: map[string]string{cli.WrapperAnnotation: "yes", cli.EndAnnotation: effectHelpEnd},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			e, err := newEffect(a, f, args)
+			e, err := newEffectRun(a, f, args)
 			if err != nil {
 				return &cli.ExitError{Code: cli.ExitUsage, Text: err.Error()}
 			}
-			return e.do(cmd.Context())
+			return e.beginAndRunCommand(cmd.Context())
 		},
 	}
-	f.declare(cmd.Flags())
+	f.addFlags(cmd.Flags())
 	wrap.EndFlagsAtCommand(cmd)
 	return cmd
 }
 
-func (f *effectFlags) declare(set *pflag.FlagSet) {
+func (f *effectFlags) addFlags(set *pflag.FlagSet) {
 	set.SortFlags = false
 	set.StringVar(&f.what.Provider, "provider", "", "`name` of the provider: git, adb, helm (required)")
 	set.StringVar(&f.what.Operation, "operation", "", "`name` of the operation: push, install, upgrade (required)")
@@ -74,7 +74,7 @@ type effectRun struct {
 	clock clock.Clock
 }
 
-func newEffect(a *cli.App, f effectFlags, args []string) (*effectRun, error) {
+func newEffectRun(a *cli.App, f effectFlags, args []string) (*effectRun, error) {
 	if len(args) == 0 {
 		return nil, errors.New("no command: give it after the flags")
 	}
@@ -90,15 +90,14 @@ func newEffect(a *cli.App, f effectFlags, args []string) (*effectRun, error) {
 	if !slices.Contains(effect.Declarable(), effect.Safety(f.safety)) {
 		return nil, fmt.Errorf("--retry-safety %q: must be one of %v", f.safety, effect.Declarable())
 	}
-	f.what.Safety, f.what.Content = effect.Safety(f.safety), contentOf(args)
-	key, acquired, err := heldKey(a, f.scope)
+	f.what.Safety, f.what.Content = effect.Safety(f.safety), encodeArgsForComparison(args)
+	key, acquired, err := findHoldInEnv(a, f.scope)
 	return &effectRun{app: a, flags: f, key: key, scope: acquired, args: args, clock: clock.System()}, err
 }
 
-// contentOf is a command as it is compared with the one that had the same key. Bytes
-// that are no text are written out; no other command reads like that, since none has
-// an empty name.
-func contentOf(args []string) string {
+// encodeArgsForComparison returns what is compared with an earlier command that had the same key.
+// Invalid UTF-8 is quoted. No other command encodes like that, since none has an empty name.
+func encodeArgsForComparison(args []string) string {
 	content := strings.Join(args, "\x00")
 	if !utf8.ValidString(content) {
 		return "\x00" + strconv.Quote(content)
@@ -106,9 +105,9 @@ func contentOf(args []string) string {
 	return content
 }
 
-// heldKey finds the hold that the environment names: of this scope, or the first. For a hold of
+// findHoldInEnv finds the hold that the environment names: of this scope, or the first. For a hold of
 // `forgeyard acquire` it returns the scope instead of the key.
-func heldKey(a *cli.App, scope string) (key, acquired string, _ error) {
+func findHoldInEnv(a *cli.App, scope string) (key, acquired string, _ error) {
 	prefix := cli.OwnPrefix
 	for i := 2; scope != "" && a.Env(prefix+"SCOPE", "") != scope; i++ {
 		prefix = cli.OwnPrefix + strconv.Itoa(i) + "_"
@@ -128,8 +127,8 @@ func heldKey(a *cli.App, scope string) (key, acquired string, _ error) {
 	return "", "", errors.New("no scope is held: run this inside `forgeyard run --scope SCOPE`, or set FORGEYARD_HOLD_KEY to the key of a hold")
 }
 
-// do makes the intent durable, runs the command, and records how it ended.
-func (u *effectRun) do(ctx context.Context) error {
+// beginAndRunCommand makes the intent durable, runs the command, and records how it ended.
+func (u *effectRun) beginAndRunCommand(ctx context.Context) error {
 	c, err := client.Dial(u.app.Socket)
 	if err != nil {
 		return &cli.ExitError{Code: cli.ExitUnreachable, Text: err.Error()}
@@ -140,34 +139,34 @@ func (u *effectRun) do(ctx context.Context) error {
 			return err
 		}
 	}
-	e, err := u.begin(ctx, c)
+	e, err := u.beginEffect(ctx, c)
 	if err != nil {
-		return u.notBegun(err)
+		return u.toBeginExitError(err)
 	}
 	if e.State != effect.Started {
-		return u.stands(e)
+		return u.reportEarlierOutcome(e)
 	}
 	signals := make(chan os.Signal, 8) // from here on they are the command's
 	signal.Notify(signals, supervise.Signals()...)
 	defer signal.Stop(signals)
-	w, stop := u.watcher(ctx, c, e, signals)
+	w, stop := u.newHoldWatcher(ctx, c, e, signals)
 	defer stop()
 	select {
 	case first := <-w.Hold.Events: // its deadline is known
 		w.See(first)
 	case <-signals:
-		u.finish(c, w, e, effect.Failed, "it was not started: interrupted")
+		u.recordOutcome(c, w, e, effect.Failed, "it was not started: interrupted")
 		return &cli.ExitError{Code: cli.ExitInterrupted, Text: "interrupted; the command was not started"}
 	}
-	if w.Group, err = wrap.StartBelow(u.args, u.environ(e), 0); err != nil {
-		u.finish(c, w, e, effect.Failed, "it was not started")
+	if w.Group, err = wrap.StartBelow(u.args, u.buildCommandEnv(e), 0); err != nil {
+		u.recordOutcome(c, w, e, effect.Failed, "it was not started")
 		return &cli.ExitError{Code: cli.ExitNotStarted, Text: err.Error()}
 	}
-	return u.execute(c, w, e)
+	return u.watchAndRecordOutcome(c, w, e)
 }
 
-// execute watches the command until its end, and records the outcome.
-func (u *effectRun) execute(c *client.Client, w *wrap.Watcher, e *client.Effect) error {
+// watchAndRecordOutcome watches the command until its end, and records the outcome.
+func (u *effectRun) watchAndRecordOutcome(c *client.Client, w *wrap.Watcher, e *client.Effect) error {
 	w.Watch()
 	var ended error
 	told := w.Asked
@@ -175,17 +174,17 @@ func (u *effectRun) execute(c *client.Client, w *wrap.Watcher, e *client.Effect)
 		ended = w.Verdict()
 		told = cmp.Or(told, ended.Error())
 	}
-	state, reason := outcomeOf(w.Group.Code(), told, u.flags.failed)
-	u.finish(c, w, e, state, reason)
+	state, reason := classifyExit(w.Group.Code(), told, u.flags.failed)
+	u.recordOutcome(c, w, e, state, reason)
 	if ended != nil {
 		return &cli.ExitError{Code: cli.ExitLost, Text: ended.Error()}
 	}
 	return wrap.EndedWith(w.Group.Code(), state)
 }
 
-// watcher follows the hold of the effect, which another process has. A `forgeyard run` around this
+// newHoldWatcher follows the hold of the effect, which another process has. A `forgeyard run` around this
 // one ends the command when a newer run replaces it.
-func (u *effectRun) watcher(ctx context.Context, c *client.Client, e *client.Effect, signals <-chan os.Signal) (w *wrap.Watcher, stop func()) {
+func (u *effectRun) newHoldWatcher(ctx context.Context, c *client.Client, e *client.Effect, signals <-chan os.Signal) (w *wrap.Watcher, stop func()) {
 	ctx, stop = context.WithCancel(ctx)
 	held, lose := context.WithCancelCause(context.Background())
 	events := make(chan client.Event, 1)
@@ -211,18 +210,17 @@ func (u *effectRun) watcher(ctx context.Context, c *client.Client, e *client.Eff
 	}, stop
 }
 
-// patienceOfBegin is how long the sidecar may take for the intent; it gives up its
-// disk and the authority before that.
-const patienceOfBegin = 20 * time.Second
+// beginTimeout is how long the sidecar may take for the intent. Its own timeouts for the disk and
+// the authority are shorter.
+const beginTimeout = 20 * time.Second
 
-func (u *effectRun) begin(ctx context.Context, c *client.Client) (*client.Effect, error) {
-	ctx, giveUp := context.WithTimeout(ctx, patienceOfBegin)
+func (u *effectRun) beginEffect(ctx context.Context, c *client.Client) (*client.Effect, error) {
+	ctx, giveUp := context.WithTimeout(ctx, beginTimeout)
 	defer giveUp()
 	return c.BeginUnder(ctx, u.key, u.flags.what)
 }
 
-// environ is the command's environment.
-func (u *effectRun) environ(e *client.Effect) []string {
+func (u *effectRun) buildCommandEnv(e *client.Effect) []string {
 	const prefix = cli.OwnPrefix + "EFFECT"
 	return append(cli.Without(u.app.Environ, prefix), prefix+"="+e.ID, prefix+"_TOKEN="+e.Token,
 		prefix+"_SCOPE="+e.Scope.String(), prefix+"_EPOCH="+e.Epoch.String())

@@ -10,5 +10,5 @@ import (
 
 func TestCommandsThatDifferInAnyByteAreNotTheSame(t *testing.T) {
 	t.Parallel()
-	require.NotEqual(t, contentOf([]string{"echo", "\xff"}), contentOf([]string{"echo", "\xfe"}))
+	require.NotEqual(t, encodeArgsForComparison([]string{"echo", "\xff"}), encodeArgsForComparison([]string{"echo", "\xfe"}))
 }

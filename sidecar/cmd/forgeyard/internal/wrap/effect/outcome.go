@@ -15,12 +15,12 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/gate"
 )
 
-// notBegun returns the exit code and the text for an effect that was not begun.
-func (u *effectRun) notBegun(err error) error {
+// toBeginExitError returns the exit code and the text for an effect that was not begun.
+func (u *effectRun) toBeginExitError(err error) error {
 	var refused *client.RefusedError
 	code, text := cli.ExitUnreachable, wrap.Unanswered(u.app.Socket, err)+"; the command was not started"
 	if errors.As(err, &refused) {
-		code, text = cli.ExitRefused, text+". "+u.remedy(refused)
+		code, text = cli.ExitRefused, text+". "+u.adviceForRefusal(refused)
 		switch gate.Code(refused.Reason) {
 		case gate.CodeLost:
 			code = cli.ExitLost
@@ -31,8 +31,8 @@ func (u *effectRun) notBegun(err error) error {
 	return &cli.ExitError{Code: code, Text: text}
 }
 
-// stands reports the outcome of an earlier effect with the same key.
-func (u *effectRun) stands(e *client.Effect) error {
+// reportEarlierOutcome reports the outcome of an earlier effect with the same key.
+func (u *effectRun) reportEarlierOutcome(e *client.Effect) error {
 	text := fmt.Sprintf("effect %s with the key %q has already %s (%s); the command was not started", e.ID, u.flags.what.Key, e.State, e.Reason)
 	if e.State == effect.Failed {
 		return &cli.ExitError{Code: cli.ExitRefused, Text: text}
@@ -41,9 +41,9 @@ func (u *effectRun) stands(e *client.Effect) error {
 	return nil
 }
 
-// finish records the outcome. Until the hard deadline a sidecar that was
+// recordOutcome records the outcome. Until the hard deadline a sidecar that was
 // restarted still takes it.
-func (u *effectRun) finish(c *client.Client, w *wrap.Watcher, e *client.Effect, state effect.State, reason string) {
+func (u *effectRun) recordOutcome(c *client.Client, w *wrap.Watcher, e *client.Effect, state effect.State, reason string) {
 	ctx, giveUp := context.WithTimeout(context.Background(), max(w.Line.Hold.Deadline.Sub(u.clock.Boot()), wrap.LeastPatience))
 	defer giveUp()
 	if err := e.Finish(ctx, state, reason); err != nil {
@@ -54,11 +54,10 @@ func (u *effectRun) finish(c *client.Client, w *wrap.Watcher, e *client.Effect, 
 	}
 }
 
-// outcomeOf is what the end of a command says about its effect. It never guesses: told
-// is why the command was told to end before it had, and then its code says nothing; and
-// what ended with an error may have done half of its work, except where failed has the
-// code (FC-62).
-func outcomeOf(code int, told string, failed wrap.CodeRanges) (effect.State, string) {
+// classifyExit never guesses an outcome. told is why the command was told to end early, and then
+// its code means nothing. A command that failed may have done half of its work, unless failed has
+// its code (FC-62).
+func classifyExit(code int, told string, failed wrap.CodeRanges) (effect.State, string) {
 	switch {
 	case told != "":
 		return effect.Unknown, told
@@ -70,8 +69,8 @@ func outcomeOf(code int, told string, failed wrap.CodeRanges) (effect.State, str
 	return effect.Unknown, wrap.InWordsOfCode(code) + ", which does not say whether it was done"
 }
 
-// remedy names the command that helps after the refusal of an effect.
-func (u *effectRun) remedy(err *client.RefusedError) string {
+// adviceForRefusal names the command that helps after the refusal of an effect.
+func (u *effectRun) adviceForRefusal(err *client.RefusedError) string {
 	scope := cmp.Or(err.Scope, u.flags.scope, u.app.Env(cli.OwnPrefix+"SCOPE", "SCOPE"))
 	switch gate.Code(err.Reason) {
 	case gate.CodeKeyConflict:
