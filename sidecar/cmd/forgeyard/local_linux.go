@@ -18,6 +18,6 @@ func localCommands(a *cli.App) []*cobra.Command {
 	return []*cobra.Command{
 		local.Command(a), wrap.TellEnd(a, run.NewCommand(a)), wrap.TellEnd(a, effect.NewCommand(a)), wrap.TellEnd(a, once.Command(a)),
 		wrap.TellEnd(a, run.NewAcquireCommand(a)), wrap.TellEnd(a, release.Command(a)),
-		giveback.Command(a), wrap.SuperviseCommand(a), wrap.WatchCommand(a),
+		giveback.NewCommand(a), wrap.SuperviseCommand(a), wrap.WatchCommand(a),
 	}
 }

@@ -28,23 +28,23 @@ answer, 117 if the request was refused.`
 
 // A job often starts its sidecar just before this command, so the first tries can fail.
 const (
-	patience = 20 * time.Second
-	pause    = 250 * time.Millisecond
+	retryTimeout = 20 * time.Second
+	retryPause   = 250 * time.Millisecond
 )
 
-// Command returns `forgeyard give-back`.
-func Command(a *cli.App) *cobra.Command {
+// NewCommand returns `forgeyard give-back`.
+func NewCommand(a *cli.App) *cobra.Command {
 	var names []string
 	var lineage string
 	cmd := &cobra.Command{
 		Use: "give-back --scope SCOPE --lineage NAME", Short: "Give back the scopes that a pipeline has kept", Long: help,
 		Example: "  forgeyard give-back --scope acme/environment:prod --lineage pipeline-77", Args: cobra.NoArgs, DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			scopes, err := check(names, lineage)
+			scopes, err := parseScopesAndCheckLineage(names, lineage)
 			if err != nil {
 				return &cli.ExitError{Code: cli.ExitUsage, Text: err.Error()}
 			}
-			return giveAll(cmd.Context(), a, scopes, lineage)
+			return giveBackAll(cmd.Context(), a, scopes, lineage)
 		},
 	}
 	cmd.Flags().StringArrayVar(&names, "scope", nil, "scope to give back, as `tenant/kind:name` (required); can be given several times")
@@ -52,7 +52,7 @@ func Command(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-func check(names []string, lineage string) ([]scope.Scope, error) {
+func parseScopesAndCheckLineage(names []string, lineage string) ([]scope.Scope, error) {
 	if len(names) == 0 || lineage == "" {
 		return nil, errors.New("--scope and --lineage: must both be given, as in the run that has kept the scope")
 	}
@@ -66,10 +66,10 @@ func check(names []string, lineage string) ([]scope.Scope, error) {
 	return scopes, wrap.CheckName("--lineage", lineage)
 }
 
-func giveAll(ctx context.Context, a *cli.App, scopes []scope.Scope, lineage string) error {
+func giveBackAll(ctx context.Context, a *cli.App, scopes []scope.Scope, lineage string) error {
 	for _, s := range scopes {
 		at := *a // each scope begins at the same sidecar
-		switch given, err := giveAtOwner(ctx, &at, s, lineage); {
+		switch given, err := giveBackAtOwningSite(ctx, &at, s, lineage); {
 		case errors.As(err, new(*client.RefusedError)):
 			return &cli.ExitError{Code: cli.ExitRefused, Text: fmt.Sprintf("%s was not given back: %v", s, err)}
 		case err != nil:
@@ -83,11 +83,11 @@ func giveAll(ctx context.Context, a *cli.App, scopes []scope.Scope, lineage stri
 	return nil
 }
 
-// giveAtOwner is give, repeated at the sidecar of the site that a refusal names.
-func giveAtOwner(ctx context.Context, a *cli.App, s scope.Scope, lineage string) (bool, error) {
+// giveBackAtOwningSite retries at the sidecar of the site that a refusal names.
+func giveBackAtOwningSite(ctx context.Context, a *cli.App, s scope.Scope, lineage string) (bool, error) {
 	follower := wrap.Follower{App: a, Clock: clock.System()}
 	for {
-		given, err := give(ctx, a.Socket, s, lineage)
+		given, err := giveBackWithRetry(ctx, a.Socket, s, lineage)
 		socket, ok := follower.Next(ctx, err)
 		if !ok {
 			return given, err
@@ -96,18 +96,18 @@ func giveAtOwner(ctx context.Context, a *cli.App, s scope.Scope, lineage string)
 	}
 }
 
-// give asks until the authority has answered, or its patience is over.
-func give(ctx context.Context, socket string, s scope.Scope, lineage string) (bool, error) {
+// giveBackWithRetry retries until the authority responds, for at most retryTimeout.
+func giveBackWithRetry(ctx context.Context, socket string, s scope.Scope, lineage string) (bool, error) {
 	c, err := client.Dial(socket)
 	if err != nil {
 		return false, err
 	}
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, retryTimeout)
 	defer cancel()
 	for {
 		given, err := c.GiveBack(ctx, s, lineage)
-		if !errors.Is(err, client.ErrUnreachable) || clock.Wait(ctx, clock.System(), pause) != nil {
+		if !errors.Is(err, client.ErrUnreachable) || clock.Wait(ctx, clock.System(), retryPause) != nil {
 			return given, err
 		}
 	}
