@@ -28,7 +28,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/tracing/otlp"
 )
 
-// Software is the name of this program. People and peers see it with the build:
+// Software is the name of this program. Users and peers see it with the build:
 // buildinfo.Software(Software).
 const Software = "forgeyard-authority"
 
@@ -46,11 +46,11 @@ type Authority struct {
 	clock    clock.Clock
 	registry *prometheus.Registry
 	traces   *otlp.Provider // while it runs; nil: off
-	people   *access.Users
+	users    *access.Users
 	former   []Addresses
 	serving  chan Addresses
 	reloads  chan func() (Config, error)
-	state    state
+	state    opsState
 }
 
 // Addresses are where the listeners are.
@@ -66,12 +66,12 @@ func New(cfg Config, log *zap.Logger) (*Authority, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	people, err := access.NewUsers(cfg.People.Tokens)
+	users, err := access.NewUsers(cfg.People.Tokens)
 	if err != nil {
 		return nil, err
 	}
 	return &Authority{
-		cfg: cfg, log: log, clock: clock.System(), registry: telemetry.NewRegistry(), people: people,
+		cfg: cfg, log: log, clock: clock.System(), registry: telemetry.NewRegistry(), users: users,
 		serving: make(chan Addresses, 1), reloads: make(chan func() (Config, error), 1),
 	}, nil
 }
@@ -88,12 +88,12 @@ func (a *Authority) Prefer(former ...Addresses) { a.former = former }
 // stop that was asked for.
 func (a *Authority) Run(ctx context.Context) error {
 	a.log.Info("starting", zap.String("software", buildinfo.Software(Software)))
-	listeners, err := listen(a.cfg.Listen, a.former, a.log)
+	listeners, err := openListeners(a.cfg.Listen, a.former, a.log)
 	if err != nil {
 		return err
 	}
 	defer listeners.close()
-	ops := serveOps(listeners.ops, telemetry.WithProfiles(a.withChecks(telemetry.Handler(a.registry, a.ready)), a.cfg.Profiling))
+	ops := serveOps(listeners.ops, telemetry.WithProfiles(a.withHealthCheckRoutes(telemetry.Handler(a.registry, a.checkReady)), a.cfg.Profiling))
 	defer ops.Close()
 
 	s, err := openStore(ctx, a.cfg, a.clock)
@@ -101,12 +101,12 @@ func (a *Authority) Run(ctx context.Context) error {
 		return fmt.Errorf("open store: %w", err)
 	}
 	defer s.Close()
-	name := replicaName(a.cfg.Listen.People, listeners.people.Addr())
+	name := replicaName(a.cfg.Listen.People, listeners.operators.Addr())
 	if a.traces, err = telemetry.StartTraces(a.cfg.Tracing, Software, name, a.log, a.registry); err != nil {
 		return err
 	}
 	defer a.traces.Stop()
-	p, err := a.assemble(ctx, s, name)
+	p, err := a.assembleComponents(ctx, s, name)
 	if err != nil {
 		return err
 	}
@@ -121,68 +121,68 @@ func (a *Authority) Run(ctx context.Context) error {
 		return err
 	}
 	a.state.engine.Store(p.engine)
-	if err := p.reloader.rights.start(ctx, a.cfg); err != nil {
+	if err := p.reloader.rights.applyInitial(ctx, a.cfg); err != nil {
 		return err
 	}
 	p.core.RecheckQueues() // policies may have changed while nobody served
 	return a.serve(ctx, p, listeners)
 }
 
-// parts are what Run serves.
-type parts struct {
+// components are what Run serves.
+type components struct {
 	engine   *engine.Engine
 	core     *coordinator.Core
-	feed     *notify.Notifier
+	notifier *notify.Notifier
 	sweeper  *sweeper.Sweeper
 	reloader *reloader
 	site     site
-	doors    doors
+	servers  servers
 }
 
-func (a *Authority) assemble(ctx context.Context, s store.Store, name string) (parts, error) {
-	sealer, err := a.sealer(ctx, s)
+func (a *Authority) assembleComponents(ctx context.Context, s store.Store, name string) (components, error) {
+	sealer, err := a.loadSealer(ctx, s)
 	if err != nil {
-		return parts{}, err
+		return components{}, err
 	}
 	issuer, err := newIssuer(a.cfg.TLS)
 	if err != nil {
-		return parts{}, err
+		return components{}, err
 	}
 	rights, err := a.newRights(s)
 	if err != nil {
-		return parts{}, err
+		return components{}, err
 	}
 	t := a.cfg.Timing
 	policies := replica.NewPolicies(a.cfg.Policy, t)
 	nodes := connections.New(inspectTimeout, a.registry)
 	f := notify.New(notify.Config{
-		Notices: notices(a.cfg.Store, s), Nudger: nodes, Clock: a.clock, Log: a.log.Named("feed"), Metrics: a.registry,
+		Notices: replicaNoticesFor(a.cfg.Store, s), Nudger: nodes, Clock: a.clock, Log: a.log.Named("feed"), Metrics: a.registry,
 	})
-	e, c := replica.Assemble(replica.Config{Policies: policies, Retention: a.cfg.Retention, DomainMarker: a.cfg.Store.domainMemory(sealer.Authority), Core: coordinator.Config{
+	e, c := replica.Assemble(replica.Config{Policies: policies, Retention: a.cfg.Retention, DomainMarker: a.cfg.Store.domainRestoreMarker(sealer.Authority), Core: coordinator.Config{
 		Store: s, Connections: nodes, NotifyMoved: f.Moved, Sealer: sealer, Issuer: issuer, Clock: a.clock, Log: a.log, Metrics: a.registry,
 		Replica: name, Incarnation: ulid.Make().String(), StoreKind: a.cfg.Store.Kind, Software: buildinfo.Software(Software),
 		NodeGrants: rights.nodes, Quotas: rights.limiter,
 	}})
 	site, err := a.newSite(c)
 	if err != nil {
-		return parts{}, err
+		return components{}, err
 	}
 	checks, err := a.newDoctor(c, f)
 	if err != nil {
-		return parts{}, err
+		return components{}, err
 	}
-	doors, err := a.newDoors(c, site, checks, nodes, sealer.Authority)
+	apiServers, err := a.newServers(c, site, checks, nodes, sealer.Authority)
 	if err != nil {
-		return parts{}, err
+		return components{}, err
 	}
 	reloads := &reloader{running: a.cfg, policies: policies, rights: rights, reloaded: c.RecheckQueues, log: a.log.Named("policy"), metrics: newReloadMetrics(a.registry)}
-	return parts{engine: e, core: c, site: site, doors: doors, feed: f, reloader: reloads, sweeper: sweeper.New(sweeper.Config{
+	return components{engine: e, core: c, site: site, servers: apiServers, notifier: f, reloader: reloads, sweeper: sweeper.New(sweeper.Config{
 		Maintainer: sweeper.NewMaintenance(c), Clock: a.clock, Every: t.Sweep, PruneEvery: pruneEvery, Timeout: sweepTimeout,
 		Log: a.log.Named("sweeper"), Metrics: a.registry,
 	})}, nil
 }
 
-// replicaName is where people reach this replica: the host as it is configured, and
+// replicaName is where operators reach this replica: the host as it is configured, and
 // the port that it got.
 func replicaName(listen string, bound net.Addr) string {
 	host, _, err := net.SplitHostPort(listen)
@@ -201,7 +201,7 @@ func replicaName(listen string, bound net.Addr) string {
 	return net.JoinHostPort(host, port)
 }
 
-func (a *Authority) sealer(ctx context.Context, s store.Store) (decide.Sealer, error) {
+func (a *Authority) loadSealer(ctx context.Context, s store.Store) (decide.Sealer, error) {
 	key, err := readReceiptKey(a.cfg.ReceiptKeyFile)
 	if err != nil {
 		return decide.Sealer{}, err
@@ -213,13 +213,13 @@ func (a *Authority) sealer(ctx context.Context, s store.Store) (decide.Sealer, e
 	return decide.Sealer{Authority: id, Key: key}, nil
 }
 
-// serve runs the doors and the sweeper until ctx is done or one of them fails.
-func (a *Authority) serve(ctx context.Context, p parts, l listeners) error {
+// serve runs the servers and the sweeper until ctx is done or one of them fails.
+func (a *Authority) serve(ctx context.Context, p components, l listeners) error {
 	group, running := errgroup.WithContext(ctx)
-	group.Go(func() error { return wrap("serve nodes", a.serveNodes(running, p, l.nodes)) })
-	group.Go(func() error { return wrap("serve people", p.doors.people.Serve(l.people)) })
+	group.Go(func() error { return wrapError("serve nodes", a.serveNodes(running, p, l.nodes)) })
+	group.Go(func() error { return wrapError("serve people", p.servers.operators.Serve(l.operators)) })
 	for _, run := range []func(context.Context){
-		p.sweeper.Run, p.doors.health.Run, p.feed.Run, p.doors.doctor.Run, p.core.AuditLog().Run, p.core.Refusals().Run, p.site.service.Run,
+		p.sweeper.Run, p.servers.health.Run, p.notifier.Run, p.servers.doctor.Run, p.core.AuditLog().Run, p.core.Refusals().Run, p.site.service.Run,
 	} {
 		group.Go(func() error {
 			run(running)
@@ -231,9 +231,9 @@ func (a *Authority) serve(ctx context.Context, p parts, l listeners) error {
 		return nil
 	})
 	a.state.serving.Store(true)
-	a.log.Info("serving", zap.String("nodes", l.nodes.Addr().String()), zap.String("people", l.people.Addr().String()),
+	a.log.Info("serving", zap.String("nodes", l.nodes.Addr().String()), zap.String("people", l.operators.Addr().String()),
 		zap.String("ops", l.ops.Addr().String()))
-	a.serving <- Addresses{Nodes: l.nodes.Addr().String(), People: l.people.Addr().String(), Ops: l.ops.Addr().String()}
+	a.serving <- Addresses{Nodes: l.nodes.Addr().String(), People: l.operators.Addr().String(), Ops: l.ops.Addr().String()}
 
 	<-running.Done()
 	a.state.serving.Store(false)
@@ -241,15 +241,15 @@ func (a *Authority) serve(ctx context.Context, p parts, l listeners) error {
 	stop, cancel := context.WithTimeout(context.Background(), stopTimeout)
 	defer cancel()
 	l.nodes.Close()
-	p.doors.nodes.Close(stop)
-	p.doors.people.Close(stop)
+	p.servers.nodes.Close(stop)
+	p.servers.operators.Close(stop)
 	if err := group.Wait(); err != nil && !errors.Is(err, context.Canceled) {
 		return err
 	}
 	return nil
 }
 
-func wrap(what string, err error) error {
+func wrapError(what string, err error) error {
 	if err == nil {
 		return nil
 	}

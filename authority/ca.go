@@ -14,15 +14,15 @@ import (
 	"github.com/forgeyard/concurrency/shared/identity"
 )
 
-// One CA follows another in three steps: rotate, so that a new one issues and
+// A CA is replaced in three steps: rotate, so that a new one issues and
 // both are trusted; nodes renew by themselves and learn of both; retire, so
 // that the former one is trusted no more.
 
 // ErrRotating is returned by RotateCA while a former CA is still trusted.
 var ErrRotating = errors.New("the former CA is still trusted: run `forgeyard-authority ca retire` before the next rotation")
 
-// nodeCA loads the CA that issues to nodes.
-func nodeCA(t TLSConfig) (*identity.CA, error) {
+// loadNodeCA loads the CA that issues to nodes.
+func loadNodeCA(t TLSConfig) (*identity.CA, error) {
 	if t.NodeCAKey == "" {
 		return nil, errors.New("tls.node_ca_key \"\": must name the key file of the node CA")
 	}
@@ -37,7 +37,7 @@ type CAStatus struct {
 
 // ShowCA reads the files of the configuration.
 func ShowCA(t TLSConfig) (CAStatus, error) {
-	ca, err := nodeCA(t)
+	ca, err := loadNodeCA(t)
 	if err != nil {
 		return CAStatus{}, err
 	}
@@ -45,9 +45,9 @@ func ShowCA(t TLSConfig) (CAStatus, error) {
 }
 
 // RotateCA makes the next CA in place of the configured one, which stays
-// trusted. An authority takes it over at its next start.
+// trusted. An authority uses it at its next start.
 func RotateCA(t TLSConfig, now time.Time) (CAStatus, error) {
-	ca, err := nodeCA(t)
+	ca, err := loadNodeCA(t)
 	if err != nil {
 		return CAStatus{}, err
 	}
@@ -85,7 +85,7 @@ func (e *StillNeededError) Error() string {
 // RetireCA drops the predecessors of the CA that issues. Unless force is set it
 // fails with *StillNeededError while a node or the authority needs them.
 func RetireCA(ctx context.Context, cfg Config, now time.Time, force bool) (CAStatus, error) {
-	ca, err := nodeCA(cfg.TLS)
+	ca, err := loadNodeCA(cfg.TLS)
 	if err != nil {
 		return CAStatus{}, err
 	}
@@ -93,7 +93,7 @@ func RetireCA(ctx context.Context, cfg Config, now time.Time, force bool) (CASta
 		return CAStatus{}, errors.New("there is no former CA to retire")
 	}
 	if !force {
-		if err := stillNeeded(ctx, cfg, ca, now); err != nil {
+		if err := checkFormerCAUnused(ctx, cfg, ca, now); err != nil {
 			return CAStatus{}, err
 		}
 	}
@@ -104,17 +104,17 @@ func RetireCA(ctx context.Context, cfg Config, now time.Time, force bool) (CASta
 	return CAStatus{Issuing: retired.Certificate()}, nil
 }
 
-func stillNeeded(ctx context.Context, cfg Config, ca *identity.CA, now time.Time) error {
+func checkFormerCAUnused(ctx context.Context, cfg Config, ca *identity.CA, now time.Time) error {
 	needed := &StillNeededError{}
 	if cfg.TLS.Certificate != "" {
 		server, err := identity.LoadPair(cfg.TLS.Certificate, cfg.TLS.Key)
 		if err != nil {
 			return err
 		}
-		needed.Server = serverOf(server, ca.Pool()) && !serverOf(server, ca.Retire().Pool())
+		needed.Server = isServerTrustedBy(server, ca.Pool()) && !isServerTrustedBy(server, ca.Retire().Pool())
 	}
 	var err error
-	if needed.Nodes, err = nodesOf(ctx, cfg, ca, now); err != nil {
+	if needed.Nodes, err = listNodesOfFormerCA(ctx, cfg, ca, now); err != nil {
 		return err
 	}
 	if len(needed.Nodes) > 0 || needed.Server {
@@ -123,8 +123,8 @@ func stillNeeded(ctx context.Context, cfg Config, ca *identity.CA, now time.Time
 	return nil
 }
 
-// nodesOf lists the nodes that depend on a predecessor of ca.
-func nodesOf(ctx context.Context, cfg Config, ca *identity.CA, now time.Time) ([]string, error) {
+// listNodesOfFormerCA lists the nodes that depend on a predecessor of ca.
+func listNodesOfFormerCA(ctx context.Context, cfg Config, ca *identity.CA, now time.Time) ([]string, error) {
 	s, err := openStore(ctx, cfg, clock.System())
 	if errors.Is(err, store.ErrLocked) {
 		return nil, fmt.Errorf("read nodes: stop the authority first, because it has the embedded store open: %w", err)

@@ -16,12 +16,12 @@ import (
 type DoctorConfig = doctor.Limits
 
 func validateDoctor(c DoctorConfig, p *conffile.Problems) {
-	above(p, "doctor.long_wait", c.LongWait, time.Second)
-	above(p, "doctor.queue_window", c.QueueWindow, time.Second)
-	above(p, "doctor.unused_reservation", c.UnusedReservation, time.Second)
-	above(p, "doctor.certificate", c.Certificate, time.Second)
-	above(p, "doctor.slow_store", c.SlowStore, time.Millisecond)
-	above(p, "doctor.long_transaction", c.LongTransaction, time.Second)
+	checkAtLeast(p, "doctor.long_wait", c.LongWait, time.Second)
+	checkAtLeast(p, "doctor.queue_window", c.QueueWindow, time.Second)
+	checkAtLeast(p, "doctor.unused_reservation", c.UnusedReservation, time.Second)
+	checkAtLeast(p, "doctor.certificate", c.Certificate, time.Second)
+	checkAtLeast(p, "doctor.slow_store", c.SlowStore, time.Millisecond)
+	checkAtLeast(p, "doctor.long_transaction", c.LongTransaction, time.Second)
 	for _, id := range c.Ignore {
 		if !slices.Contains(doctor.IDs(), id) {
 			p.Addf("doctor.ignore", "%q: must be one of %s", id, strings.Join(doctor.IDs(), ", "))
@@ -32,7 +32,7 @@ func validateDoctor(c DoctorConfig, p *conffile.Problems) {
 // newDoctor also gives the doctor to the ops port.
 func (a *Authority) newDoctor(core *coordinator.Core, f *notify.Notifier) (*doctor.Doctor, error) {
 	cfg := doctor.Config{Core: core, Timing: a.cfg.Timing, Limits: a.cfg.Doctor, Echo: f.Echo, Log: a.log.Named("doctor")}
-	for _, load := range []func() (lasting, error){a.cfg.TLS.serverCertificate, a.cfg.TLS.lastCA} {
+	for _, load := range []func() (staticCert, error){a.cfg.TLS.loadServerCert, a.cfg.TLS.loadLongestValidCA} {
 		l, err := load()
 		if err != nil {
 			return nil, err
@@ -44,8 +44,8 @@ func (a *Authority) newDoctor(core *coordinator.Core, f *notify.Notifier) (*doct
 	return d, nil
 }
 
-// withChecks adds the routes of the health checks to those of the ops port.
-func (a *Authority) withChecks(ops http.Handler) http.Handler {
+// withHealthCheckRoutes adds the routes of the health checks to those of the ops port.
+func (a *Authority) withHealthCheckRoutes(ops http.Handler) http.Handler {
 	checks := func(w http.ResponseWriter, r *http.Request) {
 		if d := a.state.doctor.Load(); d != nil {
 			d.ServeHTTP(w, r)

@@ -36,7 +36,7 @@ type Config struct {
 	Policy         policy.Config      `config:"policy"`
 	People         PeopleConfig       `config:"people"`
 	Nodes          []access.NodeGrant `config:"nodes"`
-	RolesFile      string             `config:"roles_file"` // more of people and nodes
+	RolesFile      string             `config:"roles_file"` // more entries for people and nodes
 	Quotas         quota.Config       `config:"quotas"`
 	Retention      KeepConfig         `config:"retention"`
 	Dashboard      DashboardConfig    `config:"dashboard"`
@@ -50,16 +50,16 @@ type Config struct {
 type StoreConfig struct {
 	Kind       string `config:"kind"`
 	Path       string `config:"path"`        // sqlite
-	MemoryPath string `config:"memory_path"` // outside memory: never restored together with the database
+	MemoryPath string `config:"memory_path"` // restore marker: never restored together with the database
 	URL        string `config:"url"`         // postgres; holds a password, never printed
-	ListenURL  string `config:"listen_url"`  // postgres, past any pooler: hears other replicas; empty: url
+	ListenURL  string `config:"listen_url"`  // postgres, bypassing any pooler: for notices of other replicas; empty: url
 	MaxConns   int    `config:"max_conns"`   // postgres
 }
 
 // ListenConfig holds one address for each kind of caller.
 type ListenConfig struct {
 	Nodes  string `config:"nodes"`  // sidecars: mutual TLS
-	People string `config:"people"` // gRPC and JSON over TLS
+	People string `config:"people"` // operator API: gRPC and JSON over TLS
 	Ops    string `config:"ops"`    // plain HTTP: health and metrics
 }
 
@@ -73,7 +73,7 @@ type TLSConfig struct {
 	NodeLife    time.Duration `config:"node_certificate_life"`
 }
 
-// SigningConfig is for guards that believe signed tokens only.
+// SigningConfig is for guards that trust signed tokens only.
 type SigningConfig struct {
 	KeyFile string        `config:"key_file"` // of package signed, the same for all replicas; empty: nothing is signed
 	Life    time.Duration `config:"life"`     // of each token
@@ -82,14 +82,14 @@ type SigningConfig struct {
 // TimingConfig holds the figures of DESIGN 4 that are the authority's.
 type TimingConfig = replica.Timing
 
-// PeopleConfig lists who may call.
+// PeopleConfig lists the users of the operator API.
 type PeopleConfig struct {
 	Tokens []access.Token  `config:"tokens"`
 	Users  []access.Member `config:"users"`
 	Groups []access.Member `config:"groups"`
 }
 
-// KeepConfig says how long rows are kept.
+// KeepConfig is the retention: it says how long rows are kept.
 type KeepConfig = replica.Retention
 
 // LogConfig says what is logged and how.

@@ -22,7 +22,7 @@ import (
 // providerTimeout bounds each request to the identity provider.
 const providerTimeout = 10 * time.Second
 
-// DashboardConfig is for the pages on the people's port.
+// DashboardConfig is for the pages on the port of the operator API.
 type DashboardConfig struct {
 	Enabled bool       `config:"enabled"`
 	URL     string     `config:"url"`      // at which browsers reach it; needed for oidc
@@ -30,7 +30,7 @@ type DashboardConfig struct {
 	OIDC    OIDCConfig `config:"oidc"`
 }
 
-// OIDCConfig names an OpenID Connect provider. Without an issuer, people sign in with tokens only.
+// OIDCConfig names an OpenID Connect provider. Without an issuer, users sign in with tokens only.
 type OIDCConfig struct {
 	Issuer           string   `config:"issuer"`
 	ClientID         string   `config:"client_id"`
@@ -42,11 +42,11 @@ type OIDCConfig struct {
 }
 
 func (c DashboardConfig) validate(p *conffile.Problems) {
-	if _, ok := origin(c.URL); !ok && (c.URL != "" || c.OIDC.Issuer != "") {
+	if _, ok := parseHTTPSOrigin(c.URL); !ok && (c.URL != "" || c.OIDC.Issuer != "") {
 		p.Addf("dashboard.url", "%q: must be the address at which browsers reach the dashboard, without a path, for example https://forgeyard.example.com", c.URL)
 	}
 	for i, text := range c.EmbedIn {
-		if _, ok := origin(text); !ok {
+		if _, ok := parseHTTPSOrigin(text); !ok {
 			p.Addf(fmt.Sprintf("dashboard.embed_in[%d]", i), "%q: must be an origin without a path, for example https://ci.example.com", text)
 		}
 	}
@@ -59,13 +59,13 @@ func (c DashboardConfig) validate(p *conffile.Problems) {
 	if c.OIDC.ClientID == "" {
 		p.Addf("dashboard.oidc.client_id", "\"\": must be the id that the provider has given to this authority")
 	}
-	if _, err := c.OIDC.load(""); err != nil {
+	if _, err := c.OIDC.loadSigninConfig(""); err != nil {
 		p.Addf("dashboard.oidc", "%v", err)
 	}
 }
 
-// origin reads https://host[:port].
-func origin(text string) (*url.URL, bool) {
+// parseHTTPSOrigin accepts only https://host[:port].
+func parseHTTPSOrigin(text string) (*url.URL, bool) {
 	u, err := url.Parse(text)
 	if err != nil || u.Host == "" || strings.TrimSuffix(text, "/") != "https://"+u.Host || strings.ContainsAny(u.Host, ";,'") {
 		return nil, false
@@ -73,8 +73,8 @@ func origin(text string) (*url.URL, bool) {
 	return &url.URL{Scheme: u.Scheme, Host: u.Host}, true
 }
 
-// load reads the files.
-func (c OIDCConfig) load(address string) (signin.OIDCConfig, error) {
+// loadSigninConfig reads the files that c names. address is that of the dashboard.
+func (c OIDCConfig) loadSigninConfig(address string) (signin.OIDCConfig, error) {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	out := signin.OIDCConfig{
 		Issuer: c.Issuer, ClientID: c.ClientID, Callback: address + dashboard.CallbackPath, Scopes: c.Scopes,
@@ -102,22 +102,22 @@ func (c OIDCConfig) load(address string) (signin.OIDCConfig, error) {
 }
 
 // newDashboard returns nil if the dashboard is not enabled.
-func (a *Authority) newDashboard(core *coordinator.Core, uses *operator.Coordinator, checks *doctor.Doctor, site site) (_ http.Handler, err error) {
+func (a *Authority) newDashboard(core *coordinator.Core, operatorCoordinator *operator.Coordinator, checks *doctor.Doctor, site site) (_ http.Handler, err error) {
 	c := a.cfg.Dashboard
 	if !c.Enabled {
 		return nil, nil
 	}
 	cfg := dashboard.Config{
-		Operator: uses, Users: a.people, Overview: overview.New(core, uses), Doctor: checks, Sites: site.service, EmbedIn: c.EmbedIn,
+		Operator: operatorCoordinator, Users: a.users, Overview: overview.New(core, operatorCoordinator), Doctor: checks, Sites: site.service, EmbedIn: c.EmbedIn,
 		Clock: a.clock, Log: a.log.Named("dashboard"), Metrics: a.registry,
 	}
-	cfg.URL, _ = origin(c.URL)
+	cfg.URL, _ = parseHTTPSOrigin(c.URL)
 	key := core.Config().Sealer.Key
-	if cfg.Sessions, err = signin.New(a.people, key[:], a.clock); err != nil {
+	if cfg.Sessions, err = signin.New(a.users, key[:], a.clock); err != nil {
 		return nil, err
 	}
 	if c.OIDC.Issuer != "" {
-		provider, err := c.OIDC.load(cfg.URL.String())
+		provider, err := c.OIDC.loadSigninConfig(cfg.URL.String())
 		if err != nil {
 			return nil, fmt.Errorf("dashboard.oidc: %w", err)
 		}

@@ -48,7 +48,7 @@ func NewDev(dir string, tenants []string, cfg *Config) (*Dev, error) {
 		return nil, err
 	}
 	d := &Dev{dir: dir, tenants: tenants}
-	if err := errors.Join(cfg.Listen.loopbackOnly(), checkTenants(tenants), d.store(cfg)); err != nil {
+	if err := errors.Join(cfg.Listen.checkLoopbackOnly(), checkTenants(tenants), d.configureStore(cfg)); err != nil {
 		return nil, err
 	}
 	for _, sub := range []string{"", "store", "memory", "pki"} {
@@ -56,13 +56,13 @@ func NewDev(dir string, tenants []string, cfg *Config) (*Dev, error) {
 			return nil, fmt.Errorf("prepare data directory: %w", err)
 		}
 	}
-	if err := d.certificates(cfg); err != nil {
+	if err := d.ensureCertificates(cfg); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(d.keys(cfg), d.site(&cfg.Site)); err != nil {
+	if err := errors.Join(d.ensureKeys(cfg), d.configureSite(&cfg.Site)); err != nil {
 		return nil, err
 	}
-	admin, err := d.secret(d.AdminTokenFile(), access.NewSecret())
+	admin, err := d.readOrCreateSecret(d.AdminTokenFile(), access.NewSecret())
 	if err != nil {
 		return nil, err
 	}
@@ -70,17 +70,17 @@ func NewDev(dir string, tenants []string, cfg *Config) (*Dev, error) {
 	return d, nil
 }
 
-// keys makes what grants are sealed and signed with.
-func (d *Dev) keys(cfg *Config) error {
-	cfg.ReceiptKeyFile, cfg.Signing.KeyFile = d.path("pki", "receipt.key"), d.path("pki", "signing.pem")
-	if _, err := d.secret(cfg.ReceiptKeyFile, setup.NewReceiptKey()); err != nil {
+// ensureKeys creates the receipt key and the signing key if they are missing.
+func (d *Dev) ensureKeys(cfg *Config) error {
+	cfg.ReceiptKeyFile, cfg.Signing.KeyFile = d.pathInDir("pki", "receipt.key"), d.pathInDir("pki", "signing.pem")
+	if _, err := d.readOrCreateSecret(cfg.ReceiptKeyFile, setup.NewReceiptKey()); err != nil {
 		return err
 	}
 	signing, err := signed.NewKeyFile()
 	if err != nil {
 		return err
 	}
-	_, err = d.secret(cfg.Signing.KeyFile, string(signing))
+	_, err = d.readOrCreateSecret(cfg.Signing.KeyFile, string(signing))
 	return err
 }
 
@@ -98,7 +98,7 @@ func checkTenants(tenants []string) error {
 	return nil
 }
 
-func (l ListenConfig) loopbackOnly() error {
+func (l ListenConfig) checkLoopbackOnly() error {
 	for path, addr := range map[string]string{"listen.nodes": l.Nodes, "listen.people": l.People, "listen.ops": l.Ops} {
 		host, _, err := net.SplitHostPort(addr)
 		if err != nil {
@@ -114,14 +114,14 @@ func (l ListenConfig) loopbackOnly() error {
 // Dir returns the absolute path of the directory.
 func (d *Dev) Dir() string { return d.dir }
 
-// OperatorConfig returns the path of the file that says how people reach the
+// OperatorConfig returns the path of the file that says how operators reach the
 // authority.
-func (d *Dev) OperatorConfig() string { return d.path(places.OperatorFile) }
+func (d *Dev) OperatorConfig() string { return d.pathInDir(places.OperatorFile) }
 
-// AdminTokenFile returns the file with the token of the person dev-admin.
-func (d *Dev) AdminTokenFile() string { return d.path("admin.token") }
+// AdminTokenFile returns the file with the token of the user dev-admin.
+func (d *Dev) AdminTokenFile() string { return d.pathInDir("admin.token") }
 
-func (d *Dev) path(parts ...string) string {
+func (d *Dev) pathInDir(parts ...string) string {
 	return filepath.Join(append([]string{d.dir}, parts...)...)
 }
 
@@ -134,16 +134,16 @@ func CompleteDev(dir string, cfg *Config) error {
 		return err
 	}
 	d := &Dev{dir: dir}
-	if err := d.store(cfg); err != nil {
+	if err := d.configureStore(cfg); err != nil {
 		return err
 	}
-	cfg.TLS.CA, cfg.TLS.NodeCAKey = d.path("pki", "ca.pem"), d.path("pki", "ca-key.pem")
+	cfg.TLS.CA, cfg.TLS.NodeCAKey = d.pathInDir("pki", "ca.pem"), d.pathInDir("pki", "ca-key.pem")
 	return nil
 }
 
-// store sets where the records are. A configuration that wants them elsewhere is
-// refused: whoever wrote it would look for them there.
-func (d *Dev) store(cfg *Config) error {
+// configureStore puts the store into the data directory. It rejects a configuration that names
+// another place, because its author would expect the records there.
+func (d *Dev) configureStore(cfg *Config) error {
 	for _, set := range []struct{ field, value, none string }{
 		{"store.kind", cfg.Store.Kind, StoreSQLite}, {"store.url", cfg.Store.URL, ""},
 		{"store.path", cfg.Store.Path, ""}, {"store.memory_path", cfg.Store.MemoryPath, ""},
@@ -153,15 +153,15 @@ func (d *Dev) store(cfg *Config) error {
 		}
 	}
 	cfg.Store = StoreConfig{
-		Kind: StoreSQLite, Path: d.path("store", "authority.db"), MemoryPath: d.path("memory", "outside.db"), MaxConns: cfg.Store.MaxConns,
+		Kind: StoreSQLite, Path: d.pathInDir("store", "authority.db"), MemoryPath: d.pathInDir("memory", "outside.db"), MaxConns: cfg.Store.MaxConns,
 	}
 	return nil
 }
 
-func (d *Dev) certificates(cfg *Config) error {
-	pki := d.path("pki")
-	cfg.TLS.CA, cfg.TLS.NodeCAKey = d.path("pki", "ca.pem"), d.path("pki", "ca-key.pem")
-	cfg.TLS.Certificate, cfg.TLS.Key = d.path("pki", "server.pem"), d.path("pki", "server-key.pem")
+func (d *Dev) ensureCertificates(cfg *Config) error {
+	pki := d.pathInDir("pki")
+	cfg.TLS.CA, cfg.TLS.NodeCAKey = d.pathInDir("pki", "ca.pem"), d.pathInDir("pki", "ca-key.pem")
+	cfg.TLS.Certificate, cfg.TLS.Key = d.pathInDir("pki", "server.pem"), d.pathInDir("pki", "server-key.pem")
 	ca, err := identity.LoadCA(pki, cfg.TLS.TrustDomain)
 	if errors.Is(err, fs.ErrNotExist) {
 		if ca, err = identity.NewCA(time.Now(), cfg.TLS.TrustDomain); err == nil {
@@ -171,7 +171,7 @@ func (d *Dev) certificates(cfg *Config) error {
 	if err != nil {
 		return err
 	}
-	if d.keepsServer(cfg, ca) {
+	if d.shouldKeepServerCert(cfg, ca) {
 		return nil
 	}
 	// A new one at each start: it never expires while in use.
@@ -182,23 +182,22 @@ func (d *Dev) certificates(cfg *Config) error {
 	return setup.WriteServer(ca, local, time.Now(), 365*24*time.Hour, cfg.TLS.Certificate, cfg.TLS.Key)
 }
 
-// keepsServer reports whether the server's certificate is left as it is: while
-// one CA follows another, nodes that have not renewed trust the former one only,
-// whose key is gone.
-func (d *Dev) keepsServer(cfg *Config, ca *identity.CA) bool {
+// shouldKeepServerCert reports whether the server's certificate is left as it is: during a CA
+// rotation, nodes that have not renewed trust the former one only, whose key is gone.
+func (d *Dev) shouldKeepServerCert(cfg *Config, ca *identity.CA) bool {
 	if len(ca.Predecessors()) == 0 {
 		return false
 	}
 	server, err := identity.LoadPair(cfg.TLS.Certificate, cfg.TLS.Key)
-	return err == nil && serverOf(server, ca.Pool())
+	return err == nil && isServerTrustedBy(server, ca.Pool())
 }
 
-// secret returns what the file holds, after writing fresh there when it is
+// readOrCreateSecret returns what the file holds, after writing fresh there when it is
 // missing.
-func (d *Dev) secret(path, fresh string) (string, error) {
+func (d *Dev) readOrCreateSecret(path, fresh string) (string, error) {
 	text, err := textfile.Read(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return fresh, write(path, []byte(fresh+"\n"))
+		return fresh, writePrivateFile(path, []byte(fresh+"\n"))
 	}
 	if err != nil {
 		return "", fmt.Errorf("read %s: %w", filepath.Base(path), err)
@@ -210,25 +209,25 @@ func (d *Dev) secret(path, fresh string) (string, error) {
 // and then ready.json.
 func (d *Dev) Announce(at Addresses) error {
 	r := places.DevAuthority{
-		Nodes: at.Nodes, People: at.People, Ops: at.Ops, CA: d.path("pki", "ca.pem"), Tenants: d.tenants, PID: os.Getpid(),
-		JoinTokenFile: d.path("join.token"), AdminTokenFile: d.AdminTokenFile(), OperatorConfig: d.OperatorConfig(),
+		Nodes: at.Nodes, People: at.People, Ops: at.Ops, CA: d.pathInDir("pki", "ca.pem"), Tenants: d.tenants, PID: os.Getpid(),
+		JoinTokenFile: d.pathInDir("join.token"), AdminTokenFile: d.AdminTokenFile(), OperatorConfig: d.OperatorConfig(),
 	}
 	text, err := setup.OperatorFile(r.People, r.CA, r.AdminTokenFile)
 	if err != nil {
 		return err
 	}
-	if err := write(r.OperatorConfig, text); err != nil {
+	if err := writePrivateFile(r.OperatorConfig, text); err != nil {
 		return err
 	}
-	if err := errors.Join(d.remember(at), d.rememberSite()); err != nil {
+	if err := errors.Join(d.saveAddresses(at), d.saveSiteName()); err != nil {
 		return err
 	}
-	return writeJSON(d.path(places.ReadyFile), r)
+	return writeJSON(d.pathInDir(places.ReadyFile), r)
 }
 
 // Withdraw removes ready.json, so that nobody reads an old one.
 func (d *Dev) Withdraw() error {
-	err := os.Remove(d.path(places.ReadyFile))
+	err := os.Remove(d.pathInDir(places.ReadyFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -250,7 +249,7 @@ func (d *Dev) JoinToken(ctx context.Context, cfg Config) error {
 	if err != nil {
 		return fmt.Errorf("store join token: %w", err)
 	}
-	return write(d.path("join.token"), []byte(text+"\n"))
+	return writePrivateFile(d.pathInDir("join.token"), []byte(text+"\n"))
 }
 
 func writeJSON(path string, value any) error {
@@ -258,11 +257,11 @@ func writeJSON(path string, value any) error {
 	if err != nil {
 		return fmt.Errorf("write %s: %w", filepath.Base(path), err)
 	}
-	return write(path, append(text, '\n'))
+	return writePrivateFile(path, append(text, '\n'))
 }
 
-// write replaces a private file as a whole.
-func write(path string, text []byte) error {
+// writePrivateFile replaces a private file as a whole.
+func writePrivateFile(path string, text []byte) error {
 	if err := atomicfile.Write(path, text, 0o600); err != nil {
 		return fmt.Errorf("write %s: %w", filepath.Base(path), err)
 	}

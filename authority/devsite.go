@@ -13,10 +13,10 @@ import (
 // devSiteFile has the name of the site that served last.
 const devSiteFile = "site.name"
 
-// site makes the key of a site. Without a name in cfg, the authority is the site that it was before.
-func (d *Dev) site(cfg *SiteConfig) error {
+// configureSite makes the key of a site. Without a name in cfg, the authority is the site that it was before.
+func (d *Dev) configureSite(cfg *SiteConfig) error {
 	if cfg.Name == "" {
-		former, err := textfile.Read(d.path(devSiteFile))
+		former, err := textfile.Read(d.pathInDir(devSiteFile))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
@@ -29,15 +29,16 @@ func (d *Dev) site(cfg *SiteConfig) error {
 	if err != nil {
 		return err
 	}
-	cfg.KeyFile = d.path("pki", setup.SiteKeyFile)
-	_, err = d.secret(cfg.KeyFile, string(key))
+	cfg.KeyFile = d.pathInDir("pki", setup.SiteKeyFile)
+	_, err = d.readOrCreateSecret(cfg.KeyFile, string(key))
 	return err
 }
 
-// rememberSite is for a start that has worked, so that a name which the store refuses is not kept.
-func (d *Dev) rememberSite() error {
+// saveSiteName is called only after a successful start, so that a name which the store rejects is
+// not kept.
+func (d *Dev) saveSiteName() error {
 	if d.siteName == "" {
 		return nil
 	}
-	return write(d.path(devSiteFile), []byte(d.siteName+"\n"))
+	return writePrivateFile(d.pathInDir(devSiteFile), []byte(d.siteName+"\n"))
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/identity"
 )
 
-// lasting is a certificate that nobody renews but an operator.
-type lasting struct {
+// staticCert is a certificate that only an operator renews.
+type staticCert struct {
 	field, file string
 	metric      string // its name in the metric
 	cert        *x509.Certificate
@@ -21,18 +21,18 @@ type lasting struct {
 	command     string // that replaces it
 }
 
-// serverCertificate returns the certificate that clients check.
-func (t TLSConfig) serverCertificate() (lasting, error) {
+// loadServerCert returns the certificate that clients check.
+func (t TLSConfig) loadServerCert() (staticCert, error) {
 	pair, err := identity.LoadPair(t.Certificate, t.Key)
-	return lasting{
+	return staticCert{
 		field: "tls.certificate", file: t.Certificate, metric: "server", cert: pair.Leaf, command: "forgeyard-authority ca renew-server -c /etc/forgeyard/authority.yaml",
 		remedy: "No client can connect. Replace it, for example with `forgeyard-authority ca renew-server`",
 	}, err
 }
 
-// lastCA returns the CA that is trusted for nodes the longest.
-func (t TLSConfig) lastCA() (lasting, error) {
-	out := lasting{
+// loadLongestValidCA returns the CA that is trusted for nodes the longest.
+func (t TLSConfig) loadLongestValidCA() (staticCert, error) {
+	out := staticCert{
 		field: "tls.ca", file: t.CA, metric: "ca", command: "forgeyard-authority ca rotate -c /etc/forgeyard/authority.yaml",
 		remedy: "No node can connect. Make another CA with `forgeyard-authority ca rotate`, then a server certificate with `forgeyard-authority ca renew-server`, and let the nodes join again",
 	}
@@ -45,25 +45,25 @@ func (t TLSConfig) lastCA() (lasting, error) {
 	return out, err
 }
 
-// check returns an error when the certificate has expired at now.
-func (l lasting) check(now time.Time) error {
-	if !expired(l.cert, now) {
+// checkNotExpired returns an error when the certificate has expired at now.
+func (l staticCert) checkNotExpired(now time.Time) error {
+	if !hasExpired(l.cert, now) {
 		return nil
 	}
 	return fmt.Errorf("%s expired on %s. %s", l.file, l.cert.NotAfter.UTC().Format(time.DateOnly), l.remedy)
 }
 
-func expired(c *x509.Certificate, now time.Time) bool { return now.After(c.NotAfter) }
+func hasExpired(c *x509.Certificate, now time.Time) bool { return now.After(c.NotAfter) }
 
-// showExpiry shows how long the server's certificate and the CA last, and logs a warning
-// if one has expired.
-func showExpiry(t TLSConfig, clk clock.Clock, reg prometheus.Registerer, log *zap.Logger) error {
-	for _, load := range []func() (lasting, error){t.serverCertificate, t.lastCA} {
+// monitorCertExpiry exports the remaining life of the server's certificate and of the CA as a
+// metric, and logs a warning if one has expired.
+func monitorCertExpiry(t TLSConfig, clk clock.Clock, reg prometheus.Registerer, log *zap.Logger) error {
+	for _, load := range []func() (staticCert, error){t.loadServerCert, t.loadLongestValidCA} {
 		l, err := load()
 		if err != nil {
 			return err
 		}
-		if err := l.check(clk.Now()); err != nil {
+		if err := l.checkNotExpired(clk.Now()); err != nil {
 			log.Warn("a certificate has expired", zap.String("field", l.field), zap.Error(err))
 		}
 		gauge := prometheus.NewGaugeFunc(prometheus.GaugeOpts{

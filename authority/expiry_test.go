@@ -55,7 +55,7 @@ func TestTheStartWarnsOfExpiredCertificates(t *testing.T) {
 	for made, warnings := range map[time.Time]int{time.Now(): 0, time.Now().Add(-48 * time.Hour): 1, time.Now().AddDate(-50, 0, 0): 2} {
 		c, _ := certified(t, made)
 		core, logs := observer.New(zap.WarnLevel)
-		require.NoError(t, showExpiry(c, clock.System(), prometheus.NewRegistry(), zap.New(core)))
+		require.NoError(t, monitorCertExpiry(c, clock.System(), prometheus.NewRegistry(), zap.New(core)))
 		require.Equal(t, warnings, logs.FilterMessage("a certificate has expired").Len())
 	}
 }

@@ -11,14 +11,14 @@ import (
 )
 
 // CheckFiles tries what Run will need of the disk, as the user of this process: it
-// reads keys and certificates, refuses those that have expired at now, and looks whether
+// reads keys and certificates, refuses those that have expired at now, and checks whether
 // the embedded store can be written. It reports every problem by its field, and changes nothing.
 func (c Config) CheckFiles(now time.Time) error {
 	var p conffile.Problems
-	for _, load := range []func() (lasting, error){c.TLS.serverCertificate, c.TLS.lastCA} {
+	for _, load := range []func() (staticCert, error){c.TLS.loadServerCert, c.TLS.loadLongestValidCA} {
 		l, err := load()
 		if err == nil {
-			err = l.check(now)
+			err = l.checkNotExpired(now)
 		}
 		p.Add(l.field, err)
 	}
@@ -34,10 +34,10 @@ func (c Config) CheckFiles(now time.Time) error {
 // checkFiles follows the first start: only that one makes folders.
 func (s StoreConfig) checkFiles(p *conffile.Problems) {
 	p.Add("store.path", conffile.CheckFolder(filepath.Dir(s.Path)))
-	memory := filepath.Dir(s.MemoryPath)
+	markerDir := filepath.Dir(s.MemoryPath)
 	if _, err := os.Stat(s.Path); err == nil {
-		if _, err := os.Stat(memory); errors.Is(err, fs.ErrNotExist) {
-			p.Addf("store.memory_path", "%s does not exist, although the database does: is a disk not mounted?", memory)
+		if _, err := os.Stat(markerDir); errors.Is(err, fs.ErrNotExist) {
+			p.Addf("store.memory_path", "%s does not exist, although the database does: is a disk not mounted?", markerDir)
 			return
 		}
 		if f, err := os.OpenFile(s.Path, os.O_RDWR, 0); err != nil {
@@ -46,5 +46,5 @@ func (s StoreConfig) checkFiles(p *conffile.Problems) {
 			f.Close()
 		}
 	}
-	p.Add("store.memory_path", conffile.CheckFolder(memory))
+	p.Add("store.memory_path", conffile.CheckFolder(markerDir))
 }

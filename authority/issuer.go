@@ -32,16 +32,16 @@ func newIssuer(t TLSConfig) (coordinator.Issuer, error) {
 		return nil, err
 	}
 	i := &issuer{ca: ca, life: t.NodeLife}
-	if serverOf(server, ca.Pool()) {
+	if isServerTrustedBy(server, ca.Pool()) {
 		i.roots = ca.Roots()
 	}
 	return i, nil
 }
 
-// serverOf reports whether a server with this certificate is trusted by nodes
+// isServerTrustedBy reports whether a server with this certificate is trusted by nodes
 // that trust the pool. One of another PKI is not: its nodes go by their own
 // ca_file, and must not be told otherwise.
-func serverOf(server tls.Certificate, pool *x509.CertPool) bool {
+func isServerTrustedBy(server tls.Certificate, pool *x509.CertPool) bool {
 	between := x509.NewCertPool()
 	for _, der := range server.Certificate[1:] {
 		if c, err := x509.ParseCertificate(der); err == nil {

@@ -10,12 +10,12 @@ import (
 
 // listeners are open sockets; nothing is accepted yet.
 type listeners struct {
-	nodes, people, ops net.Listener
+	nodes, operators, ops net.Listener
 }
 
-// listen opens the sockets of cfg. Where cfg leaves the port open, it tries those of
+// openListeners opens the sockets of cfg. Where cfg leaves the port open, it tries those of
 // former first.
-func listen(cfg ListenConfig, former []Addresses, log *zap.Logger) (l listeners, err error) {
+func openListeners(cfg ListenConfig, former []Addresses, log *zap.Logger) (l listeners, err error) {
 	for _, each := range []struct {
 		path, addr string
 		former     func(Addresses) string
@@ -23,15 +23,15 @@ func listen(cfg ListenConfig, former []Addresses, log *zap.Logger) (l listeners,
 	}{
 		{"listen.ops", cfg.Ops, func(a Addresses) string { return a.Ops }, &l.ops},
 		{"listen.nodes", cfg.Nodes, func(a Addresses) string { return a.Nodes }, &l.nodes},
-		{"listen.people", cfg.People, func(a Addresses) string { return a.People }, &l.people},
+		{"listen.people", cfg.People, func(a Addresses) string { return a.People }, &l.operators},
 	} {
 		var ports []string
 		for _, f := range former {
-			if again := samePort(each.addr, each.former(f)); again != "" {
+			if again := reusableAddress(each.addr, each.former(f)); again != "" {
 				ports = append(ports, again)
 			}
 		}
-		if *each.to = listenAgain(each.path, ports, log); *each.to != nil {
+		if *each.to = listenOnFormerPort(each.path, ports, log); *each.to != nil {
 			continue
 		}
 		if *each.to, err = net.Listen("tcp", each.addr); err != nil {
@@ -42,9 +42,9 @@ func listen(cfg ListenConfig, former []Addresses, log *zap.Logger) (l listeners,
 	return l, nil
 }
 
-// listenAgain returns a listener on the first free one of the ports, or nil. It logs
+// listenOnFormerPort returns a listener on the first free one of the ports, or nil. It logs
 // what that means for sidecars, which keep the port that they were started with.
-func listenAgain(path string, ports []string, log *zap.Logger) net.Listener {
+func listenOnFormerPort(path string, ports []string, log *zap.Logger) net.Listener {
 	for i, port := range ports {
 		l, err := net.Listen("tcp", port)
 		if err == nil {
@@ -66,9 +66,9 @@ func listenAgain(path string, ports []string, log *zap.Logger) net.Listener {
 	return nil
 }
 
-// samePort is the address of a former start, if addr leaves the port open on that
+// reusableAddress is the address of a former start, if addr leaves the port open on that
 // host, and else empty.
-func samePort(addr, former string) string {
+func reusableAddress(addr, former string) string {
 	host, port, err := net.SplitHostPort(addr)
 	formerHost, _, formerErr := net.SplitHostPort(former)
 	if err != nil || formerErr != nil || port != "0" || host != formerHost {
@@ -78,7 +78,7 @@ func samePort(addr, former string) string {
 }
 
 func (l listeners) close() {
-	for _, each := range []net.Listener{l.nodes, l.people, l.ops} {
+	for _, each := range []net.Listener{l.nodes, l.operators, l.ops} {
 		if each != nil {
 			each.Close()
 		}

@@ -17,7 +17,7 @@ func TestANewPortSaysWhatToDoWithSidecars(t *testing.T) {
 	defer taken.Close()
 	cfg := ListenConfig{Nodes: "127.0.0.1:0", People: "127.0.0.1:0", Ops: "127.0.0.1:0"}
 	core, logs := observer.New(zap.WarnLevel)
-	l, err := listen(cfg, []Addresses{{Nodes: taken.Addr().String()}}, zap.New(core))
+	l, err := openListeners(cfg, []Addresses{{Nodes: taken.Addr().String()}}, zap.New(core))
 	require.NoError(t, err)
 	other := l.nodes.Addr().String()
 	l.close()
@@ -26,7 +26,7 @@ func TestANewPortSaysWhatToDoWithSidecars(t *testing.T) {
 	require.Contains(t, warned[0].Message, "Running sidecars still try the former port: restart them")
 
 	require.NoError(t, taken.Close())
-	l, err = listen(cfg, []Addresses{{Nodes: taken.Addr().String()}, {Nodes: other}}, zap.New(core))
+	l, err = openListeners(cfg, []Addresses{{Nodes: taken.Addr().String()}, {Nodes: other}}, zap.New(core))
 	require.NoError(t, err)
 	defer l.close()
 	require.Equal(t, taken.Addr(), l.nodes.Addr())

@@ -24,12 +24,12 @@ import (
 type Recovery struct {
 	Generation epoch.Generation
 	Draining   int // leases that end early now
-	Closed     int // scopes that a person must reconcile
+	Closed     int // scopes that an operator must reconcile
 
 	Pause time.Duration // no lease is granted for so long
 }
 
-// Recover treats the history of the store as cut because a person says so
+// Recover handles a data loss that an operator declares
 // (DESIGN 5.8): the generation rises, every lease drains, reconciling scopes
 // close. Replicas that run notice it and pause. On the embedded store no
 // authority may run.
@@ -52,7 +52,7 @@ func Recover(ctx context.Context, cfg Config, reason string, log *zap.Logger) (R
 		return Recovery{}, err
 	}
 	r := Recovery{Generation: st.Generation, Pause: st.Longest}
-	if err := recordOnHost(ctx, s, "authority-recovered", reason); err != nil {
+	if err := auditAsHostUser(ctx, s, "authority-recovered", reason); err != nil {
 		return r, err
 	}
 	leases, err := s.Leases(ctx, store.LeaseFilter{})
@@ -69,7 +69,7 @@ func Recover(ctx context.Context, cfg Config, reason string, log *zap.Logger) (R
 	return r, err
 }
 
-// maxCounted bounds what is counted for a person.
+// maxCounted bounds the count of closed scopes in a Recovery.
 const maxCounted = 1_000_000
 
 // PrepareSwitchover stops grants for ten minutes and leaves a nonce in the
@@ -91,12 +91,12 @@ func PrepareSwitchover(ctx context.Context, cfg Config, cancel bool) error {
 	if err := s.PrepareSwitchover(ctx, nonce); err != nil {
 		return err
 	}
-	return recordOnHost(ctx, s, action, "")
+	return auditAsHostUser(ctx, s, action, "")
 }
 
-// recordOnHost writes the audit line of a decision that was made without a token. Its actor is the
+// auditAsHostUser writes the audit line of a decision that was made without a token. Its actor is the
 // account that runs this program.
-func recordOnHost(ctx context.Context, s store.Store, action, reason string) error {
+func auditAsHostUser(ctx context.Context, s store.Store, action, reason string) error {
 	account := strconv.Itoa(os.Getuid())
 	if u, err := user.Current(); err == nil {
 		account = u.Username

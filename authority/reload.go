@@ -16,15 +16,15 @@ import (
 
 // Reload makes the authority read its configuration again and use the policies, roles
 // and quotas in it. Where one of the three is not valid, the present one stays. Everything else
-// takes a restart. Leases are not touched: what they were granted under stays theirs.
+// takes a restart. Leases are not touched: they keep the policy under which they were granted.
 func (a *Authority) Reload(read func() (Config, error)) {
 	select {
 	case a.reloads <- read:
-	default: // one is coming that has not read yet
+	default: // a pending reload has not read the configuration yet
 	}
 }
 
-// reloader takes over policies and rights, one reload after the other.
+// reloader applies policies and rights, one reload after the other.
 type reloader struct {
 	running  Config
 	policies *replica.Policies
@@ -70,12 +70,12 @@ func (r *reloader) reload(ctx context.Context, read func() (Config, error)) {
 	r.metrics.refused.Reset()
 	cfg, err := read()
 	if err != nil {
-		r.rights.unreadable(err)
-		r.refuse([]policy.Problem{{Path: "configuration", Text: err.Error()}})
+		r.rights.reportUnreadableConfig(err)
+		r.reportInvalidPolicies([]policy.Problem{{Path: "configuration", Text: err.Error()}})
 		return
 	}
 	r.rights.reload(ctx, cfg)
-	r.compare(cfg)
+	r.warnOfUnappliedChanges(cfg)
 	former := r.running.Policy
 	if reflect.DeepEqual(former, cfg.Policy) {
 		r.metrics.reloads.WithLabelValues("unchanged").Inc()
@@ -83,7 +83,7 @@ func (r *reloader) reload(ctx context.Context, read func() (Config, error)) {
 		return
 	}
 	if wrong := r.policies.Replace(cfg.Policy); len(wrong) > 0 {
-		r.refuse(wrong)
+		r.reportInvalidPolicies(wrong)
 		return
 	}
 	r.running.Policy = cfg.Policy
@@ -96,7 +96,7 @@ func (r *reloader) reload(ctx context.Context, read func() (Config, error)) {
 	r.reloaded()
 }
 
-func (r *reloader) refuse(wrong []policy.Problem) {
+func (r *reloader) reportInvalidPolicies(wrong []policy.Problem) {
 	r.metrics.reloads.WithLabelValues("refused").Inc()
 	for _, p := range wrong {
 		r.log.Error("the new policies are invalid: the present ones stay in force",
@@ -105,10 +105,10 @@ func (r *reloader) refuse(wrong []policy.Problem) {
 	}
 }
 
-// compare tells what of the configuration is not taken over, and whether the
-// next start would fail with it.
-func (r *reloader) compare(cfg Config) {
-	if fields := differing(reflect.ValueOf(r.running), reflect.ValueOf(cfg), ""); len(fields) > 0 {
+// warnOfUnappliedChanges logs the changed fields that need a restart, and whether the next start
+// would fail.
+func (r *reloader) warnOfUnappliedChanges(cfg Config) {
+	if fields := diffConfigFields(reflect.ValueOf(r.running), reflect.ValueOf(cfg), ""); len(fields) > 0 {
 		r.log.Warn("these fields have changed and need a restart", zap.Strings("fields", fields))
 	}
 	cfg.Policy = r.running.Policy
@@ -120,16 +120,16 @@ func (r *reloader) compare(cfg Config) {
 // reloadable lists the fields that a reload applies.
 var reloadable = []string{"policy", "people.tokens", "people.users", "people.groups", "nodes", "roles_file", "quotas"}
 
-// differing lists the other fields in which two configurations differ, by their
+// diffConfigFields lists the other fields in which two configurations differ, by their
 // paths. Values may be secrets.
-func differing(a, b reflect.Value, prefix string) []string {
+func diffConfigFields(a, b reflect.Value, prefix string) []string {
 	var out []string
 	for i := range a.NumField() {
 		path := prefix + a.Type().Field(i).Tag.Get("config")
 		switch x, y := a.Field(i), b.Field(i); {
 		case slices.Contains(reloadable, path):
 		case x.Kind() == reflect.Struct:
-			out = append(out, differing(x, y, path+".")...)
+			out = append(out, diffConfigFields(x, y, path+".")...)
 		case !reflect.DeepEqual(x.Interface(), y.Interface()):
 			out = append(out, path)
 		}

@@ -15,45 +15,45 @@ func (c Config) Render() ([]byte, error) {
 	} else if c.Store.URL != "" {
 		c.Store.URL = "redacted"
 	}
-	return yaml.Marshal(plain(reflect.ValueOf(c)))
+	return yaml.Marshal(toYAMLValue(reflect.ValueOf(c)))
 }
 
-// plain turns a configuration struct into ordered YAML by its `config` tags;
+// toYAMLValue turns a configuration struct into ordered YAML by its `config` tags;
 // durations read as they are written.
-func plain(v reflect.Value) any {
+func toYAMLValue(v reflect.Value) any {
 	if d, ok := v.Interface().(time.Duration); ok {
 		return d.String()
 	}
 	switch v.Kind() {
 	case reflect.Struct:
-		return fields(v)
+		return structToYAMLNode(v)
 	case reflect.Slice:
 		out := make([]any, 0, v.Len())
 		for i := range v.Len() {
-			out = append(out, plain(v.Index(i)))
+			out = append(out, toYAMLValue(v.Index(i)))
 		}
 		return out
 	case reflect.Map:
 		out := map[string]any{}
 		for _, k := range v.MapKeys() {
-			out[k.String()] = plain(v.MapIndex(k))
+			out[k.String()] = toYAMLValue(v.MapIndex(k))
 		}
 		return out
 	case reflect.Pointer:
 		if v.IsNil() {
 			return nil
 		}
-		return plain(v.Elem())
+		return toYAMLValue(v.Elem())
 	default:
 		return v.Interface()
 	}
 }
 
-func fields(v reflect.Value) *yaml.Node {
+func structToYAMLNode(v reflect.Value) *yaml.Node {
 	out := &yaml.Node{Kind: yaml.MappingNode}
 	for i := range v.NumField() {
 		name := v.Type().Field(i).Tag.Get("config")
-		value := plain(v.Field(i))
+		value := toYAMLValue(v.Field(i))
 		if name == "" || value == nil {
 			continue
 		}

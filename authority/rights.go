@@ -24,7 +24,7 @@ const (
 
 // rights puts roles and quotas in force. Only one goroutine at a time may call its methods.
 type rights struct {
-	people  *access.Users
+	users   *access.Users
 	nodes   *access.Nodes
 	limiter *quota.Limiter
 	log     *zap.Logger
@@ -42,7 +42,7 @@ func (a *Authority) newRights(s store.Store) (*rights, error) {
 	}
 	f, log := promauto.With(a.registry), a.log.Named("rights")
 	r := &rights{
-		people: a.people, nodes: &access.Nodes{}, limiter: quota.New(usages, a.clock, log, a.registry), log: log,
+		users: a.users, nodes: &access.Nodes{}, limiter: quota.New(usages, a.clock, log, a.registry), log: log,
 		reloads: f.NewCounterVec(prometheus.CounterOpts{
 			Name: "forgeyard_rights_reloads_total", Help: "Reloads of the roles and of the quotas, by result.",
 		}, []string{"part", "result"}),
@@ -55,8 +55,8 @@ func (a *Authority) newRights(s store.Store) (*rights, error) {
 	return r, nil
 }
 
-// start puts the rights of a valid configuration in force.
-func (r *rights) start(ctx context.Context, cfg Config) error {
+// applyInitial puts the rights of a valid configuration in force.
+func (r *rights) applyInitial(ctx context.Context, cfg Config) error {
 	if _, err := r.applyRoles(cfg); err != nil {
 		return err
 	}
@@ -66,15 +66,15 @@ func (r *rights) start(ctx context.Context, cfg Config) error {
 
 func (r *rights) reload(ctx context.Context, cfg Config) {
 	changed, err := r.applyRoles(cfg)
-	r.report(partRoles, changed, err)
+	r.reportReloadResult(partRoles, changed, err)
 	changed, err = r.applyQuotas(ctx, cfg)
-	r.report(partQuotas, changed, err)
+	r.reportReloadResult(partQuotas, changed, err)
 }
 
-// unreadable reports that a reload could not read the configuration.
-func (r *rights) unreadable(err error) {
-	r.report(partRoles, false, err)
-	r.report(partQuotas, false, err)
+// reportUnreadableConfig reports that a reload could not read the configuration.
+func (r *rights) reportUnreadableConfig(err error) {
+	r.reportReloadResult(partRoles, false, err)
+	r.reportReloadResult(partQuotas, false, err)
 }
 
 func (r *rights) applyRoles(cfg Config) (changed bool, err error) {
@@ -83,7 +83,7 @@ func (r *rights) applyRoles(cfg Config) (changed bool, err error) {
 	if err := p.Err(); err != nil || reflect.DeepEqual(next, r.roles) {
 		return false, err
 	}
-	if err := r.people.Replace(next.People); err != nil {
+	if err := r.users.Replace(next.People); err != nil {
 		return false, err
 	}
 	r.nodes.Replace(next.Nodes)
@@ -102,7 +102,7 @@ func (r *rights) applyQuotas(ctx context.Context, cfg Config) (changed bool, err
 	return true, nil
 }
 
-func (r *rights) report(part string, changed bool, err error) {
+func (r *rights) reportReloadResult(part string, changed bool, err error) {
 	result, stale := "unchanged", 0.0
 	switch {
 	case err != nil:

@@ -10,7 +10,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/textfile"
 )
 
-// roles are the rights of people and nodes. The file that roles_file names has this form.
+// roles are the rights of users and nodes. The file that roles_file names has this form.
 type roles struct {
 	People access.Directory   `config:"people"`
 	Nodes  []access.NodeGrant `config:"nodes"`

@@ -8,8 +8,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/guard/signed"
 )
 
-// load returns nil when nothing is signed.
-func (s SigningConfig) load() (*signed.Signer, error) {
+// loadSigner returns nil when no key is configured.
+func (s SigningConfig) loadSigner() (*signed.Signer, error) {
 	if s.KeyFile == "" {
 		return nil, nil
 	}
@@ -21,12 +21,12 @@ func (s SigningConfig) load() (*signed.Signer, error) {
 	return &signer, err
 }
 
-// sign lets sidecars have signed tokens, and everybody the keys to check them.
-func (a *Authority) sign(sessions *nodeapi.Sessions, people *operatorapi.Server) error {
-	signer, err := a.cfg.Signing.load()
+// enableTokenSigning lets sidecars request signed tokens, and publishes the keys that verify them.
+func (a *Authority) enableTokenSigning(sessions *nodeapi.Sessions, users *operatorapi.Server) error {
+	signer, err := a.cfg.Signing.loadSigner()
 	if err != nil || signer == nil {
 		return err
 	}
 	sessions.TokenSigner = &nodeapi.TokenSigner{Signer: *signer, Life: a.cfg.Signing.Life, Clock: a.clock}
-	return people.PublishKeys(signer.Public())
+	return users.PublishKeys(signer.Public())
 }

@@ -20,18 +20,18 @@ import (
 )
 
 const (
-	leastDownFor = 2 * domain.InFor
+	minDownFor = 2 * domain.InFor
 
 	// nodesWait is the longest that sidecars stay in the queue of their listener after a start.
-	nodesWait = domain.AnswerIn + 2*time.Second
-	nodesLook = 20 * time.Millisecond
+	nodesWait         = domain.AnswerIn + 2*time.Second
+	nodesPollInterval = 20 * time.Millisecond
 )
 
 // SiteConfig makes the authority one of several sites. It is the same for all replicas.
 type SiteConfig struct {
 	Name    string        `config:"name"`     // empty: the authority is no site
 	KeyFile string        `config:"key_file"` // of package signed
-	DownFor time.Duration `config:"down_for"` // another site must have been, before a take-over
+	DownFor time.Duration `config:"down_for"` // how long another site must have been down before a takeover
 	CAFile  string        `config:"ca_file"`  // further roots for the listeners of other sites
 }
 
@@ -45,10 +45,10 @@ func (c SiteConfig) validate(p *conffile.Problems) {
 	if domain.CheckName(c.Name) != nil {
 		p.Addf("site.name", "%q: must be 1 to 63 of a-z, 0-9 and -, and not begin with -", c.Name)
 	}
-	above(p, "site.down_for", c.DownFor, leastDownFor)
+	checkAtLeast(p, "site.down_for", c.DownFor, minDownFor)
 	if c.KeyFile == "" {
 		p.Addf("site.key_file", "\"\": must name the key of this site; `forgeyard-authority site-key FILE` makes one")
-	} else if _, err := c.signer(); err != nil {
+	} else if _, err := c.loadSigner(); err != nil {
 		p.Addf("site.key_file", "%q: %v", c.KeyFile, err)
 	}
 	if c.CAFile != "" {
@@ -58,7 +58,7 @@ func (c SiteConfig) validate(p *conffile.Problems) {
 	}
 }
 
-func (c SiteConfig) signer() (signed.Signer, error) {
+func (c SiteConfig) loadSigner() (signed.Signer, error) {
 	signer, err := setup.ReadSiteKey(c.KeyFile)
 	if err == nil {
 		_, err = transport.New(transport.Config{Signer: signer})
@@ -73,7 +73,7 @@ type site struct {
 }
 
 func (a *Authority) newSite(core *coordinator.Core) (site, error) {
-	link, err := a.newLink()
+	link, err := a.newSiteTransport()
 	if err != nil {
 		return site{}, fmt.Errorf("site: %w", err)
 	}
@@ -82,12 +82,12 @@ func (a *Authority) newSite(core *coordinator.Core) (site, error) {
 	})}, nil
 }
 
-func (a *Authority) newLink() (_ *transport.Link, err error) {
+func (a *Authority) newSiteTransport() (_ *transport.Link, err error) {
 	c, cfg := a.cfg.Site, transport.Config{Clock: a.clock}
 	if c.Name == "" {
 		return transport.New(cfg)
 	}
-	if cfg.Signer, err = c.signer(); err != nil {
+	if cfg.Signer, err = c.loadSigner(); err != nil {
 		return nil, err
 	}
 	if cfg.CA, err = identity.LoadCertificates(a.cfg.TLS.CA); err != nil {
@@ -101,9 +101,9 @@ func (a *Authority) newLink() (_ *transport.Link, err error) {
 	return transport.New(cfg)
 }
 
-// domainMemory lies beside the outside memory of the store; nil where there is none.
-func (s StoreConfig) domainMemory(authorityID string) domaincache.RestoreMarker {
-	path := s.memoryPath()
+// domainRestoreMarker lies beside the restore marker of the store; nil where there is none.
+func (s StoreConfig) domainRestoreMarker(authorityID string) domaincache.RestoreMarker {
+	path := s.restoreMarkerPath()
 	if path == "" {
 		return nil
 	}
@@ -125,17 +125,17 @@ func (a *Authority) startSite(ctx context.Context, s *sites.Service) error {
 }
 
 // serveNodes begins to accept when the replica renews. A sidecar that waits in the queue of the
-// listener goes on at once, whereas one that is refused backs off.
-func (a *Authority) serveNodes(ctx context.Context, p parts, l net.Listener) error {
-	began, look := a.clock.Boot(), a.clock.NewTimer(nodesLook)
-	defer look.Stop()
+// listener proceeds at once, whereas one that is refused backs off.
+func (a *Authority) serveNodes(ctx context.Context, p components, l net.Listener) error {
+	began, poll := a.clock.Boot(), a.clock.NewTimer(nodesPollInterval)
+	defer poll.Stop()
 	for p.engine.CheckRenewalsAllowed() != nil && a.clock.Boot().Sub(began) < nodesWait {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-look.C():
-			look.Reset(nodesLook)
+		case <-poll.C():
+			poll.Reset(nodesPollInterval)
 		}
 	}
-	return p.doors.nodes.Serve(l)
+	return p.servers.nodes.Serve(l)
 }

@@ -106,9 +106,9 @@ func TestOnlyAKnownSiteMaySendALongQuestion(t *testing.T) {
 	t.Parallel()
 	east, west := pair(t, StoreSQLite)
 	ask := func(t require.TestingT, from *testSite, size int) error {
-		link, err := from.newLink()
+		link, err := from.newSiteTransport()
 		require.NoError(t, err)
-		to, err := west.newLink()
+		to, err := west.newSiteTransport()
 		require.NoError(t, err)
 		q := sites.Letter{ID: strings.Repeat("x", size), Credentials: link.Credentials(), Message: domain.Message{From: "east", To: "west", Founder: "east"}}
 		_, err = link.Ask(east.admin, domain.Peer{Name: "west", Address: "https://" + west.at.People, Credentials: to.Credentials()}, q)
@@ -169,7 +169,7 @@ func TestASiteThatWaitsIsReadyAndKeepsSidecarsInTheQueue(t *testing.T) {
 	east.stop()
 	began := clock.System().Boot()
 	east.start()
-	eventually(t, func(t require.TestingT) { require.NoError(t, east.ready()) })
+	eventually(t, func(t require.TestingT) { require.NoError(t, east.checkReady()) })
 	require.Equal(t, "unconfirmed", east.acme(t).GetCondition())
 
 	conn, err := tls.Dial("tcp", east.at.Nodes, east.tls)

@@ -25,7 +25,7 @@ func openStore(ctx context.Context, cfg Config, clk clock.Clock) (store.Store, e
 	maxTTL := cfg.Timing.MaxTTL + cfg.Timing.LockDelay
 	if cfg.Store.Kind == StorePostgres {
 		return postgres.Open(ctx, postgres.Config{
-			URL: cfg.Store.URL, MaxConns: cfg.Store.MaxConns, MaxTTL: maxTTL, MemoryPath: cfg.Store.memoryPath(),
+			URL: cfg.Store.URL, MaxConns: cfg.Store.MaxConns, MaxTTL: maxTTL, MemoryPath: cfg.Store.restoreMarkerPath(),
 		})
 	}
 	return sqlite.Open(ctx, sqlite.Config{
@@ -33,9 +33,9 @@ func openStore(ctx context.Context, cfg Config, clk clock.Clock) (store.Store, e
 	})
 }
 
-// memoryPath names the outside memory. On Postgres it has a default where systemd or the
+// restoreMarkerPath names the restore marker. On Postgres it has a default where systemd or the
 // image names a folder for the service; empty: there is none.
-func (s StoreConfig) memoryPath() string {
+func (s StoreConfig) restoreMarkerPath() string {
 	if s.MemoryPath != "" || s.Kind != StorePostgres {
 		return s.MemoryPath
 	}
@@ -46,9 +46,9 @@ func (s StoreConfig) memoryPath() string {
 	return filepath.Join(folder, "memory", "postgres.json")
 }
 
-// notices is how the replicas of a store tell each other; nil where there can
-// be one only.
-func notices(cfg StoreConfig, s store.Store) notify.Notices {
+// replicaNoticesFor returns the channel between the replicas of a store, or nil if there can be
+// only one replica.
+func replicaNoticesFor(cfg StoreConfig, s store.Store) notify.Notices {
 	if pg, ok := s.(*postgres.Store); ok {
 		return pg.Notices(cfg.ListenURL)
 	}
@@ -67,7 +67,7 @@ func Migrate(ctx context.Context, cfg Config) error {
 	return s.Close()
 }
 
-// checkTimeout is for the question whether the database is fit.
+// checkTimeout bounds CheckStore.
 const checkTimeout = 5 * time.Second
 
 // CheckStore asks a Postgres whether the authority can work with it, and changes nothing. It

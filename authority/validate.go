@@ -20,19 +20,19 @@ func (c Config) Validate() error {
 	c.Store.validate(&p)
 	c.Listen.validate(&p)
 	c.TLS.validate(&p)
-	needFile(&p, "receipt_key_file", c.ReceiptKeyFile)
-	if _, err := c.Signing.load(); err != nil {
+	checkFileExists(&p, "receipt_key_file", c.ReceiptKeyFile)
+	if _, err := c.Signing.loadSigner(); err != nil {
 		p.Addf("signing.key_file", "%q: %v", c.Signing.KeyFile, err)
 	}
-	above(&p, "signing.life", c.Signing.Life, time.Minute)
+	checkAtLeast(&p, "signing.life", c.Signing.Life, time.Minute)
 	c.Site.validate(&p)
 	validateTiming(c.Timing, &p)
 	c.validatePolicy(&p)
 	c.readRoles(&p)
 	addProblems(&p, "", c.Quotas.Problems())
-	above(&p, "retention.commands", c.Retention.Commands, time.Hour)
-	above(&p, "retention.ended", c.Retention.Ended, c.Retention.Commands)
-	above(&p, "retention.audit", c.Retention.Audit, c.Retention.Ended)
+	checkAtLeast(&p, "retention.commands", c.Retention.Commands, time.Hour)
+	checkAtLeast(&p, "retention.ended", c.Retention.Ended, c.Retention.Commands)
+	checkAtLeast(&p, "retention.audit", c.Retention.Audit, c.Retention.Ended)
 	c.Dashboard.validate(&p)
 	validateDoctor(c.Doctor.WithDefaults(), &p)
 	c.Tracing.Validate(&p)
@@ -78,9 +78,9 @@ func (l ListenConfig) validate(p *conffile.Problems) {
 }
 
 func (t TLSConfig) validate(p *conffile.Problems) {
-	needFile(p, "tls.certificate", t.Certificate)
-	needFile(p, "tls.key", t.Key)
-	needFile(p, "tls.ca", t.CA)
+	checkFileExists(p, "tls.certificate", t.Certificate)
+	checkFileExists(p, "tls.key", t.Key)
+	checkFileExists(p, "tls.ca", t.CA)
 	if t.NodeCAKey != "" {
 		if _, err := identity.LoadCAFiles(t.CA, t.NodeCAKey, t.TrustDomain); err != nil {
 			p.Addf("tls.node_ca_key", "%q with tls.ca %q: %v", t.NodeCAKey, t.CA, err)
@@ -89,16 +89,16 @@ func (t TLSConfig) validate(p *conffile.Problems) {
 	if t.TrustDomain == "" {
 		p.Addf("tls.trust_domain", "\"\": must not be empty")
 	}
-	above(p, "tls.node_certificate_life", t.NodeLife, time.Hour)
+	checkAtLeast(p, "tls.node_certificate_life", t.NodeLife, time.Hour)
 }
 
 func validateTiming(t TimingConfig, p *conffile.Problems) {
-	above(p, "timing.max_ttl", t.MaxTTL, lease.TTLFloor)
-	above(p, "timing.interval", t.Interval, time.Second)
-	above(p, "timing.sweep", t.Sweep, 10*time.Millisecond)
-	above(p, "timing.lock_delay", t.LockDelay, 400*time.Millisecond)
-	above(p, "timing.sweep_grace", t.SweepGrace, 0)
-	above(p, "timing.aging", t.Aging, 0)
+	checkAtLeast(p, "timing.max_ttl", t.MaxTTL, lease.TTLFloor)
+	checkAtLeast(p, "timing.interval", t.Interval, time.Second)
+	checkAtLeast(p, "timing.sweep", t.Sweep, 10*time.Millisecond)
+	checkAtLeast(p, "timing.lock_delay", t.LockDelay, 400*time.Millisecond)
+	checkAtLeast(p, "timing.sweep_grace", t.SweepGrace, 0)
+	checkAtLeast(p, "timing.aging", t.Aging, 0)
 	if t.Sweep >= t.Interval {
 		p.Addf("timing.sweep", "%s: must be below timing.interval %s: an idle authority commits once a sweep", t.Sweep, t.Interval)
 	}
@@ -118,7 +118,7 @@ func (c Config) validatePolicy(p *conffile.Problems) {
 	}
 }
 
-func needFile(p *conffile.Problems, path, file string) {
+func checkFileExists(p *conffile.Problems, path, file string) {
 	if file == "" {
 		p.Addf(path, "\"\": must name a file")
 		return
@@ -128,7 +128,7 @@ func needFile(p *conffile.Problems, path, file string) {
 	}
 }
 
-func above(p *conffile.Problems, path string, d, least time.Duration) {
+func checkAtLeast(p *conffile.Problems, path string, d, least time.Duration) {
 	if d < least {
 		p.Addf(path, "%s: must be at least %s", d, least)
 	}

@@ -11,11 +11,11 @@ import (
 
 // RenewServer replaces the server's certificate and key by new ones of the CA that
 // issues, for the given hosts or, without any, for those of the present certificate.
-// An authority takes them over at its next start. Unless force is set it fails with
+// An authority uses them at its next start. Unless force is set it fails with
 // *StillNeededError while a node trusts the former CA only: that node could not
 // connect any more.
 func RenewServer(ctx context.Context, cfg Config, hosts []string, now time.Time, force bool) (setup.Hosts, error) {
-	ca, err := nodeCA(cfg.TLS)
+	ca, err := loadNodeCA(cfg.TLS)
 	if err != nil {
 		return setup.Hosts{}, err
 	}
@@ -29,7 +29,7 @@ func RenewServer(ctx context.Context, cfg Config, hosts []string, now time.Time,
 		}
 	}
 	if len(ca.Predecessors()) > 0 && !force {
-		nodes, err := nodesOf(ctx, cfg, ca, now)
+		nodes, err := listNodesOfFormerCA(ctx, cfg, ca, now)
 		if err != nil {
 			return setup.Hosts{}, err
 		}

@@ -22,48 +22,48 @@ import (
 	"github.com/forgeyard/concurrency/shared/tunnel"
 )
 
-// doors are the servers for sidecars and for people.
-type doors struct {
-	nodes  *nodeapi.Server
-	people *operatorapi.Server
-	health *healthwriter.Writer // stores what comes through the nodes' door with heartbeats
-	doctor *doctor.Doctor       // its reports are served by the people's door and on the ops port
+// servers are those for sidecars and for operators.
+type servers struct {
+	nodes     *nodeapi.Server
+	operators *operatorapi.Server
+	health    *healthwriter.Writer // stores the health reports that come with heartbeats
+	doctor    *doctor.Doctor       // its reports are served by the operator API and on the ops port
 }
 
-func (a *Authority) newDoors(core *coordinator.Core, site site, checks *doctor.Doctor, connected *connections.Registry, authorityID string) (doors, error) {
+func (a *Authority) newServers(core *coordinator.Core, site site, checks *doctor.Doctor, connected *connections.Registry, authorityID string) (servers, error) {
 	cert, err := identity.LoadPair(a.cfg.TLS.Certificate, a.cfg.TLS.Key)
 	if err != nil {
-		return doors{}, err
+		return servers{}, err
 	}
 	pool, err := identity.LoadPool(a.cfg.TLS.CA)
 	if err != nil {
-		return doors{}, err
+		return servers{}, err
 	}
-	if err := showExpiry(a.cfg.TLS, a.clock, a.registry, a.log); err != nil {
-		return doors{}, err
+	if err := monitorCertExpiry(a.cfg.TLS, a.clock, a.registry, a.log); err != nil {
+		return servers{}, err
 	}
 	health := healthwriter.New(core.Config().Store, a.clock, a.log.Named("node-health"), a.registry)
 	sessions := &nodeapi.Sessions{
 		Coordinator: nodes.New(core), Connections: connected, AuthorityID: authorityID, LockDelay: a.cfg.Timing.LockDelay, Clock: a.clock, Log: a.log.Named("sessions"),
 		Site: a.cfg.Site.Name, Health: health.Note, Tracer: a.traces.Tracer(),
 	}
-	uses := operator.New(core)
-	pages, err := a.newDashboard(core, uses, checks, site)
+	operatorCoordinator := operator.New(core)
+	pages, err := a.newDashboard(core, operatorCoordinator, checks, site)
 	if err != nil {
-		return doors{}, err
+		return servers{}, err
 	}
-	forPeople, err := operatorapi.NewServer(operatorapi.Config{
-		Certificate: cert, Users: a.people, Operator: uses, Dashboard: pages, Nodes: sessions.Coordinator, Doctor: checks, Tracer: a.traces.Tracer(), Log: a.log,
+	operatorServer, err := operatorapi.NewServer(operatorapi.Config{
+		Certificate: cert, Users: a.users, Operator: operatorCoordinator, Dashboard: pages, Nodes: sessions.Coordinator, Doctor: checks, Tracer: a.traces.Tracer(), Log: a.log,
 		SiteName: a.cfg.Site.Name, Sites: site.service, SiteLink: site.link,
 	})
 	if err != nil {
-		return doors{}, err
+		return servers{}, err
 	}
-	forPeople.EnableTracing(a.traces.Tracer())
-	if err := a.sign(sessions, forPeople); err != nil {
-		return doors{}, err
+	operatorServer.EnableTracing(a.traces.Tracer())
+	if err := a.enableTokenSigning(sessions, operatorServer); err != nil {
+		return servers{}, err
 	}
-	return doors{doctor: checks, health: health, people: forPeople, nodes: nodeapi.NewServer(
+	return servers{doctor: checks, health: health, operators: operatorServer, nodes: nodeapi.NewServer(
 		identity.ServerTLS(cert, pool, true), a.cfg.TLS.TrustDomain, tunnel.Options{Logger: a.log}, sessions, a.registry, a.log.Named("nodes"))}, nil
 }
 
@@ -74,8 +74,8 @@ func serveOps(l net.Listener, routes http.Handler) *http.Server {
 	return s
 }
 
-// state is what the ops port looks at.
-type state struct {
+// opsState is what the ops port reports on.
+type opsState struct {
 	serving atomic.Bool
 	engine  atomic.Pointer[engine.Engine]
 	doctor  atomic.Pointer[doctor.Doctor]
@@ -83,7 +83,7 @@ type state struct {
 
 var errNotServing = errors.New("starting or stopping")
 
-func (a *Authority) ready() error {
+func (a *Authority) checkReady() error {
 	e := a.state.engine.Load()
 	if e == nil || !a.state.serving.Load() {
 		return errNotServing
