@@ -16,7 +16,7 @@ import (
 // localCommands are those that need a sidecar on the same machine.
 func localCommands(a *cli.App) []*cobra.Command {
 	return []*cobra.Command{
-		local.Command(a), wrap.TellEnd(a, run.NewCommand(a)), wrap.TellEnd(a, effect.NewCommand(a)), wrap.TellEnd(a, once.Command(a)),
+		local.Command(a), wrap.TellEnd(a, run.NewCommand(a)), wrap.TellEnd(a, effect.NewCommand(a)), wrap.TellEnd(a, once.NewCommand(a)),
 		wrap.TellEnd(a, run.NewAcquireCommand(a)), wrap.TellEnd(a, release.Command(a)),
 		giveback.NewCommand(a), wrap.SuperviseCommand(a), wrap.WatchCommand(a),
 	}

@@ -20,13 +20,12 @@ import (
 
 var errInterruptedOnce = errors.New("interrupted; the command was not started")
 
-// pauseOfLook is the time between two questions about a request that another process
-// executes.
-const pauseOfLook = time.Second
+// pollInterval is the time between two polls of a request that another process executes.
+const pollInterval = time.Second
 
-// begin asks for the right to execute the request. It blocks while another process
+// beginOrInterrupt asks for the right to execute the request. It blocks while another process
 // executes it, up to --wait. A signal ends the wait.
-func (o *onceRun) begin(ctx context.Context, c *client.Client, signals <-chan os.Signal) (*client.Execution, error) {
+func (o *onceRun) beginOrInterrupt(ctx context.Context, c *client.Client, signals <-chan os.Signal) (*client.Execution, error) {
 	ctx, interrupt := context.WithCancelCause(ctx)
 	defer interrupt(nil)
 	type begun struct {
@@ -35,7 +34,7 @@ func (o *onceRun) begin(ctx context.Context, c *client.Client, signals <-chan os
 	}
 	done := make(chan begun, 1)
 	go func() {
-		e, err := o.inTurn(ctx, c)
+		e, err := o.beginOrWait(ctx, c)
 		done <- begun{e, err}
 	}()
 	for {
@@ -48,15 +47,15 @@ func (o *onceRun) begin(ctx context.Context, c *client.Client, signals <-chan os
 			}
 			interrupt(errInterruptedOnce)
 			if b := <-done; b.err == nil && b.e.State == idempotency.InProgress {
-				o.complete(b.e, idempotency.Outcome{State: idempotency.FailedTerminal, Ref: "it was not started: interrupted"}, true)
+				o.recordOutcome(b.e, idempotency.Outcome{State: idempotency.FailedTerminal, Ref: "it was not started: interrupted"}, true)
 			}
 			return nil, errInterruptedOnce
 		}
 	}
 }
 
-// inTurn begins the request, or waits while another process executes it or may be doing so.
-func (o *onceRun) inTurn(ctx context.Context, c *client.Client) (*client.Execution, error) {
+// beginOrWait begins the request, or waits while another process executes it or may be doing so.
+func (o *onceRun) beginOrWait(ctx context.Context, c *client.Client) (*client.Execution, error) {
 	until := o.until
 	for said := false; ; said = true {
 		begin := c.BeginKey
@@ -67,28 +66,28 @@ func (o *onceRun) inTurn(ctx context.Context, c *client.Client) (*client.Executi
 		if errors.As(err, new(*client.RunningError)) { // that execution is the retry, also if it fails
 			o.retry = false
 		}
-		if !mayRun(err) || !o.clock.Boot().Before(until) {
+		if !mayBeRunningElsewhere(err) || !o.clock.Boot().Before(until) {
 			return e, err
 		}
 		if !said {
 			o.app.Say("waiting up to %s: %v", show.InWords(o.flags.wait.Time), err)
 		}
-		if err := o.awaitEnd(ctx, c, err, until); err != nil {
+		if err := o.waitForOtherExecution(ctx, c, err, until); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// mayRun reports whether another process executes the request, or may be doing so after the
-// authority has lost a part of its history, or at another site.
-func mayRun(err error) bool {
+// mayBeRunningElsewhere reports whether another process executes the request, or may be doing so
+// after a data loss of the authority, or at another site.
+func mayBeRunningElsewhere(err error) bool {
 	var refused *client.RefusedError
 	return errors.As(err, new(*client.RunningError)) || errors.As(err, &refused) && slices.Contains([]lease.Reason{lease.HistoryCut, lease.SiteWaits, lease.Handover}, lease.Reason(refused.Reason))
 }
 
-// awaitEnd returns when no process is known to execute the request, or at until.
-func (o *onceRun) awaitEnd(ctx context.Context, c *client.Client, running error, until boottime.Instant) error {
-	timer := o.clock.NewTimer(pauseOfLook)
+// waitForOtherExecution returns when no process is known to execute the request, or at until.
+func (o *onceRun) waitForOtherExecution(ctx context.Context, c *client.Client, running error, until boottime.Instant) error {
+	timer := o.clock.NewTimer(pollInterval)
 	defer timer.Stop()
 	for repeatAt := o.clock.Boot().Add(wrap.LongestSilence); ; {
 		select {
@@ -104,19 +103,19 @@ func (o *onceRun) awaitEnd(ctx context.Context, c *client.Client, running error,
 		if !o.clock.Boot().Before(until) || (err == nil && a.Code != idempotency.Running) {
 			return nil
 		}
-		timer.Reset(pauseOfLook)
+		timer.Reset(pollInterval)
 	}
 }
 
-// notExecuted returns the exit code and the text for a request that this process does
+// toBeginExitError returns the exit code and the text for a request that this process does
 // not execute, and whose outcome it does not know.
-func notExecuted(socket string, err error) error {
+func toBeginExitError(socket string, err error) error {
 	var unknown *client.UnknownError
 	var conflict *client.ConflictError
 	var refused *client.RefusedError
 	code, text := cli.ExitUnreachable, wrap.Unanswered(socket, err)+"; the command was not started"
 	switch {
-	case mayRun(err):
+	case mayBeRunningElsewhere(err):
 		code = cli.ExitWaitTimeout
 	case errors.As(err, &unknown), errors.As(err, &refused) && refused.Reason == string(idempotency.KeysUnseen):
 		code = cli.ExitBlocked

@@ -3,7 +3,7 @@
 //
 // Guarantees: of all callers on all machines, one runs the command, and the others get its
 // outcome (TestI7_ACommandRunsOnceAndItsOutcomeIsRepeated). When it is killed, all its
-// processes end, and the command is not run again before a person has resolved the attempt
+// processes end, and the command is not run again before an operator has resolved the attempt
 // (TestFC66_AKilledOnceLeavesNothingAndIsUnknown). A command that was never started may be
 // tried again (TestWhatWasNeverStartedLeavesTheKeyFree).
 package once

@@ -36,27 +36,27 @@ type onceFlags struct {
 	unclear   wrap.CodeRanges
 }
 
-// Command returns `forgeyard once`.
-func Command(a *cli.App) *cobra.Command {
+// NewCommand returns `forgeyard once`.
+func NewCommand(a *cli.App) *cobra.Command {
 	f := onceFlags{wait: cli.Period{Longest: lease.MaxWait}}
 	cmd := &cobra.Command{
 		Use: "once --operation TENANT/NAME --subject TEXT --key TEXT [flags] -- COMMAND [ARG ...]", Short: "Run a command only once across all machines",
 		Long: onceHelp, Example: onceExamples, DisableFlagsInUseLine: true, Annotations: map[string]string{cli.WrapperAnnotation: "yes", cli.EndAnnotation: onceHelpEnd},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			o, err := newOnce(a, f, args)
+			o, err := newOnceRun(a, f, args)
 			if err != nil {
 				return &cli.ExitError{Code: cli.ExitUsage, Text: err.Error()}
 			}
-			return o.do(cmd.Context())
+			return o.runOnce(cmd.Context())
 		},
 	}
-	f.declare(cmd.Flags())
+	f.addFlags(cmd.Flags())
 	_ = cmd.RegisterFlagCompletionFunc("operation", cobra.NoFileCompletions) // fails for a flag that is not there
 	wrap.EndFlagsAtCommand(cmd)
 	return cmd
 }
 
-func (f *onceFlags) declare(set *pflag.FlagSet) {
+func (f *onceFlags) addFlags(set *pflag.FlagSet) {
 	set.SortFlags = false
 	set.StringVar(&f.operation, "operation", "", "operation, as `tenant/name`: acme/release.publish (required)")
 	set.StringVar(&f.key.Subject, "subject", "", "`what` the operation acts on: shop-1.4 (required)")
@@ -78,7 +78,7 @@ type onceRun struct {
 	retry   bool             // --retry-failed, until it is known that another process executes the request
 }
 
-func newOnce(a *cli.App, f onceFlags, args []string) (*onceRun, error) {
+func newOnceRun(a *cli.App, f onceFlags, args []string) (*onceRun, error) {
 	if len(args) == 0 {
 		return nil, errors.New("no command: give it after the flags")
 	}
@@ -98,80 +98,80 @@ func newOnce(a *cli.App, f onceFlags, args []string) (*onceRun, error) {
 	return &onceRun{app: a, flags: f, request: idempotency.Request{Body: []byte(f.request)}.Digest(), args: args, clock: clock.System(), retry: f.retry}, nil
 }
 
-// do begins the request, and runs the command if this process is to execute it.
-func (o *onceRun) do(ctx context.Context) error {
+// runOnce begins the request, and runs the command if this process is to execute it.
+func (o *onceRun) runOnce(ctx context.Context) error {
 	signals := make(chan os.Signal, 8)
 	signal.Notify(signals, supervise.Signals()...)
 	defer signal.Stop(signals)
 	o.until = o.clock.Boot().Add(o.flags.wait.Time)
-	return o.ask(ctx, signals, &wrap.Follower{App: o.app, Clock: o.clock, Until: o.until})
+	return o.runOnceAtOwningSite(ctx, signals, &wrap.Follower{App: o.app, Clock: o.clock, Until: o.until})
 }
 
-// ask is do at the sidecar in use, and then at that of the site which has the keys of the tenant. The
-// command keeps the socket in its environment, because the hold of a run around it is there.
-func (o *onceRun) ask(ctx context.Context, signals <-chan os.Signal, follower *wrap.Follower) error {
+// runOnceAtOwningSite begins at the sidecar in use, and retries at that of the site which has the
+// keys of the tenant. The command keeps the socket in its environment, because the hold of a run
+// around it is there.
+func (o *onceRun) runOnceAtOwningSite(ctx context.Context, signals <-chan os.Signal, follower *wrap.Follower) error {
 	c, err := client.Dial(o.app.Socket)
 	if err != nil {
 		return &cli.ExitError{Code: cli.ExitUnreachable, Text: err.Error()}
 	}
 	defer c.Close()
-	e, err := o.begin(ctx, c, signals)
+	e, err := o.beginOrInterrupt(ctx, c, signals)
 	if socket, ok := follower.Next(ctx, err); ok {
 		c.Close()
 		o.app.Socket = socket
-		return o.ask(ctx, signals, follower)
+		return o.runOnceAtOwningSite(ctx, signals, follower)
 	}
 	switch {
 	case errors.Is(err, errInterruptedOnce):
 		return &cli.ExitError{Code: cli.ExitInterrupted, Text: err.Error()}
 	case err != nil:
-		return notExecuted(o.app.Socket, err)
+		return toBeginExitError(o.app.Socket, err)
 	case e.State != idempotency.InProgress:
-		return o.stands(e)
+		return o.replayEarlierOutcome(e)
 	}
-	return o.execute(e, signals)
+	return o.runCommandAndRecord(e, signals)
 }
 
-// execute runs the command and tells how it ended.
-func (o *onceRun) execute(e *client.Execution, signals <-chan os.Signal) error {
-	result, err := newResult()
+func (o *onceRun) runCommandAndRecord(e *client.Execution, signals <-chan os.Signal) error {
+	result, err := newResultFile()
 	if err != nil {
-		o.complete(e, idempotency.Outcome{State: idempotency.FailedTerminal, Ref: "it was not started"}, true)
+		o.recordOutcome(e, idempotency.Outcome{State: idempotency.FailedTerminal, Ref: "it was not started"}, true)
 		return &cli.ExitError{Code: cli.ExitNotStarted, Text: err.Error()}
 	}
 	defer result.remove()
 	group, err := wrap.StartBelow(o.args, append(cli.Without(o.app.Environ, resultVariable+"="), resultVariable+"="+result.path), 0)
 	if err != nil {
-		o.complete(e, idempotency.Outcome{State: idempotency.FailedTerminal, Ref: "it was not started"}, true)
+		o.recordOutcome(e, idempotency.Outcome{State: idempotency.FailedTerminal, Ref: "it was not started"}, true)
 		return &cli.ExitError{Code: cli.ExitNotStarted, Text: err.Error()}
 	}
-	told := o.watch(group, signals)
-	state, reason := resultOf(group.Code(), told, o.flags.unclear)
-	ref, whole := result.read()
+	told := o.watchCommand(group, signals)
+	state, reason := classifyExit(group.Code(), told, o.flags.unclear)
+	ref, whole := result.readLastLine()
 	if !whole {
 		o.app.Say("the result is longer than %d characters and was cut", idempotency.MaxRef)
 	}
-	o.complete(e, outcomeFor(state, group.Code(), reason, ref), false)
+	o.recordOutcome(e, toStoredOutcome(state, group.Code(), reason, ref), false)
 	if state == effect.Succeeded && ref != "" {
 		fmt.Fprintln(o.app.Out, plaintext.Visible(ref))
 	}
 	return wrap.EndedWith(group.Code(), state)
 }
 
-// graceOfRest is how long what the command left behind has between TERM and KILL.
-const graceOfRest = 10 * time.Second
+// leftoverKillGrace is how long what the command left behind has between TERM and KILL.
+const leftoverKillGrace = 10 * time.Second
 
-// watch returns when nothing of the command is left, with why it was told to end
-// before it had; empty: it was not.
-func (o *onceRun) watch(g *supervise.Group, signals <-chan os.Signal) (told string) {
-	w := &wrap.Watcher{Group: g, Clock: o.clock, Say: o.app.Say, Signals: signals, Line: wrap.Timeline{Grace: cli.Period{Time: graceOfRest, Given: true}}}
+// watchCommand blocks until no process of the command is left. It returns why the command was told
+// to end early, or "".
+func (o *onceRun) watchCommand(g *supervise.Group, signals <-chan os.Signal) (told string) {
+	w := &wrap.Watcher{Group: g, Clock: o.clock, Say: o.app.Say, Signals: signals, Line: wrap.Timeline{Grace: cli.Period{Time: leftoverKillGrace, Given: true}}}
 	w.Watch()
 	return w.Asked
 }
 
-// complete tells how the execution ended. Without that it is unknown as soon as this
-// process is gone.
-func (o *onceRun) complete(e *client.Execution, said idempotency.Outcome, rerun bool) {
+// recordOutcome reports how the execution ended. Without that, the outcome is unknown as soon as
+// this process exits.
+func (o *onceRun) recordOutcome(e *client.Execution, said idempotency.Outcome, rerun bool) {
 	ctx, giveUp := context.WithTimeout(context.Background(), wrap.PatienceOfOutcome)
 	defer giveUp()
 	if err := e.Complete(ctx, said, rerun); err != nil {

@@ -21,19 +21,19 @@ import (
 // resultVariable names the file into which the command writes its result.
 const resultVariable = cli.OwnPrefix + "RESULT"
 
-// result is that file.
-type result struct{ path string }
+// resultFile is the file that resultVariable names.
+type resultFile struct{ path string }
 
-func newResult() (result, error) {
+func newResultFile() (resultFile, error) {
 	f, err := os.CreateTemp("", "forgeyard-result-*")
 	if err != nil {
-		return result{}, fmt.Errorf("make a file for the result: %w", err)
+		return resultFile{}, fmt.Errorf("make a file for the result: %w", err)
 	}
-	return result{path: f.Name()}, f.Close()
+	return resultFile{path: f.Name()}, f.Close()
 }
 
-// read returns the last line that says anything, as far as others get it.
-func (r result) read() (ref string, whole bool) {
+// readLastLine returns the last line that is not blank, truncated as other callers will get it.
+func (r resultFile) readLastLine() (ref string, whole bool) {
 	text, err := os.ReadFile(r.path)
 	if err != nil { // the command may have removed it
 		return "", true
@@ -46,12 +46,12 @@ func (r result) read() (ref string, whole bool) {
 	return idempotency.RefOf(last), utf8.RuneCountInString(last) <= idempotency.MaxRef
 }
 
-func (r result) remove() { _ = os.Remove(r.path) } // the command may have done it
+func (r resultFile) remove() { _ = os.Remove(r.path) } // the command may have done it
 
-// resultOf is what the end of a command says to those who repeat the request. They never
-// run it again by themselves, so that an error may stand for what it is: unlike that of an
-// effect it does not claim that nothing was done.
-func resultOf(code int, told string, unclear wrap.CodeRanges) (effect.State, string) {
+// classifyExit returns the outcome for retries of the request. They never run it again by
+// themselves, so an error can count as a failure: unlike that of an effect, it does not claim that
+// nothing was done.
+func classifyExit(code int, told string, unclear wrap.CodeRanges) (effect.State, string) {
 	said := wrap.InWordsOfCode(code)
 	switch {
 	case told != "":
@@ -64,8 +64,8 @@ func resultOf(code int, told string, unclear wrap.CodeRanges) (effect.State, str
 	return effect.Failed, said
 }
 
-// outcomeFor returns the outcome that a repeat of the request is answered with.
-func outcomeFor(state effect.State, code int, reason, ref string) idempotency.Outcome {
+// toStoredOutcome returns the outcome that a retry of the request gets.
+func toStoredOutcome(state effect.State, code int, reason, ref string) idempotency.Outcome {
 	switch state {
 	case effect.Succeeded:
 		return idempotency.Outcome{State: idempotency.Succeeded, Ref: ref}
@@ -79,11 +79,10 @@ func outcomeFor(state effect.State, code int, reason, ref string) idempotency.Ou
 	}
 }
 
-// stands answers with the outcome of who executed the request before.
-func (o *onceRun) stands(e *client.Execution) error {
+func (o *onceRun) replayEarlierOutcome(e *client.Execution) error {
 	r := e.Record
 	text := fmt.Sprintf("%s: node %s has executed it at %s, and it has %s; the command was not started",
-		r.Name, r.Node, r.BegunAt.Format("2006-01-02 15:04:05 MST"), inWordsOf(r))
+		r.Name, r.Node, r.BegunAt.Format("2006-01-02 15:04:05 MST"), describeOutcome(r))
 	if r.State == idempotency.Succeeded {
 		o.app.Say("%s", text)
 		if r.Ref != "" {
@@ -91,11 +90,11 @@ func (o *onceRun) stands(e *client.Execution) error {
 		}
 		return nil
 	}
-	return &cli.ExitError{Code: exitCodeOf(r), Text: text + ". " + o.howToRetry(e)}
+	return &cli.ExitError{Code: storedExitCode(r), Text: text + ". " + o.retryAdvice(e)}
 }
 
-// howToRetry says how the command of a stored failure can run again.
-func (o *onceRun) howToRetry(e *client.Execution) string {
+// retryAdvice says how the command of a stored failure can run again.
+func (o *onceRun) retryAdvice(e *client.Execution) string {
 	switch {
 	case e.NoRetry != "":
 		return "To run it again, use another --key: " + e.NoRetry
@@ -107,9 +106,9 @@ func (o *onceRun) howToRetry(e *client.Execution) string {
 	return "To run it again, add --retry-failed"
 }
 
-// exitCodeOf returns the exit code of the command that failed, or 1. Records of the
-// version before have it only in their text, which a person may have written.
-func exitCodeOf(r idempotency.Record) int {
+// storedExitCode returns the exit code of the command that failed, or 1. Records of the
+// version before have it only in their text, which an operator may have written.
+func storedExitCode(r idempotency.Record) int {
 	code := r.ExitCode
 	if code == 0 {
 		_, _ = fmt.Sscanf(r.Ref, wrap.ExitCodeIs+"%d", &code)
@@ -117,7 +116,7 @@ func exitCodeOf(r idempotency.Record) int {
 	return cmp.Or(code, 1)
 }
 
-func inWordsOf(r idempotency.Record) string {
+func describeOutcome(r idempotency.Record) string {
 	if r.State == idempotency.Succeeded {
 		return "succeeded"
 	}

@@ -23,9 +23,9 @@ func TestARepeatEndsWithTheStoredExitCode(t *testing.T) {
 		{idempotency.Record{Ref: "exit code 7; no such image"}, 7},
 		{idempotency.Record{Ref: "a person has looked"}, 1},
 	} {
-		require.Equal(t, c.code, exitCodeOf(c.record), c.record.Ref)
+		require.Equal(t, c.code, storedExitCode(c.record), c.record.Ref)
 	}
-	told := outcomeFor(effect.Failed, 7, "exit code 7", "no such image")
+	told := toStoredOutcome(effect.Failed, 7, "exit code 7", "no such image")
 	require.Equal(t, idempotency.Outcome{State: idempotency.FailedTerminal, Ref: "exit code 7; no such image", ExitCode: 7}, told)
-	require.Zero(t, outcomeFor(effect.Unknown, 28, "exit code 28", "").ExitCode, "no repeat ends with it")
+	require.Zero(t, toStoredOutcome(effect.Unknown, 28, "exit code 28", "").ExitCode, "no repeat ends with it")
 }
