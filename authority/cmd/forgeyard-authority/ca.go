@@ -12,14 +12,14 @@ import (
 	"github.com/forgeyard/concurrency/shared/identity"
 )
 
-func caCommand(l *loader) *cobra.Command {
+func newCACommand(l *configLoader) *cobra.Command {
 	cmd := &cobra.Command{Use: "ca", Short: "Manage the CA that issues the certificates of nodes"}
-	cmd.AddCommand(showCACommand(l), rotateCommand(l), retireCommand(l), renewServerCommand(l))
+	cmd.AddCommand(newShowCACommand(l), newRotateCACommand(l), newRetireCACommand(l), newRenewServerCommand(l))
 	return cmd
 }
 
-// onFiles is a command on the files of a configuration, or of a dev authority.
-func onFiles(l *loader, cmd *cobra.Command, do func(cmd *cobra.Command, cfg authority.Config) error) *cobra.Command {
+// withConfigOrDevDir makes cmd run do on the files of a configuration, or of a dev authority.
+func withConfigOrDevDir(l *configLoader, cmd *cobra.Command, do func(cmd *cobra.Command, cfg authority.Config) error) *cobra.Command {
 	dir := ""
 	cmd.Args = cobra.NoArgs
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -37,7 +37,7 @@ func onFiles(l *loader, cmd *cobra.Command, do func(cmd *cobra.Command, cfg auth
 		}
 		return do(cmd, cfg)
 	}
-	l.flag(cmd)
+	l.addFlags(cmd)
 	cmd.Flags().StringVar(&dir, "data-dir", "", "data directory of a dev authority, instead of --config")
 	return cmd
 }
@@ -56,8 +56,8 @@ func printCA(cmd *cobra.Command, status authority.CAStatus, now time.Time) {
 	}
 }
 
-func showCACommand(l *loader) *cobra.Command {
-	return onFiles(l, &cobra.Command{Use: "show", Short: "Show the issuing CA, and the former ones that are still trusted"},
+func newShowCACommand(l *configLoader) *cobra.Command {
+	return withConfigOrDevDir(l, &cobra.Command{Use: "show", Short: "Show the issuing CA, and the former ones that are still trusted"},
 		func(cmd *cobra.Command, cfg authority.Config) error {
 			status, err := authority.ShowCA(cfg.TLS)
 			if err != nil {
@@ -68,8 +68,8 @@ func showCACommand(l *loader) *cobra.Command {
 		})
 }
 
-func rotateCommand(l *loader) *cobra.Command {
-	return onFiles(l, &cobra.Command{Use: "rotate", Short: "Create a new issuing CA; the former one stays trusted"},
+func newRotateCACommand(l *configLoader) *cobra.Command {
+	return withConfigOrDevDir(l, &cobra.Command{Use: "rotate", Short: "Create a new issuing CA; the former one stays trusted"},
 		func(cmd *cobra.Command, cfg authority.Config) error {
 			status, err := authority.RotateCA(cfg.TLS, time.Now())
 			if err != nil {
@@ -82,9 +82,9 @@ func rotateCommand(l *loader) *cobra.Command {
 		})
 }
 
-func retireCommand(l *loader) *cobra.Command {
+func newRetireCACommand(l *configLoader) *cobra.Command {
 	force := false
-	cmd := onFiles(l, &cobra.Command{Use: "retire", Short: "Stop trusting the former CA; refused while a node still needs it"},
+	cmd := withConfigOrDevDir(l, &cobra.Command{Use: "retire", Short: "Stop trusting the former CA; refused while a node still needs it"},
 		func(cmd *cobra.Command, cfg authority.Config) error {
 			status, err := authority.RetireCA(cmd.Context(), cfg, time.Now(), force)
 			if err != nil {
@@ -98,9 +98,9 @@ func retireCommand(l *loader) *cobra.Command {
 	return cmd
 }
 
-func renewServerCommand(l *loader) *cobra.Command {
+func newRenewServerCommand(l *configLoader) *cobra.Command {
 	force, hosts := false, []string(nil)
-	cmd := onFiles(l, &cobra.Command{Use: "renew-server", Short: "Replace the certificate of the server; refused while a node trusts only a former CA"},
+	cmd := withConfigOrDevDir(l, &cobra.Command{Use: "renew-server", Short: "Replace the certificate of the server; refused while a node trusts only a former CA"},
 		func(cmd *cobra.Command, cfg authority.Config) error {
 			to, err := authority.RenewServer(cmd.Context(), cfg, hosts, time.Now(), force)
 			if err != nil {

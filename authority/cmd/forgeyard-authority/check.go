@@ -20,15 +20,15 @@ import (
 	"github.com/forgeyard/concurrency/shared/typed"
 )
 
-// question is what check-config is asked about the policies.
-type question struct {
+// policyQuery is what check-config is asked about the policies.
+type policyQuery struct {
 	scopes          []string
 	operation, mode string
 	priority        int
 }
 
-func checkCommand(l *loader) *cobra.Command {
-	show, ask := false, question{}
+func newCheckConfigCommand(l *configLoader) *cobra.Command {
+	show, query := false, policyQuery{}
 	cmd := &cobra.Command{Use: "check-config", Short: "Check the configuration and print OK or every problem", Args: cobra.NoArgs,
 		Long: "Check the configuration, and that this user can read and write the files that it\n" +
 			"names. If a Postgres answers, check that the authority can work with it. Run it as the\n" +
@@ -39,11 +39,11 @@ func checkCommand(l *loader) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if len(ask.scopes) > 0 {
+			if len(query.scopes) > 0 {
 				if err := cfg.ValidatePolicy(); err != nil {
 					return err
 				}
-				return ask.answer(cmd.OutOrStdout(), cfg)
+				return query.printResolution(cmd.OutOrStdout(), cfg)
 			}
 			if err := cfg.Validate(); err != nil {
 				return err
@@ -67,18 +67,18 @@ func checkCommand(l *loader) *cobra.Command {
 			fmt.Fprintln(cmd.OutOrStdout(), "OK")
 			return nil
 		}}
-	l.flag(cmd)
+	l.addFlags(cmd)
 	f := cmd.Flags()
 	f.BoolVar(&show, "print", false, "print the configuration in force, without secrets")
-	f.StringArrayVar(&ask.scopes, "scope", nil, "check the policies only, and show what a request for this scope gets and which rule decides it; may be repeated")
-	f.StringVar(&ask.operation, "operation", "", "with --scope: operation of the request, for example rollback")
-	f.StringVar(&ask.mode, "mode", "", "with --scope: mode of the request")
-	f.IntVar(&ask.priority, "priority", 0, "with --scope: priority of the request")
+	f.StringArrayVar(&query.scopes, "scope", nil, "check the policies only, and show what a request for this scope gets and which rule decides it; may be repeated")
+	f.StringVar(&query.operation, "operation", "", "with --scope: operation of the request, for example rollback")
+	f.StringVar(&query.mode, "mode", "", "with --scope: mode of the request")
+	f.IntVar(&query.priority, "priority", 0, "with --scope: priority of the request")
 	return cmd
 }
 
-// answer prints what a request resolves to, and why.
-func (q question) answer(out io.Writer, cfg authority.Config) error {
+// printResolution prints what a request resolves to, and why.
+func (q policyQuery) printResolution(out io.Writer, cfg authority.Config) error {
 	r := policy.Request{Operation: lease.Operation(q.operation), Mode: lease.Mode(q.mode), Priority: q.priority}
 	for _, text := range q.scopes {
 		s, err := scope.Parse(typed.Word(text))
@@ -92,17 +92,17 @@ func (q question) answer(out io.Writer, cfg authority.Config) error {
 		return err
 	}
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintf(w, "request\tmode %s, priority %d, waits up to %s, %s\n", resolved.Mode, resolved.Priority, resolved.Wait, victim(resolved))
+	fmt.Fprintf(w, "request\tmode %s, priority %d, waits up to %s, %s\n", resolved.Mode, resolved.Priority, resolved.Wait, describeSupersedability(resolved))
 	fmt.Fprintf(w, "policy\tversion %d\n", resolved.Version)
 	for _, d := range resolved.Scopes {
-		describe(w, cfg, d)
+		printScopeDecision(w, cfg, d)
 	}
 	return w.Flush()
 }
 
-// describe prints the decision about one scope, the rest of its policy, and why
+// printScopeDecision prints the decision about one scope, the rest of its policy, and why
 // the rules behind it exist.
-func describe(w io.Writer, cfg authority.Config, d policy.Decision) {
+func printScopeDecision(w io.Writer, cfg authority.Config, d policy.Decision) {
 	need := string(d.Requirement)
 	if d.Of > 0 {
 		need = fmt.Sprintf("%s, %d of %d", need, d.Units, d.Of)
@@ -123,25 +123,25 @@ func describe(w io.Writer, cfg authority.Config, d policy.Decision) {
 	for i, rule := range cfg.Policy.Rules {
 		path := policy.RulePath(i)
 		if rule.Why != "" && slices.ContainsFunc(rows, func(r policy.Value) bool { return r.From == path }) {
-			fmt.Fprintf(w, "  %s: %s\n", path, inLine(rule.Why))
+			fmt.Fprintf(w, "  %s: %s\n", path, toPrintableLine(rule.Why))
 		}
 	}
 }
 
-// longestWhy is how many characters of the why of a rule are shown.
-const longestWhy = 500
+// maxWhyLength is how many characters of the why of a rule are shown.
+const maxWhyLength = 500
 
-// inLine returns a text as one line of limited length that is safe to print.
-func inLine(text string) string {
+// toPrintableLine returns a text as one line of limited length that is safe to print.
+func toPrintableLine(text string) string {
 	line := []rune(strings.Join(strings.Fields(text), " "))
 	cut := ""
-	if len(line) > longestWhy {
-		line, cut = line[:longestWhy], "..."
+	if len(line) > maxWhyLength {
+		line, cut = line[:maxWhyLength], "..."
 	}
 	return plaintext.Visible(string(line)) + cut
 }
 
-func victim(r policy.Resolution) string {
+func describeSupersedability(r policy.Resolution) string {
 	switch {
 	case r.Supersedable:
 		return "a newer request may replace it"

@@ -23,7 +23,7 @@ import (
 func run(ctx context.Context, args, environ []string, out io.Writer) error {
 	ctx, stop := signal.NotifyContext(ctx, syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	root := newRoot(environ)
+	root := newRootCommand(environ)
 	if err := cmdline.SetArgs(root, args); err != nil {
 		return err
 	}
@@ -31,40 +31,40 @@ func run(ctx context.Context, args, environ []string, out io.Writer) error {
 	return root.ExecuteContext(ctx)
 }
 
-func newRoot(environ []string) *cobra.Command {
+func newRootCommand(environ []string) *cobra.Command {
 	root := &cobra.Command{
 		Use: "forgeyard-authority", Short: "Grant leases with fencing epochs to sidecars",
 		SilenceUsage: true, SilenceErrors: true, Version: buildinfo.Software(authority.Software),
 	}
-	l := &loader{environ: environ}
-	root.AddCommand(initCommand(), serveCommand(l), migrateCommand(l), checkCommand(l), devCommand(l), caCommand(l), siteKeyCommand(), recoverCommand(l), switchoverCommand(l))
+	l := &configLoader{environ: environ}
+	root.AddCommand(newInitCommand(), newServeCommand(l), newMigrateCommand(l), newCheckConfigCommand(l), newDevCommand(l), newCACommand(l), newSiteKeyCommand(), newRecoverCommand(l), newSwitchoverCommand(l))
 	return root
 }
 
-// loader reads the configuration for a subcommand.
-type loader struct {
+// configLoader reads the configuration for a subcommand.
+type configLoader struct {
 	environ []string
 	path    string
 }
 
-func (l *loader) flag(cmd *cobra.Command) {
+func (l *configLoader) addFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVarP(&l.path, "config", "c", "", "configuration file in YAML")
 	cmd.Flags().String("log.level", "info", "level of the log: debug, info, warn or error")
 	cmd.Flags().String("log.format", "json", "format of the log: json or console")
 }
 
-func (l *loader) load(cmd *cobra.Command) (authority.Config, error) {
-	return l.loadOver(authority.DefaultConfig(), cmd)
+func (l *configLoader) load(cmd *cobra.Command) (authority.Config, error) {
+	return l.loadOverDefaults(authority.DefaultConfig(), cmd)
 }
 
-func (l *loader) loadOver(cfg authority.Config, cmd *cobra.Command) (authority.Config, error) {
+func (l *configLoader) loadOverDefaults(cfg authority.Config, cmd *cobra.Command) (authority.Config, error) {
 	err := conffile.Load(&cfg, conffile.Sources{
 		Path: l.path, EnvPrefix: authority.EnvPrefix, Environ: l.environ, Flags: cmd.Flags(),
 	})
 	return cfg, err
 }
 
-func serveCommand(l *loader) *cobra.Command {
+func newServeCommand(l *configLoader) *cobra.Command {
 	cmd := &cobra.Command{Use: "serve", Short: "Serve sidecars and people until SIGTERM", Args: cobra.NoArgs,
 		Long: "Serve sidecars and people until SIGTERM.\n\n" +
 			"On SIGHUP the authority reads its configuration again. It uses the new policies, roles\n" +
@@ -75,23 +75,23 @@ func serveCommand(l *loader) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return serve(cmd.Context(), cfg, hooks{reload: func() (authority.Config, error) { return l.load(cmd) }})
+			return serve(cmd.Context(), cfg, serveHooks{reload: func() (authority.Config, error) { return l.load(cmd) }})
 		}}
-	l.flag(cmd)
+	l.addFlags(cmd)
 	return cmd
 }
 
-// hooks are what a command does around an authority that serves.
-type hooks struct {
+// serveHooks are what a command does around an authority that serves.
+type serveHooks struct {
 	former    []authority.Addresses            // of earlier starts, to be used again; may be empty
 	announced func(authority.Addresses) error  // learns the addresses; may be nil
 	reload    func() (authority.Config, error) // reads the configuration again, on SIGHUP; nil: SIGHUP ends the process
 }
 
 // serve runs an authority until ctx is done.
-func serve(ctx context.Context, cfg authority.Config, h hooks) error {
+func serve(ctx context.Context, cfg authority.Config, h serveHooks) error {
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // a closed log must not end the authority
-	defer runtime.KeepAlive(ballast())
+	defer runtime.KeepAlive(newGCBallast())
 	log, err := telemetry.NewLogger(cfg.Log.Level, cfg.Log.Format)
 	if err != nil {
 		return err
@@ -118,7 +118,7 @@ func serve(ctx context.Context, cfg authority.Config, h hooks) error {
 		hangups := make(chan os.Signal, 1)
 		signal.Notify(hangups, syscall.SIGHUP)
 		defer signal.Stop(hangups)
-		go reloadOn(ctx, hangups, a, h.reload)
+		go reloadOnSignal(ctx, hangups, a, h.reload)
 	}
 	err = a.Run(ctx)
 	if cause := context.Cause(ctx); err == nil && cause != nil && !errors.Is(cause, context.Canceled) {
@@ -127,7 +127,7 @@ func serve(ctx context.Context, cfg authority.Config, h hooks) error {
 	return err
 }
 
-func reloadOn(ctx context.Context, hangups <-chan os.Signal, a *authority.Authority, read func() (authority.Config, error)) {
+func reloadOnSignal(ctx context.Context, hangups <-chan os.Signal, a *authority.Authority, read func() (authority.Config, error)) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -138,7 +138,7 @@ func reloadOn(ctx context.Context, hangups <-chan os.Signal, a *authority.Author
 	}
 }
 
-func migrateCommand(l *loader) *cobra.Command {
+func newMigrateCommand(l *configLoader) *cobra.Command {
 	cmd := &cobra.Command{Use: "migrate", Short: "Update the schema of the store to this version", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg, err := l.load(cmd)
@@ -151,6 +151,6 @@ func migrateCommand(l *loader) *cobra.Command {
 			fmt.Fprintln(cmd.OutOrStdout(), "OK")
 			return nil
 		}}
-	l.flag(cmd)
+	l.addFlags(cmd)
 	return cmd
 }

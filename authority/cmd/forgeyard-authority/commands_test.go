@@ -167,8 +167,8 @@ func startDev(t *testing.T, dir string, args ...string) (readyFile, func() error
 		done <- run(ctx, append([]string{"dev", "--data-dir", dir, "--log.level", "error"}, args...), nil, os.Stdout)
 	}()
 	var r readyFile
-	late, look := time.After(time.Minute), time.NewTicker(5*time.Millisecond)
-	defer look.Stop()
+	late, probe := time.After(time.Minute), time.NewTicker(5*time.Millisecond)
+	defer probe.Stop()
 	for {
 		text, err := os.ReadFile(filepath.Join(dir, "ready.json"))
 		if err == nil {
@@ -180,7 +180,7 @@ func startDev(t *testing.T, dir string, args ...string) (readyFile, func() error
 			t.Fatalf("dev ended: %v", err)
 		case <-late:
 			t.Fatal("dev does not serve")
-		case <-look.C:
+		case <-probe.C:
 		}
 	}
 	return r, func() error {

@@ -27,27 +27,27 @@ other programs look for it.`
 // devOptions are dev's own flags.
 type devOptions struct {
 	dir, policyFile, site string
-	nodes, people, ops    string
+	nodes, operators, ops string
 	tenants               []string
 }
 
-func devCommand(l *loader) *cobra.Command {
+func newDevCommand(l *configLoader) *cobra.Command {
 	o := devOptions{}
 	cmd := &cobra.Command{Use: "dev", Short: "Serve an authority for this machine, without a configuration file", Long: devLong, Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg := authority.DefaultConfig()
 			cfg.Log.Format = telemetry.Format()
-			cfg, err := l.loadOver(cfg, cmd)
+			cfg, err := l.loadOverDefaults(cfg, cmd)
 			if err != nil {
 				return err
 			}
-			return o.advise(l.dev(cmd, cfg, &o))
+			return o.addDataDirHint(l.runDevAuthority(cmd, cfg, &o))
 		}}
-	l.flag(cmd)
+	l.addFlags(cmd)
 	f := cmd.Flags()
 	f.StringVar(&o.dir, "data-dir", "", "directory for everything that it makes")
 	f.StringVar(&o.nodes, "listen-nodes", "127.0.0.1:0", "address for sidecars")
-	f.StringVar(&o.people, "listen-people", "127.0.0.1:0", "address for gRPC and JSON")
+	f.StringVar(&o.operators, "listen-people", "127.0.0.1:0", "address for gRPC and JSON")
 	f.StringVar(&o.ops, "listen-ops", "127.0.0.1:0", "address for health and metrics")
 	f.StringVar(&o.policyFile, "policy-file", "", "YAML file with the policy section of the configuration")
 	f.StringVar(&o.site, "site", "", "`name` of this authority as one of several sites; later starts keep it")
@@ -55,8 +55,8 @@ func devCommand(l *loader) *cobra.Command {
 	return cmd
 }
 
-// advise adds to an error what helps when the directory is not this process's to use.
-func (o *devOptions) advise(err error) error {
+// addDataDirHint adds to an error what helps when the directory is not this process's to use.
+func (o *devOptions) addDataDirHint(err error) error {
 	if errors.Is(err, store.ErrLocked) {
 		return fmt.Errorf("a dev authority serves from %s already (%w). To start a second one beside it: %s",
 			o.dir, store.ErrLocked, places.CommandLine("forgeyard-authority", "dev", "--data-dir", filepath.Clean(o.dir)+"-2"))
@@ -64,9 +64,9 @@ func (o *devOptions) advise(err error) error {
 	return places.Foreign(err, "keep the files elsewhere with --data-dir DIR")
 }
 
-// apply writes the flags into cfg.
-func (o *devOptions) apply(cfg *authority.Config) error {
-	cfg.Listen = authority.ListenConfig{Nodes: o.nodes, People: o.people, Ops: o.ops}
+// applyToConfig writes the flags into cfg.
+func (o *devOptions) applyToConfig(cfg *authority.Config) error {
+	cfg.Listen = authority.ListenConfig{Nodes: o.nodes, People: o.operators, Ops: o.ops}
 	if err := checkSiteFlag(o.site); err != nil {
 		return fmt.Errorf("--site %w", err)
 	}
@@ -79,8 +79,8 @@ func (o *devOptions) apply(cfg *authority.Config) error {
 	return nil
 }
 
-func (l *loader) dev(cmd *cobra.Command, cfg authority.Config, o *devOptions) error {
-	if err := o.apply(&cfg); err != nil {
+func (l *configLoader) runDevAuthority(cmd *cobra.Command, cfg authority.Config, o *devOptions) error {
+	if err := o.applyToConfig(&cfg); err != nil {
 		return err
 	}
 	usual, err := places.Of(l.environ).Dev()
@@ -97,8 +97,8 @@ func (l *loader) dev(cmd *cobra.Command, cfg authority.Config, o *devOptions) er
 	if err := cfg.Validate(); err != nil {
 		return err
 	}
-	// What a killed process has announced must not be taken for this one's. What one
-	// that serves has announced stays: the store does not let this one in then.
+	// The ready file of a killed process must not be taken for this one's. That of a running
+	// process stays, because the store's lock then keeps this one out.
 	if _, err := places.FindDev(d.Dir()); errors.Is(err, places.ErrNotServing) {
 		if err := d.Withdraw(); err != nil {
 			return err
@@ -111,23 +111,23 @@ func (l *loader) dev(cmd *cobra.Command, cfg authority.Config, o *devOptions) er
 	if err := errors.Join(err, d.Withdraw()); err != nil {
 		return err
 	}
-	err = serve(cmd.Context(), cfg, hooks{former: former, announced: func(at authority.Addresses) error {
+	err = serve(cmd.Context(), cfg, serveHooks{former: former, announced: func(at authority.Addresses) error {
 		if err := d.Announce(at); err != nil {
 			return err
 		}
-		next(cmd.OutOrStdout(), d, usual, at.People)
+		printDevNextSteps(cmd.OutOrStdout(), d, usual, at.People)
 		return nil
 	}})
 	return errors.Join(err, d.Withdraw())
 }
 
-// next prints what to do once the authority serves. Other programs find it by
+// printDevNextSteps prints what to do once the authority serves. Other programs find it by
 // themselves in the usual directory.
-func next(out io.Writer, d *authority.Dev, usual, address string) {
-	sidecar, people := []string{"forgeyard-sidecar", "dev"}, ""
+func printDevNextSteps(out io.Writer, d *authority.Dev, usual, address string) {
+	sidecar, operatorHint := []string{"forgeyard-sidecar", "dev"}, ""
 	if d.Dir() != usual {
 		sidecar = append(sidecar, "--authority", d.Dir())
-		people = "\nTo use `forgeyard concurrency` with this authority:\n\n  export " + places.CommandLine(places.ConfigVariable+"="+d.OperatorConfig()) + "\n"
+		operatorHint = "\nTo use `forgeyard concurrency` with this authority:\n\n  export " + places.CommandLine(places.ConfigVariable+"="+d.OperatorConfig()) + "\n"
 	}
 	sidecar = append(sidecar, "--provider", "plans=http://127.0.0.1:8080")
 	fmt.Fprintf(out, `
@@ -139,5 +139,5 @@ The authority serves, with its files in %s. Start a sidecar, in another terminal
 The dashboard is at https://%s. Sign in with the token in %s.
 Ctrl-C stops the authority.
 
-`, d.Dir(), places.CommandLine(sidecar...), people, address, d.AdminTokenFile())
+`, d.Dir(), places.CommandLine(sidecar...), operatorHint, address, d.AdminTokenFile())
 }

@@ -23,7 +23,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/tunnel"
 )
 
-func people(t *testing.T, r readyFile) *grpc.ClientConn {
+func operatorClient(t *testing.T, r readyFile) *grpc.ClientConn {
 	t.Helper()
 	pool, err := identity.LoadPool(r.CA)
 	require.NoError(t, err)
@@ -51,7 +51,7 @@ func enrol(t *testing.T, r readyFile, token, name string) (tls.Certificate, erro
 	t.Helper()
 	key, csr, err := identity.NewNodeKey(name)
 	require.NoError(t, err)
-	got, err := pb.NewEnrollmentServiceClient(people(t, r)).Enroll(t.Context(), &pb.EnrollRequest{Token: token, Node: name, CsrDer: csr})
+	got, err := pb.NewEnrollmentServiceClient(operatorClient(t, r)).Enroll(t.Context(), &pb.EnrollRequest{Token: token, Node: name, CsrDer: csr})
 	if err != nil {
 		return tls.Certificate{}, err
 	}
@@ -74,18 +74,18 @@ func TestNodeEnrolsOpensASessionAndAcquires(t *testing.T) {
 	defer cc.Close()
 	stream, err := pb.NewSessionServiceClient(cc).Open(context.Background())
 	require.NoError(t, err)
-	ask := func(f *pb.UpFrame) *pb.DownFrame {
+	query := func(f *pb.UpFrame) *pb.DownFrame {
 		require.NoError(t, stream.Send(&pb.OpenRequest{Frames: []*pb.UpFrame{f}}))
 		m, err := stream.Recv()
 		require.NoError(t, err)
 		require.Len(t, m.GetFrames(), 1)
 		return m.GetFrames()[0]
 	}
-	registered := ask(&pb.UpFrame{Seq: 1, Body: &pb.UpFrame_Register{Register: &pb.Register{
+	registered := query(&pb.UpFrame{Seq: 1, Body: &pb.UpFrame_Register{Register: &pb.Register{
 		ProtocolMin: 1, ProtocolMax: 1, Nonce: "n", BootId: "b", Ttl: durationpb.New(time.Minute), CommandId: ulid.Make().String(),
 	}}}).GetRegistered()
 	require.Equal(t, "registered", registered.GetCode(), registered.GetDetail())
-	acquired := ask(&pb.UpFrame{Seq: 2, Body: &pb.UpFrame_Command{Command: &pb.Command{
+	acquired := query(&pb.UpFrame{Seq: 2, Body: &pb.UpFrame_Command{Command: &pb.Command{
 		CommandId: ulid.Make().String(), Session: registered.GetSession(), Nonce: "n",
 		Action: &pb.Command_Acquire{Acquire: &pb.Acquire{
 			Scope: "acme/environment:prod", Holder: &pb.Holder{Kind: "run", Id: "1"}, LeaseId: ulid.Make().String(),
@@ -101,7 +101,7 @@ func TestNodeEnrolsOpensASessionAndAcquires(t *testing.T) {
 func TestEnrolmentRefusals(t *testing.T) {
 	t.Parallel()
 	r, stop := startDev(t, t.TempDir())
-	admin := pb.NewConcurrencyServiceClient(people(t, r))
+	admin := pb.NewConcurrencyServiceClient(operatorClient(t, r))
 	once, err := admin.CreateJoinToken(t.Context(), &pb.CreateJoinTokenRequest{Tenants: []string{"beta"}},
 		grpc.PerRPCCredentials(bearer(secret(t, r.AdminTokenFile))))
 	require.NoError(t, err)
@@ -109,7 +109,7 @@ func TestEnrolmentRefusals(t *testing.T) {
 	_, err = enrol(t, r, once.GetToken(), "Not_A_Name")
 	require.Equal(t, codes.InvalidArgument, status.Code(err))
 	require.ErrorContains(t, err, "Not_A_Name")
-	_, err = pb.NewEnrollmentServiceClient(people(t, r)).Enroll(t.Context(), &pb.EnrollRequest{Token: once.GetToken(), Node: "runner-2", CsrDer: []byte("no")})
+	_, err = pb.NewEnrollmentServiceClient(operatorClient(t, r)).Enroll(t.Context(), &pb.EnrollRequest{Token: once.GetToken(), Node: "runner-2", CsrDer: []byte("no")})
 	require.Equal(t, codes.InvalidArgument, status.Code(err), "a bad request does not spend the token")
 
 	cert, err := enrol(t, r, once.GetToken(), "runner-2")

@@ -20,7 +20,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/conffile"
 )
 
-// The places and the user of the packages and units.
+// The default paths and the user of the packages and units.
 const (
 	packagedDir  = "/etc/forgeyard"
 	packagedData = "/var/lib/forgeyard-authority"
@@ -33,7 +33,7 @@ type initOptions struct {
 	hosts                               []string
 }
 
-func initCommand() *cobra.Command {
+func newInitCommand() *cobra.Command {
 	o := initOptions{}
 	cmd := &cobra.Command{
 		Use: "init", Short: "Make certificates, keys, configuration and the first administrator of a new authority", Args: cobra.NoArgs,
@@ -58,25 +58,25 @@ func initCommand() *cobra.Command {
 
 // run makes an authority. given reports whether a flag was given.
 func (o initOptions) run(out io.Writer, given func(flag string) bool) error {
-	want, err := o.resolve()
+	want, err := o.toSetupOptions()
 	if err != nil {
 		return err
 	}
 	err = setup.Make(want)
 	var exists *setup.ExistsError
 	if errors.As(err, &exists) && slices.Contains(exists.Files, setup.ConfigFile) {
-		return o.already(out, want, exists, given)
+		return o.reportExistingSetup(out, want, exists, given)
 	}
 	if err != nil {
 		return fmt.Errorf("init: %w", err)
 	}
 	fmt.Fprintf(out, "The authority is set up in %s.\nIts certificate is valid for %s.\n", want.Dir, want.Hosts)
-	o.next(out, want)
+	o.printNextSteps(out, want)
 	return nil
 }
 
-// resolve checks the flags and completes them.
-func (o initOptions) resolve() (setup.Options, error) {
+// toSetupOptions checks the flags and completes them.
+func (o initOptions) toSetupOptions() (setup.Options, error) {
 	var p conffile.Problems
 	out := setup.Options{Admin: o.admin, Site: o.site, Now: time.Now()}
 	var err error
@@ -100,7 +100,7 @@ func (o initOptions) resolve() (setup.Options, error) {
 	}
 	out.Hosts, err = setup.ParseHosts(hosts)
 	p.Add("--host", err)
-	out.Owner, err = ownerOf(o.user)
+	out.Owner, err = lookupFileOwner(o.user)
 	p.Add("--user", err)
 	return out, p.Err()
 }
@@ -125,8 +125,9 @@ func machineHosts() []string {
 	return out
 }
 
-// ownerOf finds the service's user. Who is not root keeps the files.
-func ownerOf(name string) (*setup.Owner, error) {
+// lookupFileOwner finds the service's user. It returns nil unless the process is root, so the
+// caller keeps the files.
+func lookupFileOwner(name string) (*setup.Owner, error) {
 	if os.Geteuid() != 0 {
 		current, err := user.Current()
 		if name != packagedUser && name != strconv.Itoa(os.Geteuid()) && (err != nil || current.Username != name) {

@@ -56,7 +56,7 @@ func TestInitMakesAnAuthorityThatServes(t *testing.T) {
 			done := make(chan error, 1)
 			go func() { done <- run(ctx, []string{"serve", "-c", config}, environ, os.Stdout) }()
 			readyz(t, at.Ops, http.StatusOK)
-			admin := pb.NewConcurrencyServiceClient(people(t, at))
+			admin := pb.NewConcurrencyServiceClient(operatorClient(t, at))
 			_, err = admin.CreateJoinToken(t.Context(), &pb.CreateJoinTokenRequest{Tenants: []string{"shop"}},
 				grpc.PerRPCCredentials(bearer(secret(t, dir+"/admin.token"))))
 			require.NoError(t, err)

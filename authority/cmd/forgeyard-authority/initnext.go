@@ -16,8 +16,9 @@ import (
 	"github.com/forgeyard/concurrency/shared/places"
 )
 
-// already answers a repeat. A configuration that does not work is no answer.
-func (o initOptions) already(out io.Writer, want setup.Options, exists *setup.ExistsError, given func(flag string) bool) error {
+// reportExistingSetup handles a second run of init. It fails if the existing configuration does not
+// work.
+func (o initOptions) reportExistingSetup(out io.Writer, want setup.Options, exists *setup.ExistsError, given func(flag string) bool) error {
 	cfg := authority.DefaultConfig()
 	err := conffile.Load(&cfg, conffile.Sources{Path: want.In(setup.ConfigFile)})
 	if err == nil {
@@ -27,7 +28,7 @@ func (o initOptions) already(out io.Writer, want setup.Options, exists *setup.Ex
 		return fmt.Errorf("init: %w; the configuration there does not work: %w", exists, err)
 	}
 	fmt.Fprintf(out, "An authority is set up in %s already. Nothing was changed.\nThere are %s.\n", want.Dir, strings.Join(exists.Files, ", "))
-	for _, line := range o.ignored(want, cfg, given) {
+	for _, line := range o.describeIgnoredFlags(want, cfg, given) {
 		fmt.Fprintln(out, line)
 	}
 	if cfg.Store.Kind == authority.StorePostgres {
@@ -35,13 +36,13 @@ func (o initOptions) already(out io.Writer, want setup.Options, exists *setup.Ex
 	} else {
 		want.StoreURL = ""
 	}
-	o.next(out, want)
+	o.printNextSteps(out, want)
 	return nil
 }
 
-// ignored says which flags differ from the authority that is there, and how to change
+// describeIgnoredFlags says which flags differ from the authority that is there, and how to change
 // it.
-func (o initOptions) ignored(want setup.Options, cfg authority.Config, given func(flag string) bool) []string {
+func (o initOptions) describeIgnoredFlags(want setup.Options, cfg authority.Config, given func(flag string) bool) []string {
 	config := want.In(setup.ConfigFile)
 	var out []string
 	if hosts, err := authority.ServerHosts(cfg.TLS); given("host") && (err != nil || !hosts.Contain(want.Hosts)) {
@@ -63,8 +64,7 @@ func (o initOptions) ignored(want setup.Options, cfg authority.Config, given fun
 	return out
 }
 
-// next prints the commands that lead on.
-func (o initOptions) next(out io.Writer, made setup.Options) {
+func (o initOptions) printNextSteps(out io.Writer, made setup.Options) {
 	var as []string
 	note := ""
 	if made.Owner != nil {

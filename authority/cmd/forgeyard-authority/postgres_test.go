@@ -33,8 +33,8 @@ func nowhere(t *testing.T) string {
 // readyz polls until it answers want, which it must within the time.
 func readyz(t *testing.T, ops string, want int) string {
 	t.Helper()
-	late, look := time.After(time.Minute), time.NewTicker(5*time.Millisecond)
-	defer look.Stop()
+	late, probe := time.After(time.Minute), time.NewTicker(5*time.Millisecond)
+	defer probe.Stop()
 	for {
 		resp, err := http.Get("http://" + ops + "/readyz")
 		if err == nil {
@@ -48,7 +48,7 @@ func readyz(t *testing.T, ops string, want int) string {
 		select {
 		case <-late:
 			t.Fatalf("readyz does not become %d: %v", want, err)
-		case <-look.C:
+		case <-probe.C:
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/telemetry"
 )
 
-func recoverCommand(l *loader) *cobra.Command {
+func newRecoverCommand(l *configLoader) *cobra.Command {
 	reason := ""
 	cmd := &cobra.Command{
 		Use: "recover", Short: "Declare that the store has lost some of its history",
@@ -48,13 +48,13 @@ func recoverCommand(l *loader) *cobra.Command {
 			return nil
 		},
 	}
-	l.flag(cmd)
+	l.addFlags(cmd)
 	cmd.Flags().StringVar(&reason, "reason", "", "reason for the audit log and for everyone who finds a closed scope (required)")
 	_ = cmd.MarkFlagRequired("reason")
 	return cmd
 }
 
-func switchoverCommand(l *loader) *cobra.Command {
+func newSwitchoverCommand(l *configLoader) *cobra.Command {
 	cancel := false
 	cmd := &cobra.Command{
 		Use: "prepare-switchover", Short: "Prepare the promotion of a standby, so that it ends no lease",
@@ -82,7 +82,7 @@ func switchoverCommand(l *loader) *cobra.Command {
 			return nil
 		},
 	}
-	l.flag(cmd)
+	l.addFlags(cmd)
 	cmd.Flags().BoolVar(&cancel, "cancel", false, "undo the preparation")
 	return cmd
 }

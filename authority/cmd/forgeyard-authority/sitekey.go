@@ -29,7 +29,7 @@ type siteKeyOptions struct {
 	user           string
 }
 
-func siteKeyCommand() *cobra.Command {
+func newSiteKeyCommand() *cobra.Command {
 	var o siteKeyOptions
 	cmd := &cobra.Command{
 		Use: "site-key FILE", Short: "Make or change the key of this site", Long: siteKeyLong, Args: cobra.ExactArgs(1),
@@ -54,7 +54,7 @@ func siteKeyCommand() *cobra.Command {
 }
 
 func (o siteKeyOptions) run(out io.Writer, path string) error {
-	next, err := o.change(path)
+	next, err := o.updateKeyFile(path)
 	if err != nil {
 		return err
 	}
@@ -70,15 +70,15 @@ func (o siteKeyOptions) run(out io.Writer, path string) error {
 	return nil
 }
 
-// change returns the end of the advice.
-func (o siteKeyOptions) change(path string) (string, error) {
+// updateKeyFile creates, rotates or retires the key, and returns the end of the advice.
+func (o siteKeyOptions) updateKeyFile(path string) (string, error) {
 	switch {
 	case o.rotate:
 		return ".\nWhen `forgeyard sites` shows this code at every other site, remove the former key with --retire.", setup.RotateSiteKey(path)
 	case o.retire:
 		return ".", setup.RetireSiteKeys(path)
 	}
-	owner, err := ownerOf(o.user)
+	owner, err := lookupFileOwner(o.user)
 	if err != nil {
 		return "", fmt.Errorf("--user: %w", err)
 	}
@@ -89,7 +89,7 @@ func (o siteKeyOptions) change(path string) (string, error) {
 	return " with:\n\nsite:\n  name: NAME\n  key_file: " + strconv.Quote(path), err
 }
 
-// checkSiteFlag takes an empty name.
+// checkSiteFlag accepts an empty name.
 func checkSiteFlag(name string) error {
 	if name != "" && domain.CheckName(name) != nil {
 		return fmt.Errorf("%q: must be 1 to 63 of a-z, 0-9 and -, and not begin with -", name)

@@ -62,7 +62,7 @@ func TestDevStaysTheSiteThatItWas(t *testing.T) {
 	require.ErrorContains(t, run(t.Context(), []string{"dev", "--data-dir", dir, "--site", "East"}, nil, io.Discard), `--site "East": must be`)
 	start := func(args ...string) *pb.ListSitesResponse {
 		r, stop := startDev(t, dir, args...)
-		got, err := pb.NewSiteServiceClient(people(t, r)).ListSites(t.Context(), &pb.ListSitesRequest{}, grpc.PerRPCCredentials(bearer(secret(t, r.AdminTokenFile))))
+		got, err := pb.NewSiteServiceClient(operatorClient(t, r)).ListSites(t.Context(), &pb.ListSitesRequest{}, grpc.PerRPCCredentials(bearer(secret(t, r.AdminTokenFile))))
 		require.NoError(t, err)
 		require.NoError(t, stop())
 		return got
