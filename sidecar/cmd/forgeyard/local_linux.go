@@ -17,7 +17,7 @@ import (
 func localCommands(a *cli.App) []*cobra.Command {
 	return []*cobra.Command{
 		local.Command(a), wrap.TellEnd(a, run.NewCommand(a)), wrap.TellEnd(a, effect.NewCommand(a)), wrap.TellEnd(a, once.NewCommand(a)),
-		wrap.TellEnd(a, run.NewAcquireCommand(a)), wrap.TellEnd(a, release.Command(a)),
+		wrap.TellEnd(a, run.NewAcquireCommand(a)), wrap.TellEnd(a, release.NewCommand(a)),
 		giveback.NewCommand(a), wrap.SuperviseCommand(a), wrap.WatchCommand(a),
 	}
 }

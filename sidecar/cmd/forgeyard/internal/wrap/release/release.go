@@ -36,29 +36,29 @@ const helpEnd = `Exit codes:
   117   --succeeded could not keep a scope that was acquired with --keep-for
   2     invalid arguments`
 
-// release is one call of the command.
-type release struct {
+// releaseRun is one call of the command.
+type releaseRun struct {
 	app       *cli.App
 	lineage   string
 	succeeded bool
-	told      map[string]bool // by lease; the answer for the first scope of a set repeats the others
+	reported  map[string]bool // by lease; the response for the first scope of a set repeats the others
 	unkept    error           // why a scope is not kept although `forgeyard acquire --keep-for` asked for it
 }
 
-// Command returns `forgeyard release`.
-func Command(a *cli.App) *cobra.Command {
-	r := &release{app: a, told: map[string]bool{}}
+// NewCommand returns `forgeyard release`.
+func NewCommand(a *cli.App) *cobra.Command {
+	r := &releaseRun{app: a, reported: map[string]bool{}}
 	cmd := &cobra.Command{
 		Use: "release [flags]", Short: "Release what `forgeyard acquire` holds", Long: help, Args: cobra.NoArgs, DisableFlagsInUseLine: true,
 		Example: "  forgeyard release\n  forgeyard release --lineage pipeline-77 --succeeded", Annotations: map[string]string{cli.EndAnnotation: helpEnd},
-		RunE: func(cmd *cobra.Command, _ []string) error { return r.do(cmd.Context()) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return r.dialAndRelease(cmd.Context()) },
 	}
 	cmd.Flags().StringVar(&r.lineage, "lineage", "", "`name` that was given to forgeyard acquire (default: $"+wrap.LineageVariable+", which it prints)")
 	cmd.Flags().BoolVar(&r.succeeded, "succeeded", false, "record that the steps have succeeded; --ordinal and --keep-for of forgeyard acquire count only then")
 	return cmd
 }
 
-func (r *release) do(ctx context.Context) error {
+func (r *releaseRun) dialAndRelease(ctx context.Context) error {
 	if r.lineage == "" {
 		r.lineage = r.app.Env(wrap.LineageVariable, "")
 	}
@@ -76,7 +76,7 @@ func (r *release) do(ctx context.Context) error {
 	return err
 }
 
-func (r *release) releaseAll(ctx context.Context, c *client.Client) error {
+func (r *releaseRun) releaseAll(ctx context.Context, c *client.Client) error {
 	all, err := wrap.Holds(ctx, c)
 	if err != nil {
 		return err
@@ -88,7 +88,7 @@ func (r *release) releaseAll(ctx context.Context, c *client.Client) error {
 			return err
 		}
 		defer other.Close()
-		for _, h := range holdsIfUp(ctx, other) {
+		for _, h := range listHoldsIfReachable(ctx, other) {
 			all, sidecars[h] = append(all, h), other
 		}
 	}
@@ -100,10 +100,10 @@ func (r *release) releaseAll(ctx context.Context, c *client.Client) error {
 			others = append(others, h)
 		}
 	}
-	lost := r.lost(own, all)
+	lost := r.checkNoLeaseLost(own, all)
 	r.succeeded = r.succeeded && lost == nil
 	for _, h := range own {
-		if err := r.releaseOne(ctx, cmp.Or(sidecars[h], c), h, others); err != nil {
+		if err := r.releaseHold(ctx, cmp.Or(sidecars[h], c), h, others); err != nil {
 			return err
 		}
 	}
@@ -113,21 +113,21 @@ func (r *release) releaseAll(ctx context.Context, c *client.Client) error {
 	return cmp.Or(lost, r.unkept)
 }
 
-// patienceOfOthers is how long the sidecar of another site may take to list its holds.
-const patienceOfOthers = 10 * time.Second
+// otherSiteTimeout is how long the sidecar of another site may take to list its holds.
+const otherSiteTimeout = 10 * time.Second
 
-// holdsIfUp returns the holds of this user at a sidecar. One that does not answer has none, because a job
-// must not fail for a site that it has not used.
-func holdsIfUp(ctx context.Context, c *client.Client) []*pb.HoldEvent {
-	ctx, cancel := context.WithTimeout(ctx, patienceOfOthers)
+// listHoldsIfReachable returns the holds of this user at a sidecar. One that does not respond has
+// none, because a job must not fail for a site that it has not used.
+func listHoldsIfReachable(ctx context.Context, c *client.Client) []*pb.HoldEvent {
+	ctx, cancel := context.WithTimeout(ctx, otherSiteTimeout)
 	defer cancel()
 	r, _ := c.API().Status(ctx, &pb.StatusRequest{})
 	return slices.DeleteFunc(r.GetHolds(), func(h *pb.HoldEvent) bool { return h.GetHoldKey() == "" })
 }
 
-// lost returns an error if a lease of the lineage has ended before its release. own are its holds
+// checkNoLeaseLost returns an error if a lease of the lineage has ended before its release. own are its holds
 // among all.
-func (r *release) lost(own, all []*pb.HoldEvent) error {
+func (r *releaseRun) checkNoLeaseLost(own, all []*pb.HoldEvent) error {
 	for _, h := range own {
 		if !wrap.Held(h) {
 			why := strings.TrimSuffix(h.GetReason()+": "+h.GetDetail(), ": ")
@@ -147,8 +147,8 @@ func (r *release) lost(own, all []*pb.HoldEvent) error {
 	return nil
 }
 
-// releaseOne ends a hold. others are the holds that stay.
-func (r *release) releaseOne(ctx context.Context, c *client.Client, h *pb.HoldEvent, others []*pb.HoldEvent) error {
+// releaseHold ends a hold. others are the holds that stay.
+func (r *releaseRun) releaseHold(ctx context.Context, c *client.Client, h *pb.HoldEvent, others []*pb.HoldEvent) error {
 	var last *pb.HoldEvent
 	err := wrap.OverRestart(ctx, func(ctx context.Context) (err error) {
 		last, err = c.API().Release(ctx, &pb.LocalReleaseRequest{HoldKey: h.GetHoldKey(), Succeeded: r.succeeded})
@@ -161,17 +161,17 @@ func (r *release) releaseOne(ctx context.Context, c *client.Client, h *pb.HoldEv
 		return err
 	}
 	for _, part := range append([]*pb.HoldEvent{last}, last.GetMore()...) {
-		r.tell(part, slices.ContainsFunc(others, func(o *pb.HoldEvent) bool { return o.GetLease() == part.GetLease() }))
+		r.reportResult(part, slices.ContainsFunc(others, func(o *pb.HoldEvent) bool { return o.GetLease() == part.GetLease() }))
 	}
 	return nil
 }
 
-// tell says what has become of a scope. shared says that another hold has its lease too.
-func (r *release) tell(last *pb.HoldEvent, shared bool) {
-	if r.told[last.GetLease()] {
+// reportResult says what has become of a scope. shared says that another hold has its lease too.
+func (r *releaseRun) reportResult(last *pb.HoldEvent, shared bool) {
+	if r.reported[last.GetLease()] {
 		return
 	}
-	r.told[last.GetLease()] = true
+	r.reported[last.GetLease()] = true
 	switch scope := last.GetScope(); {
 	case last.GetReason() == string(ownership.Kept):
 		r.app.Say("%s is kept for the next job of %s until %s", scope, r.lineage, last.GetHolder().GetUntil().AsTime().Format("2006-01-02 15:04:05 MST"))
