@@ -31,13 +31,13 @@ const EndedMark = ",ended"
 // LineageVariable names the operation that a run belongs to, for the runs inside it.
 const LineageVariable = cli.OwnPrefix + "LINEAGE"
 
-// Acquired returns the ids of the leases in AcquiredVariable, by scope.
-func Acquired(p cli.Process) map[string]string { return acquired(p, true) }
+// AcquiredLeases returns the ids of the leases in AcquiredVariable, by scope.
+func AcquiredLeases(p cli.Process) map[string]string { return parseAcquiredLeases(p, true) }
 
-// Unended is Acquired without the leases that have EndedMark.
-func Unended(p cli.Process) map[string]string { return acquired(p, false) }
+// UnendedLeases is Acquired without the leases that have EndedMark.
+func UnendedLeases(p cli.Process) map[string]string { return parseAcquiredLeases(p, false) }
 
-func acquired(p cli.Process, endedToo bool) map[string]string {
+func parseAcquiredLeases(p cli.Process, endedToo bool) map[string]string {
 	leases := map[string]string{}
 	for _, word := range strings.Fields(p.Env(AcquiredVariable, "")) {
 		word, ended := strings.CutSuffix(word, EndedMark)
@@ -48,55 +48,55 @@ func acquired(p cli.Process, endedToo bool) map[string]string {
 	return leases
 }
 
-// A sidecar that restarts keeps its holds for about patienceOfRestart.
+// A sidecar that restarts keeps its holds for about restartTimeout.
 const (
-	patienceOfRestart = 10 * time.Second
-	pauseOfRestart    = 100 * time.Millisecond
+	restartTimeout    = 10 * time.Second
+	restartRetryPause = 100 * time.Millisecond
 )
 
-// OverRestart repeats a call to the sidecar while no sidecar answers, for as long as a restart may take.
+// RetryDuringRestart retries a call while the sidecar is unavailable, for as long as a restart may take.
 // Errors: client.ErrUnreachable with the gRPC status of the call.
-func OverRestart(ctx context.Context, call func(context.Context) error) error {
-	ctx, giveUp := context.WithTimeout(ctx, PatienceOfOutcome)
+func RetryDuringRestart(ctx context.Context, call func(context.Context) error) error {
+	ctx, giveUp := context.WithTimeout(ctx, OutcomeTimeout)
 	defer giveUp()
 	c := clock.System()
-	for until := c.Boot().Add(patienceOfRestart); ; {
+	for until := c.Boot().Add(restartTimeout); ; {
 		err := call(ctx)
 		if err == nil {
 			return nil
 		}
-		if status.Code(err) != codes.Unavailable || !c.Boot().Before(until) || clock.Wait(ctx, c, pauseOfRestart) != nil {
+		if status.Code(err) != codes.Unavailable || !c.Boot().Before(until) || clock.Wait(ctx, c, restartRetryPause) != nil {
 			return fmt.Errorf("%w: %w", client.ErrUnreachable, err)
 		}
 	}
 }
 
-// Holds returns the holds of this user on this machine. Errors: as for OverRestart.
-func Holds(ctx context.Context, c *client.Client) ([]*pb.HoldEvent, error) {
+// ListHolds returns the holds of this user on this machine. Errors: as for RetryDuringRestart.
+func ListHolds(ctx context.Context, c *client.Client) ([]*pb.HoldEvent, error) {
 	var r *pb.StatusResponse
-	err := OverRestart(ctx, func(ctx context.Context) (err error) {
+	err := RetryDuringRestart(ctx, func(ctx context.Context) (err error) {
 		r, err = c.API().Status(ctx, &pb.StatusRequest{})
 		return err
 	})
 	return slices.DeleteFunc(r.GetHolds(), func(h *pb.HoldEvent) bool { return h.GetHoldKey() == "" }), err
 }
 
-// Held reports whether a hold has not ended.
-func Held(h *pb.HoldEvent) bool {
+// IsHeld reports whether a hold has not ended.
+func IsHeld(h *pb.HoldEvent) bool {
 	return h.GetState() == string(ownership.Owned) || h.GetState() == string(ownership.Uncertain)
 }
 
 // StillAcquired reports whether one of holds is that of `forgeyard acquire` for this lease, and has not ended.
 func StillAcquired(holds []*pb.HoldEvent, lease string) bool {
-	return slices.ContainsFunc(holds, func(h *pb.HoldEvent) bool { return h.GetLease() == lease && h.GetDetachedFor() != nil && Held(h) })
+	return slices.ContainsFunc(holds, func(h *pb.HoldEvent) bool { return h.GetLease() == lease && h.GetDetachedFor() != nil && IsHeld(h) })
 }
 
 // AcquiredKey returns the key of the hold that `forgeyard acquire` has left with this lease. Its error
 // is a *cli.ExitError.
 func AcquiredKey(ctx context.Context, a *cli.App, c *client.Client, scope, lease string) (string, error) {
-	holds, err := Holds(ctx, c)
+	holds, err := ListHolds(ctx, c)
 	if err != nil {
-		return "", &cli.ExitError{Code: cli.ExitUnreachable, Text: Unanswered(a.Socket, err) + "; the command was not started"}
+		return "", &cli.ExitError{Code: cli.ExitUnreachable, Text: DescribeUnreachable(a.Socket, err) + "; the command was not started"}
 	}
 	for _, h := range holds {
 		switch {
@@ -104,7 +104,7 @@ func AcquiredKey(ctx context.Context, a *cli.App, c *client.Client, scope, lease
 		case h.GetSupersededBy() != "":
 			by := wire.FromHolder(h.GetSupersededByHolder())
 			return "", &cli.ExitError{Code: cli.ExitSuperseded, Text: fmt.Sprintf("%s was superseded by %s; the command was not started", scope, by)}
-		case Held(h):
+		case IsHeld(h):
 			return h.GetHoldKey(), nil
 		}
 	}

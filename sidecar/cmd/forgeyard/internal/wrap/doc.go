@@ -4,5 +4,5 @@
 // Guarantees: a Watcher returns only when no process of the command is left. It follows its
 // Timeline by the clock of this process, also when the sidecar is dead (FC-25).
 //
-// Not promised: that processes of other users can be ended without a cgroup.
+// Not guaranteed: that processes of other users can be ended without a cgroup.
 package wrap

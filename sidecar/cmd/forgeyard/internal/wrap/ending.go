@@ -13,10 +13,10 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
 )
 
-// TellEnd makes the end of a command visible to its caller. A failure of its own is marked in the log
+// WithExitReporting makes the end of a command visible to its caller. A failure of its own is marked in the log
 // of a CI job. An interrupt on a terminal ends this process by INT, so that a script or a loop ends
 // too; its shell still reports 130.
-func TellEnd(a *cli.App, cmd *cobra.Command) *cobra.Command {
+func WithExitReporting(a *cli.App, cmd *cobra.Command) *cobra.Command {
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		err := run(cmd, args)

@@ -21,13 +21,13 @@ const (
 	ExitOfSignal   = 128 // and the number of the signal; alone it is git's for all that goes wrong on the way
 )
 
-// ExitCodeIs begins the text about an exit code. A command of the version before reads
+// ExitCodePrefix begins the text about an exit code. A command of the version before reads
 // the code of a failed `forgeyard once` behind it.
-const ExitCodeIs = "exit code "
+const ExitCodePrefix = "exit code "
 
-// InWordsOfCode describes an exit code for people.
-func InWordsOfCode(code int) string {
-	said := ExitCodeIs + strconv.Itoa(code)
+// DescribeExitCode describes an exit code for users.
+func DescribeExitCode(code int) string {
+	said := ExitCodePrefix + strconv.Itoa(code)
 	switch {
 	case code == ExitTimedOut:
 		return said + " (it ran out of time)"
@@ -39,9 +39,9 @@ func InWordsOfCode(code int) string {
 	return said
 }
 
-// EndedWith returns the exit code of the wrapper. It is that of the command, except that a 0
+// ExitErrorFor returns the exit code of the wrapper. It is that of the command, except that a 0
 // with an unknown outcome must not look like success.
-func EndedWith(code int, state effect.State) error {
+func ExitErrorFor(code int, state effect.State) error {
 	switch {
 	case code != 0:
 		return &cli.ExitError{Code: code}
@@ -57,13 +57,13 @@ type codeRange struct{ first, last int }
 // CodeRanges is a set of exit codes.
 type CodeRanges []codeRange
 
-// Have reports whether the code is in the set.
-func (c CodeRanges) Have(code int) bool {
+// Contains reports whether the code is in the set.
+func (c CodeRanges) Contains(code int) bool {
 	return slices.ContainsFunc(c, func(r codeRange) bool { return r.first <= code && code <= r.last })
 }
 
-// Beyond reports whether any code is below first or above last.
-func (c CodeRanges) Beyond(first, last int) bool {
+// AnyOutside reports whether any code is below first or above last.
+func (c CodeRanges) AnyOutside(first, last int) bool {
 	return slices.ContainsFunc(c, func(r codeRange) bool { return r.first < first || r.last > last })
 }
 

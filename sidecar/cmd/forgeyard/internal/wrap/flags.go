@@ -16,9 +16,9 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 )
 
-// KeyInto reads --key like the Idempotency-Key header, with or without quotes. It refuses an
+// KeyFlagSetter reads --key like the Idempotency-Key header, with or without quotes. It refuses an
 // empty key, which is a mistake such as an unset variable.
-func KeyInto(key *string) func(string) error {
+func KeyFlagSetter(key *string) func(string) error {
 	return func(text string) (err error) {
 		*key, err = idempotency.ParseKey(text)
 		if invalid, ok := errors.AsType[*idempotency.InvalidError](err); ok {
@@ -41,9 +41,9 @@ func EndFlagsAtCommand(cmd *cobra.Command) {
 	})
 }
 
-// Misleading reports whether a name must not have the character: it ends a line, changes the
+// IsMisleadingRune reports whether a name must not have the character: it ends a line, changes the
 // direction of the text, or controls the terminal.
-func Misleading(r rune) bool {
+func IsMisleadingRune(r rune) bool {
 	return unicode.IsControl(r) || lease.Misleading(r)
 }
 
@@ -52,7 +52,7 @@ func CheckName(flag, text string) error {
 	switch {
 	case len(text) > lease.MaxName:
 		return fmt.Errorf("%s %q: must have at most %d characters", flag, text, lease.MaxName)
-	case strings.ContainsFunc(text, Misleading):
+	case strings.ContainsFunc(text, IsMisleadingRune):
 		return fmt.Errorf("%s %q: must be one line, without control characters", flag, text)
 	}
 	return nil

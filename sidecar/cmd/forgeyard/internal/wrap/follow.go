@@ -15,14 +15,14 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 )
 
-// pauseOfCircle is the time between two requests while sites name each other.
-const pauseOfCircle = 500 * time.Millisecond
+// redirectLoopPause is the time between two requests while sites name each other.
+const redirectLoopPause = 500 * time.Millisecond
 
-// Follower leads one request to the sidecar of the site that owns what it asks for.
+// SiteFollower follows the redirects of one request to the sidecar of the site that owns its scope.
 //
 // At the end of a handover two sites name each other, until the new owner has fetched the domain. A
-// request that may wait then asks them in turns. Any other one asks each of them once.
-type Follower struct {
+// request that may wait then tries them in turns. Any other one tries each of them once.
+type SiteFollower struct {
 	App   *cli.App
 	Clock clock.Clock
 	Until boottime.Instant // the end of the wait; zero: there is none
@@ -33,9 +33,9 @@ type Follower struct {
 	circling bool
 }
 
-// Next returns the socket at which to repeat a request that has ended with err, and says so. It reports
+// Next returns the socket at which to retry a request that has ended with err, and says so. It reports
 // false unless err names another site whose sidecar the operator's file knows.
-func (f *Follower) Next(ctx context.Context, err error) (socket string, ok bool) {
+func (f *SiteFollower) Next(ctx context.Context, err error) (socket string, ok bool) {
 	other, ok := errors.AsType[*client.OtherSiteError](err)
 	if !ok {
 		return "", false
@@ -51,7 +51,7 @@ func (f *Follower) Next(ctx context.Context, err error) (socket string, ok bool)
 		if f.circling = true; f.Most > 0 {
 			f.Until = min(f.Until, f.Clock.Boot().Add(f.Most))
 		}
-		return socket, clock.Wait(ctx, f.Clock, pauseOfCircle) == nil
+		return socket, clock.Wait(ctx, f.Clock, redirectLoopPause) == nil
 	}
 	if socket, ok = a.NextSidecar(other.Site, &f.tried); ok {
 		a.Say("%v; asking its sidecar at %s", other, socket)

@@ -44,7 +44,7 @@ func TestSitesThatNameEachOtherAreAskedInTurnsOnlyWhileTheJobWaits(t *testing.T)
 		var said strings.Builder
 		a := &cli.App{Process: cli.Process{Err: &said}, Config: filepath.Join(dir, "east.yaml")}
 		now := hasty{clocktest.New(time.Unix(0, 0))}
-		f := wrap.Follower{App: a, Clock: now, Until: now.Boot().Add(c.wait), Most: c.most}
+		f := wrap.SiteFollower{App: a, Clock: now, Until: now.Boot().Add(c.wait), Most: c.most}
 		var asked []string
 		for socket, ok := filepath.Join(dir, "east"), true; ok; {
 			a.Socket, asked = socket, append(asked, filepath.Base(socket))

@@ -11,9 +11,9 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 )
 
-// pastProxies adds the sidecar to no_proxy and NO_PROXY, beside what is there. Otherwise a client
+// addSidecarToNoProxy adds the sidecar to no_proxy and NO_PROXY, beside what is there. Otherwise a client
 // sends fenced requests to the proxy that http_proxy names, and shows it the hold key.
-func pastProxies(env []string) []string {
+func addSidecarToNoProxy(env []string) []string {
 	lower, upper := "no_proxy", "NO_PROXY"
 	given, hosts := map[string]string{}, []string{"127.0.0.1"}
 	var out []string
@@ -24,26 +24,26 @@ func pastProxies(env []string) []string {
 			continue
 		}
 		out = append(out, line)
-		if base, err := url.Parse(value); err == nil && isBaseURL(name) && base.Hostname() != "" && !slices.Contains(hosts, base.Hostname()) {
+		if base, err := url.Parse(value); err == nil && isBaseURLVariable(name) && base.Hostname() != "" && !slices.Contains(hosts, base.Hostname()) {
 			hosts = append(hosts, base.Hostname())
 		}
 	}
 	for name, other := range map[string]string{lower: upper, upper: lower} {
 		// A program that finds one empty reads the other, and must still find what that says.
-		out = append(out, name+"="+withHosts(cmp.Or(given[name], given[other]), hosts))
+		out = append(out, name+"="+appendMissingHosts(cmp.Or(given[name], given[other]), hosts))
 	}
 	return out
 }
 
-// isBaseURL reports whether a variable names the sidecar. Others, such as the link to the job, name
+// isBaseURLVariable reports whether a variable names the sidecar. Others, such as the link to the job, name
 // hosts that the proxy is needed for.
-func isBaseURL(name string) bool {
+func isBaseURLVariable(name string) bool {
 	rest, own := strings.CutPrefix(name, cli.OwnPrefix)
 	return own && strings.HasPrefix(strings.TrimLeft(rest, "0123456789_"), "URL_")
 }
 
-// withHosts adds the hosts that a list such as no_proxy does not have. The list "*" has all.
-func withHosts(list string, hosts []string) string {
+// appendMissingHosts adds the hosts that a list such as no_proxy does not have. The list "*" has all.
+func appendMissingHosts(list string, hosts []string) string {
 	known := strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' })
 	if slices.Contains(known, "*") {
 		return list

@@ -25,7 +25,7 @@ func TestFencedCallsPassNoCompanyProxy(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			got := pastProxies(append(c.env, proxy))
+			got := addSidecarToNoProxy(append(c.env, proxy))
 			slices.Sort(got)
 			want := append(c.want, proxy)
 			slices.Sort(want)

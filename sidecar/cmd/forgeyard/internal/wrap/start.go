@@ -21,19 +21,18 @@ const (
 	WatchName     = "watch-for-run"
 )
 
-// self is this program, also when its file was replaced or removed since it was started.
-const self = "/proc/self/exe"
+// selfExe is this program, also when its file was replaced or removed since it was started.
+const selfExe = "/proc/self/exe"
 
-// StartBelow starts a command below a second process of this program, so that
-// kill -9 of one of the two leaves the other to end what was started. With a
-// cgroup a third one does that when both are killed. They have keep open until
-// then; zero: nothing.
-func StartBelow(args, env []string, keep uintptr) (*supervise.Group, error) {
+// StartSupervised starts a command below a second process of this program, so that after kill -9 of
+// either one, the other ends the command. With a cgroup, a third process does that when both are
+// killed. They hold the descriptor keep open until then, unless it is zero.
+func StartSupervised(args, env []string, keep uintptr) (*supervise.Group, error) {
 	if _, err := supervise.Find(args[0]); err != nil {
 		return nil, fmt.Errorf("start %s: %w", args[0], err)
 	}
 	return supervise.Start(supervise.Spec{
-		Path: self, Args: append([]string{programName, superviseName, strconv.Itoa(os.Getpid()), strconv.Itoa(int(keep))}, args...), Env: pastProxies(env),
+		Path: selfExe, Args: append([]string{programName, superviseName, strconv.Itoa(os.Getpid()), strconv.Itoa(int(keep))}, args...), Env: addSidecarToNoProxy(env),
 		Files: standardFiles(), Keep: keep, Inner: true, Terminal: true, Watcher: []string{programName, WatchName},
 	})
 }
@@ -41,20 +40,20 @@ func StartBelow(args, env []string, keep uintptr) (*supervise.Group, error) {
 // programName is what lists of processes show for the other processes of a run.
 const programName = "forgeyard"
 
-// takeName replaces the name that this process has from the path of self.
-func takeName(name string) { _ = os.WriteFile("/proc/self/comm", []byte(name), 0) } // it works under any name
+// setProcessName replaces the name that this process has from the path of self.
+func setProcessName(name string) { _ = os.WriteFile("/proc/self/comm", []byte(name), 0) } // it works under any name
 
 func standardFiles() []*os.File { return []*os.File{os.Stdin, os.Stdout, os.Stderr} }
 
-// SuperviseCommand is the parent of the command.
-func SuperviseCommand(a *cli.App) *cobra.Command {
+// NewSuperviseCommand is the parent of the command.
+func NewSuperviseCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: superviseName + " PID DESCRIPTOR COMMAND [ARG ...]", Hidden: true, DisableFlagParsing: true,
 		RunE: func(_ *cobra.Command, args []string) error {
 			if len(args) < 3 {
 				return &cli.ExitError{Code: cli.ExitUsage, Text: "is started by `forgeyard run`"}
 			}
-			takeName(programName)
+			setProcessName(programName)
 			outer, err := strconv.Atoi(args[0])
 			keep, keepErr := strconv.ParseUint(args[1], 10, 31)
 			if err := errors.Join(err, keepErr); err != nil {
@@ -74,12 +73,12 @@ func SuperviseCommand(a *cli.App) *cobra.Command {
 	}
 }
 
-// WatchCommand ends what is left in a cgroup after the death of its run.
-func WatchCommand(a *cli.App) *cobra.Command {
+// NewWatchCommand ends what is left in a cgroup after the death of its run.
+func NewWatchCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: WatchName + " DIRECTORY", Hidden: true, Args: cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
-			takeName(WatchName) // `killall forgeyard` spares it
+			setProcessName(WatchName) // `killall forgeyard` spares it
 			return supervise.Watch(args[0])
 		},
 	}

@@ -40,22 +40,22 @@ func TestFC25_WhatIsDueAtEachMoment(t *testing.T) {
 		"a short grace":                    {Timeline{Hold: confirmed(), Grace: grace(time.Second)}, 0, 13, 14},
 		"a grace from before the doubt":    {Timeline{Hold: confirmed(), Grace: grace(time.Hour)}, 0, 9, 14},
 		"told by a person":                 {Timeline{Hold: confirmed(), Freeze: true, leaving: true}, 0, 11, 14},
-		"told for a newer run":             {Timeline{Hold: confirmed(), Freeze: true, told: true}, 0, 1, 14},
+		"told for a newer run":             {Timeline{Hold: confirmed(), Freeze: true, terminating: true}, 0, 1, 14},
 		"lost":                             {Timeline{Hold: lost, Freeze: true}, 0, 1, 1},
-		"over":                             {Timeline{Hold: confirmed(), over: true}, 0, 1, 1},
+		"over":                             {Timeline{Hold: confirmed(), killNow: true}, 0, 1, 1},
 		"no hold":                          {Timeline{}, 0, 0, 0},
-		"no hold, told":                    {Timeline{told: true}, 0, 1, 0},
+		"no hold, told":                    {Timeline{terminating: true}, 0, 1, 0},
 		"left behind":                      {Timeline{Hold: confirmed(), Freeze: true, exited: second(2)}, 0, 3, 6},
 		"left behind, with a grace":        {Timeline{Hold: confirmed(), Grace: grace(4 * time.Second), exited: second(2)}, 0, 3, 7},
 		"left behind near the end":         {Timeline{Hold: confirmed(), exited: second(12)}, 0, 11, 14},
-		"left behind by one that was told": {Timeline{Hold: confirmed(), told: true, exited: second(2)}, 0, 1, 6},
+		"left behind by one that was told": {Timeline{Hold: confirmed(), terminating: true, exited: second(2)}, 0, 1, 6},
 		"left behind without a hold":       {Timeline{Grace: grace(10 * time.Second), exited: second(2)}, 0, 3, 13},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var freeze, term, kill float64
 			for s := 20.0; s > 0; s-- {
-				due := c.line.at(second(s))
+				due := c.line.actionsDueAt(second(s))
 				if due.freeze {
 					freeze = s
 				}
@@ -82,25 +82,25 @@ func TestNothingIsDueBeforeTheNextLook(t *testing.T) {
 		"hold":        {Timeline{Hold: confirmed()}, []float64{11, 12, 13, 14}},
 		"freeze":      {Timeline{Hold: confirmed(), Freeze: true}, []float64{9, 11, 12, 13, 14}},
 		"short grace": {Timeline{Hold: confirmed(), Grace: grace(500 * time.Millisecond)}, []float64{13.5, 14}},
-		"told":        {Timeline{Hold: confirmed(), told: true}, []float64{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14}},
+		"told":        {Timeline{Hold: confirmed(), terminating: true}, []float64{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14}},
 		"left behind": {Timeline{Hold: confirmed(), exited: second(0)}, []float64{1, 2, 3, 4}},
 		"no hold":     {Timeline{}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			var looks []float64
-			for now := second(0); !c.line.at(now).kill; {
-				next := c.line.next(now)
-				if next >= longestSleep {
+			var polls []float64
+			for now := second(0); !c.line.actionsDueAt(now).kill; {
+				next := c.line.timeUntilNextAction(now)
+				if next >= maxSleep {
 					break
 				}
 				for step := next / 10; step < next; step += next / 10 { // nothing changes in between
-					require.Equal(t, c.line.at(now), c.line.at(now.Add(step)))
+					require.Equal(t, c.line.actionsDueAt(now), c.line.actionsDueAt(now.Add(step)))
 				}
 				now = now.Add(next)
-				looks = append(looks, now.Sub(second(0)).Seconds())
+				polls = append(polls, now.Sub(second(0)).Seconds())
 			}
-			require.Equal(t, c.looks, looks)
+			require.Equal(t, c.looks, polls)
 		})
 	}
 }

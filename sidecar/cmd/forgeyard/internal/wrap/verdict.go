@@ -26,25 +26,25 @@ func (e *UnconfirmedError) Error() string {
 // of the hold, an *UnconfirmedError if the command ended before the loss, or a
 // *client.SupersededError if a newer run replaces this one.
 func (w *Watcher) Verdict() error {
-	over := w.Hold.Ctx.Err() != nil && (w.yields || superseded(w.Hold.Ctx) == nil) // else it ended before it was told to
+	over := w.Hold.Ctx.Err() != nil && (w.yields || supersededError(w.Hold.Ctx) == nil) // else it ended before it was told to
 	if w.Lost || over {
-		return w.loss()
+		return w.holdLossError()
 	}
 	if !w.Termed {
 		return nil
 	}
-	e := &UnconfirmedError{scope: w.Hold.Scope, epoch: w.Hold.Epoch.String(), what: "could not be confirmed", detail: w.doubt()}
-	e.Reason = string(cmp.Or(w.Line.Hold.Reason, ownership.AuthorityUnreachable))
+	e := &UnconfirmedError{scope: w.Hold.Scope, epoch: w.Hold.Epoch.String(), what: "could not be confirmed", detail: w.nonRenewalReason()}
+	e.Reason = string(cmp.Or(w.Timeline.Hold.Reason, ownership.AuthorityUnreachable))
 	if w.overdue {
 		e.what, e.Reason = "came to its end", string(ownership.Expired)
 	}
 	return e
 }
 
-// loss returns why the hold has ended. A superseded hold that was not released in time counts as
+// holdLossError returns why the hold has ended. A superseded hold that was not released in time counts as
 // lost.
-func (w *Watcher) loss() error {
-	last, cause := w.Line.Hold, context.Cause(w.Hold.Ctx)
+func (w *Watcher) holdLossError() error {
+	last, cause := w.Timeline.Hold, context.Cause(w.Hold.Ctx)
 	lost := &client.LostError{Scope: w.Hold.Scope, Epoch: uint64(w.Hold.Epoch)}
 	switch {
 	case errors.As(cause, &lost):
@@ -63,7 +63,7 @@ func (w *Watcher) loss() error {
 	}
 	if lost.Reason == string(ownership.Expired) && w.Termed && w.overdue { // the library does not know why there was a deadline
 		known := *lost
-		known.Detail = "its time is over: " + w.doubt()
+		known.Detail = "its time is over: " + w.nonRenewalReason()
 		return &known
 	}
 	return lost

@@ -58,7 +58,7 @@ func (f *effectFlags) addFlags(set *pflag.FlagSet) {
 	set.SortFlags = false
 	set.StringVar(&f.what.Provider, "provider", "", "`name` of the provider: git, adb, helm (required)")
 	set.StringVar(&f.what.Operation, "operation", "", "`name` of the operation: push, install, upgrade (required)")
-	set.Func("key", "`name` of the effect; once it has succeeded, it is not repeated for this scope on this machine", wrap.KeyInto(&f.what.Key))
+	set.Func("key", "`name` of the effect; once it has succeeded, it is not repeated for this scope on this machine", wrap.KeyFlagSetter(&f.what.Key))
 	set.StringVar(&f.safety, "retry-safety", string(effect.ManualOnly), "whether a repeat with the same key is safe: idempotent, inspect-before-retry or manual-only")
 	set.StringVar(&f.scope, "scope", "", "scope of the run that the effect belongs to (default: the first)")
 	set.Func("failed", "exit `codes` that mean that nothing was done; for curl: 2-7,35,58-60", f.failed.Add)
@@ -84,7 +84,7 @@ func newEffectRun(a *cli.App, f effectFlags, args []string) (*effectRun, error) 
 	if err := cmp.Or(wrap.CheckName("--provider", f.what.Provider), wrap.CheckName("--operation", f.what.Operation)); err != nil {
 		return nil, err
 	}
-	if f.failed.Beyond(1, wrap.ExitOfSignal-1) {
+	if f.failed.AnyOutside(1, wrap.ExitOfSignal-1) {
 		return nil, errors.New("--failed: must be exit codes from 1 to 127. 0 means success, and a command that a signal ended may have done part of its work")
 	}
 	if !slices.Contains(effect.Declarable(), effect.Safety(f.safety)) {
@@ -121,7 +121,7 @@ func findHoldInEnv(a *cli.App, scope string) (key, acquired string, _ error) {
 	case key != "":
 		return key, "", nil
 	}
-	if scope = a.Env(prefix+"SCOPE", ""); wrap.Acquired(a.Process)[scope] != "" {
+	if scope = a.Env(prefix+"SCOPE", ""); wrap.AcquiredLeases(a.Process)[scope] != "" {
 		return "", scope, nil
 	}
 	return "", "", errors.New("no scope is held: run this inside `forgeyard run --scope SCOPE`, or set FORGEYARD_HOLD_KEY to the key of a hold")
@@ -135,7 +135,7 @@ func (u *effectRun) beginAndRunCommand(ctx context.Context) error {
 	}
 	defer c.Close()
 	if u.scope != "" {
-		if u.key, err = wrap.AcquiredKey(ctx, u.app, c, u.scope, wrap.Acquired(u.app.Process)[u.scope]); err != nil {
+		if u.key, err = wrap.AcquiredKey(ctx, u.app, c, u.scope, wrap.AcquiredLeases(u.app.Process)[u.scope]); err != nil {
 			return err
 		}
 	}
@@ -153,12 +153,12 @@ func (u *effectRun) beginAndRunCommand(ctx context.Context) error {
 	defer stop()
 	select {
 	case first := <-w.Hold.Events: // its deadline is known
-		w.See(first)
+		w.UpdateHold(first)
 	case <-signals:
 		u.recordOutcome(c, w, e, effect.Failed, "it was not started: interrupted")
 		return &cli.ExitError{Code: cli.ExitInterrupted, Text: "interrupted; the command was not started"}
 	}
-	if w.Group, err = wrap.StartBelow(u.args, u.buildCommandEnv(e), 0); err != nil {
+	if w.Group, err = wrap.StartSupervised(u.args, u.buildCommandEnv(e), 0); err != nil {
 		u.recordOutcome(c, w, e, effect.Failed, "it was not started")
 		return &cli.ExitError{Code: cli.ExitNotStarted, Text: err.Error()}
 	}
@@ -179,7 +179,7 @@ func (u *effectRun) watchAndRecordOutcome(c *client.Client, w *wrap.Watcher, e *
 	if ended != nil {
 		return &cli.ExitError{Code: cli.ExitLost, Text: ended.Error()}
 	}
-	return wrap.EndedWith(w.Group.Code(), state)
+	return wrap.ExitErrorFor(w.Group.Code(), state)
 }
 
 // newHoldWatcher follows the hold of the effect, which another process has. A `forgeyard run` around this
@@ -188,7 +188,7 @@ func (u *effectRun) newHoldWatcher(ctx context.Context, c *client.Client, e *cli
 	ctx, stop = context.WithCancel(ctx)
 	held, lose := context.WithCancelCause(context.Background())
 	events := make(chan client.Event, 1)
-	see := wrap.Latest(events)
+	see := wrap.KeepLatestEvent(events)
 	end := func(why client.Event) {
 		lose(&client.LostError{Scope: e.Scope.String(), Epoch: uint64(e.Epoch), Reason: string(why.Reason), Detail: why.Detail, Successor: why.Successor})
 	}

@@ -18,7 +18,7 @@ import (
 // toBeginExitError returns the exit code and the text for an effect that was not begun.
 func (u *effectRun) toBeginExitError(err error) error {
 	var refused *client.RefusedError
-	code, text := cli.ExitUnreachable, wrap.Unanswered(u.app.Socket, err)+"; the command was not started"
+	code, text := cli.ExitUnreachable, wrap.DescribeUnreachable(u.app.Socket, err)+"; the command was not started"
 	if errors.As(err, &refused) {
 		code, text = cli.ExitRefused, text+". "+u.adviceForRefusal(refused)
 		switch gate.Code(refused.Reason) {
@@ -44,7 +44,7 @@ func (u *effectRun) reportEarlierOutcome(e *client.Effect) error {
 // recordOutcome records the outcome. Until the hard deadline a sidecar that was
 // restarted still takes it.
 func (u *effectRun) recordOutcome(c *client.Client, w *wrap.Watcher, e *client.Effect, state effect.State, reason string) {
-	ctx, giveUp := context.WithTimeout(context.Background(), max(w.Line.Hold.Deadline.Sub(u.clock.Boot()), wrap.LeastPatience))
+	ctx, giveUp := context.WithTimeout(context.Background(), max(w.Timeline.Hold.Deadline.Sub(u.clock.Boot()), wrap.MinOutcomeTimeout))
 	defer giveUp()
 	if err := e.Finish(ctx, state, reason); err != nil {
 		u.app.Say("the outcome of effect %s, %s (%s), could not be recorded: %v", e.ID, state, reason, err)
@@ -62,11 +62,11 @@ func classifyExit(code int, told string, failed wrap.CodeRanges) (effect.State, 
 	case told != "":
 		return effect.Unknown, told
 	case code == 0:
-		return effect.Succeeded, wrap.InWordsOfCode(code)
-	case failed.Have(code):
-		return effect.Failed, wrap.InWordsOfCode(code) + ": nothing was done"
+		return effect.Succeeded, wrap.DescribeExitCode(code)
+	case failed.Contains(code):
+		return effect.Failed, wrap.DescribeExitCode(code) + ": nothing was done"
 	}
-	return effect.Unknown, wrap.InWordsOfCode(code) + ", which does not say whether it was done"
+	return effect.Unknown, wrap.DescribeExitCode(code) + ", which does not say whether it was done"
 }
 
 // adviceForRefusal names the command that helps after the refusal of an effect.

@@ -73,7 +73,7 @@ func giveBackAll(ctx context.Context, a *cli.App, scopes []scope.Scope, lineage 
 		case errors.As(err, new(*client.RefusedError)):
 			return &cli.ExitError{Code: cli.ExitRefused, Text: fmt.Sprintf("%s was not given back: %v", s, err)}
 		case err != nil:
-			return &cli.ExitError{Code: cli.ExitUnreachable, Text: fmt.Sprintf("%s may still be kept: %s", s, wrap.Unanswered(at.Socket, err))}
+			return &cli.ExitError{Code: cli.ExitUnreachable, Text: fmt.Sprintf("%s may still be kept: %s", s, wrap.DescribeUnreachable(at.Socket, err))}
 		case given:
 			a.Say("%s was given back", s)
 		default:
@@ -85,7 +85,7 @@ func giveBackAll(ctx context.Context, a *cli.App, scopes []scope.Scope, lineage 
 
 // giveBackAtOwningSite retries at the sidecar of the site that a refusal names.
 func giveBackAtOwningSite(ctx context.Context, a *cli.App, s scope.Scope, lineage string) (bool, error) {
-	follower := wrap.Follower{App: a, Clock: clock.System()}
+	follower := wrap.SiteFollower{App: a, Clock: clock.System()}
 	for {
 		given, err := giveBackWithRetry(ctx, a.Socket, s, lineage)
 		socket, ok := follower.Next(ctx, err)

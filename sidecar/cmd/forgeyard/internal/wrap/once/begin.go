@@ -42,7 +42,7 @@ func (o *onceRun) beginOrInterrupt(ctx context.Context, c *client.Client, signal
 		case b := <-done:
 			return b.e, b.err
 		case s := <-signals:
-			if _, ends := wrap.ToldBy(s); !ends {
+			if _, ends := wrap.DescribeStopSignal(s); !ends {
 				continue
 			}
 			interrupt(errInterruptedOnce)
@@ -89,7 +89,7 @@ func mayBeRunningElsewhere(err error) bool {
 func (o *onceRun) waitForOtherExecution(ctx context.Context, c *client.Client, running error, until boottime.Instant) error {
 	timer := o.clock.NewTimer(pollInterval)
 	defer timer.Stop()
-	for repeatAt := o.clock.Boot().Add(wrap.LongestSilence); ; {
+	for repeatAt := o.clock.Boot().Add(wrap.MaxSilence); ; {
 		select {
 		case <-timer.C():
 		case <-ctx.Done():
@@ -97,7 +97,7 @@ func (o *onceRun) waitForOtherExecution(ctx context.Context, c *client.Client, r
 		}
 		if now := o.clock.Boot(); !now.Before(repeatAt) {
 			o.app.Say("still waiting, for %s more: %v", show.InWords(until.Sub(now)), running)
-			repeatAt = now.Add(wrap.LongestSilence)
+			repeatAt = now.Add(wrap.MaxSilence)
 		}
 		a, err := c.InspectKey(ctx, o.flags.key, o.request)
 		if !o.clock.Boot().Before(until) || (err == nil && a.Code != idempotency.Running) {
@@ -113,7 +113,7 @@ func toBeginExitError(socket string, err error) error {
 	var unknown *client.UnknownError
 	var conflict *client.ConflictError
 	var refused *client.RefusedError
-	code, text := cli.ExitUnreachable, wrap.Unanswered(socket, err)+"; the command was not started"
+	code, text := cli.ExitUnreachable, wrap.DescribeUnreachable(socket, err)+"; the command was not started"
 	switch {
 	case mayBeRunningElsewhere(err):
 		code = cli.ExitWaitTimeout

@@ -60,7 +60,7 @@ func (f *onceFlags) addFlags(set *pflag.FlagSet) {
 	set.SortFlags = false
 	set.StringVar(&f.operation, "operation", "", "operation, as `tenant/name`: acme/release.publish (required)")
 	set.StringVar(&f.key.Subject, "subject", "", "`what` the operation acts on: shop-1.4 (required)")
-	set.Func("key", "`name` of the request; a retry must use the same one (required)", wrap.KeyInto(&f.key.Key))
+	set.Func("key", "`name` of the request; a retry must use the same one (required)", wrap.KeyFlagSetter(&f.key.Key))
 	set.StringVar(&f.request, "request", "", "`text` that identifies the request; the same key with another text is refused (default: the command with its arguments)")
 	set.Var(&f.wait, "wait", "how long to wait for the outcome while another process executes the request (default: not at all)")
 	set.BoolVar(&f.retry, "retry-failed", false, "run the command again if it has failed before; never after a success or an unknown outcome")
@@ -104,13 +104,13 @@ func (o *onceRun) runOnce(ctx context.Context) error {
 	signal.Notify(signals, supervise.Signals()...)
 	defer signal.Stop(signals)
 	o.until = o.clock.Boot().Add(o.flags.wait.Time)
-	return o.runOnceAtOwningSite(ctx, signals, &wrap.Follower{App: o.app, Clock: o.clock, Until: o.until})
+	return o.runOnceAtOwningSite(ctx, signals, &wrap.SiteFollower{App: o.app, Clock: o.clock, Until: o.until})
 }
 
 // runOnceAtOwningSite begins at the sidecar in use, and retries at that of the site which has the
 // keys of the tenant. The command keeps the socket in its environment, because the hold of a run
 // around it is there.
-func (o *onceRun) runOnceAtOwningSite(ctx context.Context, signals <-chan os.Signal, follower *wrap.Follower) error {
+func (o *onceRun) runOnceAtOwningSite(ctx context.Context, signals <-chan os.Signal, follower *wrap.SiteFollower) error {
 	c, err := client.Dial(o.app.Socket)
 	if err != nil {
 		return &cli.ExitError{Code: cli.ExitUnreachable, Text: err.Error()}
@@ -140,7 +140,7 @@ func (o *onceRun) runCommandAndRecord(e *client.Execution, signals <-chan os.Sig
 		return &cli.ExitError{Code: cli.ExitNotStarted, Text: err.Error()}
 	}
 	defer result.remove()
-	group, err := wrap.StartBelow(o.args, append(cli.Without(o.app.Environ, resultVariable+"="), resultVariable+"="+result.path), 0)
+	group, err := wrap.StartSupervised(o.args, append(cli.Without(o.app.Environ, resultVariable+"="), resultVariable+"="+result.path), 0)
 	if err != nil {
 		o.recordOutcome(e, idempotency.Outcome{State: idempotency.FailedTerminal, Ref: "it was not started"}, true)
 		return &cli.ExitError{Code: cli.ExitNotStarted, Text: err.Error()}
@@ -155,7 +155,7 @@ func (o *onceRun) runCommandAndRecord(e *client.Execution, signals <-chan os.Sig
 	if state == effect.Succeeded && ref != "" {
 		fmt.Fprintln(o.app.Out, plaintext.Visible(ref))
 	}
-	return wrap.EndedWith(group.Code(), state)
+	return wrap.ExitErrorFor(group.Code(), state)
 }
 
 // leftoverKillGrace is how long what the command left behind has between TERM and KILL.
@@ -164,7 +164,7 @@ const leftoverKillGrace = 10 * time.Second
 // watchCommand blocks until no process of the command is left. It returns why the command was told
 // to end early, or "".
 func (o *onceRun) watchCommand(g *supervise.Group, signals <-chan os.Signal) (told string) {
-	w := &wrap.Watcher{Group: g, Clock: o.clock, Say: o.app.Say, Signals: signals, Line: wrap.Timeline{Grace: cli.Period{Time: leftoverKillGrace, Given: true}}}
+	w := &wrap.Watcher{Group: g, Clock: o.clock, Say: o.app.Say, Signals: signals, Timeline: wrap.Timeline{Grace: cli.Period{Time: leftoverKillGrace, Given: true}}}
 	w.Watch()
 	return w.Asked
 }
@@ -172,7 +172,7 @@ func (o *onceRun) watchCommand(g *supervise.Group, signals <-chan os.Signal) (to
 // recordOutcome reports how the execution ended. Without that, the outcome is unknown as soon as
 // this process exits.
 func (o *onceRun) recordOutcome(e *client.Execution, said idempotency.Outcome, rerun bool) {
-	ctx, giveUp := context.WithTimeout(context.Background(), wrap.PatienceOfOutcome)
+	ctx, giveUp := context.WithTimeout(context.Background(), wrap.OutcomeTimeout)
 	defer giveUp()
 	if err := e.Complete(ctx, said, rerun); err != nil {
 		o.app.Say("the outcome of attempt %s, %s (%s), was not recorded: %v", e.Attempt, said.State, said.Ref, err)

@@ -52,11 +52,11 @@ func (r resultFile) remove() { _ = os.Remove(r.path) } // the command may have d
 // themselves, so an error can count as a failure: unlike that of an effect, it does not claim that
 // nothing was done.
 func classifyExit(code int, told string, unclear wrap.CodeRanges) (effect.State, string) {
-	said := wrap.InWordsOfCode(code)
+	said := wrap.DescribeExitCode(code)
 	switch {
 	case told != "":
 		return effect.Unknown, told
-	case unclear.Have(code) || code == wrap.ExitTimedOut || code >= wrap.ExitOfSignal:
+	case unclear.Contains(code) || code == wrap.ExitTimedOut || code >= wrap.ExitOfSignal:
 		return effect.Unknown, said + ", which does not say whether it was done"
 	case code == 0:
 		return effect.Succeeded, said
@@ -111,7 +111,7 @@ func (o *onceRun) retryAdvice(e *client.Execution) string {
 func storedExitCode(r idempotency.Record) int {
 	code := r.ExitCode
 	if code == 0 {
-		_, _ = fmt.Sscanf(r.Ref, wrap.ExitCodeIs+"%d", &code)
+		_, _ = fmt.Sscanf(r.Ref, wrap.ExitCodePrefix+"%d", &code)
 	}
 	return cmp.Or(code, 1)
 }

@@ -71,13 +71,13 @@ func (r *releaseRun) dialAndRelease(ctx context.Context) error {
 		err = r.releaseAll(ctx, c)
 	}
 	if errors.Is(err, client.ErrUnreachable) {
-		return &cli.ExitError{Code: cli.ExitUnreachable, Text: "the release is not confirmed: " + wrap.Unanswered(r.app.Socket, err)}
+		return &cli.ExitError{Code: cli.ExitUnreachable, Text: "the release is not confirmed: " + wrap.DescribeUnreachable(r.app.Socket, err)}
 	}
 	return err
 }
 
 func (r *releaseRun) releaseAll(ctx context.Context, c *client.Client) error {
-	all, err := wrap.Holds(ctx, c)
+	all, err := wrap.ListHolds(ctx, c)
 	if err != nil {
 		return err
 	}
@@ -96,7 +96,7 @@ func (r *releaseRun) releaseAll(ctx context.Context, c *client.Client) error {
 	for _, h := range all {
 		if h.GetDetachedFor() != nil && lease.PartOf(h.GetLineage(), r.lineage) {
 			own = append(own, h)
-		} else if wrap.Held(h) {
+		} else if wrap.IsHeld(h) {
 			others = append(others, h)
 		}
 	}
@@ -129,7 +129,7 @@ func listHoldsIfReachable(ctx context.Context, c *client.Client) []*pb.HoldEvent
 // among all.
 func (r *releaseRun) checkNoLeaseLost(own, all []*pb.HoldEvent) error {
 	for _, h := range own {
-		if !wrap.Held(h) {
+		if !wrap.IsHeld(h) {
 			why := strings.TrimSuffix(h.GetReason()+": "+h.GetDetail(), ": ")
 			return &cli.ExitError{Code: cli.ExitLost, Text: fmt.Sprintf("%s: lease %s had ended before its release: %s", h.GetScope(), h.GetLease(), why)}
 		}
@@ -137,7 +137,7 @@ func (r *releaseRun) checkNoLeaseLost(own, all []*pb.HoldEvent) error {
 	if r.lineage != r.app.Env(wrap.LineageVariable, "") {
 		return nil
 	}
-	leases := wrap.Unended(r.app.Process)
+	leases := wrap.UnendedLeases(r.app.Process)
 	for _, scope := range slices.Sorted(maps.Keys(leases)) {
 		if !wrap.StillAcquired(all, leases[scope]) {
 			return &cli.ExitError{Code: cli.ExitLost, Text: fmt.Sprintf(
@@ -150,14 +150,14 @@ func (r *releaseRun) checkNoLeaseLost(own, all []*pb.HoldEvent) error {
 // releaseHold ends a hold. others are the holds that stay.
 func (r *releaseRun) releaseHold(ctx context.Context, c *client.Client, h *pb.HoldEvent, others []*pb.HoldEvent) error {
 	var last *pb.HoldEvent
-	err := wrap.OverRestart(ctx, func(ctx context.Context) (err error) {
+	err := wrap.RetryDuringRestart(ctx, func(ctx context.Context) (err error) {
 		last, err = c.API().Release(ctx, &pb.LocalReleaseRequest{HoldKey: h.GetHoldKey(), Succeeded: r.succeeded})
 		if status.Code(err) == codes.NotFound { // it went with the first scope of its set, or with a try before
 			return nil
 		}
 		return err
 	})
-	if err != nil || last == nil || !wrap.Held(h) {
+	if err != nil || last == nil || !wrap.IsHeld(h) {
 		return err
 	}
 	for _, part := range append([]*pb.HoldEvent{last}, last.GetMore()...) {

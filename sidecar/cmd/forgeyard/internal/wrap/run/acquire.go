@@ -136,7 +136,7 @@ func (f *acquireFlags) detachAndExport(ctx context.Context, r *scopeRun, h *clie
 	if ends := h.Current().EndsAt; ends != 0 && ends.Sub(r.clock.Boot()) < f.limit.Time {
 		r.app.Say("%s: the lease ends before --for is over, in %s", r.request, show.InWords(ends.Sub(r.clock.Boot()).Round(time.Second)))
 	}
-	ctx, cancelWait := context.WithTimeout(ctx, wrap.PatienceOfOutcome)
+	ctx, cancelWait := context.WithTimeout(ctx, wrap.OutcomeTimeout)
 	defer cancelWait()
 	if err := h.Detach(ctx, f.limit.Time); err != nil {
 		return err
@@ -150,5 +150,5 @@ func acquireFailedError(r *scopeRun, err error) error {
 	if errors.Is(err, client.ErrUnreachable) {
 		code = cli.ExitUnreachable
 	}
-	return &cli.ExitError{Code: code, Text: fmt.Sprintf("%s was not acquired: %s", r.request, wrap.Unanswered(r.app.Socket, err))}
+	return &cli.ExitError{Code: code, Text: fmt.Sprintf("%s was not acquired: %s", r.request, wrap.DescribeUnreachable(r.app.Socket, err))}
 }

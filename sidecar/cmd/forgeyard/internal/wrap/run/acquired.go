@@ -19,7 +19,7 @@ func (r *scopeRun) inheritedLeases() map[string]string {
 	if !lease.PartOf(r.request.lineage, r.app.Env(wrap.LineageVariable, "")) {
 		return nil
 	}
-	return wrap.Acquired(r.app.Process)
+	return wrap.AcquiredLeases(r.app.Process)
 }
 
 // markEndedInheritedLeases returns inheritedLeases with wrap.EndedMark on those that have ended.
@@ -28,7 +28,7 @@ func (r *scopeRun) markEndedInheritedLeases(ctx context.Context, c *client.Clien
 	if len(leases) == 0 {
 		return nil, nil
 	}
-	holds, err := wrap.Holds(ctx, c)
+	holds, err := wrap.ListHolds(ctx, c)
 	for scope, id := range leases {
 		if !wrap.StillAcquired(holds, id) {
 			leases[scope] = id + wrap.EndedMark

@@ -42,7 +42,7 @@ func (r *scopeRun) newSidecarConn() (*sidecarConn, error) {
 // and the command finds that sidecar in its environment.
 func (r *scopeRun) acquireAtOwningSite(ctx context.Context, at *sidecarConn, signals <-chan os.Signal) (*client.Hold, error) {
 	first, began := r.request, r.clock.Boot()
-	follower := wrap.Follower{App: r.app, Clock: r.clock, Until: began.Add(first.wait), Quiet: r.flags.skip.ifBusy}
+	follower := wrap.SiteFollower{App: r.app, Clock: r.clock, Until: began.Add(first.wait), Quiet: r.flags.skip.ifBusy}
 	if len(first.scopes) > 1 {
 		follower.Most = multiScopeRedirectTimeout
 	}

@@ -19,19 +19,19 @@ const lastSignal = 64
 // end could clean up, and counts as ended by itself.
 func isKilledExitCode(code int) bool {
 	n := code - wrap.ExitOfSignal
-	_, asked := wrap.ToldBy(syscall.Signal(n))
+	_, asked := wrap.DescribeStopSignal(syscall.Signal(n))
 	return 0 < n && n <= lastSignal && !asked
 }
 
 // recordUnknownOutcome records for each scope that the outcome of a killed command is unknown. If it returns
 // false, the scopes must not be released: then the end of this process says the same.
 func (r *scopeRun) recordUnknownOutcome(ctx context.Context, c *client.Client, parts []client.Part, code int) bool {
-	ctx, cancelWait := context.WithTimeout(context.WithoutCancel(ctx), wrap.PatienceOfOutcome)
+	ctx, cancelWait := context.WithTimeout(context.WithoutCancel(ctx), wrap.OutcomeTimeout)
 	defer cancelWait()
 	for _, p := range parts {
 		e, err := c.BeginUnder(ctx, p.Key(), client.Undertaking{Provider: "command", Operation: commandName(r.args[0])})
 		if err == nil {
-			err = e.Finish(ctx, effect.Unknown, wrap.InWordsOfCode(code))
+			err = e.Finish(ctx, effect.Unknown, wrap.DescribeExitCode(code))
 		}
 		if err != nil {
 			return false

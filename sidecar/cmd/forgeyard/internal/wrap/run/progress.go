@@ -58,7 +58,7 @@ func (r *scopeRun) newProgress() *waitProgress {
 	}
 	return &waitProgress{
 		out: out, log: log, request: r.request, live: r.app.Env("TERM", "dumb") != "dumb" && isForegroundTerminal(out),
-		clock: r.clock, timer: r.clock.NewTimer(redrawInterval), began: began, repeatAt: began.Add(wrap.LongestSilence),
+		clock: r.clock, timer: r.clock.NewTimer(redrawInterval), began: began, repeatAt: began.Add(wrap.MaxSilence),
 	}
 }
 
@@ -112,7 +112,7 @@ func (p *waitProgress) reprintIfDue(now boottime.Instant) {
 	if p.live || !moved && now.Before(p.repeatAt) {
 		return
 	}
-	p.repeatAt = now.Add(wrap.LongestSilence)
+	p.repeatAt = now.Add(wrap.MaxSilence)
 	p.printWaitLine(fmt.Sprintf("waited %s of %s", show.InWords(now.Sub(p.began)), show.InWords(p.request.wait)))
 }
 

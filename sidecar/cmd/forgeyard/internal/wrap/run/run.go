@@ -134,8 +134,8 @@ func (r *scopeRun) acquireRunRelease(ctx context.Context) error {
 func (r *scopeRun) watchCommand(g *supervise.Group, h *client.Hold, signals <-chan os.Signal, events <-chan client.Event) error {
 	w := &wrap.Watcher{
 		Group: g, Clock: r.clock, Say: r.app.Say, Signals: signals,
-		Hold: wrap.Holding{Scopes: r.request.String(), Scope: h.Scope().String(), Epoch: h.Token(), Events: events, Ctx: h.Context(), Ended: h.Ended()},
-		Line: wrap.Timeline{Hold: h.Current(), Grace: r.flags.killGrace, Freeze: r.flags.freeze},
+		Hold:     wrap.Holding{Scopes: r.request.String(), Scope: h.Scope().String(), Epoch: h.Token(), Events: events, Ctx: h.Context(), Ended: h.Ended()},
+		Timeline: wrap.Timeline{Hold: h.Current(), Grace: r.flags.killGrace, Freeze: r.flags.freeze},
 	}
 	w.Watch()
 	r.killed = w.Killed
@@ -218,7 +218,7 @@ func (r *scopeRun) releaseHold(ctx context.Context, h *client.Hold, signals <-ch
 		r.status.Unknown = unknown
 		released <- err
 	}()
-	least := r.clock.Boot().Add(wrap.LeastPatience)
+	least := r.clock.Boot().Add(wrap.MinOutcomeTimeout)
 	left := func() time.Duration { return max(h.Current().Deadline, least).Sub(r.clock.Boot()) } // each confirmation moves it
 	timer := r.clock.NewTimer(left())
 	defer timer.Stop()
@@ -260,7 +260,7 @@ func (r *scopeRun) startCommand(h *client.Hold, parts []client.Part, line *share
 	if err := r.registerCommand(h, signals); err != nil {
 		return nil, err
 	}
-	group, err := wrap.StartBelow(r.args, r.buildCommandEnv(h, parts), line.sharedFD())
+	group, err := wrap.StartSupervised(r.args, r.buildCommandEnv(h, parts), line.sharedFD())
 	if err != nil {
 		return nil, err
 	}

@@ -118,7 +118,7 @@ func (r *scopeRun) finishRefused(err error) error {
 	case errors.As(err, &refused):
 		return r.finishWithStatus(cli.ExitRefused, refused.Reason, formatRefusal(r.request, refused))
 	case errors.Is(err, client.ErrUnreachable):
-		return r.finishWithStatus(cli.ExitUnreachable, "unreachable", fmt.Sprintf("%s was not granted: %s", r.request, wrap.Unanswered(r.app.Socket, err)))
+		return r.finishWithStatus(cli.ExitUnreachable, "unreachable", fmt.Sprintf("%s was not granted: %s", r.request, wrap.DescribeUnreachable(r.app.Socket, err)))
 	}
 	return r.finishWithStatus(cli.ExitUnreachable, "unreachable", err.Error())
 }

@@ -25,7 +25,7 @@ func (f *runFlags) checkTextFlags() error {
 func commandName(path string) string {
 	name := strings.ToValidUTF8(path[strings.LastIndexByte(path, '/')+1:], "?")
 	name = strings.Map(func(r rune) rune {
-		if wrap.Misleading(r) {
+		if wrap.IsMisleadingRune(r) {
 			return '?'
 		}
 		return r

@@ -14,16 +14,16 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 )
 
-// LeastPatience is the shortest time for which the command tries to record an outcome, also
+// MinOutcomeTimeout is the shortest time for which the command tries to record an outcome, also
 // after the hold has ended.
-const LeastPatience = 5 * time.Second
+const MinOutcomeTimeout = 5 * time.Second
 
-// PatienceOfOutcome is how long a sidecar that is away is waited for.
-const PatienceOfOutcome = time.Minute
+// OutcomeTimeout is how long a command waits for an unavailable sidecar.
+const OutcomeTimeout = time.Minute
 
-// Unanswered says why the sidecar at this socket, or the authority behind it, gave
-// no answer.
-func Unanswered(socket string, err error) string {
+// DescribeUnreachable says why the sidecar at this socket, or the authority behind it, gave
+// no response.
+func DescribeUnreachable(socket string, err error) string {
 	if !errors.Is(err, client.ErrUnreachable) {
 		return err.Error()
 	}
@@ -37,6 +37,6 @@ func Unanswered(socket string, err error) string {
 	return strings.TrimPrefix(err.Error(), client.ErrUnreachable.Error()+": ")
 }
 
-// LongestSilence is the time between two lines of something that waits. CI systems end jobs
+// MaxSilence is the time between two lines of something that waits. CI systems end jobs
 // that print nothing for ten minutes, some after five.
-const LongestSilence = 3 * time.Minute
+const MaxSilence = 3 * time.Minute
