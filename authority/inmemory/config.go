@@ -20,7 +20,7 @@ type Config struct {
 	Timing   Timing      // zero: DefaultTiming
 	Policy   policy.Config
 
-	// Outside is the outside memory. Pass the same one when the replica restarts. nil: none.
+	// Outside is the restore marker. Pass the same one when the replica restarts. nil: none.
 	Outside *memory.Outside
 	// Hook suspends or fails the calls of the database. nil: they run straight through.
 	Hook memory.Hook
@@ -30,7 +30,7 @@ type Config struct {
 	// Elsewhere gets the nudge for a session that is not connected to this replica. Pass it to
 	// Nudge of the other replicas. It must not block.
 	Elsewhere func(Moved)
-	// Committed gets the outcome of each commit that was answered, with the defects that the rules
+	// Committed gets the outcome of each acknowledged commit, with the defects that the rules
 	// found. It must not call the replica. DatabaseConfig.Committed sees every grant and end.
 	Committed func(Outcome)
 	Log       *zap.Logger
@@ -38,7 +38,7 @@ type Config struct {
 	// Site is the name of the site; empty: the authority is none. Link reaches the other sites.
 	Site string
 	Link Link
-	// Domains is the outside memory of the domains. Pass the same one when the replica restarts. nil: none.
+	// Domains is the restore marker of the domains. Pass the same one when the replica restarts. nil: none.
 	Domains *DomainMemory
 }
 
@@ -61,7 +61,7 @@ type noWaiting struct{}
 func (noWaiting) Sleep(time.Duration) {}
 func (noWaiting) Wait(func() bool)    {}
 
-func policyError(problems []policy.Problem) error {
+func joinPolicyProblems(problems []policy.Problem) error {
 	var errs []error
 	for _, p := range problems {
 		errs = append(errs, fmt.Errorf("%s: %s", p.Path, p.Text))

@@ -1,8 +1,7 @@
-// Package inmemory runs replicas of the authority inside a test. It may change until its first
-// release.
+// Package inmemory runs replicas of the authority inside a test. Its API is released and stays compatible.
 //
 // A Replica has the real coordinator, engine and rules over a database in memory. It has no
-// network. Replica.Nodes answers what nodes ask, Replica.People what people ask, and
+// network. Replica.Nodes serves the requests of nodes, Replica.People is the operator API, and
 // Replica.Sweep does the periodic work. Package sidecar/node/nodetest connects a node to it. To
 // test a controller, use package sidecar/client/clienttest.
 //
@@ -15,9 +14,9 @@
 //     (TestTheSameCallsGiveTheSameCommits).
 //   - Two replicas grant a scope once, at whichever step one is suspended
 //     (TestTwoReplicasGrantAScopeOnce).
-//   - DatabaseConfig.Committed sees a grant whose answer was lost, and sees it once
+//   - DatabaseConfig.Committed sees a grant whose response was lost, and sees it once
 //     (TestACommandWhoseAnswerIsLostRunsOnce).
 //
-// Not promised: certificates, enrolment, signed tokens or metrics. All replicas seal receipts with
+// Not provided: certificates, enrolment, signed tokens or metrics. All replicas seal receipts with
 // one fixed key, so this is no authority for production.
 package inmemory

@@ -53,13 +53,13 @@ func TestReservationsStopAHandoverUnlessTheyAreDropped(t *testing.T) {
 
 	_, err = east.handOverWith(europe, inmemory.HandoverWish{DropReservations: true})
 	require.NoError(t, err)
-	require.Equal(t, []reservation.Reservation{*stays}, east.promises())
+	require.Equal(t, []reservation.Reservation{*stays}, east.reservations())
 	x, err := east.People.Explain(t.Context(), admin(), "acme/environment:eu-1")
 	require.NoError(t, err)
 	require.Equal(t, "person:admin units-released dropped for the handover of "+europe+" to site west: test", x.Audit[0].Actor+" "+x.Audit[0].Action+" "+x.Audit[0].Reason)
 	require.Contains(t, x.Advice[0], "is being handed over to site west")
 
-	require.Equal(t, lease.Handover, east.promise(reservation.Units, "acme/environment:eu-1").Reason)
+	require.Equal(t, lease.Handover, east.reserve(reservation.Units, "acme/environment:eu-1").Reason)
 	c.pass(2 * time.Second)
 	east.shut(reservation.Freeze, "acme/environment:eu-3")
 	east.nodes[0].release(held)

@@ -29,21 +29,21 @@ type Replica struct {
 	People *People
 	Sites  *Sites
 
-	cfg     Config
-	store   *memory.Store
-	engine  *engine.Engine
-	roster  *connections.Registry
-	sweeper *sweeper.Sweeper
-	ids     uint64 // made so far
+	cfg         Config
+	store       *memory.Store
+	engine      *engine.Engine
+	connections *connections.Registry
+	sweeper     *sweeper.Sweeper
+	ids         uint64 // made so far
 }
 
 // New returns a replica, or the problems of cfg.Policy. It does not call the database.
 func New(cfg Config) (*Replica, error) {
 	cfg = cfg.withDefaults()
-	if err := policyError(replica.PolicyProblems(cfg.Policy, cfg.Timing)); err != nil {
+	if err := joinPolicyProblems(replica.PolicyProblems(cfg.Policy, cfg.Timing)); err != nil {
 		return nil, err
 	}
-	r := &Replica{cfg: cfg, roster: connections.NewSerial()}
+	r := &Replica{cfg: cfg, connections: connections.NewSerial()}
 	r.store = cfg.Database.Open(memory.Options{MaxTTL: cfg.Timing.MaxTTL + cfg.Timing.LockDelay, Outside: cfg.Outside, Hook: cfg.Hook})
 	var domains domaincache.RestoreMarker
 	if cfg.Domains != nil {
@@ -53,7 +53,7 @@ func New(cfg Config) (*Replica, error) {
 		Policies: replica.NewPolicies(cfg.Policy, cfg.Timing), Retention: replica.DefaultRetention(),
 		Scheduler: cfg.Scheduler, Committed: cfg.Committed, DomainMarker: domains,
 		Core: coordinator.Config{
-			Store: r.store, Connections: r.roster, NotifyMoved: r.moved, Clock: cfg.Clock, Log: cfg.Log, NewID: r.NewID,
+			Store: r.store, Connections: r.connections, NotifyMoved: r.notifyMoved, Clock: cfg.Clock, Log: cfg.Log, NewID: r.NewID,
 			Sealer:  decide.Sealer{Authority: r.AuthorityID(), Key: epoch.ReceiptKey{1}},
 			Replica: fmt.Sprint("replica-", r.store.Number()), Incarnation: r.NewID(), StoreKind: "memory",
 		},
@@ -64,7 +64,7 @@ func New(cfg Config) (*Replica, error) {
 	return r, nil
 }
 
-// Start enlists the replica with the database. Call it before anything is asked. A time pause
+// Start registers the replica with the database. Call it before any request. An expiry pause
 // begins, as at every start.
 func (r *Replica) Start(ctx context.Context) error {
 	if err := r.engine.Start(ctx); err != nil {
@@ -80,16 +80,16 @@ func (r *Replica) Sweep(ctx context.Context) { r.sweeper.Tick(ctx) }
 // Join connects a registered node, so that it is nudged and asked. The replica calls remote from
 // within its own calls, so remote must not call the replica. leave disconnects the node.
 func (r *Replica) Join(c Caller, session string, remote Remote) (leave func()) {
-	return r.roster.Join(connections.Node{Name: c.Node, Tenants: c.Tenants}, session, remote)
+	return r.connections.Join(connections.Node{Name: c.Node, Tenants: c.Tenants}, session, remote)
 }
 
 // Nudge passes the hint of another replica on, if the session is connected to this one.
 func (r *Replica) Nudge(m Moved) {
-	r.roster.Nudge([]Moved{{Session: m.Session, Node: m.Node, Version: m.Version}})
+	r.connections.Nudge([]Moved{{Session: m.Session, Node: m.Node, Version: m.Version}})
 }
 
-func (r *Replica) moved(all []Moved) {
-	for _, m := range r.roster.Nudge(all) {
+func (r *Replica) notifyMoved(all []Moved) {
+	for _, m := range r.connections.Nudge(all) {
 		r.cfg.Elsewhere(m)
 	}
 }
@@ -103,17 +103,17 @@ func (r *Replica) NewID() string {
 	return id.String()
 }
 
-// AuthorityID returns the identity that nodes are told.
+// AuthorityID returns the identity that nodes receive.
 func (r *Replica) AuthorityID() string { return r.cfg.Database.AuthorityID() }
 
 // Timing returns the timing in force.
 func (r *Replica) Timing() Timing { return r.cfg.Timing }
 
-// History returns the generation and the time pause, as this replica knows them.
+// History returns the generation and the expiry pause, as this replica knows them.
 func (r *Replica) History() History { return r.engine.History() }
 
 // Disconnect fails the database calls that are in progress, and releases their locks. Postgres does
-// that to a replica that stands still. Later calls work.
+// that to a replica that is paused. Later calls work.
 func (r *Replica) Disconnect() { r.store.Disconnect() }
 
 // Kill ends the process at once. Its suspended calls fail when they resume, and so do later ones.
@@ -122,7 +122,7 @@ func (r *Replica) Kill() {
 	r.engine.Close()
 }
 
-// Close is Kill, but writes the outside memory first.
+// Close is Kill, but writes the restore marker first.
 func (r *Replica) Close() {
 	r.store.Close()
 	r.engine.Close()

@@ -18,8 +18,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-// ask sends a request for environments of the tenant acme.
-func (s session) ask(r inmemory.Acquisition, names ...string) (id string, _ lease.Answer) {
+// submit sends a request for environments of the tenant acme.
+func (s session) submit(r inmemory.Acquisition, names ...string) (id string, _ lease.Answer) {
 	r.Request, r.ID, r.Holder = s.request(), s.at.NewID(), lease.Holder{Kind: lease.HolderRun, ID: "job"}
 	for _, name := range names {
 		r.Asks = append(r.Asks, inmemory.Ask{Scope: "acme/environment:" + name, Lease: s.at.NewID()})
@@ -65,13 +65,13 @@ func TestS10_TheAccountOfAReconcilerOpensNoScopeThatATakeOverHasClosed(t *testin
 	east.loses(west)
 	n := west.node("n")
 	c.pass(west.domain("acme/*").Pause.For + 2*time.Second)
-	_, a := n.ask(inmemory.Acquisition{Purpose: lease.Reconcile}, "prod")
+	_, a := n.submit(inmemory.Acquisition{Purpose: lease.Reconcile}, "prod")
 	require.Equal(t, lease.Acquired, a.Code, a.Detail)
 	n.abandon(a.Lease)
 	require.Equal(t, lease.ScopeBlocked, n.try("environment:prod"))
 
 	require.Equal(t, lease.Done, west.reopen("acme/environment:seen").Code)
-	_, a = n.ask(inmemory.Acquisition{}, "seen")
+	_, a = n.submit(inmemory.Acquisition{}, "seen")
 	n.abandon(a.Lease)
 	require.Empty(t, n.try("environment:seen"), "somebody has looked at it since the take-over")
 }
@@ -82,10 +82,10 @@ func TestEveryWaitingRequestIsSentAwayAsSoonAsAScopeOfItMoves(t *testing.T) {
 	east.shut(reservation.Freeze, "acme/*-prod")
 	n, other := east.node("n"), east.node("other")
 	other.hold("environment:held")
-	n.ask(inmemory.Acquisition{Wait: time.Hour}, "held")
+	n.submit(inmemory.Acquisition{Wait: time.Hour}, "held")
 	waiting := map[string][]string{}
 	for _, scopes := range [][]string{{"eu-prod"}, {"a-prod", "eu-1"}, {"us-prod", "eu-2"}, {"held", "eu-3"}} {
-		id, a := n.ask(inmemory.Acquisition{Wait: time.Hour, Patient: true}, scopes...)
+		id, a := n.submit(inmemory.Acquisition{Wait: time.Hour, Patient: true}, scopes...)
 		require.Equal(t, lease.Queued, a.Code, a.Detail)
 		waiting[id] = scopes
 	}
@@ -103,7 +103,7 @@ func TestAParkedRequestIsSentAwayAlthoughTheQueuesWereNotRousedAtTheMove(t *test
 	c, east, _ := eastAndWest(t)
 	calls := east.failing()
 	east.shut(reservation.Freeze, "acme/*-prod")
-	id, _ := east.node("n").ask(inmemory.Acquisition{Wait: time.Hour, Patient: true}, "eu-prod")
+	id, _ := east.node("n").submit(inmemory.Acquisition{Wait: time.Hour, Patient: true}, "eu-prod")
 	require.NoError(t, east.handOver(europe, "west"))
 	calls["Rouse"] = true
 	c.pass(6 * time.Second)

@@ -8,7 +8,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/domain"
 )
 
-// What sites and people ask about domains. Call Attend, Tend and Talk of Sites as they say.
+// The API for sites and domains. Letter is a message between sites, and Wish an operator's request.
+// Call Attend, Tend and Talk of Sites as their comments say.
 type (
 	Sites        = sites.Service
 	Link         = sites.Link
@@ -25,13 +26,13 @@ type (
 // SiteWaits reports whether err is that of a replica which serves no node until its site knows what it owns.
 func SiteWaits(err error) bool { return errors.Is(err, domaincache.ErrWaits) }
 
-// DomainMemory is the outside memory of the domains. The zero value is a missing file.
+// DomainMemory is the restore marker of the domains. The zero value is a missing file.
 type DomainMemory struct{ state domain.State }
 
-// Load implements the memory of a replica.
+// Load returns the state that was saved last.
 func (m *DomainMemory) Load() (domain.State, error) { return m.state, nil }
 
-// Save implements the memory of a replica.
+// Save replaces the state.
 func (m *DomainMemory) Save(s domain.State) error {
 	m.state = s
 	return nil

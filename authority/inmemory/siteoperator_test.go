@@ -155,7 +155,7 @@ func TestTheWrongSiteNamesTheRightOneToThoseWhoMayKnow(t *testing.T) {
 		}
 		require.Equal(t, "west", east.reopen(name).Site)
 		for _, kind := range reservation.Kinds() {
-			require.Equal(t, "west", east.promise(kind, name).Site, kind)
+			require.Equal(t, "west", east.reserve(kind, name).Site, kind)
 		}
 		_, err := east.Nodes.Evidence(ctx, n.caller, name)
 		require.Equal(t, domain.OtherSite, refusal(t, err))
@@ -164,8 +164,8 @@ func TestTheWrongSiteNamesTheRightOneToThoseWhoMayKnow(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, past.Past, 1)
 	require.Contains(t, east.lift(freeze.ID).Detail, "lifted at this site only")
-	require.Contains(t, east.promise(reservation.Freeze, "acme/*").Detail, "does not hold at other sites, so freeze there too: "+europe+" belongs to site west")
-	require.Empty(t, east.promise(reservation.Freeze, "acme/device:*").Detail)
+	require.Contains(t, east.reserve(reservation.Freeze, "acme/*").Detail, "does not hold at other sites, so freeze there too: "+europe+" belongs to site west")
+	require.Empty(t, east.reserve(reservation.Freeze, "acme/device:*").Detail)
 }
 
 func TestTheOldSiteListsWhatOverlappedATakeOver(t *testing.T) {

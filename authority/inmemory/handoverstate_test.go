@@ -25,7 +25,7 @@ func eastAndWest(t *testing.T) (c *company, east, west *site) {
 	return c, c.sites["east"], c.sites["west"]
 }
 
-func (s *site) promise(kind reservation.Kind, on string) lease.Answer {
+func (s *site) reserve(kind reservation.Kind, on string) lease.Answer {
 	r := inmemory.Promise{CommandID: s.NewID(), Kind: kind, On: on, Why: "test", For: time.Hour}
 	if kind == reservation.Drain {
 		r.For, r.Cause = 0, reservation.Maintenance
@@ -37,7 +37,7 @@ func (s *site) promise(kind reservation.Kind, on string) lease.Answer {
 
 func (s *site) shut(kind reservation.Kind, on string) *reservation.Reservation {
 	s.t.Helper()
-	a := s.promise(kind, on)
+	a := s.reserve(kind, on)
 	require.Equal(s.t, lease.Done, a.Code, a.Detail)
 	return a.Reservation
 }
@@ -50,7 +50,7 @@ func (s *site) lift(name string) lease.Answer {
 	return a
 }
 
-func (s *site) promises() []reservation.Reservation {
+func (s *site) reservations() []reservation.Reservation {
 	alive, err := s.People.Reservations(s.t.Context(), admin(), inmemory.PromiseQuery{})
 	require.NoError(s.t, err)
 	return alive.Rows
@@ -142,7 +142,7 @@ func TestFreezesDrainsAndOrdinalsGoAlong(t *testing.T) {
 	require.Empty(t, n.try("environment:eu-2"))
 	require.Empty(t, n.try("environment:us-prod"), "another domain of the new site")
 	require.EqualValues(t, uint64(1<<63+7), west.ordinal("eu-1"))
-	require.Len(t, west.promises(), 3)
+	require.Len(t, west.reservations(), 3)
 }
 
 func TestAFreezeThatComesSparesTheDomainsInside(t *testing.T) {
@@ -210,24 +210,24 @@ func TestLuggageIsStoredBeforeTheDomainAndOnlyForTheOpenQuestion(t *testing.T) {
 	west.up()
 	west.of.pass(12 * time.Second)
 	west.learn(answer)
-	require.Empty(t, west.promises(), "the site has come back since it asked")
+	require.Empty(t, west.reservations(), "the site has come back since it asked")
 
 	answer, failing = west.byFile(east), true
 	_, err := west.Sites.Learn(t.Context(), answer)
 	require.ErrorIs(t, err, store.ErrUnavailable)
 	require.False(t, west.domain(europe).Serves("west"))
-	require.Len(t, west.promises(), 2)
+	require.Len(t, west.reservations(), 2)
 
 	failing = false
 	west.learn(answer)
 	require.True(t, west.domain(europe).Serves("west"))
-	require.Len(t, west.promises(), 2)
+	require.Len(t, west.reservations(), 2)
 
 	west.lower("eu-1", 9, 4)
 	west.lift("acme/environment:eu-prod")
 	west.learn(answer)
 	require.EqualValues(t, 4, west.ordinal("eu-1"))
-	require.Len(t, west.promises(), 1)
+	require.Len(t, west.reservations(), 1)
 }
 
 func TestTooManyOrdinalsAreRefusedUpFrontAndAnAnswerNeverOverflows(t *testing.T) {

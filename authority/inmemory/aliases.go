@@ -34,7 +34,7 @@ type (
 // DefaultTiming returns the timing of an authority without a configuration.
 func DefaultTiming() Timing { return replica.DefaultTiming() }
 
-// What nodes ask, and the answers.
+// The requests of nodes, and the responses.
 type (
 	Nodes        = nodes.Coordinator
 	Caller       = nodes.Caller
@@ -60,7 +60,7 @@ type (
 	Hold     = connections.Hold
 )
 
-// What people ask.
+// The operator API. Person is a user, and Promise a reservation request.
 type (
 	People       = operator.Coordinator
 	Person       = access.Person
@@ -79,7 +79,7 @@ type (
 	EffectQuery  = operator.EffectQuery
 )
 
-// Admin returns a person with every right in every tenant.
+// Admin returns a user with every right in every tenant.
 func Admin(name string) Person {
 	return Person{Name: name, Roles: []access.Role{access.Admin}, Tenants: []string{access.AllTenants}}
 }
