@@ -10,6 +10,6 @@
 // (TestATextGivesNoCommand). A secret is written only into a pipe that GitHub's runner reads
 // (TestASecretGoesOnlyToTheRunner).
 //
-// Not promised: that a secret is masked in a job that runs in a container, whose runner cannot be
+// Not guaranteed: that a secret is masked in a job that runs in a container, whose runner cannot be
 // seen, or in a line that standard output brings to the runner first.
 package joblog

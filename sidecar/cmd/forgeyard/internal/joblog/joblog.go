@@ -14,10 +14,10 @@ import (
 // Variable switches all marks off with the value "plain".
 const Variable = "FORGEYARD_JOB_LOG"
 
-type system int
+type ciSystem int
 
 const (
-	none system = iota
+	none ciSystem = iota
 	github
 	gitlab
 )
@@ -25,7 +25,7 @@ const (
 // Log is the log of a job. The zero value has no marks, and writes nothing.
 type Log struct {
 	out    io.Writer
-	system system
+	system ciSystem
 }
 
 // Of returns the log that the standard error of a process goes to.
@@ -52,7 +52,7 @@ func (l Log) Begin(title string, now time.Time) *Group {
 	g := &Group{log: l, name: "forgeyard_" + strings.ToLower(rand.Text()[:8])}
 	switch l.system {
 	case github:
-		fmt.Fprintf(l.out, "::group::%s\n", githubText(title))
+		fmt.Fprintf(l.out, "::group::%s\n", escapeForGitHub(title))
 	case gitlab:
 		fmt.Fprintf(l.out, "\x1b[0Ksection_start:%d:%s[collapsed=true]\r\x1b[0K%s\n", now.Unix(), g.name, plaintext.Visible(title))
 	case none:
@@ -74,9 +74,11 @@ func (g *Group) End(now time.Time) {
 // title is the program's own text, without commas and colons.
 func (l Log) Failure(title, reason string) {
 	if l.system == github {
-		fmt.Fprintf(l.out, "::error title=%s::%s\n", title, githubText(reason))
+		fmt.Fprintf(l.out, "::error title=%s::%s\n", title, escapeForGitHub(reason))
 	}
 }
 
-// githubText returns text as the value of a command. The runner would turn %0A into a line break.
-func githubText(text string) string { return strings.ReplaceAll(plaintext.Visible(text), "%", "%25") }
+// escapeForGitHub returns text as the value of a command. The runner would turn %0A into a line break.
+func escapeForGitHub(text string) string {
+	return strings.ReplaceAll(plaintext.Visible(text), "%", "%25")
+}

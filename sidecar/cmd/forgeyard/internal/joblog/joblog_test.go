@@ -47,7 +47,7 @@ func TestATextGivesNoCommand(t *testing.T) {
 
 func TestASecretGoesOnlyToTheRunner(t *testing.T) {
 	t.Parallel()
-	self, _ := process(os.Getpid())
+	self, _ := readProcessNameAndParent(os.Getpid())
 	masked := func(runner string, readsItself bool) string {
 		r, w, err := os.Pipe()
 		require.NoError(t, err)
@@ -61,7 +61,7 @@ func TestASecretGoesOnlyToTheRunner(t *testing.T) {
 			require.NoError(t, r.Close())
 			wait = tee.Wait
 		}
-		Log{out: w, system: github}.maskFor(runner, os.Getpid(), "s3cret")
+		Log{out: w, system: github}.maskIfRunnerReads(runner, os.Getpid(), "s3cret")
 		require.NoError(t, w.Close())
 		require.NoError(t, wait())
 		return text.String()
@@ -73,7 +73,7 @@ func TestASecretGoesOnlyToTheRunner(t *testing.T) {
 	file, err := os.Create(filepath.Join(t.TempDir(), "log"))
 	require.NoError(t, err)
 	defer file.Close()
-	Log{out: file, system: github}.maskFor(self, os.Getpid(), "s3cret")
+	Log{out: file, system: github}.maskIfRunnerReads(self, os.Getpid(), "s3cret")
 	info, err := file.Stat()
 	require.NoError(t, err)
 	require.Zero(t, info.Size())

@@ -13,27 +13,27 @@ const githubRunner = "Runner.Worker"
 
 // Mask makes GitHub hide a secret in the rest of the log. The command for that contains the secret. So
 // Mask writes nothing unless the runner itself reads standard error, and not a file or a `tee`.
-func (l Log) Mask(secret string) { l.maskFor(githubRunner, os.Getppid(), secret) }
+func (l Log) Mask(secret string) { l.maskIfRunnerReads(githubRunner, os.Getppid(), secret) }
 
-// maskFor looks for the runner among a process and its ancestors.
-func (l Log) maskFor(runner string, pid int, secret string) {
+// maskIfRunnerReads looks for the runner among a process and its ancestors.
+func (l Log) maskIfRunnerReads(runner string, pid int, secret string) {
 	out, isFile := l.out.(*os.File)
 	if l.system != github || !isFile || secret == "" {
 		return
 	}
 	for pid > 0 {
-		name, parent := process(pid)
-		if name == runner && reads(pid, out) {
+		name, parent := readProcessNameAndParent(pid)
+		if name == runner && hasPipeReadEnd(pid, out) {
 			// A command counts only at the start of a line, and the line before may be unfinished.
-			fmt.Fprintf(out, "\n::add-mask::%s\n", githubText(secret))
+			fmt.Fprintf(out, "\n::add-mask::%s\n", escapeForGitHub(secret))
 			return
 		}
 		pid = parent
 	}
 }
 
-// process returns the name and the parent of a process, or nothing (proc_pid_stat(5)).
-func process(pid int) (name string, parent int) {
+// readProcessNameAndParent returns the name and the parent of a process, or nothing (proc_pid_stat(5)).
+func readProcessNameAndParent(pid int) (name string, parent int) {
 	raw, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	stat := string(raw)
 	from, to := strings.IndexByte(stat, '('), strings.LastIndexByte(stat, ')')
@@ -45,9 +45,9 @@ func process(pid int) (name string, parent int) {
 	return stat[from+1 : to], parent
 }
 
-// reads reports whether a process has the reading end of a pipe. The permissions of a link in
+// hasPipeReadEnd reports whether a process has the reading end of a pipe. The permissions of a link in
 // /proc/PID/fd are the mode in which the descriptor was opened (proc_pid_fd(5)).
-func reads(pid int, pipe *os.File) bool {
+func hasPipeReadEnd(pid int, pipe *os.File) bool {
 	own, err := pipe.Stat()
 	if err != nil || own.Mode()&os.ModeNamedPipe == 0 {
 		return false
