@@ -31,7 +31,7 @@ func execute(ctx context.Context, args []string, p cli.Process) error {
 // newRoot is the command that has all others. If the arguments begin with a command that needs the
 // sidecar, it leaves out those for people, because `forgeyard run` starts this program three times.
 func newRoot(a *cli.App, args ...string) *cobra.Command {
-	root := cli.Family("forgeyard", "See, take and end leases on things that must not be touched by two at once")
+	root := cli.NewParentCommand("forgeyard", "See, take and end leases on things that must not be touched by two at once")
 	root.Example = "  forgeyard run --scope acme/environment:prod --wait 30m -- ./deploy\n" +
 		"  forgeyard concurrency explain acme/environment:prod"
 	root.SilenceUsage, root.SilenceErrors, root.Version = true, true, buildinfo.Software("forgeyard")
@@ -54,7 +54,7 @@ func newRoot(a *cli.App, args ...string) *cobra.Command {
 	traceCommands(a, root)
 	root.SetUsageFunc(cli.Usage)
 	a.Complete(root)
-	a.ReadAsTyped(root)
+	a.NormalizeFlagInput(root)
 	root.SetIn(a.In)
 	root.SetOut(a.Out)
 	root.SetErr(a.Err)

@@ -44,35 +44,35 @@ type App struct {
 	Config, Socket, Output string
 	Site                   string // --site
 
-	chosen *operator.Site // by --site, or nil
-	stays  bool           // the command is not repeated at another site
+	chosen     *operator.Site // by --site, or nil
+	noRedirect bool           // the command is not retried at another site
 }
 
-// Say tells people what happens to their command, in one line.
+// Say tells users what happens to their command, in one line.
 func (a *App) Say(format string, args ...any) {
 	fmt.Fprintln(a.Err, "forgeyard:", plaintext.Visible(fmt.Sprintf(format, args...)))
 }
 
 // Prepare is what every command begins with.
 func (a *App) Prepare(c *cobra.Command, args []string) error {
-	if err := a.readArguments(c, args); err != nil {
+	if err := a.normalizeArguments(c, args); err != nil {
 		return err
 	}
 	if !c.Flags().Changed("socket") {
 		a.Socket = places.Of(a.Environ).Socket(places.UnitSocket)
 	}
-	if err := a.chooseSite(c); err != nil {
+	if err := a.applySiteFlag(c); err != nil {
 		return &ExitError{Code: ExitUsage, Text: fmt.Sprintf("--site %q: %v", a.Site, err)}
 	}
-	if err := a.passSocketOn(); err != nil {
+	if err := a.exportSocketToEnv(); err != nil {
 		return &ExitError{Code: ExitUsage, Text: err.Error()}
 	}
 	return checkFormat(a.Output)
 }
 
-// passSocketOn names the sidecar for whatever is run from here: in another directory
-// too, and when a flag had named it.
-func (a *App) passSocketOn() error {
+// exportSocketToEnv passes the sidecar on to child processes. The path is absolute, because they
+// may run in another directory.
+func (a *App) exportSocketToEnv() error {
 	socket, err := filepath.Abs(a.Socket)
 	if err != nil {
 		return fmt.Errorf("--socket %q: must be an absolute path here: %w", a.Socket, err)

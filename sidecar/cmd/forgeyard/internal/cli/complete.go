@@ -14,25 +14,25 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// completionTime is how long somebody who presses Tab waits at most.
-const completionTime = time.Second
+// completionTimeout is how long somebody who presses Tab waits at most.
+const completionTimeout = time.Second
 
 // Complete lets the shell complete scopes, nodes and fixed words, for a command and those
 // below it.
 func (a *App) Complete(c *cobra.Command) {
 	if strings.Contains(c.Use, "<scope>") || strings.Contains(c.Use, "[scope]") {
-		c.ValidArgsFunction = a.KnownScopes
+		c.ValidArgsFunction = a.CompleteScopes
 	}
 	if strings.Contains(c.Use, "<node>") {
-		c.ValidArgsFunction = a.knownNodes
+		c.ValidArgsFunction = a.completeNodes
 	}
 	words := func(all ...string) cobra.CompletionFunc {
 		return cobra.FixedCompletions(all, cobra.ShellCompDirectiveNoFileComp)
 	}
 	for flag, known := range map[string]cobra.CompletionFunc{
-		"scope":     a.KnownScopes,
-		"node":      a.knownNodes,
-		"mode":      words(modes()...),
+		"scope":     a.CompleteScopes,
+		"node":      a.completeNodes,
+		"mode":      words(modeNames()...),
 		"operation": words("deploy", string(lease.OpRollback), string(lease.OpDestroy), string(lease.OpPublish), string(lease.OpMigration)),
 		"output":    words(TableFormat, jsonFormat, yamlFormat),
 	} {
@@ -45,7 +45,7 @@ func (a *App) Complete(c *cobra.Command) {
 	}
 }
 
-func modes() []string {
+func modeNames() []string {
 	var out []string
 	for _, m := range lease.Modes() {
 		out = append(out, string(m))
@@ -53,16 +53,16 @@ func modes() []string {
 	return out
 }
 
-// KnownScopes returns the scopes with this beginning that are held or closed, or were granted
+// CompleteScopes returns the scopes with this beginning that are held or closed, or were granted
 // lately. Without an authority there are none.
-func (a *App) KnownScopes(c *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
-	return a.known(c, typed, func(ctx context.Context, api pb.ConcurrencyServiceClient) (names []string) {
+func (a *App) CompleteScopes(c *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
+	return a.completeFromAuthority(c, prefix, func(ctx context.Context, api pb.ConcurrencyServiceClient) (names []string) {
 		closed, _ := api.ListBlocked(ctx, &pb.ListBlockedRequest{})
 		for _, s := range closed.GetScopes() {
 			names = append(names, s.GetScope())
 		}
-		pattern := typed + "*"
-		for _, ended := range []bool{false, true} { // a long history may not answer in time
+		pattern := prefix + "*"
+		for _, ended := range []bool{false, true} { // a long history may time out
 			list, err := api.ListLeases(ctx, &pb.ListLeasesRequest{Scope: pattern, Ended: ended})
 			if status.Code(err) == codes.InvalidArgument { // the tenant is incomplete, or the authority takes no pattern
 				pattern = ""
@@ -76,8 +76,8 @@ func (a *App) KnownScopes(c *cobra.Command, _ []string, typed string) ([]string,
 	})
 }
 
-func (a *App) knownNodes(c *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
-	return a.known(c, typed, func(ctx context.Context, api pb.ConcurrencyServiceClient) (names []string) {
+func (a *App) completeNodes(c *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
+	return a.completeFromAuthority(c, prefix, func(ctx context.Context, api pb.ConcurrencyServiceClient) (names []string) {
 		list, _ := api.ListNodes(ctx, &pb.ListNodesRequest{})
 		for _, n := range list.GetNodes() {
 			names = append(names, n.GetName())
@@ -86,13 +86,14 @@ func (a *App) knownNodes(c *cobra.Command, _ []string, typed string) ([]string, 
 	})
 }
 
-// known returns the names with this beginning that ask finds in time. A shell has no place for errors.
-func (a *App) known(c *cobra.Command, typed string, ask func(context.Context, pb.ConcurrencyServiceClient) []string) ([]string, cobra.ShellCompDirective) {
-	ctx, cancel := context.WithTimeout(c.Context(), completionTime)
+// completeFromAuthority returns the names with this prefix that list finds in time. It drops
+// errors, because a shell cannot show them.
+func (a *App) completeFromAuthority(c *cobra.Command, prefix string, list func(context.Context, pb.ConcurrencyServiceClient) []string) ([]string, cobra.ShellCompDirective) {
+	ctx, cancel := context.WithTimeout(c.Context(), completionTimeout)
 	defer cancel()
 	var names []string
 	_ = a.Authority(func(api pb.ConcurrencyServiceClient) error {
-		names = slices.DeleteFunc(ask(ctx, api), func(name string) bool { return !strings.HasPrefix(name, typed) })
+		names = slices.DeleteFunc(list(ctx, api), func(name string) bool { return !strings.HasPrefix(name, prefix) })
 		return nil
 	})
 	slices.Sort(names)

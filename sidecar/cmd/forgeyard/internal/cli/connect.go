@@ -26,7 +26,7 @@ func (a *App) Authority(f func(pb.ConcurrencyServiceClient) error) error {
 // AuthorityConn calls f with a connection to the authority, for a client of any of its services. If f is
 // refused because of another site that the operator's file knows, it is called again for that site.
 func (a *App) AuthorityConn(f func(grpc.ClientConnInterface) error) error {
-	config := a.operatorFile()
+	config := a.operatorConfigPath()
 	if config == "" {
 		return errors.New("no authority is named: give --config or set FORGEYARD_CONFIG to a file with address, ca and token_file. " +
 			"There is neither " + places.SystemConfig + " nor a dev authority of yours, which `forgeyard-authority dev` starts")
@@ -42,12 +42,12 @@ func (a *App) AuthorityConn(f func(grpc.ClientConnInterface) error) error {
 		}
 		err = f(c.Conn())
 		c.Close()
-		refusal := otherSite(err)
+		refusal := findSiteRedirect(err)
 		if refusal == nil {
-			return a.explained(err, c.Address, config)
+			return a.addConnectionAdvice(err, c.Address, config)
 		}
 		tried = append(tried, c.Address)
-		site, ok := a.next(refusal.GetSite(), &tried, func(s operator.Site) (string, error) { return s.Address, nil })
+		site, ok := a.findRedirectSite(refusal.GetSite(), &tried, func(s operator.Site) (string, error) { return s.Address, nil })
 		if !ok {
 			return &ExitError{Code: ExitRefused, Text: refusal.GetDetail()}
 		}
@@ -56,11 +56,11 @@ func (a *App) AuthorityConn(f func(grpc.ClientConnInterface) error) error {
 	}
 }
 
-// explained returns the error of a call for people. config is the file that has the address.
-func (a *App) explained(err error, address, config string) error {
-	err = readable(err, "authority at "+address)
+// addConnectionAdvice returns the error of a call for users. config is the file that has the address.
+func (a *App) addConnectionAdvice(err error, address, config string) error {
+	err = toUserError(err, "authority at "+address)
 	if absent := (*ExitError)(nil); errors.As(err, &absent) && absent.Code == ExitUnreachable {
-		if strings.Contains(absent.Text, "missing selected ALPN") { // only gRPC for people negotiates a protocol
+		if strings.Contains(absent.Text, "missing selected ALPN") { // only the operator API negotiates a protocol
 			absent.Text = fmt.Sprintf("%s: this is the port for sidecars. Change address in %s to the port for people, 7401 by default", address, config)
 		} else if start := places.Of(a.Environ).StartAuthority(config); start != "" {
 			absent.Text += ". Start it with `" + start + "`"
@@ -89,11 +89,11 @@ func (a *App) Local(f func(pb.LocalServiceClient) error) error {
 			return &ExitError{Code: ExitUnreachable, Text: why}
 		}
 	}
-	return readable(err, "sidecar at "+socket)
+	return toUserError(err, "sidecar at "+socket)
 }
 
-// NoSidecar says why nothing answers at a socket, and what to do. It is empty when a
-// sidecar does.
+// NoSidecar says why no sidecar accepts connections at a socket, and what to do. It is empty if one
+// does.
 func NoSidecar(socket string) string {
 	conn, err := net.Dial("unix", socket)
 	if err != nil {
@@ -103,8 +103,8 @@ func NoSidecar(socket string) string {
 	return ""
 }
 
-// readable turns a status into one line for people.
-func readable(err error, who string) error {
+// toUserError turns a status into one line for users.
+func toUserError(err error, who string) error {
 	if err == nil {
 		return nil
 	}

@@ -9,20 +9,20 @@ import (
 // The exit codes of DESIGN 6.10. `forgeyard run` ends with the command's own
 // below and above these; the other commands use usage, unreachable and refused.
 const (
-	ExitUsage        = 2
-	ExitWaitTimeout  = 113
-	ExitSuperseded   = 114
-	ExitLost         = 115
-	ExitUnreachable  = 116
-	ExitRefused      = 117
-	ExitBlocked      = 118
-	ExitSecondPerson = 119 // of force-release: it was recorded as a request
-	ExitNotStarted   = 127
-	ExitInterrupted  = 130
+	ExitUsage         = 2
+	ExitWaitTimeout   = 113
+	ExitSuperseded    = 114
+	ExitLost          = 115
+	ExitUnreachable   = 116
+	ExitRefused       = 117
+	ExitBlocked       = 118
+	ExitNeedsApproval = 119 // of force-release: it was recorded as a request
+	ExitNotStarted    = 127
+	ExitInterrupted   = 130
 )
 
 // exitMeanings says what each code of `forgeyard run` means, in the order in
-// which people look them up.
+// which users look them up.
 var exitMeanings = []struct {
 	code  int
 	means string

@@ -13,8 +13,8 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
 
-// largestPage is the most rows that an authority returns at once, also one of the first release.
-const largestPage = 10000
+// maxPageSize is the most rows that an authority returns at once, also one of the first release.
+const maxPageSize = 10000
 
 // Pages are the flags of a command that prints a list.
 type Pages struct {
@@ -37,7 +37,7 @@ func (p *Pages) Flags(cmd *cobra.Command, rows string) {
 	cmd.Flags().StringVar(&p.Token, "page-token", "", "continue a list that --limit has cut")
 }
 
-// Page is the answer of a list call. Its rows are its field number 1.
+// Page is the response of a list call. Its rows are its field number 1.
 type Page interface {
 	proto.Message
 	GetNextPageToken() string
@@ -47,9 +47,9 @@ type Page interface {
 // ListCall is a list method of a gRPC client.
 type ListCall[Q proto.Message, R Page] func(context.Context, Q, ...grpc.CallOption) (R, error)
 
-// Follow reads pages until it has p.Limit rows or the list ends, and returns them as one
-// answer, with the total and the token of the last page.
-func Follow[Q proto.Message, R Page](ctx context.Context, p Pages, request Q, call ListCall[Q, R]) (all R, err error) {
+// ReadPages reads pages until it has p.Limit rows or the list ends, and returns them as one
+// response, with the total and the token of the last page.
+func ReadPages[Q proto.Message, R Page](ctx context.Context, p Pages, request Q, call ListCall[Q, R]) (all R, err error) {
 	if p.Limit < 0 {
 		return all, &ExitError{Code: ExitUsage, Text: fmt.Sprintf("--limit %d: must be 0 for all rows, or more", p.Limit)}
 	}
@@ -57,24 +57,24 @@ func Follow[Q proto.Message, R Page](ctx context.Context, p Pages, request Q, ca
 		p.SizeField = "limit"
 	}
 	for token, read := p.Token, 0; ; {
-		size := int32(largestPage)
+		size := int32(maxPageSize)
 		if p.Limit > 0 {
 			size = min(size, p.Limit-int32(read))
 		}
-		set(request, p.SizeField, size)
-		set(request, "page_token", token)
+		setProtoField(request, p.SizeField, size)
+		setProtoField(request, "page_token", token)
 		page, err := call(ctx, request)
 		switch {
 		case err != nil:
 			return all, err
-		case token != "" && unpaged(page):
+		case token != "" && isUnpagedResponse(page):
 			return all, errors.New("a replica of the authority that has no pages answered, and started the list again; upgrade all replicas")
 		case token == p.Token:
 			all = page
 		default:
 			proto.Merge(all, page)
-			set(all, "total", page.GetTotal())
-			set(all, "next_page_token", page.GetNextPageToken())
+			setProtoField(all, "total", page.GetTotal())
+			setProtoField(all, "next_page_token", page.GetNextPageToken())
 		}
 		if read, token = rowsOf(all).Len(), page.GetNextPageToken(); token == "" || p.Limit > 0 && read >= int(p.Limit) {
 			return all, nil
@@ -82,13 +82,13 @@ func Follow[Q proto.Message, R Page](ctx context.Context, p Pages, request Q, ca
 	}
 }
 
-// PrintList prints what Follow has returned, and says on standard error when rows are missing.
+// PrintList prints what ReadPages has returned, and says on standard error when rows are missing.
 func (a *App) PrintList(p Pages, list Page, rows func(*show.Grid)) error {
 	var missing string
-	if read := rowsOf(list).Len(); unpaged(list) {
-		missing = completeUnpaged(p, list)
+	if read := rowsOf(list).Len(); isUnpagedResponse(list) {
+		missing = applyLimitToUnpaged(p, list)
 	} else if next := list.GetNextPageToken(); next != "" {
-		missing = fmt.Sprintf("%s of %s; --limit 0 prints all, and --page-token %s the next ones", grouped(read), grouped(int(list.GetTotal())), next)
+		missing = fmt.Sprintf("%s of %s; --limit 0 prints all, and --page-token %s the next ones", formatThousands(read), formatThousands(int(list.GetTotal())), next)
 	}
 	err := a.Print(list, rows)
 	if err == nil && missing != "" {
@@ -97,45 +97,46 @@ func (a *App) PrintList(p Pages, list Page, rows func(*show.Grid)) error {
 	return err
 }
 
-// completeUnpaged does for an authority of the first release what it leaves out: it sets the total
+// applyLimitToUnpaged does for an authority of the first release what it leaves out: it sets the total
 // where that is certain, and applies the limit to a list that had none. It returns the message about
 // missing rows, or an empty text.
-func completeUnpaged(p Pages, list Page) string {
+func applyLimitToUnpaged(p Pages, list Page) string {
 	read, limit := rowsOf(list).Len(), int(p.Limit)
 	switch read {
-	case largestPage:
-		return fmt.Sprintf("the first %s; there may be more, but this authority has no pages. Use a filter, or upgrade the authority", grouped(read))
+	case maxPageSize:
+		return fmt.Sprintf("the first %s; there may be more, but this authority has no pages. Use a filter, or upgrade the authority", formatThousands(read))
 	case limit:
-		return fmt.Sprintf("the first %s; there may be more: --limit 0 prints all", grouped(read))
+		return fmt.Sprintf("the first %s; there may be more: --limit 0 prints all", formatThousands(read))
 	}
-	set(list, "total", int32(read))
+	setProtoField(list, "total", int32(read))
 	if limit == 0 || read < limit {
 		return ""
 	}
 	rowsOf(list).Truncate(limit)
-	return fmt.Sprintf("%s of %s; --limit 0 prints all", grouped(limit), grouped(read))
+	return fmt.Sprintf("%s of %s; --limit 0 prints all", formatThousands(limit), formatThousands(read))
 }
 
 // Empty reports whether a list has no rows.
 func Empty(list Page) bool { return rowsOf(list).Len() == 0 }
 
-// unpaged reports whether the answer is from an authority of the first release, which counts nothing.
-func unpaged(page Page) bool { return page.GetTotal() == 0 && rowsOf(page).Len() > 0 }
+// isUnpagedResponse reports whether the response is from an authority of the first release, which
+// counts nothing.
+func isUnpagedResponse(page Page) bool { return page.GetTotal() == 0 && rowsOf(page).Len() > 0 }
 
 func rowsOf(page Page) protoreflect.List {
 	m := page.ProtoReflect()
 	return m.Mutable(m.Descriptor().Fields().ByNumber(1)).List()
 }
 
-func set(m proto.Message, field protoreflect.Name, value any) {
+func setProtoField(m proto.Message, field protoreflect.Name, value any) {
 	r := m.ProtoReflect()
 	r.Set(r.Descriptor().Fields().ByName(field), protoreflect.ValueOf(value))
 }
 
-// grouped writes a count with commas between groups of three digits.
-func grouped(n int) string {
+// formatThousands writes a count with commas between groups of three digits.
+func formatThousands(n int) string {
 	if n < 1000 {
 		return fmt.Sprint(n)
 	}
-	return fmt.Sprintf("%s,%03d", grouped(n/1000), n%1000)
+	return fmt.Sprintf("%s,%03d", formatThousands(n/1000), n%1000)
 }

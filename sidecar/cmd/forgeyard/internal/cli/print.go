@@ -51,7 +51,7 @@ func (a *App) printYAML(text []byte) error {
 	if err := json.Unmarshal(text, &tree); err != nil {
 		return fmt.Errorf("print: %w", err)
 	}
-	out, err := yaml.Marshal(quoted(tree))
+	out, err := yaml.Marshal(quoteUnsafeYAMLStrings(tree))
 	if err != nil {
 		return fmt.Errorf("print: %w", err)
 	}
@@ -59,17 +59,17 @@ func (a *App) printYAML(text []byte) error {
 	return err
 }
 
-// quoted puts each string that needs an escape into double quotes. Otherwise YAML would write a text
-// with line breaks as lines of their own.
-func quoted(value any) any {
+// quoteUnsafeYAMLStrings puts each string that needs an escape into double quotes. Otherwise YAML
+// would write a text with line breaks as lines of their own.
+func quoteUnsafeYAMLStrings(value any) any {
 	switch v := value.(type) {
 	case map[string]any:
 		for key := range v {
-			v[key] = quoted(v[key])
+			v[key] = quoteUnsafeYAMLStrings(v[key])
 		}
 	case []any:
 		for i := range v {
-			v[i] = quoted(v[i])
+			v[i] = quoteUnsafeYAMLStrings(v[i])
 		}
 	case string:
 		if plaintext.Visible(v) != v {

@@ -19,17 +19,17 @@ import (
 
 // Annotations that hold for a command and those below it.
 const (
-	staysAnnotation = "stays"
-	localAnnotation = "local"
+	noRedirectAnnotation = "stays"
+	localAnnotation      = "local"
 )
 
-// Stays marks a command that means something else at each site. It is never repeated at another one.
-func Stays(c *cobra.Command) *cobra.Command { return annotate(c, staysAnnotation) }
+// NoRedirect marks a command that means something else at each site. It is never retried at another one.
+func NoRedirect(c *cobra.Command) *cobra.Command { return addAnnotation(c, noRedirectAnnotation) }
 
 // NeedsSidecar marks a command for which --site must lead to a socket.
-func NeedsSidecar(c *cobra.Command) *cobra.Command { return annotate(c, localAnnotation) }
+func NeedsSidecar(c *cobra.Command) *cobra.Command { return addAnnotation(c, localAnnotation) }
 
-func annotate(c *cobra.Command, name string) *cobra.Command {
+func addAnnotation(c *cobra.Command, name string) *cobra.Command {
 	if c.Annotations == nil {
 		c.Annotations = map[string]string{}
 	}
@@ -37,16 +37,18 @@ func annotate(c *cobra.Command, name string) *cobra.Command {
 	return c
 }
 
-func annotated(c *cobra.Command, name string) bool {
-	return c != nil && (c.Annotations[name] != "" || annotated(c.Parent(), name))
+func hasInheritedAnnotation(c *cobra.Command, name string) bool {
+	return c != nil && (c.Annotations[name] != "" || hasInheritedAnnotation(c.Parent(), name))
 }
 
-// operatorFile returns the first file of the operator, or nothing.
-func (a *App) operatorFile() string { return cmp.Or(a.Config, places.Of(a.Environ).OperatorConfig()) }
+// operatorConfigPath returns the first file of the operator, or nothing.
+func (a *App) operatorConfigPath() string {
+	return cmp.Or(a.Config, places.Of(a.Environ).OperatorConfig())
+}
 
-// chooseSite reads --site. A command at a chosen site follows to no other one.
-func (a *App) chooseSite(c *cobra.Command) error {
-	a.stays = annotated(c, staysAnnotation)
+// applySiteFlag reads --site. A command at a chosen site follows to no other one.
+func (a *App) applySiteFlag(c *cobra.Command) error {
+	a.noRedirect = hasInheritedAnnotation(c, noRedirectAnnotation)
 	if flag := c.Root().PersistentFlags().Lookup("site"); flag == nil || !flag.Changed {
 		return nil
 	}
@@ -54,37 +56,37 @@ func (a *App) chooseSite(c *cobra.Command) error {
 	switch {
 	case err != nil:
 		return err
-	case !annotated(c, localAnnotation):
+	case !hasInheritedAnnotation(c, localAnnotation):
 	case c.Flags().Changed("socket"):
 		return errors.New("cannot be combined with --socket, because both name a sidecar")
 	case site.Socket == "":
-		return noSocket(site)
+		return newNoSocketError(site)
 	default:
 		a.Socket = site.Socket
 	}
-	a.chosen, a.stays = &site, true
+	a.chosen, a.noRedirect = &site, true
 	return nil
 }
 
 func (a *App) findSite(name string) (operator.Site, error) {
-	file := a.operatorFile()
+	file := a.operatorConfigPath()
 	if file == "" {
 		return operator.Site{}, fmt.Errorf("%w: there is no operator's file; give --config or set %s", operator.ErrUnknownSite, places.ConfigVariable)
 	}
 	return operator.FindSite(file, name)
 }
 
-func noSocket(s operator.Site) error {
+func newNoSocketError(s operator.Site) error {
 	return fmt.Errorf("%s has no socket, which must name the sidecar of that site on this machine", s.File)
 }
 
 // Trail is the places at which one command was tried: addresses of authorities, or sockets.
 type Trail []string
 
-// next returns the site to which a refusal sends a command. Only its name is taken from the refusal.
-// A site that the operator's file does not know is no problem to report.
-func (a *App) next(name string, tried *Trail, place func(operator.Site) (string, error)) (operator.Site, bool) {
-	if name == "" || a.stays {
+// findRedirectSite returns the site to which a refusal sends a command. Only its name is taken from
+// the refusal. A site that the operator's file does not know is not reported.
+func (a *App) findRedirectSite(name string, tried *Trail, place func(operator.Site) (string, error)) (operator.Site, bool) {
+	if name == "" || a.noRedirect {
 		return operator.Site{}, false
 	}
 	site, err := a.findSite(name)
@@ -105,47 +107,47 @@ func (a *App) next(name string, tried *Trail, place func(operator.Site) (string,
 // NextSidecar returns the socket of the sidecar of a site to which the present one has sent a request. It
 // reports false if the operator's file has none, or if that sidecar was asked already.
 func (a *App) NextSidecar(name string, tried *Trail) (string, bool) {
-	*tried = append(*tried, absolute(a.Socket))
-	site, ok := a.next(name, tried, func(s operator.Site) (string, error) {
+	*tried = append(*tried, absolutePath(a.Socket))
+	site, ok := a.findRedirectSite(name, tried, func(s operator.Site) (string, error) {
 		if s.Socket == "" {
-			return "", noSocket(s)
+			return "", newNoSocketError(s)
 		}
-		return absolute(s.Socket), nil
+		return absolutePath(s.Socket), nil
 	})
-	return absolute(site.Socket), ok
+	return absolutePath(site.Socket), ok
 }
 
 // UseSidecar makes a sidecar that of this command, and of whatever is run from here.
 func (a *App) UseSidecar(socket string) {
 	a.Socket = socket
-	a.Environ = append(Without(a.Environ, SocketVariable+"="), SocketVariable+"="+absolute(socket))
+	a.Environ = append(Without(a.Environ, SocketVariable+"="), SocketVariable+"="+absolutePath(socket))
 }
 
 // OtherSidecars returns the sockets that the operator's file has for its sites, but for the one in use.
 func (a *App) OtherSidecars() []string {
-	file := a.operatorFile()
-	if file == "" || a.stays {
+	file := a.operatorConfigPath()
+	if file == "" || a.noRedirect {
 		return nil
 	}
 	var sockets []string
 	for _, name := range operator.SiteNames(file) {
-		if s, err := operator.FindSite(file, name); err == nil && s.Socket != "" && absolute(s.Socket) != absolute(a.Socket) {
-			sockets = append(sockets, absolute(s.Socket))
+		if s, err := operator.FindSite(file, name); err == nil && s.Socket != "" && absolutePath(s.Socket) != absolutePath(a.Socket) {
+			sockets = append(sockets, absolutePath(s.Socket))
 		}
 	}
 	slices.Sort(sockets)
 	return slices.Compact(sockets)
 }
 
-func absolute(path string) string {
+func absolutePath(path string) string {
 	if abs, err := filepath.Abs(path); err == nil {
 		return abs
 	}
 	return path
 }
 
-// otherSite returns the answer in an error of the authority if it names another site, or nil.
-func otherSite(err error) *pb.Answer {
+// findSiteRedirect returns the response in an error of the authority if it names another site, or nil.
+func findSiteRedirect(err error) *pb.Answer {
 	for _, detail := range status.Convert(err).Details() {
 		if a, ok := detail.(*pb.Answer); ok && a.GetReason() == string(lease.OtherSite) {
 			return a

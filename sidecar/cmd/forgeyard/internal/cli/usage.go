@@ -35,9 +35,9 @@ func Usage(c *cobra.Command) error {
 	if c.HasExample() {
 		fmt.Fprintf(&b, "\nExamples:\n%s\n", c.Example)
 	}
-	commandRows(&b, c)
-	flagRows(&b, c.LocalFlags(), "Flags")
-	flagRows(&b, c.InheritedFlags(), "Flags of every command")
+	writeCommandList(&b, c)
+	writeFlagList(&b, c.LocalFlags(), "Flags")
+	writeFlagList(&b, c.InheritedFlags(), "Flags of every command")
 	if end := c.Annotations[EndAnnotation]; end != "" {
 		fmt.Fprintf(&b, "\n%s\n", end)
 	}
@@ -48,8 +48,8 @@ func Usage(c *cobra.Command) error {
 	return err
 }
 
-// commandRows lists the subcommands under the titles of their groups.
-func commandRows(b *strings.Builder, c *cobra.Command) {
+// writeCommandList lists the subcommands under the titles of their groups.
+func writeCommandList(b *strings.Builder, c *cobra.Command) {
 	width := 0
 	for _, sub := range c.Commands() {
 		if sub.IsAvailableCommand() {
@@ -71,8 +71,8 @@ func commandRows(b *strings.Builder, c *cobra.Command) {
 	}
 }
 
-// Family is a command that only has others.
-func Family(name, short string) *cobra.Command {
+// NewParentCommand returns a command that only has subcommands.
+func NewParentCommand(name, short string) *cobra.Command {
 	own := map[string]string{FamilyAnnotation: "yes"}
 	return &cobra.Command{Use: name, Short: short, Annotations: own, Args: cobra.ArbitraryArgs, RunE: func(c *cobra.Command, args []string) error {
 		if len(args) == 0 {
@@ -87,8 +87,8 @@ func Family(name, short string) *cobra.Command {
 	}}
 }
 
-// Titled adds commands under a title of their own.
-func Titled(to *cobra.Command, title string, commands ...*cobra.Command) {
+// AddCommandGroup adds commands under a title of their own.
+func AddCommandGroup(to *cobra.Command, title string, commands ...*cobra.Command) {
 	to.AddGroup(&cobra.Group{ID: title, Title: title})
 	for _, c := range commands {
 		c.GroupID = title
@@ -96,8 +96,8 @@ func Titled(to *cobra.Command, title string, commands ...*cobra.Command) {
 	to.AddCommand(commands...)
 }
 
-// flagRows lists flags under the titles of their groups.
-func flagRows(b *strings.Builder, flags *pflag.FlagSet, otherwise string) {
+// writeFlagList lists flags under the titles of their groups.
+func writeFlagList(b *strings.Builder, flags *pflag.FlagSet, otherwise string) {
 	var titles []string
 	sets := map[string]*pflag.FlagSet{}
 	flags.SortFlags = false

@@ -29,7 +29,7 @@ const (
 
 // Command returns `forgeyard convert`.
 func Command(a *cli.App) *cobra.Command {
-	c := cli.Family("convert", "Turn the concurrency settings of a CI system into a policy")
+	c := cli.NewParentCommand("convert", "Turn the concurrency settings of a CI system into a policy")
 	c.Example = "  forgeyard convert github --tenant acme .github/workflows/*.yml"
 	c.AddCommand(
 		systemCommand(a, plan.GitHub, "`concurrency` of GitHub Actions", ".github/workflows/*.yml", github.Read),

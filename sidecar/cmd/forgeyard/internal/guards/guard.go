@@ -14,7 +14,7 @@ import (
 // Command is for owners of databases and repositories. It needs neither the
 // authority nor a sidecar.
 func Command(a *cli.App) *cobra.Command {
-	cmd := cli.Family("guard", "Make a database or a repository refuse stale holders")
+	cmd := cli.NewParentCommand("guard", "Make a database or a repository refuse stale holders")
 	cmd.AddCommand(guardSQLCommand(a), guardPreReceiveCommand(a))
 	return cmd
 }

@@ -22,7 +22,7 @@ import (
 
 // Command returns `forgeyard sidecar`.
 func Command(a *cli.App) *cobra.Command {
-	cmd := cli.Family("sidecar", "Inspect the sidecar of this machine")
+	cmd := cli.NewParentCommand("sidecar", "Inspect the sidecar of this machine")
 	wait := cli.Period{Longest: time.Hour}
 	shown := &cobra.Command{Use: "status", Short: "Show the session of the sidecar with the authority, and the holds of this machine", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

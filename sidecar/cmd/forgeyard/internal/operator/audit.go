@@ -43,7 +43,7 @@ func auditCommand(a *cli.App) *cobra.Command {
 			}
 			return a.Authority(func(c pb.ConcurrencyServiceClient) error {
 				mixed := strings.Contains(r.GetScope(), "*") || (r.GetScope() == "" && proto.Size(r) > 0)
-				list, err := cli.Follow(cmd.Context(), f.pages, r, c.ListAudit)
+				list, err := cli.ReadPages(cmd.Context(), f.pages, r, c.ListAudit)
 				if err != nil {
 					return adviseFilter(err, r.GetScope() == "" && !mixed)
 				}

@@ -26,7 +26,7 @@ func blockedCommand(a *cli.App) *cobra.Command {
 			"standard error.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.Authority(func(c pb.ConcurrencyServiceClient) error {
-				list, err := cli.Follow(cmd.Context(), pages, r, c.ListBlocked)
+				list, err := cli.ReadPages(cmd.Context(), pages, r, c.ListBlocked)
 				if err != nil {
 					return err
 				}

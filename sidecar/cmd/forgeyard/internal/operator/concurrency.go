@@ -10,12 +10,12 @@ import (
 
 // ConcurrencyCommand returns `forgeyard concurrency`.
 func ConcurrencyCommand(a *cli.App) *cobra.Command {
-	cmd := cli.Family("concurrency", "Inspect and manage leases, queues and reservations")
-	cli.Titled(cmd, "Inspect", doctorCommand(a), statusCommand(a), leasesCommand(a), waitersCommand(a), explainCommand(a), nodesCommand(a), effectsCommand(a), idempotencyCommand(a), auditCommand(a))
-	cli.Titled(cmd, "Before a run", previewCommand(a), groupCommand(a))
-	cli.Titled(cmd, "Reserve and close scopes", reservationCommands(a)...)
-	cli.Titled(cmd, "End leases and reopen scopes", forceCommand(a), blockedCommand(a), reopenCommand(a), evidenceCommand(a), reconcileCommand(a), resolveCommand(a), ordinalCommand(a))
-	cli.Titled(cmd, "Change a queue", prioritizeCommand(a))
+	cmd := cli.NewParentCommand("concurrency", "Inspect and manage leases, queues and reservations")
+	cli.AddCommandGroup(cmd, "Inspect", doctorCommand(a), statusCommand(a), leasesCommand(a), waitersCommand(a), explainCommand(a), nodesCommand(a), effectsCommand(a), idempotencyCommand(a), auditCommand(a))
+	cli.AddCommandGroup(cmd, "Before a run", previewCommand(a), groupCommand(a))
+	cli.AddCommandGroup(cmd, "Reserve and close scopes", reservationCommands(a)...)
+	cli.AddCommandGroup(cmd, "End leases and reopen scopes", forceCommand(a), blockedCommand(a), reopenCommand(a), evidenceCommand(a), reconcileCommand(a), resolveCommand(a), ordinalCommand(a))
+	cli.AddCommandGroup(cmd, "Change a queue", prioritizeCommand(a))
 	return cmd
 }
 

@@ -19,7 +19,7 @@ func effectsCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{Use: "effects", Short: "List the requests to providers, from the journals of the sidecars", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.Authority(func(c pb.ConcurrencyServiceClient) error {
-				list, err := cli.Follow(cmd.Context(), cli.Pages{SizeField: "page_size"}, r, c.ListEffects)
+				list, err := cli.ReadPages(cmd.Context(), cli.Pages{SizeField: "page_size"}, r, c.ListEffects)
 				if err != nil {
 					return err
 				}

@@ -141,7 +141,7 @@ func forceRefused(err error) error {
 	st := status.Convert(err)
 	for _, detail := range st.Details() {
 		if a, ok := detail.(*pb.Answer); ok && a.GetReason() == string(lease.SecondPersonNeeded) {
-			return &cli.ExitError{Code: cli.ExitSecondPerson, Text: st.Message()}
+			return &cli.ExitError{Code: cli.ExitNeedsApproval, Text: st.Message()}
 		}
 	}
 	return err

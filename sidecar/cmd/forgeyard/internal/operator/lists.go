@@ -27,7 +27,7 @@ func listCommand[Q proto.Message, R cli.Page](a *cli.App, cmd *cobra.Command, ro
 	cmd.Args = cobra.NoArgs
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return a.Authority(func(c pb.ConcurrencyServiceClient) error {
-			list, err := cli.Follow(cmd.Context(), pages, request, func(ctx context.Context, r Q, _ ...grpc.CallOption) (R, error) { return method(c, ctx, r) })
+			list, err := cli.ReadPages(cmd.Context(), pages, request, func(ctx context.Context, r Q, _ ...grpc.CallOption) (R, error) { return method(c, ctx, r) })
 			if err != nil {
 				return explainOutdated(cmd.Context(), c, scopeOf(request), err)
 			}
@@ -91,7 +91,7 @@ func warnOfUnusedScope(a *cli.App, cmd *cobra.Command, c pb.ConcurrencyServiceCl
 func withSuggestion(a *cli.App, cmd *cobra.Command, mistyped string, notFound error) string {
 	text := status.Convert(notFound).Message()
 	kind, _, _ := strings.Cut(mistyped, ":")
-	known, _ := a.KnownScopes(cmd, nil, kind+":")
+	known, _ := a.CompleteScopes(cmd, nil, kind+":")
 	if close := alike(mistyped, known); len(close) > 0 {
 		text += "; did you mean " + strings.Join(close, " or ") + "?"
 	}

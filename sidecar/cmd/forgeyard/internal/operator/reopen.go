@@ -102,7 +102,7 @@ func (r *reopening) check(args []string) (err error) {
 // find turns the arguments into scopes with their epochs.
 func (r *reopening) find(ctx context.Context, c pb.ConcurrencyServiceClient, args []string) error {
 	for _, arg := range args {
-		list, err := cli.Follow(ctx, cli.Pages{}, &pb.ListBlockedRequest{Scope: arg}, c.ListBlocked)
+		list, err := cli.ReadPages(ctx, cli.Pages{}, &pb.ListBlockedRequest{Scope: arg}, c.ListBlocked)
 		if err != nil {
 			return err
 		}

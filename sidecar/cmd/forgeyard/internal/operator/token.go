@@ -15,7 +15,7 @@ import (
 
 // TokenCommand returns `forgeyard token`.
 func TokenCommand(a *cli.App) *cobra.Command {
-	cmd := cli.Family("token", "Manage join tokens for new nodes")
+	cmd := cli.NewParentCommand("token", "Manage join tokens for new nodes")
 	cmd.AddCommand(createTokenCommand(a), listTokensCommand(a), revokeTokenCommand(a))
 	return cmd
 }

@@ -24,7 +24,7 @@ import (
 
 // Commands returns `forgeyard sites`, `domains`, `handover` and `take-over`.
 func Commands(a *cli.App) []*cobra.Command {
-	return []*cobra.Command{cli.Stays(sitesCommand(a)), domainsCommand(a), handoverCommand(a), cli.Stays(takeOverCommand(a))}
+	return []*cobra.Command{cli.NoRedirect(sitesCommand(a)), domainsCommand(a), handoverCommand(a), cli.NoRedirect(takeOverCommand(a))}
 }
 
 // client is the service of one authority.

@@ -27,7 +27,7 @@ const (
 )
 
 func domainsCommand(a *cli.App) *cobra.Command {
-	cmd := cli.Family("domains [pattern]", "Show which site owns which scopes")
+	cmd := cli.NewParentCommand("domains [pattern]", "Show which site owns which scopes")
 	cmd.Long = "A domain is one scope, or a pattern that ends with its only *. The most exact domain decides which\n" +
 		"site owns a scope. Its standby is the one other site that may take it over.\n\n" +
 		"With a scope or a pattern, the list has the domain that covers it, and those inside it. Warnings on\n" +
@@ -47,9 +47,9 @@ func domainsCommand(a *cli.App) *cobra.Command {
 		}
 		return call(a, func(c client) error { return listDomains(cmd.Context(), a, c, strings.Join(args, "")) })
 	}
-	cli.Titled(cmd, "Before a disaster", standbyCommand(a))
-	cli.Titled(cmd, "After a take-over", openCommand(a), cli.Stays(overlapCommand(a)))
-	cli.Titled(cmd, "Carry messages as files", cli.Stays(askCommand(a)), cli.Stays(answerCommand(a)), cli.Stays(learnCommand(a)))
+	cli.AddCommandGroup(cmd, "Before a disaster", standbyCommand(a))
+	cli.AddCommandGroup(cmd, "After a take-over", openCommand(a), cli.NoRedirect(overlapCommand(a)))
+	cli.AddCommandGroup(cmd, "Carry messages as files", cli.NoRedirect(askCommand(a)), cli.NoRedirect(answerCommand(a)), cli.NoRedirect(learnCommand(a)))
 	return cmd
 }
 

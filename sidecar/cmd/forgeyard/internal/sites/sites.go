@@ -20,7 +20,7 @@ import (
 const noSite = "This authority is no site, and owns every scope. Set site.name and site.key_file in its configuration to make it one."
 
 func sitesCommand(a *cli.App) *cobra.Command {
-	cmd := cli.Family("sites", "Show this site and the others, or connect them")
+	cmd := cli.NewParentCommand("sites", "Show this site and the others, or connect them")
 	cmd.Long = "A site is one authority with a name and a key. Every scope belongs to exactly one site.\n" +
 		"Without a command, this shows the name and the code of this site, and when it has heard the others."
 	cmd.Example = "  forgeyard sites\n  forgeyard sites add west https://west.example:7401"

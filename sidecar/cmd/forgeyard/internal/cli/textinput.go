@@ -20,9 +20,9 @@ var ErrNotText = errors.New("must be text in UTF-8")
 // any bytes.
 const WrapperAnnotation = cmdline.WrapperAnnotation
 
-// ReadAsTyped makes all flags of a command, and of those below it, take their values as people type
-// or copy them, and refuse what is no text.
-func (a *App) ReadAsTyped(root *cobra.Command) {
+// NormalizeFlagInput makes all flags of a command and its subcommands accept values as users type
+// or paste them, and reject invalid UTF-8.
+func (a *App) NormalizeFlagInput(root *cobra.Command) {
 	cmdline.ReadFlags(root, func(f *pflag.Flag) cmdline.Reader {
 		if f.Value.Type() == "bool" {
 			return nil
@@ -34,18 +34,18 @@ func (a *App) ReadAsTyped(root *cobra.Command) {
 			if read := cmdline.ByType(f); read != nil {
 				return read(text)
 			}
-			return a.flagValue(f, text), nil
+			return a.normalizeFlagValue(f, text), nil
 		}
 	})
-	nameSurplus(root)
+	addExtraArgsHint(root)
 }
 
-// flagValue reads a value by the name of its flag, which means the same in every command. A free
+// normalizeFlagValue reads a value by the name of its flag, which means the same in every command. A free
 // text stays as it is, and so does a wrong one: the flag refuses it in its own words.
-func (a *App) flagValue(f *pflag.Flag, text string) string {
+func (a *App) normalizeFlagValue(f *pflag.Flag, text string) string {
 	switch f.Name {
 	case "scope", "node":
-		return a.name(text)
+		return a.normalizeName(text)
 	case "reservation", "effect":
 		return typed.ID(text)
 	case "state", "kind", "mode", "outcome", "cause", "output", "retry-safety", "head":
@@ -64,9 +64,9 @@ func (a *App) flagValue(f *pflag.Flag, text string) string {
 	return text
 }
 
-// name reads a scope, a pattern or a node. Punctuation at its end is a valid part of it and makes
+// normalizeName reads a scope, a pattern or a node. Punctuation at its end is a valid part of it and makes
 // it another one, so it stays, with a note.
-func (a *App) name(text string) string {
+func (a *App) normalizeName(text string) string {
 	text = typed.Word(text)
 	if without := strings.TrimRight(text, ".:"); without != text && without != "" {
 		a.Say("note: %q is not the same as %q: the %q at its end is a part of the name", text, without, text[len(without):])
@@ -74,8 +74,9 @@ func (a *App) name(text string) string {
 	return text
 }
 
-// readArguments is ReadAsTyped for what is no flag. It changes args, which cobra hands to the command.
-func (a *App) readArguments(c *cobra.Command, args []string) error {
+// normalizeArguments is NormalizeFlagInput for positional arguments. It changes args, which cobra
+// hands to the command.
+func (a *App) normalizeArguments(c *cobra.Command, args []string) error {
 	if c.Hidden || c.Annotations[WrapperAnnotation] != "" {
 		return nil
 	}
@@ -85,27 +86,27 @@ func (a *App) readArguments(c *cobra.Command, args []string) error {
 		if !utf8.ValidString(text) {
 			return &ExitError{Code: ExitUsage, Text: fmt.Sprintf("argument %d %q: %v", i+1, text, ErrNotText)}
 		}
-		args[i] = a.argument(strings.Trim(first, "<>[]."), text)
+		args[i] = a.normalizeArgument(strings.Trim(first, "<>[]."), text)
 	}
 	return nil
 }
 
-// argument reads a text by the placeholder that the usage of its command has for it.
-func (a *App) argument(placeholder, text string) string {
+// normalizeArgument reads a text by the placeholder that the usage of its command has for it.
+func (a *App) normalizeArgument(placeholder, text string) string {
 	switch placeholder {
 	case "scope", "pattern", "id", "request":
-		return a.name(typed.ID(text))
+		return a.normalizeName(typed.ID(text))
 	case "node":
-		return a.name(text)
+		return a.normalizeName(text)
 	case "attempt", "fingerprint":
 		return typed.Term(text)
 	}
 	return text
 }
 
-// nameSurplus makes the refusal of too many arguments show them. Most often the shell has split the
+// addExtraArgsHint makes the refusal of too many arguments show them. Most often the shell has split the
 // value of a flag.
-func nameSurplus(c *cobra.Command) {
+func addExtraArgsHint(c *cobra.Command) {
 	if check := c.Args; check != nil {
 		c.Args = func(c *cobra.Command, args []string) error {
 			err := check(c, args)
@@ -116,6 +117,6 @@ func nameSurplus(c *cobra.Command) {
 		}
 	}
 	for _, sub := range c.Commands() {
-		nameSurplus(sub)
+		addExtraArgsHint(sub)
 	}
 }
