@@ -15,7 +15,7 @@ func main() {
 	if err == nil {
 		return
 	}
-	if text := show.InLines(err); text != "" {
+	if text := show.FormatError(err); text != "" {
 		fmt.Fprintln(os.Stderr, "forgeyard:", text)
 	}
 	if exit, ok := errors.AsType[*cli.ExitError](err); ok && exit.Die != nil {

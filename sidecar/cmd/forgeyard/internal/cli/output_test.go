@@ -38,9 +38,9 @@ func TestNoTextOfOthersBeginsALineOfAJob(t *testing.T) {
 	(&App{Process: Process{Err: &out}}).Say("%s is frozen: %v", "prod", errors.New(reason))
 	require.Equal(t, `forgeyard: prod is frozen: week 52\n::error::stolen`+"\n", out.String())
 
-	require.Equal(t, `frozen: week 52\n::error::stolen`, show.InLines(&ExitError{Text: "frozen: " + reason}))
+	require.Equal(t, `frozen: week 52\n::error::stolen`, show.FormatError(&ExitError{Text: "frozen: " + reason}))
 	several := fmt.Errorf("read: %w", errors.Join(errors.New("address: must not be empty"), errors.New("ca: "+reason)))
-	require.Equal(t, "read: address: must not be empty\n"+`ca: week 52\n::error::stolen`, show.InLines(several))
+	require.Equal(t, "read: address: must not be empty\n"+`ca: week 52\n::error::stolen`, show.FormatError(several))
 }
 
 func TestALineEscapesValuesOfEveryType(t *testing.T) {

@@ -26,7 +26,7 @@ func (s *Period) Set(text string) error {
 		return errors.New(moment.Problem(err))
 	}
 	if d < 0 || d > s.Longest {
-		return errors.New("must be a duration such as 30s or 10m, from 0 to " + show.InWords(s.Longest))
+		return errors.New("must be a duration such as 30s or 10m, from 0 to " + show.ShortDuration(s.Longest))
 	}
 	s.Time, s.Given = d, true
 	return nil

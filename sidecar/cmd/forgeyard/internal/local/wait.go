@@ -37,7 +37,7 @@ func awaitSession(ctx context.Context, a *cli.App, wait time.Duration) error {
 			why = err.Error()
 		}
 		if clock.Wait(ctx, clock.System(), pauseOfWait) != nil {
-			return &cli.ExitError{Code: cli.ExitUnreachable, Text: fmt.Sprintf("the sidecar was not ready within %s: %s", show.InWords(wait), why)}
+			return &cli.ExitError{Code: cli.ExitUnreachable, Text: fmt.Sprintf("the sidecar was not ready within %s: %s", show.ShortDuration(wait), why)}
 		}
 	}
 }

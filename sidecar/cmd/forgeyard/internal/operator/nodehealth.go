@@ -55,6 +55,6 @@ func clockOf(h *pb.NodeHealth) string {
 	case ahead.Abs() < time.Second:
 		return "right"
 	default:
-		return fmt.Sprintf("%s %s", show.InWords(ahead.Abs()), show.Yes(ahead > 0, "ahead", "behind"))
+		return fmt.Sprintf("%s %s", show.ShortDuration(ahead.Abs()), show.Yes(ahead > 0, "ahead", "behind"))
 	}
 }

@@ -75,7 +75,7 @@ func verified(g *show.Grid, v *pb.VerifyAuditResponse) {
 	g.Row("problems", v.GetProblemCount())
 	g.Row("head", v.GetHead())
 	if lag := v.GetLag().AsDuration(); lag >= shownLag {
-		g.Line("note: the lines after %d are not chained yet, so they were not checked; the first is %s old", v.GetLastLine(), show.InWords(lag))
+		g.Line("note: the lines after %d are not chained yet, so they were not checked; the first is %s old", v.GetLastLine(), show.ShortDuration(lag))
 	}
 	if v.GetLateLines() > 0 {
 		g.Line("note: %d lines were chained late, the last of them at %s. Unless that was an upgrade or an outage, the chain was made anew then",

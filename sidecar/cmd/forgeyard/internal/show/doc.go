@@ -1,4 +1,4 @@
-// Package show turns values into text for people: tables, times and durations.
+// Package show turns values into text for users: tables, times and durations.
 //
 // Guarantees: in a Grid, a text that somebody else has chosen starts neither a line nor a
 // column.

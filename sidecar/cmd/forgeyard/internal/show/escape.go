@@ -7,10 +7,10 @@ import (
 	"github.com/forgeyard/concurrency/shared/plaintext"
 )
 
-// InLines returns the text of an error as plaintext.Visible shows it, with a line for each of
-// several problems. CI systems execute a line that begins with ::error or the like, so no other
-// person's text may begin one.
-func InLines(err error) string {
+// FormatError returns the text of an error as plaintext.Visible shows it, with a line for each of
+// several problems. CI systems execute a line that begins with ::error or the like, so no untrusted
+// text may begin one.
+func FormatError(err error) string {
 	text := err.Error()
 	var joined interface {
 		error
@@ -21,7 +21,7 @@ func InLines(err error) string {
 	}
 	var raw, shown []string
 	for _, problem := range joined.Unwrap() {
-		raw, shown = append(raw, problem.Error()), append(shown, InLines(problem))
+		raw, shown = append(raw, problem.Error()), append(shown, FormatError(problem))
 	}
 	before, after, found := strings.Cut(text, strings.Join(raw, "\n"))
 	if !found {

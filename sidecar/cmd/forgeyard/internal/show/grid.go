@@ -26,12 +26,12 @@ func (g *Grid) Row(cells ...any) {
 
 // Line is a line that is not part of the columns.
 func (g *Grid) Line(format string, args ...any) {
-	g.Lines = append(g.Lines, fmt.Sprintf(format, inLine(args)...))
+	g.Lines = append(g.Lines, fmt.Sprintf(format, escapeArgs(args)...))
 }
 
-// inLine returns args with every value as plaintext.Visible shows it, whatever its type. People
+// escapeArgs returns args with every value as plaintext.Visible shows it, whatever its type. Users
 // choose names and reasons, and must not write lines or columns of ours with them.
-func inLine(args []any) []any {
+func escapeArgs(args []any) []any {
 	out := slices.Clone(args)
 	for i, arg := range out {
 		text := fmt.Sprint(arg)

@@ -39,7 +39,7 @@ func Yes(b bool, is, isNot string) string {
 	return isNot
 }
 
-// Number shows what was not there as nothing.
+// Number shows zero as an empty text.
 func Number(n int32) string {
 	if n == 0 {
 		return ""
@@ -47,5 +47,5 @@ func Number(n int32) string {
 	return strconv.Itoa(int(n))
 }
 
-// InWords shows a duration for people: whole seconds, without zeros at its end.
-func InWords(d time.Duration) string { return moment.Short(d.Round(time.Second)) }
+// ShortDuration shows a duration for users: whole seconds, without zeros at its end.
+func ShortDuration(d time.Duration) string { return moment.Short(d.Round(time.Second)) }

@@ -52,7 +52,7 @@ func siteRows(g *show.Grid, list *pb.ListSitesResponse) {
 	for _, s := range list.GetSites() {
 		state := "not heard yet"
 		if s.GetHeardAt() != nil {
-			age := show.InWords(max(list.GetNow().AsTime().Sub(s.GetHeardAt().AsTime()), 0))
+			age := show.ShortDuration(max(list.GetNow().AsTime().Sub(s.GetHeardAt().AsTime()), 0))
 			state = show.Yes(s.GetSilent(), "not heard for "+age, "heard "+age+" ago")
 		}
 		g.Row(s.GetName(), s.GetAddress(), s.GetCode(), state)

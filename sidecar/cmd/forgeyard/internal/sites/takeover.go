@@ -72,7 +72,7 @@ func taken(g *show.Grid, r *pb.TakeOverRequest, got *pb.TakeOverResponse) {
 	}
 	domainRows(g, domains...)
 	if pause := got.GetPause().AsDuration(); pause > 0 {
-		g.Line("The holders of %s are silent in %s; then %s grants.", from, show.InWords(pause), site)
+		g.Line("The holders of %s are silent in %s; then %s grants.", from, show.ShortDuration(pause), site)
 	}
 	if !slices.ContainsFunc(domains, (*pb.Domain).GetScopesClosed) {
 		return

@@ -70,7 +70,7 @@ func (o *onceRun) beginOrWait(ctx context.Context, c *client.Client) (*client.Ex
 			return e, err
 		}
 		if !said {
-			o.app.Say("waiting up to %s: %v", show.InWords(o.flags.wait.Time), err)
+			o.app.Say("waiting up to %s: %v", show.ShortDuration(o.flags.wait.Time), err)
 		}
 		if err := o.waitForOtherExecution(ctx, c, err, until); err != nil {
 			return nil, err
@@ -96,7 +96,7 @@ func (o *onceRun) waitForOtherExecution(ctx context.Context, c *client.Client, r
 			return ctx.Err()
 		}
 		if now := o.clock.Boot(); !now.Before(repeatAt) {
-			o.app.Say("still waiting, for %s more: %v", show.InWords(until.Sub(now)), running)
+			o.app.Say("still waiting, for %s more: %v", show.ShortDuration(until.Sub(now)), running)
 			repeatAt = now.Add(wrap.MaxSilence)
 		}
 		a, err := c.InspectKey(ctx, o.flags.key, o.request)

@@ -124,7 +124,7 @@ func (f *acquireFlags) runAcquire(ctx context.Context, a *cli.App) error {
 		r.releaseHold(ctx, hold, signals)
 		return acquireFailedError(r, err)
 	}
-	a.Say("%s is held with epoch %s until `forgeyard release`, for at most %s", r.request, r.status.Epoch, show.InWords(f.limit.Time))
+	a.Say("%s is held with epoch %s until `forgeyard release`, for at most %s", r.request, r.status.Epoch, show.ShortDuration(f.limit.Time))
 	return nil
 }
 
@@ -134,7 +134,7 @@ func (f *acquireFlags) detachAndExport(ctx context.Context, r *scopeRun, h *clie
 		return fmt.Errorf("%s allows several holders without units, so the following steps could not share its lease; give each step a `forgeyard run`", parts[at].Scope())
 	}
 	if ends := h.Current().EndsAt; ends != 0 && ends.Sub(r.clock.Boot()) < f.limit.Time {
-		r.app.Say("%s: the lease ends before --for is over, in %s", r.request, show.InWords(ends.Sub(r.clock.Boot()).Round(time.Second)))
+		r.app.Say("%s: the lease ends before --for is over, in %s", r.request, show.ShortDuration(ends.Sub(r.clock.Boot()).Round(time.Second)))
 	}
 	ctx, cancelWait := context.WithTimeout(ctx, wrap.OutcomeTimeout)
 	defer cancelWait()

@@ -94,7 +94,7 @@ func (p *waitProgress) printReasonIfChanged() {
 	p.lastReason = text
 	what := "still trying" // without --wait, a run waits only for a response
 	if p.request.wait > 0 {
-		what = "waiting up to " + show.InWords(p.request.wait)
+		what = "waiting up to " + show.ShortDuration(p.request.wait)
 	}
 	p.clearStatusLines()
 	p.printWaitLine(what)
@@ -113,7 +113,7 @@ func (p *waitProgress) reprintIfDue(now boottime.Instant) {
 		return
 	}
 	p.repeatAt = now.Add(wrap.MaxSilence)
-	p.printWaitLine(fmt.Sprintf("waited %s of %s", show.InWords(now.Sub(p.began)), show.InWords(p.request.wait)))
+	p.printWaitLine(fmt.Sprintf("waited %s of %s", show.ShortDuration(now.Sub(p.began)), show.ShortDuration(p.request.wait)))
 }
 
 // printWaitLine writes one line with the reason and, without status lines, the time of the holder
@@ -140,9 +140,9 @@ func (p *waitProgress) formatHeldDuration() string {
 	if holder == nil || holder.Since.IsZero() || p.event.Place.Parked != "" {
 		return ""
 	}
-	text := "held for " + show.InWords(max(p.clock.Now().Sub(holder.Since), 0))
+	text := "held for " + show.ShortDuration(max(p.clock.Now().Sub(holder.Since), 0))
 	if usual := p.event.Place.Usual; usual > 0 {
-		text += ", usually " + show.InWords(max(usual, time.Second))
+		text += ", usually " + show.ShortDuration(max(usual, time.Second))
 	}
 	return text
 }
@@ -194,7 +194,7 @@ func (p *waitProgress) handleTick() {
 // drawStatusLines rewrites the status lines. It cuts them to the width of the terminal, because a
 // wrapped line cannot be erased.
 func (p *waitProgress) drawStatusLines() {
-	times := fmt.Sprintf("forgeyard: waited %s of %s", show.InWords(p.clock.Boot().Sub(p.began)), show.InWords(p.request.wait))
+	times := fmt.Sprintf("forgeyard: waited %s of %s", show.ShortDuration(p.clock.Boot().Sub(p.began)), show.ShortDuration(p.request.wait))
 	if held := p.formatHeldDuration(); held != "" {
 		times += ", " + held
 	}
@@ -238,6 +238,6 @@ func (p *waitProgress) finishOutput(granted bool) {
 	}
 	p.group.End(p.clock.Now())
 	if granted {
-		fmt.Fprintf(p.out, "forgeyard: acquired %s after %s\n", p.request, show.InWords(p.clock.Boot().Sub(p.began)))
+		fmt.Fprintf(p.out, "forgeyard: acquired %s after %s\n", p.request, show.ShortDuration(p.clock.Boot().Sub(p.began)))
 	}
 }
