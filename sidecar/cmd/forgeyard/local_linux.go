@@ -16,7 +16,7 @@ import (
 // localCommands are those that need a sidecar on the same machine.
 func localCommands(a *cli.App) []*cobra.Command {
 	return []*cobra.Command{
-		local.Command(a), wrap.WithExitReporting(a, run.NewCommand(a)), wrap.WithExitReporting(a, effect.NewCommand(a)), wrap.WithExitReporting(a, once.NewCommand(a)),
+		local.NewCommand(a), wrap.WithExitReporting(a, run.NewCommand(a)), wrap.WithExitReporting(a, effect.NewCommand(a)), wrap.WithExitReporting(a, once.NewCommand(a)),
 		wrap.WithExitReporting(a, run.NewAcquireCommand(a)), wrap.WithExitReporting(a, release.NewCommand(a)),
 		giveback.NewCommand(a), wrap.NewSuperviseCommand(a), wrap.NewWatchCommand(a),
 	}

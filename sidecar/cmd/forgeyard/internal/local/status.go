@@ -20,8 +20,8 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// Command returns `forgeyard sidecar`.
-func Command(a *cli.App) *cobra.Command {
+// NewCommand returns `forgeyard sidecar`.
+func NewCommand(a *cli.App) *cobra.Command {
 	cmd := cli.NewParentCommand("sidecar", "Inspect the sidecar of this machine")
 	wait := cli.Period{Longest: time.Hour}
 	shown := &cobra.Command{Use: "status", Short: "Show the session of the sidecar with the authority, and the holds of this machine", Args: cobra.NoArgs,
@@ -60,10 +60,10 @@ func printStatus(ctx context.Context, a *cli.App, c pb.LocalServiceClient) error
 	if err != nil {
 		return err
 	}
-	return a.Print(r, func(g *show.Grid) { sidecarRows(g, r) })
+	return a.Print(r, func(g *show.Grid) { addStatusRows(g, r) })
 }
 
-func sidecarRows(g *show.Grid, r *pb.StatusResponse) {
+func addStatusRows(g *show.Grid, r *pb.StatusResponse) {
 	g.Row("node", r.GetNode())
 	g.Row("software", r.GetSoftware())
 	g.Row("authority", r.GetAuthority(), show.Yes(r.GetConnected(), "connected", "not connected"))
@@ -90,14 +90,14 @@ func sidecarRows(g *show.Grid, r *pb.StatusResponse) {
 	if len(held) == 0 {
 		g.Line("no holds")
 	} else {
-		holdRows(g, held)
+		addHoldRows(g, held)
 	}
 	if len(waiting) > 0 {
-		requestRows(g, waiting)
+		addWaitingRows(g, waiting)
 	}
 }
 
-func holdRows(g *show.Grid, held []*pb.HoldEvent) {
+func addHoldRows(g *show.Grid, held []*pb.HoldEvent) {
 	g.Line("")
 	g.Row("SCOPE", "HOLDER", "EPOCH", "STATE", "WHY", "CERTAIN FOR", "DEADLINE IN", "IN FLIGHT", "UNKNOWN")
 	for _, h := range held {
@@ -109,9 +109,9 @@ func holdRows(g *show.Grid, held []*pb.HoldEvent) {
 	}
 }
 
-// requestRows lists the waiting requests. The scopes of one request share a line,
+// addWaitingRows lists the waiting requests. The scopes of one request share a line,
 // because they are granted together.
-func requestRows(g *show.Grid, waiting []*pb.HoldEvent) {
+func addWaitingRows(g *show.Grid, waiting []*pb.HoldEvent) {
 	scopes := map[string][]string{}
 	var first []*pb.HoldEvent
 	for _, h := range waiting {
@@ -127,12 +127,12 @@ func requestRows(g *show.Grid, waiting []*pb.HoldEvent) {
 		if h.GetRequest() != "" {
 			what = strings.Join(scopes[h.GetRequest()], " + ")
 		}
-		g.Row(show.Number(h.GetPosition()), what, show.Holder(h.GetOwner()), awaited(h), h.GetRequest())
+		g.Row(show.Number(h.GetPosition()), what, show.Holder(h.GetOwner()), describeWaitReason(h), h.GetRequest())
 	}
 }
 
-// awaited returns the holder that a request waits for, or another reason for the wait.
-func awaited(h *pb.HoldEvent) string {
+// describeWaitReason returns the holder that a request waits for, or another reason for the wait.
+func describeWaitReason(h *pb.HoldEvent) string {
 	switch other := h.GetHolder(); {
 	case h.GetParked() != "":
 		return "parked: " + h.GetParked()

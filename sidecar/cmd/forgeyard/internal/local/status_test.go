@@ -24,7 +24,7 @@ import (
 func TestStatusSaysWhyThereIsNoConnection(t *testing.T) {
 	t.Parallel()
 	g := &show.Grid{}
-	sidecarRows(g, &pb.StatusResponse{Node: "node-a", State: "registering", Detail: "dial authority: connection refused", Warning: "do not pause it"})
+	addStatusRows(g, &pb.StatusResponse{Node: "node-a", State: "registering", Detail: "dial authority: connection refused", Warning: "do not pause it"})
 	require.Contains(t, g.Lines, "authority\t-\tnot connected")
 	require.Contains(t, g.Lines, "reason\tdial authority: connection refused")
 	require.Contains(t, g.Lines, "confirmed\tnever")
@@ -41,7 +41,7 @@ func statusOf(t *testing.T, handle grpc.StreamHandler) (string, error) {
 	go srv.Serve(l)
 	t.Cleanup(srv.Stop)
 	var out strings.Builder
-	cmd := Command(&cli.App{Process: cli.Process{Out: &out}, Socket: socket, Output: cli.TableFormat})
+	cmd := NewCommand(&cli.App{Process: cli.Process{Out: &out}, Socket: socket, Output: cli.TableFormat})
 	cmd.SilenceErrors, cmd.SilenceUsage = true, true
 	cmd.SetArgs([]string{"status"})
 	err = cmd.ExecuteContext(t.Context())

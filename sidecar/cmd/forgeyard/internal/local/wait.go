@@ -14,10 +14,10 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
 
-// pauseOfWait is the time between two questions to a sidecar that starts.
-const pauseOfWait = 100 * time.Millisecond
+// pollInterval is the time between two polls of a sidecar that starts.
+const pollInterval = 100 * time.Millisecond
 
-// awaitSession blocks until the sidecar answers and the authority has confirmed its session, for at most wait.
+// awaitSession blocks until the sidecar responds and the authority has confirmed its session, for at most wait.
 func awaitSession(ctx context.Context, a *cli.App, wait time.Duration) error {
 	ctx, giveUp := context.WithTimeout(ctx, wait)
 	defer giveUp()
@@ -36,7 +36,7 @@ func awaitSession(ctx context.Context, a *cli.App, wait time.Duration) error {
 		case ctx.Err() == nil:
 			why = err.Error()
 		}
-		if clock.Wait(ctx, clock.System(), pauseOfWait) != nil {
+		if clock.Wait(ctx, clock.System(), pollInterval) != nil {
 			return &cli.ExitError{Code: cli.ExitUnreachable, Text: fmt.Sprintf("the sidecar was not ready within %s: %s", show.ShortDuration(wait), why)}
 		}
 	}
