@@ -115,7 +115,7 @@ func BenchmarkFiveMinutes(b *testing.B) {
 	}
 }
 
-// The release locks one scope, so only a second look can grant both.
+// The release locks one scope, so only a follow-up transaction can grant both.
 func TestASecondLookRunsBeforeTheCallReturns(t *testing.T) {
 	w := newWorld(t)
 	r := w.start(inmemory.Config{})

@@ -17,7 +17,7 @@ import (
 
 // A replica that was stopped for many times longer than its row counts as live
 // comes back while another one has started meanwhile, which tidies up: that its
-// row is old is no cut of the history, and ends no lease.
+// row is old is no data loss, and ends no lease.
 func TestFC07_AReplicaStalledForLongIsNoCutOfTheHistory(t *testing.T) {
 	t.Parallel()
 	url := newDatabase(t)
@@ -50,8 +50,8 @@ func TestFC07_AReplicaStalledForLongIsNoCutOfTheHistory(t *testing.T) {
 	require.Equal(t, held.Epoch, n.epoch)
 }
 
-// Rows are tidied away at last: a process that was stalled for so long that
-// its own may be gone enlists again, and takes nothing for a cut. One that was
+// Rows are deleted in the end: a process that was stalled for so long that
+// its own may be gone registers again, and assumes no data loss. One that was
 // not stalled does.
 func TestARowIsMissedOnlyAsLongAsItIsKept(t *testing.T) {
 	t.Parallel()

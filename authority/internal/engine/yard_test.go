@@ -36,7 +36,7 @@ type yard struct {
 	lost     atomic.Int64
 }
 
-// replica remembers whether its last transaction left queues to a second look.
+// replica remembers whether its last transaction left queues to a follow-up transaction.
 type replica struct {
 	*engine.Engine
 	again atomic.Bool
@@ -162,7 +162,7 @@ func (y *yard) sweep() {
 	y.settle()
 }
 
-// settle waits until no replica has a second look before it. What it asks for
+// settle waits until no replica has a follow-up queued. What it asks for
 // comes after those, and is about nothing.
 func (y *yard) settle() {
 	for _, r := range y.replicas {

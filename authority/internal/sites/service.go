@@ -65,7 +65,7 @@ func (s *Service) Check(ctx context.Context) error {
 }
 
 // CheckStore is Check for the time before the engine starts, so that a replica which is refused again
-// and again raises no generation. It remembers nothing: a restore has not been noticed yet.
+// and again raises no generation. It writes no restore marker: a restore may not be noticed yet.
 func (s *Service) CheckStore(ctx context.Context) error {
 	r, err := s.replica.Store.ReadSites(ctx)
 	if err != nil {

@@ -21,8 +21,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// block closes more scopes than one read takes, and returns them in the order of the store. A cut of
-// the history has closed the last one.
+// block closes more scopes than one read takes, and returns them in the order of the store. A data
+// loss has closed the last one.
 func block(ctx context.Context, t *testing.T, s store.Store) (scopes []scope.Scope) {
 	for i := range coordinator.MaxRows + 10 {
 		sc, err := scope.Parse(fmt.Sprint("acme/environment:e", i))

@@ -24,7 +24,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/policy"
 )
 
-// limited is a replica whose clock stands still, with one node. Only the test makes it recount.
+// limited is a replica whose clock is stopped, with one node. Only the test makes it recount.
 type limited struct {
 	*nodes.Coordinator
 	t       *testing.T

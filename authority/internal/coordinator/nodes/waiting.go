@@ -30,8 +30,8 @@ func (c *Coordinator) Waiting(ctx context.Context, caller Caller, session, reque
 }
 
 // parkIfDomainBarred shows a request as parked while its domain grants nothing. That is not stored, because a
-// sidecar gives up a request that its set lists as parked. A request for a scope that has moved is
-// rejected from here: no release may come that serves its queue.
+// sidecar gives up a request that its set lists as parked. If a scope has moved to another site, it
+// has the queue served, which rejects the request: no release may come that would do so.
 func (c *Coordinator) parkIfDomainBarred(ctx context.Context, w waitqueue.Waiter) waitqueue.Waiter {
 	f := c.core.Facts(c.cfg.Engine.StoreNow())
 	for _, a := range w.Asks {

@@ -27,7 +27,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// guarded is a replica whose clock stands still. A force release of a device needs two people.
+// guarded is a replica whose clock is stopped. A force release of a device needs two operators.
 type guarded struct {
 	*operator.Coordinator
 	t     *testing.T

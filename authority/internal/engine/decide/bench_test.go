@@ -12,7 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-// BenchmarkRun folds 64 commands over scopes for which nobody waits, without a
+// BenchmarkRun decides 64 commands over scopes for which nobody waits, without a
 // store: ns/op is for all of them.
 func BenchmarkRun(b *testing.B) {
 	const callers = 64

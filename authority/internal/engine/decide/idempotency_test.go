@@ -15,7 +15,7 @@ func intent(session string, n idempotency.Name) idempotency.Caller {
 	return idempotency.Caller{Session: session, Nonce: "nonce-" + session, Name: n, Digest: idempotency.Request{Method: "POST"}.Digest()}
 }
 
-// runKeys folds actions over records that a store would show.
+// runKeys runs actions over records that a store would show.
 func runKeys(t *testing.T, records map[idempotency.ID]idempotency.Record, actions ...decide.Action) (store.Changes, decide.Outcome) {
 	t.Helper()
 	cmds := make([]decide.Command, len(actions))

@@ -337,8 +337,8 @@ func TestWhoeverWaitsBehindOthersIsToldInTime(t *testing.T) {
 	require.Equal(t, lease.WaitOver, w.waiters[second].Reason)
 }
 
-// A set whose node could not renew during a time pause is looked at a second
-// later; who asks for one of its scopes meanwhile must not take that away.
+// A set whose node could not renew during an expiry pause is checked a second
+// later. A request for one of its scopes meanwhile must not take that away.
 func TestI9_ATimerForASetOutlivesWhoeverLocksOneOfItsScopes(t *testing.T) {
 	t.Parallel()
 	w := newWorld()

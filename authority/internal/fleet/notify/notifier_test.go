@@ -56,7 +56,7 @@ type watched struct {
 	ready chan struct{}
 }
 
-// Notify implements notify.Notices: a busy machine may take longer than a feed waits.
+// Notify implements notify.Notices: a busy machine may take longer than a Notifier waits.
 func (w watched) Notify(ctx context.Context, texts []string) error {
 	return w.Notices.Notify(context.WithoutCancel(ctx), texts)
 }
@@ -66,7 +66,7 @@ func (w watched) Listen(ctx context.Context, ready func(), heard func(string)) e
 	return w.Notices.Listen(ctx, func() { ready(); w.ready <- struct{}{} }, heard)
 }
 
-// replica runs a feed with a store of its own until the test ends.
+// replica runs a Notifier with a store of its own until the test ends.
 func replica(t *testing.T, url, listenURL string, n nodes) (*notify.Notifier, chan struct{}) {
 	t.Helper()
 	s, err := postgres.Open(t.Context(), postgres.Config{URL: url, MaxConns: 2, MaxTTL: time.Minute})
