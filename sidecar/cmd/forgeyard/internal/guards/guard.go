@@ -11,15 +11,15 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 )
 
-// Command is for owners of databases and repositories. It needs neither the
+// NewCommand is for owners of databases and repositories. It needs neither the
 // authority nor a sidecar.
-func Command(a *cli.App) *cobra.Command {
+func NewCommand(a *cli.App) *cobra.Command {
 	cmd := cli.NewParentCommand("guard", "Make a database or a repository refuse stale holders")
-	cmd.AddCommand(guardSQLCommand(a), guardPreReceiveCommand(a))
+	cmd.AddCommand(newGuardSQLCommand(a), newPreReceiveCommand(a))
 	return cmd
 }
 
-func guardSQLCommand(a *cli.App) *cobra.Command {
+func newGuardSQLCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "sql", Short: "Print the SQL that installs fencing in a Postgres database", Args: cobra.NoArgs,
 		Long: "Print the script that installs fencing in a database of Postgres 13 or newer. It\nis safe to run it again.",
@@ -32,7 +32,7 @@ func guardSQLCommand(a *cli.App) *cobra.Command {
 	}
 }
 
-func guardPreReceiveCommand(a *cli.App) *cobra.Command {
+func newPreReceiveCommand(a *cli.App) *cobra.Command {
 	var marks string
 	cmd := &cobra.Command{
 		Use: "pre-receive <ref>=<scope>...", Short: "Check a push; for the pre-receive hook of a git repository", Args: cobra.MinimumNArgs(1),
