@@ -33,7 +33,7 @@ func BenchmarkRun(b *testing.B) {
 		loaded := w.load(decide.Needs(cmds))
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
-				_, out, err := w.desk.Run(w.facts(), cmds, loaded)
+				_, out, err := w.decider.Run(w.facts(), cmds, loaded)
 				if err != nil || out.Results[callers-1].Answer.Code != want {
 					b.Fatal(out.Results[callers-1].Answer, err)
 				}

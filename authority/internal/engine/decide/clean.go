@@ -42,7 +42,7 @@ func (s *txState) isBlockedOnlyByReset(f lease.Facts, w waitqueue.Waiter, refusa
 func (s *txState) opensWithoutOperator(f lease.Facts, w waitqueue.Waiter) bool {
 	return !slices.ContainsFunc(w.Asks, func(a waitqueue.Ask) bool {
 		rec := s.scopeRecord(a.Scope)
-		unseen := f.Seen(s.policy(a.Scope), rec).State != rec.State // no hook is woken for it
-		return s.isDrainedOrFrozen(f, a) || unseen || rec.State == lease.Quarantined || (rec.State == lease.Blocked && s.policy(a.Scope).OnUncleanEnd != lease.CleanAfter)
+		unseen := f.Seen(s.policyOf(a.Scope), rec).State != rec.State // no hook is woken for it
+		return s.isDrainedOrFrozen(f, a) || unseen || rec.State == lease.Quarantined || (rec.State == lease.Blocked && s.policyOf(a.Scope).OnUncleanEnd != lease.CleanAfter)
 	})
 }

@@ -29,7 +29,7 @@ func TestFC82_WhoWaitsForADeviceGetsItClean(t *testing.T) {
 	_, held := w.waits("a", nil, device)
 	early, _ := w.waits("b", nil, device)
 	leave(*held.Lease)
-	_, a := w.asks("a", 0, nil, one(device)...)
+	_, a := w.requests("a", 0, nil, one(device)...)
 	require.Equal(t, lease.Busy, a.Code, "nobody has to look: whoever does not wait hears that it is a matter of time")
 	require.Contains(t, a.Detail, "it is reset first: ")
 	late, a := w.waits("a", nil, device)
@@ -41,7 +41,7 @@ func TestFC82_WhoWaitsForADeviceGetsItClean(t *testing.T) {
 	_, a = w.waits("b", nil, prod)
 	require.Equal(t, lease.ScopeBlocked, a.Reason, "nobody knows when somebody will have looked")
 
-	_, reset := w.asks("lab", 0, func(v *waitqueue.Waiter) { v.Purpose = lease.Clean }, one(device)...)
+	_, reset := w.requests("lab", 0, func(v *waitqueue.Waiter) { v.Purpose = lease.Clean }, one(device)...)
 	require.Equal(t, lease.Acquired, reset.Code)
 	w.claims(*reset.Lease)
 	require.Equal(t, waitqueue.Waiting, w.waiters[early].State)

@@ -136,7 +136,7 @@ func Refuse(w waitqueue.Waiter, why lease.Reason, detail string) Action {
 	scopes := w.Scopes()
 	return Action{Verb: VerbCancel, Scope: scopes[0], others: scopes[1:], waiter: w.ID, mayDeadlock: why == lease.Deadlock,
 		queueRule: func(s *txState, f lease.Facts) lease.Answer {
-			now, ok := s.waiter(w.ID)
+			now, ok := s.lookupWaiter(w.ID)
 			if !ok || now.State != waitqueue.Waiting {
 				return lease.Answer{Code: lease.AlreadyEnded}
 			}

@@ -28,7 +28,7 @@ func (s *txState) applyWitnesses(f lease.Facts, witnesses []Witness) error {
 	for _, w := range witnesses {
 		a := Action{Scope: w.Scope}
 		c := s.buildCase(a)
-		ch := f.Testify(s.policy(w.Scope), c, w.Witness)
+		ch := f.Testify(s.policyOf(w.Scope), c, w.Witness)
 		after, err := lease.Validate(c, ch)
 		if err != nil {
 			return err
@@ -61,5 +61,5 @@ func Forget(f lease.Facts, l store.Loaded, policyOf func(scope.Scope) lease.Poli
 			st.scopes.put(rec.Scope.ID(), rec)
 		}
 	}
-	return st.changes(), nil
+	return st.collectChanges(), nil
 }

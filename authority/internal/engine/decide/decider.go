@@ -114,7 +114,7 @@ func (d Decider) Run(f lease.Facts, cmds []Command, loaded store.Loaded) (store.
 	if sc, ok := st.findUnlockedChange(); ok {
 		return store.Changes{}, Outcome{}, fmt.Errorf("fold: %s would change without its lock", sc)
 	}
-	changes := st.changes()
+	changes := st.collectChanges()
 	changes.Results = stored
 	out.Moved, out.Ended = st.listChangedSessions(loaded.Generation), endedLeases(changes)
 	out.Served, out.Refused, out.Again, out.Lost = st.dequeuedWaiters(), st.refused, st.queues.followUps, st.lostKeys
@@ -166,7 +166,7 @@ func (s *txState) runScopeRule(f lease.Facts, a Action) Result {
 	if why := c.Contradiction(); why != "" {
 		return s.quarantineScope(f, a, c, why)
 	}
-	ch, answer := a.rule(f, s.policy(a.Scope), c)
+	ch, answer := a.rule(f, s.policyOf(a.Scope), c)
 	after := c
 	if !a.Scope.IsZero() {
 		var err error

@@ -22,8 +22,8 @@ var (
 		Requirement: lease.Exclusive, MinTTL: 2 * time.Second, MaxTTL: time.Minute,
 		LockDelay: time.Second, ClaimTimeout: 10 * time.Second, OnUncleanEnd: lease.FreeAfter,
 	}
-	desk  = decide.Decider{Sealer: sealer, Policies: func(scope.Scope) lease.Policy { return policy }, Aging: time.Minute}
-	facts = lease.Facts{Now: now, Generation: 3, Pause: lease.NoPause(), MaxTTL: time.Minute, LockDelay: time.Second}
+	decider = decide.Decider{Sealer: sealer, Policies: func(scope.Scope) lease.Policy { return policy }, Aging: time.Minute}
+	facts   = lease.Facts{Now: now, Generation: 3, Pause: lease.NoPause(), MaxTTL: time.Minute, LockDelay: time.Second}
 )
 
 func environment(t *testing.T, name string) scope.Scope {
@@ -77,7 +77,7 @@ func run(t *testing.T, l store.Loaded, cmds ...decide.Command) (store.Changes, d
 	}
 	f := facts
 	f.Generation = l.Generation // as the engine does
-	changes, out, err := desk.Run(f, cmds, l)
+	changes, out, err := decider.Run(f, cmds, l)
 	require.NoError(t, err)
 	require.Len(t, out.Results, len(cmds))
 	return changes, out
@@ -213,7 +213,7 @@ func TestFC98_ReceiptAheadOfTheStoreAbortsTheBatch(t *testing.T) {
 		return command("1", decide.Register(lease.RegisterRequest{Session: "s", Node: "n", Nonce: "x", TTL: 15 * time.Second},
 			[]decide.Witness{{Scope: prod, Witness: lease.Witness{Epoch: e, Node: "n"}}}))
 	}
-	_, _, err := desk.Run(facts, []decide.Command{register(has + 1)}, l)
+	_, _, err := decider.Run(facts, []decide.Command{register(has + 1)}, l)
 	var ahead *decide.AheadError
 	require.ErrorAs(t, err, &ahead)
 	require.Equal(t, epoch.Generation(3), ahead.Witness)

@@ -20,7 +20,7 @@ func (s *txState) tryGrant(f lease.Facts, w waitqueue.Waiter) waitqueue.Turn {
 	if !s.areAllScopesLocked(w) {
 		return s.checkPartlyLocked(f, w)
 	}
-	if v, _ := s.session(w.Session); !f.Alive(v) { // expiry may be paused
+	if v, _ := s.lookupSession(w.Session); !f.Alive(v) { // expiry may be paused
 		for _, a := range w.Asks {
 			s.scheduleQueueCheck(a.Scope, f.Now.Add(silentSessionRecheck))
 		}
@@ -62,7 +62,7 @@ func (s *txState) expireOrPark(f lease.Facts, w waitqueue.Waiter) waitqueue.Wait
 	default:
 		s.parkOrUnpark(f, w)
 	}
-	w, _ = s.waiter(w.ID)
+	w, _ = s.lookupWaiter(w.ID)
 	return w
 }
 
@@ -139,7 +139,7 @@ func (s *txState) isStillParked(f lease.Facts, w waitqueue.Waiter) bool {
 	if by, _ := s.findInheritedScope(w); by == w.ParkedBy {
 		return true
 	}
-	answer, ok := f.Admit(s.policy(w.ParkedBy), s.settleScope(f, w.ParkedBy, w.Session), w.Request(w.Asks[at]))
+	answer, ok := f.Admit(s.policyOf(w.ParkedBy), s.settleScope(f, w.ParkedBy, w.Session), w.Request(w.Asks[at]))
 	return !ok && answer.Closed()
 }
 
@@ -171,7 +171,7 @@ func (s *txState) isAnyLockedScopeBusy(f lease.Facts, w waitqueue.Waiter) bool {
 // waitEndReason returns why the wait of w has ended without a grant: its session has ended, or it
 // has timed out. Nothing times out during an expiry pause (FC-01).
 func (s *txState) waitEndReason(f lease.Facts, w waitqueue.Waiter) (lease.Reason, string) {
-	v, ok := s.session(w.Session)
+	v, ok := s.lookupSession(w.Session)
 	switch {
 	case !ok || v.End != lease.SessionOpen:
 		return lease.SessionEnded, "its session has ended"
@@ -224,7 +224,7 @@ func (s *txState) checkAllScopes(f lease.Facts, w waitqueue.Waiter) (lease.Answe
 // checkScopeAdmits checks whether one scope of w would be granted. It schedules another check when
 // the scope is busy for a reason that no release removes.
 func (s *txState) checkScopeAdmits(f lease.Facts, w waitqueue.Waiter, a waitqueue.Ask) (lease.Answer, bool) {
-	answer, ok := f.Admit(s.policy(a.Scope), s.settleScope(f, a.Scope, w.Session), w.Request(a))
+	answer, ok := f.Admit(s.policyOf(a.Scope), s.settleScope(f, a.Scope, w.Session), w.Request(a))
 	if !ok && answer.Code == lease.Busy && answer.Reason != lease.NoReason {
 		s.scheduleQueueCheck(a.Scope, f.Now.Add(answer.RetryAfter))
 	}
@@ -235,7 +235,7 @@ func (s *txState) checkScopeAdmits(f lease.Facts, w waitqueue.Waiter, a waitqueu
 func (s *txState) settleScope(f lease.Facts, sc scope.Scope, session string) lease.Case {
 	a := Action{Scope: sc, Session: session}
 	c := s.buildCase(a)
-	if ch := f.Settle(s.policy(sc), c); len(ch.Leases) > 0 || len(ch.Promises) > 0 {
+	if ch := f.Settle(s.policyOf(sc), c); len(ch.Leases) > 0 || len(ch.Promises) > 0 {
 		s.applyChange(Action{Scope: sc}, ch, c.Apply(ch))
 		c = s.buildCase(a)
 	}
@@ -244,7 +244,7 @@ func (s *txState) settleScope(f lease.Facts, sc scope.Scope, session string) lea
 
 // grantAllScopes grants everything that w asks for. Nothing is applied unless every grant is valid.
 func (s *txState) grantAllScopes(f lease.Facts, w waitqueue.Waiter) {
-	holder, _ := s.session(w.Session)
+	holder, _ := s.lookupSession(w.Session)
 	steps, answers := make([]validatedChange, len(w.Asks)), make([]lease.Answer, len(w.Asks))
 	for i, a := range w.Asks {
 		var refused *lease.Answer
@@ -269,7 +269,7 @@ func (s *txState) grantAllScopes(f lease.Facts, w waitqueue.Waiter) {
 func (s *txState) planGrant(f lease.Facts, sc scope.Scope, holder lease.Session, r lease.AcquireRequest) (validatedChange, *lease.Answer) {
 	c := s.buildCase(Action{Scope: sc})
 	c.Sessions[holder.ID] = holder
-	ch, a := f.Grant(s.policy(sc), c, holder, r)
+	ch, a := f.Grant(s.policyOf(sc), c, holder, r)
 	if a.Code != lease.Acquired {
 		return validatedChange{}, &a
 	}
@@ -298,7 +298,7 @@ func (s *txState) dequeueWaiter(f lease.Facts, w waitqueue.Waiter, why lease.Rea
 
 // bumpSetVersion makes the sidecar of w fetch its lease set.
 func (s *txState) bumpSetVersion(w waitqueue.Waiter) {
-	if v, ok := s.session(w.Session); ok && v.End == lease.SessionOpen {
+	if v, ok := s.lookupSession(w.Session); ok && v.End == lease.SessionOpen {
 		v.SetVersion++
 		s.sessions.put(v.ID, v)
 		s.changedSessions[v.ID] = true

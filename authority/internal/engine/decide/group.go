@@ -41,7 +41,7 @@ func (s *txState) cancelPrevious(f lease.Facts, w waitqueue.Waiter, r Submission
 			}
 			at := Action{Scope: a.Scope}
 			c := s.buildCase(at)
-			ch := f.Supersede(s.policy(a.Scope), c, l, by)
+			ch := f.Supersede(s.policyOf(a.Scope), c, l, by)
 			s.applyChange(at, ch, c.Apply(ch))
 		}
 	}
@@ -97,7 +97,7 @@ func outdatedRefusal(w waitqueue.Waiter, other lease.Holder, ordinal uint64, doe
 }
 
 func (s *txState) notSupersedableRefusal(f lease.Facts, l lease.Lease) *lease.Answer {
-	v, _ := s.session(l.Session)
+	v, _ := s.lookupSession(l.Session)
 	return &lease.Answer{
 		Code: lease.Rejected, Reason: lease.NotSupersedable, Epoch: l.Epoch, Holder: f.Summarize(l, v),
 		Detail: fmt.Sprintf("%s is running and cannot be replaced; use --mode queue to wait for it", l.Holder),
@@ -113,7 +113,7 @@ func (s *txState) checkSelfDeadlock(f lease.Facts, w waitqueue.Waiter) *lease.An
 	for _, a := range w.Asks {
 		for _, l := range s.leasesOf(s.scopeID(a.Scope)) {
 			if lease.PartOf(w.Lineage, l.Lineage) && l.Units() > 0 && !l.IsKeep() {
-				v, _ := s.session(l.Session)
+				v, _ := s.lookupSession(l.Session)
 				return &lease.Answer{
 					Code: lease.Rejected, Reason: lease.SelfDeadlock, Epoch: l.Epoch, Holder: f.Summarize(l, v),
 					Detail: fmt.Sprintf("%s would wait for its own operation %s: %s holds %s", w.Holder, l.Lineage, l.Holder, a.Scope),
@@ -134,7 +134,7 @@ func (s *txState) checkDeadlock(w waitqueue.Waiter) *lease.Answer {
 	if _, inherits := s.findInheritedScope(w); inherits != "" || !isLineageWaitedFor(w, waiting, lineageLeases) {
 		return nil
 	}
-	cycle := waitqueue.Ring(waiting, lineageLeases, func(sc scope.Scope) int { return s.policy(sc).Slots() }, w.Party())
+	cycle := waitqueue.Ring(waiting, lineageLeases, func(sc scope.Scope) int { return s.policyOf(sc).Slots() }, w.Party())
 	if cycle == nil {
 		return nil
 	}
@@ -164,7 +164,7 @@ func (s *txState) deadlockCandidates() []waitqueue.Waiter {
 	var out []waitqueue.Waiter
 	seen := map[string]bool{}
 	add := func(w waitqueue.Waiter) {
-		now, ok := s.waiter(w.ID)
+		now, ok := s.lookupWaiter(w.ID)
 		if !ok {
 			now = w
 		}

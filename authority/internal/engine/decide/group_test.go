@@ -85,7 +85,7 @@ func TestFC32_WhoCannotRunHimselfSupersedesNobody(t *testing.T) {
 	_, a = w.waits("b", at(8), group)
 	require.Equal(t, lease.Outdated, a.Reason, "it is not newer than who runs")
 	require.Equal(t, "ordinal 8: run:run-2 with the higher ordinal 9 is running already", a.Detail)
-	_, a = w.asks("b", time.Hour, at(10), waitqueue.Ask{Scope: group, Units: 1, Reservation: "none"})
+	_, a = w.requests("b", time.Hour, at(10), waitqueue.Ask{Scope: group, Units: 1, Reservation: "none"})
 	require.Equal(t, lease.InvalidRequest, a.Reason)
 	require.Empty(t, w.held(group)[0].SupersededBy)
 
@@ -142,7 +142,7 @@ func TestWhatTakesNoUnitRunsBesideEverybody(t *testing.T) {
 	group := w.scope("group", 1)
 	w.joins("a")
 	w.waits("a", nil, group)
-	_, a := w.asks("a", 0, nil, waitqueue.Ask{Scope: group})
+	_, a := w.requests("a", 0, nil, waitqueue.Ask{Scope: group})
 	require.Equal(t, lease.Acquired, a.Code)
 	require.Empty(t, a.Lease.Slots, "no token guards it")
 	require.Len(t, w.held(group), 2)
@@ -175,15 +175,15 @@ func TestAnOptimisticScopeIsGrantedToWhoHasReadItsEpoch(t *testing.T) {
 	p.Requirement = lease.Optimistic
 	w.policies[doc] = p
 	w.joins("a", "b")
-	_, a := w.asks("a", 0, nil, waitqueue.Ask{Scope: doc})
+	_, a := w.requests("a", 0, nil, waitqueue.Ask{Scope: doc})
 	require.Equal(t, lease.InvalidRequest, a.Reason)
 	read := w.record(doc).Epoch
-	_, a = w.asks("a", 0, nil, waitqueue.Ask{Scope: doc, Expected: &read})
+	_, a = w.requests("a", 0, nil, waitqueue.Ask{Scope: doc, Expected: &read})
 	require.Equal(t, lease.Acquired, a.Code)
-	_, b := w.asks("b", 0, nil, waitqueue.Ask{Scope: doc, Expected: &read})
+	_, b := w.requests("b", 0, nil, waitqueue.Ask{Scope: doc, Expected: &read})
 	require.Equal(t, lease.VersionConflict, b.Reason)
 	read = b.Epoch
-	_, b = w.asks("b", 0, nil, waitqueue.Ask{Scope: doc, Expected: &read})
+	_, b = w.requests("b", 0, nil, waitqueue.Ask{Scope: doc, Expected: &read})
 	require.Equal(t, lease.Acquired, b.Code)
 }
 
@@ -212,7 +212,7 @@ func TestFC107_ARingOfWaitersIsRefusedAtSubmit(t *testing.T) {
 	_, a := w.waits("a", run, y)
 	require.Equal(t, lease.Deadlock, a.Reason, a.Detail)
 	require.Contains(t, a.Detail, "run -> run:run-2 (R000002) -> run")
-	_, a = w.asks("a", 0, run, one(y)...)
+	_, a = w.requests("a", 0, run, one(y)...)
 	require.Equal(t, lease.Busy, a.Code, "who does not wait closes no ring")
 }
 

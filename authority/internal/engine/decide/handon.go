@@ -13,7 +13,7 @@ import (
 // the request that was chosen for it, even when others wait. Nothing changes when that
 // request cannot be granted everything that it asks for.
 func (s *txState) handLeaseToWaiter(f lease.Facts, sc scope.Scope, r lease.ReleaseRequest, to string) lease.Answer {
-	w, ok := s.waiter(to)
+	w, ok := s.lookupWaiter(to)
 	if !ok || w.State != waitqueue.Waiting || !slices.Contains(w.Scopes(), sc) {
 		return noSuccessorRefusal("request %s is not in the queue of %s", to, sc)
 	}
@@ -23,7 +23,7 @@ func (s *txState) handLeaseToWaiter(f lease.Facts, sc scope.Scope, r lease.Relea
 	if why, detail := s.waitEndReason(f, w); why != lease.NoReason {
 		return noSuccessorRefusal("request %s: %s", to, detail)
 	}
-	successor, _ := s.session(w.Session)
+	successor, _ := s.lookupSession(w.Session)
 	if !f.Alive(successor) {
 		return noSuccessorRefusal("request %s: its node is silent", to)
 	}
@@ -36,12 +36,12 @@ func (s *txState) handLeaseToWaiter(f lease.Facts, sc scope.Scope, r lease.Relea
 	if _, known := end.after.Sessions[successor.ID]; !known {
 		end.after.Sessions[successor.ID] = successor
 	}
-	if refusal, ok := f.Admit(s.policy(sc), end.after, w.Request(w.Asks[0])); !ok {
+	if refusal, ok := f.Admit(s.policyOf(sc), end.after, w.Request(w.Asks[0])); !ok {
 		return noSuccessorRefusal("request %s cannot be granted %s: %s: %s", to, sc, refusal.Reason, refusal.Detail)
 	}
 	s.applyValidated(end, r.Session)
 	s.grantAllScopes(f, w)
-	if s.policy(sc).OnUncleanEnd == lease.CleanAfter {
+	if s.policyOf(sc).OnUncleanEnd == lease.CleanAfter {
 		s.claimForSuccessor(f, successor, w.Asks[0])
 	}
 	return end.answer
@@ -51,7 +51,7 @@ func (s *txState) handLeaseToWaiter(f lease.Facts, sc scope.Scope, r lease.Relea
 // reset, and a grant that ends unclaimed would leave it to the next request as clean (FC-82).
 func (s *txState) claimForSuccessor(f lease.Facts, successor lease.Session, a waitqueue.Ask) {
 	c := s.buildCase(Action{Scope: a.Scope, Session: successor.ID})
-	ch, answer := lease.Claim(f, s.policy(a.Scope), c, lease.Ref{Session: successor.ID, Nonce: successor.Nonce, Lease: a.Lease, Epoch: c.Scope.Epoch})
+	ch, answer := lease.Claim(f, s.policyOf(a.Scope), c, lease.Ref{Session: successor.ID, Nonce: successor.Nonce, Lease: a.Lease, Epoch: c.Scope.Epoch})
 	if claimed, refused := s.validateChange(a.Scope, c, ch, answer); refused == nil {
 		s.applyValidated(claimed, "")
 	}

@@ -62,7 +62,7 @@ func (s *txState) runKeyRule(f lease.Facts, a Action) Result {
 	}
 	c.Record = rec
 	for _, session := range []string{a.Session, rec.Session} {
-		if v, ok := s.session(session); ok {
+		if v, ok := s.lookupSession(session); ok {
 			c.Sessions[session] = v
 		}
 	}

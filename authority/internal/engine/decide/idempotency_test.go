@@ -57,11 +57,11 @@ func TestFC66_ALostExecutionIsReportedOnce(t *testing.T) {
 	t.Parallel()
 	n := idempotency.Name{Tenant: "acme", Operation: "deploy", Subject: "web", Key: "k"}
 	rec := idempotency.Record{Name: n, Digest: intent("a", n).Digest, State: idempotency.InProgress, Attempt: "A1", Session: "gone", Node: "n", BegunAt: now.Add(-time.Hour)}
-	ask := decide.InspectKey(intent("a", n))
+	request := decide.InspectKey(intent("a", n))
 	seen := decide.ResolveKey(idempotency.DefaultPolicy(), idempotency.ResolveRequest{
 		Name: n, Attempt: "A1", Actor: "person:ann", Seen: "it runs", Outcome: idempotency.Outcome{State: idempotency.Succeeded},
 	})
-	changes, out := runKeys(t, map[idempotency.ID]idempotency.Record{n.ID(): rec}, ask, ask, seen)
+	changes, out := runKeys(t, map[idempotency.ID]idempotency.Record{n.ID(): rec}, request, request, seen)
 	require.Equal(t, idempotency.IsUnknown, out.Results[1].Key.Code)
 	require.Equal(t, idempotency.Resolved, out.Results[2].Key.Code)
 	require.Len(t, out.Lost, 1)

@@ -14,7 +14,7 @@ const VerbLimit Verb = "limit"
 func Limit(w waitqueue.Waiter, refusal lease.Answer) Action {
 	return Action{Verb: VerbLimit, Holder: w.Holder.Kind, waiter: w.ID, request: &w,
 		queueRule: func(s *txState, f lease.Facts) lease.Answer {
-			known, ok := s.waiter(w.ID)
+			known, ok := s.lookupWaiter(w.ID)
 			switch {
 			case !ok || known.Session != w.Session:
 				return refusal

@@ -18,8 +18,8 @@ type queueHead struct {
 	impassable waitqueue.Key // the first one that a request for this scope alone may not pass
 }
 
-// blocks reports whether w has to wait for a request before it.
-func (h queueHead) blocks(w waitqueue.Waiter) bool {
+// blocksWaiter reports whether w has to wait for a request before it.
+func (h queueHead) blocksWaiter(w waitqueue.Waiter) bool {
 	if w.IsSet() {
 		return isEarlierKey(h.first, w.Key())
 	}
@@ -42,7 +42,7 @@ func isEarlierKey(k, other waitqueue.Key) bool { return k.ID != "" && k.Compare(
 
 // mayPassWaitingSets reports whether the policy lets a request such as w pass waiting sets.
 func (s *txState) mayPassWaitingSets(w waitqueue.Waiter) bool {
-	return !w.IsSet() && w.Takes(w.Asks[0]) && s.policy(w.Asks[0].Scope).PassFor > 0
+	return !w.IsSet() && w.Takes(w.Asks[0]) && s.policyOf(w.Asks[0].Scope).PassFor > 0
 }
 
 // letsOthersPass reports whether others may pass w. They may not while w itself may be next.
@@ -54,7 +54,7 @@ func (s *txState) letsOthersPass(f lease.Facts, w waitqueue.Waiter, sc scope.Sco
 // could pass a set whose turn is undecided. A request that cannot wait needs that decision now.
 func (s *txState) lockSetsBefore(f lease.Facts, w waitqueue.Waiter) {
 	sc := w.Asks[0].Scope
-	set, ok := s.waiter(s.queues.heads[s.scopeID(sc)].impassable.ID)
+	set, ok := s.lookupWaiter(s.queues.heads[s.scopeID(sc)].impassable.ID)
 	if w.IsSet() || !ok || !set.LetsPass(sc, f.Now) {
 		return
 	}
@@ -72,7 +72,7 @@ func (s *txState) describeBlockingSet(f lease.Facts, w waitqueue.Waiter) string 
 	if w.IsSet() || !w.Takes(w.Asks[0]) || !isEarlierKey(first, w.Key()) {
 		return ""
 	}
-	set, _ := s.waiter(first.ID)
+	set, _ := s.lookupWaiter(first.ID)
 	if why := set.WhyKept(sc, f.Now); why != "" {
 		return set.Holder.String() + " is served first: it " + why
 	}

@@ -89,11 +89,11 @@ func (p *passing) step() {
 }
 
 func (p *passing) arrive(scopes int) {
-	var asks []waitqueue.Ask
+	var wanted []waitqueue.Ask
 	for _, i := range p.rng.Perm(len(p.scopes))[:scopes] {
-		asks = append(asks, waitqueue.Ask{Scope: p.scopes[i], Units: 1 + p.rng.IntN(p.policies[p.scopes[i]].Slots())})
+		wanted = append(wanted, waitqueue.Ask{Scope: p.scopes[i], Units: 1 + p.rng.IntN(p.policies[p.scopes[i]].Slots())})
 	}
-	p.asks(p.nodes[0], time.Hour, p.resolved, asks...)
+	p.requests(p.nodes[0], time.Hour, p.resolved, wanted...)
 }
 
 // judged runs one event with the transactions that it asks for.
@@ -181,20 +181,20 @@ func TestARequestPassesAsSoonAsItIsAmongTheFirstOfItsQueue(t *testing.T) {
 func TestARequestThatCannotWaitPassesRightAfterARelease(t *testing.T) {
 	t.Parallel()
 	w, a, _ := behindSets(1)
-	_, first := w.asks("n", 0, nil, one(a)...)
+	_, first := w.requests("n", 0, nil, one(a)...)
 	w.releases(*first.Lease) // leaves the turn of the set to a transaction that has not run yet
-	_, second := w.asks("n", 0, nil, one(a)...)
+	_, second := w.requests("n", 0, nil, one(a)...)
 	require.Equal(t, lease.Acquired, second.Code, second.Detail)
 }
 
 func TestNobodyPassesASetWhoseScopesAreAllFree(t *testing.T) {
 	t.Parallel()
 	w, a, sets := behindSets(1)
-	_, first := w.asks("n", 0, nil, one(a)...)
+	_, first := w.requests("n", 0, nil, one(a)...)
 	w.releases(w.held(w.scope("b", 1))[0])
 	w.follow()
 	w.releases(*first.Lease)
-	_, second := w.asks("n", 0, nil, one(a)...)
+	_, second := w.requests("n", 0, nil, one(a)...)
 	require.Equal(t, lease.Busy, second.Code)
 	require.Equal(t, waitqueue.Granted, w.waiters[sets[0]].State)
 }

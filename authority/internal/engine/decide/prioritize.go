@@ -34,7 +34,7 @@ func Prioritize(r NewPriority) Action {
 
 // changePriority only changes the order. The end of the transaction serves the queues (I9).
 func (s *txState) changePriority(f lease.Facts, r NewPriority) lease.Answer {
-	w, ok := s.waiter(r.Request)
+	w, ok := s.lookupWaiter(r.Request)
 	if ok && w.State == waitqueue.Waiting && s.areAllScopesLocked(w) {
 		w = s.expireOrPark(f, w)
 	}
@@ -81,5 +81,5 @@ func describeNotWaiting(id string, w waitqueue.Waiter) string {
 // (FC-107).
 func (s *txState) findDeadlockCycle(w waitqueue.Waiter) []string {
 	others := slices.DeleteFunc(s.deadlockCandidates(), func(other waitqueue.Waiter) bool { return other.ID == w.ID })
-	return waitqueue.Ring(append(others, w), s.lineageLeases(), func(sc scope.Scope) int { return s.policy(sc).Slots() }, w.Party())
+	return waitqueue.Ring(append(others, w), s.lineageLeases(), func(sc scope.Scope) int { return s.policyOf(sc).Slots() }, w.Party())
 }

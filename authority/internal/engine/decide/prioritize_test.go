@@ -66,7 +66,7 @@ func TestALoweredRequestOvertakesNobodyBehindTheHeads(t *testing.T) {
 	w := newWorld()
 	pool := w.scope("pool", 2*store.Heads)
 	w.joins("a", "b")
-	_, all := w.asks("a", time.Hour, nil, waitqueue.Ask{Scope: pool, Units: 2 * store.Heads})
+	_, all := w.requests("a", time.Hour, nil, waitqueue.Ask{Scope: pool, Units: 2 * store.Heads})
 	w.claims(*all.Lease)
 	lowered, _ := w.waits("b", func(v *waitqueue.Waiter) { v.Priority = 9 }, pool)
 	for range 2 * store.Heads {

@@ -32,7 +32,7 @@ func newQueues() queues {
 	}
 }
 
-func (s *txState) waiter(id string) (waitqueue.Waiter, bool) {
+func (s *txState) lookupWaiter(id string) (waitqueue.Waiter, bool) {
 	if w, ok := s.queues.changed.rows[id]; ok {
 		return w, true
 	}
@@ -49,7 +49,7 @@ func (s *txState) waitersFor(scopes []scope.Scope) []waitqueue.Waiter {
 	seen := map[string]bool{}
 	var out []waitqueue.Waiter
 	add := func(id string) {
-		w, ok := s.waiter(id)
+		w, ok := s.lookupWaiter(id)
 		if !ok || seen[id] || w.State != waitqueue.Waiting {
 			return
 		}
@@ -123,7 +123,7 @@ func (s *txState) addToQueuedCount(w waitqueue.Waiter, by int) {
 func (s *txState) expireOverdueWaiters(f lease.Facts, scopes []scope.Scope) {
 	for _, sc := range scopes {
 		for _, id := range s.loaded.Queues[s.scopeID(sc)].Overdue {
-			w, _ := s.waiter(id)
+			w, _ := s.lookupWaiter(id)
 			if why, _ := s.waitEndReason(f, w); why != lease.NoReason && w.State == waitqueue.Waiting {
 				s.expireOrPark(f, w)
 			}
@@ -145,7 +145,7 @@ func (s *txState) serveQueues(f lease.Facts, scopes []scope.Scope) {
 		s.queues.heads[s.scopeID(sc)] = queueHead{}
 	}
 	for _, w := range waiting {
-		if w, _ = s.waiter(w.ID); w.State == waitqueue.Waiting {
+		if w, _ = s.lookupWaiter(w.ID); w.State == waitqueue.Waiting {
 			s.updateQueueHeads(f, w)
 		}
 	}
@@ -197,7 +197,7 @@ func (s *txState) storeQueueDueTime(f lease.Facts, sc scope.Scope) {
 func (s *txState) mayUnloadedWaiterBeNext(f lease.Facts, sc scope.Scope) bool {
 	q := s.loaded.Queues[s.scopeID(sc)]
 	parked := func(id string) bool {
-		w, _ := s.waiter(id)
+		w, _ := s.lookupWaiter(id)
 		return w.State == waitqueue.Waiting && w.ParkedBy == sc
 	}
 	if len(q.Parked) >= store.Heads && !slices.ContainsFunc(q.Parked, parked) {
@@ -205,7 +205,7 @@ func (s *txState) mayUnloadedWaiterBeNext(f lease.Facts, sc scope.Scope) bool {
 	}
 	sets := 0
 	for _, id := range q.Next {
-		switch w, _ := s.waiter(id); {
+		switch w, _ := s.lookupWaiter(id); {
 		case w.State != waitqueue.Waiting || w.Parked != "":
 		case w.LetsPass(sc, f.Now):
 			sets++

@@ -139,7 +139,7 @@ func TestWaitTimeoutNeverSteals(t *testing.T) {
 	w.joins("a", "b")
 	_, held := w.waits("a", nil, prod)
 	w.claims(*held.Lease)
-	id, _ := w.asks("b", 5*time.Second, nil, one(prod)...)
+	id, _ := w.requests("b", 5*time.Second, nil, one(prod)...)
 	w.now = w.now.Add(5 * time.Second)
 	w.beats("a", "b")
 	w.sweep()
@@ -157,7 +157,7 @@ func TestI8_ASetIsGrantedWholeOrNotAtAll(t *testing.T) {
 	set, a := w.waits("b", nil, x, y)
 	require.Equal(t, lease.Queued, a.Code)
 	require.Empty(t, w.held(x), "nothing is held while it waits")
-	_, other := w.asks("a", 0, nil, one(x)...)
+	_, other := w.requests("a", 0, nil, one(x)...)
 	require.Equal(t, lease.Busy, other.Code, "its place in the queue of x is kept")
 	w.releases(*held.Lease)
 	require.Equal(t, waitqueue.Waiting, w.waiters[set].State, "the release has not locked x")
@@ -174,17 +174,17 @@ func TestFC14_UnitsAreCountedFromLeases(t *testing.T) {
 	w := newWorld()
 	pool := w.scope("pool", 4)
 	w.joins("a")
-	_, two := w.asks("a", 0, nil, waitqueue.Ask{Scope: pool, Units: 2})
-	_, one := w.asks("a", 0, nil, waitqueue.Ask{Scope: pool, Units: 1})
+	_, two := w.requests("a", 0, nil, waitqueue.Ask{Scope: pool, Units: 2})
+	_, one := w.requests("a", 0, nil, waitqueue.Ask{Scope: pool, Units: 1})
 	require.Equal(t, []int{0, 1}, two.Lease.Slots)
 	require.Equal(t, []int{2}, one.Lease.Slots)
-	_, tooMany := w.asks("a", 0, nil, waitqueue.Ask{Scope: pool, Units: 2})
+	_, tooMany := w.requests("a", 0, nil, waitqueue.Ask{Scope: pool, Units: 2})
 	require.Equal(t, lease.Busy, tooMany.Code)
 	w.releases(*two.Lease)
 	require.Equal(t, lease.AlreadyEnded, w.releases(*two.Lease).Code, "a late repeat frees nothing more")
-	_, again := w.asks("a", 0, nil, waitqueue.Ask{Scope: pool, Units: 3})
+	_, again := w.requests("a", 0, nil, waitqueue.Ask{Scope: pool, Units: 3})
 	require.Equal(t, []int{0, 1, 3}, again.Lease.Slots, "lowest free first")
-	_, never := w.asks("a", time.Hour, nil, waitqueue.Ask{Scope: pool, Units: 5})
+	_, never := w.requests("a", time.Hour, nil, waitqueue.Ask{Scope: pool, Units: 5})
 	require.Equal(t, lease.NeverFits, never.Reason)
 }
 
@@ -194,11 +194,11 @@ func TestFC16_FC40_ALoweredCapacityEvictsNobodyAndARaisedOneWakes(t *testing.T) 
 	pool := w.scope("pool", 3)
 	w.joins("a")
 	for range 3 {
-		_, a := w.asks("a", 0, nil, one(pool)...)
+		_, a := w.requests("a", 0, nil, one(pool)...)
 		w.claims(*a.Lease)
 	}
 	id, _ := w.waits("a", nil, pool)
-	big, _ := w.asks("a", time.Hour, nil, waitqueue.Ask{Scope: pool, Units: 3})
+	big, _ := w.requests("a", time.Hour, nil, waitqueue.Ask{Scope: pool, Units: 3})
 	w.scope("pool", 2)
 	w.do(decide.Serve([]scope.Scope{pool}))
 	require.Len(t, w.held(pool), 3, "over capacity, nobody is evicted")
@@ -246,20 +246,20 @@ func TestNobodyOvertakesWhomATransactionHasNotSeen(t *testing.T) {
 	w := newWorld()
 	pool := w.scope("pool", 2*store.Heads+4)
 	w.joins("a")
-	_, all := w.asks("a", 0, nil, waitqueue.Ask{Scope: pool, Units: 2*store.Heads + 4})
+	_, all := w.requests("a", 0, nil, waitqueue.Ask{Scope: pool, Units: 2*store.Heads + 4})
 	var ids []string
 	for range 2 * store.Heads {
 		id, _ := w.waits("a", nil, pool)
 		ids = append(ids, id)
 	}
 	w.releases(*all.Lease)
-	_, late := w.asks("a", 0, nil, waitqueue.Ask{Scope: pool, Units: 1})
+	_, late := w.requests("a", 0, nil, waitqueue.Ask{Scope: pool, Units: 1})
 	require.Equal(t, lease.Busy, late.Code, "eight others go first")
 	w.follow()
 	for _, id := range ids {
 		require.Equal(t, waitqueue.Granted, w.waiters[id].State)
 	}
-	_, late = w.asks("a", 0, nil, waitqueue.Ask{Scope: pool, Units: 1})
+	_, late = w.requests("a", 0, nil, waitqueue.Ask{Scope: pool, Units: 1})
 	require.Equal(t, lease.Acquired, late.Code)
 }
 
@@ -330,7 +330,7 @@ func TestWhoeverWaitsBehindOthersIsToldInTime(t *testing.T) {
 	w.waits("a", nil, prod)
 	first, _ := w.waits("a", nil, prod)
 	w.now = w.now.Add(time.Millisecond)
-	second, _ := w.asks("a", time.Second, nil, one(prod)...)
+	second, _ := w.requests("a", time.Second, nil, one(prod)...)
 	w.now = w.now.Add(time.Second)
 	w.sweep()
 	require.Equal(t, waitqueue.Waiting, w.waiters[first].State)
@@ -354,7 +354,7 @@ func TestI9_ATimerForASetOutlivesWhoeverLocksOneOfItsScopes(t *testing.T) {
 	w.follow()
 	require.Equal(t, waitqueue.Waiting, w.waiters[set].State)
 	for _, sc := range []scope.Scope{x, y} {
-		_, a := w.asks("a", 0, nil, one(sc)...)
+		_, a := w.requests("a", 0, nil, one(sc)...)
 		require.Equal(t, lease.Busy, a.Code)
 	}
 	w.again = nil

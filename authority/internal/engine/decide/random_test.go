@@ -92,13 +92,13 @@ func (r *random) step() {
 }
 
 func (r *random) submit() {
-	var asks []waitqueue.Ask
+	var wanted []waitqueue.Ask
 	for _, i := range r.rng.Perm(len(r.scopes))[:1+r.rng.IntN(3)] {
 		units := 1 + r.rng.IntN(r.policies[r.scopes[i]].Slots())
-		asks = append(asks, waitqueue.Ask{Scope: r.scopes[i], Units: units})
+		wanted = append(wanted, waitqueue.Ask{Scope: r.scopes[i], Units: units})
 	}
 	wait := time.Duration(r.rng.IntN(3)) * 20 * time.Second
-	_, a := r.asks(r.nodes[r.rng.IntN(len(r.nodes))], wait, func(v *waitqueue.Waiter) {
+	_, a := r.requests(r.nodes[r.rng.IntN(len(r.nodes))], wait, func(v *waitqueue.Waiter) {
 		v.Priority, v.Supersedable = r.rng.IntN(3), r.rng.IntN(4) > 0
 		switch r.rng.IntN(10) {
 		case 0:
@@ -107,7 +107,7 @@ func (r *random) submit() {
 			v.Mode, v.Replaceable = lease.ModeLatest, true
 		}
 		r.resolved(v)
-	}, asks...)
+	}, wanted...)
 	r.count[string(a.Code)]++
 }
 

@@ -102,7 +102,7 @@ func (s *txState) recordRefusal(f lease.Facts, w waitqueue.Waiter, why lease.Rea
 
 // isQueued reports whether a request counts in its queues.
 func (s *txState) isQueued(id string) bool {
-	w, ok := s.waiter(id)
+	w, ok := s.lookupWaiter(id)
 	return ok && w.State == waitqueue.Waiting && !s.queues.newRequests[id]
 }
 
@@ -124,7 +124,7 @@ func (s *txState) findBlockingScope(f lease.Facts, w waitqueue.Waiter) scope.Sco
 	}
 	weight := func(a waitqueue.Ask) int {
 		c := s.buildCase(Action{Scope: a.Scope, Session: w.Session})
-		switch answer, ok := f.Admit(s.policy(a.Scope), c, w.Request(a)); {
+		switch answer, ok := f.Admit(s.policyOf(a.Scope), c, w.Request(a)); {
 		case !ok && (answer.Code != lease.Busy || answer.Closed()):
 			return math.MaxInt
 		case !ok:

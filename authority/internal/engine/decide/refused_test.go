@@ -26,7 +26,7 @@ func (j jam) cancels(id string) string {
 }
 
 func (j jam) refuses(wait time.Duration, change func(*waitqueue.Waiter), scopes ...scope.Scope) string {
-	id, _ := j.asks("b", wait, change, one(scopes...)...)
+	id, _ := j.requests("b", wait, change, one(scopes...)...)
 	return id
 }
 

@@ -10,7 +10,7 @@ import (
 func Reopen(sc scope.Scope, r lease.ReopenRequest) Action {
 	return Action{Verb: VerbResolve, Scope: sc, evidence: true,
 		queueRule: func(s *txState, f lease.Facts) lease.Answer {
-			if refusal, ok := lease.MayReopen(f, s.policy(sc), s.buildCase(Action{Scope: sc}), r); !ok {
+			if refusal, ok := lease.MayReopen(f, s.policyOf(sc), s.buildCase(Action{Scope: sc}), r); !ok {
 				return refusal
 			}
 			step := s.runScopeRule(f, Reconcile(sc, r.Claim()))

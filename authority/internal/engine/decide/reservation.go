@@ -135,5 +135,5 @@ func (s *txState) nextReservationChange(f lease.Facts, sc scope.Scope) time.Time
 	if len(reservations) == 0 {
 		return time.Time{}
 	}
-	return f.Turning(s.policy(sc), lease.Case{Scope: s.scopeRecord(sc), Promises: reservations})
+	return f.Turning(s.policyOf(sc), lease.Case{Scope: s.scopeRecord(sc), Promises: reservations})
 }

@@ -55,7 +55,7 @@ func newState(d Decider, l store.Loaded) *txState {
 	return s
 }
 
-func (s *txState) policy(sc scope.Scope) lease.Policy {
+func (s *txState) policyOf(sc scope.Scope) lease.Policy {
 	p, ok := s.policies[sc]
 	if !ok && !sc.IsZero() {
 		p = s.decider.Policies(sc)
@@ -114,7 +114,7 @@ func (o *overlay[K, V]) all() []V {
 	return out
 }
 
-func (s *txState) session(id string) (lease.Session, bool) {
+func (s *txState) lookupSession(id string) (lease.Session, bool) {
 	if v, ok := s.sessions.rows[id]; ok {
 		return v, true
 	}
@@ -151,7 +151,7 @@ func (s *txState) isLeaseIDTaken(id string) bool {
 func (s *txState) buildCase(a Action) lease.Case {
 	c := lease.Case{Sessions: map[string]lease.Session{}}
 	add := func(id string) {
-		if v, ok := s.session(id); ok {
+		if v, ok := s.lookupSession(id); ok {
 			c.Sessions[id] = v
 		}
 	}
@@ -176,7 +176,7 @@ func (s *txState) buildCase(a Action) lease.Case {
 
 func (s *txState) addOpenSessions(node string, to map[string]lease.Session) {
 	for id := range s.loaded.Sessions {
-		if v, _ := s.session(id); v.Node == node && v.End == lease.SessionOpen {
+		if v, _ := s.lookupSession(id); v.Node == node && v.End == lease.SessionOpen {
 			to[id] = v
 		}
 	}
@@ -209,7 +209,7 @@ func (s *txState) applyChange(a Action, ch lease.Change, after lease.Case) {
 		s.remnants[s.scopeID(a.Scope)] = leaseRemnants{unsettled: after.Unsettled, evidence: after.Evidence}
 	}
 	for _, v := range ch.Sessions {
-		before, known := s.session(v.ID)
+		before, known := s.lookupSession(v.ID)
 		if known && before.SetVersion != v.SetVersion && v.ID != a.Session {
 			s.changedSessions[v.ID] = true
 		}
@@ -229,8 +229,8 @@ func (s *txState) findUnlockedChange() (scope.Scope, bool) {
 	return scope.Scope{}, false
 }
 
-// changes returns one row for each key.
-func (s *txState) changes() store.Changes {
+// collectChanges returns one row for each key.
+func (s *txState) collectChanges() store.Changes {
 	return store.Changes{
 		Scopes: s.scopes.all(), Leases: s.leases.all(), Sessions: s.sessions.all(),
 		Audit: slices.Clone(s.audit), Results: map[int][]byte{}, Evidence: s.evidence.all(),

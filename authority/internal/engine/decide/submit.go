@@ -27,11 +27,11 @@ type Submission struct {
 // place in the same order as those that wait already.
 func (s *txState) submitRequest(f lease.Facts, r Submission) lease.Answer {
 	w := r.Waiter
-	v, _ := s.session(w.Session)
+	v, _ := s.lookupSession(w.Session)
 	if refused := f.Speaks(v, w.Session, r.Nonce); refused != nil {
 		return *refused
 	}
-	if known, ok := s.waiter(w.ID); ok { // asked before, under another command id
+	if known, ok := s.lookupWaiter(w.ID); ok { // asked before, under another command id
 		if known.State == waitqueue.Granted {
 			return grantedResponse(nil) // a second grant would hide from the sidecar what has changed between the two
 		}
@@ -130,7 +130,7 @@ func (s *txState) tryGrantNewRequest(f lease.Facts, w waitqueue.Waiter) waitqueu
 	for _, a := range w.Asks {
 		id := s.scopeID(a.Scope)
 		heads[id] = s.queues.heads[id]
-		held = held || (w.Takes(a) && heads[id].blocks(w))
+		held = held || (w.Takes(a) && heads[id].blocksWaiter(w))
 	}
 	s.queues.changed.put(w.ID, w)
 	if held {
@@ -138,7 +138,7 @@ func (s *txState) tryGrantNewRequest(f lease.Facts, w waitqueue.Waiter) waitqueu
 	} else {
 		s.tryGrant(f, w)
 	}
-	w, _ = s.waiter(w.ID)
+	w, _ = s.lookupWaiter(w.ID)
 	maps.Copy(s.queues.heads, heads) // a grant frees nothing
 	return w
 }
@@ -213,7 +213,7 @@ func (s *txState) checkAdmissible(f lease.Facts, w waitqueue.Waiter) *lease.Answ
 		if refused := f.Elsewhere(a.Scope); refused != nil {
 			return refused
 		}
-		if refused := lease.Admissible(s.policy(a.Scope), s.settleScope(f, a.Scope, w.Session), w.Request(a)); refused != nil {
+		if refused := lease.Admissible(s.policyOf(a.Scope), s.settleScope(f, a.Scope, w.Session), w.Request(a)); refused != nil {
 			named := prefixScope(w, a.Scope, *refused)
 			return &named
 		}
@@ -241,7 +241,7 @@ func (s *txState) checkQueueLimit(w waitqueue.Waiter) *lease.Answer {
 		return nil
 	}
 	for _, a := range w.Asks {
-		limit := s.policy(a.Scope).QueueLimit
+		limit := s.policyOf(a.Scope).QueueLimit
 		if rec := s.scopeRecord(a.Scope); limit > 0 && rec.Queued >= limit {
 			return &lease.Answer{
 				Code: lease.Rejected, Reason: lease.QueueFull, Epoch: rec.Epoch,
@@ -254,10 +254,10 @@ func (s *txState) checkQueueLimit(w waitqueue.Waiter) *lease.Answer {
 
 // cancelWaiter removes a request from its queues, unless it was granted first (FC-36).
 func (s *txState) cancelWaiter(f lease.Facts, session, nonce, id string) lease.Answer {
-	if v, ok := s.session(session); !ok || v.Nonce != nonce {
+	if v, ok := s.lookupSession(session); !ok || v.Nonce != nonce {
 		return lease.Answer{Code: lease.Rejected, Reason: lease.WrongNonce, Detail: "another process of the node has resumed session " + session}
 	}
-	w, ok := s.waiter(id)
+	w, ok := s.lookupWaiter(id)
 	switch {
 	case !ok || w.Session != session:
 		return lease.Answer{Code: lease.AlreadyEnded, Detail: "request " + id + " is in no queue"}

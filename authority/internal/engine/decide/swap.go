@@ -53,7 +53,7 @@ func (s *txState) swapLeases(f lease.Facts, w waitqueue.Waiter, gives []GiveUp) 
 				c, freed = e.after, true
 			}
 		}
-		if answer, ok := f.Admit(s.policy(a.Scope), c, w.Request(a)); !ok {
+		if answer, ok := f.Admit(s.policyOf(a.Scope), c, w.Request(a)); !ok {
 			return answer
 		}
 		if first := s.firstWaiter(a.Scope); !freed && first != nil {
@@ -64,21 +64,21 @@ func (s *txState) swapLeases(f lease.Facts, w waitqueue.Waiter, gives []GiveUp) 
 		s.applyValidated(e, w.Session)
 	}
 	s.grantAllScopes(f, w)
-	w, _ = s.waiter(w.ID)
+	w, _ = s.lookupWaiter(w.ID)
 	return s.responseForWaiter(f, w)
 }
 
 // planReleases computes the releases in order and applies none. Each sees the session as the
 // previous one leaves it.
 func (s *txState) planReleases(f lease.Facts, session string, gives []GiveUp) ([]validatedChange, *lease.Answer) {
-	holder, known := s.session(session)
+	holder, known := s.lookupSession(session)
 	var out []validatedChange
 	for _, g := range gives {
 		c := s.buildCase(Action{Scope: g.Scope, Session: session})
 		if known {
 			c.Sessions[session] = holder
 		}
-		ch, a := lease.Release(f, s.policy(g.Scope), c, g.ReleaseRequest)
+		ch, a := lease.Release(f, s.policyOf(g.Scope), c, g.ReleaseRequest)
 		if a.Code != lease.Done {
 			return nil, &a
 		}

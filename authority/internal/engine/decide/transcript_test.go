@@ -127,18 +127,18 @@ func option(words []string, name, otherwise string) string {
 
 func (s *story) run(name string, rest []string) string {
 	s.joins(name)
-	var asks []waitqueue.Ask
+	var wanted []waitqueue.Ask
 	mode := lease.Mode(option(rest, "mode", string(lease.ModeQueue)))
 	for _, sc := range strings.Split(rest[0], "+") {
 		units := 1
 		if mode == lease.ModeAllowParallel {
 			units = 0
 		}
-		asks = append(asks, waitqueue.Ask{Scope: s.scopes[sc], Units: units})
+		wanted = append(wanted, waitqueue.Ask{Scope: s.scopes[sc], Units: units})
 	}
 	wait, _ := time.ParseDuration(option(rest, "wait", "1h"))
 	operation := lease.Operation(option(rest, "operation", "deploy"))
-	id, a := s.asks(name, wait, func(w *waitqueue.Waiter) {
+	id, a := s.requests(name, wait, func(w *waitqueue.Waiter) {
 		w.Holder.ID, w.Mode, w.Supersedable = name, mode, !operation.Final()
 		w.Lineage, w.Heir = option(rest, "lineage", ""), slices.Contains(rest, "heir")
 		w.Ordinal, _ = strconv.ParseUint(option(rest, "ordinal", "0"), 10, 64)
@@ -148,7 +148,7 @@ func (s *story) run(name string, rest []string) string {
 		w.Replaceable = mode == lease.ModeLatest && !operation.Final()
 		s.resolved(w)
 		s.runs[name] = *w
-	}, asks...)
+	}, wanted...)
 	if w, ok := s.waiters[id]; ok {
 		s.runs[name] = w
 	}

@@ -20,7 +20,7 @@ import (
 // transaction exactly what the contract says that it is shown.
 type world struct {
 	now      time.Time
-	desk     decide.Decider
+	decider  decide.Decider
 	policies map[scope.Scope]lease.Policy
 	records  map[scope.ID]lease.Record
 	leases   map[string]lease.Lease
@@ -38,7 +38,7 @@ func newWorld() *world {
 		now: now, policies: map[scope.Scope]lease.Policy{}, records: map[scope.ID]lease.Record{}, leases: map[string]lease.Lease{},
 		sessions: map[string]lease.Session{}, waiters: map[string]waitqueue.Waiter{},
 	}
-	w.desk = decide.Decider{Sealer: sealer, Aging: time.Minute, Policies: func(s scope.Scope) lease.Policy { return w.policies[s] }}
+	w.decider = decide.Decider{Sealer: sealer, Aging: time.Minute, Policies: func(s scope.Scope) lease.Policy { return w.policies[s] }}
 	return w
 }
 
@@ -82,11 +82,11 @@ func (w *world) do(actions ...decide.Action) []lease.Answer {
 		cmds[i].Action = a
 	}
 	needs := decide.Needs(cmds)
-	changes, out, err := w.desk.Run(w.facts(), cmds, w.load(needs))
+	changes, out, err := w.decider.Run(w.facts(), cmds, w.load(needs))
 	var wider *decide.MoreLocksError
 	if errors.As(err, &wider) {
 		needs.Scopes = append(needs.Scopes, wider.Scopes...)
-		changes, out, err = w.desk.Run(w.facts(), cmds, w.load(needs))
+		changes, out, err = w.decider.Run(w.facts(), cmds, w.load(needs))
 	}
 	if err != nil {
 		panic(err)
@@ -220,8 +220,8 @@ func (w *world) queue(sc scope.Scope) []waitqueue.Waiter {
 	return out
 }
 
-// asks is a request of a node; change makes it special.
-func (w *world) asks(session string, wait time.Duration, change func(*waitqueue.Waiter), scopes ...waitqueue.Ask) (string, lease.Answer) {
+// requests is a request of a node; change makes it special.
+func (w *world) requests(session string, wait time.Duration, change func(*waitqueue.Waiter), scopes ...waitqueue.Ask) (string, lease.Answer) {
 	w.minted++
 	v := waitqueue.Waiter{
 		ID: fmt.Sprintf("R%06d", w.minted), Session: session, Node: "node-" + session, Purpose: lease.Work, Mode: lease.ModeQueue,
@@ -239,7 +239,7 @@ func (w *world) asks(session string, wait time.Duration, change func(*waitqueue.
 
 // waits is a request for one unit that waits for an hour.
 func (w *world) waits(session string, change func(*waitqueue.Waiter), scopes ...scope.Scope) (string, lease.Answer) {
-	return w.asks(session, time.Hour, change, one(scopes...)...)
+	return w.requests(session, time.Hour, change, one(scopes...)...)
 }
 
 func one(scopes ...scope.Scope) []waitqueue.Ask {
