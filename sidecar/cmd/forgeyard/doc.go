@@ -1,11 +1,11 @@
-// The command forgeyard is for people and for scripts of runners. It shows holders, queues and
+// The command forgeyard is for users and for scripts of runners. It shows holders, queues and
 // reservations, ends leases by force, and runs a command while it holds a scope.
 //
 // A YAML file with address, ca and token_file names the authority: flag --config, or
 // FORGEYARD_CONFIG. A socket names the sidecar of this machine: flag --socket, or
 // FORGEYARD_SOCKET. Without them, package places knows where both are.
 //
-// Guarantees: -o json and -o yaml print the answer of the API field by field. An error is one
+// Guarantees: -o json and -o yaml print the response of the API field by field. An error is one
 // line on standard error that starts with "forgeyard:", with an exit code above zero. Tokens
 // are never printed.
 //

@@ -170,7 +170,7 @@ func TestAnEffectIsRefusedWhenItsScopeIsNotOwned(t *testing.T) {
 		`argument "" for "--key" flag: has 0 characters`:               {"effect", "--provider", "git", "--operation", "push", "--key", "", "--", "true"},
 		`--scope "x": must be one that`:                                {"effect", "--provider", "git", "--operation", "push", "--scope", "x", "--", "true"},
 	} {
-		err := execute(t.Context(), args, cli.Process{})
+		err := runCLI(t.Context(), args, cli.Process{})
 		require.ErrorContains(t, err, want)
 		require.Equal(t, cli.ExitUsage, cli.CodeOf(err))
 	}

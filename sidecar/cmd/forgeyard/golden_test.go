@@ -165,7 +165,7 @@ func TestSidecarStatusShowsWhoWaits(t *testing.T) {
 func TestHelpOfRunShowsExamplesAndFlagsByGroup(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
-	require.NoError(t, execute(t.Context(), []string{"run", "--help"}, cli.Process{Out: &out}))
+	require.NoError(t, runCLI(t.Context(), []string{"run", "--help"}, cli.Process{Out: &out}))
 	golden(t, "run-help.txt", out.String())
 }
 

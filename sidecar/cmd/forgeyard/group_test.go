@@ -12,7 +12,7 @@ import (
 func group(t *testing.T, args ...string) (string, error) {
 	t.Helper()
 	var out bytes.Buffer
-	err := execute(t.Context(), append([]string{"concurrency", "group", "acme"}, args...), cli.Process{Out: &out, Err: &out})
+	err := runCLI(t.Context(), append([]string{"concurrency", "group", "acme"}, args...), cli.Process{Out: &out, Err: &out})
 	return out.String(), err
 }
 

@@ -13,6 +13,6 @@ import (
 func TestGuardSQLPrintsTheScript(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
-	require.NoError(t, execute(t.Context(), []string{"guard", "sql"}, cli.Process{Out: &out, Err: &out}))
+	require.NoError(t, runCLI(t.Context(), []string{"guard", "sql"}, cli.Process{Out: &out, Err: &out}))
 	require.Equal(t, postgres.Script(), out.String())
 }

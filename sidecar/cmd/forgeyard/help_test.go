@@ -12,9 +12,9 @@ func TestOnlyAnUnknownFlagGetsTheHintAboutTheCommand(t *testing.T) {
 	t.Parallel()
 	const hint = "flags of the command itself"
 	for _, wrapper := range []string{"run", "once", "effect"} {
-		require.ErrorContains(t, execute(t.Context(), []string{wrapper, "--all", "ls"}, cli.Process{}), hint)
+		require.ErrorContains(t, runCLI(t.Context(), []string{wrapper, "--all", "ls"}, cli.Process{}), hint)
 	}
-	err := execute(t.Context(), []string{"run", "--scope", prod, "--wait", "5", "ls"}, cli.Process{})
+	err := runCLI(t.Context(), []string{"run", "--scope", prod, "--wait", "5", "ls"}, cli.Process{})
 	require.ErrorContains(t, err, "must be a duration with a unit")
 	require.NotContains(t, err.Error(), hint)
 }

@@ -11,7 +11,7 @@ import (
 )
 
 func main() {
-	err := execute(context.Background(), os.Args[1:], cli.Process{Environ: os.Environ(), In: os.Stdin, Out: os.Stdout, Err: os.Stderr})
+	err := runCLI(context.Background(), os.Args[1:], cli.Process{Environ: os.Environ(), In: os.Stdin, Out: os.Stdout, Err: os.Stderr})
 	if err == nil {
 		return
 	}

@@ -104,7 +104,7 @@ func TestWhatWasNeverStartedLeavesTheKeyFree(t *testing.T) {
 		`argument "a\x1b[31m" for "--key" flag: must be UTF-8 without control characters`: {"--key", "a\x1b[31m", "--", "true"},
 		`--wait`: {"--wait", "soon", "--", "true"},
 	} {
-		err := execute(t.Context(), append([]string{"once"}, args...), cli.Process{})
+		err := runCLI(t.Context(), append([]string{"once"}, args...), cli.Process{})
 		require.ErrorContains(t, err, want)
 		require.Equal(t, cli.ExitUsage, cli.CodeOf(err))
 	}

@@ -17,9 +17,9 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/sites"
 )
 
-// execute is the program without the process around it.
-func execute(ctx context.Context, args []string, p cli.Process) error {
-	root := newRoot(&cli.App{Process: p}, args...)
+// runCLI is the program without the process around it.
+func runCLI(ctx context.Context, args []string, p cli.Process) error {
+	root := newRootCommand(&cli.App{Process: p}, args...)
 	args, err := cmdline.Straighten(root, args)
 	if err != nil {
 		return &cli.ExitError{Code: cli.ExitUsage, Text: err.Error()}
@@ -28,9 +28,9 @@ func execute(ctx context.Context, args []string, p cli.Process) error {
 	return root.ExecuteContext(ctx)
 }
 
-// newRoot is the command that has all others. If the arguments begin with a command that needs the
-// sidecar, it leaves out those for people, because `forgeyard run` starts this program three times.
-func newRoot(a *cli.App, args ...string) *cobra.Command {
+// newRootCommand is the command that has all others. If the arguments begin with a command that needs the
+// sidecar, it leaves out those for users, because `forgeyard run` starts this program three times.
+func newRootCommand(a *cli.App, args ...string) *cobra.Command {
 	root := cli.NewParentCommand("forgeyard", "See, take and end leases on things that must not be touched by two at once")
 	root.Example = "  forgeyard run --scope acme/environment:prod --wait 30m -- ./deploy\n" +
 		"  forgeyard concurrency explain acme/environment:prod"
@@ -51,7 +51,7 @@ func newRoot(a *cli.App, args ...string) *cobra.Command {
 		root.AddCommand(operator.ConcurrencyCommand(a), operator.TokenCommand(a), guards.NewCommand(a), convert.Command(a))
 		root.AddCommand(sites.Commands(a)...)
 	}
-	traceCommands(a, root)
+	addTracingToCommands(a, root)
 	root.SetUsageFunc(cli.Usage)
 	a.Complete(root)
 	a.NormalizeFlagInput(root)

@@ -38,7 +38,7 @@ func requireComplete(t *testing.T, line string) {
 	t.Helper()
 	words, err := exec.Command("sh", "-c", `forgeyard() { printf '%s\n' "$@"; }; `+line).Output()
 	require.NoError(t, err, line)
-	c, rest, err := newRoot(&cli.App{}).Find(strings.Split(strings.TrimSpace(string(words)), "\n"))
+	c, rest, err := newRootCommand(&cli.App{}).Find(strings.Split(strings.TrimSpace(string(words)), "\n"))
 	require.NoError(t, err, line)
 	if err := c.ParseFlags(rest); !errors.Is(err, pflag.ErrHelp) {
 		require.NoError(t, err, line)
@@ -91,7 +91,7 @@ func TestCommandsOfTheManualExist(t *testing.T) {
 func requireFlags(t *testing.T, page, call string) (flags int) {
 	t.Helper()
 	call, _, _ = strings.Cut(call, " -- ")
-	c, rest, err := newRoot(&cli.App{}).Find(strings.Fields(call))
+	c, rest, err := newRootCommand(&cli.App{}).Find(strings.Fields(call))
 	require.NoError(t, err, "%s: forgeyard %s", page, call)
 	for _, word := range rest {
 		if name, ok := strings.CutPrefix(word, "--"); ok && name != "" {

@@ -28,7 +28,7 @@ func TestNoFlagTakesWhatIsNoText(t *testing.T) {
 				return
 			}
 			args := append(strings.Fields(c.CommandPath())[1:], "--"+f.Name+"="+noText)
-			err := execute(t.Context(), args, cli.Process{})
+			err := runCLI(t.Context(), args, cli.Process{})
 			require.ErrorContains(t, err, `--`+f.Name+`" flag: must be text in UTF-8`)
 			require.Equal(t, cli.ExitUsage, cli.CodeOf(err))
 			checked++
@@ -41,7 +41,7 @@ func TestNoFlagTakesWhatIsNoText(t *testing.T) {
 			}
 		}
 	}
-	walk(newRoot(&cli.App{}))
+	walk(newRootCommand(&cli.App{}))
 	require.Greater(t, checked, 100)
 }
 
@@ -58,7 +58,7 @@ func TestNoArgumentAndNoVariableIsWhatIsNoText(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			err := execute(t.Context(), c.args, cli.Process{Environ: []string{c.environ}})
+			err := runCLI(t.Context(), c.args, cli.Process{Environ: []string{c.environ}})
 			require.ErrorContains(t, err, c.says)
 			require.ErrorContains(t, err, cli.ErrNotText.Error())
 			require.Equal(t, cli.ExitUsage, cli.CodeOf(err))

@@ -145,7 +145,7 @@ func TestRunRefusesMalformedArguments(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			err := execute(t.Context(), c.args, cli.Process{})
+			err := runCLI(t.Context(), c.args, cli.Process{})
 			require.ErrorContains(t, err, c.says)
 			require.Equal(t, cli.ExitUsage, cli.CodeOf(err))
 		})
@@ -199,7 +199,7 @@ func TestRunGivesTheCommandItsEnvironment(t *testing.T) {
 func TestHelpHasTheExitCodes(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
-	require.NoError(t, execute(t.Context(), []string{"run", "--help"}, cli.Process{Out: &out, Err: os.Stderr}))
+	require.NoError(t, runCLI(t.Context(), []string{"run", "--help"}, cli.Process{Out: &out, Err: os.Stderr}))
 	for name, code := range declaredCodes(t) {
 		require.Regexp(t, `(?m)^  `+code+` +\S`, out.String(), name)
 	}

@@ -63,7 +63,7 @@ func TestFC12_ACommandThatASignalKilledHasAnUnknownOutcome(t *testing.T) {
 	}
 }
 
-// TestFC12_ASignalThatTheRunPassesOnLeavesNothingUnknown: a person or a runner cancels the job.
+// TestFC12_ASignalThatTheRunPassesOnLeavesNothingUnknown: an operator or a runner cancels the job.
 func TestFC12_ASignalThatTheRunPassesOnLeavesNothingUnknown(t *testing.T) {
 	t.Parallel()
 	for _, signal := range []unix.Signal{unix.SIGINT, unix.SIGTERM} {

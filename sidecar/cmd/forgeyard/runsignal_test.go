@@ -80,15 +80,15 @@ func TestIgnoredHangupStaysIgnored(t *testing.T) {
 		_, mask, _ := strings.Cut(signals, "SigIgn:")
 		return strings.TrimSpace(mask)
 	}
-	const look = "grep SigIgn /proc/self/status"
-	p := startRun(t, s.Socket, nil, "sh", "-c", look)
-	plain, err := exec.Command("sh", "-c", look).Output()
+	const poll = "grep SigIgn /proc/self/status"
+	p := startRun(t, s.Socket, nil, "sh", "-c", poll)
+	plain, err := exec.Command("sh", "-c", poll).Output()
 	require.NoError(t, err)
 	require.Equal(t, ignored(string(plain)), ignored(p.hear(p.lines)), "the command ignores what it would without us")
 	p.end()
 
-	p = startRunBy(t, []string{"nohup"}, s.Socket, nil, "sh", "-c", look)
-	nohup, err := exec.Command("nohup", "sh", "-c", look).Output()
+	p = startRunBy(t, []string{"nohup"}, s.Socket, nil, "sh", "-c", poll)
+	nohup, err := exec.Command("nohup", "sh", "-c", poll).Output()
 	require.NoError(t, err)
 	require.NotEqual(t, ignored(string(plain)), ignored(string(nohup)))
 	require.Equal(t, ignored(string(nohup)), ignored(p.hear(p.lines)))

@@ -16,7 +16,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
-// A person without a cgroup runs something by sudo: no signal of his reaches
+// An operator without a cgroup runs something by sudo: no signal of his reaches
 // it.
 func TestFC104_ScopeIsKeptWhileAProcessOfAnotherUserGoesOn(t *testing.T) {
 	t.Parallel()
@@ -31,8 +31,8 @@ func TestFC104_ScopeIsKeptWhileAProcessOfAnotherUserGoesOn(t *testing.T) {
 	sudo := exectest.CopyForAll(t, setpriv, 0o755|os.ModeSetuid)
 	status := filepath.Join(t.TempDir(), "status.json")
 	exectest.Open(t, filepath.Dir(status), 0o777)
-	person := slices.Concat(withoutCgroups(t), []string{setpriv, "--reuid=65534", "--regid=65534", "--clear-groups"})
-	p := startProgram(t, slices.Concat(person, []string{exectest.CopyForAll(t, self, 0o755), "run", "--socket", s.Socket, "--scope", prod, "--status-file", status, "--",
+	user := slices.Concat(withoutCgroups(t), []string{setpriv, "--reuid=65534", "--regid=65534", "--clear-groups"})
+	p := startProgram(t, slices.Concat(user, []string{exectest.CopyForAll(t, self, 0o755), "run", "--socket", s.Socket, "--scope", prod, "--status-file", status, "--",
 		sudo, "--reuid=0", "--regid=0", "--clear-groups", "sh", "-c", "echo command $$; exec sleep 1000"}))
 	pid := p.hearPID()
 	t.Cleanup(func() { _ = unix.Kill(pid, unix.SIGKILL) }) // gone, if the test passed

@@ -93,11 +93,11 @@ func (w way) awaitFrozen(p *program, pid int, frozen bool) {
 // await looks until something is so of which nobody tells.
 func await(t *testing.T, so func() bool) {
 	t.Helper()
-	look := time.NewTicker(5 * time.Millisecond)
-	defer look.Stop()
+	poll := time.NewTicker(5 * time.Millisecond)
+	defer poll.Stop()
 	for late := time.After(patience); !so(); {
 		select {
-		case <-look.C:
+		case <-poll.C:
 		case <-late:
 			require.FailNow(t, "it did not come to that")
 		}

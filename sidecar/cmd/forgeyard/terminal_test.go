@@ -16,19 +16,19 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
-// terminal is a pair of a person's side and a program's side.
-func terminal(t *testing.T) (person, program *os.File) {
+// terminal is a pair of an operator's side and a program's side.
+func terminal(t *testing.T) (user, program *os.File) {
 	t.Helper()
-	person, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
+	user, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
 	require.NoError(t, err)
-	t.Cleanup(func() { person.Close() })
-	require.NoError(t, unix.IoctlSetPointerInt(int(person.Fd()), unix.TIOCSPTLCK, 0))
-	number, err := unix.IoctlGetUint32(int(person.Fd()), unix.TIOCGPTN)
+	t.Cleanup(func() { user.Close() })
+	require.NoError(t, unix.IoctlSetPointerInt(int(user.Fd()), unix.TIOCSPTLCK, 0))
+	number, err := unix.IoctlGetUint32(int(user.Fd()), unix.TIOCGPTN)
 	require.NoError(t, err)
 	program, err = os.OpenFile(fmt.Sprintf("/dev/pts/%d", number), os.O_RDWR|unix.O_NOCTTY, 0)
 	require.NoError(t, err)
 	t.Cleanup(func() { program.Close() })
-	return person, program
+	return user, program
 }
 
 // onTerminal is a session of its own with a terminal.
@@ -41,8 +41,8 @@ type onTerminal struct {
 
 func startOnTerminal(t *testing.T, path string, args ...string) *onTerminal {
 	t.Helper()
-	person, side := terminal(t)
-	o := &onTerminal{t: t, cmd: exec.Command(path, args...), person: person, screen: bufio.NewScanner(person)}
+	user, side := terminal(t)
+	o := &onTerminal{t: t, cmd: exec.Command(path, args...), person: user, screen: bufio.NewScanner(user)}
 	o.cmd.Env = append(os.Environ(), asProgram+"=1")
 	o.cmd.Stdin, o.cmd.Stdout, o.cmd.Stderr = side, side, side
 	o.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}

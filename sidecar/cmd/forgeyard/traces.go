@@ -16,8 +16,8 @@ import (
 // (https://opentelemetry.io/docs/specs/otel/context/env-carriers/).
 const parentVariable = "TRACEPARENT"
 
-// traceCommands gives a span to each command that acquires or changes something for a job.
-func traceCommands(a *cli.App, root *cobra.Command) {
+// addTracingToCommands gives a span to each command that acquires or changes something for a job.
+func addTracingToCommands(a *cli.App, root *cobra.Command) {
 	for _, path := range [][]string{{"run"}, {"once"}, {"effect"}, {"concurrency", "reserve"}, {"concurrency", "freeze"}, {"concurrency", "drain"}} {
 		cmd, rest, err := root.Find(path)
 		if err != nil || len(rest) > 0 { // some exist on Linux only
@@ -25,7 +25,7 @@ func traceCommands(a *cli.App, root *cobra.Command) {
 		}
 		run := cmd.RunE
 		cmd.RunE = func(cmd *cobra.Command, args []string) error {
-			return traced(cmd.Context(), a, tracing.Name(cmd.CommandPath()), func(ctx context.Context) error {
+			return runWithSpan(cmd.Context(), a, tracing.Name(cmd.CommandPath()), func(ctx context.Context) error {
 				cmd.SetContext(ctx)
 				return run(cmd, args)
 			})
@@ -33,9 +33,9 @@ func traceCommands(a *cli.App, root *cobra.Command) {
 	}
 }
 
-// traced continues the trace of the environment. If the environment names a collector, run gets a
+// runWithSpan continues the trace of the environment. If the environment names a collector, run gets a
 // span, which is the parent for the programs that it starts. Tracing never fails a command.
-func traced(ctx context.Context, a *cli.App, name tracing.Name, run func(context.Context) error) error {
+func runWithSpan(ctx context.Context, a *cli.App, name tracing.Name, run func(context.Context) error) error {
 	ctx = tracing.Continue(ctx, a.Env(parentVariable, ""))
 	failed := func(err error) { a.Say("traces were not exported: %v", err) }
 	provider, err := otlp.FromEnvironment(func(name string) string { return a.Env(name, "") }, otlp.Service{Name: "forgeyard", Clock: clock.System(), Failed: failed})

@@ -42,7 +42,7 @@ func TestAValueThatTheShellHasSplitIsRefused(t *testing.T) {
 		"“no deployments”: the shell has split these words":                {"freeze", "acme/*", "--until", "friday", "--reason", "“no", "deployments”"},
 		"must be a duration with a unit, such as 2s, 2m or 2h":             {"reserve", prod, "--for", "2", "hours"},
 	} {
-		require.ErrorContains(t, execute(t.Context(), append([]string{"concurrency"}, args...), cli.Process{}), want)
+		require.ErrorContains(t, runCLI(t.Context(), append([]string{"concurrency"}, args...), cli.Process{}), want)
 	}
 }
 
@@ -58,5 +58,5 @@ func TestEveryCommandCountsItsArguments(t *testing.T) {
 			walk(sub)
 		}
 	}
-	walk(newRoot(&cli.App{}))
+	walk(newRootCommand(&cli.App{}))
 }
