@@ -25,7 +25,7 @@ func (e *Engine) enqueueCommand(c *call) error {
 			return err
 		}
 	}
-	return enqueue(e, e.commands, c)
+	return tryEnqueue(e, e.commands, c)
 }
 
 func mayExtendLease(a decide.Action) bool {

@@ -179,7 +179,7 @@ type Reply struct {
 // Do runs one command. Errors: ErrOverloaded, ErrClosed, the store's, or the
 // caller's context error; after the last two only a retry with the same command id finds out the outcome.
 func (e *Engine) Do(ctx context.Context, c decide.Command) (decide.Result, error) {
-	r := e.driver.awaitReply(e.submit(ctx, c))
+	r := e.driver.awaitReply(e.submitCommand(ctx, c))
 	return r.Result, r.Err
 }
 
@@ -193,7 +193,7 @@ func (e *Engine) DoAll(ctx context.Context, commands []decide.Command) []Reply {
 	for part := range slices.Chunk(commands, doAllChunkSize) {
 		calls := make([]*call, len(part))
 		for i, c := range part {
-			calls[i] = e.submit(ctx, c)
+			calls[i] = e.submitCommand(ctx, c)
 		}
 		for _, c := range calls {
 			replies = append(replies, e.driver.awaitReply(c))
@@ -202,8 +202,8 @@ func (e *Engine) DoAll(ctx context.Context, commands []decide.Command) []Reply {
 	return replies
 }
 
-// submit queues a command. If that fails, the call has its response already.
-func (e *Engine) submit(ctx context.Context, c decide.Command) *call {
+// submitCommand queues a command. If that fails, the call has its response already.
+func (e *Engine) submitCommand(ctx context.Context, c decide.Command) *call {
 	queued := &call{ctx: ctx, command: c, response: make(chan Reply, 1)}
 	if err := e.enqueueCommand(queued); err != nil {
 		queued.response <- Reply{Err: err}
@@ -214,7 +214,7 @@ func (e *Engine) submit(ctx context.Context, c decide.Command) *call {
 // Queued is how many commands wait for the writer.
 func (e *Engine) Queued() int { return len(e.commands) }
 
-func enqueue[T any](e *Engine, queue chan T, item T) error {
+func tryEnqueue[T any](e *Engine, queue chan T, item T) error {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
 	if e.closed {

@@ -156,20 +156,20 @@ func TestCommandsGatherWhileOneTransactionIsInFlight(t *testing.T) {
 	const callers = 20
 	twin := decide.Command{Command: id("node-a"), Action: acquireAction(n, environment(t, "twin"), ulid.Make().String())}
 	results := make(chan decide.Result, callers)
-	ask := func(c decide.Command) {
+	request := func(c decide.Command) {
 		r, err := e.Do(context.Background(), c)
 		if err == nil {
 			results <- r
 		}
 	}
-	go ask(decide.Command{Command: id("node-a"), Action: acquireAction(n, environment(t, "first"), ulid.Make().String())})
+	go request(decide.Command{Command: id("node-a"), Action: acquireAction(n, environment(t, "first"), ulid.Make().String())})
 	<-entered
 	for i := range callers - 1 {
 		c := twin
 		if i > 1 {
 			c = decide.Command{Command: id("node-a"), Action: acquireAction(n, environment(t, "s"+ulid.Make().String()), ulid.Make().String())}
 		}
-		go ask(c)
+		go request(c)
 	}
 	waitQueued(t, e, callers-1)
 	close(proceed)
@@ -283,21 +283,21 @@ func TestOverloadIsSaidNotSuffered(t *testing.T) {
 		<-proceed
 		return run()
 	}
-	ask := func() error {
+	request := func() error {
 		_, err := e.Do(context.Background(), decide.Command{Command: id("node-a"), Action: acquireAction(n, environment(t, "x"), ulid.Make().String())})
 		return err
 	}
 	done := make(chan error, 3)
-	go func() { done <- ask() }()
+	go func() { done <- request() }()
 	<-entered
-	go func() { done <- ask() }()
-	go func() { done <- ask() }()
+	go func() { done <- request() }()
+	go func() { done <- request() }()
 	waitQueued(t, e, 2)
-	require.ErrorIs(t, ask(), engine.ErrOverloaded)
+	require.ErrorIs(t, request(), engine.ErrOverloaded)
 	close(proceed)
 	for range 3 {
 		require.NoError(t, <-done)
 	}
 	e.Close()
-	require.ErrorIs(t, ask(), engine.ErrClosed)
+	require.ErrorIs(t, request(), engine.ErrClosed)
 }

@@ -32,7 +32,7 @@ func (e *Engine) enqueueFollowUps(batch []*call, outcome decide.Outcome) {
 			continue
 		}
 		c := &call{ctx: context.Background(), command: decide.Command{Action: decide.Serve(set)}, response: make(chan Reply, 1), followUp: l}
-		if idle > maxIdleFollowUps || enqueue(e, e.commands, c) != nil {
+		if idle > maxIdleFollowUps || tryEnqueue(e, e.commands, c) != nil {
 			e.metrics.followUps.WithLabelValues("left").Inc()
 			continue
 		}

@@ -62,7 +62,7 @@ func (l *goroutineDriver) awaitReply(c *call) Reply {
 	}
 }
 
-func (l *goroutineDriver) submitBeat(c *beatCall) error { return enqueue(l.e, l.beats, c) }
+func (l *goroutineDriver) submitBeat(c *beatCall) error { return tryEnqueue(l.e, l.beats, c) }
 
 // retryContendedBeat does not stall the lane.
 func (l *goroutineDriver) retryContendedBeat(c *beatCall) {

@@ -67,9 +67,9 @@ func TestFC98_AfterALoweredMaxTTLACutWaitsForForgottenSessions(t *testing.T) {
 
 func TestFC98_AfterALoweredMaxTTLACutOfPostgresWaitsForForgottenSessions(t *testing.T) {
 	t.Parallel()
-	address, memory := newDatabase(t), filepath.Join(t.TempDir(), "postgres.json")
+	address, marker := newDatabase(t), filepath.Join(t.TempDir(), "postgres.json")
 	begin := func(address string, most time.Duration) (*engine.Engine, func()) {
-		s, err := postgres.Open(t.Context(), postgres.Config{URL: address, MaxTTL: most + lockDelay, MemoryPath: memory})
+		s, err := postgres.Open(t.Context(), postgres.Config{URL: address, MaxTTL: most + lockDelay, MemoryPath: marker})
 		require.NoError(t, err)
 		t.Cleanup(func() { s.Close() })
 		e := start(t, s, allowing(clock.System(), most))

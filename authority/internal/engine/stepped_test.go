@@ -25,8 +25,8 @@ func (w *world) sweep(nodes ...*node) {
 	}
 }
 
-// asks submits a request of n that waits, and can be replaced.
-func (w *world) asks(n *node, sc scope.Scope, mode lease.Mode) lease.Answer {
+// requests submits a request of n that waits, and can be replaced.
+func (w *world) requests(n *node, sc scope.Scope, mode lease.Mode) lease.Answer {
 	w.t.Helper()
 	r, err := w.eng.Do(w.t.Context(), decide.Command{Command: id(n.name), Action: decide.Submit(decide.Submission{
 		Nonce: n.nonce, Wait: time.Hour, Patient: true, Waiter: waitqueue.Waiter{
@@ -59,7 +59,7 @@ func TestFC24_AClockSteppedBackDelaysNoQueue(t *testing.T) {
 	_, err := w.eng.Recover(t.Context(), "a dump was put back")
 	require.NoError(t, err)
 	require.NoError(t, w.eng.Renew(t.Context())) // it notices: a whole pause begins
-	require.Equal(t, lease.Queued, w.asks(a, prod, lease.ModeQueue).Code)
+	require.Equal(t, lease.Queued, w.requests(a, prod, lease.ModeQueue).Code)
 	w.sweep(a)
 	w.clock.StepWall(-2 * time.Hour)
 	for n := 0; w.holder(prod) == ""; n++ {
@@ -81,13 +81,13 @@ func TestFC24_AClockSteppedBackGivesASupersededHolderNoMoreTime(t *testing.T) {
 	prod := environment(t, "prod")
 	a, b := register(t, w.eng, "node-a"), register(t, w.eng, "node-b")
 	w.pass(settled, a, b)
-	got := w.asks(a, prod, lease.ModeQueue)
+	got := w.requests(a, prod, lease.ModeQueue)
 	claimed, err := w.eng.Do(t.Context(), decide.Command{Command: id(a.name), Action: decide.Claim(prod, lease.Ref{
 		Session: a.session, Nonce: a.nonce, Lease: got.Lease.ID, Epoch: got.Epoch,
 	})})
 	require.NoError(t, err)
 	require.Equal(t, lease.Claimed, claimed.Answer.Code, claimed.Answer.Detail)
-	require.Equal(t, lease.Queued, w.asks(b, prod, lease.ModeCancelPrevious).Code)
+	require.Equal(t, lease.Queued, w.requests(b, prod, lease.ModeCancelPrevious).Code)
 	w.sweep(a, b)
 	w.clock.StepWall(-2 * time.Hour)
 	for n := 0; w.holder(prod) == a.name; n++ {

@@ -22,7 +22,7 @@ func TestWhatIsReplacedIsLockedWhole(t *testing.T) {
 			t.Parallel()
 			y := newYard(t, open(t), func(decide.Outcome) {}, 1, 1, 1)
 			group, other := y.scopes[0], y.scopes[1]
-			asks := func(mode lease.Mode, scopes ...scope.Scope) (waitqueue.Waiter, lease.Answer) {
+			request := func(mode lease.Mode, scopes ...scope.Scope) (waitqueue.Waiter, lease.Answer) {
 				r := y.request(time.Minute)
 				r.Waiter.Asks, r.Waiter.Mode, r.Waiter.Supersedable = nil, mode, true
 				for _, s := range scopes {
@@ -30,10 +30,10 @@ func TestWhatIsReplacedIsLockedWhole(t *testing.T) {
 				}
 				return r.Waiter, y.do(decide.Submit(r))
 			}
-			_, held := asks(lease.ModeQueue, other)
-			replaced, a := asks(lease.ModeQueue, group, other)
+			_, held := request(lease.ModeQueue, other)
+			replaced, a := request(lease.ModeQueue, group, other)
 			require.Equal(t, lease.Queued, a.Code)
-			_, a = asks(lease.ModeCancelPrevious, group)
+			_, a = request(lease.ModeCancelPrevious, group)
 			require.Equal(t, lease.Acquired, a.Code, a.Detail)
 
 			all, err := y.store.Waiters(t.Context(), store.WaiterFilter{IDs: []string{replaced.ID}, Ended: true})

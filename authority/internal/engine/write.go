@@ -55,7 +55,7 @@ func (e *Engine) runBatch(batch []*call, attempt int) {
 		commands[i] = c.command
 	}
 	began := e.opts.Clock.Boot()
-	outcome, err := e.transact(commands)
+	outcome, err := e.transactWithLockRetry(commands)
 	if err == nil {
 		e.opts.OnCommit(commands, outcome)
 		e.enqueueFollowUps(batch, outcome)
@@ -96,9 +96,9 @@ func (e *Engine) failBatch(batch []*call, attempt int, err error) {
 	e.clearFollowUps(batch)
 }
 
-// transact runs one transaction over commands, and again with more scopes when
+// transactWithLockRetry runs one transaction over commands, and again with more scopes when
 // it turns out that they concern more than they name.
-func (e *Engine) transact(commands []decide.Command) (decide.Outcome, error) {
+func (e *Engine) transactWithLockRetry(commands []decide.Command) (decide.Outcome, error) {
 	needs := decide.Needs(commands)
 	var wider *decide.MoreLocksError
 	for range maxLockAttempts {
