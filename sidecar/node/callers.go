@@ -80,7 +80,7 @@ func (n *callers) endHold(h *hold, why ownership.Reason) {
 	h.callerLeft = true
 	switch {
 	case h.stage == remembered:
-		n.holds.remove(h)
+		n.holds.removeHold(h)
 	case h.stage.isClosed():
 		n.quiescence.releaseIfWorkStopped(h)
 	default:

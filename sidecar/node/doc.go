@@ -40,7 +40,7 @@
 //   - A grant that is live opens without a claim, unless a set has overtaken it
 //     (TestALiveGrantNeedsNoClaim, TestFC92_ALiveGrantThatASetHasOvertakenIsClaimed). A pushed one
 //     must be the next version (TestAPushedGrantIsAppliedOnlyIfItIsNext).
-//   - Hints and old answers change no lease (TestFC92_OldNewsInstallsNothing), and a set
+//   - Hints and old responses change no lease (TestFC92_OldNewsInstallsNothing), and a set
 //     from before a grant does not end it
 //     (TestASetFromBeforeTheGrantDoesNotEndIt).
 //   - A release carries a quiescence receipt. The node first publishes Releasing or Lost,
@@ -53,7 +53,7 @@
 //     confirmed (TestI5_AHookEndsWithItsLease,
 //     TestARestartRunsTheHookAgainOnceTheLeaseIsConfirmed). A scope that is handed on is
 //     not reset (TestADeviceIsHandedOnAsItIs).
-//   - A hold that has ended stays ended, in whatever order answers arrive
+//   - A hold that has ended stays ended, in whatever order responses arrive
 //     (TestFC13_AReleaseAgainstDelayedRenewals).
 //   - The node remembers a hold until the authority has its release, or until the session
 //     has ended (TestAReleaseIsOwedUntilTheAuthorityHasIt,
@@ -66,7 +66,7 @@
 //     (TestI6_AnAccountNamesWhatIsUnknown).
 //   - The node fetches outcomes that others have recorded for its unknown effects, and
 //     answers their idempotency keys with them (TestI7_ANodeLearnsWhatSomebodyElseSaw).
-//   - Without answers from the authority, a hold becomes uncertain and then lost, within the
+//   - Without responses from the authority, a hold becomes uncertain and then lost, within the
 //     budget. An uncertain hold cuts nothing
 //     (TestI5_FC20_ABlackHoleIsBlockedAndCutWithinTheBudget,
 //     TestFC26_UncertainKillsNothingAndRecovers).
@@ -92,15 +92,15 @@
 //     while the request waits
 //     (TestI8_NothingOfASetIsOwnedBeforeAllOfItIs,
 //     TestI8_ASetOfWhichOneGrantWasOverIsAskedForAgainAsAWhole).
-//   - A grant that ends before the node has heard of it ends the request, or the node repeats the
+//   - A grant that ends before the node has heard of it ends the request, or the node retries the
 //     request. That holds for each part of it (the stories "*-unheard" of e2e/sim).
 //   - No lease is left behind when a caller gives up, or its time runs out, at the moment of
 //     the grant (FC-36, TestTheCallersPatienceEndsTheWait). Requests of a previous process are
 //     cancelled (TestWhatAFormerProcessWaitedForIsTakenBack).
-//   - The node repeats a request that the authority has ended or forgotten: a grant that
+//   - The node retries a request that the authority has ended or forgotten: a grant that
 //     was not claimed in time (FC-15), a wait under an expired session (FC-01), a request from
-//     before data loss (TestARequestThatTheAuthorityForgotIsMadeAgain). It does not
-//     repeat a superseded request, which would replace the newer one
+//     before data loss (TestARequestThatTheAuthorityForgotIsMadeAgain). It does not retry a
+//     superseded request, which would replace the newer one
 //     (TestFC37_WhoWasSupersededBeforeHisClaimDoesNotAskAgain).
 //   - Holds of one operation on this node share a lease, which ends with the last of them
 //     (FC-33). The next step of the operation waits while the former one settles

@@ -15,7 +15,7 @@ var errTimeout = errors.New("no answer in time")
 type heartbeat struct {
 	*Node
 	attempt uint64
-	message uint64 // of the attempt in flight. The answer to any other comes too late (FC-57)
+	message uint64 // of the attempt in flight. The response to any other comes too late (FC-57)
 }
 
 // attemptDeadline is when a heartbeat or a fetch that begins now times out. The holds then become
@@ -70,7 +70,7 @@ func (n *heartbeat) onHeartbeatFailed(err error) {
 	if n.session.connected { // else the last registration says more
 		n.session.setSiteWaitReason(why)
 	}
-	n.scheduleNext(n.fromNow(quarter + n.jitter(quarter)))
+	n.scheduleNext(n.fromNow(quarter + n.randomJitter(quarter)))
 	n.queue.notifyAuthorityDown()
 	n.addReport(Report{What: HeartbeatFailed, Count: int(n.attempt), Detail: err.Error()})
 }

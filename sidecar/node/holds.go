@@ -20,7 +20,7 @@ type holds struct {
 	changed    []*hold            // in this step
 }
 
-func (n *holds) add(r *request, a Ask, t ownership.Term) *hold {
+func (n *holds) addHold(r *request, a Ask, t ownership.Term) *hold {
 	n.lastNumber++
 	h := &hold{number: n.lastNumber, request: r, wanted: a, term: t}
 	r.holds, n.byKey[t.Key] = append(r.holds, h), h
@@ -72,7 +72,7 @@ func (n *holds) finishHold(h *hold) {
 		n.timers.set(h, forgetLoss, n.fromNow(lostRetention))
 		return
 	}
-	n.remove(h)
+	n.removeHold(h)
 }
 
 // expireLostHold forgets a lost hold, unless its key is needed for the rest of its request.
@@ -81,10 +81,10 @@ func (n *holds) expireLostHold(h *hold) {
 		n.timers.set(h, forgetLoss, n.fromNow(lostRetention))
 		return
 	}
-	n.remove(h)
+	n.removeHold(h)
 }
 
-func (n *holds) remove(h *hold) {
+func (n *holds) removeHold(h *hold) {
 	h.setStage(gone)
 	n.timers.cancel(h, forgetLoss)
 	delete(n.byKey, h.term.Key)

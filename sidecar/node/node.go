@@ -24,7 +24,7 @@ type Config struct {
 	// FetchCost is how long a fetch of the set is put off for each hold, in whole milliseconds of the
 	// sum. Meanwhile the responses to the node's own commands may make it needless.
 	FetchCost     time.Duration
-	FetchPause    time.Duration          // the same at least, for answers that are just behind a hint
+	FetchPause    time.Duration          // the same at least, for responses that are just behind a hint
 	Journal       string                 // names the journal: only the same one knows every effect of a lease
 	JournalBefore bool                   // the journal is older than its name
 	Resets        func(scope.Scope) bool // whether a scope has a reset hook; nil: none has
@@ -98,7 +98,7 @@ func (n *Node) Step(m Moment, e Event) Work {
 	}
 	n.trust.expireIfDue()
 	n.fireTimers()
-	e.apply(n)
+	e.applyToNode(n)
 	n.fireTimers()
 	n.holds.publishChanges()
 	n.records.assignWriteNumber()
@@ -174,7 +174,7 @@ func (n *Node) hasPassed(at boottime.Instant) bool { return !n.now.Boot.Before(a
 // newID generates a ULID.
 func (n *Node) newID() string { return ulid.MustNew(ulid.Timestamp(n.now.Wall), &n.random).String() }
 
-// jitter draws a duration from 0 to most.
-func (n *Node) jitter(most time.Duration) time.Duration {
+// randomJitter draws a duration from 0 to most.
+func (n *Node) randomJitter(most time.Duration) time.Duration {
 	return time.Duration(n.random.Uint64() % uint64(most+1))
 }

@@ -170,7 +170,7 @@ func (n *queue) notifyAuthorityDown() {
 // requests wait, the node polls about queuePollsPerSecond of them in a second.
 func (n *queue) pollPosition(r *request) {
 	pause := max(r.pollInterval, time.Duration(len(n.requests.byID))*time.Second/queuePollsPerSecond)
-	n.timers.set(r.holds[0], pollQueue, n.fromNow(pause/2+n.jitter(pause)))
+	n.timers.set(r.holds[0], pollQueue, n.fromNow(pause/2+n.randomJitter(pause)))
 	r.pollInterval = min(2*r.pollInterval, maxQueuePoll)
 	n.session.sendMessage(Message{Look: r.id, Until: n.fromNow(responseTimeout)})
 }

@@ -23,14 +23,14 @@ func (n *requests) handleDeclined(r *request, a *lease.Answer, err error) {
 	case final:
 		n.failRequest(r, cmp.Or(malformed.Reason, ownership.Refused), malformed.Detail, nil)
 	case err != nil || isSessionFailure(a.Reason): // until the session is back, or the wait times out
-		n.retryAfter(r, minRetryDelay+n.jitter(maxRetryDelay))
+		n.retryAfter(r, minRetryDelay+n.randomJitter(maxRetryDelay))
 	case a.Reason == lease.OtherSite:
 		n.failForOtherSite(r, a.Site, a.Detail)
 	case a.Code == lease.Busy && a.Limited():
 		n.handleRateLimited(r, a)
 	case a.Code == lease.Busy && r.Wait > 0: // by an authority without queues. Jitter spreads its waiters (FC-41)
 		pace := min(max(a.RetryAfter, minRetryDelay), maxRetryDelay)
-		n.retryAfter(r, pace/2+n.jitter(pace))
+		n.retryAfter(r, pace/2+n.randomJitter(pace))
 		n.markBusy(r, a.Holder, a.Detail, nil)
 	case a.Code == lease.Busy && a.Holder == nil: // others go first, for example: it is a matter of time
 		n.failRequest(r, ownership.WaitTimeout, "the scope is busy"+reasonSuffix(a.Detail), nil)
@@ -55,7 +55,7 @@ func (n *requests) handleRateLimited(r *request, a *lease.Answer) {
 		return
 	}
 	spread := min(max(n.now.Boot.Sub(r.startedAt)/2, minRetryDelay), maxRetryJitter)
-	n.retryAfter(r, a.RetryAfter+n.jitter(min(spread, (left-a.RetryAfter)/2)))
+	n.retryAfter(r, a.RetryAfter+n.randomJitter(min(spread, (left-a.RetryAfter)/2)))
 	n.notifyWaiting(r, nil, detail, nil)
 }
 

@@ -44,15 +44,15 @@ func (n *requests) handleStart(e Start) {
 	}
 	n.sharing.assignOperation(r)
 	for i, a := range r.scopeRequests() {
-		n.holds.add(r, a, ownership.Term{Key: e.Keys[i], Scope: a.Scope, Holder: r.Holder, UID: r.UID, Purpose: r.Purpose, Trace: r.Trace, State: ownership.Acquiring})
+		n.holds.addHold(r, a, ownership.Term{Key: e.Keys[i], Scope: a.Scope, Holder: r.Holder, UID: r.UID, Purpose: r.Purpose, Trace: r.Trace, State: ownership.Acquiring})
 	}
-	n.add(r)
+	n.indexRequest(r)
 	n.work.Answer.Hold = e.Keys[0]
 	n.timers.set(r.holds[0], waitTimeout, n.fromNow(max(r.Wait, responseTimeout)))
 	n.sendAcquire(r)
 }
 
-func (n *requests) add(r *request) {
+func (n *requests) indexRequest(r *request) {
 	n.byKey[r.holds[0].term.Key] = r
 	if r.CommandID != "" {
 		n.byCommand[commandID{r.UID, r.CommandID}] = r

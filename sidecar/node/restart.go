@@ -104,7 +104,7 @@ func (n restart) restoreHold(r *request, c HoldRecord) *hold {
 		n.records.addChanges(DeleteHold(c.ID()))
 		return nil
 	}
-	h := n.holds.add(r, Ask{Scope: c.Scope}, ownership.Term{
+	h := n.holds.addHold(r, Ask{Scope: c.Scope}, ownership.Term{
 		Key: key, Scope: c.Scope, Holder: c.Holder, UID: c.UID, Purpose: c.Purpose, Lease: c.Lease, Epoch: c.Epoch, Confirm: c.Confirm, Settling: c.Settling, Trace: c.Trace,
 		Grant: ownership.Grant{Fence: cmp.Or(ownership.Fence(c.Fence), ownership.FenceToken), Slots: ownership.Slots(c.Slots)},
 		State: ownership.Uncertain, Reason: ownership.Restarted, Detail: restarted,
@@ -112,7 +112,7 @@ func (n restart) restoreHold(r *request, c HoldRecord) *hold {
 	h.setStage(restored)
 	h.ending, h.keeps = Ending{Succeeded: c.Succeeded, HandOnTo: c.HandOnTo}, c.Keeps
 	n.holds.assignLease(h, grant{lease: c.Lease, reliance: renewed, shared: c.Shares, fromRestart: true})
-	n.requests.add(r)
+	n.requests.indexRequest(r)
 	n.addReport(Report{What: HoldRestored, Term: new(n.holds.currentTerm(h))})
 	return h
 }

@@ -32,7 +32,7 @@ type Work struct {
 	Write Write // if it has changes; answered by Written
 
 	// For the connection.
-	SessionEnded bool      // earlier messages need no answer, and are not sent again
+	SessionEnded bool      // earlier messages need no response, and are not sent again
 	Reregister   bool      // end the connection, and register on a new one
 	Joined       *Result   // of Registered: without an error the connection may be used
 	Closed       *Result   // of Close
