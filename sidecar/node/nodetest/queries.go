@@ -24,7 +24,7 @@ func (c *Conn) Waiting(ctx context.Context, request string) (node.Standing, erro
 		return node.Standing{}, ErrClosed
 	}
 	p, err := c.replica.Nodes.Waiting(ctx, c.caller, c.session, request)
-	return toStanding(p), toNodeError(err)
+	return toQueuePosition(p), toNodeError(err)
 }
 
 // Evidence asks what the former holders of a scope left behind.

@@ -27,7 +27,7 @@ func (c *Conn) FetchSet(ctx context.Context, session, nonce string, known, reque
 		Refused: got.Refused, Detail: got.Detail, Version: got.Version, Remaining: got.Remaining,
 		Leases:  mapSlice(got.Leases, func(l lease.Lease) node.SetLease { return toSetLease(l, got.Now) }),
 		Owed:    mapSlice(got.Owed, roundTripLease),
-		Waiting: mapSlice(got.Waiters, func(w waitqueue.Waiter) node.Standing { return toStanding(inmemory.Place{Waiter: w}) }),
+		Waiting: mapSlice(got.Waiters, func(w waitqueue.Waiter) node.Standing { return toQueuePosition(inmemory.Place{Waiter: w}) }),
 	}
 	for _, e := range got.Ended {
 		set.Ended = append(set.Ended, node.Ended{Lease: roundTripLease(e.Lease), Successor: e.SuccessorSummary()})
@@ -49,7 +49,7 @@ func roundTripLease(l lease.Lease) lease.Lease {
 	return l
 }
 
-func toStanding(p inmemory.Place) node.Standing {
+func toQueuePosition(p inmemory.Place) node.Standing {
 	w := p.Waiter
 	out := node.Standing{
 		Place: ownership.Place{Request: w.ID, Position: p.Position, Parked: w.Parked, ParkedFor: w.ParkedFor, Usual: p.Usual},
