@@ -46,7 +46,7 @@ func (e *holdCallbacks) add(key ownership.Key, f func()) (cancel func()) {
 	}
 }
 
-func (e *holdCallbacks) run(key ownership.Key) {
+func (e *holdCallbacks) runAllOnce(key ownership.Key) {
 	e.mu.Lock()
 	s := e.getOrCreateLocked(key)
 	s.done = true
@@ -85,7 +85,7 @@ func (g *Gate) OnCut(key ownership.Key, f func()) (cancel func()) { return g.cut
 
 // Cut ends everything of the hold, for good. It returns when every registered
 // function has run.
-func (g *Gate) Cut(key ownership.Key) { g.cuts.run(key) }
+func (g *Gate) Cut(key ownership.Key) { g.cuts.runAllOnce(key) }
 
 // OnRelease is OnCut for open-ended calls, such as a console. f asks the call to end when the
 // holder releases the hold. A call that does not end is cut later.
@@ -95,7 +95,7 @@ func (g *Gate) OnRelease(key ownership.Key, f func()) (cancel func()) {
 
 // HangUp runs what OnRelease registered. Call it after Releasing was published:
 // nothing is admitted any more.
-func (g *Gate) HangUp(key ownership.Key) { g.releases.run(key) }
+func (g *Gate) HangUp(key ownership.Key) { g.releases.runAllOnce(key) }
 
 // OnForget registers f to run when the gate forgets the hold. For a lost hold that is long after
 // the cut. f must not block. It never runs for a hold that is forgotten already.
