@@ -27,7 +27,7 @@
 //     TestAnAnswerOfANewerAuthorityNamesTheSidecarAsTheOlderSide).
 //   - Effects are sent with heartbeats, and count as accepted only when the response says so
 //     (TestI6_EffectsAreTakenOnlyWhenTheAnswerSaysSo).
-//   - The uplink moves to another replica when the current one does not answer a heartbeat, or
+//   - The uplink moves to another replica when the current one does not respond to a heartbeat, or
 //     renews nothing for too long. After a slow replica, it waits longer for the next one, so
 //     that an overload does not spread
 //     (TestFC07_AReplicaThatLeavesAHeartbeatWithoutAnswerIsLeft,

@@ -44,7 +44,7 @@ type nodeServer struct {
 
 var _ pb.NodeServiceServer = (*nodeServer)(nil)
 
-// serveNodeService answers the authority on the tunnel until stop.
+// serveNodeService serves the authority's calls on the tunnel until stop.
 func serveNodeService(t *tunnel.Tunnel, cfg Config) (stop func()) {
 	srv := grpc.NewServer(tunnel.ServerOptions()...)
 	pb.RegisterNodeServiceServer(srv, &nodeServer{cfg: cfg})

@@ -67,26 +67,26 @@ func TestASetNamesWhatTheNodeOwes(t *testing.T) {
 func TestI4_OnlyAClearYesConfirms(t *testing.T) {
 	t.Parallel()
 	f, s := connected(t)
-	ask := func() <-chan outcome[lease.Answer] {
+	request := func() <-chan outcome[lease.Answer] {
 		return call(func() (lease.Answer, error) {
 			return f.Confirm(t.Context(), node.Confirmation{
 				Session: "s1", Nonce: "nonce-1", Effect: someEffect(t), Lease: node.LeaseRef{Scope: someEffect(t).Scope, Lease: "lease-1", Epoch: 7},
 			})
 		})
 	}
-	done := ask()
+	done := request()
 	sent := s.frame()
 	require.Equal(t, "e1", sent.GetConfirm().GetEffect().GetId())
 	require.EqualValues(t, 7, sent.GetConfirm().GetLease().GetEpoch())
 	s.answer(&pb.DownFrame{Seq: sent.GetSeq(), Body: &pb.DownFrame_Answer{Answer: &pb.Answer{Code: string(lease.Claimed)}}})
 	require.Equal(t, lease.Claimed, receive(t, done).got.Code)
-	done = ask()
+	done = request()
 	s.answer(fault(s.frame().GetSeq(), false))
 	require.ErrorIs(t, receive(t, done).err, keeper.ErrUnreachable)
-	done = ask()
+	done = request()
 	s.answer(&pb.DownFrame{Seq: s.frame().GetSeq(), Body: &pb.DownFrame_Heartbeat{Heartbeat: &pb.HeartbeatAnswer{Code: string(lease.Renewed)}}})
 	require.Error(t, receive(t, done).err)
-	done = ask()
+	done = request()
 	s.frame()
 	close(s.over)
 	require.Error(t, receive(t, done).err, "it is not sent again")

@@ -85,14 +85,14 @@ func TestASetSaysHowRequestsStand(t *testing.T) {
 	require.Equal(t, waitqueue.Left, set.got.Waiting[0].State)
 	require.Equal(t, lease.ReplacedByNewer, set.got.Waiting[0].Reason)
 
-	look := call(func() (node.Standing, error) { return f.Waiting(t.Context(), "r2") })
+	poll := call(func() (node.Standing, error) { return f.Waiting(t.Context(), "r2") })
 	asked = s.frame()
 	require.Equal(t, "r2", asked.GetWaiting().GetRequest())
 	s.answer(&pb.DownFrame{Seq: asked.GetSeq(), Body: &pb.DownFrame_Waiting{Waiting: &pb.Waiting{
 		Request: "r2", State: "waiting", Position: 2, HeldBy: &pb.Summary{Scope: target, Lease: "l9"},
 		Ahead: []*pb.Ahead{{Scope: target, Holder: &pb.Holder{Kind: "run", Id: "7"}, Why: "came earlier"}},
 	}}})
-	position := receive(t, look)
+	position := receive(t, poll)
 	require.NoError(t, position.err)
 	require.Equal(t, 2, position.got.Position)
 	require.Equal(t, "came earlier", position.got.Ahead[0].Why)
