@@ -19,7 +19,7 @@ import (
 // after d. The context of the Hold ends, and the Hold follows no event any more. After an error the
 // hold ends, unless the sidecar had detached it already.
 //
-// If the sidecar does not answer, Detach retries until the hard deadline. Errors: ErrUnreachable,
+// If the sidecar does not respond, Detach retries until the hard deadline. Errors: ErrUnreachable,
 // *RefusedError, ctx's.
 func (h *Hold) Detach(ctx context.Context, d time.Duration) error {
 	h.mu.Lock()

@@ -63,7 +63,7 @@ func toRefusalError(err error) error {
 }
 
 // Finish records the outcome of the effect: Succeeded, Failed if nothing was done, or
-// Unknown. It also works after the loss of the hold. If the sidecar does not answer, Finish
+// Unknown. It also works after the loss of the hold. If the sidecar does not respond, Finish
 // retries until ctx ends. Errors: *RefusedError, ctx's.
 func (e *Effect) Finish(ctx context.Context, outcome effect.State, reason string) error {
 	r := &pb.FinishEffectRequest{HoldKey: e.key, Effect: e.ID, Outcome: string(outcome), Reason: reason}

@@ -13,8 +13,8 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// ErrUnreachable is returned when the sidecar did not answer, or when the authority
-// did not answer the sidecar.
+// ErrUnreachable is returned when the sidecar did not respond, or when the authority
+// did not respond to the sidecar.
 var ErrUnreachable = errors.New("client: sidecar or authority unreachable")
 
 // BusyError is returned when the scope is held already. Its field Holder describes

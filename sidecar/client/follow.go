@@ -111,7 +111,7 @@ func (h *Hold) hasEnded() bool {
 	}
 }
 
-// markSidecarUnreachable returns the event for a sidecar that does not answer.
+// markSidecarUnreachable returns the event for a sidecar that does not respond.
 func (h *Hold) markSidecarUnreachable() Event {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -157,7 +157,7 @@ func (h *Hold) acquireError() error {
 
 // Work tells the sidecar what the caller does under the hold that no proxy sees, such as the name of
 // a command. If the caller dies before Release, the outcome of this work is unknown. An empty text
-// says that the work has ended. If the sidecar does not answer, Work retries until ctx ends. A
+// says that the work has ended. If the sidecar does not respond, Work retries until ctx ends. A
 // sidecar of the first release cannot record work: Work then returns a *RefusedError with the reason
 // ownership.UpgradeNeeded, and the hold stays as it is. Under a lost hold it returns the *LostError.
 func (h *Hold) Work(ctx context.Context, what string) error {
@@ -183,7 +183,7 @@ func (h *Hold) Work(ctx context.Context, what string) error {
 
 // Release releases the scope. No new effect starts, and Release blocks until the current
 // ones have an outcome. It returns the number of effects with an unknown outcome. If the
-// sidecar does not answer, Release retries until the hard deadline, when the lease expires
+// sidecar does not respond, Release retries until the hard deadline, when the lease expires
 // anyway. Errors: ErrUnreachable, *RefusedError, ctx's.
 func (h *Hold) Release(ctx context.Context, how ...Ending) (unknown int, err error) {
 	ctx, span := tracing.Of(ctx).Call(tracing.Continue(ctx, h.trace), tracing.Release)

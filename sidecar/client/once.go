@@ -36,7 +36,7 @@ func (c *Client) Once(ctx context.Context, key idempotency.Name, request idempot
 }
 
 // OnceRetryFailed is Once, except that it calls do again if the stored outcome is a failure. It
-// never repeats a success or an unknown outcome. It returns the stored *FailedError if the policy
+// never retries a success or an unknown outcome. It returns the stored *FailedError if the policy
 // of the operation forbids retries, or if the sidecar or the authority is too old for them.
 func (c *Client) OnceRetryFailed(ctx context.Context, key idempotency.Name, request idempotency.Request, do func(context.Context) (ref string, err error)) (ref string, err error) {
 	e, err := c.BeginKeyRetryFailed(ctx, key, request.Digest())
@@ -67,8 +67,8 @@ func (e *Execution) executeOrReplay(ctx context.Context, do func(context.Context
 	return ref, err
 }
 
-// completeTimeout is how long Once tries to report an outcome to a sidecar that does not
-// answer. The outcome is unknown if the process ends before that.
+// completeTimeout is how long Once tries to report an outcome to a sidecar that does not respond.
+// The outcome is unknown if the process ends before that.
 const completeTimeout = time.Minute
 
 // toOutcome returns the outcome for the return values of a function. It never guesses.
@@ -171,9 +171,9 @@ func notBegunError(key idempotency.Name, a idempotency.Answer) error {
 
 // Complete records the outcome of the execution: Succeeded, FailedTerminal or Unknown. With
 // FailedTerminal, rerun means that nothing was done and a retry may execute the request. If
-// the sidecar does not answer, Complete retries until ctx ends. If the authority does not
-// answer, the sidecar reports the outcome later. Errors: *UnknownError if the call came too
-// late to decide the outcome, *RefusedError, ctx's.
+// the sidecar does not respond, Complete retries until ctx ends. If the authority does not respond,
+// the sidecar reports the outcome later. Errors: *UnknownError if the call came too late to decide
+// the outcome, *RefusedError, ctx's.
 func (e *Execution) Complete(ctx context.Context, o idempotency.Outcome, rerun bool) error {
 	ctx, span := tracing.Of(ctx).Call(tracing.Continue(ctx, e.trace), tracing.IdempotencyRecord)
 	var m *pb.CompleteKeyResponse
