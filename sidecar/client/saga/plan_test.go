@@ -125,16 +125,16 @@ type rival struct {
 
 // goesOn does the next step if the others let it; after the last one it gives
 // everything back.
-func (r *rival) goesOn(promised, held map[saga.Place]string) bool {
+func (r *rival) goesOn(reserved, held map[saga.Place]string) bool {
 	s := r.plan[r.at]
 	free := func(m map[saga.Place]string) bool { return m[s.Place] == "" || m[s.Place] == r.name }
 	switch {
-	case s.Action == saga.Reserve && !free(promised), s.Action != saga.Reserve && !free(held):
+	case s.Action == saga.Reserve && !free(reserved), s.Action != saga.Reserve && !free(held):
 		return false
 	case s.Action == saga.Reserve:
-		promised[s.Place] = r.name
+		reserved[s.Place] = r.name
 	case s.Action == saga.Hold:
-		delete(promised, s.Place)
+		delete(reserved, s.Place)
 		held[s.Place] = r.name
 	}
 	if r.at++; r.at == len(r.plan) {
@@ -148,7 +148,7 @@ func (r *rival) goesOn(promised, held map[saga.Place]string) bool {
 func TestFC35_SagasOverTheSameScopesNeverDeadlock(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
-		promised, held := map[saga.Place]string{}, map[saga.Place]string{}
+		reserved, held := map[saga.Place]string{}, map[saga.Place]string{}
 		var rivals []*rival
 		for i := range rapid.IntRange(2, 5).Draw(t, "sagas") {
 			plan, err := saga.NewPlan(somePlaces(t))
@@ -157,8 +157,8 @@ func TestFC35_SagasOverTheSameScopesNeverDeadlock(t *testing.T) {
 		}
 		for len(rivals) > 0 {
 			order := rapid.Permutation(rivals).Draw(t, "who tries first")
-			if !slices.ContainsFunc(order, func(r *rival) bool { return r.goesOn(promised, held) }) {
-				require.FailNow(t, "everybody waits", "promised %v, held %v", promised, held)
+			if !slices.ContainsFunc(order, func(r *rival) bool { return r.goesOn(reserved, held) }) {
+				require.FailNow(t, "everybody waits", "promised %v, held %v", reserved, held)
 			}
 			rivals = slices.DeleteFunc(rivals, func(r *rival) bool { return r.at == len(r.plan) })
 		}
