@@ -45,9 +45,9 @@ func Run(t *testing.T, h Harness) {
 	}{
 		{"I3/a lower token is refused, after a restart too", testLowerTokenRejected, false},
 		{"I3/whatever is asked, the answer is that of Judge", testRandomOffersMatchJudge, false},
-		{"FC05/an equal token of another lease is refused and reported", testEqualTokenOfOtherLeaseRejected, false},
-		{"FC105/slots are apart", testSlotsAreIndependent, false},
-		{"FC105/a lease of several slots is compared in each of them", testMultiSlotLeaseChecksEachSlot, false},
+		{"FC05/an equal token of another lease is refused and reported", testFC05EqualTokenOfOtherLeaseRejected, false},
+		{"FC105/slots are apart", testFC105SlotsAreIndependent, false},
+		{"FC105/a lease of several slots is compared in each of them", testFC105MultiSlotLeaseChecksEachSlot, false},
 		{"I3/a slow older write never lands after a newer one", testNewerWaitsForSlowWrite, true},
 		{"I3/many at once land in the order of their tokens", testConcurrentWritesKeepOrder, true},
 		{"whoever waits can give up", testWaitingWriterCanCancel, true},
@@ -122,7 +122,7 @@ func testLowerTokenRejected(t *testing.T, b *bench) {
 	require.Equal(t, "written", b.tryWrite(t, slotKeys("small", 0), newMark(1, "E")), "another scope has marks of its own")
 }
 
-func testEqualTokenOfOtherLeaseRejected(t *testing.T, b *bench) {
+func testFC05EqualTokenOfOtherLeaseRejected(t *testing.T, b *bench) {
 	k := slotKeys("big", 0)
 	require.Equal(t, "written", b.tryWrite(t, k, newMark(7, "A")))
 	require.Zero(t, b.Reported())
@@ -133,13 +133,13 @@ func testEqualTokenOfOtherLeaseRejected(t *testing.T, b *bench) {
 	require.Equal(t, "written", b.tryWrite(t, k, newMark(7, "A")))
 }
 
-func testSlotsAreIndependent(t *testing.T, b *bench) {
+func testFC105SlotsAreIndependent(t *testing.T, b *bench) {
 	require.Equal(t, "written", b.tryWrite(t, slotKeys("big", 1), newMark(9, "B")))
 	require.Equal(t, "written", b.tryWrite(t, slotKeys("big", 2), newMark(8, "A")), "the older of two live permits has another slot")
 	require.Equal(t, "written", b.tryWrite(t, slotKeys("big", 1), newMark(9, "B")))
 }
 
-func testMultiSlotLeaseChecksEachSlot(t *testing.T, b *bench) {
+func testFC105MultiSlotLeaseChecksEachSlot(t *testing.T, b *bench) {
 	require.Equal(t, "written", b.tryWrite(t, slotKeys("big", 0, 1), newMark(5, "A")))
 	require.Equal(t, "written", b.tryWrite(t, slotKeys("big", 2), newMark(6, "B")))
 	require.Equal(t, "written", b.tryWrite(t, slotKeys("big", 1, 4), newMark(8, "D")))
