@@ -135,8 +135,8 @@ func reopenedView(answers []operator.Reopened) view {
 	}}
 }
 
-// Standing returns the Board's entry for a scope that is given as text.
-func (r *request) Standing(text string) *overview.Scope {
+// BoardScope returns the Board's entry for a scope that is given as text.
+func (r *request) BoardScope(text string) *overview.Scope {
 	s, _ := scope.Parse(text) // an invalid name reads as a free scope
 	return r.Board.Scope(s)
 }

@@ -141,8 +141,8 @@ func (f *findData) Cut() bool {
 	return max(f.ScopeCount, len(f.Holders), len(f.Waiters), f.NodeCount) > foundRows
 }
 
-// Place returns the first queue of a request that the user reads, and its position there.
-func (r *request) Place(w *waitqueue.Waiter) (out struct {
+// QueuePosition returns the first queue of a request that the user reads, and its position there.
+func (r *request) QueuePosition(w *waitqueue.Waiter) (out struct {
 	Scope    *overview.Scope
 	Position int
 }) {

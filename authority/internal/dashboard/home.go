@@ -16,12 +16,12 @@ import (
 const homeRows = 6
 
 type homeData struct {
-	Cases    []caseView
-	Waiting  int       // because of the cases
-	Oldest   time.Time // since when the longest waiter waits
-	Decided  []auditRow
-	Day      dayPicture
-	Promises []reservation.Reservation
+	Cases        []caseView
+	Waiting      int       // because of the cases
+	Oldest       time.Time // since when the longest waiter waits
+	Decided      []auditRow
+	Day          dayPicture
+	Reservations []reservation.Reservation
 }
 
 // dayPicture marks the decisions of users in the last 24 hours.
@@ -29,7 +29,7 @@ type dayPicture struct{ Axis, Lane template.HTML }
 
 func (d *Dashboard) showHomePage(r *request) (view, error) {
 	b := r.Board
-	data := homeData{Cases: buildCaseViews(b.Cases), Promises: firstN(b.Promises, homeRows), Oldest: b.Now}
+	data := homeData{Cases: buildCaseViews(b.Cases), Reservations: firstN(b.Reservations, homeRows), Oldest: b.Now}
 	var waitedFor []*overview.Scope
 	for _, c := range b.Cases {
 		waitedFor = append(waitedFor, c.Scopes...)

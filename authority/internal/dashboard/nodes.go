@@ -31,7 +31,7 @@ type nodesData struct {
 
 	All         locationGroup
 	SilentPlace string
-	Places      []locationGroup
+	Locations   []locationGroup
 	Rows        []nodeRow
 	Pager       pager
 	Window      picture.Window
@@ -100,11 +100,11 @@ func (d *nodesData) groupByLocation(nodes []*overview.Node) {
 		d.All.countNode(n)
 	}
 	for _, name := range slices.Sorted(maps.Keys(groups)) {
-		d.Places = append(d.Places, *groups[name])
+		d.Locations = append(d.Locations, *groups[name])
 	}
-	if len(d.Places) > shownLocations {
-		slices.SortStableFunc(d.Places, func(a, b locationGroup) int { return cmp.Compare(b.Nodes-b.Well(), a.Nodes-a.Well()) })
-		d.Places = d.Places[:shownLocations]
+	if len(d.Locations) > shownLocations {
+		slices.SortStableFunc(d.Locations, func(a, b locationGroup) int { return cmp.Compare(b.Nodes-b.Well(), a.Nodes-a.Well()) })
+		d.Locations = d.Locations[:shownLocations]
 	}
 	d.SilentPlace = overview.Place(filterRows(running, func(n *overview.Node) bool { return n.State == overview.Silent }))
 }

@@ -43,12 +43,12 @@ func (d *Dashboard) showReservationsPage(r *request) (view, error) {
 	data.Week = min(max(data.Week, 0), lastWeek)
 	from := b.Now.UTC().Truncate(24 * time.Hour).Add(time.Duration(data.Week) * week)
 	data.Window = picture.Window{From: from, To: from.Add(week), Now: b.Now}
-	data.Rows, data.Pager = paginateRows(r, filterRows(b.Promises, func(p reservation.Reservation) bool { return p.ExpiresAt.IsZero() || p.ExpiresAt.After(from) }))
-	for i, p := range b.Promises {
+	data.Rows, data.Pager = paginateRows(r, filterRows(b.Reservations, func(p reservation.Reservation) bool { return p.ExpiresAt.IsZero() || p.ExpiresAt.After(from) }))
+	for i, p := range b.Reservations {
 		if p.Kind == reservation.Freeze && p.State == reservation.Active && data.Freeze == nil {
-			data.Freeze = &b.Promises[i]
+			data.Freeze = &b.Reservations[i]
 		}
-		if p.Kind == reservation.Units && r.Standing(p.On).Closure != nil && len(data.AtRisk) < shownRisk {
+		if p.Kind == reservation.Units && r.BoardScope(p.On).Closure != nil && len(data.AtRisk) < shownRisk {
 			data.AtRisk = append(data.AtRisk, p)
 		}
 	}
@@ -91,7 +91,7 @@ func (d *Dashboard) showFreezeForm(r *request) (_ view, err error) {
 	hit := func(s *overview.Scope) bool { return scope.Match(data.Pattern, s.Name) }
 	data.Held = len(filterRows(r.Board.Leases, func(h *overview.Held) bool { return hit(h.Of) }))
 	data.Waiting = overview.WaitingFor(filterRows(r.Board.Queues, hit))
-	data.Overlaps = firstN(filterRows(r.Board.Promises, func(p reservation.Reservation) bool { return scope.Overlap(p.On, data.Pattern) }), shownRisk)
+	data.Overlaps = firstN(filterRows(r.Board.Reservations, func(p reservation.Reservation) bool { return scope.Overlap(p.On, data.Pattern) }), shownRisk)
 	data.Matches, err = d.Operator.FindScopes(r.Context(), r.Person, operator.ScopeQuery{Pattern: data.Pattern, Limit: 3})
 	return v, err
 }
@@ -131,7 +131,7 @@ func (r *request) parsePeriodFields(end string) (from, until time.Time, err erro
 
 func (d *Dashboard) showReserveForm(r *request) (view, error) {
 	on := canonicalPattern(r.scopePatternField())
-	around := filterRows(r.Board.Promises, func(p reservation.Reservation) bool { return on == "" || scope.Overlap(p.On, on) })
+	around := filterRows(r.Board.Reservations, func(p reservation.Reservation) bool { return on == "" || scope.Overlap(p.On, on) })
 	return view{Template: "reserve", Nav: "reservations", Data: firstN(around, pageRows/4)}, nil
 }
 
@@ -155,11 +155,11 @@ type liftData struct {
 }
 
 func (d *Dashboard) showReleaseReservationForm(r *request) (view, error) {
-	at := slices.IndexFunc(r.Board.Promises, func(p reservation.Reservation) bool { return p.ID == r.Value("id") })
+	at := slices.IndexFunc(r.Board.Reservations, func(p reservation.Reservation) bool { return p.ID == r.Value("id") })
 	if at < 0 {
 		return view{}, fmt.Errorf("reservation %s: %w: it is over, or you cannot see it", input.Clip(r.Value("id")), coordinator.ErrNotFound)
 	}
-	p := r.Board.Promises[at]
+	p := r.Board.Reservations[at]
 	waiting := overview.WaitingFor(filterRows(r.Board.Queues, func(s *overview.Scope) bool { return s.Shut != nil && s.Shut.ID == p.ID }))
 	return view{Template: "lift", Nav: "reservations", Data: liftData{p, waiting}}, nil
 }

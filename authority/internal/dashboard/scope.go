@@ -132,8 +132,8 @@ func (s *scopeData) Only() *liveLease {
 	return &s.Holders[0]
 }
 
-// TwoPeople reports whether a force release needs a second operator.
-func (s *scopeData) TwoPeople() bool { return s.Policy.ForceReleasePeople > 1 }
+// NeedsSecondOperator reports whether a force release needs a second operator.
+func (s *scopeData) NeedsSecondOperator() bool { return s.Policy.ForceReleasePeople > 1 }
 
 // Role returns what a user needs to reopen the scope.
 func (s *scopeData) Role() access.Role {

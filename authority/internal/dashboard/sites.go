@@ -26,7 +26,7 @@ type sitesData struct {
 	Warnings []sites.Warning
 }
 
-// showSitesPage asks the other sites only on request, because one that is cut off answers late.
+// showSitesPage asks the other sites only on request, because one that is cut off responds late.
 func (d *Dashboard) showSitesPage(r *request) (view, error) {
 	all, err := d.Sites.Overview(r.Context(), r.Person)
 	if err != nil {

@@ -12,7 +12,7 @@
 //   - A healthy authority has no finding, also under load and after a restart
 //     (TestAHealthyAuthorityIsQuiet).
 //   - A check that cannot run is Unknown, and so is every check of an outdated run. A report exists
-//     also when the store does not answer (TestTheDoctorAnswersWhenTheStoreDoesNot).
+//     also when the store does not respond (TestTheDoctorAnswersWhenTheStoreDoesNot).
 //   - A user sees the findings and numbers of what they may read, and the ops port shows no name
 //     (TestAPersonSeesOnlyWhatTheyRead).
 //   - Latest, the ops port and the gauges start no work. Calls of Fresh share one run

@@ -113,7 +113,7 @@ func (d *Doctor) readReplicas(ctx context.Context, f *facts, this *peer) []peer 
 		return nil
 	}
 	f.Now, f.schema, this.Schema = all.Now, all.Schema, all.KnownSchema
-	// The store read its clock between the two readings, so a slow answer is no difference.
+	// The store read its clock between the two readings, so a slow response is no difference.
 	this.ClockAhead = max(asked.Sub(all.Now), 0) + min(answered.Sub(all.Now), 0)
 	return otherPeers(all, *this, f.slack)
 }

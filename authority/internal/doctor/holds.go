@@ -19,7 +19,7 @@ import (
 const recheckDelay = time.Second
 
 // inspectNodeHolds compares what some nodes of this replica own with the survey, and puts the result into n.
-// The nodes answer after the survey, so a lease that had ended by then must not be owned.
+// The nodes respond after the survey, so a lease that had ended by then must not be owned.
 func (d *Doctor) inspectNodeHolds(ctx context.Context, f *facts, n *replicaNote) {
 	var connected []connections.Node
 	for _, s := range f.Sessions {

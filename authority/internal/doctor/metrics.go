@@ -11,7 +11,7 @@ import (
 )
 
 // gauges describe the whole authority, so every replica has the same values. Each run sets them.
-// They keep their values while the store does not answer.
+// They keep their values while the store does not respond.
 type gauges struct {
 	waiting, oldest, leases, nodes *prometheus.GaugeVec
 }

@@ -28,7 +28,7 @@ type Report struct {
 	At       time.Time // when the run began, in UTC; zero: no run has ended yet
 	Severity Severity  // the highest of Checks
 	Checks   []Result  // always all checks, in a fixed order
-	Replicas []Replica // those that are alive, by name; only this one if the store does not answer
+	Replicas []Replica // those that are alive, by name; only this one if the store does not respond
 	Store    StoreState
 }
 
@@ -68,7 +68,7 @@ type Replica struct {
 type StoreState struct {
 	Kind       string        // postgres or sqlite
 	Version    string        // of the database; empty: unknown
-	Answers    bool          // it answered in this run
+	Answers    bool          // it responded in this run
 	AnsweredIn time.Duration // a small read
 	Generation epoch.Generation
 	CutAt      time.Time     // the last failover or restore with data loss; zero: none

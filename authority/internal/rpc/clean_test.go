@@ -46,7 +46,7 @@ func TestFC82_ADirtyDeviceIsOfferedToItsCleaners(t *testing.T) {
 		require.NoError(t, err)
 		return got.GetState(), strings.Join(got.GetAdvice(), "\n")
 	}
-	for _, scope := range []string{pixel, prod} { // one wants a reset, the other somebody who looks
+	for _, scope := range []string{pixel, prod} { // one wants a reset, the other an operator
 		a := other.hold(scope)
 		other.command(&pb.Command{Action: &pb.Command_Release{Release: &pb.Release{Lease: ref(a), Why: "caller-gone", UnknownEffects: 1}}})
 	}

@@ -52,7 +52,7 @@ func TestFC85_AFreeScopeThatIsKeptForASetNamesWhoGoesFirst(t *testing.T) {
 	}(), "it is so")
 
 	a.command(&pb.Command{Action: &pb.Command_Release{Release: &pb.Release{Lease: ref(held), Why: "released"}}})
-	<-other.nudged // that release had not locked the free scope: a second look grants the set
+	<-other.nudged // that release had not locked the free scope: a second check grants the set
 	state, _ = b.explainScope(free)
 	require.Equal(t, "owned", state)
 }

@@ -97,8 +97,8 @@ func TestAnotherReplicaRefusesARevokedNodeAndClosesItsConnection(t *testing.T) {
 	<-a.tunnel.Done()
 }
 
-// A decision between the first look of a registration and its commit finds no
-// session to end: the second look does.
+// A decision between the first check of a registration and its commit finds no
+// session to end: the second check does.
 func TestANodeRevokedWhileItRegistersHasNoSessionAfterwards(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

@@ -21,7 +21,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/identity"
 )
 
-// rest calls the JSON side; the body of the answer comes back as a map.
+// rest calls the JSON side; the body of the response comes back as a map.
 func (b *bench) rest(method, path, who string, body any) (int, map[string]any) {
 	b.t.Helper()
 	text, err := json.Marshal(body)

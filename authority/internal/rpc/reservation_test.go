@@ -129,7 +129,7 @@ func TestFC40_WhoWaitsIsGrantedWhenAPromiseEnds(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
 		made   *pb.CreateReservationRequest
-		lifted bool          // by a person, else by time
+		lifted bool          // by an operator, else by time
 		within time.Duration // of that
 	}{
 		"a reservation is given back":  {&pb.CreateReservationRequest{On: queued, Last: hour()}, true, 0},

@@ -16,7 +16,7 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 )
 
-// reply is an answer of the REST API.
+// reply is a response of the REST API.
 type reply struct {
 	status int
 	header http.Header

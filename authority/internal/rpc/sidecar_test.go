@@ -124,7 +124,7 @@ func (s *sidecar) send(frames ...*pb.UpFrame) []uint64 {
 	return seqs
 }
 
-// awaitResponse waits for the answer to one frame.
+// awaitResponse waits for the response to one frame.
 func (s *sidecar) awaitResponse(seq uint64) *pb.DownFrame {
 	s.t.Helper()
 	for s.waiting[seq] == nil {

@@ -23,17 +23,17 @@ import (
 // Board is what one user can see of the authority. Its lists have the worst first. Many pages
 // share a Board, so nobody may change it.
 type Board struct {
-	Now      time.Time // by the store's clock
-	Leases   []*Held
-	Waiters  []*waitqueue.Waiter // in the order in which they are served
-	Queues   []*Scope            // that are waited for
-	Closed   []*Scope            // with a Closure
-	Blocked  int                 // all closed scopes: at most MaxClosures are in Closed
-	Nodes    []*Node
-	Promises []reservation.Reservation // alive, by their start
-	Calls    []lease.Evidence          // whose outcome nobody knows
-	Keys     []idempotency.Record      // likewise
-	Cases    []Case
+	Now          time.Time // by the store's clock
+	Leases       []*Held
+	Waiters      []*waitqueue.Waiter // in the order in which they are served
+	Queues       []*Scope            // that are waited for
+	Closed       []*Scope            // with a Closure
+	Blocked      int                 // all closed scopes: at most MaxClosures are in Closed
+	Nodes        []*Node
+	Reservations []reservation.Reservation // alive, by their start
+	Calls        []lease.Evidence          // whose outcome nobody knows
+	Keys         []idempotency.Record      // likewise
+	Cases        []Case
 	// Version changes when anything but the time does.
 	Version uint64
 
@@ -203,19 +203,19 @@ func (b *Board) addReservations(all []reservation.Reservation, p access.Person) 
 	readable, view := operator.Readable(p), operator.ViewOf(p)
 	for _, r := range all {
 		if r = r.At(b.Now); r.State.Alive() && readable.Selects(r.On) {
-			b.Promises = append(b.Promises, view.Reservation(r))
+			b.Reservations = append(b.Reservations, view.Reservation(r))
 		}
 	}
-	slices.SortFunc(b.Promises, func(x, y reservation.Reservation) int {
+	slices.SortFunc(b.Reservations, func(x, y reservation.Reservation) int {
 		return cmp.Or(x.StartsAt.Compare(y.StartsAt), strings.Compare(x.ID, y.ID))
 	})
-	for i, r := range b.Promises {
+	for i, r := range b.Reservations {
 		if r.State != reservation.Active {
 			continue
 		}
 		for _, s := range b.Queues {
 			if s.Shut == nil && r.Matches(s.Name) {
-				s.applyReservation(&b.Promises[i])
+				s.applyReservation(&b.Reservations[i])
 			}
 		}
 	}
@@ -303,7 +303,7 @@ func (b *Board) computeVersion() uint64 {
 	for _, n := range b.Nodes {
 		sum.Write(append([]byte(n.Name+string(n.State)), byte(len(n.Health.Uncertain))))
 	}
-	for _, r := range b.Promises {
+	for _, r := range b.Reservations {
 		fmt.Fprint(sum, r.ID, r.State, r.ExpiresAt.Unix())
 	}
 	fmt.Fprint(sum, b.Blocked, len(b.Calls), len(b.Keys), len(b.Cases))

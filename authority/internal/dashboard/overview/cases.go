@@ -25,11 +25,11 @@ type Kind string
 
 // The kinds.
 const (
-	ClosedScopes Kind = "closed"        // by one event
-	SlowHolders  Kind = "holders"       // are overdue or have been waited for very long
-	UnwellNodes  Kind = "nodes"         // are silent with leases, uncertain or flapping
-	SecondPerson Kind = "second-person" // must confirm a force release
-	UnknownKeys  Kind = "outcomes"      // of requests with an idempotency key
+	ClosedScopes   Kind = "closed"        // by one event
+	SlowHolders    Kind = "holders"       // are overdue or have been waited for very long
+	UnwellNodes    Kind = "nodes"         // are silent with leases, uncertain or flapping
+	SecondOperator Kind = "second-person" // must confirm a force release
+	UnknownKeys    Kind = "outcomes"      // of requests with an idempotency key
 )
 
 // Case is one problem that needs an operator. Problems with one cause are one case.
@@ -40,7 +40,7 @@ type Case struct {
 	Since   time.Time
 	Scopes  []*Scope
 	Nodes   []*Node            // of ClosedScopes: those that have not reported
-	Asked   lease.PendingForce // of SecondPerson
+	Asked   lease.PendingForce // of SecondOperator
 	Waiting int                // requests that wait because of it
 }
 
@@ -48,7 +48,7 @@ func (b *Board) buildCases(pending []lease.PendingForce) []Case {
 	var out []Case
 	for _, f := range pending {
 		s := b.Scope(f.Scope)
-		out = append(out, Case{Kind: SecondPerson, State: Asked, Since: f.At, Scopes: []*Scope{s}, Waiting: len(s.Queue), Asked: f})
+		out = append(out, Case{Kind: SecondOperator, State: Asked, Since: f.At, Scopes: []*Scope{s}, Waiting: len(s.Queue), Asked: f})
 	}
 	for _, c := range b.Events() {
 		if c.Cause != operator.CauseReset || b.Now.Sub(c.Since) > resetTimeout {

@@ -46,7 +46,7 @@ type lossCache struct {
 	reading chan struct{} // closed when the latest read has ended
 }
 
-// Losses returns the worst scopes that the user reads. It answers from memory, and starts a read
+// Losses returns the worst scopes that the user reads. It uses a cache, and starts a read
 // when that is old.
 func (w *Watcher) Losses(ctx context.Context, p access.Person) Losses {
 	all, reading := w.getOrRefreshLosses()

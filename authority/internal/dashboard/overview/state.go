@@ -30,8 +30,8 @@ const (
 // what is closed on purpose, and the rest.
 func (s State) Compare(o State) int { return cmp.Compare(s.urgencyRank(), o.urgencyRank()) }
 
-// NeedsPerson reports whether nothing changes until somebody acts.
-func (s State) NeedsPerson() bool { return s == Blocked || s == Quarantined || s == Drained }
+// NeedsOperator reports whether nothing changes until somebody acts.
+func (s State) NeedsOperator() bool { return s == Blocked || s == Quarantined || s == Drained }
 
 func (s State) urgencyRank() int {
 	switch s {

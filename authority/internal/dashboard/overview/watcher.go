@@ -21,7 +21,7 @@ import (
 const (
 	minReadPause = time.Second // between two reads
 	pauseFactor  = 4           // times the duration of the last read
-	// stalePauses is after how many pauses Latest waits for a read, and no longer answers at once.
+	// stalePauses is after how many pauses Latest waits for a read, and no longer returns at once.
 	stalePauses = 4
 	readTimeout = 10 * time.Second
 )

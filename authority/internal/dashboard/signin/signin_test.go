@@ -27,8 +27,8 @@ const token = "a-token-of-the-team"
 
 type bench struct {
 	*signin.Sessions
-	people *access.Users
-	clock  *clocktest.Manual
+	users *access.Users
+	clock *clocktest.Manual
 }
 
 func setup(t *testing.T) bench {
@@ -40,13 +40,13 @@ func setup(t *testing.T) bench {
 		Tokens: []access.Token{{Name: "oncall-1", SHA256: hex.EncodeToString(sum[:]), Roles: read.Roles, Tenants: read.Tenants}},
 		Groups: []access.Member{{Name: "sre", Grants: []access.Grant{read}}},
 	}))
-	b := bench{people: users, clock: clocktest.New(time.Unix(2e9, 0))}
+	b := bench{users: users, clock: clocktest.New(time.Unix(2e9, 0))}
 	b.Sessions, err = signin.New(users, []byte("the receipt key"), b.clock)
 	require.NoError(t, err)
 	return b
 }
 
-// next is the request that a browser sends after this answer.
+// next is the request that a browser sends after this response.
 func next(w *httptest.ResponseRecorder, target string) *http.Request {
 	r := httptest.NewRequest(http.MethodGet, target, nil)
 	for _, c := range w.Result().Cookies() {
@@ -75,7 +75,7 @@ func TestTheCookieHidesItsToken(t *testing.T) {
 	require.False(t, json.Valid(sealed))
 	require.NotContains(t, string(sealed), token)
 
-	other, err := signin.New(b.people, []byte("the key of another authority"), b.clock)
+	other, err := signin.New(b.users, []byte("the key of another authority"), b.clock)
 	require.NoError(t, err)
 	_, ok := other.Of(next(w, "/"))
 	require.False(t, ok)
@@ -84,7 +84,7 @@ func TestTheCookieHidesItsToken(t *testing.T) {
 func TestASessionEndsWithItsToken(t *testing.T) {
 	b := setup(t)
 	w := b.signedIn(t)
-	require.NoError(t, b.people.Replace(access.Directory{}))
+	require.NoError(t, b.users.Replace(access.Directory{}))
 	_, ok := b.Of(next(w, "/"))
 	require.False(t, ok)
 }

@@ -28,11 +28,11 @@ type Config struct {
 	Doctor      *doctor.Doctor
 	SiteName    string // empty: the authority has none
 	Sites       *sites.Service
-	SiteLink    *transport.Link // nil: other sites are not answered
+	SiteLink    *transport.Link // nil: other sites are not served
 	Tracer      *tracing.Tracer // nil: off
 	Log         *zap.Logger
 
-	// Dashboard gets every path outside /v1/ and /openapi.json; without it they answer 404. It
+	// Dashboard gets every path outside /v1/ and /openapi.json; without it they get 404. It
 	// authenticates its callers itself, and should do so before it reads a body. A body is limited
 	// to 1 MiB and 30 seconds. The context of a GET request ends when the server begins to stop.
 	Dashboard http.Handler
