@@ -14,6 +14,8 @@ BIN     := $(CURDIR)/bin
 RUN_DIR ?= $(CURDIR)/.run
 # Packages of every target; `make test PKG=./shared/...` narrows it.
 PKG     ?= ./...
+# The other modules with code of ours.
+MODULES := deploy/pack e2e/bench
 # Empty, or -race.
 RACE    ?=
 # Paths of the machine in what is compiled would make every target compile for itself.
@@ -25,20 +27,25 @@ export PATH := $(PATH):$(shell $(GO) env GOPATH)/bin
 # Programs tell their revision where git has the checkout, also when GOFLAGS
 # has -buildvcs=false. Go does not do so in linked worktrees.
 STAMP    = -buildvcs=$(shell git ls-files --error-unmatch go.mod >/dev/null 2>&1 && echo auto || echo false)
-# As in the packages. A program without the C library also starts sooner.
-STATIC  := CGO_ENABLED=0
+# As in the packages, and for every target, so that Go compiles once. Only the race detector needs C.
+export CGO_ENABLED := 0
 # SHARED=1: this machine has a sidecar, and a benchmark waits until no other heavy job runs (deploy/jobs).
 ALONE   := $(if $(SHARED),deploy/jobs/heavy --alone)
 # Whole clusters have a target of their own.
 UNIT     = $$($(GO) list $(PKG) | grep -v '/e2e\(/\|$$\)')
+# So have the real clients, the searches and the simulator.
+E2E      = $$($(GO) list $(if $(filter ./...,$(PKG)),./e2e/...,$(PKG)) | grep -v '/e2e/\(suites/clients\|model\|sitemodel\|mutants\|sim\|sim/.*\)$$')
+DRIVER  := e2e/suites/dashboard/browser
 
 .PHONY: help
 help: ## List the targets
 	@awk 'BEGIN {FS = ":.*## "} /^[a-z0-9-]+:.*## / {printf "  %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 .PHONY: deps
-deps: ## Install what the tests and the demo need (Debian packages; only what is missing)
+deps: ## Install what the tests and the demo need (only what is missing)
 	@deploy/deps install
+	@deploy/clients ready
+	@$(MAKE) --silent $(DRIVER)/node_modules
 	@$(GO) mod download
 
 .PHONY: tofu
@@ -48,35 +55,36 @@ tofu: ## Build OpenTofu for the tests with a real Terraform, where there is none
 .PHONY: build
 build: ## Build forgeyard, forgeyard-authority and forgeyard-sidecar into bin/
 	@mkdir -p $(BIN)
-	$(STATIC) $(GO) build $(STAMP) -o $(BIN)/ ./authority/cmd/forgeyard-authority ./sidecar/cmd/forgeyard-sidecar ./sidecar/cmd/forgeyard
+	$(GO) build $(STAMP) -o $(BIN)/ ./authority/cmd/forgeyard-authority ./sidecar/cmd/forgeyard-sidecar ./sidecar/cmd/forgeyard
 
 .PHONY: install
 install: build ## Install the programs into /usr/bin and their units; starts and restarts nothing (needs root)
 	install -m 0755 $(BIN)/forgeyard $(BIN)/forgeyard-authority $(BIN)/forgeyard-sidecar /usr/bin/
 	install -D -m 0644 -t /usr/lib/systemd/system deploy/systemd/forgeyard-authority.service deploy/systemd/forgeyard-sidecar.service
 
-.PHONY: $(BIN)/demo
-$(BIN)/demo:
+.PHONY: bin/demo
+bin/demo:
 	@$(GO) build -o $@ ./e2e/demo
 
 .PHONY: demo
-demo: build $(BIN)/demo ## Tell the main job end to end on the embedded store, in under a minute
+demo: build bin/demo ## Tell the main job end to end on the embedded store, in under a minute
 	@$(BIN)/demo -bin $(BIN)
 
 .PHONY: up
-up: build $(BIN)/demo ## Leave a stack of authority and two sidecars running; prints the addresses
+up: build bin/demo ## Leave a stack of authority and two sidecars running; prints the addresses
 	@$(BIN)/demo -bin $(BIN) -dir $(RUN_DIR) up
 
 .PHONY: down
-down: $(BIN)/demo ## End the stack of `make up` and remove its files
+down: bin/demo ## End the stack of `make up` and remove its files
 	@$(BIN)/demo -dir $(RUN_DIR) down
 
 .PHONY: test
-test: ## Run the tests of every package, against real Postgres too: about 4 minutes (RACE=-race, PKG=./shared/...)
-	@echo "About 4 minutes on two cores. The first time Go compiles for 3 minutes more."
+test: ## Run the tests of every package, against real Postgres too (RACE=-race, PKG=./shared/..., CI_FRESH=1)
+	@echo "The first run takes about 7 minutes on two cores. Later ones skip what has not changed."
 	@deploy/deps install test
-	@TEST_FLAGS="$(RACE) -timeout=30m" GO="$(GO)" .ci/test $(UNIT)
-	@$(if $(filter ./... ./e2e/...,$(PKG)),$(GO) test -count=1 ./e2e/sim/...)
+	@$(if $(CI_FRESH),$(GO) clean -testcache)
+	@CGO_ENABLED=$(if $(RACE),1,0) TEST_FLAGS="$(RACE) -timeout=30m" GO="$(GO)" .ci/test --cached $(UNIT)
+	@$(if $(filter ./... ./e2e/...,$(PKG)),$(GO) test ./e2e/sim/...)
 
 .PHONY: sim
 sim: ## Play simulated histories on one core (FROM=1 SEEDS=700, or FOR=1h)
@@ -97,13 +105,26 @@ model: ## The exhaustive search over the real core and rules, with its bounds; g
 	LONG=$(LONG) $(GO) test -count=1 -timeout=90m -v ./e2e/mutants | grep -E 'without|^(ok|FAIL|panic)|--- FAIL|survived'
 
 .PHONY: lint
-lint: ## gofmt, go vet, staticcheck, buf lint; the command for people compiles for macOS
+lint: ## gofmt, go vet, staticcheck, buf lint, shellcheck; the command forgeyard compiles for macOS
+	@deploy/deps install lint
 	@out=$$(gofmt -l $$(git ls-files '*.go' ':!:*.pb.go' ':!:*.pb.gw.go')); if [ -n "$$out" ]; then echo "gofmt wants to change:"; echo "$$out"; exit 1; fi
 	$(GO) vet ./...
 	GOOS=darwin $(GO) build -o /dev/null ./sidecar/cmd/forgeyard
 	$(TOOL) staticcheck ./...
-	cd e2e/bench && $(GO) vet ./... && "$$(cd ../.. && $(TOOL) -n staticcheck)" ./...
+	staticcheck=$$($(TOOL) -n staticcheck); for module in $(MODULES); do (cd $$module && $(GO) vet ./... && "$$staticcheck" ./...); done
 	cd proto && $(GO) tool -modfile=../deploy/tools/go.mod buf lint
+	shellcheck --external-sources --source-path=SCRIPTDIR $$(git grep -lE '^#!.*\b(ba)?sh$$' -- .ci deploy ':!*.md' ':!*.yaml')
+
+.PHONY: api-check
+api-check: ## Fail if a program that imports the packages of a release would no longer compile
+	@GO="$(GO)" .ci/api-check
+
+VULNDB ?= https://vuln.go.dev
+.PHONY: vuln
+vuln: ## Look for known vulnerabilities in what the programs call (VULNDB=URL of a mirror)
+	@if curl --fail --silent --show-error --max-time 20 --output /dev/null $(VULNDB)/index/db.json; then \
+		$(GO) tool -modfile=deploy/tools/govulncheck/go.mod govulncheck -db $(VULNDB) ./...; \
+	else echo "skipped: govulncheck cannot reach its database $(VULNDB)"; fi
 
 .PHONY: generate
 generate: ## Regenerate code and the OpenAPI document from proto/
@@ -115,12 +136,9 @@ verify: generate ## Regenerate, then fail when the tree differs or go.mod is unt
 	git diff --exit-code -- proto
 	@new=$$(git ls-files --others --exclude-standard -- proto); if [ -n "$$new" ]; then echo "generated, but not committed: $$new"; exit 1; fi
 	$(GO) mod tidy -diff
-	cd deploy/tools && $(GO) mod tidy -diff
-	cd deploy/pack && $(GO) mod tidy -diff
-	cd e2e/bench && $(GO) mod tidy -diff
+	for module in deploy/tools $(MODULES); do $(GO) -C $$module mod tidy -diff; done
 	$(GO) mod verify
 
-DRIVER := e2e/suites/dashboard/browser
 $(DRIVER)/node_modules: $(DRIVER)/package-lock.json
 	@deploy/deps install e2e
 	cd $(DRIVER) && npm ci --ignore-scripts --no-audit --no-fund
@@ -130,13 +148,17 @@ browser: build $(DRIVER)/node_modules ## Drive every page of the dashboard in Ch
 	FORGEYARD_BIN=$(BIN) $(GO) test -count=1 -timeout=30m -run=TestChromium ./e2e/suites/dashboard
 
 .PHONY: e2e
-e2e: build $(BIN)/demo $(DRIVER)/node_modules ## Tests on clusters of real processes (LONG=1: the long forms)
+e2e: build bin/demo $(DRIVER)/node_modules ## Tests on clusters of real processes (LONG=1: the long forms; PKG=./e2e/suites/sites)
 	@deploy/deps install e2e
 	@FORGEYARD_BIN=$(BIN) LONG=$(LONG) FORMAT=$(if $(LONG),standard-verbose,pkgname) GO="$(GO)" TEST_FLAGS="-p=2 -parallel=3 -timeout=60m -skip=TestTorture|TestSitesUnderAllFaults" \
-		.ci/test $$($(GO) list ./e2e/... | grep -v '/e2e/\(suites/clients\|model\|sitemodel\|mutants\|sim\|sim/.*\)$$')
+		.ci/test $(E2E)
+
+.PHONY: e2e-harnesses
+e2e-harnesses: ## The part of `make e2e` that tests what the suites are built with
+	@$(MAKE) e2e PKG="$(addsuffix ...,$(filter-out ./e2e/suites/ ./e2e/bench/,$(wildcard ./e2e/*/)))"
 
 .PHONY: clients
-clients: build $(BIN)/demo ## kubectl, aws, git, npm, others and deploy/jobs against real servers (LONG=1: Go libraries and zot too; UPDATE=1: write the table of docs/providers.md)
+clients: build bin/demo ## kubectl, aws, git, npm, others and deploy/jobs against real servers (LONG=1: Go libraries and zot too; UPDATE=1: write the table of docs/providers.md)
 	@deploy/deps install clients
 	@deploy/clients ready
 	@$(if $(LONG),GO="$(GO)" deploy/clients built && cd e2e/suites/clients/libraries && $(GO) vet . && $(GO) mod tidy -diff)
@@ -159,11 +181,11 @@ BENCH  := $(BIN)/bench
 RATIOS := e2e/bench/ratios.json
 .PHONY: $(BENCH)/bench $(BENCH)/etcd $(BENCH)/etcdctl
 $(BENCH)/bench:
-	@$(STATIC) $(GO) -C e2e/bench build -o $@ .
+	@$(GO) -C e2e/bench build -o $@ .
 $(BENCH)/etcd:
-	@$(STATIC) $(GO) -C e2e/bench build -o $@ go.etcd.io/etcd/server/v3
+	@$(GO) -C e2e/bench build -o $@ go.etcd.io/etcd/server/v3
 $(BENCH)/etcdctl:
-	@$(STATIC) $(GO) -C e2e/bench build -o $@ go.etcd.io/etcd/etcdctl/v3
+	@$(GO) -C e2e/bench build -o $@ go.etcd.io/etcd/etcdctl/v3
 
 .PHONY: bench
 bench: bench-peers bench-scale ## All figures of docs/performance.md, as Markdown
@@ -185,7 +207,7 @@ bench-parts: build ## Go benchmarks of node, gate, journal and engine, and the p
 	FORGEYARD_BIN=$(BIN) $(ALONE) $(GO) test -run '^$$' -bench . -timeout 30m ./e2e/suites/dashboard
 
 .PHONY: bench-check
-bench-check: build $(BENCH)/bench $(BENCH)/etcd ## Fail if a lease takes 30 % more processor time than e2e/bench/ratios.json says
+bench-check: build $(BENCH)/bench $(BENCH)/etcd ## Fail if a lease takes 30 % more CPU time than e2e/bench/ratios.json says
 	@deploy/deps install test
 	@$(GO) -C e2e/bench test -vet=off ./...
 	@$(ALONE) $(BENCH)/bench -bin $(BIN) -seconds 1 -check $(RATIOS)

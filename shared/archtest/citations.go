@@ -136,7 +136,7 @@ func (b citationIndex) citedDesignHeadings(text string, m []int) []string {
 
 // walkTextFiles calls f with every text file of the module that is not generated.
 func (t *Tree) walkTextFiles(f func(path, text string)) error {
-	skipped := []string{".git", ".run", "bin", "shared/archtest/testdata"}
+	skipped := []string{".git", ".run", "bin", "dist", "shared/archtest/testdata"}
 	const longest = 1 << 20
 	return filepath.WalkDir(t.root, func(full string, d fs.DirEntry, err error) error {
 		if err != nil {
@@ -146,7 +146,7 @@ func (t *Tree) walkTextFiles(f func(path, text string)) error {
 		switch {
 		case err != nil:
 			return err
-		case d.IsDir() && (slices.Contains(skipped, path) || strings.HasSuffix(path, "testdata/rapid")):
+		case d.IsDir() && (slices.Contains(skipped, path) || strings.HasSuffix(path, "testdata/rapid") || d.Name() == "node_modules"):
 			return filepath.SkipDir
 		case !d.Type().IsRegular(), strings.HasSuffix(path, ".pb.go"), d.Name() == "go.sum":
 			return nil

@@ -72,6 +72,7 @@ func compile(t *testing.T, page, program string) {
 	require.NoError(t, os.WriteFile(file, []byte(program), 0o600))
 	vet := exec.Command("go", "vet", file)
 	vet.Dir = filepath.Join("..", "..")
+	vet.Env = append(os.Environ(), "CGO_ENABLED=0") // as in the Makefile, so that nothing compiles twice
 	out, err := vet.CombinedOutput()
 	require.NoError(t, err, "%s: %s\n%s", page, out, program)
 }

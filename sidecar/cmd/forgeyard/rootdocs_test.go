@@ -19,9 +19,9 @@ import (
 // block.
 var ourCommands = regexp.MustCompile("(?m)(?:`|^ *)(forgeyard [^`\n]+)")
 
-// TestCommandsOfTheDeploymentGuideAreComplete: one that is shown with a flag has all
+// TestDeploymentCommandsOfTheManualAreComplete: one that is shown with a flag has all
 // that it needs. One without flags may just be named.
-func TestCommandsOfTheDeploymentGuideAreComplete(t *testing.T) {
+func TestDeploymentCommandsOfTheManualAreComplete(t *testing.T) {
 	t.Parallel()
 	for file, least := range map[string]int{"deploy/README.md": 8, "deploy/runbook/README.md": 20} {
 		text, err := os.ReadFile("../../../" + file)
