@@ -74,6 +74,20 @@ func anchors(text string) map[string]bool {
 	return out
 }
 
+// A link whose text is a Go name leads to the file that declares it, also after a rename.
+func TestTheArchitecturePageNamesFunctionsThatExist(t *testing.T) {
+	t.Parallel()
+	links := regexp.MustCompile("\\[`(?:\\w+\\.)?(\\w{3,})`\\]\\((\\S+?\\.go)\\)").FindAllStringSubmatch(documents(t)["docs/architecture.md"], -1)
+	require.Greater(t, len(links), 10)
+	for _, m := range links {
+		code, err := os.ReadFile(filepath.Join("../../docs", m[2]))
+		require.NoError(t, err)
+		if !regexp.MustCompile(`(?m)^func (\([^)]*\) )?` + m[1] + `\(`).Match(code) {
+			t.Errorf("docs/architecture.md: %s has no function %s", m[2], m[1])
+		}
+	}
+}
+
 // TestTheHTTPPageHasEveryRoute of the sidecar. Those of the authority are in its OpenAPI document.
 func TestTheHTTPPageHasEveryRoute(t *testing.T) {
 	t.Parallel()
