@@ -105,7 +105,7 @@ func TestOnlyAWholeQuestionOfAKnownSiteIsAnswered(t *testing.T) {
 func TestOnlyAKnownSiteMaySendALongQuestion(t *testing.T) {
 	t.Parallel()
 	east, west := pair(t, StoreSQLite)
-	ask := func(t require.TestingT, from *testSite, size int) error {
+	send := func(t require.TestingT, from *testSite, size int) error {
 		link, err := from.newSiteTransport()
 		require.NoError(t, err)
 		to, err := west.newSiteTransport()
@@ -115,10 +115,12 @@ func TestOnlyAKnownSiteMaySendALongQuestion(t *testing.T) {
 		return err
 	}
 	impostor := newTestSite(t, StoreSQLite, "east").start()
-	eventually(t, func(t require.TestingT) { require.NoError(t, ask(t, east, 100<<10)) })
-	eventually(t, func(t require.TestingT) { require.ErrorContains(t, ask(t, impostor, 100<<10), "no key that is stored") })
+	eventually(t, func(t require.TestingT) { require.NoError(t, send(t, east, 100<<10)) })
 	eventually(t, func(t require.TestingT) {
-		require.ErrorContains(t, ask(t, east, transport.MaxQuestion*3/4), "at most 4194304 bytes")
+		require.ErrorContains(t, send(t, impostor, 100<<10), "no key that is stored")
+	})
+	eventually(t, func(t require.TestingT) {
+		require.ErrorContains(t, send(t, east, transport.MaxQuestion*3/4), "at most 4194304 bytes")
 	})
 }
 

@@ -60,12 +60,12 @@ func (s session) request() inmemory.Request {
 }
 
 func (s session) acquire(wait time.Duration, names ...string) lease.Answer {
-	var asks []inmemory.Ask
+	var wanted []inmemory.Ask
 	for _, name := range names {
-		asks = append(asks, inmemory.Ask{Scope: "acme/custom:" + name, Lease: s.at.NewID()})
+		wanted = append(wanted, inmemory.Ask{Scope: "acme/custom:" + name, Lease: s.at.NewID()})
 	}
 	a, _, err := s.at.Nodes.Acquire(s.t.Context(), s.caller, inmemory.Acquisition{
-		Request: s.request(), ID: s.at.NewID(), Holder: lease.Holder{Kind: lease.HolderRun, ID: "job"}, Wait: wait, Asks: asks,
+		Request: s.request(), ID: s.at.NewID(), Holder: lease.Holder{Kind: lease.HolderRun, ID: "job"}, Wait: wait, Asks: wanted,
 	})
 	require.NoError(s.t, err)
 	return a

@@ -35,8 +35,8 @@ func TestTheWorkOfAnEventDoesNotGrow(t *testing.T) {
 		allocations = testing.AllocsPerRun(50, b.pair)
 		b.advance(b.cfg.Budget.Interval)
 		b.beat()
-		looked := len(slices.DeleteFunc(b.sent, func(m node.Message) bool { return !queuePolls(m) }))
-		return b.pieces - before - looked, allocations
+		polls := len(slices.DeleteFunc(b.sent, func(m node.Message) bool { return !queuePolls(m) }))
+		return b.pieces - before - polls, allocations
 	}
 	pieces, allocations := cost(10)
 	morePieces, moreAllocations := cost(10_000)

@@ -135,14 +135,14 @@ func (o *fuzzer) call() node.Event {
 			node.Abandon{Hold: key}, node.Release{Hold: key, Ending: node.Ending{HandOnTo: oneOf(o, "", "heir")}}, node.Denied{})
 	}
 	var keys []ownership.Key
-	var asks []node.Ask
+	var wanted []node.Ask
 	for _, i := range o.Perm(3)[:1+o.IntN(3)] {
 		s, _ := scope.Parse(fmt.Sprint("acme/environment:e", i))
 		o.keys++
-		keys, asks = append(keys, ownership.Key{byte(o.keys), byte(o.keys >> 8)}), append(asks, node.Ask{Scope: s})
+		keys, wanted = append(keys, ownership.Key{byte(o.keys), byte(o.keys >> 8)}), append(wanted, node.Ask{Scope: s})
 	}
 	return node.Start{Keys: keys, Request: node.Request{
-		Ask: asks[0], More: asks[1:], Wait: oneOf(o, 0, time.Minute), CommandID: mostly(o, "", "same"), Binding: by, Parent: key,
+		Ask: wanted[0], More: wanted[1:], Wait: oneOf(o, 0, time.Minute), CommandID: mostly(o, "", "same"), Binding: by, Parent: key,
 		Claims: mostly(o, false, true), Manner: node.Manner{Lineage: oneOf(o, "", "a", "a/b"), Heir: mostly(o, false, true)},
 	}}
 }

@@ -62,8 +62,8 @@ func TestInitMakesAnAuthorityThatServes(t *testing.T) {
 			require.NoError(t, err)
 			cancel()
 			require.NoError(t, <-done)
-			memory := map[string]string{"sqlite": "outside.db", "postgres": "postgres.json"}[store]
-			require.FileExists(t, filepath.Join(dir, "../lib/memory", memory), "a restored store has to be noticed")
+			marker := map[string]string{"sqlite": "outside.db", "postgres": "postgres.json"}[store]
+			require.FileExists(t, filepath.Join(dir, "../lib/memory", marker), "a restored store has to be noticed")
 		})
 	}
 }

@@ -73,9 +73,9 @@ func rules(capacity int) []policy.Rule {
 }
 
 func newBench(t *testing.T, db replicatest.Database) *bench {
-	memory := &fakeRestoreMarker{}
-	b := startOn(t, db, db.Open(t, clock.System()), replicatest.Config{Software: "forgeyard-authority/v1.4.0", DomainMarker: memory})
-	b.outside = memory
+	marker := &fakeRestoreMarker{}
+	b := startOn(t, db, db.Open(t, clock.System()), replicatest.Config{Software: "forgeyard-authority/v1.4.0", DomainMarker: marker})
+	b.outside = marker
 	b.node = b.Register("node-a", "forgeyard-sidecar/v1.4.0")
 	b.held = b.node.Hold(prod, "first")
 	b.waiter = b.queue(prod, 1)

@@ -19,10 +19,10 @@ import (
 // faulty is a real store whose answers go wrong as told.
 type faulty struct {
 	store.Store
-	transact  func(run func() error) error // nil: as it is
-	heartbeat func(beats []lease.Beat, wait bool, run func() (store.Beats, error)) (store.Beats, error)
-	identity  atomic.Pointer[store.Identity]
-	enlisted  atomic.Int32
+	transact      func(run func() error) error // nil: as it is
+	heartbeat     func(beats []lease.Beat, wait bool, run func() (store.Beats, error)) (store.Beats, error)
+	identity      atomic.Pointer[store.Identity]
+	registrations atomic.Int32
 }
 
 func (f *faulty) Transact(ctx context.Context, b store.Batch, decide func(store.Loaded) (store.Changes, error)) error {
@@ -51,7 +51,7 @@ func (f *faulty) Heartbeat(ctx context.Context, beats []lease.Beat, wait bool) (
 }
 
 func (f *faulty) Enlist(ctx context.Context, inc store.Incarnation) (store.Standing, error) {
-	f.enlisted.Add(1)
+	f.registrations.Add(1)
 	st, err := f.Store.Enlist(ctx, inc)
 	st.Identity = f.seen(st.Identity)
 	return st, err

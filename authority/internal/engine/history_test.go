@@ -38,7 +38,7 @@ func TestFC98_AnotherIdentityRaisesTheGenerationBeforeAnythingIsDecided(t *testi
 	require.NoError(t, err)
 	require.Greater(t, next, old.Epoch)
 	require.InDelta(t, (maxTTL + lockDelay).Seconds(), after.Pause.Seconds(), 5, "a whole pause")
-	require.Equal(t, int32(2), s.enlisted.Load(), "at the start and once for the cut")
+	require.Equal(t, int32(2), s.registrations.Load(), "at the start and once for the cut")
 
 	key := idempotency.BeginRequest{Attempt: ulid.Make().String(), Caller: idempotency.Caller{
 		Session: n.session, Nonce: n.nonce, Name: idempotency.Name{Tenant: "acme", Operation: "release", Subject: "web", Key: "k"}, Digest: idempotency.Digest{1},

@@ -37,16 +37,16 @@ var policy = lease.Policy{
 var sealer = decide.Sealer{Authority: "authority", Key: epoch.ReceiptKey{7}}
 
 // files is where an embedded store lives, so that it can be opened again.
-type files struct{ db, memory string }
+type files struct{ db, marker string }
 
 func newFiles(t testing.TB) files {
 	t.Helper()
-	return files{db: filepath.Join(t.TempDir(), "a.db"), memory: filepath.Join(t.TempDir(), "memory")}
+	return files{db: filepath.Join(t.TempDir(), "a.db"), marker: filepath.Join(t.TempDir(), "memory")}
 }
 
 func (f files) open(t testing.TB, clk clock.Clock) *sqlite.Store {
 	t.Helper()
-	s, err := sqlite.Open(t.Context(), sqlite.Config{Path: f.db, MemoryPath: f.memory, Clock: clk, MaxTTL: maxTTL + lockDelay})
+	s, err := sqlite.Open(t.Context(), sqlite.Config{Path: f.db, MemoryPath: f.marker, Clock: clk, MaxTTL: maxTTL + lockDelay})
 	require.NoError(t, err)
 	t.Cleanup(func() { s.Close() })
 	return s

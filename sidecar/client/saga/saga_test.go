@@ -34,7 +34,7 @@ func setup(t *testing.T) bench {
 func (b bench) nothing(t *testing.T) {
 	t.Helper()
 	for _, d := range []domain{b.east, b.west} {
-		require.Zero(t, d.people.reserved())
+		require.Zero(t, d.operatorAPI.reserved())
 		require.Zero(t, d.holds(t))
 	}
 }
@@ -49,7 +49,7 @@ func held() *pb.LeaseRow {
 func TestI8_NothingIsHeldWhileAScopeIsBusy(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.west.people.change(func(p *operatorAPI) { p.holder = held() })
+	b.west.operatorAPI.change(func(p *operatorAPI) { p.holder = held() })
 	got := make(chan *saga.Held, 1)
 	go func() {
 		h, err := b.Acquire(within(t), b.Request)
@@ -59,13 +59,13 @@ func TestI8_NothingIsHeldWhileAScopeIsBusy(t *testing.T) {
 		got <- h
 	}()
 	for range 3 {
-		<-b.west.people.asked
+		<-b.west.operatorAPI.asked
 	}
-	require.Equal(t, 1, b.east.people.reserved())
-	require.Equal(t, 1, b.west.people.reserved())
+	require.Equal(t, 1, b.east.operatorAPI.reserved())
+	require.Equal(t, 1, b.west.operatorAPI.reserved())
 	require.Zero(t, b.east.holds(t))
 	require.Zero(t, b.west.holds(t))
-	b.west.people.change(func(p *operatorAPI) { p.holder = nil })
+	b.west.operatorAPI.change(func(p *operatorAPI) { p.holder = nil })
 	require.NotNil(t, <-got)
 	require.Equal(t, 1, b.east.holds(t))
 	require.Equal(t, 1, b.west.holds(t))
@@ -74,7 +74,7 @@ func TestI8_NothingIsHeldWhileAScopeIsBusy(t *testing.T) {
 func TestWhoIsWaitedForInVainIsNamed(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.west.people.change(func(p *operatorAPI) { p.holder = held() })
+	b.west.operatorAPI.change(func(p *operatorAPI) { p.holder = held() })
 	b.Within = 300 * time.Millisecond
 	_, err := b.Acquire(within(t), b.Request)
 	var busy *client.BusyError
@@ -83,16 +83,16 @@ func TestWhoIsWaitedForInVainIsNamed(t *testing.T) {
 	require.ErrorContains(t, err, "await acme/environment:prod in west: not within 300ms: acme/environment:prod is held by run:7 on node node-b")
 	b.nothing(t)
 
-	b.west.people.change(func(p *operatorAPI) { p.holder = nil })
-	_, err = b.west.people.CreateReservation(t.Context(), &pb.CreateReservationRequest{CommandId: "x", On: "acme/environment:prod", Owner: "run 8", Last: durationpb.New(time.Hour)})
+	b.west.operatorAPI.change(func(p *operatorAPI) { p.holder = nil })
+	_, err = b.west.operatorAPI.CreateReservation(t.Context(), &pb.CreateReservationRequest{CommandId: "x", On: "acme/environment:prod", Owner: "run 8", Last: durationpb.New(time.Hour)})
 	require.NoError(t, err)
 	_, err = b.Acquire(within(t), b.Request)
 	var refused *client.RefusedError
 	require.ErrorAs(t, err, &refused)
 	require.Equal(t, string(lease.ReservationConflict), refused.Reason)
 	require.ErrorContains(t, err, "of run 8 from")
-	require.Zero(t, b.east.people.reserved())
-	require.Equal(t, 1, b.west.people.reserved(), "that of run 8")
+	require.Zero(t, b.east.operatorAPI.reserved())
+	require.Equal(t, 1, b.west.operatorAPI.reserved(), "that of run 8")
 }
 
 func TestARefusedHoldGivesBackTheOthers(t *testing.T) {
@@ -112,16 +112,16 @@ func TestALostAnswerLeavesNoPromise(t *testing.T) {
 	t.Run("it is asked for again", func(t *testing.T) {
 		t.Parallel()
 		b := setup(t)
-		b.west.people.change(func(p *operatorAPI) { p.loses = func() { p.loses = nil } })
+		b.west.operatorAPI.change(func(p *operatorAPI) { p.loses = func() { p.loses = nil } })
 		_, err := b.Acquire(within(t), b.Request)
 		require.NoError(t, err)
-		require.Equal(t, 1, b.west.people.reserved())
+		require.Equal(t, 1, b.west.operatorAPI.reserved())
 	})
 	t.Run("the caller gives up meanwhile", func(t *testing.T) {
 		t.Parallel()
 		b := setup(t)
 		ctx, giveUp := context.WithCancel(within(t))
-		b.west.people.change(func(p *operatorAPI) {
+		b.west.operatorAPI.change(func(p *operatorAPI) {
 			p.loses = func() {
 				p.loses = nil
 				giveUp()

@@ -99,18 +99,18 @@ func (p *operatorAPI) reserved() int {
 
 // domain is one with the real sidecar.
 type domain struct {
-	people  *operatorAPI
-	sidecar *sidecartest.Sidecar
+	operatorAPI *operatorAPI
+	sidecar     *sidecartest.Sidecar
 	saga.Domain
 }
 
 func newDomain(t sidecartest.T) domain {
 	t.Helper()
-	d := domain{people: newOperatorAPI(), sidecar: sidecartest.Start(t, slow())}
+	d := domain{operatorAPI: newOperatorAPI(), sidecar: sidecartest.Start(t, slow())}
 	c, err := client.Dial(d.sidecar.Socket)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, c.Close()) })
-	d.Domain = saga.Domain{Authority: d.people, Sidecar: c}
+	d.Domain = saga.Domain{Authority: d.operatorAPI, Sidecar: c}
 	return d
 }
 

@@ -31,8 +31,8 @@ func keyed(key, rest string) string {
 	return `{"name":{"tenant":"acme","operation":"release.publish","subject":"shop-1.4","key":"` + key + `"},"content":"shop 1.4"` + rest + `}`
 }
 
-// asks posts a question about a key, and wants this code.
-func asks(t *testing.T, s *sidecartest.Sidecar, verb, body, code string) answer {
+// postKeyRequest posts a question about a key, and wants this code.
+func postKeyRequest(t *testing.T, s *sidecartest.Sidecar, verb, body, code string) answer {
 	t.Helper()
 	status, text := call(t, s, "/v1/keys/"+verb, body)
 	require.Equal(t, http.StatusOK, status, text)
@@ -61,16 +61,16 @@ func awaitUnknown(t *testing.T, s *sidecartest.Sidecar, key string) {
 func TestI7_AKeyWithCurl(t *testing.T) {
 	t.Parallel()
 	s := sidecartest.Start(t, slow())
-	asks(t, s, "inspect", keyed("k", ""), "not-found")
-	attempt := asks(t, s, "begin", keyed("k", ""), "begun").Answer.Record.Attempt
-	require.Equal(t, attempt, asks(t, s, "begin", keyed("k", ""), "running").Answer.Record.Attempt)
-	require.Equal(t, attempt, asks(t, s, "inspect", keyed("k", ""), "running").Answer.Record.Attempt)
+	postKeyRequest(t, s, "inspect", keyed("k", ""), "not-found")
+	attempt := postKeyRequest(t, s, "begin", keyed("k", ""), "begun").Answer.Record.Attempt
+	require.Equal(t, attempt, postKeyRequest(t, s, "begin", keyed("k", ""), "running").Answer.Record.Attempt)
+	require.Equal(t, attempt, postKeyRequest(t, s, "inspect", keyed("k", ""), "running").Answer.Record.Attempt)
 	said := keyed("k", `,"attempt":"`+attempt+`","state":"succeeded","ref":"registry/shop:1.4"`)
 	for range 2 {
-		asks(t, s, "complete", said, "completed")
+		postKeyRequest(t, s, "complete", said, "completed")
 	}
-	require.Equal(t, "registry/shop:1.4", asks(t, s, "begin", keyed("k", ""), "replayed").Answer.Record.Ref)
-	asks(t, s, "begin", `{"name":{"tenant":"acme","operation":"release.publish","subject":"shop-1.4","key":"k"},"content":"shop 1.5"}`, "conflict")
+	require.Equal(t, "registry/shop:1.4", postKeyRequest(t, s, "begin", keyed("k", ""), "replayed").Answer.Record.Ref)
+	postKeyRequest(t, s, "begin", `{"name":{"tenant":"acme","operation":"release.publish","subject":"shop-1.4","key":"k"},"content":"shop 1.5"}`, "conflict")
 
 	for body, want := range map[string]string{
 		keyed("", ""):                  `idempotency key \"\": has 0 characters, must have 1 to 255`,
@@ -94,9 +94,9 @@ func TestFC66_AnAttemptEndsUnknownWithItsProcess(t *testing.T) {
 	t.Parallel()
 	s := sidecartest.Start(t, slow())
 	first, second := sleeper(t), sleeper(t)
-	asks(t, s, "begin", keyed("first", fmt.Sprintf(`,"pid":%d`, first.Process.Pid)), "begun")
-	asks(t, s, "begin", keyed("second", fmt.Sprintf(`,"pid":%d`, second.Process.Pid)), "begun")
-	mine := asks(t, s, "begin", keyed("mine", ""), "begun").Answer.Record.Attempt
+	postKeyRequest(t, s, "begin", keyed("first", fmt.Sprintf(`,"pid":%d`, first.Process.Pid)), "begun")
+	postKeyRequest(t, s, "begin", keyed("second", fmt.Sprintf(`,"pid":%d`, second.Process.Pid)), "begun")
+	mine := postKeyRequest(t, s, "begin", keyed("mine", ""), "begun").Answer.Record.Attempt
 
 	require.NoError(t, first.Process.Kill())
 	require.Error(t, first.Wait())
@@ -106,7 +106,7 @@ func TestFC66_AnAttemptEndsUnknownWithItsProcess(t *testing.T) {
 	require.Error(t, second.Wait())
 	s.Run()
 	awaitUnknown(t, s, "second")
-	asks(t, s, "complete", keyed("mine", `,"attempt":"`+mine+`","state":"succeeded"`), "completed")
+	postKeyRequest(t, s, "complete", keyed("mine", `,"attempt":"`+mine+`","state":"succeeded"`), "completed")
 }
 
 // TestFC66_AnAttemptThatWasBegunInAContainerEndsWithItsProcess: it is number 1 there, and another
@@ -129,13 +129,13 @@ func TestAnotherProcessInspectsAndDoesNotComplete(t *testing.T) {
 	t.Parallel()
 	s := sidecartest.Start(t, slow())
 	worker := sleeper(t)
-	attempt := asks(t, s, "begin", keyed("k", fmt.Sprintf(`,"pid":%d`, worker.Process.Pid)), "begun").Answer.Record.Attempt
-	asks(t, s, "inspect", keyed("k", ""), "running")
+	attempt := postKeyRequest(t, s, "begin", keyed("k", fmt.Sprintf(`,"pid":%d`, worker.Process.Pid)), "begun").Answer.Record.Attempt
+	postKeyRequest(t, s, "inspect", keyed("k", ""), "running")
 	code, text := call(t, s, "/v1/keys/complete", keyed("k", `,"attempt":"`+attempt+`","state":"succeeded"`))
 	require.Equal(t, http.StatusForbidden, code, text)
 	require.Contains(t, text, fmt.Sprintf("is completed by process %d, or one that it started", worker.Process.Pid))
 
-	attempt = asks(t, s, "begin", keyed("k2", fmt.Sprintf(`,"pid":%d`, os.Getpid())), "begun").Answer.Record.Attempt
+	attempt = postKeyRequest(t, s, "begin", keyed("k2", fmt.Sprintf(`,"pid":%d`, os.Getpid())), "begun").Answer.Record.Attempt
 	child := startController(t, s, "/v1/keys/complete", keyed("k2", `,"attempt":"`+attempt+`","state":"succeeded"`))
 	require.True(t, child.out.Scan())
 	readAnswer(t, child.out.Text(), "completed")
@@ -147,13 +147,13 @@ func TestFC66_AnAttemptOfAHoldEndsWithIt(t *testing.T) {
 	s := sidecartest.Start(t, slow())
 	held := acquire(t, s, `{"scope":"acme/environment:prod","detach":"3600s"}`)
 	with := `,"hold_key":"` + held.HoldKey + `"`
-	attempt := asks(t, s, "begin", keyed("k", with), "begun").Answer.Record.Attempt
+	attempt := postKeyRequest(t, s, "begin", keyed("k", with), "begun").Answer.Record.Attempt
 	said := `,"attempt":"` + attempt + `","state":"succeeded"`
 	code, text := call(t, s, "/v1/keys/complete", keyed("k", said))
 	require.Equal(t, http.StatusForbidden, code, text)
-	asks(t, s, "complete", keyed("k", said+with), "completed")
+	postKeyRequest(t, s, "complete", keyed("k", said+with), "completed")
 
-	asks(t, s, "begin", keyed("k2", with), "begun")
+	postKeyRequest(t, s, "begin", keyed("k2", with), "begun")
 	s.Stop()
 	s.Run()
 	code, text = call(t, s, "/v1/release", `{"hold_key":"`+held.HoldKey+`"}`)

@@ -39,19 +39,19 @@ func TestI7_AKeyIsAskedForAgainAsTheSameAttempt(t *testing.T) {
 	answer := call(func() (idempotency.Answer, error) {
 		return f.BeginKey(t.Context(), idempotency.BeginRequest{Caller: deploys, Attempt: "A1"})
 	})
-	asks := func(s *stream, session string) uint64 {
+	readRequest := func(s *stream, session string) uint64 {
 		frame := s.frame()
 		q := frame.GetIdempotency()
 		require.Equal(t, "A1", q.GetBegin().GetAttempt())
 		require.Equal(t, []string{session, "nonce-1", "build-7", deploys.Digest.String()}, []string{q.GetSession(), q.GetNonce(), q.GetName().GetKey(), q.GetDigest()})
 		return frame.GetSeq()
 	}
-	asks(first, "s1")
+	readRequest(first, "s1")
 	close(first.over)
 	second := r.register(t, "s2")
-	second.answer(fault(asks(second, "s2"), false))
-	second.answer(told(asks(second, "s2"), idempotency.Rejected, lease.SessionExpired))
-	second.answer(told(asks(second, "s2"), idempotency.Begun, ""))
+	second.answer(fault(readRequest(second, "s2"), false))
+	second.answer(told(readRequest(second, "s2"), idempotency.Rejected, lease.SessionExpired))
+	second.answer(told(readRequest(second, "s2"), idempotency.Begun, ""))
 	got := receive(t, answer)
 	require.NoError(t, got.err)
 	require.Equal(t, idempotency.Begun, got.got.Code)

@@ -33,16 +33,16 @@ const (
 // replica is a replica of the authority whose answers the test gives.
 type replica struct {
 	pb.UnimplementedSessionServiceServer
-	addr    string
-	tunnels chan *tunnel.Tunnel
-	streams chan *stream
-	issue   func(csrDER []byte) (*pb.RenewCertificateResponse, error)
-	vouch   func(*pb.LeaseRef) (*pb.VouchResponse, error)
+	addr      string
+	tunnels   chan *tunnel.Tunnel
+	streams   chan *stream
+	issue     func(csrDER []byte) (*pb.RenewCertificateResponse, error)
+	signToken func(*pb.LeaseRef) (*pb.VouchResponse, error)
 }
 
 // Vouch implements pb.SessionServiceServer.
 func (r *replica) Vouch(_ context.Context, q *pb.VouchRequest) (*pb.VouchResponse, error) {
-	return r.vouch(q.GetLease())
+	return r.signToken(q.GetLease())
 }
 
 // RenewCertificate implements pb.SessionServiceServer.

@@ -19,7 +19,7 @@ func TestASignedTokenIsAskedForByLeaseAndEpoch(t *testing.T) {
 	t.Parallel()
 	pki := tunneltest.NewPKI(t)
 	r := serveReplica(t, pki)
-	r.vouch = func(l *pb.LeaseRef) (*pb.VouchResponse, error) {
+	r.signToken = func(l *pb.LeaseRef) (*pb.VouchResponse, error) {
 		if l.GetScope() != "acme/environment:prod" || l.GetLease() != "L1" || l.GetEpoch() != 42 {
 			return nil, status.Error(codes.NotFound, "this node has no such live lease")
 		}

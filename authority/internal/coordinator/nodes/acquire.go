@@ -126,7 +126,7 @@ func (c *Coordinator) buildWaiter(caller Caller, r Acquisition) (waitqueue.Waite
 		Lineage: r.Lineage, Ordinal: r.Ordinal, Heir: r.Heir, Live: r.Live, Rollback: r.Operation.RollsBack(), IfKept: r.IfKept,
 	}
 	wanted := policy.Request{Operation: r.Operation, Mode: r.Mode, Priority: r.Priority, Wait: &r.Wait}
-	asks := map[scope.Scope]Ask{}
+	byScope := map[scope.Scope]Ask{}
 	for i, wantedScope := range r.Asks {
 		s, err := input.ParseScope(scopeFieldName(i), wantedScope.Scope)
 		if err != nil {
@@ -135,7 +135,7 @@ func (c *Coordinator) buildWaiter(caller Caller, r Acquisition) (waitqueue.Waite
 		if err := access.NodeMay(caller.Node, caller.Tenants, s); err != nil {
 			return w, 0, err
 		}
-		asks[s] = wantedScope
+		byScope[s] = wantedScope
 		wanted.Asks = append(wanted.Asks, policy.Ask{Scope: s, Units: wantedScope.Units})
 	}
 	found, err := policy.Resolve(c.cfg.Policies.Find, wanted)
@@ -145,7 +145,7 @@ func (c *Coordinator) buildWaiter(caller Caller, r Acquisition) (waitqueue.Waite
 	}
 	w.Mode, w.Priority, w.Supersedable, w.Replaceable = found.Mode, found.Priority, found.Supersedable, found.Replaceable
 	for _, d := range found.Scopes {
-		wantedScope := asks[d.Scope]
+		wantedScope := byScope[d.Scope]
 		w.Asks = append(w.Asks, waitqueue.Ask{
 			Scope: d.Scope, Units: d.Units, Lease: wantedScope.Lease, Expected: wantedScope.Expected, Reservation: wantedScope.Reservation, Override: r.Override,
 			PassFor: d.PassFor,

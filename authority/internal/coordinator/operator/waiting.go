@@ -41,8 +41,8 @@ func (c *Coordinator) Waiters(ctx context.Context, p access.Person, q WaiterQuer
 	if err != nil {
 		return none, err
 	}
-	places := page.Map(found, ViewOf(p).Place)
-	return places, c.addPositions(ctx, places.Rows, f.Scope)
+	waiters := page.Map(found, ViewOf(p).Place)
+	return waiters, c.addPositions(ctx, waiters.Rows, f.Scope)
 }
 
 func (q WaiterQuery) toStoreFilter(p access.Person) (store.WaiterFilter, error) {
@@ -60,9 +60,9 @@ func (q WaiterQuery) toStoreFilter(p access.Person) (store.WaiterFilter, error) 
 
 // addPositions gives each waiting request its position in the queue of one scope. Without a scope
 // it is the position in that visible queue in which the request is furthest back.
-func (c *Coordinator) addPositions(ctx context.Context, places []coordinator.Place, in scope.Scope) error {
+func (c *Coordinator) addPositions(ctx context.Context, waiters []coordinator.Place, in scope.Scope) error {
 	var waiting []string
-	for _, p := range places {
+	for _, p := range waiters {
 		if p.Waiter.State == waitqueue.Waiting {
 			waiting = append(waiting, p.Waiter.ID)
 		}
@@ -71,10 +71,10 @@ func (c *Coordinator) addPositions(ctx context.Context, places []coordinator.Pla
 		return nil
 	}
 	positions, err := c.cfg.Store.Positions(ctx, waiting)
-	for i, p := range places {
+	for i, p := range waiters {
 		for _, a := range p.Waiter.Asks {
 			if in.IsZero() || a.Scope == in {
-				places[i].Position = max(places[i].Position, positions[store.InQueue{Request: p.Waiter.ID, Scope: a.Scope.ID()}])
+				waiters[i].Position = max(waiters[i].Position, positions[store.InQueue{Request: p.Waiter.ID, Scope: a.Scope.ID()}])
 			}
 		}
 	}
