@@ -24,6 +24,6 @@
 //     open is ErrOutcomeUnknown: the same command ids may be sent again, and run once.
 //   - Heartbeat renews each row as if on its own: a locked row delays no other one (FC-106).
 //
-// Not promised: fairness between batches, or that a read outside Transact is newer than the
+// Not guaranteed: fairness between batches, or that a read outside Transact is newer than the
 // last commit.
 package store

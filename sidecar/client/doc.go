@@ -33,5 +33,5 @@
 // Package saga acquires scopes of several authorities together. Package clienttest tests a
 // controller in virtual time.
 //
-// Not promised: that work which ignores the context stops.
+// Not guaranteed: that work which ignores the context stops.
 package client

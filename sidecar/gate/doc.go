@@ -14,6 +14,6 @@
 //     later run at once (FC-65).
 //   - Admission takes no lock, does no I/O and allocates nothing.
 //
-// Not promised: that the gate catches a process that is paused between the third check
+// Not guaranteed: that the gate catches a process that is paused between the third check
 // and the write. A guard at the provider does (DESIGN 2).
 package gate

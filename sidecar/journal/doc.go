@@ -42,7 +42,7 @@
 //     (TestFC56_AnyPageMayBeDamaged). Damage that is found later stops new effects, but
 //     not the process (TestFC56_DamageThatIsMetLaterEndsAdmission).
 //
-// Not promised: the outcome of a request whose response was not read, and the detection of a
+// Not guaranteed: the outcome of a request whose response was not read, and the detection of a
 // copy that was restored under the same inode. Open takes longer the more effects are kept
 // (docs/performance.md has figures). The file shrinks only at Open.
 package journal

@@ -21,5 +21,5 @@
 // A caller keeps its deadline by its own clock. So each successful heartbeat sends a notice for
 // every hold that is watched, and that cost grows with their number (BenchmarkBeside in e2e/suites/scale).
 //
-// Not promised: that a caller sees every notice. A slow one finds the latest.
+// Not guaranteed: that a caller sees every notice. A slow one finds the latest.
 package keeper

@@ -108,7 +108,7 @@
 //   - A superseded holder sends no new request, settles and releases. The release confirms
 //     to the authority that it has stopped (FC-37).
 //
-// Not promised: a place in the queue after a restart of the sidecar or in a new session. An
+// Not guaranteed: a place in the queue after a restart of the sidecar or in a new session. An
 // authority that has no queues gets the request again and again, with jitter around the
 // pause that it suggests.
 package node

@@ -13,5 +13,5 @@
 // The sidecar no longer uses [Machine], [Step], or their events and actions. They were released, so
 // they keep working as testdata/table.md describes. New code uses package node.
 //
-// Not promised: that the authority agrees with a Term at this instant. The margin covers the difference.
+// Not guaranteed: that the authority agrees with a Term at this instant. The margin covers the difference.
 package ownership

@@ -19,5 +19,5 @@
 //     shown (TestTextsOfUsersStayText).
 //   - No page has inline script or style, and the Content-Security-Policy allows none.
 //
-// Not promised: that a list is newer than a few seconds.
+// Not guaranteed: that a list is newer than a few seconds.
 package dashboard

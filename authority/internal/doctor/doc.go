@@ -18,7 +18,7 @@
 //   - Latest, the ops port and the gauges start no work. Calls of Fresh share one run
 //     (TestCallersShareOneRun).
 //
-// # Not promised
+// # Not guaranteed
 //
 // That every scope and node is examined in each run. The epochs of idle scopes and the holds of
 // nodes are read a page at a time. No decision about a lease depends on this package.

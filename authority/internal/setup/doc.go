@@ -5,5 +5,5 @@
 // or none: a call that was killed is finished by the next one
 // (TestAKilledCallIsFinishedByTheNext). Secrets are readable for their owner only.
 //
-// Not promised: anything about the database, which `migrate` and `serve` handle.
+// Not guaranteed: anything about the database, which `migrate` and `serve` handle.
 package setup

@@ -8,6 +8,6 @@
 //   - No value of a filter becomes part of the text of a query (the same cases).
 //   - Without Ended, no query reads what has ended (TestNoQueryReadsWhatHasEnded of both stores).
 //
-// Not promised: that the cost of a page depends on its size alone. A count reads every row that it
+// Not guaranteed: that the cost of a page depends on its size alone. A count reads every row that it
 // counts, and no index orders the leases that have not ended, because every grant would pay for it.
 package listsql

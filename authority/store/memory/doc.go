@@ -18,6 +18,6 @@
 //     TestAFileCopyIsNoticedByARunningReplica).
 //   - Transact, Heartbeat, Set and Due do not scan records that have ended.
 //
-// Not promised: durability, the order in which waiting calls get a lock, or a lock timeout without
+// Not guaranteed: durability, the order in which waiting calls get a lock, or a lock timeout without
 // a Hook.
 package memory

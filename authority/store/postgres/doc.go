@@ -21,6 +21,6 @@
 //
 // Beside its tables, the role needs EXECUTE on pg_control_system, which is the default.
 //
-// Not promised: safety with synchronous_commit off, or against a former primary that still
+// Not guaranteed: safety with synchronous_commit off, or against a former primary that still
 // accepts commits after the new one does (DESIGN 2).
 package postgres

@@ -13,5 +13,5 @@
 //     the restore marker, keeps the highest incarnation and generation that were ever in use.
 //     Every start raises the generation above both (DESIGN 5.6).
 //
-// Not promised: that it detects a restore of both the file and the restore marker (DESIGN 2).
+// Not guaranteed: that it detects a restore of both the file and the restore marker (DESIGN 2).
 package sqlite

@@ -16,7 +16,7 @@
 //     (TestAForcedReleaseEndsTheContext, TestAWaiterFollowsAnotherHolder,
 //     TestAnUnknownOutcomeBlocksTheScope).
 //
-// Not promised: raw connections, gRPC providers, profiles of providers, reset hooks or restarts of a
+// Not guaranteed: raw connections, gRPC providers, profiles of providers, reset hooks or restarts of a
 // sidecar. Virtual time does not advance while a goroutine waits for a real socket or process. A test
 // that waits for something that never happens runs until the timeout of go test, because
 // heartbeats go on.

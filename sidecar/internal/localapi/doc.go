@@ -28,5 +28,5 @@
 //     (TestFC66_AnAttemptEndsUnknownWithItsProcess, TestFC66_AnAttemptOfAHoldEndsWithIt).
 //   - A refusal of bad input names the field, the value and what is allowed.
 //
-// Not promised: protection from another process of the same user.
+// Not guaranteed: protection from another process of the same user.
 package localapi

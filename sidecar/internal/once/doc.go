@@ -33,7 +33,7 @@
 //   - A repeated outcome gets the same response as the first one
 //     (TestI7_ARepeatedOutcomeIsAnsweredLikeTheFirst).
 //
-// Not promised: that an execution stops when the session has ended and its outcome counts as
+// Not guaranteed: that an execution stops when the session has ended and its outcome counts as
 // unknown for others; use a hold for that. Nor that a process reports the truth, nor that a
 // late outcome is accepted from callers that shared an ended hold.
 package once

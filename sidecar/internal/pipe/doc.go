@@ -4,5 +4,5 @@
 // Guarantee: no other process can be at the end of a Conn. A server therefore takes its own process
 // for the caller, and does not ask the kernel. The tests of package clienttest are its tests.
 //
-// Not promised: a buffer, or that one direction can be closed alone.
+// Not guaranteed: a buffer, or that one direction can be closed alone.
 package pipe

@@ -50,5 +50,5 @@
 //     reason (TestTheNextConnectionShowsTheRenewedCertificate,
 //     TestAnExpiredCertificateIsTold).
 //
-// Not promised: that the authority has received a request whose response is missing.
+// Not guaranteed: that the authority has received a request whose response is missing.
 package uplink

@@ -13,5 +13,5 @@
 //   - The replica ends a connection when the real one would: after a raise of the generation, and
 //     for a revoked node (TestTheReplicaEndsAConnection).
 //
-// Not promised: certificates, versions of the protocol, or concurrent use.
+// Not guaranteed: certificates, versions of the protocol, or concurrent use.
 package nodetest

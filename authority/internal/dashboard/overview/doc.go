@@ -11,5 +11,5 @@
 //     (TestI10_ABoardHasNothingOfOtherTenants).
 //   - Fresh shows every change that was committed before the call (TestFreshSeesWhatWasCommitted).
 //
-// Not promised: that a Board shows one moment. It is made of several reads.
+// Not guaranteed: that a Board shows one moment. It is made of several reads.
 package overview

@@ -10,5 +10,5 @@
 //   - An identity provider is believed only for the sign-in that this browser has begun, and an
 //     e-mail address only if the provider has not marked it as unverified (TestOIDC...).
 //
-// Not promised: that signing out ends a copy of the cookie. Remove the token for that.
+// Not guaranteed: that signing out ends a copy of the cookie. Remove the token for that.
 package signin

@@ -26,5 +26,5 @@
 //     first message does not count (TestFC41_HandshakesThatStopInTheirFirstMessageKeepNoSidecarOut),
 //     and one address cannot take all slots (TestFC41_OneAddressCannotTakeAllHandshakes).
 //
-// Not promised: order between the responses of one stream.
+// Not guaranteed: order between the responses of one stream.
 package nodeapi

@@ -11,7 +11,7 @@
 //     warning (TestUnknownParametersAreRefusedOnNewPathsAndWarnedOfOnOldOnes).
 //   - A variable of a path is decoded exactly once (TestAScopeIsNamedInThePath).
 //
-// # Not promised
+// # Not guaranteed
 //
 // The form of errors that net/http writes before a handler runs: a malformed request line, headers
 // that are too large, plain HTTP on the TLS port.

@@ -8,5 +8,5 @@
 //   - A record that a store has written is read back unchanged, with its times in UTC (package
 //     storetest, which both stores run).
 //
-// Not promised: that the result of a scan function means anything when its error is not nil.
+// Not guaranteed: that the result of a scan function means anything when its error is not nil.
 package sqlread

@@ -3,5 +3,5 @@
 // Guarantees: on a terminal, or with --hold-keys=false, no key is printed, neither by itself nor in
 // a base URL (TestStatusHidesKeysOnATerminalAndOnRequest of the command).
 //
-// Not promised: that a pipe or a file gets no keys by default. Scripts find their holds by them.
+// Not guaranteed: that a pipe or a file gets no keys by default. Scripts find their holds by them.
 package redact

@@ -18,6 +18,6 @@
 //     has reported all of them. It remembers executions of requests with an
 //     idempotency key until the authority has their outcome.
 //
-// Not promised: that this package detects a copied directory. The authority does
+// Not guaranteed: that this package detects a copied directory. The authority does
 // (FC-99).
 package cache

@@ -37,7 +37,7 @@
 // blocks: the first write to each of them still changes metadata. O_DSYNC promises the same as
 // fdatasync after each write (open(2)), and would leave no way to append without a sync.
 //
-// # Not promised
+// # Not guaranteed
 //
 // Damage to a record that was never synced looks like a torn tail. So does damage to the records
 // of the last sync before a power loss, because their count reaches the disk with the next sync.

@@ -19,6 +19,6 @@
 // Certificates from the configuration are read again for every connection. This
 // package does not renew them; the operator has to.
 //
-// Not promised: that a certificate is valid by the clock of the authority. The
+// Not guaranteed: that a certificate is valid by the clock of the authority. The
 // authority checks that.
 package credential

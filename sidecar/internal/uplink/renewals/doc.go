@@ -12,5 +12,5 @@
 //   - A node that becomes slow says so with the next heartbeat. Other changes of the delay are
 //     reported once in 20 intervals at most (TestChangesOfTheDelayAreReportedRarely).
 //
-// Not promised: that the cause is the only one, or that periods survive the process.
+// Not guaranteed: that the cause is the only one, or that periods survive the process.
 package renewals
