@@ -45,11 +45,14 @@ type OIDC struct {
 // NewOIDC asks the provider nothing, so an authority starts while the provider is down.
 func NewOIDC(cfg OIDCConfig, s *Sessions) *OIDC { return &OIDC{cfg: cfg, sessions: s} }
 
-// attempt is a sign-in that a browser has begun.
+// attempt is a sign-in that a browser has begun. It is kept in a cookie, which a replica of another
+// release may read.
 type attempt struct {
-	State, Nonce, Verifier string
-	Next                   string
-	Expires                time.Time
+	State    string    `json:"State"`
+	Nonce    string    `json:"Nonce"`
+	Verifier string    `json:"Verifier"`
+	Next     string    `json:"Next"`
+	Expires  time.Time `json:"Expires"`
 }
 
 // Begin returns the address at the provider to which the browser must go. Finish returns next.
