@@ -115,9 +115,13 @@ lint: ## gofmt, go vet, staticcheck, buf lint, shellcheck; the command forgeyard
 	cd proto && $(GO) tool -modfile=../deploy/tools/go.mod buf lint
 	shellcheck --external-sources --source-path=SCRIPTDIR $$(git grep -lE '^#!.*\b(ba)?sh$$' -- .ci deploy ':!*.md' ':!*.yaml')
 
+# The newest release. It has every exported name of those before it.
+RELEASE := d0140f9
 .PHONY: api-check
 api-check: ## Fail if a program that imports the packages of a release would no longer compile
-	@GO="$(GO)" .ci/api-check
+	@git cat-file -e $(RELEASE)^{commit} || { echo "this clone lacks the release $(RELEASE). Run: git fetch --unshallow"; exit 1; }
+	@released=$$(mktemp -d); trap 'rm -rf "$$released"' EXIT; \
+		git archive $(RELEASE) | tar -x -C "$$released"; $(GO) run ./deploy/internal/apicheck "$$released" .
 
 VULNDB ?= https://vuln.go.dev
 .PHONY: vuln
