@@ -38,6 +38,9 @@ func TestMain(m *testing.M) {
 	if way := os.Getenv(asSupervisor); way != "" {
 		os.Exit(supervisor(way, os.Args[1:]))
 	}
+	if os.Getenv(asForegroundProbe) != "" {
+		os.Exit(printForeground())
+	}
 	os.Exit(m.Run())
 }
 

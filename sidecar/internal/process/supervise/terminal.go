@@ -57,9 +57,14 @@ func findEnclosingSupervisor(s Spec) int {
 
 // InForeground reports whether f is the terminal of this process, with this process in its
 // foreground.
-func InForeground(f *os.File) bool { return foregroundGroup(int(f.Fd())) == unix.Getpgrp() }
+func InForeground(f *os.File) bool {
+	// Only the error means "no terminal". Group 0 is one whose leader is outside this PID namespace.
+	group, err := unix.IoctlGetUint32(int(f.Fd()), unix.TIOCGPGRP)
+	return err == nil && int(group) == unix.Getpgrp()
+}
 
-// foregroundGroup returns the foreground group of a terminal, or 0.
+// foregroundGroup returns the foreground group of a terminal. It is 0 if the terminal is gone, or
+// the leader of the group is outside this PID namespace.
 func foregroundGroup(fd int) int {
 	group, err := unix.IoctlGetUint32(fd, unix.TIOCGPGRP)
 	if err != nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/joblog"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -66,11 +67,7 @@ func (r *scopeRun) newProgress() *waitProgress {
 // background job must not overwrite the output of its shell.
 func isForegroundTerminal(w io.Writer) bool {
 	f, ok := w.(*os.File)
-	if !ok {
-		return false
-	}
-	group, err := unix.IoctlGetInt(int(f.Fd()), unix.TIOCGPGRP)
-	return err == nil && group == unix.Getpgrp()
+	return ok && supervise.InForeground(f)
 }
 
 // handleEvent prints a later change only at the next tick, because most changes come just before
