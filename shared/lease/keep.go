@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/reservation"
 )
 
@@ -209,10 +210,10 @@ func (c Case) isUnchangedSince(e epoch.Epoch, r AcquireRequest) bool {
 
 // KeepEnded describes for users how the keep k has ended.
 func KeepEnded(k Lease) string {
-	at := k.EndedAt.UTC().Format("2006-01-02 15:04:05 UTC")
+	at := moment.Format(k.EndedAt.UTC())
 	switch k.EndReason {
 	case RanOut, Expired: // the previous version ends it as expired
-		return "ran out at " + k.MaxUntil.UTC().Format("2006-01-02 15:04:05 UTC")
+		return "ran out at " + moment.Format(k.MaxUntil.UTC())
 	case Continued:
 		return fmt.Sprintf("was used at %s %s, which has not kept the scope again", at, k.EndDetail)
 	case ForceReleased, ForcedUnreconciled:

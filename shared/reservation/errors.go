@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/forgeyard/concurrency/shared/moment"
 )
 
 // InvalidError is the refusal of a reservation that no calendar can hold.
@@ -98,4 +100,4 @@ func formatUntil(until time.Time) string {
 	return "until " + formatTime(until)
 }
 
-func formatTime(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") }
+func formatTime(t time.Time) string { return moment.Format(t.UTC()) }

@@ -9,6 +9,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/plaintext"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -31,7 +32,7 @@ type BusyError struct {
 func (e *BusyError) Error() string {
 	h := e.Holder
 	if h.Holder.Kind == lease.HolderPipeline {
-		return plaintext.Visible(withOrigin(fmt.Sprintf("%s is kept for the next job of %s until %s", e.Scope, h.Holder.ID, h.Until.Format("2006-01-02 15:04:05 MST")), h.Origin))
+		return plaintext.Visible(withOrigin(fmt.Sprintf("%s is kept for the next job of %s until %s", e.Scope, h.Holder.ID, moment.Format(h.Until)), h.Origin))
 	}
 	alive := "alive"
 	if !h.Alive {

@@ -97,7 +97,7 @@ func writeAuditReport(w io.Writer, rows []auditRow, lines page.Of[store.AuditLin
 	var text strings.Builder
 	for _, row := range slices.Backward(rows) {
 		on := cmp.Or(strings.Join(row.Scopes, ", "), row.Key, row.Node)
-		line := fmt.Sprintf("%s UTC  %s %s %s: %s", row.At.UTC().Format(time.DateTime), actorDisplayName(row.Actor), row.Verb, on, row.Reason)
+		line := fmt.Sprintf("%s  %s %s %s: %s", moment.Format(row.At.UTC()), actorDisplayName(row.Actor), row.Verb, on, row.Reason)
 		text.WriteString(plaintext.Visible(line) + "\n")
 	}
 	if lines.Next != "" {

@@ -28,7 +28,7 @@ func When(t *timestamppb.Timestamp) string {
 	if t == nil {
 		return ""
 	}
-	return t.AsTime().Local().Format(time.DateTime + " MST")
+	return moment.Format(t.AsTime().Local())
 }
 
 // Yes returns is if b is true, and isNot otherwise.

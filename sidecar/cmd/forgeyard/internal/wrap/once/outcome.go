@@ -11,6 +11,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/idempotency"
+	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/plaintext"
 	"github.com/forgeyard/concurrency/shared/textfile"
 	"github.com/forgeyard/concurrency/sidecar/client"
@@ -82,7 +83,7 @@ func toStoredOutcome(state effect.State, code int, reason, ref string) idempoten
 func (o *onceRun) replayEarlierOutcome(e *client.Execution) error {
 	r := e.Record
 	text := fmt.Sprintf("%s: node %s has executed it at %s, and it has %s; the command was not started",
-		r.Name, r.Node, r.BegunAt.Format("2006-01-02 15:04:05 MST"), describeOutcome(r))
+		r.Name, r.Node, moment.Format(r.BegunAt), describeOutcome(r))
 	if r.State == idempotency.Succeeded {
 		o.app.Say("%s", text)
 		if r.Ref != "" {

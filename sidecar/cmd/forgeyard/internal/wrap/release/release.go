@@ -18,6 +18,7 @@ import (
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
@@ -174,7 +175,7 @@ func (r *releaseRun) reportResult(last *pb.HoldEvent, shared bool) {
 	r.reported[last.GetLease()] = true
 	switch scope := last.GetScope(); {
 	case last.GetReason() == string(ownership.Kept):
-		r.app.Say("%s is kept for the next job of %s until %s", scope, r.lineage, last.GetHolder().GetUntil().AsTime().Format("2006-01-02 15:04:05 MST"))
+		r.app.Say("%s is kept for the next job of %s until %s", scope, r.lineage, moment.Format(last.GetHolder().GetUntil().AsTime()))
 	case last.GetReason() == string(ownership.NotKept):
 		r.unkept = &cli.ExitError{Code: cli.ExitRefused, Text: fmt.Sprintf("%s is not kept: %s", scope, last.GetDetail())}
 	case shared:

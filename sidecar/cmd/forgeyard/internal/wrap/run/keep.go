@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -53,7 +54,7 @@ func (r *scopeRun) finishKept(h *client.Hold) error {
 	until := h.KeptUntil()
 	if !until.IsZero() {
 		r.status.KeptUntil = until
-		r.app.Say("%s is kept for the next job of %s until %s", r.request, r.request.lineage, until.Format("2006-01-02 15:04:05 MST"))
+		r.app.Say("%s is kept for the next job of %s until %s", r.request, r.request.lineage, moment.Format(until))
 		return r.finishWithStatus(0, "ended", "")
 	}
 	if refused, ok := errors.AsType[*client.RefusedError](r.unkept); ok {
