@@ -57,25 +57,25 @@ func (m *Map) Of(text string) *Row {
 
 // RenewsNot says why the site renews no session, or nothing. One heartbeat extends every lease of a
 // node, so none may be live in a domain that the site does not serve (S3).
-func (m *Map) RenewsNot() string {
-	switch {
-	case m == nil || m.blocksRenewals == nil:
-		return ""
-	case m.blocksRenewals.Exit == ExitDue:
-		return fmt.Sprintf("%s is ending its leases in %s", m.Site, m.blocksRenewals.Pattern)
-	}
-	return m.describeMissingResponse(*m.blocksRenewals)
-}
+func (m *Map) RenewsNot() string { return m.describeRenewalBlock(true) }
 
 // RenewsNotBriefly is RenewsNot without the domain, which can be that of another tenant (I10).
-func (m *Map) RenewsNotBriefly() string {
+func (m *Map) RenewsNotBriefly() string { return m.describeRenewalBlock(false) }
+
+func (m *Map) describeRenewalBlock(nameDomain bool) string {
 	switch {
 	case m == nil || m.blocksRenewals == nil:
 		return ""
 	case m.blocksRenewals.Exit == ExitDue:
-		return m.Site + " is ending its leases in a domain that it does not serve"
+		where := "a domain that it does not serve"
+		if nameDomain {
+			where = string(m.blocksRenewals.Pattern)
+		}
+		return m.Site + " is ending its leases in " + where
+	case nameDomain:
+		return m.describeMissingResponse(*m.blocksRenewals)
 	}
-	return fmt.Sprintf("%s came back and has no answer from %s", m.Site, strings.Join(m.blocksRenewals.Awaits(), " or "))
+	return m.describeAwaitedSites(*m.blocksRenewals)
 }
 
 // Waits says why the site grants nothing in a domain of its own for now, or nothing.
@@ -92,7 +92,11 @@ func (s State) Waits(r Row) string {
 }
 
 func (s State) describeMissingResponse(r Row) string {
-	return fmt.Sprintf("%s came back and has no answer from %s, which may own %s now", s.Site, strings.Join(r.Awaits(), " or "), r.Pattern)
+	return fmt.Sprintf("%s, which may own %s now", s.describeAwaitedSites(r), r.Pattern)
+}
+
+func (s State) describeAwaitedSites(r Row) string {
+	return fmt.Sprintf("%s came back and has no answer from %s", s.Site, strings.Join(r.Awaits(), " or "))
 }
 
 // Elsewhere says to which other site a scope or pattern in the domain r belongs.

@@ -23,12 +23,11 @@ func (s *Service) Around(ctx context.Context, p access.Person, text string) (Ove
 	if !p.MayOnPart(access.Read, string(pattern)) { // the list would name an owner that may be wrong
 		return Overview{}, p.MayOn(access.Read, string(pattern))
 	}
-	covering := domain.Rest
+	var shown domain.State
 	for _, d := range all.Domains {
-		if d.Pattern.Contains(pattern) && covering.Contains(d.Pattern) {
-			covering = d.Pattern
-		}
+		shown.Rows = append(shown.Rows, d.Row)
 	}
+	covering := shown.Covering(pattern).Pattern
 	all.Domains = slices.DeleteFunc(all.Domains, func(d Domain) bool { return d.Pattern != covering && !pattern.Contains(d.Pattern) })
 	return all, nil
 }
