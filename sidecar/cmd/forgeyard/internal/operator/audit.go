@@ -22,11 +22,11 @@ import (
 type auditFlags struct {
 	since, until, actor, node, search string
 	actions                           []string
-	people                            bool
+	onlyOperators                     bool
 	pages                             cli.Pages
 }
 
-func auditCommand(a *cli.App) *cobra.Command {
+func newAuditCommand(a *cli.App) *cobra.Command {
 	f := &auditFlags{pages: cli.Pages{Limit: 100}}
 	cmd := &cobra.Command{
 		Use: "audit [scope]", Short: "Show who did what, newest first",
@@ -37,7 +37,7 @@ func auditCommand(a *cli.App) *cobra.Command {
 			"  forgeyard concurrency audit 'acme/environment:*' --action force-released --since monday",
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			r, err := f.request(strings.Join(args, ""), time.Now())
+			r, err := f.buildRequest(strings.Join(args, ""), time.Now())
 			if err != nil {
 				return err
 			}
@@ -45,27 +45,27 @@ func auditCommand(a *cli.App) *cobra.Command {
 				mixed := strings.Contains(r.GetScope(), "*") || (r.GetScope() == "" && proto.Size(r) > 0)
 				list, err := cli.ReadPages(cmd.Context(), f.pages, r, c.ListAudit)
 				if err != nil {
-					return adviseFilter(err, r.GetScope() == "" && !mixed)
+					return addFilterAdvice(err, r.GetScope() == "" && !mixed)
 				}
-				sayPeriod(a, r)
-				return f.print(a, list, mixed)
+				printPeriod(a, r)
+				return f.printEntries(a, list, mixed)
 			})
 		},
 	}
 	cmd.Flags().StringVar(&f.since, "since", "", "only lines from this time on: "+moment.LastHelp)
 	cmd.Flags().StringVar(&f.until, "until", "", "only lines before this time")
-	cmd.Flags().BoolVar(&f.people, "people", false, "only the decisions of people, and overridden freezes")
+	cmd.Flags().BoolVar(&f.onlyOperators, "people", false, "only the decisions of people, and overridden freezes")
 	cmd.Flags().StringVar(&f.actor, "actor", "", "only this actor: the name of a person, or the text in the column ACTOR")
 	cmd.Flags().StringSliceVar(&f.actions, "action", nil, "only this `action`, such as force-released; can be repeated")
 	cmd.Flags().StringVar(&f.node, "node", "", "only this node")
 	cmd.Flags().StringVar(&f.search, "search", "", "only lines with this text in scope, node or actor")
 	f.pages.Flags(cmd, "lines")
-	cmd.AddCommand(verifyCommand(a))
+	cmd.AddCommand(newVerifyAuditCommand(a))
 	return cmd
 }
 
-// adviseFilter says what to type instead, if a person may not list the lines about nodes.
-func adviseFilter(err error, aboutNodes bool) error {
+// addFilterAdvice says what to type instead, if the user may not list the lines about nodes.
+func addFilterAdvice(err error, aboutNodes bool) error {
 	if !aboutNodes || status.Code(err) != codes.PermissionDenied {
 		return err
 	}
@@ -73,17 +73,17 @@ func adviseFilter(err error, aboutNodes bool) error {
 		"List those of your scopes with `forgeyard concurrency audit '*'`", status.Convert(err).Message())
 }
 
-func (f *auditFlags) request(of string, now time.Time) (r *pb.ListAuditRequest, err error) {
-	r = &pb.ListAuditRequest{Scope: of, By: show.Yes(f.people, "people", ""), Actor: f.actor, Action: f.actions, Node: f.node, Q: f.search}
-	if r.Since, err = pastTime("--since", f.since, now); err != nil {
+func (f *auditFlags) buildRequest(of string, now time.Time) (r *pb.ListAuditRequest, err error) {
+	r = &pb.ListAuditRequest{Scope: of, By: show.Yes(f.onlyOperators, "people", ""), Actor: f.actor, Action: f.actions, Node: f.node, Q: f.search}
+	if r.Since, err = parsePastTime("--since", f.since, now); err != nil {
 		return nil, err
 	}
-	r.Until, err = pastTime("--until", f.until, now)
+	r.Until, err = parsePastTime("--until", f.until, now)
 	return r, err
 }
 
-// pastTime returns nil for a flag that was not given.
-func pastTime(flag, text string, now time.Time) (*timestamppb.Timestamp, error) {
+// parsePastTime returns nil for a flag that was not given.
+func parsePastTime(flag, text string, now time.Time) (*timestamppb.Timestamp, error) {
 	if text == "" {
 		return nil, nil
 	}
@@ -94,15 +94,15 @@ func pastTime(flag, text string, now time.Time) (*timestamppb.Timestamp, error) 
 	return timestamppb.New(t), nil
 }
 
-// sayPeriod shows a person how --since and --until were read.
-func sayPeriod(a *cli.App, r *pb.ListAuditRequest) {
+// printPeriod shows how --since and --until were parsed.
+func printPeriod(a *cli.App, r *pb.ListAuditRequest) {
 	if a.Output == cli.TableFormat && (r.Since != nil || r.Until != nil) {
 		a.Say("lines from %s until %s", cmp.Or(show.When(r.Since), "the start"), cmp.Or(show.When(r.Until), "now"))
 	}
 }
 
-// print adds the column SCOPE if the lines can be about several scopes.
-func (f *auditFlags) print(a *cli.App, list *pb.ListAuditResponse, mixed bool) error {
+// printEntries adds the column SCOPE if the lines can be about several scopes.
+func (f *auditFlags) printEntries(a *cli.App, list *pb.ListAuditResponse, mixed bool) error {
 	err := a.PrintList(f.pages, list, func(g *show.Grid) {
 		row := func(scope, reason any, cells ...any) {
 			if mixed {
@@ -112,7 +112,7 @@ func (f *auditFlags) print(a *cli.App, list *pb.ListAuditResponse, mixed bool) e
 		}
 		row("SCOPE", "REASON", "AT", "ACTOR", "ACTION", "NODE", "EPOCH")
 		for _, e := range list.GetEntries() {
-			row(e.GetScope(), e.GetReason(), show.When(e.GetAt()), e.GetActor(), e.GetAction(), e.GetNode(), epochText(e.GetEpoch()))
+			row(e.GetScope(), e.GetReason(), show.When(e.GetAt()), e.GetActor(), e.GetAction(), e.GetNode(), formatEpochCell(e.GetEpoch()))
 		}
 	})
 	switch {
@@ -125,8 +125,8 @@ func (f *auditFlags) print(a *cli.App, list *pb.ListAuditResponse, mixed bool) e
 	return err
 }
 
-// epochText returns an empty cell for an entry about a node, which has no epoch.
-func epochText(e uint64) any {
+// formatEpochCell returns an empty cell for an entry about a node, which has no epoch.
+func formatEpochCell(e uint64) any {
 	if e == 0 {
 		return ""
 	}

@@ -14,10 +14,10 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
 
-// advisedScopes is for how many scopes with unknown calls `blocked` prints the command.
-const advisedScopes = 10
+// maxAdvisedScopes is for how many scopes with unknown calls `blocked` prints the command.
+const maxAdvisedScopes = 10
 
-func blockedCommand(a *cli.App) *cobra.Command {
+func newBlockedCommand(a *cli.App) *cobra.Command {
 	r, pages := &pb.ListBlockedRequest{}, cli.Pages{}
 	cmd := &cobra.Command{
 		Use: "blocked", Short: "List the scopes that stay closed until a person resolves them", Args: cobra.NoArgs,
@@ -30,11 +30,11 @@ func blockedCommand(a *cli.App) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				urgent := slices.SortedStableFunc(slices.Values(list.GetScopes()), byUrgency)
-				if err = a.PrintList(pages, list, func(g *show.Grid) { blockedRows(g, urgent) }); err == nil && a.Output == cli.TableFormat {
-					adviseCalls(a, urgent)
+				urgent := slices.SortedStableFunc(slices.Values(list.GetScopes()), compareByUrgency)
+				if err = a.PrintList(pages, list, func(g *show.Grid) { writeBlockedRows(g, urgent) }); err == nil && a.Output == cli.TableFormat {
+					printUnknownCallAdvice(a, urgent)
 					if int(list.GetTotal()) <= len(urgent) { // the pattern would also match scopes that were not printed
-						adviseClean(a, cmp.Or(r.GetScope(), "*"), urgent)
+						printReopenCleanAdvice(a, cmp.Or(r.GetScope(), "*"), urgent)
 					}
 				}
 				return err
@@ -46,13 +46,13 @@ func blockedCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-func byUrgency(a, b *pb.ClosedState) int {
+func compareByUrgency(a, b *pb.ClosedState) int {
 	x, y := a.GetClosure(), b.GetClosure()
 	return cmp.Or(cmp.Compare(len(y.GetCalls()), len(x.GetCalls())), cmp.Compare(y.GetWaiting(), x.GetWaiting()), cmp.Compare(y.GetTurnedAway(), x.GetTurnedAway()))
 }
 
-// blockedRows keeps the released columns first. An authority of the first release fills only those.
-func blockedRows(g *show.Grid, scopes []*pb.ClosedState) {
+// writeBlockedRows keeps the released columns first. An authority of the first release fills only those.
+func writeBlockedRows(g *show.Grid, scopes []*pb.ClosedState) {
 	g.Row("SCOPE", "STATE", "EPOCH", "WHY", "CAUSE", "SINCE", "LAST HOLDER", "CALLS", "WAITING", "TURNED AWAY")
 	for _, s := range scopes {
 		c := s.GetClosure()
@@ -65,22 +65,22 @@ func blockedRows(g *show.Grid, scopes []*pb.ClosedState) {
 	}
 }
 
-// adviseCalls names the calls without an outcome, with the command that settles them.
-func adviseCalls(a *cli.App, scopes []*pb.ClosedState) {
-	for _, s := range scopes[:min(len(scopes), advisedScopes)] {
+// printUnknownCallAdvice names the calls without an outcome, with the command that settles them.
+func printUnknownCallAdvice(a *cli.App, scopes []*pb.ClosedState) {
+	for _, s := range scopes[:min(len(scopes), maxAdvisedScopes)] {
 		line := fmt.Sprintf("forgeyard concurrency reopen %s --epoch %d", s.GetScope(), s.GetEpoch())
 		for _, e := range s.GetClosure().GetCalls() {
 			a.Say("%s: nobody knows the outcome of %s to %s, sent at %s", s.GetScope(), e.GetOperation(), e.GetProvider(), show.When(e.GetStartedAt()))
 			line += " --effect " + e.GetId() + " --outcome succeeded|failed"
 		}
 		if len(s.GetClosure().GetCalls()) > 0 {
-			a.Say("check the provider, then: %s%s --seen TEXT", line, withoutFlag(s))
+			a.Say("check the provider, then: %s%s --seen TEXT", line, formatWithoutFlag(s))
 		}
 	}
 }
 
-// adviseClean prints the one command that reopens the clean scopes, and no scope that closes later.
-func adviseClean(a *cli.App, pattern string, scopes []*pb.ClosedState) {
+// printReopenCleanAdvice prints the one command that reopens the clean scopes, and no scope that closes later.
+func printReopenCleanAdvice(a *cli.App, pattern string, scopes []*pb.ClosedState) {
 	clean := slices.DeleteFunc(slices.Clone(scopes), func(s *pb.ClosedState) bool { return !s.GetClosure().GetClean() })
 	if len(clean) == 0 {
 		return
@@ -93,10 +93,10 @@ func adviseClean(a *cli.App, pattern string, scopes []*pb.ClosedState) {
 	}
 	a.Say("%d of %d had nothing under way, as far as their nodes have reported", len(clean), len(scopes))
 	a.Say("check the services, then: forgeyard concurrency reopen '%s' --closed-before %s%s --seen TEXT",
-		pattern, last.Add(time.Microsecond).Format(time.RFC3339Nano), withoutFlag(clean...))
+		pattern, last.Add(time.Microsecond).Format(time.RFC3339Nano), formatWithoutFlag(clean...))
 }
 
-func withoutFlag(scopes ...*pb.ClosedState) string {
+func formatWithoutFlag(scopes ...*pb.ClosedState) string {
 	var silent []string
 	for _, s := range scopes {
 		silent = append(silent, s.GetClosure().GetSilentNodes()...)

@@ -11,15 +11,15 @@ import (
 // ConcurrencyCommand returns `forgeyard concurrency`.
 func ConcurrencyCommand(a *cli.App) *cobra.Command {
 	cmd := cli.NewParentCommand("concurrency", "Inspect and manage leases, queues and reservations")
-	cli.AddCommandGroup(cmd, "Inspect", doctorCommand(a), statusCommand(a), leasesCommand(a), waitersCommand(a), explainCommand(a), nodesCommand(a), effectsCommand(a), idempotencyCommand(a), auditCommand(a))
-	cli.AddCommandGroup(cmd, "Before a run", previewCommand(a), groupCommand(a))
-	cli.AddCommandGroup(cmd, "Reserve and close scopes", reservationCommands(a)...)
-	cli.AddCommandGroup(cmd, "End leases and reopen scopes", forceCommand(a), blockedCommand(a), reopenCommand(a), evidenceCommand(a), reconcileCommand(a), resolveCommand(a), ordinalCommand(a))
-	cli.AddCommandGroup(cmd, "Change a queue", prioritizeCommand(a))
+	cli.AddCommandGroup(cmd, "Inspect", newDoctorCommand(a), newStatusCommand(a), newLeasesCommand(a), newWaitersCommand(a), newExplainCommand(a), newNodesCommand(a), newEffectsCommand(a), newIdempotencyCommand(a), newAuditCommand(a))
+	cli.AddCommandGroup(cmd, "Before a run", newPreviewCommand(a), newGroupCommand(a))
+	cli.AddCommandGroup(cmd, "Reserve and close scopes", newReservationCommands(a)...)
+	cli.AddCommandGroup(cmd, "End leases and reopen scopes", newForceReleaseCommand(a), newBlockedCommand(a), newReopenCommand(a), newEvidenceCommand(a), newReconcileCommand(a), newResolveCommand(a), newLowerOrdinalCommand(a))
+	cli.AddCommandGroup(cmd, "Change a queue", newPrioritizeCommand(a))
 	return cmd
 }
 
-func statusCommand(a *cli.App) *cobra.Command {
+func newStatusCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{Use: "status", Short: "Show the state of the authority", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.Authority(func(c pb.ConcurrencyServiceClient) error {

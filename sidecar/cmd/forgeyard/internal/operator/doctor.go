@@ -30,7 +30,7 @@ const doctorExits = `Exit codes:
   116  the authority did not answer
   117  the authority refused the token`
 
-func doctorCommand(a *cli.App) *cobra.Command {
+func newDoctorCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "doctor", Short: "Run the health checks, and show the next step for each problem", Args: cobra.NoArgs,
 		Annotations: map[string]string{cli.EndAnnotation: doctorExits},
@@ -43,16 +43,16 @@ func doctorCommand(a *cli.App) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				if err := a.Print(r, func(g *show.Grid) { reportRows(g, r) }); err != nil {
+				if err := a.Print(r, func(g *show.Grid) { writeDoctorReport(g, r) }); err != nil {
 					return err
 				}
-				return exitFor(r.GetSeverity())
+				return exitErrorForSeverity(r.GetSeverity())
 			})
 		}}
 }
 
-// exitFor counts a severity that this version does not know as unknown.
-func exitFor(severity string) error {
+// exitErrorForSeverity counts a severity that this version does not know as unknown.
+func exitErrorForSeverity(severity string) error {
 	switch severity {
 	case "ok":
 		return nil
@@ -64,8 +64,8 @@ func exitFor(severity string) error {
 	return &cli.ExitError{Code: exitUnknown}
 }
 
-// reportRows prints the findings after the table, so that they are what a terminal shows last.
-func reportRows(g *show.Grid, r *pb.RunChecksResponse) {
+// writeDoctorReport prints the findings after the table, so that they are what a terminal shows last.
+func writeDoctorReport(g *show.Grid, r *pb.RunChecksResponse) {
 	g.Row("RESULT", "CHECK", "SUMMARY")
 	failed := 0
 	for _, c := range r.GetChecks() {
@@ -84,14 +84,14 @@ func reportRows(g *show.Grid, r *pb.RunChecksResponse) {
 		g.Line("Time pause (%s): for up to %s, the checks expect no lease to expire.", s.GetTimePauseCause(), s.GetTimePauseRemaining().AsDuration().Round(time.Second))
 	}
 	for _, c := range r.GetChecks() {
-		findingLines(g, c)
+		writeFindingLines(g, c)
 	}
 	g.Line("")
 	g.Line("%s Checked at %s.", show.Yes(failed == 0, "Every check passes.", fmt.Sprintf("Checks that do not pass: %d of %d.", failed, len(r.GetChecks()))), show.When(r.GetCheckedAt()))
 }
 
-// findingLines does not repeat the advice of the finding before.
-func findingLines(g *show.Grid, c *pb.CheckResult) {
+// writeFindingLines does not repeat the advice of the finding before.
+func writeFindingLines(g *show.Grid, c *pb.CheckResult) {
 	findings := c.GetFindings()
 	if len(findings) > 0 {
 		g.Line("")

@@ -11,10 +11,10 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
 
-// namedNodes is how many nodes a message names.
-const namedNodes = 5
+// maxNamedNodes is how many nodes a message names.
+const maxNamedNodes = 5
 
-func effectsCommand(a *cli.App) *cobra.Command {
+func newEffectsCommand(a *cli.App) *cobra.Command {
 	r := &pb.ListEffectsRequest{}
 	cmd := &cobra.Command{Use: "effects", Short: "List the requests to providers, from the journals of the sidecars", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -41,19 +41,19 @@ func printEffects(a *cli.App, list *pb.ListEffectsResponse) error {
 		*nodes = slices.Compact(slices.Sorted(slices.Values(*nodes)))
 	}
 	err := a.Print(list, func(g *show.Grid) {
-		effectRows(g, list.GetEffects())
+		writeEffectRows(g, list.GetEffects())
 		for _, n := range list.GetUnreachableNodes() {
 			g.Line("node %s did not answer; its effects are missing from this list", n)
 		}
 	})
 	if cut := list.GetCutNodes(); len(cut) > 0 {
 		a.Say("older effects are missing of the nodes %s%s; raise --limit, at most to 1000, or use --scope or --state",
-			strings.Join(cut[:min(len(cut), namedNodes)], ", "), show.Yes(len(cut) > namedNodes, " and others", ""))
+			strings.Join(cut[:min(len(cut), maxNamedNodes)], ", "), show.Yes(len(cut) > maxNamedNodes, " and others", ""))
 	}
 	return err
 }
 
-func effectRows(g *show.Grid, effects []*pb.Effect) {
+func writeEffectRows(g *show.Grid, effects []*pb.Effect) {
 	g.Row("EFFECT", "SCOPE", "EPOCH", "NODE", "PROVIDER", "OPERATION", "STATE", "REASON", "STATUS", "STARTED")
 	for _, e := range effects {
 		g.Row(e.GetId(), e.GetScope(), e.GetEpoch(), e.GetNode(), e.GetProvider(), e.GetOperation(), e.GetState(), e.GetReason(), show.Number(e.GetStatus()), show.When(e.GetStartedAt()))

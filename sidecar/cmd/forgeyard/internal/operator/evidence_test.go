@@ -15,7 +15,7 @@ import (
 func TestEvidenceOfARunningJobWithoutEffects(t *testing.T) {
 	t.Parallel()
 	g := &show.Grid{}
-	evidence(g, &pb.Evidence{
+	writeEvidence(g, &pb.Evidence{
 		Complete: true, Scope: &pb.ClosedState{Scope: prod, State: "open", Epoch: 8},
 		Holder: &pb.Lease{Holder: &pb.Holder{Kind: "run", Id: "web-42"}, Epoch: 8},
 	})

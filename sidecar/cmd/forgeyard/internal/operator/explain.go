@@ -19,35 +19,35 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
 
-func explainCommand(a *cli.App) *cobra.Command {
+func newExplainCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{Use: "explain <scope>", Short: "Show the holder of a scope and what you can do, or what has become of a request", Args: cobra.ExactArgs(1),
 		Long: "For a scope, shows its holder, whether that is alive, its queue, and what you can do.\n" +
 			"The argument can also be the id of a request or a lease. For a request that was refused or\n" +
 			"still waits, the command shows which job waited for which.",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if isID(args[0]) {
-				return explainID(cmd.Context(), a, args[0])
+			if isRequestOrLeaseID(args[0]) {
+				return explainRequestOrLease(cmd.Context(), a, args[0])
 			}
 			return a.Authority(func(c pb.ConcurrencyServiceClient) error {
 				r, err := c.ExplainScope(cmd.Context(), &pb.ExplainScopeRequest{Scope: args[0]})
 				if status.Code(err) == codes.NotFound {
-					return errors.New(withSuggestion(a, cmd, args[0], err))
+					return errors.New(formatNotFoundWithSuggestions(a, cmd, args[0], err))
 				}
 				if err != nil {
 					return err
 				}
-				return a.Print(r, func(g *show.Grid) { explain(g, r) })
+				return a.Print(r, func(g *show.Grid) { writeScopeExplanation(g, r) })
 			})
 		}}
 }
 
-func explain(g *show.Grid, r *pb.ExplainScopeResponse) {
+func writeScopeExplanation(g *show.Grid, r *pb.ExplainScopeResponse) {
 	g.Line("%s is %s (epoch %d)", r.GetScope(), r.GetState(), r.GetEpoch())
 	if r.GetReason() != "" {
 		g.Line("  because: %s", r.GetReason())
 	}
 	if h := r.GetHolder(); h != nil {
-		g.Line("  held by %s", summaryText(h))
+		g.Line("  held by %s", formatHolderSummary(h))
 		if origin := wire.FromOrigin(h.GetOrigin()).String(); origin != "" {
 			g.Line("  its job: %s", origin)
 		}
@@ -64,18 +64,18 @@ func explain(g *show.Grid, r *pb.ExplainScopeResponse) {
 	for _, text := range r.GetAdvice() {
 		g.Line("  - %s", text)
 	}
-	explainTables(g, r)
+	writeExplanationTables(g, r)
 }
 
-func explainTables(g *show.Grid, r *pb.ExplainScopeResponse) {
+func writeExplanationTables(g *show.Grid, r *pb.ExplainScopeResponse) {
 	if queue := r.GetQueue(); len(queue) > 0 {
 		g.Line("\nqueue (%d):", r.GetQueued())
-		waiterRows(g, queue, false)
-		originLines(g, queue)
+		writeWaiterRows(g, queue, false)
+		writeOriginLines(g, queue)
 	}
-	if promised := r.GetReservations(); len(promised) > 0 {
+	if reservations := r.GetReservations(); len(reservations) > 0 {
 		g.Line("\nreservations, freezes and drains:")
-		reservationRows(g, promised)
+		writeReservationRows(g, reservations)
 	}
 	if recent := r.GetRecent(); len(recent) > 0 {
 		g.Line("\nformer leases:")
@@ -85,7 +85,7 @@ func explainTables(g *show.Grid, r *pb.ExplainScopeResponse) {
 			if l.GetEndDetail() != "" {
 				why += ": " + l.GetEndDetail()
 			}
-			g.Row(show.Holder(l.GetHolder()), l.GetNode(), l.GetEpoch(), show.When(l.GetEndedAt()), why, l.GetEndedBy(), unknownEffects(l))
+			g.Row(show.Holder(l.GetHolder()), l.GetNode(), l.GetEpoch(), show.When(l.GetEndedAt()), why, l.GetEndedBy(), formatUnknownEffectCount(l))
 		}
 	}
 	if audit := r.GetAudit(); len(audit) > 0 {
@@ -97,19 +97,19 @@ func explainTables(g *show.Grid, r *pb.ExplainScopeResponse) {
 	}
 }
 
-// summaryText names holder, node, epoch, since and liveness in one line.
-func summaryText(h *pb.Summary) string {
-	if byPipeline(h.GetHolder()) {
+// formatHolderSummary names holder, node, epoch, since and liveness in one line.
+func formatHolderSummary(h *pb.Summary) string {
+	if isPipelineHolder(h.GetHolder()) {
 		return fmt.Sprintf("%s with epoch %d since %s (kept for its next job until %s)", show.Holder(h.GetHolder()), h.GetEpoch(), show.When(h.GetSince()), show.When(h.GetUntil()))
 	}
-	if byPerson(h.GetHolder()) {
+	if isOperatorHolder(h.GetHolder()) {
 		return fmt.Sprintf("%s with epoch %d since %s (claimed for another %s)", show.Holder(h.GetHolder()), h.GetEpoch(), show.When(h.GetSince()), show.Span(h.GetExpiresIn()))
 	}
 	alive := show.Yes(h.GetAlive(), "alive: its node keeps renewing the lease", "its session has expired")
 	return fmt.Sprintf("%s on %s with epoch %d since %s (%s)", show.Holder(h.GetHolder()), h.GetNode(), h.GetEpoch(), show.When(h.GetSince()), alive)
 }
 
-func forceCommand(a *cli.App) *cobra.Command {
+func newForceReleaseCommand(a *cli.App) *cobra.Command {
 	r := &pb.ForceReleaseRequest{}
 	cmd := &cobra.Command{Use: "force-release <scope>", Short: "End the current lease of a scope by force", Args: cobra.ExactArgs(1),
 		Long: "End the current lease of a scope by force.\n\n" +
@@ -120,9 +120,9 @@ func forceCommand(a *cli.App) *cobra.Command {
 			return a.Authority(func(c pb.ConcurrencyServiceClient) error {
 				answer, err := c.ForceRelease(cmd.Context(), r)
 				if err != nil {
-					return forceRefused(err)
+					return toForceReleaseExitError(err)
 				}
-				return forced(a, answer)
+				return printForceReleaseResult(a, answer)
 			})
 		}}
 	cmd.Flags().Func("epoch", "epoch of the lease to end: the long `number` or the short form that explain shows (required)", func(text string) (err error) {
@@ -136,8 +136,8 @@ func forceCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-// forceRefused gives a request that waits for a second person an exit code of its own.
-func forceRefused(err error) error {
+// toForceReleaseExitError gives a request that waits for a second operator an exit code of its own.
+func toForceReleaseExitError(err error) error {
 	st := status.Convert(err)
 	for _, detail := range st.Details() {
 		if a, ok := detail.(*pb.Answer); ok && a.GetReason() == string(lease.SecondPersonNeeded) {
@@ -147,8 +147,8 @@ func forceRefused(err error) error {
 	return err
 }
 
-// forced prints the answer; a refusal is an error that shows the holder.
-func forced(a *cli.App, r *pb.ForceReleaseResponse) error {
+// printForceReleaseResult returns a rejection as an error that shows the holder.
+func printForceReleaseResult(a *cli.App, r *pb.ForceReleaseResponse) error {
 	x := r.GetAnswer()
 	switch x.GetCode() {
 	case string(lease.Done), string(lease.IsDraining), string(lease.AlreadyEnded):
@@ -158,7 +158,7 @@ func forced(a *cli.App, r *pb.ForceReleaseResponse) error {
 			text += ": " + x.GetDetail()
 		}
 		if x.GetHolder() != nil {
-			text += "; held by " + summaryText(x.GetHolder())
+			text += "; held by " + formatHolderSummary(x.GetHolder())
 		}
 		return &cli.ExitError{Code: cli.ExitRefused, Text: text}
 	}

@@ -10,9 +10,9 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 )
 
-// groupCommand makes the scope from its arguments. It needs neither the authority nor
+// newGroupCommand makes the scope from its arguments. It needs neither the authority nor
 // the sidecar.
-func groupCommand(a *cli.App) *cobra.Command {
+func newGroupCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "group <tenant> <type>=<value>...", Short: "Print the scope of a workflow group", Args: cobra.MinimumNArgs(2),
 		Long: "Print the scope of the workflow group for a project, environment, component or\n" +

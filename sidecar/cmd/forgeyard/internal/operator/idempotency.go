@@ -11,7 +11,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
 
-func idempotencyCommand(a *cli.App) *cobra.Command {
+func newIdempotencyCommand(a *cli.App) *cobra.Command {
 	r := &pb.ListIdempotencyRequest{}
 	cmd := &cobra.Command{
 		Use: "idempotency", Short: "List requests with an idempotency key and their outcomes",
@@ -25,12 +25,12 @@ func idempotencyCommand(a *cli.App) *cobra.Command {
 	cmd.Flags().StringVar(&r.State, "state", "", "only this state: in-progress, succeeded, failed-terminal or unknown")
 	cmd.Flags().StringVar(&r.Operation, "operation", "", "only this operation")
 	cmd.Flags().StringVar(&r.Tenant, "tenant", "", tenantFilterHelp)
-	cmd.AddCommand(resolveKeyCommand(a))
-	return listCommand(a, cmd, "requests", r, pb.ConcurrencyServiceClient.ListIdempotency,
-		func(g *show.Grid, list *pb.ListIdempotencyResponse) { keyRows(g, list.GetRecords()) })
+	cmd.AddCommand(newResolveKeyCommand(a))
+	return makeListCommand(a, cmd, "requests", r, pb.ConcurrencyServiceClient.ListIdempotency,
+		func(g *show.Grid, list *pb.ListIdempotencyResponse) { writeKeyRows(g, list.GetRecords()) })
 }
 
-func keyRows(g *show.Grid, records []*pb.IdempotencyRecord) {
+func writeKeyRows(g *show.Grid, records []*pb.IdempotencyRecord) {
 	g.Row("OPERATION", "SUBJECT", "KEY", "STATE", "RESULT", "NODE", "SINCE", "ATTEMPT")
 	for _, r := range records {
 		n := r.GetName()
@@ -46,14 +46,14 @@ func keyRows(g *show.Grid, records []*pb.IdempotencyRecord) {
 	}
 }
 
-// The words for outcomes that a person can have seen.
+// The values of --outcome.
 const (
-	sawSuccess = "succeeded"
-	sawFailure = "failed"
-	sawNothing = "not-executed"
+	outcomeSucceeded   = "succeeded"
+	outcomeFailed      = "failed"
+	outcomeNotExecuted = "not-executed"
 )
 
-func resolveKeyCommand(a *cli.App) *cobra.Command {
+func newResolveKeyCommand(a *cli.App) *cobra.Command {
 	r := &pb.ResolveIdempotencyRequest{}
 	outcome := ""
 	cmd := &cobra.Command{
@@ -64,12 +64,12 @@ func resolveKeyCommand(a *cli.App) *cobra.Command {
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch outcome {
-			case sawSuccess:
+			case outcomeSucceeded:
 				r.State = string(idempotency.Succeeded)
-			case sawFailure, sawNothing:
-				r.State, r.Rerun = string(idempotency.FailedTerminal), outcome == sawNothing
+			case outcomeFailed, outcomeNotExecuted:
+				r.State, r.Rerun = string(idempotency.FailedTerminal), outcome == outcomeNotExecuted
 			default:
-				return fmt.Errorf("--outcome %q: must be %s, %s or %s", outcome, sawSuccess, sawFailure, sawNothing)
+				return fmt.Errorf("--outcome %q: must be %s, %s or %s", outcome, outcomeSucceeded, outcomeFailed, outcomeNotExecuted)
 			}
 			r.Attempt = args[0]
 			return a.Authority(func(c pb.ConcurrencyServiceClient) error {
@@ -77,7 +77,7 @@ func resolveKeyCommand(a *cli.App) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return a.Print(got, func(g *show.Grid) { keyRows(g, []*pb.IdempotencyRecord{got.GetRecord()}) })
+				return a.Print(got, func(g *show.Grid) { writeKeyRows(g, []*pb.IdempotencyRecord{got.GetRecord()}) })
 			})
 		},
 	}

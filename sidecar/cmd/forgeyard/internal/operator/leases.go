@@ -11,7 +11,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
 
-func leasesCommand(a *cli.App) *cobra.Command {
+func newLeasesCommand(a *cli.App) *cobra.Command {
 	r := &pb.ListLeasesRequest{}
 	cmd := &cobra.Command{
 		Use: "leases", Short: "List the leases with their holders",
@@ -25,39 +25,39 @@ func leasesCommand(a *cli.App) *cobra.Command {
 	cmd.Flags().StringVar(&r.Holder, "holder", "", holderFilterHelp)
 	cmd.Flags().StringVarP(&r.Q, "search", "q", "", searchFilterHelp)
 	cmd.Flags().BoolVar(&r.Ended, "ended", false, "include ended leases")
-	var origins wide
-	origins.declare(cmd)
-	return listCommand(a, cmd, "leases", r, pb.ConcurrencyServiceClient.ListLeases,
-		func(g *show.Grid, list *pb.ListLeasesResponse) { leaseRows(g, list.GetLeases(), origins) })
+	var origins originColumns
+	origins.addFlag(cmd)
+	return makeListCommand(a, cmd, "leases", r, pb.ConcurrencyServiceClient.ListLeases,
+		func(g *show.Grid, list *pb.ListLeasesResponse) { writeLeaseRows(g, list.GetLeases(), origins) })
 }
 
-func leaseRows(g *show.Grid, rows []*pb.LeaseRow, origins wide) {
-	origins.head(g, "SCOPE", "HOLDER", "NODE", "EPOCH", "STATE", "ALIVE", "EXPIRES IN", "SINCE")
+func writeLeaseRows(g *show.Grid, rows []*pb.LeaseRow, origins originColumns) {
+	origins.writeHeader(g, "SCOPE", "HOLDER", "NODE", "EPOCH", "STATE", "ALIVE", "EXPIRES IN", "SINCE")
 	for _, r := range rows {
 		l := r.GetLease()
 		alive, expires := show.Yes(r.GetAlive(), "yes", "no"), show.Span(r.GetExpiresIn())
-		if byPerson(l.GetHolder()) && r.GetAlive() { // it has no heartbeat
+		if isOperatorHolder(l.GetHolder()) && r.GetAlive() { // it has no heartbeat
 			alive, expires = "claimed", expires+", at "+show.When(l.GetMaxUntil())
 		}
-		if byPipeline(l.GetHolder()) && r.GetAlive() {
+		if isPipelineHolder(l.GetHolder()) && r.GetAlive() {
 			alive, expires = "kept", expires+", at "+show.When(l.GetMaxUntil())
 		}
-		origins.row(g, l.GetOrigin(), l.GetScope(), show.Holder(l.GetHolder()), l.GetNode(), l.GetEpoch(), l.GetState(), alive, expires, show.When(l.GetAcquiredAt()))
+		origins.writeRow(g, l.GetOrigin(), l.GetScope(), show.Holder(l.GetHolder()), l.GetNode(), l.GetEpoch(), l.GetState(), alive, expires, show.When(l.GetAcquiredAt()))
 	}
 }
 
-// byPerson reports whether the holder is a person who reconciles the scope. Such a
+// isOperatorHolder reports whether the holder is an operator who reconciles the scope. Such a
 // lease has no node and no heartbeat, and ends at a fixed time.
-func byPerson(h *pb.Holder) bool { return h.GetKind() == string(lease.HolderPerson) }
+func isOperatorHolder(h *pb.Holder) bool { return h.GetKind() == string(lease.HolderPerson) }
 
-// byPipeline reports whether the lease is a keep. It has no node and no heartbeat either.
-func byPipeline(h *pb.Holder) bool { return h.GetKind() == string(lease.HolderPipeline) }
+// isPipelineHolder reports whether the lease is a keep. It has no node and no heartbeat either.
+func isPipelineHolder(h *pb.Holder) bool { return h.GetKind() == string(lease.HolderPipeline) }
 
-// unknownEffects is the cell for the effects with an unknown outcome that an ended lease has left.
+// formatUnknownEffectCount is the cell for the effects with an unknown outcome that an ended lease has left.
 // Only a complete report of its node makes that a number.
-func unknownEffects(l *pb.Lease) string {
+func formatUnknownEffectCount(l *pb.Lease) string {
 	switch n := l.GetUnknownEffects(); {
-	case l.GetAccounted() || byPerson(l.GetHolder()) || l.GetEndReason() == string(lease.Unclaimed):
+	case l.GetAccounted() || isOperatorHolder(l.GetHolder()) || l.GetEndReason() == string(lease.Unclaimed):
 		return fmt.Sprint(n)
 	case n > 0:
 		return fmt.Sprintf("%d or more", n)

@@ -17,6 +17,6 @@ func TestNoReportOfANodeIsNotShownAsZero(t *testing.T) {
 		"2":             {EndReason: "expired", Unsettled: true, Accounted: true, UnknownEffects: 2},
 		"0":             {EndReason: "unclaimed"},
 	} {
-		require.Equal(t, want, unknownEffects(l))
+		require.Equal(t, want, formatUnknownEffectCount(l))
 	}
 }

@@ -20,8 +20,8 @@ import (
 // listMethod is a list method of the client's interface.
 type listMethod[Q proto.Message, R cli.Page] func(pb.ConcurrencyServiceClient, context.Context, Q, ...grpc.CallOption) (R, error)
 
-// listCommand makes cmd print all pages of a list. rows names its rows in the plural.
-func listCommand[Q proto.Message, R cli.Page](a *cli.App, cmd *cobra.Command, rows string, request Q, method listMethod[Q, R], table func(*show.Grid, R)) *cobra.Command {
+// makeListCommand makes cmd print all pages of a list. rows names its rows in the plural.
+func makeListCommand[Q proto.Message, R cli.Page](a *cli.App, cmd *cobra.Command, rows string, request Q, method listMethod[Q, R], table func(*show.Grid, R)) *cobra.Command {
 	var pages cli.Pages
 	pages.Flags(cmd, rows)
 	cmd.Args = cobra.NoArgs
@@ -29,13 +29,13 @@ func listCommand[Q proto.Message, R cli.Page](a *cli.App, cmd *cobra.Command, ro
 		return a.Authority(func(c pb.ConcurrencyServiceClient) error {
 			list, err := cli.ReadPages(cmd.Context(), pages, request, func(ctx context.Context, r Q, _ ...grpc.CallOption) (R, error) { return method(c, ctx, r) })
 			if err != nil {
-				return explainOutdated(cmd.Context(), c, scopeOf(request), err)
+				return toOutdatedFilterError(cmd.Context(), c, scopeFilterOf(request), err)
 			}
 			if err := a.PrintList(pages, list, func(g *show.Grid) { table(g, list) }); err != nil {
 				return err
 			}
 			if cli.Empty(list) {
-				warnOfUnusedScope(a, cmd, c, scopeOf(request))
+				warnOfUnusedScope(a, cmd, c, scopeFilterOf(request))
 			}
 			return nil
 		})
@@ -43,17 +43,17 @@ func listCommand[Q proto.Message, R cli.Page](a *cli.App, cmd *cobra.Command, ro
 	return cmd
 }
 
-// scopeOf returns the filter scope of a request, if it has one.
-func scopeOf(request proto.Message) string {
+// scopeFilterOf returns the filter scope of a request, if it has one.
+func scopeFilterOf(request proto.Message) string {
 	if r, ok := request.(interface{ GetScope() string }); ok {
 		return r.GetScope()
 	}
 	return ""
 }
 
-// explainOutdated replaces the error with which an authority of the first release refuses a pattern
+// toOutdatedFilterError replaces the error with which an authority of the first release refuses a pattern
 // as a malformed scope.
-func explainOutdated(ctx context.Context, c pb.ConcurrencyServiceClient, filter string, refusal error) error {
+func toOutdatedFilterError(ctx context.Context, c pb.ConcurrencyServiceClient, filter string, refusal error) error {
 	if status.Code(refusal) != codes.InvalidArgument || !strings.Contains(filter, "*") {
 		return refusal
 	}
@@ -82,17 +82,18 @@ func warnOfUnusedScope(a *cli.App, cmd *cobra.Command, c pb.ConcurrencyServiceCl
 		}
 	default:
 		if _, err := c.ExplainScope(cmd.Context(), &pb.ExplainScopeRequest{Scope: filter}); status.Code(err) == codes.NotFound {
-			a.Say("%s", withSuggestion(a, cmd, filter, err))
+			a.Say("%s", formatNotFoundWithSuggestions(a, cmd, filter, err))
 		}
 	}
 }
 
-// withSuggestion returns the message for a scope that was not found, with known ones that are alike.
-func withSuggestion(a *cli.App, cmd *cobra.Command, mistyped string, notFound error) string {
+// formatNotFoundWithSuggestions returns the message for a scope that was not found, with known ones
+// that are alike.
+func formatNotFoundWithSuggestions(a *cli.App, cmd *cobra.Command, mistyped string, notFound error) string {
 	text := status.Convert(notFound).Message()
 	kind, _, _ := strings.Cut(mistyped, ":")
 	known, _ := a.CompleteScopes(cmd, nil, kind+":")
-	if close := alike(mistyped, known); len(close) > 0 {
+	if close := findSimilarScopes(mistyped, known); len(close) > 0 {
 		text += "; did you mean " + strings.Join(close, " or ") + "?"
 	}
 	return text

@@ -11,9 +11,9 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
 
-// healthRows is the table of `nodes --health`: the worst nodes first, and below them the periods
+// writeHealthRows is the table of `nodes --health`: the worst nodes first, and below them the periods
 // in which a node was uncertain.
-func healthRows(g *show.Grid, nodes []*pb.Node) {
+func writeHealthRows(g *show.Grid, nodes []*pb.Node) {
 	nodes = slices.SortedStableFunc(slices.Values(nodes), func(a, b *pb.Node) int {
 		return cmp.Or(conditionOf(a).Compare(conditionOf(b)), cmp.Compare(a.GetHealth().GetPlace(), b.GetHealth().GetPlace()))
 	})
@@ -21,7 +21,7 @@ func healthRows(g *show.Grid, nodes []*pb.Node) {
 	for _, n := range nodes {
 		h := n.GetHealth()
 		g.Row(n.GetName(), h.GetCondition(), h.GetPlace(), n.GetLeases(), show.Yes(h.GetRenewedAgo() == nil, "", show.Span(h.GetRenewedAgo())+" ago"),
-			delay(h, h.GetRenewalUsual().AsDuration()), delay(h, h.GetRenewalSlowest().AsDuration()), show.Number(int32(len(h.GetUncertain()))), clockOf(h))
+			formatRenewalDelay(h, h.GetRenewalUsual().AsDuration()), formatRenewalDelay(h, h.GetRenewalSlowest().AsDuration()), show.Number(int32(len(h.GetUncertain()))), formatClockOffset(h))
 	}
 	if !slices.ContainsFunc(nodes, func(n *pb.Node) bool { return len(n.GetHealth().GetUncertain()) > 0 }) {
 		return
@@ -39,16 +39,16 @@ func conditionOf(n *pb.Node) nodehealth.Condition {
 	return nodehealth.Condition(n.GetHealth().GetCondition())
 }
 
-// delay is the cell for a delay of renewals. It is empty for a node that has not reported.
-func delay(h *pb.NodeHealth, d time.Duration) string {
+// formatRenewalDelay is the cell for a delay of renewals. It is empty for a node that has not reported.
+func formatRenewalDelay(h *pb.NodeHealth, d time.Duration) string {
 	if h.GetRenewalUsual() == nil {
 		return ""
 	}
 	return max(d.Round(time.Millisecond), time.Millisecond).String()
 }
 
-// clockOf is the cell for the node's wall clock, compared with that of the store.
-func clockOf(h *pb.NodeHealth) string {
+// formatClockOffset is the cell for the node's wall clock, compared with that of the store.
+func formatClockOffset(h *pb.NodeHealth) string {
 	switch ahead := h.GetClockAhead().AsDuration(); {
 	case h.GetClockAhead() == nil:
 		return ""

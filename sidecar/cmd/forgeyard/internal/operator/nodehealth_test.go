@@ -15,7 +15,7 @@ func TestTheHealthOfNodesIsListedWorstFirst(t *testing.T) {
 	t.Parallel()
 	d := durationpb.New
 	g := &show.Grid{}
-	healthRows(g, []*pb.Node{
+	writeHealthRows(g, []*pb.Node{
 		{Name: "a", Health: &pb.NodeHealth{Condition: "stopped"}},
 		{Name: "b", Leases: 2, Health: &pb.NodeHealth{
 			Condition: "recovered", Place: "lab", RenewedAgo: d(time.Second), RenewalUsual: d(100 * time.Microsecond), RenewalSlowest: d(1500 * time.Millisecond),

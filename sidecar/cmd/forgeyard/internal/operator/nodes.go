@@ -14,25 +14,25 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
 
-func nodesCommand(a *cli.App) *cobra.Command {
+func newNodesCommand(a *cli.App) *cobra.Command {
 	r := &pb.ListNodesRequest{}
 	cmd := &cobra.Command{Use: "nodes", Short: "List nodes with their sessions and certificates"}
 	cmd.Flags().StringVarP(&r.Q, "search", "q", "", "only nodes with this text in name, tenants, software or replica")
 	health := cmd.Flags().Bool("health", false, "show how well each node renews its session, the worst first")
-	cmd.AddCommand(revokeNodeCommand(a), restoreNodeCommand(a), removeNodeCommand(a))
-	return listCommand(a, cmd, "nodes", r, pb.ConcurrencyServiceClient.ListNodes, func(g *show.Grid, list *pb.ListNodesResponse) {
+	cmd.AddCommand(newRevokeNodeCommand(a), newRestoreNodeCommand(a), newRemoveNodeCommand(a))
+	return makeListCommand(a, cmd, "nodes", r, pb.ConcurrencyServiceClient.ListNodes, func(g *show.Grid, list *pb.ListNodesResponse) {
 		if *health {
-			healthRows(g, list.GetNodes())
+			writeHealthRows(g, list.GetNodes())
 		} else {
-			nodeRows(g, list.GetNodes())
+			writeNodeRows(g, list.GetNodes())
 		}
 	})
 }
 
-func nodeRows(g *show.Grid, nodes []*pb.Node) {
+func writeNodeRows(g *show.Grid, nodes []*pb.Node) {
 	g.Row("NODE", "STATE", "ALIVE", "CONNECTED VIA", "EXPIRES IN", "LEASES", "TTL", "SINCE", "CERTIFICATE UNTIL", "SOFTWARE", "TENANTS", "HEALTH")
 	for _, n := range nodes {
-		g.Row(n.GetName(), n.GetState(), show.Yes(n.GetAlive(), "yes", "no"), via(n), show.Span(n.GetExpiresIn()),
+		g.Row(n.GetName(), n.GetState(), show.Yes(n.GetAlive(), "yes", "no"), formatConnectedReplica(n), show.Span(n.GetExpiresIn()),
 			n.GetLeases(), show.Span(n.GetTtl()), show.When(n.GetRegisteredAt()), show.When(n.GetCertificateExpiresAt()), n.GetSoftware(), strings.Join(n.GetTenants(), ","),
 			n.GetHealth().GetCondition())
 	}
@@ -43,8 +43,8 @@ func nodeRows(g *show.Grid, nodes []*pb.Node) {
 	}
 }
 
-// via is the replica that the node is connected to.
-func via(n *pb.Node) string {
+// formatConnectedReplica is the replica that the node is connected to.
+func formatConnectedReplica(n *pb.Node) string {
 	switch {
 	case !n.GetConnected():
 		return "-"
@@ -54,16 +54,16 @@ func via(n *pb.Node) string {
 	return n.GetVia()
 }
 
-// decision is what a person has decided about a node.
-type decision struct {
+// nodeDecision is what an operator has decided about a node.
+type nodeDecision struct {
 	node    string
 	tenants []string
 	reason  string
 }
 
-// decisionCommand is a command on one node that takes a reason.
-func decisionCommand(a *cli.App, use, short, long string, decide func(ctx context.Context, c pb.ConcurrencyServiceClient, d decision) error) *cobra.Command {
-	var d decision
+// newNodeDecisionCommand is a command on one node that takes a reason.
+func newNodeDecisionCommand(a *cli.App, use, short, long string, decide func(ctx context.Context, c pb.ConcurrencyServiceClient, d nodeDecision) error) *cobra.Command {
+	var d nodeDecision
 	cmd := &cobra.Command{Use: use + " <node>", Short: short, Long: long, Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			d.node = args[0]
@@ -75,12 +75,12 @@ func decisionCommand(a *cli.App, use, short, long string, decide func(ctx contex
 	return cmd
 }
 
-func revokeNodeCommand(a *cli.App) *cobra.Command {
+func newRevokeNodeCommand(a *cli.App) *cobra.Command {
 	early := false
-	cmd := decisionCommand(a, "revoke", "Revoke a node", "Close the connections of a node, and refuse its certificates and its enrolment. Its scopes become free when its leases have expired.",
-		func(ctx context.Context, c pb.ConcurrencyServiceClient, d decision) error {
+	cmd := newNodeDecisionCommand(a, "revoke", "Revoke a node", "Close the connections of a node, and refuse its certificates and its enrolment. Its scopes become free when its leases have expired.",
+		func(ctx context.Context, c pb.ConcurrencyServiceClient, d nodeDecision) error {
 			if !early {
-				if err := checkKnown(ctx, c, d.node); err != nil {
+				if err := checkNodeIsKnown(ctx, c, d.node); err != nil {
 					return err
 				}
 			}
@@ -88,14 +88,14 @@ func revokeNodeCommand(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.Print(r, func(g *show.Grid) { partingLine(g, d.node, "revoked", r.GetLeases(), r.GetSilentIn()) })
+			return a.Print(r, func(g *show.Grid) { writeNodeRemovalLine(g, d.node, "revoked", r.GetLeases(), r.GetSilentIn()) })
 		})
 	cmd.Flags().BoolVar(&early, "in-advance", false, "also revoke a node that has never connected")
 	return cmd
 }
 
-// checkKnown refuses the name of a node that has never connected, which is mostly a typing error.
-func checkKnown(ctx context.Context, c pb.ConcurrencyServiceClient, node string) error {
+// checkNodeIsKnown refuses the name of a node that has never connected, which is mostly a typing error.
+func checkNodeIsKnown(ctx context.Context, c pb.ConcurrencyServiceClient, node string) error {
 	list, err := c.ListNodes(ctx, &pb.ListNodesRequest{})
 	if err != nil {
 		return err
@@ -106,8 +106,8 @@ func checkKnown(ctx context.Context, c pb.ConcurrencyServiceClient, node string)
 	return fmt.Errorf("node %s: not found: `forgeyard concurrency nodes` lists those that have connected; to revoke another one, add --in-advance", node)
 }
 
-// warnOfTenant reports a scope or pattern whose tenant has no node, while other tenants have some.
-func warnOfTenant(a *cli.App, ctx context.Context, c pb.ConcurrencyServiceClient, on string) {
+// warnIfTenantHasNoNode reports a scope or pattern whose tenant has no node, while other tenants have some.
+func warnIfTenantHasNoNode(a *cli.App, ctx context.Context, c pb.ConcurrencyServiceClient, on string) {
 	tenant, _, _ := strings.Cut(on, "/")
 	list, err := c.ListNodes(ctx, &pb.ListNodesRequest{})
 	if err != nil {
@@ -122,7 +122,7 @@ func warnOfTenant(a *cli.App, ctx context.Context, c pb.ConcurrencyServiceClient
 	}
 }
 
-func partingLine(g *show.Grid, node, what string, leases int32, in *durationpb.Duration) {
+func writeNodeRemovalLine(g *show.Grid, node, what string, leases int32, in *durationpb.Duration) {
 	if leases == 0 {
 		g.Line("%s is %s; it held nothing", node, what)
 		return
@@ -130,9 +130,9 @@ func partingLine(g *show.Grid, node, what string, leases int32, in *durationpb.D
 	g.Line("%s is %s; leases that end: %d, the last one in %s", node, what, leases, show.Span(in))
 }
 
-func restoreNodeCommand(a *cli.App) *cobra.Command {
-	return decisionCommand(a, "restore", "Allow a revoked node to reconnect", "Allow a revoked node to reconnect with its current certificate. If that certificate may have been stolen, remove the node instead.",
-		func(ctx context.Context, c pb.ConcurrencyServiceClient, d decision) error {
+func newRestoreNodeCommand(a *cli.App) *cobra.Command {
+	return newNodeDecisionCommand(a, "restore", "Allow a revoked node to reconnect", "Allow a revoked node to reconnect with its current certificate. If that certificate may have been stolen, remove the node instead.",
+		func(ctx context.Context, c pb.ConcurrencyServiceClient, d nodeDecision) error {
 			r, err := c.RestoreNode(ctx, &pb.RestoreNodeRequest{Node: d.node, Tenants: d.tenants, Reason: d.reason})
 			if err != nil {
 				return err
@@ -141,13 +141,13 @@ func restoreNodeCommand(a *cli.App) *cobra.Command {
 		})
 }
 
-func removeNodeCommand(a *cli.App) *cobra.Command {
-	return decisionCommand(a, "remove", "Remove a node that no longer exists", "Remove a node that no longer exists. Its certificates are refused for good, and a node with this name must enrol again.",
-		func(ctx context.Context, c pb.ConcurrencyServiceClient, d decision) error {
+func newRemoveNodeCommand(a *cli.App) *cobra.Command {
+	return newNodeDecisionCommand(a, "remove", "Remove a node that no longer exists", "Remove a node that no longer exists. Its certificates are refused for good, and a node with this name must enrol again.",
+		func(ctx context.Context, c pb.ConcurrencyServiceClient, d nodeDecision) error {
 			r, err := c.RemoveNode(ctx, &pb.RemoveNodeRequest{Node: d.node, Tenants: d.tenants, Reason: d.reason})
 			if err != nil {
 				return err
 			}
-			return a.Print(r, func(g *show.Grid) { partingLine(g, d.node, "removed", r.GetLeases(), r.GetSilentIn()) })
+			return a.Print(r, func(g *show.Grid) { writeNodeRemovalLine(g, d.node, "removed", r.GetLeases(), r.GetSilentIn()) })
 		})
 }

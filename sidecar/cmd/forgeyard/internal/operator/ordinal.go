@@ -9,7 +9,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
 
-func ordinalCommand(a *cli.App) *cobra.Command {
+func newLowerOrdinalCommand(a *cli.App) *cobra.Command {
 	r := &pb.LowerOrdinalRequest{}
 	cmd := &cobra.Command{
 		Use: "lower-ordinal <scope>", Short: "Correct the highest successful ordinal of a scope",

@@ -11,7 +11,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
 
-func previewCommand(a *cli.App) *cobra.Command {
+func newPreviewCommand(a *cli.App) *cobra.Command {
 	r := &pb.PreviewRequest{}
 	cmd := &cobra.Command{Use: "preview <scope>...", Short: "Show how a request for these scopes would be treated, and by which rule", Args: cobra.MinimumNArgs(1),
 		Example: "  forgeyard concurrency preview acme/environment:prod --operation rollback",
@@ -22,7 +22,7 @@ func previewCommand(a *cli.App) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return a.Print(answer, func(g *show.Grid) { preview(g, answer) })
+				return a.Print(answer, func(g *show.Grid) { writePreview(g, answer) })
 			})
 		}}
 	cmd.Flags().StringVar(&r.Operation, "operation", "", "kind of operation, for example rollback")
@@ -31,7 +31,7 @@ func previewCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-func preview(g *show.Grid, r *pb.PreviewResponse) {
+func writePreview(g *show.Grid, r *pb.PreviewResponse) {
 	unsupersedable := show.Yes(r.GetReplaceable(), "a newer request may replace it while it waits", "never superseded")
 	g.Line("mode %s, waits up to %s, %s (policy version %d)", r.GetMode(), show.Span(r.GetMaxWait()),
 		show.Yes(r.GetSupersedable(), "a newer request may replace it", unsupersedable), r.GetPolicyVersion())

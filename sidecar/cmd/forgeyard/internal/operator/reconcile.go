@@ -16,7 +16,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
 
-func evidenceCommand(a *cli.App) *cobra.Command {
+func newEvidenceCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{Use: "evidence <scope>", Short: "Show which effects the former holders of a scope left behind", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.Authority(func(c pb.ConcurrencyServiceClient) error {
@@ -24,12 +24,12 @@ func evidenceCommand(a *cli.App) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return a.Print(r, func(g *show.Grid) { evidence(g, r.GetEvidence()) })
+				return a.Print(r, func(g *show.Grid) { writeEvidence(g, r.GetEvidence()) })
 			})
 		}}
 }
 
-func reconcileCommand(a *cli.App) *cobra.Command {
+func newReconcileCommand(a *cli.App) *cobra.Command {
 	r := &pb.ReconcileScopeRequest{}
 	var keep time.Duration
 	cmd := &cobra.Command{
@@ -48,8 +48,8 @@ func reconcileCommand(a *cli.App) *cobra.Command {
 				}
 				return a.Print(got, func(g *show.Grid) {
 					g.Line("you hold %s with epoch %d for %s", r.GetScope(), got.GetAnswer().GetEpoch(), show.Span(got.GetAnswer().GetLease().GetMaxRemaining()))
-					evidence(g, got.GetEvidence())
-					nextSteps(g, got.GetEvidence())
+					writeEvidence(g, got.GetEvidence())
+					writeReconcileNextSteps(g, got.GetEvidence())
 				})
 			})
 		},
@@ -60,7 +60,7 @@ func reconcileCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-func resolveCommand(a *cli.App) *cobra.Command {
+func newResolveCommand(a *cli.App) *cobra.Command {
 	var effects, outcomes, seen []string
 	var reopen, reason string
 	var without []string
@@ -75,7 +75,7 @@ func resolveCommand(a *cli.App) *cobra.Command {
 		Example: "  forgeyard concurrency resolve acme/environment:prod --effect 01J.. --outcome failed --seen 'no deployment 42 at the provider' --reopen 'version 41 runs everywhere'",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			resolutions, err := pairUp(effects, outcomes, seen)
+			resolutions, err := buildResolutions(effects, outcomes, seen)
 			if err != nil {
 				return err
 			}
@@ -101,8 +101,8 @@ func resolveCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-// pairUp joins the flags that belong together.
-func pairUp(effects, outcomes, seen []string) ([]*pb.Resolution, error) {
+// buildResolutions joins the flags that belong together.
+func buildResolutions(effects, outcomes, seen []string) ([]*pb.Resolution, error) {
 	if len(effects) != len(outcomes) || len(effects) != len(seen) {
 		return nil, fmt.Errorf("--effect is given %d times, --outcome %d times, --seen %d times: each effect needs one of each", len(effects), len(outcomes), len(seen))
 	}
@@ -119,8 +119,8 @@ func pairUp(effects, outcomes, seen []string) ([]*pb.Resolution, error) {
 	return out, nil
 }
 
-// evidence shows what was left behind, for people.
-func evidence(g *show.Grid, e *pb.Evidence) {
+// writeEvidence shows what former holders left behind.
+func writeEvidence(g *show.Grid, e *pb.Evidence) {
 	s := e.GetScope()
 	g.Line("%s is %s (epoch %d)", s.GetScope(), s.GetState(), s.GetEpoch())
 	if s.GetReason() != "" {
@@ -137,7 +137,7 @@ func evidence(g *show.Grid, e *pb.Evidence) {
 		g.Line("\nleases with an unclean end:")
 		g.Row("HOLDER", "NODE", "EPOCH", "ENDED", "WHY", "UNKNOWN EFFECTS", "NODE REPORT")
 		for _, l := range e.GetUnsettled() {
-			g.Row(show.Holder(l.GetHolder()), l.GetNode(), l.GetEpoch(), show.When(l.GetEndedAt()), l.GetEndReason(), unknownEffects(l), show.Yes(l.GetAccounted(), "complete", "missing"))
+			g.Row(show.Holder(l.GetHolder()), l.GetNode(), l.GetEpoch(), show.When(l.GetEndedAt()), l.GetEndReason(), formatUnknownEffectCount(l), show.Yes(l.GetAccounted(), "complete", "missing"))
 		}
 	}
 	if len(e.GetSilentNodes()) > 0 {
@@ -160,8 +160,8 @@ func evidence(g *show.Grid, e *pb.Evidence) {
 	}
 }
 
-// nextSteps prints the commands that follow a claim.
-func nextSteps(g *show.Grid, e *pb.Evidence) {
+// writeReconcileNextSteps prints the commands that follow a claim.
+func writeReconcileNextSteps(g *show.Grid, e *pb.Evidence) {
 	open := 0
 	for _, r := range e.GetEffects() {
 		switch r.GetEffect().GetState() {

@@ -19,11 +19,11 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
 
-// reopenedAtOnce is how many scopes the authority takes in one request.
-const reopenedAtOnce = 1000
+// maxScopesPerReopen is how many scopes the authority takes in one request.
+const maxScopesPerReopen = 1000
 
-// reopening is one run of `reopen`.
-type reopening struct {
+// reopenRun is one run of `reopen`.
+type reopenRun struct {
 	seen, epoch, closedBefore  string
 	effects, outcomes, without []string
 
@@ -32,11 +32,11 @@ type reopening struct {
 	resolutions []*pb.Resolution
 
 	checked []*pb.CheckedScope
-	skipped map[string]bool // match a pattern, and need a look of their own
+	skipped map[string]bool // match a pattern, and must be checked one by one
 }
 
-func reopenCommand(a *cli.App) *cobra.Command {
-	r := &reopening{skipped: map[string]bool{}}
+func newReopenCommand(a *cli.App) *cobra.Command {
+	r := &reopenRun{skipped: map[string]bool{}}
 	cmd := &cobra.Command{
 		Use: "reopen <scope or pattern>...", Short: "Reopen blocked scopes that you have checked, with one decision",
 		Long: "Record what you have checked, and reopen blocked scopes. It needs no claim. A pattern\n" +
@@ -48,18 +48,18 @@ func reopenCommand(a *cli.App) *cobra.Command {
 			"  forgeyard concurrency reopen acme/environment:prod --effect 01J.. --outcome failed --seen 'no deployment 42 at the provider'",
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := r.check(args); err != nil {
+			if err := r.checkArguments(args); err != nil {
 				return err
 			}
 			return a.AuthorityConn(func(conn grpc.ClientConnInterface) error {
-				if err := r.find(cmd.Context(), pb.NewConcurrencyServiceClient(conn), args); err != nil {
+				if err := r.findScopes(cmd.Context(), pb.NewConcurrencyServiceClient(conn), args); err != nil {
 					return err
 				}
-				got, err := r.send(cmd.Context(), pb.NewBlockedServiceClient(conn))
+				got, err := r.sendInBatches(cmd.Context(), pb.NewBlockedServiceClient(conn))
 				if len(got.GetScopes()) == 0 && err != nil {
 					return err
 				}
-				return errors.Join(err, r.print(a, got))
+				return errors.Join(err, r.printResults(a, got))
 			})
 		},
 	}
@@ -73,8 +73,8 @@ func reopenCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-// check reads arguments and flags, before the authority is asked.
-func (r *reopening) check(args []string) (err error) {
+// checkArguments reads arguments and flags, before the authority is asked.
+func (r *reopenRun) checkArguments(args []string) (err error) {
 	switch {
 	case slices.Contains(args, ""): // as a filter it would list every scope
 		return errors.New(`scope "": must be a scope or a pattern; '*' stands for all that had nothing under way`)
@@ -95,26 +95,26 @@ func (r *reopening) check(args []string) (err error) {
 			return fmt.Errorf("--closed-before %w", err)
 		}
 	}
-	r.resolutions, err = pairUp(r.effects, r.outcomes, slices.Repeat([]string{r.seen}, len(r.effects)))
+	r.resolutions, err = buildResolutions(r.effects, r.outcomes, slices.Repeat([]string{r.seen}, len(r.effects)))
 	return err
 }
 
-// find turns the arguments into scopes with their epochs.
-func (r *reopening) find(ctx context.Context, c pb.ConcurrencyServiceClient, args []string) error {
+// findScopes turns the arguments into scopes with their epochs.
+func (r *reopenRun) findScopes(ctx context.Context, c pb.ConcurrencyServiceClient, args []string) error {
 	for _, arg := range args {
 		list, err := cli.ReadPages(ctx, cli.Pages{}, &pb.ListBlockedRequest{Scope: arg}, c.ListBlocked)
 		if err != nil {
 			return err
 		}
 		if cli.Empty(list) && !strings.Contains(arg, "*") {
-			r.add(arg, 0) // the authority says whether it is open, or unknown
+			r.addScope(arg, 0) // the authority says whether it is open, or unknown
 		}
 		for _, s := range list.GetScopes() {
 			late := !r.before.IsZero() && !s.GetClosure().GetSince().AsTime().Before(r.before)
 			if late || strings.Contains(arg, "*") && !s.GetClosure().GetClean() {
 				r.skipped[s.GetScope()] = true
 			} else {
-				r.add(s.GetScope(), s.GetEpoch())
+				r.addScope(s.GetScope(), s.GetEpoch())
 			}
 		}
 	}
@@ -124,7 +124,7 @@ func (r *reopening) find(ctx context.Context, c pb.ConcurrencyServiceClient, arg
 	return nil
 }
 
-func (r *reopening) add(scope string, epoch uint64) {
+func (r *reopenRun) addScope(scope string, epoch uint64) {
 	if r.epoch != "" {
 		epoch = r.seenEpoch
 	}
@@ -133,10 +133,10 @@ func (r *reopening) add(scope string, epoch uint64) {
 	}
 }
 
-// send returns the answers so far, also with an error.
-func (r *reopening) send(ctx context.Context, c pb.BlockedServiceClient) (*pb.ReopenScopesResponse, error) {
+// sendInBatches returns the responses so far, also with an error.
+func (r *reopenRun) sendInBatches(ctx context.Context, c pb.BlockedServiceClient) (*pb.ReopenScopesResponse, error) {
 	all := &pb.ReopenScopesResponse{}
-	for part := range slices.Chunk(r.checked, reopenedAtOnce) {
+	for part := range slices.Chunk(r.checked, maxScopesPerReopen) {
 		got, err := c.ReopenScopes(ctx, &pb.ReopenScopesRequest{CommandId: ulid.Make().String(), Scopes: part, Seen: r.seen, WithoutNodes: r.without})
 		if err != nil {
 			return all, err
@@ -146,7 +146,7 @@ func (r *reopening) send(ctx context.Context, c pb.BlockedServiceClient) (*pb.Re
 	return all, nil
 }
 
-func (r *reopening) print(a *cli.App, got *pb.ReopenScopesResponse) error {
+func (r *reopenRun) printResults(a *cli.App, got *pb.ReopenScopesResponse) error {
 	refused := 0
 	for _, s := range got.GetScopes() {
 		if !s.GetOpen() {
@@ -156,7 +156,7 @@ func (r *reopening) print(a *cli.App, got *pb.ReopenScopesResponse) error {
 	err := a.Print(got, func(g *show.Grid) {
 		g.Row("SCOPE", "RESULT", "DETAIL")
 		for _, s := range got.GetScopes() {
-			g.Row(s.GetScope(), show.Yes(s.GetOpen(), "open", "refused"), reopenDetail(s.GetAnswer()))
+			g.Row(s.GetScope(), show.Yes(s.GetOpen(), "open", "refused"), formatReopenDetail(s.GetAnswer()))
 		}
 	})
 	a.Say("open: %d, refused: %d, left out: %d%s", len(got.GetScopes())-refused, refused, len(r.skipped),
@@ -167,7 +167,7 @@ func (r *reopening) print(a *cli.App, got *pb.ReopenScopesResponse) error {
 	return err
 }
 
-func reopenDetail(a *pb.Answer) string {
+func formatReopenDetail(a *pb.Answer) string {
 	if h := a.GetHolder(); a.GetDetail() == "" && h != nil {
 		return show.Holder(h.GetHolder()) + " holds it"
 	}

@@ -18,63 +18,64 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
 
-// isID reports whether the argument of `explain` names a request or a lease. No scope looks like that.
-func isID(text string) bool {
+// isRequestOrLeaseID reports whether the argument of `explain` names a request or a lease. No scope
+// looks like that.
+func isRequestOrLeaseID(text string) bool {
 	_, err := ulid.ParseStrict(text)
 	return err == nil
 }
 
-func explainID(ctx context.Context, a *cli.App, id string) error {
+func explainRequestOrLease(ctx context.Context, a *cli.App, id string) error {
 	return a.AuthorityConn(func(conn grpc.ClientConnInterface) error {
 		x, err := pb.NewRequestServiceClient(conn).Explain(ctx, &pb.ExplainRequest{Id: id})
 		if err != nil {
-			return unlessOld(err, "the ids of requests, but it explains a scope")
+			return toOutdatedIfUnimplemented(err, "the ids of requests, but it explains a scope")
 		}
-		return a.Print(x, func(g *show.Grid) { requestLines(g, x) })
+		return a.Print(x, func(g *show.Grid) { writeRequestLines(g, x) })
 	})
 }
 
-func requestLines(g *show.Grid, x *pb.ExplainResponse) {
+func writeRequestLines(g *show.Grid, x *pb.ExplainResponse) {
 	job, scopes := x.GetJob(), strings.Join(x.GetScopes(), " + ")
 	switch x.GetState() {
 	case "lease":
-		g.Line("%s was granted %s at %s", jobText(job), scopes, show.When(x.GetAt()))
+		g.Line("%s was granted %s at %s", formatJob(job), scopes, show.When(x.GetAt()))
 	case "granted":
-		g.Line("%s asked for %s at %s", jobText(job), scopes, show.When(job.GetSince()))
+		g.Line("%s asked for %s at %s", formatJob(job), scopes, show.When(job.GetSince()))
 		g.Line("  granted at %s", show.When(x.GetAt()))
 	case "waiting":
-		g.Line("%s waits for %s since %s", jobText(job), scopes, show.When(job.GetSince()))
+		g.Line("%s waits for %s since %s", formatJob(job), scopes, show.When(job.GetSince()))
 		g.Line("  position %d with priority %d; it gives up at %s", x.GetPosition(), job.GetPriority(), show.When(x.GetWaitUntil()))
 		if x.GetDetail() != "" {
 			g.Line("  others may pass it: %s", strings.TrimPrefix(x.GetReason()+": "+x.GetDetail(), ": "))
 		}
 	default:
-		g.Line("%s asked for %s at %s", jobText(job), scopes, show.When(job.GetSince()))
+		g.Line("%s asked for %s at %s", formatJob(job), scopes, show.When(job.GetSince()))
 		g.Line("  %s at %s: %s", x.GetState(), show.When(x.GetAt()), strings.TrimSuffix(x.GetReason()+": "+x.GetDetail(), ": "))
 	}
 	if x.GetQueued() > 0 {
 		g.Line("  other requests in the queue of %s: %d", x.GetScope(), x.GetQueued())
 	}
 	for _, l := range x.GetLeases() {
-		g.Line("  lease %s of %s with epoch %d %s", l.GetId(), l.GetScope(), l.GetEpoch(), leaseFate(l))
+		g.Line("  lease %s of %s with epoch %d %s", l.GetId(), l.GetScope(), l.GetEpoch(), formatLeaseState(l))
 	}
 	if p := x.GetPicture(); len(p.GetBlockers()) > 0 {
 		g.Line("\n%s %s", show.Holder(job.GetHolder()), show.Yes(x.GetState() == "waiting", "waits for", "had to wait for"))
-		pictureLines(g, p, "")
+		writeWaitTree(g, p, "")
 	}
 	if x.GetScope() != "" {
 		g.Line("\nTo see the scope as it is now: forgeyard concurrency explain %s", x.GetScope())
 	}
 }
 
-func leaseFate(l *pb.Lease) string {
+func formatLeaseState(l *pb.Lease) string {
 	if l.GetState() != string(lease.Ended) {
 		return "is " + l.GetState()
 	}
 	return strings.TrimSuffix(fmt.Sprintf("ended at %s: %s: %s", show.When(l.GetEndedAt()), l.GetEndReason(), l.GetEndDetail()), ": ")
 }
 
-func jobText(j *pb.Job) string {
+func formatJob(j *pb.Job) string {
 	text := show.Holder(j.GetHolder())
 	if j.GetNode() != "" {
 		text += " on " + j.GetNode()
@@ -85,20 +86,20 @@ func jobText(j *pb.Job) string {
 	return text
 }
 
-// pictureLines draws a tree in which each job waits for the ones below it.
-func pictureLines(g *show.Grid, p *pb.Picture, indent string) {
+// writeWaitTree draws a tree in which each job waits for the ones below it.
+func writeWaitTree(g *show.Grid, p *pb.Picture, indent string) {
 	for i, b := range p.GetBlockers() {
 		last := i == len(p.GetBlockers())-1 && p.GetMore() == 0
-		g.Line("%s%s %s", indent, show.Yes(last, "└─", "├─"), blockerText(b))
-		pictureLines(g, b.GetWaitsFor(), indent+show.Yes(last, "   ", "│  "))
+		g.Line("%s%s %s", indent, show.Yes(last, "└─", "├─"), formatBlocker(b))
+		writeWaitTree(g, b.GetWaitsFor(), indent+show.Yes(last, "   ", "│  "))
 	}
 	if p.GetMore() > 0 {
 		g.Line("%s└─ at least %d more", indent, p.GetMore())
 	}
 }
 
-func blockerText(b *pb.Blocker) string {
-	job, since := jobText(b.GetJob()), show.When(b.GetJob().GetSince())
+func formatBlocker(b *pb.Blocker) string {
+	job, since := formatJob(b.GetJob()), show.When(b.GetJob().GetSince())
 	cycle := show.Yes(b.GetCycle(), "  <- the same operation as at the top: a deadlock", "")
 	switch refusal.Relation(b.GetRelation()) {
 	case refusal.Holds:
@@ -112,7 +113,7 @@ func blockerText(b *pb.Blocker) string {
 	}
 }
 
-func prioritizeCommand(a *cli.App) *cobra.Command {
+func newPrioritizeCommand(a *cli.App) *cobra.Command {
 	r := &pb.PrioritizeRequest{Priority: new(int32)}
 	cmd := &cobra.Command{
 		Use: "prioritize <request>", Short: "Change the priority of a waiting request", Args: cobra.ExactArgs(1),
@@ -125,12 +126,12 @@ func prioritizeCommand(a *cli.App) *cobra.Command {
 				requests := pb.NewRequestServiceClient(conn)
 				got, err := requests.Prioritize(cmd.Context(), r)
 				if err != nil {
-					return unlessOld(err, "prioritize")
+					return toOutdatedIfUnimplemented(err, "prioritize")
 				}
 				return a.Print(got, func(g *show.Grid) {
 					g.Line("%s", got.GetAnswer().GetDetail())
 					if x, err := requests.Explain(cmd.Context(), &pb.ExplainRequest{Id: r.GetId()}); err == nil { // it needs the role read
-						requestLines(g, x)
+						writeRequestLines(g, x)
 					}
 				})
 			})

@@ -18,41 +18,41 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
 
-// reservationCommands returns the commands that reserve scopes or close them.
-func reservationCommands(a *cli.App) []*cobra.Command {
+// newReservationCommands returns the commands that reserve scopes or close them.
+func newReservationCommands(a *cli.App) []*cobra.Command {
 	return []*cobra.Command{
-		reservationsCommand(a), reserveCommand(a), freezeCommand(a), drainCommand(a),
-		releaseCommand(a, "unfreeze <pattern>", "End a freeze early, by its pattern or id", true),
-		releaseCommand(a, "undrain <scope>", "Reopen a drained scope", true),
+		newReservationsCommand(a), newReserveCommand(a), newFreezeCommand(a), newDrainCommand(a),
+		newEndReservationCommand(a, "unfreeze <pattern>", "End a freeze early, by its pattern or id", true),
+		newEndReservationCommand(a, "undrain <scope>", "Reopen a drained scope", true),
 	}
 }
 
-func reservationsCommand(a *cli.App) *cobra.Command {
+func newReservationsCommand(a *cli.App) *cobra.Command {
 	r := &pb.ListReservationsRequest{}
 	cmd := &cobra.Command{Use: "reservations", Short: "List reservations, freezes and drains"}
 	cmd.Flags().StringVar(&r.Scope, "scope", "", scopeFilterHelp+", with their freezes")
 	cmd.Flags().StringVar(&r.Tenant, "tenant", "", tenantFilterHelp)
 	cmd.Flags().StringVar(&r.Kind, "kind", "", "only this kind: units, freeze or drain")
 	cmd.Flags().BoolVar(&r.Ended, "ended", false, "include ended ones")
-	cmd.AddCommand(renewReservationCommand(a), releaseCommand(a, "release <id>", "End a reservation early", false))
-	return listCommand(a, cmd, "rows", r, pb.ConcurrencyServiceClient.ListReservations,
-		func(g *show.Grid, list *pb.ListReservationsResponse) { reservationRows(g, list.GetReservations()) })
+	cmd.AddCommand(newRenewReservationCommand(a), newEndReservationCommand(a, "release <id>", "End a reservation early", false))
+	return makeListCommand(a, cmd, "rows", r, pb.ConcurrencyServiceClient.ListReservations,
+		func(g *show.Grid, list *pb.ListReservationsResponse) { writeReservationRows(g, list.GetReservations()) })
 }
 
-func reservationRows(g *show.Grid, rs []*pb.Reservation) {
+func writeReservationRows(g *show.Grid, rs []*pb.Reservation) {
 	g.Row("RESERVATION", "KIND", "ON", "UNITS", "OWNER", "STATE", "FROM", "UNTIL", "WHY")
 	for _, r := range rs {
-		g.Row(r.GetId(), r.GetKind()+show.Yes(r.GetHard(), " (hard)", ""), reservedOn(r), show.Number(r.GetUnits()), r.GetOwner(), r.GetState(),
-			show.When(r.GetStartsAt()), show.Yes(r.GetExpiresAt() == nil, "lifted", show.When(r.GetExpiresAt())), reservationReason(r))
+		g.Row(r.GetId(), r.GetKind()+show.Yes(r.GetHard(), " (hard)", ""), formatReservedScopes(r), show.Number(r.GetUnits()), r.GetOwner(), r.GetState(),
+			show.When(r.GetStartsAt()), show.Yes(r.GetExpiresAt() == nil, "lifted", show.When(r.GetExpiresAt())), formatReservationReason(r))
 	}
 }
 
-func reservedOn(r *pb.Reservation) string {
+func formatReservedScopes(r *pb.Reservation) string {
 	return r.GetOn() + show.Yes(len(r.GetExcept()) > 0, " except "+strings.Join(r.GetExcept(), ", "), "")
 }
 
-// reservationReason returns why the reservation was made or, after its end, how it ended.
-func reservationReason(r *pb.Reservation) string {
+// formatReservationReason returns why the reservation was made or, after its end, how it ended.
+func formatReservationReason(r *pb.Reservation) string {
 	why := r.GetWhy()
 	if r.GetCause() != "" {
 		why = r.GetCause() + ": " + why
@@ -68,24 +68,24 @@ func reservationReason(r *pb.Reservation) string {
 	return why
 }
 
-// moments are the flags that say from when until when.
-type moments struct{ from, until string }
+// periodFlags are --from and --until.
+type periodFlags struct{ from, until string }
 
-func (m *moments) flags(cmd *cobra.Command) {
+func (m *periodFlags) addFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&m.from, "from", "", "start: now (also without this flag), or "+moment.NextHelp)
 	cmd.Flags().StringVar(&m.until, "until", "", "end: "+moment.NextHelp)
 }
 
-func (m moments) apply(a *cli.App, r *pb.CreateReservationRequest, now time.Time) error {
+func (m periodFlags) applyToRequest(a *cli.App, r *pb.CreateReservationRequest, now time.Time) error {
 	if m.from != "" && !strings.EqualFold(m.from, "now") { // the authority's now, not that of this machine
-		from, err := plannedTime(a, m.from, now)
+		from, err := parsePlannedTime(a, m.from, now)
 		if err != nil {
 			return fmt.Errorf("--from %w", err)
 		}
 		r.StartsAt = timestamppb.New(from)
 	}
 	if m.until != "" {
-		until, err := plannedTime(a, m.until, now)
+		until, err := parsePlannedTime(a, m.until, now)
 		if err != nil {
 			return fmt.Errorf("--until %w", err)
 		}
@@ -94,8 +94,8 @@ func (m moments) apply(a *cli.App, r *pb.CreateReservationRequest, now time.Time
 	return nil
 }
 
-func reserveCommand(a *cli.App) *cobra.Command {
-	r, m := &pb.CreateReservationRequest{Kind: "units"}, &moments{}
+func newReserveCommand(a *cli.App) *cobra.Command {
+	r, m := &pb.CreateReservationRequest{Kind: "units"}, &periodFlags{}
 	var last time.Duration
 	cmd := &cobra.Command{
 		Use: "reserve <scope>", Short: "Reserve a scope, or units of it, for a time",
@@ -111,7 +111,7 @@ func reserveCommand(a *cli.App) *cobra.Command {
 			}
 			return createReservation(a, cmd.Context(), r, args[0], *m)
 		}}
-	m.flags(cmd)
+	m.addFlags(cmd)
 	cmd.Flags().DurationVar(&last, "for", 0, "duration, instead of --until")
 	cmd.Flags().Int32Var(&r.Units, "units", 1, "number of units, for a scope with a capacity")
 	cmd.Flags().StringVar(&r.Owner, "owner", "", "name of the owner, for people (empty: you)")
@@ -121,8 +121,8 @@ func reserveCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-func freezeCommand(a *cli.App) *cobra.Command {
-	r, m := &pb.CreateReservationRequest{Kind: "freeze"}, &moments{}
+func newFreezeCommand(a *cli.App) *cobra.Command {
+	r, m := &pb.CreateReservationRequest{Kind: "freeze"}, &periodFlags{}
 	cmd := &cobra.Command{
 		Use: "freeze <pattern>", Short: "Refuse new runs for a time",
 		Long: "Refuse new runs on every scope that matches the pattern, until --until or\n" +
@@ -134,14 +134,14 @@ func freezeCommand(a *cli.App) *cobra.Command {
 			return createReservation(a, cmd.Context(), r, args[0], *m)
 		},
 	}
-	m.flags(cmd)
+	m.addFlags(cmd)
 	cmd.Flags().StringVar(&r.Why, "reason", "", "reason, shown to runs that are refused (required)")
 	_ = cmd.MarkFlagRequired("until")
 	_ = cmd.MarkFlagRequired("reason")
 	return cmd
 }
 
-func drainCommand(a *cli.App) *cobra.Command {
+func newDrainCommand(a *cli.App) *cobra.Command {
 	r := &pb.CreateReservationRequest{Kind: "drain"}
 	cmd := &cobra.Command{
 		Use: "drain <scope>", Short: "Refuse new runs until the scope is undrained",
@@ -149,7 +149,7 @@ func drainCommand(a *cli.App) *cobra.Command {
 		Example: "  forgeyard concurrency drain acme/device:board-1 --cause unhealthy --note 'no console since noon'",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return createReservation(a, cmd.Context(), r, args[0], moments{})
+			return createReservation(a, cmd.Context(), r, args[0], periodFlags{})
 		},
 	}
 	cmd.Flags().StringVar(&r.Cause, "cause", "", "maintenance, unhealthy, retired or other (required)")
@@ -159,26 +159,26 @@ func drainCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-func createReservation(a *cli.App, ctx context.Context, r *pb.CreateReservationRequest, on string, m moments) error {
+func createReservation(a *cli.App, ctx context.Context, r *pb.CreateReservationRequest, on string, m periodFlags) error {
 	r.CommandId, r.On = ulid.Make().String(), on
-	if err := m.apply(a, r, time.Now()); err != nil {
+	if err := m.applyToRequest(a, r, time.Now()); err != nil {
 		return err
 	}
 	return changeReservation(a, func(c pb.ConcurrencyServiceClient) (proto.Message, *pb.Reservation, error) {
 		made, err := c.CreateReservation(ctx, r)
 		if err == nil {
-			warnOfTenant(a, ctx, c, on)
+			warnIfTenantHasNoNode(a, ctx, c, on)
 		}
 		return made, made.GetReservation(), err
 	})
 }
 
-func renewReservationCommand(a *cli.App) *cobra.Command {
+func newRenewReservationCommand(a *cli.App) *cobra.Command {
 	r := &pb.RenewReservationRequest{}
 	until := ""
 	cmd := &cobra.Command{Use: "renew <id>", Short: "Extend a reservation or freeze", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			end, err := plannedTime(a, until, time.Now())
+			end, err := parsePlannedTime(a, until, time.Now())
 			if err != nil {
 				return fmt.Errorf("--until %w", err)
 			}
@@ -193,9 +193,9 @@ func renewReservationCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-// releaseCommand ends a reservation, or lifts a freeze or drain, which needs a
+// newEndReservationCommand ends a reservation, or lifts a freeze or drain, which needs a
 // reason.
-func releaseCommand(a *cli.App, use, short string, reasoned bool) *cobra.Command {
+func newEndReservationCommand(a *cli.App, use, short string, reasoned bool) *cobra.Command {
 	r := &pb.ReleaseReservationRequest{}
 	cmd := &cobra.Command{Use: use, Short: short, Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -221,6 +221,6 @@ func changeReservation(a *cli.App, f func(pb.ConcurrencyServiceClient) (proto.Me
 		if note := r.GetNote(); note != "" {
 			a.Say("%s", note)
 		}
-		return a.Print(m, func(g *show.Grid) { reservationRows(g, []*pb.Reservation{r}) })
+		return a.Print(m, func(g *show.Grid) { writeReservationRows(g, []*pb.Reservation{r}) })
 	})
 }

@@ -16,11 +16,11 @@ import (
 // TokenCommand returns `forgeyard token`.
 func TokenCommand(a *cli.App) *cobra.Command {
 	cmd := cli.NewParentCommand("token", "Manage join tokens for new nodes")
-	cmd.AddCommand(createTokenCommand(a), listTokensCommand(a), revokeTokenCommand(a))
+	cmd.AddCommand(newCreateTokenCommand(a), newListTokensCommand(a), newRevokeTokenCommand(a))
 	return cmd
 }
 
-func createTokenCommand(a *cli.App) *cobra.Command {
+func newCreateTokenCommand(a *cli.App) *cobra.Command {
 	r := &pb.CreateJoinTokenRequest{}
 	var valid time.Duration
 	cmd := &cobra.Command{
@@ -47,19 +47,19 @@ func createTokenCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-func listTokensCommand(a *cli.App) *cobra.Command {
+func newListTokensCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{Use: "list", Short: "List join tokens by fingerprint, also recently used and expired ones"}
-	return listCommand(a, cmd, "tokens", &pb.ListJoinTokensRequest{}, pb.ConcurrencyServiceClient.ListJoinTokens, tokenRows)
+	return makeListCommand(a, cmd, "tokens", &pb.ListJoinTokensRequest{}, pb.ConcurrencyServiceClient.ListJoinTokens, writeTokenRows)
 }
 
-func tokenRows(g *show.Grid, list *pb.ListJoinTokensResponse) {
+func writeTokenRows(g *show.Grid, list *pb.ListJoinTokensResponse) {
 	g.Row("FINGERPRINT", "TENANTS", "USES LEFT", "OF", "EXPIRES", "MADE BY", "MADE")
 	for _, t := range list.GetTokens() {
 		g.Row(t.GetFingerprint(), strings.Join(t.GetTenants(), ","), t.GetUsesLeft(), show.Number(t.GetUses()), show.When(t.GetExpiresAt()), t.GetMadeBy(), show.When(t.GetMadeAt()))
 	}
 }
 
-func revokeTokenCommand(a *cli.App) *cobra.Command {
+func newRevokeTokenCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{Use: "revoke <fingerprint>", Short: "Revoke a join token; nodes that joined with it stay", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.Authority(func(c pb.ConcurrencyServiceClient) error {

@@ -17,12 +17,12 @@ import (
 )
 
 const (
-	shownProblems = 20
-	// shownLag is the age from which lines that are not chained yet are worth a word.
-	shownLag = 5 * time.Second
+	maxShownProblems = 20
+	// minShownLag is the age from which lines that are not chained yet are mentioned.
+	minShownLag = 5 * time.Second
 )
 
-func verifyCommand(a *cli.App) *cobra.Command {
+func newVerifyAuditCommand(a *cli.App) *cobra.Command {
 	r := &pb.VerifyAuditRequest{}
 	cmd := &cobra.Command{
 		Use: "verify", Short: "Check that nobody has changed the audit log", Args: cobra.NoArgs,
@@ -31,11 +31,11 @@ func verifyCommand(a *cli.App) *cobra.Command {
 			"with --head, a later run also finds that the end of the log was removed.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.AuthorityConn(func(conn grpc.ClientConnInterface) error {
-				v, err := verifyAll(cmd.Context(), pb.NewAuditServiceClient(conn), r)
+				v, err := verifyAllPages(cmd.Context(), pb.NewAuditServiceClient(conn), r)
 				if err != nil {
-					return unlessOld(err, "audit verify")
+					return toOutdatedIfUnimplemented(err, "audit verify")
 				}
-				if err := a.Print(v, func(g *show.Grid) { verified(g, v) }); err != nil || v.GetIntact() {
+				if err := a.Print(v, func(g *show.Grid) { writeVerifyResult(g, v) }); err != nil || v.GetIntact() {
 					return err
 				}
 				return fmt.Errorf("the audit log was tampered with: %s", v.GetProblems()[0].GetDetail())
@@ -46,8 +46,8 @@ func verifyCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-// verifyAll returns the last answer, with the first problems of all answers.
-func verifyAll(ctx context.Context, c pb.AuditServiceClient, r *pb.VerifyAuditRequest) (*pb.VerifyAuditResponse, error) {
+// verifyAllPages returns the last response, with the first problems of all pages.
+func verifyAllPages(ctx context.Context, c pb.AuditServiceClient, r *pb.VerifyAuditRequest) (*pb.VerifyAuditResponse, error) {
 	var problems []*pb.AuditProblem
 	for {
 		v, err := c.VerifyAudit(ctx, r)
@@ -55,7 +55,7 @@ func verifyAll(ctx context.Context, c pb.AuditServiceClient, r *pb.VerifyAuditRe
 			return nil, err
 		}
 		problems = append(problems, v.GetProblems()...)
-		problems = problems[:min(len(problems), shownProblems)]
+		problems = problems[:min(len(problems), maxShownProblems)]
 		if r.PageToken = v.GetNextPageToken(); r.PageToken == "" {
 			v.Problems = problems
 			return v, nil
@@ -63,7 +63,7 @@ func verifyAll(ctx context.Context, c pb.AuditServiceClient, r *pb.VerifyAuditRe
 	}
 }
 
-func verified(g *show.Grid, v *pb.VerifyAuditResponse) {
+func writeVerifyResult(g *show.Grid, v *pb.VerifyAuditResponse) {
 	for _, p := range v.GetProblems() {
 		g.Line("%s", p.GetDetail())
 	}
@@ -74,7 +74,7 @@ func verified(g *show.Grid, v *pb.VerifyAuditResponse) {
 	g.Row("lines as written", v.GetLines())
 	g.Row("problems", v.GetProblemCount())
 	g.Row("head", v.GetHead())
-	if lag := v.GetLag().AsDuration(); lag >= shownLag {
+	if lag := v.GetLag().AsDuration(); lag >= minShownLag {
 		g.Line("note: the lines after %d are not chained yet, so they were not checked; the first is %s old", v.GetLastLine(), show.ShortDuration(lag))
 	}
 	if v.GetLateLines() > 0 {
@@ -86,8 +86,8 @@ func verified(g *show.Grid, v *pb.VerifyAuditResponse) {
 	}
 }
 
-// unlessOld says which side to upgrade if the authority does not have a call.
-func unlessOld(err error, what string) error {
+// toOutdatedIfUnimplemented says which side to upgrade if the authority does not have a call.
+func toOutdatedIfUnimplemented(err error, what string) error {
 	if status.Code(err) == codes.Unimplemented {
 		return &ability.OutdatedError{Side: ability.Authority, Unknown: what}
 	}

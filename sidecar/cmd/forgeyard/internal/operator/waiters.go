@@ -12,7 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
 
-func waitersCommand(a *cli.App) *cobra.Command {
+func newWaitersCommand(a *cli.App) *cobra.Command {
 	r := &pb.ListWaitersRequest{}
 	cmd := &cobra.Command{
 		Use: "waiters", Short: "List the waiting requests in the order of the queue",
@@ -27,23 +27,23 @@ func waitersCommand(a *cli.App) *cobra.Command {
 	cmd.Flags().StringVar(&r.Holder, "holder", "", holderFilterHelp)
 	cmd.Flags().StringVarP(&r.Q, "search", "q", "", searchFilterHelp)
 	cmd.Flags().BoolVar(&r.Ended, "ended", false, "include requests that have left the queue")
-	var origins wide
-	origins.declare(cmd)
-	return listCommand(a, cmd, "requests", r, pb.ConcurrencyServiceClient.ListWaiters,
-		func(g *show.Grid, list *pb.ListWaitersResponse) { waiterRows(g, list.GetWaiters(), origins) })
+	var origins originColumns
+	origins.addFlag(cmd)
+	return makeListCommand(a, cmd, "requests", r, pb.ConcurrencyServiceClient.ListWaiters,
+		func(g *show.Grid, list *pb.ListWaitersResponse) { writeWaiterRows(g, list.GetWaiters(), origins) })
 }
 
-func waiterRows(g *show.Grid, waiters []*pb.Waiting, origins wide) {
-	origins.head(g, "POS", "SCOPES", "HOLDER", "NODE", "MODE", "PRIORITY", "SINCE", "GIVES UP IN", "STATE", "REQUEST")
+func writeWaiterRows(g *show.Grid, waiters []*pb.Waiting, origins originColumns) {
+	origins.writeHeader(g, "POS", "SCOPES", "HOLDER", "NODE", "MODE", "PRIORITY", "SINCE", "GIVES UP IN", "STATE", "REQUEST")
 	for _, w := range waiters {
 		givesUp := show.Yes(w.GetState() == string(waitqueue.Waiting), show.Span(w.GetWaitRemaining()), "")
-		origins.row(g, w.GetOrigin(), show.Number(w.GetPosition()), strings.Join(w.GetScopes(), " + "), show.Holder(w.GetHolder()), w.GetNode(), w.GetMode(), w.GetPriority(),
-			show.When(w.GetSince()), givesUp, waitingState(w), w.GetRequest())
+		origins.writeRow(g, w.GetOrigin(), show.Number(w.GetPosition()), strings.Join(w.GetScopes(), " + "), show.Holder(w.GetHolder()), w.GetNode(), w.GetMode(), w.GetPriority(),
+			show.When(w.GetSince()), givesUp, formatWaiterState(w), w.GetRequest())
 	}
 }
 
-// waitingState says how a request stands, with the reason.
-func waitingState(w *pb.Waiting) string {
+// formatWaiterState returns the state of a request, with the reason.
+func formatWaiterState(w *pb.Waiting) string {
 	switch {
 	case w.GetParked() != "":
 		return "parked: " + w.GetParked()

@@ -26,10 +26,10 @@ func TestANightlyFreezeSurvivesAChangeOfTheClocks(t *testing.T) {
 	} {
 		var notes strings.Builder
 		r := &pb.CreateReservationRequest{}
-		require.NoError(t, moments{until: c.text}.apply(&cli.App{Process: cli.Process{Err: &notes}}, r, c.now))
+		require.NoError(t, periodFlags{until: c.text}.applyToRequest(&cli.App{Process: cli.Process{Err: &notes}}, r, c.now))
 		require.Equal(t, c.want, r.GetExpiresAt().AsTime().In(berlin).Format("2006-01-02 15:04 -07:00"))
 		require.Contains(t, notes.String(), "is read as "+c.want)
 	}
-	_, err = plannedTime(nil, "2:30 am", autumn)
+	_, err = parsePlannedTime(nil, "2:30 am", autumn)
 	require.ErrorContains(t, err, "the clocks go back")
 }

@@ -13,9 +13,9 @@ import (
 // 2027-10-31 02:30.
 var scriptedTime = regexp.MustCompile(`^(?:\d{4}-\d\d-\d\d +|[A-Za-z]+ )?\d\d?:\d\d$`)
 
-// plannedTime is moment.Next. But a script that freezes a scope every night must not fail when the
+// parsePlannedTime is moment.Next. But a script that freezes a scope every night must not fail when the
 // clocks change, so it gets one of the readings and a note.
-func plannedTime(a *cli.App, text string, now time.Time) (time.Time, error) {
+func parsePlannedTime(a *cli.App, text string, now time.Time) (time.Time, error) {
 	t, err := moment.Next(text, now)
 	refused, ok := errors.AsType[*moment.Error](err)
 	if !ok || !refused.Guess.After(now) || !scriptedTime.MatchString(text) {

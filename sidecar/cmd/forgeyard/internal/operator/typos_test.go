@@ -23,6 +23,6 @@ func TestOnlyOneTypingErrorIsAlike(t *testing.T) {
 		{"acme/environment:prod", "umbrella/environment:prod", false},
 		{"acme/environment:blue-prod", "acme/environment:prod", false},
 	} {
-		require.Equal(t, c.want, len(alike(c.mistyped, []string{c.known})) == 1, "%s, %s", c.mistyped, c.known)
+		require.Equal(t, c.want, len(findSimilarScopes(c.mistyped, []string{c.known})) == 1, "%s, %s", c.mistyped, c.known)
 	}
 }

@@ -5,26 +5,26 @@ import (
 	"unicode"
 )
 
-// shortestAlike is the length of the shortest name that is compared: short names are alike by chance.
-const shortestAlike = 4
+// minComparedNameLength is the length of the shortest name that is compared: short names are alike by chance.
+const minComparedNameLength = 4
 
-// alike returns the scopes that differ from a mistyped one by one character of the name, or by two
+// findSimilarScopes returns the scopes that differ from a mistyped one by one character of the name, or by two
 // that are swapped.
-func alike(mistyped string, known []string) []string {
+func findSimilarScopes(mistyped string, known []string) []string {
 	var out []string
 	own, name, _ := strings.Cut(mistyped, ":")
 	for _, scope := range known {
 		other, text, _ := strings.Cut(scope, ":")
-		if scope != mistyped && own == other && min(len(name), len(text)) >= shortestAlike && oneTypo(name, text) {
+		if scope != mistyped && own == other && min(len(name), len(text)) >= minComparedNameLength && differByOneTypo(name, text) {
 			out = append(out, scope)
 		}
 	}
 	return out
 }
 
-// oneTypo reports whether two names differ by one typing error. Names that differ by a digit are
+// differByOneTypo reports whether two names differ by one typing error. Names that differ by a digit are
 // mostly both right, such as those of two previews.
-func oneTypo(a, b string) bool {
+func differByOneTypo(a, b string) bool {
 	x, y := []rune(a), []rune(b)
 	for len(x) > 0 && len(y) > 0 && x[0] == y[0] {
 		x, y = x[1:], y[1:]
