@@ -17,16 +17,16 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
 
-// warningsWithin is how long `domains` waits for the warnings, after it has printed the table. The
+// warningsTimeout is how long `domains` waits for the warnings, after it has printed the table. The
 // authority waits two seconds for other sites.
-const warningsWithin = 3 * time.Second
+const warningsTimeout = 3 * time.Second
 
 const (
 	reasonHelp  = "why, for the audit log"
 	offlineHelp = "do not ask the other site first, because messages travel as files"
 )
 
-func domainsCommand(a *cli.App) *cobra.Command {
+func newDomainsCommand(a *cli.App) *cobra.Command {
 	cmd := cli.NewParentCommand("domains [pattern]", "Show which site owns which scopes")
 	cmd.Long = "A domain is one scope, or a pattern that ends with its only *. The most exact domain decides which\n" +
 		"site owns a scope. Its standby is the one other site that may take it over.\n\n" +
@@ -35,26 +35,26 @@ func domainsCommand(a *cli.App) *cobra.Command {
 	cmd.Example = "  forgeyard domains\n  forgeyard domains acme/environment:prod\n" +
 		"  forgeyard domains standby 'acme/*' --site west --reason 'second data centre'"
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
-		if len(args) == 0 || (notAFile(args[0]) && mistyped(args[0])) {
+		if len(args) == 0 || (isNotFileName(args[0]) && isLikelyCommandName(args[0])) {
 			return nil
 		}
-		return onePattern(cmd, args)
+		return checkOnePatternArgument(cmd, args)
 	}
 	unknown := cmd.RunE
 	cmd.Annotations, cmd.RunE = nil, func(cmd *cobra.Command, args []string) error {
-		if len(args) > 0 && mistyped(args[0]) {
-			return usage("a pattern names its tenant, as 'acme/*' does, and there is %v", unknown(cmd, args))
+		if len(args) > 0 && isLikelyCommandName(args[0]) {
+			return newUsageError("a pattern names its tenant, as 'acme/*' does, and there is %v", unknown(cmd, args))
 		}
-		return call(a, func(c client) error { return listDomains(cmd.Context(), a, c, strings.Join(args, "")) })
+		return withSiteClient(a, func(c client) error { return listDomains(cmd.Context(), a, c, strings.Join(args, "")) })
 	}
-	cli.AddCommandGroup(cmd, "Before a disaster", standbyCommand(a))
-	cli.AddCommandGroup(cmd, "After a take-over", openCommand(a), cli.NoRedirect(overlapCommand(a)))
-	cli.AddCommandGroup(cmd, "Carry messages as files", cli.NoRedirect(askCommand(a)), cli.NoRedirect(answerCommand(a)), cli.NoRedirect(learnCommand(a)))
+	cli.AddCommandGroup(cmd, "Before a disaster", newStandbyCommand(a))
+	cli.AddCommandGroup(cmd, "After a take-over", newOpenDomainsCommand(a), cli.NoRedirect(newOverlapCommand(a)))
+	cli.AddCommandGroup(cmd, "Carry messages as files", cli.NoRedirect(newQuestionCommand(a)), cli.NoRedirect(newAnswerCommand(a)), cli.NoRedirect(newLearnCommand(a)))
 	return cmd
 }
 
-// mistyped reports whether an argument is rather a command than a pattern.
-func mistyped(arg string) bool { return arg != "" && !strings.ContainsAny(arg, "/*") }
+// isLikelyCommandName reports whether an argument is rather a command than a pattern.
+func isLikelyCommandName(arg string) bool { return arg != "" && !strings.ContainsAny(arg, "/*") }
 
 func listDomains(ctx context.Context, a *cli.App, c client, pattern string) error {
 	list, err := c.ListDomains(ctx, &pb.ListDomainsRequest{Pattern: pattern})
@@ -64,33 +64,34 @@ func listDomains(ctx context.Context, a *cli.App, c client, pattern string) erro
 	err = a.Print(list, func(g *show.Grid) {
 		switch {
 		case list.GetSite() == "":
-			g.Line(noSite)
+			g.Line(noSiteText)
 		case len(list.GetDomains()) == 0:
 			g.Line("%s knows no other site, and owns every scope. Add one with `forgeyard sites add`.", list.GetSite())
 		default:
-			domainRows(g, list.GetDomains()...)
+			writeDomainRows(g, list.GetDomains()...)
 		}
 	})
 	if err == nil && slices.ContainsFunc(list.GetDomains(), func(d *pb.Domain) bool { return d.GetStandby() != "" }) {
-		warn(ctx, a, c, list.GetDomains())
+		printDomainWarnings(ctx, a, c, list.GetDomains())
 	}
 	return err
 }
 
-func domainRows(g *show.Grid, domains ...*pb.Domain) {
+func writeDomainRows(g *show.Grid, domains ...*pb.Domain) {
 	g.Row("DOMAIN", "SITE", "STANDBY", "GENERATION", "STATE")
 	for _, d := range domains {
 		g.Row(d.GetPattern(), d.GetSite(), d.GetStandby(), d.GetGeneration(), d.GetState())
 	}
 }
 
-// warn prints the warnings about these domains. The list is right without them, so it never fails.
-func warn(ctx context.Context, a *cli.App, c client, listed []*pb.Domain) {
-	ctx, cancel := context.WithTimeout(ctx, warningsWithin)
+// printDomainWarnings prints the warnings about these domains. The list is right without them, so
+// it never fails.
+func printDomainWarnings(ctx context.Context, a *cli.App, c client, listed []*pb.Domain) {
+	ctx, cancel := context.WithTimeout(ctx, warningsTimeout)
 	defer cancel()
 	list, err := c.ListDomainWarnings(ctx, &pb.ListDomainWarningsRequest{})
 	if status.Code(err) == codes.DeadlineExceeded {
-		a.Say("policies and nodes were not compared: the authority has not answered within %s", warningsWithin)
+		a.Say("policies and nodes were not compared: the authority has not answered within %s", warningsTimeout)
 	} else if err != nil {
 		a.Say("policies and nodes were not compared: %s", status.Convert(err).Message())
 	}
@@ -101,7 +102,7 @@ func warn(ctx context.Context, a *cli.App, c client, listed []*pb.Domain) {
 	}
 }
 
-func standbyCommand(a *cli.App) *cobra.Command {
+func newStandbyCommand(a *cli.App) *cobra.Command {
 	var none bool
 	r := &pb.NameStandbyRequest{}
 	cmd := &cobra.Command{
@@ -111,13 +112,13 @@ func standbyCommand(a *cli.App) *cobra.Command {
 			"asks nobody, and nobody can take the domain over.",
 		Example: "  forgeyard domains standby 'acme/*' --site west --reason 'second data centre'\n" +
 			"  forgeyard domains standby 'acme/*' --none --reason 'no link until March'",
-		Args: onePattern,
+		Args: checkOnePatternArgument,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.Pattern, r.Site = args[0], typed.Word(r.Site)
 			if none == (r.Site != "") {
-				return usage("give either --site with the name of the standby, or --none")
+				return newUsageError("give either --site with the name of the standby, or --none")
 			}
-			return call(a, func(c client) (err error) {
+			return withSiteClient(a, func(c client) (err error) {
 				var got *pb.DomainResponse
 				if none {
 					got, err = c.DismissStandby(cmd.Context(), &pb.DismissStandbyRequest{Pattern: r.GetPattern(), Reason: r.GetReason()})
@@ -127,7 +128,7 @@ func standbyCommand(a *cli.App) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return a.Print(got, func(g *show.Grid) { standbyRows(g, got.GetDomain(), none, r.GetOffline()) })
+				return a.Print(got, func(g *show.Grid) { writeStandbyRows(g, got.GetDomain(), none, r.GetOffline()) })
 			})
 		},
 	}
@@ -139,8 +140,8 @@ func standbyCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-func standbyRows(g *show.Grid, d *pb.Domain, dismissed, offline bool) {
-	domainRows(g, d)
+func writeStandbyRows(g *show.Grid, d *pb.Domain, dismissed, offline bool) {
+	writeDomainRows(g, d)
 	switch standby := d.GetStandby(); {
 	case standby == "":
 	case dismissed:
@@ -150,7 +151,7 @@ func standbyRows(g *show.Grid, d *pb.Domain, dismissed, offline bool) {
 	}
 }
 
-func openCommand(a *cli.App) *cobra.Command {
+func newOpenDomainsCommand(a *cli.App) *cobra.Command {
 	r := &pb.OpenDomainsRequest{}
 	cmd := &cobra.Command{
 		Use: "open <pattern>", Short: "Open all scopes that a take-over has closed, after you have looked",
@@ -160,16 +161,16 @@ func openCommand(a *cli.App) *cobra.Command {
 			"The idempotency keys of the other site are lost too. With --keys, `forgeyard once` works again, and\n" +
 			"may repeat what has run there.",
 		Example: "  forgeyard domains open 'acme/*' --seen 'no deployment is under way at the provider'",
-		Args:    onePattern,
+		Args:    checkOnePatternArgument,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.Pattern = args[0]
-			return call(a, func(c client) error {
+			return withSiteClient(a, func(c client) error {
 				got, err := c.OpenDomains(cmd.Context(), r)
 				if err != nil {
 					return err
 				}
 				return a.Print(got, func(g *show.Grid) {
-					domainRows(g, got.GetDomains()...)
+					writeDomainRows(g, got.GetDomains()...)
 					if !r.GetKeys() && slices.ContainsFunc(got.GetDomains(), (*pb.Domain).GetKeysClosed) {
 						g.Line("`forgeyard once` stays refused, because it could repeat what has run at the other site. Add --keys to allow it.")
 					}
@@ -183,20 +184,20 @@ func openCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-func overlapCommand(a *cli.App) *cobra.Command {
+func newOverlapCommand(a *cli.App) *cobra.Command {
 	var since string
 	cmd := &cobra.Command{
 		Use: "overlap <pattern>", Short: "List what this site did after another one had taken its domain over",
 		Long: "Use it at the site that was said to be down, when it is back. It lists each lease of this site that\n" +
 			"had not ended by then, with the calls that its node has reported. Nothing is merged: look at each.",
 		Example: "  forgeyard domains overlap 'acme/*'",
-		Args:    onePattern,
+		Args:    checkOnePatternArgument,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			from, err := pastTime("--since", since)
+			from, err := parsePastTime("--since", since)
 			if err != nil {
 				return err
 			}
-			return call(a, func(c client) error {
+			return withSiteClient(a, func(c client) error {
 				got, err := c.ListOverlap(cmd.Context(), &pb.ListOverlapRequest{Pattern: args[0], Since: from})
 				if err != nil {
 					return err
@@ -204,7 +205,7 @@ func overlapCommand(a *cli.App) *cobra.Command {
 				if got.GetMore() {
 					defer a.Say("leases or calls were left out; use a more exact pattern, or --since")
 				}
-				return a.Print(got, func(g *show.Grid) { overlapRows(g, args[0], got) })
+				return a.Print(got, func(g *show.Grid) { writeOverlapRows(g, args[0], got) })
 			})
 		},
 	}
@@ -212,7 +213,7 @@ func overlapCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-func overlapRows(g *show.Grid, pattern string, got *pb.ListOverlapResponse) {
+func writeOverlapRows(g *show.Grid, pattern string, got *pb.ListOverlapResponse) {
 	if len(got.GetLeases()) == 0 {
 		g.Line("This site has had no lease in %s since %s.", pattern, show.When(got.GetSince()))
 		return

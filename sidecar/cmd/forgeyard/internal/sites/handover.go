@@ -17,12 +17,13 @@ import (
 )
 
 const (
-	// The time between two looks at a handover grows from the first to the second, because each lists its leases.
-	firstLook, laterLooks = 100 * time.Millisecond, 2 * time.Second
-	// outage is for how long the command bears with an authority that does not answer.
-	outage = time.Minute
-	// namedLeft is how many leases, and how many obstacles, are named.
-	namedLeft = 5
+	// The time between two polls of a handover grows from the first to the second, because each
+	// lists its leases.
+	firstPollPause, maxPollPause = 100 * time.Millisecond, 2 * time.Second
+	// maxOutage is how long the command retries an authority that does not respond.
+	maxOutage = time.Minute
+	// maxNamedObstacles is how many leases, and how many obstacles, are named.
+	maxNamedObstacles = 5
 
 	unfetched = "unfetched" // the condition of a domain that has left, and has not arrived
 )
@@ -33,10 +34,10 @@ type handover struct {
 	request        pb.HandOverRequest
 	noWait, cancel bool
 
-	said []string // about what is left
+	lastProgress []string // the lines that were printed last
 }
 
-func handoverCommand(a *cli.App) *cobra.Command {
+func newHandoverCommand(a *cli.App) *cobra.Command {
 	h := &handover{App: a}
 	cmd := &cobra.Command{
 		Use: "handover <pattern>", Short: "Move scopes to another site, when their holders have finished",
@@ -48,17 +49,17 @@ func handoverCommand(a *cli.App) *cobra.Command {
 			"or somebody cancels it.",
 		Example: "  forgeyard handover 'acme/environment:eu-*' --to west --reason 'closer to the clusters'\n" +
 			"  forgeyard handover 'acme/environment:eu-*' --cancel",
-		Args: onePattern,
+		Args: checkOnePatternArgument,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			h.request.Pattern, h.request.Site = args[0], typed.Word(h.request.Site)
-			if err := h.check(); err != nil {
+			if err := h.checkFlags(); err != nil {
 				return err
 			}
-			return call(a, func(c client) error {
+			return withSiteClient(a, func(c client) error {
 				if h.cancel {
-					return h.stop(cmd.Context(), c)
+					return h.cancelHandover(cmd.Context(), c)
 				}
-				return h.run(cmd.Context(), c)
+				return h.startAndFollow(cmd.Context(), c)
 			})
 		},
 	}
@@ -73,88 +74,88 @@ func handoverCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-func (h *handover) check() error {
+func (h *handover) checkFlags() error {
 	switch r := &h.request; {
 	case h.cancel:
 		if r.GetSite() != "" || r.GetReason() != "" || r.GetOffline() || r.GetIgnorePolicies() || r.GetDropReservations() || h.noWait {
-			return usage("--cancel takes only the pattern: forgeyard handover %s --cancel", quote(r.GetPattern()))
+			return newUsageError("--cancel takes only the pattern: forgeyard handover %s --cancel", quoteForShell(r.GetPattern()))
 		}
 	case r.GetSite() == "":
-		return usage("--to is missing: must name the site that gets %s; `forgeyard sites` lists them", r.GetPattern())
+		return newUsageError("--to is missing: must name the site that gets %s; `forgeyard sites` lists them", r.GetPattern())
 	case r.GetReason() == "":
-		return usage("--reason is missing: must say why, for the audit log")
+		return newUsageError("--reason is missing: must say why, for the audit log")
 	}
 	return nil
 }
 
-func (h *handover) stop(ctx context.Context, c client) error {
+func (h *handover) cancelHandover(ctx context.Context, c client) error {
 	got, err := c.CancelHandover(ctx, &pb.CancelHandoverRequest{Pattern: h.request.GetPattern()})
 	if err != nil {
 		return err
 	}
 	d := got.GetDomain()
 	if to := d.GetHandoverTo(); to != "" {
-		return refusal("%s is a part of %s, which is being handed over to %s; cancel that as a whole: forgeyard handover %s --cancel",
-			h.request.GetPattern(), d.GetPattern(), to, quote(d.GetPattern()))
+		return newRefusedError("%s is a part of %s, which is being handed over to %s; cancel that as a whole: forgeyard handover %s --cancel",
+			h.request.GetPattern(), d.GetPattern(), to, quoteForShell(d.GetPattern()))
 	}
 	return h.Print(got, func(g *show.Grid) {
-		domainRows(g, d)
+		writeDomainRows(g, d)
 		g.Line("%s keeps it.", d.GetSite())
 	})
 }
 
-func refusal(format string, args ...any) error {
+func newRefusedError(format string, args ...any) error {
 	return &cli.ExitError{Code: cli.ExitRefused, Text: fmt.Sprintf(format, args...)}
 }
 
-func (h *handover) run(ctx context.Context, c client) error {
+func (h *handover) startAndFollow(ctx context.Context, c client) error {
 	got, err := c.HandOver(ctx, &h.request)
 	if err != nil {
 		return err
 	}
 	if d := got.GetDomain(); d.GetHandoverTo() != "" && !h.noWait {
-		h.Say("%s goes from %s to %s. Ctrl-C does not stop that; this does: forgeyard handover %s --cancel", d.GetPattern(), d.GetSite(), d.GetHandoverTo(), quote(d.GetPattern()))
+		h.Say("%s goes from %s to %s. Ctrl-C does not stop that; this does: forgeyard handover %s --cancel", d.GetPattern(), d.GetSite(), d.GetHandoverTo(), quoteForShell(d.GetPattern()))
 	}
-	for pause := firstLook; ; pause = min(2*pause, laterLooks) {
-		end, err := h.ending(ctx, c, got.GetDomain())
+	for pause := firstPollPause; ; pause = min(2*pause, maxPollPause) {
+		end, err := h.finalOutputIfDone(ctx, c, got.GetDomain())
 		if err != nil {
 			return err
 		}
 		if end != nil {
 			return h.Print(got, end)
 		}
-		h.tell(progress(got.GetDomain()))
-		if got, err = h.look(ctx, c, pause); err != nil {
+		h.printIfChanged(describeHandoverProgress(got.GetDomain()))
+		if got, err = h.pollDomain(ctx, c, pause); err != nil {
 			return err
 		}
 	}
 }
 
-// ending returns the last words of the command, or nil if it waits on.
-func (h *handover) ending(ctx context.Context, c client, d *pb.Domain) (func(*show.Grid), error) {
+// finalOutputIfDone returns what the command prints at its end, or nil if it keeps waiting.
+func (h *handover) finalOutputIfDone(ctx context.Context, c client, d *pb.Domain) (func(*show.Grid), error) {
 	to := h.request.GetSite()
 	switch moved := d.GetSite() == to; {
 	case moved && d.GetCondition() != unfetched:
-		return lines(to + " has it."), nil
+		return newLinesWriter(to + " has it."), nil
 	case !moved && d.GetHandoverTo() != to:
-		return nil, refusal("the handover was cancelled or overtaken: %s belongs to %s (%s)", d.GetPattern(), d.GetSite(), d.GetState())
+		return nil, newRefusedError("the handover was cancelled or overtaken: %s belongs to %s (%s)", d.GetPattern(), d.GetSite(), d.GetState())
 	case h.noWait:
-		return lines(append(progress(d), "The handover goes on. See how far it is with: forgeyard domains "+quote(d.GetPattern()))...), nil
+		return newLinesWriter(append(describeHandoverProgress(d), "The handover goes on. See how far it is with: forgeyard domains "+quoteForShell(d.GetPattern()))...), nil
 	case !moved:
 		return nil, nil
 	}
 	left := fmt.Sprintf("%s has left %s. Nobody grants there until %s has fetched it.", d.GetPattern(), d.GetStandby(), to)
 	if h.request.GetOffline() {
-		return lines(left, fmt.Sprintf("If there is no link, type at %s, and carry the files: forgeyard domains ask %s", to, d.GetStandby())), nil
+		return newLinesWriter(left, fmt.Sprintf("If there is no link, type at %s, and carry the files: forgeyard domains ask %s", to, d.GetStandby())), nil
 	}
 	known, err := c.ListSites(ctx, &pb.ListSitesRequest{})
 	if err == nil && slices.ContainsFunc(known.GetSites(), func(s *pb.Site) bool { return s.GetName() == to && s.GetHeardAt() == nil }) {
-		return lines(left, "It does that when it joins. Type at "+to+":", fmt.Sprintf("  forgeyard sites join %s %s %s", known.GetName(), c.address(known.GetName()), known.GetCode())), nil
+		return newLinesWriter(left, "It does that when it joins. Type at "+to+":", fmt.Sprintf("  forgeyard sites join %s %s %s", known.GetName(), c.siteURL(known.GetName()), known.GetCode())), nil
 	}
-	return nil, nil // the next look shows an error that lasts
+	return nil, nil // the next poll shows an error that lasts
 }
 
-func lines(all ...string) func(*show.Grid) {
+func newLinesWriter(all ...string) func(*show.Grid) {
 	return func(g *show.Grid) {
 		for _, line := range all {
 			g.Line("%s", line)
@@ -162,33 +163,32 @@ func lines(all ...string) func(*show.Grid) {
 	}
 }
 
-// look reads the domain after a pause. It tries again while a replica is replaced.
-func (h *handover) look(ctx context.Context, c client, pause time.Duration) (*pb.DomainResponse, error) {
-	for waited := time.Duration(0); ; waited, pause = waited+pause, laterLooks {
+// pollDomain reads the domain after a pause. It tries again while a replica is replaced.
+func (h *handover) pollDomain(ctx context.Context, c client, pause time.Duration) (*pb.DomainResponse, error) {
+	for waited := time.Duration(0); ; waited, pause = waited+pause, maxPollPause {
 		if err := sleep(ctx, pause); err != nil {
 			return nil, err
 		}
 		got, err := c.GetDomain(ctx, &pb.GetDomainRequest{Pattern: h.request.GetPattern()})
-		if status.Code(err) != codes.Unavailable || waited >= outage {
+		if status.Code(err) != codes.Unavailable || waited >= maxOutage {
 			return got, err
 		}
-		h.tell([]string{"the authority does not answer; the handover goes on when it is back"})
+		h.printIfChanged([]string{"the authority does not answer; the handover goes on when it is back"})
 	}
 }
 
-// tell says how it stands, if that is news.
-func (h *handover) tell(news []string) {
-	if slices.Equal(news, h.said) {
+func (h *handover) printIfChanged(news []string) {
+	if slices.Equal(news, h.lastProgress) {
 		return
 	}
 	for _, line := range news {
 		h.Say("%s", line)
 	}
-	h.said = news
+	h.lastProgress = news
 }
 
-// progress says what a handover waits for.
-func progress(d *pb.Domain) []string {
+// describeHandoverProgress says what a handover waits for.
+func describeHandoverProgress(d *pb.Domain) []string {
 	left := d.GetLeft()
 	leases, obstacles := left.GetLeases(), left.GetObstacles()
 	var out []string
@@ -196,25 +196,25 @@ func progress(d *pb.Domain) []string {
 		out = append(out, d.GetState())
 	}
 	if len(leases) > 0 {
-		out = append(out, count(int(left.GetLeaseCount()), "lease")+" left, "+latestEnd(left))
+		out = append(out, formatCount(int(left.GetLeaseCount()), "lease")+" left, "+formatLatestLeaseEnd(left))
 	}
-	for _, l := range leases[:min(len(leases), namedLeft)] {
-		out = append(out, "  "+leaseText(l))
+	for _, l := range leases[:min(len(leases), maxNamedObstacles)] {
+		out = append(out, "  "+formatLease(l))
 	}
-	if more := int(left.GetLeaseCount()) - namedLeft; more > 0 {
-		out = append(out, fmt.Sprintf("  and %d more: forgeyard concurrency leases --scope %s", more, quote(d.GetPattern())))
+	if more := int(left.GetLeaseCount()) - maxNamedObstacles; more > 0 {
+		out = append(out, fmt.Sprintf("  and %d more: forgeyard concurrency leases --scope %s", more, quoteForShell(d.GetPattern())))
 	}
-	for _, o := range obstacles[:min(len(obstacles), namedLeft)] {
+	for _, o := range obstacles[:min(len(obstacles), maxNamedObstacles)] {
 		out = append(out, fmt.Sprintf("in the way: %s (%s)", o.GetName(), o.GetDetail()))
 	}
-	if more := int(left.GetObstacleCount()) - namedLeft; more > 0 {
+	if more := int(left.GetObstacleCount()) - maxNamedObstacles; more > 0 {
 		out = append(out, fmt.Sprintf("in the way: %d more", more))
 	}
 	return out
 }
 
-// latestEnd relies on the order of the leases.
-func latestEnd(left *pb.HandoverLeft) string {
+// formatLatestLeaseEnd relies on the order of the leases.
+func formatLatestLeaseEnd(left *pb.HandoverLeft) string {
 	one := left.GetLeaseCount() == 1
 	if until := left.GetLeases()[0].GetMaxUntil(); until != nil {
 		return show.Yes(one, "it", "the last one") + " ends by " + show.When(until) + " at the latest"
@@ -222,7 +222,7 @@ func latestEnd(left *pb.HandoverLeft) string {
 	return show.Yes(one, "it", "at least one") + " has no time limit"
 }
 
-func leaseText(l *pb.Lease) string {
+func formatLease(l *pb.Lease) string {
 	text := l.GetScope() + ": " + show.Holder(l.GetHolder())
 	if l.GetNode() != "" {
 		text += " on " + l.GetNode()

@@ -17,9 +17,9 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
 
-const noSite = "This authority is no site, and owns every scope. Set site.name and site.key_file in its configuration to make it one."
+const noSiteText = "This authority is no site, and owns every scope. Set site.name and site.key_file in its configuration to make it one."
 
-func sitesCommand(a *cli.App) *cobra.Command {
+func newSitesCommand(a *cli.App) *cobra.Command {
 	cmd := cli.NewParentCommand("sites", "Show this site and the others, or connect them")
 	cmd.Long = "A site is one authority with a name and a key. Every scope belongs to exactly one site.\n" +
 		"Without a command, this shows the name and the code of this site, and when it has heard the others."
@@ -29,21 +29,21 @@ func sitesCommand(a *cli.App) *cobra.Command {
 		if len(args) > 0 {
 			return unknown(cmd, args)
 		}
-		return call(a, func(c client) error {
+		return withSiteClient(a, func(c client) error {
 			list, err := c.ListSites(cmd.Context(), &pb.ListSitesRequest{})
 			if err != nil {
 				return err
 			}
-			return a.Print(list, func(g *show.Grid) { siteRows(g, list) })
+			return a.Print(list, func(g *show.Grid) { writeSiteRows(g, list) })
 		})
 	}
-	cmd.AddCommand(addCommand(a), joinCommand(a), removeCommand(a))
+	cmd.AddCommand(newAddSiteCommand(a), newJoinSiteCommand(a), newRemoveSiteCommand(a))
 	return cmd
 }
 
-func siteRows(g *show.Grid, list *pb.ListSitesResponse) {
+func writeSiteRows(g *show.Grid, list *pb.ListSitesResponse) {
 	if list.GetName() == "" {
-		g.Line(noSite)
+		g.Line(noSiteText)
 		return
 	}
 	g.Row("SITE", "ADDRESS", "CODE", "STATE")
@@ -71,7 +71,7 @@ func siteRows(g *show.Grid, list *pb.ListSitesResponse) {
 	}
 }
 
-func addCommand(a *cli.App) *cobra.Command {
+func newAddSiteCommand(a *cli.App) *cobra.Command {
 	var code string
 	cmd := &cobra.Command{
 		Use: "add <name> <url>", Short: "Add another site, or store its new address or key",
@@ -81,20 +81,20 @@ func addCommand(a *cli.App) *cobra.Command {
 			"With the first other site, this one becomes the owner of all scopes. The other site then joins\n" +
 			"with the command that this one prints.",
 		Example: "  forgeyard sites add west https://west.example:7401",
-		Args:    arguments("the name of the other site", "its URL"),
+		Args:    requireArguments("the name of the other site", "its URL"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r := &pb.MeetSiteRequest{Name: typed.Word(args[0]), Address: typed.Term(args[1]), Code: typed.Term(code)}
-			return call(a, func(c client) error { return add(cmd.Context(), a, c, r) })
+			return withSiteClient(a, func(c client) error { return addSite(cmd.Context(), a, c, r) })
 		},
 	}
 	cmd.Flags().StringVar(&code, "code", "", "the code of the other site, as it shows it itself")
 	return cmd
 }
 
-func add(ctx context.Context, a *cli.App, c client, r *pb.MeetSiteRequest) error {
+func addSite(ctx context.Context, a *cli.App, c client, r *pb.MeetSiteRequest) error {
 	met, err := c.AddSite(ctx, r)
-	if err == nil && !met.GetStored() && a.Output == cli.TableFormat && terminal(a.In) && terminal(a.Err) {
-		if !agrees(a, "The site at %s has the code %s.\nDoes `forgeyard sites` at %s show the same? [y/N] ", r.GetAddress(), met.GetCode(), r.GetName()) {
+	if err == nil && !met.GetStored() && a.Output == cli.TableFormat && isTerminal(a.In) && isTerminal(a.Err) {
+		if !promptYesNo(a, "The site at %s has the code %s.\nDoes `forgeyard sites` at %s show the same? [y/N] ", r.GetAddress(), met.GetCode(), r.GetName()) {
 			return &cli.ExitError{Code: cli.ExitRefused, Text: "nothing was stored"}
 		}
 		r.Code = met.GetCode()
@@ -103,10 +103,10 @@ func add(ctx context.Context, a *cli.App, c client, r *pb.MeetSiteRequest) error
 	if err != nil {
 		return err
 	}
-	return a.Print(met, func(g *show.Grid) { added(g, r, met, c.address(met.GetOwnName())) })
+	return a.Print(met, func(g *show.Grid) { writeAddSiteResult(g, r, met, c.siteURL(met.GetOwnName())) })
 }
 
-func added(g *show.Grid, r *pb.MeetSiteRequest, met *pb.MeetSiteResponse, ownAddress string) {
+func writeAddSiteResult(g *show.Grid, r *pb.MeetSiteRequest, met *pb.MeetSiteResponse, ownAddress string) {
 	other, own := r.GetName(), met.GetOwnName()
 	switch {
 	case !met.GetStored():
@@ -126,8 +126,8 @@ func added(g *show.Grid, r *pb.MeetSiteRequest, met *pb.MeetSiteResponse, ownAdd
 	g.Line("Change the URL if %s reaches %s at another one.", other, own)
 }
 
-// address is the URL at which this command has reached the site.
-func (c client) address(site string) string {
+// siteURL is the URL at which this command has reached the site.
+func (c client) siteURL(site string) string {
 	conn, ok := c.conn.(interface{ Target() string })
 	if !ok {
 		return "URL-OF-" + strings.ToUpper(site)
@@ -135,9 +135,9 @@ func (c client) address(site string) string {
 	return "https://" + conn.Target()[strings.LastIndex(conn.Target(), "/")+1:]
 }
 
-// terminal reports whether a stream is a device other than the null device, which is as much as every
+// isTerminal reports whether a stream is a device other than the null device, which is as much as every
 // system tells.
-func terminal(stream any) bool {
+func isTerminal(stream any) bool {
 	f, ok := stream.(*os.File)
 	if !ok {
 		return false
@@ -147,26 +147,26 @@ func terminal(stream any) bool {
 	return err == nil && info.Mode()&os.ModeCharDevice != 0 && !os.SameFile(info, null)
 }
 
-// agrees asks the person. Everything but a yes is a no.
-func agrees(a *cli.App, question string, args ...any) bool {
+// promptYesNo takes everything but a yes for a no.
+func promptYesNo(a *cli.App, question string, args ...any) bool {
 	_, _ = io.WriteString(a.Err, plaintext.Lines(fmt.Sprintf(question, args...)))
 	line, _ := bufio.NewReader(a.In).ReadString('\n')
 	answer := strings.ToLower(strings.TrimSpace(line))
 	return answer == "y" || answer == "yes"
 }
 
-func joinCommand(a *cli.App) *cobra.Command {
+func newJoinSiteCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "join <name> <url> <code>", Short: "Join the site that has added this one",
 		Long: "`forgeyard sites add` at the other site prints this command. From then on this site owns only the\n" +
 			"domains that it was given. It is refused while this site has leases on other scopes.",
-		Args: arguments("the name of the other site", "its URL", "its code, which `forgeyard sites` shows there,"),
+		Args: requireArguments("the name of the other site", "its URL", "its code, which `forgeyard sites` shows there,"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r := &pb.MeetSiteRequest{Name: typed.Word(args[0]), Address: typed.Term(args[1]), Code: typed.Term(args[2])}
 			if r.Code == "" {
-				return usage("the code is empty: must be the one that `forgeyard sites` shows at %s", r.Name)
+				return newUsageError("the code is empty: must be the one that `forgeyard sites` shows at %s", r.Name)
 			}
-			return call(a, func(c client) error {
+			return withSiteClient(a, func(c client) error {
 				met, err := c.JoinSite(cmd.Context(), r)
 				if err != nil {
 					return err
@@ -179,14 +179,14 @@ func joinCommand(a *cli.App) *cobra.Command {
 	}
 }
 
-func removeCommand(a *cli.App) *cobra.Command {
+func newRemoveSiteCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "remove <name>", Short: "Forget a site that has no part in any domain",
 		Long: "It is refused while that site owns a domain or is the standby of one. The other site is not told.",
-		Args: arguments("the name of the other site"),
+		Args: requireArguments("the name of the other site"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			name := typed.Word(args[0])
-			return call(a, func(c client) error {
+			return withSiteClient(a, func(c client) error {
 				done, err := c.RemoveSite(cmd.Context(), &pb.RemoveSiteRequest{Name: name})
 				if err != nil {
 					return err

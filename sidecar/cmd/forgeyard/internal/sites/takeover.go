@@ -13,7 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
 
-func takeOverCommand(a *cli.App) *cobra.Command {
+func newTakeOverCommand(a *cli.App) *cobra.Command {
 	var since string
 	r := &pb.TakeOverRequest{}
 	cmd := &cobra.Command{
@@ -26,21 +26,21 @@ func takeOverCommand(a *cli.App) *cobra.Command {
 			"The exit code is 117 if it is refused, as it is while the other site answers.",
 		Example: "  forgeyard take-over 'acme/*' --down-since 14:02 --reason 'power cut, confirmed at the site'\n" +
 			"  forgeyard take-over '*' --down-since '5m ago' --reason 'fire' --dry-run",
-		Args: onePattern,
+		Args: checkOnePatternArgument,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			r.Pattern, r.From = args[0], typed.Word(r.From)
-			if r.DownSince, err = pastTime("--down-since", since); err != nil {
+			if r.DownSince, err = parsePastTime("--down-since", since); err != nil {
 				return err
 			}
 			if r.DownSince == nil {
-				return usage("--down-since is empty: must be %s", moment.LastHelp)
+				return newUsageError("--down-since is empty: must be %s", moment.LastHelp)
 			}
-			return call(a, func(c client) error {
+			return withSiteClient(a, func(c client) error {
 				got, err := c.TakeOver(cmd.Context(), r)
 				if err != nil {
 					return err
 				}
-				return a.Print(got, func(g *show.Grid) { taken(g, r, got) })
+				return a.Print(got, func(g *show.Grid) { writeTakeOverResult(g, r, got) })
 			})
 		},
 	}
@@ -55,8 +55,8 @@ func takeOverCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-// taken repeats the word of the person, and says what follows from it.
-func taken(g *show.Grid, r *pb.TakeOverRequest, got *pb.TakeOverResponse) {
+// writeTakeOverResult repeats what the operator has declared, and says what follows from it.
+func writeTakeOverResult(g *show.Grid, r *pb.TakeOverRequest, got *pb.TakeOverResponse) {
 	domains := got.GetDomains()
 	if len(domains) == 0 {
 		g.Line("There is nothing to take over in %s. `forgeyard domains` shows who owns what.", r.GetPattern())
@@ -70,7 +70,7 @@ func taken(g *show.Grid, r *pb.TakeOverRequest, got *pb.TakeOverResponse) {
 	if r.GetDryRun() {
 		g.Line("This is a dry run, and nothing has changed. Without --dry-run it would be so:")
 	}
-	domainRows(g, domains...)
+	writeDomainRows(g, domains...)
 	if pause := got.GetPause().AsDuration(); pause > 0 {
 		g.Line("The holders of %s are silent in %s; then %s grants.", from, show.ShortDuration(pause), site)
 	}
@@ -82,5 +82,5 @@ func taken(g *show.Grid, r *pb.TakeOverRequest, got *pb.TakeOverResponse) {
 		g.Line("Neither are its idempotency keys: `forgeyard once` is refused until you add --keys to the next command.")
 	}
 	g.Line("When %s grants, look at what was under way, and type:", site)
-	g.Line("  forgeyard domains open %s --seen \"...\"", quote(r.GetPattern()))
+	g.Line("  forgeyard domains open %s --seen \"...\"", quoteForShell(r.GetPattern()))
 }

@@ -24,7 +24,7 @@ import (
 
 // Commands returns `forgeyard sites`, `domains`, `handover` and `take-over`.
 func Commands(a *cli.App) []*cobra.Command {
-	return []*cobra.Command{cli.NoRedirect(sitesCommand(a)), domainsCommand(a), handoverCommand(a), cli.NoRedirect(takeOverCommand(a))}
+	return []*cobra.Command{cli.NoRedirect(newSitesCommand(a)), newDomainsCommand(a), newHandoverCommand(a), cli.NoRedirect(newTakeOverCommand(a))}
 }
 
 // client is the service of one authority.
@@ -33,11 +33,11 @@ type client struct {
 	conn grpc.ClientConnInterface
 }
 
-// call runs f with a client of the authority, and gives a refusal its exit code.
-func call(a *cli.App, f func(client) error) error {
+// withSiteClient runs f with a client of the authority, and gives a refusal its exit code.
+func withSiteClient(a *cli.App, f func(client) error) error {
 	var refused bool
 	err := a.AuthorityConn(func(conn grpc.ClientConnInterface) error {
-		err := f(client{pb.NewSiteServiceClient(patient{conn, a}), conn})
+		err := f(client{pb.NewSiteServiceClient(retryingConn{conn, a}), conn})
 		if status.Code(err) == codes.Unimplemented {
 			err = &ability.OutdatedError{Side: ability.Authority, Unknown: "sites"}
 		}
@@ -51,31 +51,31 @@ func call(a *cli.App, f func(client) error) error {
 }
 
 // A replica that has just started, or was held up, needs some seconds to learn whether its site was down.
-const waitsAgain, waitsTries = 500 * time.Millisecond, 30
+const siteWaitRetryPause, siteWaitMaxTries = 500 * time.Millisecond, 30
 
-// patient repeats a call while the site waits. No repeat of a call about sites changes anything twice.
-type patient struct {
+// retryingConn retries a call while the site waits. Calls about sites are idempotent.
+type retryingConn struct {
 	grpc.ClientConnInterface
 	app *cli.App
 }
 
 // Invoke implements grpc.ClientConnInterface.
-func (p patient) Invoke(ctx context.Context, method string, request, answer any, opts ...grpc.CallOption) error {
+func (p retryingConn) Invoke(ctx context.Context, method string, request, answer any, opts ...grpc.CallOption) error {
 	for try := 1; ; try++ {
 		err := p.ClientConnInterface.Invoke(ctx, method, request, answer, opts...)
-		if try == waitsTries || !slices.ContainsFunc(status.Convert(err).Details(), saysSiteWaits) {
+		if try == siteWaitMaxTries || !slices.ContainsFunc(status.Convert(err).Details(), isSiteWaitsDetail) {
 			return err
 		}
 		if try == 1 {
 			p.app.Say("%s; trying again", status.Convert(err).Message())
 		}
-		if err := sleep(ctx, waitsAgain); err != nil {
+		if err := sleep(ctx, siteWaitRetryPause); err != nil {
 			return err
 		}
 	}
 }
 
-func saysSiteWaits(detail any) bool {
+func isSiteWaitsDetail(detail any) bool {
 	a, ok := detail.(*pb.Answer)
 	return ok && a.GetReason() == string(lease.SiteWaits)
 }
@@ -91,57 +91,60 @@ func sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
-func usage(format string, args ...any) error {
+func newUsageError(format string, args ...any) error {
 	return &cli.ExitError{Code: cli.ExitUsage, Text: fmt.Sprintf(format, args...)}
 }
 
-// arguments accepts as many as there are names, and names the first one that is missing.
-func arguments(names ...string) cobra.PositionalArgs {
+// requireArguments accepts as many as there are names, and names the first one that is missing.
+func requireArguments(names ...string) cobra.PositionalArgs {
 	return func(c *cobra.Command, args []string) error {
 		switch {
 		case len(args) < len(names):
-			return usage("%s is missing: %s", names[len(args)], c.UseLine())
+			return newUsageError("%s is missing: %s", names[len(args)], c.UseLine())
 		case len(args) > len(names):
-			return usage("too many arguments: %s", c.UseLine())
+			return newUsageError("too many arguments: %s", c.UseLine())
 		}
 		return nil
 	}
 }
 
-// onePattern accepts one argument, unless the shell has put the names of files in the place of a pattern.
-func onePattern(c *cobra.Command, args []string) error {
-	if len(args) > 0 && !slices.ContainsFunc(args, notAFile) {
+// checkOnePatternArgument accepts one argument, unless the shell has put the names of files in the
+// place of a pattern.
+func checkOnePatternArgument(c *cobra.Command, args []string) error {
+	if len(args) > 0 && !slices.ContainsFunc(args, isNotFileName) {
 		const named = 3
-		return usage("%q: the shell has replaced a * by the names of files. Put the pattern in single quotes, as in 'acme/*'", args[:min(len(args), named)])
+		return newUsageError("%q: the shell has replaced a * by the names of files. Put the pattern in single quotes, as in 'acme/*'", args[:min(len(args), named)])
 	}
 	if len(args) == 1 && strings.TrimSpace(args[0]) == "" {
-		return usage("the pattern is empty: must be one scope or end with its only *, as 'acme/*' does")
+		return newUsageError("the pattern is empty: must be one scope or end with its only *, as 'acme/*' does")
 	}
-	return arguments("the pattern")(c, args)
+	return requireArguments("the pattern")(c, args)
 }
 
-// notAFile is true for every scope, even if a file has its name.
-func notAFile(arg string) bool {
+// isNotFileName is true for every scope, even if a file has its name.
+func isNotFileName(arg string) bool {
 	_, err := os.Lstat(arg)
 	return err != nil || strings.ContainsAny(arg, "*:")
 }
 
-// pastTime reads the value of a flag. It returns nil for one that was not given.
-func pastTime(flag, text string) (*timestamppb.Timestamp, error) {
+// parsePastTime reads the value of a flag. It returns nil for one that was not given.
+func parsePastTime(flag, text string) (*timestamppb.Timestamp, error) {
 	if text == "" {
 		return nil, nil
 	}
 	t, err := moment.Last(text, clock.System().Now())
 	if err != nil {
-		return nil, usage("%s %v", flag, err)
+		return nil, newUsageError("%s %v", flag, err)
 	}
 	return timestamppb.New(t), nil
 }
 
-// quote returns a pattern as it is typed into a shell.
-func quote(pattern string) string { return "'" + strings.ReplaceAll(pattern, "'", `'\''`) + "'" }
+// quoteForShell returns a pattern as it is typed into a shell.
+func quoteForShell(pattern string) string {
+	return "'" + strings.ReplaceAll(pattern, "'", `'\''`) + "'"
+}
 
-func count(n int, what string) string {
+func formatCount(n int, what string) string {
 	if n == 1 {
 		return "1 " + what
 	}

@@ -18,65 +18,65 @@ import (
 )
 
 const (
-	lettersHelp = "Sites without a link exchange a question and its answer as files. Both are signed, and hold no secret.\n" +
+	messageFilesHelp = "Sites without a link exchange a question and its answer as files. Both are signed, and hold no secret.\n" +
 		"An answer counts only for the question that is open: a site that came back in between has to ask anew.\n" +
 		"A domain that is new to the site that asks takes two rounds; `learn` says so. The file - is standard input."
-	lettersExample = "  east$ forgeyard domains ask west > question\n" +
+	messageFilesExample = "  east$ forgeyard domains ask west > question\n" +
 		"  west$ forgeyard domains answer question > answer\n" +
 		"  east$ forgeyard domains learn answer"
 )
 
-func askCommand(a *cli.App) *cobra.Command {
+func newQuestionCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "ask <site>", Short: "Print the question for another site", Long: lettersHelp, Example: lettersExample,
-		Args: arguments("the name of the other site"),
+		Use: "ask <site>", Short: "Print the question for another site", Long: messageFilesHelp, Example: messageFilesExample,
+		Args: requireArguments("the name of the other site"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return call(a, func(c client) error {
-				letter, err := c.WriteQuestion(cmd.Context(), &pb.WriteQuestionRequest{Site: typed.Word(args[0])})
+			return withSiteClient(a, func(c client) error {
+				message, err := c.WriteQuestion(cmd.Context(), &pb.WriteQuestionRequest{Site: typed.Word(args[0])})
 				if err != nil {
 					return err
 				}
-				return printLetter(a, letter, "forgeyard domains answer FILE > answer")
+				return printMessage(a, message, "forgeyard domains answer FILE > answer")
 			})
 		},
 	}
 }
 
-func answerCommand(a *cli.App) *cobra.Command {
-	return letterCommand(a, "answer <file>", "Print the answer to the question of another site", func(cmd *cobra.Command, c client, r *pb.ReadLetterRequest) error {
-		letter, err := c.AnswerQuestion(cmd.Context(), r)
+func newAnswerCommand(a *cli.App) *cobra.Command {
+	return newMessageFileCommand(a, "answer <file>", "Print the answer to the question of another site", func(cmd *cobra.Command, c client, r *pb.ReadLetterRequest) error {
+		message, err := c.AnswerQuestion(cmd.Context(), r)
 		if err != nil {
 			return err
 		}
-		return printLetter(a, letter, "forgeyard domains learn FILE")
+		return printMessage(a, message, "forgeyard domains learn FILE")
 	})
 }
 
-func learnCommand(a *cli.App) *cobra.Command {
-	return letterCommand(a, "learn <file>", "Take over the answer of another site", func(cmd *cobra.Command, c client, r *pb.ReadLetterRequest) error {
+func newLearnCommand(a *cli.App) *cobra.Command {
+	return newMessageFileCommand(a, "learn <file>", "Take over the answer of another site", func(cmd *cobra.Command, c client, r *pb.ReadLetterRequest) error {
 		got, err := c.LearnAnswer(cmd.Context(), r)
 		if err != nil {
 			return err
 		}
-		return a.Print(got, func(g *show.Grid) { learnt(g, got) })
+		return a.Print(got, func(g *show.Grid) { writeLearnResult(g, got) })
 	})
 }
 
-// letterCommand is a command whose argument is the file of a letter.
-func letterCommand(a *cli.App, use, short string, send func(*cobra.Command, client, *pb.ReadLetterRequest) error) *cobra.Command {
+// newMessageFileCommand returns a command whose argument is a file with a message of another site.
+func newMessageFileCommand(a *cli.App, use, short string, send func(*cobra.Command, client, *pb.ReadLetterRequest) error) *cobra.Command {
 	return &cobra.Command{
-		Use: use, Short: short, Long: lettersHelp, Example: lettersExample, Args: arguments("the file"),
+		Use: use, Short: short, Long: messageFilesHelp, Example: messageFilesExample, Args: requireArguments("the file"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			text, err := readLetter(a, args[0])
+			text, err := readMessageFile(a, args[0])
 			if err != nil {
 				return err
 			}
-			return call(a, func(c client) error { return send(cmd, c, &pb.ReadLetterRequest{Letter: text}) })
+			return withSiteClient(a, func(c client) error { return send(cmd, c, &pb.ReadLetterRequest{Letter: text}) })
 		},
 	}
 }
 
-func readLetter(a *cli.App, path string) (string, error) {
+func readMessageFile(a *cli.App, path string) (string, error) {
 	name, from := "standard input", a.In
 	if path != "-" {
 		file, err := os.Open(path)
@@ -103,17 +103,17 @@ func readLetter(a *cli.App, path string) (string, error) {
 	return string(text), nil
 }
 
-// printLetter prints the letter alone, and says on standard error what to type at the other site.
-func printLetter(a *cli.App, letter *pb.SiteLetter, next string) error {
-	defer a.Say("carry this to %s as a file, and type there: %s", letter.GetTo(), next)
+// printMessage prints only the message, and says on standard error what to type at the other site.
+func printMessage(a *cli.App, message *pb.SiteLetter, next string) error {
+	defer a.Say("carry this to %s as a file, and type there: %s", message.GetTo(), next)
 	if a.Output != cli.TableFormat {
-		return a.Print(letter, nil)
+		return a.Print(message, nil)
 	}
-	_, err := fmt.Fprintln(a.Out, plaintext.Lines(strings.TrimSpace(letter.GetLetter())))
+	_, err := fmt.Fprintln(a.Out, plaintext.Lines(strings.TrimSpace(message.GetLetter())))
 	return err
 }
 
-func learnt(g *show.Grid, got *pb.LearnAnswerResponse) {
+func writeLearnResult(g *show.Grid, got *pb.LearnAnswerResponse) {
 	g.Line("The answer of %s was read. `forgeyard domains` shows who owns what.", got.GetFrom())
 	for _, pattern := range got.GetCounted() {
 		g.Row(pattern, "answered")
