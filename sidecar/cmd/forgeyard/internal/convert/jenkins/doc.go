@@ -10,5 +10,5 @@
 // Guarantees: nothing in a comment or a string is taken for a step (TestOnlyCodeIsRead). A call
 // that cannot be read gives a note.
 //
-// Not promised: Groovy is not run. Locks in shared libraries that were not given are not seen.
+// Not guaranteed: Groovy is not run. Locks in shared libraries that were not given are not seen.
 package jenkins

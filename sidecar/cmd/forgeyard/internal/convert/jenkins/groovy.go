@@ -10,29 +10,29 @@ import (
 // maxDepth limits brackets and strings within each other.
 const maxDepth = 100
 
-type kind int
+type tokenKind int
 
 const (
-	word    kind = iota + 1 // a name or a number
-	symbol                  // any other character
-	text                    // a string
-	bracket                 // (...), [...] or {...}
+	word    tokenKind = iota + 1 // a name or a number
+	symbol                       // any other character
+	text                         // a string
+	bracket                      // (...), [...] or {...}
 	newline
 )
 
 // token is a piece of Groovy. Comments give none.
 type token struct {
-	kind   kind
-	source string
-	at     plan.Place
-	spaced bool     // white space stands before it
-	pieces []string // of a string: the literal texts around its expressions
-	inner  []token  // of a bracket
+	kind       tokenKind
+	source     string
+	at         plan.Place
+	afterSpace bool     // white space precedes it
+	pieces     []string // of a string: the literal texts around its expressions
+	inner      []token  // of a bracket
 }
 
-func (t token) is(source string) bool { return t.kind != text && t.source == source }
+func (t token) hasSource(source string) bool { return t.kind != text && t.source == source }
 
-func (t token) opens(c byte) bool { return t.kind == bracket && t.source[0] == c }
+func (t token) opensWith(c byte) bool { return t.kind == bracket && t.source[0] == c }
 
 // lexer splits a file into tokens.
 type lexer struct {
@@ -42,29 +42,29 @@ type lexer struct {
 	depth int
 }
 
-func lex(f plan.File) ([]token, error) {
+func tokenizeGroovy(f plan.File) ([]token, error) {
 	l := &lexer{src: string(f.Text), at: plan.Place{File: f.Name, Line: 1}}
 	if strings.HasPrefix(l.src, "#!") {
 		l.skipLine()
 	}
-	return l.until(0)
+	return l.readTokensUntil(0)
 }
 
-func (l *lexer) rest() string { return l.src[l.pos:] }
+func (l *lexer) remainingInput() string { return l.src[l.pos:] }
 
-func (l *lexer) skip(n int) {
-	n = min(n, len(l.rest()))
-	l.at.Line += strings.Count(l.rest()[:n], "\n")
+func (l *lexer) skipBytes(n int) {
+	n = min(n, len(l.remainingInput()))
+	l.at.Line += strings.Count(l.remainingInput()[:n], "\n")
 	l.pos += n
 }
 
 func (l *lexer) skipLine() {
-	line, _, _ := strings.Cut(l.rest(), "\n")
-	l.skip(len(line))
+	line, _, _ := strings.Cut(l.remainingInput(), "\n")
+	l.skipBytes(len(line))
 }
 
-// until returns the tokens up to the closing bracket, or up to the end of the file if end is 0.
-func (l *lexer) until(end byte) ([]token, error) {
+// readTokensUntil returns the tokens up to the closing bracket, or up to the end of the file if end is 0.
+func (l *lexer) readTokensUntil(end byte) ([]token, error) {
 	opened := l.at
 	if l.depth++; l.depth > maxDepth {
 		return nil, opened.Errorf("brackets and strings are nested more than %d deep", maxDepth)
@@ -75,16 +75,16 @@ func (l *lexer) until(end byte) ([]token, error) {
 		before := l.pos
 		l.skipSpace()
 		switch {
-		case l.rest() == "" && end == 0:
+		case l.remainingInput() == "" && end == 0:
 			return out, nil
-		case l.rest() == "":
+		case l.remainingInput() == "":
 			return nil, opened.Errorf("the bracket that opens here has no %c", end)
-		case end != 0 && l.rest()[0] == end:
-			l.skip(1)
+		case end != 0 && l.remainingInput()[0] == end:
+			l.skipBytes(1)
 			return out, nil
 		}
-		start, t := l.pos, token{at: l.at, spaced: l.pos > before}
-		if err := l.next(&t, out); err != nil {
+		start, t := l.pos, token{at: l.at, afterSpace: l.pos > before}
+		if err := l.readToken(&t, out); err != nil {
 			return nil, err
 		}
 		t.source = l.src[start:l.pos]
@@ -93,54 +93,54 @@ func (l *lexer) until(end byte) ([]token, error) {
 }
 
 func (l *lexer) skipSpace() {
-	for rest := l.rest(); rest != ""; rest = l.rest() {
+	for rest := l.remainingInput(); rest != ""; rest = l.remainingInput() {
 		switch {
 		case rest[0] == ' ' || rest[0] == '\t':
-			l.skip(1)
+			l.skipBytes(1)
 		case strings.HasPrefix(rest, "\\\n"):
-			l.skip(2)
+			l.skipBytes(2)
 		case strings.HasPrefix(rest, "//"):
 			l.skipLine()
 		case strings.HasPrefix(rest, "/*"):
 			comment, _, _ := strings.Cut(rest[2:], "*/")
-			l.skip(len(comment) + 4)
+			l.skipBytes(len(comment) + 4)
 		default:
 			return
 		}
 	}
 }
 
-// next reads one token into t.
-func (l *lexer) next(t *token, before []token) (err error) {
-	rest := l.rest()
-	if quote := opening(rest, before); quote != "" {
+// readToken reads one token into t.
+func (l *lexer) readToken(t *token, before []token) (err error) {
+	rest := l.remainingInput()
+	if quote := openingQuote(rest, before); quote != "" {
 		t.kind = text
-		t.pieces, err = l.quoted(quote)
+		t.pieces, err = l.readString(quote)
 		return err
 	}
 	switch c := rest[0]; {
 	case c == '(' || c == '[' || c == '{':
-		l.skip(1)
+		l.skipBytes(1)
 		t.kind = bracket
-		t.inner, err = l.until(")]}"[strings.IndexByte("([{", c)])
+		t.inner, err = l.readTokensUntil(")]}"[strings.IndexByte("([{", c)])
 	case c == ')' || c == ']' || c == '}':
 		err = l.at.Errorf("%c closes no bracket", c)
 	case c == '\n':
 		t.kind = newline
-		l.skip(1)
+		l.skipBytes(1)
 	case plan.IsWordByte(c):
 		t.kind = word
-		l.skip(plan.WordLength(rest))
+		l.skipBytes(plan.WordLength(rest))
 	default:
 		t.kind = symbol
-		l.skip(1)
+		l.skipBytes(1)
 	}
 	return err
 }
 
-// opening returns the quote that opens a string at the start of rest, or "". A slash opens one only
-// where no value stands before it.
-func opening(rest string, before []token) string {
+// openingQuote returns the quote that opens a string at the start of rest, or "". A slash opens one only
+// where no value precedes it.
+func openingQuote(rest string, before []token) string {
 	for _, quote := range []string{"'''", `"""`, "'", `"`, "$/"} {
 		if strings.HasPrefix(rest, quote) {
 			return quote
@@ -153,11 +153,13 @@ func opening(rest string, before []token) string {
 		return "/"
 	}
 	last := before[len(before)-1]
-	if last.kind == newline || last.kind == symbol && !last.is("+") || last.is("+") && !doubled(before) || slices.Contains([]string{"return", "case"}, last.source) {
+	if last.kind == newline || last.kind == symbol && !last.hasSource("+") || last.hasSource("+") && !endsWithIncrement(before) || slices.Contains([]string{"return", "case"}, last.source) {
 		return "/"
 	}
 	return ""
 }
 
-// doubled reports whether the tokens end with ++.
-func doubled(tokens []token) bool { return len(tokens) > 1 && tokens[len(tokens)-2].is("+") }
+// endsWithIncrement reports whether the tokens end with ++.
+func endsWithIncrement(tokens []token) bool {
+	return len(tokens) > 1 && tokens[len(tokens)-2].hasSource("+")
+}

@@ -17,20 +17,20 @@ func Read(p *plan.Plan, files []plan.File) error {
 	for _, f := range files {
 		if ext := strings.ToLower(filepath.Ext(f.Name)); ext != ".yaml" && ext != ".yml" {
 			scripts = append(scripts, f)
-		} else if err := r.pools.declare(p, f); err != nil {
+		} else if err := r.pools.readDeclaredResources(p, f); err != nil {
 			return err
 		}
 	}
 	for _, f := range scripts {
-		tokens, err := lex(f)
+		tokens, err := tokenizeGroovy(f)
 		if err != nil {
 			return err
 		}
-		if err := r.walk(tokens, region{title: "the build"}); err != nil {
+		if err := r.readStepsRecursively(tokens, region{title: "the build"}); err != nil {
 			return err
 		}
 	}
-	return r.pools.finish(p)
+	return r.pools.addPoolsToPlan(p)
 }
 
 type reader struct {
@@ -46,41 +46,42 @@ type region struct {
 }
 
 func newRegion(title string, body []token) region {
-	return region{title, count(body, "stage"), count(body, "sh", "bat", "powershell", "pwsh"), count(body, "milestone")}
+	return region{title, countStepCalls(body, "stage"), countStepCalls(body, "sh", "bat", "powershell", "pwsh"), countStepCalls(body, "milestone")}
 }
 
-// walk reads the steps among tokens, at any depth.
-func (r *reader) walk(tokens []token, in region) error {
+// readStepsRecursively reads the steps among tokens, at any depth.
+func (r *reader) readStepsRecursively(tokens []token, in region) error {
 	inner := in // for the next body
 	for i, t := range tokens {
-		if c, ok := callAt(tokens, i); ok {
-			if err := r.step(c, in); err != nil {
+		if c, ok := parseCallAt(tokens, i); ok {
+			if err := r.readStep(c, in); err != nil {
 				return err
 			}
-			if c.block && t.is("stage") {
-				inner = newRegion(fmt.Sprintf("stage %.60s", named(c.arguments, "name")["name"].source()), c.body)
-			} else if c.block && t.is("pipeline") {
+			if c.hasBody && t.hasSource("stage") {
+				inner = newRegion(fmt.Sprintf("stage %.60s", parseNamedArguments(c.arguments, "name")["name"].sourceText()), c.body)
+			} else if c.hasBody && t.hasSource("pipeline") {
 				inner = newRegion(in.title, c.body)
 			}
 		} else {
-			r.other(tokens, i)
+			r.readNonStepToken(tokens, i)
 		}
 		around := in
-		if t.opens('{') {
+		if t.opensWith('{') {
 			around, inner = inner, in
 		}
-		if err := r.walk(t.inner, around); err != nil {
+		if err := r.readStepsRecursively(t.inner, around); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// other reads what is no step: the class of a job property, and a lock that may be a step all the same.
-func (r *reader) other(tokens []token, i int) {
+// readNonStepToken reads a token that is not a step call: the class of a job property, or a method
+// named lock that may still be the Jenkins step.
+func (r *reader) readNonStepToken(tokens []token, i int) {
 	t := tokens[i]
-	if t.is("lock") && i > 0 && tokens[i-1].is(".") {
-		if c, _ := callAt(tokens[i:], 0); c.block && len(c.arguments) > 0 {
+	if t.hasSource("lock") && i > 0 && tokens[i-1].hasSource(".") {
+		if c, _ := parseCallAt(tokens[i:], 0); c.hasBody && len(c.arguments) > 0 {
 			r.plan.Notef(t.at, "not converted: this lock is a method of another object; if it is the step of Jenkins, write script.lock")
 		}
 	}
@@ -88,7 +89,7 @@ func (r *reader) other(tokens []token, i int) {
 		return
 	}
 	if strings.Contains(t.source, "DisableConcurrentBuildsJobProperty") {
-		r.wholeBuild(call{name: t})
+		r.readDisableConcurrentBuilds(call{name: t})
 	}
 	for _, class := range []string{"ThrottleJobProperty", "RequiredResourcesProperty"} {
 		if strings.Contains(t.source, class) {
@@ -97,17 +98,17 @@ func (r *reader) other(tokens []token, i int) {
 	}
 }
 
-func (r *reader) step(c call, in region) error {
+func (r *reader) readStep(c call, in region) error {
 	switch c.name.source {
 	case "lock":
-		if c.block {
+		if c.hasBody {
 			in = newRegion("the lock in "+in.title, c.body)
 		}
-		return r.lock(c, in)
+		return r.readLockStep(c, in)
 	case "disableConcurrentBuilds":
-		r.wholeBuild(c)
+		r.readDisableConcurrentBuilds(c)
 	case "stage":
-		if named(c.arguments, "name")["concurrency"] != nil {
+		if parseNamedArguments(c.arguments, "name")["concurrency"] != nil {
 			r.plan.Notef(c.name.at, "not converted: the concurrency of a stage; write it as a lock")
 		}
 	case "milestone":
@@ -118,8 +119,8 @@ func (r *reader) step(c call, in region) error {
 	return nil
 }
 
-// add adds a lock around a region. One line covers a single stage.
-func (r *reader) add(at plan.Place, l plan.Lock, in region) {
+// addRegionLock adds a lock around a region. One `forgeyard run` covers a single stage.
+func (r *reader) addRegionLock(at plan.Place, l plan.Lock, in region) {
 	j := plan.Job{At: at, Title: in.title, Locks: []plan.Lock{l}}
 	if in.stages < 2 || l.SkipIfBusy {
 		r.plan.Add(j)
@@ -130,18 +131,18 @@ func (r *reader) add(at plan.Place, l plan.Lock, in region) {
 		return
 	}
 	r.plan.Notef(at, "if parallel branches of one build reach this lock, add their names to --lineage; lines with one lineage do not exclude each other")
-	s := span(at, in.title, l)
+	s := newBuildSpan(at, in.title, l)
 	s.Lineage = fmt.Sprintf(`"$BUILD_TAG-%d"`, at.Line) // two locks of one build exclude each other
 	r.plan.AddSpan(s, []plan.Member{{Repeats: true}})
 }
 
-// wholeBuild reads disableConcurrentBuilds.
-func (r *reader) wholeBuild(c call) {
+// readDisableConcurrentBuilds reads disableConcurrentBuilds.
+func (r *reader) readDisableConcurrentBuilds(c call) {
 	at, job := c.name.at, plan.Variable("JOB_NAME")
 	w := plan.Want{Name: plan.Name{Type: "job", Parts: []plan.Value{job}}, At: at, Setting: "disableConcurrentBuilds"}
-	s := span(at, "the build", plan.Lock{Wants: []plan.Want{w}, Mode: lease.ModeQueue})
+	s := newBuildSpan(at, "the build", plan.Lock{Wants: []plan.Want{w}, Mode: lease.ModeQueue})
 	stages := plan.Member{Job: plan.Job{At: at, Title: "the command of each stage"}, Repeats: true}
-	if r.isOn(named(c.arguments, "abortPrevious"), "abortPrevious") {
+	if r.readBoolArgument(parseNamedArguments(c.arguments, "abortPrevious"), "abortPrevious") {
 		w.Name, w.Setting = plan.Name{Type: "stage", Parts: []plan.Value{job, plan.Variable("STAGE_NAME")}}, "abortPrevious"
 		s.Locks[0].Mode, s.Ordinal = lease.ModeCancelPrevious, `"$BUILD_NUMBER"`
 		stages.Stop = &plan.Lock{Wants: []plan.Want{w}, Mode: lease.ModeCancelPrevious}
@@ -152,27 +153,26 @@ func (r *reader) wholeBuild(c call) {
 	r.plan.AddSpan(s, []plan.Member{stages})
 }
 
-func span(at plan.Place, title string, l plan.Lock) plan.Span {
+func newBuildSpan(at plan.Place, title string, l plan.Lock) plan.Span {
 	return plan.Span{
 		At: at, Title: title, Locks: []plan.Lock{l}, Lineage: `"$BUILD_TAG"`,
 		First: "a new first step of " + title, Last: "a new last step of " + title + ", in `post { always }` or `finally`",
 	}
 }
 
-// isOn returns the value of a switch. One that is only known in a build counts as off, with a note.
-func (r *reader) isOn(arguments map[string]expression, name string) bool {
+// readBoolArgument treats a value that is only known in a build as false, and adds a note.
+func (r *reader) readBoolArgument(arguments map[string]expression, name string) bool {
 	e := arguments[name]
-	if e != nil && e.source() != "true" && e.source() != "false" {
+	if e != nil && e.sourceText() != "true" && e.sourceText() != "false" {
 		r.plan.Notef(e[0].at, "%s is only known in a build, so false is assumed", name)
 	}
-	return e.source() == "true"
+	return e.sourceText() == "true"
 }
 
-// number returns the value of a whole number. One that is only known in a build counts as otherwise,
-// with a note.
-func (r *reader) number(arguments map[string]expression, name string, otherwise int) int {
+// readIntArgument returns otherwise for a value that is only known in a build, and adds a note.
+func (r *reader) readIntArgument(arguments map[string]expression, name string, otherwise int) int {
 	e := arguments[name]
-	n, ok := e.number()
+	n, ok := e.parseInt()
 	if e != nil && !ok {
 		r.plan.Notef(e[0].at, "%s is only known in a build, so %d is assumed", name, otherwise)
 		return otherwise

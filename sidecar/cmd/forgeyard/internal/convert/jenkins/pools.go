@@ -26,12 +26,12 @@ type pool struct {
 
 // pools holds what configuration as code declares, and what the Jenkinsfiles lock of it.
 type pools struct {
-	resources []resource
-	labels    []string
-	byLabel   map[string]*pool
-	byName    map[string]plan.Place // the locks of single resources
-	assumed   map[string]int        // the largest quantity of each label that is not declared
-	whole     map[labelAt]bool      // the locks of such labels that ask for all resources
+	resources        []resource
+	labels           []string
+	byLabel          map[string]*pool
+	byName           map[string]plan.Place // the locks of single resources
+	inferredCapacity map[string]int        // the largest quantity of each label that is not declared
+	locksOfAll       map[labelAt]bool      // the locks of such labels that ask for all resources
 }
 
 // labelAt is a label in one lock.
@@ -41,11 +41,11 @@ type labelAt struct {
 }
 
 func newPools() *pools {
-	return &pools{byLabel: map[string]*pool{}, byName: map[string]plan.Place{}, assumed: map[string]int{}, whole: map[labelAt]bool{}}
+	return &pools{byLabel: map[string]*pool{}, byName: map[string]plan.Place{}, inferredCapacity: map[string]int{}, locksOfAll: map[labelAt]bool{}}
 }
 
-// declare reads a file of configuration as code.
-func (s *pools) declare(p *plan.Plan, f plan.File) error {
+// readDeclaredResources reads a file of configuration as code.
+func (s *pools) readDeclaredResources(p *plan.Plan, f plan.File) error {
 	docs, err := yamltree.Parse(f)
 	if err != nil {
 		return err
@@ -67,12 +67,12 @@ func (s *pools) declare(p *plan.Plan, f plan.File) error {
 		}
 		labels := strings.Fields(strings.Join(cmp.Or(n.Get("labels"), n.Get("labelsAsList")).Texts(), " "))
 		slices.Sort(labels)
-		s.add(resource{at: n.At, name: strings.TrimSpace(n.Get("name").Text()), labels: slices.Compact(labels)})
+		s.addResource(resource{at: n.At, name: strings.TrimSpace(n.Get("name").Text()), labels: slices.Compact(labels)})
 	}
 	return nil
 }
 
-func (s *pools) add(r resource) {
+func (s *pools) addResource(r resource) {
 	s.resources = append(s.resources, r)
 	for _, label := range r.labels {
 		if s.byLabel[label] == nil {
@@ -82,14 +82,15 @@ func (s *pools) add(r resource) {
 	}
 }
 
-func (s *pools) lockedByName(v plan.Value, at plan.Place) {
+func (s *pools) recordLockByName(v plan.Value, at plan.Place) {
 	if v.Fixed() {
 		s.byName[v.Pieces[0]] = at
 	}
 }
 
-// size sets the capacity and the units for a lock of a label. A quantity of 0 asks for all resources.
-func (s *pools) size(p *plan.Plan, w *plan.Want, quantity int) {
+// setCapacityAndUnits sets the capacity and the units for a lock of a label. A quantity of 0 asks
+// for all resources.
+func (s *pools) setCapacityAndUnits(p *plan.Plan, w *plan.Want, quantity int) {
 	v := w.Parts[0]
 	known := s.byLabel[v.Pieces[0]]
 	w.Capacity = max(quantity, 1)
@@ -99,9 +100,9 @@ func (s *pools) size(p *plan.Plan, w *plan.Want, quantity int) {
 	case !v.Fixed():
 		p.Notef(w.At, "the label is only known in a build; unless configuration as code declares it, a capacity of %d is assumed", w.Capacity)
 	case known == nil:
-		s.assumed[v.Pieces[0]] = max(s.assumed[v.Pieces[0]], w.Capacity)
+		s.inferredCapacity[v.Pieces[0]] = max(s.inferredCapacity[v.Pieces[0]], w.Capacity)
 		if quantity == 0 {
-			s.whole[labelAt{v.Pieces[0], w.At}] = true
+			s.locksOfAll[labelAt{v.Pieces[0], w.At}] = true
 		}
 	default:
 		known.locked, w.Capacity = true, known.size
@@ -112,24 +113,24 @@ func (s *pools) size(p *plan.Plan, w *plan.Want, quantity int) {
 	w.Units = cmp.Or(quantity, w.Capacity)
 }
 
-// assume gives a label that is not declared the capacity that its largest lock needs.
-func (s *pools) assume(p *plan.Plan, w *plan.Want) {
+// inferLabelCapacity gives a label that is not declared the capacity that its largest lock needs.
+func (s *pools) inferLabelCapacity(p *plan.Plan, w *plan.Want) {
 	label := w.Parts[0].Pieces[0]
-	if w.Type != "label" || !w.Parts[0].Fixed() || s.assumed[label] == 0 {
+	if w.Type != "label" || !w.Parts[0].Fixed() || s.inferredCapacity[label] == 0 {
 		return
 	}
-	if w.Capacity = s.assumed[label]; s.whole[labelAt{label, w.At}] {
+	if w.Capacity = s.inferredCapacity[label]; s.locksOfAll[labelAt{label, w.At}] {
 		w.Units = w.Capacity
 	}
 	p.Notef(w.At, "none of the files declares the label, so a capacity of %d is assumed; add the file of configuration as code to the arguments", w.Capacity)
 }
 
-// finish adds a rule for each label, and a note for each resource that two scopes stand for.
-func (s *pools) finish(p *plan.Plan) error {
+// addPoolsToPlan adds a rule for each label, and a note for each resource that maps to two scopes.
+func (s *pools) addPoolsToPlan(p *plan.Plan) error {
 	for _, j := range p.Jobs {
 		for _, l := range j.Locks {
 			for i := range l.Wants {
-				s.assume(p, &l.Wants[i])
+				s.inferLabelCapacity(p, &l.Wants[i])
 			}
 		}
 	}

@@ -7,22 +7,22 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/convert/plan"
 )
 
-// quoted reads a string, and returns the literal texts around its expressions.
-func (l *lexer) quoted(quote string) ([]string, error) {
+// readString reads a string, and returns the literal texts around its expressions.
+func (l *lexer) readString(quote string) ([]string, error) {
 	opened, end := l.at, strings.Replace(quote, "$/", "/$", 1)
-	l.skip(len(quote))
+	l.skipBytes(len(quote))
 	var pieces []string
 	var piece strings.Builder
-	for rest := l.rest(); !strings.HasPrefix(rest, end); rest = l.rest() {
+	for rest := l.remainingInput(); !strings.HasPrefix(rest, end); rest = l.remainingInput() {
 		if rest == "" || rest[0] == '\n' && (quote == "'" || quote == `"`) {
 			return nil, opened.Errorf("the string that begins here has no %s at its end", end)
 		}
-		if literal, n := escape(rest, quote); n > 0 {
+		if literal, n := parseEscape(rest, quote); n > 0 {
 			piece.WriteString(literal)
-			l.skip(n)
+			l.skipBytes(n)
 			continue
 		}
-		found, err := l.expression(quote)
+		found, err := l.skipInterpolation(quote)
 		if err != nil {
 			return nil, err
 		}
@@ -32,14 +32,14 @@ func (l *lexer) quoted(quote string) ([]string, error) {
 			continue
 		}
 		piece.WriteByte(rest[0])
-		l.skip(1)
+		l.skipBytes(1)
 	}
-	l.skip(len(end))
+	l.skipBytes(len(end))
 	return append(pieces, piece.String()), nil
 }
 
-// escape returns the meaning and the length of the escape at the start of rest, or 0.
-func escape(rest, quote string) (string, int) {
+// parseEscape returns the meaning and the length of the escape at the start of rest, or 0.
+func parseEscape(rest, quote string) (string, int) {
 	switch {
 	case len(rest) < 2:
 		return "", 0
@@ -56,27 +56,27 @@ func escape(rest, quote string) (string, int) {
 	return rest[1:2], 2
 }
 
-// expression skips a ${...} or a $name.property, and reports whether there was one.
-func (l *lexer) expression(quote string) (bool, error) {
-	rest := l.rest()
+// skipInterpolation skips a ${...} or a $name.property, and reports whether there was one.
+func (l *lexer) skipInterpolation(quote string) (bool, error) {
+	rest := l.remainingInput()
 	if quote[0] == '\'' || rest[0] != '$' {
 		return false, nil
 	}
 	if strings.HasPrefix(rest, "${") {
-		l.skip(2)
-		_, err := l.until('}')
+		l.skipBytes(2)
+		_, err := l.readTokensUntil('}')
 		return true, err
 	}
 	n := 0
-	for n < len(rest) && (n == 0 || rest[n] == '.') && nameLength(rest[n+1:]) > 0 {
-		n += 1 + nameLength(rest[n+1:])
+	for n < len(rest) && (n == 0 || rest[n] == '.') && identifierLength(rest[n+1:]) > 0 {
+		n += 1 + identifierLength(rest[n+1:])
 	}
-	l.skip(n)
+	l.skipBytes(n)
 	return n > 0, nil
 }
 
-// nameLength returns the length of the name at the start of rest.
-func nameLength(rest string) int {
+// identifierLength returns the length of the name at the start of rest.
+func identifierLength(rest string) int {
 	if rest == "" || rest[0] >= '0' && rest[0] <= '9' {
 		return 0
 	}
