@@ -11,22 +11,22 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/convert/yamltree"
 )
 
-// Limits of the work that `extends` and `!reference` cause: templates for one value, and templates and
-// items of lists for one pipeline.
+// Limits on expanding `extends` and `!reference`: the templates visited for one value, and the
+// templates and list items visited for one pipeline.
 const (
 	maxLookups = 1000
 	maxWork    = 20_000_000
 )
 
-// source is a file with those that it includes.
-type source struct {
+// sourceFile is a file with those that it includes.
+type sourceFile struct {
 	root     *yamltree.Node
-	includes []*source
+	includes []*sourceFile
 	included bool
 }
 
-// config is one pipeline: a file and all that it includes.
-type config struct {
+// pipelineConfig is one pipeline: a file and all that it includes.
+type pipelineConfig struct {
 	plan    *plan.Plan
 	names   []string                    // the top-level keys in their order
 	entries map[string][]*yamltree.Node // their values; a later one overrides
@@ -35,9 +35,9 @@ type config struct {
 	err     error
 }
 
-// configs returns a config for each file that no other file includes.
-func configs(p *plan.Plan, files []plan.File) ([]*config, error) {
-	var all []*source
+// parsePipelines returns a config for each file that no other file includes.
+func parsePipelines(p *plan.Plan, files []plan.File) ([]*pipelineConfig, error) {
+	var all []*sourceFile
 	for _, f := range files {
 		docs, err := yamltree.Parse(f)
 		if err != nil {
@@ -47,18 +47,18 @@ func configs(p *plan.Plan, files []plan.File) ([]*config, error) {
 			p.Notef(plan.Place{File: f.Name, Line: 1}, "not converted: the file is not a map of jobs")
 			continue
 		}
-		all = append(all, &source{root: docs[len(docs)-1]}) // a document before it is the header `spec`
+		all = append(all, &sourceFile{root: docs[len(docs)-1]}) // a document before it is the header `spec`
 	}
 	for _, s := range all {
-		s.link(p, all)
+		s.resolveIncludes(p, all)
 	}
-	var out []*config
-	reached := map[*source]bool{}
+	var out []*pipelineConfig
+	reached := map[*sourceFile]bool{}
 	for _, included := range []bool{false, true} { // files can include each other
 		for _, s := range all {
 			if s.included == included && !reached[s] {
-				c := &config{plan: p, entries: map[string][]*yamltree.Node{}}
-				c.add(s, map[*source]bool{}, reached)
+				c := &pipelineConfig{plan: p, entries: map[string][]*yamltree.Node{}}
+				c.mergeFile(s, map[*sourceFile]bool{}, reached)
 				out = append(out, c)
 			}
 		}
@@ -66,8 +66,8 @@ func configs(p *plan.Plan, files []plan.File) ([]*config, error) {
 	return out, nil
 }
 
-// link finds the files that s includes by the end of their path.
-func (s *source) link(p *plan.Plan, all []*source) {
+// resolveIncludes finds the files that s includes by the end of their path.
+func (s *sourceFile) resolveIncludes(p *plan.Plan, all []*sourceFile) {
 	for _, include := range s.root.Get("include").List() {
 		for _, path := range cmp.Or(include.Get("local"), include.Get("file"), include.Get("template"), include.Get("remote"), include.Get("component"), include).Texts() {
 			found := false
@@ -83,13 +83,13 @@ func (s *source) link(p *plan.Plan, all []*source) {
 	}
 }
 
-func (c *config) add(s *source, seen, reached map[*source]bool) {
+func (c *pipelineConfig) mergeFile(s *sourceFile, seen, reached map[*sourceFile]bool) {
 	if seen[s] {
 		return
 	}
 	seen[s], reached[s] = true, true
 	for _, other := range s.includes {
-		c.add(other, seen, reached)
+		c.mergeFile(other, seen, reached)
 	}
 	for _, entry := range s.root.Entries() {
 		if c.entries[entry.Key] == nil {
@@ -99,26 +99,26 @@ func (c *config) add(s *source, seen, reached map[*source]bool) {
 	}
 }
 
-// top returns the value of a top-level key that counts, or nil.
-func (c *config) top(name string) *yamltree.Node {
+// topLevelValue returns the last definition of a top-level key, or nil.
+func (c *pipelineConfig) topLevelValue(name string) *yamltree.Node {
 	if all := c.entries[name]; len(all) > 0 {
 		return all[len(all)-1]
 	}
 	return nil
 }
 
-// get returns the value below a top-level key, or nil. A null counts as a value, because it
+// resolveValue returns the value below a top-level key, or nil. A null counts as a value, because it
 // overrides what a template has.
-func (c *config) get(name string, path ...string) *yamltree.Node {
+func (c *pipelineConfig) resolveValue(name string, path ...string) *yamltree.Node {
 	c.lookups = 0
-	n := c.find(name, path)
+	n := c.findInheritedValue(name, path)
 	if c.work += c.lookups + len(n.List()); c.work > maxWork && c.err == nil {
-		c.err = c.top(c.names[0]).At.Errorf("the jobs have more than %d values when `extends` and `!reference` are expanded", maxWork)
+		c.err = c.topLevelValue(c.names[0]).At.Errorf("the jobs have more than %d values when `extends` and `!reference` are expanded", maxWork)
 	}
 	return n
 }
 
-func (c *config) find(name string, path []string) *yamltree.Node {
+func (c *pipelineConfig) findInheritedValue(name string, path []string) *yamltree.Node {
 	var parents *yamltree.Node
 	for _, entry := range slices.Backward(c.entries[name]) {
 		if c.lookups += 1 + len(entry.Get("extends").List()); c.lookups > maxLookups && c.err == nil {
@@ -127,7 +127,7 @@ func (c *config) find(name string, path []string) *yamltree.Node {
 		if c.err != nil {
 			return nil
 		}
-		if n := c.below(entry, path); n != nil {
+		if n := c.followPath(entry, path); n != nil {
 			return n
 		}
 		parents = cmp.Or(parents, entry.Get("extends"))
@@ -136,15 +136,15 @@ func (c *config) find(name string, path []string) *yamltree.Node {
 		if c.entries[parent] == nil {
 			c.plan.Notef(parents.At, "not converted: whatever %.100q sets, because none of the files has it", parent)
 		}
-		if n := c.find(parent, path); n != nil || c.err != nil {
+		if n := c.findInheritedValue(parent, path); n != nil || c.err != nil {
 			return n
 		}
 	}
 	return nil
 }
 
-// below follows a path from a node, and each `!reference` on the way.
-func (c *config) below(n *yamltree.Node, path []string) *yamltree.Node {
+// followPath follows a path from a node, and each `!reference` on the way.
+func (c *pipelineConfig) followPath(n *yamltree.Node, path []string) *yamltree.Node {
 	switch {
 	case n != nil && n.Tag == "!reference" && n.IsList() && len(n.List()) > 0:
 		target := n.Texts()
@@ -152,15 +152,15 @@ func (c *config) below(n *yamltree.Node, path []string) *yamltree.Node {
 		if c.entries[target[0]] == nil {
 			c.plan.Notef(n.At, "not converted: whatever %.100q sets, because none of the files has it", target[0])
 		}
-		return c.find(target[0], append(target[1:], path...))
+		return c.findInheritedValue(target[0], append(target[1:], path...))
 	case n == nil || len(path) == 0:
 		return n
 	}
-	return c.below(n.Get(path[0]), path[1:])
+	return c.followPath(n.Get(path[0]), path[1:])
 }
 
-// jobs returns the names of the jobs that run.
-func (c *config) jobs() []string {
+// jobNames returns the names of the jobs that run.
+func (c *pipelineConfig) jobNames() []string {
 	reserved := []string{"default", "include", "stages", "variables", "workflow", "spec", "image", "services", "cache", "before_script", "after_script"}
 	return slices.DeleteFunc(slices.Clone(c.names), func(name string) bool {
 		return strings.HasPrefix(name, ".") || slices.Contains(reserved, name)

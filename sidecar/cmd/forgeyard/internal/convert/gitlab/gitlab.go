@@ -28,17 +28,17 @@ func (m ProcessModes) Set(text string) error {
 
 // Read adds the jobs of the files to the plan.
 func Read(p *plan.Plan, files []plan.File, modes ProcessModes) error {
-	all, err := configs(p, files)
+	all, err := parsePipelines(p, files)
 	if err != nil {
 		return err
 	}
 	named := map[string]bool{"": true}
 	for _, c := range all {
-		r := reader{config: c, modes: modes, users: map[string]int{}}
-		if err := r.read(); err != nil {
+		r := reader{pipelineConfig: c, modes: modes, jobsByGroup: map[string]int{}}
+		if err := r.readJobs(); err != nil {
 			return err
 		}
-		for group := range r.users {
+		for group := range r.jobsByGroup {
 			named[group] = true
 		}
 	}
@@ -52,29 +52,29 @@ func Read(p *plan.Plan, files []plan.File, modes ProcessModes) error {
 
 // reader reads the jobs of one pipeline.
 type reader struct {
-	*config
-	modes ProcessModes
-	users map[string]int // of each resource group; a parallel job counts twice
+	*pipelineConfig
+	modes       ProcessModes
+	jobsByGroup map[string]int // jobs per resource group; a parallel job counts twice
 }
 
-func (r *reader) read() error {
+func (r *reader) readJobs() error {
 	used := map[plan.Place]bool{}
-	for _, name := range r.jobs() {
-		if group := r.get(name, "resource_group"); group.Exists() {
+	for _, name := range r.jobNames() {
+		if group := r.resolveValue(name, "resource_group"); group.Exists() {
 			used[group.At] = true
-			if r.users[group.Text()]++; r.get(name, "parallel").Exists() {
-				r.users[group.Text()]++
+			if r.jobsByGroup[group.Text()]++; r.resolveValue(name, "parallel").Exists() {
+				r.jobsByGroup[group.Text()]++
 			}
 		}
 	}
-	stops := r.interruptions()
-	for _, name := range r.jobs() {
+	stops := r.buildInterruptLocks()
+	for _, name := range r.jobNames() {
 		if err := r.readJob(name, stops[name]); err != nil {
 			return err
 		}
 	}
 	for _, name := range r.names {
-		if group := r.top(name).Get("resource_group"); group.Exists() && !used[group.At] && group.Tag != "!reference" {
+		if group := r.topLevelValue(name).Get("resource_group"); group.Exists() && !used[group.At] && group.Tag != "!reference" {
 			r.plan.Notef(group.At, "not converted: no job takes its resource_group from %.100s", name)
 		}
 	}
@@ -82,8 +82,8 @@ func (r *reader) read() error {
 }
 
 func (r *reader) readJob(name string, stop []plan.Lock) error {
-	j := plan.Job{At: r.top(name).At, Title: fmt.Sprintf("job %.100s", name), Locks: stop}
-	group := r.get(name, "resource_group")
+	j := plan.Job{At: r.topLevelValue(name).At, Title: fmt.Sprintf("job %.100s", name), Locks: stop}
+	group := r.resolveValue(name, "resource_group")
 	if !group.Exists() {
 		r.plan.Add(j)
 		return r.err
@@ -92,31 +92,31 @@ func (r *reader) readJob(name string, stop []plan.Lock) error {
 	if err != nil {
 		return err
 	}
-	l := plan.Lock{Mode: r.mode(group), Wants: []plan.Want{{
-		Name: plan.Name{Type: "group", Parts: []plan.Value{plan.Variable("CI_PROJECT_PATH"), value(text)}}, At: group.At, Setting: "resource_group",
+	l := plan.Lock{Mode: r.leaseModeForGroup(group), Wants: []plan.Want{{
+		Name: plan.Name{Type: "group", Parts: []plan.Value{plan.Variable("CI_PROJECT_PATH"), parseValue(text)}}, At: group.At, Setting: "resource_group",
 	}}}
-	if !r.get(name, "trigger").Exists() {
+	if !r.resolveValue(name, "trigger").Exists() {
 		j.Locks = append(j.Locks, l)
 		r.plan.Add(j)
-		r.plan.NoteCommands(j, r.commands(name))
+		r.plan.NoteCommands(j, r.countCommands(name))
 		return r.err
 	}
-	r.addTrigger(name, j, l)
+	r.addTriggerJob(name, j, l)
 	return r.err
 }
 
-// commands counts all that a job runs while it holds its group.
-func (r *reader) commands(job string) int {
-	n := len(r.get(job, "script").List())
+// countCommands counts all that a job runs while it holds its group.
+func (r *reader) countCommands(job string) int {
+	n := len(r.resolveValue(job, "script").List())
 	for _, key := range []string{"before_script", "after_script"} {
-		n += len(cmp.Or(r.get(job, key), r.get("default", key), r.get(key)).List())
+		n += len(cmp.Or(r.resolveValue(job, key), r.resolveValue("default", key), r.resolveValue(key)).List())
 	}
 	return n
 }
 
-// addTrigger adds a job that holds its group while another pipeline runs.
-func (r *reader) addTrigger(name string, j plan.Job, l plan.Lock) {
-	if r.get(name, "parallel").Exists() {
+// addTriggerJob adds a job that holds its group while another pipeline runs.
+func (r *reader) addTriggerJob(name string, j plan.Job, l plan.Lock) {
+	if r.resolveValue(name, "parallel").Exists() {
 		r.plan.Notef(j.At, "not converted: %s triggers several pipelines; move resource_group into their jobs, and convert those", j.Title)
 		return
 	}
@@ -126,15 +126,15 @@ func (r *reader) addTrigger(name string, j plan.Job, l plan.Lock) {
 	}, []plan.Member{{Job: j, Opaque: true}})
 }
 
-// mode returns the mode that is closest to the process mode of a group.
-func (r *reader) mode(group *yamltree.Node) lease.Mode {
+// leaseModeForGroup returns the mode that is closest to the process mode of a group.
+func (r *reader) leaseModeForGroup(group *yamltree.Node) lease.Mode {
 	switch mode := cmp.Or(r.modes[group.Text()], r.modes[""]); {
 	case mode == "unordered":
 	case mode == "":
 		r.plan.Notef(group.At, "the file does not have the process mode of the group, so unordered is assumed; --process-mode sets it")
 	case mode == "oldest_first":
 		r.plan.Notef(group.At, "oldest_first waits for the jobs of older pipelines that are not ready; Forgeyard serves jobs in the order in which they ask")
-	case r.users[group.Text()] > 1:
+	case r.jobsByGroup[group.Text()] > 1:
 		r.plan.Notef(group.At, "%s is not converted, because jobs of one pipeline share the group and would replace each other; they run in the order in which they ask", mode)
 	default:
 		r.plan.Notef(group.At, "%s runs the older jobs afterwards, unless they are outdated deployments; mode latest ends them with exit code 114", mode)
@@ -143,9 +143,9 @@ func (r *reader) mode(group *yamltree.Node) lease.Mode {
 	return lease.ModeQueue
 }
 
-// value returns a name with $NAME, ${NAME}, %NAME% and $[[ inputs ]]. The shell of the job reads
+// parseValue splits a name at $NAME, ${NAME}, %NAME% and $[[ inputs ]]. The shell of the job reads
 // the variables itself, so that GitLab does not expand their values again.
-func value(text string) plan.Value {
+func parseValue(text string) plan.Value {
 	var variables []string
 	inputs := false
 	v := plan.Cut(text, func(rest string) int {
@@ -153,7 +153,7 @@ func value(text string) plan.Value {
 			inputs = true
 			return n
 		}
-		name, n := variable(rest)
+		name, n := parseLeadingVariable(rest)
 		if n > 0 {
 			variables = append(variables, name)
 		}
@@ -170,8 +170,8 @@ func value(text string) plan.Value {
 	return v
 }
 
-// variable returns the name and the length of the variable at the start of text.
-func variable(text string) (string, int) {
+// parseLeadingVariable returns the name and the length of the variable at the start of text.
+func parseLeadingVariable(text string) (string, int) {
 	for _, form := range [][2]string{{"${", "}"}, {"$", ""}, {"%", "%"}} {
 		rest, ok := strings.CutPrefix(text, form[0])
 		if !ok {

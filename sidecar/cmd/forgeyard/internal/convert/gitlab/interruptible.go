@@ -9,20 +9,20 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/convert/yamltree"
 )
 
-// interruptions returns, for each job that a newer pipeline cancels, the lock that does the same.
-func (c *config) interruptions() map[string][]plan.Lock {
-	onNewCommit := cmp.Or(c.get("workflow", "auto_cancel", "on_new_commit").Text(), "conservative")
-	c.noteRules(c.get("workflow", "rules"), "auto_cancel")
+// buildInterruptLocks returns, for each job that a newer pipeline cancels, the lock that does the same.
+func (c *pipelineConfig) buildInterruptLocks() map[string][]plan.Lock {
+	onNewCommit := cmp.Or(c.resolveValue("workflow", "auto_cancel", "on_new_commit").Text(), "conservative")
+	c.noteRulesSettingKey(c.resolveValue("workflow", "rules"), "auto_cancel")
 	if onNewCommit == "none" {
 		return nil
 	}
 	// In the mode conservative, a pipeline is not cancelled once a job has started that is not interruptible.
-	stages := c.stages()
-	stage := func(job string) int { return stages[cmp.Or(c.get(job, "stage").Text(), "test")] }
+	stages := c.stagePositions()
+	stage := func(job string) int { return stages[cmp.Or(c.resolveValue(job, "stage").Text(), "test")] }
 	settings, protector := map[string]*yamltree.Node{}, ""
-	for _, name := range c.jobs() {
-		c.noteRules(c.get(name, "rules"), "interruptible")
-		if settings[name] = c.interruptible(name); settings[name] == nil && onNewCommit == "conservative" && (protector == "" || stage(name) < stage(protector)) {
+	for _, name := range c.jobNames() {
+		c.noteRulesSettingKey(c.resolveValue(name, "rules"), "interruptible")
+		if settings[name] = c.interruptibleSetting(name); settings[name] == nil && onNewCommit == "conservative" && (protector == "" || stage(name) < stage(protector)) {
 			protector = name
 		}
 	}
@@ -32,21 +32,21 @@ func (c *config) interruptions() map[string][]plan.Lock {
 		case setting == nil:
 		case protector != "" && stage(protector) <= stage(name):
 			c.plan.Notef(setting.At, "not converted from the stage of job %.100s on: that job is not interruptible, and GitLab cancels no job after it has started", protector)
-		case c.get(name, "trigger").Exists():
-			c.plan.Notef(c.top(name).At, "interruptible is not converted: job %.100s triggers a pipeline, and has no command to wrap", name)
+		case c.resolveValue(name, "trigger").Exists():
+			c.plan.Notef(c.topLevelValue(name).At, "interruptible is not converted: job %.100s triggers a pipeline, and has no command to wrap", name)
 		default:
 			c.plan.Notef(setting.At, "a newer pipeline stops an interruptible job only when it starts the same job; running an older job again is refused after a newer one has succeeded")
-			out[name] = []plan.Lock{stopLock(setting.At)}
+			out[name] = []plan.Lock{newCancelPreviousLock(setting.At)}
 		}
 	}
 	return out
 }
 
-// interruptible returns the setting that makes a job interruptible, or nil.
-func (c *config) interruptible(job string) *yamltree.Node {
-	setting, inherit := c.get(job, "interruptible"), c.get(job, "inherit", "default")
+// interruptibleSetting returns the setting that makes a job interruptible, or nil.
+func (c *pipelineConfig) interruptibleSetting(job string) *yamltree.Node {
+	setting, inherit := c.resolveValue(job, "interruptible"), c.resolveValue(job, "inherit", "default")
 	if all, _ := inherit.Bool(); !setting.Exists() && (all || !inherit.Exists() || slices.Contains(inherit.Texts(), "interruptible")) {
-		setting = c.get("default", "interruptible")
+		setting = c.resolveValue("default", "interruptible")
 	}
 	on, ok := setting.Bool()
 	if !ok {
@@ -58,8 +58,8 @@ func (c *config) interruptible(job string) *yamltree.Node {
 	return setting
 }
 
-// noteRules adds a note for each rule that sets the key.
-func (c *config) noteRules(rules *yamltree.Node, key string) {
+// noteRulesSettingKey adds a note for each rule that sets the key.
+func (c *pipelineConfig) noteRulesSettingKey(rules *yamltree.Node, key string) {
 	for _, rule := range rules.List() {
 		if setting := rule.Get(key); setting.Exists() {
 			c.plan.Notef(setting.At, "not converted: %s in a rule; the value outside the rules counts", key)
@@ -67,9 +67,9 @@ func (c *config) noteRules(rules *yamltree.Node, key string) {
 	}
 }
 
-// stages returns the position of each stage.
-func (c *config) stages() map[string]int {
-	names := c.get("stages").Texts()
+// stagePositions returns the position of each stage.
+func (c *pipelineConfig) stagePositions() map[string]int {
+	names := c.resolveValue("stages").Texts()
 	if len(names) == 0 {
 		names = []string{"build", "test", "deploy"}
 	}
@@ -81,9 +81,9 @@ func (c *config) stages() map[string]int {
 	return out
 }
 
-// stopLock is held by one job for one branch or merge request. CI_JOB_NAME tells the copies of a
-// parallel job apart.
-func stopLock(at plan.Place) plan.Lock {
+// newCancelPreviousLock returns the lock of one job for one branch or merge request. CI_JOB_NAME
+// distinguishes the copies of a parallel job.
+func newCancelPreviousLock(at plan.Place) plan.Lock {
 	ref := plan.Value{Pieces: []string{"", ""}, Word: `"${CI_MERGE_REQUEST_REF_PATH:-$CI_COMMIT_REF_NAME}"`}
 	name := plan.Name{Type: "job", Parts: []plan.Value{plan.Variable("CI_PROJECT_PATH"), ref, plan.Variable("CI_JOB_NAME")}}
 	return plan.Lock{Wants: []plan.Want{{Name: name, At: at, Setting: "interruptible"}}, Mode: lease.ModeCancelPrevious, Ordinal: `"$CI_PIPELINE_ID"`}
