@@ -13,9 +13,9 @@ import (
 )
 
 // Read adds the jobs of pipelines to the plan. locked has patterns of the environments that have the
-// check "Exclusive lock". Without any, those count that a stage with a lockBehavior deploys to.
+// check "Exclusive lock". Without any, the environments of stages with a readLockBehavior count as locked.
 func Read(p *plan.Plan, files []plan.File, locked []string) error {
-	r := reader{plan: p, locked: map[string]bool{}, assumed: len(locked) == 0, unused: map[*yamltree.Node]bool{}}
+	r := reader{plan: p, lockedPatterns: map[string]bool{}, locksInferred: len(locked) == 0, unusedBehaviors: map[*yamltree.Node]bool{}}
 	var stages []stage
 	for _, f := range files {
 		docs, err := yamltree.Parse(f)
@@ -29,45 +29,45 @@ func Read(p *plan.Plan, files []plan.File, locked []string) error {
 		stages = append(stages, r.readStages(docs[0])...)
 	}
 	for _, name := range locked {
-		r.locked[strings.ToLower(name)] = true
+		r.lockedPatterns[strings.ToLower(name)] = true
 	}
-	if r.assumed {
-		r.assume(stages)
+	if r.locksInferred {
+		r.inferLockedEnvironments(stages)
 	}
 	for _, s := range stages {
-		if err := r.add(s); err != nil {
+		if err := r.addStage(s); err != nil {
 			return err
 		}
 	}
-	for behavior := range r.unused {
+	for behavior := range r.unusedBehaviors {
 		p.Notef(behavior.At, "not converted: lockBehavior, because no job was found that it locks")
 	}
 	return nil
 }
 
 type reader struct {
-	plan    *plan.Plan
-	locked  map[string]bool // patterns of environments
-	assumed bool
-	unused  map[*yamltree.Node]bool // each lockBehavior that no lock has
+	plan            *plan.Plan
+	lockedPatterns  map[string]bool // patterns of environments
+	locksInferred   bool
+	unusedBehaviors map[*yamltree.Node]bool // each lockBehavior that no lock uses
 }
 
-func (r reader) assume(stages []stage) {
+func (r reader) inferLockedEnvironments(stages []stage) {
 	for _, s := range stages {
 		for _, n := range s.environments {
-			if s.behavior != nil && len(r.locked) <= plan.MaxRules && len(n.Text()) <= plan.MaxName {
-				r.locked[pattern(environment(n.Text()))] = true
+			if s.behavior != nil && len(r.lockedPatterns) <= plan.MaxRules && len(n.Text()) <= plan.MaxName {
+				r.lockedPatterns[toWildcardPattern(parseEnvironmentName(n.Text()))] = true
 			}
 		}
 	}
 }
 
-func (r reader) isLocked(v plan.Value) bool {
-	own := pattern(v)
-	if r.locked[own] {
+func (r reader) isEnvironmentLocked(v plan.Value) bool {
+	own := toWildcardPattern(v)
+	if r.lockedPatterns[own] {
 		return true
 	}
-	for other := range r.locked {
+	for other := range r.lockedPatterns {
 		if scope.Overlap(own, other) {
 			return true
 		}
@@ -75,18 +75,18 @@ func (r reader) isLocked(v plan.Value) bool {
 	return false
 }
 
-func (r reader) add(s stage) error {
-	mode, err := r.mode(s.behavior)
+func (r reader) addStage(s stage) error {
+	mode, err := r.parseLockBehavior(s.behavior)
 	if err != nil {
 		return err
 	}
 	shared := plan.Lock{Mode: mode}
-	if shared.Wants, err = r.environments(s); err != nil {
+	if shared.Wants, err = r.lockedEnvironmentScopes(s); err != nil {
 		return err
 	}
 	var locks []plan.Lock
-	if s.own != nil && s.name.Exists() {
-		if locks, err = r.stageLocks(s, &shared); err != nil {
+	if s.ownBehavior != nil && s.name.Exists() {
+		if locks, err = r.buildStageLocks(s, &shared); err != nil {
 			return err
 		}
 	}
@@ -96,7 +96,7 @@ func (r reader) add(s stage) error {
 	if len(locks) == 0 || len(s.members) == 0 {
 		return nil
 	}
-	r.noteMode(s, shared)
+	r.noteLockBehavior(s, shared)
 	title := strings.TrimSpace(fmt.Sprintf("the stage %.100s", s.name.Text()))
 	r.plan.AddSpan(plan.Span{
 		At: s.at, Title: title, Locks: locks, Lineage: `"azure-$BUILD_BUILDID-$SYSTEM_STAGENAME"`,
@@ -105,9 +105,9 @@ func (r reader) add(s stage) error {
 	return nil
 }
 
-// noteMode records that the lockBehavior of a stage is used, and notes how its mode differs.
-func (r reader) noteMode(s stage, shared plan.Lock) {
-	delete(r.unused, s.behavior)
+// noteLockBehavior records that the readLockBehavior of a stage is used, and notes how its mode differs.
+func (r reader) noteLockBehavior(s stage, shared plan.Lock) {
+	delete(r.unusedBehaviors, s.behavior)
 	if s.behavior == nil {
 		r.plan.Notef(s.at, "the file has no lockBehavior for this stage, so runLatest is assumed, as Azure does unless the including pipeline sets one")
 	}
@@ -116,12 +116,12 @@ func (r reader) noteMode(s stage, shared plan.Lock) {
 	}
 }
 
-func (r reader) mode(behavior *yamltree.Node) (lease.Mode, error) {
+func (r reader) parseLockBehavior(behavior *yamltree.Node) (lease.Mode, error) {
 	switch text := behavior.Text(); {
 	case behavior == nil || strings.EqualFold(text, "runLatest"):
 		return lease.ModeLatest, nil
 	case strings.EqualFold(text, "sequential"):
-	case !value(text).Fixed():
+	case !parseValue(text).Fixed():
 		r.plan.Notef(behavior.At, "lockBehavior %.60q is only known in a run, so sequential is assumed", text)
 	default:
 		return "", behavior.At.Errorf("lockBehavior %.40q: must be sequential or runLatest", text)
@@ -129,25 +129,25 @@ func (r reader) mode(behavior *yamltree.Node) (lease.Mode, error) {
 	return lease.ModeQueue, nil
 }
 
-// environments returns a scope for each locked environment of a stage.
-func (r reader) environments(s stage) ([]plan.Want, error) {
+// lockedEnvironmentScopes returns a scope for each locked environment of a stage.
+func (r reader) lockedEnvironmentScopes(s stage) ([]plan.Want, error) {
 	var out []plan.Want
 	for _, n := range s.environments {
 		text, err := n.Name()
 		if err != nil {
 			return nil, err
 		}
-		v := environment(text)
+		v := parseEnvironmentName(text)
 		if strings.Contains(text, "$[") {
 			r.plan.Notef(n.At, "Azure does not evaluate $[ ] in the variables of a step; put the expression into a variable of the job")
 		}
 		switch {
-		case !r.isLocked(v):
-			if r.assumed {
+		case !r.isEnvironmentLocked(v):
+			if r.locksInferred {
 				r.plan.Notef(n.At, "not converted: the file does not say whether the environment has an exclusive lock; if it has, name it in --locked-environment")
 			}
 			continue
-		case r.assumed:
+		case r.locksInferred:
 			r.plan.Notef(n.At, "the environment is assumed to have an exclusive lock, because of a lockBehavior; --locked-environment names those that have one")
 		case !v.Fixed():
 			r.plan.Notef(n.At, "the name of the environment is only known in a run, so it is locked whatever its name is")
@@ -163,40 +163,40 @@ func (r reader) environments(s stage) ([]plan.Want, error) {
 	return out, nil
 }
 
-// stageLocks adds the lock of the stage itself to shared, or returns the locks that go around it.
+// buildStageLocks adds the lock of the stage itself to shared, or returns the locks that go around it.
 // With runLatest, the runs of one branch replace each other, and the branches then take turns.
-func (r reader) stageLocks(s stage, shared *plan.Lock) ([]plan.Lock, error) {
+func (r reader) buildStageLocks(s stage, shared *plan.Lock) ([]plan.Lock, error) {
 	text, err := s.name.Name()
 	if err != nil {
 		return nil, err
 	}
-	parts := []plan.Value{plan.Variable("SYSTEM_TEAMPROJECT"), plan.Variable("SYSTEM_DEFINITIONID"), value(text)}
-	own := plan.Want{Name: plan.Name{Type: "stage", Parts: parts}, At: s.own.At, Setting: "lockBehavior of the stage"}
+	parts := []plan.Value{plan.Variable("SYSTEM_TEAMPROJECT"), plan.Variable("SYSTEM_DEFINITIONID"), parseValue(text)}
+	own := plan.Want{Name: plan.Name{Type: "stage", Parts: parts}, At: s.ownBehavior.At, Setting: "lockBehavior of the stage"}
 	if shared.Mode == lease.ModeQueue || len(shared.Wants) > 0 { // the environment replaces runs of all branches
 		shared.Wants = append(shared.Wants, own)
 		return nil, nil
 	}
-	r.plan.Notef(s.own.At, "a run that already waits for the run of another branch is not replaced by a newer run of its own branch")
+	r.plan.Notef(s.ownBehavior.At, "a run that already waits for the run of another branch is not replaced by a newer run of its own branch")
 	branch := own
 	branch.Name = plan.Name{Type: plan.BranchType, Parts: append(parts, plan.Variable("BUILD_SOURCEBRANCH"))}
 	return []plan.Lock{{Wants: []plan.Want{branch}, Mode: lease.ModeLatest}, {Wants: []plan.Want{own}, Mode: lease.ModeQueue}}, nil
 }
 
-// value returns a name with ${{ template }}, $(macro) and $[ runtime ] expressions.
-func value(text string) plan.Value { return plan.Cut(text, expressionLength) }
+// parseValue splits a name at ${{ template }}, $(macro) and $[ runtime ] expressions.
+func parseValue(text string) plan.Value { return plan.Cut(text, expressionLength) }
 
 func expressionLength(text string) int {
 	return cmp.Or(plan.TemplateLength(text), plan.Enclosed(text, "$(", ")"), plan.Enclosed(text, "$[", "]"))
 }
 
-// environment returns the name of an environment without the resource that may follow after a dot.
-func environment(text string) plan.Value {
+// parseEnvironmentName returns the name of an environment without the resource that may follow after a dot.
+func parseEnvironmentName(text string) plan.Value {
 	for i := 0; i < len(text); i += max(1, expressionLength(text[i:])) {
 		if text[i] == '.' {
-			return value(text[:i])
+			return parseValue(text[:i])
 		}
 	}
-	return value(text)
+	return parseValue(text)
 }
 
-func pattern(v plan.Value) string { return strings.ToLower(strings.Join(v.Pieces, "*")) }
+func toWildcardPattern(v plan.Value) string { return strings.ToLower(strings.Join(v.Pieces, "*")) }
