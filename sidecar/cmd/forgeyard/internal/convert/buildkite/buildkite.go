@@ -12,14 +12,14 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/convert/yamltree"
 )
 
-// limited is a step with a concurrency group.
-type limited struct {
+// lockedStep is a step with a concurrency group.
+type lockedStep struct {
 	step
 	lock  plan.Lock
 	eager bool
 }
 
-func (s limited) job() plan.Job {
+func (s lockedStep) toPlanJob() plan.Job {
 	return plan.Job{At: s.At, Title: s.title(), Locks: []plan.Lock{s.lock}}
 }
 
@@ -37,7 +37,7 @@ func Read(p *plan.Plan, files []plan.File) error {
 			steps := cmp.Or(doc.Get("steps"), doc)
 			if !steps.IsList() {
 				p.Notef(doc.At, "not converted: the file is not a pipeline with `steps`")
-			} else if err := readSteps(p, readPipeline(p, steps), doc.Get("priority")); err != nil {
+			} else if err := addLockedSteps(p, readPipeline(p, steps), doc.Get("priority")); err != nil {
 				return err
 			}
 		}
@@ -45,11 +45,11 @@ func Read(p *plan.Plan, files []plan.File) error {
 	return nil
 }
 
-func readSteps(p *plan.Plan, all pipeline, priority *yamltree.Node) error {
+func addLockedSteps(p *plan.Plan, all pipeline, priority *yamltree.Node) error {
 	var names []string
-	groups := map[string][]limited{}
+	groups := map[string][]lockedStep{}
 	for _, s := range all.steps {
-		l, err := readLimit(p, s, cmp.Or(s.Get("priority"), priority))
+		l, err := readStepLock(p, s, cmp.Or(s.Get("priority"), priority))
 		if err != nil {
 			return err
 		}
@@ -63,13 +63,13 @@ func readSteps(p *plan.Plan, all pipeline, priority *yamltree.Node) error {
 		groups[name] = append(groups[name], *l)
 	}
 	for _, name := range names {
-		addGroup(p, all, groups[name])
+		addConcurrencyGroup(p, all, groups[name])
 	}
 	return nil
 }
 
-// readLimit returns the step with its lock, or nil if it has none.
-func readLimit(p *plan.Plan, s step, priority *yamltree.Node) (*limited, error) {
+// readStepLock returns the step with its lock, or nil if it has none.
+func readStepLock(p *plan.Plan, s step, priority *yamltree.Node) (*lockedStep, error) {
 	setting := s.Get("concurrency")
 	group := cmp.Or(setting.Get("group"), s.Get("concurrency_group"))
 	method := cmp.Or(setting.Get("method"), s.Get("concurrency_method"))
@@ -89,19 +89,19 @@ func readLimit(p *plan.Plan, s step, priority *yamltree.Node) (*limited, error) 
 	if err != nil {
 		return nil, err
 	}
-	w := plan.Want{Name: plan.Name{Type: "group", Parts: []plan.Value{value(name)}}, At: group.At, Setting: "concurrency group"}
-	if w.Capacity, err = capacity(p, setting, group); err != nil || w.Capacity == 0 {
+	w := plan.Want{Name: plan.Name{Type: "group", Parts: []plan.Value{parseValue(name)}}, At: group.At, Setting: "concurrency group"}
+	if w.Capacity, err = readCapacity(p, setting, group); err != nil || w.Capacity == 0 {
 		return nil, err
 	}
-	out := &limited{step: s, lock: plan.Lock{Wants: []plan.Want{w}, Mode: mode(p, setting, w.Capacity)}, eager: method.Text() == "eager"}
-	if n, ok := priority.Int(); ok && out.eager { // in an ordered group it does not count
+	out := &lockedStep{step: s, lock: plan.Lock{Wants: []plan.Want{w}, Mode: readMode(p, setting, w.Capacity)}, eager: method.Text() == "eager"}
+	if n, ok := priority.Int(); ok && out.eager { // an ordered group ignores priorities
 		out.lock.Priority = p.Priority(priority.At, n)
 	}
 	return out, nil
 }
 
-// capacity returns the limit of a step, or 0 if it has none.
-func capacity(p *plan.Plan, setting, group *yamltree.Node) (int, error) {
+// readCapacity returns the limit of a step, or 0 if it has none.
+func readCapacity(p *plan.Plan, setting, group *yamltree.Node) (int, error) {
 	limit := setting
 	if setting.IsMap() {
 		limit = setting.Get("limit")
@@ -111,7 +111,7 @@ func capacity(p *plan.Plan, setting, group *yamltree.Node) (int, error) {
 	case !limit.Exists():
 		p.Notef(group.At, "the step has a group but no limit, so 1 is assumed")
 		return 1, nil
-	case !ok && !value(limit.Text()).Fixed():
+	case !ok && !parseValue(limit.Text()).Fixed():
 		p.Notef(limit.At, "the limit %.40q is only known in a build, so 1 is assumed; set `capacity` in the rule", limit.Text())
 		return 1, nil
 	case !ok || n < 0 || n > policy.MaxCapacity:
@@ -122,7 +122,7 @@ func capacity(p *plan.Plan, setting, group *yamltree.Node) (int, error) {
 	return n, nil
 }
 
-func mode(p *plan.Plan, setting *yamltree.Node, capacity int) lease.Mode {
+func readMode(p *plan.Plan, setting *yamltree.Node, capacity int) lease.Mode {
 	for _, entry := range setting.Entries() {
 		if !slices.Contains([]string{"limit", "group", "method", "cancel_in_progress"}, entry.Key) {
 			p.Notef(entry.At, "not converted: concurrency has the unknown key %.40q", entry.Key)
@@ -140,41 +140,42 @@ func mode(p *plan.Plan, setting *yamltree.Node, capacity int) lease.Mode {
 	return lease.ModeQueue
 }
 
-// addGroup adds the steps of one pipeline that share a group.
-func addGroup(p *plan.Plan, all pipeline, steps []limited) {
+// addGroupStep adds the steps of one pipeline that share a group.
+func addConcurrencyGroup(p *plan.Plan, all pipeline, steps []lockedStep) {
 	at := steps[0].lock.Wants[0].At
-	ordered := slices.ContainsFunc(steps, func(s limited) bool { return !s.eager })
+	ordered := slices.ContainsFunc(steps, func(s lockedStep) bool { return !s.eager })
 	if ordered {
 		p.Notef(at, "Buildkite serves this group in the order in which builds were created; Forgeyard serves jobs in the order in which they ask")
 	}
-	if len(steps) > 1 && isGate(all, steps) {
-		addGate(p, steps)
+	if len(steps) > 1 && isConcurrencyGate(all, steps) {
+		addConcurrencyGate(p, steps)
 		return
 	}
 	if len(steps) > 1 && ordered {
 		p.Notef(at, "%d steps share this group, and are not converted as a gate: jobs of another build can run between them", len(steps))
 	}
 	for _, s := range steps {
-		p.Add(s.job())
-		p.NoteCommands(s.job(), s.commands())
+		p.Add(s.toPlanJob())
+		p.NoteCommands(s.toPlanJob(), s.countCommands())
 	}
 }
 
-// isGate reports whether the steps follow each other in a group that admits one job in order.
-func isGate(all pipeline, steps []limited) bool {
+// isConcurrencyGate reports whether the steps run one after the other in an ordered group with a
+// limit of 1.
+func isConcurrencyGate(all pipeline, steps []lockedStep) bool {
 	for i, s := range steps {
 		repeats := s.Get("parallelism").Exists() || s.Get("matrix").Exists()
-		if s.eager || repeats || s.lock.Wants[0].Capacity > 1 || s.lock.Mode != lease.ModeQueue || i > 0 && !all.follows(s.step, steps[i-1].step) {
+		if s.eager || repeats || s.lock.Wants[0].Capacity > 1 || s.lock.Mode != lease.ModeQueue || i > 0 && !all.runsAfter(s.step, steps[i-1].step) {
 			return false
 		}
 	}
 	return true
 }
 
-func addGate(p *plan.Plan, steps []limited) {
+func addConcurrencyGate(p *plan.Plan, steps []lockedStep) {
 	var members []plan.Member
 	for i, s := range steps {
-		m := plan.Member{Job: plan.Job{At: s.At, Title: s.title()}, ID: strconv.Itoa(i), Commands: s.commands(), Optional: s.condition() != steps[0].condition()}
+		m := plan.Member{Job: plan.Job{At: s.At, Title: s.title()}, ID: strconv.Itoa(i), Commands: s.countCommands(), Optional: s.skipConditionKey() != steps[0].skipConditionKey()}
 		if i > 0 {
 			m.Needs = []string{members[i-1].ID}
 		}
@@ -186,8 +187,8 @@ func addGate(p *plan.Plan, steps []limited) {
 	}, members)
 }
 
-// value returns a name with $NAME, ${...} and {{matrix}}. $$ and \$ stand for a $.
-func value(text string) plan.Value {
+// parseValue splits a name at $NAME, ${...} and {{matrix}}. $$ and \$ are escapes for $.
+func parseValue(text string) plan.Value {
 	escaped := false
 	v := plan.Cut(text, func(rest string) int {
 		was := escaped

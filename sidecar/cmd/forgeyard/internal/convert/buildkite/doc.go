@@ -7,5 +7,5 @@
 // https://buildkite.com/resources/changelog/439-cancel-in-progress-jobs-with-concurrency-groups/
 // for the map, and https://github.com/buildkite/interpolate for variables.
 //
-// Not promised: steps that a script uploads are not seen.
+// Not guaranteed: steps that a script uploads are not seen.
 package buildkite

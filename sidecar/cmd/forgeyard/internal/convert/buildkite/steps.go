@@ -12,11 +12,11 @@ import (
 // maxVisits limits the search for a dependency between two steps.
 const maxVisits = 5000
 
-// step is a step with its position among the waits.
+// step is a step with its position relative to the wait steps.
 type step struct {
 	*yamltree.Node
-	group        *yamltree.Node // the group step that it is part of, or nil
-	phase, inner int            // the waits before it in the pipeline, and in its group step
+	group             *yamltree.Node // the group step that it is part of, or nil
+	phase, groupPhase int            // the number of wait steps before it in the pipeline, and in its group step
 }
 
 // pipeline is the steps of one file in their order, without group steps and waits.
@@ -36,32 +36,32 @@ func readPipeline(p *plan.Plan, steps *yamltree.Node) pipeline {
 			if setting := cmp.Or(n.Get("concurrency"), n.Get("concurrency_group")); setting != nil {
 				p.Notef(setting.At, "not converted: %s is a setting of command steps, and this is a group step", setting.Key)
 			}
-			out.addGroup(n, phase)
+			out.addGroupStep(n, phase)
 		default:
-			out.add(step{Node: n, phase: phase})
+			out.addStep(step{Node: n, phase: phase})
 		}
 	}
 	return out
 }
 
-func (l *pipeline) addGroup(group *yamltree.Node, phase int) {
+func (l *pipeline) addGroupStep(group *yamltree.Node, phase int) {
 	inner := 0
 	for _, n := range group.Get("steps").List() {
 		if isWait(n) {
 			inner++
 			continue
 		}
-		l.add(step{Node: n, group: group, phase: phase, inner: inner})
+		l.addStep(step{Node: n, group: group, phase: phase, groupPhase: inner})
 	}
 }
 
-// add adds a step. Buildkite's schema also allows all its keys below `command` (nestedCommandStep).
-func (l *pipeline) add(s step) {
+// addStep adds a step. Buildkite's schema also allows all its keys below `command` (nestedCommandStep).
+func (l *pipeline) addStep(s step) {
 	if nested := cmp.Or(s.Get("command"), s.Get("commands"), s.Get("script")); nested.IsMap() {
 		s.Node = nested
 	}
 	l.steps = append(l.steps, s)
-	for _, k := range []string{key(s.Node), key(s.group)} {
+	for _, k := range []string{stepKey(s.Node), stepKey(s.group)} {
 		if k != "" {
 			l.byKey[k] = append(l.byKey[k], s)
 		}
@@ -76,22 +76,22 @@ func isWait(n *yamltree.Node) bool {
 	})
 }
 
-func key(n *yamltree.Node) string {
+func stepKey(n *yamltree.Node) string {
 	return cmp.Or(n.Get("key"), n.Get("id"), n.Get("identifier")).Text()
 }
 
 func (s step) title() string {
-	name := cmp.Or(key(s.Node), s.Get("label").Text(), s.Get("name").Text(), s.Get("command").Text())
+	name := cmp.Or(stepKey(s.Node), s.Get("label").Text(), s.Get("name").Text(), s.Get("command").Text())
 	if name == "" {
 		return "the step"
 	}
 	return fmt.Sprintf("step %.60q", name)
 }
 
-func (s step) commands() int { return len(cmp.Or(s.Get("command"), s.Get("commands")).List()) }
+func (s step) countCommands() int { return len(cmp.Or(s.Get("command"), s.Get("commands")).List()) }
 
-// condition is the same for steps that are skipped together.
-func (s step) condition() string {
+// skipConditionKey is the same for steps that are skipped together.
+func (s step) skipConditionKey() string {
 	var all []string
 	for _, name := range []string{"if", "branches", "if_changed", "skip"} {
 		all = slices.Concat(all, []string{name}, s.Get(name).Texts(), s.group.Get(name).Texts())
@@ -99,20 +99,21 @@ func (s step) condition() string {
 	return fmt.Sprintf("%q", all)
 }
 
-// behindWait reports whether a wait stands between first and s. An empty depends_on ignores waits.
-func (s step) behindWait(first step) bool {
+// hasWaitSince reports whether there is a wait step between first and s. An empty depends_on
+// ignores waits.
+func (s step) hasWaitSince(first step) bool {
 	if own := s.Get("depends_on"); own != nil && len(own.List()) == 0 {
 		return false
 	}
-	return s.phase > first.phase || s.group != nil && s.group == first.group && s.inner > first.inner
+	return s.phase > first.phase || s.group != nil && s.group == first.group && s.groupPhase > first.groupPhase
 }
 
-// follows reports whether s starts only after first has ended.
-func (l pipeline) follows(s, first step) bool {
+// runsAfter reports whether s starts only after first has ended.
+func (l pipeline) runsAfter(s, first step) bool {
 	open, seen := []step{s}, map[*yamltree.Node]bool{}
 	for visits := 0; len(open) > 0; {
 		next := open[0]
-		if open = open[1:]; next.Node == first.Node || next.behindWait(first) {
+		if open = open[1:]; next.Node == first.Node || next.hasWaitSince(first) {
 			return true
 		}
 		for _, need := range slices.Concat(next.Get("depends_on").List(), next.group.Get("depends_on").List()) {
