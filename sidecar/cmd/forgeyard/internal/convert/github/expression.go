@@ -7,9 +7,9 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/convert/yamltree"
 )
 
-// value returns a name with expressions, to be evaluated in a step. GitHub sets github.job only in
+// parseValue splits a name at its expressions, which a step evaluates later. GitHub sets github.job only in
 // steps. In `concurrency` it is empty, so it is replaced by an empty text.
-func value(text string) plan.Value {
+func parseValue(text string) plan.Value {
 	const job = "github.job"
 	var b strings.Builder
 	for i, end := 0, 0; i < len(text); i++ { // end is that of the current expression
@@ -26,8 +26,8 @@ func value(text string) plan.Value {
 	return plan.Cut(b.String(), plan.TemplateLength)
 }
 
-// expression returns what stands between the braces if the node is exactly one expression, or else "".
-func expression(n *yamltree.Node) string {
+// unwrapExpression returns the text between the braces if the node is exactly one expression, or else "".
+func unwrapExpression(n *yamltree.Node) string {
 	text := strings.TrimSpace(n.Text())
 	if plan.TemplateLength(text) != len(text) || !strings.HasSuffix(text, "}}") || len(text) > plan.MaxName {
 		return ""

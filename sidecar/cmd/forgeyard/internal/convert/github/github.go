@@ -34,7 +34,7 @@ func Read(p *plan.Plan, files []plan.File) error {
 
 func readWorkflow(p *plan.Plan, workflow *yamltree.Node) error {
 	setting := workflow.Get("concurrency")
-	whole, err := readLock(p, setting)
+	whole, err := readConcurrencyLock(p, setting)
 	if err != nil {
 		return err
 	}
@@ -44,11 +44,11 @@ func readWorkflow(p *plan.Plan, workflow *yamltree.Node) error {
 		if err != nil {
 			return err
 		}
-		if cancels(whole) {
-			m.Stop = stopLock(whole[0], job.Key, m.Repeats)
+		if canCancelHolder(whole) {
+			m.Stop = newJobCancelLock(whole[0], job.Key, m.Repeats)
 		}
 		if whole != nil || m.Locks != nil {
-			noteUnwrappable(p, job, m)
+			noteUnsupportedJob(p, job, m)
 		}
 		members = append(members, m)
 	}
@@ -62,7 +62,7 @@ func readWorkflow(p *plan.Plan, workflow *yamltree.Node) error {
 	if on := workflow.Get("on"); len(members) > 1 && (on.Get("workflow_call") != nil || slices.Contains(on.Texts(), "workflow_call")) {
 		p.Notef(setting.At, "if one run calls this workflow twice with the same group, add an input to --lineage; calls with one lineage do not exclude each other")
 	}
-	p.AddSpan(span(setting.At, "the workflow", whole, "a new job that all other jobs need", "a new job that needs all other jobs, with `if: always()`"), members)
+	p.AddSpan(newRunSpan(setting.At, "the workflow", whole, "a new job that all other jobs need", "a new job that needs all other jobs, with `if: always()`"), members)
 	return nil
 }
 
@@ -77,7 +77,7 @@ func readJob(p *plan.Plan, job *yamltree.Node) (plan.Member, error) {
 		}
 	}
 	setting := job.Get("concurrency")
-	own, err := readLock(p, setting)
+	own, err := readConcurrencyLock(p, setting)
 	switch {
 	case own == nil:
 	case !m.Opaque:
@@ -86,18 +86,19 @@ func readJob(p *plan.Plan, job *yamltree.Node) (plan.Member, error) {
 		p.Notef(setting.At, "not converted: %s calls a workflow for each entry of a matrix; move `concurrency` into that workflow, and convert it", m.Title)
 	default:
 		called := m
-		if cancels(own) {
+		if canCancelHolder(own) {
 			called.Stop = &own[0]
 		}
-		s := span(setting.At, m.Title, own, "a new job that "+m.Title+" needs, with the same `needs` and `if`", "a new job that needs "+m.Title+", with `if: always()`")
+		s := newRunSpan(setting.At, m.Title, own, "a new job that "+m.Title+" needs, with the same `needs` and `if`", "a new job that needs "+m.Title+", with `if: always()`")
 		s.Lineage = fmt.Sprintf(`"github-$GITHUB_RUN_ID-%d"`, job.At.Line) // two calls of one run exclude each other
 		p.AddSpan(s, []plan.Member{called})
 	}
 	return m, err
 }
 
-// noteUnwrappable adds a note for a job below a lock in which a line cannot run, or has nothing to wrap.
-func noteUnwrappable(p *plan.Plan, job *yamltree.Node, m plan.Member) {
+// noteUnsupportedJob adds a note for a locked job in which `forgeyard run` cannot run, or has no
+// command to wrap.
+func noteUnsupportedJob(p *plan.Plan, job *yamltree.Node, m plan.Member) {
 	runs := func(step *yamltree.Node) bool { return step.Get("run").Exists() }
 	if m.Commands == 1 && !slices.ContainsFunc(job.Get("steps").List(), runs) {
 		p.Notef(job.At, "%s has only an action, which a line cannot wrap; replace it by a command", m.Title)
@@ -109,33 +110,33 @@ func noteUnwrappable(p *plan.Plan, job *yamltree.Node, m plan.Member) {
 	}
 }
 
-func span(at plan.Place, title string, locks []plan.Lock, first, last string) plan.Span {
+func newRunSpan(at plan.Place, title string, locks []plan.Lock, first, last string) plan.Span {
 	s := plan.Span{At: at, Title: title, Locks: locks, Lineage: `"github-$GITHUB_RUN_ID"`, First: first, Last: last}
-	if cancels(locks) {
+	if canCancelHolder(locks) {
 		s.Ordinal = `"$GITHUB_RUN_ID"`
 	}
 	return s
 }
 
-// cancels reports whether a newer run can stop the holder.
-func cancels(locks []plan.Lock) bool {
+// canCancelHolder reports whether a newer run can stop the holder.
+func canCancelHolder(locks []plan.Lock) bool {
 	return len(locks) > 0 && (locks[0].Mode == lease.ModeCancelPrevious || locks[0].ModeFrom != "")
 }
 
-// stopLock returns a lock that only the same job of other runs in the group asks for.
-func stopLock(group plan.Lock, job string, matrix bool) *plan.Lock {
+// newJobCancelLock returns a lock that only the same job of other runs in the group asks for.
+func newJobCancelLock(group plan.Lock, job string, matrix bool) *plan.Lock {
 	w := group.Wants[0]
 	w.Name = plan.Name{Type: "job", Parts: []plan.Value{w.Parts[0], w.Parts[1], plan.Literal(job)}}
 	w.Setting = "cancel-in-progress"
 	if matrix {
-		w.Parts = append(w.Parts, value("${{ strategy.job-index }}"))
+		w.Parts = append(w.Parts, parseValue("${{ strategy.job-index }}"))
 	}
 	group.Wants = []plan.Want{w}
 	return &group
 }
 
-// readLock returns the lock of a `concurrency`, or nil if there is none.
-func readLock(p *plan.Plan, setting *yamltree.Node) ([]plan.Lock, error) {
+// readConcurrencyLock returns the lock of a `concurrency`, or nil if there is none.
+func readConcurrencyLock(p *plan.Plan, setting *yamltree.Node) ([]plan.Lock, error) {
 	if !setting.Exists() {
 		return nil, nil
 	}
@@ -155,18 +156,18 @@ func readLock(p *plan.Plan, setting *yamltree.Node) ([]plan.Lock, error) {
 		}
 	}
 	l := plan.Lock{Wants: []plan.Want{{
-		Name: plan.Name{Type: "group", Parts: []plan.Value{plan.Variable("GITHUB_REPOSITORY"), value(name)}}, At: setting.At, Setting: "concurrency",
+		Name: plan.Name{Type: "group", Parts: []plan.Value{plan.Variable("GITHUB_REPOSITORY"), parseValue(name)}}, At: setting.At, Setting: "concurrency",
 	}}}
-	if err := readMode(&l, setting.Get("queue"), setting.Get("cancel-in-progress")); err != nil {
+	if err := setLockMode(&l, setting.Get("queue"), setting.Get("cancel-in-progress")); err != nil {
 		return nil, err
 	}
 	return []plan.Lock{l}, nil
 }
 
-// readMode sets the mode of a lock. If a key has an expression, GitHub chooses the mode in each run.
-func readMode(l *plan.Lock, queue, cancel *yamltree.Node) error {
+// setLockMode sets the mode of a lock. If a key has an expression, GitHub chooses the mode in each run.
+func setLockMode(l *plan.Lock, queue, cancel *yamltree.Node) error {
 	waiting := "'" + string(lease.ModeLatest) + "'"
-	queueFrom, cancelFrom := expression(queue), expression(cancel)
+	queueFrom, cancelFrom := unwrapExpression(queue), unwrapExpression(cancel)
 	switch {
 	case queueFrom != "":
 		waiting = fmt.Sprintf("(%s) == 'max' && '%s' || %s", queueFrom, lease.ModeQueue, waiting)
