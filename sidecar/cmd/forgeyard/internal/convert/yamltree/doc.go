@@ -4,5 +4,5 @@
 // Guarantees: aliases cannot make a tree larger than MaxNodes or deeper than MaxDepth
 // (TestAliasesCannotBlowAFileUp). The methods of a nil Node work, so a missing key needs no check.
 //
-// Not promised: a key that stands twice is not refused. The later one counts.
+// Not guaranteed: a duplicate key is not rejected. The later one wins.
 package yamltree

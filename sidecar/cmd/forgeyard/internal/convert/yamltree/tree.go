@@ -47,7 +47,7 @@ func Parse(f plan.File) ([]*Node, error) {
 			return nil, fmt.Errorf("%s: %w", f.Name, err)
 		}
 		for _, root := range doc.Content {
-			n, err := x.expand(root, 0)
+			n, err := x.expandAliases(root, 0)
 			if err != nil {
 				return nil, err
 			}
@@ -64,33 +64,33 @@ type expander struct {
 	nodes int
 }
 
-func (x *expander) expand(from *yaml.Node, depth int) (*Node, error) {
+func (x *expander) expandAliases(from *yaml.Node, depth int) (*Node, error) {
 	at := plan.Place{File: x.file, Line: from.Line}
-	x.nodes += 1 + len(from.Value)/64 // a long text costs its readers as much as many nodes
+	x.nodes += 1 + len(from.Value)/64 // a long string is as expensive to process as many nodes
 	switch {
 	case x.nodes > MaxNodes:
 		return nil, at.Errorf("the file has more than %d values when its aliases are expanded", MaxNodes)
 	case depth > MaxDepth:
 		return nil, at.Errorf("values are nested more than %d deep, or an alias is part of its own anchor", MaxDepth)
 	case from.Kind == yaml.AliasNode:
-		return x.expand(from.Alias, depth+1)
+		return x.expandAliases(from.Alias, depth+1)
 	}
 	n := &Node{At: at, Tag: from.ShortTag(), kind: from.Kind, text: from.Value}
 	for _, child := range from.Content {
-		item, err := x.expand(child, depth+1)
+		item, err := x.expandAliases(child, depth+1)
 		if err != nil {
 			return nil, err
 		}
 		n.items = append(n.items, item)
 	}
 	if n.IsMap() {
-		n.pairUp()
+		n.buildMapEntries()
 	}
 	return n, nil
 }
 
-// pairUp turns alternating keys and values into entries. Merged maps add only keys that are missing.
-func (n *Node) pairUp() {
+// buildMapEntries turns alternating keys and values into entries. Merged maps add only keys that are missing.
+func (n *Node) buildMapEntries() {
 	pairs := n.items
 	n.items, n.index = nil, map[string]int{}
 	var merged []*Node
@@ -101,18 +101,18 @@ func (n *Node) pairUp() {
 			continue
 		}
 		value.Key, value.At = key.text, key.At
-		n.set(value)
+		n.setEntry(value)
 	}
 	for _, m := range merged {
 		for _, entry := range m.Entries() {
 			if _, has := n.index[entry.Key]; !has {
-				n.set(entry)
+				n.setEntry(entry)
 			}
 		}
 	}
 }
 
-func (n *Node) set(entry *Node) {
+func (n *Node) setEntry(entry *Node) {
 	if i, has := n.index[entry.Key]; has {
 		n.items[i] = entry
 		return
@@ -188,7 +188,7 @@ func (n *Node) Name() (string, error) {
 	return "", n.At.Errorf("%s %.40q: must be a text of 1 to %d bytes", n.Key, n.Text(), plan.MaxName)
 }
 
-// Bool returns the value of a switch, and whether the node is one. A missing node is false.
+// Bool returns the value of a boolean, and whether the node is one. A missing node is false.
 func (n *Node) Bool() (value, ok bool) {
 	switch strings.ToLower(n.Text()) {
 	case "true", "yes", "on":
