@@ -32,27 +32,27 @@ func Command(a *cli.App) *cobra.Command {
 	c := cli.NewParentCommand("convert", "Turn the concurrency settings of a CI system into a policy")
 	c.Example = "  forgeyard convert github --tenant acme .github/workflows/*.yml"
 	c.AddCommand(
-		systemCommand(a, plan.GitHub, "`concurrency` of GitHub Actions", ".github/workflows/*.yml", github.Read),
-		gitlabCommand(a),
-		systemCommand(a, plan.Buildkite, "the concurrency groups of Buildkite", ".buildkite/*.yml", buildkite.Read),
-		azureCommand(a),
-		systemCommand(a, plan.Jenkins, "`lock` and `disableConcurrentBuilds` of Jenkins", "Jenkinsfile jenkins.yaml", jenkins.Read),
-		scopeCommand(a),
+		newSystemCommand(a, plan.GitHub, "`concurrency` of GitHub Actions", ".github/workflows/*.yml", github.Read),
+		newGitLabCommand(a),
+		newSystemCommand(a, plan.Buildkite, "the concurrency groups of Buildkite", ".buildkite/*.yml", buildkite.Read),
+		newAzureCommand(a),
+		newSystemCommand(a, plan.Jenkins, "`lock` and `disableConcurrentBuilds` of Jenkins", "Jenkinsfile jenkins.yaml", jenkins.Read),
+		newScopeCommand(a),
 	)
 	return c
 }
 
-func gitlabCommand(a *cli.App) *cobra.Command {
+func newGitLabCommand(a *cli.App) *cobra.Command {
 	modes := gitlab.ProcessModes{}
-	c := systemCommand(a, plan.GitLab, "`resource_group` and `interruptible` of GitLab CI", ".gitlab-ci.yml ci/*.yml",
+	c := newSystemCommand(a, plan.GitLab, "`resource_group` and `interruptible` of GitLab CI", ".gitlab-ci.yml ci/*.yml",
 		func(p *plan.Plan, files []plan.File) error { return gitlab.Read(p, files, modes) })
 	c.Flags().Func("process-mode", "process `mode` of all resource groups, or group=mode for one; can be repeated (default unordered)", modes.Set)
 	return c
 }
 
-func azureCommand(a *cli.App) *cobra.Command {
+func newAzureCommand(a *cli.App) *cobra.Command {
 	var locked []string
-	c := systemCommand(a, plan.Azure, "`lockBehavior` and the exclusive locks of Azure Pipelines", "azure-pipelines.yml",
+	c := newSystemCommand(a, plan.Azure, "`lockBehavior` and the exclusive locks of Azure Pipelines", "azure-pipelines.yml",
 		func(p *plan.Plan, files []plan.File) error { return azure.Read(p, files, locked) })
 	c.Flags().StringArrayVar(&locked, "locked-environment", nil,
 		"`pattern` of environments that have an exclusive lock; can be repeated (default: those of stages with a lockBehavior)")
@@ -68,7 +68,7 @@ type conversion struct {
 	jobs, strict  bool
 }
 
-func systemCommand(a *cli.App, system plan.System, what, example string, read func(*plan.Plan, []plan.File) error) *cobra.Command {
+func newSystemCommand(a *cli.App, system plan.System, what, example string, read func(*plan.Plan, []plan.File) error) *cobra.Command {
 	v := &conversion{system: system, read: read, wait: cli.Period{Longest: lease.MaxWait}, keepFor: cli.Period{Longest: 24 * time.Hour}}
 	c := &cobra.Command{
 		Use: string(system) + " <file>...", Short: "Convert " + what, Args: cobra.ArbitraryArgs,
@@ -78,11 +78,11 @@ func systemCommand(a *cli.App, system plan.System, what, example string, read fu
 			"no file and needs no authority.",
 		Example: fmt.Sprintf("  forgeyard convert %s --tenant acme %s", system, example),
 		RunE: func(_ *cobra.Command, names []string) error {
-			result, err := v.convert(names)
+			result, err := v.convertFiles(names)
 			if err != nil {
 				return &cli.ExitError{Code: cli.ExitUsage, Text: err.Error()}
 			}
-			return v.print(a, result)
+			return v.printResultAndNotes(a, result)
 		},
 	}
 	f := c.Flags()
@@ -94,7 +94,7 @@ func systemCommand(a *cli.App, system plan.System, what, example string, read fu
 	return c
 }
 
-func (v *conversion) convert(names []string) (plan.Result, error) {
+func (v *conversion) convertFiles(names []string) (plan.Result, error) {
 	if v.tenant == "" {
 		return plan.Result{}, errors.New("--tenant: must be given, for example --tenant acme")
 	}
@@ -115,8 +115,8 @@ func (v *conversion) convert(names []string) (plan.Result, error) {
 	return p.Result()
 }
 
-func (v *conversion) print(a *cli.App, r plan.Result) error {
-	if err := v.write(a, r); err != nil {
+func (v *conversion) printResultAndNotes(a *cli.App, r plan.Result) error {
+	if err := v.writeResult(a, r); err != nil {
 		return err
 	}
 	for _, n := range r.Notes {
@@ -131,7 +131,7 @@ func (v *conversion) print(a *cli.App, r plan.Result) error {
 	return nil
 }
 
-func (v *conversion) write(a *cli.App, r plan.Result) error {
+func (v *conversion) writeResult(a *cli.App, r plan.Result) error {
 	if a.Output != cli.TableFormat {
 		return a.PrintValue(r)
 	}
@@ -146,8 +146,9 @@ func (v *conversion) write(a *cli.App, r plan.Result) error {
 	return err
 }
 
-// scopeCommand is what the converted jobs call for a name that is only known in a run.
-func scopeCommand(a *cli.App) *cobra.Command {
+// newScopeCommand returns the command that converted jobs call for a name that is only known at run
+// time.
+func newScopeCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use: "scope <tenant> <system> <type> <part>...", Short: "Print the scope for a name of a CI system", Args: cobra.MinimumNArgs(4),
 		Long: "Print the scope for a group, a resource or an environment of a CI system. The converted jobs\n" +

@@ -9,5 +9,5 @@
 //   - A setting that it cannot carry over with the same meaning gives a note with file and line
 //     (TestWhatChangesItsMeaningIsNoted). The differences that all jobs have are in docs/ci-systems.md.
 //
-// Not promised: settings that a system keeps outside its files.
+// Not guaranteed: settings that a system keeps outside its files.
 package convert

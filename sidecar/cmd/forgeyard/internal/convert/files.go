@@ -43,7 +43,7 @@ func readFiles(arguments []string) ([]plan.File, error) {
 	}
 	var out []plan.File
 	for _, name := range names {
-		text, err := readFile(name)
+		text, err := readTextFile(name)
 		if err != nil {
 			return nil, err
 		}
@@ -52,7 +52,7 @@ func readFiles(arguments []string) ([]plan.File, error) {
 	return out, nil
 }
 
-func readFile(name string) ([]byte, error) {
+func readTextFile(name string) ([]byte, error) {
 	f, err := os.Open(name)
 	if err != nil {
 		return nil, err
