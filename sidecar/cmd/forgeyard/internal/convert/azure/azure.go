@@ -121,7 +121,7 @@ func (r reader) parseLockBehavior(behavior *yamltree.Node) (lease.Mode, error) {
 	case behavior == nil || strings.EqualFold(text, "runLatest"):
 		return lease.ModeLatest, nil
 	case strings.EqualFold(text, "sequential"):
-	case !parseValue(text).Fixed():
+	case !parseValue(text).IsLiteral():
 		r.plan.Notef(behavior.At, "lockBehavior %.60q is only known in a run, so sequential is assumed", text)
 	default:
 		return "", behavior.At.Errorf("lockBehavior %.40q: must be sequential or runLatest", text)
@@ -149,7 +149,7 @@ func (r reader) lockedEnvironmentScopes(s stage) ([]plan.Want, error) {
 			continue
 		case r.locksInferred:
 			r.plan.Notef(n.At, "the environment is assumed to have an exclusive lock, because of a lockBehavior; --locked-environment names those that have one")
-		case !v.Fixed():
+		case !v.IsLiteral():
 			r.plan.Notef(n.At, "the name of the environment is only known in a run, so it is locked whatever its name is")
 		}
 		if !slices.ContainsFunc(out, func(w plan.Want) bool { return strings.EqualFold(w.Parts[1].Source, v.Source) }) {
@@ -183,10 +183,10 @@ func (r reader) buildStageLocks(s stage, shared *plan.Lock) ([]plan.Lock, error)
 }
 
 // parseValue splits a name at ${{ template }}, $(macro) and $[ runtime ] expressions.
-func parseValue(text string) plan.Value { return plan.Cut(text, expressionLength) }
+func parseValue(text string) plan.Value { return plan.SplitAtExpressions(text, expressionLength) }
 
 func expressionLength(text string) int {
-	return cmp.Or(plan.TemplateLength(text), plan.Enclosed(text, "$(", ")"), plan.Enclosed(text, "$[", "]"))
+	return cmp.Or(plan.TemplateLength(text), plan.EnclosedLength(text, "$(", ")"), plan.EnclosedLength(text, "$[", "]"))
 }
 
 // parseEnvironmentName returns the name of an environment without the resource that may follow after a dot.

@@ -111,7 +111,7 @@ func readCapacity(p *plan.Plan, setting, group *yamltree.Node) (int, error) {
 	case !limit.Exists():
 		p.Notef(group.At, "the step has a group but no limit, so 1 is assumed")
 		return 1, nil
-	case !ok && !parseValue(limit.Text()).Fixed():
+	case !ok && !parseValue(limit.Text()).IsLiteral():
 		p.Notef(limit.At, "the limit %.40q is only known in a build, so 1 is assumed; set `capacity` in the rule", limit.Text())
 		return 1, nil
 	case !ok || n < 0 || n > policy.MaxCapacity:
@@ -190,7 +190,7 @@ func addConcurrencyGate(p *plan.Plan, steps []lockedStep) {
 // parseValue splits a name at $NAME, ${...} and {{matrix}}. $$ and \$ are escapes for $.
 func parseValue(text string) plan.Value {
 	escaped := false
-	v := plan.Cut(text, func(rest string) int {
+	v := plan.SplitAtExpressions(text, func(rest string) int {
 		was := escaped
 		switch escaped = !was && (strings.HasPrefix(rest, "$$") || strings.HasPrefix(rest, `\$`)); {
 		case was || escaped:
@@ -200,7 +200,7 @@ func parseValue(text string) plan.Value {
 		case rest[0] == '$' && plan.WordLength(rest[1:]) > 0 && (rest[1] < '0' || rest[1] > '9'):
 			return 1 + plan.WordLength(rest[1:])
 		}
-		return plan.Enclosed(rest, "{{", "}}")
+		return plan.EnclosedLength(rest, "{{", "}}")
 	})
 	for i, piece := range v.Pieces {
 		v.Pieces[i] = strings.NewReplacer("$$", "$", `\$`, "$").Replace(piece)

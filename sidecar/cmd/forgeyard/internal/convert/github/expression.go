@@ -23,7 +23,7 @@ func parseValue(text string) plan.Value {
 		}
 		b.WriteByte(text[i])
 	}
-	return plan.Cut(b.String(), plan.TemplateLength)
+	return plan.SplitAtExpressions(b.String(), plan.TemplateLength)
 }
 
 // unwrapExpression returns the text between the braces if the node is exactly one expression, or else "".

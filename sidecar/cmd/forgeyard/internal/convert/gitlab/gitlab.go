@@ -148,8 +148,8 @@ func (r *reader) leaseModeForGroup(group *yamltree.Node) lease.Mode {
 func parseValue(text string) plan.Value {
 	var variables []string
 	inputs := false
-	v := plan.Cut(text, func(rest string) int {
-		if n := plan.Enclosed(rest, "$[[", "]]"); n > 0 {
+	v := plan.SplitAtExpressions(text, func(rest string) int {
+		if n := plan.EnclosedLength(rest, "$[[", "]]"); n > 0 {
 			inputs = true
 			return n
 		}
@@ -159,7 +159,7 @@ func parseValue(text string) plan.Value {
 		}
 		return n
 	})
-	if inputs || v.Fixed() || !plan.Plain("x"+strings.ReplaceAll(strings.Join(v.Pieces, ""), " ", "")) {
+	if inputs || v.IsLiteral() || !plan.IsPlainShellWord("x"+strings.ReplaceAll(strings.Join(v.Pieces, ""), " ", "")) {
 		return v
 	}
 	v.Word = `"` + v.Pieces[0]

@@ -58,7 +58,7 @@ func (r *reader) readLockScopes(at plan.Place, arguments map[string]expression) 
 			return nil, err
 		}
 		same := slices.IndexFunc(out, func(other plan.Want) bool {
-			return other.Type == w.Type && (other.Parts[0].Source == w.Parts[0].Source || w.Parts[0].Fixed() && slices.Equal(other.Parts[0].Pieces, w.Parts[0].Pieces))
+			return other.Type == w.Type && (other.Parts[0].Source == w.Parts[0].Source || w.Parts[0].IsLiteral() && slices.Equal(other.Parts[0].Pieces, w.Parts[0].Pieces))
 		})
 		if same < 0 {
 			out = append(out, w)
@@ -102,7 +102,7 @@ func (r *reader) readLockScope(at plan.Place, entry map[string]expression) (plan
 	}
 	v := entry[typ].toPlanValue()
 	w := plan.Want{Name: plan.Name{Type: typ, Parts: []plan.Value{v}}, At: at, Setting: "lock of the " + typ}
-	if v.Fixed() && v.Pieces[0] == "" {
+	if v.IsLiteral() && v.Pieces[0] == "" {
 		return plan.Want{}, at.Errorf("the lock must name a resource or a label")
 	}
 	if typ == "resource" {

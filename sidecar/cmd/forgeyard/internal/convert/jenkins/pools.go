@@ -83,7 +83,7 @@ func (s *pools) addResource(r resource) {
 }
 
 func (s *pools) recordLockByName(v plan.Value, at plan.Place) {
-	if v.Fixed() {
+	if v.IsLiteral() {
 		s.byName[v.Pieces[0]] = at
 	}
 }
@@ -95,9 +95,9 @@ func (s *pools) setCapacityAndUnits(p *plan.Plan, w *plan.Want, quantity int) {
 	known := s.byLabel[v.Pieces[0]]
 	w.Capacity = max(quantity, 1)
 	switch {
-	case !v.Fixed() && quantity == 0:
+	case !v.IsLiteral() && quantity == 0:
 		p.Notef(w.At, "the label is only known in a build, so the lock takes one of its resources and not all")
-	case !v.Fixed():
+	case !v.IsLiteral():
 		p.Notef(w.At, "the label is only known in a build; unless configuration as code declares it, a capacity of %d is assumed", w.Capacity)
 	case known == nil:
 		s.inferredCapacity[v.Pieces[0]] = max(s.inferredCapacity[v.Pieces[0]], w.Capacity)
@@ -116,7 +116,7 @@ func (s *pools) setCapacityAndUnits(p *plan.Plan, w *plan.Want, quantity int) {
 // inferLabelCapacity gives a label that is not declared the capacity that its largest lock needs.
 func (s *pools) inferLabelCapacity(p *plan.Plan, w *plan.Want) {
 	label := w.Parts[0].Pieces[0]
-	if w.Type != "label" || !w.Parts[0].Fixed() || s.inferredCapacity[label] == 0 {
+	if w.Type != "label" || !w.Parts[0].IsLiteral() || s.inferredCapacity[label] == 0 {
 		return
 	}
 	if w.Capacity = s.inferredCapacity[label]; s.locksOfAll[labelAt{label, w.At}] {

@@ -10,5 +10,5 @@
 //   - Where patterns overlap, a name without expressions gets its own capacity, and any other name
 //     gets the smallest one. A note says so (TestOverlappingRulesNeverAdmitMoreHolders).
 //
-// Not promised: that a job runs unchanged. A line holds its scopes for one command.
+// Not guaranteed: that a job runs unchanged. `forgeyard run` holds its scopes for one command.
 package plan

@@ -23,25 +23,25 @@ const (
 // Systems lists all of them.
 func Systems() []System { return []System{GitHub, GitLab, Buildkite, Azure, Jenkins} }
 
-// kind is the kind of the system's scopes. Names of workflow groups ignore case, as GitHub does.
+// scopeKind is the kind of the system's scopes. Names of workflow groups ignore case, as GitHub does.
 // Both kinds are free after an unclean end, as the locks of all five systems are.
-func (s System) kind() scope.Kind {
+func (s System) scopeKind() scope.Kind {
 	if s == GitHub {
 		return scope.WorkflowGroup
 	}
 	return scope.Custom
 }
 
-// prefix begins every scope of the system.
-func (s System) prefix(tenant string) string {
-	return fmt.Sprintf("%s/%s:%s:", tenant, s.kind(), s)
+// scopePrefix begins every scope of the system.
+func (s System) scopePrefix(tenant string) string {
+	return fmt.Sprintf("%s/%s:%s:", tenant, s.scopeKind(), s)
 }
 
 // BranchType is the type of the only names of Azure in which case matters.
 const BranchType = "branch"
 
-// fold returns one spelling for all that the system takes for the same name.
-func (s System) fold(typ, text string) string {
+// normalizeCase returns one spelling for all that the system takes for the same name.
+func (s System) normalizeCase(typ, text string) string {
 	if s == GitHub || s == Azure && typ != BranchType {
 		return strings.ToLower(text)
 	}
@@ -54,10 +54,10 @@ type Name struct {
 	Parts []Value
 }
 
-// fixed reports whether no part of the name has an expression.
-func (n Name) fixed() bool {
+// isLiteral reports whether no part of the name has an expression.
+func (n Name) isLiteral() bool {
 	for _, v := range n.Parts {
-		if !v.Fixed() {
+		if !v.IsLiteral() {
 			return false
 		}
 	}
@@ -66,14 +66,14 @@ func (n Name) fixed() bool {
 
 // Pattern returns the pattern of all scopes that the name can give. Without expressions it is the scope.
 func (p *Plan) Pattern(n Name) string {
-	name := p.System.encode(n)
+	name := p.System.encodeScopeName(n)
 	switch {
-	case n.fixed():
-		name = p.System.shorten(name)
+	case n.isLiteral():
+		name = p.System.shortenLongName(name)
 	case len(name) > keptHead: // its scopes may be shortened
 		name = strings.TrimSuffix(name[:keptHead/2], "*") + "*"
 	}
-	return p.System.prefix(p.Tenant) + name
+	return p.System.scopePrefix(p.Tenant) + name
 }
 
 // Scope returns the scope of a name whose expressions have been evaluated.
@@ -82,11 +82,11 @@ func (s System) Scope(tenant, typ string, parts ...string) (scope.Scope, error) 
 	for _, text := range parts {
 		n.Parts = append(n.Parts, Literal(text))
 	}
-	return scope.New(tenant, s.kind(), string(s)+":"+s.shorten(s.encode(n)))
+	return scope.New(tenant, s.scopeKind(), string(s)+":"+s.shortenLongName(s.encodeScopeName(n)))
 }
 
-// encode joins type and parts with +, and writes * for each expression.
-func (s System) encode(n Name) string {
+// encodeScopeName joins type and parts with +, and writes * for each expression.
+func (s System) encodeScopeName(n Name) string {
 	out := appendEscaped(nil, n.Type)
 	for _, v := range n.Parts {
 		out = append(out, '+')
@@ -94,7 +94,7 @@ func (s System) encode(n Name) string {
 			if i > 0 && out[len(out)-1] != '*' {
 				out = append(out, '*')
 			}
-			out = appendEscaped(out, s.fold(n.Type, piece))
+			out = appendEscaped(out, s.normalizeCase(n.Type, piece))
 		}
 	}
 	if len(out) > 0 && out[len(out)-1] == '/' {
@@ -125,8 +125,8 @@ const (
 	keptTail = 46
 )
 
-// shorten replaces the middle of a long name by a hash of the whole. No other name has an @.
-func (s System) shorten(name string) string {
+// shortenLongName replaces the middle of a long name by a hash of the whole. No other name has an @.
+func (s System) shortenLongName(name string) string {
 	if len(s)+1+len(name) <= scope.MaxName {
 		return name
 	}

@@ -59,10 +59,10 @@ type Lock struct {
 	Keep       bool   // keeps the scopes for the next job of the lineage
 }
 
-// replaces reports whether the lock can replace other requests.
-func (l Lock) replaces() bool { return l.ModeFrom != "" || l.Mode != lease.ModeQueue }
+// canSupersede reports whether the lock can replace other requests.
+func (l Lock) canSupersede() bool { return l.ModeFrom != "" || l.Mode != lease.ModeQueue }
 
-// Job is a job or a step that needs a line.
+// Job is a job or a step that needs a generated command line.
 type Job struct {
 	At    Place
 	Title string
@@ -70,7 +70,7 @@ type Job struct {
 	Added bool   // the job is new, and has no command of its own
 }
 
-// Options are what the files do not say.
+// Options are the settings that come from flags, not from the files.
 type Options struct {
 	Tenant  string
 	Wait    time.Duration
@@ -102,7 +102,7 @@ func (p *Plan) Notef(at Place, format string, args ...any) {
 	p.notes[Note{at, fmt.Sprintf(format, args...)}] = true
 }
 
-// NoteCommands adds a note if a job has several commands, because a line covers only one.
+// NoteCommands adds a note if a job has several commands, because `forgeyard run` wraps only one.
 func (p *Plan) NoteCommands(j Job, commands int) {
 	if commands > 1 && len(j.Locks) > 0 {
 		p.Notef(j.At, "%s has %d steps, and its line holds the scope for one command; put the steps that need it into one script", j.Title, commands)

@@ -34,7 +34,7 @@ type Step struct {
 
 // Result returns the policy, the steps and the notes of the plan.
 func (p *Plan) Result() (Result, error) {
-	rules, err := p.rules()
+	rules, err := p.buildRules()
 	if err != nil {
 		return Result{}, err
 	}
@@ -44,8 +44,8 @@ func (p *Plan) Result() (Result, error) {
 	}
 	seen := map[[3]string]bool{} // several pipelines can include one job
 	for _, j := range p.Jobs {
-		command, env := p.command(j)
-		s := Step{Place: j.At, Job: j.Title, Command: command, Env: env, Text: p.System.step(command, env)}
+		command, env := p.buildJobCommand(j)
+		s := Step{Place: j.At, Job: j.Title, Command: command, Env: env, Text: p.System.formatStep(command, env)}
 		if key := [3]string{s.Place.String(), s.Job, s.Text}; !seen[key] {
 			seen[key], r.Steps = true, append(r.Steps, s)
 		}

@@ -14,8 +14,8 @@ import (
 // MaxRules limits the rules of one conversion, because each is compared with all others.
 const MaxRules = 2000
 
-// namedPlaces is the number of places that the reason of a rule names.
-const namedPlaces = 3
+// maxListedLocations limits the source locations that the reason of a rule lists.
+const maxListedLocations = 3
 
 // Rule is a rule of a policy, with the keys that a conversion sets.
 type Rule struct {
@@ -29,65 +29,66 @@ type Rule struct {
 	WaitTimeout  string            `json:"wait_timeout,omitempty" yaml:"wait_timeout,omitempty"`
 }
 
-// use is all that the files say of one pattern.
-type use struct {
-	Want    // the first one, with the smallest capacity
-	pattern string
-	places  []Place
-	modes   []lease.Mode
-	limited bool // a note says that another rule limits some of its names
+// patternUsage collects the settings of all locks with one scope pattern.
+type patternUsage struct {
+	Want         // the first one, with the smallest capacity
+	pattern      string
+	locations    []Place
+	modes        []lease.Mode
+	overlapNoted bool // a note says that another rule limits some of its names
 }
 
-// rules returns one rule for all scopes of the system, and one for each pattern. The last rule
-// that matches counts, so those that admit fewer holders come later, and fixed names come last.
-func (p *Plan) rules() ([]Rule, error) {
-	uses := p.uses()
+// buildRules returns one rule for all scopes of the system, and one for each pattern. The last rule
+// that matches wins, so those that admit fewer holders come later, and fixed names come last.
+func (p *Plan) buildRules() ([]Rule, error) {
+	uses := p.groupUsageByPattern()
 	if len(uses) == 0 {
 		return []Rule{}, nil
 	}
 	if len(uses) > MaxRules {
 		return nil, uses[MaxRules].At.Errorf("the files have %d groups, must have at most %d; convert fewer files at once", len(uses), MaxRules)
 	}
-	out := []Rule{p.commonRule(uses[0].At)}
-	slices.SortStableFunc(uses, func(a, b *use) int { return cmp.Compare(b.rank(), a.rank()) })
+	out := []Rule{p.buildCatchAllRule(uses[0].At)}
+	slices.SortStableFunc(uses, func(a, b *patternUsage) int { return cmp.Compare(b.ruleOrderRank(), a.ruleOrderRank()) })
 	for i, u := range uses {
 		p.noteOverlap(u, uses[:i])
-		out = append(out, u.rule())
+		out = append(out, u.toRule())
 	}
 	return out, nil
 }
 
-// commonRule admits the waits and modes of all lines. It also matches names that were shortened.
-func (p *Plan) commonRule(first Place) Rule {
-	r := Rule{Match: p.System.prefix(p.Tenant) + "*", Why: fmt.Sprintf("the longest wait of all converted jobs, the first at %s", first)}
+// buildCatchAllRule allows the waits and modes of all generated commands. It also matches names
+// that were shortened.
+func (p *Plan) buildCatchAllRule(first Place) Rule {
+	r := Rule{Match: p.System.scopePrefix(p.Tenant) + "*", Why: fmt.Sprintf("the longest wait of all converted jobs, the first at %s", first)}
 	longest := p.Wait
 	for _, j := range p.Jobs {
 		for _, l := range j.Locks {
-			longest, r.Supersedable = max(longest, l.Wait), r.Supersedable || l.replaces()
+			longest, r.Supersedable = max(longest, l.Wait), r.Supersedable || l.canSupersede()
 		}
 	}
 	r.WaitTimeout = moment.Short(longest)
 	return r
 }
 
-// uses merges the wants of all locks by their pattern.
-func (p *Plan) uses() []*use {
-	var out []*use
-	byPattern := map[string]*use{}
+// groupUsageByPattern merges the wants of all locks by their pattern.
+func (p *Plan) groupUsageByPattern() []*patternUsage {
+	var out []*patternUsage
+	byPattern := map[string]*patternUsage{}
 	add := func(w Want, mode lease.Mode) {
 		w.Capacity = max(w.Capacity, 1)
 		pattern := p.Pattern(w.Name)
 		u := byPattern[pattern]
 		if u == nil {
-			u = &use{Want: w, pattern: pattern}
+			u = &patternUsage{Want: w, pattern: pattern}
 			byPattern[pattern], out = u, append(out, u)
 		}
-		p.merge(u, w, mode)
+		p.mergeIntoUsage(u, w, mode)
 	}
 	for _, j := range p.Jobs {
 		for _, l := range j.Locks {
 			for _, w := range l.Wants {
-				if !l.SkipIfBusy || !j.Added { // a line that only releases says nothing new
+				if !l.SkipIfBusy || !j.Added { // a command that only releases adds no setting
 					add(w, l.Mode)
 				}
 			}
@@ -99,7 +100,7 @@ func (p *Plan) uses() []*use {
 	return out
 }
 
-func (p *Plan) merge(u *use, w Want, mode lease.Mode) {
+func (p *Plan) mergeIntoUsage(u *patternUsage, w Want, mode lease.Mode) {
 	if w.Capacity != u.Capacity {
 		p.Notef(w.At, "%s admits %d at once here, and %d at %s; a scope has one capacity, so the rule has the smaller one", w.Setting, w.Capacity, u.Capacity, u.At)
 	}
@@ -107,40 +108,40 @@ func (p *Plan) merge(u *use, w Want, mode lease.Mode) {
 		u.Capacity, u.At = w.Capacity, w.At
 	}
 	u.QueueLimit = max(u.QueueLimit, w.QueueLimit)
-	if len(u.places) <= namedPlaces && !slices.Contains(u.places, w.At) {
-		u.places = append(u.places, w.At)
+	if len(u.locations) <= maxListedLocations && !slices.Contains(u.locations, w.At) {
+		u.locations = append(u.locations, w.At)
 	}
 	if !slices.Contains(u.modes, mode) {
 		u.modes = append(u.modes, mode)
 	}
 }
 
-// rank is higher for rules that come earlier.
-func (u *use) rank() int {
-	if u.fixed() {
+// ruleOrderRank is higher for rules that come earlier.
+func (u *patternUsage) ruleOrderRank() int {
+	if u.isLiteral() {
 		return 0
 	}
 	return u.Capacity
 }
 
 // noteOverlap adds one note for each earlier rule whose capacity u changes for some names.
-func (p *Plan) noteOverlap(u *use, earlier []*use) {
+func (p *Plan) noteOverlap(u *patternUsage, earlier []*patternUsage) {
 	for _, other := range earlier {
-		if !other.limited && other.Capacity != u.Capacity && scope.Overlap(u.pattern, other.pattern) {
-			other.limited = true
+		if !other.overlapNoted && other.Capacity != u.Capacity && scope.Overlap(u.pattern, other.pattern) {
+			other.overlapNoted = true
 			p.Notef(other.At, "%s admits %d at once, but the limit of %d from %s counts for the names that also match %s", other.Setting, other.Capacity, u.Capacity, u.At, u.pattern)
 		}
 	}
 }
 
-// rule names the mode only if all locks agree. Each line has its own --mode anyway.
-func (u *use) rule() Rule {
+// toRule sets the mode only if all locks agree. Each command has its own --mode anyway.
+func (u *patternUsage) toRule() Rule {
 	var places []string
-	for _, at := range u.places[:min(len(u.places), namedPlaces)] {
+	for _, at := range u.locations[:min(len(u.locations), maxListedLocations)] {
 		places = append(places, at.String())
 	}
 	r := Rule{Match: u.pattern, Why: u.Setting + " at " + strings.Join(places, ", "), Requirement: lease.Exclusive, QueueLimit: u.QueueLimit}
-	if len(u.places) > namedPlaces {
+	if len(u.locations) > maxListedLocations {
 		r.Why += " and more"
 	}
 	if u.Capacity > 1 {

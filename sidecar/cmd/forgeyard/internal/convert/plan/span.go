@@ -13,7 +13,7 @@ type Member struct {
 	Commands int
 	Repeats  bool // several copies of it can run at once
 	Optional bool // it may be skipped
-	Opaque   bool // it has no command that a line could wrap
+	Opaque   bool // it has no command that `forgeyard run` could wrap
 	// Stop, if not nil, lets the same job of a newer run stop this one.
 	Stop *Lock
 }
@@ -39,19 +39,19 @@ func (p *Plan) AddSpan(s Span, members []Member) {
 	if s.Ordinal != "" {
 		p.Notef(s.At, "%s holds its scope with --ordinal, so that an older run cannot cancel a newer one; running an older run again is refused after a newer one has succeeded", s.Title)
 	}
-	if chain := inOrder(members); chain != nil {
+	if chain := sequentialOrder(members); chain != nil {
 		p.Notef(s.At, "%s keeps its scope between its jobs for %s at most (--keep-for); if it is cancelled between two jobs, others wait that long", s.Title, moment.Short(p.KeepFor))
 		for i, m := range chain {
-			p.addMember(m, s.held(i < len(chain)-1))
+			p.addMember(m, s.locksForJob(i < len(chain)-1))
 		}
 		return
 	}
 	p.Notef(s.At, "%s cannot pass its scope from job to job, so two added lines acquire and release it; the jobs between them are not fenced, and must end within %s (--keep-for)", s.Title, moment.Short(p.KeepFor))
-	p.Add(Job{At: s.At, Title: s.First, Locks: s.held(true), Added: true})
+	p.Add(Job{At: s.At, Title: s.First, Locks: s.locksForJob(true), Added: true})
 	for _, m := range members {
-		p.addMember(m, p.stopper(s, m))
+		p.addMember(m, p.memberCancelLocks(s, m))
 	}
-	p.Add(Job{At: s.At, Title: s.Last, Locks: []Lock{s.released()}, Added: true})
+	p.Add(Job{At: s.At, Title: s.Last, Locks: []Lock{s.buildReleaseLock()}, Added: true})
 }
 
 // addMember adds a member with further locks around its own.
@@ -61,8 +61,8 @@ func (p *Plan) addMember(m Member, outer []Lock) {
 	p.NoteCommands(m.Job, m.Commands)
 }
 
-// stopper returns the lock by which a newer run stops the member, if newer runs cancel older ones.
-func (p *Plan) stopper(s Span, m Member) []Lock {
+// memberCancelLocks returns the lock by which a newer run stops the member, if newer runs cancel older ones.
+func (p *Plan) memberCancelLocks(s Span, m Member) []Lock {
 	switch {
 	case m.Stop == nil:
 		return nil
@@ -76,8 +76,8 @@ func (p *Plan) stopper(s Span, m Member) []Lock {
 	return []Lock{l}
 }
 
-// held returns the locks of the span for one of its jobs.
-func (s Span) held(keep bool) []Lock {
+// locksForJob returns the locks of the span for one of its jobs.
+func (s Span) locksForJob(keep bool) []Lock {
 	out := make([]Lock, len(s.Locks))
 	for i, l := range s.Locks {
 		l.Lineage, l.Ordinal, l.Keep = s.Lineage, s.Ordinal, keep
@@ -86,9 +86,9 @@ func (s Span) held(keep bool) []Lock {
 	return out
 }
 
-// released returns the lock that takes the kept scopes and releases them. It leaves them alone if
-// another run has them by now.
-func (s Span) released() Lock {
+// buildReleaseLock returns the lock that acquires the kept scopes and releases them. It leaves them alone if
+// another run holds them by now.
+func (s Span) buildReleaseLock() Lock {
 	out := Lock{Mode: lease.ModeQueue, Lineage: s.Lineage, SkipIfBusy: true}
 	for _, l := range s.Locks {
 		out.Wants = append(out.Wants, l.Wants...)
@@ -96,9 +96,9 @@ func (s Span) released() Lock {
 	return out
 }
 
-// inOrder returns the members in the order in which they run. It returns nil unless each of them
+// sequentialOrder returns the members in the order in which they run. It returns nil unless each of them
 // runs exactly once, and no two can run at the same time.
-func inOrder(members []Member) []Member {
+func sequentialOrder(members []Member) []Member {
 	waits, next := make([]int, len(members)), map[string][]int{}
 	var ready []int
 	for i, m := range members {

@@ -6,25 +6,25 @@ import (
 	"strings"
 )
 
-// step writes a command and its variables in the syntax of the system.
-func (s System) step(command string, env []Setting) string {
+// formatStep writes a command and its variables in the syntax of the system.
+func (s System) formatStep(command string, env []Setting) string {
 	switch s {
 	case GitHub:
-		return "- run: |\n    " + command + "\n" + yamlMap("  ", "env", env)
+		return "- run: |\n    " + command + "\n" + formatYAMLEnv("  ", "env", env)
 	case Azure: // it leaves a $(...) alone that names none of its variables
-		return "- bash: |\n    " + command + "\n" + yamlMap("  ", "env", env)
+		return "- bash: |\n    " + command + "\n" + formatYAMLEnv("  ", "env", env)
 	case GitLab:
-		return "script:\n  - |\n    " + command + "\n" + yamlMap("", "variables", env)
+		return "script:\n  - |\n    " + command + "\n" + formatYAMLEnv("", "variables", env)
 	case Buildkite: // it evaluates $NAME when it uploads the pipeline, and turns $$ into $
-		return "command: |\n  " + strings.ReplaceAll(command, "$", "$$") + "\n" + yamlMap("", "env", env)
+		return "command: |\n  " + strings.ReplaceAll(command, "$", "$$") + "\n" + formatYAMLEnv("", "env", env)
 	case Jenkins:
-		return groovyStep(command, env)
+		return formatGroovyStep(command, env)
 	}
 	return command
 }
 
-// yamlMap writes variables below a key. YAML reads the escapes of Go between double quotes.
-func yamlMap(indent, key string, env []Setting) string {
+// formatYAMLEnv writes variables below a key. YAML reads the escapes of Go between double quotes.
+func formatYAMLEnv(indent, key string, env []Setting) string {
 	if len(env) == 0 {
 		return ""
 	}
@@ -35,8 +35,8 @@ func yamlMap(indent, key string, env []Setting) string {
 	return out
 }
 
-// groovyStep puts the command between single quotes, in which Groovy evaluates nothing.
-func groovyStep(command string, env []Setting) string {
+// formatGroovyStep puts the command between single quotes, in which Groovy evaluates nothing.
+func formatGroovyStep(command string, env []Setting) string {
 	call := "sh '" + command + "'\n"
 	if len(env) == 0 {
 		return call

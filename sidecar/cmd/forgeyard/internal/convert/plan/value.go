@@ -2,7 +2,7 @@ package plan
 
 import "strings"
 
-// MaxName limits a name that ends up in a rule or a line, in bytes.
+// MaxName limits a name that ends up in a rule or a command line, in bytes.
 const MaxName = 2000
 
 // Value is one part of a name. It may have expressions that the system evaluates for each run.
@@ -21,9 +21,9 @@ func Literal(text string) Value { return Value{Pieces: []string{text}, Source: t
 // Variable returns the value of a variable that the system gives to every job.
 func Variable(name string) Value { return Value{Pieces: []string{"", ""}, Word: `"$` + name + `"`} }
 
-// Cut returns the value of a text with expressions. next returns the length of the expression at
+// SplitAtExpressions returns the value of a text with expressions. next returns the length of the expression at
 // the start of its argument, or 0 if none starts there.
-func Cut(text string, next func(rest string) int) Value {
+func SplitAtExpressions(text string, next func(rest string) int) Value {
 	v, start := Value{Source: text}, 0
 	for i := 0; i < len(text); {
 		n := next(text[i:])
@@ -39,8 +39,8 @@ func Cut(text string, next func(rest string) int) Value {
 	return v
 }
 
-// Fixed reports whether the value has no expressions.
-func (v Value) Fixed() bool { return len(v.Pieces) == 1 }
+// IsLiteral reports whether the value has no expressions.
+func (v Value) IsLiteral() bool { return len(v.Pieces) == 1 }
 
 // IsWordByte reports whether c can be part of the name of a variable.
 func IsWordByte(c byte) bool {
@@ -74,9 +74,9 @@ func TemplateLength(text string) int {
 	return len(text)
 }
 
-// Enclosed returns the length of what begins with open at the start of text and ends with the next
+// EnclosedLength returns the length of what begins with open at the start of text and ends with the next
 // end, or 0.
-func Enclosed(text, open, end string) int {
+func EnclosedLength(text, open, end string) int {
 	if rest, ok := strings.CutPrefix(text, open); ok {
 		if n := strings.Index(rest[:min(len(rest), MaxName)], end); n >= 0 {
 			return len(open) + n + len(end)
