@@ -49,9 +49,9 @@ func ExampleWith() {
 	_, err = hold.Release(context.Background()) // all of them
 	fmt.Println(err)
 	// Output:
-	// acme/environment:prod token 1 slots []
-	// acme/migration:billing token 2 slots []
-	// acme/runner-fleet:big token 3 slots [0 1]
+	// acme/environment:prod token 1099511627777 slots []
+	// acme/migration:billing token 1099511627777 slots []
+	// acme/runner-fleet:big token 1099511627777 slots [0 1]
 	// <nil>
 }
 
@@ -71,7 +71,7 @@ func ExampleMode() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	sidecar.Authority.Supersede(group, "run 8")
+	sidecar.Authority.Enqueue(group, "8", lease.ModeCancelPrevious)
 
 	<-hold.Context().Done() // pass this context to all work under the hold
 	var superseded *client.SupersededError
@@ -96,7 +96,7 @@ func ExampleWait() {
 	}
 	defer c.Close()
 	prod := mustParse("acme/environment:prod")
-	sidecar.Authority.Other(prod)
+	sidecar.Authority.Occupy(prod)
 
 	said := false
 	hold, err := c.Acquire(context.Background(), prod, client.Wait(time.Hour), client.OnEvent(func(e client.Event) {
@@ -105,7 +105,7 @@ func ExampleWait() {
 		}
 		said = true
 		fmt.Println("number", e.Place.Position, "behind", e.Successor.Holder.ID)
-		go sidecar.Authority.Leave(prod)
+		go sidecar.Authority.Vacate(prod)
 	}))
 	if err != nil {
 		log.Fatal(err)
@@ -113,5 +113,5 @@ func ExampleWait() {
 	fmt.Println("owned with epoch", hold.Token())
 	// Output:
 	// number 1 behind web-42
-	// owned with epoch 2
+	// owned with epoch 1099511627778
 }

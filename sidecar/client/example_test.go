@@ -75,7 +75,7 @@ func Example() {
 	unknown, err := hold.Release(context.Background())
 	fmt.Println("released; effects of unknown outcome:", unknown, err)
 	// Output:
-	// owned with epoch 1
+	// owned with epoch 1099511627777
 	// tracker got a POST
 	// released; effects of unknown outcome: 0 <nil>
 }
@@ -98,14 +98,14 @@ func ExampleHold_Context() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	sidecar.Authority.Take(prod, lease.ForceReleased, "sre01", "web-42 hangs", false)
+	sidecar.Authority.ForceRelease(prod, "sre01", "web-42 hangs")
 
 	<-hold.Context().Done() // pass this context to all work under the hold
 	var lost *client.LostError
 	if errors.As(context.Cause(hold.Context()), &lost) {
 		fmt.Println(lost)
 	}
-	// Output: acme/environment:prod with epoch 1 was lost: revoked (released by sre01: web-42 hangs)
+	// Output: acme/environment:prod with epoch 1099511627777 was lost: revoked (released by person:sre01: web-42 hangs)
 }
 
 // Who has the scope is in the error.
@@ -122,7 +122,7 @@ func ExampleBusyError() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	sidecar.Authority.Other(prod)
+	sidecar.Authority.Occupy(prod)
 
 	_, err = c.Acquire(context.Background(), prod)
 	var busy *client.BusyError
@@ -131,7 +131,7 @@ func ExampleBusyError() {
 		fmt.Println("ask", busy.Holder.Node)
 	}
 	// Output:
-	// acme/environment:prod is held by deployment:web-42 on node node-b with epoch 1 since 15:04:05 UTC; its node is alive
+	// acme/environment:prod is held by deployment:web-42 on node node-b with epoch 1099511627777 since 15:04:05 UTC; its node is alive
 	// ask node-b
 }
 
@@ -146,9 +146,7 @@ func ExampleClient_WatchBlocked() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	sidecar.Authority.Block(prod, "its holder's node went silent", lease.Evidence{Node: "node-b", Effect: effect.Effect{
-		ID: "01JF8Z6M0000000000000EFF01", Scope: prod, Operation: "PUT /plans/prod", State: effect.Unknown,
-	}})
+	sidecar.Authority.Block(prod, effect.Effect{ID: "01JF8Z6M0000000000000EFF01", Provider: "tracker", Operation: "PUT /plans/prod", State: effect.Unknown})
 	plans := map[string]string{"/plans/prod": "plan 7"} // what the provider has
 
 	c, err := client.Dial(sidecar.Socket)

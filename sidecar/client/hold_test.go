@@ -11,7 +11,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/effect"
-	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
@@ -23,7 +22,7 @@ func TestHoldIsOwnedUntilItIsReleased(t *testing.T) {
 	s := sidecartest.Start(t, slow())
 	h, err := dial(t, s).Acquire(within(t), prod(t), client.As(lease.HolderDeployment, "web-1"))
 	require.NoError(t, err)
-	require.Equal(t, epoch.Epoch(1), h.Token())
+	require.Equal(t, sidecartest.FirstEpoch, h.Token())
 	require.Equal(t, prod(t), h.Scope())
 	require.Equal(t, ownership.Owned, h.Current().State)
 	require.NoError(t, h.Context().Err())
@@ -110,7 +109,7 @@ func TestFC12_TheWorkOfADeadCallerHasAnUnknownOutcome(t *testing.T) {
 func TestBusyScopeNamesItsHolder(t *testing.T) {
 	t.Parallel()
 	s := sidecartest.Start(t, slow())
-	other := s.Authority.Other(prod(t))
+	other := s.Authority.Occupy(prod(t))
 	for _, wait := range []time.Duration{0, 200 * time.Millisecond} {
 		_, err := dial(t, s).Acquire(within(t), prod(t), client.Wait(wait))
 		var busy *client.BusyError
@@ -126,11 +125,11 @@ func TestBusyScopeNamesItsHolder(t *testing.T) {
 func TestWaitEndsWithTheGrant(t *testing.T) {
 	t.Parallel()
 	s := sidecartest.Start(t, slow())
-	s.Authority.Other(prod(t))
+	s.Authority.Occupy(prod(t))
 	waiting := make(chan client.Event, 16)
 	go func() {
 		<-waiting
-		s.Authority.Leave(prod(t))
+		s.Authority.Vacate(prod(t))
 	}()
 	h, err := dial(t, s).Acquire(within(t), prod(t), client.Wait(patience), client.OnEvent(func(e client.Event) {
 		if e.State == ownership.Waiting {
@@ -141,13 +140,13 @@ func TestWaitEndsWithTheGrant(t *testing.T) {
 		}
 	}))
 	require.NoError(t, err)
-	require.Equal(t, epoch.Epoch(2), h.Token(), "above the one before")
+	require.Equal(t, sidecartest.FirstEpoch+1, h.Token(), "above the one before")
 }
 
 func TestGivenUpWaitHoldsNothing(t *testing.T) {
 	t.Parallel()
 	s := sidecartest.Start(t, slow())
-	s.Authority.Other(prod(t))
+	s.Authority.Occupy(prod(t))
 	ctx, cancel := context.WithCancel(within(t))
 	c := dial(t, s)
 	_, err := c.Acquire(ctx, prod(t), client.Wait(patience), client.OnEvent(func(e client.Event) {
@@ -156,7 +155,7 @@ func TestGivenUpWaitHoldsNothing(t *testing.T) {
 		}
 	}))
 	require.ErrorIs(t, err, context.Canceled)
-	s.Authority.Leave(prod(t))
+	s.Authority.Vacate(prod(t))
 	_, err = c.Acquire(within(t), prod(t), client.Wait(patience))
 	require.NoError(t, err)
 }
@@ -164,7 +163,7 @@ func TestGivenUpWaitHoldsNothing(t *testing.T) {
 func TestRefusalsAreTyped(t *testing.T) {
 	t.Parallel()
 	s := sidecartest.Start(t, slow())
-	s.Authority.Refuse(prod(t), lease.Answer{Code: lease.Rejected, Reason: lease.ScopeBlocked, Detail: "somebody must look"})
+	s.Authority.Reject(prod(t), lease.Answer{Code: lease.Rejected, Reason: lease.ScopeBlocked, Detail: "somebody must look"})
 	_, err := dial(t, s).Acquire(within(t), prod(t))
 	var refused *client.RefusedError
 	require.ErrorAs(t, err, &refused)
@@ -178,16 +177,16 @@ func TestRefusalsAreTyped(t *testing.T) {
 
 func TestFC27_CauseOfALossNamesTheSuccessor(t *testing.T) {
 	t.Parallel()
-	s := sidecartest.Start(t, slow())
+	s := sidecartest.Start(t, sidecartest.Options{OnUncleanEnd: lease.FreeAfter})
 	h, err := dial(t, s).Acquire(within(t), prod(t))
 	require.NoError(t, err)
-	s.Authority.Take(prod(t), lease.Superseded, "authority", "drained for maintenance", true)
+	s.Authority.Preempt(prod(t))
 	var lost *client.LostError
 	require.ErrorAs(t, cause(t, h), &lost)
 	require.Equal(t, string(ownership.Superseded), lost.Reason)
 	require.Equal(t, "node-b", lost.Successor.Node)
-	require.Equal(t, epoch.Epoch(2), lost.Successor.Epoch)
-	require.Equal(t, "acme/environment:prod with epoch 1 was lost: superseded (drained for maintenance); deployment:web-42 on node node-b holds it with epoch 2", lost.Error())
+	require.Equal(t, sidecartest.FirstEpoch+1, lost.Successor.Epoch)
+	require.Equal(t, "acme/environment:prod with epoch 1099511627777 was lost: superseded (by deployment:web-42); deployment:web-42 on node node-b holds it with epoch 1099511627778", lost.Error())
 }
 
 // TestALossThatWasNotReadYetIsKnownAfterTheRelease, as in a process that wakes up to the end of its
@@ -203,11 +202,11 @@ func TestALossThatWasNotReadYetIsKnownAfterTheRelease(t *testing.T) {
 		}
 	}))
 	require.NoError(t, err)
-	s.Authority.Take(prod(t), lease.ForceReleased, "oncall-1", "it hangs", false)
+	s.Authority.ForceRelease(prod(t), "oncall-1", "it hangs")
 	<-unread
 	require.NoError(t, h.LostBeforeRelease())
 	_, _ = h.Release(within(t)) // it fails if the sidecar has forgotten the hold already
-	require.ErrorContains(t, h.LostBeforeRelease(), "was lost: revoked (released by oncall-1: it hangs)")
+	require.ErrorContains(t, h.LostBeforeRelease(), "was lost: revoked (released by person:oncall-1: it hangs)")
 }
 
 func TestFC27_CauseOfAnOutageIsNotASuccessor(t *testing.T) {

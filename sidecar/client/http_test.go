@@ -11,7 +11,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -109,7 +108,7 @@ func TestHTTPClientFailsAfterTheLoss(t *testing.T) {
 	t.Parallel()
 	var calls atomic.Int32
 	s, h, hc := proxied(t, func(http.ResponseWriter, *http.Request) { calls.Add(1) })
-	s.Authority.Take(prod(t), lease.ForceReleased, "sre01", "wrong plan", false)
+	s.Authority.ForceRelease(prod(t), "sre01", "wrong plan")
 	var lost *client.LostError
 	require.ErrorAs(t, cause(t, h), &lost)
 	_, err := hc.Get("https://tracker.example/")

@@ -90,7 +90,7 @@ func TestI7_WhatAFunctionReturnsIsTheOutcome(t *testing.T) {
 	require.Panics(t, func() {
 		_, _ = c.Once(within(t), release("panic"), request, func(context.Context) (string, error) { panic("bug") })
 	})
-	require.Equal(t, idempotency.Unknown, s.Authority.Key(release("panic")).State)
+	require.Equal(t, idempotency.Unknown, s.Authority.KeyRecord(release("panic")).State)
 }
 
 func TestI7_WhoMayNotExecuteIsToldWhy(t *testing.T) {
@@ -101,19 +101,20 @@ func TestI7_WhoMayNotExecuteIsToldWhy(t *testing.T) {
 		t.Error("executed twice")
 		return "", nil
 	}
-	s.Authority.OtherBegins(idempotency.BeginRequest{Caller: idempotency.Caller{Name: release("k"), Digest: request.Digest()}, Attempt: "A1"})
+	other := s.Authority.BeginKeyOnOtherNode(idempotency.Caller{Name: release("k"), Digest: request.Digest()})
 	_, err := c.Once(within(t), release("k"), request, never)
 	var running *client.RunningError
 	require.ErrorAs(t, err, &running)
-	require.Equal(t, []string{"node-b", "A1"}, []string{running.Node, running.Attempt})
+	require.Equal(t, []string{"node-b", other.Record.Attempt}, []string{running.Node, running.Attempt})
 	_, err = c.Once(within(t), release("k"), idempotency.Request{Body: []byte("shop 1.5")}, never)
 	var conflict *client.ConflictError
 	require.ErrorAs(t, err, &conflict)
 	_, err = c.Once(within(t), release(""), request, never)
 	var refused *client.RefusedError
 	require.ErrorAs(t, err, &refused)
+	s = sidecartest.Start(t, sidecartest.Options{Patience: 10 * time.Millisecond}) // it waits that long for a connection
 	s.Authority.SetSilent(true)
-	_, err = c.Once(within(t), release("k2"), request, never)
+	_, err = dial(t, s).Once(within(t), release("k2"), request, never)
 	require.ErrorIs(t, err, client.ErrUnreachable)
 }
 
@@ -129,16 +130,16 @@ func TestAnOutcomeSurvivesARestartOfTheSidecar(t *testing.T) {
 	})
 	require.NoError(t, err)
 	require.Equal(t, "web-42", ref)
-	require.Equal(t, "web-42", s.Authority.Key(release("k")).Ref)
+	require.Equal(t, "web-42", s.Authority.KeyRecord(release("k")).Ref)
 
 	ref, err = c.Once(within(t), release("late"), request, func(context.Context) (string, error) {
-		s.Authority.EndKeySession()
+		s.Authority.ExpireSession()
 		return "web-43", nil
 	})
 	var unknown *client.UnknownError
 	require.ErrorAs(t, err, &unknown)
 	require.Equal(t, "web-43", ref)
-	require.Equal(t, "web-43", s.Authority.Key(release("late")).Late.Ref)
+	require.Equal(t, "web-43", s.Authority.KeyRecord(release("late")).Late.Ref)
 }
 
 // deaf is a connection on which, once deafened, nothing is heard until the test

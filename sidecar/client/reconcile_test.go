@@ -15,18 +15,15 @@ import (
 )
 
 // lostCall is an effect that a dead node left.
-func lostCall(t *testing.T) lease.Evidence {
-	return lease.Evidence{Node: "node-b", Effect: effect.Effect{
-		ID: "01JF8Z6M0000000000000EFF01", Lease: "01JF8Z6M00000000000000LOST", Scope: prod(t), Epoch: 7, Provider: "tracker",
-		Operation: "PUT /plans/prod", State: effect.Unknown, Reason: "restarted",
-	}}
+var lostCall = effect.Effect{
+	ID: "01JF8Z6M0000000000000EFF01", Provider: "tracker", Operation: "PUT /plans/prod", State: effect.Unknown, Reason: "restarted",
 }
 
 func TestI6_AReconcilerResolvesAndReopens(t *testing.T) {
 	t.Parallel()
 	s := sidecartest.Start(t, slow())
 	c := dial(t, s)
-	s.Authority.Block(prod(t), "lease 01JF8Z6M00000000000000LOST ended: expired", lostCall(t))
+	s.Authority.Block(prod(t), lostCall)
 	left, err := c.Evidence(within(t), prod(t))
 	require.NoError(t, err)
 	require.Equal(t, lease.Blocked, left.Record.State)
@@ -38,7 +35,7 @@ func TestI6_AReconcilerResolvesAndReopens(t *testing.T) {
 	var refused *client.RefusedError
 	require.ErrorAs(t, h.Reopen(within(t), "all is well"), &refused)
 	require.NoError(t, h.Resolve(within(t), lease.Resolution{Effect: left.Effects[0].Effect.ID, Outcome: effect.Failed, Seen: "no plan is stored"}))
-	require.NoError(t, h.Reopen(within(t), "the tracker has no plan of epoch 7"))
+	require.NoError(t, h.Reopen(within(t), "the tracker has no plan of that lease"))
 	_, err = h.Release(within(t))
 	require.NoError(t, err)
 	require.ErrorAs(t, h.Resolve(within(t)), &refused, "nothing is held any more")
@@ -67,8 +64,7 @@ func TestWatchBlockedTellsAtOnceAndAtAHint(t *testing.T) {
 	}()
 	ctx := within(t)
 	require.Empty(t, next(ctx, t, told))
-	s.Authority.Block(prod(t), "expired")
-	s.Wake()
+	s.Authority.Block(prod(t))
 	require.Equal(t, prod(t), next(ctx, t, told)[0].Scope)
 	require.ErrorIs(t, <-ended, errSeen)
 

@@ -44,9 +44,9 @@ func told(events chan client.Event) client.Option {
 
 func TestI8_NothingIsHeldWhileAScopeOfSeveralIsBusy(t *testing.T) {
 	t.Parallel()
-	s := sidecartest.Start(t, slow())
+	s := sidecartest.Start(t, sidecartest.Options{PassFor: time.Hour})
 	database := parse(t, "acme/migration:billing")
-	s.Authority.Other(database)
+	s.Authority.Occupy(database)
 	events, both := make(chan client.Event, 64), make(chan *client.Hold, 1)
 	go func() {
 		h, err := dial(t, s).Acquire(within(t), prod(t), client.With(database, 0), client.Wait(patience), told(events))
@@ -58,7 +58,7 @@ func TestI8_NothingIsHeldWhileAScopeOfSeveralIsBusy(t *testing.T) {
 	until(t, events, func(e client.Event) bool { return e.Place.Request != "" })
 	alone, err := dial(t, s).Acquire(within(t), prod(t))
 	require.NoError(t, err)
-	s.Authority.Leave(database)
+	s.Authority.Vacate(database)
 	require.Empty(t, both)
 	_, err = alone.Release(within(t))
 	require.NoError(t, err)
@@ -69,6 +69,8 @@ func TestEachScopeOfAHoldHasItsOwnTokenAndURLs(t *testing.T) {
 	t.Parallel()
 	s := sidecartest.Start(t, slow())
 	fleet := parse(t, "acme/runner-fleet:big")
+	s.Authority.Occupy(prod(t)) // each scope counts its own epochs: make the two differ
+	s.Authority.Vacate(prod(t))
 	h, err := dial(t, s).Acquire(within(t), prod(t), client.With(fleet, 2))
 	require.NoError(t, err)
 	part, err := h.Of(fleet)
@@ -96,7 +98,7 @@ func TestFC27_TheLossOfOneScopeEndsTheContextAndLeavesTheOthersToTheHolder(t *te
 	database := parse(t, "acme/migration:billing")
 	h, err := dial(t, s).Acquire(within(t), prod(t), client.With(database, 0))
 	require.NoError(t, err)
-	s.Authority.Take(database, lease.ForceReleased, "sre01", "it hangs", false)
+	s.Authority.ForceRelease(database, "sre01", "it hangs")
 	var lost *client.LostError
 	require.ErrorAs(t, cause(t, h), &lost)
 	require.Equal(t, database.String(), lost.Scope)
@@ -119,7 +121,7 @@ func TestFC27_ASupersededHolderIsToldByWhomAndReleases(t *testing.T) {
 	s := sidecartest.Start(t, slow())
 	h, err := dial(t, s).Acquire(within(t), prod(t))
 	require.NoError(t, err)
-	s.Authority.Supersede(prod(t), "run 8")
+	s.Authority.Enqueue(prod(t), "8", lease.ModeCancelPrevious)
 	var superseded *client.SupersededError
 	require.ErrorAs(t, cause(t, h), &superseded)
 	require.Equal(t, "run 8", superseded.By)
@@ -198,7 +200,7 @@ func TestFC33_ACalledProcessSharesTheHoldOfItsParent(t *testing.T) {
 func TestAWaitGoesOnWithTheNextSidecar(t *testing.T) {
 	t.Parallel()
 	s := sidecartest.Start(t, slow())
-	s.Authority.Other(prod(t))
+	s.Authority.Occupy(prod(t))
 	events, done := make(chan client.Event, 64), make(chan *client.Hold, 1)
 	go func() {
 		h, err := dial(t, s).Acquire(within(t), prod(t), client.Wait(patience), told(events))
@@ -212,26 +214,26 @@ func TestAWaitGoesOnWithTheNextSidecar(t *testing.T) {
 	until(t, events, func(e client.Event) bool { return e.Reason == ownership.AuthorityUnreachable })
 	s.Run()
 	until(t, events, func(e client.Event) bool { return e.Place.Request != "" && e.Place.Request != first })
-	s.Authority.Leave(prod(t))
+	s.Authority.Vacate(prod(t))
 	require.Equal(t, ownership.Owned, (<-done).Current().State)
 }
 
 func TestWhyNobodyWaitsIsTyped(t *testing.T) {
 	t.Parallel()
 	s := sidecartest.Start(t, slow())
-	s.Authority.Other(prod(t))
+	s.Authority.Occupy(prod(t))
 	events, done := make(chan client.Event, 64), make(chan error, 1)
 	go func() {
-		_, err := dial(t, s).Acquire(within(t), prod(t), client.Wait(patience), told(events))
+		_, err := dial(t, s).Acquire(within(t), prod(t), client.Wait(patience), client.Mode(lease.ModeLatest), told(events))
 		done <- err
 	}()
 	until(t, events, func(e client.Event) bool { return e.State == ownership.Waiting && e.Place.Request != "" })
-	s.Authority.Expel(prod(t), lease.ReplacedByNewer, "by run 8")
+	s.Authority.Enqueue(prod(t), "8", lease.ModeLatest)
 	err := <-done
 	var refused *client.RefusedError
 	require.True(t, errors.As(err, &refused))
 	require.Equal(t, string(ownership.Superseded), refused.Reason)
-	require.Equal(t, "superseded: by run 8", err.Error())
+	require.Equal(t, "superseded: by run:8", err.Error())
 }
 
 // The first scope of a request may be held by its own operation already. What is granted beside it is

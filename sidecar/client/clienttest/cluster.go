@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/policy"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
 // Config of a Cluster. The zero value works.
@@ -35,9 +35,7 @@ type Cluster struct {
 	clock     *machine
 	providers providers
 	nodes     map[string]*Node
-
-	mu      sync.Mutex // one call of the replica at a time
-	replica *inmemory.Replica
+	replica   sidecartest.Replica
 }
 
 // windDown passes after everything else has stopped, so that goroutines in a pause can end.
@@ -61,14 +59,14 @@ func Run(t *testing.T, cfg Config, test func(*testing.T, *Cluster)) {
 func (c *Cluster) startAuthority() {
 	var err error
 	db := inmemory.NewDatabase(inmemory.DatabaseConfig{Now: c.clock.Now})
-	c.replica, err = inmemory.New(inmemory.Config{Database: db, Clock: c.clock, Policy: c.cfg.Policy})
+	c.replica.Replica, err = inmemory.New(inmemory.Config{Database: db, Clock: c.clock, Policy: c.cfg.Policy})
 	require.NoError(c.t, err)
 	require.NoError(c.t, c.replica.Start(c.t.Context()))
 	runUntilCleanup(c.t, func(ctx context.Context) error {
 		for c.clock.sleep(ctx, c.replica.Timing().Sweep) {
-			c.mu.Lock()
+			c.replica.Lock()
 			c.replica.Sweep(ctx)
-			c.mu.Unlock()
+			c.replica.Unlock()
 		}
 		return nil
 	})

@@ -27,7 +27,7 @@ const settleTimeout = 30 * time.Second
 type Node struct {
 	t          *testing.T
 	machine    *machine
-	link       *link
+	link       *sidecartest.Link
 	local, web *pipe.Listener // of the local API and the proxy
 }
 
@@ -38,7 +38,7 @@ func (c *Cluster) Node(name string) *Node {
 		return n
 	}
 	m := newMachine()
-	n := &Node{t: c.t, machine: m, link: newLink(c, m), local: pipe.Listen(m.awaitThaw), web: pipe.Listen(m.awaitThaw)}
+	n := &Node{t: c.t, machine: m, link: sidecartest.NewLink(&c.replica, m, m.awaitThaw), local: pipe.Listen(m.awaitThaw), web: pipe.Listen(m.awaitThaw)}
 	c.nodes[name] = n
 	n.startSidecar(name, c)
 	return n
@@ -56,11 +56,14 @@ func (n *Node) startSidecar(name string, c *Cluster) {
 		Clock: n.machine, Log: log, Registerer: prometheus.NewRegistry(), TTL: budget.TTL,
 	})
 	require.NoError(t, err)
-	api := parts.Door(web.BaseURLs, func(ownership.Key) map[string]string { return nil })
+	api := parts.LocalAPI(web.BaseURLs, func(ownership.Key) map[string]string { return nil })
 	peer := nodetest.Peer{Node: name, Tenants: c.cfg.Tenants, Nudged: parts.Keeper.Nudged, Woken: api.Wake}
 
 	runUntilCleanup(t, func(ctx context.Context) error { return parts.Keeper.Run(ctx, n.link) })
-	runUntilCleanup(t, func(ctx context.Context) error { return n.link.keepRegistered(ctx, parts.Keeper, peer) })
+	runUntilCleanup(t, func(ctx context.Context) error {
+		n.link.Run(ctx, parts.Keeper, peer)
+		return nil
+	})
 	runUntilCleanup(t, parts.Attempts.Run)
 	runUntilCleanup(t, func(ctx context.Context) error { return web.Serve(ctx, n.web) })
 	runUntilCleanup(t, func(ctx context.Context) error { return api.Serve(ctx, n.local) })
@@ -83,10 +86,10 @@ func (n *Node) Client() *client.Client {
 
 // Disconnect cuts the node off from the authority. Its holds become uncertain, and are lost at their
 // deadline.
-func (n *Node) Disconnect() { runWhenIdle(func() { n.link.setPartitioned(true) }) }
+func (n *Node) Disconnect() { runWhenIdle(func() { n.link.SetSilent(true) }) }
 
 // Reconnect ends a Disconnect.
-func (n *Node) Reconnect() { runWhenIdle(func() { n.link.setPartitioned(false) }) }
+func (n *Node) Reconnect() { runWhenIdle(func() { n.link.SetSilent(false) }) }
 
 // Freeze stops the sidecar and the client library, as a paused machine does. The context of a hold
 // does not end, and calls of a client block. The goroutines of the controller go on, so they act

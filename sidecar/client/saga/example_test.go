@@ -56,7 +56,7 @@ func Example() {
 	unknown, err := held.Release(context.Background())
 	fmt.Println("released; effects of unknown outcome:", unknown, err)
 	// Output:
-	// acme/environment:us-prod in east owned with epoch 1 <nil>
-	// acme/environment:eu-prod in west owned with epoch 1 <nil>
+	// acme/environment:us-prod in east owned with epoch 1099511627777 <nil>
+	// acme/environment:eu-prod in west owned with epoch 1099511627777 <nil>
 	// released; effects of unknown outcome: 0 <nil>
 }

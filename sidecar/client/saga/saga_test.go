@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/oklog/ulid/v2"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/types/known/durationpb"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/client/saga"
+	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -34,22 +36,15 @@ func setup(t *testing.T) bench {
 func (b bench) nothing(t *testing.T) {
 	t.Helper()
 	for _, d := range []domain{b.east, b.west} {
-		require.Zero(t, d.operatorAPI.reserved())
+		require.Zero(t, d.reservations())
 		require.Zero(t, d.holds(t))
 	}
-}
-
-func held() *pb.LeaseRow {
-	return &pb.LeaseRow{Alive: true, Lease: &pb.Lease{
-		Id: "01JF8Z6M0000000000000OTHER", Scope: "acme/environment:prod", Slots: []int32{0}, Exclusive: true, Epoch: 7, Node: "node-b",
-		Holder: &pb.Holder{Kind: "run", Id: "7"}, State: string(lease.Live),
-	}}
 }
 
 func TestI8_NothingIsHeldWhileAScopeIsBusy(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.west.operatorAPI.change(func(p *operatorAPI) { p.holder = held() })
+	b.west.sidecar.Authority.Occupy(place("west", "prod").Scope)
 	got := make(chan *saga.Held, 1)
 	go func() {
 		h, err := b.Acquire(within(t), b.Request)
@@ -59,13 +54,13 @@ func TestI8_NothingIsHeldWhileAScopeIsBusy(t *testing.T) {
 		got <- h
 	}()
 	for range 3 {
-		<-b.west.operatorAPI.asked
+		<-b.west.api.listed
 	}
-	require.Equal(t, 1, b.east.operatorAPI.reserved())
-	require.Equal(t, 1, b.west.operatorAPI.reserved())
+	require.Equal(t, 1, b.east.reservations())
+	require.Equal(t, 1, b.west.reservations())
 	require.Zero(t, b.east.holds(t))
 	require.Zero(t, b.west.holds(t))
-	b.west.operatorAPI.change(func(p *operatorAPI) { p.holder = nil })
+	b.west.sidecar.Authority.Vacate(place("west", "prod").Scope)
 	require.NotNil(t, <-got)
 	require.Equal(t, 1, b.east.holds(t))
 	require.Equal(t, 1, b.west.holds(t))
@@ -74,31 +69,31 @@ func TestI8_NothingIsHeldWhileAScopeIsBusy(t *testing.T) {
 func TestWhoIsWaitedForInVainIsNamed(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.west.operatorAPI.change(func(p *operatorAPI) { p.holder = held() })
+	b.west.sidecar.Authority.Occupy(place("west", "prod").Scope)
 	b.Within = 300 * time.Millisecond
 	_, err := b.Acquire(within(t), b.Request)
 	var busy *client.BusyError
 	require.ErrorAs(t, err, &busy)
-	require.Equal(t, "7", busy.Holder.Holder.ID)
-	require.ErrorContains(t, err, "await acme/environment:prod in west: not within 300ms: acme/environment:prod is held by run:7 on node node-b")
+	require.Equal(t, "web-42", busy.Holder.Holder.ID)
+	require.ErrorContains(t, err, "await acme/environment:prod in west: not within 300ms: acme/environment:prod is held by deployment:web-42 on node node-b")
 	b.nothing(t)
 
-	b.west.operatorAPI.change(func(p *operatorAPI) { p.holder = nil })
-	_, err = b.west.operatorAPI.CreateReservation(t.Context(), &pb.CreateReservationRequest{CommandId: "x", On: "acme/environment:prod", Owner: "run 8", Last: durationpb.New(time.Hour)})
+	b.west.sidecar.Authority.Vacate(place("west", "prod").Scope)
+	_, err = b.west.api.CreateReservation(t.Context(), &pb.CreateReservationRequest{CommandId: ulid.Make().String(), On: "acme/environment:prod", Owner: "run 8", Last: durationpb.New(time.Hour)})
 	require.NoError(t, err)
 	_, err = b.Acquire(within(t), b.Request)
 	var refused *client.RefusedError
 	require.ErrorAs(t, err, &refused)
 	require.Equal(t, string(lease.ReservationConflict), refused.Reason)
 	require.ErrorContains(t, err, "of run 8 from")
-	require.Zero(t, b.east.operatorAPI.reserved())
-	require.Equal(t, 1, b.west.operatorAPI.reserved(), "that of run 8")
+	require.Zero(t, b.east.reservations())
+	require.Equal(t, 1, b.west.reservations(), "that of run 8")
 }
 
 func TestARefusedHoldGivesBackTheOthers(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.west.sidecar.Authority.Refuse(place("west", "prod").Scope, lease.Answer{Code: lease.Rejected, Reason: lease.ScopeBlocked, Detail: "its holder went silent"})
+	b.west.sidecar.Authority.Reject(place("west", "prod").Scope, lease.Answer{Code: lease.Rejected, Reason: lease.ScopeBlocked, Detail: "its holder went silent"})
 	_, err := b.Acquire(within(t), b.Request)
 	var refused *client.RefusedError
 	require.ErrorAs(t, err, &refused)
@@ -112,21 +107,16 @@ func TestALostAnswerLeavesNoPromise(t *testing.T) {
 	t.Run("it is asked for again", func(t *testing.T) {
 		t.Parallel()
 		b := setup(t)
-		b.west.operatorAPI.change(func(p *operatorAPI) { p.loses = func() { p.loses = nil } })
+		b.west.api.onLoss.Store(new(func() {}))
 		_, err := b.Acquire(within(t), b.Request)
 		require.NoError(t, err)
-		require.Equal(t, 1, b.west.operatorAPI.reserved())
+		b.west.sidecar.Authority.AsOperator(func(op sidecartest.Operator) { require.Equal(t, 1, op.CountReservations(true)) })
 	})
 	t.Run("the caller gives up meanwhile", func(t *testing.T) {
 		t.Parallel()
 		b := setup(t)
 		ctx, giveUp := context.WithCancel(within(t))
-		b.west.operatorAPI.change(func(p *operatorAPI) {
-			p.loses = func() {
-				p.loses = nil
-				giveUp()
-			}
-		})
+		b.west.api.onLoss.Store(new(func() { giveUp() }))
 		_, err := b.Acquire(ctx, b.Request)
 		require.ErrorIs(t, err, context.Canceled)
 		require.ErrorIs(t, err, client.ErrUnreachable)
@@ -145,7 +135,7 @@ func TestFC27_TheLossOfOnePartEndsTheContextOfAll(t *testing.T) {
 	_, err = h.Of(place("west", "staging"))
 	require.Error(t, err)
 
-	b.west.sidecar.Authority.Take(place("west", "prod").Scope, lease.ForceReleased, "sre01", "it hangs", false)
+	b.west.sidecar.Authority.ForceRelease(place("west", "prod").Scope, "sre01", "it hangs")
 	<-h.Context().Done()
 	var lost *client.LostError
 	require.ErrorAs(t, context.Cause(h.Context()), &lost)

@@ -2,12 +2,10 @@ package saga_test
 
 import (
 	"context"
-	"slices"
-	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/oklog/ulid/v2"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -15,7 +13,8 @@ import (
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/client/saga"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
@@ -24,93 +23,75 @@ import (
 // patience bounds every wait of these tests.
 const patience = time.Minute
 
-// operatorAPI is an authority's API for users: the real rules of reservations over
-// one exclusive scope.
+// operatorAPI passes the calls of a saga to the authority of a sidecar.
 type operatorAPI struct {
 	pb.ConcurrencyServiceClient // what a saga does not call
 
-	mu           sync.Mutex
-	reservations []reservation.Reservation
-	answers      map[string]*pb.Reservation // by command
-	holder       *pb.LeaseRow               // who has the scope; nil: nobody
-	loses        func()                     // called instead of answering what was done; nil: it answers
-	asked        chan struct{}              // a question who has the scope
-}
-
-func newOperatorAPI() *operatorAPI {
-	return &operatorAPI{answers: map[string]*pb.Reservation{}, asked: make(chan struct{}, 64)}
+	authority *sidecartest.Authority
+	listed    chan struct{}          // receives each ListLeases
+	onLoss    atomic.Pointer[func()] // if set, it is called once, and that response is lost
 }
 
 // CreateReservation implements pb.ConcurrencyServiceClient.
-func (p *operatorAPI) CreateReservation(_ context.Context, r *pb.CreateReservationRequest, _ ...grpc.CallOption) (*pb.CreateReservationResponse, error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.answers[r.GetCommandId()] == nil {
-		now := time.Now()
-		made, err := reservation.Calendar{Capacity: 1, Promises: p.reservations}.Reserve(reservation.Reservation{
-			ID: ulid.Make().String(), Kind: reservation.Units, On: r.GetOn(), Owner: r.GetOwner(), Units: 1,
-			StartsAt: now, ExpiresAt: now.Add(r.GetLast().AsDuration()),
-		}, now)
-		if err != nil {
-			refused, _ := status.New(codes.Aborted, "conflict").WithDetails(&pb.Answer{Reason: string(lease.ReservationConflict), Detail: err.Error()})
-			return nil, refused.Err()
-		}
-		p.reservations = append(p.reservations, made)
-		p.answers[r.GetCommandId()] = &pb.Reservation{Id: made.ID}
+func (o *operatorAPI) CreateReservation(_ context.Context, r *pb.CreateReservationRequest, _ ...grpc.CallOption) (*pb.CreateReservationResponse, error) {
+	var a lease.Answer
+	o.authority.AsOperator(func(op sidecartest.Operator) {
+		a = op.Reserve(r.GetCommandId(), r.GetOn(), r.GetOwner(), r.GetLast().AsDuration())
+	})
+	if a.Code != lease.Done {
+		rejected, _ := status.New(codes.Aborted, a.Detail).WithDetails(wire.ToAnswer(a, false, time.Time{}))
+		return nil, rejected.Err()
 	}
-	if p.loses != nil {
-		p.loses()
+	if onLoss := o.onLoss.Swap(nil); onLoss != nil {
+		(*onLoss)()
 		return nil, status.Error(codes.Unavailable, "connection reset")
 	}
-	return &pb.CreateReservationResponse{Reservation: p.answers[r.GetCommandId()]}, nil
+	return &pb.CreateReservationResponse{Reservation: wire.ToReservation(a.Reservation)}, nil
 }
 
 // ReleaseReservation implements pb.ConcurrencyServiceClient.
-func (p *operatorAPI) ReleaseReservation(_ context.Context, r *pb.ReleaseReservationRequest, _ ...grpc.CallOption) (*pb.ReleaseReservationResponse, error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.reservations = slices.DeleteFunc(p.reservations, func(made reservation.Reservation) bool { return made.ID == r.GetReservation() })
+func (o *operatorAPI) ReleaseReservation(_ context.Context, r *pb.ReleaseReservationRequest, _ ...grpc.CallOption) (*pb.ReleaseReservationResponse, error) {
+	o.authority.AsOperator(func(op sidecartest.Operator) { op.ReleaseReservation(r.GetReservation()) })
 	return &pb.ReleaseReservationResponse{}, nil
 }
 
 // ListLeases implements pb.ConcurrencyServiceClient.
-func (p *operatorAPI) ListLeases(context.Context, *pb.ListLeasesRequest, ...grpc.CallOption) (*pb.ListLeasesResponse, error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.asked <- struct{}{}
-	if p.holder == nil {
-		return &pb.ListLeasesResponse{}, nil
+func (o *operatorAPI) ListLeases(_ context.Context, r *pb.ListLeasesRequest, _ ...grpc.CallOption) (*pb.ListLeasesResponse, error) {
+	s, err := scope.Parse(r.GetScope())
+	if err != nil {
+		return nil, err
 	}
-	return &pb.ListLeasesResponse{Leases: []*pb.LeaseRow{p.holder}}, nil
+	out := &pb.ListLeasesResponse{}
+	o.authority.AsOperator(func(op sidecartest.Operator) {
+		for _, l := range op.ListLeases(s) {
+			out.Leases = append(out.Leases, &pb.LeaseRow{Lease: wire.ToLease(l, time.Time{}), Alive: true})
+		}
+	})
+	o.listed <- struct{}{}
+	return out, nil
 }
 
-// change changes what it says from now on.
-func (p *operatorAPI) change(f func(*operatorAPI)) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	f(p)
-}
-
-func (p *operatorAPI) reserved() int {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return len(p.reservations)
+// reservations counts those that have not ended.
+func (d domain) reservations() (n int) {
+	d.sidecar.Authority.AsOperator(func(op sidecartest.Operator) { n = op.CountReservations(false) })
+	return n
 }
 
 // domain is one with the real sidecar.
 type domain struct {
-	operatorAPI *operatorAPI
-	sidecar     *sidecartest.Sidecar
+	api     *operatorAPI
+	sidecar *sidecartest.Sidecar
 	saga.Domain
 }
 
 func newDomain(t sidecartest.T) domain {
 	t.Helper()
-	d := domain{operatorAPI: newOperatorAPI(), sidecar: sidecartest.Start(t, slow())}
+	d := domain{sidecar: sidecartest.Start(t, slow())}
+	d.api = &operatorAPI{authority: d.sidecar.Authority, listed: make(chan struct{}, 64)}
 	c, err := client.Dial(d.sidecar.Socket)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, c.Close()) })
-	d.Domain = saga.Domain{Authority: d.operatorAPI, Sidecar: c}
+	d.Domain = saga.Domain{Authority: d.api, Sidecar: c}
 	return d
 }
 

@@ -79,7 +79,7 @@ func TestStepsFailOnceTheirLeaseHasEnded(t *testing.T) {
 	}
 	j.acquire("--scope $S --for 1h")
 	j.step(0, `"$FY" run --scope $S -- true`)
-	s.Authority.Supersede(parse(t, prod), "run:newer")
+	s.Authority.Enqueue(parse(t, prod), "newer", lease.ModeCancelPrevious)
 	j.step(cli.ExitSuperseded, `until "$FY" sidecar status -o json | grep -q newer; do sleep 0.1; done; "$FY" run --scope $S -- true`)
 }
 
@@ -146,9 +146,10 @@ func TestAScriptStopsWhenAcquireFails(t *testing.T) {
 	t.Parallel()
 	s := sidecartest.Start(t, slow())
 	j := newSteps(t, s)
-	s.Authority.Other(parse(t, fleet))
+	const staging = "acme/environment:staging"
+	s.Authority.Occupy(parse(t, staging))
 	for flags, code := range map[string]int{
-		"--scope " + fleet + " --for 1h": cli.ExitWaitTimeout, "--scope $S": cli.ExitUsage, "--scope $S --for 25h": cli.ExitUsage,
+		"--scope " + staging + " --for 1h": cli.ExitWaitTimeout, "--scope $S": cli.ExitUsage, "--scope $S --for 25h": cli.ExitUsage,
 		"--scope $S --for 1h ./deploy": cli.ExitUsage,
 	} {
 		out, _ := j.step(code, `eval "$("$FY" acquire `+flags+`)"; echo went on`)

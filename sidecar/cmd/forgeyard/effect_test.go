@@ -11,7 +11,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/shared/effect"
-	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
@@ -147,7 +146,7 @@ func TestAnEffectIsRefusedWhenItsScopeIsNotOwned(t *testing.T) {
 	s := sidecartest.Start(t, slow())
 	h := hold(t, s)
 	mark := filepath.Join(t.TempDir(), "ran")
-	s.Authority.Take(parse(t, prod), lease.ForceReleased, "sre01", "the rack is on fire", false)
+	s.Authority.ForceRelease(parse(t, prod), "sre01", "the rack is on fire")
 	<-h.Ended()
 	code, line := startEffect(t, s, h, nil, "touch", mark).end()
 	require.Contains(t, []int{cli.ExitLost, cli.ExitRefused}, code, line) // it is forgotten after a moment
@@ -195,7 +194,7 @@ func TestFC25_ALossEndsTheCommandOfAnEffect(t *testing.T) {
 	t.Parallel()
 	for name, lose := range map[string]func(*sidecartest.Sidecar){
 		"revoked": func(s *sidecartest.Sidecar) {
-			s.Authority.Take(parse(t, prod), lease.ForceReleased, "sre01", "the rack is on fire", false)
+			s.Authority.ForceRelease(parse(t, prod), "sre01", "the rack is on fire")
 		},
 		"silent authority": func(s *sidecartest.Sidecar) { s.Authority.SetSilent(true) },
 		"dead sidecar":     func(s *sidecartest.Sidecar) { s.Stop() },

@@ -147,13 +147,13 @@ func TestSidecarStatusShowsHolds(t *testing.T) {
 	require.Zero(t, code, errOut)
 	require.Regexp(t, `(?m)^node +node-a$`, out)
 	require.Regexp(t, `(?m)^authority +127\.0\.0\.1:8 +connected$`, out)
-	require.Regexp(t, `(?m)^acme/environment:prod +deployment:web-42 +1 +owned +- +(4m5[6-9](\.\d)?s|5m0s)`, out)
+	require.Regexp(t, `(?m)^acme/environment:prod +deployment:web-42 +1099511627777 +owned +- +(4m5[6-9](\.\d)?s|5m0s)`, out)
 }
 
 func TestSidecarStatusShowsWhoWaits(t *testing.T) {
 	t.Parallel()
 	s := sidecartest.Start(t, slow())
-	s.Authority.Other(parse(t, prod))
+	s.Authority.Occupy(parse(t, prod))
 	p := startRun(t, s.Socket, []string{"--holder", "deployment:web-43", "--scope", fleet, "--wait", "10m"}, "true")
 	p.hear(p.errs)
 	code, out, errOut := forgeyard(t, "sidecar", "status", "--socket", s.Socket)

@@ -60,7 +60,7 @@ func (d dialogue) play(t *testing.T, socket string, words []string) {
 	for _, step := range append(d.steps, "@over") {
 		switch {
 		case step == resize:
-			require.NoError(t, unix.IoctlSetWinsize(int(o.person.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Row: 33, Col: 99}))
+			require.NoError(t, unix.IoctlSetWinsize(int(o.keyboard.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Row: 33, Col: 99}))
 		case step[0] == '@':
 			line := o.see("@")
 			require.Equal(t, step, strings.TrimSpace(line[strings.Index(line, "@"):]))

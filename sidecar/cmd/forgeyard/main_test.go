@@ -3,6 +3,7 @@ package main
 import (
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -19,6 +20,7 @@ func TestMain(m *testing.M) {
 		os.Exit(0)
 	}
 	exectest.LeaveCI()
+	os.Setenv("GORACE", strings.TrimPrefix(quickExit, "GORACE="))
 	// A script starts what it puts into the background with INT ignored, and so
 	// would be every program of these tests: a signal that is listened to here is
 	// not ignored there.

@@ -6,12 +6,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/shared/idempotency"
-	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
@@ -87,6 +87,7 @@ func TestWhatWasNeverStartedLeavesTheKeyFree(t *testing.T) {
 	code, line = startOnce(t, s, "k", nil, "/no/such/program").end()
 	require.Equal(t, cli.ExitRefused, code, line)
 
+	s = sidecartest.Start(t, sidecartest.Options{Patience: 10 * time.Millisecond}) // it waits that long for a connection
 	s.Authority.SetSilent(true)
 	mark := filepath.Join(t.TempDir(), "ran")
 	code, line = startOnce(t, s, "k2", nil, "touch", mark).end()
@@ -154,7 +155,7 @@ func TestFC66_AKilledOnceLeavesNothingAndIsUnknown(t *testing.T) {
 	code, line := startOnce(t, s, "k", []string{"--wait", "1m"}, stubborn()...).end()
 	require.Equal(t, cli.ExitBlocked, code)
 	require.Contains(t, line, "its process ended and did not say how it went")
-	require.Equal(t, idempotency.Unknown, s.Authority.Key(published("k")).State)
+	require.Equal(t, idempotency.Unknown, s.Authority.KeyRecord(published("k")).State)
 }
 
 // TestOnceInsideARun is how scripts keep other releases away.
@@ -180,7 +181,7 @@ func TestFC25_ALossEndsWhatRunsOnce(t *testing.T) {
 	require.NoError(t, err)
 	p := startRun(t, s.Socket, nil, slices.Concat([]string{self, "once", "--socket", s.Socket, "--operation", "acme/release.publish", "--subject", "shop", "--key", "k", "--"}, stubborn())...)
 	pids := p.pids()
-	s.Authority.Take(parse(t, prod), lease.ForceReleased, "sre01", "the rack is on fire", false)
+	s.Authority.ForceRelease(parse(t, prod), "sre01", "the rack is on fire")
 	code, _ := p.end()
 	require.Equal(t, cli.ExitLost, code, p.stderr())
 	for _, pid := range pids {
@@ -194,13 +195,13 @@ func TestFC25_ALossEndsWhatRunsOnce(t *testing.T) {
 func TestFC51_AfterACutACallerWaits(t *testing.T) {
 	t.Parallel()
 	s := sidecartest.Start(t, slow())
-	s.Authority.CutKeys()
+	s.Authority.TakeBackup().Restore()
 	code, line := startOnce(t, s, "k", nil, "true").end()
 	require.Equal(t, cli.ExitWaitTimeout, code, line)
 	require.Contains(t, line, "history-cut: the authority may have lost a part of its history")
 	waits := startOnce(t, s, "k", []string{"--wait", "1h"}, "true")
 	require.Contains(t, waits.hear(waits.errs), "forgeyard: waiting up to 1h: history-cut: ")
-	s.Authority.EndKeyPause()
+	s.Authority.EndRestorePause()
 	code, line = waits.end()
 	require.Zero(t, code, line)
 }

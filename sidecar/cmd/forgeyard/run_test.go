@@ -20,7 +20,7 @@ import (
 
 func TestRunEndsWithTheCommandsCode(t *testing.T) {
 	t.Parallel()
-	s := sidecartest.Start(t, slow())
+	s := sidecartest.Start(t, neverBlocked())
 	for script, want := range map[string]int{"exit 0": 0, "exit 7": 7, "exit 112": 112, "kill -TERM $$": 143, "kill -KILL $$": 137} {
 		p := startRun(t, s.Socket, nil, "sh", "-c", script)
 		code, _ := p.end()
@@ -45,17 +45,17 @@ func TestRunCodesOfItsOwn(t *testing.T) {
 		reason string
 	}{
 		"busy for the whole wait": {busy, []string{"--wait", "300ms"}, nil, cli.ExitWaitTimeout,
-			"forgeyard: acme/environment:prod is held by deployment:web-42 on node node-b with epoch 1 since 15:04:05 UTC; its node is alive. " +
+			"forgeyard: acme/environment:prod is held by deployment:web-42 on node node-b with epoch 1099511627777 since 15:04:05 UTC; its node is alive. " +
 				"Wait longer (--wait), or see `forgeyard concurrency explain ID`", "wait-timeout"},
 		"busy without a wait": {busy, nil, nil, cli.ExitWaitTimeout, "Wait longer (--wait)", "wait-timeout"},
 		"others go first": {func(t *testing.T, s *sidecartest.Sidecar) {
-			s.Authority.Refuse(parse(t, prod), lease.Answer{Code: lease.Busy, Detail: "others wait for it, and go first"})
+			s.Authority.Reject(parse(t, prod), lease.Answer{Code: lease.Busy, Detail: "others wait for it, and go first"})
 		}, nil, nil, cli.ExitWaitTimeout, "forgeyard: acme/environment:prod was not granted: the scope is busy: others wait for it, and go first. Wait longer (--wait)", "wait-timeout"},
 		"blocked": {blocked(lease.ScopeBlocked), nil, nil, cli.ExitBlocked, "forgeyard: acme/environment:prod is blocked: lease X ended with 1 unknown effect. " +
 			"See why with `forgeyard concurrency evidence acme/environment:prod`. " +
 			"To reopen the scope, begin with `forgeyard concurrency reconcile acme/environment:prod --reason TEXT`. `forgeyard concurrency explain ID` shows this refusal", "blocked"},
 		"blocked while somebody reconciles it": {func(t *testing.T, s *sidecartest.Sidecar) {
-			s.Authority.Refuse(parse(t, prod), lease.Answer{
+			s.Authority.Reject(parse(t, prod), lease.Answer{
 				Code: lease.Rejected, Reason: lease.ScopeBlocked, Detail: "lease X ended: expired",
 				Holder: &lease.Summary{Scope: parse(t, prod), Holder: lease.Holder{Kind: lease.HolderPerson, ID: "ann"}, Alive: true},
 			})
@@ -66,7 +66,7 @@ func TestRunCodesOfItsOwn(t *testing.T) {
 		"full queue":          {blocked(lease.QueueFull), nil, nil, cli.ExitRefused, "forgeyard: acme/environment:prod was not granted: queue-full: ", "queue-full"},
 		"refused":             {blocked(lease.NeverFits), nil, nil, cli.ExitRefused, "See `forgeyard concurrency explain ID`", "never-fits"},
 		"frozen": {func(t *testing.T, s *sidecartest.Sidecar) {
-			s.Authority.Refuse(parse(t, prod), lease.Answer{Code: lease.Rejected, Reason: lease.ScopeFrozen, Detail: "by person:ann until noon: holidays"})
+			s.Authority.Reject(parse(t, prod), lease.Answer{Code: lease.Rejected, Reason: lease.ScopeFrozen, Detail: "by person:ann until noon: holidays"})
 		}, nil, nil, cli.ExitRefused, "forgeyard: acme/environment:prod was not granted: frozen by person:ann until noon: holidays. See ", "refused"},
 		"no such command": {nil, nil, []string{"/no/such/command"}, cli.ExitNotStarted, "/no/such/command", "not-started"},
 		"no such sidecar": {func(_ *testing.T, s *sidecartest.Sidecar) { s.Stop() }, nil, nil, cli.ExitUnreachable,
@@ -95,11 +95,11 @@ func TestRunCodesOfItsOwn(t *testing.T) {
 	}
 }
 
-func busy(t *testing.T, s *sidecartest.Sidecar) { s.Authority.Other(parse(t, prod)) }
+func busy(t *testing.T, s *sidecartest.Sidecar) { s.Authority.Occupy(parse(t, prod)) }
 
 func blocked(why lease.Reason) func(*testing.T, *sidecartest.Sidecar) {
 	return func(t *testing.T, s *sidecartest.Sidecar) {
-		s.Authority.Refuse(parse(t, prod), lease.Answer{Code: lease.Rejected, Reason: why, Detail: "lease X ended with 1 unknown effect"})
+		s.Authority.Reject(parse(t, prod), lease.Answer{Code: lease.Rejected, Reason: why, Detail: "lease X ended with 1 unknown effect"})
 	}
 }
 
@@ -185,7 +185,7 @@ func TestRunGivesTheCommandItsEnvironment(t *testing.T) {
 		got[name] = value
 	}
 	require.Equal(t, prod, got["FORGEYARD_SCOPE"])
-	require.Equal(t, "1", got["FORGEYARD_EPOCH"])
+	require.Equal(t, sidecartest.FirstEpoch.String(), got["FORGEYARD_EPOCH"])
 	require.Equal(t, released(t, s).Lease, got["FORGEYARD_LEASE"])
 	require.Regexp(t, regexp.MustCompile(`^[0-9a-f]{32}$`), got["FORGEYARD_HOLD_KEY"])
 	require.Equal(t, "http://127.0.0.1:9/h/"+got["FORGEYARD_HOLD_KEY"]+"/tracker/", got["FORGEYARD_URL_TRACKER"])

@@ -49,10 +49,12 @@ func TestTermOfARunnerReachesAFrozenCommand(t *testing.T) {
 	bothWays(t, func(t *testing.T, w way) {
 		s := sidecartest.Start(t, soonUncertain())
 		p := w.start(t, s.Socket, []string{"--freeze-on-uncertain"}, waiter("trap 'exit 7' TERM")...)
-		p.hearPID()
+		pid := p.hearPID()
 		s.Authority.SetSilent(true)
 		require.Equal(t, frozenLine, p.hear(p.errs))
 		require.NoError(t, p.cmd.Process.Signal(unix.SIGTERM))
+		awaitGone(t, pid)
+		s.Authority.SetSilent(false) // the run waits for its release
 		code, _ := p.end()
 		require.Equal(t, 7, code)
 	})

@@ -31,7 +31,7 @@ func TestFC12_ACommandThatIsKilledWithTheLeaseHasAnUnknownOutcome(t *testing.T) 
 			if c.unknown == 0 {
 				require.Contains(t, p.hear(p.errs), "the command left processes behind")
 			}
-			s.Authority.Take(parse(t, prod), lease.ForceReleased, "sre01", "it hangs", false)
+			s.Authority.ForceRelease(parse(t, prod), "sre01", "it hangs")
 			code, line := p.end()
 			require.Equal(t, cli.ExitLost, code, line)
 			require.Equal(t, c.unknown, released(t, s).Unknown)

@@ -48,26 +48,25 @@ func (p *program) pids() map[string]int {
 func TestFC27_LossEndsTheCommandAndSaysToWhom(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		why       lease.EndReason
-		succeeded bool
-		code      int
-		line      string
-		reason    string
-		holder    string
+		end    func(*sidecartest.Authority)
+		code   int
+		line   string
+		reason string
+		holder string
 	}{
-		"superseded": {lease.Superseded, true, cli.ExitSuperseded,
-			"forgeyard: acme/environment:prod with epoch 1 was lost: superseded (the rack is on fire); deployment:web-42 on node node-b holds it with epoch 2", "superseded", "deployment:web-42"},
-		"revoked": {lease.ForceReleased, false, cli.ExitLost,
-			"forgeyard: acme/environment:prod with epoch 1 was lost: revoked (released by sre01: the rack is on fire)", "revoked", ""},
-		"expired": {lease.Expired, false, cli.ExitLost,
-			"forgeyard: acme/environment:prod with epoch 1 was lost: expired (the session went silent for longer than its ttl)", "expired", ""},
+		"superseded": {func(a *sidecartest.Authority) { a.Preempt(parse(t, prod)) }, cli.ExitSuperseded,
+			"forgeyard: acme/environment:prod with epoch 1099511627777 was lost: superseded (by deployment:web-42); deployment:web-42 on node node-b holds it with epoch 1099511627778", "superseded", "deployment:web-42"},
+		"revoked": {func(a *sidecartest.Authority) { a.ForceRelease(parse(t, prod), "sre01", "the rack is on fire") }, cli.ExitLost,
+			"forgeyard: acme/environment:prod with epoch 1099511627777 was lost: revoked (released by person:sre01: the rack is on fire)", "revoked", ""},
+		"expired": {func(a *sidecartest.Authority) { a.ExpireLeases() }, cli.ExitLost,
+			"forgeyard: acme/environment:prod with epoch 1099511627777 was lost: expired (the session went silent for longer than its ttl)", "expired", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := sidecartest.Start(t, slow())
+			s := sidecartest.Start(t, neverBlocked())
 			p := startRun(t, s.Socket, nil, stubborn()...)
 			pids := p.pids()
-			s.Authority.Take(parse(t, prod), c.why, "sre01", "the rack is on fire", c.succeeded)
+			c.end(s.Authority)
 			code, line := p.end()
 			require.Equal(t, c.code, code)
 			require.Equal(t, c.line, line)
@@ -87,7 +86,7 @@ func TestFC37_ASupersededCommandEndsInOrder(t *testing.T) {
 	s := sidecartest.Start(t, slow())
 	p := startRun(t, s.Socket, nil, waiter("trap 'echo heard TERM; exit 7' TERM")...)
 	p.hearPID()
-	s.Authority.Supersede(parse(t, prod), "run 8")
+	s.Authority.Enqueue(parse(t, prod), "8", lease.ModeCancelPrevious)
 	require.Equal(t, "forgeyard: acme/environment:prod is superseded by run:8: TERM to the command", p.hear(p.errs))
 	require.Equal(t, "heard TERM", p.hear(p.lines))
 	code, line := p.end()
@@ -157,7 +156,7 @@ func TestFC25_CommandThatObeysTermInTimeEndsWithTheCodeOfALossToo(t *testing.T) 
 			s.Authority.SetSilent(true)
 			code, line := p.end()
 			require.Equal(t, cli.ExitLost, code, "a runner must not take half a job for a whole one")
-			require.Equal(t, "forgeyard: acme/environment:prod with epoch 1 could not be confirmed (not confirmed by the authority in time): "+
+			require.Equal(t, "forgeyard: acme/environment:prod with epoch 1099511627777 could not be confirmed (not confirmed by the authority in time): "+
 				"the command got TERM before the hard deadline, and has ended", line)
 			require.Equal(t, "authority-unreachable", p.status().Reason)
 			require.Equal(t, name == "in order", *p.status().CommandExitCode == 0)
@@ -286,7 +285,7 @@ func TestFC104_BothSupervisorsKilledLeaveNothingInACgroup(t *testing.T) {
 func TestFC104_NextRunEndsWhatNobodyWasLeftToEnd(t *testing.T) {
 	t.Parallel()
 	w := needCgroup(t)
-	s := sidecartest.Start(t, slow())
+	s := sidecartest.Start(t, neverBlocked())
 	p := w.start(t, s.Socket, nil, stubborn()...)
 	pids := p.pids()
 	all := append(childrenOf(t, p.cmd.Process.Pid), p.cmd.Process.Pid)

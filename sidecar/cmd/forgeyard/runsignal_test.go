@@ -64,7 +64,7 @@ func TestFC25_CommandThatIgnoresTermIsEndedByTheLossOfItsHold(t *testing.T) {
 	require.NoError(t, p.cmd.Process.Signal(unix.SIGTERM))
 	require.Equal(t, "heard TERM", p.hear(p.lines))
 	require.Equal(t, "running", p.status().Reason, "a person's TERM is a request")
-	s.Authority.Take(parse(t, prod), lease.ForceReleased, "sre01", "it hangs", false)
+	s.Authority.ForceRelease(parse(t, prod), "sre01", "it hangs")
 	code, line := p.end()
 	require.Equal(t, cli.ExitLost, code, line)
 	require.Equal(t, 137, *p.status().CommandExitCode)

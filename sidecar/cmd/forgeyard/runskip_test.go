@@ -27,12 +27,12 @@ func TestABusyScopeIsSkippedWithoutAByte(t *testing.T) {
 		return p
 	}
 	require.Equal(t, "ran", func() string { p := startRun(t, s.Socket, skipQuietly, "echo", "ran"); p.end(); return p.hear(p.lines) }())
-	holder := s.Authority.Other(parse(t, prod))
+	holder := s.Authority.Occupy(parse(t, prod))
 	require.Equal(t, "deployment:web-42", skipped(cli.ExitWaitTimeout, "--skip-if-busy").status().Holder)
 	skipped(75, "--skip-if-busy", "--busy-exit-code", "75")
-	s.Authority.Refuse(parse(t, prod), lease.Answer{Code: lease.Busy, Detail: "run:7 is served first"})
+	s.Authority.Reject(parse(t, prod), lease.Answer{Code: lease.Busy, Detail: "run:7 is served first"})
 	skipped(0, skipQuietly...)
-	s.Authority.Refuse(parse(t, prod), lease.Answer{Code: lease.Rejected, Reason: lease.GroupBusy, Holder: holder})
+	s.Authority.Reject(parse(t, prod), lease.Answer{Code: lease.Rejected, Reason: lease.GroupBusy, Holder: holder})
 	skipped(0, skipQuietly...)
 }
 
@@ -44,7 +44,7 @@ func TestOnlyABusyScopeIsSkipped(t *testing.T) {
 		require.Equal(t, want, code, line)
 		require.Contains(t, line, text)
 	}
-	holder := s.Authority.Other(parse(t, prod))
+	holder := s.Authority.Occupy(parse(t, prod))
 	for _, c := range []struct {
 		answer lease.Answer
 		code   int
@@ -53,7 +53,7 @@ func TestOnlyABusyScopeIsSkipped(t *testing.T) {
 		{lease.Answer{Code: lease.Rejected, Reason: lease.ScopeFrozen, Detail: "the holidays"}, cli.ExitRefused},
 		{lease.Answer{Code: lease.Busy, Reason: lease.QuotaExceeded, Detail: "its quota is 1", RetryAfter: time.Second}, cli.ExitWaitTimeout},
 	} {
-		s.Authority.Refuse(parse(t, prod), c.answer)
+		s.Authority.Reject(parse(t, prod), c.answer)
 		fails(s.Socket, c.code, c.answer.Detail, skipQuietly...)
 	}
 	fails(filepath.Join(t.TempDir(), "none"), cli.ExitUnreachable, "was not granted", skipQuietly...)

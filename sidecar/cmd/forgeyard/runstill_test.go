@@ -19,8 +19,8 @@ func restartedBeside(t *testing.T, s *sidecartest.Sidecar, p *program, o sidecar
 	require.NoError(t, p.cmd.Process.Signal(unix.SIGSTOP))
 	s.Stop()
 	s.Run()
-	enough := s.Authority.Beats() + int(2*o.Budget.UncertainAfter/o.Budget.Interval)
-	require.Eventually(t, func() bool { return s.Authority.Beats() > enough }, patience, o.Budget.Interval)
+	enough := s.Authority.Heartbeats() + int(2*o.Budget.UncertainAfter/o.Budget.Interval)
+	require.Eventually(t, func() bool { return s.Authority.Heartbeats() > enough }, patience, o.Budget.Interval)
 	require.Empty(t, s.Authority.Releases(), "released while its command works")
 }
 
@@ -62,13 +62,13 @@ func TestFC104_ARunThatIsKilledAfterARestartGivesNothingAwayBeforeItsCommandIsGo
 func TestFC15_ARunThatStandsStillWhenItIsGrantedGetsNothing(t *testing.T) {
 	t.Parallel()
 	s := sidecartest.Start(t, slow())
-	s.Authority.Other(parse(t, prod))
+	s.Authority.Occupy(parse(t, prod))
 	mark := filepath.Join(t.TempDir(), "ran")
 	p := startRun(t, s.Socket, []string{"--wait", "10s"}, "touch", mark)
 	require.Contains(t, p.hear(p.errs), "waiting up to 10s")
 	require.NoError(t, p.cmd.Process.Signal(unix.SIGSTOP))
 	require.Eventually(t, func() bool { return stat(t, p.cmd.Process.Pid)[0] == "T" }, patience, time.Millisecond)
-	s.Authority.Leave(parse(t, prod))
+	s.Authority.Vacate(parse(t, prod))
 	require.Equal(t, lease.Released, released(t, s).Why)
 	require.NoError(t, p.cmd.Process.Signal(unix.SIGCONT))
 	code, line := p.end()

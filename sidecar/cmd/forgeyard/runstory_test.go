@@ -20,10 +20,10 @@ func TestInCITheWaitIsAGroupAndStandardOutputStaysClean(t *testing.T) {
 		"GITLAB_CI=true":      `^\x1b\[0Ksection_start:\d+:\w+\[collapsed=true\]\r\x1b\[0Kforgeyard: waiting up to 10m: .*\n\x1b\[0Ksection_end:\d+:\w+\r\x1b\[0K\n`,
 	} {
 		s := sidecartest.Start(t, slow())
-		s.Authority.Other(parse(t, prod))
+		s.Authority.Occupy(parse(t, prod))
 		p := startRunBy(t, []string{"env", variable}, s.Socket, []string{"--wait", "10m"}, "echo", "value")
 		p.hear(p.errs)
-		s.Authority.Leave(parse(t, prod))
+		s.Authority.Vacate(parse(t, prod))
 		code, _ := p.end()
 		require.Zero(t, code, p.stderr())
 		require.Equal(t, []string{"value"}, p.printed())
@@ -34,11 +34,12 @@ func TestInCITheWaitIsAGroupAndStandardOutputStaysClean(t *testing.T) {
 func TestOnGitHubAFailureIsAnAnnotationOutsideOfTheGroup(t *testing.T) {
 	t.Parallel()
 	s := sidecartest.Start(t, slow())
-	s.Authority.Other(parse(t, prod))
+	s.Authority.Occupy(parse(t, prod))
 	github := []string{"env", "GITHUB_ACTIONS=true"}
 	p := startRunBy(t, github, s.Socket, []string{"--wait", "10m"}, "true")
 	p.hear(p.errs)
-	s.Authority.Expel(parse(t, prod), lease.Cancelled, "100% wrong\n::add-mask::a")
+	s.Authority.Reject(parse(t, prod), lease.Answer{Code: lease.Rejected, Reason: lease.Cancelled, Detail: "100% wrong\n::add-mask::a"})
+	s.Authority.ExpireSession() // the sidecar sends the waiting request again
 	code, line := p.end()
 	require.Equal(t, cli.ExitRefused, code)
 	reason, last := strings.CutPrefix(line, "forgeyard: ")
@@ -46,6 +47,8 @@ func TestOnGitHubAFailureIsAnAnnotationOutsideOfTheGroup(t *testing.T) {
 	require.Contains(t, reason, `100% wrong\n::add-mask::a`)
 	require.Contains(t, p.stderr(), "\n::endgroup::\n::error title=forgeyard run::"+strings.ReplaceAll(reason, "%", "%25")+"\n")
 
+	s = sidecartest.Start(t, slow())
+	s.Authority.Occupy(parse(t, prod))
 	p = startRunBy(t, github, s.Socket, []string{"--skip-if-busy"}, "true")
 	p.end()
 	require.Empty(t, p.stderr(), "a skipped run has not failed")
@@ -65,7 +68,7 @@ func TestOnGitHubTheHoldKeyIsMasked(t *testing.T) {
 
 func TestTheStatusFileSaysWhyInWords(t *testing.T) {
 	t.Parallel()
-	s := sidecartest.Start(t, slow())
+	s := sidecartest.Start(t, neverBlocked())
 	for _, c := range []struct {
 		flags, command []string
 		reason, detail string

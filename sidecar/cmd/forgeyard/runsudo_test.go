@@ -11,7 +11,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/shared/exectest"
-	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
@@ -36,7 +35,7 @@ func TestFC104_ScopeIsKeptWhileAProcessOfAnotherUserGoesOn(t *testing.T) {
 		sudo, "--reuid=0", "--regid=0", "--clear-groups", "sh", "-c", "echo command $$; exec sleep 1000"}))
 	pid := p.hearPID()
 	t.Cleanup(func() { _ = unix.Kill(pid, unix.SIGKILL) }) // gone, if the test passed
-	s.Authority.Take(parse(t, prod), lease.ForceReleased, "sre01", "it hangs", false)
+	s.Authority.ForceRelease(parse(t, prod), "sre01", "it hangs")
 	require.Regexp(t, `^forgeyard: processes \[.+\] have not ended 5s after KILL; end them by hand if they run as another user. acme/environment:prod is released when they are gone$`, p.hear(p.errs))
 	require.NoError(t, unix.Kill(pid, unix.SIGKILL))
 	code, line := p.end()

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap/run"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
@@ -30,6 +31,11 @@ const prod = "acme/environment:prod"
 
 // slow is a session whose ttl is far longer than patience.
 func slow() sidecartest.Options { return sidecartest.Options{Budget: sidecartest.Lasting()} }
+
+// neverBlocked is slow, with scopes that stay open after a command was killed.
+func neverBlocked() sidecartest.Options {
+	return sidecartest.Options{Budget: sidecartest.Lasting(), OnUncleanEnd: lease.FreeAfter}
+}
 
 func parse(t *testing.T, text string) scope.Scope {
 	t.Helper()

@@ -33,16 +33,16 @@ func terminal(t *testing.T) (user, program *os.File) {
 
 // onTerminal is a session of its own with a terminal.
 type onTerminal struct {
-	t      *testing.T
-	cmd    *exec.Cmd
-	person *os.File
-	screen *bufio.Scanner
+	t        *testing.T
+	cmd      *exec.Cmd
+	keyboard *os.File
+	screen   *bufio.Scanner
 }
 
 func startOnTerminal(t *testing.T, path string, args ...string) *onTerminal {
 	t.Helper()
 	user, side := terminal(t)
-	o := &onTerminal{t: t, cmd: exec.Command(path, args...), person: user, screen: bufio.NewScanner(user)}
+	o := &onTerminal{t: t, cmd: exec.Command(path, args...), keyboard: user, screen: bufio.NewScanner(user)}
 	o.cmd.Env = append(os.Environ(), asProgram+"=1")
 	o.cmd.Stdin, o.cmd.Stdout, o.cmd.Stderr = side, side, side
 	o.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
@@ -59,7 +59,7 @@ func startOnTerminal(t *testing.T, path string, args ...string) *onTerminal {
 
 func (o *onTerminal) types(keys string) {
 	o.t.Helper()
-	_, err := o.person.WriteString(keys)
+	_, err := o.keyboard.WriteString(keys)
 	require.NoError(o.t, err)
 }
 

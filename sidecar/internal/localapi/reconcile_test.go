@@ -8,7 +8,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/effect"
-	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
@@ -19,7 +18,7 @@ func TestI6_ReconcilingWithCurl(t *testing.T) {
 	t.Parallel()
 	s := sidecartest.Start(t, slow())
 	on := parse(t, blockedScope)
-	s.Authority.Block(on, "expired", lease.Evidence{Node: "node-b", Effect: effect.Effect{ID: "01JF8Z6M0000000000000EFF01", Scope: on, State: effect.Unknown}})
+	s.Authority.Block(on, effect.Effect{ID: "01JF8Z6M0000000000000EFF01", Provider: "tracker", State: effect.Unknown})
 
 	resp, err := dial(s.Socket).Get("http://sidecar/v1/blocked?kinds=environment&kinds=migration")
 	require.NoError(t, err)
@@ -67,12 +66,14 @@ func TestAResolvedEffectOfThisNodeIsSettledInItsJournal(t *testing.T) {
 	t.Parallel()
 	s := sidecartest.Start(t, slow())
 	on := parse(t, blockedScope)
-	e := effect.Effect{ID: "01JF8Z6M0000000000000EFF01", Lease: "L", Scope: on, Provider: "tracker"}
+	former := acquire(t, s, prod)
+	e := effect.Effect{ID: "01JF8Z6M0000000000000EFF01", Lease: former.Lease, Scope: on, Epoch: sidecartest.FirstEpoch, Provider: "tracker"}
 	require.NoError(t, s.Journal.Begin(t.Context(), e))
 	s.Journal.Settle(e.ID, effect.Unknown, "restarted", 0)
-	s.Authority.Block(on, "expired", lease.Evidence{Node: "node-a", Effect: e})
+	code, text := call(t, s, "/v1/release", `{"hold_key": "`+former.HoldKey+`"}`) // the unknown effect blocks the scope
+	require.Equal(t, http.StatusOK, code, text)
 	held := acquire(t, s, `{"scope": "`+blockedScope+`", "purpose": "reconcile"}`)
-	code, text := call(t, s, "/v1/resolve", `{"hold_key": "`+held.HoldKey+`", "resolutions": [{"effect": "`+e.ID+`", "outcome": "succeeded", "seen": "plan 7"}]}`)
+	code, text = call(t, s, "/v1/resolve", `{"hold_key": "`+held.HoldKey+`", "resolutions": [{"effect": "`+e.ID+`", "outcome": "succeeded", "seen": "plan 7"}]}`)
 	require.Equal(t, http.StatusOK, code, text)
 	known, ok := s.Journal.Get(e.ID)
 	require.True(t, ok)

@@ -129,14 +129,14 @@ func TestBadInputNamesFieldAndValueAndChangesNothing(t *testing.T) {
 func TestFC85_RefusalNamesHolderEpochSinceLivenessAndWhatToDo(t *testing.T) {
 	t.Parallel()
 	s := sidecartest.Start(t, slow())
-	s.Authority.Other(parse(t, "acme/environment:prod"))
+	s.Authority.Occupy(parse(t, "acme/environment:prod"))
 	code, text := call(t, s, "/v1/acquire", prod)
 	require.Equal(t, http.StatusBadRequest, code)
 	var problem struct {
 		Message string `json:"message"`
 	}
 	require.NoError(t, json.Unmarshal([]byte(text), &problem))
-	require.Equal(t, "acme/environment:prod is held by deployment:web-42 on node node-b with epoch 1 since 15:04:05 UTC; "+
+	require.Equal(t, "acme/environment:prod is held by deployment:web-42 on node node-b with epoch 1099511627777 since 15:04:05 UTC; "+
 		"its node is alive. Wait for it (wait), or see `forgeyard concurrency explain acme/environment:prod`", problem.Message)
 }
 
@@ -145,7 +145,7 @@ func TestStreamHoldTellsEveryChangeUpToItsRelease(t *testing.T) {
 	s := sidecartest.Start(t, slow())
 	p := startController(t, s, "/v1/hold", prod)
 	owned := p.until("owned")
-	require.Equal(t, "1", owned.Epoch, "as a decimal string")
+	require.Equal(t, "1099511627777", owned.Epoch, "as a decimal string")
 	code, text := call(t, s, "/v1/release", `{"hold_key":"`+owned.HoldKey+`"}`)
 	require.Equal(t, http.StatusOK, code, text)
 	require.True(t, p.until("unowned").Final)
@@ -155,31 +155,31 @@ func TestStreamHoldTellsEveryChangeUpToItsRelease(t *testing.T) {
 
 func TestFC27_LossTellsByWhomAndWhy(t *testing.T) {
 	t.Parallel()
+	on := parse(t, "acme/environment:prod")
 	for name, c := range map[string]struct {
-		why       lease.EndReason
-		by        string
+		end       func(*sidecartest.Authority)
 		succeeded bool
 		reason    string
 	}{
-		"taken over":      {lease.Superseded, "authority", true, "superseded"},
-		"by a person":     {lease.ForceReleased, "sre01", false, "revoked"},
-		"by the ttl":      {lease.Expired, "authority", false, "expired"},
-		"ttl, then other": {lease.Expired, "authority", true, "superseded"},
+		"taken over":      {func(a *sidecartest.Authority) { a.Preempt(on) }, true, "superseded"},
+		"by a person":     {func(a *sidecartest.Authority) { a.ForceRelease(on, "sre01", "the rack is on fire") }, false, "revoked"},
+		"by the ttl":      {func(a *sidecartest.Authority) { a.ExpireLeases() }, false, "expired"},
+		"ttl, then other": {func(a *sidecartest.Authority) { a.ExpireLeases(on) }, true, "superseded"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := sidecartest.Start(t, slow())
+			s := sidecartest.Start(t, sidecartest.Options{OnUncleanEnd: lease.FreeAfter})
 			p := startController(t, s, "/v1/hold", prod)
 			p.until("owned")
-			s.Authority.Take(parse(t, "acme/environment:prod"), c.why, c.by, "the rack is on fire", c.succeeded)
+			c.end(s.Authority)
 			lost := p.until("lost")
 			require.Equal(t, c.reason, lost.Reason)
 			require.True(t, lost.Final)
 			if c.reason == "revoked" {
-				require.Equal(t, "released by sre01: the rack is on fire", lost.Detail)
+				require.Equal(t, "released by person:sre01: the rack is on fire", lost.Detail)
 			}
 			if c.succeeded {
-				require.Equal(t, "2", lost.Holder.Epoch)
+				require.Equal(t, "1099511627778", lost.Holder.Epoch)
 				require.Equal(t, "node-b", lost.Holder.Node)
 			} else {
 				require.Nil(t, lost.Holder)

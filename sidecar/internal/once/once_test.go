@@ -3,6 +3,7 @@ package once_test
 import (
 	"context"
 	"fmt"
+	"sync"
 	"testing"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/internal/once"
@@ -21,9 +23,12 @@ import (
 
 const boot = "boot-1"
 
+const attemptID = "01JF8Z6M0000000000000ATT01"
+
 // bench is one node whose sidecar can be restarted.
 type bench struct {
 	*once.Attempts
+	resent    <-chan struct{} // closed by resendSignal
 	t         *testing.T
 	authority *sidecartest.Authority
 	cache     *cache.Cache
@@ -35,10 +40,24 @@ type bench struct {
 
 func setup(t *testing.T) *bench {
 	t.Helper()
-	b := &bench{t: t, authority: sidecartest.NewAuthority(time.Minute), dir: t.TempDir(), lock: lease.LockFile{Device: 1, Inode: 2}, patience: 20 * time.Second}
+	b := &bench{t: t, authority: sidecartest.StartAuthority(t), dir: t.TempDir(), lock: lease.LockFile{Device: 1, Inode: 2}, patience: 20 * time.Second}
 	b.run(boot)
 	t.Cleanup(func() { b.stop() })
 	return b
+}
+
+// resendSignal calls resent when the outcomes have been sent again, as they are at each start.
+type resendSignal struct {
+	*sidecartest.Authority
+	resent func()
+}
+
+// Raised implements once.Authority.
+func (s resendSignal) Raised(ctx context.Context, above epoch.Generation) (epoch.Generation, error) {
+	if above != 0 {
+		s.resent()
+	}
+	return s.Authority.Raised(ctx, above)
 }
 
 func (b *bench) run(bootID string) {
@@ -46,8 +65,11 @@ func (b *bench) run(bootID string) {
 	var err error
 	b.cache, _, err = cache.Open(cache.Config{Dir: b.dir, Now: time.Unix(1, 0)})
 	require.NoError(b.t, err)
+	resent := make(chan struct{})
+	b.resent = resent
+	authority := resendSignal{b.authority, sync.OnceFunc(func() { close(resent) })}
 	b.Attempts, err = once.New(once.Config{
-		Node: "node-a", BootID: bootID, Lock: b.lock, Authority: b.authority, Cache: b.cache, Clock: clock.System(), Log: zaptest.NewLogger(b.t), Timeout: b.patience,
+		Node: "node-a", BootID: bootID, Lock: b.lock, Authority: authority, Cache: b.cache, Clock: clock.System(), Log: zaptest.NewLogger(b.t), Timeout: b.patience,
 	})
 	require.NoError(b.t, err)
 	ctx, cancel := context.WithCancel(context.Background())
@@ -91,7 +113,7 @@ func (b *bench) begins(key string, want idempotency.Code) idempotency.Record {
 }
 
 func (b *bench) other(key string) idempotency.Code {
-	return b.authority.OtherBegins(idempotency.BeginRequest{Caller: idempotency.Caller{Name: name(key), Digest: digest}, Attempt: "OTHER"}).Code
+	return b.authority.BeginKeyOnOtherNode(idempotency.Caller{Name: name(key), Digest: digest}).Code
 }
 
 func finding(r idempotency.Record, ref string) once.Finding {
@@ -109,7 +131,9 @@ func TestNothingBeginsWithoutTheAuthority(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.authority.SetSilent(true)
-	_, err := b.begin("k")
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
+	defer cancel()
+	_, err := b.Begin(ctx, once.Request{Name: name("k"), Digest: digest})
 	require.ErrorIs(t, err, keeper.ErrUnreachable)
 	require.False(t, b.Busy())
 	b.authority.SetSilent(false)
@@ -120,7 +144,7 @@ func TestNothingBeginsWithoutTheAuthority(t *testing.T) {
 	require.NoError(t, b.cache.Close()) // as a disk that fails
 	_, err = b.begin("k2")
 	require.ErrorContains(t, err, "nothing was begun")
-	require.Empty(t, b.authority.Key(name("k2")).State)
+	require.Empty(t, b.authority.KeyRecord(name("k2")).State)
 }
 
 func TestFC66_AnAttemptThatIsAbandonedIsUnknownAtOnce(t *testing.T) {
@@ -169,11 +193,11 @@ func TestAnOutcomeIsKeptUntilTheAuthorityIsBack(t *testing.T) {
 		b.authority.SetSilent(true)
 		b.completes(finding(r, "web-42"), idempotency.Kept)
 		if want == idempotency.Observed {
-			b.authority.EndKeySession()
+			b.authority.ExpireSession()
 		}
 		b.authority.SetSilent(false)
 		b.completes(finding(r, "web-42"), want)
-		require.Equal(t, want == idempotency.Observed, b.authority.Key(r.Name).Late != nil)
+		require.Equal(t, want == idempotency.Observed, b.authority.KeyRecord(r.Name).Late != nil)
 	}
 }
 
@@ -184,16 +208,16 @@ func TestWhatNobodyWasToldOfIsTakenBack(t *testing.T) {
 	b := setup(t)
 	b.patience = 500 * time.Millisecond
 	b.restart(boot)
-	b.authority.LoseKeyAnswers(true)
+	b.authority.DropKeyResponses(true)
 	_, err := b.begin("answer")
 	require.ErrorIs(t, err, keeper.ErrUnreachable)
 	b.patience = 20 * time.Second
 	b.restart(boot)
-	b.authority.LoseKeyAnswers(false)
+	b.authority.DropKeyResponses(false)
 	b.begins("answer", idempotency.Begun)
 
-	require.NoError(t, b.cache.PutAttempt(cache.Attempt{ID: "A", Name: name("sidecar"), Digest: digest, BootID: boot}))
-	_, err = b.authority.BeginKey(t.Context(), idempotency.BeginRequest{Caller: idempotency.Caller{Name: name("sidecar"), Digest: digest}, Attempt: "A"})
+	require.NoError(t, b.cache.PutAttempt(cache.Attempt{ID: attemptID, Name: name("sidecar"), Digest: digest, BootID: boot}))
+	_, err = b.authority.BeginKey(t.Context(), idempotency.BeginRequest{Caller: idempotency.Caller{Name: name("sidecar"), Digest: digest}, Attempt: attemptID})
 	require.NoError(t, err)
 	b.restart(boot)
 	b.begins("sidecar", idempotency.Begun)
@@ -203,7 +227,7 @@ func TestWhatNobodyWasToldOfIsTakenBack(t *testing.T) {
 // gets another session. A copy of its data directory does not prove that nobody was told.
 func TestWhatNobodyWasToldOfIsTakenBackInTheNextSession(t *testing.T) {
 	t.Parallel()
-	ended, revoked := (*sidecartest.Authority).EndKeySession, (*sidecartest.Authority).RevokeKeySession
+	ended, revoked := (*sidecartest.Authority).ExpireSession, (*sidecartest.Authority).RevokeSession
 	for what, tc := range map[string]struct {
 		end  func(*sidecartest.Authority)
 		boot string
@@ -219,10 +243,11 @@ func TestWhatNobodyWasToldOfIsTakenBackInTheNextSession(t *testing.T) {
 		t.Run(what, func(t *testing.T) {
 			t.Parallel()
 			b := setup(t)
-			require.NoError(t, b.cache.PutAttempt(cache.Attempt{ID: "A", Name: name("k"), Digest: digest, BootID: boot, Lock: b.lock}))
-			_, err := b.authority.BeginKey(t.Context(), idempotency.BeginRequest{Caller: idempotency.Caller{Name: name("k"), Digest: digest}, Attempt: "A"})
+			require.NoError(t, b.cache.PutAttempt(cache.Attempt{ID: attemptID, Name: name("k"), Digest: digest, BootID: boot, Lock: b.lock}))
+			_, err := b.authority.BeginKey(t.Context(), idempotency.BeginRequest{Caller: idempotency.Caller{Name: name("k"), Digest: digest}, Attempt: attemptID})
 			require.NoError(t, err)
 			b.stop()
+			b.authority.ChangeNonce()
 			tc.end(b.authority)
 			b.lock.Inode = tc.lock
 			b.run(tc.boot)
@@ -257,8 +282,10 @@ func TestI7_ARepeatedOutcomeIsAnsweredLikeTheFirst(t *testing.T) {
 func TestFC51_AnOutcomeSurvivesACutOfHistory(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
+	<-b.resent // else it would tell the restored authority of both attempts
+	backup := b.authority.TakeBackup()
 	r, taken := b.begins("k", idempotency.Begun), b.begins("taken", idempotency.Begun)
-	b.authority.ForgetKeys()
+	backup.RestoreUnnoticed()
 	b.completes(finding(r, "web-42"), idempotency.Completed)
 	require.Equal(t, "web-42", b.begins("k", idempotency.Replayed).Ref)
 	require.Equal(t, idempotency.Begun, b.other("taken"))
@@ -270,13 +297,14 @@ func TestFC51_AnOutcomeSurvivesACutOfHistory(t *testing.T) {
 func TestFC51_WhatRunsIsNotBegunElsewhereAfterACut(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
+	backup := b.authority.TakeBackup()
 	r := b.begins("k", idempotency.Begun)
-	b.authority.CutKeys()
-	require.Eventually(t, func() bool { return b.authority.Key(r.Name).Attempt == r.Attempt }, time.Minute, time.Millisecond)
+	backup.Restore()
+	require.Eventually(t, func() bool { return b.authority.KeyRecord(r.Name).Attempt == r.Attempt }, time.Minute, time.Millisecond)
 	require.Equal(t, idempotency.Running, b.other("k"))
 	b.completes(finding(r, "web-42"), idempotency.Completed)
 	b.begins("new", idempotency.Rejected)
-	b.authority.EndKeyPause()
+	b.authority.EndRestorePause()
 	b.begins("new", idempotency.Begun)
 	require.Equal(t, "web-42", b.begins("k", idempotency.Replayed).Ref)
 }
@@ -285,19 +313,20 @@ func TestFC51_WhatRunsIsNotBegunElsewhereAfterACut(t *testing.T) {
 func TestFC51_AnOutcomeThatTheAuthorityHadIsReportedAgain(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
+	backup := b.authority.TakeBackup()
 	for i, key := range []string{"first", "second"} {
 		b.completes(finding(b.begins(key, idempotency.Begun), "web-42"), idempotency.Completed)
 		killed := b.begins(key+" killed", idempotency.Begun)
 		b.Abandon(killed.Attempt, "its process ended")
 		b.begins(key+" killed", idempotency.IsUnknown)
 		b.stop()
-		b.authority.CutKeys()
+		backup.Restore()
 		b.run(boot)
 		for _, key := range []string{"first", "second"}[:i+1] {
-			require.Eventually(t, func() bool { return b.authority.Key(name(key+" killed")).State == idempotency.Unknown }, time.Minute, time.Millisecond)
+			require.Eventually(t, func() bool { return b.authority.KeyRecord(name(key+" killed")).State == idempotency.Unknown }, time.Minute, time.Millisecond)
 			require.Equal(t, idempotency.Replayed, b.other(key))
 		}
-		b.authority.EndKeyPause()
+		b.authority.EndRestorePause()
 	}
 	require.False(t, b.Busy())
 }

@@ -63,15 +63,15 @@ func TestI7_RandomFaultsNeverExecuteTwice(t *testing.T) {
 			"machine restarts": end(func(idempotency.Record) { machine += "x"; b.restart(machine) }), // no boot id comes back
 			"sidecar restarts": func(*rapid.T) { b.restart(machine) },
 			"silence":          func(t *rapid.T) { b.authority.SetSilent(rapid.Bool().Draw(t, "silent")) },
-			"lost answers":     func(t *rapid.T) { b.authority.LoseKeyAnswers(rapid.Bool().Draw(t, "lost")) },
-			"session ends":     func(*rapid.T) { b.authority.EndKeySession() },
+			"lost answers":     func(t *rapid.T) { b.authority.DropKeyResponses(rapid.Bool().Draw(t, "lost")) },
+			"session ends":     func(*rapid.T) { b.authority.ExpireSession() },
 		})
 		b.authority.SetSilent(false)
-		b.authority.LoseKeyAnswers(false)
+		b.authority.DropKeyResponses(false)
 		b.patience = 20 * time.Second
 		b.restart(machine)
 		begin(nil)
-		state := b.authority.Key(name("k")).State
+		state := b.authority.KeyRecord(name("k")).State
 		if runs == nil {
 			require.NotEqual(rt, idempotency.InProgress, state)
 		} else {

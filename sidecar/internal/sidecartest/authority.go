@@ -2,210 +2,167 @@ package sidecartest
 
 import (
 	"context"
+	"crypto/rand"
 	"sync"
 	"time"
 
-	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/authority/inmemory"
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/clock/clocktest"
+	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/policy"
 	"github.com/forgeyard/concurrency/shared/scope"
-	"github.com/forgeyard/concurrency/sidecar/keeper"
 	"github.com/forgeyard/concurrency/sidecar/node"
+	"github.com/forgeyard/concurrency/sidecar/node/nodetest"
 )
 
-// Authority is a scripted one: it grants what nobody has, with epochs that grow,
-// in the order of the requests, and lets the test take things away.
-type Authority struct {
-	ttl time.Duration
+const thisNode, otherNode = "node-a", "node-b"
 
-	mu       sync.Mutex
-	epoch    epoch.Epoch
-	version  uint64
-	silent   bool
-	beats    int
-	others   map[string]*lease.Summary
-	refusals map[string]lease.Answer
-	leases   map[string]lease.Lease
-	ended    []node.Ended
-	blocked  map[string]*node.Evidence
-	waiters  []*waiter
-	slots    int // the next one
+var tenants = []string{"acme"}
+
+// Authority is an authority in memory, and the link of the node under test to it.
+type Authority struct {
+	*Link
+	t        T
+	cfg      inmemory.Config
+	ttl      time.Duration
+	time     *clocktest.Manual
 	releases chan node.ReleaseCommand
 	resets   chan node.CleanedCommand
-	nudge    func(lease.SetVersion)
-	keys     keys
+
+	// Guarded by the lock of the replica.
+	nonce            string // of bareNode
+	heartbeats       int
+	rejections       map[scope.Scope]lease.Answer
+	keyRejection     *idempotency.Answer
+	dropKeyResponses bool
 }
 
-var _ keeper.Link = (*Authority)(nil)
+// replicaClock has the real wall clock, because the replica compares it with the age of command ids.
+type replicaClock struct{ *clocktest.Manual }
 
-// NewAuthority returns one whose sessions live for ttl.
-func NewAuthority(ttl time.Duration) *Authority {
-	return &Authority{
-		ttl: ttl, version: 1, others: map[string]*lease.Summary{}, refusals: map[string]lease.Answer{},
-		leases: map[string]lease.Lease{}, blocked: map[string]*node.Evidence{}, releases: make(chan node.ReleaseCommand, 64), resets: make(chan node.CleanedCommand, 64),
-		keys: newKeys(),
+func (replicaClock) Now() time.Time { return clock.System().Now() }
+
+// newAuthority returns an authority whose clock shows now, and whose expiry pause has passed.
+func newAuthority(t T, opts Options, now time.Time) *Authority {
+	timing := inmemory.DefaultTiming()
+	timing.MaxTTL, timing.LockDelay, timing.SweepGrace = opts.Budget.TTL, opts.Budget.LockDelay, 0
+	timing.Interval = 24 * time.Hour // a step of the clock must not look like a stalled replica
+	startPause := timing.MaxTTL + timing.LockDelay
+	manual := clocktest.New(now.Add(-startPause))
+	a := &Authority{
+		Link: NewLink(&Replica{}, clock.System(), func() {}), t: t, ttl: opts.Budget.TTL, time: manual,
+		releases: make(chan node.ReleaseCommand, 64), resets: make(chan node.CleanedCommand, 64), rejections: map[scope.Scope]lease.Answer{},
+		cfg: inmemory.Config{
+			Database: inmemory.NewDatabase(inmemory.DatabaseConfig{Now: manual.Now}), Clock: replicaClock{manual}, Timing: timing,
+			Policy: policy.Config{Rules: []policy.Rule{
+				{Match: "*", MaxTTL: timing.MaxTTL, WaitTimeout: 24 * time.Hour, Supersedable: new(true)},
+				{Match: "*", OnUncleanEnd: opts.OnUncleanEnd, PassFor: &opts.PassFor, MaxHold: opts.PassFor},
+				{Match: "*/runner-fleet:*", Capacity: 8},
+			}},
+		},
 	}
+	a.startReplica()
+	manual.Advance(startPause)
+	return a
 }
 
-// Resets are the words on reset hooks that it got, in order.
-func (a *Authority) Resets() <-chan node.CleanedCommand { return a.resets }
+func (a *Authority) startReplica() {
+	var err error
+	a.replica.Replica, err = inmemory.New(a.cfg)
+	require.NoError(a.t, err)
+	require.NoError(a.t, a.replica.Start(context.Background()))
+}
 
-// Releases are the releases it got, in order.
+// StartAuthority starts an authority for a test without a keeper. The node is registered, and
+// stays so until the test ends.
+func StartAuthority(t T) *Authority {
+	a := newAuthority(t, Options{Budget: lease.DefaultBudget()}, clock.System().Now())
+	ctx, cancel := context.WithCancel(context.Background())
+	peer := nodetest.Peer{Node: thisNode, Tenants: tenants, Nudged: func(lease.SetVersion) {}}
+	a.ChangeNonce()
+	var running sync.WaitGroup
+	running.Go(func() { a.Run(ctx, bareNode{a}, peer) })
+	t.Cleanup(running.Wait)
+	t.Cleanup(cancel)
+	a.awaitRegistration()
+	return a
+}
+
+// ChangeNonce makes the next registration of the node of StartAuthority that of a new process.
+func (a *Authority) ChangeNonce() { a.update(func() { a.nonce = rand.Text() }) }
+
+// bareNode is the Registrar of a node without a keeper.
+type bareNode struct{ a *Authority }
+
+func (n bareNode) Registration() (r node.Registration, _ error) {
+	n.a.update(func() { r = node.Registration{Nonce: n.a.nonce, BootID: "boot", TTL: n.a.ttl} })
+	return r, nil
+}
+func (bareNode) Registered(context.Context, node.Registered) error { return nil }
+func (bareNode) Waiting(lease.Answer)                              {}
+func (bareNode) ConnectFailed(string)                              {}
+func (bareNode) Disconnected()                                     {}
+
+func (a *Authority) awaitRegistration() {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	require.NoError(a.t, a.Connected(ctx), "the node has not registered")
+}
+
+// Releases returns the releases that the authority has accepted from the node, in order.
 func (a *Authority) Releases() <-chan node.ReleaseCommand { return a.releases }
 
-// Beats is how many heartbeats it has confirmed.
-func (a *Authority) Beats() int {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.beats
+// Resets is Releases for those that follow a reset hook.
+func (a *Authority) Resets() <-chan node.CleanedCommand { return a.resets }
+
+// Heartbeats returns how many heartbeats have renewed the session of the node.
+func (a *Authority) Heartbeats() (n int) {
+	a.update(func() { n = a.heartbeats })
+	return n
 }
 
-// SetSilent makes it answer nothing, or answer again.
-func (a *Authority) SetSilent(silent bool) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.silent = silent
-	a.keys.wakeLocked()
+// Reject makes response the response to every acquire of a scope.
+func (a *Authority) Reject(s scope.Scope, response lease.Answer) {
+	a.update(func() { a.rejections[s] = response })
 }
 
-// Other is somebody else's lease of a scope, with the next epoch.
-func (a *Authority) Other(s scope.Scope) *lease.Summary {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.otherLocked(s)
-}
-
-func (a *Authority) otherLocked(s scope.Scope) *lease.Summary {
-	a.epoch++
-	o := &lease.Summary{
-		Scope: s, Lease: "01JF8Z6M0000000000000OTHER", Holder: lease.Holder{Kind: lease.HolderDeployment, ID: "web-42"}, Node: "node-b",
-		Epoch: a.epoch, State: lease.Live, Since: time.Date(2026, 1, 2, 15, 4, 5, 0, time.UTC), Alive: true, ExpiresIn: a.ttl,
-	}
-	a.others[s.String()] = o
-	return o
-}
-
-// Leave frees a scope that somebody else had, for who waits for it.
-func (a *Authority) Leave(s scope.Scope) {
-	a.change(func() {
-		delete(a.others, s.String())
-		a.serveLocked()
-	})
-}
-
-// Refuse answers every request for a scope like this.
-func (a *Authority) Refuse(s scope.Scope, answer lease.Answer) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.refusals[s.String()] = answer
-}
-
-// Take ends the sidecar's lease of a scope; with a successor when one is due.
-func (a *Authority) Take(s scope.Scope, why lease.EndReason, by, detail string, succeeded bool) {
-	a.mu.Lock()
-	a.version++
-	for id, l := range a.leases {
-		if l.Scope != s {
-			continue
+// Heartbeat implements keeper.Link. Each one also runs the sweeper, which has no timer here.
+func (a *Authority) Heartbeat(ctx context.Context, b node.Beat) (node.BeatAnswer, error) {
+	return sendOnce(ctx, a.Link, func(c *nodetest.Conn, ctx context.Context, b node.Beat) (node.BeatAnswer, error) {
+		response, err := c.Heartbeat(ctx, b)
+		if response.Code == lease.Renewed {
+			a.heartbeats++
 		}
-		delete(a.leases, id)
-		l.State, l.EndReason, l.EndedBy, l.EndDetail = lease.Ended, why, by, detail
-		e := node.Ended{Lease: l}
-		if succeeded {
-			e.Successor = a.otherLocked(s)
-		}
-		a.ended = append(a.ended, e)
-	}
-	v := a.versionLocked()
-	a.mu.Unlock()
-	a.nudge(v)
-}
-
-func (a *Authority) versionLocked() lease.SetVersion {
-	return lease.SetVersion{Generation: 1, Version: a.version}
-}
-
-// Heartbeat implements keeper.Link.
-func (a *Authority) Heartbeat(context.Context, node.Beat) (node.BeatAnswer, error) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.silent {
-		return node.BeatAnswer{}, keeper.ErrUnreachable
-	}
-	a.beats++
-	return node.BeatAnswer{Taken: true, Answer: lease.Answer{Code: lease.Renewed, Version: a.versionLocked(), Remaining: a.ttl}}, nil
-}
-
-// FetchSet implements keeper.Link.
-func (a *Authority) FetchSet(_ context.Context, _, _ string, _, requests []string) (node.Set, error) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.silent {
-		return node.Set{}, keeper.ErrUnreachable
-	}
-	set := node.Set{Version: a.versionLocked(), Remaining: a.ttl, Ended: a.ended}
-	for _, l := range a.leases {
-		set.Leases = append(set.Leases, node.SetLease{Lease: l, OwnRemaining: -1, SupersededFor: a.ttl})
-	}
-	for _, id := range requests {
-		if w := a.waiterLocked(id); w != nil {
-			set.Waiting = append(set.Waiting, w.stands)
-		}
-	}
-	return set, nil
+		a.replica.Sweep(ctx)
+		return response, err
+	}, b)
 }
 
 // Do implements keeper.Link.
-func (a *Authority) Do(_ context.Context, c node.Command) (lease.Answer, error) {
-	a.mu.Lock()
-	before := a.versionLocked()
-	answer, err := a.doLocked(c)
-	v, nudge := a.versionLocked(), a.nudge
-	a.mu.Unlock()
-	if before != v {
-		nudge(v)
-	}
-	return answer, err
+func (a *Authority) Do(ctx context.Context, cmd node.Command) (lease.Answer, error) {
+	return retry(ctx, a.Link, a.runCommand, cmd)
 }
 
-func (a *Authority) doLocked(c node.Command) (lease.Answer, error) {
+func (a *Authority) runCommand(c *nodetest.Conn, ctx context.Context, cmd node.Command) (lease.Answer, error) {
+	if cmd.Acquire != nil {
+		for _, ask := range cmd.Acquire.Asks {
+			if response, ok := a.rejections[ask.Scope]; ok {
+				return response, nil
+			}
+		}
+	}
+	a.time.Advance(time.Millisecond) // queues are ordered by the time of arrival
+	response, err := c.Do(ctx, cmd)
 	switch {
-	case a.silent:
-		return lease.Answer{}, keeper.ErrUnreachable
-	case c.Acquire != nil:
-		return a.acquireLocked(c), nil
-	case c.Cancel != nil:
-		return a.cancelLocked(c.Cancel), nil
-	case c.Claim != nil:
-		l := a.leases[c.Claim.Lease]
-		l.State = lease.Live
-		a.leases[l.ID] = l
-		return lease.Answer{Code: lease.Claimed, Lease: &l, Version: a.versionLocked(), Epoch: l.Epoch, Remaining: a.ttl}, nil
-	case c.Resolve != nil:
-		return a.resolveLocked(c.Resolve), nil
-	case c.Cleaned != nil:
-		delete(a.leases, c.Cleaned.Lease)
-		delete(a.blocked, c.Cleaned.Scope.String())
-		a.version++
-		v := a.versionLocked()
-		a.serveLocked()
-		a.resets <- *c.Cleaned
-		return lease.Answer{Code: lease.Done, Version: v}, nil
+	case err != nil || response.Code == lease.Rejected:
+	case cmd.Release != nil:
+		a.releases <- *cmd.Release
+	case cmd.Cleaned != nil:
+		a.resets <- *cmd.Cleaned
 	}
-	return a.releaseLocked(*c.Release), nil
+	return response, err
 }
-
-// Confirm implements keeper.Link.
-func (a *Authority) Confirm(_ context.Context, c node.Confirmation) (lease.Answer, error) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.silent {
-		return lease.Answer{}, keeper.ErrUnreachable
-	}
-	if _, held := a.leases[c.Lease.Lease]; !held {
-		return lease.Answer{Code: lease.Lost, Reason: lease.NoLease}, nil
-	}
-	return lease.Answer{Code: lease.Claimed}, nil
-}
-
-// Reregister implements keeper.Link.
-func (a *Authority) Reregister() {}

@@ -1,4 +1,12 @@
-// Package sidecartest serves a sidecar's door on a real socket for tests: the
-// real keeper, cache, journal, gate and local API, before an authority that
-// says what the test scripts.
+// Package sidecartest runs a sidecar for tests: the real keeper, cache, journal, gate and local API
+// on a real socket, connected to the real authority in memory (package authority/inmemory).
+//
+// The methods of Authority set up a situation with the commands of a second node or of an operator.
+// Only these bypass the rules: SetSilent, DropKeyResponses, Reject and RejectKeys.
+//
+// The sidecar runs in real time. The clock of the authority moves only with commands and with the
+// methods of Authority, so nothing expires there because a test is slow.
+// Start sets it to a fixed time, 15:04:05 UTC, so that tests can compare epochs and messages.
+//
+// Package clienttest assembles Parts, Link and Operator in virtual time.
 package sidecartest

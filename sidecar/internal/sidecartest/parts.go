@@ -23,7 +23,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// Machine is where the parts of a sidecar run.
+// Machine is the environment in which the parts of a sidecar run.
 type Machine struct {
 	Node      string
 	Dir       string
@@ -40,21 +40,24 @@ type Machine struct {
 	Patience      time.Duration  // as in Options
 }
 
-// Parts are the inside of a sidecar, for Sidecar and for package clienttest.
+// Parts are the components of a sidecar. Sidecar and package clienttest assemble them.
 type Parts struct {
 	Journal  *journal.Journal
 	Gate     *gate.Gate
 	Keeper   *keeper.Keeper
 	Attempts *once.Attempts
 
-	t     T
-	on    Machine
-	cache *cache.Cache
+	t       T
+	machine Machine
+	cache   *cache.Cache
 }
+
+// lockFile is the same at every start, which lets a restarted sidecar resume its session.
+var lockFile = lease.LockFile{Device: 1, Inode: 1}
 
 // Open opens the files and connects the parts. The caller runs Keeper and Attempts.
 func Open(t T, m Machine) *Parts {
-	p := &Parts{t: t, on: m, Gate: gate.New(m.Clock)}
+	p := &Parts{t: t, machine: m, Gate: gate.New(m.Clock)}
 	boot, err := clock.BootID()
 	require.NoError(t, err)
 	p.cache, _, err = cache.Open(cache.Config{Dir: m.Dir, Now: m.Clock.Now()})
@@ -62,7 +65,7 @@ func Open(t T, m Machine) *Parts {
 	p.Journal, err = journal.Open(journal.Config{Path: filepath.Join(m.Dir, "journal.db"), Clock: m.Clock, Log: m.Log})
 	require.NoError(t, err)
 	p.Keeper, err = keeper.New(keeper.Config{
-		Node: m.Node, BootID: boot, Budget: m.Budget, SettleTimeout: m.SettleTimeout, Cache: p.cache, Gate: p.Gate, Effects: p.Journal,
+		Node: m.Node, BootID: boot, Budget: m.Budget, SettleTimeout: m.SettleTimeout, Cache: p.cache, LockFile: lockFile, Gate: p.Gate, Effects: p.Journal,
 		Clock: m.Clock, Log: m.Log, Registerer: prometheus.NewRegistry(), Alive: localapi.Alive, Children: localapi.Children, Cleaner: m.Cleaner,
 	}, rand.Text())
 	require.NoError(t, err)
@@ -71,33 +74,35 @@ func Open(t T, m Machine) *Parts {
 	return p
 }
 
-// Door returns the local API over the parts.
-func (p *Parts) Door(baseURLs, addresses func(ownership.Key) map[string]string) *localapi.Server {
-	m := p.on
+// LocalAPI returns the server of the local API over the parts.
+func (p *Parts) LocalAPI(baseURLs, addresses func(ownership.Key) map[string]string) *localapi.Server {
+	m := p.machine
 	effects := declared.New(declared.Config{
 		Gate: p.Gate, Journal: p.Journal, Clock: m.Clock, Log: m.Log, Registerer: prometheus.NewRegistry(),
 		Intents: egress.Intents{Node: m.Node, Journal: p.Journal, Confirmer: p.Keeper, Log: m.Log, TTL: m.Budget.TTL},
 	})
 	return localapi.New(localapi.Config{
-		Node: m.Node, Software: "test", Keeper: p.Keeper, Effects: listed{p.Journal}, Declared: effects, Keys: p.Attempts,
+		Node: m.Node, Software: "test", Keeper: p.Keeper, Effects: journalEffects{p.Journal}, Declared: effects, Keys: p.Attempts,
 		BaseURLs: baseURLs, Addresses: addresses, Authority: m.Authority, Clock: m.Clock, Log: m.Log,
 		Proxy: func() string { return "127.0.0.1:9" }, Uplink: func() string { return "127.0.0.1:8" },
 	})
 }
 
-// Close closes the files. Nothing may run any more.
+// Close closes the files. Stop everything that uses the parts first.
 func (p *Parts) Close() {
 	require.NoError(p.t, p.Journal.Close())
 	require.NoError(p.t, p.cache.Close())
 }
 
-// listed is the journal as the door asks it.
-type listed struct{ *journal.Journal }
+// journalEffects adapts the journal to localapi.Effects.
+type journalEffects struct{ *journal.Journal }
 
 // Effects implements localapi.Effects.
-func (l listed) Effects(scope, state string, limit int) []effect.Effect {
-	return l.List(journal.Filter{Scope: scope, State: effect.State(state), Limit: limit})
+func (j journalEffects) Effects(scope, state string, limit int) []effect.Effect {
+	return j.List(journal.Filter{Scope: scope, State: effect.State(state), Limit: limit})
 }
 
 // Reconcile implements localapi.Effects.
-func (l listed) Reconcile(r lease.Resolution) { l.Journal.Reconcile(r.Effect, r.Outcome, r.Seen) }
+func (j journalEffects) Reconcile(r lease.Resolution) {
+	j.Journal.Reconcile(r.Effect, r.Outcome, r.Seen)
+}

@@ -1,6 +1,7 @@
 package sidecartest
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"path/filepath"
@@ -12,23 +13,27 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/forward"
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi"
 	"github.com/forgeyard/concurrency/sidecar/internal/storage/cache"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
-	"github.com/forgeyard/concurrency/sidecar/node"
+	"github.com/forgeyard/concurrency/sidecar/node/nodetest"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// Options change a Sidecar.
+// Options configure a Sidecar and its Authority. The zero value works.
 type Options struct {
-	Budget lease.Budget // zero: Quick
-	// BaseURLs answers for the proxy; nil: one provider named tracker.
+	Budget lease.Budget // zero: Lasting
+	// OnUncleanEnd is the policy of every scope; empty: the default of its kind.
+	OnUncleanEnd lease.OnUncleanEnd
+	PassFor      time.Duration // the same for pass_for, and for the max_hold that it requires
+	// BaseURLs replaces the URLs of the proxy; nil: one provider named tracker.
 	BaseURLs  func(ownership.Key) map[string]string
-	Providers []forward.Provider // that raw connections go to
+	Providers []forward.Provider // of raw connections
 	Cleaner   keeper.Cleaner     // nil: no scope has a reset hook
-	Patience  time.Duration      // of callers with an idempotency key; 0: as package once has it
+	Patience  time.Duration      // of callers with an idempotency key; 0: the default of package once
 }
 
 // Quick is the shortest budget that the rules allow.
@@ -39,42 +44,43 @@ func Quick() lease.Budget {
 	}
 }
 
-// Lasting is a budget that no test outlives: what ends has not waited for it.
+// Lasting is a budget that outlasts every test, so a lease that ends has not expired.
 func Lasting() lease.Budget {
 	b := lease.DefaultBudget()
 	b.TTL, b.UncertainAfter, b.LockDelay = 10*time.Minute, 5*time.Minute, 3*time.Minute
 	return b
 }
 
-// T is what a Sidecar needs of a test. An example brings its own.
+// T is what a Sidecar needs of a test. An example has its own implementation.
 type T interface {
 	zaptest.TestingT
 	Helper()
 	Cleanup(func())
 }
 
-// Sidecar is a running one.
+// Sidecar is a running sidecar, the node "node-a".
 type Sidecar struct {
 	*Parts
 	Socket    string
 	Authority *Authority
-	Wake      func() // the authority's hint that scopes are blocked
 
 	t    T
 	opts Options
 	dir  string
 	once sync.Once
 	stop func()
-
-	resumes bool // the next start
 }
 
-// Start serves until the test ends.
+// startTime is on the clock of the authority at Start. Before 2026 the first generation is 1.
+var startTime = time.Date(2025, 1, 2, 15, 4, 5, 0, time.UTC)
+
+// FirstEpoch is the epoch of the first lease of every scope: 1099511627777.
+const FirstEpoch epoch.Epoch = 1<<epoch.CounterBits + 1
+
+// Start starts an authority and a sidecar that is registered with it. Both stop with the test.
 func Start(t T, opts Options) *Sidecar {
 	t.Helper()
-	if opts.Budget == (lease.Budget{}) {
-		opts.Budget = Lasting()
-	}
+	opts.Budget = cmp.Or(opts.Budget, Lasting())
 	if opts.BaseURLs == nil {
 		opts.BaseURLs = func(k ownership.Key) map[string]string {
 			return map[string]string{"tracker": "http://127.0.0.1:9/h/" + k.Secret() + "/tracker/"}
@@ -83,48 +89,47 @@ func Start(t T, opts Options) *Sidecar {
 	dir, err := os.MkdirTemp("", "fy-local-") // a socket's path must be short
 	require.NoError(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	s := &Sidecar{t: t, opts: opts, dir: dir, Socket: filepath.Join(dir, "s"), Authority: NewAuthority(opts.Budget.TTL)}
+	s := &Sidecar{t: t, opts: opts, dir: dir, Socket: filepath.Join(dir, "s"), Authority: newAuthority(t, opts, startTime)}
 	s.Run()
 	t.Cleanup(s.Stop)
 	return s
 }
 
-// Stop ends it like a process that exits; what it held stays at the authority.
+// Stop stops the sidecar without closing its session, so the authority keeps its leases.
 func (s *Sidecar) Stop() { s.once.Do(s.stop) }
 
-// Run starts it again on the same files after Stop. It resumes its session.
+// Run starts the sidecar again on the same files after Stop. It resumes its session.
 func (s *Sidecar) Run() {
 	t := s.t
 	ctx, cancel := context.WithCancel(context.Background())
 	log, system := zaptest.NewLogger(t), clock.System()
 	s.Parts = Open(t, Machine{
-		Node: "node-a", Dir: s.dir, Clock: system, Log: log, Authority: s.Authority,
+		Node: thisNode, Dir: s.dir, Clock: system, Log: log, Authority: s.Authority,
 		Budget: s.opts.Budget, SettleTimeout: time.Second, Cleaner: s.opts.Cleaner, Patience: s.opts.Patience,
 	})
 	k := s.Keeper
-	s.Authority.mu.Lock()
-	s.Authority.nudge = k.Nudged
-	s.Authority.mu.Unlock()
 	raw, err := forward.New(forward.Config{
-		Node: "node-a", Providers: s.opts.Providers, Gate: s.Gate, Journal: s.Journal, Confirmer: k, Clock: system, Log: log,
+		Node: thisNode, Providers: s.opts.Providers, Gate: s.Gate, Journal: s.Journal, Confirmer: k, Clock: system, Log: log,
 		Registerer: prometheus.NewRegistry(), TTL: s.opts.Budget.TTL, Dir: filepath.Join(s.dir, "holds"),
 	})
 	require.NoError(t, err)
 	l, err := localapi.Listen(s.Socket)
 	require.NoError(t, err)
-	door := s.Door(s.opts.BaseURLs, raw.Addresses)
-	s.Wake = door.Wake
+	api := s.LocalAPI(s.opts.BaseURLs, raw.Addresses)
 	var running sync.WaitGroup
 	running.Go(func() { _ = k.Run(ctx, s.Authority) }) // it ends with ctx
-	require.NoError(t, k.Registered(ctx, node.Registered{Session: session, Resumed: s.resumes, LockDelay: s.opts.Budget.LockDelay, SentAt: system.Boot()}))
 	running.Go(func() {
-		if err := door.Serve(ctx, l); err != nil && ctx.Err() == nil {
+		s.Authority.Link.Run(ctx, k, nodetest.Peer{Node: thisNode, Tenants: tenants, Nudged: k.Nudged, Woken: api.Wake})
+	})
+	s.Authority.awaitRegistration()
+	running.Go(func() {
+		if err := api.Serve(ctx, l); err != nil && ctx.Err() == nil {
 			t.Errorf("serve: %v", err)
 		}
 	})
 	running.Go(func() { _ = raw.Serve(ctx) })      // it ends with ctx
 	running.Go(func() { _ = s.Attempts.Run(ctx) }) // it ends with ctx
-	s.once, s.resumes = sync.Once{}, true
+	s.once = sync.Once{}
 	s.stop = func() {
 		cancel()
 		running.Wait()
@@ -132,18 +137,15 @@ func (s *Sidecar) Run() {
 	}
 }
 
-// session is the one that every start resumes.
-const session = "01JF8Z6M00000000000SESSION"
-
-// Age makes a stopped sidecar's session unconfirmed for longer than any budget.
-func (s *Sidecar) Age() {
+// BackdateSession makes the last confirmation that a stopped sidecar has stored older than its ttl.
+func (s *Sidecar) BackdateSession() {
 	c, _, err := cache.Open(cache.Config{Dir: s.dir})
 	require.NoError(s.t, err)
-	left, err := c.Load()
-	former := left.Session
+	stored, err := c.Load()
+	session := stored.Session
 	require.NoError(s.t, err)
-	require.NotZero(s.t, former, "nothing was stored of the session")
-	former.ConfirmedAt = clock.System().Boot().Add(-2 * s.opts.Budget.TTL)
-	require.NoError(s.t, c.Apply(former))
+	require.NotZero(s.t, session, "nothing was stored of the session")
+	session.ConfirmedAt = clock.System().Boot().Add(-2 * s.opts.Budget.TTL)
+	require.NoError(s.t, c.Apply(session))
 	require.NoError(s.t, c.Close())
 }

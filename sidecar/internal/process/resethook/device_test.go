@@ -105,7 +105,7 @@ func TestFC82_WhatWasLeftDirtyIsResetUnderALeaseOfItsOwn(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	watching := make(chan error, 1)
 	go func() { watching <- hooks.Watch(ctx, s.Authority, s.Keeper) }()
-	s.Authority.Block(pixel(t), "lease X ended: caller-gone")
+	s.Authority.Block(pixel(t))
 	hooks.Wake()
 	hook := next(t, conns)
 	held, err := s.Keeper.Holds(t.Context())

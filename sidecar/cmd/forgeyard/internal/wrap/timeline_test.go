@@ -77,7 +77,7 @@ func TestNothingIsDueBeforeTheNextLook(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		line  Timeline
-		looks []float64
+		polls []float64
 	}{
 		"hold":        {Timeline{Hold: confirmed()}, []float64{11, 12, 13, 14}},
 		"freeze":      {Timeline{Hold: confirmed(), Freeze: true}, []float64{9, 11, 12, 13, 14}},
@@ -100,7 +100,7 @@ func TestNothingIsDueBeforeTheNextLook(t *testing.T) {
 				now = now.Add(next)
 				polls = append(polls, now.Sub(second(0)).Seconds())
 			}
-			require.Equal(t, c.looks, polls)
+			require.Equal(t, c.polls, polls)
 		})
 	}
 }
