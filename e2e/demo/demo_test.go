@@ -13,23 +13,15 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 )
-
-// shortDir is a directory whose path leaves room for the sockets in it.
-func shortDir(t *testing.T) string {
-	t.Helper()
-	dir, err := os.MkdirTemp("/tmp", "fy-")
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, os.RemoveAll(dir)) })
-	return dir
-}
 
 // program runs the demo as `make demo` does, with TMPDIR in the test's own
 // directory, and returns what it printed.
 func program(t *testing.T, bin string, args ...string) (string, error) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), filepath.Join(bin, "demo"), append([]string{"-bin", bin}, args...)...)
-	tmp := shortDir(t)
+	tmp := shortdir.New(t)
 	cmd.Env = append(os.Environ(), "TMPDIR="+tmp)
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	out, err := cmd.CombinedOutput()
@@ -66,7 +58,7 @@ func TestFC60_FC61_ThePausedDeployerCanNeitherWriteNorDelete(t *testing.T) {
 
 func TestUpLeavesAStackThatAnswersAndDownEndsIt(t *testing.T) {
 	t.Parallel()
-	bin, dir := programs(t), filepath.Join(shortDir(t), "run")
+	bin, dir := programs(t), filepath.Join(shortdir.New(t), "run")
 	out, err := program(t, bin, "-dir", dir, "up")
 	require.NoError(t, err, out)
 	t.Cleanup(func() {

@@ -18,6 +18,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/shared/pgtest"
 )
 
@@ -50,7 +51,7 @@ func (w *world) startDatabase(pooled bool) {
 	if pooled {
 		d.pooler, err = startPooler(w.dir, d.primary.Port)
 		require.NoError(t, err)
-		require.True(t, until(t.Context(), d.pooler.listens), "PgBouncer does not listen")
+		require.True(t, poll.Until(time.Minute, 50*time.Millisecond, d.pooler.listens), "PgBouncer does not listen")
 	}
 }
 
@@ -224,7 +225,9 @@ func (w *world) putBack(ctx context.Context, c diskCopy, restart bool) error {
 			err = errors.Join(err, again(ctx, r.Restart))
 		}
 	}
-	noticed := until(ctx, func() bool { return d.ask(ctx, "SELECT generation FROM authority", &after) == nil && after > before })
+	noticed := poll.Until(time.Minute, 50*time.Millisecond, func() bool {
+		return d.ask(ctx, "SELECT generation FROM authority", &after) == nil && after > before
+	})
 	if !noticed {
 		err = errors.Join(err, fmt.Errorf("no authority noticed that an older copy was restored: generation %d, before %d", after, before))
 	}
@@ -237,7 +240,7 @@ func (w *world) awaitMemory(ctx context.Context, after time.Time) error {
 	for _, r := range w.replicas {
 		file := filepath.Join(filepath.Dir(r.CA), "memory", "outside.db")
 		var memory struct{ At time.Time }
-		if !until(ctx, func() bool {
+		if !poll.Until(time.Minute, 50*time.Millisecond, func() bool {
 			text, err := os.ReadFile(file)
 			return err == nil && json.Unmarshal(text, &memory) == nil && memory.At.After(after)
 		}) {
@@ -255,14 +258,4 @@ func (d *database) ask(ctx context.Context, query string, into any) error {
 	}
 	defer conn.Close(ctx)
 	return conn.QueryRow(ctx, query).Scan(into)
-}
-
-// until asks again and again, for at most a minute.
-func until(ctx context.Context, holds func() bool) bool {
-	for limit := time.Now().Add(time.Minute); time.Now().Before(limit); pause(ctx, 50*time.Millisecond) {
-		if holds() {
-			return true
-		}
-	}
-	return false
 }

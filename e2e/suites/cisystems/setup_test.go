@@ -17,6 +17,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 )
 
 const (
@@ -52,9 +53,7 @@ func newSite(t *testing.T, bin, system string, patterns ...string) *site {
 	require.NoError(t, json.Unmarshal(s.output("forgeyard", append(args, "-o", "json")...), &result))
 	s.steps = result.Jobs
 
-	dir, err := os.MkdirTemp("", "ci-") // without the name of the test: a socket's path must be short
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, os.RemoveAll(dir)) })
+	dir := shortdir.New(t)
 	opts := cluster.Options{Bin: bin, Dir: dir}
 	var printed struct{ Policy map[string]any }
 	require.NoError(t, yaml.Unmarshal(s.output("forgeyard", args...), &printed))

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 )
 
@@ -51,19 +52,14 @@ func (s *script) output() string {
 func (s *script) until(what string, done func() bool) {
 	t := s.project.t
 	t.Helper()
-	tick, end := time.NewTicker(50*time.Millisecond), time.After(patience)
-	defer tick.Stop()
-	for {
-		if ended := closed(s.Gone()); done() {
-			return
-		} else if ended {
+	if !poll.Until(patience, 50*time.Millisecond, func() bool {
+		ended, ok := closed(s.Gone()), done()
+		if ended && !ok {
 			t.Fatalf("the script has ended before %s:\n%s", what, s.output())
 		}
-		select {
-		case <-tick.C:
-		case <-end:
-			t.Fatalf("the script has not come to %s:\n%s", what, s.output())
-		}
+		return ok
+	}) {
+		t.Fatalf("the script has not come to %s:\n%s", what, s.output())
 	}
 }
 

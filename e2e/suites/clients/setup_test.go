@@ -17,6 +17,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
+	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 )
 
 // patience bounds every wait for what must happen.
@@ -76,15 +78,7 @@ type site struct {
 // without their update checks, telemetry and metadata lookups.
 func newSite(t *testing.T) *site {
 	t.Helper()
-	dir, err := os.MkdirTemp("/tmp", "fy-") // the path of a socket must be short
-	require.NoError(t, err)
-	t.Cleanup(func() {
-		if t.Failed() {
-			t.Logf("logs are kept in %s", dir)
-			return
-		}
-		require.NoError(t, os.RemoveAll(dir))
-	})
+	dir := shortdir.NewForLogs(t)
 	s := &site{t: t, dir: dir, work: filepath.Join(dir, "work")}
 	require.NoError(t, os.Mkdir(s.work, 0o700))
 	s.env = []string{
@@ -150,24 +144,21 @@ func (s *site) await(server *cluster.Process, url string, header http.Header) {
 	s.t.Helper()
 	client := &http.Client{Transport: direct(), Timeout: patience}
 	defer client.CloseIdleConnections()
-	tick, end := time.NewTicker(100*time.Millisecond), time.After(patience)
-	defer tick.Stop()
-	for {
+	if !poll.Until(patience, 100*time.Millisecond, func() bool {
 		r, err := http.NewRequestWithContext(s.t.Context(), http.MethodGet, url, nil)
 		require.NoError(s.t, err)
 		r.Header = header
 		if resp, err := client.Do(r); err == nil {
 			if resp.Body.Close(); resp.StatusCode == http.StatusOK {
-				return
+				return true
 			}
 		}
-		select {
-		case <-tick.C:
-		case <-server.Gone():
+		if closed(server.Gone()) {
 			s.t.Fatalf("%s has ended: %v\n%s", server.Name, server.Err(), server.Tail())
-		case <-end:
-			s.t.Fatalf("%s does not serve:\n%s", server.Name, server.Tail())
 		}
+		return false
+	}) {
+		s.t.Fatalf("%s does not serve:\n%s", server.Name, server.Tail())
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
 )
 
 // programs are built once for the test process.
@@ -40,18 +41,9 @@ func command(t *testing.T, env []string, program string, args ...string) (string
 // until tries again until it works, for a minute.
 func until(t *testing.T, try func() error, log func() string) {
 	t.Helper()
-	late, look := time.After(time.Minute), time.NewTicker(50*time.Millisecond)
-	defer look.Stop()
-	for {
-		err := try()
-		if err == nil {
-			return
-		}
-		select {
-		case <-late:
-			t.Fatalf("%v\n%s", err, log())
-		case <-look.C:
-		}
+	var err error
+	if !poll.Until(time.Minute, 50*time.Millisecond, func() bool { err = try(); return err == nil }) {
+		t.Fatalf("%v\n%s", err, log())
 	}
 }
 

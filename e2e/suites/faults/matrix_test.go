@@ -114,10 +114,10 @@ func (c *cell) happens(t *testing.T, leave func()) {
 	case sidecarDies:
 		require.NoError(t, c.sidecar.Kill())
 		require.NoError(t, c.sidecar.Restart(t.Context()))
-		until(t, "the sidecar does not own again", func() bool {
+		require.Eventually(t, func() bool {
 			s, err := c.sidecar.Local().Status(t.Context())
 			return err == nil && len(s.GetHolds()) == 1 && s.GetHolds()[0].GetState() == "owned"
-		})
+		}, time.Minute, 20*time.Millisecond, "the sidecar does not own again")
 	case timePasses:
 		if c.form.endless {
 			_, err := c.sidecar.Local().Release(t.Context(), c.hold.GetHoldKey())
@@ -130,7 +130,7 @@ func (c *cell) happens(t *testing.T, leave func()) {
 
 // settled waits for the outcome in the sidecar's journal.
 func (c *cell) settled(t *testing.T) (found *pb.Effect) {
-	until(t, "the effect has no outcome", func() bool {
+	require.Eventually(t, func() bool {
 		all, err := c.sidecar.Local().Effects(t.Context())
 		require.NoError(t, err)
 		for _, e := range all.GetEffects() {
@@ -139,7 +139,7 @@ func (c *cell) settled(t *testing.T) (found *pb.Effect) {
 			}
 		}
 		return found != nil && found.GetState() != string(effect.Started)
-	})
+	}, time.Minute, 20*time.Millisecond, "the effect has no outcome")
 	return found
 }
 
@@ -198,10 +198,4 @@ func orDash(text string) string {
 		return "-"
 	}
 	return text
-}
-
-// until polls.
-func until(t *testing.T, problem string, cond func() bool) {
-	t.Helper()
-	require.Eventually(t, cond, time.Minute, 20*time.Millisecond, problem)
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"os"
 	"path/filepath"
 	"sync/atomic"
 	"syscall"
@@ -14,6 +13,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
+
+	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 )
 
 // provider serves one cell of the matrix: it counts the requests that reach it,
@@ -51,10 +52,7 @@ func serve(t *testing.T, network string, speaks protocol, f fault) *provider {
 	t.Helper()
 	address := "127.0.0.1:0"
 	if network == "unix" {
-		dir, err := os.MkdirTemp("", "fy-fault-") // a socket's path must be short
-		require.NoError(t, err)
-		t.Cleanup(func() { os.RemoveAll(dir) })
-		address = filepath.Join(dir, "s")
+		address = filepath.Join(shortdir.New(t), "s")
 	}
 	p := &provider{fault: f, speaks: speaks, address: address, read: make(chan struct{}, 16), goOn: make(chan struct{})}
 	if f.absent {

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 )
 
@@ -30,16 +31,9 @@ type bench struct {
 
 func start(t *testing.T) *bench {
 	t.Helper()
-	dir, err := os.MkdirTemp("/tmp", "fy-")
-	require.NoError(t, err)
-	t.Cleanup(func() {
-		if t.Failed() {
-			t.Logf("logs are kept in %s", dir)
-			return
-		}
-		require.NoError(t, os.RemoveAll(dir))
-	})
+	dir := shortdir.NewForLogs(t)
 	b := &bench{t: t, opts: cluster.Options{Dir: dir}}
+	var err error
 	b.opts.Bin, err = cluster.Programs(dir)
 	require.NoError(t, err)
 	b.authority, err = cluster.ServeAuthority(t.Context(), b.opts, cluster.Serving{Policy: map[string]any{"version": 1}})

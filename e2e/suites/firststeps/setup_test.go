@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 	"github.com/forgeyard/concurrency/shared/places"
 )
 
@@ -50,9 +51,7 @@ func arrive(t *testing.T) *newcomer {
 	}
 	bin, err := programs()
 	require.NoError(t, err)
-	home, err := os.MkdirTemp("", "home-") // without the name of the test: a socket's path must be short
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, os.RemoveAll(home)) })
+	home := shortdir.New(t)
 	runtime := t.TempDir()
 	return &newcomer{t: t, dir: t.TempDir(), environ: []string{
 		"PATH=" + bin + ":" + os.Getenv("PATH"), "HOME=" + home, "XDG_RUNTIME_DIR=" + runtime, "XDG_STATE_HOME=",

@@ -1,7 +1,6 @@
 package monitoring_test
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -16,6 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
+	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 )
 
 // programs are built once for the test process.
@@ -40,15 +41,7 @@ type stack struct {
 func newStack(t *testing.T) *stack {
 	bin, err := programs()
 	require.NoError(t, err)
-	dir, err := os.MkdirTemp("/tmp", "fy-") // short, for the sockets
-	require.NoError(t, err)
-	t.Cleanup(func() {
-		if t.Failed() {
-			t.Logf("logs are kept in %s", dir)
-			return
-		}
-		require.NoError(t, os.RemoveAll(dir))
-	})
+	dir := shortdir.NewForLogs(t)
 	return &stack{t: t, opts: cluster.Options{Bin: bin, Dir: dir}}
 }
 
@@ -97,20 +90,9 @@ func get(t *testing.T, address, path string) (int, string) {
 // until polls, because a check can only be asked for. try returns what it saw.
 func until(t *testing.T, what string, try func() (seen string, done bool)) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	defer cancel()
-	tick := time.NewTicker(100 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		seen, done := try()
-		if done {
-			return
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			t.Fatalf("not seen: %s\n%s", what, seen)
-		}
+	var seen string
+	if !poll.Until(2*time.Minute, 100*time.Millisecond, func() (done bool) { seen, done = try(); return done }) {
+		t.Fatalf("not seen: %s\n%s", what, seen)
 	}
 }
 

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 )
 
 // docker plays the commands of that name that the manual has: each container gets the
@@ -87,7 +89,7 @@ func (d docker) mount(s site, volume string) {
 	f := strings.Split(volume, ":")
 	target := s.path(f[1])
 	if d.volumes[f[0]] == "" {
-		dir := shortDir(d.T)
+		dir := shortdir.New(d.T)
 		require.NoError(d, os.Chmod(dir, 0o755))
 		if !strings.HasPrefix(f[0], ".") {
 			info, err := os.Stat(target)

@@ -14,6 +14,8 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 )
 
 // dist is where `make packages` has written to.
@@ -58,15 +60,6 @@ func run(t *testing.T, name string, args ...string) string {
 	return string(out)
 }
 
-// shortDir is a temporary directory whose name leaves room for that of a socket.
-func shortDir(t *testing.T) string {
-	t.Helper()
-	dir, err := os.MkdirTemp("", "fy")
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, os.RemoveAll(dir)) })
-	return dir
-}
-
 // withKernel mounts what each process expects of the kernel.
 func withKernel(t *testing.T, root string) {
 	t.Helper()
@@ -81,7 +74,7 @@ func withKernel(t *testing.T, root string) {
 // it is.
 func copyOfThisMachine(t *testing.T) string {
 	t.Helper()
-	dir := shortDir(t)
+	dir := shortdir.New(t)
 	require.NoError(t, syscall.Mount("tmpfs", dir, "tmpfs", 0, ""))
 	t.Cleanup(func() { require.NoError(t, syscall.Unmount(dir, syscall.MNT_DETACH)) })
 	upper, work, root := filepath.Join(dir, "upper"), filepath.Join(dir, "work"), filepath.Join(dir, "root")
@@ -112,7 +105,7 @@ func unpackImage(t *testing.T, file string) (root string, how start) {
 	require.NoError(t, err)
 	parsed := struct{ Config start }{}
 	require.NoError(t, json.Unmarshal(config, &parsed))
-	dir := shortDir(t)
+	dir := shortdir.New(t)
 	require.NoError(t, syscall.Mount("tmpfs", dir, "tmpfs", 0, "mode=755"))
 	t.Cleanup(func() { require.NoError(t, syscall.Unmount(dir, syscall.MNT_DETACH)) })
 	layers := mutate.Extract(image)

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/shared/guard"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/client"
@@ -76,24 +77,21 @@ func (s site) daemon(as account, args ...string) *cluster.Process {
 // await asks a daemon until it is ready.
 func (s site) await(p *cluster.Process, ops string) {
 	s.Helper()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	late := time.NewTimer(patience)
-	defer late.Stop()
-	for {
+	if !poll.Until(patience, 20*time.Millisecond, func() bool {
 		if resp, err := http.Get("http://" + ops + "/readyz"); err == nil {
 			resp.Body.Close()
 			if resp.StatusCode == http.StatusOK {
-				return
+				return true
 			}
 		}
 		select {
-		case <-tick.C:
 		case <-p.Gone():
 			s.Fatalf("%s ended before it was ready:\n%s", p.Name, p.Tail())
-		case <-late.C:
-			s.Fatalf("%s is not ready:\n%s", p.Name, p.Tail())
+		default:
 		}
+		return false
+	}) {
+		s.Fatalf("%s is not ready:\n%s", p.Name, p.Tail())
 	}
 }
 

@@ -2,7 +2,6 @@ package replicas_test
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"sync"
 	"testing"
@@ -12,6 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
+	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 	"github.com/forgeyard/concurrency/shared/pgtest"
 	"github.com/forgeyard/concurrency/sidecar"
 )
@@ -75,8 +76,7 @@ func newDatabase(t *testing.T) *site {
 	t.Helper()
 	bin, err := programs()
 	require.NoError(t, err)
-	dir, err := os.MkdirTemp("/tmp", "fy-")
-	require.NoError(t, err)
+	dir := shortdir.NewForLogs(t)
 	// Each sidecar has a disk of its own in the field: hundreds of them that sync
 	// one shared disk would measure nothing but that.
 	memory := "/dev/shm"
@@ -86,14 +86,7 @@ func newDatabase(t *testing.T) *site {
 	disks, err := os.MkdirTemp(memory, "fy-")
 	require.NoError(t, err)
 	s := &site{t: t, dir: dir, disks: disks, opts: cluster.Options{Bin: bin, Dir: dir}}
-	t.Cleanup(func() {
-		require.NoError(t, os.RemoveAll(disks))
-		if t.Failed() {
-			t.Logf("logs are kept in %s", dir)
-			return
-		}
-		require.NoError(t, os.RemoveAll(dir))
-	})
+	t.Cleanup(func() { require.NoError(t, os.RemoveAll(disks)) })
 	s.postgres, err = pgtest.New(t.Context(), pgtest.Options{})
 	require.NoError(t, err)
 	t.Cleanup(s.postgres.Stop)
@@ -182,14 +175,7 @@ func (s *site) gaps(ttl time.Duration) (stop func() time.Duration) {
 func eventually(t *testing.T, within time.Duration, what string, isTrue func() bool) time.Duration {
 	t.Helper()
 	began := time.Now()
-	tick := time.NewTicker(25 * time.Millisecond)
-	defer tick.Stop()
-	for !isTrue() {
-		if time.Since(began) > within {
-			require.FailNow(t, fmt.Sprintf("not within %s: %s", within, what))
-		}
-		<-tick.C
-	}
+	require.True(t, poll.Until(within, 25*time.Millisecond, isTrue), "not within %s: %s", within, what)
 	return time.Since(began)
 }
 

@@ -20,6 +20,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 )
 
@@ -140,15 +141,7 @@ func (s *stack) metrics() string {
 
 func (s *stack) until(done func() bool) {
 	s.t.Helper()
-	tick, end := time.NewTicker(20*time.Millisecond), time.After(2*time.Minute)
-	defer tick.Stop()
-	for !done() {
-		select {
-		case <-tick.C:
-		case <-end:
-			require.FailNow(s.t, "it did not happen")
-		}
-	}
+	require.True(s.t, poll.Until(2*time.Minute, 20*time.Millisecond, done), "it did not happen")
 }
 
 // forgeyard runs the command, and returns its exit code with all that it printed.

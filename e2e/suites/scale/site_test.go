@@ -11,6 +11,7 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/crowd"
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/e2e/measure"
 	"github.com/forgeyard/concurrency/shared/pgtest"
 )
@@ -125,9 +126,5 @@ func (s *site) memory(name string) (own, live float64) {
 
 // await asks every 100 ms until something is so.
 func await(b *testing.B, what string, so func() bool) {
-	tick := time.NewTicker(100 * time.Millisecond)
-	defer tick.Stop()
-	for began := time.Now(); !so(); <-tick.C {
-		require.Less(b, time.Since(began), patience, what)
-	}
+	require.True(b, poll.Until(patience, 100*time.Millisecond, so), what)
 }

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 	"github.com/forgeyard/concurrency/e2e/provider"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/identity"
@@ -192,16 +193,8 @@ func startDevWith(t *testing.T, rules map[string]any) *bench {
 	t.Helper()
 	bin, err := programs()
 	require.NoError(t, err)
-	dir, err := os.MkdirTemp("/tmp", "fy-")
-	require.NoError(t, err)
+	dir := shortdir.NewForLogs(t)
 	b := &bench{t: t, opts: cluster.Options{Bin: bin, Dir: dir}}
-	t.Cleanup(func() {
-		if t.Failed() {
-			t.Logf("logs are kept in %s", dir)
-			return
-		}
-		require.NoError(t, os.RemoveAll(dir))
-	})
 	policy, err := json.Marshal(rules) // JSON is YAML
 	require.NoError(t, err)
 	b.authority, err = cluster.StartAuthority(t.Context(), b.opts, string(policy))

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -115,15 +116,7 @@ func (w *tenure) outcomesOnDisk() {
 // until polls.
 func (w *tenure) until(problem string, cond func() bool) {
 	w.t.Helper()
-	tick := time.NewTicker(100 * time.Millisecond)
-	defer tick.Stop()
-	for end := time.After(time.Minute); !cond(); {
-		select {
-		case <-tick.C:
-		case <-end:
-			require.FailNow(w.t, problem)
-		}
-	}
+	require.True(w.t, poll.Until(time.Minute, 100*time.Millisecond, cond), problem)
 }
 
 // evidence asks the other node's sidecar.

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
 )
 
 // Policies change under a holder, who keeps the lease. What is wrong changes
@@ -50,11 +51,8 @@ func TestFC16_AReloadChangesPoliciesAndNoLease(t *testing.T) {
 // shows waits until the authority's metrics have the line.
 func (b *bench) shows(line string) {
 	b.t.Helper()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for ctx := within(b.t, 20*time.Second); !strings.Contains(b.metrics(), line+"\n"); <-tick.C {
-		require.NoError(b.t, ctx.Err(), "%s\n%s", line, b.authority.Tail())
-	}
+	shown := poll.Until(20*time.Second, 20*time.Millisecond, func() bool { return strings.Contains(b.metrics(), line+"\n") })
+	require.True(b.t, shown, "%s\n%s", line, b.authority.Tail())
 }
 
 func (b *bench) metrics() string {

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/client"
@@ -151,15 +152,12 @@ func (s sites) count() (promised, held int) {
 // until waits for a state of both sites.
 func (s sites) until(promised, held int) {
 	s.t.Helper()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for ctx := within(s.t, 40*time.Second); ; <-tick.C {
-		p, h := s.count()
-		if p == promised && h == held {
-			return
-		}
-		require.NoError(s.t, ctx.Err(), "%d promised, %d held", p, h)
-	}
+	var p, h int
+	reached := poll.Until(40*time.Second, 20*time.Millisecond, func() bool {
+		p, h = s.count()
+		return p == promised && h == held
+	})
+	require.True(s.t, reached, "%d promised, %d held", p, h)
 }
 
 // Scopes of two authorities are had together or not at all, whoever wants them in

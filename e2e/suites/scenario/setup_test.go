@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 	"github.com/forgeyard/concurrency/shared/pgtest"
 )
 
@@ -79,16 +80,8 @@ func serve(t *testing.T, serving cluster.Serving) *bench {
 	t.Helper()
 	bin, err := programs()
 	require.NoError(t, err)
-	dir, err := os.MkdirTemp("/tmp", "fy-")
-	require.NoError(t, err)
+	dir := shortdir.NewForLogs(t)
 	b := &bench{t: t, opts: cluster.Options{Bin: bin, Dir: dir}}
-	t.Cleanup(func() {
-		if t.Failed() {
-			t.Logf("logs are kept in %s", dir)
-			return
-		}
-		require.NoError(t, os.RemoveAll(dir))
-	})
 	b.authority, err = cluster.ServeAuthority(t.Context(), b.opts, serving)
 	require.NoError(t, err)
 	t.Cleanup(func() { b.authority.Stop() })

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/e2e/relay"
 	"github.com/forgeyard/concurrency/shared/guard/signed"
 	"github.com/forgeyard/concurrency/shared/textfile/savedtest"
@@ -69,19 +70,13 @@ func (d *desk) types(code int, line string, patterns ...string) string {
 // until repeats a line until it prints what matches the pattern.
 func (d *desk) until(line, pattern string) (said string) {
 	d.t.Helper()
-	tick, end := time.NewTicker(250*time.Millisecond), time.After(2*patience)
-	defer tick.Stop()
-	for {
-		if _, said = d.tries(line); regexp.MustCompile(pattern).MatchString(said) {
-			d.t.Logf("%s$ %s\n%s", d.name, line, said)
-			return said
-		}
-		select {
-		case <-tick.C:
-		case <-end:
-			require.FailNow(d.t, "it did not happen", "%s never printed %s: %s", line, pattern, said)
-		}
-	}
+	matched := poll.Until(2*patience, 250*time.Millisecond, func() bool {
+		_, said = d.tries(line)
+		return regexp.MustCompile(pattern).MatchString(said)
+	})
+	require.True(d.t, matched, "%s never printed %s: %s", line, pattern, said)
+	d.t.Logf("%s$ %s\n%s", d.name, line, said)
+	return said
 }
 
 // next returns the command that a text gives on a line of its own.

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 	"github.com/forgeyard/concurrency/e2e/promise"
 	"github.com/forgeyard/concurrency/e2e/provider"
 )
@@ -50,7 +51,7 @@ func TestEveryPairOfVersionsTellsTheWholeStory(t *testing.T) {
 	for _, authority := range []version{old, new} {
 		t.Run(authority.name+" authority", func(t *testing.T) {
 			t.Parallel()
-			dir := folder(t)
+			dir := shortdir.NewForLogs(t)
 			a := startDev(t, authority, dir)
 			for _, sidecar := range []version{old, new} {
 				for _, command := range []version{old, new} {
@@ -73,21 +74,6 @@ func TestEveryPairOfVersionsTellsTheWholeStory(t *testing.T) {
 			}
 		})
 	}
-}
-
-// folder is short, since sockets lie in it. It stays when the test fails.
-func folder(t *testing.T) string {
-	t.Helper()
-	dir, err := os.MkdirTemp("/tmp", "fy-")
-	require.NoError(t, err)
-	t.Cleanup(func() {
-		if t.Failed() {
-			t.Logf("logs are kept in %s", dir)
-			return
-		}
-		require.NoError(t, os.RemoveAll(dir))
-	})
-	return dir
 }
 
 func startDev(t *testing.T, v version, dir string) *cluster.Authority {

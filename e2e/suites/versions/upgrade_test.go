@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 	"github.com/forgeyard/concurrency/e2e/promise"
 	"github.com/forgeyard/concurrency/e2e/provider"
 	"github.com/forgeyard/concurrency/shared/pgtest"
@@ -46,7 +47,7 @@ func installed(t *testing.T, postgres string) *machine {
 	t.Helper()
 	m := &machine{t: t, provider: provider.New()}
 	m.old, m.new = versions(t)
-	dir := folder(t)
+	dir := shortdir.NewForLogs(t)
 	m.opts = cluster.Options{Bin: filepath.Join(dir, "bin"), Dir: dir}
 	require.NoError(t, os.Mkdir(m.opts.Bin, 0o700))
 	m.installs("forgeyard-authority", m.old)
