@@ -12,10 +12,13 @@
 // This package assembles the commands, and tests the program as a whole. The folders of
 // internal are:
 //
-//	people   `concurrency` and `token`, which ask the authority
-//	wrap     `run`, `effect` and `once`, which run another command
-//	local    `sidecar`, which asks the sidecar of this machine
-//	guards   `guard`, for owners of databases and repositories
-//	cli      what all commands share
-//	show     tables and values as text
+//	operator  `concurrency` and `token`, which call the authority
+//	sites     `sites`, `domains`, `handover` and `take-over`
+//	wrap      `run`, `effect` and `once`, which run another command; `acquire` and `release`
+//	local     `sidecar`, which calls the sidecar of this machine
+//	guards    `guard`, for owners of databases and repositories
+//	convert   `convert`, which reads the files of CI systems
+//	cli       what all commands share
+//	show      tables and values as text
+//	joblog    groups, annotations and masks in the logs of CI jobs
 package main

@@ -14,17 +14,17 @@ import (
 // run on Linux only.
 func localCommands(*cli.App) []*cobra.Command {
 	return []*cobra.Command{
-		needsLinux("sidecar", "What the sidecar of this machine knows"),
-		needsLinux("run", "Run a command while holding a scope"),
-		needsLinux("acquire", "Acquire a scope for the following steps of a job"),
-		needsLinux("release", "Release what `forgeyard acquire` holds"),
-		needsLinux("effect", "Run a command that changes something outside this machine"),
-		needsLinux("give-back", "Give back the scopes that a pipeline has kept"),
-		needsLinux("once", "Run a command unless somebody has, on whatever machine"),
+		newLinuxOnlyCommand("sidecar", "What the sidecar of this machine knows"),
+		newLinuxOnlyCommand("run", "Run a command while holding a scope"),
+		newLinuxOnlyCommand("acquire", "Acquire a scope for the following steps of a job"),
+		newLinuxOnlyCommand("release", "Release what `forgeyard acquire` holds"),
+		newLinuxOnlyCommand("effect", "Run a command that changes something outside this machine"),
+		newLinuxOnlyCommand("give-back", "Give back the scopes that a pipeline has kept"),
+		newLinuxOnlyCommand("once", "Run a command unless somebody has, on whatever machine"),
 	}
 }
 
-func needsLinux(name, short string) *cobra.Command {
+func newLinuxOnlyCommand(name, short string) *cobra.Command {
 	return &cobra.Command{
 		Use: name, Short: short + " (on Linux)", DisableFlagParsing: true,
 		RunE: func(c *cobra.Command, _ []string) error {

@@ -96,7 +96,7 @@ func (l *ledger) remove(id entryID) {
 	l.changed[id] = nil
 }
 
-// prepareRecount forgets the changes so far: a read that begins now finds them in the store.
+// resetChanges forgets the changes so far: a read that begins now finds them in the store.
 func (l *ledger) resetChanges() { l.changed = map[entryID]*entry{} }
 
 // replayChanges applies the changes that former has seen since prepareRecount.

@@ -75,14 +75,14 @@ type AheadError struct {
 }
 
 // Error implements error.
-func (e *AheadError) Error() string { return "fold: a receipt is ahead of the store: " + e.Detail }
+func (e *AheadError) Error() string { return "decide: a receipt is ahead of the store: " + e.Detail }
 
 // MoreLocksError says that the transaction has to lock these scopes too.
 type MoreLocksError struct{ Scopes []scope.Scope }
 
 // Error implements error.
 func (e *MoreLocksError) Error() string {
-	return fmt.Sprintf("fold: %v have to be locked too", e.Scopes)
+	return fmt.Sprintf("decide: %v have to be locked too", e.Scopes)
 }
 
 // Run applies cmds, in order, to what was loaded for Needs(cmds). It fails with *AheadError or
@@ -112,7 +112,7 @@ func (d Decider) Run(f lease.Facts, cmds []Command, loaded store.Loaded) (store.
 	}
 	st.serveAllQueues(f)
 	if sc, ok := st.findUnlockedChange(); ok {
-		return store.Changes{}, Outcome{}, fmt.Errorf("fold: %s would change without its lock", sc)
+		return store.Changes{}, Outcome{}, fmt.Errorf("decide: %s would change without its lock", sc)
 	}
 	changes := st.collectChanges()
 	changes.Results = stored

@@ -54,7 +54,7 @@ func (o Outcome) check() error {
 	case !slices.Contains(effect.Verdicts(), o.Says):
 		return fmt.Errorf("says %q: must be done, not-begun, failed or unknown", o.Says)
 	case o.Is.text != "" && o.At.Of == "":
-		return errors.New("at: must name the place of the answer that is compares")
+		return errors.New("at: must name the place of the response that is compared")
 	case o.Has != "" && (o.At.Of != OfXML || o.Is.text != ""):
 		return fmt.Errorf("has %q: needs an xml: place in at, and cannot be combined with is", o.Has)
 	case slices.ContainsFunc(o.Is.Places(), func(p Place) bool { return p.Of == OfPath }):

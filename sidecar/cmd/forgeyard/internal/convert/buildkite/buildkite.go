@@ -140,7 +140,7 @@ func readMode(p *plan.Plan, setting *yamltree.Node, capacity int) lease.Mode {
 	return lease.ModeQueue
 }
 
-// addGroupStep adds the steps of one pipeline that share a group.
+// addConcurrencyGroup adds the steps of one pipeline that share a group.
 func addConcurrencyGroup(p *plan.Plan, all pipeline, steps []lockedStep) {
 	at := steps[0].lock.Wants[0].At
 	ordered := slices.ContainsFunc(steps, func(s lockedStep) bool { return !s.eager })
