@@ -2,6 +2,7 @@ package archtest_test
 
 import (
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -9,9 +10,12 @@ import (
 	"github.com/forgeyard/concurrency/shared/archtest"
 )
 
-func load(t *testing.T, dir string) *archtest.Tree {
+// loadOnce parses the repository for all tests, which only read it.
+var loadOnce = sync.OnceValues(func() (*archtest.Tree, error) { return archtest.Load("../..") })
+
+func loadRepository(t *testing.T) *archtest.Tree {
 	t.Helper()
-	tree, err := archtest.Load(dir)
+	tree, err := loadOnce()
 	require.NoError(t, err)
 	require.NotEmpty(t, tree.Packages)
 	return tree
@@ -19,7 +23,7 @@ func load(t *testing.T, dir string) *archtest.Tree {
 
 func TestTheTreeKeepsTheRules(t *testing.T) {
 	t.Parallel()
-	tree := load(t, "../..")
+	tree := loadRepository(t)
 	for _, rule := range archtest.Rules() {
 		t.Run(rule.Name, func(t *testing.T) {
 			t.Parallel()
@@ -56,7 +60,8 @@ func broken() map[string][]string {
 
 func TestEachRuleFindsWhatBreaksIt(t *testing.T) {
 	t.Parallel()
-	tree := load(t, "testdata/broken")
+	tree, err := archtest.Load("testdata/broken")
+	require.NoError(t, err)
 	want := broken()
 	for _, rule := range archtest.Rules() {
 		t.Run(rule.Name, func(t *testing.T) {
@@ -75,14 +80,15 @@ func TestEachRuleFindsWhatBreaksIt(t *testing.T) {
 
 func TestFieldCasesAreNamedByTests(t *testing.T) {
 	t.Parallel()
-	for _, missing := range archtest.MissingCases(load(t, "../..")) {
+	for _, missing := range archtest.MissingCases(loadRepository(t)) {
 		t.Error(missing)
 	}
 }
 
 func TestAFieldCaseWithoutATestIsMissed(t *testing.T) {
 	t.Parallel()
-	tree := load(t, "testdata/broken")
+	tree, err := archtest.Load("testdata/broken")
+	require.NoError(t, err)
 	missing := strings.Join(archtest.MissingCases(tree), "\n")
 	require.Contains(t, missing, "FC-03: no test names it")
 	require.NotContains(t, missing, "FC-02:")

@@ -85,6 +85,14 @@ type citation struct {
 	what string
 }
 
+// findIfContains spares most files a pattern without a literal prefix, which is slow.
+func findIfContains(pattern *regexp.Regexp, text string, literals ...string) [][]int {
+	if !slices.ContainsFunc(literals, func(l string) bool { return strings.Contains(text, l) }) {
+		return nil
+	}
+	return pattern.FindAllStringSubmatchIndex(text, -1)
+}
+
 func (b citationIndex) findBrokenCitations(text string) []citation {
 	var out []citation
 	miss := func(at int, known map[string]bool, label, file, name string) {
@@ -101,11 +109,11 @@ func (b citationIndex) findBrokenCitations(text string) []citation {
 			miss(m[0], b.design, label, designFile, "DESIGN "+label)
 		}
 	}
-	for _, m := range citedCase.FindAllStringSubmatchIndex(text, -1) {
+	for _, m := range findIfContains(citedCase, text, "FC") {
 		id := text[m[2]:m[3]]
 		miss(m[0], b.cases, id, casesFile, "FC-"+id)
 	}
-	for _, m := range citedTrap.FindAllStringSubmatchIndex(text, -1) {
+	for _, m := range findIfContains(citedTrap, text, "Trap", "trap") {
 		for _, n := range number.FindAllString(text[m[0]:m[1]], -1) {
 			id := strings.TrimLeft(n, "0")
 			miss(m[0], b.traps, id, trapsFile, "Trap "+id)

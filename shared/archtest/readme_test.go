@@ -25,7 +25,7 @@ func documents(t *testing.T) map[string]string {
 func TestTheDocumentsNameTestsThatExist(t *testing.T) {
 	t.Parallel()
 	exists := map[string]bool{}
-	for _, p := range load(t, "../..").Packages {
+	for _, p := range loadRepository(t).Packages {
 		for _, f := range p.Files {
 			for _, d := range f.Syntax.Decls {
 				if fn, ok := d.(*ast.FuncDecl); ok && f.Test {
@@ -81,7 +81,7 @@ func compile(t *testing.T, page, program string) {
 func testedCode(t *testing.T) string {
 	t.Helper()
 	var all strings.Builder
-	for _, p := range load(t, "../..").Packages {
+	for _, p := range loadRepository(t).Packages {
 		for _, f := range p.Files {
 			if f.Test {
 				text, err := os.ReadFile(filepath.Join("..", "..", f.Path))

@@ -99,7 +99,7 @@ func (l *ledger) remove(id entryID) {
 // resetChanges forgets the changes so far: a read that begins now finds them in the store.
 func (l *ledger) resetChanges() { l.changed = map[entryID]*entry{} }
 
-// replayChanges applies the changes that former has seen since prepareRecount.
+// replayChanges applies the changes that former has seen since resetChanges.
 func (l *ledger) replayChanges(former *ledger) {
 	for id, e := range former.changed {
 		if e == nil {
