@@ -51,7 +51,7 @@ func startEtcd(ctx context.Context, l *lab) (*etcd, error) {
 		l.atClose(func() { c.Close() })
 		e.clients = append(e.clients, c)
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	return e, await(ctx, func() error {
 		_, err := e.clients[0].Get(ctx, "ready")

@@ -18,8 +18,8 @@ import (
 	"github.com/forgeyard/concurrency/e2e/measure"
 )
 
-// patience is how long the program waits for a server to start, or for an operation to end.
-const patience = 2 * time.Minute
+// waitTimeout is how long the program waits for a server to start, or for an operation to end.
+const waitTimeout = 2 * time.Minute
 
 // lab has the systems of one run. Each starts when a turn first needs it, and runs until close.
 type lab struct {
@@ -143,9 +143,9 @@ func (l *lab) serve(ctx context.Context, address, program string, args ...string
 	}
 }
 
-// await calls try until it returns nil. When patience is over, it returns the last error.
+// await calls try until it returns nil. After waitTimeout, it returns the last error.
 func await(ctx context.Context, try func() error) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	for {
 		err := try()

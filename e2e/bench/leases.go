@@ -39,7 +39,7 @@ func leases(prefix string, release release) func(context.Context, *lab, row) (*w
 			}
 		}
 		w := lockWork(r, func(ctx context.Context, caller int) (uint64, func(context.Context) error, error) {
-			h, err := p.clients[caller%nodes].Acquire(ctx, scopes[caller], client.Wait(patience))
+			h, err := p.clients[caller%nodes].Acquire(ctx, scopes[caller], client.Wait(waitTimeout))
 			if err != nil {
 				return 0, nil, err
 			}

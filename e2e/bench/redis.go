@@ -32,7 +32,7 @@ func redisLocks(ctx context.Context, l *lab, r row) (*work, error) {
 	}
 	conns, keys := make([]redis.Conn, r.callers), make([]string, r.callers)
 	for caller := range conns {
-		if conns[caller], err = redis.DialContext(ctx, "tcp", s.address, redis.DialReadTimeout(patience)); err != nil {
+		if conns[caller], err = redis.DialContext(ctx, "tcp", s.address, redis.DialReadTimeout(waitTimeout)); err != nil {
 			return nil, err
 		}
 		keys[caller] = l.lockName(r, caller)
@@ -40,7 +40,7 @@ func redisLocks(ctx context.Context, l *lab, r row) (*work, error) {
 	unlock := redis.NewScript(1, unlockScript)
 	w := lockWork(r, func(ctx context.Context, caller int) (uint64, func(context.Context) error, error) {
 		conn, key, holder := conns[caller], keys[caller], rand.Text()
-		_, err := redis.String(conn.Do("SET", key, holder, "NX", "PX", patience.Milliseconds())) // a refusal is an error
+		_, err := redis.String(conn.Do("SET", key, holder, "NX", "PX", waitTimeout.Milliseconds())) // a refusal is an error
 		return 0, func(context.Context) error {
 			deleted, err := redis.Bool(unlock.Do(conn, key, holder))
 			if err == nil && !deleted {

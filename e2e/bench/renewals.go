@@ -85,7 +85,7 @@ func (n *etcdNode) join(ctx context.Context, address string) (err error) {
 		return err
 	}
 	for range leasesOfNode {
-		granted, err := n.client.Grant(ctx, int64(patience.Seconds())) // the first must last until all nodes have joined
+		granted, err := n.client.Grant(ctx, int64(waitTimeout.Seconds())) // the first must last until all nodes have joined
 		if err != nil {
 			return err
 		}

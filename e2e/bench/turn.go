@@ -113,7 +113,7 @@ func (l *lab) turn(ctx context.Context, r row, c contender) (res result, err err
 // measure warms up, repeats the operation for the given time, and checks the outcome. It calls
 // profile when the measured part begins, and the function that profile returns when it has ended.
 func (w *work) measure(ctx context.Context, callers int, length time.Duration, profile func() (func() error, error)) (result, error) {
-	ctx, cancel := context.WithTimeout(ctx, length+patience)
+	ctx, cancel := context.WithTimeout(ctx, length+waitTimeout)
 	defer cancel()
 	warm := w.warm
 	if warm == nil {

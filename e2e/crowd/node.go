@@ -52,7 +52,7 @@ func connect(ctx context.Context, name, address string, identity *tls.Config, cf
 }
 
 func (n *Node) register(ttl time.Duration) error {
-	f, err := n.ask(&pb.UpFrame{Body: &pb.UpFrame_Register{Register: &pb.Register{
+	f, err := n.roundTrip(&pb.UpFrame{Body: &pb.UpFrame_Register{Register: &pb.Register{
 		ProtocolMin: 1, ProtocolMax: 1, Nonce: n.nonce, BootId: n.Name, LockDevice: 1, LockInode: 1, Ttl: durationpb.New(ttl),
 		Software: "crowd", CommandId: ulid.Make().String(),
 	}}})
@@ -62,7 +62,7 @@ func (n *Node) register(ttl time.Duration) error {
 	return err
 }
 
-func (n *Node) ask(f *pb.UpFrame) (*pb.DownFrame, error) {
+func (n *Node) roundTrip(f *pb.UpFrame) (*pb.DownFrame, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.seq++
@@ -89,7 +89,7 @@ func (n *Node) ask(f *pb.UpFrame) (*pb.DownFrame, error) {
 
 func (n *Node) command(c *pb.Command, want string) (*pb.Answer, error) {
 	c.CommandId, c.Session, c.Nonce = ulid.Make().String(), n.session, n.nonce
-	f, err := n.ask(&pb.UpFrame{Body: &pb.UpFrame_Command{Command: c}})
+	f, err := n.roundTrip(&pb.UpFrame{Body: &pb.UpFrame_Command{Command: c}})
 	if a := f.GetAnswer(); err == nil && a.GetCode() != want {
 		err = fmt.Errorf("%s: %s %s %s, not %s", n.Name, a.GetCode(), a.GetReason(), a.GetDetail(), want)
 	}
@@ -134,7 +134,7 @@ func (n *Node) Wait(scope, holder string) (string, error) {
 
 // Renew sends one heartbeat.
 func (n *Node) Renew() error {
-	f, err := n.ask(&pb.UpFrame{Body: &pb.UpFrame_Heartbeat{Heartbeat: &pb.Heartbeat{Session: n.session, Nonce: n.nonce}}})
+	f, err := n.roundTrip(&pb.UpFrame{Body: &pb.UpFrame_Heartbeat{Heartbeat: &pb.Heartbeat{Session: n.session, Nonce: n.nonce}}})
 	if h := f.GetHeartbeat(); err == nil && h.GetCode() != "renewed" {
 		err = fmt.Errorf("%s: not renewed: %s", n.Name, h.GetReason())
 	}

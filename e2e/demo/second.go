@@ -93,8 +93,8 @@ func (s *story) blocked(ctx context.Context) error {
 	return nil
 }
 
-// look: a person claims the scope and sees the evidence.
-func (s *story) look(ctx context.Context) error {
+// claimScope: an operator claims the scope and sees the evidence.
+func (s *story) claimScope(ctx context.Context) error {
 	out, err := s.forgeyard(ctx, "concurrency", "reconcile", billing, "--reason", "C froze in the middle")
 	if err != nil {
 		return err
@@ -104,7 +104,7 @@ func (s *story) look(ctx context.Context) error {
 	return nil
 }
 
-// resolve: the person looks at the provider and says what is there.
+// resolve: the operator looks at the provider and says what is there.
 func (s *story) resolve(ctx context.Context) error {
 	plan := s.provider.Plan("/plans/billing")
 	s.tell("the person looks at the provider: it holds %q", plan)

@@ -29,7 +29,7 @@ func demo(ctx context.Context, bin string, out io.Writer) error {
 		defer func() { err = errors.Join(err, s.close()) }()
 		steps := []func(context.Context) error{
 			s.set, s.take, s.pause, s.takeOver, s.wakeUp, s.stale, s.judge, s.outage, s.recover,
-			s.takeBilling, s.pauseInFlight, s.blocked, s.look, s.resolve, s.goOn, s.wakeUpLate,
+			s.takeBilling, s.pauseInFlight, s.blocked, s.claimScope, s.resolve, s.goOn, s.wakeUpLate,
 		}
 		for _, step := range steps {
 			if err := errors.Join(ctx.Err(), step(ctx)); err != nil {

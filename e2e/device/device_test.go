@@ -38,12 +38,12 @@ func (b *bench) talk(epoch string, commands ...string) (string, error) {
 }
 
 // console opens one that stays open until the returned function is called.
-func (b *bench) console(epoch string) (typed io.Writer, leave func()) {
+func (b *bench) console(epoch string) (input io.Writer, leave func()) {
 	ctx, cancel := context.WithCancel(b.t.Context())
-	in, typed := io.Pipe()
+	in, input := io.Pipe()
 	go func() { _ = device.Talk(ctx, b.address, epoch, []string{"console:"}, in, io.Discard) }() // it is cut
 	b.await(epoch, func(e device.Entry) bool { return e.Text == "console:" })
-	return typed, func() {
+	return input, func() {
 		cancel()
 		b.await(epoch, func(e device.Entry) bool { return e.Left })
 	}
@@ -105,8 +105,8 @@ func TestTheJudgeSeesWhoWritesOutOfTurn(t *testing.T) {
 func TestTheJudgeSeesTwoWritersAtOnce(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	typed, leave := b.console("7")
-	_, err := io.WriteString(typed, "ls\n")
+	input, leave := b.console("7")
+	_, err := io.WriteString(input, "ls\n")
 	require.NoError(t, err)
 	b.await("7", func(e device.Entry) bool { return e.Text == "ls" })
 	leave()

@@ -22,7 +22,7 @@ func Talk(ctx context.Context, address, epoch string, commands []string, in io.R
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { c.Close() })()
 	for _, text := range append([]string{"host:" + epoch}, commands...) {
-		answer, err := ask(c, text)
+		answer, err := sendCommand(c, text)
 		if err != nil {
 			return fmt.Errorf("%s: %w", strings.TrimSuffix(text, ":"), err)
 		}
@@ -41,8 +41,8 @@ func Talk(ctx context.Context, address, epoch string, commands []string, in io.R
 	return nil
 }
 
-// ask sends a command and waits for its answer.
-func ask(c io.ReadWriter, text string) (string, error) {
+// sendCommand sends a command and waits for its answer.
+func sendCommand(c io.ReadWriter, text string) (string, error) {
 	if err := send(c, "", text); err != nil {
 		return "", err
 	}

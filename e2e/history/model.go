@@ -8,8 +8,8 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// standing is the state of the model of one scope.
-type standing struct {
+// scopeState is the state of the model of one scope.
+type scopeState struct {
 	issued uint64 // the newest epoch that was granted
 	seen   uint64 // the highest token that the guarded provider accepted
 }
@@ -26,9 +26,9 @@ type (
 
 // fencing is the sequential specification of one scope.
 var fencing = porcupine.Model{
-	Init: func() any { return standing{} },
+	Init: func() any { return scopeState{} },
 	Step: func(state, input, _ any) (bool, any) {
-		s := state.(standing)
+		s := state.(scopeState)
 		switch op := input.(type) {
 		case granted:
 			ok := op.epoch > s.issued
@@ -39,7 +39,7 @@ var fencing = porcupine.Model{
 		}
 		return false, s
 	},
-	Equal: func(a, b any) bool { return a.(standing) == b.(standing) },
+	Equal: func(a, b any) bool { return a.(scopeState) == b.(scopeState) },
 	DescribeOperation: func(input, _ any) string {
 		switch op := input.(type) {
 		case granted:
@@ -52,7 +52,7 @@ var fencing = porcupine.Model{
 	DescribeState: func(state any) string { return fmt.Sprintf("%+v", state) },
 }
 
-func step(s standing, op wrote) (bool, any) {
+func step(s scopeState, op wrote) (bool, any) {
 	switch {
 	case !op.guarded: // whoever writes is the newest holder
 		return op.token == s.issued, s

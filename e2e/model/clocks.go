@@ -26,7 +26,7 @@ func (c *clocks) Boot() boottime.Instant { return boottime.Instant(time.Hour + c
 // Mono implements clock.Clock.
 func (c *clocks) Mono() time.Duration { return c.uptime }
 
-func (c *clocks) moment() node.Moment {
+func (c *clocks) readTime() node.Moment {
 	return node.Moment{Boot: c.Boot(), Mono: c.Mono(), Wall: c.Now()}
 }
 

@@ -9,8 +9,8 @@ import (
 	. "github.com/forgeyard/concurrency/e2e/model"
 )
 
-// waitAndAsk lets time pass in which only node 1 reaches the authority. Then node 1 asks.
-func (s *script) waitAndAsk(ticks int) *script {
+// waitAndAcquire lets time pass in which only node 1 reaches the authority. Then node 1 asks.
+func (s *script) waitAndAcquire(ticks int) *script {
 	for range ticks {
 		s.do(Pass.By(tick)).settle(1)
 	}
@@ -20,8 +20,8 @@ func (s *script) waitAndAsk(ticks int) *script {
 // A dump from before a grant is restored. The holder lives, and the authority has never heard of it.
 func TestFC98_LostGrantIsNotGivenAgainWhileItsHolderMayAct(t *testing.T) {
 	s := dumped(play(t, small())).do(Restore.Move())
-	require.Equal(t, []int{0}, s.waitAndAsk(1).Users())
-	require.Equal(t, []int{1}, s.waitAndAsk(3).Users())
+	require.Equal(t, []int{0}, s.waitAndAcquire(1).Users())
+	require.Equal(t, []int{1}, s.waitAndAcquire(3).Users())
 }
 
 // max_ttl is lowered while a session lives on with its longer ttl. After a restored dump, its
@@ -30,6 +30,6 @@ func TestFC98_ALoweredMaxTTLDoesNotShortenThePauseAfterACut(t *testing.T) {
 	cfg := small()
 	cfg.MaxTTL, cfg.Nodes[0].Budget.TTL, cfg.Nodes[0].Budget.Margin = 20*time.Second, 20*time.Second, 4*time.Second
 	s := dumped(play(t, cfg)).do(Raise.By(small().MaxTTL), Restore.Move())
-	require.Equal(t, []int{0}, s.waitAndAsk(6).Users())
-	require.Equal(t, []int{1}, s.waitAndAsk(6).Users())
+	require.Equal(t, []int{0}, s.waitAndAcquire(6).Users())
+	require.Equal(t, []int{1}, s.waitAndAcquire(6).Users())
 }

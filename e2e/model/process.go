@@ -19,7 +19,7 @@ func startProcess(m *machine, cfg node.Config) *process {
 	p.calls = calls{clocks: &m.clocks, journal: &m.journal, post: p.post}
 	p.uplink = uplink{machine: m, post: p.post}
 	var first node.Work
-	p.core, first = node.New(cfg, m.cache.Clone().Stored, m.clocks.moment())
+	p.core, first = node.New(cfg, m.cache.Clone().Stored, m.clocks.readTime())
 	p.do(&first)
 	p.run()
 	return p
@@ -69,7 +69,7 @@ func (p *process) run() {
 		e := p.events[0]
 		p.events, p.frozen = p.events[1:], false
 		_, p.stopped = e.(node.Stop)
-		p.do(new(p.core.Step(p.machine.clocks.moment(), e)))
+		p.do(new(p.core.Step(p.machine.clocks.readTime(), e)))
 	}
 	p.events = nil
 	if r, ready := p.core.Registration(); ready {

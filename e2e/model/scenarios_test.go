@@ -101,39 +101,39 @@ var scenarios = []scenario{
 // to an acquire is to count as its claim.
 var firstAnswers = []scenario{
 	{
-		name: "delayed answers, force release", states: 34_000, from: asking,
+		name: "delayed answers, force release", states: 34_000, from: acquiring,
 		bounds: within(3, kinds{{Acquire, Claim, Fetch, Beat}, {Acquire}}, ticks(2), force, doubt),
 	},
 	{
-		name: "repeats", states: 52_000, from: asking,
+		name: "repeats", states: 52_000, from: acquiring,
 		bounds: repeating(within(4, kinds{{Acquire, Claim, Fetch}, {Acquire}}, ticks(1), force, doubt)),
 	},
 	{
-		name: "clock events", states: 35_000, from: asking,
+		name: "clock events", states: 35_000, from: acquiring,
 		bounds: within(3, kinds{{Acquire, Claim, Beat}, {Acquire}}, ticks(3), jump),
 	},
 	{
-		name: "restarts", states: 3_000, from: slow(asking),
+		name: "restarts", states: 3_000, from: slow(acquiring),
 		bounds: within(6, kinds{{Acquire, Claim, Register, Fetch, Release}, {Acquire}}, ticks(1), crash),
 	},
 	{
-		name: "release", states: 85_000, from: asking,
+		name: "release", states: 85_000, from: acquiring,
 		bounds: repeating(within(4, kinds{{Acquire, Claim, Release, Fetch}, {Acquire}}, ticks(1), leave, doubt)),
 	},
 	{
-		name: "reconciling scope", states: 41_000, from: asking, shape: reconciling, off: Off{Unclean: true},
+		name: "reconciling scope", states: 41_000, from: acquiring, shape: reconciling, off: Off{Unclean: true},
 		bounds: within(4, kinds{{Acquire, Claim}, {Beat, Acquire}}, ticks(3), force),
 	},
 	{
-		name: "an answer older than the applied set", states: 37_000, from: asking, off: Off{Sets: true},
+		name: "an answer older than the applied set", states: 37_000, from: acquiring, off: Off{Sets: true},
 		bounds: within(5, kinds{{Acquire, Claim, Fetch, Beat}, {Acquire}}, ticks(1), force, doubt),
 	},
 	{
-		name: "repeats that keep their duration", states: 54_000, from: asking,
+		name: "repeats that keep their duration", states: 54_000, from: acquiring,
 		bounds: repeating(within(3, kinds{{Acquire, Claim}, {Acquire}}, ticks(4), force)),
 	},
 	{
-		name: "slow answers", states: 38_000, from: asking, off: Off{SentAt: true},
+		name: "slow answers", states: 38_000, from: acquiring, off: Off{SentAt: true},
 		bounds: within(4, kinds{{Acquire, Claim, Beat}, {Beat, Acquire}}, ticks(3)),
 	},
 }

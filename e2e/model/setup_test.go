@@ -90,11 +90,11 @@ func (s *script) own(node int, kinds ...Kind) *script {
 // idle: both nodes have a session.
 func idle(s *script) *script { return s.start(0).start(1) }
 
-// asking: the acquires of both are on their way.
-func asking(s *script) *script { return idle(s).do(Ask.On(0), Ask.On(1)) }
+// acquiring: the acquires of both are on their way.
+func acquiring(s *script) *script { return idle(s).do(Ask.On(0), Ask.On(1)) }
 
 // granted: the claim of node 0 and the acquire of node 1 are on their way.
-func granted(s *script) *script { return asking(s).settle(0, Acquire) }
+func granted(s *script) *script { return acquiring(s).settle(0, Acquire) }
 
 // owned: node 0 owns the scope, and the acquire of node 1 is on its way.
 func owned(s *script) *script { return idle(s).own(0).do(Ask.On(1)) }

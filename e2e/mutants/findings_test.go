@@ -61,7 +61,7 @@ const (
 	formerMachine = "the core does not use this deprecated machine"
 	aroundTheCore = "the simulator has a model in the place of this package"
 	twoSteps      = "the person claims a scope and resolves it in two steps"
-	onePerson     = "no simulated policy needs two people for a force release"
+	oneOperator   = "no simulated policy needs two people for a force release"
 	noKeys        = "jobs use no idempotency keys"
 )
 
@@ -85,16 +85,16 @@ func unsimulated() []struct{ guard, why string } {
 		{"a reopening says why its claim is refused", twoSteps},
 		{"a reopening that would fail claims nothing", twoSteps},
 		{"a reopening of a quarantined scope needs the right to it", twoSteps},
-		{"one person cannot force what needs two", onePerson},
-		{"the second person is another one", onePerson},
-		{"capital letters make no second person", onePerson},
-		{"two people name the same epoch", onePerson},
-		{"two people accept the same", onePerson},
-		{"a request for a force release lapses", onePerson},
-		{"a request from far in the future does not count", onePerson},
-		{"only a request counts as the first person", onePerson},
-		{"a request counts for its own scope", onePerson},
-		{"a request ends with its lease", onePerson},
+		{"one person cannot force what needs two", oneOperator},
+		{"the second person is another one", oneOperator},
+		{"capital letters make no second person", oneOperator},
+		{"two people name the same epoch", oneOperator},
+		{"two people accept the same", oneOperator},
+		{"a request for a force release lapses", oneOperator},
+		{"a request from far in the future does not count", oneOperator},
+		{"only a request counts as the first person", oneOperator},
+		{"a request counts for its own scope", oneOperator},
+		{"a request ends with its lease", oneOperator},
 		{"a freeze or drain keeps newcomers out", "the person makes no freezes (TestAFreezeLetsRunningHoldersGoOnAndIsOverriddenOnTheRecord)"},
 		{"a heartbeat brings back nothing that was ended (FC-02)", "the leases of an ended session drain or have ended, and its connection is closed (TestFC02_LateRenewalCannotStealBack)"},
 		{"another process's nonce is refused (FC-99)", "what a dead process acquires or claims goes back, and a release has a check of its own (TestResumeKeepsTheLeasesAndSilencesTheFormerProcess)"},

@@ -12,16 +12,16 @@ type mutant struct {
 }
 
 const (
-	rules     = "./shared/lease"
-	epochs    = "./shared/epoch"
-	promises  = "./shared/reservation"
-	ownership = "./sidecar/ownership"
-	gate      = "./sidecar/gate"
-	keeper    = "./sidecar/keeper"
-	egress    = "./sidecar/internal/egress"
-	engine    = "./authority/internal/engine"
-	postgres  = "./authority/store/postgres"
-	model     = "./e2e/model -run=TestI1_ExhaustiveSearchFindsNoTwoOwners/"
+	rules        = "./shared/lease"
+	epochs       = "./shared/epoch"
+	reservations = "./shared/reservation"
+	ownership    = "./sidecar/ownership"
+	gate         = "./sidecar/gate"
+	keeper       = "./sidecar/keeper"
+	egress       = "./sidecar/internal/egress"
+	engine       = "./authority/internal/engine"
+	postgres     = "./authority/store/postgres"
+	model        = "./e2e/model -run=TestI1_ExhaustiveSearchFindsNoTwoOwners/"
 )
 
 // torture is a guard whose text the torture suite has, too.
@@ -78,8 +78,8 @@ func all() []mutant {
 		{"a reset hides nobody whom the store forgot (FC-98)", "shared/lease/clean.go", "return rec.Forgotten && (l.Purpose != Clean || l.EndReason != Released)", "return false", rules},
 		{"I6: a reset settles nothing that a neighbour left", "shared/lease/clean.go", "return l.Purpose == Work || (", "return l.ID == \"\" || (", rules},
 		{"I6: a node's word does not undo a cut of history", "shared/lease/account.go", "c.Scope.State != Blocked || c.Scope.Forgotten ||", "c.Scope.State != Blocked ||", rules},
-		{"a hard reservation bounds what is granted before it", "shared/reservation/room.go", "if used > c.Capacity {", "if false {", promises},
-		{"what is reserved is kept for its owner (FC-80)", "shared/reservation/room.go", "if p.Kind == Units && p.State == Active &&", "if p.Kind == Freeze &&", promises},
+		{"a hard reservation bounds what is granted before it", "shared/reservation/room.go", "if used > c.Capacity {", "if false {", reservations},
+		{"what is reserved is kept for its owner (FC-80)", "shared/reservation/room.go", "if p.Kind == Units && p.State == Active &&", "if p.Kind == Freeze &&", reservations},
 		{"a reservation outlives a grant that nothing ran under", "shared/lease/settle.go", "if l.State == Granted {", "if false {", rules},
 		{"a freeze or drain keeps newcomers out", "shared/lease/room.go", "if by == nil {", "if by == nil || by.Kind != reservation.Units {", rules},
 		{"a heartbeat brings back nothing that was ended (FC-02)", "shared/lease/session.go", "func Heartbeat(f Facts, s Session, b Beat) (Session, Answer) {\n\tswitch {", "func Heartbeat(f Facts, s Session, b Beat) (Session, Answer) {\n\ts.End = SessionOpen\n\tswitch {", rules},

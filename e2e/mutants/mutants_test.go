@@ -17,7 +17,7 @@ import (
 // TestEveryMutantIsKilled lists each guard with the test that noticed its absence.
 func TestEveryMutantIsKilled(t *testing.T) {
 	p := build(t, append(all(), core()...))
-	for _, tests := range []string{rules, epochs, promises, ownership, gate, node, stories} {
+	for _, tests := range []string{rules, epochs, reservations, ownership, gate, node, stories} {
 		out, err := p.run(t, mutant{tests: tests})
 		require.NoError(t, err, "without any mutant %s must pass:\n%s", tests, out)
 	}
@@ -72,7 +72,7 @@ func (p programs) kill(t *testing.T, m mutant) {
 func (p programs) run(t *testing.T, m mutant) (string, error) {
 	words := strings.Fields(strings.Replace(m.tests, " -run=", " -test.run=", 1))
 	pkg, args := words[0], append(words[1:], "-test.failfast", "-test.timeout=20m")
-	if pkg == rules || pkg == epochs || pkg == promises { // property tests: nobody reads their example
+	if pkg == rules || pkg == epochs || pkg == reservations { // property tests: nobody reads their example
 		args = append(args, "-rapid.nofailfile", "-rapid.shrinktime=0")
 	}
 	cmd := exec.CommandContext(t.Context(), filepath.Join(p.dir, filepath.Base(pkg)+".test"), args...)

@@ -24,7 +24,7 @@ func searched(name string) string { return siteSearch + strings.ReplaceAll(name,
 // siteRules are the rules that sites cannot do without, each with the story that shows why.
 func siteRules() []mutant {
 	return []mutant{
-		{"S3: a site asks after its start", "shared/domain/comeback.go", `r.Unconfirmed = r.Site == e.Site && r.Standby != ""`, "", transcript("s3-asks-after-its-start")},
+		{"S3: a site asks after its start", "shared/domain/comeback.go", `r.Unconfirmed = r.Site == e.Site && r.Standby != ""`, "", transcript("s3-queries-after-its-start")},
 		{"S4: every start is noticed", "authority/internal/sites/presence.go", "if err != nil || (!down && !r.Stale()) {", "if err != nil || !r.Stale() {\ns.cache.SetPresence(s.cache.Presence().CameBack(asked))", transcript("s4-every-start-is-noticed")},
 		{"S3: no renewals before the answer", "shared/domain/map.go", " || (r.Exit == NoExit && !r.Serves(s.Site))", "", transcript("s3-no-renewals-before-the-answer")},
 		{"S2: a generation rises by the other site's word only", "shared/lease/domain.go", "return d.Generation", "return max(d.Generation, f.Generation)", transcript("s2-rises-by-the-other-sites-word")},
@@ -44,17 +44,17 @@ func siteRules() []mutant {
 		{"S4: a row says whether its replica is in", "authority/internal/sites/presence.go", "s.replica.Incarnation, mark)", "s.replica.Incarnation, domain.Mark{In: true, Renewals: uint64(asked)})", transcript("s4-a-row-says-whether-it-is-in")},
 		{"S4: the row moves twice", "shared/domain/presence.go", "w.increases >= 2", "w.increases >= 1", transcript("s4-the-row-moves-twice")},
 		// Both guards: the look has no end, and the replica is in from its last renewal.
-		{"S4: while the replica looks", "shared/domain/presence.go", "next.began = p.began", "", transcript("s4-while-the-replica-looks")},
+		{"S4: while the replica looks", "shared/domain/presence.go", "next.began = p.began", "", transcript("s4-while-the-replica-reads")},
 	}
 }
 
 // furtherSiteRules are about restores, domains inside domains, third sites and changed configurations.
 func furtherSiteRules() []mutant {
 	return []mutant{
-		{"S9: the outside memory is put back", "shared/domain/comeback.go", "e.recoverFromNewerState(lastSeen)", "e.Serial = lastSeen.Serial", transcript("s9-the-outside-memory")},
-		{"S9: without that memory the owner waits for every site", "shared/domain/comeback.go", "(r.Blind || blind)", "r.Blind", transcript("s9-restored-without-a-memory")},
+		{"S9: the outside memory is put back", "shared/domain/comeback.go", "e.recoverFromNewerState(lastSeen)", "e.Serial = lastSeen.Serial", transcript("s9-the-restore-marker")},
+		{"S9: without that memory the owner waits for every site", "shared/domain/comeback.go", "(r.Blind || blind)", "r.Blind", transcript("s9-restored-without-a-marker")},
 		{"S8: a longer ttl is told to the standby first", "shared/lease/domain.go", "ok && silence > standby.Told", "ok && false", transcript("s8-a-longer-ttl-is-told-first")},
-		{"S10: scopes are closed until somebody has looked", "shared/domain/takeover.go", "r.Unseen = g\n", "\n", transcript("s10-closed-until-somebody-has-looked")},
+		{"S10: scopes are closed until somebody has looked", "shared/domain/takeover.go", "r.Unseen = g\n", "\n", transcript("s10-closed-until-an-operator-has-checked")},
 		{"S1: a new domain is split off before anything is learnt", "shared/domain/learn.go", "e.recordPeerAndNewDomains(a)\n\tfor _, d := range a.Domains {", "for _, d := range a.Domains {\nbefore, one := e.before, a\ne.before, one.Domains = e.State, []Entry{d}\ne.recordPeerAndNewDomains(one)\ne.before = before", searched("a domain inside a domain, restored")},
 		{"S7: nothing is granted after the last look", "shared/domain/handover.go", "empty && r.Handover.Sealed:", "empty:", searched("planned")},
 		{"S5: only the standby confirms an owner", "shared/domain/learn.go", `case d.Site == e.Site && d.Standby != from && d.Standby != "":`, "case false:", searched("three sites")},
@@ -65,9 +65,9 @@ func furtherSiteRules() []mutant {
 	}
 }
 
-var brokenPromise = regexp.MustCompile(`=> ([^|\n]+)`)
+var brokenGuarantee = regexp.MustCompile(`=> ([^|\n]+)`)
 
-// TestSitesBreakAPromiseWithoutEachRule prints one line for each rule, with the promise that breaks.
+// TestSitesBreakAPromiseWithoutEachRule prints one line for each rule, with the guarantee that breaks.
 func TestSitesBreakAPromiseWithoutEachRule(t *testing.T) {
 	list := append(siteRules(), furtherSiteRules()...)
 	require.Len(t, siteRules(), 18)
@@ -78,7 +78,7 @@ func TestSitesBreakAPromiseWithoutEachRule(t *testing.T) {
 		t.Run(m.guard, func(t *testing.T) {
 			out, err := p.run(t, m)
 			require.Error(t, err, "survived: %s without %q", m.file, m.old)
-			broken := brokenPromise.FindStringSubmatch(out)
+			broken := brokenGuarantee.FindStringSubmatch(out)
 			require.NotNil(t, broken, "survived: a promise must break, not only an answer differ:\n%s", out)
 			_, test, _ := strings.Cut(m.tests, "-run=")
 			t.Logf("without %q: %s (%s)", m.guard, strings.TrimSpace(broken[1]), strings.NewReplacer("^", "", "$", "").Replace(test))

@@ -51,7 +51,7 @@ func TestRelayMisbehavesOnlyAsTold(t *testing.T) {
 		t.Cleanup(func() { c.Close() })
 		return c, bufio.NewReader(c)
 	}
-	ask := func(c net.Conn, in *bufio.Reader, text string) string {
+	roundTrip := func(c net.Conn, in *bufio.Reader, text string) string {
 		fmt.Fprintln(c, text)
 		line, err := in.ReadString('\n')
 		if err != nil {
@@ -60,7 +60,7 @@ func TestRelayMisbehavesOnlyAsTold(t *testing.T) {
 		return line
 	}
 	c, in := dial()
-	require.Equal(t, "one a\n", ask(c, in, "a"))
+	require.Equal(t, "one a\n", roundTrip(c, in, "a"))
 	require.Equal(t, "a", <-heard)
 
 	r.Silence(relay.ToClient, true)
@@ -76,13 +76,13 @@ func TestRelayMisbehavesOnlyAsTold(t *testing.T) {
 	require.Equal(t, "one b\n", line)
 
 	r.LoseAnswer()
-	require.Equal(t, "EOF", ask(c, in, "c"))
+	require.Equal(t, "EOF", roundTrip(c, in, "c"))
 	require.Equal(t, "c", <-heard, "it was done, and nobody learned it")
 	require.Equal(t, 1, r.Lost())
 
 	r.Target(two)
 	c, in = dial()
-	require.Equal(t, "two d\n", ask(c, in, "d"))
+	require.Equal(t, "two d\n", roundTrip(c, in, "d"))
 	r.Cut()
 	_, err = in.ReadByte()
 	require.Error(t, err)
@@ -90,9 +90,9 @@ func TestRelayMisbehavesOnlyAsTold(t *testing.T) {
 	spoiled := r.Spoiled()
 	r.Refuse()
 	c, in = dial()
-	require.NotEqual(t, "two e\n", ask(c, in, "e"))
+	require.NotEqual(t, "two e\n", roundTrip(c, in, "e"))
 	r.Heal()
 	c, in = dial()
-	require.Equal(t, "two f\n", ask(c, in, "f"))
+	require.Equal(t, "two f\n", roundTrip(c, in, "f"))
 	require.Equal(t, spoiled+1, r.Spoiled())
 }

@@ -31,15 +31,15 @@ const (
 
 // company is two real authorities, the link between them, their nodes and the judge.
 type company struct {
-	t       *testing.T
-	ctx     context.Context
-	elapsed time.Duration
-	sites   []*site
-	cut     bool
-	letters map[string]inmemory.Letter
-	nodes   []*node
-	base    epoch.Generation // transcripts count generations from here
-	judge   judge
+	t        *testing.T
+	ctx      context.Context
+	elapsed  time.Duration
+	sites    []*site
+	cut      bool
+	messages map[string]inmemory.Letter
+	nodes    []*node
+	base     epoch.Generation // transcripts count generations from here
+	judge    judge
 }
 
 type site struct {
@@ -77,7 +77,7 @@ type replica struct {
 
 // newCompany returns east and west, which know each other. East owns everything, without a standby.
 func newCompany(t *testing.T) *company {
-	c := &company{t: t, ctx: t.Context(), letters: map[string]inmemory.Letter{}}
+	c := &company{t: t, ctx: t.Context(), messages: map[string]inmemory.Letter{}}
 	for _, name := range []string{"east", "west"} {
 		s := &site{name: name, clock: clocktest.New(time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC))}
 		s.db = inmemory.NewDatabase(inmemory.DatabaseConfig{Now: s.clock.Now})
@@ -224,7 +224,7 @@ func (c *company) pass(d time.Duration) {
 		for _, n := range c.nodes {
 			c.beat(n)
 		}
-		c.judge.look(c)
+		c.judge.checkGates(c)
 	}
 }
 

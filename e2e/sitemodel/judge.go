@@ -87,7 +87,7 @@ func choresOf(all []move) []move {
 
 // future judges the two ways on from a world: all faults end, or only one site is left.
 func (m *model) future(w world) string {
-	w.net, w.left = [maxLetters]letter{}, Budget{}
+	w.net, w.left = [maxMessages]packedMessage{}, Budget{}
 	for i := range w.sites {
 		w.sites[i].kept, w.sites[i].backup = false, 0
 	}
@@ -156,7 +156,7 @@ func (m *model) agreed(w *world) string {
 			switch at := m.view(w, i); {
 			case at.scopes[d].owner != owner:
 				return fmt.Sprintf("%s takes %s for the owner of %s, not %s", names[i], names[at.scopes[d].owner], scopes[d], names[owner])
-			case at.wishes || !at.renews:
+			case at.hasRequests || !at.renews:
 				return names[i] + " still waits for an answer"
 			}
 		}

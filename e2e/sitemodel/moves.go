@@ -21,10 +21,10 @@ const (
 	stops
 	starts
 	backedUp
-	restored // flag: with the outside memory
-	talks    // question and answer arrive at once
-	asks     // flag: as a file
-	arrives  // flag: and can arrive again
+	restored      // flag: with the restore marker
+	talks         // question and answer arrive at once
+	sendsQuestion // flag: as a file
+	arrives       // flag: and can arrive again
 	greets
 	givesBack
 	givesUp
@@ -42,7 +42,7 @@ const (
 func (m *model) moves() []move {
 	list := []move{{kind: timePasses}}
 	both := func(v move) []move { return []move{v, {v.kind, v.site, v.other, v.domain, true}} }
-	for i := range uint8(maxLetters) {
+	for i := range uint8(maxMessages) {
 		list = append(list, both(move{kind: arrives, other: i})...)
 	}
 	for s := range uint8(m.Sites) {
@@ -57,7 +57,7 @@ func (m *model) moves() []move {
 			list = append(list, both(move{kind: continues, site: s, domain: d})...)
 		}
 		for _, o := range m.others(s) {
-			list = append(append(list, move{kind: talks, site: s, other: o}), both(move{kind: asks, site: s, other: o})...)
+			list = append(append(list, move{kind: talks, site: s, other: o}), both(move{kind: sendsQuestion, site: s, other: o})...)
 			for d := range uint8(m.Domains) {
 				list = append(list, move{namesStandby, s, o, d, false}, move{beginsHandover, s, o, d, false})
 				list = append(list, both(move{takesOver, s, o, d, false})...)
@@ -112,8 +112,8 @@ func (m *model) make(w *world, v move) (possible bool) {
 		return m.talk(w, v.site, v.other)
 	case !s.joined:
 		return false
-	case v.kind == asks:
-		return m.ask(w, v)
+	case v.kind == sendsQuestion:
+		return m.sendQuestion(w, v)
 	case v.kind < namesStandby:
 		return m.tend(w, v)
 	}
@@ -189,17 +189,17 @@ func (m *model) talk(w *world, s, other uint8) bool {
 		m.join(w, s, m.greet(w, s))
 		return true
 	}
-	question := m.apply(w, call{rule: ruleAsk, site: s, other: other})
+	question := m.apply(w, call{rule: ruleQuestion, site: s, other: other})
 	if question.refused {
 		return false
 	}
-	if answer := m.apply(w, call{rule: ruleAnswer, site: other, letter: question.letter}); !answer.refused {
-		m.apply(w, call{rule: ruleLearn, site: s, letter: answer.letter})
+	if answer := m.apply(w, call{rule: ruleAnswer, site: other, msg: question.msg}); !answer.refused {
+		m.apply(w, call{rule: ruleLearn, site: s, msg: answer.msg})
 	}
 	return true
 }
 
-func (m *model) ask(w *world, v move) bool {
+func (m *model) sendQuestion(w *world, v move) bool {
 	left := &w.left.Letters
 	if v.flag {
 		left = &w.left.Files
@@ -207,8 +207,8 @@ func (m *model) ask(w *world, v move) bool {
 	if !spend(left) {
 		return false
 	}
-	question := m.apply(w, call{rule: ruleAsk, site: v.site, other: v.other, flag: v.flag})
-	w.post(question.letter)
+	question := m.apply(w, call{rule: ruleQuestion, site: v.site, other: v.other, flag: v.flag})
+	w.post(question.msg)
 	return !question.refused
 }
 
@@ -219,18 +219,18 @@ func (m *model) arrive(w *world, v move) bool {
 		return false
 	}
 	if !v.flag {
-		w.net[v.other] = letter{}
+		w.net[v.other] = packedMessage{}
 	}
 	switch {
 	case !about.answers:
-		answer := m.apply(w, call{rule: ruleAnswer, site: about.to, letter: l})
-		w.post(answer.letter)
+		answer := m.apply(w, call{rule: ruleAnswer, site: about.to, msg: l})
+		w.post(answer.msg)
 		return !answer.refused
 	case !w.sites[about.to].joined:
 		m.join(w, about.to, l)
 		return true
 	}
-	return !m.apply(w, call{rule: ruleLearn, site: about.to, letter: l}).refused
+	return !m.apply(w, call{rule: ruleLearn, site: about.to, msg: l}).refused
 }
 
 // tend makes the moves of holders, and those of sites.Service.Tend.
@@ -321,7 +321,7 @@ func (m *model) describe(w *world, v move) string {
 	texts := map[kind][2]string{
 		timePasses: {"time passes%.0[1]s"}, stops: {"%[1]s stops"}, starts: {"%[1]s starts"}, backedUp: {"%[1]s is backed up"},
 		restored: {"%[1]s is restored without a newer memory", "%[1]s is restored with its memory"},
-		talks:    {"%[1]s asks %[2]s and is answered"}, asks: {"%[1]s writes to %[2]s", "%[1]s writes a file for %[2]s"},
+		talks:    {"%[1]s asks %[2]s and is answered"}, sendsQuestion: {"%[1]s writes to %[2]s", "%[1]s writes a file for %[2]s"},
 		greets: {"%[1]s greets east"}, givesBack: {"the holder of %[1]s in %[3]s gives back"}, givesUp: {"%[1]s gives up waiting in %[3]s"},
 		evicts: {"%[1]s ends its leases in %[3]s"}, empties: {"%[1]s finds %[3]s empty"},
 		continues:    {"%[1]s continues the handover of %[3]s", "%[1]s continues the handover of %[3]s, and grants after its look"},

@@ -106,15 +106,15 @@ type judge struct {
 	falseWord bool // then two sites may grant, and guards must refuse the old one
 	taker     *site
 	taken     epoch.Generation
-	looked    bool // a person has opened the domain
+	opened    bool // an operator has opened the domain
 }
 
 func (j *judge) breaks(format string, args ...any) {
 	j.broken = cmp.Or(j.broken, fmt.Sprintf(format, args...))
 }
 
-// look wants at most one open gate. A transcript uses one scope.
-func (j *judge) look(c *company) {
+// checkGates wants at most one open gate. A transcript uses one scope.
+func (j *judge) checkGates(c *company) {
 	acting := slices.DeleteFunc(slices.Clone(c.nodes), func(n *node) bool { return n.until <= c.elapsed })
 	if len(acting) > 1 && !j.falseWord {
 		j.breaks("two owners: %s at %s and %s at %s", acting[0].name, acting[0].site.name, acting[1].name, acting[1].site.name)
@@ -122,7 +122,7 @@ func (j *judge) look(c *company) {
 }
 
 func (j *judge) granted(c *company, n *node) {
-	j.look(c)
+	j.checkGates(c)
 	e := n.lease.Epoch
 	if j.falseWord && j.taker != nil && n.site != j.taker {
 		if e.Generation() >= j.taken {
@@ -134,7 +134,7 @@ func (j *judge) granted(c *company, n *node) {
 		if e <= before.lease.Epoch {
 			j.breaks("an epoch does not rise: %s after %s", c.show(e), c.show(before.lease.Epoch))
 		}
-		if n.lease.Scope.String() == closingScope && !before.done && !j.looked {
+		if n.lease.Scope.String() == closingScope && !before.done && !j.opened {
 			j.breaks("nobody has looked at what %s left in %s", before.name, closingScope)
 		}
 	}

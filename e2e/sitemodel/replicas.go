@@ -141,12 +141,12 @@ func (y *yard) shapeOf(p, other *process) (s [14]int8) {
 	if p.stage == sent || p.stage == written {
 		s[7] = mark(p.wrote)
 	}
-	looks := p.stage == written && !p.wrote.In
-	if looks {
+	reading := p.stage == written && !p.wrote.In
+	if reading {
 		s[8], s[9] = int8(bit(p.saw.In, 0)|bit(p.saw.ID == id, 1)), int8(bit(p.saw.ID == id && other.row.Renewals > p.saw.Renewals, 0))
 	}
 	for i, id := range []string{id, p.saw.ID} {
-		if seen := fields.FieldByName("seen").MapIndex(reflect.ValueOf(id)); seen.IsValid() && (i == 0 || looks) {
+		if seen := fields.FieldByName("seen").MapIndex(reflect.ValueOf(id)); seen.IsValid() && (i == 0 || reading) {
 			ahead := []uint64{other.row.Renewals, p.saw.Renewals}[i] > seen.FieldByName("renewals").Uint()
 			s[10+2*i], s[11+2*i] = 1+int8(seen.FieldByName("moves").Int()), int8(bit(ahead, 0))
 		}

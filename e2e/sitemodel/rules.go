@@ -21,7 +21,7 @@ var origin = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 type rule uint8
 
 const (
-	ruleAsk rule = iota
+	ruleQuestion rule = iota
 	ruleAnswer
 	ruleLearn
 	ruleComeBack
@@ -50,12 +50,12 @@ type call struct {
 	clock               uint16
 	stored              stored
 	backup              uint32
-	letter              letter
+	msg                 packedMessage
 }
 
 type result struct {
 	stored          stored
-	letter          letter
+	msg             packedMessage
 	refused         bool
 	renewed, paused uint8 // bits of the domains with a new nonce, and with a new pause
 	missed          uint8 // bits of the sites that must be down
@@ -69,18 +69,18 @@ type rules struct {
 }
 
 func (r *rules) run(c call) result {
-	const remembered = 1 << 19
+	const maxCached = 1 << 19
 	out, ok := r.results[c]
 	if ok {
 		return out
 	}
-	if len(r.results) == remembered {
+	if len(r.results) == maxCached {
 		clear(r.results)
 	}
 	s := r.unpackState(c.stored)
 	ch, m, err := r.decide(c, s, &out)
 	if out.refused = err != nil; err == nil {
-		out.stored, out.letter = r.packState(ch.State), r.packLetter(m)
+		out.stored, out.msg = r.packState(ch.State), r.packMessage(m)
 		for _, row := range ch.State.Rows {
 			out.renewed |= bit(row.Nonce != nonceText(open), domainOf(row.Pattern))
 			out.paused |= bit(row.Pause.ID != "", domainOf(row.Pattern))
@@ -118,12 +118,12 @@ func (r *rules) decide(c call, s domain.State, out *result) (ch domain.Change, m
 		f.Generation = joinersGeneration
 	}
 	switch c.rule {
-	case ruleAsk:
+	case ruleQuestion:
 		m, err = s.Ask(f, names[c.other], c.flag)
 	case ruleAnswer:
-		return s.Answer(f, r.unpackLetter(c.letter))
+		return s.Answer(f, r.unpackMessage(c.msg))
 	case ruleLearn:
-		ch, err = s.Learn(f, r.unpackLetter(c.letter))
+		ch, err = s.Learn(f, r.unpackMessage(c.msg))
 	case ruleComeBack:
 		ch, err = s.ComeBack(f, s)
 	case ruleRestore:
@@ -161,7 +161,7 @@ func (r *rules) command(c call, s domain.State, f domain.Facts, out *result) (do
 	case ruleAdd:
 		return s.AddSite(f, r.meeting(c))
 	case ruleJoin:
-		answer := r.unpackLetter(c.letter)
+		answer := r.unpackMessage(c.msg)
 		answer.Now = f.Now
 		return s.Join(f, r.meeting(c), answer)
 	}

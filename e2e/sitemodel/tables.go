@@ -78,8 +78,8 @@ type answered struct {
 	nonce uint8
 }
 
-// letter is a domain.Message.
-type letter struct {
+// packedMessage is a domain.Message.
+type packedMessage struct {
 	message uint32
 	nonces  [maxDomains + 1]uint8
 }
@@ -106,8 +106,8 @@ type message struct {
 
 // view is what the real rules say about the scopes under one state.
 type view struct {
-	renews, wishes bool
-	scopes         [maxDomains]scopeView
+	renews, hasRequests bool
+	scopes              [maxDomains]scopeView
 }
 
 type scopeView struct {
@@ -170,11 +170,11 @@ func (t *tables) unpackState(in stored) domain.State {
 	for d, n := range packed.rows {
 		r := t.rows.values[n]
 		if a := in.answered[d]; a.nonce != 0 {
-			wish := domain.New
+			request := domain.New
 			if a.letGo {
-				wish = domain.LetGo
+				request = domain.LetGo
 			}
-			r.Answered = names[a.asker] + " " + string(wish) + " " + nonceText(a.nonce)
+			r.Answered = names[a.asker] + " " + string(request) + " " + nonceText(a.nonce)
 		}
 		if n != 0 {
 			s.Rows = append(s.Rows, r)
@@ -185,7 +185,7 @@ func (t *tables) unpackState(in stored) domain.State {
 
 func viewOf(s domain.State) view {
 	f := lease.Facts{Domains: s.Index()}
-	v := view{renews: f.Domains.RenewsNot() == "", wishes: slices.ContainsFunc(s.PeerNames(), s.Wishes)}
+	v := view{renews: f.Domains.RenewsNot() == "", hasRequests: slices.ContainsFunc(s.PeerNames(), s.Wishes)}
 	for i, sc := range scopes {
 		r := f.Domains.Of(sc)
 		v.scopes[i] = scopeView{
@@ -201,7 +201,7 @@ func (t *tables) row(s stored, d uint8) *domain.Row {
 	return &t.rows.values[t.states.values[s.state].rows[d]]
 }
 
-func (t *tables) packLetter(m domain.Message) (out letter) {
+func (t *tables) packMessage(m domain.Message) (out packedMessage) {
 	if m.From == "" {
 		return out
 	}
@@ -219,7 +219,7 @@ func (t *tables) packLetter(m domain.Message) (out letter) {
 	return out
 }
 
-func (t *tables) unpackLetter(l letter) domain.Message {
+func (t *tables) unpackMessage(l packedMessage) domain.Message {
 	p := t.messages.values[l.message]
 	m := domain.Message{From: names[p.from], To: names[p.to], Founder: names[0], Answers: p.answers, Now: p.now, Silence: p.silence, Knows: p.knows, Used: p.used}
 	for d, n := range p.entries {
@@ -231,8 +231,8 @@ func (t *tables) unpackLetter(l letter) domain.Message {
 	return m
 }
 
-// asker is the site whose nonces a letter has.
-func (t *tables) asker(l letter) uint8 {
+// asker is the site whose nonces a message has.
+func (t *tables) asker(l packedMessage) uint8 {
 	m := &t.messages.values[l.message]
 	if m.answers {
 		return m.to

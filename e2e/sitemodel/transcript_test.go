@@ -164,7 +164,7 @@ func faults() map[string]func(sentence) {
 
 // requests are what people, nodes and the other site ask of a replica.
 func requests() map[string]func(sentence) (string, error) {
-	wish := func(s sentence) inmemory.Wish {
+	request := func(s sentence) inmemory.Wish {
 		return inmemory.Wish{Pattern: shared, Site: s.other(), Reason: "transcript", Offline: true}
 	}
 	return map[string]func(sentence) (string, error){
@@ -172,16 +172,16 @@ func requests() map[string]func(sentence) (string, error) {
 		`grants the environment to (\w+)`: func(s sentence) (string, error) { return s.grant(s.replica, s.words[0], closingScope) },
 		"renews its row":                  func(s sentence) (string, error) { return "", s.Sites.Attend(s.ctx) },
 		"shows the domain":                func(s sentence) (string, error) { return s.shown(s.Sites.Domain(s.ctx, admin(), shared)) },
-		"names its standby":               func(s sentence) (string, error) { return s.shown(s.Sites.NameStandby(s.ctx, admin(), wish(s))) },
+		"names its standby":               func(s sentence) (string, error) { return s.shown(s.Sites.NameStandby(s.ctx, admin(), request(s))) },
 		"wants no standby": func(s sentence) (string, error) {
 			return s.shown(s.Sites.DismissStandby(s.ctx, admin(), shared, "transcript"))
 		},
 		"hands over": func(s sentence) (string, error) {
-			return s.shown(s.Sites.Handover(s.ctx, admin(), inmemory.HandoverWish{Wish: wish(s), IgnorePolicies: true}))
+			return s.shown(s.Sites.Handover(s.ctx, admin(), inmemory.HandoverWish{Wish: request(s), IgnorePolicies: true}))
 		},
 		"takes over":                        sentence.takeOver,
 		"opens the domain":                  sentence.open,
-		`asks (\w+)( for all its domains)?`: sentence.ask,
+		`asks (\w+)( for all its domains)?`: sentence.sendQuestion,
 		`answers (\w+) with (\w+)`:          sentence.answer,
 		`learns (\w+)`:                      sentence.learn,
 	}
@@ -208,21 +208,21 @@ func (s sentence) takeOver() (string, error) {
 
 func (s sentence) open() (string, error) {
 	_, err := s.Sites.Open(s.ctx, admin(), inmemory.Opening{Pattern: shared, Scopes: true, Keys: true, Seen: "transcript"})
-	s.judge.looked = err == nil
+	s.judge.opened = err == nil
 	return "", err
 }
 
-func (s sentence) ask() (string, error) {
+func (s sentence) sendQuestion() (string, error) {
 	q, err := s.Sites.Question(s.ctx, s.other(), s.words[1] != "")
 	return s.keep(s.words[0], q, err)
 }
 
-var errNoLetter = errors.New("no such letter was written")
+var errNoMessage = errors.New("no such letter was written")
 
 func (s sentence) answer() (string, error) {
-	q, ok := s.letters[s.words[0]]
+	q, ok := s.messages[s.words[0]]
 	if !ok {
-		return "", errNoLetter
+		return "", errNoMessage
 	}
 	a, err := s.Sites.Answer(s.ctx, q)
 	return s.keep(s.words[1], a, err)
@@ -233,7 +233,7 @@ func (s sentence) keep(name string, l inmemory.Letter, err error) (text string, 
 	if err != nil {
 		return "", err
 	}
-	s.letters[name] = l
+	s.messages[name] = l
 	for _, e := range l.Domains {
 		if e.Pattern != shared {
 			continue
@@ -252,9 +252,9 @@ func (s sentence) keep(name string, l inmemory.Letter, err error) (text string, 
 }
 
 func (s sentence) learn() (string, error) {
-	a, ok := s.letters[s.words[0]]
+	a, ok := s.messages[s.words[0]]
 	if !ok {
-		return "", errNoLetter
+		return "", errNoMessage
 	}
 	got, err := s.Sites.Learn(s.ctx, a)
 	switch {

@@ -6,8 +6,8 @@ import (
 )
 
 const (
-	maxLetters = 4
-	nobody     = 255
+	maxMessages = 4
+	nobody      = 255
 )
 
 // holder stands for the nodes of one site that want one scope. Each number counts ticks.
@@ -37,7 +37,7 @@ type mark struct {
 // world is one state of the search.
 type world struct {
 	sites [maxSites]site
-	net   [maxLetters]letter
+	net   [maxMessages]packedMessage
 	left  Budget
 	clock uint16
 
@@ -105,11 +105,11 @@ func (m *model) rename(w *world, asker, d uint8, to func(uint8) uint8) {
 	}
 }
 
-// tidy makes worlds equal that differ only in the order of letters and the numbers of earlier nonces.
+// tidy makes worlds equal that differ only in the order of messages and the numbers of earlier nonces.
 func (m *model) tidy(w *world) {
-	slices.SortFunc(w.net[:], func(a, b letter) int { return cmp.Compare(b.message, a.message) })
+	slices.SortFunc(w.net[:], func(a, b packedMessage) int { return cmp.Compare(b.message, a.message) })
 	for d := range uint8(m.Domains) {
-		var asked [maxLetters][2]uint8 // asker and earlier nonce of each question
+		var asked [maxMessages][2]uint8 // asker and earlier nonce of each question
 		for i := range w.net {
 			switch l := &w.net[i]; {
 			case l.nonces[d] < stale:
@@ -134,8 +134,8 @@ func (m *model) tidy(w *world) {
 	}
 }
 
-func (w *world) post(l letter) {
-	w.net[slices.Index(w.net[:], letter{})] = l
+func (w *world) post(l packedMessage) {
+	w.net[slices.Index(w.net[:], packedMessage{})] = l
 }
 
 // first returns the world before the first move, made by the real rules.
@@ -167,10 +167,10 @@ func (m *model) first() world {
 	return w
 }
 
-func (m *model) greet(w *world, s uint8) letter {
-	return m.apply(w, call{rule: ruleAnswer, letter: m.run(call{rule: ruleGreeting, site: s, clock: w.clock}).letter}).letter
+func (m *model) greet(w *world, s uint8) packedMessage {
+	return m.apply(w, call{rule: ruleAnswer, msg: m.run(call{rule: ruleGreeting, site: s, clock: w.clock}).msg}).msg
 }
 
-func (m *model) join(w *world, s uint8, answer letter) {
-	w.sites[s].joined = !m.apply(w, call{rule: ruleJoin, site: s, letter: answer}).refused
+func (m *model) join(w *world, s uint8, answer packedMessage) {
+	w.sites[s].joined = !m.apply(w, call{rule: ruleJoin, site: s, msg: answer}).refused
 }

@@ -61,12 +61,12 @@ func (p *Page) Form(label string) (action string, fields url.Values, err error) 
 }
 
 // Press fills in a form, and sends it with the button that contains label.
-func (p *Page) Press(ctx context.Context, label string, typed url.Values) (*Page, error) {
+func (p *Page) Press(ctx context.Context, label string, values url.Values) (*Page, error) {
 	action, fields, err := p.Form(label)
 	if err != nil {
 		return nil, err
 	}
-	maps.Copy(fields, typed)
+	maps.Copy(fields, values)
 	return p.client.Post(ctx, action, fields)
 }
 

@@ -31,11 +31,11 @@ func Sites(seed uint64) story.Story {
 	a.cast()
 	a.divide()
 	for len(a.jobs) < siteJobs {
-		a.work(a.moment())
+		a.work(a.randomTime())
 	}
 	plots := someOf(a.author, 3+a.IntN(5), a.plots())
 	for range 5 + a.IntN(6) {
-		at := a.moment()
+		at := a.randomTime()
 		for range 1 + a.IntN(3) {
 			oneOf(a.author, plots...)(at)
 			at += a.UpTo(oneOf(a.author, 50*time.Millisecond, 2*time.Second, 15*time.Second))
@@ -47,9 +47,9 @@ func Sites(seed uint64) story.Story {
 	return a.lines
 }
 
-func (a *siteAuthor) moment() time.Duration { return settled + a.UpTo(SiteLength) }
-func (a *siteAuthor) site() string          { return oneOf(a.author, a.authorities...).Name }
-func (a *siteAuthor) domain() string        { return oneOf(a.author, a.domains...) }
+func (a *siteAuthor) randomTime() time.Duration { return settled + a.UpTo(SiteLength) }
+func (a *siteAuthor) site() string              { return oneOf(a.author, a.authorities...).Name }
+func (a *siteAuthor) domain() string            { return oneOf(a.author, a.domains...) }
 
 func (a *siteAuthor) cast() {
 	for _, name := range []string{"environment:eu-1", "environment:us-1", "workflow-group:ci", "test-account:pool", oneOf(a.author, "migration:db", "device:board")} {

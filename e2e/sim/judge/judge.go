@@ -18,14 +18,14 @@ type Judge struct {
 	Grants int    // to sidecars
 	Site   string // for notes and verdicts; empty: the authority is no site
 
-	notes    *agenda.Notes
-	policy   func(scope.Scope) lease.Policy
-	grants   map[token]*Grant
-	scopes   map[scope.Scope]*ledger
-	blocked  []scope.Scope
-	promises []reservation.Reservation
-	requests map[string]request // by lease
-	partner  *Judge             // of the other site
+	notes        *agenda.Notes
+	policy       func(scope.Scope) lease.Policy
+	grants       map[token]*Grant
+	scopes       map[scope.Scope]*ledger
+	blocked      []scope.Scope
+	reservations []reservation.Reservation
+	requests     map[string]request // by lease
+	partner      *Judge             // of the other site
 }
 
 // token names a grant. After a restore, the id of a lease can be granted again.
@@ -104,7 +104,7 @@ func (j *Judge) Committed(c memory.Commit) {
 			j.Accepted(r.Scope, r.Epoch)
 		}
 	}
-	j.promised(c.Promises, func() { j.grantedAll(&c) })
+	j.trackReservations(c.Promises, func() { j.grantedAll(&c) })
 }
 
 func (j *Judge) grantedAll(c *memory.Commit) {

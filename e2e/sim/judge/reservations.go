@@ -7,14 +7,14 @@ import (
 	"github.com/forgeyard/concurrency/shared/reservation"
 )
 
-// promised follows the reservations that a transaction has changed. One that it makes, starts or gives
+// trackReservations follows the reservations that a transaction has changed. One that it makes, starts or gives
 // back binds only later transactions, so judgeGrants runs in between.
-func (j *Judge) promised(changed []reservation.Reservation, judgeGrants func()) {
-	j.promises = slices.DeleteFunc(j.promises, func(have reservation.Reservation) bool {
+func (j *Judge) trackReservations(changed []reservation.Reservation, judgeGrants func()) {
+	j.reservations = slices.DeleteFunc(j.reservations, func(have reservation.Reservation) bool {
 		return slices.ContainsFunc(changed, func(r reservation.Reservation) bool { return r.ID == have.ID })
 	})
 	judgeGrants()
-	j.promises = append(j.promises, changed...)
+	j.reservations = append(j.reservations, changed...)
 }
 
 // checkReserved judges FC-80 for exclusive scopes: nobody else is granted one during a reservation, and a
@@ -25,7 +25,7 @@ func (j *Judge) checkReserved(g *Grant, changed []reservation.Reservation) {
 		return
 	}
 	owner := slices.ContainsFunc(changed, func(r reservation.Reservation) bool { return r.Lease == l.ID })
-	for _, r := range j.promises {
+	for _, r := range j.reservations {
 		switch {
 		case !r.ExpiresAt.After(l.AcquiredAt) || !r.Covers(l.Scope) || (owner || g.follows()) && !r.Hard:
 		case r.State == reservation.Active && !r.StartsAt.After(l.AcquiredAt):

@@ -30,7 +30,7 @@ func (j *Judge) Wiped(node string, files Places) {
 //
 // I6 is not promised for a node or a scope that only the lost part of the history knew (DESIGN 5.8).
 func (j *Judge) Restored(leases []lease.Lease, sessions []lease.Session) {
-	j.promises = nil // the database may have lost them
+	j.reservations = nil // the database may have lost them
 	for s, of := range j.scopes {
 		of.held = nil
 		knowsScope := slices.ContainsFunc(leases, func(l lease.Lease) bool { return l.Scope == s })

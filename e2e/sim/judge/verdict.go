@@ -20,9 +20,9 @@ func (v Verdict) Like(other Verdict) bool {
 	return v.Promise == other.Promise && v.format == other.format && (v.Promise != "panic" || v.How == other.How)
 }
 
-// Break records a broken promise, unless an earlier one is recorded.
-func (v *Verdict) Break(promise, format string, args ...any) {
+// Break records a broken guarantee, unless an earlier one is recorded.
+func (v *Verdict) Break(guarantee, format string, args ...any) {
 	if !v.Broken() {
-		*v = Verdict{promise, fmt.Sprintf(format, args...), format}
+		*v = Verdict{guarantee, fmt.Sprintf(format, args...), format}
 	}
 }

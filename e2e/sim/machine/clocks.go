@@ -27,7 +27,7 @@ func (c *clocks) count() time.Duration { return c.base + (c.agenda.Now()-c.since
 func (c *clocks) Boot() boottime.Instant { return boottime.Instant(time.Minute + c.count() - c.booted) }
 func (c *clocks) Now() time.Time         { return agenda.Date(c.count() + c.stepped) }
 
-func (c *clocks) moment() node.Moment {
+func (c *clocks) readTime() node.Moment {
 	return node.Moment{Boot: c.Boot(), Mono: c.count() - c.slept, Wall: c.Now()}
 }
 
@@ -44,13 +44,13 @@ func (c *clocks) drift(percent int) {
 
 func (c *clocks) reboot() { c.booted = c.count() }
 
-// alarm calls ring at an instant of the machine's boottime.
+// alarm calls onDue at an instant of the machine's boottime.
 type alarm struct {
 	clocks  *clocks
 	actor   *agenda.Actor
-	ring    func()
+	onDue   func()
 	at      boottime.Instant // zero: never
-	planned time.Duration    // true time of the next look; zero: none
+	planned time.Duration    // true time of the next check; zero: none
 }
 
 // set replaces the instant.
@@ -66,14 +66,14 @@ func (a *alarm) set(at boottime.Instant) {
 	a.planned = due
 	a.actor.After(wait, func() {
 		if a.planned == due {
-			a.look()
+			a.fireIfDue()
 		}
 	})
 }
 
-func (a *alarm) look() {
+func (a *alarm) fireIfDue() {
 	if a.planned = 0; a.at != 0 && a.clocks.passed(a.at) {
-		a.ring()
+		a.onDue()
 		return
 	}
 	a.set(a.at)

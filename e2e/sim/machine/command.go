@@ -22,7 +22,7 @@ type command struct {
 
 // announceCommand names the work to the sidecar, and starts the command when that is stored.
 func (j *Job) announceCommand() {
-	j.ask(func(s *stream) {
+	j.callSidecar(func(s *stream) {
 		n, _ := s.node.Notice(s.key)
 		s.stepThen(node.Attach{Hold: s.key, Binding: j.binding("deploy")}, func(err error) {
 			j.actor.After(0, func() { j.startCommand(s, terms(&n), err) })

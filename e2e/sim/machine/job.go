@@ -47,18 +47,18 @@ type Job struct {
 	command  command
 }
 
-// Run starts a job. kin is the job that it runs inside or after, or nil.
-func (m *Machine) Run(plan story.Run, kin *Job) *Job {
+// Run starts a job. related is the job that it runs inside or after, or nil.
+func (m *Machine) Run(plan story.Run, related *Job) *Job {
 	j := &Job{State: Waiting, host: m, plan: plan, purpose: lease.Work, actor: m.kernel.Spawn(), pid: m.agenda.NewNumber(), lineage: cmp.Or(plan.Pipeline, plan.Job), todo: plan.Calls}
-	j.deadline = alarm{clocks: &m.clocks, actor: j.actor, ring: j.giveUp}
+	j.deadline = alarm{clocks: &m.clocks, actor: j.actor, onDue: j.giveUp}
 	switch {
 	case m.kernel.Dead() || len(plan.Scopes) == 0:
 		j.conclude(Refused)
 		return j
-	case kin != nil && plan.After != "":
-		kin.heir, j.lineage = j, cmp.Or(kin.lineage, j.lineage)
-	case kin != nil:
-		j.parent, j.lineage = kin, ""
+	case related != nil && plan.After != "":
+		related.heir, j.lineage = j, cmp.Or(related.lineage, j.lineage)
+	case related != nil:
+		j.parent, j.lineage = related, ""
 	}
 	m.jobs = append(m.jobs, j)
 	j.actor.After(0, j.connect)
@@ -96,7 +96,7 @@ func (j *Job) connect() {
 		return
 	}
 	j.stream = &stream{process: p, job: j}
-	j.ask((*stream).open)
+	j.callSidecar((*stream).open)
 	switch {
 	case j.State == Done:
 		j.release()
@@ -105,8 +105,8 @@ func (j *Job) connect() {
 	}
 }
 
-// ask lets the sidecar do something, unless it ends first.
-func (j *Job) ask(do func(*stream)) {
+// callSidecar lets the sidecar do something, unless it ends first.
+func (j *Job) callSidecar(do func(*stream)) {
 	s := j.stream
 	s.After(time.Millisecond, func() {
 		if s.serves() {
@@ -131,7 +131,7 @@ func (j *Job) hear(from *stream, n news) {
 		j.State = Working
 		j.work()
 	case j.State == Waiting && n.offered != "" && n.offered != claimed:
-		j.ask(func(s *stream) { s.step(node.Claim{Hold: s.key}) })
+		j.callSidecar(func(s *stream) { s.step(node.Claim{Hold: s.key}) })
 	}
 }
 

@@ -41,8 +41,8 @@ type process struct {
 }
 
 func (m *Machine) startProcess() {
-	p := &process{Machine: m, Actor: m.kernel.Spawn(), budget: m.budget(), gate: gate.New(&m.clocks), last: m.clocks.moment()}
-	p.wake = alarm{clocks: &m.clocks, actor: p.Actor, ring: func() { p.step(node.Tick{}) }}
+	p := &process{Machine: m, Actor: m.kernel.Spawn(), budget: m.budget(), gate: gate.New(&m.clocks), last: m.clocks.readTime()}
+	p.wake = alarm{clocks: &m.clocks, actor: p.Actor, onDue: func() { p.step(node.Tick{}) }}
 	m.process, p.cache.process, p.uplink.process, p.watch.process = p, p, p, p
 	m.notes.Say("the sidecar of %s starts", m.name)
 	var work node.Work
@@ -79,7 +79,7 @@ func (p *process) open(err error) {
 		return
 	}
 	p.uplink.start()
-	p.After(p.dice.UpTo(cleanEvery), p.lookForDirt)
+	p.After(p.dice.UpTo(cleanEvery), p.pollDirtyDevices)
 	for _, j := range p.jobs {
 		j.actor.After(p.dice.UpTo(200*time.Millisecond), j.connect)
 	}
@@ -123,7 +123,7 @@ func (p *process) stop(pause time.Duration) {
 	}
 	p.streams = nil
 	p.stopped = sync.OnceFunc(func() {
-		last := p.node.Step(p.clocks.moment(), node.Stop{})
+		last := p.node.Step(p.clocks.readTime(), node.Stop{})
 		if p.agenda.Now() >= max(p.disk.slowUntil, p.disk.fullUntil) {
 			p.finishWrites(last.Write)
 		}
@@ -145,17 +145,17 @@ func (p *process) finishWrites(last node.Write) {
 func (p *process) freeze(d time.Duration) {
 	p.StandStill(d)
 	for _, c := range p.calls {
-		p.leash(c.permit.Key())
+		p.armWatchdog(c.permit.Key())
 	}
 	for _, r := range p.resets {
-		p.leash(r.key)
+		p.armWatchdog(r.key)
 	}
 }
 
-// leash lets the kernel kill the process if it stands still past the deadline of a hold (DESIGN 6.7).
-func (p *process) leash(key ownership.Key) {
+// armWatchdog lets the kernel kill the process if it stands still past the deadline of a hold (DESIGN 6.7).
+func (p *process) armWatchdog(key ownership.Key) {
 	since := p.last
-	timer := &alarm{clocks: &p.clocks, actor: p.kernel, ring: func() {
+	timer := &alarm{clocks: &p.clocks, actor: p.kernel, onDue: func() {
 		if p.last == since {
 			p.exit(time.Second)
 		}
@@ -165,7 +165,7 @@ func (p *process) leash(key ownership.Key) {
 
 // compareClocks is what the kernel's notice of a set clock causes.
 func (p *process) compareClocks() {
-	if p.clocks.moment().Jump(p.last) != "" {
+	if p.clocks.readTime().Jump(p.last) != "" {
 		p.watch.clockJumped()
 	}
 	p.step(node.Tick{})

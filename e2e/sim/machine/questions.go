@@ -19,10 +19,10 @@ type question struct {
 	on      *connection     // that carries the present attempt
 }
 
-func (u *uplink) ask(m node.Message) {
+func (u *uplink) sendQuestion(m node.Message) {
 	q := &question{Message: m}
 	u.questions = append(u.questions, q)
-	u.watch.asked(m)
+	u.watch.onQuestion(m)
 	if m.Command == nil && !u.usable() && !u.in(joining) {
 		u.After(0, func() { u.fail(q) })
 		return

@@ -10,14 +10,14 @@ import (
 // request returns what a job asks for.
 func (j *Job) request() node.Start {
 	plan := &j.plan
-	asks, keys := make([]node.Ask, len(plan.Scopes)), make([]ownership.Key, len(plan.Scopes))
+	scopeRequests, keys := make([]node.Ask, len(plan.Scopes)), make([]ownership.Key, len(plan.Scopes))
 	for i, name := range plan.Scopes {
-		asks[i].Scope = site.Scope(name)
+		scopeRequests[i].Scope = site.Scope(name)
 		copy(keys[i][:], j.host.newName())
 	}
-	asks[0].Units, asks[0].Reservation = plan.Units, j.host.Site.Person.Reservation(plan.Reservation)
+	scopeRequests[0].Units, scopeRequests[0].Reservation = plan.Units, j.host.Site.Person.Reservation(plan.Reservation)
 	r := node.Request{
-		Ask: asks[0], More: asks[1:], Holder: lease.Holder{Kind: lease.HolderRun, ID: plan.Job}, Purpose: j.purpose,
+		Ask: scopeRequests[0], More: scopeRequests[1:], Holder: lease.Holder{Kind: lease.HolderRun, ID: plan.Job}, Purpose: j.purpose,
 		Wait: plan.Wait, Binding: j.binding(""), Claims: !plan.Bound,
 		Manner: node.Manner{Patient: plan.Patient, Priority: plan.Priority, Lineage: j.lineage, Heir: plan.After != ""},
 	}

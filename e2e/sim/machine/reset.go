@@ -64,9 +64,9 @@ func (p *process) endReset(r *reset, result node.Reset) {
 	p.post(node.ResetEnded{Hold: r.key, Reset: result})
 }
 
-// lookForDirt asks for devices that wait for a reset, and acquires and releases them.
-func (p *process) lookForDirt() {
-	p.After(cleanEvery, p.lookForDirt)
+// pollDirtyDevices asks for devices that wait for a reset, and acquires and releases them.
+func (p *process) pollDirtyDevices() {
+	p.After(cleanEvery, p.pollDirtyDevices)
 	c := p.uplink.current
 	if !p.uplink.usable() || !p.judge.AnyBlocked(hasHook) { // that saves time only
 		return

@@ -18,7 +18,7 @@ func (j *Job) work() {
 	case j.todo <= 0 || j.superseded && !j.plan.Stubborn:
 		j.finish()
 	default:
-		j.ask(j.call)
+		j.callSidecar(j.call)
 	}
 }
 
@@ -78,7 +78,7 @@ func (j *Job) release() {
 }
 
 func (j *Job) end(e node.Event, how string) {
-	j.ask(func(s *stream) {
+	j.callSidecar(func(s *stream) {
 		if s.step(e).Err == nil {
 			s.watch.shut(j.keys, how)
 		}

@@ -14,7 +14,7 @@ import (
 const (
 	firstPause   = 50 * time.Millisecond
 	longestPause = 3 * time.Second
-	mostPatience = 8
+	maxStretch   = 8
 )
 
 // uplink connects a process to one replica after another, and registers there.
@@ -24,7 +24,7 @@ type uplink struct {
 	current   *connection
 	turn      int           // of the replicas
 	pause     time.Duration // before the next attempt
-	stretch   time.Duration // of the patience, after replicas that were too slow
+	stretch   time.Duration // of the timeout, after replicas that were too slow
 	questions []*question   // without an answer
 }
 
@@ -43,7 +43,7 @@ func (u *uplink) patience() time.Duration { return u.budget.UncertainAfter / 3 }
 func (u *uplink) leaveUnless(c *connection, happened func() bool) {
 	u.After(u.patience()*u.stretch, func() {
 		if !happened() && c.phase != ended {
-			u.stretch = min(2*u.stretch, mostPatience)
+			u.stretch = min(2*u.stretch, maxStretch)
 			c.end()
 		}
 	})
@@ -127,6 +127,6 @@ func (u *uplink) do(w *node.Work) {
 		if c := m.Command; c != nil && c.Acquire != nil && u.settings.Claims {
 			c.Acquire.Live = false
 		}
-		u.ask(m)
+		u.sendQuestion(m)
 	}
 }

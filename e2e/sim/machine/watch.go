@@ -13,13 +13,13 @@ import (
 // watch shows the judge what the gate of a process would admit.
 type watch struct {
 	*process
-	doors    []*door
-	provedAt boottime.Instant // sending of the last question whose answer had a duration
-	jumpedAt boottime.Instant
+	gateEntries []*gateEntry
+	provedAt    boottime.Instant // sending of the last question whose answer had a duration
+	jumpedAt    boottime.Instant
 }
 
-// door is a hold with a lease, in the gate.
-type door struct {
+// gateEntry is a hold with a lease, in the gate.
+type gateEntry struct {
 	key   ownership.Key
 	grant *judge.Grant
 	shut  string // why it must never admit again
@@ -53,7 +53,7 @@ func (w *watch) checkSilent() {
 			w.judge.Acts(r.grant, w.name, "runs a reset hook")
 		}
 	}
-	for _, d := range w.doors {
+	for _, d := range w.gateEntries {
 		if d.grant.Replaced() && w.admits(d.key) {
 			w.judge.Acts(d.grant, w.name, "admits calls")
 		}
@@ -68,9 +68,9 @@ func (w *watch) admits(key ownership.Key) bool {
 	return refused == nil
 }
 
-func (w *watch) door(key ownership.Key) *door {
-	if i := slices.IndexFunc(w.doors, func(d *door) bool { return d.key == key }); i >= 0 {
-		return w.doors[i]
+func (w *watch) findGateEntry(key ownership.Key) *gateEntry {
+	if i := slices.IndexFunc(w.gateEntries, func(d *gateEntry) bool { return d.key == key }); i >= 0 {
+		return w.gateEntries[i]
 	}
 	return nil
 }
@@ -83,7 +83,7 @@ func (w *watch) published(work *node.Work) {
 		}
 	}
 	for _, key := range work.Forget {
-		w.doors = without(w.doors, w.door(key))
+		w.gateEntries = without(w.gateEntries, w.findGateEntry(key))
 	}
 	w.checkDeadline(work.Trust)
 	for i := range work.Tell {
@@ -92,10 +92,10 @@ func (w *watch) published(work *node.Work) {
 }
 
 func (w *watch) follow(t *ownership.Term) {
-	d := w.door(t.Key)
+	d := w.findGateEntry(t.Key)
 	if d == nil {
-		d = &door{key: t.Key}
-		w.doors = append(w.doors, d)
+		d = &gateEntry{key: t.Key}
+		w.gateEntries = append(w.gateEntries, d)
 	}
 	switch d.grant = w.judge.Grant(t.Lease, t.Epoch); {
 	case t.State == ownership.Lost:
@@ -109,7 +109,7 @@ func (w *watch) follow(t *ownership.Term) {
 // shut notes that a caller has ended its holds.
 func (w *watch) shut(keys []ownership.Key, why string) {
 	for _, key := range keys {
-		if d := w.door(key); d != nil {
+		if d := w.findGateEntry(key); d != nil {
 			d.shut = why
 			w.checkShut(d)
 		}
@@ -117,7 +117,7 @@ func (w *watch) shut(keys []ownership.Key, why string) {
 }
 
 // checkShut judges I3: the end of a hold is final.
-func (w *watch) checkShut(d *door) {
+func (w *watch) checkShut(d *gateEntry) {
 	if d.shut != "" && w.admits(d.key) {
 		w.judge.Break("I3", "%s admits calls under %s, although the hold was %s", w.name, d.grant, d.shut)
 	}
@@ -135,7 +135,7 @@ func (w *watch) checkWhole(n *node.Notice) {
 	}
 }
 
-func (w *watch) asked(m node.Message) {
+func (w *watch) onQuestion(m node.Message) {
 	if m.Command == nil || m.Command.Acquire == nil {
 		return
 	}
@@ -162,8 +162,8 @@ func (w *watch) allow(sentAt boottime.Instant, remaining time.Duration) {
 
 // checkDeadline judges I4: no lease is relied on for longer than an answer allows (DESIGN 4.4).
 func (w *watch) checkDeadline(t *node.Trust) {
-	if t != nil && len(w.doors) > 0 && t.Deadline > max(w.allowedUntil, w.clocks.Boot()) {
-		w.judge.Break("I4", "%s relies on %s for longer than the authority has allowed", w.name, w.doors[0].grant)
+	if t != nil && len(w.gateEntries) > 0 && t.Deadline > max(w.allowedUntil, w.clocks.Boot()) {
+		w.judge.Break("I4", "%s relies on %s for longer than the authority has allowed", w.name, w.gateEntries[0].grant)
 	}
 }
 

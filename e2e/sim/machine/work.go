@@ -18,7 +18,7 @@ func (p *process) stepThen(e node.Event, written func(error)) node.Answer {
 	if p.Dead() {
 		return node.Answer{Err: errGone}
 	}
-	p.last = p.clocks.moment()
+	p.last = p.clocks.readTime()
 	work := p.node.Step(p.last, e)
 	p.do(&work, written)
 	return work.Answer

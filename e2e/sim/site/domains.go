@@ -25,9 +25,9 @@ func (s *Site) Join(founder *Site) {
 	}
 	s.agenda.After(tryAgain, func() { s.Join(founder) })
 	s.Judge.Join(founder.Judge)
-	founder.Person.ask(func(ctx context.Context, r *Replica) {
+	founder.Person.callReplica(func(ctx context.Context, r *Replica) {
 		if founder.Person.introduce(ctx, r.Sites.AddSite) {
-			s.Person.ask(func(ctx context.Context, r *Replica) { s.Person.introduce(ctx, r.Sites.JoinSite) })
+			s.Person.callReplica(func(ctx context.Context, r *Replica) { s.Person.introduce(ctx, r.Sites.JoinSite) })
 		}
 	})
 }
@@ -50,23 +50,23 @@ func (p *Person) decideDomain(verb story.Verb) {
 	if s.other == nil || !opens && s.stored.Covering(domain.Pattern(pattern)).Site != s.Name {
 		return
 	}
-	wish := inmemory.Wish{Pattern: pattern, Site: s.other.Name, Reason: "planned"}
-	p.ask(func(ctx context.Context, r *Replica) {
+	request := inmemory.Wish{Pattern: pattern, Site: s.other.Name, Reason: "planned"}
+	p.callReplica(func(ctx context.Context, r *Replica) {
 		var err error
 		switch v := verb.(type) {
 		case story.Handover:
-			if wish.Offline = v.Offline; v.To != s.Name {
-				_, err = r.Sites.Handover(ctx, p.who, inmemory.HandoverWish{Wish: wish, IgnorePolicies: true}) // max_ttl may differ
+			if request.Offline = v.Offline; v.To != s.Name {
+				_, err = r.Sites.Handover(ctx, p.who, inmemory.HandoverWish{Wish: request, IgnorePolicies: true}) // max_ttl may differ
 			}
 		case story.CancelHandover:
 			_, err = r.Sites.CancelHandover(ctx, p.who, pattern)
 		case story.NameStandby:
-			wish.Offline = v.Offline
-			if _, err = r.Sites.NameStandby(ctx, p.who, wish); err == nil {
+			request.Offline = v.Offline
+			if _, err = r.Sites.NameStandby(ctx, p.who, request); err == nil {
 				s.notes.Struck(v)
 			}
 		case story.LetGo:
-			_, err = r.Sites.DismissStandby(ctx, p.who, pattern, wish.Reason)
+			_, err = r.Sites.DismissStandby(ctx, p.who, pattern, request.Reason)
 		case story.OpenDomain:
 			err = p.open(ctx, r, domain.Pattern(pattern))
 		}
@@ -92,7 +92,7 @@ func (s *Site) unseen() (patterns []domain.Pattern) {
 
 // open checks every scope inside a pattern at the provider, and then says so.
 func (p *Person) open(ctx context.Context, r *Replica, pattern domain.Pattern) error {
-	s, looked := p.site, false
+	s, checked := p.site, false
 	for _, row := range s.stored.Rows {
 		if pattern.Contains(row.Pattern) && (!row.Serves(s.Name) && row.Site == s.Name || row.Pause.For > 0) {
 			return nil // it is too early to look
@@ -100,13 +100,13 @@ func (p *Person) open(ctx context.Context, r *Replica, pattern domain.Pattern) e
 	}
 	for _, unseen := range s.unseen() {
 		if pattern.Contains(unseen) {
-			looked = true
+			checked = true
 			for _, sc := range s.Scopes(unseen) {
 				s.Judge.LookedAfterTakeOver(sc)
 			}
 		}
 	}
-	if !looked {
+	if !checked {
 		return nil
 	}
 	_, err := r.Sites.Open(ctx, p.who, inmemory.Opening{Pattern: string(pattern), Scopes: true, Keys: true, Seen: "checked"})
@@ -121,7 +121,7 @@ func (p *Person) visitUnseen() {
 	for _, pattern := range p.site.unseen() {
 		for _, sc := range p.site.Scopes(pattern) {
 			if p.site.dice.OneIn(2) {
-				p.ask(func(ctx context.Context, r *Replica) { p.reconcile(ctx, r, sc) })
+				p.callReplica(func(ctx context.Context, r *Replica) { p.reconcile(ctx, r, sc) })
 			}
 		}
 	}
@@ -140,7 +140,7 @@ func (p *Person) takeOver(v story.TakeOver, until time.Duration) {
 		again()
 		return
 	}
-	p.ask(func(ctx context.Context, r *Replica) {
+	p.callReplica(func(ctx context.Context, r *Replica) {
 		taken, err := r.Sites.TakeOver(ctx, p.who, inmemory.TakeOver{Pattern: v.Domain, DownSince: s.database.now().Add(-down), Reason: "down"})
 		if p.refused(v, err); len(taken.Domains) == 0 {
 			again()

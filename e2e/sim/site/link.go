@@ -11,21 +11,21 @@ import (
 )
 
 const (
-	letterTakes = 20 * time.Millisecond // at most
-	linkTimeout = 5 * time.Second
+	messageDelay = 20 * time.Millisecond // at most
+	linkTimeout  = 5 * time.Second
 )
 
 var errNoAnswer = errors.New("the other site does not answer")
 
-// mail is what happens to the letters that a site sends.
+// mail is what happens to the messages that a site sends.
 type mail struct {
 	cutUntil, loseUntil, delayUntil, repeatUntil time.Duration
 	delayBy, repeatAfter                         time.Duration
 }
 
-// send calls arrive when a letter is at the other site, unless it is lost.
+// send calls arrive when a message is at the other site, unless it is lost.
 func (s *Site) send(arrive func()) {
-	takes := time.Millisecond + s.dice.UpTo(letterTakes)
+	takes := time.Millisecond + s.dice.UpTo(messageDelay)
 	switch now, m := s.agenda.Now(), &s.mail; {
 	case now < m.cutUntil:
 		s.notes.Struck(story.CutLink{})
@@ -40,17 +40,17 @@ func (s *Site) send(arrive func()) {
 	s.agenda.After(takes, arrive)
 }
 
-// keepCopy delivers a letter once more, whatever becomes of the first one.
+// keepCopy delivers a message once more, whatever becomes of the first one.
 func (s *Site) keepCopy(l inmemory.Letter) {
 	if s.agenda.Now() < s.mail.repeatUntil {
-		s.agenda.After(s.mail.repeatAfter, func() { s.other.readFile(l, letterTakes, story.RepeatLetters{}) })
+		s.agenda.After(s.mail.repeatAfter, func() { s.other.readFile(l, messageDelay, story.RepeatLetters{}) })
 	}
 }
 
 // readFile answers a question and sends the answer back as a file, or learns an answer. If the site
-// has taken the letter, that counts for a verb.
+// has taken the message, that counts for a verb.
 func (s *Site) readFile(l inmemory.Letter, wayBack time.Duration, by story.Verb) {
-	s.Person.ask(func(ctx context.Context, r *Replica) {
+	s.Person.callReplica(func(ctx context.Context, r *Replica) {
 		if l.Answers {
 			if _, err := r.Sites.Learn(ctx, l); err == nil {
 				s.notes.Struck(by)
@@ -62,7 +62,7 @@ func (s *Site) readFile(l inmemory.Letter, wayBack time.Duration, by story.Verb)
 }
 
 func (s *Site) carry(v story.Carry) {
-	s.Person.ask(func(ctx context.Context, r *Replica) {
+	s.Person.callReplica(func(ctx context.Context, r *Replica) {
 		if q, err := r.Sites.Question(ctx, s.other.Name, true); err == nil {
 			s.agenda.After(v.Each, func() { s.other.readFile(q, v.Each, v) })
 		}
@@ -99,7 +99,7 @@ func call[T any](l link, serve func(context.Context, *Replica) (T, error), late 
 		return result, err
 	}
 	l.site.send(func() {
-		there.Person.ask(func(ctx context.Context, r *Replica) {
+		there.Person.callReplica(func(ctx context.Context, r *Replica) {
 			got, failure := serve(ctx, r)
 			if !r.Up() {
 				return
@@ -113,7 +113,7 @@ func call[T any](l link, serve func(context.Context, *Replica) (T, error), late 
 			})
 		})
 	})
-	scheduler(l).pause(letterTakes)
+	scheduler(l).pause(messageDelay)
 	scheduler(l).poll(func() bool { return over }, linkTimeout)
 	over = true
 	return result, err

@@ -41,7 +41,7 @@ func (p *Person) endClaims() {
 	for _, l := range must(db.reader.Leases(context.Background(), store.LeaseFilter{Holder: lease.Holder{Kind: lease.HolderPerson}})) {
 		closed := slices.ContainsFunc(db.closed(), func(r lease.Record) bool { return r.Scope == l.Scope })
 		if !closed && l.MaxUntil.After(db.now().Add(claimFor)) {
-			p.ask(func(ctx context.Context, r *Replica) {
+			p.callReplica(func(ctx context.Context, r *Replica) {
 				_, _, _ = r.People.Resolve(ctx, p.who, r.NewID(), l.Scope.String(), inmemory.Finding{Reopen: true, Seen: "open already"})
 			})
 		}

@@ -12,7 +12,7 @@ import (
 // Reserve makes a reservation, if there is room.
 func (p *Person) Reserve(v story.Reserve) {
 	p.keepUntil[v.Name] = p.site.agenda.Now() + v.In + v.For
-	p.ask(func(ctx context.Context, r *Replica) {
+	p.callReplica(func(ctx context.Context, r *Replica) {
 		a, _, _ := r.People.CreateReservation(ctx, p.who, inmemory.Promise{
 			CommandID: r.NewID(), On: Scope(v.Scope).String(), Owner: "run:" + v.Job, Why: v.Name,
 			StartsAt: p.site.database.now().Add(v.In), For: v.For,
@@ -32,7 +32,7 @@ func (p *Person) liftReservations() {
 	db := &p.site.database
 	for _, made := range must(db.reader.Promises(context.Background(), store.PromiseFilter{})) {
 		if p.site.agenda.Now() > p.keepUntil[made.Why] && made.ExpiresAt.After(db.now()) {
-			p.ask(func(ctx context.Context, r *Replica) {
+			p.callReplica(func(ctx context.Context, r *Replica) {
 				_, _, _ = r.People.ReleaseReservation(ctx, p.who, r.NewID(), made.ID, "overdue")
 			})
 		}

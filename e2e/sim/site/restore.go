@@ -34,7 +34,7 @@ func (s *Site) restore(v story.Restore) {
 	db.Restore(db.dump.Snapshot, how)
 	db.dump.at = s.agenda.Now()
 	s.Judge.Restored(must(db.reader.Leases(ctx, store.LeaseFilter{Ended: true})), must(db.reader.Sessions(ctx)))
-	s.dropMisleadingMemories()
+	s.dropStaleDomainMarkers()
 	s.store(must(db.reader.ReadSites(ctx)).State)
 	s.loseUnanswered()
 	if v.MaxTTL == 0 && !v.Forget {
@@ -49,13 +49,13 @@ func (s *Site) restore(v story.Restore) {
 	}
 }
 
-// dropMisleadingMemories starts each replica without its memory of the domains that has missed that one
-// of them got a standby. S9 is not promised if the site believes such a memory.
-func (s *Site) dropMisleadingMemories() {
+// dropStaleDomainMarkers starts each replica without its domain marker if that has missed that one
+// of them got a standby. S9 is not guaranteed if the site believes such a marker.
+func (s *Site) dropStaleDomainMarkers() {
 	alone := func(r domain.Row) bool { return r.Site == s.Name && r.Standby == "" }
 	for _, r := range s.replicas {
-		remembered := must(r.disk.domains.Load())
-		if slices.ContainsFunc(s.stored.Rows, func(row domain.Row) bool { return !alone(row) && alone(remembered.Covering(row.Pattern)) }) {
+		marker := must(r.disk.domains.Load())
+		if slices.ContainsFunc(s.stored.Rows, func(row domain.Row) bool { return !alone(row) && alone(marker.Covering(row.Pattern)) }) {
 			r.crash(0)
 			r.disk.domains = &inmemory.DomainMemory{}
 		}

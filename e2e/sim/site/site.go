@@ -52,7 +52,7 @@ func New(as story.Authority, scopes []story.Scope, notes *agenda.Notes, verdict 
 	for i := range s.replicas {
 		s.startReplica(i, &disk{domains: &inmemory.DomainMemory{}})
 	}
-	s.Person = newPerson(s, as)
+	s.Person = newOperator(s, as)
 	return s
 }
 

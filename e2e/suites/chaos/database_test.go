@@ -195,7 +195,7 @@ func (d *database) snapshot(ctx context.Context) (diskCopy, error) {
 		return diskCopy{}, err
 	}
 	c := diskCopy{Copy: files}
-	return c, d.ask(ctx, "SELECT clock_timestamp()", &c.at)
+	return c, d.queryValue(ctx, "SELECT clock_timestamp()", &c.at)
 }
 
 // putBack loses what came after a copy. The authorities run on, or all of them restart. They
@@ -206,7 +206,7 @@ func (w *world) putBack(ctx context.Context, c diskCopy, restart bool) error {
 		age = 12 * sweep // one that is ten sweeps old may be missed
 	}
 	var before, after int64
-	err := errors.Join(w.awaitMemory(ctx, c.at.Add(age)), d.ask(ctx, "SELECT generation FROM authority", &before))
+	err := errors.Join(w.awaitRestoreMarkers(ctx, c.at.Add(age)), d.queryValue(ctx, "SELECT generation FROM authority", &before))
 	if err != nil {
 		return err
 	}
@@ -226,7 +226,7 @@ func (w *world) putBack(ctx context.Context, c diskCopy, restart bool) error {
 		}
 	}
 	noticed := poll.Until(time.Minute, 50*time.Millisecond, func() bool {
-		return d.ask(ctx, "SELECT generation FROM authority", &after) == nil && after > before
+		return d.queryValue(ctx, "SELECT generation FROM authority", &after) == nil && after > before
 	})
 	if !noticed {
 		err = errors.Join(err, fmt.Errorf("no authority noticed that an older copy was restored: generation %d, before %d", after, before))
@@ -234,24 +234,24 @@ func (w *world) putBack(ctx context.Context, c diskCopy, restart bool) error {
 	return errors.Join(err, d.addStandby(ctx))
 }
 
-// awaitMemory returns when the outside memory of each authority is from after a time of the
+// awaitRestoreMarkers returns when the restore marker of each authority is from after a time of the
 // database's clock.
-func (w *world) awaitMemory(ctx context.Context, after time.Time) error {
+func (w *world) awaitRestoreMarkers(ctx context.Context, after time.Time) error {
 	for _, r := range w.replicas {
 		file := filepath.Join(filepath.Dir(r.CA), "memory", "outside.db")
-		var memory struct{ At time.Time }
+		var marker struct{ At time.Time }
 		if !poll.Until(time.Minute, 50*time.Millisecond, func() bool {
 			text, err := os.ReadFile(file)
-			return err == nil && json.Unmarshal(text, &memory) == nil && memory.At.After(after)
+			return err == nil && json.Unmarshal(text, &marker) == nil && marker.At.After(after)
 		}) {
-			return fmt.Errorf("%s is from %s, not from after %s", file, memory.At, after)
+			return fmt.Errorf("%s is from %s, not from after %s", file, marker.At, after)
 		}
 	}
 	return nil
 }
 
-// ask reads one value from the primary, past the pooler.
-func (d *database) ask(ctx context.Context, query string, into any) error {
+// queryValue reads one value from the primary, past the pooler.
+func (d *database) queryValue(ctx context.Context, query string, into any) error {
 	conn, err := pgx.Connect(ctx, d.primary.URL(d.name))
 	if err != nil {
 		return err

@@ -109,7 +109,7 @@ func (r *replica) fault(ctx context.Context, f fault) (begin, heal func() error)
 	case "stop-authority":
 		return r.Pause, r.Resume
 	case "dead-db-connections":
-		return func() error { return forget(r.db) }, func() error { return remember(r.db) }
+		return func() error { return forget(r.db) }, func() error { return stopForgetting(r.db) }
 	}
 	return nil, nil
 }
@@ -133,7 +133,7 @@ func (n *node) fault(ctx context.Context, f fault) (begin, heal func() error) {
 	case "drop-to", "drop-from", "drop-both":
 		return func() error { return n.drop(f.Kind) }, n.undrop
 	case "dead-node-connections":
-		return func() error { return forget(n.paths...) }, func() error { return remember(n.paths...) }
+		return func() error { return forget(n.paths...) }, func() error { return stopForgetting(n.paths...) }
 	case "delay":
 		return func() error { n.delay(f.Size); return nil }, func() error { n.delay(0); return nil }
 	}

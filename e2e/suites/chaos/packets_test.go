@@ -43,8 +43,8 @@ func forget(relays ...*relay.Relay) error {
 	return nft(rules...)
 }
 
-// remember ends forget. Connections that nobody has closed meanwhile work again.
-func remember(relays ...*relay.Relay) error {
+// stopForgetting ends forget. Connections that nobody has closed meanwhile work again.
+func stopForgetting(relays ...*relay.Relay) error {
 	var rules []string
 	for _, r := range relays {
 		rules = append(rules, "delete table ip dead_"+portOf(r))

@@ -22,9 +22,9 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 )
 
-// person is somebody on call who settles blocked scopes over the REST API of
+// operator is somebody on call who settles blocked scopes over the REST API of
 // whichever authority answers.
-type person struct {
+type operator struct {
 	world    *world
 	client   *http.Client
 	token    string
@@ -35,10 +35,10 @@ type person struct {
 	silent   map[string]time.Time // since when the reports of nodes on a scope are missing
 }
 
-// patience is how long the person waits for the reports of nodes.
-const patience = 10 * time.Second
+// reportTimeout is how long the operator waits for the reports of nodes.
+const reportTimeout = 10 * time.Second
 
-func (w *world) person() (*person, error) {
+func (w *world) newOperator() (*operator, error) {
 	a := w.replicas[0].Authority
 	pem, err := os.ReadFile(a.CA)
 	if err != nil {
@@ -50,14 +50,14 @@ func (w *world) person() (*person, error) {
 	}
 	pool := x509.NewCertPool()
 	pool.AppendCertsFromPEM(pem)
-	return &person{world: w, token: string(token), silent: map[string]time.Time{}, client: &http.Client{
+	return &operator{world: w, token: string(token), silent: map[string]time.Time{}, client: &http.Client{
 		Timeout:   3 * time.Second,
 		Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: pool}, MaxIdleConnsPerHost: 2},
 	}}, nil
 }
 
 // work settles what is blocked, again and again, until ctx is done.
-func (p *person) work(ctx context.Context) {
+func (p *operator) work(ctx context.Context) {
 	for ctx.Err() == nil {
 		blocked := &pb.ListBlockedResponse{}
 		if p.call(ctx, http.MethodGet, "blocked", nil, blocked) == nil {
@@ -71,7 +71,7 @@ func (p *person) work(ctx context.Context) {
 
 // settle claims a scope, says of each effect what the provider knows, and
 // reopens it. Whatever fails is tried again in the next round.
-func (p *person) settle(ctx context.Context, scope string) {
+func (p *operator) settle(ctx context.Context, scope string) {
 	claimed := &pb.ReconcileScopeResponse{}
 	err := p.call(ctx, http.MethodPost, "reconcile", &pb.ReconcileScopeRequest{CommandId: newID(), Scope: scope, Reason: "on call"}, claimed)
 	if err != nil {
@@ -87,7 +87,7 @@ func (p *person) settle(ctx context.Context, scope string) {
 		delete(p.silent, scope)
 	} else if since, known := p.silent[scope]; !known {
 		p.silent[scope] = time.Now()
-	} else if time.Since(since) > patience { // a node whose journal was damaged never says all
+	} else if time.Since(since) > reportTimeout { // a node whose journal was damaged never says all
 		finding.WithoutNodes, finding.WithoutReason = silent, "their journals were damaged"
 	}
 	w := p.world
@@ -99,7 +99,7 @@ func (p *person) settle(ctx context.Context, scope string) {
 }
 
 // force ends somebody's lease again and again, until ctx is done.
-func (p *person) force(ctx context.Context, rng *mrand.Rand) {
+func (p *operator) force(ctx context.Context, rng *mrand.Rand) {
 	for ctx.Err() == nil {
 		pause(ctx, time.Duration(500+rng.IntN(2000))*time.Millisecond)
 		held := &pb.ListLeasesResponse{}
@@ -120,7 +120,7 @@ func (p *person) force(ctx context.Context, rng *mrand.Rand) {
 func newID() string { return ulid.MustNew(ulid.Now(), rand.Reader).String() }
 
 // call asks the authorities in turn.
-func (p *person) call(ctx context.Context, method, path string, in, out proto.Message) error {
+func (p *operator) call(ctx context.Context, method, path string, in, out proto.Message) error {
 	var body io.Reader
 	if in != nil {
 		text, err := protojson.Marshal(in)

@@ -40,7 +40,7 @@ func TestTorture(t *testing.T) {
 		}
 	}
 	w := build(t, bin, seed%2 == 0)
-	oncall, err := w.person()
+	oncall, err := w.newOperator()
 	require.NoError(t, err)
 	w.oncall = oncall
 	run, stop := w.watch(t.Context())
@@ -79,7 +79,7 @@ func settings(t *testing.T) (seed uint64, length time.Duration) {
 	return seed, length
 }
 
-func (w *world) judge(t *testing.T, seed uint64, length time.Duration, faults []happened, c *tally, p *person, recovered time.Duration) {
+func (w *world) judge(t *testing.T, seed uint64, length time.Duration, faults []happened, c *tally, p *operator, recovered time.Duration) {
 	grants, writes := w.history.Grants(), w.history.Writes()
 	violations, undecided := w.history.Audit(), []string(nil)
 	if len(violations) == 0 {

@@ -50,8 +50,8 @@ type world struct {
 	replicas []*replica
 	nodes    []*node
 	upstream string
-	oncall   *person  // on call
-	made     sync.Map // the kinds of faults that have had a turn
+	oncall   *operator // on call
+	made     sync.Map  // the kinds of faults that have had a turn
 }
 
 func build(t *testing.T, bin string, pooled bool) *world {

@@ -23,8 +23,8 @@ import (
 const (
 	// examples has the configurations, which the tests of the command use too.
 	examples = "../../../sidecar/cmd/forgeyard/internal/convert/testdata/"
-	// patience bounds every wait of these tests.
-	patience = 2 * time.Minute
+	// waitTimeout bounds every wait of these tests.
+	waitTimeout = 2 * time.Minute
 	// work is the command of every job. It runs until its input ends.
 	work = `sh -c "echo started; exec cat"`
 )
@@ -139,7 +139,7 @@ func (s *site) start(title string, given values) *job {
 func (s *site) run(st step, given values) *job {
 	s.t.Helper()
 	command, env := s.read(st.Step)
-	ctx, cancel := context.WithTimeout(s.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(s.t.Context(), waitTimeout)
 	j := &job{t: s.t, cmd: exec.CommandContext(ctx, "sh", "-c", "exec "+strings.Replace(command, "COMMAND", work, 1)), log: command}
 	j.cmd.Dir = s.t.TempDir()
 	j.cmd.Env = []string{"PATH=" + s.bin + ":" + os.Getenv("PATH"), "FORGEYARD_SOCKET=" + s.sockets[s.started%2]}

@@ -77,11 +77,11 @@ func (s *stack) begin(t *testing.T, script string) *job {
 	out, theirOut, err := os.Pipe()
 	require.NoError(t, err)
 	t.Cleanup(func() { in.Close(); out.Close() })
-	require.NoError(t, out.SetReadDeadline(time.Now().Add(patience)))
+	require.NoError(t, out.SetReadDeadline(time.Now().Add(waitTimeout)))
 	logs := t.TempDir()
 	run, err := cluster.Start(cluster.Command{
 		Name: "run", Path: s.forgeyard, Dir: logs,
-		Args: []string{"run", "--socket", s.sidecar.Socket, "--scope", scope, "--wait", patience.String(), "--", "sh", "-c", twoPauses, "sh", script},
+		Args: []string{"run", "--socket", s.sidecar.Socket, "--scope", scope, "--wait", waitTimeout.String(), "--", "sh", "-c", twoPauses, "sh", script},
 		Prepare: func(cmd *exec.Cmd) {
 			cmd.Dir, cmd.Env, cmd.Stdin, cmd.Stdout = s.site.work, s.site.env, theirIn, theirOut
 		},
@@ -108,7 +108,7 @@ func (j *job) lose() {
 	require.Eventually(j.t, func() bool {
 		status, err := local.Status(j.t.Context())
 		return err == nil && slices.ContainsFunc(status.GetHolds(), func(h *pb.HoldEvent) bool { return h.GetState() == "lost" })
-	}, patience, 5*time.Millisecond, "the sidecar does not learn of the loss")
+	}, waitTimeout, 5*time.Millisecond, "the sidecar does not learn of the loss")
 }
 
 // proceed runs the script, and returns its exit code and output.
@@ -147,7 +147,7 @@ func (j *job) wait() error {
 	j.t.Helper()
 	select {
 	case <-j.run.Gone():
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		j.t.Fatalf("the job does not end:\n%s", j.run.Tail())
 	}
 	return j.run.Err()

@@ -52,7 +52,7 @@ func (s *script) output() string {
 func (s *script) until(what string, done func() bool) {
 	t := s.project.t
 	t.Helper()
-	if !poll.Until(patience, 50*time.Millisecond, func() bool {
+	if !poll.Until(waitTimeout, 50*time.Millisecond, func() bool {
 		ended, ok := closed(s.Gone()), done()
 		if ended && !ok {
 			t.Fatalf("the script has ended before %s:\n%s", what, s.output())

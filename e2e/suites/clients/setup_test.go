@@ -21,8 +21,8 @@ import (
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 )
 
-// patience bounds every wait for what must happen.
-const patience = 5 * time.Minute
+// waitTimeout bounds every wait for what must happen.
+const waitTimeout = 5 * time.Minute
 
 // TestMain builds Forgeyard if it has to, and puts it in front of PATH with what `make clients` installs.
 func TestMain(m *testing.M) {
@@ -104,7 +104,7 @@ func (s *site) write(name, text string) string {
 // sh runs a script outside any job, and returns what it printed.
 func (s *site) sh(script string) string {
 	s.t.Helper()
-	ctx, cancel := context.WithTimeout(s.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(s.t.Context(), waitTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "sh", "-ec", script)
 	cmd.Dir, cmd.Env = s.work, s.env
@@ -142,9 +142,9 @@ func (s *site) start(program string, args ...string) *cluster.Process {
 // await blocks until a GET of url is answered with 200.
 func (s *site) await(server *cluster.Process, url string, header http.Header) {
 	s.t.Helper()
-	client := &http.Client{Transport: direct(), Timeout: patience}
+	client := &http.Client{Transport: direct(), Timeout: waitTimeout}
 	defer client.CloseIdleConnections()
-	if !poll.Until(patience, 100*time.Millisecond, func() bool {
+	if !poll.Until(waitTimeout, 100*time.Millisecond, func() bool {
 		r, err := http.NewRequestWithContext(s.t.Context(), http.MethodGet, url, nil)
 		require.NoError(s.t, err)
 		r.Header = header

@@ -26,7 +26,7 @@ func TestAClosedScopeNamesWhoLeftItAndWhoStillHoldsIt(t *testing.T) {
 	require.NoError(t, gone.Kill())
 	s.until(pool, "blocked")
 
-	listed := s.ask("blocked")
+	listed := s.mustRun("blocked")
 	require.Contains(t, listed, "run:lost")
 	require.NotContains(t, listed, "nothing under way")
 	page := s.as("oncall-1").open(scopePage(pool)).Text()
@@ -49,7 +49,7 @@ func TestTheFormForOneHolderShowsOnlyTheRequestsForIt(t *testing.T) {
 	require.Contains(t, second.open(other).Text(), "1 other holder goes on")
 	require.Contains(t, second.open(one).Text(), "oncall-1 has asked for it")
 	require.Equal(t, http.StatusOK, second.press(second.open(one), "End one", "reason", longest, "holder", "one").Status)
-	require.Contains(t, s.ask("audit", pool, "--action", "force-released"), "requested by")
+	require.Contains(t, s.mustRun("audit", pool, "--action", "force-released"), "requested by")
 }
 
 func TestAPersonConfirmsAHolderByTheNameThatThePageShows(t *testing.T) {
@@ -74,7 +74,7 @@ func TestAFreezeThatIsSentTwiceDoesNotInviteAThirdTry(t *testing.T) {
 	v.press(form, "Freeze 0", "until", "2h", "reason", "sale")
 	again := v.press(form, "Freeze 0", "until", "2h", "reason", "sale") // 2h is another time by now
 	require.Contains(t, again.Text(), "This form was sent before.")
-	require.Equal(t, 1, strings.Count(s.ask("reservations"), "sale"))
+	require.Equal(t, 1, strings.Count(s.mustRun("reservations"), "sale"))
 }
 
 func TestALinkLeadsToTheNodeOfItsTenant(t *testing.T) {
@@ -100,7 +100,7 @@ func TestI10_APageNamesNoPersonAndNoScopeThatIsHidden(t *testing.T) {
 	s.node("node-b", "", steady())
 	v, developer := s.as("oncall-1"), s.as("developer")
 	v.press(v.open("/force-release?s="+pool), "End one", "reason", why, "holder", "one")
-	s.ask("nodes", "revoke", "node-b", "--reason", why)
+	s.mustRun("nodes", "revoke", "node-b", "--reason", why)
 
 	developer.sees("/node?n=node-b", "it writes to")
 	for _, p := range developer.walk() {

@@ -54,7 +54,7 @@ func TestARemovedTokenEndsItsSessionAndItsEvents(t *testing.T) {
 	require.True(t, events.Scan())
 	require.Equal(t, "event: changed", events.Text())
 
-	others := people(s.adminToken())
+	others := operatorConfig(s.adminToken())
 	others["tokens"] = others["tokens"].([]any)[:1]
 	require.NoError(t, s.authority.Reconfigure("people", others))
 	var rest []string
@@ -83,12 +83,12 @@ func TestADecisionFromAnotherSiteIsRefused(t *testing.T) {
 	other := s.as("oncall-2")
 	require.Equal(t, http.StatusForbidden, other.must(other.Post(t.Context(), action, fields)).Status, "the secret of another session")
 	require.Equal(t, http.StatusOK, v.open(action+"&"+fields.Encode()).Status)
-	require.NotContains(t, s.ask("audit", prod), "force-released")
+	require.NotContains(t, s.mustRun("audit", prod), "force-released")
 
 	for range 2 {
 		require.Equal(t, "/scope", v.must(v.Post(t.Context(), action, fields)).URL.Path)
 	}
-	require.Equal(t, 1, strings.Count(s.ask("audit", prod, "--action", "force-released"), "hangs"))
+	require.Equal(t, 1, strings.Count(s.mustRun("audit", prod, "--action", "force-released"), "hangs"))
 }
 
 func TestFC84_AForceReleaseAfterTheHolderChangedEndsNothing(t *testing.T) {
@@ -108,7 +108,7 @@ func TestFC84_AForceReleaseAfterTheHolderChangedEndsNothing(t *testing.T) {
 	require.NoError(t, err)
 	s.hold(node, "deployment:web-6", prod) // the same name, with the next epoch
 	require.Contains(t, v.press(form, "End web-6", "reason", "it hangs", "holder", "web-6").Text(), "Nothing was ended.")
-	require.Contains(t, s.ask("leases"), " live ")
+	require.Contains(t, s.mustRun("leases"), " live ")
 }
 
 func TestAForceReleaseByTwoPeopleIsOnTheFirstPage(t *testing.T) {
@@ -118,11 +118,11 @@ func TestAForceReleaseByTwoPeopleIsOnTheFirstPage(t *testing.T) {
 	first, second := s.as("oncall-1"), s.as("oncall-2")
 	asked := first.press(first.open("/force-release?s="+prod), "End web-6", "reason", "hangs", "holder", "web-6")
 	require.Contains(t, asked.Text(), "It needs a second person")
-	require.Contains(t, s.ask("leases"), " live ")
+	require.Contains(t, s.mustRun("leases"), " live ")
 
 	request := second.click(second.sees("/", "oncall-1 needs a second person"), "See the request")
 	second.press(second.click(request, "Confirm it"), "End web-6", "reason", "agreed", "holder", "web-6")
-	require.Contains(t, s.ask("audit", prod, "--action", "force-released"), "agreed (requested by person:oncall-1: hangs)")
+	require.Contains(t, s.mustRun("audit", prod, "--action", "force-released"), "agreed (requested by person:oncall-1: hangs)")
 }
 
 // troubled has a holder, a waiter, a blocked scope and a freeze, all with this text.
@@ -132,7 +132,7 @@ func troubled(t *testing.T, text string) *stack {
 	s.job(node, "deployment:<b>web-6", prod, "--by", "<b>shop")
 	s.job(node, "deployment:web-7", prod, "--scope", "acme/custom:other")
 	_ = s.command(node, "run", "--scope", billing, "--", "forgeyard", "effect", "--provider", "plans", "--operation", "<b>apply", "--", "sh", "-c", "kill -9 $$").Run()
-	s.ask("freeze", "acme/device:*", "--until", "2h", "--reason", text)
+	s.mustRun("freeze", "acme/device:*", "--until", "2h", "--reason", text)
 	s.as("oncall-1").sees("/", "closed")
 	return s
 }

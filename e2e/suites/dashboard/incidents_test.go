@@ -91,7 +91,7 @@ func TestIncidentB_ANodeIsGoneInTheMiddleOfACall(t *testing.T) {
 	require.Contains(t, form.Text(), "PUT /plans/prod")
 	done := v.press(form, "Settle and reopen", "outcome-"+form.Value("call"), "succeeded", "seen", "plan 2 is there")
 	require.Contains(t, done.Text(), "1 scope is open again.")
-	require.NotContains(t, s.ask("blocked"), "acme/")
+	require.NotContains(t, s.mustRun("blocked"), "acme/")
 }
 
 // failedOver returns a stack with 42 blocked scopes. Their node died with the database, in the
@@ -135,7 +135,7 @@ func TestIncidentC_AFailoverBlocks42Scopes(t *testing.T) {
 		s := failedOver(t)
 		seen := s.types("forgeyard concurrency blocked")
 		require.Contains(t, s.types(advised(t, seen, "check the services")), "open: 41, refused: 0, left out: 1")
-		require.Contains(t, s.ask("status"), "scopes closed    1\n")
+		require.Contains(t, s.mustRun("status"), "scopes closed    1\n")
 	})
 	t.Run("pages", func(t *testing.T) {
 		t.Parallel()
@@ -152,7 +152,7 @@ func TestIncidentD_SomebodyForceReleasedLastNight(t *testing.T) {
 	t.Parallel()
 	s := start(t, cluster.Serving{})
 	h := s.hold(s.node("node-a", "", steady()), "deployment:web-5", prod)
-	s.ask("force-release", prod, "--epoch", strconv.FormatUint(h.GetEpoch(), 10), "--reason", "hangs, owner agreed")
+	s.mustRun("force-release", prod, "--epoch", strconv.FormatUint(h.GetEpoch(), 10), "--reason", "hangs, owner agreed")
 
 	require.Regexp(t, `person:admin +force-released.*hangs, owner agreed`, s.types("forgeyard concurrency audit --since 'yesterday 18:00' --people"))
 	require.Contains(t, s.as("developer").clicks("", "Audit").Text(), "admin force-released "+prod+" hangs, owner agreed")

@@ -50,8 +50,8 @@ func (n *night) fall() {
 	shaky := s.node("runner-eu-west-1-0412", "eu-west-1", jumpy())
 	s.hold(shaky, "deployment:search-api-1190", "acme/environment:search-staging")
 	s.flap(shaky, 2)
-	s.ask("freeze", "acme/environment:eu-*", "--until", "48h", "--reason", "no deployments until Monday")
-	s.ask("reserve", "acme/signing-slot:hsm-eu-1", "--from", "20h", "--for", "4h", "--reason", "release 42")
+	s.mustRun("freeze", "acme/environment:eu-*", "--until", "48h", "--reason", "no deployments until Monday")
+	s.mustRun("reserve", "acme/signing-slot:hsm-eu-1", "--from", "20h", "--for", "4h", "--reason", "release 42")
 	s.job(n.east, "deployment:storefront-912", frozen, "--patient")
 	dies := []string{"--", "sh", "-c", "kill -9 $$"}
 	_ = s.command(n.east, append([]string{"once", "--operation", "acme/release.publish", "--subject", "shop-1.4.2", "--key", "build-4471"}, dies...)...).Run()
@@ -71,7 +71,7 @@ func (n *night) loseZone() {
 	s.hold(second, "run:ui-smoke-551", phone)
 	s.hang(s.hold(first, "deployment:payments-api-412", scopes[8]), "/plans/payments")
 	s.until("started", "evidence", scopes[8])
-	require.Eventually(s.t, func() bool { return strings.Count(s.ask("nodes", "--health"), "eu-west-2c") >= 2 }, patience, often, "both have told their place")
+	require.Eventually(s.t, func() bool { return strings.Count(s.mustRun("nodes", "--health"), "eu-west-2c") >= 2 }, waitTimeout, often, "both have told their place")
 	require.NoError(s.t, first.Kill())
 	require.NoError(s.t, second.Kill())
 	s.until("8 of 10 had nothing under way", "blocked")
@@ -100,7 +100,7 @@ func TestChromiumDrivesEveryPage(t *testing.T) {
 	b.do("see", "deployment web-6")
 	require.Equal(t, "true", b.do("run", "window.sameDocument"), "the page has changed without a reload")
 
-	lookAround(b, n)
+	visitPages(b, n)
 	byKeyboard(b)
 	reopenWhatWasChecked(b)
 	forceRelease(b, n)
@@ -112,7 +112,7 @@ func TestChromiumDrivesEveryPage(t *testing.T) {
 	b.refused("error", "The authority cannot read its database", "503")
 }
 
-func lookAround(b *browser, n *night) {
+func visitPages(b *browser, n *night) {
 	b.visit("/leases", "leases", "are held")
 	b.visit("/leases?q=serach-staging", "empty", "Did you mean")
 	b.visit("/leases?state=ended", "leases-ended", "have ended")
@@ -196,7 +196,7 @@ func smallDecisions(b *browser, n *night) {
 	b.do("fill", "New priority", "30")
 	b.do("fill", "Why?", "a wrong price is online")
 	b.do("click", "Move docs-6")
-	require.Regexp(b.t, `(?s)docs-6.*docs-5`, n.ask("waiters", "--scope", "acme/environment:docs"))
+	require.Regexp(b.t, `(?s)docs-6.*docs-5`, n.mustRun("waiters", "--scope", "acme/environment:docs"))
 
 	b.do("open", "/freeze")
 	b.do("fill", "Scopes", "acme/environment:service-*")

@@ -89,7 +89,7 @@ func (s *stack) useIdentityProvider() *identityProvider {
 	ca, secret := filepath.Join(s.opts.Dir, "provider.pem"), filepath.Join(s.opts.Dir, "oidc.secret")
 	require.NoError(s.t, os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: p.Certificate().Raw}), 0o600))
 	require.NoError(s.t, os.WriteFile(secret, []byte(clientSecret+"\n"), 0o600))
-	known := people(s.adminToken())
+	known := operatorConfig(s.adminToken())
 	known["groups"] = []any{map[string]any{"name": "sre", "grants": []any{
 		map[string]any{"roles": []string{"concurrency.read", "concurrency.force_release"}, "tenants": []string{"*"}},
 	}}}
@@ -113,9 +113,9 @@ func TestAPersonSignsInAtAnIdentityProviderAndDecidesUnderThatName(t *testing.T)
 	form := v.click(v.open("/force-release?s="+prod), "Sign in with your account")
 	require.Equal(t, "/force-release", form.URL.Path, form.Text())
 	v.press(form, "End web-6", "reason", "it hangs", "holder", "web-6")
-	require.Contains(t, s.ask("audit", "--action", "force-released"), "person:"+email)
+	require.Contains(t, s.mustRun("audit", "--action", "force-released"), "person:"+email)
 
-	require.NoError(t, s.authority.Reconfigure("people", people(s.adminToken())))
+	require.NoError(t, s.authority.Reconfigure("people", operatorConfig(s.adminToken())))
 	assert.Equal(t, "/sign-in", v.sees("/", "Sign in with your account").URL.Path, "the group is gone")
 	assert.Contains(t, v.click(v.open("/"), "Sign in with your account").Text(), email+" has no role here")
 

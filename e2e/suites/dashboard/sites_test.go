@@ -45,7 +45,7 @@ func (s *stack) runs(args ...string) {
 	require.EventuallyWithT(s.t, func(t *assert.CollectT) {
 		out, err := s.command(nil, args...).CombinedOutput()
 		assert.NoError(t, err, "%s", out)
-	}, patience, often)
+	}, waitTimeout, often)
 }
 
 // code reads the code of a site from its page.
@@ -64,12 +64,12 @@ func (s *stack) admin() visitor {
 func about(page, pattern string) string { return page + "?d=" + url.QueryEscape(pattern) }
 
 // gets presses a button until the answer has a text.
-func (v visitor) gets(text string, form *web.Page, label string, typed ...string) (p *web.Page) {
+func (v visitor) gets(text string, form *web.Page, label string, values ...string) (p *web.Page) {
 	v.t.Helper()
 	require.EventuallyWithT(v.t, func(t *assert.CollectT) {
-		p = v.press(form, label, typed...)
+		p = v.press(form, label, values...)
 		assert.Contains(t, p.Text(), text)
-	}, patience, often)
+	}, waitTimeout, often)
 	return p
 }
 
@@ -92,8 +92,8 @@ func showsTextAsText(t *testing.T, pages ...*web.Page) {
 	}
 }
 
-// lookAtEverySitePage requires that texts stay text, and that another tenant learns nothing (I10).
-func lookAtEverySitePage(t *testing.T, s *stack) {
+// checkEverySitePage requires that texts stay text, and that another tenant learns nothing (I10).
+func checkEverySitePage(t *testing.T, s *stack) {
 	t.Helper()
 	admin, stranger := s.admin(), s.as("stranger")
 	for _, path := range sitePages() {
@@ -140,14 +140,14 @@ func TestAPersonMovesADomainAndTakesItBackByThePages(t *testing.T) {
 	v.sees("/leases", europe+" waits for a person")
 	require.NotContains(t, v.open("/").Text(), "Nothing needs you")
 	require.Contains(t, v.open(scopePage(berlin)).Text(), "the calls of the other site are not known here")
-	lookAtEverySitePage(t, east)
+	checkEverySitePage(t, east)
 	v.gets("State ok", v.click(v.open(about("/domain", europe)), "Open it"), "Open it", "scopes", "on", "seen", hostile, "name", europe)
 	require.NotContains(t, v.open("/leases").Text(), "waits for a person")
 
 	require.NoError(t, east.authority.Kill())
 	require.NoError(t, east.authority.Restart(t.Context()))
 	v.sees("/nodes", "east came back and has no answer from west")
-	lookAtEverySitePage(t, east)
+	checkEverySitePage(t, east)
 	all := v.click(v.sees("/sites", "If west is down"), "If west is down")
 	require.Contains(t, v.press(all, "Check", word...).Text(), "east owns 1 domain "+europe)
 	require.NoError(t, west.authority.Restart(t.Context()))
@@ -165,15 +165,15 @@ func handOverByThePages(t *testing.T, east, west *stack) {
 	node, v := east.node("node-a", "", steady()), east.admin()
 	holder := east.job(node, "deployment:<b>web-6", berlin)
 	form := v.sees(about("/handover", europe), "1 lease is held now")
-	wish := []string{"site", "west", "reason", hostile, "name", europe}
+	fields := []string{"site", "west", "reason", hostile, "name", europe}
 	require.Equal(t, http.StatusBadRequest, v.press(form, "Hand it over", "site", "west", "reason", "closer", "name", "acme/*").Status)
 	require.Contains(t, east.as("oncall-1").open(about("/handover", europe)).Text(), "This needs the role concurrency.admin")
 
-	draining := v.gets("1 lease is left", form, "Hand it over", wish...)
+	draining := v.gets("1 lease is left", form, "Hand it over", fields...)
 	v.sees(scopePage(berlin), "is being handed over to site west")
-	lookAtEverySitePage(t, east)
+	checkEverySitePage(t, east)
 	v.gets("State ok", v.click(draining, "Cancel the handover"), "Keep it at east")
-	v.gets("1 lease is left", form, "Hand it over", wish...)
+	v.gets("1 lease is left", form, "Hand it over", fields...)
 	east.job(node, "deployment:web-7", berlin)
 	v.sees("/find?q=web-7", "It is being handed over to site west.")
 
@@ -182,7 +182,7 @@ func handOverByThePages(t *testing.T, east, west *stack) {
 	v.sees(scopePage(berlin), berlin+" belongs to site west.")
 	require.Contains(t, v.open(scopePage("acme/environment:eu-never-used")).Text(), "This scope belongs to site west")
 	require.NotContains(t, east.as("stranger").open(scopePage(berlin)).Text(), "west")
-	lookAtEverySitePage(t, west)
+	checkEverySitePage(t, west)
 }
 
 // The browser goes through the pages of sites: a handover, then the loss of the other site.

@@ -26,9 +26,9 @@ import (
 )
 
 const (
-	prod     = "acme/environment:prod"
-	patience = 3 * time.Minute
-	often    = 100 * time.Millisecond
+	prod        = "acme/environment:prod"
+	waitTimeout = 3 * time.Minute
+	often       = 100 * time.Millisecond
 )
 
 // stack is an authority, and a provider for the jobs of its nodes.
@@ -49,9 +49,9 @@ var programs = sync.OnceValues(func() (string, error) {
 	return cluster.Programs(dir)
 })
 
-func tokenOf(person string) string { return "token-of-" + person }
+func tokenOf(user string) string { return "token-of-" + user }
 
-func people(admin string) map[string]any {
+func operatorConfig(admin string) map[string]any {
 	token := func(name, text, tenant string, roles ...string) any {
 		sum := sha256.Sum256([]byte(text))
 		return map[string]any{"name": name, "sha256": hex.EncodeToString(sum[:]), "roles": roles, "tenants": []string{tenant}}
@@ -90,7 +90,7 @@ func start(t testing.TB, serving cluster.Serving) *stack {
 	s.authority, err = cluster.ServeAuthority(t.Context(), s.opts, serving)
 	require.NoError(t, err)
 	t.Cleanup(func() { s.authority.Kill() })
-	require.NoError(t, s.authority.Reconfigure("people", people(s.adminToken())))
+	require.NoError(t, s.authority.Reconfigure("people", operatorConfig(s.adminToken())))
 	return s
 }
 
@@ -157,7 +157,7 @@ func (s *stack) hang(h *pb.HoldEvent, path string) {
 			resp.Body.Close()
 		}
 	}()
-	require.Eventually(s.t, func() bool { return len(s.provider.Log()) > sent }, patience, often)
+	require.Eventually(s.t, func() bool { return len(s.provider.Log()) > sent }, waitTimeout, often)
 }
 
 func (s *stack) command(on *cluster.Sidecar, args ...string) *exec.Cmd {
@@ -169,8 +169,8 @@ func (s *stack) command(on *cluster.Sidecar, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// ask runs `forgeyard concurrency`, which must succeed.
-func (s *stack) ask(args ...string) string {
+// mustRun runs `forgeyard concurrency`, which must succeed.
+func (s *stack) mustRun(args ...string) string {
 	s.t.Helper()
 	out, err := s.command(nil, append([]string{"concurrency"}, args...)...).CombinedOutput()
 	require.NoError(s.t, err, "%s", out)
@@ -183,7 +183,7 @@ func (s *stack) until(text string, args ...string) {
 	require.EventuallyWithT(s.t, func(t *assert.CollectT) {
 		out, _ := s.command(nil, append([]string{"concurrency"}, args...)...).CombinedOutput()
 		assert.Contains(t, string(out), text, args)
-	}, patience, often)
+	}, waitTimeout, often)
 }
 
 // job is a `forgeyard run` whose command waits.
@@ -217,7 +217,7 @@ func (s *stack) flap(n *cluster.Sidecar, times int) {
 		require.NoError(s.t, n.Pause())
 		s.until(`"condition": "uncertain"`, "nodes", "-q", n.Node, "-o", "json")
 		require.NoError(s.t, n.Resume())
-		require.Eventually(s.t, func() bool { return strings.Count(s.ask("nodes", "-q", n.Node, "-o", "json"), `"lasted"`) > i }, patience, often)
+		require.Eventually(s.t, func() bool { return strings.Count(s.mustRun("nodes", "-q", n.Node, "-o", "json"), `"lasted"`) > i }, waitTimeout, often)
 	}
 }
 
@@ -235,10 +235,10 @@ func (s *stack) anonymous() visitor {
 	return v
 }
 
-func (s *stack) as(person string) visitor {
+func (s *stack) as(user string) visitor {
 	s.t.Helper()
 	v := s.anonymous()
-	require.Eventually(s.t, func() bool { return v.SignIn(s.t.Context(), tokenOf(person)) == nil }, patience, often)
+	require.Eventually(s.t, func() bool { return v.SignIn(s.t.Context(), tokenOf(user)) == nil }, waitTimeout, often)
 	return v
 }
 
@@ -257,11 +257,11 @@ func (v visitor) click(p *web.Page, label string) *web.Page {
 }
 
 // press takes names and values of fields in turns.
-func (v visitor) press(p *web.Page, label string, typed ...string) *web.Page {
+func (v visitor) press(p *web.Page, label string, values ...string) *web.Page {
 	v.t.Helper()
 	fields := url.Values{}
-	for i := 0; i < len(typed); i += 2 {
-		fields.Set(typed[i], typed[i+1])
+	for i := 0; i < len(values); i += 2 {
+		fields.Set(values[i], values[i+1])
 	}
 	return v.must(p.Press(v.t.Context(), label, fields))
 }
@@ -274,7 +274,7 @@ func (v visitor) sees(path, text string) (p *web.Page) {
 		p, err = v.Get(v.t.Context(), path)
 		require.NoError(c, err)
 		require.Contains(c, p.Text(), text)
-	}, patience, often)
+	}, waitTimeout, often)
 	return p
 }
 

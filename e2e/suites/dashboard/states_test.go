@@ -60,10 +60,10 @@ func inEveryState(t *testing.T) *stack {
 	}
 	s.until("quarantined", "blocked")
 	s.until(claimed, "blocked")
-	s.ask("reconcile", claimed, "--reason", "looking")
-	s.ask("drain", drained, "--cause", "other", "--note", "no cable")
-	s.ask("reserve", pool, "--from", "2h", "--for", "1h")
-	s.ask("freeze", frozen, "--until", "2h", "--reason", "sale")
+	s.mustRun("reconcile", claimed, "--reason", "looking")
+	s.mustRun("drain", drained, "--cause", "other", "--note", "no cable")
+	s.mustRun("reserve", pool, "--from", "2h", "--for", "1h")
+	s.mustRun("freeze", frozen, "--until", "2h", "--reason", "sale")
 	s.job(node, "run:two-units", pool, "--units", "2")
 	s.hold(node, "run:one-unit", pool, prod)
 	s.hold(node, "run:left", sideways)
@@ -165,11 +165,11 @@ func (v visitor) asScript(token, path string) *web.Page {
 }
 
 // mistypeForm sends a form with one odd field at a time.
-func (v visitor) mistypeForm(p *web.Page, label string, typed ...string) {
+func (v visitor) mistypeForm(p *web.Page, label string, values ...string) {
 	action, fields, err := p.Form(label)
 	require.NoError(v.t, err)
-	for i := 0; i < len(typed); i += 2 {
-		fields.Set(typed[i], typed[i+1])
+	for i := 0; i < len(values); i += 2 {
+		fields.Set(values[i], values[i+1])
 	}
 	for name := range fields {
 		for _, value := range oddValues() {

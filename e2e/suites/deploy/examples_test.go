@@ -33,16 +33,16 @@ func TestTheExampleConfigurationsWorkTogether(t *testing.T) {
 	token, err := os.ReadFile(dir + "/etc/admin.token")
 	require.NoError(t, err)
 	hash := sha256.Sum256([]byte(strings.TrimSpace(string(token))))
-	nodes, people, ops := free(t), free(t), free(t)
+	nodes, operatorAPI, ops := free(t), free(t), free(t)
 	write := func(name, text string) { require.NoError(t, os.WriteFile(dir+"/"+name, []byte(text), 0o600)) }
 
 	write("authority.yaml", filledIn(t, "authority.yaml", map[string]string{
 		"/var/lib/forgeyard-authority": dir + "/lib",
 		"/etc/forgeyard":               dir + "/etc", "postgres://forgeyard@127.0.0.1:5432/forgeyard": pgtest.Database(t),
-		"0.0.0.0:7400": nodes, "0.0.0.0:7401": people, "127.0.0.1:7402": ops,
+		"0.0.0.0:7400": nodes, "0.0.0.0:7401": operatorAPI, "127.0.0.1:7402": ops,
 		"3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b8550": hex.EncodeToString(hash[:]),
 	}))
-	write("operator.yaml", fmt.Sprintf("{address: %q, ca: %s/etc/ca.pem, token_file: %s/etc/admin.token}\n", people, dir, dir))
+	write("operator.yaml", fmt.Sprintf("{address: %q, ca: %s/etc/ca.pem, token_file: %s/etc/admin.token}\n", operatorAPI, dir, dir))
 	out, err = command(t, nil, "forgeyard-authority", "migrate", "-c", dir+"/authority.yaml")
 	require.NoError(t, err, out)
 	authority := start(t, bin, dir, "forgeyard-authority", "serve", "-c", dir+"/authority.yaml")
@@ -54,7 +54,7 @@ func TestTheExampleConfigurationsWorkTogether(t *testing.T) {
 	require.NoError(t, os.Mkdir(dir+"/run", 0o700))
 	write("sidecar.yaml", filledIn(t, "sidecar.yaml", map[string]string{
 		"/etc/forgeyard": dir + "/etc", "/var/lib/forgeyard-sidecar": dir + "/sidecar", "/run/forgeyard-sidecar": dir + "/run",
-		"authority-1.internal:7400, authority-2.internal:7400": nodes, "authority-1.internal:7401": people, "127.0.0.1:7410": "127.0.0.1:0",
+		"authority-1.internal:7400, authority-2.internal:7400": nodes, "authority-1.internal:7401": operatorAPI, "127.0.0.1:7410": "127.0.0.1:0",
 	}))
 	sidecar := start(t, bin, dir, "forgeyard-sidecar", "run", "-c", dir+"/sidecar.yaml")
 	socket := []string{"FORGEYARD_SOCKET=" + dir + "/run/local.sock"}

@@ -131,7 +131,7 @@ func upgraded() protocol {
 		}
 		return request(c, much)
 	}
-	p.asked = func(read []byte) bool { return bytes.HasSuffix(read, []byte("\r\n\r\n")) }
+	p.isRequest = func(read []byte) bool { return bytes.HasSuffix(read, []byte("\r\n\r\n")) }
 	return p
 }
 
@@ -145,13 +145,13 @@ func callUpgrade(ctx context.Context, c *cell) string {
 }
 
 // tunnel asks for one, and uses it where the answer is that it is given.
-func tunnel(ctx context.Context, given int, proxy, ask string) string {
+func tunnel(ctx context.Context, given int, proxy, connectRequest string) string {
 	c, err := net.Dial("tcp", proxy)
 	if err != nil {
 		return broken(ctx, err)
 	}
 	defer c.Close()
-	if _, err := io.WriteString(c, ask); err != nil {
+	if _, err := io.WriteString(c, connectRequest); err != nil {
 		return broken(ctx, err)
 	}
 	in := bufio.NewReader(c)

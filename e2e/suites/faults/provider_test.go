@@ -32,18 +32,18 @@ type provider struct {
 type protocol struct {
 	receive func(c io.ReadWriter, much part) error
 	answer  string
-	// asked reports whether a connection has brought a request; nil: when receive
+	// isRequest reports whether a connection has brought a request; nil: when receive
 	// could read a whole one.
-	asked func(read []byte) bool
+	isRequest func(read []byte) bool
 	// hear reads what clients write once an answer has begun; nil: nothing. Unread
 	// it would make a reset of an end in order, and a reset that meets it is
 	// reported by chance to the client's reader or to its writer.
 	hear func(c io.Reader) error
 }
 
-func (p protocol) asks(read []byte) bool {
-	if p.asked != nil {
-		return p.asked(read)
+func (p protocol) hasRequest(read []byte) bool {
+	if p.isRequest != nil {
+		return p.isRequest(read)
 	}
 	return p.receive(bytes.NewBuffer(bytes.Clone(read)), whole) == nil
 }
@@ -125,7 +125,7 @@ func (p *provider) arrived(c net.Conn) bool {
 	there, buffer := false, make([]byte, 64<<10)
 	waited := raw.Read(func(fd uintptr) bool {
 		n, _, err := unix.Recvfrom(int(fd), buffer, unix.MSG_PEEK)
-		there = p.speaks.asks(buffer[:max(n, 0)])
+		there = p.speaks.hasRequest(buffer[:max(n, 0)])
 		return there || n == 0 || err != nil && !errors.Is(err, unix.EAGAIN)
 	})
 	return waited == nil && there

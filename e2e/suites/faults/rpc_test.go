@@ -99,12 +99,12 @@ func callRPC(key string) func(context.Context, *cell) string {
 			return err.Error()
 		}
 		defer conn.Close()
-		asks := ctx
+		callCtx := ctx
 		if key != "" {
-			asks = metadata.AppendToOutgoingContext(ctx, "idempotency-key", key)
+			callCtx = metadata.AppendToOutgoingContext(ctx, "idempotency-key", key)
 		}
 		var tail metadata.MD
-		err = conn.Invoke(asks, base.Path+testpb.TestService_UnaryCall_FullMethodName,
+		err = conn.Invoke(callCtx, base.Path+testpb.TestService_UnaryCall_FullMethodName,
 			&testpb.SimpleRequest{Payload: &testpb.Payload{Body: []byte(request())}}, &testpb.SimpleResponse{}, grpc.Trailer(&tail))
 		if ctx.Err() != nil {
 			return "(gone)"

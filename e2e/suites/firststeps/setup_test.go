@@ -22,8 +22,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/places"
 )
 
-// patience bounds every wait of these tests.
-const patience = time.Minute
+// waitTimeout bounds every wait of these tests.
+const waitTimeout = time.Minute
 
 // programs are built once for the test process.
 var programs = sync.OnceValues(func() (string, error) {
@@ -78,8 +78,8 @@ func (n *newcomer) open(command string) (terminal, string) {
 	})
 	require.NoError(n.t, err)
 	n.t.Cleanup(func() { _ = p.Stop() }) // it may have ended
-	late, look := time.After(patience), time.NewTicker(20*time.Millisecond)
-	defer look.Stop()
+	late, tick := time.After(waitTimeout), time.NewTicker(20*time.Millisecond)
+	defer tick.Stop()
 	for {
 		text, err := os.ReadFile(filepath.Join(log, "screen.log"))
 		require.NoError(n.t, err)
@@ -89,7 +89,7 @@ func (n *newcomer) open(command string) (terminal, string) {
 			}
 		}
 		select {
-		case <-look.C:
+		case <-tick.C:
 		case <-p.Gone():
 			require.FailNow(n.t, "it ended", "%s: %v\n%s", command, p.Err(), p.Tail())
 		case <-late:
@@ -105,7 +105,7 @@ func (s terminal) interrupt() {
 	select {
 	case <-s.Gone():
 		require.NoError(s.t, s.Err(), "it ends in order\n%s", s.Tail())
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		require.FailNow(s.t, "it goes on", s.Tail())
 	}
 }
@@ -113,10 +113,10 @@ func (s terminal) interrupt() {
 // enter types a command and waits for its end.
 func (n *newcomer) enter(command string) (code int, printed string) {
 	n.t.Helper()
-	ctx, cancel := context.WithTimeout(n.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(n.t.Context(), waitTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "sh", "-c", command)
-	cmd.WaitDelay = patience // a child of the shell may keep the output open
+	cmd.WaitDelay = waitTimeout // a child of the shell may keep the output open
 	cmd.Env, cmd.Dir = append(os.Environ(), n.environ...), n.dir
 	out, err := cmd.CombinedOutput()
 	require.NoError(n.t, ctx.Err(), "%s does not end\n%s", command, out)

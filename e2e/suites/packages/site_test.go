@@ -21,8 +21,8 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/client"
 )
 
-// patience is for a busy machine; nothing waits that long when all is well.
-const patience = time.Minute
+// waitTimeout is for a busy machine; nothing waits that long when all is well.
+const waitTimeout = time.Minute
 
 const socket = "/run/forgeyard-sidecar/local.sock"
 
@@ -77,7 +77,7 @@ func (s site) daemon(as account, args ...string) *cluster.Process {
 // await asks a daemon until it is ready.
 func (s site) await(p *cluster.Process, ops string) {
 	s.Helper()
-	if !poll.Until(patience, 20*time.Millisecond, func() bool {
+	if !poll.Until(waitTimeout, 20*time.Millisecond, func() bool {
 		if resp, err := http.Get("http://" + ops + "/readyz"); err == nil {
 			resp.Body.Close()
 			if resp.StatusCode == http.StatusOK {
@@ -142,7 +142,7 @@ func (s site) protectedRequest(got <-chan *http.Request) {
 	defer c.Close()
 	prod, err := scope.Parse("acme/environment:prod")
 	require.NoError(s, err)
-	hold, err := c.Acquire(s.Context(), prod, client.Wait(patience))
+	hold, err := c.Acquire(s.Context(), prod, client.Wait(waitTimeout))
 	require.NoError(s, err)
 	part, err := hold.Of(prod)
 	require.NoError(s, err)

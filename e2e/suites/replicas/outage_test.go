@@ -62,7 +62,7 @@ func TestPostgresStoppedForTwoTTLEndsInTimeAndRecoversUnattended(t *testing.T) {
 	uncertain := f.entered(began, ownership.Uncertain, session.TTL)
 	lost := f.entered(began, ownership.Lost, session.TTL)
 	f.each(func(_ *member, k *keep) { // when we hear of it depends on the machine
-		uncertainAt, deadline := k.promised()
+		uncertainAt, deadline := k.deadlines()
 		require.NotZero(t, uncertainAt)
 		require.LessOrEqual(t, uncertainAt.Sub(killed), session.UncertainAfter, "uncertain in time")
 		require.LessOrEqual(t, deadline.Sub(killed), session.TTL-session.Margin, "lost at the hard deadline")
@@ -119,8 +119,8 @@ func (f *fleet) entered(began time.Time, want ownership.State, within time.Durat
 	return took
 }
 
-// promised is when the hold was to be uncertain and lost, in its sidecar's words.
-func (k *keep) promised() (uncertain, lost boottime.Instant) {
+// deadlines is when the hold was to be uncertain and lost, in its sidecar's words.
+func (k *keep) deadlines() (uncertain, lost boottime.Instant) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.stated.UncertainAt, k.stated.Deadline

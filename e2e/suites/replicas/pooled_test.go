@@ -132,15 +132,15 @@ func TestAForceReleaseCrossesReplicas(t *testing.T) {
 // what the nodes say.
 func (s *site) shown(f *fleet, at []string) {
 	s.t.Helper()
-	people := map[string]string{}
+	operatorAPI := map[string]string{}
 	for _, a := range s.replicas {
-		people[a.Nodes] = a.People
+		operatorAPI[a.Nodes] = a.People
 	}
 	list := &pb.ListNodesResponse{}
 	require.NoError(s.t, protojson.Unmarshal(s.forgeyard("concurrency", "nodes", "-o", "json"), list))
 	want, got := map[string]string{}, map[string]string{}
 	for i, m := range f.members {
-		want[m.node] = people[at[i]]
+		want[m.node] = operatorAPI[at[i]]
 	}
 	for _, n := range list.GetNodes() {
 		require.True(s.t, n.GetConnected(), n.GetName())

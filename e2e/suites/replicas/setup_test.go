@@ -79,11 +79,11 @@ func newDatabase(t *testing.T) *site {
 	dir := shortdir.NewForLogs(t)
 	// Each sidecar has a disk of its own in the field: hundreds of them that sync
 	// one shared disk would measure nothing but that.
-	memory := "/dev/shm"
-	if _, err := os.Stat(memory); err != nil {
-		memory = dir
+	ramDisk := "/dev/shm"
+	if _, err := os.Stat(ramDisk); err != nil {
+		ramDisk = dir
 	}
-	disks, err := os.MkdirTemp(memory, "fy-")
+	disks, err := os.MkdirTemp(ramDisk, "fy-")
 	require.NoError(t, err)
 	s := &site{t: t, dir: dir, disks: disks, opts: cluster.Options{Bin: bin, Dir: dir}}
 	t.Cleanup(func() { require.NoError(t, os.RemoveAll(disks)) })

@@ -27,8 +27,8 @@ func expectedOnPages(c caller, a action, t target) verdict {
 	return want
 }
 
-// overDashboard sends each form also if the page does not offer it to the person.
-func overDashboard(s *stack) knock {
+// overDashboard sends each form also if the page does not offer it to the user.
+func overDashboard(s *stack) performFunc {
 	pool, err := identity.LoadPool(s.CA)
 	require.NoError(s.t, err)
 	type session struct {
@@ -44,11 +44,11 @@ func overDashboard(s *stack) knock {
 		require.NoError(s.t, err)
 		sessions[c.name] = session{browser, p.Value("secret")}
 	}
-	return func(person string, a action) (reply, error) {
+	return func(user string, a action) (reply, error) {
 		if a.page == "" {
 			return reply{}, errNoWay
 		}
-		own := sessions[person]
+		own := sessions[user]
 		address, posted := strings.CutPrefix(a.page, "POST ")
 		if !posted {
 			return pageReply(own.Get(s.t.Context(), address))

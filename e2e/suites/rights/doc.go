@@ -1,6 +1,6 @@
-// Package rights tests roles, their reload, quotas and the rule of two people on real processes.
+// Package rights tests roles, their reload, quotas and the rule of two operators on real processes.
 //
 // TestEveryRoleOnEveryActionThroughEveryDoor is one table. actions_test.go has its rows and
-// callers_test.go its columns. A new call of the people's port needs a row. A new door needs one
-// function in doors_test.go. The package has no code outside tests.
+// callers_test.go its columns. A new call of the operator API needs a row. A new API needs one
+// function in apis_test.go. The package has no code outside tests.
 package rights

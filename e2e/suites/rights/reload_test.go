@@ -16,17 +16,17 @@ func TestARemovedTokenIsRefusedAfterSIGHUP(t *testing.T) {
 	reads := grant{read, acme}.config()
 	s.admit(s.token("in-file", reads), s.token("stays", reads))
 	s.reload("people", map[string]any{"tokens": []any{s.token("in-config", reads)}})
-	var knocks []knock // their connections stay open over the reloads
-	for _, open := range []func(*stack) knock{overGRPC, overCommandLine} {
+	var knocks []performFunc // their connections stay open over the reloads
+	for _, open := range []func(*stack) performFunc{overGRPC, overCommandLine} {
 		knocks = append(knocks, open(s))
 	}
-	expect := func(want verdict, people ...string) {
+	expect := func(want verdict, users ...string) {
 		t.Helper()
-		for _, person := range people {
+		for _, user := range users {
 			for _, through := range knocks {
-				r, err := through(person, action{call: service + "GetStatus", command: "concurrency status"})
+				r, err := through(user, action{call: service + "GetStatus", command: "concurrency status"})
 				require.NoError(t, err)
-				require.Equal(t, want, r.verdict, "%s: %s", person, r.text)
+				require.Equal(t, want, r.verdict, "%s: %s", user, r.text)
 			}
 		}
 	}

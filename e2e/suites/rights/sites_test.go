@@ -17,8 +17,8 @@ import (
 
 // siteActions are rows of the table. Its authority is no site, so a rule refuses whoever has the right.
 func siteActions() []action {
-	const service, pattern, wish = "SiteService.", `{"pattern":"{scope}"}`, `{"pattern":"{scope}","site":"west","reason":"test"}`
-	const meeting, letter = `{"name":"west","address":"127.0.0.1:1","code":"c"}`, `{"letter":"text"}`
+	const service, pattern, request = "SiteService.", `{"pattern":"{scope}"}`, `{"pattern":"{scope}","site":"west","reason":"test"}`
+	const meeting, message = `{"name":"west","address":"127.0.0.1:1","code":"c"}`, `{"letter":"text"}`
 	rows := append(needing([]action{
 		{name: "sites", page: "/sites", call: "ListSites", command: "sites", level: anywhere},
 		{name: "domains", call: "ListDomains", command: "domains", level: anywhere},
@@ -31,13 +31,13 @@ func siteActions() []action {
 		{name: "join a site", call: "JoinSite", request: meeting, command: "sites join west 127.0.0.1:1 c", level: onAllTenants},
 		{name: "remove a site", call: "RemoveSite", request: `{"name":"west"}`, command: "sites remove west", level: onAllTenants},
 		{name: "ask a site", call: "WriteQuestion", request: `{"site":"west"}`, command: "domains ask west", level: onAllTenants},
-		{name: "answer a site", call: "AnswerQuestion", request: letter, level: onAllTenants, refusal: "malformed"},
-		{name: "learn from a site", call: "LearnAnswer", request: letter, level: onAllTenants, refusal: "malformed"},
+		{name: "answer a site", call: "AnswerQuestion", request: message, level: onAllTenants, refusal: "malformed"},
+		{name: "learn from a site", call: "LearnAnswer", request: message, level: onAllTenants, refusal: "malformed"},
 		{name: "handover", page: "POST /handover?d={scope}&name={scope}&site=west&reason=test",
-			call: "HandOver", request: wish, command: "handover {scope} --to west --reason test"},
+			call: "HandOver", request: request, command: "handover {scope} --to west --reason test"},
 		{name: "cancel a handover", page: "POST /cancel-handover?d={scope}", call: "CancelHandover", request: pattern, command: "handover {scope} --cancel"},
 		{name: "name a standby", page: "POST /standby?d={scope}&name={scope}&site=west&reason=test",
-			call: "NameStandby", request: wish, command: "domains standby {scope} --site west --reason test"},
+			call: "NameStandby", request: request, command: "domains standby {scope} --site west --reason test"},
 		{name: "dismiss a standby", page: "POST /standby?d={scope}&name={scope}&site=-&reason=test",
 			call: "DismissStandby", request: `{"pattern":"{scope}","reason":"test"}`, command: "domains standby {scope} --none --reason test"},
 		{name: "take-over", page: "POST /take-over?d={scope}&down_since=2020-01-01&reason=test",
@@ -92,8 +92,8 @@ func twoTenants(t *testing.T, store string) (east, west *stack) {
 	return east, west
 }
 
-// shown returns all that a person gets from the commands about sites that name no other tenant.
-func (s *stack) shown(person string) string {
+// shown returns all that a user gets from the commands about sites that name no other tenant.
+func (s *stack) shown(user string) string {
 	var all strings.Builder
 	for _, line := range []string{
 		"sites", "domains", "domains *", "domains acme/*", "domains overlap acme/* --since 2020-01-01", "domains overlap * --since 2020-01-01",
@@ -101,7 +101,7 @@ func (s *stack) shown(person string) string {
 		"sites remove west", "domains ask west", "handover * --cancel", "handover acme/* --to north --reason r",
 		"take-over * --down-since 2020-01-01 --reason r --dry-run", "take-over acme/* --down-since 2020-01-01 --reason r --dry-run",
 	} {
-		_, out := s.as(person, line+" -o json") // it has all that the table has
+		_, out := s.as(user, line+" -o json") // it has all that the table has
 		fmt.Fprintf(&all, "$ %s\n%s", line, out)
 	}
 	return all.String()
@@ -118,12 +118,12 @@ func TestI10_DomainsOfOtherTenantsAreNotShown(t *testing.T) {
 			for _, text := range []string{`"umbrella/*"`, "node-of-umbrella", "umbrella-moves", "also-umbrella", "part in the domain"} {
 				require.Contains(t, everything, text)
 			}
-			for _, person := range []string{"acme-admin", "acme-reader", "staging-reader"} {
-				seen := east.shown(person)
-				require.Contains(t, seen, `"acme/*"`, person)
-				require.NotContains(t, seen, "umbrella", person)
-				require.Equal(t, person != "staging-reader", strings.Contains(seen, "acme/device:unused"), person)
-				require.Equal(t, person != "staging-reader", strings.Contains(seen, "node-of-acme"), person)
+			for _, user := range []string{"acme-admin", "acme-reader", "staging-reader"} {
+				seen := east.shown(user)
+				require.Contains(t, seen, `"acme/*"`, user)
+				require.NotContains(t, seen, "umbrella", user)
+				require.Equal(t, user != "staging-reader", strings.Contains(seen, "acme/device:unused"), user)
+				require.Equal(t, user != "staging-reader", strings.Contains(seen, "node-of-acme"), user)
 			}
 			refusesAlike(t, east)
 			auditsDomains(t, east)
@@ -147,8 +147,8 @@ func refusesAlike(t *testing.T, east *stack) {
 // auditsDomains: the line of a domain has its pattern as its scope. Those of sites and of * have none.
 func auditsDomains(t *testing.T, east *stack) {
 	for _, c := range []struct {
-		person, filter string
-		has, lacks     string
+		user, filter string
+		has, lacks   string
 	}{
 		{"acme-reader", "acme/*", `standby-named .* acme/\* +site west: for-acme`, "site-added"},
 		{"acme-reader", "acme/device:unused", `domain-made .*out of acme/\*`, "for-acme"},
@@ -158,7 +158,7 @@ func auditsDomains(t *testing.T, east *stack) {
 		{"all-reader", "*", `umbrella/\*`, `site-added|domain \*`},
 		{root, "", `(?s)domain \*: site west: also-umbrella.*site-added`, "for-acme"},
 	} {
-		code, out := east.as(c.person, "concurrency audit "+c.filter)
+		code, out := east.as(c.user, "concurrency audit "+c.filter)
 		require.Zero(t, code, out)
 		require.Regexp(t, c.has, out, c)
 		require.NotRegexp(t, c.lacks, out, c)

@@ -188,8 +188,8 @@ func (s *stack) node(name string, tenants ...string) node {
 	return node{LocalServiceClient: pb.NewLocalServiceClient(cc), t: s.t, socket: sidecar.Socket}
 }
 
-// ask blocks until the scope is granted or refused, or the test has ended.
-func (n node) ask(scope, holder string) (*pb.HoldEvent, error) {
+// awaitGrant blocks until the scope is granted or refused, or the test has ended.
+func (n node) awaitGrant(scope, holder string) (*pb.HoldEvent, error) {
 	return n.Acquire(n.t.Context(), &pb.HoldRequest{
 		Scope: scope, Holder: &pb.Holder{Kind: "run", Id: holder}, Wait: durationpb.New(10 * time.Minute), Pid: int32(os.Getpid()),
 	})
@@ -197,7 +197,7 @@ func (n node) ask(scope, holder string) (*pb.HoldEvent, error) {
 
 func (n node) holds(scope string) *pb.HoldEvent {
 	n.t.Helper()
-	hold, err := n.ask(scope, "holder")
+	hold, err := n.awaitGrant(scope, "holder")
 	require.NoError(n.t, err)
 	require.Equal(n.t, "owned", hold.GetState(), hold.GetDetail())
 	return hold

@@ -23,7 +23,7 @@ import (
 
 func TestEveryCallOfThePeoplesPortHasARow(t *testing.T) {
 	t.Parallel()
-	withoutPerson := []protoreflect.Name{"LocalService", "HoldService", "NodeService", "SessionService", "EnrollmentService"}
+	withoutOperator := []protoreflect.Name{"LocalService", "HoldService", "NodeService", "SessionService", "EnrollmentService"}
 	rows := slices.Concat(actions()...)
 	protoregistry.GlobalFiles.RangeFilesByPackage(wire, func(file protoreflect.FileDescriptor) bool {
 		for i := range file.Services().Len() {
@@ -31,7 +31,7 @@ func TestEveryCallOfThePeoplesPortHasARow(t *testing.T) {
 			for j := range s.Methods().Len() {
 				call := fmt.Sprint(s.Name(), ".", s.Methods().Get(j).Name())
 				hasRow := slices.ContainsFunc(rows, func(a action) bool { return a.call == call })
-				assert.True(t, hasRow || slices.Contains(withoutPerson, s.Name()), "%s has no row in actions_test.go", call)
+				assert.True(t, hasRow || slices.Contains(withoutOperator, s.Name()), "%s has no row in actions_test.go", call)
 			}
 		}
 		return true
@@ -55,12 +55,12 @@ func TestEveryRoleOnEveryActionThroughEveryDoor(t *testing.T) {
 	for _, target := range targets() {
 		table.furnish(target, nodes[target.tenant])
 	}
-	knocks := map[string]knock{}
-	for _, d := range doors() {
+	knocks := map[string]performFunc{}
+	for _, d := range allAPIs() {
 		knocks[d.name] = d.open(s)
 	}
 	for _, a := range slices.Concat(actions()...) {
-		for _, d := range doors() {
+		for _, d := range allAPIs() {
 			t.Run(a.name+"/"+d.name, func(t *testing.T) { table.row(t, a, d, knocks[d.name]) })
 		}
 	}
@@ -69,7 +69,7 @@ func TestEveryRoleOnEveryActionThroughEveryDoor(t *testing.T) {
 // table is an authority with something of every kind on each target.
 type table struct {
 	*stack
-	root   knock
+	root   performFunc
 	values map[string]*strings.Replacer // by the scope of a target
 }
 
@@ -89,7 +89,7 @@ func (b table) field(name, call, request string) string {
 func (b table) furnish(t target, n node) {
 	ctx, pid := b.t.Context(), int32(os.Getpid())
 	n.holds(t.scope)
-	go n.ask(t.scope, "waiter")
+	go n.awaitGrant(t.scope, "waiter")
 	blocked := n.holds(t.scope + "-blocked")
 	begun, err := n.BeginEffect(ctx, &pb.BeginEffectRequest{HoldKey: blocked.GetHoldKey(), Provider: "helm", Operation: "upgrade", Pid: pid})
 	require.NoError(b.t, err)
@@ -102,7 +102,7 @@ func (b table) furnish(t target, n node) {
 
 	in := func(d time.Duration) string { return time.Now().Add(d).UTC().Format(time.RFC3339) }
 	from, until := in(24*time.Hour), in(26*time.Hour)
-	promise := func(kind, on string) string {
+	reserve := func(kind, on string) string {
 		return b.field("id", service+"CreateReservation", fmt.Sprintf(`{"command_id":%q,"kind":%q,"on":%q,"why":"test","owner":"qa","starts_at":%q,"expires_at":%q}`,
 			ulid.Make(), kind, on, from, in(25*time.Hour)))
 	}
@@ -112,7 +112,7 @@ func (b table) furnish(t target, n node) {
 		return waiter != ""
 	})
 	b.values[t.scope] = strings.NewReplacer("{scope}", t.scope, "{tenant}", t.tenant, "{node}", "node-of-"+t.tenant, "{attempt}", attempt, "{waiter}", waiter,
-		"{from}", from, "{until}", until, "{reservation}", promise("units", t.scope+"-reserved"), "{freeze}", promise("freeze", t.scope+"-closed-*"))
+		"{from}", from, "{until}", until, "{reservation}", reserve("units", t.scope+"-reserved"), "{freeze}", reserve("freeze", t.scope+"-closed-*"))
 }
 
 // filled returns the action with the values of a target, a new command id and a new join token.
@@ -129,7 +129,7 @@ func (b table) filled(a action, t target) action {
 }
 
 // row tries an action for each caller on each target.
-func (b table) row(t *testing.T, a action, d door, through knock) {
+func (b table) row(t *testing.T, a action, d api, through performFunc) {
 	sample := d.costly && os.Getenv("LONG") == ""
 	var cells errgroup.Group
 	cells.SetLimit(8)

@@ -23,8 +23,8 @@ const (
 	sweep     = time.Second
 )
 
-// patience bounds a wait for something that must happen.
-const patience = 10 * time.Minute
+// waitTimeout bounds a wait for something that must happen.
+const waitTimeout = 10 * time.Minute
 
 func defaultSession() cluster.Session {
 	return cluster.Session{TTL: ttl, Interval: interval, UncertainAfter: 9 * time.Second, KillGrace: 3 * time.Second, Margin: time.Second}
@@ -126,5 +126,5 @@ func (s *site) memory(name string) (own, live float64) {
 
 // await asks every 100 ms until something is so.
 func await(b *testing.B, what string, so func() bool) {
-	require.True(b, poll.Until(patience, 100*time.Millisecond, so), what)
+	require.True(b, poll.Until(waitTimeout, 100*time.Millisecond, so), what)
 }

@@ -56,7 +56,7 @@ func tampers(q *queue, db *sql.DB) {
 	var line string
 	require.Eventually(t, func() bool { // nobody has asked for it
 		return db.QueryRow(`SELECT seq FROM audit WHERE action = 'freeze-made' AND seq <= (SELECT max(through) FROM audit_link)`).Scan(&line) == nil
-	}, patience, patience/1000)
+	}, waitTimeout, waitTimeout/1000)
 	intact := q.types(0, "concurrency audit verify")
 	head := regexp.MustCompile(`head +(\S+)`).FindStringSubmatch(intact)[1]
 	for _, step := range []struct {

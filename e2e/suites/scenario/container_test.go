@@ -115,7 +115,7 @@ func (c *container) freeze() {
 		require.Eventually(c.t, func() bool {
 			stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 			return err != nil || strings.Contains(string(stat), ") T ") || strings.Contains(string(stat), ") Z ")
-		}, patience, time.Millisecond)
+		}, waitTimeout, time.Millisecond)
 	}
 }
 

@@ -42,7 +42,7 @@ func (b *bench) freezable(node *cluster.Sidecar, scope, script string, env ...st
 	out, theirs, err := os.Pipe()
 	require.NoError(b.t, err)
 	b.t.Cleanup(func() { out.Close() })
-	require.NoError(b.t, out.SetReadDeadline(time.Now().Add(3*patience)))
+	require.NoError(b.t, out.SetReadDeadline(time.Now().Add(3*waitTimeout)))
 	j.in, j.out, j.run.Stdout, j.run.Stderr = in, bufio.NewScanner(out), theirs, theirs
 	require.NoError(b.t, j.run.Start())
 	b.t.Cleanup(func() { // what stands still ends nothing, nor itself
@@ -98,7 +98,7 @@ func (j *freezable) freeze() {
 		require.Eventually(j.t, func() bool {
 			stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 			return err == nil && strings.Contains(string(stat), ") T ")
-		}, patience, time.Millisecond)
+		}, waitTimeout, time.Millisecond)
 	}
 }
 

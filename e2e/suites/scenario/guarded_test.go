@@ -119,7 +119,7 @@ func TestOnARunningStackAGRPCServiceRefusesAFormerHolder(t *testing.T) {
 		conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()))
 		require.NoError(t, err)
 		defer conn.Close()
-		ctx := metadata.AppendToOutgoingContext(within(t, patience), pairs...)
+		ctx := metadata.AppendToOutgoingContext(within(t, waitTimeout), pairs...)
 		_, err = testpb.NewTestServiceClient(conn).EmptyCall(ctx, &testpb.Empty{}, grpc.WaitForReady(true))
 		return status.Convert(err)
 	}
@@ -142,7 +142,7 @@ func TestOnARunningStackAServiceChecksSignedTokens(t *testing.T) {
 	b, one, other := twoNodes(t, nil, map[string]any{"name": "plans", "url": "http://" + s.address, "fencing_signature": true})
 	s.start("signed", b.authority.People, b.authority.CA)
 	send := func(base string, header http.Header, want int) string {
-		r, err := http.NewRequestWithContext(within(t, patience), http.MethodPut, base+"/plans/prod", nil)
+		r, err := http.NewRequestWithContext(within(t, waitTimeout), http.MethodPut, base+"/plans/prod", nil)
 		require.NoError(t, err)
 		r.Header = header
 		resp, err := http.DefaultClient.Do(r)

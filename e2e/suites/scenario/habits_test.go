@@ -41,7 +41,7 @@ func TestLatestLetsADeploymentFinishAndReplacesTheOneThatWaits(t *testing.T) {
 	// A job that asked an hour ago asks again, as it does after a restart of its sidecar.
 	local := q.nodes[0].Local()
 	defer local.Close()
-	_, err := local.Acquire(within(t, patience), &pb.HoldRequest{
+	_, err := local.Acquire(within(t, waitTimeout), &pb.HoldRequest{
 		Scope: "acme/environment:prod", Mode: "latest", Wait: durationpb.New(time.Minute), Waited: durationpb.New(time.Hour),
 	})
 	require.ErrorContains(t, err, "by deployment:3, which asked later")

@@ -19,9 +19,9 @@ import (
 	"github.com/forgeyard/concurrency/shared/tunnel"
 )
 
-// asker is a node that asks before it executes a request. It sends no heartbeats: its
+// rawSession is a node that asks before it executes a request. It sends no heartbeats: its
 // session is as long as the test needs it.
-type asker struct {
+type rawSession struct {
 	t       *testing.T
 	tunnel  *tunnel.Tunnel
 	stream  grpc.BidiStreamingClient[pb.OpenRequest, pb.OpenResponse]
@@ -30,7 +30,7 @@ type asker struct {
 	nonce   string
 }
 
-func (b *bench) asker(node string) *asker {
+func (b *bench) newRawSession(node string) *rawSession {
 	b.t.Helper()
 	certFile, keyFile, err := b.authority.Certify(node, b.t.TempDir())
 	require.NoError(b.t, err)
@@ -38,7 +38,7 @@ func (b *bench) asker(node string) *asker {
 	require.NoError(b.t, err)
 	ca, err := identity.LoadPool(b.authority.CA)
 	require.NoError(b.t, err)
-	a := &asker{t: b.t, nonce: ulid.Make().String()}
+	a := &rawSession{t: b.t, nonce: ulid.Make().String()}
 	a.tunnel, err = tunnel.Dial(b.t.Context(), b.authority.Nodes, identity.ClientTLS(&cert, ca, "localhost"), tunnel.Options{})
 	require.NoError(b.t, err)
 	b.t.Cleanup(func() { a.tunnel.Close() })
@@ -47,7 +47,7 @@ func (b *bench) asker(node string) *asker {
 	b.t.Cleanup(func() { cc.Close() })
 	a.stream, err = pb.NewSessionServiceClient(cc).Open(context.Background())
 	require.NoError(b.t, err)
-	got := a.ask(&pb.UpFrame{Body: &pb.UpFrame_Register{Register: &pb.Register{
+	got := a.roundTrip(&pb.UpFrame{Body: &pb.UpFrame_Register{Register: &pb.Register{
 		ProtocolMin: 1, ProtocolMax: 1, Nonce: a.nonce, BootId: "boot-" + node, Ttl: durationpb.New(15 * time.Second), CommandId: ulid.Make().String(),
 	}}})
 	require.Equal(b.t, "registered", got.GetRegistered().GetCode(), "%v", got)
@@ -55,7 +55,7 @@ func (b *bench) asker(node string) *asker {
 	return a
 }
 
-func (a *asker) ask(f *pb.UpFrame) *pb.DownFrame {
+func (a *rawSession) roundTrip(f *pb.UpFrame) *pb.DownFrame {
 	a.t.Helper()
 	a.seq++
 	f.Seq = a.seq
@@ -67,9 +67,9 @@ func (a *asker) ask(f *pb.UpFrame) *pb.DownFrame {
 }
 
 // begin asks to execute one request, the same for every node.
-func (a *asker) begin() *pb.IdempotencyAnswer {
+func (a *rawSession) begin() *pb.IdempotencyAnswer {
 	a.t.Helper()
-	got := a.ask(&pb.UpFrame{Body: &pb.UpFrame_Idempotency{Idempotency: &pb.IdempotencyRequest{
+	got := a.roundTrip(&pb.UpFrame{Body: &pb.UpFrame_Idempotency{Idempotency: &pb.IdempotencyRequest{
 		Session: a.session, Nonce: a.nonce,
 		Name:   &pb.IdempotencyKey{Tenant: "acme", Operation: "deploy", Subject: "acme/environment:prod", Key: "build-7"},
 		Digest: idempotency.Request{Method: "POST", Path: "/deployments", Type: "application/json", Body: []byte(`{"app":"web"}`)}.Digest().String(),
@@ -92,10 +92,10 @@ func TestFC66_AKeyGoesFromTheNodeToThePersonAndBack(t *testing.T) {
 				require.NoError(t, protojson.Unmarshal([]byte(b.operate("concurrency", "idempotency", "--state", state, "-o", "json")), out))
 				return out.GetRecords()
 			}
-			lost := b.asker("node-a")
+			lost := b.newRawSession("node-a")
 			began := lost.begin()
 			require.Equal(t, "begun", began.GetCode(), began.GetDetail())
-			require.Equal(t, "running", b.asker("node-b").begin().GetCode())
+			require.Equal(t, "running", b.newRawSession("node-b").begin().GetCode())
 			running := list("in-progress")
 			require.Len(t, running, 1)
 			require.Equal(t, began.GetRecord().GetAttempt(), running[0].GetAttempt())
@@ -105,11 +105,11 @@ func TestFC66_AKeyGoesFromTheNodeToThePersonAndBack(t *testing.T) {
 			said := "running"
 			for n := 1; said == "running"; n++ { // an authority that has stood still gives the lost node its time anew
 				require.Eventually(t, func() bool { return len(list("unknown")) == 1 }, time.Minute, 200*time.Millisecond)
-				said = b.asker(fmt.Sprint("node-c", n)).begin().GetCode()
+				said = b.newRawSession(fmt.Sprint("node-c", n)).begin().GetCode()
 			}
 			require.Equal(t, "unknown", said)
 			b.operate("concurrency", "idempotency", "resolve", began.GetRecord().GetAttempt(), "--outcome", "not-executed", "--seen", "nothing was deployed")
-			require.Equal(t, "begun", b.asker("node-d").begin().GetCode())
+			require.Equal(t, "begun", b.newRawSession("node-d").begin().GetCode())
 			require.Contains(t, b.operate("concurrency", "idempotency"), "in-progress")
 		})
 	}

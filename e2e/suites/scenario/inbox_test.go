@@ -21,11 +21,11 @@ import (
 // says into a shell of his own.
 type inbox struct {
 	*tale
-	b     *bench
-	plans *provider.Provider
-	home  string // where .run is
-	env   []string
-	typed []string
+	b        *bench
+	plans    *provider.Provider
+	home     string // where .run is
+	env      []string
+	commands []string
 }
 
 // TestFC62_I6_TheInboxOfUnknownEffects, told in testdata/inbox.txt: an answer is
@@ -82,14 +82,14 @@ func openInbox(t *testing.T) *inbox {
 // types runs a line and tells what its person reads.
 func (in *inbox) types(line string) {
 	in.t.Helper()
-	in.typed = append(in.typed, line)
+	in.commands = append(in.commands, line)
 	in.tell("$ %s\n%s", line, strings.TrimRight(in.shell(line), "\n"))
 }
 
 // sets keeps the output of a line as a variable of the shell.
 func (in *inbox) sets(name, line string) {
 	in.t.Helper()
-	in.typed = append(in.typed, name+"=$("+line+")")
+	in.commands = append(in.commands, name+"=$("+line+")")
 	in.tell("$ %s=$(%s)", name, line)
 	in.env = append(in.env, name+"="+strings.TrimSpace(in.shell(line)))
 }
@@ -109,7 +109,7 @@ func (in *inbox) documented() {
 	page, err := os.ReadFile("../../../docs/unknown-outcomes.md")
 	require.NoError(in.t, err)
 	text := regexp.MustCompile(` *\\?\n +`).ReplaceAllString(string(page), " ") // lines that go on
-	for _, line := range in.typed {
+	for _, line := range in.commands {
 		for command := range strings.SplitSeq(line, "; ") {
 			require.Contains(in.t, text, "\n"+command)
 		}

@@ -50,7 +50,7 @@ func (l *lab) nightlyRun() {
 	tester2 := l.hosts["host-a"].run("tester2", "board-1", anHour, "demo", "device", "install:try", "console:")
 	taken := l.gets("board-1", "install:try")
 	made, list := &pb.CreateReservationResponse{}, &pb.ListReservationsResponse{}
-	l.asks(made, "reserve", "acme/device:board-1", "--from", "2s", "--for", "1h", "--owner", "nightly run")
+	l.runForJSON(made, "reserve", "acme/device:board-1", "--from", "2s", "--for", "1h", "--owner", "nightly run")
 	tester3 := l.hosts["host-c"].run("tester3", "board-1", anHour, "demo", "device", "install:app3")
 	tester3.waits()
 	nightly := l.hosts["host-b"].run("nightly", "board-1", []string{"--reservation", made.GetReservation().GetId(), "--wait", "1h"}, "demo", "device", "shell:apps", "install:release")
@@ -79,9 +79,9 @@ func (l *lab) kickedUser() {
 	old := l.gets("board-2", "console:")
 	tester5 := l.hosts["host-c"].run("tester5", "board-2", anHour, "demo", "device", "install:app5")
 	tester5.waits()
-	l.impatience()
+	l.interruptWait()
 	finish := l.slowReset("board-2")
-	l.asks(&pb.ForceReleaseResponse{}, "force-release", "acme/device:board-2", "--epoch", fmt.Sprint(old.Writer.Epoch), "--reason", "tester4 went home")
+	l.runForJSON(&pb.ForceReleaseResponse{}, "force-release", "acme/device:board-2", "--epoch", fmt.Sprint(old.Writer.Epoch), "--reason", "tester4 went home")
 	cut := l.sees("board-2", func(e device.Entry) bool { return e.Left && e.Writer == old.Writer })
 	l.tookAtMost(time.Second, "from the decision to the end of the console", cut.At.Sub(l.decided("board-2", "lease-draining")))
 	tester4.ends(115)
@@ -96,8 +96,8 @@ func (l *lab) kickedUser() {
 	tester5.ends(0)
 }
 
-// impatience: Ctrl-C ends a wait, and nothing was started.
-func (l *lab) impatience() {
+// interruptWait: Ctrl-C ends a wait, and nothing was started.
+func (l *lab) interruptWait() {
 	tester6 := l.hosts["host-b"].run("tester6", "board-2", anHour, "demo", "device", "install:app6")
 	tester6.waits()
 	began := time.Now()
@@ -144,8 +144,8 @@ func (l *lab) brokenBoard() {
 	l.until(func() bool { return l.explained("board-3").GetState() == "quarantined" })
 	l.hosts["host-c"].run("tester12", "board-3", anHour, "demo", "device", "install:app12").ends(118)
 	l.tell("    somebody flashes it by hand")
-	l.asks(&pb.ReconcileScopeResponse{}, "reconcile", "acme/device:board-3", "--reason", "no answer after a reset")
-	l.asks(&pb.ResolveScopeResponse{}, "resolve", "acme/device:board-3", "--reopen", "flashed by hand, boots again")
+	l.runForJSON(&pb.ReconcileScopeResponse{}, "reconcile", "acme/device:board-3", "--reason", "no answer after a reset")
+	l.runForJSON(&pb.ResolveScopeResponse{}, "resolve", "acme/device:board-3", "--reopen", "flashed by hand, boots again")
 	l.hosts["host-c"].run("tester12", "board-3", anHour, "demo", "device", "install:app12").ends(0)
 }
 
@@ -172,7 +172,7 @@ func (l *lab) newCable() {
 	l.gets("board-1", "install:app15")
 	tester16 := l.hosts["host-c"].run("tester16", "board-1", []string{"--wait", "1h", "--patient"}, "demo", "device", "install:app16")
 	tester16.waits()
-	l.asks(&pb.CreateReservationResponse{}, "drain", "acme/device:board-1", "--cause", "maintenance", "--note", "new cable")
+	l.runForJSON(&pb.CreateReservationResponse{}, "drain", "acme/device:board-1", "--cause", "maintenance", "--note", "new cable")
 	l.hosts["host-b"].run("tester17", "board-1", anHour, "demo", "device", "install:app17").ends(117)
 	l.restartAuthority()
 	l.hosts["host-b"].run("tester17", "board-4", nil, "demo", "device", "install:app17").ends(113)
@@ -181,7 +181,7 @@ func (l *lab) newCable() {
 	l.until(func() bool { return l.explained("board-1").GetHolder() == nil })
 	l.hosts["host-b"].run("tester17", "board-1", nil, "demo", "device", "install:app17").ends(117)
 	began := time.Now()
-	l.asks(&pb.ReleaseReservationResponse{}, "undrain", "acme/device:board-1", "--reason", "it has a new cable")
+	l.runForJSON(&pb.ReleaseReservationResponse{}, "undrain", "acme/device:board-1", "--reason", "it has a new cable")
 	l.tookAtMost(5*time.Second, "from there to tester16's first command", l.gets("board-1", "install:app16").At.Sub(began))
 	tester16.ends(0)
 }

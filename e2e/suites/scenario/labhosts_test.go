@@ -127,17 +127,17 @@ func (h *labHost) powerOn() {
 // sees waits for what a board sees.
 func (l *lab) sees(board string, wanted func(device.Entry) bool) device.Entry {
 	l.t.Helper()
-	ctx, cancel := context.WithTimeout(l.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(l.t.Context(), waitTimeout)
 	defer cancel()
 	e, err := l.seen.Await(ctx, func(e device.Entry) bool { return e.Board == board && wanted(e) })
 	require.NoError(l.t, err, "%s, and this was said: %s", board, l.said())
 	return e
 }
 
-// asks is a command that somebody types at his desk; answer gets its JSON.
-func (l *lab) asks(answer proto.Message, args ...string) {
+// runForJSON runs an operator's command; answer gets its JSON.
+func (l *lab) runForJSON(answer proto.Message, args ...string) {
 	l.t.Helper()
-	l.typed("desk", append([]string{"concurrency"}, args...))
+	l.recordCommand("desk", append([]string{"concurrency"}, args...))
 	l.operator(answer, args...)
 }
 
@@ -156,7 +156,7 @@ func (l *lab) gets(board, text string) device.Entry {
 // until asks the authority again and again.
 func (l *lab) until(done func() bool) {
 	l.t.Helper()
-	require.Eventually(l.t, done, patience, 50*time.Millisecond)
+	require.Eventually(l.t, done, waitTimeout, 50*time.Millisecond)
 }
 
 func (l *lab) explained(board string) *pb.ExplainScopeResponse {

@@ -33,7 +33,7 @@ func (h *labHost) run(who, board string, flags []string, command ...string) *job
 	t.Helper()
 	args := append(append([]string{"run", "--scope", "acme/device:" + board}, flags...), "--")
 	args = append(args, command...)
-	h.lab.typed(who+"@"+h.name, args)
+	h.lab.recordCommand(who+"@"+h.name, args)
 	j := &job{lab: h.lab, who: who, ended: make(chan struct{}), more: make(chan struct{})}
 	j.cmd = h.command(filepath.Join(h.lab.b.opts.Bin, "forgeyard"), args...)
 	var err error
@@ -88,7 +88,7 @@ func (j *job) reads(words string) string {
 func (j *job) hears(words string) string {
 	t := j.lab.t
 	t.Helper()
-	for limit := time.After(patience); ; {
+	for limit := time.After(waitTimeout); ; {
 		j.mu.Lock()
 		said, more := j.said, j.more
 		j.mu.Unlock()
@@ -111,7 +111,7 @@ func (j *job) ends(code int) {
 	t.Helper()
 	select {
 	case <-j.ended:
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		require.FailNow(t, "it does not end", "%s:\n%s", j.who, strings.Join(j.said, "\n"))
 	}
 	why := ""

@@ -273,7 +273,7 @@ func TestWithoutPostgresCallersDoNotLearnWhereItIs(t *testing.T) {
 		require.NotRegexp(t, secrets, string(text))
 		log, err := os.ReadFile(b.authority.Log)
 		return err == nil && regexp.MustCompile(`a request failed.*/v1/concurrency/leases.*database=`+database).Match(log)
-	}, patience, patience/1000)
+	}, waitTimeout, waitTimeout/1000)
 	_, checks := api.try("RunChecks", nil)
 	require.NotRegexp(t, secrets, string(checks))
 	for _, args := range [][]string{{"concurrency", "leases"}, {"run", "--scope", "acme/environment:prod", "--", "true"}} {

@@ -23,7 +23,7 @@ func (b *bench) prints(args []string, patterns ...string) {
 		for _, pattern := range patterns {
 			require.Regexp(t, pattern, string(out))
 		}
-	}, patience, 100*time.Millisecond)
+	}, waitTimeout, 100*time.Millisecond)
 }
 
 func TestPeopleSeeTheJobOfEachHolderAndWaiter(t *testing.T) {
@@ -41,7 +41,7 @@ func TestPeopleSeeTheJobOfEachHolderAndWaiter(t *testing.T) {
 		before := heir.request()
 		require.NoError(t, q.nodes[1].Kill())
 		require.NoError(t, q.nodes[1].Restart(t.Context()))
-		require.Eventually(t, func() bool { return heir.request() != before }, patience, 10*time.Millisecond)
+		require.Eventually(t, func() bool { return heir.request() != before }, waitTimeout, 10*time.Millisecond)
 		q.b.prints([]string{"waiters", "--wide"}, heir.request()+` +dev-2 +https://ci.example.com/7\n`)
 		q.b.prints([]string{"explain", prod}, "its job: started by dev-1, https://ci.example.com/6\n", "the job of deployment:web-7: started by dev-2, https://ci.example.com/7\n")
 
@@ -88,5 +88,5 @@ func TestANodeConflictTellsTheTwoProcessesApart(t *testing.T) {
 		status, err := twin.Status(t.Context())
 		require.NoError(c, err)
 		require.Regexp(c, `node-conflict: .*with another data directory: its lock file is inode \d+ .* last reported from host \S+ at 127.0.0.1; this process connects from 127.0.0.1`, status.GetDetail())
-	}, patience, 10*time.Millisecond)
+	}, waitTimeout, 10*time.Millisecond)
 }

@@ -77,18 +77,18 @@ func TestAPipelineGivesItsKeepBack(t *testing.T) {
 func TestOnlyAHoldThatHasSucceededKeepsItsScope(t *testing.T) {
 	t.Parallel()
 	q := startQueue(t, "sqlite")
-	s, keeps := q.scope(keptScope), []client.Option{client.Lineage("pipeline-77"), client.KeepFor(patience)}
+	s, keeps := q.scope(keptScope), []client.Option{client.Lineage("pipeline-77"), client.KeepFor(waitTimeout)}
 	q.release(q.take(0, s, keeps...))
 	q.release(q.take(1, s))
 
 	plan := q.take(0, s, keeps...)
 	inner := q.take(0, s, client.Lineage("pipeline-77/inner"))
-	_, err := plan.Release(within(t, patience), client.Succeeded())
+	_, err := plan.Release(within(t, waitTimeout), client.Succeeded())
 	var refused *client.RefusedError
 	require.ErrorAs(t, err, &refused, "the lease goes on under the inner hold")
 	require.Equal(t, string(ownership.NotKept), refused.Reason)
 	require.Zero(t, plan.KeptUntil())
-	_, err = inner.Release(within(t, patience), client.Succeeded())
+	_, err = inner.Release(within(t, waitTimeout), client.Succeeded())
 	require.NoError(t, err)
 	q.release(q.take(1, s))
 }

@@ -108,7 +108,7 @@ func (w *tenure) outcomesOnDisk() {
 		require.NoError(w.t, err)
 		return len(known.GetEffects()) == 1 && known.GetEffects()[0].GetState() == string(effect.Succeeded)
 	})
-	other, err := local.Acquire(within(w.t, patience), &pb.HoldRequest{Scope: "acme/merge-target:other", Pid: int32(os.Getpid())})
+	other, err := local.Acquire(within(w.t, waitTimeout), &pb.HoldRequest{Scope: "acme/merge-target:other", Pid: int32(os.Getpid())})
 	require.NoError(w.t, err)
 	require.Equal(w.t, http.StatusCreated, put(w.t, other.GetBaseUrls()["store"]+"/plans/other"))
 }
@@ -215,12 +215,12 @@ func TestI6_ANodeWithAnotherJournalAccountsForNothing(t *testing.T) {
 		st, err := local.Status(t.Context())
 		return err == nil && st.GetState() == "confirmed"
 	})
-	patrolled := time.Now().Add(2 * time.Second) // several looks of the returned node
+	polled := time.Now().Add(2 * time.Second) // several polls of the returned node
 	w.until("time goes on", func() bool {
 		left := w.evidence()
 		require.True(t, blocked(left))
 		require.False(t, left.Complete)
-		return time.Now().After(patrolled)
+		return time.Now().After(polled)
 	})
 }
 

@@ -39,7 +39,7 @@ func TestAHardReservationIsKeptAndAFreezeKeepsOthersOut(t *testing.T) {
 	require.Eventually(t, func() bool { // what is left of the time before is still for whoever asks
 		code, out = run("--", "true")
 		return code == 117
-	}, patience, time.Millisecond)
+	}, waitTimeout, time.Millisecond)
 	require.Contains(t, out, "was not granted: reserved for nightly run")
 	code, out = run("--reservation", made.GetReservation().GetId(), "--wait", "30s", "--", "true")
 	require.Zero(t, code, out)

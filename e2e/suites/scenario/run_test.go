@@ -72,7 +72,7 @@ func (c *command) request() string {
 	require.Eventually(c.t, func() bool {
 		text, err := os.ReadFile(c.status)
 		return err == nil && json.Unmarshal(text, &s) == nil && s.Request != ""
-	}, patience, patience/10000)
+	}, waitTimeout, waitTimeout/10000)
 	return s.Request
 }
 

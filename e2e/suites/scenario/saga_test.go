@@ -136,26 +136,26 @@ func (s sites) caller() *cluster.Process {
 	return p
 }
 
-// promised and held count over both sites.
-func (s sites) count() (promised, held int) {
+// count returns the number of reservations and of leases at both sites.
+func (s sites) count() (reserved, held int) {
 	s.t.Helper()
 	for _, d := range s.Domains {
-		promises, err := d.Authority.ListReservations(s.t.Context(), &pb.ListReservationsRequest{})
+		reservations, err := d.Authority.ListReservations(s.t.Context(), &pb.ListReservationsRequest{})
 		require.NoError(s.t, err)
 		leases, err := d.Authority.ListLeases(s.t.Context(), &pb.ListLeasesRequest{})
 		require.NoError(s.t, err)
-		promised, held = promised+len(promises.GetReservations()), held+len(leases.GetLeases())
+		reserved, held = reserved+len(reservations.GetReservations()), held+len(leases.GetLeases())
 	}
-	return promised, held
+	return reserved, held
 }
 
 // until waits for a state of both sites.
-func (s sites) until(promised, held int) {
+func (s sites) until(reserved, held int) {
 	s.t.Helper()
 	var p, h int
 	reached := poll.Until(40*time.Second, 20*time.Millisecond, func() bool {
 		p, h = s.count()
-		return p == promised && h == held
+		return p == reserved && h == held
 	})
 	require.True(s.t, reached, "%d promised, %d held", p, h)
 }
@@ -194,13 +194,13 @@ func (s sites) neverDeadlock(t *testing.T) {
 	var owner atomic.Int32
 	var all sync.WaitGroup
 	for i := range int32(3) {
-		places := everywhere()
+		targets := everywhere()
 		if i%2 == 1 {
-			slices.Reverse(places)
+			slices.Reverse(targets)
 		}
 		all.Go(func() {
 			for range 4 {
-				held, err := s.Acquire(t.Context(), saga.Request{Places: places})
+				held, err := s.Acquire(t.Context(), saga.Request{Places: targets})
 				if err != nil {
 					t.Errorf("saga %d: %v", i, err)
 					return

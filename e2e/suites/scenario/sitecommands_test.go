@@ -20,8 +20,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/textfile/savedtest"
 )
 
-// desk is a person with a shell at one site.
-type desk struct {
+// siteShell is the shell of an operator at one site.
+type siteShell struct {
 	*bench
 	name, url string
 }
@@ -37,26 +37,26 @@ func siteSection(t *testing.T, name string) map[string]any {
 }
 
 // serveSite serves a site whose holders are silent soon after those of patient.
-func serveSite(t *testing.T, name string, rules ...any) *desk {
+func serveSite(t *testing.T, name string, rules ...any) *siteShell {
 	t.Helper()
 	b := serve(t, cluster.Serving{More: siteSection(t, name), Policy: map[string]any{"version": 1, "rules": rules}, Timing: map[string]any{"max_ttl": patient().TTL.String()}})
-	return &desk{bench: b, name: name, url: "https://" + b.authority.People}
+	return &siteShell{bench: b, name: name, url: "https://" + b.authority.People}
 }
 
-func (d *desk) shell(line string) *exec.Cmd {
-	cmd := exec.CommandContext(within(d.t, 2*patience), "sh", "-c", "exec "+line)
+func (d *siteShell) shell(line string) *exec.Cmd {
+	cmd := exec.CommandContext(within(d.t, 2*waitTimeout), "sh", "-c", "exec "+line)
 	cmd.Dir, cmd.Env = d.opts.Dir, []string{"PATH=" + d.opts.Bin + ":" + os.Getenv("PATH"), "FORGEYARD_CONFIG=" + d.authority.OperatorConfig}
 	return cmd
 }
 
-func (d *desk) tries(line string) (int, string) {
+func (d *siteShell) tries(line string) (int, string) {
 	cmd := d.shell(line)
 	out, _ := cmd.CombinedOutput() // the code says it
 	return cmd.ProcessState.ExitCode(), string(out)
 }
 
 // types runs a line that must end with a code, and print what matches each pattern.
-func (d *desk) types(code int, line string, patterns ...string) string {
+func (d *siteShell) types(code int, line string, patterns ...string) string {
 	d.t.Helper()
 	got, said := d.tries(line)
 	d.t.Logf("%s$ %.200s\n%.2000s", d.name, line, said)
@@ -68,9 +68,9 @@ func (d *desk) types(code int, line string, patterns ...string) string {
 }
 
 // until repeats a line until it prints what matches the pattern.
-func (d *desk) until(line, pattern string) (said string) {
+func (d *siteShell) until(line, pattern string) (said string) {
 	d.t.Helper()
-	matched := poll.Until(2*patience, 250*time.Millisecond, func() bool {
+	matched := poll.Until(2*waitTimeout, 250*time.Millisecond, func() bool {
 		_, said = d.tries(line)
 		return regexp.MustCompile(pattern).MatchString(said)
 	})
@@ -80,7 +80,7 @@ func (d *desk) until(line, pattern string) (said string) {
 }
 
 // next returns the command that a text gives on a line of its own.
-func (d *desk) next(said string) string {
+func (d *siteShell) next(said string) string {
 	d.t.Helper()
 	found := regexp.MustCompile(`(?m)^  (forgeyard .*)$`).FindStringSubmatch(said)
 	require.NotNil(d.t, found, said)
@@ -88,14 +88,14 @@ func (d *desk) next(said string) string {
 }
 
 // adds another site, and returns the command with which that one joins.
-func (d *desk) adds(other *desk) string {
+func (d *siteShell) adds(other *siteShell) string {
 	d.t.Helper()
 	said := d.types(0, "forgeyard sites add "+other.name+" "+other.url, "Nothing was stored")
 	return d.next(d.types(0, d.next(said)))
 }
 
 // joinedSites are east, which owns everything, and west.
-func joinedSites(t *testing.T) (east, west *desk) {
+func joinedSites(t *testing.T) (east, west *siteShell) {
 	t.Helper()
 	east, west = serveSite(t, "east"), serveSite(t, "west")
 	west.types(0, east.adds(west), "west has joined east")
@@ -109,7 +109,7 @@ type watched struct {
 	lines *bufio.Scanner
 }
 
-func (d *desk) begins(line string) *watched {
+func (d *siteShell) begins(line string) *watched {
 	d.t.Helper()
 	w := &watched{t: d.t, cmd: d.shell(line)}
 	out, err := w.cmd.StdoutPipe()
@@ -141,7 +141,7 @@ func (w *watched) ends(code int) {
 
 func TestSitesAreConnectedWithTheCommandsThatTheyPrint(t *testing.T) {
 	t.Parallel()
-	alone := &desk{bench: start(t, "sqlite")}
+	alone := &siteShell{bench: start(t, "sqlite")}
 	alone.types(0, "forgeyard sites", "is no site.*site.name")
 	alone.types(0, "forgeyard domains", "is no site")
 	alone.types(117, "forgeyard handover 'acme/*' --to west --reason r", "no-sites: .*site.name")
@@ -231,13 +231,13 @@ func TestATakeOverRepeatsTheWordAndNamesTheNextCommand(t *testing.T) {
 }
 
 // cutLink gives each site an address of the other one that carries nothing any more.
-func cutLink(t *testing.T, east, west *desk) {
+func cutLink(t *testing.T, east, west *siteShell) {
 	t.Helper()
-	for _, way := range [][2]*desk{{east, west}, {west, east}} {
+	for _, way := range [][2]*siteShell{{east, west}, {west, east}} {
 		from, to := way[0], way[1]
 		link, err := relay.New(to.authority.People)
 		require.NoError(t, err)
-		from.adds(&desk{name: to.name, url: "https://" + link.Addr})
+		from.adds(&siteShell{name: to.name, url: "https://" + link.Addr})
 		link.Silence(relay.ToServer, true)
 		link.Cut()
 		t.Cleanup(link.Close)
@@ -249,7 +249,7 @@ func TestADomainMovesByFilesAsPeopleSaveThem(t *testing.T) {
 	east, west := joinedSites(t)
 	cutLink(t, east, west)
 	question, answer := filepath.Join(t.TempDir(), "question"), filepath.Join(t.TempDir(), "answer")
-	carry := func(from, to *desk) string {
+	carry := func(from, to *siteShell) string {
 		from.types(0, "forgeyard domains ask "+to.name+" > "+question, "carry this to "+to.name)
 		to.types(0, "forgeyard domains answer - < "+question+" > "+answer, "carry this to "+from.name)
 		return from.types(0, "forgeyard domains learn "+answer, "The answer of "+to.name+" was read")

@@ -21,7 +21,7 @@ func (a *restAPI) eventually(operation string, f fields, has string) {
 	require.Eventually(a.t, func() bool {
 		resp, text := a.try(operation, f)
 		return resp.StatusCode == http.StatusOK && strings.Contains(string(text), has)
-	}, 2*patience, 200*time.Millisecond, operation)
+	}, 2*waitTimeout, 200*time.Millisecond, operation)
 }
 
 // refused requires a problem with this status and reason, and returns it.
@@ -45,31 +45,31 @@ func routesOfSites(t *testing.T) {
 
 	run := e.runs(e.sidecar(cluster.SidecarConfig{Node: "node-a", Session: patient()}), "", "", "--scope", "acme/environment:prod")
 	run.started()
-	wish := fields{"pattern": "acme/*", "site": "west", "reason": "tried"}
-	east.call("NameStandby", wish)
+	request := fields{"pattern": "acme/*", "site": "west", "reason": "tried"}
+	east.call("NameStandby", request)
 	require.Equal(t, "acme/*", east.call("ListDomainWarnings", nil, "warnings", "pattern"))
 	require.Equal(t, "node-a", east.call("ListOverlap", fields{"pattern": "acme/*", "since": "2020-01-01T00:00:00Z"}, "leases", "lease", "node"))
-	east.call("DismissStandby", wish)
-	require.Equal(t, "node-a", east.call("HandOver", wish, "domain", "left", "leases", "node"))
-	east.call("CancelHandover", wish)
+	east.call("DismissStandby", request)
+	require.Equal(t, "node-a", east.call("HandOver", request, "domain", "left", "leases", "node"))
+	east.call("CancelHandover", request)
 	run.ends(0)
-	east.call("HandOver", wish)
-	west.eventually("GetDomain", wish, `"ok"`)
-	east.eventually("GetDomain", wish, `"elsewhere"`)
-	problem := east.refused("CancelHandover", wish, http.StatusBadRequest, "other-site")
+	east.call("HandOver", request)
+	west.eventually("GetDomain", request, `"ok"`)
+	east.eventually("GetDomain", request, `"elsewhere"`)
+	problem := east.refused("CancelHandover", request, http.StatusBadRequest, "other-site")
 	require.Equal(t, "west", problem["details"].([]any)[0].(fields)["site"])
-	lettersOverREST(t, east, west)
+	exchangeMessagesOverREST(t, east, west)
 
 	require.NoError(t, w.authority.Kill())
 	east.eventually("TakeOver", fields{"pattern": "acme/*", "down_since": time.Now().Format(time.RFC3339), "reason": "down"}, "taken-over")
 	east.eventually("OpenDomains", fields{"pattern": "acme/*", "seen": "all", "keys": true}, `"ok"`)
-	require.Equal(t, "east", east.call("ListDomains", wish, "domains", "site"))
+	require.Equal(t, "east", east.call("ListDomains", request, "domains", "site"))
 	for name, route := range east.routes {
 		require.True(t, east.succeeded[name] || west.succeeded[name] || !slices.Contains(route.Operation.Tags, "SiteService"), "%s was not called", name)
 	}
 }
 
-func lettersOverREST(t *testing.T, east, west *restAPI) {
+func exchangeMessagesOverREST(t *testing.T, east, west *restAPI) {
 	question := east.call("WriteQuestion", fields{"site": "west"}, "letter")
 	answer := west.call("AnswerQuestion", fields{"letter": question}, "letter").(string)
 	large := fields{"letter": answer + strings.Repeat(" ", 2<<20)}
@@ -83,7 +83,7 @@ func lettersOverREST(t *testing.T, east, west *restAPI) {
 func textOfSites(t *testing.T) {
 	t.Parallel()
 	e, w := joinedSites(t)
-	at := func(d *desk) *texts {
+	at := func(d *siteShell) *texts {
 		return &texts{queue: &queue{t: t, b: d.bench, nodes: [2]*cluster.Sidecar{d.sidecar(cluster.SidecarConfig{Node: "node-" + d.name, Session: patient()})}}}
 	}
 	east, west := at(e), at(w)
@@ -109,18 +109,18 @@ func textOfSites(t *testing.T) {
 	run.ends(0)
 	w.until("forgeyard domains 'acme/*'", `acme/\* +west +east +\d+ +ok`)
 	e.until("forgeyard domains 'acme/*'", `acme/\* +west +east +\d+ +ok`)
-	west.looksAtSites("handover")
+	west.printSiteViews("handover")
 
 	require.NoError(t, w.authority.Kill())
 	e.until("forgeyard take-over 'acme/*' --down-since '5m ago' --reason r --dry-run", "dry run")
 	east.sends("disaster", "take-over acme/* --down-since 2020-01-01 --reason TEXT")
 	e.until("forgeyard domains", "until somebody has looked")
 	east.sends("looked", "domains open acme/* --seen TEXT")
-	east.looksAtSites(east.fields...)
+	east.printSiteViews(east.fields...)
 }
 
-// looksAtSites prints each view of sites in every format, and the log. They must show these fields.
-func (x *texts) looksAtSites(shown ...string) {
+// printSiteViews prints each view of sites in every format, and the log. They must show these fields.
+func (x *texts) printSiteViews(shown ...string) {
 	x.t.Helper()
 	for _, view := range []string{"sites", "domains", "concurrency audit *"} {
 		for _, format := range []string{"table", "json", "yaml"} {

@@ -19,8 +19,8 @@ type tale struct {
 
 func (a *tale) tell(format string, args ...any) { fmt.Fprintf(&a.text, format+"\n", args...) }
 
-// typed tells a command as its person would type it.
-func (a *tale) typed(who string, args []string) {
+// recordCommand records a command as its user would type it.
+func (a *tale) recordCommand(who string, args []string) {
 	quoted := make([]string, len(args))
 	for i, arg := range args {
 		if quoted[i] = arg; strings.ContainsAny(arg, " $;&") {

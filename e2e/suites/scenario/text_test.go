@@ -63,8 +63,8 @@ func (x *texts) sends(field, line string) {
 	require.Fail(x.t, "no text was accepted", "%s: %s", line, said)
 }
 
-// looks prints every view in every format.
-func (x *texts) looks(scopes ...string) {
+// printViews prints every view in every format.
+func (x *texts) printViews(scopes ...string) {
 	x.t.Helper()
 	views := []string{
 		"sidecar status", "concurrency leases --ended", "concurrency waiters --ended", "concurrency reservations --ended", "concurrency effects",
@@ -100,7 +100,7 @@ func (x *texts) diagnosesAndReopens() {
 		x.types("concurrency reopen "+gone+" --seen x --without TEXT", text)
 	}
 	x.sends("checked", "concurrency reopen "+gone+" --seen TEXT --outcome failed --effect "+x.b.restAPI().effects(gone)[0])
-	x.looks(gone)
+	x.printViews(gone)
 }
 
 func TestUsersTextStaysText(t *testing.T) {
@@ -126,7 +126,7 @@ func TestUsersTextStaysText(t *testing.T) {
 	require.Contains(t, refused, `\u202e\u2028\r\t\nforged line\n::error::x`)
 	x.sends("override", "run --scope "+prod+" --override-freeze TEXT -- true")
 	x.sends("drain", "concurrency drain "+board+" --cause other --note TEXT")
-	x.looks(prod, board)
+	x.printViews(prod, board)
 	x.sends("unfreeze", "concurrency unfreeze "+prod+" --reason TEXT")
 	x.sends("undrain", "concurrency undrain "+board+" --reason TEXT")
 	x.sends("reserve", "concurrency reserve "+board+" --for 1h --reason TEXT")
@@ -146,7 +146,7 @@ func TestUsersTextStaysText(t *testing.T) {
 	for _, effect := range api.effects(lost) {
 		x.sends("seen", "concurrency resolve "+lost+" --outcome failed --seen TEXT --effect "+effect)
 	}
-	x.looks(lost)
+	x.printViews(lost)
 	x.sends("reopen", "concurrency resolve "+lost+" --reopen TEXT")
 
 	running := x.runs(0, "", "--scope", prod, "--holder", "run:"+hostile("running")[3])
@@ -158,7 +158,7 @@ func TestUsersTextStaysText(t *testing.T) {
 	x.sends("priority", "concurrency prioritize "+request+" --priority 1 --reason TEXT")
 	_, explained := x.types("concurrency explain "+request, "")
 	require.Contains(t, explained, "running-was-here")
-	x.looks(prod)
+	x.printViews(prod)
 	require.NoError(t, waiting.cmd.Process.Signal(os.Interrupt))
 	require.Contains(t, x.check("the job that waited", waiting.ends(130)), "running-was-here")
 	x.sends("force", fmt.Sprint("concurrency force-release "+prod+" --reason TEXT --epoch ", api.call("GetScope", fields{"id": prod}, "holder", "epoch")))
@@ -167,7 +167,7 @@ func TestUsersTextStaysText(t *testing.T) {
 	require.Contains(t, x.check("the job that was released by force", running.ends(115)), "force-was-here")
 	x.sends("revoke", "concurrency nodes revoke node-a --reason TEXT")
 	x.sends("restore", "concurrency nodes restore node-a --reason TEXT")
-	x.looks(prod, lost, board)
+	x.printViews(prod, lost, board)
 
 	for _, operation := range []string{"GetScope", "ListAudit", "ListReservations"} {
 		_, text := api.try(operation, fields{"id": prod, "scope": prod, "ended": true})

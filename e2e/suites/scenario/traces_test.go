@@ -74,7 +74,7 @@ func TestOneTraceLeadsFromTheJobToTheAuthority(t *testing.T) {
 	defer c.Close()
 	prod, err := scope.Parse("acme/environment:prod")
 	require.NoError(t, err)
-	former, err := c.Acquire(within(t, patience), prod, client.Wait(patience))
+	former, err := c.Acquire(within(t, waitTimeout), prod, client.Wait(waitTimeout))
 	require.NoError(t, err)
 
 	job := s.job(`forgeyard concurrency reserve acme/environment:stage --for 1h --reason release
@@ -90,11 +90,11 @@ func TestOneTraceLeadsFromTheJobToTheAuthority(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, job.Start())
 	(&command{t: t, status: filepath.Join(job.Dir, "status.json")}).request()
-	_, err = former.Release(within(t, patience))
+	_, err = former.Release(within(t, waitTimeout))
 	require.NoError(t, err)
 	require.Eventually(t, func() bool {
 		return slices.ContainsFunc(spans.Spans(), func(s collector.Span) bool { return s.Trace == pipelineTrace && s.Name == "concurrency.renew" })
-	}, patience, 10*time.Millisecond)
+	}, waitTimeout, 10*time.Millisecond)
 	require.NoError(t, goOn.Close())
 	require.NoError(t, job.Wait(), "%s", &output)
 
@@ -111,7 +111,7 @@ func TestOneTraceLeadsFromTheJobToTheAuthority(t *testing.T) {
 		acquired + "forgeyard-sidecar:concurrency.fence > forgeyard-authority:concurrency.fence", // in the trace of the hold
 		run + "forgeyard-sidecar:concurrency.fence > forgeyard-authority:concurrency.fence",      // in that of the call
 	}
-	require.EventuallyWithT(t, func(t *assert.CollectT) { assert.Subset(t, spans.Paths(pipelineSpan), want) }, patience, 10*time.Millisecond)
+	require.EventuallyWithT(t, func(t *assert.CollectT) { assert.Subset(t, spans.Paths(pipelineSpan), want) }, waitTimeout, 10*time.Millisecond)
 	t.Logf("trace %s\n%s", pipelineTrace, spans.Tree(pipelineSpan))
 
 	require.Empty(t, (<-s.headers).Get("Traceparent"), "the proxy adds no header of a trace")
@@ -147,7 +147,7 @@ func TestHeartbeatsThatFailDoNotFloodTheCollector(t *testing.T) {
 	s := startTraced(t, spans)
 	s.prints([]string{"nodes", "--health"}, "right\n") // it has renewed
 	require.NoError(t, s.authority.Kill())
-	require.Eventually(t, func() bool { return len(spans.Spans()) > 0 }, patience, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return len(spans.Spans()) > 0 }, waitTimeout, 10*time.Millisecond)
 	require.NoError(t, s.node.Stop()) // about ten heartbeats have failed until the first export
 	all := spans.Spans()
 	require.Len(t, all, 1)

@@ -21,8 +21,8 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// patience bounds what must happen soon.
-const patience = time.Minute
+// waitTimeout bounds what must happen soon.
+const waitTimeout = time.Minute
 
 // queue is an authority, two nodes and a provider that compares tokens.
 type queue struct {
@@ -86,14 +86,14 @@ func (q *queue) scope(text string) scope.Scope {
 // take holds a scope that is free.
 func (q *queue) take(node int, s scope.Scope, opts ...client.Option) *client.Hold {
 	q.t.Helper()
-	h, err := q.clients[node].Acquire(within(q.t, patience), s, opts...)
+	h, err := q.clients[node].Acquire(within(q.t, waitTimeout), s, opts...)
 	require.NoError(q.t, err)
 	return h
 }
 
 func (q *queue) release(h *client.Hold) {
 	q.t.Helper()
-	_, err := h.Release(within(q.t, patience))
+	_, err := h.Release(within(q.t, waitTimeout))
 	require.NoError(q.t, err)
 }
 
@@ -121,7 +121,7 @@ func (q *queue) wait(node int, s scope.Scope, at int, opts ...client.Option) *wa
 
 func (w *waiter) until(want func(client.Event) bool) client.Event {
 	w.q.t.Helper()
-	for limit := time.After(patience); ; {
+	for limit := time.After(waitTimeout); ; {
 		select {
 		case e := <-w.events:
 			if want(e) {
@@ -139,7 +139,7 @@ func (w *waiter) granted() *client.Hold {
 	case h := <-w.got:
 		require.NotNil(w.q.t, h)
 		return h
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		require.FailNow(w.q.t, "never granted")
 		return nil
 	}
@@ -174,12 +174,12 @@ func TestFC37_ANewerRunBeginsWhenTheFormerHasSettled(t *testing.T) {
 		speak := q.provider.Mute("/plans/shop")
 		url, written := former.BaseURLs()["plans"]+"/plans/shop", make(chan int, 1)
 		go func() { written <- put(t, url) }()
-		require.Eventually(t, func() bool { return len(q.provider.Log()) == 1 }, patience, time.Millisecond)
+		require.Eventually(t, func() bool { return len(q.provider.Log()) == 1 }, waitTimeout, time.Millisecond)
 
 		newer := q.wait(1, group, 1, client.As(lease.HolderRun, "8"), client.Mode(lease.ModeCancelPrevious))
 		select {
 		case <-former.Context().Done():
-		case <-time.After(patience):
+		case <-time.After(waitTimeout):
 			require.FailNow(t, "nobody is told to stop")
 		}
 		var superseded *client.SupersededError
@@ -194,7 +194,7 @@ func TestFC37_ANewerRunBeginsWhenTheFormerHasSettled(t *testing.T) {
 		require.Eventually(t, func() bool {
 			status, err := q.nodes[0].Local().Status(t.Context())
 			return err == nil && status.GetHolds()[0].GetState() == string(ownership.Releasing)
-		}, patience, time.Millisecond)
+		}, waitTimeout, time.Millisecond)
 		q.release(q.take(1, q.scope("acme/environment:prod"))) // the newer one's node is served, and yet:
 		require.Empty(t, newer.got)
 		require.Empty(t, released)
@@ -230,7 +230,7 @@ func TestFC33_AnOperationNeverWaitsForItself(t *testing.T) {
 		outer := q.take(0, prod, client.Lineage("flow-7"))
 		inner := q.take(0, prod, client.Lineage("flow-7"))
 		require.Equal(q.t, outer.Lease(), inner.Lease())
-		_, err := q.clients[1].Acquire(within(q.t, patience), prod, client.Lineage("flow-7"), client.Wait(time.Hour))
+		_, err := q.clients[1].Acquire(within(q.t, waitTimeout), prod, client.Lineage("flow-7"), client.Wait(time.Hour))
 		var refused *client.RefusedError
 		require.ErrorAs(q.t, err, &refused)
 		require.Equal(q.t, string(ownership.SelfDeadlock), refused.Reason)
@@ -249,7 +249,7 @@ func TestFC36_WhoLeavesInTheMomentOfTheGrantLeavesNoLease(t *testing.T) {
 	onBoth(t, func(q *queue) {
 		prod := q.scope("acme/environment:prod")
 		for range 20 {
-			held := q.take(0, prod, client.Wait(patience))
+			held := q.take(0, prod, client.Wait(waitTimeout))
 			ctx, leave := context.WithCancel(q.t.Context())
 			queued, left := make(chan struct{}, 1024), make(chan struct{})
 			go func() {
@@ -267,7 +267,7 @@ func TestFC36_WhoLeavesInTheMomentOfTheGrantLeavesNoLease(t *testing.T) {
 			late := time.AfterFunc(rand.N(8*time.Millisecond), leave)
 			q.release(held)
 			began := time.Now()
-			q.release(q.take(0, prod, client.Wait(patience)))
+			q.release(q.take(0, prod, client.Wait(waitTimeout)))
 			require.Less(q.t, time.Since(began), 8*time.Second, "somebody who left had it") // a grant goes back by itself after ten
 			<-left
 			late.Stop()

@@ -71,7 +71,7 @@ func TestSitesUnderAllFaults(t *testing.T) {
 	stopJobs := r.beside(r.jobs()...)
 	r.allAreGranted()
 	began := time.Now()
-	stopFaults := r.beside(r.spoilLink, r.spoilClock, r.spoilLetters)
+	stopFaults := r.beside(r.spoilLink, r.spoilClock, r.spoilMessages)
 	r.play(began.Add(length), length >= longRun)
 	stopFaults()
 	took := time.Since(began)

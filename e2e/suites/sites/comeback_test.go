@@ -97,8 +97,8 @@ func TestS4_TwoFrozenReplicasDoNotVouchForEachOther(t *testing.T) {
 	w.cut()
 
 	w.resurrect(w.east.replicas[1]) // after kill -9
-	vouched := w.starts(second, prod, plain, 30*time.Second)
-	w.calmly(vouched.holds() && vouched.generation() == before.Generation, "a replica that runs has not vouched for one that starts: %s", vouched)
+	confirmed := w.starts(second, prod, plain, 30*time.Second)
+	w.calmly(confirmed.holds() && confirmed.generation() == before.Generation, "a replica that runs has not vouched for one that starts: %s", confirmed)
 
 	w.west.takesOver(acme, w.east.freeze())
 	w.east.thaw()
@@ -115,7 +115,7 @@ func TestS5_WrittenBeforeAnswered(t *testing.T) {
 		before := w.east.namesStandby(acme)
 		w.cut()
 		w.east.restart()
-		answer := w.west.answers(w.east.asks())
+		answer := w.west.answers(w.east.writeQuestion())
 		w.west.kill()
 
 		w.calmly(len(w.east.learns(answer).Counted) > 0, "the answer has not counted")
@@ -138,7 +138,7 @@ func TestS6_AnAnswerFromBeforeTheRestart(t *testing.T) {
 		w.east.namesStandby(acme)
 		w.cut()
 		w.east.restart()
-		yours := w.west.answers(w.east.asks())
+		yours := w.west.answers(w.east.writeQuestion())
 		w.west.takesOver(acme, w.east.kill())
 		w.east.start()
 

@@ -30,7 +30,7 @@ func linkFaults() []linkFault {
 const (
 	clockAhead       = "clock-ahead"
 	clockBehind      = "clock-behind"
-	crossedLetters   = "crossed-letters"
+	crossedMessages  = "crossed-letters"
 	repeatedQuestion = "repeated-question"
 	repeatedAnswer   = "repeated-answer"
 )
@@ -43,21 +43,21 @@ func kinds() (all []string) {
 	for _, f := range linkFaults() {
 		all = append(all, f.kind)
 	}
-	return append(all, clockAhead, clockBehind, crossedLetters, repeatedQuestion, repeatedAnswer)
+	return append(all, clockAhead, clockBehind, crossedMessages, repeatedQuestion, repeatedAnswer)
 }
 
 // spoilLink takes the faults in turns. One counts if it has met traffic; else it comes again.
 func (r *run) spoilLink(ctx context.Context, dice *rand.Rand) {
 	faults := linkFaults()
-	spoiled := func() int { return r.east.wire.Spoiled() + r.west.wire.Spoiled() }
+	spoiled := func() int { return r.east.outerRelay.Spoiled() + r.west.outerRelay.Spoiled() }
 	for turn := dice.IntN(len(faults)); pause(ctx, between(dice, 8*time.Second, 20*time.Second)); {
 		f, to, before := faults[turn%len(faults)], pick(dice, r.sites()), spoiled()
-		if f.begin(to.wire); f.both {
-			f.begin(to.other.wire)
+		if f.begin(to.outerRelay); f.both {
+			f.begin(to.other.outerRelay)
 		}
 		pause(ctx, between(dice, 3*time.Second, 12*time.Second))
-		to.wire.Heal()
-		to.other.wire.Heal()
+		to.outerRelay.Heal()
+		to.other.outerRelay.Heal()
 		if spoiled() > before {
 			r.count(f.kind)
 			turn++
@@ -97,9 +97,9 @@ type post struct {
 	questions, answers map[*site][]string
 }
 
-// spoilLetters carries letters by hand beside those that the sites send: crossed ones, and old ones
+// spoilMessages carries messages by hand beside those that the sites send: crossed ones, and old ones
 // again. That counts if the site has read them.
-func (r *run) spoilLetters(ctx context.Context, dice *rand.Rand) {
+func (r *run) spoilMessages(ctx context.Context, dice *rand.Rand) {
 	p := post{run: r, questions: map[*site][]string{}, answers: map[*site][]string{}}
 	for pause(ctx, between(dice, 2*time.Second, 8*time.Second)) {
 		s, what := pick(dice, r.sites()), dice.IntN(5)
@@ -126,7 +126,7 @@ func (p post) cross(a, b *site) {
 	}
 	forB, forA = p.answer(a, forA), p.answer(b, forB)
 	if forA != "" && forB != "" && p.learn(a, forA) && p.learn(b, forB) {
-		p.count(crossedLetters)
+		p.count(crossedMessages)
 	}
 }
 

@@ -48,7 +48,7 @@ type script struct {
 }
 
 func (m machine) starts(text string) *script {
-	ctx, cancel := context.WithTimeout(m.w.Context(), 2*patience)
+	ctx, cancel := context.WithTimeout(m.w.Context(), 2*waitTimeout)
 	m.w.Cleanup(cancel)
 	cmd := exec.CommandContext(ctx, "sh", "-ec", "exec 2>&1; "+text)
 	cmd.Env, cmd.Dir = m.env, m.w.dir

@@ -13,7 +13,7 @@ func TestS7_HoldersFinishFirst(t *testing.T) {
 	onBothStores(t, layout{}, func(w *world) {
 		w.east.namesStandby(acme)
 		holder := w.east.holds(prod)
-		waiter := w.starts(w.east.nodes[0], prod, plain, patience)
+		waiter := w.starts(w.east.nodes[0], prod, plain, waitTimeout)
 		w.until(func() error {
 			if out := w.east.insists("concurrency", "waiters", "--scope", prod); !strings.Contains(out, prod) {
 				return fmt.Errorf("nobody waits: %s", out)
@@ -88,7 +88,7 @@ func TestS7_AHandoverByFiles(t *testing.T) {
 		w.west.sendsOn(prod)
 
 		w.west.carriesUntil(acme, "ok")
-		after := w.starts(w.west.nodes[0], prod, plain, patience/3)
+		after := w.starts(w.west.nodes[0], prod, plain, waitTimeout/3)
 		w.calmly(after.holds(), "west does not grant: %s", after)
 		require.Greater(w, after.generation(), before.generation())
 		require.Equal(w, "west", w.east.carriesUntil(acme, "elsewhere").Site)

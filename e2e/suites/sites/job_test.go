@@ -158,7 +158,7 @@ func (j *job) gets(wanted func(status int) bool) bool {
 	j.mu.Lock()
 	next := len(j.answers)
 	j.mu.Unlock()
-	for began := time.Now(); time.Since(began) < patience; pause(j.w.Context(), 50*time.Millisecond) {
+	for began := time.Now(); time.Since(began) < waitTimeout; pause(j.w.Context(), 50*time.Millisecond) {
 		j.mu.Lock()
 		news := j.answers[next:]
 		next = len(j.answers)
@@ -190,7 +190,7 @@ func (j *job) ends() int {
 	j.w.Helper()
 	select {
 	case <-j.gone:
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		require.FailNow(j.w, "the job does not end", "%s", j)
 	}
 	return j.code
@@ -217,7 +217,7 @@ func (w *world) starts(node *cluster.Sidecar, scope, to string, wait time.Durati
 func (w *world) holds(node *cluster.Sidecar, scope, to string) (j *job) {
 	w.Helper()
 	w.until(func() error {
-		if j = w.starts(node, scope, to, patience); !j.holds() || !j.gets(accepted) {
+		if j = w.starts(node, scope, to, waitTimeout); !j.holds() || !j.gets(accepted) {
 			return fmt.Errorf("exit code %d: %s", j.finishes(), j)
 		}
 		return nil

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	patience = 2 * time.Minute // bounds what must happen soon
-	atOnce   = "10"            // pairs of sites that run beside each other; they mostly wait
+	waitTimeout = 2 * time.Minute // bounds what must happen soon
+	atOnce      = "10"            // pairs of sites that run beside each other; they mostly wait
 )
 
 // The programs are built once for the test process, into the folder that TestMain removes.

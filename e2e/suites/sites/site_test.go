@@ -28,8 +28,8 @@ type site struct {
 	nodes    []*cluster.Sidecar
 	holders  atomic.Int64 // among the jobs of a run with all faults
 
-	// The other site comes through wire and then through door, so that two faults can overlap.
-	wire, door *relay.Relay
+	// The other site comes through outerRelay and then through innerRelay, so that two faults can overlap.
+	outerRelay, innerRelay *relay.Relay
 
 	db     *relay.Relay   // to Postgres; nil on SQLite
 	server *pgtest.Server // nil unless the Postgres is its own
@@ -50,8 +50,8 @@ func (w *world) newSite(name string, postgres bool, l layout, nodes cluster.Sess
 		s.replicas = append(s.replicas, a)
 		serving.Replica, serving.Of = len(s.replicas), s.replicas[0]
 	}
-	s.door = w.relay(s.replicas[0].People)
-	s.wire = w.relay(s.door.Addr)
+	s.innerRelay = w.relay(s.replicas[0].People)
+	s.outerRelay = w.relay(s.innerRelay.Addr)
 	return s
 }
 
@@ -115,7 +115,7 @@ func (s *site) setClock(ahead time.Duration) error {
 }
 
 // address is where the other site reaches this one.
-func (s *site) address() string { return "https://" + s.wire.Addr }
+func (s *site) address() string { return "https://" + s.outerRelay.Addr }
 
 // addNode starts a sidecar that knows one replica only. Nodes take the replicas in turns.
 func (s *site) addNode() *cluster.Sidecar {

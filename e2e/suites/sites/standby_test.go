@@ -25,7 +25,7 @@ func TestS11_LetGoTwice(t *testing.T) {
 		w.east.namesStandby(acme)
 		w.cut()
 		w.east.insists(letGo(acme)...)
-		question := w.east.asks()
+		question := w.east.writeQuestion()
 		answer := w.west.answers(question)
 		w.calmly(w.west.sees(acme, "elsewhere").Standby == "", "west has answered, and is still the standby")
 		w.west.refuses("is not its standby", w.west.takeOver(acme, time.Now().Add(-time.Hour))...)

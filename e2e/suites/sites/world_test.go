@@ -180,19 +180,19 @@ func (w *world) until(step func() error) {
 		if err == nil {
 			return
 		}
-		if time.Since(began) > patience || !pause(w.Context(), rest) {
-			require.NoError(w, err, "for %s", patience)
+		if time.Since(began) > waitTimeout || !pause(w.Context(), rest) {
+			require.NoError(w, err, "for %s", waitTimeout)
 		}
 	}
 }
 
 // cut ends the link between the sites. Nodes and people still reach their own site.
 func (w *world) cut() {
-	w.east.door.Refuse()
-	w.west.door.Refuse()
+	w.east.innerRelay.Refuse()
+	w.west.innerRelay.Refuse()
 }
 
 func (w *world) heal() {
-	w.east.door.Heal()
-	w.west.door.Heal()
+	w.east.innerRelay.Heal()
+	w.west.innerRelay.Heal()
 }

@@ -111,7 +111,7 @@ func (p *pair) story() {
 	heir := p.losesNode(first, second)
 	p.takesTurns(first)
 	p.releasesByForce(first)
-	p.looksAround(first)
+	p.checkViews(first)
 	p.decidesByTenant(first)
 	p.runsOnce(first)
 	p.isKilled(first)
@@ -183,8 +183,8 @@ func (p *pair) releasesByForce(node *cluster.Sidecar) {
 	require.Contains(p.t, p.must("concurrency", "audit", scope), "it hangs")
 }
 
-// looksAround: each view has what the node holds.
-func (p *pair) looksAround(node *cluster.Sidecar) {
+// checkViews: each view has what the node holds.
+func (p *pair) checkViews(node *cluster.Sidecar) {
 	p.t.Helper()
 	scope := p.scope("prod")
 	holder := p.starts(node, scope, put("seen")+`; echo written; read go`, "--holder", "deployment:web-41")

@@ -26,7 +26,7 @@ type user struct {
 
 // does runs `forgeyard` to its end and returns what it printed.
 func (u user) does(args ...string) (string, error) {
-	ctx, cancel := context.WithTimeout(u.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(u.t.Context(), waitTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, filepath.Join(u.command.bin, "forgeyard"), args...)
 	cmd.Env = append(os.Environ(), "FORGEYARD_CONFIG="+u.authority.OperatorConfig)
@@ -47,7 +47,7 @@ func (u user) waits(scope string, want int) {
 	u.t.Helper()
 	require.Eventually(u.t, func() bool {
 		return strings.Count(u.must("concurrency", "waiters", "--scope", scope), scope) == want
-	}, patience, 50*time.Millisecond)
+	}, waitTimeout, 50*time.Millisecond)
 }
 
 // job is a `forgeyard run` of a shell script. The script goes on past `read` when told to.
@@ -67,7 +67,7 @@ func (u user) starts(node *cluster.Sidecar, scope, script string, flags ...strin
 	require.NoError(u.t, err)
 	out, theirs, err := os.Pipe()
 	require.NoError(u.t, err)
-	require.NoError(u.t, out.SetReadDeadline(time.Now().Add(3*patience)))
+	require.NoError(u.t, out.SetReadDeadline(time.Now().Add(3*waitTimeout)))
 	j.in, j.out, j.cmd.Stdout, j.cmd.Stderr = in, bufio.NewScanner(out), theirs, theirs
 	require.NoError(u.t, j.cmd.Start())
 	u.t.Cleanup(func() {

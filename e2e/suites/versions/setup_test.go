@@ -17,8 +17,8 @@ import (
 	"github.com/forgeyard/concurrency/e2e/cluster"
 )
 
-// patience bounds what must happen soon.
-const patience = time.Minute
+// waitTimeout bounds what must happen soon.
+const waitTimeout = time.Minute
 
 // version is the programs of one version: old or new.
 type version struct{ name, bin string }

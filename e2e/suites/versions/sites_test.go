@@ -39,7 +39,7 @@ func (u user) insists(args ...string) {
 	require.EventuallyWithT(u.t, func(t *assert.CollectT) {
 		out, err := u.does(args...)
 		require.NoError(t, err, out)
-	}, patience, 500*time.Millisecond)
+	}, waitTimeout, 500*time.Millisecond)
 }
 
 // joins makes m, which is the site west, one of the sites of east.
@@ -67,7 +67,7 @@ func TestAnOldAuthorityNeverServesASite(t *testing.T) {
 	require.EventuallyWithT(t, func(c *assert.CollectT) { // a replica that has just started refuses for another reason
 		out, _ := east.by(east.new).does("sites", "add", "west", address, "--code", code)
 		require.Contains(c, out, "a replica of east has an older program")
-	}, patience, 500*time.Millisecond)
+	}, waitTimeout, 500*time.Millisecond)
 
 	require.NoError(t, old.Pause()) // after ten seconds it counts as stopped
 	west.joins(east)

@@ -142,11 +142,11 @@ func stopWhole(s *cluster.Sidecar) error {
 	if err := s.Stop(); err != nil {
 		return err
 	}
-	if door, err := net.Dial("unix", filepath.Join(s.DataDir(), "next.sock")); err == nil { // without holds there is none
-		defer door.Close()
-		_, _ = io.Copy(io.Discard, door) // it ends when it has handed them over
+	if conn, err := net.Dial("unix", filepath.Join(s.DataDir(), "next.sock")); err == nil { // without holds there is none
+		defer conn.Close()
+		_, _ = io.Copy(io.Discard, conn) // it ends when it has handed them over
 	}
-	for end := time.Now().Add(patience); time.Now().Before(end); runtime.Gosched() {
+	for end := time.Now().Add(waitTimeout); time.Now().Before(end); runtime.Gosched() {
 		if free, err := net.Listen("tcp", s.Proxy); err == nil {
 			return free.Close()
 		}
@@ -233,7 +233,7 @@ func TestTenJobsDoNotNoticeANewSidecarOrTheOldOneAgain(t *testing.T) {
 		require.Eventually(t, func() bool {
 			s, err := node.Local().Status(t.Context())
 			return err == nil && s.GetState() == "confirmed"
-		}, patience, 20*time.Millisecond)
+		}, waitTimeout, 20*time.Millisecond)
 		tick := time.NewTicker(2 * time.Second)
 		defer tick.Stop()
 		for range patient().UncertainAfter/(2*time.Second) + 2 { // by then a job that did not attach again has lost its hold

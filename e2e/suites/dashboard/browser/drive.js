@@ -9,7 +9,7 @@ const browser = await chromium.launch({
   executablePath,
   args: ["--disable-gpu", "--disable-quic", `--ignore-certificate-errors-spki-list=${serverKey}`],
 });
-const patience = 180_000; // for a busy machine
+const waitTimeout = 180_000; // for a busy machine
 let page;
 let problems = [];
 
@@ -20,7 +20,7 @@ const steps = {
   async begin(javaScriptEnabled) {
     await page?.context().close();
     page = await (await browser.newContext({ baseURL, javaScriptEnabled, viewport: { width: 1280, height: 800 } })).newPage();
-    page.setDefaultTimeout(patience);
+    page.setDefaultTimeout(waitTimeout);
     page.on("pageerror", (e) => problems.push(`${page.url()}: ${e}`));
     page.on("console", (m) => { if (m.type() === "error" || m.type() === "warning") problems.push(`${page.url()}: ${m.text()}`); });
   },

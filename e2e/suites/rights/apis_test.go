@@ -25,33 +25,33 @@ import (
 	"github.com/forgeyard/concurrency/shared/identity"
 )
 
-// door is one way to the authority.
-type door struct {
+// api is one way to the authority.
+type api struct {
 	name string
-	open func(*stack) knock
-	// costly doors try one cell for each first role and verdict of a row, and all with LONG=1.
+	open func(*stack) performFunc
+	// costly APIs try one cell for each first role and verdict of a row, and all with LONG=1.
 	costly bool
 	// expected gives the verdicts of the table.
 	expected func(caller, action, target) verdict
 }
 
-// knock performs an action whose values are filled in, with the token s.secret(person). It returns
-// errNoWay if the door does not offer the action. It must be safe for concurrent use.
-type knock func(person string, a action) (reply, error)
+// performFunc performs an action whose values are filled in, with the token s.secret(user). It returns
+// errNoWay if the API does not offer the action. It must be safe for concurrent use.
+type performFunc func(user string, a action) (reply, error)
 
 var errNoWay = errors.New("the door does not offer the action")
 
-// reply is an answer in terms that all doors have.
+// reply is an answer in terms that all APIs have.
 type reply struct {
 	verdict verdict // allowed stands for success; empty: another error
 	text    string
 }
 
-func doors() []door {
-	return []door{
+func allAPIs() []api {
+	return []api{
 		{name: "gRPC", open: overGRPC, expected: caller.expected},
-		{name: "REST", open: func(s *stack) knock { return overREST(s, 0) }, expected: caller.expected},
-		{name: "REST by the second route", open: func(s *stack) knock { return overREST(s, 1) }, expected: caller.expected},
+		{name: "REST", open: func(s *stack) performFunc { return overREST(s, 0) }, expected: caller.expected},
+		{name: "REST by the second route", open: func(s *stack) performFunc { return overREST(s, 1) }, expected: caller.expected},
 		{name: "command line", open: overCommandLine, costly: true, expected: caller.expected},
 		{name: "dashboard", open: overDashboard, expected: expectedOnPages},
 	}
@@ -59,14 +59,14 @@ func doors() []door {
 
 const wire = "forgeyard.concurrency.v1"
 
-func overGRPC(s *stack) knock {
+func overGRPC(s *stack) performFunc {
 	pool, err := identity.LoadPool(s.CA)
 	require.NoError(s.t, err)
 	cc, err := grpc.NewClient(s.People, grpc.WithTransportCredentials(credentials.NewTLS(identity.ClientTLS(nil, pool, "localhost"))))
 	require.NoError(s.t, err)
 	s.t.Cleanup(func() { cc.Close() })
 	verdicts := map[codes.Code]verdict{codes.OK: allowed, codes.PermissionDenied: denied, codes.NotFound: hidden, codes.Unauthenticated: anonymous}
-	return func(person string, a action) (reply, error) {
+	return func(user string, a action) (reply, error) {
 		found, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(wire + "." + a.call))
 		if err != nil {
 			return reply{}, err
@@ -76,14 +76,14 @@ func overGRPC(s *stack) knock {
 		if err := protojson.Unmarshal([]byte(cmp.Or(a.request, "{}")), in); err != nil {
 			return reply{}, err
 		}
-		ctx := metadata.AppendToOutgoingContext(s.t.Context(), "authorization", "Bearer "+s.secret(person))
+		ctx := metadata.AppendToOutgoingContext(s.t.Context(), "authorization", "Bearer "+s.secret(user))
 		st := status.Convert(cc.Invoke(ctx, fmt.Sprintf("/%s/%s", call.Parent().FullName(), call.Name()), in, out))
 		return reply{verdicts[st.Code()], st.Message() + protojson.Format(out)}, nil
 	}
 }
 
 // overREST uses the nth route of each call.
-func overREST(s *stack, nth int) knock {
+func overREST(s *stack, nth int) performFunc {
 	pool, err := identity.LoadPool(s.CA)
 	require.NoError(s.t, err)
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: identity.ClientTLS(nil, pool, "localhost"), ForceAttemptHTTP2: true}}
@@ -96,7 +96,7 @@ func overREST(s *stack, nth int) knock {
 		routes[call] = append(routes[call], r)
 	}
 	verdicts := map[int]verdict{200: allowed, 403: denied, 404: hidden, 401: anonymous}
-	return func(person string, a action) (reply, error) {
+	return func(user string, a action) (reply, error) {
 		if nth >= len(routes[a.call]) {
 			return reply{}, errNoWay
 		}
@@ -104,7 +104,7 @@ func overREST(s *stack, nth int) knock {
 		if err != nil {
 			return reply{}, err
 		}
-		req.Header.Set("Authorization", "Bearer "+s.secret(person))
+		req.Header.Set("Authorization", "Bearer "+s.secret(user))
 		resp, err := client.Do(req)
 		if err != nil {
 			return reply{}, err
@@ -138,13 +138,13 @@ func restRequest(base string, route proto.Route, a action) (*http.Request, error
 	return http.NewRequest(route.Method, base+path+"?"+query.Encode(), nil)
 }
 
-func overCommandLine(s *stack) knock {
+func overCommandLine(s *stack) performFunc {
 	const refused = 117
-	return func(person string, a action) (reply, error) {
+	return func(user string, a action) (reply, error) {
 		if a.command == "" {
 			return reply{}, errNoWay
 		}
-		code, text := s.as(person, a.command)
+		code, text := s.as(user, a.command)
 		switch {
 		case code == 0:
 			return reply{allowed, text}, nil

@@ -19,7 +19,7 @@ import (
 // try runs `forgeyard` as an admin of the site, and returns its standard output. The error has all
 // that it printed.
 func (s *site) try(args ...string) (string, error) {
-	ctx, cancel := context.WithTimeout(s.w.Context(), patience)
+	ctx, cancel := context.WithTimeout(s.w.Context(), waitTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, filepath.Join(s.w.bin, "forgeyard"), args...)
 	cmd.Env = append(os.Environ(), "FORGEYARD_CONFIG="+s.replicas[0].OperatorConfig)
@@ -174,8 +174,8 @@ func (s *site) opens(pattern string) {
 	s.insists("domains", "open", pattern, "--seen", "nothing runs", "--keys")
 }
 
-// asks returns a file with the question for the other site.
-func (s *site) asks() string {
+// writeQuestion returns a file with the question for the other site.
+func (s *site) writeQuestion() string {
 	s.w.Helper()
 	return s.w.file(s.insists("domains", "ask", s.other.name))
 }
@@ -198,7 +198,7 @@ func (s *site) learns(answer string) (l learnt) {
 // carries takes a question to the other site by hand, and its answer back.
 func (s *site) carries() learnt {
 	s.w.Helper()
-	return s.learns(s.other.answers(s.asks()))
+	return s.learns(s.other.answers(s.writeQuestion()))
 }
 
 // carriesUntil repeats that until a domain is in a condition.

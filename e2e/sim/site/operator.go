@@ -24,7 +24,7 @@ type Person struct {
 	keepUntil    map[string]time.Duration // of reservations, by the same
 }
 
-func newPerson(s *Site, as story.Authority) *Person {
+func newOperator(s *Site, as story.Authority) *Person {
 	p := &Person{
 		site: s, who: inmemory.Admin("op2"), every: cmp.Or(as.OnCall, 30*time.Second), hasty: as.Hasty,
 		revokedUntil: map[string]time.Duration{}, reservations: map[string]string{}, keepUntil: map[string]time.Duration{},
@@ -33,8 +33,8 @@ func newPerson(s *Site, as story.Authority) *Person {
 	return p
 }
 
-// ask calls a replica that is up, if there is one.
-func (p *Person) ask(call func(context.Context, *Replica)) {
+// callReplica calls a replica that is up, if there is one.
+func (p *Person) callReplica(call func(context.Context, *Replica)) {
 	first := p.site.dice.IntN(len(p.site.replicas))
 	for i := range p.site.replicas {
 		if r := p.site.Replica(first + i); r.Up() {
@@ -47,7 +47,7 @@ func (p *Person) ask(call func(context.Context, *Replica)) {
 func (p *Person) visit() {
 	p.site.agenda.After(p.every, p.visit)
 	for _, closed := range p.site.database.closed() {
-		p.ask(func(ctx context.Context, r *Replica) { p.reconcile(ctx, r, closed.Scope) })
+		p.callReplica(func(ctx context.Context, r *Replica) { p.reconcile(ctx, r, closed.Scope) })
 	}
 	p.visitUnseen()
 	p.readmit()
@@ -80,7 +80,7 @@ func (p *Person) Prioritize(v story.Prioritize) {
 	if i < 0 {
 		return
 	}
-	p.ask(func(ctx context.Context, r *Replica) {
+	p.callReplica(func(ctx context.Context, r *Replica) {
 		a, _, _ := r.People.Prioritize(ctx, p.who, inmemory.NewPriority{CommandID: r.NewID(), Request: queue[i].ID, Priority: v.Priority, Reason: "urgent"})
 		if a.Code == lease.Done {
 			p.site.notes.Struck(v)
@@ -98,7 +98,7 @@ func (p *Person) ForceRelease(v story.ForceRelease) {
 	if v.Accept {
 		p.site.Judge.Accepted(l.Scope, l.Epoch)
 	}
-	p.ask(func(ctx context.Context, r *Replica) {
+	p.callReplica(func(ctx context.Context, r *Replica) {
 		a, _, _ := r.People.ForceRelease(ctx, p.who, inmemory.ForceRelease{
 			CommandID: r.NewID(), Scope: l.Scope.String(), Epoch: l.Epoch, Reason: "stuck", AcceptUnreconciled: v.Accept,
 		})
@@ -112,7 +112,7 @@ func (p *Person) ForceRelease(v story.ForceRelease) {
 func (p *Person) Revoke(v story.Revoke) {
 	p.revokedUntil[v.Node] = p.site.agenda.Now() + v.For
 	p.site.agenda.After(v.For, p.readmit)
-	p.ask(func(ctx context.Context, r *Replica) {
+	p.callReplica(func(ctx context.Context, r *Replica) {
 		if _, err := r.People.RevokeNode(ctx, p.who, inmemory.NodeDecision{Node: v.Node, Reason: "suspect"}); err == nil {
 			p.site.notes.Struck(v)
 		}
@@ -122,7 +122,7 @@ func (p *Person) Revoke(v story.Revoke) {
 func (p *Person) readmit() {
 	for _, n := range must(p.site.database.reader.Refused(context.Background())) {
 		if p.site.agenda.Now() >= p.revokedUntil[n.Name] {
-			p.ask(func(ctx context.Context, r *Replica) {
+			p.callReplica(func(ctx context.Context, r *Replica) {
 				_ = r.People.RestoreNode(ctx, p.who, inmemory.NodeDecision{Node: n.Name, Reason: "cleared"})
 			})
 		}
