@@ -149,8 +149,8 @@ func (a *Authority) Do(ctx context.Context, cmd node.Command) (lease.Answer, err
 
 func (a *Authority) runCommand(c *nodetest.Conn, ctx context.Context, cmd node.Command) (lease.Answer, error) {
 	if cmd.Acquire != nil {
-		for _, ask := range cmd.Acquire.Asks {
-			if response, ok := a.rejections[ask.Scope]; ok {
+		for _, wanted := range cmd.Acquire.Asks {
+			if response, ok := a.rejections[wanted.Scope]; ok {
 				return response, nil
 			}
 		}
