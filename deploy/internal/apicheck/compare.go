@@ -43,6 +43,7 @@ func findBreaks(released, present module) []string {
 	for i := 0; i < len(c.pending); i++ { // it grows
 		c.pending[i]()
 	}
+	c.reportLostImplementations()
 	slices.Sort(c.breaks)
 	return slices.Compact(c.breaks)
 }
@@ -79,7 +80,10 @@ func (c *comparison) matchTypes(name string, was, is types.Type) bool {
 		is := is.(*types.Signature)
 		return was.Variadic() == is.Variadic() && was.TypeParams().Len() == is.TypeParams().Len() &&
 			c.matchLists(name, listTypes(was.Params()), listTypes(is.Params())) && c.matchLists(name, listTypes(was.Results()), listTypes(is.Results()))
-	case *types.Struct, *types.Interface:
+	case *types.Struct:
+		c.compareMembers(name, was, is)
+		return was.NumFields() == is.(*types.Struct).NumFields() // importers spell an unnamed struct out
+	case *types.Interface:
 		c.compareMembers(name, was, is)
 		return true
 	case *types.TypeParam:
@@ -122,9 +126,16 @@ func (c *comparison) pairNamedTypes(name string, was, is *types.Named) bool {
 	c.pending = append(c.pending, func() {
 		c.compareMethods(name, was, is)
 		c.compareMethods(name, types.NewPointer(was), types.NewPointer(is))
-		if was.TypeParams().Len() != is.TypeParams().Len() || !c.matchTypes(name, was.Underlying(), is.Underlying()) {
+		if was.TypeParams().Len() != is.TypeParams().Len() || !c.matchUnderlyingTypes(name, was.Underlying(), is.Underlying()) {
 			c.report(name, "has another underlying type")
 		}
 	})
 	return true
+}
+
+// matchUnderlyingTypes lets a named struct gain fields.
+func (c *comparison) matchUnderlyingTypes(name string, was, is types.Type) bool {
+	_, wasStruct := was.(*types.Struct)
+	_, isStruct := is.(*types.Struct)
+	return c.matchTypes(name, was, is) || wasStruct && isStruct
 }

@@ -31,6 +31,9 @@ type Token struct{ Name string }
 func (Key) Valid() bool { return true }
 func Find[T any](k Key, options ...T) {}
 const Version = 1
+type Option interface{ apply() }
+func (Token) apply() {}
+var Done chan struct{}
 -- extra/extra.go
 package extra
 var Default int
@@ -54,19 +57,21 @@ func writeModule(t *testing.T, text string) module {
 func TestChangesThatBreakAnImporterAreReported(t *testing.T) {
 	t.Parallel()
 	for want, replace := range map[string][]string{
-		"api.People.Explain is removed":          {"Explain", "Describe"},
-		"api.People.Limit is removed":            {"Limit", "Most"},
-		"api.People.Promoted is removed":         {"Promoted", "Other"},
-		"api.People.Explain.Lines is removed":    {"Lines", "Rows"},
-		"api.People.Limit was int, and is int64": {"Limit int", "Limit int64"},
-		"api.People.Limit has moved into":        {"Limit int; ", "", "Promoted string", "Promoted string; Limit int"},
-		"api.Store.Save is added to an":          {"error }", "error; Save() }"},
-		"api.Key can no longer be compared":      {"Key struct{", "Key struct{ parts []string;"},
-		"api.Key.Valid is removed":               {"(Key) Valid", "(*Key) Valid"},
-		"api.Find was func[T any](k api.Key":     {"(k Key", "(k Token"},
-		"api.Find was func[T any](k api.Key, o":  {"...T", "[]T"},
-		"api.Version is another kind":            {"const Version", "var Version"},
-		"extra is removed":                       {"-- extra/", "-- internal/extra/"},
+		"api.People.Explain is removed":             {"Explain", "Describe"},
+		"api.People.Limit is removed":               {"Limit", "Most"},
+		"api.People.Promoted is removed":            {"Promoted", "Other"},
+		"api.People.Explain.Lines is removed":       {"Lines", "Rows"},
+		"api.People.Limit was int, and is int64":    {"Limit int", "Limit int64"},
+		"api.People.Limit has moved into":           {"Limit int; ", "", "Promoted string", "Promoted string; Limit int"},
+		"api.Store.Save is added to an":             {"error }", "error; Save() }"},
+		"api.Key can no longer be compared":         {"Key struct{", "Key struct{ parts []string;"},
+		"api.Key.Valid is removed":                  {"(Key) Valid", "(*Key) Valid"},
+		"api.Find was func[T any](k api.Key":        {"(k Key", "(k Token"},
+		"api.Find was func[T any](k api.Key, o":     {"...T", "[]T"},
+		"api.Version is another kind":               {"const Version", "var Version"},
+		"api.Token no longer implements api.Option": {"(Token) apply", "(Token) other"},
+		"api.Done was chan struct{}, and is":        {"chan struct{}", "chan struct{ Code int }"},
+		"extra is removed":                          {"-- extra/", "-- internal/extra/"},
 	} {
 		t.Run(want, func(t *testing.T) {
 			t.Parallel()

@@ -13,7 +13,7 @@
 //
 //   - A package, name, method or field that is removed or changes its type is reported.
 //   - So is a method that is added to an interface which others can implement.
-//   - So is a struct that can no longer be compared.
+//   - So is a struct that can no longer be compared, and a type that no longer implements an interface.
 //
 // Not guaranteed: the values of constants, the constraints of type parameters, struct literals
 // without field names, and files of other operating systems are not compared.

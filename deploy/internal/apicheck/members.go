@@ -1,6 +1,9 @@
 package main
 
-import "go/types"
+import (
+	"go/types"
+	"slices"
+)
 
 // compareMembers compares two structs or two interfaces.
 func (c *comparison) compareMembers(name string, was, is types.Type) {
@@ -47,6 +50,29 @@ func (c *comparison) reportAddedMethods(name string, was, is *types.Interface) {
 			c.report(name+"."+m.Name(), "is added to an interface")
 		}
 	}
+}
+
+// reportLostImplementations finds what the exported methods do not show: a type that has lost the
+// unexported method of an interface.
+func (c *comparison) reportLostImplementations() {
+	for oldInterface, newInterface := range c.paired {
+		if !types.IsInterface(oldInterface.Type()) {
+			continue
+		}
+		for was, is := range c.paired {
+			if implements(was, oldInterface) && !implements(is, newInterface) && hasUnexportedMethod(oldInterface) {
+				c.report(formatType(was.Type()), "no longer implements "+formatType(oldInterface.Type()))
+			}
+		}
+	}
+}
+
+func implements(t, iface *types.TypeName) bool {
+	return types.AssignableTo(t.Type(), iface.Type()) || types.AssignableTo(types.NewPointer(t.Type()), iface.Type())
+}
+
+func hasUnexportedMethod(iface *types.TypeName) bool {
+	return slices.ContainsFunc(slices.Collect(iface.Type().Underlying().(*types.Interface).Methods()), func(m *types.Func) bool { return !m.Exported() })
 }
 
 // listFieldNames returns the exported fields of a struct, with those of embedded structs.
