@@ -19,7 +19,7 @@ MODULES := deploy/pack e2e/bench
 # Empty, or -race.
 RACE    ?=
 # Paths of the machine in what is compiled would make every target compile for itself.
-export GOFLAGS := $(strip $(GOFLAGS) -trimpath)
+export GOFLAGS := $(strip $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath)
 # How long each fuzz target runs. They run beside each other: 5s take 25 in all on two cores.
 FUZZ    ?= 5s
 # Where `make tofu` builds to.
@@ -107,13 +107,13 @@ model: ## The exhaustive search over the real core and rules, with its bounds; g
 .PHONY: lint
 lint: ## gofmt, go vet, staticcheck, buf lint, shellcheck; the command forgeyard compiles for macOS
 	@deploy/deps install lint
-	@out=$$(gofmt -l $$(git ls-files '*.go' ':!:*.pb.go' ':!:*.pb.gw.go')); if [ -n "$$out" ]; then echo "gofmt wants to change:"; echo "$$out"; exit 1; fi
+	@out=$$(gofmt -l $$(git ls-files --cached --others --exclude-standard '*.go' ':!:*.pb.go' ':!:*.pb.gw.go')); if [ -n "$$out" ]; then echo "gofmt wants to change:"; echo "$$out"; exit 1; fi
 	$(GO) vet ./...
 	GOOS=darwin $(GO) build -o /dev/null ./sidecar/cmd/forgeyard
 	$(TOOL) staticcheck ./...
 	staticcheck=$$($(TOOL) -n staticcheck); for module in $(MODULES); do (cd $$module && $(GO) vet ./... && "$$staticcheck" ./...); done
 	cd proto && $(GO) tool -modfile=../deploy/tools/go.mod buf lint
-	shellcheck --external-sources --source-path=SCRIPTDIR $$(git grep -lE '^#!.*\b(ba)?sh$$' -- .ci deploy ':!*.md' ':!*.yaml')
+	shellcheck --external-sources --source-path=SCRIPTDIR $$(git grep --untracked -lE '^#!.*\b(ba)?sh$$' -- .ci deploy ':!*.md' ':!*.yaml')
 
 # The newest release. It has every exported name of those before it.
 RELEASE := d0140f9
@@ -158,8 +158,8 @@ e2e: build bin/demo $(DRIVER)/node_modules ## Tests on clusters of real processe
 		.ci/test $(E2E)
 
 .PHONY: e2e-harnesses
-e2e-harnesses: ## The part of `make e2e` that tests what the suites are built with
-	@$(MAKE) e2e PKG="$(addsuffix ...,$(filter-out ./e2e/suites/ ./e2e/bench/,$(wildcard ./e2e/*/)))"
+e2e-harnesses: PKG = $(addsuffix ...,$(filter-out ./e2e/suites/ ./e2e/bench/,$(wildcard ./e2e/*/)))
+e2e-harnesses: e2e ## The part of `make e2e` that tests what the suites are built with
 
 .PHONY: clients
 clients: build bin/demo ## kubectl, aws, git, npm, others and deploy/jobs against real servers (LONG=1: Go libraries and zot too; UPDATE=1: write the table of docs/providers.md)
@@ -225,9 +225,12 @@ bench-record: build $(BENCH)/bench $(BENCH)/etcd ## Measure the ratios of bench-
 packages: ## Build archives, Debian and RPM packages and an image into dist/ (ONLY=linux/amd64)
 	@$(GO) -C deploy/pack run . -root $(CURDIR) -into $(CURDIR)/dist -only "$(ONLY)"
 
-.PHONY: packages-test
-packages-test: build ## Install what `make packages` built, start it, and release it to local servers (needs root)
+.PHONY: pack-test
+pack-test: ## The tests of deploy/pack, and whether `go install` accepts the last commit
 	$(GO) -C deploy/pack test -count=1 ./...
+
+.PHONY: packages-test
+packages-test: build pack-test ## Install what `make packages` built, start it, and release it to local servers (needs root)
 	FORGEYARD_DIST=$(CURDIR)/dist $(GO) test -count=1 -v -timeout 10m ./e2e/suites/packages
 	FORGEYARD_DIST=$(CURDIR)/dist FORGEYARD_BIN=$(BIN) $(GO) test -count=1 -v -vet=off -run TestOwnReleaseOfThePackages ./e2e/suites/clients
 

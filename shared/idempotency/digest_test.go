@@ -69,6 +69,9 @@ func TestPythonAgreesOnTheVectors(t *testing.T) {
 		t.Skip("python3 is missing: the second implementation of the digest was not run")
 	}
 	for _, file := range []string{"testdata/digests.json", "testdata/operations.json"} {
+		// Go's test cache sees only the files that this process opens or examines.
+		require.FileExists(t, "testdata/digest.py")
+		require.FileExists(t, file)
 		out, err := exec.CommandContext(t.Context(), python, "testdata/digest.py", file).CombinedOutput()
 		require.NoError(t, err, "%s", out)
 		require.Contains(t, string(out), " 0 differ")

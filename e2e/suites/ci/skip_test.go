@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// checkout is a repository with the real scripts, two packages, two suites and two pages.
+// checkout is a repository with the real scripts, two packages, two suites and three pages.
 type checkout struct {
 	t   *testing.T
 	dir string
@@ -24,14 +24,14 @@ func newCheckout(t *testing.T) checkout {
 	programs := t.TempDir()
 	c := checkout{t, t.TempDir(), append(os.Environ(), "CI_FRESH=", "XDG_CACHE_HOME="+t.TempDir(), "GIT_CONFIG_GLOBAL=/dev/null",
 		"SCRIPTS="+scripts, "PROGRAMS="+programs, "PATH="+programs+":"+os.Getenv("PATH"))}
-	c.run(`cp -r "$SCRIPTS" .ci; mkdir -p docs rules/testdata parser other e2e/suites/one e2e/suites/two
+	c.run(`cp -r "$SCRIPTS" .ci; mkdir -p docs deploy/runbook rules/testdata parser other e2e/suites/one e2e/suites/two
 		printf 'module example.com/m\ngo 1.26\n' >go.mod
 		echo 'package rules' | tee rules/rules.go >rules/rules_test.go
 		echo 'package other' >other/other.go
 		printf 'package parser\nimport _ "example.com/m/rules"\n' >parser/parser_test.go
-		printf 'package one\nconst page = "../../../docs/read.md"\n' >e2e/suites/one/one_test.go
+		printf 'package one\nconst page = "../../../docs/read.md"\nconst runbook = "/deploy/runbook/"\n' >e2e/suites/one/one_test.go
 		echo 'package two' >e2e/suites/two/two_test.go
-		touch docs/read.md docs/unread.md rules/testdata/golden.md
+		touch deploy/runbook/nodes.md docs/read.md docs/unread.md rules/testdata/golden.md
 		git init -q; git add -A; git -c user.name=a -c user.email=a@example.com commit -qm first`)
 	return c
 }
@@ -68,6 +68,7 @@ func TestACheckRunsAgainWhenAnInputHasChanged(t *testing.T) {
 		{suite, "echo >>.ci/test", "ran"},
 		{suite, "echo >>e2e/suites/one/one_test.go", "ran"},
 		{suite, "echo x >>docs/read.md", "ran"},
+		{suite, "echo x >>deploy/runbook/nodes.md", "ran"},
 		{suite, "echo x >>docs/unread.md", skipped},
 		{suite, "echo >>rules/rules_test.go", skipped},
 		{suite, "echo >>e2e/suites/two/two_test.go", skipped},

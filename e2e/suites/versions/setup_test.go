@@ -55,11 +55,11 @@ func TestMain(m *testing.M) {
 }
 
 // versions returns the programs of the version before and those of this one. It skips
-// the test where the sources of the former are not to be had.
+// the test where the sources of the former are not to be had, unless CI is set.
 func versions(t *testing.T) (old, new version) {
 	t.Helper()
 	built, err := programs()
-	if errors.Is(err, errNoHistory) {
+	if errors.Is(err, errNoHistory) && os.Getenv("CI") == "" {
 		t.Skip(err)
 	}
 	require.NoError(t, err)
