@@ -129,7 +129,7 @@ func (y *yard) shapeOf(p, other *process) (s [14]int8) {
 	if p.presence.In(y.now) {
 		s[3] = 1 + age(fields.FieldByName("since").Int())
 	}
-	if fields.FieldByName("looking").Bool() {
+	if fields.FieldByName("probing").Bool() {
 		s[4] = 1 + age(fields.FieldByName("began").Int())
 	}
 	if p.late != nil {
