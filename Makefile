@@ -98,10 +98,13 @@ sim-sites: ## Play simulated histories of two sites on one core (FROM=1 SEEDS=10
 fuzz: ## What reads other people's input gets random input, six targets at a time (FUZZ=5s)
 	@GO="$(GO)" .ci/fuzz $(FUZZ)
 
-.PHONY: model
-model: ## The exhaustive search over the real core and rules, with its bounds; guards taken out one by one (LONG=1: larger bounds, every guard)
+.PHONY: model model-core model-sites mutants
+model: model-core model-sites mutants ## The exhaustive search over the real core and rules, with its bounds; guards taken out one by one (LONG=1: larger bounds, every guard)
+model-core:
 	LONG=$(LONG) $(GO) test -count=1 -timeout=30m -v ./e2e/model | grep -E 'states|^(ok|FAIL|panic)|--- FAIL'
+model-sites:
 	LONG=$(LONG) $(GO) test -count=1 -timeout=30m -v ./e2e/sitemodel | grep -E 'states|=> |^(ok|FAIL|panic)|--- FAIL'
+mutants:
 	LONG=$(LONG) $(GO) test -count=1 -timeout=90m -v ./e2e/mutants | grep -E 'without|^(ok|FAIL|panic)|--- FAIL|survived'
 
 .PHONY: lint
