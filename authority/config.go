@@ -36,7 +36,7 @@ type Config struct {
 	Policy         policy.Config      `config:"policy"`
 	People         PeopleConfig       `config:"people"`
 	Nodes          []access.NodeGrant `config:"nodes"`
-	RolesFile      string             `config:"roles_file"` // more entries for people and nodes
+	RolesFile      string             `config:"roles_file"` // more entries for users and nodes
 	Quotas         quota.Config       `config:"quotas"`
 	Retention      KeepConfig         `config:"retention"`
 	Dashboard      DashboardConfig    `config:"dashboard"`

@@ -15,7 +15,7 @@ type target struct {
 	programs []string // package paths
 }
 
-// targets: daemons run on Linux only, people have other machines too.
+// targets: daemons run on Linux only, users have other machines too.
 func targets() []target {
 	const command = "./sidecar/cmd/forgeyard"
 	all := []string{command, "./sidecar/cmd/forgeyard-sidecar", "./authority/cmd/forgeyard-authority"}

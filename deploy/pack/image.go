@@ -58,7 +58,7 @@ func configure(image v1.Image, b build) (v1.Image, error) {
 		User: strconv.Itoa(user) + ":" + strconv.Itoa(user),
 		Env:  []string{"PATH=/usr/bin", "STATE_DIRECTORY=" + authorityData},
 		Cmd:  []string{"forgeyard-authority", "serve", "-c", "/etc/forgeyard/authority.yaml"},
-		// Two volumes on purpose: the outside memory must not be restored together
+		// Two volumes on purpose: the restore marker must not be restored together
 		// with the store that it checks.
 		Volumes: map[string]struct{}{authorityData + "/store": {}, authorityData + "/memory": {}},
 		Labels: map[string]string{

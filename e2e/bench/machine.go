@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// A turn is disturbed if other work takes this share of the cores, or if this process stands still for so long.
+	// A turn is disturbed if other work takes this share of the cores, or if this process is paused for so long.
 	busyShare = 0.2
 	freeze    = 500 * time.Millisecond
 )

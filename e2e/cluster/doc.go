@@ -5,5 +5,5 @@
 // Close return after it is gone. With Options.Detached the processes outlive
 // their parent; otherwise the kernel kills them with it.
 //
-// Not promised: that a second cluster can use the same directory.
+// Not guaranteed: that a second cluster can use the same directory.
 package cluster

@@ -109,7 +109,7 @@ func (a *Authority) SiteSection(name string) map[string]any {
 }
 
 // keys makes the CA, the server's certificate, the receipt key and the files
-// for people; a later replica copies what it shares with the first.
+// for users; a later replica copies what it shares with the first.
 func (a *Authority) keys(of *Authority, address net.IP) error {
 	file := func(name string) string { return filepath.Join(a.dir(), name) }
 	a.CA, a.AdminTokenFile, a.OperatorConfig = file("ca.pem"), file("admin.token"), file("operator.yaml")

@@ -146,7 +146,7 @@ func (s *Sidecar) Restart(ctx context.Context) error {
 	return nil
 }
 
-// Wake continues a paused sidecar. One that stood still in the middle of a call until
+// Wake continues a paused sidecar. One that was paused in the middle of a call until
 // the kernel ended it is started again, as its service manager does.
 func (s *Sidecar) Wake(ctx context.Context) error {
 	select {

@@ -23,5 +23,5 @@
 //     two at once (TestTheJudgeSeesWhoWritesOutOfTurn,
 //     TestTheJudgeSeesTwoWritersAtOnce).
 //
-// Not promised: anything about a writer who lies about his epoch.
+// Not guaranteed: anything about a writer who lies about his epoch.
 package device

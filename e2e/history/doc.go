@@ -14,5 +14,5 @@
 //     After a call that broke off, a reconciling scope is granted again only when a
 //     person has reopened it (I6).
 //
-// Both are pure. Not promised: finding what no client and no provider saw.
+// Both are pure. Not guaranteed: finding what no client and no provider saw.
 package history

@@ -109,5 +109,5 @@ type Violation struct {
 	Older, Newer uint64 // epochs that exclude each other; 0: unknown
 }
 
-// String tells it to people.
+// String tells it to users.
 func (v Violation) String() string { return fmt.Sprintf("%s on %s: %s", v.Rule, v.Scope, v.Detail) }

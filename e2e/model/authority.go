@@ -49,7 +49,7 @@ type records struct {
 	restored bool
 }
 
-// newAuthority returns one whose first time pause is over.
+// newAuthority returns one whose first expiry pause is over.
 func newAuthority(cfg *Config) *authority {
 	a := &authority{server: server{cfg: cfg}, intern: memo.Interner[answer]()}
 	pushes := memo.Interner[question]()

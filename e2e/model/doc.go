@@ -28,7 +28,7 @@
 //
 // Random walks make all moves without bounds, on three nodes whose clocks run apart.
 //
-// Not promised: anything beyond the printed bounds, or progress. Timers and sweeps run only when
+// Not guaranteed: anything beyond the printed bounds, or progress. Timers and sweeps run only when
 // time passes, in whole ticks. A question is one step of the authority. Hints without a grant are not
 // delivered: the move [Doubt] causes a fetch at any time instead. Several scopes or replicas, failed
 // writes, supervised commands and reset hooks are left to e2e/sim, and goroutines to e2e/suites/chaos.

@@ -101,7 +101,7 @@ func (k walker) endsWell() {
 			k.do(StepStore.By(-m.By))
 		}
 	}
-	for range 3 { // the first rounds may meet a time pause
+	for range 3 { // the first rounds may meet an expiry pause
 		k.do(Reboot.On(0), Reboot.On(1), Reboot.On(2))
 		for _, m := range k.Pending() {
 			if m.Verb == Deliver {

@@ -10,7 +10,7 @@ import (
 
 // Guard is one safety check of the source, by its text.
 type Guard struct {
-	Name string // for people
+	Name string // for users
 	File string // below the root of the module
 	Old  string // must occur exactly once
 	New  string // the same place without the check

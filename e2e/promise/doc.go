@@ -4,5 +4,5 @@
 // make one fail. A second owner or a repeated epoch must never get such a second
 // chance: the next run would hide it. A test that panics gets none.
 //
-// Not promised: a clean end of other tests of the program. Their processes end with it.
+// Not guaranteed: a clean end of other tests of the program. Their processes end with it.
 package promise

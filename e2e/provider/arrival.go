@@ -19,7 +19,7 @@ func ConnContext(ctx context.Context, c net.Conn) context.Context {
 }
 
 // LastByte is when the machine got the last byte of a request, by its kernel: a
-// process that stood still meanwhile has read it later. It is exact to some
+// process that was paused meanwhile has read it later. It is exact to some
 // milliseconds.
 func LastByte(request context.Context) (at time.Time, err error) {
 	c, ok := request.Value(connection{}).(syscall.Conn)
@@ -32,7 +32,7 @@ func LastByte(request context.Context) (at time.Time, err error) {
 	}
 	var info *unix.TCPInfo
 	asked := raw.Control(func(fd uintptr) {
-		for took := time.Hour; took > time.Millisecond && err == nil; took = time.Since(at) { // else we stood still just then
+		for took := time.Hour; took > time.Millisecond && err == nil; took = time.Since(at) { // else this process was paused just then
 			at = time.Now()
 			info, err = unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
 		}

@@ -4,5 +4,5 @@
 // Guarantees: the comparison and the write are one step; the log has every
 // request that came, in order, whatever became of it.
 //
-// Not promised: that its memory outlives the process.
+// Not guaranteed: that its memory outlives the process.
 package provider

@@ -3,13 +3,13 @@ package sitemodel
 // Config is one search.
 type Config struct {
 	Sites   int // 2 or 3
-	Domains int // 1: only *; 2: people may also make acme/*; 3: and acme/environment:* inside that
+	Domains int // 1: only *; 2: users may also make acme/*; 3: and acme/environment:* inside that
 	Begin   Begin
 	Budget  Budget
 	Memory  Memory
 
 	SlowHolders bool // those of every site act for two ticks, not only those of east
-	// FalseWord: people take over from a site that runs. Only the order of epochs is judged, and healing.
+	// FalseWord: users take over from a site that runs. Only the order of epochs is judged, and healing.
 	FalseWord bool
 	// ClocksStill: no wall clock moves. The order of epochs is not judged, unless Order is set.
 	ClocksStill, Order bool
@@ -26,7 +26,7 @@ const (
 	Joining              // east has added west, which has not joined yet
 )
 
-// Memory says what is left of the outside memory of the domains at a restore.
+// Memory says what is left of the restore marker of the domains at a restore.
 type Memory uint8
 
 // The kinds.

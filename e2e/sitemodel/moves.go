@@ -268,7 +268,7 @@ func (m *model) tend(w *world, v move) bool {
 	return !m.apply(w, c).refused
 }
 
-// decision makes the moves of people.
+// decision makes the moves of users.
 func (m *model) decision(w *world, v move) bool {
 	c, left := call{site: v.site, other: v.other, domain: v.domain, flag: v.flag}, &w.left.Standbys
 	switch v.kind {

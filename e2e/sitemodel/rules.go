@@ -146,7 +146,7 @@ func (r *rules) decide(c call, s domain.State, out *result) (ch domain.Change, m
 	return ch, m, err
 }
 
-// command runs the rules that people call.
+// command runs the rules that users call.
 func (r *rules) command(c call, s domain.State, f domain.Facts, out *result) (domain.Change, error) {
 	w := domain.Wanted{Pattern: patterns[c.domain], Site: names[c.other]}
 	switch c.rule {

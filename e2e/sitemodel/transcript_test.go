@@ -162,7 +162,7 @@ func faults() map[string]func(sentence) {
 	}
 }
 
-// requests are what people, nodes and the other site ask of a replica.
+// requests are what users, nodes and the other site ask of a replica.
 func requests() map[string]func(sentence) (string, error) {
 	request := func(s sentence) inmemory.Wish {
 		return inmemory.Wish{Pattern: shared, Site: s.other(), Reason: "transcript", Offline: true}

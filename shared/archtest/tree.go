@@ -129,7 +129,7 @@ func (t *Tree) formatPosition(f *File, n ast.Node) string {
 	return fmt.Sprintf("%s:%d", f.Path, t.fset.Position(n.Pos()).Line)
 }
 
-// eachSourceFile yields the files that people wrote and that are no tests.
+// eachSourceFile yields the files that are neither generated nor tests.
 func (p *Package) eachSourceFile(yield func(*File) bool) {
 	for _, f := range p.Files {
 		if !f.Test && !f.Generated && !yield(f) {

@@ -180,7 +180,7 @@ func TestTheDomainsOfASiteAreLimited(t *testing.T) {
 	require.Equal(t, domain.TooMany, reason(t, err))
 }
 
-// Stores and the outside memory keep this form. The file has every field.
+// Stores and the restore marker keep this form. The file has every field.
 func TestAStoredStateIsReadWhole(t *testing.T) {
 	text, err := os.ReadFile("testdata/state.json")
 	require.NoError(t, err)

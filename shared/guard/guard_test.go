@@ -177,7 +177,7 @@ func TestFC105_ALeaseOfSeveralSlotsIsComparedInEachOfThem(t *testing.T) {
 	}
 }
 
-// A holder whose machine stands still is in the middle of a body, or of a response that he
+// A holder whose machine is paused is in the middle of a body, or of a response that he
 // does not read. Whoever comes after him does not wait for that.
 func TestAHolderWhoStandsStillKeepsNobodyWaiting(t *testing.T) {
 	t.Parallel()

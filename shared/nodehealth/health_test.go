@@ -13,7 +13,7 @@ import (
 
 func noon() time.Time { return time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC) }
 
-// stalled is the report of a process that stood still for 5 s, at each of these ages.
+// stalled is the report of a process that was paused for 5 s, at each of these ages.
 func stalled(observed time.Duration, ages ...time.Duration) nodehealth.Report {
 	r := nodehealth.Report{Place: "eu-west-2c", Observed: observed, UncertainAfter: 9 * time.Second}
 	for _, ago := range ages {

@@ -34,7 +34,7 @@ func TestMain(m *testing.M) {
 	}
 }
 
-// The log collector stands still: its pipe is full after 64 KiB.
+// The log collector is paused: its pipe is full after 64 KiB.
 func TestNobodyWaitsForAStalledLog(t *testing.T) {
 	t.Parallel()
 	cmd := exec.CommandContext(t.Context(), os.Args[0])

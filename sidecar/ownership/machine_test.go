@@ -240,7 +240,7 @@ func kinds() []ownership.EventKind {
 }
 
 // TestTable walks every state and event, before and after the deadline, and
-// compares with the table that people read.
+// compares with the table that users read.
 func TestTable(t *testing.T) {
 	var b strings.Builder
 	b.WriteString("| state | " + strings.Join(texts(kinds()), " | ") + " |\n|---" + strings.Repeat("|---", len(kinds())) + "|\n")

@@ -48,7 +48,7 @@ func TestDevRefusesATenantThatNoNodeCanHave(t *testing.T) {
 	}
 }
 
-// addresses are where sidecars and people are configured to go.
+// addresses are where sidecars and users are configured to go.
 func addresses(r readyFile) []string { return []string{r.Nodes, r.People, r.Ops} }
 
 func TestDevKeepsItsPorts(t *testing.T) {

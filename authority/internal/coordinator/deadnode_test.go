@@ -55,7 +55,7 @@ func (policies) LongestDelay() time.Duration { return 0 }
 
 func (policies) Operation(string, string) idempotency.Policy { return idempotency.DefaultPolicy() }
 
-// bench is one replica without doors, on real time.
+// bench is one replica without servers, on real time.
 type bench struct {
 	t       *testing.T
 	engine  *engine.Engine

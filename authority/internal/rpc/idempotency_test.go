@@ -82,7 +82,7 @@ func TestI7_AClockThatIsADayAheadForgetsNoOutcome(t *testing.T) {
 	b.clock.StepWall(idempotency.DefaultRetention + time.Minute)
 	b.advanceClock(time.Second)
 	require.NoError(t, b.chores.Prune(t.Context()))
-	b.advanceClock(maxTTL + lockDelay + time.Second) // the time pause is over
+	b.advanceClock(maxTTL + lockDelay + time.Second) // the expiry pause is over
 	require.Zero(t, b.engine.History().Pause)
 	require.NoError(t, b.chores.Prune(t.Context()))
 	b.clock.StepWall(-idempotency.DefaultRetention - time.Minute)

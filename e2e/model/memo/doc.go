@@ -9,7 +9,7 @@
 //     their maps (TestEqualContentsAreOneState).
 //   - Every field counts, exported or not (TestEveryDifferenceChangesTheFingerprint).
 //
-// Not promised: state in channels, package variables, atomic.Pointer or sync.Map, or in variables that
+// Not guaranteed: state in channels, package variables, atomic.Pointer or sync.Map, or in variables that
 // only a closure points to. Loggers, metrics and time zones are left out too. Two states with the same
 // fingerprint of 64 bits count as one. Nothing here is safe for concurrent use.
 package memo

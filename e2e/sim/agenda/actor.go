@@ -13,16 +13,16 @@ type Actor struct {
 // NewActor returns an actor that runs.
 func (a *Agenda) NewActor() *Actor { return &Actor{agenda: a} }
 
-// Spawn returns an actor that stands still and dies with its host, too.
+// Spawn returns an actor that is paused and dies with its host, too.
 func (a *Actor) Spawn() *Actor { return &Actor{agenda: a.agenda, host: a} }
 
-// After plans do. It is put off while the actor stands still, and dropped if the actor dies.
+// After plans do. It is put off while the actor is paused, and dropped if the actor dies.
 func (a *Actor) After(d time.Duration, do func()) { a.agenda.plan(d, a, do) }
 
 // StandStill stops the actor for at least d.
 func (a *Actor) StandStill(d time.Duration) { a.until = max(a.until, a.agenda.now+d) }
 
-// Still returns for how much longer the actor stands still.
+// Still returns for how much longer the actor is paused.
 func (a *Actor) Still() time.Duration {
 	if a == nil {
 		return 0

@@ -69,7 +69,7 @@ func (j *Job) killCommand(gone func()) {
 	})
 }
 
-// commandCounts reports whether I5 is promised for the command. A job that stands still cannot kill its
+// commandCounts reports whether I5 is promised for the command. A job that is paused cannot kill its
 // command at the last deadline that its sidecar has named.
 func (j *Job) commandCounts() bool { return !j.host.clocks.passed(j.command.limit) }
 

@@ -152,7 +152,7 @@ func (p *process) freeze(d time.Duration) {
 	}
 }
 
-// armWatchdog lets the kernel kill the process if it stands still past the deadline of a hold (DESIGN 6.7).
+// armWatchdog lets the kernel kill the process if it is paused past the deadline of a hold (DESIGN 6.7).
 func (p *process) armWatchdog(key ownership.Key) {
 	since := p.last
 	timer := &alarm{clocks: &p.clocks, actor: p.kernel, onDue: func() {

@@ -25,7 +25,7 @@ func hasHook(s scope.Scope) bool { return s.Kind() == scope.Device }
 // hookFault makes the hooks fail, or take long, that start before a time.
 type hookFault struct{ until, slow time.Duration }
 
-// reset is a reset hook that runs. It continues while its sidecar stands still.
+// reset is a reset hook that runs. It continues while its sidecar is paused.
 type reset struct {
 	key          ownership.Key
 	grant        *judge.Grant

@@ -13,7 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-// Person is on call at a site. They use the API for people. What fails is left to their next visit.
+// Person is on call at a site. They use the operator API. What fails is left to their next visit.
 type Person struct {
 	site         *Site
 	who          inmemory.Person

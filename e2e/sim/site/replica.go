@@ -25,7 +25,7 @@ type Replica struct {
 	ambush    func()        // a fault that waits for a transaction
 }
 
-// disk has the outside memories of a replica.
+// disk has the restore markers of a replica.
 type disk struct {
 	outside memory.Outside
 	domains *inmemory.DomainMemory

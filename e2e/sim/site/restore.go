@@ -62,7 +62,7 @@ func (s *Site) dropStaleDomainMarkers() {
 	}
 }
 
-// forget loses the outside memory of the domains.
+// forget loses the restore marker of the domains.
 func (s *Site) forget() {
 	s.notes.Count(ForgetfulRestore)
 	for _, r := range s.replicas {
@@ -75,7 +75,7 @@ func (s *Site) forget() {
 }
 
 // loseRecords tells the judge of the generations and take-overs of this site that no database and no
-// outside memory has any more.
+// restore marker has any more.
 func (s *Site) loseRecords() {
 	own := must(s.database.reader.ReadSites(context.Background())).Generation
 	for _, sc := range s.scopes {
@@ -118,7 +118,7 @@ func (s *Site) records(sc scope.Scope) []domain.Row {
 	return append(s.recorded(sc), s.other.recorded(sc)...)
 }
 
-// recorded returns the domain of a scope as the database has it, and then as each outside memory has it.
+// recorded returns the domain of a scope as the database has it, and then as each restore marker has it.
 func (s *Site) recorded(sc scope.Scope) []domain.Row {
 	rows := []domain.Row{s.stored.Covering(domain.Pattern(sc.String()))}
 	for _, r := range s.replicas {

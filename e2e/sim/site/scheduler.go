@@ -12,7 +12,7 @@ const callTimeout = 10 * time.Second
 // scheduler suspends the calls of a replica.
 type scheduler struct{ *Replica }
 
-// pause lets d pass, and the time for which the replica stands still. It reports whether the replica
+// pause lets d pass, and the time for which the replica is paused. It reports whether the replica
 // lives on.
 func (r scheduler) pause(d time.Duration) bool {
 	for d = max(d, r.actor.Still()); d > 0 && !r.actor.Dead(); d = r.actor.Still() {

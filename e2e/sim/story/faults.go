@@ -150,7 +150,7 @@ type (
 		Authority string
 		Failover  bool          // the copy is a promoted standby, with a new timeline
 		MaxTTL    time.Duration // all replicas start again with this setting; zero: they continue
-		Forget    bool          // all replicas start again, without their outside memory of the domains
+		Forget    bool          // all replicas start again, without their restore marker of the domains
 	}
 )
 

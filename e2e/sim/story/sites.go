@@ -79,7 +79,7 @@ type (
 	}
 )
 
-// What people decide about domains. Without an authority they try it at both sites.
+// What users decide about domains. Without an authority they try it at both sites.
 type (
 	// Handover begins to move a domain to the other site.
 	Handover struct {

@@ -13,7 +13,7 @@ import (
 )
 
 // aimed faults make a moment in which one guard alone protects a scope: README.md says which. They
-// come in turns. Late bytes come twice: they show something only while no time pause is in force.
+// come in turns. Late bytes come twice: they show something only while no expiry pause is in force.
 var aimed = []string{"write-after-release", "late-bytes", "force-apart", "die-uploading", "late-bytes", "promote-apart"}
 
 // aim is the schedule of the aimed faults.

@@ -74,7 +74,7 @@ func (f *freezer) write(file, text string) error {
 	return os.WriteFile(filepath.Join(f.dir, file), []byte(text), 0)
 }
 
-// freeze returns when every process of the group stands still. Version 1 can stay half frozen while a
+// freeze returns when every process of the group is paused. Version 1 can stay half frozen while a
 // process starts a child, so the group is thawed and frozen again until it works.
 func (f *freezer) freeze() error {
 	var text []byte

@@ -50,7 +50,7 @@ const (
 	intercept  way = "intercept"
 )
 
-// command is one thing that people type. Later commands build on earlier ones.
+// command is one thing that users type. Later commands build on earlier ones.
 type command struct {
 	kind    kind
 	name    string // in the table

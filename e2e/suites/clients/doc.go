@@ -1,4 +1,4 @@
-// Package clients runs the tools that people use every day under `forgeyard run`, through the
+// Package clients runs the tools that users use every day under `forgeyard run`, through the
 // provider profiles, against servers on loopback. All servers but the mock of GitHub and the state
 // backend of Terraform were written by others.
 //
@@ -20,7 +20,7 @@
 // `make clients` installs the programs and runs the tests. With UPDATE=1 it writes the table.
 // The folder libraries is a module of its own, because the Go libraries take minutes to compile.
 //
-// # Not promised
+// # Not guaranteed
 //
 // That a hosted service behaves like the server that stands for it here. Commands that need a
 // kubelet or a Docker engine are not tried.

@@ -39,7 +39,7 @@ func (s *stack) withWest() *stack {
 	return west
 }
 
-// runs repeats a command until it succeeds: a replica that stood still refuses for a moment.
+// runs repeats a command until it succeeds: a replica that was paused refuses for a moment.
 func (s *stack) runs(args ...string) {
 	s.t.Helper()
 	require.EventuallyWithT(s.t, func(t *assert.CollectT) {

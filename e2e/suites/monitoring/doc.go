@@ -5,5 +5,5 @@
 //
 //	go test -v -run TestTheDoctorFinds ./e2e/suites/monitoring
 //
-// Not promised: how Grafana draws a dashboard. Only its queries are checked.
+// Not guaranteed: how Grafana draws a dashboard. Only its queries are checked.
 package monitoring

@@ -46,13 +46,13 @@ func TestPostgresStoppedForFiveSecondsLosesNoLease(t *testing.T) {
 
 // Postgres is away for two ttl: every hold is uncertain in time and lost at its
 // hard deadline. Afterwards nobody is granted what a node held that does not
-// come back before that node could have come back (time pause); the others
+// come back before that node could have come back (expiry pause); the others
 // settle and release; everything is grantable again, and nobody did anything.
 func TestPostgresStoppedForTwoTTLEndsInTimeAndRecoversUnattended(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	session := brisk()
-	session.TTL = 10 * time.Second // who stands still for some seconds sees both states all the same
+	session.TTL = 10 * time.Second // who is paused for some seconds sees both states all the same
 	f := s.start(50, 2, session)
 	before := f.epochs()
 	gone, kept := s.other("node-gone", session)

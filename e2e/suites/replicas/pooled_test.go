@@ -86,7 +86,7 @@ func TestFC53_FiftyWaitersHoldNoTransaction(t *testing.T) {
 		polls, idle, oldest.Round(time.Millisecond), time.Since(began).Round(time.Millisecond))
 	stop()
 	require.NoError(t, waiters.Wait())
-	require.True(t, open.After(first), "a transaction was open all the time") // a shorter one may be an authority's that stood still
+	require.True(t, open.After(first), "a transaction was open all the time") // a shorter one may be an authority's that was paused
 }
 
 // A person ends a lease through one replica; the node is connected to another,
@@ -149,7 +149,7 @@ func (s *site) shown(f *fleet, at []string) {
 	require.Equal(s.t, want, got)
 }
 
-// forgeyard runs the command for people against the first replica.
+// forgeyard runs the command for users against the first replica.
 func (s *site) forgeyard(args ...string) []byte {
 	s.t.Helper()
 	cmd := exec.CommandContext(s.t.Context(), s.opts.Bin+"/forgeyard", args...)

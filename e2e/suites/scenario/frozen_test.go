@@ -45,7 +45,7 @@ func (b *bench) freezable(node *cluster.Sidecar, scope, script string, env ...st
 	require.NoError(b.t, out.SetReadDeadline(time.Now().Add(3*waitTimeout)))
 	j.in, j.out, j.run.Stdout, j.run.Stderr = in, bufio.NewScanner(out), theirs, theirs
 	require.NoError(b.t, j.run.Start())
-	b.t.Cleanup(func() { // what stands still ends nothing, nor itself
+	b.t.Cleanup(func() { // what is paused ends nothing, nor itself
 		j.wake(j.run.Process.Pid)
 		for _, pid := range j.frozen { // whose parent may have ended first
 			_ = syscall.Kill(pid, syscall.SIGCONT)
@@ -88,7 +88,7 @@ func (j *freezable) ends() (int, string) {
 }
 
 // freeze stops the sidecar, the run and its command, from the top down: who watches
-// somebody stands still before him.
+// somebody is paused before him.
 func (j *freezable) freeze() {
 	j.t.Helper()
 	require.NoError(j.t, j.node.Pause())

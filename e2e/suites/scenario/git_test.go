@@ -60,7 +60,7 @@ func TestFC23_GitPushOfAPausedMergeControllerIsRefused(t *testing.T) {
 
 func acquire(t *testing.T, s *cluster.Sidecar, name string) *pb.HoldEvent {
 	t.Helper()
-	// A former holder gets its time anew whenever the authority has stood still.
+	// A former holder gets its time anew whenever the authority was paused.
 	hold, err := s.Local().Acquire(within(t, 6*time.Minute), &pb.HoldRequest{
 		Scope: mergeTarget, Holder: &pb.Holder{Kind: "controller", Id: name}, Wait: durationpb.New(5 * time.Minute), Pid: int32(os.Getpid()),
 	})

@@ -103,7 +103,7 @@ func TestFC66_AKeyGoesFromTheNodeToThePersonAndBack(t *testing.T) {
 
 			lost.tunnel.Close()
 			said := "running"
-			for n := 1; said == "running"; n++ { // an authority that has stood still gives the lost node its time anew
+			for n := 1; said == "running"; n++ { // an authority that was paused gives the lost node its time anew
 				require.Eventually(t, func() bool { return len(list("unknown")) == 1 }, time.Minute, 200*time.Millisecond)
 				said = b.newRawSession(fmt.Sprint("node-c", n)).begin().GetCode()
 			}

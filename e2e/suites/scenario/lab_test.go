@@ -14,7 +14,7 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 )
 
-// anHour is how long people wait for a board: it may be in its reset.
+// anHour is how long users wait for a board: it may be in its reset.
 var anHour = []string{"--wait", "1h"}
 
 // A day in a device lab, told in testdata/lab.txt: whatever happens, a board has one

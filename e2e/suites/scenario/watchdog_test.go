@@ -49,7 +49,7 @@ func slowly(t *testing.T) (address string, begun <-chan struct{}, ended <-chan i
 }
 
 // TestI5_FC102_WhatAStoppedSidecarHadWrittenStopsToo: its kernel has megabytes that the
-// provider reads slowly, and the process that would cut them stands still.
+// provider reads slowly, and the process that would cut them is paused.
 func TestI5_FC102_WhatAStoppedSidecarHadWrittenStopsToo(t *testing.T) {
 	t.Parallel()
 	b := start(t, "sqlite")

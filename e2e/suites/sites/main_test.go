@@ -45,7 +45,7 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// freezes counts how often the machine stood still for so long that a site may have come back.
+// freezes counts how often the machine was paused for so long that a site may have come back.
 var freezes atomic.Int64
 
 func watchFreezes() {

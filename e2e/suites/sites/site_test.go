@@ -175,7 +175,7 @@ type backup struct {
 	sqlite   string
 }
 
-// backUp copies the database while it stands still, as a snapshot of its disk does.
+// backUp copies the database while it is paused, as a snapshot of its disk does.
 func (s *site) backUp() (b backup) {
 	var err error
 	if s.db != nil {

@@ -162,7 +162,7 @@ func (w *world) keeps(err error) {
 	}
 }
 
-// calmly requires what is no promise: it holds unless the machine has stood still, which lets
+// calmly requires what is no promise: it holds unless the machine was paused, which lets
 // both sites come back and may cost holds. The promises are judged in any case.
 func (w *world) calmly(holds bool, format string, args ...any) {
 	w.Helper()
@@ -186,7 +186,7 @@ func (w *world) until(step func() error) {
 	}
 }
 
-// cut ends the link between the sites. Nodes and people still reach their own site.
+// cut ends the link between the sites. Nodes and users still reach their own site.
 func (w *world) cut() {
 	w.east.innerRelay.Refuse()
 	w.west.innerRelay.Refuse()

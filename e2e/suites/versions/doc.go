@@ -7,5 +7,5 @@
 // for Go programs too. Other tests replace the programs while leases are held, in the
 // order of deploy/README.md, and back. Two tests make sites of such installations.
 //
-// Not promised: versions that are further apart.
+// Not guaranteed: versions that are further apart.
 package versions

@@ -47,7 +47,7 @@ func TestFC60_FC61_AServiceThatCannotBeChangedIsFencedByItsEnvironment(t *testin
 	require.Equal(t, "new", text)
 }
 
-// The script is also for people who have psql and no Go.
+// The script is also for users who have psql and no Go.
 func TestTheScriptRunsInPsql(t *testing.T) {
 	t.Parallel()
 	_, url := installed(t)

@@ -12,7 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/identity"
 )
 
-// The example is checked as people would check it, with files at its paths.
+// The example is checked as users would check it, with files at its paths.
 func TestTheExampleConfigurationPassesCheckConfig(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile("../../../deploy/config/sidecar.yaml")

@@ -165,7 +165,7 @@ func TestFC27_ASupersededSetEndsWithTheFirstScopeThatIsTaken(t *testing.T) {
 func TestAFinishedRunDoesNotOutliveItsLease(t *testing.T) {
 	t.Parallel()
 	sidecar := replayed{events: make(chan *pb.HoldEvent, 1), away: true}
-	soon := owned(8 * time.Second) // enough for a machine that stands still for a while
+	soon := owned(8 * time.Second) // enough for a machine that is paused for a while
 	soon.DeadlineIn = durationpb.New(9 * time.Second)
 	sidecar.events <- soon
 	code, line := startRun(t, serveLocal(t, sidecar), nil, "sh", "-c", "exit 5").end()

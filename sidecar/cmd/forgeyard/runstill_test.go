@@ -13,7 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
-// restartedBeside restarts a sidecar beside a run that stands still for longer than uncertain_after.
+// restartedBeside restarts a sidecar beside a run that is paused for longer than uncertain_after.
 func restartedBeside(t *testing.T, s *sidecartest.Sidecar, p *program, o sidecartest.Options) {
 	t.Helper()
 	require.NoError(t, p.cmd.Process.Signal(unix.SIGSTOP))

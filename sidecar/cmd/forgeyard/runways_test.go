@@ -77,7 +77,7 @@ func (w way) start(t *testing.T, socket string, flags []string, args ...string) 
 	return p
 }
 
-// awaitFrozen waits until the command stands still, or goes on.
+// awaitFrozen waits until the command is paused, or goes on.
 func (w way) awaitFrozen(p *program, pid int, frozen bool) {
 	p.t.Helper()
 	await(p.t, func() bool {

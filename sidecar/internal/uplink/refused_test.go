@@ -12,7 +12,7 @@ import (
 )
 
 // Every reason for which a connection does not come about reaches the keeper,
-// which shows it to people.
+// which shows it to users.
 func TestWhyNoConnectionCameAboutIsTold(t *testing.T) {
 	t.Parallel()
 	t.Run("nobody listens", func(t *testing.T) {

@@ -71,7 +71,7 @@ func child(what string) {
 	select {}
 }
 
-// start returns how a child ends; stopped, it stands still from the moment on in which it
+// start returns how a child ends; stopped, it is paused from the moment on in which it
 // watches.
 func start(t *testing.T, what string, stopped bool) error {
 	t.Helper()

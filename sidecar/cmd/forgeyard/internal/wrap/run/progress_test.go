@@ -67,7 +67,7 @@ func TestTheReasonOfAWaitStaysInItsLine(t *testing.T) {
 	require.Equal(t, "forgeyard: still trying: "+prod+`: frozen\n::error::stolen`+"\n", out.String())
 }
 
-// stoppedClock is a clock whose wall time stands still.
+// stoppedClock is a clock whose wall time does not advance.
 type stoppedClock struct {
 	clock.Clock
 	now time.Time
