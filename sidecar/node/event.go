@@ -10,7 +10,7 @@ import (
 )
 
 // Event is something that has happened to a node.
-type Event interface{ applyToNode(*Node) }
+type Event interface{ apply(*Node) }
 
 // What callers do. The key of the first hold of a request stands for all of its holds.
 type (
@@ -126,34 +126,34 @@ const (
 	ResetInterrupted ResetResult = "interrupted" // the lease ended first: it says nothing of the scope
 )
 
-func (e Start) applyToNode(n *Node) { n.requests.handleStart(e) }
-func (e Claim) applyToNode(n *Node) { n.withHold(e.Hold, n.claims.acceptOffer) }
-func (e Attach) applyToNode(n *Node) {
+func (e Start) apply(n *Node) { n.requests.handleStart(e) }
+func (e Claim) apply(n *Node) { n.withHold(e.Hold, n.claims.acceptOffer) }
+func (e Attach) apply(n *Node) {
 	n.withHold(e.Hold, func(h *hold) { n.callers.attachCaller(h, e) })
 }
-func (e Settle) applyToNode(n *Node) { n.withHold(e.Hold, n.callers.startSettling) }
-func (e Release) applyToNode(n *Node) {
+func (e Settle) apply(n *Node) { n.withHold(e.Hold, n.callers.startSettling) }
+func (e Release) apply(n *Node) {
 	n.withHold(e.Hold, func(h *hold) { n.callers.handleRelease(h, e.Ending) })
 }
-func (e Abandon) applyToNode(n *Node) { n.withHold(e.Hold, n.callers.handleAbandon) }
-func (e Silent) applyToNode(n *Node)  { n.withHold(e.Hold, n.quiescence.onCallerConfirmedStop) }
+func (e Abandon) apply(n *Node) { n.withHold(e.Hold, n.callers.handleAbandon) }
+func (e Silent) apply(n *Node)  { n.withHold(e.Hold, n.quiescence.onCallerConfirmedStop) }
 
-func (e Registered) applyToNode(n *Node)    { n.session.handleRegistered(e) }
-func (e NotRegistered) applyToNode(n *Node) { n.session.handleNotRegistered(e.Answer) }
-func (e ConnectFailed) applyToNode(n *Node) { n.session.handleConnectFailed(e.Why) }
-func (Disconnected) applyToNode(n *Node)    { n.session.connected = false }
-func (e Nudged) applyToNode(n *Node)        { n.versions.noteVersionHint(e.Version) }
-func (e News) applyToNode(n *Node)          { n.versions.handlePushedGrants(e) }
-func (Denied) applyToNode(n *Node)          { n.sets.requestFetch() }
-func (e Reply) applyToNode(n *Node)         { n.dispatchReply(&e) }
+func (e Registered) apply(n *Node)    { n.session.handleRegistered(e) }
+func (e NotRegistered) apply(n *Node) { n.session.handleNotRegistered(e.Answer) }
+func (e ConnectFailed) apply(n *Node) { n.session.handleConnectFailed(e.Why) }
+func (Disconnected) apply(n *Node)    { n.session.connected = false }
+func (e Nudged) apply(n *Node)        { n.versions.noteVersionHint(e.Version) }
+func (e News) apply(n *Node)          { n.versions.handlePushedGrants(e) }
+func (Denied) apply(n *Node)          { n.sets.requestFetch() }
+func (e Reply) apply(n *Node)         { n.dispatchReply(&e) }
 
-func (e Written) applyToNode(n *Node) { n.records.handleWritten(e) }
-func (e Drained) applyToNode(n *Node) { n.withHold(e.Hold, n.releases.onDrained) }
-func (e Counted) applyToNode(n *Node) { n.dispatchEffectCount(e) }
-func (e ResetEnded) applyToNode(n *Node) {
+func (e Written) apply(n *Node) { n.records.handleWritten(e) }
+func (e Drained) apply(n *Node) { n.withHold(e.Hold, n.releases.onDrained) }
+func (e Counted) apply(n *Node) { n.dispatchEffectCount(e) }
+func (e ResetEnded) apply(n *Node) {
 	n.withHold(e.Hold, func(h *hold) { n.resetHooks.onHookEnded(h, e.Reset) })
 }
-func (e Exited) applyToNode(n *Node) { n.callers.onWorkersExited(e.Hold) }
-func (Tick) applyToNode(*Node)       {}
-func (Close) applyToNode(n *Node)    { n.session.closeIfIdle() }
-func (Stop) applyToNode(n *Node)     { n.session.storeLastConfirmation() }
+func (e Exited) apply(n *Node) { n.callers.onWorkersExited(e.Hold) }
+func (Tick) apply(*Node)       {}
+func (Close) apply(n *Node)    { n.session.closeIfIdle() }
+func (Stop) apply(n *Node)     { n.session.storeLastConfirmation() }

@@ -98,7 +98,7 @@ func (n *Node) Step(m Moment, e Event) Work {
 	}
 	n.trust.expireIfDue()
 	n.fireTimers()
-	e.applyToNode(n)
+	e.apply(n)
 	n.fireTimers()
 	n.holds.publishChanges()
 	n.records.assignWriteNumber()

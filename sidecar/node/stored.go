@@ -32,7 +32,7 @@ type Write struct {
 
 // Change is one part of a Write. Nonce, SessionRecord, HoldRecord, WaitingRecord, Cover and Receipt
 // store themselves. The others delete.
-type Change interface{ isChange() }
+type Change interface{ change() }
 
 type (
 	// Nonce is the nonce of this process.
@@ -47,16 +47,16 @@ type (
 	DeleteCover string
 )
 
-func (Nonce) isChange()         {}
-func (SessionRecord) isChange() {}
-func (HoldRecord) isChange()    {}
-func (WaitingRecord) isChange() {}
-func (Cover) isChange()         {}
-func (Receipt) isChange()       {}
-func (DeleteSession) isChange() {}
-func (DeleteHold) isChange()    {}
-func (DeleteWaiting) isChange() {}
-func (DeleteCover) isChange()   {}
+func (Nonce) change()         {}
+func (SessionRecord) change() {}
+func (HoldRecord) change()    {}
+func (WaitingRecord) change() {}
+func (Cover) change()         {}
+func (Receipt) change()       {}
+func (DeleteSession) change() {}
+func (DeleteHold) change()    {}
+func (DeleteWaiting) change() {}
+func (DeleteCover) change()   {}
 
 // SessionRecord is the session that this node last had. Instants are of boot BootID.
 type SessionRecord struct {
