@@ -148,7 +148,7 @@ func (y *yard) shapeOf(p, other *process) (s [14]int8) {
 	for i, id := range []string{id, p.saw.ID} {
 		if seen := fields.FieldByName("seen").MapIndex(reflect.ValueOf(id)); seen.IsValid() && (i == 0 || reading) {
 			ahead := []uint64{other.row.Renewals, p.saw.Renewals}[i] > seen.FieldByName("renewals").Uint()
-			s[10+2*i], s[11+2*i] = 1+int8(seen.FieldByName("moves").Int()), int8(bit(ahead, 0))
+			s[10+2*i], s[11+2*i] = 1+int8(seen.FieldByName("increases").Int()), int8(bit(ahead, 0))
 		}
 	}
 	return s
