@@ -77,6 +77,9 @@ func (p programs) run(t *testing.T, m mutant) (string, error) {
 	}
 	cmd := exec.CommandContext(t.Context(), filepath.Join(p.dir, filepath.Base(pkg)+".test"), args...)
 	cmd.Dir, cmd.Env = filepath.Join(p.root, pkg), append(os.Environ(), mutants.Without+"="+m.guard)
+	if pkg == sitemodel { // its long form slows the holders of every site, which hides a pause that is too short
+		cmd.Env = append(cmd.Env, "LONG=")
+	}
 	out, err := cmd.CombinedOutput()
 	return string(out), err
 }
