@@ -103,7 +103,7 @@ model: model-core model-sites mutants ## The exhaustive search over the real cor
 model-core:
 	LONG=$(LONG) $(GO) test -count=1 -timeout=30m -v ./e2e/model | grep -E 'states|^(ok|FAIL|panic)|--- FAIL'
 model-sites:
-	LONG=$(LONG) $(GO) test -count=1 -timeout=30m -v ./e2e/sitemodel | grep -E 'states|=> |^(ok|FAIL|panic)|--- FAIL'
+	LONG=$(LONG) $(GO) test -count=1 -timeout=90m -v ./e2e/sitemodel | grep -E 'states|=> |^(ok|FAIL|panic)|--- FAIL'
 mutants:
 	LONG=$(LONG) $(GO) test -count=1 -timeout=90m -v ./e2e/mutants | grep -E 'without|^(ok|FAIL|panic)|--- FAIL|survived'
 

@@ -60,6 +60,7 @@ func furtherSiteRules() []mutant {
 		{"S5: only the standby confirms an owner", "shared/domain/learn.go", `case d.Site == e.Site && d.Standby != from && d.Standby != "":`, "case false:", searched("three sites")},
 		{"S11: no new standby during the pause of a take-over", "shared/domain/handover.go", "case r.Pause.For > 0:", "case false:", searched("three sites, destroyed")},
 		{"S9: a site asks back if the owner has lost its history", "shared/domain/answer.go", "r = e.markToAskRestoredOwner(q.From, r, d)", "", searched("restored from before a standby, without it")},
+		{"S9: a late message names no standby of a domain that its owner has lost", "shared/domain/claims.go", " && !m.isPartLostInRestore(d, r)", "", searched("restored from before a domain, and a late message")},
 		{"S2: domains rise above a site that joins", "shared/domain/answer.go", "e.raiseGenerationsAboveJoiner(q)", "", searched("joining")},
 		{"S4: a replica is in from when it asked", "shared/domain/presence.go", "Presence{in: true, since: asked, renewals: wrote.Renewals}", "Presence{in: true, since: answered, renewals: wrote.Renewals}", yardSearch},
 	}

@@ -52,6 +52,7 @@ func runs() []run {
 		{"restored from before a standby, without it", alone(1, sitemodel.Lost), budget{Stops: 1, Restores: 1, TakeOvers: 1, Standbys: 1, Letters: 1}, budget{Stops: 1, Restores: 1, TakeOvers: 1, Handovers: 1, Standbys: 1, Letters: 1}},
 		{"restored from before a domain, with the memory", alone(2, sitemodel.Kept), budget{Restores: 1, Handovers: 1, Letters: 1}, budget{Stops: 1, Restores: 1, TakeOvers: 1, Handovers: 1}},
 		{"restored from before a domain, without it", alone(2, sitemodel.Lost), budget{Restores: 1, Handovers: 1, Letters: 1}, budget{Stops: 1, Restores: 1, TakeOvers: 1, Handovers: 1, Letters: 1}},
+		{"restored from before a domain, and a late message", alone(2, sitemodel.Lost), budget{Stops: 1, Restores: 1, TakeOvers: 1, Standbys: 1, Letters: 1}, budget{Stops: 1, Restores: 1, TakeOvers: 1, Standbys: 1, Letters: 1}},
 		{"destroyed", two, budget{Stops: 1, Restores: 1, Destroyed: 1, Standbys: 1}, budget{Stops: 2, Restores: 1, Destroyed: 1, Handovers: 1, Standbys: 1}},
 		{"two domains", config{Sites: 2, Domains: 2, Begin: sitemodel.Crossed}, budget{Stops: 1, TakeOvers: 1, Handovers: 1, Letters: 1}, budget{Stops: 2, TakeOvers: 2, Handovers: 1}},
 		{"a domain inside a domain", nested, budget{Stops: 1, TakeOvers: 1, Handovers: 1, Standbys: 1}, budget{Stops: 1, TakeOvers: 1, Handovers: 1, Standbys: 1, Letters: 1}},

@@ -1,5 +1,7 @@
 package domain
 
+import "slices"
+
 // recordPeerAndNewDomains records what every message says beside its claims. A domain that is new
 // to this site begins as a part of the one that covered it before the message (S1).
 func (e *stateEdit) recordPeerAndNewDomains(m Message) {
@@ -11,11 +13,21 @@ func (e *stateEdit) recordPeerAndNewDomains(m Message) {
 			continue
 		}
 		r := e.before.Covering(d.Pattern)
-		if r.Pattern = d.Pattern; !r.Involves(e.Site) {
+		if !r.Involves(e.Site) && !m.isPartLostInRestore(d, r) {
 			r.Generation = 0 // that of the whole may have risen alone since the part was made
 		}
+		r.Pattern = d.Pattern
 		e.putRowWithNewNonce(r)
 	}
+}
+
+// isPartLostInRestore reports whether the sender has forgotten a part of its own domain since it
+// wrote m: a later message, with a higher generation of the whole, has not listed it. The old claim
+// must not make this site a standby that the owner would never ask (S9).
+func (m Message) isPartLostInRestore(part Entry, whole Row) bool {
+	return part.Site == m.From && whole.Site == m.From && slices.ContainsFunc(m.Domains, func(d Entry) bool {
+		return d.Pattern == whole.Pattern && d.Site == m.From && d.Generation < whole.Generation
+	})
 }
 
 // mergePeerClaim adopts what a claim of another site shows, however old the message is. This never makes
