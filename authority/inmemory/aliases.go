@@ -5,6 +5,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/quota"
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
@@ -29,6 +30,12 @@ type (
 	Outcome   = decide.Outcome
 	Result    = decide.Result
 	Moved     = decide.Moved
+)
+
+// The section quotas of a configuration, and one of its rules.
+type (
+	Quotas    = quota.Config
+	QuotaRule = quota.Rule
 )
 
 // DefaultTiming returns the timing of an authority without a configuration.

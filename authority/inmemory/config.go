@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/forgeyard/concurrency/authority/internal/replica"
 	"github.com/forgeyard/concurrency/authority/store/memory"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/policy"
@@ -19,6 +20,7 @@ type Config struct {
 	Clock    clock.Clock // of the replica's machine; its NewTimer is never called
 	Timing   Timing      // zero: DefaultTiming
 	Policy   policy.Config
+	Quotas   Quotas
 
 	// Outside is the restore marker. Pass the same one when the replica restarts. nil: none.
 	Outside *memory.Outside
@@ -61,9 +63,12 @@ type noWaiting struct{}
 func (noWaiting) Sleep(time.Duration) {}
 func (noWaiting) Wait(func() bool)    {}
 
-func joinPolicyProblems(problems []policy.Problem) error {
+func (c Config) joinProblems() error {
 	var errs []error
-	for _, p := range problems {
+	for _, p := range replica.PolicyProblems(c.Policy, c.Timing) {
+		errs = append(errs, fmt.Errorf("%s: %s", p.Path, p.Text))
+	}
+	for _, p := range c.Quotas.Problems() {
 		errs = append(errs, fmt.Errorf("%s: %s", p.Path, p.Text))
 	}
 	return errors.Join(errs...)

@@ -10,8 +10,8 @@
 //
 // # Guarantees
 //
-//   - It starts no goroutine and no timer. The same calls at the same times give the same commits
-//     (TestTheSameCallsGiveTheSameCommits).
+//   - It starts no goroutine, and no timer but the timeout of the count for quotas. The same calls at
+//     the same times give the same commits (TestTheSameCallsGiveTheSameCommits).
 //   - Two replicas grant a scope once, at whichever step one is suspended
 //     (TestTwoReplicasGrantAScopeOnce).
 //   - DatabaseConfig.Committed sees a grant whose response was lost, and sees it once

@@ -11,6 +11,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/quota"
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
@@ -34,17 +35,19 @@ type Replica struct {
 	engine      *engine.Engine
 	connections *connections.Registry
 	sweeper     *sweeper.Sweeper
+	quotas      *quota.Limiter
 	ids         uint64 // made so far
 }
 
-// New returns a replica, or the problems of cfg.Policy. It does not call the database.
+// New returns a replica, or the problems of cfg.Policy and cfg.Quotas. It does not call the database.
 func New(cfg Config) (*Replica, error) {
 	cfg = cfg.withDefaults()
-	if err := joinPolicyProblems(replica.PolicyProblems(cfg.Policy, cfg.Timing)); err != nil {
+	if err := cfg.joinProblems(); err != nil {
 		return nil, err
 	}
 	r := &Replica{cfg: cfg, connections: connections.NewSerial()}
 	r.store = cfg.Database.Open(memory.Options{MaxTTL: cfg.Timing.MaxTTL + cfg.Timing.LockDelay, Outside: cfg.Outside, Hook: cfg.Hook})
+	r.quotas = quota.New(r.store, cfg.Clock, cfg.Log, nil)
 	var domains domaincache.RestoreMarker
 	if cfg.Domains != nil {
 		domains = cfg.Domains
@@ -55,7 +58,7 @@ func New(cfg Config) (*Replica, error) {
 		Core: coordinator.Config{
 			Store: r.store, Connections: r.connections, NotifyMoved: r.notifyMoved, Clock: cfg.Clock, Log: cfg.Log, NewID: r.NewID,
 			Sealer:  decide.Sealer{Authority: r.AuthorityID(), Key: epoch.ReceiptKey{1}},
-			Replica: fmt.Sprint("replica-", r.store.Number()), Incarnation: r.NewID(), StoreKind: "memory",
+			Replica: fmt.Sprint("replica-", r.store.Number()), Incarnation: r.NewID(), StoreKind: "memory", Quotas: r.quotas,
 		},
 	})
 	r.engine, r.Nodes, r.People = e, nodes.New(core), operator.New(core)
@@ -70,12 +73,16 @@ func (r *Replica) Start(ctx context.Context) error {
 	if err := r.engine.Start(ctx); err != nil {
 		return err
 	}
+	r.quotas.Replace(ctx, r.cfg.Quotas)
 	return r.store.Rouse(ctx) // policies may have changed while no replica served
 }
 
-// Sweep does the periodic work: it ends what has expired, and now and then collects reports and
-// prunes. Call it Timing.Sweep after the last call has returned. It logs its failures.
-func (r *Replica) Sweep(ctx context.Context) { r.sweeper.Tick(ctx) }
+// Sweep does the periodic work: it ends what has expired, counts what quotas limit, and now and then
+// collects reports and prunes. Call it Timing.Sweep after the last call has returned. It logs its failures.
+func (r *Replica) Sweep(ctx context.Context) {
+	r.sweeper.Tick(ctx)
+	r.quotas.Recount(ctx)
+}
 
 // Join connects a registered node, so that it is nudged and asked. The replica calls remote from
 // within its own calls, so remote must not call the replica. leave disconnects the node.
