@@ -27,7 +27,7 @@ type HoldRequest struct {
 	Scope           string                 `protobuf:"bytes,1,opt,name=scope,proto3" json:"scope,omitempty"`
 	Holder          *Holder                `protobuf:"bytes,2,opt,name=holder,proto3" json:"holder,omitempty"`                                                  // default: controller, pid and executable of the caller
 	Wait            *durationpb.Duration   `protobuf:"bytes,3,opt,name=wait,proto3" json:"wait,omitempty"`                                                      // absent or 0: answer at once when busy
-	CommandId       string                 `protobuf:"bytes,4,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"`                           // ULID; a repeat attaches to the same request
+	CommandId       string                 `protobuf:"bytes,4,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"`                           // ULID; a retry attaches to the same request, or is told that its hold has ended
 	Pid             int32                  `protobuf:"varint,5,opt,name=pid,proto3" json:"pid,omitempty"`                                                       // Acquire: bind to this process of the same user; 0: the caller's
 	Detach          *durationpb.Duration   `protobuf:"bytes,6,opt,name=detach,proto3" json:"detach,omitempty"`                                                  // Acquire: bind to nothing but this time
 	HoldKey         string                 `protobuf:"bytes,7,opt,name=hold_key,json=holdKey,proto3" json:"hold_key,omitempty"`                                 // Hold: re-attach after a restart of the sidecar
@@ -917,9 +917,12 @@ func (x *LocalSettleRequest) GetHoldKey() string {
 }
 
 type WorkRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	HoldKey       string                 `protobuf:"bytes,1,opt,name=hold_key,json=holdKey,proto3" json:"hold_key,omitempty"`
-	Work          string                 `protobuf:"bytes,2,opt,name=work,proto3" json:"work,omitempty"` // for people: the name of the command; empty: it has ended
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	HoldKey string                 `protobuf:"bytes,1,opt,name=hold_key,json=holdKey,proto3" json:"hold_key,omitempty"`
+	Work    string                 `protobuf:"bytes,2,opt,name=work,proto3" json:"work,omitempty"` // for people: the name of the command; empty: it has ended
+	// The work is done by the processes that the caller starts from now on, and by their descendants.
+	// The sidecar kills them if they outlive the hard deadline of a hold that has ended.
+	Supervised    bool `protobuf:"varint,1000,opt,name=supervised,proto3" json:"supervised,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -968,6 +971,13 @@ func (x *WorkRequest) GetWork() string {
 	return ""
 }
 
+func (x *WorkRequest) GetSupervised() bool {
+	if x != nil {
+		return x.Supervised
+	}
+	return false
+}
+
 type WorkResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1007,7 +1017,8 @@ func (*WorkResponse) Descriptor() ([]byte, []int) {
 type GiveBackRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Scope         string                 `protobuf:"bytes,1,opt,name=scope,proto3" json:"scope,omitempty"`
-	Lineage       string                 `protobuf:"bytes,2,opt,name=lineage,proto3" json:"lineage,omitempty"` // of the pipeline; the keeps of its parts end too
+	Lineage       string                 `protobuf:"bytes,2,opt,name=lineage,proto3" json:"lineage,omitempty"`                         // of the pipeline; the keeps of its parts end too
+	CommandId     string                 `protobuf:"bytes,1000,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"` // a fresh ULID; a retry with it gets the first result
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1052,6 +1063,13 @@ func (x *GiveBackRequest) GetScope() string {
 func (x *GiveBackRequest) GetLineage() string {
 	if x != nil {
 		return x.Lineage
+	}
+	return ""
+}
+
+func (x *GiveBackRequest) GetCommandId() string {
+	if x != nil {
+		return x.CommandId
 	}
 	return ""
 }
@@ -1519,10 +1537,14 @@ type BeginEffectRequest struct {
 	Operation string                 `protobuf:"bytes,3,opt,name=operation,proto3" json:"operation,omitempty"` // for people: push, install, upgrade
 	// The caller's name for it, within scope and provider. What succeeded under a
 	// key is not begun again; empty: none.
-	Key           string `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`
-	RetrySafety   string `protobuf:"bytes,5,opt,name=retry_safety,json=retrySafety,proto3" json:"retry_safety,omitempty"` // idempotent, inspect-before-retry, or manual-only, the default
-	Content       string `protobuf:"bytes,6,opt,name=content,proto3" json:"content,omitempty"`                            // what is done in full: compared when the key comes again, and not kept
-	Pid           int32  `protobuf:"varint,7,opt,name=pid,proto3" json:"pid,omitempty"`                                   // the process of the same user that does it; 0: the caller's
+	Key         string `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`
+	RetrySafety string `protobuf:"bytes,5,opt,name=retry_safety,json=retrySafety,proto3" json:"retry_safety,omitempty"` // idempotent, inspect-before-retry, or manual-only, the default
+	Content     string `protobuf:"bytes,6,opt,name=content,proto3" json:"content,omitempty"`                            // what is done in full: compared when the key comes again, and not kept
+	Pid         int32  `protobuf:"varint,7,opt,name=pid,proto3" json:"pid,omitempty"`                                   // the process of the same user that does it; 0: the caller's
+	CommandId   string `protobuf:"bytes,1000,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"`    // ULID; a retry with it gets the same effect, in its present state
+	// The effect is done by the processes that this process starts from now on, and by their descendants.
+	// The sidecar kills them if the hold ends before the effect.
+	Supervised    bool `protobuf:"varint,1001,opt,name=supervised,proto3" json:"supervised,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1604,6 +1626,20 @@ func (x *BeginEffectRequest) GetPid() int32 {
 		return x.Pid
 	}
 	return 0
+}
+
+func (x *BeginEffectRequest) GetCommandId() string {
+	if x != nil {
+		return x.CommandId
+	}
+	return ""
+}
+
+func (x *BeginEffectRequest) GetSupervised() bool {
+	if x != nil {
+		return x.Supervised
+	}
+	return false
 }
 
 type BeginEffectResponse struct {
@@ -1780,7 +1816,7 @@ type BeginKeyRequest struct {
 	Pid     int32                  `protobuf:"varint,4,opt,name=pid,proto3" json:"pid,omitempty"`                       // the process of the same user that executes it; 0: the caller's
 	HoldKey string                 `protobuf:"bytes,5,opt,name=hold_key,json=holdKey,proto3" json:"hold_key,omitempty"` // instead of a process: whoever shows the key of this hold, until that ends
 	// A fresh ULID, with which a caller who has missed the answer can complete what he
-	// did not execute. Empty: one is made.
+	// did not execute, or ask again for the same answer. Empty: one is made.
 	Attempt string `protobuf:"bytes,6,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	// Execute the request again if its stored outcome is a failure, unless the policy forbids that.
 	// An older sidecar or authority answers with the stored failure.
@@ -2265,7 +2301,8 @@ type LocalResolveRequest struct {
 	HoldKey       string                 `protobuf:"bytes,1,opt,name=hold_key,json=holdKey,proto3" json:"hold_key,omitempty"`
 	Resolutions   []*Resolution          `protobuf:"bytes,2,rep,name=resolutions,proto3" json:"resolutions,omitempty"`
 	Reopen        bool                   `protobuf:"varint,3,opt,name=reopen,proto3" json:"reopen,omitempty"`
-	Seen          string                 `protobuf:"bytes,4,opt,name=seen,proto3" json:"seen,omitempty"` // with reopen: what was seen of the whole
+	Seen          string                 `protobuf:"bytes,4,opt,name=seen,proto3" json:"seen,omitempty"`                               // with reopen: what was seen of the whole
+	CommandId     string                 `protobuf:"bytes,1000,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"` // a fresh ULID; a retry with it gets the first result
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2324,6 +2361,13 @@ func (x *LocalResolveRequest) GetReopen() bool {
 func (x *LocalResolveRequest) GetSeen() string {
 	if x != nil {
 		return x.Seen
+	}
+	return ""
+}
+
+func (x *LocalResolveRequest) GetCommandId() string {
+	if x != nil {
+		return x.CommandId
 	}
 	return ""
 }
@@ -2570,14 +2614,19 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\"\x14\n" +
 	"\x12LocalClaimResponse\"/\n" +
 	"\x12LocalSettleRequest\x12\x19\n" +
-	"\bhold_key\x18\x01 \x01(\tR\aholdKey\"<\n" +
+	"\bhold_key\x18\x01 \x01(\tR\aholdKey\"]\n" +
 	"\vWorkRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x12\n" +
-	"\x04work\x18\x02 \x01(\tR\x04work\"\x0e\n" +
-	"\fWorkResponse\"A\n" +
+	"\x04work\x18\x02 \x01(\tR\x04work\x12\x1f\n" +
+	"\n" +
+	"supervised\x18\xe8\a \x01(\bR\n" +
+	"supervised\"\x0e\n" +
+	"\fWorkResponse\"a\n" +
 	"\x0fGiveBackRequest\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x18\n" +
-	"\alineage\x18\x02 \x01(\tR\alineage\"1\n" +
+	"\alineage\x18\x02 \x01(\tR\alineage\x12\x1e\n" +
+	"\n" +
+	"command_id\x18\xe8\a \x01(\tR\tcommandId\"1\n" +
 	"\x10GiveBackResponse\x12\x1d\n" +
 	"\n" +
 	"given_back\x18\x01 \x01(\bR\tgivenBack\"]\n" +
@@ -2608,7 +2657,7 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
 	"\x05limit\x18\x03 \x01(\x05R\x05limit\"M\n" +
 	"\x0fEffectsResponse\x12:\n" +
-	"\aeffects\x18\x01 \x03(\v2 .forgeyard.concurrency.v1.EffectR\aeffects\"\xca\x01\n" +
+	"\aeffects\x18\x01 \x03(\v2 .forgeyard.concurrency.v1.EffectR\aeffects\"\x8b\x02\n" +
 	"\x12BeginEffectRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x1a\n" +
 	"\bprovider\x18\x02 \x01(\tR\bprovider\x12\x1c\n" +
@@ -2616,7 +2665,12 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x03key\x18\x04 \x01(\tR\x03key\x12!\n" +
 	"\fretry_safety\x18\x05 \x01(\tR\vretrySafety\x12\x18\n" +
 	"\acontent\x18\x06 \x01(\tR\acontent\x12\x10\n" +
-	"\x03pid\x18\a \x01(\x05R\x03pid\"e\n" +
+	"\x03pid\x18\a \x01(\x05R\x03pid\x12\x1e\n" +
+	"\n" +
+	"command_id\x18\xe8\a \x01(\tR\tcommandId\x12\x1f\n" +
+	"\n" +
+	"supervised\x18\xe9\a \x01(\bR\n" +
+	"supervised\"e\n" +
 	"\x13BeginEffectResponse\x128\n" +
 	"\x06effect\x18\x01 \x01(\v2 .forgeyard.concurrency.v1.EffectR\x06effect\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\"z\n" +
@@ -2658,12 +2712,14 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x0fEvidenceRequest\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\"R\n" +
 	"\x10EvidenceResponse\x12>\n" +
-	"\bevidence\x18\x01 \x01(\v2\".forgeyard.concurrency.v1.EvidenceR\bevidence\"\xa4\x01\n" +
+	"\bevidence\x18\x01 \x01(\v2\".forgeyard.concurrency.v1.EvidenceR\bevidence\"\xc4\x01\n" +
 	"\x13LocalResolveRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12F\n" +
 	"\vresolutions\x18\x02 \x03(\v2$.forgeyard.concurrency.v1.ResolutionR\vresolutions\x12\x16\n" +
 	"\x06reopen\x18\x03 \x01(\bR\x06reopen\x12\x12\n" +
-	"\x04seen\x18\x04 \x01(\tR\x04seen\"B\n" +
+	"\x04seen\x18\x04 \x01(\tR\x04seen\x12\x1e\n" +
+	"\n" +
+	"command_id\x18\xe8\a \x01(\tR\tcommandId\"B\n" +
 	"\x14LocalResolveResponse\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x16\n" +
 	"\x06detail\x18\x02 \x01(\tR\x06detail\"+\n" +
