@@ -2562,11 +2562,13 @@ func (x *RevokeNodeRequest) GetTenants() []string {
 }
 
 type RevokeNodeResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Leases        int32                  `protobuf:"varint,1,opt,name=leases,proto3" json:"leases,omitempty"`                    // The number of the node's leases that now drain.
-	SilentIn      *durationpb.Duration   `protobuf:"bytes,2,opt,name=silent_in,json=silentIn,proto3" json:"silent_in,omitempty"` // The time until the last of their scopes can be granted to others.
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Leases   int32                  `protobuf:"varint,1,opt,name=leases,proto3" json:"leases,omitempty"`                    // The number of the node's leases that now drain.
+	SilentIn *durationpb.Duration   `protobuf:"bytes,2,opt,name=silent_in,json=silentIn,proto3" json:"silent_in,omitempty"` // The time until the last of their scopes can be granted to others.
+	// Those of their scopes whose policy needs two people for a force release. The revocation ends their leases without a second person.
+	TwoPersonScopes []string `protobuf:"bytes,1000,rep,name=two_person_scopes,json=twoPersonScopes,proto3" json:"two_person_scopes,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *RevokeNodeResponse) Reset() {
@@ -2609,6 +2611,13 @@ func (x *RevokeNodeResponse) GetLeases() int32 {
 func (x *RevokeNodeResponse) GetSilentIn() *durationpb.Duration {
 	if x != nil {
 		return x.SilentIn
+	}
+	return nil
+}
+
+func (x *RevokeNodeResponse) GetTwoPersonScopes() []string {
+	if x != nil {
+		return x.TwoPersonScopes
 	}
 	return nil
 }
@@ -4623,10 +4632,11 @@ const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	"\x11RevokeNodeRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +
-	"\atenants\x18\x03 \x03(\tR\atenants\"d\n" +
+	"\atenants\x18\x03 \x03(\tR\atenants\"\x91\x01\n" +
 	"\x12RevokeNodeResponse\x12\x16\n" +
 	"\x06leases\x18\x01 \x01(\x05R\x06leases\x126\n" +
-	"\tsilent_in\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\bsilentIn\"Z\n" +
+	"\tsilent_in\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\bsilentIn\x12+\n" +
+	"\x11two_person_scopes\x18\xe8\a \x03(\tR\x0ftwoPersonScopes\"Z\n" +
 	"\x12RestoreNodeRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +

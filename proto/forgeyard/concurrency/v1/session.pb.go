@@ -317,6 +317,7 @@ type UpFrame struct {
 	//	*UpFrame_Evidence
 	//	*UpFrame_Blocked
 	//	*UpFrame_Waiting
+	//	*UpFrame_Owner
 	//	*UpFrame_Idempotency
 	Body          isUpFrame_Body `protobuf_oneof:"body"`
 	Traceparent   string         `protobuf:"bytes,1000,opt,name=traceparent,proto3" json:"traceparent,omitempty"` // W3C Trace Context of the span that sends the request; empty: it is not traced
@@ -440,6 +441,15 @@ func (x *UpFrame) GetWaiting() *WaitingQuery {
 	return nil
 }
 
+func (x *UpFrame) GetOwner() *CheckOwnerRequest {
+	if x != nil {
+		if x, ok := x.Body.(*UpFrame_Owner); ok {
+			return x.Owner
+		}
+	}
+	return nil
+}
+
 func (x *UpFrame) GetIdempotency() *IdempotencyRequest {
 	if x != nil {
 		if x, ok := x.Body.(*UpFrame_Idempotency); ok {
@@ -492,6 +502,10 @@ type UpFrame_Waiting struct {
 	Waiting *WaitingQuery `protobuf:"bytes,9,opt,name=waiting,proto3,oneof"`
 }
 
+type UpFrame_Owner struct {
+	Owner *CheckOwnerRequest `protobuf:"bytes,20,opt,name=owner,proto3,oneof"` // an older authority responds with a fault
+}
+
 type UpFrame_Idempotency struct {
 	Idempotency *IdempotencyRequest `protobuf:"bytes,40,opt,name=idempotency,proto3,oneof"`
 }
@@ -512,6 +526,8 @@ func (*UpFrame_Blocked) isUpFrame_Body() {}
 
 func (*UpFrame_Waiting) isUpFrame_Body() {}
 
+func (*UpFrame_Owner) isUpFrame_Body() {}
+
 func (*UpFrame_Idempotency) isUpFrame_Body() {}
 
 // DownFrame is one answer; seq is that of the request.
@@ -529,6 +545,7 @@ type DownFrame struct {
 	//	*DownFrame_Blocked
 	//	*DownFrame_Waiting
 	//	*DownFrame_News
+	//	*DownFrame_Owner
 	//	*DownFrame_Idempotency
 	Body          isDownFrame_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
@@ -660,6 +677,15 @@ func (x *DownFrame) GetNews() *News {
 	return nil
 }
 
+func (x *DownFrame) GetOwner() *CheckOwnerResponse {
+	if x != nil {
+		if x, ok := x.Body.(*DownFrame_Owner); ok {
+			return x.Owner
+		}
+	}
+	return nil
+}
+
 func (x *DownFrame) GetIdempotency() *IdempotencyAnswer {
 	if x != nil {
 		if x, ok := x.Body.(*DownFrame_Idempotency); ok {
@@ -709,6 +735,10 @@ type DownFrame_News struct {
 	News *News `protobuf:"bytes,10,opt,name=news,proto3,oneof"` // has no seq; only to a sidecar with the ability "news"
 }
 
+type DownFrame_Owner struct {
+	Owner *CheckOwnerResponse `protobuf:"bytes,20,opt,name=owner,proto3,oneof"`
+}
+
 type DownFrame_Idempotency struct {
 	Idempotency *IdempotencyAnswer `protobuf:"bytes,40,opt,name=idempotency,proto3,oneof"`
 }
@@ -730,6 +760,8 @@ func (*DownFrame_Blocked) isDownFrame_Body() {}
 func (*DownFrame_Waiting) isDownFrame_Body() {}
 
 func (*DownFrame_News) isDownFrame_Body() {}
+
+func (*DownFrame_Owner) isDownFrame_Body() {}
 
 func (*DownFrame_Idempotency) isDownFrame_Body() {}
 
@@ -3249,7 +3281,7 @@ var File_forgeyard_concurrency_v1_session_proto protoreflect.FileDescriptor
 
 const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\n" +
-	"&forgeyard/concurrency/v1/session.proto\x12\x18forgeyard.concurrency.v1\x1a%forgeyard/concurrency/v1/health.proto\x1a*forgeyard/concurrency/v1/idempotency.proto\x1a$forgeyard/concurrency/v1/lease.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"H\n" +
+	"&forgeyard/concurrency/v1/session.proto\x12\x18forgeyard.concurrency.v1\x1a%forgeyard/concurrency/v1/health.proto\x1a*forgeyard/concurrency/v1/idempotency.proto\x1a$forgeyard/concurrency/v1/lease.proto\x1a$forgeyard/concurrency/v1/owner.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"H\n" +
 	"\fVouchRequest\x128\n" +
 	"\x05lease\x18\x01 \x01(\v2\".forgeyard.concurrency.v1.LeaseRefR\x05lease\"]\n" +
 	"\rVouchResponse\x12\x14\n" +
@@ -3263,7 +3295,7 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\vOpenRequest\x129\n" +
 	"\x06frames\x18\x01 \x03(\v2!.forgeyard.concurrency.v1.UpFrameR\x06frames\"K\n" +
 	"\fOpenResponse\x12;\n" +
-	"\x06frames\x18\x01 \x03(\v2#.forgeyard.concurrency.v1.DownFrameR\x06frames\"\xaf\x05\n" +
+	"\x06frames\x18\x01 \x03(\v2#.forgeyard.concurrency.v1.DownFrameR\x06frames\"\xf4\x05\n" +
 	"\aUpFrame\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12@\n" +
 	"\bregister\x18\x02 \x01(\v2\".forgeyard.concurrency.v1.RegisterH\x00R\bregister\x12C\n" +
@@ -3273,10 +3305,11 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\aconfirm\x18\x06 \x01(\v2!.forgeyard.concurrency.v1.ConfirmH\x00R\aconfirm\x12E\n" +
 	"\bevidence\x18\a \x01(\v2'.forgeyard.concurrency.v1.EvidenceQueryH\x00R\bevidence\x12B\n" +
 	"\ablocked\x18\b \x01(\v2&.forgeyard.concurrency.v1.BlockedQueryH\x00R\ablocked\x12B\n" +
-	"\awaiting\x18\t \x01(\v2&.forgeyard.concurrency.v1.WaitingQueryH\x00R\awaiting\x12P\n" +
+	"\awaiting\x18\t \x01(\v2&.forgeyard.concurrency.v1.WaitingQueryH\x00R\awaiting\x12C\n" +
+	"\x05owner\x18\x14 \x01(\v2+.forgeyard.concurrency.v1.CheckOwnerRequestH\x00R\x05owner\x12P\n" +
 	"\vidempotency\x18( \x01(\v2,.forgeyard.concurrency.v1.IdempotencyRequestH\x00R\vidempotency\x12!\n" +
 	"\vtraceparent\x18\xe8\a \x01(\tR\vtraceparentB\x06\n" +
-	"\x04body\"\xb2\x05\n" +
+	"\x04body\"\xf8\x05\n" +
 	"\tDownFrame\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12F\n" +
 	"\n" +
@@ -3290,7 +3323,8 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\ablocked\x18\b \x01(\v2'.forgeyard.concurrency.v1.BlockedScopesH\x00R\ablocked\x12=\n" +
 	"\awaiting\x18\t \x01(\v2!.forgeyard.concurrency.v1.WaitingH\x00R\awaiting\x124\n" +
 	"\x04news\x18\n" +
-	" \x01(\v2\x1e.forgeyard.concurrency.v1.NewsH\x00R\x04news\x12O\n" +
+	" \x01(\v2\x1e.forgeyard.concurrency.v1.NewsH\x00R\x04news\x12D\n" +
+	"\x05owner\x18\x14 \x01(\v2,.forgeyard.concurrency.v1.CheckOwnerResponseH\x00R\x05owner\x12O\n" +
 	"\vidempotency\x18( \x01(\v2+.forgeyard.concurrency.v1.IdempotencyAnswerH\x00R\vidempotencyB\x06\n" +
 	"\x04body\"\xbc\x01\n" +
 	"\x05Fault\x12\x18\n" +
@@ -3558,21 +3592,23 @@ var file_forgeyard_concurrency_v1_session_proto_goTypes = []any{
 	(*InspectAttempt)(nil),           // 36: forgeyard.concurrency.v1.InspectAttempt
 	(*BlockedScopes)(nil),            // 37: forgeyard.concurrency.v1.BlockedScopes
 	(*durationpb.Duration)(nil),      // 38: google.protobuf.Duration
-	(*Answer)(nil),                   // 39: forgeyard.concurrency.v1.Answer
-	(*Evidence)(nil),                 // 40: forgeyard.concurrency.v1.Evidence
-	(*Waiting)(nil),                  // 41: forgeyard.concurrency.v1.Waiting
-	(*IdempotencyAnswer)(nil),        // 42: forgeyard.concurrency.v1.IdempotencyAnswer
-	(*Receipt)(nil),                  // 43: forgeyard.concurrency.v1.Receipt
-	(*SetVersion)(nil),               // 44: forgeyard.concurrency.v1.SetVersion
-	(*Effect)(nil),                   // 45: forgeyard.concurrency.v1.Effect
-	(*HealthReport)(nil),             // 46: forgeyard.concurrency.v1.HealthReport
-	(*timestamppb.Timestamp)(nil),    // 47: google.protobuf.Timestamp
-	(*Lease)(nil),                    // 48: forgeyard.concurrency.v1.Lease
-	(*Summary)(nil),                  // 49: forgeyard.concurrency.v1.Summary
-	(*Holder)(nil),                   // 50: forgeyard.concurrency.v1.Holder
-	(*Resolution)(nil),               // 51: forgeyard.concurrency.v1.Resolution
-	(*IdempotencyKey)(nil),           // 52: forgeyard.concurrency.v1.IdempotencyKey
-	(*ClosedState)(nil),              // 53: forgeyard.concurrency.v1.ClosedState
+	(*CheckOwnerRequest)(nil),        // 39: forgeyard.concurrency.v1.CheckOwnerRequest
+	(*Answer)(nil),                   // 40: forgeyard.concurrency.v1.Answer
+	(*Evidence)(nil),                 // 41: forgeyard.concurrency.v1.Evidence
+	(*Waiting)(nil),                  // 42: forgeyard.concurrency.v1.Waiting
+	(*CheckOwnerResponse)(nil),       // 43: forgeyard.concurrency.v1.CheckOwnerResponse
+	(*IdempotencyAnswer)(nil),        // 44: forgeyard.concurrency.v1.IdempotencyAnswer
+	(*Receipt)(nil),                  // 45: forgeyard.concurrency.v1.Receipt
+	(*SetVersion)(nil),               // 46: forgeyard.concurrency.v1.SetVersion
+	(*Effect)(nil),                   // 47: forgeyard.concurrency.v1.Effect
+	(*HealthReport)(nil),             // 48: forgeyard.concurrency.v1.HealthReport
+	(*timestamppb.Timestamp)(nil),    // 49: google.protobuf.Timestamp
+	(*Lease)(nil),                    // 50: forgeyard.concurrency.v1.Lease
+	(*Summary)(nil),                  // 51: forgeyard.concurrency.v1.Summary
+	(*Holder)(nil),                   // 52: forgeyard.concurrency.v1.Holder
+	(*Resolution)(nil),               // 53: forgeyard.concurrency.v1.Resolution
+	(*IdempotencyKey)(nil),           // 54: forgeyard.concurrency.v1.IdempotencyKey
+	(*ClosedState)(nil),              // 55: forgeyard.concurrency.v1.ClosedState
 }
 var file_forgeyard_concurrency_v1_session_proto_depIdxs = []int32{
 	21, // 0: forgeyard.concurrency.v1.VouchRequest.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
@@ -3587,83 +3623,85 @@ var file_forgeyard_concurrency_v1_session_proto_depIdxs = []int32{
 	30, // 9: forgeyard.concurrency.v1.UpFrame.evidence:type_name -> forgeyard.concurrency.v1.EvidenceQuery
 	31, // 10: forgeyard.concurrency.v1.UpFrame.blocked:type_name -> forgeyard.concurrency.v1.BlockedQuery
 	32, // 11: forgeyard.concurrency.v1.UpFrame.waiting:type_name -> forgeyard.concurrency.v1.WaitingQuery
-	33, // 12: forgeyard.concurrency.v1.UpFrame.idempotency:type_name -> forgeyard.concurrency.v1.IdempotencyRequest
-	10, // 13: forgeyard.concurrency.v1.DownFrame.registered:type_name -> forgeyard.concurrency.v1.Registered
-	12, // 14: forgeyard.concurrency.v1.DownFrame.heartbeat:type_name -> forgeyard.concurrency.v1.HeartbeatAnswer
-	39, // 15: forgeyard.concurrency.v1.DownFrame.answer:type_name -> forgeyard.concurrency.v1.Answer
-	14, // 16: forgeyard.concurrency.v1.DownFrame.set:type_name -> forgeyard.concurrency.v1.LeaseSet
-	8,  // 17: forgeyard.concurrency.v1.DownFrame.fault:type_name -> forgeyard.concurrency.v1.Fault
-	40, // 18: forgeyard.concurrency.v1.DownFrame.evidence:type_name -> forgeyard.concurrency.v1.Evidence
-	37, // 19: forgeyard.concurrency.v1.DownFrame.blocked:type_name -> forgeyard.concurrency.v1.BlockedScopes
-	41, // 20: forgeyard.concurrency.v1.DownFrame.waiting:type_name -> forgeyard.concurrency.v1.Waiting
-	18, // 21: forgeyard.concurrency.v1.DownFrame.news:type_name -> forgeyard.concurrency.v1.News
-	42, // 22: forgeyard.concurrency.v1.DownFrame.idempotency:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
-	38, // 23: forgeyard.concurrency.v1.Fault.retry_after:type_name -> google.protobuf.Duration
-	38, // 24: forgeyard.concurrency.v1.Register.ttl:type_name -> google.protobuf.Duration
-	43, // 25: forgeyard.concurrency.v1.Register.receipts:type_name -> forgeyard.concurrency.v1.Receipt
-	44, // 26: forgeyard.concurrency.v1.Registered.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	38, // 27: forgeyard.concurrency.v1.Registered.retry_after:type_name -> google.protobuf.Duration
-	38, // 28: forgeyard.concurrency.v1.Registered.lock_delay:type_name -> google.protobuf.Duration
-	44, // 29: forgeyard.concurrency.v1.Heartbeat.applied:type_name -> forgeyard.concurrency.v1.SetVersion
-	45, // 30: forgeyard.concurrency.v1.Heartbeat.effects:type_name -> forgeyard.concurrency.v1.Effect
-	46, // 31: forgeyard.concurrency.v1.Heartbeat.health:type_name -> forgeyard.concurrency.v1.HealthReport
-	44, // 32: forgeyard.concurrency.v1.HeartbeatAnswer.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	38, // 33: forgeyard.concurrency.v1.HeartbeatAnswer.remaining:type_name -> google.protobuf.Duration
-	47, // 34: forgeyard.concurrency.v1.HeartbeatAnswer.store_time:type_name -> google.protobuf.Timestamp
-	44, // 35: forgeyard.concurrency.v1.LeaseSet.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	38, // 36: forgeyard.concurrency.v1.LeaseSet.remaining:type_name -> google.protobuf.Duration
-	48, // 37: forgeyard.concurrency.v1.LeaseSet.leases:type_name -> forgeyard.concurrency.v1.Lease
-	15, // 38: forgeyard.concurrency.v1.LeaseSet.ended:type_name -> forgeyard.concurrency.v1.Ended
-	48, // 39: forgeyard.concurrency.v1.LeaseSet.owed:type_name -> forgeyard.concurrency.v1.Lease
-	41, // 40: forgeyard.concurrency.v1.LeaseSet.waiting:type_name -> forgeyard.concurrency.v1.Waiting
-	48, // 41: forgeyard.concurrency.v1.Ended.lease:type_name -> forgeyard.concurrency.v1.Lease
-	49, // 42: forgeyard.concurrency.v1.Ended.successor:type_name -> forgeyard.concurrency.v1.Summary
-	17, // 43: forgeyard.concurrency.v1.Command.acquire:type_name -> forgeyard.concurrency.v1.Acquire
-	21, // 44: forgeyard.concurrency.v1.Command.claim:type_name -> forgeyard.concurrency.v1.LeaseRef
-	22, // 45: forgeyard.concurrency.v1.Command.renew:type_name -> forgeyard.concurrency.v1.RenewLease
-	23, // 46: forgeyard.concurrency.v1.Command.release:type_name -> forgeyard.concurrency.v1.Release
-	26, // 47: forgeyard.concurrency.v1.Command.close:type_name -> forgeyard.concurrency.v1.CloseSession
-	27, // 48: forgeyard.concurrency.v1.Command.account:type_name -> forgeyard.concurrency.v1.Account
-	28, // 49: forgeyard.concurrency.v1.Command.resolve:type_name -> forgeyard.concurrency.v1.Resolve
-	20, // 50: forgeyard.concurrency.v1.Command.cancel:type_name -> forgeyard.concurrency.v1.Cancel
-	25, // 51: forgeyard.concurrency.v1.Command.cleaned:type_name -> forgeyard.concurrency.v1.Cleaned
-	24, // 52: forgeyard.concurrency.v1.Command.give_back:type_name -> forgeyard.concurrency.v1.GiveBack
-	50, // 53: forgeyard.concurrency.v1.Acquire.holder:type_name -> forgeyard.concurrency.v1.Holder
-	19, // 54: forgeyard.concurrency.v1.Acquire.more:type_name -> forgeyard.concurrency.v1.Ask
-	38, // 55: forgeyard.concurrency.v1.Acquire.wait:type_name -> google.protobuf.Duration
-	23, // 56: forgeyard.concurrency.v1.Acquire.gives_up:type_name -> forgeyard.concurrency.v1.Release
-	38, // 57: forgeyard.concurrency.v1.Acquire.keep_for:type_name -> google.protobuf.Duration
-	38, // 58: forgeyard.concurrency.v1.Acquire.waited:type_name -> google.protobuf.Duration
-	44, // 59: forgeyard.concurrency.v1.News.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	39, // 60: forgeyard.concurrency.v1.News.grants:type_name -> forgeyard.concurrency.v1.Answer
-	21, // 61: forgeyard.concurrency.v1.RenewLease.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	38, // 62: forgeyard.concurrency.v1.RenewLease.extend:type_name -> google.protobuf.Duration
-	21, // 63: forgeyard.concurrency.v1.Release.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	45, // 64: forgeyard.concurrency.v1.Release.left:type_name -> forgeyard.concurrency.v1.Effect
-	38, // 65: forgeyard.concurrency.v1.Release.keep_for:type_name -> google.protobuf.Duration
-	23, // 66: forgeyard.concurrency.v1.Cleaned.release:type_name -> forgeyard.concurrency.v1.Release
-	21, // 67: forgeyard.concurrency.v1.Account.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	45, // 68: forgeyard.concurrency.v1.Account.left:type_name -> forgeyard.concurrency.v1.Effect
-	21, // 69: forgeyard.concurrency.v1.Resolve.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	51, // 70: forgeyard.concurrency.v1.Resolve.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
-	21, // 71: forgeyard.concurrency.v1.Confirm.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	45, // 72: forgeyard.concurrency.v1.Confirm.effect:type_name -> forgeyard.concurrency.v1.Effect
-	52, // 73: forgeyard.concurrency.v1.IdempotencyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	34, // 74: forgeyard.concurrency.v1.IdempotencyRequest.begin:type_name -> forgeyard.concurrency.v1.BeginAttempt
-	35, // 75: forgeyard.concurrency.v1.IdempotencyRequest.complete:type_name -> forgeyard.concurrency.v1.CompleteAttempt
-	36, // 76: forgeyard.concurrency.v1.IdempotencyRequest.inspect:type_name -> forgeyard.concurrency.v1.InspectAttempt
-	53, // 77: forgeyard.concurrency.v1.BlockedScopes.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
-	4,  // 78: forgeyard.concurrency.v1.SessionService.Open:input_type -> forgeyard.concurrency.v1.OpenRequest
-	2,  // 79: forgeyard.concurrency.v1.SessionService.RenewCertificate:input_type -> forgeyard.concurrency.v1.RenewCertificateRequest
-	0,  // 80: forgeyard.concurrency.v1.SessionService.Vouch:input_type -> forgeyard.concurrency.v1.VouchRequest
-	5,  // 81: forgeyard.concurrency.v1.SessionService.Open:output_type -> forgeyard.concurrency.v1.OpenResponse
-	3,  // 82: forgeyard.concurrency.v1.SessionService.RenewCertificate:output_type -> forgeyard.concurrency.v1.RenewCertificateResponse
-	1,  // 83: forgeyard.concurrency.v1.SessionService.Vouch:output_type -> forgeyard.concurrency.v1.VouchResponse
-	81, // [81:84] is the sub-list for method output_type
-	78, // [78:81] is the sub-list for method input_type
-	78, // [78:78] is the sub-list for extension type_name
-	78, // [78:78] is the sub-list for extension extendee
-	0,  // [0:78] is the sub-list for field type_name
+	39, // 12: forgeyard.concurrency.v1.UpFrame.owner:type_name -> forgeyard.concurrency.v1.CheckOwnerRequest
+	33, // 13: forgeyard.concurrency.v1.UpFrame.idempotency:type_name -> forgeyard.concurrency.v1.IdempotencyRequest
+	10, // 14: forgeyard.concurrency.v1.DownFrame.registered:type_name -> forgeyard.concurrency.v1.Registered
+	12, // 15: forgeyard.concurrency.v1.DownFrame.heartbeat:type_name -> forgeyard.concurrency.v1.HeartbeatAnswer
+	40, // 16: forgeyard.concurrency.v1.DownFrame.answer:type_name -> forgeyard.concurrency.v1.Answer
+	14, // 17: forgeyard.concurrency.v1.DownFrame.set:type_name -> forgeyard.concurrency.v1.LeaseSet
+	8,  // 18: forgeyard.concurrency.v1.DownFrame.fault:type_name -> forgeyard.concurrency.v1.Fault
+	41, // 19: forgeyard.concurrency.v1.DownFrame.evidence:type_name -> forgeyard.concurrency.v1.Evidence
+	37, // 20: forgeyard.concurrency.v1.DownFrame.blocked:type_name -> forgeyard.concurrency.v1.BlockedScopes
+	42, // 21: forgeyard.concurrency.v1.DownFrame.waiting:type_name -> forgeyard.concurrency.v1.Waiting
+	18, // 22: forgeyard.concurrency.v1.DownFrame.news:type_name -> forgeyard.concurrency.v1.News
+	43, // 23: forgeyard.concurrency.v1.DownFrame.owner:type_name -> forgeyard.concurrency.v1.CheckOwnerResponse
+	44, // 24: forgeyard.concurrency.v1.DownFrame.idempotency:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
+	38, // 25: forgeyard.concurrency.v1.Fault.retry_after:type_name -> google.protobuf.Duration
+	38, // 26: forgeyard.concurrency.v1.Register.ttl:type_name -> google.protobuf.Duration
+	45, // 27: forgeyard.concurrency.v1.Register.receipts:type_name -> forgeyard.concurrency.v1.Receipt
+	46, // 28: forgeyard.concurrency.v1.Registered.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	38, // 29: forgeyard.concurrency.v1.Registered.retry_after:type_name -> google.protobuf.Duration
+	38, // 30: forgeyard.concurrency.v1.Registered.lock_delay:type_name -> google.protobuf.Duration
+	46, // 31: forgeyard.concurrency.v1.Heartbeat.applied:type_name -> forgeyard.concurrency.v1.SetVersion
+	47, // 32: forgeyard.concurrency.v1.Heartbeat.effects:type_name -> forgeyard.concurrency.v1.Effect
+	48, // 33: forgeyard.concurrency.v1.Heartbeat.health:type_name -> forgeyard.concurrency.v1.HealthReport
+	46, // 34: forgeyard.concurrency.v1.HeartbeatAnswer.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	38, // 35: forgeyard.concurrency.v1.HeartbeatAnswer.remaining:type_name -> google.protobuf.Duration
+	49, // 36: forgeyard.concurrency.v1.HeartbeatAnswer.store_time:type_name -> google.protobuf.Timestamp
+	46, // 37: forgeyard.concurrency.v1.LeaseSet.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	38, // 38: forgeyard.concurrency.v1.LeaseSet.remaining:type_name -> google.protobuf.Duration
+	50, // 39: forgeyard.concurrency.v1.LeaseSet.leases:type_name -> forgeyard.concurrency.v1.Lease
+	15, // 40: forgeyard.concurrency.v1.LeaseSet.ended:type_name -> forgeyard.concurrency.v1.Ended
+	50, // 41: forgeyard.concurrency.v1.LeaseSet.owed:type_name -> forgeyard.concurrency.v1.Lease
+	42, // 42: forgeyard.concurrency.v1.LeaseSet.waiting:type_name -> forgeyard.concurrency.v1.Waiting
+	50, // 43: forgeyard.concurrency.v1.Ended.lease:type_name -> forgeyard.concurrency.v1.Lease
+	51, // 44: forgeyard.concurrency.v1.Ended.successor:type_name -> forgeyard.concurrency.v1.Summary
+	17, // 45: forgeyard.concurrency.v1.Command.acquire:type_name -> forgeyard.concurrency.v1.Acquire
+	21, // 46: forgeyard.concurrency.v1.Command.claim:type_name -> forgeyard.concurrency.v1.LeaseRef
+	22, // 47: forgeyard.concurrency.v1.Command.renew:type_name -> forgeyard.concurrency.v1.RenewLease
+	23, // 48: forgeyard.concurrency.v1.Command.release:type_name -> forgeyard.concurrency.v1.Release
+	26, // 49: forgeyard.concurrency.v1.Command.close:type_name -> forgeyard.concurrency.v1.CloseSession
+	27, // 50: forgeyard.concurrency.v1.Command.account:type_name -> forgeyard.concurrency.v1.Account
+	28, // 51: forgeyard.concurrency.v1.Command.resolve:type_name -> forgeyard.concurrency.v1.Resolve
+	20, // 52: forgeyard.concurrency.v1.Command.cancel:type_name -> forgeyard.concurrency.v1.Cancel
+	25, // 53: forgeyard.concurrency.v1.Command.cleaned:type_name -> forgeyard.concurrency.v1.Cleaned
+	24, // 54: forgeyard.concurrency.v1.Command.give_back:type_name -> forgeyard.concurrency.v1.GiveBack
+	52, // 55: forgeyard.concurrency.v1.Acquire.holder:type_name -> forgeyard.concurrency.v1.Holder
+	19, // 56: forgeyard.concurrency.v1.Acquire.more:type_name -> forgeyard.concurrency.v1.Ask
+	38, // 57: forgeyard.concurrency.v1.Acquire.wait:type_name -> google.protobuf.Duration
+	23, // 58: forgeyard.concurrency.v1.Acquire.gives_up:type_name -> forgeyard.concurrency.v1.Release
+	38, // 59: forgeyard.concurrency.v1.Acquire.keep_for:type_name -> google.protobuf.Duration
+	38, // 60: forgeyard.concurrency.v1.Acquire.waited:type_name -> google.protobuf.Duration
+	46, // 61: forgeyard.concurrency.v1.News.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	40, // 62: forgeyard.concurrency.v1.News.grants:type_name -> forgeyard.concurrency.v1.Answer
+	21, // 63: forgeyard.concurrency.v1.RenewLease.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	38, // 64: forgeyard.concurrency.v1.RenewLease.extend:type_name -> google.protobuf.Duration
+	21, // 65: forgeyard.concurrency.v1.Release.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	47, // 66: forgeyard.concurrency.v1.Release.left:type_name -> forgeyard.concurrency.v1.Effect
+	38, // 67: forgeyard.concurrency.v1.Release.keep_for:type_name -> google.protobuf.Duration
+	23, // 68: forgeyard.concurrency.v1.Cleaned.release:type_name -> forgeyard.concurrency.v1.Release
+	21, // 69: forgeyard.concurrency.v1.Account.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	47, // 70: forgeyard.concurrency.v1.Account.left:type_name -> forgeyard.concurrency.v1.Effect
+	21, // 71: forgeyard.concurrency.v1.Resolve.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	53, // 72: forgeyard.concurrency.v1.Resolve.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
+	21, // 73: forgeyard.concurrency.v1.Confirm.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	47, // 74: forgeyard.concurrency.v1.Confirm.effect:type_name -> forgeyard.concurrency.v1.Effect
+	54, // 75: forgeyard.concurrency.v1.IdempotencyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	34, // 76: forgeyard.concurrency.v1.IdempotencyRequest.begin:type_name -> forgeyard.concurrency.v1.BeginAttempt
+	35, // 77: forgeyard.concurrency.v1.IdempotencyRequest.complete:type_name -> forgeyard.concurrency.v1.CompleteAttempt
+	36, // 78: forgeyard.concurrency.v1.IdempotencyRequest.inspect:type_name -> forgeyard.concurrency.v1.InspectAttempt
+	55, // 79: forgeyard.concurrency.v1.BlockedScopes.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
+	4,  // 80: forgeyard.concurrency.v1.SessionService.Open:input_type -> forgeyard.concurrency.v1.OpenRequest
+	2,  // 81: forgeyard.concurrency.v1.SessionService.RenewCertificate:input_type -> forgeyard.concurrency.v1.RenewCertificateRequest
+	0,  // 82: forgeyard.concurrency.v1.SessionService.Vouch:input_type -> forgeyard.concurrency.v1.VouchRequest
+	5,  // 83: forgeyard.concurrency.v1.SessionService.Open:output_type -> forgeyard.concurrency.v1.OpenResponse
+	3,  // 84: forgeyard.concurrency.v1.SessionService.RenewCertificate:output_type -> forgeyard.concurrency.v1.RenewCertificateResponse
+	1,  // 85: forgeyard.concurrency.v1.SessionService.Vouch:output_type -> forgeyard.concurrency.v1.VouchResponse
+	83, // [83:86] is the sub-list for method output_type
+	80, // [80:83] is the sub-list for method input_type
+	80, // [80:80] is the sub-list for extension type_name
+	80, // [80:80] is the sub-list for extension extendee
+	0,  // [0:80] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_session_proto_init() }
@@ -3674,6 +3712,7 @@ func file_forgeyard_concurrency_v1_session_proto_init() {
 	file_forgeyard_concurrency_v1_health_proto_init()
 	file_forgeyard_concurrency_v1_idempotency_proto_init()
 	file_forgeyard_concurrency_v1_lease_proto_init()
+	file_forgeyard_concurrency_v1_owner_proto_init()
 	file_forgeyard_concurrency_v1_session_proto_msgTypes[6].OneofWrappers = []any{
 		(*UpFrame_Register)(nil),
 		(*UpFrame_Heartbeat)(nil),
@@ -3683,6 +3722,7 @@ func file_forgeyard_concurrency_v1_session_proto_init() {
 		(*UpFrame_Evidence)(nil),
 		(*UpFrame_Blocked)(nil),
 		(*UpFrame_Waiting)(nil),
+		(*UpFrame_Owner)(nil),
 		(*UpFrame_Idempotency)(nil),
 	}
 	file_forgeyard_concurrency_v1_session_proto_msgTypes[7].OneofWrappers = []any{
@@ -3695,6 +3735,7 @@ func file_forgeyard_concurrency_v1_session_proto_init() {
 		(*DownFrame_Blocked)(nil),
 		(*DownFrame_Waiting)(nil),
 		(*DownFrame_News)(nil),
+		(*DownFrame_Owner)(nil),
 		(*DownFrame_Idempotency)(nil),
 	}
 	file_forgeyard_concurrency_v1_session_proto_msgTypes[16].OneofWrappers = []any{
