@@ -71,6 +71,8 @@ type Policy struct {
 	// ConfirmEach: a sidecar sends an effect only after the authority has
 	// recorded it under a live lease (DESIGN 2, "confirm: per-effect").
 	ConfirmEach bool `json:"confirm_each"`
+	// ConfinedOnly refuses work whose job is not confined to its sidecar.
+	ConfinedOnly bool `json:"confined_only,omitempty"`
 
 	Capacity         int           `json:"capacity"`           // units of requirement capacity, else zero: see Slots
 	Mode             Mode          `json:"mode"`               // of a request that names none

@@ -50,7 +50,7 @@ type Decision struct {
 	Supersedable bool              `json:"supersedable"`
 	PassFor      time.Duration     `json:"pass_for,omitempty"` // how long requests for this scope alone may pass a waiting set
 	// Why says for requirement, mode, max_priority, wait_timeout and supersedable
-	// what decided, and for pass_for if a rule sets it.
+	// what decided, for pass_for if a rule sets it, and for confine if a rule requires it.
 	Why map[string]string `json:"why"`
 }
 
@@ -114,6 +114,9 @@ func decideForScope(f Found, a Ask, r Request) Decision {
 	}
 	if from, set := f.From["pass_for"]; set {
 		d.PassFor, d.Why["pass_for"] = f.Policy.PassFor, from
+	}
+	if f.Policy.ConfinedOnly {
+		d.Why["confine"] = f.From["confine"]
 	}
 	if r.Mode != "" {
 		d.Mode, d.Why["mode"] = r.Mode, "the request"

@@ -23,6 +23,7 @@ type Rule struct {
 	MaxKeep      time.Duration      `config:"max_keep"`
 	OnUncleanEnd lease.OnUncleanEnd `config:"on_unclean_end"`
 	Confirm      Confirm            `config:"confirm"`
+	Confine      Confine            `config:"confine" json:",omitempty"`
 
 	Mode             lease.Mode     `config:"mode"`
 	Supersedable     *bool          `config:"supersedable"`
@@ -48,6 +49,15 @@ type Confirm string
 // is paused between its last check and the send harmless, because nobody gets
 // the scope before somebody accounts for what was confirmed (DESIGN 2).
 const PerEffect Confirm = "per-effect"
+
+// Confine says whether jobs must run under `forgeyard run --confine`.
+type Confine string
+
+// The two choices.
+const (
+	ConfineRequired Confine = "required"
+	ConfineOptional Confine = "optional" // the default; it unsets what an earlier rule has set
+)
 
 // Reservations says what a reservation does to leases.
 type Reservations string
@@ -80,6 +90,9 @@ func (r Rule) applyTo(f *Found) {
 	setIfNonZero(f, "max_reservation", &p.MaxReservation, r.MaxReservation)
 	setIfNonZero(f, "force_release_people", &p.ForceReleasePeople, r.ForceReleasePeople)
 	setIfNonZero(f, "second_person_within", &p.SecondPersonWithin, r.SecondPersonWithin)
+	if r.Confine != "" {
+		setIfNonNil(f, "confine", &p.ConfinedOnly, new(r.Confine == ConfineRequired))
+	}
 	if r.Reservations != "" {
 		hard := r.Reservations == Hard
 		setIfNonNil(f, "reservations", &p.HardReservations, &hard)

@@ -3,6 +3,7 @@ package policy
 import (
 	"fmt"
 
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
@@ -44,7 +45,17 @@ func (f Found) Values(k scope.Kind) []Value {
 	if from, set := f.From["pass_for"]; set {
 		out = append(out, Value{Key: "pass_for", Text: p.PassFor.String(), From: from})
 	}
+	if from, set := f.From["confine"]; set {
+		out = append(out, Value{Key: "confine", Text: string(confineValue(p)), From: from})
+	}
 	return append(out, f.secondOperatorValues(k)...)
+}
+
+func confineValue(p lease.Policy) Confine {
+	if p.ConfinedOnly {
+		return ConfineRequired
+	}
+	return ConfineOptional
 }
 
 // secondOperatorValues lists who must force a release, unless that is one operator by default.

@@ -45,6 +45,7 @@ type Manner struct {
 	Lineage   string          // the operation that it belongs to, over several holders
 	Operation lease.Operation // some are never superseded
 	Heir      bool            // its own operation holds the scope and will hand it on
+	Confined  bool            // its job has no network but the sidecar
 
 	KeepFor time.Duration // a release that has succeeded keeps the scopes for the lineage; 0: it does not
 	IfKept  bool          // refused unless each scope is kept for the lineage

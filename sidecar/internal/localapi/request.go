@@ -89,7 +89,7 @@ func parseOptions(r *pb.HoldRequest) (node.Manner, error) {
 	out := node.Manner{
 		Patient: r.GetPatient(), Mode: lease.Mode(r.GetMode()), Priority: int(r.GetPriority()), Ordinal: r.GetOrdinal(),
 		Lineage: r.GetLineage(), Operation: lease.Operation(r.GetOperation()), Heir: r.GetHeir(), Waited: r.GetWaited().AsDuration(),
-		KeepFor: r.GetKeepFor().AsDuration(), IfKept: r.GetIfKept(),
+		KeepFor: r.GetKeepFor().AsDuration(), IfKept: r.GetIfKept(), Confined: r.GetConfined(),
 		Override: r.GetOverrideFreeze(), Origin: lease.Origin{Link: r.GetLink(), By: r.GetBy()},
 	}
 	if invalid, ok := errors.AsType[*lease.OriginError](out.Origin.Validate()); ok {

@@ -62,7 +62,7 @@ func toAcquire(c node.AcquireCommand) *pb.Acquire {
 		Patient: c.Patient, Mode: string(c.Mode), Priority: int32(c.Priority), Ordinal: c.Ordinal,
 		Lineage: c.Lineage, Operation: string(c.Operation), Heir: c.Heir, Live: c.Live,
 		Reservation: first.Reservation, OverrideFreeze: c.Override, Link: c.Origin.Link, By: c.Origin.By,
-		Wait: optionalDuration(c.Wait), KeepFor: optionalDuration(c.KeepFor), IfKept: c.IfKept,
+		Wait: optionalDuration(c.Wait), KeepFor: optionalDuration(c.KeepFor), IfKept: c.IfKept, Confined: c.Confined,
 	}
 	if c.Waited > 0 {
 		out.Waited = durationpb.New(c.Waited)

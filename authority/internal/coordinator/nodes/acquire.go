@@ -42,6 +42,7 @@ type Acquisition struct {
 	Heir      bool
 	KeepFor   time.Duration // that its release will ask for; checked here, and not stored
 	IfKept    bool          // refused unless each scope is kept for Lineage
+	Confined  bool          // its job has no network but the sidecar; not part of the digest
 	Live      bool          // a grant may be live without a claim; not part of the digest
 	Override  string        // the reason for overriding freezes; empty: they apply
 	GivesUp   []GiveUp      // ended when, and only when, the request is granted
@@ -151,7 +152,7 @@ func (c *Coordinator) buildWaiter(caller Caller, r Acquisition) (waitqueue.Waite
 			PassFor: d.PassFor,
 		})
 	}
-	return w, found.Wait, c.checkKeepAllowed(r, w)
+	return w, found.Wait, cmp.Or(checkConfined(r, found), c.checkKeepAllowed(r, w))
 }
 
 func scopeFieldName(i int) string {

@@ -60,7 +60,10 @@ type HoldRequest struct {
 	By     string `protobuf:"bytes,1002,opt,name=by,proto3" json:"by,omitempty"`     // the person or team that started the job
 	// The time since the caller first asked, if it asks again after a restart of the sidecar. In mode
 	// latest, the request then replaces none that is newer.
-	Waited        *durationpb.Duration `protobuf:"bytes,1010,opt,name=waited,proto3" json:"waited,omitempty"`
+	Waited *durationpb.Duration `protobuf:"bytes,1010,opt,name=waited,proto3" json:"waited,omitempty"`
+	// The caller states that its job has no network but the sidecar, as the policy confine: required
+	// demands. An older sidecar drops the statement, and the authority then refuses such a scope.
+	Confined      bool `protobuf:"varint,1040,opt,name=confined,proto3" json:"confined,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -282,6 +285,13 @@ func (x *HoldRequest) GetWaited() *durationpb.Duration {
 		return x.Waited
 	}
 	return nil
+}
+
+func (x *HoldRequest) GetConfined() bool {
+	if x != nil {
+		return x.Confined
+	}
+	return false
 }
 
 // HoldAsk is one more scope of a request.
@@ -2516,7 +2526,7 @@ var File_forgeyard_concurrency_v1_local_proto protoreflect.FileDescriptor
 
 const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\n" +
-	"$forgeyard/concurrency/v1/local.proto\x12\x18forgeyard.concurrency.v1\x1a*forgeyard/concurrency/v1/idempotency.proto\x1a$forgeyard/concurrency/v1/lease.proto\x1a\x1egoogle/protobuf/duration.proto\"\x8c\a\n" +
+	"$forgeyard/concurrency/v1/local.proto\x12\x18forgeyard.concurrency.v1\x1a*forgeyard/concurrency/v1/idempotency.proto\x1a$forgeyard/concurrency/v1/lease.proto\x1a\x1egoogle/protobuf/duration.proto\"\xa9\a\n" +
 	"\vHoldRequest\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x128\n" +
 	"\x06holder\x18\x02 \x01(\v2 .forgeyard.concurrency.v1.HolderR\x06holder\x12-\n" +
@@ -2546,7 +2556,8 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x06claims\x18\xe8\a \x01(\bR\x06claims\x12\x13\n" +
 	"\x04link\x18\xe9\a \x01(\tR\x04link\x12\x0f\n" +
 	"\x02by\x18\xea\a \x01(\tR\x02by\x122\n" +
-	"\x06waited\x18\xf2\a \x01(\v2\x19.google.protobuf.DurationR\x06waitedB\x13\n" +
+	"\x06waited\x18\xf2\a \x01(\v2\x19.google.protobuf.DurationR\x06waited\x12\x1b\n" +
+	"\bconfined\x18\x90\b \x01(\bR\bconfinedB\x13\n" +
 	"\x11_expected_version\"\x9c\x01\n" +
 	"\aHoldAsk\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x14\n" +

@@ -1821,6 +1821,7 @@ type Acquire struct {
 	// The time since its job first asked. In mode latest, a request that is sent again replaces
 	// none that is newer.
 	Waited        *durationpb.Duration `protobuf:"bytes,1010,opt,name=waited,proto3" json:"waited,omitempty"`
+	Confined      bool                 `protobuf:"varint,1040,opt,name=confined,proto3" json:"confined,omitempty"` // as in HoldRequest; an older authority has no policy that asks for it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2029,6 +2030,13 @@ func (x *Acquire) GetWaited() *durationpb.Duration {
 		return x.Waited
 	}
 	return nil
+}
+
+func (x *Acquire) GetConfined() bool {
+	if x != nil {
+		return x.Confined
+	}
+	return false
 }
 
 // News says that the set of the session has reached a version.
@@ -3422,7 +3430,7 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\x06cancel\x18\x11 \x01(\v2 .forgeyard.concurrency.v1.CancelH\x00R\x06cancel\x12=\n" +
 	"\acleaned\x18\x12 \x01(\v2!.forgeyard.concurrency.v1.CleanedH\x00R\acleaned\x12A\n" +
 	"\tgive_back\x18\x13 \x01(\v2\".forgeyard.concurrency.v1.GiveBackH\x00R\bgiveBackB\b\n" +
-	"\x06action\"\xe0\x06\n" +
+	"\x06action\"\xfd\x06\n" +
 	"\aAcquire\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x128\n" +
 	"\x06holder\x18\x02 \x01(\v2 .forgeyard.concurrency.v1.HolderR\x06holder\x12\x18\n" +
@@ -3449,7 +3457,8 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\x04link\x18\xe8\a \x01(\tR\x04link\x12\x0f\n" +
 	"\x02by\x18\xe9\a \x01(\tR\x02by\x12\x13\n" +
 	"\x04live\x18\xea\a \x01(\bR\x04live\x122\n" +
-	"\x06waited\x18\xf2\a \x01(\v2\x19.google.protobuf.DurationR\x06waitedB\x13\n" +
+	"\x06waited\x18\xf2\a \x01(\v2\x19.google.protobuf.DurationR\x06waited\x12\x1b\n" +
+	"\bconfined\x18\x90\b \x01(\bR\bconfinedB\x13\n" +
 	"\x11_expected_version\"\x9a\x01\n" +
 	"\x04News\x12>\n" +
 	"\aversion\x18\x01 \x01(\v2$.forgeyard.concurrency.v1.SetVersionR\aversion\x128\n" +

@@ -47,6 +47,9 @@ func writePreview(g *show.Grid, r *pb.PreviewResponse) {
 		g.Row("  supersedable", show.Yes(d.GetSupersedable(), "yes", "no"), why["supersedable"])
 		g.Row("  priority", fmt.Sprintf("0 to %d", d.GetMaxPriority()), why["max_priority"])
 		g.Row("  wait", "up to "+show.Span(d.GetMaxWait()), why["wait_timeout"])
+		if from, set := why["confine"]; set {
+			g.Row("  confine", "required", from)
+		}
 		if from, set := why["pass_for"]; set {
 			g.Row("  pass_for", show.Span(d.GetPassFor()), from)
 		}
