@@ -10,14 +10,15 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // Detach lets the hold outlive this process, for d and at most 24 hours. Other processes of the same
-// user share the lease by its Lineage, and release it by its Key. If nobody does, the hold ends unclean
-// after d. The context of the Hold ends, and the Hold follows no event any more. After an error the
-// hold ends, unless the sidecar had detached it already.
+// user share the lease with Parent or with a part of its Lineage, and release it by its Key. If nobody
+// does, the hold ends unclean after d. The context of the Hold ends, and the Hold follows no event any
+// more. After an error the hold ends, unless the sidecar had detached it already.
 //
 // If the sidecar does not respond, Detach retries until the hard deadline. Errors: ErrUnreachable,
 // *RefusedError, ctx's.
@@ -29,18 +30,32 @@ func (h *Hold) Detach(ctx context.Context, d time.Duration) error {
 	h.cancelContext(nil)
 	h.markEnded()
 	defer h.cancel()
+	if err := h.c.detachHold(ctx, r, deadline); err != nil {
+		return fmt.Errorf("detach %s: %w", h.scope, err)
+	}
+	return nil
+}
+
+// Extend lets the detached hold with this key last for d from now on, and at most 24 hours.
+// Errors: ErrUnreachable, *RefusedError, ctx's.
+func (c *Client) Extend(ctx context.Context, key string, d time.Duration) error {
+	return c.detachHold(ctx, &pb.DetachRequest{HoldKey: key, Detach: durationpb.New(d)}, c.clock.Boot().Add(reconnectTimeout))
+}
+
+// detachHold retries until the deadline while the sidecar does not respond.
+func (c *Client) detachHold(ctx context.Context, r *pb.DetachRequest, deadline boottime.Instant) error {
 	for pause := firstPause; ; pause = min(2*pause, maxPause) {
-		_, err := h.c.holds.Detach(ctx, r)
+		_, err := c.holds.Detach(ctx, r)
 		switch code := status.Code(err); {
 		case err == nil:
 			return nil
 		case code == codes.Unimplemented:
 			return &RefusedError{Reason: string(ownership.UpgradeNeeded), Detail: "this sidecar is too old: it cannot detach a hold; upgrade the sidecar"}
-		case code != codes.Unavailable || !h.c.clock.Boot().Before(deadline):
-			return fmt.Errorf("detach %s: %w", h.scope, toClientError(err))
+		case code != codes.Unavailable || !c.clock.Boot().Before(deadline):
+			return toClientError(err)
 		}
-		if clock.Wait(ctx, h.c.clock, pause) != nil {
-			return fmt.Errorf("detach %s: %w", h.scope, ctx.Err())
+		if clock.Wait(ctx, c.clock, pause) != nil {
+			return ctx.Err()
 		}
 	}
 }

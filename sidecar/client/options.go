@@ -99,15 +99,17 @@ func Operation(op lease.Operation) Option {
 	return func(o *options) { o.request.Operation = string(op) }
 }
 
-// Lineage sets the name of the operation that the hold belongs to. Several processes can
-// belong to one operation. They share the scopes that the operation holds on this machine.
-// A request for a scope that it holds on another machine is refused, because the wait would
-// never end. A part of an operation, such as build-7/test of build-7, shares the scopes of
-// the whole. Two parts exclude each other.
+// Lineage sets the name of the operation that the hold belongs to. An equal name alone shares no
+// lease: such requests wait for each other on one machine, and are refused as a self-deadlock on
+// another. A request shares the lease of a hold with its lineage if that hold's process has started
+// the caller. A part, such as build-7/test of build-7, also shares what its own process holds for
+// the whole, and a detached hold of the whole. See Parent for the rules of sharing.
 func Lineage(name string) Option { return func(o *options) { o.request.Lineage = name } }
 
-// Parent makes the hold a part of another hold's operation. key is the key of that hold,
-// which must belong to the same user.
+// Parent nests the request in another hold of the same user, whose key this is. It shares the leases
+// of that hold and of those around it. Requests that are nested side by side have a lease one at a
+// time, and wait for it as Wait says. An Ordinal, Operation, reservation or keep that the lease was
+// not acquired with is refused. Succeeded counts only with the Ordinal of the lease.
 func Parent(key string) Option { return func(o *options) { o.request.Parent = key } }
 
 // Patient makes Acquire also wait while the scope is closed: blocked or quarantined, for example.

@@ -18,7 +18,10 @@ import (
 func TestFC33_AnOperationSharesWhatItHolds(t *testing.T) {
 	t.Parallel()
 	for name, child := range map[string]func(node.Request, ownership.Key) node.Request{
-		"by its lineage": func(r node.Request, _ ownership.Key) node.Request { return r },
+		"by its process": func(r node.Request, _ ownership.Key) node.Request {
+			r.Callers = append([]node.Binding{{PID: 8, StartTime: 2}}, r.Callers...)
+			return r
+		},
 		"by the hold key": func(r node.Request, parent ownership.Key) node.Request {
 			r.Lineage, r.Parent = "", parent
 			return r
@@ -28,7 +31,7 @@ func TestFC33_AnOperationSharesWhatItHolds(t *testing.T) {
 			t.Parallel()
 			b := setup(t)
 			r := b.request()
-			r.Lineage = "flow-7"
+			r.Lineage, r.Callers = "flow-7", []node.Binding{{PID: 7, StartTime: 1}}
 			parent, l := b.own(r)
 			called := child(r, parent)
 			called.Holder.ID = "called"
@@ -82,8 +85,8 @@ func TestFC33_TheNextStepWaitsForTheOneBefore(t *testing.T) {
 	b.link.next(acquires)
 }
 
-// TestFC33_OthersShareNothing: another operation, another user, and who gives no
-// name wait like everybody.
+// TestFC33_OthersShareNothing: the authority decides about another operation, another user, a
+// request without a name, and a part that is not proven to be nested.
 func TestFC33_OthersShareNothing(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -93,7 +96,8 @@ func TestFC33_OthersShareNothing(t *testing.T) {
 	for _, change := range []func(*node.Request){
 		func(r *node.Request) { r.Lineage = "flow-8" },
 		func(r *node.Request) { r.Lineage = "" },
-		func(r *node.Request) { r.UID++ },
+		func(r *node.Request) { r.Lineage = "flow-7/part" },
+		func(r *node.Request) { r.UID, r.Parent, r.Lineage = r.UID+1, parent, "flow-7/other" },
 		func(r *node.Request) { r.UID, r.Parent, r.Lineage = r.UID+1, parent, "" },
 	} {
 		other := r
@@ -118,7 +122,7 @@ func TestFC33_PartsOfAnOperationExcludeEachOther(t *testing.T) {
 			t.Parallel()
 			b := setup(t)
 			r := b.request()
-			r.Lineage = "flow-7"
+			r.Lineage, r.Callers = "flow-7", []node.Binding{{PID: 7, StartTime: 1}}
 			whole, l := b.own(r)
 			r.Scope = database(t)
 			part(&r, whole, "lint")
@@ -145,7 +149,7 @@ func TestASetAsksOnlyForWhatItsOperationHasNot(t *testing.T) {
 	r.Lineage = "flow-7"
 	parent, l := b.own(r)
 	both := b.both()
-	both.Lineage = "flow-7"
+	both.Lineage, both.Parent = "flow-7", parent
 	key, asked := b.enqueued(both)
 	require.Len(t, asked.Asks, 1)
 	require.Equal(t, database(t), asked.Asks[0].Scope)
@@ -166,6 +170,7 @@ func TestASharedLeaseIsLostByAllItsHolds(t *testing.T) {
 	r := b.request()
 	r.Lineage = "flow-7"
 	parent, l := b.own(r)
+	r.Parent = parent
 	inner, err := b.keeper.Acquire(t.Context(), r)
 	require.NoError(t, err)
 	b.tells(b.news(), nil)
@@ -184,6 +189,7 @@ func TestASharedLeaseSurvivesARestart(t *testing.T) {
 	r := b.request()
 	r.Lineage, r.Binding = "flow-7", node.Binding{PID: 7, StartTime: 1}
 	parent, l := b.own(r)
+	r.Parent = parent
 	inner, err := b.keeper.Acquire(t.Context(), r)
 	require.NoError(t, err)
 	require.Equal(t, ownership.Unowned, b.final(b.releasing(parent)).State)
@@ -194,6 +200,7 @@ func TestASharedLeaseSurvivesARestart(t *testing.T) {
 	b.answerSet(l)
 	b.until(inner.Key, ownership.Owned)
 	require.NotContains(t, b.gate.View().Holds, parent)
+	r.Parent = inner.Key
 	third, err := b.keeper.Acquire(t.Context(), r)
 	require.NoError(t, err)
 	require.Equal(t, l.ID, third.Lease, "the operation is still known")
@@ -281,9 +288,8 @@ func TestAnHeirWaitsToBeHandedTheScope(t *testing.T) {
 	require.Equal(t, ownership.Acquiring, b.term(key).State)
 }
 
-// TestFC33_TwoStepsThatBeginAtOnceShareTheScope: the second one waits for what the
-// first one gets, whoever has it until then.
-func TestFC33_TwoStepsThatBeginAtOnceShareTheScope(t *testing.T) {
+// TestFC33_ANestedRequestWaitsForTheGrantOfItsParent, whoever has the scope until then.
+func TestFC33_ANestedRequestWaitsForTheGrantOfItsParent(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	r := b.patiently()
@@ -292,6 +298,7 @@ func TestFC33_TwoStepsThatBeginAtOnceShareTheScope(t *testing.T) {
 	require.NoError(t, err)
 	asked := b.link.next(acquires)
 	b.clock.Advance(time.Millisecond)
+	r.Parent = first
 	second, _, err := b.keeper.Start(t.Context(), r)
 	require.NoError(t, err)
 	b.until(second, ownership.Waiting)

@@ -22,7 +22,8 @@ type Request struct {
 	CommandID string        // ULID; a retry attaches to the same hold
 	UID       uint32        // of the caller
 	Binding   Binding
-	Parent    ownership.Key // a hold of the same operation; zero: none
+	Parent    ownership.Key // a hold in which it is nested; zero: none
+	Callers   []Binding     // PID and StartTime of the calling process, then of its ancestors; empty: unknown
 	Claims    bool          // the caller responds to a grant with Claim; otherwise the grant is released
 	Manner
 }

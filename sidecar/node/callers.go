@@ -51,6 +51,7 @@ func (n *callers) handleRelease(named *hold, e Ending) {
 	for _, h := range named.holdsForKey() {
 		if repeat := h.activity == finished && e == (Ending{}); h.stage <= silencing && !repeat {
 			h.activity, h.ending = finished, e
+			h.ending.Succeeded = e.Succeeded && h.speaksForLease()
 			h.keeps = h.request.KeepFor > 0 && e.Succeeded && e.HandOnTo == ""
 		}
 		e.HandOnTo = "" // that is meant for the first scope

@@ -173,8 +173,8 @@ func (n *claims) tryOpenGates(h *hold) {
 	}
 }
 
-// openGates opens the gates of a request. If its operation has released a lease that it was to
-// share, the whole request is retried.
+// openGates opens the gates of a request. If a lease that it was to share has ended or is in use,
+// the whole request is retried.
 func (n *claims) openGates(r *request) {
 	if slices.ContainsFunc(r.holds, func(h *hold) bool { return h.stage == asked && n.sharing.findShareableHold(h) == nil }) {
 		n.requests.retryAfter(r, 0)

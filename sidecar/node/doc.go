@@ -10,6 +10,9 @@
 //	event.go, work.go           what goes in and what comes out
 //	stage.go                    the stages of a hold, in one table
 //	requests.go, queue.go       a request is sent, and waits in the authority's queue
+//	nesting.go, sharing.go      a request is proven to be inside a hold, and shares its lease
+//	sharedoptions.go, turns.go  with the options of that lease, and one at a time
+//	lineage.go                  a request waits for another job of its lineage
 //	claims.go                   a grant is stored and claimed, and its gate opens
 //	heartbeat.go, trust.go      the session is renewed, and relied on for a time
 //	sets.go, versions.go        the holds follow the authority's set
@@ -102,8 +105,11 @@
 //     before data loss (TestARequestThatTheAuthorityForgotIsMadeAgain). It does not retry a
 //     superseded request, which would replace the newer one
 //     (TestFC37_WhoWasSupersededBeforeHisClaimDoesNotAskAgain).
-//   - Holds of one operation on this node share a lease, which ends with the last of them
-//     (FC-33). The next step of the operation waits while the former one settles
+//   - A request shares a lease only if it is proven to be nested in its holds
+//     (TestFC33_OnlyProvenNestingSharesALease), and one at a time
+//     (TestFC33_NestedRequestsTakeTurns). Each of its options is honoured or rejected
+//     (TestEachOptionOfANestedRequestIsHonouredOrRejected). The lease ends with its last
+//     hold (FC-33). The next step of the operation waits while the former one settles
 //     (TestFC33_TheNextStepWaitsForTheOneBefore).
 //   - A superseded holder sends no new request, settles and releases. The release confirms
 //     to the authority that it has stopped (FC-37).

@@ -30,6 +30,7 @@ type grant struct {
 	limit       boottime.Instant // its latest deadline; zero: none
 	limitedBy   string           // when known
 	reliance    reliance
+	options     LeaseOptions
 	live        bool // it needs no claim
 	shared      bool // the lease was another hold's before
 	fromRestart bool // the lease is from the previous process
@@ -47,15 +48,16 @@ const (
 
 // endState is what is known about the end of a hold.
 type endState struct {
-	endReason      lease.EndReason // that its release names
-	ending         Ending
-	keeps          bool   // its release asks for a keep
-	noHandOnReason string // why the scope was not handed on
-	reset          Reset  // the outcome of its reset hook
-	refusedAt      uint64 // the last message before its release was refused; 0 once a later set has the lease
-	activity       activity
-	graceUntil     boottime.Instant // a release that the caller sent while this process was paused is read by then
-	callerLeft     bool             // the caller needs to learn nothing more
+	endReason       lease.EndReason // that its release names
+	ending          Ending
+	sharerSucceeded bool   // a hold that has left its lease has succeeded
+	keeps           bool   // its release asks for a keep
+	noHandOnReason  string // why the scope was not handed on
+	reset           Reset  // the outcome of its reset hook
+	refusedAt       uint64 // the last message before its release was refused; 0 once a later set has the lease
+	activity        activity
+	graceUntil      boottime.Instant // a release that the caller sent while this process was paused is read by then
+	callerLeft      bool             // the caller needs to learn nothing more
 }
 
 func (h *hold) isRenewed() bool { return h.reliance == renewed }
@@ -91,6 +93,21 @@ func (g holdSet) oldestFirst() []*hold {
 		return nil
 	}
 	return slices.SortedFunc(maps.Keys(g), compareByAge)
+}
+
+// addToSet adds h to one of several sets.
+func addToSet[K comparable](sets map[K]holdSet, k K, h *hold) {
+	if sets[k] == nil {
+		sets[k] = holdSet{}
+	}
+	sets[k][h] = true
+}
+
+// removeFromSet removes h from one of several sets, and the set with its last hold.
+func removeFromSet[K comparable](sets map[K]holdSet, k K, h *hold) {
+	if delete(sets[k], h); len(sets[k]) == 0 {
+		delete(sets, k)
+	}
 }
 
 func compareByAge(a, b *hold) int { return cmp.Compare(a.number, b.number) }

@@ -62,8 +62,9 @@ func (n *holds) unassignLease(h *hold) {
 // finishHold ends a hold for which the authority counts nothing any more.
 func (n *holds) finishHold(h *hold) {
 	n.freezeDeadlines(h)
-	n.unassignLease(h)
 	n.sharing.unindexHold(h)
+	n.unassignLease(h)
+	n.turns.wakeWaiters(h)
 	n.timers.cancel(h, cutCalls)
 	if h.term.State != ownership.Lost {
 		n.setState(h, ownership.Unowned, h.term.Reason, h.term.Detail)

@@ -49,6 +49,7 @@ type Node struct {
 	requests    requests
 	queue       queue
 	sharing     sharing
+	turns       turns
 	claims      claims
 	limits      limits
 	callers     callers
@@ -74,7 +75,8 @@ func New(cfg Config, left Stored, m Moment) (*Node, Work) {
 	n.sets = sets{Node: n}
 	n.requests = requests{Node: n, byKey: map[ownership.Key]*request{}, byID: map[string]*request{}, byCommand: map[commandID]*request{}}
 	n.queue = queue{Node: n, cancelling: map[string]bool{}}
-	n.sharing = sharing{Node: n, byOperation: map[operationKey]holdSet{}}
+	n.sharing = sharing{Node: n, byLineage: map[lineageKey]holdSet{}}
+	n.turns = turns{Node: n, byOccupant: map[*hold]holdSet{}, byEnclosing: map[ownership.Key]holdSet{}}
 	n.claims = claims{Node: n, unopened: holdSet{}}
 	n.limits = limits{Node: n, pending: holdSet{}}
 	n.callers = callers{Node: n}

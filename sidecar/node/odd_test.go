@@ -27,6 +27,7 @@ func TestOddCallersAndAnswersLeaveNoHoldBehind(t *testing.T) {
 		require.NotPanics(t, o.play, "seed %d", seed)
 		require.Empty(t, o.node.Keys(), "seed %d", seed)
 		require.Empty(t, o.records, "seed %d", seed)
+		require.Zero(t, o.node.RememberedOfSharing(), "seed %d", seed)
 		for _, n := range o.told {
 			require.True(t, n.Final, "seed %d", seed)
 		}

@@ -49,6 +49,7 @@ func (n *queue) handleQueued(r *request, c *AcquireCommand, a *lease.Answer) {
 	}
 	r.queueState, r.pollInterval = queued, firstQueuePoll
 	n.requests.markBusy(r, a.Holder, a.Detail, &ownership.Place{Request: r.id})
+	n.turns.onRequestQueued(r)
 	if others := len(n.requests.byID) - 1; others > 0 { // many are served sooner than that
 		n.timers.set(r.holds[0], pollQueue, n.fromNow(min(time.Duration(others)*queuePollStagger, firstQueuePoll)))
 	} else {
@@ -122,7 +123,7 @@ func (n *queue) applyQueueStatus(r *request, s *Standing) {
 	case s.State == waitqueue.Left:
 		n.markDequeued(r)
 		n.requests.failRequest(r, toHoldReason(s.Reason), string(s.Reason)+": "+s.Detail, nil)
-	case s.Parked != "" && !r.Patient && !r.Heir && !reopensAutomatically(s.parkReason()): // closed while it waited
+	case s.Parked != "" && !r.Patient && !r.Heir && !r.isParkedBehindPeer(s) && !reopensAutomatically(s.parkReason()): // closed while it waited
 		n.requests.failRequest(r, toHoldReason(s.parkReason()), s.Parked, nil)
 	case s.Parked == "" && isWaitingForDomain(r.sent[0].term.Place): // only a poll reports that
 	default:

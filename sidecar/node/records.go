@@ -2,6 +2,7 @@ package node
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -95,7 +96,11 @@ func (h *hold) toRecord() HoldRecord {
 	c := HoldRecord{
 		Key: t.Key.Secret(), Scope: t.Scope, Holder: t.Holder, Purpose: r.Purpose, Lease: t.Lease, Epoch: t.Epoch, Confirm: t.Confirm, Settling: t.Settling,
 		UID: r.UID, Binding: r.Binding, CommandID: r.CommandID, Asked: r.storedDigest, Fence: string(t.Grant.Fence), Slots: string(t.Grant.Slots),
-		Shares: h.shared, Lineage: r.Lineage, Family: r.family, Trace: t.Trace, KeepFor: r.KeepFor,
+		Shares: h.shared, Lineage: r.Lineage, Family: r.Lineage, Trace: t.Trace, KeepFor: r.KeepFor,
+		Caller: r.process(), Ordinal: r.Ordinal, Options: h.options, SharerSucceeded: h.sharerSucceeded,
+	}
+	for _, key := range r.enclosing {
+		c.Enclosing = strings.TrimSpace(c.Enclosing + " " + key.Secret())
 	}
 	if len(r.holds) > 1 {
 		c.Set, c.Place = r.holds[0].term.Key.Secret(), slices.Index(r.holds, h)

@@ -62,7 +62,7 @@ func (n *requests) handleRateLimited(r *request, a *lease.Answer) {
 // onWaitTimeout fails a request with the most specific reason that is known.
 func (n *requests) onWaitTimeout(r *request) {
 	holder := r.holds[0].term.Successor
-	switch noResponse := r.queueState == unqueued && holder == nil; {
+	switch noResponse := r.queueState == unqueued && !r.behindQueued && holder == nil; {
 	case r.hasAnyGrant() && r.Claims && !r.callerClaimed:
 		n.failRequest(r, ownership.WaitTimeout, "its turn came, but the waiting process stood still and did not take the scope in time", nil)
 	case r.hasAnyGrant():

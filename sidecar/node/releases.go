@@ -68,7 +68,7 @@ func (n *releases) onWorkStopped(h *hold) {
 			h.noHandOnReason = "another hold of the same operation keeps the scope"
 		}
 		h.markNotKept("another hold of the same operation still has the scope")
-		other.ending.Succeeded = other.ending.Succeeded || h.ending.Succeeded
+		n.sharing.passOnSuccess(h, other)
 		n.finishRelease(h)
 	case n.session.id != "":
 		n.awaitOutcomes(h)
@@ -122,6 +122,7 @@ func (n *releases) onEffectsCounted(h *hold, q lease.Quiescence) {
 func (n *releases) sendRelease(h *hold, q lease.Quiescence) {
 	q.Partial = q.Partial && h.reliance != unused
 	c := ReleaseCommand{LeaseRef: h.leaseRef(), Why: h.endReason, Quiescence: q, Ending: h.ending}
+	c.Succeeded = c.Succeeded || h.sharerSucceeded
 	if h.keeps {
 		c.KeepFor = h.request.KeepFor
 	}

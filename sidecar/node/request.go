@@ -19,19 +19,22 @@ type request struct {
 	Request
 	holds        []*hold
 	startedAt    boottime.Instant
-	storedDigest string    // what it asks for; empty: it has no command id, or an earlier release has stored it
-	family       string    // the operation within which its holds are shared
-	workers      []Binding // after a restart: what its caller had started, until all of that has exited
+	storedDigest string          // what it asks for; empty: it has no command id, or an earlier release has stored it
+	enclosing    []ownership.Key // the holds in which it is known to be nested
+	workers      []Binding       // after a restart: what its caller had started, until all of that has exited
 	attempt
 }
 
 // attempt is one time that a request is sent.
 type attempt struct {
 	id            string  // its name at the authority
-	sent          []*hold // those that its operation does not hold already
+	sent          []*hold // those that share no lease
 	queueState    queueState
 	pollInterval  time.Duration
-	callerClaimed bool // the caller has claimed the grant
+	callerClaimed bool  // the caller has claimed the grant
+	asHeir        bool  // it is sent as an heir, because another job of its lineage has the scope
+	behindQueued  bool  // it waits on this node for a request that the authority has queued
+	occupant      *hold // that it waits for on this node, instead of being sent
 }
 
 // queueState says whether the authority has a request in its queues.

@@ -42,11 +42,12 @@ func (n *requests) handleStart(e Start) {
 	if r.CommandID != "" {
 		r.storedDigest = r.digest()
 	}
-	n.sharing.assignOperation(r)
+	n.sharing.joinParent(r, n.newID())
 	for i, a := range r.scopeRequests() {
 		n.holds.addHold(r, a, ownership.Term{Key: e.Keys[i], Scope: a.Scope, Holder: r.Holder, UID: r.UID, Purpose: r.Purpose, Trace: r.Trace, State: ownership.Acquiring})
 	}
 	n.indexRequest(r)
+	n.turns.onRequestStarted(r)
 	n.work.Answer.Hold = e.Keys[0]
 	n.timers.set(r.holds[0], waitTimeout, n.fromNow(max(r.Wait, responseTimeout)))
 	n.sendAcquire(r)
@@ -82,26 +83,30 @@ func (n *requests) listWaiting() []*request {
 	return out
 }
 
-// sendAcquire asks once for what the operation does not hold already. The node chooses the ids of the
+// sendAcquire asks once for the scopes that the request cannot share. The node chooses the ids of the
 // leases, so that it recognises a grant in any set.
 func (n *requests) sendAcquire(r *request) {
-	r.sent = slices.DeleteFunc(slices.Clone(r.holds), func(h *hold) bool { return n.sharing.findShareableHold(h) != nil })
+	n.turns.stopWaitingForHold(r)
+	r.sent = slices.DeleteFunc(slices.Clone(r.holds), func(h *hold) bool { return n.sharing.findEnclosingHold(h) != nil })
 	switch {
+	case len(r.sent) < len(r.holds) && n.sharing.rejectOrWaitForTurn(r):
+		return
 	case len(r.sent) == 0:
 		n.claims.openGates(r)
 		return
 	case n.session.id == "": // resume sends it
 		n.abortAttempt(r)
 		return
-	case n.sharing.waitForOwnOperation(r):
+	case n.sharing.waitForOwnLineage(r):
 		return
 	}
 	r.id = n.newID()
 	n.byID[r.id] = r
 	c := &AcquireCommand{Request: r.id, Holder: r.Holder, Purpose: r.Purpose, Manner: r.Manner, Live: true, Wait: max(r.startedAt.Add(r.Wait).Sub(n.now.Boot), 0)}
 	c.Waited += n.now.Boot.Sub(r.startedAt)
+	c.Heir = r.Heir || r.asHeir
 	for _, h := range r.sent {
-		n.holds.assignLease(h, grant{lease: n.newID()})
+		n.holds.assignLease(h, grant{lease: n.newID(), options: h.requestedOptions()})
 		c.Asks = append(c.Asks, LeaseAsk{Ask: h.wanted, Lease: h.lease})
 	}
 	for _, h := range r.holds {
@@ -143,6 +148,7 @@ func (n *requests) abortAttempt(r *request) {
 
 func (n *requests) clearAttempt(r *request) {
 	delete(n.byID, r.id)
+	n.turns.stopWaitingForHold(r)
 	r.attempt = attempt{}
 }
 
@@ -150,6 +156,7 @@ func (n *requests) clearAttempt(r *request) {
 func (n *requests) stopWaiting(r *request) {
 	n.queue.withdrawRequest(r)
 	n.clearAttempt(r)
+	n.turns.onWaitEnded(r)
 	n.timers.cancel(r.holds[0], waitTimeout, retryAcquire)
 }
 

@@ -3,9 +3,11 @@ package node
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -41,7 +43,26 @@ func (n restart) restoreState() {
 	n.restoreCovers()
 	for i, h := range taken { // all are there, so that one which ends finds those that share its lease
 		if h != nil {
+			n.restoreNesting(h, records[i])
 			n.resumeHold(h, records[i])
+		}
+	}
+}
+
+// restoreNesting finds the holds around h. An earlier release has not stored them: h is then inside the
+// holds of its lease that have acquired it, or that have a whole of its lineage.
+func (n restart) restoreNesting(h *hold, c HoldRecord) {
+	for word := range strings.FieldsSeq(c.Enclosing) {
+		if key, err := ownership.ParseKey(word); err == nil && n.holds.byKey[key] != nil {
+			h.request.nestIn(n.holds.byKey[key])
+		}
+	}
+	if !c.Shares || c.Enclosing != "" {
+		return
+	}
+	for _, other := range n.holds.byLease[c.Lease] {
+		if whole := other.request.Lineage; !other.shared || whole != c.Lineage && lease.PartOf(c.Lineage, whole) {
+			h.request.nestIn(other)
 		}
 	}
 }
@@ -85,8 +106,9 @@ func (n restart) restoreCovers() {
 }
 
 func (n restart) restoreRequest(c HoldRecord) *request {
-	r := &request{storedDigest: c.Asked, family: cmp.Or(c.Family, c.Lease), Request: Request{
-		Holder: c.Holder, Purpose: c.Purpose, CommandID: c.CommandID, UID: c.UID, Binding: c.Binding, Manner: Manner{Lineage: c.Lineage, KeepFor: c.KeepFor},
+	r := &request{storedDigest: c.Asked, Request: Request{
+		Holder: c.Holder, Purpose: c.Purpose, CommandID: c.CommandID, UID: c.UID, Binding: c.Binding, Callers: []Binding{c.Caller},
+		Manner: Manner{Lineage: c.Lineage, KeepFor: c.KeepFor, Ordinal: c.Ordinal},
 	}}
 	if !n.isSameBoot() {
 		r.Binding.Until = 0
@@ -111,7 +133,12 @@ func (n restart) restoreHold(r *request, c HoldRecord) *hold {
 	})
 	h.setStage(restored)
 	h.ending, h.keeps = Ending{Succeeded: c.Succeeded, HandOnTo: c.HandOnTo}, c.Keeps
-	n.holds.assignLease(h, grant{lease: c.Lease, reliance: renewed, shared: c.Shares, fromRestart: true})
+	h.sharerSucceeded = c.SharerSucceeded
+	if c.Options == (LeaseOptions{}) && !c.Shares { // of an earlier release
+		c.Options = h.requestedOptions()
+	}
+	n.holds.assignLease(h, grant{lease: c.Lease, reliance: renewed, options: c.Options, shared: c.Shares, fromRestart: true})
+	n.sharing.indexHold(h)
 	n.requests.indexRequest(r)
 	n.addReport(Report{What: HoldRestored, Term: new(n.holds.currentTerm(h))})
 	return h

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -9,96 +8,125 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// sharing lets the holds of one operation use one lease. A scope that the operation holds on this node
-// is not asked for again, and the lease ends with its last hold (DESIGN 3, Request 6; FC-33).
+// sharing lets a request use the lease of a hold in which it is nested. Each hold of a lease is inside
+// all older ones, and the lease ends with its last hold (DESIGN 3, Request 6; FC-33).
 type sharing struct {
 	*Node
-	byOperation map[operationKey]holdSet
+	byLineage map[lineageKey]holdSet
 }
 
-// operationKey is the family or the lineage of a request, at one scope.
-type operationKey struct {
-	name  string
-	scope scope.Scope
+// lineageKey is the lineage of a request, or of the lease that it shares, at one scope.
+type lineageKey struct {
+	lineage string
+	scope   scope.Scope
 }
 
-func (h *hold) operationKeys() []operationKey {
-	out := []operationKey{{h.request.family, h.wanted.Scope}}
-	if h.request.Lineage != "" {
-		out = append(out, operationKey{h.request.Lineage, h.wanted.Scope})
-	}
-	return out
+func (h *hold) lineageKeys() [2]lineageKey {
+	return [2]lineageKey{{h.request.Lineage, h.wanted.Scope}, {h.options.Lineage, h.wanted.Scope}}
 }
 
 func (n *sharing) indexHold(h *hold) {
-	for _, op := range h.operationKeys() {
-		if n.byOperation[op] == nil {
-			n.byOperation[op] = holdSet{}
+	for _, k := range h.lineageKeys() {
+		if k.lineage != "" {
+			addToSet(n.byLineage, k, h)
 		}
-		n.byOperation[op][h] = true
 	}
 }
 
 func (n *sharing) unindexHold(h *hold) {
-	for _, op := range h.operationKeys() {
-		if delete(n.byOperation[op], h); len(n.byOperation[op]) == 0 {
-			delete(n.byOperation, op)
-		}
+	for _, k := range h.lineageKeys() {
+		removeFromSet(n.byLineage, k, h)
 	}
 }
 
-// assignOperation sets the family and lineage of a request. A request that presents the key of a
-// hold is a part of that hold's operation.
-func (n *sharing) assignOperation(r *request) {
-	id := n.newID()
-	r.family = cmp.Or(r.Lineage, id)
-	if parent := n.holds.byKey[r.Parent]; parent != nil && parent.request.UID == r.UID {
-		part := "/" + id[len(id)-10:]
-		r.family = parent.request.family + part
-		if r.Lineage == "" && parent.request.Lineage != "" {
-			r.Lineage = parent.request.Lineage + part
-		}
-	}
-}
-
-// findOldestHold returns the oldest hold that fits, among the holds on the scope of h whose
-// operation contains name. An heir finds none: it begins when the other hold has ended.
-func (n *sharing) findOldestHold(h *hold, name string, fits func(*hold) bool) (oldest *hold) {
+// findRelatedHold returns the oldest hold on the scope of h that fits, among those that enclose it by
+// key or have a whole of its lineage. An heir finds none: it begins when the other hold has ended.
+func (n *sharing) findRelatedHold(h *hold, fits func(*hold) bool) (oldest *hold) {
 	if h.request.Heir {
 		return nil
 	}
-	for _, whole := range lease.Wholes(name) {
-		for other := range n.byOperation[operationKey{whole, h.wanted.Scope}] {
-			if other.request != h.request && (oldest == nil || other.number < oldest.number) && fits(other) {
-				oldest = other
-			}
+	consider := func(other *hold) {
+		if other.request != h.request && (oldest == nil || other.number < oldest.number) && fits(other) {
+			oldest = other
+		}
+	}
+	for _, key := range h.request.enclosing {
+		if other := n.holds.byKey[key]; other != nil && other.wanted.Scope == h.wanted.Scope {
+			consider(other)
+		}
+	}
+	for _, whole := range lease.Wholes(h.request.Lineage) {
+		for other := range n.byLineage[lineageKey{whole, h.wanted.Scope}] {
+			consider(other)
 		}
 	}
 	return oldest
 }
 
-// canShareWith reports whether r may share what other holds. Two parts of one operation exclude each other.
-// A request that makes or demands a keep needs a lease of its own.
-func (r *request) canShareWith(other *request) bool {
-	return !r.usesKeep() && r.UID == other.UID && lease.PartOf(r.family, other.family)
-}
-
-func (n *sharing) findShareableHold(h *hold) *hold {
-	return n.findOldestHold(h, h.request.family, func(other *hold) bool {
+// findEnclosingHold finds a hold in which h is nested, and whose lease has the purpose and the units
+// that h asks for. Without one, the authority decides about h.
+func (n *sharing) findEnclosingHold(h *hold) *hold {
+	return n.findRelatedHold(h, func(other *hold) bool {
 		t := &other.term
 		usable := other.stage.isHeld() && !t.Settling && t.Purpose == h.term.Purpose
-		enough := t.Grant.Fence == ownership.FenceToken || t.Grant.Fence == ownership.FenceSlot && len(t.Grant.Slots.List()) >= h.wanted.Units
-		return h.request.canShareWith(other.request) && usable && enough && (h.wanted.Expected == nil || *h.wanted.Expected == t.Epoch)
+		enough := t.Grant.Fence == ownership.FenceToken && h.wanted.Units <= 1 || t.Grant.Fence == ownership.FenceSlot && len(t.Grant.Slots.List()) >= h.wanted.Units
+		return usable && enough && h.request.isInside(other)
 	})
 }
 
-// shareLease gives h the lease of another hold of its operation.
-func (n *sharing) shareLease(h, shared *hold) {
+// findOccupant finds a hold that may act under the lease of outer, and in which r is not nested.
+func (n *sharing) findOccupant(r *request, outer *hold) *hold {
+	for _, other := range n.holds.byLease[outer.lease] {
+		if other.stage <= silencing && !r.isInside(other) {
+			return other
+		}
+	}
+	return nil
+}
+
+// findShareableHold finds a hold whose lease h can have now.
+func (n *sharing) findShareableHold(h *hold) *hold {
+	outer := n.findEnclosingHold(h)
+	if outer == nil || checkSharedOptions(h, outer) != nil || n.findOccupant(h.request, outer) != nil {
+		return nil
+	}
+	return outer
+}
+
+// rejectOrWaitForTurn reports whether r cannot go on, because of a lease that it would share: that
+// lacks one of its options, or another nested hold uses it.
+func (n *sharing) rejectOrWaitForTurn(r *request) bool {
+	var occupant *hold
+	for _, h := range r.holds {
+		outer := n.findEnclosingHold(h)
+		if outer == nil {
+			continue
+		}
+		if c := checkSharedOptions(h, outer); c != nil {
+			n.requests.failRequest(r, c.reason, c.describe(outer), nil)
+			return true
+		}
+		if occupant == nil {
+			occupant = n.findOccupant(r, outer)
+		}
+	}
+	if occupant != nil {
+		n.turns.awaitTurn(r, occupant)
+	}
+	return occupant != nil
+}
+
+// shareLease gives h the lease of a hold that encloses it.
+func (n *sharing) shareLease(h, outer *hold) {
+	for _, other := range n.holds.byLease[outer.lease] {
+		h.request.nestIn(other)
+	}
 	before := h.term
-	h.setStage(shared.stage)
-	n.holds.assignLease(h, shared.grant)
-	h.shared, h.term = true, shared.term
+	h.setStage(outer.stage)
+	n.holds.assignLease(h, outer.grant)
+	h.shared, h.term = true, outer.term
 	h.term.Key, h.term.Holder = before.Key, before.Holder
+	n.indexHold(h)
 	n.limits.setLimitTimer(h)
 	n.records.putHold(h)
 	n.holds.markChanged(h)
@@ -107,54 +135,18 @@ func (n *sharing) shareLease(h, shared *hold) {
 
 // findRemainingSharer finds a hold that keeps the lease of h when h ends.
 func (n *sharing) findRemainingSharer(h *hold) *hold {
-	for _, other := range n.holds.byLease[h.lease] {
-		if other != h && other.stage <= silencing {
-			return other
-		}
+	sharers := n.holds.byLease[h.lease]
+	if at := slices.IndexFunc(sharers, func(other *hold) bool { return other != h && other.stage <= silencing }); at >= 0 {
+		return sharers[at]
 	}
 	return nil
 }
 
-// waitForOwnOperation makes a request wait for its own operation on this node if it has to, and
-// reports whether it did. The authority would reject the request as a self-deadlock.
-func (n *sharing) waitForOwnOperation(r *request) bool {
-	for _, h := range r.sent {
-		if before := n.findReleasingHold(h); before != nil {
-			n.awaitRelease(r, before)
-			return true
-		}
+// passOnSuccess leaves the success of h to a hold that keeps the lease. The release then records the
+// ordinal, however that hold ends.
+func (n *sharing) passOnSuccess(h, remaining *hold) {
+	if (h.ending.Succeeded || h.sharerSucceeded) && !remaining.sharerSucceeded {
+		remaining.sharerSucceeded = true
+		n.records.putHold(remaining)
 	}
-	if slices.ContainsFunc(r.sent, n.hasEarlierRequest) {
-		n.requests.retryAfter(r, minRetryDelay)
-		return true
-	}
-	return false
-}
-
-// hasEarlierRequest reports whether an earlier request of the operation asks for what h could share then.
-func (n *sharing) hasEarlierRequest(h *hold) bool {
-	return nil != n.findOldestHold(h, h.request.family, func(other *hold) bool {
-		ahead := other.stage.isUnopened() && other.number < h.number && !other.request.Heir
-		return ahead && h.request.canShareWith(other.request) && (h.request.Wait > 0 || other.request.queueState == unqueued)
-	})
-}
-
-// findReleasingHold finds a hold of the operation that has ended and still counts: its calls settle, or a reset
-// hook runs.
-func (n *sharing) findReleasingHold(h *hold) *hold {
-	return n.findOldestHold(h, h.request.Lineage, func(other *hold) bool {
-		return other.stage.isClosed() && other.reliance != orphaned && lease.PartOf(h.request.Lineage, other.request.Lineage)
-	})
-}
-
-func (n *sharing) awaitRelease(r *request, before *hold) {
-	const why = "another run of the same operation is releasing it"
-	t := &before.term
-	by := &lease.Summary{Scope: t.Scope, Lease: t.Lease, Holder: t.Holder, Node: n.cfg.Node, Epoch: t.Epoch, State: lease.Live, Since: before.since, Alive: true}
-	if r.Wait <= 0 {
-		n.requests.failRequest(r, ownership.Refused, "the scope is busy: "+why, by)
-		return
-	}
-	n.requests.retryAfter(r, minRetryDelay)
-	n.requests.markBusy(r, by, why, nil)
 }

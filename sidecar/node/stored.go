@@ -96,8 +96,14 @@ type HoldRecord struct {
 	Place   int    `json:"place,omitempty"`   // its index in that request; the first stands for all
 	Shares  bool   `json:"shares,omitempty"`  // its lease was another hold's before
 	Lineage string `json:"lineage,omitempty"` // the operation that it belongs to
-	Family  string `json:"family,omitempty"`  // the holds that may share a lease
+	Family  string `json:"family,omitempty"`  // earlier releases share a lease by this name
 	Trace   string `json:"trace,omitempty"`   // of its term
+
+	Enclosing       string       `json:"enclosing,omitempty"`        // secret: the keys of the holds in which it is nested, between spaces
+	Caller          Binding      `json:"caller,omitzero"`            // the process that has asked
+	Ordinal         uint64       `json:"ordinal,omitempty"`          // of its request
+	Options         LeaseOptions `json:"options,omitzero"`           // of its lease
+	SharerSucceeded bool         `json:"sharer_succeeded,omitempty"` // a hold that has left its lease has succeeded
 }
 
 // ID is the hold's name in the file. Several holds may share a lease.

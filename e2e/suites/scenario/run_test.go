@@ -31,13 +31,15 @@ func (q *queue) runs(node int, outer string, flags ...string) *command {
 	return q.b.runs(q.nodes[node], outer, "$FORGEYARD_LINEAGE", flags...)
 }
 
-// runs starts a command that says "started" and these variables.
+// runs starts a command that says "started" and these variables. outer is the lineage of the run around
+// it, and after a space its hold key.
 func (b *bench) runs(on *cluster.Sidecar, outer, variables string, flags ...string) *command {
 	b.t.Helper()
 	c := &command{t: b.t, status: filepath.Join(b.t.TempDir(), "status.json")}
 	args := append([]string{"run", "--socket", on.Socket, "--status-file", c.status}, flags...)
 	c.cmd = exec.CommandContext(b.t.Context(), filepath.Join(b.opts.Bin, "forgeyard"), append(args, "--", "sh", "-c", "echo started "+variables+"; cat")...)
-	c.cmd.Env, c.cmd.Stderr = append(os.Environ(), "FORGEYARD_LINEAGE="+outer), &c.errs
+	lineage, key, _ := strings.Cut(outer, " ")
+	c.cmd.Env, c.cmd.Stderr = append(os.Environ(), "FORGEYARD_LINEAGE="+lineage, "FORGEYARD_HOLD_KEY="+key), &c.errs
 	in, err := c.cmd.StdinPipe()
 	require.NoError(b.t, err)
 	out, err := c.cmd.StdoutPipe()
@@ -81,9 +83,10 @@ func (c *command) request() string {
 func TestFC33_RunsInsideARun(t *testing.T) {
 	t.Parallel()
 	q := startQueue(t, "sqlite")
-	outer := q.runs(0, "", "--scope", "acme/environment:prod")
-	operation := outer.started()
-	inner := q.runs(0, operation, "--scope", "acme/environment:prod", "--scope", "acme/test-account:qa")
+	outer := q.b.runs(q.nodes[0], "", "$FORGEYARD_LINEAGE $FORGEYARD_HOLD_KEY", "--scope", "acme/environment:prod")
+	variables := outer.started()
+	operation, _, _ := strings.Cut(variables, " ")
+	inner := q.runs(0, variables, "--scope", "acme/environment:prod", "--scope", "acme/test-account:qa")
 	require.Regexp(t, "^"+operation+"/", inner.started())
 	require.Contains(t, q.runs(1, operation, "--scope", "acme/environment:prod", "--wait", "1h").ends(117), "self-deadlock")
 	require.Contains(t, q.runs(0, operation, "--scope", "acme/test-account:qa").ends(113), "acme/test-account:qa is held by run:sh-")

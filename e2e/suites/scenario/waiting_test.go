@@ -228,7 +228,7 @@ func TestFC33_AnOperationNeverWaitsForItself(t *testing.T) {
 	onBoth(t, func(q *queue) {
 		prod := q.scope("acme/environment:prod")
 		outer := q.take(0, prod, client.Lineage("flow-7"))
-		inner := q.take(0, prod, client.Lineage("flow-7"))
+		inner := q.take(0, prod, client.Lineage("flow-7/inner"))
 		require.Equal(q.t, outer.Lease(), inner.Lease())
 		_, err := q.clients[1].Acquire(within(q.t, waitTimeout), prod, client.Lineage("flow-7"), client.Wait(time.Hour))
 		var refused *client.RefusedError

@@ -111,7 +111,7 @@ func TestReleaseEndsOnlyWhatItsLineageHasAcquired(t *testing.T) {
 	s := sidecartest.Start(t, slow())
 	j := newSteps(t, s)
 	j.step(0, `"$FY" acquire --scope $S --for 1h --lineage job-7; "$FY" acquire --scope `+fleet+` --for 1h --lineage job-77`)
-	_, said := j.step(0, `"$FY" run --scope $S --lineage job-7 -- "$FY" release`)
+	_, said := j.step(0, `FORGEYARD_LINEAGE=job-7 "$FY" run --scope $S -- "$FY" release --lineage job-7`)
 	require.Contains(t, said, "is still in use")
 	require.Equal(t, parse(t, prod), released(t, s).Scope)
 	_, said = j.step(0, `"$FY" release --lineage job-7`)
@@ -125,10 +125,10 @@ func TestAcquireGivesItsVariablesInEachForm(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "env")
 	j.env = append(j.env, "GITHUB_ENV="+file, `NAME=it's $(a) "name"`, "FORGEYARD_HOLD_KEY=of-an-outer-run")
 	const acquire = `"$FY" acquire --scope $S --for 1h --lineage "$NAME"`
-	out, _ := j.step(0, `eval "$(`+acquire+`)"; echo "$FORGEYARD_LINEAGE,$FORGEYARD_HOLD_KEY"`)
+	out, _ := j.step(0, `eval "$(`+acquire+`)"; echo "$FORGEYARD_LINEAGE,$FORGEYARD_HOLD_KEY"; "$FY" release`)
 	require.Equal(t, []string{`it's $(a) "name",`}, out)
 
-	out, _ = j.step(0, acquire+" --with-key -o json")
+	out, _ = j.step(0, acquire+` --with-key -o json; "$FY" release --lineage "$NAME"`)
 	var got map[string]string
 	require.NoError(t, json.Unmarshal([]byte(strings.Join(out, "")), &got))
 	require.Contains(t, got["FORGEYARD_URL_TRACKER"], "/h/"+got["FORGEYARD_HOLD_KEY"])

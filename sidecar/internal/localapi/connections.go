@@ -28,7 +28,7 @@ func (c *connections) newConnContext(ctx context.Context, conn net.Conn) context
 	if _, ok := conn.(*pipe.Conn); ok {
 		ctx = context.WithValue(ctx, peerKey{}, selfPeer())
 	}
-	return context.WithValue(withPeerCredentials(ctx, conn), endKey{}, end)
+	return context.WithValue(withAncestry(withPeerCredentials(ctx, conn)), endKey{}, end)
 }
 
 // selfPeer is the caller at the other end of a pipe.

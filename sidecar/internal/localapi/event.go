@@ -109,7 +109,7 @@ func (v *service) buildStatus(peer Peer, held []node.Held) *pb.StatusResponse {
 			out.Holds = append(out.Holds, e)
 		}
 	}
-	sort.Slice(out.Holds, func(i, j int) bool { return out.Holds[i].GetScope() < out.Holds[j].GetScope() })
+	sort.SliceStable(out.Holds, func(i, j int) bool { return out.Holds[i].GetScope() < out.Holds[j].GetScope() })
 	return out
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -125,20 +126,7 @@ func readProcStatField(pid, field int) (uint64, error) {
 // isSelfOrDescendantOf reports whether the peer is the process of a binding, or was started by it
 // or by what that has started.
 func (p Peer) isSelfOrDescendantOf(b node.Binding) bool {
-	if p.StartTime == 0 || !Alive(b.PID, b.StartTime) {
-		return false
-	}
-	for pid := p.PID; pid != 0; {
-		if pid == b.PID {
-			return true
-		}
-		parent, err := readProcStatField(pid, 4)
-		if err != nil {
-			return false
-		}
-		pid = int(parent)
-	}
-	return false
+	return Alive(b.PID, b.StartTime) && slices.Contains(p.listAncestry(), node.Binding{PID: b.PID, StartTime: b.StartTime})
 }
 
 // Alive reports whether exactly this process still runs; a zombie does not.

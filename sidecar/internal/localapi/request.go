@@ -52,6 +52,9 @@ func (v *service) parseHoldRequest(ctx context.Context, peer Peer, r *pb.HoldReq
 	if out.Manner, err = parseOptions(r); err != nil {
 		return out, err
 	}
+	if out.Lineage != "" || r.GetParent() != "" {
+		out.Callers = ancestryFromContext(ctx)
+	}
 	out.Parent, err = v.findParentKey(ctx, r.GetParent())
 	return out, err
 }
@@ -107,7 +110,7 @@ func parseOptions(r *pb.HoldRequest) (node.Manner, error) {
 	return out, checkKeep(out)
 }
 
-// findParentKey finds the hold to whose operation a request belongs.
+// findParentKey finds the hold in which a request is nested.
 func (v *service) findParentKey(ctx context.Context, text string) (ownership.Key, error) {
 	if text == "" {
 		return ownership.Key{}, nil

@@ -86,9 +86,14 @@ func IsHeld(h *pb.HoldEvent) bool {
 	return h.GetState() == string(ownership.Owned) || h.GetState() == string(ownership.Uncertain)
 }
 
-// StillAcquired reports whether one of holds is that of `forgeyard acquire` for this lease, and has not ended.
+// AcquiredHolds returns the holds of `forgeyard acquire` for this lease that have not ended, the oldest first.
+func AcquiredHolds(holds []*pb.HoldEvent, lease string) []*pb.HoldEvent {
+	return slices.DeleteFunc(slices.Clone(holds), func(h *pb.HoldEvent) bool { return h.GetLease() != lease || h.GetDetachedFor() == nil || !IsHeld(h) })
+}
+
+// StillAcquired reports whether there is such a hold.
 func StillAcquired(holds []*pb.HoldEvent, lease string) bool {
-	return slices.ContainsFunc(holds, func(h *pb.HoldEvent) bool { return h.GetLease() == lease && h.GetDetachedFor() != nil && IsHeld(h) })
+	return len(AcquiredHolds(holds, lease)) > 0
 }
 
 // AcquiredKey returns the key of the hold that `forgeyard acquire` has left with this lease. Its error
@@ -96,8 +101,18 @@ func StillAcquired(holds []*pb.HoldEvent, lease string) bool {
 func AcquiredKey(ctx context.Context, a *cli.App, c *client.Client, scope, lease string) (string, error) {
 	holds, err := ListHolds(ctx, c)
 	if err != nil {
-		return "", &cli.ExitError{Code: cli.ExitUnreachable, Text: DescribeUnreachable(a.Socket, err) + "; the command was not started"}
+		return "", HoldsNotListed(a, err)
 	}
+	return FindAcquiredKey(holds, scope, lease)
+}
+
+// HoldsNotListed returns the error of a step for which ListHolds has failed.
+func HoldsNotListed(a *cli.App, err error) *cli.ExitError {
+	return &cli.ExitError{Code: cli.ExitUnreachable, Text: DescribeUnreachable(a.Socket, err) + "; the command was not started"}
+}
+
+// FindAcquiredKey is AcquiredKey for holds that are listed already.
+func FindAcquiredKey(holds []*pb.HoldEvent, scope, lease string) (string, error) {
 	for _, h := range holds {
 		switch {
 		case h.GetLease() != lease || h.GetDetachedFor() == nil:

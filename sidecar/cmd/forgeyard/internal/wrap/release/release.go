@@ -43,12 +43,13 @@ type releaseRun struct {
 	lineage   string
 	succeeded bool
 	reported  map[string]bool // by lease; the response for the first scope of a set repeats the others
+	repeats   map[string]bool // by key; holds of a repeated `forgeyard acquire`, whose end is not that of the lease
 	unkept    error           // why a scope is not kept although `forgeyard acquire --keep-for` asked for it
 }
 
 // NewCommand returns `forgeyard release`.
 func NewCommand(a *cli.App) *cobra.Command {
-	r := &releaseRun{app: a, reported: map[string]bool{}}
+	r := &releaseRun{app: a, reported: map[string]bool{}, repeats: map[string]bool{}}
 	cmd := &cobra.Command{
 		Use: "release [flags]", Short: "Release what `forgeyard acquire` holds", Long: help, Args: cobra.NoArgs, DisableFlagsInUseLine: true,
 		Example: "  forgeyard release\n  forgeyard release --lineage pipeline-77 --succeeded", Annotations: map[string]string{cli.EndAnnotation: helpEnd},
@@ -103,7 +104,7 @@ func (r *releaseRun) releaseAll(ctx context.Context, c *client.Client) error {
 	}
 	lost := r.checkNoLeaseLost(own, all)
 	r.succeeded = r.succeeded && lost == nil
-	for _, h := range own {
+	for _, h := range r.orderRepeatsFirst(own) {
 		if err := r.releaseHold(ctx, cmp.Or(sidecars[h], c), h, others); err != nil {
 			return err
 		}
@@ -112,6 +113,20 @@ func (r *releaseRun) releaseAll(ctx context.Context, c *client.Client) error {
 		r.app.Say("nothing is acquired for %s on this machine", r.lineage)
 	}
 	return cmp.Or(lost, r.unkept)
+}
+
+// orderRepeatsFirst orders holds so that the oldest one of each lease ends last, and makes its keep. It
+// notes the others.
+func (r *releaseRun) orderRepeatsFirst(holds []*pb.HoldEvent) []*pb.HoldEvent {
+	var repeats, oldest []*pb.HoldEvent
+	for _, h := range holds {
+		if slices.ContainsFunc(oldest, func(o *pb.HoldEvent) bool { return o.GetLease() == h.GetLease() }) {
+			repeats, r.repeats[h.GetHoldKey()] = append(repeats, h), true
+		} else {
+			oldest = append(oldest, h)
+		}
+	}
+	return append(repeats, oldest...)
 }
 
 // otherSiteTimeout is how long the sidecar of another site may take to list its holds.
@@ -169,7 +184,7 @@ func (r *releaseRun) releaseHold(ctx context.Context, c *client.Client, h *pb.Ho
 
 // reportResult says what has become of a scope. shared says that another hold has its lease too.
 func (r *releaseRun) reportResult(last *pb.HoldEvent, shared bool) {
-	if r.reported[last.GetLease()] {
+	if r.reported[last.GetLease()] || r.repeats[last.GetHoldKey()] {
 		return
 	}
 	r.reported[last.GetLease()] = true

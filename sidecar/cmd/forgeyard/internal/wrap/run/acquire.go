@@ -108,40 +108,60 @@ func (f *acquireFlags) runAcquire(ctx context.Context, a *cli.App) error {
 		return r.finishRefused(err)
 	}
 	defer func() { at.Close() }()
-	before, err := r.markEndedInheritedLeases(ctx, at.Client)
+	holds, err := r.listHoldsOfEarlierSteps(ctx, at.Client)
 	if err != nil {
 		return acquireFailedError(r, err)
 	}
-	hold, err := r.acquireAtSiteOfEarlierSteps(ctx, at, signals, before)
-	if err != nil {
+	steps := stepHolds{before: r.markEndedInheritedLeases(holds), earlier: r.planExtension(holds)}
+	if steps.hold, err = r.acquireAtSiteOfEarlierSteps(ctx, at, signals, steps.before); err != nil {
 		return r.finishRefused(err)
 	}
-	parts, err := r.collectGrantedScopes(hold)
-	if err == nil {
-		err = f.detachAndExport(ctx, r, hold, parts, before)
-	}
-	if err != nil {
-		r.releaseHold(ctx, hold, signals)
+	if err := f.leaveToSteps(ctx, r, at.Client, steps); err != nil {
+		r.releaseHold(ctx, steps.hold, signals)
 		return acquireFailedError(r, err)
 	}
-	a.Say("%s is held with epoch %s until `forgeyard release`, for at most %s", r.request, r.status.Epoch, show.ShortDuration(f.limit.Time))
 	return nil
 }
 
-// detachAndExport leaves the hold to the sidecar, and prints the variables for the following steps.
-func (f *acquireFlags) detachAndExport(ctx context.Context, r *scopeRun, h *client.Hold, parts []client.Part, before map[string]string) error {
+// stepHolds is what the following steps work under.
+type stepHolds struct {
+	hold    *client.Hold
+	before  map[string]string // the leases of earlier steps, by scope
+	earlier extension
+}
+
+// leaveToSteps leaves the scopes to the sidecar, and prints the variables for the following steps. A repeat
+// needs no hold of its own, unless it has further scopes or gives out its key.
+func (f *acquireFlags) leaveToSteps(ctx context.Context, r *scopeRun, c *client.Client, s stepHolds) error {
+	parts, err := r.collectGrantedScopes(s.hold)
+	if err != nil {
+		return err
+	}
 	if at := slices.IndexFunc(parts, func(p client.Part) bool { return p.Fence() == ownership.FenceNone }); at >= 0 {
 		return fmt.Errorf("%s allows several holders without units, so the following steps could not share its lease; give each step a `forgeyard run`", parts[at].Scope())
 	}
-	if ends := h.Current().EndsAt; ends != 0 && ends.Sub(r.clock.Boot()) < f.limit.Time {
+	if ends := s.hold.Current().EndsAt; ends != 0 && ends.Sub(r.clock.Boot()) < f.limit.Time {
 		r.app.Say("%s: the lease ends before --for is over, in %s", r.request, show.ShortDuration(ends.Sub(r.clock.Boot()).Round(time.Second)))
 	}
 	ctx, cancelWait := context.WithTimeout(ctx, wrap.OutcomeTimeout)
 	defer cancelWait()
-	if err := h.Detach(ctx, f.limit.Time); err != nil {
-		return err
+	variables := f.out.variablesToExport(r, parts, s.before)
+	lasts, err := s.earlier.extendHolds(ctx, c, parts, f.limit.Time)
+	switch {
+	case err != nil:
+	case s.earlier.coversAll(parts) && !f.out.withKey:
+		s.earlier.useEarlierAddresses(variables, parts)
+		_, err = s.hold.Release(ctx)
+	default:
+		err = s.hold.Detach(ctx, f.limit.Time)
 	}
-	return f.out.writeVariables(r.app, f.out.variablesToExport(r, parts, before), parts)
+	if err == nil {
+		err = f.out.writeVariables(r.app, variables, parts)
+	}
+	if err == nil {
+		r.app.Say("%s is held with epoch %s until `forgeyard release`, for at most %s", r.request, r.status.Epoch, show.ShortDuration(lasts))
+	}
+	return err
 }
 
 // acquireFailedError is the result of the command when it holds nothing for the following steps.

@@ -5,7 +5,9 @@ package run
 import (
 	"context"
 	"errors"
+	"fmt"
 
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
@@ -22,30 +24,45 @@ func (r *scopeRun) inheritedLeases() map[string]string {
 	return wrap.AcquiredLeases(r.app.Process)
 }
 
-// markEndedInheritedLeases returns inheritedLeases with wrap.EndedMark on those that have ended.
-func (r *scopeRun) markEndedInheritedLeases(ctx context.Context, c *client.Client) (map[string]string, error) {
-	leases := r.inheritedLeases()
-	if len(leases) == 0 {
-		return nil, nil
+// listHoldsOfEarlierSteps returns the holds of this user if a step before has acquired anything, and finds
+// the parent of the run.
+func (r *scopeRun) listHoldsOfEarlierSteps(ctx context.Context, c *client.Client) (holds []*pb.HoldEvent, err error) {
+	if len(r.inheritedLeases()) > 0 {
+		holds, err = wrap.ListHolds(ctx, c)
 	}
-	holds, err := wrap.ListHolds(ctx, c)
+	r.parent = r.findParentKey(holds)
+	return holds, err
+}
+
+// markEndedInheritedLeases returns inheritedLeases with wrap.EndedMark on those that have ended.
+func (r *scopeRun) markEndedInheritedLeases(holds []*pb.HoldEvent) map[string]string {
+	leases := r.inheritedLeases()
 	for scope, id := range leases {
 		if !wrap.StillAcquired(holds, id) {
 			leases[scope] = id + wrap.EndedMark
 		}
 	}
-	return leases, err
+	return leases
 }
 
 // checkInheritedLeasesHeld ends a run before it waits or replaces another one, if an inherited
-// lease has ended.
+// lease has ended, or if the run is to keep it.
 func (r *scopeRun) checkInheritedLeasesHeld(ctx context.Context, c *client.Client) error {
+	holds, unlisted := r.listHoldsOfEarlierSteps(ctx, c)
 	leases := r.inheritedLeases()
 	for _, s := range r.request.scopes {
-		if id := leases[s.String()]; id != "" {
-			if _, err := wrap.AcquiredKey(ctx, r.app, c, s.String(), id); err != nil {
-				return r.finishNotAcquired(err)
-			}
+		id := leases[s.String()]
+		if id == "" {
+			continue
+		}
+		_, err := wrap.FindAcquiredKey(holds, s.String(), id)
+		switch {
+		case unlisted != nil:
+			return r.finishNotAcquired(wrap.HoldsNotListed(r.app, unlisted))
+		case err != nil:
+			return r.finishNotAcquired(err)
+		case r.flags.keep.period.Given:
+			return r.finishNotAcquired(fmt.Errorf("--keep-for: this step would share the lease on %s, which does not end with it; give the option to `forgeyard acquire` instead", s))
 		}
 	}
 	return nil

@@ -7,7 +7,8 @@ const acquireHelp = `Acquire scopes and exit. The sidecar keeps the lease until 
 
 It prints variables for the following steps. With them, ` + "`forgeyard run`" + ` and
 ` + "`forgeyard effect`" + ` work under the same lease and epoch, and exit with 115 once it has ended.
-A command without these two is not stopped when the lease ends.`
+Runs have the lease one at a time. A command without these two is not stopped when the
+lease ends. With the variables, a repeated acquire extends the lease.`
 
 const acquireExamples = `  In a shell script with set -e:
     eval "$(forgeyard acquire --scope acme/environment:prod --wait 30m --for 1h)"

@@ -123,8 +123,8 @@ func (f *runFlags) parseHolder(command string) (lease.Holder, error) {
 	return lease.Holder{Kind: lease.HolderKind(kind), ID: id}, wrap.CheckName("--holder", id)
 }
 
-// chooseLineage makes a run inside another one a part of its lineage: it shares what the outer one
-// holds and never waits for it, while two runs side by side exclude each other (FC-33).
+// chooseLineage makes a run inside another one a part of its lineage: the authority then never
+// lets it wait for what the outer one holds (FC-33).
 func (f *runFlags) chooseLineage(outer string) (string, error) {
 	name, from := f.lineage, "--lineage"
 	if name == "" {

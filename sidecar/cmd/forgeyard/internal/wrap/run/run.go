@@ -50,8 +50,9 @@ type scopeRun struct {
 	args    []string
 	clock   clock.Clock
 	status  Status
-	killed  bool  // the command, because the hold had ended
-	unkept  error // why the release has made no keep, if the sidecar has said so
+	parent  string // secret: the key of the hold in which the run is nested; empty: none
+	killed  bool   // the command, because the hold had ended
+	unkept  error  // why the release has made no keep, if the sidecar has said so
 }
 
 // newRun checks everything that can be checked without the sidecar.

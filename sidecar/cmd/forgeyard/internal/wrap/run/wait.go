@@ -30,7 +30,7 @@ func (r *scopeRun) acquireOrInterrupt(ctx context.Context, c *client.Client, sig
 	}
 	answers := make(chan answer, 1)
 	go func() {
-		h, err := c.Acquire(ctx, r.request.scopes[0], append(r.request.options, client.OnEvent(wrap.KeepLatestEvent(events)))...)
+		h, err := r.acquireInsideParent(ctx, c, client.OnEvent(wrap.KeepLatestEvent(events)))
 		answers <- answer{h, err}
 	}()
 	p := r.newProgress()

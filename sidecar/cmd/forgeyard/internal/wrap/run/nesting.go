@@ -1,0 +1,50 @@
+//go:build linux
+
+package run
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// findParentKey returns the key that proves to the sidecar in which hold the run is nested: that of the
+// run around it, or else that of the last `forgeyard acquire` among holds. It is empty if there is
+// none, and for a run that names the lineage of another pipeline.
+func (r *scopeRun) findParentKey(holds []*pb.HoldEvent) string {
+	own, _, _ := strings.Cut(r.request.lineage, "/")
+	if outer, _, _ := strings.Cut(r.app.Env(wrap.LineageVariable, ""), "/"); own != outer {
+		return ""
+	}
+	if key, err := ownership.ParseKey(r.app.Env(cli.OwnPrefix+"HOLD_KEY", "")); err == nil {
+		return key.Secret()
+	}
+	leases := []string{r.app.Env(cli.OwnPrefix+"LEASE", "")}
+	for _, s := range r.request.scopes {
+		leases = append(leases, wrap.AcquiredLeases(r.app.Process)[s.String()])
+	}
+	for _, id := range leases {
+		if found := wrap.AcquiredHolds(holds, id); len(found) > 0 {
+			return found[len(found)-1].GetHoldKey()
+		}
+	}
+	return ""
+}
+
+// acquireInsideParent requests the scopes with the key of the parent. A sidecar that does not know that
+// key is asked again without it: the hold has ended, or is of another user or another sidecar.
+func (r *scopeRun) acquireInsideParent(ctx context.Context, c *client.Client, onEvent client.Option) (*client.Hold, error) {
+	options := append(slices.Clip(r.request.options), onEvent)
+	h, err := c.Acquire(ctx, r.request.scopes[0], append(options, client.Parent(r.parent))...)
+	if refused, ok := errors.AsType[*client.RefusedError](err); ok && refused.Scope == "" && strings.HasPrefix(refused.Detail, "parent ") {
+		return c.Acquire(ctx, r.request.scopes[0], options...)
+	}
+	return h, err
+}

@@ -1,0 +1,43 @@
+package localapi
+
+import (
+	"context"
+	"sync"
+
+	"github.com/forgeyard/concurrency/sidecar/node"
+)
+
+type ancestryKey struct{}
+
+// withAncestry lets the requests of a connection find the ancestors of its peer. They are read once, and
+// only if a request needs them.
+func withAncestry(ctx context.Context) context.Context {
+	peer, _ := peerFromContext(ctx) // without one, nothing is found
+	return context.WithValue(ctx, ancestryKey{}, sync.OnceValue(peer.listAncestry))
+}
+
+// ancestryFromContext returns listAncestry of the caller.
+func ancestryFromContext(ctx context.Context) []node.Binding {
+	if list, ok := ctx.Value(ancestryKey{}).(func() []node.Binding); ok {
+		return list()
+	}
+	return nil
+}
+
+// listAncestry returns the process of the peer, its parent, and so on, as far as this process sees them.
+func (p Peer) listAncestry() []node.Binding {
+	var out []node.Binding
+	for pid, latest := p.PID, p.StartTime; pid != 0; {
+		parent, err := readProcStatField(pid, 4)
+		if err != nil {
+			break
+		}
+		started, err := StartTime(pid)
+		if err != nil || started > latest { // the pid was reused: no parent is younger than its child
+			break
+		}
+		out = append(out, node.Binding{PID: pid, StartTime: started})
+		pid, latest = int(parent), started
+	}
+	return out
+}

@@ -1,0 +1,105 @@
+package node
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// The authority refuses a request for what its lineage holds as a self-deadlock. This file lets a request
+// wait instead, where this node knows that the other hold does not wait for it.
+
+// busyPrefix begins the reason of a request that cannot wait. Callers look for it.
+const busyPrefix = "the scope is busy: "
+
+// waitForOwnLineage reports whether r cannot be sent now, because of its lineage on this node. It marks
+// r if that has to be sent as an heir, which the authority queues behind its own lineage.
+func (n *sharing) waitForOwnLineage(r *request) bool {
+	return slices.ContainsFunc(r.sent, func(h *hold) bool {
+		if ending := n.findEndingHold(h); ending != nil {
+			n.awaitRelease(r, ending)
+			return true
+		}
+		if earlier := n.findEarlierRequest(h); earlier != nil {
+			n.awaitGrantOf(r, earlier)
+			return true
+		}
+		switch peer := n.findPeerHold(h); {
+		case peer == nil:
+		case r.Wait > 0:
+			r.asHeir = true
+		default:
+			n.requests.failRequest(r, ownership.Refused, busyPrefix+"another job with the same lineage holds it", n.summarizeHold(peer))
+			return true
+		}
+		return false
+	})
+}
+
+// findEndingHold finds a hold under a lease of the lineage of h, or of a whole of it, whose own holder
+// has ended: its calls settle, a reset hook runs, or a nested hold has outlived it.
+func (n *sharing) findEndingHold(h *hold) *hold {
+	isWhole := func(other *hold) bool {
+		return other.stage.isHeld() && lease.PartOf(h.request.Lineage, other.request.Lineage)
+	}
+	return n.findRelatedHold(h, func(other *hold) bool {
+		return !other.stage.isUnopened() && other.reliance != orphaned && lease.PartOf(h.request.Lineage, other.options.Lineage) &&
+			!slices.ContainsFunc(n.holds.byLease[other.lease], isWhole)
+	})
+}
+
+func (n *sharing) awaitRelease(r *request, ending *hold) {
+	const why = "another run of the same operation is releasing it"
+	switch {
+	case ending.stage.isHeld():
+		n.turns.awaitTurn(r, ending)
+	case r.Wait > 0:
+		n.turns.waitForHold(r, ending, why)
+	default:
+		n.requests.failRequest(r, ownership.Refused, busyPrefix+why, n.summarizeHold(ending))
+	}
+}
+
+// awaitGrantOf tries r again after a pause. Its caller is told what the earlier request waits for.
+func (n *sharing) awaitGrantOf(r *request, earlier *hold) {
+	n.requests.retryAfter(r, minRetryDelay)
+	if r.behindQueued = earlier.request.queueState == queued; r.behindQueued {
+		n.requests.markBusy(r, earlier.term.Successor, earlier.term.Detail, nil)
+	}
+}
+
+// findEarlierRequest finds a request whose grant has to come first. Either h would share it, or the two have
+// one lineage, and the authority would refuse that request if h were granted before it.
+func (n *sharing) findEarlierRequest(h *hold) *hold {
+	r := h.request
+	return n.findRelatedHold(h, func(other *hold) bool {
+		o := other.request
+		encloses := other.number < h.number && r.isInside(other)
+		competes := r.isPeerOf(other) && !other.isGranted() && !o.asHeir
+		return other.stage.isUnopened() && !o.Heir && (encloses || competes) && (r.Wait > 0 || o.queueState == unqueued)
+	})
+}
+
+// findPeerHold finds a hold that has or has requested a lease with the lineage of h, and excludes h.
+// There is none for a nested request: that would wait for the hold around it.
+func (n *sharing) findPeerHold(h *hold) *hold {
+	r := h.request
+	if n.findRelatedHold(h, func(other *hold) bool { return other.stage.isHeld() && r.isInside(other) }) != nil {
+		return nil
+	}
+	return n.findRelatedHold(h, func(other *hold) bool {
+		return r.isPeerOf(other) && other.reliance != orphaned && other.term.Grant.Fence != ownership.FenceNone && (r.Wait > 0 || other.isGranted())
+	})
+}
+
+// isPeerOf reports whether the lease of other has the lineage of r.
+func (r *request) isPeerOf(other *hold) bool {
+	return r.Lineage != "" && other.options.Lineage == r.Lineage
+}
+
+// isParkedBehindPeer reports whether the authority has parked r only until its lineage releases the scope.
+func (r *request) isParkedBehindPeer(s *Standing) bool {
+	return r.asHeir && strings.HasPrefix(s.Parked, "waits until ")
+}

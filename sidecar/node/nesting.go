@@ -1,0 +1,74 @@
+package node
+
+import (
+	"slices"
+
+	"github.com/forgeyard/concurrency/shared/lease"
+)
+
+// This file decides whether a request is nested in a hold (DESIGN 3, Request 6). An equal lineage
+// does not show that: parallel jobs of a pipeline have one, and so has a retry beside its first attempt.
+
+// isInside reports whether r is proven to be nested in the hold outer. Both have the same user, and
+//
+//   - r has presented the key of outer, or of a hold inside it; or
+//   - r has the lineage of outer or a part of it, and the process of outer has started that of r; or
+//   - r has a part of the lineage of outer, and comes from the same process, or outer is detached.
+func (r *request) isInside(outer *hold) bool {
+	switch o := outer.request; {
+	case r == o || r.UID != o.UID:
+		return false
+	case slices.Contains(r.enclosing, outer.term.Key):
+		return true
+	case !lease.PartOf(r.Lineage, o.Lineage):
+		return false
+	case r.Lineage == o.Lineage:
+		return r.descendsFrom(o) && r.process() != o.process()
+	default:
+		return r.descendsFrom(o) || o.Binding.Detach > 0
+	}
+}
+
+// descendsFrom reports whether the caller of r is the process of o, or a descendant of it.
+func (r *request) descendsFrom(o *request) bool {
+	return o.process().PID != 0 && slices.Contains(r.Callers, o.process())
+}
+
+// process returns the process for which a request holds its scopes. It is zero if that is unknown, and
+// for a detached hold.
+func (r *request) process() Binding {
+	switch {
+	case r.Binding.PID != 0:
+		return Binding{PID: r.Binding.PID, StartTime: r.Binding.StartTime}
+	case r.Binding.Detach > 0 || len(r.Callers) == 0:
+		return Binding{}
+	}
+	return r.Callers[0]
+}
+
+// joinParent nests a new request in the hold whose key it presents, and in all that enclose that one.
+// Without a lineage of its own it gets a part of the parent's, which ends with part.
+func (n *sharing) joinParent(r *request, part string) {
+	parent := n.holds.byKey[r.Parent]
+	if parent == nil || parent.request.UID != r.UID {
+		return
+	}
+	for _, key := range parent.request.enclosing {
+		if n.holds.byKey[key] != nil {
+			r.enclosing = append(r.enclosing, key)
+		}
+	}
+	for _, h := range parent.request.holds {
+		r.enclosing = append(r.enclosing, h.term.Key)
+	}
+	if r.Lineage == "" && parent.request.Lineage != "" {
+		r.Lineage = parent.request.Lineage + "/" + part[len(part)-10:]
+	}
+}
+
+// nestIn records that r is inside outer, for the requests that will present a key of r.
+func (r *request) nestIn(outer *hold) {
+	if !slices.Contains(r.enclosing, outer.term.Key) {
+		r.enclosing = append(r.enclosing, outer.term.Key)
+	}
+}

@@ -1,0 +1,73 @@
+package node
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// LeaseOptions are the options with which a lease was requested from the authority. A request that
+// shares the lease can repeat them, and cannot change them.
+type LeaseOptions struct {
+	Lineage     string          `json:"lineage,omitempty"`
+	Ordinal     uint64          `json:"ordinal,omitempty"`
+	Operation   lease.Operation `json:"operation,omitempty"`
+	Reservation string          `json:"reservation,omitempty"`
+	KeepFor     time.Duration   `json:"keep_for,omitempty"`
+	IfKept      bool            `json:"if_kept,omitempty"`
+}
+
+func (h *hold) requestedOptions() LeaseOptions {
+	r := h.request
+	return LeaseOptions{Lineage: r.Lineage, Ordinal: r.Ordinal, Operation: r.Operation, Reservation: h.wanted.Reservation, KeepFor: r.KeepFor, IfKept: r.IfKept}
+}
+
+// optionConflict is an option that a shared lease cannot honour.
+type optionConflict struct {
+	reason  ownership.Reason
+	option  string // with its value
+	problem string // of the lease
+}
+
+func (c *optionConflict) describe(outer *hold) string {
+	owner := "the run or request that has acquired it"
+	if outer.request.Binding.Detach > 0 {
+		owner = "`forgeyard acquire`"
+	}
+	return fmt.Sprintf("%s: this request would share the lease of %s on %s, which %s; give the option to %s instead",
+		c.option, outer.term.Holder, outer.term.Scope, c.problem, owner)
+}
+
+// checkSharedOptions returns the first option of h that the lease of outer does not honour, or nil.
+// Options that only say how to wait are honoured by awaitTurn. Freezes and closed scopes stop no holder,
+// so Override and Patient have their effect.
+func checkSharedOptions(h, outer *hold) *optionConflict {
+	reject := func(option string, value any, problem string) *optionConflict {
+		return &optionConflict{ownership.Refused, fmt.Sprint(option, " ", value), problem}
+	}
+	switch want, has := h.requestedOptions(), outer.options; {
+	case h.wanted.Expected != nil && *h.wanted.Expected != outer.term.Epoch:
+		return &optionConflict{ownership.Reason(lease.VersionConflict), fmt.Sprint("expected_version ", *h.wanted.Expected), fmt.Sprint("has the epoch ", outer.term.Epoch)}
+	case want.Ordinal != 0 && want.Ordinal != has.Ordinal:
+		return reject("ordinal", want.Ordinal, "was not acquired with this ordinal")
+	case want.Ordinal != 0 && has.Operation.RollsBack() && !want.Operation.RollsBack():
+		return reject("ordinal", want.Ordinal, "is a rollback, so a higher ordinal may have succeeded")
+	case want.Operation.Final() && !has.Operation.Final():
+		return reject("operation", want.Operation, "was acquired for an operation that may be superseded")
+	case want.Reservation != "" && want.Reservation != has.Reservation:
+		return reject("reservation", want.Reservation, "was not acquired with this reservation")
+	case want.IfKept && !has.IfKept:
+		return reject("if_kept", true, "was acquired without it")
+	case want.KeepFor > 0 && (want.KeepFor != has.KeepFor || outer.request.Binding.Detach == 0): // a repeated acquire is released with the first
+		return reject("keep_for", want.KeepFor, "does not end with this request")
+	}
+	return nil
+}
+
+// speaksForLease reports whether the success of h is that of its lease. A nested hold must have asked
+// for what a success records: the job around it may still fail.
+func (h *hold) speaksForLease() bool {
+	return !h.shared || h.request.Ordinal != 0 || h.request.KeepFor > 0
+}

@@ -1,0 +1,115 @@
+package node
+
+import (
+	"slices"
+	"time"
+
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// turns lets requests wait on this node for the end of a hold. The holds that are nested side by side in
+// one lease have it one at a time, by priority and then by arrival. The authority does not see these waits.
+type turns struct {
+	*Node
+	byOccupant  map[*hold]holdSet         // the first holds of the requests that wait for it
+	byEnclosing map[ownership.Key]holdSet // the first holds of the requests inside it that are not granted yet
+}
+
+func (n *turns) onRequestStarted(r *request) {
+	for _, key := range r.enclosing {
+		addToSet(n.byEnclosing, key, r.holds[0])
+	}
+}
+
+func (n *turns) onWaitEnded(r *request) {
+	for _, key := range r.enclosing {
+		removeFromSet(n.byEnclosing, key, r.holds[0])
+	}
+}
+
+// awaitTurn makes r wait for a hold that uses the lease, unless its options or a deadlock forbid that.
+// A hold that has ended is waited for without a wait too, so that a step is not refused for the one before.
+func (n *turns) awaitTurn(r *request, occupant *hold) {
+	const why = "another run of the same operation uses its lease"
+	switch by := n.summarizeHold(occupant); {
+	case occupant.stage.isClosed():
+		n.waitForHold(r, occupant, why)
+	case r.Mode == lease.ModeRejectNew:
+		n.requests.failRequest(r, ownership.Reason(lease.GroupBusy), busyPrefix+why, by)
+	case r.Mode == lease.ModeCancelPrevious:
+		n.requests.failRequest(r, ownership.Reason(lease.NotSupersedable),
+			"mode cancel-previous: "+by.Holder.String()+" shares the same lease and cannot be replaced; use --mode queue to wait for it", by)
+	case r.Wait <= 0:
+		n.requests.failRequest(r, ownership.Refused, busyPrefix+why, by)
+	case n.waitsForRequest(occupant, r, holdSet{}):
+		n.requests.failRequest(r, ownership.Reason(lease.Deadlock),
+			"a run inside "+by.Holder.String()+" waits for what the run around this one holds; ask for both scopes in one run", by)
+	default:
+		n.waitForHold(r, occupant, why)
+	}
+}
+
+// waitForHold decides r again when occupant has ended.
+func (n *turns) waitForHold(r *request, occupant *hold, why string) {
+	n.requests.abortAttempt(r)
+	r.occupant = occupant
+	addToSet(n.byOccupant, occupant, r.holds[0])
+	if r.Wait > 0 {
+		n.requests.markBusy(r, n.summarizeHold(occupant), why, nil)
+	} else {
+		n.requests.notifyWaiting(r, n.summarizeHold(occupant), why, nil)
+	}
+}
+
+func (n *turns) stopWaitingForHold(r *request) {
+	removeFromSet(n.byOccupant, r.occupant, r.holds[0])
+	r.occupant = nil
+}
+
+// wakeWaiters decides the requests that wait for a hold again, in this step. Timers that are due fire
+// by their instant and then by age, so each level of priority is one nanosecond earlier.
+func (n *turns) wakeWaiters(occupant *hold) {
+	for h := range n.byOccupant[occupant] {
+		n.timers.set(h, retryAcquire, n.fromNow(-time.Duration(h.request.Priority)))
+	}
+}
+
+// onRequestQueued looks for a deadlock that r has closed by joining a queue of the authority.
+func (n *turns) onRequestQueued(r *request) {
+	for _, key := range r.enclosing {
+		n.wakeWaiters(n.holds.byKey[key])
+	}
+}
+
+// waitsForRequest reports whether a hold cannot end before r does: it encloses r, or a request inside it
+// waits for such a hold.
+func (n *turns) waitsForRequest(h *hold, r *request, seen holdSet) bool {
+	if r.isInside(h) {
+		return true
+	}
+	if seen[h] {
+		return false
+	}
+	seen[h] = true
+	for first := range n.byEnclosing[h.term.Key] {
+		if inner := first.request; n.isQueuedBehind(inner, r) || inner.occupant != nil && n.waitsForRequest(inner.occupant, r, seen) {
+			return true
+		}
+	}
+	return false
+}
+
+// isQueuedBehind reports whether waiter is queued for an exclusive scope that a hold around r has.
+func (n *turns) isQueuedBehind(waiter, r *request) bool {
+	return waiter.queueState == queued && slices.ContainsFunc(r.enclosing, func(key ownership.Key) bool {
+		h := n.holds.byKey[key]
+		return h != nil && h.stage.isHeld() && h.term.Grant.Fence == ownership.FenceToken && slices.Contains(waiter.sentScopes(), h.term.Scope)
+	})
+}
+
+// summarizeHold describes a hold of this node as the authority describes a holder.
+func (n *Node) summarizeHold(h *hold) *lease.Summary {
+	t := &h.term
+	return &lease.Summary{Scope: t.Scope, Lease: t.Lease, Holder: t.Holder, Node: n.cfg.Node, Epoch: t.Epoch, State: lease.Live, Since: h.since, Alive: true}
+}
