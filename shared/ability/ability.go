@@ -34,6 +34,9 @@ const (
 	// Keeps: a pipeline keeps a scope between its jobs. An older side would free the scope after the
 	// first job, and start the next one even if others held the scope in between.
 	Keeps Name = "keeps"
+	// HandoverTimeout: a handover cancels itself after a time. An older authority would keep the
+	// domain closed until its last holder has finished.
+	HandoverTimeout Name = "handover-timeout"
 )
 
 // The requests of these work without the ability too, as they did in the first release.
@@ -62,7 +65,7 @@ const (
 // List returns the abilities of this version, in the form in which they are announced.
 func List() []string {
 	var out []string
-	for _, n := range []Name{NodeTenants, SilentNodes, Work, Pages, ListFilters, AuditFilters, Keeps, AllWaiting, NextSession, ExitCodes, Left, Claims, News} {
+	for _, n := range []Name{NodeTenants, SilentNodes, Work, Pages, ListFilters, AuditFilters, Keeps, HandoverTimeout, AllWaiting, NextSession, ExitCodes, Left, Claims, News} {
 		out = append(out, string(n))
 	}
 	return out
@@ -100,6 +103,8 @@ var neededAbilities = Fields{
 	protoPackagePrefix + "Acquire.keep_for":     Keeps,
 	protoPackagePrefix + "Acquire.if_kept":      Keeps,
 	protoPackagePrefix + "Command.give_back":    Keeps,
+
+	protoPackagePrefix + "HandOverRequest.timeout": HandoverTimeout,
 
 	protoPackagePrefix + "ListLeasesRequest.page_token":       Pages,
 	protoPackagePrefix + "ListWaitersRequest.page_token":      Pages,

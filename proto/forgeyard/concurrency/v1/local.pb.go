@@ -58,9 +58,12 @@ type HoldRequest struct {
 	Claims bool   `protobuf:"varint,1000,opt,name=claims,proto3" json:"claims,omitempty"`
 	Link   string `protobuf:"bytes,1001,opt,name=link,proto3" json:"link,omitempty"` // the page of the job, for people: an http or https URL without credentials
 	By     string `protobuf:"bytes,1002,opt,name=by,proto3" json:"by,omitempty"`     // the person or team that started the job
-	// The time since the caller first asked, if it asks again after a restart of the sidecar. In mode
-	// latest, the request then replaces none that is newer.
+	// The time since the caller first asked, if it asks again after a restart of the sidecar or at
+	// another site. It counts for the queue position, as far as a higher priority could have had the
+	// same effect. In mode latest, the request replaces none that is newer.
 	Waited *durationpb.Duration `protobuf:"bytes,1010,opt,name=waited,proto3" json:"waited,omitempty"`
+	// With waited: the id under which the same job was queued until now. It keeps that queue position.
+	FormerRequest string `protobuf:"bytes,1011,opt,name=former_request,json=formerRequest,proto3" json:"former_request,omitempty"`
 	// The caller states that its job has no network but the sidecar, as the policy confine: required
 	// demands. An older sidecar drops the statement, and the authority then refuses such a scope.
 	Confined      bool `protobuf:"varint,1040,opt,name=confined,proto3" json:"confined,omitempty"`
@@ -285,6 +288,13 @@ func (x *HoldRequest) GetWaited() *durationpb.Duration {
 		return x.Waited
 	}
 	return nil
+}
+
+func (x *HoldRequest) GetFormerRequest() string {
+	if x != nil {
+		return x.FormerRequest
+	}
+	return ""
 }
 
 func (x *HoldRequest) GetConfined() bool {
@@ -1830,7 +1840,10 @@ type BeginKeyRequest struct {
 	Attempt string `protobuf:"bytes,6,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	// Execute the request again if its stored outcome is a failure, unless the policy forbids that.
 	// An older sidecar or authority answers with the stored failure.
-	RetryFailed   bool `protobuf:"varint,1000,opt,name=retry_failed,json=retryFailed,proto3" json:"retry_failed,omitempty"`
+	RetryFailed bool `protobuf:"varint,1000,opt,name=retry_failed,json=retryFailed,proto3" json:"retry_failed,omitempty"`
+	// The operation that this belongs to; default: that of hold_key. One that holds or keeps a scope
+	// may begin a request while a handover waits for it.
+	Lineage       string `protobuf:"bytes,1001,opt,name=lineage,proto3" json:"lineage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1912,6 +1925,13 @@ func (x *BeginKeyRequest) GetRetryFailed() bool {
 		return x.RetryFailed
 	}
 	return false
+}
+
+func (x *BeginKeyRequest) GetLineage() string {
+	if x != nil {
+		return x.Lineage
+	}
+	return ""
 }
 
 type BeginKeyResponse struct {
@@ -2526,7 +2546,7 @@ var File_forgeyard_concurrency_v1_local_proto protoreflect.FileDescriptor
 
 const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\n" +
-	"$forgeyard/concurrency/v1/local.proto\x12\x18forgeyard.concurrency.v1\x1a*forgeyard/concurrency/v1/idempotency.proto\x1a$forgeyard/concurrency/v1/lease.proto\x1a\x1egoogle/protobuf/duration.proto\"\xa9\a\n" +
+	"$forgeyard/concurrency/v1/local.proto\x12\x18forgeyard.concurrency.v1\x1a*forgeyard/concurrency/v1/idempotency.proto\x1a$forgeyard/concurrency/v1/lease.proto\x1a\x1egoogle/protobuf/duration.proto\"\xd1\a\n" +
 	"\vHoldRequest\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x128\n" +
 	"\x06holder\x18\x02 \x01(\v2 .forgeyard.concurrency.v1.HolderR\x06holder\x12-\n" +
@@ -2556,7 +2576,8 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x06claims\x18\xe8\a \x01(\bR\x06claims\x12\x13\n" +
 	"\x04link\x18\xe9\a \x01(\tR\x04link\x12\x0f\n" +
 	"\x02by\x18\xea\a \x01(\tR\x02by\x122\n" +
-	"\x06waited\x18\xf2\a \x01(\v2\x19.google.protobuf.DurationR\x06waited\x12\x1b\n" +
+	"\x06waited\x18\xf2\a \x01(\v2\x19.google.protobuf.DurationR\x06waited\x12&\n" +
+	"\x0eformer_request\x18\xf3\a \x01(\tR\rformerRequest\x12\x1b\n" +
 	"\bconfined\x18\x90\b \x01(\bR\bconfinedB\x13\n" +
 	"\x11_expected_version\"\x9c\x01\n" +
 	"\aHoldAsk\x12\x14\n" +
@@ -2691,7 +2712,7 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\aoutcome\x18\x03 \x01(\tR\aoutcome\x12\x16\n" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\"P\n" +
 	"\x14FinishEffectResponse\x128\n" +
-	"\x06effect\x18\x01 \x01(\v2 .forgeyard.concurrency.v1.EffectR\x06effect\"\xec\x01\n" +
+	"\x06effect\x18\x01 \x01(\v2 .forgeyard.concurrency.v1.EffectR\x06effect\"\x87\x02\n" +
 	"\x0fBeginKeyRequest\x12<\n" +
 	"\x04name\x18\x01 \x01(\v2(.forgeyard.concurrency.v1.IdempotencyKeyR\x04name\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x18\n" +
@@ -2699,7 +2720,8 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x03pid\x18\x04 \x01(\x05R\x03pid\x12\x19\n" +
 	"\bhold_key\x18\x05 \x01(\tR\aholdKey\x12\x18\n" +
 	"\aattempt\x18\x06 \x01(\tR\aattempt\x12\"\n" +
-	"\fretry_failed\x18\xe8\a \x01(\bR\vretryFailed\"W\n" +
+	"\fretry_failed\x18\xe8\a \x01(\bR\vretryFailed\x12\x19\n" +
+	"\alineage\x18\xe9\a \x01(\tR\alineage\"W\n" +
 	"\x10BeginKeyResponse\x12C\n" +
 	"\x06answer\x18\x01 \x01(\v2+.forgeyard.concurrency.v1.IdempotencyAnswerR\x06answer\"\x95\x02\n" +
 	"\x12CompleteKeyRequest\x12<\n" +

@@ -1818,10 +1818,12 @@ type Acquire struct {
 	Link           string               `protobuf:"bytes,1000,opt,name=link,proto3" json:"link,omitempty"`                                         // as in Origin
 	By             string               `protobuf:"bytes,1001,opt,name=by,proto3" json:"by,omitempty"`
 	Live           bool                 `protobuf:"varint,1002,opt,name=live,proto3" json:"live,omitempty"` // the grant may be live without a claim
-	// The time since its job first asked. In mode latest, a request that is sent again replaces
-	// none that is newer.
+	// The time since its job first asked. It counts for the queue position. In mode latest, a request
+	// that is sent again replaces none that is newer.
 	Waited        *durationpb.Duration `protobuf:"bytes,1010,opt,name=waited,proto3" json:"waited,omitempty"`
-	Confined      bool                 `protobuf:"varint,1040,opt,name=confined,proto3" json:"confined,omitempty"` // as in HoldRequest; an older authority has no policy that asks for it
+	FormerRequest string               `protobuf:"bytes,1011,opt,name=former_request,json=formerRequest,proto3" json:"former_request,omitempty"` // under which the job was queued before; it proves waited
+	MissedTurn    bool                 `protobuf:"varint,1012,opt,name=missed_turn,json=missedTurn,proto3" json:"missed_turn,omitempty"`         // the job has left a grant unclaimed, so waited gives it no queue position
+	Confined      bool                 `protobuf:"varint,1040,opt,name=confined,proto3" json:"confined,omitempty"`                               // as in HoldRequest; an older authority has no policy that asks for it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2030,6 +2032,20 @@ func (x *Acquire) GetWaited() *durationpb.Duration {
 		return x.Waited
 	}
 	return nil
+}
+
+func (x *Acquire) GetFormerRequest() string {
+	if x != nil {
+		return x.FormerRequest
+	}
+	return ""
+}
+
+func (x *Acquire) GetMissedTurn() bool {
+	if x != nil {
+		return x.MissedTurn
+	}
+	return false
 }
 
 func (x *Acquire) GetConfined() bool {
@@ -3072,6 +3088,7 @@ type BeginAttempt struct {
 	Attempt       string                 `protobuf:"bytes,1,opt,name=attempt,proto3" json:"attempt,omitempty"`                                // fresh ULID
 	Running       bool                   `protobuf:"varint,1000,opt,name=running,proto3" json:"running,omitempty"`                            // it was begun before: the authority may have lost that with a part of its history
 	RetryFailed   bool                   `protobuf:"varint,1001,opt,name=retry_failed,json=retryFailed,proto3" json:"retry_failed,omitempty"` // execute it again if its stored outcome is a failure
+	Lineage       string                 `protobuf:"bytes,1002,opt,name=lineage,proto3" json:"lineage,omitempty"`                             // the operation that it belongs to
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3125,6 +3142,13 @@ func (x *BeginAttempt) GetRetryFailed() bool {
 		return x.RetryFailed
 	}
 	return false
+}
+
+func (x *BeginAttempt) GetLineage() string {
+	if x != nil {
+		return x.Lineage
+	}
+	return ""
 }
 
 // CompleteAttempt tells how an execution ended.
@@ -3430,7 +3454,7 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\x06cancel\x18\x11 \x01(\v2 .forgeyard.concurrency.v1.CancelH\x00R\x06cancel\x12=\n" +
 	"\acleaned\x18\x12 \x01(\v2!.forgeyard.concurrency.v1.CleanedH\x00R\acleaned\x12A\n" +
 	"\tgive_back\x18\x13 \x01(\v2\".forgeyard.concurrency.v1.GiveBackH\x00R\bgiveBackB\b\n" +
-	"\x06action\"\xfd\x06\n" +
+	"\x06action\"\xc7\a\n" +
 	"\aAcquire\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x128\n" +
 	"\x06holder\x18\x02 \x01(\v2 .forgeyard.concurrency.v1.HolderR\x06holder\x12\x18\n" +
@@ -3457,7 +3481,10 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\x04link\x18\xe8\a \x01(\tR\x04link\x12\x0f\n" +
 	"\x02by\x18\xe9\a \x01(\tR\x02by\x12\x13\n" +
 	"\x04live\x18\xea\a \x01(\bR\x04live\x122\n" +
-	"\x06waited\x18\xf2\a \x01(\v2\x19.google.protobuf.DurationR\x06waited\x12\x1b\n" +
+	"\x06waited\x18\xf2\a \x01(\v2\x19.google.protobuf.DurationR\x06waited\x12&\n" +
+	"\x0eformer_request\x18\xf3\a \x01(\tR\rformerRequest\x12 \n" +
+	"\vmissed_turn\x18\xf4\a \x01(\bR\n" +
+	"missedTurn\x12\x1b\n" +
 	"\bconfined\x18\x90\b \x01(\bR\bconfinedB\x13\n" +
 	"\x11_expected_version\"\x9a\x01\n" +
 	"\x04News\x12>\n" +
@@ -3529,11 +3556,12 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	" \x01(\v2&.forgeyard.concurrency.v1.BeginAttemptH\x00R\x05begin\x12G\n" +
 	"\bcomplete\x18\v \x01(\v2).forgeyard.concurrency.v1.CompleteAttemptH\x00R\bcomplete\x12D\n" +
 	"\ainspect\x18\f \x01(\v2(.forgeyard.concurrency.v1.InspectAttemptH\x00R\ainspectB\b\n" +
-	"\x06action\"g\n" +
+	"\x06action\"\x82\x01\n" +
 	"\fBeginAttempt\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\tR\aattempt\x12\x19\n" +
 	"\arunning\x18\xe8\a \x01(\bR\arunning\x12\"\n" +
-	"\fretry_failed\x18\xe9\a \x01(\bR\vretryFailed\"\x87\x01\n" +
+	"\fretry_failed\x18\xe9\a \x01(\bR\vretryFailed\x12\x19\n" +
+	"\alineage\x18\xea\a \x01(\tR\alineage\"\x87\x01\n" +
 	"\x0fCompleteAttempt\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\tR\aattempt\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x10\n" +

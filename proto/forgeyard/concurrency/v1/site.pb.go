@@ -1275,8 +1275,10 @@ type HandOverRequest struct {
 	Offline          bool                   `protobuf:"varint,4,opt,name=offline,proto3" json:"offline,omitempty"`                                           // The other site is not asked first, because messages travel as files.
 	IgnorePolicies   bool                   `protobuf:"varint,5,opt,name=ignore_policies,json=ignorePolicies,proto3" json:"ignore_policies,omitempty"`       // Hand it over although the other site has other policies for it.
 	DropReservations bool                   `protobuf:"varint,6,opt,name=drop_reservations,json=dropReservations,proto3" json:"drop_reservations,omitempty"` // End its reservations, which do not move.
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// The handover cancels itself if the domain has not moved this long after its start. Absent: it never does.
+	Timeout       *durationpb.Duration `protobuf:"bytes,7,opt,name=timeout,proto3" json:"timeout,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *HandOverRequest) Reset() {
@@ -1349,6 +1351,13 @@ func (x *HandOverRequest) GetDropReservations() bool {
 		return x.DropReservations
 	}
 	return false
+}
+
+func (x *HandOverRequest) GetTimeout() *durationpb.Duration {
+	if x != nil {
+		return x.Timeout
+	}
+	return nil
 }
 
 type CancelHandoverRequest struct {
@@ -2082,14 +2091,15 @@ const file_forgeyard_concurrency_v1_site_proto_rawDesc = "" +
 	"\x04more\x18\x03 \x01(\bR\x04more\"\x89\x01\n" +
 	"\fOverlapLease\x125\n" +
 	"\x05lease\x18\x01 \x01(\v2\x1f.forgeyard.concurrency.v1.LeaseR\x05lease\x12B\n" +
-	"\aeffects\x18\x02 \x03(\v2(.forgeyard.concurrency.v1.ReportedEffectR\aeffects\"\xc7\x01\n" +
+	"\aeffects\x18\x02 \x03(\v2(.forgeyard.concurrency.v1.ReportedEffectR\aeffects\"\xfc\x01\n" +
 	"\x0fHandOverRequest\x12\x18\n" +
 	"\apattern\x18\x01 \x01(\tR\apattern\x12\x12\n" +
 	"\x04site\x18\x02 \x01(\tR\x04site\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x18\n" +
 	"\aoffline\x18\x04 \x01(\bR\aoffline\x12'\n" +
 	"\x0fignore_policies\x18\x05 \x01(\bR\x0eignorePolicies\x12+\n" +
-	"\x11drop_reservations\x18\x06 \x01(\bR\x10dropReservations\"1\n" +
+	"\x11drop_reservations\x18\x06 \x01(\bR\x10dropReservations\x123\n" +
+	"\atimeout\x18\a \x01(\v2\x19.google.protobuf.DurationR\atimeout\"1\n" +
 	"\x15CancelHandoverRequest\x12\x18\n" +
 	"\apattern\x18\x01 \x01(\tR\apattern\"t\n" +
 	"\x12NameStandbyRequest\x12\x18\n" +
@@ -2223,50 +2233,51 @@ var file_forgeyard_concurrency_v1_site_proto_depIdxs = []int32{
 	33, // 14: forgeyard.concurrency.v1.ListOverlapResponse.since:type_name -> google.protobuf.Timestamp
 	34, // 15: forgeyard.concurrency.v1.OverlapLease.lease:type_name -> forgeyard.concurrency.v1.Lease
 	35, // 16: forgeyard.concurrency.v1.OverlapLease.effects:type_name -> forgeyard.concurrency.v1.ReportedEffect
-	33, // 17: forgeyard.concurrency.v1.TakeOverRequest.down_since:type_name -> google.protobuf.Timestamp
-	7,  // 18: forgeyard.concurrency.v1.TakeOverResponse.domains:type_name -> forgeyard.concurrency.v1.Domain
-	36, // 19: forgeyard.concurrency.v1.TakeOverResponse.pause:type_name -> google.protobuf.Duration
-	7,  // 20: forgeyard.concurrency.v1.OpenDomainsResponse.domains:type_name -> forgeyard.concurrency.v1.Domain
-	17, // 21: forgeyard.concurrency.v1.LearnAnswerResponse.waits:type_name -> forgeyard.concurrency.v1.DomainWarning
-	0,  // 22: forgeyard.concurrency.v1.SiteService.ListSites:input_type -> forgeyard.concurrency.v1.ListSitesRequest
-	3,  // 23: forgeyard.concurrency.v1.SiteService.AddSite:input_type -> forgeyard.concurrency.v1.MeetSiteRequest
-	3,  // 24: forgeyard.concurrency.v1.SiteService.JoinSite:input_type -> forgeyard.concurrency.v1.MeetSiteRequest
-	5,  // 25: forgeyard.concurrency.v1.SiteService.RemoveSite:input_type -> forgeyard.concurrency.v1.RemoveSiteRequest
-	11, // 26: forgeyard.concurrency.v1.SiteService.ListDomains:input_type -> forgeyard.concurrency.v1.ListDomainsRequest
-	13, // 27: forgeyard.concurrency.v1.SiteService.GetDomain:input_type -> forgeyard.concurrency.v1.GetDomainRequest
-	15, // 28: forgeyard.concurrency.v1.SiteService.ListDomainWarnings:input_type -> forgeyard.concurrency.v1.ListDomainWarningsRequest
-	18, // 29: forgeyard.concurrency.v1.SiteService.ListOverlap:input_type -> forgeyard.concurrency.v1.ListOverlapRequest
-	21, // 30: forgeyard.concurrency.v1.SiteService.HandOver:input_type -> forgeyard.concurrency.v1.HandOverRequest
-	22, // 31: forgeyard.concurrency.v1.SiteService.CancelHandover:input_type -> forgeyard.concurrency.v1.CancelHandoverRequest
-	23, // 32: forgeyard.concurrency.v1.SiteService.NameStandby:input_type -> forgeyard.concurrency.v1.NameStandbyRequest
-	24, // 33: forgeyard.concurrency.v1.SiteService.DismissStandby:input_type -> forgeyard.concurrency.v1.DismissStandbyRequest
-	25, // 34: forgeyard.concurrency.v1.SiteService.TakeOver:input_type -> forgeyard.concurrency.v1.TakeOverRequest
-	27, // 35: forgeyard.concurrency.v1.SiteService.OpenDomains:input_type -> forgeyard.concurrency.v1.OpenDomainsRequest
-	29, // 36: forgeyard.concurrency.v1.SiteService.WriteQuestion:input_type -> forgeyard.concurrency.v1.WriteQuestionRequest
-	31, // 37: forgeyard.concurrency.v1.SiteService.AnswerQuestion:input_type -> forgeyard.concurrency.v1.ReadLetterRequest
-	31, // 38: forgeyard.concurrency.v1.SiteService.LearnAnswer:input_type -> forgeyard.concurrency.v1.ReadLetterRequest
-	1,  // 39: forgeyard.concurrency.v1.SiteService.ListSites:output_type -> forgeyard.concurrency.v1.ListSitesResponse
-	4,  // 40: forgeyard.concurrency.v1.SiteService.AddSite:output_type -> forgeyard.concurrency.v1.MeetSiteResponse
-	4,  // 41: forgeyard.concurrency.v1.SiteService.JoinSite:output_type -> forgeyard.concurrency.v1.MeetSiteResponse
-	6,  // 42: forgeyard.concurrency.v1.SiteService.RemoveSite:output_type -> forgeyard.concurrency.v1.RemoveSiteResponse
-	12, // 43: forgeyard.concurrency.v1.SiteService.ListDomains:output_type -> forgeyard.concurrency.v1.ListDomainsResponse
-	14, // 44: forgeyard.concurrency.v1.SiteService.GetDomain:output_type -> forgeyard.concurrency.v1.DomainResponse
-	16, // 45: forgeyard.concurrency.v1.SiteService.ListDomainWarnings:output_type -> forgeyard.concurrency.v1.ListDomainWarningsResponse
-	19, // 46: forgeyard.concurrency.v1.SiteService.ListOverlap:output_type -> forgeyard.concurrency.v1.ListOverlapResponse
-	14, // 47: forgeyard.concurrency.v1.SiteService.HandOver:output_type -> forgeyard.concurrency.v1.DomainResponse
-	14, // 48: forgeyard.concurrency.v1.SiteService.CancelHandover:output_type -> forgeyard.concurrency.v1.DomainResponse
-	14, // 49: forgeyard.concurrency.v1.SiteService.NameStandby:output_type -> forgeyard.concurrency.v1.DomainResponse
-	14, // 50: forgeyard.concurrency.v1.SiteService.DismissStandby:output_type -> forgeyard.concurrency.v1.DomainResponse
-	26, // 51: forgeyard.concurrency.v1.SiteService.TakeOver:output_type -> forgeyard.concurrency.v1.TakeOverResponse
-	28, // 52: forgeyard.concurrency.v1.SiteService.OpenDomains:output_type -> forgeyard.concurrency.v1.OpenDomainsResponse
-	30, // 53: forgeyard.concurrency.v1.SiteService.WriteQuestion:output_type -> forgeyard.concurrency.v1.SiteLetter
-	30, // 54: forgeyard.concurrency.v1.SiteService.AnswerQuestion:output_type -> forgeyard.concurrency.v1.SiteLetter
-	32, // 55: forgeyard.concurrency.v1.SiteService.LearnAnswer:output_type -> forgeyard.concurrency.v1.LearnAnswerResponse
-	39, // [39:56] is the sub-list for method output_type
-	22, // [22:39] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	36, // 17: forgeyard.concurrency.v1.HandOverRequest.timeout:type_name -> google.protobuf.Duration
+	33, // 18: forgeyard.concurrency.v1.TakeOverRequest.down_since:type_name -> google.protobuf.Timestamp
+	7,  // 19: forgeyard.concurrency.v1.TakeOverResponse.domains:type_name -> forgeyard.concurrency.v1.Domain
+	36, // 20: forgeyard.concurrency.v1.TakeOverResponse.pause:type_name -> google.protobuf.Duration
+	7,  // 21: forgeyard.concurrency.v1.OpenDomainsResponse.domains:type_name -> forgeyard.concurrency.v1.Domain
+	17, // 22: forgeyard.concurrency.v1.LearnAnswerResponse.waits:type_name -> forgeyard.concurrency.v1.DomainWarning
+	0,  // 23: forgeyard.concurrency.v1.SiteService.ListSites:input_type -> forgeyard.concurrency.v1.ListSitesRequest
+	3,  // 24: forgeyard.concurrency.v1.SiteService.AddSite:input_type -> forgeyard.concurrency.v1.MeetSiteRequest
+	3,  // 25: forgeyard.concurrency.v1.SiteService.JoinSite:input_type -> forgeyard.concurrency.v1.MeetSiteRequest
+	5,  // 26: forgeyard.concurrency.v1.SiteService.RemoveSite:input_type -> forgeyard.concurrency.v1.RemoveSiteRequest
+	11, // 27: forgeyard.concurrency.v1.SiteService.ListDomains:input_type -> forgeyard.concurrency.v1.ListDomainsRequest
+	13, // 28: forgeyard.concurrency.v1.SiteService.GetDomain:input_type -> forgeyard.concurrency.v1.GetDomainRequest
+	15, // 29: forgeyard.concurrency.v1.SiteService.ListDomainWarnings:input_type -> forgeyard.concurrency.v1.ListDomainWarningsRequest
+	18, // 30: forgeyard.concurrency.v1.SiteService.ListOverlap:input_type -> forgeyard.concurrency.v1.ListOverlapRequest
+	21, // 31: forgeyard.concurrency.v1.SiteService.HandOver:input_type -> forgeyard.concurrency.v1.HandOverRequest
+	22, // 32: forgeyard.concurrency.v1.SiteService.CancelHandover:input_type -> forgeyard.concurrency.v1.CancelHandoverRequest
+	23, // 33: forgeyard.concurrency.v1.SiteService.NameStandby:input_type -> forgeyard.concurrency.v1.NameStandbyRequest
+	24, // 34: forgeyard.concurrency.v1.SiteService.DismissStandby:input_type -> forgeyard.concurrency.v1.DismissStandbyRequest
+	25, // 35: forgeyard.concurrency.v1.SiteService.TakeOver:input_type -> forgeyard.concurrency.v1.TakeOverRequest
+	27, // 36: forgeyard.concurrency.v1.SiteService.OpenDomains:input_type -> forgeyard.concurrency.v1.OpenDomainsRequest
+	29, // 37: forgeyard.concurrency.v1.SiteService.WriteQuestion:input_type -> forgeyard.concurrency.v1.WriteQuestionRequest
+	31, // 38: forgeyard.concurrency.v1.SiteService.AnswerQuestion:input_type -> forgeyard.concurrency.v1.ReadLetterRequest
+	31, // 39: forgeyard.concurrency.v1.SiteService.LearnAnswer:input_type -> forgeyard.concurrency.v1.ReadLetterRequest
+	1,  // 40: forgeyard.concurrency.v1.SiteService.ListSites:output_type -> forgeyard.concurrency.v1.ListSitesResponse
+	4,  // 41: forgeyard.concurrency.v1.SiteService.AddSite:output_type -> forgeyard.concurrency.v1.MeetSiteResponse
+	4,  // 42: forgeyard.concurrency.v1.SiteService.JoinSite:output_type -> forgeyard.concurrency.v1.MeetSiteResponse
+	6,  // 43: forgeyard.concurrency.v1.SiteService.RemoveSite:output_type -> forgeyard.concurrency.v1.RemoveSiteResponse
+	12, // 44: forgeyard.concurrency.v1.SiteService.ListDomains:output_type -> forgeyard.concurrency.v1.ListDomainsResponse
+	14, // 45: forgeyard.concurrency.v1.SiteService.GetDomain:output_type -> forgeyard.concurrency.v1.DomainResponse
+	16, // 46: forgeyard.concurrency.v1.SiteService.ListDomainWarnings:output_type -> forgeyard.concurrency.v1.ListDomainWarningsResponse
+	19, // 47: forgeyard.concurrency.v1.SiteService.ListOverlap:output_type -> forgeyard.concurrency.v1.ListOverlapResponse
+	14, // 48: forgeyard.concurrency.v1.SiteService.HandOver:output_type -> forgeyard.concurrency.v1.DomainResponse
+	14, // 49: forgeyard.concurrency.v1.SiteService.CancelHandover:output_type -> forgeyard.concurrency.v1.DomainResponse
+	14, // 50: forgeyard.concurrency.v1.SiteService.NameStandby:output_type -> forgeyard.concurrency.v1.DomainResponse
+	14, // 51: forgeyard.concurrency.v1.SiteService.DismissStandby:output_type -> forgeyard.concurrency.v1.DomainResponse
+	26, // 52: forgeyard.concurrency.v1.SiteService.TakeOver:output_type -> forgeyard.concurrency.v1.TakeOverResponse
+	28, // 53: forgeyard.concurrency.v1.SiteService.OpenDomains:output_type -> forgeyard.concurrency.v1.OpenDomainsResponse
+	30, // 54: forgeyard.concurrency.v1.SiteService.WriteQuestion:output_type -> forgeyard.concurrency.v1.SiteLetter
+	30, // 55: forgeyard.concurrency.v1.SiteService.AnswerQuestion:output_type -> forgeyard.concurrency.v1.SiteLetter
+	32, // 56: forgeyard.concurrency.v1.SiteService.LearnAnswer:output_type -> forgeyard.concurrency.v1.LearnAnswerResponse
+	40, // [40:57] is the sub-list for method output_type
+	23, // [23:40] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_site_proto_init() }
