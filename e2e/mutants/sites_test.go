@@ -2,6 +2,7 @@ package mutants_test
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -66,11 +67,26 @@ func furtherSiteRules() []mutant {
 	}
 }
 
+// snapshotRules are about a site that is put back with its restore markers.
+func snapshotRules() []mutant {
+	const history = "shared/domain/history.go"
+	return []mutant{
+		{"S14: a site grants nothing until the others have responded", "shared/domain/map.go", `case s.Unheard != "":`, "case false:", transcript("s14-a-snapshot-from-before-a-handover")},
+		{"S14: a site notices what another one has heard of it", history, "if e.Missing == 0 && !e.History.covers(m.Heard) {", "if false {", transcript("s14-forgotten-holders-first")},
+		{"S14: a snapshot is a data loss", "authority/internal/sites/presence.go", `why := describeUnhandledDataLoss(r); why != ""`, `why := describeUnhandledDataLoss(r); why != "" && r.State.Missing == 0`, transcript("s14-forgotten-holders-first")},
+		{"S14: a quiet site stores checkpoints", "authority/internal/sites/poll.go", "if !s.polls.isCheckpointDue(serial, at) {", "if true {", transcript("s14-forgotten-holders-first")},
+		{"S14: a serial that was used again hides no snapshot", history, "o.Serial() <= h[0].From", "o.Serial() <= h.Serial()", searched("snapshot, and a take-over")},
+		{"S14: one snapshot is one data loss", history, "return s.Reset && !known && s.Serial > o[0].From", "return known && false", searched("restored, with histories")},
+		{"S14: only a message about this start ends the wait", history, "if e.isHeardSinceStart(m) {", "if m.Answers {", searched("snapshot, and a handover")},
+		{"S15: an owner outbids a claim from before the last move", "shared/domain/claims.go", "case r.Involves(e.Site) && r.hasMovedSince(d.Claim):", "case false:", searched("snapshot, cut off")},
+	}
+}
+
 var brokenGuarantee = regexp.MustCompile(`=> ([^|\n]+)`)
 
 // TestSitesBreakAPromiseWithoutEachRule prints one line for each rule, with the guarantee that breaks.
 func TestSitesBreakAPromiseWithoutEachRule(t *testing.T) {
-	list := append(siteRules(), furtherSiteRules()...)
+	list := slices.Concat(siteRules(), furtherSiteRules(), snapshotRules())
 	require.Len(t, siteRules(), 18)
 	p := build(t, list)
 	out, err := p.run(t, mutant{tests: transcripts})

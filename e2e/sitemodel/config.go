@@ -13,6 +13,11 @@ type Config struct {
 	FalseWord bool
 	// ClocksStill: no wall clock moves. The order of epochs is not judged, unless Order is set.
 	ClocksStill, Order bool
+	// Histories: sites compare them, as they always do with a snapshot. Otherwise no message has one,
+	// as with a previous version, and no site waits after its start.
+	Histories bool
+
+	OnlyEastRestored bool
 }
 
 // Begin is how the sites stand before the first move. East owns *.
@@ -36,6 +41,11 @@ const (
 	Lost
 	Outdated  // it is as old as the backup
 	Unnoticed // and nothing else shows the restore
+	// Snapshot is Unnoticed, but another site has heard of a later change, and responds in time.
+	Snapshot
+	// SnapshotCutOff: no site need have heard of one, or respond. Then two sites may grant. But no owner
+	// may yield, and when the sites have talked, the owner must have the highest epochs.
+	SnapshotCutOff
 )
 
 // Budget is how often each thing may happen. Time, the work of replicas and holders, and questions that are

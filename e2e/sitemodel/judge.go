@@ -9,6 +9,9 @@ import (
 // judge lets every site grant and renew all that it may, and says which promise that breaks. No
 // holder could do more harm than one that takes each chance.
 func (m *model) judge(w *world) string {
+	if w.fault != 0 {
+		return faultTexts[w.fault]
+	}
 	for d := range uint8(m.Domains) {
 		var serving, gates uint8
 		for i := range uint8(m.Sites) {
@@ -16,7 +19,7 @@ func (m *model) judge(w *world) string {
 				if s.stored.state == 0 {
 					return names[i] + " has forgotten that it is a site, and grants everything"
 				}
-				serving += bit(m.view(w, i).scopes[d].serves, 0)
+				serving += bit(m.view(w, i).scopes[d].serves && !m.view(w, i).hasUnheard, 0)
 				if broken := m.grant(w, i, d); broken != "" {
 					return broken
 				}
@@ -24,7 +27,7 @@ func (m *model) judge(w *world) string {
 			gates += min(w.sites[i].holders[d].gate, 1) + min(w.sites[i].holders[d].forgotten, 1)
 		}
 		switch {
-		case m.FalseWord:
+		case m.hasTwoOwners():
 		case gates > 1:
 			return "two owners of " + scopes[d]
 		case serving > 1:
@@ -51,7 +54,7 @@ func (m *model) grant(w *world, i, d uint8) string {
 		return fmt.Sprintf("the old site wins: %s grants %s with generation %d after a take-over with %d", names[i], scopes[d], own.generation, word.generation)
 	case own.generation > top.generation:
 		*top = own
-	case own != *top && !m.FalseWord:
+	case own != *top && !m.hasTwoOwners():
 		return fmt.Sprintf("an epoch falls: %s grants %s with generation %d after %d", names[i], scopes[d], own.generation, top.generation)
 	}
 	return ""
@@ -79,7 +82,7 @@ func (m *model) rest(w *world) string {
 // choresOf selects the moves that need no person and no fault. They change nothing when they are not possible.
 func choresOf(all []move) []move {
 	chores := slices.DeleteFunc(slices.Clone(all), func(v move) bool {
-		return v.flag || !slices.Contains([]kind{timePasses, talks, givesBack, givesUp, evicts, empties, continues}, v.kind)
+		return v.flag || !slices.Contains([]kind{timePasses, talks, stopsWaiting, givesBack, givesUp, evicts, empties, continues}, v.kind)
 	})
 	slices.SortStableFunc(chores, func(a, b move) int { return cmp.Compare(a.kind, b.kind) })
 	return chores
@@ -101,7 +104,7 @@ func (m *model) future(w world) string {
 		}
 	}
 	for i := range uint8(m.Sites) {
-		if s := &w.sites[i]; s.joined && !s.gone && !m.FalseWord {
+		if s := &w.sites[i]; s.joined && !s.gone && !m.FalseWord && !s.putBack {
 			if broken := m.alone(w, i); broken != "" {
 				return "only " + names[i] + " is left, and " + broken
 			}

@@ -21,11 +21,12 @@ const (
 	stops
 	starts
 	backedUp
-	restored      // flag: with the restore marker
+	restored      // flag: with the restore marker; of a snapshot: no clock has moved
 	talks         // question and answer arrive at once
 	sendsQuestion // flag: as a file
 	arrives       // flag: and can arrive again
 	greets
+	stopsWaiting
 	givesBack
 	givesUp
 	evicts
@@ -46,7 +47,7 @@ func (m *model) moves() []move {
 		list = append(list, both(move{kind: arrives, other: i})...)
 	}
 	for s := range uint8(m.Sites) {
-		for _, k := range []kind{stops, starts, backedUp, greets} {
+		for _, k := range []kind{stops, starts, backedUp, greets, stopsWaiting} {
 			list = append(list, move{kind: k, site: s})
 		}
 		list = append(list, both(move{kind: restored, site: s})...)
@@ -100,7 +101,7 @@ func (m *model) make(w *world, v move) (possible bool) {
 		s.up, s.waited = false, [maxDomains]uint8{}
 		return spend(&w.left.Stops)
 	case v.kind == backedUp:
-		possible = !s.kept && w.left.Restores > 0
+		possible = !s.kept && w.left.Restores > 0 && (v.site == 0 || !m.OnlyEastRestored)
 		s.backup, s.kept = s.stored.state, true
 		return possible
 	case v.kind == greets:
@@ -112,6 +113,8 @@ func (m *model) make(w *world, v move) (possible bool) {
 		return m.talk(w, v.site, v.other)
 	case !s.joined:
 		return false
+	case v.kind == stopsWaiting:
+		return m.view(w, v.site).hasUnheard && !m.mustHearFirst(s) && !m.apply(w, call{rule: ruleStopWaiting, site: v.site}).refused
 	case v.kind == sendsQuestion:
 		return m.sendQuestion(w, v)
 	case v.kind < namesStandby:
@@ -157,22 +160,24 @@ func (m *model) start(w *world, s uint8) bool {
 }
 
 func (m *model) restoreSite(w *world, v move) bool {
-	if (v.flag && m.Memory > Kept) || (!v.flag && m.Memory == Kept) {
+	switch {
+	case v.flag && m.Memory > Kept && !m.putsBack(), !v.flag && m.Memory == Kept, m.Memory == Snapshot && !m.hasWitness(w, v.site):
 		return false
+	case !v.flag || !m.putsBack():
+		m.advance(w)
 	}
-	m.advance(w)
 	s := &w.sites[v.site]
 	m.apply(w, call{rule: ruleRestore, site: v.site, flag: v.flag, backup: s.backup})
-	s.up, s.kept, s.backup, s.waited = true, false, 0, [maxDomains]uint8{}
-	if m.Memory != Unnoticed {
+	s.up, s.kept, s.backup, s.waited, s.putBack = true, false, 0, [maxDomains]uint8{}, m.putsBack()
+	if m.Memory < Unnoticed {
 		s.pausing = m.ttl(v.site)
 	}
-	for d, h := range s.holders {
-		s.holders[d] = holder{forgotten: max(h.gate, h.forgotten)}
-		if w.top[d].site == uint16(v.site) {
-			w.top[d].site = nobody
+	for d := range w.top {
+		if v.flag && m.putsBack() && w.top[d].site == uint16(v.site) && !m.isGenerationHeard(w, v.site, d) {
+			w.top[d] = mark{} // nothing records it, and no clock has passed it
 		}
 	}
+	w.forgetHolders(v.site)
 	if w.left.Restores == 0 {
 		for i := range w.sites {
 			w.sites[i].kept, w.sites[i].backup = false, 0
@@ -193,7 +198,7 @@ func (m *model) talk(w *world, s, other uint8) bool {
 	if question.refused {
 		return false
 	}
-	if answer := m.apply(w, call{rule: ruleAnswer, site: other, msg: question.msg}); !answer.refused {
+	if answer := m.apply(w, call{rule: ruleAnswer, site: other, msg: question.msg}); !answer.refused && !answer.dataLoss {
 		m.apply(w, call{rule: ruleLearn, site: s, msg: answer.msg})
 	}
 	return true
@@ -284,7 +289,7 @@ func (m *model) decision(w *world, v move) bool {
 		if left = &w.left.TakeOvers; v.flag {
 			left = &w.left.Destroyed
 		}
-		return (m.FalseWord || !w.sites[v.other].up) && spend(left) && m.takeOver(w, v)
+		return (m.FalseWord || !w.sites[v.other].up) && !m.mustHearFirst(&w.sites[v.site]) && spend(left) && m.takeOver(w, v)
 	}
 	before := w.sites[v.site].stored
 	return spend(left) && !m.apply(w, c).refused && w.sites[v.site].stored != before
@@ -322,12 +327,16 @@ func (m *model) describe(w *world, v move) string {
 		timePasses: {"time passes%.0[1]s"}, stops: {"%[1]s stops"}, starts: {"%[1]s starts"}, backedUp: {"%[1]s is backed up"},
 		restored: {"%[1]s is restored without a newer memory", "%[1]s is restored with its memory"},
 		talks:    {"%[1]s asks %[2]s and is answered"}, sendsQuestion: {"%[1]s writes to %[2]s", "%[1]s writes a file for %[2]s"},
-		greets: {"%[1]s greets east"}, givesBack: {"the holder of %[1]s in %[3]s gives back"}, givesUp: {"%[1]s gives up waiting in %[3]s"},
+		stopsWaiting: {"%[1]s stops waiting for the other sites"},
+		greets:       {"%[1]s greets east"}, givesBack: {"the holder of %[1]s in %[3]s gives back"}, givesUp: {"%[1]s gives up waiting in %[3]s"},
 		evicts: {"%[1]s ends its leases in %[3]s"}, empties: {"%[1]s finds %[3]s empty"},
 		continues:    {"%[1]s continues the handover of %[3]s", "%[1]s continues the handover of %[3]s, and grants after its look"},
 		namesStandby: {"%[1]s names %[2]s the standby of %[3]s"}, letsGo: {"%[1]s wants no standby for %[3]s"},
 		beginsHandover: {"%[1]s begins to hand %[3]s over to %[2]s"}, cancels: {"%[1]s cancels the handover of %[3]s"},
 		takesOver: {"%[1]s takes %[3]s over from %[2]s", "%[1]s takes %[3]s over from %[2]s, which is destroyed"},
+	}
+	if m.putsBack() {
+		texts[restored] = [2]string{"%[1]s is put back to the snapshot, much later", "%[1]s is put back to the snapshot at once"}
 	}
 	return fmt.Sprintf(texts[v.kind][bit(v.flag, 0)], names[v.site], names[v.other], patterns[v.domain])
 }

@@ -26,6 +26,7 @@ const (
 	ruleLearn
 	ruleComeBack
 	ruleRestore // ComeBack after a cut of the history
+	ruleStopWaiting
 	ruleGiveUp
 	ruleEvicted
 	ruleEmptied
@@ -47,6 +48,8 @@ type call struct {
 	site, other, domain uint8
 	flag                bool // all, empty or destroyed; with ruleRestore: the memory is kept
 	pausing             bool
+	backedUp            bool  // and no change was made since
+	starts              uint8 // new ones are numbered from here
 	clock               uint16
 	stored              stored
 	backup              uint32
@@ -57,6 +60,7 @@ type result struct {
 	stored          stored
 	msg             packedMessage
 	refused         bool
+	dataLoss        bool  // the site has noticed that it was put back, and has come back
 	renewed, paused uint8 // bits of the domains with a new nonce, and with a new pause
 	missed          uint8 // bits of the sites that must be down
 }
@@ -80,6 +84,7 @@ func (r *rules) run(c call) result {
 	s := r.unpackState(c.stored)
 	ch, m, err := r.decide(c, s, &out)
 	if out.refused = err != nil; err == nil {
+		ch.State = r.keepHistory(c, s, ch.State, &m, &out)
 		out.stored, out.msg = r.packState(ch.State), r.packMessage(m)
 		for _, row := range ch.State.Rows {
 			out.renewed |= bit(row.Nonce != nonceText(open), domainOf(row.Pattern))
@@ -128,6 +133,8 @@ func (r *rules) decide(c call, s domain.State, out *result) (ch domain.Change, m
 		ch, err = s.ComeBack(f, s)
 	case ruleRestore:
 		ch, err = r.restore(c, s, f)
+	case ruleStopWaiting:
+		ch = s.StopWaiting(f)
 	case ruleGiveUp:
 		ch = s.GiveUp(f, p)
 	case ruleEvicted:
@@ -189,11 +196,11 @@ func (r *rules) meeting(c call) domain.Meeting {
 // restore lets the backup come back. newest is the state that the restore has lost.
 func (r *rules) restore(c call, newest domain.State, f domain.Facts) (domain.Change, error) {
 	backup := r.unpackState(stored{state: c.backup})
-	if r.Memory != Unnoticed {
+	if r.Memory < Unnoticed {
 		f.CutAt = f.Now
 	}
 	switch {
-	case r.Memory == Outdated || r.Memory == Unnoticed:
+	case r.Memory >= Outdated:
 		newest = backup
 	case !c.flag:
 		newest = domain.State{}

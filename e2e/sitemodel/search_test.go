@@ -32,6 +32,9 @@ func runs() []run {
 	alone := func(domains int, m sitemodel.Memory) config {
 		return config{Sites: 2, Domains: domains, Begin: sitemodel.Alone, Memory: m}
 	}
+	east := func(sites, domains int, m sitemodel.Memory) config {
+		return config{Sites: sites, Domains: domains, Begin: sitemodel.Alone, Memory: m, OnlyEastRestored: true}
+	}
 	return []run{
 		{"planned", two, budget{Stops: 1, Handovers: 2, Letters: 1, Repeats: 1}, budget{Stops: 1, Handovers: 2, Letters: 3, Repeats: 1}},
 		{"planned, by files", two, budget{Handovers: 2, Cancels: 1, Files: 2}, budget{Stops: 1, Handovers: 2, Cancels: 1, Files: 2, Repeats: 1}},
@@ -53,6 +56,13 @@ func runs() []run {
 		{"restored from before a domain, with the memory", alone(2, sitemodel.Kept), budget{Restores: 1, Handovers: 1, Letters: 1}, budget{Stops: 1, Restores: 1, TakeOvers: 1, Handovers: 1}},
 		{"restored from before a domain, without it", alone(2, sitemodel.Lost), budget{Restores: 1, Handovers: 1, Letters: 1}, budget{Stops: 1, Restores: 1, TakeOvers: 1, Handovers: 1, Letters: 1}},
 		{"restored from before a domain, and a late message", alone(2, sitemodel.Lost), budget{Stops: 1, Restores: 1, TakeOvers: 1, Standbys: 1, Letters: 1}, budget{Stops: 1, Restores: 1, TakeOvers: 1, Standbys: 1, Letters: 1}},
+		{"restored, with histories", config{Sites: 2, Domains: 1, Histories: true}, budget{Restores: 1, Handovers: 1, Letters: 1}, budget{Stops: 1, Restores: 1, Handovers: 1, Letters: 1}},
+		{"snapshot, and a handover", alone(2, sitemodel.Snapshot), budget{Restores: 1, Handovers: 1}, budget{Restores: 1, Handovers: 1, Letters: 1}},
+		{"snapshot, and a late message", alone(1, sitemodel.Snapshot), budget{Restores: 1, Standbys: 1, Letters: 1}, budget{Stops: 1, Restores: 1, TakeOvers: 1, Standbys: 1, Letters: 1}},
+		{"snapshot, and a take-over", alone(1, sitemodel.Snapshot), budget{Stops: 1, Restores: 1, TakeOvers: 1, Standbys: 1}, budget{Stops: 1, Restores: 1, TakeOvers: 1, Standbys: 1, Handovers: 1}},
+		{"snapshot, cut off", east(2, 2, sitemodel.SnapshotCutOff), budget{Restores: 1, Handovers: 1}, budget{Stops: 1, Restores: 1, Handovers: 1}},
+		{"snapshot, three sites", east(3, 1, sitemodel.Snapshot), budget{Restores: 1, Standbys: 1}, budget{Restores: 1, Handovers: 1}},
+		{"snapshot, three sites, cut off", east(3, 1, sitemodel.SnapshotCutOff), budget{Restores: 1, Standbys: 1}, budget{Restores: 1, Handovers: 1}},
 		{"destroyed", two, budget{Stops: 1, Restores: 1, Destroyed: 1, Standbys: 1}, budget{Stops: 2, Restores: 1, Destroyed: 1, Handovers: 1, Standbys: 1}},
 		{"two domains", config{Sites: 2, Domains: 2, Begin: sitemodel.Crossed}, budget{Stops: 1, TakeOvers: 1, Handovers: 1, Letters: 1}, budget{Stops: 2, TakeOvers: 2, Handovers: 1}},
 		{"a domain inside a domain", nested, budget{Stops: 1, TakeOvers: 1, Handovers: 1, Standbys: 1}, budget{Stops: 1, TakeOvers: 1, Handovers: 1, Standbys: 1, Letters: 1}},

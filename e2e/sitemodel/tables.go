@@ -87,12 +87,16 @@ type packedMessage struct {
 type peer struct {
 	name          string
 	silence, told time.Duration
+	heard         uint32
 }
 
 type state struct {
 	site  string
 	peers [maxSites - 1]peer
 	rows  [maxDomains]uint32
+
+	history uint32
+	unheard domain.Names
 }
 
 type message struct {
@@ -102,12 +106,13 @@ type message struct {
 	silence, knows time.Duration
 	used           epoch.Generation
 	entries        [maxDomains]uint32
+	history, heard uint32
 }
 
 // view is what the real rules say about the scopes under one state.
 type view struct {
-	renews, hasRequests bool
-	scopes              [maxDomains]scopeView
+	renews, hasRequests, hasUnheard bool
+	scopes                          [maxDomains]scopeView
 }
 
 type scopeView struct {
@@ -119,27 +124,28 @@ type scopeView struct {
 // tables turn the values of package domain into numbers and back. They drop what no rule about
 // owners reads: serials, who decided and why, and what is closed after a take-over.
 type tables struct {
-	rows     *table[domain.Row]
-	entries  *table[domain.Entry]
-	states   *table[state]
-	messages *table[message]
-	views    []view // by the number of the state
-	joining  bool   // only Join reads whether a domain was fetched
+	rows      *table[domain.Row]
+	entries   *table[domain.Entry]
+	states    *table[state]
+	messages  *table[message]
+	histories *historyTable
+	views     []view // by the number of the state
+	joining   bool   // only Join reads whether a domain was fetched
 }
 
 func newTables(joining bool) tables {
-	return tables{newTable[domain.Row](), newTable[domain.Entry](), newTable[state](), newTable[message](), []view{{}}, joining}
+	return tables{newTable[domain.Row](), newTable[domain.Entry](), newTable[state](), newTable[message](), &historyTable{newTable[string](), []domain.History{nil}}, []view{{}}, joining}
 }
 
 func plain(c domain.Claim) domain.Claim {
-	c.Unseen, c.UnseenKeys, c.Last = 0, false, domain.Move{}
+	c.Unseen, c.UnseenKeys, c.Last = 0, false, domain.Move{Generation: c.Last.Generation}
 	return c
 }
 
 func (t *tables) packState(s domain.State) (out stored) {
-	packed := state{site: s.Site}
+	packed := state{site: s.Site, history: t.histories.number(s.History), unheard: s.Unheard}
 	for i, p := range s.Peers {
-		packed.peers[i] = peer{p.Name, p.Silence, p.Told}
+		packed.peers[i] = peer{p.Name, p.Silence, p.Told, t.histories.number(p.Heard)}
 	}
 	for _, r := range s.Rows {
 		d := domainOf(r.Pattern)
@@ -161,10 +167,11 @@ func (t *tables) unpackState(in stored) domain.State {
 		return domain.State{}
 	}
 	packed := t.states.values[in.state]
-	s := domain.State{Site: packed.site, Founder: names[0], Serial: 1}
+	s := domain.State{Site: packed.site, Founder: names[0], History: t.histories.values[packed.history], Unheard: packed.unheard}
+	s.Serial = max(s.History.Serial(), 1)
 	for _, p := range packed.peers {
 		if p.name != "" {
-			s.Peers = append(s.Peers, domain.Peer{Name: p.name, Silence: p.silence, Told: p.told})
+			s.Peers = append(s.Peers, domain.Peer{Name: p.name, Silence: p.silence, Told: p.told, Heard: t.histories.values[p.heard]})
 		}
 	}
 	for d, n := range packed.rows {
@@ -185,7 +192,7 @@ func (t *tables) unpackState(in stored) domain.State {
 
 func viewOf(s domain.State) view {
 	f := lease.Facts{Domains: s.Index()}
-	v := view{renews: f.Domains.RenewsNot() == "", hasRequests: slices.ContainsFunc(s.PeerNames(), s.Wishes)}
+	v := view{renews: f.Domains.RenewsNot() == "", hasRequests: slices.ContainsFunc(s.PeerNames(), s.Wishes), hasUnheard: s.Unheard != ""}
 	for i, sc := range scopes {
 		r := f.Domains.Of(sc)
 		v.scopes[i] = scopeView{
@@ -206,6 +213,7 @@ func (t *tables) packMessage(m domain.Message) (out packedMessage) {
 		return out
 	}
 	packed := message{from: siteOf(m.From), to: siteOf(m.To), answers: m.Answers, now: m.Now, silence: m.Silence, knows: m.Knows, used: m.Used}
+	packed.history, packed.heard = t.histories.number(m.History), t.histories.number(m.Heard)
 	if m.Answers {
 		packed.now = time.Time{} // only a question brings a clock that counts
 	}
@@ -222,6 +230,7 @@ func (t *tables) packMessage(m domain.Message) (out packedMessage) {
 func (t *tables) unpackMessage(l packedMessage) domain.Message {
 	p := t.messages.values[l.message]
 	m := domain.Message{From: names[p.from], To: names[p.to], Founder: names[0], Answers: p.answers, Now: p.now, Silence: p.silence, Knows: p.knows, Used: p.used}
+	m.History, m.Heard = t.histories.values[p.history], t.histories.values[p.heard]
 	for d, n := range p.entries {
 		if e := t.entries.values[n]; n != 0 {
 			e.Nonce = nonceText(l.nonces[d])

@@ -26,6 +26,7 @@ type site struct {
 	pausing      uint8             // after a restore
 	up, gone     bool
 	joined, kept bool // kept: there is a backup
+	putBack      bool // to a snapshot, and it has not noticed
 }
 
 // mark is a generation and the site that knows its epochs.
@@ -40,6 +41,9 @@ type world struct {
 	net   [maxMessages]packedMessage
 	left  Budget
 	clock uint16
+
+	fault     fault
+	contested bool // a site that was put back has moved a domain
 
 	// Only the judge knows the highest generation that was used for a scope, and that of its last take-over.
 	top, word [maxDomains]mark
@@ -58,11 +62,15 @@ func (m *model) view(w *world, s uint8) *view { return &m.views[w.sites[s].store
 func (m *model) apply(w *world, c call) result {
 	s := &w.sites[c.site]
 	c.stored, c.clock, c.pausing = s.stored, w.clock, s.pausing > 0
+	if m.hasHistories() {
+		c.starts, c.backedUp = w.startNumbers(), m.isAsBackedUp(s)
+	}
 	out := m.run(c)
 	if out.refused {
 		return out
 	}
 	s.stored = out.stored
+	m.followSnapshot(w, c, out)
 	for d := range uint8(m.Domains) {
 		if out.renewed&(1<<d) != 0 {
 			m.outdate(w, c.site, d)
@@ -130,6 +138,16 @@ func (m *model) tidy(w *world) {
 			} else {
 				*a = answered{} // that question cannot come again
 			}
+		}
+	}
+}
+
+// forgetHolders is a data loss: the holders act on, and nobody knows the epochs of the site.
+func (w *world) forgetHolders(site uint8) {
+	for d, h := range w.sites[site].holders {
+		w.sites[site].holders[d] = holder{forgotten: max(h.gate, h.forgotten)}
+		if w.top[d].site == uint16(site) {
+			w.top[d].site = nobody
 		}
 	}
 }

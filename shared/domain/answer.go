@@ -16,6 +16,9 @@ func (s State) Answer(f Facts, q Message) (Change, Message, error) {
 		return Change{}, Message{}, err
 	}
 	e := s.beginEdit(f)
+	if !e.recordHistories(q) {
+		q.Domains = nil // the response still tells what this site has heard
+	}
 	e.recordPeerAndNewDomains(q)
 	e.raiseGenerationsAboveJoiner(q)
 	nonces, waits := map[Pattern]string{}, map[Pattern]string{}
@@ -29,12 +32,13 @@ func (s State) Answer(f Facts, q Message) (Change, Message, error) {
 			nonces[d.Pattern] = d.Nonce
 		}
 	}
-	a := e.buildMessage(f, q.From)
+	ch := e.toChange()
+	a := ch.State.buildMessage(f, q.From)
 	a.Answers = true
 	for i, d := range a.Domains {
 		a.Domains[i].Nonce, a.Domains[i].Waits = nonces[d.Pattern], waits[d.Pattern]
 	}
-	return e.toChange(), a, nil
+	return ch, a, nil
 }
 
 // decideDomainRequest updates the row so that it is the response to the request for one domain, or
@@ -85,6 +89,8 @@ func (e *stateEdit) cedeToRequester(q Message, r Row, d Entry) (waits string) {
 		return e.Site + " still has leases in the domain"
 	case r.Pause.For > 0 || e.f.Pausing:
 		return e.Site + " waits for holders that it does not know"
+	case e.Unheard.without(q.From) != "": // a third site may know of holders that a snapshot has lost (S14)
+		return e.describeUnheardSites()
 	case d.Site == q.From && d.Standby != e.Site && r.Standby != e.Site:
 		return "" // this site has no part in the domain
 	case r.Standby != e.Site && d.Generation < r.Generation:

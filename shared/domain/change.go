@@ -18,12 +18,14 @@ const (
 	SiteJoined        Action = "site-joined"
 	SiteRemoved       Action = "site-removed"
 	CameBack          Action = "site-came-back"
+	PutBack           Action = "site-put-back" // to a snapshot, as another site has noticed
 	Made              Action = "domain-made"
 	Confirmed         Action = "domain-confirmed"
 	GivenUp           Action = "domain-unconfirmed"
 	Gained            Action = "domain-gained"
 	Lost              Action = "domain-lost"
 	Tied              Action = "domain-tied"
+	Defended          Action = "domain-defended" // against a claim from before its last move
 	Opened            Action = "domain-opened"
 	StandbyNamed      Action = "standby-named"
 	StandbyDismissed  Action = "standby-dismissed" // at an operator's request
@@ -100,6 +102,10 @@ func (e *stateEdit) toChange() Change {
 	b := &e.before
 	changed := e.Site != b.Site || e.Starts != b.Starts || !slices.Equal(e.Rows, b.Rows) || !slices.EqualFunc(e.Peers, b.Peers, Peer.equal)
 	if changed {
+		e.advanceHistory()
+	}
+	// What a site has heard is no part of its history, or two sites would keep each other writing.
+	if changed = changed || e.Unheard != b.Unheard || e.Missing != b.Missing || !slices.EqualFunc(e.Peers, b.Peers, Peer.equalHeard); changed {
 		e.Serial++
 	}
 	return Change{State: e.State, Changed: changed, Events: e.events}

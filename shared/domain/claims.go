@@ -1,6 +1,10 @@
 package domain
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/forgeyard/concurrency/shared/epoch"
+)
 
 // recordPeerAndNewDomains records what every message says beside its claims. A domain that is new
 // to this site begins as a part of the one that covered it before the message (S1).
@@ -37,6 +41,8 @@ func (e *stateEdit) mergePeerClaim(from string, d Entry) {
 	switch {
 	case d.Site == e.Site:
 		e.recordDomainOffer(from, r, d)
+	case r.Involves(e.Site) && r.hasMovedSince(d.Claim):
+		e.defendOwnership(r, d.Claim)
 	case e.claimOutranksRow(from, r, d):
 		e.yieldOwnership(r, d.Claim)
 	case d.Site == from && r.Site == from && d.Generation >= r.Generation:
@@ -44,6 +50,21 @@ func (e *stateEdit) mergePeerClaim(from string, d Entry) {
 		r.Unfetched = r.Unfetched && !d.Serves
 		e.putRow(r)
 	}
+}
+
+// hasMovedSince reports whether a claim for another owner is from before the last move of the
+// domain. Its generation says nothing then: it may have risen by the clock of a site that was put back (S15).
+func (r Row) hasMovedSince(c Claim) bool { return c.Site != r.Site && c.Last.precedes(r.Last) }
+
+// defendOwnership raises the owner above an outdated claim. So the other site yields, whatever its
+// version, and guards accept the owner even if that site has granted meanwhile (S15).
+func (e *stateEdit) defendOwnership(r Row, c Claim) {
+	if r.Site != e.Site || c.Generation < r.Generation || c.Generation >= epoch.MaxGeneration {
+		return
+	}
+	r.Generation = c.Generation + 1
+	e.putRowWithNewNonce(r)
+	e.addEvent(Defended, r.Pattern, "", "%s claims it from before its last move, with generation %d; it goes on here with %d", c.Site, c.Generation, r.Generation)
 }
 
 // recordOwnershipConflict returns the row of an entry. It records once that two sites own the
@@ -81,6 +102,8 @@ func (e *stateEdit) claimOutranksRow(from string, r Row, d Entry) bool {
 		return false
 	case d.Generation != r.Generation:
 		return d.Generation > r.Generation
+	case r.Site == e.Site && r.Last.precedes(d.Last): // it may have used this generation, so the owner outbids it first (S15)
+		return false
 	}
 	return r.Site != from && from > e.Site && (!serves || d.Serves)
 }

@@ -5,27 +5,31 @@ import (
 )
 
 // ComeBack is what a site stores when it may have been down, and after each raise of the authority's
-// generation (S3, S4). It then grants only where it has no standby, or has asked it.
+// generation (S3, S4). It then grants only where it has no standby, or has asked it, and first
+// waits a moment for every other site (S14).
 //
 // lastSeen is the newest State that the replica has seen, also before its restart. After a data
 // loss it puts back what was lost: a site that has forgotten a standby would ask nobody.
 func (s State) ComeBack(f Facts, lastSeen State) (Change, error) {
 	e := s.beginEdit(f)
-	lost := s.Lacks(lastSeen, f.Pausing)
+	lost := s.lacksSeenChange(lastSeen, f.Pausing)
 	if lost {
 		e.recoverFromNewerState(lastSeen)
 	}
 	if !e.InUse() {
 		return e.toChange(), nil
 	}
-	cut := lost || !s.CutAt.Equal(f.CutAt)
+	cut := lost || s.Missing != 0 || !s.CutAt.Equal(f.CutAt)
+	blind := s.Missing != 0 || (cut && !lost && lastSeen.Serial < s.Serial)
+	e.Serial, e.Missing, e.Unheard = max(e.Serial, s.Missing), 0, joinNames(e.PeerNames())
+	e.appendStart(blind)
 	e.Starts, e.Generation, e.CutAt = e.Starts+1, f.Generation, f.CutAt
 	if cut {
 		e.Resumed = max(s.Serial, lastSeen.Serial)
 	}
 	for _, r := range e.Rows {
 		if cut {
-			r = e.markRowAfterDataLoss(r, !lost && lastSeen.Serial < s.Serial)
+			r = e.markRowAfterDataLoss(r, blind)
 		}
 		var err error
 		if r.Generation, err = e.generationForServing(r); err != nil {
@@ -43,10 +47,16 @@ func (s State) ComeBack(f Facts, lastSeen State) (Change, error) {
 	return e.toChange(), nil
 }
 
-// Lacks reports whether a data loss has dropped a change that a replica has seen. One that has seen
-// less may have come back first, and used the same serials again. That is repaired during the
-// expiry pause after the data loss, because the site has granted nothing yet.
+// Lacks reports whether a data loss has dropped a change that a replica has seen, or that another
+// site has heard of (S14).
 func (s State) Lacks(lastSeen State, pausing bool) bool {
+	return s.Missing != 0 || s.lacksSeenChange(lastSeen, pausing)
+}
+
+// lacksSeenChange is Lacks for the replica alone. One that has seen less may have come back first,
+// and used the same serials again. That is repaired during the expiry pause after the data loss,
+// because the site has granted nothing yet.
+func (s State) lacksSeenChange(lastSeen State, pausing bool) bool {
 	return lastSeen.Serial > s.Serial || (pausing && s.Resumed > 0 && lastSeen.Serial > s.Resumed && !lastSeen.CutAt.Equal(s.CutAt))
 }
 
@@ -75,6 +85,7 @@ func (e *stateEdit) markRowAfterDataLoss(r Row, blind bool) Row {
 // nothing about its age, because it rises alone.
 func (e *stateEdit) recoverFromNewerState(m State) {
 	e.Site, e.Founder, e.Serial, e.Starts = m.Site, m.Founder, max(e.Serial, m.Serial), max(e.Starts, m.Starts)
+	e.History = m.History.withStartsOf(e.History)
 	for _, p := range m.Peers {
 		e.putPeer(p)
 	}

@@ -175,6 +175,7 @@ func (s State) ContinueHandover(f Facts, p Pattern, empty bool) (Change, error) 
 	var err error
 	switch {
 	case r.Handover.To == "" || !r.Serves(s.Site):
+	case s.Unheard != "": // a snapshot has lost holders too (S14)
 	case r.Standby == "":
 		err = e.setStandby(r, r.Handover.To, r.Handover.Move)
 	case !r.Draining():
@@ -194,7 +195,7 @@ func (e *stateEdit) commitHandover(r Row) error {
 		return err
 	}
 	r.Site, r.Standby, r.Generation, r.Last = r.Standby, e.Site, g, r.Handover.Move
-	r.Last.At, r.Handover, r.Exit, r.Unfetched = e.f.Now, Handover{}, ExitDone, true
+	r.Last.At, r.Last.Generation, r.Handover, r.Exit, r.Unfetched = e.f.Now, g, Handover{}, ExitDone, true
 	e.putRowWithNewNonce(r)
 	e.addEvent(HandedOver, r.Pattern, r.Last.By, "to site %s with generation %d: %s", r.Site, g, r.Last.Why)
 	return nil

@@ -19,9 +19,12 @@ func (s State) Learn(f Facts, a Message) (Change, error) {
 		return Change{}, err
 	}
 	e := s.beginEdit(f)
+	if !e.recordHistories(a) {
+		return e.toChange(), nil
+	}
 	e.recordPeerAndNewDomains(a)
 	for _, d := range a.Domains {
-		if !s.Counts(d) {
+		if r, _ := s.Row(d.Pattern); !s.Counts(d) || (r.Site == s.Site && r.hasMovedSince(d.Claim)) {
 			e.mergePeerClaim(a.From, d)
 			continue
 		}
@@ -102,5 +105,5 @@ func (e *stateEdit) resumeServing(p Pattern) (err error) {
 
 // isTakeoverUnknownTo reports whether another site's claim knows nothing of the takeover that keeps r closed.
 func (r Row) isTakeoverUnknownTo(c Claim) bool {
-	return (r.Unseen != 0 || r.UnseenKeys) && r.Last != c.Last && r.Unseen >= c.Unseen
+	return (r.Unseen != 0 || r.UnseenKeys) && !r.Last.equal(c.Last) && r.Unseen >= c.Unseen
 }

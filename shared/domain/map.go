@@ -87,8 +87,14 @@ func (s State) Waits(r Row) string {
 		return fmt.Sprintf("%s has taken %s over, and holders of the other site may act for up to %s", s.Site, r.Pattern, r.Pause.For)
 	case r.Exit == ExitDue:
 		return fmt.Sprintf("%s is ending its former leases in %s", s.Site, r.Pattern)
+	case s.Unheard != "":
+		return s.describeUnheardSites()
 	}
 	return ""
+}
+
+func (s State) describeUnheardSites() string {
+	return fmt.Sprintf("%s came back and waits up to %s for a response from %s", s.Site, AnswerIn, strings.Join(s.Unheard.List(), " and "))
 }
 
 func (s State) describeMissingResponse(r Row) string {

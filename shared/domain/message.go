@@ -29,6 +29,9 @@ type Message struct {
 	Silence time.Duration `json:"silence"` // of the sender
 	Knows   time.Duration `json:"knows"`   // the silence of the receiver, as the sender has stored it
 
+	History History `json:"history,omitempty"` // of the sender (S14)
+	Heard   History `json:"heard,omitempty"`   // that of the receiver, as the sender has stored it
+
 	Used epoch.Generation `json:"used,omitempty"` // in a Greeting: the sender has granted up to this one
 
 	Domains []Entry `json:"domains"`
@@ -82,7 +85,7 @@ func (s State) requestKindFor(r Row, to string, all bool) Wish {
 
 func (s State) buildMessage(f Facts, to string) Message {
 	p, _ := s.Peer(to)
-	m := Message{From: s.Site, To: to, Founder: s.Founder, Now: f.Now, Silence: max(f.Silence, p.Told), Knows: p.Silence}
+	m := Message{From: s.Site, To: to, Founder: s.Founder, Now: f.Now, Silence: max(f.Silence, p.Told), Knows: p.Silence, History: s.History, Heard: p.Heard}
 	for _, r := range s.Rows {
 		m.Domains = append(m.Domains, Entry{Claim: r.Claim, Serves: r.Serves(s.Site), Restored: r.Restored.Has(to), Unfetched: r.Unfetched, Tied: r.Tied})
 	}

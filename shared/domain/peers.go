@@ -131,6 +131,9 @@ func (s State) Join(f Facts, m Meeting, a Message) (Change, error) {
 	if _, ok := e.Row(Rest); !ok {
 		return Change{}, Refuse(NotNow, "the answer of %s lacks the domain %s", a.From, Rest)
 	}
+	e.History, e.Unheard, e.Serial = nil, "", max(e.Serial, a.Heard.Serial())
+	e.appendStart(true) // other sites may have heard of an earlier authority of this name
+	e.recordPeerHistory(a)
 	e.recordPeerAndNewDomains(a)
 	e.addEvent(SiteJoined, "", m.By, "%s at %s", m.Card.Name, m.Address)
 	return e.toChange(), nil
@@ -155,7 +158,7 @@ func (e *stateEdit) initialRowAfterJoin(from string, c Claim, used epoch.Generat
 func (e *stateEdit) markTakenOverAfterRebuild(r *Row, silence time.Duration, by string) (err error) {
 	r.Generation, err = epoch.Raise(r.Generation, 0, e.f.Now)
 	r.Pause, r.Unseen, r.UnseenKeys = Pause{ID: e.f.Nonce, For: silence}, r.Generation, r.Pattern.coversWholeTenants()
-	r.Last = Move{Action: TakenOver, By: by, Why: "the site was built anew", At: e.f.Now}
+	r.Last = Move{Action: TakenOver, By: by, Why: "the site was built anew", At: e.f.Now, Generation: r.Generation}
 	e.addEvent(TakenOver, r.Pattern, by, "with generation %d: %s", r.Generation, r.Last.Why)
 	return err
 }
@@ -183,6 +186,7 @@ func (s State) RemoveSite(f Facts, name, by string) (Change, error) {
 		e.putRow(r.afterResponseFrom(name))
 	}
 	e.Peers = slices.DeleteFunc(e.Peers, func(p Peer) bool { return p.Name == name })
+	e.Unheard = e.Unheard.without(name)
 	e.addEvent(SiteRemoved, "", by, "%s", name)
 	return e.toChange(), nil
 }

@@ -30,6 +30,20 @@ type Move struct {
 	Why       string    `json:"why"`
 	At        time.Time `json:"at"`
 	DownSince time.Time `json:"down_since,omitzero"` // of a takeover: what the operator said of the other site
+
+	// Generation is the one that the move has written. It orders moves; 0: a previous version has not kept it.
+	Generation epoch.Generation `json:"generation,omitempty"`
+}
+
+// precedes reports whether m is known to be older than o. The zero Move is that of a domain that never moved.
+func (m Move) precedes(o Move) bool {
+	return (m == Move{} && o != Move{}) || (m.Generation != 0 && m.Generation < o.Generation)
+}
+
+// equal leaves out what a previous version does not pass on.
+func (m Move) equal(o Move) bool {
+	m.Generation = o.Generation
+	return m == o
 }
 
 // Exit says how far a site has ended its leases in a domain in which it may not renew them.
@@ -76,6 +90,10 @@ func (n Names) List() []string { return strings.Fields(string(n)) }
 
 // Has reports whether the site is one of them.
 func (n Names) Has(site string) bool { return n != "" && slices.Contains(n.List(), site) }
+
+func (n Names) without(site string) Names {
+	return joinNames(slices.DeleteFunc(n.List(), func(s string) bool { return s == site }))
+}
 
 // Pause is the time after a takeover in which holders of the other site may still act (S8). A
 // replica waits it out by its own clock, and then removes it.
@@ -145,7 +163,7 @@ func (r Row) withExitCleared() Row {
 }
 
 func (r Row) afterResponseFrom(site string) Row {
-	r.Restored = joinNames(slices.DeleteFunc(r.Restored.List(), func(s string) bool { return s == site }))
+	r.Restored = r.Restored.without(site)
 	r.Blind = r.Blind && r.Restored != ""
 	return r
 }

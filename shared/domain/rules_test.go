@@ -22,13 +22,14 @@ type site struct {
 	t      *testing.T
 	name   string
 	now    time.Time
+	cutAt  time.Time
 	nonces int
 	events []domain.Action
 }
 
 func (s *site) facts() domain.Facts {
 	s.nonces++
-	return domain.Facts{Now: s.now, Nonce: fmt.Sprint(s.name, s.nonces), Generation: 1, Silence: time.Minute}
+	return domain.Facts{Now: s.now, Nonce: fmt.Sprint(s.name, s.nonces), Generation: 1, CutAt: s.cutAt, Silence: time.Minute}
 }
 
 func (s *site) store(ch domain.Change, err error) {
@@ -68,8 +69,8 @@ func (s *site) takeOver() {
 
 func (s *site) row() domain.Row { return s.Covering(acme) }
 
-// pair returns east, which owns everything, and west, which is its standby for acme.
-func pair(t *testing.T) (east, west *site) {
+// joined returns east, which owns everything, and west.
+func joined(t *testing.T) (east, west *site) {
 	now := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
 	east, west = &site{t: t, name: "east", now: now}, &site{t: t, name: "west", now: now}
 	east.store(east.AddSite(east.facts(), east.meeting(west)))
@@ -78,6 +79,12 @@ func pair(t *testing.T) (east, west *site) {
 	west.store(west.Evicted(west.facts(), domain.Rest), nil)
 	west.store(west.Emptied(west.facts(), domain.Rest), nil)
 	west.exchange(east)
+	return east, west
+}
+
+// pair is joined, with west as the standby for acme.
+func pair(t *testing.T) (east, west *site) {
+	east, west = joined(t)
 	east.store(east.NameStandby(east.facts(), domain.Wanted{Pattern: acme, Site: "west"}))
 	east.exchange(west)
 	return east, west
@@ -112,6 +119,18 @@ func TestS8_ATakeOverIsRefusedIfTheOwnerHasAskedMeanwhile(t *testing.T) {
 	east.exchange(west)
 	_, err = west.TakeOver(west.facts(), domain.TakeOver{Rows: rows})
 	require.Equal(t, domain.NotNow, reason(t, err))
+}
+
+func TestS10_ATakeoverClosesTheKeysOfEveryTenantThatItCovers(t *testing.T) {
+	for pattern, closed := range map[domain.Pattern]bool{domain.Rest: true, acme: true, "acme/environment:*": false} {
+		east, west := joined(t)
+		east.store(east.NameStandby(east.facts(), domain.Wanted{Pattern: pattern, Site: "west"}))
+		east.exchange(west)
+		rows, err := west.Takeable(pattern, "", false)
+		require.NoError(t, err)
+		west.store(west.TakeOver(west.facts(), domain.TakeOver{Rows: rows}))
+		require.Equal(t, closed, west.Covering(pattern).UnseenKeys, pattern)
+	}
 }
 
 func TestS12_OfTwoOwnersWithOneGenerationTheLastNameStays(t *testing.T) {
@@ -180,13 +199,16 @@ func TestTheDomainsOfASiteAreLimited(t *testing.T) {
 	require.Equal(t, domain.TooMany, reason(t, err))
 }
 
-// Stores and the restore marker keep this form. The file has every field.
+// Stores and the restore marker keep this form. The files have every field: state.json those of the
+// previous version, and history.json the later ones.
 func TestAStoredStateIsReadWhole(t *testing.T) {
-	text, err := os.ReadFile("testdata/state.json")
-	require.NoError(t, err)
-	var s domain.State
-	require.NoError(t, json.Unmarshal(text, &s))
-	again, err := json.Marshal(s)
-	require.NoError(t, err)
-	require.JSONEq(t, string(text), string(again))
+	for _, file := range []string{"testdata/state.json", "testdata/history.json"} {
+		text, err := os.ReadFile(file)
+		require.NoError(t, err)
+		var s domain.State
+		require.NoError(t, json.Unmarshal(text, &s))
+		again, err := json.Marshal(s)
+		require.NoError(t, err)
+		require.JSONEq(t, string(text), string(again))
+	}
 }

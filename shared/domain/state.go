@@ -29,6 +29,14 @@ type State struct {
 	// Resumed is the Serial from which the site went on after that data loss.
 	Resumed uint64 `json:"resumed,omitempty"`
 
+	// History is what other sites record of this one, and tell back (S14).
+	History History `json:"history,omitempty"`
+	// Unheard are the sites that have not responded since the site came back. It grants nothing yet.
+	Unheard Names `json:"unheard,omitempty"`
+	// Missing is the Serial of a change that another site has heard of and this State lacks, until
+	// the site has come back after that data loss.
+	Missing uint64 `json:"missing,omitempty"`
+
 	Peers []Peer `json:"peers"`   // by name
 	Rows  []Row  `json:"domains"` // by pattern; none is ever deleted
 }
@@ -43,6 +51,8 @@ type Peer struct {
 	// has stored of this site. Neither falls (S8).
 	Silence time.Duration `json:"silence"`
 	Told    time.Duration `json:"told"`
+
+	Heard History `json:"heard,omitempty"` // the newest one of that site (S14)
 }
 
 // Credentials are how a site is recognised. The rules only store them.
@@ -51,6 +61,9 @@ type Credentials struct {
 	Trust string   `json:"trust,omitempty"` // PEM: the CA of its listener
 }
 
+func (p Peer) equalHeard(o Peer) bool { return slices.Equal(p.Heard, o.Heard) }
+
+// equal compares all but Heard.
 func (p Peer) equal(o Peer) bool {
 	return p.Name == o.Name && p.Address == o.Address && p.Silence == o.Silence && p.Told == o.Told && p.Trust == o.Trust && slices.Equal(p.Keys, o.Keys)
 }

@@ -88,6 +88,7 @@ func (e *stateEdit) takeOverDomain(r Row, t TakeOver) error {
 	}
 	if r.Pause.ID == e.f.Nonce {
 		r.Unseen = g
+		r.Last.Generation = g
 		e.addEvent(TakenOver, r.Pattern, t.By, "with generation %d, the other site is down since %s: %s", g, t.DownSince.UTC().Format(time.RFC3339), t.Why)
 	}
 	if r.Generation, r.Handover, r.LetGo = g, (Handover{}), false; t.Destroyed {

@@ -129,6 +129,7 @@ func siteActionPhrases() [][2]string {
 	return [][2]string{
 		{string(domain.SiteAdded), "added a site"}, {string(domain.SiteJoined), "joined a site"},
 		{string(domain.SiteRemoved), "removed a site"}, {string(domain.CameBack), "came back"},
+		{string(domain.PutBack), "noticed that it was put back"}, {string(domain.Defended), "rejected an outdated claim to"},
 		{string(domain.Made), "made the domain"}, {string(domain.Confirmed), "was confirmed as the owner of"},
 		{string(domain.GivenUp), "had no answer about"}, {string(domain.Gained), "gained"},
 		{string(domain.Lost), "lost"}, {string(domain.Tied), "met a second owner of"},

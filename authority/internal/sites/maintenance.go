@@ -33,7 +33,7 @@ func (w *conditionTimers) hasLasted(name string, d time.Duration, at boottime.In
 // Call it every domain.AttendEvery, one call at a time.
 func (s *Service) Tend(ctx context.Context) error {
 	m := s.cache.Map()
-	if m == nil || !slices.ContainsFunc(m.Rows, func(r domain.Row) bool { return needsMaintenance(m.Site, r) }) {
+	if m == nil || (m.Unheard == "" && !slices.ContainsFunc(m.Rows, func(r domain.Row) bool { return needsMaintenance(m.Site, r) })) {
 		return nil
 	}
 	r, err := s.readTrustedRecords(ctx)
@@ -46,6 +46,9 @@ func (s *Service) Tend(ctx context.Context) error {
 		if needsMaintenance(r.State.Site, row) {
 			err = errors.Join(err, t.planDomainSteps(ctx, row))
 		}
+	}
+	if r.State.Unheard != "" && t.timers.hasLasted(fmt.Sprint("other sites ", r.State.Starts), domain.AnswerIn, t.at) {
+		t.steps = append(t.steps, func(s domain.State, f domain.Facts) (domain.Change, error) { return s.StopWaiting(f), nil })
 	}
 	s.timers.since = s.timers.next
 	_, unsaved := s.applyRule(ctx, r, t.applySteps)

@@ -75,6 +75,9 @@ func (s *Service) Answer(ctx context.Context, q Letter) (Letter, error) {
 		return Letter{}, err
 	}
 	s.recordHeardFrom(ctx, q.From)
+	if state.Missing != 0 {
+		return Letter{}, state.CheckHistories(q.Message)
+	}
 	a.Report, err = s.buildReport(ctx, q.Survey)
 	if err = cmp.Or(err, s.attachHandoverState(ctx, state, q, &a)); err != nil {
 		return Letter{}, err
@@ -92,16 +95,17 @@ type Learnt struct {
 // first.
 func (s *Service) Learn(ctx context.Context, a Letter) (Learnt, error) {
 	var out Learnt
+	var putBack error
 	unpacked := map[domain.Pattern]string{}
 	_, err := s.changeState(ctx, func(state domain.State, f domain.Facts) (domain.Change, error) {
 		out = classifyAnswer(state, a.Message)
 		ch, err := state.Learn(f, a.Message)
-		if err == nil {
+		if putBack = state.CheckHistories(a.Message); err == nil && putBack == nil {
 			err = s.storeHandoverState(ctx, state, ch.State, f.Now, a, unpacked)
 		}
 		return ch, err
 	})
-	if err != nil {
+	if err = cmp.Or(err, putBack); err != nil {
 		return Learnt{}, err
 	}
 	if len(out.Ignored) > 0 {

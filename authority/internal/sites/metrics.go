@@ -27,7 +27,7 @@ func newMetrics(s *Service) *metrics {
 		}),
 	}
 	// An alert on the rise of a series misses the first event unless the series begins at 0.
-	for _, a := range []domain.Action{domain.CameBack, domain.GivenUp, domain.Gained, domain.Lost, domain.Tied, domain.HandedOver, domain.TakenOver} {
+	for _, a := range []domain.Action{domain.CameBack, domain.PutBack, domain.GivenUp, domain.Gained, domain.Lost, domain.Tied, domain.HandedOver, domain.TakenOver} {
 		m.events.WithLabelValues(string(a))
 	}
 	m.questions.WithLabelValues("answered")

@@ -98,7 +98,7 @@ func TestAScrapeShowsTheSiteWithoutItsStore(t *testing.T) {
 	require.Equal(t, starts+1, east.Sum("forgeyard_site_starts"))
 	require.EqualValues(t, 1, east.Sum("forgeyard_site_replica_in"))
 	require.Zero(t, east.Sum("forgeyard_site_serves_nodes"), "it waits for the answer of west")
-	require.EqualValues(t, 1, east.Sum("forgeyard_site_domains", "condition", "unconfirmed"))
+	require.EqualValues(t, 2, east.Sum("forgeyard_site_domains", "condition", "unconfirmed"), "the one without a standby for a moment")
 }
 
 func TestS12_ATieIsCountedAndKeptForTheDoctor(t *testing.T) {

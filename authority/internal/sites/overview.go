@@ -161,7 +161,7 @@ func remoteDomainCondition(r domain.Row) (Condition, string) {
 
 func ownDomainCondition(records domaincache.Records, r domain.Row) (Condition, string) {
 	switch waits := records.State.Waits(r); {
-	case !r.Serves(r.Site):
+	case !r.Serves(r.Site), records.State.Unheard != "" && r.Pause.For == 0:
 		return Unconfirmed, waits
 	case waits != "":
 		return Pausing, waits

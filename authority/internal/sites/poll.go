@@ -19,10 +19,17 @@ const (
 	maxPollInterval   = 10 * time.Second
 )
 
+// checkpointInterval is the longest that a site's history stands still while another site responds.
+// So that site notices every snapshot that is older (S14).
+const checkpointInterval = 5 * time.Minute
+
 // peerPolls records this replica's last question to each other site.
 type peerPolls struct {
 	mu     sync.Mutex
 	bySite map[string]peerPoll
+
+	historySerial uint64
+	historySince  boottime.Instant // when this replica first saw that serial
 }
 
 type peerPoll struct {
@@ -59,6 +66,16 @@ func (t *peerPolls) beginIfDue(site string, serial uint64, at boottime.Instant, 
 	last.inFlight, last.at, last.serial = true, at, serial
 	t.bySite[site] = last
 	return true
+}
+
+// isCheckpointDue reports whether the history has had this serial for checkpointInterval.
+func (t *peerPolls) isCheckpointDue(serial uint64, at boottime.Instant) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if serial != t.historySerial {
+		t.historySerial, t.historySince = serial, at
+	}
+	return at.Sub(t.historySince) >= checkpointInterval
 }
 
 // finishPoll stores the result of a question, and returns the failure before it.
@@ -120,10 +137,27 @@ func (s *Service) Talk(ctx context.Context, site string) {
 		if s.polls.finishPoll(site, "", got.Waits) != "" {
 			s.log.Info("a site answers again", zap.String("site", site))
 		}
+		s.checkpointIfDue(ctx, m.History.Serial(), at)
 		return
 	}
 	s.metrics.questions.WithLabelValues("failed").Inc()
 	if s.polls.finishPoll(site, err.Error(), nil) == "" && !errors.Is(err, domaincache.ErrWaits) && ctx.Err() != context.Canceled {
 		s.log.Warn("a site does not answer", zap.String("site", site), zap.Error(err))
+	}
+}
+
+// checkpointIfDue stores a checkpoint, unless the history has gone on meanwhile.
+func (s *Service) checkpointIfDue(ctx context.Context, serial uint64, at boottime.Instant) {
+	if !s.polls.isCheckpointDue(serial, at) {
+		return
+	}
+	_, err := s.changeState(ctx, func(state domain.State, f domain.Facts) (domain.Change, error) {
+		if state.History.Serial() != serial {
+			return domain.Change{State: state}, nil
+		}
+		return state.Checkpoint(f), nil
+	})
+	if err != nil && ctx.Err() == nil { // the next poll tries again
+		s.log.Warn("store a checkpoint for the other sites", zap.Error(err))
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/domain"
 )
@@ -41,8 +42,8 @@ func (s *Service) recordSiteReturn(ctx context.Context, down bool) error {
 	if err != nil || (!down && !r.Stale()) {
 		return err
 	}
-	if r.Behind() && !r.Pausing { // the leases are as old as the domains
-		if err := s.replica.Engine.Cut(ctx, "the database has lost a change of the domains"); err != nil {
+	if why := describeUnhandledDataLoss(r); why != "" { // the leases are as old as the domains
+		if err := s.replica.Engine.Cut(ctx, why); err != nil {
 			return err
 		}
 		if r, err = s.readRecords(ctx); err != nil {
@@ -56,6 +57,18 @@ func (s *Service) recordSiteReturn(ctx context.Context, down bool) error {
 		s.cache.SetPresence(s.cache.Presence().CameBack(asked))
 	}
 	return err
+}
+
+// describeUnhandledDataLoss says what shows a data loss that the engine has not handled, or nothing.
+// A snapshot can have a pause of its own, which is over for the holders that were granted after it.
+func describeUnhandledDataLoss(r domaincache.Records) string {
+	switch {
+	case r.State.Missing != 0 && (!r.Pausing || r.CutAt.Equal(r.State.CutAt)):
+		return "another site has heard of a change that the database lacks: this site was put back to a snapshot"
+	case r.Behind() && !r.Pausing:
+		return "the database has lost a change of the domains"
+	}
+	return ""
 }
 
 // Leave records in the row of this replica that it stops, so that the next one does not wait for it.

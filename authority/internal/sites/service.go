@@ -164,7 +164,8 @@ func (s *Service) saveChange(ctx context.Context, r domaincache.Records, f domai
 		return err
 	}
 	// A replica that comes back must be in before domain.InFor has passed, and no queue changes by that.
-	if slices.ContainsFunc(ch.Events, func(e domain.Event) bool { return e.Action != domain.CameBack }) {
+	waited := r.State.Unheard != "" && ch.State.Unheard == ""
+	if waited || slices.ContainsFunc(ch.Events, func(e domain.Event) bool { return e.Action != domain.CameBack }) {
 		s.core.RecheckQueues()
 	}
 	signalNonBlocking(s.changed)
@@ -186,7 +187,7 @@ func (s *Service) recordEvent(e domain.Event) {
 		s.cache.RecordTie(e.Pattern)
 	}
 	level := zap.InfoLevel
-	if e.By != "" || e.Action == domain.GivenUp || e.Action == domain.Lost || e.Action == domain.Tied {
+	if e.By != "" || slices.Contains([]domain.Action{domain.GivenUp, domain.Lost, domain.Tied, domain.PutBack, domain.Defended}, e.Action) {
 		level = zap.WarnLevel
 	}
 	s.log.Log(level, string(e.Action), zap.String("domain", string(e.Pattern)), zap.String("actor", cmp.Or(e.By, lease.Authority)), zap.String("detail", e.Detail))
