@@ -17,27 +17,25 @@ type LeaseOptions struct {
 	Reservation string          `json:"reservation,omitempty"`
 	KeepFor     time.Duration   `json:"keep_for,omitempty"`
 	IfKept      bool            `json:"if_kept,omitempty"`
+	Confined    bool            `json:"confined,omitempty"`
 }
 
 func (h *hold) requestedOptions() LeaseOptions {
 	r := h.request
-	return LeaseOptions{Lineage: r.Lineage, Ordinal: r.Ordinal, Operation: r.Operation, Reservation: h.wanted.Reservation, KeepFor: r.KeepFor, IfKept: r.IfKept}
+	return LeaseOptions{
+		Lineage: r.Lineage, Ordinal: r.Ordinal, Operation: r.Operation, Reservation: h.wanted.Reservation, KeepFor: r.KeepFor, IfKept: r.IfKept, Confined: r.Confined,
+	}
 }
 
 // optionConflict is an option that a shared lease cannot honour.
 type optionConflict struct {
 	reason  ownership.Reason
 	option  string // with its value
-	problem string // of the lease
+	problem string // of the lease, and the next step
 }
 
 func (c *optionConflict) describe(outer *hold) string {
-	owner := "the run or request that has acquired it"
-	if outer.request.Binding.Detach > 0 {
-		owner = "`forgeyard acquire`"
-	}
-	return fmt.Sprintf("%s: this request would share the lease of %s on %s, which %s; give the option to %s instead",
-		c.option, outer.term.Holder, outer.term.Scope, c.problem, owner)
+	return fmt.Sprintf("%s: this request would share the lease of %s on %s, which %s", c.option, outer.term.Holder, outer.term.Scope, c.problem)
 }
 
 // checkSharedOptions returns the first option of h that the lease of outer does not honour, or nil.
@@ -45,11 +43,17 @@ func (c *optionConflict) describe(outer *hold) string {
 // so Override and Patient have their effect.
 func checkSharedOptions(h, outer *hold) *optionConflict {
 	reject := func(option string, value any, problem string) *optionConflict {
-		return &optionConflict{ownership.Refused, fmt.Sprint(option, " ", value), problem}
+		owner := "the run or request that has acquired it"
+		if outer.request.Binding.Detach > 0 {
+			owner = "`forgeyard acquire`"
+		}
+		return &optionConflict{ownership.Refused, fmt.Sprint(option, " ", value), problem + "; give the option to " + owner + " instead"}
 	}
 	switch want, has := h.requestedOptions(), outer.options; {
 	case h.wanted.Expected != nil && *h.wanted.Expected != outer.term.Epoch:
 		return &optionConflict{ownership.Reason(lease.VersionConflict), fmt.Sprint("expected_version ", *h.wanted.Expected), fmt.Sprint("has the epoch ", outer.term.Epoch)}
+	case has.Confined && !want.Confined: // the policy may require it
+		return &optionConflict{ownership.Refused, "confined false", "was granted to a confined job; use `forgeyard run --confine`"}
 	case want.Ordinal != 0 && want.Ordinal != has.Ordinal:
 		return reject("ordinal", want.Ordinal, "was not acquired with this ordinal")
 	case want.Ordinal != 0 && has.Operation.RollsBack() && !want.Operation.RollsBack():

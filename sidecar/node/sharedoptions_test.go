@@ -37,6 +37,7 @@ func expects(e epoch.Epoch) change        { return func(r *node.Request) { r.Exp
 func reserved(id string) change           { return func(r *node.Request) { r.Reservation = id } }
 func keepFor(d time.Duration) change      { return func(r *node.Request) { r.KeepFor = d } }
 func ifKept(r *node.Request)              { r.IfKept = true }
+func confined(r *node.Request)            { r.Confined = true }
 
 func both(one, other change) change { return func(r *node.Request) { one(r); other(r) } }
 
@@ -79,6 +80,7 @@ var nestedCases = map[string][]nestedCase{
 		{outer: func(r *node.Request) { r.KeepFor, r.Binding = time.Hour, node.Binding{Stream: true} }, inner: keepFor(time.Hour), want: rejected, says: "keep_for 1h"},
 	},
 	"IfKept":   {{outer: ifKept, inner: ifKept, want: shares}, {inner: ifKept, want: rejected, says: "if_kept"}},
+	"Confined": {{inner: confined, want: shares}, {outer: confined, inner: confined, want: shares}, {outer: confined, want: rejected, says: "--confine"}},
 	"Patient":  {{inner: func(r *node.Request) { r.Patient = true }, busy: true, want: waits}},
 	"Override": {{inner: func(r *node.Request) { r.Override = "hotfix" }, want: shares}}, // no freeze stops a holder
 }
