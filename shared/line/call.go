@@ -89,7 +89,9 @@ func (c *clientConn) newCall(ctx context.Context, method, traceparent string) *c
 	return &clientCall{conn: c, ctx: ctx, method: method, parent: traceparent, changed: make(chan struct{}, 1)}
 }
 
+// sendOpenFrame waits while the server does not read. A call that gives up meanwhile queues nothing.
 func (c *clientCall) sendOpenFrame(request any) error {
+	c.conn.out.waitForBufferSpace(c.ctx)
 	c.conn.mu.Lock()
 	defer c.conn.mu.Unlock()
 	if c.err = c.conn.err; c.err != nil {

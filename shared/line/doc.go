@@ -14,6 +14,9 @@
 //     (TestAHandlerEndsWithItsCaller).
 //   - A server starts every call that was sent before the connection was closed
 //     (TestACallArrivesAfterItsCallerHasLeft).
+//   - While 256 KiB wait for a server that does not read, new calls wait too, and those that give up
+//     leave nothing behind (TestCallsThatGaveUpLeaveNothingForAFrozenServer). They are sent when it
+//     reads again (TestAWaitingCallIsSentWhenTheServerReadsAgain).
 //   - A broken connection is codes.Unavailable, and the next call makes a new one
 //     (TestTheNextCallConnectsAgain).
 //   - Calls to a server without this protocol go to the fallback (TestAnOlderServerGetsGRPC). A server

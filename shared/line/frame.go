@@ -2,6 +2,7 @@ package line
 
 import (
 	"bufio"
+	"context"
 	"encoding/binary"
 	"fmt"
 	"io"
@@ -97,7 +98,7 @@ func cutLengthPrefixed(body []byte) (text, rest []byte, ok bool) {
 	return body[n : n+int(size)], body[n+int(size):], true
 }
 
-// maxUnsent is how many bytes may wait for a peer that does not read, before streams wait too.
+// maxUnsent is how many bytes may wait for a peer that does not read, before new calls and streams wait too.
 const maxUnsent = 256 << 10
 
 // sender writes the frames that have gathered with one system call.
@@ -145,11 +146,19 @@ func (s *sender) enqueueFrame(f []byte) {
 	}
 }
 
-// waitForBufferSpace blocks while the peer does not read, until the connection is closed.
-func (s *sender) waitForBufferSpace() {
+// waitForBufferSpace blocks while the peer does not read, until the connection is closed or ctx ends.
+func (s *sender) waitForBufferSpace(ctx context.Context) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for s.unsent > maxUnsent {
+	if s.unsent <= maxUnsent {
+		return
+	}
+	defer context.AfterFunc(ctx, func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.room.Broadcast()
+	})()
+	for s.unsent > maxUnsent && ctx.Err() == nil {
 		s.room.Wait()
 	}
 }

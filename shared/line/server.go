@@ -85,7 +85,7 @@ func (s *Server) Serve(ctx context.Context, conn net.Conn, in io.Reader) {
 		} else if err != nil || !c.handleFrame(f) {
 			return
 		}
-		c.out.waitForBufferSpace()
+		c.out.waitForBufferSpace(context.Background())
 	}
 }
 
@@ -217,7 +217,7 @@ func (c *serverCall) RecvMsg(into any) error {
 
 // SendMsg implements grpc.ServerStream.
 func (c *serverCall) SendMsg(m any) error {
-	c.conn.out.waitForBufferSpace()
+	c.conn.out.waitForBufferSpace(context.Background())
 	f, err := encodeFrame(c.number, frameMessage, m.(proto.Message))
 	if err != nil {
 		return status.Errorf(codes.Internal, "write a message: %v", err)
