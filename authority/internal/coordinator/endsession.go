@@ -16,6 +16,7 @@ import (
 type Parting struct {
 	Leases   int           // of the node, which drain
 	SilentIn time.Duration // when the last of them can be granted to others
+	Scopes   []scope.Scope // of those leases
 }
 
 // EndSession ends the node's session, if it has one, and lets its leases drain. The
@@ -38,7 +39,7 @@ func (c *Core) EndSession(ctx context.Context, r lease.RevokeRequest) (Parting, 
 		scopes = append(scopes, l.Scope)
 	}
 	c.SettleAll(context.WithoutCancel(ctx), scopes)
-	out := Parting{Leases: len(held), SilentIn: a.RetryAfter}
+	out := Parting{Leases: len(held), SilentIn: a.RetryAfter, Scopes: scopes}
 	now := c.cfg.Engine.StoreNow()
 	for _, l := range held {
 		if l.State == lease.Draining { // since an earlier decision

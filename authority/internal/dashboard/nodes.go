@@ -16,6 +16,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/picture"
 	"github.com/forgeyard/concurrency/shared/nodehealth"
+	"github.com/forgeyard/concurrency/shared/scope"
 )
 
 const (
@@ -160,6 +161,7 @@ type nodeData struct {
 	Window     picture.Window
 	Neighbours locationGroup // in its location, without it
 	Lack       *missingRole  // to revoke it
+	TwoPerson  []string      // its scopes whose force release needs two operators; only in the form that revokes it
 }
 
 // loadNodeData finds the node that the request names. t tells nodes of one name apart.
@@ -240,7 +242,15 @@ func (n nodeData) Causes() (out []cause) {
 
 func (d *Dashboard) showRevokeNodeForm(r *request) (view, error) {
 	data, err := d.loadNodeData(r)
-	return view{Template: "revoke", Nav: "nodes", Data: data}, err
+	if err != nil {
+		return view{}, err
+	}
+	var held []scope.Scope
+	for _, h := range data.Held {
+		held = append(held, h.Lease.Scope)
+	}
+	data.TwoPerson = d.Operator.ScopesNeedingApproval(held)
+	return view{Template: "revoke", Nav: "nodes", Data: data}, nil
 }
 
 func (d *Dashboard) submitRevokeNode(r *request) (view, error) {

@@ -116,6 +116,7 @@ func TestAForceReleaseByTwoPeopleIsOnTheFirstPage(t *testing.T) {
 	s := start(t, cluster.Serving{Policy: map[string]any{"version": 1, "rules": []any{map[string]any{"match": prod, "force_release_people": 2}}}})
 	s.hold(s.node("node-a", "", steady()), "deployment:web-6", prod)
 	first, second := s.as("oncall-1"), s.as("oncall-2")
+	require.Contains(t, first.open("/revoke?n=node-a").Text(), "A force release needs two people for "+prod)
 	asked := first.press(first.open("/force-release?s="+prod), "End web-6", "reason", "hangs", "holder", "web-6")
 	require.Contains(t, asked.Text(), "It needs a second person")
 	require.Contains(t, s.mustRun("leases"), " live ")

@@ -53,3 +53,17 @@ func TestASecondPersonCompletesAForceReleaseOnAnotherReplicaOrAfterARestart(t *t
 		})
 	}
 }
+
+func TestARevocationNamesTheScopesThatNeedTwoPeople(t *testing.T) {
+	t.Parallel()
+	const prod, staging = "acme/environment:prod", "acme/environment:staging"
+	s := serve(t, cluster.Serving{Policy: map[string]any{"rules": []any{map[string]any{"match": prod, "force_release_people": 2}}}})
+	s.admit(s.token("root", grant{admin, acme}.config()))
+	node := s.node("node-a")
+	node.holds(prod)
+	node.holds(staging)
+	code, out := s.as("root", "concurrency nodes revoke node-a --in-advance --reason stolen")
+	require.Zero(t, code, out)
+	require.Contains(t, out, "force release needs two people: "+prod+". ")
+	require.Contains(t, out, "leases that end: 2")
+}

@@ -86,6 +86,18 @@ func (c *Coordinator) readForceRequests(ctx context.Context, f store.AuditFilter
 	return lines, nil
 }
 
+// ScopesNeedingApproval returns the sorted names of those scopes whose force release needs two
+// operators. An admin who revokes their holder's node ends their leases alone.
+func (c *Coordinator) ScopesNeedingApproval(scopes []scope.Scope) (names []string) {
+	for _, s := range scopes {
+		if c.cfg.Policies.Find(s).Policy.ForceReleasePeople > 1 {
+			names = append(names, s.String())
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
 // adviseApproval says that a force release needs two operators, and which ones are requested.
 func adviseApproval(x Explanation) []string {
 	if x.Policy.ForceReleasePeople < 2 || x.Holder == nil && len(x.Forces) == 0 {

@@ -88,6 +88,9 @@ func newRevokeNodeCommand(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if scopes := r.GetTwoPersonScopes(); len(scopes) > 0 {
+				a.Say("warning: this takes scopes from their holders whose force release needs two people: %s. The audit log names you alone", strings.Join(scopes, ", "))
+			}
 			return a.Print(r, func(g *show.Grid) { writeNodeRemovalLine(g, d.node, "revoked", r.GetLeases(), r.GetSilentIn()) })
 		})
 	cmd.Flags().BoolVar(&early, "in-advance", false, "also revoke a node that has never connected")
