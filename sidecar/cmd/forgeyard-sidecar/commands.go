@@ -168,7 +168,7 @@ func newStatusCommand(environ []string) *cobra.Command {
 			if err != nil {
 				return fmt.Errorf("ask sidecar: %w", err)
 			}
-			return redact.PrintStatus(cmd.Flags(), cmd.OutOrStdout(), text)
+			return redact.Process{Environ: environ, Out: cmd.OutOrStdout(), Err: cmd.ErrOrStderr()}.PrintStatus(cmd.Flags(), text)
 		}}
 	redact.AddFlag(cmd.Flags())
 	cmd.Flags().StringVar(&socket, "socket", places.StatusSocket,

@@ -1,3 +1,5 @@
+//go:build linux
+
 package joblog
 
 import (
@@ -9,10 +11,8 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/plaintext"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/internal/localapi/redact"
 )
-
-// Variable switches all marks off with the value "plain".
-const Variable = "FORGEYARD_JOB_LOG"
 
 type ciSystem int
 
@@ -31,7 +31,7 @@ type Log struct {
 // Of returns the log that the standard error of a process goes to.
 func Of(p cli.Process) Log {
 	switch {
-	case p.Env(Variable, "") == "plain":
+	case p.Env(redact.JobLogVariable, "") == "plain":
 	case p.Env("GITHUB_ACTIONS", "") == "true":
 		return Log{out: p.Err, system: github}
 	case p.Env("GITLAB_CI", "") == "true":

@@ -3,10 +3,6 @@
 package joblog
 
 import (
-	"io"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -43,38 +39,4 @@ func TestATextGivesNoCommand(t *testing.T) {
 	const text, shown = "a\n::error::b%0A::error::c##[error]d", `a\n::error::b%250A::error::c##\x5berror]d`
 	require.Equal(t, "::group::"+shown+"\n::endgroup::\n::error title=forgeyard run::"+shown+"\n", written("GITHUB_ACTIONS=true", text))
 	require.Equal(t, 2, strings.Count(written("GITLAB_CI=true", "\x1b[0Ksection_end:1:a\r\x1b[0K"), "\r"))
-}
-
-func TestASecretGoesOnlyToTheRunner(t *testing.T) {
-	t.Parallel()
-	self, _ := readProcessNameAndParent(os.Getpid())
-	masked := func(runner string, readsItself bool) string {
-		r, w, err := os.Pipe()
-		require.NoError(t, err)
-		defer r.Close()
-		var text strings.Builder
-		wait := func() error { _, err := io.Copy(&text, r); return err }
-		if !readsItself {
-			tee := exec.Command("cat")
-			tee.Stdin, tee.Stdout = r, &text
-			require.NoError(t, tee.Start())
-			require.NoError(t, r.Close())
-			wait = tee.Wait
-		}
-		Log{out: w, system: github}.maskIfRunnerReads(runner, os.Getpid(), "s3cret")
-		require.NoError(t, w.Close())
-		require.NoError(t, wait())
-		return text.String()
-	}
-	require.Equal(t, "\n::add-mask::s3cret\n", masked(self, true))
-	require.Empty(t, masked(self, false), "another program is in between")
-	require.Empty(t, masked("another", true), "no ancestor is the runner")
-
-	file, err := os.Create(filepath.Join(t.TempDir(), "log"))
-	require.NoError(t, err)
-	defer file.Close()
-	Log{out: file, system: github}.maskIfRunnerReads(self, os.Getpid(), "s3cret")
-	info, err := file.Stat()
-	require.NoError(t, err)
-	require.Zero(t, info.Size())
 }

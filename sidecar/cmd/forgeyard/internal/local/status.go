@@ -37,7 +37,7 @@ func NewCommand(a *cli.App) *cobra.Command {
 			if err := a.Local(func(c pb.LocalServiceClient) error { return printStatus(cmd.Context(), &buffered, c) }); err != nil {
 				return err
 			}
-			return redact.PrintStatus(cmd.Flags(), a.Out, text.Bytes())
+			return redact.Process{Environ: a.Environ, Out: a.Out, Err: a.Err}.PrintStatus(cmd.Flags(), text.Bytes())
 		}}
 	shown.Flags().Var(&wait, "wait", "how long to wait for a sidecar that starts, until the authority has confirmed its session (default: not at all)")
 	redact.AddFlag(shown.Flags())

@@ -99,6 +99,7 @@ func (f *acquireFlags) runAcquire(ctx context.Context, a *cli.App) error {
 	if err != nil {
 		return &cli.ExitError{Code: cli.ExitUsage, Text: err.Error()}
 	}
+	r.secrets.Out = a.Err // standard output has the variables, and standard error is never empty
 	signals := make(chan os.Signal, 8)
 	signal.Notify(signals, supervise.Signals()...)
 	defer signal.Stop(signals)

@@ -17,8 +17,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
-	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/joblog"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
+	"github.com/forgeyard/concurrency/sidecar/internal/localapi/redact"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -49,6 +49,7 @@ type scopeRun struct {
 	request scopeRequest
 	args    []string
 	clock   clock.Clock
+	secrets redact.Process
 	status  Status
 	parent  string // secret: the key of the hold in which the run is nested; empty: none
 	killed  bool   // the command, because the hold had ended
@@ -69,7 +70,7 @@ func newRun(a *cli.App, f runFlags, args []string) (*scopeRun, error) {
 		return nil, err
 	}
 	asked.options = append(asked.options, client.Origin(origin))
-	r := &scopeRun{app: a, flags: f, request: asked, args: args, clock: clock.System()}
+	r := &scopeRun{app: a, flags: f, request: asked, args: args, clock: clock.System(), secrets: redact.Process{Environ: a.Environ, Out: a.Out, Err: a.Err}}
 	r.status = Status{Scope: asked.scopes[0].String(), Reason: "waiting"}
 	if err := r.writeStatusFile(); err != nil {
 		return nil, fmt.Errorf("--status-file %q: must be a file that can be written: %w", f.statusFile, err)
@@ -176,7 +177,7 @@ func (r *scopeRun) collectGrantedScopes(h *client.Hold) ([]client.Part, error) {
 			return nil, fmt.Errorf("the sidecar of this machine granted only %s: its version supports one scope at a time", h.Scope())
 		}
 		parts = append(parts, part)
-		joblog.Of(r.app.Process).Mask(part.Key())
+		r.secrets.Mask(part.Key())
 		if i == 0 {
 			r.status.Lease, r.status.Epoch = part.Lease(), part.Token().String()
 		} else {

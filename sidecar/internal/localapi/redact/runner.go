@@ -1,35 +1,49 @@
-package joblog
+//go:build linux
+
+package redact
 
 import (
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
+
+	"golang.org/x/sys/unix"
 )
 
-// githubRunner is the name of the process that starts the steps of a job, and reads their output.
-const githubRunner = "Runner.Worker"
+// The names of the processes that start the steps of a job. Tests change them.
+var githubRunner, azureAgent = "Runner.Worker", "Agent.Worker"
 
-// Mask makes GitHub hide a secret in the rest of the log. The command for that contains the secret. So
-// Mask writes nothing unless the runner itself reads standard error, and not a file or a `tee`.
-func (l Log) Mask(secret string) { l.maskIfRunnerReads(githubRunner, os.Getppid(), secret) }
-
-// maskIfRunnerReads looks for the runner among a process and its ancestors.
-func (l Log) maskIfRunnerReads(runner string, pid int, secret string) {
-	out, isFile := l.out.(*os.File)
-	if l.system != github || !isFile || secret == "" {
-		return
-	}
-	for pid > 0 {
+// isReadByGitHubRunner looks for the runner among this process and its ancestors.
+func isReadByGitHubRunner(w io.Writer) bool {
+	out, isFile := w.(*os.File)
+	for pid := os.Getpid(); isFile && pid > 0; {
 		name, parent := readProcessNameAndParent(pid)
-		if name == runner && hasPipeReadEnd(pid, out) {
-			// A command counts only at the start of a line, and the line before may be unfinished.
-			fmt.Fprintf(out, "\n::add-mask::%s\n", escapeForGitHub(secret))
-			return
+		if name == githubRunner && hasPipeReadEnd(pid, out) {
+			return true
 		}
 		pid = parent
 	}
+	return false
+}
+
+// isReadByAzureTask reports whether a child of Azure's agent has made w. A task runs on Node.js, which
+// gives a script socket pairs for its output. Their peer is the process that has made them (unix(7)).
+func isReadByAzureTask(w io.Writer) bool {
+	out, isFile := w.(*os.File)
+	if !isFile {
+		return false
+	}
+	raw, err := out.SyscallConn()
+	var task *unix.Ucred
+	if err != nil || raw.Control(func(fd uintptr) { task, err = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) }) != nil || err != nil {
+		return false
+	}
+	_, parent := readProcessNameAndParent(int(task.Pid))
+	name, _ := readProcessNameAndParent(parent)
+	return name == azureAgent
 }
 
 // readProcessNameAndParent returns the name and the parent of a process, or nothing (proc_pid_stat(5)).
