@@ -299,7 +299,7 @@ func (s *Sidecar) newUplink(ctx context.Context) (*uplink.Uplink, *credential.Cr
 func (s *Sidecar) newLocalAPI(up *uplink.Uplink) *localapi.Server {
 	server := localapi.New(localapi.Config{
 		Node: s.cfg.Node, Software: buildinfo.Software(Software), Keeper: s.keeper, Effects: journalAdapter{s.journal}, Declared: s.newDeclaredEffects(), Keys: s.once, BaseURLs: s.proxy.BaseURLs, Addresses: s.forward.Addresses,
-		Proxy: s.proxy.Address, Uplink: up.Address, Site: up.Site, Warning: s.formatWarnings, Authority: up, Clock: s.clock, Log: s.log, Tracer: s.traces.Tracer(),
+		CheckOwner: up.CheckOwner, Proxy: s.proxy.Address, Uplink: up.Address, Site: up.Site, Warning: s.formatWarnings, Authority: up, Clock: s.clock, Log: s.log, Tracer: s.traces.Tracer(),
 	})
 	s.woken.setCallback(func() {
 		server.Wake()

@@ -83,6 +83,9 @@ type Config struct {
 	Tracer    *tracing.Tracer // nil: off
 	Clock     clock.Clock
 	Log       *zap.Logger
+
+	// CheckOwner asks the authority whether its site grants some scopes.
+	CheckOwner func(context.Context, *pb.CheckOwnerRequest) (*pb.CheckOwnerResponse, error)
 }
 
 // Server serves the local API. Use New, then Serve.
@@ -158,6 +161,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	svc := &service{s: s}
 	pb.RegisterLocalServiceServer(calls, svc)
 	pb.RegisterHoldServiceServer(calls, svc)
+	pb.RegisterOwnerServiceServer(calls, svc)
 	json, err := s.newJSONHandler(ctx, svc)
 	if err != nil {
 		return fmt.Errorf("serve local API: %w", err)

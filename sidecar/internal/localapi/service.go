@@ -21,6 +21,7 @@ import (
 type service struct {
 	pb.UnsafeLocalServiceServer
 	pb.UnsafeHoldServiceServer
+	pb.UnsafeOwnerServiceServer
 	s *Server
 }
 

@@ -1,6 +1,7 @@
 package sidecartest
 
 import (
+	"context"
 	"crypto/rand"
 	"path/filepath"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -38,6 +40,7 @@ type Machine struct {
 	SettleTimeout time.Duration
 	Cleaner       keeper.Cleaner // as in Options
 	Patience      time.Duration  // as in Options
+	OwnsScopes    func() bool    // as in Options
 }
 
 // Parts are the components of a sidecar. Sidecar and package clienttest assemble them.
@@ -85,6 +88,12 @@ func (p *Parts) LocalAPI(baseURLs, addresses func(ownership.Key) map[string]stri
 		Node: m.Node, Software: "test", Keeper: p.Keeper, Effects: journalEffects{p.Journal}, Declared: effects, Keys: p.Attempts,
 		BaseURLs: baseURLs, Addresses: addresses, Authority: m.Authority, Clock: m.Clock, Log: m.Log,
 		Proxy: func() string { return "127.0.0.1:9" }, Uplink: func() string { return "127.0.0.1:8" },
+		CheckOwner: func(ctx context.Context, _ *pb.CheckOwnerRequest) (*pb.CheckOwnerResponse, error) {
+			if err := m.Authority.Connected(ctx); err != nil {
+				return nil, err
+			}
+			return &pb.CheckOwnerResponse{Owner: m.OwnsScopes != nil && m.OwnsScopes(), Detail: "it is not the owner"}, nil
+		},
 	})
 }
 

@@ -34,6 +34,8 @@ type Options struct {
 	Providers []forward.Provider // of raw connections
 	Cleaner   keeper.Cleaner     // nil: no scope has a reset hook
 	Patience  time.Duration      // of callers with an idempotency key; 0: the default of package once
+	// OwnsScopes is what the authority tells a job whose own site is down; nil: no.
+	OwnsScopes func() bool
 }
 
 // Quick is the shortest budget that the rules allow.
@@ -105,7 +107,7 @@ func (s *Sidecar) Run() {
 	log, system := zaptest.NewLogger(t), clock.System()
 	s.Parts = Open(t, Machine{
 		Node: thisNode, Dir: s.dir, Clock: system, Log: log, Authority: s.Authority,
-		Budget: s.opts.Budget, SettleTimeout: time.Second, Cleaner: s.opts.Cleaner, Patience: s.opts.Patience,
+		Budget: s.opts.Budget, SettleTimeout: time.Second, Cleaner: s.opts.Cleaner, Patience: s.opts.Patience, OwnsScopes: s.opts.OwnsScopes,
 	})
 	k := s.Keeper
 	raw, err := forward.New(forward.Config{

@@ -55,6 +55,15 @@ func (u *Uplink) Evidence(ctx context.Context, scope string) (node.Evidence, err
 	return fromEvidence(down.GetEvidence())
 }
 
+// CheckOwner asks whether the site of the authority grants some scopes.
+func (u *Uplink) CheckOwner(ctx context.Context, q *pb.CheckOwnerRequest) (*pb.CheckOwnerResponse, error) {
+	down, err := u.sendQuery(ctx, &pb.UpFrame{Body: &pb.UpFrame_Owner{Owner: q}})
+	if err == nil && down.GetOwner() == nil {
+		err = unexpectedResponseError(down)
+	}
+	return down.GetOwner(), err
+}
+
 // Blocked asks which scopes of these kinds wait for a reconciler.
 func (u *Uplink) Blocked(ctx context.Context, kinds []string) ([]lease.Record, error) {
 	return u.queryBlockedScopes(ctx, &pb.BlockedQuery{Kinds: kinds})

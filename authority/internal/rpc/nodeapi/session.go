@@ -166,6 +166,8 @@ func (s *stream) handleCheckedFrame(ctx context.Context, f *pb.UpFrame) *pb.Down
 		return s.handleWaitingQuery(ctx, b.Waiting)
 	case *pb.UpFrame_Blocked:
 		return s.handleBlockedQuery(ctx, b.Blocked)
+	case *pb.UpFrame_Owner:
+		return s.handleOwnerQuery(b.Owner)
 	case *pb.UpFrame_Idempotency:
 		return s.handleIdempotency(ctx, b.Idempotency)
 	}

@@ -15,3 +15,12 @@ func (s *Sessions) checkSite(r *pb.Register) *pb.Registered {
 	}
 	return &pb.Registered{Code: string(lease.Rejected), Reason: string(lease.WrongSite), Detail: why, Site: s.Site}
 }
+
+// handleOwnerQuery says whether this site grants some scopes.
+func (s *stream) handleOwnerQuery(q *pb.CheckOwnerRequest) *pb.DownFrame {
+	why, err := s.service.Coordinator.WhyNotOwner(s.caller(), q.GetScopes())
+	if err != nil {
+		return &pb.DownFrame{Body: toFault(err)}
+	}
+	return &pb.DownFrame{Body: &pb.DownFrame_Owner{Owner: &pb.CheckOwnerResponse{Owner: why == "", Detail: why}}}
+}

@@ -46,6 +46,7 @@ type App struct {
 
 	chosen     *operator.Site // by --site, or nil
 	noRedirect bool           // the command is not retried at another site
+	outage     outagePolicy
 }
 
 // Say tells users what happens to their command, in one line.
@@ -61,6 +62,7 @@ func (a *App) Prepare(c *cobra.Command, args []string) error {
 	if !c.Flags().Changed("socket") {
 		a.Socket = places.Of(a.Environ).Socket(places.UnitSocket)
 	}
+	a.outage = outagePolicyOf(c, args)
 	if err := a.applySiteFlag(c); err != nil {
 		return &ExitError{Code: ExitUsage, Text: fmt.Sprintf("--site %q: %v", a.Site, err)}
 	}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -24,36 +25,96 @@ func (a *App) Authority(f func(pb.ConcurrencyServiceClient) error) error {
 }
 
 // AuthorityConn calls f with a connection to the authority, for a client of any of its services. If f is
-// refused because of another site that the operator's file knows, it is called again for that site.
+// refused because of another site that the operator's file knows, it is called again for that site. After
+// any other error it is not, because it may have changed something.
 func (a *App) AuthorityConn(f func(grpc.ClientConnInterface) error) error {
 	config := a.operatorConfigPath()
 	if config == "" {
 		return errors.New("no authority is named: give --config or set FORGEYARD_CONFIG to a file with address, ca and token_file. " +
 			"There is neither " + places.SystemConfig + " nor a dev authority of yours, which `forgeyard-authority dev` starts")
 	}
-	connect := func() (*operator.Authority, error) { return operator.Connect(config) }
+	at := Place{Site: operator.Site{File: config}}
 	if a.chosen != nil {
-		config, connect = a.chosen.File, a.chosen.Connect
+		at = Place{Name: a.Site, Site: *a.chosen}
 	}
-	for tried := (Trail{}); ; {
-		c, err := connect()
-		if err != nil {
-			return places.Foreign(err, "name a file of your own with --config")
+	c, err := connectTo(at)
+	if err != nil {
+		return err
+	}
+	at.At = c.Address
+	c.Close() // it has not connected yet
+	return a.callAtOwningSite(at, f)
+}
+
+// connectTo prepares a client. The paths in the first file count from the working directory.
+func connectTo(p Place) (*operator.Authority, error) {
+	connect := p.Connect
+	if p.Name == "" {
+		connect = func() (*operator.Authority, error) { return operator.Connect(p.File) }
+	}
+	c, err := connect()
+	if err != nil {
+		return nil, places.Foreign(err, "name a file of your own with --config")
+	}
+	return c, nil
+}
+
+func (a *App) callAtOwningSite(at Place, f func(grpc.ClientConnInterface) error) error {
+	outage := a.outage
+	a.outage = outagePolicy{} // calls that f makes by itself stay at its site
+	route := a.newRoute(at.At, func(s operator.Site) (string, error) { return s.Address, nil }, func(ctx context.Context, p Place) error {
+		return withAuthority(p, func(c *operator.Authority) error { return outage.checkAuthorityOwns(ctx, c) })
+	})
+	for {
+		if outage.leaves {
+			at = a.leaveSiteIfDown(route, at, outage.isList)
 		}
-		err = f(c.Conn())
-		c.Close()
+		err := withAuthority(at, func(c *operator.Authority) error { return f(c.Conn()) })
 		refusal := findSiteRedirect(err)
 		if refusal == nil {
-			return a.addConnectionAdvice(err, c.Address, config)
+			err = a.addConnectionAdvice(err, at.At, at.File)
+			if absent, ok := errors.AsType[*ExitError](err); ok && absent.Code == ExitUnreachable {
+				absent.Text += route.DescribeTried()
+			}
+			return err
 		}
-		tried = append(tried, c.Address)
-		site, ok := a.findRedirectSite(refusal.GetSite(), &tried, func(s operator.Site) (string, error) { return s.Address, nil })
-		if !ok {
+		var ok bool
+		if at, ok = route.Redirect(refusal.GetSite(), refusal.GetDetail(), false, a.Say); !ok {
 			return &ExitError{Code: ExitRefused, Text: refusal.GetDetail()}
 		}
-		a.Say("%s; asking %s, as %s says", refusal.GetDetail(), site.Address, site.File)
-		config, connect = site.File, site.Connect
+		a.Say("%s; asking %s, as %s says", refusal.GetDetail(), at.At, at.File)
+		route.MoveTo(at)
 	}
+}
+
+func withAuthority(p Place, f func(*operator.Authority) error) error {
+	c, err := connectTo(p)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	return f(c)
+}
+
+// leaveSiteIfDown returns the place to which a command is sent. It checks the site before that, so a
+// command that leaves has changed nothing.
+func (a *App) leaveSiteIfDown(route *Route, at Place, isList bool) Place {
+	ctx := context.Background()
+	if len(route.Others()) == 0 || route.checkAvailable(ctx, at) == nil {
+		return at
+	}
+	owner, ok := route.FindOwner(ctx)
+	switch {
+	case !ok || route.HasVisited(owner):
+		return at
+	case isList:
+		a.Say("%s, so its rows are missing: this list is that of %s alone", route.DescribeOutage(), owner)
+	default:
+		a.Say("%s; asking %s, as %s says", route.DescribeOutage(), owner, owner.File)
+	}
+	route.MoveTo(owner)
+	a.chosen, a.Site = &owner.Site, owner.Name
+	return owner
 }
 
 // addConnectionAdvice returns the error of a call for users. config is the file that has the address.
@@ -77,8 +138,7 @@ func (a *App) Local(f func(pb.LocalServiceClient) error) error {
 	if err != nil {
 		return fmt.Errorf("socket %q: %w", a.Socket, err)
 	}
-	cc, err := grpc.NewClient("unix://"+socket, grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(wire.MaxAnswer)))
+	cc, err := dialSidecar(socket)
 	if err != nil {
 		return fmt.Errorf("connect to sidecar: %w", err)
 	}
@@ -90,6 +150,12 @@ func (a *App) Local(f func(pb.LocalServiceClient) error) error {
 		}
 	}
 	return toUserError(err, "sidecar at "+socket)
+}
+
+// dialSidecar prepares a connection to the sidecar at an absolute path.
+func dialSidecar(socket string) (*grpc.ClientConn, error) {
+	return grpc.NewClient("unix://"+socket, grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(wire.MaxAnswer)))
 }
 
 // NoSidecar says why no sidecar accepts connections at a socket, and what to do. It is empty if one

@@ -2,5 +2,7 @@
 // command, connections, output formats, help, completion and exit codes.
 //
 // Guarantees: no text of others begins a line of a message
-// (TestNoTextOfOthersBeginsALineOfAJob).
+// (TestNoTextOfOthersBeginsALineOfAJob). A command leaves a site that is down only for one that has
+// joined it and owns all that the command names (TestAnOperatorsCommandLeavesADeadSiteOnlyForTheOwner),
+// and never after it was sent (TestAChangeThatMayHaveArrivedIsNotSentElsewhere).
 package cli

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"slices"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc/status"
@@ -80,63 +79,10 @@ func newNoSocketError(s operator.Site) error {
 	return fmt.Errorf("%s has no socket, which must name the sidecar of that site on this machine", s.File)
 }
 
-// Trail is the places at which one command was tried: addresses of authorities, or sockets.
-type Trail []string
-
-// findRedirectSite returns the site to which a refusal sends a command. Only its name is taken from
-// the refusal. A site that the operator's file does not know is not reported.
-func (a *App) findRedirectSite(name string, tried *Trail, place func(operator.Site) (string, error)) (operator.Site, bool) {
-	if name == "" || a.noRedirect {
-		return operator.Site{}, false
-	}
-	site, err := a.findSite(name)
-	at := ""
-	if err == nil {
-		at, err = place(site)
-	}
-	if err == nil && slices.Contains(*tried, at) {
-		err = fmt.Errorf("%s was asked already", at)
-	}
-	if err != nil && !errors.Is(err, operator.ErrUnknownSite) {
-		a.Say("not following to site %s: %v", name, err)
-	}
-	*tried = append(*tried, at)
-	return site, err == nil
-}
-
-// NextSidecar returns the socket of the sidecar of a site to which the present one has sent a request. It
-// reports false if the operator's file has none, or if that sidecar was asked already.
-func (a *App) NextSidecar(name string, tried *Trail) (string, bool) {
-	*tried = append(*tried, absolutePath(a.Socket))
-	site, ok := a.findRedirectSite(name, tried, func(s operator.Site) (string, error) {
-		if s.Socket == "" {
-			return "", newNoSocketError(s)
-		}
-		return absolutePath(s.Socket), nil
-	})
-	return absolutePath(site.Socket), ok
-}
-
 // UseSidecar makes a sidecar that of this command, and of whatever is run from here.
 func (a *App) UseSidecar(socket string) {
 	a.Socket = socket
 	a.Environ = append(Without(a.Environ, SocketVariable+"="), SocketVariable+"="+absolutePath(socket))
-}
-
-// OtherSidecars returns the sockets that the operator's file has for its sites, but for the one in use.
-func (a *App) OtherSidecars() []string {
-	file := a.operatorConfigPath()
-	if file == "" || a.noRedirect {
-		return nil
-	}
-	var sockets []string
-	for _, name := range operator.SiteNames(file) {
-		if s, err := operator.FindSite(file, name); err == nil && s.Socket != "" && absolutePath(s.Socket) != absolutePath(a.Socket) {
-			sockets = append(sockets, absolutePath(s.Socket))
-		}
-	}
-	slices.Sort(sockets)
-	return slices.Compact(sockets)
 }
 
 func absolutePath(path string) string {

@@ -1,6 +1,9 @@
 package operator
 
 import (
+	"slices"
+	"strings"
+
 	"github.com/spf13/cobra"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
@@ -16,7 +19,25 @@ func ConcurrencyCommand(a *cli.App) *cobra.Command {
 	cli.AddCommandGroup(cmd, "Reserve and close scopes", newReservationCommands(a)...)
 	cli.AddCommandGroup(cmd, "End leases and reopen scopes", newForceReleaseCommand(a), newBlockedCommand(a), newReopenCommand(a), newEvidenceCommand(a), newReconcileCommand(a), newResolveCommand(a), newLowerOrdinalCommand(a))
 	cli.AddCommandGroup(cmd, "Change a queue", newPrioritizeCommand(a))
+	for _, path := range []string{
+		"explain", "preview", "reserve", "freeze", "drain", "unfreeze", "undrain", "reservations renew", "reservations release", "idempotency resolve",
+		"force-release", "reopen", "evidence", "reconcile", "resolve", "lower-ordinal", "prioritize",
+	} {
+		cli.FindsOwner(findSubcommand(cmd, path))
+	}
+	for _, path := range []string{"leases", "waiters", "nodes", "effects", "idempotency", "reservations", "blocked"} {
+		cli.ListsAnySite(findSubcommand(cmd, path))
+	}
 	return cmd
+}
+
+// findSubcommand returns the command with these words below parent. It panics if there is none.
+func findSubcommand(parent *cobra.Command, path string) *cobra.Command {
+	for name := range strings.FieldsSeq(path) {
+		all := parent.Commands()
+		parent = all[slices.IndexFunc(all, func(c *cobra.Command) bool { return c.Name() == name })]
+	}
+	return parent
 }
 
 func newStatusCommand(a *cli.App) *cobra.Command {

@@ -24,7 +24,7 @@ import (
 
 // Commands returns `forgeyard sites`, `domains`, `handover` and `take-over`.
 func Commands(a *cli.App) []*cobra.Command {
-	return []*cobra.Command{cli.NoRedirect(newSitesCommand(a)), newDomainsCommand(a), newHandoverCommand(a), cli.NoRedirect(newTakeOverCommand(a))}
+	return []*cobra.Command{cli.NoRedirect(newSitesCommand(a)), cli.ListsAnySite(newDomainsCommand(a)), cli.FindsOwner(newHandoverCommand(a)), cli.NoRedirect(newTakeOverCommand(a))}
 }
 
 // client is the service of one authority.

@@ -47,8 +47,8 @@ func newDomainsCommand(a *cli.App) *cobra.Command {
 		}
 		return withSiteClient(a, func(c client) error { return listDomains(cmd.Context(), a, c, strings.Join(args, "")) })
 	}
-	cli.AddCommandGroup(cmd, "Before a disaster", newStandbyCommand(a))
-	cli.AddCommandGroup(cmd, "After a take-over", newOpenDomainsCommand(a), cli.NoRedirect(newOverlapCommand(a)))
+	cli.AddCommandGroup(cmd, "Before a disaster", cli.FindsOwner(newStandbyCommand(a)))
+	cli.AddCommandGroup(cmd, "After a take-over", cli.FindsOwner(newOpenDomainsCommand(a)), cli.NoRedirect(newOverlapCommand(a)))
 	cli.AddCommandGroup(cmd, "Carry messages as files", cli.NoRedirect(newQuestionCommand(a)), cli.NoRedirect(newAnswerCommand(a)), cli.NoRedirect(newLearnCommand(a)))
 	return cmd
 }

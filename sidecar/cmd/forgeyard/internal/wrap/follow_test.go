@@ -3,6 +3,7 @@
 package wrap_test
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"strings"
@@ -18,10 +19,13 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 )
 
-// hasty is a clock on which each pause passes at once.
+// hasty is a clock on which each pause between two requests passes at once. No check is ever due.
 type hasty struct{ *clocktest.Manual }
 
 func (h hasty) NewTimer(d time.Duration) clock.Timer {
+	if d >= time.Second {
+		return clocktest.New(h.Now()).NewTimer(d)
+	}
 	defer h.Advance(d)
 	return h.Manual.NewTimer(d)
 }
@@ -42,15 +46,15 @@ func TestSitesThatNameEachOtherAreAskedInTurnsOnlyWhileTheJobWaits(t *testing.T)
 		{time.Hour, time.Second, "east west east west", 3},
 	} {
 		var said strings.Builder
-		a := &cli.App{Process: cli.Process{Err: &said}, Config: filepath.Join(dir, "east.yaml")}
-		now := hasty{clocktest.New(time.Unix(0, 0))}
-		f := wrap.SiteFollower{App: a, Clock: now, Until: now.Boot().Add(c.wait), Most: c.most}
+		a := &cli.App{Process: cli.Process{Err: &said}, Config: filepath.Join(dir, "east.yaml"), Socket: filepath.Join(dir, "east")}
+		f := wrap.SiteFollower{Route: a.SidecarRoute(), Say: a.Say, Clock: hasty{clocktest.New(time.Unix(0, 0))}, Wait: c.wait, Most: c.most}
 		var asked []string
-		for socket, ok := filepath.Join(dir, "east"), true; ok; {
-			a.Socket, asked = socket, append(asked, filepath.Base(socket))
+		err := f.Do(t.Context(), a.Socket, func(_ context.Context, socket string) error {
+			asked = append(asked, filepath.Base(socket))
 			named := map[string]string{"east": "west", "west": "east"}[filepath.Base(socket)]
-			socket, ok = f.Next(t.Context(), &client.OtherSiteError{Site: named, Refusal: &client.RefusedError{Detail: "it belongs to " + named}})
-		}
+			return &client.OtherSiteError{Site: named, Refusal: &client.RefusedError{Detail: "it belongs to " + named}}
+		})
+		require.ErrorAs(t, err, new(*client.OtherSiteError))
 		require.Equal(t, c.want, strings.Join(asked, " "))
 		require.Equal(t, c.lines, strings.Count(said.String(), "\n"), said.String())
 	}

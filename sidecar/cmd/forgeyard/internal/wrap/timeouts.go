@@ -24,6 +24,9 @@ const OutcomeTimeout = time.Minute
 // DescribeUnreachable says why the sidecar at this socket, or the authority behind it, gave
 // no response.
 func DescribeUnreachable(socket string, err error) string {
+	if all, ok := errors.AsType[*triedError](err); ok {
+		return DescribeUnreachable(socket, all.error) + all.tried
+	}
 	if !errors.Is(err, client.ErrUnreachable) {
 		return err.Error()
 	}

@@ -83,17 +83,15 @@ func giveBackAll(ctx context.Context, a *cli.App, scopes []scope.Scope, lineage 
 	return nil
 }
 
-// giveBackAtOwningSite retries at the sidecar of the site that a refusal names.
-func giveBackAtOwningSite(ctx context.Context, a *cli.App, s scope.Scope, lineage string) (bool, error) {
-	follower := wrap.SiteFollower{App: a, Clock: clock.System()}
-	for {
-		given, err := giveBackWithRetry(ctx, a.Socket, s, lineage)
-		socket, ok := follower.Next(ctx, err)
-		if !ok {
-			return given, err
-		}
+// giveBackAtOwningSite retries at the sidecar of the site that owns the scope.
+func giveBackAtOwningSite(ctx context.Context, a *cli.App, s scope.Scope, lineage string) (given bool, err error) {
+	follower := wrap.SiteFollower{Route: a.SidecarRoute(s.String()), Say: a.Say, Clock: clock.System()}
+	err = follower.Do(ctx, a.Socket, func(ctx context.Context, socket string) (err error) {
 		a.Socket = socket
-	}
+		given, err = giveBackWithRetry(ctx, socket, s, lineage)
+		return err
+	})
+	return given, err
 }
 
 // giveBackWithRetry retries until the authority responds, for at most retryTimeout.

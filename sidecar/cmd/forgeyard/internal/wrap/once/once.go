@@ -16,6 +16,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -104,24 +105,32 @@ func (o *onceRun) runOnce(ctx context.Context) error {
 	signal.Notify(signals, supervise.Signals()...)
 	defer signal.Stop(signals)
 	o.until = o.clock.Boot().Add(o.flags.wait.Time)
-	return o.runOnceAtOwningSite(ctx, signals, &wrap.SiteFollower{App: o.app, Clock: o.clock, Until: o.until})
+	return o.runOnceAtOwningSite(ctx, signals)
 }
 
 // runOnceAtOwningSite begins at the sidecar in use, and retries at that of the site which has the
 // keys of the tenant. The command keeps the socket in its environment, because the hold of a run
 // around it is there.
-func (o *onceRun) runOnceAtOwningSite(ctx context.Context, signals <-chan os.Signal, follower *wrap.SiteFollower) error {
-	c, err := client.Dial(o.app.Socket)
-	if err != nil {
-		return &cli.ExitError{Code: cli.ExitUnreachable, Text: err.Error()}
-	}
-	defer c.Close()
-	e, err := o.beginOrInterrupt(ctx, c, signals)
-	if socket, ok := follower.Next(ctx, err); ok {
-		c.Close()
-		o.app.Socket = socket
-		return o.runOnceAtOwningSite(ctx, signals, follower)
-	}
+func (o *onceRun) runOnceAtOwningSite(ctx context.Context, signals <-chan os.Signal) error {
+	clients := map[string]*client.Client{} // stay open, because they withdraw an attempt whose response was lost
+	defer func() {
+		for _, c := range clients {
+			c.Close()
+		}
+	}()
+	var e *client.Execution
+	follower := wrap.SiteFollower{Route: o.app.SidecarRoute(string(domain.OfTenant(o.flags.key.Tenant))), Say: o.app.Say, Clock: o.clock, Wait: o.flags.wait.Time}
+	err := follower.Do(ctx, o.app.Socket, func(ctx context.Context, socket string) (err error) {
+		if o.app.Socket = socket; clients[socket] == nil {
+			c, err := client.Dial(socket)
+			if err != nil {
+				return err
+			}
+			clients[socket] = c
+		}
+		e, err = o.beginOrInterrupt(ctx, clients[socket], signals)
+		return err
+	})
 	switch {
 	case errors.Is(err, errInterruptedOnce):
 		return &cli.ExitError{Code: cli.ExitInterrupted, Text: err.Error()}

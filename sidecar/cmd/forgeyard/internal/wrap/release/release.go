@@ -10,7 +10,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc/codes"
@@ -45,6 +44,7 @@ type releaseRun struct {
 	reported  map[string]bool // by lease; the response for the first scope of a set repeats the others
 	repeats   map[string]bool // by key; holds of a repeated `forgeyard acquire`, whose end is not that of the lease
 	unkept    error           // why a scope is not kept although `forgeyard acquire --keep-for` asked for it
+	alsoTried string          // names the sidecars of other sites, for the end of an error message
 }
 
 // NewCommand returns `forgeyard release`.
@@ -73,24 +73,21 @@ func (r *releaseRun) dialAndRelease(ctx context.Context) error {
 		err = r.releaseAll(ctx, c)
 	}
 	if errors.Is(err, client.ErrUnreachable) {
-		return &cli.ExitError{Code: cli.ExitUnreachable, Text: "the release is not confirmed: " + wrap.DescribeUnreachable(r.app.Socket, err)}
+		return &cli.ExitError{Code: cli.ExitUnreachable, Text: "the release is not confirmed: " + wrap.DescribeUnreachable(r.app.Socket, err) + r.alsoTried}
 	}
 	return err
 }
 
 func (r *releaseRun) releaseAll(ctx context.Context, c *client.Client) error {
-	all, err := wrap.ListHolds(ctx, c)
-	if err != nil {
-		return err
-	}
+	all, unreachable := wrap.ListHolds(ctx, c)
 	sidecars := map[*pb.HoldEvent]*client.Client{}
-	for _, socket := range r.app.OtherSidecars() { // `forgeyard acquire` may have followed there
-		other, err := client.Dial(socket)
+	for _, at := range r.app.SidecarRoute().Others() { // `forgeyard acquire` may have followed there
+		other, err := client.Dial(at.At)
 		if err != nil {
 			return err
 		}
 		defer other.Close()
-		for _, h := range listHoldsIfReachable(ctx, other) {
+		for _, h := range r.listHoldsIfReachable(ctx, other, at) {
 			all, sidecars[h] = append(all, h), other
 		}
 	}
@@ -109,7 +106,12 @@ func (r *releaseRun) releaseAll(ctx context.Context, c *client.Client) error {
 			return err
 		}
 	}
-	if len(own) == 0 && lost == nil {
+	switch {
+	case unreachable != nil && (len(own) == 0 || lost != nil): // the leases may be there
+		return unreachable
+	case unreachable != nil:
+		r.app.Say("the sidecar at %s does not respond, so nothing is released there", r.app.Socket)
+	case len(own) == 0 && lost == nil:
 		r.app.Say("nothing is acquired for %s on this machine", r.lineage)
 	}
 	return cmp.Or(lost, r.unkept)
@@ -127,18 +129,6 @@ func (r *releaseRun) orderRepeatsFirst(holds []*pb.HoldEvent) []*pb.HoldEvent {
 		}
 	}
 	return append(repeats, oldest...)
-}
-
-// otherSiteTimeout is how long the sidecar of another site may take to list its holds.
-const otherSiteTimeout = 10 * time.Second
-
-// listHoldsIfReachable returns the holds of this user at a sidecar. One that does not respond has
-// none, because a job must not fail for a site that it has not used.
-func listHoldsIfReachable(ctx context.Context, c *client.Client) []*pb.HoldEvent {
-	ctx, cancel := context.WithTimeout(ctx, otherSiteTimeout)
-	defer cancel()
-	r, _ := c.API().Status(ctx, &pb.StatusRequest{})
-	return slices.DeleteFunc(r.GetHolds(), func(h *pb.HoldEvent) bool { return h.GetHoldKey() == "" })
 }
 
 // checkNoLeaseLost returns an error if a lease of the lineage has ended before its release. own are its holds

@@ -38,29 +38,33 @@ func (r *scopeRun) newSidecarConn() (*sidecarConn, error) {
 	return at, err
 }
 
-// acquireAtOwningSite retries at the sidecar of the site that a refusal names. It replaces at then,
+// acquireAtOwningSite retries at the sidecar of the site that owns the scopes. It replaces at then,
 // and the command finds that sidecar in its environment.
-func (r *scopeRun) acquireAtOwningSite(ctx context.Context, at *sidecarConn, signals <-chan os.Signal) (*client.Hold, error) {
-	first, began := r.request, r.clock.Boot()
-	follower := wrap.SiteFollower{App: r.app, Clock: r.clock, Until: began.Add(first.wait), Quiet: r.flags.skip.ifBusy}
+func (r *scopeRun) acquireAtOwningSite(ctx context.Context, at *sidecarConn, signals <-chan os.Signal) (hold *client.Hold, err error) {
+	first, began, retries := r.request, r.clock.Boot(), false
+	follower := wrap.SiteFollower{Route: r.app.SidecarRoute(first.scopeNames()...), Say: r.app.Say, Clock: r.clock, Wait: first.wait}
+	if r.flags.skip.ifBusy {
+		follower.Say = func(string, ...any) {}
+	}
 	if len(first.scopes) > 1 {
 		follower.Most = multiScopeRedirectTimeout
 	}
-	for {
-		hold, err := r.acquireOrInterrupt(ctx, at.Client, signals, at.events)
-		socket, ok := follower.Next(ctx, err)
-		if !ok {
-			return hold, err
+	err = follower.Do(ctx, r.app.Socket, func(ctx context.Context, socket string) (err error) {
+		if retries {
+			r.app.UseSidecar(socket)
+			next, err := r.newSidecarConn()
+			if err != nil {
+				return err
+			}
+			at.Close()
+			at.dialer.closeSharedFD()
+			*at, r.request, r.status.Request = *next, first.withRemainingWait(began, r.clock.Boot()), ""
 		}
-		r.app.UseSidecar(socket)
-		next, err := r.newSidecarConn()
-		if err != nil {
-			return nil, err
-		}
-		at.Close()
-		at.dialer.closeSharedFD()
-		*at, r.request, r.status.Request = *next, first.withRemainingWait(began, r.clock.Boot()), ""
-	}
+		retries = true
+		hold, err = r.acquireOrInterrupt(ctx, at.Client, signals, at.events)
+		return err
+	})
+	return hold, err
 }
 
 // withRemainingWait returns the request with what is left of its wait.

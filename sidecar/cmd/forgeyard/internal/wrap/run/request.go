@@ -31,12 +31,14 @@ type scopeRequest struct {
 }
 
 // String returns the names of all scopes.
-func (a scopeRequest) String() string {
+func (a scopeRequest) String() string { return strings.Join(a.scopeNames(), " + ") }
+
+func (a scopeRequest) scopeNames() []string {
 	texts := make([]string, len(a.scopes))
 	for i, s := range a.scopes {
 		texts[i] = s.String()
 	}
-	return strings.Join(texts, " + ")
+	return texts
 }
 
 // buildRequest checks the flags. outer is the lineage of the run around this one.

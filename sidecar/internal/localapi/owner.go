@@ -1,0 +1,38 @@
+package localapi
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/plaintext"
+)
+
+// ownerTimeout is short, because the caller has other sites to ask.
+const ownerTimeout = 2 * time.Second
+
+// CheckOwner implements pb.OwnerServiceServer. An authority that has lost its database still responds,
+// but it confirms no session.
+func (v *service) CheckOwner(ctx context.Context, r *pb.CheckOwnerRequest) (*pb.CheckOwnerResponse, error) {
+	if _, err := peerFromContext(ctx); err != nil {
+		return nil, toStatus(err)
+	}
+	switch s := v.s.cfg.Keeper.Status(); {
+	case v.s.cfg.Uplink() == "":
+		return nil, status.Error(codes.Unavailable, plaintext.Visible("no connection to its authority: "+cmp.Or(s.Detail, "the sidecar is connecting")))
+	case s.State != "confirmed":
+		return nil, status.Error(codes.Unavailable, plaintext.Visible(cmp.Or(s.Detail, "its authority does not confirm the session")))
+	}
+	ctx, cancel := context.WithTimeout(ctx, ownerTimeout)
+	defer cancel()
+	response, err := v.s.cfg.CheckOwner(ctx, r)
+	if errors.Is(err, context.DeadlineExceeded) {
+		return nil, status.Errorf(codes.Unavailable, "its authority did not respond within %s", ownerTimeout)
+	}
+	return response, toStatus(err)
+}
