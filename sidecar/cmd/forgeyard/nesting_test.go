@@ -58,7 +58,7 @@ func TestAStepIsRefusedAnOptionThatItsLeaseLacks(t *testing.T) {
 	s := sidecartest.Start(t, slow())
 	j := newSteps(t, s)
 	j.acquire("--scope $S --for 1h --lineage p --ordinal 42 --keep-for 1h")
-	for _, flags := range []string{"--ordinal 41", "--operation rollback", "--lineage p --if-kept", "--lineage p --keep-for 1h"} {
+	for _, flags := range []string{"--ordinal 41", "--reservation 01JF8Z6M000000000000000000", "--lineage p --if-kept", "--lineage p --keep-for 1h"} {
 		out, said := j.step(cli.ExitRefused, `"$FY" run --scope $S `+flags+` -- echo ran`)
 		require.Empty(t, out)
 		require.Contains(t, said, "give the option to `forgeyard acquire`", flags)
@@ -101,8 +101,13 @@ func TestARetriedAcquireStillKeepsItsScope(t *testing.T) {
 func TestAnotherJobWithTheLineageGetsNothingOfAnAcquire(t *testing.T) {
 	t.Parallel()
 	s := sidecartest.Start(t, slow())
-	newSteps(t, s).acquire("--scope $S --for 1h --lineage p")
-	other := newSteps(t, s)
+	first, other := newSteps(t, s), newSteps(t, s)
+	first.acquire("--scope $S --for 1h --lineage p")
 	other.step(cli.ExitWaitTimeout, `"$FY" acquire --scope $S --for 1h --lineage p`)
 	other.step(cli.ExitWaitTimeout, `"$FY" run --scope $S --lineage p -- true`)
+
+	first.step(0, `"$FY" release`)
+	other.acquire("--scope $S --for 1h --lineage p")
+	first.step(cli.ExitLost, `"$FY" release`)
+	other.step(0, `"$FY" run --scope $S -- true`)
 }

@@ -93,7 +93,7 @@ func (r *releaseRun) releaseAll(ctx context.Context, c *client.Client) error {
 	}
 	var own, others []*pb.HoldEvent
 	for _, h := range all {
-		if h.GetDetachedFor() != nil && lease.PartOf(h.GetLineage(), r.lineage) {
+		if h.GetDetachedFor() != nil && lease.PartOf(h.GetLineage(), r.lineage) && !r.isOfAnotherJob(h) {
 			own = append(own, h)
 		} else if wrap.IsHeld(h) {
 			others = append(others, h)
@@ -115,6 +115,13 @@ func (r *releaseRun) releaseAll(ctx context.Context, c *client.Client) error {
 		r.app.Say("nothing is acquired for %s on this machine", r.lineage)
 	}
 	return cmp.Or(lost, r.unkept)
+}
+
+// isOfAnotherJob reports whether the variables name another lease for the scope of h. Another job with
+// the same lineage has acquired h then.
+func (r *releaseRun) isOfAnotherJob(h *pb.HoldEvent) bool {
+	own := wrap.AcquiredLeases(r.app.Process)[h.GetScope()]
+	return r.lineage == r.app.Env(wrap.LineageVariable, "") && own != "" && own != h.GetLease()
 }
 
 // orderRepeatsFirst orders holds so that the oldest one of each lease ends last, and makes its keep. It
