@@ -56,6 +56,7 @@ func FromLease(m *pb.Lease) (lease.Lease, error) {
 		Lineage: m.GetLineage(), SupersededBy: FromSuperseding(m.GetSupersededByHolder(), m.GetSupersededBy()),
 		Origin: FromOrigin(m.GetOrigin()),
 	}
+	l.Supersedable = m.GetSupersedable() || m.Supersedable == nil // an older authority does not say
 	for _, slot := range m.GetSlots() {
 		l.Slots = append(l.Slots, int(slot))
 	}

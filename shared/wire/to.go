@@ -49,7 +49,7 @@ func ToLease(l lease.Lease, now time.Time) *pb.Lease {
 		UnknownEffects: int32(l.Unknown), Exclusive: l.Exclusive,
 		Unsettled: l.Unsettled, Accounted: l.Accounted, Confirm: l.Confirm,
 		Lineage: l.Lineage, SupersededBy: l.SupersededBy, SupersededByHolder: ToSuperseding(l.SupersededBy),
-		Origin: ToOrigin(l.Origin),
+		Origin: ToOrigin(l.Origin), Supersedable: new(l.Supersedable),
 	}
 	for _, slot := range l.Slots {
 		out.Slots = append(out.Slots, int32(slot))

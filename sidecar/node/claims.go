@@ -43,6 +43,7 @@ func (n *claims) recordGrant(h *hold, l *lease.Lease, v lease.SetVersion, limite
 	r, t := h.request, &h.term
 	h.setStage(offered)
 	h.version, h.since, h.limitedBy = v, l.AcquiredAt, limitedBy
+	h.options.Protected = !l.Supersedable
 	t.Lease, t.Epoch, t.Confirm, t.Grant, t.Place, t.Successor = l.ID, l.Epoch, l.Confirm, ownership.GrantOf(*l), nil, nil
 	n.holds.setState(h, ownership.Acquiring, ownership.NoReason, limitedBy)
 	n.limits.markLimitPending(h, l)

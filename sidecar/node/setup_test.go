@@ -24,16 +24,17 @@ type bench struct {
 	node *node.Node
 	now  node.Moment
 
-	version lease.SetVersion
-	keys    uint64
-	diskErr error
-	stored  node.Stored
-	records map[string]node.HoldRecord
-	sent    []node.Message
-	told    map[ownership.Key]node.Notice
-	left    []effect.Effect
-	hooks   int // that were started
-	pieces  int // of all work so far
+	version      lease.SetVersion
+	keys         uint64
+	diskErr      error
+	stored       node.Stored
+	records      map[string]node.HoldRecord
+	sent         []node.Message
+	told         map[ownership.Key]node.Notice
+	left         []effect.Effect
+	supersedable bool // what the authority says of its grants
+	hooks        int  // that were started
+	pieces       int  // of all work so far
 }
 
 func setup(t testing.TB, options ...func(*node.Config)) *bench {
@@ -174,7 +175,7 @@ func (b *bench) grant() node.Reply {
 	m := b.next(acquires)
 	scopeRequest := m.Command.Acquire.Asks[0]
 	b.version.Version++
-	return b.reply(m, lease.Acquired, &lease.Lease{ID: scopeRequest.Lease, Scope: scopeRequest.Scope, Exclusive: true, Epoch: 7, State: lease.Granted})
+	return b.reply(m, lease.Acquired, &lease.Lease{ID: scopeRequest.Lease, Scope: scopeRequest.Scope, Exclusive: true, Epoch: 7, State: lease.Granted, Supersedable: b.supersedable})
 }
 
 func (b *bench) own() (ownership.Key, lease.Lease) {

@@ -18,6 +18,7 @@ type LeaseOptions struct {
 	KeepFor     time.Duration   `json:"keep_for,omitempty"`
 	IfKept      bool            `json:"if_kept,omitempty"`
 	Confined    bool            `json:"confined,omitempty"`
+	Protected   bool            `json:"protected,omitempty"` // the authority has said that nothing can supersede it
 }
 
 func (h *hold) requestedOptions() LeaseOptions {
@@ -58,8 +59,8 @@ func checkSharedOptions(h, outer *hold) *optionConflict {
 		return reject("ordinal", want.Ordinal, "was not acquired with this ordinal")
 	case want.Ordinal != 0 && has.Operation.RollsBack() && !want.Operation.RollsBack():
 		return reject("ordinal", want.Ordinal, "is a rollback, so a higher ordinal may have succeeded")
-	case want.Operation.Final() && !has.Operation.Final():
-		return reject("operation", want.Operation, "was acquired for an operation that may be superseded")
+	case want.Operation.Final() && !has.Operation.Final() && !has.Protected:
+		return reject("operation", want.Operation, "may be superseded")
 	case want.Reservation != "" && want.Reservation != has.Reservation:
 		return reject("reservation", want.Reservation, "was not acquired with this reservation")
 	case want.IfKept && !has.IfKept:

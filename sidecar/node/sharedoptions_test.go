@@ -27,6 +27,7 @@ const (
 type nestedCase struct {
 	outer, inner change
 	busy         bool
+	protected    bool // no request can supersede the lease
 	want         outcome
 	says         string
 }
@@ -65,6 +66,7 @@ var nestedCases = map[string][]nestedCase{
 	"Operation": {
 		{inner: operation("deploy"), want: shares},
 		{outer: operation(lease.OpPublish), inner: operation(lease.OpMigration), want: shares},
+		{inner: operation(lease.OpMigration), protected: true, want: shares},
 		{inner: operation(lease.OpMigration), want: rejected, says: "operation migration"},
 	},
 	"Mode": {
@@ -119,6 +121,7 @@ func (c nestedCase) play(b *bench, restarts bool) (outcome, string) {
 		}
 		return c
 	}
+	b.supersedable = !c.protected
 	outer, l := b.hold(named("p"), detached, orNone(c.outer))
 	if c.busy {
 		b.ask(inside(outer))

@@ -221,8 +221,10 @@ type Lease struct {
 	SupersededByHolder *Holder                `protobuf:"bytes,25,opt,name=superseded_by_holder,json=supersededByHolder,proto3" json:"superseded_by_holder,omitempty"` // The same as superseded_by, for programs.
 	Origin             *Origin                `protobuf:"bytes,26,opt,name=origin,proto3" json:"origin,omitempty"`                                                     // The page of the job and the person who started it, if the job has told them.
 	ClaimBy            *timestamppb.Timestamp `protobuf:"bytes,27,opt,name=claim_by,json=claimBy,proto3" json:"claim_by,omitempty"`                                    // a grant that nobody has taken by then goes back
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// True if a newer request can replace it. An older authority leaves it out.
+	Supersedable  *bool `protobuf:"varint,28,opt,name=supersedable,proto3,oneof" json:"supersedable,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Lease) Reset() {
@@ -442,6 +444,13 @@ func (x *Lease) GetClaimBy() *timestamppb.Timestamp {
 		return x.ClaimBy
 	}
 	return nil
+}
+
+func (x *Lease) GetSupersedable() bool {
+	if x != nil && x.Supersedable != nil {
+		return *x.Supersedable
+	}
+	return false
 }
 
 // Summary describes the present holder of a scope.
@@ -1694,7 +1703,7 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x01 \x01(\rR\n" +
 	"generation\x12\x18\n" +
-	"\aversion\x18\x02 \x01(\x04R\aversion\"\xa4\b\n" +
+	"\aversion\x18\x02 \x01(\x04R\aversion\"\xde\b\n" +
 	"\x05Lease\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x14\n" +
@@ -1726,7 +1735,9 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"\x13supersede_remaining\x18\x18 \x01(\v2\x19.google.protobuf.DurationR\x12supersedeRemaining\x12R\n" +
 	"\x14superseded_by_holder\x18\x19 \x01(\v2 .forgeyard.concurrency.v1.HolderR\x12supersededByHolder\x128\n" +
 	"\x06origin\x18\x1a \x01(\v2 .forgeyard.concurrency.v1.OriginR\x06origin\x125\n" +
-	"\bclaim_by\x18\x1b \x01(\v2\x1a.google.protobuf.TimestampR\aclaimBy\"\x9d\x03\n" +
+	"\bclaim_by\x18\x1b \x01(\v2\x1a.google.protobuf.TimestampR\aclaimBy\x12'\n" +
+	"\fsupersedable\x18\x1c \x01(\bH\x00R\fsupersedable\x88\x01\x01B\x0f\n" +
+	"\r_supersedable\"\x9d\x03\n" +
 	"\aSummary\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x14\n" +
 	"\x05lease\x18\x02 \x01(\tR\x05lease\x128\n" +
@@ -1952,6 +1963,7 @@ func file_forgeyard_concurrency_v1_lease_proto_init() {
 		return
 	}
 	file_forgeyard_concurrency_v1_reservation_proto_init()
+	file_forgeyard_concurrency_v1_lease_proto_msgTypes[3].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
