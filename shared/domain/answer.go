@@ -1,14 +1,5 @@
 package domain
 
-import (
-	"time"
-
-	"github.com/forgeyard/concurrency/shared/epoch"
-)
-
-// maxClockSkew is how far the clock of a response may put a generation ahead of the requester's clock (S13).
-const maxClockSkew = time.Hour
-
 // Answer handles the request of another site (S5). The response may be sent only after the change
 // is stored.
 func (s State) Answer(f Facts, q Message) (Change, Message, error) {
@@ -100,7 +91,7 @@ func (e *stateEdit) cedeToRequester(q Message, r Row, d Entry) (waits string) {
 	if latest := q.Now.Add(maxClockSkew); latest.Before(now) {
 		now = latest
 	}
-	g, err := epoch.Raise(r.Generation, 0, now)
+	g, err := r.nextGeneration(0, now)
 	if err != nil {
 		return err.Error()
 	}

@@ -4,9 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
-
-	"github.com/forgeyard/concurrency/shared/epoch"
 )
 
 // Action says what happened, in the audit log and in metrics.
@@ -136,13 +133,4 @@ func (e *stateEdit) putPeer(p Peer) {
 	} else {
 		e.Peers = slices.Insert(e.Peers, i, p)
 	}
-}
-
-// maxGenerationLead is how far a generation may lie ahead of a clock (S13).
-const maxGenerationLead = 24 * time.Hour
-
-// isTooFarAheadOfClock reports whether g lies more than a day ahead of a clock.
-func isTooFarAheadOfClock(g epoch.Generation, now time.Time) bool {
-	limit, err := epoch.Raise(0, 0, now.Add(maxGenerationLead))
-	return err == nil && g > limit
 }

@@ -67,7 +67,7 @@ func (e *stateEdit) generationForServing(r Row) (epoch.Generation, error) {
 	if !r.isOwnedWithoutStandby(e.Site) || r.Blind {
 		return r.Generation, nil
 	}
-	return epoch.Raise(r.Generation, e.f.Generation-1, e.f.Now)
+	return r.nextGeneration(e.f.Generation-1, e.f.Now)
 }
 
 // markRowAfterDataLoss marks a row after a data loss (S9). The leases in the store

@@ -2,8 +2,6 @@ package domain
 
 import (
 	"time"
-
-	"github.com/forgeyard/concurrency/shared/epoch"
 )
 
 // Wanted is an operator's request to share a domain with another site.
@@ -50,26 +48,18 @@ func (s State) checkServesDomain(p Pattern, r Row) error {
 	return nil
 }
 
-// checkCanShareDomain fails if a domain may not be shared with the site (S9, S13).
-func (e *stateEdit) checkCanShareDomain(r Row, w Wanted) error {
-	if err := e.checkKnownPeer(w.Site); err != nil {
-		return err
-	}
-	if r.Restored.Has(w.Site) {
-		return Refuse(WasRestored, "%s was restored and has no answer from %s yet", e.Site, w.Site)
-	}
-	g, err := epoch.Raise(r.Generation, 0, e.f.Now)
-	switch {
+// checkCanShareDomain fails if a domain may not be shared with the site (S9, S13). It returns the
+// claim with which it may.
+func (e *stateEdit) checkCanShareDomain(r Row, w Wanted) (Claim, error) {
+	switch err := e.checkKnownPeer(w.Site); {
 	case err != nil:
-		return err
+		return Claim{}, err
+	case r.Restored.Has(w.Site):
+		return Claim{}, Refuse(WasRestored, "%s was restored and has no answer from %s yet", e.Site, w.Site)
 	case r.Pause.For > 0: // after a further takeover that site would not wait for them
-		return Refuse(NotNow, "holders of the former site may still act in %s, for up to %s after the take-over; try again after that", r.Pattern, r.Pause.For)
-	case isTooFarAheadOfClock(g, e.f.Now):
-		return Refuse(ClockAhead, "generation %d of %s lies more than a day ahead of the clock of %s", g, r.Pattern, e.Site)
-	case !w.Clock.IsZero() && isTooFarAheadOfClock(g, w.Clock):
-		return Refuse(ClockAhead, "generation %d of %s would lie more than a day ahead of the clock of %s; correct the clock that is wrong", g, r.Pattern, w.Site)
+		return Claim{}, Refuse(NotNow, "holders of the former site may still act in %s, for up to %s after the take-over; try again after that", r.Pattern, r.Pause.For)
 	}
-	return nil
+	return e.checkClocks(r.Claim, w)
 }
 
 // NameStandby writes another site as the standby of a domain that has none (S11).
@@ -88,7 +78,7 @@ func (s State) NameStandby(f Facts, w Wanted) (Change, error) {
 	case r.Handover.To != "":
 		return Change{}, Refuse(NotNow, "%s is being handed over to %s", r.Pattern, r.Handover.To)
 	}
-	if err := e.checkCanShareDomain(r, w); err != nil {
+	if r.Claim, err = e.checkCanShareDomain(r, w); err != nil {
 		return Change{}, err
 	}
 	err = e.setStandby(r, w.Site, Move{By: w.By, Why: w.Why})
@@ -96,7 +86,7 @@ func (s State) NameStandby(f Facts, w Wanted) (Change, error) {
 }
 
 func (e *stateEdit) setStandby(r Row, site string, m Move) error {
-	g, err := epoch.Raise(r.Generation, 0, e.f.Now)
+	g, err := r.nextGeneration(0, e.f.Now)
 	if err != nil {
 		return err
 	}
@@ -143,7 +133,7 @@ func (s State) BeginHandover(f Facts, w Wanted) (Change, error) {
 	case r.Unseen != 0 || r.UnseenKeys:
 		return Change{}, Refuse(NotNow, "nobody has opened %s since its take-over; use `forgeyard domains open`", r.Pattern)
 	}
-	if err := e.checkCanShareDomain(r, w); err != nil {
+	if r.Claim, err = e.checkCanShareDomain(r, w); err != nil {
 		return Change{}, err
 	}
 	r.Handover, r.LetGo = Handover{To: w.Site, Move: Move{Action: HandedOver, By: w.By, Why: w.Why, At: f.Now}, IgnorePolicies: w.IgnorePolicies}, false
@@ -190,7 +180,7 @@ func (s State) ContinueHandover(f Facts, p Pattern, empty bool) (Change, error) 
 
 // commitHandover is the one commit that moves a domain.
 func (e *stateEdit) commitHandover(r Row) error {
-	g, err := epoch.Raise(r.Generation, 0, e.f.Now)
+	g, err := r.nextGeneration(0, e.f.Now)
 	if err != nil {
 		return err
 	}

@@ -50,7 +50,8 @@ func (s State) AddSite(f Facts, m Meeting) (Change, error) {
 		if err != nil {
 			return Change{}, err
 		}
-		if isTooFarAheadOfClock(g, f.Now) || isTooFarAheadOfClock(g, m.Card.Now) {
+		wasAhead := doClocksAgree(f.Now, m.Card.Now) && !isTooFarAheadOfClock(m.Card.Generation, f.Now) // only this site, and earlier
+		if (isTooFarAheadOfClock(g, f.Now) || isTooFarAheadOfClock(g, m.Card.Now)) && !wasAhead {
 			return Change{}, Refuse(ClockAhead, "generation %d lies more than a day ahead of the clock of %s or %s", g, m.Own, m.Card.Name)
 		}
 		e.Site, e.Founder, e.Generation, e.CutAt = m.Own, m.Own, f.Generation, f.CutAt
@@ -156,7 +157,7 @@ func (e *stateEdit) initialRowAfterJoin(from string, c Claim, used epoch.Generat
 // markTakenOverAfterRebuild treats a domain as taken over in which an earlier authority of this
 // name may have granted: the site was destroyed, and is built anew.
 func (e *stateEdit) markTakenOverAfterRebuild(r *Row, silence time.Duration, by string) (err error) {
-	r.Generation, err = epoch.Raise(r.Generation, 0, e.f.Now)
+	r.Generation, err = r.nextGeneration(0, e.f.Now)
 	r.Pause, r.Unseen, r.UnseenKeys = Pause{ID: e.f.Nonce, For: silence}, r.Generation, r.Pattern.coversWholeTenants()
 	r.Last = Move{Action: TakenOver, By: by, Why: "the site was built anew", At: e.f.Now, Generation: r.Generation}
 	e.addEvent(TakenOver, r.Pattern, by, "with generation %d: %s", r.Generation, r.Last.Why)

@@ -16,6 +16,8 @@ type Claim struct {
 	// Generation is the high part of the epochs that are granted in the domain. It is 0 while a site
 	// has heard no more of the domain than its pattern.
 	Generation epoch.Generation `json:"generation"`
+	// Lead is by how many generations the domain runs ahead of the clock, since a clock was ahead (S13).
+	Lead epoch.Generation `json:"lead,omitempty"`
 	// Unseen is the generation of a takeover after which nobody has opened the domain. Scopes with a
 	// lower one are closed (S10).
 	Unseen     epoch.Generation `json:"unseen,omitempty"`
@@ -136,9 +138,6 @@ func (r Row) Partner(site string) string {
 
 // Involves reports whether the site is the owner or the standby.
 func (c Claim) Involves(site string) bool { return c.Site == site || c.Standby == site }
-
-// Ahead reports whether the generation lies more than a day ahead of a clock (S13).
-func (c Claim) Ahead(now time.Time) bool { return isTooFarAheadOfClock(c.Generation, now) }
 
 // Draining reports whether the owner lets holders finish before a handover.
 func (r Row) Draining() bool { return r.Handover.To != "" && r.Handover.To == r.Standby }

@@ -2,8 +2,6 @@ package domain
 
 import (
 	"time"
-
-	"github.com/forgeyard/concurrency/shared/epoch"
 )
 
 // TakeOver is an operator's statement that another site is down (S8).
@@ -82,7 +80,7 @@ func (e *stateEdit) takeOverDomain(r Row, t TakeOver) error {
 	} else {
 		r = e.rowAfterTakeover(r, t)
 	}
-	g, err := epoch.Raise(r.Generation, 0, e.f.Now)
+	g, err := r.nextGeneration(0, e.f.Now)
 	if err != nil {
 		return err
 	}

@@ -101,7 +101,7 @@ func checkGenerations(f *facts) verdict {
 				setAdvice("At the site that lost it, list what it granted meanwhile. Then correct the clocks.", "forgeyard domains overlap "+shellQuote(string(r.Pattern)))
 		}
 		if r.Involves(s.Site) && r.Ahead(f.Now) {
-			v.addFinding(Warning, "Generation %d of %s lies more than a day ahead of the clock of the store, so the domain cannot be handed over or get a standby.", r.Generation, r.Pattern).withDomain(r.Pattern).
+			v.addFinding(Warning, "Generation %d of %s lies more than a day ahead of the clock of the store, so the domain can be handed over or get a standby only while the other site responds and both clocks agree.", r.Generation, r.Pattern).withDomain(r.Pattern).
 				setAdvice("Correct the clock that is or was wrong, here or at the other site.", showDomainCommand(r.Pattern))
 		}
 	}
