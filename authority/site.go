@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 	"github.com/forgeyard/concurrency/authority/internal/setup"
 	"github.com/forgeyard/concurrency/authority/internal/sites"
@@ -23,7 +24,10 @@ const (
 	minDownFor = 2 * domain.InFor
 
 	// nodesWait is the longest that sidecars stay in the queue of their listener after a start.
-	nodesWait         = domain.AnswerIn + 2*time.Second
+	nodesWait = domain.AnswerIn + 2*time.Second
+	// responsesWait is the longest that they stay there for a site that renews already, and only waits
+	// for the first responses of the others (S14).
+	responsesWait     = time.Second
 	nodesPollInterval = 20 * time.Millisecond
 )
 
@@ -129,7 +133,7 @@ func (a *Authority) startSite(ctx context.Context, s *sites.Service) error {
 func (a *Authority) serveNodes(ctx context.Context, p components, l net.Listener) error {
 	began, poll := a.clock.Boot(), a.clock.NewTimer(nodesPollInterval)
 	defer poll.Stop()
-	for p.engine.CheckRenewalsAllowed() != nil && a.clock.Boot().Sub(began) < nodesWait {
+	for shouldDelayNodes(p.engine, a.clock.Boot().Sub(began)) {
 		select {
 		case <-ctx.Done():
 			return nil
@@ -138,4 +142,12 @@ func (a *Authority) serveNodes(ctx context.Context, p components, l net.Listener
 		}
 	}
 	return p.servers.nodes.Serve(l)
+}
+
+func shouldDelayNodes(e *engine.Engine, waited time.Duration) bool {
+	if e.CheckRenewalsAllowed() != nil {
+		return waited < nodesWait
+	}
+	m := e.Domains().Map()
+	return m != nil && m.Unheard != "" && waited < responsesWait
 }

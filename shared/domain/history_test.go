@@ -288,3 +288,23 @@ func TestS15_AnOutdatedClaimWithTheSameGenerationIsOutbidToo(t *testing.T) {
 	require.Greater(t, west.row().Generation, used)
 	require.Equal(t, "west", east.row().Site)
 }
+
+func TestS14_ALateMessageHidesNoSnapshot(t *testing.T) {
+	east, west := joined(t)
+	snapshot, old := east.State, east.question(west)
+	east.handOver(west)
+	west.answer(old)
+	east.State = snapshot
+	east.comeBack()
+	east.exchange(west)
+	require.Equal(t, 1, east.countEvents(domain.PutBack))
+}
+
+func TestS14_ARestoreWithItsMarkerIsNoSnapshot(t *testing.T) {
+	east, west := joined(t)
+	backup := east.State
+	east.handOver(west)
+	east.store(backup.ComeBack(east.facts(), east.State))
+	east.exchange(west)
+	require.Zero(t, east.countEvents(domain.PutBack))
+}
