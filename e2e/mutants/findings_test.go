@@ -60,6 +60,7 @@ const (
 	oneTenant     = "the world has one tenant, and no certificates"
 	formerMachine = "the core does not use this deprecated machine"
 	aroundTheCore = "the simulator has a model in the place of this package"
+	rareSnapshot  = "it takes one order of messages around a snapshot, which the test in its own line has"
 	twoSteps      = "the person claims a scope and resolves it in two steps"
 	oneOperator   = "no simulated policy needs two people for a force release"
 	noKeys        = "jobs use no idempotency keys"
@@ -86,6 +87,17 @@ func unsimulated() []struct{ guard, why string } {
 		{"I6: after a cut a scope opens over no silent node", "the person always names the silent nodes, and checks the provider (TestFC51_NobodyReopensOverASilentNodeWithoutNamingIt)"},
 		{"I6: after a cut a lease that only its node knows keeps the scope closed", "the sweeper checks the same before it asks this rule (TestFC51_ALeaseThatOnlyItsNodeKnowsKeepsTheScopeClosed)"},
 		{"I6: a word from before the last lease was over does not count", "the sweeper stores no report during the pause after a cut"},
+		{"S10: a takeover of * closes the keys of every tenant", "a broken promise needs a key that both sites execute around a takeover of *"},
+		{"S14: a late message replaces nothing that was heard", rareSnapshot},
+		{"S14: the domains in a message from a snapshot do not count", rareSnapshot},
+		{"S14: the restore marker puts the history back", rareSnapshot},
+		{"S14: a site that is built anew has recovered from its earlier history", rareSnapshot},
+		{"S14: no handover before every site has responded", "the simulator has two sites"},
+		{"S14: no owner is confirmed before the third site has responded", "the simulator has two sites"},
+		{"S15: an outdated claim in a response takes nothing", "both sites compare histories, so no such response is sent"},
+		{"S15: an outdated claim with the same generation is outbid", rareSnapshot},
+		{"S13: a generation that is ahead moves only if both clocks agree", "no clock is a day ahead"},
+		{"S13: the clock still orders a domain that runs ahead", "no clock is a day ahead"},
 		{"an open scope is not reopened", twoSteps},
 		{"I6: a reopening names the epoch that was seen", twoSteps},
 		{"a reopening says why its claim is refused", twoSteps},

@@ -13,6 +13,7 @@ type mutant struct {
 
 const (
 	rules        = "./shared/lease"
+	domains      = "./shared/domain"
 	epochs       = "./shared/epoch"
 	reservations = "./shared/reservation"
 	ownership    = "./sidecar/ownership"
@@ -118,6 +119,17 @@ func all() []mutant {
 		{"a refused repeat lets its hold go", "sidecar/internal/egress/effects.go", "if free == nil {\n\t\tpermit.Done()", "if free == nil {", egress},
 		{"I8: no gate of a set opens before the others", "sidecar/node/claims.go", "!slices.ContainsFunc(h.request.sent, lacks)", "!lacks(h)", keeper + " -run=I8"},
 		{"I7: a command id means one request", "sidecar/node/requests.go", "if !known.matchesRetry(e.Request) {", "if false {", "./sidecar/internal/localapi -run=I7"},
+		{"S10: a takeover of * closes the keys of every tenant", "shared/domain/pattern.go", `p == Rest || rest == "*"`, `rest == "*"`, domains + " -run=TestS10_"},
+		{"S14: a late message replaces nothing that was heard", "shared/domain/history.go", "len(m.History) > 0 && m.History.covers(p.Heard)", "len(m.History) > 0", domains + " -run=TestS14_ALate"},
+		{"S14: the domains in a message from a snapshot do not count", "shared/domain/history.go", "case !m.History.covers(p.Heard) && !p.Heard.covers(m.History):", "case !m.History.covers(p.Heard) && false:", domains + " -run=TestS14_TheDomains"},
+		{"S14: the restore marker puts the history back", "shared/domain/comeback.go", "e.History = m.History.withStartsOf(e.History)", "", domains + " -run=TestS14_ARestore"},
+		{"S14: a site that is built anew has recovered from its earlier history", "shared/domain/peers.go", "e.appendStart(true)", "e.appendStart(false)", domains + " -run=TestS14_ASiteThatIsBuilt"},
+		{"S14: no handover before every site has responded", "shared/domain/handover.go", `case s.Unheard != "":`, "case false:", domains + " -run=TestS14_NoDomain"},
+		{"S14: no owner is confirmed before the third site has responded", "shared/domain/answer.go", `case e.Unheard.without(q.From) != "":`, "case false:", domains + " -run=TestS14_NoDomain"},
+		{"S15: an outdated claim in a response takes nothing", "shared/domain/learn.go", " || (r.Site == s.Site && r.hasMovedSince(d.Claim))", ` || r.Site == ""`, domains + " -run=TestS15_"},
+		{"S15: an outdated claim with the same generation is outbid", "shared/domain/claims.go", "case r.Site == e.Site && r.Last.precedes(d.Last):", "case false:", domains + " -run=TestS15_"},
+		{"S13: a generation that is ahead moves only if both clocks agree", "shared/domain/clock.go", "case doClocksAgree(e.f.Now, w.Clock):", "case true:", domains + " -run=TestS13_"},
+		{"S13: the clock still orders a domain that runs ahead", "shared/domain/clock.go", "return c.withLeadOver(e.f.Now), nil", "return c, nil", domains + " -run=TestS13_"},
 		{"a request is understood in full", "authority/internal/rpc/nodeapi/session.go", "if err := ability.Receive(ability.Authority, f); err != nil {", "if err := ability.Receive(ability.Authority, f); err != nil && false {", "./authority/internal/rpc -run=TestACommandOfANewer"},
 		{"a job leaves only a site that is down", "sidecar/cmd/forgeyard/internal/wrap/follow.go", "if down == nil {", "if false {", "./sidecar/cmd/forgeyard -run=TestAJobStaysAtASiteThatResponds"},
 		{"a job leaves no sidecar that the operator's file does not name", "sidecar/cmd/forgeyard/internal/wrap/follow.go", "f.Route.Current().Name != \"\" && len(", "len(", "./sidecar/cmd/forgeyard -run=TestAJobStaysAtASiteThatResponds"},

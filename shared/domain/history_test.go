@@ -131,9 +131,12 @@ func TestS14_ASiteThatIsBuiltAnewHasNoSecondDataLoss(t *testing.T) {
 	}
 	west.exchange(east)
 	old := west.question(east)
+	west.store(west.Checkpoint(west.facts()), nil)
+	unheard := west.question(east)
 	west.State = domain.State{}
 	m := west.meeting(east)
 	west.store(west.Join(west.facts(), m, east.answer(domain.Greeting(west.facts(), m))))
+	east.answer(unheard)
 	for range 2 {
 		west.exchange(east)
 		east.answer(old)
