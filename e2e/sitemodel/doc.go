@@ -1,12 +1,13 @@
 // Package sitemodel checks the rules by which sites share scopes (DESIGN 5.10), in three ways.
 //
 // Search tries every order of events over the real rules of package domain. Sites stop, start, are
-// backed up and restored. Questions and answers are lost, late or repeated. People name standbys,
+// backed up, restored and put back to snapshots. Questions and answers are lost, late or repeated. People name standbys,
 // hand over and take over. A Budget bounds how often; time has no bound. Holders are abstract: each
 // site grants and renews all that the rules allow. In every state
 //
 //   - at most one gate is open for a scope, and at most one site grants it;
 //   - no site grants with a generation that another one has used or passed;
+//   - no site sees a data loss that it has not had, and no snapshot makes an owner yield;
 //   - if all faults end, the sites agree on one owner, who can hand the domain over and get it back;
 //   - if only one site is left, a person gets it every domain of which it is owner or standby.
 //

@@ -16,6 +16,8 @@
 //   - A generation that an owner uses is known to its standby, so the epochs after a takeover are
 //     higher whatever the clock of the old site says (S2).
 //   - Messages may be lost, late or repeated (S6).
+//   - A site that was put back to a snapshot notices it in the first message of a site that has heard
+//     of a later change (S14), and no owner yields to it (S15).
 //
 // Package e2e/sitemodel searches the rules exhaustively, and has a scenario that fails without each.
 //
