@@ -84,7 +84,10 @@ type Store struct {
 	closed bool
 }
 
-var _ store.Store = (*Store)(nil)
+var (
+	_ store.Store       = (*Store)(nil)
+	_ store.Replication = (*Store)(nil)
+)
 
 // Open connects a process to the database.
 func (db *Database) Open(o Options) *Store {

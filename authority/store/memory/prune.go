@@ -22,6 +22,7 @@ func (s *Store) Prune(ctx context.Context, keep store.Retention, limit int) erro
 		c.keys.prune(limit, func(k *idempotency.Record) bool {
 			return isSetAndBefore(k.KeepUntil, now) && c.isLockFree(lockName{lockKey, k.Name.ID().String()})
 		})
+		c.pruneChanges(limit)
 		c.pruneEnded(now.Add(-keep.Ended), limit)
 		c.pruneNodes(now, keep, limit)
 		c.audit.prune(now.Add(-keep.Audit), limit)

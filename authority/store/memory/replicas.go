@@ -23,6 +23,7 @@ type authorityRow struct {
 	switchover      string
 	switchoverAt    time.Time
 	sites           sitesRow
+	replication     replicationRow
 }
 
 // replicaRow is the row of an incarnation.

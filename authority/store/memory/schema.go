@@ -52,6 +52,10 @@ type records struct {
 	reservations      *table[string, reservation.Reservation]
 	aliveReservations *partialIndex[reservation.Reservation]
 	consumedBy        *groupIndex[string, reservation.Reservation] // by lease
+
+	changes         *table[[32]byte, changeRow]
+	pendingChanges  *partialIndex[changeRow]
+	numberedChanges *partialIndex[changeRow] // by position
 }
 
 func newRecords(a authorityRow) *records {
@@ -71,6 +75,7 @@ func newRecords(a authorityRow) *records {
 	r.createWaiterTable()
 	r.createEffectTable()
 	r.createReservationTable()
+	r.createChangeTable()
 	return r
 }
 
@@ -135,6 +140,7 @@ func (r *records) clone() *records {
 	c.waiters.addAllFrom(r.waiters)
 	c.effects.addAllFrom(r.effects)
 	c.reservations.addAllFrom(r.reservations)
+	c.changes.addAllFrom(r.changes)
 	c.audit, c.refusals = r.audit.clone(), r.refusals.clone()
 	return c
 }

@@ -83,13 +83,13 @@ func (db *Database) notifyCommitted(changes store.Changes) {
 }
 
 func (db *Database) saveChanges(c store.Changes) {
-	forEach(c.Scopes, db.scopes.put)
+	forEach(c.Scopes, db.putScope)
 	forEach(c.Sessions, db.sessions.put)
 	forEach(c.Leases, db.leases.put)
 	forEach(c.Evidence, db.putEvidence)
 	forEach(c.Promises, db.putReservation)
 	forEach(c.Waiters, db.putWaiter)
-	forEach(c.Keys, db.keys.put)
+	forEach(c.Keys, db.putKey)
 	db.audit.add(c.Audit...)
 }
 

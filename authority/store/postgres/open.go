@@ -61,7 +61,10 @@ type Store struct {
 	backoff    proofBackoff
 }
 
-var _ store.Store = (*Store)(nil)
+var (
+	_ store.Store       = (*Store)(nil)
+	_ store.Replication = (*Store)(nil)
+)
 
 // Open connects and checks the schema, which Migrate must have made. It fails
 // with store.ErrSchema or store.ErrUnavailable.

@@ -83,6 +83,22 @@ func TestAHeartbeatCostsNoMoreInALargeBatch(t *testing.T) {
 	require.Less(t, plans[0].Plan.read()+plans[0].Plan.compared(), 5.0*batch)
 }
 
+func TestAPollOfAnotherSiteReadsOnlyWhatHasChanged(t *testing.T) {
+	t.Parallel()
+	conn := connectToMigrated(t)
+	_, err := conn.Exec(t.Context(), history+`;
+		UPDATE changed c SET pending = t.n <= 5, seq = t.n FROM (SELECT id, row_number() OVER () AS n FROM changed) t WHERE t.id = c.id;
+		UPDATE change_counter SET seq = 5000;
+		ANALYZE; BEGIN; `+fmt.Sprintf(txSettingsFormat, 0)+`; PREPARE assign AS `+assignPositions+`; PREPARE list AS `+changesAfter)
+	require.NoError(t, err)
+	for _, call := range []string{`assign(2000)`, `list(5000, 2000)`} {
+		var plans []struct{ Plan step }
+		require.NoError(t, conn.QueryRow(t.Context(), `EXPLAIN (ANALYZE, FORMAT JSON) EXECUTE `+call).Scan(&plans))
+		require.Positive(t, plans[0].Plan.read(), call)
+		require.Less(t, plans[0].Plan.read(), 50.0, call)
+	}
+}
+
 // What has ended stays for weeks. No list and no count may read it unless it was asked for.
 func TestNoQueryReadsWhatHasEnded(t *testing.T) {
 	t.Parallel()

@@ -63,7 +63,10 @@ type Store struct {
 	lastMarker atomic.Pointer[restoreMarker] // what was last written to the restore marker
 }
 
-var _ store.Store = (*Store)(nil)
+var (
+	_ store.Store       = (*Store)(nil)
+	_ store.Replication = (*Store)(nil)
+)
 
 // Open opens or creates the file, with its folders, and brings its schema up to date.
 // It fails with store.ErrLocked when another process has it.
