@@ -62,10 +62,13 @@ func Begin(f lease.Facts, p Policy, c Case, r BeginRequest) (Change, Answer) {
 
 // newInProgressRecord returns the record of a new execution.
 func newInProgressRecord(f lease.Facts, c Case, r Caller, attempt string) Record {
-	owner := c.Sessions[r.Session]
+	owner, begun := c.Sessions[r.Session], f.Stamp()
+	if before := c.Record.BegunAt; !begun.After(before) { // Import orders the attempts of a key by this time
+		begun = before.Add(time.Microsecond)
+	}
 	return Record{
 		Name: r.Name, Digest: r.Digest, State: InProgress, Attempt: attempt,
-		Session: owner.ID, Node: owner.Node, BegunAt: f.Stamp(),
+		Session: owner.ID, Node: owner.Node, BegunAt: begun,
 	}
 }
 

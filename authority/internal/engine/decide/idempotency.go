@@ -51,6 +51,14 @@ func ResolveKey(p idempotency.Policy, r idempotency.ResolveRequest) Action {
 		}}
 }
 
+// ImportKey merges the record of another site.
+func ImportKey(r idempotency.Record) Action {
+	return Action{Verb: VerbSettle, key: r.Name,
+		keyRule: func(f lease.Facts, c idempotency.Case) (idempotency.Change, idempotency.Answer) {
+			return idempotency.Import(f, c, r)
+		}}
+}
+
 // runKeyRule runs the rule of an action on a key, over what the commands before it have
 // made of the record.
 func (s *txState) runKeyRule(f lease.Facts, a Action) Result {
