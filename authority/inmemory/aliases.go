@@ -38,6 +38,9 @@ type (
 	QuotaRule = quota.Rule
 )
 
+// NodeGrant limits what some nodes may acquire.
+type NodeGrant = access.NodeGrant
+
 // DefaultTiming returns the timing of an authority without a configuration.
 func DefaultTiming() Timing { return replica.DefaultTiming() }
 

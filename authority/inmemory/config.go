@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/replica"
 	"github.com/forgeyard/concurrency/authority/store/memory"
 	"github.com/forgeyard/concurrency/shared/clock"
@@ -21,6 +22,7 @@ type Config struct {
 	Timing   Timing      // zero: DefaultTiming
 	Policy   policy.Config
 	Quotas   Quotas
+	Nodes    []NodeGrant // the section nodes of a configuration
 
 	// Outside is the restore marker. Pass the same one when the replica restarts. nil: none.
 	Outside *memory.Outside
@@ -66,6 +68,9 @@ func (noWaiting) Wait(func() bool)    {}
 func (c Config) joinProblems() error {
 	var errs []error
 	for _, p := range replica.PolicyProblems(c.Policy, c.Timing) {
+		errs = append(errs, fmt.Errorf("%s: %s", p.Path, p.Text))
+	}
+	for _, p := range access.NodeProblems(c.Nodes) {
 		errs = append(errs, fmt.Errorf("%s: %s", p.Path, p.Text))
 	}
 	for _, p := range c.Quotas.Problems() {

@@ -154,7 +154,7 @@ func TestS2_LeasesOfAJoiningSiteLiveOnInWhatItWasGiven(t *testing.T) {
 	require.NoError(t, err)
 	in.Code = met.Code
 	_, err = west.Sites.JoinSite(t.Context(), admin(), in)
-	require.ErrorContains(t, err, "such as acme/environment:prod")
+	require.ErrorContains(t, err, "acme/environment:prod (a lease of run:job)")
 
 	require.NoError(t, east.handOver("acme/environment:*", "west"))
 	c.pass(3 * time.Second)

@@ -25,6 +25,19 @@ func eastAndWest(t *testing.T) (c *company, east, west *site) {
 	return c, c.sites["east"], c.sites["west"]
 }
 
+// withEachRelease runs a test with two sites that keep copies, and with a west that keeps none.
+func withEachRelease(t *testing.T, test func(t *testing.T, east, west *site)) {
+	for name, older := range map[string]string{"same release": "", "older release": "west"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c, east, west := eastAndWest(t)
+			c.older = older
+			c.pass(pollTime)
+			test(t, east, west)
+		})
+	}
+}
+
 func (s *site) reserve(kind reservation.Kind, on string) lease.Answer {
 	r := inmemory.Promise{CommandID: s.NewID(), Kind: kind, On: on, Why: "test", For: time.Hour}
 	if kind == reservation.Drain {
@@ -100,7 +113,7 @@ func (s *site) lower(name string, from, to uint64) lease.Answer {
 func (s *site) byFile(other *site) (answer inmemory.Letter) {
 	q, err := s.Sites.Question(s.t.Context(), other.cfg.Site, true)
 	require.NoError(s.t, err)
-	a, err := other.Sites.Answer(s.t.Context(), q)
+	a, err := other.answer(s.t.Context(), q)
 	require.NoError(s.t, err)
 	text, err := json.Marshal(a)
 	require.NoError(s.t, err)
@@ -127,7 +140,10 @@ func (s *site) cede(patterns ...string) {
 
 func TestFreezesDrainsAndOrdinalsGoAlong(t *testing.T) {
 	t.Parallel()
-	_, east, west := eastAndWest(t)
+	withEachRelease(t, testFreezesDrainsAndOrdinalsGoAlong)
+}
+
+func testFreezesDrainsAndOrdinalsGoAlong(t *testing.T, east, west *site) {
 	east.move("acme/environment:us-*", "west")
 	east.shut(reservation.Freeze, "acme/*-prod")
 	east.shut(reservation.Drain, "acme/environment:eu-old")
@@ -158,7 +174,10 @@ func TestAFreezeThatComesSparesTheDomainsInside(t *testing.T) {
 
 func TestADomainReturnsAsTheOtherSiteLeftIt(t *testing.T) {
 	t.Parallel()
-	_, east, west := eastAndWest(t)
+	withEachRelease(t, testADomainReturnsAsTheOtherSiteLeftIt)
+}
+
+func testADomainReturnsAsTheOtherSiteLeftIt(t *testing.T, east, west *site) {
 	n := east.node("n")
 	require.Empty(t, n.try("environment:eu-2"))
 	east.standby("acme/environment:eu-core", "west") // stays at east
@@ -192,7 +211,10 @@ func TestADomainReturnsAsTheOtherSiteLeftIt(t *testing.T) {
 
 func TestLuggageIsStoredBeforeTheDomainAndOnlyForTheOpenQuestion(t *testing.T) {
 	t.Parallel()
-	_, east, west := eastAndWest(t)
+	withEachRelease(t, testStateIsStoredBeforeTheDomain)
+}
+
+func testStateIsStoredBeforeTheDomain(t *testing.T, east, west *site) {
 	east.shut(reservation.Freeze, "acme/*-prod")
 	east.setOrdinals(9, "eu-1")
 	east.cede(europe)
@@ -232,7 +254,9 @@ func TestLuggageIsStoredBeforeTheDomainAndOnlyForTheOpenQuestion(t *testing.T) {
 
 func TestTooManyOrdinalsAreRefusedUpFrontAndAnAnswerNeverOverflows(t *testing.T) {
 	t.Parallel()
-	_, east, west := eastAndWest(t)
+	c, east, west := eastAndWest(t)
+	c.older = "west"
+	c.pass(pollTime)
 	names := []string{"us-1"}
 	for i := range sites.MaxOrdinals {
 		names = append(names, fmt.Sprint("eu-", i))

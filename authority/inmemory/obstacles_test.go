@@ -67,9 +67,11 @@ func TestReservationsStopAHandoverUnlessTheyAreDropped(t *testing.T) {
 	require.Equal(t, lease.ScopeFrozen, west.node("n").try("environment:eu-3"), "it was made while holders finished")
 }
 
-func TestKeysStayWithTheSiteOfTheirTenant(t *testing.T) {
+func TestKeysStopAHandoverToAnOlderRelease(t *testing.T) {
 	t.Parallel()
 	c, east, west := eastAndWest(t)
+	c.older = "west"
+	c.pass(pollTime)
 	n := east.node("n")
 	begun := n.beginKey("v1")
 	require.ErrorContains(t, east.handOver("acme/*", "west"), "1 of them without an outcome")
@@ -115,6 +117,15 @@ func TestOtherPoliciesStopAHandoverAlsoWhileHoldersFinish(t *testing.T) {
 	require.NoError(t, err)
 	c.pass(5 * time.Second)
 	require.True(t, west.domain(europe).Serves("west"))
+}
+
+func TestOtherLimitsOfNodesStopAHandover(t *testing.T) {
+	t.Parallel()
+	_, east, _ := eastAndWest(t)
+	east.cfg.Nodes = []inmemory.NodeGrant{{Match: "runner-*", Acquire: []string{"acme/workflow-group:*"}}}
+	east.restart()
+	require.ErrorContains(t, east.handOver(europe, "west"), "nodes lets runner-* acquire acme/environment:eu-x at west and not at east")
+	east.move("acme/workflow-group:*", "west")
 }
 
 func TestWarningsTellOfPoliciesAndNodesOfOwnTenantsOnly(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
+	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
@@ -39,7 +40,7 @@ type Replica struct {
 	ids         uint64 // made so far
 }
 
-// New returns a replica, or the problems of cfg.Policy and cfg.Quotas. It does not call the database.
+// New returns a replica, or the problems of cfg.Policy, cfg.Nodes and cfg.Quotas. It does not call the database.
 func New(cfg Config) (*Replica, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.joinProblems(); err != nil {
@@ -48,6 +49,8 @@ func New(cfg Config) (*Replica, error) {
 	r := &Replica{cfg: cfg, connections: connections.NewSerial()}
 	r.store = cfg.Database.Open(memory.Options{MaxTTL: cfg.Timing.MaxTTL + cfg.Timing.LockDelay, Outside: cfg.Outside, Hook: cfg.Hook})
 	r.quotas = quota.New(r.store, cfg.Clock, cfg.Log, nil)
+	grants := &access.Nodes{}
+	grants.Replace(cfg.Nodes)
 	var domains domaincache.RestoreMarker
 	if cfg.Domains != nil {
 		domains = cfg.Domains
@@ -58,7 +61,7 @@ func New(cfg Config) (*Replica, error) {
 		Core: coordinator.Config{
 			Store: r.store, Connections: r.connections, NotifyMoved: r.notifyMoved, Clock: cfg.Clock, Log: cfg.Log, NewID: r.NewID,
 			Sealer:  decide.Sealer{Authority: r.AuthorityID(), Key: epoch.ReceiptKey{1}},
-			Replica: fmt.Sprint("replica-", r.store.Number()), Incarnation: r.NewID(), StoreKind: "memory", Quotas: r.quotas,
+			Replica: fmt.Sprint("replica-", r.store.Number()), Incarnation: r.NewID(), StoreKind: "memory", Quotas: r.quotas, NodeGrants: grants,
 		},
 	})
 	r.engine, r.Nodes, r.People = e, nodes.New(core), operator.New(core)

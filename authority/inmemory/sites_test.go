@@ -23,6 +23,7 @@ type company struct {
 	clock *clocktest.Manual
 	sites map[string]*site
 	cut   bool
+	older string // a site whose messages are those of a release that keeps no copies
 }
 
 type site struct {
@@ -97,13 +98,22 @@ func (c *company) Hello(ctx context.Context, address string) (domain.Card, error
 	if err != nil {
 		return domain.Card{}, err
 	}
-	return s.Sites.Hello(ctx)
+	card, err := s.Sites.Hello(ctx)
+	card.Copies = card.Copies && card.Name != c.older
+	return card, err
 }
 
 func (c *company) Ask(ctx context.Context, to domain.Peer, q inmemory.Letter) (inmemory.Letter, error) {
 	s, err := c.reach(to.Address)
 	if err != nil {
 		return inmemory.Letter{}, err
+	}
+	return s.answer(ctx, q)
+}
+
+func (s *site) answer(ctx context.Context, q inmemory.Letter) (inmemory.Letter, error) {
+	if q.From == s.of.older || q.To == s.of.older {
+		q.CopyRequest = nil
 	}
 	return s.Sites.Answer(ctx, q)
 }

@@ -6,10 +6,11 @@ func (s State) Counts(d Entry) bool {
 	return ok && d.Nonce != "" && d.Nonce == r.Nonce
 }
 
-// Gains reports whether an entry of a response makes this site the owner of another site's domain.
+// Gains reports whether an entry of a response makes this site the owner of another site's domain,
+// or of one that was handed to it before it joined.
 func (s State) Gains(from string, d Entry) bool {
 	r, _ := s.Row(d.Pattern)
-	return s.Counts(d) && r.Site == from && d.Site == s.Site && d.Generation > r.Generation
+	return s.Counts(d) && (r.Site == from || r.Unfetched && r.Partner(s.Site) == from) && d.Site == s.Site && d.Generation > r.Generation
 }
 
 // Learn applies a response. What it says about a request that is not open is only merged as a
@@ -44,6 +45,8 @@ func (e *stateEdit) applyResponseEntry(from string, d Entry) {
 		e.yieldOwnership(r.afterResponseFrom(from), d.Claim)
 	case d.Site == e.Site && d.Standby != from && d.Standby != "":
 		e.putRowWithNewNonce(e.rowAfterReferralToStandby(from, r, d))
+	case partner && d.Generation > r.Generation && r.hasMissedOwner(e.Site, d):
+		e.yieldAndAskAgain(from, r, d)
 	case (partner || r.hasLostStandbyInRestore(e.Site, d)) && d.Site == e.Site && d.Generation > r.Generation:
 		e.acceptOwnership(from, r, d.Claim)
 	case !partner:
@@ -52,6 +55,24 @@ func (e *stateEdit) applyResponseEntry(from string, d Entry) {
 		}
 		e.putRowWithNewNonce(r.afterResponseFrom(from))
 	}
+}
+
+// hasMissedOwner reports whether the responding site has owned the domain and handed it back, all
+// without this site's knowledge. An operator who has taken the domain over since has accepted that.
+func (r Row) hasMissedOwner(site string, d Entry) bool {
+	tookOver := r.Serves(site) && r.Last.Action == TakenOver
+	isNewer := r.Last.precedes(d.Last) || !d.Last.equal(r.Last) && !d.Last.precedes(r.Last) // a previous version does not order moves
+	return r.Site == site && d.Site == site && d.Unfetched && isNewer && !tookOver
+}
+
+// yieldAndAskAgain stores that the other site was the owner. This site then ends its leases and keeps,
+// and gets the domain with its state as after any handover.
+func (e *stateEdit) yieldAndAskAgain(from string, r Row, d Entry) {
+	missed := Claim{Pattern: r.Pattern, Site: from, Standby: e.Site, Generation: d.Generation - 1, Last: Move{Generation: r.Last.Generation}}
+	e.yieldOwnership(r.afterResponseFrom(from), missed)
+	r, _ = e.Row(r.Pattern)
+	r.Offered = true
+	e.putRow(r)
 }
 
 // hasLostStandbyInRestore reports whether the owner has lost, in a restore, that the responding

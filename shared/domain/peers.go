@@ -18,6 +18,7 @@ type Card struct {
 	Generation epoch.Generation `json:"generation"` // of its authority
 	Silence    time.Duration    `json:"silence"`
 	Now        time.Time        `json:"now"`
+	Copies     bool             `json:"copies,omitempty"` // it can copy the state of a domain, with its idempotency keys
 }
 
 // CheckName fails with *scope.InvalidError unless name can be that of a site.
@@ -122,7 +123,7 @@ func (s State) Join(f Facts, m Meeting, a Message) (Change, error) {
 	}
 	for _, d := range a.Domains {
 		r := e.initialRowAfterJoin(a.From, d.Claim, used)
-		if r.Site == e.Site && !d.Unfetched {
+		if r.Unfetched = r.Site == e.Site && d.Unfetched; r.Site == e.Site && !d.Unfetched {
 			if err := e.markTakenOverAfterRebuild(&r, a.Knows, m.By); err != nil {
 				return Change{}, err
 			}

@@ -57,6 +57,11 @@ func (f Facts) checkReservationDomains(r reservation.Reservation) (refused *Answ
 	if part != "" {
 		note = "it does not hold at other sites, so freeze there too: " + part
 	}
+	for _, d := range f.Domains.Touched(r.On) {
+		if d.Site == f.Domains.Site && !d.Serves(d.Site) {
+			return refused, joinDetail(note, "it may not hold at other sites, so freeze there too: "+f.Domains.Waits(d))
+		}
+	}
 	return refused, note
 }
 
@@ -79,19 +84,23 @@ type Parcel struct {
 	Nonce  string // of the request that the other site has responded to
 	From   string // that site
 
-	Ordinal  *uint64 // nil: it stays
-	Add, End []reservation.Reservation
+	Ordinal   *uint64 // nil: it stays
+	RaiseOnly bool    // a higher ordinal stays
+	Add, End  []reservation.Reservation
 }
 
-// Unpack stores a part of the handover state, before the site stores that it owns the domain. It is
+// Unpack stores a part of the handover state, before the site stores that it serves the domain. It is
 // refused unless the request with that nonce is still open, so a slow replica cannot undo what has
 // happened since the handover. A retry changes nothing.
 func Unpack(f Facts, c Case, p Parcel) (Change, Answer) {
-	if d := f.Domains.Of(string(p.Domain)); d == nil || d.Pattern != p.Domain || d.Nonce != p.Nonce || d.Site == f.Domains.Site {
+	if d := f.Domains.Of(string(p.Domain)); d == nil || d.Pattern != p.Domain || d.Nonce != p.Nonce || d.Serves(f.Domains.Site) {
 		return Change{}, newRejection(InvalidRequest, fmt.Sprintf("the question about %s is not open", p.Domain))
 	}
 	var ch Change
 	why := fmt.Sprintf("%s came from site %s", p.Domain, p.From)
+	if p.RaiseOnly {
+		why = "copied from site " + p.From
+	}
 	for _, seen := range p.End {
 		r, err := c.currentReservation(seen)
 		if err != nil || !r.ExpiresAt.Equal(seen.ExpiresAt) {
@@ -106,7 +115,7 @@ func Unpack(f Facts, c Case, p Parcel) (Change, Answer) {
 			ch, _ = f.recordReservation(ch, c, r.At(f.Stamp()), Authority, string(r.Kind)+"-made", why+": "+r.String())
 		}
 	}
-	if rec := c.Scope; p.Ordinal != nil && *p.Ordinal != rec.Ordinal {
+	if rec := c.Scope; p.Ordinal != nil && (*p.Ordinal > rec.Ordinal || *p.Ordinal < rec.Ordinal && !p.RaiseOnly) {
 		rec.Ordinal = *p.Ordinal
 		line := f.newAuditLine(Authority, "ordinal-moved", Lease{Scope: rec.Scope, Epoch: rec.Epoch}, fmt.Sprintf("from %d to %d: %s", c.Scope.Ordinal, rec.Ordinal, why))
 		ch = ch.merge(Change{Scope: &rec, Audit: []Audit{line}})

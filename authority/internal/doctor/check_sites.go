@@ -64,7 +64,7 @@ func checkDomains(f *facts) verdict {
 func checkHandovers(f *facts) verdict {
 	v := newDomainsVerdict(f)
 	for _, r := range f.sites.State.Rows {
-		if since := f.Now.Sub(r.Last.At); r.Unfetched && since > maxSiteSilence {
+		if since := f.Now.Sub(r.Last.At); r.Unfetched && r.Site != f.sites.State.Site && since > maxSiteSilence {
 			v.addFinding(Critical, "%s was handed over to %s %s ago. As far as this site knows, it was not fetched, and nobody grants there.", r.Pattern, r.Site, formatDuration(since)).withDomain(r.Pattern).
 				setAdvice("Repair the link to "+r.Site+". If that site is down, take the domain over here.", showDomainCommand(r.Pattern))
 		}

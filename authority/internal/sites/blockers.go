@@ -35,6 +35,11 @@ const (
 	Keys          ObstacleKind = "idempotency-keys"
 	OtherPolicies ObstacleKind = "policies"
 	TooMuch       ObstacleKind = "too-much" // the handover state is too large
+	Restored      ObstacleKind = "restored" // nodes may still report what a data loss has dropped
+
+	// These stop only a join.
+	heldScope    ObstacleKind = "lease"
+	knownOrdinal ObstacleKind = "ordinal"
 )
 
 func (l Left) isEmpty() bool { return len(l.Leases)+len(l.Obstacles) == 0 }
@@ -44,9 +49,14 @@ func (s *Service) findHandoverBlockers(ctx context.Context, m *domain.Map, p dom
 	if l.Leases, err = s.listDomainLeases(ctx, m, p); err != nil {
 		return Left{}, err
 	}
-	finders := []obstacleFinder{s.closedScopeObstacles, s.reservationObstacles, s.idempotencyKeyObstacles, s.lastReportPolicyObstacles}
-	if len(l.Leases) == 0 { // it reads every scope
-		finders = append(finders, s.sizeLimitObstacles)
+	row, _ := m.Row(p)
+	keys, size, err := s.findersForTarget(ctx, row.Handover.To, true)
+	if err != nil {
+		return Left{}, err
+	}
+	finders := []obstacleFinder{s.dataLossObstacles, s.closedScopeObstacles, s.reservationObstacles, keys, s.lastReportPolicyObstacles}
+	if len(l.Leases) == 0 { // it can read every scope
+		finders = append(finders, size)
 	}
 	l.Obstacles, err = collectObstacles(ctx, m, p, finders...)
 	return l, err

@@ -110,7 +110,11 @@ func (s *Service) Handover(ctx context.Context, p access.Person, w HandoverWish)
 // checkHandoverMayBegin refuses a handover that would keep requests waiting until an operator acts.
 // The note says what it could not check.
 func (s *Service) checkHandoverMayBegin(ctx context.Context, m *domain.Map, f domain.Facts, w domain.Wanted, drop bool) (note string, err error) {
-	finders := []obstacleFinder{s.closedScopeObstacles, s.idempotencyKeyObstacles, s.sizeLimitObstacles}
+	keys, size, err := s.findersForTarget(ctx, w.Site, false)
+	if err != nil {
+		return "", err
+	}
+	finders := []obstacleFinder{s.closedScopeObstacles, keys, size}
 	if !drop {
 		finders = append(finders, s.reservationObstacles)
 	}
@@ -132,11 +136,7 @@ func (s *Service) checkHandoverMayBegin(ctx context.Context, m *domain.Map, f do
 	if len(found) == 0 {
 		return note, nil
 	}
-	lines := make([]string, len(found))
-	for i, o := range found {
-		lines[i] = o.Name + " (" + o.Detail + ")"
-	}
-	return "", domain.Refuse(InTheWay, "%s cannot be handed over yet: %s", w.Pattern, joinFirstN(lines, 10, "; "))
+	return "", domain.Refuse(InTheWay, "%s cannot be handed over yet: %s", w.Pattern, describeObstacles(found))
 }
 
 // isUpButNotJoined reports whether a site is up and has not joined yet. It answers no question until then.

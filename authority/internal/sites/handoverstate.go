@@ -3,6 +3,7 @@ package sites
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -14,14 +15,14 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// Limits of the handover state of one domain, and of one answer.
+// Limits of the state that goes along with one domain.
 const (
-	MaxOrdinals = 10_000
-	MaxClosings = 1000 // freezes and drains
+	MaxOrdinals = 10_000 // in a Luggage
+	MaxClosings = 1000   // freezes and drains
 )
 
-// Luggage is the handover state of a domain. Without it the new site would admit a frozen or
-// outdated deployment.
+// Luggage is the handover state of a domain, in the form of releases that keep no copies. It has no
+// idempotency keys, and is sent only with a handover.
 type Luggage struct {
 	Pattern domain.Pattern `json:"pattern"`
 	// Closings are all freezes and drains that are alive, cut down to the domain.
@@ -38,6 +39,12 @@ func (s *Service) attachHandoverState(ctx context.Context, state domain.State, q
 	for i, d := range a.Domains {
 		hadIt := func(asked domain.Entry) bool { return asked.Pattern == d.Pattern && asked.Site == q.From }
 		if d.Nonce == "" || d.Site != q.From || slices.ContainsFunc(q.Domains, hadIt) {
+			continue
+		}
+		if found, err := s.keptKeyObstacles(ctx, state.Index(), d.Pattern); err != nil {
+			return err
+		} else if d.Unfetched && len(found) > 0 { // the asker could take them when the handover began
+			a.Domains[i].Nonce, a.Domains[i].Waits = "", "its idempotency keys need a newer release at every replica of "+q.From
 			continue
 		}
 		l, err := s.buildHandoverState(ctx, state.Index(), d.Pattern, a.Now)
@@ -74,6 +81,25 @@ func (s *Service) buildHandoverState(ctx context.Context, m *domain.Map, p domai
 		}
 	}
 	return l, s.addLoweredOrdinals(ctx, m, &l)
+}
+
+// importHandoverState imports a domain from the answer of a site that keeps no copies.
+func (s *Service) importHandoverState(ctx context.Context, t transfer, all copies, p domain.Pattern, sent []Luggage) (copies, error) {
+	i := slices.IndexFunc(sent, func(l Luggage) bool { return l.Pattern == p })
+	if i < 0 { // it sends none for a handover before the join
+		return all, nil
+	}
+	l := commandList{incomingDomain: t.incoming(p)}
+	for _, name := range slices.Sorted(maps.Keys(sent[i].Ordinals)) {
+		l.addOrdinal(name, sent[i].Ordinals[name], !l.leftByHandover())
+	}
+	if l.malformed != nil {
+		return all, l.malformed
+	}
+	if err := s.runCommands(ctx, l.commands); err != nil {
+		return all, fmt.Errorf("store the ordinals of %s: %w", p, err)
+	}
+	return s.importDomain(ctx, t, all, p, domainCopy{From: t.from, Snapshot: snapshot{Closings: sent[i].Closings, Untracked: true}})
 }
 
 // listLiveReservations lists the live reservations that overlap p, also in the domains inside it.

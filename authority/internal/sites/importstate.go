@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/oklog/ulid/v2"
 
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -20,32 +20,6 @@ import (
 
 // commandChunkSize leaves room in the queue of the engine for other callers.
 const commandChunkSize = 200
-
-// storeHandoverState stores the handover state of each domain that this site gains by an answer.
-// None of it takes effect until the site stores its ownership, so it may stop and be retried at any
-// point. done has the nonces of the questions for which it has finished.
-func (s *Service) storeHandoverState(ctx context.Context, state, after domain.State, now time.Time, a Letter, done map[domain.Pattern]string) error {
-	for _, l := range a.Luggage {
-		i := slices.IndexFunc(a.Domains, func(d domain.Entry) bool { return d.Pattern == l.Pattern })
-		if next, _ := after.Row(l.Pattern); i < 0 || next.Site != state.Site || !state.Gains(a.From, a.Domains[i]) || done[l.Pattern] == a.Domains[i].Nonce {
-			continue
-		}
-		alive, err := s.listLiveReservations(ctx, l.Pattern, now)
-		if err != nil {
-			return err
-		}
-		row, _ := state.Row(l.Pattern)
-		commands, err := incomingDomain{domains: state.Index(), row: row, from: a.From}.importCommands(l, alive)
-		if err != nil {
-			return err
-		}
-		if err := s.runCommands(ctx, commands); err != nil {
-			return fmt.Errorf("store what comes along with %s: %w", l.Pattern, err)
-		}
-		done[l.Pattern] = row.Nonce
-	}
-	return nil
-}
 
 // runCommands fails with store.ErrConflict if a command was refused, because its records have changed.
 func (s *Service) runCommands(ctx context.Context, commands []decide.Command) error {
@@ -57,93 +31,130 @@ func (s *Service) runCommands(ctx context.Context, commands []decide.Command) er
 			if a := reply.Result.Answer; a.Code == lease.Rejected {
 				return fmt.Errorf("%w: %s", store.ErrConflict, a.Detail)
 			}
+			if a := reply.Result.Key; a.Code == idempotency.Rejected {
+				return fmt.Errorf("%w: %s", store.ErrConflict, a.Detail)
+			}
 		}
 	}
 	return nil
 }
 
-// incomingDomain is a domain that comes from another site, as this one knows it before.
+// incomingDomain is a domain that comes from another site.
 type incomingDomain struct {
-	domains *domain.Map
-	row     domain.Row
+	domains *domain.Map // with every domain that the other site knows
+	row     domain.Row  // as it is stored
 	from    string
 }
 
-// importCommands returns the commands that make the reservations and ordinals of the domain those
-// of its handover state. Additions come first.
-func (v incomingDomain) importCommands(l Luggage, alive []reservation.Reservation) ([]decide.Command, error) {
-	missing, outdated := v.diffReservations(l.Closings, alive)
-	var out []decide.Command
-	var malformed error
-	add := func(on string, kind reservation.Kind, p lease.Parcel) {
-		var sc scope.Scope
-		if kind != reservation.Freeze {
-			sc, _ = scope.Parse(on)
-		}
-		if kind != reservation.Freeze && sc.IsZero() || len(p.End) == 0 && !v.row.Pattern.Contains(domain.Pattern(on)) {
-			malformed = domain.Refuse(domain.NotNow, "the answer has %.300q, which is not in the domain %s", on, v.row.Pattern)
-		}
-		p.Domain, p.Nonce, p.From = v.row.Pattern, v.row.Nonce, v.from
-		out = append(out, decide.Command{Action: decide.Unpack(sc, p)})
-	}
-	for _, r := range missing {
-		add(r.On, r.Kind, lease.Parcel{Add: []reservation.Reservation{v.withDerivedID(r)}})
-	}
-	for _, name := range slices.Sorted(maps.Keys(l.Ordinals)) {
-		add(name, "", lease.Parcel{Ordinal: new(l.Ordinals[name])})
-	}
-	for _, r := range outdated {
-		add(r.On, r.Kind, lease.Parcel{End: []reservation.Reservation{r}, Add: v.freezesForOtherDomains(r)})
-	}
-	return out, malformed
+// commandList collects the commands that store the state of an incoming domain.
+type commandList struct {
+	incomingDomain
+	commands  []decide.Command
+	malformed error
 }
 
-// diffReservations returns the freezes and drains that arrived and that this site lacks, and the
-// reservations that it still has from the time when it owned the domain and that did not come back
-// unchanged.
-func (v incomingDomain) diffReservations(came, alive []reservation.Reservation) (missing, outdated []reservation.Reservation) {
-	lacks := map[string]bool{}
-	for _, r := range came {
-		lacks[reservationFingerprint(r)] = true
+func (l *commandList) addParcel(on string, kind reservation.Kind, p lease.Parcel) {
+	var sc scope.Scope
+	if kind != reservation.Freeze {
+		sc, _ = scope.Parse(on)
 	}
+	if kind != reservation.Freeze && sc.IsZero() || len(p.End) == 0 && !l.row.Pattern.Contains(domain.Pattern(on)) {
+		l.malformed = domain.Refuse(domain.NotNow, "the answer has %.300q, which is not in the domain %s", on, l.row.Pattern)
+	}
+	p.Domain, p.Nonce, p.From = l.row.Pattern, l.row.Nonce, l.from
+	l.commands = append(l.commands, decide.Command{Action: decide.Unpack(sc, p)})
+}
+
+// addOrdinal leaves out a scope of a domain inside, of which the other site may not have known.
+func (l *commandList) addOrdinal(name string, ordinal uint64, raiseOnly bool) {
+	if p := l.row.Pattern; !p.Contains(domain.Pattern(name)) || l.domains.Of(name).Pattern == p {
+		l.addParcel(name, "", lease.Parcel{Ordinal: &ordinal, RaiseOnly: raiseOnly})
+	}
+}
+
+func (l *commandList) addKeys(records []idempotency.Record) {
+	for _, r := range keysIn(l.domains, l.row.Pattern, records) {
+		l.commands = append(l.commands, decide.Command{Action: decide.ImportKey(r)})
+	}
+}
+
+// updateCommands returns the commands for the part of an update whose order does not matter.
+func (v incomingDomain) updateCommands(u copyUpdate) ([]decide.Command, error) {
+	l := commandList{incomingDomain: v}
+	for _, o := range u.Ordinals {
+		l.addOrdinal(o.Scope, o.Ordinal, true)
+	}
+	l.addKeys(u.Keys)
+	return l.commands, l.malformed
+}
+
+// importCommands returns the commands for the rest of a copy. Additions come first.
+func (v incomingDomain) importCommands(c domainCopy, alive []reservation.Reservation) ([]decide.Command, error) {
+	l := commandList{incomingDomain: v}
+	missing, outdated := v.diffReservations(c.Snapshot, alive)
+	for _, r := range missing {
+		l.addParcel(r.On, r.Kind, lease.Parcel{Add: []reservation.Reservation{v.withDerivedID(r)}})
+	}
+	l.addKeys(c.Snapshot.OpenKeys)
+	for _, name := range slices.Sorted(maps.Keys(c.Lowered)) {
+		l.addOrdinal(name, c.Lowered[name], false)
+	}
+	for _, r := range outdated {
+		l.addParcel(r.On, r.Kind, lease.Parcel{End: []reservation.Reservation{r}, Add: v.freezesForOtherDomains(r)})
+	}
+	return l.commands, l.malformed
+}
+
+// diffReservations returns the freezes and drains of a snapshot that this site lacks, and the
+// reservations of this site that have ended at the other one. A freeze or drain that the other site
+// never knew stays.
+func (v incomingDomain) diffReservations(theirs snapshot, alive []reservation.Reservation) (missing, outdated []reservation.Reservation) {
+	listed, lifted, kept := fingerprintsOf(theirs.Closings), fingerprintsOf(theirs.Lifted), map[string]bool{}
 	others := v.domains.Inside(v.row.Pattern)
 	for _, r := range alive {
-		parts := r.Within(string(v.row.Pattern), others...)
-		isBack := !slices.ContainsFunc(parts, func(part reservation.Reservation) bool { _, ok := lacks[reservationFingerprint(part)]; return !ok })
-		if isBack {
-			for _, part := range parts {
-				lacks[reservationFingerprint(part)] = false
-			}
-		} else if !v.wasNotHandedOver(r) {
+		parts := fingerprintsOf(r.Within(string(v.row.Pattern), others...))
+		absent := slices.DeleteFunc(slices.Collect(maps.Keys(parts)), func(part string) bool { return listed[part] })
+		unknown := slices.ContainsFunc(absent, func(part string) bool { return !lifted[part] }) && !(theirs.Untracked && v.wasHandedOver(r))
+		if r.Kind == reservation.Units { // those of a site that has just joined are still valid
+			unknown = v.row.Site == v.domains.Site
+		}
+		if len(absent) == 0 || unknown {
+			maps.Copy(kept, parts)
+		} else {
 			outdated = append(outdated, r)
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(came), func(r reservation.Reservation) bool { return !lacks[reservationFingerprint(r)] }), outdated
+	return slices.DeleteFunc(slices.Clone(theirs.Closings), func(r reservation.Reservation) bool { return kept[reservationFingerprint(r)] }), outdated
 }
 
-// wasNotHandedOver reports whether r is also for domains of this site, and did not go along with this one, so
-// that nobody can have lifted it there. It holds in the domain from now on.
-func (v incomingDomain) wasNotHandedOver(r reservation.Reservation) bool {
+// leftByHandover reports whether the other site has the domain by a handover, and so with all of its state.
+func (v incomingDomain) leftByHandover() bool {
+	return v.row.Site == v.from && v.row.Last.Action == domain.HandedOver
+}
+
+// wasHandedOver reports whether r existed when the domain left by a handover.
+func (v incomingDomain) wasHandedOver(r reservation.Reservation) bool {
 	id, _ := ulid.Parse(r.ID)
-	went := v.row.Last.Action == domain.HandedOver && !id.Timestamp().After(v.row.Last.At)
-	return !went && slices.ContainsFunc(v.domains.Touched(r.On), func(d domain.Row) bool {
-		return d.Site == v.domains.Site && len(r.Within(string(d.Pattern))) > 0
-	})
+	return v.leftByHandover() && !id.Timestamp().After(v.row.Last.At)
 }
 
-// freezesForOtherDomains returns the parts of r that cover this site's other domains and the scopes
-// outside. Domains of other sites bring their own when they arrive.
+// freezesForOtherDomains returns the parts of r that cover scopes outside the domain.
 func (v incomingDomain) freezesForOtherDomains(r reservation.Reservation) (out []reservation.Reservation) {
 	if outside, left := r.Without(string(v.row.Pattern)); left {
 		out = append(out, v.withDerivedID(outside))
 	}
 	for _, inner := range v.domains.Inside(v.row.Pattern) {
-		if v.domains.Of(inner).Site != v.domains.Site {
-			continue
-		}
 		for _, part := range r.Within(inner, v.domains.Inside(domain.Pattern(inner))...) {
 			out = append(out, v.withDerivedID(part))
 		}
+	}
+	return out
+}
+
+func fingerprintsOf(all []reservation.Reservation) map[string]bool {
+	out := make(map[string]bool, len(all))
+	for _, r := range all {
+		out[reservationFingerprint(r)] = true
 	}
 	return out
 }

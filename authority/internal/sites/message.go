@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/domain"
 )
 
@@ -21,7 +22,10 @@ type Letter struct {
 	Survey *Survey `json:"survey,omitempty"` // in a question
 	Report *Report `json:"report,omitempty"` // in the answer to that
 
-	Luggage []Luggage `json:"luggage,omitempty"` // the handover state, in an answer by which the asker gains domains
+	CopyRequest *copyRequest  `json:"copy_request,omitempty"` // in a question
+	Copy        *copyResponse `json:"copy,omitempty"`         // in the answer to that
+
+	Luggage []Luggage `json:"luggage,omitempty"` // without Copy, in an answer by which the asker gains domains
 }
 
 // Link carries messages. It signs what it sends, and returns only what the other site has signed.
@@ -40,7 +44,10 @@ func (s *Service) Hello(ctx context.Context) (domain.Card, error) {
 		return domain.Card{}, err
 	}
 	f := s.buildFacts(r)
-	return domain.Card{Name: s.cfg.Name, Founder: r.State.Founder, Credentials: s.cfg.Credentials, Generation: f.Generation, Silence: f.Silence, Now: f.Now}, nil
+	return domain.Card{
+		Name: s.cfg.Name, Founder: r.State.Founder, Credentials: s.cfg.Credentials, Generation: f.Generation, Silence: f.Silence, Now: f.Now,
+		Copies: s.replication != nil,
+	}, nil
 }
 
 // Peer returns another site, for the check of its signature.
@@ -61,7 +68,15 @@ func (s *Service) Question(ctx context.Context, to string, all bool) (Letter, er
 	}
 	f := s.buildFacts(r)
 	m, err := r.State.Ask(f, to, all)
-	return Letter{ID: f.Nonce, Message: m, Credentials: s.cfg.Credentials}, err
+	if err != nil {
+		return Letter{}, err
+	}
+	q, limit := Letter{ID: f.Nonce, Message: m, Credentials: s.cfg.Credentials}, linkPageSize
+	if all {
+		limit = filePageSize
+	}
+	q.CopyRequest, err = s.buildCopyRequest(ctx, r, m, limit)
+	return q, err
 }
 
 // Answer answers a question whose signature was checked.
@@ -79,7 +94,7 @@ func (s *Service) Answer(ctx context.Context, q Letter) (Letter, error) {
 		return Letter{}, state.CheckHistories(q.Message)
 	}
 	a.Report, err = s.buildReport(ctx, q.Survey)
-	if err = cmp.Or(err, s.attachHandoverState(ctx, state, q, &a)); err != nil {
+	if err = cmp.Or(err, s.attachDomainState(ctx, state, q, &a)); err != nil {
 		return Letter{}, err
 	}
 	return a, nil
@@ -89,31 +104,38 @@ func (s *Service) Answer(ctx context.Context, q Letter) (Letter, error) {
 type Learnt struct {
 	Counted, Ignored []domain.Pattern          // answers to an open question, and to one that is not open
 	Waits            map[domain.Pattern]string // why the other site has not answered
+	Behind           bool                      // the copy of a domain needs another answer
 }
 
-// Learn applies an answer whose signature was checked. The handover state of a domain is stored
-// first.
+// Learn applies an answer whose signature was checked. The state of a domain is stored before the
+// domain. If that fails, the rest of the answer still counts: it may take another domain away.
 func (s *Service) Learn(ctx context.Context, a Letter) (Learnt, error) {
 	var out Learnt
-	var putBack error
-	unpacked := map[domain.Pattern]string{}
-	_, err := s.changeState(ctx, func(state domain.State, f domain.Facts) (domain.Change, error) {
-		out = classifyAnswer(state, a.Message)
+	var putBack, unstored error
+	learn := func(state domain.State, f domain.Facts) (domain.Change, error) {
 		ch, err := state.Learn(f, a.Message)
-		if putBack = state.CheckHistories(a.Message); err == nil && putBack == nil {
-			err = s.storeHandoverState(ctx, state, ch.State, f.Now, a, unpacked)
+		if putBack = state.CheckHistories(a.Message); err != nil || putBack != nil {
+			return ch, err
 		}
-		return ch, err
-	})
-	if err = cmp.Or(err, putBack); err != nil {
-		return Learnt{}, err
+		usable, behind, err := s.receiveDomainState(ctx, state, ch.State, f.Now, a)
+		out, unstored = classifyAnswer(state, usable), err
+		out.Behind = behind
+		return state.Learn(f, usable)
+	}
+	for range maxChangeAttempts {
+		if _, err := s.changeState(ctx, learn); err != nil || putBack != nil {
+			return Learnt{}, cmp.Or(err, putBack)
+		}
+		if !errors.Is(unstored, store.ErrConflict) {
+			break
+		}
 	}
 	if len(out.Ignored) > 0 {
 		s.metrics.ignored.Inc()
 		s.log.Info("an answer is for a question that is not open", zap.String("site", a.From), zap.Int("domains", len(out.Ignored)))
 	}
 	s.recordHeardFrom(ctx, a.From)
-	return out, nil
+	return out, unstored
 }
 
 func classifyAnswer(state domain.State, a domain.Message) Learnt {

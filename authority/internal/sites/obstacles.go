@@ -5,19 +5,14 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
-	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
-	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/internal/engine/storeclock"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
-
-// keyPageSize is how many idempotency records are read with one query.
-const keyPageSize = 1000
 
 // obstacleFinder lists the obstacles of one kind. p need not be a domain yet.
 type obstacleFinder func(ctx context.Context, m *domain.Map, p domain.Pattern) ([]Obstacle, error)
@@ -31,6 +26,73 @@ func collectObstacles(ctx context.Context, m *domain.Map, p domain.Pattern, find
 		all = append(all, found...)
 	}
 	return all, nil
+}
+
+func describeObstacles(found []Obstacle) string {
+	lines := make([]string, len(found))
+	for i, o := range found {
+		lines[i] = o.Name + " (" + o.Detail + ")"
+	}
+	return joinFirstN(lines, 10, "; ")
+}
+
+// findersForTarget returns the checks of keys and of size for a handover, which depend on whether
+// the other site requests copies. With running, an execution that may still end is an obstacle too.
+func (s *Service) findersForTarget(ctx context.Context, site string, running bool) (keys, size obstacleFinder, _ error) {
+	all, err := s.readCopies(ctx)
+	if !all.Peers[site] {
+		return func(ctx context.Context, m *domain.Map, p domain.Pattern) ([]Obstacle, error) {
+			found, err := s.keptKeyObstacles(ctx, m, p)
+			for i := range found {
+				found[i].Detail += fmt.Sprintf("; keys do not move to %s until it has a newer release and has been heard, so wait, or hand over parts of the tenant", site)
+			}
+			return found, err
+		}, s.handoverStateSizeObstacles, err
+	}
+	keys = func(ctx context.Context, m *domain.Map, p domain.Pattern) ([]Obstacle, error) {
+		return s.openKeyObstacles(ctx, m, p, running)
+	}
+	size = func(ctx context.Context, m *domain.Map, p domain.Pattern) ([]Obstacle, error) {
+		return s.snapshotSizeObstacles(ctx, m, p, all.of(p))
+	}
+	return keys, size, nil
+}
+
+// dataLossObstacles makes a handover wait while nodes may report leases and keys that the store has lost.
+// The next owner would not hear of them.
+func (s *Service) dataLossObstacles(_ context.Context, m *domain.Map, p domain.Pattern) ([]Obstacle, error) {
+	if !s.cache.Last().Pausing && s.replica.Engine.History().PauseCause != storeclock.DataLoss {
+		return nil, nil
+	}
+	return []Obstacle{{Kind: Restored, Name: string(p), Detail: m.Site + " was restored, and its nodes may still report what it has lost; this ends by itself"}}, nil
+}
+
+func (s *Service) leaseObstacles(ctx context.Context, m *domain.Map, p domain.Pattern) (out []Obstacle, _ error) {
+	held, err := s.listDomainLeases(ctx, m, p)
+	for _, l := range held {
+		out = append(out, Obstacle{Kind: heldScope, Name: l.Scope.String(), Detail: "a lease of " + l.Holder.String()})
+	}
+	return out, err
+}
+
+func (s *Service) ordinalObstacles(ctx context.Context, m *domain.Map, p domain.Pattern) (out []Obstacle, _ error) {
+	ordinals, err := s.listDomainOrdinals(ctx, m, p)
+	for _, name := range slices.Sorted(maps.Keys(ordinals)) {
+		out = append(out, Obstacle{Kind: knownOrdinal, Name: name, Detail: fmt.Sprint("ordinal ", ordinals[name])})
+	}
+	return out, err
+}
+
+// anyReservationObstacles finds reservations of units, freezes and drains.
+func (s *Service) anyReservationObstacles(ctx context.Context, m *domain.Map, p domain.Pattern) (out []Obstacle, _ error) {
+	alive, err := s.listLiveReservations(ctx, p, s.replica.Engine.StoreNow())
+	others := m.Inside(p)
+	for _, r := range alive {
+		if len(r.Within(string(p), others...)) > 0 {
+			out = append(out, Obstacle{Kind: Reservation, Name: r.On, Detail: fmt.Sprintf("%s %s, %s", r.Kind, r.ID, r)})
+		}
+	}
+	return out, err
 }
 
 func (s *Service) closedScopeObstacles(ctx context.Context, m *domain.Map, p domain.Pattern) (out []Obstacle, _ error) {
@@ -72,79 +134,32 @@ func (s *Service) dropReservations(ctx context.Context, m *domain.Map, w domain.
 	return s.runCommands(ctx, commands)
 }
 
-// keyStats counts a tenant's idempotency records that are still in force.
-type keyStats struct {
-	all, open int
-	until     time.Time
+func tooMuchObstacle(p domain.Pattern, limit int, what string) Obstacle {
+	return Obstacle{Kind: TooMuch, Name: string(p), Detail: fmt.Sprintf("it has more than %d %s, and no more go along; hand it over in parts", limit, what)}
 }
 
-// idempotencyKeyObstacles finds the tenants whose idempotency keys would have to move with p. It
-// stops after the first page that has any, the newest ones.
-func (s *Service) idempotencyKeyObstacles(ctx context.Context, m *domain.Map, p domain.Pattern) (out []Obstacle, _ error) {
-	f := store.KeyFilter{Limit: keyPageSize}
-	if p != domain.Rest {
-		if f.Tenant, _, _ = strings.Cut(string(p), "/"); p != domain.OfTenant(f.Tenant) {
-			return nil, nil
-		}
+// snapshotSizeObstacles reports a domain whose freezes and drains would not fit into an answer.
+func (s *Service) snapshotSizeObstacles(ctx context.Context, m *domain.Map, p domain.Pattern, own domainCopy) ([]Obstacle, error) {
+	now := s.replica.Engine.StoreNow()
+	alive, err := s.listLiveFreezesAndDrains(ctx, now)
+	switch snap := (liveState{now: now, reservations: alive}).snapshotOf(m, p, own); {
+	case len(snap.Closings) > MaxClosings:
+		return []Obstacle{tooMuchObstacle(p, MaxClosings, "freezes and drains")}, nil
+	case len(encodeJSON(snap)) > maxSnapshotBytes/2:
+		return []Obstacle{tooMuchObstacle(p, maxSnapshotBytes/2, "bytes of freezes and drains")}, nil
 	}
-	now, of, more := s.replica.Engine.StoreNow(), map[string]keyStats{}, true
-	for more && len(of) == 0 {
-		page, err := s.replica.Store.Keys(ctx, f)
-		if err != nil {
-			return nil, fmt.Errorf("list the idempotency keys of %s: %w", p, err)
-		}
-		for _, r := range page {
-			if f.After = new(f.Cursor(r)); m.Of(string(domain.OfTenant(r.Name.Tenant))).Pattern.Contains(p) && (r.KeepUntil.IsZero() || r.KeepUntil.After(now)) {
-				of[r.Name.Tenant] = of[r.Name.Tenant].addKey(r.KeepUntil)
-			}
-		}
-		more = len(page) == f.Limit
-	}
-	for _, tenant := range slices.Sorted(maps.Keys(of)) {
-		out = append(out, Obstacle{Kind: Keys, Name: tenant, Detail: of[tenant].describe(more)})
-	}
-	return out, nil
+	return nil, err
 }
 
-func (k keyStats) addKey(until time.Time) keyStats {
-	if k.all++; until.IsZero() {
-		k.open++
-	} else if until.After(k.until) {
-		k.until = until
-	}
-	return k
-}
-
-func (k keyStats) describe(more bool) string {
-	atLeast := ""
-	if more {
-		atLeast = "at least "
-	}
-	text := fmt.Sprintf("idempotency keys: %s%d", atLeast, k.all)
-	if !k.until.IsZero() {
-		text += ", kept until " + atLeast + k.until.UTC().Format(time.RFC3339)
-	}
-	if k.open > 0 {
-		text += fmt.Sprintf(", %d of them without an outcome, which are kept until they have one", k.open)
-	}
-	return text + "; keys do not move, so wait, or hand over parts of the tenant"
-}
-
-// sizeLimitObstacles reports a domain whose handover state would not fit into an answer.
-func (s *Service) sizeLimitObstacles(ctx context.Context, m *domain.Map, p domain.Pattern) (out []Obstacle, _ error) {
-	over := func(limit int, what string) {
-		out = append(out, Obstacle{Kind: TooMuch, Name: string(p), Detail: fmt.Sprintf("it has more than %d %s, and no more go along; hand it over in parts", limit, what)})
-	}
-	alive, err := s.listLiveReservations(ctx, p, s.replica.Engine.StoreNow())
+// handoverStateSizeObstacles reports a domain that would not fit into a Luggage.
+func (s *Service) handoverStateSizeObstacles(ctx context.Context, m *domain.Map, p domain.Pattern) ([]Obstacle, error) {
+	out, err := s.snapshotSizeObstacles(ctx, m, p, domainCopy{})
 	if err != nil {
 		return nil, err
 	}
-	if len(freezesAndDrainsIn(m, p, alive)) > MaxClosings {
-		over(MaxClosings, "freezes and drains")
-	}
 	ordinals, err := s.listDomainOrdinals(ctx, m, p)
 	if len(ordinals) > MaxOrdinals {
-		over(MaxOrdinals, "scopes with an ordinal")
+		out = append(out, tooMuchObstacle(p, MaxOrdinals, "scopes with an ordinal"))
 	}
 	return out, err
 }

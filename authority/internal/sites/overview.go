@@ -3,6 +3,7 @@ package sites
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -59,6 +60,9 @@ type Domain struct {
 	State     string // for display
 	Address   string // of its owner, if that is another site
 	Left      *Left  // during a handover, in the response about one domain
+	// CopiedUntil is the time of this site up to which it has the freezes, drains, ordinals and keys of
+	// the other one: as the standby, or after a takeover. Zero: it has copied none.
+	CopiedUntil time.Time
 }
 
 // Away reports whether another site owns the domain.
@@ -86,7 +90,22 @@ func (s *Service) Overview(ctx context.Context, p access.Person) (Overview, erro
 			out.Domains = append(out.Domains, s.describeDomain(r, row))
 		}
 	}
-	return out, nil
+	return out, s.addCopyTimes(ctx, r.State.Site, out.Domains)
+}
+
+// addCopyTimes sets CopiedUntil where this site is the standby, or has taken the domain over.
+func (s *Service) addCopyTimes(ctx context.Context, site string, domains []Domain) error {
+	hasCopy := func(d Domain) bool { return d.Standby == site || d.Site == site && d.Last.Action == domain.TakenOver }
+	if !slices.ContainsFunc(domains, hasCopy) {
+		return nil
+	}
+	all, err := s.readCopies(ctx)
+	for i, d := range domains {
+		if c := all.of(d.Pattern); hasCopy(d) && (d.Site == site || c.From == d.Site) {
+			domains[i].CopiedUntil = c.Until
+		}
+	}
+	return err
 }
 
 // missedQuestions is how many questions in a row a site may miss before it counts as silent.
@@ -122,7 +141,11 @@ func (s *Service) loadCoveringDomain(ctx context.Context, p access.Person, patte
 	if !r.State.InUse() {
 		return Domain{}, domain.Refuse(domain.NoSites, "this authority has no other site, and owns every scope")
 	}
-	out := s.describeDomain(r, r.State.Covering(pattern))
+	one := []Domain{s.describeDomain(r, r.State.Covering(pattern))}
+	if err := s.addCopyTimes(ctx, r.State.Site, one); err != nil {
+		return Domain{}, err
+	}
+	out := one[0]
 	if out.Handover.To != "" && p.MayOn(access.Read, string(out.Pattern)) == nil {
 		left, err := s.findHandoverBlockers(ctx, r.State.Index(), out.Pattern)
 		if err != nil {

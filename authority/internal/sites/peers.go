@@ -12,9 +12,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
-	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/domain"
-	"github.com/forgeyard/concurrency/shared/lease"
 )
 
 // Unreachable is the reason for a site that had to be asked, and has not answered.
@@ -60,8 +58,19 @@ func (s *Service) AddSite(ctx context.Context, p access.Person, in Introduction)
 		}
 		return state.AddSite(f, m)
 	})
-	met.Stored = err == nil
+	if met.Stored = err == nil; met.Stored {
+		err = s.recordPeerCopies(ctx, m.Card)
+	}
 	return met, err
+}
+
+// recordPeerCopies is for a handover before the other site has joined, and so has asked any question.
+func (s *Service) recordPeerCopies(ctx context.Context, card domain.Card) error {
+	all, err := s.readCopies(ctx)
+	if err == nil {
+		_, err = s.updateCopies(ctx, all, func(all copies) bool { return all.setPeerCopies(card.Name, card.Copies) })
+	}
+	return err
 }
 
 // checkNoNamesake fails if a known site still answers, and another authority is to take its name.
@@ -78,7 +87,7 @@ func (s *Service) checkNoNamesake(ctx context.Context, state domain.State, m dom
 }
 
 // JoinSite makes this authority one of the sites of another, which has added it. It is refused while
-// this one has leases or closed scopes outside the domains that it was given.
+// this one has anything that a handover would wait for or carry, outside the domains that it was given.
 func (s *Service) JoinSite(ctx context.Context, p access.Person, in Introduction) (Met, error) {
 	m, met, err := s.fetchAndVerifyCard(ctx, p, in)
 	if err != nil || in.Code == "" {
@@ -96,40 +105,18 @@ func (s *Service) JoinSite(ctx context.Context, p access.Person, in Introduction
 	if err != nil {
 		return met, domain.Refuse(Unreachable, "%s has not answered; has it added %s? %s", in.Name, s.cfg.Name, err)
 	}
-	_, err = s.changeState(ctx, func(state domain.State, f domain.Facts) (domain.Change, error) {
+	joins := false
+	joined, err := s.changeState(ctx, func(state domain.State, f domain.Facts) (domain.Change, error) {
 		ch, err := state.Join(f, m, a.Message)
-		if err == nil && ch.State.Founder != state.Founder {
-			err = s.checkHoldsOnlyOwnScopes(ctx, ch.State.Index())
+		if joins = err == nil && ch.State.Founder != state.Founder; joins {
+			err = s.checkJoinLeavesNothing(ctx, ch.State.Index())
 		}
 		return ch, err
 	})
-	met.Stored, met.Joined = err == nil, err == nil
+	if met.Stored, met.Joined = err == nil, err == nil; err == nil && joins {
+		err = s.checkNothingWasAddedDuringJoin(ctx, joined.Index())
+	}
 	return met, err
-}
-
-func (s *Service) checkHoldsOnlyOwnScopes(ctx context.Context, m *domain.Map) error {
-	held, err := s.replica.Store.Leases(ctx, store.LeaseFilter{})
-	if err != nil {
-		return fmt.Errorf("list leases: %w", err)
-	}
-	held = slices.DeleteFunc(held, func(l lease.Lease) bool { return m.Of(l.Scope.String()).Site == m.Site })
-	if len(held) > 0 {
-		return domain.Refuse(domain.NotNow, "%s has leases on scopes that it was not given, such as %s; hand these scopes over to %s first, or wait until the leases have ended",
-			m.Site, held[0].Scope, m.Site)
-	}
-	for _, r := range m.Rows {
-		if r.Site == m.Site {
-			continue
-		}
-		closed, err := s.listClosedScopes(ctx, m, r.Pattern)
-		if err != nil {
-			return err
-		}
-		if len(closed) > 0 {
-			return domain.Refuse(domain.NotNow, "%s has closed scopes that it was not given, such as %s; hand them over to %s first, or reconcile them", m.Site, closed[0].Scope, m.Site)
-		}
-	}
-	return nil
 }
 
 // fetchAndVerifyCard fetches the card of a site, and compares it with what the operator has entered.

@@ -38,6 +38,7 @@ type peerPoll struct {
 	serial   uint64 // of the state that was sent
 	failure  string
 	waits    map[domain.Pattern]string
+	behind   bool // a copy needs another answer
 
 	surveyed []string // the patterns of report
 	report   *Report  // in the last answer
@@ -57,7 +58,7 @@ func (t *peerPolls) beginIfDue(site string, serial uint64, at boottime.Instant, 
 	if last.failure != "" {
 		every = pollRetryInterval
 	}
-	if last.inFlight || (last.serial == serial && at.Sub(last.at) < every) {
+	if last.inFlight || (last.serial == serial && !last.behind && at.Sub(last.at) < every) {
 		return false
 	}
 	if t.bySite == nil {
@@ -79,11 +80,11 @@ func (t *peerPolls) isCheckpointDue(serial uint64, at boottime.Instant) bool {
 }
 
 // finishPoll stores the result of a question, and returns the failure before it.
-func (t *peerPolls) finishPoll(site, failure string, waits map[domain.Pattern]string) (before string) {
+func (t *peerPolls) finishPoll(site, failure string, got Learnt) (before string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	last := t.bySite[site]
-	before, last.inFlight, last.failure, last.waits = last.failure, false, failure, waits
+	before, last.inFlight, last.failure, last.waits, last.behind = last.failure, false, failure, got.Waits, got.Behind
 	t.bySite[site] = last
 	return before
 }
@@ -134,14 +135,14 @@ func (s *Service) Talk(ctx context.Context, site string) {
 	got, err := s.syncWithPeer(ctx, peer)
 	if err == nil {
 		s.metrics.questions.WithLabelValues("answered").Inc()
-		if s.polls.finishPoll(site, "", got.Waits) != "" {
+		if s.polls.finishPoll(site, "", got) != "" {
 			s.log.Info("a site answers again", zap.String("site", site))
 		}
 		s.checkpointIfDue(ctx, m.History.Serial(), at)
 		return
 	}
 	s.metrics.questions.WithLabelValues("failed").Inc()
-	if s.polls.finishPoll(site, err.Error(), nil) == "" && !errors.Is(err, domaincache.ErrWaits) && ctx.Err() != context.Canceled {
+	if s.polls.finishPoll(site, err.Error(), Learnt{}) == "" && !errors.Is(err, domaincache.ErrWaits) && ctx.Err() != context.Canceled {
 		s.log.Warn("a site does not answer", zap.String("site", site), zap.Error(err))
 	}
 }

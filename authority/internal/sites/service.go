@@ -41,6 +41,8 @@ type Service struct {
 	log     *zap.Logger
 	metrics *metrics
 
+	replication store.Replication // nil: the store has none
+
 	timers  conditionTimers // of Tend
 	polls   peerPolls
 	changed chan struct{} // wakes Run
@@ -52,6 +54,7 @@ func New(core *coordinator.Core, cfg Config) *Service {
 	r := core.Config()
 	s := &Service{cfg: cfg, core: core, replica: r, cache: r.Engine.Domains(), log: r.Log.Named("sites"), changed: make(chan struct{}, 1)}
 	s.metrics = newMetrics(s)
+	s.replication, _ = r.Store.(store.Replication)
 	return s
 }
 

@@ -29,6 +29,8 @@ type Survey struct {
 type Report struct {
 	Rules []policy.Rule       `json:"rules,omitempty"` // that can match scopes of the patterns, in their order
 	Nodes map[string][]string `json:"nodes,omitempty"` // by tenant: admitted, and not for one job
+	// Grants are those of the key nodes. An older release sends nil.
+	Grants []access.NodeGrant `json:"grants"`
 }
 
 // buildReport answers a survey, which may be nil.
@@ -36,7 +38,7 @@ func (s *Service) buildReport(ctx context.Context, q *Survey) (*Report, error) {
 	if q == nil {
 		return nil, nil
 	}
-	out := &Report{Rules: policy.RulesFor(s.replica.Policies.Rules(), q.Patterns...), Nodes: map[string][]string{}}
+	out := &Report{Rules: policy.RulesFor(s.replica.Policies.Rules(), q.Patterns...), Nodes: map[string][]string{}, Grants: s.replica.NodeGrants.List()}
 	if !q.Nodes {
 		return out, nil
 	}
@@ -76,8 +78,18 @@ func (s *Service) requestReport(ctx context.Context, state domain.State, f domai
 // describePolicyDiff says how the policies of another site differ in a domain, or nothing.
 func (s *Service) describePolicyDiff(m *domain.Map, p domain.Pattern, site string, theirs *Report) string {
 	var lines []string
-	for _, d := range policy.Compare(s.replica.Policies.Rules(), theirs.Rules, string(p), func(sc scope.Scope) bool { return isScopeInDomain(m, p, sc) }) {
+	counts := func(sc scope.Scope) bool { return isScopeInDomain(m, p, sc) }
+	for _, d := range policy.Compare(s.replica.Policies.Rules(), theirs.Rules, string(p), counts) {
 		lines = append(lines, fmt.Sprintf("%s of %s is %s at %s and %s at %s", d.Key, d.Scope, d.Ours, m.Site, d.Theirs, site))
+	}
+	if theirs.Grants != nil {
+		for _, d := range s.replica.NodeGrants.Compare(theirs.Grants, string(p), counts) {
+			allows, forbids := site, m.Site
+			if d.Ours {
+				allows, forbids = forbids, allows
+			}
+			lines = append(lines, fmt.Sprintf("nodes lets %s acquire %s at %s and not at %s", d.Nodes, d.Scope, allows, forbids))
+		}
 	}
 	return joinFirstN(lines, 5, ", ")
 }

@@ -49,8 +49,13 @@ func (s *Service) TakeOver(ctx context.Context, p access.Person, t TakeOver) (Ta
 	if err := s.checkSitesAreDown(ctx, r, out.From, t); err != nil {
 		return Taken{}, err
 	}
+	var copiedUntil map[domain.Pattern]time.Time
 	take := func(state domain.State, f domain.Facts) (domain.Change, error) {
-		return state.TakeOver(f, domain.TakeOver{Rows: rows, DownSince: t.DownSince.UTC(), Destroyed: t.Destroyed, By: p.Principal(), Why: t.Reason})
+		ch, err := state.TakeOver(f, domain.TakeOver{Rows: rows, DownSince: t.DownSince.UTC(), Destroyed: t.Destroyed, By: p.Principal(), Why: t.Reason})
+		if err == nil {
+			copiedUntil, err = s.importForTakeover(ctx, state, ch, f.Now, t.DryRun)
+		}
+		return ch, err
 	}
 	if t.DryRun {
 		var ch domain.Change
@@ -64,7 +69,9 @@ func (s *Service) TakeOver(ctx context.Context, p access.Person, t TakeOver) (Ta
 	}
 	for _, was := range rows {
 		row, _ := r.State.Row(was.Pattern)
-		out.Pause, out.Domains = max(out.Pause, row.Pause.For), append(out.Domains, s.describeDomain(r, row))
+		d := s.describeDomain(r, row)
+		d.CopiedUntil = copiedUntil[row.Pattern]
+		out.Pause, out.Domains = max(out.Pause, row.Pause.For), append(out.Domains, d)
 	}
 	return out, nil
 }

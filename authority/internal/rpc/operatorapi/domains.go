@@ -126,7 +126,7 @@ func (s *SiteService) toDomain(d sites.Domain) *pb.Domain {
 	out := &pb.Domain{
 		Pattern: string(d.Pattern), Site: d.Site, Standby: d.Standby, Generation: uint32(d.Generation),
 		Condition: string(d.Condition), State: d.State, Address: d.Address, HandoverTo: d.Handover.To,
-		ScopesClosed: d.Unseen != 0, KeysClosed: d.UnseenKeys,
+		ScopesClosed: d.Unseen != 0, KeysClosed: d.UnseenKeys, CopiedUntil: wire.ToTime(d.CopiedUntil),
 	}
 	if m := d.Last; m.Action != "" {
 		out.LastMove = &pb.DomainMove{Action: string(m.Action), By: m.By, Reason: m.Why, At: wire.ToTime(m.At), DownSince: wire.ToTime(m.DownSince)}

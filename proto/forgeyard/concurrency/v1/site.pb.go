@@ -452,14 +452,17 @@ type Domain struct {
 	Standby    string                 `protobuf:"bytes,3,opt,name=standby,proto3" json:"standby,omitempty"`        // The one other site that may take it over. Empty if there is none.
 	Generation uint32                 `protobuf:"varint,4,opt,name=generation,proto3" json:"generation,omitempty"` // The high part of the epochs that are granted in it.
 	// ok, elsewhere, unfetched, arriving, unconfirmed, pausing, handing-over, letting-go or unseen.
-	Condition     string        `protobuf:"bytes,5,opt,name=condition,proto3" json:"condition,omitempty"`
-	State         string        `protobuf:"bytes,6,opt,name=state,proto3" json:"state,omitempty"`                                    // The same for people.
-	Address       string        `protobuf:"bytes,7,opt,name=address,proto3" json:"address,omitempty"`                                // The URL of its owner, if that is another site.
-	HandoverTo    string        `protobuf:"bytes,8,opt,name=handover_to,json=handoverTo,proto3" json:"handover_to,omitempty"`        // The site to which it is being handed over.
-	ScopesClosed  bool          `protobuf:"varint,9,opt,name=scopes_closed,json=scopesClosed,proto3" json:"scopes_closed,omitempty"` // True after a take-over, until somebody has opened its scopes.
-	KeysClosed    bool          `protobuf:"varint,10,opt,name=keys_closed,json=keysClosed,proto3" json:"keys_closed,omitempty"`      // Likewise for the idempotency keys of its tenant.
-	LastMove      *DomainMove   `protobuf:"bytes,11,opt,name=last_move,json=lastMove,proto3" json:"last_move,omitempty"`             // Its last handover or take-over. Absent if there was none.
-	Left          *HandoverLeft `protobuf:"bytes,12,opt,name=left,proto3" json:"left,omitempty"`                                     // What its handover waits for. Lists leave it out.
+	Condition    string        `protobuf:"bytes,5,opt,name=condition,proto3" json:"condition,omitempty"`
+	State        string        `protobuf:"bytes,6,opt,name=state,proto3" json:"state,omitempty"`                                    // The same for people.
+	Address      string        `protobuf:"bytes,7,opt,name=address,proto3" json:"address,omitempty"`                                // The URL of its owner, if that is another site.
+	HandoverTo   string        `protobuf:"bytes,8,opt,name=handover_to,json=handoverTo,proto3" json:"handover_to,omitempty"`        // The site to which it is being handed over.
+	ScopesClosed bool          `protobuf:"varint,9,opt,name=scopes_closed,json=scopesClosed,proto3" json:"scopes_closed,omitempty"` // True after a take-over, until somebody has opened its scopes.
+	KeysClosed   bool          `protobuf:"varint,10,opt,name=keys_closed,json=keysClosed,proto3" json:"keys_closed,omitempty"`      // Likewise for the idempotency keys of its tenant.
+	LastMove     *DomainMove   `protobuf:"bytes,11,opt,name=last_move,json=lastMove,proto3" json:"last_move,omitempty"`             // Its last handover or take-over. Absent if there was none.
+	Left         *HandoverLeft `protobuf:"bytes,12,opt,name=left,proto3" json:"left,omitempty"`                                     // What its handover waits for. Lists leave it out.
+	// At the standby, and after a take-over: this site has the freezes, drains, ordinals and idempotency
+	// keys of the other one up to this time. Absent if it has copied none.
+	CopiedUntil   *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=copied_until,json=copiedUntil,proto3" json:"copied_until,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -574,6 +577,13 @@ func (x *Domain) GetLastMove() *DomainMove {
 func (x *Domain) GetLeft() *HandoverLeft {
 	if x != nil {
 		return x.Left
+	}
+	return nil
+}
+
+func (x *Domain) GetCopiedUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.CopiedUntil
 	}
 	return nil
 }
@@ -2030,7 +2040,7 @@ const file_forgeyard_concurrency_v1_site_proto_rawDesc = "" +
 	"\x06joined\x18\x05 \x01(\bR\x06joined\"'\n" +
 	"\x11RemoveSiteRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"\x14\n" +
-	"\x12RemoveSiteResponse\"\xa4\x03\n" +
+	"\x12RemoveSiteResponse\"\xe3\x03\n" +
 	"\x06Domain\x12\x18\n" +
 	"\apattern\x18\x01 \x01(\tR\apattern\x12\x12\n" +
 	"\x04site\x18\x02 \x01(\tR\x04site\x12\x18\n" +
@@ -2048,7 +2058,8 @@ const file_forgeyard_concurrency_v1_site_proto_rawDesc = "" +
 	" \x01(\bR\n" +
 	"keysClosed\x12A\n" +
 	"\tlast_move\x18\v \x01(\v2$.forgeyard.concurrency.v1.DomainMoveR\blastMove\x12:\n" +
-	"\x04left\x18\f \x01(\v2&.forgeyard.concurrency.v1.HandoverLeftR\x04left\"\xb3\x01\n" +
+	"\x04left\x18\f \x01(\v2&.forgeyard.concurrency.v1.HandoverLeftR\x04left\x12=\n" +
+	"\fcopied_until\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\vcopiedUntil\"\xb3\x01\n" +
 	"\n" +
 	"DomainMove\x12\x16\n" +
 	"\x06action\x18\x01 \x01(\tR\x06action\x12\x0e\n" +
@@ -2221,63 +2232,64 @@ var file_forgeyard_concurrency_v1_site_proto_depIdxs = []int32{
 	33, // 2: forgeyard.concurrency.v1.Site.heard_at:type_name -> google.protobuf.Timestamp
 	8,  // 3: forgeyard.concurrency.v1.Domain.last_move:type_name -> forgeyard.concurrency.v1.DomainMove
 	9,  // 4: forgeyard.concurrency.v1.Domain.left:type_name -> forgeyard.concurrency.v1.HandoverLeft
-	33, // 5: forgeyard.concurrency.v1.DomainMove.at:type_name -> google.protobuf.Timestamp
-	33, // 6: forgeyard.concurrency.v1.DomainMove.down_since:type_name -> google.protobuf.Timestamp
-	34, // 7: forgeyard.concurrency.v1.HandoverLeft.leases:type_name -> forgeyard.concurrency.v1.Lease
-	10, // 8: forgeyard.concurrency.v1.HandoverLeft.obstacles:type_name -> forgeyard.concurrency.v1.HandoverObstacle
-	7,  // 9: forgeyard.concurrency.v1.ListDomainsResponse.domains:type_name -> forgeyard.concurrency.v1.Domain
-	7,  // 10: forgeyard.concurrency.v1.DomainResponse.domain:type_name -> forgeyard.concurrency.v1.Domain
-	17, // 11: forgeyard.concurrency.v1.ListDomainWarningsResponse.warnings:type_name -> forgeyard.concurrency.v1.DomainWarning
-	33, // 12: forgeyard.concurrency.v1.ListOverlapRequest.since:type_name -> google.protobuf.Timestamp
-	20, // 13: forgeyard.concurrency.v1.ListOverlapResponse.leases:type_name -> forgeyard.concurrency.v1.OverlapLease
-	33, // 14: forgeyard.concurrency.v1.ListOverlapResponse.since:type_name -> google.protobuf.Timestamp
-	34, // 15: forgeyard.concurrency.v1.OverlapLease.lease:type_name -> forgeyard.concurrency.v1.Lease
-	35, // 16: forgeyard.concurrency.v1.OverlapLease.effects:type_name -> forgeyard.concurrency.v1.ReportedEffect
-	36, // 17: forgeyard.concurrency.v1.HandOverRequest.timeout:type_name -> google.protobuf.Duration
-	33, // 18: forgeyard.concurrency.v1.TakeOverRequest.down_since:type_name -> google.protobuf.Timestamp
-	7,  // 19: forgeyard.concurrency.v1.TakeOverResponse.domains:type_name -> forgeyard.concurrency.v1.Domain
-	36, // 20: forgeyard.concurrency.v1.TakeOverResponse.pause:type_name -> google.protobuf.Duration
-	7,  // 21: forgeyard.concurrency.v1.OpenDomainsResponse.domains:type_name -> forgeyard.concurrency.v1.Domain
-	17, // 22: forgeyard.concurrency.v1.LearnAnswerResponse.waits:type_name -> forgeyard.concurrency.v1.DomainWarning
-	0,  // 23: forgeyard.concurrency.v1.SiteService.ListSites:input_type -> forgeyard.concurrency.v1.ListSitesRequest
-	3,  // 24: forgeyard.concurrency.v1.SiteService.AddSite:input_type -> forgeyard.concurrency.v1.MeetSiteRequest
-	3,  // 25: forgeyard.concurrency.v1.SiteService.JoinSite:input_type -> forgeyard.concurrency.v1.MeetSiteRequest
-	5,  // 26: forgeyard.concurrency.v1.SiteService.RemoveSite:input_type -> forgeyard.concurrency.v1.RemoveSiteRequest
-	11, // 27: forgeyard.concurrency.v1.SiteService.ListDomains:input_type -> forgeyard.concurrency.v1.ListDomainsRequest
-	13, // 28: forgeyard.concurrency.v1.SiteService.GetDomain:input_type -> forgeyard.concurrency.v1.GetDomainRequest
-	15, // 29: forgeyard.concurrency.v1.SiteService.ListDomainWarnings:input_type -> forgeyard.concurrency.v1.ListDomainWarningsRequest
-	18, // 30: forgeyard.concurrency.v1.SiteService.ListOverlap:input_type -> forgeyard.concurrency.v1.ListOverlapRequest
-	21, // 31: forgeyard.concurrency.v1.SiteService.HandOver:input_type -> forgeyard.concurrency.v1.HandOverRequest
-	22, // 32: forgeyard.concurrency.v1.SiteService.CancelHandover:input_type -> forgeyard.concurrency.v1.CancelHandoverRequest
-	23, // 33: forgeyard.concurrency.v1.SiteService.NameStandby:input_type -> forgeyard.concurrency.v1.NameStandbyRequest
-	24, // 34: forgeyard.concurrency.v1.SiteService.DismissStandby:input_type -> forgeyard.concurrency.v1.DismissStandbyRequest
-	25, // 35: forgeyard.concurrency.v1.SiteService.TakeOver:input_type -> forgeyard.concurrency.v1.TakeOverRequest
-	27, // 36: forgeyard.concurrency.v1.SiteService.OpenDomains:input_type -> forgeyard.concurrency.v1.OpenDomainsRequest
-	29, // 37: forgeyard.concurrency.v1.SiteService.WriteQuestion:input_type -> forgeyard.concurrency.v1.WriteQuestionRequest
-	31, // 38: forgeyard.concurrency.v1.SiteService.AnswerQuestion:input_type -> forgeyard.concurrency.v1.ReadLetterRequest
-	31, // 39: forgeyard.concurrency.v1.SiteService.LearnAnswer:input_type -> forgeyard.concurrency.v1.ReadLetterRequest
-	1,  // 40: forgeyard.concurrency.v1.SiteService.ListSites:output_type -> forgeyard.concurrency.v1.ListSitesResponse
-	4,  // 41: forgeyard.concurrency.v1.SiteService.AddSite:output_type -> forgeyard.concurrency.v1.MeetSiteResponse
-	4,  // 42: forgeyard.concurrency.v1.SiteService.JoinSite:output_type -> forgeyard.concurrency.v1.MeetSiteResponse
-	6,  // 43: forgeyard.concurrency.v1.SiteService.RemoveSite:output_type -> forgeyard.concurrency.v1.RemoveSiteResponse
-	12, // 44: forgeyard.concurrency.v1.SiteService.ListDomains:output_type -> forgeyard.concurrency.v1.ListDomainsResponse
-	14, // 45: forgeyard.concurrency.v1.SiteService.GetDomain:output_type -> forgeyard.concurrency.v1.DomainResponse
-	16, // 46: forgeyard.concurrency.v1.SiteService.ListDomainWarnings:output_type -> forgeyard.concurrency.v1.ListDomainWarningsResponse
-	19, // 47: forgeyard.concurrency.v1.SiteService.ListOverlap:output_type -> forgeyard.concurrency.v1.ListOverlapResponse
-	14, // 48: forgeyard.concurrency.v1.SiteService.HandOver:output_type -> forgeyard.concurrency.v1.DomainResponse
-	14, // 49: forgeyard.concurrency.v1.SiteService.CancelHandover:output_type -> forgeyard.concurrency.v1.DomainResponse
-	14, // 50: forgeyard.concurrency.v1.SiteService.NameStandby:output_type -> forgeyard.concurrency.v1.DomainResponse
-	14, // 51: forgeyard.concurrency.v1.SiteService.DismissStandby:output_type -> forgeyard.concurrency.v1.DomainResponse
-	26, // 52: forgeyard.concurrency.v1.SiteService.TakeOver:output_type -> forgeyard.concurrency.v1.TakeOverResponse
-	28, // 53: forgeyard.concurrency.v1.SiteService.OpenDomains:output_type -> forgeyard.concurrency.v1.OpenDomainsResponse
-	30, // 54: forgeyard.concurrency.v1.SiteService.WriteQuestion:output_type -> forgeyard.concurrency.v1.SiteLetter
-	30, // 55: forgeyard.concurrency.v1.SiteService.AnswerQuestion:output_type -> forgeyard.concurrency.v1.SiteLetter
-	32, // 56: forgeyard.concurrency.v1.SiteService.LearnAnswer:output_type -> forgeyard.concurrency.v1.LearnAnswerResponse
-	40, // [40:57] is the sub-list for method output_type
-	23, // [23:40] is the sub-list for method input_type
-	23, // [23:23] is the sub-list for extension type_name
-	23, // [23:23] is the sub-list for extension extendee
-	0,  // [0:23] is the sub-list for field type_name
+	33, // 5: forgeyard.concurrency.v1.Domain.copied_until:type_name -> google.protobuf.Timestamp
+	33, // 6: forgeyard.concurrency.v1.DomainMove.at:type_name -> google.protobuf.Timestamp
+	33, // 7: forgeyard.concurrency.v1.DomainMove.down_since:type_name -> google.protobuf.Timestamp
+	34, // 8: forgeyard.concurrency.v1.HandoverLeft.leases:type_name -> forgeyard.concurrency.v1.Lease
+	10, // 9: forgeyard.concurrency.v1.HandoverLeft.obstacles:type_name -> forgeyard.concurrency.v1.HandoverObstacle
+	7,  // 10: forgeyard.concurrency.v1.ListDomainsResponse.domains:type_name -> forgeyard.concurrency.v1.Domain
+	7,  // 11: forgeyard.concurrency.v1.DomainResponse.domain:type_name -> forgeyard.concurrency.v1.Domain
+	17, // 12: forgeyard.concurrency.v1.ListDomainWarningsResponse.warnings:type_name -> forgeyard.concurrency.v1.DomainWarning
+	33, // 13: forgeyard.concurrency.v1.ListOverlapRequest.since:type_name -> google.protobuf.Timestamp
+	20, // 14: forgeyard.concurrency.v1.ListOverlapResponse.leases:type_name -> forgeyard.concurrency.v1.OverlapLease
+	33, // 15: forgeyard.concurrency.v1.ListOverlapResponse.since:type_name -> google.protobuf.Timestamp
+	34, // 16: forgeyard.concurrency.v1.OverlapLease.lease:type_name -> forgeyard.concurrency.v1.Lease
+	35, // 17: forgeyard.concurrency.v1.OverlapLease.effects:type_name -> forgeyard.concurrency.v1.ReportedEffect
+	36, // 18: forgeyard.concurrency.v1.HandOverRequest.timeout:type_name -> google.protobuf.Duration
+	33, // 19: forgeyard.concurrency.v1.TakeOverRequest.down_since:type_name -> google.protobuf.Timestamp
+	7,  // 20: forgeyard.concurrency.v1.TakeOverResponse.domains:type_name -> forgeyard.concurrency.v1.Domain
+	36, // 21: forgeyard.concurrency.v1.TakeOverResponse.pause:type_name -> google.protobuf.Duration
+	7,  // 22: forgeyard.concurrency.v1.OpenDomainsResponse.domains:type_name -> forgeyard.concurrency.v1.Domain
+	17, // 23: forgeyard.concurrency.v1.LearnAnswerResponse.waits:type_name -> forgeyard.concurrency.v1.DomainWarning
+	0,  // 24: forgeyard.concurrency.v1.SiteService.ListSites:input_type -> forgeyard.concurrency.v1.ListSitesRequest
+	3,  // 25: forgeyard.concurrency.v1.SiteService.AddSite:input_type -> forgeyard.concurrency.v1.MeetSiteRequest
+	3,  // 26: forgeyard.concurrency.v1.SiteService.JoinSite:input_type -> forgeyard.concurrency.v1.MeetSiteRequest
+	5,  // 27: forgeyard.concurrency.v1.SiteService.RemoveSite:input_type -> forgeyard.concurrency.v1.RemoveSiteRequest
+	11, // 28: forgeyard.concurrency.v1.SiteService.ListDomains:input_type -> forgeyard.concurrency.v1.ListDomainsRequest
+	13, // 29: forgeyard.concurrency.v1.SiteService.GetDomain:input_type -> forgeyard.concurrency.v1.GetDomainRequest
+	15, // 30: forgeyard.concurrency.v1.SiteService.ListDomainWarnings:input_type -> forgeyard.concurrency.v1.ListDomainWarningsRequest
+	18, // 31: forgeyard.concurrency.v1.SiteService.ListOverlap:input_type -> forgeyard.concurrency.v1.ListOverlapRequest
+	21, // 32: forgeyard.concurrency.v1.SiteService.HandOver:input_type -> forgeyard.concurrency.v1.HandOverRequest
+	22, // 33: forgeyard.concurrency.v1.SiteService.CancelHandover:input_type -> forgeyard.concurrency.v1.CancelHandoverRequest
+	23, // 34: forgeyard.concurrency.v1.SiteService.NameStandby:input_type -> forgeyard.concurrency.v1.NameStandbyRequest
+	24, // 35: forgeyard.concurrency.v1.SiteService.DismissStandby:input_type -> forgeyard.concurrency.v1.DismissStandbyRequest
+	25, // 36: forgeyard.concurrency.v1.SiteService.TakeOver:input_type -> forgeyard.concurrency.v1.TakeOverRequest
+	27, // 37: forgeyard.concurrency.v1.SiteService.OpenDomains:input_type -> forgeyard.concurrency.v1.OpenDomainsRequest
+	29, // 38: forgeyard.concurrency.v1.SiteService.WriteQuestion:input_type -> forgeyard.concurrency.v1.WriteQuestionRequest
+	31, // 39: forgeyard.concurrency.v1.SiteService.AnswerQuestion:input_type -> forgeyard.concurrency.v1.ReadLetterRequest
+	31, // 40: forgeyard.concurrency.v1.SiteService.LearnAnswer:input_type -> forgeyard.concurrency.v1.ReadLetterRequest
+	1,  // 41: forgeyard.concurrency.v1.SiteService.ListSites:output_type -> forgeyard.concurrency.v1.ListSitesResponse
+	4,  // 42: forgeyard.concurrency.v1.SiteService.AddSite:output_type -> forgeyard.concurrency.v1.MeetSiteResponse
+	4,  // 43: forgeyard.concurrency.v1.SiteService.JoinSite:output_type -> forgeyard.concurrency.v1.MeetSiteResponse
+	6,  // 44: forgeyard.concurrency.v1.SiteService.RemoveSite:output_type -> forgeyard.concurrency.v1.RemoveSiteResponse
+	12, // 45: forgeyard.concurrency.v1.SiteService.ListDomains:output_type -> forgeyard.concurrency.v1.ListDomainsResponse
+	14, // 46: forgeyard.concurrency.v1.SiteService.GetDomain:output_type -> forgeyard.concurrency.v1.DomainResponse
+	16, // 47: forgeyard.concurrency.v1.SiteService.ListDomainWarnings:output_type -> forgeyard.concurrency.v1.ListDomainWarningsResponse
+	19, // 48: forgeyard.concurrency.v1.SiteService.ListOverlap:output_type -> forgeyard.concurrency.v1.ListOverlapResponse
+	14, // 49: forgeyard.concurrency.v1.SiteService.HandOver:output_type -> forgeyard.concurrency.v1.DomainResponse
+	14, // 50: forgeyard.concurrency.v1.SiteService.CancelHandover:output_type -> forgeyard.concurrency.v1.DomainResponse
+	14, // 51: forgeyard.concurrency.v1.SiteService.NameStandby:output_type -> forgeyard.concurrency.v1.DomainResponse
+	14, // 52: forgeyard.concurrency.v1.SiteService.DismissStandby:output_type -> forgeyard.concurrency.v1.DomainResponse
+	26, // 53: forgeyard.concurrency.v1.SiteService.TakeOver:output_type -> forgeyard.concurrency.v1.TakeOverResponse
+	28, // 54: forgeyard.concurrency.v1.SiteService.OpenDomains:output_type -> forgeyard.concurrency.v1.OpenDomainsResponse
+	30, // 55: forgeyard.concurrency.v1.SiteService.WriteQuestion:output_type -> forgeyard.concurrency.v1.SiteLetter
+	30, // 56: forgeyard.concurrency.v1.SiteService.AnswerQuestion:output_type -> forgeyard.concurrency.v1.SiteLetter
+	32, // 57: forgeyard.concurrency.v1.SiteService.LearnAnswer:output_type -> forgeyard.concurrency.v1.LearnAnswerResponse
+	41, // [41:58] is the sub-list for method output_type
+	24, // [24:41] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_site_proto_init() }

@@ -155,11 +155,11 @@ func newOpenDomainsCommand(a *cli.App) *cobra.Command {
 	r := &pb.OpenDomainsRequest{}
 	cmd := &cobra.Command{
 		Use: "open <pattern>", Short: "Open all scopes that a take-over has closed, after you have looked",
-		Long: "After a take-over this site does not know what the other one had under way, or had frozen. So scopes\n" +
+		Long: "After a take-over this site does not know what the other one had under way. So scopes\n" +
 			"stay closed unless their policy says on_unclean_end: free. This opens them in all domains inside the\n" +
 			"pattern. `forgeyard concurrency reopen` opens single ones.\n\n" +
-			"The idempotency keys of the other site are lost too. With --keys, `forgeyard once` works again, and\n" +
-			"may repeat what has run there.",
+			"Freezes, ordinals and idempotency keys from after the last copy are lost. With --keys, `forgeyard once`\n" +
+			"works again, and may repeat what has run there since.",
 		Example: "  forgeyard domains open 'acme/*' --seen 'no deployment is under way at the provider'",
 		Args:    checkOnePatternArgument,
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -42,7 +42,7 @@ func newHandoverCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "handover <pattern>", Short: "Move scopes to another site, when their holders have finished",
 		Long: "The owner grants nothing new in the pattern, lets holders finish, and then gives the domain to the\n" +
-			"other site. It becomes the standby itself. Freezes and ordinals go along. Waiting requests are told\n" +
+			"other site. It becomes the standby itself. Freezes, ordinals and keys go along. Waiting requests are told\n" +
 			"the new site.\n\n" +
 			"The command shows what is left, and ends when the other site grants. The authority does the work, so\n" +
 			"Ctrl-C does not stop it, and the same command shows it again. The exit code is 117 if it is refused\n" +

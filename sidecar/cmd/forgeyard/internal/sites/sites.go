@@ -159,7 +159,8 @@ func newJoinSiteCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "join <name> <url> <code>", Short: "Join the site that has added this one",
 		Long: "`forgeyard sites add` at the other site prints this command. From then on this site owns only the\n" +
-			"domains that it was given. It is refused while this site has leases on other scopes.",
+			"domains that it was given. It is refused while this site has leases, freezes, reservations,\n" +
+			"ordinals or idempotency keys elsewhere: hand those scopes over to this site first.",
 		Args: requireArguments("the name of the other site", "its URL", "its code, which `forgeyard sites` shows there,"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r := &pb.MeetSiteRequest{Name: typed.Word(args[0]), Address: typed.Term(args[1]), Code: typed.Term(args[2])}

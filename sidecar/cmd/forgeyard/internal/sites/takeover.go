@@ -77,10 +77,34 @@ func writeTakeOverResult(g *show.Grid, r *pb.TakeOverRequest, got *pb.TakeOverRe
 	if !slices.ContainsFunc(domains, (*pb.Domain).GetScopesClosed) {
 		return
 	}
-	g.Line("Environments, channels, migrations and the like stay closed until somebody has looked. Freezes of %s are not known here.", from)
+	g.Line("Environments, channels, migrations and the like stay closed until somebody has looked.")
+	writeCopyTimes(g, from, domains)
 	if slices.ContainsFunc(domains, (*pb.Domain).GetKeysClosed) {
-		g.Line("Neither are its idempotency keys: `forgeyard once` is refused until you add --keys to the next command.")
+		g.Line("`forgeyard once` is refused for keys that are not known here, until you add --keys to the next command.")
 	}
 	g.Line("When %s grants, look at what was under way, and type:", site)
 	g.Line("  forgeyard domains open %s --seen \"...\"", quoteForShell(r.GetPattern()))
+}
+
+// writeCopyTimes says up to when this site has the state of the other one. Domains with the same time share a line.
+func writeCopyTimes(g *show.Grid, from string, domains []*pb.Domain) {
+	var times []string
+	patterns := map[string][]string{}
+	for _, d := range domains {
+		until := ""
+		if d.GetCopiedUntil() != nil {
+			until = show.When(d.GetCopiedUntil())
+		}
+		if patterns[until] == nil {
+			times = append(times, until)
+		}
+		patterns[until] = append(patterns[until], d.GetPattern())
+	}
+	for _, until := range times {
+		if in := strings.Join(patterns[until], ", "); until == "" {
+			g.Line("No freezes, drains, ordinals or idempotency keys were copied from %s for %s.", from, in)
+		} else {
+			g.Line("Freezes, drains, ordinals and idempotency keys of %s were copied up to %s for %s. Later ones are not known here.", from, until, in)
+		}
+	}
 }

@@ -1,0 +1,55 @@
+package mutants_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+const (
+	inMemory    = "./authority/inmemory"
+	sitesFolder = "authority/internal/sites/"
+)
+
+func inMemoryTest(name string) string { return inMemory + " -run=" + name }
+
+// departureRules decide when a domain may leave a site, and what ends there.
+func departureRules() []mutant {
+	return []mutant{
+		{"S7: the last check of a handover finds closed scopes", sitesFolder + "blockers.go", "s.closedScopeObstacles, ", "", story("sites-scope-closes-in-a-handover")},
+		{"S3: the keeps of a lost domain end", "shared/lease/domain.go", "d.Exit != domain.ExitDue || l.State == Draining:", "d.Exit != domain.ExitDue || l.State == Draining || l.IsKeep():", story("sites-old-owner-has-a-keep")},
+		{"S16: an owner that has missed another one yields first", "shared/domain/learn.go", "isNewer && !tookOver", "isNewer && !tookOver && false", story("sites-way-back-ends-a-keep")},
+		{"S10: a takeover of * closes the keys", "shared/domain/pattern.go", `p == Rest || rest == "*"`, `rest == "*"`, inMemoryTest("TestS10_ATakeoverOfAllTenants")},
+		{"S7: a handover waits after a data loss", sitesFolder + "blockers.go", "s.dataLossObstacles, ", "", inMemoryTest("TestS7_AHandoverWaitsForWhatNodesReport")},
+		{"S16: a handover waits for running keys", sitesFolder + "keyobstacles.go", "} else if running {", "} else if false {", inMemoryTest("TestS16_KeysMoveWithTheirTenant")},
+		{"S16: an older release gets no domain with keys", sitesFolder + "handoverstate.go", "d.Unfetched && len(found) > 0", "false && len(found) > 0", inMemoryTest("TestS16_AnOlderReplica")},
+		{"S16: a join drops nothing", sitesFolder + "transfer.go", ", s.anyReservationObstacles, s.ordinalObstacles, s.keptKeyObstacles)", ")", inMemoryTest("TestS16_AJoinIsRefused")},
+		{"a handover compares the limits of nodes", sitesFolder + "survey.go", "if theirs.Grants != nil {", "if false {", inMemoryTest("TestOtherLimitsOfNodes")},
+	}
+}
+
+// arrivalRules decide what a site has when it becomes the owner.
+func arrivalRules() []mutant {
+	return []mutant{
+		{"S16: a handover before the join carries state", "shared/domain/learn.go", " || r.Unfetched && r.Partner(s.Site) == from", "", inMemoryTest("TestS16_AHandoverBeforeTheJoin")},
+		{"S16: a domain comes only with its whole copy", sitesFolder + "transfer.go", "a.Copy != nil && c.Final != t.gains[p].Nonce:", "false:", inMemoryTest("TestS16_ManyKeys")},
+		{"S16: a takeover imports the copy", sitesFolder + "transfer.go", "if !dryRun {", "if false {", inMemoryTest("TestS16_ATakeoverHasWhat")},
+		{"S16: a copy is imported once", sitesFolder + "transfer.go", "if !c.isImported() {", "if true {", inMemoryTest("TestS16_ASiteThatTakesBack")},
+		{"S16: a freeze that the other site never knew stays", sitesFolder + "importstate.go", "return !lifted[part] })", "return false && !lifted[part] })", inMemoryTest("TestS16_TheWayBackMerges")},
+		{"S16: a copied ordinal only rises", "shared/lease/handover.go", " && !p.RaiseOnly)", ")", inMemoryTest("TestS16_TheWayBackMerges")},
+		{"S16: only the present owner's lowering counts", sitesFolder + "copysend.go", " && ch.LoweredAt >= own.OwnedAt", "", inMemoryTest("TestS16_AnOldLowering")},
+		{"S16: a slow replica replaces no newer copy", sitesFolder + "copyreceive.go", "c.Version == u.Version { //", "true { //", inMemoryTest("TestS16_OfTwoReplicas")},
+		{"S16: a domain that is split off keeps its copy", sitesFolder + "copies.go", "all.Domains[inner]; !ok {", "all.Domains[inner]; !ok && false {", inMemoryTest("TestS16_ADomainThatIsSplitOff")},
+		{"I7: a success that a site has missed stays", "shared/idempotency/import.go", "if earlier.State == Succeeded &&", "if false &&", inMemoryTest("TestS16_TheWayBackMerges")},
+	}
+}
+
+func TestEveryMutantOfADomainTransferIsKilled(t *testing.T) {
+	list := append(departureRules(), arrivalRules()...)
+	p := build(t, list)
+	for _, m := range list {
+		out, err := p.run(t, mutant{tests: m.tests})
+		require.NoError(t, err, "without any mutant %s must pass:\n%s", m.tests, out)
+		t.Run(m.guard, func(t *testing.T) { p.kill(t, m) })
+	}
+}
