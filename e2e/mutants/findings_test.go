@@ -66,6 +66,8 @@ const (
 	noKeys        = "jobs use no idempotency keys"
 )
 
+const nestedInNode = "one node decides this alone, and its own test needs no history"
+
 // unsimulated says why no simulation finds a mutant. The tests in its own line do.
 func unsimulated() []struct{ guard, why string } {
 	return []struct{ guard, why string }{
@@ -144,6 +146,19 @@ func unsimulated() []struct{ guard, why string } {
 		{"a gate opens only under a certain session", "the gate refuses calls under an uncertain session anyway"},
 		{"an answer to a heartbeat that was given up is dropped (FC-57)", "a late answer counts from its own sending, so it extends nothing too far"},
 		{"a release waits for the calls in flight (FC-103)", "every simulated call is in the journal, which the release waits for too"},
+		{"only proven nesting shares a lease (FC-33)", nestedInNode},
+		{"a part of a lineage is no proof of nesting (FC-33)", nestedInNode},
+		{"nested requests have a lease one at a time (FC-33)", nestedInNode},
+		{"a request is granted only in its turn (FC-33)", nestedInNode},
+		{"a restart keeps the nesting (FC-33)", nestedInNode},
+		{"a job with the same lineage waits (FC-33)", nestedInNode},
+		{"nested requests do not wait for each other (FC-107)", nestedInNode},
+		{"a shared lease has the ordinal of its request (FC-38)", nestedInNode},
+		{"a shared lease protects the operation of its request (FC-32)", nestedInNode},
+		{"a confined lease is shared only with confined jobs", nestedInNode},
+		{"a step without an ordinal records none (FC-38)", nestedInNode},
+		{"the success of a step outlives the step (FC-38)", nestedInNode},
+		{"a restart keeps the success of a release (FC-38)", nestedInNode},
 		{"a session that was not stored is not used", "the write before each heartbeat stores the session too"},
 		{"a budget must fit the lock delay (DESIGN 4.6)", "every simulated budget fits"},
 	}
