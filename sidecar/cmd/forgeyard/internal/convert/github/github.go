@@ -60,7 +60,7 @@ func readWorkflow(p *plan.Plan, workflow *yamltree.Node) error {
 		return nil
 	}
 	if on := workflow.Get("on"); len(members) > 1 && (on.Get("workflow_call") != nil || slices.Contains(on.Texts(), "workflow_call")) {
-		p.Notef(setting.At, "if one run calls this workflow twice with the same group, add an input to --lineage; calls with one lineage do not exclude each other")
+		p.Notef(setting.At, "if one run calls this workflow twice with the same group, add an input to --lineage; calls with one lineage count as one pipeline")
 	}
 	p.AddSpan(newRunSpan(setting.At, "the workflow", whole, "a new job that all other jobs need", "a new job that needs all other jobs, with `if: always()`"), members)
 	return nil

@@ -130,7 +130,7 @@ func (r *reader) addRegionLock(at plan.Place, l plan.Lock, in region) {
 		}
 		return
 	}
-	r.plan.Notef(at, "if parallel branches of one build reach this lock, add their names to --lineage; lines with one lineage do not exclude each other")
+	r.plan.Notef(at, "if parallel branches of one build reach this lock, add their names to --lineage; lines with one lineage count as one pipeline")
 	s := newBuildSpan(at, in.title, l)
 	s.Lineage = fmt.Sprintf(`"$BUILD_TAG-%d"`, at.Line) // two locks of one build exclude each other
 	r.plan.AddSpan(s, []plan.Member{{Repeats: true}})

@@ -43,7 +43,8 @@ const runHelpEnd = `The command's environment:
 A run inside another run shares the scopes that the outer run holds on this machine. On
 another machine, pass FORGEYARD_LINEAGE on: the inner run is then refused at once, since
 the two would wait for each other. Two runs side by side exclude each other, also inside
-a third one.
+a third one or with one --lineage. An inner run is refused if the shared lease lacks one
+of its options, such as its --ordinal.
 
 While the command runs, it receives HUP, INT, QUIT, TERM, USR1, USR2, ALRM, ABRT, PWR and
 WINCH. While ` + "`forgeyard run`" + ` waits for a scope, each of them but WINCH ends the wait.
