@@ -28,7 +28,7 @@ func requests() []protoreflect.MessageDescriptor {
 		(&pb.WaitingQuery{}).ProtoReflect().Descriptor(), (&pb.IdempotencyRequest{}).ProtoReflect().Descriptor(),
 		(&pb.VouchRequest{}).ProtoReflect().Descriptor(),
 	}
-	for _, file := range []protoreflect.FileDescriptor{pb.File_forgeyard_concurrency_v1_concurrency_proto, pb.File_forgeyard_concurrency_v1_local_proto} {
+	for _, file := range []protoreflect.FileDescriptor{pb.File_forgeyard_concurrency_v1_concurrency_proto, pb.File_forgeyard_concurrency_v1_local_proto, pb.File_forgeyard_concurrency_v1_site_proto} {
 		for i := range file.Services().Len() {
 			methods := file.Services().Get(i).Methods()
 			for j := range methods.Len() {

@@ -1,6 +1,7 @@
 package domain
 
 import (
+	"cmp"
 	"time"
 )
 
@@ -11,7 +12,8 @@ type Wanted struct {
 	Clock   time.Time // of that site; zero: it was not asked
 	By, Why string
 
-	IgnorePolicies bool // of a handover
+	IgnorePolicies bool          // of a handover
+	Timeout        time.Duration // of a handover; 0: none, or the one that it has
 }
 
 // findOrSplitOffDomain returns the row of a domain that this site serves. It makes one out of the
@@ -126,6 +128,7 @@ func (s State) BeginHandover(f Facts, w Wanted) (Change, error) {
 		return Change{}, err
 	case r.Handover.To == w.Site:
 		r.Handover.IgnorePolicies = r.Handover.IgnorePolicies || w.IgnorePolicies
+		r.Handover.Timeout = cmp.Or(w.Timeout, r.Handover.Timeout)
 		e.putRow(r)
 		return e.toChange(), nil
 	case r.Handover.To != "":
@@ -137,6 +140,7 @@ func (s State) BeginHandover(f Facts, w Wanted) (Change, error) {
 		return Change{}, err
 	}
 	r.Handover, r.LetGo = Handover{To: w.Site, Move: Move{Action: HandedOver, By: w.By, Why: w.Why, At: f.Now}, IgnorePolicies: w.IgnorePolicies}, false
+	r.Handover.Timeout, r.TimedOut = w.Timeout, Handover{}
 	e.putRow(r)
 	e.addEvent(HandoverBegun, r.Pattern, w.By, "to site %s: %s", w.Site, w.Why)
 	return e.toChange(), nil
@@ -154,6 +158,18 @@ func (s State) CancelHandover(f Facts, p Pattern, by string) (Change, error) {
 		e.putRow(r)
 	}
 	return e.toChange(), nil
+}
+
+// ExpireHandover cancels a handover whose timeout has passed by the clock of the store. A wrong clock
+// does no harm, because a handover can be cancelled at any time.
+func (s State) ExpireHandover(f Facts, p Pattern) Change {
+	e := s.beginEdit(f)
+	if r, _ := s.Row(p); r.Handover.Timeout > 0 && !f.Now.Before(r.Handover.Deadline()) {
+		e.addEvent(HandoverCancelled, p, "", "to site %s: its timeout of %s has passed", r.Handover.To, r.Handover.Timeout)
+		r.Handover, r.TimedOut = Handover{}, r.Handover
+		e.putRow(r)
+	}
+	return e.toChange()
 }
 
 // ContinueHandover takes the next step. empty says that the domain had no lease, and after that nothing

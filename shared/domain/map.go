@@ -13,6 +13,7 @@ type Map struct {
 	exact, open    map[string]*Row // by scope, and by the text before the *
 	lengths        []int           // of those texts, the longest first
 	blocksRenewals *Row
+	handsOver      bool
 }
 
 // Index returns the Map of s.
@@ -31,6 +32,7 @@ func (s State) Index() *Map {
 		if r.Exit == ExitDue || (r.Exit == NoExit && !r.Serves(s.Site)) {
 			m.blocksRenewals = r
 		}
+		m.handsOver = m.handsOver || r.Handover.To != ""
 	}
 	slices.Sort(m.lengths)
 	m.lengths = slices.Compact(m.lengths)
@@ -54,6 +56,9 @@ func (m *Map) Of(text string) *Row {
 	}
 	return nil
 }
+
+// HandsOver reports whether the handover of any domain is under way.
+func (m *Map) HandsOver() bool { return m != nil && m.handsOver }
 
 // RenewsNot says why the site renews no session, or nothing. One heartbeat extends every lease of a
 // node, so none may be live in a domain that the site does not serve (S3).

@@ -78,6 +78,7 @@ type Row struct {
 	Tied epoch.Generation `json:"tied,omitempty"` // the last one with which two sites owned it (S12)
 
 	Handover  Handover `json:"handover,omitzero"`
+	TimedOut  Handover `json:"timed_out,omitzero"`  // the last handover, if it has cancelled itself
 	LetGo     bool     `json:"let_go,omitempty"`    // an operator wants the standby let go (S11)
 	Unfetched bool     `json:"unfetched,omitempty"` // it was handed over, and the new owner does not grant yet
 }
@@ -111,7 +112,12 @@ type Handover struct {
 	Sealed bool   `json:"sealed,omitempty"` // nothing at all is granted, so that the last check stays true
 
 	IgnorePolicies bool `json:"ignore_policies,omitempty"` // those of the two sites need not agree
+
+	Timeout time.Duration `json:"timeout,omitempty"` // from Move.At until it cancels itself; 0: it never does
 }
+
+// Deadline returns when a handover with a timeout cancels itself.
+func (h Handover) Deadline() time.Time { return h.Move.At.Add(h.Timeout) }
 
 // Awaits lists the sites without whose response the owner neither grants nor renews (S3).
 func (r Row) Awaits() []string {

@@ -17,6 +17,8 @@ type BeginRequest struct {
 	Running bool
 	// RetryFailed: the caller wants to execute the request again if its outcome is a failure.
 	RetryFailed bool
+	// Lineage is the operation that the request belongs to; empty: none.
+	Lineage string
 }
 
 // Begin lets one caller execute a request, and returns the state of that execution to all
@@ -49,7 +51,7 @@ func Begin(f lease.Facts, p Policy, c Case, r BeginRequest) (Change, Answer) {
 	case !r.Running && f.Forgotten() > 0:
 		return ch, dataLossRejection(f.Forgotten())
 	}
-	if refused := checkDomainAllowsBegin(f, r.Name); refused != nil && !r.Running {
+	if refused := checkDomainAllowsBegin(f, r.Name, c.Finishing); refused != nil && !r.Running {
 		return ch, *refused
 	}
 	next := newInProgressRecord(f, c, r.Caller, r.Attempt)

@@ -83,6 +83,8 @@ type Resolution struct {
 type Case struct {
 	Record   Record
 	Sessions map[string]lease.Session
+	// Finishing says that a handover waits for the operation of the caller (S7).
+	Finishing bool
 }
 
 // Change is what a rule wants written; a nil Record stays as it is.

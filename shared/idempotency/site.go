@@ -24,9 +24,13 @@ func checkOwnedByThisSite(f lease.Facts, n Name) *Answer {
 }
 
 // checkDomainAllowsBegin returns the refusal of a new execution by the domain of its tenant, or nil.
-func checkDomainAllowsBegin(f lease.Facts, n Name) *Answer {
+func checkDomainAllowsBegin(f lease.Facts, n Name, finishing bool) *Answer {
 	tenant := string(domain.OfTenant(n.Tenant))
-	if a := f.BarredForLong(tenant); a != nil {
+	a := f.BarredForLong(tenant)
+	if finishing {
+		a = f.Barred(tenant, true)
+	}
+	if a != nil {
 		return &Answer{Code: Rejected, Reason: a.Reason, Detail: a.Detail}
 	}
 	if d := f.Domains.Of(tenant); d != nil && d.UnseenKeys {

@@ -36,6 +36,10 @@ type AcquireRequest struct {
 	Live bool `json:",omitempty"`
 	// IfKept refuses the request unless the scope is kept for its lineage.
 	IfKept bool `json:",omitempty"`
+	// Finishing says that its operation is under way, so a handover does not hold it back (S7).
+	Finishing bool `json:",omitempty"`
+	// GivenBackBy names who has given the scope back while the request waited: its lease makes no keep.
+	GivenBackBy string `json:",omitempty"`
 }
 
 // canSkipClaim reports whether the grant is its own claim. Nobody can then tell a lost response from
@@ -251,7 +255,7 @@ func (f Facts) grantLease(p Policy, c Case, s Session, r AcquireRequest, kept []
 		ID: r.LeaseID, Scope: rec.Scope, Slots: preferKeptSlots(p, kept, slots), Exclusive: r.needsWholeScope(p),
 		Holder: r.Holder, Origin: r.Origin, Session: s.ID, Node: s.Node, Epoch: e, Purpose: r.Purpose,
 		State: Granted, AcquiredAt: f.Now, ClaimBy: f.Now.Add(p.ClaimTimeout), Confirm: p.ConfirmEach,
-		Lineage: r.Lineage, Ordinal: r.Ordinal, Supersedable: r.Supersedable,
+		Lineage: r.Lineage, Ordinal: r.Ordinal, Supersedable: r.Supersedable, EndedBy: r.GivenBackBy,
 	}
 	if r.canSkipClaim(p) {
 		l.State = Live

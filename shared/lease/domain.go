@@ -95,7 +95,7 @@ func (f Facts) checkDomainAllowsGrant(c Case, r AcquireRequest, continuesKeep bo
 	if f.Domains == nil && !f.Out {
 		return nil
 	}
-	a := f.Barred(c.Scope.Scope.String(), continuesKeep || r.Purpose != Work)
+	a := f.Barred(c.Scope.Scope.String(), continuesKeep || r.Finishing || r.Purpose != Work)
 	if a == nil {
 		a = f.checkStandbyKnowsTTL(c.Scope.Scope, c.Sessions[r.Session])
 	}

@@ -44,6 +44,15 @@ func (l Lease) IsKeep() bool { return l.Holder.Kind == HolderPipeline }
 // KeptFor reports whether l is a keep that a request of this lineage continues.
 func (l Lease) KeptFor(lineage string) bool { return l.IsKeep() && PartOf(lineage, l.Lineage) }
 
+// GivenBackBy names who has given the scope back while the job of l had it, or is empty. The release
+// of such a lease makes no keep. It is stored as EndedBy, which every store and version preserves.
+func (l Lease) GivenBackBy() string {
+	if l.EndReason != "" {
+		return ""
+	}
+	return l.EndedBy
+}
+
 // isSessionless reports whether no sidecar acts under l. Such a lease ends when its time is up.
 func (l Lease) isSessionless() bool { return l.isHeldByOperator() || l.IsKeep() }
 
@@ -74,7 +83,8 @@ func Keep(f Facts, p Policy, c Case, ch Change, a Answer, r KeepRequest) (Change
 
 // buildKeep returns the keep that follows the ended lease l, or why there is none.
 func (f Facts) buildKeep(p Policy, before, after Case, l Lease, r KeepRequest) (Lease, string) {
-	claimed := slices.ContainsFunc(before.Leases, func(was Lease) bool { return was.ID == l.ID && was.State != Granted })
+	was, found := before.findLease(Ref{Session: l.Session, Lease: l.ID, Epoch: l.Epoch})
+	claimed := found && was.State != Granted
 	switch {
 	case l.Purpose != Work || l.Lineage == "" || l.Units() == 0:
 		return Lease{}, "only a lease for work that has a lineage and takes units can be kept"
@@ -82,6 +92,8 @@ func (f Facts) buildKeep(p Policy, before, after Case, l Lease, r KeepRequest) (
 		return Lease{}, "the lease was not released in order: " + joinDetail(string(l.EndReason), l.EndDetail)
 	case l.Unknown > 0 || !l.Accounted:
 		return Lease{}, l.EndDetail
+	case was.GivenBackBy() != "":
+		return Lease{}, "it was given back by " + was.GivenBackBy() + " before this job had ended"
 	case l.SupersededBy != "":
 		return Lease{}, "the lease was superseded by " + HolderOf(l.SupersededBy).String()
 	case after.Scope.State != Open:
@@ -129,6 +141,7 @@ type GiveBackRequest struct {
 }
 
 // GiveBack releases the keeps of a lineage and of its parts. It answers AlreadyEnded if there is none.
+// Their jobs that have the scope run on, and make no keep: nobody would be left to give that back.
 func GiveBack(f Facts, p Policy, c Case, r GiveBackRequest) (Change, Answer) {
 	s := c.Sessions[r.Session]
 	if refused := f.Speaks(s, r.Session, r.Nonce); refused != nil {
@@ -138,9 +151,14 @@ func GiveBack(f Facts, p Policy, c Case, r GiveBackRequest) (Change, Answer) {
 	c = c.Apply(ch)
 	a := Answer{Code: AlreadyEnded, Epoch: c.Scope.Epoch, Detail: "the scope is not kept for " + r.Lineage}
 	for _, l := range c.Leases {
-		if l.IsKeep() && PartOf(l.Lineage, r.Lineage) {
+		switch {
+		case !PartOf(l.Lineage, r.Lineage):
+		case l.IsKeep():
 			ch = ch.merge(f.endKeep(p, c, l, GivenBack, "node "+s.Node, "the pipeline does not go on"))
 			a.Code, a.Detail = Done, ""
+		case l.State != Draining:
+			l.EndedBy = "node " + s.Node
+			ch = ch.merge(Change{Leases: []Lease{l}})
 		}
 	}
 	if other := f.Elsewhere(c.Scope.Scope); other != nil { // that site may have the keep

@@ -147,7 +147,7 @@ type Lease struct {
 
 	EndedAt   time.Time `json:"ended_at"`
 	EndReason EndReason `json:"end_reason"`
-	EndedBy   string    `json:"ended_by"`   // operator or component
+	EndedBy   string    `json:"ended_by"`   // operator or component; without EndReason see GivenBackBy
 	EndDetail string    `json:"end_detail"` // an operator's reason, or "the outcome of 2 of its effects is unknown"
 	Unknown   int       `json:"unknown"`    // effects with an unknown outcome
 	// Unsettled: it ended uncleanly and nobody has reported yet what it left behind.

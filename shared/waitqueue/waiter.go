@@ -37,15 +37,18 @@ type Waiter struct {
 	IfKept bool `json:"if_kept,omitempty"`
 	// Continues: a scope was kept for it, so it goes before all others.
 	Continues bool `json:"continues,omitempty"`
+	// Finishing: a handover waits for its operation, so it goes before all but those that continue a keep.
+	Finishing bool `json:"finishing,omitempty"`
 	// Live: its sidecar takes a grant that needs no claim.
 	Live       bool      `json:"live,omitempty"`
 	EnqueuedAt time.Time `json:"enqueued_at"`
 	// AskedAt is when its job first asked, if the request was sent again later; else zero.
 	AskedAt time.Time `json:"asked_at,omitzero"`
-	// PlacedAt is the position that it has taken over from a request that it replaced; else zero.
+	// PlacedAt is the position that it has from its job's earlier wait, or from a request that it
+	// replaced; else zero.
 	PlacedAt time.Time `json:"placed_at,omitzero"`
 	// OrderAt is Placed less the aging of its priority. Time does not change it, so
-	// that aging needs no re-sorting. Only Prioritize and Continue do.
+	// that aging needs no re-sorting. Only Prioritize does.
 	OrderAt   time.Time `json:"order_at"`
 	WaitUntil time.Time `json:"wait_until"`
 
@@ -78,6 +81,8 @@ type Ask struct {
 	Override    string `json:"override,omitempty"`
 	// PassFor is how long requests for this scope alone may pass the waiter, if that is a set.
 	PassFor time.Duration `json:"pass_for,omitempty"`
+	// GivenBackBy names who has given the scope back meanwhile: the lease makes no keep.
+	GivenBackBy string `json:"given_back_by,omitempty"`
 }
 
 // State is the state of a waiter.
@@ -103,8 +108,12 @@ func (w Waiter) Placed() time.Time { return cmp.Or(w.PlacedAt, w.EnqueuedAt) }
 // Prioritize gives the waiter the position that it would have if it had come with this priority.
 func (w Waiter) Prioritize(priority int, aging time.Duration) Waiter {
 	w.Priority, w.OrderAt = priority, w.Placed().Add(-time.Duration(priority)*aging)
-	if w.Continues { // further back than the oldest request with the highest priority can be
-		w.OrderAt = w.OrderAt.Add(-lease.MaxWait - (MaxPriority+1)*aging)
+	lead := lease.MaxWait + (MaxPriority+1)*aging // more than the oldest request with the highest priority has
+	switch {
+	case w.Continues: // a finishing request may wait for its keep
+		w.OrderAt = w.OrderAt.Add(-2 * lead)
+	case w.Finishing:
+		w.OrderAt = w.OrderAt.Add(-lead)
 	}
 	return w
 }
@@ -123,6 +132,7 @@ func (w Waiter) Request(a Ask) lease.AcquireRequest {
 		Units: a.Units, Beside: a.Units == 0, Expected: a.Expected,
 		Lineage: w.Lineage, Ordinal: w.Ordinal, Supersedable: w.Supersedable, Rollback: w.Rollback,
 		Reservation: a.Reservation, Override: a.Override, Live: w.Live, IfKept: w.IfKept,
+		Finishing: w.Finishing || w.Continues, GivenBackBy: a.GivenBackBy,
 	}
 }
 

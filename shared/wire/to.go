@@ -45,7 +45,7 @@ func ToLease(l lease.Lease, now time.Time) *pb.Lease {
 		Id: l.ID, Scope: l.Scope.String(), Holder: ToHolder(l.Holder), Session: l.Session, Node: l.Node,
 		Epoch: uint64(l.Epoch), Purpose: string(l.Purpose), State: string(l.State),
 		AcquiredAt: ToTime(l.AcquiredAt), ClaimBy: ToTime(l.ClaimBy), MaxUntil: ToTime(l.MaxUntil), EndedAt: ToTime(l.EndedAt),
-		EndReason: string(l.EndReason), EndedBy: l.EndedBy, EndDetail: l.EndDetail,
+		EndReason: string(l.EndReason), EndedBy: endedBy(l), EndDetail: l.EndDetail,
 		UnknownEffects: int32(l.Unknown), Exclusive: l.Exclusive,
 		Unsettled: l.Unsettled, Accounted: l.Accounted, Confirm: l.Confirm,
 		Lineage: l.Lineage, SupersededBy: l.SupersededBy, SupersededByHolder: ToSuperseding(l.SupersededBy),
@@ -135,4 +135,12 @@ func sanitizeText(text string) string {
 		cut--
 	}
 	return text[:cut] + "..."
+}
+
+// endedBy leaves out the give-back of a lease that runs on.
+func endedBy(l lease.Lease) string {
+	if l.GivenBackBy() != "" {
+		return ""
+	}
+	return l.EndedBy
 }

@@ -134,6 +134,7 @@ func (h *Hold) buildReconnectRequest() (r *pb.HoldRequest, waits bool) {
 	wait := r.GetWait().AsDuration()
 	waited := min(h.c.clock.Boot().Sub(h.startedAt), wait)
 	r.Wait, r.Waited = durationpb.New(max(wait-waited, time.Millisecond)), durationpb.New(r.GetWaited().AsDuration()+waited)
+	r.FormerRequest = h.last.GetRequest()
 	return r, true
 }
 

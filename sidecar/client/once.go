@@ -46,6 +46,14 @@ func (c *Client) OnceRetryFailed(ctx context.Context, key idempotency.Name, requ
 	return e.executeOrReplay(ctx, do)
 }
 
+type lineageKey struct{}
+
+// OnceInLineage returns a context for Once and BeginKey that makes the request a part of an operation.
+// If that holds or keeps a scope, a handover that waits for it does not refuse the request.
+func OnceInLineage(ctx context.Context, lineage string) context.Context {
+	return context.WithValue(ctx, lineageKey{}, lineage)
+}
+
 // executeOrReplay returns the stored outcome, or calls do and records its outcome.
 func (e *Execution) executeOrReplay(ctx context.Context, do func(context.Context) (ref string, err error)) (ref string, err error) {
 	switch e.State {
@@ -111,7 +119,8 @@ func (c *Client) BeginKeyRetryFailed(ctx context.Context, key idempotency.Name, 
 func (c *Client) beginKey(ctx context.Context, key idempotency.Name, request idempotency.Digest, retryFailed bool) (*Execution, error) {
 	attempt := clock.ULID(c.clock)
 	m, err := traceKeyCall(ctx, tracing.IdempotencyCheck, key, func(ctx context.Context) (*pb.BeginKeyResponse, error) {
-		return c.api.BeginKey(ctx, &pb.BeginKeyRequest{Name: wire.ToKey(key), Digest: request.String(), Attempt: attempt, RetryFailed: retryFailed})
+		lineage, _ := ctx.Value(lineageKey{}).(string)
+		return c.api.BeginKey(ctx, &pb.BeginKeyRequest{Name: wire.ToKey(key), Digest: request.String(), Attempt: attempt, RetryFailed: retryFailed, Lineage: lineage})
 	})
 	if err != nil {
 		if err = cmp.Or(ctx.Err(), toClientError(err)); !errors.As(err, new(*RefusedError)) {

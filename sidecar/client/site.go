@@ -43,8 +43,8 @@ func siteFromStatus(err error) string {
 	return ""
 }
 
-// Waited says for how long the job has waited at another site. In mode latest, the request then
-// replaces none that is newer.
+// Waited says for how long the job has waited at another site. That time counts for its queue position.
+// In mode latest, the request replaces none that is newer.
 func Waited(d time.Duration) Option {
 	return func(o *options) {
 		if d > 0 {

@@ -51,10 +51,12 @@ type Manner struct {
 	KeepFor time.Duration // a release that has succeeded keeps the scopes for the lineage; 0: it does not
 	IfKept  bool          // refused unless each scope is kept for the lineage
 
-	Waited   time.Duration // since the caller first asked, if it asks again
-	Override string        // why no freeze holds for the request; empty: they do
-	Origin   lease.Origin  // shown to operators; a retry may have another one
-	Trace    string        // a W3C traceparent, which the node only passes on
+	Waited        time.Duration // since the caller first asked, if it asks again
+	FormerRequest string        // under which the caller was queued until then; empty: none
+
+	Override string       // why no freeze holds for the request; empty: they do
+	Origin   lease.Origin // shown to operators; a retry may have another one
+	Trace    string       // a W3C traceparent, which the node only passes on
 }
 
 // Binding is what a hold is bound to: a process, a stream or a time. With a stream, the process is

@@ -33,6 +33,8 @@ type AcquireCommand struct {
 	Wait    time.Duration // 0: answered at once
 	Live    bool          // the grant may be live without a claim
 	Manner
+
+	MissedTurn bool // its caller has left a grant unclaimed, so it queues at the end
 }
 
 // LeaseAsk is a scope request with the id that its lease will have.

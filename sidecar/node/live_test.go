@@ -91,6 +91,10 @@ func TestFC15_ALiveGrantThatItsCallerDoesNotTakeGoesBack(t *testing.T) {
 	b.advance(time.Second)
 	require.Equal(t, ownership.Waiting, b.term(key).State)
 	require.False(t, b.next(releases).Command.Release.Partial, "nothing has run")
+	b.advance(time.Second)
+	again := b.next(acquires).Command.Acquire
+	require.True(t, again.MissedTurn)
+	require.NotEmpty(t, again.FormerRequest)
 }
 
 func TestAReleaseThatNobodyWaitsForGoesWithTheNextMessage(t *testing.T) {

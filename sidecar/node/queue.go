@@ -47,7 +47,7 @@ func (n *queue) handleQueued(r *request, c *AcquireCommand, a *lease.Answer) {
 		n.sendCancel(record)
 		return
 	}
-	r.queueState, r.pollInterval = queued, firstQueuePoll
+	r.queueState, r.pollInterval, r.FormerRequest = queued, firstQueuePoll, r.id
 	n.requests.markBusy(r, a.Holder, a.Detail, &ownership.Place{Request: r.id})
 	n.turns.onRequestQueued(r)
 	if others := len(n.requests.byID) - 1; others > 0 { // many are served sooner than that

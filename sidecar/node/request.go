@@ -22,6 +22,7 @@ type request struct {
 	storedDigest string          // what it asks for; empty: it has no command id, or an earlier release has stored it
 	enclosing    []ownership.Key // the holds in which it is known to be nested
 	workers      []Binding       // after a restart: what its caller had started, until all of that has exited
+	missedTurn   bool            // its caller has left a grant unclaimed (FC-15)
 	attempt
 }
 

@@ -93,7 +93,8 @@ var otherFields = map[string]string{
 	"Priority": "TestFC33_NestedRequestsTakeTurns",
 	"Holder":   "each hold has its own", "Binding": "the same", "CommandID": "the same",
 	"Claims": "only the authority makes offers", "Waited": "only the queues of the authority replace requests",
-	"Origin": "it describes a lease to operators, and decides nothing", "Trace": "it decides nothing",
+	"FormerRequest": "it names a position in the queues of the authority",
+	"Origin":        "it describes a lease to operators, and decides nothing", "Trace": "it decides nothing",
 }
 
 func TestEachOptionOfANestedRequestIsHonouredOrRejected(t *testing.T) {

@@ -139,6 +139,7 @@ func nodeCommands() map[string]sendCommand {
 		"acquire/if-kept":                acquireWith(func(a *nodes.Acquisition) { a.IfKept = true }),
 		"acquire/every-field": acquireWith(func(a *nodes.Acquisition) {
 			a.KeepFor, a.IfKept, a.Live, a.Waited, a.Origin.By = time.Minute, true, true, time.Second, "kim"
+			a.FormerRequest, a.MissedTurn = pinnedRequest, true
 		}),
 		"cancel": func(ctx context.Context, r *replicatest.Replica, id string) (lease.Answer, bool, error) {
 			return r.Nodes.Cancel(ctx, pinnedCaller(), pinnedRef(id).Request, pinnedRequest, []string{pinnedScope})

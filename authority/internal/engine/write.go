@@ -100,6 +100,9 @@ func (e *Engine) failBatch(batch []*call, attempt int, err error) {
 // it turns out that they concern more than they name.
 func (e *Engine) transactWithLockRetry(commands []decide.Command) (decide.Outcome, error) {
 	needs := decide.Needs(commands)
+	if e.domains.Map().HandsOver() {
+		needs = decide.NeedsDuringHandover(commands)
+	}
 	var wider *decide.MoreLocksError
 	for range maxLockAttempts {
 		outcome, err := e.transactOnce(commands, needs)

@@ -27,6 +27,7 @@ type HandoverWish struct {
 	Wish
 	IgnorePolicies   bool // the other site may have other policies for the domain
 	DropReservations bool
+	Timeout          time.Duration // after which it cancels itself; 0: none
 }
 
 // parsePattern reads a domain as an operator has typed it.
@@ -83,7 +84,10 @@ func (s *Service) Handover(ctx context.Context, p access.Person, w HandoverWish)
 	if err != nil {
 		return Domain{}, err
 	}
-	want.IgnorePolicies = w.IgnorePolicies || w.Offline
+	if w.Timeout < 0 {
+		return Domain{}, &input.Error{Field: "timeout", Value: w.Timeout.String(), Problem: "must not be negative"}
+	}
+	want.IgnorePolicies, want.Timeout = w.IgnorePolicies || w.Offline, w.Timeout
 	note := ""
 	state, err := s.changeState(ctx, func(state domain.State, f domain.Facts) (domain.Change, error) {
 		r, _ := state.Row(want.Pattern)

@@ -50,6 +50,9 @@ func (s *Service) Tend(ctx context.Context) error {
 	if r.State.Unheard != "" && t.timers.hasLasted(fmt.Sprint("other sites ", r.State.Starts), domain.AnswerIn, t.at) {
 		t.steps = append(t.steps, func(s domain.State, f domain.Facts) (domain.Change, error) { return s.StopWaiting(f), nil })
 	}
+	if t.domains.HandsOver() {
+		err = errors.Join(err, t.promoteFinishingRequests(ctx))
+	}
 	s.timers.since = s.timers.next
 	_, unsaved := s.applyRule(ctx, r, t.applySteps)
 	if errors.Is(unsaved, store.ErrConflict) { // the next round retries
@@ -102,7 +105,9 @@ func (t *maintenanceRound) planDomainSteps(ctx context.Context, r domain.Row) er
 			t.addStep(domain.State.GiveUp, r.Pattern)
 		}
 	case r.Handover.To != "":
-		return t.continueHandover(ctx, r)
+		err := t.continueHandover(ctx, r)
+		t.addStep(domain.State.ExpireHandover, r.Pattern)
+		return err
 	}
 	return nil
 }
@@ -159,4 +164,13 @@ func (t *maintenanceRound) continueHandover(ctx context.Context, r domain.Row) e
 		return s.ContinueHandover(f, r.Pattern, empty)
 	})
 	return nil
+}
+
+// promoteFinishingRequests lets the waiting requests go first for which a handover waits (S7).
+func (t *maintenanceRound) promoteFinishingRequests(ctx context.Context) error {
+	waiting, held, err := t.replica.Store.Ring(ctx)
+	if err != nil {
+		return fmt.Errorf("list the waiting requests of holders: %w", err)
+	}
+	return t.runCommands(ctx, decide.PromoteFinishing(t.domains, waiting, held))
 }

@@ -161,6 +161,7 @@ func (s *Service) describeDomain(r domaincache.Records, row domain.Row) Domain {
 	d := Domain{Row: row, Address: owner.Address}
 	if row.Site == r.State.Site {
 		d.Condition, d.State = ownDomainCondition(r, row)
+		d.State += describeHandoverTimeout(row, r.Now)
 	} else {
 		d.Condition, d.State = remoteDomainCondition(row)
 	}
@@ -168,6 +169,19 @@ func (s *Service) describeDomain(r domaincache.Records, row domain.Row) Domain {
 		d.State += "; " + why
 	}
 	return d
+}
+
+// timeoutShownFor is how long the state of a domain says that its handover has timed out.
+const timeoutShownFor = 24 * time.Hour
+
+func describeHandoverTimeout(r domain.Row, now time.Time) string {
+	switch last := r.TimedOut; {
+	case r.Handover.Timeout > 0:
+		return "; the handover times out at " + r.Handover.Deadline().UTC().Format(time.RFC3339)
+	case last.To != "" && now.Sub(last.Deadline()) < timeoutShownFor:
+		return fmt.Sprintf("; the handover to %s timed out after %s, at %s", last.To, last.Timeout, last.Deadline().UTC().Format(time.RFC3339))
+	}
+	return ""
 }
 
 func remoteDomainCondition(r domain.Row) (Condition, string) {

@@ -65,7 +65,10 @@ func TestAPipelineGivesItsKeepBack(t *testing.T) {
 	plan := q.job(0, "pipeline-77/eu", "--keep-for", "2h")
 	plan.started()
 	require.Contains(t, giveBack("pipeline-77"), "nothing to give back", "a job that runs is no keep")
-	plan.ends(0)
+	require.Contains(t, plan.ends(117), "before this job had ended")
+	again := q.job(0, "pipeline-77/eu", "--keep-for", "2h")
+	again.started()
+	again.ends(0)
 	require.Contains(t, giveBack("pipeline-78"), "nothing to give back")
 
 	third := q.wait(1, q.scope(keptScope), 1)

@@ -11,6 +11,7 @@ import (
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/idempotency"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/tracing"
 	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/internal/once"
@@ -73,12 +74,15 @@ func (v *service) beginKey(ctx context.Context, r *pb.BeginKeyRequest) (idempote
 
 // parseBeginKeyRequest reads the request, and the process or hold that is to execute it.
 func (v *service) parseBeginKeyRequest(ctx context.Context, r *pb.BeginKeyRequest) (once.Request, error) {
-	out := once.Request{RetryFailed: r.GetRetryFailed()}
+	out := once.Request{RetryFailed: r.GetRetryFailed(), Lineage: r.GetLineage()}
 	peer, err := peerFromContext(ctx)
 	if err != nil {
 		return out, err
 	}
 	if out.Name, out.Digest, err = parseKeyAndDigest(r); err != nil {
+		return out, err
+	}
+	if err := checkLengths(textField{"lineage", out.Lineage, lease.MaxName}); err != nil {
 		return out, err
 	}
 	if out.Attempt = r.GetAttempt(); out.Attempt != "" {
@@ -100,7 +104,7 @@ func (v *service) parseBeginKeyRequest(ctx context.Context, r *pb.BeginKeyReques
 	if s := held.Term.State; s != ownership.Owned && s != ownership.Uncertain {
 		return out, &inputError{"hold_key", string(s), "must be that of a scope that is owned"}
 	}
-	out.HoldKey = key.Secret()
+	out.HoldKey, out.Lineage = key.Secret(), cmp.Or(out.Lineage, held.Lineage)
 	return out, nil
 }
 

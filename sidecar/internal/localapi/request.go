@@ -92,7 +92,7 @@ func parseOptions(r *pb.HoldRequest) (node.Manner, error) {
 	out := node.Manner{
 		Patient: r.GetPatient(), Mode: lease.Mode(r.GetMode()), Priority: int(r.GetPriority()), Ordinal: r.GetOrdinal(),
 		Lineage: r.GetLineage(), Operation: lease.Operation(r.GetOperation()), Heir: r.GetHeir(), Waited: r.GetWaited().AsDuration(),
-		KeepFor: r.GetKeepFor().AsDuration(), IfKept: r.GetIfKept(), Confined: r.GetConfined(),
+		KeepFor: r.GetKeepFor().AsDuration(), IfKept: r.GetIfKept(), Confined: r.GetConfined(), FormerRequest: r.GetFormerRequest(),
 		Override: r.GetOverrideFreeze(), Origin: lease.Origin{Link: r.GetLink(), By: r.GetBy()},
 	}
 	if invalid, ok := errors.AsType[*lease.OriginError](out.Origin.Validate()); ok {
@@ -100,6 +100,9 @@ func parseOptions(r *pb.HoldRequest) (node.Manner, error) {
 	}
 	if out.Waited < 0 || out.Waited > maxWait {
 		return out, &inputError{"waited", out.Waited.String(), "must be between 0 and 168h"}
+	}
+	if _, err := ulid.ParseStrict(out.FormerRequest); err != nil && out.FormerRequest != "" {
+		return out, &inputError{"former_request", out.FormerRequest, "must be a ULID"}
 	}
 	if out.Mode != "" && !slices.Contains(lease.Modes(), out.Mode) {
 		return out, &inputError{"mode", r.GetMode(), "must be " + lease.ModeNames()}

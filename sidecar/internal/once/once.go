@@ -77,7 +77,8 @@ type Request struct {
 	HoldKey string
 	Attempt string // a ULID of the caller's; empty: one is made
 
-	RetryFailed bool // execute the request again if its outcome is a failure
+	RetryFailed bool   // execute the request again if its outcome is a failure
+	Lineage     string // the operation that it belongs to; empty: none
 }
 
 // New takes over the attempts of the process before this one.
@@ -139,7 +140,7 @@ func (a *Attempts) Begin(ctx context.Context, req Request) (idempotency.Answer, 
 		return idempotency.Answer{}, err
 	}
 	begin := at.toBeginRequest()
-	begin.RetryFailed = req.RetryFailed
+	begin.RetryFailed, begin.Lineage = req.RetryFailed, req.Lineage
 	answer, err := a.cfg.Authority.BeginKey(ctx, begin)
 	var malformed *node.MalformedError
 	switch {

@@ -54,7 +54,7 @@ func (u *Uplink) recordGeneration(v *pb.SetVersion) {
 // BeginKey implements once.Authority.
 func (u *Uplink) BeginKey(ctx context.Context, r idempotency.BeginRequest) (idempotency.Answer, error) {
 	return u.sendKeyRequestWithRetry(ctx, r.Caller, func(m *pb.IdempotencyRequest) {
-		m.Action = &pb.IdempotencyRequest_Begin{Begin: &pb.BeginAttempt{Attempt: r.Attempt, Running: r.Running, RetryFailed: r.RetryFailed}}
+		m.Action = &pb.IdempotencyRequest_Begin{Begin: &pb.BeginAttempt{Attempt: r.Attempt, Running: r.Running, RetryFailed: r.RetryFailed, Lineage: r.Lineage}}
 	})
 }
 

@@ -46,6 +46,10 @@ type Acquisition struct {
 	Live      bool          // a grant may be live without a claim; not part of the digest
 	Override  string        // the reason for overriding freezes; empty: they apply
 	GivesUp   []GiveUp      // ended when, and only when, the request is granted
+
+	// Neither is part of the digest.
+	FormerRequest string // under which its job was queued before; empty: none
+	MissedTurn    bool   // its job has left a grant unclaimed, so it queues at the end
 }
 
 // GiveUp is a lease that its holder exchanges for others.
@@ -95,6 +99,9 @@ func (c *Coordinator) PlanAcquire(caller Caller, r Acquisition) Plan {
 		return Plan{command: new(id.WithAction(decide.RejectInvalid(w, invalid.Error())))}
 	}
 	s := decide.Submission{Waiter: w, Nonce: r.Nonce, Wait: wait, Waited: min(r.Waited, lease.MaxWait), Patient: r.Patient}
+	if r.Waited > 0 {
+		s.Former, s.MissedTurn, s.MaxPriority = r.FormerRequest, r.MissedTurn, c.findMaxPriority(w)
+	}
 	if s.GivesUp, err = parseGiveUps(r.GivesUp); err != nil {
 		return errorPlan(err)
 	}
@@ -155,6 +162,15 @@ func (c *Coordinator) buildWaiter(caller Caller, r Acquisition) (waitqueue.Waite
 	return w, found.Wait, cmp.Or(checkConfined(r, found), c.checkKeepAllowed(r, w))
 }
 
+// findMaxPriority returns the highest priority that all scopes of w allow.
+func (c *Coordinator) findMaxPriority(w waitqueue.Waiter) int {
+	most := waitqueue.MaxPriority
+	for _, a := range w.Asks {
+		most = min(most, c.cfg.Policies.Find(a.Scope).Policy.MaxPriority)
+	}
+	return most
+}
+
 func scopeFieldName(i int) string {
 	if i == 0 {
 		return "scope"
@@ -171,7 +187,7 @@ func (r Acquisition) validate() error {
 		return &input.Error{Field: "wait", Value: r.Wait.String(), Problem: "must not be negative"}
 	}
 	for _, word := range []struct{ field, text string }{
-		{"lineage", r.Lineage}, {"operation", string(r.Operation)}, {"mode", string(r.Mode)},
+		{"lineage", r.Lineage}, {"operation", string(r.Operation)}, {"mode", string(r.Mode)}, {"former_request", r.FormerRequest},
 	} {
 		if err := input.CheckOptionalName(word.field, word.text); err != nil {
 			return err

@@ -1,6 +1,7 @@
 package nodes
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -13,7 +14,7 @@ import (
 
 // BeginKey asks for a node whether it may execute a request.
 func (c *Coordinator) BeginKey(ctx context.Context, caller Caller, r idempotency.BeginRequest) (idempotency.Answer, error) {
-	if err := input.CheckULID("attempt", r.Attempt); err != nil {
+	if err := cmp.Or(input.CheckULID("attempt", r.Attempt), input.CheckOptionalName("lineage", r.Lineage)); err != nil {
 		return idempotency.Answer{}, err
 	}
 	return c.runKeyAction(ctx, caller, r.Name, decide.BeginKey(c.core.KeyPolicy(r.Name), r))

@@ -75,14 +75,19 @@ func (e Ending) addKeepToRelease(r Ref, release decide.Action) decide.Action {
 	return decide.WithKeep(release, lease.KeepRequest{LeaseID: r.CommandID, For: e.KeepFor})
 }
 
-// GiveBack ends the keeps of a pipeline on a scope of the caller's tenants.
+// GiveBack ends the keeps of a pipeline on a scope that the caller may acquire.
 func (c *Coordinator) GiveBack(ctx context.Context, caller Caller, r Request, text, lineage string) (lease.Answer, bool, error) {
 	if err := input.CheckName("lineage", lineage); err != nil {
 		return lease.Answer{}, false, err
 	}
-	return c.runScopeCommand(ctx, caller, r, text, coordinator.Digest("give-back", []any{r.Session, text, lineage}), func(s scope.Scope) decide.Action {
+	p := c.planScopeCommand(caller, r, text, coordinator.Digest("give-back", []any{r.Session, text, lineage}), func(s scope.Scope) decide.Action {
+		if denied := c.cfg.NodeGrants.MayAcquire(caller.Node, s); denied != nil {
+			return decide.Deny(notAllowedRefusal(denied))
+		}
 		return decide.GiveBack(s, lease.GiveBackRequest{Session: r.Session, Nonce: r.Nonce, Lineage: lineage})
 	})
+	p.after = c.newDenialRecorder(caller.Node, lease.Holder{Kind: lease.HolderPipeline, ID: lineage})
+	return c.Run(ctx, p)
 }
 
 // explainMissingKeep adds to a refusal what has become of the pipeline's keep. No transaction loads ended

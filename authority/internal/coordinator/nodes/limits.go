@@ -29,16 +29,27 @@ func (c *Coordinator) planWithinQuotas(caller Caller, id decide.Command, s decid
 	default:
 		cmd.Action = decide.Limit(s.Waiter, *ticket.Refusal)
 	}
+	if ticket.Depth > 0 {
+		cmd.Action = decide.SubmitBeyondQuota(s, ticket.Depth, cmd.Action)
+	}
 	return Plan{command: &cmd, after: func(a lease.Answer, replayed bool, err error) { c.cfg.Quotas.Settle(ticket, a, replayed, err) }}
 }
 
 // planDenial refuses a request for a scope that no grant of its node covers.
 func (c *Coordinator) planDenial(id decide.Command, s decide.Submission, why error) Plan {
-	refusal := lease.Answer{Code: lease.Rejected, Reason: lease.NotAllowed, Detail: why.Error()}
-	return Plan{command: new(id.WithAction(decide.Limit(s.Waiter, refusal))), after: func(a lease.Answer, replayed bool, _ error) {
+	return Plan{command: new(id.WithAction(decide.Limit(s.Waiter, notAllowedRefusal(why)))), after: c.newDenialRecorder(s.Waiter.Node, s.Waiter.Holder)}
+}
+
+func notAllowedRefusal(why error) lease.Answer {
+	return lease.Answer{Code: lease.Rejected, Reason: lease.NotAllowed, Detail: why.Error()}
+}
+
+// newDenialRecorder returns the Plan.after that counts and logs a denial.
+func (c *Coordinator) newDenialRecorder(node string, holder lease.Holder) func(lease.Answer, bool, error) {
+	return func(a lease.Answer, replayed bool, _ error) {
 		if a.Reason == lease.NotAllowed && !replayed {
 			c.metrics.denied.Inc()
-			c.cfg.Log.Warn("request denied", zap.String("node", s.Waiter.Node), zap.Stringer("holder", s.Waiter.Holder), zap.String("reason", a.Detail))
+			c.cfg.Log.Warn("request denied", zap.String("node", node), zap.Stringer("holder", holder), zap.String("reason", a.Detail))
 		}
-	}}
+	}
 }

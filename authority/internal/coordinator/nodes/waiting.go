@@ -1,6 +1,7 @@
 package nodes
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -35,7 +36,7 @@ func (c *Coordinator) Waiting(ctx context.Context, caller Caller, session, reque
 func (c *Coordinator) parkIfDomainBarred(ctx context.Context, w waitqueue.Waiter) waitqueue.Waiter {
 	f := c.core.Facts(c.cfg.Engine.StoreNow())
 	for _, a := range w.Asks {
-		barred := f.Barred(a.Scope.String(), w.Continues || w.Purpose != lease.Work)
+		barred := f.Barred(a.Scope.String(), w.Request(a).Finishing || w.Purpose != lease.Work)
 		if barred == nil || w.State != waitqueue.Waiting {
 			continue
 		}
@@ -102,11 +103,17 @@ func explainServedFirst(first, w waitqueue.Waiter) string {
 	if first.Continues && !w.Continues {
 		return "a scope was kept for its pipeline"
 	}
+	if first.Finishing && !w.Finishing {
+		return "a handover waits for its operation"
+	}
 	if first.Priority > w.Priority && first.EnqueuedAt.After(w.EnqueuedAt) {
 		return fmt.Sprintf("came %s later with priority %d, yours is %d", coordinator.RoundForDisplay(first.EnqueuedAt.Sub(w.EnqueuedAt)), first.Priority, w.Priority)
 	}
 	if first.EnqueuedAt.After(w.EnqueuedAt) && !first.PlacedAt.IsZero() {
-		return "has the place of an earlier request that it replaced"
+		if first.Placed().Before(cmp.Or(first.AskedAt, first.EnqueuedAt)) && first.Replaceable {
+			return "has the place of an earlier request that it replaced"
+		}
+		return "asked earlier, and was sent again"
 	}
 	return fmt.Sprintf("came %s earlier", coordinator.RoundForDisplay(w.EnqueuedAt.Sub(first.EnqueuedAt)))
 }

@@ -32,12 +32,17 @@ type Ticket struct {
 	Refusal *lease.Answer // nil: the request is admitted
 	// OnlyWaiting says that Refusal applies only if the request would join a queue.
 	OnlyWaiting bool
+	// Depth says that Refusal does not apply to the next job of a keep, nor to a request that is nested
+	// so deep in operations that hold something. Each level of nesting may use the quota once more, so
+	// the deepest one always finds room. 0: it applies to every request.
+	Depth int
 
 	by      subject
 	limit   string // the key of the rule that refuses
 	waiter  waitqueue.Waiter
 	pending *entry // nil: nothing is set aside for the request
 	waits   bool
+	beyond  *excess // nil: it cannot pass a quota
 }
 
 // subject is a tenant or a node, with what a request adds to it.
@@ -73,6 +78,9 @@ func (l *Limiter) Admit(r Request) Ticket {
 	defer l.mu.Unlock()
 	now := l.clock.Mono()
 	t := l.checkLimits(limited, r.Waits, now)
+	if t.Refusal != nil && t.Refusal.Code == lease.Busy && r.Waiter.Lineage != "" {
+		l.offerExcess(&t, r, e, limited, now)
+	}
 	if t.Refusal != nil && !t.OnlyWaiting {
 		return t
 	}
@@ -156,6 +164,9 @@ func (l *Limiter) Settle(t Ticket, a lease.Answer, replayed bool, err error) {
 	defer l.mu.Unlock()
 	if t.pending != nil {
 		l.pending.addEntry(*t.pending, t.waits, -1)
+	}
+	if t.beyond != nil {
+		l.settleExcess(&t, a, replayed)
 	}
 	switch {
 	case replayed:

@@ -5,7 +5,8 @@
 // # Guarantees
 //
 //   - One replica never admits more than a quota allows, however many requests arrive at once
-//     (TestSimultaneousRequestsNeverExceedAQuota).
+//     (TestSimultaneousRequestsNeverExceedAQuota). The exception is an operation that is under way,
+//     for which the others may wait: see [Ticket] (TestEachLevelOfNestingMayUseAQuotaOnceMore).
 //   - A read of the store neither loses nor doubles a change that was committed meanwhile
 //     (TestARecountKeepsWhatChangedWhileItRead).
 //   - The cost of a request does not depend on what is held. Without rules a request takes no

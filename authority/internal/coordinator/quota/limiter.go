@@ -39,7 +39,9 @@ type Limiter struct {
 	ledger  *ledger
 	pending totals // admitted, and not answered yet
 	buckets buckets
-	quiet   map[string]time.Duration // until when a refusal is not logged again
+	// undecided counts the scopes of unanswered requests that may pass a quota.
+	undecided map[operationID]int
+	quiet     map[string]time.Duration // until when a refusal is not logged again
 }
 
 type rules struct {
@@ -52,6 +54,7 @@ func New(s store.Usages, c clock.Clock, log *zap.Logger, reg prometheus.Register
 	f := promauto.With(reg)
 	return &Limiter{
 		store: s, clock: c, log: log, ledger: newLedger(nil), pending: totals{}, buckets: buckets{}, quiet: map[string]time.Duration{},
+		undecided: map[operationID]int{},
 		refusals: f.NewCounterVec(prometheus.CounterOpts{
 			Name: "forgeyard_quota_refusals_total", Help: "Requests that a quota or a rate of a tenant or a node refused.",
 		}, []string{"of", "limit"}),

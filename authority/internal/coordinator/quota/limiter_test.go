@@ -239,3 +239,20 @@ func BenchmarkAdmit(b *testing.B) {
 		})
 	}
 }
+
+func TestSimultaneousRequestsOfOneOperationShareItsExcess(t *testing.T) {
+	t.Parallel()
+	b := setup(t, tenants(quota.Rule{Match: "*", MaxLeases: new(1)}))
+	b.acquire(request("n1", "acme"), lease.Acquired)
+	admit := func(lineage string) quota.Ticket {
+		r := request("n1", "acme")
+		r.Waiter.Lineage = lineage
+		return b.Admit(r)
+	}
+	first, second := admit("p/1"), admit("p/2")
+	require.Equal(t, []int{1, 2, 1, 0}, []int{first.Depth, second.Depth, admit("other").Depth, admit("").Depth})
+
+	b.Settle(second, *second.Refusal, false, nil)
+	b.Settle(first, lease.Answer{Code: lease.Acquired}, false, nil)
+	require.Equal(t, 2, admit("p/3").Depth, "only the grant counts")
+}

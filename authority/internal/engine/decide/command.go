@@ -73,7 +73,9 @@ type Action struct {
 
 	others      []scope.Scope // beside Scope, when it is about several
 	waiter      string        // id of the request that the action is about
-	lineage     string        // of a request that may wait
+	former      string        // id of the request that it resumes
+	lineage     string        // whose leases are loaded: that of a request that may wait
+	operation   string        // the lineage of any request; its leases are loaded during a handover
 	wholeQueue  bool          // load the whole queue, not only its head
 	mayDeadlock bool          // it can cause a deadlock, whatever its operation holds
 	overdue     bool          // load the waiters whose wait has timed out
@@ -101,7 +103,7 @@ func (a Action) scopes() []scope.Scope {
 // authority when it may.
 func Submit(r Submission) Action {
 	scopes := r.Waiter.Scopes()
-	a := Action{Verb: VerbAcquire, Session: r.Waiter.Session, Holder: r.Waiter.Holder.Kind, waiter: r.Waiter.ID,
+	a := Action{Verb: VerbAcquire, Session: r.Waiter.Session, Holder: r.Waiter.Holder.Kind, waiter: r.Waiter.ID, former: r.Former, operation: r.Waiter.Lineage,
 		wholeQueue: r.Waiter.Mode == lease.ModeCancelPrevious || r.Waiter.Replaceable, request: &r.Waiter,
 		queueRule: func(s *txState, f lease.Facts) lease.Answer { return s.submitRequest(f, r) }}
 	if len(scopes) > 0 {
@@ -293,6 +295,7 @@ func Needs(cmds []Command) store.Batch {
 			scopes.appendIfNew(&b.Scopes, sc)
 		}
 		waiters.appendIfNew(&b.Waiters, c.Action.waiter)
+		waiters.appendIfNew(&b.Waiters, c.Action.former)
 		for _, lineage := range lease.Wholes(c.Action.lineage) {
 			lineages.appendIfNew(&b.Lineages, lineage)
 		}

@@ -21,7 +21,7 @@ type keyRule func(f lease.Facts, c idempotency.Case) (idempotency.Change, idempo
 
 // BeginKey asks to execute a request.
 func BeginKey(p idempotency.Policy, r idempotency.BeginRequest) Action {
-	return Action{Verb: VerbKeyBegin, Session: r.Session, key: r.Name,
+	return Action{Verb: VerbKeyBegin, Session: r.Session, key: r.Name, operation: r.Lineage,
 		keyRule: func(f lease.Facts, c idempotency.Case) (idempotency.Change, idempotency.Answer) {
 			return idempotency.Begin(f, p, c, r)
 		}}
@@ -74,6 +74,7 @@ func (s *txState) runKeyRule(f lease.Facts, a Action) Result {
 			c.Sessions[session] = v
 		}
 	}
+	c.Finishing = s.delaysHandover(f, operation{lineage: a.operation, node: c.Sessions[a.Session].Node, tenants: []string{a.key.Tenant}})
 	ch, answer := a.keyRule(f, c)
 	if ch.Record != nil {
 		s.keys.put(id, *ch.Record)

@@ -35,12 +35,37 @@ func WithKeep(release Action, r lease.KeepRequest) Action {
 // VerbGiveBack ends a keep for its pipeline.
 const VerbGiveBack Verb = "give-back"
 
-// GiveBack ends the keeps of a lineage on a scope.
-func GiveBack(s scope.Scope, r lease.GiveBackRequest) Action {
-	return Action{Verb: VerbGiveBack, Scope: s, Session: r.Session,
+// GiveBack ends the keeps of a lineage on a scope, and those that its jobs have yet to make. It loads
+// the whole queue, because such a job may wait anywhere in it.
+func GiveBack(sc scope.Scope, r lease.GiveBackRequest) Action {
+	ofLeases := Action{Verb: VerbGiveBack, Scope: sc, Session: r.Session,
 		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
 			return lease.GiveBack(f, p, c, r)
 		}}
+	return Action{Verb: VerbGiveBack, Scope: sc, Session: r.Session, wholeQueue: true,
+		queueRule: func(s *txState, f lease.Facts) lease.Answer {
+			result := s.runScopeRule(f, ofLeases)
+			if s.defect = result.Defect; result.Answer.Code != lease.Rejected {
+				v, _ := s.lookupSession(r.Session)
+				s.markWaitersGivenBack(sc, r.Lineage, "node "+v.Node)
+			}
+			return result.Answer
+		}}
+}
+
+// markWaitersGivenBack makes sure that the jobs of a lineage that wait for sc will not keep it.
+func (s *txState) markWaitersGivenBack(sc scope.Scope, lineage, by string) {
+	for _, w := range s.waitersFor([]scope.Scope{sc}) {
+		switch {
+		case !lease.PartOf(w.Lineage, lineage):
+		case !s.areAllScopesLocked(w):
+			s.missingLocks = append(s.missingLocks, w.Scopes()...)
+		default:
+			w.Asks = slices.Clone(w.Asks)
+			w.Asks[slices.Index(w.Scopes(), sc)].GivenBackBy = by
+			s.putWaiter(w)
+		}
+	}
 }
 
 // moveNextJobsAhead moves the requests for which sc is kept to the front of their queues. Behind a

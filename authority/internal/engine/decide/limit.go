@@ -44,3 +44,24 @@ func SubmitUnqueued(r Submission, refusal lease.Answer) Action {
 	}
 	return action
 }
+
+// Deny answers a command with the refusal by the rights of its node, and locks nothing.
+func Deny(refusal lease.Answer) Action {
+	return Action{Verb: VerbLimit, queueRule: func(*txState, lease.Facts) lease.Answer { return refusal }}
+}
+
+// SubmitBeyondQuota is Submit for a request that a quota refuses, unless its operation is under way:
+// those who fill the quota may wait for that. The request must continue a keep, or be nested so deep.
+// Otherwise the rule of limited decides.
+func SubmitBeyondQuota(r Submission, depth int, limited Action) Action {
+	action := Submit(r)
+	action.lineage = r.Waiter.Lineage
+	submit := action.queueRule
+	action.queueRule = func(s *txState, f lease.Facts) lease.Answer {
+		if s.promoteIfNextJob(f, r.Waiter).Continues || s.nestingDepth(operationOf(r.Waiter)) >= depth {
+			return submit(s, f)
+		}
+		return limited.queueRule(s, f)
+	}
+	return action
+}

@@ -18,6 +18,11 @@ type Submission struct {
 	Nonce  string        // of the session that asks
 	Wait   time.Duration // 0: respond at once when it cannot be granted
 	Waited time.Duration // since its job first asked; 0 unless the request is sent again
+	Former string        // the request under which the job was queued before; empty: none
+	// MaxPriority is the highest that the policies allow the request. It bounds what Waited is worth.
+	MaxPriority int
+	// MissedTurn: its job has left a grant unclaimed, so Waited gives it no queue position.
+	MissedTurn bool
 	// Patient: it also waits for a closed scope, until an operator opens it.
 	Patient bool
 	GivesUp []GiveUp // leases of the same session; such a request does not wait
@@ -40,7 +45,8 @@ func (s *txState) submitRequest(f lease.Facts, r Submission) lease.Answer {
 	if err := w.Validate(); err != nil {
 		return lease.Answer{Code: lease.Rejected, Reason: lease.InvalidRequest, Detail: err.Error()}
 	}
-	w = s.promoteIfNextJob(f, w.Enqueue(f.Stamp(), s.decider.Aging))
+	w = s.restoreQueuePosition(w.Enqueue(f.Stamp(), s.decider.Aging), r)
+	w = s.promoteIfNextJob(f, s.promoteIfFinishing(f, w))
 	w.WaitUntil = w.EnqueuedAt.Add(r.Wait)
 	if r.Waited > 0 {
 		w.AskedAt = w.EnqueuedAt.Add(-r.Waited)
@@ -237,7 +243,7 @@ func (s *txState) checkMayWait(w waitqueue.Waiter, r Submission, replaces int) *
 
 // checkQueueLimit refuses a request when one of its queues is at its limit.
 func (s *txState) checkQueueLimit(w waitqueue.Waiter) *lease.Answer {
-	if w.Continues { // the others wait for its pipeline
+	if w.Continues || w.Finishing { // the others wait for its operation
 		return nil
 	}
 	for _, a := range w.Asks {

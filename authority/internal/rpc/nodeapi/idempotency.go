@@ -29,7 +29,9 @@ func (s *stream) runKeyAction(ctx context.Context, r *pb.IdempotencyRequest) (id
 	keyCaller := idempotency.Caller{Session: r.GetSession(), Nonce: r.GetNonce(), Name: wire.FromKey(r.GetName()), Digest: digest}
 	switch a := r.GetAction().(type) {
 	case *pb.IdempotencyRequest_Begin:
-		return coord.BeginKey(ctx, s.caller(), idempotency.BeginRequest{Caller: keyCaller, Attempt: a.Begin.GetAttempt(), Running: a.Begin.GetRunning(), RetryFailed: a.Begin.GetRetryFailed()})
+		return coord.BeginKey(ctx, s.caller(), idempotency.BeginRequest{
+			Caller: keyCaller, Attempt: a.Begin.GetAttempt(), Running: a.Begin.GetRunning(), RetryFailed: a.Begin.GetRetryFailed(), Lineage: a.Begin.GetLineage(),
+		})
 	case *pb.IdempotencyRequest_Complete:
 		return coord.CompleteKey(ctx, s.caller(), idempotency.CompleteRequest{
 			Caller: keyCaller, Attempt: a.Complete.GetAttempt(), Rerun: a.Complete.GetRerun(),

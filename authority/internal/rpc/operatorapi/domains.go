@@ -63,7 +63,7 @@ func (s *SiteService) HandOver(ctx context.Context, r *pb.HandOverRequest) (*pb.
 	return s.callForDomain(ctx, func(p access.Person) (sites.Domain, error) {
 		return s.Service.Handover(ctx, p, sites.HandoverWish{
 			Wish:           sites.Wish{Pattern: r.GetPattern(), Site: r.GetSite(), Reason: r.GetReason(), Offline: r.GetOffline()},
-			IgnorePolicies: r.GetIgnorePolicies(), DropReservations: r.GetDropReservations(),
+			IgnorePolicies: r.GetIgnorePolicies(), DropReservations: r.GetDropReservations(), Timeout: r.GetTimeout().AsDuration(),
 		})
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/typed"
@@ -33,6 +34,7 @@ type handover struct {
 	*cli.App
 	request        pb.HandOverRequest
 	noWait, cancel bool
+	timeout        time.Duration
 
 	lastProgress []string // the lines that were printed last
 }
@@ -45,8 +47,8 @@ func newHandoverCommand(a *cli.App) *cobra.Command {
 			"other site. It becomes the standby itself. Freezes, ordinals and keys go along. Waiting requests are told\n" +
 			"the new site.\n\n" +
 			"The command shows what is left, and ends when the other site grants. The authority does the work, so\n" +
-			"Ctrl-C does not stop it, and the same command shows it again. The exit code is 117 if it is refused\n" +
-			"or somebody cancels it.",
+			"Ctrl-C does not stop it, and the same command shows it again. The exit code is 117 if it is refused,\n" +
+			"times out, or somebody cancels it.",
 		Example: "  forgeyard handover 'acme/environment:eu-*' --to west --reason 'closer to the clusters'\n" +
 			"  forgeyard handover 'acme/environment:eu-*' --cancel",
 		Args: checkOnePatternArgument,
@@ -54,6 +56,9 @@ func newHandoverCommand(a *cli.App) *cobra.Command {
 			h.request.Pattern, h.request.Site = args[0], typed.Word(h.request.Site)
 			if err := h.checkFlags(); err != nil {
 				return err
+			}
+			if h.timeout > 0 {
+				h.request.Timeout = durationpb.New(h.timeout)
 			}
 			return withSiteClient(a, func(c client) error {
 				if h.cancel {
@@ -70,6 +75,7 @@ func newHandoverCommand(a *cli.App) *cobra.Command {
 	f.BoolVar(&r.Offline, "offline", false, offlineHelp)
 	f.BoolVar(&r.IgnorePolicies, "ignore-policies", false, "hand over although the other site has other policies for these scopes")
 	f.BoolVar(&r.DropReservations, "drop-reservations", false, "end the reservations of these scopes, which do not move")
+	f.DurationVar(&h.timeout, "timeout", 0, "the authority cancels the handover if it has not ended this long after its start (default: never)")
 	f.BoolVar(&h.cancel, "cancel", false, "stop a handover that is under way, and grant again")
 	return cmd
 }
@@ -77,9 +83,11 @@ func newHandoverCommand(a *cli.App) *cobra.Command {
 func (h *handover) checkFlags() error {
 	switch r := &h.request; {
 	case h.cancel:
-		if r.GetSite() != "" || r.GetReason() != "" || r.GetOffline() || r.GetIgnorePolicies() || r.GetDropReservations() || h.noWait {
+		if r.GetSite() != "" || r.GetReason() != "" || r.GetOffline() || r.GetIgnorePolicies() || r.GetDropReservations() || h.noWait || h.timeout != 0 {
 			return newUsageError("--cancel takes only the pattern: forgeyard handover %s --cancel", quoteForShell(r.GetPattern()))
 		}
+	case h.timeout < 0:
+		return newUsageError("--timeout %s: must not be negative", h.timeout)
 	case r.GetSite() == "":
 		return newUsageError("--to is missing: must name the site that gets %s; `forgeyard sites` lists them", r.GetPattern())
 	case r.GetReason() == "":

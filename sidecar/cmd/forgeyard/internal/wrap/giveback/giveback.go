@@ -19,9 +19,9 @@ import (
 
 const help = `Give back the scopes that a pipeline has kept with ` + "`forgeyard run --keep-for`" + `.
 
-Run it when the pipeline is cancelled or its approval is refused, on any machine of the
-tenant. It also ends the keeps of the parts of the lineage, such as pipeline-77/eu. It
-ends no job that runs.
+Run it when the pipeline is cancelled or its approval is refused, on any machine that may
+acquire the scopes. It also ends the keeps of the parts of the lineage, such as
+pipeline-77/eu. A job of the pipeline that runs or waits is not ended, but keeps nothing.
 
 Exit codes: 0 also if nothing was kept, 116 if the sidecar or the authority did not
 answer, 117 if the request was refused.`
@@ -77,7 +77,7 @@ func giveBackAll(ctx context.Context, a *cli.App, scopes []scope.Scope, lineage 
 		case given:
 			a.Say("%s was given back", s)
 		default:
-			a.Say("%s is not kept for %s, so there is nothing to give back", s, lineage)
+			a.Say("%s is not kept for %s, so there is nothing to give back; a job of it that runs or waits now will not keep it", s, lineage)
 		}
 	}
 	return nil

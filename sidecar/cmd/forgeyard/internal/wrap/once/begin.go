@@ -57,6 +57,7 @@ func (o *onceRun) beginOrInterrupt(ctx context.Context, c *client.Client, signal
 // beginOrWait begins the request, or waits while another process executes it or may be doing so.
 func (o *onceRun) beginOrWait(ctx context.Context, c *client.Client) (*client.Execution, error) {
 	until := o.until
+	ctx = client.OnceInLineage(ctx, o.app.Env(wrap.LineageVariable, ""))
 	for said := false; ; said = true {
 		begin := c.BeginKey
 		if o.retry {
