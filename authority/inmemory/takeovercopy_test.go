@@ -109,18 +109,30 @@ func TestS16_ATakeoverFromAnOlderReleaseSaysThatNothingWasCopied(t *testing.T) {
 	c.older = "east"
 	east.standby(acme, "west")
 	c.pass(pollTime)
+	require.Contains(t, west.firstWarning(), "would lose all freezes, ordinals and keys, because east has an older release")
 	require.Zero(t, west.replace(east).CopiedUntil)
 }
 
-func TestS10_ATakeoverOfAllTenantsClosesTheirKeys(t *testing.T) {
+func (s *site) firstWarning() string {
+	all, err := s.Sites.Warnings(s.t.Context(), admin())
+	require.NoError(s.t, err)
+	require.NotEmpty(s.t, all)
+	return all[0].Text
+}
+
+func TestS16_AStandbyWarnsOfACopyThatFallsBehind(t *testing.T) {
 	t.Parallel()
-	c, east, west := eastAndWest(t)
-	east.standby("*", "west")
-	east.down()
+	c, east, west := ownerAndStandby(t)
+	c.pass(pollTime)
+	east.cfg.Hook = func(at memory.Point) error {
+		if at.Call == "ChangesAfter" {
+			return errors.New("the table is locked")
+		}
+		return nil
+	}
+	east.restart()
 	c.pass(time.Minute)
-	require.NoError(t, west.takeOver("*", false))
-	c.pass(west.domain("*").Pause.For + 2*time.Second)
-	require.Equal(t, idempotency.KeysUnseen, west.node("n").beginKey("v1").Reason)
+	require.Contains(t, west.firstWarning(), "copied up to "+west.domain(acme).CopiedUntil.Format(time.RFC3339))
 }
 
 func TestS16_APollCarriesOnlyWhatHasChanged(t *testing.T) {

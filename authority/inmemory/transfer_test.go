@@ -76,11 +76,18 @@ func TestS16_AKeyWithAnUnknownOutcomeStopsAHandover(t *testing.T) {
 	require.ErrorContains(t, east.handOver(acme, "west"), lost.Record.Attempt+" of release on node n has an unknown outcome")
 }
 
-func TestS16_AnOlderReplicaOfTheNewOwnerGetsNoDomainWithoutItsKeys(t *testing.T) {
+func TestS16_AnOlderReplicaOfEitherSiteMovesNoDomainWithoutItsKeys(t *testing.T) {
 	t.Parallel()
 	c, east, west := eastAndWest(t)
 	east.node("n").runKey("v1", idempotency.Succeeded)
 	east.cede(acme)
+	for range 2 { // as an older replica of east answers
+		answer := west.byFile(east)
+		answer.Copy, answer.Luggage = nil, []sites.Luggage{{Pattern: acme}}
+		west.learn(answer)
+	}
+	require.False(t, west.domain(acme).Serves("west"))
+
 	c.cut, c.older = false, "west"
 	c.pass(pollTime)
 	require.Contains(t, west.domain(acme).State, "need a newer release")

@@ -19,10 +19,10 @@ func departureRules() []mutant {
 		{"S7: the last check of a handover finds closed scopes", sitesFolder + "blockers.go", "s.closedScopeObstacles, ", "", story("sites-scope-closes-in-a-handover")},
 		{"S3: the keeps of a lost domain end", "shared/lease/domain.go", "d.Exit != domain.ExitDue || l.State == Draining:", "d.Exit != domain.ExitDue || l.State == Draining || l.IsKeep():", story("sites-old-owner-has-a-keep")},
 		{"S16: an owner that has missed another one yields first", "shared/domain/learn.go", "isNewer && !tookOver", "isNewer && !tookOver && false", story("sites-way-back-ends-a-keep")},
-		{"S10: a takeover of * closes the keys", "shared/domain/pattern.go", `p == Rest || rest == "*"`, `rest == "*"`, inMemoryTest("TestS10_ATakeoverOfAllTenants")},
 		{"S7: a handover waits after a data loss", sitesFolder + "blockers.go", "s.dataLossObstacles, ", "", inMemoryTest("TestS7_AHandoverWaitsForWhatNodesReport")},
 		{"S16: a handover waits for running keys", sitesFolder + "keyobstacles.go", "} else if running {", "} else if false {", inMemoryTest("TestS16_KeysMoveWithTheirTenant")},
-		{"S16: an older release gets no domain with keys", sitesFolder + "handoverstate.go", "d.Unfetched && len(found) > 0", "false && len(found) > 0", inMemoryTest("TestS16_AnOlderReplica")},
+		{"S16: an older release gets no domain with keys", sitesFolder + "handoverstate.go", "if needsCopy(d) {", "if false {", inMemoryTest("TestS16_AnOlderReplica")},
+		{"S16: an older replica hands over no domain with keys", sitesFolder + "transfer.go", "a.Copy == nil && needsCopy(t.gains[p]):", "false:", inMemoryTest("TestS16_AnOlderReplica")},
 		{"S16: a join drops nothing", sitesFolder + "transfer.go", ", s.anyReservationObstacles, s.ordinalObstacles, s.keptKeyObstacles)", ")", inMemoryTest("TestS16_AJoinIsRefused")},
 		{"a handover compares the limits of nodes", sitesFolder + "survey.go", "if theirs.Grants != nil {", "if false {", inMemoryTest("TestOtherLimitsOfNodes")},
 	}

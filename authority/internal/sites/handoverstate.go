@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"go.uber.org/zap"
@@ -31,6 +32,27 @@ type Luggage struct {
 	Ordinals map[string]uint64 `json:"ordinals,omitempty"`
 }
 
+// needsCopyNote ends the reason of a handover whose state does not fit into a Luggage. It is no field
+// of its own, because a replica of an older release at either site would drop that.
+const needsCopyNote = " (with keys or ordinals that older releases cannot carry)"
+
+func needsCopy(d domain.Entry) bool {
+	return d.Unfetched && strings.HasSuffix(d.Last.Why, needsCopyNote)
+}
+
+// addNeedsCopyNote adds the note to a change that commits the handover of p, if that is needed.
+func (s *Service) addNeedsCopyNote(ctx context.Context, m *domain.Map, ch domain.Change, p domain.Pattern) error {
+	i := slices.IndexFunc(ch.State.Rows, func(r domain.Row) bool { return r.Pattern == p && r.Unfetched })
+	if i < 0 {
+		return nil
+	}
+	found, err := collectObstacles(ctx, m, p, s.keptKeyObstacles, s.handoverStateSizeObstacles)
+	if len(found) > 0 {
+		ch.State.Rows[i].Last.Why += needsCopyNote
+	}
+	return err
+}
+
 // attachHandoverState adds the handover state of each domain that the asker gains by an answer.
 // That state does not change once the domain is another site's, so a retry gets the same. A domain
 // whose state does not fit beside the others comes with the next answer.
@@ -41,10 +63,8 @@ func (s *Service) attachHandoverState(ctx context.Context, state domain.State, q
 		if d.Nonce == "" || d.Site != q.From || slices.ContainsFunc(q.Domains, hadIt) {
 			continue
 		}
-		if found, err := s.keptKeyObstacles(ctx, state.Index(), d.Pattern); err != nil {
-			return err
-		} else if d.Unfetched && len(found) > 0 { // the asker could take them when the handover began
-			a.Domains[i].Nonce, a.Domains[i].Waits = "", "its idempotency keys need a newer release at every replica of "+q.From
+		if needsCopy(d) {
+			a.Domains[i].Nonce, a.Domains[i].Waits = "", "its keys or ordinals need a newer release at every replica of "+q.From
 			continue
 		}
 		l, err := s.buildHandoverState(ctx, state.Index(), d.Pattern, a.Now)

@@ -128,10 +128,19 @@ func (s *Service) Warnings(ctx context.Context, p access.Person) ([]Warning, err
 	if err != nil {
 		return nil, err
 	}
+	copied, err := s.readCopies(ctx)
+	if err != nil {
+		return nil, err
+	}
 	var out []Warning
 	m, reports := r.State.Index(), s.surveyPartners(ctx, r, rows)
 	for _, row := range rows {
-		for _, text := range s.partnerWarnings(m, row, ours, reports[row.Partner(m.Site)]) {
+		theirs := reports[row.Partner(m.Site)]
+		texts := s.partnerWarnings(m, row, ours, theirs)
+		if theirs != nil {
+			texts = append(texts, copyWarnings(m.Site, row, copied, r.Now)...)
+		}
+		for _, text := range texts {
 			out = append(out, Warning{Pattern: row.Pattern, Text: text})
 		}
 	}
@@ -179,6 +188,20 @@ func (s *Service) partnerWarnings(m *domain.Map, row domain.Row, ours, theirs *R
 		out = append(out, fmt.Sprintf("the standby %s does not know %d of the %d nodes that %s has for it; enrol them at both sites", row.Standby, unknown, all, row.Site))
 	}
 	return out
+}
+
+// maxCopyAge is the age from which the copy of a domain whose owner answers is worth a warning.
+const maxCopyAge = time.Minute
+
+// copyWarnings says why a takeover would lose more than seconds of the state of a domain.
+func copyWarnings(site string, row domain.Row, all copies, now time.Time) []string {
+	switch c, other := all.of(row.Pattern), row.Partner(site); {
+	case !all.Peers[other]:
+		return []string{fmt.Sprintf("a take-over would lose all freezes, ordinals and keys, because %s has an older release", other)}
+	case row.Site == other && c.From == other && !c.Until.IsZero() && !c.isImported() && now.Sub(c.Until) > maxCopyAge:
+		return []string{describeCopy(c.Until) + ", and a take-over would lose later ones"}
+	}
+	return nil
 }
 
 // countNodesUnknownToStandby counts the owner's nodes for the tenants of a domain, and those that

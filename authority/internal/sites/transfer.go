@@ -91,6 +91,8 @@ func (s *Service) receiveDomainState(ctx context.Context, before, after domain.S
 		switch c := all.of(p); {
 		case err != nil, a.Copy != nil && c.Final != t.gains[p].Nonce:
 			continue
+		case a.Copy == nil && needsCopy(t.gains[p]): // an older replica has answered
+			continue
 		case a.Copy == nil:
 			all, err = s.importHandoverState(ctx, t, all, p, a.Luggage)
 		default:
