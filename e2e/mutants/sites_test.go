@@ -35,7 +35,8 @@ func siteRules() []mutant {
 		{"S5: forgotten holders first", "shared/domain/answer.go", " || e.f.Pausing:", ":", transcript("s5-forgotten-holders-first")},
 		{"S6: a start forgets what was asked", "shared/domain/comeback.go", `r.Nonce, r.Answered = f.Nonce, ""`, `r.Answered = ""`, transcript("s6-a-start-forgets")},
 		{"S6: who answers forgets what was asked", "shared/domain/answer.go", "r.Nonce, r.Answered = e.f.Nonce, question", "r.Answered = question", transcript("s6-who-answers-forgets")},
-		{"S6: who writes forgets what was asked", "shared/domain/change.go", `r.Nonce, r.Answered, r.Offered = e.f.Nonce, "", false`, `if r.Answered, r.Offered = "", false; r.Nonce == "" { r.Nonce = e.f.Nonce }`, transcript("s6-who-writes-forgets")},
+		// Both guards: the row does not name its take-over either, by which S15 would reject the response.
+		{"S6: who writes forgets what was asked", "shared/domain/change.go", `r.Nonce, r.Answered, r.Offered = e.f.Nonce, "", false`, `if r.Answered, r.Offered, r.Last = "", false, (Move{}); r.Nonce == "" { r.Nonce = e.f.Nonce }`, transcript("s6-who-writes-forgets")},
 		// Both guards: whatever an answer or a write does to the row, its nonce stays.
 		{"S6: who answers or writes forgets what was asked, clocks still", "shared/domain/change.go", "\t\te.Rows[i] = r\n", "\t\tif e.Starts == e.before.Starts {\nr.Nonce = e.Rows[i].Nonce\n}\ne.Rows[i] = r\n", transcript("s6-crossed-answers")},
 		{"S8: the pause after a take-over", "shared/domain/map.go", "case r.Pause.For > 0:", "case false:", transcript("s8-the-pause")},
@@ -77,7 +78,7 @@ func snapshotRules() []mutant {
 		{"S14: a quiet site stores checkpoints", "authority/internal/sites/poll.go", "if !s.polls.isCheckpointDue(serial, at) {", "if true {", transcript("s14-forgotten-holders-first")},
 		{"S14: a serial that was used again hides no snapshot", history, "o.Serial() <= h[0].From", "o.Serial() <= h.Serial()", searched("snapshot, and a take-over")},
 		{"S14: one snapshot is one data loss", history, "return s.Reset && !known && s.Serial > o[0].From", "return known && false", searched("restored, with histories")},
-		{"S14: only a message about this start ends the wait", history, "if e.isHeardSinceStart(m) {", "if m.Answers {", searched("snapshot, and a handover")},
+		{"S14: only a message about this start ends the wait", history, "if e.isHeardSinceStart(m) {", "if m.Answers {", searched("snapshot, and a late message")},
 		{"S15: an owner outbids a claim from before the last move", "shared/domain/claims.go", "case r.Involves(e.Site) && r.hasMovedSince(d.Claim):", "case false:", searched("snapshot, cut off")},
 	}
 }
