@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -22,6 +23,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/tracing"
 	"github.com/forgeyard/concurrency/shared/wire"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/confine/control"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -32,6 +34,8 @@ type Client struct {
 	holds pb.HoldServiceClient
 	clock clock.Clock
 	proxy func(ctx context.Context, network, address string) (net.Conn, error) // nil: TCP
+
+	isConfined func() bool // this process runs under `forgeyard run --confine`
 }
 
 // Dial prepares a client for the sidecar's unix socket. It connects with the first
@@ -64,6 +68,7 @@ type Dialer struct {
 func (d Dialer) Dial() (*Client, error) {
 	conn := line.NewClient(line.Config{Dial: d.Sidecar, MaxAnswer: wire.MaxAnswer, Traceparent: tracing.Sent, Fallback: d.dialGRPCFallback})
 	c := &Client{conn: conn, api: pb.NewLocalServiceClient(conn), holds: pb.NewHoldServiceClient(conn), clock: cmp.Or(d.Clock, clock.System())}
+	c.isConfined = sync.OnceValue(control.IsConfined)
 	if d.Proxy != nil {
 		c.proxy = func(ctx context.Context, _, _ string) (net.Conn, error) { return d.Proxy(ctx) }
 	}
@@ -105,7 +110,7 @@ func (c *Client) Acquire(ctx context.Context, s scope.Scope, opts ...Option) (*H
 }
 
 func (c *Client) acquire(ctx context.Context, s scope.Scope, opts []Option) (*Hold, error) {
-	o := options{request: &pb.HoldRequest{Scope: s.String(), Claims: true}}
+	o := options{request: &pb.HoldRequest{Scope: s.String(), Claims: true, Confined: c.isConfined()}}
 	for _, opt := range opts {
 		opt(&o)
 	}
@@ -136,6 +141,9 @@ func (c *Client) acquire(ctx context.Context, s scope.Scope, opts []Option) (*Ho
 	}
 	if err := h.acquireError(); err != nil {
 		cancel()
+		return nil, err
+	}
+	if err := h.exposeAddresses(ctx); err != nil {
 		return nil, err
 	}
 	return h, nil

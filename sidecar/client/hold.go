@@ -193,6 +193,7 @@ func (h *Hold) Release(ctx context.Context, how ...Ending) (unknown int, err err
 }
 
 func (h *Hold) release(ctx context.Context, how []Ending) (unknown int, err error) {
+	h.flushRelay(ctx)
 	h.mu.Lock()
 	repeat := h.released
 	h.released = true

@@ -15,6 +15,8 @@
 //   - The table in docs/providers.md lists exactly these commands (TestThePageListsWhatIsTried).
 //   - The scripts of deploy/jobs prevent the conflicts that their page names, with the policies and
 //     providers of that folder (TestOwnReleaseIsPublishedOnce, and the others in the files own_*).
+//   - Under `forgeyard run --confine`, curl, git and kubectl reach their servers through the sidecar and in
+//     no other way (TestAConfinedJobReachesServicesOnlyThroughTheSidecar).
 //   - The guard for S3 works on a real store (TestOnARunningStackAnS3PointerRefusesAFormerHolder).
 //
 // `make clients` installs the programs and runs the tests. With UPDATE=1 it writes the table.

@@ -34,7 +34,12 @@ type recorder struct {
 // record serves on 127.0.0.2, because `forgeyard run` adds 127.0.0.1 to no_proxy.
 func (s *site) record(server http.Handler, secure bool) *recorder {
 	s.t.Helper()
-	host, rec := net.IPv4(127, 0, 0, 2), &recorder{}
+	return s.recordOn(net.IPv4(127, 0, 0, 2), server, secure)
+}
+
+func (s *site) recordOn(host net.IP, server http.Handler, secure bool) *recorder {
+	s.t.Helper()
+	rec := &recorder{}
 	ln, err := net.ListenTCP("tcp", &net.TCPAddr{IP: host})
 	require.NoError(s.t, err)
 	srv := &httptest.Server{Listener: ln, Config: &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -25,23 +25,28 @@ type wrapper func(n int) []string
 
 func underEnv(int) []string { return []string{"/usr/bin/env", "--"} }
 
-// eachWrapper runs a test for run, effect and once.
+// eachWrapper runs a test for run, effect, once and a confined run.
 func eachWrapper(t *testing.T, test func(*testing.T, wrapper)) {
 	self, err := os.Executable()
 	require.NoError(t, err)
-	for _, name := range []string{"run", "effect", "once"} {
+	for _, name := range []string{"run", "effect", "once", "confine"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := sidecartest.Start(t, slow())
 			start := []string{self, name, "--socket", s.Socket}
+			if name == "confine" {
+				exectest.NeedNamespaces(t)
+				start[1] = "run"
+			}
 			if name == "effect" {
 				start = append([]string{"/usr/bin/env", "FORGEYARD_HOLD_KEY=" + hold(t, s).Key()}, start...)
 			}
 			test(t, func(n int) []string {
 				return slices.Concat(start, map[string][]string{
-					"run":    {"--scope", fmt.Sprint(prod, n)},
-					"effect": {"--provider", "git", "--operation", "push"},
-					"once":   {"--operation", "acme/release.publish", "--subject", "shop", "--key", fmt.Sprint(n)},
+					"run":     {"--scope", fmt.Sprint(prod, n)},
+					"confine": {"--scope", fmt.Sprint(prod, n), "--confine"},
+					"effect":  {"--provider", "git", "--operation", "push"},
+					"once":    {"--operation", "acme/release.publish", "--subject", "shop", "--key", fmt.Sprint(n)},
 				}[name], []string{"--"})
 			})
 		})

@@ -15,6 +15,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/policy"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/forward"
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi"
 	"github.com/forgeyard/concurrency/sidecar/internal/storage/cache"
@@ -28,7 +29,8 @@ type Options struct {
 	Budget lease.Budget // zero: Lasting
 	// OnUncleanEnd is the policy of every scope; empty: the default of its kind.
 	OnUncleanEnd lease.OnUncleanEnd
-	PassFor      time.Duration // the same for pass_for, and for the max_hold that it requires
+	PassFor      time.Duration  // the same for pass_for, and for the max_hold that it requires
+	Confine      policy.Confine // the same for confine
 	// BaseURLs replaces the URLs of the proxy; nil: one provider named tracker.
 	BaseURLs  func(ownership.Key) map[string]string
 	Providers []forward.Provider // of raw connections

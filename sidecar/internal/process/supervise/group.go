@@ -36,6 +36,8 @@ type Spec struct {
 	// added to them. It is found as the command is. With it the command runs in a
 	// cgroup, where one can be made.
 	Watcher []string
+	// AddNamespaces makes the command start in namespaces of its own. It may be nil.
+	AddNamespaces func(*syscall.SysProcAttr)
 }
 
 // Group is a running command with everything that it started.
@@ -126,6 +128,9 @@ func (g *Group) buildSysProcAttr(s Spec) *syscall.SysProcAttr {
 	attr := &syscall.SysProcAttr{Setpgid: !s.SameGroup, Pdeathsig: syscall.SIGKILL}
 	if s.Inner {
 		attr.Pdeathsig = syscall.SIGTERM
+	}
+	if s.AddNamespaces != nil {
+		s.AddNamespaces(attr)
 	}
 	if s.SameGroup {
 		g.group = unix.Getpgrp()

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/confine"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
 )
 
@@ -27,14 +28,18 @@ const selfExe = "/proc/self/exe"
 // StartSupervised starts a command below a second process of this program, so that after kill -9 of
 // either one, the other ends the command. With a cgroup, a third process does that when both are
 // killed. They hold the descriptor keep open until then, unless it is zero.
-func StartSupervised(args, env []string, keep uintptr) (*supervise.Group, error) {
+func StartSupervised(args, env []string, keep uintptr, options ...func(*supervise.Spec)) (*supervise.Group, error) {
 	if _, err := supervise.Find(args[0]); err != nil {
 		return nil, fmt.Errorf("start %s: %w", args[0], err)
 	}
-	return supervise.Start(supervise.Spec{
+	spec := supervise.Spec{
 		Path: selfExe, Args: append([]string{programName, superviseName, strconv.Itoa(os.Getpid()), strconv.Itoa(int(keep))}, args...), Env: addSidecarToNoProxy(env),
 		Files: standardFiles(), Keep: keep, Inner: true, Terminal: true, Watcher: []string{programName, WatchName},
-	})
+	}
+	for _, apply := range options {
+		apply(&spec)
+	}
+	return supervise.Start(spec)
 }
 
 // programName is what lists of processes show for the other processes of a run.
@@ -49,7 +54,10 @@ func standardFiles() []*os.File { return []*os.File{os.Stdin, os.Stdout, os.Stde
 func NewSuperviseCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: superviseName + " PID DESCRIPTOR COMMAND [ARG ...]", Hidden: true, DisableFlagParsing: true,
-		RunE: func(_ *cobra.Command, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) > 0 && confine.IsArgument(args[0]) {
+				return enterNetwork(cmd.Context(), a, args)
+			}
 			if len(args) < 3 {
 				return &cli.ExitError{Code: cli.ExitUsage, Text: "is started by `forgeyard run`"}
 			}

@@ -21,6 +21,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/confine/control"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -162,6 +163,7 @@ func (r *releaseRun) checkNoLeaseLost(own, all []*pb.HoldEvent) error {
 
 // releaseHold ends a hold. others are the holds that stay.
 func (r *releaseRun) releaseHold(ctx context.Context, c *client.Client, h *pb.HoldEvent, others []*pb.HoldEvent) error {
+	control.Flush(ctx, control.ParseAddresses(slices.Collect(maps.Values(h.GetAddresses()))))
 	var last *pb.HoldEvent
 	err := wrap.RetryDuringRestart(ctx, func(ctx context.Context) (err error) {
 		last, err = c.API().Release(ctx, &pb.LocalReleaseRequest{HoldKey: h.GetHoldKey(), Succeeded: r.succeeded})

@@ -46,6 +46,10 @@ the two would wait for each other. Two runs side by side exclude each other, als
 a third one or with one --lineage. An inner run is refused if the shared lease lacks one
 of its options, such as its --ordinal.
 
+With --confine the command reaches the addresses above and its own loopback, and nothing
+else. What it tries besides is named on standard error. A machine that allows no network
+namespace ends the run with 117, before it waits.
+
 While the command runs, it receives HUP, INT, QUIT, TERM, USR1, USR2, ALRM, ABRT, PWR and
 WINCH. While ` + "`forgeyard run`" + ` waits for a scope, each of them but WINCH ends the wait.
 

@@ -72,6 +72,9 @@ func (f *runFlags) buildRequest(command, outer string) (scopeRequest, error) {
 	if f.patient {
 		a.options = append(a.options, client.Patient())
 	}
+	if f.confine {
+		a.options = append(a.options, client.Confined())
+	}
 	if f.heir {
 		a.options = append(a.options, client.Heir())
 	}

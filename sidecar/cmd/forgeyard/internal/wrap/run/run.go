@@ -19,6 +19,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi/redact"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/confine"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -50,6 +51,7 @@ type scopeRun struct {
 	args    []string
 	clock   clock.Clock
 	secrets redact.Process
+	network *confine.Network // of the command; nil without a namespace of its own
 	status  Status
 	parent  string // secret: the key of the hold in which the run is nested; empty: none
 	killed  bool   // the command, because the hold had ended
@@ -84,6 +86,10 @@ func (r *scopeRun) acquireRunRelease(ctx context.Context) error {
 	signal.Notify(signals, supervise.Signals()...)
 	defer signal.Stop(signals)
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // a closed log must not end the hold
+	if err := r.checkConfinement(signals); err != nil {
+		return err
+	}
+	defer r.closeNetwork()
 	at, err := r.newSidecarConn()
 	if err != nil {
 		return r.finishWithStatus(cli.ExitUnreachable, "unreachable", err.Error())
@@ -140,6 +146,7 @@ func (r *scopeRun) watchCommand(g *supervise.Group, h *client.Hold, signals <-ch
 		Timeline: wrap.Timeline{Hold: h.Current(), Grace: r.flags.killGrace, Freeze: r.flags.freeze},
 	}
 	w.Watch()
+	r.drainNetwork(h)
 	r.killed = w.Killed
 	return w.Verdict()
 }
@@ -262,7 +269,7 @@ func (r *scopeRun) startCommand(h *client.Hold, parts []client.Part, line *share
 	if err := r.registerCommand(h, signals); err != nil {
 		return nil, err
 	}
-	group, err := wrap.StartSupervised(r.args, r.buildCommandEnv(h, parts), line.sharedFD())
+	group, err := r.startSupervised(parts, r.buildCommandEnv(h, parts), line.sharedFD())
 	if err != nil {
 		return nil, err
 	}

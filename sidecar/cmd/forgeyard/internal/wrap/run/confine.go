@@ -1,0 +1,100 @@
+//go:build linux
+
+package run
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/confine"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/confine/control"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
+)
+
+// needsNamespace is false inside a confined job: the command shares the namespace of that one.
+func (r *scopeRun) needsNamespace() bool { return r.flags.confine && !control.IsConfined() }
+
+// checkConfinement ends a run that could not confine its command, before it waits for a scope.
+func (r *scopeRun) checkConfinement(signals <-chan os.Signal) error {
+	if !r.needsNamespace() {
+		return nil
+	}
+	switch err := wrap.CheckConfinement(r.app.Environ); {
+	case takePendingSignal(signals):
+		return r.finishRefused(errInterrupted)
+	case err != nil:
+		return r.finishWithStatus(cli.ExitRefused, "cannot-confine", fmt.Sprintf("--confine: %v", err))
+	}
+	return nil
+}
+
+// startSupervised starts the command, with --confine in a network namespace.
+func (r *scopeRun) startSupervised(parts []client.Part, env []string, keep uintptr) (*supervise.Group, error) {
+	if !r.needsNamespace() {
+		return wrap.StartSupervised(r.args, env, keep)
+	}
+	var own []string
+	for _, p := range parts {
+		own = appendAddresses(own, p.BaseURLs(), p.Addresses())
+	}
+	cfg := confine.Config{Addresses: control.ParseAddresses(own), Inherited: findAddressesInEnv(env), Clock: r.clock, Say: r.app.Say}
+	for _, place := range append([]cli.Place{{At: r.app.Socket}}, r.app.SidecarRoute().Others()...) {
+		cfg.Sidecars = append(cfg.Sidecars, func(ctx context.Context) ([]netip.AddrPort, error) { return listHoldAddresses(ctx, place.At) })
+	}
+	var err error
+	if r.network, err = confine.New(cfg); err != nil {
+		return nil, fmt.Errorf("--confine: %w", err)
+	}
+	defer r.network.Serve()
+	return wrap.StartSupervised(r.args, env, keep, wrap.InNetwork(r.network))
+}
+
+// drainNetwork keeps the release from overtaking what a confined command has sent.
+func (r *scopeRun) drainNetwork(h *client.Hold) {
+	if r.network != nil {
+		r.network.Drain(h.Ended())
+	}
+}
+
+func (r *scopeRun) closeNetwork() {
+	if r.network != nil {
+		r.network.Close()
+	}
+}
+
+func appendAddresses(to []string, baseURLs, addresses map[string]string) []string {
+	return slices.AppendSeq(slices.AppendSeq(to, maps.Values(baseURLs)), maps.Values(addresses))
+}
+
+// findAddressesInEnv finds also the addresses that a run around this one, or `forgeyard acquire`, has set.
+func findAddressesInEnv(env []string) []netip.AddrPort {
+	var values []string
+	for _, line := range env {
+		if name, value, _ := strings.Cut(line, "="); strings.HasPrefix(name, cli.OwnPrefix+"URL_") || strings.HasPrefix(name, cli.OwnPrefix+"ADDR_") {
+			values = append(values, value)
+		}
+	}
+	return control.ParseAddresses(values)
+}
+
+func listHoldAddresses(ctx context.Context, socket string) ([]netip.AddrPort, error) {
+	c, err := client.Dial(socket)
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	holds, err := wrap.ListHolds(ctx, c)
+	var values []string
+	for _, h := range holds {
+		values = appendAddresses(values, h.GetBaseUrls(), h.GetAddresses())
+	}
+	return control.ParseAddresses(values), err
+}

@@ -1,0 +1,133 @@
+package main
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+	"unsafe"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
+
+	"github.com/forgeyard/concurrency/shared/exectest"
+	"github.com/forgeyard/concurrency/shared/policy"
+	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
+)
+
+// enterTestMachine moves the test and what it starts to namespaces without a way out. They have these
+// addresses, and the first is their name server.
+func enterTestMachine(t *testing.T, addresses ...string) {
+	runtime.LockOSThread() // for good: the thread ends with the test
+	require.NoError(t, unix.Unshare(unix.CLONE_NEWNET|unix.CLONE_NEWNS))
+	require.NoError(t, unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""))
+	for name, text := range map[string]string{"resolv.conf": "nameserver " + addresses[0] + "\nsearch ci.example\n", "nsswitch.conf": "hosts: files dns\n"} {
+		file := filepath.Join(t.TempDir(), name)
+		require.NoError(t, os.WriteFile(file, []byte(text), 0o644))
+		require.NoError(t, unix.Mount(file, "/etc/"+name, "", unix.MS_BIND, ""))
+	}
+	out, err := exec.Command("sh", append([]string{"-ec", `ip link set lo up; for a; do ip address add $a dev lo; done`, "sh"}, addresses...)...).CombinedOutput()
+	require.NoError(t, err, "%s", out)
+}
+
+func TestConfineBlocksAndExplainsEverythingElse(t *testing.T) {
+	eachRunner(t, func(t *testing.T, r runner) {
+		s := sidecartest.Start(t, slow())
+		enterTestMachine(t, "192.0.2.1", "2001:db8::1")
+		for _, address := range []string{"192.0.2.1:80", "[2001:db8::1]:80", "127.0.0.1:80", "[::1]:80"} {
+			startWeb(t, "tcp", address)
+		}
+		const calls = `for host in 192.0.2.1 192.0.2.1 [2001:db8::1] 127.0.0.1 [::1] db.example; do curl -gs --noproxy '*' $host || echo $?; done; echo >/dev/udp/192.0.2.1/8125`
+		require.Equal(t, "/\n/\n/\n/\n/\n6", r.startScript(s, calls, "").output(), "outside the job")
+
+		p := r.startConfined(s, calls+`
+			perl -MIO::Socket -e '$l = IO::Socket::INET->new(Listen => 1, LocalAddr => "127.0.0.1:8080"); IO::Socket::INET->new("127.0.0.1:8080") or die; print "own\n"'`)
+		require.Equal(t, "7\n7\n7\n7\n7\n6\nown", p.output())
+		var said []string
+		for line := range strings.Lines(p.stderr()) {
+			what, _, _ := strings.Cut(strings.TrimPrefix(line, "forgeyard: "), ": with --confine only the sidecar answers")
+			said = append(said, strings.TrimSuffix(what, ". If that is a service of this machine"))
+		}
+		require.Equal(t, []string{
+			"blocked a connection to 192.0.2.1:80", "blocked a connection to [2001:db8::1]:80",
+			"nothing in the job has accepted a connection to 127.0.0.1:80", "nothing in the job has accepted a connection to [::1]:80",
+			`blocked a lookup of "db.example"`, "blocked a UDP packet to 192.0.2.1:8125",
+		}, said)
+	})
+}
+
+// forbidNamespaces gives the test and what it starts a seccomp filter like that of a container.
+func forbidNamespaces(t *testing.T) {
+	runtime.LockOSThread() // for good: the thread ends with the test
+	const load, equals, has, result = unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, unix.BPF_JMP | unix.BPF_JEQ, unix.BPF_JMP | unix.BPF_JSET, unix.BPF_RET
+	filter := []unix.SockFilter{
+		{Code: load, K: 0}, {Code: equals, K: unix.SYS_CLONE, Jf: 3},
+		{Code: load, K: 16}, {Code: has, K: unix.CLONE_NEWNET | unix.CLONE_NEWUSER, Jf: 1}, // the first argument
+		{Code: result, K: unix.SECCOMP_RET_ERRNO | uint32(unix.EPERM)}, {Code: result, K: unix.SECCOMP_RET_ALLOW},
+	}
+	_, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, 0, uintptr(unsafe.Pointer(&unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]})))
+	require.Zero(t, errno)
+}
+
+func TestConfineRefusesBeforeItWaits(t *testing.T) {
+	t.Parallel()
+	exectest.NeedNamespaces(t)
+	// Each user namespace has limits of its own.
+	limit := func(name, then string) []string {
+		return []string{"unshare", "--map-root-user", "sh", "-c", "echo 0 >/proc/sys/user/" + name + ` && exec ` + then + ` "$@"`, "sh"}
+	}
+	for cause, by := range map[string][]string{
+		"user.max_user_namespaces is 0": limit("max_user_namespaces", "setpriv --bounding-set=-sys_admin"),
+		"user.max_net_namespaces is 0":  limit("max_net_namespaces", ""),
+		"seccomp":                       nil,
+	} {
+		t.Run(cause, func(t *testing.T) {
+			t.Parallel()
+			s := sidecartest.Start(t, slow())
+			s.Authority.Occupy(parse(t, prod))
+			if by == nil {
+				forbidNamespaces(t)
+			}
+			p := startRunBy(t, by, s.Socket, []string{"--confine", "--wait", "1h"}, "true")
+			code, line := p.end()
+			require.Equal(t, cli.ExitRefused, code, line)
+			require.Regexp(t, `^forgeyard: --confine: no network namespace \(.+\): .*`+cause, line)
+			require.Equal(t, "cannot-confine", p.status().Reason)
+		})
+	}
+}
+
+func TestAPolicyRefusesWhatIsNotConfined(t *testing.T) {
+	t.Parallel()
+	opts := slow()
+	opts.Confine = policy.ConfineRequired
+	s := sidecartest.Start(t, opts)
+	self, err := os.Executable()
+	require.NoError(t, err)
+	const refusal = "is only for confined jobs (policy.rules[1]). Start the job with `forgeyard run --confine`"
+	for _, p := range []*program{
+		startRun(t, s.Socket, []string{"--wait", "1h"}, "true"),
+		startProgram(t, []string{self, "acquire", "--socket", s.Socket, "--scope", prod, "--for", "1h"}),
+	} {
+		code, line := p.end()
+		require.Equal(t, cli.ExitRefused, code, line)
+		require.Contains(t, line, refusal)
+	}
+
+	c, err := client.Dial(s.Socket)
+	require.NoError(t, err)
+	defer c.Close()
+	_, err = c.Acquire(t.Context(), parse(t, prod))
+	require.ErrorContains(t, err, refusal)
+	h, err := c.Acquire(t.Context(), parse(t, prod), client.Confined())
+	require.NoError(t, err)
+	_, err = c.Acquire(t.Context(), parse(t, prod), client.Parent(h.Key()))
+	require.ErrorContains(t, err, "was granted to a confined job")
+	inner, err := c.Acquire(t.Context(), parse(t, prod), client.Parent(h.Key()), client.Confined())
+	require.NoError(t, err)
+	require.Equal(t, h.Lease(), inner.Lease())
+}

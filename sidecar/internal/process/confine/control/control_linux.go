@@ -1,0 +1,172 @@
+package control
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	network = "unixpacket"
+	address = "@forgeyard-confine"
+
+	maxMessage = 4096
+)
+
+// Accepted is the response to a request that has succeeded. Any other response is the reason of a failure.
+const Accepted = "ok"
+
+// FlushRequest and an address ask the relay to respond when the sidecar has what was sent there.
+const FlushRequest = "flush "
+
+// FlushTimeout is how long the relay waits for that.
+const FlushTimeout = 10 * time.Second
+
+// Conn carries messages: a text, and at most one descriptor.
+type Conn struct{ *net.UnixConn }
+
+// Listen opens the socket of the relay in the network namespace of this process.
+func Listen() (*net.UnixListener, error) {
+	return net.ListenUnix(network, &net.UnixAddr{Name: address})
+}
+
+// dialRelay fails outside a confined job. Every user can bind an abstract name, so it checks who has.
+func dialRelay() (Conn, error) {
+	c, err := net.DialUnix(network, nil, &net.UnixAddr{Name: address})
+	if err != nil {
+		return Conn{}, err
+	}
+	err = WithFD(c, func(fd int) error {
+		peer, err := unix.GetsockoptUcred(fd, unix.SOL_SOCKET, unix.SO_PEERCRED)
+		if err == nil && peer.Uid != 0 && int(peer.Uid) != os.Geteuid() {
+			return fmt.Errorf("%s belongs to user %d", address, peer.Uid)
+		}
+		return err
+	})
+	if err != nil {
+		c.Close()
+	}
+	return Conn{c}, err
+}
+
+// IsConfined reports whether this process is a part of a confined job.
+func IsConfined() bool {
+	c, err := dialRelay()
+	if err == nil {
+		c.Close()
+	}
+	return err == nil
+}
+
+// Expose makes these addresses of a sidecar reachable in the confined job of this process.
+func Expose(ctx context.Context, addresses []netip.AddrPort) error {
+	c, err := dialRelay()
+	if err != nil {
+		return fmt.Errorf("connect to the relay: %w", err)
+	}
+	defer c.Close()
+	defer context.AfterFunc(ctx, func() { c.Close() })()
+	for _, at := range addresses {
+		if err := c.Offer(ctx, at); err != nil {
+			return fmt.Errorf("%s: %w", at, err)
+		}
+	}
+	return nil
+}
+
+// Flush blocks until the relay has passed on what was sent to these addresses, so that a release does not
+// overtake it. The relay logs a failure. Outside a confined job it does nothing.
+func Flush(ctx context.Context, addresses []netip.AddrPort) {
+	if len(addresses) == 0 {
+		return
+	}
+	c, err := dialRelay()
+	if err != nil {
+		return
+	}
+	defer c.Close()
+	ctx, cancel := context.WithTimeout(ctx, 2*FlushTimeout) // the relay may be paused
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { c.Close() })()
+	for _, at := range addresses {
+		_ = c.Request(FlushRequest+at.String(), nil) // the release must not depend on it
+	}
+}
+
+// Offer listens on an address and passes the listener to the relay, which cannot enter the namespace.
+func (c Conn) Offer(ctx context.Context, at netip.AddrPort) error {
+	var cfg net.ListenConfig
+	cfg.SetMultipathTCP(false) // the relay relies on how plain TCP reports a reset
+	l, listenErr := cfg.Listen(ctx, "tcp", at.String())
+	if errors.Is(listenErr, unix.EADDRINUSE) { // by the relay, or by a sidecar that runs inside the job
+		return nil
+	}
+	var socket syscall.Conn // without one, the relay only says whether it has the address already
+	if listenErr == nil {
+		defer l.Close()
+		socket = l.(*net.TCPListener)
+	}
+	err := c.Request(at.String(), socket)
+	if err != nil && listenErr != nil {
+		return listenErr
+	}
+	return err
+}
+
+// Request sends a message and waits until it is accepted.
+func (c Conn) Request(text string, socket syscall.Conn) error {
+	if err := c.Send(text, socket); err != nil {
+		return err
+	}
+	response, _, err := c.Receive()
+	if err == nil && response != Accepted {
+		return errors.New(response)
+	}
+	return err
+}
+
+// Send sends a text, and a copy of the socket unless that is nil.
+func (c Conn) Send(text string, socket syscall.Conn) error {
+	if socket == nil {
+		_, err := c.Write([]byte(text))
+		return err
+	}
+	return WithFD(socket, func(fd int) error {
+		_, _, err := c.WriteMsgUnix([]byte(text), unix.UnixRights(fd), nil)
+		return err
+	})
+}
+
+// Receive returns the next message. The file is nil if none was sent.
+func (c Conn) Receive() (string, *os.File, error) {
+	text, oob := make([]byte, maxMessage), make([]byte, unix.CmsgLen(4)) // the kernel closes further descriptors (unix(7))
+	n, oobn, _, _, err := c.ReadMsgUnix(text, oob)
+	if err != nil {
+		return "", nil, err
+	}
+	if messages, _ := unix.ParseSocketControlMessage(oob[:oobn]); len(messages) > 0 {
+		if fds, _ := unix.ParseUnixRights(&messages[0]); len(fds) > 0 {
+			return string(text[:n]), os.NewFile(uintptr(fds[0]), "socket"), nil
+		}
+	}
+	return string(text[:n]), nil, nil
+}
+
+// WithFD calls f with the descriptor of a socket, whatever its deadlines are.
+func WithFD(socket syscall.Conn, f func(fd int) error) error {
+	raw, err := socket.SyscallConn()
+	if err != nil {
+		return err
+	}
+	if closed := raw.Control(func(fd uintptr) { err = f(int(fd)) }); closed != nil {
+		return closed
+	}
+	return err
+}

@@ -1,0 +1,18 @@
+//go:build !linux
+
+package control
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+)
+
+// IsConfined is false, because only Linux has network namespaces.
+func IsConfined() bool { return false }
+
+// Expose fails, because there is no relay.
+func Expose(context.Context, []netip.AddrPort) error { return errors.ErrUnsupported }
+
+// Flush does nothing, because there is no relay.
+func Flush(context.Context, []netip.AddrPort) {}

@@ -1,0 +1,10 @@
+// Package control is how a process of a confined job talks to the relay of package confine. The relay
+// listens on an abstract unix socket. Such names belong to a network namespace (network_namespaces(7)),
+// so only the job finds it, whatever has become of its environment.
+//
+// Guarantees: a socket of that name that another user has opened does not count as confinement
+// (TestAnotherUsersSocketIsNoConfinement). Only loopback addresses are relayed
+// (TestParseAddressesKeepsOnlyLoopbackPorts).
+//
+// Not guaranteed: that root or the same user cannot pretend to be a relay.
+package control

@@ -1,0 +1,77 @@
+//go:build linux
+
+package confine
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// addNamespaces makes a new process start in a network namespace of its own. Without the capabilities for
+// that it gets a user namespace too, in which it has the same ids (user_namespaces(7)).
+func addNamespaces(attr *syscall.SysProcAttr) {
+	attr.Cloneflags |= unix.CLONE_NEWNET
+	if !needsUserNamespace() {
+		return
+	}
+	attr.Cloneflags |= unix.CLONE_NEWUSER
+	uid, gid := os.Geteuid(), os.Getegid()
+	attr.UidMappings = []syscall.SysProcIDMap{{ContainerID: uid, HostID: uid, Size: 1}}
+	attr.GidMappings = []syscall.SysProcIDMap{{ContainerID: gid, HostID: gid, Size: 1}}
+	switch {
+	case uid != 0: // execve would take all capabilities away
+		attr.AmbientCaps = []uintptr{unix.CAP_NET_ADMIN, unix.CAP_NET_RAW, unix.CAP_NET_BIND_SERVICE}
+	case hasCapabilities(unix.CAP_SETUID, unix.CAP_SETGID): // root of a container keeps the files of all users
+		attr.UidMappings, attr.GidMappings = mapIDsToThemselves(readSetting("/proc/self/uid_map")), mapIDsToThemselves(readSetting("/proc/self/gid_map"))
+		attr.GidMappingsEnableSetgroups = readSetting("/proc/self/setgroups") == "allow"
+	}
+}
+
+func needsUserNamespace() bool {
+	return os.Geteuid() != 0 || !hasCapabilities(unix.CAP_SYS_ADMIN, unix.CAP_NET_ADMIN)
+}
+
+// mapIDsToThemselves maps each id that a uid_map or gid_map has in this namespace.
+func mapIDsToThemselves(own string) []syscall.SysProcIDMap {
+	var out []syscall.SysProcIDMap
+	for line := range strings.Lines(own) {
+		var first, outside, count int
+		if _, err := fmt.Sscan(line, &first, &outside, &count); err == nil {
+			out = append(out, syscall.SysProcIDMap{ContainerID: first, HostID: first, Size: count})
+		}
+	}
+	return out
+}
+
+func hasCapabilities(wanted ...int) bool {
+	var sets [2]unix.CapUserData
+	if unix.Capget(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &sets[0]) != nil {
+		return false
+	}
+	for _, c := range wanted {
+		if sets[c/32].Effective&(1<<(c%32)) == 0 {
+			return false
+		}
+	}
+	return true
+}
+
+// dropCapabilities takes from this thread what addNamespaces has given to an ordinary user. The ambient
+// set is emptied with the others (capabilities(7)).
+func dropCapabilities() error {
+	if os.Geteuid() == 0 {
+		return nil
+	}
+	var none [2]unix.CapUserData
+	return unix.Capset(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &none[0])
+}
+
+// readSetting returns the text of a file of /proc, or "" if this kernel has no such file.
+func readSetting(path string) string {
+	text, _ := os.ReadFile(path)
+	return strings.TrimSpace(string(text))
+}

@@ -1,0 +1,37 @@
+//go:build linux
+
+package confine
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
+)
+
+func TestEachRefusalNamesItsCause(t *testing.T) {
+	t.Parallel()
+	type files = map[string]string
+	const appArmor, status, filtered = "/proc/sys/kernel/apparmor_restrict_unprivileged_userns", "/proc/self/status", "Name:\tforgeyard\nSeccomp:\t2\n"
+	for _, c := range []struct {
+		err   unix.Errno
+		root  bool
+		files files
+		want  string
+	}{
+		{unix.ENOSPC, false, files{"/proc/sys/user/max_user_namespaces": "0"}, "user.max_user_namespaces is 0. Raise"},
+		{unix.ENOSPC, true, files{"/proc/sys/user/max_user_namespaces": "0", "/proc/sys/user/max_net_namespaces": "0"}, "user.max_net_namespaces is 0. Raise"},
+		{unix.ENOSPC, false, nil, "limit of namespaces is reached. Raise"},
+		{unix.EINVAL, false, nil, "CONFIG_USER_NS"},
+		{unix.EPERM, false, files{"/proc/sys/kernel/unprivileged_userns_clone": "0", status: filtered}, "unprivileged_userns_clone is 0. Set"},
+		{unix.EACCES, false, files{appArmor: "1"}, `\): AppArmor .* profile`},
+		{unix.EPERM, false, files{appArmor: "0", status: filtered}, "seccomp profile.* systemd unit$"},
+		{unix.EPERM, false, files{appArmor: "1", status: filtered}, "seccomp.* Also, AppArmor"},
+		{unix.EPERM, true, files{appArmor: "1", status: "Name:\tforgeyard\nSeccomp:\t0\n"}, "a chroot, or a security module"},
+		{unix.ENOMEM, false, files{status: filtered}, `\(cannot allocate memory\): run the job without`},
+	} {
+		err := explainRefusal(c.err, !c.root, func(path string) string { return c.files[path] })
+		require.Regexp(t, c.want, err.Error())
+		require.ErrorIs(t, err, c.err)
+	}
+}

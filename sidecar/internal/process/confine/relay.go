@@ -1,0 +1,225 @@
+//go:build linux
+
+package confine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/confine/control"
+)
+
+const (
+	// acceptPause is between two attempts when this process has no descriptor left.
+	acceptPause = 50 * time.Millisecond
+	// idleTime is how long a connection that stays open must have been idle before a release.
+	idleTime = 250 * time.Millisecond
+)
+
+// errNoHold is the response to an address that must not be relayed.
+var errNoHold = errors.New("it belongs to no hold of the user of `forgeyard run --confine`, at its sidecar or at one under `sites` in its --config")
+
+// relay connects listeners inside the namespace to the same addresses outside.
+type relay struct {
+	cfg       Config
+	explainer *explainer
+	ctx       context.Context // ends all connections
+	running   sync.WaitGroup
+
+	mu        sync.Mutex // also held while a sidecar is asked, so that its list is newer than all listeners
+	listeners map[netip.AddrPort]*listener
+}
+
+// listener is one address in the namespace.
+type listener struct {
+	*os.File
+	at      netip.AddrPort
+	sidecar int // the one of Config.Sidecars that has the address; -1 for Config.Addresses
+
+	mu          sync.Mutex                // held over each accept(2), so that a connection is in the kernel's queue or in the map
+	connections map[*socket]chan struct{} // the job's side; the channel is closed at its end
+}
+
+// addListener relays an address if a hold has it. file is its listener, or nil.
+func (r *relay) addListener(ctx context.Context, at netip.AddrPort, file *os.File) (added bool, _ error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.listeners[at] != nil {
+		return false, nil
+	}
+	if file == nil {
+		return false, errors.New("the relay has no listener for it")
+	}
+	sidecar, err := r.findSidecar(ctx, at)
+	if err != nil {
+		return false, err
+	}
+	l := &listener{File: file, at: at, sidecar: sidecar, connections: map[*socket]chan struct{}{}}
+	r.listeners[at] = l
+	r.running.Go(func() { r.acceptLoop(l) })
+	return true, nil
+}
+
+// findSidecar also closes the listeners for that sidecar's holds that have ended.
+func (r *relay) findSidecar(ctx context.Context, at netip.AddrPort) (int, error) {
+	if slices.Contains(r.cfg.Addresses, at) {
+		return -1, nil
+	}
+	failure := errNoHold
+	for i, listAddresses := range r.cfg.Sidecars {
+		current, err := listAddresses(ctx)
+		if err != nil {
+			failure = fmt.Errorf("ask the sidecar for its addresses: %w", err)
+		}
+		if !slices.Contains(current, at) {
+			continue
+		}
+		for other, l := range r.listeners {
+			if l.sidecar == i && !slices.Contains(current, other) {
+				l.Close()
+				delete(r.listeners, other)
+			}
+		}
+		return i, nil
+	}
+	return 0, failure
+}
+
+// checkListeners fails if an address of the run itself is not relayed.
+func (r *relay) checkListeners() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, at := range r.cfg.Addresses {
+		if r.listeners[at] == nil {
+			return fmt.Errorf("the sidecar's address %s cannot be opened in a new network namespace. Give its proxy.listen an IPv4 address and a port above 1023", at)
+		}
+	}
+	return nil
+}
+
+// acceptLoop runs until the listener is closed.
+func (r *relay) acceptLoop(l *listener) {
+	raw, err := l.SyscallConn()
+	for err == nil {
+		err = raw.Read(func(fd uintptr) bool { return !errors.Is(r.acceptPending(l, int(fd)), unix.EAGAIN) })
+		if err == nil {
+			err = clock.Wait(r.ctx, r.cfg.Clock, acceptPause)
+		}
+	}
+}
+
+// acceptPending serves the connections in the kernel's queue. It ends with EAGAIN.
+func (r *relay) acceptPending(l *listener, fd int) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for {
+		accepted, _, err := unix.Accept4(fd, unix.SOCK_CLOEXEC)
+		if err != nil {
+			return err
+		}
+		_ = unix.SetsockoptLinger(accepted, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1}) // for the failure below
+		c, err := openSocket[*net.TCPConn](accepted)
+		if err != nil {
+			return err
+		}
+		job, done := newSocket(c), make(chan struct{})
+		job.steps.Add(1)
+		l.connections[job] = done
+		r.running.Go(func() {
+			err := r.serveConnection(job, l.at)
+			l.mu.Lock()
+			delete(l.connections, job)
+			l.mu.Unlock()
+			if close(done); err != nil && r.ctx.Err() == nil {
+				r.explainer.sayOnce("closed addresses of the sidecar", l.at.String(),
+					fmt.Sprintf("the sidecar has not accepted a connection, and nothing was sent: %v. It restarts, or the hold has ended", err))
+			}
+		})
+	}
+}
+
+// serveConnection returns the error of the dial.
+func (r *relay) serveConnection(job *socket, at netip.AddrPort) error {
+	c, err := new(net.Dialer).DialContext(r.ctx, "tcp", at.String())
+	if job.steps.Add(1); err != nil {
+		job.Close()
+		return err
+	}
+	sidecar := newSocket(c.(*net.TCPConn))
+	defer context.AfterFunc(r.ctx, func() { job.Close(); sidecar.Close() })()
+	relayConnection(job, sidecar)
+	return nil
+}
+
+// listConnections returns each connection that the job has begun to the selected addresses, and that has not ended.
+func (r *relay) listConnections(selects func(netip.AddrPort) bool) map[*socket]chan struct{} {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	out := map[*socket]chan struct{}{}
+	for at, l := range r.listeners {
+		if selects(at) {
+			_ = control.WithFD(l, func(fd int) error { return r.acceptPending(l, fd) }) // acceptLoop retries after a failure
+			l.mu.Lock()
+			maps.Copy(out, l.connections)
+			l.mu.Unlock()
+		}
+	}
+	return out
+}
+
+// awaitIdle blocks until each connection has ended, or has had nothing from the job for idleTime.
+func (r *relay) awaitIdle(connections map[*socket]chan struct{}, giveUp <-chan struct{}) (timedOut bool) {
+	deadline := r.cfg.Clock.Boot().Add(control.FlushTimeout)
+	for len(connections) > 0 {
+		if !r.cfg.Clock.Boot().Before(deadline) {
+			return true
+		}
+		before := map[*socket]int64{}
+		for job := range connections {
+			before[job] = job.steps.Load()
+		}
+		if !r.awaitEnds(connections, giveUp) {
+			return false
+		}
+		maps.DeleteFunc(connections, func(job *socket, _ chan struct{}) bool { return job.isIdleSince(before[job]) })
+	}
+	return false
+}
+
+// awaitEnds removes connections that end within idleTime. It returns false after giveUp.
+func (r *relay) awaitEnds(connections map[*socket]chan struct{}, giveUp <-chan struct{}) bool {
+	timer := r.cfg.Clock.NewTimer(idleTime)
+	defer timer.Stop()
+	for job, done := range connections {
+		select {
+		case <-done:
+			delete(connections, job)
+		case <-timer.C():
+			return true
+		case <-giveUp:
+			return false
+		}
+	}
+	return true
+}
+
+// close returns when all connections have ended. End ctx first.
+func (r *relay) close() {
+	r.mu.Lock()
+	for _, l := range r.listeners {
+		l.Close()
+	}
+	r.mu.Unlock()
+	r.running.Wait()
+}
