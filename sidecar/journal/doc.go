@@ -1,19 +1,22 @@
 // Package journal records every outgoing request durably before its first byte is sent
 // (I4).
 //
-// The journal is a store (bbolt) with a log in front of it (package wal). One goroutine writes to
+// The journal is a store (bbolt) with a log in front of it (package wal). One goroutine commits to
 // the log. Records that arrive during a sync go with the next one, which starts without a delay.
 // Every 200 ms, or after 1 MiB, another goroutine moves the records to the store in one
 // transaction. Until then readers find them in memory.
 //
-// Outcomes are written with other records, or by a ticker when there are none. A crash may lose
-// them, also after the caller has seen the response. The effect is then Unknown and has to be
-// inspected, because its intent has no outcome. Its key stays taken.
+// AppendOutcomes puts outcomes into the log before their callers see them. They are synced with the
+// next intent, or after 200 ms. A power loss before that leaves the effect Unknown, because its
+// intent has no outcome. Its key stays taken.
 //
 // # Guarantees
 //
 //   - Begin returns after its intent is on disk (TestI4_AnIntentSurvivesAPowerLoss,
 //     TestI11_AKillAtAnyCommitLosesNothingThatWasDurable).
+//   - An outcome survives the end of the process when AppendOutcomes has returned, which does not
+//     wait for a commit that runs (TestI11_AnAppendedOutcomeSurvivesAKill,
+//     TestAnOutcomeIsAppendedDuringACommit).
 //   - While the disk is full no effect begins. Outcomes are kept in memory and written when there
 //     is space again, and then effects begin again (TestAFullDiskIsWaitedFor,
 //     TestAJournalStartsOnAFullDiskWithALog).

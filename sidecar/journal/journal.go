@@ -56,6 +56,7 @@ type Journal struct {
 	index         index
 	staleReported []effect.Effect // settled, and the authority may believe them open: see Retell
 	pending       []*write        // waits for the next commit
+	committing    []*write        // of the commit that runs, or else of the last one
 	wake          chan struct{}
 	failed        chan struct{}
 	err           error
@@ -125,7 +126,8 @@ func (j *Journal) Begin(ctx context.Context, e effect.Effect) error {
 }
 
 // Settle records the outcome of an attempt that was begun, and returns the resulting state and
-// reason of the effect. It is written with the next commit.
+// reason of the effect. It never waits for the disk: the outcome is written with the next commit,
+// or by AppendOutcomes.
 func (j *Journal) Settle(id string, state effect.State, reason string, status int) (effect.State, string) {
 	j.mu.Lock()
 	defer j.mu.Unlock()

@@ -285,6 +285,21 @@ func BenchmarkBegin(b *testing.B) {
 	}
 }
 
+// BenchmarkEffect is all that the journal does for one request.
+func BenchmarkEffect(b *testing.B) {
+	for _, writers := range []int{1, 16, 64} {
+		b.Run(fmt.Sprint(writers), func(b *testing.B) {
+			j := open(b, config(b))
+			each(b, writers, func(id string) error {
+				err := j.Begin(context.Background(), intent(id))
+				j.Settle(id, effect.Succeeded, "", 200)
+				j.AppendOutcomes()
+				return err
+			})
+		})
+	}
+}
+
 func plain(b *testing.B) *bbolt.DB {
 	db, err := bbolt.Open(filepath.Join(b.TempDir(), "plain.db"), 0o600, nil)
 	require.NoError(b, err)

@@ -2,6 +2,7 @@ package journal_test
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -11,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/clock/clocktest"
@@ -228,4 +230,83 @@ func TestAGroupThatIsLargerThanTheLogGoesToTheStore(t *testing.T) {
 	kill(t, j, cfg)
 	_, unknown := open(t, cfg).Counts("L")
 	require.Equal(t, 3, unknown)
+}
+
+func TestI11_AnAppendedOutcomeSurvivesAKill(t *testing.T) {
+	t.Parallel()
+	for name, prepare := range map[string]func(*journal.Journal) error{
+		"with an open log": func(*journal.Journal) error { return nil },
+		"without a log":    func(j *journal.Journal) error { return j.Empty(t.Context()) },
+	} {
+		cfg, _ := still(t)
+		j := open(t, cfg)
+		require.NoError(t, j.Begin(t.Context(), intent("01")))
+		require.NoError(t, prepare(j))
+		j.Told("01")
+		j.Settle("01", effect.Succeeded, "", 204)
+		j.AppendOutcomes()
+		kill(t, j, cfg)
+		again := open(t, cfg)
+		again.Retell([]string{"L"})
+		require.Equal(t, map[string]effect.State{"01": effect.Succeeded}, states(again.Changes(10)), name)
+	}
+}
+
+// The commit has an intent whose caller has given up. Its outcome must not overtake it.
+func TestAnOutcomeIsAppendedDuringACommit(t *testing.T) {
+	t.Parallel()
+	cfg, _ := still(t)
+	impatient, giveUp := context.WithCancel(t.Context())
+	commits, resume := 0, make(chan struct{})
+	cfg.Commit = func(commit func() error) error {
+		if commits++; commits == 2 {
+			giveUp()
+			<-resume
+		}
+		return commit()
+	}
+	j := open(t, cfg)
+	require.NoError(t, j.Begin(t.Context(), intent("01")))
+	require.ErrorIs(t, j.Begin(impatient, intent("02")), context.Canceled)
+	j.Settle("01", effect.Succeeded, "", 204)
+	j.Settle("02", effect.Failed, "not-sent: journal", 0)
+	j.AppendOutcomes()
+	during := readFiles(t, cfg)
+	close(resume)
+	require.NoError(t, j.Flush(t.Context()))
+	for _, f := range []files{during, readFiles(t, cfg)} {
+		next, _ := still(t)
+		again := open(t, f.write(t, next))
+		require.Equal(t, map[string]effect.State{"01": effect.Succeeded, "02": effect.Failed}, states(again.List(journal.Filter{})))
+	}
+}
+
+func TestI11_OutcomesOfManyCallersSurviveAKillWhileTheLogGoesRound(t *testing.T) {
+	t.Parallel()
+	cfg, _ := still(t)
+	var moving sync.Mutex
+	cfg.Move = func(move func() error) error {
+		moving.Lock()
+		defer moving.Unlock()
+		return move()
+	}
+	j := open(t, cfg)
+	var callers sync.WaitGroup
+	for c := range 16 {
+		callers.Go(func() {
+			for i := range 20 {
+				e := large(fmt.Sprint(c, "-", i), 10<<10)
+				assert.NoError(t, j.Begin(t.Context(), e))
+				j.Settle(e.ID, effect.Succeeded, "", 204)
+				j.AppendOutcomes()
+			}
+		})
+	}
+	callers.Wait()
+	moving.Lock()
+	f := readFiles(t, cfg)
+	moving.Unlock()
+	next, _ := still(t)
+	again := open(t, f.write(t, next))
+	require.Equal(t, 16*20, len(again.List(journal.Filter{State: effect.Succeeded})))
 }

@@ -16,6 +16,9 @@ type write struct {
 	mark   reportMark // instead of the effect itself
 	done   chan error
 	record []byte // as the log has it: the mark, then the effect as JSON or its id
+	// written says that the log or the store has it, and every write before it. logMu guards it and
+	// record.
+	written bool
 }
 
 // reportMark says whether the authority believes an effect to have no outcome. The log stores its value.
@@ -27,11 +30,11 @@ const (
 	markAcked
 )
 
-// encodeWrites gives each write its record. It returns those that have something to store.
+// encodeWrites returns the writes that still have something to store, and gives each its record.
 func encodeWrites(batch []*write) (out []*write, err error) {
 	out = make([]*write, 0, len(batch))
 	for _, w := range batch {
-		if w.effect.ID == "" {
+		if w.effect.ID == "" || w.written {
 			continue
 		}
 		text := []byte(w.effect.ID)
@@ -44,6 +47,21 @@ func encodeWrites(batch []*write) (out []*write, err error) {
 		out = append(out, w)
 	}
 	return out, nil
+}
+
+func markWritten(batch []*write) {
+	for _, w := range batch {
+		w.written = true
+	}
+}
+
+// unwrittenTail returns the writes at the end of a batch that are not written.
+func unwrittenTail(batch []*write) []*write {
+	from := len(batch)
+	for from > 0 && !batch[from-1].written {
+		from--
+	}
+	return batch[from:]
 }
 
 // decodeRecord reads a record of the log.

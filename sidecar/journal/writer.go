@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
 	"go.uber.org/zap"
 
@@ -17,15 +18,16 @@ const (
 	moveAbove = logSize / 4 // the rest takes what arrives during the move
 )
 
-// writer is the state of the one goroutine that writes.
+// writer is the state of the goroutine that commits. AppendOutcomes only appends to its log.
 type writer struct {
+	logMu   sync.Mutex      // guards log and backlog, but is not held during a sync. Lock it before mu
 	log     *wal.Log        // nil until a record needs it
 	inUse   bool            // the store has a position in the log
 	backlog []*write        // in the log, and neither in the store nor on the way there
 	moving  chan moveResult // nil unless a move runs
 }
 
-// runWriteLoop is the one writer.
+// runWriteLoop is the one goroutine that commits.
 func (j *Journal) runWriteLoop() {
 	defer close(j.done)
 	tick := j.cfg.Clock.NewTimer(j.cfg.FlushEvery)
@@ -38,17 +40,23 @@ func (j *Journal) runWriteLoop() {
 			tick.Reset(j.cfg.FlushEvery)
 			due = true
 		case m := <-j.moving:
+			j.logMu.Lock()
 			_ = j.finishLogMove(m) // the mover has ended admission
+			j.logMu.Unlock()
 			continue
 		case <-j.stop:
 			j.writePending(true)
+			j.logMu.Lock()
 			_ = j.closeLog() // after a failure; the next start replays the log
+			j.logMu.Unlock()
 			return
 		}
 		j.writePending(false)
+		j.logMu.Lock()
 		if j.log != nil && (due || j.log.Used() > moveAbove) {
 			j.startLogMove()
 		}
+		j.logMu.Unlock()
 	}
 }
 
@@ -57,7 +65,7 @@ func (j *Journal) runWriteLoop() {
 func (j *Journal) writePending(last bool) {
 	j.mu.Lock()
 	batch := j.pending
-	j.pending = nil
+	j.pending, j.committing = nil, batch
 	err, full := j.err, j.full
 	j.mu.Unlock()
 	if len(batch) == 0 && full == nil && !(last && j.inUse) {
@@ -70,7 +78,9 @@ func (j *Journal) writePending(last bool) {
 	case err == nil && full != nil:
 		j.clearDiskFull()
 	case atomicfile.NoSpace(err):
+		j.logMu.Lock()
 		err = j.postponeOnFullDisk(batch, err)
+		j.logMu.Unlock()
 	case err != nil:
 		j.markFailed(err)
 		err = fmt.Errorf("%w: %w", ErrFailed, err)
@@ -85,45 +95,62 @@ func (j *Journal) writePending(last bool) {
 // commitBatch makes one group durable: in the log, or in the store if it is told so or the log has no
 // room.
 func (j *Journal) commitBatch(batch []*write, toStore bool) error {
-	writes, err := encodeWrites(batch)
-	if err != nil {
-		return err
-	}
 	return j.cfg.Commit(func() error {
+		j.logMu.Lock()
+		defer j.logMu.Unlock()
 		if !toStore {
-			if err := j.appendLog(writes); !errors.Is(err, wal.ErrFull) && !atomicfile.NoSpace(err) {
+			if err := j.commitToLog(batch); !errors.Is(err, wal.ErrFull) && !atomicfile.NoSpace(err) {
 				return err
 			}
 		}
-		return j.drainLogToStore(writes)
+		writes, err := encodeWrites(batch)
+		if err == nil {
+			err = j.drainLogToStore(writes)
+		}
+		if err == nil {
+			markWritten(batch)
+		}
+		return err
 	})
 }
 
-// appendLog makes writes durable in the log.
-func (j *Journal) appendLog(writes []*write) error {
-	if len(writes) == 0 {
+// commitToLog makes a group durable in the log.
+func (j *Journal) commitToLog(batch []*write) error {
+	if !slices.ContainsFunc(batch, func(w *write) bool { return w.effect.ID != "" }) {
+		markWritten(batch)
 		return nil
 	}
 	if err := j.openLog(); err != nil {
+		return err
+	}
+	err := j.appendLog(batch)
+	if errors.Is(err, wal.ErrFull) && j.moving != nil {
+		if err = j.awaitLogMove(); err == nil {
+			err = j.appendLog(batch)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return j.log.SyncUnlocked(&j.logMu)
+}
+
+// appendLog appends the writes that the open log does not have yet, without a sync.
+func (j *Journal) appendLog(batch []*write) error {
+	writes, err := encodeWrites(batch)
+	if err != nil {
 		return err
 	}
 	records := make([][]byte, len(writes))
 	for i, w := range writes {
 		records[i] = w.record
 	}
-	err := j.log.Append(records...)
-	if errors.Is(err, wal.ErrFull) && j.moving != nil {
-		if err = j.awaitLogMove(); err == nil {
-			err = j.log.Append(records...)
-		}
+	if err := j.log.Append(records...); err != nil {
+		return err
 	}
-	if err == nil {
-		err = j.log.Sync()
-	}
-	if err == nil {
-		j.backlog = append(j.backlog, writes...)
-	}
-	return err
+	markWritten(batch)
+	j.backlog = append(j.backlog, writes...)
+	return nil
 }
 
 // openLog begins a log, unless one is open. The store knows of it before it has a record.
@@ -180,11 +207,13 @@ func (j *Journal) postponeOnFullDisk(batch []*write, cause error) error {
 	j.full = fmt.Errorf("%w: %w", ErrFull, cause)
 	var kept []*write
 	for _, w := range batch {
-		if w.effect.ID != "" {
+		if w.effect.ID != "" && !w.written { // the backlog has the others
 			kept = append(kept, &write{effect: w.effect, mark: w.mark})
 		}
 	}
-	j.pending = append(kept, j.pending...)
+	if j.pending = append(kept, j.pending...); batch != nil {
+		j.committing = nil
+	}
 	return j.full
 }
 

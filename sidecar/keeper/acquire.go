@@ -65,12 +65,12 @@ func (k *Keeper) Claim(ctx context.Context, key ownership.Key) error {
 }
 
 // Reattach binds a hold to the holder of its key after a restart, names its work, or binds it to a
-// time. New work and a time are durable when it returns. Errors: node.ErrNoHold, ErrStopped, ctx's, the disk's.
+// time. A change of the work and a time are durable when it returns. Errors: node.ErrNoHold, ErrStopped, ctx's, the disk's.
 func (k *Keeper) Reattach(ctx context.Context, key ownership.Key, uid uint32, b node.Binding) error {
 	stored := make(result, 1)
 	err := k.runOnLoop(ctx, func() error {
 		before, ok := k.core.Held(key)
-		if known := b.Work == "" || b.Work == before.Binding.Work && k.unstored[key] == nil; !ok || known && b.Detach == 0 {
+		if known := b.Work == before.Binding.Work && k.unstored[key] == nil; !ok || known && b.Detach == 0 {
 			stored <- nil
 		} else {
 			k.stored, k.unstored[key] = stored, stored

@@ -18,23 +18,26 @@ import (
 // sent.
 func (k *Keeper) Release(ctx context.Context, key ownership.Key, e node.Ending) (node.Notice, error) {
 	var notices chan node.Notice
-	var written result
-	if e.NoWait = e.NoWait && e.HandOnTo == ""; e.NoWait {
-		written = make(result, 1)
-	}
+	written := make(result, 1)
+	e.NoWait = e.NoWait && e.HandOnTo == ""
 	err := k.runOnLoop(ctx, func() (err error) {
 		notices, err = k.watchers.watchHold(k.core, key)
 		k.stored = written
 		k.stepNode(node.Release{Hold: key, Ending: e})
 		return err
 	})
-	if err == nil && e.NoWait {
+	noWait := e.NoWait
+	if err == nil && noWait {
 		e.NoWait = k.awaitResult(ctx, written) == nil // or the next process would not know of the release
 	}
 	if err != nil {
 		return node.Notice{}, err
 	}
-	return k.awaitReleased(ctx, notices, e)
+	n, err := k.awaitReleased(ctx, notices, e)
+	if err == nil && n.Cleaning && !noWait { // the authority does not have the release yet
+		_ = k.awaitResult(ctx, written) // a failed write is logged, and the reset goes on
+	}
+	return n, err
 }
 
 // AwaitEnd returns when a hold that was released has reached its end.

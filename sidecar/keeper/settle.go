@@ -11,10 +11,13 @@ import (
 // Settle is the first half of a release (DESIGN 3, Group modes). From now on no effect starts under
 // the hold, over a restart too. The call returns when those in flight have an outcome, Unknown
 // included. The lease is kept, so that the caller can finish its own record before it calls Release.
-// With ctx's error something still runs. Errors: node.ErrNoHold when nothing is owned, ErrStopped, ctx's.
+// With ctx's error something still runs. Errors: node.ErrNoHold when nothing is owned, ErrStopped, ctx's,
+// the disk's.
 func (k *Keeper) Settle(ctx context.Context, key ownership.Key) (node.Notice, error) {
 	var notices chan node.Notice
+	written := make(result, 1)
 	err := k.runOnLoop(ctx, func() (err error) {
+		k.stored = written
 		if err = k.stepNode(node.Settle{Hold: key}).Err; err == nil {
 			notices, err = k.watchers.watchHold(k.core, key)
 		}
@@ -24,7 +27,9 @@ func (k *Keeper) Settle(ctx context.Context, key ownership.Key) (node.Notice, er
 		return node.Notice{}, err
 	}
 	n := <-notices
-	err = k.awaitSettled(ctx, n)
+	if err = k.awaitResult(ctx, written); err == nil {
+		err = k.awaitSettled(ctx, n)
+	}
 	if stopped := k.tickAndRun(context.Background(), func() error { k.watchers.remove(key, notices); return nil }); stopped != nil {
 		return n, stopped
 	}

@@ -24,6 +24,9 @@ type Duplex interface {
 // once. A caller that disconnects ends only its own half, because the outcome is decided by the
 // provider's half (FC-64). A provider that hangs up in the middle of the caller's data may have
 // responded before: that response is passed on. written is the number of bytes that were sent to the provider.
+//
+// If the provider's half ends last, its EOF tells the outcome. CopyDuplex does not pass that on:
+// record the outcome, and then call CloseWrite of caller.
 func CopyDuplex(ctx context.Context, c clock.Clock, caller, provider Duplex, permit gate.Permit, cut func()) (written int64, err error) {
 	answered := make(chan error, 1)
 	tracked := newProviderConn(ctx, c, caller, provider)
@@ -32,7 +35,9 @@ func CopyDuplex(ctx context.Context, c clock.Clock, caller, provider Duplex, per
 		if err != nil || tracked.isBroken() {
 			cut()
 		}
-		_ = caller.CloseWrite() // it may have disconnected
+		if !tracked.hasCallerClosed() {
+			_ = caller.CloseWrite() // it may have disconnected
+		}
 		answered <- err
 	}()
 	to := &permitWriter{to: tracked, permit: permit}

@@ -23,7 +23,8 @@ type Effects struct {
 	parent string // see Within
 }
 
-// RunningEffect is an effect that has begun. Call End, then Done.
+// RunningEffect is an effect that has begun. Call End, then Done. Call AppendOutcome between End
+// and the response.
 type RunningEffect struct {
 	Effect effect.Effect
 	Permit gate.Permit
@@ -68,6 +69,7 @@ func (x Effects) Begin(permit gate.Permit, e effect.Effect, r RetryPolicy) (life
 			refused.Term = t
 			x.recordRefusal(span, asked, refused)
 		} else {
+			x.Journal.AppendOutcomes() // the first caller may not have its response yet
 			endFenceSpan(span, *prior, replayed, nil)
 		}
 		return nil, prior, refused
@@ -108,6 +110,9 @@ func (l *RunningEffect) End(state effect.State, reason string, status int, more 
 	}
 	return state
 }
+
+// AppendOutcome lets the outcome survive the end of this process.
+func (l *RunningEffect) AppendOutcome() { l.effects.Journal.AppendOutcomes() }
 
 // Done releases the permit. Call it after End: a release that waits for the hold's effects must find
 // their outcomes.

@@ -107,3 +107,5 @@ func TestWhatIsRefusedKeepsNeitherKeyNorHold(t *testing.T) {
 	}
 	require.Empty(t, j.refused, "the journal has them as failed")
 }
+
+func (*record) AppendOutcomes() {}

@@ -22,6 +22,9 @@ type Journal interface {
 	Begin(ctx context.Context, e effect.Effect) error
 	Settle(id string, state effect.State, reason string, status int) (effect.State, string)
 	Refuse(e effect.Effect, code string)
+	// AppendOutcomes must precede each response that tells an outcome, so that the outcome survives
+	// kill -9 (I11). It may wait for the disk, so no cut may call it.
+	AppendOutcomes()
 }
 
 // Confirmer asks the authority whether an effect may be sent now, for holds
@@ -52,6 +55,7 @@ func (i Intents) Begin(ctx context.Context, e effect.Effect, permit gate.Permit)
 	}
 	if refused := permit.Check(); refused != nil {
 		i.Journal.Settle(e.ID, effect.Failed, "not-sent: "+string(refused.Code), 0)
+		i.Journal.AppendOutcomes()
 		return refused
 	}
 	if permit.Term().Confirm {
@@ -79,6 +83,7 @@ func (i Intents) confirmWithAuthority(ctx context.Context, e effect.Effect, perm
 		return nil
 	}
 	i.Journal.Settle(e.ID, effect.Failed, "not-sent: not confirmed", 0)
+	i.Journal.AppendOutcomes()
 	i.Log.Warn("effect not confirmed", zap.Stringer("scope", e.Scope), zap.String("node", i.Node), zap.Stringer("epoch", e.Epoch),
 		zap.String("effect", e.ID), zap.Error(err))
 	return &gate.Refusal{

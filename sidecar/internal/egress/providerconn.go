@@ -111,9 +111,14 @@ func (a *providerConn) Write(b []byte) (int, error) {
 }
 
 // isBroken reports whether the provider hung up in the middle of a write.
-func (a *providerConn) isBroken() bool {
+func (a *providerConn) isBroken() bool { return isClosed(a.broken) }
+
+// hasCallerClosed reports whether the caller has ended its half.
+func (a *providerConn) hasCallerClosed() bool { return isClosed(a.callerClosed) }
+
+func isClosed(c <-chan struct{}) bool {
 	select {
-	case <-a.broken:
+	case <-c:
 		return true
 	default:
 		return false

@@ -63,6 +63,8 @@ type Effects interface {
 	Counts(lease string) (open, unknown int)
 	// Reconcile settles an unknown effect with a recorded outcome.
 	Reconcile(r lease.Resolution)
+	// AppendOutcomes lets what was recorded survive the end of this process.
+	AppendOutcomes()
 }
 
 // Config is what a Server needs.

@@ -186,6 +186,7 @@ func (d *Effects) Finish(f OutcomeReport) (effect.Effect, error) {
 		d.cfg.Journal.Prove(e, proven, "its caller says: "+f.Reason)
 		e, _ = d.cfg.Journal.Get(f.Effect)
 	}
+	d.cfg.Journal.AppendOutcomes()
 	return e, nil
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/declared"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/egresstest"
 	"github.com/forgeyard/concurrency/sidecar/journal"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -53,7 +54,7 @@ func setup(t *testing.T, commit func(func() error) error) *bench {
 // start opens what a process has.
 func (b *bench) start() {
 	var err error
-	b.journal, err = journal.Open(journal.Config{Path: b.path, Clock: clock.System(), Log: zap.NewNop(), Commit: b.commit})
+	b.journal, err = journal.Open(journal.Config{Path: b.path, Clock: clock.System(), Log: zap.NewNop(), Commit: b.commit, FlushEvery: time.Hour})
 	require.NoError(b.t, err)
 	b.effects = declared.New(declared.Config{
 		Gate: b.gate, Journal: b.journal, Clock: clock.System(), Log: zap.NewNop(), Registerer: b.metrics,
@@ -246,4 +247,11 @@ func TestItsCallerKnowsBetterThanACut(t *testing.T) {
 	require.NoError(t, b.journal.Begin(t.Context(), sent))
 	_, err = b.effects.Finish(declared.OutcomeReport{Effect: sent.ID, Lease: "L1", Outcome: effect.Succeeded})
 	require.ErrorIs(t, err, declared.ErrNoEffect, "what the proxy sent is not for its caller to settle")
+}
+
+func TestI11_AFinishedEffectSurvivesAKill(t *testing.T) {
+	t.Parallel()
+	b := setup(t, nil)
+	b.finish(b.begin(b.push("", effect.ManualOnly)).ID, effect.Succeeded)
+	require.Equal(t, []effect.State{effect.Succeeded}, egresstest.ListStatesAfterKill(t, b.path))
 }

@@ -93,8 +93,15 @@ func (f *Forwarder) serveConn(caller socketConn, w destination) {
 	}
 	defer life.Done()
 	c := &connection{f: f, dest: w, permit: permit, caller: caller}
-	state, reason := c.classifyOutcome(c.dialAndForward())
+	dialed, err := c.dialAndForward()
+	state, reason := c.classifyOutcome(err)
 	life.End(state, reason, 0, zap.Int64("sent_bytes", c.written))
+	life.AppendOutcome()
+	if !dialed {
+		w.rejectCaller(caller, w.dialRefusal(err))
+		return
+	}
+	_ = cleanCloseConn{caller}.CloseWrite() // it may have ended, or was cut
 }
 
 func (w destination) newConnectEffect() effect.Effect {
@@ -141,19 +148,18 @@ func (f *Forwarder) recordRefusal(w destination, why *gate.Refusal) {
 }
 
 // dialAndForward returns when both halves have ended, with nil if they ended cleanly.
-func (c *connection) dialAndForward() error {
+func (c *connection) dialAndForward() (dialed bool, _ error) {
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	defer c.cancel()
 	defer egress.DeadlineGuard{Gate: c.f.cfg.Gate, Clock: c.f.cfg.Clock, Watchdog: c.f.cfg.Watchdog}.Guard(c.permit, c.resetBothSides).Release()
 	defer c.f.cfg.Gate.OnRelease(c.dest.key, c.startGracefulClose)()
 	defer context.AfterFunc(c.f.ending, c.startGracefulClose)()
 	if err := c.dialProvider(); err != nil {
-		c.dest.rejectCaller(c.caller, c.dest.dialRefusal(err))
-		return err
+		return false, err
 	}
 	defer c.provider.Close()
 	c.dest.acknowledgeConnect(c.caller)
-	return c.copyUntilDelivered()
+	return true, c.copyUntilDelivered()
 }
 
 // dialProvider connects once. It makes the third check of the permit, as close to the kernel as

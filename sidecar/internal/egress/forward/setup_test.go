@@ -50,7 +50,7 @@ func setupWith(t *testing.T, p forward.Provider, commit func(func() error) error
 	require.NoError(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	b := &bench{t: t, dir: dir, gate: gate.New(clock.System())}
-	b.journal, err = journal.Open(journal.Config{Path: filepath.Join(dir, "journal.db"), Clock: clock.System(), Log: zaptest.NewLogger(t), Commit: commit})
+	b.journal, err = journal.Open(journal.Config{Path: filepath.Join(dir, "journal.db"), Clock: clock.System(), Log: zaptest.NewLogger(t), Commit: commit, FlushEvery: time.Hour})
 	require.NoError(t, err)
 	t.Cleanup(func() { b.journal.Close() })
 	sc, err := scope.Parse("acme/device:pixel-7")

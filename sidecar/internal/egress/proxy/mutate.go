@@ -88,6 +88,7 @@ func (p *Proxy) beginAndSend(w http.ResponseWriter, r *http.Request, permit gate
 func (s *mutation) failUnsent(w http.ResponseWriter, r *http.Request) {
 	why := &gate.Refusal{Code: gate.CodeUncertain, Detail: "the sidecar is stopping; nothing was sent", Term: s.life.Permit.Term(), Effect: s.life.Effect.ID}
 	s.life.End(effect.Failed, "not-sent: the sidecar stops", 0)
+	s.life.AppendOutcome()
 	s.life.Done()
 	s.content.close()
 	s.p.writeRefusal(w, r, why)

@@ -34,8 +34,9 @@ type mutation struct {
 	begun       bool            // a gRPC call or a tunnel: the caller has the head of the response
 	ctx         context.Context // of the attempt, with its limit
 	cancel      context.CancelFunc
-	stream      bool   // a gRPC call or a tunnel
-	stopTimeout func() // for a stream that has begun
+	stream      bool       // a gRPC call or a tunnel
+	stopTimeout func()     // for a stream that has begun
+	tunnel      halfCloser // the caller's connection, which ends when the outcome is recorded
 	guard       *egress.GuardedConn
 	refused     *gate.Refusal // the third check's
 	state       effect.State
@@ -55,6 +56,7 @@ func (s *mutation) sendAndRespond(w http.ResponseWriter, r *http.Request) {
 		s.attempt = s.forwardGRPC(w, req)
 	case isUpgradeRequest(r):
 		s.copyUpgradeHeaders(req, r)
+		defer s.closeTunnel()
 		s.attempt = s.runTunnel(w, req)
 	default:
 		s.attempt = s.sendOnce(req)
@@ -98,6 +100,7 @@ func (s *mutation) recordOutcome() {
 	}
 	s.state = s.life.End(state, reason, status, zap.Int("status", s.attempt.Status))
 	s.settleEarlierAttempts()
+	s.life.AppendOutcome()
 }
 
 // newTimeoutContext bounds the attempt by CallLimit. A stream may last as long as the hold, so its

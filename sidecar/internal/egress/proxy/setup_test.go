@@ -39,6 +39,7 @@ type bench struct {
 	t       testing.TB
 	gate    *gate.Gate
 	journal *journal.Journal
+	file    string // of the journal
 	proxy   *proxy.Proxy
 	hold    node.Entry
 	addr    string
@@ -49,6 +50,7 @@ type bench struct {
 // options change a bench.
 type options struct {
 	commit func(func() error) error
+	flush  time.Duration // of the journal
 	routes []route.Route
 	limit  time.Duration
 	body   int64
@@ -80,7 +82,8 @@ func setup(t testing.TB, upstream string, o options) *bench {
 	t.Helper()
 	core, logs := observer.New(zapcore.DebugLevel)
 	log := zap.New(core)
-	j, err := journal.Open(journal.Config{Path: filepath.Join(t.TempDir(), "journal.db"), Clock: clock.System(), Log: log, Commit: o.commit})
+	path := filepath.Join(t.TempDir(), "journal.db")
+	j, err := journal.Open(journal.Config{Path: path, Clock: clock.System(), Log: log, Commit: o.commit, FlushEvery: o.flush})
 	require.NoError(t, err)
 	table, err := route.Compile(o.routes)
 	require.NoError(t, err)
@@ -89,7 +92,7 @@ func setup(t testing.TB, upstream string, o options) *bench {
 	if o.roots != nil {
 		u.Scheme = "https"
 	}
-	b := &bench{t: t, gate: gate.New(clock.System()), journal: j, logs: logs}
+	b := &bench{t: t, gate: gate.New(clock.System()), journal: j, file: path, logs: logs}
 	b.proxy, err = proxy.New(proxy.Config{
 		Node: "n1", Providers: append([]proxy.Provider{{Name: "p", URL: u, Aliases: o.aliases, Routes: table, Scopes: o.scopes, Signed: o.signed, Limits: o.limits, Outcomes: o.rules, Refusals: o.form, Roots: o.roots, FencingSignature: o.signer != nil}}, o.more...), Gate: b.gate, Journal: j, Confirmer: confirmer(o.confirm), Signer: o.signer, Clock: clock.System(), Log: log,
 		Registerer: prometheus.NewRegistry(), TTL: 15 * time.Second, CallLimit: o.limit, BodyLimit: o.body, SpoolDir: t.TempDir(), Free: o.free,

@@ -55,7 +55,7 @@ func (s *mutation) runTunnel(w http.ResponseWriter, req *http.Request) effect.At
 		s.conn.reset()
 		return effect.Attempt{Sent: effect.Partly, Cause: "the caller's connection cannot become a tunnel: " + egress.Cause(err)}
 	}
-	defer caller.Close()
+	s.tunnel = caller
 	ctx, ended := context.WithCancel(req.Context())
 	defer ended()
 	cut := func() {
@@ -75,6 +75,14 @@ func (s *mutation) runTunnel(w http.ResponseWriter, req *http.Request) effect.At
 	}
 	a.Done = true
 	return a
+}
+
+// closeTunnel ends the caller's connection, if it has become a tunnel.
+func (s *mutation) closeTunnel() {
+	if s.tunnel != nil {
+		_ = s.tunnel.CloseWrite() // it may have ended, or was cut
+		s.tunnel.Close()
+	}
 }
 
 // callerConn is a caller's connection with what was read of it already: clients

@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/binary"
 	"errors"
@@ -9,6 +10,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"sync"
 
 	"github.com/forgeyard/concurrency/shared/atomicfile"
 )
@@ -131,14 +133,28 @@ func (l *Log) growWithZeros(least uint64) error {
 }
 
 // Sync blocks until the disk has every record.
-func (l *Log) Sync() error {
-	if l.err != nil || l.header.synced == l.end.records {
+func (l *Log) Sync() error { return l.syncWith(l.file.datasync) }
+
+// SyncUnlocked is Sync for a caller that guards the log with mu, and holds it. mu is unlocked during
+// the wait for the disk, so that others can call Append. Their records need another sync.
+func (l *Log) SyncUnlocked(mu sync.Locker) error {
+	return l.syncWith(func() error {
+		mu.Unlock()
+		defer mu.Lock()
+		return l.file.datasync()
+	})
+}
+
+func (l *Log) syncWith(datasync func() error) error {
+	records := l.end.records
+	if l.err != nil || l.header.synced == records {
 		return l.err
 	}
-	if l.err = l.file.datasync(); l.err != nil {
+	err := datasync()
+	if l.err = cmp.Or(l.err, err); l.err != nil {
 		return l.err
 	}
-	l.header.synced = l.end.records // only now: the disk may write the header before the records
+	l.header.synced = records // only now: the disk may write the header before the records
 	l.err = l.writeHeader()
 	return l.err
 }

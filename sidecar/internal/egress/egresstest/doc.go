@@ -1,0 +1,2 @@
+// Package egresstest helps the tests of all kinds of effects.
+package egresstest
