@@ -3,6 +3,8 @@ package lease
 import (
 	"fmt"
 	"time"
+
+	"github.com/forgeyard/concurrency/shared/moment"
 )
 
 // The bounds of how long an operator may keep a scope to reconcile it.
@@ -33,7 +35,9 @@ func ReconcileByPerson(f Facts, p Policy, c Case, r ReconcileRequest) (Change, A
 	c = c.Apply(ch)
 	if l, ok := c.findReconcileLease(r.Actor); ok {
 		l.MaxUntil = f.Now.Add(r.For)
-		return ch.merge(Change{Leases: []Lease{l}}), Answer{Code: Acquired, Lease: &l, Epoch: l.Epoch, Detail: "you have claimed the scope already; the claim was extended"}
+		again := fmt.Sprintf("you have claimed the scope already, at %s; the claim now ends in %s. If that was somebody else with your token, agree on who resolves it",
+			moment.Format(l.AcquiredAt), r.For)
+		return ch.merge(Change{Leases: []Lease{l}}), Answer{Code: Acquired, Lease: &l, Epoch: l.Epoch, Detail: again}
 	}
 	if a := f.checkDomainAllowsGrant(c, AcquireRequest{Purpose: Reconcile}, false); a != nil {
 		return ch, *a

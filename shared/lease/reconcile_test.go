@@ -89,6 +89,8 @@ func TestI6_PersonResolvesEveryEffectBeforeTheScopeReopens(t *testing.T) {
 	got := b.claims("dev01")
 	require.Equal(t, lease.Acquired, got.Code)
 	require.Greater(t, got.Epoch, e, "a new epoch fences the old holder")
+	require.Empty(t, got.Detail)
+	require.Contains(t, b.claims("dev01").Detail, "you have claimed the scope already, at ")
 	require.Equal(t, lease.Busy, b.claims("op1").Code)
 	require.Equal(t, lease.NotReconciler, b.resolve(lease.ResolveRequest{Actor: "op1", Reopen: true, Seen: "fine"}).Reason)
 

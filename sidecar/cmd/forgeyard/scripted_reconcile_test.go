@@ -43,9 +43,12 @@ func (scripted) GetEvidence(context.Context, *pb.GetEvidenceRequest) (*pb.GetEvi
 	return &pb.GetEvidenceResponse{Evidence: leftBehind()}, nil
 }
 
-func (scripted) ReconcileScope(context.Context, *pb.ReconcileScopeRequest) (*pb.ReconcileScopeResponse, error) {
-	e := leftBehind()
-	return &pb.ReconcileScopeResponse{Answer: &pb.Answer{Code: "acquired", Epoch: 9, Lease: e.GetHolder()}, Evidence: e}, nil
+func (scripted) ReconcileScope(_ context.Context, r *pb.ReconcileScopeRequest) (*pb.ReconcileScopeResponse, error) {
+	e, detail := leftBehind(), ""
+	if r.GetReason() == "second look" {
+		detail = "you have claimed the scope already"
+	}
+	return &pb.ReconcileScopeResponse{Answer: &pb.Answer{Code: "acquired", Epoch: 9, Lease: e.GetHolder(), Detail: detail}, Evidence: e}, nil
 }
 
 func (scripted) ResolveScope(_ context.Context, r *pb.ResolveScopeRequest) (*pb.ResolveScopeResponse, error) {
@@ -64,12 +67,13 @@ func TestRenderedReconciliation(t *testing.T) {
 	t.Parallel()
 	config := serveAuthority(t)
 	for name, args := range map[string][]string{
-		"blocked.txt":       {"concurrency", "blocked"},
-		"evidence.txt":      {"concurrency", "evidence", prod},
-		"evidence.json":     {"concurrency", "evidence", prod, "-o", "json"},
-		"reconcile.txt":     {"concurrency", "reconcile", prod, "--reason", "on call"},
-		"resolve.txt":       {"concurrency", "resolve", prod, "--effect", "E1", "--outcome", "failed", "--seen", "nothing there", "--reopen", "all is well"},
-		"lower-ordinal.txt": {"concurrency", "lower-ordinal", prod, "--from", "20261217", "--to", "412", "--reason", "the date"},
+		"blocked.txt":         {"concurrency", "blocked"},
+		"evidence.txt":        {"concurrency", "evidence", prod},
+		"evidence.json":       {"concurrency", "evidence", prod, "-o", "json"},
+		"reconcile-again.txt": {"concurrency", "reconcile", prod, "--reason", "second look"},
+		"reconcile.txt":       {"concurrency", "reconcile", prod, "--reason", "on call"},
+		"resolve.txt":         {"concurrency", "resolve", prod, "--effect", "E1", "--outcome", "failed", "--seen", "nothing there", "--reopen", "all is well"},
+		"lower-ordinal.txt":   {"concurrency", "lower-ordinal", prod, "--from", "20261217", "--to", "412", "--reason", "the date"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

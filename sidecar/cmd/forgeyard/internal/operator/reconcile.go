@@ -47,6 +47,9 @@ func newReconcileCommand(a *cli.App) *cobra.Command {
 					return err
 				}
 				return a.Print(got, func(g *show.Grid) {
+					if again := got.GetAnswer().GetDetail(); again != "" {
+						g.Line("%s: %s", r.GetScope(), again)
+					}
 					g.Line("you hold %s with epoch %d for %s", r.GetScope(), got.GetAnswer().GetEpoch(), show.Span(got.GetAnswer().GetLease().GetMaxRemaining()))
 					writeEvidence(g, got.GetEvidence())
 					writeReconcileNextSteps(g, got.GetEvidence())
