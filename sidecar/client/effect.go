@@ -20,6 +20,10 @@ type Undertaking struct {
 	Key       string        // an effect that has succeeded is not repeated under its key; empty: no key
 	Safety    effect.Safety // empty: manual-only
 	Content   string        // compared with that of an earlier effect with the same key
+	CommandID string        // a ULID; a retry of Begin with it gets the same effect, in its present state
+	// Supervised says that the effect is done by the processes that this one starts after Begin. The
+	// sidecar kills them and their descendants if the hold ends before Finish.
+	Supervised bool
 }
 
 // Effect is an Undertaking whose intent is on disk.
@@ -41,6 +45,7 @@ func (h *Hold) Begin(ctx context.Context, u Undertaking) (*Effect, error) {
 func (c *Client) BeginUnder(ctx context.Context, holdKey string, u Undertaking) (*Effect, error) {
 	m, err := c.api.BeginEffect(ctx, &pb.BeginEffectRequest{
 		HoldKey: holdKey, Provider: u.Provider, Operation: u.Operation, Key: u.Key, RetrySafety: string(u.Safety), Content: u.Content,
+		CommandId: u.CommandID, Supervised: u.Supervised,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("begin %q of %q: %w", u.Operation, u.Provider, toRefusalError(err))

@@ -161,8 +161,19 @@ func (h *Hold) acquireError() error {
 // sidecar of the first release cannot record work: Work then returns a *RefusedError with the reason
 // ownership.UpgradeNeeded, and the hold stays as it is. Under a lost hold it returns the *LostError.
 func (h *Hold) Work(ctx context.Context, what string) error {
+	return h.sendWork(ctx, &pb.WorkRequest{Work: what})
+}
+
+// Supervise is Work for work that is done by the processes that this one starts from now on. If the
+// hold is lost and they outlive its hard deadline, for example because this process is paused, the
+// sidecar kills them and their descendants. An older sidecar does not.
+func (h *Hold) Supervise(ctx context.Context, what string) error {
+	return h.sendWork(ctx, &pb.WorkRequest{Work: what, Supervised: true})
+}
+
+func (h *Hold) sendWork(ctx context.Context, r *pb.WorkRequest) error {
 	h.mu.Lock()
-	r := &pb.WorkRequest{HoldKey: h.last.GetHoldKey(), Work: what}
+	r.HoldKey = h.last.GetHoldKey()
 	h.mu.Unlock()
 	for pause := firstPause; ; pause = min(2*pause, maxPause) {
 		_, err := h.c.holds.Work(ctx, r)

@@ -10,14 +10,19 @@ import (
 
 // Start requests a hold and returns at once, with its key and a channel of notices. The channel
 // keeps only the latest notice, and is closed after the final one. A request with the command id of
-// an earlier one of the same user attaches to it; if it asks for something else, that is a
-// *node.CommandIDError. A caller that gives up must call Abandon.
+// an earlier one of the same user attaches to it, or gets its end if that was owned. If it asks for
+// something else, that is a *node.CommandIDError. A caller that gives up must call Abandon.
 func (k *Keeper) Start(ctx context.Context, r node.Request) (key ownership.Key, notices <-chan node.Notice, err error) {
 	keys := make([]ownership.Key, 1+len(r.More))
 	for i := range keys {
 		keys[i] = ownership.NewKey()
 	}
 	err = k.runOnLoop(ctx, func() error {
+		if ended := k.findEndedRequest(r); ended != nil {
+			last, err := ended.ReplayAcquire(r)
+			key, notices = last.Key, newFinalChannel(last)
+			return err
+		}
 		fresh := k.watchers.add(keys[0]) // the request may end in this step
 		a := k.stepNode(node.Start{Request: r, Keys: keys})
 		if key, notices = a.Hold, fresh; key == keys[0] {

@@ -36,7 +36,7 @@ func (d *diskWriter) enqueueWrite(w node.Write, stored *result) {
 		return
 	}
 	d.mu.Lock()
-	d.next = node.Write{Number: w.Number, Changes: append(d.next.Changes, w.Changes...), Sync: d.next.Sync || w.Sync}
+	d.next = node.Write{Number: max(d.next.Number, w.Number), Changes: append(d.next.Changes, w.Changes...), Sync: d.next.Sync || w.Sync}
 	if *stored != nil {
 		d.waiting, *stored = append(d.waiting, *stored), nil
 	}

@@ -44,6 +44,8 @@ type Config struct {
 	Alive func(pid int, startTime uint64) bool
 	// Children lists the processes that a process has started and that still run.
 	Children func(pid int) []node.Binding
+	// Kill ends the command of a supervising caller, and fails if some of it is left. It may be nil.
+	Kill func(caller node.Binding) (killed int, err error)
 }
 
 // Keeper runs a node. Use New, then Run.
@@ -66,6 +68,7 @@ type Keeper struct {
 	readyEvents    []node.Event     // of work that was done at once
 	watchers       watchers
 	hooks          hooks
+	ended          endedHolds
 	traces         beatTraces
 	session        context.Context // of the messages of the current session
 	endSession     context.CancelFunc
@@ -81,9 +84,13 @@ func New(cfg Config, fresh string) (*Keeper, error) {
 	if err != nil {
 		return nil, fmt.Errorf("restore holds: %w", err)
 	}
+	ended, err := cfg.Cache.LoadEnded()
+	if err != nil {
+		return nil, fmt.Errorf("restore holds: %w", err)
+	}
 	k := &Keeper{
 		cfg: cfg, log: cfg.Log.With(zap.String("node", cfg.Node)), metrics: newMetrics(cfg.Registerer),
-		events: make(chan func(), 512), stopped: make(chan struct{}), watchers: watchers{},
+		events: make(chan func(), 512), stopped: make(chan struct{}), watchers: watchers{}, ended: newEndedHolds(ended),
 		hooks: hooks{stop: map[ownership.Key]context.CancelFunc{}}, unstored: map[ownership.Key]result{},
 	}
 	k.disk = newDiskWriter(k.writeCache, k.postEvent)
@@ -92,8 +99,9 @@ func New(cfg Config, fresh string) (*Keeper, error) {
 	core, work := node.New(cfg.nodeConfig(fresh), left, k.readStepTime())
 	k.core = core
 	cfg.Effects.Retell(work.Retell)
+	k.ended.recordEnds(&work)
 	first := work.Write
-	work.Write = node.Write{}
+	work.Write, work.Ended = node.Write{}, nil
 	k.performWork(&work)
 	if err := k.writeCache(first); err != nil {
 		return nil, fmt.Errorf("write cache: %w", err)

@@ -61,6 +61,7 @@ func (k *Keeper) performWork(w *node.Work) {
 	k.applyGateWork(w)
 	k.applyJournalWork(w)
 	k.applyProcessWork(w)
+	k.ended.recordEnds(w)
 	k.disk.enqueueWrite(w.Write, &k.stored)
 	k.status.Store(new(k.core.Status()))
 	k.metrics.updateGauges(k.status.Load())

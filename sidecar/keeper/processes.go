@@ -5,11 +5,13 @@ import (
 	"slices"
 	"sync"
 
+	"go.uber.org/zap"
+
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// hooks are the reset hooks that run.
+// hooks are the reset hooks that run. Kills count as running too.
 type hooks struct {
 	running sync.WaitGroup
 	stop    map[ownership.Key]context.CancelFunc
@@ -22,10 +24,25 @@ func (k *Keeper) applyProcessWork(w *node.Work) {
 	for _, key := range w.Interrupt {
 		k.hooks.stop[key]()
 	}
+	for _, h := range w.Kill {
+		if k.cfg.Kill != nil {
+			k.hooks.running.Go(func() { k.killCommand(h) })
+		}
+	}
 	for _, p := range w.Probe {
 		if !slices.ContainsFunc(p.Processes, k.isProcessAlive) {
 			k.readyEvents = append(k.readyEvents, node.Exited{Hold: p.Hold})
 		}
+	}
+}
+
+func (k *Keeper) killCommand(h node.Held) {
+	log := k.log.With(zap.Stringer("scope", h.Term.Scope), zap.Stringer("epoch", h.Term.Epoch), zap.String("command", h.Binding.Work), zap.Int("pid", h.Binding.PID))
+	switch killed, err := k.cfg.Kill(h.Binding); {
+	case err != nil:
+		log.Error("the command of an ended lease may work beside the next holder: kill it", zap.Error(err))
+	case killed > 0:
+		log.Warn("killed the command of an ended lease, because its caller did not", zap.Int("processes", killed))
 	}
 }
 

@@ -32,13 +32,19 @@ func (k *Keeper) Confirm(ctx context.Context, t ownership.Term, e effect.Effect)
 // Resolve records what a controller found, under its hold with purpose
 // reconcile. Errors: node.ErrNoHold, ErrUnreachable, *node.MalformedError, ctx's.
 func (k *Keeper) Resolve(ctx context.Context, key ownership.Key, f node.Finding) (lease.Answer, error) {
+	return k.ResolveOnce(ctx, "", key, f)
+}
+
+// ResolveOnce is Resolve with a command id, unless that is empty. A retry under the same hold gets
+// the first result.
+func (k *Keeper) ResolveOnce(ctx context.Context, commandID string, key ownership.Key, f node.Finding) (lease.Answer, error) {
 	h, err := k.Held(ctx, key)
 	s := k.status.Load()
 	if err != nil || h.Term.State != ownership.Owned || s.Session == "" {
 		return lease.Answer{}, cmp.Or(err, node.ErrNoHold)
 	}
 	a, err := k.link.Do(ctx, node.Command{
-		ID: clock.ULID(k.cfg.Clock), Session: s.Session, Nonce: s.Nonce, Resolve: &node.ResolveCommand{LeaseRef: node.RefOf(h.Term), Finding: f},
+		ID: cmp.Or(commandID, clock.ULID(k.cfg.Clock)), Session: s.Session, Nonce: s.Nonce, Resolve: &node.ResolveCommand{LeaseRef: node.RefOf(h.Term), Finding: f},
 	})
 	if err != nil {
 		return lease.Answer{}, fmt.Errorf("resolve %s: %w", h.Term.Scope, err)

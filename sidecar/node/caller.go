@@ -69,6 +69,10 @@ type Binding struct {
 	// Until is when Detach expires. The node sets it, so that a restart does not prolong the hold.
 	Until boottime.Instant `json:"until,omitempty"`
 	Work  string           `json:"work,omitempty"` // of the caller that no proxy sees; its outcome is unknown if the caller dies
+	// Supervised says that the descendants of the process do the work, and may be killed. Spared names
+	// the children that it had before.
+	Supervised bool   `json:"supervised,omitempty"`
+	Spared     string `json:"spared,omitempty"`
 }
 
 // Ending holds the options of Release.

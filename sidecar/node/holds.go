@@ -68,7 +68,9 @@ func (n *holds) finishHold(h *hold) {
 	n.timers.cancel(h, cutCalls)
 	if h.term.State != ownership.Lost {
 		n.setState(h, ownership.Unowned, h.term.Reason, h.term.Detail)
-	} else if !h.callerLeft {
+	}
+	n.reportEnd(h)
+	if h.term.State == ownership.Lost && !h.callerLeft {
 		h.setStage(remembered)
 		n.timers.set(h, forgetLoss, n.fromNow(lostRetention))
 		return

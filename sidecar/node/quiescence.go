@@ -13,7 +13,7 @@ import (
 const pauseGrace = time.Second
 
 // quiescence waits for the end of what no gate can stop: the work of a caller (Binding.Work), and a
-// reset hook. A paused process does not end its command.
+// reset hook. A paused process does not end its command, so the node has it killed.
 type quiescence struct {
 	*Node
 	active map[*hold]lease.SetVersion // have ended and may still act; with the set that was applied before
@@ -76,11 +76,20 @@ func (n *quiescence) awaitWorkEnd(h *hold) {
 		h.graceUntil = n.fromNow(pauseGrace)
 	}
 	n.pinAppliedVersion(h)
+	slack := n.cfg.Budget.Margin + max(n.session.lockDelay, n.cfg.Budget.LockDelay)
+	if h.request.Binding.Supervised { // the caller kills at the deadline, unless it is paused
+		n.timers.set(h, killWork, t.Deadline.Add(n.cfg.Budget.Margin/2))
+	}
 	if len(h.request.workers) > 0 {
 		t.Deadline = max(t.Deadline, n.previousMaxDeadline)
 	}
-	grantable := t.Deadline.Add(n.cfg.Budget.Margin + max(n.session.lockDelay, n.cfg.Budget.LockDelay))
-	n.timers.set(h, workTimeout, max(grantable, h.graceUntil))
+	n.timers.set(h, workTimeout, max(t.Deadline.Add(slack), h.graceUntil))
+}
+
+// requestKill has the command of a caller killed, before the authority can grant its scope to others.
+func (n *quiescence) requestKill(h *hold) {
+	held, _ := n.Held(h.term.Key)
+	n.work.Kill = append(n.work.Kill, held)
 }
 
 func (n *quiescence) markWorkStopped(h *hold) {
@@ -116,7 +125,7 @@ func (n *quiescence) releaseIfWorkStopped(h *hold) {
 		}
 		return
 	}
-	n.timers.cancel(h, probeWork, workTimeout)
+	n.timers.cancel(h, probeWork, killWork, workTimeout)
 	n.unpinAppliedVersion(h)
 	if h.stage == silencing {
 		n.recordKilledWork(h)

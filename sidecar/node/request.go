@@ -85,10 +85,14 @@ func (r *Request) digest() string {
 	return hex.EncodeToString(h.Sum(nil))
 }
 
-// matchesRetry reports whether again asks for the same. A lineage that is not named is the parent's.
+// hasLineage reports whether r may belong to a lineage. One that is not named is the parent's.
+func (r *Request) hasLineage(lineage string) bool {
+	return r.Lineage == lineage || r.Lineage == "" && r.Parent != (ownership.Key{})
+}
+
+// matchesRetry reports whether again asks for the same.
 func (r *request) matchesRetry(again Request) bool {
-	inherited := again.Lineage == "" && again.Parent != (ownership.Key{})
-	if r.Lineage != again.Lineage && !inherited {
+	if !again.hasLineage(r.Lineage) {
 		return false
 	}
 	if r.storedDigest != "" {

@@ -35,6 +35,8 @@ func (n *requests) handleStart(e Start) {
 		n.work.Answer = Answer{Hold: known.holds[0].term.Key}
 		if !known.matchesRetry(e.Request) {
 			n.work.Answer = Answer{Err: &CommandIDError{CommandID: known.CommandID, Scope: known.holds[0].wanted.Scope.String()}}
+		} else if known.Binding.Stream && e.Request.Binding.Stream { // after a restart, its caller is back
+			n.timers.cancel(known.holds[0], callerTimeout, callerRecheck)
 		}
 		return
 	}

@@ -158,6 +158,9 @@ func (n restart) resumeHold(h *hold, c HoldRecord) {
 	case end != ownership.NoReason:
 		n.holds.cutInFlight(h)
 		n.releases.startRelease(h, ownership.Releasing, end, c.EndDetail)
+		if n.timers.dueAt(h, killWork) != 0 { // the session has outlived the deadline of this lease
+			n.timers.set(h, killWork, n.now.Boot)
+		}
 	case dead:
 		n.timers.set(first, callerTimeout, n.now.Boot)
 	case c.Binding.Stream:

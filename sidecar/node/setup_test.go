@@ -33,8 +33,9 @@ type bench struct {
 	told         map[ownership.Key]node.Notice
 	left         []effect.Effect
 	supersedable bool // what the authority says of its grants
-	hooks        int  // that were started
-	pieces       int  // of all work so far
+	kills        int
+	hooks        int // that were started
+	pieces       int // of all work so far
 }
 
 func setup(t testing.TB, options ...func(*node.Config)) *bench {
@@ -75,6 +76,7 @@ func (b *bench) step(e node.Event) {
 func (b *bench) perform(w *node.Work) {
 	b.pieces += len(w.Publish) + len(w.Cut) + len(w.Count) + len(w.Write.Changes) + len(w.Send) + len(w.Tell) + len(w.Reports)
 	b.sent, b.left, b.hooks = append(b.sent, w.Send...), append(b.left, w.Leave...), b.hooks+len(w.Reset)
+	b.kills += len(w.Kill)
 	for _, n := range w.Tell {
 		b.told[n.Key] = n
 	}

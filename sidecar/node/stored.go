@@ -30,8 +30,8 @@ type Write struct {
 	Sync bool
 }
 
-// Change is one part of a Write. Nonce, SessionRecord, HoldRecord, WaitingRecord, Cover and Receipt
-// store themselves. The others delete.
+// Change is one part of a Write. Nonce, SessionRecord, HoldRecord, EndedHold, WaitingRecord, Cover and
+// Receipt store themselves. The others delete.
 type Change interface{ change() }
 
 type (

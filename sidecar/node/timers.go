@@ -33,6 +33,7 @@ const (
 	reachLimit
 	cutCalls
 	probeWork
+	killWork
 	workTimeout
 	forgetLoss
 )
@@ -80,6 +81,8 @@ func (n *Node) fireTimer(h *hold, d timerKind) {
 		n.holds.cutInFlight(h)
 	case probeWork:
 		n.quiescence.releaseIfWorkStopped(h)
+	case killWork:
+		n.quiescence.requestKill(h)
 	case workTimeout:
 		n.quiescence.onWorkTimeout(h)
 	case forgetLoss:

@@ -28,8 +28,10 @@ type Work struct {
 	Reset     []ownership.Term // run the reset hook; answered by ResetEnded
 	Interrupt []ownership.Key  // end the reset hook
 	Probe     []Probe          // answered by Exited, or not at all
+	Kill      []Held           // kill the command of a supervising caller, which has not ended it in time
 
-	Write Write // if it has changes; answered by Written
+	Ended []EndedHold // to keep for retries; store them in one transaction with Write
+	Write Write       // if it has changes; answered by Written
 
 	// For the connection.
 	SessionEnded bool      // earlier messages need no response, and are not sent again

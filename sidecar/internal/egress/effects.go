@@ -1,6 +1,8 @@
 package egress
 
 import (
+	"cmp"
+
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
@@ -55,13 +57,15 @@ func (x Effects) recordRefusal(span tracing.Span, e effect.Effect, why *gate.Ref
 
 // Begin makes the intent durable. It takes ownership of permit, and releases it unless it returns a
 // RunningEffect. prior is an earlier effect with the same key, whose outcome is the response. A
-// refusal is recorded already.
+// refusal is recorded already. If e has an id, the journal must not have it.
 func (x Effects) Begin(permit gate.Permit, e effect.Effect, r RetryPolicy) (life *RunningEffect, prior *effect.Effect, refused *gate.Refusal) {
 	t := permit.Term()
 	ctx, span := x.startFenceSpan(t)
+	id := e.ID
 	e = x.withHoldAndID(t, e)
 	e.State = effect.Started
 	asked := e // Take changes e
+	e.ID = cmp.Or(id, e.ID)
 	free, prior, refused := x.Keys.Take(&e, r, t)
 	if free == nil {
 		permit.Done()

@@ -34,7 +34,15 @@ func (v *service) BeginEffect(ctx context.Context, r *pb.BeginEffectRequest) (*p
 	if err != nil {
 		return nil, toStatus(err)
 	}
+	if err := checkCommandID(r.GetCommandId()); err != nil {
+		return nil, toStatus(err)
+	}
+	var kill func()
+	if r.GetSupervised() {
+		kill = v.s.newEffectKiller(withSupervision(by), held.Term)
+	}
 	e, err := v.s.cfg.Declared.Begin(declared.Declaration{
+		CommandID: r.GetCommandId(), Lease: held.Term.Lease, Kill: kill,
 		Hold: key, UID: held.UID, Provider: r.GetProvider(), Operation: r.GetOperation(), Key: r.GetKey(),
 		Safety: effect.Safety(r.GetRetrySafety()), Content: r.GetContent(), Trace: tracing.Parent(ctx),
 	})
@@ -53,7 +61,13 @@ func (v *service) FinishEffect(ctx context.Context, r *pb.FinishEffectRequest) (
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	_, held, err := v.findCallerHold(ctx, r.GetHoldKey())
+	key, held, err := v.findCallerHold(ctx, r.GetHoldKey())
+	if errors.Is(err, node.ErrNoHold) {
+		var ended *node.EndedHold
+		if ended, err = v.findEndedHold(ctx, key); err == nil {
+			held.Term.Lease = ended.Terms[0].Lease
+		}
+	}
 	if err != nil && !errors.Is(err, node.ErrNoHold) {
 		return nil, toStatus(err)
 	}

@@ -33,7 +33,10 @@ func (v *service) GiveBack(ctx context.Context, r *pb.GiveBackRequest) (*pb.Give
 	if err := checkLengths(textField{"lineage", r.GetLineage(), lease.MaxName}); err != nil {
 		return nil, toStatus(err)
 	}
-	a, err := v.s.cfg.Keeper.GiveBack(ctx, node.GiveBackCommand{Scope: s, Lineage: r.GetLineage()})
+	if err := checkCommandID(r.GetCommandId()); err != nil {
+		return nil, toStatus(err)
+	}
+	a, err := v.s.cfg.Keeper.GiveBackOnce(ctx, r.GetCommandId(), node.GiveBackCommand{Scope: s, Lineage: r.GetLineage()})
 	if err != nil {
 		return nil, toStatus(err)
 	}

@@ -1,6 +1,7 @@
 package localapi
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -64,11 +65,11 @@ func (v *service) Resolve(ctx context.Context, r *pb.LocalResolveRequest) (*pb.L
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	if err := checkFinding(r); err != nil {
+	if err := cmp.Or(checkFinding(r), checkCommandID(r.GetCommandId())); err != nil {
 		return nil, toStatus(err)
 	}
 	found := node.Finding{Resolutions: wire.FromResolutions(r.GetResolutions()), Reopen: r.GetReopen(), Seen: r.GetSeen()}
-	a, err := v.s.cfg.Keeper.Resolve(ctx, key, found)
+	a, err := v.s.cfg.Keeper.ResolveOnce(ctx, r.GetCommandId(), key, found)
 	if err != nil {
 		return nil, toStatus(err)
 	}

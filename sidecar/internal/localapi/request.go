@@ -29,10 +29,8 @@ func (v *service) parseHoldRequest(ctx context.Context, peer Peer, r *pb.HoldReq
 	if out.Wait < 0 || out.Wait > maxWait {
 		return out, &inputError{"wait", out.Wait.String(), "must be between 0 and 168h"}
 	}
-	if out.CommandID != "" {
-		if _, err := ulid.ParseStrict(out.CommandID); err != nil {
-			return out, &inputError{"command_id", out.CommandID, "must be a ULID"}
-		}
+	if err := checkCommandID(out.CommandID); err != nil {
+		return out, err
 	}
 	out.Purpose = cmp.Or(lease.Purpose(r.GetPurpose()), lease.Work)
 	if out.Purpose != lease.Work && out.Purpose != lease.Reconcile {

@@ -47,8 +47,9 @@ type Keeper interface {
 	Held(ctx context.Context, key ownership.Key) (node.Held, error)
 	Holds(ctx context.Context) ([]node.Held, error)
 	Status() keeper.Status
-	Resolve(ctx context.Context, key ownership.Key, f node.Finding) (lease.Answer, error)
-	GiveBack(ctx context.Context, c node.GiveBackCommand) (lease.Answer, error)
+	FindEnded(ctx context.Context, key ownership.Key, uid uint32) (*node.EndedHold, error)
+	ResolveOnce(ctx context.Context, commandID string, key ownership.Key, f node.Finding) (lease.Answer, error)
+	GiveBackOnce(ctx context.Context, commandID string, c node.GiveBackCommand) (lease.Answer, error)
 }
 
 // Authority is what reconcilers ask through the server.
@@ -92,9 +93,10 @@ type Config struct {
 
 // Server serves the local API. Use New, then Serve.
 type Server struct {
-	cfg  Config
-	root context.Context // ends with Serve: watches of processes live as long
-	hint broadcast
+	cfg      Config
+	root     context.Context // ends with Serve: watches of processes live as long
+	hint     broadcast
+	acquires acquireCalls
 }
 
 // New returns a Server.

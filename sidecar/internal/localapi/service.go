@@ -2,6 +2,7 @@ package localapi
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -38,8 +39,10 @@ func (v *service) serveHoldStream(ctx context.Context, r *pb.HoldRequest, send f
 	if err != nil {
 		return err
 	}
+	leave := v.s.acquires.join(peer.UID, r.GetCommandId())
 	key, notices, spans, err := v.startOrReattach(ctx, peer, r)
 	if err != nil {
+		leave(func() {})
 		return err
 	}
 	defer spans.end()
@@ -48,9 +51,11 @@ func (v *service) serveHoldStream(ctx context.Context, r *pb.HoldRequest, send f
 		if last.Lost() {
 			v.s.reportWorkStoppedOnClose(ctx, key)
 		}
-		if released := last.Final && !last.Lost(); !released && v.s.root.Err() == nil && !v.s.isDetached(key) { // after a stop of the sidecar, the caller attaches to the next one
-			v.s.cfg.Keeper.Abandon(key)
-		}
+		leave(func() {
+			if released := last.Final && !last.Lost(); !released && v.s.root.Err() == nil && !v.s.isDetached(key) { // after a stop of the sidecar, the caller attaches to the next one
+				v.s.cfg.Keeper.Abandon(key)
+			}
+		})
 	}()
 	for {
 		select {
@@ -81,7 +86,7 @@ func (v *service) startOrReattach(ctx context.Context, peer Peer, r *pb.HoldRequ
 		if err != nil {
 			return key, nil, nil, err
 		}
-		if err := v.s.cfg.Keeper.Reattach(ctx, key, peer.UID, newStreamBinding(peer, held.Binding.Work)); err != nil {
+		if err := v.s.cfg.Keeper.Reattach(ctx, key, peer.UID, newStreamBinding(peer, held.Binding)); err != nil {
 			return key, nil, nil, err
 		}
 		notices, err := v.s.cfg.Keeper.Watch(ctx, key)
@@ -117,20 +122,29 @@ func (v *service) acquire(ctx context.Context, r *pb.HoldRequest) (*pb.HoldEvent
 	if req.Binding, err = parseBinding(peer, r); err != nil {
 		return nil, err
 	}
+	leave := v.s.acquires.join(peer.UID, req.CommandID)
 	key, notices, spans, err := v.startTracedRequest(ctx, req)
 	if err != nil {
+		leave(func() {})
 		return nil, err
 	}
 	defer spans.end()
 	n, err := awaitGrantOrEnd(ctx, notices, spans)
+	leave(func() {
+		// With a command id, a grant stays: another call may have delivered it, or a retry will.
+		if err != nil && (req.CommandID == "" || !v.s.watchIfGranted(key)) {
+			v.s.cfg.Keeper.Abandon(key)
+		}
+	})
 	if err != nil {
-		v.s.cfg.Keeper.Abandon(key)
 		return nil, err
 	}
 	if n.State != ownership.Owned {
 		return nil, &refusedError{event: v.noticeToEvent(n)}
 	}
-	if req.Binding.PID != 0 {
+	if req.CommandID != "" {
+		v.s.watchIfGranted(key)
+	} else if req.Binding.PID != 0 {
 		v.s.watchProcess(key, req.Binding)
 	}
 	return v.noticeToEvent(n), nil
@@ -175,16 +189,20 @@ func (v *service) findCallerHold(ctx context.Context, text string) (ownership.Ke
 
 // Release implements pb.LocalServiceServer.
 func (v *service) Release(ctx context.Context, r *pb.LocalReleaseRequest) (*pb.HoldEvent, error) {
-	_, held, err := v.findCallerHold(ctx, r.GetHoldKey())
-	if err != nil {
-		return nil, toStatus(err)
-	}
 	if id := r.GetHandOnTo(); id != "" {
 		if _, err := ulid.ParseStrict(id); err != nil {
 			return nil, toStatus(&inputError{"hand_on_to", id, "must be the ULID of a request that waits"})
 		}
 	}
-	n, err := v.releaseTraced(ctx, held.Term, node.Ending{Succeeded: r.GetSucceeded(), HandOnTo: r.GetHandOnTo(), NoWait: r.GetNoWait()})
+	var n node.Notice
+	e := node.Ending{Succeeded: r.GetSucceeded(), HandOnTo: r.GetHandOnTo(), NoWait: r.GetNoWait()}
+	key, held, err := v.findCallerHold(ctx, r.GetHoldKey())
+	if err == nil {
+		n, err = v.releaseTraced(ctx, held.Term, e)
+	}
+	if errors.Is(err, node.ErrNoHold) {
+		return v.replayRelease(ctx, key, e)
+	}
 	if err != nil {
 		return nil, toStatus(err)
 	}

@@ -24,13 +24,20 @@ func (v *service) Work(ctx context.Context, r *pb.WorkRequest) (*pb.WorkResponse
 		return nil, toStatus(&inputError{"work", text, fmt.Sprintf("must be a text of at most %d bytes", lease.MaxName)})
 	}
 	b := held.Binding
-	b.Work = r.GetWork()
-	if b.Stream {
-		peer, err := peerFromContext(ctx)
-		if err != nil {
-			return nil, toStatus(err)
-		}
-		b = newStreamBinding(peer, b.Work)
+	peer, err := peerFromContext(ctx)
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	if b.Work = r.GetWork(); b.Stream {
+		b = newStreamBinding(peer, b)
+	}
+	switch supervised := r.GetSupervised() && b.Work != ""; {
+	case supervised && b.PID != peer.PID && !b.Stream:
+		return nil, toStatus(&inputError{"supervised", "true", "must come from the process that the hold is bound to"})
+	case !supervised:
+		b.Supervised, b.Spared = false, ""
+	case !b.Supervised: // a late retry must not spare the command
+		b = withSupervision(b)
 	}
 	if err := v.s.cfg.Keeper.Reattach(ctx, key, held.UID, b); err != nil {
 		return nil, toStatus(err)
@@ -40,10 +47,13 @@ func (v *service) Work(ctx context.Context, r *pb.WorkRequest) (*pb.WorkResponse
 
 // newStreamBinding returns the binding to a stream. Work names its caller, which may be paused while the
 // sidecar restarts.
-func newStreamBinding(peer Peer, work string) node.Binding {
-	b := node.Binding{Stream: true, Work: work}
-	if work != "" && peer.StartTime != 0 {
+func newStreamBinding(peer Peer, before node.Binding) node.Binding {
+	b := node.Binding{Stream: true, Work: before.Work}
+	if b.Work != "" && peer.StartTime != 0 {
 		b.PID, b.StartTime = peer.PID, peer.StartTime
+	}
+	if b.PID == before.PID && b.StartTime == before.StartTime { // another process has other children
+		b.Supervised, b.Spared = before.Supervised, before.Spared
 	}
 	return b
 }

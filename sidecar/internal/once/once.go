@@ -135,6 +135,9 @@ func (a *Attempts) Begin(ctx context.Context, req Request) (idempotency.Answer, 
 	if err := a.cfg.Authority.Connected(ctx); err != nil {
 		return idempotency.Answer{}, fmt.Errorf("nothing was begun: %w", err)
 	}
+	if begin, ok := a.findRetriedBegin(req); ok {
+		return a.cfg.Authority.BeginKey(ctx, begin)
+	}
 	at, err := a.storeNewAttempt(req)
 	if err != nil {
 		return idempotency.Answer{}, err
@@ -159,6 +162,20 @@ func (a *Attempts) Begin(ctx context.Context, req Request) (idempotency.Answer, 
 		return idempotency.Answer{}, fmt.Errorf("nothing was begun: %w", err)
 	}
 	return answer, nil
+}
+
+// findRetriedBegin returns the request of a running attempt whose caller asks again, because it has
+// missed the response. The authority responds to it as it did before, unless the attempt has ended there.
+func (a *Attempts) findRetriedBegin(req Request) (idempotency.BeginRequest, bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	at := a.open[req.Attempt]
+	if at == nil || !at.Told || at.hasEnded() || at.Name != req.Name || at.Digest != req.Digest || at.Binding != req.Binding || at.HoldKey != req.HoldKey {
+		return idempotency.BeginRequest{}, false
+	}
+	begin := at.toBeginRequest()
+	begin.Running = true
+	return begin, true
 }
 
 // awaitOutcomesReported waits until the authority has the outcomes of ended attempts with the same

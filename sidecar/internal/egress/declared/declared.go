@@ -46,18 +46,20 @@ type Effects struct {
 
 	mu      sync.Mutex
 	running map[string]*runningEffect // by id, until the outcome is reported
+	begins  map[string]chan struct{}  // calls with a command id, by the id that it gives an effect
 }
 
 // runningEffect is an effect whose caller has not said how it ended.
 type runningEffect struct {
-	uid  uint32
-	once sync.Once
-	end  func(effect.State, string) // records the outcome and releases the permit
+	uid   uint32
+	alias string // the id from its command id; a retry of an unknown effect keeps the id of that
+	once  sync.Once
+	end   func(effect.State, string) // records the outcome and releases the permit
 }
 
 // New returns Effects with none running.
 func New(cfg Config) *Effects {
-	return &Effects{cfg: cfg, running: map[string]*runningEffect{}, lifecycle: egress.Effects{
+	return &Effects{cfg: cfg, running: map[string]*runningEffect{}, begins: map[string]chan struct{}{}, lifecycle: egress.Effects{
 		Intents: cfg.Intents, Clock: cfg.Clock, Keys: egress.NewKeys(cfg.Journal, cfg.Clock), Metrics: egress.NewMetrics(cfg.Registerer),
 	}}
 }
@@ -72,6 +74,9 @@ type Declaration struct {
 	Safety    effect.Safety // empty: manual-only
 	Content   string        // what is compared when the key comes again
 	Trace     string        // the traceparent of the caller; empty: that of the hold
+	CommandID string        // a ULID with which a retry gets the same effect; empty: none
+	Lease     string        // of the hold, within which CommandID counts
+	Kill      func()        // ends the work if the hold is cut before the effect has ended; may be nil
 }
 
 // InputError describes an invalid field.
@@ -109,6 +114,12 @@ func (d *Effects) Begin(a Declaration) (effect.Effect, error) {
 	if err := a.validate(); err != nil {
 		return effect.Effect{}, err
 	}
+	if id := a.effectID(); id != "" {
+		defer d.lockEffectID(id)()
+		if first, ok := d.findFirstResult(id); ok {
+			return first, a.checkIsRetryOf(first)
+		}
+	}
 	permit, refused := d.cfg.Gate.Admit(a.Hold)
 	if refused != nil {
 		d.lifecycle.WithTraceParent(a.Trace).Refuse(a.toEffect(), refused)
@@ -127,7 +138,7 @@ func (d *Effects) Begin(a Declaration) (effect.Effect, error) {
 
 func (a Declaration) toEffect() effect.Effect {
 	return effect.Effect{
-		Provider: a.Provider, Operation: a.Operation, Safety: a.Safety, Key: a.Key, Declared: true,
+		ID: a.effectID(), Provider: a.Provider, Operation: a.Operation, Safety: a.Safety, Key: a.Key, Declared: true,
 		Digest: sha256.Sum256(fmt.Appendf(nil, "%s\x00%s\x00%s", a.Provider, a.Operation, a.Content)),
 	}
 }
@@ -135,7 +146,7 @@ func (a Declaration) toEffect() effect.Effect {
 // trackRunning holds the permit until the effect has ended, or its hold was cut.
 func (d *Effects) trackRunning(a Declaration, life *egress.RunningEffect) {
 	ctx, ended := context.WithCancel(context.Background())
-	r := &runningEffect{uid: a.UID}
+	r := &runningEffect{uid: a.UID, alias: a.effectID()}
 	r.end = func(state effect.State, reason string) {
 		r.once.Do(func() {
 			ended()
@@ -146,7 +157,12 @@ func (d *Effects) trackRunning(a Declaration, life *egress.RunningEffect) {
 	d.mu.Lock()
 	d.running[life.Effect.ID] = r
 	d.mu.Unlock()
-	cut := func() { r.end(effect.Unknown, "the hold ended while it ran") }
+	cut := func() {
+		if a.Kill != nil && ctx.Err() == nil {
+			a.Kill()
+		}
+		r.end(effect.Unknown, "the hold ended while it ran")
+	}
 	uncut := d.cfg.Gate.OnCut(a.Hold, cut)
 	context.AfterFunc(ctx, uncut)
 	context.AfterFunc(ctx, egress.CutAtDeadline(d.cfg.Clock, life.Permit, cut))

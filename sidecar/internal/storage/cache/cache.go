@@ -26,6 +26,7 @@ const (
 	bucketWaiting  = "waiting"
 	bucketAttempts = "attempts"
 	bucketReported = "reported"
+	bucketEnded    = "ended"
 	keySession     = "session"
 	keyNonce       = "nonce"
 )
@@ -146,7 +147,7 @@ func ensureBuckets(db *bbolt.DB) error {
 		if err := createMissingCovers(tx); err != nil {
 			return err
 		}
-		for _, name := range []string{bucketState, bucketHolds, bucketReceipts, bucketCovers, bucketWaiting, bucketAttempts, bucketReported} {
+		for _, name := range []string{bucketState, bucketHolds, bucketReceipts, bucketCovers, bucketWaiting, bucketAttempts, bucketReported, bucketEnded} {
 			if _, err := tx.CreateBucketIfNotExists([]byte(name)); err != nil {
 				return err
 			}

@@ -75,6 +75,8 @@ func (b *batch) addChange(change node.Change) error {
 		return b.put(bucketState, keySession, c)
 	case node.HoldRecord:
 		return b.put(bucketHolds, c.ID(), c)
+	case node.EndedHold:
+		return b.put(bucketEnded, endedSlot(c), c)
 	case node.WaitingRecord:
 		return b.put(bucketWaiting, c.Request, c)
 	case node.Cover:

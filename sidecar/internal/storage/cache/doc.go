@@ -16,7 +16,7 @@
 //     of the lock file when a session is resumed (DESIGN 3, Session 8).
 //   - The cache remembers which journal has the effects of a lease until the node
 //     has reported all of them. It remembers executions of requests with an
-//     idempotency key until the authority has their outcome.
+//     idempotency key until the authority has their outcome, and the last MaxEnded holds that have ended.
 //
 // Not guaranteed: that this package detects a copied directory. The authority does
 // (FC-99).

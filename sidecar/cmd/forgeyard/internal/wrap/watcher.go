@@ -67,8 +67,10 @@ func (w *Watcher) Watch() {
 		timer.Reset(w.Timeline.timeUntilNextAction(w.Clock.Boot()))
 		select {
 		case <-w.Group.Done():
+			w.noteKillBySidecar()
 			return
 		case <-exited:
+			w.noteKillBySidecar()
 			exited, w.Timeline.exited = nil, w.Clock.Boot()
 		case s := <-w.Signals:
 			w.forwardSignal(s.(syscall.Signal))
@@ -80,6 +82,14 @@ func (w *Watcher) Watch() {
 			w.say("the command needs the terminal, and is stopped until this job is in the foreground: use `fg`")
 		case <-timer.C():
 		}
+	}
+}
+
+// noteKillBySidecar counts a command as killed with its hold if KILL has ended it, and the hard
+// deadline has passed. The sidecar does that while this process is paused.
+func (w *Watcher) noteKillBySidecar() {
+	if w.Timeline.exited == 0 && w.Group.Code() == ExitOfSignal+int(syscall.SIGKILL) && hasPassed(w.Timeline.Hold.Deadline, w.Clock.Boot()) {
+		w.Lost, w.Killed = true, true
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 	"unicode/utf8"
 
@@ -90,7 +91,7 @@ func newEffectRun(a *cli.App, f effectFlags, args []string) (*effectRun, error) 
 	if !slices.Contains(effect.Declarable(), effect.Safety(f.safety)) {
 		return nil, fmt.Errorf("--retry-safety %q: must be one of %v", f.safety, effect.Declarable())
 	}
-	f.what.Safety, f.what.Content = effect.Safety(f.safety), encodeArgsForComparison(args)
+	f.what.Safety, f.what.Content, f.what.Supervised = effect.Safety(f.safety), encodeArgsForComparison(args), true
 	key, acquired, err := findHoldInEnv(a, f.scope)
 	return &effectRun{app: a, flags: f, key: key, scope: acquired, args: args, clock: clock.System()}, err
 }
@@ -165,9 +166,15 @@ func (u *effectRun) beginAndRunCommand(ctx context.Context) error {
 	return u.watchAndRecordOutcome(c, w, e)
 }
 
+// lossNoticeTimeout is how long the end of a hold may take to arrive after the command was killed.
+const lossNoticeTimeout = time.Second
+
 // watchAndRecordOutcome watches the command until its end, and records the outcome.
 func (u *effectRun) watchAndRecordOutcome(c *client.Client, w *wrap.Watcher, e *client.Effect) error {
 	w.Watch()
+	if w.Group.Code() == wrap.ExitOfSignal+int(syscall.SIGKILL) && !w.Lost { // the sidecar kills before it tells of the loss
+		w.Lost = clock.Wait(w.Hold.Ctx, u.clock, lossNoticeTimeout) != nil
+	}
 	var ended error
 	told := w.Asked
 	if w.Lost || w.Termed {

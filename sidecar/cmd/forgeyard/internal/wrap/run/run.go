@@ -158,7 +158,7 @@ func (r *scopeRun) registerCommand(h *client.Hold, signals <-chan os.Signal) err
 	ctx, cancelWait := context.WithCancel(h.Context())
 	defer cancelWait()
 	named := make(chan error, 1)
-	go func() { named <- h.Work(ctx, commandName(r.args[0])) }()
+	go func() { named <- h.Supervise(ctx, commandName(r.args[0])) }()
 	select {
 	case <-signals:
 		return errInterrupted

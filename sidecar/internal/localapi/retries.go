@@ -1,0 +1,89 @@
+package localapi
+
+import (
+	"context"
+	"sync"
+
+	"github.com/oklog/ulid/v2"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/sidecar/node"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// checkCommandID accepts an empty one.
+func checkCommandID(id string) error {
+	if _, err := ulid.ParseStrict(id); err != nil && id != "" {
+		return &inputError{"command_id", id, "must be a ULID"}
+	}
+	return nil
+}
+
+// acquireCalls counts the calls that run for each command id. A call that breaks off must not end
+// the request that its retry waits for.
+type acquireCalls struct {
+	mu      sync.Mutex
+	running map[userCommand]int
+}
+
+type userCommand struct {
+	uid uint32
+	id  string
+}
+
+// join counts a call until leave, which calls last if no other call has its command id.
+func (c *acquireCalls) join(uid uint32, id string) (leave func(last func())) {
+	if id == "" {
+		return func(last func()) { last() }
+	}
+	name := userCommand{uid, id}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.running == nil {
+		c.running = map[userCommand]int{}
+	}
+	c.running[name]++
+	return func(last func()) {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if c.running[name]--; c.running[name] == 0 {
+			delete(c.running, name)
+			last() // before the next retry can attach
+		}
+	}
+}
+
+// watchIfGranted reports whether a request has been granted, and then ends its hold with the process
+// that the first call has named.
+func (s *Server) watchIfGranted(key ownership.Key) bool {
+	held, err := s.cfg.Keeper.Held(s.root, key)
+	if err != nil || held.Term.State == ownership.Acquiring || held.Term.State == ownership.Waiting {
+		return false
+	}
+	if b := held.Binding; b.PID != 0 && !b.Stream {
+		s.watchProcess(key, b)
+	}
+	return true
+}
+
+// findEndedHold finds a hold of the caller's user that has ended.
+func (v *service) findEndedHold(ctx context.Context, key ownership.Key) (*node.EndedHold, error) {
+	peer, err := peerFromContext(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return v.s.cfg.Keeper.FindEnded(ctx, key, peer.UID)
+}
+
+// replayRelease responds to the release of a hold that has ended.
+func (v *service) replayRelease(ctx context.Context, key ownership.Key, e node.Ending) (*pb.HoldEvent, error) {
+	ended, err := v.findEndedHold(ctx, key)
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	n, err := ended.ReplayRelease(e)
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	return v.noticeToEvent(n), nil
+}
