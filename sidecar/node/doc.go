@@ -78,6 +78,8 @@
 //   - A restart does not give away the scope of a run that is paused, while processes that it
 //     has started still work
 //     (TestFC104_NothingIsGivenAwayBeforeTheSupervisorsOfAKilledRunHaveEnded).
+//   - A supervised command that outlives its hard deadline is killed before its lease can expire
+//     (TestI5_ACommandIsKilledBetweenItsDeadlineAndTheExpiryOfItsLease).
 //   - A sidecar that stops without holds closes its session. With holds, it leaves the
 //     session to the next process (TestAStopWithoutHoldsClosesTheSession,
 //     TestAStopWithHoldsLeavesTheSessionToItsSuccessor).

@@ -26,6 +26,9 @@
 //     (TestAnotherProcessInspectsAndDoesNotComplete). If the process or the hold ends without
 //     an outcome, also during a restart of the sidecar, the outcome is unknown
 //     (TestFC66_AnAttemptEndsUnknownWithItsProcess, TestFC66_AnAttemptOfAHoldEndsWithIt).
+//   - A retried call gets its first result, also after its hold has ended and after a restart
+//     (TestI7_ALateRetryOfAnAcquireTakesNoNewLease, TestI7_ARetriedReleaseGetsItsFirstResult).
+//   - KillCommand signals only descendants of exactly the caller (TestFC104_NoChildOfAReusedPidIsKilled).
 //   - A refusal of bad input names the field, the value and what is allowed.
 //
 // Not guaranteed: protection from another process of the same user.
