@@ -161,5 +161,9 @@ func unsimulated() []struct{ guard, why string } {
 		{"a restart keeps the success of a release (FC-38)", nestedInNode},
 		{"a session that was not stored is not used", "the write before each heartbeat stores the session too"},
 		{"a budget must fit the lock delay (DESIGN 4.6)", "every simulated budget fits"},
+		{"I4: a policy refuses work that is not confined", "no simulated job has a network"},
+		{"I4: a confined job reaches only the addresses of holds", "no simulated job has a network"},
+		{"the relay of a confined job turns no reset into a clean end", "no simulated job has a network"},
+		{"a release waits for what a confined job has sent", "no simulated job has a network"},
 	}
 }
