@@ -80,6 +80,7 @@ policy:
     #   why: its provider checks no token, so a pause between check and send must be harmless
     #   on_unclean_end: reconcile
     #   confirm: per-effect   # one round trip more for each effect
+    #   confine: required     # only for `forgeyard run --confine`
   # How operations treat their idempotency keys.
   # operations:
   #   - match: acme/release.*
