@@ -124,7 +124,7 @@ func (f Facts) Seen(p Policy, r Record) Record {
 		return r
 	}
 	r.State = Blocked
-	r.Reason = fmt.Sprintf("%s was taken over, and this site does not know what the other one left: holders, effects, freezes and ordinals", d.Pattern)
+	r.Reason = fmt.Sprintf("%s was taken over, and this site does not know what the other one left: holders, effects, and its last freezes and ordinals", d.Pattern)
 	return r
 }
 
