@@ -8,6 +8,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/node"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // GiveBack asks the authority once to end the keep of a pipeline. A retry does no harm.
@@ -30,6 +31,8 @@ func (k *Keeper) GiveBackOnce(ctx context.Context, commandID string, c node.Give
 		return a, fmt.Errorf("give %s back: %w", c.Scope, err)
 	case a.Code == lease.Rejected && a.Reason == lease.ForeignTenant, a.Reason == lease.KeyConflict, a.Reason == lease.CommandTooOld:
 		return a, &node.MalformedError{Detail: a.Detail}
+	case a.Code == lease.Rejected && a.Reason == lease.NotAllowed:
+		return a, &node.MalformedError{Reason: ownership.Refused, Detail: string(a.Reason) + ": " + a.Detail}
 	case a.Code == lease.Rejected && a.Reason != lease.OtherSite: // for its session, which the sidecar renews or replaces by itself
 		return a, fmt.Errorf("give %s back: %w: %s", c.Scope, ErrUnreachable, a.Detail)
 	}
