@@ -168,6 +168,19 @@ func TestS7_AHolderMayBeginAnIdempotencyKeyDuringAHandover(t *testing.T) {
 	require.Equal(t, idempotency.Begun, begin("deploy/1").Code)
 }
 
+func TestS7_TheExecutionOfAKeyGetsItsScopesDuringAHandover(t *testing.T) {
+	t.Parallel()
+	c, east, _ := eastAndWest(t)
+	n, other := east.node("n"), east.node("other")
+	require.Equal(t, idempotency.Begun, n.beginKey("publish").Code)
+	east.beginDraining("acme/*")
+	other.submitFor("new", time.Hour, "prod")
+	n.submitFor("inside-once", time.Hour, "prod")
+	c.pass(time.Second)
+	n.finish("inside-once")
+	require.Empty(t, other.leasesOf("new"))
+}
+
 func TestS7_AHandoverCancelsItselfAtItsTimeout(t *testing.T) {
 	t.Parallel()
 	c, east, _ := eastAndWest(t)

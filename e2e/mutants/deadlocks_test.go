@@ -20,6 +20,7 @@ func deadlockGuards() []mutant {
 		{"S7: a holder's request from before the handover is promoted", decide + "handover.go", "if !w.Finishing {", "if false {", handovers},
 		{"S7: who holds what a holder waits for finishes too", decide + "handover.go", "wanted[l.Scope] || ", "", handovers},
 		{"S7: a holder may begin an idempotency key", "shared/idempotency/site.go", "if finishing {", "if false {", handovers},
+		{"S7: the execution of a key gets its scopes", decide + "handover.go", "heldBack[w.ID] || ", "", handovers},
 		{"S7: a handover cancels itself at its timeout", "shared/domain/handover.go", "r.Handover.Timeout > 0 &&", "false &&", handovers},
 		{"I10: a lineage of another tenant is another operation", decide + "operation.go", "l.Node == o.node ||", "true ||", handovers},
 		{"the next job of a keep passes a quota", decide + "limit.go", "s.promoteIfNextJob(f, r.Waiter).Continues || ", "", pipelines},

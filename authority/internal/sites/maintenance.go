@@ -169,12 +169,3 @@ func (t *maintenanceRound) continueHandover(ctx context.Context, r domain.Row) e
 	})
 	return nil
 }
-
-// promoteFinishingRequests lets the waiting requests go first for which a handover waits (S7).
-func (t *maintenanceRound) promoteFinishingRequests(ctx context.Context) error {
-	waiting, held, err := t.replica.Store.Ring(ctx)
-	if err != nil {
-		return fmt.Errorf("list the waiting requests of holders: %w", err)
-	}
-	return t.runCommands(ctx, decide.PromoteFinishing(t.domains, waiting, held))
-}

@@ -49,7 +49,13 @@ func (s *txState) markFinishing(w waitqueue.Waiter) waitqueue.Waiter {
 // PromoteFinishing returns the commands that promote the waiting requests for which a handover waits.
 // Those are the requests that were queued before it began, and those of operations outside the domain
 // that hold what a holder inside waits for. waiting and held are those of store.Queues.Ring.
-func PromoteFinishing(m *domain.Map, waiting []waitqueue.Waiter, held []lease.Lease) (out []Command) {
+// underKeys are requests that may belong to the execution of an idempotency key that it waits for.
+func PromoteFinishing(m *domain.Map, waiting, underKeys []waitqueue.Waiter, held []lease.Lease) (out []Command) {
+	heldBack := map[string]bool{}
+	for _, w := range underKeys {
+		heldBack[w.ID] = slices.ContainsFunc(w.Asks, func(a waitqueue.Ask) bool { return isBeingHandedOver(m, a.Scope) })
+	}
+	waiting = slices.Concat(waiting, underKeys)
 	byLineage := map[string][]lease.Lease{}
 	for _, l := range held {
 		byLineage[l.Lineage] = append(byLineage[l.Lineage], l)
@@ -60,7 +66,7 @@ func PromoteFinishing(m *domain.Map, waiting []waitqueue.Waiter, held []lease.Le
 			return operationOf(w).holds(l) && (wanted[l.Scope] || isBeingHandedOver(m, l.Scope))
 		}
 		goesFirst := (w.Continues || w.Finishing) && slices.ContainsFunc(w.Asks, func(a waitqueue.Ask) bool { return wanted[a.Scope] })
-		return goesFirst || slices.ContainsFunc(lease.Wholes(w.Lineage), func(whole string) bool { return slices.ContainsFunc(byLineage[whole], blocks) })
+		return heldBack[w.ID] || goesFirst || slices.ContainsFunc(lease.Wholes(w.Lineage), func(whole string) bool { return slices.ContainsFunc(byLineage[whole], blocks) })
 	}
 	for found, more := map[string]bool{}, true; more; {
 		more = false

@@ -1,0 +1,55 @@
+package sites
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/idempotency"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
+)
+
+// handoverStartSlack covers the time between the start of a handover and its commit, in which keys
+// are still begun.
+const handoverStartSlack = 10 * time.Second
+
+// promoteFinishingRequests lets the waiting requests go first for which a handover waits (S7).
+func (t *maintenanceRound) promoteFinishingRequests(ctx context.Context) error {
+	waiting, held, err := t.replica.Store.Ring(ctx)
+	if err != nil {
+		return fmt.Errorf("list the waiting requests of holders: %w", err)
+	}
+	underKeys, err := t.listRequestsUnderKeys(ctx)
+	if err != nil {
+		return err
+	}
+	return t.runCommands(ctx, decide.PromoteFinishing(t.domains, waiting, underKeys, held))
+}
+
+// listRequestsUnderKeys lists the waiting requests of the nodes that execute an idempotency key for which
+// a handover waits. A key records no lineage, so any of them may be a part of that execution. Later keys
+// do not count: they belong to holders, and could keep the handover of a busy node open for ever.
+func (t *maintenanceRound) listRequestsUnderKeys(ctx context.Context) (out []waitqueue.Waiter, _ error) {
+	open, err := t.listOpenKeys(ctx)
+	listed := map[string]bool{}
+	for _, r := range open {
+		h := t.domains.Of(string(domain.OfTenant(r.Name.Tenant))).Handover
+		if h.To == "" || r.State != idempotency.InProgress || r.BegunAt.After(h.Move.At.Add(handoverStartSlack)) || listed[r.Session] {
+			continue
+		}
+		listed[r.Session] = true
+		ofNode, err := t.replica.Store.Waiters(ctx, store.WaiterFilter{Node: r.Node})
+		if err != nil {
+			return nil, fmt.Errorf("list the waiting requests of node %s: %w", r.Node, err)
+		}
+		for _, w := range ofNode {
+			if w.Session == r.Session {
+				out = append(out, w)
+			}
+		}
+	}
+	return out, err
+}
