@@ -30,9 +30,9 @@ func (v *service) CheckOwner(ctx context.Context, r *pb.CheckOwnerRequest) (*pb.
 	}
 	ctx, cancel := context.WithTimeout(ctx, ownerTimeout)
 	defer cancel()
-	response, err := v.s.cfg.CheckOwner(ctx, r)
+	owner, whyNot, err := v.s.cfg.CheckOwner(ctx, r.GetScopes())
 	if errors.Is(err, context.DeadlineExceeded) {
 		return nil, status.Errorf(codes.Unavailable, "its authority did not respond within %s", ownerTimeout)
 	}
-	return response, toStatus(err)
+	return &pb.CheckOwnerResponse{Owner: owner, Detail: whyNot}, toStatus(err)
 }

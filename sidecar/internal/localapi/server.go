@@ -88,7 +88,7 @@ type Config struct {
 	Log       *zap.Logger
 
 	// CheckOwner asks the authority whether its site grants some scopes.
-	CheckOwner func(context.Context, *pb.CheckOwnerRequest) (*pb.CheckOwnerResponse, error)
+	CheckOwner func(ctx context.Context, scopes []string) (owner bool, whyNot string, err error)
 }
 
 // Server serves the local API. Use New, then Serve.

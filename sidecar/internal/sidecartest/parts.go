@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
-	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -88,11 +87,11 @@ func (p *Parts) LocalAPI(baseURLs, addresses func(ownership.Key) map[string]stri
 		Node: m.Node, Software: "test", Keeper: p.Keeper, Effects: journalEffects{p.Journal}, Declared: effects, Keys: p.Attempts,
 		BaseURLs: baseURLs, Addresses: addresses, Authority: m.Authority, Clock: m.Clock, Log: m.Log,
 		Proxy: func() string { return "127.0.0.1:9" }, Uplink: func() string { return "127.0.0.1:8" },
-		CheckOwner: func(ctx context.Context, _ *pb.CheckOwnerRequest) (*pb.CheckOwnerResponse, error) {
+		CheckOwner: func(ctx context.Context, _ []string) (bool, string, error) {
 			if err := m.Authority.Connected(ctx); err != nil {
-				return nil, err
+				return false, "", err
 			}
-			return &pb.CheckOwnerResponse{Owner: m.OwnsScopes != nil && m.OwnsScopes(), Detail: "it is not the owner"}, nil
+			return m.OwnsScopes != nil && m.OwnsScopes(), "it is not the owner", nil
 		},
 	})
 }

@@ -56,12 +56,12 @@ func (u *Uplink) Evidence(ctx context.Context, scope string) (node.Evidence, err
 }
 
 // CheckOwner asks whether the site of the authority grants some scopes.
-func (u *Uplink) CheckOwner(ctx context.Context, q *pb.CheckOwnerRequest) (*pb.CheckOwnerResponse, error) {
-	down, err := u.sendQuery(ctx, &pb.UpFrame{Body: &pb.UpFrame_Owner{Owner: q}})
+func (u *Uplink) CheckOwner(ctx context.Context, scopes []string) (owner bool, whyNot string, err error) {
+	down, err := u.sendQuery(ctx, &pb.UpFrame{Body: &pb.UpFrame_Owner{Owner: &pb.CheckOwnerRequest{Scopes: scopes}}})
 	if err == nil && down.GetOwner() == nil {
 		err = unexpectedResponseError(down)
 	}
-	return down.GetOwner(), err
+	return down.GetOwner().GetOwner(), down.GetOwner().GetDetail(), err
 }
 
 // Blocked asks which scopes of these kinds wait for a reconciler.

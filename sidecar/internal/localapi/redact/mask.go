@@ -18,6 +18,8 @@ const JobLogVariable = "FORGEYARD_JOB_LOG"
 type Process struct {
 	Environ  []string
 	Out, Err io.Writer
+
+	runner string // replaces the name of the runner's process in tests
 }
 
 func (p Process) env(name string) string {
@@ -35,7 +37,7 @@ func (p Process) isAzureJob() bool { return strings.EqualFold(p.env("TF_BUILD"),
 
 // printsToJobLog reports whether the runner of a CI job reads standard output, and no script.
 func (p Process) printsToJobLog() bool {
-	return p.isGitHubJob() && isReadByGitHubRunner(p.Out) || p.isAzureJob() && isReadByAzureTask(p.Out)
+	return p.isGitHubJob() && p.isReadByGitHubRunner(p.Out) || p.isAzureJob() && p.isReadByAzureTask(p.Out)
 }
 
 // Mask makes the CI system hide a hold key in the rest of the job's log, where it can. The command for
@@ -45,9 +47,9 @@ func (p Process) Mask(key string) {
 	// A command counts only at the start of a line, and the line before may be unfinished.
 	switch {
 	case key == "" || p.env(JobLogVariable) == "plain":
-	case p.isGitHubJob() && isReadByGitHubRunner(p.Err):
+	case p.isGitHubJob() && p.isReadByGitHubRunner(p.Err):
 		fmt.Fprintf(p.Err, "\n::add-mask::%s\n", key)
-	case p.isAzureJob() && isReadByAzureTask(p.Out):
+	case p.isAzureJob() && p.isReadByAzureTask(p.Out):
 		fmt.Fprintf(p.Out, "\n##vso[task.setsecret]%s\n", key)
 	case p.env("BUILDKITE_AGENT_JOB_API_SOCKET") != "":
 		if err := p.addToBuildkiteRedactor(key); err != nil {

@@ -20,13 +20,12 @@ const (
 	statusJSON = `{"hold_key": "` + key + `", "url": "http://127.0.0.1:9/h/` + key + `/git/"}` + "\n"
 )
 
-// actAsRunner lets this process count as GitHub's runner, and as a task of Azure's agent. A test that
-// calls it is not parallel.
-func actAsRunner(t *testing.T) {
-	github, azure := githubRunner, azureAgent
-	t.Cleanup(func() { githubRunner, azureAgent = github, azure })
-	githubRunner, _ = readProcessNameAndParent(os.Getpid())
-	azureAgent, _ = readProcessNameAndParent(os.Getppid())
+// underRunner lets this process count as GitHub's runner, or as a task of Azure's agent.
+func underRunner(p Process) Process {
+	if p.runner, _ = readProcessNameAndParent(os.Getpid()); p.isAzureJob() {
+		p.runner, _ = readProcessNameAndParent(os.Getppid())
+	}
+	return p
 }
 
 // stream is an output of a process, and a function that returns what was written to it.
@@ -99,7 +98,7 @@ func TestASecretGoesOnlyToTheRunner(t *testing.T) {
 	mask := func(p Process) { p.Mask(key) }
 	require.Zero(t, outputs(t, github, pipeToSelf, pipeToSelf, mask), "no ancestor is the runner")
 	require.Zero(t, outputs(t, azure, socketToSelf, socketToSelf, mask), "no task has made the socket")
-	actAsRunner(t)
+	mask = func(p Process) { underRunner(p).Mask(key) }
 	require.Equal(t, [2]string{"", githubMask}, outputs(t, github, pipeToSelf, pipeToSelf, mask))
 	require.Equal(t, [2]string{azureMask, ""}, outputs(t, azure, socketToSelf, socketToSelf, mask))
 	for _, other := range []stream{pipeToScript, file} {
@@ -112,10 +111,9 @@ func TestASecretGoesOnlyToTheRunner(t *testing.T) {
 }
 
 func TestAStatusInAJobShowsNoKeyToTheLog(t *testing.T) {
-	actAsRunner(t)
 	set, hidden := pflag.NewFlagSet("", pflag.ContinueOnError), strings.ReplaceAll(statusJSON, key, "hidden")
 	AddFlag(set)
-	printStatus := func(p Process) { require.NoError(t, p.PrintStatus(set, []byte(statusJSON))) }
+	printStatus := func(p Process) { require.NoError(t, underRunner(p).PrintStatus(set, []byte(statusJSON))) }
 	require.Equal(t, [2]string{hidden, ""}, outputs(t, github, pipeToSelf, pipeToSelf, printStatus))
 	require.Equal(t, [2]string{hidden, ""}, outputs(t, azure, socketToSelf, socketToSelf, printStatus))
 	require.Equal(t, [2]string{statusJSON, githubMask}, outputs(t, github, pipeToScript, pipeToSelf, printStatus), "a script reads it")

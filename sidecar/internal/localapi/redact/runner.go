@@ -3,6 +3,7 @@
 package redact
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"os"
@@ -13,15 +14,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The names of the processes that start the steps of a job. Tests change them.
-var githubRunner, azureAgent = "Runner.Worker", "Agent.Worker"
+// The names of the processes that start the steps of a job.
+const githubRunner, azureAgent = "Runner.Worker", "Agent.Worker"
 
 // isReadByGitHubRunner looks for the runner among this process and its ancestors.
-func isReadByGitHubRunner(w io.Writer) bool {
+func (p Process) isReadByGitHubRunner(w io.Writer) bool {
 	out, isFile := w.(*os.File)
 	for pid := os.Getpid(); isFile && pid > 0; {
 		name, parent := readProcessNameAndParent(pid)
-		if name == githubRunner && hasPipeReadEnd(pid, out) {
+		if name == cmp.Or(p.runner, githubRunner) && hasPipeReadEnd(pid, out) {
 			return true
 		}
 		pid = parent
@@ -31,7 +32,7 @@ func isReadByGitHubRunner(w io.Writer) bool {
 
 // isReadByAzureTask reports whether a child of Azure's agent has made w. A task runs on Node.js, which
 // gives a script socket pairs for its output. Their peer is the process that has made them (unix(7)).
-func isReadByAzureTask(w io.Writer) bool {
+func (p Process) isReadByAzureTask(w io.Writer) bool {
 	out, isFile := w.(*os.File)
 	if !isFile {
 		return false
@@ -43,7 +44,7 @@ func isReadByAzureTask(w io.Writer) bool {
 	}
 	_, parent := readProcessNameAndParent(int(task.Pid))
 	name, _ := readProcessNameAndParent(parent)
-	return name == azureAgent
+	return name == cmp.Or(p.runner, azureAgent)
 }
 
 // readProcessNameAndParent returns the name and the parent of a process, or nothing (proc_pid_stat(5)).
