@@ -1,11 +1,14 @@
 package localapi_test
 
 import (
+	"os"
 	"os/exec"
+	"runtime"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi"
 	"github.com/forgeyard/concurrency/sidecar/node"
@@ -32,4 +35,30 @@ func TestTheCommandOfAnInvisibleCallerIsReported(t *testing.T) {
 	t.Parallel()
 	_, err := localapi.KillCommand(node.Binding{Stream: true, Supervised: true})
 	require.ErrorContains(t, err, "in a container whose processes the sidecar cannot see")
+}
+
+func TestTheCommandOfAnotherUserIsReported(t *testing.T) {
+	t.Parallel()
+	if os.Getuid() != 0 {
+		require.Empty(t, os.Getenv("CI"), "this test needs root")
+		t.Skip("needs root to act as another user")
+	}
+	shell := exec.Command("sh", "-c", "sleep 1000 & wait")
+	require.NoError(t, shell.Start())
+	caller := node.Binding{PID: shell.Process.Pid}
+	require.Eventually(t, func() bool { return len(localapi.Children(caller.PID)) == 1 }, patience, time.Millisecond)
+	caller.StartTime, _ = localapi.StartTime(caller.PID) // it runs
+	result := make(chan error)
+	go func() {
+		runtime.LockOSThread() // only this thread changes its user
+		defer runtime.UnlockOSThread()
+		_, _, _ = unix.RawSyscall(unix.SYS_SETRESUID, 65534, 65534, 0)
+		_, err := localapi.KillCommand(caller)
+		_, _, _ = unix.RawSyscall(unix.SYS_SETRESUID, 0, 0, 0)
+		result <- err
+	}()
+	err := <-result
+	_, _ = localapi.KillCommand(caller) // root may
+	require.NoError(t, shell.Wait())
+	require.ErrorIs(t, err, unix.EPERM)
 }
