@@ -249,3 +249,28 @@ func TestFC33_WhatIsGrantedBesideASharedScopeIsClaimed(t *testing.T) {
 	_, err = caller.Acquire(within(t), prod(t), client.Lineage("build-7/test"), client.With(parse(t, "acme/test-account:qa"), 1))
 	require.NoError(t, err)
 }
+
+func TestFC33_AWaitForASharedLeaseGoesOnWithTheNextSidecar(t *testing.T) {
+	t.Parallel()
+	s := sidecartest.Start(t, slow())
+	c := dial(t, s)
+	parent, err := c.Acquire(within(t), prod(t))
+	require.NoError(t, err)
+	first, err := c.Acquire(within(t), prod(t), client.Parent(parent.Key()))
+	require.NoError(t, err)
+	events, done := make(chan client.Event, 64), make(chan error, 1)
+	go func() {
+		_, err := c.Acquire(within(t), prod(t), client.Parent(parent.Key()), client.Wait(patience), told(events))
+		done <- err
+	}()
+	waits := func(e client.Event) bool { return e.State == ownership.Waiting && e.Reason == ownership.NoReason }
+	until(t, events, waits)
+	s.Stop()
+	until(t, events, func(e client.Event) bool { return e.Reason == ownership.AuthorityUnreachable })
+	s.Run()
+	require.Equal(t, parent.Lease(), until(t, events, waits).Successor.Lease)
+	_, err = first.Release(within(t))
+	require.NoError(t, err)
+	require.NoError(t, <-done)
+	require.Empty(t, s.Authority.Releases())
+}
