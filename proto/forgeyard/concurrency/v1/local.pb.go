@@ -41,11 +41,11 @@ type HoldRequest struct {
 	Priority        int32                  `protobuf:"varint,13,opt,name=priority,proto3" json:"priority,omitempty"`                                            // 0 to 63, higher goes first
 	Ordinal         uint64                 `protobuf:"varint,14,opt,name=ordinal,proto3" json:"ordinal,omitempty"`                                              // refused when a higher one has succeeded; 0: none
 	Operation       string                 `protobuf:"bytes,15,opt,name=operation,proto3" json:"operation,omitempty"`                                           // deploy, rollback, ...: some are never superseded
-	// The operation that this belongs to, over several holds. What it holds on
-	// this node already is shared; asked for on another one it is refused. A part
-	// of it, named build-7/test, shares what build-7 holds, and not the reverse.
+	// The operation that this belongs to, over several holds. An equal name shares no lease: such a
+	// request waits on this node, and is refused on another. A descendant of the holder's process shares
+	// it. So does a part, named build-7/test, if the hold of build-7 is detached or of the same process.
 	Lineage string `protobuf:"bytes,16,opt,name=lineage,proto3" json:"lineage,omitempty"`
-	Parent  string `protobuf:"bytes,17,opt,name=parent,proto3" json:"parent,omitempty"`    // key of a hold of the same user: the lineage is taken from there
+	Parent  string `protobuf:"bytes,17,opt,name=parent,proto3" json:"parent,omitempty"`    // key of a hold of the same user, whose leases it shares; also the default of the lineage
 	Patient bool   `protobuf:"varint,18,opt,name=patient,proto3" json:"patient,omitempty"` // it waits for a closed scope too, until somebody opens it
 	Heir    bool   `protobuf:"varint,19,opt,name=heir,proto3" json:"heir,omitempty"`       // its own operation holds the scope and will hand it on
 	// A release with succeeded keeps the scopes for the next request of the lineage, on any machine,
