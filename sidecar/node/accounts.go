@@ -25,6 +25,20 @@ func (n *accounts) startCover(h *hold) Cover {
 	return c
 }
 
+// recordSuccess stores the success of a holder for the next release of its lease, which has no hold.
+func (n *accounts) recordSuccess(id string) {
+	if c, ok := n.covers[id]; ok && !c.Succeeded {
+		c.Succeeded = true
+		n.covers[id] = c
+		n.records.addChanges(c)
+	}
+}
+
+// hasSucceeded reports whether recordSuccess was called for this grant.
+func (n *accounts) hasSucceeded(l *lease.Lease) bool {
+	return n.covers[l.ID].Succeeded && n.covers[l.ID].Epoch == l.Epoch
+}
+
 // isCovered reports whether the journal knows every effect of a lease.
 func (n *accounts) isCovered(id string) bool {
 	c, ok := n.covers[id]

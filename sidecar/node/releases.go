@@ -148,6 +148,10 @@ func (n *releases) handleReleaseReply(c ReleaseCommand, r *Reply) {
 		return
 	}
 	delete(n.strays.leases, c.Lease)
+	failed := r.Err != nil || !isDoneOrEnded(*a)
+	if failed && c.Succeeded {
+		n.accounts.recordSuccess(c.Lease)
+	}
 	if h != nil {
 		h.recordKeepResult(r)
 		n.finishRelease(h)
@@ -155,7 +159,7 @@ func (n *releases) handleReleaseReply(c ReleaseCommand, r *Reply) {
 	if h != nil && c.Unknown > 0 {
 		n.addReport(Report{What: LeftUnknown, Lease: c.LeaseRef, Count: c.Unknown})
 	}
-	if r.Err != nil || !isDoneOrEnded(*a) {
+	if failed {
 		n.addReport(Report{What: ReleaseFailed, Lease: c.LeaseRef, Detail: r.errorText()})
 		n.strays.failed[c.Lease] = true
 		n.sets.fetchAfterHeartbeat() // if it has the lease, that is a stray one

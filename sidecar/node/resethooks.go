@@ -78,7 +78,7 @@ func (n *resetHooks) onHookEnded(h *hold, r Reset) {
 	case ResetDone:
 		n.work.Undo = append(n.work.Undo, h.lease)
 	case ResetInterrupted:
-		h.endReason, h.ending = lease.CallerGone, Ending{}
+		h.endReason, h.ending = lease.CallerGone, Ending{Succeeded: h.ending.Succeeded}
 	}
 	if h.reliance == orphaned {
 		n.releases.finishRelease(h)
@@ -98,7 +98,7 @@ func (n *resetHooks) handleCleanedReply(r *Reply) {
 		return
 	}
 	if c.Failed != "" {
-		c.Why, c.Partial, c.Ending, c.KeepFor = lease.CallerGone, true, Ending{Trace: c.Trace}, 0
+		c.Why, c.Partial, c.Ending, c.KeepFor = lease.CallerGone, true, Ending{Succeeded: c.Succeeded, Trace: c.Trace}, 0
 	}
 	n.session.sendCommand(Command{Release: &c.ReleaseCommand})
 }

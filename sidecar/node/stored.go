@@ -130,6 +130,8 @@ type Cover struct {
 	Epoch   epoch.Epoch `json:"epoch"`
 	Journal string      `json:"journal"` // identity of the file
 	At      time.Time   `json:"at"`      // of the grant, by the wall clock
+	// Succeeded says that the holder has succeeded, and the authority has rejected its release.
+	Succeeded bool `json:"succeeded,omitempty"`
 }
 
 // JournalBefore is the Journal of covers whose holds come from a version that

@@ -41,7 +41,8 @@ func (n *strays) sendRelease(id string, q lease.Quiescence) {
 		if l.EndReason == lease.Released { // by a request that has ended cleanly
 			why = l.EndReason
 		}
-		n.session.sendCommand(Command{Release: &ReleaseCommand{LeaseRef: leaseToRef(&l), Why: why, Quiescence: q}})
+		ending := Ending{Succeeded: n.accounts.hasSucceeded(&l)}
+		n.session.sendCommand(Command{Release: &ReleaseCommand{LeaseRef: leaseToRef(&l), Why: why, Quiescence: q, Ending: ending}})
 	}
 }
 
