@@ -96,6 +96,8 @@ func (f Facts) buildKeep(p Policy, before, after Case, l Lease, r KeepRequest) (
 		return Lease{}, "it was given back by " + was.GivenBackBy() + " before this job had ended"
 	case l.SupersededBy != "":
 		return Lease{}, "the lease was superseded by " + HolderOf(l.SupersededBy).String()
+	case !f.Serves(l.Scope):
+		return Lease{}, "this site does not own the scope, or does not know yet whether it still does"
 	case after.Scope.State != Open:
 		return Lease{}, "the scope is " + string(after.Scope.State) + ": " + after.Scope.Reason
 	}

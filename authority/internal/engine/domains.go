@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 
-	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 )
 
@@ -20,16 +19,12 @@ func (e *Engine) CheckRenewalsAllowed() error {
 // enqueueCommand queues a command. One whose response may extend a lease is rejected whenever
 // heartbeats are.
 func (e *Engine) enqueueCommand(c *call) error {
-	if mayExtendLease(c.command.Action) {
+	if c.command.Action.MayExtendLease() {
 		if err := e.CheckRenewalsAllowed(); err != nil {
 			return err
 		}
 	}
 	return tryEnqueue(e, e.commands, c)
-}
-
-func mayExtendLease(a decide.Action) bool {
-	return a.Verb == decide.VerbRegister || a.Verb == decide.VerbClaim || a.Verb == decide.VerbRenew
 }
 
 // Cut handles a data loss: the store lacks something that this replica has seen.

@@ -78,7 +78,8 @@ type Action struct {
 	operation   string        // the lineage of any request; its leases are loaded during a handover
 	wholeQueue  bool          // load the whole queue, not only its head
 	mayDeadlock bool          // it can cause a deadlock, whatever its operation holds
-	overdue     bool          // load the waiters whose wait has timed out
+	makesKeep   bool
+	overdue     bool // load the waiters whose wait has timed out
 
 	request *waitqueue.Waiter // recorded as refused if the response rejects it
 
@@ -89,6 +90,11 @@ type Action struct {
 	// scopes and their queues.
 	rule      func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer)
 	queueRule func(s *txState, f lease.Facts) lease.Answer
+}
+
+// MayExtendLease reports whether the response can let a node or its pipeline keep a scope for longer.
+func (a Action) MayExtendLease() bool {
+	return a.Verb == VerbRegister || a.Verb == VerbClaim || a.Verb == VerbRenew || a.makesKeep
 }
 
 // scopes lists everything that the action is about.

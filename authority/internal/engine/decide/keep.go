@@ -19,7 +19,7 @@ func WithKeep(release Action, r lease.KeepRequest) Action {
 		return lease.Keep(f, p, c, ch, a, r)
 	}
 	out := release
-	out.wholeQueue, out.allReservations, out.rule = true, true, nil
+	out.makesKeep, out.wholeQueue, out.allReservations, out.rule = true, true, true, nil
 	out.queueRule = func(s *txState, f lease.Facts) lease.Answer {
 		if s.isLeaseIDTaken(r.LeaseID) {
 			return lease.Answer{Code: lease.Rejected, Reason: lease.InvalidRequest, Detail: fmt.Sprintf("command_id %s is the id of a lease; use a new ULID", r.LeaseID)}
