@@ -60,7 +60,7 @@ func (e *stateEdit) applyResponseEntry(from string, d Entry) {
 // hasMissedOwner reports whether the responding site has owned the domain and handed it back, all
 // without this site's knowledge. An operator who has taken the domain over since has accepted that.
 func (r Row) hasMissedOwner(site string, d Entry) bool {
-	tookOver := r.Serves(site) && r.Last.Action == TakenOver
+	tookOver := r.Last.Action == TakenOver && (r.Serves(site) || r.Last.Generation == d.Last.Generation)
 	isNewer := r.Last.precedes(d.Last) || !d.Last.equal(r.Last) && !d.Last.precedes(r.Last) // a previous version does not order moves
 	return r.Site == site && d.Site == site && d.Unfetched && isNewer && !tookOver
 }
