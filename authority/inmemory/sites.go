@@ -43,5 +43,5 @@ func (m *DomainMemory) Save(s domain.State) error {
 func (r *Replica) Serves(p domain.Pattern) bool {
 	cache := r.engine.Domains()
 	m := cache.Map()
-	return m != nil && m.Covering(p).Serves(m.Site) && cache.Presence().In(r.cfg.Clock.Boot()) && !cache.Stale(r.History().Generation)
+	return m != nil && m.Unheard == "" && m.Covering(p).Serves(m.Site) && cache.Presence().In(r.cfg.Clock.Boot()) && !cache.Stale(r.History().Generation)
 }

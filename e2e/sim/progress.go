@@ -15,6 +15,8 @@ const (
 	queueCheck = 10 * time.Second
 	// cancelling is how long a request may stay queued after the last fault and the end of its job.
 	cancelling = time.Minute
+	// jobPoll is the pause between two checks of a job that another one waits for.
+	jobPoll = 300 * time.Millisecond
 )
 
 // progress is what the judges of I9 remember.
@@ -25,15 +27,30 @@ type progress struct {
 	filling  bool
 	rested   bool
 
+	faultsEndAt time.Duration // like calmAt, without the handovers
+	stuckSince  map[*machine.Job]time.Duration
+
 	slack     time.Duration // two sites may wait for the longest ttl several times in a row
 	journeys  []*journey
 	returning string // what the way back waits for
 }
 
 func (w *world) disturbed(l story.Line) {
-	w.activeAt = l.At
-	if lasts, fault := story.Lasts(l.Do); fault {
+	w.activeAt = max(w.activeAt, l.At)
+	lasts, fault := story.Lasts(l.Do)
+	if fault {
 		w.calmAt = max(w.calmAt, l.At+lasts)
+	}
+	switch v := l.Do.(type) {
+	case story.FreezeScopes:
+		w.activeAt = max(w.activeAt, l.At+v.In+v.For)
+	case story.Drain:
+		w.activeAt = max(w.activeAt, l.At+v.For)
+	case story.Handover, story.CancelHandover:
+	default:
+		if fault {
+			w.faultsEndAt = max(w.faultsEndAt, l.At+lasts)
+		}
 	}
 }
 
@@ -57,7 +74,7 @@ func (w *world) checkQueues() {
 func (w *world) awaitRest() {
 	now, left := w.agenda.Now(), w.unfinished()
 	if _, calls := w.counts(); calls != w.calls {
-		w.calls, w.activeAt = calls, now
+		w.calls, w.activeAt = calls, max(w.activeAt, now)
 	}
 	if w.rested = left == "" && now > w.activeAt; now > max(w.calmAt, w.activeAt)+recovery+w.slack {
 		w.verdict.Break("I9", "%s, %s after the last fault and the last call", left, recovery+w.slack)
@@ -103,7 +120,7 @@ func (w *world) fill(v story.Fill, done int) {
 }
 
 func (w *world) whenEnded(j *machine.Job, then func()) {
-	w.agenda.After(300*time.Millisecond, func() {
+	w.agenda.After(jobPoll, func() {
 		if j.Ended() {
 			then()
 		} else {

@@ -32,7 +32,7 @@ const usualSeeds = 700
 
 func TestSeeds(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(1000)) // little survives a history
-	tally := sim.Tally{Rows: story.Names(story.Faults())}
+	tally := sim.Tally{Rows: append(story.Names(story.Faults()), story.Actions()...)}
 	began, seed, broken := time.Now(), *from, 0
 	for ; broken < *failures && (*lasting == 0 && seed < *from+*seeds || time.Since(began) < *lasting); seed++ {
 		h := sim.Play(draw.Story(seed), agenda.Nothing)

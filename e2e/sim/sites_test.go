@@ -3,6 +3,7 @@ package sim_test
 import (
 	"flag"
 	"runtime/debug"
+	"slices"
 	"testing"
 	"time"
 
@@ -22,7 +23,8 @@ const usualSiteSeeds = 150
 
 func siteRows() []string {
 	verbs := append(story.SiteFaults(), story.Restore{}, story.StepStoreClock{}, story.CrashReplica{}, story.FreezeReplica{}, story.SlowStore{}, story.FailStore{})
-	return append(story.Names(append(verbs, draw.NodeFaults()...)), site.OwnTakeOver, site.ForgetfulRestore, sim.Followed, sim.CameBack)
+	others := []string{site.OwnTakeOver, site.CopiedTakeOver, site.RefusedJoin, site.ForgetfulRestore, site.MachineRestore, sim.Followed, sim.CameBack}
+	return slices.Concat(story.Names(verbs), story.Names(draw.NodeFaults()), others, story.Actions())
 }
 
 func TestSiteSeeds(t *testing.T) {

@@ -51,9 +51,9 @@ func (t *Tally) String() string {
 	fmt.Fprintf(&text, "%d histories, %.0f virtual hours: %d grants, %d calls, %d waits for a row lock\n",
 		t.Histories, t.sum.Length.Hours(), t.sum.Grants, t.sum.Calls, t.sum.LockWaits)
 	fmt.Fprintf(&text, "jobs: %d done, %d refused, %d lost, %d killed\n", jobs[machine.Done], jobs[machine.Refused], jobs[machine.Lost], jobs[machine.Killed])
-	fmt.Fprintf(&text, "%-18s %10s %10s\n", "fault", "times", "histories")
+	fmt.Fprintf(&text, "%-20s %10s %10s\n", "fault or action", "times", "histories")
 	for _, name := range t.Rows {
-		fmt.Fprintf(&text, "%-18s %10d %10d\n", name, t.sum.Faults[name], t.struck[name])
+		fmt.Fprintf(&text, "%-20s %10d %10d\n", name, t.sum.Faults[name], t.struck[name])
 	}
 	return text.String()
 }

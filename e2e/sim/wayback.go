@@ -134,8 +134,12 @@ func (w *world) expectOwner(v story.ExpectOwner) {
 func (w *world) join(v story.Join) {
 	s, known := find[*site.Site](w, v.Authority)
 	founder, alsoKnown := find[*site.Site](w, v.To)
-	if known && alsoKnown {
-		s.Join(founder)
+	switch {
+	case !known || !alsoKnown:
+	case s.Judge.Site == "" || founder.Judge.Site == "":
+		w.verdict.Break("story", "join: %s and %s need the option site", s.Name, founder.Name)
+	default:
+		s.Join(founder, v)
 		w.slack = 3 * max(s.MaxTTL(), founder.MaxTTL())
 	}
 }

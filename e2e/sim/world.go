@@ -37,6 +37,7 @@ func newWorld(s story.Story, detail agenda.Detail) *world {
 	}
 	w.agenda.After(0, w.readOn)
 	w.agenda.After(queueCheck, w.checkQueues)
+	w.agenda.After(deadlockCheck, w.checkDeadlocks)
 	return w
 }
 
@@ -70,9 +71,13 @@ func (w *world) do(verb story.Verb) {
 		}
 	case story.Run:
 		w.run(v)
+	case story.GiveBack:
+		if m, ok := find[*machine.Machine](w, v.On); ok {
+			m.GiveBack(v)
+		}
 	case story.Kill, story.Pause, story.Expect:
 		w.doToJob(verb)
-	case story.Reserve, story.ForceRelease, story.Prioritize,
+	case story.Reserve, story.ForceRelease, story.Prioritize, story.FreezeScopes, story.Drain, story.LowerOrdinal,
 		story.Handover, story.CancelHandover, story.NameStandby, story.LetGo, story.OpenDomain:
 		for _, s := range w.sites {
 			s.Person.Decide(verb)
@@ -119,14 +124,28 @@ func (w *world) run(v story.Run) {
 	start := func() {
 		if m, ok := find[*machine.Machine](w, v.On); ok {
 			w.jobs[v.Job] = m.Run(v, w.jobs[cmp.Or(v.After, v.Inside)])
-			w.follow(w.jobs[v.Job], m.Site, v, 0)
+			if v.Inside == "" {
+				w.follow(w.jobs[v.Job], m.Site, v, 0)
+			}
 		}
+	}
+	if w.isTooEarly(v) {
+		w.agenda.After(jobPoll, func() { w.run(v) })
+		return
 	}
 	if needed := w.jobs[v.Needs]; needed != nil {
 		w.whenEnded(needed, func() { w.agenda.After(v.Pause, start) })
 		return
 	}
 	start()
+}
+
+// isTooEarly reports whether a job is awaited by one that does not work yet, or its authority is about to
+// join. Until it has, that authority knows nothing of the other site.
+func (w *world) isTooEarly(v story.Run) bool {
+	parent := w.jobs[v.Inside]
+	m, _ := w.subjects[v.On].(*machine.Machine)
+	return v.Awaited && parent != nil && parent.State == machine.Waiting || m != nil && m.Site.IsJoining()
 }
 
 func (w *world) doToJob(verb story.Verb) {

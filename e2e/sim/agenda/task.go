@@ -56,6 +56,9 @@ func (a *Agenda) Sleep(d time.Duration) bool {
 	return t.yield(struct{}{})
 }
 
+// Running identifies the function that Go has started and that runs now. A later one may get the same value.
+func (a *Agenda) Running() any { return a.tasks.running }
+
 // Close ends all tasks.
 func (a *Agenda) Close() {
 	for i := 0; i < len(a.tasks.all); i++ {

@@ -32,11 +32,12 @@ type author struct {
 	nodes       []story.Node
 	scopes      []story.Scope
 	jobs        []job
+	begin, busy time.Duration // jobs start between these
 }
 
 // Story returns the story of a seed.
 func Story(seed uint64) story.Story {
-	a := &author{Dice: agenda.NewDice("story", seed)}
+	a := &author{Dice: agenda.NewDice("story", seed), busy: busy}
 	a.cast()
 	a.load()
 	a.disturb()
@@ -48,6 +49,9 @@ func Story(seed uint64) story.Story {
 	}
 	if seed >= firstWithPipelines {
 		a.pipelines()
+	}
+	if seed >= firstWithActions {
+		a.useActions()
 	}
 	a.add(Length, story.Fill{Scope: a.scopes[0].Name, Grants: Grants, Calls: Calls})
 	slices.SortStableFunc(a.lines, func(x, y story.Line) int { return cmp.Compare(x.At, y.At) })

@@ -16,7 +16,7 @@ func (a *author) pipelines() {
 		beside := a.jobs[a.IntN(len(a.jobs))]
 		at, steps := beside.at, 2+a.IntN(2)
 		for step := range steps {
-			j := a.plainJob(min(at, busy), beside.Scopes[0])
+			j := a.plainJob(min(max(at, a.begin), a.busy), beside.Scopes[0])
 			j.Job, j.Pipeline, j.Scopes = fmt.Sprintf("p%d-%d", p+1, step+1), fmt.Sprint("p", p+1), beside.Scopes
 			j.IfKept = step > 0 && !a.OneIn(5)
 			if step < steps-1 {

@@ -16,6 +16,22 @@ func (a *siteAuthor) plots() []plot {
 	}
 }
 
+// snapshotPlots put the machines of one site back. The link and the other site stay up: nobody else can
+// notice such a restore.
+func (a *siteAuthor) snapshotPlots() []plot {
+	site, next := a.site(), time.Duration(0)
+	snapshot := func(at time.Duration) {
+		at = max(at, next)
+		a.add(at, story.Dump{Authority: site})
+		oneOf(a.author, a.handover, a.handover, a.standby)(at + a.span())
+		next = at + time.Minute + a.long()
+		a.work(next - a.UpTo(5*time.Second))
+		a.add(next, story.Restore{Authority: site, Machines: true})
+		next += time.Minute
+	}
+	return []plot{snapshot, a.wrongClock, a.handover, a.standby, a.nodeFault}
+}
+
 // long returns a duration that may outlast a take-over.
 func (a *siteAuthor) long() time.Duration {
 	return a.UpTo(oneOf(a.author, 2*time.Second, 20*time.Second, time.Minute, 3*time.Minute))
@@ -93,8 +109,9 @@ func (a *siteAuthor) handover(at time.Duration) {
 	d := a.domain()
 	if a.OneIn(3) {
 		a.contest(at, a.span())
+		a.nest(a.jobs[len(a.jobs)-2])
 	}
-	a.add(at, story.Handover{Domain: d, Offline: a.OneIn(3)})
+	a.add(at, story.Handover{Domain: d, Offline: a.OneIn(3), Timeout: rarely(a.author, 4, a.span())})
 	switch a.IntN(5) {
 	case 0:
 		a.add(at+a.UpTo(oneOf(a.author, 2*time.Second, 15*time.Second)), story.CancelHandover{Domain: d})

@@ -3,6 +3,7 @@ package draw
 import (
 	"cmp"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/forgeyard/concurrency/e2e/sim/agenda"
@@ -27,13 +28,16 @@ type siteAuthor struct {
 
 // Sites returns the story of two sites for a seed. These seeds have nothing to do with those of Story.
 func Sites(seed uint64) story.Story {
-	a := siteAuthor{author: &author{Dice: agenda.NewDice("sites", seed)}}
+	a := siteAuthor{author: &author{Dice: agenda.NewDice("sites", seed), begin: settled, busy: settled + SiteLength - 20*time.Second}}
 	a.cast()
 	a.divide()
 	for len(a.jobs) < siteJobs {
 		a.work(a.randomTime())
 	}
 	plots := someOf(a.author, 3+a.IntN(5), a.plots())
+	if a.OneIn(10) {
+		plots = a.snapshotPlots()
+	}
 	for range 5 + a.IntN(6) {
 		at := a.randomTime()
 		for range 1 + a.IntN(3) {
@@ -41,8 +45,13 @@ func Sites(seed uint64) story.Story {
 			at += a.UpTo(oneOf(a.author, 50*time.Millisecond, 2*time.Second, 15*time.Second))
 		}
 	}
+	a.pipelines()
+	a.useActions()
 	a.lines = a.lines.Until(settled + SiteLength)
 	a.add(settled+SiteLength, story.WayBack{Domain: "*"})
+	if a.OneIn(5) {
+		a.workAlone()
+	}
 	slices.SortStableFunc(a.lines, func(x, y story.Line) int { return cmp.Compare(x.At, y.At) })
 	return a.lines
 }
@@ -109,8 +118,8 @@ func (a *siteAuthor) work(at time.Duration) {
 
 func (a *siteAuthor) start(j job) {
 	j.Wait = min(j.Wait, time.Minute+a.UpTo(time.Minute)) // long queues cost much of a history
-	a.jobs = append(a.jobs, j)
-	a.add(max(j.at, settled), j.Run)
+	j.at = max(j.at, settled)
+	a.jobs = append(a.jobs, a.addJob(j))
 }
 
 // contest draws a job that holds a scope from before a time until long after, and one that wants it later.
@@ -120,4 +129,31 @@ func (a *siteAuthor) contest(at, later time.Duration) {
 	holder.Calls, holder.Each = 1, later+a.UpTo(40*time.Second)
 	a.start(holder)
 	a.start(a.plainJob(at+later+a.UpTo(10*time.Second), wanted))
+}
+
+// workAlone lets one authority work by itself before the story begins, and leave ordinals, a freeze, a
+// drain and keys. The first jobs after the join meet them.
+func (a *siteAuthor) workAlone() {
+	const alone, lasts = 20 * time.Second, 2 * time.Minute
+	for i, line := range a.lines {
+		if join, ok := line.Do.(story.Join); ok {
+			join.Handover = rarely(a.author, 2, oneOf(a.author, "acme/*", a.domain()))
+			a.lines[i].Do = join
+		}
+		if line.At > 0 {
+			a.lines[i].At += alone
+		}
+	}
+	first, later := oneOf(a.author, a.nodes...), alone+settled
+	for i, s := range someOf(a.author, 3, a.scopes) {
+		key, next := "early"+strconv.Itoa(i), a.extraJob(later+a.span(), s.Name)
+		next.Ordinal = a.ordinalAt(next.at)
+		a.addJob(next)
+		a.add(time.Second, story.Run{Job: key, On: first.Name, Scopes: []string{s.Name}, Wait: time.Second, Calls: 1, Ordinal: 1 + a.IntN(100)})
+		a.add(time.Second, story.Run{Job: key + "-once", On: first.Name, Key: key})
+		a.add(later+a.span(), story.Run{Job: key + "-again", On: oneOf(a.author, a.nodes...).Name, Key: key})
+		a.add(alone/2, oneOf[story.Verb](a.author,
+			story.FreezeScopes{Pattern: "acme/" + s.Name, For: a.UpTo(lasts), At: first.Authority},
+			story.Drain{Scope: s.Name, For: a.UpTo(lasts), At: first.Authority}))
+	}
 }

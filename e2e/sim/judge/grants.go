@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 // checkRoom judges I1: the slots of a grant exist, and nobody holds them.
@@ -40,14 +41,13 @@ func has(leases []lease.Lease, id string) bool {
 // request is what a node has asked for.
 type request struct {
 	leases []string
-	heir   bool
-	ifKept bool
+	node.Manner
 }
 
 // Asked notes the leases that one request asks for.
-func (j *Judge) Asked(leases []string, heir bool) {
+func (j *Judge) Asked(leases []string, how node.Manner) {
 	for _, id := range leases {
-		j.requests[id] = request{leases: leases, heir: heir}
+		j.requests[id] = request{leases, how}
 	}
 }
 

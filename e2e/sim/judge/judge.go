@@ -3,6 +3,7 @@ package judge
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/forgeyard/concurrency/authority/store/memory"
 	"github.com/forgeyard/concurrency/e2e/sim/agenda"
@@ -18,6 +19,9 @@ type Judge struct {
 	Grants int    // to sidecars
 	Site   string // for notes and verdicts; empty: the authority is no site
 
+	Clock            func() time.Time // of the database
+	TransactionBegan time.Duration    // of the one that commits
+
 	notes        *agenda.Notes
 	policy       func(scope.Scope) lease.Policy
 	grants       map[token]*Grant
@@ -26,6 +30,9 @@ type Judge struct {
 	reservations []reservation.Reservation
 	requests     map[string]request // by lease
 	partner      *Judge             // of the other site
+	closures     []*Closure
+	executions   []execution
+	losses
 }
 
 // token names a grant. After a restore, the id of a lease can be granted again.
@@ -44,6 +51,11 @@ type Grant struct {
 	lost       Places // that know nothing of it any more
 	excused    bool   // nobody has to check what it leaves
 	unrecorded bool   // both sites have forgotten its generation
+
+	grantedAt, endedAt time.Duration
+	ended              bool
+	givenBack          bool       // its pipeline has given the scope back
+	result             durability // of the lease, and of what its release says
 }
 
 // String names the grant in notes and verdicts.
@@ -62,12 +74,16 @@ type ledger struct {
 	crossed bool   // its epochs at the two sites have no order
 	unseen  bool   // nobody has looked since a take-over
 	at      string // names the site
+
+	successes []success
+	closures  []*closureFact
 }
 
 // New returns a judge that writes to verdict.
 func New(verdict *Verdict, notes *agenda.Notes, policy func(scope.Scope) lease.Policy) *Judge {
 	return &Judge{
-		Verdict: verdict, notes: notes, policy: policy,
+		Verdict: verdict, notes: notes, policy: policy, losses: losses{takenOverAt: map[string]time.Duration{}},
+		Clock:  func() time.Time { return agenda.Date(notes.Agenda.Now()) },
 		grants: map[token]*Grant{}, scopes: map[scope.Scope]*ledger{}, requests: map[string]request{},
 	}
 }
@@ -77,12 +93,17 @@ func (j *Judge) Grant(id string, e epoch.Epoch) *Grant { return j.grants[token{i
 
 func (j *Judge) ledger(s scope.Scope) *ledger {
 	if j.scopes[s] == nil {
-		j.scopes[s] = &ledger{policy: j.policy(s), state: lease.Open, last: map[int]*Grant{}}
-		if j.Site != "" {
-			j.scopes[s].at = " at " + j.Site
-		}
+		j.scopes[s] = &ledger{policy: j.policy(s), state: lease.Open, last: map[int]*Grant{}, at: j.atSite()}
 	}
 	return j.scopes[s]
+}
+
+// atSite returns the words that name the site in a note.
+func (j *Judge) atSite() string {
+	if j.Site == "" {
+		return ""
+	}
+	return " at " + j.Site
 }
 
 // AnyBlocked reports whether such a scope was ever blocked.
@@ -100,7 +121,10 @@ func (j *Judge) Committed(c memory.Commit) {
 			of.state, j.blocked = r.State, append(j.blocked, r.Scope)
 			j.notes.Say("%s%s is %s", r.Scope.Name(), of.at, r.State)
 		}
-		if reopenedUnchecked(c.Audit, r.Scope) { // also over what only a lost part of the history knew
+		if hasAuditLine(c.Audit, "ordinal-lowered", r.Scope) {
+			j.forgetOrdinals(r.Scope)
+		}
+		if hasAuditLine(c.Audit, "reopen-unreconciled", r.Scope) { // also over what only a lost part of the history knew
 			j.Accepted(r.Scope, r.Epoch)
 		}
 	}
@@ -125,6 +149,9 @@ func (j *Judge) changed(l *lease.Lease, granted []lease.Lease) {
 	}
 	g.lease = *l
 	j.checkKeepEnds(g, granted)
+	if l.State == lease.Ended && !g.ended {
+		g.ended, g.endedAt = true, j.now()
+	}
 	if l.State == lease.Ended {
 		g.of.held = slices.DeleteFunc(g.of.held, func(held *Grant) bool { return held == g })
 	}
@@ -132,7 +159,7 @@ func (j *Judge) changed(l *lease.Lease, granted []lease.Lease) {
 
 func (j *Judge) granted(l lease.Lease, by *memory.Commit) {
 	of := j.ledger(l.Scope)
-	g := &Grant{lease: l, of: of, judge: j, number: len(of.all) + 1}
+	g := &Grant{lease: l, of: of, judge: j, number: len(of.all) + 1, grantedAt: j.now(), ended: l.State == lease.Ended, endedAt: j.now()}
 	j.notes.Say("%s is granted to %s", g, l.Holder.ID)
 	j.checkEpoch(g)
 	j.checkOtherSite(g)
@@ -148,6 +175,7 @@ func (j *Judge) granted(l lease.Lease, by *memory.Commit) {
 	}
 	j.checkRoom(g)
 	j.checkReserved(g, by.Promises)
+	j.checkNotFrozen(g)
 	j.checkTraces(g, by.Ended)
 	of.succeed(g)
 	of.held = append(of.held, g)

@@ -13,12 +13,17 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/policy"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 // bench commits leases of one scope.
 type bench struct {
 	*judge.Judge
 	scope scope.Scope
+}
+
+func newNotes() *agenda.Notes {
+	return &agenda.Notes{Agenda: &agenda.Agenda{}, Faults: map[string]int{}}
 }
 
 func (b bench) grant(id string, e epoch.Epoch, slot int) *judge.Grant {
@@ -47,11 +52,11 @@ func TestEveryJudgeCanFail(t *testing.T) {
 		"a late call":        {"I5", func(b bench, g *judge.Grant) { b.replace(2); b.Acts(g, "a job", "sends") }},
 		"an unknown call":    {"I6", func(b bench, g *judge.Grant) { g.Began("call"); b.replace(2) }},
 		"a skipped check":    {"I6", func(b bench, g *judge.Grant) { g.Began("call"); b.Checked(device, []string{"call"}); b.replace(2) }},
-		"half of a set":      {"I8", func(b bench, _ *judge.Grant) { b.Asked([]string{"second", "third"}, false); b.replace(2) }},
+		"half of a set":      {"I8", func(b bench, _ *judge.Grant) { b.Asked([]string{"second", "third"}, node.Manner{}); b.replace(2) }},
 		"a device as it was": {"FC-82", func(b bench, g *judge.Grant) { g.Began("call"); g.Answered("call"); b.replace(2) }},
 		"a reset device":     {"", func(b bench, g *judge.Grant) { g.Began("call"); g.Reset(); b.replace(2) }},
 	} {
-		b := bench{judge.New(&judge.Verdict{}, &agenda.Notes{}, func(s scope.Scope) lease.Policy { return policy.Default(s.Kind()) }), device}
+		b := bench{judge.New(&judge.Verdict{}, newNotes(), func(s scope.Scope) lease.Policy { return policy.Default(s.Kind()) }), device}
 		c.then(b, b.grant("first", 1, 0))
 		require.Equal(t, c.broken, b.Promise, name)
 	}
@@ -78,7 +83,7 @@ func TestEveryJudgeOfTwoSitesCanFail(t *testing.T) {
 		}},
 	} {
 		verdict, byKind := &judge.Verdict{}, func(s scope.Scope) lease.Policy { return policy.Default(s.Kind()) }
-		east, west := bench{judge.New(verdict, &agenda.Notes{}, byKind), prod}, bench{judge.New(verdict, &agenda.Notes{}, byKind), prod}
+		east, west := bench{judge.New(verdict, newNotes(), byKind), prod}, bench{judge.New(verdict, newNotes(), byKind), prod}
 		west.Join(east.Judge)
 		c.then(west, east.grant("first", 2, 0))
 		require.Equal(t, c.broken, verdict.Promise, name)

@@ -2,29 +2,25 @@ package judge
 
 import (
 	"slices"
+	"time"
 
+	"github.com/forgeyard/concurrency/e2e/sim/story"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
 )
-
-// DemandsKeep notes that these leases are for a job that must find nobody in between.
-func (j *Judge) DemandsKeep(leases []string) {
-	for _, id := range leases {
-		r := j.requests[id]
-		r.ifKept = true
-		j.requests[id] = r
-	}
-}
 
 // checkNobodyBetween judges a job that demands a keep: whoever had each of its slots last belongs to
 // its pipeline. The ledger also has the grants that a restore has taken from the database.
 func (j *Judge) checkNobodyBetween(g *Grant) {
-	if !j.requests[g.lease.ID].ifKept {
+	if !j.requests[g.lease.ID].IfKept {
 		return
 	}
 	for _, slot := range g.lease.Slots {
 		switch last := g.of.last[slot]; {
 		case last == nil || !last.lease.IsKeep() || last.lease.Lineage != g.lease.Lineage:
 			j.Break("keep", "%s is granted to a job that demands a keep, and the lease before it was none of its pipeline", g)
+		case last.successor != nil && last.successor != g:
+			j.Break("keep", "%s is granted to a job that demands a keep, and %s came in between", g, last.successor)
 		case last.lease.EndReason != lease.Continued:
 			j.Break("keep", "%s is granted to a job that demands a keep, and %s had ended: %s", g, last, last.lease.EndReason)
 		}
@@ -36,9 +32,13 @@ func (j *Judge) checkKeepBegins(g *Grant) {
 	if !g.lease.IsKeep() {
 		return
 	}
+	j.notes.Count(story.KeepMade)
 	for _, slot := range g.lease.Slots {
-		if last := g.of.last[slot]; last == nil || last.lease.Lineage != g.lease.Lineage || last.lease.EndReason != lease.Released {
+		switch last := g.of.last[slot]; {
+		case last == nil || last.lease.Lineage != g.lease.Lineage || last.lease.EndReason != lease.Released:
 			j.Break("keep", "%s keeps a scope that no job of its pipeline has just released", g)
+		case last.givenBack && last.result == bothSites:
+			j.Break(Acknowledged, "%s keeps a scope that was given back during %s", g, last)
 		}
 	}
 }
@@ -52,6 +52,8 @@ func (j *Judge) checkKeepEnds(g *Grant, granted []lease.Lease) {
 		j.Break("keep", "%s, a keep, has ended before its time", g)
 	case k.EndReason == lease.Continued && !slices.ContainsFunc(granted, next):
 		j.Break("keep", "%s, a keep, has gone to no job of its pipeline", g)
+	case k.EndReason == lease.Continued:
+		j.notes.Count(story.KeepContinued)
 	}
 }
 
@@ -59,4 +61,27 @@ func (j *Judge) checkKeepEnds(g *Grant, granted []lease.Lease) {
 func (g *Grant) follows() bool {
 	last := g.of.last[0]
 	return g.lease.IsKeep() || last != nil && last.lease.EndReason == lease.Continued
+}
+
+// AcknowledgeGiveBack judges a give-back that has succeeded: it has left no keep of the pipeline, and no job
+// that had the scope before it was sent will make one.
+func (j *Judge) AcknowledgeGiveBack(s scope.Scope, lineage string, sentAt time.Duration) {
+	if j.durabilityOf(s.String(), sentAt) != bothSites {
+		return
+	}
+	for _, g := range j.ledger(s).all {
+		g.givenBack = g.givenBack || g.grantedAt < sentAt && lease.PartOf(g.lease.Lineage, lineage)
+		if g.givenBack && g.lease.IsKeep() && !g.ended && g.result == bothSites {
+			j.Break(Acknowledged, "%s, a keep, has not ended, although it was given back", g)
+		}
+	}
+}
+
+// checkNoKeepAtOtherSite judges a grant against the keeps of the other site, which only a takeover may pass.
+func (j *Judge) checkNoKeepAtOtherSite(g *Grant, there *ledger) {
+	for _, k := range there.held {
+		if k.lease.IsKeep() && k.result == bothSites && j.partner.Clock().Before(k.lease.MaxUntil) {
+			j.Break(Acknowledged, "%s is granted during %s, a keep", g, k)
+		}
+	}
 }

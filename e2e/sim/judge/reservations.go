@@ -3,6 +3,7 @@ package judge
 import (
 	"slices"
 
+	"github.com/forgeyard/concurrency/e2e/sim/story"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/reservation"
 )
@@ -14,7 +15,14 @@ func (j *Judge) trackReservations(changed []reservation.Reservation, judgeGrants
 		return slices.ContainsFunc(changed, func(r reservation.Reservation) bool { return r.ID == have.ID })
 	})
 	judgeGrants()
-	j.reservations = append(j.reservations, changed...)
+	for _, r := range changed {
+		if r.Kind == reservation.Units {
+			j.reservations = append(j.reservations, r)
+		}
+		if r.State == reservation.Consumed {
+			j.notes.Count(story.ReservationUsed)
+		}
+	}
 }
 
 // checkReserved judges FC-80 for exclusive scopes: nobody else is granted one during a reservation, and a
@@ -32,6 +40,19 @@ func (j *Judge) checkReserved(g *Grant, changed []reservation.Reservation) {
 			j.Break("FC-80", "%s is granted while the scope is reserved for %s", g, r.Owner)
 		case r.State == reservation.Pending && r.Hard && (l.MaxUntil.IsZero() || l.MaxUntil.After(r.StartsAt)):
 			j.Break("FC-80", "%s reaches into the hard reservation of %s", g, r.Owner)
+		}
+	}
+}
+
+// checkNoReservationAtOtherSite judges a grant against the reservations of the other site. They do not
+// move, so only a takeover may pass them.
+func (j *Judge) checkNoReservationAtOtherSite(g *Grant) {
+	if _, takenOver := j.partner.takenOverAt[g.lease.Scope.String()]; takenOver {
+		return
+	}
+	for _, r := range j.partner.reservations {
+		if r.Covers(g.lease.Scope) && r.At(j.partner.Clock()).State.Alive() {
+			j.Break(Acknowledged, "%s is granted, and the other site has reserved the scope for %s", g, r.Owner)
 		}
 	}
 }

@@ -83,6 +83,8 @@ func (j *Judge) checkOtherSite(g *Grant) {
 	if g.lease.Purpose != lease.Work || g.lease.State == lease.Ended {
 		return
 	}
+	j.checkNoKeepAtOtherSite(g, there)
+	j.checkNoReservationAtOtherSite(g)
 	if g.of.unseen {
 		j.Break("S10", "%s is granted after a take-over, and nobody has looked at the scope", g)
 	}

@@ -60,7 +60,7 @@ func (j *Judge) checkTraces(g *Grant, endedWith []lease.Lease) {
 	for i, t := range g.of.traces {
 		switch {
 		case t.under.excused || t.under.lost == everywhere || slices.Contains(g.of.held, t.under):
-		case t.answered && t.under.lease.EndReason == lease.HandedOff && j.requests[g.lease.ID].heir:
+		case t.answered && t.under.lease.EndReason == lease.HandedOff && j.requests[g.lease.ID].Heir:
 			g.of.traces[i].under = g
 		case has(endedWith, t.under.lease.ID) && !t.under.overlaps(g): // a neighbour may have ended after the grant
 		case !t.answered:
@@ -78,6 +78,6 @@ func (j *Judge) Accepted(s scope.Scope, upTo epoch.Epoch) {
 	}
 }
 
-func reopenedUnchecked(lines []lease.Audit, s scope.Scope) bool {
-	return slices.ContainsFunc(lines, func(a lease.Audit) bool { return a.Action == "reopen-unreconciled" && a.Scope == s.String() })
+func hasAuditLine(lines []lease.Audit, action string, s scope.Scope) bool {
+	return slices.ContainsFunc(lines, func(a lease.Audit) bool { return a.Action == action && a.Scope == s.String() })
 }

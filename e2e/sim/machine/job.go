@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/e2e/sim/agenda"
+	"github.com/forgeyard/concurrency/e2e/sim/judge"
 	"github.com/forgeyard/concurrency/e2e/sim/story"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/node"
@@ -28,7 +29,8 @@ const (
 type Job struct {
 	State   State
 	EndedAt time.Duration
-	SentOn  func() // is called when the job is refused with other-site; may be nil
+	SentOn  func()       // is called when the job is refused with other-site; may be nil
+	Refusal lease.Reason // in the last response to its request
 
 	host    *Machine
 	plan    story.Run
@@ -38,6 +40,11 @@ type Job struct {
 	lineage string
 	parent  *Job // that it runs inside
 	heir    *Job
+	awaited []*Job // that run inside it
+
+	startedAt time.Duration
+	grants    []*judge.Grant // that it works under
+	succeeded bool           // its sidecar has taken that with its release, and not acknowledged it yet
 
 	stream   *stream
 	news     // the last
@@ -50,9 +57,10 @@ type Job struct {
 // Run starts a job. related is the job that it runs inside or after, or nil.
 func (m *Machine) Run(plan story.Run, related *Job) *Job {
 	j := &Job{State: Waiting, host: m, plan: plan, purpose: lease.Work, actor: m.kernel.Spawn(), pid: m.agenda.NewNumber(), lineage: cmp.Or(plan.Pipeline, plan.Job), todo: plan.Calls}
+	j.startedAt = m.agenda.Now()
 	j.deadline = alarm{clocks: &m.clocks, actor: j.actor, onDue: j.giveUp}
 	switch {
-	case m.kernel.Dead() || len(plan.Scopes) == 0:
+	case m.kernel.Dead() || len(plan.Scopes) == 0 && plan.Key == "":
 		j.conclude(Refused)
 		return j
 	case related != nil && plan.After != "":
@@ -60,10 +68,23 @@ func (m *Machine) Run(plan story.Run, related *Job) *Job {
 	case related != nil:
 		j.parent, j.lineage = related, ""
 	}
-	m.jobs = append(m.jobs, j)
-	j.actor.After(0, j.connect)
+	if plan.Awaited && j.parent != nil && j.parent.State == Working {
+		m.notes.Count(story.NestedAwaited)
+		j.parent.awaited = append(j.parent.awaited, j)
+	}
+	if m.jobs = append(m.jobs, j); plan.Key != "" {
+		m.startAttempt(j)
+	} else {
+		j.actor.After(0, j.connect)
+	}
 	return j
 }
+
+// Jobs lists those of which something still runs.
+func (m *Machine) Jobs() []*Job { return m.jobs }
+
+// Plan returns the line of the story that has started the job.
+func (j *Job) Plan() *story.Run { return &j.plan }
 
 func (m *Machine) job(pid int) *Job {
 	if i := slices.IndexFunc(m.jobs, func(j *Job) bool { return j.pid == pid }); i >= 0 {
@@ -88,14 +109,14 @@ func (j *Job) conclude(s State) {
 // connect opens a stream to a process that the job has none to. The next process calls it again.
 func (j *Job) connect() {
 	p := j.host.process
-	if !p.serves() || j.stream != nil && j.stream.process == p {
+	if !p.serves() || j.plan.Key != "" || j.stream != nil && j.stream.process == p {
 		return
 	}
 	if j.plan.Bound && j.State == Waiting && j.stream != nil { // its one call has failed
 		j.giveUp()
 		return
 	}
-	j.stream = &stream{process: p, job: j}
+	j.stream, j.succeeded = &stream{process: p, job: j}, false
 	j.callSidecar((*stream).open)
 	switch {
 	case j.State == Done:
@@ -126,10 +147,10 @@ func (j *Job) hear(from *stream, n news) {
 	switch {
 	case j.State == Done && !n.given:
 	case j.State == Done || n.over:
+		j.acknowledgeSuccess()
 		j.giveUp()
 	case j.State == Waiting && n.owned:
-		j.State = Working
-		j.work()
+		j.beginWork()
 	case j.State == Waiting && n.offered != "" && n.offered != claimed:
 		j.callSidecar(func(s *stream) { s.step(node.Claim{Hold: s.key}) })
 	}

@@ -15,12 +15,13 @@ import (
 // question is a message of the core that has no answer yet. A command is sent again until it has one.
 type question struct {
 	node.Message
-	effects []effect.Effect // of a heartbeat
-	on      *connection     // that carries the present attempt
+	firstSentAt time.Duration
+	effects     []effect.Effect // of a heartbeat
+	on          *connection     // that carries the present attempt
 }
 
 func (u *uplink) sendQuestion(m node.Message) {
-	q := &question{Message: m}
+	q := &question{Message: m, firstSentAt: u.agenda.Now()}
 	u.questions = append(u.questions, q)
 	u.watch.onQuestion(m)
 	if m.Command == nil && !u.usable() && !u.in(joining) {
@@ -92,6 +93,9 @@ func (u *uplink) answered(q *question, r *node.Reply, taken bool) {
 	u.questions = without(u.questions, q)
 	u.narrateReply("hears", r)
 	u.watch.answered(r)
+	if q.Command != nil && q.Command.Acquire != nil {
+		u.watch.noteRefusal(q.Command.Acquire, &r.Answer, q.firstSentAt)
+	}
 	u.step(r)
 }
 

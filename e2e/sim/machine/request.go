@@ -27,9 +27,18 @@ func (j *Job) request() node.Start {
 	case plan.Latest:
 		r.Mode = lease.ModeLatest
 	}
-	r.KeepFor, r.IfKept = plan.KeepFor, plan.IfKept
+	r.KeepFor, r.IfKept, r.Ordinal = plan.KeepFor, plan.IfKept, uint64(plan.Ordinal)
+	if plan.Rollback {
+		r.Operation = lease.OpRollback
+	}
+	if plan.Override {
+		r.Override = "hotfix"
+	}
 	if j.parent != nil && len(j.parent.keys) > 0 {
 		r.Parent = j.parent.keys[0]
+	}
+	if _, known := j.host.process.node.Held(r.Parent); j.parent != nil && !known {
+		r.Lineage = plan.Job // a request without a lineage is in no search for deadlocks
 	}
 	return node.Start{Request: r, Keys: keys}
 }

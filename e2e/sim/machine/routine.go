@@ -1,13 +1,26 @@
 package machine
 
 import (
+	"slices"
 	"time"
 
 	"github.com/forgeyard/concurrency/sidecar/node"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // retryAfter is the pause of a job after a call that the gate has refused.
 const retryAfter = 700 * time.Millisecond
+
+func (j *Job) beginWork() {
+	j.State = Working
+	for _, l := range j.leases {
+		g := j.host.judge.Grant(l.id, l.epoch)
+		g.CheckOrdinal(j.plan, j.startedAt)
+		j.grants = append(j.grants, g)
+	}
+	j.checkAlone()
+	j.work()
+}
 
 // work does the next thing under the holds: it starts the command, makes a call, or releases.
 func (j *Job) work() {
@@ -15,8 +28,10 @@ func (j *Job) work() {
 	case j.State != Working || j.calling:
 	case j.plan.Command && !j.plan.Bound && j.command.stream == nil:
 		j.announceCommand()
-	case j.todo <= 0 || j.superseded && !j.plan.Stubborn:
+	case j.superseded && !j.plan.Stubborn, j.todo <= 0 && len(j.Awaited()) == 0:
 		j.finish()
+	case j.todo <= 0:
+		j.actor.After(awaitPoll, j.work)
 	default:
 		j.callSidecar(j.call)
 	}
@@ -69,7 +84,7 @@ func (j *Job) finish() {
 }
 
 func (j *Job) release() {
-	ending := node.Ending{Succeeded: true}
+	ending := node.Ending{Succeeded: !j.plan.Fails}
 	if j.heir != nil {
 		ending.HandOnTo = j.heir.news.request
 	}
@@ -79,8 +94,32 @@ func (j *Job) release() {
 
 func (j *Job) end(e node.Event, how string) {
 	j.callSidecar(func(s *stream) {
-		if s.step(e).Err == nil {
+		if release, ok := e.(node.Release); ok && release.Ending.Succeeded && j.plan.Ordinal > 0 && s.isHeld(release.Hold) {
+			j.succeeded = true
+		}
+		stored := func(err error) {
+			if err == nil {
+				j.acknowledgeSuccess()
+			}
+		}
+		if s.stepThen(e, stored).Err == nil {
 			s.watch.shut(j.keys, how)
 		}
 	})
+}
+
+// isHeld reports whether no hold of a request has ended or is being released.
+func (p *process) isHeld(key ownership.Key) bool {
+	n, known := p.node.Notice(key)
+	return known && !slices.ContainsFunc(terms(&n), func(t ownership.Term) bool { return t.State != ownership.Owned && t.State != ownership.Uncertain })
+}
+
+// acknowledgeSuccess follows the write of the release, or its response.
+func (j *Job) acknowledgeSuccess() {
+	if j.succeeded {
+		for _, g := range j.grants {
+			g.AcknowledgeSuccess(j.plan.Ordinal)
+		}
+	}
+	j.succeeded = false
 }

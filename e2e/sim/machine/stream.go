@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -88,6 +89,7 @@ func (s *stream) close() {
 // news is what a job reads from a notice.
 type news struct {
 	keys       []ownership.Key
+	leases     []leaseToken
 	deadline   boottime.Instant // the earliest; zero: none
 	request    string           // its name in the queue
 	offered    string           // leases that wait for a claim
@@ -96,6 +98,11 @@ type news struct {
 	over       bool // any of its holds
 	given      bool // all of them
 	elsewhere  bool // another site owns a scope
+}
+
+type leaseToken struct {
+	id    string
+	epoch epoch.Epoch
 }
 
 func terms(n *node.Notice) []ownership.Term { return append([]ownership.Term{n.Term}, n.More...) }
@@ -110,7 +117,7 @@ func newsOf(n *node.Notice) news {
 }
 
 func (n *news) add(t *ownership.Term) {
-	n.keys = append(n.keys, t.Key)
+	n.keys, n.leases = append(n.keys, t.Key), append(n.leases, leaseToken{t.Lease, t.Epoch})
 	if t.Deadline != 0 {
 		n.deadline = min(cmp.Or(n.deadline, t.Deadline), t.Deadline)
 	}

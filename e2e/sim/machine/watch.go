@@ -5,7 +5,9 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/e2e/sim/judge"
+	"github.com/forgeyard/concurrency/e2e/sim/story"
 	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -143,9 +145,28 @@ func (w *watch) onQuestion(m node.Message) {
 	for _, a := range m.Command.Acquire.Asks {
 		leases = append(leases, a.Lease)
 	}
-	w.judge.Asked(leases, m.Command.Acquire.Heir)
-	if m.Command.Acquire.IfKept {
-		w.judge.DemandsKeep(leases)
+	w.judge.Asked(leases, m.Command.Acquire.Manner)
+}
+
+// noteRefusal tells a job why its request has to wait or is refused. sentAt is when it was first sent.
+func (w *watch) noteRefusal(request *node.AcquireCommand, a *lease.Answer, sentAt time.Duration) {
+	for _, j := range w.jobs {
+		if j.plan.Job == request.Holder.ID {
+			j.Refusal = a.Reason
+		}
+	}
+	switch a.Reason {
+	case lease.Outdated:
+		w.notes.Count(story.OrdinalRejected)
+	case lease.QuotaExceeded:
+		w.notes.Count(story.QuotaRejected)
+	case lease.ScopeFrozen:
+		w.notes.Count(story.FreezeRejected)
+	case lease.ScopeDrained:
+		w.notes.Count(story.DrainRejected)
+	}
+	if a.Closed() && a.Reservation != nil && len(request.Asks) == 1 {
+		w.judge.CheckNotLifted(request.Asks[0].Scope, *a.Reservation, sentAt)
 	}
 }
 

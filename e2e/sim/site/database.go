@@ -25,6 +25,7 @@ type database struct {
 	reader  *memory.Store // for looks that take no time and never fail
 	stepped time.Duration
 	dump    *dump
+	began   map[any]time.Duration // of the last transaction of each task
 
 	pace, slowBy         time.Duration
 	slowUntil, failUntil time.Duration
@@ -32,9 +33,15 @@ type database struct {
 }
 
 func (db *database) open(s *Site, pace time.Duration) {
-	db.site, db.pace = s, pace
-	db.Database = memory.New(memory.Config{Now: db.now, Committed: s.Judge.Committed, SitesSaved: s.saved})
+	db.site, db.pace, db.began = s, pace, map[any]time.Duration{}
+	s.Judge.Clock = db.now
+	db.Database = memory.New(memory.Config{Now: db.now, Committed: db.judgeCommit, SitesSaved: s.saved})
 	db.reader = db.Open(memory.Options{})
+}
+
+func (db *database) judgeCommit(c memory.Commit) {
+	db.site.Judge.TransactionBegan = db.began[db.site.agenda.Running()]
+	db.site.Judge.Committed(c)
 }
 
 func (db *database) now() time.Time { return agenda.Date(db.site.agenda.Now() + db.stepped) }

@@ -17,32 +17,6 @@ const (
 	tryAgain = time.Second
 )
 
-// Join lets the person at the founder add this site, and the person here join. Both try until it is done.
-func (s *Site) Join(founder *Site) {
-	s.other, founder.other = founder, s
-	if s.stored.InUse() {
-		return
-	}
-	s.agenda.After(tryAgain, func() { s.Join(founder) })
-	s.Judge.Join(founder.Judge)
-	founder.Person.callReplica(func(ctx context.Context, r *Replica) {
-		if founder.Person.introduce(ctx, r.Sites.AddSite) {
-			s.Person.callReplica(func(ctx context.Context, r *Replica) { s.Person.introduce(ctx, r.Sites.JoinSite) })
-		}
-	})
-}
-
-// introduce fetches the code of the other site, and confirms it.
-func (p *Person) introduce(ctx context.Context, meet func(context.Context, inmemory.Person, inmemory.Introduction) (inmemory.Met, error)) bool {
-	in := inmemory.Introduction{Name: p.site.other.Name, Address: p.site.other.Name + ".example"}
-	met, err := meet(ctx, p.who, in)
-	if in.Code = met.Code; err == nil {
-		met, err = meet(ctx, p.who, in)
-	}
-	p.refused(story.Join{}, err)
-	return met.Stored
-}
-
 // decideDomain carries out a decision about a domain. It is left to the site that owns it.
 func (p *Person) decideDomain(verb story.Verb) {
 	s, pattern := p.site, story.Subject(verb)
@@ -56,7 +30,7 @@ func (p *Person) decideDomain(verb story.Verb) {
 		switch v := verb.(type) {
 		case story.Handover:
 			if request.Offline = v.Offline; v.To != s.Name {
-				_, err = r.Sites.Handover(ctx, p.who, inmemory.HandoverWish{Wish: request, IgnorePolicies: true}) // max_ttl may differ
+				_, err = r.Sites.Handover(ctx, p.who, inmemory.HandoverWish{Wish: request, IgnorePolicies: true, Timeout: v.Timeout}) // max_ttl may differ
 			}
 		case story.CancelHandover:
 			_, err = r.Sites.CancelHandover(ctx, p.who, pattern)
@@ -146,9 +120,10 @@ func (p *Person) takeOver(v story.TakeOver, until time.Duration) {
 			again()
 		}
 		for _, d := range taken.Domains {
-			t := s.taken[d.Pattern]
-			t.answered = true
-			s.taken[d.Pattern] = t
+			if t := s.taken[d.Pattern]; t != nil {
+				t.answered, t.copiedAt = true, s.askedAt[d.CopiedUntil.UnixNano()]
+				s.notes.Say("%s has the state of %s up to %s", s.Name, d.Pattern, t.copiedAt)
+			}
 		}
 	})
 }

@@ -61,9 +61,16 @@ func (s *Site) readFile(l inmemory.Letter, wayBack time.Duration, by story.Verb)
 	})
 }
 
+func (s *Site) noteQuestion(q inmemory.Letter) {
+	if _, known := s.askedAt[q.Now.UnixNano()]; !known {
+		s.askedAt[q.Now.UnixNano()] = s.agenda.Now()
+	}
+}
+
 func (s *Site) carry(v story.Carry) {
 	s.Person.callReplica(func(ctx context.Context, r *Replica) {
 		if q, err := r.Sites.Question(ctx, s.other.Name, true); err == nil {
+			s.noteQuestion(q)
 			s.agenda.After(v.Each, func() { s.other.readFile(q, v.Each, v) })
 		}
 	})
@@ -80,6 +87,7 @@ func (l link) Hello(context.Context, string) (domain.Card, error) {
 // Ask implements inmemory.Link.
 func (l link) Ask(_ context.Context, _ domain.Peer, q inmemory.Letter) (inmemory.Letter, error) {
 	if !l.actor.Dead() {
+		l.site.noteQuestion(q)
 		l.site.keepCopy(q)
 	}
 	answer := func(ctx context.Context, r *Replica) (inmemory.Letter, error) {

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/inmemory"
-	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/e2e/sim/story"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
@@ -54,6 +53,8 @@ func (p *Person) visit() {
 	p.liftReservations()
 	p.endClaims()
 	p.endKeeps()
+	p.liftClosures()
+	p.resolveKeys()
 }
 
 // Decide carries out a decision about a scope or a domain.
@@ -61,6 +62,12 @@ func (p *Person) Decide(verb story.Verb) {
 	switch v := verb.(type) {
 	case story.Reserve:
 		p.Reserve(v)
+	case story.FreezeScopes:
+		p.freezeScopes(v)
+	case story.Drain:
+		p.drain(v)
+	case story.LowerOrdinal:
+		p.lowerOrdinal(v)
 	case story.ForceRelease:
 		p.ForceRelease(v)
 	case story.Prioritize:
@@ -72,7 +79,7 @@ func (p *Person) Decide(verb story.Verb) {
 
 // Prioritize moves a request in the queue of a scope.
 func (p *Person) Prioritize(v story.Prioritize) {
-	queue := must(p.site.database.reader.Waiters(context.Background(), store.WaiterFilter{Scope: Scope(v.Scope)}))
+	queue := p.site.Queue(Scope(v.Scope))
 	if v.Priority > 0 {
 		slices.Reverse(queue)
 	}

@@ -31,6 +31,8 @@ type disk struct {
 	domains *inmemory.DomainMemory
 }
 
+func (d *disk) clone() disk { return disk{d.outside, new(*d.domains)} }
+
 func (s *Site) startReplica(number int, files *disk) {
 	if wait := max(s.downUntil, s.database.awayUntil) - s.agenda.Now(); wait > 0 {
 		s.agenda.After(wait, func() { s.startReplica(number, files) })
@@ -38,7 +40,7 @@ func (s *Site) startReplica(number int, files *disk) {
 	}
 	r := &Replica{site: s, actor: s.agenda.NewActor(), number: number, disk: files}
 	r.Replica = must(inmemory.New(inmemory.Config{
-		Database: s.database.Database, Clock: trueClock{agenda: s.agenda}, Timing: s.timing, Policy: s.policy, Outside: &files.outside,
+		Database: s.database.Database, Clock: trueClock{agenda: s.agenda}, Timing: s.timing, Policy: s.policy, Quotas: s.quotas, Outside: &files.outside,
 		Hook: scheduler{r}.step, Scheduler: scheduler{r}, Elsewhere: r.passOn, Committed: r.checkDefects,
 		Site: s.Judge.Site, Link: link{r}, Domains: files.domains,
 	}))

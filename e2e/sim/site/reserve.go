@@ -7,6 +7,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/e2e/sim/story"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/reservation"
 )
 
 // Reserve makes a reservation, if there is room.
@@ -19,6 +20,7 @@ func (p *Person) Reserve(v story.Reserve) {
 		})
 		if a.Code == lease.Done {
 			p.reservations[v.Name] = a.Reservation.ID
+			p.site.notes.Struck(v)
 			p.site.notes.Say("%s is reserved for %s", v.Scope, v.Job)
 		}
 	})
@@ -30,7 +32,7 @@ func (p *Person) Reservation(name string) string { return p.reservations[name] }
 // liftReservations ends those that last too long because the clock of the database was set back.
 func (p *Person) liftReservations() {
 	db := &p.site.database
-	for _, made := range must(db.reader.Promises(context.Background(), store.PromiseFilter{})) {
+	for _, made := range must(db.reader.Promises(context.Background(), store.PromiseFilter{Kind: reservation.Units})) {
 		if p.site.agenda.Now() > p.keepUntil[made.Why] && made.ExpiresAt.After(db.now()) {
 			p.callReplica(func(ctx context.Context, r *Replica) {
 				_, _, _ = r.People.ReleaseReservation(ctx, p.who, r.NewID(), made.ID, "overdue")

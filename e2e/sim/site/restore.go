@@ -19,19 +19,48 @@ import (
 type dump struct {
 	memory.Snapshot
 	at time.Duration // when it was taken, or last put back
+
+	disks     []disk
+	changedAt time.Duration // when the domains first changed after it; zero: they have not
 }
 
-func (s *Site) dump() { s.database.dump = &dump{s.database.Snapshot(), s.agenda.Now()} }
+// heardWithin is how long the other site takes to hear of a change while the link is up.
+const heardWithin = 10 * time.Second
+
+func (s *Site) dump() {
+	d := &dump{Snapshot: s.database.Snapshot(), at: s.agenda.Now()}
+	for _, r := range s.replicas {
+		d.disks = append(d.disks, r.disk.clone())
+	}
+	s.database.dump = d
+}
+
+// restoreMachines ends every replica, and puts its disk back. It reports false, and does nothing, unless
+// the other site can know better.
+func (s *Site) restoreMachines() bool {
+	d := s.database.dump
+	if d.changedAt == 0 || s.agenda.Now() < d.changedAt+heardWithin {
+		return false
+	}
+	s.notes.Count(MachineRestore)
+	for i, r := range s.replicas {
+		r.disk = new(d.disks[i].clone()) // the dead process may still write the old one
+		r.crash(0)
+	}
+	d.changedAt = 0
+	return true
+}
 
 func (s *Site) restore(v story.Restore) {
 	db, ctx := &s.database, context.Background()
-	if db.dump == nil {
+	if db.dump == nil || v.Machines && !s.restoreMachines() {
 		return
 	}
 	how := s.method(v)
 	s.notes.Struck(v)
 	s.notes.Say("the database of %s is put back: %s", s.Name, how)
 	db.Restore(db.dump.Snapshot, how)
+	s.Judge.ForgetRestored(db.dump.at)
 	db.dump.at = s.agenda.Now()
 	s.Judge.Restored(must(db.reader.Leases(ctx, store.LeaseFilter{Ended: true})), must(db.reader.Sessions(ctx)))
 	s.dropStaleDomainMarkers()
@@ -109,7 +138,7 @@ func (s *Site) loseUnanswered() {
 }
 
 // lost reports whether nothing records that a scope was taken over.
-func (s *Site) lost(t takeOver, sc scope.Scope) bool {
+func (s *Site) lost(t *takeOver, sc scope.Scope) bool {
 	has := func(r domain.Row) bool { return r.Last == t.Last || r.Generation > t.Generation }
 	return slices.Contains(t.scopes, sc) && !slices.ContainsFunc(s.records(sc), has)
 }
@@ -131,6 +160,8 @@ func (s *Site) recorded(sc scope.Scope) []domain.Row {
 // every replica has committed since (DESIGN 5.8).
 func (s *Site) method(v story.Restore) memory.Method {
 	switch {
+	case v.Machines:
+		return memory.FileCopy
 	case v.Failover:
 		return memory.Failover
 	case slices.ContainsFunc(s.replicas, func(r *Replica) bool { return r.renewedAt <= s.database.dump.at }):

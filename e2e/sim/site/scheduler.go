@@ -51,6 +51,9 @@ func (r scheduler) step(p memory.Point) error {
 	if !r.pause(s.database.takes(p)) || s.database.fails() {
 		return errBroken
 	}
+	if p.Call == "Transact" && p.Step == memory.StepBegin {
+		s.database.began[s.agenda.Running()] = s.agenda.Now()
+	}
 	if s.reachedAt = s.agenda.Now(); p.Call == "Renew" && p.Step == memory.StepAnswer {
 		r.renewedAt = began
 	}

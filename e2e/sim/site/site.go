@@ -31,6 +31,8 @@ type Site struct {
 	notes    *agenda.Notes
 	dice     agenda.Dice
 	policy   policy.Config
+	quotas   inmemory.Quotas
+	scopes   []scope.Scope // of the story
 	timing   inmemory.Timing
 	database database
 	replicas []*Replica
@@ -41,12 +43,15 @@ type Site struct {
 func New(as story.Authority, scopes []story.Scope, notes *agenda.Notes, verdict *judge.Verdict) *Site {
 	s := &Site{
 		Name: as.Name, agenda: notes.Agenda, notes: notes, dice: agenda.NewDice(as.Name, 0),
-		policy: policyOf(scopes), timing: inmemory.DefaultTiming(), replicas: make([]*Replica, max(as.Replicas, 1)),
+		policy: policyOf(scopes), quotas: quotasOf(as), timing: inmemory.DefaultTiming(), replicas: make([]*Replica, max(as.Replicas, 1)),
 	}
 	s.timing.MaxTTL, s.timing.Sweep = cmp.Or(as.MaxTTL, lease.DefaultBudget().TTL), cmp.Or(as.Sweep, s.timing.Sweep)
 	s.Judge = judge.New(verdict, notes, func(of scope.Scope) lease.Policy { return s.policy.Find(of).Policy })
+	for _, sc := range scopes {
+		s.scopes = append(s.scopes, Scope(sc.Name))
+	}
 	if as.Site {
-		s.becomeSite(scopes)
+		s.becomeSite()
 	}
 	s.database.open(s, as.Pace)
 	for i := range s.replicas {
@@ -66,6 +71,17 @@ func policyOf(scopes []story.Scope) policy.Config {
 		c.Rules = append(c.Rules, r)
 	}
 	return c
+}
+
+func quotasOf(as story.Authority) inmemory.Quotas {
+	rule := inmemory.QuotaRule{Match: Tenant}
+	if as.MaxLeases > 0 {
+		rule.MaxLeases = &as.MaxLeases
+	}
+	if as.MaxWaiting > 0 {
+		rule.MaxWaiting = &as.MaxWaiting
+	}
+	return inmemory.Quotas{Tenants: []inmemory.QuotaRule{rule}}
 }
 
 // Scope returns the scope that a story names. It panics if the name is malformed.
@@ -99,6 +115,7 @@ func (s *Site) Do(verb story.Verb) {
 	case story.FailStore:
 		db.failUntil = s.agenda.Now() + v.For
 	case story.StepStoreClock:
+		s.Judge.DropExpired()
 		db.stepped += v.By
 		s.notes.Struck(v)
 	case story.Dump:
@@ -112,7 +129,7 @@ func (s *Site) Do(verb story.Verb) {
 
 // Unfinished names something that the database still counts. It is empty when all scopes are free.
 func (s *Site) Unfinished() string {
-	if leases := s.database.leases(scope.Scope{}); len(leases) > 0 {
+	if leases := s.Leases(); len(leases) > 0 {
 		return leases[0].Holder.ID + " still holds " + leases[0].Scope.Name()
 	}
 	if closed := s.database.closed(); len(closed) > 0 {
@@ -124,7 +141,13 @@ func (s *Site) Unfinished() string {
 	return ""
 }
 
-// Waiters lists the requests in the queues.
-func (s *Site) Waiters() []waitqueue.Waiter {
-	return must(s.database.reader.Waiters(context.Background(), store.WaiterFilter{}))
+// Leases lists those that have not ended.
+func (s *Site) Leases() []lease.Lease { return s.database.leases(scope.Scope{}) }
+
+// Waiters lists the requests in all queues.
+func (s *Site) Waiters() []waitqueue.Waiter { return s.Queue(scope.Scope{}) }
+
+// Queue lists the requests for a scope, in their order.
+func (s *Site) Queue(of scope.Scope) []waitqueue.Waiter {
+	return must(s.database.reader.Waiters(context.Background(), store.WaiterFilter{Scope: of}))
 }

@@ -13,11 +13,11 @@ import (
 // shared is what an authority has as one of two sites.
 type shared struct {
 	other     *Site
-	scopes    []scope.Scope // of the story
 	mail      mail
-	stored    domain.State                // in the database now
-	contested []domain.Pattern            // that both databases give to their own site
-	taken     map[domain.Pattern]takeOver // by the last take-over of this site
+	stored    domain.State                 // in the database now
+	contested []domain.Pattern             // that both databases give to their own site
+	taken     map[domain.Pattern]*takeOver // by the last take-over of this site
+	askedAt   map[int64]time.Duration      // when each question was sent, by its time in nanoseconds
 	downUntil time.Duration
 	reachedAt time.Duration // when a replica last reached the database
 }
@@ -26,13 +26,16 @@ type shared struct {
 type takeOver struct {
 	domain.Claim
 	scopes   []scope.Scope
-	answered bool // the person has heard that it is done
+	keys     bool          // the idempotency keys belong to its domain
+	answered bool          // the person has heard that it is done
+	copiedAt time.Duration // up to when the site has the state of the other one, as the person was told
 }
 
-func (s *Site) becomeSite(scopes []story.Scope) {
-	s.Judge.Site, s.taken = s.Name, map[domain.Pattern]takeOver{}
-	for i, sc := range scopes {
-		s.scopes, s.policy.Rules[i].MaxTTL = append(s.scopes, Scope(sc.Name)), s.timing.MaxTTL
+func (s *Site) becomeSite() {
+	s.Judge.Site, s.taken = s.Name, map[domain.Pattern]*takeOver{}
+	s.askedAt = map[int64]time.Duration{}
+	for i := range s.scopes {
+		s.policy.Rules[i].MaxTTL = s.timing.MaxTTL
 	}
 }
 
@@ -50,6 +53,12 @@ func (s *Site) Domains() (patterns []domain.Pattern) {
 // Serves reports whether the database says that the site serves a domain.
 func (s *Site) Serves(p domain.Pattern) bool {
 	return s.stored.InUse() && s.stored.Covering(p).Serves(s.Name)
+}
+
+// FindHandover returns the domain that covers a pattern, if it waits for its holders to be handed over.
+func (s *Site) FindHandover(p domain.Pattern) (domain.Pattern, bool) {
+	r := s.stored.Covering(p)
+	return r.Pattern, r.Site == s.Name && r.Draining()
 }
 
 // Scopes lists those of the story that belong to a domain, and to none inside it.
@@ -76,6 +85,9 @@ func (s *Site) Watch() {
 func (s *Site) saved(next domain.State) {
 	before := s.stored
 	s.store(next)
+	if d := s.database.dump; d != nil && d.changedAt == 0 && next.Serial > before.Serial {
+		d.changedAt = s.agenda.Now()
+	}
 	for _, r := range next.Rows {
 		was := before.Covering(r.Pattern)
 		switch {
@@ -93,7 +105,9 @@ func (s *Site) saved(next domain.State) {
 }
 
 func (s *Site) tookOver(r, was domain.Row) {
-	s.taken[r.Pattern] = takeOver{Claim: r.Claim, scopes: s.Scopes(r.Pattern)}
+	t := &takeOver{Claim: r.Claim, scopes: s.Scopes(r.Pattern), keys: s.stored.Covering(domain.OfTenant(Tenant)).Pattern == r.Pattern}
+	s.taken[r.Pattern] = t
+	s.agenda.After(linkTimeout, func() { s.noteLosses(t) }) // after the response, and before the first grant
 	for _, sc := range s.Scopes(r.Pattern) {
 		s.Judge.TakenOver(sc)
 		if s.crosses(sc, was.Generation, r.Generation) {
@@ -107,10 +121,26 @@ func (s *Site) tookOver(r, was domain.Row) {
 	}
 }
 
+// noteLosses tells the judge what a takeover has lost. Without a response, that is everything.
+func (s *Site) noteLosses(t *takeOver) {
+	if t.copiedAt > 0 {
+		s.notes.Count(CopiedTakeOver)
+	}
+	for _, sc := range t.scopes {
+		s.Judge.LoseInTakeover(sc, t.copiedAt)
+	}
+	if t.keys {
+		s.Judge.LoseKeysInTakeover(t.copiedAt)
+	}
+}
+
 // What is counted beside the verbs.
 const (
 	OwnTakeOver      = "take-over, own"
+	CopiedTakeOver   = "take-over, copied"
+	RefusedJoin      = "join refused"
 	ForgetfulRestore = "restore, forget"
+	MachineRestore   = "restore, machines"
 )
 
 // store notes what the database has now.

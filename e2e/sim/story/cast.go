@@ -14,6 +14,8 @@ type (
 		OnCall   time.Duration // between the person's visits to closed scopes; zero: 30s
 		Hasty    bool          // the person first tries to reopen a scope without checking its effects
 		Site     bool          // it has its name as site.name, and can Join
+		// The quotas of the tenant; zero: none.
+		MaxLeases, MaxWaiting int
 	}
 	// Scope changes the policy that a scope has by its kind, at every authority. Devices have a reset
 	// hook on every node.
@@ -34,7 +36,8 @@ type (
 		Claims    bool          // as with the first release: it claims every grant, and finds those of a queue in its set
 		Jitter    time.Duration // each message and each write takes up to this much longer
 	}
-	// Run starts a job that acquires scopes, calls a provider under them, and releases them.
+	// Run starts a job that acquires scopes, calls a provider under them, and releases them. With
+	// Key it has no scopes, and executes one request for the time Each, as `forgeyard once` does.
 	Run struct {
 		Job         string
 		On          string // a node
@@ -55,12 +58,18 @@ type (
 		Command     bool          // it runs a command that no proxy sees, as `forgeyard run` does
 		Bound       bool          // its hold is bound to its process, not to a stream
 		Inside      string        // a job on the same node whose leases it shares
+		Awaited     bool          // that job starts it when it works, and waits for its end
 		After       string        // a job that hands its scope on to this one
 		Pipeline    string        // its lineage, which other jobs share
 		KeepFor     time.Duration
 		IfKept      bool
 		Needs       string        // a job that has to end before this one starts
 		Pause       time.Duration // between the two
+		Ordinal     int
+		Rollback    bool
+		Override    bool   // freezes do not apply
+		Fails       bool   // it ends without success
+		Key         string // an idempotency key
 	}
 	// Reserve reserves one unit of a scope for a job.
 	Reserve struct {

@@ -17,6 +17,7 @@ type (
 	Join struct {
 		Authority string
 		To        string
+		Handover  string // a domain that the other site hands over between its `sites add` and the join
 	}
 	// ExpectOwner fails the story unless this site alone has stored that it serves a domain.
 	ExpectOwner struct {
@@ -86,6 +87,7 @@ type (
 		Domain  string
 		To      string // empty: the site that does not own it
 		Offline bool   // also if that site does not answer
+		Timeout time.Duration
 	}
 	// CancelHandover lets the owner grant again.
 	CancelHandover struct{ Domain string }

@@ -1,0 +1,165 @@
+package draw
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/forgeyard/concurrency/e2e/sim/story"
+)
+
+// firstWithActions is the first seed whose story has ordinals, freezes, keys, nested jobs and quotas.
+// Package mutants relies on the histories of lower seeds.
+const firstWithActions = 600
+
+// action draws what users do about the time at which a job starts.
+type action func(beside job)
+
+// useActions gives the story some kinds of actions, each several times.
+func (a *author) useActions() {
+	all := []action{a.freezeScopes, a.drain, a.publish, a.nest, a.nest, a.runSideBySide, a.giveBack, a.reserveBeside}
+	if !a.OneIn(4) {
+		a.assignOrdinals()
+		all = append(all, a.lowerOrdinal, a.nestWithOrdinals)
+	}
+	if a.OneIn(4) {
+		a.setQuotas()
+	}
+	for _, draw := range someOf(a, 2+a.IntN(4), all) {
+		for range 1 + a.IntN(4) {
+			draw(oneOf(a, a.jobs...))
+		}
+	}
+}
+
+// ordinalAt returns the number of a build that was made some time before.
+func (a *author) ordinalAt(at time.Duration) int {
+	return 1 + int(max(at-a.UpTo(oneOf(a, time.Second, 30*time.Second, 5*time.Minute)), 0)/time.Second)
+}
+
+func (a *author) assignOrdinals() {
+	for i, line := range a.lines {
+		if v, ok := line.Do.(story.Run); ok && v.Key == "" && !a.OneIn(3) {
+			v.Ordinal, v.Rollback, v.Fails = a.ordinalAt(line.At), a.OneIn(10), a.OneIn(10)
+			a.lines[i].Do = v
+		}
+	}
+}
+
+func (a *author) setQuotas() {
+	most, waiting := 3+a.IntN(4), rarely(a, 3, 1+a.IntN(3))
+	for i, line := range a.lines {
+		if v, ok := line.Do.(story.Authority); ok {
+			v.MaxLeases, v.MaxWaiting = most, waiting
+			a.lines[i].Do = v
+		}
+	}
+}
+
+// extraJob returns a job with a new name that waits for at most two minutes.
+func (a *author) extraJob(at time.Duration, scope string) job {
+	j := a.plainJob(min(at, a.busy), scope)
+	j.Job, j.Wait = fmt.Sprint("e", len(a.lines)), time.Minute+a.UpTo(time.Minute)
+	return j
+}
+
+func (a *author) addJob(j job) job {
+	a.add(j.at, j.Run)
+	return j
+}
+
+// closeFor draws a time for a freeze or drain, and jobs that meet it and its end.
+func (a *author) closeFor(beside job) (at, lasts time.Duration) {
+	at = max(beside.at-a.span(), a.begin)
+	lasts = min(a.UpTo(oneOf(a, 10*time.Second, time.Minute, a.busy*2/3)), a.busy-at).Abs() + time.Second
+	for _, after := range []time.Duration{a.UpTo(lasts), a.UpTo(lasts), lasts + a.UpTo(3*time.Minute)} {
+		j := a.extraJob(at+after, beside.Scopes[0])
+		j.Patient, j.Override, j.Wait = a.OneIn(3), a.OneIn(4), a.span()
+		a.addJob(j)
+	}
+	return at, lasts
+}
+
+func (a *author) freezeScopes(beside job) {
+	at, lasts := a.closeFor(beside)
+	pattern := oneOf(a, "acme/*", "acme/environment:*", "acme/"+beside.Scopes[0], "acme/"+beside.Scopes[0])
+	a.add(at, story.FreezeScopes{Pattern: pattern, For: lasts, In: rarely(a, 4, a.UpTo(10*time.Second)), Expires: a.OneIn(3)})
+}
+
+func (a *author) drain(beside job) {
+	at, lasts := a.closeFor(beside)
+	a.add(at, story.Drain{Scope: beside.Scopes[0], For: lasts})
+}
+
+func (a *author) lowerOrdinal(beside job) {
+	a.add(beside.at+beside.takes()+a.span(), story.LowerOrdinal{Scope: beside.Scopes[0]})
+}
+
+func (a *author) reserveBeside(beside job) {
+	j := a.extraJob(beside.at+a.span(), beside.Scopes[0])
+	a.reserve(&j)
+	a.addJob(j)
+}
+
+// publish draws several jobs with one idempotency key. The first one may run inside a holder, and some
+// lose their machine.
+func (a *author) publish(beside job) {
+	key, at := fmt.Sprint("v", len(a.lines)), beside.at
+	for i := range 2 + a.IntN(3) {
+		j := a.extraJob(at, "")
+		j.Run = story.Run{Job: j.Job, On: j.On, Key: key, Each: a.UpTo(oneOf(a, time.Second, 20*time.Second)), Wait: a.span(), Fails: a.OneIn(5)}
+		if i == 0 && a.OneIn(2) {
+			j.On, j.Inside, j.Awaited = beside.On, beside.Job, true
+		}
+		if a.addJob(j); a.OneIn(6) {
+			a.add(j.at+a.UpTo(j.Each), story.PowerCut{Node: j.On, For: a.UpTo(10 * time.Second)})
+		}
+		at += a.UpTo(oneOf(a, 20*time.Millisecond, 20*time.Second, 4*time.Minute))
+	}
+}
+
+// nestedJob returns a job that another one starts, and usually awaits.
+func (a *author) nestedJob(parent job, scope string) job {
+	j := a.extraJob(parent.at+a.UpTo(parent.takes()), scope)
+	j.On, j.Inside, j.Awaited = parent.On, parent.Job, !a.OneIn(4)
+	return j
+}
+
+// nest draws jobs inside a holder and inside each other, for the same scope or for another one.
+func (a *author) nest(beside job) {
+	parents := []job{beside}
+	for range 1 + a.IntN(3) {
+		nested := a.nestedJob(oneOf(a, parents...), oneOf(a, beside.Scopes[0], oneOf(a, a.scopes...).Name))
+		parents = append(parents, a.addJob(nested))
+	}
+}
+
+// nestWithOrdinals draws steps that share the lease of a holder, and have ordinals of their own.
+func (a *author) nestWithOrdinals(beside job) {
+	for range 1 + a.IntN(2) {
+		j := a.nestedJob(beside, beside.Scopes[0])
+		j.Ordinal = a.ordinalAt(j.at + a.span())
+		a.addJob(j)
+	}
+}
+
+// runSideBySide draws jobs of one pipeline on one machine, of which none is inside another.
+func (a *author) runSideBySide(beside job) {
+	pipeline := fmt.Sprint("q", len(a.lines))
+	for range 2 + a.IntN(2) {
+		j := a.extraJob(beside.at+a.UpTo(2*time.Second), beside.Scopes[0])
+		j.On, j.Pipeline = beside.On, pipeline
+		a.addJob(j)
+	}
+}
+
+// giveBack draws the end of a pipeline, before or after one of its jobs has made a keep.
+func (a *author) giveBack(job) {
+	keeping := slices.DeleteFunc(slices.Clone(a.lines), func(l story.Line) bool {
+		v, _ := l.Do.(story.Run)
+		return v.KeepFor == 0
+	})
+	line := oneOf(a, keeping...)
+	j := job{line.Do.(story.Run), line.At}
+	a.add(j.at+a.UpTo(2*j.takes()+time.Second), story.GiveBack{Pipeline: j.Pipeline, On: oneOf(a, j.On, oneOf(a, a.nodes...).Name), Scope: j.Scopes[0]})
+}

@@ -1,0 +1,111 @@
+package judge
+
+import (
+	"slices"
+	"time"
+
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// Acknowledged is the verdict for something that was acknowledged and holds no more, although no
+// operator was told that it is lost.
+const Acknowledged = "acknowledged"
+
+// durability says where an acknowledged fact has to hold: at both sites, unless it was lost.
+type durability int
+
+const (
+	bothSites durability = iota
+	ownSite              // a takeover has lost it, and has told the operator
+	nowhere              // a restore has lost it
+)
+
+// losses are the times of the last losses of a site. A response that arrives after one may be for a
+// commit from before it.
+type losses struct {
+	restoredAt  time.Duration
+	takenOverAt map[string]time.Duration // by scope, and under allKeys
+}
+
+// durabilityOf returns where a fact holds that is acknowledged now, and was sent at a time.
+func (l *losses) durabilityOf(subject string, sentAt time.Duration) durability {
+	switch {
+	case sentAt < l.restoredAt:
+		return nowhere
+	case sentAt < l.takenOverAt[subject]:
+		return ownSite
+	}
+	return bothSites
+}
+
+// binds reports whether a fact that origin has acknowledged has to hold at the site of j.
+func (j *Judge) binds(origin *Judge, d durability) bool {
+	return d == bothSites || d == ownSite && origin == j
+}
+
+// sites returns the judge, and that of the other site.
+func (j *Judge) sites() []*Judge {
+	if j.partner == nil {
+		return []*Judge{j}
+	}
+	return []*Judge{j, j.partner}
+}
+
+func (j *Judge) now() time.Duration { return j.notes.Agenda.Now() }
+
+// ForgetRestored leaves out what was acknowledged since the copy that a restore has put back. With two
+// sites it leaves out everything, because older facts may have arrived since.
+func (j *Judge) ForgetRestored(copiedAt time.Duration) {
+	if j.partner != nil {
+		copiedAt = 0
+	}
+	for _, site := range j.sites() {
+		site.restoredAt = j.now()
+		for s := range site.scopes {
+			site.weakenFacts(s, copiedAt, nowhere)
+		}
+		site.weakenExecutions(copiedAt, nowhere)
+	}
+}
+
+// LoseInTakeover notes that this site has taken a scope over, and has told its operator that it lacks
+// what the other site has acknowledged since a time.
+func (j *Judge) LoseInTakeover(s scope.Scope, since time.Duration) {
+	j.partner.takenOverAt[s.String()] = j.now()
+	j.partner.weakenFacts(s, since, ownSite)
+}
+
+// LoseKeysInTakeover is LoseInTakeover for the idempotency keys.
+func (j *Judge) LoseKeysInTakeover(since time.Duration) {
+	j.partner.takenOverAt[allKeys] = j.now()
+	j.partner.weakenExecutions(since, ownSite)
+}
+
+// weakenFacts limits where the facts of a scope hold that were acknowledged since a time.
+func (j *Judge) weakenFacts(s scope.Scope, since time.Duration, to durability) {
+	of := j.ledger(s)
+	for _, g := range of.all {
+		if !g.ended || g.endedAt >= since {
+			g.result = max(g.result, to)
+		}
+	}
+	for _, c := range of.closures {
+		if c.at >= since {
+			c.holds = max(c.holds, to)
+		}
+	}
+}
+
+// DropExpired drops the freezes and keys whose time has passed by the clock of either site. Call it
+// before a clock is set back.
+func (j *Judge) DropExpired() {
+	for _, at := range j.sites() {
+		now := at.Clock()
+		for _, site := range j.sites() {
+			for _, c := range site.closures {
+				c.ended = c.ended || !c.ExpiresAt.IsZero() && !now.Before(c.ExpiresAt)
+			}
+			site.executions = slices.DeleteFunc(site.executions, func(e execution) bool { return !now.Before(e.keptUntil) })
+		}
+	}
+}

@@ -1,0 +1,84 @@
+package judge_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/memory"
+	"github.com/forgeyard/concurrency/e2e/sim/agenda"
+	"github.com/forgeyard/concurrency/e2e/sim/judge"
+	"github.com/forgeyard/concurrency/e2e/sim/story"
+	"github.com/forgeyard/concurrency/shared/idempotency"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/policy"
+	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// A fact is acknowledged at 1s. The attempt to contradict it comes at 3s.
+type fact struct {
+	acknowledge, contradict func(bench)
+}
+
+func facts() map[string]fact {
+	execute := func(b bench) {
+		b.CheckExecution("job", idempotency.Record{Name: idempotency.Name{Key: "v1"}, BegunAt: b.Clock()}, b.TransactionBegan)
+	}
+	closeScope := func(kind reservation.Kind) func(bench) {
+		return func(b bench) {
+			b.AcknowledgeClosure(b.NewClosure(time.Hour), reservation.Reservation{Kind: kind}, []scope.Scope{b.scope}, b.TransactionBegan)
+		}
+	}
+	succeed := func(b bench) {
+		b.grant("first", 1, 0).AcknowledgeSuccess(42)
+		l := []lease.Lease{{ID: "first", Scope: b.scope, Epoch: 1, Slots: []int{0}, State: lease.Ended, EndReason: lease.Released}}
+		b.Committed(memory.Commit{Changes: store.Changes{Leases: l}, Ended: l})
+	}
+	grant := func(b bench) { b.grant("second", 2, 0) }
+	return map[string]fact{
+		"freeze":  {closeScope(reservation.Freeze), grant},
+		"drain":   {closeScope(reservation.Drain), grant},
+		"key":     {execute, execute},
+		"ordinal": {succeed, func(b bench) { b.grant("second", 2, 0).CheckOrdinal(story.Run{Ordinal: 41}, 0) }},
+	}
+}
+
+func TestAnAcknowledgedFactHoldsUnlessItsLossWasReported(t *testing.T) {
+	prod, err := scope.Parse("acme/environment:prod")
+	require.NoError(t, err)
+	takeOver := func(since time.Duration) func(bench) {
+		return func(west bench) { west.LoseInTakeover(prod, since); west.LoseKeysInTakeover(since) }
+	}
+	for name, c := range map[string]struct {
+		between        func(west bench)
+		atEast, atWest string
+	}{
+		"nothing":                     {func(bench) {}, judge.Acknowledged, judge.Acknowledged},
+		"a takeover that has it":      {takeOver(1500 * time.Millisecond), judge.Acknowledged, judge.Acknowledged},
+		"a takeover that has lost it": {takeOver(500 * time.Millisecond), judge.Acknowledged, ""},
+		"a restore":                   {func(west bench) { west.ForgetRestored(0) }, "", ""},
+	} {
+		for kind, f := range facts() {
+			for at, want := range []string{c.atEast, c.atWest} {
+				verdict, notes, byKind := &judge.Verdict{}, newNotes(), func(s scope.Scope) lease.Policy { return policy.Default(s.Kind()) }
+				sites := []bench{{judge.New(verdict, notes, byKind), prod}, {judge.New(verdict, notes, byKind), prod}}
+				sites[1].Join(sites[0].Judge)
+				runNextSecond(notes.Agenda, sites[0], f.acknowledge)
+				runNextSecond(notes.Agenda, sites[1], c.between)
+				runNextSecond(notes.Agenda, sites[at], f.contradict)
+				require.Equal(t, want, verdict.Promise, "%s, then %s, at site %d", kind, name, at)
+			}
+		}
+	}
+}
+
+func runNextSecond(a *agenda.Agenda, b bench, do func(bench)) {
+	a.After(time.Second, func() {
+		b.TransactionBegan = a.Now()
+		do(b)
+	})
+	a.Step()
+}

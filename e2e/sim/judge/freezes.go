@@ -1,0 +1,102 @@
+package judge
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/forgeyard/concurrency/e2e/sim/story"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// Closure is a freeze or a drain that an operator has asked for. Its copies at both sites have its Why.
+type Closure struct {
+	reservation.Reservation
+	LiftAt time.Duration
+
+	scheduled bool // it was pending when it was made
+	ended     bool // it has expired, or an operator has asked to lift it
+}
+
+// closureFact says that a closure was acknowledged for one scope, or its lifting.
+type closureFact struct {
+	*Closure
+	at     time.Duration
+	holds  durability
+	lifted bool
+}
+
+// NewClosure returns a closure with a new name.
+func (j *Judge) NewClosure(liftAt time.Duration) *Closure {
+	c := &Closure{LiftAt: liftAt}
+	c.Why = fmt.Sprintf("closure %d%s", len(j.closures)+1, j.atSite())
+	j.closures = append(j.closures, c)
+	return c
+}
+
+// FindClosure returns the closure with this Why, of either site, or nil.
+func (j *Judge) FindClosure(why string) *Closure {
+	for _, site := range j.sites() {
+		for _, c := range site.closures {
+			if c.Why == why {
+				return c
+			}
+		}
+	}
+	return nil
+}
+
+// AcknowledgeClosure notes that the operator was told that c holds for these scopes.
+func (j *Judge) AcknowledgeClosure(c *Closure, made reservation.Reservation, scopes []scope.Scope, sentAt time.Duration) {
+	c.Reservation, c.scheduled = made, made.State == reservation.Pending
+	j.addClosureFacts(closureFact{Closure: c}, scopes, sentAt)
+}
+
+// BeginLift notes that an operator has asked to lift c.
+func (c *Closure) BeginLift() { c.ended = true }
+
+// AcknowledgeLift notes that the operator was told that c is lifted for these scopes.
+func (j *Judge) AcknowledgeLift(c *Closure, scopes []scope.Scope, sentAt time.Duration) {
+	j.addClosureFacts(closureFact{Closure: c, lifted: true}, scopes, sentAt)
+}
+
+func (j *Judge) addClosureFacts(fact closureFact, scopes []scope.Scope, sentAt time.Duration) {
+	for _, s := range scopes {
+		fact.at, fact.holds = j.now(), j.durabilityOf(s.String(), sentAt)
+		j.ledger(s).closures = append(j.ledger(s).closures, new(fact))
+	}
+}
+
+// checkNotFrozen judges a grant against the freezes and drains that were acknowledged before its
+// transaction began. A keep is no new request.
+func (j *Judge) checkNotFrozen(g *Grant) {
+	l := &g.lease
+	if l.Purpose != lease.Work || l.IsKeep() {
+		return
+	}
+	j.DropExpired()
+	for _, origin := range j.sites() {
+		for _, c := range origin.ledger(l.Scope).closures {
+			switch {
+			case c.ended || c.at >= j.TransactionBegan || !j.binds(origin, c.holds) || c.scheduled && l.AcquiredAt.Before(c.StartsAt):
+			case c.Kind == reservation.Freeze && j.requests[l.ID].Override != "":
+				j.notes.Count(story.FreezeOverridden)
+			default:
+				j.Break(Acknowledged, "%s is granted during the %s %q", g, c.Kind, c.Why)
+			}
+		}
+	}
+}
+
+// CheckNotLifted judges the refusal of a request by a freeze or drain: that was not lifted before the
+// request was sent.
+func (j *Judge) CheckNotLifted(s scope.Scope, by reservation.Reservation, sentAt time.Duration) {
+	for _, origin := range j.sites() {
+		for _, c := range origin.ledger(s).closures {
+			if c.lifted && c.Why == by.Why && c.at < sentAt && c.holds == bothSites {
+				j.Break(Acknowledged, "%s%s is closed by the %s %q, which was lifted", s.Name(), j.atSite(), by.Kind, c.Why)
+			}
+		}
+	}
+}

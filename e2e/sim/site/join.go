@@ -1,0 +1,50 @@
+package site
+
+import (
+	"context"
+
+	"github.com/forgeyard/concurrency/authority/inmemory"
+	"github.com/forgeyard/concurrency/e2e/sim/story"
+	"github.com/forgeyard/concurrency/shared/domain"
+)
+
+// Join lets the operator at the founder add this site, and the operator here join. Both try until it is
+// done. After a refusal of the join, the founder first hands the tenant over, as the refusal advises.
+func (s *Site) Join(founder *Site, v story.Join) {
+	s.other, founder.other = founder, s
+	if s.stored.InUse() {
+		return
+	}
+	s.agenda.After(tryAgain, func() { s.Join(founder, v) })
+	s.Judge.Join(founder.Judge)
+	founder.Person.callReplica(func(ctx context.Context, r *Replica) {
+		switch {
+		case !founder.Person.introduce(ctx, r.Sites.AddSite):
+		case v.Handover != "" && founder.stored.Covering(domain.Pattern(v.Handover)).Site != s.Name:
+			founder.Person.decideDomain(story.Handover{Domain: v.Handover, Offline: true})
+		default:
+			s.Person.callReplica(func(ctx context.Context, r *Replica) {
+				if !s.Person.introduce(ctx, r.Sites.JoinSite) {
+					s.notes.Count(RefusedJoin)
+					v.Handover = string(domain.OfTenant(Tenant))
+				}
+			})
+		}
+	})
+}
+
+// IsJoining reports whether the join of the two sites has begun, and is not complete.
+func (s *Site) IsJoining() bool {
+	return s.other != nil && !(s.stored.InUse() && s.other.stored.InUse())
+}
+
+// introduce fetches the code of the other site, and confirms it.
+func (p *Person) introduce(ctx context.Context, meet func(context.Context, inmemory.Person, inmemory.Introduction) (inmemory.Met, error)) bool {
+	in := inmemory.Introduction{Name: p.site.other.Name, Address: p.site.other.Name + ".example"}
+	met, err := meet(ctx, p.who, in)
+	if in.Code = met.Code; err == nil {
+		met, err = meet(ctx, p.who, in)
+	}
+	p.refused(story.Join{}, err)
+	return met.Stored
+}

@@ -1,0 +1,60 @@
+package story
+
+import "time"
+
+// What users ask of an authority beside leases. Operators try it at every authority.
+type (
+	// FreezeScopes freezes a pattern, such as acme/environment:*. The operator lifts the freeze later.
+	FreezeScopes struct {
+		Pattern string
+		For     time.Duration
+		In      time.Duration // until it starts
+		Expires bool          // it ends by the clock instead
+		At      string        // only at this authority
+	}
+	// Drain drains a scope. The operator lifts the drain later.
+	Drain struct {
+		Scope string
+		For   time.Duration
+		At    string // only at this authority
+	}
+	// LowerOrdinal halves the highest ordinal that has succeeded on a scope.
+	LowerOrdinal struct{ Scope string }
+	// GiveBack ends the keep of a pipeline, as `forgeyard give-back` does.
+	GiveBack struct {
+		Pipeline string
+		On       string // a node
+		Scope    string
+	}
+)
+
+// What is counted beside the verbs.
+const (
+	OrdinalSucceeded = "ordinal succeeded"
+	OrdinalRejected  = "ordinal rejected"
+	RolledBack       = "rollback"
+	FreezeRejected   = "freeze rejected"
+	FreezeOverridden = "freeze overridden"
+	DrainRejected    = "drain rejected"
+	Lifted           = "lifted"
+	ReservationUsed  = "reservation used"
+	KeyExecuted      = "key executed"
+	KeyReplayed      = "key replayed"
+	KeyResolved      = "key resolved"
+	KeepMade         = "keep made"
+	KeepContinued    = "keep continued"
+	LeaseShared      = "lease shared"
+	NestedAwaited    = "nested job awaited"
+	QuotaRejected    = "quota rejected"
+)
+
+func actionVerbs() []Verb {
+	return []Verb{Reserve{}, FreezeScopes{}, Drain{}, LowerOrdinal{}, GiveBack{}}
+}
+
+// Actions lists the names under which the actions of users, and their results, are counted.
+func Actions() []string {
+	return append(Names(actionVerbs()),
+		OrdinalSucceeded, OrdinalRejected, RolledBack, FreezeRejected, FreezeOverridden, DrainRejected, Lifted, ReservationUsed,
+		KeyExecuted, KeyReplayed, KeyResolved, KeepMade, KeepContinued, LeaseShared, NestedAwaited, QuotaRejected)
+}
