@@ -283,6 +283,10 @@ func TestJoinTokensAreListedAndRevokedByFingerprint(t *testing.T) {
 	require.Equal(t, codes.NotFound, status.Code(err))
 	_, err = b.as("acme-admin").RevokeJoinToken(t.Context(), &pb.RevokeJoinTokenRequest{Fingerprint: got.GetFingerprint()})
 	require.NoError(t, err)
+	_, err = b.as("acme-admin").RevokeJoinToken(t.Context(), &pb.RevokeJoinTokenRequest{Fingerprint: got.GetFingerprint()})
+	require.NoError(t, err, "a retry gets the first result")
+	_, err = b.as("admin").RevokeJoinToken(t.Context(), &pb.RevokeJoinTokenRequest{Fingerprint: got.GetFingerprint()})
+	require.Equal(t, codes.NotFound, status.Code(err), "somebody else has revoked it")
 	_, err = b.enrol(made.GetToken(), "node-b", csr)
 	require.Equal(t, codes.PermissionDenied, status.Code(err))
 

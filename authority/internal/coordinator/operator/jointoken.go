@@ -84,7 +84,24 @@ func (c *Coordinator) RevokeJoinToken(ctx context.Context, p access.Person, fing
 		if err := c.cfg.Store.DropJoinToken(ctx, t.Hash); err != nil {
 			return err
 		}
-		return c.auditJoinToken(ctx, p, "join-token-revoked", "token "+fingerprint)
+		return c.auditJoinToken(ctx, p, tokenRevoked, "token "+fingerprint)
+	}
+	return c.checkTokenRevokedBefore(ctx, p, fingerprint)
+}
+
+// tokenRevoked is the action of a revocation in the audit log.
+const tokenRevoked = "join-token-revoked"
+
+// maxRetriedRevocations is how many of an operator's latest revocations can be retried.
+const maxRetriedRevocations = 100
+
+// checkTokenRevokedBefore lets the retry of a revocation succeed. Only the audit log knows the token
+// by then, and only the operator who has revoked it may learn that it existed.
+func (c *Coordinator) checkTokenRevokedBefore(ctx context.Context, p access.Person, fingerprint string) error {
+	own := store.AuditFilter{On: new(""), Actor: p.Principal(), Actions: []string{tokenRevoked}}
+	lines, err := c.cfg.Store.FindAudit(ctx, own, nil, maxRetriedRevocations)
+	if err != nil || slices.ContainsFunc(lines, func(l store.AuditLine) bool { return l.Reason == "token "+fingerprint }) {
+		return err
 	}
 	return fmt.Errorf("join token %s: %w", input.Clip(fingerprint), coordinator.ErrNotFound)
 }
