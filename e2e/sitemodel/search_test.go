@@ -60,6 +60,7 @@ func runs() []run {
 		{"snapshot, and a handover", alone(2, sitemodel.Snapshot), budget{Restores: 1, Handovers: 1}, budget{Restores: 1, Handovers: 1, Letters: 1}},
 		{"snapshot, and a late message", alone(1, sitemodel.Snapshot), budget{Restores: 1, Standbys: 1, Letters: 1}, budget{Stops: 1, Restores: 1, TakeOvers: 1, Standbys: 1, Letters: 1}},
 		{"snapshot, and a take-over", alone(1, sitemodel.Snapshot), budget{Stops: 1, Restores: 1, TakeOvers: 1, Standbys: 1}, budget{Stops: 1, Restores: 1, TakeOvers: 1, Standbys: 1, Handovers: 1}},
+		{"snapshot, and the way back", config{Sites: 2, Domains: 1, Memory: sitemodel.Snapshot}, budget{Stops: 1, Restores: 1, TakeOvers: 1, Handovers: 1}, budget{Stops: 1, Restores: 1, TakeOvers: 1, Handovers: 1}},
 		{"snapshot, cut off", east(2, 2, sitemodel.SnapshotCutOff), budget{Restores: 1, Handovers: 1}, budget{Stops: 1, Restores: 1, Handovers: 1}},
 		{"snapshot, three sites", east(3, 1, sitemodel.Snapshot), budget{Restores: 1, Standbys: 1}, budget{Restores: 1, Handovers: 1}},
 		{"snapshot, three sites, cut off", east(3, 1, sitemodel.SnapshotCutOff), budget{Restores: 1, Standbys: 1}, budget{Restores: 1, Handovers: 1}},

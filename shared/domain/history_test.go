@@ -311,3 +311,27 @@ func TestS14_ARestoreWithItsMarkerIsNoSnapshot(t *testing.T) {
 	east.exchange(west)
 	require.Zero(t, east.countEvents(domain.PutBack))
 }
+
+// East has never heard that west took the domain over and handed it back, and goes on by a takeover of its own.
+func TestS15_AnOwnerIsLaterThanEveryMoveOfTheSiteThatConfirmsIt(t *testing.T) {
+	east, west := pair(t)
+	east.comeBack()
+	east.takeOver()
+	west.now = west.now.Add(30 * time.Minute)
+	west.takeOver()
+	west.store(west.EndPause(west.facts(), acme, west.row().Pause), nil)
+	west.store(west.Open(west.facts(), domain.Opening{Pattern: acme, Scopes: true, Keys: true}))
+	outdated := west.question(east)
+	west.store(west.BeginHandover(west.facts(), domain.Wanted{Pattern: acme, Site: "east"}))
+	for range 2 {
+		west.store(west.ContinueHandover(west.facts(), acme, true))
+	}
+	for range 2 {
+		east.exchange(west)
+	}
+	require.True(t, east.row().Serves("east"))
+
+	outdated.Domains[1].Generation += 100 // by the clock, after a snapshot
+	east.answer(outdated)
+	require.True(t, east.row().Serves("east"))
+}

@@ -108,6 +108,7 @@ func (e *stateEdit) acceptOwnership(from string, r Row, c Claim) {
 	// An owner knows best who has checked the domain. After a restore it still knows of a takeover that
 	// the other site has missed.
 	if r.Site == e.Site && (!r.Restored.Has(from) || r.isTakeoverUnknownTo(c)) {
+		r.Last.Generation = max(r.Last.Generation, c.Last.Generation) // it owns the domain after that move too (S15)
 		c.Unseen, c.UnseenKeys, c.Last = r.Unseen, r.UnseenKeys, r.Last
 	}
 	r.Claim, r.Unconfirmed, r.Unfetched, r.LetGo = c, false, false, r.LetGo && c.Standby != ""
