@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/store/postgres"
+	"github.com/forgeyard/concurrency/shared/pgtest"
 )
 
 // pg_restore --clean drops only what its dump has. What later migrations have made stays.
@@ -29,4 +30,29 @@ func TestAnOlderDumpThatWasRestoredOverANewerSchemaIsMigrated(t *testing.T) {
 
 	require.NoError(t, postgres.Migrate(t.Context(), url))
 	open(t, url)
+}
+
+func TestOrdinalsAndKeysOfAnOlderSchemaAreListedAsChanges(t *testing.T) {
+	t.Parallel()
+	const beforeReplication = 24
+	url := pgtest.Database(t)
+	db, err := sql.Open("pgx", url)
+	require.NoError(t, err)
+	defer db.Close()
+	older, err := goose.NewProvider(goose.DialectPostgres, db, os.DirFS("migrations"))
+	require.NoError(t, err)
+	_, err = older.UpTo(t.Context(), beforeReplication)
+	require.NoError(t, err)
+	_, err = db.ExecContext(t.Context(), `
+		INSERT INTO scope (id, name, epoch, state, reason, ordinal) VALUES (decode(repeat('00', 32), 'hex'), 'acme/environment:prod', 1, 'open', '', 42),
+			(sha256('2'), 'acme/environment:test', 1, 'open', '', 0);
+		INSERT INTO idempotency (id, state, body) VALUES (sha256('3'), 'succeeded', '{"state":"succeeded"}'), (sha256('4'), 'unknown', '{"state":"unknown"}')`)
+	require.NoError(t, err)
+
+	require.NoError(t, postgres.Migrate(t.Context(), url))
+	page, err := open(t, url).ChangesAfter(t.Context(), 0, 10)
+	require.NoError(t, err)
+	require.Len(t, page.Changes, 2)
+	require.EqualValues(t, 42, page.Changes[0].Ordinal)
+	require.EqualValues(t, "succeeded", page.Changes[1].Key.State)
 }
