@@ -75,7 +75,7 @@ func (s space[T]) explore(first T) (states int, broken string, moves []int) {
 
 // Search tries every order of the moves that c allows.
 func Search(c Config) Result {
-	m := &model{rules: rules{newTables(c.Begin == Joining), c, map[call]result{}}, futures: newSeen[world](), healed: newSeen[world]()}
+	m := &model{rules: rules{newTables(c.Begin == Joining || (c.Budget.TakeOvers > 0 && c.Budget.Handovers > 0)), c, map[call]result{}}, futures: newSeen[world](), healed: newSeen[world]()}
 	all := m.moves()
 	m.chores = choresOf(all)
 	step := func(w *world, i int) (bool, string) {

@@ -130,15 +130,19 @@ type tables struct {
 	messages  *table[message]
 	histories *historyTable
 	views     []view // by the number of the state
-	joining   bool   // only Join reads whether a domain was fetched
+	fetches   bool   // only a join and the way back after a take-over read whether a domain was fetched
 }
 
-func newTables(joining bool) tables {
-	return tables{newTable[domain.Row](), newTable[domain.Entry](), newTable[state](), newTable[message](), &historyTable{newTable[string](), []domain.History{nil}}, []view{{}}, joining}
+func newTables(fetches bool) tables {
+	return tables{newTable[domain.Row](), newTable[domain.Entry](), newTable[state](), newTable[message](), &historyTable{newTable[string](), []domain.History{nil}}, []view{{}}, fetches}
 }
 
-func plain(c domain.Claim) domain.Claim {
+func (t *tables) plain(c domain.Claim) domain.Claim {
+	tookOver := t.fetches && c.Last.Action == domain.TakenOver
 	c.Unseen, c.UnseenKeys, c.Last = 0, false, domain.Move{Generation: c.Last.Generation}
+	if tookOver {
+		c.Last.Action = domain.TakenOver
+	}
 	return c
 }
 
@@ -152,8 +156,8 @@ func (t *tables) packState(s domain.State) (out stored) {
 		if words := strings.Fields(r.Answered); len(words) > 0 {
 			out.answered[d] = answered{siteOf(words[0]), words[1] == string(domain.LetGo), nonceOf(words[2])}
 		}
-		r.Claim, r.Nonce, r.Answered = plain(r.Claim), nonceText(open), ""
-		r.Pause.ID, r.Handover.Move, r.Tied, r.Unfetched = "", domain.Move{}, 0, r.Unfetched && t.joining
+		r.Claim, r.Nonce, r.Answered = t.plain(r.Claim), nonceText(open), ""
+		r.Pause.ID, r.Handover.Move, r.Tied, r.Unfetched = "", domain.Move{}, 0, r.Unfetched && t.fetches
 		packed.rows[d] = t.rows.number(r)
 	}
 	if out.state = t.states.number(packed); int(out.state) == len(t.views) {
@@ -220,7 +224,7 @@ func (t *tables) packMessage(m domain.Message) (out packedMessage) {
 	for _, e := range m.Domains {
 		d := domainOf(e.Pattern)
 		out.nonces[d] = nonceOf(e.Nonce)
-		e.Claim, e.Nonce, e.Waits, e.Unfetched = plain(e.Claim), "", "", e.Unfetched && t.joining
+		e.Claim, e.Nonce, e.Waits, e.Unfetched = t.plain(e.Claim), "", "", e.Unfetched && t.fetches
 		packed.entries[d] = t.entries.number(e)
 	}
 	out.message = t.messages.number(packed)
