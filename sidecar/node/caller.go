@@ -94,6 +94,7 @@ type Held struct {
 	UID      uint32
 	Binding  Binding
 	Lineage  string
+	Link     string // of its Origin
 	InFlight int64
 }
 

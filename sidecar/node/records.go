@@ -97,7 +97,7 @@ func (h *hold) toRecord() HoldRecord {
 		Key: t.Key.Secret(), Scope: t.Scope, Holder: t.Holder, Purpose: r.Purpose, Lease: t.Lease, Epoch: t.Epoch, Confirm: t.Confirm, Settling: t.Settling,
 		UID: r.UID, Binding: r.Binding, CommandID: r.CommandID, Asked: r.storedDigest, Fence: string(t.Grant.Fence), Slots: string(t.Grant.Slots),
 		Shares: h.shared, Lineage: r.Lineage, Family: r.Lineage, Trace: t.Trace, KeepFor: r.KeepFor,
-		Caller: r.process(), Ordinal: r.Ordinal, Options: h.options, SharerSucceeded: h.sharerSucceeded,
+		Caller: r.process(), Ordinal: r.Ordinal, Link: r.Origin.Link, Options: h.options, SharerSucceeded: h.sharerSucceeded,
 	}
 	for _, key := range r.enclosing {
 		c.Enclosing = strings.TrimSpace(c.Enclosing + " " + key.Secret())

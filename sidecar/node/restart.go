@@ -108,7 +108,7 @@ func (n restart) restoreCovers() {
 func (n restart) restoreRequest(c HoldRecord) *request {
 	r := &request{storedDigest: c.Asked, Request: Request{
 		Holder: c.Holder, Purpose: c.Purpose, CommandID: c.CommandID, UID: c.UID, Binding: c.Binding, Callers: []Binding{c.Caller},
-		Manner: Manner{Lineage: c.Lineage, KeepFor: c.KeepFor, Ordinal: c.Ordinal},
+		Manner: Manner{Lineage: c.Lineage, KeepFor: c.KeepFor, Ordinal: c.Ordinal, Origin: lease.Origin{Link: c.Link}},
 	}}
 	if !n.isSameBoot() {
 		r.Binding.Until = 0

@@ -102,6 +102,7 @@ type HoldRecord struct {
 	Enclosing       string       `json:"enclosing,omitempty"`        // secret: the keys of the holds in which it is nested, between spaces
 	Caller          Binding      `json:"caller,omitzero"`            // the process that has asked
 	Ordinal         uint64       `json:"ordinal,omitempty"`          // of its request
+	Link            string       `json:"link,omitempty"`             // of its Origin
 	Options         LeaseOptions `json:"options,omitzero"`           // of its lease
 	SharerSucceeded bool         `json:"sharer_succeeded,omitempty"` // a hold that has left its lease has succeeded
 }

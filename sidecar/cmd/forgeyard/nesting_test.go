@@ -111,3 +111,17 @@ func TestAnotherJobWithTheLineageGetsNothingOfAnAcquire(t *testing.T) {
 	first.step(cli.ExitLost, `"$FY" release`)
 	other.step(0, `"$FY" run --scope $S -- true`)
 }
+
+func TestAfterScriptOfAGitLabJobSharesItsAcquire(t *testing.T) {
+	t.Parallel()
+	s := sidecartest.Start(t, slow())
+	inJob := func(id string) *steps {
+		j := newSteps(t, s)
+		j.env = append(j.env, "GITLAB_CI=true", "CI_JOB_URL=https://gitlab.example/shop/-/jobs/"+id)
+		return j
+	}
+	const run = `"$FY" run --scope $S --lineage p -- true`
+	inJob("1").acquire("--scope $S --for 1h --lineage p")
+	inJob("2").step(cli.ExitWaitTimeout, run)
+	inJob("1").step(0, run)
+}

@@ -104,7 +104,7 @@ func (v *service) buildStatus(peer Peer, held []node.Held) *pb.StatusResponse {
 			e := v.termToEvent(h.Term, peer.canUseHoldOf(h.UID))
 			e.InFlight = int32(h.InFlight)
 			if peer.canUseHoldOf(h.UID) {
-				e.Lineage, e.DetachedFor = h.Lineage, v.remainingDetachTime(h.Binding)
+				e.Lineage, e.Link, e.DetachedFor = h.Lineage, h.Link, v.remainingDetachTime(h.Binding)
 			}
 			out.Holds = append(out.Holds, e)
 		}

@@ -425,6 +425,7 @@ type HoldEvent struct {
 	// In Status, for the caller's own holds:
 	Lineage       string               `protobuf:"bytes,50,opt,name=lineage,proto3" json:"lineage,omitempty"`
 	DetachedFor   *durationpb.Duration `protobuf:"bytes,51,opt,name=detached_for,json=detachedFor,proto3" json:"detached_for,omitempty"` // the time left of a hold that is bound to a time; absent for others
+	Link          string               `protobuf:"bytes,52,opt,name=link,proto3" json:"link,omitempty"`                                  // the page of the job that has asked for it
 	Site          string               `protobuf:"bytes,1000,opt,name=site,proto3" json:"site,omitempty"`                                // with the reason other-site: the one whose sidecar to ask
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -731,6 +732,13 @@ func (x *HoldEvent) GetDetachedFor() *durationpb.Duration {
 		return x.DetachedFor
 	}
 	return nil
+}
+
+func (x *HoldEvent) GetLink() string {
+	if x != nil {
+		return x.Link
+	}
+	return ""
 }
 
 func (x *HoldEvent) GetSite() string {
@@ -2585,7 +2593,7 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x05units\x18\x02 \x01(\x05R\x05units\x12.\n" +
 	"\x10expected_version\x18\x03 \x01(\x04H\x00R\x0fexpectedVersion\x88\x01\x01\x12 \n" +
 	"\vreservation\x18\x04 \x01(\tR\vreservationB\x13\n" +
-	"\x11_expected_version\"\xd0\r\n" +
+	"\x11_expected_version\"\xe4\r\n" +
 	"\tHoldEvent\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x14\n" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x14\n" +
@@ -2628,7 +2636,8 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\rparked_reason\x18) \x01(\tR\fparkedReason\x12@\n" +
 	"\x0eusual_duration\x18- \x01(\v2\x19.google.protobuf.DurationR\rusualDuration\x12\x18\n" +
 	"\alineage\x182 \x01(\tR\alineage\x12<\n" +
-	"\fdetached_for\x183 \x01(\v2\x19.google.protobuf.DurationR\vdetachedFor\x12\x13\n" +
+	"\fdetached_for\x183 \x01(\v2\x19.google.protobuf.DurationR\vdetachedFor\x12\x12\n" +
+	"\x04link\x184 \x01(\tR\x04link\x12\x13\n" +
 	"\x04site\x18\xe8\a \x01(\tR\x04site\x1a;\n" +
 	"\rBaseUrlsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

@@ -19,6 +19,9 @@ import (
 // run around it, or else that of the last `forgeyard acquire` among holds. It is empty if there is
 // none, and for a run that names the lineage of another pipeline.
 func (r *scopeRun) findParentKey(holds []*pb.HoldEvent) string {
+	if r.mayBeAfterScript() {
+		return r.findKeyOfSameJob(holds)
+	}
 	own, _, _ := strings.Cut(r.request.lineage, "/")
 	if outer, _, _ := strings.Cut(r.app.Env(wrap.LineageVariable, ""), "/"); own != outer {
 		return ""
@@ -33,6 +36,26 @@ func (r *scopeRun) findParentKey(holds []*pb.HoldEvent) string {
 	for _, id := range leases {
 		if found := wrap.AcquiredHolds(holds, id); len(found) > 0 {
 			return found[len(found)-1].GetHoldKey()
+		}
+	}
+	return ""
+}
+
+// gitLabJobVariable has the page of a job, and so tells the jobs of a pipeline apart.
+const gitLabJobVariable = "CI_JOB_URL"
+
+// mayBeAfterScript reports whether the run names a lineage in a GitLab job, and has no variables of an
+// earlier step. GitLab runs after_script in a new shell.
+func (r *scopeRun) mayBeAfterScript() bool {
+	return r.flags.lineage != "" && r.app.Env(wrap.LineageVariable, "") == "" && r.app.Env(gitLabJobVariable, "") != ""
+}
+
+// findKeyOfSameJob returns the key of what `forgeyard acquire` has left in this job, for this lineage.
+func (r *scopeRun) findKeyOfSameJob(holds []*pb.HoldEvent) string {
+	for _, h := range holds {
+		sameJob := h.GetLink() == r.app.Env(gitLabJobVariable, "") && h.GetLineage() == r.request.lineage
+		if sameJob && h.GetDetachedFor() != nil && wrap.IsHeld(h) && slices.Contains(r.request.scopeNames(), h.GetScope()) {
+			return h.GetHoldKey()
 		}
 	}
 	return ""
