@@ -1,8 +1,6 @@
 package sim
 
 import (
-	"cmp"
-
 	"github.com/forgeyard/concurrency/e2e/sim/agenda"
 	"github.com/forgeyard/concurrency/e2e/sim/judge"
 	"github.com/forgeyard/concurrency/e2e/sim/machine"
@@ -117,35 +115,6 @@ func (w *world) addNode(v story.Node) {
 
 func (w *world) addMachine(name string, m *machine.Machine) {
 	w.machines, w.subjects[name] = append(w.machines, m), m
-}
-
-// run starts a job, after the one that it needs.
-func (w *world) run(v story.Run) {
-	start := func() {
-		if m, ok := find[*machine.Machine](w, v.On); ok {
-			w.jobs[v.Job] = m.Run(v, w.jobs[cmp.Or(v.After, v.Inside)])
-			if v.Inside == "" {
-				w.follow(w.jobs[v.Job], m.Site, v, 0)
-			}
-		}
-	}
-	if w.isTooEarly(v) {
-		w.agenda.After(jobPoll, func() { w.run(v) })
-		return
-	}
-	if needed := w.jobs[v.Needs]; needed != nil {
-		w.whenEnded(needed, func() { w.agenda.After(v.Pause, start) })
-		return
-	}
-	start()
-}
-
-// isTooEarly reports whether a job is awaited by one that does not work yet, or its authority is about to
-// join. Until it has, that authority knows nothing of the other site.
-func (w *world) isTooEarly(v story.Run) bool {
-	parent := w.jobs[v.Inside]
-	m, _ := w.subjects[v.On].(*machine.Machine)
-	return v.Awaited && parent != nil && parent.State == machine.Waiting || m != nil && m.Site.IsJoining()
 }
 
 func (w *world) doToJob(verb story.Verb) {

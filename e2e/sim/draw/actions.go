@@ -24,6 +24,7 @@ func (a *author) useActions() {
 	}
 	if a.OneIn(4) {
 		a.setQuotas()
+		all = append(all, a.queueBehindKeep)
 	}
 	for _, draw := range someOf(a, 2+a.IntN(4), all) {
 		for range 1 + a.IntN(4) {
@@ -151,6 +152,23 @@ func (a *author) runSideBySide(beside job) {
 		j.On, j.Pipeline = beside.On, pipeline
 		a.addJob(j)
 	}
+}
+
+// queueBehindKeep draws more jobs that wait for a keep than a quota allows, and then the next job of the
+// pipeline. They come as often after the last fault as before it.
+func (a *author) queueBehindKeep(beside job) {
+	at, name := oneOf(a, beside.at, a.busy+time.Minute), beside.Scopes[0]
+	first := a.extraJob(0, name)
+	first.at, first.Pipeline, first.KeepFor = at, first.Job, a.longestKeep(first.Scopes)
+	a.addJob(first)
+	for range 2 + a.IntN(5) {
+		j := a.extraJob(0, name)
+		j.at, j.Calls = at+time.Second+a.UpTo(time.Second), 1
+		a.addJob(j)
+	}
+	next := a.extraJob(0, name)
+	next.at, next.Pipeline, next.IfKept, next.Needs, next.Pause = at, first.Pipeline, true, first.Job, 3*time.Second
+	a.addJob(next)
 }
 
 // giveBack draws the end of a pipeline, before or after one of its jobs has made a keep.

@@ -12,7 +12,7 @@ type plot func(at time.Duration)
 func (a *siteAuthor) plots() []plot {
 	return []plot{
 		a.badLink, a.badLink, a.outage, a.disaster, a.disaster, a.restore, a.wrongClock,
-		a.handover, a.handover, a.standby, a.replicaFault, a.nodeFault,
+		a.handover, a.handover, a.standby, a.replicaFault, a.nodeFault, a.unheardReturn, a.handoverDuringJob,
 	}
 }
 
@@ -81,6 +81,48 @@ func (a *siteAuthor) disaster(at time.Duration) {
 	}
 }
 
+// unheardReturn lets the other site take over, work, and hand everything back, all while a site is down.
+// That site has a keep, and a freeze that may have missed its standby.
+func (a *siteAuthor) unheardReturn(at time.Duration) {
+	const opened, back = 200 * time.Second, 4 * time.Minute
+	sites, scopes := someOf(a.author, 2, a.authorities), someOf(a.author, 2, a.scopes)
+	at = min(at, settled+SiteLength-back-2*time.Minute)
+	plan := a.extraJob(at, scopes[0].Name)
+	plan.Pipeline, plan.KeepFor = plan.Job, back+time.Minute
+	a.addJob(plan)
+	at += 15 * time.Second
+	a.add(at-a.UpTo(12*time.Second), story.FreezeScopes{Pattern: "acme/" + scopes[1].Name, For: back + time.Minute})
+	a.add(at, story.KillSite{Authority: sites[0].Name, For: back})
+	a.add(at+time.Minute, story.TakeOver{Authority: sites[1].Name, Domain: "*", For: 30 * time.Second})
+	a.add(at+opened, story.OpenDomain{Domain: "*"})
+	for _, n := range []story.Node{a.nodes[0], a.nodes[len(a.nodes)-1]} { // one of each site
+		hotfix := a.extraJob(at+opened+time.Second, scopes[0].Name)
+		hotfix.On, hotfix.Wait = n.Name, 10*time.Second
+		a.addJob(hotfix)
+	}
+	for _, d := range a.domains {
+		a.add(at+oneOf(a.author, back-15*time.Second, back+10*time.Second), story.Handover{Domain: d, To: sites[0].Name, Offline: true})
+	}
+	apply := a.extraJob(at+back+a.span(), scopes[0].Name)
+	apply.Pipeline, apply.IfKept = plan.Pipeline, true
+	a.addJob(apply)
+	a.addJob(a.extraJob(at+back+a.span(), scopes[1].Name))
+}
+
+// handoverDuringJob begins a handover before a holder asks for more.
+func (a *siteAuthor) handoverDuringJob(at time.Duration) {
+	scopes := someOf(a.author, 2, oneOf(a.author, a.scopes, a.scopes[:2])) // the first two have a domain in common
+	holder := a.extraJob(at, scopes[0].Name)
+	holder.Calls, holder.Each = 2, 3*time.Second
+	a.addJob(holder)
+	a.add(holder.at+time.Second, story.Handover{Domain: oneOf(a.author, "acme/environment:*", a.domain()), Timeout: rarely(a.author, 4, a.long())})
+	nested := a.nestedJob(holder, scopes[1].Name)
+	nested.at = holder.at + 4*time.Second
+	if a.addJob(nested); a.OneIn(3) {
+		a.publish(holder)
+	}
+}
+
 func (a *siteAuthor) restore(at time.Duration) {
 	site := a.site()
 	a.add(max(at-a.long()-a.long(), settled), story.Dump{Authority: site})
@@ -109,7 +151,6 @@ func (a *siteAuthor) handover(at time.Duration) {
 	d := a.domain()
 	if a.OneIn(3) {
 		a.contest(at, a.span())
-		a.nest(a.jobs[len(a.jobs)-2])
 	}
 	a.add(at, story.Handover{Domain: d, Offline: a.OneIn(3), Timeout: rarely(a.author, 4, a.span())})
 	switch a.IntN(5) {

@@ -14,10 +14,11 @@ const commandDies = 400 * time.Millisecond
 
 // command is work that no proxy sees.
 type command struct {
-	stream *stream        // that it was started with; nil: it has not started
-	under  []*judge.Grant // while it runs
-	names  []string       // of its effects: the ids of those leases
-	limit  boottime.Instant
+	stream    *stream        // that it was started with; nil: it has not started
+	under     []*judge.Grant // while it runs
+	names     []string       // of its effects: the ids of those leases
+	limit     boottime.Instant
+	startedAt time.Duration
 }
 
 // announceCommand names the work to the sidecar, and starts the command when that is stored.
@@ -39,7 +40,7 @@ func (j *Job) startCommand(s *stream, under []ownership.Term, err error) {
 		return
 	}
 	j.host.notes.Say("%s starts its command", j)
-	j.command.stream = s
+	j.command.stream, j.command.startedAt = s, j.host.agenda.Now()
 	for _, t := range under {
 		g := j.host.judge.Grant(t.Lease, t.Epoch)
 		g.Began(t.Lease)
@@ -70,8 +71,11 @@ func (j *Job) killCommand(gone func()) {
 }
 
 // commandCounts reports whether I5 is promised for the command. A job that is paused cannot kill its
-// command at the last deadline that its sidecar has named.
-func (j *Job) commandCounts() bool { return !j.host.clocks.passed(j.command.limit) }
+// command at the last deadline that its sidecar has named. The sidecar does, unless it has ended or was paused too.
+func (j *Job) commandCounts() bool {
+	sidecar := j.command.stream.process
+	return !j.host.clocks.passed(j.command.limit) || !sidecar.Dead() && sidecar.pausedUntil < j.command.startedAt
+}
 
 // children lists the processes that a job has started. Its command has the negative of its pid.
 func (j *Job) children() []node.Binding {

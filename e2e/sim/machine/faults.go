@@ -109,6 +109,7 @@ func (m *Machine) powerOff() {
 func (m *Machine) sleep(d time.Duration) {
 	m.kernel.StandStill(d)
 	m.clocks.slept += d
+	m.process.pausedUntil = max(m.process.pausedUntil, m.agenda.Now()+d)
 	for _, r := range m.process.resets {
 		r.excusedUntil = m.agenda.Now() + d + 2*hookDies
 	}

@@ -83,6 +83,9 @@ func (m *Machine) Run(plan story.Run, related *Job) *Job {
 // Jobs lists those of which something still runs.
 func (m *Machine) Jobs() []*Job { return m.jobs }
 
+// Host returns the machine of the job.
+func (j *Job) Host() *Machine { return j.host }
+
 // Plan returns the line of the story that has started the job.
 func (j *Job) Plan() *story.Run { return &j.plan }
 

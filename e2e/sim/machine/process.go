@@ -32,12 +32,13 @@ type process struct {
 	uplink  uplink
 	watch   watch
 
-	streams  []*stream
-	calls    []*call
-	resets   []*reset
-	draining []ownership.Key
-	doom     story.Crash // counts down its writes
-	stopped  func()      // follows the end of Close; nil: the process is not stopping
+	streams     []*stream
+	calls       []*call
+	resets      []*reset
+	draining    []ownership.Key
+	pausedUntil time.Duration // by a freeze, or a sleep of the machine
+	doom        story.Crash   // counts down its writes
+	stopped     func()        // follows the end of Close; nil: the process is not stopping
 }
 
 func (m *Machine) startProcess() {
@@ -144,6 +145,7 @@ func (p *process) finishWrites(last node.Write) {
 // freeze stops the process.
 func (p *process) freeze(d time.Duration) {
 	p.StandStill(d)
+	p.pausedUntil = max(p.pausedUntil, p.agenda.Now()+d)
 	for _, c := range p.calls {
 		p.armWatchdog(c.permit.Key())
 	}

@@ -44,7 +44,7 @@ func (j *Job) request() node.Start {
 }
 
 func (j *Job) binding(work string) node.Binding {
-	b := node.Binding{Stream: !j.plan.Bound, Work: work}
+	b := node.Binding{Stream: !j.plan.Bound, Work: work, Supervised: work != ""}
 	if j.plan.Bound || work != "" {
 		b.PID = j.pid
 	}

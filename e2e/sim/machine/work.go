@@ -108,6 +108,11 @@ func (p *process) doProcesses(w *node.Work) {
 	for _, key := range w.Interrupt {
 		p.interruptReset(key)
 	}
+	for _, h := range w.Kill {
+		if j := p.job(h.Binding.PID); j != nil {
+			j.killCommand(func() {})
+		}
+	}
 	for _, probe := range w.Probe {
 		if !slices.ContainsFunc(probe.Processes, p.commandRuns) {
 			p.post(node.Exited{Hold: probe.Hold})

@@ -1,0 +1,51 @@
+package sim
+
+import (
+	"cmp"
+
+	"github.com/forgeyard/concurrency/e2e/sim/machine"
+	"github.com/forgeyard/concurrency/e2e/sim/story"
+)
+
+// run starts a job as soon as it may.
+func (w *world) run(v story.Run) {
+	switch needed := w.findLastTry(v.Needs); {
+	case w.isTooEarly(v), needed != nil && !needed.Ended():
+		w.agenda.After(jobPoll, func() { w.run(v) })
+	case needed != nil:
+		w.agenda.After(v.Pause, func() { w.startJob(v) })
+	default:
+		w.startJob(v)
+	}
+}
+
+// startJob starts a job on its node. One inside a job that has gone to the other site starts there.
+func (w *world) startJob(v story.Run) {
+	related := w.findLastTry(cmp.Or(v.After, v.Inside))
+	m, ok := find[*machine.Machine](w, v.On)
+	if !ok {
+		return
+	}
+	if v.Inside != "" && related != w.jobs[v.Inside] {
+		m = related.Host()
+	}
+	if w.jobs[v.Job] = m.Run(v, related); v.Inside == "" {
+		w.follow(w.jobs[v.Job], m.Site, v, 0)
+	}
+}
+
+// findLastTry returns the job with a name, or the one that has taken its place at another site, or nil.
+func (w *world) findLastTry(name string) *machine.Job {
+	for w.jobs[name+"'"] != nil {
+		name += "'"
+	}
+	return w.jobs[name]
+}
+
+// isTooEarly reports whether a job is awaited by one that does not work yet, or its authority is about to
+// join. Until it has, that authority knows nothing of the other site.
+func (w *world) isTooEarly(v story.Run) bool {
+	parent := w.findLastTry(v.Inside)
+	m, _ := w.subjects[v.On].(*machine.Machine)
+	return v.Awaited && parent != nil && parent.State == machine.Waiting || m != nil && m.Site.IsJoining()
+}
