@@ -1,7 +1,5 @@
 package mutants_test
 
-import "testing"
-
 // deadlockGuards keep handovers, quotas and keeps from waiting for themselves, and queues in order.
 func deadlockGuards() []mutant {
 	const (
@@ -23,6 +21,7 @@ func deadlockGuards() []mutant {
 		{"S7: the execution of a key gets its scopes", decide + "handover.go", "heldBack[w.ID] || ", "", handovers},
 		{"S7: a handover cancels itself at its timeout", "shared/domain/handover.go", "r.Handover.Timeout > 0 &&", "false &&", handovers},
 		{"I10: a lineage of another tenant is another operation", decide + "operation.go", "l.Node == o.node ||", "true ||", handovers},
+		{"an operation under way passes a quota", nodes + "limits.go", "if ticket.Depth > 0 {", "if false {", pipelines},
 		{"the next job of a keep passes a quota", decide + "limit.go", "s.promoteIfNextJob(f, r.Waiter).Continues || ", "", pipelines},
 		{"a nested request passes a quota", decide + "limit.go", ">= depth {", ">= depth+100 {", pipelines},
 		{"a level of nesting passes a quota only once", decide + "limit.go", "s.nestingDepth(operationOf(r.Waiter)) >= depth", "s.nestingDepth(operationOf(r.Waiter)) > 0", pipelines},
@@ -34,13 +33,5 @@ func deadlockGuards() []mutant {
 		{"I9: a claimed wait stays within the aging bound", decide + "position.go", "time.Duration(r.MaxPriority-w.Priority)*s.decider.Aging", "lease.MaxWait", positions},
 		{"I9: only a job's own request proves its wait", decide + "position.go", "return sameJob && ", "return (sameJob || true) && ", positions},
 		{"FC-15: a job that has missed its turn queues at the end", decide + "position.go", "if r.MissedTurn {", "if false {", positions},
-	}
-}
-
-func TestEveryGuardAgainstDeadlocksHasATest(t *testing.T) {
-	list := deadlockGuards()
-	p := build(t, list)
-	for _, m := range list {
-		t.Run(m.guard, func(t *testing.T) { p.kill(t, m) })
 	}
 }

@@ -14,5 +14,8 @@
 // sites_test.go has the rules of sites. Without each, a transcript or a search of e2e/sitemodel must
 // break a promise. All of them run in the short form.
 //
+// features_test.go has the guards where two features meet. All of them run in the short form, and drawn
+// histories alone must find the main ones.
+//
 // Torture lists the six guards that `make chaos WITHOUT=NAME` removes.
 package mutants

@@ -8,6 +8,7 @@ func simulations() []struct{ guard, tests string } {
 		{"I2: a new generation outdoes every old epoch", seed(30)},
 		{"I2: a raise goes above the witness (FC-97)", story("restore-twice")},
 		{"I5: the lock delay is waited (DESIGN 4.6)", story("slow-clock-and-frozen-sidecar")},
+		{"I5: the command of a paused run is killed", story("paused-run-is-killed")},
 		{"I6: an unclean end closes the scope", story("frozen-sidecar-with-hook")},
 		{"I6: unknown effects make an end unclean", story("killed-command-and-crash")},
 		{"I6: a blocked scope admits nobody who wants to work", story("frozen-sidecar-with-hook")},

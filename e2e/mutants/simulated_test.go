@@ -22,6 +22,11 @@ func seed(n int) string {
 	return fmt.Sprintf("%s -run=TestSeeds -shrink=false -from=%d -seeds=%d", simulator, n, lastSeed+1-n)
 }
 
+// siteSeed is seed for the histories of two sites.
+func siteSeed(n int) string {
+	return fmt.Sprintf("%s -run=TestSiteSeeds -shrink=false -from=%d -site-seeds=%d", simulator, n, lastSeed+1-n)
+}
+
 // simulated lists the mutants of the core, and those of all that a simulation finds.
 func simulated() []mutant {
 	list := core()

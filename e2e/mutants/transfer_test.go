@@ -1,11 +1,5 @@
 package mutants_test
 
-import (
-	"testing"
-
-	"github.com/stretchr/testify/require"
-)
-
 const (
 	inMemory    = "./authority/inmemory"
 	sitesFolder = "authority/internal/sites/"
@@ -41,15 +35,5 @@ func arrivalRules() []mutant {
 		{"S16: a slow replica replaces no newer copy", sitesFolder + "copyreceive.go", "c.Version == u.Version { //", "true { //", inMemoryTest("TestS16_OfTwoReplicas")},
 		{"S16: a domain that is split off keeps its copy", sitesFolder + "copies.go", "all.Domains[inner]; !ok {", "all.Domains[inner]; !ok && false {", inMemoryTest("TestS16_ADomainThatIsSplitOff")},
 		{"I7: a success that a site has missed stays", "shared/idempotency/import.go", "if earlier.State == Succeeded &&", "if false &&", inMemoryTest("TestS16_TheWayBackMerges")},
-	}
-}
-
-func TestEveryMutantOfADomainTransferIsKilled(t *testing.T) {
-	list := append(departureRules(), arrivalRules()...)
-	p := build(t, list)
-	for _, m := range list {
-		out, err := p.run(t, mutant{tests: m.tests})
-		require.NoError(t, err, "without any mutant %s must pass:\n%s", m.tests, out)
-		t.Run(m.guard, func(t *testing.T) { p.kill(t, m) })
 	}
 }
