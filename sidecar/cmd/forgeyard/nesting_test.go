@@ -125,3 +125,11 @@ func TestAfterScriptOfAGitLabJobSharesItsAcquire(t *testing.T) {
 	inJob("2").step(cli.ExitWaitTimeout, run)
 	inJob("1").step(0, run)
 }
+
+func TestARunThatSharesALeaseCannotHandItOn(t *testing.T) {
+	t.Parallel()
+	j := newSteps(t, sidecartest.Start(t, slow()))
+	out, said := j.step(cli.ExitRefused, `"$FY" run --scope $S -- "$FY" run --scope $S --hand-on-to 01JF8Z6M000000000000000000 -- echo ran`)
+	require.Empty(t, out)
+	require.Contains(t, said, "give the option to the run that has acquired it")
+}

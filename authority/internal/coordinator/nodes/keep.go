@@ -101,7 +101,7 @@ func (c *Coordinator) explainMissingKeep(ctx context.Context, w *waitqueue.Waite
 		case err != nil:
 			return a
 		case k.ID == "":
-			a.Detail += "; no keep is on record: no earlier job has made one, or it was lost in a restore"
+			a.Detail += "; no keep is on record: no earlier job has made one, or it was lost in a restore or a takeover"
 			return a
 		case k.State == lease.Ended:
 			a.Detail += "; its keep " + lease.KeepEnded(k)

@@ -76,6 +76,7 @@ func newHandoverCommand(a *cli.App) *cobra.Command {
 	f.BoolVar(&r.IgnorePolicies, "ignore-policies", false, "hand over although the other site has other policies for these scopes")
 	f.BoolVar(&r.DropReservations, "drop-reservations", false, "end the reservations of these scopes, which do not move")
 	f.DurationVar(&h.timeout, "timeout", 0, "the authority cancels the handover if it has not ended this long after its start (default: never)")
+	f.Lookup("timeout").DefValue = "0" // the help names the default itself
 	f.BoolVar(&h.cancel, "cancel", false, "stop a handover that is under way, and grant again")
 	return cmd
 }
@@ -146,7 +147,7 @@ func (h *handover) finalOutputIfDone(ctx context.Context, c client, d *pb.Domain
 	case moved && d.GetCondition() != unfetched:
 		return newLinesWriter(to + " has it."), nil
 	case !moved && d.GetHandoverTo() != to:
-		return nil, newRefusedError("the handover was cancelled or overtaken: %s belongs to %s (%s)", d.GetPattern(), d.GetSite(), d.GetState())
+		return nil, newRefusedError("the handover was cancelled: %s belongs to %s (%s)", d.GetPattern(), d.GetSite(), d.GetState())
 	case h.noWait:
 		return newLinesWriter(append(describeHandoverProgress(d), "The handover goes on. See how far it is with: forgeyard domains "+quoteForShell(d.GetPattern()))...), nil
 	case !moved:

@@ -5,6 +5,7 @@ package run
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -70,4 +71,21 @@ func (r *scopeRun) acquireInsideParent(ctx context.Context, c *client.Client, on
 		return c.Acquire(ctx, r.request.scopes[0], options...)
 	}
 	return h, err
+}
+
+// checkMayHandOn refuses --hand-on-to for a run that shares its lease, because that does not end with the run.
+func (r *scopeRun) checkMayHandOn(ctx context.Context, c *client.Client, own *client.Hold) error {
+	if r.flags.handOnTo == "" {
+		return nil
+	}
+	holds, err := wrap.ListHolds(ctx, c)
+	if err != nil {
+		return wrap.HoldsNotListed(r.app, err)
+	}
+	holds = slices.DeleteFunc(holds, func(h *pb.HoldEvent) bool { return h.GetLease() != own.Lease() || !wrap.IsHeld(h) })
+	if len(holds) > 1 {
+		return fmt.Errorf("--hand-on-to %s: this run would share the lease on %s, which does not end with it; give the option to the run that has acquired it instead",
+			r.flags.handOnTo, own.Scope())
+	}
+	return nil
 }

@@ -103,7 +103,7 @@ func (r *scopeRun) acquireRunRelease(ctx context.Context) error {
 		return r.finishRefused(err)
 	}
 	parts, err := r.collectGrantedScopes(hold)
-	if err = cmp.Or(err, r.checkSharesInheritedLeases(parts)); err != nil {
+	if err = cmp.Or(err, r.checkSharesInheritedLeases(parts), r.checkMayHandOn(ctx, at.Client, hold)); err != nil {
 		r.releaseHold(ctx, hold, signals)
 		return r.finishNotAcquired(err)
 	}
