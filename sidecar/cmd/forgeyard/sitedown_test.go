@@ -104,6 +104,18 @@ func TestJobsFindTheOwnerWhenTheirFirstSiteIsDown(t *testing.T) {
 	})
 }
 
+func TestAGitLabJobFindsTheOwnerAndSharesItsAcquireThere(t *testing.T) {
+	forEachFailure(t, func(t *testing.T, m *twoSites) {
+		m.westOwns.Store(true)
+		p := m.start(`export GITLAB_CI=true CI_JOB_URL=https://gitlab.example/shop/-/jobs/1
+			"$0" acquire --scope ` + prod + ` --for 1h --lineage p >/dev/null
+			` + runProd + " --lineage p" + showSocket)
+		code, _ := p.end()
+		require.Zero(t, code, p.stderr())
+		require.Equal(t, m.west.Socket, p.hear(p.lines))
+	})
+}
+
 func TestAJobThatFindsNoOwnerUsesItsWaitAndNamesAllSites(t *testing.T) {
 	forEachFailure(t, func(t *testing.T, m *twoSites) {
 		began := time.Now()

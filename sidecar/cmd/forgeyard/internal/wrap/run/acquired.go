@@ -27,7 +27,7 @@ func (r *scopeRun) inheritedLeases() map[string]string {
 // listHoldsOfEarlierSteps returns the holds of this user if a step before has acquired anything, and finds
 // the parent of the run.
 func (r *scopeRun) listHoldsOfEarlierSteps(ctx context.Context, c *client.Client) (holds []*pb.HoldEvent, err error) {
-	if len(r.inheritedLeases()) > 0 || r.mayBeAfterScript() {
+	if len(r.inheritedLeases()) > 0 {
 		holds, err = wrap.ListHolds(ctx, c)
 	}
 	r.parent = r.findParentKey(holds)

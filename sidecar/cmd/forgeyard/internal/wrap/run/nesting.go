@@ -20,9 +20,6 @@ import (
 // run around it, or else that of the last `forgeyard acquire` among holds. It is empty if there is
 // none, and for a run that names the lineage of another pipeline.
 func (r *scopeRun) findParentKey(holds []*pb.HoldEvent) string {
-	if r.mayBeAfterScript() {
-		return r.findKeyOfSameJob(holds)
-	}
 	own, _, _ := strings.Cut(r.request.lineage, "/")
 	if outer, _, _ := strings.Cut(r.app.Env(wrap.LineageVariable, ""), "/"); own != outer {
 		return ""
@@ -51,8 +48,10 @@ func (r *scopeRun) mayBeAfterScript() bool {
 	return r.flags.lineage != "" && r.app.Env(wrap.LineageVariable, "") == "" && r.app.Env(gitLabJobVariable, "") != ""
 }
 
-// findKeyOfSameJob returns the key of what `forgeyard acquire` has left in this job, for this lineage.
-func (r *scopeRun) findKeyOfSameJob(holds []*pb.HoldEvent) string {
+// findKeyOfSameJob returns the key of what `forgeyard acquire` has left in this job, for this lineage. Each
+// sidecar is asked by itself, because the acquire may have followed to another site.
+func (r *scopeRun) findKeyOfSameJob(ctx context.Context, c *client.Client) string {
+	holds, _ := wrap.ListHolds(ctx, c) // the request that follows reports a sidecar that is down
 	for _, h := range holds {
 		sameJob := h.GetLink() == r.app.Env(gitLabJobVariable, "") && h.GetLineage() == r.request.lineage
 		if sameJob && h.GetDetachedFor() != nil && wrap.IsHeld(h) && slices.Contains(r.request.scopeNames(), h.GetScope()) {
@@ -65,8 +64,11 @@ func (r *scopeRun) findKeyOfSameJob(holds []*pb.HoldEvent) string {
 // acquireInsideParent requests the scopes with the key of the parent. A sidecar that does not know that
 // key is asked again without it: the hold has ended, or is of another user or another sidecar.
 func (r *scopeRun) acquireInsideParent(ctx context.Context, c *client.Client, onEvent client.Option) (*client.Hold, error) {
-	options := append(slices.Clip(r.request.options), onEvent)
-	h, err := c.Acquire(ctx, r.request.scopes[0], append(options, client.Parent(r.parent))...)
+	options, parent := append(slices.Clip(r.request.options), onEvent), r.parent
+	if r.mayBeAfterScript() {
+		parent = r.findKeyOfSameJob(ctx, c)
+	}
+	h, err := c.Acquire(ctx, r.request.scopes[0], append(options, client.Parent(parent))...)
 	if refused, ok := errors.AsType[*client.RefusedError](err); ok && refused.Scope == "" && strings.HasPrefix(refused.Detail, "parent ") {
 		return c.Acquire(ctx, r.request.scopes[0], options...)
 	}
