@@ -33,10 +33,26 @@ type freezable struct {
 // freezable runs a script of the shell under a scope and returns when it has begun.
 func (b *bench) freezable(node *cluster.Sidecar, scope, script string, env ...string) *freezable {
 	b.t.Helper()
-	j := &freezable{t: b.t, node: node}
-	j.run = exec.Command(filepath.Join(b.opts.Bin, "forgeyard"),
+	run := exec.Command(filepath.Join(b.opts.Bin, "forgeyard"),
 		"run", "--socket", node.Socket, "--scope", scope, "--wait", "1m", "--", "sh", "-c", "echo pid $$; "+script)
-	j.run.Env = append(os.Environ(), env...)
+	run.Env = append(os.Environ(), env...)
+	return b.startFreezable(node, run)
+}
+
+// startOutside runs a script with the variables of a job, and not as its descendant, as a container
+// engine does. Neither the run nor the sidecar can kill it.
+func (b *bench) startOutside(of *freezable, script string) *freezable {
+	b.t.Helper()
+	env, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", of.command))
+	require.NoError(b.t, err)
+	shell := exec.Command("sh", "-c", "echo pid $$; "+script)
+	shell.Env = strings.FieldsFunc(string(env), func(r rune) bool { return r == 0 })
+	return b.startFreezable(of.node, shell)
+}
+
+func (b *bench) startFreezable(node *cluster.Sidecar, run *exec.Cmd) *freezable {
+	b.t.Helper()
+	j := &freezable{t: b.t, node: node, run: run}
 	in, err := j.run.StdinPipe()
 	require.NoError(b.t, err)
 	out, theirs, err := os.Pipe()

@@ -73,18 +73,19 @@ func (s *stateServer) of(token string) []string {
 }
 
 // TestFC60_APausedTerraformApplyCannotWriteItsState: the machine of an apply stands
-// still while it works, another one applies, and the first wants to write its state.
+// still while it works, another one applies, and the first wants to write its state. It runs outside
+// its `forgeyard run`, because the sidecar would otherwise kill it.
 func TestFC60_APausedTerraformApplyCannotWriteItsState(t *testing.T) {
 	t.Parallel()
 	terraform := guardtest.Terraform(t)
 	b, states := start(t, "sqlite"), serveStates(t)
-	applies := func(node, by, gate string) *freezable {
+	const apply = `cd "$DIR"; echo "epoch $FORGEYARD_EPOCH"
+		export TF_HTTP_ADDRESS="$FORGEYARD_URL_STATES/$FORGEYARD_SCOPE"
+		export TF_HTTP_LOCK_ADDRESS="$TF_HTTP_ADDRESS" TF_HTTP_UNLOCK_ADDRESS="$TF_HTTP_ADDRESS"
+		"$TERRAFORM" init -no-color && "$TERRAFORM" apply -no-color -auto-approve || { echo "terraform failed"; exit 1; }`
+	runs := func(node, by, gate, script string) *freezable {
 		dir := t.TempDir()
 		require.NoError(t, os.WriteFile(filepath.Join(dir, "main.tf"), []byte(plan), 0o600))
-		const script = `cd "$DIR"; echo "epoch $FORGEYARD_EPOCH"
-			export TF_HTTP_ADDRESS="$FORGEYARD_URL_STATES/$FORGEYARD_SCOPE"
-			export TF_HTTP_LOCK_ADDRESS="$TF_HTTP_ADDRESS" TF_HTTP_UNLOCK_ADDRESS="$TF_HTTP_ADDRESS"
-			"$TERRAFORM" init -no-color && "$TERRAFORM" apply -no-color -auto-approve || { echo "terraform failed"; exit 1; }`
 		s := b.sidecar(cluster.SidecarConfig{Node: node, Session: patient(), Providers: []cluster.Provider{{Name: "states", URL: states.url, Profile: "terraform"}}})
 		return b.freezable(s, "acme/infra-env:prod", script, "TERRAFORM="+terraform, "DIR="+dir, "TF_VAR_by="+by, "TF_VAR_gate="+gate,
 			"TF_IN_AUTOMATION=1", "CHECKPOINT_DISABLE=1", "TF_CLI_CONFIG_FILE="+os.DevNull)
@@ -94,23 +95,22 @@ func TestFC60_APausedTerraformApplyCannotWriteItsState(t *testing.T) {
 	require.NoError(t, err)
 	t.Cleanup(func() { gate.Close() })
 
-	stale := applies("node-a", "ann", gate.Name())
-	older := stale.says("epoch ")[len("epoch "):]
-	stale.says("(local-exec): applying")
+	stale := runs("node-a", "ann", gate.Name(), "read -r line")
+	outside := b.startOutside(stale, apply)
+	older := outside.says("epoch ")[len("epoch "):]
+	outside.says("(local-exec): applying")
 	stale.freeze()
 	require.Equal(t, []string{"LOCK"}, states.of(older))
-	fresh := applies("node-b", "op1", "")
+	fresh := runs("node-b", "op1", "", apply)
 	newer := fresh.says("epoch ")[len("epoch "):]
 	code, said := fresh.ends()
 	require.Zero(t, code, said)
 
-	// Its run would end it: that wakes up last.
 	require.NoError(t, stale.node.Resume())
-	stale.wake(stale.command)
 	_, err = fmt.Fprintln(gate)
 	require.NoError(t, err)
-	t.Log(stale.says("412"))
-	stale.says("terraform failed")
+	t.Log(outside.says("412"))
+	outside.says("terraform failed")
 	refused := refusals(t, stale.node)
 	t.Log(refused)
 	// Once its node has given the lease back, the key of the hold is nobody's.
