@@ -22,6 +22,9 @@ const (
 	Unconfirmed EndReason = "site-unconfirmed"
 )
 
+// replicaIsOut describes Facts.Out for users.
+const replicaIsOut = "this replica does not know yet whether its site was down"
+
 // siteRetryAfter is how soon a request that waits for its domain is checked again.
 const siteRetryAfter = 2 * time.Second
 
@@ -73,7 +76,7 @@ func (f Facts) Barred(text string, finishing bool) *Answer {
 	d := f.Domains.Of(text)
 	switch {
 	case f.Out:
-		return wait(SiteWaits, "this replica does not know yet whether its site was down")
+		return wait(SiteWaits, replicaIsOut)
 	case d == nil:
 		return nil
 	case d.Site != f.Domains.Site:

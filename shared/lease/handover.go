@@ -57,12 +57,23 @@ func (f Facts) checkReservationDomains(r reservation.Reservation) (refused *Answ
 	if part != "" {
 		note = "it does not hold at other sites, so freeze there too: " + part
 	}
-	for _, d := range f.Domains.Touched(r.On) {
-		if d.Site == f.Domains.Site && !d.Serves(d.Site) {
-			return refused, joinDetail(note, "it may not hold at other sites, so freeze there too: "+f.Domains.Waits(d))
-		}
+	if doubt := f.describeOwnershipDoubt(r.On); doubt != "" {
+		note = joinDetail(note, "it may not hold at other sites, so freeze there too: "+doubt)
 	}
 	return refused, note
+}
+
+// describeOwnershipDoubt says why another site may have taken over a part of a pattern, or returns "".
+func (f Facts) describeOwnershipDoubt(pattern string) string {
+	if f.Out {
+		return replicaIsOut
+	}
+	for _, d := range f.Domains.Touched(pattern) {
+		if d.Site == f.Domains.Site && !d.Serves(d.Site) {
+			return f.Domains.Waits(d)
+		}
+	}
+	return ""
 }
 
 // liftedLocallyNote warns an operator who lifts a freeze or drain that another site may have too.
@@ -71,10 +82,14 @@ func (f Facts) liftedLocallyNote(r reservation.Reservation) string {
 	if refused != nil {
 		part = refused.Detail
 	}
-	if part == "" || r.Kind == reservation.Units {
-		return ""
+	switch doubt := f.describeOwnershipDoubt(r.On); {
+	case r.Kind == reservation.Units:
+	case part != "":
+		return "it is lifted at this site only: " + part
+	case doubt != "":
+		return "it may be lifted at this site only: " + doubt
 	}
-	return "it is lifted at this site only: " + part
+	return ""
 }
 
 // Parcel is a part of the handover state of a domain: everything about one scope, or new freezes

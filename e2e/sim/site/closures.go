@@ -3,6 +3,7 @@ package site
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/inmemory"
@@ -53,7 +54,11 @@ func (p *Person) closeScopes(verb story.Verb, at string, request inmemory.Promis
 
 // promisedScopes lists the scopes for which a response says that a freeze or drain was made or lifted.
 // With a warning about other sites, these are the scopes that the site has served throughout the call.
+// A warning that it may not apply there promises nothing.
 func (s *Site) promisedScopes(a lease.Answer, before domain.State) []scope.Scope {
+	if strings.Contains(a.Detail, "it may ") {
+		return nil
+	}
 	return slices.DeleteFunc(slices.Clone(s.scopes), func(sc scope.Scope) bool {
 		served := func(state domain.State) bool { return state.Covering(domain.Pattern(sc.String())).Serves(s.Name) }
 		return !a.Reservation.Covers(sc) || a.Detail != "" && !(served(before) && served(s.stored))
