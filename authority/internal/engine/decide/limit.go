@@ -1,6 +1,8 @@
 package decide
 
 import (
+	"cmp"
+
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
@@ -52,7 +54,7 @@ func Deny(refusal lease.Answer) Action {
 
 // SubmitBeyondQuota is Submit for a request that a quota refuses, unless its operation is under way:
 // those who fill the quota may wait for that. The request must continue a keep, or be nested so deep.
-// Otherwise the rule of limited decides.
+// Otherwise the rule of limited decides, unless the request would close a cycle.
 func SubmitBeyondQuota(r Submission, depth int, limited Action) Action {
 	action := Submit(r)
 	action.lineage = r.Waiter.Lineage
@@ -61,7 +63,11 @@ func SubmitBeyondQuota(r Submission, depth int, limited Action) Action {
 		if s.promoteIfNextJob(f, r.Waiter).Continues || s.nestingDepth(operationOf(r.Waiter)) >= depth {
 			return submit(s, f)
 		}
-		return limited.queueRule(s, f)
+		a := limited.queueRule(s, f)
+		if a.Limited() && r.Wait > 0 { // it would be retried for as long as those who fill the quota wait for it
+			return *cmp.Or(s.checkDeadlock(r.Waiter.Enqueue(f.Stamp(), s.decider.Aging)), &a)
+		}
+		return a
 	}
 	return action
 }
