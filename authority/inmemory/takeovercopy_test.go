@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -221,7 +222,7 @@ func TestS16_ADomainThatIsSplitOffKeepsItsCopy(t *testing.T) {
 	c, east, west := ownerAndStandby(t)
 	east.shut(reservation.Freeze, "acme/*-prod")
 	c.pass(pollTime)
-	_, err := east.Sites.NameStandby(t.Context(), admin(), inmemory.Wish{Pattern: europe, Site: "west", Reason: "test"})
+	_, err := east.Sites.NameStandby(t.Context(), admin(), inmemory.Wish{Pattern: europe, Site: "west", Reason: "test", Offline: true})
 	require.NoError(t, err)
 	west.learn(west.byFile(east)) // has the rest of acme/* only
 	west.replace(east)
@@ -250,4 +251,14 @@ func TestS16_AnAnswerCountsAlthoughItsCopyCannotBeStored(t *testing.T) {
 	failing = false
 	require.Error(t, err)
 	require.Equal(t, "west", east.domain(acme).Site)
+}
+
+func TestS11_AStandbyKnowsOfItsDomainWhenTheCommandReturns(t *testing.T) {
+	t.Parallel()
+	_, east, west := ownerAndStandby(t)
+	_, err := east.Sites.NameStandby(t.Context(), admin(), inmemory.Wish{Pattern: "other/*", Site: "west", Reason: "test"})
+	require.NoError(t, err)
+	all, err := west.Sites.Overview(t.Context(), admin())
+	require.NoError(t, err)
+	require.True(t, slices.ContainsFunc(all.Domains, func(d inmemory.Domain) bool { return d.Pattern == "other/*" && d.Standby == "west" }))
 }

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/shared/domain"
@@ -161,15 +163,23 @@ func (s *Service) CancelHandover(ctx context.Context, p access.Person, text stri
 	})
 }
 
-// NameStandby gives a domain a standby, and makes the domain if it is none yet.
+// NameStandby gives a domain a standby, and makes the domain if it is none yet. Unless the request is
+// offline, it tells that site before it returns: only a standby that knows can take the domain over.
 func (s *Service) NameStandby(ctx context.Context, p access.Person, w Wish) (Domain, error) {
 	want, err := s.checkDomainRequest(ctx, p, w)
 	if err != nil {
 		return Domain{}, err
 	}
-	return s.changeAndDescribeDomain(ctx, p, want.Pattern, func(state domain.State, f domain.Facts) (domain.Change, error) {
-		return state.NameStandby(f, want)
-	})
+	state, err := s.changeState(ctx, func(state domain.State, f domain.Facts) (domain.Change, error) { return state.NameStandby(f, want) })
+	if err != nil {
+		return Domain{}, err
+	}
+	if peer, known := state.Peer(want.Site); known && !w.Offline {
+		if _, err := s.syncWithPeer(ctx, peer); err != nil {
+			s.log.Warn("the new standby was not told yet; the next poll tries again", zap.String("site", want.Site), zap.Error(err))
+		}
+	}
+	return s.loadCoveringDomain(ctx, p, want.Pattern)
 }
 
 // DismissStandby begins to remove the standby of a domain. That site stays the standby until it has
