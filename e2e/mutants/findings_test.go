@@ -64,10 +64,14 @@ const (
 	rareSnapshot  = "it takes one order of messages around a snapshot, which the test in its own line has"
 	twoSteps      = "the person claims a scope and resolves it in two steps"
 	oneOperator   = "no simulated policy needs two people for a force release"
-	noKeys        = "jobs use no idempotency keys"
+	noKeys        = "the part of the sidecar that stores keys is not simulated, and restores are not judged for keys"
 )
 
-const nestedInNode = "one node decides this alone, and its own test needs no history"
+const (
+	nestedInNode  = "one node decides this alone, and its own test needs no history"
+	inDrawnGuards = "drawnGuards has its seed"
+	noRetries     = "no simulated job retries a call of its sidecar by a command id"
+)
 
 // unsimulated says why no simulation finds a mutant. The tests in its own line do.
 func unsimulated() []struct{ guard, why string } {
@@ -147,14 +151,14 @@ func unsimulated() []struct{ guard, why string } {
 		{"a gate opens only under a certain session", "the gate refuses calls under an uncertain session anyway"},
 		{"an answer to a heartbeat that was given up is dropped (FC-57)", "a late answer counts from its own sending, so it extends nothing too far"},
 		{"a release waits for the calls in flight (FC-103)", "every simulated call is in the journal, which the release waits for too"},
-		{"only proven nesting shares a lease (FC-33)", nestedInNode},
+		{"only proven nesting shares a lease (FC-33)", inDrawnGuards},
 		{"a part of a lineage is no proof of nesting (FC-33)", nestedInNode},
 		{"nested requests have a lease one at a time (FC-33)", nestedInNode},
 		{"a request is granted only in its turn (FC-33)", nestedInNode},
 		{"a restart keeps the nesting (FC-33)", nestedInNode},
 		{"a job with the same lineage waits (FC-33)", nestedInNode},
 		{"nested requests do not wait for each other (FC-107)", nestedInNode},
-		{"a shared lease has the ordinal of its request (FC-38)", nestedInNode},
+		{"a shared lease has the ordinal of its request (FC-38)", inDrawnGuards},
 		{"a shared lease protects the operation of its request (FC-32)", nestedInNode},
 		{"a confined lease is shared only with confined jobs", nestedInNode},
 		{"a step without an ordinal records none (FC-38)", nestedInNode},
@@ -162,6 +166,10 @@ func unsimulated() []struct{ guard, why string } {
 		{"a restart keeps the success of a release (FC-38)", nestedInNode},
 		{"a session that was not stored is not used", "the write before each heartbeat stores the session too"},
 		{"a budget must fit the lock delay (DESIGN 4.6)", "every simulated budget fits"},
+		{"I7: a late retry takes no new lease", noRetries},
+		{"I7: only a release is confirmed as one", noRetries},
+		{"no child of a reused pid is killed (FC-104)", "no simulated pid is used twice"},
+		{"I11: an outcome is in the log before its response", "the journal is a model"},
 		{"I4: a policy refuses work that is not confined", "no simulated job has a network"},
 		{"I4: a confined job reaches only the addresses of holds", "no simulated job has a network"},
 		{"the relay of a confined job turns no reset into a clean end", "no simulated job has a network"},

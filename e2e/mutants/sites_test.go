@@ -79,7 +79,6 @@ func snapshotRules() []mutant {
 		{"S14: a serial that was used again hides no snapshot", history, "o.Serial() <= h[0].From", "o.Serial() <= h.Serial()", searched("snapshot, and a take-over")},
 		{"S14: one snapshot is one data loss", history, "return s.Reset && !known && s.Serial > o[0].From", "return known && false", searched("restored, with histories")},
 		{"S14: only a message about this start ends the wait", history, "if e.isHeardSinceStart(m) {", "if m.Answers {", searched("snapshot, and a late message")},
-		{"S15: an owner is later than every move of the site that confirms it", "shared/domain/learn.go", "r.Last.Generation = max(r.Last.Generation, c.Last.Generation)", "", searched("snapshot, and the way back")},
 		{"S15: an owner outbids a claim from before the last move", "shared/domain/claims.go", "case r.Involves(e.Site) && r.hasMovedSince(d.Claim):", "case false:", searched("snapshot, cut off")},
 	}
 }

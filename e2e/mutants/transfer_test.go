@@ -25,6 +25,7 @@ func departureRules() []mutant {
 // arrivalRules decide what a site has when it becomes the owner.
 func arrivalRules() []mutant {
 	return []mutant{
+		{"S15: an owner is later than every move of the site that confirms it", "shared/domain/learn.go", "r.Last.Generation = max(r.Last.Generation, c.Last.Generation)", "", "./shared/domain -run=TestS15_AnOwnerIsLater"},
 		{"S16: a handover before the join carries state", "shared/domain/learn.go", " || r.Unfetched && r.Partner(s.Site) == from", "", inMemoryTest("TestS16_AHandoverBeforeTheJoin")},
 		{"S16: a domain comes only with its whole copy", sitesFolder + "transfer.go", "a.Copy != nil && c.Final != t.gains[p].Nonce:", "false:", inMemoryTest("TestS16_ManyKeys")},
 		{"S16: a takeover imports the copy", sitesFolder + "transfer.go", "if !dryRun {", "if false {", inMemoryTest("TestS16_ATakeoverHasWhat")},
