@@ -22,13 +22,13 @@ func acknowledgedGuards() []mutant {
 // drawnGuards names the guards whose absence a drawn history must show.
 func drawnGuards() []struct{ guard, tests string } {
 	return []struct{ guard, tests string }{
-		{"S14: a site notices what another one has heard of it", siteSeed(4)},
+		{"S14: a site notices what another one has heard of it", siteSeed(12)},
 		{"only proven nesting shares a lease (FC-33)", seed(601)},
-		{"a shared lease has the ordinal of its request (FC-38)", seed(600)},
-		{"S16: a handover before the join carries state", siteSeed(24)},
+		{"a shared lease has the ordinal of its request (FC-38)", seed(601)},
+		{"S16: a handover before the join carries state", siteSeed(55)},
 		{"S16: an owner that has missed another one yields first", siteSeed(16)},
-		{"S16: a join drops nothing", siteSeed(21)},
-		{"S16: a takeover imports the copy", siteSeed(19)},
+		{"S16: a join drops nothing", siteSeed(75)},
+		{"S16: a takeover imports the copy", siteSeed(105)},
 		{"S16: a freeze that the other site never knew stays", siteSeed(6)},
 		{"S7: a handover grants what a holder asks for", siteSeed(86)},
 		{"an operation under way passes a quota", seed(639)},

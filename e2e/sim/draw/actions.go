@@ -31,6 +31,12 @@ func (a *author) useActions() {
 			draw(oneOf(a, a.jobs...))
 		}
 	}
+	for i, line := range a.lines {
+		if v, ok := line.Do.(story.Run); ok && v.Command {
+			v.Unkillable = a.OneIn(3)
+			a.lines[i].Do = v
+		}
+	}
 }
 
 // ordinalAt returns the number of a build that was made some time before.

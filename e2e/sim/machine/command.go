@@ -71,10 +71,10 @@ func (j *Job) killCommand(gone func()) {
 }
 
 // commandCounts reports whether I5 is promised for the command. A job that is paused cannot kill its
-// command at the last deadline that its sidecar has named. The sidecar does, unless it has ended or was paused too.
+// command at the last deadline that its sidecar has named. The sidecar does, if it can, and has not ended or been paused too.
 func (j *Job) commandCounts() bool {
 	sidecar := j.command.stream.process
-	return !j.host.clocks.passed(j.command.limit) || !sidecar.Dead() && sidecar.pausedUntil < j.command.startedAt
+	return !j.host.clocks.passed(j.command.limit) || !j.plan.Unkillable && !sidecar.Dead() && sidecar.pausedUntil < j.command.startedAt
 }
 
 // children lists the processes that a job has started. Its command has the negative of its pid.

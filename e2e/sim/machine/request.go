@@ -44,7 +44,7 @@ func (j *Job) request() node.Start {
 }
 
 func (j *Job) binding(work string) node.Binding {
-	b := node.Binding{Stream: !j.plan.Bound, Work: work, Supervised: work != ""}
+	b := node.Binding{Stream: !j.plan.Bound, Work: work, Supervised: work != "" && !j.plan.Unkillable}
 	if j.plan.Bound || work != "" {
 		b.PID = j.pid
 	}
