@@ -48,7 +48,6 @@ func NewCommand(a *cli.App) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringArrayVar(&names, "scope", nil, "scope to give back, as `tenant/kind:name` (required); can be given several times")
-	cmd.Flags().Lookup("scope").DefValue = "" // it has no default
 	cmd.Flags().StringVar(&lineage, "lineage", "", "`name` of the pipeline, as in its runs (required)")
 	return cmd
 }
