@@ -139,7 +139,7 @@ func (w *world) join(v story.Join) {
 	case s.Judge.Site == "" || founder.Judge.Site == "":
 		w.verdict.Break("story", "join: %s and %s need the option site", s.Name, founder.Name)
 	default:
-		s.Join(founder, v)
+		s.JoinAfterHandover(founder, v.Handover)
 		w.slack = 3 * max(s.MaxTTL(), founder.MaxTTL())
 	}
 }

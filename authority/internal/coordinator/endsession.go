@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
@@ -16,7 +17,17 @@ import (
 type Parting struct {
 	Leases   int           // of the node, which drain
 	SilentIn time.Duration // when the last of them can be granted to others
-	Scopes   []scope.Scope // of those leases
+
+	scopes string // of those leases, a line each; a slice would make the released type incomparable
+}
+
+// Scopes lists the scopes of the leases.
+func (p Parting) Scopes() (all []scope.Scope) {
+	for name := range strings.Lines(p.scopes) {
+		s, _ := scope.Parse(strings.TrimSuffix(name, "\n")) // it was stored
+		all = append(all, s)
+	}
+	return all
 }
 
 // EndSession ends the node's session, if it has one, and lets its leases drain. The
@@ -35,11 +46,13 @@ func (c *Core) EndSession(ctx context.Context, r lease.RevokeRequest) (Parting, 
 	}
 	held = slices.DeleteFunc(held, func(l lease.Lease) bool { return !lease.SameNode(r.Tenants, []string{l.Scope.Tenant()}) })
 	scopes := make([]scope.Scope, 0, len(held))
+	var names strings.Builder
 	for _, l := range held {
 		scopes = append(scopes, l.Scope)
+		fmt.Fprintln(&names, l.Scope)
 	}
 	c.SettleAll(context.WithoutCancel(ctx), scopes)
-	out := Parting{Leases: len(held), SilentIn: a.RetryAfter, Scopes: scopes}
+	out := Parting{Leases: len(held), SilentIn: a.RetryAfter, scopes: names.String()}
 	now := c.cfg.Engine.StoreNow()
 	for _, l := range held {
 		if l.State == lease.Draining { // since an earlier decision

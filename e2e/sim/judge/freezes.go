@@ -80,7 +80,7 @@ func (j *Judge) checkNotFrozen(g *Grant) {
 		for _, c := range origin.ledger(l.Scope).closures {
 			switch {
 			case c.ended || c.at >= j.TransactionBegan || !j.binds(origin, c.holds) || c.scheduled && l.AcquiredAt.Before(c.StartsAt):
-			case c.Kind == reservation.Freeze && j.requests[l.ID].Override != "":
+			case c.Kind == reservation.Freeze && j.requests[l.ID].overrides:
 				j.notes.Count(story.FreezeOverridden)
 			default:
 				j.Break(Acknowledged, "%s is granted during the %s %q", g, c.Kind, c.Why)

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 // checkRoom judges I1: the slots of a grant exist, and nobody holds them.
@@ -40,14 +39,32 @@ func has(leases []lease.Lease, id string) bool {
 
 // request is what a node has asked for.
 type request struct {
-	leases []string
-	node.Manner
+	leases                  []string
+	heir, ifKept, overrides bool
 }
 
 // Asked notes the leases that one request asks for.
-func (j *Judge) Asked(leases []string, how node.Manner) {
+func (j *Judge) Asked(leases []string, heir bool) {
 	for _, id := range leases {
-		j.requests[id] = request{leases, how}
+		j.requests[id] = request{leases: leases, heir: heir}
+	}
+}
+
+// DemandsKeep notes that these leases are for a job that must find nobody in between.
+func (j *Judge) DemandsKeep(leases []string) {
+	j.changeRequests(leases, func(r *request) { r.ifKept = true })
+}
+
+// OverridesFreezes notes that freezes do not apply to these leases.
+func (j *Judge) OverridesFreezes(leases []string) {
+	j.changeRequests(leases, func(r *request) { r.overrides = true })
+}
+
+func (j *Judge) changeRequests(leases []string, change func(*request)) {
+	for _, id := range leases {
+		r := j.requests[id]
+		change(&r)
+		j.requests[id] = r
 	}
 }
 

@@ -13,7 +13,6 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/policy"
 	"github.com/forgeyard/concurrency/shared/scope"
-	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 // bench commits leases of one scope.
@@ -52,7 +51,7 @@ func TestEveryJudgeCanFail(t *testing.T) {
 		"a late call":        {"I5", func(b bench, g *judge.Grant) { b.replace(2); b.Acts(g, "a job", "sends") }},
 		"an unknown call":    {"I6", func(b bench, g *judge.Grant) { g.Began("call"); b.replace(2) }},
 		"a skipped check":    {"I6", func(b bench, g *judge.Grant) { g.Began("call"); b.Checked(device, []string{"call"}); b.replace(2) }},
-		"half of a set":      {"I8", func(b bench, _ *judge.Grant) { b.Asked([]string{"second", "third"}, node.Manner{}); b.replace(2) }},
+		"half of a set":      {"I8", func(b bench, _ *judge.Grant) { b.Asked([]string{"second", "third"}, false); b.replace(2) }},
 		"a device as it was": {"FC-82", func(b bench, g *judge.Grant) { g.Began("call"); g.Answered("call"); b.replace(2) }},
 		"a reset device":     {"", func(b bench, g *judge.Grant) { g.Began("call"); g.Reset(); b.replace(2) }},
 	} {

@@ -12,7 +12,7 @@ import (
 // checkNobodyBetween judges a job that demands a keep: whoever had each of its slots last belongs to
 // its pipeline. The ledger also has the grants that a restore has taken from the database.
 func (j *Judge) checkNobodyBetween(g *Grant) {
-	if !j.requests[g.lease.ID].IfKept {
+	if !j.requests[g.lease.ID].ifKept {
 		return
 	}
 	for _, slot := range g.lease.Slots {

@@ -60,7 +60,7 @@ func (j *Judge) checkTraces(g *Grant, endedWith []lease.Lease) {
 	for i, t := range g.of.traces {
 		switch {
 		case t.under.excused || t.under.lost == everywhere || slices.Contains(g.of.held, t.under):
-		case t.answered && t.under.lease.EndReason == lease.HandedOff && j.requests[g.lease.ID].Heir:
+		case t.answered && t.under.lease.EndReason == lease.HandedOff && j.requests[g.lease.ID].heir:
 			g.of.traces[i].under = g
 		case has(endedWith, t.under.lease.ID) && !t.under.overlaps(g): // a neighbour may have ended after the grant
 		case !t.answered:

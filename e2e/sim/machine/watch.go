@@ -145,7 +145,13 @@ func (w *watch) onQuestion(m node.Message) {
 	for _, a := range m.Command.Acquire.Asks {
 		leases = append(leases, a.Lease)
 	}
-	w.judge.Asked(leases, m.Command.Acquire.Manner)
+	w.judge.Asked(leases, m.Command.Acquire.Heir)
+	if m.Command.Acquire.IfKept {
+		w.judge.DemandsKeep(leases)
+	}
+	if m.Command.Acquire.Override != "" {
+		w.judge.OverridesFreezes(leases)
+	}
 }
 
 // noteRefusal tells a job why its request has to wait or is refused. sentAt is when it was first sent.

@@ -10,23 +10,26 @@ import (
 
 // Join lets the operator at the founder add this site, and the operator here join. Both try until it is
 // done. After a refusal of the join, the founder first hands the tenant over, as the refusal advises.
-func (s *Site) Join(founder *Site, v story.Join) {
+func (s *Site) Join(founder *Site) { s.JoinAfterHandover(founder, "") }
+
+// JoinAfterHandover is Join, with the handover of a domain in between unless that is empty.
+func (s *Site) JoinAfterHandover(founder *Site, moving string) {
 	s.other, founder.other = founder, s
 	if s.stored.InUse() {
 		return
 	}
-	s.agenda.After(tryAgain, func() { s.Join(founder, v) })
+	s.agenda.After(tryAgain, func() { s.JoinAfterHandover(founder, moving) })
 	s.Judge.Join(founder.Judge)
 	founder.Person.callReplica(func(ctx context.Context, r *Replica) {
 		switch {
 		case !founder.Person.introduce(ctx, r.Sites.AddSite):
-		case v.Handover != "" && founder.stored.Covering(domain.Pattern(v.Handover)).Site != s.Name:
-			founder.Person.decideDomain(story.Handover{Domain: v.Handover, Offline: true})
+		case moving != "" && founder.stored.Covering(domain.Pattern(moving)).Site != s.Name:
+			founder.Person.decideDomain(story.Handover{Domain: moving, Offline: true})
 		default:
 			s.Person.callReplica(func(ctx context.Context, r *Replica) {
 				if !s.Person.introduce(ctx, r.Sites.JoinSite) {
 					s.notes.Count(RefusedJoin)
-					v.Handover = string(domain.OfTenant(Tenant))
+					moving = string(domain.OfTenant(Tenant))
 				}
 			})
 		}
