@@ -30,6 +30,7 @@ type history struct {
 	watch        storeclock.Watch
 	steady       clock.Steady
 	longest      time.Duration    // any session can act for so long after its last heartbeat
+	lostAt       time.Time        // History.LostAt
 	markerFailed bool             // the restore marker does not work
 	stepped      bool             // the store's clock was stepped, and the queues are due by the former one
 	pausing      epoch.Generation // the generation whose pause after a data loss the store still records; 0: none
@@ -47,6 +48,9 @@ type History struct {
 	Longest    time.Duration    // how long a session that the store has lost can act after a data loss
 	PauseCause storeclock.Cause // while Pause is above 0; a clock step or a data loss outweighs a stall that follows it
 	Failure    error            // why the store refused the last sweep's write; nil: it did not
+	// LostAt is when the store last lost data, or may have. It is valid for Generation only. Two
+	// generations with an equal LostAt belong to one history without a gap. Never compare it for order.
+	LostAt time.Time
 }
 
 // History returns what the engine knows of the store's history.
@@ -55,7 +59,7 @@ func (e *Engine) History() History {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	at := e.opts.Clock.Boot()
-	out := History{Identity: h.identity, Generation: h.generation, Pause: h.watch.Remaining(at), Silent: h.watch.SinceLastCommit(at), Longest: h.longest, Failure: h.failure}
+	out := History{Identity: h.identity, Generation: h.generation, Pause: h.watch.Remaining(at), Silent: h.watch.SinceLastCommit(at), Longest: h.longest, Failure: h.failure, LostAt: h.lostAt}
 	if out.Pause > 0 {
 		out.PauseCause = h.cause
 	}
@@ -276,7 +280,7 @@ func (e *Engine) applyReplicaStatus(st store.Standing, asked boottime.Instant, c
 	defer h.mu.Unlock()
 	at := e.opts.Clock.Boot()
 	h.identity, h.generation, h.confirmed = st.Identity, max(h.generation, st.Generation), st.Generation
-	h.renewed = asked
+	h.renewed, h.lostAt = asked, st.CutAt
 	var seen storeclock.Cause
 	h.watch, seen = h.watch.Observe(storeclock.Reading{Store: st.Now, Asked: asked, Answered: at})
 	h.longest = max(h.longest, st.Longest)
