@@ -113,7 +113,7 @@ func (a *Authority) Run(ctx context.Context) error {
 	if err := p.site.service.CheckStore(ctx); err != nil {
 		return err
 	}
-	if err := p.engine.Start(ctx); err != nil {
+	if err := startEngine(ctx, p.engine.Start, a.log); err != nil {
 		return err
 	}
 	defer p.engine.Close()

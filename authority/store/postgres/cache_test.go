@@ -29,7 +29,11 @@ type cacheFixture struct {
 
 func newCacheFixture(t *testing.T) *cacheFixture {
 	t.Helper()
-	url := newMigratedDatabase(t)
+	return newCacheFixtureAt(t, newMigratedDatabase(t))
+}
+
+func newCacheFixtureAt(t *testing.T, url string) *cacheFixture {
+	t.Helper()
 	r := &cacheFixture{t: t, s: open(t, url), other: open(t, url)}
 	var err error
 	r.sql, err = pgx.Connect(t.Context(), url)

@@ -62,7 +62,7 @@ func TestConformance(t *testing.T) {
 	storetest.Run(t, harness)
 }
 
-func harness(t testing.TB) storetest.DB { return recordsOf(t, newMigratedDatabase(t)) }
+func harness(t testing.TB) storetest.DB { return recordsOf(t, newSerializableDatabase(t)) }
 
 // The two cases that only a store with many writers can fail are named here as
 // well, so that a search for the field case finds them.

@@ -6,7 +6,7 @@
 // command ids and locks the scopes. Later statements of it load the leases, lock the sessions,
 // and read generation, identity and clock. The second pipeline writes and commits. Each
 // statement takes its snapshot when it runs, which is after the locks before it were granted
-// (READ COMMITTED; FC-93, FC-94).
+// (READ COMMITTED, whatever the default of the database is; FC-93, FC-94).
 //
 // # Guarantees
 //
@@ -16,7 +16,8 @@
 //   - Behind a pooler it keeps no state in a database session, so it works with PgBouncer in
 //     transaction mode (FC-53).
 //   - No column that a heartbeat renews is indexed, so that renewals are HOT updates (FC-54).
-//   - A COMMIT that gets a warning, or no response, is ErrOutcomeUnknown and never a success.
+//   - A COMMIT that gets a warning, no response, or an error that ends the connection is
+//     ErrOutcomeUnknown and never a success.
 //   - A standby, or a primary in recovery, is ErrUnavailable.
 //
 // Beside its tables, the role needs EXECUTE on pg_control_system, which is the default.

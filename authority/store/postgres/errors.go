@@ -1,8 +1,10 @@
 package postgres
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -18,6 +20,8 @@ const (
 	undefinedTable       = "42P01"
 	diskFull             = "53100"
 	readOnly             = "25006"
+
+	connectionExceptionClass = "08"
 )
 
 // sqlState returns the SQLSTATE of a server's error, or "".
@@ -47,8 +51,17 @@ func translateError(err error) error {
 // translateCommitError translates an error of the pipeline that ends in COMMIT. If the server
 // rejected a statement, nothing was committed. If the connection failed, the outcome is unknown.
 func translateCommitError(err error) error {
-	if sqlState(err) != "" {
+	var pg *pgconn.PgError
+	var unsent *pgconn.ConnectError
+	if errors.As(err, &unsent) || errors.As(err, &pg) && !isConnectionFailure(pg) {
 		return translateError(err)
 	}
 	return fmt.Errorf("%w: %w", store.ErrOutcomeUnknown, err)
+}
+
+// isConnectionFailure reports whether an error may follow a commit. A pooler sends class 08 when it
+// loses the server, and a server sends FATAL whenever it ends a session.
+func isConnectionFailure(err *pgconn.PgError) bool {
+	severity := cmp.Or(err.SeverityUnlocalized, err.Severity) // PgBouncer sends only the latter
+	return strings.HasPrefix(err.Code, connectionExceptionClass) || severity == "FATAL" || severity == "PANIC"
 }

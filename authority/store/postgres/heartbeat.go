@@ -121,7 +121,7 @@ func (s *Store) renewSessions(ctx context.Context, conn *pgx.Conn, beats []lease
 	if err := cmp.Or(maybeDiscardPlans(ctx, conn), preparePipeline(ctx, conn, p)); err != nil {
 		return heartbeatResult{err: err}
 	}
-	results := conn.SendBatch(ctx, p)
+	results := sendReadCommitted(ctx, conn, p)
 	out, err := s.readHeartbeatResults(results, beats)
 	if closeErr := results.Close(); err == nil && closeErr != nil {
 		err = translateCommitError(closeErr)

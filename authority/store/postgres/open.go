@@ -49,7 +49,7 @@ type Config struct {
 // Store is the Postgres store.
 type Store struct {
 	cfg        Config
-	pool       *pgxpool.Pool
+	pool       readCommittedPool
 	sockets    *sockets // of the pool
 	txSettings string   // the first statement of every transaction
 	// hadWaiters says that a scope of the last transaction had a queue. The next transaction then
@@ -84,7 +84,7 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 		<-opened
 		s.pool.Reset()
 	})
-	s.pool, err = pgxpool.NewWithConfig(ctx, pc)
+	s.pool.Pool, err = pgxpool.NewWithConfig(ctx, pc)
 	close(opened)
 	if err != nil {
 		return nil, fmt.Errorf("open postgres store: %w: %w", store.ErrUnavailable, err)
@@ -136,7 +136,7 @@ func Migrate(ctx context.Context, url string) error {
 	if err != nil {
 		return err
 	}
-	db := stdlib.OpenDB(*pc.ConnConfig)
+	db := stdlib.OpenDB(*pc.ConnConfig, stdlib.OptionAfterConnect(detectPooler))
 	defer db.Close()
 	files, err := migrationFiles()
 	if err != nil {
@@ -144,6 +144,9 @@ func Migrate(ctx context.Context, url string) error {
 	}
 	p, err := goose.NewProvider(goose.DialectPostgres, db, files)
 	if err != nil {
+		return fmt.Errorf("migrate: %w", err)
+	}
+	if _, err := db.ExecContext(ctx, advanceMigrationSequence); err != nil && sqlState(err) != undefinedTable {
 		return fmt.Errorf("migrate: %w", err)
 	}
 	if _, err := p.Up(ctx); err != nil {

@@ -45,7 +45,7 @@ func harnessBehind(t *testing.T, start func(testing.TB, uint16) int) func(testin
 	require.NoError(t, err)
 	port := start(t, cfg.Port)
 	return func(t testing.TB) storetest.DB {
-		db := newMigratedDatabase(t)
+		db := newSerializableDatabase(t)
 		behind := strings.Replace(db, fmt.Sprintf(":%d/", cfg.Port), fmt.Sprintf(":%d/", port), 1)
 		return pooled{direct: recordsOf(t, db), pooler: behind}
 	}

@@ -12,17 +12,19 @@ const directConnKey = "link"
 // directConn marks a connection without a pooler: it stays with one server process.
 type directConn struct{ loads int }
 
-// detectPooler finds out whether a new connection may keep prepared statements. A pooler handles
-// the start of a connection itself, and makes up a process id (PgBouncer, src/objects.c).
+// detectPooler finds out whether a new connection may keep prepared statements and settings. A pooler
+// handles the start of a connection itself, and makes up a process id (PgBouncer, src/objects.c).
 func detectPooler(ctx context.Context, conn *pgx.Conn) error {
 	var pid uint32
 	if err := conn.QueryRow(ctx, `SELECT pg_backend_pid()`).Scan(&pid); err != nil {
 		return err
 	}
-	if pid == conn.PgConn().PID() {
-		conn.PgConn().CustomData()[directConnKey] = &directConn{}
+	if pid != conn.PgConn().PID() {
+		return nil
 	}
-	return nil
+	conn.PgConn().CustomData()[directConnKey] = &directConn{}
+	_, err := conn.Exec(ctx, setSessionReadCommitted)
+	return err
 }
 
 // prepareIfDirect makes pgx use a prepared statement for a text from now on, unless there is a pooler.

@@ -60,7 +60,7 @@ func (s *Store) commitWithProof(ctx context.Context, args []any) (commits int64,
 		return 0, translateError(err)
 	}
 	delete(conn.Conn().PgConn().CustomData(), warningKey)
-	err = conn.QueryRow(ctx, s.sql.proved, args...).Scan(&commits, nil, nil, nil, nil, nil)
+	err = queryRowReadCommitted(ctx, conn.Conn(), s.sql.proved, args...).Scan(&commits, nil, nil, nil, nil, nil)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return 0, nil
 	}

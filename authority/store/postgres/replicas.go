@@ -107,9 +107,8 @@ func (s *Store) Enlist(ctx context.Context, inc store.Incarnation) (store.Standi
 	}
 	last, first, problem := s.self.loadLastMarker()
 	commits := s.self.ackedCommits(inc.ID) + 1
-	var err error
-	for range maxAttempts {
-		err = s.inTransaction(ctx, func(conn *pgxpool.Conn) (*pgx.Batch, error) {
+	err := s.retryTableLock(ctx, func() error {
+		return s.inTransaction(ctx, func(conn *pgxpool.Conn) (*pgx.Batch, error) {
 			var ended string
 			var err error
 			if e, ended, err = s.loadRegistrationFacts(ctx, conn, inc, last); err != nil {
@@ -126,10 +125,7 @@ func (s *Store) Enlist(ctx context.Context, inc store.Incarnation) (store.Standi
 			}
 			return writes, err
 		})
-		if sqlState(err) != lockNotAvailable {
-			break
-		}
-	}
+	})
 	if err != nil {
 		return store.Standing{}, err
 	}
@@ -154,9 +150,10 @@ func (s *Store) loadRegistrationFacts(ctx context.Context, conn *pgxpool.Conn, i
 // have renewed their rows recently.
 func (s *Store) lockAndReadReplicas(ctx context.Context, conn *pgxpool.Conn, inc store.Incarnation, former string) (e enlist.Found, live []string, err error) {
 	p := &pgx.Batch{}
-	p.Queue(`BEGIN`)
+	p.Queue(beginReadCommitted)
 	p.Queue(s.txSettings)
-	p.Queue(`LOCK TABLE scope IN EXCLUSIVE MODE`)
+	queueScopeTableLock(p)
+	p.Queue(advanceAuditSequence)
 	p.Queue(`SELECT 1 FROM authority FOR UPDATE`)
 	p.Queue(`SELECT `+statusColumns+`, a.system_id, a.timeline, a.cut_at, a.unsure_at, a.pausing,
 		(SELECT coalesce(max(ttl + greatest(lock_delay, $4)), interval '0') FROM session), (SELECT coalesce(max(i.longest), interval '0') FROM incarnation i),

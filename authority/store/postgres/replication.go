@@ -35,7 +35,7 @@ func (s *Store) ChangesAfter(ctx context.Context, after int64, limit int) (store
 	var backlog bool
 	err := s.inTransaction(ctx, func(conn *pgxpool.Conn) (*pgx.Batch, error) {
 		p := &pgx.Batch{}
-		p.Queue(`BEGIN`)
+		p.Queue(beginReadCommitted)
 		p.Queue(s.txSettings)
 		p.Queue(raiseChangeCounter, epoch.CounterBits)
 		p.Queue(assignPositions, limit).QueryRow(func(r pgx.Row) error { return r.Scan(&head, &backlog) })

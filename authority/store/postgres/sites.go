@@ -49,10 +49,14 @@ func (s *Store) SaveSites(ctx context.Context, c store.SiteChange) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), dataLossTimeout)
 	defer cancel()
+	return s.retryTableLock(ctx, func() error { return s.commitSites(ctx, c, body) })
+}
+
+func (s *Store) commitSites(ctx context.Context, c store.SiteChange, body string) error {
 	mine := s.self.currentRow()
-	err = s.inTransaction(ctx, func(conn *pgxpool.Conn) (*pgx.Batch, error) {
+	err := s.inTransaction(ctx, func(conn *pgxpool.Conn) (*pgx.Batch, error) {
 		found, err := s.lockSites(ctx, conn, mine)
 		switch {
 		case err != nil:
@@ -81,9 +85,9 @@ func (s *Store) SaveSites(ctx context.Context, c store.SiteChange) error {
 // the replica status (FC-94).
 func (s *Store) lockSites(ctx context.Context, conn *pgxpool.Conn, mine replicaRow) (countedStatus, error) {
 	p := &pgx.Batch{}
-	p.Queue(`BEGIN`)
+	p.Queue(beginReadCommitted)
 	p.Queue(s.txSettings)
-	p.Queue(`LOCK TABLE scope IN EXCLUSIVE MODE`)
+	queueScopeTableLock(p)
 	p.Queue(countingQuery, mine.replica, mine.commits)
 	results := conn.SendBatch(ctx, p)
 	defer results.Close()

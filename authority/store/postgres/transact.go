@@ -202,7 +202,7 @@ type pendingLoad struct {
 
 func (s *Store) buildLoadPipeline(l *pendingLoad, mine replicaRow) *pgx.Batch {
 	p, b := &pgx.Batch{}, l.batch
-	p.Queue(`BEGIN`)
+	p.Queue(beginReadCommitted)
 	p.Queue(s.txSettings)
 	queueCommandInserts(p, b.Commands)
 	p.Queue(`SELECT `+sqlread.RecordColumns+`, revision FROM scope WHERE id = ANY($1::bytea[]) ORDER BY id FOR UPDATE`, l.ids)
