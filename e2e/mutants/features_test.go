@@ -12,6 +12,10 @@ func acknowledgedGuards() []mutant {
 	return []mutant{
 		{"FC-38: a rejected release keeps its success", "sidecar/node/releases.go", "if failed && c.Succeeded {", "if false {", story("rejected-release-and-ordinal")},
 		{"FC-38: an interrupted hook keeps the success of its job", "sidecar/node/resethooks.go", "Ending{Succeeded: h.ending.Succeeded}", "Ending{}", story("interrupted-hook-and-ordinal")},
+		{"FC-38: a success under a shared lease waits for the disk", "sidecar/node/hold.go", "&& !h.confirmed &&", "&& false &&", story("unstored-success-of-a-shared-lease")},
+		{"FC-38: a success before a hook waits for the disk", "sidecar/node/hold.go", "h.request.Ordinal != 0 &&", "h.request.Ordinal != 0 && !h.term.Cleaning &&", story("unstored-success-and-hook")},
+		{"FC-38: a success that is not stored is an error", "sidecar/keeper/release.go", "case n.Given() && n.Unconfirmed &&", "case false &&", "./sidecar/keeper -run=TestFC38_"},
+		{"FC-38: a retried release stores its success again", "sidecar/node/callers.go", `if h.lease != "" {`, "if false {", "./sidecar/keeper -run=TestFC38_"},
 		{"S3: a site that may have lost a scope makes no keep", "shared/lease/keep.go", "case !f.Serves(l.Scope):", "case false:", story("sites-paused-owner-makes-no-keep")},
 		{"S16: a freeze at a replica that was down warns of other sites", "shared/lease/handover.go", "if f.Out {", "if false {", story("sites-freeze-at-a-site-that-was-down")},
 		{"FC-107: a quota hides no deadlock", "authority/internal/engine/decide/limit.go", "if a.Limited() && r.Wait > 0 {", "if false {", story("nested-request-behind-a-full-quota")},

@@ -2,6 +2,7 @@ package keeper_test
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
@@ -220,4 +221,18 @@ func TestADeviceIsHandedOnAsItIs(t *testing.T) {
 	c = b.link.next(cleans)
 	require.Empty(t, c.command.Cleaned.HandOnTo)
 	b.done(c)
+}
+
+// TestFC38_AReleaseDuringTheHookFailsUntilItsSuccessIsStored, also when it is retried.
+func TestFC38_AReleaseDuringTheHookFailsUntilItsSuccessIsStored(t *testing.T) {
+	t.Parallel()
+	b, _, r := cleaning(t)
+	r.Ordinal = 42
+	key, _ := b.own(r)
+	full := errors.New("no space left on device")
+	b.keeper.FailWrites(full)
+	for range 2 {
+		_, err := b.keeper.Release(t.Context(), key, node.Ending{Succeeded: true})
+		require.ErrorIs(t, err, full)
+	}
 }

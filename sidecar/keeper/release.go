@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -15,7 +16,7 @@ import (
 // says so, and the reset continues without the caller. It also returns when the lease has expired,
 // which no authority has to confirm. Releasing a Lost hold forgets it. The first key of a request
 // for several scopes releases all. With NoWait it returns when the release is stored and being
-// sent.
+// sent. It returns ErrSuccessNotStored if the success of an ordinal is neither stored nor with the authority.
 func (k *Keeper) Release(ctx context.Context, key ownership.Key, e node.Ending) (node.Notice, error) {
 	var notices chan node.Notice
 	written := make(result, 1)
@@ -26,16 +27,18 @@ func (k *Keeper) Release(ctx context.Context, key ownership.Key, e node.Ending) 
 		k.stepNode(node.Release{Hold: key, Ending: e})
 		return err
 	})
-	noWait := e.NoWait
-	if err == nil && noWait {
-		e.NoWait = k.awaitResult(ctx, written) == nil // or the next process would not know of the release
-	}
 	if err != nil {
 		return node.Notice{}, err
 	}
+	awaitWrite := sync.OnceValue(func() error { return k.awaitResult(ctx, written) })
+	e.NoWait = e.NoWait && awaitWrite() == nil // or the next process would not know of the release
 	n, err := k.awaitReleased(ctx, notices, e)
-	if err == nil && n.Cleaning && !noWait { // the authority does not have the release yet
-		_ = k.awaitResult(ctx, written) // a failed write is logged, and the reset goes on
+	switch {
+	case err != nil:
+	case n.Given() && n.Unconfirmed && awaitWrite() != nil:
+		err = fmt.Errorf("%w: %w; check `forgeyard sidecar status`", ErrSuccessNotStored, awaitWrite())
+	case n.Cleaning: // the authority does not have the release yet
+		_ = awaitWrite() // a failed write is logged, and the reset goes on
 	}
 	return n, err
 }

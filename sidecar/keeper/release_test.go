@@ -409,3 +409,26 @@ func TestNobodyWaitsForTheReleaseOfAnEndedLease(t *testing.T) {
 	again := b.final(b.releasing(key)) // it is answered at once: no time passes
 	require.Equal(t, last, again)
 }
+
+// TestFC38_ASuccessThatIsNotStoredIsNotAcknowledged while another hold keeps the lease, so that the
+// authority gets no release.
+func TestFC38_ASuccessThatIsNotStoredIsNotAcknowledged(t *testing.T) {
+	t.Parallel()
+	for name, failure := range map[string]error{"stored": nil, "disk full": errors.New("no space left on device")} {
+		t.Run(name, func(t *testing.T) {
+			b := setup(t)
+			r := b.request()
+			r.Ordinal = 42
+			outer, _ := b.own(r)
+			r.Parent = outer
+			inner, _, err := b.keeper.Start(t.Context(), r)
+			require.NoError(t, err)
+			b.until(inner, ownership.Owned)
+			if failure != nil {
+				b.keeper.FailWrites(failure)
+			}
+			_, err = b.keeper.Release(t.Context(), outer, node.Ending{Succeeded: true})
+			require.ErrorIs(t, err, failure)
+		})
+	}
+}

@@ -56,7 +56,19 @@ func (n *callers) handleRelease(named *hold, e Ending) {
 		}
 		e.HandOnTo = "" // that is meant for the first scope
 		n.endHold(h, ownership.ReleasedByCaller)
+		if h.hasUnconfirmedSuccess() {
+			n.storeSuccess(h)
+		}
 	}
+}
+
+// storeSuccess makes the success of h durable. A retry writes it again, because the first write may
+// have failed.
+func (n *callers) storeSuccess(h *hold) {
+	if h.lease != "" {
+		n.records.putHold(h)
+	}
+	n.work.Write.Sync = true
 }
 
 // handleAbandon cuts at once what is in flight (FC-12).

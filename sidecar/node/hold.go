@@ -51,6 +51,7 @@ type endState struct {
 	endReason       lease.EndReason // that its release names
 	ending          Ending
 	sharerSucceeded bool   // a hold that has left its lease has succeeded
+	confirmed       bool   // the authority has accepted its release
 	keeps           bool   // its release asks for a keep
 	noHandOnReason  string // why the scope was not handed on
 	reset           Reset  // the outcome of its reset hook
@@ -63,6 +64,12 @@ type endState struct {
 func (h *hold) isRenewed() bool { return h.reliance == renewed }
 
 func (h *hold) isGranted() bool { return h.stage != asked && h.term.Lease != "" }
+
+// hasUnconfirmedSuccess reports whether only this node knows that the ordinal of h has succeeded. The
+// caller of a lost hold is told of the loss instead.
+func (h *hold) hasUnconfirmedSuccess() bool {
+	return h.ending.Succeeded && h.request.Ordinal != 0 && !h.confirmed && h.term.State != ownership.Lost
+}
 
 // matchesEpoch reports whether l, which has the id of its lease, is the same grant. After a restore
 // the authority can grant one request a second time, with the same id and a higher epoch.

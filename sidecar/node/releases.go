@@ -153,6 +153,7 @@ func (n *releases) handleReleaseReply(c ReleaseCommand, r *Reply) {
 		n.accounts.recordSuccess(c.Lease)
 	}
 	if h != nil {
+		h.confirmed = !failed
 		h.recordKeepResult(r)
 		n.finishRelease(h)
 	}

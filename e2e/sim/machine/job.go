@@ -149,6 +149,8 @@ func (j *Job) hear(from *stream, n news) {
 	}
 	switch {
 	case j.State == Done && !n.given:
+	case j.State == Done && n.unstored:
+		j.giveUp()
 	case j.State == Done || n.over:
 		j.acknowledgeSuccess()
 		j.giveUp()

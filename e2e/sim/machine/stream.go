@@ -97,6 +97,7 @@ type news struct {
 	superseded bool
 	over       bool // any of its holds
 	given      bool // all of them
+	unstored   bool // the keeper acknowledges its success only after the write
 	elsewhere  bool // another site owns a scope
 }
 
@@ -108,7 +109,7 @@ type leaseToken struct {
 func terms(n *node.Notice) []ownership.Term { return append([]ownership.Term{n.Term}, n.More...) }
 
 func newsOf(n *node.Notice) news {
-	out := news{owned: true, given: n.Given()}
+	out := news{owned: true, given: n.Given(), unstored: n.Unconfirmed}
 	out.add(&n.Term)
 	for i := range n.More {
 		out.add(&n.More[i])

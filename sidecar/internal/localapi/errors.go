@@ -109,6 +109,8 @@ func grpcCode(err error) codes.Code {
 		return codes.Canceled
 	case errors.Is(err, context.DeadlineExceeded):
 		return codes.DeadlineExceeded
+	case errors.Is(err, keeper.ErrSuccessNotStored):
+		return codes.FailedPrecondition
 	}
 	return codes.Internal
 }
