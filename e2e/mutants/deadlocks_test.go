@@ -21,6 +21,7 @@ func deadlockGuards() []mutant {
 		{"S7: the execution of a key gets its scopes", decide + "handover.go", "heldBack[w.ID] || ", "", handovers},
 		{"S7: a handover cancels itself at its timeout", "shared/domain/handover.go", "r.Handover.Timeout > 0 &&", "false &&", handovers},
 		{"I10: a lineage of another tenant is another operation", decide + "operation.go", "l.Node == o.node ||", "true ||", handovers},
+		{"FC-107: a request for several units can be part of a cycle", "shared/waitqueue/deadlock.go", "return a.Units > 1", "return false", story("deadlock-behind-several-units")},
 		{"an operation under way passes a quota", nodes + "limits.go", "if ticket.Depth > 0 {", "if false {", pipelines},
 		{"the next job of a keep passes a quota", decide + "limit.go", "s.promoteIfNextJob(f, r.Waiter).Continues || ", "", pipelines},
 		{"a nested request passes a quota", decide + "limit.go", ">= depth {", ">= depth+100 {", pipelines},

@@ -29,6 +29,12 @@ func (w Waiter) In(cycle []string) bool {
 	return slices.ContainsFunc(w.partyAndAncestors(), func(party string) bool { return slices.Contains(cycle, party) })
 }
 
+// AsksForSeveral reports whether w asks for several scopes or several units. Only such a waiter can
+// wait for a holder for whom those behind it do not wait as well.
+func (w Waiter) AsksForSeveral() bool {
+	return len(w.Asks) > 1 || slices.ContainsFunc(w.Asks, func(a Ask) bool { return a.Units > 1 })
+}
+
 // Ring returns a deadlock cycle: the names of parties that wait for each other for ever, each for
 // the next and the last for the first, or nil. units says how much of a scope
 // there is. With of, it is about that party: nil when it will get its turn, else
@@ -38,8 +44,7 @@ func (w Waiter) In(cycle []string) bool {
 // holds when neither it nor one of its parts waits. The parties that are left are stuck. An
 // operation that waits for what it holds itself is a cycle of one.
 //
-// A waiter for one scope whose operation holds nothing can be left out: it waits
-// for nobody for whom those behind it do not wait as well.
+// A waiter whose operation holds nothing can be left out, unless it [Waiter.AsksForSeveral].
 func Ring(waiters []Waiter, held []lease.Lease, units func(scope.Scope) int, of string) []string {
 	g := newWaitGraph(waiters, held, units)
 	g.removeUnblockedWaiters()

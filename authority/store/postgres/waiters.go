@@ -38,7 +38,7 @@ func waiterArrays(l store.Loaded, ws []waitqueue.Waiter) []any {
 		columnArray(ws, func(w waitqueue.Waiter) string { return w.Node }),
 		columnArray(ws, store.Tenants),
 		columnArray(ws, func(w waitqueue.Waiter) string { return w.Lineage }),
-		columnArray(ws, func(w waitqueue.Waiter) bool { return len(w.Asks) > 1 }),
+		columnArray(ws, waitqueue.Waiter.AsksForSeveral),
 		columnArray(ws, func(w waitqueue.Waiter) time.Time { return w.OrderAt }),
 		columnArray(ws, func(w waitqueue.Waiter) string { return string(w.State) }),
 		columnArray(ws, func(w waitqueue.Waiter) *time.Time { return timeOrNull(w.EndedAt) }),

@@ -36,7 +36,7 @@ func putWaiter(ctx context.Context, tx writeTx, w waitqueue.Waiter, known bool) 
 	if known {
 		_, err = tx.ExecContext(ctx, updateWaiter, string(w.State), toMicros(w.EndedAt), store.EncodeWaiter(w), toMicros(w.OrderAt), w.ID)
 	} else {
-		_, err = tx.ExecContext(ctx, insertWaiter, w.ID, w.Session, w.Node, store.Tenants(w), w.Lineage, len(w.Asks) > 1,
+		_, err = tx.ExecContext(ctx, insertWaiter, w.ID, w.Session, w.Node, store.Tenants(w), w.Lineage, w.AsksForSeveral(),
 			toMicros(w.OrderAt), string(w.State), toMicros(w.EndedAt), store.EncodeWaiter(w))
 	}
 	for _, sc := range w.Scopes() {

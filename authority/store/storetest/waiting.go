@@ -155,6 +155,13 @@ func testDeadlockCandidates(t *testing.T, b *Bench) {
 	require.NoError(t, err)
 	require.Equal(t, []waitqueue.Waiter{holder, set, part}, waiting, "what the whole holds ends after its part")
 	require.ElementsMatch(t, []lease.Lease{held, idle}, lineageLeases)
+
+	large := b.newWaiter(s, 0, one)
+	large.Asks[0].Units = 2
+	b.writeWaiters(t, large)
+	waiting, _, err = b.Store.Ring(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, []waitqueue.Waiter{holder, set, part, large}, waiting, "it can block requests that would fit")
 }
 
 // acquireForLineage grants a scope to an operation.
