@@ -192,6 +192,7 @@ func (n *claims) openGates(r *request) {
 		n.stopClaiming(h)
 		n.limits.setLimitTimer(h)
 		n.holds.setState(h, ownership.Owned, ownership.NoReason, h.term.Detail)
+		n.turns.onHoldOpened(h)
 	}
 	n.callers.startDetachTimer(r)
 }

@@ -22,7 +22,11 @@ func (n *sharing) waitForOwnLineage(r *request) bool {
 			n.awaitRelease(r, ending)
 			return true
 		}
-		if earlier := n.findEarlierRequest(h); earlier != nil {
+		switch earlier := n.findEarlierRequest(h); {
+		case earlier == nil:
+		case n.couldHideDeadlock(r, earlier):
+			n.turns.sendUntilOpened(r, earlier)
+		default:
 			n.awaitGrantOf(r, earlier)
 			return true
 		}
@@ -68,6 +72,20 @@ func (n *sharing) awaitGrantOf(r *request, earlier *hold) {
 	if r.behindQueued = earlier.request.queueState == queued; r.behindQueued {
 		n.requests.markBusy(r, earlier.term.Successor, earlier.term.Detail, nil)
 	}
+}
+
+// couldHideDeadlock reports whether the authority has to see that r waits for the request around it: a
+// part of the operation between the two holds a scope, for which that request may be waiting.
+func (n *sharing) couldHideDeadlock(r *request, earlier *hold) bool {
+	if earlier.term.State != ownership.Waiting || !r.isInside(earlier) {
+		return false
+	}
+	for _, h := range n.holds.byKey {
+		if h.stage.isHeld() && lease.PartOf(r.Lineage, h.options.Lineage) && !lease.PartOf(earlier.request.Lineage, h.options.Lineage) {
+			return true
+		}
+	}
+	return false
 }
 
 // findEarlierRequest finds a request whose grant has to come first. Either h would share it, or the two have

@@ -75,6 +75,22 @@ func (n *turns) wakeWaiters(occupant *hold) {
 	}
 }
 
+// sendUntilOpened notes that r goes to the authority, although it will share the lease of outer.
+func (n *turns) sendUntilOpened(r *request, outer *hold) {
+	r.nestIn(outer)
+	addToSet(n.byEnclosing, outer.term.Key, r.holds[0])
+}
+
+// onHoldOpened withdraws the requests inside h that wait at the authority for its scope. They share it now.
+func (n *turns) onHoldOpened(h *hold) {
+	for _, first := range n.byEnclosing[h.term.Key].oldestFirst() {
+		if r := first.request; !r.Heir && slices.Contains(r.sentScopes(), h.term.Scope) {
+			n.queue.withdrawRequest(r)
+			n.requests.retryAfter(r, 0)
+		}
+	}
+}
+
 // onRequestQueued looks for a deadlock that r has closed by joining a queue of the authority.
 func (n *turns) onRequestQueued(r *request) {
 	for _, key := range r.enclosing {
