@@ -19,14 +19,15 @@ func (w *world) run(v story.Run) {
 	}
 }
 
-// startJob starts a job on its node. One inside a job that has gone to the other site starts there.
+// startJob starts a job on its node. One inside another job starts on the node of that job, which may
+// have gone to the other site.
 func (w *world) startJob(v story.Run) {
 	related := w.findLastTry(cmp.Or(v.After, v.Inside))
 	m, ok := find[*machine.Machine](w, v.On)
 	if !ok {
 		return
 	}
-	if v.Inside != "" && related != w.jobs[v.Inside] {
+	if v.Inside != "" && related != nil {
 		m = related.Host()
 	}
 	if w.jobs[v.Job] = m.Run(v, related); v.Inside == "" {
