@@ -21,7 +21,7 @@ type dump struct {
 	at time.Duration // when it was taken, or last put back
 
 	disks     []disk
-	changedAt time.Duration // when the domains first changed after it; zero: they have not
+	changedAt time.Duration // of the first later change that the other site records; zero: there is none
 }
 
 // heardWithin is how long the other site takes to hear of a change while the link is up.

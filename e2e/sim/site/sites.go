@@ -85,7 +85,7 @@ func (s *Site) Watch() {
 func (s *Site) saved(next domain.State) {
 	before := s.stored
 	s.store(next)
-	if d := s.database.dump; d != nil && d.changedAt == 0 && next.Serial > before.Serial {
+	if d := s.database.dump; d != nil && d.changedAt == 0 && next.History.Serial() > before.History.Serial() {
 		d.changedAt = s.agenda.Now()
 	}
 	for _, r := range next.Rows {
