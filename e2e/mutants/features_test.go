@@ -10,7 +10,14 @@ import (
 // acknowledgedGuards keep what a job or an operator was told.
 func acknowledgedGuards() []mutant {
 	return []mutant{
-		{"FC-38: a rejected release keeps its success", "sidecar/node/releases.go", "if failed && c.Succeeded {", "if false {", story("rejected-release-and-ordinal")},
+		{"FC-38: a rejected release keeps its success", "sidecar/node/releases.go", "n.results.storeSuccess(h)", "", story("rejected-release-and-ordinal")},
+		{"FC-38: the result of a lease goes before its account", "sidecar/node/accounts.go", "if n.results.unrecorded[id] {", "if false {", story("late-release-and-ordinal")},
+		{"FC-38: a result outlives its process", "sidecar/node/restart.go", "n.results.restoreResults(n.stored.Results)", "", story("late-release-and-ordinal")},
+		{"FC-38: a late result counts where nothing is owed", "shared/lease/result.go", "if r.Ordinal > rec.Ordinal {", "if counts && r.Ordinal > rec.Ordinal {", story("late-release-of-a-free-scope")},
+		{"FC-38: a node repeats its ordinals after a restore", "sidecar/node/results.go", "if r.RecordedIn != g {", "if false {", story("restore-and-ordinal")},
+		{"FC-38: a lowered ordinal does not come back", "authority/internal/coordinator/nodes/result.go", "if len(lowered) == 0 || lowered[0].Epoch < r.Epoch {", "if true {", story("restore-keeps-a-lowered-ordinal")},
+		{"FC-82: a failed hook counts when it is reported late", "sidecar/node/resethooks.go", "n.results.storeReset(h)", "", story("late-report-of-a-failed-hook")},
+		{"FC-82: a late failure spares the next holder", "shared/lease/result.go", "(counts || r.Epoch >= rec.Epoch)", "true", rules},
 		{"FC-38: an interrupted hook keeps the success of its job", "sidecar/node/resethooks.go", "Ending{Succeeded: h.ending.Succeeded}", "Ending{}", story("interrupted-hook-and-ordinal")},
 		{"FC-38: a success under a shared lease waits for the disk", "sidecar/node/hold.go", "&& !h.confirmed &&", "&& false &&", story("unstored-success-of-a-shared-lease")},
 		{"FC-38: a success before a hook waits for the disk", "sidecar/node/hold.go", "h.request.Ordinal != 0 &&", "h.request.Ordinal != 0 && !h.term.Cleaning &&", story("unstored-success-and-hook")},

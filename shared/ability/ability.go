@@ -37,6 +37,9 @@ const (
 	// HandoverTimeout: a handover cancels itself after a time. An older authority would keep the
 	// domain closed until its last holder has finished.
 	HandoverTimeout Name = "handover-timeout"
+	// LeaseResults: a node repeats the ordinal and the failed reset of a release that came late or was
+	// lost. An older authority has no such command, and goes on without them.
+	LeaseResults Name = "lease-results"
 )
 
 // The requests of these work without the ability too, as they did in the first release.
@@ -65,7 +68,7 @@ const (
 // List returns the abilities of this version, in the form in which they are announced.
 func List() []string {
 	var out []string
-	for _, n := range []Name{NodeTenants, SilentNodes, Work, Pages, ListFilters, AuditFilters, Keeps, HandoverTimeout, AllWaiting, NextSession, ExitCodes, Left, Claims, News} {
+	for _, n := range []Name{NodeTenants, SilentNodes, Work, Pages, ListFilters, AuditFilters, Keeps, HandoverTimeout, LeaseResults, AllWaiting, NextSession, ExitCodes, Left, Claims, News} {
 		out = append(out, string(n))
 	}
 	return out
@@ -105,6 +108,8 @@ var neededAbilities = Fields{
 	protoPackagePrefix + "Command.give_back":    Keeps,
 
 	protoPackagePrefix + "HandOverRequest.timeout": HandoverTimeout,
+
+	protoPackagePrefix + "Command.result": LeaseResults,
 
 	protoPackagePrefix + "ListLeasesRequest.page_token":       Pages,
 	protoPackagePrefix + "ListWaitersRequest.page_token":      Pages,

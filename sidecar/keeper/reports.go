@@ -53,7 +53,7 @@ func (k *Keeper) logFields(r *node.Report) []zap.Field {
 		return append(fields, zap.String("reason", r.Detail))
 	case node.HeartbeatFailed:
 		return append(fields, zap.Int("attempt", r.Count), zap.String("error", r.Detail))
-	case node.FetchFailed, node.ClaimFailed, node.ReleaseFailed, node.AccountFailed, node.LearnFailed:
+	case node.FetchFailed, node.ClaimFailed, node.ReleaseFailed, node.AccountFailed, node.LearnFailed, node.ResultFailed, node.ResultRefused:
 		return append(fields, zap.String("error", r.Detail))
 	case node.AccountSettled, node.AccountUnknown:
 		return append(fields, zap.String("detail", r.Detail))

@@ -25,18 +25,9 @@ func (n *accounts) startCover(h *hold) Cover {
 	return c
 }
 
-// recordSuccess stores the success of a holder for the next release of its lease, which has no hold.
-func (n *accounts) recordSuccess(id string) {
-	if c, ok := n.covers[id]; ok && !c.Succeeded {
-		c.Succeeded = true
-		n.covers[id] = c
-		n.records.addChanges(c)
-	}
-}
-
-// hasSucceeded reports whether recordSuccess was called for this grant.
+// hasSucceeded reports whether the holder of this grant has succeeded.
 func (n *accounts) hasSucceeded(l *lease.Lease) bool {
-	return n.covers[l.ID].Succeeded && n.covers[l.ID].Epoch == l.Epoch
+	return n.results.hasSucceeded(l) || n.covers[l.ID].Succeeded && n.covers[l.ID].Epoch == l.Epoch
 }
 
 // isCovered reports whether the journal knows every effect of a lease.
@@ -82,8 +73,12 @@ func (n *accounts) countOwedEffects(id string) {
 	}
 }
 
-// sendAccount sends the account of a lease, unless the authority has the same count already.
+// sendAccount sends the account of a lease, unless the authority has the same count already. An account
+// can reopen the scope, so the result of the lease goes first.
 func (n *accounts) sendAccount(id string, q lease.Quiescence) {
+	if n.results.unrecorded[id] {
+		return
+	}
 	if l, owed := n.owed[id]; owed && n.isLeaseIdle(id) && (!l.Accounted || l.Unknown != q.Unknown) {
 		n.inFlight[id] = true
 		n.session.sendCommand(Command{Account: &AccountCommand{LeaseRef: n.covers[id].leaseRef(), Quiescence: q}})

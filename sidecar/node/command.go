@@ -3,6 +3,7 @@ package node
 import (
 	"time"
 
+	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -19,6 +20,7 @@ type Command struct {
 	Release  *ReleaseCommand
 	Cleaned  *CleanedCommand
 	Account  *AccountCommand
+	Result   *ResultCommand
 	Resolve  *ResolveCommand
 	GiveBack *GiveBackCommand
 	Close    bool // ends the session, and every hold of the node with it
@@ -63,6 +65,8 @@ func leaseToRef(l *lease.Lease) LeaseRef { return LeaseRef{l.Scope, l.ID, uint64
 
 func (c Cover) leaseRef() LeaseRef { return LeaseRef{c.Scope, c.Lease, uint64(c.Epoch)} }
 
+func (r LeaseResult) leaseRef() LeaseRef { return LeaseRef{r.Scope, r.Lease, uint64(r.Epoch)} }
+
 // ReleaseCommand is a release with its quiescence receipt.
 type ReleaseCommand struct {
 	LeaseRef
@@ -84,10 +88,27 @@ type CleanedCommand struct {
 	Failed string // why the hook did not clean; empty: it did
 }
 
+// resetFailure returns why the reset hook failed, if c says so.
+func (c *Command) resetFailure() string {
+	if c.Cleaned == nil {
+		return ""
+	}
+	return c.Cleaned.Failed
+}
+
 // AccountCommand says what an ended lease of this node left behind.
 type AccountCommand struct {
 	LeaseRef
 	lease.Quiescence
+}
+
+// ResultCommand repeats the ordinal and the failed reset of a release that came late or was lost.
+type ResultCommand struct {
+	LeaseRef
+	Ordinal     uint64
+	ResetFailed string
+
+	generation epoch.Generation // that the node knew when it sent this
 }
 
 // ResolveCommand is what a controller found under its lease to reconcile.

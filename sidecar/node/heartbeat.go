@@ -87,6 +87,7 @@ func (n *heartbeat) handleHeartbeatReply(r *Reply) {
 		n.addReport(Report{What: HeartbeatRenewed})
 		n.session.setSiteWaitReason("")
 		n.scheduleNext(r.To.SentAt.Add(n.cfg.Budget.Interval))
+		n.results.onGeneration(a.Version.Generation)
 		n.accounts.countAllOwedEffects()
 		n.sets.fetchIfPending()
 		n.trust.extendTrust(newConfirmation(r.To, a.Version, a.Remaining))

@@ -59,6 +59,7 @@ type Node struct {
 	resetHooks  resetHooks
 	strays      strays
 	accounts    accounts
+	results     results
 	endedLeases endedLeases
 }
 
@@ -86,6 +87,7 @@ func New(cfg Config, left Stored, m Moment) (*Node, Work) {
 	n.resetHooks = resetHooks{Node: n, due: holdSet{}}
 	n.strays = strays{Node: n, leases: map[string]lease.Lease{}, failed: map[string]bool{}}
 	n.accounts = accounts{Node: n, covers: map[string]Cover{}, owed: map[string]lease.Lease{}, inFlight: map[string]bool{}}
+	n.results = results{Node: n, byLease: map[string]LeaseResult{}, unrecorded: map[string]bool{}, inFlight: map[string]bool{}}
 	n.endedLeases = endedLeases{Node: n}
 	restart{n, left}.restoreState()
 	return n, n.Step(m, Tick{})
@@ -142,6 +144,8 @@ func (n *Node) dispatchReply(r *Reply) {
 		n.resetHooks.handleCleanedReply(r)
 	case c.Account != nil:
 		n.accounts.handleAccountReply(r)
+	case c.Result != nil:
+		n.results.handleResultReply(r)
 	case c.Close:
 		n.session.handleCloseReply(r)
 	}

@@ -11,22 +11,23 @@ import (
 
 // Status is what a node knows of its session.
 type Status struct {
-	Session   string // empty: none
-	Nonce     string
-	Detail    string           // what is wrong with it
-	Confirmed boottime.Instant // a whole ttl counts from here; zero: never
-	Version   lease.SetVersion // of the applied set
-	Holds     int
-	Owed      int // ended leases for which the authority expects an account
-	Uncovered int // those of them that the journal does not know from their grant on
-	Working   int // holds that have ended, and whose command or reset hook may still act
+	Session    string // empty: none
+	Nonce      string
+	Detail     string           // what is wrong with it
+	Confirmed  boottime.Instant // a whole ttl counts from here; zero: never
+	Version    lease.SetVersion // of the applied set
+	Holds      int
+	Owed       int // ended leases for which the authority expects an account
+	Uncovered  int // those of them that the journal does not know from their grant on
+	Working    int // holds that have ended, and whose command or reset hook may still act
+	Unrecorded int // results of leases that the authority may lack
 }
 
 // KnowsWhatIsLeft reports whether the journal has all that the leases from before a data loss have left.
 // Until the session is confirmed, such a lease may not have ended here. And a command is recorded
-// as unknown only when the node stops waiting for it.
+// as unknown only when the node stops waiting for it. Results that the store may have lost go first.
 func (s Status) KnowsWhatIsLeft(now boottime.Instant, b lease.Budget) bool {
-	return s.Confirmed != 0 && now.Sub(s.Confirmed) < b.UncertainAfter && s.Working == 0
+	return s.Confirmed != 0 && now.Sub(s.Confirmed) < b.UncertainAfter && s.Working == 0 && s.Unrecorded == 0
 }
 
 // Status returns the state of the session.
@@ -34,7 +35,7 @@ func (n *Node) Status() Status {
 	return Status{
 		Session: n.session.id, Nonce: n.session.nonce, Detail: cmp.Or(n.session.detail, n.records.writeError, n.session.siteWaitReason), Confirmed: n.trust.confirmed,
 		Version: n.versions.Applied, Holds: len(n.holds.byKey), Owed: len(n.accounts.owed), Uncovered: n.accounts.uncovered,
-		Working: len(n.quiescence.active),
+		Working: len(n.quiescence.active), Unrecorded: len(n.results.unrecorded),
 	}
 }
 

@@ -59,6 +59,7 @@ func (n *releases) onDrained(h *hold) {
 // onWorkStopped continues the release of a hold once nothing of its caller acts any more.
 func (n *releases) onWorkStopped(h *hold) {
 	h.setStage(owing)
+	n.results.storeSuccess(h)
 	n.accounts.countOwedEffects(h.lease) // the authority may wait for it already
 	switch other := n.sharing.findRemainingSharer(h); {
 	case h.reliance == orphaned:
@@ -149,8 +150,8 @@ func (n *releases) handleReleaseReply(c ReleaseCommand, r *Reply) {
 	}
 	delete(n.strays.leases, c.Lease)
 	failed := r.Err != nil || !isDoneOrEnded(*a)
-	if failed && c.Succeeded {
-		n.accounts.recordSuccess(c.Lease)
+	if r.Err == nil && a.Code == lease.Done {
+		n.results.onReleased(c, r.To.Command.resetFailure(), a.Version.Generation)
 	}
 	if h != nil {
 		h.confirmed = !failed
@@ -184,5 +185,7 @@ func (n *releases) finishRelease(h *hold) {
 	if h.noHandOnReason != "" && h.term.State != ownership.Lost {
 		h.term.Reason, h.term.Detail = ownership.NoSuccessor, h.noHandOnReason
 	}
+	id := h.lease
 	n.holds.finishHold(h)
+	n.results.sendIfUnrecorded(id)
 }

@@ -80,6 +80,7 @@ func (n *resetHooks) onHookEnded(h *hold, r Reset) {
 	case ResetInterrupted:
 		h.endReason, h.ending = lease.CallerGone, Ending{Succeeded: h.ending.Succeeded}
 	}
+	n.results.storeReset(h)
 	if h.reliance == orphaned {
 		n.releases.finishRelease(h)
 		return

@@ -41,6 +41,7 @@ func (n restart) restoreState() {
 		taken[i] = n.restoreHold(together[c.Set], c)
 	}
 	n.restoreCovers()
+	n.results.restoreResults(n.stored.Results)
 	for i, h := range taken { // all are there, so that one which ends finds those that share its lease
 		if h != nil {
 			n.restoreNesting(h, records[i])

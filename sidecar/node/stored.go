@@ -16,6 +16,7 @@ type Stored struct {
 	Holds   []HoldRecord
 	Waiting []WaitingRecord
 	Covers  []Cover
+	Results []LeaseResult
 	// Running has an entry for each Binding of Holds whose process still runs: the processes that
 	// it has started.
 	Running map[Binding][]Binding
@@ -30,8 +31,8 @@ type Write struct {
 	Sync bool
 }
 
-// Change is one part of a Write. Nonce, SessionRecord, HoldRecord, EndedHold, WaitingRecord, Cover and
-// Receipt store themselves. The others delete.
+// Change is one part of a Write. Nonce, SessionRecord, HoldRecord, EndedHold, WaitingRecord, Cover,
+// LeaseResult and Receipt store themselves. The others delete.
 type Change interface{ change() }
 
 type (
@@ -45,6 +46,8 @@ type (
 	DeleteWaiting string
 	// DeleteCover names a Cover by its lease.
 	DeleteCover string
+	// DeleteResult names a LeaseResult by its lease.
+	DeleteResult string
 )
 
 func (Nonce) change()         {}
@@ -57,6 +60,8 @@ func (DeleteSession) change() {}
 func (DeleteHold) change()    {}
 func (DeleteWaiting) change() {}
 func (DeleteCover) change()   {}
+func (LeaseResult) change()   {}
+func (DeleteResult) change()  {}
 
 // SessionRecord is the session that this node last had. Instants are of boot BootID.
 type SessionRecord struct {
@@ -131,8 +136,21 @@ type Cover struct {
 	Epoch   epoch.Epoch `json:"epoch"`
 	Journal string      `json:"journal"` // identity of the file
 	At      time.Time   `json:"at"`      // of the grant, by the wall clock
-	// Succeeded says that the holder has succeeded, and the authority has rejected its release.
+	// Succeeded says that the holder has succeeded, and the authority has rejected its release. Only
+	// earlier releases set it; see LeaseResult.
 	Succeeded bool `json:"succeeded,omitempty"`
+}
+
+// LeaseResult is the successful ordinal and the failed reset of a lease. It outlives the hold and the
+// session, because the release may come late and the authority may lose it.
+type LeaseResult struct {
+	Lease       string           `json:"lease"`
+	Scope       scope.Scope      `json:"scope"`
+	Epoch       epoch.Epoch      `json:"epoch"`
+	At          time.Time        `json:"at"` // by the wall clock
+	Ordinal     uint64           `json:"ordinal,omitempty"`
+	ResetFailed string           `json:"reset_failed,omitempty"`
+	RecordedIn  epoch.Generation `json:"recorded_in,omitempty"` // 0: the authority may not have it
 }
 
 // JournalBefore is the Journal of covers whose holds come from a version that

@@ -36,7 +36,8 @@ func (n *strays) retryFailedReleases(set *Set) {
 
 func (n *strays) sendRelease(id string, q lease.Quiescence) {
 	if l, ok := n.leases[id]; ok {
-		q.Partial = q.Partial && l.State != lease.Granted // nothing has run under a grant that was not claimed
+		q.Partial = q.Partial && l.State != lease.Granted           // nothing has run under a grant that was not claimed
+		q.Partial = q.Partial || n.results.hasUnrecordedFailure(id) // a clean end would open the scope
 		why := lease.CallerGone
 		if l.EndReason == lease.Released { // by a request that has ended cleanly
 			why = l.EndReason

@@ -116,5 +116,7 @@ const (
 	AccountUnknown   What = "accounted for a lease; a person has to resolve its unknown effects"
 	AccountSettled   What = "lease settled"
 	NotCovered       What = "cannot account for a lease, because the journal begins after its grant; a person has to resolve the scope"
+	ResultFailed     What = "record the result of a lease"
+	ResultRefused    What = "the authority has not recorded the ordinal or the failed reset of a lease"
 	LearnFailed      What = "learn what became of effects"
 )

@@ -53,8 +53,8 @@ func (j *Judge) sites() []*Judge {
 
 func (j *Judge) now() time.Duration { return j.notes.Agenda.Now() }
 
-// ForgetRestored leaves out what was acknowledged since the copy that a restore has put back. With two
-// sites it leaves out everything, because older facts may have arrived since.
+// ForgetRestored leaves out what was acknowledged since the copy that a restore has put back, until its
+// node can report it again. With two sites it leaves out everything, because older facts may have arrived since.
 func (j *Judge) ForgetRestored(copiedAt time.Duration) {
 	if j.partner != nil {
 		copiedAt = 0
@@ -63,6 +63,11 @@ func (j *Judge) ForgetRestored(copiedAt time.Duration) {
 		site.restoredAt = j.now()
 		for s := range site.scopes {
 			site.weakenFacts(s, copiedAt, nowhere)
+		}
+		for _, g := range site.grants {
+			if g.reportedAt = 0; g.accountedAt >= copiedAt {
+				g.accountedAt = 0
+			}
 		}
 		site.weakenExecutions(copiedAt, nowhere)
 	}

@@ -53,6 +53,9 @@ type Grant struct {
 	unrecorded bool   // both sites have forgotten its generation
 
 	grantedAt, endedAt time.Duration
+	accountedAt        time.Duration // by its node; zero: not yet
+	reportedAt         time.Duration // see NoteContact; zero: not since the last restore
+	lowered            bool          // an operator has taken its ordinal back
 	ended              bool
 	givenBack          bool       // its pipeline has given the scope back
 	result             durability // of the lease, and of what its release says
@@ -116,6 +119,7 @@ func (j *Judge) Committed(c memory.Commit) {
 	for i := range c.Leases {
 		j.changed(&c.Leases[i], c.Granted)
 	}
+	j.noteAccounts(c.Audit)
 	for _, r := range c.Scopes {
 		if of := j.ledger(r.Scope); of.state != r.State {
 			of.state, j.blocked = r.State, append(j.blocked, r.Scope)

@@ -21,14 +21,35 @@ func (g *Grant) AcknowledgeSuccess(ordinal int) {
 	g.of.successes = append(g.of.successes, success{g, ordinal, g.judge.now()})
 }
 
+// NoteContact notes that the node of g has had the chance to report its result: from since until now
+// it has had no hold of g, and has got a response to everything that it sent.
+func (g *Grant) NoteContact(since time.Duration) {
+	if j := g.judge; g.reportedAt == 0 && j.partner == nil && j.restoredAt < since {
+		g.reportedAt = j.now()
+	}
+}
+
+// LeaseID returns the id of the lease.
+func (g *Grant) LeaseID() string { return g.lease.ID }
+
+// noteAccounts notes the leases for which their nodes have accounted in a transaction.
+func (j *Judge) noteAccounts(lines []lease.Audit) {
+	for _, a := range lines {
+		if g := j.Grant(a.Lease, a.Epoch); g != nil && g.accountedAt == 0 && (a.Action == "lease-settled" || a.Action == "lease-accounted") {
+			g.accountedAt = j.now()
+		}
+	}
+}
+
 // CheckOrdinal judges a job that begins to work under g: no higher ordinal has succeeded before, unless
 // it is a rollback. askedAt is when the job started.
 func (g *Grant) CheckOrdinal(job story.Run, askedAt time.Duration) {
 	j := g.judge
 	for _, origin := range j.sites() {
 		for _, s := range origin.ledger(g.lease.Scope).successes {
+			holds := s.precedes(g, askedAt) && j.binds(origin, s.under.result) || s.wasReportedBefore(g)
 			switch {
-			case job.Ordinal == 0 || s.ordinal <= job.Ordinal || !s.precedes(g, askedAt) || !j.binds(origin, s.under.result):
+			case job.Ordinal == 0 || s.ordinal <= job.Ordinal || !holds:
 			case job.Rollback:
 				j.notes.Count(story.RolledBack)
 			default:
@@ -38,15 +59,25 @@ func (g *Grant) CheckOrdinal(job story.Run, askedAt time.Duration) {
 	}
 }
 
-// precedes reports whether the success came before a job under g. A release that comes after the end of
-// its lease is left out.
+// precedes reports whether the success came before a job under g, by its release or by the account of its
+// node.
 func (s success) precedes(g *Grant, askedAt time.Duration) bool {
 	if s.under == g {
 		return s.at < askedAt
 	}
+	if at := s.under.accountedAt; s.at < at && at <= g.grantedAt && s.under.lost&Cache == 0 && s.under.overlaps(g) && s.under.number < g.number {
+		return true
+	}
 	why := s.under.lease.EndReason
 	released := s.under.ended && (why == lease.Released || why == lease.HandedOff || why == lease.CallerGone)
 	return released && (s.under.endedAt < g.grantedAt || s.under.endedAt == g.grantedAt && s.under.overlaps(g) && s.under.number < g.number)
+}
+
+// wasReportedBefore reports whether the node could report the success before g was granted, and since
+// the last restore. It then holds, whatever became of the release.
+func (s success) wasReportedBefore(g *Grant) bool {
+	at := s.under.reportedAt
+	return s.at < at && at < g.grantedAt && s.under.lost&Cache == 0 && !s.under.lowered
 }
 
 // forgetOrdinals follows an operator who has lowered the ordinal of a scope.
@@ -56,6 +87,7 @@ func (j *Judge) forgetOrdinals(s scope.Scope) {
 			if g.ended {
 				g.result = nowhere
 			}
+			g.lowered = g.lowered || g.ended || g.lost&database != 0
 		}
 	}
 }

@@ -15,6 +15,7 @@ type Cache struct {
 // Clone returns a copy that later changes do not reach.
 func (c Cache) Clone() Cache {
 	c.Holds, c.Waiting, c.Covers, c.Receipts = slices.Clone(c.Holds), slices.Clone(c.Waiting), slices.Clone(c.Covers), slices.Clone(c.Receipts)
+	c.Results = slices.Clone(c.Results)
 	return c
 }
 
@@ -22,13 +23,14 @@ func (c Cache) Clone() Cache {
 func (c *Cache) Apply(change node.Change) {
 	request := func(w node.WaitingRecord) string { return w.Request }
 	covered := func(c node.Cover) string { return c.Lease }
+	ended := func(r node.LeaseResult) string { return r.Lease }
 	switch v := change.(type) {
 	case node.Nonce:
 		c.Nonce = string(v)
 	case node.SessionRecord:
 		c.Session = v
 	case node.DeleteSession:
-		c.Stored = node.Stored{Covers: c.Covers}
+		c.Stored = node.Stored{Covers: c.Covers, Results: c.Results}
 	case node.HoldRecord:
 		c.Holds = put(c.Holds, v, node.HoldRecord.ID)
 	case node.DeleteHold:
@@ -41,6 +43,10 @@ func (c *Cache) Apply(change node.Change) {
 		c.Covers = put(c.Covers, v, covered)
 	case node.DeleteCover:
 		c.Covers = remove(c.Covers, string(v), covered)
+	case node.LeaseResult:
+		c.Results = put(c.Results, v, ended)
+	case node.DeleteResult:
+		c.Results = remove(c.Results, string(v), ended)
 	case node.Receipt:
 		c.keepHighest(v)
 	}

@@ -35,6 +35,7 @@ type Machine struct {
 	hooks        hookFault
 	process      *process         // the last one
 	jobs         []*Job           // of which something still runs
+	succeeded    []*judge.Grant   // under which a job with an ordinal has succeeded
 	allowedUntil boottime.Instant // the latest deadline that answers of this boot allow
 	retired      bool             // it does not boot again
 }

@@ -59,6 +59,8 @@ func subject(m node.Message) string {
 		return "cleaned " + c.Cleaned.Scope.Name()
 	case c.Account != nil:
 		return fmt.Sprintf("account %s, %d unknown", c.Account.Scope.Name(), c.Account.Unknown)
+	case c.Result != nil:
+		return "result of " + c.Result.Scope.Name()
 	case c.Cancel != nil:
 		return "cancel"
 	}

@@ -93,6 +93,7 @@ func (u *uplink) answered(q *question, r *node.Reply, taken bool) {
 	u.questions = without(u.questions, q)
 	u.narrateReply("hears", r)
 	u.watch.answered(r)
+	u.watch.trackContact(q, r)
 	if q.Command != nil && q.Command.Acquire != nil {
 		u.watch.noteRefusal(q.Command.Acquire, &r.Answer, q.firstSentAt)
 	}

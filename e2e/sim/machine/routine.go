@@ -120,6 +120,7 @@ func (j *Job) acknowledgeSuccess() {
 		for _, g := range j.grants {
 			g.AcknowledgeSuccess(j.plan.Ordinal)
 		}
+		j.host.succeeded = append(j.host.succeeded, j.grants...)
 	}
 	j.succeeded = false
 }

@@ -18,6 +18,7 @@ type watch struct {
 	gateEntries []*gateEntry
 	provedAt    boottime.Instant // sending of the last question whose answer had a duration
 	jumpedAt    boottime.Instant
+	contact     contact
 }
 
 // gateEntry is a hold with a lease, in the gate.

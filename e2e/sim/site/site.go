@@ -68,6 +68,9 @@ func policyOf(scopes []story.Scope) policy.Config {
 		if s.Hard {
 			r.Reservations = "hard"
 		}
+		if s.Reconcile {
+			r.OnUncleanEnd = "reconcile"
+		}
 		c.Rules = append(c.Rules, r)
 	}
 	return c

@@ -26,6 +26,7 @@ type (
 		SupersedeTimeout time.Duration
 		PassFor          time.Duration // needs MaxHold
 		Hard             bool          // reservations
+		Reconcile        bool          // after an unclean end, whatever its kind
 	}
 	// Node starts a machine with a sidecar.
 	Node struct {

@@ -31,6 +31,8 @@ func (u *Uplink) toCommand(c node.Command) (*pb.Command, error) {
 		out.Action = &pb.Command_Account{Account: &pb.Account{
 			Lease: toRef(c.Account.LeaseRef), UnknownEffects: int32(c.Account.Unknown), Left: wire.ToEffects(c.Account.Left, u.cfg.Node),
 		}}
+	case c.Result != nil:
+		out.Action = &pb.Command_Result{Result: &pb.LeaseResult{Lease: toRef(c.Result.LeaseRef), Ordinal: c.Result.Ordinal, ResetFailed: c.Result.ResetFailed}}
 	case c.Resolve != nil:
 		out.Action = &pb.Command_Resolve{Resolve: &pb.Resolve{
 			Lease: toRef(c.Resolve.LeaseRef), Resolutions: wire.ToResolutions(c.Resolve.Resolutions),

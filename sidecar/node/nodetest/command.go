@@ -38,6 +38,8 @@ func (c *Conn) dispatchCommand(ctx context.Context, cmd node.Command) (lease.Ans
 		return to.Cleaned(ctx, c.caller, toRef(r, cmd.Cleaned.LeaseRef), toEnding(&cmd.Cleaned.ReleaseCommand), cmd.Cleaned.Failed)
 	case cmd.Account != nil:
 		return to.Account(ctx, c.caller, toRef(r, cmd.Account.LeaseRef), lease.Quiescence{Unknown: cmd.Account.Unknown, Left: cmd.Account.Left})
+	case cmd.Result != nil:
+		return to.RecordResult(ctx, c.caller, toRef(r, cmd.Result.LeaseRef), cmd.Result.Ordinal, cmd.Result.ResetFailed)
 	case cmd.Resolve != nil:
 		f := cmd.Resolve
 		return to.Resolve(ctx, c.caller, toRef(r, f.LeaseRef), inmemory.Finding{Resolutions: f.Resolutions, Reopen: f.Reopen, Seen: f.Seen})

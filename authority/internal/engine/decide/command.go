@@ -27,6 +27,7 @@ const (
 	VerbForceRelease Verb = "force-release"
 	VerbSettle       Verb = "settle"
 	VerbAccount      Verb = "account"
+	VerbRecordResult Verb = "record-result"
 	VerbRestoreLease Verb = "restore-lease"
 	VerbReconcile    Verb = "reconcile"
 	VerbResolve      Verb = "resolve"
@@ -216,6 +217,14 @@ func Account(s scope.Scope, r lease.AccountRequest) Action {
 	return Action{Verb: VerbAccount, Scope: s, Session: r.Session, evidence: true,
 		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
 			return lease.Account(f, p, c, r)
+		}}
+}
+
+// RecordResult is what a node repeats of a release that came late or was lost.
+func RecordResult(s scope.Scope, r lease.ResultRequest) Action {
+	return Action{Verb: VerbRecordResult, Scope: s, Session: r.Session, evidence: true,
+		rule: func(f lease.Facts, _ lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
+			return lease.RecordResult(f, c, r)
 		}}
 }
 

@@ -90,6 +90,8 @@ func (s *stream) runCommand(ctx context.Context, c *pb.Command) (lease.Answer, b
 			return lease.Answer{}, false, err
 		}
 		return coord.Account(ctx, caller, ref(a.Account.GetLease()), q)
+	case *pb.Command_Result:
+		return coord.RecordResult(ctx, caller, ref(a.Result.GetLease()), a.Result.GetOrdinal(), a.Result.GetResetFailed())
 	case *pb.Command_Resolve:
 		return coord.Resolve(ctx, caller, ref(a.Resolve.GetLease()), coordinator.Finding{
 			Resolutions: wire.FromResolutions(a.Resolve.GetResolutions()), Reopen: a.Resolve.GetReopen(), Seen: a.Resolve.GetSeen(),

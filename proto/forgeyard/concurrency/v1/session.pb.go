@@ -1565,6 +1565,7 @@ type Command struct {
 	//	*Command_Cancel
 	//	*Command_Cleaned
 	//	*Command_GiveBack
+	//	*Command_Result
 	Action        isCommand_Action `protobuf_oneof:"action"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1719,6 +1720,15 @@ func (x *Command) GetGiveBack() *GiveBack {
 	return nil
 }
 
+func (x *Command) GetResult() *LeaseResult {
+	if x != nil {
+		if x, ok := x.Action.(*Command_Result); ok {
+			return x.Result
+		}
+	}
+	return nil
+}
+
 type isCommand_Action interface {
 	isCommand_Action()
 }
@@ -1766,6 +1776,10 @@ type Command_GiveBack struct {
 	GiveBack *GiveBack `protobuf:"bytes,19,opt,name=give_back,json=giveBack,proto3,oneof"`
 }
 
+type Command_Result struct {
+	Result *LeaseResult `protobuf:"bytes,25,opt,name=result,proto3,oneof"`
+}
+
 func (*Command_Acquire) isCommand_Action() {}
 
 func (*Command_Claim) isCommand_Action() {}
@@ -1785,6 +1799,8 @@ func (*Command_Cancel) isCommand_Action() {}
 func (*Command_Cleaned) isCommand_Action() {}
 
 func (*Command_GiveBack) isCommand_Action() {}
+
+func (*Command_Result) isCommand_Action() {}
 
 type Acquire struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
@@ -2570,15 +2586,80 @@ func (x *Cleaned) GetFailed() string {
 	return ""
 }
 
-type CloseSession struct {
+// LeaseResult repeats what the release of a lease had to say, if that came after the end of the
+// lease or the authority may have lost it. A node sends it before its account of the lease.
+type LeaseResult struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
+	Lease         *LeaseRef              `protobuf:"bytes,1,opt,name=lease,proto3" json:"lease,omitempty"`
+	Ordinal       uint64                 `protobuf:"varint,2,opt,name=ordinal,proto3" json:"ordinal,omitempty"`                           // that has succeeded; 0: none
+	ResetFailed   string                 `protobuf:"bytes,3,opt,name=reset_failed,json=resetFailed,proto3" json:"reset_failed,omitempty"` // why the reset hook failed; empty: it did not
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LeaseResult) Reset() {
+	*x = LeaseResult{}
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LeaseResult) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LeaseResult) ProtoMessage() {}
+
+func (x *LeaseResult) ProtoReflect() protoreflect.Message {
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LeaseResult.ProtoReflect.Descriptor instead.
+func (*LeaseResult) Descriptor() ([]byte, []int) {
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *LeaseResult) GetLease() *LeaseRef {
+	if x != nil {
+		return x.Lease
+	}
+	return nil
+}
+
+func (x *LeaseResult) GetOrdinal() uint64 {
+	if x != nil {
+		return x.Ordinal
+	}
+	return 0
+}
+
+func (x *LeaseResult) GetResetFailed() string {
+	if x != nil {
+		return x.ResetFailed
+	}
+	return ""
+}
+
+type CloseSession struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The node has no effect without an outcome, and owes no account and no result. After a data
+	// loss that is its report.
+	NothingLeft   bool `protobuf:"varint,1000,opt,name=nothing_left,json=nothingLeft,proto3" json:"nothing_left,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CloseSession) Reset() {
 	*x = CloseSession{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[26]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2590,7 +2671,7 @@ func (x *CloseSession) String() string {
 func (*CloseSession) ProtoMessage() {}
 
 func (x *CloseSession) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[26]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2603,7 +2684,14 @@ func (x *CloseSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseSession.ProtoReflect.Descriptor instead.
 func (*CloseSession) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{26}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *CloseSession) GetNothingLeft() bool {
+	if x != nil {
+		return x.NothingLeft
+	}
+	return false
 }
 
 // Account is the word of a node on a lease of its own that ended without its
@@ -2620,7 +2708,7 @@ type Account struct {
 
 func (x *Account) Reset() {
 	*x = Account{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[27]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2632,7 +2720,7 @@ func (x *Account) String() string {
 func (*Account) ProtoMessage() {}
 
 func (x *Account) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[27]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2645,7 +2733,7 @@ func (x *Account) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Account.ProtoReflect.Descriptor instead.
 func (*Account) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{27}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Account) GetLease() *LeaseRef {
@@ -2682,7 +2770,7 @@ type Resolve struct {
 
 func (x *Resolve) Reset() {
 	*x = Resolve{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[28]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2694,7 +2782,7 @@ func (x *Resolve) String() string {
 func (*Resolve) ProtoMessage() {}
 
 func (x *Resolve) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[28]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2707,7 +2795,7 @@ func (x *Resolve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resolve.ProtoReflect.Descriptor instead.
 func (*Resolve) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{28}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Resolve) GetLease() *LeaseRef {
@@ -2752,7 +2840,7 @@ type Confirm struct {
 
 func (x *Confirm) Reset() {
 	*x = Confirm{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[29]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2764,7 +2852,7 @@ func (x *Confirm) String() string {
 func (*Confirm) ProtoMessage() {}
 
 func (x *Confirm) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[29]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2777,7 +2865,7 @@ func (x *Confirm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Confirm.ProtoReflect.Descriptor instead.
 func (*Confirm) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{29}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Confirm) GetSession() string {
@@ -2817,7 +2905,7 @@ type EvidenceQuery struct {
 
 func (x *EvidenceQuery) Reset() {
 	*x = EvidenceQuery{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[30]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2829,7 +2917,7 @@ func (x *EvidenceQuery) String() string {
 func (*EvidenceQuery) ProtoMessage() {}
 
 func (x *EvidenceQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[30]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2842,7 +2930,7 @@ func (x *EvidenceQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvidenceQuery.ProtoReflect.Descriptor instead.
 func (*EvidenceQuery) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{30}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *EvidenceQuery) GetScope() string {
@@ -2863,7 +2951,7 @@ type BlockedQuery struct {
 
 func (x *BlockedQuery) Reset() {
 	*x = BlockedQuery{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[31]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2875,7 +2963,7 @@ func (x *BlockedQuery) String() string {
 func (*BlockedQuery) ProtoMessage() {}
 
 func (x *BlockedQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[31]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2888,7 +2976,7 @@ func (x *BlockedQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockedQuery.ProtoReflect.Descriptor instead.
 func (*BlockedQuery) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{31}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *BlockedQuery) GetKinds() []string {
@@ -2915,7 +3003,7 @@ type WaitingQuery struct {
 
 func (x *WaitingQuery) Reset() {
 	*x = WaitingQuery{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[32]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2927,7 +3015,7 @@ func (x *WaitingQuery) String() string {
 func (*WaitingQuery) ProtoMessage() {}
 
 func (x *WaitingQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[32]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2940,7 +3028,7 @@ func (x *WaitingQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingQuery.ProtoReflect.Descriptor instead.
 func (*WaitingQuery) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{32}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *WaitingQuery) GetRequest() string {
@@ -2970,7 +3058,7 @@ type IdempotencyRequest struct {
 
 func (x *IdempotencyRequest) Reset() {
 	*x = IdempotencyRequest{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[33]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2982,7 +3070,7 @@ func (x *IdempotencyRequest) String() string {
 func (*IdempotencyRequest) ProtoMessage() {}
 
 func (x *IdempotencyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[33]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2995,7 +3083,7 @@ func (x *IdempotencyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdempotencyRequest.ProtoReflect.Descriptor instead.
 func (*IdempotencyRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{33}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *IdempotencyRequest) GetSession() string {
@@ -3095,7 +3183,7 @@ type BeginAttempt struct {
 
 func (x *BeginAttempt) Reset() {
 	*x = BeginAttempt{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[34]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3107,7 +3195,7 @@ func (x *BeginAttempt) String() string {
 func (*BeginAttempt) ProtoMessage() {}
 
 func (x *BeginAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[34]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3120,7 +3208,7 @@ func (x *BeginAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginAttempt.ProtoReflect.Descriptor instead.
 func (*BeginAttempt) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{34}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *BeginAttempt) GetAttempt() string {
@@ -3165,7 +3253,7 @@ type CompleteAttempt struct {
 
 func (x *CompleteAttempt) Reset() {
 	*x = CompleteAttempt{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[35]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3177,7 +3265,7 @@ func (x *CompleteAttempt) String() string {
 func (*CompleteAttempt) ProtoMessage() {}
 
 func (x *CompleteAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[35]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3190,7 +3278,7 @@ func (x *CompleteAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteAttempt.ProtoReflect.Descriptor instead.
 func (*CompleteAttempt) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{35}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *CompleteAttempt) GetAttempt() string {
@@ -3237,7 +3325,7 @@ type InspectAttempt struct {
 
 func (x *InspectAttempt) Reset() {
 	*x = InspectAttempt{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[36]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3249,7 +3337,7 @@ func (x *InspectAttempt) String() string {
 func (*InspectAttempt) ProtoMessage() {}
 
 func (x *InspectAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[36]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3262,7 +3350,7 @@ func (x *InspectAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectAttempt.ProtoReflect.Descriptor instead.
 func (*InspectAttempt) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{36}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{37}
 }
 
 type BlockedScopes struct {
@@ -3274,7 +3362,7 @@ type BlockedScopes struct {
 
 func (x *BlockedScopes) Reset() {
 	*x = BlockedScopes{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[37]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3286,7 +3374,7 @@ func (x *BlockedScopes) String() string {
 func (*BlockedScopes) ProtoMessage() {}
 
 func (x *BlockedScopes) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[37]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3299,7 +3387,7 @@ func (x *BlockedScopes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockedScopes.ProtoReflect.Descriptor instead.
 func (*BlockedScopes) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{37}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *BlockedScopes) GetScopes() []*ClosedState {
@@ -3437,7 +3525,7 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	" \x03(\v2!.forgeyard.concurrency.v1.WaitingR\awaiting\"\x7f\n" +
 	"\x05Ended\x125\n" +
 	"\x05lease\x18\x01 \x01(\v2\x1f.forgeyard.concurrency.v1.LeaseR\x05lease\x12?\n" +
-	"\tsuccessor\x18\x02 \x01(\v2!.forgeyard.concurrency.v1.SummaryR\tsuccessor\"\xda\x05\n" +
+	"\tsuccessor\x18\x02 \x01(\v2!.forgeyard.concurrency.v1.SummaryR\tsuccessor\"\x9b\x06\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"command_id\x18\x01 \x01(\tR\tcommandId\x12\x18\n" +
@@ -3453,7 +3541,8 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\aresolve\x18\x10 \x01(\v2!.forgeyard.concurrency.v1.ResolveH\x00R\aresolve\x12:\n" +
 	"\x06cancel\x18\x11 \x01(\v2 .forgeyard.concurrency.v1.CancelH\x00R\x06cancel\x12=\n" +
 	"\acleaned\x18\x12 \x01(\v2!.forgeyard.concurrency.v1.CleanedH\x00R\acleaned\x12A\n" +
-	"\tgive_back\x18\x13 \x01(\v2\".forgeyard.concurrency.v1.GiveBackH\x00R\bgiveBackB\b\n" +
+	"\tgive_back\x18\x13 \x01(\v2\".forgeyard.concurrency.v1.GiveBackH\x00R\bgiveBack\x12?\n" +
+	"\x06result\x18\x19 \x01(\v2%.forgeyard.concurrency.v1.LeaseResultH\x00R\x06resultB\b\n" +
 	"\x06action\"\xc7\a\n" +
 	"\aAcquire\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x128\n" +
@@ -3524,8 +3613,13 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\alineage\x18\x02 \x01(\tR\alineage\"^\n" +
 	"\aCleaned\x12;\n" +
 	"\arelease\x18\x01 \x01(\v2!.forgeyard.concurrency.v1.ReleaseR\arelease\x12\x16\n" +
-	"\x06failed\x18\x02 \x01(\tR\x06failed\"\x0e\n" +
-	"\fCloseSession\"\xa2\x01\n" +
+	"\x06failed\x18\x02 \x01(\tR\x06failed\"\x84\x01\n" +
+	"\vLeaseResult\x128\n" +
+	"\x05lease\x18\x01 \x01(\v2\".forgeyard.concurrency.v1.LeaseRefR\x05lease\x12\x18\n" +
+	"\aordinal\x18\x02 \x01(\x04R\aordinal\x12!\n" +
+	"\freset_failed\x18\x03 \x01(\tR\vresetFailed\"2\n" +
+	"\fCloseSession\x12\"\n" +
+	"\fnothing_left\x18\xe8\a \x01(\bR\vnothingLeft\"\xa2\x01\n" +
 	"\aAccount\x128\n" +
 	"\x05lease\x18\x01 \x01(\v2\".forgeyard.concurrency.v1.LeaseRefR\x05lease\x12'\n" +
 	"\x0funknown_effects\x18\x02 \x01(\x05R\x0eunknownEffects\x124\n" +
@@ -3588,7 +3682,7 @@ func file_forgeyard_concurrency_v1_session_proto_rawDescGZIP() []byte {
 	return file_forgeyard_concurrency_v1_session_proto_rawDescData
 }
 
-var file_forgeyard_concurrency_v1_session_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
+var file_forgeyard_concurrency_v1_session_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
 var file_forgeyard_concurrency_v1_session_proto_goTypes = []any{
 	(*VouchRequest)(nil),             // 0: forgeyard.concurrency.v1.VouchRequest
 	(*VouchResponse)(nil),            // 1: forgeyard.concurrency.v1.VouchResponse
@@ -3616,129 +3710,132 @@ var file_forgeyard_concurrency_v1_session_proto_goTypes = []any{
 	(*Release)(nil),                  // 23: forgeyard.concurrency.v1.Release
 	(*GiveBack)(nil),                 // 24: forgeyard.concurrency.v1.GiveBack
 	(*Cleaned)(nil),                  // 25: forgeyard.concurrency.v1.Cleaned
-	(*CloseSession)(nil),             // 26: forgeyard.concurrency.v1.CloseSession
-	(*Account)(nil),                  // 27: forgeyard.concurrency.v1.Account
-	(*Resolve)(nil),                  // 28: forgeyard.concurrency.v1.Resolve
-	(*Confirm)(nil),                  // 29: forgeyard.concurrency.v1.Confirm
-	(*EvidenceQuery)(nil),            // 30: forgeyard.concurrency.v1.EvidenceQuery
-	(*BlockedQuery)(nil),             // 31: forgeyard.concurrency.v1.BlockedQuery
-	(*WaitingQuery)(nil),             // 32: forgeyard.concurrency.v1.WaitingQuery
-	(*IdempotencyRequest)(nil),       // 33: forgeyard.concurrency.v1.IdempotencyRequest
-	(*BeginAttempt)(nil),             // 34: forgeyard.concurrency.v1.BeginAttempt
-	(*CompleteAttempt)(nil),          // 35: forgeyard.concurrency.v1.CompleteAttempt
-	(*InspectAttempt)(nil),           // 36: forgeyard.concurrency.v1.InspectAttempt
-	(*BlockedScopes)(nil),            // 37: forgeyard.concurrency.v1.BlockedScopes
-	(*durationpb.Duration)(nil),      // 38: google.protobuf.Duration
-	(*CheckOwnerRequest)(nil),        // 39: forgeyard.concurrency.v1.CheckOwnerRequest
-	(*Answer)(nil),                   // 40: forgeyard.concurrency.v1.Answer
-	(*Evidence)(nil),                 // 41: forgeyard.concurrency.v1.Evidence
-	(*Waiting)(nil),                  // 42: forgeyard.concurrency.v1.Waiting
-	(*CheckOwnerResponse)(nil),       // 43: forgeyard.concurrency.v1.CheckOwnerResponse
-	(*IdempotencyAnswer)(nil),        // 44: forgeyard.concurrency.v1.IdempotencyAnswer
-	(*Receipt)(nil),                  // 45: forgeyard.concurrency.v1.Receipt
-	(*SetVersion)(nil),               // 46: forgeyard.concurrency.v1.SetVersion
-	(*Effect)(nil),                   // 47: forgeyard.concurrency.v1.Effect
-	(*HealthReport)(nil),             // 48: forgeyard.concurrency.v1.HealthReport
-	(*timestamppb.Timestamp)(nil),    // 49: google.protobuf.Timestamp
-	(*Lease)(nil),                    // 50: forgeyard.concurrency.v1.Lease
-	(*Summary)(nil),                  // 51: forgeyard.concurrency.v1.Summary
-	(*Holder)(nil),                   // 52: forgeyard.concurrency.v1.Holder
-	(*Resolution)(nil),               // 53: forgeyard.concurrency.v1.Resolution
-	(*IdempotencyKey)(nil),           // 54: forgeyard.concurrency.v1.IdempotencyKey
-	(*ClosedState)(nil),              // 55: forgeyard.concurrency.v1.ClosedState
+	(*LeaseResult)(nil),              // 26: forgeyard.concurrency.v1.LeaseResult
+	(*CloseSession)(nil),             // 27: forgeyard.concurrency.v1.CloseSession
+	(*Account)(nil),                  // 28: forgeyard.concurrency.v1.Account
+	(*Resolve)(nil),                  // 29: forgeyard.concurrency.v1.Resolve
+	(*Confirm)(nil),                  // 30: forgeyard.concurrency.v1.Confirm
+	(*EvidenceQuery)(nil),            // 31: forgeyard.concurrency.v1.EvidenceQuery
+	(*BlockedQuery)(nil),             // 32: forgeyard.concurrency.v1.BlockedQuery
+	(*WaitingQuery)(nil),             // 33: forgeyard.concurrency.v1.WaitingQuery
+	(*IdempotencyRequest)(nil),       // 34: forgeyard.concurrency.v1.IdempotencyRequest
+	(*BeginAttempt)(nil),             // 35: forgeyard.concurrency.v1.BeginAttempt
+	(*CompleteAttempt)(nil),          // 36: forgeyard.concurrency.v1.CompleteAttempt
+	(*InspectAttempt)(nil),           // 37: forgeyard.concurrency.v1.InspectAttempt
+	(*BlockedScopes)(nil),            // 38: forgeyard.concurrency.v1.BlockedScopes
+	(*durationpb.Duration)(nil),      // 39: google.protobuf.Duration
+	(*CheckOwnerRequest)(nil),        // 40: forgeyard.concurrency.v1.CheckOwnerRequest
+	(*Answer)(nil),                   // 41: forgeyard.concurrency.v1.Answer
+	(*Evidence)(nil),                 // 42: forgeyard.concurrency.v1.Evidence
+	(*Waiting)(nil),                  // 43: forgeyard.concurrency.v1.Waiting
+	(*CheckOwnerResponse)(nil),       // 44: forgeyard.concurrency.v1.CheckOwnerResponse
+	(*IdempotencyAnswer)(nil),        // 45: forgeyard.concurrency.v1.IdempotencyAnswer
+	(*Receipt)(nil),                  // 46: forgeyard.concurrency.v1.Receipt
+	(*SetVersion)(nil),               // 47: forgeyard.concurrency.v1.SetVersion
+	(*Effect)(nil),                   // 48: forgeyard.concurrency.v1.Effect
+	(*HealthReport)(nil),             // 49: forgeyard.concurrency.v1.HealthReport
+	(*timestamppb.Timestamp)(nil),    // 50: google.protobuf.Timestamp
+	(*Lease)(nil),                    // 51: forgeyard.concurrency.v1.Lease
+	(*Summary)(nil),                  // 52: forgeyard.concurrency.v1.Summary
+	(*Holder)(nil),                   // 53: forgeyard.concurrency.v1.Holder
+	(*Resolution)(nil),               // 54: forgeyard.concurrency.v1.Resolution
+	(*IdempotencyKey)(nil),           // 55: forgeyard.concurrency.v1.IdempotencyKey
+	(*ClosedState)(nil),              // 56: forgeyard.concurrency.v1.ClosedState
 }
 var file_forgeyard_concurrency_v1_session_proto_depIdxs = []int32{
 	21, // 0: forgeyard.concurrency.v1.VouchRequest.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	38, // 1: forgeyard.concurrency.v1.VouchResponse.valid_for:type_name -> google.protobuf.Duration
+	39, // 1: forgeyard.concurrency.v1.VouchResponse.valid_for:type_name -> google.protobuf.Duration
 	6,  // 2: forgeyard.concurrency.v1.OpenRequest.frames:type_name -> forgeyard.concurrency.v1.UpFrame
 	7,  // 3: forgeyard.concurrency.v1.OpenResponse.frames:type_name -> forgeyard.concurrency.v1.DownFrame
 	9,  // 4: forgeyard.concurrency.v1.UpFrame.register:type_name -> forgeyard.concurrency.v1.Register
 	11, // 5: forgeyard.concurrency.v1.UpFrame.heartbeat:type_name -> forgeyard.concurrency.v1.Heartbeat
 	16, // 6: forgeyard.concurrency.v1.UpFrame.command:type_name -> forgeyard.concurrency.v1.Command
 	13, // 7: forgeyard.concurrency.v1.UpFrame.fetch_set:type_name -> forgeyard.concurrency.v1.FetchSet
-	29, // 8: forgeyard.concurrency.v1.UpFrame.confirm:type_name -> forgeyard.concurrency.v1.Confirm
-	30, // 9: forgeyard.concurrency.v1.UpFrame.evidence:type_name -> forgeyard.concurrency.v1.EvidenceQuery
-	31, // 10: forgeyard.concurrency.v1.UpFrame.blocked:type_name -> forgeyard.concurrency.v1.BlockedQuery
-	32, // 11: forgeyard.concurrency.v1.UpFrame.waiting:type_name -> forgeyard.concurrency.v1.WaitingQuery
-	39, // 12: forgeyard.concurrency.v1.UpFrame.owner:type_name -> forgeyard.concurrency.v1.CheckOwnerRequest
-	33, // 13: forgeyard.concurrency.v1.UpFrame.idempotency:type_name -> forgeyard.concurrency.v1.IdempotencyRequest
+	30, // 8: forgeyard.concurrency.v1.UpFrame.confirm:type_name -> forgeyard.concurrency.v1.Confirm
+	31, // 9: forgeyard.concurrency.v1.UpFrame.evidence:type_name -> forgeyard.concurrency.v1.EvidenceQuery
+	32, // 10: forgeyard.concurrency.v1.UpFrame.blocked:type_name -> forgeyard.concurrency.v1.BlockedQuery
+	33, // 11: forgeyard.concurrency.v1.UpFrame.waiting:type_name -> forgeyard.concurrency.v1.WaitingQuery
+	40, // 12: forgeyard.concurrency.v1.UpFrame.owner:type_name -> forgeyard.concurrency.v1.CheckOwnerRequest
+	34, // 13: forgeyard.concurrency.v1.UpFrame.idempotency:type_name -> forgeyard.concurrency.v1.IdempotencyRequest
 	10, // 14: forgeyard.concurrency.v1.DownFrame.registered:type_name -> forgeyard.concurrency.v1.Registered
 	12, // 15: forgeyard.concurrency.v1.DownFrame.heartbeat:type_name -> forgeyard.concurrency.v1.HeartbeatAnswer
-	40, // 16: forgeyard.concurrency.v1.DownFrame.answer:type_name -> forgeyard.concurrency.v1.Answer
+	41, // 16: forgeyard.concurrency.v1.DownFrame.answer:type_name -> forgeyard.concurrency.v1.Answer
 	14, // 17: forgeyard.concurrency.v1.DownFrame.set:type_name -> forgeyard.concurrency.v1.LeaseSet
 	8,  // 18: forgeyard.concurrency.v1.DownFrame.fault:type_name -> forgeyard.concurrency.v1.Fault
-	41, // 19: forgeyard.concurrency.v1.DownFrame.evidence:type_name -> forgeyard.concurrency.v1.Evidence
-	37, // 20: forgeyard.concurrency.v1.DownFrame.blocked:type_name -> forgeyard.concurrency.v1.BlockedScopes
-	42, // 21: forgeyard.concurrency.v1.DownFrame.waiting:type_name -> forgeyard.concurrency.v1.Waiting
+	42, // 19: forgeyard.concurrency.v1.DownFrame.evidence:type_name -> forgeyard.concurrency.v1.Evidence
+	38, // 20: forgeyard.concurrency.v1.DownFrame.blocked:type_name -> forgeyard.concurrency.v1.BlockedScopes
+	43, // 21: forgeyard.concurrency.v1.DownFrame.waiting:type_name -> forgeyard.concurrency.v1.Waiting
 	18, // 22: forgeyard.concurrency.v1.DownFrame.news:type_name -> forgeyard.concurrency.v1.News
-	43, // 23: forgeyard.concurrency.v1.DownFrame.owner:type_name -> forgeyard.concurrency.v1.CheckOwnerResponse
-	44, // 24: forgeyard.concurrency.v1.DownFrame.idempotency:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
-	38, // 25: forgeyard.concurrency.v1.Fault.retry_after:type_name -> google.protobuf.Duration
-	38, // 26: forgeyard.concurrency.v1.Register.ttl:type_name -> google.protobuf.Duration
-	45, // 27: forgeyard.concurrency.v1.Register.receipts:type_name -> forgeyard.concurrency.v1.Receipt
-	46, // 28: forgeyard.concurrency.v1.Registered.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	38, // 29: forgeyard.concurrency.v1.Registered.retry_after:type_name -> google.protobuf.Duration
-	38, // 30: forgeyard.concurrency.v1.Registered.lock_delay:type_name -> google.protobuf.Duration
-	46, // 31: forgeyard.concurrency.v1.Heartbeat.applied:type_name -> forgeyard.concurrency.v1.SetVersion
-	47, // 32: forgeyard.concurrency.v1.Heartbeat.effects:type_name -> forgeyard.concurrency.v1.Effect
-	48, // 33: forgeyard.concurrency.v1.Heartbeat.health:type_name -> forgeyard.concurrency.v1.HealthReport
-	46, // 34: forgeyard.concurrency.v1.HeartbeatAnswer.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	38, // 35: forgeyard.concurrency.v1.HeartbeatAnswer.remaining:type_name -> google.protobuf.Duration
-	49, // 36: forgeyard.concurrency.v1.HeartbeatAnswer.store_time:type_name -> google.protobuf.Timestamp
-	46, // 37: forgeyard.concurrency.v1.LeaseSet.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	38, // 38: forgeyard.concurrency.v1.LeaseSet.remaining:type_name -> google.protobuf.Duration
-	50, // 39: forgeyard.concurrency.v1.LeaseSet.leases:type_name -> forgeyard.concurrency.v1.Lease
+	44, // 23: forgeyard.concurrency.v1.DownFrame.owner:type_name -> forgeyard.concurrency.v1.CheckOwnerResponse
+	45, // 24: forgeyard.concurrency.v1.DownFrame.idempotency:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
+	39, // 25: forgeyard.concurrency.v1.Fault.retry_after:type_name -> google.protobuf.Duration
+	39, // 26: forgeyard.concurrency.v1.Register.ttl:type_name -> google.protobuf.Duration
+	46, // 27: forgeyard.concurrency.v1.Register.receipts:type_name -> forgeyard.concurrency.v1.Receipt
+	47, // 28: forgeyard.concurrency.v1.Registered.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	39, // 29: forgeyard.concurrency.v1.Registered.retry_after:type_name -> google.protobuf.Duration
+	39, // 30: forgeyard.concurrency.v1.Registered.lock_delay:type_name -> google.protobuf.Duration
+	47, // 31: forgeyard.concurrency.v1.Heartbeat.applied:type_name -> forgeyard.concurrency.v1.SetVersion
+	48, // 32: forgeyard.concurrency.v1.Heartbeat.effects:type_name -> forgeyard.concurrency.v1.Effect
+	49, // 33: forgeyard.concurrency.v1.Heartbeat.health:type_name -> forgeyard.concurrency.v1.HealthReport
+	47, // 34: forgeyard.concurrency.v1.HeartbeatAnswer.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	39, // 35: forgeyard.concurrency.v1.HeartbeatAnswer.remaining:type_name -> google.protobuf.Duration
+	50, // 36: forgeyard.concurrency.v1.HeartbeatAnswer.store_time:type_name -> google.protobuf.Timestamp
+	47, // 37: forgeyard.concurrency.v1.LeaseSet.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	39, // 38: forgeyard.concurrency.v1.LeaseSet.remaining:type_name -> google.protobuf.Duration
+	51, // 39: forgeyard.concurrency.v1.LeaseSet.leases:type_name -> forgeyard.concurrency.v1.Lease
 	15, // 40: forgeyard.concurrency.v1.LeaseSet.ended:type_name -> forgeyard.concurrency.v1.Ended
-	50, // 41: forgeyard.concurrency.v1.LeaseSet.owed:type_name -> forgeyard.concurrency.v1.Lease
-	42, // 42: forgeyard.concurrency.v1.LeaseSet.waiting:type_name -> forgeyard.concurrency.v1.Waiting
-	50, // 43: forgeyard.concurrency.v1.Ended.lease:type_name -> forgeyard.concurrency.v1.Lease
-	51, // 44: forgeyard.concurrency.v1.Ended.successor:type_name -> forgeyard.concurrency.v1.Summary
+	51, // 41: forgeyard.concurrency.v1.LeaseSet.owed:type_name -> forgeyard.concurrency.v1.Lease
+	43, // 42: forgeyard.concurrency.v1.LeaseSet.waiting:type_name -> forgeyard.concurrency.v1.Waiting
+	51, // 43: forgeyard.concurrency.v1.Ended.lease:type_name -> forgeyard.concurrency.v1.Lease
+	52, // 44: forgeyard.concurrency.v1.Ended.successor:type_name -> forgeyard.concurrency.v1.Summary
 	17, // 45: forgeyard.concurrency.v1.Command.acquire:type_name -> forgeyard.concurrency.v1.Acquire
 	21, // 46: forgeyard.concurrency.v1.Command.claim:type_name -> forgeyard.concurrency.v1.LeaseRef
 	22, // 47: forgeyard.concurrency.v1.Command.renew:type_name -> forgeyard.concurrency.v1.RenewLease
 	23, // 48: forgeyard.concurrency.v1.Command.release:type_name -> forgeyard.concurrency.v1.Release
-	26, // 49: forgeyard.concurrency.v1.Command.close:type_name -> forgeyard.concurrency.v1.CloseSession
-	27, // 50: forgeyard.concurrency.v1.Command.account:type_name -> forgeyard.concurrency.v1.Account
-	28, // 51: forgeyard.concurrency.v1.Command.resolve:type_name -> forgeyard.concurrency.v1.Resolve
+	27, // 49: forgeyard.concurrency.v1.Command.close:type_name -> forgeyard.concurrency.v1.CloseSession
+	28, // 50: forgeyard.concurrency.v1.Command.account:type_name -> forgeyard.concurrency.v1.Account
+	29, // 51: forgeyard.concurrency.v1.Command.resolve:type_name -> forgeyard.concurrency.v1.Resolve
 	20, // 52: forgeyard.concurrency.v1.Command.cancel:type_name -> forgeyard.concurrency.v1.Cancel
 	25, // 53: forgeyard.concurrency.v1.Command.cleaned:type_name -> forgeyard.concurrency.v1.Cleaned
 	24, // 54: forgeyard.concurrency.v1.Command.give_back:type_name -> forgeyard.concurrency.v1.GiveBack
-	52, // 55: forgeyard.concurrency.v1.Acquire.holder:type_name -> forgeyard.concurrency.v1.Holder
-	19, // 56: forgeyard.concurrency.v1.Acquire.more:type_name -> forgeyard.concurrency.v1.Ask
-	38, // 57: forgeyard.concurrency.v1.Acquire.wait:type_name -> google.protobuf.Duration
-	23, // 58: forgeyard.concurrency.v1.Acquire.gives_up:type_name -> forgeyard.concurrency.v1.Release
-	38, // 59: forgeyard.concurrency.v1.Acquire.keep_for:type_name -> google.protobuf.Duration
-	38, // 60: forgeyard.concurrency.v1.Acquire.waited:type_name -> google.protobuf.Duration
-	46, // 61: forgeyard.concurrency.v1.News.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	40, // 62: forgeyard.concurrency.v1.News.grants:type_name -> forgeyard.concurrency.v1.Answer
-	21, // 63: forgeyard.concurrency.v1.RenewLease.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	38, // 64: forgeyard.concurrency.v1.RenewLease.extend:type_name -> google.protobuf.Duration
-	21, // 65: forgeyard.concurrency.v1.Release.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	47, // 66: forgeyard.concurrency.v1.Release.left:type_name -> forgeyard.concurrency.v1.Effect
-	38, // 67: forgeyard.concurrency.v1.Release.keep_for:type_name -> google.protobuf.Duration
-	23, // 68: forgeyard.concurrency.v1.Cleaned.release:type_name -> forgeyard.concurrency.v1.Release
-	21, // 69: forgeyard.concurrency.v1.Account.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	47, // 70: forgeyard.concurrency.v1.Account.left:type_name -> forgeyard.concurrency.v1.Effect
-	21, // 71: forgeyard.concurrency.v1.Resolve.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	53, // 72: forgeyard.concurrency.v1.Resolve.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
-	21, // 73: forgeyard.concurrency.v1.Confirm.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	47, // 74: forgeyard.concurrency.v1.Confirm.effect:type_name -> forgeyard.concurrency.v1.Effect
-	54, // 75: forgeyard.concurrency.v1.IdempotencyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	34, // 76: forgeyard.concurrency.v1.IdempotencyRequest.begin:type_name -> forgeyard.concurrency.v1.BeginAttempt
-	35, // 77: forgeyard.concurrency.v1.IdempotencyRequest.complete:type_name -> forgeyard.concurrency.v1.CompleteAttempt
-	36, // 78: forgeyard.concurrency.v1.IdempotencyRequest.inspect:type_name -> forgeyard.concurrency.v1.InspectAttempt
-	55, // 79: forgeyard.concurrency.v1.BlockedScopes.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
-	4,  // 80: forgeyard.concurrency.v1.SessionService.Open:input_type -> forgeyard.concurrency.v1.OpenRequest
-	2,  // 81: forgeyard.concurrency.v1.SessionService.RenewCertificate:input_type -> forgeyard.concurrency.v1.RenewCertificateRequest
-	0,  // 82: forgeyard.concurrency.v1.SessionService.Vouch:input_type -> forgeyard.concurrency.v1.VouchRequest
-	5,  // 83: forgeyard.concurrency.v1.SessionService.Open:output_type -> forgeyard.concurrency.v1.OpenResponse
-	3,  // 84: forgeyard.concurrency.v1.SessionService.RenewCertificate:output_type -> forgeyard.concurrency.v1.RenewCertificateResponse
-	1,  // 85: forgeyard.concurrency.v1.SessionService.Vouch:output_type -> forgeyard.concurrency.v1.VouchResponse
-	83, // [83:86] is the sub-list for method output_type
-	80, // [80:83] is the sub-list for method input_type
-	80, // [80:80] is the sub-list for extension type_name
-	80, // [80:80] is the sub-list for extension extendee
-	0,  // [0:80] is the sub-list for field type_name
+	26, // 55: forgeyard.concurrency.v1.Command.result:type_name -> forgeyard.concurrency.v1.LeaseResult
+	53, // 56: forgeyard.concurrency.v1.Acquire.holder:type_name -> forgeyard.concurrency.v1.Holder
+	19, // 57: forgeyard.concurrency.v1.Acquire.more:type_name -> forgeyard.concurrency.v1.Ask
+	39, // 58: forgeyard.concurrency.v1.Acquire.wait:type_name -> google.protobuf.Duration
+	23, // 59: forgeyard.concurrency.v1.Acquire.gives_up:type_name -> forgeyard.concurrency.v1.Release
+	39, // 60: forgeyard.concurrency.v1.Acquire.keep_for:type_name -> google.protobuf.Duration
+	39, // 61: forgeyard.concurrency.v1.Acquire.waited:type_name -> google.protobuf.Duration
+	47, // 62: forgeyard.concurrency.v1.News.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	41, // 63: forgeyard.concurrency.v1.News.grants:type_name -> forgeyard.concurrency.v1.Answer
+	21, // 64: forgeyard.concurrency.v1.RenewLease.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	39, // 65: forgeyard.concurrency.v1.RenewLease.extend:type_name -> google.protobuf.Duration
+	21, // 66: forgeyard.concurrency.v1.Release.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	48, // 67: forgeyard.concurrency.v1.Release.left:type_name -> forgeyard.concurrency.v1.Effect
+	39, // 68: forgeyard.concurrency.v1.Release.keep_for:type_name -> google.protobuf.Duration
+	23, // 69: forgeyard.concurrency.v1.Cleaned.release:type_name -> forgeyard.concurrency.v1.Release
+	21, // 70: forgeyard.concurrency.v1.LeaseResult.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	21, // 71: forgeyard.concurrency.v1.Account.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	48, // 72: forgeyard.concurrency.v1.Account.left:type_name -> forgeyard.concurrency.v1.Effect
+	21, // 73: forgeyard.concurrency.v1.Resolve.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	54, // 74: forgeyard.concurrency.v1.Resolve.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
+	21, // 75: forgeyard.concurrency.v1.Confirm.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	48, // 76: forgeyard.concurrency.v1.Confirm.effect:type_name -> forgeyard.concurrency.v1.Effect
+	55, // 77: forgeyard.concurrency.v1.IdempotencyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	35, // 78: forgeyard.concurrency.v1.IdempotencyRequest.begin:type_name -> forgeyard.concurrency.v1.BeginAttempt
+	36, // 79: forgeyard.concurrency.v1.IdempotencyRequest.complete:type_name -> forgeyard.concurrency.v1.CompleteAttempt
+	37, // 80: forgeyard.concurrency.v1.IdempotencyRequest.inspect:type_name -> forgeyard.concurrency.v1.InspectAttempt
+	56, // 81: forgeyard.concurrency.v1.BlockedScopes.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
+	4,  // 82: forgeyard.concurrency.v1.SessionService.Open:input_type -> forgeyard.concurrency.v1.OpenRequest
+	2,  // 83: forgeyard.concurrency.v1.SessionService.RenewCertificate:input_type -> forgeyard.concurrency.v1.RenewCertificateRequest
+	0,  // 84: forgeyard.concurrency.v1.SessionService.Vouch:input_type -> forgeyard.concurrency.v1.VouchRequest
+	5,  // 85: forgeyard.concurrency.v1.SessionService.Open:output_type -> forgeyard.concurrency.v1.OpenResponse
+	3,  // 86: forgeyard.concurrency.v1.SessionService.RenewCertificate:output_type -> forgeyard.concurrency.v1.RenewCertificateResponse
+	1,  // 87: forgeyard.concurrency.v1.SessionService.Vouch:output_type -> forgeyard.concurrency.v1.VouchResponse
+	85, // [85:88] is the sub-list for method output_type
+	82, // [82:85] is the sub-list for method input_type
+	82, // [82:82] is the sub-list for extension type_name
+	82, // [82:82] is the sub-list for extension extendee
+	0,  // [0:82] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_session_proto_init() }
@@ -3786,10 +3883,11 @@ func file_forgeyard_concurrency_v1_session_proto_init() {
 		(*Command_Cancel)(nil),
 		(*Command_Cleaned)(nil),
 		(*Command_GiveBack)(nil),
+		(*Command_Result)(nil),
 	}
 	file_forgeyard_concurrency_v1_session_proto_msgTypes[17].OneofWrappers = []any{}
 	file_forgeyard_concurrency_v1_session_proto_msgTypes[19].OneofWrappers = []any{}
-	file_forgeyard_concurrency_v1_session_proto_msgTypes[33].OneofWrappers = []any{
+	file_forgeyard_concurrency_v1_session_proto_msgTypes[34].OneofWrappers = []any{
 		(*IdempotencyRequest_Begin)(nil),
 		(*IdempotencyRequest_Complete)(nil),
 		(*IdempotencyRequest_Inspect)(nil),
@@ -3800,7 +3898,7 @@ func file_forgeyard_concurrency_v1_session_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_forgeyard_concurrency_v1_session_proto_rawDesc), len(file_forgeyard_concurrency_v1_session_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   38,
+			NumMessages:   39,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -27,6 +27,7 @@ const (
 	bucketAttempts = "attempts"
 	bucketReported = "reported"
 	bucketEnded    = "ended"
+	bucketResults  = "results"
 	keySession     = "session"
 	keyNonce       = "nonce"
 )
@@ -147,7 +148,7 @@ func ensureBuckets(db *bbolt.DB) error {
 		if err := createMissingCovers(tx); err != nil {
 			return err
 		}
-		for _, name := range []string{bucketState, bucketHolds, bucketReceipts, bucketCovers, bucketWaiting, bucketAttempts, bucketReported, bucketEnded} {
+		for _, name := range []string{bucketState, bucketHolds, bucketReceipts, bucketCovers, bucketWaiting, bucketAttempts, bucketReported, bucketEnded, bucketResults} {
 			if _, err := tx.CreateBucketIfNotExists([]byte(name)); err != nil {
 				return err
 			}

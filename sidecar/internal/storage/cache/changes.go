@@ -14,13 +14,14 @@ import (
 // Load returns what the previous process has stored for the node.
 func (c *Cache) Load() (node.Stored, error) {
 	var s node.Stored
-	var errs [6]error
+	var errs [7]error
 	errs[5] = c.flushLogToFile()
 	errs[0] = c.get(bucketState, keyNonce, &s.Nonce)
 	errs[1] = c.get(bucketState, keySession, &s.Session)
 	s.Holds, errs[2] = readBucket[node.HoldRecord](c, bucketHolds, "hold")
 	s.Waiting, errs[3] = readBucket[node.WaitingRecord](c, bucketWaiting, "request")
 	s.Covers, errs[4] = c.Covers()
+	s.Results, errs[6] = readBucket[node.LeaseResult](c, bucketResults, "result")
 	return s, errors.Join(errs[:]...)
 }
 
@@ -81,6 +82,8 @@ func (b *batch) addChange(change node.Change) error {
 		return b.put(bucketWaiting, c.Request, c)
 	case node.Cover:
 		return b.put(bucketCovers, c.Lease, c)
+	case node.LeaseResult:
+		return b.put(bucketResults, c.Lease, c)
 	case node.Receipt:
 		return b.addReceipt(c)
 	case node.DeleteHold:
@@ -89,6 +92,8 @@ func (b *batch) addChange(change node.Change) error {
 		b.delete(bucketWaiting, string(c))
 	case node.DeleteCover:
 		b.delete(bucketCovers, string(c))
+	case node.DeleteResult:
+		b.delete(bucketResults, string(c))
 	case node.DeleteSession:
 		b.touchesSession, b.emptied = true, append(b.emptied, len(b.edits))
 		b.delete(bucketState, keySession)

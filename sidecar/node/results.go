@@ -1,0 +1,157 @@
+package node
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/lease"
+)
+
+// maxResults bounds the recorded results that a node keeps for a data loss.
+const maxResults = 1024
+
+// results keeps the successful ordinal and the failed reset of a lease, and sends them if no release has
+// recorded them in the present generation: the release came late, or the store has lost it (DESIGN 5.9).
+type results struct {
+	*Node
+	byLease    map[string]LeaseResult
+	unrecorded map[string]bool  // by lease
+	inFlight   map[string]bool  // by lease
+	generation epoch.Generation // of the last response; 0: none yet
+}
+
+// restoreResults loads the results of previous processes.
+func (n *results) restoreResults(stored []LeaseResult) {
+	for _, r := range stored {
+		if r.RecordedIn != 0 && r.At.Before(n.now.Wall.Add(-coverRetention)) {
+			n.records.addChanges(DeleteResult(r.Lease))
+			continue
+		}
+		if n.byLease[r.Lease] = r; r.RecordedIn == 0 {
+			n.unrecorded[r.Lease] = true
+		}
+	}
+}
+
+// storeSuccess stores the ordinal of a hold that has succeeded.
+func (n *results) storeSuccess(h *hold) {
+	if (h.ending.Succeeded || h.sharerSucceeded) && h.options.Ordinal != 0 {
+		r := n.resultOf(h)
+		r.Ordinal = h.options.Ordinal
+		n.putResult(r)
+	}
+}
+
+// storeReset stores the outcome of a reset hook. One that runs again after a restart replaces a failure.
+func (n *results) storeReset(h *hold) {
+	if r := n.resultOf(h); h.reset.Result != ResetInterrupted && r.ResetFailed != h.reset.Note {
+		r.ResetFailed = h.reset.Note
+		n.putResult(r)
+	}
+}
+
+func (n *results) resultOf(h *hold) LeaseResult {
+	if r := n.byLease[h.lease]; r.Epoch == h.term.Epoch {
+		return r
+	}
+	return LeaseResult{Lease: h.lease, Scope: h.term.Scope, Epoch: h.term.Epoch, At: n.now.Wall}
+}
+
+func (n *results) putResult(r LeaseResult) {
+	r.RecordedIn = 0
+	n.byLease[r.Lease], n.unrecorded[r.Lease] = r, true
+	n.records.addChanges(r)
+}
+
+// hasSucceeded reports whether an ordinal has succeeded under this grant.
+func (n *results) hasSucceeded(l *lease.Lease) bool {
+	return n.byLease[l.ID].Ordinal != 0 && n.byLease[l.ID].Epoch == l.Epoch
+}
+
+// hasUnrecordedFailure reports whether the authority has yet to learn of a failed reset.
+func (n *results) hasUnrecordedFailure(id string) bool {
+	return n.unrecorded[id] && n.byLease[id].ResetFailed != ""
+}
+
+// onReleased handles a release that has ended its lease. failed is what it said of the reset hook.
+func (n *results) onReleased(c ReleaseCommand, failed string, in epoch.Generation) {
+	r, ok := n.byLease[c.Lease]
+	if ok && r.leaseRef() == c.LeaseRef && (c.Succeeded || r.Ordinal == 0) && r.ResetFailed == failed {
+		n.markRecorded(r, in)
+	}
+}
+
+// markRecorded notes in which generation the authority has recorded r. It drops the results that r replaces,
+// and the oldest one beyond maxResults.
+func (n *results) markRecorded(r LeaseResult, in epoch.Generation) {
+	r.RecordedIn = in
+	n.byLease[r.Lease] = r
+	n.records.addChanges(r)
+	if in >= n.generation {
+		delete(n.unrecorded, r.Lease)
+	}
+	var replaced []string
+	oldest := r
+	for id, other := range n.byLease {
+		switch {
+		case n.unrecorded[id] || id == r.Lease:
+		case other.Scope == r.Scope && other.Epoch < r.Epoch && other.Ordinal <= r.Ordinal:
+			replaced = append(replaced, id)
+		case cmp.Or(other.At.Compare(oldest.At), cmp.Compare(id, oldest.Lease)) < 0:
+			oldest = other
+		}
+	}
+	if len(n.byLease)-len(replaced) > maxResults {
+		replaced = append(replaced, oldest.Lease)
+	}
+	for _, id := range slices.Sorted(slices.Values(replaced)) {
+		delete(n.byLease, id)
+		delete(n.unrecorded, id)
+		n.records.addChanges(DeleteResult(id))
+	}
+}
+
+// onGeneration handles the generation of a response, and retries what is unrecorded. A new one may follow
+// a data loss.
+func (n *results) onGeneration(g epoch.Generation) {
+	if g != n.generation {
+		n.generation = g
+		for id, r := range n.byLease {
+			if r.RecordedIn != g {
+				n.unrecorded[id] = true
+			}
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(n.unrecorded)) {
+		n.sendIfUnrecorded(id)
+	}
+}
+
+// sendIfUnrecorded sends the result of a lease once no hold can release it any more.
+func (n *results) sendIfUnrecorded(id string) {
+	if n.unrecorded[id] && !n.inFlight[id] && len(n.holds.byLease[id]) == 0 && n.session.isActive() && n.generation != 0 {
+		r := n.byLease[id]
+		n.inFlight[id] = true
+		n.session.sendCommand(Command{Result: &ResultCommand{LeaseRef: r.leaseRef(), Ordinal: r.Ordinal, ResetFailed: r.ResetFailed, generation: n.generation}})
+	}
+}
+
+func (n *results) handleResultReply(reply *Reply) {
+	c := reply.To.Command.Result
+	delete(n.inFlight, c.Lease)
+	switch r, a := n.byLease[c.Lease], reply.Answer; {
+	case r.leaseRef() != c.LeaseRef:
+	case reply.Err == nil && isDoneOrEnded(a):
+		n.markRecorded(r, c.generation)
+	case reply.isMalformed(), a.Reason == lease.ForeignTenant, a.Reason == lease.NotAllowed, a.Reason == lease.OtherSite:
+		n.addReport(Report{What: ResultRefused, Lease: c.LeaseRef, Detail: reply.errorText()})
+		n.markRecorded(r, c.generation) // a retry cannot help, and the account must not wait for ever
+	default: // retried after the next heartbeat
+		n.addReport(Report{What: ResultFailed, Lease: c.LeaseRef, Detail: reply.errorText()})
+	}
+	n.accounts.countOwedEffects(c.Lease)
+}
+
+func (n *results) onSessionEnded() { clear(n.inFlight) }
