@@ -21,6 +21,7 @@ const (
 	keeper       = "./sidecar/keeper"
 	egress       = "./sidecar/internal/egress"
 	engine       = "./authority/internal/engine"
+	storeClock   = engine + "/storeclock"
 	postgres     = "./authority/store/postgres"
 	model        = "./e2e/model -run=TestI1_ExhaustiveSearchFindsNoTwoOwners/"
 )
@@ -94,6 +95,13 @@ func all() []mutant {
 		{"resume needs the same locked file (FC-99)", "shared/lease/session.go", "r.LockFile == s.LockFile", "true", rules},
 		{"a live node's second instance waits (FC-06)", "shared/lease/session.go", "if f.isSessionSilent(s, f.LockDelay) {", "if true {", rules},
 		{"a time pause lets no time decide (FC-24)", "shared/lease/facts.go", "return f.expiryPauseLeft(ttl, lockDelay) == 0", "return true", rules},
+		{"served time: the replicas of one second count once", "authority/internal/engine/storeclock/servedtime.go", "max(served, before+elapsed)", "max(served, before) + elapsed", storeClock},
+		{"served time: a restart continues the count", "authority/internal/engine/storeclock/servedtime.go", "served, _ := stored.lookUp(history, id, expiresAt)", "served := time.Duration(0)", storeClock},
+		{"served time: the first sweep counts nothing", "authority/internal/engine/storeclock/servedtime.go", "expiresAt); seen {", "expiresAt); seen || true {", storeClock},
+		{"served time: a renewal resets the count", "authority/internal/engine/storeclock/servedtime.go", " || c.ExpiresAt != expiresAt.UnixMicro()", "", storeClock},
+		{"served time: a failover resets the count", "authority/internal/engine/storeclock/servedtime.go", " || t.History != history", "", storeClock},
+		{"a freeze ends on time during the pause of a start", "shared/lease/reservation.go", "!f.Pause.ClockTrusted && ", "", story("freeze-ends-after-a-start")},
+		{"a stepped clock ends no reservation", "authority/internal/engine/storeclock/watch.go", "w.seen && !w.stepped && ", "w.seen && ", storeClock},
 		torture("after a cut nobody is granted within the longest ttl (FC-98)", "cut-pause", rules),
 		{"a lowered max_ttl does not shorten the pause after a cut (FC-98)", "shared/lease/facts.go", "max(ttl, f.MaxTTL, f.Pause.Longest)", "max(ttl, f.MaxTTL)", rules},
 		{"a start after a cut pauses, however old the cut looks (FC-98)", "authority/internal/engine/history.go", " || st.Pausing || ", " || ", engine + " -run=TestFC98_AClockSteppedAhead"},

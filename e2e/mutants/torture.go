@@ -11,7 +11,7 @@ func Torture() []Guard {
 		{"gate-check", "sidecar/gate/gate.go", "return checkAdmission(&t, p.gate.clock.Boot())", "_ = t\n\treturn nil"},
 		{"cut-pause", "shared/lease/acquire.go", "if left == 0 {", "if true {"},
 		{"lock-delay", "shared/lease/facts.go", "!f.isDeadlinePending(s.ExpiresAt.Add(lockDelay), f.maxDeadlineAhead(s)+lockDelay)", "!f.isDeadlinePending(s.ExpiresAt, f.maxDeadlineAhead(s))"},
-		{"drain-wait", "shared/lease/settle.go", "return f.isExpiryPauseOver(s.TTL, wait) && !f.isDeadlinePending(l.DrainUntil.Add(wait), f.maxDeadlineAhead(s)+wait)", "return wait >= 0"},
+		{"drain-wait", "shared/lease/settle.go", "return f.isSessionPauseOver(s, wait) && !f.isDeadlinePending(l.DrainUntil.Add(wait), f.maxDeadlineAhead(s)+wait)", "return wait >= 0"},
 		{"unclean-close", "shared/lease/settle.go", "l.Unsettled = !how.clean && p.OnUncleanEnd != FreeAfter", "l.Unsettled = false"},
 		{"epoch-rise", "shared/epoch/epoch.go", "return e + 1, nil", "return e, nil"},
 	}

@@ -28,6 +28,9 @@ type Pause struct {
 	Whole   bool          // after a data loss: the longest ttl counts for every session
 	Cut     time.Duration // boottime since the data loss; a later pause does not prolong the wait
 	Longest time.Duration // ttl of any session, stored or forgotten: MaxTTL may have been longer when it was opened
+
+	Served       ServedTime // ends the pause earlier for a session that was not renewed; may be nil
+	ClockTrusted bool       // the store's clock was not stepped and agrees with the replica's: reservations end on time
 }
 
 // NoPause is a pause that ended long ago.
@@ -97,7 +100,7 @@ func (f Facts) Remaining(s Session) time.Duration {
 
 // Gone reports whether s has expired: its waiting requests are not granted.
 func (f Facts) Gone(s Session) bool {
-	return f.isExpiryPauseOver(s.TTL, 0) && !f.isDeadlinePending(s.ExpiresAt, f.maxDeadlineAhead(s))
+	return f.isSessionPauseOver(s, 0) && !f.isDeadlinePending(s.ExpiresAt, f.maxDeadlineAhead(s))
 }
 
 // Passed reports whether a deadline that belongs to s has passed. During an expiry pause none has.
@@ -119,5 +122,5 @@ func (f Facts) isSessionSilent(s Session, lockDelay time.Duration) bool {
 		return true
 	}
 	lockDelay = max(lockDelay, s.LockDelay)
-	return f.isExpiryPauseOver(s.TTL, lockDelay) && !f.isDeadlinePending(s.ExpiresAt.Add(lockDelay), f.maxDeadlineAhead(s)+lockDelay)
+	return f.isSessionPauseOver(s, lockDelay) && !f.isDeadlinePending(s.ExpiresAt.Add(lockDelay), f.maxDeadlineAhead(s)+lockDelay)
 }

@@ -30,7 +30,7 @@ type ReserveRequest struct {
 func (f Facts) Calendar(p Policy, c Case) reservation.Calendar {
 	cal := reservation.Calendar{
 		Capacity: p.Slots(), Overbook: p.Overbook, Promises: c.Promises, LockDelay: f.scopeLockDelay(p),
-		Longest: p.MaxReservation, Shortest: p.MinTTL, Paused: !f.isExpiryPauseOver(f.MaxTTL, f.scopeLockDelay(p)),
+		Longest: p.MaxReservation, Shortest: p.MinTTL, Paused: !f.Pause.ClockTrusted && !f.isExpiryPauseOver(f.MaxTTL, f.scopeLockDelay(p)),
 	}
 	for _, l := range c.Leases {
 		held := reservation.Lease{

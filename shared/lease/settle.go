@@ -75,7 +75,7 @@ func (f Facts) hasDrained(p Policy, l Lease, s Session) bool {
 		return true
 	}
 	wait := max(f.scopeLockDelay(p), s.LockDelay)
-	return f.isExpiryPauseOver(s.TTL, wait) && !f.isDeadlinePending(l.DrainUntil.Add(wait), f.maxDeadlineAhead(s)+wait)
+	return f.isSessionPauseOver(s, wait) && !f.isDeadlinePending(l.DrainUntil.Add(wait), f.maxDeadlineAhead(s)+wait)
 }
 
 type endDetails struct {

@@ -38,6 +38,7 @@ type Engine interface {
 	Send(ctx context.Context, c decide.Command, done func(engine.Reply))
 	Beat(ctx context.Context, b lease.Beat) (lease.Answer, error)
 	Renew(ctx context.Context) error
+	CountServedTime(ctx context.Context) error
 	CheckRenewalsAllowed() error
 	Domains() *domaincache.Cache
 	Cut(ctx context.Context, why string) error

@@ -98,6 +98,7 @@ type Engine struct {
 	commands chan *call
 	domains  *domaincache.Cache
 	history  history // of the store, with the expiry pause
+	served   atomic.Pointer[servedReading]
 
 	mu     sync.RWMutex // held for reading while something is put into a queue
 	closed bool

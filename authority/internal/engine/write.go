@@ -132,7 +132,7 @@ func (e *Engine) transactOnce(commands []decide.Command, needs store.Batch) (dec
 		if err != nil {
 			return store.Changes{}, err
 		}
-		f := e.buildFacts(l, pause)
+		f := e.buildFacts(l, e.shortenPause(pause))
 		if f.Domains, f.Out, err = e.domains.For(l.Domains, l.Generation); err != nil {
 			return store.Changes{}, err
 		}

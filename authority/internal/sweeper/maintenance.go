@@ -54,12 +54,13 @@ func (c *Maintenance) Sweep(ctx context.Context) error {
 	if err := c.cfg.Engine.Renew(ctx); err != nil {
 		return err
 	}
+	uncounted := c.cfg.Engine.CountServedTime(ctx)
 	due, err := c.cfg.Store.Due(ctx, c.cfg.SweepGrace, sweepLimit)
 	if err != nil {
 		return fmt.Errorf("list due scopes: %w", err)
 	}
 	c.core.SettleAll(ctx, due)
-	return errors.Join(c.disconnectRefusedNodes(ctx), c.scanClosedScopes(ctx), c.breakDeadlock(ctx))
+	return errors.Join(uncounted, c.disconnectRefusedNodes(ctx), c.scanClosedScopes(ctx), c.breakDeadlock(ctx))
 }
 
 // Prune deletes rows that were kept long enough, a bounded number at a time, and

@@ -24,6 +24,7 @@ type authorityRow struct {
 	switchoverAt    time.Time
 	sites           sitesRow
 	replication     replicationRow
+	servedTime      string
 }
 
 // replicaRow is the row of an incarnation.

@@ -47,6 +47,7 @@ type Watch struct {
 	smallSteps time.Duration    // what steps too small for a pause added up to
 
 	pausedAt   boottime.Instant
+	stepped    bool // the clock was stepped in this pause, or in one that it prolongs
 	dataLost   bool
 	dataLostAt boottime.Instant
 	longest    time.Duration // ttl of a session that may be above MaxTTL
@@ -67,9 +68,10 @@ func (w Watch) Observe(r Reading) (Watch, Cause) {
 	w.minOffset, w.maxOffset = intersectOrLatest(w.minOffset, w.maxOffset, least, most)
 	switch {
 	case w.smallSteps > w.cfg.LockDelay/4:
-		w.smallSteps = 0
+		w.smallSteps, w.stepped = 0, true
 		return w.beginPause(r.Answered), Stepped
 	case r.Answered.Sub(w.committed) > w.cfg.Interval:
+		w.stepped = w.stepped && w.Remaining(r.Answered) > 0
 		return w.beginPause(r.Answered), Stalled
 	}
 	return w, NoCause
@@ -137,6 +139,13 @@ func (w Watch) Now(at boottime.Instant) time.Time {
 		return time.Time{}
 	}
 	return time.Unix(0, int64(w.minOffset+(w.maxOffset-w.minOffset)/2)+int64(at)).UTC()
+}
+
+// IsTrusted reports whether the store's clock can be taken for the time of day during the pause: it
+// was not stepped, and it agrees with wall, the replica's own clock at that boottime.
+func (w Watch) IsTrusted(at boottime.Instant, wall time.Time) bool {
+	own, tolerance := time.Duration(wall.UnixNano())-time.Duration(at), w.cfg.LockDelay/4
+	return w.seen && !w.stepped && own >= w.minOffset-tolerance && own <= w.maxOffset+tolerance
 }
 
 // SinceLastCommit is how long nothing was committed.
