@@ -318,7 +318,7 @@ groups:
           summary: "A node renews its leases late, or not at all."
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/nodes.md#a-node-renews-late
       - alert: ForgeyardNodeFlaps
-        expr: sum by (job, instance) (increase(forgeyard_sidecar_uncertain_periods_total[30m])) > 2
+        expr: sum by (job, instance) (increase(forgeyard_sidecar_uncertain_periods_total{cause!="failover"}[30m])) > 2
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} loses its certainty again and again."

@@ -353,6 +353,7 @@ tests:
     input_series:
       - {series: 'up{job="forgeyard-authority",instance="authority-1"}', values: 1x15}
       - {series: 'forgeyard_sidecar_uncertain_periods_total{job="forgeyard-sidecar",instance="node-a",cause="stood-still"}', values: 0x5 1 1 2 2 3x6}
+      - {series: 'forgeyard_sidecar_uncertain_periods_total{job="forgeyard-sidecar",instance="node-b",cause="failover"}', values: 0x5 1 1 2 2 3x6}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 15m

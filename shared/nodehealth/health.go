@@ -66,7 +66,7 @@ func (h Health) Merge(r Report, at time.Time) Health {
 
 func (c Cause) knownOrOther() Cause {
 	switch c {
-	case StoodStill, Unreachable, SlowDisk, ClockEvent:
+	case StoodStill, Unreachable, SlowDisk, ClockEvent, Failover:
 		return c
 	}
 	return OtherCause

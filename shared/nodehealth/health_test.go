@@ -90,3 +90,12 @@ func TestTheConditionOfANode(t *testing.T) {
 	}
 	require.Equal(t, 8*time.Second, nodehealth.Health{}.Assess(renewed(8*time.Second), noon()).RenewedAgo)
 }
+
+func TestFailoversDoNotMakeANodeFlap(t *testing.T) {
+	t.Parallel()
+	r := stalled(time.Hour, 30*time.Minute, 20*time.Minute, time.Minute)
+	r.Uncertain[0].Cause, r.Uncertain[2].Cause = nodehealth.Failover, nodehealth.Failover
+	st := nodehealth.Health{}.Merge(r, noon()).Assess(lease.Session{ID: "S", TTL: 15 * time.Second, ExpiresAt: noon().Add(15 * time.Second)}, noon())
+	require.Equal(t, nodehealth.Recovered, st.Condition)
+	require.Len(t, st.Uncertain, 3)
+}

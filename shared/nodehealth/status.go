@@ -11,7 +11,7 @@ import (
 // Condition is the health of a node in one word.
 type Condition string
 
-// The conditions. The first one that applies counts.
+// The conditions. The first one that applies counts. A period with the cause Failover counts for none.
 const (
 	Stopped   Condition = "stopped"   // it has no session: it was stopped cleanly, revoked, or never connected
 	Silent    Condition = "silent"    // its session has expired
@@ -52,16 +52,17 @@ func (h Health) Assess(s lease.Session, now time.Time) Status {
 	}
 	h.UncertainAfter = cmp.Or(h.UncertainAfter, s.TTL*3/5) // as in the default budget
 	out := Status{Health: h, Condition: Well, RenewedAgo: max(now.Sub(s.ExpiresAt.Add(-s.TTL)), 0)}
+	own := len(slices.DeleteFunc(slices.Clone(h.Uncertain), func(p Period) bool { return p.Cause == Failover }))
 	switch {
 	case out.RenewedAgo >= s.TTL:
 		out.Condition = Silent
 	case out.RenewedAgo >= h.UncertainAfter:
 		out.Condition = Uncertain
-	case len(h.Uncertain) > 1:
+	case own > 1:
 		out.Condition = Flapping
 	case h.Renewal.Slow(h.UncertainAfter):
 		out.Condition = Slow
-	case len(h.Uncertain) == 1:
+	case own == 1:
 		out.Condition = Recovered
 	}
 	return out

@@ -130,7 +130,7 @@ type ReportedUncertainty struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Ago           *durationpb.Duration   `protobuf:"bytes,1,opt,name=ago,proto3" json:"ago,omitempty"` // from its start to the sending of the report
 	Lasted        *durationpb.Duration   `protobuf:"bytes,2,opt,name=lasted,proto3" json:"lasted,omitempty"`
-	Cause         string                 `protobuf:"bytes,3,opt,name=cause,proto3" json:"cause,omitempty"` // stood-still, authority-unreachable, slow-disk or clock-event
+	Cause         string                 `protobuf:"bytes,3,opt,name=cause,proto3" json:"cause,omitempty"` // stood-still, authority-unreachable, failover, slow-disk or clock-event
 	Lost          bool                   `protobuf:"varint,4,opt,name=lost,proto3" json:"lost,omitempty"`  // it lasted so long that the node's leases were lost
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -311,7 +311,7 @@ type UncertainPeriod struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	StartedAt     *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"` // By the clock of the store.
 	Lasted        *durationpb.Duration   `protobuf:"bytes,2,opt,name=lasted,proto3" json:"lasted,omitempty"`
-	Cause         string                 `protobuf:"bytes,3,opt,name=cause,proto3" json:"cause,omitempty"` // stood-still, authority-unreachable, slow-disk or clock-event.
+	Cause         string                 `protobuf:"bytes,3,opt,name=cause,proto3" json:"cause,omitempty"` // stood-still, authority-unreachable, failover, slow-disk or clock-event.
 	Lost          bool                   `protobuf:"varint,4,opt,name=lost,proto3" json:"lost,omitempty"`  // True if it lasted so long that the node lost its leases.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

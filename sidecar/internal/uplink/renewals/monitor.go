@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/nodehealth"
 	"github.com/forgeyard/concurrency/sidecar/node"
@@ -39,15 +40,18 @@ type Monitor struct {
 	samples       []time.Duration
 	due           boottime.Instant // of the next heartbeat; zero: unknown
 	ahead         *time.Duration
-	reported      Delivery // the last one that was answered
-	urgentChanges uint64   // counts what must be reported at once
+	reported      Delivery         // the last one that was answered
+	urgentChanges uint64           // counts what must be reported at once
+	generation    epoch.Generation // of the last confirmed heartbeat
+	failedOver    bool             // that heartbeat has raised it, and the node has not taken its response yet
 }
 
 // uncertainPeriod is a time in which the session was uncertain.
 type uncertainPeriod struct {
-	start, end boottime.Instant
-	cause      nodehealth.Cause
-	lost       bool
+	start, end  boottime.Instant
+	cause       nodehealth.Cause
+	lost        bool
+	provisional bool // the next heartbeat tells whether the cause was a failover; the metric waits for that
 }
 
 // New returns the Monitor of a process that starts now.
@@ -64,7 +68,7 @@ func New(cfg Config, now boottime.Instant) *Monitor {
 		}, []string{"cause"}),
 	}
 	// An alert on the rise of a series misses the first event unless the series begins at 0.
-	for _, cause := range []nodehealth.Cause{nodehealth.StoodStill, nodehealth.Unreachable, nodehealth.SlowDisk, nodehealth.ClockEvent} {
+	for _, cause := range []nodehealth.Cause{nodehealth.StoodStill, nodehealth.Unreachable, nodehealth.SlowDisk, nodehealth.ClockEvent, nodehealth.Failover} {
 		m.periods.WithLabelValues(string(cause))
 	}
 	return m
@@ -92,6 +96,7 @@ func (m *Monitor) Trusted(next node.Trust, ended bool, now boottime.Instant) {
 		m.endUncertainPeriod(now)
 	}
 	if m.trust = next; certain {
+		m.failedOver = false
 		m.lost.reset(next.UncertainAt.Add(m.cfg.Budget.Interval - m.cfg.Budget.UncertainAfter))
 	}
 }
@@ -101,10 +106,15 @@ func (m *Monitor) endUncertainPeriod(now boottime.Instant) {
 	if p.end = now; p.cause == "" {
 		p.cause = m.lost.likelyCause(now)
 	}
+	if p.cause == nodehealth.Unreachable && m.failedOver {
+		p.cause = nodehealth.Failover
+	}
+	if p.provisional = p.cause == nodehealth.Unreachable; !p.provisional {
+		m.periods.WithLabelValues(string(p.cause)).Inc()
+	}
 	m.past = append(m.past[max(len(m.past)+1-nodehealth.MaxPeriods, 0):], p)
 	m.open, m.due = nil, 0
 	m.urgentChanges++
-	m.periods.WithLabelValues(string(p.cause)).Inc()
 	m.cfg.Log.Warn("the session was uncertain, and is confirmed again", zap.Duration("lasted", p.end.Sub(p.start)),
 		zap.String("cause", string(p.cause)), zap.Bool("past_hard_deadline", p.lost))
 }

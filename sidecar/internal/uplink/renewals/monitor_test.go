@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/nodehealth"
 	"github.com/forgeyard/concurrency/sidecar/internal/uplink/renewals"
@@ -21,14 +22,15 @@ const ms = time.Millisecond
 // keeper tells a Monitor what a keeper with the default budget would.
 type keeper struct {
 	*renewals.Monitor
-	budget lease.Budget
-	now    boottime.Instant
-	trust  node.Trust
-	ahead  time.Duration // the wall clock, of the store's
+	budget     lease.Budget
+	now        boottime.Instant
+	trust      node.Trust
+	ahead      time.Duration // the wall clock, of the store's
+	generation epoch.Generation
 }
 
 func newKeeper() *keeper {
-	k := &keeper{budget: lease.DefaultBudget(), now: boottime.Instant(time.Hour)}
+	k := &keeper{budget: lease.DefaultBudget(), now: boottime.Instant(time.Hour), generation: 1}
 	k.Monitor = renewals.New(renewals.Config{Place: "lab", Budget: k.budget, Log: zap.NewNop()}, k.now)
 	return k
 }
@@ -40,7 +42,7 @@ func (k *keeper) beat(trip time.Duration) *nodehealth.Report {
 	sent, carried := k.now, k.Pending(k.now)
 	k.pass(trip)
 	stored := time.Unix(1e9, 0)
-	k.Renewed(renewals.Renewal{Carried: carried, SentAt: sent, Answered: k.now, Wall: stored.Add(k.ahead + trip/2), StoreTime: stored})
+	k.Renewed(renewals.Renewal{Carried: carried, SentAt: sent, Answered: k.now, Wall: stored.Add(k.ahead + trip/2), StoreTime: stored, Generation: k.generation})
 	k.trust = node.Trust{UncertainAt: sent.Add(k.budget.UncertainAfter), Deadline: sent.Add(k.budget.HardDeadline())}
 	k.Trusted(k.trust, false, k.now)
 	k.now = sent.Add(k.budget.Interval)
@@ -158,4 +160,36 @@ func TestChangesOfTheDelayAreReportedRarely(t *testing.T) {
 	require.Equal(t, nodehealth.Renewal{Usual: 300 * ms, Slowest: 300 * ms}, sent[0].Renewal)
 	k.ahead = time.Minute
 	require.Equal(t, time.Minute, *k.beats(3, 300*ms)[0].ClockAhead)
+}
+
+func TestAFailoverIsNotTheFaultOfTheNode(t *testing.T) {
+	t.Parallel()
+	k := newKeeper()
+	k.beats(3, ms)
+	outage := func(registers bool, raise epoch.Generation) {
+		k.pass(10 * time.Second)
+		k.doubt(ownership.Reason(nodehealth.Unreachable))
+		if registers {
+			k.Trusted(node.Trust{UncertainAt: k.now.Add(k.budget.UncertainAfter)}, false, k.now)
+		}
+		k.generation += raise
+		k.beat(ms)
+	}
+	outage(false, 1)
+	outage(true, 0)
+	outage(false, 0)
+	k.beat(ms)
+	outage(true, 1)
+	k.pass(4 * time.Second) // too short for an uncertain period
+	k.generation++
+	k.beat(ms)
+
+	k.Connected()
+	report := k.beat(ms)
+	var causes []nodehealth.Cause
+	for _, p := range report.Uncertain {
+		causes = append(causes, p.Cause)
+	}
+	require.Equal(t, []nodehealth.Cause{nodehealth.Failover, nodehealth.Unreachable, nodehealth.Unreachable, nodehealth.Failover}, causes)
+	require.Equal(t, ms, report.Renewal.Slowest)
 }

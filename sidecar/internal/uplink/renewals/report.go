@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/nodehealth"
 )
 
@@ -29,12 +30,14 @@ type Delivery struct {
 type Renewal struct {
 	Carried          Delivery
 	SentAt, Answered boottime.Instant
-	Wall             time.Time // of this machine, at Answered
-	StoreTime        time.Time // in the response; zero: the authority sends none
+	Wall             time.Time        // of this machine, at Answered
+	StoreTime        time.Time        // in the response; zero: the authority sends none
+	Generation       epoch.Generation // in the response
 }
 
 // Renewed takes a confirmed heartbeat. Its delay counts from when it was due, so that it includes
-// the write before it and failed attempts. An uncertain period does not count as a delay too.
+// the write before it and failed attempts. An uncertain period does not count as a delay too, nor
+// does a failover.
 func (m *Monitor) Renewed(r Renewal) {
 	if m == nil {
 		return
@@ -50,7 +53,7 @@ func (m *Monitor) Renewed(r Renewal) {
 		delay = max(delay, r.Answered.Sub(m.due))
 	}
 	m.due = r.SentAt.Add(m.cfg.Budget.Interval)
-	if m.open == nil {
+	if raised := m.recordGeneration(r.Generation); m.open == nil && !raised {
 		m.samples = append(m.samples[max(len(m.samples)+1-window, 0):], delay)
 		m.delays.Observe(delay.Seconds())
 	}
