@@ -119,7 +119,7 @@ func purePackages() []string {
 		"shared/scope", "shared/epoch", "shared/domain", "shared/lease", "shared/effect", "shared/boottime", "shared/policy", "shared/reservation",
 		"shared/waitqueue", "sidecar/ownership", "sidecar/node", "sidecar/internal/egress/route", "authority/internal/engine/decide", "authority/internal/engine/storeclock",
 		"shared/nodehealth", "shared/subject", "shared/idempotency", "shared/plaintext", "authority/store/enlist",
-		"shared/moment", "shared/typed", "shared/refusal", "authority/internal/audit/chain",
+		"shared/moment", "shared/typed", "shared/refusal", "authority/internal/audit/chain", "sidecar/internal/commandid",
 	}
 }
 

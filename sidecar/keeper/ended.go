@@ -3,6 +3,7 @@ package keeper
 import (
 	"context"
 
+	"github.com/forgeyard/concurrency/sidecar/internal/commandid"
 	"github.com/forgeyard/concurrency/sidecar/internal/storage/cache"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -13,17 +14,11 @@ type endedHolds struct {
 	next      uint64
 	bySlot    map[uint64]*node.EndedHold
 	byKey     map[string]*node.EndedHold
-	byCommand map[userCommand]*node.EndedHold
-}
-
-// userCommand is a command id, which counts within one user.
-type userCommand struct {
-	uid uint32
-	id  string
+	byCommand map[commandid.Key]*node.EndedHold
 }
 
 func newEndedHolds(stored []node.EndedHold) endedHolds {
-	x := endedHolds{bySlot: map[uint64]*node.EndedHold{}, byKey: map[string]*node.EndedHold{}, byCommand: map[userCommand]*node.EndedHold{}}
+	x := endedHolds{bySlot: map[uint64]*node.EndedHold{}, byKey: map[string]*node.EndedHold{}, byCommand: map[commandid.Key]*node.EndedHold{}}
 	for _, e := range stored {
 		x.add(&e)
 	}
@@ -36,13 +31,13 @@ func (x *endedHolds) add(e *node.EndedHold) {
 		if key := old.Terms[0].Key; x.byKey[key] == old {
 			delete(x.byKey, key)
 		}
-		if id := (userCommand{old.UID, old.CommandID}); x.byCommand[id] == old {
+		if id := (commandid.Key{UID: old.UID, ID: old.CommandID}); x.byCommand[id] == old {
 			delete(x.byCommand, id)
 		}
 	}
 	x.bySlot[e.Number%cache.MaxEnded], x.byKey[e.Terms[0].Key], x.next = e, e, e.Number+1
 	if e.CommandID != "" {
-		x.byCommand[userCommand{e.UID, e.CommandID}] = e
+		x.byCommand[commandid.Key{UID: e.UID, ID: e.CommandID}] = e
 	}
 }
 
@@ -57,7 +52,7 @@ func (x *endedHolds) recordEnds(w *node.Work) {
 
 // findEndedRequest returns the ended request that r is a retry of, unless the node still knows it.
 func (k *Keeper) findEndedRequest(r node.Request) *node.EndedHold {
-	e := k.ended.byCommand[userCommand{r.UID, r.CommandID}]
+	e := k.ended.byCommand[commandid.Key{UID: r.UID, ID: r.CommandID}]
 	if e == nil {
 		return nil
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/sidecar/internal/commandid"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -74,7 +75,7 @@ func New(cfg Config, left Stored, m Moment) (*Node, Work) {
 	n.trust = trust{Node: n}
 	n.versions = versions{Node: n, own: map[lease.SetVersion]bool{}, early: map[lease.SetVersion]*lease.Answer{}}
 	n.sets = sets{Node: n}
-	n.requests = requests{Node: n, byKey: map[ownership.Key]*request{}, byID: map[string]*request{}, byCommand: map[commandID]*request{}}
+	n.requests = requests{Node: n, byKey: map[ownership.Key]*request{}, byID: map[string]*request{}, byCommand: map[commandid.Key]*request{}}
 	n.queue = queue{Node: n, cancelling: map[string]bool{}}
 	n.sharing = sharing{Node: n, byLineage: map[lineageKey]holdSet{}}
 	n.turns = turns{Node: n, byOccupant: map[*hold]holdSet{}, byEnclosing: map[ownership.Key]holdSet{}}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/internal/commandid"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -21,17 +22,11 @@ type requests struct {
 	*Node
 	byKey     map[ownership.Key]*request // of the first hold, until all holds are gone
 	byID      map[string]*request        // of the present attempt
-	byCommand map[commandID]*request
-}
-
-// commandID is a caller's name for its request.
-type commandID struct {
-	uid uint32
-	id  string
+	byCommand map[commandid.Key]*request
 }
 
 func (n *requests) handleStart(e Start) {
-	if known := n.byCommand[commandID{e.Request.UID, e.Request.CommandID}]; known != nil {
+	if known := n.byCommand[commandid.Key{UID: e.Request.UID, ID: e.Request.CommandID}]; known != nil {
 		n.work.Answer = Answer{Hold: known.holds[0].term.Key}
 		if !known.matchesRetry(e.Request) {
 			n.work.Answer = Answer{Err: &CommandIDError{CommandID: known.CommandID, Scope: known.holds[0].wanted.Scope.String()}}
@@ -58,7 +53,7 @@ func (n *requests) handleStart(e Start) {
 func (n *requests) indexRequest(r *request) {
 	n.byKey[r.holds[0].term.Key] = r
 	if r.CommandID != "" {
-		n.byCommand[commandID{r.UID, r.CommandID}] = r
+		n.byCommand[commandid.Key{UID: r.UID, ID: r.CommandID}] = r
 	}
 }
 
@@ -66,7 +61,7 @@ func (n *requests) indexRequest(r *request) {
 func (n *requests) onHoldRemoved(h *hold) {
 	r := h.request
 	if h == r.holds[0] {
-		delete(n.byCommand, commandID{r.UID, r.CommandID})
+		delete(n.byCommand, commandid.Key{UID: r.UID, ID: r.CommandID})
 	}
 	if !slices.ContainsFunc(r.holds, func(h *hold) bool { return h.stage != gone }) {
 		delete(n.byKey, r.holds[0].term.Key)

@@ -7,6 +7,7 @@ import (
 	"github.com/oklog/ulid/v2"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/sidecar/internal/commandid"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -23,12 +24,7 @@ func checkCommandID(id string) error {
 // the request that its retry waits for.
 type acquireCalls struct {
 	mu      sync.Mutex
-	running map[userCommand]int
-}
-
-type userCommand struct {
-	uid uint32
-	id  string
+	running map[commandid.Key]int
 }
 
 // join counts a call until leave, which calls last if no other call has its command id.
@@ -36,11 +32,11 @@ func (c *acquireCalls) join(uid uint32, id string) (leave func(last func())) {
 	if id == "" {
 		return func(last func()) { last() }
 	}
-	name := userCommand{uid, id}
+	name := commandid.Key{UID: uid, ID: id}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.running == nil {
-		c.running = map[userCommand]int{}
+		c.running = map[commandid.Key]int{}
 	}
 	c.running[name]++
 	return func(last func()) {
