@@ -3,7 +3,7 @@ package inmemory
 import (
 	"cmp"
 	"errors"
-	"fmt"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -66,15 +66,16 @@ func (noWaiting) Sleep(time.Duration) {}
 func (noWaiting) Wait(func() bool)    {}
 
 func (c Config) joinProblems() error {
-	var errs []error
-	for _, p := range replica.PolicyProblems(c.Policy, c.Timing) {
-		errs = append(errs, fmt.Errorf("%s: %s", p.Path, p.Text))
+	return errors.Join(slices.Concat(
+		problemsToErrors(replica.PolicyProblems(c.Policy, c.Timing)),
+		problemsToErrors(access.NodeProblems(c.Nodes)),
+		problemsToErrors(c.Quotas.Problems()),
+	)...)
+}
+
+func problemsToErrors[P policy.Problem | access.Problem](problems []P) (errs []error) {
+	for _, p := range problems {
+		errs = append(errs, access.Problem(p))
 	}
-	for _, p := range access.NodeProblems(c.Nodes) {
-		errs = append(errs, fmt.Errorf("%s: %s", p.Path, p.Text))
-	}
-	for _, p := range c.Quotas.Problems() {
-		errs = append(errs, fmt.Errorf("%s: %s", p.Path, p.Text))
-	}
-	return errors.Join(errs...)
+	return errs
 }
