@@ -99,9 +99,11 @@ func (e *Engine) failBatch(batch []*call, attempt int, err error) {
 // transactWithLockRetry runs one transaction over commands, and again with more scopes when
 // it turns out that they concern more than they name.
 func (e *Engine) transactWithLockRetry(commands []decide.Command) (decide.Outcome, error) {
-	needs := decide.Needs(commands)
+	var needs store.Batch
 	if e.domains.Map().HandsOver() {
 		needs = decide.NeedsDuringHandover(commands)
+	} else {
+		needs = decide.Needs(commands)
 	}
 	var wider *decide.MoreLocksError
 	for range maxLockAttempts {
