@@ -2,7 +2,6 @@ package node
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -118,6 +117,7 @@ func (r *request) isPeerOf(other *hold) bool {
 }
 
 // isParkedBehindPeer reports whether the authority has parked r only until its lineage releases the scope.
+// That is the one cause without a reason.
 func (r *request) isParkedBehindPeer(s *Standing) bool {
-	return r.asHeir && strings.HasPrefix(s.Parked, "waits until ")
+	return r.asHeir && s.ParkedFor == lease.NoReason && !lease.Answer{Reason: s.parkReason()}.Closed()
 }
