@@ -9,6 +9,9 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
@@ -69,10 +72,22 @@ func (r *scopeRun) acquireInsideParent(ctx context.Context, c *client.Client, on
 		parent = r.findKeyOfSameJob(ctx, c)
 	}
 	h, err := c.Acquire(ctx, r.request.scopes[0], append(options, client.Parent(parent))...)
-	if refused, ok := errors.AsType[*client.RefusedError](err); ok && refused.Scope == "" && strings.HasPrefix(refused.Detail, "parent ") {
+	if refused, ok := errors.AsType[*client.RefusedError](err); ok && refused.Scope == "" && parent != "" && isUnknownKey(ctx, c, parent) {
 		return c.Acquire(ctx, r.request.scopes[0], options...)
 	}
 	return h, err
+}
+
+// isUnknownKey reports whether the sidecar has no hold of this user with the key. The refusal of a request
+// does not say that in a field, and released sidecars cannot learn to.
+func isUnknownKey(ctx context.Context, c *client.Client, key string) bool {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	events, err := c.API().Watch(ctx, &pb.WatchRequest{HoldKey: key})
+	if err == nil {
+		_, err = events.Recv()
+	}
+	return status.Code(err) == codes.NotFound
 }
 
 // checkMayHandOn refuses --hand-on-to for a run that shares its lease, because that does not end with the run.
