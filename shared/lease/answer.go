@@ -49,7 +49,7 @@ const (
 	NodeConflict     Reason = "node-conflict" // a second live instance of one node (FC-06)
 	KeyConflict      Reason = "key-conflict"  // one command id, two digests
 	CommandTooOld    Reason = "command-too-old"
-	HistoryCut       Reason = "history-cut" // with Busy: what was lost may still be held
+	HistoryCut       Reason = "history-cut" // with Busy: what was lost may still be held; of a parked waiter: nodes have yet to report
 	InvalidRequest   Reason = "invalid-request"
 	UpgradeNeeded    Reason = "upgrade-needed"   // one side is too old for the request; the detail names it
 	NotBlocked       Reason = "not-blocked"      // there is nothing to reconcile

@@ -2,6 +2,7 @@ package lease
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/epoch"
@@ -63,4 +64,15 @@ func ReopenAfterCut(f Facts, p Policy, c Case, rec Record) (Change, Answer) {
 		return ch, Answer{Code: Busy, Epoch: c.Scope.Epoch, Detail: "nobody has opened its domain since the take-over"}
 	}
 	return ch.merge(f.openScope(c, Authority, "scope-reopened", "every node has reported, and no effect is without an outcome")), Answer{Code: Done, Epoch: c.Scope.Epoch}
+}
+
+// reportsTimeout is how long after the expiry pause the reports of all nodes are still expected.
+const reportsTimeout = 30 * time.Second
+
+// ReopensBy returns until when a scope that a data loss has closed is expected to reopen by itself. It
+// reports false for any other scope, and after that time: then it needs an operator, or a node that is away.
+func (f Facts) ReopensBy(p Policy, r Record) (time.Time, bool) {
+	longest := max(f.MaxTTL, f.Pause.Longest) + f.scopeLockDelay(p) + reportsTimeout
+	by := r.ForgottenAt.Add(longest)
+	return by, r.State == Blocked && r.Forgotten && f.isDeadlinePending(by, longest) && !f.mayBeUncheckedSinceTakeover(p, r, Lease{})
 }

@@ -6,6 +6,10 @@ import (
 	"github.com/forgeyard/concurrency/shared/epoch"
 )
 
+// mayBeLost ends the reason of a scope that a data loss has closed. The audit line of its reopening
+// repeats that reason.
+const mayBeLost = "recent freezes may be lost, and so may ordinals that no node repeats"
+
 // Forget is what a data loss of the store does to one scope (DESIGN 5.8):
 // every lease from before becomes Draining, since its holder may be one that
 // the lost history had replaced; and where the policy wants reconciliation the
@@ -26,7 +30,7 @@ func (f Facts) Forget(p Policy, c Case, why string) Change {
 		rec.ForgottenAt = f.Stamp()
 		return ch.merge(Change{Scope: &rec})
 	}
-	return ch.merge(f.closeScopeAsForgotten(c.Apply(ch), Blocked, "history-cut", why))
+	return ch.merge(f.closeScopeAsForgotten(c.Apply(ch), Blocked, "history-cut", joinDetail(why, mayBeLost)))
 }
 
 // endOrDrainLease ends a lease early, in any state. One with a session drains first.
@@ -80,7 +84,7 @@ func (f Facts) Testify(p Policy, c Case, w Witness) Change {
 	if p.OnUncleanEnd == FreeAfter || f.Elsewhere(rec.Scope) != nil {
 		return ch
 	}
-	return ch.merge(f.closeScopeAsForgotten(c.Apply(ch), Blocked, "scope-blocked", why))
+	return ch.merge(f.closeScopeAsForgotten(c.Apply(ch), Blocked, "scope-blocked", joinDetail(why, mayBeLost)))
 }
 
 // describeWitnessConflict says how a witness contradicts a lease of another node, or returns "".

@@ -178,7 +178,7 @@ func checkCanReopen(c Case, r ResolveRequest) *Answer {
 		a = newRejection(Unresolved, "the history was cut again; look at the evidence again")
 	case c.Scope.Forgotten && len(r.unwaivedSilentNodes()) > 0:
 		a = newRejection(Unresolved, "these nodes have not reported since the failover: "+strings.Join(r.unwaivedSilentNodes(), ", ")+
-			"; wait for them, or use --without and --reason to reopen the scope without their reports")
+			"; wait for them, or name them with --without to reopen the scope without their reports")
 	default:
 		return nil
 	}

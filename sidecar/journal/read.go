@@ -137,3 +137,8 @@ func (j *Journal) listFromStore(f Filter, live map[string]bool) (out []effect.Ef
 		from = next
 	}
 }
+
+// IsSettled reports whether the journal works, and every effect in it has an outcome.
+func (j *Journal) IsSettled() bool {
+	return j.Err() == nil && len(j.List(Filter{Left: true, Limit: 1})) == 0
+}

@@ -51,7 +51,13 @@ func (k *Keeper) News(news node.News) { k.postEvent(news) }
 // once, with another data directory or on another machine too. With holds it does nothing, and the
 // next process resumes the session. Close the listeners first: afterwards nothing registers any more.
 func (k *Keeper) Close(ctx context.Context) error {
-	err := k.postEventAndWait(ctx, node.Close{}, &k.closed)
+	done := make(result, 1)
+	k.postToLoop(func() { // on the loop, so that no hold ends between the two
+		journal, ok := k.cfg.Effects.(interface{ IsSettled() bool })
+		k.closed = done
+		k.stepNode(node.Close{JournalSettled: ok && journal.IsSettled()})
+	})
+	err := k.awaitResult(ctx, done)
 	if err != nil && ctx.Err() != nil {
 		return fmt.Errorf("close session: %w: %w", ErrUnreachable, err)
 	}

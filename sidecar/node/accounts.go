@@ -36,6 +36,16 @@ func (n *accounts) isCovered(id string) bool {
 	return ok && c.Journal == n.cfg.Journal
 }
 
+// areAllCovered reports whether the journal knows every effect of the leases that may be unsettled.
+func (n *accounts) areAllCovered() bool {
+	for id := range n.covers {
+		if !n.isCovered(id) {
+			return false
+		}
+	}
+	return true
+}
+
 // isLeaseIdle reports whether nothing acts under a lease, and the authority can be asked about it.
 func (n *accounts) isLeaseIdle(id string) bool {
 	return n.session.id != "" && !n.inFlight[id] && !slices.ContainsFunc(n.holds.byLease[id], func(h *hold) bool { return !h.stage.isQuiescent() })

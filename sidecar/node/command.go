@@ -24,6 +24,9 @@ type Command struct {
 	Resolve  *ResolveCommand
 	GiveBack *GiveBackCommand
 	Close    bool // ends the session, and every hold of the node with it
+
+	// NothingLeftIn goes with Close: in this generation the node has nothing more to report. 0: it may have.
+	NothingLeftIn epoch.Generation
 }
 
 // AcquireCommand asks for a scope, or for several at once.

@@ -104,7 +104,9 @@ type (
 	// Tick says that time has passed.
 	Tick struct{}
 	// Close ends the session if nothing is held under it. Work.Closed follows.
-	Close struct{}
+	Close struct {
+		JournalSettled bool // the journal is intact, and has no effect without an outcome
+	}
 	// Stop is the last event of a process that shuts down cleanly. Only its Write has to be done.
 	Stop struct{}
 )
@@ -155,5 +157,5 @@ func (e ResetEnded) apply(n *Node) {
 }
 func (e Exited) apply(n *Node) { n.callers.onWorkersExited(e.Hold) }
 func (Tick) apply(*Node)       {}
-func (Close) apply(n *Node)    { n.session.closeIfIdle() }
+func (e Close) apply(n *Node)  { n.session.closeIfIdle(e.JournalSettled) }
 func (Stop) apply(n *Node)     { n.session.storeLastConfirmation() }

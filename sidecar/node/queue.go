@@ -139,9 +139,9 @@ func (s *Standing) parkReason() lease.Reason {
 }
 
 // reopensAutomatically reports whether a scope that is closed for this reason opens without an operator:
-// reservations begin and end in time, and a reset hook runs by itself.
+// reservations begin and end in time, a reset hook runs by itself, and nodes report after a data loss.
 func reopensAutomatically(why lease.Reason) bool {
-	return why == lease.ScopeReserved || why == lease.ReservationNotDue || why == lease.ScopeCleaning
+	return why == lease.ScopeReserved || why == lease.ReservationNotDue || why == lease.ScopeCleaning || why == lease.HistoryCut
 }
 
 // notifyParked tells a caller why time and releases alone will not end its wait.

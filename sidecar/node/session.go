@@ -206,7 +206,7 @@ func (n *session) endSession(why ownership.Reason, detail string) {
 }
 
 // closeIfIdle ends a session under which nothing is held. Requests that wait end with it.
-func (n *session) closeIfIdle() {
+func (n *session) closeIfIdle(journalSettled bool) {
 	counts := func(h *hold) bool {
 		return h.stage != remembered && (h.request.queueState == unqueued || h.isGranted())
 	}
@@ -217,7 +217,11 @@ func (n *session) closeIfIdle() {
 	n.phase = closing
 	n.heartbeat.onSessionEnded() // their responses would find the session ended
 	n.sets.onSessionEnded()
-	n.sendCommand(Command{Close: true})
+	c := Command{Close: true}
+	if journalSettled && n.accounts.areAllCovered() && len(n.results.unrecorded) == 0 {
+		c.NothingLeftIn = n.results.generation
+	}
+	n.sendCommand(c)
 }
 
 func (n *session) handleCloseReply(r *Reply) {

@@ -8,7 +8,9 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
 )
 
 // Reporter is a node that may have held leases that the store has lost.
@@ -16,6 +18,7 @@ type Reporter struct {
 	lease.Session
 	Transient  bool      // its node serves one job, and is deleted after its session
 	reportedAt time.Time // when it last reported which of its effects have no outcome
+	closedAt   time.Time // when its node closed this session or a later one with nothing left; zero: it has not
 }
 
 // maxAwaitedSilence is how long a node can have been away when the stored history ended, and still be
@@ -26,6 +29,12 @@ const maxAwaitedSilence = 7 * 24 * time.Hour
 // only if it was made when nothing could run any more under a lease that the store has lost.
 func (w Reporter) hasReported(r lease.Record, longest time.Duration) bool {
 	return access.NodeOf(w.Tenants, r.Scope.Tenant()) && !w.reportedAt.IsZero() && !w.reportedAt.Before(r.ForgottenAt.Add(longest))
+}
+
+// hasClosedWithNothingLeft reports whether the node has stopped since the data loss, and has left nothing.
+// That is final at any time, because its gates are closed.
+func (w Reporter) hasClosedWithNothingLeft(r lease.Record) bool {
+	return !w.closedAt.IsZero() && !w.closedAt.Before(r.ForgottenAt)
 }
 
 // AwaitedReporters lists the nodes that must still report what they left in the scope. A restored
@@ -40,7 +49,7 @@ func AwaitedReporters(all []Reporter, r lease.Record, longest time.Duration) []R
 	return slices.DeleteFunc(slices.Clone(all), func(w Reporter) bool {
 		there := w.End == lease.SessionOpen || (!r.ForgottenAt.IsZero() && !w.EndedAt.Before(r.ForgottenAt))
 		there = there && !w.ExpiresAt.Before(last.Add(-maxAwaitedSilence))
-		return !r.Forgotten || !access.NodeOf(w.Tenants, r.Scope.Tenant()) || !there || w.hasReported(r, longest)
+		return !r.Forgotten || !access.NodeOf(w.Tenants, r.Scope.Tenant()) || !there || w.hasReported(r, longest) || w.hasClosedWithNothingLeft(r)
 	})
 }
 
@@ -69,7 +78,50 @@ func (c *Core) Reporters(ctx context.Context, since time.Time) ([]Reporter, erro
 			out = append(out, Reporter{Session: s, Transient: n.Transient(), reportedAt: n.ReportedAt})
 		}
 	}
+	markClosedWithReport(out)
 	return out, nil
+}
+
+// markClosedWithReport sets closedAt. A report that is no older than the close of a session covers the
+// sessions of its node that had ended by then.
+func markClosedWithReport(all []Reporter) {
+	closedAt := map[string]time.Time{}
+	for _, w := range all {
+		key := store.NodeKey(w.Node, w.Tenants)
+		if w.End == lease.SessionClosed && !w.reportedAt.Before(w.EndedAt) && w.EndedAt.After(closedAt[key]) {
+			closedAt[key] = w.EndedAt
+		}
+	}
+	for i, w := range all {
+		if at := closedAt[store.NodeKey(w.Node, w.Tenants)]; w.End != lease.SessionOpen && !w.EndedAt.After(at) {
+			all[i].closedAt = at
+		}
+	}
+}
+
+// RecordLastReport records that a session was closed with nothing left in generation in. It writes only while
+// a data loss keeps scopes closed, because a node with a report is kept for longer.
+func (c *Core) RecordLastReport(ctx context.Context, session string, in epoch.Generation) error {
+	set, err := c.cfg.Store.Set(ctx, session, nil)
+	if err != nil {
+		return fmt.Errorf("read session: %w", err)
+	}
+	s := set.Session
+	if s.End != lease.SessionClosed || set.Version.Generation != in { // the node has not heard of the last data loss
+		return nil
+	}
+	var tenants []string
+	for _, tenant := range s.Tenants {
+		tenants = append(tenants, tenant+"/*")
+	}
+	closed, err := c.cfg.Store.ClosedAfter(ctx, store.Selection{}.And(tenants...), scope.ID{}, MaxRows)
+	if err != nil {
+		return fmt.Errorf("list closed scopes: %w", err)
+	}
+	if !slices.ContainsFunc(closed, func(r lease.Record) bool { return r.Forgotten }) {
+		return nil
+	}
+	return c.cfg.Store.NodeReported(ctx, s.Node, s.Tenants, s.EndedAt)
 }
 
 // LongestLostLease is how long a lease can run that the store has lost.

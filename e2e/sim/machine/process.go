@@ -131,7 +131,7 @@ func (p *process) stop(pause time.Duration) {
 		p.exit(pause)
 	})
 	p.After(closeTimeout, p.stopped)
-	p.step(node.Close{})
+	p.step(node.Close{JournalSettled: len(p.journal.list(func(e *entry) bool { return !e.settled() })) == 0})
 }
 
 func (p *process) finishWrites(last node.Write) {

@@ -41,7 +41,7 @@ func (u *Uplink) toCommand(c node.Command) (*pb.Command, error) {
 	case c.GiveBack != nil:
 		out.Action = &pb.Command_GiveBack{GiveBack: &pb.GiveBack{Scope: c.GiveBack.Scope.String(), Lineage: c.GiveBack.Lineage}}
 	case c.Close:
-		out.Action = &pb.Command_Close{Close: &pb.CloseSession{}}
+		out.Action = &pb.Command_Close{Close: &pb.CloseSession{NothingLeftIn: uint64(c.NothingLeftIn)}}
 	default:
 		return nil, &node.MalformedError{Detail: "command " + c.ID + ": has no action that the uplink knows, and was not sent"}
 	}

@@ -46,7 +46,7 @@ func (c *Conn) dispatchCommand(ctx context.Context, cmd node.Command) (lease.Ans
 	case cmd.GiveBack != nil:
 		return to.GiveBack(ctx, c.caller, r, cmd.GiveBack.Scope.String(), cmd.GiveBack.Lineage)
 	case cmd.Close:
-		return to.Close(ctx, c.caller, cmd.ID, cmd.Session, cmd.Nonce)
+		return to.CloseAndReport(ctx, c.caller, r, cmd.NothingLeftIn)
 	}
 	return lease.Answer{}, false, &node.MalformedError{Detail: "command " + cmd.ID + ": has no action"}
 }

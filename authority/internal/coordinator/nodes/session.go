@@ -140,13 +140,9 @@ func (c *Coordinator) Heartbeat(ctx context.Context, caller Caller, b lease.Beat
 	return a, a.Code == lease.Renewed && a.Version.Generation > joined, nil
 }
 
-// endSessionAheadOfStore ends a session that is ahead of the store of a site. Receipts have the
-// generations of domains there, so they may never raise that of the sets, and the node would stay
-// ahead for ever.
+// endSessionAheadOfStore ends a session that is ahead of the store. The receipts of its node may never
+// raise the generation of the sets: they can be older, or of a domain. The node would stay ahead for ever.
 func (c *Coordinator) endSessionAheadOfStore(ctx context.Context, b lease.Beat) error {
-	if c.cfg.Engine.Domains().Map() == nil {
-		return nil
-	}
 	_, _, err := c.core.Do(ctx, decide.Command{Action: decide.Outdate(b.Session, b.Nonce)})
 	return err
 }
@@ -172,4 +168,14 @@ func (c *Coordinator) Close(ctx context.Context, caller Caller, commandID, sessi
 	}
 	c.core.SettleLater(ctx, held)
 	return a, replayed, nil
+}
+
+// CloseAndReport is Close for a node that has nothing more to report in the generation nothingLeftIn. Scopes
+// that a data loss has closed then do not wait for it. With 0 it is Close.
+func (c *Coordinator) CloseAndReport(ctx context.Context, caller Caller, r Request, nothingLeftIn epoch.Generation) (lease.Answer, bool, error) {
+	a, replayed, err := c.Close(ctx, caller, r.CommandID, r.Session, r.Nonce)
+	if err == nil && a.Code == lease.Done && nothingLeftIn != 0 {
+		err = c.core.RecordLastReport(ctx, r.Session, nothingLeftIn)
+	}
+	return a, replayed, err
 }

@@ -23,26 +23,42 @@ func Cleaned(s scope.Scope, r lease.CleanedRequest) Action {
 const Cleaning = string(lease.ScopeCleaning)
 
 // parkReason returns the reason for which w is parked. It differs from that of the
-// refusal when the scope opens by itself after a reset.
+// refusal when the scope opens by itself, after a reset or a data loss.
 func (s *txState) parkReason(f lease.Facts, w waitqueue.Waiter, refusal lease.Answer) lease.Reason {
 	if s.isBlockedOnlyByReset(f, w, refusal) {
 		return lease.ScopeCleaning
 	}
-	return refusal.Reason
+	if refusal.Reason != lease.ScopeBlocked || !s.opensWithoutOperator(f, w) {
+		return refusal.Reason
+	}
+	for _, a := range w.Asks { // the reason changes when the reports are overdue
+		if by, expected := f.ReopensBy(s.policyOf(a.Scope), s.scopeRecord(a.Scope)); expected {
+			s.scheduleQueueCheck(a.Scope, by)
+		}
+	}
+	return lease.HistoryCut
 }
 
 // isBlockedOnlyByReset reports whether w is refused only for as long as a reset takes.
 func (s *txState) isBlockedOnlyByReset(f lease.Facts, w waitqueue.Waiter, refusal lease.Answer) bool {
-	return refusal.Reason == lease.ScopeBlocked && s.opensWithoutOperator(f, w)
+	return refusal.Reason == lease.ScopeBlocked && s.opensWithoutOperator(f, w) && !slices.ContainsFunc(w.Asks, func(a waitqueue.Ask) bool {
+		return s.isBlockedWithoutHook(a.Scope)
+	})
+}
+
+// isBlockedWithoutHook reports whether a scope is blocked, and no reset hook may open it.
+func (s *txState) isBlockedWithoutHook(sc scope.Scope) bool {
+	return s.scopeRecord(sc).State == lease.Blocked && s.policyOf(sc).OnUncleanEnd != lease.CleanAfter
 }
 
 // opensWithoutOperator reports whether every scope that is closed to w opens without an operator:
-// after its reset hook, or at the time of a reservation. A request that can wait at
-// all can wait for that.
+// after its reset hook, at the time of a reservation, or with the reports after a data loss. A request
+// that can wait at all can wait for that.
 func (s *txState) opensWithoutOperator(f lease.Facts, w waitqueue.Waiter) bool {
 	return !slices.ContainsFunc(w.Asks, func(a waitqueue.Ask) bool {
 		rec := s.scopeRecord(a.Scope)
 		unseen := f.Seen(s.policyOf(a.Scope), rec).State != rec.State // no hook is woken for it
-		return s.isDrainedOrFrozen(f, a) || unseen || rec.State == lease.Quarantined || (rec.State == lease.Blocked && s.policyOf(a.Scope).OnUncleanEnd != lease.CleanAfter)
+		_, expected := f.ReopensBy(s.policyOf(a.Scope), rec)
+		return s.isDrainedOrFrozen(f, a) || unseen || rec.State == lease.Quarantined || (s.isBlockedWithoutHook(a.Scope) && !expected)
 	})
 }

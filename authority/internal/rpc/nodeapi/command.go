@@ -99,7 +99,7 @@ func (s *stream) runCommand(ctx context.Context, c *pb.Command) (lease.Answer, b
 	case *pb.Command_GiveBack:
 		return coord.GiveBack(ctx, caller, request, a.GiveBack.GetScope(), a.GiveBack.GetLineage())
 	case *pb.Command_Close:
-		return coord.Close(ctx, caller, request.CommandID, request.Session, request.Nonce)
+		return coord.CloseAndReport(ctx, caller, request, epoch.Generation(a.Close.GetNothingLeftIn()))
 	}
 	return lease.Answer{}, false, &input.Error{Field: "action", Problem: "must be given"}
 }

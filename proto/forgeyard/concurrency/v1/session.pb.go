@@ -2650,9 +2650,9 @@ func (x *LeaseResult) GetResetFailed() string {
 
 type CloseSession struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The node has no effect without an outcome, and owes no account and no result. After a data
-	// loss that is its report.
-	NothingLeft   bool `protobuf:"varint,1000,opt,name=nothing_left,json=nothingLeft,proto3" json:"nothing_left,omitempty"`
+	// If above 0, the node has no effect without an outcome, and has sent its results in this
+	// generation. After a data loss that is its report.
+	NothingLeftIn uint64 `protobuf:"varint,1000,opt,name=nothing_left_in,json=nothingLeftIn,proto3" json:"nothing_left_in,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2687,11 +2687,11 @@ func (*CloseSession) Descriptor() ([]byte, []int) {
 	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{27}
 }
 
-func (x *CloseSession) GetNothingLeft() bool {
+func (x *CloseSession) GetNothingLeftIn() uint64 {
 	if x != nil {
-		return x.NothingLeft
+		return x.NothingLeftIn
 	}
-	return false
+	return 0
 }
 
 // Account is the word of a node on a lease of its own that ended without its
@@ -3617,9 +3617,9 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\vLeaseResult\x128\n" +
 	"\x05lease\x18\x01 \x01(\v2\".forgeyard.concurrency.v1.LeaseRefR\x05lease\x12\x18\n" +
 	"\aordinal\x18\x02 \x01(\x04R\aordinal\x12!\n" +
-	"\freset_failed\x18\x03 \x01(\tR\vresetFailed\"2\n" +
-	"\fCloseSession\x12\"\n" +
-	"\fnothing_left\x18\xe8\a \x01(\bR\vnothingLeft\"\xa2\x01\n" +
+	"\freset_failed\x18\x03 \x01(\tR\vresetFailed\"7\n" +
+	"\fCloseSession\x12'\n" +
+	"\x0fnothing_left_in\x18\xe8\a \x01(\x04R\rnothingLeftIn\"\xa2\x01\n" +
 	"\aAccount\x128\n" +
 	"\x05lease\x18\x01 \x01(\v2\".forgeyard.concurrency.v1.LeaseRefR\x05lease\x12'\n" +
 	"\x0funknown_effects\x18\x02 \x01(\x05R\x0eunknownEffects\x124\n" +
