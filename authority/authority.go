@@ -116,7 +116,7 @@ func (a *Authority) Run(ctx context.Context) error {
 	if err := startEngine(ctx, p.engine.Start, a.log); err != nil {
 		return err
 	}
-	defer p.engine.Close()
+	defer a.stopEngine(p.engine)
 	if err := a.startSite(ctx, p.site.service); err != nil {
 		return err
 	}
@@ -158,7 +158,7 @@ func (a *Authority) assembleComponents(ctx context.Context, s store.Store, name 
 	f := notify.New(notify.Config{
 		Notices: replicaNoticesFor(a.cfg.Store, s), Nudger: nodes, Clock: a.clock, Log: a.log.Named("feed"), Metrics: a.registry,
 	})
-	e, c := replica.Assemble(replica.Config{Policies: policies, Retention: a.cfg.Retention, DomainMarker: a.cfg.Store.domainRestoreMarker(sealer.Authority), Core: coordinator.Config{
+	e, c := replica.Assemble(replica.Config{Recovers: true, Lossless: a.cfg.Store.Failover == losslessFailover, Policies: policies, Retention: a.cfg.Retention, DomainMarker: a.cfg.Store.domainRestoreMarker(sealer.Authority), Core: coordinator.Config{
 		Store: s, Connections: nodes, NotifyMoved: f.Moved, Sealer: sealer, Issuer: issuer, Clock: a.clock, Log: a.log, Metrics: a.registry,
 		Replica: name, Incarnation: ulid.Make().String(), StoreKind: a.cfg.Store.Kind, Software: buildinfo.Software(Software),
 		NodeGrants: rights.nodes, Quotas: rights.limiter,
@@ -254,4 +254,17 @@ func wrapError(what string, err error) error {
 		return nil
 	}
 	return fmt.Errorf("%s: %w", what, err)
+}
+
+// leaveTimeout bounds how long a replica that stops waits for its database.
+const leaveTimeout = 2 * time.Second
+
+// stopEngine completes the queued commands, and retires the replica.
+func (a *Authority) stopEngine(e *engine.Engine) {
+	e.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
+	defer cancel()
+	if err := e.Leave(ctx); err != nil {
+		a.log.Warn("a failover counts as a data loss until another replica has retired this one", zap.Error(err))
+	}
 }

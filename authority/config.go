@@ -23,6 +23,9 @@ const (
 	StorePostgres = "postgres"
 )
 
+// losslessFailover is the only value of store.failover.
+const losslessFailover = "lossless"
+
 // Config is the authority's configuration, as file, environment and flags give
 // it.
 type Config struct {
@@ -54,6 +57,7 @@ type StoreConfig struct {
 	URL        string `config:"url"`         // postgres; holds a password, never printed
 	ListenURL  string `config:"listen_url"`  // postgres, bypassing any pooler: for notices of other replicas; empty: url
 	MaxConns   int    `config:"max_conns"`   // postgres
+	Failover   string `config:"failover"`    // postgres; "lossless" declares that every failover has every commit
 }
 
 // ListenConfig holds one address for each kind of caller.

@@ -43,6 +43,9 @@ func (c Config) Validate() error {
 }
 
 func (s StoreConfig) validate(p *conffile.Problems) {
+	if s.Failover != "" && (s.Failover != losslessFailover || s.Kind != StorePostgres) {
+		p.Addf("store.failover", "%q: must be left out, or be %s with the store postgres", s.Failover, losslessFailover)
+	}
 	switch s.Kind {
 	case StoreSQLite:
 		if s.Path == "" {

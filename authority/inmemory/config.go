@@ -31,6 +31,10 @@ type Config struct {
 	// Scheduler suspends a call that waits for another one or for a retry. nil: no call waits.
 	Scheduler Scheduler
 
+	// Recovers makes the replicas admit each other and recover from a failover, as those of the program do.
+	// It needs a Scheduler, because Start may wait for a sweep of another replica. Lossless is the setting
+	// store.failover.
+	Recovers, Lossless bool
 	// Elsewhere gets the nudge for a session that is not connected to this replica. Pass it to
 	// Nudge of the other replicas. It must not block.
 	Elsewhere func(Moved)
@@ -66,6 +70,9 @@ func (noWaiting) Sleep(time.Duration) {}
 func (noWaiting) Wait(func() bool)    {}
 
 func (c Config) joinProblems() error {
+	if _, none := c.Scheduler.(noWaiting); none && c.Recovers {
+		return errors.New("config: Recovers needs a Scheduler")
+	}
 	return errors.Join(slices.Concat(
 		problemsToErrors(replica.PolicyProblems(c.Policy, c.Timing)),
 		problemsToErrors(access.NodeProblems(c.Nodes)),

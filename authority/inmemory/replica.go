@@ -57,7 +57,7 @@ func New(cfg Config) (*Replica, error) {
 	}
 	e, core := replica.Assemble(replica.Config{
 		Policies: replica.NewPolicies(cfg.Policy, cfg.Timing), Retention: replica.DefaultRetention(),
-		Scheduler: cfg.Scheduler, Committed: cfg.Committed, DomainMarker: domains,
+		Scheduler: cfg.Scheduler, Committed: cfg.Committed, DomainMarker: domains, Recovers: cfg.Recovers, Lossless: cfg.Lossless,
 		Core: coordinator.Config{
 			Store: r.store, Connections: r.connections, NotifyMoved: r.notifyMoved, Clock: cfg.Clock, Log: cfg.Log, NewID: r.NewID,
 			Sealer:  decide.Sealer{Authority: r.AuthorityID(), Key: epoch.ReceiptKey{1}},
@@ -130,6 +130,12 @@ func (r *Replica) Disconnect() { r.store.Disconnect() }
 func (r *Replica) Kill() {
 	r.store.Kill()
 	r.engine.Close()
+}
+
+// Stop retires the replica, as the program does when it stops cleanly, and then closes it.
+func (r *Replica) Stop(ctx context.Context) error {
+	defer r.Close()
+	return r.engine.Leave(ctx)
 }
 
 // Close is Kill, but writes the restore marker first.

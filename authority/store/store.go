@@ -203,6 +203,12 @@ type Incarnation struct {
 	// Recover is the reason to assume a data loss although nothing shows one; empty: do not assume
 	// one (Enlist only).
 	Recover string
+	// Joins gives a new row the membership Joining. Doubt is the reason to start as if no other replica
+	// were live and nothing were known of the database. Recovered names the history on which a recovery
+	// is complete, so that its timeline is no data loss. Only a store with Recovery gets these (Enlist only).
+	Joins     bool
+	Doubt     string
+	Recovered Recovered
 	// Forget decides what a data loss does to everything that the store still has. It runs in the
 	// transaction of the raise, which excludes all others. nil: nothing (Enlist only).
 	Forget func(l Loaded, why string) (Changes, error)
@@ -232,8 +238,12 @@ type Standing struct {
 	Switchover bool          // the timeline changed as PrepareSwitchover had announced: nothing was lost (Enlist only)
 	// Doubt says why it is unknown whether an older copy was restored. The store counts this as a
 	// data loss that leaves its records as they are: CutAt is now (Enlist only).
-	Doubt  string
-	Memory error // the restore marker could not be read or written, and the store works without it
+	Doubt string
+	// Verified says that the database has all that the restore marker knows, or is new. Predecessor is
+	// the replica that the marker names (Enlist only).
+	Verified    bool
+	Predecessor string
+	Memory      error // the restore marker could not be read or written, and the store works without it
 }
 
 // Store is the contract. Implementations are safe for concurrent use.

@@ -14,6 +14,8 @@ store:
   # How far the database has come, so that a start notices an older copy: a file of this
   # replica alone, which is never restored together with the database.
   memory_path: /var/lib/forgeyard-authority/memory/postgres.json
+  # Only if no failover can lose a commit. It then ends no lease, even if a replica dies with the primary.
+  # failover: lossless
   # One machine without Postgres:
   # kind: sqlite
   # path: /var/lib/forgeyard-authority/store/authority.db

@@ -52,7 +52,7 @@ func drawnGuards() []struct{ guard, tests string } {
 }
 
 func TestEveryMutantWhereFeaturesMeetIsKilled(t *testing.T) {
-	list := slices.Concat(departureRules(), arrivalRules(), deadlockGuards(), acknowledgedGuards())
+	list := slices.Concat(departureRules(), arrivalRules(), deadlockGuards(), acknowledgedGuards(), recoveryRules())
 	known := slices.Concat(list, core(), snapshotRules())
 	var drawn []mutant
 	for _, d := range drawnGuards() {

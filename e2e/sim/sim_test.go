@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -32,7 +33,7 @@ const usualSeeds = 700
 
 func TestSeeds(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(1000)) // little survives a history
-	tally := sim.Tally{Rows: append(story.Names(story.Faults()), story.Actions()...)}
+	tally := sim.Tally{Rows: slices.Concat(story.Names(story.Faults()), story.Failovers(), story.Actions())}
 	began, seed, broken := time.Now(), *from, 0
 	for ; broken < *failures && (*lasting == 0 && seed < *from+*seeds || time.Since(began) < *lasting); seed++ {
 		h := sim.Play(draw.Story(seed), agenda.Nothing)

@@ -24,7 +24,7 @@ const usualSiteSeeds = 150
 func siteRows() []string {
 	verbs := append(story.SiteFaults(), story.Restore{}, story.StepStoreClock{}, story.CrashReplica{}, story.FreezeReplica{}, story.SlowStore{}, story.FailStore{})
 	others := []string{site.OwnTakeOver, site.CopiedTakeOver, site.RefusedJoin, site.ForgetfulRestore, site.MachineRestore, sim.Followed, sim.CameBack}
-	return slices.Concat(story.Names(verbs), story.Names(draw.NodeFaults()), others, story.Actions())
+	return slices.Concat(story.Names(verbs), story.Names(draw.NodeFaults()), others, story.Names(story.FailoverFaults()), []string{story.FailoverRecovered}, story.Actions())
 }
 
 func TestSiteSeeds(t *testing.T) {

@@ -44,6 +44,10 @@ func Claim(f Facts, p Policy, c Case, r Ref) (Change, Answer) {
 	s = c.Sessions[s.ID]
 	switch l.State {
 	case Granted:
+		if f.Switchover || f.Forgotten() > 0 { // a failover could lose this claim, and no recovery would know of it
+			ended := f.endLease(p, c, l, s, Unclaimed, endDetails{by: Authority, detail: "nothing is claimed while nothing is granted", clean: true})
+			return ch.merge(ended), lostAnswer(c, r)
+		}
 		l.State = Live
 		ch = ch.merge(Change{Leases: []Lease{l}})
 	case Live:

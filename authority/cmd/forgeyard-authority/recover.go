@@ -61,7 +61,8 @@ func newSwitchoverCommand(l *configLoader) *cobra.Command {
 		Long: "Stops all grants for ten minutes, and writes a nonce to the database. Promote the\n" +
 			"standby when it has received the nonce. The authority finds the nonce on the new\n" +
 			"timeline, raises the generation and keeps the leases. Each promotion needs a\n" +
-			"preparation of its own.",
+			"preparation of its own. It is needed only while a replica is of an earlier release,\n" +
+			"or if a replica may be lost with the primary.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg, err := l.load(cmd)

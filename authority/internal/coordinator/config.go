@@ -40,6 +40,9 @@ type Engine interface {
 	Renew(ctx context.Context) error
 	CountServedTime(ctx context.Context) error
 	CheckRenewalsAllowed() error
+	Set(ctx context.Context, session string, known []string) (store.Set, error)
+	Confirm(ctx context.Context, c store.Confirmation) (bool, error)
+	ChangeNode(ctx context.Context, c store.NodeChange) error
 	Domains() *domaincache.Cache
 	Cut(ctx context.Context, why string) error
 	History() engine.History

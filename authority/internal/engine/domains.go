@@ -10,9 +10,17 @@ import (
 // Domains returns what this replica knows of the domains.
 func (e *Engine) Domains() *domaincache.Cache { return e.domains }
 
-// CheckRenewalsAllowed fails with domaincache.ErrWaits while this replica must extend nothing that a node holds
-// (DESIGN 5.10).
+// CheckRenewalsAllowed fails with domaincache.ErrWaits or ErrRecovering while this replica must extend
+// nothing that a node holds (DESIGN 5.8, 5.10).
 func (e *Engine) CheckRenewalsAllowed() error {
+	if err := e.members.writeLog(e.highestGeneration(), func() {}); err != nil {
+		return err
+	}
+	return e.checkSiteMayRenew()
+}
+
+// checkSiteMayRenew is enough for commands and heartbeats. They meet a recovery in the store, and advance it.
+func (e *Engine) checkSiteMayRenew() error {
 	return e.domains.CheckRenewalsAllowed(e.highestGeneration())
 }
 
@@ -20,7 +28,7 @@ func (e *Engine) CheckRenewalsAllowed() error {
 // heartbeats are.
 func (e *Engine) enqueueCommand(c *call) error {
 	if c.command.Action.MayExtendLease() {
-		if err := e.CheckRenewalsAllowed(); err != nil {
+		if err := e.checkSiteMayRenew(); err != nil {
 			return err
 		}
 	}

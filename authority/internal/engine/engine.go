@@ -51,6 +51,11 @@ type Options struct {
 	Live         time.Duration             // how long an incarnation counts as live after its renewal
 	DomainMarker domaincache.RestoreMarker // the restore marker of the domains; may be nil
 
+	// Recovers makes the replica take part in admissions and in the recovery after a failover, if its store
+	// has store.Recovery. Start may then wait for a sweep of another replica. Lossless is the declaration of
+	// the operator that no failover loses a commit.
+	Recovers, Lossless bool
+
 	OnCommit func([]decide.Command, decide.Outcome) // called after each commit, in order; must not block
 	OnEvents func(decide.Events)                    // called before Committed; must not block; may be nil
 	Log      *zap.Logger
@@ -97,7 +102,8 @@ type Engine struct {
 
 	commands chan *call
 	domains  *domaincache.Cache
-	history  history // of the store, with the expiry pause
+	members  *membership // nil: it takes no part
+	history  history     // of the store, with the expiry pause
 	served   atomic.Pointer[servedReading]
 
 	mu     sync.RWMutex // held for reading while something is put into a queue
@@ -117,6 +123,7 @@ func New(s store.Store, o Options) *Engine {
 		store: s, decider: decide.Decider{Sealer: o.Sealer, Policies: o.Policies, Aging: o.Aging}, opts: o, metrics: newMetrics(o.Metrics),
 		commands:        make(chan *call, o.Queue),
 		domains:         domaincache.New(s, o.Clock, o.DomainMarker, o.Log),
+		members:         newMembership(s, o),
 		queuedFollowUps: map[string]bool{},
 	}
 	e.driver = newDriver(e)
@@ -126,11 +133,16 @@ func New(s store.Store, o Options) *Engine {
 
 // Start registers this replica with the store and begins to work.
 func (e *Engine) Start(ctx context.Context) error {
-	if err := e.registerReplica(ctx, storeclock.NoCause, 0, 0); err != nil {
-		return err
+	var err error
+	if e.members == nil {
+		err = e.registerReplica(ctx, e.incarnation(), storeclock.NoCause)
+	} else {
+		err = e.startAsMember(ctx)
 	}
-	e.driver.start()
-	return nil
+	if err == nil {
+		e.driver.start()
+	}
+	return err
 }
 
 // Close rejects new calls, completes the queued ones, and returns when both

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"go.uber.org/zap"
@@ -27,7 +26,7 @@ type beatResponse struct {
 // the next heartbeat tries again. Errors: ErrOverloaded, ErrClosed, ErrCut,
 // the store's, or the caller's context error.
 func (e *Engine) Beat(ctx context.Context, b lease.Beat) (lease.Answer, error) {
-	if err := e.CheckRenewalsAllowed(); err != nil {
+	if err := e.checkSiteMayRenew(); err != nil {
 		return lease.Answer{}, err
 	}
 	queued := &beatCall{beat: b, response: make(chan beatResponse, 1)}
@@ -78,7 +77,7 @@ func (e *Engine) writeHeartbeats(beats []lease.Beat, wait bool) (store.Beats, er
 	answered := e.opts.Clock.Boot()
 	e.metrics.heartbeat.Observe(answered.Sub(asked).Seconds())
 	if err != nil {
-		return store.Beats{}, errors.Join(err, e.recoverFromError(err))
+		return store.Beats{}, explainFailure(err, e.recoverFromError(err))
 	}
 	if len(got.Pulses) != len(beats) {
 		return store.Beats{}, fmt.Errorf("store answered %d of %d heartbeats", len(got.Pulses), len(beats))
@@ -86,7 +85,7 @@ func (e *Engine) writeHeartbeats(beats []lease.Beat, wait bool) (store.Beats, er
 	reading := storeclock.Reading{Store: got.Now, Asked: asked, Answered: answered}
 	if _, err := e.observeStoreReading(got.Identity, 0, reading); err != nil {
 		// A response from another history of the store could extend leases that this one has lost.
-		return store.Beats{}, errors.Join(err, e.recoverFromError(err))
+		return store.Beats{}, explainFailure(err, e.recoverFromError(err))
 	}
 	e.recordCommit()
 	return got, nil

@@ -185,9 +185,9 @@ func (e *Engine) recoverFromError(err error) error {
 	case errors.As(err, &ahead):
 		return e.raiseGeneration(ctx, err, ahead.Stored, ahead.Witness)
 	case errors.As(err, &loss) && loss.otherIdentity:
-		return e.raiseGeneration(ctx, err, loss.used, 0)
+		return e.followHistoryChange(ctx, loss, 0)
 	case errors.As(err, &loss):
-		return e.raiseGeneration(ctx, err, loss.used, loss.used)
+		return e.followHistoryChange(ctx, loss, loss.used)
 	case errors.Is(err, errGenerationFell), errors.Is(err, store.ErrBehind):
 		return e.Renew(ctx)
 	case errors.Is(err, domaincache.ErrOutdated):
@@ -198,10 +198,24 @@ func (e *Engine) recoverFromError(err error) error {
 	return nil
 }
 
+// explainFailure returns the error for the caller of a call that has failed. unrecovered is the result of
+// recoverFromError. A replica that only waits says so, and not that data is lost.
+func explainFailure(err, unrecovered error) error {
+	if errors.Is(unrecovered, ErrRecovering) || errors.Is(unrecovered, errNotAdmitted) {
+		return unrecovered
+	}
+	return errors.Join(err, unrecovered)
+}
+
 // raiseGeneration puts the generation above everything that this process has used and
 // above witness, and begins a whole pause; unless the other lane has done so
 // since the generation was used.
 func (e *Engine) raiseGeneration(ctx context.Context, why error, used, witness epoch.Generation) error {
+	return e.runUnlessRaised(used, func() error { return e.registerAfterDataLoss(ctx, why, used, witness) })
+}
+
+// runUnlessRaised calls f under the lock of a raise, unless the generation has risen since it was used.
+func (e *Engine) runUnlessRaised(used epoch.Generation, f func() error) error {
 	if err := e.driver.lockGenerationRaise(); err != nil {
 		return err
 	}
@@ -212,22 +226,28 @@ func (e *Engine) raiseGeneration(ctx context.Context, why error, used, witness e
 	if done {
 		return nil
 	}
+	return f()
+}
+
+// registerAfterDataLoss lets the store compare: another replica may have raised the generation since, or
+// the switchover may have been announced.
+func (e *Engine) registerAfterDataLoss(ctx context.Context, why error, used, witness epoch.Generation) error {
+	inc := e.incarnation()
+	inc.Witness, inc.Used = witness, used
 	e.opts.Log.Error("history of the store may have been cut: raising the generation", zap.Error(why))
-	e.metrics.dataLosses.Inc()
-	// The store compares: another replica may have raised it since.
-	return e.registerReplica(ctx, storeclock.DataLoss, witness, used)
+	return e.registerReplica(ctx, inc, storeclock.DataLoss)
 }
 
 // incarnation describes this process to the store.
 func (e *Engine) incarnation() store.Incarnation {
-	return store.Incarnation{ID: e.opts.Incarnation, Live: e.opts.Live, MaxTTL: e.opts.MaxTTL, LockDelay: e.opts.LockDelay}
+	return store.Incarnation{ID: e.opts.Incarnation, Live: e.opts.Live, MaxTTL: e.opts.MaxTTL, LockDelay: e.opts.LockDelay, Joins: e.members != nil}
 }
 
 // Recover handles a data loss that an operator declares. It replaces Start in a process that does
 // nothing else.
 func (e *Engine) Recover(ctx context.Context, reason string) (store.Standing, error) {
 	inc := e.incarnation()
-	inc.Recover, inc.Forget = reason, e.applyDataLoss
+	inc.Recover, inc.Forget, inc.Joins = reason, e.applyDataLoss, false
 	st, err := e.store.Enlist(ctx, inc)
 	if err != nil {
 		return store.Standing{}, fmt.Errorf("recover: %w", err)
@@ -246,10 +266,12 @@ func (e *Engine) applyDataLoss(l store.Loaded, why string) (store.Changes, error
 	return changes, err
 }
 
-func (e *Engine) registerReplica(ctx context.Context, cause storeclock.Cause, witness, used epoch.Generation) error {
+func (e *Engine) registerReplica(ctx context.Context, inc store.Incarnation, cause storeclock.Cause) error {
 	asked := e.opts.Clock.Boot()
-	inc := e.incarnation()
-	inc.Witness, inc.Used, inc.Forget = witness, used, e.applyDataLoss
+	inc.Forget = e.applyDataLoss
+	if e.members != nil {
+		inc.Used = max(inc.Used, e.highestGeneration()) // the store may have changed again since the roster was read
+	}
 	st, err := e.store.Enlist(ctx, inc)
 	if err != nil {
 		return fmt.Errorf("enlist with the store: %w", err)
@@ -259,8 +281,18 @@ func (e *Engine) registerReplica(ctx context.Context, cause storeclock.Cause, wi
 		e.opts.Log.Warn("an older copy of the database may have been restored: nothing is granted until every lease of before has ended",
 			zap.String("why", st.Doubt), zap.Duration("longest", st.Longest))
 	}
+	if st.Switchover && !st.Cut {
+		cause = storeclock.NoCause // nothing was granted since it was announced
+	}
+	if cause == storeclock.DataLoss {
+		e.metrics.dataLosses.Inc()
+	}
+	e.members.beginGeneration(st.Generation)
 	e.applyReplicaStatus(st, asked, cause)
-	return e.domains.RefreshIfChanged(ctx, st.Domains)
+	if err := e.domains.RefreshIfChanged(ctx, st.Domains); err != nil {
+		return err
+	}
+	return e.applyAfterRegistration(ctx, st)
 }
 
 // logRestoreMarkerFailure logs once each time that the restore marker begins to fail.
@@ -279,6 +311,7 @@ func (e *Engine) applyReplicaStatus(st store.Standing, asked boottime.Instant, c
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	at := e.opts.Clock.Boot()
+	otherTimeline := h.generation != 0 && h.identity != st.Identity
 	h.identity, h.generation, h.confirmed = st.Identity, max(h.generation, st.Generation), st.Generation
 	h.renewed, h.lostAt = asked, st.CutAt
 	var seen storeclock.Cause
@@ -289,6 +322,8 @@ func (e *Engine) applyReplicaStatus(st store.Standing, asked boottime.Instant, c
 	// may still act. A replica of the previous version stores only CutAt.
 	if cause == storeclock.DataLoss || st.Pausing || st.Now.Sub(st.CutAt) < st.Longest {
 		h.watch, seen = h.watch.PauseForDataLoss(at), storeclock.DataLoss
+	} else if otherTimeline { // heartbeats may be lost
+		h.watch, seen = h.watch.PauseForFailover(at), storeclock.Stalled
 	}
 	if st.Pausing {
 		h.pausing = st.Generation
@@ -315,7 +350,7 @@ func (e *Engine) Renew(ctx context.Context) error {
 	}
 	e.logRestoreMarkerFailure(st)
 	raiseAfterLoss := func(used, witness epoch.Generation, detail string) error {
-		return e.raiseGeneration(ctx, &dataLossError{used: used, detail: detail}, used, witness)
+		return e.followHistoryChange(ctx, &dataLossError{used: used, detail: detail}, witness)
 	}
 	switch {
 	case st.Generation < seen:
@@ -323,7 +358,8 @@ func (e *Engine) Renew(ctx context.Context) error {
 	case st.Identity != known:
 		return raiseAfterLoss(confirmed, 0, fmt.Sprintf("identity %+v, enlisted with %+v", st.Identity, known))
 	case st.Missing && st.Generation == confirmed && asked.Sub(renewed) >= store.IncarnationKept:
-		return e.registerReplica(ctx, storeclock.NoCause, 0, 0) // deleted as old while this process was stalled
+		// The row was deleted as old while this process was stalled.
+		return e.runUnlessRaised(confirmed, func() error { return e.registerReplica(ctx, e.incarnation(), storeclock.NoCause) })
 	case st.Behind:
 		return raiseAfterLoss(confirmed, confirmed, "acknowledged commits are missing: an older copy of the database was restored")
 	case st.Missing: // restored from before this process started, or raised by another replica
@@ -337,7 +373,7 @@ func (e *Engine) Renew(ctx context.Context) error {
 	h.confirmed, h.renewed = max(h.confirmed, st.Generation), asked
 	h.mu.Unlock()
 	e.recordCommit()
-	return errors.Join(e.domains.RefreshIfChanged(ctx, st.Domains), e.wakeQueuesAfterClockStep(ctx), e.storePauseEnd(ctx))
+	return errors.Join(e.domains.RefreshIfChanged(ctx, st.Domains), e.wakeQueuesAfterClockStep(ctx), e.storePauseEnd(ctx), e.maintainRoster(ctx))
 }
 
 // wakeQueuesAfterClockStep marks every queue as due after a step of the store's clock. The times at
@@ -370,6 +406,7 @@ func (e *Engine) storePauseEnd(ctx context.Context) error {
 	if g == 0 || !waited {
 		return nil
 	}
+	e.members.forgetPeers()
 	if err := e.store.EndPause(ctx, g); err != nil { // the next sweep tries again
 		return fmt.Errorf("record the end of the pause after a cut: %w", err)
 	}

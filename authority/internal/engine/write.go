@@ -66,9 +66,13 @@ func (e *Engine) runBatch(batch []*call, attempt int) {
 	}
 	e.metrics.retries.WithLabelValues(errorClass(err)).Inc()
 	prompt := e.opts.Clock.Boot().Sub(began) < fastFailure
-	switch {
-	case e.stopping.Load() || !isTransient(err) || e.recoverFromError(err) != nil:
+	if e.stopping.Load() || !isTransient(err) {
 		e.failBatch(batch, attempt, err)
+		return
+	}
+	switch unrecovered := e.recoverFromError(err); {
+	case unrecovered != nil:
+		e.failBatch(batch, attempt, explainFailure(err, unrecovered))
 	case len(batch) > 1 && (errors.Is(err, store.ErrConflict) || (attempt >= e.opts.Attempts && prompt)):
 		// A conflict, or a value that the database rejects, comes from one command or a few. The
 		// others succeed without them.
@@ -89,7 +93,9 @@ func (e *Engine) runBatch(batch []*call, attempt int) {
 const fastFailure = 100 * time.Millisecond
 
 func (e *Engine) failBatch(batch []*call, attempt int, err error) {
-	e.opts.Log.Error("transaction given up", zap.Int("commands", len(batch)), zap.Int("attempts", attempt), zap.Error(err))
+	if !errors.Is(err, ErrRecovering) { // its start and its end are logged
+		e.opts.Log.Error("transaction given up", zap.Int("commands", len(batch)), zap.Int("attempts", attempt), zap.Error(err))
+	}
 	for _, c := range batch {
 		c.reply(Reply{Err: err})
 	}
@@ -125,7 +131,7 @@ func (e *Engine) transactOnce(commands []decide.Command, needs store.Batch) (dec
 	var outcome decide.Outcome
 	var loaded store.Loaded
 	var changes store.Changes
-	err := e.store.Transact(ctx, needs, func(l store.Loaded) (store.Changes, error) {
+	err := e.transactAndLog(ctx, needs, func(l store.Loaded) (store.Changes, error) {
 		if loaded.Remembered {
 			e.metrics.outdated.Inc()
 		}

@@ -16,6 +16,8 @@ type Config struct {
 	Retention    Retention
 	DomainMarker domaincache.RestoreMarker // the restore marker of the domains; may be nil
 
+	Recovers, Lossless bool // see engine.Options
+
 	Scheduler engine.Scheduler     // nil: the replica has goroutines
 	Committed func(decide.Outcome) // called after each acknowledged commit; may be nil
 }
@@ -27,7 +29,7 @@ func Assemble(cfg Config) (*engine.Engine, *coordinator.Core) {
 	e := engine.New(c.Store, engine.Options{
 		Policies: cfg.Policies.Of, MaxTTL: t.MaxTTL, LockDelay: t.LockDelay, Interval: t.Interval, Aging: t.Aging, Live: t.Live(),
 		Clock: c.Clock, Sealer: c.Sealer, Incarnation: c.Incarnation, Scheduler: cfg.Scheduler, DomainMarker: cfg.DomainMarker,
-		Log: c.Log.Named("engine"), Metrics: c.Metrics,
+		Recovers: cfg.Recovers, Lossless: cfg.Lossless, Log: c.Log.Named("engine"), Metrics: c.Metrics,
 		OnEvents: func(ev decide.Events) { core.RecordEvents(ev) },
 		OnCommit: func(commands []decide.Command, out decide.Outcome) {
 			if cfg.Committed != nil {

@@ -49,12 +49,16 @@ func Decide(f Found, inc store.Incarnation, last Record, first bool) (Decision, 
 	if first || inc.Witness != 0 || (inc.Used != 0 && last.isGenerationReissued(f)) {
 		c = last.compareWithDatabase(f, inc.Live)
 	}
+	if inc.Doubt != "" {
+		c.doubt, f.Others = inc.Doubt, 0
+	}
 	st, d := f.Standing, Decision{CutAt: f.CutAt, UnsureAt: f.UnsureAt}
 	st.Now = st.Now.UTC()
 	announced := st.Switchover && f.Stored.System == st.Identity.System && f.Stored.Timeline != st.Identity.Timeline
+	intact := announced || inc.Recovered == store.Recovered{Identity: st.Identity, Generation: st.Generation}
 	ahead := (inc.Witness != 0 && inc.Witness >= st.Generation) || max(inc.Used, c.former) > st.Generation
 	cut := f.Stored != st.Identity || ahead || inc.Recover != "" || c.older != ""
-	st.Cut = (f.wasUsed() || c.older != "") && cut && (!announced || ahead || inc.Recover != "")
+	st.Cut = (f.wasUsed() || c.older != "") && cut && (!intact || ahead || inc.Recover != "")
 	st.Longest = f.silenceWithMarker(last).Longest(inc, st.Now, st.Cut || c.doubt != "")
 	switch {
 	case st.Cut:
@@ -63,6 +67,7 @@ func Decide(f Found, inc store.Incarnation, last Record, first bool) (Decision, 
 		d.UnsureAt, st.Doubt = st.Now, c.doubt // this replica waits, and each that starts meanwhile
 	}
 	st.Switchover, st.CutAt = announced, laterOf(d.CutAt, d.UnsureAt)
+	st.Verified, st.Predecessor = c.doubt == "" && !st.Cut, last.Replica
 	st.Pausing = st.Pausing || st.Cut || st.Doubt != ""
 	if f.Others == 0 || cut {
 		raised, err := epoch.Raise(st.Generation, max(inc.Witness, inc.Used, c.former), st.Now)

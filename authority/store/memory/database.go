@@ -87,6 +87,7 @@ type Store struct {
 var (
 	_ store.Store       = (*Store)(nil)
 	_ store.Replication = (*Store)(nil)
+	_ store.Recovery    = (*Store)(nil)
 )
 
 // Open connects a process to the database.

@@ -16,7 +16,7 @@ func (s *Store) Heartbeat(ctx context.Context, beats []lease.Beat, wait bool) (s
 				return err
 			}
 		}
-		if err := c.checkCommits(); err != nil {
+		if err := c.checkMayServe(); err != nil {
 			return err
 		}
 		f := lease.Facts{Now: c.now(), Generation: c.authority.generation}

@@ -16,7 +16,7 @@ type Point struct {
 type Step string
 
 // The steps. Every call passes StepBegin and StepAnswer. Only Transact and Enlist pass
-// StepLocked, StepLoaded and StepCommit.
+// StepLocked and StepLoaded. They, SaveSites and ChangeRoster pass StepCommit.
 const (
 	// StepBegin comes before the call reaches the database. An error is store.ErrUnavailable.
 	StepBegin Step = "begin"

@@ -14,6 +14,7 @@ type lockKind int
 const (
 	lockCommand lockKind = iota
 	lockAllScopes
+	lockRoster
 	lockScope
 	lockKey
 	lockSession

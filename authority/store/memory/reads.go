@@ -17,7 +17,7 @@ func (s *Store) Set(ctx context.Context, session string, known []string) (store.
 	var set store.Set
 	err := s.runTransaction(ctx, "Set", store.ErrUnavailable, func(c *call) error {
 		set = c.buildSessionSet(session, known)
-		return c.checkCommits()
+		return c.checkMayServe()
 	})
 	return zeroOnError(set, err)
 }

@@ -33,6 +33,9 @@ func (c *call) registerReplica(inc store.Incarnation, commits int64) (store.Stan
 	if err := c.lockEveryScope(); err != nil {
 		return store.Standing{}, err
 	}
+	if err := c.lockRows(lockRoster, ""); err != nil {
+		return store.Standing{}, err
+	}
 	if err := c.runHook(Point{Step: StepLocked}, store.ErrUnavailable); err != nil {
 		return store.Standing{}, err
 	}
@@ -121,13 +124,18 @@ func (db *Database) saveReplicas(inc store.Incarnation, st store.Standing, commi
 	for _, r := range db.replicas.scan(matchAll) {
 		if r.id != inc.ID && (st.Cut || now.Sub(r.renewedAt) > enlist.Kept(inc)) {
 			db.replicas.delete(r)
-		} else if st.Switchover {
-			ahead := *r
-			ahead.commits += enlist.Skipped
-			db.replicas.put(ahead)
+		} else if st.Raised {
+			kept := *r
+			if kept.checkIn = ""; st.Switchover {
+				kept.commits += enlist.Skipped
+			}
+			db.replicas.put(kept)
 		}
 	}
-	stored, _ := db.replicas.get(inc.ID)
+	stored, exists := db.replicas.get(inc.ID)
+	if !exists && inc.Joins {
+		stored.membership = store.Joining
+	}
 	stored.id, stored.renewedAt, stored.commits, stored.longest = inc.ID, now, max(stored.commits, commits), inc.Silence()
 	db.replicas.put(stored)
 }

@@ -34,6 +34,10 @@ type replicaRow struct {
 	commits   int64
 	longest   time.Duration
 
+	membership store.Membership
+	joins      int64
+	checkIn    string
+
 	mark       domain.Mark
 	attendedAt time.Time
 }
@@ -79,7 +83,7 @@ func (c *call) lockAndCountCommit(replica string) (replicaRow, store.Standing, e
 	}
 	row, exists := c.replicas.get(replica)
 	st := c.replicaStatus()
-	st.Missing, st.Behind = !exists, exists && row.commits < c.store.ackedCommits(replica)
+	st.Missing, st.Behind = !exists, exists && (row.commits < c.store.ackedCommits(replica) || !row.membership.MayServe())
 	if st.Missing || st.Behind {
 		return replicaRow{}, st, nil
 	}
@@ -94,6 +98,14 @@ func (c *call) checkCommits() error {
 		return store.ErrBehind
 	}
 	return nil
+}
+
+// checkMayServe is checkCommits, and also fails for a replica that is not admitted.
+func (c *call) checkMayServe() error {
+	if row, _ := c.replicas.get(c.store.own.Replica); !row.membership.MayServe() {
+		return store.ErrBehind
+	}
+	return c.checkCommits()
 }
 
 // ackedCommits is how many commits of a replica were acknowledged to this process.

@@ -19,6 +19,12 @@ func commandKey(c store.Command) string { return c.Principal + "\x00" + c.ID }
 
 // Transact implements store.Store.
 func (s *Store) Transact(ctx context.Context, b store.Batch, decide func(store.Loaded) (store.Changes, error)) error {
+	_, err := s.TransactCounted(ctx, b, decide)
+	return err
+}
+
+// TransactCounted implements store.Recovery.
+func (s *Store) TransactCounted(ctx context.Context, b store.Batch, decide func(store.Loaded) (store.Changes, error)) (int64, error) {
 	var mine replicaRow
 	err := s.runWriteWithRetries(ctx, "Transact", func(c *call) error {
 		l := loader{call: c, batch: b, ids: mapSlice(b.Scopes, scope.Scope.ID)}
@@ -36,7 +42,7 @@ func (s *Store) Transact(ctx context.Context, b store.Batch, decide func(store.L
 	if err == nil {
 		s.recordAckedCommit(mine)
 	}
-	return err
+	return zeroOnError(mine.commits, err)
 }
 
 // decideAndCommit runs the rules, and writes all of their changes or none.

@@ -64,6 +64,7 @@ type Store struct {
 var (
 	_ store.Store       = (*Store)(nil)
 	_ store.Replication = (*Store)(nil)
+	_ store.Recovery    = (*Store)(nil)
 )
 
 // Open connects and checks the schema, which Migrate must have made. It fails

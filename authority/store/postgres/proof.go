@@ -23,29 +23,29 @@ import (
 var errCacheMiss = errors.New("not remembered")
 
 // transactFromCache decides on cached records, and commits in one round trip.
-func (s *Store) transactFromCache(ctx context.Context, b store.Batch, decide func(store.Loaded) (store.Changes, error)) error {
+func (s *Store) transactFromCache(ctx context.Context, b store.Batch, decide func(store.Loaded) (store.Changes, error)) (commit int64, _ error) {
 	mine := s.self.currentRow()
 	if !canUseCache(b) || mine.replica == "" || s.backoff.takeSkip() {
-		return errCacheMiss
+		return 0, errCacheMiss
 	}
 	known, ok := s.cache.lookupSnapshot(b)
 	if !ok {
-		return errCacheMiss
+		return 0, errCacheMiss
 	}
 	c, err := decide(known.Loaded)
 	if err != nil || len(c.Evidence)+len(c.Promises)+len(c.Keys) > 0 || len(c.Results) < len(b.Commands) {
-		return errCacheMiss // only records that were read from the database may fail a transaction
+		return 0, errCacheMiss // only records that were read from the database may fail a transaction
 	}
 	args := slices.Concat(writeArgs(known.Loaded, c), commandArrays(b.Commands, c.Results), known.proofArgs(b, mine))
 	if mine.commits, err = s.commitWithProof(ctx, args); err != nil {
-		return err
+		return 0, err
 	}
 	if s.backoff.recordResult(mine.commits == 0); mine.commits == 0 {
-		return errCacheMiss
+		return 0, errCacheMiss
 	}
 	s.self.recordCommit(mine)
 	s.cache.applyCommit(known, c)
-	return nil
+	return mine.commits, nil
 }
 
 // commitWithProof returns the commits of this replica, or 0 if the proof has failed. A statement outside

@@ -28,14 +28,14 @@ const statusColumns = `a.generation, ` + identityColumns + `, clock_timestamp(),
 const statusQuery = `SELECT ` + statusColumns + ` FROM authority a`
 
 // countingQuery is statusQuery, and counts the transaction in the row of a replica, unless
-// the row is missing or has fewer commits than were acknowledged. The clock is read after that.
+// the row is missing, has fewer commits than were acknowledged, or may not serve. The clock is read after that.
 const countingQuery = `WITH counted AS (
-		UPDATE incarnation SET commits = commits + 1, renewed_at = clock_timestamp() WHERE id = $1 AND commits >= $2 RETURNING commits
+		UPDATE incarnation SET commits = commits + 1, renewed_at = clock_timestamp() WHERE id = $1 AND commits >= $2 AND ` + mayServe + ` RETURNING commits
 	) SELECT ` + statusColumns + `, coalesce(c.commits, 0), NOT EXISTS (SELECT 1 FROM incarnation i WHERE i.id = $1)
 	FROM authority a LEFT JOIN counted c ON true`
 
 // checkingQuery checks the row of a replica as countingQuery does, and counts nothing.
-const checkingQuery = `SELECT ` + statusColumns + `, $1 <> '' AND NOT EXISTS (SELECT 1 FROM incarnation WHERE id = $1 AND commits >= $2) FROM authority a`
+const checkingQuery = `SELECT ` + statusColumns + `, $1 <> '' AND NOT EXISTS (SELECT 1 FROM incarnation WHERE id = $1 AND commits >= $2 AND ` + mayServe + `) FROM authority a`
 
 // readCheckedStatus reads the result of checkingQuery. It fails with store.ErrBehind on an older copy.
 func readCheckedStatus(rows pgx.Rows, err error) (store.Standing, error) {
@@ -187,9 +187,17 @@ func buildRegistrationWrites(inc store.Incarnation, d enlist.Decision, commits i
 	if st.Switchover {
 		w.Queue(`UPDATE incarnation SET commits = commits + $1 WHERE knows_sites OR (SELECT domains = '' FROM authority)`, int64(enlist.Skipped))
 	}
-	w.Queue(`INSERT INTO incarnation AS i (id, renewed_at, commits, longest, knows_sites) VALUES ($1, clock_timestamp(), $2, $3, true)
+	if st.Raised {
+		w.Queue(`UPDATE incarnation SET check_in = '' WHERE check_in <> ''`)
+	}
+	membership := store.Unmanaged
+	if inc.Joins {
+		membership = store.Joining
+	}
+	w.Queue(markRegistration)
+	w.Queue(`INSERT INTO incarnation AS i (id, renewed_at, commits, longest, knows_sites, membership) VALUES ($1, clock_timestamp(), $2, $3, true, $4)
 		ON CONFLICT (id) DO UPDATE SET renewed_at = excluded.renewed_at, commits = greatest(i.commits, excluded.commits), longest = excluded.longest`,
-		inc.ID, commits, inc.Silence())
+		inc.ID, commits, inc.Silence(), string(membership))
 	return w
 }
 

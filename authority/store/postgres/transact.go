@@ -34,30 +34,36 @@ var errMissingScopes = errors.New("scopes to create")
 
 // Transact implements store.Store.
 func (s *Store) Transact(ctx context.Context, b store.Batch, decide func(store.Loaded) (store.Changes, error)) error {
-	if err := ctx.Err(); err != nil {
-		return fmt.Errorf("%w: %w", store.ErrUnavailable, err)
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
-	defer cancel()
-	err := s.transactFromCache(ctx, b, decide)
-	if !errors.Is(err, errCacheMiss) && !errors.Is(err, store.ErrConflict) {
-		return err
-	}
-	for range maxAttempts {
-		err = s.transactFromDatabase(ctx, b, decide)
-		if errors.Is(err, errMissingScopes) {
-			if err = s.createScopes(ctx, b.Scopes); err == nil {
-				err = s.transactFromDatabase(ctx, b, decide)
-			}
-		}
-		if !errors.Is(err, store.ErrConflict) && !errors.Is(err, errLoadTimeout) {
-			return err
-		}
-	}
+	_, err := s.TransactCounted(ctx, b, decide)
 	return err
 }
 
-func (s *Store) transactFromDatabase(ctx context.Context, b store.Batch, decide func(store.Loaded) (store.Changes, error)) error {
+// TransactCounted implements store.Recovery.
+func (s *Store) TransactCounted(ctx context.Context, b store.Batch, decide func(store.Loaded) (store.Changes, error)) (int64, error) {
+	if err := ctx.Err(); err != nil {
+		return 0, fmt.Errorf("%w: %w", store.ErrUnavailable, err)
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
+	defer cancel()
+	commit, err := s.transactFromCache(ctx, b, decide)
+	if !errors.Is(err, errCacheMiss) && !errors.Is(err, store.ErrConflict) {
+		return commit, err
+	}
+	for range maxAttempts {
+		commit, err = s.transactFromDatabase(ctx, b, decide)
+		if errors.Is(err, errMissingScopes) {
+			if err = s.createScopes(ctx, b.Scopes); err == nil {
+				commit, err = s.transactFromDatabase(ctx, b, decide)
+			}
+		}
+		if !errors.Is(err, store.ErrConflict) && !errors.Is(err, errLoadTimeout) {
+			break
+		}
+	}
+	return commit, err
+}
+
+func (s *Store) transactFromDatabase(ctx context.Context, b store.Batch, decide func(store.Loaded) (store.Changes, error)) (commit int64, _ error) {
 	mine := s.self.currentRow()
 	var read snapshot
 	var changes store.Changes
@@ -72,11 +78,12 @@ func (s *Store) transactFromDatabase(ctx context.Context, b store.Batch, decide 
 		s.queueWrites(p, b, read.Loaded, changes)
 		return p, preparePipeline(ctx, conn.Conn(), p)
 	})
-	if err == nil {
-		s.self.recordCommit(mine)
-		s.cache.applyCommit(read, changes)
+	if err != nil {
+		return 0, err
 	}
-	return err
+	s.self.recordCommit(mine)
+	s.cache.applyCommit(read, changes)
+	return mine.commits, nil
 }
 
 // inTransaction runs f, which must begin the transaction with its own first

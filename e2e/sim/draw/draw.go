@@ -53,6 +53,11 @@ func Story(seed uint64) story.Story {
 	if seed >= firstWithActions {
 		a.useActions()
 	}
+	if seed >= firstWithFailovers {
+		a.failovers(seed)
+	} else {
+		a.useOldReplicas()
+	}
 	a.add(Length, story.Fill{Scope: a.scopes[0].Name, Grants: Grants, Calls: Calls})
 	slices.SortStableFunc(a.lines, func(x, y story.Line) int { return cmp.Compare(x.At, y.At) })
 	return a.lines

@@ -52,6 +52,11 @@ func Sites(seed uint64) story.Story {
 	if a.OneIn(5) {
 		a.workAlone()
 	}
+	if seed >= firstSiteWithFailovers {
+		a.failovers(seed)
+	} else {
+		a.useOldReplicas()
+	}
 	slices.SortStableFunc(a.lines, func(x, y story.Line) int { return cmp.Compare(x.At, y.At) })
 	return a.lines
 }

@@ -50,6 +50,8 @@ type Grant struct {
 	successor  *Grant // the next grant of one of its slots
 	lost       Places // that know nothing of it any more
 	excused    bool   // nobody has to check what it leaves
+	undone     bool   // a recovery has left it out
+	acted      bool   // something has acted under it
 	unrecorded bool   // both sites have forgotten its generation
 
 	grantedAt, endedAt time.Duration

@@ -15,6 +15,9 @@ func (g *Grant) Replaced() bool { return g.successor != nil }
 
 // Acts judges I5: nothing acts under a lease that was replaced.
 func (j *Judge) Acts(g *Grant, who, how string) {
+	if g.acted = true; g.undone {
+		j.Break("I11", "%s %s under %s, which a recovery has lost", who, how, g)
+	}
 	if g.Replaced() {
 		j.Break("I5", "%s %s under %s, after the grant of %s", who, how, g, g.successor)
 	}

@@ -21,11 +21,13 @@ var errBroken = errors.New("the connection to the database broke")
 // database is the database of a site, with its clock and its speed.
 type database struct {
 	*memory.Database
-	site    *Site
-	reader  *memory.Store // for looks that take no time and never fail
-	stepped time.Duration
-	dump    *dump
-	began   map[any]time.Duration // of the last transaction of each task
+	site      *Site
+	reader    *memory.Store // for looks that take no time and never fail
+	stepped   time.Duration
+	dump      *dump
+	restores  int
+	promotion *promotion
+	began     map[any]time.Duration // of the last transaction of each task
 
 	pace, slowBy         time.Duration
 	slowUntil, failUntil time.Duration
@@ -40,6 +42,12 @@ func (db *database) open(s *Site, pace time.Duration) {
 }
 
 func (db *database) judgeCommit(c memory.Commit) {
+	if isReplay(c) {
+		if len(c.Granted) > 0 {
+			db.site.notes.Count(story.FailoverReplayed)
+		}
+		return
+	}
 	db.site.Judge.TransactionBegan = db.began[db.site.agenda.Running()]
 	db.site.Judge.Committed(c)
 }

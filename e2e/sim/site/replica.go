@@ -16,13 +16,14 @@ import (
 // Replica is one process of the authority.
 type Replica struct {
 	*inmemory.Replica
-	site      *Site
-	actor     *agenda.Actor
-	number    int
-	disk      *disk
-	started   bool
-	renewedAt time.Duration // of the commit of its last sweep
-	ambush    func()        // a fault that waits for a transaction
+	site        *Site
+	actor       *agenda.Actor
+	number      int
+	disk        *disk
+	started     bool
+	renewedAt   time.Duration // of the commit of its last sweep
+	cutOffUntil time.Duration
+	ambush      func() // a fault that waits for a transaction
 }
 
 // disk has the restore markers of a replica.
@@ -42,7 +43,7 @@ func (s *Site) startReplica(number int, files *disk) {
 	r.Replica = must(inmemory.New(inmemory.Config{
 		Database: s.database.Database, Clock: trueClock{agenda: s.agenda}, Timing: s.timing, Policy: s.policy, Quotas: s.quotas, Outside: &files.outside,
 		Hook: scheduler{r}.step, Scheduler: scheduler{r}, Elsewhere: r.passOn, Committed: r.checkDefects,
-		Site: s.Judge.Site, Link: link{r}, Domains: files.domains,
+		Site: s.Judge.Site, Link: link{r}, Domains: files.domains, Recovers: number >= s.old, Lossless: s.lossless,
 	}))
 	s.replicas[number] = r
 	s.agenda.Go(r.run)

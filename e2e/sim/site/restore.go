@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/inmemory"
-	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/memory"
 	"github.com/forgeyard/concurrency/e2e/sim/story"
 	"github.com/forgeyard/concurrency/shared/domain"
@@ -52,20 +51,14 @@ func (s *Site) restoreMachines() bool {
 }
 
 func (s *Site) restore(v story.Restore) {
-	db, ctx := &s.database, context.Background()
+	db := &s.database
 	if db.dump == nil || v.Machines && !s.restoreMachines() {
 		return
 	}
 	how := s.method(v)
 	s.notes.Struck(v)
-	s.notes.Say("the database of %s is put back: %s", s.Name, how)
-	db.Restore(db.dump.Snapshot, how)
-	s.Judge.ForgetRestored(db.dump.at)
+	s.putBack(db.dump.Snapshot, how, db.dump.at)
 	db.dump.at = s.agenda.Now()
-	s.Judge.Restored(must(db.reader.Leases(ctx, store.LeaseFilter{Ended: true})), must(db.reader.Sessions(ctx)))
-	s.dropStaleDomainMarkers()
-	s.store(must(db.reader.ReadSites(ctx)).State)
-	s.loseUnanswered()
 	if v.MaxTTL == 0 && !v.Forget {
 		return
 	}
@@ -162,6 +155,8 @@ func (s *Site) method(v story.Restore) memory.Method {
 	switch {
 	case v.Machines:
 		return memory.FileCopy
+	case v.Failover && s.lossless: // the declaration is true
+		return memory.Dump
 	case v.Failover:
 		return memory.Failover
 	case slices.ContainsFunc(s.replicas, func(r *Replica) bool { return r.renewedAt <= s.database.dump.at }):

@@ -40,6 +40,9 @@ func (r scheduler) poll(ready func() bool, limit time.Duration) {
 // step is called between two steps of a call of the database.
 func (r scheduler) step(p memory.Point) error {
 	s, began := r.site, r.site.agenda.Now()
+	if p.Call == "Enlist" && p.Step == memory.StepAnswer {
+		s.judgePromotion()
+	}
 	if r.ambush != nil && p.Call == "Transact" && s.dice.OneIn(3) {
 		r.ambush()
 	}
@@ -48,7 +51,7 @@ func (r scheduler) step(p memory.Point) error {
 		r.poll(p.Ready, lockTimeout)
 		return nil
 	}
-	if !r.pause(s.database.takes(p)) || s.database.fails() {
+	if !r.pause(s.database.takes(p)) || s.database.fails() || s.agenda.Now() < r.cutOffUntil {
 		return errBroken
 	}
 	if p.Call == "Transact" && p.Step == memory.StepBegin {

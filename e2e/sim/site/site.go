@@ -36,6 +36,8 @@ type Site struct {
 	timing   inmemory.Timing
 	database database
 	replicas []*Replica
+	old      int // of them
+	lossless bool
 	shared
 }
 
@@ -43,7 +45,7 @@ type Site struct {
 func New(as story.Authority, scopes []story.Scope, notes *agenda.Notes, verdict *judge.Verdict) *Site {
 	s := &Site{
 		Name: as.Name, agenda: notes.Agenda, notes: notes, dice: agenda.NewDice(as.Name, 0),
-		policy: policyOf(scopes), quotas: quotasOf(as), timing: inmemory.DefaultTiming(), replicas: make([]*Replica, max(as.Replicas, 1)),
+		old: as.Old, lossless: as.Lossless, policy: policyOf(scopes), quotas: quotasOf(as), timing: inmemory.DefaultTiming(), replicas: make([]*Replica, max(as.Replicas, 1)),
 	}
 	s.timing.MaxTTL, s.timing.Sweep = cmp.Or(as.MaxTTL, lease.DefaultBudget().TTL), cmp.Or(as.Sweep, s.timing.Sweep)
 	s.Judge = judge.New(verdict, notes, func(of scope.Scope) lease.Policy { return s.policy.Find(of).Policy })
@@ -121,6 +123,13 @@ func (s *Site) Do(verb story.Verb) {
 		s.Judge.DropExpired()
 		db.stepped += v.By
 		s.notes.Struck(v)
+	case story.Failover:
+		s.failOver(v)
+	case story.ReplaceReplica:
+		s.Replica(v.Replica).replace(v)
+	case story.CutOffReplica:
+		s.notes.Struck(v)
+		s.Replica(v.Replica).cutOffUntil = s.agenda.Now() + v.For
 	case story.Dump:
 		s.dump()
 	case story.Restore:

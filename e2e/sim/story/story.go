@@ -34,7 +34,7 @@ type Verb any
 
 // Verbs lists the whole language.
 func Verbs() []Verb {
-	return slices.Concat([]Verb{Authority{}, Scope{}, Node{}, Run{}, Dump{}, Fill{}, Expect{}, Join{}, ExpectOwner{}, WayBack{}}, actionVerbs(), Faults(), SiteFaults())
+	return slices.Concat([]Verb{Authority{}, Scope{}, Node{}, Run{}, Dump{}, Fill{}, Expect{}, Join{}, ExpectOwner{}, WayBack{}}, actionVerbs(), Faults(), FailoverFaults(), SiteFaults())
 }
 
 // Faults lists the verbs that disturb.
@@ -71,6 +71,8 @@ func Lasts(verb Verb) (d time.Duration, fault bool) {
 		d = v.By
 	case StepStoreClock: // after a step back a dead session seems alive, for at most the longest ttl
 		d = min(v.By.Abs(), time.Minute)
+	case Failover:
+		d = v.Lag + v.Kills
 	case Repeat:
 		d = v.After
 	case DelayLetters:

@@ -94,8 +94,8 @@ func TestIncidentB_ANodeIsGoneInTheMiddleOfACall(t *testing.T) {
 	require.NotContains(t, s.mustRun("blocked"), "acme/")
 }
 
-// failedOver returns a stack with 42 blocked scopes. Their node died with the database, in the
-// middle of one call.
+// failedOver returns a stack with 42 blocked scopes. Their node and the only replica died with the
+// database, in the middle of one call.
 func failedOver(t *testing.T) *stack {
 	primary, err := pgtest.New(t.Context(), pgtest.Options{})
 	require.NoError(t, err)
@@ -118,10 +118,12 @@ func failedOver(t *testing.T) *stack {
 	t.Cleanup(standby.Stop)
 
 	require.NoError(t, node.Kill())
+	require.NoError(t, s.authority.Kill())
 	primary.Kill()
 	require.NoError(t, standby.Promote(t.Context()))
 	way.Target(address(standby))
 	way.Cut()
+	require.NoError(t, s.authority.Restart(t.Context()))
 	s.until("41 of 42 had nothing under way", "blocked")
 	s.until("--without node-a --seen", "blocked")
 	s.until(`"time_pause": false`, "status", "-o", "json")

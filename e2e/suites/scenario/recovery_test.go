@@ -205,11 +205,49 @@ func TestFC51_LaggingStandbyIsPromoted(t *testing.T) {
 	lost := m.take(m.b, "acme/environment:free-1")
 	require.NotEmpty(t, lost)
 	m.cutHistory(known, forgotten, "acme/environment:free-1", func() {
-		m.db.Kill()
-		require.NoError(t, standby.Start(t.Context()))
-		require.NoError(t, standby.Promote(t.Context()))
-		m.moveTo(standby)
+		m.promoteWithoutReplica(standby)
 	})
+}
+
+// promote kills the primary, and promotes a standby that has stopped to follow it.
+func (m *movable) promote(standby *pgtest.Server) {
+	m.db.Kill()
+	require.NoError(m.t, standby.Start(m.t.Context()))
+	require.NoError(m.t, standby.Promote(m.t.Context()))
+	m.moveTo(standby)
+}
+
+// promoteWithoutReplica also kills the only replica, which knew what the standby lacks.
+func (m *movable) promoteWithoutReplica(standby *pgtest.Server) {
+	require.NoError(m.t, m.authority.Kill())
+	m.promote(standby)
+	require.NoError(m.t, m.authority.Restart(m.t.Context()))
+}
+
+func TestFC51_TheReplicaWritesAgainWhatALaggingStandbyLacks(t *testing.T) {
+	// A lease outlives what a promotion takes, on a busy machine too.
+	session := cluster.Session{TTL: time.Minute, Interval: time.Second, UncertainAfter: 40 * time.Second, KillGrace: time.Second, Margin: 12 * time.Second}
+	m := onMovableDatabase(t, session, session.TTL)
+	ended := m.take(m.a, "acme/environment:ended")
+	standby, err := pgtest.New(t.Context(), pgtest.Options{Basebackup: m.db})
+	require.NoError(t, err)
+	standby.Kill() // it follows no more
+	m.release(m.a, ended)
+	lost := m.take(m.b, "acme/environment:lost")
+	out, err := m.forgeyard("concurrency", "freeze", "acme/environment:frozen", "--until", "1h", "--reason", "audit")
+	require.NoError(t, err, "%s", out)
+	before := m.generation()
+
+	m.promote(standby)
+	m.release(m.b, m.take(m.b, ended.GetScope()))
+	require.Greater(t, m.generation(), before)
+	require.Equal(t, http.StatusNoContent, m.write(lost), "the lease goes on")
+	_, err = m.b.Local().Acquire(within(t, time.Minute), &pb.HoldRequest{Scope: "acme/environment:frozen", Detach: durationpb.New(time.Hour)})
+	require.ErrorContains(t, err, "audit")
+	require.Empty(t, m.blocked())
+	m.release(m.b, lost)
+	m.release(m.a, m.take(m.a, lost.GetScope()))
+	promise.Kept(t, provider.Judge(m.provider.Log(), false))
 }
 
 // TestFC51_ARequestInFlightAtTheFailoverKeepsItsScopeClosed: only the node knows of the request
@@ -236,10 +274,7 @@ func TestFC51_ARequestInFlightAtTheFailoverKeepsItsScopeClosed(t *testing.T) {
 		}
 	}()
 	require.Eventually(t, func() bool { return len(m.provider.Log()) > sent }, time.Minute, 20*time.Millisecond)
-	m.db.Kill()
-	require.NoError(t, standby.Start(t.Context()))
-	require.NoError(t, standby.Promote(t.Context()))
-	m.moveTo(standby)
+	m.promoteWithoutReplica(standby)
 	<-answered
 	speak()
 

@@ -21,11 +21,16 @@ import (
 // made is forgotten, while its holder works on. No epoch is issued twice, and no service
 // sees two holders at a time, even if it checks no token.
 func TestFC52_FC97_EveryRestoreOfPostgresIsNoticed(t *testing.T) {
+	t.Run("with a restore marker", func(t *testing.T) { t.Parallel(); restoreInEveryWay(t, true) })
+	t.Run("without", func(t *testing.T) { t.Parallel(); restoreInEveryWay(t, false) })
+}
+
+func restoreInEveryWay(t *testing.T, marker bool) {
 	rounds := 1
 	if os.Getenv("LONG") != "" {
 		rounds = 20
 	}
-	d := &drill{movable: onMovableDatabase(t, quick(), quick().TTL)}
+	d := &drill{movable: onMovableDatabase(t, quick(), quick().TTL), losesMarker: !marker}
 	t.Cleanup(d.remove)
 	d.release(d.a, d.take(d.a, restoredScope)) // every copy knows the scope
 	ways := []struct {
@@ -35,9 +40,9 @@ func TestFC52_FC97_EveryRestoreOfPostgresIsNoticed(t *testing.T) {
 	}{
 		{"a dump", d.dump, 1},
 		{"a base backup without recovery.signal", func() func() { return d.files(d.db.Backup, false) }, 1},
-		{"a base backup with recovery.signal", func() func() { return d.files(d.db.Backup, true) }, 1},
+		{"a base backup with recovery.signal, the authority is stopped", func() func() { return d.whileStopped(d.files(d.db.Backup, true)) }, 1},
 		{"a copied data directory, the authority runs", func() func() { return d.files(d.db.Snapshot, false) }, 1},
-		{"a copied data directory, the authority is stopped", d.whileStopped, 1},
+		{"a copied data directory, the authority is stopped", func() func() { return d.whileStopped(d.files(d.db.Snapshot, false)) }, 1},
 		{"one base backup twice", func() func() { return d.files(d.db.Backup, false) }, 2},
 	}
 	for round := range rounds {
@@ -56,7 +61,8 @@ const restoredScope = "acme/environment:free-restored"
 
 type drill struct {
 	*movable
-	copies []pgtest.Copy
+	copies      []pgtest.Copy
+	losesMarker bool // whenever the authority is stopped
 }
 
 // remove deletes the copies of a round.
@@ -99,11 +105,14 @@ func (d *drill) files(take func(context.Context) (pgtest.Copy, error), archive b
 	return func() { require.NoError(d.t, d.db.PutBack(d.t.Context(), files, archive)) }
 }
 
-func (d *drill) whileStopped() func() {
-	restore := d.files(d.db.Snapshot, false)
+// whileStopped restores without a replica that could write again what a new timeline lacks.
+func (d *drill) whileStopped(restore func()) func() {
 	return func() {
 		require.NoError(d.t, d.authority.Stop())
 		restore()
+		if d.losesMarker {
+			require.NoError(d.t, os.RemoveAll(d.authority.MemoryDir()))
+		}
 		require.NoError(d.t, d.authority.Restart(d.t.Context()))
 	}
 }

@@ -56,6 +56,17 @@ func TestAttemptsToConnectBackOffUpToTheLimit(t *testing.T) {
 	require.LessOrEqual(t, longest, maxPause*3/2)
 }
 
+func TestOnlyOnePauseIsTakenForAllReplicasThatAreDown(t *testing.T) {
+	t.Parallel()
+	f := run(t, tunneltest.NewPKI(t), newRegistrar(), deadAddress(t), deadAddress(t))
+	var round time.Duration
+	for range 15 {
+		require.Equal(t, 50*time.Millisecond, f.pass())
+		round = f.pass()
+	}
+	require.Greater(t, round, maxPause/4)
+}
+
 // A node that has to wait comes back when the authority said, and says why.
 func TestAWaitAnswerIsRespected(t *testing.T) {
 	t.Parallel()

@@ -9,6 +9,7 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/cenkalti/backoff/v4"
@@ -115,7 +116,7 @@ func (u *Uplink) Run(ctx context.Context) error {
 		backoff.WithMaxElapsedTime(0), backoff.WithRandomizationFactor(0.5),
 	)
 	var fast fastRetries
-	for n := 0; ctx.Err() == nil; n++ {
+	for n, down := 0, 0; ctx.Err() == nil; n++ {
 		addr := u.cfg.Addresses[n%len(u.cfg.Addresses)]
 		wait := pause.NextBackOff()
 		registered, err := u.runConnection(ctx, addr)
@@ -123,6 +124,11 @@ func (u *Uplink) Run(ctx context.Context) error {
 			pause.Reset()
 			fast = 0
 			wait = firstPause + rand.N(u.cfg.MaxPause/4+1) // not every node of a replica that stopped at the same moment
+		}
+		if down++; errors.Is(err, syscall.ECONNREFUSED) && down < len(u.cfg.Addresses) {
+			wait = firstPause // a replica that is down says nothing about the next one
+		} else {
+			down = 0
 		}
 		if refused, ok := errors.AsType[*registrationRefusedError](err); ok && refused.answer.RetryAfter > 0 { // else it is refused for good, as after a revocation
 			wait = min(max(refused.answer.RetryAfter, firstPause), u.cfg.MaxPause)

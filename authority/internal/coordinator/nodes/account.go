@@ -38,7 +38,7 @@ func (c *Coordinator) Confirm(ctx context.Context, caller Caller, r Ref, e effec
 	if err := c.cfg.Engine.CheckRenewalsAllowed(); err != nil {
 		return lease.Answer{}, err
 	}
-	ok, err := c.cfg.Store.Confirm(ctx, store.Confirmation{Ref: r.toLeaseRef(), Node: caller.Node, Effect: e})
+	ok, err := c.cfg.Engine.Confirm(ctx, store.Confirmation{Ref: r.toLeaseRef(), Node: caller.Node, Effect: e})
 	if err != nil {
 		return lease.Answer{}, fmt.Errorf("confirm effect: %w", err)
 	}

@@ -31,7 +31,7 @@ func (c *Coordinator) FetchSet(ctx context.Context, caller Caller, session, nonc
 	if err := c.cfg.Engine.CheckRenewalsAllowed(); err != nil {
 		return Set{}, err
 	}
-	got, err := c.cfg.Store.Set(ctx, session, known)
+	got, err := c.cfg.Engine.Set(ctx, session, known)
 	if err != nil {
 		return Set{}, err
 	}
@@ -46,18 +46,6 @@ func (c *Coordinator) FetchSet(ctx context.Context, caller Caller, session, nonc
 	case s.Nonce != nonce:
 		return Set{Refused: lease.WrongNonce}, nil
 	}
-	if known := c.cfg.Engine.History(); got.Version.Generation < known.Generation || got.Identity != known.Identity {
-		// Read before a raise of the generation, or from a store that has lost data: it must not be
-		// applied.
-		return Set{}, fmt.Errorf("fetch set: %w", orStaleSetError(c.cfg.Engine.Renew(ctx)))
-	}
 	got.Owed = slices.DeleteFunc(got.Owed, func(l lease.Lease) bool { return !access.NodeOf(caller.Tenants, l.Scope.Tenant()) }) // of another node with the same name
 	return Set{Set: got, Remaining: c.core.Facts(got.Now).Remaining(s)}, nil
-}
-
-func orStaleSetError(err error) error {
-	if err != nil {
-		return err
-	}
-	return fmt.Errorf("%w: the set was read before the generation rose", store.ErrConflict)
 }

@@ -102,6 +102,9 @@ func (w Watch) PauseForDataLoss(at boottime.Instant) Watch {
 	return w.beginPause(at)
 }
 
+// PauseForFailover begins an expiry pause: the new timeline may lack the last heartbeats.
+func (w Watch) PauseForFailover(at boottime.Instant) Watch { return w.beginPause(at) }
+
 // WithSessionTTL records the longest ttl of any session, stored or lost. One that was opened under a
 // longer MaxTTL lives on with its own.
 func (w Watch) WithSessionTTL(longest time.Duration) Watch {

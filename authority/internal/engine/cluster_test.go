@@ -1,0 +1,168 @@
+package engine_test
+
+import (
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/authority/internal/engine"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/memory"
+	"github.com/forgeyard/concurrency/shared/clock/clocktest"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// cluster is replicas that recover from failovers, on one database in memory, with a clock by hand.
+// They sweep whenever time passes.
+type cluster struct {
+	t        *testing.T
+	clock    *clocktest.Manual
+	stepped  time.Duration // the clock of the database
+	db       *memory.Database
+	reader   *memory.Store
+	lossless bool
+	sweeping []*member
+	asleep   bool
+}
+
+type member struct {
+	*engine.Engine
+	id     string
+	marker *memory.Outside
+	hook   memory.Hook
+}
+
+func newCluster(t *testing.T) *cluster {
+	c := &cluster{t: t, clock: clocktest.New(time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC))}
+	c.db = memory.New(memory.Config{Now: func() time.Time { return c.clock.Now().Add(c.stepped) }})
+	c.reader = c.db.Open(memory.Options{})
+	return c
+}
+
+// Sleep lets the others sweep while a call waits.
+func (c *cluster) Sleep(d time.Duration) {
+	c.clock.Advance(d)
+	if !c.asleep && d >= 100*time.Millisecond {
+		c.sweep()
+	}
+}
+
+func (c *cluster) Wait(func() bool) {}
+
+func (c *cluster) sweep() {
+	c.asleep = true
+	for _, m := range c.sweeping {
+		_ = m.Renew(c.t.Context()) // it fails during a recovery
+	}
+	c.asleep = false
+}
+
+func (c *cluster) pass(d time.Duration) {
+	for ; d > 0; d -= time.Second {
+		c.Sleep(time.Second)
+	}
+}
+
+func (c *cluster) start(marker *memory.Outside) *member { return c.startRelease(marker, true) }
+
+func (c *cluster) startRelease(marker *memory.Outside, recovers bool) *member {
+	c.t.Helper()
+	o := options(c.clock)
+	o.Scheduler, o.Recovers, o.Lossless, o.Attempts = c, recovers, c.lossless, 1
+	m := &member{id: o.Incarnation, marker: marker}
+	m.Engine = start(c.t, c.db.Open(memory.Options{MaxTTL: maxTTL + lockDelay, Outside: marker, Hook: func(p memory.Point) error {
+		if m.hook == nil {
+			return nil
+		}
+		return m.hook(p)
+	}}), o)
+	c.sweeping = append(c.sweeping, m)
+	return m
+}
+
+// silence keeps a replica from sweeping, as if it had died.
+func (c *cluster) silence(m *member) {
+	c.sweeping = slices.DeleteFunc(c.sweeping, func(other *member) bool { return other == m })
+}
+
+// pair starts two replicas, and registers a node through each.
+func (c *cluster) pair() (first, second *member, a, b *node) {
+	first, second = c.start(&memory.Outside{}), c.start(&memory.Outside{})
+	c.pass(time.Second)
+	return first, second, register(c.t, first.Engine, "node-a"), register(c.t, second.Engine, "node-b")
+}
+
+// failOver promotes a standby, and waits until the replicas have decided what that means. It reports
+// whether that is a data loss.
+func (c *cluster) failOver(standby memory.Snapshot) (lost bool) {
+	c.t.Helper()
+	c.db.Restore(standby, memory.Failover)
+	return c.awaitDecision()
+}
+
+func (c *cluster) awaitDecision() (lost bool) {
+	c.t.Helper()
+	for sweeps := 0; ; sweeps++ {
+		require.Less(c.t, sweeps, 15, "the failover is never decided")
+		if r := c.roster(); r.Registered == r.Identity {
+			break
+		}
+		c.pass(time.Second)
+	}
+	c.pass(time.Second)
+	records, err := c.reader.ReadSites(c.t.Context())
+	require.NoError(c.t, err)
+	return records.CutAt.Unix() != 0
+}
+
+func (c *cluster) roster() store.Roster {
+	r, err := c.reader.ReadRoster(c.t.Context())
+	require.NoError(c.t, err)
+	return r
+}
+
+func (c *cluster) membershipOf(m *member) store.Membership {
+	rows := c.roster().Replicas
+	return rows[slices.IndexFunc(rows, func(r store.ReplicaRow) bool { return r.ID == m.id })].Membership
+}
+
+func (c *cluster) leasesOf(s scope.Scope) []lease.Lease {
+	view, err := c.reader.Scope(c.t.Context(), s)
+	require.NoError(c.t, err)
+	return view.Leases
+}
+
+// commitWithoutResponse runs a command whose response from the database is lost.
+func (c *cluster) commitWithoutResponse(m *member, command decide.Command) {
+	c.t.Helper()
+	m.hook = func(p memory.Point) error {
+		if p.Call == "Transact" && p.Step == memory.StepAnswer {
+			return errors.New("connection reset")
+		}
+		return nil
+	}
+	_, err := m.Do(c.t.Context(), command)
+	require.ErrorIs(c.t, err, store.ErrOutcomeUnknown)
+	m.hook = nil
+}
+
+func grantCommand(n *node, s scope.Scope) decide.Command {
+	return decide.Command{Command: id(n.name), Action: acquireAction(n, s, ulid.Make().String())}
+}
+
+func refOf(n *node, l lease.Lease) lease.Ref {
+	return lease.Ref{Session: n.session, Nonce: n.nonce, Lease: l.ID, Epoch: l.Epoch}
+}
+
+func (c *cluster) release(m *member, n *node, s scope.Scope) {
+	c.t.Helper()
+	r, err := m.Do(c.t.Context(), decide.Command{Command: id(n.name), Action: decide.Release(s, lease.ReleaseRequest{Ref: refOf(n, c.leasesOf(s)[0]), Why: lease.Released})})
+	require.NoError(c.t, err)
+	require.Equal(c.t, lease.Done, r.Answer.Code)
+}

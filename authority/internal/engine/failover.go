@@ -1,0 +1,134 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/authority/internal/engine/recovery"
+	"github.com/forgeyard/concurrency/authority/internal/engine/storeclock"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/epoch"
+)
+
+// followHistoryChange handles a store that is not as this replica has left it. The roster shows
+// whether that is a data loss. It fails with ErrRecovering or errNotAdmitted while the replica has to wait.
+func (e *Engine) followHistoryChange(ctx context.Context, why *dataLossError, witness epoch.Generation) error {
+	m := e.members
+	if m == nil {
+		return e.raiseGeneration(ctx, why, why.used, witness)
+	}
+	return e.runUnlessRaised(why.used, func() error {
+		r, err := m.store.ReadRoster(ctx)
+		if err != nil {
+			return fmt.Errorf("read the replicas: %w", err)
+		}
+		known, whole := e.History(), recovery.HasAllCommits(m.cfg, r)
+		own, hasRow := recovery.FindReplica(r, m.cfg.Replica)
+		switch {
+		case recovery.IsFailover(r) && hasRow && (r.Generation == known.Generation || r.Generation > known.Generation && whole):
+			return e.advanceRecovery(ctx, r)
+		case !hasRow, r.Generation < known.Generation, r.Registered != r.Identity:
+			return e.registerAfterDataLoss(ctx, why, why.used, witness)
+		case !whole:
+			return e.registerAfterDataLoss(ctx, why, why.used, why.used)
+		case r.Identity != known.Identity || r.Generation > known.Generation:
+			return e.registerReplica(ctx, e.incarnation(), storeclock.NoCause)
+		case own.Membership == store.Retired:
+			m.beginApplication(recovery.Application{Verified: m.hasServed()})
+		}
+		return e.seekAdmission(ctx)
+	})
+}
+
+// advanceRecovery checks this replica in, and ends the recovery if it can.
+func (e *Engine) advanceRecovery(ctx context.Context, r store.Roster) (err error) {
+	m := e.members
+	if e.sealLog(r) || recovery.OwesCheckIn(m.cfg, r) {
+		if r, err = e.checkIn(ctx, r); err != nil {
+			return err
+		}
+	}
+	p := recovery.Judge(m.cfg, r, m.waited.advance(e.opts.Clock.Boot(), m.cfg.Sweep()))
+	if p.Complete {
+		if err = e.replayLost(ctx, r, p.Lost); errors.Is(err, recovery.ErrGap) {
+			p.Failure = err.Error()
+		}
+	}
+	switch known := e.highestGeneration(); {
+	case p.Failure != "":
+		return e.registerAfterDataLoss(ctx, fmt.Errorf("the failover cannot be recovered: %s", p.Failure), known, 0)
+	case !p.Complete || err != nil:
+		return cmp.Or(err, ErrRecovering)
+	}
+	inc := e.incarnation()
+	inc.Recovered = store.Recovered{Identity: r.Identity, Generation: r.Generation}
+	e.opts.Log.Info("the recovery from a failover is complete", zap.Int("checked_in", len(p.Lost)), zap.Strings("missing", p.Missing))
+	return e.registerReplica(ctx, inc, storeclock.NoCause)
+}
+
+// sealLog ends what this replica tells in its generation. It reports whether that is new.
+func (e *Engine) sealLog(r store.Roster) bool {
+	m, now := e.members, e.opts.Clock.Boot()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.sealedAt != 0 {
+		return false
+	}
+	m.sealedAt, m.waited = now, stopwatch{}
+	m.log.Abandon(now)
+	e.opts.Log.Warn("the database has failed over: no request is served until the replicas have checked in",
+		zap.String("timeline", r.Identity.Timeline), zap.String("was", r.Registered.Timeline))
+	return true
+}
+
+// checkIn stores what this replica knows, and returns the roster with it.
+func (e *Engine) checkIn(ctx context.Context, seen store.Roster) (store.Roster, error) {
+	m, domains := e.members, e.domains.Last().Domains
+	var unplanned error
+	err := m.store.ChangeRoster(ctx, func(r store.Roster) (changed []store.ReplicaRow) {
+		if r.Identity != seen.Identity || r.Generation != seen.Generation {
+			unplanned = ErrRecovering // the next call looks again
+			return nil
+		}
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		seen, changed, unplanned = recovery.Witness{Peers: &m.peers, Log: &m.log, Domains: domains, Now: e.opts.Clock.Boot()}.CheckIn(m.cfg, r)
+		return changed
+	})
+	if err != nil {
+		return seen, fmt.Errorf("check in after a failover: %w", err)
+	}
+	return seen, unplanned
+}
+
+// replayLost writes what the database has lost. It does nothing twice.
+func (e *Engine) replayLost(ctx context.Context, r store.Roster, lost []recovery.Lost) error {
+	replay := recovery.NewReplay(r, lost)
+	err := e.store.Transact(ctx, replay.Batch, func(l store.Loaded) (store.Changes, error) {
+		if l.Identity != r.Identity || l.Generation != r.Generation {
+			return store.Changes{}, ErrRecovering // the next call looks again
+		}
+		return replay.Decide(l)
+	})
+	for _, d := range recovery.ListDecisions(lost) {
+		if err == nil {
+			err = e.replayNodeDecision(ctx, d)
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("write what a failover has lost: %w", err)
+	}
+	return nil
+}
+
+func (e *Engine) replayNodeDecision(ctx context.Context, d recovery.NodeDecision) error {
+	named, err := e.store.Named(ctx, d.Name)
+	if change, lost := d.FindLoss(named); err == nil && lost {
+		return e.store.ChangeNode(ctx, change)
+	}
+	return err
+}

@@ -1,0 +1,249 @@
+package engine_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/authority/internal/engine"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/internal/engine/recovery"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/memory"
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+func TestFC51_LostCommitsAreWrittenInTheirOrder(t *testing.T) {
+	for name, step := range map[string]time.Duration{"steady clock": 0, "clock set back": -400 * time.Millisecond} {
+		t.Run(name, func(t *testing.T) {
+			c, prod := newCluster(t), environment(t, "prod")
+			first, second, a, b := c.pair()
+			standby, before := c.db.Snapshot(), first.History()
+			for range 2 {
+				require.Equal(t, lease.Acquired, acquire(t, second.Engine, b, prod).Code)
+				c.stepped += step / 2
+				c.release(first, b, prod)
+			}
+			grant := grantCommand(a, prod)
+			granted, err := first.Do(t.Context(), grant)
+			require.NoError(t, err)
+			want, err := c.reader.Leases(t.Context(), store.LeaseFilter{Ended: true})
+			require.NoError(t, err)
+
+			require.False(t, c.failOver(standby))
+			got, err := c.reader.Leases(t.Context(), store.LeaseFilter{Ended: true})
+			require.NoError(t, err)
+			require.Equal(t, want, got)
+			retried, err := second.Do(t.Context(), grant)
+			require.NoError(t, err)
+			require.True(t, retried.Replayed)
+			require.Equal(t, granted.Answer.Epoch, retried.Answer.Epoch)
+			next := acquire(t, second.Engine, b, environment(t, "idle"))
+			require.Equal(t, lease.Acquired, next.Code, "nobody pauses")
+			require.Greater(t, next.Epoch.Generation(), before.Generation)
+			require.Equal(t, before.LostAt, second.History().LostAt)
+		})
+	}
+}
+
+func TestFC51_NothingIsToldBeforeEveryReplicaHasCheckedIn(t *testing.T) {
+	c, prod := newCluster(t), environment(t, "prod")
+	first, second, a, _ := c.pair()
+	standby := c.db.Snapshot()
+	late := register(t, second.Engine, "node-c")
+	acquire(t, second.Engine, late, prod)
+	c.silence(second)
+	c.db.Restore(standby, memory.Failover)
+
+	_, err := first.Set(t.Context(), late.session, nil)
+	require.ErrorIs(t, err, engine.ErrRecovering, "the session is not unknown")
+	_, err = first.Do(t.Context(), grantCommand(a, prod))
+	require.ErrorIs(t, err, engine.ErrRecovering)
+	_, err = first.Beat(t.Context(), lease.Beat{Session: late.session, Nonce: late.nonce})
+	require.ErrorIs(t, err, engine.ErrRecovering)
+
+	c.sweeping = append(c.sweeping, second)
+	require.False(t, c.awaitDecision())
+	require.Equal(t, lease.Busy, acquire(t, first.Engine, a, prod).Code)
+}
+
+func TestFC51_LostHeartbeatsEndNoLease(t *testing.T) {
+	c, prod := newCluster(t), environment(t, "prod")
+	first, second, a, b := c.pair()
+	acquire(t, first.Engine, a, prod)
+	standby := c.db.Snapshot()
+	for range 20 {
+		c.pass(time.Second)
+		beat(t, first.Engine, a)
+	}
+	require.False(t, c.failOver(standby))
+	beat(t, second.Engine, b)
+	require.Equal(t, lease.Busy, acquire(t, second.Engine, b, prod).Code)
+}
+
+func TestFC51_ACommitThatNoLogHasFailsTheRecoveryIfSomebodyHasSeenIt(t *testing.T) {
+	prod := environment(t, "prod")
+	for name, tc := range map[string]struct {
+		see  func(m *member, a, b *node, grant decide.Command)
+		lost bool
+	}{
+		"nobody": {see: func(*member, *node, *node, decide.Command) {}},
+		"a set": {lost: true, see: func(m *member, a, _ *node, _ decide.Command) {
+			_, err := m.Set(t.Context(), a.session, nil)
+			require.NoError(t, err)
+		}},
+		"a transaction": {lost: true, see: func(m *member, _, b *node, _ decide.Command) { acquire(t, m.Engine, b, prod) }},
+		"a retry": {lost: true, see: func(m *member, _, _ *node, grant decide.Command) {
+			_, err := m.Do(t.Context(), grant.WithAction(decide.Serve([]scope.Scope{environment(t, "other")})))
+			require.NoError(t, err)
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t)
+			first, second, a, b := c.pair()
+			standby, grant := c.db.Snapshot(), grantCommand(a, prod)
+			c.commitWithoutResponse(first, grant)
+			tc.see(second, a, b, grant)
+			require.Equal(t, tc.lost, c.failOver(standby))
+		})
+	}
+}
+
+func TestFC51_AClaimWithoutAResponseIsKept(t *testing.T) {
+	c, prod := newCluster(t), environment(t, "prod")
+	first, _, a, _ := c.pair()
+	_, err := first.Do(t.Context(), grantCommand(a, prod))
+	require.NoError(t, err)
+	standby := c.db.Snapshot()
+	c.commitWithoutResponse(first, decide.Command{Command: id(a.name), Action: decide.Claim(prod, refOf(a, c.leasesOf(prod)[0]))})
+	require.False(t, c.failOver(standby))
+	require.Equal(t, lease.Live, c.leasesOf(prod)[0].State)
+}
+
+func TestFC51_AResponseThatComesAfterTheCheckInIsWithheld(t *testing.T) {
+	c, prod := newCluster(t), environment(t, "prod")
+	first, _, a, _ := c.pair()
+	standby := c.db.Snapshot()
+	first.hook = func(p memory.Point) error {
+		if p.Call == "Transact" && p.Step == memory.StepAnswer {
+			first.hook = nil
+			require.False(t, c.failOver(standby))
+		}
+		return nil
+	}
+	_, err := first.Do(t.Context(), grantCommand(a, prod))
+	require.ErrorIs(t, err, store.ErrOutcomeUnknown)
+	require.Empty(t, c.leasesOf(prod))
+}
+
+func TestFC51_RevocationsAndConfirmedEffectsAreWrittenAgain(t *testing.T) {
+	c, prod := newCluster(t), environment(t, "prod")
+	first, _, a, _ := c.pair()
+	standby := c.db.Snapshot()
+	held := *acquire(t, first.Engine, a, prod).Lease
+	call := effect.Effect{ID: ulid.Make().String(), Scope: prod, Provider: "plans", Operation: "apply", State: effect.Started}
+	confirmed, err := first.Confirm(t.Context(), store.Confirmation{Ref: refOf(a, held), Node: a.name, Effect: call})
+	require.NoError(t, err)
+	require.True(t, confirmed)
+	require.NoError(t, first.ChangeNode(t.Context(), store.NodeChange{Name: "stolen", To: store.NodeRevoked, By: "person:sre", Reason: "lost laptop"}))
+
+	require.False(t, c.failOver(standby))
+	effects, err := c.reader.Effects(t.Context(), prod, 10)
+	require.NoError(t, err)
+	require.Len(t, effects, 1)
+	require.Equal(t, call.ID, effects[0].Effect.ID)
+	refused, err := c.reader.Refused(t.Context())
+	require.NoError(t, err)
+	require.Len(t, refused, 1)
+	require.Equal(t, "lost laptop", refused[0].Reason)
+}
+
+func TestFC51_AFailoverIsADataLossUnlessTheReplicasKnowEverything(t *testing.T) {
+	for name, tc := range map[string]struct {
+		lossless, recovered bool
+		// prepare returns the standby.
+		prepare func(c *cluster, first, second *member) memory.Snapshot
+	}{
+		"a replica is missing": {prepare: func(c *cluster, _, second *member) memory.Snapshot {
+			c.silence(second)
+			return c.db.Snapshot()
+		}},
+		"a replica is missing, declared": {lossless: true, recovered: true, prepare: func(c *cluster, _, second *member) memory.Snapshot {
+			c.silence(second)
+			return c.db.Snapshot()
+		}},
+		"a replica is missing, and the declaration is false": {lossless: true, prepare: func(c *cluster, _, second *member) memory.Snapshot {
+			defer c.pass(time.Second)
+			c.silence(second)
+			return c.db.Snapshot()
+		}},
+		"no replica is left, declared": {lossless: true, prepare: func(c *cluster, first, second *member) memory.Snapshot {
+			c.silence(first)
+			c.silence(second)
+			c.db.Restore(c.db.Snapshot(), memory.Failover)
+			c.start(first.marker)
+			return c.db.Snapshot()
+		}},
+		"a replica was retired": {recovered: true, prepare: func(c *cluster, _, second *member) memory.Snapshot {
+			c.silence(second)
+			c.pass(12 * time.Second)
+			return c.db.Snapshot()
+		}},
+		"only the lost part knew a replica": {prepare: func(c *cluster, _, _ *member) memory.Snapshot {
+			standby := c.db.Snapshot()
+			c.silence(c.start(nil))
+			return standby
+		}},
+		"the database was away for long": {prepare: func(c *cluster, _, _ *member) memory.Snapshot {
+			c.clock.Advance(maxTTL)
+			return c.db.Snapshot()
+		}},
+		"the database was away for long, declared": {lossless: true, recovered: true, prepare: func(c *cluster, _, _ *member) memory.Snapshot {
+			c.clock.Advance(time.Hour)
+			return c.db.Snapshot()
+		}},
+		"the standby lags too far": {prepare: func(c *cluster, _, _ *member) memory.Snapshot {
+			defer c.pass(recovery.MaxAge + 5*time.Second)
+			return c.db.Snapshot()
+		}},
+		"an earlier release serves": {prepare: func(c *cluster, _, _ *member) memory.Snapshot {
+			old := c.startRelease(nil, false)
+			c.pass(time.Second)
+			c.silence(old)
+			return c.db.Snapshot()
+		}},
+		"an earlier release has stopped": {recovered: true, prepare: func(c *cluster, _, _ *member) memory.Snapshot {
+			c.silence(c.startRelease(nil, false))
+			c.pass(12 * time.Second)
+			return c.db.Snapshot()
+		}},
+		"a second failover comes during the recovery": {prepare: func(c *cluster, first, _ *member) memory.Snapshot {
+			c.db.Restore(c.db.Snapshot(), memory.Failover)
+			require.ErrorIs(c.t, first.Renew(c.t.Context()), engine.ErrRecovering)
+			return c.db.Snapshot()
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t)
+			c.lossless = tc.lossless
+			first, second, _, _ := c.pair()
+			require.Equal(t, !tc.recovered, c.failOver(tc.prepare(c, first, second)))
+			serving := c.sweeping[0].Engine
+			require.Equal(t, tc.recovered, acquire(t, serving, register(t, serving, "node-c"), environment(t, "prod")).Code == lease.Acquired)
+		})
+	}
+}
+
+func TestAnAnnouncedSwitchoverPausesNobodyAlsoWithoutAReplica(t *testing.T) {
+	c := newCluster(t)
+	first, second, a, _ := c.pair()
+	require.NoError(t, c.reader.PrepareSwitchover(t.Context(), "nonce"))
+	c.silence(second)
+	require.False(t, c.failOver(c.db.Snapshot()))
+	beat(t, first.Engine, a)
+	require.Equal(t, lease.Acquired, acquire(t, first.Engine, a, environment(t, "prod")).Code)
+}

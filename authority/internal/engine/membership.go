@@ -1,0 +1,226 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/authority/internal/engine/recovery"
+	"github.com/forgeyard/concurrency/authority/internal/engine/storeclock"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/epoch"
+)
+
+// errNotAdmitted says that no member has admitted this replica yet: nothing was done.
+var errNotAdmitted = fmt.Errorf("%w: this replica waits for another one to admit it", store.ErrUnavailable)
+
+// minLive is the least recovery.Config.Live. With short sweeps, a busy replica would be given up.
+const minLive = 10 * time.Second
+
+// membership is the part that this replica has in admissions and recoveries (DESIGN 5.7, 5.8).
+type membership struct {
+	store store.Recovery
+	cfg   recovery.Config
+
+	mu         sync.Mutex // never held during a call of the store
+	generation epoch.Generation
+	log        recovery.Log // of that generation
+	peers      recovery.Peers
+	wasMember  bool
+	sealedAt   boottime.Instant // when it has seen a failover, and stopped telling anything; 0: it has not
+
+	// The lock of a raise guards these.
+	application recovery.Application
+	waited      stopwatch // for the admission, or for the recovery
+}
+
+// newMembership returns nil if the replica takes no part.
+func newMembership(s store.Store, o Options) *membership {
+	recoverable, ok := s.(store.Recovery)
+	if !ok || !o.Recovers {
+		return nil
+	}
+	return &membership{store: recoverable, cfg: recovery.Config{
+		Replica: o.Incarnation, Live: max(o.Live, minLive), Pause: o.MaxTTL + o.LockDelay, Lossless: o.Lossless,
+	}}
+}
+
+// stopwatch adds up the time for which a replica has watched. A gap counts as one sweep, because the
+// database or the machine may have been away for the others too.
+type stopwatch struct {
+	last  boottime.Instant
+	total time.Duration
+}
+
+func (w *stopwatch) advance(now boottime.Instant, sweep time.Duration) time.Duration {
+	if w.last != 0 {
+		w.total += min(now.Sub(w.last), sweep)
+	}
+	w.last = now
+	return w.total
+}
+
+// startAsMember registers this replica, and returns when it may serve.
+func (e *Engine) startAsMember(ctx context.Context) error {
+	if err := e.awaitRecoveryOfOthers(ctx); err != nil {
+		return err
+	}
+	err := e.registerReplica(ctx, e.incarnation(), storeclock.NoCause)
+	for ctx.Err() == nil && (errors.Is(err, errNotAdmitted) || errors.Is(err, ErrRecovering)) {
+		e.driver.backOff(e.members.cfg.Sweep() / 5)
+		err = e.Renew(ctx)
+	}
+	return err
+}
+
+// awaitRecoveryOfOthers lets the members complete a recovery. A registration would make it a data loss.
+func (e *Engine) awaitRecoveryOfOthers(ctx context.Context) error {
+	m := e.members
+	for waited := (stopwatch{}); waited.advance(e.opts.Clock.Boot(), m.cfg.Sweep()) < m.cfg.Live+m.cfg.ShortWait(); {
+		r, err := m.store.ReadRoster(ctx)
+		if err != nil {
+			return fmt.Errorf("read the replicas: %w", err)
+		}
+		if !recovery.IsFailover(r) || !recovery.HasMembers(r) {
+			break
+		}
+		e.driver.backOff(m.cfg.Sweep() / 5)
+	}
+	return nil
+}
+
+// applyAfterRegistration asks for the admission of a row that may be new.
+func (e *Engine) applyAfterRegistration(ctx context.Context, st store.Standing) error {
+	if e.members == nil {
+		return nil
+	}
+	e.members.beginApplication(recovery.Application{Paused: st.Pausing, Verified: st.Verified, Predecessor: st.Predecessor})
+	return e.seekAdmission(ctx)
+}
+
+func (m *membership) beginApplication(a recovery.Application) {
+	m.application, m.waited = a, stopwatch{}
+}
+
+// seekAdmission takes one step of the application. It fails with errNotAdmitted until that has ended.
+// If no member admits the replica, it cannot know that the database is whole, and pauses.
+func (e *Engine) seekAdmission(ctx context.Context) error {
+	m, asked := e.members, e.opts.Clock.Boot()
+	var current, member, hopeless bool
+	err := m.store.ChangeRoster(ctx, func(r store.Roster) (changed []store.ReplicaRow) {
+		if current = e.observeRoster(r, asked); !current {
+			return nil
+		}
+		if m.application.First.Replicas == nil {
+			m.application.First = r
+		}
+		changed, member, hopeless = m.application.Plan(m.cfg, r)
+		return changed
+	})
+	switch {
+	case err != nil:
+		return fmt.Errorf("ask for admission: %w", err)
+	case member:
+		return nil
+	case !current, !hopeless && m.waited.advance(asked, m.cfg.Sweep()) < m.cfg.ShortWait():
+		return errNotAdmitted
+	}
+	inc := e.incarnation()
+	inc.Doubt = "no other replica has admitted this one, and it has no restore marker that covers them"
+	return e.registerReplica(ctx, inc, storeclock.NoCause)
+}
+
+// observeRoster records a roster of this replica's own history. It reports false for any other.
+func (e *Engine) observeRoster(r store.Roster, asked boottime.Instant) bool {
+	m, identity := e.members, e.History().Identity
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.sealedAt != 0 || r.Identity != identity || r.Generation != m.generation || !recovery.HasAllCommits(m.cfg, r) {
+		return false
+	}
+	own, _ := recovery.FindReplica(r, m.cfg.Replica)
+	m.wasMember = m.wasMember || own.Membership == store.Member
+	m.peers.Observe(m.cfg, r, asked)
+	return true
+}
+
+// maintainRoster admits newcomers and retires silent replicas. Each sweep calls it.
+func (e *Engine) maintainRoster(ctx context.Context) error {
+	m, asked := e.members, e.opts.Clock.Boot()
+	if m == nil {
+		return nil
+	}
+	r, err := m.store.ReadRoster(ctx)
+	if err != nil {
+		return fmt.Errorf("read the replicas: %w", err)
+	}
+	if m.wasSealedBefore(asked) && r.Identity == e.History().Identity && r.Generation == e.highestGeneration() {
+		return e.Cut(ctx, "the database is on its former timeline again, after a failover")
+	}
+	plan := func(r store.Roster) []store.ReplicaRow {
+		if !e.observeRoster(r, asked) {
+			return nil
+		}
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.log.RecordSweep(r.Acknowledged, asked)
+		return m.peers.PlanUpkeep(m.cfg, r)
+	}
+	changed := plan(r)
+	if len(changed) == 0 {
+		return nil
+	}
+	if err := m.store.ChangeRoster(ctx, func(r store.Roster) []store.ReplicaRow { changed = plan(r); return changed }); err != nil {
+		return fmt.Errorf("admit or retire replicas: %w", err)
+	}
+	for _, row := range changed {
+		e.opts.Log.Info("membership of a replica changed", zap.String("incarnation", row.ID), zap.String("membership", string(row.Membership)))
+	}
+	return nil
+}
+
+// hasServed reports whether this replica has been a member, and so knows the database by its own commits.
+func (m *membership) hasServed() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.wasMember
+}
+
+func (m *membership) wasSealedBefore(at boottime.Instant) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.sealedAt != 0 && m.sealedAt.Before(at)
+}
+
+// forgetPeers keeps this replica from completing a recovery until it has read the roster again. Call it
+// before the end of a pause is stored: a replica that has admitted itself under that pause is unknown so far.
+func (m *membership) forgetPeers() {
+	if m != nil {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.peers = recovery.Peers{}
+	}
+}
+
+// Leave retires this replica, so that no recovery waits for it. Call it after Close.
+func (e *Engine) Leave(ctx context.Context) error {
+	m, asked := e.members, e.opts.Clock.Boot()
+	if m == nil {
+		return nil
+	}
+	err := m.store.ChangeRoster(ctx, func(r store.Roster) []store.ReplicaRow {
+		if !e.observeRoster(r, asked) {
+			return nil
+		}
+		return recovery.PlanLeave(m.cfg, r)
+	})
+	if err != nil {
+		return fmt.Errorf("retire this replica: %w", err)
+	}
+	return nil
+}

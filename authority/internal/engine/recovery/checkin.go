@@ -1,0 +1,145 @@
+package recovery
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/lease"
+)
+
+// Lost is what one replica knows and the database may lack.
+type Lost struct {
+	Commits   []Commit // in their order
+	Sets      map[string]uint64
+	Claims    []lease.Lease
+	Effects   []lease.Evidence
+	Decisions []NodeDecision
+}
+
+// checkIn is the stored form of store.ReplicaRow.CheckIn.
+type checkIn struct {
+	Identity store.Identity // that it was made for
+	Short    bool           // the database lacks commits of the replica
+	Problem  string         // why the replica cannot say that the logs have everything; empty: it can
+	Lost
+}
+
+// skippedCommits is added to the commits of a replica that checks in. A late response from the former
+// timeline then cannot put its count above that of its row.
+const skippedCommits = 1 << 20
+
+// IsFailover reports whether the database is on a new timeline that no replica has registered with.
+func IsFailover(r store.Roster) bool {
+	return r.Registered.System == r.Identity.System && r.Registered.Timeline != r.Identity.Timeline
+}
+
+// HasMembers reports whether a replica may be there to complete a recovery.
+func HasMembers(r store.Roster) bool {
+	return slices.ContainsFunc(r.Replicas, isMember)
+}
+
+// Witness is what a replica knows when it checks in. It must tell nothing of its generation afterwards.
+type Witness struct {
+	Peers   *Peers
+	Log     *Log
+	Domains string // the version that it has read last
+	Now     boottime.Instant
+}
+
+// OwesCheckIn reports whether the recovery waits for this replica.
+func OwesCheckIn(c Config, r store.Roster) bool {
+	own, _ := FindReplica(r, c.Replica)
+	return isAwaited(own) && own.CheckIn == ""
+}
+
+// CheckIn returns the roster with the check-in of this replica, if it owes one, and the changed row.
+func (w Witness) CheckIn(c Config, r store.Roster) (after store.Roster, changed []store.ReplicaRow, err error) {
+	if !OwesCheckIn(c, r) {
+		return r, nil, nil
+	}
+	own, _ := FindReplica(r, c.Replica)
+	in := checkIn{Identity: r.Identity, Short: own.Commits < r.Acknowledged, Problem: w.Peers.describeUnknownServer(c, r, w.Now)}
+	var complete bool
+	switch in.Lost, complete = w.Log.listAfter(own.Commits); {
+	case !complete:
+		in.Problem = fmt.Sprintf("the database lacks more than the last %s or %d rows that replica %s has logged", MaxAge, MaxRows, c.Replica)
+	case w.Domains != r.Domains || r.Domains != "" && in.Short:
+		in.Problem = "the database of a site has lost commits"
+	}
+	if in.Problem != "" {
+		in.Commits = nil
+	}
+	text, err := json.Marshal(in)
+	if err != nil {
+		return r, nil, fmt.Errorf("encode the check-in: %w", err)
+	}
+	own.CheckIn, own.Commits = string(text), r.Acknowledged+skippedCommits
+	r.Replicas = slices.Clone(r.Replicas)
+	r.Replicas[slices.IndexFunc(r.Replicas, func(row store.ReplicaRow) bool { return row.ID == own.ID })] = own
+	return r, []store.ReplicaRow{own}, nil
+}
+
+// Progress is the state of a recovery. With neither Complete nor Failure it goes on.
+type Progress struct {
+	Complete bool
+	Lost     []Lost   // with Complete
+	Failure  string   // why the failover is a data loss
+	Missing  []string // replicas that have not checked in
+}
+
+// Judge returns the state of a recovery that this replica has waited for so long. Only a member
+// completes it, because no other replica can write.
+func Judge(c Config, r store.Roster, waited time.Duration) Progress {
+	var p Progress
+	var problem string
+	var short bool
+	for _, row := range r.Replicas {
+		if !isAwaited(row) {
+			continue
+		}
+		if row.CheckIn == "" {
+			p.Missing = append(p.Missing, row.ID)
+			continue
+		}
+		in, err := decodeCheckIn(row.CheckIn)
+		if err != nil {
+			return Progress{Failure: fmt.Sprintf("the check-in of replica %s cannot be read: %v", row.ID, err)}
+		}
+		if in.Identity != r.Identity {
+			in.Problem = "the database has failed over again during the recovery"
+		}
+		problem, short = cmp.Or(problem, in.Problem), short || in.Short
+		p.Lost = append(p.Lost, in.Lost)
+	}
+	own, _ := FindReplica(r, c.Replica)
+	declared := c.Lossless && !short
+	switch {
+	case isMember(own) && len(p.Missing) == 0 && problem == "":
+		p.Complete = true
+	case isMember(own) && declared:
+		p.Complete = len(p.Missing) == 0 || waited >= c.ShortWait()
+	case problem != "" && !declared:
+		p.Failure = problem
+	case !HasMembers(r):
+		p.Failure = "no replica was serving when the stored history ended"
+	case waited >= c.Live && len(p.Missing) == 0:
+		p.Failure = fmt.Sprintf("no member has completed the recovery within %s", c.Live)
+	case waited >= c.Live:
+		p.Failure = fmt.Sprintf("replica %s has not checked in within %s", strings.Join(p.Missing, ", "), c.Live)
+	}
+	return p
+}
+
+// decodeCheckIn rejects the fields of a later release, which a replay would drop.
+func decodeCheckIn(text string) (in checkIn, err error) {
+	decoder := json.NewDecoder(strings.NewReader(text))
+	decoder.DisallowUnknownFields()
+	err = decoder.Decode(&in)
+	return in, err
+}

@@ -1,0 +1,192 @@
+package recovery
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/boottime"
+)
+
+// Config of one replica.
+type Config struct {
+	Replica  string        // its id
+	Live     time.Duration // a replica that is silent for so long is retired, or given up by a recovery
+	Pause    time.Duration // max_ttl + lock_delay: no replica pauses for less after a data loss
+	Lossless bool          // the operator has declared that no failover loses a commit
+}
+
+// Sweep is the time between two looks at the roster.
+func (c Config) Sweep() time.Duration { return c.Live / 10 }
+
+// ShortWait is how long a newcomer waits for its admission, and a declared recovery for a missing
+// replica.
+func (c Config) ShortWait() time.Duration { return 3 * c.Sweep() }
+
+// maxAbsence is how long a replica can have been without its database, and still know that no
+// newcomer has granted anything. A newcomer that it has not seen pauses first. A fifth of that pause
+// covers two clocks that run 8 % apart.
+func (c Config) maxAbsence() time.Duration { return c.Pause / 5 * 4 }
+
+// retiredKept is how long a retired replica still has to be in the roster of a new timeline. It is far
+// longer than a log reaches.
+const retiredKept = time.Hour
+
+// Peers is what a replica has seen of the roster in its own history. The zero value has seen nothing.
+type Peers struct {
+	rows    map[string]peer
+	askedAt boottime.Instant // for the last roster
+}
+
+type peer struct {
+	store.ReplicaRow
+	seenAt    boottime.Instant // first with this membership
+	renewedAt boottime.Instant // as far as this replica can tell
+}
+
+// Observe records a roster that was asked for at a time. The others get a whole Live again after a
+// gap, because the database may have been away for them too.
+func (p *Peers) Observe(c Config, r store.Roster, asked boottime.Instant) {
+	if asked.Before(p.askedAt) {
+		return
+	}
+	gap, rows := asked.Sub(p.askedAt) > c.Live/2, make(map[string]peer, len(r.Replicas))
+	for _, row := range r.Replicas {
+		known, ok := p.rows[row.ID]
+		if !ok || known.Membership != row.Membership {
+			known.seenAt = asked
+		}
+		switch {
+		case !ok:
+			known.renewedAt = asked.Add(-min(max(r.Now.Sub(row.RenewedAt), 0), c.Live))
+		case !known.RenewedAt.Equal(row.RenewedAt), known.Membership != row.Membership, gap && row.Membership != store.Unmanaged:
+			known.renewedAt = asked
+		}
+		known.ReplicaRow = row
+		rows[row.ID] = known
+	}
+	p.rows, p.askedAt = rows, asked
+}
+
+func (p *Peers) isSilent(c Config, id string) bool {
+	return p.askedAt.Sub(p.rows[id].renewedAt) >= c.Live
+}
+
+// PlanUpkeep returns the rows that a member changes: it admits the newcomers that it has observed, and
+// retires the silent ones.
+func (p *Peers) PlanUpkeep(c Config, r store.Roster) (changed []store.ReplicaRow) {
+	if own, _ := FindReplica(r, c.Replica); !isMember(own) {
+		return nil
+	}
+	for _, row := range r.Replicas {
+		known, ok := p.rows[row.ID]
+		switch {
+		case !ok || known.Joins != row.Joins || row.ID == c.Replica || !isAwaited(row):
+			continue
+		case row.Membership == store.Joining:
+			row.Membership = store.Member
+		case known.RenewedAt.Equal(row.RenewedAt) && p.isSilent(c, row.ID):
+			row.Membership = store.Retired
+		default:
+			continue
+		}
+		changed = append(changed, row)
+	}
+	return changed
+}
+
+// isAwaited reports whether a recovery waits for a replica. One that is joining may have been admitted
+// in the lost part.
+func isAwaited(row store.ReplicaRow) bool {
+	return row.Membership == store.Member || row.Membership == store.Joining
+}
+
+func isMember(row store.ReplicaRow) bool { return row.Membership == store.Member }
+
+// FindReplica returns the row of a replica.
+func FindReplica(r store.Roster, id string) (store.ReplicaRow, bool) {
+	if i := slices.IndexFunc(r.Replicas, func(row store.ReplicaRow) bool { return row.ID == id }); i >= 0 {
+		return r.Replicas[i], true
+	}
+	return store.ReplicaRow{}, false
+}
+
+// HasAllCommits reports whether the roster has the row of this replica with each acknowledged commit.
+func HasAllCommits(c Config, r store.Roster) bool {
+	own, ok := FindReplica(r, c.Replica)
+	return ok && own.Commits >= r.Acknowledged
+}
+
+// describeUnknownServer says why a replica that no recovery waits for may have served in the lost part
+// of the history, or returns "". r is the roster of the new timeline.
+func (p *Peers) describeUnknownServer(c Config, r store.Roster, now boottime.Instant) string {
+	if away := now.Sub(p.askedAt); away > c.maxAbsence() {
+		return fmt.Sprintf("replica %s has not reached the database for %s, which is longer than %s", c.Replica, away.Round(time.Second), c.maxAbsence())
+	}
+	for _, id := range slices.Sorted(maps.Keys(p.rows)) {
+		known := p.rows[id]
+		stored, ok := FindReplica(r, id)
+		switch {
+		case known.Membership == store.Retired && now.Sub(known.seenAt) > retiredKept:
+		case !ok || stored.Joins < known.Joins:
+			return fmt.Sprintf("the database has lost the start of replica %s", id)
+		}
+	}
+	for _, row := range r.Replicas {
+		if row.Membership == store.Unmanaged && !(row.RenewedAt.Equal(p.rows[row.ID].RenewedAt) && p.isSilent(c, row.ID)) {
+			return fmt.Sprintf("replica %s is of an earlier release", row.ID)
+		}
+	}
+	return ""
+}
+
+// Application is the request of a replica to serve.
+type Application struct {
+	Paused bool // it grants nothing for the whole pause of a data loss, and nor does a replica that starts now
+	// Verified says that the database has what Predecessor knew of it: the replica that the restore
+	// marker names, or this one before it was retired. It is also true for a database that is new.
+	Verified    bool
+	Predecessor string
+	First       store.Roster // as read after the application
+}
+
+// Plan returns the rows that the applicant changes, and whether it is a member then. hopeless says
+// that nobody is left to admit it.
+func (a Application) Plan(c Config, r store.Roster) (changed []store.ReplicaRow, member, hopeless bool) {
+	own, _ := FindReplica(r, c.Replica)
+	if isMember(own) {
+		return nil, true, false
+	}
+	if own.Membership == store.Retired {
+		own.Membership, own.Joins = store.Joining, own.Joins+1
+		changed = []store.ReplicaRow{own}
+	}
+	own.Membership = store.Member
+	others := slices.DeleteFunc(slices.Clone(r.Replicas), func(row store.ReplicaRow) bool { return row.ID == c.Replica })
+	switch predecessor, _ := FindReplica(r, a.Predecessor); {
+	case a.Verified && isMember(predecessor):
+		predecessor.Membership = store.Retired
+		return []store.ReplicaRow{own, predecessor}, true, false
+	case a.Paused, a.Verified && !slices.ContainsFunc(others, isMember), slices.ContainsFunc(others, a.isActiveAndUnmanaged):
+		return []store.ReplicaRow{own}, true, false
+	}
+	return changed, false, !slices.ContainsFunc(others, func(row store.ReplicaRow) bool {
+		return isAwaited(row) || row.Membership == store.Unmanaged && r.Now.Sub(row.RenewedAt) < c.Live
+	})
+}
+
+// isActiveAndUnmanaged reports whether a replica of an earlier release has committed since the
+// application. It admits nobody, but it would have noticed a restore.
+func (a Application) isActiveAndUnmanaged(row store.ReplicaRow) bool {
+	before, ok := FindReplica(a.First, row.ID)
+	return ok && row.Membership == store.Unmanaged && !row.RenewedAt.Equal(before.RenewedAt)
+}
+
+// PlanLeave returns the row of a replica that stops cleanly.
+func PlanLeave(c Config, r store.Roster) []store.ReplicaRow {
+	own, _ := FindReplica(r, c.Replica)
+	own.Membership = store.Retired
+	return []store.ReplicaRow{own}
+}

@@ -1,0 +1,37 @@
+package recovery
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/store"
+)
+
+// NodeDecision is a decision of an operator about a node, with its time by the store's clock.
+type NodeDecision struct {
+	store.NodeChange
+	At time.Time
+}
+
+func (d NodeDecision) key() string { return store.NodeKey(d.Name, d.Tenants) }
+
+// ListDecisions returns the last decision about each node that the replicas have checked in.
+func ListDecisions(lost []Lost) (all []NodeDecision) {
+	for _, l := range lost {
+		all = append(all, l.Decisions...)
+	}
+	slices.SortStableFunc(all, func(a, b NodeDecision) int { return cmp.Or(cmp.Compare(a.key(), b.key()), b.At.Compare(a.At)) })
+	return slices.CompactFunc(all, func(a, b NodeDecision) bool { return a.key() == b.key() })
+}
+
+// FindLoss returns the change that makes the decision again, if the nodes of its name have neither that
+// decision nor a later one.
+func (d NodeDecision) FindLoss(named []store.Node) (store.NodeChange, bool) {
+	i := slices.IndexFunc(named, func(n store.Node) bool { return n.Of(d.Tenants) })
+	if d.From = ""; i < 0 {
+		return d.NodeChange, len(named) == 0
+	}
+	d.From = named[i].State
+	return d.NodeChange, d.From != d.To && named[i].ChangedAt.Before(d.At)
+}

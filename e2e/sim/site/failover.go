@@ -1,0 +1,107 @@
+package site
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/memory"
+	"github.com/forgeyard/concurrency/e2e/sim/story"
+	"github.com/forgeyard/concurrency/shared/lease"
+)
+
+// promotion is a new timeline for which no replica has decided yet whether it is a data loss.
+type promotion struct {
+	copiedAt time.Duration
+	lostAt   time.Time // the last data loss, as the standby knew it
+}
+
+func (s *Site) failOver(v story.Failover) {
+	db := &s.database
+	standby, copiedAt, restores := db.Snapshot(), s.agenda.Now(), db.restores
+	promote := func() {
+		if db.restores != restores { // the standby is of another history
+			return
+		}
+		s.notes.Struck(v)
+		if v.Kills > 0 {
+			s.Replica(0).crash(v.Kills)
+		}
+		db.awayUntil = max(db.awayUntil, s.agenda.Now()+v.For)
+		s.putBack(standby, memory.Failover, copiedAt)
+	}
+	if v.Lag == 0 {
+		promote()
+	} else {
+		s.agenda.After(v.Lag, promote)
+	}
+}
+
+// putBack replaces the database by a copy. After a failover the judge forgives nothing, unless the
+// replicas declare a data loss.
+func (s *Site) putBack(copied memory.Snapshot, how memory.Method, copiedAt time.Duration) {
+	db, ctx := &s.database, context.Background()
+	s.notes.Say("the database of %s is put back: %s", s.Name, how)
+	db.Restore(copied, how)
+	db.restores++
+	if undecided := db.promotion; undecided != nil {
+		copiedAt, db.promotion = min(copiedAt, undecided.copiedAt), nil
+	}
+	records := must(db.reader.ReadSites(ctx))
+	if how == memory.Failover && s.old < len(s.replicas) {
+		db.promotion = &promotion{copiedAt, records.CutAt}
+	} else {
+		s.judgeDataLoss(copiedAt)
+	}
+	s.dropStaleDomainMarkers()
+	s.store(records.State)
+	s.loseUnanswered()
+}
+
+func (s *Site) judgeDataLoss(copiedAt time.Duration) {
+	db, ctx := &s.database, context.Background()
+	s.Judge.ForgetRestored(copiedAt)
+	s.Judge.Restored(must(db.reader.Leases(ctx, store.LeaseFilter{Ended: true})), must(db.reader.Sessions(ctx)))
+}
+
+// judgePromotion tells the judge how a failover has ended. Call it after each registration of a replica.
+func (s *Site) judgePromotion() {
+	db, ctx := &s.database, context.Background()
+	p := db.promotion
+	if p == nil {
+		return
+	}
+	if db.promotion = nil; !must(db.reader.ReadSites(ctx)).CutAt.Equal(p.lostAt) {
+		s.notes.Count(story.FailoverLostData)
+		s.judgeDataLoss(p.copiedAt)
+		return
+	}
+	s.notes.Count(story.FailoverRecovered)
+	s.notes.Say("%s has recovered", s.Name)
+	s.Judge.Recovered(p.copiedAt, must(db.reader.Leases(ctx, store.LeaseFilter{Ended: true})), must(db.reader.Promises(ctx, store.PromiseFilter{})))
+}
+
+// isReplay reports whether a transaction writes again what the judge has seen before.
+func isReplay(c memory.Commit) bool {
+	return slices.ContainsFunc(c.Audit, func(a lease.Audit) bool { return a.Action == "failover-recovered" })
+}
+
+func (r *Replica) replace(v story.ReplaceReplica) {
+	s := r.site
+	if !r.Up() {
+		return
+	}
+	s.notes.Struck(v)
+	if v.Forget {
+		r.disk = &disk{domains: r.disk.domains}
+	}
+	if v.Crash {
+		r.crash(v.For)
+		return
+	}
+	r.Serve(func(ctx context.Context) {
+		_ = r.Stop(ctx) // a replica that cannot retire itself stops all the same
+		r.crash(v.For)
+	})
+}
