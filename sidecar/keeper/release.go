@@ -35,7 +35,7 @@ func (k *Keeper) Release(ctx context.Context, key ownership.Key, e node.Ending) 
 	n, err := k.awaitReleased(ctx, notices, e)
 	switch {
 	case err != nil:
-	case n.Given() && n.Unconfirmed && awaitWrite() != nil:
+	case n.Unconfirmed && awaitWrite() != nil:
 		err = fmt.Errorf("%w: %w; check `forgeyard sidecar status`", ErrSuccessNotStored, awaitWrite())
 	case n.Cleaning: // the authority does not have the release yet
 		_ = awaitWrite() // a failed write is logged, and the reset goes on

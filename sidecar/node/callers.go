@@ -57,14 +57,14 @@ func (n *callers) handleRelease(named *hold, e Ending) {
 		e.HandOnTo = "" // that is meant for the first scope
 		n.endHold(h, ownership.ReleasedByCaller)
 		if h.hasUnconfirmedSuccess() {
-			n.storeSuccess(h)
+			n.syncSuccess(h)
 		}
 	}
 }
 
-// storeSuccess makes the success of h durable. A retry writes it again, because the first write may
+// syncSuccess makes the success of h durable. A retry writes it again, because the first write may
 // have failed.
-func (n *callers) storeSuccess(h *hold) {
+func (n *callers) syncSuccess(h *hold) {
 	if h.lease != "" {
 		n.records.putHold(h)
 	}

@@ -51,7 +51,7 @@ type endState struct {
 	endReason       lease.EndReason // that its release names
 	ending          Ending
 	sharerSucceeded bool   // a hold that has left its lease has succeeded
-	confirmed       bool   // the authority has accepted its release
+	confirmed       bool   // its release has ended the lease
 	keeps           bool   // its release asks for a keep
 	noHandOnReason  string // why the scope was not handed on
 	reset           Reset  // the outcome of its reset hook

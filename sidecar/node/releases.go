@@ -150,11 +150,12 @@ func (n *releases) handleReleaseReply(c ReleaseCommand, r *Reply) {
 	}
 	delete(n.strays.leases, c.Lease)
 	failed := r.Err != nil || !isDoneOrEnded(*a)
-	if r.Err == nil && a.Code == lease.Done {
+	ended := r.Err == nil && a.Code == lease.Done // a late release records nothing
+	if ended {
 		n.results.onReleased(c, r.To.Command.resetFailure(), a.Version.Generation)
 	}
 	if h != nil {
-		h.confirmed = !failed
+		h.confirmed = ended
 		h.recordKeepResult(r)
 		n.finishRelease(h)
 	}
