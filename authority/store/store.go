@@ -210,7 +210,7 @@ type Incarnation struct {
 	Doubt     string
 	Recovered Recovered
 	// Forget decides what a data loss does to everything that the store still has. It runs in the
-	// transaction of the raise, which excludes all others. nil: nothing (Enlist only).
+	// transaction of the raise, which excludes all others, and may get the scopes in pages. nil: nothing (Enlist only).
 	Forget func(l Loaded, why string) (Changes, error)
 }
 

@@ -2,6 +2,7 @@ package engine_test
 
 import (
 	"context"
+	"fmt"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
 )
 
 func execute(t *testing.T, url, statement string) {
@@ -53,4 +55,34 @@ func TestFC97_AStartWithoutOutsideMemoryWaitsForTheLongestLease(t *testing.T) {
 		require.Equal(t, lease.HistoryCut, acquire(t, e, n, environment(t, "two")).Reason)
 		require.Equal(t, lease.Renewed, beat(t, e, n).Code, "leases of before go on")
 	}
+}
+
+func TestFC98_ADataLossReachesEveryPageOfScopes(t *testing.T) {
+	t.Parallel()
+	url, o := newDatabase(t), options(clock.System())
+	o.Policies = func(scope.Scope) lease.Policy { p := policy; p.OnUncleanEnd = lease.ReconcileAfter; return p }
+	s := openPostgres(t, url)
+	e := start(t, s, o)
+	n := register(t, e, "node-a")
+	const held, old = 20, 11_000
+	for i := range held {
+		require.Equal(t, lease.Acquired, acquire(t, e, n, environment(t, fmt.Sprint("held-", i))).Code)
+	}
+	conn, err := pgx.Connect(t.Context(), url)
+	require.NoError(t, err)
+	defer conn.Close(context.Background())
+	_, err = conn.CopyFrom(t.Context(), pgx.Identifier{"scope"}, []string{"id", "name", "epoch", "state", "reason"}, pgx.CopyFromSlice(old, func(i int) ([]any, error) {
+		sc := environment(t, fmt.Sprint("old-", i))
+		id := sc.ID()
+		return []any{id[:], sc.String(), 1, "open", ""}, nil
+	}))
+	require.NoError(t, err)
+
+	require.NoError(t, e.Cut(t.Context(), "test"))
+	closed, err := s.Closed(t.Context(), 2*old)
+	require.NoError(t, err)
+	require.Equal(t, held+old, len(closed))
+	set, err := s.Set(t.Context(), n.session, nil)
+	require.NoError(t, err)
+	require.EqualValues(t, 1+2*held, set.Version.Version, "one for each grant, and one for each drain")
 }

@@ -121,7 +121,7 @@ func (s *Store) Enlist(ctx context.Context, inc store.Incarnation) (store.Standi
 			st = d.Standing
 			writes := buildRegistrationWrites(inc, d, commits, ended)
 			if st.Cut && inc.Forget != nil {
-				err = s.queueDataLossWrites(ctx, conn, writes, st, inc, d.Why)
+				err = s.applyDataLoss(ctx, conn, writes, st, inc, d.Why)
 			}
 			return writes, err
 		})

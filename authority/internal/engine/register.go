@@ -1,0 +1,146 @@
+package engine
+
+import (
+	"context"
+	"fmt"
+
+	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/internal/engine/storeclock"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/lease"
+)
+
+// raiseGeneration puts the generation above everything that this process has used and
+// above witness, and begins a whole pause; unless the other lane has done so
+// since the generation was used.
+func (e *Engine) raiseGeneration(ctx context.Context, why error, used, witness epoch.Generation) error {
+	return e.runUnlessRaised(used, func() error { return e.registerAfterDataLoss(ctx, why, used, witness) })
+}
+
+// runUnlessRaised calls f under the lock of a raise, unless the generation has risen since it was used.
+func (e *Engine) runUnlessRaised(used epoch.Generation, f func() error) error {
+	if err := e.driver.lockGenerationRaise(); err != nil {
+		return err
+	}
+	defer e.driver.unlockGenerationRaise()
+	e.history.mu.Lock()
+	done := e.history.confirmed > used
+	e.history.mu.Unlock()
+	if done {
+		return nil
+	}
+	return f()
+}
+
+// registerAfterDataLoss lets the store compare: another replica may have raised the generation since, or
+// the switchover may have been announced.
+func (e *Engine) registerAfterDataLoss(ctx context.Context, why error, used, witness epoch.Generation) error {
+	inc := e.incarnation()
+	inc.Witness, inc.Used = witness, used
+	e.opts.Log.Error("history of the store may have been cut: raising the generation", zap.Error(why))
+	return e.registerReplica(ctx, inc, storeclock.DataLoss)
+}
+
+// incarnation describes this process to the store.
+func (e *Engine) incarnation() store.Incarnation {
+	return store.Incarnation{ID: e.opts.Incarnation, Live: e.opts.Live, MaxTTL: e.opts.MaxTTL, LockDelay: e.opts.LockDelay, Joins: e.members != nil}
+}
+
+// Recover handles a data loss that an operator declares. It replaces Start in a process that does
+// nothing else.
+func (e *Engine) Recover(ctx context.Context, reason string) (store.Standing, error) {
+	inc := e.incarnation()
+	inc.Recover, inc.Joins = reason, false
+	st, err := e.enlistWithStore(ctx, inc)
+	if err != nil {
+		return store.Standing{}, fmt.Errorf("recover: %w", err)
+	}
+	return st, nil
+}
+
+// enlistWithStore registers with the store, which applies a data loss to all scopes in the same transaction.
+func (e *Engine) enlistWithStore(ctx context.Context, inc store.Incarnation) (store.Standing, error) {
+	var reason string
+	var leases, scopes int
+	inc.Forget = func(l store.Loaded, why string) (store.Changes, error) {
+		changes, err := decide.Forget(e.buildFacts(l, lease.Pause{Whole: true}), l, e.opts.Policies, why)
+		reason, leases, scopes = why, leases+len(changes.Leases), scopes+len(changes.Scopes)
+		return changes, err
+	}
+	st, err := e.store.Enlist(ctx, inc)
+	if err == nil && st.Cut {
+		e.opts.Log.Error("history of the store was cut: leases drain, reconciling scopes close",
+			zap.String("why", reason), zap.Int("leases", leases), zap.Int("scopes", scopes))
+	}
+	return st, err
+}
+
+func (e *Engine) registerReplica(ctx context.Context, inc store.Incarnation, cause storeclock.Cause) error {
+	asked := e.opts.Clock.Boot()
+	if e.members != nil {
+		inc.Used = max(inc.Used, e.highestGeneration()) // the store may have changed again since the roster was read
+	}
+	st, err := e.enlistWithStore(ctx, inc)
+	if err != nil {
+		return fmt.Errorf("enlist with the store: %w", err)
+	}
+	e.logRestoreMarkerFailure(st)
+	if st.Doubt != "" {
+		e.opts.Log.Warn("an older copy of the database may have been restored: nothing is granted until every lease of before has ended",
+			zap.String("why", st.Doubt), zap.Duration("longest", st.Longest))
+	}
+	if st.Switchover && !st.Cut {
+		cause = storeclock.NoCause // nothing was granted since it was announced
+	}
+	if cause == storeclock.DataLoss {
+		e.metrics.dataLosses.Inc()
+	}
+	e.members.beginGeneration(st.Generation)
+	e.applyReplicaStatus(st, asked, cause)
+	if err := e.domains.RefreshIfChanged(ctx, st.Domains); err != nil {
+		return err
+	}
+	return e.applyAfterRegistration(ctx, st)
+}
+
+// logRestoreMarkerFailure logs once each time that the restore marker begins to fail.
+func (e *Engine) logRestoreMarkerFailure(st store.Standing) {
+	e.history.mu.Lock()
+	defer e.history.mu.Unlock()
+	if st.Memory != nil && !e.history.markerFailed {
+		e.opts.Log.Warn("the outside memory does not work: after a restart of every replica nobody knows whether the database was restored", zap.Error(st.Memory))
+	}
+	e.history.markerFailed = st.Memory != nil
+}
+
+// applyReplicaStatus applies the result of a registration. After a data loss all expiry pauses.
+func (e *Engine) applyReplicaStatus(st store.Standing, asked boottime.Instant, cause storeclock.Cause) {
+	h := &e.history
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	at := e.opts.Clock.Boot()
+	otherTimeline := h.generation != 0 && h.identity != st.Identity
+	h.identity, h.generation, h.confirmed = st.Identity, max(h.generation, st.Generation), st.Generation
+	h.renewed, h.lostAt = asked, st.CutAt
+	var seen storeclock.Cause
+	h.watch, seen = h.watch.Observe(storeclock.Reading{Store: st.Now, Asked: asked, Answered: at})
+	h.longest = max(h.longest, st.Longest)
+	h.watch = h.watch.Committed(at).WithSessionTTL(h.longest - e.opts.LockDelay) // the watch adds that again
+	// A data loss that another process saw counts too, as long as a session that the store has lost
+	// may still act. A replica of the previous version stores only CutAt.
+	if cause == storeclock.DataLoss || st.Pausing || st.Now.Sub(st.CutAt) < st.Longest {
+		h.watch, seen = h.watch.PauseForDataLoss(at), storeclock.DataLoss
+	} else if otherTimeline { // heartbeats may be lost
+		h.watch, seen = h.watch.PauseForFailover(at), storeclock.Stalled
+	}
+	if st.Pausing {
+		h.pausing = st.Generation
+	}
+	e.recordPauseLocked(seen)
+	e.opts.Log.Info("enlisted", zap.Uint32("generation", uint32(h.generation)), zap.Bool("raised", st.Raised), zap.Bool("cut", st.Cut),
+		zap.String("system", st.Identity.System), zap.String("timeline", st.Identity.Timeline))
+}
