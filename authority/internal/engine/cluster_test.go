@@ -74,14 +74,15 @@ func (c *cluster) start(marker *memory.Outside) *member { return c.startRelease(
 func (c *cluster) startRelease(marker *memory.Outside, recovers bool) *member {
 	c.t.Helper()
 	o := options(c.clock)
-	o.Scheduler, o.Recovers, o.Lossless, o.Attempts = c, recovers, c.lossless, 1
+	o.Scheduler, o.Recovers, o.Lossless, o.Attempts, o.Metrics, o.Queue = c, recovers, c.lossless, 1, nil, 16
 	m := &member{id: o.Incarnation, marker: marker}
-	m.Engine = start(c.t, c.db.Open(memory.Options{MaxTTL: maxTTL + lockDelay, Outside: marker, Hook: func(p memory.Point) error {
+	m.Engine = engine.New(c.db.Open(memory.Options{MaxTTL: maxTTL + lockDelay, Outside: marker, Hook: func(p memory.Point) error {
 		if m.hook == nil {
 			return nil
 		}
 		return m.hook(p)
 	}}), o)
+	require.NoError(c.t, m.Start(c.t.Context()))
 	c.sweeping = append(c.sweeping, m)
 	return m
 }
@@ -141,6 +142,10 @@ func (c *cluster) leasesOf(s scope.Scope) []lease.Lease {
 // commitWithoutResponse runs a command whose response from the database is lost.
 func (c *cluster) commitWithoutResponse(m *member, command decide.Command) {
 	c.t.Helper()
+	require.ErrorIs(c.t, c.tryWithoutResponse(m, command), store.ErrOutcomeUnknown)
+}
+
+func (c *cluster) tryWithoutResponse(m *member, command decide.Command) error {
 	m.hook = func(p memory.Point) error {
 		if p.Call == "Transact" && p.Step == memory.StepAnswer {
 			return errors.New("connection reset")
@@ -148,8 +153,8 @@ func (c *cluster) commitWithoutResponse(m *member, command decide.Command) {
 		return nil
 	}
 	_, err := m.Do(c.t.Context(), command)
-	require.ErrorIs(c.t, err, store.ErrOutcomeUnknown)
 	m.hook = nil
+	return err
 }
 
 func grantCommand(n *node, s scope.Scope) decide.Command {

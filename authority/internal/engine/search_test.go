@@ -1,0 +1,133 @@
+package engine_test
+
+import (
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/memory"
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// lostPart is what happens between the copy of a standby and its promotion.
+type lostPart struct {
+	*cluster
+	replicas []*member // that have not ended
+	node     *node
+	scope    scope.Scope
+	told     map[epoch.Epoch]lease.State // what the node was told last
+}
+
+func (p *lostPart) newest() *member { return p.replicas[len(p.replicas)-1] }
+
+// nextCommand releases the scope, or asks for it.
+func (p *lostPart) nextCommand(m *member) decide.Command {
+	_, _ = m.Beat(p.t.Context(), lease.Beat{Session: p.node.session, Nonce: p.node.nonce}) // a replica that is cut off fails
+	if held := p.leasesOf(p.scope); len(held) > 0 {
+		return decide.Command{Command: id(p.node.name), Action: decide.Release(p.scope, lease.ReleaseRequest{Ref: refOf(p.node, held[0]), Why: lease.Released})}
+	}
+	return grantCommand(p.node, p.scope)
+}
+
+func (p *lostPart) changeHolder(m *member) {
+	if r, err := m.Do(p.t.Context(), p.nextCommand(m)); err == nil && r.Answer.Lease != nil {
+		p.told[r.Answer.Lease.Epoch] = r.Answer.Lease.State
+	}
+}
+
+func (p *lostPart) end(m *member) {
+	p.silence(m)
+	p.replicas = slices.DeleteFunc(p.replicas, func(other *member) bool { return other == m })
+}
+
+type lostEvent struct {
+	name string
+	do   func(p *lostPart)
+}
+
+func lostEvents() []lostEvent {
+	return []lostEvent{
+		{"the oldest replica commits", func(p *lostPart) { p.changeHolder(p.replicas[0]) }},
+		{"the newest replica commits", func(p *lostPart) { p.changeHolder(p.newest()) }},
+		{"a commit has no response", func(p *lostPart) { _ = p.tryWithoutResponse(p.newest(), p.nextCommand(p.newest())) }},
+		{"the node fetches its set", func(p *lostPart) {
+			set, _ := p.newest().Set(p.t.Context(), p.node.session, nil) // empty after an error
+			for _, l := range set.Leases {
+				p.told[l.Epoch] = l.State
+			}
+		}},
+		{"the oldest replica is cut off", func(p *lostPart) { p.silence(p.replicas[0]) }},
+		{"a replica starts", func(p *lostPart) { p.replicas = append(p.replicas, p.start(&memory.Outside{})) }},
+		{"the newest replica restarts", func(p *lostPart) {
+			former := p.newest()
+			p.end(former)
+			p.replicas = append(p.replicas, p.start(former.marker))
+		}},
+		{"the newest replica stops", func(p *lostPart) {
+			if len(p.replicas) > 1 {
+				require.NoError(p.t, p.newest().Leave(p.t.Context()))
+				p.end(p.newest())
+			}
+		}},
+		{"a whole pause passes", func(p *lostPart) { p.pass(maxTTL + 2*lockDelay) }},
+	}
+}
+
+// playLostPart reports whether the failover was recovered.
+func playLostPart(t *testing.T, members int, events []lostEvent) bool {
+	p := &lostPart{cluster: newCluster(t), scope: environment(t, "prod"), told: map[epoch.Epoch]lease.State{}}
+	for range members {
+		p.replicas = append(p.replicas, p.start(&memory.Outside{}))
+	}
+	p.pass(time.Second)
+	p.node = register(t, p.newest().Engine, "node-a")
+	standby := p.db.Snapshot()
+	var names []string
+	for _, e := range events {
+		e.do(p)
+		names = append(names, e.name)
+	}
+	p.sweeping = p.replicas
+	if p.failOver(standby) {
+		return false
+	}
+	stored, err := p.reader.Leases(t.Context(), store.LeaseFilter{Ended: true})
+	require.NoError(t, err)
+	for e, state := range p.told {
+		kept := slices.ContainsFunc(stored, func(l lease.Lease) bool { return l.Epoch == e && (state != lease.Ended || l.State == lease.Ended) })
+		require.True(t, kept, "with %d members, the node was told of a lease that is %s, and a recovery has lost that: %q", members, state, names)
+	}
+	return true
+}
+
+// Every order of the events is played on the real engine, with one member and with two.
+func TestI11_ExhaustiveSearchFindsNoRecoveryThatLosesWhatWasTold(t *testing.T) {
+	t.Parallel()
+	depth, played, recovered := 3, 0, 0
+	if os.Getenv("LONG") != "" {
+		depth = 5
+	}
+	var extend func(events []lostEvent)
+	extend = func(events []lostEvent) {
+		for members := 1; members <= 2; members++ {
+			if played++; playLostPart(t, members, events) {
+				recovered++
+			}
+		}
+		for _, e := range lostEvents() {
+			if len(events) < depth {
+				extend(append(slices.Clip(events), e))
+			}
+		}
+	}
+	extend(nil)
+	t.Logf("%d histories of up to %d events, %d recovered", played, depth, recovered)
+	require.Greater(t, recovered, played/20)
+}
