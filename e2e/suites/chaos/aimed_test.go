@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 )
@@ -168,6 +170,9 @@ func (w *world) promoteApart(ctx context.Context, n *node) error {
 	if err := errors.Join(d.standby.Start(ctx), d.standby.Promote(ctx)); err != nil {
 		return err
 	}
+	if err := disguiseAsOtherSystem(ctx, d.standby.URL(d.name)); err != nil {
+		return err
+	}
 	former, switched := d.primary, false
 	turn := func(ctx context.Context, h holder) error {
 		switched = true
@@ -184,4 +189,16 @@ func (w *world) promoteApart(ctx context.Context, n *node) error {
 	}
 	former.Stop()
 	return errors.Join(err, d.addStandby(ctx))
+}
+
+// disguiseAsOtherSystem makes a promotion a data loss at once, as a move by logical replication is. The
+// replicas would write the lost lease again otherwise.
+func disguiseAsOtherSystem(ctx context.Context, url string) error {
+	conn, err := pgx.Connect(ctx, url)
+	if err != nil {
+		return err
+	}
+	defer conn.Close(ctx)
+	_, err = conn.Exec(ctx, "UPDATE authority SET system_id = 'another'")
+	return err
 }

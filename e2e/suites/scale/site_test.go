@@ -1,8 +1,10 @@
 package scale_test
 
 import (
+	"net"
 	"os"
 	"path/filepath"
+	"strconv"
 	"testing"
 	"time"
 
@@ -13,6 +15,7 @@ import (
 	"github.com/forgeyard/concurrency/e2e/crowd"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/e2e/measure"
+	"github.com/forgeyard/concurrency/e2e/relay"
 	"github.com/forgeyard/concurrency/shared/pgtest"
 )
 
@@ -47,16 +50,32 @@ type site struct {
 	authority *cluster.Authority
 	postgres  *pgtest.Server
 	db        *pgx.Conn
+	way       *relay.Relay // from the authority to Postgres; nil: there is none
 }
 
 func startSite(b *testing.B) *site {
+	return startSiteAt(b, func(s *site) string { return s.postgres.URL("postgres") })
+}
+
+// startSiteBehindRelay lets the benchmark lead the authority to another server.
+func startSiteBehindRelay(b *testing.B) *site {
+	return startSiteAt(b, func(s *site) (url string) {
+		var err error
+		s.way, err = relay.New(net.JoinHostPort("127.0.0.1", strconv.Itoa(s.postgres.Port)))
+		require.NoError(b, err)
+		b.Cleanup(s.way.Close)
+		return "postgres://postgres@" + s.way.Addr + "/postgres?sslmode=disable"
+	})
+}
+
+func startSiteAt(b *testing.B, urlOf func(*site) string) *site {
 	s := &site{b: b, opts: workplace(b)}
 	var err error
 	s.postgres, err = pgtest.New(b.Context(), pgtest.Options{Settings: map[string]string{"shared_buffers": "128MB"}}) // as Debian installs it
 	require.NoError(b, err)
 	b.Cleanup(s.postgres.Stop)
 	s.authority, err = cluster.ServeAuthority(b.Context(), s.opts, cluster.Serving{
-		PostgresURL: s.postgres.URL("postgres"), More: map[string]any{"profiling": true, "log": map[string]any{"format": "json"}},
+		PostgresURL: urlOf(s), More: map[string]any{"profiling": true, "log": map[string]any{"format": "json"}},
 		Policy: map[string]any{"version": 1, "rules": []any{
 			map[string]any{"match": "acme/*", "why": "benchmark", "on_unclean_end": "free", "queue_limit": manyWaiters},
 		}},

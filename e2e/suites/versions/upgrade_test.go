@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"strconv"
 	"testing"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 	"github.com/forgeyard/concurrency/e2e/promise"
 	"github.com/forgeyard/concurrency/e2e/provider"
+	"github.com/forgeyard/concurrency/e2e/relay"
 	"github.com/forgeyard/concurrency/shared/pgtest"
 )
 
@@ -251,4 +253,37 @@ func TestTenJobsDoNotNoticeANewSidecarOrTheOldOneAgain(t *testing.T) {
 		require.Empty(t, j.ends(0))
 	}
 	promise.Kept(t, provider.Judge(m.provider.Log(), true))
+}
+
+// The old replica cannot check in, so the failover is a data loss, as it was before.
+func TestAFailoverInTheMiddleOfAnUpgradeMakesNoSecondOwner(t *testing.T) {
+	t.Parallel()
+	primary, err := pgtest.New(t.Context(), pgtest.Options{})
+	require.NoError(t, err)
+	t.Cleanup(primary.Stop)
+	address := func(db *pgtest.Server) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(db.Port)) }
+	way, err := relay.New(address(primary))
+	require.NoError(t, err)
+	t.Cleanup(way.Close)
+	m := installed(t, "postgres://postgres@"+way.Addr+"/postgres?sslmode=disable")
+	m.installs("forgeyard-authority", m.new)
+	require.NoError(t, m.replicas[0].Stop())
+	require.NoError(t, m.replicas[0].Restart(t.Context()))
+	standby, err := pgtest.New(t.Context(), pgtest.Options{Basebackup: primary})
+	require.NoError(t, err)
+	t.Cleanup(standby.Stop)
+	standby.Kill() // it follows no more
+	s := m.works()
+
+	primary.Kill()
+	require.NoError(t, standby.Start(t.Context()))
+	require.NoError(t, standby.Promote(t.Context()))
+	way.Target(address(standby))
+	way.Cut()
+	s.holder.ends(115)
+	require.Greater(t, s.next.says("epoch "), s.epoch, "both have 18 digits")
+	s.next.goesOn("after the failover")
+	require.NoError(t, s.next.in.Close())
+	s.next.ends(0)
+	promise.Kept(t, provider.Judge(s.provider.Log(), true))
 }
