@@ -1,6 +1,7 @@
 package engine_test
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"testing"
@@ -36,6 +37,23 @@ type member struct {
 	id     string
 	marker *memory.Outside
 	hook   memory.Hook
+	// afterCommit runs once, between the response of the database and its arrival at the engine.
+	afterCommit func()
+}
+
+// memberStore is the connection of a member.
+type memberStore struct {
+	*memory.Store
+	member *member
+}
+
+func (s memberStore) TransactCounted(ctx context.Context, b store.Batch, decide func(store.Loaded) (store.Changes, error)) (int64, error) {
+	number, err := s.Store.TransactCounted(ctx, b, decide)
+	if delay := s.member.afterCommit; delay != nil {
+		s.member.afterCommit = nil
+		delay()
+	}
+	return number, err
 }
 
 func newCluster(t *testing.T) *cluster {
@@ -76,12 +94,12 @@ func (c *cluster) startRelease(marker *memory.Outside, recovers bool) *member {
 	o := options(c.clock)
 	o.Scheduler, o.Recovers, o.Lossless, o.Attempts, o.Metrics, o.Queue = c, recovers, c.lossless, 1, nil, 16
 	m := &member{id: o.Incarnation, marker: marker}
-	m.Engine = engine.New(c.db.Open(memory.Options{MaxTTL: maxTTL + lockDelay, Outside: marker, Hook: func(p memory.Point) error {
+	m.Engine = engine.New(memberStore{c.db.Open(memory.Options{MaxTTL: maxTTL + lockDelay, Outside: marker, Hook: func(p memory.Point) error {
 		if m.hook == nil {
 			return nil
 		}
 		return m.hook(p)
-	}}), o)
+	}}), m}, o)
 	require.NoError(c.t, m.Start(c.t.Context()))
 	c.sweeping = append(c.sweeping, m)
 	return m

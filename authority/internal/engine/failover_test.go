@@ -128,13 +128,7 @@ func TestFC51_AResponseThatComesAfterTheCheckInIsWithheld(t *testing.T) {
 	c, prod := newCluster(t), environment(t, "prod")
 	first, _, a, _ := c.pair()
 	standby := c.db.Snapshot()
-	first.hook = func(p memory.Point) error {
-		if p.Call == "Transact" && p.Step == memory.StepAnswer {
-			first.hook = nil
-			require.False(t, c.failOver(standby))
-		}
-		return nil
-	}
+	first.afterCommit = func() { require.False(t, c.failOver(standby)) }
 	_, err := first.Do(t.Context(), grantCommand(a, prod))
 	require.ErrorIs(t, err, store.ErrOutcomeUnknown)
 	require.Empty(t, c.leasesOf(prod))
