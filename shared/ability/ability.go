@@ -63,12 +63,15 @@ const (
 	// News: the authority sends grants on the stream of the session. Without it the sidecar gets a
 	// hint, and fetches its set.
 	News Name = "news"
+	// Grace: a paused command outlasts the hard deadline of its hold. Without it in the run, the sidecar
+	// and the authority, the command is ended at that deadline.
+	Grace Name = "grace"
 )
 
 // List returns the abilities of this version, in the form in which they are announced.
 func List() []string {
 	var out []string
-	for _, n := range []Name{NodeTenants, SilentNodes, Work, Pages, ListFilters, AuditFilters, Keeps, HandoverTimeout, LeaseResults, AllWaiting, NextSession, ExitCodes, Left, Claims, News} {
+	for _, n := range []Name{NodeTenants, SilentNodes, Work, Pages, ListFilters, AuditFilters, Keeps, HandoverTimeout, LeaseResults, AllWaiting, NextSession, ExitCodes, Left, Claims, News, Grace} {
 		out = append(out, string(n))
 	}
 	return out

@@ -73,6 +73,11 @@ func Acquire(f Facts, p Policy, c Case, r AcquireRequest) (Change, Answer) {
 // Admit says whether the scope would be granted now, or else why not: Busy when
 // the end of a lease can help, Rejected otherwise. The case must be settled.
 func (f Facts) Admit(p Policy, c Case, r AcquireRequest) (Answer, bool) {
+	return f.checkGrantable(p, c.Apply(f.expireLeasesForGrant(p, c, r)), r)
+}
+
+// checkGrantable is Admit if no lease ends for the request.
+func (f Facts) checkGrantable(p Policy, c Case, r AcquireRequest) (Answer, bool) {
 	if refused := cmp.Or(f.Elsewhere(c.Scope.Scope), Admissible(p, c, r)); refused != nil {
 		return *refused, false
 	}
@@ -231,8 +236,20 @@ func (f Facts) retryAfterHint(p Policy, l Lease, s Session) time.Duration {
 }
 
 // Grant gives the scope to s, which Admit has found possible, under a new
-// epoch. A keep for the lineage of the request ends with that.
+// epoch. A keep for the lineage of the request ends with that, and so do expired leases in its way.
 func (f Facts) Grant(p Policy, c Case, s Session, r AcquireRequest) (Change, Answer) {
+	expired := f.expireLeasesForGrant(p, c, r)
+	if len(expired.Leases) == 0 {
+		return f.grantOrContinueKeep(p, c, s, r)
+	}
+	granted, a := f.grantOrContinueKeep(p, c.Apply(expired), s, r)
+	if a.Code != Acquired {
+		return granted, a
+	}
+	return expired.merge(granted), a
+}
+
+func (f Facts) grantOrContinueKeep(p Policy, c Case, s Session, r AcquireRequest) (Change, Answer) {
 	if k, kept := c.findKeepFor(r); kept {
 		return f.continueKeep(p, c, s, r, k)
 	}

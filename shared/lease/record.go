@@ -236,6 +236,8 @@ type Session struct {
 	Applied    SetVersion    `json:"applied"` // gates closed and connections cut up to here
 	EndedAt    time.Time     `json:"ended_at"`
 	End        SessionEnd    `json:"end"`
+	// Grace is how long after their expiry its leases are ended only to grant their scopes.
+	Grace time.Duration `json:"grace,omitempty"`
 }
 
 // Version is the present set version of s under generation g.

@@ -18,6 +18,7 @@ type RegisterRequest struct {
 	TTL         time.Duration
 	Resume      string // session id, or empty
 	ResumeNonce string
+	Grace       time.Duration `json:",omitempty"` // of the session; at most MaxGrace counts
 }
 
 // SameNode reports whether nodes of one name and of these tenants are one node. Within a
@@ -37,7 +38,7 @@ func SameNode(tenants, others []string) bool {
 // process that proves the former one dead: same boot, same locked file. In
 // every other case the node waits for that end (Wait), so that a cloned data
 // directory or a second instance takes nothing over (DESIGN 3, Session 8;
-// FC-06, FC-99). A retry of the request that opened or resumed the session gets the same response,
+// FC-06, FC-99). Within its grace, an expired session can be resumed too. A retry of the request that opened or resumed the session gets the same response,
 // also for the next process there: the one that asked may have died before it got the response.
 func Register(f Facts, open *Session, r RegisterRequest) (Change, Answer) {
 	if open == nil {
@@ -53,6 +54,9 @@ func Register(f Facts, open *Session, r RegisterRequest) (Change, Answer) {
 		}
 		return ch, Answer{Code: Resumed, Session: &s, Version: s.Version(f.Generation), Remaining: f.Remaining(s)}
 	}
+	if f.isWithinGrace(s) && r.provesPredecessorDead(s) {
+		return f.resumeSession(s, r)
+	}
 	if f.isSessionSilent(s, f.LockDelay) {
 		s.End, s.EndedAt = SessionReplaced, f.Now
 		fresh := f.newSession(r)
@@ -60,10 +64,15 @@ func Register(f Facts, open *Session, r RegisterRequest) (Change, Answer) {
 		return Change{Sessions: []Session{s, fresh}, Audit: []Audit{line}}, Answer{Code: Registered, Session: &fresh, Version: fresh.Version(f.Generation), Remaining: f.Remaining(fresh)}
 	}
 	if r.provesPredecessorDead(s) {
-		s.Nonce, s.Applied, s.LockDelay = r.Nonce, SetVersion{}, f.sessionLockDelay(s)
-		return Change{Sessions: []Session{s}}, Answer{Code: Resumed, Session: &s, Version: s.Version(f.Generation), Remaining: f.Remaining(s)}
+		return f.resumeSession(s, r)
 	}
 	return Change{}, f.nodeConflictAnswer(s, r)
+}
+
+func (f Facts) resumeSession(s Session, r RegisterRequest) (Change, Answer) {
+	s.Nonce, s.Applied, s.LockDelay = r.Nonce, SetVersion{}, f.sessionLockDelay(s)
+	s.Grace = r.boundedGrace()
+	return Change{Sessions: []Session{s}}, Answer{Code: Resumed, Session: &s, Version: s.Version(f.Generation), Remaining: f.Remaining(s)}
 }
 
 // provesPredecessorDead reports whether r comes from a process that can only run because the
@@ -84,6 +93,7 @@ func (f Facts) newSession(r RegisterRequest) Session {
 	return Session{
 		ID: r.Session, Node: r.Node, Tenants: r.Tenants, Nonce: r.Nonce, BootID: r.BootID, LockFile: r.LockFile,
 		TTL: r.TTL, LockDelay: f.LockDelay, Registered: f.Now, ExpiresAt: f.Now.Add(r.TTL), SetVersion: 1,
+		Grace: r.boundedGrace(),
 	}
 }
 

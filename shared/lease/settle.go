@@ -3,7 +3,8 @@ package lease
 // Settle ends every lease of the scope whose session has gone silent, that was not
 // claimed in time, or that has drained. A lease that was held for longer than the policy
 // allows starts to drain. The sweeper calls Settle, and so does every other rule before
-// it decides: an expired lease blocks nobody even when no sweeper runs (FC-08).
+// it decides: an expired lease blocks nobody even when no sweeper runs (FC-08). A lease
+// within its grace stays: only a grant ends it.
 func (f Facts) Settle(p Policy, c Case) Change {
 	var ch Change
 	for _, l := range c.Leases {
@@ -32,8 +33,8 @@ func (f Facts) settleLease(p Policy, c Case, l Lease, s Session) Change {
 		if s.End == SessionRevoked {
 			return f.endLeaseOfRevokedSession(p, c, l, s)
 		}
-		if f.isSessionSilent(s, f.scopeLockDelay(p)) {
-			return f.endLease(p, c, l, s, Expired, endDetails{by: Authority, detail: describeSilence(s)})
+		if f.isSessionSilent(s, f.scopeLockDelay(p)) && !f.IsInGrace(p, l, s) {
+			return f.expireLease(p, c, l, s)
 		}
 		if f.hasSupersedeTimedOut(p, l, s) {
 			return f.startDrain(l, s, Superseded, Authority, "by "+HolderOf(l.SupersededBy).String())
@@ -48,6 +49,10 @@ func (f Facts) settleLease(p Policy, c Case, l Lease, s Session) Change {
 	case Ended:
 	}
 	return Change{}
+}
+
+func (f Facts) expireLease(p Policy, c Case, l Lease, s Session) Change {
+	return f.endLease(p, c, l, s, Expired, endDetails{by: Authority, detail: describeSilence(s)})
 }
 
 func describeSilence(s Session) string {

@@ -65,6 +65,9 @@ func (r *records) dueScopes(h dueClock, grace time.Duration) []scope.Scope {
 
 func (r *records) isLeaseDue(h dueClock, l *lease.Lease, grace time.Duration) bool {
 	s := r.sessions.rows[l.Session]
+	if s != nil {
+		grace = max(grace, s.Grace)
+	}
 	switch {
 	case h.isSessionOverdue(s, grace), h.isSessionOverdue(s, 0) && r.scopeRecord(l.Scope).Queued > 0:
 		return true

@@ -25,7 +25,7 @@ type statements struct {
 
 func newStatements() statements {
 	put, arguments := formatCalls(1, sqlFunction{"put_scopes", 10}, // first, because it tells the triggers that it has raised the revisions
-		sqlFunction{"put_sessions", 17}, sqlFunction{"put_leases", 33}, sqlFunction{"put_waiters", 17}, sqlFunction{"add_audit", 8})
+		sqlFunction{"put_sessions", 18}, sqlFunction{"put_leases", 33}, sqlFunction{"put_waiters", 17}, sqlFunction{"add_audit", 8})
 	prove, proving := formatCalls(arguments+1, sqlFunction{"prove", 27})
 	prove = fmt.Sprintf("prove_domains(%s, $%d)", prove, arguments+proving+1)
 	return statements{write: `SELECT ` + put, proved: `SELECT commits, ` + put + ` FROM ` + prove + ` AS commits WHERE commits > 0`}
@@ -164,6 +164,7 @@ func sessionArrays(l store.Loaded, changed []lease.Session) []any {
 		columnArray(ss, func(s *lease.Session) string { return string(s.End) }),
 		columnArray(ss, func(s *lease.Session) time.Duration { return s.LockDelay }),
 		idsNotLoaded(ids, l.Sessions),
+		columnArray(ss, func(s *lease.Session) time.Duration { return s.Grace }),
 	}
 }
 

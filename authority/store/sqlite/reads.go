@@ -91,7 +91,7 @@ func readEndedLeases(ctx context.Context, q querier, session string, known []str
 const dueScopesQuery = `
 	SELECT scope FROM (
 	SELECT l.scope FROM session s JOIN lease l ON l.session = s.id AND l.state <> 'ended'
-	 WHERE s.ended <> '' OR s.expires_at <= :now - :grace OR s.expires_at > :now + max(:far, s.ttl)
+	 WHERE s.ended <> '' OR s.expires_at <= :now - max(:grace, s.grace) OR s.expires_at > :now + max(:far, s.ttl)
 	UNION SELECT l.scope FROM session s JOIN lease l ON l.session = s.id AND l.state <> 'ended' JOIN scope c ON c.id = l.scope_id AND c.queued > 0
 	 WHERE s.expires_at <= :now
 	UNION SELECT scope FROM lease WHERE state = 'granted' AND (claim_by <= :now OR claim_by > :now + :far)

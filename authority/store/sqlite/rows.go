@@ -97,16 +97,16 @@ func sessionValues(s lease.Session) []any {
 	return []any{
 		s.ID, s.Node, toJSON(s.Tenants), s.Nonce, s.BootID, int64(s.LockFile.Device), int64(s.LockFile.Inode), s.TTL.Microseconds(),
 		toMicros(s.Registered), toMicros(s.ExpiresAt), s.SetVersion, s.Applied.Generation, s.Applied.Version, toMicros(s.EndedAt), string(s.End),
-		s.LockDelay.Microseconds(),
+		s.LockDelay.Microseconds(), s.Grace.Microseconds(),
 	}
 }
 
 const putSession = `INSERT INTO session (id, node, tenants, nonce, boot_id, lock_device, lock_inode, ttl, registered_at,
-	expires_at, set_version, applied_generation, applied_version, ended_at, ended, lock_delay)
-	VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)
+	expires_at, set_version, applied_generation, applied_version, ended_at, ended, lock_delay, grace)
+	VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)
 	ON CONFLICT (id) DO UPDATE SET nonce = excluded.nonce, expires_at = excluded.expires_at, set_version = excluded.set_version,
 	applied_generation = excluded.applied_generation, applied_version = excluded.applied_version,
-	ended_at = excluded.ended_at, ended = excluded.ended, lock_delay = excluded.lock_delay`
+	ended_at = excluded.ended_at, ended = excluded.ended, lock_delay = excluded.lock_delay, grace = excluded.grace`
 
 func leaseValues(l lease.Lease) []any {
 	id, holder := l.Scope.ID(), store.EncodeHolder(l.Holder)

@@ -50,6 +50,12 @@ func testDueListsOnlyExpiredWork(t *testing.T, b *Bench) {
 	silent.ExpiresAt = past
 	putSession(t, b, silent)
 	require.ElementsMatch(t, []scope.Scope{live.Scope, late.Scope, drained.Scope, limited.Scope}, listDueScopes(t, b))
+
+	silent.ExpiresAt, silent.Grace = past.Add(30*time.Minute), lease.MaxGrace
+	putSession(t, b, silent)
+	if loadSession(t, b.Store, s.ID).Grace != 0 { // a store may lack the column: no lease stays then
+		require.NotContains(t, listDueScopes(t, b), live.Scope, "it stays for the grace of its session")
+	}
 }
 
 // One session row makes all of them due and grantable. Nothing is written for a lease before its

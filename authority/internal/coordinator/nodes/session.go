@@ -42,6 +42,7 @@ type Registration struct {
 	Software    string // program and build of the sidecar
 	Address     string // that it connects from, for display
 	OneJob      bool   // the sidecar ends with its job
+	Grace       time.Duration
 }
 
 // Register opens or resumes the session of a node. Valid receipts ahead of the
@@ -71,7 +72,7 @@ func (c *Coordinator) Register(ctx context.Context, caller Caller, r Registratio
 	a, replayed, err := c.core.Do(ctx, id.WithAction(decide.Register(lease.RegisterRequest{
 		Session: c.cfg.NewID(), Node: caller.Node, Tenants: caller.Tenants,
 		Nonce: r.Nonce, BootID: r.BootID, LockFile: r.LockFile, TTL: r.TTL,
-		Resume: r.Resume, ResumeNonce: r.ResumeNonce,
+		Resume: r.Resume, ResumeNonce: r.ResumeNonce, Grace: r.Grace,
 	}, witnesses)))
 	switch {
 	case err != nil:

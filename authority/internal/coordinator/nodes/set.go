@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
@@ -21,6 +23,8 @@ type Set struct {
 	Remaining time.Duration // of the session, counted from the sending of the request
 	Refused   lease.Reason  // empty: the set holds
 	Detail    string        // of the refusal
+	// History is an opaque token. If two sets have the same, the store has lost no data between them.
+	History string
 }
 
 // FetchSet reads the set of the caller's session.
@@ -46,6 +50,13 @@ func (c *Coordinator) FetchSet(ctx context.Context, caller Caller, session, nonc
 	case s.Nonce != nonce:
 		return Set{Refused: lease.WrongNonce}, nil
 	}
+	history := c.cfg.Engine.History()
+	if got.Version.Generation != history.Generation { // the token would be that of another history
+		return Set{}, fmt.Errorf("fetch set: %w: the set was read before the generation rose", store.ErrConflict)
+	}
 	got.Owed = slices.DeleteFunc(got.Owed, func(l lease.Lease) bool { return !access.NodeOf(caller.Tenants, l.Scope.Tenant()) }) // of another node with the same name
-	return Set{Set: got, Remaining: c.core.Facts(got.Now).Remaining(s)}, nil
+	return Set{Set: got, Remaining: c.core.Facts(got.Now).Remaining(s), History: historyToken(history)}, nil
 }
+
+// historyToken is valid for the generation of h only.
+func historyToken(h engine.History) string { return strconv.FormatInt(h.LostAt.UnixMicro(), 36) }

@@ -114,6 +114,9 @@ func (s *txState) checkSelfDeadlock(f lease.Facts, w waitqueue.Waiter) *lease.An
 		for _, l := range s.leasesOf(s.scopeID(a.Scope)) {
 			if lease.PartOf(w.Lineage, l.Lineage) && l.Units() > 0 && !l.IsKeep() {
 				v, _ := s.lookupSession(l.Session)
+				if f.IsInGrace(s.policyOf(a.Scope), l, v) { // it ends without its holder
+					continue
+				}
 				return &lease.Answer{
 					Code: lease.Rejected, Reason: lease.SelfDeadlock, Epoch: l.Epoch, Holder: f.Summarize(l, v),
 					Detail: fmt.Sprintf("%s would wait for its own operation %s: %s holds %s", w.Holder, l.Lineage, l.Holder, a.Scope),

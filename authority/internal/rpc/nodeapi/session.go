@@ -129,6 +129,7 @@ func fromRegister(r *pb.Register, address string) nodes.Registration {
 		Address: address, OneJob: r.GetOneJob(), CommandID: r.GetCommandId(), Nonce: r.GetNonce(), BootID: r.GetBootId(),
 		LockFile: lease.LockFile{Device: r.GetLockDevice(), Inode: r.GetLockInode()},
 		TTL:      r.GetTtl().AsDuration(), Resume: r.GetResumeSession(), ResumeNonce: r.GetResumeNonce(), Software: r.GetSoftware(),
+		Grace: r.GetGrace().AsDuration(),
 	}
 	for _, have := range r.GetReceipts() {
 		out.Receipts = append(out.Receipts, nodes.Receipt{
@@ -226,6 +227,7 @@ func (s *stream) handleFetchSet(ctx context.Context, f *pb.FetchSet) *pb.DownFra
 	}
 	out := &pb.LeaseSet{
 		Session: set.Session.ID, Version: wire.ToVersion(set.Version), Remaining: durationpb.New(set.Remaining), Code: string(lease.Done),
+		History: set.History,
 	}
 	for _, l := range set.Leases {
 		out.Leases = append(out.Leases, wire.ToLease(l, set.Now))

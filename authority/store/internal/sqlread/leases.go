@@ -11,13 +11,13 @@ import (
 
 // SessionColumns are the columns that ScanSession reads, of the table session named s.
 const SessionColumns = `s.id, s.node, s.tenants, s.nonce, s.boot_id, s.lock_device, s.lock_inode, s.ttl, s.registered_at,
-	s.expires_at, s.set_version, s.applied_generation, s.applied_version, s.ended_at, s.ended, s.lock_delay`
+	s.expires_at, s.set_version, s.applied_generation, s.applied_version, s.ended_at, s.ended, s.lock_delay, s.grace`
 
 // ScanSession reads SessionColumns.
 func ScanSession(r Row) (s lease.Session, err error) {
 	var device, inode int64
 	err = r.Decode(&s.ID, &s.Node, &s.Tenants, &s.Nonce, &s.BootID, &device, &inode, &s.TTL, &s.Registered,
-		&s.ExpiresAt, &s.SetVersion, &s.Applied.Generation, &s.Applied.Version, &s.EndedAt, &s.End, &s.LockDelay)
+		&s.ExpiresAt, &s.SetVersion, &s.Applied.Generation, &s.Applied.Version, &s.EndedAt, &s.End, &s.LockDelay, &s.Grace)
 	s.LockFile = lease.LockFile{Device: uint64(device), Inode: uint64(inode)}
 	return s, wrapWithRowKey("session", s.ID, err)
 }

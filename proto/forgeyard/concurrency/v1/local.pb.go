@@ -423,12 +423,15 @@ type HoldEvent struct {
 	ParkedReason       string               `protobuf:"bytes,41,opt,name=parked_reason,json=parkedReason,proto3" json:"parked_reason,omitempty"`                     // the reason in parked, for programs; empty: not known
 	UsualDuration      *durationpb.Duration `protobuf:"bytes,45,opt,name=usual_duration,json=usualDuration,proto3" json:"usual_duration,omitempty"`                  // for which the scope that it waits for is held; absent: not known
 	// In Status, for the caller's own holds:
-	Lineage       string               `protobuf:"bytes,50,opt,name=lineage,proto3" json:"lineage,omitempty"`
-	DetachedFor   *durationpb.Duration `protobuf:"bytes,51,opt,name=detached_for,json=detachedFor,proto3" json:"detached_for,omitempty"` // the time left of a hold that is bound to a time; absent for others
-	Link          string               `protobuf:"bytes,52,opt,name=link,proto3" json:"link,omitempty"`                                  // the page of the job that has asked for it
-	Site          string               `protobuf:"bytes,1000,opt,name=site,proto3" json:"site,omitempty"`                                // with the reason other-site: the one whose sidecar to ask
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Lineage     string               `protobuf:"bytes,50,opt,name=lineage,proto3" json:"lineage,omitempty"`
+	DetachedFor *durationpb.Duration `protobuf:"bytes,51,opt,name=detached_for,json=detachedFor,proto3" json:"detached_for,omitempty"` // the time left of a hold that is bound to a time; absent for others
+	Link        string               `protobuf:"bytes,52,opt,name=link,proto3" json:"link,omitempty"`                                  // the page of the job that has asked for it
+	Site        string               `protobuf:"bytes,1000,opt,name=site,proto3" json:"site,omitempty"`                                // with the reason other-site: the one whose sidecar to ask
+	// For a hold with pausable work:
+	Grace          *durationpb.Duration `protobuf:"bytes,1001,opt,name=grace,proto3" json:"grace,omitempty"`                                          // paused work may wait this long after the hard deadline; absent: not at all
+	UncertainSince int64                `protobuf:"varint,1002,opt,name=uncertain_since,json=uncertainSince,proto3" json:"uncertain_since,omitempty"` // opaque; names the present period of uncertainty
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *HoldEvent) Reset() {
@@ -748,6 +751,20 @@ func (x *HoldEvent) GetSite() string {
 	return ""
 }
 
+func (x *HoldEvent) GetGrace() *durationpb.Duration {
+	if x != nil {
+		return x.Grace
+	}
+	return nil
+}
+
+func (x *HoldEvent) GetUncertainSince() int64 {
+	if x != nil {
+		return x.UncertainSince
+	}
+	return 0
+}
+
 // LocalReleaseRequest gives a hold back; with the key of the first hold of a
 // request for several scopes, all of them.
 type LocalReleaseRequest struct {
@@ -950,7 +967,13 @@ type WorkRequest struct {
 	Work    string                 `protobuf:"bytes,2,opt,name=work,proto3" json:"work,omitempty"` // for people: the name of the command; empty: it has ended
 	// The work is done by the processes that the caller starts from now on, and by their descendants.
 	// The sidecar kills them if they outlive the hard deadline of a hold that has ended.
-	Supervised    bool `protobuf:"varint,1000,opt,name=supervised,proto3" json:"supervised,omitempty"`
+	Supervised bool `protobuf:"varint,1000,opt,name=supervised,proto3" json:"supervised,omitempty"`
+	// With supervised: the caller pauses these processes while the hold is not confirmed, so that the
+	// hold can be suspended at its hard deadline. Events then have a grace, if the sidecar has one.
+	Pausable bool `protobuf:"varint,1001,opt,name=pausable,proto3" json:"pausable,omitempty"`
+	// Not 0: the request only reports that all of these processes are paused, and stay so until the
+	// hold is owned again. The value is uncertain_since of the last event.
+	PausedFor     int64 `protobuf:"varint,1002,opt,name=paused_for,json=pausedFor,proto3" json:"paused_for,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1004,6 +1027,20 @@ func (x *WorkRequest) GetSupervised() bool {
 		return x.Supervised
 	}
 	return false
+}
+
+func (x *WorkRequest) GetPausable() bool {
+	if x != nil {
+		return x.Pausable
+	}
+	return false
+}
+
+func (x *WorkRequest) GetPausedFor() int64 {
+	if x != nil {
+		return x.PausedFor
+	}
+	return 0
 }
 
 type WorkResponse struct {
@@ -2593,7 +2630,7 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x05units\x18\x02 \x01(\x05R\x05units\x12.\n" +
 	"\x10expected_version\x18\x03 \x01(\x04H\x00R\x0fexpectedVersion\x88\x01\x01\x12 \n" +
 	"\vreservation\x18\x04 \x01(\tR\vreservationB\x13\n" +
-	"\x11_expected_version\"\xe4\r\n" +
+	"\x11_expected_version\"\xc0\x0e\n" +
 	"\tHoldEvent\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x14\n" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x14\n" +
@@ -2638,7 +2675,9 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\alineage\x182 \x01(\tR\alineage\x12<\n" +
 	"\fdetached_for\x183 \x01(\v2\x19.google.protobuf.DurationR\vdetachedFor\x12\x12\n" +
 	"\x04link\x184 \x01(\tR\x04link\x12\x13\n" +
-	"\x04site\x18\xe8\a \x01(\tR\x04site\x1a;\n" +
+	"\x04site\x18\xe8\a \x01(\tR\x04site\x120\n" +
+	"\x05grace\x18\xe9\a \x01(\v2\x19.google.protobuf.DurationR\x05grace\x12(\n" +
+	"\x0funcertain_since\x18\xea\a \x01(\x03R\x0euncertainSince\x1a;\n" +
 	"\rBaseUrlsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a<\n" +
@@ -2655,13 +2694,16 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\"\x14\n" +
 	"\x12LocalClaimResponse\"/\n" +
 	"\x12LocalSettleRequest\x12\x19\n" +
-	"\bhold_key\x18\x01 \x01(\tR\aholdKey\"]\n" +
+	"\bhold_key\x18\x01 \x01(\tR\aholdKey\"\x9a\x01\n" +
 	"\vWorkRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x12\n" +
 	"\x04work\x18\x02 \x01(\tR\x04work\x12\x1f\n" +
 	"\n" +
 	"supervised\x18\xe8\a \x01(\bR\n" +
-	"supervised\"\x0e\n" +
+	"supervised\x12\x1b\n" +
+	"\bpausable\x18\xe9\a \x01(\bR\bpausable\x12\x1e\n" +
+	"\n" +
+	"paused_for\x18\xea\a \x01(\x03R\tpausedFor\"\x0e\n" +
 	"\fWorkResponse\"a\n" +
 	"\x0fGiveBackRequest\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x18\n" +
@@ -2874,64 +2916,65 @@ var file_forgeyard_concurrency_v1_local_proto_depIdxs = []int32{
 	36, // 17: forgeyard.concurrency.v1.HoldEvent.superseded_by_holder:type_name -> forgeyard.concurrency.v1.Holder
 	37, // 18: forgeyard.concurrency.v1.HoldEvent.usual_duration:type_name -> google.protobuf.Duration
 	37, // 19: forgeyard.concurrency.v1.HoldEvent.detached_for:type_name -> google.protobuf.Duration
-	37, // 20: forgeyard.concurrency.v1.DetachRequest.detach:type_name -> google.protobuf.Duration
-	37, // 21: forgeyard.concurrency.v1.StatusResponse.confirmed_ago:type_name -> google.protobuf.Duration
-	2,  // 22: forgeyard.concurrency.v1.StatusResponse.holds:type_name -> forgeyard.concurrency.v1.HoldEvent
-	40, // 23: forgeyard.concurrency.v1.EffectsResponse.effects:type_name -> forgeyard.concurrency.v1.Effect
-	40, // 24: forgeyard.concurrency.v1.BeginEffectResponse.effect:type_name -> forgeyard.concurrency.v1.Effect
-	40, // 25: forgeyard.concurrency.v1.FinishEffectResponse.effect:type_name -> forgeyard.concurrency.v1.Effect
-	41, // 26: forgeyard.concurrency.v1.BeginKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	42, // 27: forgeyard.concurrency.v1.BeginKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
-	41, // 28: forgeyard.concurrency.v1.CompleteKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	42, // 29: forgeyard.concurrency.v1.CompleteKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
-	41, // 30: forgeyard.concurrency.v1.InspectKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	42, // 31: forgeyard.concurrency.v1.InspectKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
-	43, // 32: forgeyard.concurrency.v1.EvidenceResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
-	44, // 33: forgeyard.concurrency.v1.LocalResolveRequest.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
-	45, // 34: forgeyard.concurrency.v1.WatchBlockedResponse.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
-	0,  // 35: forgeyard.concurrency.v1.LocalService.Hold:input_type -> forgeyard.concurrency.v1.HoldRequest
-	0,  // 36: forgeyard.concurrency.v1.LocalService.Acquire:input_type -> forgeyard.concurrency.v1.HoldRequest
-	3,  // 37: forgeyard.concurrency.v1.LocalService.Release:input_type -> forgeyard.concurrency.v1.LocalReleaseRequest
-	6,  // 38: forgeyard.concurrency.v1.LocalService.Settle:input_type -> forgeyard.concurrency.v1.LocalSettleRequest
-	13, // 39: forgeyard.concurrency.v1.LocalService.Status:input_type -> forgeyard.concurrency.v1.StatusRequest
-	15, // 40: forgeyard.concurrency.v1.LocalService.Watch:input_type -> forgeyard.concurrency.v1.WatchRequest
-	16, // 41: forgeyard.concurrency.v1.LocalService.Effects:input_type -> forgeyard.concurrency.v1.EffectsRequest
-	18, // 42: forgeyard.concurrency.v1.LocalService.BeginEffect:input_type -> forgeyard.concurrency.v1.BeginEffectRequest
-	20, // 43: forgeyard.concurrency.v1.LocalService.FinishEffect:input_type -> forgeyard.concurrency.v1.FinishEffectRequest
-	22, // 44: forgeyard.concurrency.v1.LocalService.BeginKey:input_type -> forgeyard.concurrency.v1.BeginKeyRequest
-	24, // 45: forgeyard.concurrency.v1.LocalService.CompleteKey:input_type -> forgeyard.concurrency.v1.CompleteKeyRequest
-	26, // 46: forgeyard.concurrency.v1.LocalService.InspectKey:input_type -> forgeyard.concurrency.v1.InspectKeyRequest
-	28, // 47: forgeyard.concurrency.v1.LocalService.Evidence:input_type -> forgeyard.concurrency.v1.EvidenceRequest
-	30, // 48: forgeyard.concurrency.v1.LocalService.Resolve:input_type -> forgeyard.concurrency.v1.LocalResolveRequest
-	32, // 49: forgeyard.concurrency.v1.LocalService.WatchBlocked:input_type -> forgeyard.concurrency.v1.WatchBlockedRequest
-	4,  // 50: forgeyard.concurrency.v1.HoldService.Claim:input_type -> forgeyard.concurrency.v1.LocalClaimRequest
-	7,  // 51: forgeyard.concurrency.v1.HoldService.Work:input_type -> forgeyard.concurrency.v1.WorkRequest
-	11, // 52: forgeyard.concurrency.v1.HoldService.Detach:input_type -> forgeyard.concurrency.v1.DetachRequest
-	9,  // 53: forgeyard.concurrency.v1.HoldService.GiveBack:input_type -> forgeyard.concurrency.v1.GiveBackRequest
-	2,  // 54: forgeyard.concurrency.v1.LocalService.Hold:output_type -> forgeyard.concurrency.v1.HoldEvent
-	2,  // 55: forgeyard.concurrency.v1.LocalService.Acquire:output_type -> forgeyard.concurrency.v1.HoldEvent
-	2,  // 56: forgeyard.concurrency.v1.LocalService.Release:output_type -> forgeyard.concurrency.v1.HoldEvent
-	2,  // 57: forgeyard.concurrency.v1.LocalService.Settle:output_type -> forgeyard.concurrency.v1.HoldEvent
-	14, // 58: forgeyard.concurrency.v1.LocalService.Status:output_type -> forgeyard.concurrency.v1.StatusResponse
-	2,  // 59: forgeyard.concurrency.v1.LocalService.Watch:output_type -> forgeyard.concurrency.v1.HoldEvent
-	17, // 60: forgeyard.concurrency.v1.LocalService.Effects:output_type -> forgeyard.concurrency.v1.EffectsResponse
-	19, // 61: forgeyard.concurrency.v1.LocalService.BeginEffect:output_type -> forgeyard.concurrency.v1.BeginEffectResponse
-	21, // 62: forgeyard.concurrency.v1.LocalService.FinishEffect:output_type -> forgeyard.concurrency.v1.FinishEffectResponse
-	23, // 63: forgeyard.concurrency.v1.LocalService.BeginKey:output_type -> forgeyard.concurrency.v1.BeginKeyResponse
-	25, // 64: forgeyard.concurrency.v1.LocalService.CompleteKey:output_type -> forgeyard.concurrency.v1.CompleteKeyResponse
-	27, // 65: forgeyard.concurrency.v1.LocalService.InspectKey:output_type -> forgeyard.concurrency.v1.InspectKeyResponse
-	29, // 66: forgeyard.concurrency.v1.LocalService.Evidence:output_type -> forgeyard.concurrency.v1.EvidenceResponse
-	31, // 67: forgeyard.concurrency.v1.LocalService.Resolve:output_type -> forgeyard.concurrency.v1.LocalResolveResponse
-	33, // 68: forgeyard.concurrency.v1.LocalService.WatchBlocked:output_type -> forgeyard.concurrency.v1.WatchBlockedResponse
-	5,  // 69: forgeyard.concurrency.v1.HoldService.Claim:output_type -> forgeyard.concurrency.v1.LocalClaimResponse
-	8,  // 70: forgeyard.concurrency.v1.HoldService.Work:output_type -> forgeyard.concurrency.v1.WorkResponse
-	12, // 71: forgeyard.concurrency.v1.HoldService.Detach:output_type -> forgeyard.concurrency.v1.DetachResponse
-	10, // 72: forgeyard.concurrency.v1.HoldService.GiveBack:output_type -> forgeyard.concurrency.v1.GiveBackResponse
-	54, // [54:73] is the sub-list for method output_type
-	35, // [35:54] is the sub-list for method input_type
-	35, // [35:35] is the sub-list for extension type_name
-	35, // [35:35] is the sub-list for extension extendee
-	0,  // [0:35] is the sub-list for field type_name
+	37, // 20: forgeyard.concurrency.v1.HoldEvent.grace:type_name -> google.protobuf.Duration
+	37, // 21: forgeyard.concurrency.v1.DetachRequest.detach:type_name -> google.protobuf.Duration
+	37, // 22: forgeyard.concurrency.v1.StatusResponse.confirmed_ago:type_name -> google.protobuf.Duration
+	2,  // 23: forgeyard.concurrency.v1.StatusResponse.holds:type_name -> forgeyard.concurrency.v1.HoldEvent
+	40, // 24: forgeyard.concurrency.v1.EffectsResponse.effects:type_name -> forgeyard.concurrency.v1.Effect
+	40, // 25: forgeyard.concurrency.v1.BeginEffectResponse.effect:type_name -> forgeyard.concurrency.v1.Effect
+	40, // 26: forgeyard.concurrency.v1.FinishEffectResponse.effect:type_name -> forgeyard.concurrency.v1.Effect
+	41, // 27: forgeyard.concurrency.v1.BeginKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	42, // 28: forgeyard.concurrency.v1.BeginKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
+	41, // 29: forgeyard.concurrency.v1.CompleteKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	42, // 30: forgeyard.concurrency.v1.CompleteKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
+	41, // 31: forgeyard.concurrency.v1.InspectKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	42, // 32: forgeyard.concurrency.v1.InspectKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
+	43, // 33: forgeyard.concurrency.v1.EvidenceResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
+	44, // 34: forgeyard.concurrency.v1.LocalResolveRequest.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
+	45, // 35: forgeyard.concurrency.v1.WatchBlockedResponse.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
+	0,  // 36: forgeyard.concurrency.v1.LocalService.Hold:input_type -> forgeyard.concurrency.v1.HoldRequest
+	0,  // 37: forgeyard.concurrency.v1.LocalService.Acquire:input_type -> forgeyard.concurrency.v1.HoldRequest
+	3,  // 38: forgeyard.concurrency.v1.LocalService.Release:input_type -> forgeyard.concurrency.v1.LocalReleaseRequest
+	6,  // 39: forgeyard.concurrency.v1.LocalService.Settle:input_type -> forgeyard.concurrency.v1.LocalSettleRequest
+	13, // 40: forgeyard.concurrency.v1.LocalService.Status:input_type -> forgeyard.concurrency.v1.StatusRequest
+	15, // 41: forgeyard.concurrency.v1.LocalService.Watch:input_type -> forgeyard.concurrency.v1.WatchRequest
+	16, // 42: forgeyard.concurrency.v1.LocalService.Effects:input_type -> forgeyard.concurrency.v1.EffectsRequest
+	18, // 43: forgeyard.concurrency.v1.LocalService.BeginEffect:input_type -> forgeyard.concurrency.v1.BeginEffectRequest
+	20, // 44: forgeyard.concurrency.v1.LocalService.FinishEffect:input_type -> forgeyard.concurrency.v1.FinishEffectRequest
+	22, // 45: forgeyard.concurrency.v1.LocalService.BeginKey:input_type -> forgeyard.concurrency.v1.BeginKeyRequest
+	24, // 46: forgeyard.concurrency.v1.LocalService.CompleteKey:input_type -> forgeyard.concurrency.v1.CompleteKeyRequest
+	26, // 47: forgeyard.concurrency.v1.LocalService.InspectKey:input_type -> forgeyard.concurrency.v1.InspectKeyRequest
+	28, // 48: forgeyard.concurrency.v1.LocalService.Evidence:input_type -> forgeyard.concurrency.v1.EvidenceRequest
+	30, // 49: forgeyard.concurrency.v1.LocalService.Resolve:input_type -> forgeyard.concurrency.v1.LocalResolveRequest
+	32, // 50: forgeyard.concurrency.v1.LocalService.WatchBlocked:input_type -> forgeyard.concurrency.v1.WatchBlockedRequest
+	4,  // 51: forgeyard.concurrency.v1.HoldService.Claim:input_type -> forgeyard.concurrency.v1.LocalClaimRequest
+	7,  // 52: forgeyard.concurrency.v1.HoldService.Work:input_type -> forgeyard.concurrency.v1.WorkRequest
+	11, // 53: forgeyard.concurrency.v1.HoldService.Detach:input_type -> forgeyard.concurrency.v1.DetachRequest
+	9,  // 54: forgeyard.concurrency.v1.HoldService.GiveBack:input_type -> forgeyard.concurrency.v1.GiveBackRequest
+	2,  // 55: forgeyard.concurrency.v1.LocalService.Hold:output_type -> forgeyard.concurrency.v1.HoldEvent
+	2,  // 56: forgeyard.concurrency.v1.LocalService.Acquire:output_type -> forgeyard.concurrency.v1.HoldEvent
+	2,  // 57: forgeyard.concurrency.v1.LocalService.Release:output_type -> forgeyard.concurrency.v1.HoldEvent
+	2,  // 58: forgeyard.concurrency.v1.LocalService.Settle:output_type -> forgeyard.concurrency.v1.HoldEvent
+	14, // 59: forgeyard.concurrency.v1.LocalService.Status:output_type -> forgeyard.concurrency.v1.StatusResponse
+	2,  // 60: forgeyard.concurrency.v1.LocalService.Watch:output_type -> forgeyard.concurrency.v1.HoldEvent
+	17, // 61: forgeyard.concurrency.v1.LocalService.Effects:output_type -> forgeyard.concurrency.v1.EffectsResponse
+	19, // 62: forgeyard.concurrency.v1.LocalService.BeginEffect:output_type -> forgeyard.concurrency.v1.BeginEffectResponse
+	21, // 63: forgeyard.concurrency.v1.LocalService.FinishEffect:output_type -> forgeyard.concurrency.v1.FinishEffectResponse
+	23, // 64: forgeyard.concurrency.v1.LocalService.BeginKey:output_type -> forgeyard.concurrency.v1.BeginKeyResponse
+	25, // 65: forgeyard.concurrency.v1.LocalService.CompleteKey:output_type -> forgeyard.concurrency.v1.CompleteKeyResponse
+	27, // 66: forgeyard.concurrency.v1.LocalService.InspectKey:output_type -> forgeyard.concurrency.v1.InspectKeyResponse
+	29, // 67: forgeyard.concurrency.v1.LocalService.Evidence:output_type -> forgeyard.concurrency.v1.EvidenceResponse
+	31, // 68: forgeyard.concurrency.v1.LocalService.Resolve:output_type -> forgeyard.concurrency.v1.LocalResolveResponse
+	33, // 69: forgeyard.concurrency.v1.LocalService.WatchBlocked:output_type -> forgeyard.concurrency.v1.WatchBlockedResponse
+	5,  // 70: forgeyard.concurrency.v1.HoldService.Claim:output_type -> forgeyard.concurrency.v1.LocalClaimResponse
+	8,  // 71: forgeyard.concurrency.v1.HoldService.Work:output_type -> forgeyard.concurrency.v1.WorkResponse
+	12, // 72: forgeyard.concurrency.v1.HoldService.Detach:output_type -> forgeyard.concurrency.v1.DetachResponse
+	10, // 73: forgeyard.concurrency.v1.HoldService.GiveBack:output_type -> forgeyard.concurrency.v1.GiveBackResponse
+	55, // [55:74] is the sub-list for method output_type
+	36, // [36:55] is the sub-list for method input_type
+	36, // [36:36] is the sub-list for extension type_name
+	36, // [36:36] is the sub-list for extension extendee
+	0,  // [0:36] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_local_proto_init() }

@@ -863,7 +863,9 @@ type Register struct {
 	OneJob        bool                   `protobuf:"varint,1010,opt,name=one_job,json=oneJob,proto3" json:"one_job,omitempty"` // the sidecar ends with its job, and the authority may forget the node then
 	// The only site that the sidecar works with; empty: any. It comes with protocol_min 2, which
 	// every authority refuses that would ignore it.
-	Site          string `protobuf:"bytes,1011,opt,name=site,proto3" json:"site,omitempty"`
+	Site string `protobuf:"bytes,1011,opt,name=site,proto3" json:"site,omitempty"`
+	// For this long after its expiry, a lease of the session is ended only to grant its scope.
+	Grace         *durationpb.Duration `protobuf:"bytes,1012,opt,name=grace,proto3" json:"grace,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1001,6 +1003,13 @@ func (x *Register) GetSite() string {
 		return x.Site
 	}
 	return ""
+}
+
+func (x *Register) GetGrace() *durationpb.Duration {
+	if x != nil {
+		return x.Grace
+	}
+	return nil
 }
 
 type Registered struct {
@@ -1307,11 +1316,13 @@ func (x *HeartbeatAnswer) GetStoreTime() *timestamppb.Timestamp {
 }
 
 type FetchSet struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Session       string                 `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
-	Nonce         string                 `protobuf:"bytes,2,opt,name=nonce,proto3" json:"nonce,omitempty"`
-	Known         []string               `protobuf:"bytes,3,rep,name=known,proto3" json:"known,omitempty"`       // lease ids that the sidecar believes it holds
-	Requests      []string               `protobuf:"bytes,4,rep,name=requests,proto3" json:"requests,omitempty"` // that the sidecar believes to wait
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Session  string                 `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
+	Nonce    string                 `protobuf:"bytes,2,opt,name=nonce,proto3" json:"nonce,omitempty"`
+	Known    []string               `protobuf:"bytes,3,rep,name=known,proto3" json:"known,omitempty"`       // lease ids that the sidecar believes it holds
+	Requests []string               `protobuf:"bytes,4,rep,name=requests,proto3" json:"requests,omitempty"` // that the sidecar believes to wait
+	// Suspended holds would continue on this set. The authority first verifies that its store has lost nothing.
+	Resumes       bool `protobuf:"varint,1000,opt,name=resumes,proto3" json:"resumes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1374,6 +1385,13 @@ func (x *FetchSet) GetRequests() []string {
 	return nil
 }
 
+func (x *FetchSet) GetResumes() bool {
+	if x != nil {
+		return x.Resumes
+	}
+	return false
+}
+
 type LeaseSet struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Session   string                 `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
@@ -1389,7 +1407,9 @@ type LeaseSet struct {
 	// knows. One that was asked for and is missing was forgotten: it is to be made
 	// again. One that the sidecar does not know is to be cancelled. An older authority
 	// lists only those asked for.
-	Waiting       []*Waiting `protobuf:"bytes,10,rep,name=waiting,proto3" json:"waiting,omitempty"`
+	Waiting []*Waiting `protobuf:"bytes,10,rep,name=waiting,proto3" json:"waiting,omitempty"`
+	// Opaque. If two sets have the same token, the store has lost no data between them. Empty: not known.
+	History       string `protobuf:"bytes,1000,opt,name=history,proto3" json:"history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1492,6 +1512,13 @@ func (x *LeaseSet) GetWaiting() []*Waiting {
 		return x.Waiting
 	}
 	return nil
+}
+
+func (x *LeaseSet) GetHistory() string {
+	if x != nil {
+		return x.History
+	}
+	return ""
 }
 
 // Ended tells a loser why, and by whom it was replaced (FC-27).
@@ -3453,7 +3480,7 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\tmalformed\x18\x03 \x01(\bR\tmalformed\x12:\n" +
 	"\vretry_after\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\n" +
 	"retryAfter\x12\x16\n" +
-	"\x06reason\x18\x05 \x01(\tR\x06reason\"\xfd\x03\n" +
+	"\x06reason\x18\x05 \x01(\tR\x06reason\"\xaf\x04\n" +
 	"\bRegister\x12!\n" +
 	"\fprotocol_min\x18\x01 \x01(\rR\vprotocolMin\x12!\n" +
 	"\fprotocol_max\x18\x02 \x01(\rR\vprotocolMax\x12\x14\n" +
@@ -3473,7 +3500,8 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"command_id\x18\f \x01(\tR\tcommandId\x12\x1c\n" +
 	"\tabilities\x18\r \x03(\tR\tabilities\x12\x18\n" +
 	"\aone_job\x18\xf2\a \x01(\bR\x06oneJob\x12\x13\n" +
-	"\x04site\x18\xf3\a \x01(\tR\x04site\"\xbf\x03\n" +
+	"\x04site\x18\xf3\a \x01(\tR\x04site\x120\n" +
+	"\x05grace\x18\xf4\a \x01(\v2\x19.google.protobuf.DurationR\x05grace\"\xbf\x03\n" +
 	"\n" +
 	"Registered\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x16\n" +
@@ -3505,12 +3533,13 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\tremaining\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\tremaining\x12#\n" +
 	"\reffects_taken\x18\x06 \x01(\bR\feffectsTaken\x129\n" +
 	"\n" +
-	"store_time\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\tstoreTime\"l\n" +
+	"store_time\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\tstoreTime\"\x87\x01\n" +
 	"\bFetchSet\x12\x18\n" +
 	"\asession\x18\x01 \x01(\tR\asession\x12\x14\n" +
 	"\x05nonce\x18\x02 \x01(\tR\x05nonce\x12\x14\n" +
 	"\x05known\x18\x03 \x03(\tR\x05known\x12\x1a\n" +
-	"\brequests\x18\x04 \x03(\tR\brequests\"\xc3\x03\n" +
+	"\brequests\x18\x04 \x03(\tR\brequests\x12\x19\n" +
+	"\aresumes\x18\xe8\a \x01(\bR\aresumes\"\xde\x03\n" +
 	"\bLeaseSet\x12\x18\n" +
 	"\asession\x18\x01 \x01(\tR\asession\x12>\n" +
 	"\aversion\x18\x02 \x01(\v2$.forgeyard.concurrency.v1.SetVersionR\aversion\x127\n" +
@@ -3522,7 +3551,8 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\x04owed\x18\b \x03(\v2\x1f.forgeyard.concurrency.v1.LeaseR\x04owed\x12\x16\n" +
 	"\x06detail\x18\t \x01(\tR\x06detail\x12;\n" +
 	"\awaiting\x18\n" +
-	" \x03(\v2!.forgeyard.concurrency.v1.WaitingR\awaiting\"\x7f\n" +
+	" \x03(\v2!.forgeyard.concurrency.v1.WaitingR\awaiting\x12\x19\n" +
+	"\ahistory\x18\xe8\a \x01(\tR\ahistory\"\x7f\n" +
 	"\x05Ended\x125\n" +
 	"\x05lease\x18\x01 \x01(\v2\x1f.forgeyard.concurrency.v1.LeaseR\x05lease\x12?\n" +
 	"\tsuccessor\x18\x02 \x01(\v2!.forgeyard.concurrency.v1.SummaryR\tsuccessor\"\x9b\x06\n" +
@@ -3771,71 +3801,72 @@ var file_forgeyard_concurrency_v1_session_proto_depIdxs = []int32{
 	39, // 25: forgeyard.concurrency.v1.Fault.retry_after:type_name -> google.protobuf.Duration
 	39, // 26: forgeyard.concurrency.v1.Register.ttl:type_name -> google.protobuf.Duration
 	46, // 27: forgeyard.concurrency.v1.Register.receipts:type_name -> forgeyard.concurrency.v1.Receipt
-	47, // 28: forgeyard.concurrency.v1.Registered.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	39, // 29: forgeyard.concurrency.v1.Registered.retry_after:type_name -> google.protobuf.Duration
-	39, // 30: forgeyard.concurrency.v1.Registered.lock_delay:type_name -> google.protobuf.Duration
-	47, // 31: forgeyard.concurrency.v1.Heartbeat.applied:type_name -> forgeyard.concurrency.v1.SetVersion
-	48, // 32: forgeyard.concurrency.v1.Heartbeat.effects:type_name -> forgeyard.concurrency.v1.Effect
-	49, // 33: forgeyard.concurrency.v1.Heartbeat.health:type_name -> forgeyard.concurrency.v1.HealthReport
-	47, // 34: forgeyard.concurrency.v1.HeartbeatAnswer.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	39, // 35: forgeyard.concurrency.v1.HeartbeatAnswer.remaining:type_name -> google.protobuf.Duration
-	50, // 36: forgeyard.concurrency.v1.HeartbeatAnswer.store_time:type_name -> google.protobuf.Timestamp
-	47, // 37: forgeyard.concurrency.v1.LeaseSet.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	39, // 38: forgeyard.concurrency.v1.LeaseSet.remaining:type_name -> google.protobuf.Duration
-	51, // 39: forgeyard.concurrency.v1.LeaseSet.leases:type_name -> forgeyard.concurrency.v1.Lease
-	15, // 40: forgeyard.concurrency.v1.LeaseSet.ended:type_name -> forgeyard.concurrency.v1.Ended
-	51, // 41: forgeyard.concurrency.v1.LeaseSet.owed:type_name -> forgeyard.concurrency.v1.Lease
-	43, // 42: forgeyard.concurrency.v1.LeaseSet.waiting:type_name -> forgeyard.concurrency.v1.Waiting
-	51, // 43: forgeyard.concurrency.v1.Ended.lease:type_name -> forgeyard.concurrency.v1.Lease
-	52, // 44: forgeyard.concurrency.v1.Ended.successor:type_name -> forgeyard.concurrency.v1.Summary
-	17, // 45: forgeyard.concurrency.v1.Command.acquire:type_name -> forgeyard.concurrency.v1.Acquire
-	21, // 46: forgeyard.concurrency.v1.Command.claim:type_name -> forgeyard.concurrency.v1.LeaseRef
-	22, // 47: forgeyard.concurrency.v1.Command.renew:type_name -> forgeyard.concurrency.v1.RenewLease
-	23, // 48: forgeyard.concurrency.v1.Command.release:type_name -> forgeyard.concurrency.v1.Release
-	27, // 49: forgeyard.concurrency.v1.Command.close:type_name -> forgeyard.concurrency.v1.CloseSession
-	28, // 50: forgeyard.concurrency.v1.Command.account:type_name -> forgeyard.concurrency.v1.Account
-	29, // 51: forgeyard.concurrency.v1.Command.resolve:type_name -> forgeyard.concurrency.v1.Resolve
-	20, // 52: forgeyard.concurrency.v1.Command.cancel:type_name -> forgeyard.concurrency.v1.Cancel
-	25, // 53: forgeyard.concurrency.v1.Command.cleaned:type_name -> forgeyard.concurrency.v1.Cleaned
-	24, // 54: forgeyard.concurrency.v1.Command.give_back:type_name -> forgeyard.concurrency.v1.GiveBack
-	26, // 55: forgeyard.concurrency.v1.Command.result:type_name -> forgeyard.concurrency.v1.LeaseResult
-	53, // 56: forgeyard.concurrency.v1.Acquire.holder:type_name -> forgeyard.concurrency.v1.Holder
-	19, // 57: forgeyard.concurrency.v1.Acquire.more:type_name -> forgeyard.concurrency.v1.Ask
-	39, // 58: forgeyard.concurrency.v1.Acquire.wait:type_name -> google.protobuf.Duration
-	23, // 59: forgeyard.concurrency.v1.Acquire.gives_up:type_name -> forgeyard.concurrency.v1.Release
-	39, // 60: forgeyard.concurrency.v1.Acquire.keep_for:type_name -> google.protobuf.Duration
-	39, // 61: forgeyard.concurrency.v1.Acquire.waited:type_name -> google.protobuf.Duration
-	47, // 62: forgeyard.concurrency.v1.News.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	41, // 63: forgeyard.concurrency.v1.News.grants:type_name -> forgeyard.concurrency.v1.Answer
-	21, // 64: forgeyard.concurrency.v1.RenewLease.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	39, // 65: forgeyard.concurrency.v1.RenewLease.extend:type_name -> google.protobuf.Duration
-	21, // 66: forgeyard.concurrency.v1.Release.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	48, // 67: forgeyard.concurrency.v1.Release.left:type_name -> forgeyard.concurrency.v1.Effect
-	39, // 68: forgeyard.concurrency.v1.Release.keep_for:type_name -> google.protobuf.Duration
-	23, // 69: forgeyard.concurrency.v1.Cleaned.release:type_name -> forgeyard.concurrency.v1.Release
-	21, // 70: forgeyard.concurrency.v1.LeaseResult.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	21, // 71: forgeyard.concurrency.v1.Account.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	48, // 72: forgeyard.concurrency.v1.Account.left:type_name -> forgeyard.concurrency.v1.Effect
-	21, // 73: forgeyard.concurrency.v1.Resolve.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	54, // 74: forgeyard.concurrency.v1.Resolve.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
-	21, // 75: forgeyard.concurrency.v1.Confirm.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	48, // 76: forgeyard.concurrency.v1.Confirm.effect:type_name -> forgeyard.concurrency.v1.Effect
-	55, // 77: forgeyard.concurrency.v1.IdempotencyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	35, // 78: forgeyard.concurrency.v1.IdempotencyRequest.begin:type_name -> forgeyard.concurrency.v1.BeginAttempt
-	36, // 79: forgeyard.concurrency.v1.IdempotencyRequest.complete:type_name -> forgeyard.concurrency.v1.CompleteAttempt
-	37, // 80: forgeyard.concurrency.v1.IdempotencyRequest.inspect:type_name -> forgeyard.concurrency.v1.InspectAttempt
-	56, // 81: forgeyard.concurrency.v1.BlockedScopes.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
-	4,  // 82: forgeyard.concurrency.v1.SessionService.Open:input_type -> forgeyard.concurrency.v1.OpenRequest
-	2,  // 83: forgeyard.concurrency.v1.SessionService.RenewCertificate:input_type -> forgeyard.concurrency.v1.RenewCertificateRequest
-	0,  // 84: forgeyard.concurrency.v1.SessionService.Vouch:input_type -> forgeyard.concurrency.v1.VouchRequest
-	5,  // 85: forgeyard.concurrency.v1.SessionService.Open:output_type -> forgeyard.concurrency.v1.OpenResponse
-	3,  // 86: forgeyard.concurrency.v1.SessionService.RenewCertificate:output_type -> forgeyard.concurrency.v1.RenewCertificateResponse
-	1,  // 87: forgeyard.concurrency.v1.SessionService.Vouch:output_type -> forgeyard.concurrency.v1.VouchResponse
-	85, // [85:88] is the sub-list for method output_type
-	82, // [82:85] is the sub-list for method input_type
-	82, // [82:82] is the sub-list for extension type_name
-	82, // [82:82] is the sub-list for extension extendee
-	0,  // [0:82] is the sub-list for field type_name
+	39, // 28: forgeyard.concurrency.v1.Register.grace:type_name -> google.protobuf.Duration
+	47, // 29: forgeyard.concurrency.v1.Registered.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	39, // 30: forgeyard.concurrency.v1.Registered.retry_after:type_name -> google.protobuf.Duration
+	39, // 31: forgeyard.concurrency.v1.Registered.lock_delay:type_name -> google.protobuf.Duration
+	47, // 32: forgeyard.concurrency.v1.Heartbeat.applied:type_name -> forgeyard.concurrency.v1.SetVersion
+	48, // 33: forgeyard.concurrency.v1.Heartbeat.effects:type_name -> forgeyard.concurrency.v1.Effect
+	49, // 34: forgeyard.concurrency.v1.Heartbeat.health:type_name -> forgeyard.concurrency.v1.HealthReport
+	47, // 35: forgeyard.concurrency.v1.HeartbeatAnswer.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	39, // 36: forgeyard.concurrency.v1.HeartbeatAnswer.remaining:type_name -> google.protobuf.Duration
+	50, // 37: forgeyard.concurrency.v1.HeartbeatAnswer.store_time:type_name -> google.protobuf.Timestamp
+	47, // 38: forgeyard.concurrency.v1.LeaseSet.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	39, // 39: forgeyard.concurrency.v1.LeaseSet.remaining:type_name -> google.protobuf.Duration
+	51, // 40: forgeyard.concurrency.v1.LeaseSet.leases:type_name -> forgeyard.concurrency.v1.Lease
+	15, // 41: forgeyard.concurrency.v1.LeaseSet.ended:type_name -> forgeyard.concurrency.v1.Ended
+	51, // 42: forgeyard.concurrency.v1.LeaseSet.owed:type_name -> forgeyard.concurrency.v1.Lease
+	43, // 43: forgeyard.concurrency.v1.LeaseSet.waiting:type_name -> forgeyard.concurrency.v1.Waiting
+	51, // 44: forgeyard.concurrency.v1.Ended.lease:type_name -> forgeyard.concurrency.v1.Lease
+	52, // 45: forgeyard.concurrency.v1.Ended.successor:type_name -> forgeyard.concurrency.v1.Summary
+	17, // 46: forgeyard.concurrency.v1.Command.acquire:type_name -> forgeyard.concurrency.v1.Acquire
+	21, // 47: forgeyard.concurrency.v1.Command.claim:type_name -> forgeyard.concurrency.v1.LeaseRef
+	22, // 48: forgeyard.concurrency.v1.Command.renew:type_name -> forgeyard.concurrency.v1.RenewLease
+	23, // 49: forgeyard.concurrency.v1.Command.release:type_name -> forgeyard.concurrency.v1.Release
+	27, // 50: forgeyard.concurrency.v1.Command.close:type_name -> forgeyard.concurrency.v1.CloseSession
+	28, // 51: forgeyard.concurrency.v1.Command.account:type_name -> forgeyard.concurrency.v1.Account
+	29, // 52: forgeyard.concurrency.v1.Command.resolve:type_name -> forgeyard.concurrency.v1.Resolve
+	20, // 53: forgeyard.concurrency.v1.Command.cancel:type_name -> forgeyard.concurrency.v1.Cancel
+	25, // 54: forgeyard.concurrency.v1.Command.cleaned:type_name -> forgeyard.concurrency.v1.Cleaned
+	24, // 55: forgeyard.concurrency.v1.Command.give_back:type_name -> forgeyard.concurrency.v1.GiveBack
+	26, // 56: forgeyard.concurrency.v1.Command.result:type_name -> forgeyard.concurrency.v1.LeaseResult
+	53, // 57: forgeyard.concurrency.v1.Acquire.holder:type_name -> forgeyard.concurrency.v1.Holder
+	19, // 58: forgeyard.concurrency.v1.Acquire.more:type_name -> forgeyard.concurrency.v1.Ask
+	39, // 59: forgeyard.concurrency.v1.Acquire.wait:type_name -> google.protobuf.Duration
+	23, // 60: forgeyard.concurrency.v1.Acquire.gives_up:type_name -> forgeyard.concurrency.v1.Release
+	39, // 61: forgeyard.concurrency.v1.Acquire.keep_for:type_name -> google.protobuf.Duration
+	39, // 62: forgeyard.concurrency.v1.Acquire.waited:type_name -> google.protobuf.Duration
+	47, // 63: forgeyard.concurrency.v1.News.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	41, // 64: forgeyard.concurrency.v1.News.grants:type_name -> forgeyard.concurrency.v1.Answer
+	21, // 65: forgeyard.concurrency.v1.RenewLease.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	39, // 66: forgeyard.concurrency.v1.RenewLease.extend:type_name -> google.protobuf.Duration
+	21, // 67: forgeyard.concurrency.v1.Release.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	48, // 68: forgeyard.concurrency.v1.Release.left:type_name -> forgeyard.concurrency.v1.Effect
+	39, // 69: forgeyard.concurrency.v1.Release.keep_for:type_name -> google.protobuf.Duration
+	23, // 70: forgeyard.concurrency.v1.Cleaned.release:type_name -> forgeyard.concurrency.v1.Release
+	21, // 71: forgeyard.concurrency.v1.LeaseResult.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	21, // 72: forgeyard.concurrency.v1.Account.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	48, // 73: forgeyard.concurrency.v1.Account.left:type_name -> forgeyard.concurrency.v1.Effect
+	21, // 74: forgeyard.concurrency.v1.Resolve.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	54, // 75: forgeyard.concurrency.v1.Resolve.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
+	21, // 76: forgeyard.concurrency.v1.Confirm.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	48, // 77: forgeyard.concurrency.v1.Confirm.effect:type_name -> forgeyard.concurrency.v1.Effect
+	55, // 78: forgeyard.concurrency.v1.IdempotencyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	35, // 79: forgeyard.concurrency.v1.IdempotencyRequest.begin:type_name -> forgeyard.concurrency.v1.BeginAttempt
+	36, // 80: forgeyard.concurrency.v1.IdempotencyRequest.complete:type_name -> forgeyard.concurrency.v1.CompleteAttempt
+	37, // 81: forgeyard.concurrency.v1.IdempotencyRequest.inspect:type_name -> forgeyard.concurrency.v1.InspectAttempt
+	56, // 82: forgeyard.concurrency.v1.BlockedScopes.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
+	4,  // 83: forgeyard.concurrency.v1.SessionService.Open:input_type -> forgeyard.concurrency.v1.OpenRequest
+	2,  // 84: forgeyard.concurrency.v1.SessionService.RenewCertificate:input_type -> forgeyard.concurrency.v1.RenewCertificateRequest
+	0,  // 85: forgeyard.concurrency.v1.SessionService.Vouch:input_type -> forgeyard.concurrency.v1.VouchRequest
+	5,  // 86: forgeyard.concurrency.v1.SessionService.Open:output_type -> forgeyard.concurrency.v1.OpenResponse
+	3,  // 87: forgeyard.concurrency.v1.SessionService.RenewCertificate:output_type -> forgeyard.concurrency.v1.RenewCertificateResponse
+	1,  // 88: forgeyard.concurrency.v1.SessionService.Vouch:output_type -> forgeyard.concurrency.v1.VouchResponse
+	86, // [86:89] is the sub-list for method output_type
+	83, // [83:86] is the sub-list for method input_type
+	83, // [83:83] is the sub-list for extension type_name
+	83, // [83:83] is the sub-list for extension extendee
+	0,  // [0:83] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_session_proto_init() }

@@ -1,0 +1,44 @@
+package lease
+
+import (
+	"slices"
+	"time"
+)
+
+// MaxGrace is the longest grace of a session.
+const MaxGrace = time.Hour
+
+func (r RegisterRequest) boundedGrace() time.Duration { return min(max(r.Grace, 0), MaxGrace) }
+
+// isWithinGrace reports whether the node of s may still have suspended holds (DESIGN 4.9). An expiry
+// pause does not prolong the grace, and no safety depends on it.
+func (f Facts) isWithinGrace(s Session) bool {
+	after := f.sessionLockDelay(s) + s.Grace
+	return s.Grace > 0 && s.End == SessionOpen && f.isDeadlinePending(s.ExpiresAt.Add(after), f.maxDeadlineAhead(s)+after)
+}
+
+// IsInGrace reports whether l, a lease of s, has expired and stays until its scope is granted to
+// another request. Nothing acts under it, and its holder may continue if it stays.
+func (f Facts) IsInGrace(p Policy, l Lease, s Session) bool {
+	return l.State == Live && l.Purpose == Work && f.isWithinGrace(s) && f.isSessionSilent(s, f.scopeLockDelay(p))
+}
+
+// expireLeasesForGrant ends leases in their grace, one by one, until r can be granted. If that is not
+// enough, it ends none. So a lease stays whose end would only close its scope.
+func (f Facts) expireLeasesForGrant(p Policy, c Case, r AcquireRequest) Change {
+	inGrace := func(l Lease) bool { return f.IsInGrace(p, l, c.Sessions[l.Session]) }
+	if !slices.ContainsFunc(c.Leases, inGrace) {
+		return Change{}
+	}
+	var ch Change
+	for left := filter(c.Leases, inGrace); ; left = left[1:] {
+		now := c.Apply(ch)
+		if _, ok := f.checkGrantable(p, now, r); ok {
+			return ch
+		}
+		if len(left) == 0 {
+			return Change{}
+		}
+		ch = ch.merge(f.expireLease(p, now, left[0], now.Sessions[left[0].Session]))
+	}
+}
